@@ -187,6 +187,7 @@ func (c *fetchCall) answerSession() error {
 	id := s.id
 	if full {
 		c.collectWishes()
+		sessions.evictUnused(c.session.protocol.broker.Now(), len(s.wishes))
 		id = newSessionID()
 	} else if s.open == nil {
 		return nil

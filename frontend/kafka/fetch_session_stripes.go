@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"math"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -17,9 +18,10 @@ const (
 )
 
 // fetchSessions are the sessions of all connections, in stripes with a lock each. The limits apply to their sum. A new
-// session evicts only from its own, random stripe; a client that gets none tries another with its next fetch.
+// session evicts unused sessions from any stripe, and active ones only from its own, random stripe.
 type fetchSessions struct {
 	stripes []sessionStripe
+	budget  *sessionBudget
 }
 
 // sessionStripe is locked for the partitions of one session and never across a wait, so a shard may lock it.
@@ -39,7 +41,7 @@ func stripeSessions(limits fetchsession.Options) fetchSessions {
 	for i := range stripes {
 		stripes[i].cache = fetchsession.NewShared(limits, budget)
 	}
-	return fetchSessions{stripes}
+	return fetchSessions{stripes, budget}
 }
 
 // newSessionID draws a candidate for Cache.Create. One bit stays clear, so that the next free id has the same stripe.
@@ -56,6 +58,30 @@ func (f *fetchSessions) end(id int32) {
 	stripe := f.lock(id)
 	defer stripe.mu.Unlock()
 	stripe.cache.End(id)
+}
+
+// evictUnused makes room for a new session, so that it evicts no active one while another stripe has an unused one.
+func (f *fetchSessions) evictUnused(nowMillis int64, partitions int) {
+	b := f.budget
+	if nowMillis <= b.noneUnusedUntil.Load() {
+		return
+	}
+	earliest := int64(math.MaxInt64)
+	for i := 0; i < len(f.stripes); {
+		if b.fits(b.used.Load(), 1, partitions) {
+			return
+		}
+		if evicted, until := f.stripes[i].evictUnused(nowMillis); !evicted {
+			i, earliest = i+1, min(earliest, until)
+		}
+	}
+	b.noneUnusedUntil.Store(earliest)
+}
+
+func (s *sessionStripe) evictUnused(nowMillis int64) (evicted bool, noneUntilMillis int64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.cache.EvictUnused(nowMillis)
 }
 
 // FetchSessions describes the fetch sessions of all connections.
@@ -77,13 +103,20 @@ func (p *Protocol) FetchSessions() fetchsession.Status {
 type sessionBudget struct {
 	limits fetchsession.Options
 	used   atomic.Int64 // sessions<<32 + partitions
+
+	// noneUnusedUntil, in milliseconds, keeps clients that get no session from locking every stripe on each fetch.
+	noneUnusedUntil atomic.Int64
+}
+
+func (b *sessionBudget) fits(used int64, sessions, partitions int) bool {
+	return int(used>>32)+sessions <= b.limits.SessionsMax && int(uint32(used))+partitions <= b.limits.PartitionsMax
 }
 
 // Add implements fetchsession.Budget.
 func (b *sessionBudget) Add(sessions, partitions int) bool {
 	for {
 		used := b.used.Load()
-		if int(used>>32)+sessions > b.limits.SessionsMax || int(uint32(used))+partitions > b.limits.PartitionsMax {
+		if !b.fits(used, sessions, partitions) {
 			return false
 		}
 		if b.used.CompareAndSwap(used, used+int64(sessions)<<32+int64(partitions)) {

@@ -66,3 +66,27 @@ func TestSessionLimitsHoldAcrossStripes(t *testing.T) {
 		}
 	}
 }
+
+func TestNewSessionEvictsUnusedOnesOfAnyStripe(t *testing.T) {
+	const unused = 8
+	s := newScene(t, Options{})
+	topic := brokertest.CreateTopic(t, s.broker, "orders", 1, nil)
+	p := s.client.session.(*session).protocol
+	p.sessions = stripeSessions(fetchsession.Options{SessionsMax: 1000, PartitionsMax: unused})
+	for range unused {
+		p.sessions.stripes[5].cache.Create(s.broker.Now()-2*fetchsession.EvictionMillisDefault, 1, true, make([]fetchsession.Wish, 1))
+	}
+	for n := 1; n <= unused+1; n++ {
+		id := ask[*kmsg.FetchResponse](s.client, sessionRequest(13, 0, fetchSessionEpochFull, "", topic.ID, map[int32]int64{0: 0})).SessionID
+		if status := p.FetchSessions(); (id != 0) != (n <= unused) || status.Evictions != int64(min(n, unused)) {
+			t.Fatalf("fetch %d has session %d; %+v", n, id, status)
+		}
+	}
+	p.sessions.stripes[0].mu.Lock()
+	p.sessions.evictUnused(s.broker.Now(), 1) // deadlocks if it searches again
+	p.sessions.stripes[0].mu.Unlock()
+	p.sessions.evictUnused(s.broker.Now()+2*fetchsession.EvictionMillisDefault, 3)
+	if status := p.FetchSessions(); status.Sessions != unused-3 {
+		t.Errorf("after the new sessions went unused: %+v", status)
+	}
+}

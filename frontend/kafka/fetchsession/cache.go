@@ -132,11 +132,11 @@ func (c *Cache) Create(nowMillis int64, candidate int32, byID bool, wishes []Wis
 // EvictionMillis goes, the one unused for longest first; else the one with the fewest partitions,
 // if it is older than that and not larger than the new one.
 func (c *Cache) evict(nowMillis int64, size int) bool {
-	var stale, smallest *Session
+	if evicted, _ := c.EvictUnused(nowMillis); evicted {
+		return true
+	}
+	var smallest *Session
 	for _, s := range c.sessions {
-		if stale == nil || s.used < stale.used || s.used == stale.used && s.ID < stale.ID {
-			stale = s
-		}
 		if s.used-s.created <= c.options.EvictionMillis {
 			continue
 		}
@@ -144,16 +144,30 @@ func (c *Cache) evict(nowMillis int64, size int) bool {
 			smallest = s
 		}
 	}
-	switch {
-	case stale != nil && nowMillis-stale.used > c.options.EvictionMillis:
-		c.remove(stale)
-	case smallest != nil && smallest.Len() < size:
-		c.remove(smallest)
-	default:
+	if smallest == nil || smallest.Len() >= size {
 		return false
 	}
+	c.remove(smallest)
 	c.evictions++
 	return true
+}
+
+// EvictUnused evicts the least recently used session if it has been unused for more than EvictionMillis. Otherwise it
+// returns the time up to which no session will have been.
+func (c *Cache) EvictUnused(nowMillis int64) (evicted bool, noneUntilMillis int64) {
+	var stale *Session
+	used := nowMillis
+	for _, s := range c.sessions {
+		if stale == nil || s.used < used || s.used == used && s.ID < stale.ID {
+			stale, used = s, s.used
+		}
+	}
+	if stale == nil || nowMillis-used <= c.options.EvictionMillis {
+		return false, used + c.options.EvictionMillis
+	}
+	c.remove(stale)
+	c.evictions++
+	return true, 0
 }
 
 // Begin opens a session for its next request, with what that changes: partitions to be read
