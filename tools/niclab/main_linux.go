@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,7 @@ var (
 	replicas = pflag.IntSlice("replicas", []int{1, 3}, "replication factors, each run on as many brokers")
 	groups   = pflag.IntSlice("groups", []int{0, 1, 4, 16}, "numbers of consumer groups")
 	codecs   = pflag.StringSlice("codecs", []string{"none", "lz4"}, "compression codecs")
+	controls = pflag.StringSlice("congestion", defaultCongestions(), "TCP congestion control algorithms; bbr/reno is BBR on the brokers and Reno on the clients")
 	duration = pflag.Duration("duration", 10*time.Second, "measured time of a run; the warm-up is half as long")
 	rounds   = pflag.Int("rounds", 3, "repetitions of the calibration and of every row")
 )
@@ -51,9 +53,11 @@ func run() error {
 	}
 	var all results
 	for _, count := range *replicas {
-		measured, err := measureCluster(ctx, count)
-		if all = append(all, measured...); err != nil {
-			return errors.Join(err, all.save())
+		for _, control := range *controls {
+			measured, err := measureCluster(ctx, count, congestion(control))
+			if all = append(all, measured...); err != nil {
+				return errors.Join(err, all.save())
+			}
 		}
 	}
 	fmt.Printf("%s\n%s\n", all.table().Markdown(), generatorNote)
@@ -63,6 +67,15 @@ func run() error {
 func prerequisites() (missing error) {
 	if slices.Min(*speeds) <= 0 || slices.Min(*replicas) < 1 || slices.Min(*groups) < 0 || *rounds < 1 {
 		return errors.New("--gbps, --replicas and --rounds must be positive, and --groups not negative")
+	}
+	if len(*controls) == 0 {
+		return errors.New("--congestion needs an algorithm")
+	}
+	for _, control := range *controls {
+		brokers, clients := congestion(control).sides()
+		if err := cmp.Or(netns.CheckCongestion(brokers), netns.CheckCongestion(clients)); err != nil {
+			return err
+		}
 	}
 	if os.Geteuid() != 0 {
 		missing = errors.New("root is required to create network namespaces")

@@ -23,16 +23,21 @@ const (
 
 // experiment is a running cluster on its network.
 type experiment struct {
-	network *netns.Network
-	target  lab.Target
+	network    *netns.Network
+	target     lab.Target
+	congestion congestion
 }
 
-func measureCluster(ctx context.Context, brokers int) (results, error) {
+// measureCluster starts new brokers, because replication links keep the congestion control that they were opened with.
+func measureCluster(ctx context.Context, brokers int, control congestion) (results, error) {
 	network, err := netns.New(brokers)
 	if err != nil {
 		return nil, err
 	}
 	defer network.Close()
+	if err := network.SetCongestion(control.sides()); err != nil {
+		return nil, err
+	}
 	data, err := os.MkdirTemp(*out, "data")
 	if err != nil {
 		return nil, err
@@ -50,7 +55,7 @@ func measureCluster(ctx context.Context, brokers int) (results, error) {
 	if err := cluster.AwaitInSync(ctx); err != nil {
 		return nil, err
 	}
-	e := experiment{network, lab.Target{Brokers: cluster.Brokers()}}
+	e := experiment{network, lab.Target{Brokers: cluster.Brokers()}, control}
 	for _, node := range cluster.Nodes {
 		e.target.PIDs = append(e.target.PIDs, node.PID)
 	}
@@ -66,7 +71,7 @@ func (e experiment) sweep(ctx context.Context) (all results, err error) {
 		}
 	}
 	for round := range *rounds {
-		fmt.Fprintf(os.Stderr, "RF %d, round %d of %d\n", len(e.target.PIDs), round+1, *rounds)
+		fmt.Fprintf(os.Stderr, "RF %d, %s, round %d of %d\n", len(e.target.PIDs), e.congestion, round+1, *rounds)
 		if err := e.calibrate(ctx, calibration); err != nil {
 			return nil, err
 		}
@@ -123,7 +128,7 @@ func (e experiment) measure(ctx context.Context) (all results, err error) {
 				if err != nil {
 					return nil, err
 				}
-				r := result{Gbps: gbps, Rounds: []round{{bits, run}}}
+				r := result{Gbps: gbps, Congestion: e.congestion, Rounds: []round{{bits, run}}}
 				fmt.Fprintf(os.Stderr, "  %s: %.0f MB/s\n", r.name(), r.megabytes(sustained(run)))
 				all = append(all, r)
 			}

@@ -21,7 +21,7 @@ func (r result) megabytes(records float64) float64 {
 
 func (r result) name() string {
 	w := r.workload()
-	return fmt.Sprintf("%g Gbps, RF %d, groups %d, %s", r.Gbps, w.Replicas, w.Groups, w.Compression)
+	return fmt.Sprintf("%g Gbps, RF %d, groups %d, %s, %s", r.Gbps, w.Replicas, w.Groups, w.Compression, r.Congestion)
 }
 
 func (r result) row() []string {

@@ -18,16 +18,17 @@ const (
 
 // result is one configuration, measured and predicted. IperfBits and Measured are medians of the rounds.
 type result struct {
-	Gbps      float64    `json:"gbps"`
-	IperfBits float64    `json:"iperf_bits_per_s"`
-	Measured  float64    `json:"measured_records_per_s"`
-	Predicted float64    `json:"predicted_records_per_s"`
-	Low       float64    `json:"predicted_low_records_per_s"`
-	High      float64    `json:"predicted_high_records_per_s"`
-	Binding   string     `json:"binding_resource"`
-	Observed  string     `json:"observed_limit"`
-	Run       lab.Result `json:"run"` // of the first round
-	Rounds    []round    `json:"rounds"`
+	Gbps       float64    `json:"gbps"`
+	Congestion congestion `json:"tcp_congestion_control"`
+	IperfBits  float64    `json:"iperf_bits_per_s"`
+	Measured   float64    `json:"measured_records_per_s"`
+	Predicted  float64    `json:"predicted_records_per_s"`
+	Low        float64    `json:"predicted_low_records_per_s"`
+	High       float64    `json:"predicted_high_records_per_s"`
+	Binding    string     `json:"binding_resource"`
+	Observed   string     `json:"observed_limit"`
+	Run        lab.Result `json:"run"` // of the first round
+	Rounds     []round    `json:"rounds"`
 }
 
 type results []result

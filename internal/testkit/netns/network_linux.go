@@ -32,7 +32,11 @@ func Isolate(probe string) error {
 	if output, err := check.CombinedOutput(); err != nil {
 		return fmt.Errorf("%w: %s", err, output)
 	}
-	return syscall.Exec(check.Path, append([]string{"unshare", "--net"}, os.Args...), append(os.Environ(), isolatedVariable+"=1"))
+	host, err := os.Readlink(namespacePath)
+	if err != nil {
+		return err
+	}
+	return syscall.Exec(check.Path, append([]string{"unshare", "--net"}, os.Args...), append(os.Environ(), isolatedVariable+"="+host))
 }
 
 // Network is a bridge with hosts numbered from 1.

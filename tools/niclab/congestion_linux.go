@@ -1,0 +1,23 @@
+package main
+
+import (
+	"slices"
+	"strings"
+
+	"ringlog/perf"
+)
+
+// congestion is a TCP congestion control algorithm, or two as BROKERS/CLIENTS.
+type congestion string
+
+func defaultCongestions() []string {
+	return slices.Compact([]string{perf.CurrentEnvironment().Congestion, "reno"})
+}
+
+func (c congestion) sides() (brokers, clients string) {
+	brokers, clients, mixed := strings.Cut(string(c), "/")
+	if !mixed {
+		clients = brokers
+	}
+	return brokers, clients
+}
