@@ -79,7 +79,7 @@ func (app *application) runDrill(ctx context.Context, name string, options drill
 	if options.Cluster.Binary, err = os.Executable(); err != nil {
 		return err
 	}
-	if options.Cluster.Dir, err = makeDrillDirectory(options.Cluster.Dir); err != nil {
+	if options.Cluster.Dir, err = makeClusterDirectory(options.Cluster.Dir, "ringlog-drill-"); err != nil {
 		return fmt.Errorf("creating the cluster's directory; choose another with --data-dir: %w", err)
 	}
 	options.Cluster.Nodes = drill.Replicas
@@ -108,9 +108,8 @@ func (app *application) runDrill(ctx context.Context, name string, options drill
 	return errors.Join(ctx.Err(), os.RemoveAll(options.Cluster.Dir))
 }
 
-// makeDrillDirectory creates a new directory in parent. The container image has no temporary directory.
-func makeDrillDirectory(parent string) (string, error) {
-	const pattern = "ringlog-drill-"
+// makeClusterDirectory creates a new directory in parent. The container image has no temporary directory.
+func makeClusterDirectory(parent, pattern string) (string, error) {
 	dir, err := os.MkdirTemp(parent, pattern)
 	if err != nil && parent == "" {
 		return os.MkdirTemp(".", pattern)

@@ -19,8 +19,8 @@ func newPerf(app *application) *cobra.Command {
 		Use:   "perf",
 		Short: "Benchmark brokers, the storage engine and the disk",
 		Long: `Benchmark a broker or cluster (run, produce, consume, beside), a minimal baseline server (bare), the
-storage engine without the network (commit), or the disk (device). Start with perf run, on an
-otherwise idle machine. docs/benchmarking.md describes the method.
+storage engine without the network (commit), the disk (device), or the effect of more shards (scale).
+Start with perf run, on an otherwise idle machine. docs/benchmarking.md describes the method.
 
 With --json, reports include the parameters, machine, kernel, commit and CPU use.`,
 		Example: `  ringlog perf run bulk --html report.html
@@ -32,7 +32,7 @@ With --json, reports include the parameters, machine, kernel, commit and CPU use
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error { return command.Help() },
 	}
-	command.AddCommand(newPerfRun(app), newPerfCompare(app), newPerfProduce(app), newPerfConsume(app), newPerfBeside(app), newPerfBare(app), newPerfCommit(app), newPerfDevice(app))
+	command.AddCommand(newPerfRun(app), newPerfCompare(app), newPerfScale(app), newPerfProduce(app), newPerfConsume(app), newPerfBeside(app), newPerfBare(app), newPerfCommit(app), newPerfDevice(app))
 	return command
 }
 

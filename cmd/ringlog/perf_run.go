@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"ringlog/internal/bench/chart"
 	"ringlog/internal/bench/lab"
@@ -44,17 +45,36 @@ Flags override the workload's keys; --dry-run prints all keys as a workload file
 
 func (r *perfRun) addFlags(command *cobra.Command) {
 	flags := command.Flags()
-	override := func(name, format, usage string) {
-		flags.Func(name, usage, func(value string) error {
-			r.overrides = append(r.overrides, fmt.Sprintf(format, value))
-			return nil
-		})
-	}
-	override("protocol", "protocol=%s", "client `driver`: "+strings.Join(lab.Protocols(), ", "))
+	overrideFlag(flags, &r.overrides, "protocol", "protocol=%s", "client `driver`: "+strings.Join(lab.Protocols(), ", "))
 	flags.StringSliceVar(&r.target.NativeBrokers, "native-addr", nil, nativeAddrUsage)
+	overrideFlag(flags, &r.overrides, "rate", "rates=%s", "offered `records` per second, or a comma-separated list; 0 is unlimited")
+	workloadFlags(flags, &r.overrides)
+	flags.IntVar(&r.rounds, "rounds", 1, "`number` of runs of each workload; perf compare needs 3")
+	flags.StringVar(&r.target.Label, "label", "", "`name` of the system in reports (default: the broker addresses)")
+	flags.IntSliceVar(&r.target.PIDs, "server-pid", nil, "process `ids` of local brokers, to report their CPU, memory, disk and network use")
+	reportFlags(flags, &r.jsonPath, &r.htmlPath)
+	flags.BoolVar(&r.list, "list", false, "list the built-in workloads")
+	flags.BoolVar(&r.dryRun, "dry-run", false, "validate and print the workloads without running them")
+}
+
+func reportFlags(flags *pflag.FlagSet, jsonPath, htmlPath *string) {
+	flags.StringVar(jsonPath, "out", "", "write the JSON report to `file`")
+	flags.StringVar(htmlPath, "html", "", "write a self-contained HTML report to `file`")
+}
+
+// overrideFlag adds a flag whose value becomes an override for lab.Load.
+func overrideFlag(flags *pflag.FlagSet, overrides *[]string, name, format, usage string) {
+	flags.Func(name, usage, func(value string) error {
+		*overrides = append(*overrides, fmt.Sprintf(format, value))
+		return nil
+	})
+}
+
+// workloadFlags adds the overrides that perf run and perf scale have in common.
+func workloadFlags(flags *pflag.FlagSet, overrides *[]string) {
+	override := func(name, format, usage string) { overrideFlag(flags, overrides, name, format, usage) }
 	override("duration", "duration=%s", "measured `duration` of each run")
 	override("warm-up", "warm_up=%s", "unmeasured `duration` before each run")
-	override("rate", "rates=%s", "offered `records` per second, or a comma-separated list; 0 is unlimited")
 	override("record-bytes", "record_bytes=%s", "size of a record's value, in `bytes`")
 	override("batch-bytes", "batch_bytes=%s", "largest batch before compression, in `bytes`")
 	override("partitions", "partitions=%s", "`number` of partitions")
@@ -62,13 +82,6 @@ func (r *perfRun) addFlags(command *cobra.Command) {
 	override("groups", "groups=%s", "`number` of consumer groups")
 	override("durability", "durability=%s", durabilityUsage)
 	override("set", "%s", "override any workload key, as `key=value` (repeatable)")
-	flags.IntVar(&r.rounds, "rounds", 1, "`number` of runs of each workload; perf compare needs 3")
-	flags.StringVar(&r.target.Label, "label", "", "`name` of the system in reports (default: the broker addresses)")
-	flags.IntSliceVar(&r.target.PIDs, "server-pid", nil, "process `ids` of local brokers, to report their CPU, memory, disk and network use")
-	flags.StringVar(&r.jsonPath, "out", "", "write the JSON report to `file`")
-	flags.StringVar(&r.htmlPath, "html", "", "write a self-contained HTML report to `file`")
-	flags.BoolVar(&r.list, "list", false, "list the built-in workloads")
-	flags.BoolVar(&r.dryRun, "dry-run", false, "validate and print the workloads without running them")
 }
 
 func (r *perfRun) execute(ctx context.Context, names []string) error {

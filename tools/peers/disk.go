@@ -4,12 +4,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"os"
-	"strings"
 	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/bench/pacer"
@@ -52,24 +48,10 @@ func checkSpace(dir string, w lab.Workload) error {
 func awaitIdleDevice(ctx context.Context, dir string) bool {
 	const window = 500 * time.Millisecond
 	for range 60 {
-		before := busyTime(dir)
-		if pacer.Sleep(ctx, window) != nil || busyTime(dir)-before < window/20 {
+		before := lab.DeviceBusyTime(dir)
+		if pacer.Sleep(ctx, window) != nil || lab.DeviceBusyTime(dir)-before < window/20 {
 			return true
 		}
 	}
 	return false
-}
-
-// busyTime is how long the device under dir has had requests in flight, or 0 if that is unknown.
-func busyTime(dir string) time.Duration {
-	const ioTicksField = 9
-	var stat unix.Stat_t
-	_ = unix.Stat(dir, &stat)
-	text, _ := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/stat", unix.Major(uint64(stat.Dev)), unix.Minor(uint64(stat.Dev))))
-	fields := strings.Fields(string(text))
-	if len(fields) <= ioTicksField {
-		return 0
-	}
-	busy, _ := time.ParseDuration(fields[ioTicksField] + "ms")
-	return busy
 }

@@ -54,6 +54,8 @@ type Target struct {
 	DataDir string
 	// Driver, if set, replaces the driver of the workload's protocol.
 	Driver Driver
+	// Observe, if set, is called when the measured period begins, with its length. The run waits for it, and fails with it.
+	Observe func(ctx context.Context, period time.Duration) error
 }
 
 // Job is the input of one driver call. It implements perf.Observer.

@@ -63,13 +63,13 @@ var (
 	p99        = metric{"p99 ms", lower, func(r Result) float64 { return millis(r.Produce.Latency).p99 }}
 	endToEnd   = metric{"end-to-end p99 ms", lower, func(r Result) float64 { return millis(r.Consume.Latency).p99 }}
 	efficiency = metric{"MB per broker CPU second", higher, func(r Result) float64 {
-		return float64(r.Primary(r.Workload).Bytes) / 1e6 / r.brokerTotal().CPUSeconds
+		return float64(r.Primary(r.Workload).Bytes) / 1e6 / r.BrokerTotal().CPUSeconds
 	}}
 	deliveryCost = metric{"broker CPU seconds per delivered GB", lower, func(r Result) float64 {
-		return r.ofBrokers(r.brokerTotal().CPUSeconds / (float64(r.Consume.Bytes) / 1e9))
+		return r.ofBrokers(r.BrokerTotal().CPUSeconds / (float64(r.Consume.Bytes) / 1e9))
 	}}
-	brokerCPU = metric{"broker CPU cores", neutral, func(r Result) float64 { return r.ofBrokers(r.brokerTotal().CPUSeconds / r.Seconds) }}
-	brokerRSS = metric{"broker RSS MB", neutral, func(r Result) float64 { return r.ofBrokers(float64(r.brokerTotal().RSSBytes) / 1e6) }}
+	brokerCPU = metric{"broker CPU cores", neutral, func(r Result) float64 { return r.ofBrokers(r.BrokerTotal().CPUSeconds / r.Seconds) }}
+	brokerRSS = metric{"broker RSS MB", neutral, func(r Result) float64 { return r.ofBrokers(float64(r.BrokerTotal().RSSBytes) / 1e6) }}
 	lateness  = metric{"generator lateness p99 ms", neutral, func(r Result) float64 { return millis(r.Lateness).p99 }}
 
 	headlineMetrics = []metric{throughput, p50, p99, endToEnd, lateness, efficiency, deliveryCost, brokerRSS}
@@ -85,8 +85,8 @@ var (
 		{"scanned MB/s", neutral, func(r Result) float64 { return measured(r.Scan.MBPerSecond) }},
 		efficiency, deliveryCost, brokerCPU, brokerRSS,
 		{"writes to recycled blocks, %", neutral, func(r Result) float64 { return measured(100 * r.RecycledShare) }},
-		{"disk write MB/s", neutral, func(r Result) float64 { return r.ofBrokers(r.megabytesPerSecond(r.brokerTotal().DiskWriteBytes)) }},
-		{"disk read MB/s", neutral, func(r Result) float64 { return r.ofBrokers(r.megabytesPerSecond(r.brokerTotal().DiskReadBytes)) }},
+		{"disk write MB/s", neutral, func(r Result) float64 { return r.ofBrokers(r.megabytesPerSecond(r.BrokerTotal().DiskWriteBytes)) }},
+		{"disk read MB/s", neutral, func(r Result) float64 { return r.ofBrokers(r.megabytesPerSecond(r.BrokerTotal().DiskReadBytes)) }},
 		{"dirty page cache at the end, MB", neutral, func(r Result) float64 { return r.ofBrokers(measured(float64(r.DirtyBytes) / 1e6)) }},
 		{"records deleted by retention", neutral, func(r Result) float64 { return measured(float64(r.DeletedRecords)) }},
 		{"network MB/s", neutral, func(r Result) float64 { return measured(r.megabytesPerSecond(r.networkBytes())) }},

@@ -88,8 +88,8 @@ func (s Sample) Primary(w Workload) Flow {
 	return s.Produce
 }
 
-// brokerTotal sums the brokers' use, except for the network, which they may share.
-func (s Sample) brokerTotal() (sum Usage) {
+// BrokerTotal sums the brokers' use, except for the network, which they may share.
+func (s Sample) BrokerTotal() (sum Usage) {
 	for _, u := range s.Brokers {
 		sum.CPUSeconds += u.CPUSeconds
 		sum.RSSBytes += u.RSSBytes

@@ -105,7 +105,10 @@ func (r *run) execute(ctx context.Context) error {
 		return context.Cause(ctx)
 	}
 	r.measure(ctx, "warm-up", r.job.WarmUp.Duration)
+	var observer sync.WaitGroup
+	observer.Go(func() { r.observe(ctx) })
 	r.measure(ctx, "measuring", r.job.Duration.Duration)
+	observer.Wait()
 	finish()
 	if r.job.Groups > 0 {
 		_ = pacer.Sleep(ctx, coolDown) // the cause is returned below
@@ -115,6 +118,15 @@ func (r *run) execute(ctx context.Context) error {
 	r.findLongestStall(ctx)
 	r.classifyBlocks()
 	return context.Cause(ctx)
+}
+
+func (r *run) observe(ctx context.Context) {
+	if r.job.Observe == nil {
+		return
+	}
+	if err := r.job.Observe(ctx, r.job.Duration.Duration); err != nil {
+		r.fail(err)
+	}
 }
 
 // checkRetention warns if a run that is long enough to publish never reached the steady state of deleting records.
@@ -241,7 +253,7 @@ func (r *run) measure(ctx context.Context, phase string, duration time.Duration)
 	for _, broker := range brokers {
 		result.Brokers = append(result.Brokers, broker.total())
 	}
-	result.OtherCPUSeconds = max(0, machine.Stop().Foreign/100*result.Seconds-result.brokerTotal().CPUSeconds)
+	result.OtherCPUSeconds = max(0, machine.Stop().Foreign/100*result.Seconds-result.BrokerTotal().CPUSeconds)
 }
 
 func (r *run) sample(seconds float64, generator *process, brokers []*process) Sample {

@@ -83,6 +83,14 @@ func (runs Runs) values(m metric) (values []float64) {
 
 func median(sorted []float64) float64 { return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2 }
 
+// Median returns the median of values, or 0 if there are none.
+func Median(values []float64) float64 {
+	if len(values) == 0 {
+		return 0
+	}
+	return median(slices.Sorted(slices.Values(values)))
+}
+
 // Spread formats values as "median [min..max]".
 func Spread(values []float64) string { return spread(slices.Sorted(slices.Values(values))) }
 

@@ -76,7 +76,7 @@ var arrows = []arrow{
 	{"internal/admin/salvageadmin", []string{"record"}, "admin tools reach a cluster through the Kafka protocol, as any client would"},
 	{"internal/admin/skew", nil, "skew is judged from the figures and keys that it is given"},
 	{"internal/admin/...", []string{"meta"}, "admin tools reach a cluster through the Kafka protocol, as any client would"},
-	{"internal/bench/...", []string{"internal/admin/stalladmin", "perf", "client", "record", "meta"}, "benchmarks use a broker as a client does"},
+	{"internal/bench/...", []string{"internal/admin/stalladmin", "internal/drill/devcluster", "perf", "client", "record", "meta"}, "benchmarks use a broker as a client does"},
 	{"internal/drill/...", []string{"client", "internal/cluster/peer", "internal/security/devcert"}, "drills reach a cluster through its clients only"},
 	{"internal/testkit/simengine", append([]string{"engine/..."}, leaves...), "it sets up an engine; the layers above belong to its callers"},
 	{"internal/testkit/...", []string{"internal/drill/devcluster"}, "test helpers run the binary and do not link the broker"},
