@@ -145,7 +145,7 @@ type need struct {
 
 // Needs compares the resources of one plan.
 func (p *planner) Needs(plan *sizing.Plan) (needs []need) {
-	labels := map[string]string{"for_network": "Network", "for_disk": "Disk writes", "for_storage": "Storage", "for_cpu": "CPU"}
+	labels := map[string]string{"for_network": "Network", "for_disk": "Disk writes", "for_storage": "Storage", "for_serial": "Serial stage", "for_cpu": "CPU"}
 	for _, f := range plan.Sections[0].Figures {
 		if labels[f.Name] != "" && orElse(f.Value, 0) > 0 {
 			needs = append(needs, need{labels[f.Name], *f.Value / plan.Brokers})

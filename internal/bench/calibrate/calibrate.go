@@ -7,18 +7,21 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"ringlog/internal/base/textfile"
 	"ringlog/internal/bench/lab"
+	"ringlog/internal/bench/scale"
 	"ringlog/internal/bench/sizing"
 	"ringlog/perf"
 )
 
-// FromReports calibrates from the JSON reports of ringlog perf run, produce, device and bare.
+// FromReports calibrates from the JSON reports of ringlog perf run, scale, produce, device and bare.
 func FromReports(paths []string) ([]sizing.Assignment, error) {
 	var runs lab.Runs
 	var speeds []diskRun
 	var source string
+	var sweeps sweeps
 	for _, path := range paths {
 		text, err := textfile.Read(path, 1<<30)
 		if err != nil {
@@ -34,12 +37,18 @@ func FromReports(paths []string) ([]sizing.Assignment, error) {
 			return nil, fmt.Errorf("%s is not a JSON report of ringlog perf: %w", path, err)
 		case report.Kind == "run" && len(report.Runs) > 0:
 			runs = append(runs, report.Runs...)
+		case report.Kind == scale.Kind:
+			fastest, err := sweeps.add(text)
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", path, err)
+			}
+			runs = append(runs, fastest...)
 		case report.Kind == "produce":
 			runs = append(runs, report.Parameters.result(report.Report))
 		case report.Kind == "device", report.Kind == "bare":
 			speeds, source = append(speeds, diskRun{written: report.MBPerSecond * 1e6}), path
 		default:
-			return nil, fmt.Errorf("%s has no result of ringlog perf run, produce, device or bare", path)
+			return nil, fmt.Errorf("%s has no result of ringlog perf run, scale, produce, device or bare", path)
 		}
 	}
 	var device []sizing.Assignment
@@ -51,7 +60,7 @@ func FromReports(paths []string) ([]sizing.Assignment, error) {
 		return device, nil
 	}
 	measured, err := FromRuns(runs)
-	return append(measured, device...), err
+	return slices.Concat(measured, sweeps.inputs(), device), err
 }
 
 type produceParameters struct {

@@ -78,6 +78,10 @@ var Fields = []Field{
 	{"cpu_produce", Seconds, "0", 0, 1e6, "broker CPU time per GB produced"},
 	{"cpu_replicate", Seconds, "0", 0, 1e6, "broker CPU time per GB copied to a follower"},
 	{"cpu_consume", Seconds, "0", 0, 1e6, "broker CPU time per GB consumed"},
+	{"cpu_serial", Seconds, "0", 0, 1e6, "CPU time of the largest serial stage per GB that a broker stores"},
+	{"measured_cores", Number, "0", 0, 1e5, "most cores that a broker kept busy in perf scale; 0 is not measured"},
+	{"measured_replicas", Count, "0", 0, 100, "replication factor in perf scale"},
+	{"measured_groups", Number, "0", 0, 1e6, "consumer groups in perf scale"},
 	{"disk_spread", Fraction, "0", 0, SpreadMax, "uncertainty of the disk throughput, in both directions"},
 	{"cpu_spread", Fraction, "0", 0, SpreadMax, "uncertainty of the CPU costs, in both directions"},
 

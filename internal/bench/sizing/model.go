@@ -33,7 +33,7 @@ var sectionTitles = [...]string{"Brokers", "Storage", "Network at peak", "Cross-
 // resources are the limits on the broker count, each with the figure that
 // holds the count it needs. The first of equals binds.
 var resources = []struct{ name, figure string }{
-	{"network", "for_network"}, {"storage", "for_storage"}, {"disk throughput", "for_disk"}, {"CPU", "for_cpu"},
+	{"network", "for_network"}, {"storage", "for_storage"}, {"disk throughput", "for_disk"}, {"CPU", "for_cpu"}, {"serial stage", "for_serial"},
 }
 
 var model = []definition{
@@ -64,15 +64,17 @@ var model = []definition{
 	{fleet, "for_network", "Needed for network, with headroom", Number, "link_load / link_usable * (1 + headroom)"},
 	{fleet, "for_disk", "Needed for disk writes, with headroom", Number, "disk_load / (disks * disk_throughput * utilization) * (1 + headroom)"},
 	{fleet, "for_cpu", "Needed for CPU, with headroom", Number, "busy_cores / (cores * utilization) * (1 + headroom)"},
+	{fleet, "for_serial", "Needed for serial work, with headroom", Number, "ingress * cpu_serial / 1e9 / utilization * (1 + headroom)"},
 	{fleet, "for_storage", "Needed for storage", Number, "when(disk_usable, stored / disk_usable, 0)"},
-	{fleet, "minimum", "Minimum, without headroom", Count, "ceil(max(max(for_network, for_disk, for_cpu) / (1 + headroom), for_storage, replicas))"},
-	{fleet, "recommended", "Recommended", Count, "roundup(max(for_network, for_disk, for_cpu, for_storage, replicas), zones)"},
+	{fleet, "minimum", "Minimum, without headroom", Count, "ceil(max(max(for_network, for_disk, for_cpu, for_serial) / (1 + headroom), for_storage, replicas))"},
+	{fleet, "recommended", "Recommended", Count, "roundup(max(for_network, for_disk, for_cpu, for_serial, for_storage, replicas), zones)"},
 	{fleet, "brokers", "Used for the figures below", Count, "when(broker_count, broker_count, recommended)"},
 	{fleet, "per_zone", "Per zone", Number, "brokers / zones"},
 	{fleet, "link_use", "Link use at peak", Fraction, "link_load / brokers / link"},
 	{fleet, "disk_use", "Disk throughput use at peak", Fraction, "disk_load / brokers / (disks * disk_throughput)"},
 	{fleet, "cpu_use", "CPU use at peak", Fraction, "busy_cores / brokers / cores"},
-	{fleet, "max_rate", "Records at saturation", PerSecond, "peak_rate / max(link_use, disk_use, cpu_use)"},
+	{fleet, "serial_use", "Serial stage's use of one core at peak", Fraction, "ingress * cpu_serial / 1e9 / brokers"},
+	{fleet, "max_rate", "Records at saturation", PerSecond, "peak_rate / max(link_use, disk_use, cpu_use, serial_use)"},
 
 	{storage, "broker_stored", "Stored per broker", Bytes, "stored / brokers"},
 	{storage, "broker_capacity", "Disk capacity needed per broker", Bytes, "broker_stored / disk_fill"},
@@ -131,7 +133,7 @@ var model = []definition{
 
 	{tiering, "tiered_egress", "Out: total, with uploads", ByteRate, "replication + consume_out + peak_uploads * ingest"},
 	{tiering, "tiered_network", "Brokers needed for network", Number, "when(full_duplex, max(ingress, tiered_egress), ingress + tiered_egress) / link_usable * (1 + headroom)"},
-	{tiering, "tiered_brokers", "Brokers", Count, "roundup(max(tiered_network, for_disk, for_cpu, when(disk_usable, tiered_local / disk_usable, 0), replicas), zones)"},
+	{tiering, "tiered_brokers", "Brokers", Count, "roundup(max(tiered_network, for_disk, for_cpu, for_serial, when(disk_usable, tiered_local / disk_usable, 0), replicas), zones)"},
 	{tiering, "tiered_broker_stored", "Stored per broker", Bytes, "tiered_local / tiered_brokers"},
 
 	{cost, "cost_brokers", "Brokers per year", Dollars, "brokers * broker_price * 24 * 365"},

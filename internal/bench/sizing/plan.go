@@ -172,5 +172,5 @@ func warnings(v map[string]float64) []string {
 			found = append(found, w.text)
 		}
 	}
-	return found
+	return append(found, extrapolations(v)...)
 }

@@ -1,0 +1,44 @@
+package calibrate
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"ringlog/internal/bench/lab"
+	"ringlog/internal/bench/scale"
+	"ringlog/internal/bench/sizing"
+)
+
+// sweeps holds the largest values in the reports of ringlog perf scale.
+type sweeps struct{ serial, cores, replicas, groups float64 }
+
+// add reads a report and returns the runs of its fastest shard count.
+func (s *sweeps) add(text []byte) (lab.Runs, error) {
+	var report scale.Report
+	switch err := json.Unmarshal(text, &report); {
+	case err != nil:
+		return nil, err
+	case report.Error != "":
+		return nil, fmt.Errorf("the sweep is incomplete: %s", report.Error)
+	case report.Serial == nil || len(report.Points) == 0:
+		return nil, errors.New("the sweep has too few CPU samples for a serial cost: repeat it with a longer --duration")
+	}
+	runs := slices.MaxFunc(report.Points, func(a, b scale.Point) int { return cmp.Compare(a.MBPerSecond, b.MBPerSecond) }).Runs()
+	var cores []float64
+	for _, run := range runs {
+		s.replicas, s.groups = max(s.replicas, float64(run.Workload.Replicas)), max(s.groups, float64(run.Workload.Groups))
+		cores = append(cores, run.BrokerTotal().CPUSeconds/run.Seconds/float64(run.Workload.Replicas))
+	}
+	s.serial, s.cores = max(s.serial, report.Serial.SecondsPerGB), max(s.cores, lab.Median(cores))
+	return runs, nil
+}
+
+func (s *sweeps) inputs() []sizing.Assignment {
+	if *s == (sweeps{}) {
+		return nil
+	}
+	return sizing.Assign("measured", map[string]float64{"cpu_serial": s.serial, "measured_cores": s.cores, "measured_replicas": s.replicas, "measured_groups": s.groups})
+}

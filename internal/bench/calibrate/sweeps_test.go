@@ -1,0 +1,42 @@
+package calibrate
+
+import (
+	"path/filepath"
+	"testing"
+
+	"ringlog/internal/bench/lab"
+	"ringlog/internal/bench/scale"
+	"ringlog/internal/bench/sizing"
+)
+
+func TestSweepGivesTheSerialCost(t *testing.T) {
+	read := func(serial *scale.Serial, failure string) ([]sizing.Assignment, error) {
+		run := lab.Result{Workload: lab.Workload{Replicas: 1}, Sample: lab.Sample{Seconds: 2, Brokers: []lab.Usage{{CPUSeconds: 6}},
+			Produce: lab.Flow{Totals: lab.Totals{Records: 1e6, Bytes: 1e9, BatchBytes: 1e9}}}}
+		report := scale.Report{Kind: scale.Kind, Serial: serial, Error: failure, Points: []scale.Point{{}, {MBPerSecond: 500, Trials: []scale.Trial{{Run: run}}}, {}}}
+		path := filepath.Join(t.TempDir(), "scale.json")
+		if err := lab.Save(path, report.WriteJSON); err != nil {
+			t.Fatal(err)
+		}
+		return FromReports([]string{path})
+	}
+	measured, err := read(&scale.Serial{SecondsPerGB: 0.25}, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	plans, err := sizing.Evaluate(measured...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]float64{"cpu_serial": 0.25, "measured_cores": 3, "measured_replicas": 1, "cpu_consume": 6} {
+		if got := plans[0].Inputs[name].Value; got != want {
+			t.Errorf("%s = %g, want %g", name, got, want)
+		}
+	}
+	if _, err := read(nil, ""); err == nil {
+		t.Error("an unmeasured serial cost was accepted")
+	}
+	if _, err := read(&scale.Serial{}, "interrupted"); err == nil {
+		t.Error("an incomplete sweep was accepted")
+	}
+}
