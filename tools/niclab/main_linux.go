@@ -60,7 +60,7 @@ func run() error {
 			}
 		}
 	}
-	fmt.Printf("%s\n%s\n", all.table().Markdown(), generatorNote)
+	fmt.Printf("%s\n%s\n%s\n", all.table().Markdown(), all.tcpTable().Markdown(), generatorNote)
 	return all.save()
 }
 
@@ -81,7 +81,7 @@ func prerequisites() (missing error) {
 		missing = errors.New("root is required to create network namespaces")
 	}
 	for tool, source := range map[string]string{"ip": "package iproute2", "tc": "package iproute2", "iperf3": "package iperf3",
-		"unshare": "package util-linux", "nsenter": "package util-linux", *binary: "make build"} {
+		"ss": "package iproute2", "nstat": "package iproute2", "unshare": "package util-linux", "nsenter": "package util-linux", *binary: "make build"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			missing = errors.Join(missing, fmt.Errorf("%s is missing (%s)", tool, source))
 		}

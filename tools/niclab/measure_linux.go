@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"syscall"
+	"time"
 
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/drill/devcluster"
@@ -124,17 +125,34 @@ func (e experiment) measure(ctx context.Context) (all results, err error) {
 		}
 		for _, codec := range *codecs {
 			for _, readers := range *groups {
-				run, err := saturate(func(rate float64) (lab.Result, error) { return e.run(ctx, load{gbps, codec, readers, rate}) })
+				run, tcp, err := e.search(ctx, load{gbps: gbps, codec: codec, groups: readers})
 				if err != nil {
 					return nil, err
 				}
-				r := result{Gbps: gbps, Congestion: e.congestion, Rounds: []round{{bits, run}}}
+				r := result{Gbps: gbps, Congestion: e.congestion, Rounds: []round{{bits, run, tcp}}}
 				fmt.Fprintf(os.Stderr, "  %s: %.0f MB/s\n", r.name(), r.megabytes(sustained(run)))
 				all = append(all, r)
 			}
 		}
 	}
 	return all, nil
+}
+
+// search returns the best run of a load and its TCP statistics.
+func (e experiment) search(ctx context.Context, l load) (lab.Result, []tcpStats, error) {
+	var latest []tcpStats
+	e.target.Observe = func(ctx context.Context, period time.Duration) (err error) {
+		latest, err = e.observeTCP(ctx, period)
+		return err
+	}
+	byStart := map[time.Time][]tcpStats{}
+	best, err := saturate(func(rate float64) (lab.Result, error) {
+		l.rate = rate
+		run, err := e.run(ctx, l)
+		byStart[run.Started] = latest
+		return run, err
+	})
+	return best, byStart[best.Started], err
 }
 
 // saturate searches for the highest rate at which consumers keep up; it never sees the prediction. Unthrottled

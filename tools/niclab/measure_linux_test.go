@@ -25,9 +25,9 @@ func TestObservedLimit(t *testing.T) {
 		"network":         {Network: map[string]lab.Traffic{"eth0": {TxBytes: 97}}, DiskWriteBytes: 100},
 		"CPU":             {CPUSeconds: 1e6},
 		"disk throughput": {DiskWriteBytes: 90},
-		"load generator":  {Network: map[string]lab.Traffic{"eth0": {TxBytes: 77}}, DiskWriteBytes: 60},
+		"cannot tell":     {Network: map[string]lab.Traffic{"eth0": {TxBytes: 77}}, DiskWriteBytes: 60},
 	} {
-		r := result{Rounds: []round{{800, lab.Result{Sample: lab.Sample{Seconds: 1, Brokers: []lab.Usage{broker}}}}}}
+		r := result{Rounds: []round{{IperfBits: 800, Run: lab.Result{Sample: lab.Sample{Seconds: 1, Brokers: []lab.Usage{broker}}}}}}
 		if got := r.limit(100); got != want {
 			t.Errorf("limit %q, want %q", got, want)
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 const generatorNote = "The load generator shares the cores with the brokers and keeps at most 24 MiB in flight. " +
-	"A row names it as the limit when neither a link, the cores nor the disk was busy."
+	"If neither a link, the cores nor the disk was busy, the lab cannot tell the limit: see the TCP table."
 
 func (r result) megabytes(records float64) float64 {
 	return records * float64(r.workload().RecordBytes) / 1e6
@@ -57,7 +57,7 @@ func (all results) save() error {
 	if len(all) == 0 {
 		return nil
 	}
-	page := chart.Page{Title: "NIC lab", Sections: []chart.Section{{Text: []string{generatorNote}, Tables: []chart.Table{all.table()}, Charts: []chart.Chart{all.plot()}}}}
+	page := chart.Page{Title: "NIC lab", Sections: []chart.Section{{Text: []string{generatorNote}, Tables: []chart.Table{all.table(), all.tcpTable()}, Charts: []chart.Chart{all.plot()}}}}
 	return errors.Join(lab.Save(filepath.Join(*out, "report.html"), page.WriteHTML),
 		os.WriteFile(filepath.Join(*out, "report.md"), []byte(all.table().Markdown()), 0o644),
 		lab.Save(filepath.Join(*out, "results.json"), func(w io.Writer) error { return json.NewEncoder(w).Encode(all) }))

@@ -37,6 +37,7 @@ type results []result
 type round struct {
 	IperfBits float64    `json:"iperf_bits_per_s"`
 	Run       lab.Result `json:"run"`
+	TCP       []tcpStats `json:"tcp"`
 }
 
 // linkUse is the traffic of the busiest link and direction, as a share of what iperf3 achieved.
@@ -77,8 +78,7 @@ func (r result) each(value func(round) float64) (values []float64) {
 }
 
 func (r result) median(value func(round) float64) float64 {
-	sorted := slices.Sorted(slices.Values(r.each(value)))
-	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
+	return lab.Median(r.each(value))
 }
 
 // predict compares the rounds with the plan for a calibration. Brokers, clients and the kernel share
@@ -128,5 +128,5 @@ func (r result) limit(diskBytesPerSecond float64) string {
 	case r.median(round.diskRate) >= diskBusy*diskBytesPerSecond:
 		return "disk throughput"
 	}
-	return "load generator"
+	return "cannot tell"
 }
