@@ -6,10 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/signal"
 	"runtime"
+	"syscall"
 
 	"github.com/spf13/cobra"
 
+	"ringlog/doctor/gather"
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/bench/scale"
 )
@@ -49,10 +52,14 @@ Each shard count takes about 30 s per round: two runs of 10 s, each after a warm
 }
 
 func (s *perfScale) execute(ctx context.Context, names []string) error {
+	s.options.CPUQuota = gather.Facts(ctx, gather.Options{}).Processor.Quota
 	if s.options.Shards == nil {
-		s.options.Shards = scale.DefaultShards(runtime.GOMAXPROCS(0))
+		s.options.Shards = scale.DefaultShards(int(scale.UsableCores(s.options.CPUQuota)))
 	}
-	if err := cmp.Or(s.options.Prepare(append(names, "bulk")[0], s.overrides), checkNodeSettings(s.options.Settings)); err != nil {
+	if err := s.options.Prepare(append(names, "bulk")[0], s.overrides); err != nil {
+		return usageErrorf("%w", err)
+	}
+	if err := cmp.Or(checkSweepSettings(s.options.Settings, s.options.Workload.Replicas), checkNodeSettings(s.options.Settings)); err != nil {
 		return usageErrorf("%w", err)
 	}
 	if err := checkReportPaths(names, s.jsonPath, s.htmlPath); err != nil {
@@ -85,8 +92,18 @@ func (s *perfScale) sweep(ctx context.Context) (report scale.Report, err error) 
 	if runtime.GOOS != "linux" {
 		return report, errors.New("perf scale needs Linux: it reads CPU and disk use from /proc")
 	}
+	// SIGPIPE would end the process before the cleanup. Sockets raise it too, so the failed write cancels, not the signal.
+	brokenPipe := make(chan os.Signal, 1)
+	signal.Notify(brokenPipe, syscall.SIGPIPE)
+	defer signal.Stop(brokenPipe)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
 	options := s.options
-	options.Progress = func(status string) { fmt.Fprintln(s.errorOutput, status) }
+	options.Progress = func(status string) {
+		if _, err := fmt.Fprintln(s.errorOutput, status); errors.Is(err, syscall.EPIPE) {
+			cancel(err)
+		}
+	}
 	if options.Binary, err = os.Executable(); err != nil {
 		return report, err
 	}

@@ -1,6 +1,7 @@
 package scale
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"runtime"
@@ -32,12 +33,22 @@ type Limit struct {
 	Evidence string `json:"evidence"`
 }
 
-// machine has all cores, of which CPU affinity and quota leave the usable ones.
-type machine struct{ usable, all int }
+// IsDisk reports whether a block device was the limit, which it never is on tmpfs.
+func (l Limit) IsDisk() bool { return l.Stage == limitDisk }
 
-func currentMachine() machine {
+// machine has all cores, of which CPU affinity and quota leave the usable ones.
+type machine struct{ usable, all float64 }
+
+// UsableCores applies a cgroup quota, or 0 for none. GOMAXPROCS would not do: it limits only one
+// process, and rounds the quota up to at least 2.
+func UsableCores(quota float64) float64 {
+	cores := float64(runtime.NumCPU())
+	return min(cores, cmp.Or(quota, cores))
+}
+
+func currentMachine(quota float64) machine {
 	stat, _ := os.ReadFile("/proc/stat")
-	return machine{runtime.GOMAXPROCS(0), max(runtime.NumCPU(), strings.Count(string(stat), "\ncpu"))}
+	return machine{UsableCores(quota), float64(max(runtime.NumCPU(), strings.Count(string(stat), "\ncpu")))}
 }
 
 func (t Trial) brokerCores() float64    { return ratio(t.Run.BrokerTotal().CPUSeconds, t.Run.Seconds) }
@@ -69,8 +80,8 @@ func (t Trial) limit(m machine, stages []Stage, diskRateBest float64) Limit {
 	stage, use := largest(goroutines)
 	locker, waited := largest(locks)
 	brokers, generator, others := t.brokerCores(), t.generatorCores(), t.otherCores()
-	full := brokers+generator >= cpuSaturated*float64(m.usable) || brokers+generator+others >= cpuSaturated*float64(m.all)
-	cpu := fmt.Sprintf("of %d cores, brokers used %.2f, the generator %.2f and other processes %.2f", m.usable, brokers, generator, others)
+	full := brokers+generator >= cpuSaturated*m.usable || brokers+generator+others >= cpuSaturated*m.all
+	cpu := fmt.Sprintf("of %g cores, brokers used %.2f, the generator %.2f and other processes %.2f", m.usable, brokers, generator, others)
 	goroutine := fmt.Sprintf("the busiest goroutine (%s) used %.0f %% of a core", stage, 100*use)
 	disk := fmt.Sprintf("the device was busy %.0f %% of the time at %.0f MB/s", 100*t.DiskBusy, t.diskRate())
 	switch {
@@ -80,7 +91,7 @@ func (t Trial) limit(m machine, stages []Stage, diskRateBest float64) Limit {
 		return Limit{limitGenerator, "the brokers sustained the offered rate"}
 	case use >= cpuSaturated:
 		return Limit{limitOf(findStage(stages, stage)), goroutine}
-	case others > float64(m.all)/4:
+	case others > m.all/4:
 		return Limit{limitUnknown, "the machine was not idle: " + cpu}
 	case full && generator > brokers, generator >= cpuSaturated*float64(w.Producers+(w.Groups+w.Scanners)*w.Consumers):
 		return Limit{limitGenerator, cpu}

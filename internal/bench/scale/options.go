@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/drill/devcluster"
@@ -26,6 +25,7 @@ type Options struct {
 	Shards    []int
 	Rounds    int
 	Settings  []string // name=value, for every broker
+	CPUQuota  float64  // of the cgroup, in cores; 0 if there is none
 	Workload  lab.Workload
 	Progress  func(status string)
 }
@@ -78,11 +78,6 @@ func (o *Options) validate(w lab.Workload) error {
 		return fmt.Errorf("--replicas must be at most %d", devcluster.NodesMax)
 	case w.Producers == 0 || len(w.Rates) > 1:
 		return fmt.Errorf("workload %s must have producers and at most one rate", w.Name)
-	}
-	for _, setting := range o.Settings {
-		if name, _, _ := strings.Cut(setting, "="); name == "shards" || name == "profiling" {
-			return fmt.Errorf("cannot set %s: the sweep assigns it", name)
-		}
 	}
 	return nil
 }

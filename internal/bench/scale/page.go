@@ -77,7 +77,7 @@ func (r Report) limits() (lines []string) {
 		lines = append(lines, fmt.Sprintf("Limit with %s: %s (%s).", label(p.Shards), p.Limit.Stage, p.Limit.Evidence))
 	}
 	if s := r.Serial; s == nil {
-		lines = append(lines, fmt.Sprintf("Finding serial stages needs two shard counts with %d CPU samples each: raise --duration or --rounds.", samplesMin))
+		lines = append(lines, "The serial share is not known: "+r.NoSerialReason+".")
 	} else if s.Stage != "" {
 		lines = append(lines, fmt.Sprintf("The largest serial stage is %s: %.0f of %d samples, or %s CPU seconds per stored GB. Samples cover %s of the CPU time.",
 			s.Stage, s.Share*float64(s.Samples), s.Samples, chart.Number(s.SecondsPerGB), percent(s.Coverage)))
@@ -104,8 +104,8 @@ func (r Report) conditions() []string {
 	w := runs[0].Workload
 	lines := []string{"Figures are the median [minimum..maximum] of the rounds; CPU shares are of all rounds together.",
 		fmt.Sprintf("%s: %s, %s, TCP %s.", w.Title(), w.Caption(), w.Durability, r.Environment.Congestion), lab.Report{Environment: r.Environment}.Machine()}
-	if shards := r.Points[len(r.Points)-1].Shards * w.Replicas; shards > r.Cores {
-		lines = append(lines, fmt.Sprintf("Up to %d shards shared %d cores, which shows their cost but not their speed-up.", shards, r.Cores))
+	if shards := r.Points[len(r.Points)-1].Shards * w.Replicas; float64(shards) > r.Cores {
+		lines = append(lines, fmt.Sprintf("Up to %d shards shared %g cores, which shows their cost but not their speed-up.", shards, r.Cores))
 	}
 	if r.Error != "" {
 		lines = append(lines, "The sweep is incomplete: "+r.Error)

@@ -2,6 +2,7 @@ package scale
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"maps"
 	"slices"
@@ -18,12 +19,13 @@ type Report struct {
 	Kind        string           `json:"kind"`
 	Environment perf.Environment `json:"environment"`
 	// Cores were shared by the brokers and the generator.
-	Cores    int      `json:"usable_cores"`
+	Cores    float64  `json:"usable_cores"`
 	Settings []string `json:"broker_settings,omitempty"`
 	// Points are in order of shard count.
 	Points []Point `json:"points"`
-	// Serial is measured at the most shards. It is nil if it could not be.
-	Serial *Serial `json:"serial"`
+	// Serial is measured at the most shards. If it could not be, it is nil and NoSerialReason says why.
+	Serial         *Serial `json:"serial"`
+	NoSerialReason string  `json:"no_serial_reason,omitempty"`
 	// Error is set if the sweep ended early.
 	Error string `json:"error,omitempty"`
 }
@@ -86,7 +88,11 @@ func newReport(m machine, trials []Trial) Report {
 	for i, p := range r.Points {
 		var limits []Limit
 		for _, t := range p.Trials {
-			limits = append(limits, t.limit(m, p.Stages, diskRateBest))
+			limit := t.limit(m, p.Stages, diskRateBest)
+			if limit.Stage == limitParallel && r.Serial == nil { // the stage may as well be serial
+				limit.Stage = limitUnknown
+			}
+			limits = append(limits, limit)
 		}
 		r.Points[i].Limit, r.Points[i].EfficiencyRatio = majority(limits), lab.Median(p.efficiencyOver(r.Points[0]))
 	}
@@ -98,12 +104,19 @@ func (r *Report) findSerial() {
 		return
 	}
 	fewest, most := r.Points[0], r.Points[len(r.Points)-1]
+	if most.Shards < 2*fewest.Shards {
+		r.NoSerialReason = "the largest count in --shards must be at least twice the smallest to show which work spreads"
+		return
+	}
 	for _, p := range r.Points {
 		for i, stage := range p.Stages {
 			p.Stages[i].Serial = isSerial(stage.Name, fewest, most)
 		}
 	}
-	if _, samples := pool(fewest.Trials...); len(r.Points) > 1 && samples >= samplesMin {
+	if _, samples := pool(fewest.Trials...); samples >= samplesMin {
 		r.Serial = largestSerial(most.Stages, most.Trials)
+	}
+	if r.Serial == nil {
+		r.NoSerialReason = fmt.Sprintf("the smallest and largest shard counts need %d CPU samples each, so raise --duration or --rounds", samplesMin)
 	}
 }

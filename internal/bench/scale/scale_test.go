@@ -5,6 +5,7 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -100,5 +101,41 @@ func TestSpaceIsBounded(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "--disk-bytes") {
 			t.Errorf("got %v, want advice on --disk-bytes", err)
 		}
+	}
+}
+
+func TestSerialShareNeedsTwiceTheShards(t *testing.T) {
+	report := func(most int) Report {
+		return newReport(machine{8, 8}, []Trial{trialOf(3, map[string]Samples{shardStage: {900, 300, 3}}),
+			trialOf(most, map[string]Samples{shardStage: {900, 900 / most, most}, "funnel": {950, 950, 1}})})
+	}
+	if r := report(4); r.Serial != nil || findStage(r.Points[1].Stages, shardStage).Serial || r.Points[1].Limit.Stage != limitUnknown || !strings.Contains(strings.Join(r.limits(), ""), "twice") {
+		t.Errorf("3 and 4 shards: %q", r.limits())
+	}
+	if r := report(6); r.Serial == nil || r.Serial.Stage != "funnel" {
+		t.Errorf("3 and 6 shards: %q", r.limits())
+	}
+}
+
+func TestUsableCoresIgnoreGOMAXPROCS(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(runtime.NumCPU() + 1))
+	cores := float64(runtime.NumCPU())
+	for quota, want := range map[float64]float64{0: cores, 0.5: 0.5, cores + 2: cores} {
+		if got := currentMachine(quota).usable; got != want {
+			t.Errorf("quota %g: %g cores, want %g", quota, got, want)
+		}
+	}
+}
+
+func TestFailedBrokerShowsItsLogAndInheritsNoSettings(t *testing.T) {
+	t.Setenv("KAFKA_METADATA_LOG_DIR", "inherited")
+	t.Setenv("RINGLOG_REMOTE_URL", "inherited")
+	binary := filepath.Join(t.TempDir(), "broker")
+	if err := os.WriteFile(binary, []byte("#!/bin/sh\necho \"cause<$KAFKA_METADATA_LOG_DIR$RINGLOG_REMOTE_URL>\"; seq 50; exit 1\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	_, err := Sweep(t.Context(), Options{Binary: binary, Dir: t.TempDir(), DiskBytes: 1 << 20, Shards: []int{1}, Rounds: 1, Workload: lab.Workload{Replicas: 1}, Progress: func(string) {}})
+	if err == nil || !strings.Contains(err.Error(), "cause<>") {
+		t.Errorf("got %v", err)
 	}
 }

@@ -29,7 +29,7 @@ type Trial struct {
 // Sweep runs the trials of prepared options. With an error, the report covers those that were completed.
 func Sweep(ctx context.Context, o Options) (Report, error) {
 	trials, err := o.trials(ctx)
-	report := newReport(currentMachine(), trials)
+	report := newReport(currentMachine(o.CPUQuota), trials)
 	report.Settings = o.Settings
 	if err != nil {
 		report.Error = err.Error()
@@ -67,21 +67,24 @@ func label(shards int) string {
 	return fmt.Sprint(shards, " shards")
 }
 
-func (o *Options) trial(ctx context.Context, basePort, shards int, progress func(string)) (t Trial, err error) {
+func (o *Options) trial(sweep context.Context, basePort, shards int, progress func(string)) (t Trial, err error) {
 	dir := filepath.Join(o.Dir, "trial")
 	var guard sync.WaitGroup
-	ctx, fail := context.WithCancelCause(ctx)
+	var cluster *devcluster.Cluster
+	ctx, fail := context.WithCancelCause(sweep)
 	defer func() {
 		err = cmp.Or(context.Cause(ctx), err)
 		fail(nil)
 		guard.Wait()
+		if err != nil && cluster != nil && sweep.Err() == nil {
+			err = withLogTails(err, cluster.Nodes)
+		}
 		err = errors.Join(err, os.RemoveAll(dir))
 	}()
 	guard.Go(func() { fail(watchSpace(ctx, dir, o.DiskBytes)) })
 	options := o.cluster(dir, basePort, shards)
 	options.OnExit = func(_ *devcluster.Node, err error) { fail(err) }
-	cluster, err := devcluster.New(options)
-	if err != nil {
+	if cluster, err = devcluster.New(options); err != nil {
 		return t, err
 	}
 	progress("starting")
@@ -95,6 +98,15 @@ func (o *Options) trial(ctx context.Context, basePort, shards int, progress func
 	t.Shards = shards
 	err = t.measure(ctx, o.Workload, cluster, dir, progress)
 	return t, err
+}
+
+// withLogTails adds the ends of the logs, which are removed with the trial's data.
+func withLogTails(err error, nodes []*devcluster.Node) error {
+	const lines = 60
+	for _, node := range nodes {
+		err = fmt.Errorf("%w\nthe log of node %d, now removed, ended with:\n%s", err, node.ID, node.LogTail(lines))
+	}
+	return err
 }
 
 func (t *Trial) measure(ctx context.Context, w lab.Workload, cluster *devcluster.Cluster, dir string, progress func(string)) (err error) {
