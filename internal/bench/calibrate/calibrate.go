@@ -18,7 +18,7 @@ import (
 
 // FromReports calibrates from the JSON reports of ringlog perf run, scale, produce, device and bare.
 func FromReports(paths []string) ([]sizing.Assignment, error) {
-	var runs lab.Runs
+	var runs, costOnly lab.Runs
 	var speeds []diskRun
 	var source string
 	var sweeps sweeps
@@ -42,7 +42,11 @@ func FromReports(paths []string) ([]sizing.Assignment, error) {
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", path, err)
 			}
-			runs = append(runs, fastest...)
+			if fastest.Limit.IsDisk() {
+				runs = append(runs, fastest.Runs()...)
+			} else {
+				costOnly = append(costOnly, fastest.Runs()...)
+			}
 		case report.Kind == "produce":
 			runs = append(runs, report.Parameters.result(report.Report))
 		case report.Kind == "device", report.Kind == "bare":
@@ -56,10 +60,10 @@ func FromReports(paths []string) ([]sizing.Assignment, error) {
 		speed, _, spread := fitDisk(speeds)
 		device = sizing.Assign(source, map[string]float64{"disk_throughput": speed, "disk_spread": spread})
 	}
-	if len(runs) == 0 {
+	if len(runs)+len(costOnly) == 0 {
 		return device, nil
 	}
-	measured, err := FromRuns(runs)
+	measured, err := fromRuns(runs, costOnly)
 	return slices.Concat(measured, sweeps.inputs(), device), err
 }
 
@@ -90,12 +94,16 @@ func (p produceParameters) result(report perf.Report) (run lab.Result) {
 
 // FromRuns derives record overhead, compression, write amplification, disk throughput and
 // CPU cost from runs, the last two with their spread. Inputs that the runs do not determine keep their defaults.
-func FromRuns(runs lab.Runs) ([]sizing.Assignment, error) {
+func FromRuns(runs lab.Runs) ([]sizing.Assignment, error) { return fromRuns(runs, nil) }
+
+// fromRuns takes the disk's speed from diskRuns only, and the other inputs from all runs.
+func fromRuns(diskRuns, costOnly lab.Runs) ([]sizing.Assignment, error) {
+	runs := slices.Concat(diskRuns, costOnly)
 	var records, payload, batches, stored, written float64
 	var costs []flows
 	var speeds []diskRun
 	values := map[string]float64{}
-	for _, run := range runs {
+	for i, run := range runs {
 		produced := float64(run.Produce.BatchBytes)
 		if run.Error != "" || produced <= 0 || run.Seconds <= 0 {
 			continue
@@ -117,7 +125,7 @@ func FromRuns(runs lab.Runs) ([]sizing.Assignment, error) {
 			values["write_amplification"] = max(1, written/stored)
 		}
 		consumed := float64(run.Consume.BatchBytes + run.Scan.BatchBytes)
-		if run.Workload.Rate == 0 && run.Seconds >= 1 { // a throttled or very short run does not show the disk's speed
+		if i < len(diskRuns) && run.Workload.Rate == 0 && run.Seconds >= 1 { // a throttled or very short run does not show the disk's speed
 			speeds = append(speeds, diskRun{max(disk, produced) / run.Seconds, consumed / run.Seconds})
 		}
 		if cpu > 0 {

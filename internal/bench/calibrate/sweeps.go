@@ -3,7 +3,6 @@ package calibrate
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -15,25 +14,25 @@ import (
 // sweeps holds the largest values in the reports of ringlog perf scale.
 type sweeps struct{ serial, cores, replicas, groups float64 }
 
-// add reads a report and returns the runs of its fastest shard count.
-func (s *sweeps) add(text []byte) (lab.Runs, error) {
+// add reads a report and returns its fastest shard count.
+func (s *sweeps) add(text []byte) (fastest scale.Point, _ error) {
 	var report scale.Report
 	switch err := json.Unmarshal(text, &report); {
 	case err != nil:
-		return nil, err
+		return fastest, err
 	case report.Error != "":
-		return nil, fmt.Errorf("the sweep is incomplete: %s", report.Error)
+		return fastest, fmt.Errorf("the sweep is incomplete: %s", report.Error)
 	case report.Serial == nil || len(report.Points) == 0:
-		return nil, errors.New("the sweep has too few CPU samples for a serial cost: repeat it with a longer --duration")
+		return fastest, fmt.Errorf("the sweep has no serial cost: %s", report.NoSerialReason)
 	}
-	runs := slices.MaxFunc(report.Points, func(a, b scale.Point) int { return cmp.Compare(a.MBPerSecond, b.MBPerSecond) }).Runs()
+	fastest = slices.MaxFunc(report.Points, func(a, b scale.Point) int { return cmp.Compare(a.MBPerSecond, b.MBPerSecond) })
 	var cores []float64
-	for _, run := range runs {
+	for _, run := range fastest.Runs() {
 		s.replicas, s.groups = max(s.replicas, float64(run.Workload.Replicas)), max(s.groups, float64(run.Workload.Groups))
 		cores = append(cores, run.BrokerTotal().CPUSeconds/run.Seconds/float64(run.Workload.Replicas))
 	}
 	s.serial, s.cores = max(s.serial, report.Serial.SecondsPerGB), max(s.cores, lab.Median(cores))
-	return runs, nil
+	return fastest, nil
 }
 
 func (s *sweeps) inputs() []sizing.Assignment {
