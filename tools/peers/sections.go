@@ -96,7 +96,7 @@ var sections = []section{
 	}},
 	{"niclab", "1 against 10 Gbps", "Durable 1,000-byte records on [shaped links](docs/sizing.md#the-nic-lab), against the prediction of `ringlog plan` and its range.\n" +
 		"Groups read from memory. A link is the observed limit when it carries 95 % of what iperf3 achieves. The lab cannot\n" +
-		"tell the limit when neither a link, the cores nor the disk was busy.", []definition{
+		"tell the limit when neither a link, the cores nor the disk was busy: the cause is then not known.", []definition{
 		{name: "niclab", task: &task{prepare: buildNICLab, run: nicLab}},
 	}},
 }
