@@ -17,7 +17,8 @@ type Buffer struct {
 	// pool, and in the high half how often the header was handed out: a Weak names one such time.
 	state atomic.Uint64
 
-	next *Buffer // link in the pool's list of idle headers, under Pool.mu
+	next *Buffer // link in the pool's list of idle headers or in a cache, under its lock
+	home *cache  // where the block goes when it is released, or nil
 }
 
 // generationShift is where in Buffer.state the count of its lives stands.
@@ -26,7 +27,7 @@ const generationShift = 32
 // references is the number of references in a state.
 func references(state uint64) int32 { return int32(uint32(state)) }
 
-// begin is the start of a new life, with one reference. REQUIRES: Pool.mu, and nobody owns one.
+// begin is the start of a new life, with one reference. REQUIRES: the caller alone has the header.
 func (b *Buffer) begin() {
 	b.state.Store((b.state.Load()>>generationShift+1)<<generationShift | 1)
 }

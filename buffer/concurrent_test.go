@@ -12,6 +12,7 @@ import (
 // buffers of a pool far too small for all of them.
 func TestNoTwoOwnersShareMemory(t *testing.T) {
 	p := newTestPool(t, 1<<20)
+	p.EnableCaches()
 	woken := make(chan struct{}, 1)
 	p.Notify(func() {
 		select {

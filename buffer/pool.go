@@ -35,7 +35,9 @@ type Pool struct {
 	poison     *poison // nil when the pool is not checked
 	quarantine int     // released headers held back from reuse
 
-	inUseBytes atomic.Int64
+	caches *caches // nil without EnableCaches
+
+	inUseBytes atomic.Int64 // includes cached blocks
 	oversized  oversized
 
 	hugePages     []hugePage
@@ -116,7 +118,12 @@ func (p *Pool) LimitBytes() int64 { return int64(p.limitBytes) }
 func (p *Pool) MaxBytes() int { return pageBytes << p.orderLimit }
 
 // InUseBytes returns the bytes of all blocks held now, rounding included.
-func (p *Pool) InUseBytes() int64 { return p.inUseBytes.Load() }
+func (p *Pool) InUseBytes() int64 {
+	if p.caches != nil {
+		return p.uncachedBytes()
+	}
+	return p.inUseBytes.Load()
+}
 
 // TryGet returns a buffer of at least sizeBytes, or nil when the budget is
 // spent, no free piece is large enough, or somebody in Get was there first.
@@ -126,6 +133,9 @@ func (p *Pool) TryGet(sizeBytes int) *Buffer {
 	order := orderFor(sizeBytes)
 	if order > p.orderLimit {
 		return nil
+	}
+	if b := p.takeCached(order, 0); b != nil {
+		return b
 	}
 	p.mu.Lock()
 	if p.mu.waiters.head != nil {
@@ -150,6 +160,9 @@ func (p *Pool) Get(ctx context.Context, sizeBytes int) (*Buffer, error) {
 	order := orderFor(sizeBytes)
 	if order > p.orderLimit {
 		return nil, fmt.Errorf("%w: %d bytes of pool %s, which gives at most %d", ErrTooLarge, sizeBytes, p.name, p.MaxBytes())
+	}
+	if b := p.takeCached(order, 0); b != nil {
+		return b, nil
 	}
 	p.mu.Lock()
 	if p.mu.waiters.head == nil {
@@ -218,6 +231,7 @@ func (p *Pool) Close() error {
 	if p.mu.closed {
 		return nil
 	}
+	p.closeCachesLocked()
 	if inUse := p.inUseBytes.Load(); inUse != 0 {
 		return fmt.Errorf("%w: %d bytes of %s", ErrInUse, inUse, p.name)
 	}
@@ -237,7 +251,13 @@ func (p *Pool) takeLocked(order int) *Buffer {
 	if p.mu.closed {
 		return nil
 	}
+	if !p.spares(order, p.LimitBytes()/2, p.inUseBytes.Load()) {
+		p.closeCachesLocked()
+	}
 	page, ok := p.mu.buddy.take(order)
+	if !ok && p.closeCachesLocked() {
+		page, ok = p.mu.buddy.take(order)
+	}
 	if !ok {
 		return nil
 	}
@@ -246,7 +266,10 @@ func (p *Pool) takeLocked(order int) *Buffer {
 	}
 	b := p.mu.headers.pop(p)
 	size := pageBytes << order
-	b.page, b.order = page, order
+	b.page, b.order, b.home = page, order, nil
+	if p.caches != nil && order < orderHuge {
+		b.home = p.caches.stripes.Local()
+	}
 	b.memory = p.arena.bytes[page<<pageShift:][:size:size]
 	for i, pages := 0, p.hugePagesOf(b); i < len(pages); i++ {
 		pages[i].whole = true
@@ -291,17 +314,29 @@ func (p *Pool) free(b *Buffer, emptied bool) {
 	if p.poison != nil {
 		p.poison.freed(b.memory, b.page)
 	}
+	if b.home != nil {
+		if p.quarantine > 0 {
+			b = p.quarantineHeader(b)
+		}
+		if p.putCached(b) {
+			return
+		}
+	}
 	p.mu.Lock()
-	p.mu.buddy.give(b.page, b.order)
 	if emptied && p.poison == nil { // poisoning has filled the new pages
 		p.noteEmptiedLocked(b)
 	}
-	p.inUseBytes.Add(-int64(len(b.memory)))
-	b.memory = nil
-	p.mu.headers.push(b)
+	p.freeLocked(b)
 	notify := p.serveLocked()
 	p.mu.Unlock()
 	call(notify)
+}
+
+func (p *Pool) freeLocked(b *Buffer) {
+	p.mu.buddy.give(b.page, b.order)
+	p.inUseBytes.Add(-int64(len(b.memory)))
+	b.memory = nil
+	p.mu.headers.push(b)
 }
 
 // serveLocked hands free memory to those who wait, in order, and returns the
@@ -316,6 +351,7 @@ func (p *Pool) serveLocked() []func() {
 		w.served <- b
 	}
 	p.serveSparingLocked()
+	p.reopenCachesLocked()
 	if !p.mu.refused {
 		return nil
 	}

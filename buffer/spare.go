@@ -20,6 +20,9 @@ func (p *Pool) TryGetSparing(sizeBytes int, reserveBytes int64) *Buffer {
 	if order > p.orderLimit {
 		return nil
 	}
+	if b := p.takeCached(order, reserveBytes); b != nil {
+		return b
+	}
 	p.mu.Lock()
 	b := p.takeSparingLocked(order, reserveBytes)
 	p.mu.Unlock()
@@ -37,6 +40,9 @@ func (p *Pool) GetSparing(ctx context.Context, sizeBytes int, reserveBytes int64
 		return nil, fmt.Errorf("%w: %d bytes of pool %s, of whose %d bytes %d have to stay free",
 			ErrTooLarge, sizeBytes, p.name, p.limitBytes, reserveBytes)
 	}
+	if b := p.takeCached(order, reserveBytes); b != nil {
+		return b, nil
+	}
 	p.mu.Lock()
 	if b := p.takeSparingLocked(order, reserveBytes); b != nil {
 		p.mu.Unlock()
@@ -47,6 +53,9 @@ func (p *Pool) GetSparing(ctx context.Context, sizeBytes int, reserveBytes int64
 
 // takeSparingLocked is takeLocked for those in no queue.
 func (p *Pool) takeSparingLocked(order int, reserveBytes int64) *Buffer {
+	if !p.spares(order, reserveBytes, p.inUseBytes.Load()) {
+		p.closeCachesLocked()
+	}
 	if p.mu.waiters.head != nil || p.mu.sparing.head != nil || !p.spares(order, reserveBytes, p.inUseBytes.Load()) {
 		return nil
 	}

@@ -9,6 +9,7 @@ package buffer
 func (p *Pool) Trim() int64 {
 	p.trimming.Lock()
 	defer p.trimming.Unlock()
+	p.closeCaches()
 	var trimmedBytes int64
 	for order := orderMax; order >= orderHuge; order-- {
 		for from := 0; ; {

@@ -216,6 +216,7 @@ func (s *Server) listenAdmin(ctx context.Context, resources []admin.Resource, ro
 func (s *Server) openEngine(context.Context) error {
 	log := s.config.Logger
 	s.pools = newPools(s.config.budget, s.placement)
+	s.pools.frames.EnableCaches()
 	s.raiseProcs()
 	machine := gather.Memory()
 	limit, _ := machine.LimitBytes()
