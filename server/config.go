@@ -84,7 +84,7 @@ type Config struct {
 	// that move much to goroutines of their own; "stream" is goroutines for every
 	// connection. Default "loop" on Linux, macOS and FreeBSD.
 	NetworkEngine string
-	// NetworkLoops is the number of event loops. Default one for every two cores, 8 at most.
+	// NetworkLoops is the number of event loops. Default one for every two cores, 32 at most.
 	NetworkLoops int
 	// CPUAffinity pins shards and event loops: "off" (the default), "auto", or a list of CPUs such as "2-5,8".
 	CPUAffinity string

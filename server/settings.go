@@ -123,7 +123,7 @@ var ownSettings = append([]Setting{
 	{Name: networkEngineSetting, Default: NetworkLoop,
 		Documentation: "Network engine: loop (event loops; busy connections move to their own goroutines) or stream (goroutines for every connection).",
 		set:           func(c *Config, value string) error { c.NetworkEngine = value; return nil }},
-	{Name: networkLoopsSetting, Default: "one for every two cores, 8 at most",
+	{Name: networkLoopsSetting, Default: "one for every two cores, 32 at most",
 		Documentation: "Number of network event loops per listener.",
 		set: func(c *Config, value string) (err error) {
 			if c.NetworkLoops, err = strconv.Atoi(value); err != nil {

@@ -38,15 +38,16 @@ type Host interface {
 // LoopCountMax is the largest number of loops: more than there are cores in a machine that runs this.
 const LoopCountMax = 256
 
-// loopCountDefaultMax bounds the default. What a loop does for a request is little
-// beside what the rest of the broker does for it: more loops than these would not be busy, and
-// each would be woken more often for less.
-const loopCountDefaultMax = 8
+// loopCountDefaultMax bounds the threads and descriptors that a listener takes by default.
+const loopCountDefaultMax = 32
 
-// DefaultLoopCount is one loop for every two cores, 8 at most: storage and heavy connections want
+// cores respects CPU affinity and cgroup quotas. It is read before a server raises GOMAXPROCS.
+var cores = min(runtime.GOMAXPROCS(0), runtime.NumCPU())
+
+// DefaultLoopCount is one loop for every two cores, 32 at most: storage and heavy connections want
 // cores too. On two cores, 32 clients with one small produce each at a time got 30,700 answers a second
 // with one loop, 27,000 with two.
-func DefaultLoopCount() int { return min((runtime.NumCPU()+1)/2, loopCountDefaultMax) }
+func DefaultLoopCount() int { return min((cores+1)/2, loopCountDefaultMax) }
 
 // EnsureDefaults fills in what is zero.
 func (o *Options) EnsureDefaults() {
