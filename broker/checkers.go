@@ -5,6 +5,9 @@ import (
 	"runtime"
 	"runtime/debug"
 	"sync"
+	"sync/atomic"
+
+	"ringlog/internal/base/stripe"
 )
 
 const (
@@ -24,127 +27,132 @@ const (
 // has as much of them as one with a single large batch. A goroutine ends when nothing is
 // queued, and is started by the next.
 //
-// What decompressors take is bounded: a batch is begun in place only while fewer than
-// inPlaceMax are under way there, so many that were moved keep theirs while they wait, and a
+// What decompressors take is bounded: a batch is begun in place only with a slot of
+// inPlace, as many that were moved keep theirs while they wait, and a
 // checker has at most one more; and blocks of any size (record.CostBlock) are made one at a time, and
 // never in place. What is moved when there are enough begins anew, which costs 64 KiB at most: else a few bombs
 // would keep the small batches of everybody else from being checked in place, and they would wait for them.
+//
+// The queue and its lock are used only while all checkers are busy.
 type checkers struct {
-	broker     *Broker
-	most       int
-	inPlaceMax int
-	run        func() // the method value of work, bound once: a go statement with it allocates nothing
+	broker  *Broker
+	inPlace stripe.Slots // batches that are being decompressed in place
+	moved   stripe.Slots // batches that were begun in place and wait, or are at a checker, with their decompressor
+	running stripe.Slots // goroutines
+	workers []checker    // one for each slot of running
+
+	queued  atomic.Bool // mu.head is set
+	awaited atomic.Bool // wait has been called
 
 	mu struct {
 		sync.Mutex
 		head, tail *Sequence // queued, linked by Sequence.next
-		running    int       // goroutines
 		verifying  int       // produces that wait for their transaction coordinator
-		inPlace    int       // batches that are being decompressed in place
-		moved      int       // batches that were begun in place and wait, or are at a checker, with their decompressor
 	}
-	idle  sync.Cond  // running fell to 0
+	idle  sync.Cond  // a checker or a verification has ended
 	block sync.Mutex // held while a block of any size is made
+}
+
+type checker struct {
+	first *Sequence
+	run   func() // bound once: a go statement with it allocates nothing
 }
 
 func (c *checkers) init(b *Broker) {
 	processors := runtime.GOMAXPROCS(0)
-	c.broker, c.most, c.inPlaceMax = b, max(processors, checkersMin), max(processors, inPlaceMin)
-	c.run = c.work
+	most, inPlaceMax := max(processors, checkersMin), max(processors, inPlaceMin)
+	c.broker, c.inPlace, c.moved = b, make(stripe.Slots, inPlaceMax), make(stripe.Slots, inPlaceMax)
+	c.running, c.workers = make(stripe.Slots, most), make([]checker, most)
+	for slot := range c.workers {
+		c.workers[slot].run = func() { c.work(slot) }
+	}
 	c.idle.L = &c.mu
 }
 
-// enter asks whether a decompression may begin in place; leave says that it is over.
-func (c *checkers) enter() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.mu.inPlace == c.inPlaceMax {
-		return false
-	}
-	c.mu.inPlace++
-	return true
-}
-
-func (c *checkers) leave() {
-	c.mu.Lock()
-	c.mu.inPlace--
-	c.mu.Unlock()
-}
-
-// move says that what was begun in place goes to a checker, and asks whether it may keep its
-// decompressor; arrive says that it is done with.
-func (c *checkers) move() (keep bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.mu.inPlace--
-	if c.mu.moved == c.inPlaceMax {
-		return false
-	}
-	c.mu.moved++
-	return true
-}
-
-func (c *checkers) arrive() {
-	c.mu.Lock()
-	c.mu.moved--
-	c.mu.Unlock()
-}
-
-// submit queues a sequence that was lent, and sees to it that somebody works.
+// submit hands a sequence that was lent to a free checker, or queues it.
 func (c *checkers) submit(s *Sequence) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.pushLocked(s)
-	if c.mu.running < c.most {
-		c.mu.running++
-		go c.run()
+	if c.queued.Load() || !c.start(s) {
+		c.push(s)
+		c.start(nil) // a checker may have ended before the push
 	}
 }
 
-func (c *checkers) pushLocked(s *Sequence) {
+// start runs a checker if one is free. It begins with first, or with the queue if that is nil.
+func (c *checkers) start(first *Sequence) bool {
+	slot, free := c.running.TryAcquire()
+	if free {
+		c.workers[slot].first = first
+		go c.workers[slot].run()
+	}
+	return free
+}
+
+func (c *checkers) push(s *Sequence) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	s.next = nil
 	if c.mu.tail == nil {
 		c.mu.head = s
+		c.queued.Store(true)
 	} else {
 		c.mu.tail.next = s
 	}
 	c.mu.tail = s
 }
 
-// take returns the first sequence that is queued; nil ends the caller.
+// take returns the first sequence that is queued, or nil.
 func (c *checkers) take() *Sequence {
+	if !c.queued.Load() {
+		return nil
+	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := c.mu.head
 	if s == nil {
-		if c.mu.running--; c.mu.running == 0 {
-			c.idle.Broadcast()
-		}
 		return nil
 	}
 	if c.mu.head = s.next; c.mu.head == nil {
 		c.mu.tail = nil
+		c.queued.Store(false)
 	}
 	s.next = nil
 	return s
 }
 
-// work is a checker.
-func (c *checkers) work() {
+// work is the checker of a slot.
+func (c *checkers) work(slot int) {
+	if s := c.workers[slot].first; s != nil {
+		c.workers[slot].first = nil
+		c.serve(s)
+	}
 	for s := c.take(); s != nil; s = c.take() {
+		c.serve(s)
+	}
+	if c.running.Release(slot); c.queued.Load() {
+		c.start(nil) // submit may have found this slot taken
+	}
+	if c.awaited.Load() {
+		c.mu.Lock()
+		c.idle.Broadcast()
+		c.mu.Unlock()
+	}
+}
+
+// serve checks one produce of s, and more while no other sequence is queued.
+func (c *checkers) serve(s *Sequence) {
+	for more := true; more; more = !c.queued.Load() {
 		p := s.pop()
 		c.check(p)
 		if producer, opens := p.opensTransaction(); opens {
 			p.launchVerified(producer)
-			continue
+			return
 		}
 		p.launch() // p may be somebody else's from here on
-		if !s.giveBack() {
-			c.mu.Lock()
-			c.pushLocked(s)
-			c.mu.Unlock()
+		if s.giveBack() {
+			return
 		}
 	}
+	c.push(s)
 }
 
 // check goes on with p to the end. What a client sent may hit a fault of ours, or of a
@@ -163,7 +171,8 @@ func (c *checkers) check(p *Produce) {
 func (c *checkers) wait() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.mu.running > 0 || c.mu.verifying > 0 {
+	c.awaited.Store(true)
+	for c.running.Busy() || c.mu.head != nil || c.mu.verifying > 0 {
 		c.idle.Wait()
 	}
 }

@@ -87,6 +87,7 @@ type Produce struct {
 	inPlace   int64 // bytes that may still be decompressed in place
 	entered   bool  // the validator counts among the checkers' inPlace
 	moved     bool  // or among those moved
+	slot      int   // there
 	// recompressed is how many bytes of batches were compressed anew and not given to the engine.
 	recompressed int64
 	next         *Produce
@@ -267,10 +268,12 @@ func (p *Produce) validate(part *ProducePart, inPlace bool) (done bool, err erro
 	}
 	if !v.Busy() {
 		if inPlace && cost != record.CostNothing {
-			if cost == record.CostBlock || p.inPlace <= 0 || !p.broker.checkers.enter() {
+			if cost == record.CostBlock || p.inPlace <= 0 {
 				return false, nil
 			}
-			p.entered = true
+			if p.slot, p.entered = p.broker.checkers.inPlace.TryAcquire(); !p.entered {
+				return false, nil
+			}
 		}
 		config := &part.Topic.Config
 		rules := record.Rules{
@@ -319,11 +322,11 @@ func (p *Produce) validate(part *ProducePart, inPlace bool) (done bool, err erro
 func (p *Produce) leave() {
 	if p.entered {
 		p.entered = false
-		p.broker.checkers.leave()
+		p.broker.checkers.inPlace.Release(p.slot)
 	}
 	if p.moved {
 		p.moved = false
-		p.broker.checkers.arrive()
+		p.broker.checkers.moved.Release(p.slot)
 	}
 }
 
@@ -332,8 +335,8 @@ func (p *Produce) move() {
 	if !p.entered {
 		return
 	}
-	p.entered = false
-	if p.moved = p.broker.checkers.move(); !p.moved {
+	p.leave()
+	if p.slot, p.moved = p.broker.checkers.moved.TryAcquire(); !p.moved {
 		p.validator.Close()
 	}
 }
