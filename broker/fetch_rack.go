@@ -3,14 +3,14 @@ package broker
 import (
 	"errors"
 	"slices"
-	"sync/atomic"
 
 	"ringlog/engine"
+	"ringlog/internal/base/stripe"
 	"ringlog/meta"
 )
 
 // rackCounters count the bytes fetched by consumers that name their rack.
-type rackCounters struct{ same, cross atomic.Int64 }
+type rackCounters struct{ same, cross stripe.Counter }
 
 // RackFetchBytes returns the bytes sent to consumers in this broker's rack and in other racks. Consumers without
 // client.rack are in neither.

@@ -103,6 +103,7 @@ func (s *Server) FrontendAddr(name string) net.Addr {
 // openGateway shares the Kafka frontend's request memory and metrics with the others.
 func (s *Server) openGateway() {
 	metrics := s.kafka.Metrics()
+	metrics.Stripe()
 	s.stats = &apistats.Recorder{
 		Observe: metrics.Observe, Panics: &metrics.Panics, SkewedBatches: &metrics.SkewedBatches, OffsetsCommitted: &metrics.OffsetsCommitted,
 		ClockLogger: ratelog.New(s.config.Logger, time.Minute),
@@ -135,6 +136,7 @@ func (s *Server) frontendOf(e *endpoint, options stream.Options) (f extension.Fr
 // listenFrontends starts a listener for each of clientEndpoints, in that order.
 func (s *Server) listenFrontends(ctx context.Context, options stream.Options) (listener, error) {
 	options.Metrics = new(stream.Metrics)
+	options.Metrics.Stripe()
 	s.descriptors.serving.Store(true)
 	s.applyAddressLimits(ctx, s.config.value(addressLimitsSetting)) // logWarnings has reported unknown hosts
 	var group listenerGroup

@@ -15,7 +15,7 @@ import (
 type listenerGroup []listener
 
 func (g listenerGroup) Addr() net.Addr           { return g[0].Addr() }
-func (g listenerGroup) Metrics() *stream.Metrics { return g[0].Metrics() }
+func (g listenerGroup) Metrics() *stream.Metrics { return g[0].Metrics().Collect() }
 
 func (g listenerGroup) SetLimits(connectionsMax, perAddressMax int) {
 	for _, l := range g {

@@ -2,9 +2,9 @@ package server
 
 import (
 	"net"
-	"sync/atomic"
 	"syscall"
 
+	"ringlog/internal/base/stripe"
 	"ringlog/internal/base/zerocopy"
 	"ringlog/internal/security/tlsconn"
 	"ringlog/net/stream"
@@ -18,7 +18,7 @@ func (b Budget) pinnedBytes() int64 { return min(b.TailBytes/4, 512<<20) }
 // zeroCopy is the broker's use of package zerocopy.
 type zeroCopy struct {
 	splicer                         *zerocopy.Splicer // nil when responses are copied
-	followerSpliced, followerCopied atomic.Int64
+	followerSpliced, followerCopied stripe.Counter
 }
 
 // openZeroCopy decides how cached records are sent, and logs the decision.

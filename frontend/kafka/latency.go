@@ -56,12 +56,11 @@ func (l *latencies) count(took time.Duration) {
 	l.sum.Add(int64(took))
 }
 
-func (l *latencies) read() (read Latencies) {
+func (l *latencies) addTo(total *Latencies) {
 	for class := range l.classes {
-		read.Classes[class] = l.classes[class].Load()
+		total.Classes[class] += l.classes[class].Load()
 	}
-	read.Sum = time.Duration(l.sum.Load())
-	return read
+	total.Sum += time.Duration(l.sum.Load())
 }
 
 // clockBegan is what instants are reckoned from: time.Since of it reads the monotonic clock alone.

@@ -1,13 +1,17 @@
 package kafka
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+
+	"ringlog/internal/base/stripe"
+)
 
 // Metrics counts what the sessions of a Protocol did. All fields only grow but
 // Sessions.
 type Metrics struct {
 	// Sessions is the number of connections that are open.
 	Sessions atomic.Int64
-	// Requests counts requests with a known API key, by key.
+	// Requests counts requests with a known API key, by key. See Stripe.
 	Requests [apiKeyLimit]atomic.Int64
 	// Errors counts partitions, topics and requests answered with an error, by API key.
 	Errors [apiKeyLimit]atomic.Int64
@@ -30,4 +34,6 @@ type Metrics struct {
 	SkewedBatches atomic.Int64
 	// Panics counts handlers that hit a fault of ours. Anything above zero is a bug.
 	Panics atomic.Int64
+
+	stripes *stripe.Of[[stripedAPIs]apiCounts]
 }

@@ -1,20 +1,67 @@
 package kafka
 
-import "time"
+import (
+	"sync/atomic"
+	"time"
+
+	"ringlog/internal/base/stripe"
+)
+
+// stripedAPIs covers the keys of Produce and Fetch.
+const stripedAPIs = 2
+
+type apiCounts struct {
+	requests atomic.Int64
+	took     latencies
+}
+
+// Stripe makes each processor count Produce and Fetch requests separately, which avoids contention on many cores. ByAPI
+// then reports them, and Requests does not. Call it before the metrics are used.
+func (m *Metrics) Stripe() { m.stripes = new(stripe.Of[[stripedAPIs]apiCounts]) }
+
+func (m *Metrics) striped(key int16) bool { return m.stripes != nil && key < stripedAPIs }
+
+func (m *Metrics) countRequest(key int16) {
+	if m.striped(key) {
+		m.stripes.Local()[key].requests.Add(1)
+	} else {
+		m.Requests[key].Add(1)
+	}
+}
+
+func (m *Metrics) countLatency(key int16, took time.Duration) {
+	if m.striped(key) {
+		m.stripes.Local()[key].took.count(took)
+	} else {
+		m.latencies[key].count(took)
+	}
+}
+
+func (m *Metrics) total(key int16) (requests int64, took Latencies) {
+	if m.striped(key) {
+		for part := range m.stripes.All {
+			requests += part[key].requests.Load()
+			part[key].took.addTo(&took)
+		}
+	}
+	m.latencies[key].addTo(&took)
+	return requests + m.Requests[key].Load(), took
+}
 
 // ByAPI calls each for every API that is served, in the order of their keys.
 func (m *Metrics) ByAPI(each func(name string, requests, errors int64, took Latencies)) {
 	for key, row := range registry {
 		if row != nil {
-			each(row.key.Name(), m.Requests[key].Load(), m.Errors[key].Load(), m.latencies[key].read())
+			requests, took := m.total(int16(key))
+			each(row.key.Name(), requests, m.Errors[key].Load(), took)
 		}
 	}
 }
 
 // Observe counts a request of another frontend under the key of the equivalent API.
 func (m *Metrics) Observe(key int16, took time.Duration, failed bool) {
-	m.Requests[key].Add(1)
-	m.latencies[key].count(took)
+	m.countRequest(key)
+	m.countLatency(key, took)
 	if failed {
 		m.Errors[key].Add(1)
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
-	"sync/atomic"
 	"time"
 
 	"ringlog/broker"
@@ -13,6 +12,7 @@ import (
 	"ringlog/internal/admission"
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/base/stages"
+	"ringlog/internal/base/stripe"
 )
 
 // frameBytesMaxDefault is socket.request.max.bytes of Kafka.
@@ -85,7 +85,7 @@ type Protocol struct {
 	sessions           fetchSessions
 	shares             *shareSessions
 	memory             *admission.Memory
-	copies             atomic.Int64 // bytes of requests that wait as copies
+	copies             *stripe.Gauge // bytes of requests that wait as copies
 }
 
 // New returns the protocol.
@@ -106,6 +106,7 @@ func New(o Options) *Protocol {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	return &Protocol{
+		copies:             stripe.NewGauge(copiesBytesMax),
 		broker:             o.Broker,
 		shares:             new(shareSessions),
 		frameBytesMax:      o.FrameBytesMax,
@@ -139,7 +140,7 @@ func (p *Protocol) Metrics() *Metrics { return &p.metrics }
 func (p *Protocol) NewSession(conn frontend.Conn) frontend.Session {
 	s := &session{protocol: p, conn: conn}
 	s.timed, _ = conn.(stages.Conn)
-	s.waiting.copies = &p.copies
+	s.waiting.copies = p.copies.NewPart()
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	p.metrics.Sessions.Add(1)
 	return s

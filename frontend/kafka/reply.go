@@ -36,7 +36,8 @@ type reply struct {
 	after   func() // called when the bytes are no longer needed
 	loan    loan   // of the memory of the cuts, when they have an owner that can do without it
 
-	latencies  *latencies    // of its API
+	metrics    *Metrics
+	key        int16         // of its API
 	receivedAt time.Duration // when its request had come, as instant tells it
 	timing     stages.Sample // of a produce
 }
@@ -57,7 +58,7 @@ func (p *Protocol) newReply(key int16, correlationID int32, flexible bool, recei
 		r = &reply{buf: make([]byte, 0, 512)}
 		r.release, r.loan.restored = r.done, r.onRestored
 	}
-	r.latencies, r.receivedAt = &p.metrics.latencies[key], receivedAt
+	r.metrics, r.key, r.receivedAt = &p.metrics, key, receivedAt
 	r.greeting = key == int16(kmsg.ApiVersions)
 	r.buf = appendResponseHeader(r.buf[:0], key, correlationID, flexible)
 	return r
@@ -120,7 +121,7 @@ func (r *reply) addPart(part []byte, cut int) {
 
 // done is called when the connection needs the reply no more: it is written, or never will be.
 func (r *reply) done() {
-	r.latencies.count(instant() - r.receivedAt)
+	r.metrics.countLatency(r.key, instant()-r.receivedAt)
 	r.timing.Finish()
 	if r.loan.abandon() {
 		return // what is being restored gives it back

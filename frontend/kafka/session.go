@@ -154,7 +154,7 @@ func (s *session) Receive(frame *buffer.Buffer, data []byte) (err error) {
 		frame.Release()
 		return fmt.Errorf("%w: API key %d", ErrUnsupported, r.key)
 	}
-	s.protocol.metrics.Requests[r.key].Add(1)
+	s.protocol.metrics.countRequest(int16(r.key))
 	if r.version < r.api.min || r.version > r.api.max {
 		return s.receiveUnsupported(r)
 	}

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"ringlog/buffer"
+	"ringlog/internal/base/stripe"
 )
 
 // Requests are decoded when their turn has come, so that a client that sends a thousand
@@ -29,7 +30,7 @@ type waiting struct {
 // waitingRequests are those of one session: what of them is still there when the connection
 // ends is given back then, since their turns never come. Only farewells are carried out all the same.
 type waitingRequests struct {
-	copies *atomic.Int64 // bytes, of all sessions
+	copies stripe.Part // bytes, of all sessions
 	mu     struct {
 		sync.Mutex
 		closed   bool
@@ -47,7 +48,7 @@ type waitingRequests struct {
 func (s *waitingRequests) add(w *waiting, r *request) {
 	w.body, w.frame = r.body, r.frame
 	if size := int64(len(r.body)); size <= copiedBytesMax {
-		if s.copies.Add(size) <= copiesBytesMax {
+		if s.copies.Add(size); !s.copies.Exceeded() {
 			w.body, w.frame = slices.Clone(r.body), nil
 			r.frame.Release()
 		} else {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"ringlog/internal/security/jaas"
-	"ringlog/meta"
 )
 
 var allMechanisms = []string{mechanismPlain, "SCRAM-SHA-256", "SCRAM-SHA-512", mechanismOAuth}
@@ -18,7 +17,6 @@ var allMechanisms = []string{mechanismPlain, "SCRAM-SHA-256", "SCRAM-SHA-512", m
 // NewAuthority returns the authority that the settings describe, also with an error.
 func (s Settings) NewAuthority() (*Authority, error) {
 	a := &Authority{enforcing: s[authorizer] != "", allowByDefault: s[allowEveryone] == "true", superUsers: split(s[superUsers], ";")}
-	a.buckets.paid = map[meta.Quota]time.Time{}
 	if !a.enforcing && (len(a.superUsers) > 0 || s[allowEveryone] == "false") {
 		return a, fmt.Errorf("%s and %s need %s=%s", superUsers, allowEveryone, authorizer, standardAuthorizer)
 	}

@@ -2,11 +2,14 @@ package security
 
 import (
 	"errors"
+	"hash/maphash"
 	"maps"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"ringlog/internal/base/stripe"
 	"ringlog/meta"
 )
 
@@ -35,22 +38,57 @@ var ErrQuota = errors.New("security: the quota is exceeded")
 
 // buckets has, for each client and limit, the time until which its usage is paid for.
 type buckets struct {
-	mu    sync.Mutex
-	paid  map[meta.Quota]time.Time
-	swept time.Time
+	stripes stripe.Of[bucketStripe] // by hash, so that different clients rarely share a lock
+	count   atomic.Int64
+	swept   atomic.Pointer[time.Time]
+}
+
+type bucketStripe struct {
+	sync.Mutex
+	paid map[meta.Quota]time.Time
+}
+
+var bucketSeed = maphash.MakeSeed()
+
+// sweep drops the idle buckets once a minute.
+func (all *buckets) sweep(now time.Time) {
+	if last := all.swept.Load(); last != nil && now.Sub(*last) <= time.Minute || !all.swept.CompareAndSwap(last, new(now)) {
+		return
+	}
+	for b := range all.stripes.All {
+		b.Lock()
+		before := len(b.paid)
+		maps.DeleteFunc(b.paid, func(_ meta.Quota, paid time.Time) bool { return now.Sub(paid) > time.Minute })
+		all.count.Add(int64(len(b.paid) - before))
+		b.Unlock()
+	}
+}
+
+// lock locks the stripe of a bucket, which it creates if needed. Beyond bucketsMax, new clients share one bucket.
+func (all *buckets) lock(quota meta.Quota) (*bucketStripe, meta.Quota) {
+	b := all.stripes.At(int(maphash.Comparable(bucketSeed, quota.QuotaEntity) % stripe.Count))
+	b.Lock()
+	if _, known := b.paid[quota]; known {
+		return b, quota
+	}
+	if all.count.Add(1) > bucketsMax && quota.QuotaEntity != (meta.QuotaEntity{}) {
+		all.count.Add(-1)
+		b.Unlock()
+		quota.QuotaEntity = meta.QuotaEntity{}
+		return all.lock(quota)
+	}
+	if b.paid == nil {
+		b.paid = map[meta.Quota]time.Time{}
+	}
+	b.paid[quota] = time.Time{}
+	return b, quota
 }
 
 // charge returns how long the client must pause. If strict, a client in debt is rejected and not charged.
-func (b *buckets) charge(quota meta.Quota, amount float64, strict bool, now time.Time) (time.Duration, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if now.Sub(b.swept) > time.Minute {
-		b.swept = now
-		maps.DeleteFunc(b.paid, func(_ meta.Quota, paid time.Time) bool { return now.Sub(paid) > time.Minute })
-	}
-	if _, known := b.paid[quota]; !known && len(b.paid) >= bucketsMax {
-		quota.QuotaEntity = meta.QuotaEntity{} // the overflow shares a bucket
-	}
+func (all *buckets) charge(quota meta.Quota, amount float64, strict bool, now time.Time) (time.Duration, error) {
+	all.sweep(now)
+	b, quota := all.lock(quota)
+	defer b.Unlock()
 	debt := max(b.paid[quota].Sub(now), -bursts[quota.Key])
 	if strict && debt > 0 {
 		return debt, ErrQuota

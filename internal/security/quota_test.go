@@ -127,7 +127,7 @@ func TestUnauthenticatedClientsCannotUseUpAQuota(t *testing.T) {
 }
 
 func TestQuotaStateIsBounded(t *testing.T) {
-	b, now := buckets{paid: map[meta.Quota]time.Time{}}, time.Unix(1e9, 0)
+	b, now := new(buckets), time.Unix(1e9, 0)
 	charge := func(client int, amount float64) time.Duration {
 		pause, _ := b.charge(meta.Quota{QuotaEntity: meta.QuotaEntity{ClientID: strconv.Itoa(client)}, Key: FetchRate, Value: 1}, amount, false, now)
 		return pause
@@ -135,11 +135,11 @@ func TestQuotaStateIsBounded(t *testing.T) {
 	for client := range bucketsMax + 10 {
 		charge(client, 0)
 	}
-	if charge(-1, 10); len(b.paid) > bucketsMax+1 || charge(-2, 0) <= 0 || charge(0, 0) > 0 {
-		t.Errorf("%d buckets; clients beyond the limit must share one, and the others keep theirs", len(b.paid))
+	if charge(-1, 10); b.count.Load() > bucketsMax+1 || charge(-2, 0) <= 0 || charge(0, 0) > 0 {
+		t.Errorf("%d buckets; clients beyond the limit must share one, and the others keep theirs", b.count.Load())
 	}
 	now = now.Add(2 * time.Minute)
-	if charge(0, 0); len(b.paid) != 1 {
-		t.Errorf("%d buckets after two idle minutes", len(b.paid))
+	if charge(0, 0); b.count.Load() != 1 {
+		t.Errorf("%d buckets after two idle minutes", b.count.Load())
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"ringlog/frontend"
 	"ringlog/internal/base/logqueue"
+	"ringlog/internal/base/stripe"
 )
 
 // Reasons for which this package ends a connection. They are what
@@ -59,6 +60,7 @@ type connection struct {
 	// pending counts turns taken and not yet written; pendingBytes their requests.
 	pending      atomic.Int64
 	pendingBytes atomic.Int64
+	pipelined    stripe.Part // of Listener.pipelined
 	// readerWaits is set by the reader before it waits for pending to fall. The
 	// writer looks after each batch: one of the two sees the other.
 	readerWaits atomic.Bool
@@ -107,10 +109,11 @@ type heavyParts struct {
 // newConnection makes a connection that nobody drives yet.
 func newConnection(l *Listener, socket *net.TCPConn, address netip.Addr) *connection {
 	c := &connection{
-		listener: l,
-		remote:   socket.RemoteAddr(),
-		local:    socket.LocalAddr(),
-		address:  address,
+		listener:  l,
+		remote:    socket.RemoteAddr(),
+		local:     socket.LocalAddr(),
+		address:   address,
+		pipelined: l.pipelined.NewPart(),
 	}
 	c.light.connection = c
 	c.writer.connection = c
@@ -296,7 +299,7 @@ func (c *connection) Turn(onTurn func()) frontend.Turn {
 func (c *connection) countPending(turns int64) {
 	after := c.pending.Add(turns)
 	if pipelined := max(after-pipelinedFree, 0) - max(after-turns-pipelinedFree, 0); pipelined != 0 {
-		c.listener.pipelined.Add(pipelined)
+		c.pipelined.Add(pipelined)
 	}
 }
 

@@ -9,7 +9,7 @@ import (
 // connection's writer. The system call costs about as much as the wake-up, and the client is spared a thread handoff.
 const (
 	directBytesMax = 4 << 10
-	// directGap is how long a listener must have had no candidate. A burst is left to the writers: they need only one
+	// directGap is how long a processor must have had no candidate. A burst is left to the writers: they need only one
 	// wake-up for it, and a busy shard should not do their work.
 	directGap = 25 * time.Microsecond
 )
@@ -41,7 +41,7 @@ func (c *connection) completeDirectly(t *turn) bool {
 // noteDirect restarts directGap and reports whether it had passed.
 func (l *Listener) noteDirect() bool {
 	now := time.Since(clockStart)
-	return now-time.Duration(l.directAt.Swap(int64(now))) >= directGap
+	return now-time.Duration(l.directAt.Local().Swap(int64(now))) >= directGap
 }
 
 func (w *writer) writeDirectly(t *turn, size int) bool {

@@ -1,4 +1,8 @@
 package stream
 
 // ExpireDirectGap lets the next response be written directly, however soon it follows the last.
-func (l *Light) ExpireDirectGap() { l.connection.listener.directAt.Store(int64(-directGap)) }
+func (l *Light) ExpireDirectGap() {
+	for at := range l.connection.listener.directAt.All {
+		at.Store(int64(-directGap))
+	}
+}

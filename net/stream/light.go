@@ -269,7 +269,7 @@ func (l *Light) fill() error {
 	if r.count > 0 {
 		r.adaptReadAhead()
 		c.progress.reads.Add(1)
-		c.listener.options.Metrics.BytesIn.Add(int64(r.count))
+		c.listener.options.Metrics.local().BytesIn.Add(int64(r.count))
 	}
 	return failure
 }
@@ -326,7 +326,7 @@ func (l *Light) flush() (heavy bool) {
 // not take everything.
 func (l *Light) write(parts [][]byte, count int) bool {
 	c := l.connection
-	metrics := c.listener.options.Metrics
+	metrics := c.listener.options.Metrics.local()
 	bytes, sent := 0, 0
 	for _, part := range parts {
 		bytes += len(part)

@@ -13,6 +13,7 @@ import (
 
 	"ringlog/frontend"
 	"ringlog/internal/base/ratelog"
+	"ringlog/internal/base/stripe"
 )
 
 // Pauses of the accept loop when the process or the system lacks something to
@@ -39,9 +40,9 @@ type Listener struct {
 	serving, running sync.WaitGroup
 
 	// pipelined counts the requests in flight of all connections, without the first pipelinedFree of each.
-	pipelined atomic.Int64
-	// directAt is the time since clockStart of the last candidate for a direct write.
-	directAt atomic.Int64
+	pipelined *stripe.Gauge
+	// directAt is the time since clockStart of each processor's last candidate for a direct write.
+	directAt stripe.Of[atomic.Int64]
 
 	// grace is the least time that a stalled connection gets. Owner: the sweep goroutine.
 	grace time.Duration
@@ -85,6 +86,7 @@ func Listen(ctx context.Context, addr string, options Options) (*Listener, error
 		stopping:    make(chan struct{}),
 		stopped:     make(chan struct{}),
 		carrying:    make(chan struct{}, carryingMax),
+		pipelined:   stripe.NewGauge(pipelinedMax - 1), // leaves room for the request that asks
 	}
 	l.mu.connections = make(map[*connection]struct{})
 	l.mu.byAddress = make(map[netip.Addr]int)

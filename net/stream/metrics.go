@@ -2,9 +2,11 @@ package stream
 
 import (
 	"errors"
+	"sync"
 	"sync/atomic"
 
 	"ringlog/frontend"
+	"ringlog/internal/base/stripe"
 )
 
 // Metrics count what a listener does. Every field may be read at any time; all
@@ -54,9 +56,45 @@ type Metrics struct {
 	// IdleClosed, UnfinishedFramesClosed, SlowReadersClosed and
 	// MemoryTimeoutsClosed count connections closed by the timeout of that name.
 	IdleClosed, UnfinishedFramesClosed, SlowReadersClosed, MemoryTimeoutsClosed atomic.Int64
+
+	stripes    *stripe.Of[Metrics]
+	collecting sync.Mutex
+}
+
+// Stripe makes each processor count bytes, requests, replies and writes separately, which avoids contention on many
+// cores. Those fields are then as of the latest Collect. Call it before the metrics are used.
+func (m *Metrics) Stripe() { m.stripes = new(stripe.Of[Metrics]) }
+
+// Collect brings the fields up to date after Stripe, and returns m.
+func (m *Metrics) Collect() *Metrics {
+	if m.stripes == nil {
+		return m
+	}
+	m.collecting.Lock()
+	defer m.collecting.Unlock()
+	totals := m.striped()
+	for part := range m.stripes.All {
+		for i, counter := range part.striped() {
+			totals[i].Add(counter.Swap(0))
+		}
+	}
+	return m
+}
+
+func (m *Metrics) striped() [7]*atomic.Int64 {
+	return [...]*atomic.Int64{&m.BytesIn, &m.BytesOut, &m.BytesSpliced, &m.BytesCopied, &m.Requests, &m.Replies, &m.Writes}
+}
+
+// local returns where the caller adds to the striped fields.
+func (m *Metrics) local() *Metrics {
+	if m.stripes == nil {
+		return m
+	}
+	return m.stripes.Local()
 }
 
 func (m *Metrics) countSent(bytes, spliced int) {
+	m = m.local()
 	m.BytesOut.Add(int64(bytes))
 	m.BytesCopied.Add(int64(bytes - spliced))
 	if spliced > 0 {

@@ -130,7 +130,7 @@ func (r *reader) deliver() error {
 	delivered := int64(0)
 	defer func() {
 		if delivered > 0 {
-			c.listener.options.Metrics.Requests.Add(delivered)
+			c.listener.options.Metrics.local().Requests.Add(delivered)
 			c.progress.frames.Add(1)
 			r.arrival = arrival{}
 		}
@@ -237,7 +237,7 @@ func (r *reader) withinBudget() bool {
 	if pending == 0 {
 		return true // one request is always allowed, however large
 	}
-	if pending >= pipelinedFree && c.listener.pipelined.Load() >= pipelinedMax {
+	if pending >= pipelinedFree && c.pipelined.Exceeded() {
 		return false // until its own replies have left, so there is always somebody to wake it
 	}
 	return pending < int64(options.InFlightRequestsMax) &&
@@ -281,7 +281,7 @@ func (r *reader) fill() error {
 	r.end += r.count
 	r.adaptReadAhead()
 	r.connection.progress.reads.Add(1)
-	r.connection.listener.options.Metrics.BytesIn.Add(int64(r.count))
+	r.connection.listener.options.Metrics.local().BytesIn.Add(int64(r.count))
 	return nil
 }
 

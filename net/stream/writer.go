@@ -164,7 +164,7 @@ func (w *writer) write(count int) error {
 // finish counts the first count replies, whether their write succeeded or not, and settles them.
 func (w *writer) finish(count int, err error) {
 	c := w.connection
-	metrics := c.listener.options.Metrics
+	metrics := c.listener.options.Metrics.local()
 	metrics.Writes.Add(1)
 	if err == nil {
 		metrics.Replies.Add(int64(count))

@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"ringlog/internal/base/stripe"
 )
 
 // slowMax bounds the slow requests that are kept between two calls of TakeSlow.
@@ -34,6 +36,29 @@ type slowQueue struct {
 	mu        sync.Mutex
 	slow      Slow
 	durations [classes]atomic.Int64 // weighted samples of Request.Took
+
+	// keptAbove is slow.slowest once slow.Kept is full, or else 0. Faster requests are only counted, in surplus, so that
+	// an overloaded broker does not take mu for each request.
+	keptAbove atomic.Int64
+	surplus   stripe.Of[surplus]
+}
+
+type surplus struct {
+	sync.Mutex // taken after slowQueue.mu
+	count      int64
+	took       time.Duration
+}
+
+// addSurplus counts a request and returns true, unless it has to be kept.
+func (q *slowQueue) addSurplus(took time.Duration) bool {
+	s := q.surplus.Local()
+	s.Lock()
+	defer s.Unlock()
+	if int64(took) > q.keptAbove.Load() {
+		return false
+	}
+	s.count, s.took = s.count+1, s.took+took
+	return true
 }
 
 // SetThreshold sets how long a slow request takes at least. With 0, none is slow.
@@ -46,6 +71,13 @@ func (r *Recorder) TakeSlow(spare Slow) Slow {
 	defer r.slow.mu.Unlock()
 	taken := r.slow.slow
 	r.slow.slow = Slow{Kept: spare.Kept[:0]}
+	if r.slow.keptAbove.Swap(0) > 0 {
+		for s := range r.slow.surplus.All {
+			s.Lock()
+			taken.Count, taken.Took, s.count, s.took = taken.Count+s.count, taken.Took+s.took, 0, 0
+			s.Unlock()
+		}
+	}
 	return taken
 }
 
@@ -75,8 +107,12 @@ func (r *Recorder) notify() {
 }
 
 func (r *Recorder) addSlow(request *Request, took time.Duration) {
-	r.slow.mu.Lock()
-	r.slow.slow.add(request, took)
-	r.slow.mu.Unlock()
+	if q := &r.slow; !q.addSurplus(took) {
+		q.mu.Lock()
+		if q.slow.add(request, took); len(q.slow.Kept) == slowMax {
+			q.keptAbove.Store(int64(q.slow.slowest))
+		}
+		q.mu.Unlock()
+	}
 	r.notify()
 }

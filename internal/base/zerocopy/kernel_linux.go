@@ -6,9 +6,10 @@ import (
 	"os"
 	"runtime"
 	"strings"
-	"sync/atomic"
 
 	"golang.org/x/sys/unix"
+
+	"ringlog/internal/base/stripe"
 )
 
 const (
@@ -24,12 +25,12 @@ const (
 type kernel struct {
 	diag  *socketDiag
 	null  int // /dev/null, which takes what a socket left in a pipe
-	idle  chan pipe
-	pipes atomic.Int32 // open ones
+	inUse stripe.Slots
+	pipes [pipesMax]*pipe // by slot; nil until one is needed
 }
 
 // pipe is empty while it is idle.
-type pipe struct{ read, write int }
+type pipe struct{ read, write, slot int }
 
 func openKernel() (*kernel, error) {
 	if err := checkHugePages(); err != nil {
@@ -39,7 +40,7 @@ func openKernel() (*kernel, error) {
 	if err != nil {
 		return nil, err
 	}
-	k := &kernel{diag: diag, idle: make(chan pipe, min(runtime.GOMAXPROCS(0)+4, pipesMax))}
+	k := &kernel{diag: diag, inUse: make(stripe.Slots, min(runtime.GOMAXPROCS(0)+4, pipesMax))}
 	if k.null, err = unix.Open(os.DevNull, unix.O_WRONLY|unix.O_CLOEXEC, 0); err == nil {
 		err = k.probe()
 	}
@@ -74,25 +75,24 @@ func (k *kernel) probe() error {
 var errPipesInUse = errors.New("all pipes are in use")
 
 func (k *kernel) takePipe() (pipe, error) {
-	select {
-	case p := <-k.idle:
-		return p, nil
-	default:
-	}
-	if int(k.pipes.Add(1)) > cap(k.idle) {
-		k.pipes.Add(-1)
+	slot, free := k.inUse.TryAcquire()
+	if !free {
 		return pipe{}, errPipesInUse
+	}
+	if p := k.pipes[slot]; p != nil {
+		return *p, nil
 	}
 	var ends [2]int
 	if err := unix.Pipe2(ends[:], unix.O_CLOEXEC|unix.O_NONBLOCK); err != nil {
-		k.pipes.Add(-1)
+		k.inUse.Release(slot)
 		return pipe{}, os.NewSyscallError("pipe2", err)
 	}
-	p := pipe{read: ends[0], write: ends[1]}
+	p := pipe{read: ends[0], write: ends[1], slot: slot}
 	if _, err := unix.FcntlInt(uintptr(p.write), unix.F_SETPIPE_SZ, pipeBytes); err != nil {
 		k.closePipe(p)
 		return pipe{}, fmt.Errorf("resizing a pipe to %d bytes (see fs.pipe-max-size): %w", pipeBytes, err)
 	}
+	k.pipes[slot] = new(p)
 	return p, nil
 }
 
@@ -104,17 +104,20 @@ func (k *kernel) putPipe(p pipe, left int) {
 			return
 		}
 	}
-	k.idle <- p
+	k.inUse.Release(p.slot)
 }
 
 func (k *kernel) closePipe(p pipe) {
 	_, _ = unix.Close(p.read), unix.Close(p.write)
-	k.pipes.Add(-1)
+	k.pipes[p.slot] = nil
+	k.inUse.Release(p.slot)
 }
 
 func (k *kernel) close() {
-	for len(k.idle) > 0 {
-		k.closePipe(<-k.idle)
+	for _, p := range k.pipes {
+		if p != nil {
+			k.closePipe(*p)
+		}
 	}
 	_ = unix.Close(k.null)
 	k.diag.close()

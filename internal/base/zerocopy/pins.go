@@ -15,7 +15,9 @@ const reclaimPause = 20
 type holder struct {
 	socket endpoints
 	sent   atomic.Int64 // bytes that its Sender has written; other writers only delay unpinning
-	pinned []pin        // under pins.mu
+
+	mu     sync.Mutex // taken before pins.mu
+	pinned []pin
 }
 
 // pin says that a page is needed until the peer has taken the bytes below end, a value of holder.sent.
@@ -31,7 +33,9 @@ type pins struct {
 	queued func(endpoints) (bytes int64, known bool)
 
 	scanning sync.Mutex
-	nextScan time.Time
+	nextScan atomic.Pointer[time.Time]
+
+	pageCount atomic.Int64 // len(pages)
 
 	mu      sync.Mutex
 	pages   map[uint64]int // holders of each
@@ -42,11 +46,7 @@ func newPins(pagesMax int, queued func(endpoints) (int64, bool)) *pins {
 	return &pins{pagesMax: pagesMax, queued: queued, pages: map[uint64]int{}, holders: map[*holder]struct{}{}}
 }
 
-func (p *pins) count() int {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return len(p.pages)
-}
+func (p *pins) count() int { return int(p.pageCount.Load()) }
 
 // add pins a page for h, or returns false at the limit. The caller may be a shard, so the scan, which asks the kernel
 // about every holder, runs in the background and starts early.
@@ -58,19 +58,23 @@ func (p *pins) add(h *holder, page uint64, end int64) bool {
 	return added
 }
 
+// tryAdd takes the shared lock only for a page that h has not pinned yet.
 func (p *pins) tryAdd(h *holder, page uint64, end int64) bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	for i := len(h.pinned) - 1; i >= 0; i-- {
 		if h.pinned[i].page == page {
 			h.pinned[i].end = end
 			return true
 		}
 	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	if p.pages[page] == 0 && len(p.pages) >= p.pagesMax {
 		return false
 	}
 	p.pages[page]++
+	p.pageCount.Store(int64(len(p.pages)))
 	p.holders[h] = struct{}{}
 	h.pinned = append(h.pinned, pin{page, end})
 	return true
@@ -78,8 +82,8 @@ func (p *pins) tryAdd(h *holder, page uint64, end int64) bool {
 
 // clamp corrects the pins of h after the socket took fewer bytes than were pinned.
 func (p *pins) clamp(h *holder) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	for i := range h.pinned {
 		h.pinned[i].end = min(h.pinned[i].end, h.sent.Load())
 	}
@@ -92,11 +96,16 @@ func (p *pins) reclaim() {
 	}
 }
 
+func (p *pins) scanDue() bool {
+	next := p.nextScan.Load()
+	return next == nil || !time.Now().Before(*next)
+}
+
 func (p *pins) beginScan() bool {
-	if !p.scanning.TryLock() {
+	if !p.scanDue() || !p.scanning.TryLock() {
 		return false
 	}
-	due := !time.Now().Before(p.nextScan)
+	due := p.scanDue()
 	if !due {
 		p.scanning.Unlock()
 	}
@@ -107,7 +116,7 @@ func (p *pins) finishScan() {
 	defer p.scanning.Unlock()
 	start := time.Now()
 	p.scan()
-	p.nextScan = time.Now().Add(min(reclaimPause*time.Since(start), time.Second))
+	p.nextScan.Store(new(time.Now().Add(min(reclaimPause*time.Since(start), time.Second))))
 }
 
 func (p *pins) scan() {
@@ -123,6 +132,8 @@ func (p *pins) scan() {
 }
 
 func (p *pins) unpin(h *holder, delivered int64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	h.pinned = slices.DeleteFunc(h.pinned, func(x pin) bool {
@@ -134,6 +145,7 @@ func (p *pins) unpin(h *holder, delivered int64) {
 		}
 		return true
 	})
+	p.pageCount.Store(int64(len(p.pages)))
 	if len(h.pinned) == 0 {
 		delete(p.holders, h)
 	}

@@ -12,7 +12,8 @@ package zerocopy
 import (
 	"net"
 	"net/netip"
-	"sync/atomic"
+
+	"ringlog/internal/base/stripe"
 )
 
 const (
@@ -29,7 +30,7 @@ type Splicer struct {
 	pins   *pins
 	kernel *kernel
 
-	limited atomic.Int64
+	limited stripe.Counter
 }
 
 // New returns a Splicer that lets sockets pin up to pinnedBytesMax of memory, or the reason why the system cannot splice.
