@@ -75,7 +75,7 @@ $(filter-out race-quick,$(CHECKS)) lint test-binary check-programs: export GOFLA
 # The race detector needs its own copy of every package, and finds the same races without inlining.
 race-quick: export GOFLAGS := $(QUICK_FLAGS) '-gcflags=all=$(QUICK_COMPILE) -l'
 
-.PHONY: cross giouring-quick examples-quick test-binary check-programs tier niclab examples build run install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos explore accept clients check tools bench benchmarks soak clean
+.PHONY: census cross giouring-quick examples-quick test-binary check-programs tier niclab examples build run install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos explore accept clients check tools bench benchmarks soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
@@ -189,6 +189,9 @@ check: ## ends with the skipped tests and their reasons, and with the failures
 	@rm -f "$(SKIPS)"; $(MAKE) --no-print-directory -j2 --keep-going --old-file=test-binary $(CHECKS) \
 	  GOTEST='"$(CURDIR)/bin/test/testreport" "$(SKIPS)" $(GO) test'; \
 	  status=$$?; bin/test/testreport "$(SKIPS)"; exit $$status
+
+census: ## counts process-wide locks by call site under several loads; CENSUS holds flags, see docs/internals/testing.md
+	RINGLOG_SOAK=1 $(GO) test ./internal/test/costtest -count=1 -v -timeout=$(TEST_TIMEOUT) -run TestCensus -args $(CENSUS)
 
 bench: ## figures count only on a quiet machine: see BENCHMARKS.md
 	$(GO) test -run='^$$' -bench=. -benchmem ./...

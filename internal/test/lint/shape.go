@@ -16,6 +16,8 @@ var unsafePackages = []string{
 	"engine/disk/uring",        // the shared rings
 	"engine/disk/giouring",     // the same, through the library
 	"internal/base/affinity",   // mbind and prctl
+	"internal/base/stripe",     // the processor's number
+	"internal/test/costtest",   // records that assembly writes
 	"internal/base/zerocopy",   // vmsplice and sendmsg
 	"internal/testkit/seccomp", // the address of a filter
 }
