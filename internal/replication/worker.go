@@ -17,7 +17,8 @@ type cacheLinePad [128]byte
 
 // worker runs one Node on a real clock. Whoever has an input for the Node steps it.
 type worker struct {
-	ctx      context.Context
+	ctx      context.Context // its own, because each wait locks the Done channel
+	cancel   context.CancelFunc
 	wake     chan struct{}
 	relayDue atomic.Bool // a shard has posted an event without waking run
 
@@ -32,7 +33,8 @@ type worker struct {
 }
 
 func newWorker(ctx context.Context) *worker {
-	return &worker{ctx: ctx, wake: make(chan struct{}, 1), steppedAt: time.Now(), timer: time.NewTimer(0)}
+	ctx, cancel := context.WithCancel(ctx)
+	return &worker{ctx: ctx, cancel: cancel, wake: make(chan struct{}, 1), steppedAt: time.Now(), timer: time.NewTimer(0)}
 }
 
 // do calls f with the Node and steps it. After Close it returns false and does not call f.
@@ -103,6 +105,7 @@ func (w *worker) signal() {
 
 func (w *worker) run() {
 	defer logqueue.FlushOnPanic()
+	defer w.cancel()
 	for w.ctx.Err() == nil {
 		select {
 		case <-w.wake:
