@@ -18,7 +18,6 @@ import (
 	"ringlog/internal/security"
 	"ringlog/internal/security/jaas"
 	"ringlog/meta"
-	"ringlog/net/loop"
 )
 
 // Config says how a broker runs. Zero values mean the defaults. Flags and the file
@@ -202,7 +201,6 @@ func (c *Config) EnsureDefaults() {
 	setDefault(&c.AdminAddr, "127.0.0.1:9644")
 	setDefault(&c.IO, IOAuto)
 	setDefault(&c.NetworkEngine, defaultNetworkEngine)
-	setDefault(&c.NetworkLoops, loop.DefaultLoopCount())
 	setDefault(&c.ScrubBytesPerSecond, defaultScrubBytesPerSecond)
 	setDefault(&c.ScrubInterval, defaultScrubInterval)
 	setDefault(&c.MetricTopicsMax, 1000)
@@ -215,6 +213,7 @@ func (c *Config) EnsureDefaults() {
 	setDefault(&c.GroupsBytes, max(c.MemoryBytes/4, 64<<20))
 	setDefault(&c.Shards, newBudget(c.MemoryBytes, c.ColdBytes).defaultShards(availableCores, c.JournalBytes))
 	c.Shards = spreadShards(c.Shards, len(c.Directories()))
+	setDefault(&c.NetworkLoops, c.defaultLoops())
 	if c.JournalBytes == 0 {
 		c.JournalBytes = newBudget(c.MemoryBytes, c.ColdBytes).journalBytes(c.Shards)
 	}

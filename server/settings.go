@@ -124,7 +124,7 @@ var ownSettings = append([]Setting{
 		Documentation: "Network engine: loop (event loops; busy connections move to their own goroutines) or stream (goroutines for every connection).",
 		set:           func(c *Config, value string) error { c.NetworkEngine = value; return nil }},
 	{Name: networkLoopsSetting, Default: "one for every two cores, 32 at most",
-		Documentation: "Number of network event loops per listener.",
+		Documentation: "Number of network event loops per listener. A CPU list or a low limit of open files lowers the default.",
 		set: func(c *Config, value string) (err error) {
 			if c.NetworkLoops, err = strconv.Atoi(value); err != nil {
 				return fmt.Errorf("%q is not a number", value)
