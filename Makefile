@@ -31,7 +31,7 @@ RACE_SKIP = Queue|Share|Delet|BackedOff
 RACE_WHOLE = ./broker/... ./coord ./internal/cluster/peer ./internal/security/tlsconn
 RACE_PART = ./buffer ./engine ./net/... ./frontend/kafka ./internal/replication
 RACE_TESTS = \
-  ShardsOnThreads ShardsEndUnderReads MovesUnderLoad CompactionBesideTheShards \
+  ShardsOnThreads ShardsEndUnderReads MovesUnderLoad JoinedRead CompactionBesideTheShards \
   NoTwoOwnersShareMemory CancelledWaitsLoseNothing WeakRetainAgainst \
   ConnectionsSurviveHosting WhatWaitsMoves PeerThatHangsUp RequestDuringDirectWrite NoDirectWriteAfterClose ReplyThatCannotBeFinished \
   ConsumerAtTheEnd CancelReaches ManyPartitionsInOne AConsumerRunsThrough \
@@ -208,6 +208,7 @@ soak: tools build cross examples planted race giouring fuzz clients tier cut exp
 	for round in $$(seq $(ROUNDS)); do \
 	  RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -run 'TestKill|TestCut' -timeout=60m -args -kills=$(KILLS) -cuts=$(CUTS) -seed=0 || exit 1; \
 	done
+	RINGLOG_SOAK=1 $(GO) test -p 1 ./internal/test/killtest ./tools/chaos -count=1 -run 'TestKill|TestCut|TestChaos$$' -timeout=3h -args -shards=8
 	RINGLOG_SOAK=1 $(GO) test ./internal/test/hostiletest -count=1 -v -timeout=60m -run TestStorm -args -frames=$(STORM_FRAMES) -seed=$$(date +%s)
 	RINGLOG_SOAK=1 $(GO) test ./engine/crashtest -count=1 -v -timeout=0 -run '^(TestEveryPair|TestRandom|TestCrashes|TestFlipped|TestScripts|TestCompaction)' \
 	  -args -crash.first=$$(date +%s) -crash.seeds=$(SEEDS) -crash.exhaustive=16

@@ -11,8 +11,20 @@ import (
 // TestNoTwoOwnersShareMemory has many goroutines fill, keep, share and check
 // buffers of a pool far too small for all of them.
 func TestNoTwoOwnersShareMemory(t *testing.T) {
-	p := newTestPool(t, 1<<20)
-	p.EnableCaches()
+	t.Run("without caches", func(t *testing.T) { checkOwnership(t, newTestPool(t, 1<<20)) })
+	for name, checked := range map[string]bool{"checked": true, "unchecked": false} {
+		t.Run(name, func(t *testing.T) {
+			p := newPool(name, 1<<20, checked)
+			p.EnableCaches()
+			checkOwnership(t, p)
+			if err := p.Close(); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+}
+
+func checkOwnership(t *testing.T, p *Pool) {
 	woken := make(chan struct{}, 1)
 	p.Notify(func() {
 		select {

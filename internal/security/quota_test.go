@@ -132,14 +132,20 @@ func TestQuotaStateIsBounded(t *testing.T) {
 		pause, _ := b.charge(meta.Quota{QuotaEntity: meta.QuotaEntity{ClientID: strconv.Itoa(client)}, Key: FetchRate, Value: 1}, amount, false, now)
 		return pause
 	}
+	stored := func() (count int) {
+		for s := range b.stripes.All {
+			count += len(s.paid)
+		}
+		return count
+	}
 	for client := range bucketsMax + 10 {
 		charge(client, 0)
 	}
-	if charge(-1, 10); b.count.Load() > bucketsMax+1 || charge(-2, 0) <= 0 || charge(0, 0) > 0 {
-		t.Errorf("%d buckets; clients beyond the limit must share one, and the others keep theirs", b.count.Load())
+	if charge(-1, 10); stored() > bucketsMax+1 || charge(-2, 0) <= 0 || charge(0, 0) > 0 {
+		t.Errorf("%d buckets; clients beyond the limit must share one, and the others keep theirs", stored())
 	}
 	now = now.Add(2 * time.Minute)
-	if charge(0, 0); b.count.Load() != 1 {
-		t.Errorf("%d buckets after two idle minutes", b.count.Load())
+	if charge(0, 0); stored() != 1 {
+		t.Errorf("%d buckets after two idle minutes", stored())
 	}
 }
