@@ -116,7 +116,8 @@ type Options struct {
 	// FilesOpenMax bounds the descriptors that the engine keeps open (LRU).
 	FilesOpenMax int
 	// FilesOpenLimit bounds open segment files when busy logs exceed FilesOpenMax: at the limit,
-	// an append to an idle log waits until others are synced and closed. 0 is no limit.
+	// their files are closed and opened again for each write. 0 is no limit. A limit below 16 is for
+	// tests, and applies to each shard.
 	FilesOpenLimit int
 	// FilesOpenAllowed, if set, lowers both while other parts of the process need the descriptors. It returns 0 for
 	// no change. Shards call it, so it must not block.

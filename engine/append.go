@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -159,8 +160,8 @@ func (l *Log) room(batch record.Batch) (bool, error) {
 		l.lacks = stages.LogChange
 		return false, nil
 	}
-	if l.side.unnamed != nil {
-		return false, l.noSpace(l.side.unnamed)
+	if l.side.unnamed != nil || l.writes.unopened != nil {
+		return false, l.noSpace(cmp.Or(l.side.unnamed, l.writes.unopened))
 	}
 	if l.way != direct && l.shard.journal.full() {
 		l.lacks = stages.JournalFull

@@ -19,12 +19,14 @@ const blocksStep = 64
 // back, 1.28 with a timer of 1 ms.)
 //
 // There are at most two rounds at a time: the front one, for logs whose appends
-// wait, and the back one, of a trim of the journal.
+// wait, and the back one, of a trim of the journal or of files that are to be closed.
 type commit struct {
 	front round
 	back  round
 	logs  []*Log      // have completed batches that a front round is to flush
 	syncs []*syncWait // jobs that wait for the next front round
+
+	backLock jobLock // held by the job that uses back
 
 	unflushed int64 // direct bytes submitted since the last front round began
 
@@ -270,6 +272,9 @@ func (r *round) returned(s *shard) {
 		if err == nil {
 			f.file.writesFlushed = max(f.file.writesFlushed, f.writes)
 		}
+		if f.file.lru == &s.files.unsynced {
+			s.files.touch(f.file)
+		}
 		*f = flushing{}
 	}
 	r.files = r.files[:0]
@@ -352,13 +357,26 @@ func (r *round) outcome(s *shard) error {
 }
 
 // syncEverything makes all that has completed durable, in the back round.
-// REQUIRES: called by one job at a time.
 func (s *shard) syncEverything(j *job) error {
-	r := &s.commit.back
-	r.way, r.job = plan.Everything, j
-	for _, l := range s.logs {
-		r.capture(l)
+	return s.runBackRound(j, func(r *round) bool {
+		for _, l := range s.logs {
+			r.capture(l)
+		}
+		return true
+	})
+}
+
+// runBackRound waits until the back round is free, lets fill add files, and runs the round if fill returns true.
+func (s *shard) runBackRound(j *job, fill func(*round) bool) error {
+	if err := s.commit.backLock.lock(j); err != nil {
+		return err
 	}
+	defer s.commit.backLock.unlock(s)
+	r := &s.commit.back
+	if s.err != nil || !fill(r) {
+		return s.err
+	}
+	r.way, r.job = plan.Everything, j
 	s.submitRound(r)
 	for r.job != nil {
 		if err := j.park(); err != nil {

@@ -8,18 +8,25 @@ import (
 	"ringlog/engine/disk"
 )
 
-// fileCache keeps at most max segment files open, and closes the one that was
-// used longest ago. A file in use stays: one that is pinned, that has writes to come or
-// writes that no flush covers. So the bound may be passed by the number of busy logs.
+// fileCache holds a shard's open segment files. Above max it closes the idle ones, least recently used first. Busy
+// logs may keep more open, up to the descriptor limit (files_limit.go).
+//
+// Each open file is in one list. A scan moves a busy file out of recent, so that later scans do not visit it, and
+// its next write or fsync moves it back.
 type fileCache struct {
-	max            int
-	configured     int // max, unless Options.FilesOpenAllowed lowers it
-	count          int
-	closing        int // descriptors that closeIdle has not released yet; not in count
-	oldest, newest *segmentFile
-	opening        map[*segmentFile]*jobLock // those that a job is opening; others wait for it
-	room           jobLock                   // held by the job that frees descriptors; others wait for it
-	roomTried      int                       // attempts of all its holders
+	max        int
+	configured int // max, unless a limit lowers it
+	count      int
+	closing    int                       // descriptors that are being released; not in count
+	closedAt   time.Duration             // when the last of them was
+	opening    map[*segmentFile]*jobLock // those that a job is opening; others wait for it
+
+	recent    fileList
+	unwritten fileList // have batches to write: closed only at the limit
+	unsynced  fileList // have writes that no fsync covers: never closed, because an error could go unreported
+
+	room    jobLock  // held by the job that frees descriptors; others wait for it
+	writers jobSlots // of the jobs that open a file for a write
 }
 
 func (c *fileCache) init(limit int) {
@@ -69,29 +76,53 @@ func (c *fileCache) opened(f *segmentFile, file disk.File) {
 	f.file, f.isOpen = file, true
 	c.count++
 	f.log.shard.counters.filesOpen.Add(1)
-	c.link(f)
+	c.recent.moveToEnd(f)
 }
 
-// trimLooks is how many files one open looks at for one that can be closed. A look at all
-// would be one at ten thousand for each open when as many logs are busy (measured: half of
-// the time of a shard whose 10,000 logs get an append each).
+// trimLooks is how many files one open looks at for those that can be closed.
 const trimLooks = 32
 
-// trim closes files that were used longest ago, down to the bound. One that is in
-// use counts as just used.
-func (c *fileCache) trim(j *job) error { return c.closeIdle(j, trimLooks) }
+// trim closes idle files, down to max.
+func (c *fileCache) trim(j *job) error {
+	var scan fileScan
+	c.scan(&scan, &c.recent, trimLooks, c.max)
+	return c.release(j, scan.closes)
+}
 
-// closeIdle is trim with a given number of looks. The files are closed concurrently.
-func (c *fileCache) closeIdle(j *job, looks int) error {
-	var closes []disk.Operation
-	for ; looks > 0 && c.count > c.max; looks-- {
-		if f := c.oldest; f.inUse() {
+// fileScan is the result of a search for files to close.
+type fileScan struct {
+	closes []disk.Operation
+	pinned bool // a file stayed open because an operation or a job uses it
+}
+
+// scan visits the oldest files of a list while more than keep are open. The caller releases what it found.
+func (c *fileCache) scan(found *fileScan, list *fileList, looks, keep int) {
+	for looks = min(looks, list.count); looks > 0 && c.count > keep; looks-- {
+		switch f := list.oldest; {
+		case f == f.log.coming || !f.renamed: // it could not be opened again during its rename
 			c.touch(f)
-		} else {
+		case f.pins > 0:
+			found.pinned = true
+			c.touch(f)
+		case f.unflushed() && f.log.failed == nil:
+			c.unsynced.moveToEnd(f)
+		case list == &c.recent && f.awaitsWrites():
+			c.unwritten.moveToEnd(f)
+		default:
 			c.closed(f)
-			closes = append(closes, disk.Operation{Kind: disk.Close, File: f.file})
+			found.closes = append(found.closes, disk.Operation{Kind: disk.Close, File: f.file})
 		}
 	}
+}
+
+// awaitsWrites reports whether the tail has batches of f that are not submitted yet.
+func (f *segmentFile) awaitsWrites() bool {
+	l := f.log
+	return l.failed == nil && l.writes.boundary.offset < min(f.NextOffset, l.next.offset)
+}
+
+// release closes descriptors concurrently.
+func (c *fileCache) release(j *job, closes []disk.Operation) error {
 	if len(closes) == 0 {
 		return nil
 	}
@@ -100,77 +131,11 @@ func (c *fileCache) closeIdle(j *job, looks int) error {
 	}
 	c.closing += len(closes)
 	err := j.join()
-	c.closing -= len(closes)
+	c.closing, c.closedAt = c.closing-len(closes), j.shard.now
 	for i := range closes {
 		err = cmp.Or(err, closes[i].Err)
 	}
 	return err
-}
-
-// resize applies Options.FilesOpenAllowed to the bound, and returns the shard's limit for busy logs, or 0.
-func (c *fileCache) resize(s *shard) (limit int) {
-	shards := len(s.engine.shards)
-	c.max, limit = c.configured, s.options.FilesOpenLimit/shards
-	if s.options.FilesOpenAllowed == nil {
-		return limit
-	}
-	if allowed := s.options.FilesOpenAllowed() / shards; allowed > 0 && (limit == 0 || allowed < limit) {
-		c.max, limit = min(c.max, max(allowed-1, filesOpenMin)), allowed
-	}
-	return limit
-}
-
-// shrink gives descriptors back when fewer are allowed, also if no log opens a file.
-func (c *fileCache) shrink(s *shard) {
-	if limit := c.resize(s); limit > 0 && c.count > max(limit, c.max) && !c.room.held && s.err == nil && !s.closing {
-		s.start("close files", func(j *job) { _ = c.makeRoom(j) }) // the next tick tries again
-	}
-}
-
-// makeRoom closes idle files before a log that has none open opens one. At
-// Options.FilesOpenLimit it first syncs busy logs, so that their files become idle. It gives up
-// when that frees nothing: the open then succeeds or reports the shortage.
-func (c *fileCache) makeRoom(j *job) error {
-	s := j.shard
-	limit := c.resize(s)
-	full := func() bool { return limit > 0 && c.count+c.closing+len(c.opening) >= max(limit, c.max+1) }
-	if err := c.trim(j); err != nil || !full() {
-		return err
-	}
-	giveUpAt := c.roomTried + roomTries // attempts made while this job waits count for it too
-	if err := c.room.lock(j); err != nil {
-		return err
-	}
-	defer c.room.unlock(s)
-	for ; full(); c.roomTried++ {
-		if err := c.closeIdle(j, min(c.count, roomLooks)); err != nil || !full() || c.roomTried >= giveUpAt || s.short != nil {
-			return err
-		}
-		if err := j.sleep(roomPause); err != nil {
-			return err
-		}
-		if err := s.journal.trimBelow(j, s.journal.sequence); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// makeRoom tries roomTries times and waits roomPause for pending opens and writes each time. One try looks at
-// up to roomLooks files.
-const (
-	roomLooks = 4096
-	roomTries = 200
-	roomPause = 5 * time.Millisecond
-)
-
-// inUse says whether f must stay open.
-func (f *segmentFile) inUse() bool {
-	if f.pins > 0 || f.unflushed() || f == f.log.coming || !f.renamed {
-		return true // one without its final name could not be opened again while it gets it
-	}
-	l := f.log
-	return f.BaseOffset >= l.flushed.segment.BaseOffset && l.flushed.offset < l.next.offset && l.failed == nil
 }
 
 // close closes f. REQUIRES: nothing is in flight on it.
@@ -184,39 +149,50 @@ func (c *fileCache) close(j *job, f *segmentFile) error {
 
 // closed takes note that f is no longer open. The caller closes its descriptor.
 func (c *fileCache) closed(f *segmentFile) {
-	c.unlink(f)
+	f.lru.remove(f)
 	f.isOpen = false
 	c.count--
 	f.log.shard.counters.filesOpen.Add(-1)
 }
 
-func (c *fileCache) touch(f *segmentFile) {
-	if c.newest != f {
-		c.unlink(f)
-		c.link(f)
-	}
+// touch makes an open file the most recently used one.
+func (c *fileCache) touch(f *segmentFile) { c.recent.moveToEnd(f) }
+
+// fileList is a doubly linked list of open files.
+type fileList struct {
+	oldest, newest *segmentFile
+	count          int
 }
 
-func (c *fileCache) link(f *segmentFile) {
-	f.lruPrevious, f.lruNext = c.newest, nil
-	if c.newest == nil {
-		c.oldest = f
+// moveToEnd takes f out of its list, if it has one, and makes it the newest of q.
+func (q *fileList) moveToEnd(f *segmentFile) {
+	if q.newest == f {
+		return
+	}
+	if f.lru != nil {
+		f.lru.remove(f)
+	}
+	f.lru, f.lruPrevious = q, q.newest
+	if q.newest == nil {
+		q.oldest = f
 	} else {
-		c.newest.lruNext = f
+		q.newest.lruNext = f
 	}
-	c.newest = f
+	q.newest = f
+	q.count++
 }
 
-func (c *fileCache) unlink(f *segmentFile) {
+func (q *fileList) remove(f *segmentFile) {
 	if f.lruPrevious == nil {
-		c.oldest = f.lruNext
+		q.oldest = f.lruNext
 	} else {
 		f.lruPrevious.lruNext = f.lruNext
 	}
 	if f.lruNext == nil {
-		c.newest = f.lruPrevious
+		q.newest = f.lruPrevious
 	} else {
 		f.lruNext.lruPrevious = f.lruPrevious
 	}
-	f.lruPrevious, f.lruNext = nil, nil
+	f.lru, f.lruPrevious, f.lruNext = nil, nil, nil
+	q.count--
 }

@@ -61,6 +61,7 @@ func (s *shard) startWork(work stages.Work, name string, f func(j *job)) *job {
 func (s *shard) wakeJob(j *job) {
 	if !j.ready {
 		j.ready = true
+		s.jobsReady++
 		s.readyJobs = append(s.readyJobs, j)
 	}
 }
@@ -70,6 +71,7 @@ func (s *shard) runJobs() {
 	for i := 0; i < len(s.readyJobs); i++ {
 		j := s.readyJobs[i]
 		j.ready = false
+		s.jobsReady--
 		if _, running := j.next(); !running {
 			s.forgetJob(j)
 		}
@@ -94,7 +96,7 @@ func (s *shard) abandonJobs() {
 		j.abandoned = true
 		j.stop()
 	}
-	s.readyJobs = s.readyJobs[:0]
+	s.readyJobs, s.jobsReady = s.readyJobs[:0], 0
 }
 
 // park waits until somebody calls wakeJob. It may return early; callers loop.

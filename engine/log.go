@@ -152,7 +152,8 @@ type segmentFile struct {
 	indexed       bool           // in shard.indexes
 	index         *segment.Index // nil when it is not in memory
 
-	lruPrevious, lruNext     *segmentFile // in shard.files, while isOpen
+	lru                      *fileList    // of shard.files, while isOpen
+	lruPrevious, lruNext     *segmentFile // in lru
 	indexPrevious, indexNext *segmentFile // in shard.indexes, while sealed and index != nil
 }
 

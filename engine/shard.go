@@ -82,7 +82,10 @@ type shardRun struct {
 	jobsEnded  int
 	firstSteps jobSlots // see firstStepsMax
 	readyJobs  []*job
+	jobsReady  int    // of them, not resumed yet
 	watchers   []*job // in job.until
+
+	completions uint64 // of disk operations
 
 	logs     []*Log // open ones, in order of opening
 	leaving  []*Log // being deleted: closed, and not durably gone
@@ -392,6 +395,7 @@ func (s *shard) submit(op *disk.Operation) {
 
 // complete hands a finished operation to what submitted it.
 func (s *shard) complete(op *disk.Operation) {
+	s.completions++
 	s.device.completed(op)
 	s.noteCompleted(op)
 	s.doubtFlush(op)

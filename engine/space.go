@@ -48,13 +48,13 @@ func (p *logSpace) expire(s *shard) {
 }
 
 // reserve says whether size bytes may be appended now, to a new segment when
-// roll is set, and starts what is needed when they may not.
+// roll is set, and starts what is needed when they may not. The active segment need not be open.
 func (l *Log) reserve(size int64, roll bool) bool {
 	f, end := l.active, l.next.position+size
 	if roll {
 		f, end = l.coming, size
 	}
-	if f != nil && f.isOpen && f.prepared >= plan.RoundUp(end) {
+	if f != nil && (f.isOpen || !roll) && f.prepared >= plan.RoundUp(end) {
 		return true
 	}
 	l.space.needBytes, l.space.needsRoll = size, roll
@@ -125,12 +125,8 @@ func (l *Log) prepared(err error) {
 		l.space.needBytes, l.space.needsRoll = 0, false
 		l.retryWaiting()
 	case isShortage(err):
-		switch {
-		case isWatermark(err) && s.space.low: // it has said so
-		case l.space.full == nil && s.now >= s.fullSaid:
-			s.fullSaid = s.now + noSpaceRepeat
-			s.logger.Error("no space or no file descriptor to extend a log: its produce requests are rejected; other logs may be affected",
-				"log", l.label, "directory", s.options.Directory, "error", err)
+		if l.space.full == nil && (!isWatermark(err) || !s.space.low) { // the watermark has its own message
+			l.reportShortage(err)
 		}
 		if isFull(err) {
 			s.askForSpace()
@@ -142,6 +138,15 @@ func (l *Log) prepared(err error) {
 		l.retryWaiting()
 	default:
 		l.fail(err)
+	}
+}
+
+// reportShortage logs that appends are rejected, at most once in noSpaceRepeat for the shard.
+func (l *Log) reportShortage(err error) {
+	if s := l.shard; s.now >= s.fullSaid {
+		s.fullSaid = s.now + noSpaceRepeat
+		s.logger.Error("no space or no file descriptor to extend a log: its produce requests are rejected; other logs may be affected",
+			"log", l.label, "directory", s.options.Directory, "error", err)
 	}
 }
 

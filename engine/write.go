@@ -32,7 +32,8 @@ type logWrites struct {
 	// for one, so that a lost directory is never mistaken for a log that was not created yet.
 	unrecorded bool
 
-	epochs epochVersion // what the shard's durable checkpoint has
+	unopened error        // the shortage that keeps a write from opening its segment, or nil
+	epochs   epochVersion // what the shard's durable checkpoint has
 }
 
 // write is one write in flight.
@@ -173,7 +174,7 @@ func (l *Log) submitWrite(c *chunk, from, bytes int64, tail bool) {
 		w.back = bytes
 	}
 	w.log, w.segment, w.boundary = l, c.segment, l.writes.boundary
-	w.op = disk.Operation{Kind: disk.Write, File: c.segment.file, Offset: from, Owner: w}
+	w.op = disk.Operation{Kind: disk.Write, Offset: from, Owner: w}
 	if tail {
 		w.private = s.commit.takeBlock()
 		n := copy(w.private, c.at(from, end))
@@ -196,7 +197,7 @@ func (l *Log) submitWrite(c *chunk, from, bytes int64, tail bool) {
 	s.counters.writes.Add(1)
 	s.counters.writeBytes.Add(int64(len(w.op.Buffer)))
 	s.counters.backBytes.Add(w.back)
-	s.submit(&w.op)
+	l.issue(w)
 }
 
 // wrote takes a write that the disk has finished.

@@ -27,6 +27,8 @@ type Config struct {
 	Journal bool
 	// Staging lets relaxed logs acknowledge from the staging file. Package model does not know it, so no life is observed.
 	Staging bool
+	// FilesOpenLimit is engine.Options.FilesOpenLimit.
+	FilesOpenLimit int
 	// EpochCheckpoints makes segment writes wait until a checkpoint has their leader epoch (rule 19).
 	EpochCheckpoints bool
 

@@ -111,6 +111,7 @@ func (l *life) start() error {
 		JournalBytes:       l.journalBytes,
 		FilesFlushMax:      l.filesFlushMax,
 		TrimFilesMax:       int(l.x.config.Seed % 3),
+		FilesOpenLimit:     l.x.config.FilesOpenLimit,
 		NewStore:           l.x.newStore,
 		CheckpointInterval: checkpointInterval,
 		RetentionInterval:  retentionInterval,

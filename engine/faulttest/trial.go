@@ -37,6 +37,7 @@ func (t *trial) String() string {
 
 // base is what every trial begins with: the disk that a killed engine has left, and what is owed.
 type base struct {
+	layout   layout
 	disk     *crash.Disk
 	subjects []*subject
 }
@@ -93,6 +94,7 @@ type seen struct {
 // run plays a trial. The error is a promise that was broken.
 func (t *trial) run(p *pools, b *base, seed uint64) (*seen, error) {
 	w := newWorld(p, b.disk.Kill(seed), copySubjects(b.subjects))
+	w.layout = b.layout
 	defer w.end()
 	o := new(seen)
 	var rules []*crash.Fault

@@ -2,6 +2,7 @@ package faulttest
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,8 +39,12 @@ func newPools() *pools {
 
 func (p *pools) close() error { return errors.Join(p.tail.Close(), p.cold.Close()) }
 
+// layout overrides options of the engine. The zero value is two shards without a descriptor limit.
+type layout struct{ shards, filesOpenLimit int }
+
 // world is one engine on one disk, with all who use it.
 type world struct {
+	layout   layout
 	pools    *pools
 	disk     *crash.Disk
 	stepper  *engine.Stepper
@@ -142,7 +147,8 @@ func (w *world) start() error {
 			}
 			return w.disk.Sibling(), nil
 		},
-		Shards: 2, Tail: w.pools.tail, Cold: w.pools.cold, JournalBytes: journalBytes,
+		Shards: cmp.Or(w.layout.shards, 2), FilesOpenLimit: w.layout.filesOpenLimit,
+		Tail: w.pools.tail, Cold: w.pools.cold, JournalBytes: journalBytes,
 		NewStore:           func() [16]byte { return [16]byte{1} },
 		FreeBytesMin:       1,
 		Directory:          "DATA",
