@@ -205,6 +205,9 @@ func (l *Log) create(j *job) error {
 	if err := l.writeManifest(j); err != nil {
 		return err
 	}
+	if err := l.reserveFirstStep(j); err != nil {
+		return err
+	}
 	return l.replica.Restore(nil)
 }
 

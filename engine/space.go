@@ -64,6 +64,20 @@ func (l *Log) reserve(size int64, roll bool) bool {
 	return false
 }
 
+// reserveFirstStep preallocates a new log's segment if the shard has too many logs to keep it open, which saves the first
+// append an open and a close. After a failure, that append tries again. REQUIRES: the manifest is durable; see provesCreation.
+func (l *Log) reserveFirstStep(j *job) error {
+	s := l.shard
+	if len(s.logs) < s.files.max || s.spaceRunsOut() || s.reserve.full {
+		return nil
+	}
+	l.space.step = firstStepBytes / 2
+	if err := extend(j, l.active, min(firstStepBytes, plan.RoundUp(l.config.SegmentBytes))); isClosed(err) {
+		return err
+	}
+	return nil
+}
+
 // reserveAhead starts the next reservation before anybody waits for it.
 func (l *Log) reserveAhead() {
 	if l.next.position < l.space.lookAt || l.space.preparing || l.space.full != nil {

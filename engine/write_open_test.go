@@ -122,7 +122,7 @@ func TestJournaledAppendNeedsNoOpenSegment(t *testing.T) {
 			opens, writes := c.count(disk.Open), c.count(disk.Write)
 			c.mustAppend(100)
 			first := opens.Fired()
-			if c.mustAppend(100); first > len(c.all) || opens.Fired() > first || writes.Fired() > 0 {
+			if c.mustAppend(100); first > shards*filesOpenMin || opens.Fired() > first || writes.Fired() > 0 {
 				t.Errorf("%d opens for the first appends, %d for the second, %d segment writes", first, opens.Fired()-first, writes.Fired())
 			}
 			syncs := c.disk.AddFault(crash.Fault{Kind: disk.SyncFilesystem, Effect: crash.Delay})
