@@ -382,7 +382,7 @@ func (k *keeper) removalEnded(s *shard, r removal, err error) {
 
 // wakeRemovals makes the job that removes look at its queue again.
 func (k *keeper) wakeRemovals(s *shard) {
-	if k.pause.job != nil {
+	if k.pause.job != nil && !k.pause.fired { // a timer must not outlast the pause
 		s.timers.set(&k.pause.timer, s.now, &k.pause)
 	}
 }

@@ -97,3 +97,16 @@ func TestRemovalsComeInTheOrderOfTheirTime(t *testing.T) {
 		t.Error("the queue is not empty")
 	}
 }
+
+// A removal is queued in the turn in which the pause of the removing job ends, before that job runs.
+func TestRemovalQueuedAsThePauseEnds(t *testing.T) {
+	r, _ := crashRig(t, LogConfig{}, nil)
+	s := r.step.shards[0]
+	s.keeper.removeFile(r.log, "first", 0, removeLook)
+	r.settle()
+	s.start("queue", func(*job) { s.keeper.removeFile(r.log, "second", 0, 0) })
+	r.now += removeLook
+	if r.pass(time.Second); s.keeper.freeing != 0 {
+		t.Errorf("%d files are not removed", s.keeper.freeing)
+	}
+}
