@@ -160,8 +160,8 @@ func (l *Log) room(batch record.Batch) (bool, error) {
 		l.lacks = stages.LogChange
 		return false, nil
 	}
-	if l.side.unnamed != nil || l.writes.unopened != nil {
-		return false, l.noSpace(cmp.Or(l.side.unnamed, l.writes.unopened))
+	if err := cmp.Or(l.side.unnamed, l.descriptorShortage()); err != nil {
+		return false, l.noSpace(err)
 	}
 	if l.way != direct && l.shard.journal.full() {
 		l.lacks = stages.JournalFull

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"ringlog/engine/segment"
 )
@@ -15,7 +16,7 @@ func (s *shard) close(j *job) error {
 	if s.closing {
 		return ErrClosed
 	}
-	s.closing = true
+	s.closing, s.closingAt = true, s.now
 	var first error
 	keep := func(err error) {
 		if err != nil && first == nil && !isClosed(err) {
@@ -24,6 +25,7 @@ func (s *shard) close(j *job) error {
 	}
 	logs := append([]*Log(nil), s.logs...)
 	s.engine.registry.setClosing(logs)
+	healthy := slices.DeleteFunc(slices.Clone(logs), func(l *Log) bool { return l.usable() != nil })
 	for _, l := range logs {
 		l.refuseAppends()
 	}
@@ -66,6 +68,9 @@ func (s *shard) close(j *job) error {
 	if err := s.stage.close(j); err != nil {
 		return err
 	}
+	for _, l := range healthy {
+		keep(l.closeError())
+	}
 	for _, l := range logs {
 		l.shut(ErrClosed)
 	}
@@ -76,6 +81,18 @@ func (s *shard) close(j *job) error {
 	}
 	s.ending = true
 	return first
+}
+
+// closeError returns why shutdown has not saved a log that was usable when it began, or nil.
+func (l *Log) closeError() error {
+	switch {
+	case l.closed != nil: // deleted meanwhile
+	case l.failed != nil:
+		return fmt.Errorf("engine: close %s: %w", l.label, l.failed)
+	case l.config.relaxed() && l.durable < l.written:
+		return fmt.Errorf("engine: close %s: acknowledged records from offset %d on may not be durable: %w", l.label, l.durable, ErrNoSpace)
+	}
+	return nil
 }
 
 // settleWorkers is how many logs are brought to rest at a time: their flushes
@@ -94,9 +111,8 @@ func (l *Log) refuseAppends() {
 // segments, and nothing is in flight.
 func (l *Log) settle(j *job) error {
 	err := l.saveAll(j)
-	if isShortage(err) {
-		// Whatever was acknowledged is durable. What a full disk keeps out is what is rebuilt, and
-		// appends that nobody has had an answer to.
+	if isShortage(err) && l.failed == nil {
+		// A full disk keeps out side state, which is rebuilt, and unacknowledged appends. For relaxed logs, see closeError.
 		l.shard.logger.Warn("no space to close a log cleanly: the next startup will scan more", "log", l.label, "error", err)
 		if u := l.firstUnnamed(); u != nil {
 			err = l.waitFlushed(j, u.BaseOffset)

@@ -3,6 +3,7 @@ package engine
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"ringlog/engine/disk"
@@ -27,6 +28,9 @@ type fileCache struct {
 
 	room    jobLock  // held by the job that frees descriptors; others wait for it
 	writers jobSlots // of the jobs that open a file for a write
+
+	shortWriters int   // writers that wait for a descriptor
+	shortage     error // the last error of one of them
 }
 
 func (c *fileCache) init(limit int) {
@@ -65,6 +69,7 @@ func (c *fileCache) open(j *job, f *segmentFile) error {
 		return fmt.Errorf("engine: open %s: %w", f.path(), err)
 	}
 	c.opened(f, file)
+	f.log.failIfShortened(f, size)
 	f.prepared = max(f.prepared, size&^(disk.BlockBytes-1))
 	f.pins++ // who opens others meanwhile closes another one
 	defer func() { f.pins-- }()
@@ -99,7 +104,7 @@ type fileScan struct {
 func (c *fileCache) scan(found *fileScan, list *fileList, looks, keep int) {
 	for looks = min(looks, list.count); looks > 0 && c.count > keep; looks-- {
 		switch f := list.oldest; {
-		case f == f.log.coming || !f.renamed: // it could not be opened again during its rename
+		case !f.renamed && !f.isIdleSpace(): // it could not be opened again during its rename
 			c.touch(f)
 		case f.pins > 0:
 			found.pinned = true
@@ -113,6 +118,12 @@ func (c *fileCache) scan(found *fileScan, list *fileList, looks, keep int) {
 			found.closes = append(found.closes, disk.Operation{Kind: disk.Close, File: f.file})
 		}
 	}
+}
+
+// isIdleSpace reports whether f is space for a later segment that no job is preparing. A roll opens it again.
+func (f *segmentFile) isIdleSpace() bool {
+	l := f.log
+	return !l.space.preparing && (f == l.coming || slices.Contains(l.spares, f))
 }
 
 // awaitsWrites reports whether the tail has batches of f that are not submitted yet.

@@ -160,7 +160,12 @@ func (q *commitJournal) fillRing(j *job, file disk.File, size int64) error {
 // takeBuffers gets the memory that frames are built in: from the tail's pool, which
 // has large pages, or, where that is too small, from the heap.
 func (q *commitJournal) takeBuffers() {
-	allShards := q.frameBytes * plan.FramesMax * int64(len(q.shard.engine.shards))
+	var allShards int64 // that share the pool, on any disk
+	for _, s := range q.shard.engine.shards {
+		if s.options.Tail == q.shard.options.Tail {
+			allShards += q.frameBytes * plan.FramesMax
+		}
+	}
 	for range plan.FramesMax {
 		if b := q.shard.options.Tail.TryGet(int(q.frameBytes)); b != nil && allShards*4 <= q.shard.options.Tail.LimitBytes() {
 			q.memory = append(q.memory, b)

@@ -143,6 +143,7 @@ type segmentFile struct {
 	witnessed  bool          // by this life of the broker
 
 	cuts          uint64         // truncations that ended in this file
+	writtenTo     int64          // position at which the highest completed write ends
 	writesDone    uint64         // writes that have completed
 	writesFlushed uint64         // those of them that a finished flush covers
 	pins          int            // jobs that use the file: it is neither closed, reused nor removed

@@ -221,6 +221,7 @@ func (l *Log) setActive(f *segmentFile) {
 // setEnd makes end the place where the log goes on: everything below is durable.
 func (l *Log) setEnd(end mark) {
 	l.next, l.completed, l.flushed = end, end, end
+	end.segment.writtenTo = end.position
 	l.written, l.durable = end.offset, end.offset
 	l.writes.submitted, l.writes.boundary = end, end
 	l.space.lookAt = 0

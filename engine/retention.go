@@ -153,8 +153,14 @@ func (l *Log) rollByTime(j *job) error {
 			l.coming = f
 		}
 	}
-	if err := l.shard.files.open(j, l.coming); err != nil {
+	coming := l.coming
+	coming.pins++
+	defer func() { coming.pins-- }()
+	if err := l.shard.files.open(j, coming); err != nil {
 		return err
+	}
+	if l.coming != coming && l.active == active { // a spare replaced it during the open
+		return l.rollByTime(j)
 	}
 	if l.active == active && l.usable() == nil && !l.cut.active && l.next.position > 0 {
 		l.roll()

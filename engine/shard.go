@@ -68,6 +68,8 @@ type shard struct {
 	swap     *diskSwap // waits for the operations in flight, or nil
 	detached bool      // the disk is closed, or about to be: operations are not submitted and never end
 
+	closingAt time.Duration // when shutdown began
+
 	closing bool // no log is opened any more
 	ending  bool // everything is at rest: the next turn closes the disk
 	closed  bool // it is over

@@ -65,14 +65,14 @@ func (l *Log) reserve(size int64, roll bool) bool {
 }
 
 // reserveFirstStep preallocates a new log's segment if the shard has too many logs to keep it open, which saves the first
-// append an open and a close. After a failure, that append tries again. REQUIRES: the manifest is durable; see provesCreation.
+// append an open and a close. After a shortage, that append tries again. REQUIRES: the manifest is durable; see provesCreation.
 func (l *Log) reserveFirstStep(j *job) error {
 	s := l.shard
 	if len(s.logs) < s.files.max || s.spaceRunsOut() || s.reserve.full {
 		return nil
 	}
 	l.space.step = firstStepBytes / 2
-	if err := extend(j, l.active, min(firstStepBytes, plan.RoundUp(l.config.SegmentBytes))); isClosed(err) {
+	if err := extend(j, l.active, min(firstStepBytes, plan.RoundUp(l.config.SegmentBytes))); !isShortage(err) {
 		return err
 	}
 	return nil
@@ -164,9 +164,14 @@ func (l *Log) reportShortage(err error) {
 	}
 }
 
+// needsDescriptor reports whether runPrepare has to reopen a file.
+func (l *Log) needsDescriptor() bool {
+	return !l.active.isOpen || l.space.needsRoll && l.coming != nil && !l.coming.isOpen
+}
+
 // runPrepare reserves until there is nothing to reserve.
 func (l *Log) runPrepare(j *job) error {
-	if s := l.shard; !l.active.isOpen || l.active.prepared == 0 { // busy logs do not queue behind these
+	if s := l.shard; l.needsDescriptor() || l.active.prepared == 0 { // busy logs do not queue behind these
 		if err := s.firstSteps.acquire(j, firstStepsMax); err != nil {
 			return err
 		}
@@ -175,7 +180,7 @@ func (l *Log) runPrepare(j *job) error {
 	reclaimed := false
 	small := false // the step is to be as small as can be: a larger one found no space
 	for l.usable() == nil {
-		if !l.active.isOpen {
+		if l.needsDescriptor() {
 			if err := l.shard.files.makeRoom(j); err != nil {
 				return err
 			}
@@ -312,8 +317,8 @@ func extend(j *job, f *segmentFile, to int64) error {
 	if err := j.shard.files.open(j, f); err != nil {
 		return err
 	}
-	if f.prepared >= to {
-		return nil
+	if f.prepared >= to || f.log.failed != nil { // extending a truncated file would hide the truncation
+		return f.log.failed
 	}
 	bytes := to - f.prepared
 	if err := j.shard.space.take(j, bytes); err != nil {

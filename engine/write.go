@@ -216,6 +216,7 @@ func (l *Log) wrote(w *write) {
 	}
 	if err == nil {
 		w.segment.writesDone++
+		w.segment.writtenTo = max(w.segment.writtenTo, w.op.Offset+int64(w.op.Done))
 	}
 	s.journal.pace.inFlight -= w.back
 	s.commit.releaseMemory(w)

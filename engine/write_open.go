@@ -1,9 +1,19 @@
 package engine
 
-import "time"
+import (
+	"cmp"
+	"fmt"
+	"time"
 
-// openRetry is how often a write that found no file descriptor tries again.
-const openRetry = 100 * time.Millisecond
+	"ringlog/engine/segment"
+)
+
+const (
+	// openRetry is how often a write that found no file descriptor tries again.
+	openRetry = 100 * time.Millisecond
+	// closingOpenTimeout is for how long after the start of shutdown it does so.
+	closingOpenTimeout = 5 * time.Second
+)
 
 // issue hands a write to the disk, after opening its segment if that is closed. The write counts as in flight
 // meanwhile, so pacing, truncation and shutdown treat the open as part of it.
@@ -27,29 +37,57 @@ func (l *Log) issue(w *write) {
 	})
 }
 
-// openForWrite opens f, which a write has pinned. It waits for the end of a descriptor shortage unless the log or the
-// shard closes. Acknowledged batches stay in the journal or the staging file either way.
+// openForWrite opens f, which a write has pinned. It waits for the end of a descriptor shortage unless the log
+// closes or shutdown times out. Acknowledged batches stay in the journal or the staging file either way.
 func (l *Log) openForWrite(j *job, f *segmentFile) error {
 	s := l.shard
 	if err := s.files.writers.acquire(j, firstStepsMax); err != nil {
 		return err
 	}
 	defer s.files.writers.release(s)
+	counted := false
+	defer func() {
+		if counted {
+			s.files.shortWriters--
+		}
+	}()
 	for {
 		err := s.files.openPinned(j, f)
-		if !isShortage(err) || l.usable() != nil || s.closing {
+		if !isShortage(err) || l.usable() != nil || s.closing && s.since(s.closingAt) >= closingOpenTimeout {
 			if l.writes.unopened != nil {
 				l.writes.unopened = nil
 				s.keeper.wantCheckpoint(s) // ends s.short
 			}
-			return err
+			return cmp.Or(err, l.failed)
+		}
+		if !counted {
+			counted = true
+			s.files.shortWriters++
 		}
 		l.reportShortage(err)
-		l.writes.unopened = err
+		l.writes.unopened, s.files.shortage = err, err
 		s.shortOf(err)
 		if err := j.sleep(openRetry); err != nil {
 			return err
 		}
+	}
+}
+
+// descriptorShortage returns why a new batch could not reach its segment, or nil. Writers keep their slots while they
+// retry, so their shortage also applies to closed segments that have not been tried.
+func (l *Log) descriptorShortage() error {
+	if c := &l.shard.files; c.shortWriters > 0 && !l.active.isOpen {
+		return c.shortage
+	}
+	return l.writes.unopened
+}
+
+// failIfShortened poisons the log if f, just opened with size bytes, has lost data and may get more writes. They would
+// follow a hole, and a trim would then drop their journal entries. Lost preallocated space does not count.
+func (l *Log) failIfShortened(f *segmentFile, size int64) {
+	written := min(f.writtenTo, f.Bytes, f.prepared)
+	if size < written && l.shard.names[l.id] == l && (f == l.active || l.completed.offset < f.NextOffset) {
+		l.fail(&segment.CorruptError{File: f.path(), Offset: size, Reason: fmt.Sprintf("truncated or replaced after %d bytes were written", written)})
 	}
 }
 

@@ -101,6 +101,12 @@ func (c *crowd) closedLog() *Log {
 	return nil
 }
 
+// shutDown closes the engine while the clock runs.
+func (c *crowd) shutDown() error {
+	c.step.shards[0].options.Monotonic = func() time.Duration { c.now += time.Millisecond; return c.now }
+	return c.step.Close(context.Background())
+}
+
 // verify cuts the power, and checks that every acknowledged batch is there.
 func (c *crowd) verify() {
 	c.Helper()
@@ -185,8 +191,14 @@ func TestWriteBackWithoutDescriptors(t *testing.T) {
 			c.mustAppend(100)
 		},
 		"shutdown": func(c *crowd) {
-			c.step.shards[0].options.Monotonic = func() time.Duration { c.now += time.Millisecond; return c.now }
-			if err := c.step.Close(context.Background()); err != nil {
+			if err := c.shutDown(); !errors.Is(err, syscall.EMFILE) {
+				c.Errorf("close: %v", err)
+			}
+		},
+		"shortage ends during shutdown": func(c *crowd) {
+			c.disk.ClearFaults()
+			c.disk.AddFault(crash.Fault{Kind: disk.Open, Path: "*/*.log", Times: 10, Err: syscall.EMFILE})
+			if err := c.shutDown(); err != nil {
 				c.Errorf("close: %v", err)
 			}
 		},
@@ -205,6 +217,9 @@ func TestWriteBackWithoutDescriptors(t *testing.T) {
 			}
 			if err := c.appendTo(100, l); !errors.Is(err, ErrNoSpace) {
 				t.Errorf("an append during the shortage: %v", err)
+			}
+			if err := c.appendTo(100, c.all[len(c.all)-1]); !errors.Is(err, ErrNoSpace) {
+				t.Errorf("an append to another closed segment: %v", err)
 			}
 			end(c)
 			c.verify()
