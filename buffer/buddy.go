@@ -70,16 +70,6 @@ func (b *buddy) take(order int) (page int, ok bool) {
 	return 0, false
 }
 
-// peek returns what take would, and takes nothing.
-func (b *buddy) peek(order int) (page int, ok bool) {
-	for have := order; have < orderCount; have++ {
-		if block := b.free[have].first(); block >= 0 {
-			return block << have, true
-		}
-	}
-	return 0, false
-}
-
 // split takes the block of order want that starts at page out of the free
 // block of order have that starts at from and contains it; the rest stays free.
 func (b *buddy) split(from, have, page, want int) bool {

@@ -16,6 +16,7 @@ type hugePage struct {
 	whole      bool   // it belongs to a single buffer
 	generation uint32 // how often it has been replaced
 	exposed    atomic.Bool
+	resident   [1 << orderHuge / 64]atomic.Uint64 // one bit for each page that Prefault has touched
 }
 
 // HugePage identifies the huge page in which data starts, and returns how many bytes of data lie in it. It returns 0
@@ -56,6 +57,7 @@ func (p *Pool) replaceExposed(b *Buffer) (replaced, reusable bool) {
 			p.cannotReplace.Store(true)
 			return replaced, false
 		}
+		page.clearResident()
 		page.generation++
 		replaced = true
 	}

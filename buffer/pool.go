@@ -261,6 +261,11 @@ func (p *Pool) takeLocked(order int) *Buffer {
 	if !ok {
 		return nil
 	}
+	return p.bufferAtLocked(page, order)
+}
+
+// bufferAtLocked makes the buffer of a block that was just taken.
+func (p *Pool) bufferAtLocked(page, order int) *Buffer {
 	for chunk := page >> orderHuge; chunk <= (page+1<<order-1)>>orderHuge; chunk++ {
 		p.touchLocked(chunk)
 	}

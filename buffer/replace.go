@@ -15,7 +15,10 @@ func (p *Pool) isExposed(b *Buffer) bool {
 }
 
 // replacingBytesMaxLocked bounds the memory that waits for replacement. It is 0 unless the pool is kept warm.
-func (p *Pool) replacingBytesMaxLocked() int64 { return min(p.mu.warmth.aheadBytes, p.LimitBytes()/4) }
+func (p *Pool) replacingBytesMaxLocked() int64 {
+	const most = 16 << 20
+	return min(p.mu.warmth.aheadBytes, p.LimitBytes()/4, most)
+}
 
 // WantsEarlyRelease reports whether a cache should release b, its next victim, now: its pages must be replaced before
 // they can be used again, and little other memory is ready.

@@ -1,6 +1,7 @@
 package buffer
 
 import (
+	"iter"
 	"sync"
 	"time"
 )
@@ -15,10 +16,10 @@ import (
 const (
 	// warmPieceBytes is touched at a time.
 	warmPieceBytes = hugePageBytes
-	// warmPauses is how many times as long as a piece took the warmer pauses after it: it keeps to a fifth of a core
-	// while a load grows into the pool, whatever a page costs. (Measured in a virtual machine whose host has to find the
-	// memory first: 2 to 4 ms, so the pool grows by 100 to 200 MB/s. With a fixed pause of 6 ms that was a third of what a busy broker
-	// used. With 15 times as long it grew so slowly that consumers a quarter of a second behind were served from the disk.)
+	// warmLeadMax bounds the free memory that is touched ahead of a growing load.
+	warmLeadMax = 256 << 20
+	// warmPauses is how many times as long as a piece took the warmer pauses after it, while it has at least half of
+	// its lead. With less it does not pause, because a cache evicts data when touched memory runs out.
 	warmPauses = 4
 	// warmPauseMax keeps one slow page from leaving the next ones to those who append.
 	warmPauseMax = 16 * time.Millisecond
@@ -32,7 +33,7 @@ type warmth struct {
 }
 
 // KeepWarm touches free memory of the pool ahead of its use until stop is closed:
-// aheadBytes at once, and as much again whenever TryGetWarm finds less. Trim
+// aheadBytes at once, and more as the pool fills (see leadLocked). Trim
 // leaves that much. A pool is kept warm by at most one goroutine, this one.
 func (p *Pool) KeepWarm(stop <-chan struct{}, aheadBytes int64) {
 	wanted := make(chan struct{}, 1)
@@ -58,10 +59,18 @@ func (p *Pool) KeepWarm(stop <-chan struct{}, aheadBytes int64) {
 			return
 		case <-wanted:
 		}
-		for p.warmFreeBytes() < aheadBytes || p.hasEmptied() {
+		for short, urgent := p.shortOfWarm(); short || p.hasEmptied(); short, urgent = p.shortOfWarm() {
 			began := time.Now()
 			if !p.warm() {
 				break
+			}
+			if urgent {
+				select {
+				case <-stop:
+					return
+				default:
+					continue
+				}
 			}
 			pause.Reset(min(warmPauses*time.Since(began), warmPauseMax))
 			select {
@@ -74,7 +83,7 @@ func (p *Pool) KeepWarm(stop <-chan struct{}, aheadBytes int64) {
 }
 
 // TryGetWarm is TryGet for those who can do without cold memory: it returns nil
-// also when the block at hand was never touched. In a pool that is not kept
+// also when no free block of that size was touched. In a pool that is not kept
 // warm it is TryGet.
 func (p *Pool) TryGetWarm(sizeBytes int) *Buffer {
 	order := orderFor(sizeBytes)
@@ -82,51 +91,97 @@ func (p *Pool) TryGetWarm(sizeBytes int) *Buffer {
 		return nil
 	}
 	p.mu.Lock()
-	kept := p.mu.warmth.aheadBytes > 0
-	if kept && p.warmFreeLocked() < p.mu.warmth.aheadBytes {
-		select {
-		case p.mu.warmth.wanted <- struct{}{}:
-		default: // it knows
-		}
+	var b *Buffer
+	switch {
+	case p.mu.waiters.head != nil || p.mu.closed:
+	case p.mu.warmth.aheadBytes == 0:
+		b = p.takeLocked(order)
+	default:
+		b = p.takeWarmLocked(order)
 	}
-	if p.mu.waiters.head != nil || kept && !p.nextIsWarmLocked(order) {
-		// Not noted as refused: the caller has another choice, and takes
-		// TryGet, which notes it, when that fails too.
-		p.mu.Unlock()
-		return nil
-	}
-	b := p.takeLocked(order)
-	if b == nil {
-		p.mu.refused = true
-	}
+	// A failure is not noted as a refusal: the caller falls back to TryGet, which notes it.
 	p.mu.Unlock()
 	return p.handOut(b)
 }
 
-// nextIsWarmLocked says whether the block that would be taken was touched before. No block
-// at all counts as warm: taking it fails as usual.
-func (p *Pool) nextIsWarmLocked(order int) bool {
-	page, ok := p.mu.buddy.peek(order)
-	if !ok {
-		return true
+// takeWarmLocked takes a touched block, even if an untouched one fits better. Emptied pages come last.
+func (p *Pool) takeWarmLocked(order int) *Buffer {
+	for have := order; have < orderHuge && p.orderLimit >= orderHuge; have++ {
+		if p.mu.buddy.free[have].first() >= 0 {
+			return p.takeLocked(order) // the rest of its huge page is in use
+		}
 	}
-	for chunk := page >> orderHuge; chunk <= (page+1<<order-1)>>orderHuge; chunk++ {
-		if !p.mu.touched.has(chunk) {
+	if p.mu.touchedCount < len(p.hugePages) {
+		select {
+		case p.mu.warmth.wanted <- struct{}{}:
+		default:
+		}
+	}
+	for _, emptied := range [...]bool{false, true} {
+		for page, have := range p.warmBlocksLocked(max(order, orderHuge), emptied) {
+			p.mu.buddy.split(page>>have<<have, have, page, order)
+			return p.bufferAtLocked(page, order)
+		}
+	}
+	return nil
+}
+
+// warmBlocksLocked yields the first page of each free, touched block of an order from orderHuge up, and the order of
+// the free block that contains it.
+func (p *Pool) warmBlocksLocked(order int, emptied bool) iter.Seq2[int, int] {
+	return func(yield func(page, have int) bool) {
+		for have := order; have <= p.orderLimit; have++ {
+			free := &p.mu.buddy.free[have]
+			for block := free.first(); block >= 0; block = free.next(block + 1) {
+				if p.mu.touched.next(block<<have>>orderHuge) < 0 {
+					break
+				}
+				for page := block << have; page < (block+1)<<have; page += 1 << order {
+					if p.isWarmLocked(page, order, emptied) && !yield(page, have) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
+
+// isWarmLocked reports whether all of a block was touched. emptied says whether emptied pages count.
+func (p *Pool) isWarmLocked(page, order int, emptied bool) bool {
+	for chunk := page >> orderHuge; chunk < (page+1<<order)>>orderHuge; chunk++ {
+		if !p.mu.touched.has(chunk) || !emptied && p.mu.emptied.has(chunk) {
 			return false
 		}
 	}
 	return true
 }
 
+// leadLocked returns how many free huge pages to keep touched. The lead grows with the memory in use, so that it
+// absorbs bursts and slow faults under load and costs an empty broker nothing.
+func (p *Pool) leadLocked() int {
+	if p.mu.warmth.aheadBytes == 0 {
+		return 0
+	}
+	return int(max(p.mu.warmth.aheadBytes, min(p.inUseBytes.Load()/2, warmLeadMax)) / hugePageBytes)
+}
+
+// shortOfWarm reports whether less than the lead is ready, and whether less than half of it is. Only whole huge pages
+// count: fragments are of no use to a busy log.
+func (p *Pool) shortOfWarm() (short, urgent bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	ready, lead := 0, p.leadLocked()
+	for range p.warmBlocksLocked(orderHuge, false) {
+		if ready++; ready >= lead {
+			break
+		}
+	}
+	return ready < lead, 2*ready < lead
+}
+
 // warmFreeLocked is how much free memory has been touched: all that is held has.
 func (p *Pool) warmFreeLocked() int64 {
 	return int64(p.mu.touchedCount)*hugePageBytes - p.inUseBytes.Load()
-}
-
-func (p *Pool) warmFreeBytes() int64 {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.warmFreeLocked()
 }
 
 // warm touches the lowest free piece that never was, and returns false when there is none.

@@ -11,6 +11,12 @@ func kept(p *Pool, aheadBytes int64) {
 	p.mu.warmth = warmth{aheadBytes: aheadBytes, wanted: make(chan struct{}, 1)}
 }
 
+func (p *Pool) warmFreeBytes() int64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.warmFreeLocked()
+}
+
 // A pool that is kept warm gives cold memory to TryGet only, and asks for more
 // warmth when less than the wanted amount is free.
 func TestWarmMemoryComesFirst(t *testing.T) {
