@@ -14,15 +14,22 @@ const (
 	BoundNext
 )
 
-// end returns the offset below which the part may read.
+// end returns the offset below which the part may read. A read stops before a quarantined range, whose batches may be
+// intact in memory or, after Discard, on disk.
 func (p *ReadPart) end() int64 {
+	end := p.Log.highWatermark
 	switch p.Bound {
 	case BoundStable:
-		return p.Log.stable()
+		end = p.Log.stable()
 	case BoundNext:
-		return p.Log.next.offset
+		end = p.Log.next.offset
 	}
-	return p.Log.highWatermark
+	for i := range p.Log.damages {
+		if from := p.Log.damages[i].from.offset; from > p.Offset {
+			end = min(end, from)
+		}
+	}
+	return end
 }
 
 // Age returns the time since the last append to the segment of the part's last batch. It is known for BoundNext only.

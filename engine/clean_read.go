@@ -157,6 +157,9 @@ func (p *cleanPass) withMemory(size int64, f func(data []byte) error) error {
 		for len(q.hungry) == 0 {
 			if b := s.reads.tryCold(size); b != nil {
 				defer b.Release()
+				if err := p.job.prefault(b); err != nil {
+					return err
+				}
 				return f(b.Bytes()[:size])
 			}
 			if !s.engine.spare.giveUp() && !(waited && q.streams.giveUp()) {

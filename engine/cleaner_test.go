@@ -535,6 +535,7 @@ func TestCompactionDoesNotWaitForSlowConsumers(t *testing.T) {
 	var answers []*Read
 	for r.cold.InUseBytes() < r.cold.LimitBytes() {
 		read := &Read{Parts: []ReadPart{{Log: r.log, BytesMax: 1 << 20}}, BytesMax: 1 << 20, Done: func(*Read) {}}
+		r.log.invalidateCold() // or they would share one buffer
 		r.step.Read(read)
 		r.settle()
 		read.Return(0, 0)

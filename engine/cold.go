@@ -40,6 +40,7 @@ type coldQueue struct {
 	deep       []*job // wait for room in flight
 	inFlight   int64  // bytes
 	streams    streams
+	cache      coldCache
 	pace       coldPace
 }
 
@@ -51,7 +52,9 @@ type coldWorker struct {
 	read    *Read   // that it serves
 	stream  *stream // that it reads ahead for
 	pause   sleeper
-	yields  bool // see ReadPart.yields
+	yields  bool      // see ReadPart.yields
+	loading fileRange // see load
+	sharers []*job    // wait for that
 }
 
 func (q *coldQueue) push(read *Read) {
@@ -157,6 +160,8 @@ func (w *coldWorker) run(j *job) {
 // end answers all cold reads with ErrClosed.
 func (q *coldQueue) end(r *readers) {
 	q.streams.end()
+	for q.cache.evict() {
+	}
 	var left []*Read
 	for _, w := range q.workers {
 		if w.read != nil {
@@ -222,15 +227,33 @@ func (w *coldWorker) fillPart(p *ReadPart) (fromDisk bool) {
 	return true
 }
 
-// memory gets a buffer of the cold pool, waiting until there is one. A read that has
+// exceedsShare reports whether a read that has data already may not hold so many more bytes of the cold pool.
+func (w *coldWorker) exceedsShare(c *coldRead, bytes int64) bool {
+	return !c.empty && c.held+bytes > w.readers.shard.options.Cold.LimitBytes()/coldShare
+}
+
+// memory returns a resident buffer from allocate.
+func (w *coldWorker) memory(c *coldRead, want int64) (*buffer.Buffer, error) {
+	b, err := w.allocate(c, want)
+	if err != nil {
+		return nil, err
+	}
+	if err := w.job.prefault(b); err != nil {
+		b.Release()
+		return nil, err
+	}
+	return b, nil
+}
+
+// allocate gets a buffer of the cold pool, waiting until there is one. A read that has
 // something already does not wait (errNoMemory), gets nothing before those who do,
 // and no more than its share: what others hold is given back when they are answered, so
 // readers that wait for each other, or one for itself, would wait for ever. Before anybody
 // waits, answers give up what can be read again, and streams what was read ahead.
-func (w *coldWorker) memory(c *coldRead, want int64) (*buffer.Buffer, error) {
+func (w *coldWorker) allocate(c *coldRead, want int64) (*buffer.Buffer, error) {
 	r := w.readers
-	pool, q, spare := r.shard.options.Cold, &r.cold, &r.shard.engine.spare
-	if !c.empty && c.held+want > pool.LimitBytes()/coldShare {
+	q, spare := &r.cold, &r.shard.engine.spare
+	if w.exceedsShare(c, want) {
 		return nil, errNoMemory
 	}
 	if len(q.hungry) == 0 {
@@ -319,12 +342,21 @@ func (r *readers) fill(j *job, file disk.File, data []byte, offset int64) error 
 // coldPlan describes the shard to those who decide how much is read behind the tail.
 func (s *shard) coldPlan() plan.Cold { return plan.Cold{SinceAppend: s.since(s.appendedAt)} }
 
-// tryCold takes memory for a read, or returns nil. A stored batch is served even if it is larger
+// tryCold takes memory for a read, evicting cached extents if needed, or returns nil. A stored batch is served even if it is larger
 // than the cold pool, which may have shrunk since the batch was written.
 func (r *readers) tryCold(bytes int64) *buffer.Buffer {
 	pool := r.shard.options.Cold
 	if bytes > int64(pool.MaxBytes()) {
 		return pool.TryGetOversized(int(bytes))
 	}
-	return pool.TryGet(int(bytes))
+	r.shard.keepHeadroom(coldKind, bytes)
+	b := pool.TryGet(int(bytes))
+	if b != nil {
+		return b
+	}
+	for b == nil && r.cold.cache.evict() {
+		b = pool.TryGet(int(bytes))
+	}
+	r.shard.requestEviction(coldKind, bytes)
+	return b
 }

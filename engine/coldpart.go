@@ -59,9 +59,15 @@ func (w *coldWorker) readPart(p *ReadPart) error {
 func (w *coldWorker) readDisk(p *ReadPart, c *coldRead, s *stream) error {
 	l, j := p.Log, w.job
 	limit := min(p.BytesMax, c.left)
+	if w.readCached(p, c, s, limit) {
+		return nil
+	}
 	want := int64(coldBytesMax)
 	if s == nil {
 		want = plan.RoundUp(min(int64(limit)+2*int64(l.config.IndexIntervalBytes), coldBytesMax))
+	}
+	if j.shard.owns(l) && l.closed == nil && !l.passed(p.Offset) { // a small segment must not take a large buffer into the cache
+		want = min(want, plan.RoundUp(l.segmentOf(p.Offset).Bytes))
 	}
 	for doubts := 0; ; {
 		b, err := w.memory(c, want)
@@ -75,9 +81,6 @@ func (w *coldWorker) readDisk(p *ReadPart, c *coldRead, s *stream) error {
 			return nil // it has moved
 		}
 		need, err := w.readDiskInto(p, c, s, b, limit)
-		if p.Bytes > 0 {
-			c.held += int64(len(b.Bytes()))
-		}
 		b.Release()
 		if errors.Is(err, errDoubted) && doubts < doubtsMax {
 			doubts++
@@ -96,7 +99,7 @@ func (w *coldWorker) readDiskInto(p *ReadPart, c *coldRead, s *stream, b *buffer
 	if _, err := p.readable(); err != nil || l.passed(p.Offset) {
 		return 0, err // closed, or deleted by retention, while the read waited
 	}
-	known := s != nil && !s.dropped
+	known, version := s != nil && !s.dropped, l.cached.version
 	f := l.segmentOf(p.Offset)
 	if known {
 		s.settle()
@@ -124,10 +127,15 @@ func (w *coldWorker) readDiskInto(p *ReadPart, c *coldRead, s *stream, b *buffer
 		}
 		from.position, from.offset = x.Find(p.Offset)
 	}
+	if !w.read.Aside {
+		if err := w.awaitLoads(from, p.Offset); err != nil || w.readCached(p, c, s, limit) {
+			return 0, err
+		}
+	}
 	if err := l.openToRead(j, f); err != nil {
 		return 0, err // building the index may have taken its place among the open files
 	}
-	return w.readDiskAt(p, s, b, from, limit, c.empty)
+	return w.readDiskAt(p, s, b, from, limit, version)
 }
 
 // segmentOf returns the segment that holds offset, or, when there is a gap, the first batch behind it.
@@ -142,12 +150,12 @@ func (l *Log) segmentOf(offset int64) *segmentFile {
 // readDiskAt reads from a batch that is indexed on, skips to the one that holds
 // the offset of p, and puts batches into p. need is 0, or the size of the buffer that would
 // hold the first batch.
-func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, from mark, limit int, first bool) (need int64, err error) {
+func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, from mark, limit int, version uint64) (need int64, err error) {
 	l, f := p.Log, from.segment
 	start, end, gen := plan.RoundDown(from.position), f.Bytes, l.gen
 	below := min(l.highWatermark, l.tail.startOffset(l))
 	data := b.Bytes()[:min(int64(len(b.Bytes())), plan.RoundUp(end)-start)]
-	err = w.fill(f.file, data, start)
+	err = w.load(f, data, start)
 	l.noteRead(p.Offset, err)
 	if err != nil {
 		return 0, unreadable(f, start, err)
@@ -158,7 +166,7 @@ func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, from m
 	data = data[:min(int64(len(data)), end-start)]
 	x := window{
 		log: l, data: data, at: from.position - start, next: from.offset, rest: end - start - int64(len(data)),
-		offset: p.Offset, below: min(p.end(), f.NextOffset), limit: limit, first: first,
+		offset: p.Offset, below: min(p.end(), f.NextOffset), limit: limit, first: w.read.state.cold.empty,
 	}
 	at, to, need, bad := x.choose()
 	if bad != nil {
@@ -173,16 +181,13 @@ func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, from m
 	if to == at {
 		return need, nil
 	}
-	p.addCold(f, b, start, at, to)
-	next := mark{segment: f, position: start + to, offset: lastOffset(data[at:to]) + 1}
-	if s == nil {
-		if !w.read.Aside {
-			w.readers.cold.streams.begin(l, next)
-		}
-	} else if !s.dropped {
-		s.place, s.ahead = next, next
-		s.keep(b, start, to, wholeBatches(data, to, next.offset, below))
+	batches := slot{memory: b, file: f, start: start, at: at, offset: record.Batch(data[at:]).BaseOffset()}
+	next := int64(0)
+	if !w.read.Aside {
+		next = batches.verify(data, to, below)
+		w.readers.cold.cache.add(batches, next, version)
 	}
+	w.deliver(p, s, batches, to, next)
 	return need, nil
 }
 
@@ -226,6 +231,8 @@ type window struct {
 	below  int64 // batches must end below this offset
 	limit  int   // bytes
 	first  bool  // one batch may exceed the limit
+
+	verified bool // the checksums were checked before
 }
 
 // choose returns the bytes [from, to) of data that answer the read. need, when
@@ -240,7 +247,7 @@ func (w *window) choose() (from, to, need int64, bad error) {
 				return 0, 0, need, nil
 			}
 		}
-		if err == nil {
+		if err == nil && !w.verified {
 			err = batch.Check()
 		}
 		if err == nil {

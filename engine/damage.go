@@ -81,6 +81,9 @@ func (l *Log) noteDamages() {
 	if l.closed != nil {
 		n = 0
 	}
+	if n > 0 || l.damagesCounted > 0 {
+		l.invalidateCold()
+	}
 	l.shard.counters.damages.Add(n - l.damagesCounted)
 	l.damagesCounted = n
 	l.publishDiscarded() // first, so that no reader takes them for corrupt

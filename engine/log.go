@@ -103,6 +103,7 @@ type Log struct {
 	parked      parkedParts // readers that wait for the high watermark
 	streams     *stream     // consumers behind the tail that go on where they stopped
 	streamCount int
+	cached      logExtents
 	metaLock    jobLock // held by the job that changes files and manifest
 	meta        pair    // log.meta
 	jobs        int     // that work on this log: it is not given up before they end
@@ -367,7 +368,7 @@ func (l *Log) shut(err error) {
 	l.shard.reads.shut(l)
 	l.published.closed.Store(true)
 	l.shard.joins.wake(l)
-	l.shard.reads.cold.streams.forget(l)
+	l.invalidateCold()
 	l.shard.timers.clear(&l.lazy.timer)
 	l.shard.timers.clear(&l.side.retry)
 	l.shard.timers.clear(&l.space.retry)

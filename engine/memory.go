@@ -26,4 +26,5 @@ func (s *shard) giveMemory() {
 		s.owed -= int64(len(s.tail.oldest.bytes))
 		s.tail.evict()
 	}
+	s.balanceCaches()
 }

@@ -26,6 +26,9 @@ type counters struct {
 	tailReads, tailReadBytes atomic.Int64
 	coldReads, coldReadBytes atomic.Int64
 	pace                     publishedPace
+	balance                  cacheBalance
+	coldDeviceBytes          atomic.Int64
+	coldCacheBytes           atomic.Int64
 	coldWaits                atomic.Int64
 	aheadReads, aheadBytes   atomic.Int64
 	aheadHits, aheadWasted   atomic.Int64
@@ -140,8 +143,10 @@ type Metrics struct {
 	CacheWindow     time.Duration
 	TailReads       int64         // total parts served from memory
 	TailReadBytes   int64         // total
-	ColdReads       int64         // total parts served from disk
+	ColdReads       int64         // total parts served from disk or the cold cache
 	ColdReadBytes   int64         // total
+	ColdDeviceBytes int64         // total read from disk for them, with read-ahead
+	ColdCacheBytes  int64         // memory of the cold cache
 	ColdWaits       int64         // total times that a read from disk waited for memory
 	AheadReads      int64         // total buffers read ahead
 	AheadBytes      int64         // total, whole blocks
@@ -270,6 +275,7 @@ func (c *counters) metrics(now time.Duration) Metrics {
 		WaitingAppends: c.waiting.Load(), ParkedReads: c.parked.Load(),
 		TailReads: c.tailReads.Load(), TailReadBytes: c.tailReadBytes.Load(),
 		ColdReads: c.coldReads.Load(), ColdReadBytes: c.coldReadBytes.Load(),
+		ColdDeviceBytes: c.coldDeviceBytes.Load(), ColdCacheBytes: c.coldCacheBytes.Load(),
 		BackgroundSlowdown: max(c.pace.slowdown.Load(), 1),
 		ColdWaits:          c.coldWaits.Load(), AheadReads: c.aheadReads.Load(), AheadBytes: c.aheadBytes.Load(),
 		AheadHitBytes: c.aheadHits.Load(), AheadWasteBytes: c.aheadWasted.Load(), RestoredBytes: c.restored.Load(),
@@ -348,6 +354,8 @@ func (m *Metrics) add(o *Metrics) {
 	m.TailReadBytes += o.TailReadBytes
 	m.ColdReads += o.ColdReads
 	m.ColdReadBytes += o.ColdReadBytes
+	m.ColdDeviceBytes += o.ColdDeviceBytes
+	m.ColdCacheBytes += o.ColdCacheBytes
 	m.ColdWaits += o.ColdWaits
 	m.BackgroundSlowdown = max(m.BackgroundSlowdown, o.BackgroundSlowdown)
 	m.AheadReads += o.AheadReads

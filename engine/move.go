@@ -273,7 +273,7 @@ func (s *shard) letGo(l *Log) {
 		s.timers.clear(t)
 	}
 	s.reads.shut(l)
-	s.reads.cold.streams.forget(l)
+	l.invalidateCold()
 	s.counters.logs.Add(-1)
 	s.counters.damages.Add(-l.damagesCounted)
 	l.scrubbed = 0

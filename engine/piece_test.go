@@ -119,6 +119,7 @@ func TestAnswerGivesItsColdMemoryToWhoNeedsIt(t *testing.T) {
 		if r.step.spare.longestWaiting() == nil {
 			break
 		}
+		r.log.invalidateCold() // or they would share one buffer
 		others = append(others, r.begun(1<<30))
 	}
 	if r.step.spare.given.Load() == 0 {
@@ -132,7 +133,7 @@ func TestAnswerGivesItsColdMemoryToWhoNeedsIt(t *testing.T) {
 		t.Errorf("%d pieces restored, %v", restored, err)
 	}
 	read.Release()
-	if in := r.cold.InUseBytes(); in != 0 {
+	if in := r.coldHeld(); in != 0 {
 		t.Errorf("%d bytes of cold memory are not given back", in)
 	}
 	_ = d

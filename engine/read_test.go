@@ -113,7 +113,7 @@ func TestColdReadsLargerThanTheColdMemory(t *testing.T) {
 		if done != each {
 			t.Fatalf("%d of %d reads are answered", done, each)
 		}
-		if in := r.cold.InUseBytes(); in != 0 {
+		if in := r.coldHeld(); in != 0 {
 			t.Fatalf("%d bytes of the cold memory are not given back", in)
 		}
 	}

@@ -50,7 +50,7 @@ type stream struct {
 	previousOfLog *stream
 }
 
-// slot is whole batches that were read ahead: data[at:end], from offset on. They were not checked yet.
+// slot is whole, verified batches that were read from disk: memory.Bytes()[at:end], from offset on.
 type slot struct {
 	memory *buffer.Buffer
 	file   *segmentFile
@@ -143,10 +143,7 @@ func (q *streams) dropOldest() bool {
 func (q *streams) giveUp() bool {
 	for s := q.oldest; s != nil; s = s.newer {
 		if s.count > 0 && !s.busy {
-			for s.count > 0 {
-				s.wasted(&s.slots[s.count-1])
-				q.release(s, s.count-1)
-			}
+			q.releaseAll(s)
 			s.ahead = s.place
 			return true
 		}
@@ -154,7 +151,13 @@ func (q *streams) giveUp() bool {
 	return false
 }
 
-func (s *stream) wasted(x *slot) { s.log.shard.counters.aheadWasted.Add(x.end - x.at) }
+// releaseAll gives back the slots of s unused.
+func (q *streams) releaseAll(s *stream) {
+	for s.count > 0 {
+		q.readers.shard.counters.aheadWasted.Add(s.slots[0].end - s.slots[0].at)
+		q.release(s, 0)
+	}
+}
 
 // release gives back slot i, and moves those behind it up.
 func (q *streams) release(s *stream, i int) {
@@ -172,10 +175,7 @@ func (q *streams) drop(s *stream) {
 		return
 	}
 	s.dropped = true
-	for s.count > 0 {
-		s.wasted(&s.slots[s.count-1])
-		q.release(s, s.count-1)
-	}
+	q.releaseAll(s)
 	q.unlink(s)
 	q.unwant(s)
 	if s.previousOfLog == nil {
@@ -197,13 +197,6 @@ func (q *streams) free(s *stream) {
 	if !s.busy && !s.reading {
 		*s = stream{dropped: true, nextOfLog: q.idle}
 		q.idle = s
-	}
-}
-
-// forget drops the streams of a log.
-func (q *streams) forget(l *Log) {
-	for l.streams != nil {
-		q.drop(l.streams)
 	}
 }
 
@@ -313,35 +306,43 @@ func (s *stream) settle() {
 	}
 }
 
-// keep takes the bytes [at, end) of b, which holds the segment of s.ahead from start on, as the next slot.
-func (s *stream) keep(b *buffer.Buffer, start, at int64, whole run) {
+// keep takes x, which begins at s.ahead and ends before the offset next, as the next slot if there is room.
+func (s *stream) keep(x slot, next int64) bool {
 	q := &s.log.shard.reads.cold.streams
-	if whole.end <= at || s.count == slotsMax || q.held+int64(len(b.Bytes())) > q.limit() {
-		return
+	if x.end <= x.at || s.count == slotsMax || q.held+int64(len(x.memory.Bytes())) > q.limit() {
+		return false
 	}
-	s.slots[s.count] = slot{memory: b.Retain(), file: s.ahead.segment, start: start, at: at, end: whole.end, offset: s.ahead.offset}
+	s.slots[s.count] = x
 	s.count++
-	q.held += int64(len(b.Bytes()))
-	s.ahead.position, s.ahead.offset = start+whole.end, whole.next
+	q.held += int64(len(x.memory.Retain().Bytes()))
+	s.ahead = mark{segment: x.file, position: x.start + x.end, offset: next}
+	return true
 }
 
 func (q *streams) limit() int64 { return q.readers.shard.options.Cold.LimitBytes() / aheadShare }
 
-// run is whole batches: where they end, and the offset behind.
-type run struct{ end, next int64 }
-
-// wholeBatches returns the run of whole batches of data from position at and offset next on, all of
-// which end below an offset: what was not stored yet when it was read is none. Only lengths are looked at.
-func wholeBatches(data []byte, at, next, below int64) run {
-	for at < int64(len(data)) {
-		batch, _, err := record.Next(data[at:])
-		if err != nil || batch.BaseOffset() != next || batch.LastOffset() >= below {
+// verify sets x.end after the intact batches of data that end below an offset, and returns the offset after them.
+// Checksums before position checked are known to be right.
+func (x *slot) verify(data []byte, checked, below int64) (next int64) {
+	for x.end, next = x.at, x.offset; x.end < int64(len(data)); {
+		batch, _, err := record.Next(data[x.end:])
+		if err != nil || batch.LastOffset() >= below || x.end >= checked && (batch.Check() != nil || x.file.log.follows(batch, next) != nil) {
 			break
 		}
-		at += int64(len(batch))
+		x.end += int64(len(batch))
 		next = batch.LastOffset() + 1
 	}
-	return run{end: at, next: next}
+	return next
+}
+
+// choose returns the end of the batches of x that p may take. See window.choose.
+func (x *slot) choose(p *ReadPart, limit int, first bool) (to int64, bad error) {
+	v := window{
+		log: p.Log, data: x.memory.Bytes()[:x.end], at: x.at, next: x.offset, offset: x.offset, below: p.end(),
+		limit: limit, first: first, verified: true,
+	}
+	_, to, _, bad = v.choose()
+	return to, bad
 }
 
 // readAhead reads the next buffer of s, if there is memory and something to read. Errors are
@@ -377,7 +378,12 @@ func (w *coldWorker) readAheadInto(s *stream) bool {
 	if f.gone || at.offset >= below || at.position >= f.Bytes {
 		return false
 	}
-	b := w.readers.shard.options.Cold.TryGet(coldBytesMax)
+	cache, version := &w.readers.cold.cache, l.cached.version
+	if x := cache.find(l, at.offset); x != nil {
+		return x.file == f && s.keep(x.seek(at.offset), x.next)
+	}
+	start, end := plan.RoundDown(at.position), f.Bytes
+	b := w.readers.tryCold(min(coldBytesMax, end-start))
 	if b == nil {
 		return false
 	}
@@ -388,24 +394,27 @@ func (w *coldWorker) readAheadInto(s *stream) bool {
 		l.jobs--
 		f.pins--
 	}()
-	if l.shard.files.open(j, f) != nil {
+	if j.prefault(b) != nil || l.shard.files.open(j, f) != nil || w.awaitLoads(at, at.offset) != nil || s.dropped {
 		return false
 	}
-	start, end := plan.RoundDown(at.position), f.Bytes
+	if cache.find(l, at.offset) != nil {
+		return true // another worker has read it; the next attempt takes it
+	}
 	data := b.Bytes()[:min(int64(len(b.Bytes())), plan.RoundUp(end)-start)]
-	if w.fill(f.file, data, start) != nil {
+	if w.load(f, data, start) != nil {
 		return false
 	}
-	if s.dropped || l.closed != nil || l.cut.active || s.gen != l.gen || s.ahead != at {
+	if s.dropped || l.closed != nil || l.cut.active || s.gen != l.gen {
 		return false
 	}
 	counters := &l.shard.counters
 	counters.aheadReads.Add(1)
 	counters.aheadBytes.Add(int64(len(data)))
 	data = data[:min(int64(len(data)), end-start)]
-	whole := wholeBatches(data, at.position-start, at.offset, below)
-	s.keep(b, start, at.position-start, whole)
-	return whole.next > at.offset
+	x := slot{memory: b, file: f, start: start, at: at.position - start, offset: at.offset}
+	next := x.verify(data, 0, below)
+	cache.add(x, next, version)
+	return s.ahead == at && s.keep(x, next)
 }
 
 // readStream fills p from what was read ahead, or is being read now, and from disk when that is nothing.
@@ -445,12 +454,8 @@ func (w *coldWorker) takeSlot(p *ReadPart, c *coldRead, s *stream, x *slot, limi
 	if _, err := p.readable(); err != nil || l.passed(p.Offset) || l.cut.active || s.gen != l.gen {
 		return false, err
 	}
-	data := x.memory.Bytes()[:x.end]
-	v := window{
-		log: l, data: data, at: x.at, next: x.offset, offset: x.offset, below: p.end(),
-		limit: limit, first: c.empty && p.Bytes == 0,
-	}
-	at, to, _, bad := v.choose()
+	data, at := x.memory.Bytes(), x.at
+	to, bad := x.choose(p, limit, c.empty && p.Bytes == 0)
 	if bad != nil {
 		if p.Bytes > 0 {
 			return false, nil // the next read meets it first

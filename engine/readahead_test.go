@@ -49,11 +49,11 @@ func TestSequentialReaderIsReadAheadFor(t *testing.T) {
 		if m.AheadBytes > m.ColdReadBytes*5/4 {
 			t.Errorf("%d at a time: %d bytes read ahead for %d served", bytesMax, m.AheadBytes, m.ColdReadBytes)
 		}
-		if in, most := r.cold.InUseBytes(), int64(slotsMax*coldBytesMax); in > most {
+		if in, most := r.log.shard.reads.cold.streams.held, int64(slotsMax*coldBytesMax); in > most {
 			t.Errorf("%d bytes lie read ahead for one consumer", in)
 		}
 		r.pass(2 * streamIdle)
-		if in := r.cold.InUseBytes(); in != 0 || r.log.streams != nil {
+		if in := r.coldHeld(); in != 0 || r.log.streams != nil {
 			t.Errorf("%d bytes are held for a consumer that does not come back", in)
 		}
 	}
@@ -190,6 +190,7 @@ func TestColdReadAllocatesNothing(t *testing.T) {
 		}
 		if offset >= 380 {
 			offset = 0
+			r.log.invalidateCold()
 		}
 		read.Release()
 	}

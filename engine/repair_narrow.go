@@ -163,7 +163,7 @@ func (r *repair) survey(f *segmentFile, from, to mark) error {
 		x.Splice(old)
 	}
 	r.replaceDamages(f, OffsetRange{begin, to.offset}, found)
-	j.shard.reads.cold.streams.forget(l)
+	l.invalidateCold()
 	j.shard.indexes.forget(f)
 	f.index, f.MaxTimestamp, f.MaxTimestampOffset = x, x.MaxTimestamp, x.MaxTimestampOffset
 	j.shard.indexes.add(f)

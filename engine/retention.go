@@ -229,6 +229,7 @@ func (l *Log) recycleAll(gone []*segmentFile) {
 func (l *Log) startMoved() {
 	l.highWatermark = max(l.highWatermark, l.start)
 	l.keepDamages()
+	l.trimCold()
 	if l.usable() == nil {
 		l.step(Event{Kind: EventStartAdvanced})
 	}

@@ -238,6 +238,7 @@ func (t *tailCache) get(want, need int64) *buffer.Buffer {
 	for given := int64(0); given < 2*want && t.oldest != nil && t.pool.WantsEarlyRelease(t.oldest.buffer); t.evict() {
 		given += int64(len(t.oldest.bytes))
 	}
+	t.shard.keepHeadroom(tailKind, want)
 	for {
 		if b := t.getWarm(want); b != nil {
 			return b
@@ -264,12 +265,22 @@ func (t *tailCache) getWarm(want int64) *buffer.Buffer {
 		if b := t.pool.TryGetWarm(int(want)); b != nil {
 			return b
 		}
+		if given == 0 && t.pool.InUseBytes() > t.pool.LimitBytes()/4*3 {
+			t.shard.requestEviction(tailKind, want) // the headroom is used up or fragmented
+		}
 		if given >= 2*want || t.oldest == nil {
 			return nil
 		}
 		given += int64(len(t.oldest.bytes))
 		t.evict()
 	}
+}
+
+func (t *tailCache) victim() (at time.Duration, bytes int64) {
+	if t.oldest == nil {
+		return 0, 0
+	}
+	return t.oldest.cleanedAt, int64(len(t.oldest.bytes))
 }
 
 // evict gives up the oldest clean chunk; false when there is none.
@@ -406,6 +417,7 @@ func (t *tailCache) end() {
 	for _, l := range t.shard.logs {
 		l.tail.drop(l)
 	}
+	t.shard.balanceCaches() // other shards must not wait for this one
 }
 
 // starve queues the log for memory, or room in the journal, unless that does not come before there

@@ -243,7 +243,7 @@ func (l *Log) cutFiles(j *job) error {
 func (l *Log) dropTail() {
 	l.tail.drop(l)
 	l.shard.tail.missesUntil(l.shard.now)
-	l.shard.reads.cold.streams.forget(l)
+	l.invalidateCold()
 	l.writes.ends = deque[mark]{}
 }
 

@@ -93,8 +93,10 @@ type Config struct {
 	// comes on top. The default is a quarter of what the machine, or
 	// the container, has, between 256 MiB and 4 GiB.
 	MemoryBytes int64
+	// PrefaultTail touches all of the tail cache in the background after startup, instead of ahead of its growth.
+	PrefaultTail bool
 	// ColdBytes is the part of MemoryBytes for what is read back from disk, for consumers that are
-	// behind: what is being sent to them, and what is read ahead. Between coldBytesMin and half of
+	// behind: what is being sent to them, read ahead or cached. Between coldBytesMin and half of
 	// MemoryBytes; what it takes or leaves is the tails'. Default a quarter of MemoryBytes.
 	ColdBytes int64
 	// JournalBytes is the size of the commit journal of each shard, and how much of

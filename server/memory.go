@@ -1,6 +1,7 @@
 package server
 
 import (
+	"ringlog/buffer"
 	"ringlog/doctor/gather"
 	"ringlog/engine"
 	"ringlog/engine/disk"
@@ -24,6 +25,15 @@ type Budget struct {
 // tailWarmBytes of the tail are touched before they are needed: enough for the first
 // moments of a load, little for an idle broker.
 const tailWarmBytes = 16 << 20
+
+// keepWarm takes a tail pool's page faults off the shards until the server stops.
+func (s *Server) keepWarm(tail *buffer.Pool) {
+	ahead := int64(tailWarmBytes)
+	if s.config.PrefaultTail {
+		ahead = tail.LimitBytes()
+	}
+	tail.KeepWarm(s.stopping, ahead)
+}
 
 // coldBytesMin is what one consumer behind the tail needs: the share of a read, and as much read ahead.
 const coldBytesMin = 8 << 20

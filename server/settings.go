@@ -148,8 +148,11 @@ var ownSettings = append([]Setting{
 			c.MemoryBytes, err = units.Bytes(value)
 			return err
 		}},
+	{Name: "ringlog.tail.prefault", Default: "false",
+		Documentation: "Make the whole tail cache resident in the background after startup. Otherwise it grows with use, and a burst that outruns the page faults evicts records early.",
+		set:           func(c *Config, value string) error { return setBoolean(&c.PrefaultTail, value) }},
 	{Name: coldSetting, Default: "a quarter of memory",
-		Documentation: "Part of the memory budget for disk reads and read-ahead. When it is exhausted, fetches of lagging consumers queue.",
+		Documentation: "Part of the memory budget for disk reads, read-ahead and their cache. When reads use all of it, fetches of lagging consumers queue.",
 		set: func(c *Config, value string) (err error) {
 			c.ColdBytes, err = units.Bytes(value)
 			return err

@@ -97,7 +97,7 @@ func startOnce(ctx context.Context, config Config, diverged error) (*Server, err
 	}
 	s.background.Go(s.trim)
 	for _, tail := range s.pools.tails {
-		s.background.Go(func() { tail.KeepWarm(s.stopping, tailWarmBytes) })
+		s.background.Go(func() { s.keepWarm(tail) })
 	}
 	s.background.Go(s.watch)
 	s.startView()
