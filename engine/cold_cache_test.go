@@ -145,14 +145,14 @@ func TestCachesEvictTheOldestDataOfAnyShard(t *testing.T) {
 	})
 }
 
-// The only memory that can be freed is in another shard's cache, behind an extent that a response holds.
+// The only memory that can be freed is in another shard's cache, after extents that responses hold.
 func TestReadGetsMemoryFromAnotherShardsCache(t *testing.T) {
 	withCacheRigs(t, func(r *cacheRig) {
-		r.history(r.all[0], 7<<20)
+		r.history(r.all[0], 11<<20)
 		r.history(r.all[1], 1<<20)
 		r.replay(r.all[0], 1<<20)
 		var held []*buffer.Buffer
-		for x := r.all[0].shard.reads.cold.cache.oldest; len(held) < 6; x = x.newer {
+		for x := r.all[0].shard.reads.cold.cache.oldest; len(held) < 10; x = x.newer {
 			held = append(held, x.memory.Retain())
 		}
 		for r.cold.InUseBytes() < r.cold.LimitBytes() {
@@ -273,5 +273,17 @@ func TestScrubAndAsideReadsBypassTheCache(t *testing.T) {
 		if _, err := r.readWith(&Read{Parts: []ReadPart{{Log: r.log, BytesMax: 1}}, BytesMax: 1, Aside: !scrub}); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("scrub %t: got %v, want ErrCorrupt", scrub, err)
 		}
+	}
+}
+
+func TestCorruptBatchIsNotCached(t *testing.T) {
+	r, d, all := restedRig(t, 40, nil)
+	if err := d.Corrupt(r.log.segments[0].path(), int64(len(all[0]))+300, 1); err != nil {
+		t.Fatal(err)
+	}
+	got, _ := r.read(0, 1) // also brings the second batch into memory
+	r.expect(all[:1], got)
+	if _, err := r.read(all[1].BaseOffset(), 1); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("got %v, want ErrCorrupt", err)
 	}
 }
