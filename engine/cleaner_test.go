@@ -64,8 +64,9 @@ func (r *rig) table() (table map[string]string, records int) {
 	next := r.log.Frontiers().Start
 	var reader record.Reader
 	defer reader.Close()
-	for _, batch := range r.readAll(next) {
-		if batch.BaseOffset() != next {
+	for i, batch := range r.readAll(next) {
+		spansStart := i == 0 && batch.BaseOffset() < next && next <= batch.LastOffset() // a filler may
+		if batch.BaseOffset() != next && !spansStart {
 			r.Fatalf("a batch at %d where %d is next", batch.BaseOffset(), next)
 		}
 		next = batch.LastOffset() + 1
