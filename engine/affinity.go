@@ -43,6 +43,16 @@ func (s *shard) tailSharers() (count int64) {
 	return count
 }
 
+// tailUsers counts the shards of all disks that keep their tails in pool.
+func (e *Engine) tailUsers(pool *buffer.Pool) (count int64) {
+	for _, s := range e.shards {
+		if s.options.Tail == pool {
+			count++
+		}
+	}
+	return count
+}
+
 // spawn starts the shard's goroutine.
 func (s *shard) spawn(run func()) {
 	if s.volume.affinity(s.slot) == nil {

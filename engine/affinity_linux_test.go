@@ -80,13 +80,7 @@ func TestStartupFailsIfAShardCannotBePinned(t *testing.T) {
 }
 
 func TestShardWaitsForItsOwnTailPool(t *testing.T) {
-	r, own := newDisksRig(t, 2, 0), buffer.NewPool("own", 4<<20)
-	tune := r.tune
-	r.tune = func(o *Options) {
-		tune(o)
-		o.Disks[0].Affinity = []ShardAffinity{{Tail: own}}
-	}
-	r.start()
+	r, own := ownTailRig(t)
 	defer r.close()
 	logs, s := r.openLogs(4), r.step.shards[0]
 	if s.tail.dirtyMax != own.LimitBytes()/2 {

@@ -52,11 +52,13 @@ func (s *shard) cache(kind cacheKind) (evictor, *buffer.Pool) {
 	return &s.reads.cold.cache, s.options.Cold
 }
 
+func headroomOf(pool *buffer.Pool) int64 { return min(pool.LimitBytes()/headroomShare, headroomMax) }
+
 // keepHeadroom is called when the shard allocates bytes. If the pool is nearly full, it evicts the engine's oldest data.
 func (s *shard) keepHeadroom(kind cacheKind, bytes int64) {
 	_, pool := s.cache(kind)
-	free, headroom := pool.LimitBytes()-pool.InUseBytes()-bytes, min(pool.LimitBytes()/headroomShare, headroomMax)
-	if len(s.engine.shards) == 1 || free >= headroom {
+	free, headroom := pool.LimitBytes()-pool.InUseBytes()-bytes, headroomOf(pool)
+	if len(s.engine.shards) == 1 || free >= headroom || kind == tailKind && s.engine.tailUsers(pool) == 1 {
 		return
 	}
 	if free < headroom/2 {
@@ -68,15 +70,20 @@ func (s *shard) keepHeadroom(kind cacheKind, bytes int64) {
 }
 
 // requestEviction asks the shard with the oldest data to evict bytes. It returns false if that is this shard.
+// It skips a shard that owes a whole headroom: that one may be blocked in a system call.
 func (s *shard) requestEviction(kind cacheKind, bytes int64) bool {
 	var target *shard
 	oldest := int64(math.MaxInt64)
-	cache, _ := s.cache(kind)
+	cache, pool := s.cache(kind)
 	if at, size := cache.victim(); size > 0 {
 		oldest = int64(at - s.since(at)/ageTolerance)
 	}
 	for _, other := range s.engine.shards {
-		if at := other.counters.balance.oldest[kind].Load() - 1; other != s && at >= 0 && at <= oldest {
+		if _, its := other.cache(kind); other == s || its != pool {
+			continue
+		}
+		b := &other.counters.balance
+		if at := b.oldest[kind].Load() - 1; at >= 0 && at <= oldest && b.requested[kind].Load() < headroomOf(pool) {
 			target, oldest = other, at
 		}
 	}
@@ -84,6 +91,17 @@ func (s *shard) requestEviction(kind cacheKind, bytes int64) bool {
 		target.inbox.send(message{})
 	}
 	return target != nil
+}
+
+// requestColdFromAll asks every shard with cached extents to evict, so that a job that is about to wait for memory
+// depends on no single shard.
+func (s *shard) requestColdFromAll(bytes int64) {
+	for _, other := range s.engine.shards {
+		b := &other.counters.balance
+		if other != s && b.oldest[coldKind].Load() > 0 && b.requested[coldKind].CompareAndSwap(0, bytes) {
+			other.inbox.send(message{})
+		}
+	}
 }
 
 func (s *shard) evictBytes(kind cacheKind, bytes int64) {

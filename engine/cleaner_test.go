@@ -65,7 +65,7 @@ func (r *rig) table() (table map[string]string, records int) {
 	var reader record.Reader
 	defer reader.Close()
 	for i, batch := range r.readAll(next) {
-		spansStart := i == 0 && batch.BaseOffset() < next && next <= batch.LastOffset() // a filler may
+		spansStart := i == 0 && batch.RecordCount() == 0 && batch.BaseOffset() < next && next <= batch.LastOffset() // a filler may
 		if batch.BaseOffset() != next && !spansStart {
 			r.Fatalf("a batch at %d where %d is next", batch.BaseOffset(), next)
 		}

@@ -55,6 +55,8 @@ type coldWorker struct {
 	yields  bool      // see ReadPart.yields
 	loading fileRange // see load
 	sharers []*job    // wait for that
+
+	hitBytes int64 // of the current part, from the cache
 }
 
 func (q *coldQueue) push(read *Read) {
@@ -216,13 +218,20 @@ func (w *coldWorker) fillPart(p *ReadPart) (fromDisk bool) {
 	if !read.restores() && !p.gatherTail(&c.left, &c.empty) {
 		return false
 	}
+	w.hitBytes = 0
 	if p.Err = w.readPart(p); w.job.abandoned {
 		return true
 	}
 	p.took(&c.left, &c.empty)
 	if counters := &w.readers.shard.counters; !read.Aside {
-		counters.coldReads.Add(1)
-		counters.coldReadBytes.Add(int64(p.Bytes))
+		if w.hitBytes > 0 && w.hitBytes == int64(p.Bytes) {
+			counters.tailReads.Add(1)
+		} else {
+			counters.coldReads.Add(1)
+		}
+		counters.coldReadBytes.Add(int64(p.Bytes) - w.hitBytes)
+		counters.tailReadBytes.Add(w.hitBytes)
+		counters.coldHitBytes.Add(w.hitBytes)
 	}
 	return true
 }
@@ -357,6 +366,10 @@ func (r *readers) tryCold(bytes int64) *buffer.Buffer {
 	for b == nil && r.cold.cache.evict() {
 		b = pool.TryGet(int(bytes))
 	}
-	r.shard.requestEviction(coldKind, bytes)
+	if b == nil {
+		r.shard.requestColdFromAll(bytes)
+	} else {
+		r.shard.requestEviction(coldKind, bytes)
+	}
 	return b
 }

@@ -8,6 +8,9 @@ import (
 	"ringlog/record"
 )
 
+// extentIdle is how long an unused extent is kept, so that an idle broker can return the memory to the system.
+const extentIdle = 10 * time.Minute
+
 // extent is the verified batches of one disk read. Its bytes never change, so any number of responses can share them.
 type extent struct {
 	slot
@@ -28,6 +31,7 @@ func (x *extent) seek(offset int64) slot {
 		x.cursor += int64(record.Batch(data[x.cursor:]).SizeBytes())
 	}
 	rest := x.slot
+	rest.cached = true
 	rest.at, rest.offset = x.cursor, record.Batch(data[x.cursor:]).BaseOffset()
 	return rest
 }
@@ -48,6 +52,7 @@ func (e *logExtents) after(offset int64) int {
 type coldCache struct {
 	oldest, newest *extent
 	idle           *extent // for reuse, linked by newer
+	timer          timer
 }
 
 // find returns the extent that holds offset, or nil.
@@ -72,7 +77,7 @@ func (c *coldCache) add(batches slot, next int64, version uint64) {
 	if batches.end <= batches.at || version != e.version || batches.file.gone {
 		return
 	}
-	if s.options.Cold == s.options.Tail || len(batches.memory.Bytes()) > s.options.Cold.MaxBytes() {
+	if s.engine.tailUsers(s.options.Cold) > 0 || len(batches.memory.Bytes()) > s.options.Cold.MaxBytes() {
 		return // appends, or the next oversized batch, would wait for this memory
 	}
 	if i := e.after(next - 1); i < len(e.sorted) && e.sorted[i].offset <= batches.offset {
@@ -92,6 +97,19 @@ func (c *coldCache) add(batches slot, next int64, version uint64) {
 	s.counters.coldCacheBytes.Add(int64(len(x.memory.Retain().Bytes())))
 	e.sorted = slices.Insert(e.sorted, i, x)
 	c.link(x)
+	if c.timer.index == 0 {
+		s.timers.set(&c.timer, x.used+extentIdle, c)
+	}
+}
+
+// expire evicts the extents that were not used for extentIdle.
+func (c *coldCache) expire(s *shard) {
+	for c.oldest != nil && c.oldest.used+extentIdle <= s.now {
+		c.evict()
+	}
+	if c.oldest != nil {
+		s.timers.set(&c.timer, c.oldest.used+extentIdle, c)
+	}
 }
 
 // remove releases the extents [from, to) of a log.

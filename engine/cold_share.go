@@ -71,6 +71,7 @@ func (w *coldWorker) readCached(p *ReadPart, c *coldRead, s *stream, limit int) 
 	}
 	if to > x.at {
 		l.noteRead(p.Offset, nil)
+		w.hitBytes += to - x.at
 		w.deliver(p, s, x, to, cached.next)
 	}
 	return true

@@ -99,7 +99,7 @@ func (w *coldWorker) readDiskInto(p *ReadPart, c *coldRead, s *stream, b *buffer
 	if _, err := p.readable(); err != nil || l.passed(p.Offset) {
 		return 0, err // closed, or deleted by retention, while the read waited
 	}
-	known, version := s != nil && !s.dropped, l.cached.version
+	known, began := s != nil && !s.dropped, readStart{gen: l.gen, version: l.cached.version, end: p.end()}
 	f := l.segmentOf(p.Offset)
 	if known {
 		s.settle()
@@ -128,14 +128,23 @@ func (w *coldWorker) readDiskInto(p *ReadPart, c *coldRead, s *stream, b *buffer
 		from.position, from.offset = x.Find(p.Offset)
 	}
 	if !w.read.Aside {
-		if err := w.awaitLoads(from, p.Offset); err != nil || w.readCached(p, c, s, limit) {
+		if err := w.awaitLoads(from, p.Offset); err != nil || l.gen != began.gen || w.readCached(p, c, s, limit) {
 			return 0, err
 		}
 	}
 	if err := l.openToRead(j, f); err != nil {
 		return 0, err // building the index may have taken its place among the open files
 	}
-	return w.readDiskAt(p, s, b, from, limit, version)
+	if l.gen != began.gen {
+		return 0, nil // truncated while the read waited: from may be after the end of f
+	}
+	return w.readDiskAt(p, s, b, from, limit, began)
+}
+
+// readStart is the state of a log when a read chose its segment.
+type readStart struct {
+	gen, version uint64
+	end          int64 // a later patch lifts a quarantine, but not for the file that it replaces
 }
 
 // segmentOf returns the segment that holds offset, or, when there is a gap, the first batch behind it.
@@ -150,23 +159,26 @@ func (l *Log) segmentOf(offset int64) *segmentFile {
 // readDiskAt reads from a batch that is indexed on, skips to the one that holds
 // the offset of p, and puts batches into p. need is 0, or the size of the buffer that would
 // hold the first batch.
-func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, from mark, limit int, version uint64) (need int64, err error) {
+func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, from mark, limit int, began readStart) (need int64, err error) {
 	l, f := p.Log, from.segment
-	start, end, gen := plan.RoundDown(from.position), f.Bytes, l.gen
+	start, end := plan.RoundDown(from.position), f.Bytes
 	below := min(l.highWatermark, l.tail.startOffset(l))
 	data := b.Bytes()[:min(int64(len(b.Bytes())), plan.RoundUp(end)-start)]
 	err = w.load(f, data, start)
 	l.noteRead(p.Offset, err)
 	if err != nil {
+		if w.readers.cold.cache.find(l, p.Offset) != nil {
+			l.invalidateCold() // or a hit would reset the count of read errors
+		}
 		return 0, unreadable(f, start, err)
 	}
-	if _, err := p.readable(); err != nil || l.passed(p.Offset) || l.gen != gen || l.cut.active {
+	if _, err := p.readable(); err != nil || l.passed(p.Offset) || l.gen != began.gen || l.cut.active {
 		return 0, err // closed, deleted or cut under the read: what was read may be anything
 	}
 	data = data[:min(int64(len(data)), end-start)]
 	x := window{
 		log: l, data: data, at: from.position - start, next: from.offset, rest: end - start - int64(len(data)),
-		offset: p.Offset, below: min(p.end(), f.NextOffset), limit: limit, first: w.read.state.cold.empty,
+		offset: p.Offset, below: min(p.end(), began.end, f.NextOffset), limit: limit, first: w.read.state.cold.empty,
 	}
 	at, to, need, bad := x.choose()
 	if bad != nil {
@@ -185,7 +197,7 @@ func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, from m
 	next := int64(0)
 	if !w.read.Aside {
 		next = batches.verify(data, to, below)
-		w.readers.cold.cache.add(batches, next, version)
+		w.readers.cold.cache.add(batches, next, began.version)
 	}
 	w.deliver(p, s, batches, to, next)
 	return need, nil

@@ -160,12 +160,7 @@ func (q *commitJournal) fillRing(j *job, file disk.File, size int64) error {
 // takeBuffers gets the memory that frames are built in: from the tail's pool, which
 // has large pages, or, where that is too small, from the heap.
 func (q *commitJournal) takeBuffers() {
-	var allShards int64 // that share the pool, on any disk
-	for _, s := range q.shard.engine.shards {
-		if s.options.Tail == q.shard.options.Tail {
-			allShards += q.frameBytes * plan.FramesMax
-		}
-	}
+	allShards := q.frameBytes * plan.FramesMax * q.shard.engine.tailUsers(q.shard.options.Tail)
 	for range plan.FramesMax {
 		if b := q.shard.options.Tail.TryGet(int(q.frameBytes)); b != nil && allShards*4 <= q.shard.options.Tail.LimitBytes() {
 			q.memory = append(q.memory, b)

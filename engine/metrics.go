@@ -28,6 +28,7 @@ type counters struct {
 	pace                     publishedPace
 	balance                  cacheBalance
 	coldDeviceBytes          atomic.Int64
+	coldHitBytes             atomic.Int64
 	coldCacheBytes           atomic.Int64
 	coldWaits                atomic.Int64
 	aheadReads, aheadBytes   atomic.Int64
@@ -143,9 +144,10 @@ type Metrics struct {
 	CacheWindow     time.Duration
 	TailReads       int64         // total parts served from memory
 	TailReadBytes   int64         // total
-	ColdReads       int64         // total parts served from disk or the cold cache
+	ColdReads       int64         // total parts served from disk
 	ColdReadBytes   int64         // total
 	ColdDeviceBytes int64         // total read from disk for them, with read-ahead
+	ColdHitBytes    int64         // total of TailReadBytes that came from the cold cache
 	ColdCacheBytes  int64         // memory of the cold cache
 	ColdWaits       int64         // total times that a read from disk waited for memory
 	AheadReads      int64         // total buffers read ahead
@@ -275,7 +277,7 @@ func (c *counters) metrics(now time.Duration) Metrics {
 		WaitingAppends: c.waiting.Load(), ParkedReads: c.parked.Load(),
 		TailReads: c.tailReads.Load(), TailReadBytes: c.tailReadBytes.Load(),
 		ColdReads: c.coldReads.Load(), ColdReadBytes: c.coldReadBytes.Load(),
-		ColdDeviceBytes: c.coldDeviceBytes.Load(), ColdCacheBytes: c.coldCacheBytes.Load(),
+		ColdDeviceBytes: c.coldDeviceBytes.Load(), ColdCacheBytes: c.coldCacheBytes.Load(), ColdHitBytes: c.coldHitBytes.Load(),
 		BackgroundSlowdown: max(c.pace.slowdown.Load(), 1),
 		ColdWaits:          c.coldWaits.Load(), AheadReads: c.aheadReads.Load(), AheadBytes: c.aheadBytes.Load(),
 		AheadHitBytes: c.aheadHits.Load(), AheadWasteBytes: c.aheadWasted.Load(), RestoredBytes: c.restored.Load(),
@@ -356,6 +358,7 @@ func (m *Metrics) add(o *Metrics) {
 	m.ColdReadBytes += o.ColdReadBytes
 	m.ColdDeviceBytes += o.ColdDeviceBytes
 	m.ColdCacheBytes += o.ColdCacheBytes
+	m.ColdHitBytes += o.ColdHitBytes
 	m.ColdWaits += o.ColdWaits
 	m.BackgroundSlowdown = max(m.BackgroundSlowdown, o.BackgroundSlowdown)
 	m.AheadReads += o.AheadReads

@@ -58,6 +58,7 @@ type slot struct {
 	at     int64
 	end    int64
 	offset int64
+	cached bool // taken from the cache, so it cost no disk read
 }
 
 // streams is all of a shard, in order of their last use, and those that want to be read ahead for.
@@ -154,7 +155,9 @@ func (q *streams) giveUp() bool {
 // releaseAll gives back the slots of s unused.
 func (q *streams) releaseAll(s *stream) {
 	for s.count > 0 {
-		q.readers.shard.counters.aheadWasted.Add(s.slots[0].end - s.slots[0].at)
+		if x := &s.slots[0]; !x.cached {
+			q.readers.shard.counters.aheadWasted.Add(x.end - x.at)
+		}
 		q.release(s, 0)
 	}
 }
@@ -467,7 +470,11 @@ func (w *coldWorker) takeSlot(p *ReadPart, c *coldRead, s *stream, x *slot, limi
 		return false, nil
 	}
 	p.addCold(x.file, x.memory, x.start, at, to)
-	l.shard.counters.aheadHits.Add(to - at)
+	if x.cached {
+		w.hitBytes += to - at
+	} else {
+		l.shard.counters.aheadHits.Add(to - at)
+	}
 	c.held += int64(len(x.memory.Bytes()))
 	x.at, x.offset = to, lastOffset(data[at:to])+1
 	s.place = mark{segment: x.file, position: x.start + to, offset: x.offset}

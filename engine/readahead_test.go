@@ -202,7 +202,7 @@ func TestColdReadAllocatesNothing(t *testing.T) {
 			t.Errorf("a read behind the tail allocates %v times (%d apart)", n, step)
 		}
 	}
-	if m := r.step.Metrics(); m.AheadHitBytes == 0 || m.TailReads > 0 || m.AheadHitBytes == m.ColdReadBytes {
+	if m := r.step.Metrics(); m.AheadHitBytes == 0 || m.TailReadBytes > m.ColdHitBytes || m.AheadHitBytes == m.ColdReadBytes {
 		t.Errorf("%d bytes read ahead of %d, %d from the tail", m.AheadHitBytes, m.ColdReadBytes, m.TailReads)
 	}
 }

@@ -39,7 +39,7 @@ var diskMetrics = []struct {
 	{diskDescription("logs", "Logs on the disk; 0 if it was offline at startup."), gauge, func(d *diskSample) float64 { return float64(d.Logs) }},
 	{diskDescription("append_bytes_total", "Bytes appended to the disk's logs."), counter, func(d *diskSample) float64 { return float64(d.shards.AppendBytes) }},
 	{diskDescription("written_bytes_total", "Bytes written to the device, including its commit journals."), counter, func(d *diskSample) float64 { return float64(d.shards.DeviceBytes()) }},
-	{diskDescription("cold_read_bytes_total", "Bytes served from the disk or its cold cache."), counter, func(d *diskSample) float64 { return float64(d.shards.ColdReadBytes) }},
+	{diskDescription("cold_read_bytes_total", "Bytes served from the disk rather than from memory."), counter, func(d *diskSample) float64 { return float64(d.shards.ColdReadBytes) }},
 	{diskDescription("read_errors_total", "Failed reads of the disk."), counter, func(d *diskSample) float64 { return float64(d.shards.ReadErrors) }},
 	{diskDescription("oldest_operation_seconds", "Age of the disk's oldest in-flight operation."), gauge, func(d *diskSample) float64 { return d.Pending.Seconds() }},
 }
