@@ -103,7 +103,7 @@ func (w *coldWorker) readDiskInto(p *ReadPart, c *coldRead, s *stream, b *buffer
 	f := l.segmentOf(p.Offset)
 	if known {
 		s.settle()
-		f = s.place.segment
+		known = s.place.segment == f // otherwise its segment has been replaced
 	}
 	l.jobs++
 	f.pins++

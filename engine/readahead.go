@@ -298,11 +298,12 @@ func (q *streams) popWanted() *stream {
 // below is where a stream ends: what readers see and the segments have. The rest is at the tail.
 func (s *stream) below() int64 { return min(s.log.highWatermark, s.log.tail.startOffset(s.log)) }
 
-// settle moves the places of s from the end of a segment to the begin of the next one.
+// settle moves the places of s from the end of a segment to the start of the next one. Retention and compaction change the
+// segment list before their manifest is durable, so a place stays if its successor has been removed or merged.
 func (s *stream) settle() {
 	for _, at := range [...]*mark{&s.place, &s.ahead} {
-		if f := at.segment; f != s.log.active && at.position >= f.Bytes {
-			if next := s.log.segmentOf(at.offset); next != f {
+		if f := at.segment; f != s.log.active && at.position >= f.Bytes && !s.log.passed(at.offset) {
+			if next := s.log.segmentOf(at.offset); next != f && next.BaseOffset >= at.offset {
 				*at = mark{segment: next, offset: next.BaseOffset}
 			}
 		}
