@@ -83,6 +83,9 @@ func (c *coldCache) add(batches slot, next int64, version uint64) {
 	if i := e.after(next - 1); i < len(e.sorted) && e.sorted[i].offset <= batches.offset {
 		return
 	}
+	if !c.makeRoom(s, int64(len(batches.memory.Bytes()))) {
+		return
+	}
 	i := e.after(next)
 	for ; i > 0 && e.sorted[i-1].offset >= batches.offset; i-- {
 		c.remove(e, i-1, i)
@@ -100,6 +103,20 @@ func (c *coldCache) add(batches slot, next int64, version uint64) {
 	if c.timer.index == 0 {
 		s.timers.set(&c.timer, x.used+extentIdle, c)
 	}
+}
+
+// makeRoom evicts until the shard may cache bytes more, and reports whether it may. A shard that is blocked on a hung
+// disk cannot evict, so with several disks the shards of each share half of the pool.
+func (c *coldCache) makeRoom(s *shard, bytes int64) bool {
+	if !s.engine.several() {
+		return true
+	}
+	share := s.options.Cold.LimitBytes() / 2 / int64(max(s.volume.options.Shards, 1))
+	if bytes > share {
+		return false
+	}
+	s.evictBytes(coldKind, s.counters.coldCacheBytes.Load()+bytes-share)
+	return true
 }
 
 // expire evicts the extents that were not used for extentIdle.
