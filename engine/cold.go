@@ -57,6 +57,7 @@ type coldWorker struct {
 	sharers []*job    // wait for that
 
 	hitBytes int64 // of the current part, from the cache
+	borrowed bool  // its last buffer came from borrow
 }
 
 func (q *coldQueue) push(read *Read) {
@@ -262,6 +263,7 @@ func (w *coldWorker) memory(c *coldRead, want int64) (*buffer.Buffer, error) {
 func (w *coldWorker) allocate(c *coldRead, want int64) (*buffer.Buffer, error) {
 	r := w.readers
 	q, spare := &r.cold, &r.shard.engine.spare
+	w.borrowed = false
 	if w.exceedsShare(c, want) {
 		return nil, errNoMemory
 	}
@@ -280,6 +282,9 @@ func (w *coldWorker) allocate(c *coldRead, want int64) (*buffer.Buffer, error) {
 			if b := r.tryCold(want); b != nil {
 				return b, nil
 			}
+			if b := w.borrow(want); b != nil {
+				return b, nil
+			}
 			if !spare.giveUp() && !q.streams.giveUp() {
 				break
 			}
@@ -292,6 +297,18 @@ func (w *coldWorker) allocate(c *coldRead, want int64) (*buffer.Buffer, error) {
 			return nil, err
 		}
 	}
+}
+
+// borrow returns the pool's only oversized buffer while another disk is stalled, or nil. That disk's shards may hold or
+// fragment the pool indefinitely. Neither the cache nor a stream may keep the buffer.
+func (w *coldWorker) borrow(bytes int64) *buffer.Buffer {
+	s := w.readers.shard
+	if stalled, _ := s.engine.StalledDisks(); stalled == 0 || stalled.Has(s.volume.index) {
+		return nil
+	}
+	b := s.options.Cold.TryGetOversized(int(plan.RoundUp(bytes)))
+	w.borrowed = b != nil
+	return b
 }
 
 // fill is readers.fill for a consumer, which is paced while appends arrive.

@@ -195,7 +195,7 @@ func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, from m
 	}
 	batches := slot{memory: b, file: f, start: start, at: at, offset: record.Batch(data[at:]).BaseOffset()}
 	next := int64(0)
-	if !w.read.Aside {
+	if !w.read.Aside && !w.borrowed {
 		next = batches.verify(data, to, below)
 		w.readers.cold.cache.add(batches, next, began.version)
 	}

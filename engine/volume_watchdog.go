@@ -42,6 +42,15 @@ func (e *Engine) watchStalls() {
 				e.failVolume(v, errNoResponse(stalled[i]))
 			}
 		}
-		e.stalled.Store(set)
+		e.publishStalled(set)
+	}
+}
+
+// publishStalled sets StalledDisks. A change wakes the reads that wait for memory; see coldWorker.borrow.
+func (e *Engine) publishStalled(set uint64) {
+	if e.stalled.Swap(set) != set {
+		for _, s := range e.shards {
+			s.inbox.send(message{})
+		}
 	}
 }
