@@ -68,7 +68,7 @@ func (c *fetchCall) openSession() error {
 	for i := range c.fetch.Parts { // in Fetch, unlike other APIs, every negative epoch means "unknown"
 		c.fetch.Parts[i].LeaderEpoch = max(c.fetch.Parts[i].LeaderEpoch, broker.LeaderEpochAny)
 	}
-	s, sessions := &c.inSession, &c.session.protocol.sessions
+	s, sessions := &c.inSession, c.session.protocol.sessions
 	if c.version < 7 || !s.incremental() {
 		if c.version >= 7 && s.id != 0 { // it starts over, or is done
 			sessions.end(s.id)
@@ -175,7 +175,7 @@ func (c *fetchCall) findTopic(wish *fetchsession.Wish) (*broker.Topic, error) {
 // answerSession finds out which session the answer names and which parts it leaves out. A full
 // fetch makes a session here, where it is known what its client is told.
 func (c *fetchCall) answerSession() error {
-	s, sessions := &c.inSession, &c.session.protocol.sessions
+	s, sessions := &c.inSession, c.session.protocol.sessions
 	if c.version < 7 || c.refused != nil || c.replicaID >= 0 {
 		s.id = 0
 		return nil

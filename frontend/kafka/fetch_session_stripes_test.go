@@ -17,7 +17,7 @@ func TestFetchLocksOnlyItsSessionStripe(t *testing.T) {
 	fetch := func(id, epoch int32) int32 {
 		return ask[*kmsg.FetchResponse](s.client, sessionRequest(13, id, epoch, "", topic.ID, map[int32]int64{0: 0})).SessionID
 	}
-	id, sessions := fetch(0, fetchSessionEpochFull), &s.client.session.(*session).protocol.sessions
+	id, sessions := fetch(0, fetchSessionEpochFull), s.client.session.(*session).protocol.sessions
 	own := sessions.lock(id)
 	for i := range sessions.stripes {
 		if other := &sessions.stripes[i]; other != own {
@@ -33,7 +33,7 @@ func TestFetchLocksOnlyItsSessionStripe(t *testing.T) {
 }
 
 func TestSessionLimitsHoldAcrossStripes(t *testing.T) {
-	p := &Protocol{sessions: stripeSessions(fetchsession.Options{SessionsMax: 100, PartitionsMax: 300})}
+	p := &Protocol{sessions: new(stripeSessions(fetchsession.Options{SessionsMax: 100, PartitionsMax: 300}))}
 	wishes := make([]fetchsession.Wish, 302)
 	for i := range wishes {
 		wishes[i].Number = int32(i)
@@ -58,7 +58,7 @@ func TestSessionLimitsHoldAcrossStripes(t *testing.T) {
 			t.Fatalf("%+v: %+v", c, status)
 		}
 		grown := fetchSession{id: <-created, epoch: 1, wishes: wishes[:c.size+301-status.Partitions]}
-		if grown.begin(&p.sessions, 0, false) == nil {
+		if grown.begin(p.sessions, 0, false) == nil {
 			t.Fatalf("%+v: a session grows beyond the limit", c)
 		}
 		for id := range created {
@@ -72,7 +72,7 @@ func TestNewSessionEvictsUnusedOnesOfAnyStripe(t *testing.T) {
 	s := newScene(t, Options{})
 	topic := brokertest.CreateTopic(t, s.broker, "orders", 1, nil)
 	p := s.client.session.(*session).protocol
-	p.sessions = stripeSessions(fetchsession.Options{SessionsMax: 1000, PartitionsMax: unused})
+	p.sessions = new(stripeSessions(fetchsession.Options{SessionsMax: 1000, PartitionsMax: unused}))
 	for range unused {
 		p.sessions.stripes[5].cache.Create(s.broker.Now()-2*fetchsession.EvictionMillisDefault, 1, true, make([]fetchsession.Wish, 1))
 	}

@@ -82,7 +82,7 @@ type Protocol struct {
 	log                *ratelog.Logger
 	clockLogger        *ratelog.Logger
 	metrics            Metrics
-	sessions           fetchSessions
+	sessions           *fetchSessions
 	shares             *shareSessions
 	memory             *admission.Memory
 	copies             *stripe.Gauge // bytes of requests that wait as copies
@@ -122,7 +122,7 @@ func New(o Options) *Protocol {
 		health:             o.Health,
 		log:                ratelog.New(o.Logger, ratelog.Interval),
 		clockLogger:        ratelog.New(o.Logger, clockLogInterval),
-		sessions:           newFetchSessions(max(o.FetchSessionsMax, 0)),
+		sessions:           new(newFetchSessions(max(o.FetchSessionsMax, 0))),
 		memory:             admission.New(o.RequestMemoryBytes),
 	}
 }
