@@ -27,7 +27,6 @@ type logJournal struct {
 	way       way
 	directAll bool  // a direct group is being submitted: the whole dirty tail goes, its last block too
 	ready     bool  // in commitJournal.ready
-	wasBusy   bool  // plan.Route.Busy of its last entry
 	counted   int64 // bytes of it in commitJournal.waiting
 
 	journaled mark             // everything below is in a frame, or flushed in the segments
@@ -193,7 +192,7 @@ func (l *Log) route() {
 	pending := l.pending()
 	switch {
 	case pending == 0:
-	case !l.routing().Direct():
+	case !q.directly(pending):
 		q.offer(l, pending)
 	case l.inFlight == 0 || l.shard.faults.directInFlight:
 		l.goDirect()
@@ -204,13 +203,9 @@ func (l *Log) route() {
 	}
 }
 
-// routing describes the log's pending bytes for the choice between the journal and the segment.
-func (l *Log) routing() plan.Route {
-	return plan.Route{
-		Bytes: l.pending(), Unanswered: l.shard.unanswered, FrameBytes: l.shard.journal.frameBytes,
-		Relaxed: l.config.relaxed(), Batches: l.next.batches - l.journaled.batches,
-		Staged: max(l.staged.total-l.journaled.total, 0), WasBusy: l.wasBusy,
-	}
+// directly says on which way pending bytes of one log go.
+func (q *commitJournal) directly(pending int64) bool {
+	return plan.Route{Bytes: pending, Unanswered: q.shard.unanswered, FrameBytes: q.frameBytes}.Direct()
 }
 
 // goDirect writes the log's whole dirty tail to its segments.
@@ -298,7 +293,7 @@ func (q *commitJournal) addEntry(f *frame, l *Log) bool {
 	l.takeFlushed()
 	pending := l.pending()
 	usable := l.failed == nil && l.closed == nil && l.way != direct && pending > 0
-	if usable && l.routing().Direct() {
+	if usable && q.directly(pending) {
 		usable = false // it has grown meanwhile
 		if l.inFlight == 0 {
 			l.wantWrites()
@@ -321,7 +316,6 @@ func (q *commitJournal) addEntry(f *frame, l *Log) bool {
 	l.copyFrom(l.journaled, &q.builder)
 	q.shard.counters.journalAppends.Add(l.next.batches - l.journaled.batches)
 	q.shard.counters.journalAppendBytes.Add(pending)
-	l.wasBusy = l.routing().Busy()
 	l.journaled = l.next
 	l.way = journaling
 	l.inFlight++

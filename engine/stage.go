@@ -43,7 +43,6 @@ type stagedRun struct {
 type logStage struct {
 	seen     mark  // batches below have been staged or passed over
 	from, to int64 // the last contiguous run of staged batches
-	total    int64 // mark.total at to
 	written  int64 // everything below is staged or on the device
 	entries  deque[entryMark]
 	due      int64 // batches below are not delayed any longer
@@ -128,7 +127,7 @@ func (g *stage) commit(end int64) {
 		if l.staged.to != run.from {
 			l.staged.from = run.from
 		}
-		l.staged.to, l.staged.total = l.next.offset, l.next.total
+		l.staged.to = l.next.offset
 		l.staged.entries.push(entryMark{end: l.next.offset, sequence: sequence})
 		g.shard.counters.stagedAppends.Add(l.next.batches - l.staged.seen.batches)
 		l.advance()

@@ -54,33 +54,15 @@ type Route struct {
 	Bytes      int64 // appended and on no way yet
 	Unanswered int64 // appended and not answered, of all logs, whatever way they are on
 	FrameBytes int64 // of the largest frame
-
-	Relaxed bool  // the rest matters only for a relaxed log
-	Batches int64 // in Bytes
-	Staged  int64 // of Bytes, acknowledged from the staging file
-	WasBusy bool  // Busy, at the log's last journal entry
 }
 
 // Direct says that they are written to the segment; else they go into a frame.
-//
-// A relaxed log stays direct until its next fsync, and pays up to three writes for each batch until then. One burst
-// of small batches is therefore not enough.
 func (r Route) Direct() bool {
-	from := r.directFrom()
-	if r.Relaxed && r.Bytes < min(PieceBytes, r.FrameBytes/2, from*r.Batches) {
-		return r.WasBusy && r.Busy()
+	from := min(DirectBytes, r.FrameBytes/2)
+	if r.Unanswered >= crowdBytes {
+		from = min(from, crowdDirectBytes)
 	}
 	return r.Bytes >= from
-}
-
-// Busy reports whether producers wait for enough of the log's bytes to justify a write of their own.
-func (r Route) Busy() bool { return r.Bytes-r.Staged >= r.directFrom() }
-
-func (r Route) directFrom() int64 {
-	if r.Unanswered >= crowdBytes {
-		return min(crowdDirectBytes, r.FrameBytes/2)
-	}
-	return min(DirectBytes, r.FrameBytes/2)
 }
 
 // Gather is what decides whether another frame is begun.
