@@ -202,15 +202,23 @@ func (e *experiment) ensureCluster(ctx context.Context, s system, nodes int) err
 		e.noteVersion(s, c)
 		return nil
 	}
-	log.Printf("starting %s (nodes: %d)", s.server, nodes)
-	c, err := e.start(ctx, e.options, s, nodes, e.freePorts())
+	c, err := e.addCluster(ctx, s, nodes)
 	if err != nil {
 		return err
 	}
-	e.clusters[s.server] = c
-	e.noteVersion(s, c)
 	_, err = e.alone(ctx, func() (lab.Result, error) { return lab.Result{}, e.warm(ctx, s, c) })
 	return err
+}
+
+// addCluster starts a server, which runs until no further row needs it.
+func (e *experiment) addCluster(ctx context.Context, s system, nodes int) (*cluster, error) {
+	log.Printf("starting %s (nodes: %d)", s.server, nodes)
+	c, err := e.start(ctx, e.options, s, nodes, e.freePorts())
+	if err == nil {
+		e.clusters[s.server] = c
+		e.noteVersion(s, c)
+	}
+	return c, err
 }
 
 // freePorts returns the first range that no running cluster has.

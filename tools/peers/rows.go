@@ -12,7 +12,7 @@ import (
 	"ringlog/internal/bench/lab"
 )
 
-// row is a workload and the systems that run it, or else a task.
+// row is a workload and the systems that run it, a task, or both.
 type row struct {
 	name       string
 	workload   lab.Workload
@@ -59,11 +59,11 @@ func (o *options) newRow(d definition, own string) (r row, err error) {
 	if r.congestion == "host" {
 		r.congestion = ""
 	}
-	if d.task != nil && own != "" {
-		return r, errors.New("it has no systems to choose from")
-	}
-	if d.task != nil {
-		return r, nil
+	if d.task != nil && d.systems == "" {
+		if own != "" {
+			err = errors.New("it has no systems to choose from")
+		}
+		return r, err
 	}
 	if r.workload, err = lab.Load(cmp.Or(d.workload, d.name), append(d.overrides(o.profile), o.overrides...)...); err != nil {
 		return r, err

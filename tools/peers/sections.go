@@ -11,7 +11,8 @@ type section struct {
 	rows              []definition
 }
 
-// definition is a published row: a built-in workload with overrides, or a task. Lists are separated by spaces.
+// definition is a published row: a built-in workload with overrides, a task, or a task with a workload and systems.
+// Lists are separated by spaces.
 type definition struct {
 	name     string
 	workload string // default: name
@@ -30,6 +31,7 @@ const (
 	newBlocks = "retention_bytes=0 topic_config=[]"
 	// Recycling is steady after about 2.5 GB, which the warm-up must write.
 	recycledBlocks = `retention_bytes=1073741824 topic_config=["segment.bytes=134217728"]`
+	committers     = "partitions=96 producers=256"
 	brief          = "warm_up=500ms duration=3s"
 	// At 1,300 MB/s a longer run would need too much disk space.
 	newBlocksFull = "warm_up=2s duration=15s"
@@ -82,8 +84,9 @@ var sections = []section{
 	{"transactions", "Transactions", "One broker, franz-go, 1 KiB records.", []definition{
 		{name: "transactions", task: goBenchmarks(transactions)},
 	}},
-	{"groups", "Consumer groups", "One durable offset per request, on 256 connections.", []definition{
-		{name: "groups", task: goBenchmarks(groups)},
+	{"groups", "Consumer groups", "One broker. `ringlog`, `baseline` and `kafka-fsync` fsync an offset before acknowledging it.", []definition{
+		{name: "groups", task: offsetCommits(1), workload: "ping", set: committers, short: brief, systems: "ringlog baseline kafka", fullSystems: "kafka-fsync"},
+		{name: "groups-wide", task: offsetCommits(32), workload: "ping", set: committers, short: brief, systems: "ringlog baseline", fullSystems: "kafka"},
 	}},
 	{"security", "Security", "The ACL rows send one-record requests to a broker without network or disk. TLS throughput is `ringlog-tls` above.", []definition{
 		{name: "security", task: goBenchmarks(security)},

@@ -27,6 +27,7 @@ type task struct {
 // taskRun is a running task. dir is a temporary directory on the disk under test.
 type taskRun struct {
 	*experiment
+	row    row
 	rounds int
 	dir    string
 }
@@ -81,7 +82,7 @@ func (e *experiment) runTask(ctx context.Context, r row) {
 		defer os.RemoveAll(dir)
 		ctx, cancel := context.WithTimeout(ctx, pick(e.profile, 10*time.Minute, 20*time.Minute, 3*time.Hour))
 		defer cancel()
-		return lab.Result{}, r.task.run(ctx, &taskRun{e, r.rounds, dir})
+		return lab.Result{}, r.task.run(ctx, &taskRun{e, r, r.rounds, dir})
 	})
 	if err != nil {
 		e.failures = fmt.Errorf("%s: %w", r.name, err)

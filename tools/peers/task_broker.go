@@ -52,6 +52,14 @@ func (c *cluster) withAdmin(use func(*kadm.Client) error) error {
 	return use(client)
 }
 
+func (c *cluster) setTopicConfig(ctx context.Context, topic, name, value string) error {
+	return c.withAdmin(func(admin *kadm.Client) error {
+		altered, err := admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: name, Value: &value}}, topic)
+		response, missing := altered.On(topic, nil)
+		return cmp.Or(err, missing, response.Err)
+	})
+}
+
 // awaitEnds returns when every partition of a topic is served.
 func (c *cluster) awaitEnds(ctx context.Context, topic string) error {
 	return lab.Retry(ctx, func(ctx context.Context) error {
@@ -184,11 +192,7 @@ func (t *taskRun) compact(ctx context.Context, c *cluster, topic string, paced l
 		return err
 	}
 	began := time.Now()
-	if err := c.withAdmin(func(admin *kadm.Client) error {
-		altered, err := admin.AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: "cleanup.policy", Value: new("compact")}}, topic)
-		response, missing := altered.On(topic, nil)
-		return cmp.Or(err, missing, response.Err)
-	}); err != nil {
+	if err := c.setTopicConfig(ctx, topic, "cleanup.policy", "compact"); err != nil {
 		return err
 	}
 	beside, err := lab.Run(ctx, paced, c.target, func(string) {})

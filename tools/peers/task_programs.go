@@ -54,10 +54,6 @@ var (
 		{"SmallTransactions ringlog-1-records/s", "One-record transactions/s, one producer"},
 		{"SmallTransactions ringlog-16-records/s", "One-record transactions/s, 16 producers"},
 	}}
-	groups = suite{"server", "-test.bench CommitsOverTheWire -test.benchtime 40000x -test.count {rounds}", [][2]string{
-		{"CommitsOverTheWire commits/s", "Offset commits/s"},
-		{"CommitsOverTheWire p99-ms", "Offset commit p99 ms"},
-	}}
 	security = suite{"server/securitytest", "-test.bench Quota|ACLs|IdleTLS -test.benchtime 1x -rounds {rounds} -length 2s", [][2]string{
 		{"Quota produced/quota", "Produce rate over a 1 MB/s quota"},
 		{"Quota fetched/quota", "Fetch rate over a 1 MB/s quota"},
