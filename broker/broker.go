@@ -75,6 +75,8 @@ type Options struct {
 	OfflineRetryInterval time.Duration
 	// GroupsBytesMax is about how much memory consumer groups may take; the default is no bound.
 	GroupsBytesMax int64
+	// CoordinatorWorkers is the number of goroutines for the coordinators of groups, and for those of transactions. The default is 1.
+	CoordinatorWorkers int
 	// LagInterval is the time between two looks at how far consumer groups are behind; negative is never. The default is 5 s.
 	LagInterval time.Duration
 	// NowMillis is wall-clock time in Unix milliseconds; nil is the system's. Coordinators measure sessions by it when it is given, and

@@ -92,6 +92,7 @@ func (g *groups) start() {
 		Clock:        g.broker.ExpiryTime,
 		HeldBytesMax: g.broker.options.GroupsBytesMax,
 		Logger:       g.broker.log,
+		Workers:      g.broker.options.CoordinatorWorkers,
 	})
 	g.broker.reconciler.retry.Go(g.endGrowths)
 }

@@ -92,23 +92,15 @@ func (l coordinatorLog) Load(ctx context.Context, partition, epoch int32, visit 
 // groupSeries has what each partition's coordinator has appended since it was loaded. On a full disk a small append may fit
 // behind a larger one that did not, and the log would tell of the second step and not of the first.
 type groupSeries struct {
-	mu          sync.Mutex
-	byPartition map[int32]*engine.Series
+	byPartition sync.Map // int32 to *engine.Series; the workers read it without a lock
 }
 
-func (s *groupSeries) begin(partition int32) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.byPartition == nil {
-		s.byPartition = make(map[int32]*engine.Series)
-	}
-	s.byPartition[partition] = new(engine.Series)
-}
+func (s *groupSeries) begin(partition int32) { s.byPartition.Store(partition, new(engine.Series)) }
 
 func (s *groupSeries) of(partition int32) *engine.Series {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.byPartition[partition]
+	found, _ := s.byPartition.Load(partition)
+	series, _ := found.(*engine.Series)
+	return series
 }
 
 // groupAppend is an append of a coordinator on its way through the engine.

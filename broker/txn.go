@@ -35,6 +35,7 @@ func (b *Broker) startTransactions(image *meta.Image) {
 	b.txns.runtime = coord.New(coord.Options{
 		Log: coordinatorLog{b, meta.TransactionsTopic, &b.txns.series},
 		NewMachine: func(int32) coord.Machine {
+			config := config // workers call this concurrently
 			config.ExpirationMillis = b.Defaults().Expiry(transactionExpirySetting)
 			return txn.New(config)
 		},
@@ -42,6 +43,7 @@ func (b *Broker) startTransactions(image *meta.Image) {
 		Clock:        b.ExpiryTime,
 		HeldBytesMax: configInteger(d, "ringlog.transactions.max.bytes"),
 		Logger:       b.log.With("topic", meta.TransactionsTopic),
+		Workers:      b.options.CoordinatorWorkers,
 	})
 	b.reconciler.retry.Go(b.hanging.run)
 }

@@ -25,7 +25,15 @@
 //
 // # Goroutines
 //
-// A [Runtime] has one goroutine, which owns all its machines but those that are loading: each of these belongs to
-// the goroutine that replays its log, until it is handed over. Methods of Runtime are safe for use by any goroutine and do
-// not block. Callbacks run on the runtime's goroutine and must not block.
+// A [Runtime] has one worker goroutine, or as many as Options.Workers says. A partition always belongs to the same worker,
+// which owns its machine except while another goroutine replays the log into it. Methods of Runtime are safe for use by any
+// goroutine and do not block. Callbacks run on the partition's worker and must not block.
+//
+// With several workers:
+//
+//   - Calls for one partition take effect in order, and all machines get notices in the same order. A response from one
+//     partition says nothing about the progress of another.
+//   - Machines may only read what they share, such as the body of a notice.
+//   - HeldBytesMax covers all machines. Each worker can exceed it by the one step that it has begun.
+//   - RequestsMax covers all workers. One worker can use half of it plus its share of the rest.
 package coord

@@ -34,3 +34,13 @@ func (l eventLimits) allow(message string, nowMillis int64) (skipped int64, ok b
 	skipped, limit.skipped = limit.skipped, 0
 	return skipped, true
 }
+
+// logEvent logs a machine's event, within the limits that all workers share.
+func (r *Runtime) logEvent(e *Event, partition int32) {
+	r.events.Lock()
+	skipped, ok := r.events.limits.allow(e.Message, r.options.NowMillis())
+	r.events.Unlock()
+	if ok {
+		r.log.Warn(e.Message, append(e.Attributes, "partition", partition, "skipped", skipped)...)
+	}
+}

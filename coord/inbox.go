@@ -20,22 +20,21 @@ type event struct {
 // inbox is what the loop has to take, in the order in which it came.
 type inbox struct {
 	// wake has a token while the loop has something to take.
-	wake        chan struct{}
-	requestsMax int
+	wake chan struct{}
 
 	mu struct {
 		sync.Mutex
 		events []event
 		// waiting counts the questions that no machine has seen, also those that the loop has taken.
-		waiting int
+		waiting backlog
 		closed  bool
 	}
 	spare []event // the slice that is not in use; the loop's
 }
 
-func (i *inbox) init(requestsMax int) {
+func (i *inbox) init(empty backlog) {
 	i.wake = make(chan struct{}, 1)
-	i.requestsMax = requestsMax
+	i.mu.waiting = empty
 }
 
 // ask puts a question in, unless the inbox is full or closed.
@@ -45,11 +44,10 @@ func (i *inbox) ask(q question) error {
 	case i.mu.closed:
 		i.mu.Unlock()
 		return ErrNotCoordinator
-	case i.mu.waiting >= i.requestsMax:
+	case !i.mu.waiting.add():
 		i.mu.Unlock()
 		return ErrUnavailable
 	}
-	i.mu.waiting++
 	i.mu.events = append(i.mu.events, event{question: q})
 	i.mu.Unlock()
 	i.ring()
@@ -99,10 +97,10 @@ func (i *inbox) giveBack(events []event) {
 	i.spare = events[:0]
 }
 
-// stepped says that so many questions do not wait any more.
-func (i *inbox) stepped(count int) {
+// stepped says that a question does not wait any more.
+func (i *inbox) stepped() {
 	i.mu.Lock()
-	i.mu.waiting -= count
+	i.mu.waiting.remove()
 	i.mu.Unlock()
 }
 
@@ -110,5 +108,5 @@ func (i *inbox) stepped(count int) {
 func (i *inbox) waiting() int {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	return i.mu.waiting
+	return i.mu.waiting.count
 }

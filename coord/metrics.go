@@ -1,6 +1,9 @@
 package coord
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+	"time"
+)
 
 // Metrics are a runtime's figures.
 type Metrics struct {
@@ -23,8 +26,41 @@ type Metrics struct {
 	Panics atomic.Int64
 }
 
-// Metrics returns the runtime's figures, which go on counting.
-func (r *Runtime) Metrics() *Metrics { return &r.metrics }
+// Metrics returns the runtime's figures, which go on counting. With several workers, Requests, Appends and AppendedRecords
+// are updated by this call and once a second.
+func (r *Runtime) Metrics() *Metrics {
+	r.collect()
+	return &r.metrics
+}
+
+// collect moves the workers' counts to the totals. A single worker writes the totals itself.
+func (r *Runtime) collect() {
+	if len(r.workers) == 1 {
+		return
+	}
+	r.collecting.Lock()
+	defer r.collecting.Unlock()
+	for _, w := range r.workers {
+		r.metrics.Requests.Add(w.traffic.Requests.Swap(0))
+		r.metrics.Appends.Add(w.traffic.Appends.Swap(0))
+		r.metrics.AppendedRecords.Add(w.traffic.AppendedRecords.Swap(0))
+	}
+}
+
+func (r *Runtime) collectPeriodically() {
+	for ticks := time.Tick(time.Second); ; r.collect() {
+		select {
+		case <-ticks:
+		case <-r.closing.Done():
+			return
+		}
+	}
+}
 
 // Waiting is how many requests no machine has seen yet.
-func (r *Runtime) Waiting() int { return r.inbox.waiting() }
+func (r *Runtime) Waiting() (count int) {
+	for _, w := range r.workers {
+		count += w.inbox.waiting()
+	}
+	return count
+}

@@ -33,12 +33,12 @@ const (
 	stateFailed
 )
 
-// partition is one partition of the topic that this broker leads. It belongs to the runtime's loop.
+// partition is one partition of the topic that this broker leads. It belongs to its worker.
 type partition struct {
-	runtime *Runtime
-	id      int32
-	epoch   int32
-	state   partitionState
+	worker *worker
+	id     int32
+	epoch  int32
+	state  partitionState
 
 	// machine is nil unless the partition is active.
 	machine    Machine
@@ -84,10 +84,10 @@ type flight struct {
 func (p *partition) ask(q question) {
 	switch {
 	case p.state == stateLoading:
-		q.untilMillis = p.runtime.now + loadingPatienceMillis
+		q.untilMillis = p.worker.now + loadingPatienceMillis
 		p.waiting = append(p.waiting, q) // bounded by the inbox, which counts it as waiting
 	case p.state == stateFailed:
-		p.runtime.refuse(&q, ErrUnavailable)
+		p.worker.refuse(&q, ErrUnavailable)
 	case p.isFull() || len(p.waiting) > 0:
 		p.waiting = append(p.waiting, q) // bounded as well
 	default:
@@ -99,28 +99,28 @@ func (p *partition) ask(q question) {
 func (p *partition) isFull() bool { return p.batch.bytes >= batchBytesMax }
 
 func (p *partition) step(q question) {
-	r := p.runtime
-	r.inbox.stepped(1)
-	r.metrics.Requests.Add(1)
-	r.tokens++
-	p.open[r.tokens] = q.done
-	request := Request{Token: r.tokens, Body: q.body, Full: r.metrics.HeldBytes.Load() >= r.options.HeldBytesMax}
-	p.call(func() { p.machine.Step(r.now, request, &r.effects) })
+	w := p.worker
+	w.inbox.stepped()
+	w.traffic.Requests.Add(1)
+	w.tokens++
+	p.open[w.tokens] = q.done
+	request := Request{Token: w.tokens, Body: q.body, Full: w.metrics.HeldBytes.Load() >= w.options.HeldBytesMax}
+	p.call(func() { p.machine.Step(w.now, request, &w.effects) })
 }
 
 func (p *partition) tick() {
-	for p.state == stateLoading && len(p.waiting) > 0 && p.waiting[0].untilMillis <= p.runtime.now {
+	for p.state == stateLoading && len(p.waiting) > 0 && p.waiting[0].untilMillis <= p.worker.now {
 		q := p.next()
-		p.runtime.refuse(&q, ErrLoading)
+		p.worker.refuse(&q, ErrLoading)
 	}
-	if p.state == stateFailed && p.unsettled == 0 && p.reloadMillis <= p.runtime.now {
+	if p.state == stateFailed && p.unsettled == 0 && p.reloadMillis <= p.worker.now {
 		p.load()
 	}
-	if p.state == stateActive && p.nextMillis <= p.runtime.now && !p.isFull() {
+	if p.state == stateActive && p.nextMillis <= p.worker.now && !p.isFull() {
 		if expirer, ok := p.machine.(Expirer); ok {
-			expirer.PauseExpiry(!p.runtime.mayExpire)
+			expirer.PauseExpiry(!p.worker.mayExpire)
 		}
-		p.call(func() { p.machine.Tick(p.runtime.now, &p.runtime.effects) })
+		p.call(func() { p.machine.Tick(p.worker.now, &p.worker.effects) })
 	}
 }
 
@@ -130,7 +130,7 @@ func (p *partition) clockSet(jumpMillis int64) {
 		p.waiting[i].untilMillis += jumpMillis
 	}
 	if p.state == stateActive {
-		p.call(func() { p.machine.ClockSet(p.runtime.now, jumpMillis) })
+		p.call(func() { p.machine.ClockSet(p.worker.now, jumpMillis) })
 	}
 }
 
@@ -139,7 +139,7 @@ func (p *partition) notify(body any) {
 	case stateLoading:
 		p.notices = append(p.notices, body)
 	case stateActive:
-		p.call(func() { p.machine.Step(p.runtime.now, Request{Body: body}, &p.runtime.effects) })
+		p.call(func() { p.machine.Step(p.worker.now, Request{Body: body}, &p.worker.effects) })
 	case stateFailed: // the next machine is made with what holds then
 	}
 }
@@ -160,30 +160,27 @@ func (p *partition) wakesMillis() int64 {
 // call runs one step of the machine and takes its effects. A fault of ours in it costs
 // the machine and not the process: what it was asked may be what hits the fault.
 func (p *partition) call(step func()) {
-	r := p.runtime
-	r.effects.Reset()
+	w := p.worker
+	w.effects.Reset()
 	if cause := recovered(step); cause != nil {
-		r.metrics.Panics.Add(1)
+		w.metrics.Panics.Add(1)
 		p.fail(fmt.Errorf("a step panicked: %v", cause.value), "stack", cause.stack)
 		return
 	}
 	p.nextMillis = p.machine.NextMillis()
 	p.hold(p.machine.HeldBytes())
-	for i := range r.effects.Events {
-		e := &r.effects.Events[i]
-		if skipped, ok := r.eventLimits.allow(e.Message, r.now); ok {
-			r.log.Warn(e.Message, append(e.Attributes, "partition", p.id, "skipped", skipped)...)
-		}
+	for i := range w.effects.Events {
+		w.logEvent(&w.effects.Events[i], p.id)
 	}
-	for i := range r.effects.Records {
-		record := &r.effects.Records[i]
+	for i := range w.effects.Records {
+		record := &w.effects.Records[i]
 		p.batch.bytes += len(record.Key) + len(record.Value)
 	}
-	p.batch.records = append(p.batch.records, r.effects.Records...)
-	p.batch.answers = append(p.batch.answers, r.effects.Answers...)
+	p.batch.records = append(p.batch.records, w.effects.Records...)
+	p.batch.answers = append(p.batch.answers, w.effects.Answers...)
 	if !p.isDirty {
 		p.isDirty = true
-		r.dirty = append(r.dirty, p)
+		w.dirty = append(w.dirty, p)
 	}
 }
 
@@ -196,7 +193,7 @@ type panicCause struct {
 // hold takes over how much the machine holds.
 func (p *partition) hold(bytes int64) {
 	if bytes != p.heldBytes {
-		p.runtime.metrics.HeldBytes.Add(bytes - p.heldBytes)
+		p.worker.metrics.HeldBytes.Add(bytes - p.heldBytes)
 		p.heldBytes = bytes
 	}
 }
@@ -231,14 +228,14 @@ func (p *partition) flush() {
 	if len(p.flights) == flightsMax {
 		return // goes when one lands
 	}
-	r := p.runtime
+	w := p.worker
 	f := &flight{answers: p.batch.answers}
 	p.flights = append(p.flights, f)
 	records := p.batch.records
 	p.batch = batch{}
-	r.metrics.Appends.Add(1)
-	r.metrics.AppendedRecords.Add(int64(len(records)))
-	r.options.Log.Append(p.id, p.epoch, records, func(err error) { r.inbox.post(func() { p.land(f, err) }) })
+	w.traffic.Appends.Add(1)
+	w.traffic.AppendedRecords.Add(int64(len(records)))
+	w.options.Log.Append(p.id, p.epoch, records, func(err error) { w.inbox.post(func() { p.land(f, err) }) })
 	clear(records)
 	p.batch.records = records[:0]
 	p.pump()
@@ -247,7 +244,7 @@ func (p *partition) flush() {
 // land ends an append.
 func (p *partition) land(f *flight, err error) {
 	if err != nil {
-		p.runtime.metrics.AppendFailures.Add(1)
+		p.worker.metrics.AppendFailures.Add(1)
 	}
 	if f.abandoned {
 		p.unsettled--
@@ -288,8 +285,8 @@ func (p *partition) deliver(answers []Answer) {
 	for i := range answers {
 		done, ok := p.open[answers[i].Token]
 		if !ok { // a fault of ours that must not cost the others
-			p.runtime.metrics.Panics.Add(1)
-			p.runtime.log.Error("duplicate response to a request", "partition", p.id, "answer", fmt.Sprintf("%T", answers[i].Body))
+			p.worker.metrics.Panics.Add(1)
+			p.worker.log.Error("duplicate response to a request", "partition", p.id, "answer", fmt.Sprintf("%T", answers[i].Body))
 			continue
 		}
 		delete(p.open, answers[i].Token)
@@ -301,23 +298,23 @@ func (p *partition) deliver(answers []Answer) {
 func (p *partition) leadAgain(epoch int32) {
 	p.drop(ErrNotCoordinator)
 	p.epoch, p.failures = epoch, 0
-	p.state, p.reloadMillis = stateFailed, p.runtime.now // tick loads it, once all appends have ended
+	p.state, p.reloadMillis = stateFailed, p.worker.now // tick loads it, once all appends have ended
 }
 
 // load begins to replay the log into a new machine.
 func (p *partition) load() {
-	r := p.runtime
+	w := p.worker
 	p.state, p.notices = stateLoading, nil
-	machine := r.options.NewMachine(p.id)
-	ctx, cancel := context.WithCancel(r.closing)
+	machine, epoch := w.options.NewMachine(p.id), p.epoch
+	ctx, cancel := context.WithCancel(w.closing)
 	p.cancelLoad = cancel
-	r.metrics.Loading.Add(1)
-	r.running.Go(func() {
-		defer r.metrics.Loading.Add(-1)
+	w.metrics.Loading.Add(1)
+	w.running.Go(func() {
+		defer w.metrics.Loading.Add(-1)
 		began := time.Now()
-		records, err := p.replay(ctx, machine)
+		records, err := p.replay(ctx, machine, epoch)
 		took := time.Since(began)
-		r.inbox.post(func() {
+		w.inbox.post(func() {
 			if ctx.Err() == nil { // else it was for nothing
 				p.loaded(machine, records, took, err)
 			}
@@ -327,22 +324,22 @@ func (p *partition) load() {
 }
 
 // replay runs on a goroutine of its own, which has the machine for itself.
-func (p *partition) replay(ctx context.Context, machine Machine) (records int64, err error) {
-	r := p.runtime
+func (p *partition) replay(ctx context.Context, machine Machine, epoch int32) (records int64, err error) {
+	w := p.worker
 	select {
-	case r.loads <- struct{}{}:
-		defer func() { <-r.loads }()
+	case w.loads <- struct{}{}:
+		defer func() { <-w.loads }()
 	case <-ctx.Done():
 		return 0, ctx.Err()
 	}
 	cause := recovered(func() {
-		err = r.options.Log.Load(ctx, p.id, p.epoch, func(record Record) error {
+		err = w.options.Log.Load(ctx, p.id, epoch, func(record Record) error {
 			records++
 			return machine.Replay(record)
 		})
 	})
 	if cause != nil {
-		r.metrics.Panics.Add(1)
+		w.metrics.Panics.Add(1)
 		err = fmt.Errorf("replaying panicked: %v\n%s", cause.value, cause.stack)
 	}
 	return records, err
@@ -350,18 +347,18 @@ func (p *partition) replay(ctx context.Context, machine Machine) (records int64,
 
 // loaded makes a replayed machine the partition's.
 func (p *partition) loaded(machine Machine, records int64, took time.Duration, err error) {
-	r := p.runtime
-	r.metrics.LoadedRecords.Add(records)
+	w := p.worker
+	w.metrics.LoadedRecords.Add(records)
 	if err != nil {
-		r.metrics.LoadFailures.Add(1)
+		w.metrics.LoadFailures.Add(1)
 		p.fail(fmt.Errorf("loading: %w", err))
 		return
 	}
-	r.metrics.Loads.Add(1)
-	r.log.Debug("coordinator is loaded", "partition", p.id, "epoch", p.epoch, "records", records, "took", took)
+	w.metrics.Loads.Add(1)
+	w.log.Debug("coordinator is loaded", "partition", p.id, "epoch", p.epoch, "records", records, "took", took)
 	p.state, p.machine = stateActive, machine
 	p.open = map[uint64]func(any, error){}
-	p.call(func() { p.machine.Loaded(r.now, &r.effects) })
+	p.call(func() { p.machine.Loaded(w.now, &w.effects) })
 	notices := p.notices
 	p.notices = nil
 	for _, body := range notices {
@@ -372,10 +369,10 @@ func (p *partition) loaded(machine Machine, records int64, took time.Duration, e
 
 // fail throws the machine away and has the log loaded again after a pause.
 func (p *partition) fail(err error, attributes ...any) {
-	r := p.runtime
+	w := p.worker
 	p.failures++
 	pauseMillis := min(int64(reloadMinMillis)<<min(p.failures-1, 16), reloadMaxMillis)
-	r.log.Error("coordinator is not available and will be loaded again",
+	w.log.Error("coordinator is not available and will be loaded again",
 		append([]any{"partition", p.id, "epoch", p.epoch, "waiting", len(p.open) + len(p.waiting), "pause_ms", pauseMillis, "error", err}, attributes...)...)
 	answer := fmt.Errorf("%w: %w", ErrUnavailable, err)
 	if errors.Is(err, ErrNotCoordinator) {
@@ -383,7 +380,7 @@ func (p *partition) fail(err error, attributes ...any) {
 	}
 	p.drop(answer)
 	p.state = stateFailed
-	p.reloadMillis = r.now + pauseMillis
+	p.reloadMillis = w.now + pauseMillis
 }
 
 // drop gives up the machine and answers everybody who waits with err.
@@ -407,7 +404,7 @@ func (p *partition) drop(err error) {
 		p.open[token](nil, err)
 	}
 	for i := range p.waiting {
-		p.runtime.refuse(&p.waiting[i], err)
+		p.worker.refuse(&p.waiting[i], err)
 	}
 	p.hold(0)
 	p.machine, p.open, p.waiting, p.flights, p.notices = nil, nil, nil, nil, nil

@@ -69,6 +69,9 @@ func (l *ledger) Step(_ int64, q coord.Request, effects *coord.Effects) {
 	case *large:
 		effects.Append(coord.Record{Key: []byte("large"), Value: make([]byte, body.bytes)})
 		effects.Answer(q.Token, nil)
+	case inStep:
+		body(effects)
+		effects.Answer(q.Token, nil)
 	case *break_:
 		panic("a fault of ours")
 	}

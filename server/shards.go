@@ -30,3 +30,6 @@ func spreadShards(shards, disks int) int {
 	}
 	return min((shards+disks-1)/disks, engine.ShardsMax/disks) * disks
 }
+
+// coordinatorWorkers follows the event loops, which bring the requests, and the shards, which store their records.
+func (c *Config) coordinatorWorkers() int { return max(c.NetworkLoops, c.Shards) }

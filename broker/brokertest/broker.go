@@ -53,6 +53,7 @@ func Start(t testing.TB, store engine.API, o Options) (b *broker.Broker, stop fu
 		Defaults:             defaults,
 		OfflineRetryInterval: o.OfflineRetryInterval,
 		Logger:               o.Logger,
+		CoordinatorWorkers:   3,
 	})
 	ctx := context.Background()
 	recovered, err := b.Recover(ctx, o.Controller.Image())
