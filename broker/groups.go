@@ -151,6 +151,7 @@ func (b *Broker) StartAskGroup(groupID string, request any) GroupAnswer {
 }
 
 // CommitOffsetsThen calls done once, when the commit is durable or has failed. done must not block.
+// The commit, with the results in its partitions, then belongs to the caller again.
 func (b *Broker) CommitOffsetsThen(commit *group.OffsetCommit, done func(*group.OffsetCommitted, error)) {
 	partition, err := b.offsetsPartition(commit.GroupID)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"unicode/utf16"
 
+	"ringlog/coord"
 	"ringlog/meta"
 )
 
@@ -155,6 +156,7 @@ func (m *Machine) commitTopic(c call, g *group, r *OffsetCommit, topic *OffsetCo
 			lost = fmt.Errorf("%w: %s was deleted", ErrUnknownTopic, topic.Topic)
 		}
 	}
+	encoded := make([]byte, 0, len(topic.Partitions)*(offsetRecordFixedBytes+len(g.id)+len(topic.Topic)))
 	before := g.offsets.topic(topic.Topic)
 	for i := range topic.Partitions {
 		p := &topic.Partitions[i]
@@ -185,7 +187,9 @@ func (m *Machine) commitTopic(c call, g *group, r *OffsetCommit, topic *OffsetCo
 			continue
 		}
 		m.setOffset(g, topic.Topic, topic.ID, at)
-		c.effects.Append(offsetRecord(g.id, topic.Topic, topic.ID, &at))
+		var record coord.Record
+		encoded, record = appendOffsetRecord(encoded, g.id, topic.Topic, topic.ID, &at)
+		c.effects.Append(record)
 		m.supersede(c, offsetName{g.id, topic.Topic, p.Partition}, nil)
 	}
 	return advanced

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -57,12 +58,28 @@ func keyVersion(key []byte) (int16, bool) {
 
 // offsetKey returns the key of a group's offset for a partition.
 func offsetKey(group, topic string, partition int32) []byte {
-	key := kmsg.OffsetCommitKey{Version: keyOffsetCommit, Group: group, Topic: topic, Partition: partition}
-	return key.AppendTo(make([]byte, 0, 2+2+len(group)+2+len(topic)+4))
+	return appendOffsetKey(make([]byte, 0, offsetKeyFixedBytes+len(group)+len(topic)), group, topic, partition)
 }
+
+func appendOffsetKey(dst []byte, group, topic string, partition int32) []byte {
+	key := kmsg.OffsetCommitKey{Version: keyOffsetCommit, Group: group, Topic: topic, Partition: partition}
+	return key.AppendTo(dst)
+}
+
+// Sizes without the text. That of a record includes the tagged topic id.
+const (
+	offsetKeyFixedBytes    = 2 + 2 + 2 + 4
+	offsetRecordFixedBytes = offsetKeyFixedBytes + 2 + 8 + 4 + 3 + 8 + 19
+)
 
 // offsetRecord returns the record of a committed offset.
 func offsetRecord(group, topic string, id meta.TopicID, at *committed) coord.Record {
+	_, record := appendOffsetRecord(make([]byte, 0, offsetRecordFixedBytes+len(group)+len(topic)+len(at.metadata)), group, topic, id, at)
+	return record
+}
+
+// appendOffsetRecord is offsetRecord with key and value appended to dst.
+func appendOffsetRecord(dst []byte, group, topic string, id meta.TopicID, at *committed) ([]byte, coord.Record) {
 	value := kmsg.OffsetCommitValue{
 		Version: valueOffsetCommitPlain, Offset: at.offset, LeaderEpoch: at.leaderEpoch,
 		Metadata: at.metadata, CommitTimestamp: at.commitMillis, ExpireTimestamp: -1, TopicID: id,
@@ -79,12 +96,11 @@ func offsetRecord(group, topic string, id meta.TopicID, at *committed) coord.Rec
 			value.UnknownTags.Set(tagExpiry, binary.AppendVarint(nil, at.expireMillis))
 		}
 	}
-	const fixedBytes = 2 + 8 + 4 + 3 + 8 + 24 // with the length of the metadata and the tagged topic id
-	return coord.Record{
-		Key:             offsetKey(group, topic, at.partition),
-		Value:           value.AppendTo(make([]byte, 0, fixedBytes+len(at.metadata))),
-		TimestampMillis: at.commitMillis,
-	}
+	keyAt := len(dst)
+	dst = appendOffsetKey(dst, group, topic, at.partition)
+	valueAt := len(dst)
+	dst = value.AppendTo(dst)
+	return dst, coord.Record{Key: slices.Clip(dst[keyAt:valueAt]), Value: slices.Clip(dst[valueAt:]), TimestampMillis: at.commitMillis}
 }
 
 // offsetTombstone returns the record that makes the log forget an offset.

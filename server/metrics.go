@@ -224,7 +224,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	ctx, cancel := context.WithTimeout(context.Background(), groupsCountTimeout)
 	defer cancel()
 	look.coordinators, look.groups = s.broker.GroupMetrics(), s.broker.CountGroups(ctx)
-	look.offsetsCommitted = s.kafka.Metrics().OffsetsCommitted.Load()
+	look.offsetsCommitted = s.kafka.Metrics().Committed()
 	look.queues = s.broker.ShareMetrics()
 	look.transactions = sampleTransactions(ctx, s.broker)
 	look.logDropped, look.auditDropped = logqueue.Of(s.config.Logger).Dropped(), s.config.auditQueue.Dropped()

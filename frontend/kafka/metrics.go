@@ -27,7 +27,7 @@ type Metrics struct {
 	// UnacknowledgedFailures counts produces with acks=0 that failed and so
 	// closed their connection.
 	UnacknowledgedFailures atomic.Int64
-	// OffsetsCommitted counts partitions whose offset was answered as committed.
+	// OffsetsCommitted counts partitions whose offset was answered as committed. See Stripe.
 	OffsetsCommitted atomic.Int64
 	// SkewedBatches counts batches that were stored although their timestamps lie too far from the
 	// broker's clock to be believed.
@@ -35,5 +35,5 @@ type Metrics struct {
 	// Panics counts handlers that hit a fault of ours. Anything above zero is a bug.
 	Panics atomic.Int64
 
-	stripes *stripe.Of[[stripedAPIs]apiCounts]
+	stripes *stripe.Of[stripedCounts]
 }

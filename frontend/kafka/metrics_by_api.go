@@ -4,26 +4,52 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"ringlog/internal/base/stripe"
 )
 
-// stripedAPIs covers the keys of Produce and Fetch.
-const stripedAPIs = 2
+// stripedAPIs covers the keys from Produce to OffsetCommit.
+const stripedAPIs = int16(kmsg.OffsetCommit) + 1
+
+type stripedCounts struct {
+	byAPI     [stripedAPIs]apiCounts
+	committed atomic.Int64
+}
 
 type apiCounts struct {
 	requests atomic.Int64
 	took     latencies
 }
 
-// Stripe makes each processor count Produce and Fetch requests separately, which avoids contention on many cores. ByAPI
-// then reports them, and Requests does not. Call it before the metrics are used.
-func (m *Metrics) Stripe() { m.stripes = new(stripe.Of[[stripedAPIs]apiCounts]) }
+// Stripe makes each processor count the APIs from Produce to OffsetCommit separately, which avoids contention on many cores.
+// ByAPI and Committed then report them, and Requests and OffsetsCommitted do not. Call it before the metrics are used.
+func (m *Metrics) Stripe() { m.stripes = new(stripe.Of[stripedCounts]) }
+
+func (m *Metrics) countCommitted(offsets int64) {
+	if m.stripes != nil {
+		m.stripes.Local().committed.Add(offsets)
+	} else {
+		m.OffsetsCommitted.Add(offsets)
+	}
+}
+
+// Committed returns the number of offsets that were acknowledged.
+func (m *Metrics) Committed() int64 {
+	total := m.OffsetsCommitted.Load()
+	if m.stripes != nil {
+		for part := range m.stripes.All {
+			total += part.committed.Load()
+		}
+	}
+	return total
+}
 
 func (m *Metrics) striped(key int16) bool { return m.stripes != nil && key < stripedAPIs }
 
 func (m *Metrics) countRequest(key int16) {
 	if m.striped(key) {
-		m.stripes.Local()[key].requests.Add(1)
+		m.stripes.Local().byAPI[key].requests.Add(1)
 	} else {
 		m.Requests[key].Add(1)
 	}
@@ -31,7 +57,7 @@ func (m *Metrics) countRequest(key int16) {
 
 func (m *Metrics) countLatency(key int16, took time.Duration) {
 	if m.striped(key) {
-		m.stripes.Local()[key].took.count(took)
+		m.stripes.Local().byAPI[key].took.count(took)
 	} else {
 		m.latencies[key].count(took)
 	}
@@ -40,8 +66,8 @@ func (m *Metrics) countLatency(key int16, took time.Duration) {
 func (m *Metrics) total(key int16) (requests int64, took Latencies) {
 	if m.striped(key) {
 		for part := range m.stripes.All {
-			requests += part[key].requests.Load()
-			part[key].took.addTo(&took)
+			requests += part.byAPI[key].requests.Load()
+			part.byAPI[key].took.addTo(&took)
 		}
 	}
 	m.latencies[key].addTo(&took)

@@ -33,22 +33,6 @@ func offsetCommit(ctx context.Context, c *call, asked *kmsg.OffsetCommitRequest,
 	c.describeCommit(asked, answer, committed, err)
 }
 
-// commitDirectly serves a small commit without a goroutine: the coordinator sends the response. No earlier
-// request of the connection may be pending, and no ACL or quota may apply.
-func (s *session) commitDirectly(r *request, asked *kmsg.OffsetCommitRequest) {
-	c := &call{session: s, api: r.api, version: r.version, correlationID: r.correlationID, receivedAt: r.receivedAt, turn: s.conn.Turn(nil)}
-	b := s.protocol.broker
-	b.CommitOffsetsThen(commitOf(b.Image(), asked), func(committed *group.OffsetCommitted, err error) {
-		key := int16(c.api.key)
-		defer s.contain(key, c.version)
-		response := kmsg.OffsetCommitResponse{Version: c.version}
-		c.describeCommit(asked, &response, committed, err)
-		out := s.protocol.newReply(key, c.correlationID, response.IsFlexible(), c.receivedAt)
-		out.buf = response.AppendTo(out.buf)
-		out.send(c.turn, nil)
-	})
-}
-
 func commitOf(image *meta.Image, asked *kmsg.OffsetCommitRequest) *group.OffsetCommit {
 	request := &group.OffsetCommit{
 		GroupID: asked.Group, Generation: asked.Generation, MemberID: asked.MemberID, InstanceID: asked.InstanceID,
@@ -86,7 +70,7 @@ func (c *call) describeCommit(asked *kmsg.OffsetCommitRequest, answer *kmsg.Offs
 		}
 		answer.Topics = append(answer.Topics, answered)
 	}
-	c.session.protocol.metrics.OffsetsCommitted.Add(count)
+	c.session.protocol.metrics.countCommitted(count)
 }
 
 // commitOfTopic is what the coordinator is asked for one topic, with an error for each partition that is not there.

@@ -184,6 +184,9 @@ func (s *session) receiveControl(r *request) error {
 		r.frame.Release()
 		return err
 	}
+	if r.api.key == kmsg.OffsetCommit && s.commitDirectly(r) {
+		return nil
+	}
 	if len(r.body)*decodedFactor > smallRequestBytes || s.conn.Pending() > 0 {
 		s.start(r, nil, nil)
 		return nil
@@ -192,10 +195,6 @@ func (s *session) receiveControl(r *request) error {
 	r.frame.Release()
 	if err != nil {
 		return err
-	}
-	if commit, ok := body.(*kmsg.OffsetCommitRequest); ok && !s.security.Supervised() {
-		s.commitDirectly(r, commit)
-		return nil
 	}
 	s.start(r, body, nil)
 	return nil
