@@ -90,7 +90,7 @@ func (t *taskRun) commitCluster(ctx context.Context, s system, load commitLoad) 
 	if c.target.Driver != nil || c.target.Dial != nil {
 		return nil, errors.New("the row needs the Kafka protocol without TLS")
 	}
-	if err := c.withAdmin(func(admin *kadm.Client) error { return load.fill(ctx, admin) }); err != nil {
+	if err := load.fill(ctx, c); err != nil {
 		return nil, err
 	}
 	return c, t.warmUntilFlat(s, c, func() (float64, error) {
@@ -110,19 +110,22 @@ type commitResult struct {
 
 func commitGroup(n int64) string { return fmt.Sprint("group-", n%commitGroups) }
 
-func (l commitLoad) fill(ctx context.Context, admin *kadm.Client) error {
-	_, err := admin.CreateTopic(ctx, int32(l.partitions), 1, nil, commitTopic)
-	var offsets kadm.Offsets
-	for partition := range int32(l.partitions) {
-		offsets.AddOffset(commitTopic, partition, 0, -1)
+// fill commits every partition for every group. It retries until all coordinators are loaded.
+func (l commitLoad) fill(ctx context.Context, c *cluster) error {
+	if err := c.withAdmin(func(admin *kadm.Client) error {
+		_, err := admin.CreateTopic(ctx, int32(l.partitions), 1, nil, commitTopic)
+		return cmp.Or(err, admin.FindGroupCoordinators(ctx, commitGroup(0)).Error())
+	}); err != nil {
+		return err
 	}
-	for n := int64(0); n < commitGroups && err == nil; n++ {
-		err = lab.Retry(ctx, func(ctx context.Context) error { return admin.CommitAllOffsets(ctx, commitGroup(n), offsets) })
-	}
-	return err
+	l.offsets = l.partitions
+	return lab.Retry(ctx, func(ctx context.Context) error {
+		_, err := l.run(ctx, c, 0, 0)
+		return err
+	})
 }
 
-// run fails if the broker rejects any offset.
+// run visits every group at least once, and fails if the broker rejects any offset.
 func (l commitLoad) run(ctx context.Context, c *cluster, warmUp, length time.Duration) (commitResult, error) {
 	var (
 		running   sync.WaitGroup
@@ -141,7 +144,7 @@ func (l commitLoad) run(ctx context.Context, c *cluster, warmUp, length time.Dur
 		}
 		context.AfterFunc(ctx, func() { socket.Close() })
 		running.Go(func() {
-			for client := l.newCommitter(socket); !stopped.Load(); {
+			for client := l.newCommitter(socket); !stopped.Load() || next.Load() < commitGroups; {
 				began := time.Now()
 				if err := client.commit(next.Add(1)); err != nil {
 					fail(err)
@@ -178,7 +181,7 @@ type committer struct {
 
 func (l commitLoad) newCommitter(socket net.Conn) *committer {
 	topic := kmsg.OffsetCommitRequestTopic{Topic: commitTopic, Partitions: make([]kmsg.OffsetCommitRequestTopicPartition, l.offsets)}
-	return &committer{commitLoad: l, socket: socket, reader: bufio.NewReader(socket), response: kmsg.OffsetCommitResponse{Version: commitVersion},
+	return &committer{commitLoad: l, socket: socket, reader: bufio.NewReaderSize(socket, 256+8*l.offsets), response: kmsg.OffsetCommitResponse{Version: commitVersion},
 		request: kmsg.OffsetCommitRequest{Version: commitVersion, Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{topic}}}
 }
 
