@@ -77,7 +77,7 @@ func TestALastCommitWaitsForMemory(t *testing.T) {
 			commit := at(8, kmsg.NewPtrOffsetCommitRequest())
 			commit.Group, commit.Generation, commit.MemberID = m.group, m.generation, m.id
 			partition := kmsg.NewOffsetCommitRequestTopicPartition()
-			partition.Offset, partition.Metadata = 7, kmsg.StringPtr(strings.Repeat("m", 4000))
+			partition.Offset, partition.Metadata = 7, kmsg.StringPtr(strings.Repeat("m", directCommitBytesMax))
 			commit.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: "orders", Partitions: []kmsg.OffsetCommitRequestTopicPartition{partition}}}
 			m.send(commit)
 			leave := at(0, kmsg.NewPtrLeaveGroupRequest())
