@@ -52,6 +52,7 @@ type partition struct {
 	// way, the oldest first.
 	batch   batch
 	flights []*flight
+	landed  []*flight // for reuse; at most flightsMax
 	isDirty bool
 
 	// notices came while the machine was loading.
@@ -78,6 +79,25 @@ type flight struct {
 	// ended says that the append has come through or failed; what came through may still wait for one before it.
 	ended     bool
 	abandoned bool
+	// done is the callback for Log.Append. It is made once, because flights are reused.
+	done func(error)
+}
+
+// newFlight returns a flight without answers.
+func (p *partition) newFlight() *flight {
+	if last := len(p.landed) - 1; last >= 0 {
+		f := p.landed[last]
+		p.landed = p.landed[:last]
+		return f
+	}
+	f := new(flight)
+	var result error
+	land := func() { p.land(f, result) }
+	f.done = func(err error) {
+		result = err
+		p.worker.inbox.post(land)
+	}
+	return f
 }
 
 // ask takes a question.
@@ -229,13 +249,13 @@ func (p *partition) flush() {
 		return // goes when one lands
 	}
 	w := p.worker
-	f := &flight{answers: p.batch.answers}
+	f := p.newFlight()
 	p.flights = append(p.flights, f)
 	records := p.batch.records
-	p.batch = batch{}
+	f.answers, p.batch = p.batch.answers, batch{answers: f.answers}
 	w.traffic.Appends.Add(1)
 	w.traffic.AppendedRecords.Add(int64(len(records)))
-	w.options.Log.Append(p.id, p.epoch, records, func(err error) { w.inbox.post(func() { p.land(f, err) }) })
+	w.options.Log.Append(p.id, p.epoch, records, f.done)
 	clear(records)
 	p.batch.records = records[:0]
 	p.pump()
@@ -257,7 +277,11 @@ func (p *partition) land(f *flight, err error) {
 	}
 	p.failures = 0
 	for len(p.flights) > 0 && p.flights[0].ended {
-		p.deliver(p.flights[0].answers)
+		first := p.flights[0]
+		p.deliver(first.answers)
+		clear(first.answers)
+		first.answers, first.ended = first.answers[:0], false
+		p.landed = append(p.landed, first)
 		p.flights = slices.Delete(p.flights, 0, 1)
 	}
 	p.flush()

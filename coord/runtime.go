@@ -101,8 +101,10 @@ func New(o Options) *Runtime {
 	return r
 }
 
+// workerOf uses Fibonacci hashing. One of n brokers leads every nth partition, so a remainder could give them all to one worker.
 func (r *Runtime) workerOf(partition int32) *worker {
-	return r.workers[uint32(partition)%uint32(len(r.workers))]
+	const goldenRatio = 0x9e3779b9 // its fraction, in 32 bits
+	return r.workers[uint64(uint32(partition)*goldenRatio)*uint64(len(r.workers))>>32]
 }
 
 // Ask hands a request to the machine of a partition and calls done once with its answer, or with

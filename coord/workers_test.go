@@ -18,10 +18,13 @@ type inStep func(*coord.Effects)
 
 const workers = 4
 
+// apart are partitions on different workers. One broker of four would lead them all.
+var apart = [workers]int32{0, 4, 8, 48}
+
 // leadingScene has one loaded partition for each of four workers, also if o asks for fewer.
 func leadingScene(t *testing.T, o coord.Options) *scene {
 	s := newScene(t, o)
-	for partition := range int32(workers) {
+	for _, partition := range apart {
 		s.runtime.Lead(partition, 1)
 		s.must(partition, &read{})
 	}
@@ -40,10 +43,10 @@ func (s *scene) block(partition int32) (release func()) {
 
 func TestBusyWorkerDoesNotDelayOthers(t *testing.T) {
 	s := leadingScene(t, coord.Options{Workers: workers})
-	for partition := range int32(workers - 1) {
+	for _, partition := range apart[1:] {
 		s.block(partition)
 	}
-	if sum := s.must(workers-1, &add{3}); sum != int64(3) {
+	if sum := s.must(0, &add{3}); sum != int64(3) {
 		t.Errorf("sum %v", sum)
 	}
 }
@@ -54,7 +57,7 @@ func TestMachinesMayShareStateByDefault(t *testing.T) {
 	var got, want []int32
 	var last <-chan reply
 	for n := range int32(100) {
-		want, last = append(want, n), s.ask(n%workers, inStep(func(*coord.Effects) { got = append(got, n) }))
+		want, last = append(want, n), s.ask(apart[n%workers], inStep(func(*coord.Effects) { got = append(got, n) }))
 	}
 	release()
 	if s.wait(last); !slices.Equal(got, want) {
@@ -67,13 +70,13 @@ func TestWorkersShareTheRequestLimit(t *testing.T) {
 	for range 2 { // the second round needs every place back
 		var releases []func()
 		var asked []<-chan reply
-		for partition, want := range []int{50, 60, 70, 80} {
-			releases = append(releases, s.block(int32(partition)))
+		for worker, want := range []int{50, 60, 70, 80} {
+			releases = append(releases, s.block(apart[worker]))
 			for range 100 {
-				asked = append(asked, s.ask(int32(partition), &read{}))
+				asked = append(asked, s.ask(apart[worker], &read{}))
 			}
 			if got := s.runtime.Waiting(); got != want {
-				t.Fatalf("%d requests wait after flooding partition %d, want %d", got, partition, want)
+				t.Fatalf("%d requests wait after flooding worker %d, want %d", got, worker, want)
 			}
 		}
 		for _, release := range releases {
@@ -88,9 +91,9 @@ func TestWorkersShareTheRequestLimit(t *testing.T) {
 
 func TestWorkersShareMemoryLimitAndMetrics(t *testing.T) {
 	s := leadingScene(t, coord.Options{Workers: workers, HeldBytesMax: 100})
-	for partition := range int32(workers) {
+	for _, partition := range apart {
 		s.must(partition, &add{25})
-		if got := s.must(0, &full{}); got != (partition == workers-1) {
+		if got := s.must(0, &full{}); got != (partition == apart[workers-1]) {
 			t.Errorf("full is %v after partition %d", got, partition)
 		}
 	}
@@ -103,7 +106,7 @@ func TestWorkersShareTheLogLimit(t *testing.T) {
 	var text strings.Builder
 	s := leadingScene(t, coord.Options{Workers: workers, Logger: slog.New(slog.NewTextHandler(&text, nil))})
 	for n := range int32(200) {
-		s.ask(n%workers, inStep(func(e *coord.Effects) { e.Event("member lost") }))
+		s.ask(apart[n%workers], inStep(func(e *coord.Effects) { e.Event("member lost") }))
 	}
 	s.runtime.Close()
 	if lines := strings.Count(text.String(), "member lost"); lines != 20 {
@@ -124,7 +127,7 @@ func TestWorkersGetNoticesInOneOrder(t *testing.T) {
 	}
 	sending.Wait()
 	first := s.must(0, &told{}).([]string)
-	for partition := range int32(workers) {
+	for _, partition := range apart {
 		if got := s.must(partition, &told{}).([]string); len(got) != senders*each || !slices.Equal(got, first) {
 			t.Errorf("partition %d has %d notices, or another order", partition, len(got))
 		}
@@ -134,7 +137,7 @@ func TestWorkersGetNoticesInOneOrder(t *testing.T) {
 func TestCloseRespondsOnEveryWorker(t *testing.T) {
 	s := leadingScene(t, coord.Options{Workers: workers})
 	var parked []<-chan reply
-	for partition := int32(-1); partition < workers; partition++ {
+	for _, partition := range append(apart[:], -1) {
 		parked = append(parked, s.ask(partition, &park{math.MaxInt64 - 1}))
 	}
 	s.runtime.Close()
