@@ -84,7 +84,7 @@ func consumerGroupConfig(d *meta.Defaults) group.ConsumerConfig {
 // start begins to coordinate, with nothing to lead yet.
 func (g *groups) start() {
 	g.runtime = coord.New(coord.Options{
-		Log: coordinatorLog{g.broker, meta.OffsetsTopic, &g.series},
+		Log: coordinatorLog{g.broker, []byte(meta.OffsetsTopic), &g.series},
 		NewMachine: func(int32) coord.Machine {
 			return group.New(groupConfig(g.broker.Defaults()), g.newestImage())
 		},

@@ -23,13 +23,13 @@ const groupReadBytes = 1 << 20
 // coordinatorLog is an internal topic as the coordinators' runtime sees it: coord.Log.
 type coordinatorLog struct {
 	broker *Broker
-	topic  string
+	topic  []byte
 	series *groupSeries
 }
 
 // log returns the log of a partition that this broker leads under epoch.
 func (l coordinatorLog) log(partition, epoch int32) (*engine.Log, error) {
-	topic, err := l.broker.Topic([]byte(l.topic))
+	topic, err := l.broker.Topic(l.topic)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", coord.ErrNotCoordinator, err)
 	}
@@ -65,7 +65,7 @@ func (l coordinatorLog) Load(ctx context.Context, partition, epoch int32, visit 
 		return err
 	}
 	p := new(meta.Partition)
-	if topic, ok := l.broker.Image().Topic(l.topic); ok {
+	if topic, ok := l.broker.Image().TopicOfBytes(l.topic); ok {
 		p = &topic.Partitions[partition]
 		if err := l.broker.awaitReplicas(ctx, topic, partition, replication.Wait{Committed: true, Timeout: replicaWaitTimeout}); err != nil {
 			return coordinatorError(err)

@@ -33,7 +33,7 @@ func (b *Broker) startTransactions(image *meta.Image) {
 	config := txn.Config{TimeoutMaxMillis: configInteger(d, "transaction.max.timeout.ms")}
 	config.ProducerIDFloor = image.ProducerIDFloor() // changes only while the broker is stopped
 	b.txns.runtime = coord.New(coord.Options{
-		Log: coordinatorLog{b, meta.TransactionsTopic, &b.txns.series},
+		Log: coordinatorLog{b, []byte(meta.TransactionsTopic), &b.txns.series},
 		NewMachine: func(int32) coord.Machine {
 			config := config // workers call this concurrently
 			config.ExpirationMillis = b.Defaults().Expiry(transactionExpirySetting)

@@ -13,7 +13,8 @@ type worker struct {
 	*Runtime
 	inbox inbox
 	// traffic gets the counts that grow with every request. See Runtime.collect.
-	traffic *Metrics
+	traffic     *Metrics
+	uncollected Metrics
 
 	// What follows belongs to the loop.
 
@@ -33,7 +34,7 @@ type worker struct {
 func newWorker(r *Runtime, empty backlog) *worker {
 	w := &worker{Runtime: r, traffic: &r.metrics, partitions: map[int32]*partition{}}
 	if len(r.workers) > 1 {
-		w.traffic = new(Metrics)
+		w.traffic = &w.uncollected
 	}
 	w.inbox.init(empty)
 	return w

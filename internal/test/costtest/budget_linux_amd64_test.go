@@ -35,6 +35,7 @@ var budgets = []struct {
 }{
 	{"produce", producing(100, record.CodecSnappy), 10, 0},
 	{"fetch", (*lane).fetch, 1, 0},
+	{"offset commit", (*lane).commit, 10, 4},
 }
 
 const (
@@ -60,7 +61,8 @@ func TestBudgets(t *testing.T) {
 	p := load(t)
 	for _, shards := range []int{1, lanes} {
 		t.Run(fmt.Sprint("shards=", shards), func(t *testing.T) {
-			r := startRig(t, p, shards, devcluster.Options{Settings: []string{"ringlog.journal.bytes=1MiB"}})
+			r := startRig(t, p, shards, devcluster.Options{Settings: []string{"ringlog.journal.bytes=1MiB", fmt.Sprint("offsets.topic.num.partitions=", nodes*lanes)}})
+			r.findGroups()
 			r.each((*tracer).countAllocations)
 			if r.measure(1, 1, (*lane).metadata).sum(kindAllocation, "").all == 0 {
 				t.Error("the census misses the allocations of a metadata request")

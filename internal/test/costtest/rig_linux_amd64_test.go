@@ -124,6 +124,7 @@ type lane struct {
 	conn           net.Conn
 	last           int64 // offset of the latest batch
 	session, epoch int32
+	group          string
 }
 
 func exchange[R kmsg.Response](l *lane, request kmsg.Request) R {
