@@ -112,16 +112,18 @@ func commitGroup(n int64) string { return fmt.Sprint("group-", n%commitGroups) }
 
 // fill commits every partition for every group. It retries until all coordinators are loaded.
 func (l commitLoad) fill(ctx context.Context, c *cluster) error {
-	if err := c.withAdmin(func(admin *kadm.Client) error {
-		_, err := admin.CreateTopic(ctx, int32(l.partitions), 1, nil, commitTopic)
-		return cmp.Or(err, admin.FindGroupCoordinators(ctx, commitGroup(0)).Error())
-	}); err != nil {
-		return err
-	}
 	l.offsets = l.partitions
-	return lab.Retry(ctx, func(ctx context.Context) error {
-		_, err := l.run(ctx, c, 0, 0)
-		return err
+	return c.withAdmin(func(admin *kadm.Client) error {
+		if _, err := admin.CreateTopic(ctx, int32(l.partitions), 1, nil, commitTopic); err != nil {
+			return err
+		}
+		if err := lab.Retry(ctx, func(ctx context.Context) error { return admin.FindGroupCoordinators(ctx, commitGroup(0)).Error() }); err != nil {
+			return err
+		}
+		return lab.Retry(ctx, func(ctx context.Context) error {
+			_, err := l.run(ctx, c, 0, 0)
+			return err
+		})
 	})
 }
 
