@@ -3,6 +3,7 @@ package coord_test
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"testing"
@@ -124,4 +125,12 @@ func (l *memoryLog) sumLocked(partition int32) (sum int64) {
 		sum += int64(binary.BigEndian.Uint64(r.Value))
 	}
 	return sum
+}
+
+// The property that all else rests on: at any moment, what was acknowledged is in the log. Appends end
+// in any order and now and then fail.
+func TestWhatWasAcknowledgedCanBeReplayed(t *testing.T) {
+	for seed := range uint64(20) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { acknowledgedIsReplayable(t, seed) })
+	}
 }

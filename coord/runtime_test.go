@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"math"
 	"slices"
 	"sync"
@@ -592,12 +591,4 @@ func TestCloseAnswersWhoeverWaits(t *testing.T) {
 	}
 	s.log.letGo()
 	s.runtime.Close() // again is harmless
-}
-
-// The property that all else rests on: at any moment, what was acknowledged is in the log. Appends end
-// in any order and now and then fail.
-func TestWhatWasAcknowledgedCanBeReplayed(t *testing.T) {
-	for seed := range uint64(20) {
-		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { acknowledgedIsReplayable(t, seed) })
-	}
 }
