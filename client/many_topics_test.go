@@ -70,7 +70,7 @@ func BenchmarkFirstWrite(b *testing.B) {
 			}
 			for _, count := range counts {
 				s := slices.Sorted(slices.Values(seconds[count]))
-				b.Logf("%d topics: %.3f s (%.3f to %.3f)", count, s[len(s)/2], s[0], s[len(s)-1])
+				b.Logf("s-for-%d: %.3f", count, s)
 				b.ReportMetric(s[len(s)/2]*1000/float64(count), fmt.Sprintf("ms/topic-of-%d", count))
 			}
 			b.ReportMetric(0, "ns/op")

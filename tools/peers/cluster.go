@@ -27,6 +27,8 @@ type cluster struct {
 
 	target  lab.Target
 	version string
+	// rising is set if warming ended before the throughput was flat.
+	rising bool
 	// command starts a single Ringlog broker.
 	command []string
 	// tlsSettings is nil without TLS.

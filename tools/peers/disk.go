@@ -29,14 +29,45 @@ func freeBytes(dir string) uint64 {
 	return uint64(stat.Bavail) * uint64(stat.Bsize)
 }
 
+// spaceNeeded is the most that a run without retention writes, and 0 with retention.
+func spaceNeeded(w lab.Workload) float64 {
+	if w.PartitionRetention() > 0 {
+		return 0
+	}
+	const bytesPerSecondMax = 2e9 // of all replicas, which share the disk
+	rate := cmp.Or(w.Rate*float64(w.RecordBytes*w.Replicas), bytesPerSecondMax*float64(min(w.Producers, 1)))
+	return rate*(w.WarmUp.Seconds()+w.Duration.Seconds()) + float64(w.PrefillBytes)*float64(w.Replicas)
+}
+
+// inMemory runs a task with its brokers' data on tmpfs. If retention falls behind, the task fails before memory runs out.
+func inMemory(run func(context.Context, *taskRun) error) *task {
+	return &task{run: func(ctx context.Context, t *taskRun) error {
+		defer func(dir string) { t.dataDir = dir }(t.dataDir)
+		t.dataDir = memoryDirectory
+		return limitGrowth(ctx, func() uint64 { return freeBytes(memoryDirectory) }, uint64(memoryFigure("MemTotal:")/2),
+			func(ctx context.Context) error { return run(ctx, t) })
+	}}
+}
+
+// limitGrowth cancels run when the free space has shrunk by more than limit.
+func limitGrowth(ctx context.Context, free func() uint64, limit uint64, run func(context.Context) error) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	before := free()
+	go func() {
+		for pacer.Sleep(ctx, 100*time.Millisecond) == nil {
+			if free()+limit < before {
+				cancel(fmt.Errorf("the run stored more than %.0f GB", float64(limit)/1e9))
+			}
+		}
+	}()
+	err := run(ctx)
+	return cmp.Or(context.Cause(ctx), err)
+}
+
 // checkSpace rejects a run without retention that could fill the disk.
 func checkSpace(dir string, w lab.Workload) error {
-	if w.PartitionRetention() > 0 {
-		return nil
-	}
-	const bytesPerSecondMax = 2e9
-	rate := cmp.Or(w.Rate*float64(w.RecordBytes), bytesPerSecondMax*float64(min(w.Producers, 1)))
-	needed := (rate*(w.WarmUp.Seconds()+w.Duration.Seconds()) + float64(w.PrefillBytes)) * float64(w.Replicas)
+	needed := spaceNeeded(w)
 	if free := float64(freeBytes(dir)); free > 0 && free < needed {
 		return fmt.Errorf("the run may write %.0f GB, and %s has %.0f GB free", needed/1e9, dir, free/1e9)
 	}

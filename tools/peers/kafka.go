@@ -12,16 +12,15 @@ import (
 )
 
 const (
-	kafkaVersion = "4.4.0"
+	kafkaVersion       = "4.4.0"
+	mirrorMakerVersion = "4.4.0"
 	// kafkaJavaOptions are the defaults of Kafka's start scripts.
 	kafkaJavaOptions = "-server -Xms1g -Xmx1g -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35 -XX:+ExplicitGCInvokesConcurrent -XX:MaxInlineLevel=15"
 	// retentionCheck makes retention act within a run; Kafka's default is five minutes.
 	retentionCheck = "log.retention.check.interval.ms=1000"
 
-	kafkaProject = `<project><modelVersion>4.0.0</modelVersion><groupId>ringlog</groupId><artifactId>peers</artifactId><version>1</version><dependencies>
-<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>` + kafkaVersion + `</version></dependency>
-<dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-tools</artifactId><version>` + kafkaVersion + `</version></dependency>
-</dependencies></project>`
+	mavenProject    = `<project><modelVersion>4.0.0</modelVersion><groupId>ringlog</groupId><artifactId>peers</artifactId><version>1</version><dependencies>%s</dependencies></project>`
+	mavenDependency = `<dependency><groupId>org.apache.kafka</groupId><artifactId>%s</artifactId><version>%s</version></dependency>`
 
 	kafkaProperties = `process.roles=broker,controller
 node.id=%d
@@ -35,26 +34,42 @@ log.segment.delete.delay.ms=1000
 ` + retentionCheck
 )
 
-func (o *options) installKafka(ctx context.Context) error {
-	if o.kafkaJars != "" {
-		return nil
+func (o *options) installKafka(ctx context.Context) (err error) {
+	if o.kafkaJars == "" {
+		o.kafkaJars, err = installJars(ctx, "kafka", kafkaVersion, "kafka_2.13", "kafka-tools")
 	}
-	project := filepath.Join("bin", "kafka-"+kafkaVersion)
-	o.kafkaJars = filepath.Join(project, "libs")
-	if _, err := os.Stat(o.kafkaJars); err == nil {
-		return nil
+	return err
+}
+
+func (o *options) installMirrorMaker(ctx context.Context) (err error) {
+	if o.mirrorMakerJars == "" {
+		o.mirrorMakerJars, err = installJars(ctx, "mirrormaker", mirrorMakerVersion, "connect-mirror")
 	}
-	log.Print("installing Apache Kafka ", kafkaVersion, " with Maven")
+	return err
+}
+
+// installJars returns a directory under bin with artifacts of Apache Kafka and their dependencies.
+func installJars(ctx context.Context, name, version string, artifacts ...string) (string, error) {
+	project := filepath.Join("bin", name+"-"+version)
+	jars := filepath.Join(project, "libs")
+	if _, err := os.Stat(jars); err == nil {
+		return jars, nil
+	}
+	log.Printf("installing %s %s with Maven", name, version)
+	dependencies := ""
+	for _, artifact := range artifacts {
+		dependencies += fmt.Sprintf(mavenDependency, artifact, version)
+	}
 	if err := os.MkdirAll(project, 0o755); err != nil {
-		return err
+		return "", err
 	}
-	if err := os.WriteFile(filepath.Join(project, "pom.xml"), []byte(kafkaProject), 0o644); err != nil {
-		return err
+	if err := os.WriteFile(filepath.Join(project, "pom.xml"), fmt.Appendf(nil, mavenProject, dependencies), 0o644); err != nil {
+		return "", err
 	}
 	if _, err := output(exec.CommandContext(ctx, "mvn", "-q", "-B", "-f", project, "dependency:copy-dependencies", "-DincludeScope=runtime")); err != nil {
-		return err
+		return "", err
 	}
-	return os.Rename(filepath.Join(project, "target", "dependency"), o.kafkaJars)
+	return jars, os.Rename(filepath.Join(project, "target", "dependency"), jars)
 }
 
 // java returns the JVM arguments that run one of Kafka's classes.

@@ -31,6 +31,7 @@ type options struct {
 	warmMax               time.Duration
 	ringlog, baseline     build
 	kafkaJars, nats, weed string
+	mirrorMakerJars       string
 	javaOptions           string
 	dataDir, out          string
 	javaCheck, publish    bool
@@ -59,12 +60,13 @@ func parseFlags() *options {
 	collect(&o.overrides, "duration", "duration=", "measured `duration` of each run (default: the row's)")
 	collect(&o.overrides, "warm-up", "warm_up=", "unmeasured `duration` before each run (default: the row's)")
 	collect(&o.overrides, "set", "", "override a workload `key=value` (repeatable)")
-	flag.DurationVar(&o.warmMax, "warm-max", -1, "limit on warming each server until its throughput is flat; 0 skips it, -1ns is the profile's")
+	flag.DurationVar(&o.warmMax, "warm-max", -1, "limit on warming each server until its throughput is flat; a peer that is not flat by then is omitted.\n0 skips warming, -1ns is the profile's")
 	flag.StringVar(&o.ringlog.binary, "ringlog", "", "Ringlog `binary` (default: build this checkout)")
 	flag.StringVar(&o.baseline.binary, "baseline", "", "second Ringlog `binary` to compare with")
 	collect(&o.ringlog.settings, "ringlog-set", "", "broker `setting=value` for Ringlog (repeatable)")
 	collect(&o.baseline.settings, "baseline-set", "", "broker `setting=value` for the baseline (repeatable)")
 	flag.StringVar(&o.kafkaJars, "kafka-jars", "", "`directory` of Kafka's jars (default: install under bin with Maven)")
+	flag.StringVar(&o.mirrorMakerJars, "mirrormaker-jars", "", "`directory` of connect-mirror and its dependencies (default: install under bin with Maven)")
 	flag.StringVar(&o.javaOptions, "java-options", kafkaJavaOptions, "JVM options for Kafka")
 	flag.StringVar(&o.nats, "nats-server", "", "nats-server `binary` (default: install under bin with go install)")
 	flag.StringVar(&o.weed, "weed", "", "SeaweedFS `binary` (default: install under bin with micromamba)")
@@ -126,6 +128,8 @@ func (o *options) validate() error {
 		return errors.New("-rows cannot be combined with -sections, -redo or -publish")
 	case o.rows == "" && (o.systems != "" || o.overrides != nil || o.ringlog.binary != "" || o.ringlog.settings != nil || o.baseline.settings != nil):
 		return errors.New("published rows measure this checkout as defined: -systems, -set, -duration, -warm-up, -ringlog and settings need -rows")
+	case o.rows == "" && o.profile != smoke && o.warmMax == 0:
+		return errors.New("published rows compare warmed servers: -warm-max 0 needs -rows")
 	case o.publish && o.profile == smoke:
 		return errors.New("the smoke profile is too short to publish")
 	}

@@ -94,6 +94,20 @@ func (e *experiment) note(format string, arguments ...any) {
 	e.current.Report.Notes = appendNew(e.current.Report.Notes, fmt.Sprintf(format, arguments...))
 }
 
+// omit states on the page why a row or a part of it was not measured.
+func (e *experiment) omit(format string, arguments ...any) {
+	e.current.Omitted = appendNew(e.current.Omitted, fmt.Sprintf(format, arguments...))
+}
+
+// unlessMissing returns err, unless the machine lacks a program. Then what is omitted.
+func (e *experiment) unlessMissing(what string, err error) error {
+	if missing, ok := errors.AsType[*exec.Error](err); ok && errors.Is(missing, exec.ErrNotFound) {
+		e.omit("%s needs `%s`, which is not installed", what, missing.Name)
+		return nil
+	}
+	return err
+}
+
 // measureRows continues after a failure, which costs only its own row.
 func (e *experiment) measureRows(ctx context.Context, rows []row) (failures error) {
 	defer e.stopUnused(nil)
@@ -132,23 +146,30 @@ func (e *experiment) measureStep(ctx context.Context, r row, w lab.Workload) {
 			if !e.runOnce(ctx, s, w, fmt.Sprintf("%s, round %d/%d, %s", w.Title(), round+1, r.rounds, s.name)) {
 				failed[s.name]++
 				e.discardCluster(s.server)
+			} else if s.fresh() {
+				e.discardCluster(s.server)
 			}
 			e.failures = errors.Join(e.failures, e.save(e.current))
 		}
 	}
 }
 
-// runOnce records one run and reports whether it succeeded.
+// runOnce records one run and reports whether the server is fit for another.
 func (e *experiment) runOnce(ctx context.Context, s system, w lab.Workload, title string) bool {
 	w.Durability = s.durability
 	if s.server == "bare" || s.server == "bare-new" { // its files are in their final state from the start
 		w.WarmUp.Duration = min(w.WarmUp.Duration, time.Second)
 	}
 	if err := e.ensureCluster(ctx, s, w.Replicas); err != nil {
-		e.record(title, lab.Result{Label: s.name, Workload: w}, err)
+		if e.unlessMissing(s.name, err) != nil {
+			e.record(title, lab.Result{Label: s.name, Workload: w}, err)
+		}
 		return false
 	}
 	c := e.clusters[s.server]
+	if !e.admits(s, c) {
+		return true
+	}
 	c.target.Label = s.name
 	result, err := e.alone(ctx, func() (lab.Result, error) {
 		if err := checkSpace(e.dataDir, w); err != nil {
@@ -240,7 +261,7 @@ func (e *experiment) noteVersion(s system, c *cluster) {
 	}
 }
 
-// discardCluster stops a server after a failed run, which may have left it degraded, and keeps its log.
+// discardCluster stops a server that must not be used again, as after a failed run, and keeps its log.
 func (e *experiment) discardCluster(server string) {
 	if c := e.clusters[server]; c != nil {
 		c.stop()

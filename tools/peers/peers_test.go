@@ -50,7 +50,7 @@ BenchmarkB-2   	 100	 7 commits/s
 }
 
 func TestFlat(t *testing.T) {
-	if flat([]float64{5, 5, 5}) || flat([]float64{1, 2, 3, 2}) || !flat([]float64{1, 3, 2.8, 3.1}) {
+	if lab.Flat([]float64{5, 5, 5}) || lab.Flat([]float64{1, 2, 3, 2}) || !lab.Flat([]float64{1, 3, 2.8, 3.1}) {
 		t.Error("warm-up ends at the wrong point")
 	}
 }

@@ -28,7 +28,7 @@ func pick[T any](p profile, inSmoke, inShort, inFull T) T {
 
 func (o *options) applyProfile() {
 	if o.warmMax < 0 {
-		o.warmMax = pick(o.profile, 0, 36*time.Second, 3*time.Minute)
+		o.warmMax = pick(o.profile, 0, 5*time.Minute, 10*time.Minute)
 	}
 	if o.profile == smoke {
 		o.touchMemory = false
@@ -37,5 +37,10 @@ func (o *options) applyProfile() {
 
 // length is the duration of one measurement of a task.
 func (o *options) length() time.Duration {
-	return pick(o.profile, 300*time.Millisecond, 1500*time.Millisecond, 6*time.Second)
+	return pick(o.profile, 300*time.Millisecond, 10*time.Second, 15*time.Second)
+}
+
+// warmUp is the unmeasured time before it.
+func (o *options) warmUp() time.Duration {
+	return pick(o.profile, 300*time.Millisecond, 2*time.Second, 6*time.Second)
 }

@@ -50,6 +50,19 @@ func losses(runs lab.Runs) (lines []string) {
 	return lines
 }
 
+// ratios compares the systems in the metric that the row is about.
+func (o outcome) ratios() (lines []string) {
+	row, _ := definitionOf(o.Row)
+	for _, pair := range pairings {
+		for _, d := range lab.Compare(o.Report.Runs.Labelled(pair[1]), o.Report.Runs.Labelled(pair[0])).Differences {
+			if d.Metric == row.ratio {
+				lines = append(lines, fmt.Sprintf("%s, %s over %s: %s x %s (%s)", o.Row, pair[0], pair[1], d.Metric, chart.Number(d.Ratio), d.Verdict))
+			}
+		}
+	}
+	return lines
+}
+
 func list(title string, items []string) string {
 	if len(items) == 0 {
 		return ""
@@ -60,7 +73,7 @@ func list(title string, items []string) string {
 // markdown has the figures of the outcomes and how each was measured.
 func (all outcomes) markdown() (text string) {
 	runs, figures := all.report().Runs, chart.Table{Header: []string{"measure", "runs", "result"}}
-	var methods, rounds, causes, warnings []string
+	var methods, rounds, causes, omitted, ratios, warnings []string
 	for _, row := range runs.ByWorkload() {
 		w := slices.MaxFunc(row, func(a, b lab.Result) int { return cmp.Compare(a.Workload.WarmUp.Duration, b.Workload.WarmUp.Duration) }).Workload
 		methods = appendNew(methods, w.Name+": "+w.Caption())
@@ -77,6 +90,10 @@ func (all outcomes) markdown() (text string) {
 		for _, name := range slices.Sorted(maps.Keys(o.SlowTime)) {
 			causes = append(causes, fmt.Sprintf("%s: %s", name, o.SlowTime[name]))
 		}
+		for _, reason := range o.Omitted {
+			omitted = append(omitted, o.Row+": "+reason)
+		}
+		ratios = append(ratios, o.ratios()...)
 		if o.Table != "" {
 			text += "\n" + o.Table + "\n"
 		}
@@ -93,7 +110,8 @@ func (all outcomes) markdown() (text string) {
 	if len(figures.Rows) > 0 {
 		text += "\n" + figures.Markdown()
 	}
-	return text + list("p99 of each round, in ms:", rounds) + list("From the brokers' record of stalls:", append(runs.LongestStalls(), causes...)) + list("Where Ringlog is behind:", losses(runs)) +
+	return text + list("Not measured:", omitted) + list("Ratios:", ratios) +
+		list("p99 of each round, in ms:", rounds) + list("From the brokers' record of stalls:", append(runs.LongestStalls(), causes...)) + list("Where Ringlog is behind:", losses(runs)) +
 		list("Warnings:", append(warnings, runs.Warnings()...)) + list("Workloads:", methods)
 }
 
@@ -113,7 +131,7 @@ func plots(runs lab.Runs) map[string]chart.Chart {
 	batched := runs.Filter(func(r lab.Result) bool { return r.Workload.Producers > 0 && r.Workload.Depth > 1 }).ThroughputPlot()
 	batched.YLabel = "MB/s produced (ringlog, baseline, bare and *-fsync acknowledge after fsync)"
 	latency := runs.Filter(func(r lab.Result) bool { return r.Workload.Name == "latency" }).PercentilePlot()
-	latency.Title += " at 100 MB/s, without fsync"
+	latency.Title += " at 100 MB/s (ringlog and bare fsync)"
 	return map[string]chart.Chart{"peers-throughput.svg": batched, "peers-latency.svg": latency}
 }
 

@@ -26,6 +26,8 @@ type outcome struct {
 	Report   lab.Report `json:"report"`
 	Method   string     `json:"method,omitempty"`
 	Figures  []figure   `json:"figures,omitempty"`
+	// Omitted has the reasons why the row or parts of it were not measured.
+	Omitted []string `json:"omitted,omitempty"`
 	// SlowTime is by the name of a measurement.
 	SlowTime map[string]slowTime `json:"slow_time,omitempty"`
 	// Table is Markdown from a program that summarises its own runs.
@@ -130,9 +132,11 @@ func (o *options) missingRows(saved outcomes) (rows []row, _ error) {
 	}
 	for _, s := range sections {
 		for _, d := range s.rows {
-			named := func(list []string) bool { return slices.Contains(list, s.name) || slices.Contains(list, d.name) }
+			named := func(list []string) bool {
+				return slices.Contains(list, s.name) && o.inProfile(d) || slices.Contains(list, d.name)
+			}
 			selected := named(wanted) || len(wanted)+len(redo) == 0 && o.inProfile(d)
-			done := slices.ContainsFunc(saved, func(o outcome) bool { return o.Row == d.name && o.Complete })
+			done := slices.ContainsFunc(saved, func(o outcome) bool { return o.Row == d.name && o.Complete && o.Omitted == nil })
 			if named(redo) || selected && !done {
 				r, err := o.newRow(d, "")
 				if err != nil {

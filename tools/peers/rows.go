@@ -18,6 +18,7 @@ type row struct {
 	workload   lab.Workload
 	systems    []system
 	task       *task
+	unprepared error // from the task's prepare
 	rounds     int
 	congestion string // empty for the host's
 }

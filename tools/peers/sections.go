@@ -22,6 +22,7 @@ type definition struct {
 	systems, fullSystems string
 	congestion           string // default: reno
 	rounds               int    // in the short profile; default: 3
+	ratio                string // a metric whose ratios between the systems are published
 	task                 *task
 	fullOnly             bool
 }
@@ -32,43 +33,54 @@ const (
 	// Recycling is steady after about 2.5 GB, which the warm-up must write.
 	recycledBlocks = `retention_bytes=1073741824 topic_config=["segment.bytes=134217728"]`
 	committers     = "partitions=96 producers=256"
-	brief          = "warm_up=500ms duration=3s"
+	brief          = "warm_up=1s duration=10s"
 	// At 1,300 MB/s a longer run would need too much disk space.
 	newBlocksFull = "warm_up=2s duration=15s"
 )
 
 var sections = []section{
-	{"data-path", "Data path", "Of the brokers, only `ringlog`, `ringlog-portable` (without io_uring) and `baseline` fsync before acknowledging. Kafka has its default settings. With 1,000-byte records,\nMB/s is also thousands of records per second.", []definition{
-		{name: "bulk-new", workload: "bulk", set: newBlocks, short: "warm_up=1s duration=3s", full: newBlocksFull, systems: "ringlog ringlog-portable ringlog-written baseline kafka bare-new"},
-		{name: "bulk", set: recycledBlocks, short: "warm_up=5s duration=3s", systems: "ringlog bare", fullSystems: "baseline kafka"},
-		{name: "million", set: recycledBlocks, short: "warm_up=5s duration=4s", full: "warm_up=15s", systems: "ringlog", fullSystems: "bare"},
-		{name: "read", short: "warm_up=500ms duration=2s", systems: "ringlog kafka", fullSystems: "baseline"},
-		{name: "read-bbr", workload: "read", short: "warm_up=500ms duration=2s", systems: "ringlog baseline", fullSystems: "kafka", congestion: "bbr"},
-		{name: "fanout", workload: "tail", set: "partitions=1 producers=1 depth=16 batch_bytes=65536 groups=4 rate=200000", short: brief, systems: "ringlog baseline", fullSystems: "kafka"},
-		{name: "connections", set: newBlocks, short: "warm_up=1s duration=3s", full: newBlocksFull, systems: "ringlog kafka"},
-		{name: "ping", set: newBlocks, short: "warm_up=1s duration=2s", full: newBlocksFull, systems: "ringlog ringlog-portable ringlog-written kafka", fullSystems: "bare"},
-		{name: "latency", set: newBlocks, short: "warm_up=1s duration=3s", systems: "ringlog-written kafka"},
-		{name: "latency-durable", workload: "latency", set: newBlocks, short: "warm_up=500ms duration=10s", systems: "ringlog bare", congestion: "bbr"},
-		{name: "replicated-latency", set: "retention_bytes=0", short: "warm_up=500ms duration=4s", systems: "ringlog", rounds: 5},
-		{name: "million-tmpfs", task: &task{run: millionInMemory}},
-		{name: "engine-shards", task: &task{run: engineShards}},
+	{"data-path", "Data path", "Of the brokers, only `ringlog`, `ringlog-fresh` (started for each run), `ringlog-portable` (without io_uring) and `baseline` fsync before acknowledging. Kafka has its default settings. With 1,000-byte records,\nMB/s is also thousands of records per second.", []definition{
+		{name: "bulk-new", workload: "bulk", set: newBlocks, short: brief, full: newBlocksFull, systems: "ringlog ringlog-portable ringlog-written baseline kafka bare-new"},
+		{name: "bulk", set: recycledBlocks, short: "warm_up=5s duration=10s", systems: "ringlog bare", fullSystems: "baseline kafka"},
+		{name: "million", set: recycledBlocks, short: "warm_up=5s duration=10s", full: "warm_up=15s", systems: "ringlog", fullSystems: "bare", fullOnly: true},
+		{name: "read", short: brief, systems: "ringlog ringlog-fresh kafka", fullSystems: "baseline", ratio: "MB per broker CPU second"},
+		{name: "read-bbr", workload: "read", short: brief, systems: "ringlog baseline", fullSystems: "kafka", congestion: "bbr", fullOnly: true},
+		{name: "fanout", workload: "tail", set: "partitions=1 producers=1 depth=16 batch_bytes=65536 groups=4 rate=200000", short: brief, systems: "ringlog baseline kafka", ratio: "broker CPU seconds per delivered GB"},
+		{name: "connections", set: newBlocks, short: brief, full: newBlocksFull, systems: "ringlog kafka"},
+		{name: "ping", set: newBlocks, short: brief, full: newBlocksFull, systems: "ringlog ringlog-portable ringlog-written kafka", fullSystems: "bare"},
+		{name: "latency", set: newBlocks, short: brief, systems: "ringlog ringlog-written kafka bare"},
+		{name: "latency-durable", workload: "latency", set: newBlocks, short: brief, systems: "ringlog bare", congestion: "bbr", fullOnly: true},
+		{name: "replicated-latency", set: "retention_bytes=0", short: brief, systems: "ringlog", fullOnly: true},
+		{name: "million-tmpfs", task: inMemory(millionInMemory)},
+		{name: "engine-shards", task: &task{run: engineShards}, fullOnly: true},
+	}},
+	{"shards", "Shard scaling", "With fewer cores than shards, a [sweep](docs/benchmarking.md#sweep-shard-counts) shows what shards cost, but not their speed-up.\nA serial stage with 3.1 % of the CPU time saturates at 32 cores.", []definition{
+		{name: "scale", task: shardSweep(1)},
+		{name: "scale-replicated", task: shardSweep(3)},
+		{name: "tailing-calls", task: &task{needs("perf kcat"), tailingCalls}},
 	}},
 	{"tail-latency", "Latency under faults and load", "Durable 1,000-byte records with acks=all. Percentages are shares of the time of [slow requests](docs/stalls.md), over all runs.", []definition{
-		{name: "slow-nodes", task: goBenchmarks(slowNodes)},
-		{name: "replication-cost", task: &task{run: replicationLatency}, rounds: 5},
-		{name: "system-calls", task: &task{needLinuxPerf, systemCalls}},
-		{name: "cold-scan", task: &task{run: coldScan}, rounds: 5},
-		{name: "console", task: goBenchmarks(console), rounds: 5},
-		{name: "fresh", task: &task{run: freshBroker}},
-		{name: "deletion", task: &task{run: afterDeletion}},
+		{name: "slow-nodes", task: goBenchmarks(slowNodes), rounds: 2},
+		{name: "replication-cost", task: &task{run: replicationLatency}},
+		{name: "system-calls", task: &task{needs("perf"), systemCalls}},
+		{name: "cold-scan", task: &task{run: coldScan}},
+		{name: "console", task: goBenchmarks(console)},
+		{name: "fresh", task: inMemory(freshBroker)},
+		{name: "deletion", task: &task{run: afterDeletion}, rounds: 2},
 	}},
 	{"peers", "Other workloads and systems", "`ringlog`, `ringlog-512m` and `*-fsync` fsync before acknowledging.", []definition{
 		{name: "bulk-others", workload: "bulk", set: newBlocks, short: brief, full: newBlocksFull, systems: "kafka-fsync jetstream ringlog-512m ringlog-tls", fullSystems: "jetstream-fsync kafka-tls"},
-		{name: "partitions", set: newBlocks, short: "warm_up=1s duration=3s", full: newBlocksFull, systems: "ringlog kafka"},
+		{name: "partitions", set: newBlocks, short: brief, full: newBlocksFull, systems: "ringlog ringlog-written kafka", ratio: "MB/s"},
 	}},
 	{"cluster", "Cluster", "Three brokers on one machine and disk. Kafka does not fsync.", []definition{
-		{name: "replicated", short: "warm_up=1s duration=3s retention_bytes=0", systems: "ringlog kafka"},
+		{name: "replicated", short: brief + " retention_bytes=0", systems: "ringlog kafka"},
 		{name: "failover", task: goBenchmarks(failover)},
+	}},
+	{"many-partitions", "Many partitions", "Three brokers, RF 3. CPU seconds and memory are the mean of the brokers. [Performance](docs/performance.md#many-partitions) describes the steps.", []definition{
+		{name: "many-partitions", task: &task{buildTool("scalebench"), manyPartitions}, rounds: 2},
+	}},
+	{"control-plane", "Control plane", "One run of a [simulation](docs/performance.md#control-plane). Only the CPU times depend on the machine.", []definition{
+		{name: "control-plane", task: &task{simulation.build, controlPlane}},
 	}},
 	{"readers", "Producers with concurrent readers", "Durable producer latency, alone and with readers.", []definition{
 		{name: "readers", task: &task{run: readers}},
@@ -77,6 +89,9 @@ var sections = []section{
 		{name: "commit", task: &task{run: groupCommit}},
 		{name: "recovery", task: &task{run: recovery}},
 		{name: "compaction", task: &task{run: compaction}},
+	}},
+	{"disks", "Several disks", "Loop devices that are limited to 30 MB/s each, with one producer and acks=all.", []definition{
+		{name: "two-disks", task: goBenchmarks(twoDisks, "-disk-time", "2s")},
 	}},
 	{"soak", "Sustained load", "The spreads are over the seconds of one run.", []definition{
 		{name: "soak", task: &task{run: soak}, fullOnly: true},
@@ -96,11 +111,24 @@ var sections = []section{
 	}},
 	{"client", "Native client", "One broker, 100-byte records. Latency is from produce to consume, one record at a time, without linger.", []definition{
 		{name: "native-client", task: goBenchmarks(nativeClient)},
+		{name: "first-write", task: goBenchmarks(firstWrite)},
+	}},
+	{"frontends", "Frontends", "32 writers that each wait until their batch is durable, on one partition of one Ringlog broker.", []definition{
+		{name: "frontends", task: goBenchmarks(frontends)},
+	}},
+	{"queues", "Queues", "Kafka's `ShareConsumerPerformance` with 100-byte records. Ringlog fsyncs acknowledgements and Kafka does not.", []definition{
+		{name: "queues", task: &task{needs("java", withKafka, shareGroups.build), queues}},
+	}},
+	{"console-pages", "Web console", "Three brokers with 10,000 partitions and 10,000 groups.", []definition{
+		{name: "console-pages", task: goBenchmarks(consolePages, "-partitions", "100", "-groups", "100")},
+	}},
+	{"mirrors", "Mirrors", "A backlog of 1 KiB records is copied from Kafka to Ringlog. MirrorMaker 2 is warmed by the first half of the backlog,\nwithout a check that its throughput is flat.", []definition{
+		{name: "mirrors", task: &task{needs("java", withKafka, withMirrorMaker, buildTool("mirrorbench")), mirrors}},
 	}},
 	{"niclab", "1 against 10 Gbps", "Durable 1,000-byte records on [shaped links](docs/sizing.md#the-nic-lab), against the prediction of `ringlog plan` and its range.\n" +
 		"Groups read from memory. A link is the observed limit when it carries 95 % of what iperf3 achieves. The lab cannot\n" +
 		"tell the limit when neither a link, the cores nor the disk was busy: the cause is then not known.", []definition{
-		{name: "niclab", task: &task{prepare: buildNICLab, run: nicLab}},
+		{name: "niclab", task: &task{needs("iperf3 ip tc ss nstat nsenter", buildTool("niclab")), nicLab}},
 	}},
 }
 

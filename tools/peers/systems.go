@@ -22,6 +22,7 @@ const defaultSystems = "ringlog,ringlog-written,kafka,kafka-fsync,jetstream,jets
 var systems = []system{
 	{"ringlog", "ringlog", perf.Durable, startCandidate()},
 	{"ringlog-written", "ringlog", perf.Written, startCandidate()},
+	{"ringlog-fresh", "ringlog-fresh", perf.Durable, startCandidate()},
 	{"ringlog-512m", "ringlog-512m", perf.Durable, startCandidate("memory=512MiB")},
 	{"ringlog-portable", "ringlog-portable", perf.Durable, startCandidate("io=portable")},
 	{"baseline", "baseline", perf.Durable, startBaseline},
@@ -40,7 +41,7 @@ var systems = []system{
 // pairings are the comparisons reported, as candidate and baseline:
 // default against default, fsync against fsync, and neither with fsync.
 var pairings = [][2]string{
-	{"ringlog", "kafka"}, {"ringlog", "kafka-fsync"}, {"ringlog-written", "kafka"},
+	{"ringlog", "kafka"}, {"ringlog", "kafka-fsync"}, {"ringlog-written", "kafka"}, {"ringlog-fresh", "kafka"},
 	{"ringlog", "jetstream"}, {"ringlog", "jetstream-fsync"}, {"ringlog-written", "jetstream"},
 	{"ringlog", "bare"}, {"ringlog", "bare-new"}, {"ringlog-written", "ringlog"}, {"ringlog-portable", "ringlog"},
 	{"ringlog", "baseline"}, {"ringlog-written", "baseline-written"},
@@ -75,6 +76,11 @@ func (o *options) selectedSystems() (selected []system, _ error) {
 }
 
 func (o *options) hasBaseline() bool { return o.baseline.binary != "" || o.baseline.settings != nil }
+
+func (s system) isKafka() bool { return strings.HasPrefix(s.server, "kafka") }
+
+// fresh systems get a new server for each run, which is not warmed.
+func (s system) fresh() bool { return s.server == "ringlog-fresh" }
 
 func (s system) supports(w lab.Workload) bool {
 	switch s.server {

@@ -20,7 +20,7 @@ import (
 // task is a measurement that is not a workload on a set of systems.
 type task struct {
 	// prepare builds or installs programs. It may be nil.
-	prepare func(context.Context, *options) error
+	prepare preparation
 	run     func(context.Context, *taskRun) error
 }
 
@@ -33,18 +33,19 @@ type taskRun struct {
 }
 
 // prepare builds and installs everything first, because the private network cannot download.
-// Only a failure to build Ringlog is fatal; other rows fail when they miss their program.
+// Only a failure to build Ringlog is fatal; any other costs only the rows that need the program.
 func (o *options) prepare(ctx context.Context, rows []row) error {
 	if err := o.buildRinglog(ctx); err != nil {
 		return err
 	}
 	var failures error
-	for _, r := range rows {
+	for i, r := range rows {
 		if r.task != nil && r.task.prepare != nil {
-			failures = errors.Join(failures, r.task.prepare(ctx, o))
+			rows[i].unprepared = r.task.prepare(ctx, o)
+			failures = errors.Join(failures, rows[i].unprepared)
 		}
 		for _, s := range r.systems {
-			if o.javaCheck || strings.HasPrefix(s.server, "kafka") {
+			if o.javaCheck || s.isKafka() {
 				failures = errors.Join(failures, o.installKafka(ctx))
 			}
 			if strings.HasPrefix(s.server, "jetstream") {
@@ -57,6 +58,26 @@ func (o *options) prepare(ctx context.Context, rows []row) error {
 		return nil
 	}
 	return failures
+}
+
+// preparation is a step of a task's prepare.
+type preparation = func(context.Context, *options) error
+
+// needs checks that the programs are installed, and then runs the steps.
+func needs(programs string, steps ...preparation) preparation {
+	return func(ctx context.Context, o *options) error {
+		for program := range strings.FieldsSeq(programs) {
+			if _, err := exec.LookPath(program); err != nil {
+				return err
+			}
+		}
+		for _, step := range steps {
+			if err := step(ctx, o); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
 }
 
 // compile runs go build or go test. After the restart in a private network, that is already done.
@@ -75,16 +96,19 @@ func compile(ctx context.Context, verb, program string, arguments ...string) err
 func (e *experiment) runTask(ctx context.Context, r row) {
 	log.Print("measuring ", r.name)
 	_, err := e.alone(ctx, func() (lab.Result, error) {
+		if r.unprepared != nil {
+			return lab.Result{}, r.unprepared
+		}
 		dir, err := os.MkdirTemp(e.dataDir, "peers-"+r.name+"-")
 		if err != nil {
 			return lab.Result{}, err
 		}
 		defer os.RemoveAll(dir)
-		ctx, cancel := context.WithTimeout(ctx, pick(e.profile, 10*time.Minute, 20*time.Minute, 3*time.Hour))
+		ctx, cancel := context.WithTimeout(ctx, pick(e.profile, 10*time.Minute, 40*time.Minute, 6*time.Hour))
 		defer cancel()
 		return lab.Result{}, r.task.run(ctx, &taskRun{e, r, r.rounds, dir})
 	})
-	if err != nil {
+	if e.unlessMissing("the row", err) != nil {
 		e.failures = fmt.Errorf("%s: %w", r.name, err)
 		log.Print(e.failures)
 	}
@@ -109,6 +133,13 @@ func (t *taskRun) add(name string, values ...float64) {
 	}
 }
 
+// addRatios records the ratio of two figures in each round.
+func (t *taskRun) addRatios(name string, values, base []float64) {
+	for round := range min(len(values), len(base)) {
+		t.add(name, values[round]/base[round])
+	}
+}
+
 // gently returns a command that gets SIGTERM, with its children, when ctx ends.
 func gently(ctx context.Context, program string, arguments ...string) *exec.Cmd {
 	command := exec.CommandContext(ctx, program, arguments...)
@@ -124,13 +155,22 @@ func runPerf[Report any](ctx context.Context, t *taskRun, arguments string, more
 }
 
 func runJSON[Report any](command *exec.Cmd) (report Report, _ error) {
+	text, err := standardOutput(command)
+	if err != nil {
+		return report, err
+	}
+	return report, json.Unmarshal([]byte(text), &report)
+}
+
+// standardOutput runs a command. With an error, it returns what was printed until then.
+func standardOutput(command *exec.Cmd) (string, error) {
 	var complaint strings.Builder
 	command.Stderr = &complaint
 	text, err := command.Output()
 	if err != nil {
-		return report, fmt.Errorf("%s: %w\n%s", command, err, &complaint)
+		err = fmt.Errorf("%s: %w\n%s", command, err, &complaint)
 	}
-	return report, json.Unmarshal(text, &report)
+	return strings.TrimSpace(string(text)), err
 }
 
 // withBroker calls use with a new single Ringlog broker.

@@ -144,7 +144,7 @@ func (c *cluster) restart(ctx context.Context) error {
 }
 
 func compaction(ctx context.Context, t *taskRun) error {
-	records := pick(t.profile, 20_000, 400_000, 1_500_000)
+	records := pick(t.profile, 20_000, 2_500_000, 4_000_000)
 	t.describe("%d MB of 1,000-byte records, four per key, in 8 partitions, while a producer sends 20 MB/s to another topic for %v", records/1000, t.length())
 	keyed, err := lab.Load("bulk", "partitions=8", "retention_bytes=0", fmt.Sprintf(`topic_config=["segment.bytes=%d"]`, pick(t.profile, 1, 8, 16)<<20))
 	if err != nil {
@@ -220,17 +220,18 @@ func (t *taskRun) compact(ctx context.Context, c *cluster, topic string, paced l
 
 var loggedError = regexp.MustCompile(`.*level=ERROR.*`)
 
-// soak compares the first and last sixth of a long run, and fails if the broker reports any fault.
+func (o *options) millionWorkload() (lab.Workload, error) {
+	length := pick(o.profile, "rate=2000 warm_up=0s duration=200ms", "warm_up=8s duration=1m", "warm_up=15s duration=1m")
+	return lab.Load("million", append(strings.Fields(recycledBlocks+" "+length), o.overrides...)...)
+}
+
 // millionInMemory shows what the broker sustains when the disk is not the limit.
 func millionInMemory(ctx context.Context, t *taskRun) error {
-	w, err := lab.Load("million", append([]string{fmt.Sprint("rate=", pick(t.profile, 2000, 1_000_000, 1_000_000)), "retention_bytes=1073741824",
-		`topic_config=["segment.bytes=134217728"]`, "warm_up=" + pick(t.profile, "0s", "8s", "15s"), "duration=" + pick(t.profile, "200ms", "10s", "1m")}, t.overrides...)...)
+	w, err := t.millionWorkload()
 	if err != nil {
 		return err
 	}
 	t.describe("%s on tmpfs; %s", w.Title(), w.Caption())
-	defer func(dir string) { t.dataDir = dir }(t.dataDir)
-	t.dataDir = memoryDirectory
 	return t.withBroker(ctx, "", func(c *cluster) error {
 		for range t.rounds {
 			result, err := lab.Run(ctx, w, c.target, progress("million on tmpfs"))
@@ -239,11 +240,15 @@ func millionInMemory(ctx context.Context, t *taskRun) error {
 			}
 			t.add("A million records/s on tmpfs, MB/s", float64(result.Produce.Bytes)/result.Seconds/1e6)
 			t.addLatency("A million records/s on tmpfs", result.Produce.Latency)
+			for _, note := range result.Notes {
+				t.note("%s: %s", t.current.Row, note)
+			}
 		}
 		return nil
 	})
 }
 
+// soak compares the first and last sixth of a long run, and fails if the broker reports any fault.
 func soak(ctx context.Context, t *taskRun) error {
 	w, err := lab.Load("bulk", append([]string{"producers=4", "depth=32", fmt.Sprint("rate=", pick(t.profile, 2000, 200_000, 200_000)),
 		"warm_up=" + pick(t.profile, "0s", "30s", "30s"), "duration=" + pick(t.profile, "2s", "1m", "30m")}, t.overrides...)...)

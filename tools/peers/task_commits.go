@@ -56,8 +56,8 @@ func offsetCommits(offsets int) *task {
 
 func (t *taskRun) measureCommits(ctx context.Context, s system, load commitLoad) error {
 	c, err := t.commitCluster(ctx, s, load)
-	if err != nil {
-		return err
+	if err != nil || !t.admits(s, c) {
+		return t.unlessMissing(s.name, err)
 	}
 	flush := 1
 	if s.durability == perf.Written {

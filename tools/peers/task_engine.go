@@ -20,11 +20,11 @@ func (t *taskRun) commit(ctx context.Context, dir, flags string) (commit.Report,
 	if strings.Contains(flags, "--system") {
 		sizes = ""
 	}
-	return runPerf[commit.Report](ctx, t, fmt.Sprintf("commit --duration %v --warm-up %v %s %s", t.length(), t.length(), sizes, flags), "--data-dir", dir)
+	return runPerf[commit.Report](ctx, t, fmt.Sprintf("commit --duration %v --warm-up %v %s %s", t.length(), t.warmUp(), sizes, flags), "--data-dir", dir)
 }
 
 func engineShards(ctx context.Context, t *taskRun) error {
-	t.describe("`ringlog perf commit` on tmpfs, without the network, 4 appends in flight per partition, %v after %[1]v warm-up. CPU includes the kernel's io_uring workers, which copy into tmpfs", t.length())
+	t.describe("`ringlog perf commit` on tmpfs, without the network, 4 appends in flight per partition, %v after %v warm-up. CPU includes the kernel's io_uring workers, which copy into tmpfs", t.length(), t.warmUp())
 	dir, err := os.MkdirTemp(memoryDirectory, "peers-")
 	if err != nil {
 		return err
@@ -54,7 +54,7 @@ func engineShards(ctx context.Context, t *taskRun) error {
 func groupCommit(ctx context.Context, t *taskRun) error {
 	partitions := pick(t.profile, 4, 384, 384)
 	t.describe("`ringlog perf commit`, one durable 1 KiB batch to each of %d partitions, without the network, %v after %v warm-up. "+
-		"The raw journal only copies, checksums, writes once and fsyncs", partitions, t.length(), t.length())
+		"The raw journal only copies, checksums, writes once and fsyncs", partitions, t.length(), t.warmUp())
 	for range t.rounds {
 		for _, way := range [][2]string{{"engine", "--way auto"}, {"engine without its journal", "--way sync"}, {"raw journal", "--system journal"}} {
 			report, err := t.commit(ctx, t.dir, fmt.Sprint(way[1], " --partitions ", partitions))
@@ -73,7 +73,6 @@ func readers(ctx context.Context, t *taskRun) error {
 	t.describe("`ringlog perf beside`, %d MB/s with one tailing consumer, memory=%s, %d MB of history, phases of %v", rate/1000, memory, history, t.length())
 	return t.withBroker(ctx, "max.connections=20000 max.connections.per.ip=20000 memory="+memory, func(c *cluster) error {
 		for _, kind := range [][2]string{
-			{"A scan of the history", "--scans 1"},
 			{"Eight consumers that never read", "--stuck 8"},
 			{fmt.Sprint(idle, " long polls"), fmt.Sprint("--idle ", idle)},
 		} {

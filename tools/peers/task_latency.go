@@ -6,12 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -168,57 +163,15 @@ func replicationLatency(ctx context.Context, t *taskRun) error {
 	})
 }
 
-func needLinuxPerf(context.Context, *options) error {
-	_, err := exec.LookPath("perf")
-	return err
-}
-
-func systemCalls(ctx context.Context, t *taskRun) error {
-	requests, counts := pick(t.profile, 100, 3000, 10_000), filepath.Join(t.dir, "counts")
-	t.describe("%d requests with one record, one at a time. Linux's `perf stat` counts the system calls of all brokers", requests)
-	return t.alternate(ctx, []layout{oneBroker, portable, threeBrokers}, func(l layout, c *cluster) error {
-		if _, err := t.produce(ctx, c, oneRecordFlags, 0, time.Second); err != nil {
-			return err
-		}
-		pids := strings.ReplaceAll(strings.Trim(fmt.Sprint(c.target.PIDs), "[]"), " ", ",")
-		load := strings.Fields(c.produceArguments(fmt.Sprint(oneRecordFlags, " --duration 1h --count ", requests)))
-		report, err := runJSON[perf.Report](gently(ctx, "perf",
-			append([]string{"stat", "-x,", "-e", "raw_syscalls:sys_enter", "-o", counts, "-p", pids, "--", t.ringlog.binary, "perf", "--json"}, load...)...))
-		if err != nil {
-			return err
-		}
-		text, err := os.ReadFile(counts)
-		if err != nil {
-			return err
-		}
-		calls, err := parsePerfStat(string(text))
-		if err == nil {
-			t.add("System calls per produce, "+l.name, calls/float64(report.Requests))
-		}
-		return err
-	})
-}
-
-// parsePerfStat returns the first count in the output of perf stat -x,.
-func parsePerfStat(text string) (float64, error) {
-	for line := range strings.Lines(text) {
-		if count, _, found := strings.Cut(line, ","); found && !strings.HasPrefix(line, "#") {
-			return strconv.ParseFloat(count, 64)
-		}
-	}
-	return 0, fmt.Errorf("perf stat printed no count: %q", text)
-}
-
 func freshBroker(ctx context.Context, t *taskRun) error {
 	const flags = "--connections 16 --depth 16 --partitions 4"
 	t.describe("`ringlog perf produce %s` at a million records a second, from the startup of a broker on tmpfs with 1 GiB of retention. The producer restarts after 10s", flags)
-	defer func(dir string) { t.dataDir = dir }(t.dataDir)
-	t.dataDir = memoryDirectory
+	later := pick(t.profile, t.length(), t.length(), 50*time.Second)
 	retaining := layout{"fresh broker", 1, "log.retention.bytes=268435456 log.segment.bytes=134217728 log.segment.delete.delay.ms=0"}
 	return t.alternate(ctx, []layout{retaining}, func(_ layout, c *cluster) error {
 		_, err := t.measureProduce(ctx, c, "Fresh broker, first 10 s", flags, 1_000_000, 10*time.Second)
 		if err == nil {
-			_, err = t.measureProduce(ctx, c, "Fresh broker, next 50 s", flags, 1_000_000, 50*time.Second)
+			_, err = t.measureProduce(ctx, c, fmt.Sprintf("Fresh broker, next %g s", later.Seconds()), flags, 1_000_000, later)
 		}
 		return err
 	})
@@ -227,7 +180,7 @@ func freshBroker(ctx context.Context, t *taskRun) error {
 func afterDeletion(ctx context.Context, t *taskRun) error {
 	const name = "100 MB/s after a deletion"
 	records := pick(t.profile, 1000, 5_000_000, 5_000_000)
-	t.describe("`ringlog perf produce %s` for two minutes, after a topic of %d MB was written and deleted", pacedFlags, records/1000)
+	t.describe("`ringlog perf produce %s` for 90s, after a topic of %d MB was written and deleted", pacedFlags, records/1000)
 	return t.alternate(ctx, []layout{oneBroker}, func(_ layout, c *cluster) error {
 		if _, err := t.produce(ctx, c, fmt.Sprint(bulkFlags, " --topic deleted --count ", records), 0, time.Hour); err != nil {
 			return err
@@ -238,7 +191,7 @@ func afterDeletion(ctx context.Context, t *taskRun) error {
 		}); err != nil {
 			return err
 		}
-		report, err := t.measureProduce(ctx, c, name, pacedFlags, 100_000, 2*time.Minute)
+		report, err := t.measureProduce(ctx, c, name, pacedFlags, 100_000, 90*time.Second) // the files are removed after 60 s
 		if err == nil {
 			t.add(name+", longest request ms", float64(report.AckLatency.Max)/1000)
 		}
@@ -248,7 +201,7 @@ func afterDeletion(ctx context.Context, t *taskRun) error {
 
 func coldScan(ctx context.Context, t *taskRun) error {
 	const topic = " --topic history"
-	rate, records, length := pick(t.profile, 1000, 50_000, 50_000), pick(t.profile, 2000, 3_000_000, 3_000_000), pick(t.profile, t.length(), 6*time.Second, 15*time.Second)
+	rate, records, length := pick(t.profile, 1000, 50_000, 50_000), pick(t.profile, 2000, 3_000_000, 3_000_000), t.length()
 	t.describe("`ringlog perf beside --scans 1 --tails 1` at %d MB/s, memory=1GiB, %d MB of history, phases of %v", rate/1000, records/1000, length)
 	return t.withBroker(ctx, "memory=1GiB", func(c *cluster) error {
 		if _, err := t.produce(ctx, c, fmt.Sprint(bulkFlags, topic, " --count ", records), 0, time.Hour); err != nil {

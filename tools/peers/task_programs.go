@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,7 +11,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"time"
 )
 
 // suite is the Go benchmarks of one package.
@@ -42,7 +40,7 @@ var (
 		{"SilentLeader/cut-off/leads-quorum=false s-replaced", "Cut-off leader, s until it is replaced"},
 		{"SilentLeader/cut-off/leads-quorum=true s-replaced", "Cut-off leader that leads the quorum, s until it is replaced"},
 	}}
-	console = suite{"internal/test/consoletest", "-test.bench Overhead -test.benchtime 1x -rounds {rounds}", [][2]string{
+	console = suite{"internal/test/consoletest", "-test.bench Overhead -test.benchtime 1x -rounds {rounds} -load {length}", [][2]string{
 		{"Overhead closed-MB/s", "Bulk with the console closed, MB/s"},
 		{"Overhead open-MB/s", "Bulk with five console tabs and a live tail, MB/s"},
 		{"Overhead closed-p99-ms", "Bulk with the console closed, p99 ms"},
@@ -54,7 +52,7 @@ var (
 		{"SmallTransactions ringlog-1-records/s", "One-record transactions/s, one producer"},
 		{"SmallTransactions ringlog-16-records/s", "One-record transactions/s, 16 producers"},
 	}}
-	security = suite{"server/securitytest", "-test.bench Quota|ACLs|IdleTLS -test.benchtime 1x -rounds {rounds} -length 2s", [][2]string{
+	security = suite{"server/securitytest", "-test.bench Quota|ACLs|IdleTLS -test.benchtime 1x -rounds {rounds} -length {length}", [][2]string{
 		{"Quota produced/quota", "Produce rate over a 1 MB/s quota"},
 		{"Quota fetched/quota", "Fetch rate over a 1 MB/s quota"},
 		{"TenThousandACLs checked/unchecked", "Produce rate with 10,000 ACLs, over no authorizer"},
@@ -73,7 +71,34 @@ var (
 		{"Compare/throughput-durable native-Mrec/CPU-s", "Million records per CPU second of client and broker, native"},
 		{"Compare/throughput-durable franz-go-Mrec/CPU-s", "Million records per CPU second of client and broker, franz-go"},
 	}}
-	remote = suite{"internal/test/tiertest", "-test.bench RemoteScan|DuringUpload -test.benchtime 1x -rounds {rounds} -length 2s -mib 256", [][2]string{
+	frontends = suite{"server/internal/extensiontest", "-test.bench HTTPAgainst|InProcessAgainst/batches -test.benchtime 1x -rounds {rounds} -length {length}", [][2]string{
+		{"HTTPAgainstKafka http-records/s", "Batches of 100 x 1,000 bytes, records/s, HTTP"},
+		{"HTTPAgainstKafka kafka-records/s", "Batches of 100 x 1,000 bytes, records/s, Kafka protocol"},
+		{"InProcessAgainstNative/batches in-process-records/s", "Batches of 100 x 100 bytes, records/s, in process"},
+		{"InProcessAgainstNative/batches native-records/s", "Batches of 100 x 100 bytes, records/s, native client"},
+	}}
+	firstWrite = suite{"client", "-test.bench FirstWrite/existing -test.benchtime 1x -rounds {rounds}", [][2]string{
+		{"FirstWrite/existing s-for-200", "First write to 200 existing topics, s"},
+		{"FirstWrite/existing s-for-2000", "First write to 2,000 existing topics, s"},
+	}}
+	consolePages = suite{"internal/test/consoletest", "-test.bench Pages -test.benchtime 1x -rounds {rounds}", [][2]string{
+		{"Pages slowest-ms", "Slowest console page, ms"},
+	}}
+	shareGroups = suite{"internal/test/queuetest", "-test.bench ShareConsumer|OffsetCommit -test.benchtime {rounds}x -records 2500000 -length {length}", [][2]string{
+		{"ShareConsumer ringlog-records/s", "Records/s, Ringlog"},
+		{"ShareConsumer kafka-records/s", "Records/s, Kafka"},
+		{"ShareConsumer ringlog-broker-ns/record", "Broker CPU per record, ns, Ringlog"},
+		{"ShareConsumer kafka-broker-ns/record", "Broker CPU per record, ns, Kafka"},
+		{"OffsetCommit idle-p99-µs", "Offset commits of another group, p99 µs, idle broker"},
+		{"OffsetCommit queue-load-p99-µs", "Offset commits of another group, p99 µs, with the queue"},
+		{"OffsetCommit consumer-load-p99-µs", "Offset commits of another group, p99 µs, with a plain consumer"},
+	}}
+	twoDisks = suite{"internal/test/killtest", "-test.bench TwoDisks -test.benchtime 1x -disk-rounds {rounds} -disk-time {length}", [][2]string{
+		{"TwoDisks/all one-MB/s", "One disk, MB/s"},
+		{"TwoDisks/all two-MB/s", "Two disks, MB/s"},
+		{"TwoDisks/all two/one", "Two disks over one"},
+	}}
+	remote = suite{"internal/test/tiertest", "-test.bench RemoteScan|DuringUpload -test.benchtime 1x -rounds {rounds} -length {length} -mib 256", [][2]string{
 		{"RemoteScan native-MB/s", "Remote scan of one partition, native client, MB/s"},
 		{"RemoteScan franz-go-8MiB-MB/s", "Remote scan, franz-go with 8 MiB fetches, MB/s"},
 		{"RemoteScan franz-go-MB/s", "Remote scan, franz-go with default 1 MiB fetches, MB/s"},
@@ -97,8 +122,7 @@ func (s suite) build(ctx context.Context, o *options) error {
 }
 
 func (s suite) run(ctx context.Context, t *taskRun, more ...string) error {
-	length := pick(t.profile, 200*time.Millisecond, time.Second, 3*time.Second)
-	flags := strings.NewReplacer("{rounds}", fmt.Sprint(t.rounds), "{length}", length.String()).Replace(s.flags)
+	flags := strings.NewReplacer("{rounds}", fmt.Sprint(t.rounds), "{length}", t.length().String()).Replace(s.flags)
 	t.describe("the Go benchmarks of `%s` with `%s`", s.dir, flags)
 	broker, errBroker := filepath.Abs(t.ringlog.binary)
 	scratch, errScratch := filepath.Abs(t.dir)
@@ -108,20 +132,43 @@ func (s suite) run(ctx context.Context, t *taskRun, more ...string) error {
 	if err := errors.Join(errBroker, errScratch, err); err != nil {
 		return err
 	}
+	return s.collect(t, text)
+}
+
+// collect adds the figures in the output. One may be absent only if a benchmark gave a reason.
+func (s suite) collect(t *taskRun, text string) error {
+	for _, match := range omission.FindAllStringSubmatch(text, -1) {
+		t.omit("%s", match[1]+match[2])
+	}
 	values := parseBenchmarks(text)
 	for _, f := range s.figures {
-		if t.add(f[1], values[f[0]]...); values[f[0]] == nil {
+		if values[f[0]] != nil {
+			t.add(f[1], values[f[0]]...)
+		} else if t.current.Omitted == nil {
 			return fmt.Errorf("the benchmarks did not report %q:\n%s", f[0], text)
 		}
 	}
 	return nil
 }
 
-func goBenchmarks(s suite) *task {
-	return &task{s.build, func(ctx context.Context, t *taskRun) error { return s.run(ctx, t) }}
+// goBenchmarks runs a suite, with more flags in the smoke profile.
+func goBenchmarks(s suite, smokeFlags ...string) *task {
+	return &task{s.build, func(ctx context.Context, t *taskRun) error {
+		return s.run(ctx, t, pick(t.profile, smokeFlags, nil, nil)...)
+	}}
+}
+
+func queues(ctx context.Context, t *taskRun) error {
+	jars, err := filepath.Abs(t.kafkaJars)
+	if err != nil {
+		return err
+	}
+	return shareGroups.run(ctx, t, append(pick(t.profile, []string{"-records", "12000"}, nil, nil), "-kafka-jars", jars, "-warm-max", t.warmMax.String())...)
 }
 
 var (
+	// omission matches the reason of a skipped benchmark, or one that is logged after "not measured: ".
+	omission      = regexp.MustCompile(`\.go:\d+: (?:not measured: (.+)|(.+)\n\s*--- SKIP)`)
 	benchmarkLine = regexp.MustCompile(`^Benchmark(\S+?)(?:-\d+)?(?:\s+\d+\s+(.*))?$`)
 	loggedValues  = regexp.MustCompile(`^\s+\S+\.go:\d+: (\S+): \[([-+.e\d ]+)\]$`)
 )
@@ -170,7 +217,7 @@ func tiering() *task {
 				return err
 			}
 			defer os.RemoveAll(dir)
-			return remote.run(ctx, t, append(pick(t.profile, []string{"-mib", "64", "-length", "200ms"}, nil, nil), "-weed", weed, "-weed-dir", dir)...)
+			return remote.run(ctx, t, append(pick(t.profile, []string{"-mib", "64"}, nil, nil), "-weed", weed, "-weed-dir", dir)...)
 		},
 	}
 }
@@ -187,34 +234,4 @@ func (o *options) installSeaweedFS(ctx context.Context) error {
 	log.Print("installing SeaweedFS with micromamba")
 	_, err = output(exec.CommandContext(ctx, "micromamba", "create", "-y", "-p", prefix, "-c", "conda-forge", "seaweedfs"))
 	return err
-}
-
-func buildNICLab(ctx context.Context, o *options) error {
-	_, missing := exec.LookPath("iperf3")
-	return errors.Join(missing, compile(ctx, "build", o.program("niclab"), "./tools/niclab"))
-}
-
-func nicLab(ctx context.Context, t *taskRun) error {
-	runs := pick(t.profile, []string{"--gbps 1 --groups 4 --replicas 1 --codecs none --duration 400ms"},
-		[]string{"--gbps 1,10 --groups 0,4,16 --replicas 1 --duration 3s", "--gbps 1,10 --groups 0,4 --replicas 3 --codecs none --duration 3s"},
-		[]string{"--gbps 1,10 --groups 0,4,16 --duration 10s"})
-	var commands []string
-	for _, flags := range runs {
-		flags += fmt.Sprint(" --rounds ", t.rounds)
-		commands = append(commands, "`make niclab NICLAB='"+flags+"'`")
-		t.describe("%s", strings.Join(commands, " and "))
-		if _, err := output(gently(ctx, t.program("niclab"), append(strings.Fields(flags), "--ringlog", t.ringlog.binary, "--out", t.dir)...)); err != nil {
-			return err
-		}
-		table, err := os.ReadFile(filepath.Join(t.dir, "report.md"))
-		if err != nil {
-			return err
-		}
-		if t.current.Table != "" { // one header is enough
-			table = bytes.SplitN(table, []byte("\n"), 3)[2]
-			t.current.Table += "\n"
-		}
-		t.current.Table += strings.TrimSpace(string(table))
-	}
-	return nil
 }

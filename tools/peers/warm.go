@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log"
-	"slices"
 	"strings"
 	"time"
 
@@ -15,7 +14,7 @@ import (
 func (e *experiment) warm(ctx context.Context, s system, c *cluster) error {
 	w, err := lab.Load("bulk", "batch_bytes=4096", "partitions=6", "groups=1", "durability=written", "warm_up=0s",
 		fmt.Sprint("duration=", warmStep(s, c)), fmt.Sprint("replicas=", c.nodes))
-	if err != nil || !s.supports(w) {
+	if err != nil || !s.supports(w) || s.fresh() {
 		return err
 	}
 	return e.warmUntilFlat(s, c, func() (float64, error) {
@@ -27,31 +26,40 @@ func (e *experiment) warm(ctx context.Context, s system, c *cluster) error {
 
 func warmStep(s system, c *cluster) time.Duration {
 	// A JVM pauses between compiler tiers, which short steps would mistake for a plateau.
-	if strings.HasPrefix(s.server, "kafka") {
+	if s.isKafka() {
 		return time.Duration(4+2*c.nodes) * time.Second
 	}
 	return time.Second
 }
 
+// jvmStepsMin keeps an early plateau from ending the warm-up of a JVM.
+const jvmStepsMin = 10
+
 // warmUntilFlat repeats step until the rate that it returns stops rising.
 func (e *experiment) warmUntilFlat(s system, c *cluster, step func() (float64, error)) error {
 	var rates []float64
-	for start := time.Now(); e.warmMax > 0 && !flat(rates); {
-		if time.Since(start) >= e.warmMax {
-			e.note("%s (nodes: %d) was not warmed until its throughput was flat.", s.server, c.nodes)
-			break
-		}
+	for start := time.Now(); time.Since(start) < e.warmMax; {
 		rate, err := step()
 		if err != nil {
 			return fmt.Errorf("warm %s: %w", s.server, err)
 		}
 		rates = append(rates, rate)
+		if c.rising = !lab.Flat(rates); !c.rising && (!s.isKafka() || len(rates) >= jvmStepsMin) {
+			break
+		}
 	}
 	return nil
 }
 
-// flat reports whether the last two of at least four rates exceed the earlier ones by at most 5 %.
-func flat(rates []float64) bool {
-	split := len(rates) - 2
-	return split >= 2 && slices.Max(rates[split:]) <= 1.05*slices.Max(rates[:split])
+// admits reports whether a warmed system is measured. A peer that is still getting faster would flatter Ringlog.
+func (e *experiment) admits(s system, c *cluster) bool {
+	switch {
+	case !c.rising:
+	case strings.HasPrefix(s.server, "ringlog"):
+		e.note("%s (nodes: %d) was not warmed until its throughput was flat.", s.server, c.nodes)
+	default:
+		e.omit("%s is omitted, because its throughput was not flat after %v of warming", s.name, e.warmMax)
+		return false
+	}
+	return true
 }

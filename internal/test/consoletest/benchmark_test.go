@@ -90,6 +90,13 @@ func BenchmarkPages(b *testing.B) {
 			}
 		}
 	}
+	slowest := make([]float64, *rounds)
+	for _, times := range took {
+		for round, ms := range times {
+			slowest[round] = max(slowest[round], ms)
+		}
+	}
+	b.Logf("slowest-ms: %.1f", slowest)
 	fmt.Printf("%d partitions, %d groups; milliseconds until the page has arrived, median (range) of %d\n", wide+3*len(names), *groups, *rounds)
 	for _, page := range slices.Concat(batches...) {
 		fmt.Printf("%-36s %s\n", page, summary(took[page]))

@@ -4,7 +4,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -43,12 +42,11 @@ func BenchmarkTwoDisks(b *testing.B) {
 		}
 		rates[0], rates[1], ratios = append(rates[0], rate[0]), append(rates[1], rate[1]), append(ratios, rate[1]/rate[0])
 	}
-	spread := func(values []float64) string {
-		slices.Sort(values)
-		return fmt.Sprintf("%.2f [%.2f..%.2f]", values[len(values)/2], values[0], values[len(values)-1])
-	}
-	fmt.Printf("disks of %d MB/s, median [minimum..maximum]: one %s MB/s, two %s MB/s, ratio %s (target 1.8)\n",
-		*diskRateFlag, spread(rates[0]), spread(rates[1]), spread(ratios))
+	b.Run("all", func(b *testing.B) {
+		b.Logf("one-MB/s: %.2f", rates[0])
+		b.Logf("two-MB/s: %.2f", rates[1])
+		b.Logf("two/one: %.2f", ratios)
+	})
 }
 
 // throttledRate returns the MB/s that a new broker acknowledges to one producer, which spreads them over 12 partitions.

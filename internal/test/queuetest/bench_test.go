@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/bench/lab"
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/porttest"
 	"ringlog/internal/testkit/ringlogtest"
@@ -27,6 +28,8 @@ import (
 var (
 	kafkaJars = flag.String("kafka-jars", "", "directory with the jars of Apache Kafka 4.4 and its tools")
 	records   = flag.Int("records", 3_000_000, "records of 100 bytes that each run of a Kafka tool reads")
+	length    = flag.Duration("length", 2*time.Second, "least duration of a measurement; a Kafka tool that ends sooner runs again")
+	warmMax   = flag.Duration("warm-max", 5*time.Minute, "limit on warming Kafka until its throughput is flat; 0 skips it")
 	backlog   = flag.Int("backlog", 100_000_000, "records in the large backlog; the small one has a hundredth")
 )
 
@@ -160,36 +163,55 @@ func (s samples) report(b *testing.B) {
 	for unit, values := range s {
 		slices.Sort(values)
 		b.ReportMetric(values[len(values)/2], unit)
-		b.Logf("%s: median %.1f, range %.1f to %.1f", unit, values[len(values)/2], values[0], values[len(values)-1])
+		b.Logf("%s: %.1f", unit, values)
 	}
 }
 
-// BenchmarkShareConsumer alternates Kafka's ShareConsumerPerformance between both brokers, after one run each to
-// warm up. Ringlog fsyncs acknowledgements and Kafka does not, as by default.
-func BenchmarkShareConsumer(b *testing.B) {
-	kafka := startKafka(b)
-	ringlog, _ := startRinglog(b)
-	measure := func(s *system, results samples) {
+// consumeQueue measures ShareConsumerPerformance, and returns its records per second.
+func (s *system) consumeQueue(b *testing.B, results samples) float64 {
+	var count, seconds, brokerSeconds, clientSeconds float64
+	for count == 0 || seconds < length.Seconds() {
 		command := s.tool(b, "ShareConsumerPerformance", s.newGroup(b))
 		before := s.cpuSeconds(b)
 		text := output(b, command)
 		fields := strings.Split(text[strings.LastIndex(text, "\n")+1:], ", ") // start, end, MB, MB/s, records/s, records, ms
-		if len(fields) != 7 {
+		if len(fields) != 7 || b.Failed() {
 			b.Fatal(text)
 		}
-		count := number(b, fields[5])
-		results.add(s.name+"-records/s", number(b, fields[4]))
-		results.add(s.name+"-broker-ns/record", (s.cpuSeconds(b)-before)*1e9/count)
-		results.add(s.name+"-client-ns/record", float64(command.ProcessState.UserTime()+command.ProcessState.SystemTime())/count)
+		count += number(b, fields[5])
+		seconds += number(b, fields[5]) / number(b, fields[4])
+		brokerSeconds += s.cpuSeconds(b) - before
+		clientSeconds += (command.ProcessState.UserTime() + command.ProcessState.SystemTime()).Seconds()
 	}
-	for _, s := range []*system{kafka, ringlog} {
+	results.add(s.name+"-records/s", count/seconds)
+	results.add(s.name+"-broker-ns/record", brokerSeconds*1e9/count)
+	results.add(s.name+"-client-ns/record", clientSeconds*1e9/count)
+	return count / seconds
+}
+
+// BenchmarkShareConsumer alternates Kafka's ShareConsumerPerformance between both brokers, after warming
+// them. Ringlog fsyncs acknowledgements and Kafka does not, as by default.
+func BenchmarkShareConsumer(b *testing.B) {
+	kafka := startKafka(b)
+	ringlog, _ := startRinglog(b)
+	systems := []*system{kafka, ringlog}
+	for _, s := range systems {
 		s.fill(b, *records, 150, 100) // 16 KiB, the Java producer's batch.size
-		measure(s, samples{})
 	}
+	var rates []float64
+	for began := time.Now(); !lab.Flat(rates) && time.Since(began) < *warmMax; {
+		rates = append(rates, kafka.consumeQueue(b, samples{}))
+	}
+	if *warmMax > 0 && !lab.Flat(rates) {
+		b.Logf("not measured: Kafka is omitted, because its throughput was not flat after %v of warming", *warmMax)
+		systems = []*system{ringlog}
+	}
+	ringlog.consumeQueue(b, samples{})
 	results := samples{}
 	for b.Loop() {
-		measure(kafka, results)
-		measure(ringlog, results)
+		for _, s := range systems {
+			s.consumeQueue(b, results)
+		}
 	}
 	results.report(b)
 }
@@ -202,28 +224,37 @@ func BenchmarkOffsetCommit(b *testing.B) {
 	admin := kadm.NewClient(s.client)
 	p99During := func(load func()) float64 {
 		ctx, cancel := context.WithCancel(b.Context())
-		go func() {
-			defer cancel()
-			load()
-		}()
+		defer cancel()
 		var micros []float64
-		for devcluster.Sleep(ctx, time.Millisecond) == nil || len(micros) == 0 {
-			offsets := kadm.Offsets{benchTopic: {0: {Topic: benchTopic, At: int64(len(micros)), LeaderEpoch: -1}}}
-			began := time.Now()
-			check(b, admin.CommitAllOffsets(b.Context(), "bystander", offsets))
-			micros = append(micros, float64(time.Since(began).Microseconds()))
-		}
+		done := make(chan error, 1)
+		go func() {
+			var err error
+			for err == nil && (devcluster.Sleep(ctx, time.Millisecond) == nil || len(micros) == 0) {
+				offsets := kadm.Offsets{benchTopic: {0: {Topic: benchTopic, At: int64(len(micros)), LeaderEpoch: -1}}}
+				began := time.Now()
+				err = admin.CommitAllOffsets(b.Context(), "bystander", offsets)
+				micros = append(micros, float64(time.Since(began).Microseconds()))
+			}
+			done <- err
+		}()
+		load()
+		cancel()
+		check(b, <-done)
 		slices.Sort(micros)
 		return micros[len(micros)*99/100]
 	}
 	p99During(func() {}) // creates the offsets topic
 	results := samples{}
 	for b.Loop() {
-		share, consumer := s.tool(b, "ShareConsumerPerformance", s.newGroup(b)), s.tool(b, "ConsumerPerformance", fmt.Sprint("plain-", time.Now().UnixNano()))
-		consumer.Args = append(consumer.Args, "--command-property", "group.protocol=consumer") // joins at once
-		results.add("idle-p99-µs", p99During(func() { <-time.After(2 * time.Second) }))
-		results.add("queue-load-p99-µs", p99During(func() { output(b, share) }))
-		results.add("consumer-load-p99-µs", p99During(func() { output(b, consumer) }))
+		results.add("idle-p99-µs", p99During(func() { <-time.After(*length) }))
+		results.add("queue-load-p99-µs", p99During(func() { s.consumeQueue(b, samples{}) }))
+		results.add("consumer-load-p99-µs", p99During(func() {
+			for began := time.Now(); time.Since(began) < *length; {
+				consumer := s.tool(b, "ConsumerPerformance", fmt.Sprint("plain-", time.Now().UnixNano()))
+				consumer.Args = append(consumer.Args, "--command-property", "group.protocol=consumer") // joins at once
+				output(b, consumer)
+			}
+		}))
 	}
 	results.report(b)
 }

@@ -24,7 +24,7 @@ import (
 
 var (
 	rounds  = flag.Int("rounds", 5, "interleaved rounds of each benchmark")
-	length  = flag.Duration("length", 3*time.Second, "duration of one latency measurement")
+	length  = flag.Duration("length", 3*time.Second, "duration of one measurement")
 	dataMiB = flag.Int("mib", 512, "data that a scan reads, and the largest segment; keep it above the 64 MiB cache")
 )
 
@@ -32,7 +32,9 @@ var (
 func benchSite(b *testing.B, segmentMiB int) *site {
 	store := startS3(b)
 	store.proxy, store.flags = store.config.Endpoint, []string{"--journal-bytes", "32MiB"}
-	return startSite(b, store, 1, append(tiered, fmt.Sprint("segment.bytes=", segmentMiB<<20))...)
+	s := startSite(b, store, 1, append(tiered, fmt.Sprint("segment.bytes=", segmentMiB<<20))...)
+	s.ctx = b.Context() // the rounds can outlast the timeout of a test
+	return s
 }
 
 // fill uploads about dataMiB.
@@ -95,19 +97,32 @@ func (s *site) scanNative(end int64) float64 {
 func BenchmarkRemoteScan(b *testing.B) {
 	s := benchSite(b, *dataMiB/4)
 	p := s.fill()
-	for name, consume := range map[string]func(int64) float64{
-		"franz-go":      func(end int64) float64 { return s.scan(end) },
-		"franz-go-8MiB": func(end int64) float64 { return s.scan(end, kgo.FetchMaxPartitionBytes(8<<20)) },
-		"native":        s.scanNative,
-	} {
-		var ratios, speeds []float64
-		for range *rounds {
-			download, scan := s.download(), consume(p.RemoteEnd)
-			ratios, speeds = append(ratios, download/scan), append(speeds, float64(p.RemoteBytes)/1e6/scan)
-		}
-		reportSpread(b, name+"-MB/s", speeds)
-		reportSpread(b, name+"/download", ratios)
+	scans := map[string]func() float64{
+		"franz-go":      func() float64 { return s.scan(p.RemoteEnd) },
+		"franz-go-8MiB": func() float64 { return s.scan(p.RemoteEnd, kgo.FetchMaxPartitionBytes(8<<20)) },
+		"native":        func() float64 { return s.scanNative(p.RemoteEnd) },
 	}
+	ratios, speeds := map[string][]float64{}, map[string][]float64{}
+	for range *rounds {
+		download := meanSeconds(s.download)
+		for name, pass := range scans {
+			scan := meanSeconds(pass)
+			ratios[name], speeds[name] = append(ratios[name], download/scan), append(speeds[name], float64(p.RemoteBytes)/1e6/scan)
+		}
+	}
+	for name := range scans {
+		reportSpread(b, name+"-MB/s", speeds[name])
+		reportSpread(b, name+"/download", ratios[name])
+	}
+}
+
+// meanSeconds repeats pass for the length of a measurement.
+func meanSeconds(pass func() float64) float64 {
+	total, count := pass(), 1.0
+	for ; total < length.Seconds(); count++ {
+		total += pass()
+	}
+	return total / count
 }
 
 const producePause = 500 * time.Microsecond

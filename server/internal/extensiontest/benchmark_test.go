@@ -78,6 +78,7 @@ var (
 // compare interleaves the contenders on one broker, each time with a new topic, and reports durable records a second.
 func compare(b *testing.B, l load, contenders ...contender) {
 	f := start(b, "memory=1GiB|ringlog.journal.bytes=128MiB")
+	f.ctx = b.Context() // the rounds can outlast the timeout of a test
 	admin, rates := kadm.NewClient(f.kafka()), make([][]float64, len(contenders))
 	for round := range *rounds {
 		for n := range contenders {
@@ -94,7 +95,7 @@ func compare(b *testing.B, l load, contenders ...contender) {
 		slices.Sort(rates[i])
 		median := rates[i][len(rates[i])/2]
 		b.ReportMetric(median, c.name+"-records/s")
-		b.Logf("%-10s median %.0f records/s, range %.0f to %.0f", c.name, median, rates[i][0], slices.Max(rates[i]))
+		b.Logf("%s-records/s: %.0f", c.name, rates[i])
 	}
 }
 
