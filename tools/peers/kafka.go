@@ -13,7 +13,7 @@ import (
 
 const (
 	kafkaVersion       = "4.4.0"
-	mirrorMakerVersion = "4.4.0"
+	mirrorMakerVersion = "4.1.0"
 	// kafkaJavaOptions are the defaults of Kafka's start scripts.
 	kafkaJavaOptions = "-server -Xms1g -Xmx1g -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35 -XX:+ExplicitGCInvokesConcurrent -XX:MaxInlineLevel=15"
 	// retentionCheck makes retention act within a run; Kafka's default is five minutes.

@@ -67,8 +67,8 @@ func TestPublishingASectionKeepsTheRest(t *testing.T) {
 	root, o := t.TempDir(), &options{profile: short}
 	screenshot := filepath.Join(root, plotDirectory, "console.png")
 	err := errors.Join(os.MkdirAll(filepath.Dir(screenshot), 0o755), os.WriteFile(screenshot, nil, 0o644),
-		o.writePage(root, "old1234", outcomes{{Row: "groups", Complete: true, Table: "old commits"}, {Row: "niclab", Complete: true, Table: "old links"}}),
-		o.updatePage(root, "new1234", outcomes{{Row: "groups", Complete: true, Table: "new commits"}}))
+		o.writePage(root, "old1234", outcomes{{Row: "transactions", Complete: true, Table: "old commits"}, {Row: "niclab", Complete: true, Table: "old links"}}),
+		o.updatePage(root, "new1234", outcomes{{Row: "transactions", Complete: true, Table: "new commits"}}))
 	if _, missing := os.Stat(screenshot); err != nil || missing != nil {
 		t.Fatal(err, missing)
 	}
