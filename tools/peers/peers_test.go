@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"ringlog/internal/base/warmup"
 	"ringlog/internal/bench/lab"
 )
 
@@ -50,7 +51,7 @@ BenchmarkB-2   	 100	 7 commits/s
 }
 
 func TestFlat(t *testing.T) {
-	if lab.Flat([]float64{5, 5, 5}) || lab.Flat([]float64{1, 2, 3, 2}) || !lab.Flat([]float64{1, 3, 2.8, 3.1}) {
+	if warmup.Flat([]float64{5, 5, 5}) || warmup.Flat([]float64{1, 2, 3, 2}) || !warmup.Flat([]float64{1, 3, 2.8, 3.1}) {
 		t.Error("warm-up ends at the wrong point")
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"ringlog/internal/base/warmup"
 	"ringlog/internal/bench/lab"
 )
 
@@ -44,7 +45,7 @@ func (e *experiment) warmUntilFlat(s system, c *cluster, step func() (float64, e
 			return fmt.Errorf("warm %s: %w", s.server, err)
 		}
 		rates = append(rates, rate)
-		if c.rising = !lab.Flat(rates); !c.rising && (!s.isKafka() || len(rates) >= jvmStepsMin) {
+		if c.rising = !warmup.Flat(rates); !c.rising && (!s.isKafka() || len(rates) >= jvmStepsMin) {
 			break
 		}
 	}

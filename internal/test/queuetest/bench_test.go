@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/bench/lab"
+	"ringlog/internal/base/warmup"
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/porttest"
 	"ringlog/internal/testkit/ringlogtest"
@@ -199,10 +199,10 @@ func BenchmarkShareConsumer(b *testing.B) {
 		s.fill(b, *records, 150, 100) // 16 KiB, the Java producer's batch.size
 	}
 	var rates []float64
-	for began := time.Now(); !lab.Flat(rates) && time.Since(began) < *warmMax; {
+	for began := time.Now(); !warmup.Flat(rates) && time.Since(began) < *warmMax; {
 		rates = append(rates, kafka.consumeQueue(b, samples{}))
 	}
-	if *warmMax > 0 && !lab.Flat(rates) {
+	if *warmMax > 0 && !warmup.Flat(rates) {
 		b.Logf("not measured: Kafka is omitted, because its throughput was not flat after %v of warming", *warmMax)
 		systems = []*system{ringlog}
 	}

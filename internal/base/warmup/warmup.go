@@ -1,4 +1,5 @@
-package lab
+// Package warmup decides when a benchmark has warmed a server enough.
+package warmup
 
 import "slices"
 
