@@ -90,7 +90,8 @@ func TestBrokersReplicateWhateverTheirShards(t *testing.T) {
 						c.Errorf("broker %d: %+v", i+1, m)
 					}
 				}
-				if w, links := test.workers, c.nodes[2].ReplicationLinks(); links < w[1] || links >= w[0]+w[1] {
+				// Each worker may also keep the link that it opened before it knew the leader's number of workers.
+				if w, links := test.workers, c.nodes[2].ReplicationLinks(); links < w[1] || links >= w[0]+2*w[1] || w[0] == w[1] && links != w[1] {
 					c.Errorf("broker 2 has %d links", links)
 				}
 				began := time.Now()

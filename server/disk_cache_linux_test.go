@@ -1,10 +1,10 @@
 package server
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"testing"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -18,11 +18,17 @@ func isCached(t *testing.T, path string) bool {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	_, err = unix.Preadv2(int(file.Fd()), [][]byte{make([]byte, 1)}, 0, unix.RWF_NOWAIT)
-	if err != nil && !errors.Is(err, unix.EAGAIN) {
+	// A read with RWF_NOWAIT would start read-ahead, which can complete before the call returns.
+	page, err := unix.Mmap(int(file.Fd()), 0, 1, unix.PROT_READ, unix.MAP_SHARED)
+	if err != nil {
 		t.Fatal(err)
 	}
-	return err == nil
+	defer unix.Munmap(page)
+	var state byte
+	if _, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&page[0])), 1, uintptr(unsafe.Pointer(&state))); errno != 0 {
+		t.Fatal(errno)
+	}
+	return state&1 != 0
 }
 
 const needsPageCache = "needs a temporary directory on ext4 or XFS, which evict cached pages on request"
