@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"math"
 	"os"
 	"syscall"
 	"time"
@@ -19,7 +20,6 @@ const (
 	producers     = 6
 	windowBytes   = 24 << 20
 	windowSeconds = 0.05
-	searchSteps   = 6
 )
 
 // experiment is a running cluster on its network.
@@ -156,19 +156,25 @@ func (e experiment) search(ctx context.Context, l load) (lab.Result, []tcpStats,
 }
 
 // saturate searches for the highest rate at which consumers keep up; it never sees the prediction. Unthrottled
-// producers outrun the consumers and push them out of the cache, so it then offers a little more than they achieved.
+// producers outrun the consumers and push them out of the cache, where they may get a tenth of that rate. The search
+// therefore first offers a little more than they achieved, and then bisects up to the producers' rate.
 func saturate(run func(rate float64) (lab.Result, error)) (lab.Result, error) {
+	const firstStep, precision, keepsUp = 1.15, 1.05, 0.97
 	best, err := run(0)
-	ceiling := best.Produce.RecordsPerSecond
-	for step := 0; err == nil && step < searchSteps && ceiling > 1.05*sustained(best); step++ {
-		offered := max(1, min(ceiling, 1.15*sustained(best)))
+	low, high := max(1, sustained(best)), best.Produce.RecordsPerSecond
+	for offered := min(high, firstStep*low); err == nil && high > precision*low; offered = math.Sqrt(low * high) {
 		var next lab.Result
 		next, err = run(offered)
 		if sustained(next) > sustained(best) {
 			best = next
 		}
-		if sustained(next) < 0.97*offered {
-			break
+		switch {
+		case sustained(next) >= keepsUp*offered:
+			low = offered
+		case sustained(next) >= keepsUp*low && offered <= firstStep*low:
+			return best, err // a plateau: more load neither helps nor hurts
+		default:
+			low, high = max(low, sustained(next)), offered
 		}
 	}
 	return best, err

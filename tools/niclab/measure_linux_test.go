@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"testing"
 
 	"ringlog/internal/bench/lab"
@@ -17,6 +18,21 @@ func TestSaturateFindsTheConsumersRate(t *testing.T) {
 	})
 	if err != nil || sustained(best) != 75 {
 		t.Errorf("sustained %g records/s, want 75: %v", sustained(best), err)
+	}
+}
+
+func TestSaturateRecoversFromConsumersThatLeftTheCache(t *testing.T) {
+	for _, limit := range []float64{44, 100, 390, 540} {
+		best, err := saturate(func(rate float64) (run lab.Result, _ error) {
+			run.Workload.Groups, run.Produce.RecordsPerSecond, run.Consume.RecordsPerSecond = 1, cmp.Or(rate, 550), rate
+			if rate == 0 || rate > limit {
+				run.Consume.RecordsPerSecond = 42
+			}
+			return run, nil
+		})
+		if err != nil || sustained(best) < 0.95*limit {
+			t.Errorf("sustained %g records/s, want %g: %v", sustained(best), limit, err)
+		}
 	}
 }
 
