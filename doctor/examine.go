@@ -13,7 +13,7 @@ func Examine(f *Facts) []Finding {
 		examinePlatform, examineRing, examineSysctl, examineMemlock, examineFiles,
 		examineConfig, examineSettings, examineDirectory, examineDisks, examineStorage,
 		examineMemory, examineHugePages, examineOvercommit, examineProcessor, examinePlacement, examineClock, examineClockSource,
-		examineListener, examineAdvertised, examinePeerCertificate, examineBroker, examineMembers, examineControllers, examineHealth, examinePartitions,
+		examineCongestion, examineListener, examineAdvertised, examinePeerCertificate, examineBroker, examineMembers, examineControllers, examineHealth, examinePartitions,
 	} {
 		rule(f, &l)
 	}

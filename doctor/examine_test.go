@@ -349,3 +349,13 @@ func TestAReportCanBeReadBack(t *testing.T) {
 		t.Error("\"fine\" is a level")
 	}
 }
+
+func TestCongestionControlIsReported(t *testing.T) {
+	for settings, timers := range map[[2]string]bool{{"bbr", "pfifo_fast"}: true, {"bbr", "fq"}: false, {"bbr", ""}: false, {"cubic", "fq_codel"}: false} {
+		var l list
+		examineCongestion(&Facts{Network: Network{Congestion: settings[0], Qdisc: settings[1]}}, &l)
+		if len(l) != 1 || !strings.Contains(l[0].Seen, settings[0]) || strings.Contains(l[0].Seen, "timer") != timers {
+			t.Errorf("%v: %+v", settings, l)
+		}
+	}
+}

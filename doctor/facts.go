@@ -186,6 +186,9 @@ type Network struct {
 	// AdvertisedHosts are the addresses that the advertised name has here.
 	AdvertisedHosts []string `json:"advertised_hosts,omitempty"`
 	AdvertisedError string   `json:"advertised_error,omitempty"`
+	// Congestion is the default TCP congestion control, and Qdisc the default queueing discipline.
+	Congestion string `json:"tcp_congestion_control,omitempty"`
+	Qdisc      string `json:"default_qdisc,omitempty"`
 }
 
 // Broker is what a running broker says of itself; Asked empty means that none was looked for.

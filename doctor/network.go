@@ -22,6 +22,17 @@ func isLoopback(host string) bool {
 	return err == nil && ip.IsLoopback()
 }
 
+// examineCongestion never warns, because the algorithms reach the same throughput in the NIC lab.
+func examineCongestion(f *Facts, l *list) {
+	switch n := &f.Network; {
+	case n.Congestion == "":
+	case strings.HasPrefix(n.Congestion, "bbr") && n.Qdisc != "" && n.Qdisc != "fq":
+		l.ok("tcp", "%s with the default qdisc %s: without fq it paces with a timer for each socket, so measure CPU costs for ringlog plan under the same settings", n.Congestion, n.Qdisc)
+	default:
+		l.ok("tcp", "congestion control %s", n.Congestion)
+	}
+}
+
 func examineListener(f *Facts, l *list) {
 	const check = "listener"
 	switch n, at := &f.Network, f.Config.Listen; {

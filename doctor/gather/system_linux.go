@@ -22,6 +22,7 @@ func gatherSystem(f *doctor.Facts) {
 	f.Ring.Seccomp = seccompMode(readText("/proc/self/status"))
 	f.Processor.Quota = groupProcessors(procfs.ControlGroups(readText("/proc/self/cgroup")))
 	f.Clock.Source = readText("/sys/devices/system/clocksource/clocksource0/current_clocksource")
+	f.Network.Congestion, f.Network.Qdisc = readText("/proc/sys/net/ipv4/tcp_congestion_control"), readText("/proc/sys/net/core/default_qdisc")
 	var clock unix.Timex // modes 0: only asks
 	if _, err := unix.Adjtimex(&clock); err == nil {
 		f.Clock.Synchronised = doctor.AnswerOf(clock.Status&unix.STA_UNSYNC == 0)

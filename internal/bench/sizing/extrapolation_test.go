@@ -32,3 +32,12 @@ func TestPlanSaysWhenItExtrapolates(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanWarnsIfLaggingGroupsExceedTheDisks(t *testing.T) {
+	for disk, want := range map[string]bool{"600MB/s": true, "2GB/s": false} {
+		p := planOf(t, "rate=350k record_bytes=1000 peak=1 replicas=1 broker_count=1 groups=3 disks=1 disk_throughput="+disk)
+		if got := strings.Join(p.Warnings, "\n"); strings.Contains(got, "may not catch up") != want {
+			t.Errorf("%s:\n%s", disk, got)
+		}
+	}
+}

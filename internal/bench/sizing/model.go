@@ -87,6 +87,7 @@ var model = []definition{
 	{zones, "zone_replication", "Replication", ByteRate, "produce_in * (replicas - max(1, replicas / zones))"},
 	{zones, "zone_consume", "Consumers", ByteRate, "consume_out * (1 - when(follower_reads, min(replicas, zones), 1) / zones)"},
 	{cache, "cache_window", "Cache window: lag served from memory", Seconds, "memory * cache_share / broker_in"},
+	{cache, "cold_disk_use", "Disk throughput use if each group lags beyond it", Fraction, "(disk_writes + consume_out) / brokers / (disks * disk_throughput)"},
 
 	{partitioning, "consumer_rate", "Capacity of a consumer", PerSecond, "1000 / ms_per_record"},
 	{partitioning, "partition_cap", "Link limit of a partition, one group", PerSecond, "link / log_record / when(full_duplex, replicas, replicas + 1)"},

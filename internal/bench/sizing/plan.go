@@ -161,6 +161,8 @@ func warnings(v map[string]float64) []string {
 		{v["busy_cores"] == 0, "CPU is not a limit in this plan: give --measured."},
 		{v["busy_cores"] > 0 && v["disk_spread"] == 0 && v["cpu_spread"] == 0, "This plan has no range: give --measured at least three runs."},
 		{v["partition_count"] < v["partitions_min"], "There are fewer partitions than the consumers or brokers need."},
+		{v["groups"] > 0 && v["cold_disk_use"] > 1, "The disks cannot serve all groups at this rate, so groups that lag beyond the cache window may not catch up. " +
+			"Limit bursts with producer quotas: a full outbound link does not reliably slow producers, under BBR or Reno."},
 		{v["broker_stored"] > 50e12, "Over 50 TB per broker is slow to refill; see the tiered variant."},
 		{v["broker_rate"] > 1e6, "Over 1,000,000 records/s per broker: confirm with a measurement."},
 		{v["shards"] > ceil(v["cores"]/4), fmt.Sprintf("The default of one shard per four cores is too few for this rate: set shards=%g.", v["shards"])},
