@@ -17,8 +17,9 @@ type Buffer struct {
 	// pool, and in the high half how often the header was handed out: a Weak names one such time.
 	state atomic.Uint64
 
-	next *Buffer // link in the pool's list of idle headers or in a cache, under its lock
-	home *cache  // where the block goes when it is released, or nil
+	next  *Buffer // link in the pool's list of idle headers or in a cache, under its lock
+	home  *cache  // where the block goes when it is released, or nil
+	local *Local  // the same, for a block of a Local
 }
 
 // generationShift is where in Buffer.state the count of its lives stands.

@@ -67,9 +67,22 @@ func (p *Pool) putCached(b *Buffer) bool {
 	if !p.caches.open.Load() || c.blocks[b.order] >= min(cachedBlocksMax, cachedBytesMax/len(b.memory)) {
 		return false
 	}
+	c.push(b)
+	return true
+}
+
+func (c *cache) push(b *Buffer) {
 	c.newest[b.order], b.next = b, c.newest[b.order]
 	c.blocks[b.order]++
-	return true
+}
+
+// drainLocked returns the blocks of a locked cache to the allocator.
+func (p *Pool) drainLocked(c *cache) {
+	for order := range orderHuge {
+		for b := c.pop(order); b != nil; b = c.pop(order) {
+			p.freeLocked(b)
+		}
+	}
 }
 
 // quarantineHeader moves a released block to another header, so that a checked pool still detects uses of the old one.
@@ -77,25 +90,21 @@ func (p *Pool) quarantineHeader(old *Buffer) *Buffer {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	b := p.mu.headers.pop(p)
-	b.memory, b.page, b.order, b.home = old.memory, old.page, old.order, old.home
+	b.memory, b.page, b.order, b.home, b.local = old.memory, old.page, old.order, old.home, old.local
 	old.memory = nil
 	p.mu.headers.push(old)
 	return b
 }
 
-// closeCachesLocked returns all cached blocks to the allocator, and reports whether the caches were open.
+// closeCachesLocked returns all cached blocks to the allocator, and reports whether there may have been any.
 func (p *Pool) closeCachesLocked() bool {
-	if p.caches == nil || !p.caches.open.Load() {
-		return false
+	if drained := p.closeLocalsLocked(); p.caches == nil || !p.caches.open.Load() {
+		return drained
 	}
 	p.caches.open.Store(false)
 	for c := range p.caches.stripes.All {
 		c.Lock()
-		for order := range orderHuge {
-			for b := c.pop(order); b != nil; b = c.pop(order) {
-				p.freeLocked(b)
-			}
-		}
+		p.drainLocked(c)
 		c.Unlock()
 	}
 	return true

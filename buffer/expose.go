@@ -71,10 +71,7 @@ func (p *Pool) noteEmptiedLocked(b *Buffer) {
 		p.mu.emptied.add(b.page>>orderHuge + i)
 	}
 	if p.mu.emptied.next(p.mu.emptied.first()+1) >= 0 {
-		select {
-		case p.mu.warmth.wanted <- struct{}{}:
-		default:
-		}
+		p.mu.warmth.wake()
 	}
 }
 
@@ -83,6 +80,7 @@ func (p *Pool) takeEmptiedLocked() (page int, found bool) {
 	chunk := p.mu.emptied.first()
 	for order := orderHuge; chunk >= 0 && order <= p.orderLimit; order++ {
 		if block := chunk << orderHuge >> order; p.mu.buddy.free[order].next(block) == block {
+			p.mu.emptied.remove(chunk) // another worker takes the next one
 			return chunk << orderHuge, p.mu.buddy.split(block<<order, order, chunk<<orderHuge, orderHuge)
 		}
 	}

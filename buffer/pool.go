@@ -36,6 +36,8 @@ type Pool struct {
 	quarantine int     // released headers held back from reuse
 
 	caches *caches // nil without EnableCaches
+	// localsOpen lets each Local keep blocks. It changes under mu, and is false while anybody waits or was rejected.
+	localsOpen atomic.Bool
 
 	inUseBytes atomic.Int64 // includes cached blocks
 	oversized  oversized
@@ -44,14 +46,16 @@ type Pool struct {
 	cannotReplace atomic.Bool // replacing an exposed page has failed
 
 	// trimming is held while Trim works on blocks that InUseBytes does not
-	// count, so that Close cannot unmap them. Taken before mu.
-	trimming sync.Mutex
+	// count, so that Close cannot unmap them. Warmers share it. Taken before mu.
+	trimming sync.RWMutex
 
 	mu struct {
 		sync.Mutex
 		buddy   *buddy
 		touched bitset // 2 MiB chunks of the arena handed out, or warmed, since they were last discarded
 		warmth  warmth
+		warming int // huge pages that are being touched
+		locals  []*Local
 		// touchedCount is the number of chunks in touched.
 		touchedCount int
 		// emptied are free chunks in touched whose page was replaced, and so is missing until refill.
@@ -251,7 +255,7 @@ func (p *Pool) takeLocked(order int) *Buffer {
 	if p.mu.closed {
 		return nil
 	}
-	if !p.spares(order, p.LimitBytes()/2, p.inUseBytes.Load()) {
+	if p.caches != nil && !p.spares(order, p.LimitBytes()/2, p.inUseBytes.Load()) {
 		p.closeCachesLocked()
 	}
 	page, ok := p.mu.buddy.take(order)
@@ -271,7 +275,7 @@ func (p *Pool) bufferAtLocked(page, order int) *Buffer {
 	}
 	b := p.mu.headers.pop(p)
 	size := pageBytes << order
-	b.page, b.order, b.home = page, order, nil
+	b.page, b.order, b.home, b.local = page, order, nil, nil
 	if p.caches != nil && order < orderHuge {
 		b.home = p.caches.stripes.Local()
 	}
@@ -319,15 +323,18 @@ func (p *Pool) free(b *Buffer, emptied bool) {
 	if p.poison != nil {
 		p.poison.freed(b.memory, b.page)
 	}
-	if b.home != nil {
+	if b.home != nil || b.local != nil {
 		if p.quarantine > 0 {
 			b = p.quarantineHeader(b)
 		}
-		if p.putCached(b) {
+		if b.local != nil && b.local.put(b) || b.local == nil && p.putCached(b) {
 			return
 		}
 	}
 	p.mu.Lock()
+	if b.local != nil {
+		b.local.drainLocked()
+	}
 	if emptied && p.poison == nil { // poisoning has filled the new pages
 		p.noteEmptiedLocked(b)
 	}

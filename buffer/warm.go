@@ -34,30 +34,47 @@ type warmth struct {
 
 // KeepWarm touches free memory of the pool ahead of its use until stop is closed:
 // aheadBytes at once, and more as the pool fills (see leadLocked). Trim
-// leaves that much. A pool is kept warm by at most one goroutine, this one.
+// leaves that much. A pool has at most one call of KeepWarm or KeepWarmParallel at a time.
 func (p *Pool) KeepWarm(stop <-chan struct{}, aheadBytes int64) {
-	wanted := make(chan struct{}, 1)
-	wanted <- struct{}{}
-	exposed := make(chan *Buffer, aheadBytes/hugePageBytes)
-	var replacing sync.WaitGroup
-	replacing.Go(func() { p.replaceQueued(exposed) })
+	p.KeepWarmParallel(stop, aheadBytes, 1)
+}
+
+// KeepWarmParallel is KeepWarm for a pool that several cores fill: up to workers goroutines touch memory at once.
+func (p *Pool) KeepWarmParallel(stop <-chan struct{}, aheadBytes int64, workers int) {
+	w := warmth{aheadBytes: aheadBytes, wanted: make(chan struct{}, 1), exposed: make(chan *Buffer, aheadBytes/hugePageBytes)}
+	w.wake()
 	p.mu.Lock()
-	p.mu.warmth = warmth{aheadBytes: aheadBytes, wanted: wanted, exposed: exposed}
+	p.mu.warmth = w
 	p.mu.Unlock()
-	defer func() {
-		p.mu.Lock()
-		p.mu.warmth = warmth{}
-		p.mu.Unlock()
-		close(exposed)
-		replacing.Wait()
-	}()
+	var warming, replacing sync.WaitGroup
+	for range max(workers, 1) {
+		warming.Go(func() { p.warmWhenWanted(stop, w) })
+		replacing.Go(func() { p.replaceQueued(w.exposed) })
+	}
+	warming.Wait()
+	p.mu.Lock()
+	p.mu.warmth = warmth{}
+	p.mu.Unlock()
+	close(w.exposed)
+	replacing.Wait()
+}
+
+// wake starts an idle worker, if there is one.
+func (w warmth) wake() {
+	select {
+	case w.wanted <- struct{}{}:
+	default:
+	}
+}
+
+func (p *Pool) warmWhenWanted(stop <-chan struct{}, w warmth) {
 	pause := time.NewTimer(0)
 	defer pause.Stop()
 	for {
 		select {
 		case <-stop:
 			return
-		case <-wanted:
+		case <-w.wanted:
 		}
 		for short, urgent := p.shortOfWarm(); short || p.hasEmptied(); short, urgent = p.shortOfWarm() {
 			began := time.Now()
@@ -65,6 +82,7 @@ func (p *Pool) KeepWarm(stop <-chan struct{}, aheadBytes int64) {
 				break
 			}
 			if urgent {
+				w.wake()
 				select {
 				case <-stop:
 					return
@@ -91,17 +109,20 @@ func (p *Pool) TryGetWarm(sizeBytes int) *Buffer {
 		return nil
 	}
 	p.mu.Lock()
-	var b *Buffer
-	switch {
-	case p.mu.waiters.head != nil || p.mu.closed:
-	case p.mu.warmth.aheadBytes == 0:
-		b = p.takeLocked(order)
-	default:
-		b = p.takeWarmLocked(order)
-	}
-	// A failure is not noted as a refusal: the caller falls back to TryGet, which notes it.
+	b := p.tryTakeWarmLocked(order)
 	p.mu.Unlock()
 	return p.handOut(b)
+}
+
+// tryTakeWarmLocked does not note a failure as a rejection: the caller falls back to TryGet, which notes it.
+func (p *Pool) tryTakeWarmLocked(order int) *Buffer {
+	switch {
+	case p.mu.waiters.head != nil || p.mu.closed:
+		return nil
+	case p.mu.warmth.aheadBytes == 0:
+		return p.takeLocked(order)
+	}
+	return p.takeWarmLocked(order)
 }
 
 // takeWarmLocked takes a touched block, even if an untouched one fits better. Emptied pages come last.
@@ -112,10 +133,7 @@ func (p *Pool) takeWarmLocked(order int) *Buffer {
 		}
 	}
 	if p.mu.touchedCount < len(p.hugePages) {
-		select {
-		case p.mu.warmth.wanted <- struct{}{}:
-		default:
-		}
+		p.mu.warmth.wake()
 	}
 	for _, emptied := range [...]bool{false, true} {
 		for page, have := range p.warmBlocksLocked(max(order, orderHuge), emptied) {
@@ -170,7 +188,7 @@ func (p *Pool) leadLocked() int {
 func (p *Pool) shortOfWarm() (short, urgent bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	ready, lead := 0, p.leadLocked()
+	ready, lead := p.mu.warming, p.leadLocked()
 	for range p.warmBlocksLocked(orderHuge, false) {
 		if ready++; ready >= lead {
 			break
@@ -186,14 +204,20 @@ func (p *Pool) warmFreeLocked() int64 {
 
 // warm touches the lowest free piece that never was, and returns false when there is none.
 func (p *Pool) warm() bool {
-	p.trimming.Lock()
-	defer p.trimming.Unlock()
-	page, found := p.takeToWarm()
+	p.trimming.RLock()
+	defer p.trimming.RUnlock()
+	p.mu.Lock()
+	page, found := p.takeToWarmLocked()
+	if found {
+		p.mu.warming++
+	}
+	p.mu.Unlock()
 	if !found {
 		return false
 	}
 	p.arena.touch(p.arena.bytes[page<<pageShift:][:warmPieceBytes])
 	p.mu.Lock()
+	p.mu.warming--
 	p.touchLocked(page >> orderHuge)
 	p.mu.buddy.give(page, orderHuge)
 	notify := p.serveLocked()
@@ -202,11 +226,9 @@ func (p *Pool) warm() bool {
 	return true
 }
 
-// takeToWarm takes the lowest free block of a huge page that was not touched. It is
+// takeToWarmLocked takes the lowest free block of a huge page that was not touched. It is
 // held, unseen by InUseBytes, while its memory is touched without the lock.
-func (p *Pool) takeToWarm() (page int, found bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (p *Pool) takeToWarmLocked() (page int, found bool) {
 	if p.mu.closed || p.orderLimit < orderHuge {
 		return 0, false
 	}

@@ -12,7 +12,7 @@ func TestWarmMemoryIsFoundWhileTheWarmerWorks(t *testing.T) {
 	p := newPool(t.Name(), 8*hugePageBytes, false)
 	kept(p, 2*hugePageBytes)
 	warmToLead(p)
-	p.takeToWarm()
+	p.takeToWarmLocked()
 	if p.TryGetWarm(hugePageBytes) == nil || p.TryGetWarm(pageBytes) == nil || p.mu.touchedCount != 2 {
 		t.Error("touched memory was not handed out")
 	}

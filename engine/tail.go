@@ -206,7 +206,8 @@ func (t *logTail) drop(l *Log) {
 type tailCache struct {
 	shard    *shard
 	pool     *buffer.Pool
-	oldest   *chunk // of the clean ones
+	local    *buffer.Local // see allocator
+	oldest   *chunk        // of the clean ones
 	newest   *chunk
 	idle     *chunk // headers for reuse, linked by next
 	released bool   // there may be memory again
@@ -226,6 +227,25 @@ func (t *tailCache) init(s *shard) {
 	t.shard, t.pool = s, s.options.Tail
 	if s.engine.several() {
 		t.dirtyMax = t.pool.LimitBytes() / 2 / s.tailSharers()
+	}
+}
+
+// allocator returns the shard's access to the pool. Shards that share a pool each keep some free blocks, to avoid its lock.
+func (t *tailCache) allocator() *buffer.Local {
+	const share, bytesMax = 16, 8 << 20
+	if t.local == nil {
+		var bytes int64
+		if users := t.shard.engine.tailUsers(t.pool); users > 1 {
+			bytes = min(t.pool.LimitBytes()/users/share, bytesMax)
+		}
+		t.local = t.pool.NewLocal(int(bytes))
+	}
+	return t.local
+}
+
+func (t *tailCache) closeAllocator() {
+	if t.local != nil {
+		t.local.Close()
 	}
 }
 
@@ -262,7 +282,7 @@ func (t *tailCache) get(want, need int64) *buffer.Buffer {
 // held by readers.
 func (t *tailCache) getWarm(want int64) *buffer.Buffer {
 	for given := int64(0); ; {
-		if b := t.pool.TryGetWarm(int(want)); b != nil {
+		if b := t.allocator().TryGetWarm(int(want)); b != nil {
 			return b
 		}
 		if given == 0 && t.pool.InUseBytes() > t.pool.LimitBytes()/4*3 {
@@ -417,6 +437,7 @@ func (t *tailCache) end() {
 	for _, l := range t.shard.logs {
 		l.tail.drop(l)
 	}
+	t.closeAllocator()
 	t.shard.balanceCaches() // other shards must not wait for this one
 }
 

@@ -260,6 +260,7 @@ func (s *shard) dropRun(cause error) {
 			s.timers.clear(t)
 		}
 	}
+	s.tail.closeAllocator()
 	hasty := s.reads.hasty
 	s.beginRun()
 	s.reads.hasty = hasty

@@ -32,7 +32,7 @@ func (s *Server) keepWarm(tail *buffer.Pool) {
 	if s.config.PrefaultTail {
 		ahead = tail.LimitBytes()
 	}
-	tail.KeepWarm(s.stopping, ahead)
+	tail.KeepWarmParallel(s.stopping, ahead, s.config.Shards/len(s.pools.tails))
 }
 
 // coldBytesMin is what one consumer behind the tail needs: the share of a read, and as much read ahead.

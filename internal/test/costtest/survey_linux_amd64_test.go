@@ -15,6 +15,9 @@ import (
 
 var surveyRequests = flag.Int("requests", 256, "requests for each lane and load of TestCensus")
 
+// surveyMemoryBytes gives each shard 128 MiB of tail, half of what it gets by default.
+const surveyMemoryBytes = lanes * 256 << 20
+
 // sharedLocksMax is the bound for each 16 KiB that is produced, replicated and fetched.
 const sharedLocksMax = 0.1
 
@@ -25,7 +28,8 @@ func TestCensus(t *testing.T) {
 	for _, name := range []string{"kafka", "secure", "native"} {
 		secure := name == "secure"
 		t.Run(name, func(t *testing.T) {
-			r := startRig(t, p, lanes, devcluster.Options{Secure: secure, MemoryBytes: nodes << 30, Settings: []string{"ringlog.journal.bytes=8MiB"}})
+			r := startRig(t, p, lanes, devcluster.Options{Secure: secure, MemoryBytes: nodes * surveyMemoryBytes, Settings: []string{"ringlog.journal.bytes=8MiB"}})
+			r.fillTails()
 			r.each((*tracer).countSynchronization)
 			loads := []surveyed{{"16 KiB", 1, roundTrip(16<<10, record.CodecNone)}}
 			if !secure {
@@ -58,8 +62,17 @@ type surveyed struct {
 	request func(*lane)
 }
 
-// tailPool matches the locks for chunks of the tail cache, which are small for the slow partitions of this load.
-// It matches the frame pool too, which TestBudgets covers.
+// fillTails brings the brokers to their steady state, in which each new chunk of the tail evicts an old one.
+func (r *rig) fillTails() {
+	const batchBytes = 256 << 10
+	for range surveyMemoryBytes / 2 / batchBytes / lanes {
+		for _, l := range r.lanes {
+			producing(batchBytes, record.CodecNone)(l)
+		}
+	}
+}
+
+// tailPool matches the pools, which a large batch visits more often than every second request.
 var tailPool = []string{"buffer."}
 
 // idleSites returns the sites that run without any request.
@@ -82,8 +95,8 @@ func (r *rig) expectFewSharedLocks(l surveyed, idle map[string]bool) {
 			c[i].shared = 0
 		}
 	}
-	shared := c.without(tailPool...).sum(kindLock, "").shared
-	r.t.Logf("%s, average: %.3f process-wide locks outside the pools; %v", l.name, shared, c)
+	shared := c.sum(kindLock, "").shared
+	r.t.Logf("%s, average: %.3f process-wide locks; %v", l.name, shared, c)
 	if err := within("process-wide locks", shared, sharedLocksMax*float64(l.scale)); err != nil {
 		r.t.Errorf("%s: %v", l.name, err)
 	}
