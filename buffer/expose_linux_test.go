@@ -9,6 +9,9 @@ import (
 )
 
 func TestReplacedPagesAreRefilledInTheBackground(t *testing.T) {
+	if !arenaDiscards {
+		t.Skip("this build does not replace pages")
+	}
 	p := NewPool(t.Name(), 8*hugePageBytes)
 	p.poison = nil
 	stop, stopped := make(chan struct{}), make(chan struct{})
