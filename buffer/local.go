@@ -2,8 +2,11 @@ package buffer
 
 import "slices"
 
-// localRefillMax bounds the blocks that a Local takes under one lock.
-const localRefillMax = 256
+// Under one lock, a Local takes at most localRefillMax blocks, and its limit divided by localRefillShare.
+const (
+	localRefillMax   = 256
+	localRefillShare = 4
+)
 
 // Local takes blocks of up to 1 MiB from a pool, and returns them, many at a time, so that its owner rarely needs the
 // pool's lock. Unlike the caches of EnableCaches it works in a nearly full pool, and its blocks count in InUseBytes.
@@ -54,6 +57,9 @@ func (l *Local) TryGetWarm(sizeBytes int) *Buffer {
 	if b = p.tryTakeWarmLocked(order); b == nil && l.drainLocked() {
 		b = p.tryTakeWarmLocked(order)
 	}
+	if b == nil && p.drainSurplusLocked() {
+		b = p.tryTakeWarmLocked(order)
+	}
 	if b != nil && order < orderHuge && l.limitBytes > 0 {
 		b.local = l
 		l.refillLocked(order)
@@ -69,7 +75,7 @@ func (l *Local) refillLocked(order int) {
 	}
 	p.localsOpen.Store(true)
 	size, count := pageBytes<<order, l.refill[order]
-	l.refill[order] = min(2*count+1, localRefillMax, l.limitBytes/4/size)
+	l.refill[order] = min(2*count+1, localRefillMax, l.limitBytes/localRefillShare/size)
 	l.free.Lock()
 	full := l.bytes+count*size > l.limitBytes
 	l.free.Unlock()
@@ -122,6 +128,18 @@ func (l *Local) drainLocked() bool {
 	had := l.bytes > 0
 	l.bytes = 0
 	return had
+}
+
+// drainSurplusLocked drains each Local that has more than a refill, and reports whether there was one. Otherwise a busy
+// cache would evict recent data while idle ones keep the blocks that they evicted for it.
+func (p *Pool) drainSurplusLocked() (drained bool) {
+	for _, l := range p.mu.locals {
+		l.free.Lock()
+		surplus := l.bytes > l.limitBytes/localRefillShare
+		l.free.Unlock()
+		drained = surplus && l.drainLocked() || drained
+	}
+	return drained
 }
 
 // closeLocalsLocked drains every Local, and reports whether any had blocks. Releases then go to the pool, which serves
