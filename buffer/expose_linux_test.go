@@ -10,7 +10,7 @@ import (
 
 func TestReplacedPagesAreRefilledInTheBackground(t *testing.T) {
 	if !arenaDiscards {
-		t.Skip("this build does not replace pages")
+		t.Skip(needsZeroCopy)
 	}
 	p := NewPool(t.Name(), 8*hugePageBytes)
 	p.poison = nil

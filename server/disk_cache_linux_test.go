@@ -4,7 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -19,17 +18,14 @@ func isCached(t *testing.T, path string) bool {
 	}
 	defer file.Close()
 	// A read with RWF_NOWAIT would start read-ahead, which can complete before the call returns.
-	page, err := unix.Mmap(int(file.Fd()), 0, 1, unix.PROT_READ, unix.MAP_SHARED)
-	if err != nil {
-		t.Fatal(err)
+	var pages unix.Cachestat_t
+	if unix.Cachestat(uint(file.Fd()), &unix.CachestatRange{Len: 1}, &pages, 0) != nil {
+		t.Skip(needsCachestat)
 	}
-	defer unix.Munmap(page)
-	var state byte
-	if _, _, errno := unix.Syscall(unix.SYS_MINCORE, uintptr(unsafe.Pointer(&page[0])), 1, uintptr(unsafe.Pointer(&state))); errno != 0 {
-		t.Fatal(errno)
-	}
-	return state&1 != 0
+	return pages.Cache > 0
 }
+
+const needsCachestat = "inspecting the page cache needs cachestat (Linux 6.5)"
 
 const needsPageCache = "needs a temporary directory on ext4 or XFS, which evict cached pages on request"
 
