@@ -1,7 +1,6 @@
 package server
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -18,12 +17,15 @@ func isCached(t *testing.T, path string) bool {
 		t.Fatal(err)
 	}
 	defer file.Close()
-	_, err = unix.Preadv2(int(file.Fd()), [][]byte{make([]byte, 1)}, 0, unix.RWF_NOWAIT)
-	if err != nil && !errors.Is(err, unix.EAGAIN) {
-		t.Fatal(err)
+	// A read with RWF_NOWAIT would start read-ahead, which can complete before the call returns.
+	var pages unix.Cachestat_t
+	if unix.Cachestat(uint(file.Fd()), &unix.CachestatRange{Len: 1}, &pages, 0) != nil {
+		t.Skip(needsCachestat)
 	}
-	return err == nil
+	return pages.Cache > 0
 }
+
+const needsCachestat = "inspecting the page cache needs cachestat (Linux 6.5)"
 
 const needsPageCache = "needs a temporary directory on ext4 or XFS, which evict cached pages on request"
 
