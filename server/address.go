@@ -1,11 +1,13 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"strconv"
-	"strings"
+
+	"ringlog/internal/base/hostport"
 )
 
 // address is a host and a port.
@@ -16,25 +18,16 @@ type address struct {
 
 // parseAddress reads "host:port" and Kafka's "PLAINTEXT://host:port".
 func parseAddress(text string) (address, error) {
-	rest := text
-	if scheme, after, found := strings.Cut(text, "://"); found {
-		if !strings.EqualFold(scheme, "PLAINTEXT") {
-			return address{}, fmt.Errorf("%q: expected host:port", text)
-		}
-		rest = after
+	a, err := hostport.Parse(text, hostport.NoDefault)
+	switch {
+	case errors.Is(err, hostport.ErrCredentials):
+		return address{}, err
+	case err != nil:
+		return address{}, fmt.Errorf("%q: %w", text, err)
+	case a.Scheme != "" && a.Scheme != plaintext:
+		return address{}, fmt.Errorf("%q: expected host:port", text)
 	}
-	if strings.Contains(rest, ",") {
-		return address{}, fmt.Errorf("%q: expected a single address", text)
-	}
-	host, port, err := net.SplitHostPort(rest)
-	if err != nil {
-		return address{}, fmt.Errorf("%q is not host:port", text)
-	}
-	number, err := strconv.ParseUint(port, 10, 16)
-	if err != nil {
-		return address{}, fmt.Errorf("%q: %q is not a port", text, port)
-	}
-	return address{host: host, port: uint16(number)}, nil
+	return address{a.Host, a.Port}, nil
 }
 
 // String returns host:port.
@@ -67,11 +60,5 @@ func (a address) clashes(b address) bool {
 
 // listens is the host as it is listened at: localhost, and an IPv4 address in IPv6, are written in several ways.
 func (a address) listens() string {
-	if strings.EqualFold(a.host, "localhost") {
-		return "127.0.0.1"
-	}
-	if ip, err := netip.ParseAddr(a.host); err == nil {
-		return ip.Unmap().String()
-	}
-	return strings.ToLower(a.host)
+	return hostport.CanonicalHost(a.host)
 }

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"ringlog/internal/base/hostport"
 	"ringlog/internal/cluster"
 	"ringlog/meta"
 )
@@ -70,7 +71,7 @@ type peerEntry struct {
 }
 
 func parsePeers(text string) (entries []peerEntry, err error) {
-	for _, item := range splitList(text) {
+	for _, item := range hostport.Split(text) {
 		entry := peerEntry{id: -1}
 		if id, rest, found := strings.Cut(item, "@"); found {
 			number, err := strconv.ParseUint(id, 10, 31)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"ringlog/internal/base/hostport"
 	"ringlog/internal/security"
 )
 
@@ -54,7 +55,7 @@ func splitList(text string) (items []string) {
 }
 
 func parseListeners(text string) (list []namedAddress, err error) {
-	for _, item := range splitList(text) {
+	for _, item := range hostport.Split(text) {
 		var entry namedAddress
 		if name, rest, found := strings.Cut(item, "://"); found {
 			entry.name, item = strings.ToUpper(name), rest

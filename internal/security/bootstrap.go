@@ -7,6 +7,7 @@ import (
 	"errors"
 	"strings"
 
+	"ringlog/internal/base/textfile"
 	"ringlog/meta"
 )
 
@@ -17,7 +18,7 @@ func (s Settings) BootstrapUser() (meta.AlterAccess, error) {
 	if s[bootstrapUser] == "" || placeholder.MatchString(s[bootstrapUser]) {
 		return command, nil
 	}
-	user, password, _ := strings.Cut(s[bootstrapUser], ":")
+	user, password := s.bootstrapLogin()
 	for mechanism := range scramMechanisms {
 		c, err := withPassword(meta.Credential{User: user, Mechanism: mechanism, Iterations: iterationsMin, Salt: bootstrapSalt(command.DecoyKey, mechanism)}, password)
 		if err != nil || password == "" {
@@ -39,10 +40,20 @@ func (s Settings) hasBootstrapPassword(access *meta.Access, c meta.Credential) b
 	if c.Salt == bootstrapSalt(access.DecoyKey, c.Mechanism) {
 		return true
 	}
-	user, password, _ := strings.Cut(s[bootstrapUser], ":")
+	user, password := s.bootstrapLogin()
 	if user != c.User {
 		return false
 	}
 	configured, err := withPassword(c, password)
 	return err == nil && configured.StoredKey == c.StoredKey
+}
+
+// bootstrapLogin ignores quotes around the whole value, which an environment file passes on.
+func (s Settings) bootstrapLogin() (user, password string) {
+	text := s[bootstrapUser]
+	if unquoted := textfile.Unquote(text); unquoted != strings.TrimSpace(text) {
+		text = unquoted
+	}
+	user, password, _ = strings.Cut(text, ":")
+	return user, password
 }

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"ringlog/internal/base/textfile"
 )
 
 const (
@@ -63,7 +65,7 @@ type entry struct {
 
 // New returns a client of the registry at an http or https URL, which may include a user and a password.
 func New(address string) (*Registry, error) {
-	at, err := url.Parse(address)
+	at, err := url.Parse(textfile.Unquote(address))
 	if err != nil || at.Scheme != "http" && at.Scheme != "https" || at.Host == "" || at.RawQuery != "" || at.Fragment != "" || strings.Contains(at.Host, ",") {
 		return nil, errors.New("expected one URL such as https://user:password@registry.example.org:8081") // the value may hold a password
 	}
