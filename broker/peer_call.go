@@ -5,6 +5,7 @@ import (
 
 	"ringlog/group"
 	"ringlog/internal/base/features"
+	"ringlog/internal/base/queuetag"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/repair"
 	"ringlog/internal/replication"
@@ -35,6 +36,7 @@ type peerCalls struct {
 	shareStore     rpc.Stub[shareStoreRequest, *group.ShareStored]
 	shareStates    rpc.Stub[[]byte, shareStatesResponse]
 	shareEpochs    rpc.Stub[shareEpochsRequest, []int32]
+	shareExport    rpc.Stub[[]group.ShareState, []queuetag.Progress]
 	shareStatus    rpc.Stub[shareStoreRequest, []QueuePartition]
 	redrive        rpc.Stub[redriveRequest, redriveResponse]
 	letters        rpc.Stub[lettersRequest, struct{}]
@@ -67,6 +69,7 @@ func (c *peerCalls) init(b *Broker) {
 	c.shareStore = rpc.Handle(e, rpc.ShareStore, b.serveShareStore)
 	c.shareStates = rpc.Handle(e, rpc.ShareStates, b.serveShareStates)
 	c.shareEpochs = rpc.Handle(e, rpc.ShareEpochs, b.serveShareEpochs)
+	c.shareExport = rpc.Handle(e, rpc.MirrorExport, b.serveShareExport)
 	c.shareStatus = rpc.Handle(e, rpc.ShareStatus, b.serveShareStatus)
 	c.redrive = rpc.Handle(e, rpc.ShareRedrive, b.serveRedrive)
 	c.letters = rpc.Handle(e, rpc.ShareLetters, b.serveLetters)

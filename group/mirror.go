@@ -7,7 +7,7 @@ import (
 	"ringlog/meta"
 )
 
-// mirroredEpoch is stored as the leader epoch of an offset that a mirror has copied. Clients see -1.
+// mirroredEpoch is stored as the leader epoch of an offset or share-partition that a mirror has copied. Clients see -1.
 const mirroredEpoch = math.MinInt32
 
 // mirroredRefreshMillis is the age at which an unchanged offset is stored again, so that it does not expire soon after a failover.
@@ -45,6 +45,10 @@ func (r *MirrorOffsets) step(m *Machine, c call) {
 		return
 	}
 	g := m.makeGroup(r.GroupID)
+	if g.share != nil {
+		c.answer(&OffsetsMirrored{Err: errShareGroup(r.GroupID)})
+		return
+	}
 	for _, o := range r.Offsets {
 		topic, ok := m.image.TopicByID(o.Topic)
 		if !ok || topic.Mirror == nil {
@@ -80,6 +84,12 @@ type MirroredCounts map[string]int
 func (r *CountMirrored) step(m *Machine, c call) {
 	counts := MirroredCounts{}
 	for _, g := range m.order {
+		for i := 0; g.share != nil && i < len(g.share.states); i++ {
+			s := g.share.states[i]
+			if topic, ok := m.image.TopicByID(s.Topic); ok && r.Topics[topic.Name] && s.leaderEpoch == mirroredEpoch {
+				counts[g.id]++
+			}
+		}
 		for _, t := range g.offsets.topics {
 			for i := 0; r.Topics[t.topic] && i < len(t.partitions); i++ {
 				if t.partitions[i].leaderEpoch == mirroredEpoch {

@@ -3,11 +3,13 @@ package group
 import (
 	"testing"
 
+	"ringlog/internal/base/share"
 	"ringlog/meta"
 )
 
-func TestMirroredOffsetsNeverReplaceLocalOrFinalOnes(t *testing.T) {
-	r, id := newOffsetsRig(t), meta.TopicID{7}
+// newMirrorRig has the mirrored topic t. stop begins its promotion.
+func newMirrorRig(t *testing.T) (r *offsetsRig, id meta.TopicID, stop func()) {
+	r, id = newOffsetsRig(t), meta.TopicID{7}
 	apply := func(command meta.Command) {
 		var err error
 		if r.image, _, _, err = meta.Apply(r.image, r.image.Index+1, command); err != nil {
@@ -19,6 +21,42 @@ func TestMirroredOffsetsNeverReplaceLocalOrFinalOnes(t *testing.T) {
 	mirror := r.image.Index
 	apply(meta.AddMirrorTopics{Mirror: "east", MirrorID: mirror, SourceIDs: []meta.TopicID{{}},
 		Create: meta.CreateTopics{Topics: []meta.NewTopic{{Name: "t", ID: id, LogIDs: []meta.LogID{{1}}, ReplicationFactor: 1}}}})
+	return r, id, func() {
+		apply(meta.ChangeMirror{Mirror: "east", MirrorID: mirror, Op: meta.MirrorStop, Topics: []meta.TopicID{id}})
+	}
+}
+
+func TestMirroredQueuesNeverReplaceLocalOrFinalOnes(t *testing.T) {
+	r, id, stop := newMirrorRig(t)
+	store := func(group string, next int64, final bool) ShareMirrored {
+		r.restart()
+		return *r.ask(&MirrorShare{GroupID: group, Final: final, Partitions: []MirroredShare{{Topic: id, Progress: share.Progress{Next: next}}}}).(*ShareMirrored)
+	}
+	expect := func(got, want ShareMirrored) {
+		if t.Helper(); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	}
+	expect(store("q", 9, false), ShareMirrored{Changed: true})
+	records := len(r.log)
+	if store("q", 9, false); len(r.log) != records {
+		t.Error("unchanged progress was written again")
+	}
+	r.ask(&AlterShareOffsets{GroupID: "own", Offsets: []ShareOffset{{Topic: id, Offset: 9}}})
+	expect(store("own", 4, true), ShareMirrored{InUse: true, Local: true, Passed: 5})
+	r.must(r.commit("consumers", "t", 3))
+	if store("consumers", 1, true).Err == nil || r.ask(&MirrorOffsets{GroupID: "q", Offsets: []MirroredOffset{{Topic: id}}}).(*OffsetsMirrored).Err == nil {
+		t.Error("one id names both a queue and a consumer group")
+	}
+	stop()
+	expect(store("q", 7, true), ShareMirrored{Changed: true})
+	expect(store("q", 9, false), ShareMirrored{})
+	r.ask(&LoadShare{GroupID: "q", Topic: id, Token: 1})
+	expect(store("q", 2, true), ShareMirrored{InUse: true, Local: true})
+}
+
+func TestMirroredOffsetsNeverReplaceLocalOrFinalOnes(t *testing.T) {
+	r, id, stop := newMirrorRig(t)
 	store := func(group string, offset int64, final bool) bool {
 		return r.ask(&MirrorOffsets{GroupID: group, Final: final, Offsets: []MirroredOffset{{Topic: id, Offset: offset}}}).(*OffsetsMirrored).Local
 	}
@@ -40,7 +78,7 @@ func TestMirroredOffsetsNeverReplaceLocalOrFinalOnes(t *testing.T) {
 	}
 	r.wants("local", "t", 3)
 
-	apply(meta.ChangeMirror{Mirror: "east", MirrorID: mirror, Op: meta.MirrorStop, Topics: []meta.TopicID{id}})
+	stop()
 	store("g", 7, true)
 	store("g", 6, false)
 	r.wants("g", "t", 7)

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/admin/clusterstatus"
+	"ringlog/internal/base/hostport"
 	"ringlog/meta"
 )
 
@@ -28,9 +29,9 @@ const dialTimeoutMax = 5 * time.Second
 // connect opens a client and makes sure that somebody answers, so that a wrong
 // address is named within --timeout instead of being retried in silence.
 func (app *application) connect(ctx context.Context, options ...kgo.Opt) (*kgo.Client, error) {
-	addresses := app.brokerList()
-	if len(addresses) == 0 {
-		return nil, usageErrorf("--brokers names no address")
+	addresses, err := app.parseAddresses("--brokers", hostport.KafkaPort, app.brokers)
+	if err != nil {
+		return nil, err
 	}
 	if app.timeout <= 0 {
 		return nil, usageErrorf("--timeout %s must be positive", app.timeout)
@@ -63,7 +64,7 @@ func (app *application) connect(ctx context.Context, options ...kgo.Opt) (*kgo.C
 		case errors.As(err, &known):
 			return nil, known
 		case errors.As(err, &kafka): // somebody did answer
-			return nil, fmt.Errorf("connecting to %s: %w", app.brokers, err)
+			return nil, fmt.Errorf("connecting to %s: %w", app.brokers, app.auth.Explain(err))
 		}
 		return nil, app.unreachable(err)
 	}
@@ -94,9 +95,6 @@ func (app *application) silence(err error) *failure {
 		return nil
 	}
 	for _, address := range app.brokerList() {
-		if _, _, err := net.SplitHostPort(address); err != nil {
-			address = net.JoinHostPort(address, "9092") // as the client has it
-		}
 		connection, err := net.DialTimeout("tcp", address, min(app.timeout, silenceMax))
 		if err != nil {
 			continue

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/base/hostport"
 	"ringlog/internal/security/clientauth"
 	"ringlog/internal/security/tlsconn"
 	"ringlog/perf"
@@ -60,12 +62,21 @@ func (app *application) perfDialer(kafka bool) perf.Dialer {
 	return app.auth.Native(perf.Dialer(nil).DialContext)
 }
 
-// adminURL accepts host:port and https://host:port.
-func adminURL(address string) string {
-	if strings.Contains(address, "://") {
-		return address
+// parseAddresses reads the values of a flag that lists brokers.
+func (app *application) parseAddresses(flag string, defaultPort uint16, lists ...string) ([]string, error) {
+	addresses, err := hostport.ParseList(strings.Join(lists, ","), defaultPort)
+	if err == nil {
+		err = app.auth.CheckSchemes(addresses)
+	} else if !errors.Is(err, hostport.ErrCredentials) {
+		return nil, usageErrorf("%s %q: %w", flag, strings.Join(lists, ","), err)
 	}
-	return "http://" + address
+	if err != nil {
+		return nil, &failure{exitUsage, fmt.Errorf("%s: %w", flag, err), securityHint}
+	}
+	if len(addresses) == 0 {
+		return nil, usageErrorf("%s names no address", flag)
+	}
+	return hostport.Strings(addresses), nil
 }
 
 // withClient makes a command that runs with a connected client.

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/admin/clusterstatus"
+	"ringlog/internal/base/hostport"
 	"ringlog/server"
 )
 
@@ -105,7 +106,11 @@ func (app *application) printDifferences(c server.MetadataConflict) {
 
 // heldStatus returns the status of brokers that serve no clients because their startup waits, or else cause.
 func (app *application) heldStatus(ctx context.Context, cause error) (clusterstatus.Status, error) {
-	client, err := app.newKafkaClient(kgo.SeedBrokers(app.brokerList()...), kgo.ClientID("ringlog-cli"))
+	seeds, err := app.parseAddresses("--brokers", hostport.KafkaPort, app.brokers)
+	if err != nil {
+		return clusterstatus.Status{}, cause
+	}
+	client, err := app.newKafkaClient(kgo.SeedBrokers(seeds...), kgo.ClientID("ringlog-cli"))
 	if err != nil {
 		return clusterstatus.Status{}, cause
 	}

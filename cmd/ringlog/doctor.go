@@ -12,6 +12,7 @@ import (
 
 	"ringlog/doctor"
 	"ringlog/doctor/gather"
+	"ringlog/internal/base/hostport"
 	"ringlog/server"
 )
 
@@ -57,6 +58,9 @@ durability.`,
 	command.Flags().BoolVar(&all, "all", false, "also show the checks that passed")
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
 		app.brokers, app.timeout = brokers, timeout // whose defaults are not those of the other commands
+		if _, err := hostport.ParseList(brokers, hostport.KafkaPort); err != nil {
+			return usageErrorf("--brokers: %w", err)
+		}
 		// A variable is there for clients too, and says nothing of whether a broker should run by now.
 		report := app.examine(ctx, &flags, brokers != "" && command.Flags().Changed("brokers"))
 		if err := app.print(report, func() { app.printDoctor(report, all) }); err != nil {

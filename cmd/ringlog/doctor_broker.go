@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,6 +17,7 @@ import (
 	"ringlog/doctor"
 	"ringlog/internal/admin/clusterstatus"
 	"ringlog/internal/base/features"
+	"ringlog/internal/base/hostport"
 	"ringlog/server"
 )
 
@@ -148,17 +148,17 @@ const healthBytesMax = 64 << 10
 
 // examineHealth asks the admin address how the broker is.
 func (app *application) examineHealth(ctx context.Context, b *doctor.Broker, address string) {
-	host, port, err := net.SplitHostPort(strings.TrimPrefix(address, "PLAINTEXT://"))
+	at, err := hostport.Parse(address, hostport.NoDefault)
 	if err != nil {
 		return
 	}
-	if host == "" || host == "0.0.0.0" || host == "::" {
-		host = "localhost"
+	if at.Host == "" || at.Host == "0.0.0.0" || at.Host == "::" {
+		at.Host = "localhost"
 	}
-	address = net.JoinHostPort(host, port)
+	address = at.String()
 	ctx, cancel := context.WithTimeout(ctx, app.timeout)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, adminURL(address)+"/healthz?format=json", http.NoBody)
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, hostport.URL(address)+"/healthz?format=json", http.NoBody)
 	if err != nil {
 		return
 	}
@@ -177,7 +177,7 @@ func (app *application) examineHealth(ctx context.Context, b *doctor.Broker, add
 	if err := json.NewDecoder(io.LimitReader(answer.Body, healthBytesMax)).Decode(&health); err != nil || health.Healthy == nil {
 		return // somebody else's
 	}
-	b.HealthAddress = fmt.Sprintf("%s/healthz", adminURL(address))
+	b.HealthAddress = fmt.Sprintf("%s/healthz", hostport.URL(address))
 	b.Health, b.Healthy = health.Sentence, doctor.AnswerOf(*health.Healthy)
 	b.DamagedRanges = health.Details.DamagedRanges
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"time"
 
@@ -70,9 +69,6 @@ func (app *application) hello(ctx context.Context, client *kgo.Client, addresses
 // webServerFailure returns nil unless address answers by HTTP; if a broker's admin server does, it
 // names the address for Kafka's clients.
 func webServerFailure(ctx context.Context, address string) *failure {
-	if _, _, err := net.SplitHostPort(address); err != nil {
-		address = net.JoinHostPort(address, "9092") // as the client has it
-	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/v1/broker", http.NoBody)
 	if err != nil {
 		return nil

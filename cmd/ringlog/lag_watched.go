@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/base/hostport"
 	"ringlog/lag"
 )
 
@@ -94,7 +95,7 @@ func (w *watchedGroups) take(g *lag.GroupStanding) {
 
 // askAdmin gets a resource of the broker's JSON API.
 func (app *application) askAdmin(ctx context.Context, resource string, query url.Values, answer any) error {
-	address := adminURL(app.admin) + "/v1/" + resource + "?" + query.Encode()
+	address := hostport.URL(app.admin) + "/v1/" + resource + "?" + query.Encode()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, http.NoBody)
 	if err != nil {
 		return err

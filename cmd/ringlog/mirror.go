@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/base/hostport"
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/mirror"
 )
@@ -23,7 +24,7 @@ func newMirror(app *application) *cobra.Command {
 			Example: "  ringlog mirror create east --source kafka1:9092 --topics 'orders.*' --groups '.*'"}),
 		newMirrorStatus(app),
 		app.cutsOver(mirror.OpPromote, &cobra.Command{Use: "promote NAME", Short: "Make the topics writable once nothing is missing",
-			Long:    "Stop the source's producers and consumers first. The command waits until the source is at rest and all records and group offsets are here; otherwise it names the obstacles and the mirror continues. It then compares the clusters again, and fails if the source received anything meanwhile. Run it again to repeat that comparison.",
+			Long:    "Stop the source's producers and consumers first. The command waits until the source is at rest and all records and group offsets are here; otherwise it names the obstacles and the mirror continues. It fails at once if a pattern matches nothing, or if a group or queue of these topics is neither copied nor excluded. After promoting it compares the clusters again, and fails if the source received anything meanwhile. Run it again to repeat that comparison.",
 			Example: "  ringlog mirror promote east\n  ringlog mirror promote east --topics 'orders'"}),
 		app.cutsOver(mirror.OpFailover, &cobra.Command{Use: "failover NAME", Short: "Make the topics writable without the source",
 			Long:    "Stop copying, abort open transactions and accept writes. Records that were not copied yet are lost to this cluster. The source is not contacted.",
@@ -116,9 +117,9 @@ func (app *application) changesMirror(op mirror.Op, command *cobra.Command) *cob
 
 func (app *application) putsMirror(op mirror.Op, command *cobra.Command) *cobra.Command {
 	flags := command.Flags()
-	source := flags.StringSlice("source", nil, "bootstrap `addresses` of the cluster to copy, as the brokers reach it")
+	source := flags.StringArray("source", nil, "comma-separated bootstrap `addresses` of the cluster to copy, as the brokers reach it")
 	topics := flags.String("topics", "", "regular `expression` for the whole names of the topics to copy")
-	groups := flags.String("groups", "", "regular `expression` for the groups whose offsets are copied (default: none)")
+	groups := flags.String("groups", "", "regular `expression` for the groups and queues whose offsets are copied (default: none)")
 	throttle := flags.String("throttle", "", "`rate` that each broker copies at most, such as 50MB/s; 0 is no limit")
 	interval := flags.Duration("interval", 0, "how often topics, settings and group offsets are polled (default 5s)")
 	replicas := flags.Int16("replication-factor", 0, "`number` of replicas of new topics (default: the broker's)")
@@ -127,7 +128,11 @@ func (app *application) putsMirror(op mirror.Op, command *cobra.Command) *cobra.
 	}
 	request := &mirror.Request{Op: op, TopicPattern: topics}
 	return app.mirrorCommand(command, request, func(ctx context.Context, client *kgo.Client) error {
-		request.Source, request.TopicPattern, request.GroupPattern = *source, ifSet(command, "topics", *topics), ifSet(command, "groups", *groups)
+		if _, err := mirror.ParseSource(*source); err != nil && flags.Changed("source") { // a password must not reach the request
+			return usageErrorf("%w", err)
+		}
+		request.Source = hostport.Split(strings.Join(*source, ","))
+		request.TopicPattern, request.GroupPattern = ifSet(command, "topics", *topics), ifSet(command, "groups", *groups)
 		request.IntervalMillis, request.ReplicationFactor = ifSet(command, "interval", interval.Milliseconds()), ifSet(command, "replication-factor", *replicas)
 		if flags.Changed("throttle") {
 			rate, err := app.bytesPerSecond(*throttle)
@@ -152,6 +157,7 @@ func (app *application) cutsOver(op mirror.Op, command *cobra.Command) *cobra.Co
 	selectFlag(command, request)
 	if op == mirror.OpPromote {
 		command.Flags().BoolVar(&request.AcceptGaps, "accept-gaps", false, "promote although the source deleted records before they were copied")
+		command.Flags().StringVar(&request.ExcludeGroups, "exclude-groups", "", "regular `expression` for the groups and queues that may be left behind")
 	}
 	limit := command.Flags().Duration("give-up-after", 2*time.Minute, "how long to wait for obstacles to clear; 0 makes one attempt")
 	return app.mirrorCommand(command, request, func(ctx context.Context, client *kgo.Client) error {
@@ -173,7 +179,7 @@ func (app *application) cutsOver(op mirror.Op, command *cobra.Command) *cobra.Co
 func (app *application) awaitCutover(ctx context.Context, client *kgo.Client, request mirror.Request, limit time.Duration) (mirror.Response, error) {
 	for began, shown := time.Now(), ""; ; {
 		response, err := sendMirror(ctx, client, request)
-		if err != nil || len(response.Obstacles) == 0 || time.Since(began) >= limit {
+		if err != nil || len(response.Obstacles) == 0 || response.Permanent || time.Since(began) >= limit {
 			return response, err
 		}
 		if first := response.Obstacles[0]; first != shown && !app.json {

@@ -106,7 +106,14 @@ func (app *application) printCutover(op mirror.Op, response mirror.Response) {
 		rows[i] = rows[i][:3]
 	}
 	table(app.output, rows)
-	app.printLines(append(faults, response.Notes...))
+	app.printLines(faults)
+	warnings := response.Notes
+	if op == mirror.OpFailover {
+		warnings = m.Notes // of the last poll
+	}
+	for _, warning := range warnings {
+		fmt.Fprintln(app.output, "warning:", printable(warning))
+	}
 	switch {
 	case op == mirror.OpFailover:
 		fmt.Fprintf(app.output, "Failed over %s. The last known lag is lost, and so is whatever the source received after the last contact.\n", count(len(m.Topics), "topic"))

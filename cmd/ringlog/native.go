@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"ringlog/client"
+	"ringlog/internal/base/hostport"
 	"ringlog/internal/nativewire"
 )
 
@@ -29,6 +30,12 @@ func (f *protocolFlags) addProtocolFlags(command *cobra.Command) {
 // useKafka reports whether the flags ask for nothing else. dialNative validates all other combinations.
 func (f protocolFlags) useKafka() bool { return f.protocol == "kafka" && len(f.nativeAddrs) == 0 }
 
+// nativeList returns the addresses of --native-addr, or none if they are malformed.
+func (f protocolFlags) nativeList() []string {
+	addresses, _ := hostport.ParseList(strings.Join(f.nativeAddrs, ","), hostport.NoDefault) // dialNative reports the error
+	return hostport.Strings(addresses)
+}
+
 func (app *application) dialNative(ctx context.Context, f protocolFlags) (*client.Client, error) {
 	switch {
 	case f.protocol != "kafka" && f.protocol != "native":
@@ -39,8 +46,9 @@ func (app *application) dialNative(ctx context.Context, f protocolFlags) (*clien
 		return nil, usageErrorf("--timeout must be positive and --wait must not be negative")
 	}
 	config := client.Config{ClientID: "ringlog-cli", ReadCommitted: f.isolation == readCommitted, RetryTimeout: app.timeout, BrokerTimeout: app.timeout, TLS: app.auth.DialTLS(), SASL: app.auth.SASL}
-	for _, address := range f.nativeAddrs {
-		config.Brokers = append(config.Brokers, strings.TrimSpace(address))
+	var err error
+	if config.Brokers, err = app.parseAddresses("--native-addr", hostport.NoDefault, f.nativeAddrs...); err != nil {
+		return nil, err
 	}
 	for deadline := time.Now().Add(app.wait); ; time.Sleep(refusalPause) {
 		c, err := client.Dial(ctx, config)

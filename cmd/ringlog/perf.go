@@ -98,7 +98,7 @@ With --rate, latency is measured from each request's scheduled time (open loop).
 		if protocol.useKafka() {
 			options.Brokers, err = app.brokerList(), app.reachable(ctx)
 		} else {
-			produce, options.Brokers, err = perf.ProduceNative, protocol.nativeAddrs, app.checkNative(ctx, protocol)
+			produce, options.Brokers, err = perf.ProduceNative, protocol.nativeList(), app.checkNative(ctx, protocol)
 		}
 		if err != nil {
 			return err
@@ -166,7 +166,7 @@ partitions had at startup.`,
 		if protocol.useKafka() {
 			err = app.topicThere(ctx, options.Topic)
 		} else {
-			consume, options.Brokers, err = perf.ConsumeNative, protocol.nativeAddrs, app.checkNative(ctx, protocol)
+			consume, options.Brokers, err = perf.ConsumeNative, protocol.nativeList(), app.checkNative(ctx, protocol)
 		}
 		if err != nil {
 			return err

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"ringlog/internal/base/hostport"
 	"ringlog/internal/bench/chart"
 	"ringlog/internal/bench/lab"
 )
@@ -102,6 +103,11 @@ func (r *perfRun) execute(ctx context.Context, names []string) error {
 	}
 	if err := r.reachable(ctx); err != nil {
 		return err
+	}
+	if len(r.target.NativeBrokers) > 0 {
+		if r.target.NativeBrokers, err = r.parseAddresses("--native-addr", hostport.NoDefault, r.target.NativeBrokers...); err != nil {
+			return err
+		}
 	}
 	r.target.Dial, r.target.NativeDial = r.perfDialer(true), r.perfDialer(false)
 	r.target.Brokers, r.target.Label = r.brokerList(), cmp.Or(r.target.Label, r.brokers)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ringlog/internal/base/hostport"
 	"ringlog/internal/base/logqueue"
 	"ringlog/internal/security/clientauth"
 )
@@ -161,17 +162,10 @@ func (app *application) adminFlag(command *cobra.Command) {
 	command.Flags().StringVar(&app.admin, "admin", admin, "`address` of the admin API of a broker in the same cluster, for extra detail, or set RINGLOG_ADMIN")
 }
 
-// brokerList returns the addresses of --brokers.
-func (app *application) brokerList() (addresses []string) {
-	for address := range strings.SplitSeq(app.brokers, ",") {
-		if name, rest, _ := strings.Cut(address, "://"); rest != "" && strings.EqualFold(strings.TrimSpace(name), "PLAINTEXT") {
-			address = rest
-		}
-		if address = strings.TrimSpace(address); address != "" {
-			addresses = append(addresses, address)
-		}
-	}
-	return addresses
+// brokerList returns the addresses of --brokers, or none if they are malformed.
+func (app *application) brokerList() []string {
+	addresses, _ := hostport.ParseList(app.brokers, hostport.KafkaPort) // connect reports the error
+	return hostport.Strings(addresses)
 }
 
 // exactly demands its arguments by name: exactly("TOPIC").

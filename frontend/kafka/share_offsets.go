@@ -34,6 +34,7 @@ func describeShareGroupOffsets(ctx context.Context, c *call, asked *kmsg.Describ
 		if one.ErrorCode, one.ErrorMessage = c.answerTo(err); err == nil {
 			queuetag.Set(&one.UnknownTags, queuetag.Queue{DeadLetterTopic: queue.DeadLetterTopic})
 			c.describeShareOffsets(&one, g.Topics, queue.Partitions)
+			c.exportQueue(ctx, &g.UnknownTags, &one)
 		}
 		answer.Groups = append(answer.Groups, one)
 	}

@@ -33,7 +33,7 @@ func (o *Operator) Redrive(ctx context.Context, job *redrive.Job, sources []shar
 			if err := checkPartition(c.sources[s.Topic], s.Partition); err != nil {
 				return err
 			}
-			if s.TopicID != "" && s.TopicID != c.sources[s.Topic].ID.String() {
+			if !c.hasTopicOf(s) {
 				return fail(extension.ErrConflict, "topic %s was deleted and created again, so the letter's record is gone", s.Topic)
 			}
 			selected[share.Source{Topic: s.Topic, Partition: s.Partition, Offset: s.Offset}] = true
@@ -44,7 +44,7 @@ func (o *Operator) Redrive(ctx context.Context, job *redrive.Job, sources []shar
 		position := redrive.PositionGroup(job.Group)
 		job.KeepPosition = !o.caller.Allows(meta.OpRead, meta.ACLGroup, position) || o.authorize(meta.OpRead, meta.ACLGroup, position) != nil
 		job.DeadLetterTopic, job.Selects = c.letters.Name, func(s share.Source) bool {
-			return selected[share.Source{Topic: s.Topic, Partition: s.Partition, Offset: s.Offset}] && (s.TopicID == "" || s.TopicID == c.sources[s.Topic].ID.String())
+			return selected[share.Source{Topic: s.Topic, Partition: s.Partition, Offset: s.Offset}] && c.hasTopicOf(s)
 		}
 		switch err = job.Run(ctx, c); {
 		case errors.Is(err, redrive.ErrPosition):
@@ -146,4 +146,22 @@ func (c *letterCluster) Source(_ context.Context, topic string, _ int32) (id str
 func (c *letterCluster) Revive(ctx context.Context, topic string, partition int32, request share.Redrive) (result share.Redriven, retry bool, err error) {
 	result, err = c.g.Broker.RedriveWith(ctx, c.job.Group, broker.SharePartition{Topic: c.sources[topic].ID, Partition: partition}, request)
 	return result, false, err
+}
+
+// Origin implements redrive.Origins.
+func (c *letterCluster) Origin(_ context.Context, topic string) (string, error) {
+	return originOf(c.sources[topic]), nil
+}
+
+func originOf(topic *broker.Topic) string {
+	if topic.Mirror == nil {
+		return ""
+	}
+	return topic.Mirror.SourceID.String()
+}
+
+// hasTopicOf reports whether the letter's topic is the current one of that name, or was mirrored into it.
+func (c *letterCluster) hasTopicOf(s share.Source) bool {
+	topic := c.sources[s.Topic]
+	return s.TopicID == "" || s.TopicID == topic.ID.String() || s.TopicID == originOf(topic)
 }

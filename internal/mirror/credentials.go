@@ -1,15 +1,15 @@
 package mirror
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"ringlog/internal/base/hostport"
 	"ringlog/internal/security/clientauth"
 	"ringlog/meta"
 )
@@ -48,11 +48,23 @@ func CheckFiles(paths []string) error {
 		if _, err := (clientFile{path: path}).load(); err != nil {
 			return fmt.Errorf("%s: %w", FilesSetting, err)
 		}
-		if servers, _ := clientauth.Servers(path, os.Environ()...); len(servers) == 0 {
+		if servers, err := serversOf(path); err != nil {
+			return fmt.Errorf("%s: %w", FilesSetting, err)
+		} else if len(servers) == 0 {
 			return fmt.Errorf("%s: %s has no bootstrap.servers, so it applies to no source", FilesSetting, path)
 		}
 	}
 	return nil
+}
+
+func serversOf(path string) ([]hostport.Address, error) {
+	servers, err := clientauth.Servers(path, os.Environ()...)
+	if errors.Is(err, clientauth.ErrServers) {
+		return nil, fmt.Errorf("%w: %w", errCredentials, err)
+	} else if err != nil {
+		return nil, invalidFile(path)
+	}
+	return servers, nil
 }
 
 // findFile returns the first file whose bootstrap.servers has all the addresses. Credentials go nowhere else.
@@ -60,13 +72,14 @@ func findFile(paths, addresses []string) (clientFile, error) {
 	var problem error
 	for _, path := range paths {
 		info, statErr := os.Stat(path)
-		servers, err := clientauth.Servers(path, os.Environ()...)
+		servers, err := serversOf(path)
 		if statErr != nil || err != nil {
-			problem = invalidFile(path)
+			problem = cmp.Or(err, invalidFile(path))
 			continue
 		}
 		unlisted := slices.DeleteFunc(slices.Clone(addresses), func(address string) bool {
-			return slices.ContainsFunc(servers, func(server string) bool { return strings.EqualFold(server, address) })
+			parsed, err := hostport.Parse(address, hostport.KafkaPort)
+			return err == nil && slices.ContainsFunc(servers, parsed.Same)
 		})
 		if len(unlisted) == 0 {
 			return clientFile{path, info.ModTime()}, nil
@@ -84,21 +97,54 @@ func fileOf(paths []string, m *meta.Mirror) (clientFile, error) {
 	case file.path != "" || !m.Secured:
 		return file, nil
 	case err == nil:
-		err = fmt.Errorf("%w: no file in %s lists %s", errCredentials, FilesSetting, strings.Join(m.Source, ","))
+		err = fmt.Errorf("%w: %s", errCredentials, explainNoFile(paths, m.Source))
 	}
 	return file, err
 }
 
-// checkAddresses does not repeat a bad address, which may be a URL with a password.
-func checkAddresses(addresses []string) error {
-	if len(addresses) == 0 || len(addresses) > sourceAddressesMax {
-		return invalidf("the source needs 1 to %d addresses", sourceAddressesMax)
+// explainNoFile says which addresses the client files are for instead.
+func explainNoFile(paths, addresses []string) string {
+	parts := []string{fmt.Sprintf("no client file in %s lists %s", FilesSetting, strings.Join(addresses, ","))}
+	for _, path := range paths {
+		servers, _ := serversOf(path) // findFile reports the error
+		parts = append(parts, fmt.Sprintf("%s is for %s", path, cmp.Or(examples(hostport.Strings(servers)), "no address")))
 	}
-	for i, address := range addresses {
-		host, port, _ := net.SplitHostPort(address)
-		if number, err := strconv.ParseUint(port, 10, 16); err != nil || number == 0 || host == "" || len(host) > 253 || strings.ContainsAny(host, "@/ \t\n") {
-			return invalidf("source address %d is not host:port; credentials belong in %s", i+1, FilesSetting)
-		}
+	return strings.Join(parts, "; ")
+}
+
+// ParseSource reads the lists of addresses in Request.Source.
+func ParseSource(lists []string) ([]hostport.Address, error) {
+	addresses, err := hostport.ParseList(strings.Join(lists, ","), hostport.KafkaPort)
+	switch {
+	case errors.Is(err, hostport.ErrCredentials):
+		return nil, invalidf("--source: %v; credentials belong in %s", err, FilesSetting)
+	case err != nil:
+		return nil, invalidf("--source: %v", err)
+	case len(addresses) == 0 || len(addresses) > sourceAddressesMax:
+		return nil, invalidf("the source needs 1 to %d addresses", sourceAddressesMax)
+	case slices.ContainsFunc(addresses, func(a hostport.Address) bool { return a.Host == "" || a.Port == 0 }):
+		return nil, invalidf("--source: each address needs a host and a port above 0")
 	}
-	return nil
+	return addresses, nil
+}
+
+// setSource gives a mirror new addresses, and returns the settings of their client file.
+func setSource(m *meta.Mirror, paths, lists []string) (auth clientauth.Config, err error) {
+	addresses, err := ParseSource(lists)
+	if err != nil {
+		return auth, err
+	}
+	m.Source = hostport.Strings(addresses)
+	file, err := findFile(paths, m.Source)
+	if err != nil {
+		return auth, err
+	}
+	if auth, err = file.load(); err != nil {
+		return auth, err
+	}
+	m.Secured = m.Secured || file.path != ""
+	if err := auth.CheckSchemes(addresses); err != nil {
+		return auth, invalidf("%v: %s", err, cmp.Or(file.path, explainNoFile(paths, m.Source)))
+	}
+	return auth, nil
 }

@@ -23,6 +23,7 @@ func TestCredentialsGoOnlyToTheirServers(t *testing.T) {
 	if _, err := fileOf(nil, &meta.Mirror{Source: []string{"a:1"}, Secured: true}); !errors.Is(err, errCredentials) {
 		t.Errorf("a broker without the file would connect in plaintext: %v", err)
 	}
+	checkAddresses := func(lists []string) error { _, err := ParseSource(lists); return err }
 	for _, err := range []error{CheckFiles(paths), checkAddresses([]string{"user:hunter2@a:1"}), checkAddresses([]string{"hunter2@a:1"})} {
 		if err == nil || strings.Contains(strings.ToLower(err.Error()), "hunter2") {
 			t.Errorf("bad input gives %v", err)

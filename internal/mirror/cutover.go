@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"time"
@@ -114,20 +115,33 @@ func missed(topics []*meta.Topic, verified, now sourceEnds) []string {
 	return f.problems
 }
 
+// promotion is one attempt to promote topics of a mirror.
+type promotion struct {
+	*Service
+	src      *source
+	selected *regexp.Regexp
+	filter   groupFilter
+	// verified and groups are what prove has read. They lack the topics that an earlier attempt stopped.
+	verified sourceEnds
+	groups   positions
+}
+
 // promote makes one attempt. For topics that are promoted already it only repeats the final comparison.
-func (s *Service) promote(ctx context.Context, m *meta.Mirror, r Request, response *Response) error {
-	src, err := s.open(m)
-	if err != nil {
+func (s *Service) promote(ctx context.Context, m *meta.Mirror, r Request, response *Response) (err error) {
+	p := promotion{Service: s}
+	if p.selected, err = matcher(cmp.Or(r.Select, ".*")); err != nil {
 		return err
 	}
-	defer src.Close()
-	selected, err := matcher(cmp.Or(r.Select, ".*"))
-	if err != nil {
+	if p.filter, err = newGroupFilter(m.GroupPattern, r.ExcludeGroups); err != nil {
 		return err
 	}
+	if p.src, err = s.open(m); err != nil {
+		return err
+	}
+	defer p.src.Close()
 	var f findings
 	if !m.Paused && active(s.broker.Image(), m) {
-		if f, err = s.followTopics(ctx, src, m, selected); err != nil {
+		if f, err = s.followTopics(ctx, p.src, m, p.selected); err != nil {
 			response.Obstacles = []string{err.Error()}
 			return nil
 		}
@@ -137,30 +151,48 @@ func (s *Service) promote(ctx context.Context, m *meta.Mirror, r Request, respon
 		return err
 	}
 	pending := where(topics, copying)
-	verified, groups := s.prove(ctx, src, m, pending, r.AcceptGaps, &f)
-	if response.Obstacles, response.Notes = f.problems, f.notes; len(f.problems) > 0 {
+	if len(pending) > 0 || isEmpty(m, topics) {
+		p.src.checkCoverage(ctx, m, p.filter, pending, &f)
+	}
+	if isEmpty(m, topics) && len(f.problems) == 0 {
+		f.mistakef("mirror %s has no topics", m.Name)
+	}
+	if len(pending) > 0 && !f.permanent {
+		p.prove(ctx, m, pending, r.AcceptGaps, &f)
+	}
+	if response.Obstacles, response.Permanent, response.Notes = distinct(f.problems), f.permanent, distinct(f.notes); len(f.problems) > 0 {
 		return nil
 	}
 	if m, topics, err = s.stop(ctx, m, pending, r, response); err != nil || len(response.Obstacles) > 0 {
 		return err
 	}
 	var after findings
-	if err := s.compare(ctx, src, m, topics, selected, verified, groups, &after); err != nil {
+	if err := p.compare(ctx, m, topics, &after); err != nil {
 		after.problemf("the final comparison failed: %v", err)
 	}
-	response.Missed = after.problems
-	for _, note := range after.notes {
-		if !slices.Contains(response.Notes, note) {
-			response.Notes = append(response.Notes, note)
-		}
-	}
+	response.Missed, response.Notes = distinct(after.problems), distinct(append(after.notes, f.notes...))
 	return nil
 }
 
-// compare adds a problem to f for everything that the source has beyond the promoted topics, and stores its group
-// offsets once more. verified and groups are what prove has read, and lack the topics that an earlier attempt stopped.
-func (s *Service) compare(ctx context.Context, src *source, m *meta.Mirror, topics []*meta.Topic, selected *regexp.Regexp, verified sourceEnds, groups groupOffsets, f *findings) error {
-	c, err := src.describe(ctx, nil)
+// isEmpty reports whether there is nothing to promote, and no earlier promotion to repeat.
+func isEmpty(m *meta.Mirror, topics []*meta.Topic) bool {
+	return len(topics) == 0 && (!m.Stopped || len(m.Released) == 0)
+}
+
+func distinct(sentences []string) (kept []string) {
+	seen := map[string]bool{}
+	for _, sentence := range sentences {
+		if !seen[sentence] {
+			kept, seen[sentence] = append(kept, sentence), true
+		}
+	}
+	return kept
+}
+
+// compare adds a problem to f for everything that the source has beyond the promoted topics, and notes for what a
+// mirror does not copy.
+func (p *promotion) compare(ctx context.Context, m *meta.Mirror, topics []*meta.Topic, f *findings) error {
+	c, err := p.src.describe(ctx, nil)
 	if err != nil {
 		return err
 	}
@@ -168,34 +200,49 @@ func (s *Service) compare(ctx context.Context, src *source, m *meta.Mirror, topi
 	running.Stopped = false // a stopped mirror wants no topics
 	left, err := c.wanted(&running)
 	for _, name := range left {
-		if selected.MatchString(name) {
+		if p.selected.MatchString(name) {
 			f.problemf("topic %s exists at the source and was not promoted", name)
 		}
 	}
 	if err != nil || len(topics) == 0 {
 		return err
 	}
-	now, err := src.readEnds(ctx, topics)
+	now, err := p.src.readEnds(ctx, topics)
 	if err != nil {
 		return err
 	}
-	f.problems = append(f.problems, missed(topics, verified, now)...)
+	f.problems = append(f.problems, missed(topics, p.verified, now)...)
+	noteOtherTopics(c, p.broker.Image(), f)
+	p.src.noteACLs(ctx, p.broker.Image().Access().ACLs, topics, f)
+	p.compareGroups(ctx, topics, f)
+	return nil
+}
 
-	isVerified := func(t *meta.Topic) bool { _, ok := verified[partitionName{t.Name, 0}]; return ok }
+// compareGroups stores the positions of the source's groups once more, and adds a problem if they have moved.
+func (p *promotion) compareGroups(ctx context.Context, topics []*meta.Topic, f *findings) {
+	isVerified := func(t *meta.Topic) bool { _, ok := p.verified[partitionName{t.Name, 0}]; return ok }
 	proved, earlier := where(topics, isVerified), where(topics, func(t *meta.Topic) bool { return !isVerified(t) })
-	final := src.readGroups(ctx, m, proved, true, f)
-	if len(f.problems) == 0 && !final.equal(groups) {
+	listed, _ := p.src.listGroups(ctx, p.filter, f)
+	final := p.src.readGroups(ctx, listed, p.filter, proved, true, f)
+	if len(f.problems) == 0 && !final.equal(p.groups) {
 		f.problemf("groups committed at the source during the promotion; their consumers may still be running")
 	}
-	s.storeGroups(ctx, final, proved, sealedEnds(proved), true, f) // replaces what an older poll may have stored meanwhile
-	others := src.readGroups(ctx, m, earlier, true, f)
-	for _, id := range s.storeGroups(ctx, others, earlier, sealedEnds(earlier), true, f) {
+	p.storeGroups(ctx, final, proved, sealedEnds(proved), true, f) // replaces what an older poll may have stored meanwhile
+	others := p.src.readGroups(ctx, listed, p.filter, earlier, true, f)
+	for _, id := range p.storeGroups(ctx, others, earlier, sealedEnds(earlier), true, f) {
 		f.problemf("group %s had other offsets at the source, which are now stored here; its consumers may still be running there", id)
 	}
-	if m.GroupPattern != "" && len(f.problems) == 0 {
-		s.noteLeftovers(ctx, topics, func(id string) int { return len(final[id]) + len(others[id]) }, f)
+	queues := map[string]queueProgress{}
+	maps.Copy(queues, final.queues)
+	maps.Copy(queues, others.queues)
+	p.followGroupSettings(ctx, p.src, p.filter, queues, false, f)
+	p.src.findLeftBehind(ctx, listed, p.filter, proved, f)
+	var accepted findings // the attempt that stopped these topics may have excluded the groups
+	p.src.findLeftBehind(ctx, listed, p.filter, earlier, &accepted)
+	f.notes = slices.Concat(f.notes, accepted.problems, accepted.notes)
+	if p.filter.pattern != nil && len(f.problems) == 0 {
+		p.noteLeftovers(ctx, p.filter, topics, func(id string) int { return final.partitionsOf(id) + others.partitionsOf(id) }, f)
 	}
-	return nil
 }
 
 func sealedEnds(topics []*meta.Topic) map[partitionName]int64 {
@@ -211,27 +258,24 @@ func sealedEnds(topics []*meta.Topic) map[partitionName]int64 {
 }
 
 // prove adds a problem to f unless the source is at rest and the topics have all its records and group offsets.
-func (s *Service) prove(ctx context.Context, src *source, m *meta.Mirror, topics []*meta.Topic, acceptGaps bool, f *findings) (sourceEnds, groupOffsets) {
-	if len(topics) == 0 {
-		return nil, nil
-	}
-	before, err := src.readEnds(ctx, topics)
+func (p *promotion) prove(ctx context.Context, m *meta.Mirror, topics []*meta.Topic, acceptGaps bool, f *findings) {
+	before, err := p.src.readEnds(ctx, topics)
 	if err != nil {
 		f.problemf("%v", err)
-		return nil, nil
+		return
 	}
 	sleep(ctx, stillFor)
-	groups := src.readGroups(ctx, m, topics, true, f)
-	local := s.gather(ctx)
-	after, err := src.readEnds(ctx, topics)
-	if err != nil {
+	listed, _ := p.src.listGroups(ctx, p.filter, f)
+	p.groups = p.src.readGroups(ctx, listed, p.filter, topics, true, f)
+	p.followGroupSettings(ctx, p.src, p.filter, p.groups.queues, true, f)
+	local := p.gather(ctx)
+	if p.verified, err = p.src.readEnds(ctx, topics); err != nil {
 		f.problemf("%v", err)
-		return nil, nil
+		return
 	}
-	if f.problems = append(obstacles(local.status(m, topics), before, after, acceptGaps), f.problems...); len(f.problems) == 0 {
-		s.storeGroups(ctx, groups, topics, local.ends(topics), true, f)
+	if f.problems = append(obstacles(local.status(m, topics), before, p.verified, acceptGaps), f.problems...); len(f.problems) == 0 {
+		p.storeGroups(ctx, p.groups, topics, local.ends(topics), true, f)
 	}
-	return after, groups
 }
 
 // stop begins the promotion of pending, and waits until all selected topics accept writes. It returns them.
@@ -272,6 +316,9 @@ func (s *Service) failover(ctx context.Context, m *meta.Mirror, r Request, respo
 	_, topics, err := s.selection(r)
 	if err != nil {
 		return err
+	}
+	if isEmpty(m, topics) {
+		return fmt.Errorf("mirror %s has no topics, so there is nothing to fail over", m.Name)
 	}
 	if m, topics, err = s.stop(ctx, m, where(topics, copying), r, response); err != nil || m == nil {
 		return err

@@ -3,17 +3,19 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
 	"ringlog/group"
+	"ringlog/internal/base/queuetag"
+	"ringlog/internal/base/share"
 	"ringlog/meta"
 )
 
@@ -21,6 +23,8 @@ const (
 	groupsPerRequest  = 100
 	offsetsPerRequest = 500
 )
+
+var errGroupMissing = errors.New("the source's response lacks the group")
 
 // committedOffset is a group's position in one partition.
 type committedOffset struct {
@@ -31,79 +35,144 @@ type committedOffset struct {
 // groupOffsets has the committed offsets of each group.
 type groupOffsets map[string]map[partitionName]committedOffset
 
-func (g groupOffsets) equal(other groupOffsets) bool {
-	return maps.EqualFunc(g, other, func(a, b map[partitionName]committedOffset) bool { return maps.Equal(a, b) })
+// positions are where the source's groups stand in some topics.
+type positions struct {
+	offsets groupOffsets
+	queues  map[string]queueProgress
 }
 
-// readGroups returns what the mirror's groups have committed in topics. With final, a group that may still commit is a problem.
-func (s *source) readGroups(ctx context.Context, m *meta.Mirror, topics []*meta.Topic, final bool, f *findings) groupOffsets {
-	if m.GroupPattern == "" || len(topics) == 0 {
-		return nil
+func (p positions) equal(other positions) bool {
+	return maps.EqualFunc(p.offsets, other.offsets, func(a, b map[partitionName]committedOffset) bool { return maps.Equal(a, b) }) &&
+		maps.EqualFunc(p.queues, other.queues, func(a, b queueProgress) bool { return maps.EqualFunc(a, b, share.Progress.SameJobs) })
+}
+
+func (p positions) partitionsOf(id string) int { return len(p.offsets[id]) + len(p.queues[id]) }
+
+// groupList has the source's groups by id.
+type groupList map[string]kmsg.ListGroupsResponseGroup
+
+// split returns the sorted ids that keep accepts.
+func (l groupList) split(keep func(id string) bool) (consumers, queues []string) {
+	for _, id := range slices.Sorted(maps.Keys(l)) {
+		switch {
+		case !keep(id):
+		case strings.EqualFold(cmp.Or(l[id].GroupType, l[id].ProtocolType), group.TypeShare):
+			queues = append(queues, id)
+		default:
+			consumers = append(consumers, id)
+		}
 	}
-	states := s.listGroups(ctx, m, f)
-	wanted, all := map[string]bool{}, groupOffsets{}
-	for _, topic := range topics {
-		wanted[topic.Name] = true
+	return consumers, queues
+}
+
+// listGroups returns the groups that the source shows, and whether every broker has responded.
+func (s *source) listGroups(ctx context.Context, filter groupFilter, f *findings) (listed groupList, complete bool) {
+	listed, complete = groupList{}, true
+	for _, shard := range s.RequestSharded(ctx, kmsg.NewPtrListGroupsRequest()) {
+		err := unreachable(shard.Err)
+		if err == nil {
+			response := shard.Resp.(*kmsg.ListGroupsResponse)
+			for _, g := range response.Groups {
+				listed[g.Group] = g
+			}
+			err = kerr.ErrorForCode(response.ErrorCode)
+		}
+		if complete = complete && err == nil; isDenied(err) && filter.pattern == nil {
+			f.notef("cannot list groups: %v", err)
+		} else if err != nil {
+			f.problemf("cannot list groups: %v", err)
+		}
 	}
-	for ids := range slices.Chunk(slices.Sorted(maps.Keys(states)), groupsPerRequest) {
+	return listed, complete
+}
+
+// followGroups copies the positions and settings of a mirror's groups, and returns how many have positions.
+func (s *Service) followGroups(ctx context.Context, src *source, m *meta.Mirror, topics []*meta.Topic, f *findings) int {
+	filter, err := newGroupFilter(m.GroupPattern, "")
+	if err != nil {
+		f.problemf("cannot list groups: %v", err)
+	}
+	if err != nil || len(topics) == 0 {
+		return 0
+	}
+	listed, complete := src.listGroups(ctx, filter, f)
+	if sentence := unmatched("groups", m.GroupPattern, slices.Collect(maps.Keys(listed))); sentence != "" && complete {
+		f.notef("%s", sentence)
+	}
+	at := src.readGroups(ctx, listed, filter, topics, false, f)
+	s.followGroupSettings(ctx, src, filter, at.queues, true, f)
+	s.storeGroups(ctx, at, topics, s.gather(ctx).ends(topics), false, f)
+	return len(at.offsets) + len(at.queues)
+}
+
+// readGroups returns the positions of the followed groups in topics. With final, a group that may still move is a problem.
+// Queues are read last and stored first, so that a re-drive's position is not newer than the jobs that it has revived.
+func (s *source) readGroups(ctx context.Context, listed groupList, filter groupFilter, topics []*meta.Topic, final bool, f *findings) positions {
+	if len(topics) == 0 {
+		return positions{}
+	}
+	unread := func(id string, err error) { f.problemf("cannot read the offsets of group %s: %v", id, err) }
+	consumers, queues := listed.split(filter.follows)
+	wanted := byName(topics)
+	at := positions{s.readOffsets(ctx, consumers, wanted, final, unread), map[string]queueProgress{}}
+	for _, id := range queues {
+		if queue, err := s.readQueue(ctx, id, wanted, f); err != nil {
+			unread(id, err)
+			delete(at.offsets, id+queuetag.PositionSuffix)
+		} else if len(queue) > 0 {
+			at.queues[id] = queue
+		}
+	}
+	for _, id := range slices.Concat(consumers, queues) { // old brokers report no state
+		if state := listed[id].GroupState; final && at.partitionsOf(id) > 0 && state != "" && state != "Empty" && state != "Dead" {
+			f.problemf("group %s still has members at the source (%s)", id, state)
+		}
+	}
+	return at
+}
+
+// readOffsets returns what consumer groups have committed in the wanted topics, and calls unread for each failure.
+func (s *source) readOffsets(ctx context.Context, groups []string, wanted map[string]*meta.Topic, stable bool, unread func(id string, err error)) groupOffsets {
+	all := groupOffsets{}
+	for ids := range slices.Chunk(groups, groupsPerRequest) {
 		request := kmsg.NewPtrOffsetFetchRequest()
-		request.RequireStable = final
+		request.RequireStable = stable
 		for _, id := range ids {
 			request.Groups = append(request.Groups, kmsg.OffsetFetchRequestGroup{Group: id, MemberEpoch: -1})
 		}
-		response, err := request.RequestWith(ctx, s)
-		if err != nil {
-			f.problemf("cannot read group offsets: %v", unreachable(err))
-		}
-		for i := 0; response != nil && i < len(response.Groups); i++ {
-			id := response.Groups[i].Group
-			offsets, err := offsetsIn(&response.Groups[i], wanted)
-			if err != nil {
-				f.problemf("cannot read the offsets of group %s: %v", id, err)
+		response, failure := request.RequestWith(ctx, s)
+		described := cmp.Or(response, new(kmsg.OffsetFetchResponse)).Groups
+		for _, id := range ids {
+			at := slices.IndexFunc(described, func(g kmsg.OffsetFetchResponseGroup) bool { return g.Group == id })
+			if at < 0 {
+				unread(id, cmp.Or(unreachable(failure), errGroupMissing))
+			} else if offsets, err := offsetsIn(&described[at], wanted); err != nil {
+				unread(id, err)
 			} else if len(offsets) > 0 {
 				all[id] = offsets
-			}
-			if state := states[id]; final && len(offsets) > 0 && state != "" && state != "Empty" && state != "Dead" {
-				f.problemf("group %s still has members at the source (%s)", id, state)
 			}
 		}
 	}
 	return all
 }
 
-// listGroups returns the state of each group that the mirror follows. Old brokers report none.
-func (s *source) listGroups(ctx context.Context, m *meta.Mirror, f *findings) map[string]string {
-	pattern, err := matcher(m.GroupPattern)
-	if err != nil {
-		f.problemf("cannot list groups: %v", err)
-		return nil
+func byName(topics []*meta.Topic) map[string]*meta.Topic {
+	named := make(map[string]*meta.Topic, len(topics))
+	for _, topic := range topics {
+		named[topic.Name] = topic
 	}
-	states := map[string]string{}
-	for _, shard := range s.RequestSharded(ctx, kmsg.NewPtrListGroupsRequest()) {
-		if shard.Err != nil {
-			f.problemf("cannot list groups: %v", unreachable(shard.Err))
-			continue
-		}
-		response := shard.Resp.(*kmsg.ListGroupsResponse)
-		if err := kerr.ErrorForCode(response.ErrorCode); err != nil {
-			f.problemf("cannot list groups: %v", err)
-		}
-		for _, g := range response.Groups {
-			switch {
-			case !pattern.MatchString(g.Group):
-			case strings.EqualFold(g.GroupType, "share"):
-				f.notef("share group %s is not copied", g.Group)
-			case !utf8.ValidString(g.Group):
-				f.notef("group %q is not copied: its id is not UTF-8", g.Group)
-			default:
-				states[g.Group] = g.GroupState
-			}
-		}
-	}
-	return states
+	return named
 }
 
-func offsetsIn(g *kmsg.OffsetFetchResponseGroup, wanted map[string]bool) (map[partitionName]committedOffset, error) {
+func idsOf(topics []*meta.Topic) map[string]meta.TopicID {
+	ids := make(map[string]meta.TopicID, len(topics))
+	for _, topic := range topics {
+		ids[topic.Name] = topic.ID
+	}
+	return ids
+}
+
+func offsetsIn(g *kmsg.OffsetFetchResponseGroup, wanted map[string]*meta.Topic) (map[partitionName]committedOffset, error) {
 	if g.ErrorCode == kerr.GroupIDNotFound.Code { // deleted since it was listed
 		return nil, nil
 	}
@@ -111,7 +180,7 @@ func offsetsIn(g *kmsg.OffsetFetchResponseGroup, wanted map[string]bool) (map[pa
 	for _, topic := range g.Topics {
 		for _, p := range topic.Partitions {
 			switch name := (partitionName{topic.Topic, p.Partition}); {
-			case !wanted[topic.Topic] && topic.Topic != "":
+			case wanted[topic.Topic] == nil && topic.Topic != "":
 			case p.ErrorCode != 0:
 				return nil, fmt.Errorf("%s: %w", name, kerr.ErrorForCode(p.ErrorCode))
 			case p.Offset >= 0:
@@ -144,11 +213,9 @@ type offsetsResult struct {
 }
 
 // storeGroups sends the offsets to the local coordinators. It returns the groups whose offsets were different.
-func (s *Service) storeGroups(ctx context.Context, all groupOffsets, topics []*meta.Topic, ends map[partitionName]int64, final bool, f *findings) (changed []string) {
-	ids := make(map[string]meta.TopicID, len(topics))
-	for _, topic := range topics {
-		ids[topic.Name] = topic.ID
-	}
+func (s *Service) storeGroups(ctx context.Context, at positions, topics []*meta.Topic, ends map[partitionName]int64, final bool, f *findings) (changed []string) {
+	changed = s.storeQueues(ctx, at.queues, topics, ends, final, f)
+	ids, all := idsOf(topics), at.offsets
 	byNode := map[int32][]group.MirrorOffsets{}
 	for _, id := range slices.Sorted(maps.Keys(all)) {
 		coordinator, err := s.broker.FindGroupCoordinator(ctx, id)
@@ -185,7 +252,7 @@ func (s *Service) storeGroups(ctx context.Context, all groupOffsets, topics []*m
 
 // noteLeftovers names the groups that have more copied offsets in topics than the source has now. They are not
 // deleted, because a group that the mirror's user may no longer describe looks like a deleted one.
-func (s *Service) noteLeftovers(ctx context.Context, topics []*meta.Topic, atSource func(id string) int, f *findings) {
+func (s *Service) noteLeftovers(ctx context.Context, filter groupFilter, topics []*meta.Topic, atSource func(id string) int, f *findings) {
 	ctx, cancel := context.WithTimeout(ctx, proposalTimeout)
 	defer cancel()
 	request := group.CountMirrored{Topics: map[string]bool{}}
@@ -201,7 +268,9 @@ func (s *Service) noteLeftovers(ctx context.Context, topics []*meta.Topic, atSou
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(counts)) {
-		if counts[id] > atSource(id) {
+		if !filter.follows(id) {
+			f.notef("group %s is left out, and keeps the offsets that were copied earlier", id)
+		} else if counts[id] > atSource(id) {
 			f.notef("group %s keeps copied offsets that the source no longer shows; if it should start anew, delete it here", id)
 		}
 	}

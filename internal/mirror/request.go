@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ringlog/internal/security/clientauth"
 	"ringlog/meta"
 )
 
@@ -39,6 +40,8 @@ type Request struct {
 	Select string `json:"select,omitempty"`
 	// AcceptGaps lets OpPromote proceed although the source deleted records before they were copied.
 	AcceptGaps bool `json:"accept_gaps,omitempty"`
+	// ExcludeGroups is a regular expression for the groups that OpPromote leaves behind.
+	ExcludeGroups string `json:"exclude_groups,omitempty"`
 	// Discard confirms that OpResync or OpDelete deletes mirrored records.
 	Discard bool `json:"discard,omitempty"`
 
@@ -69,6 +72,8 @@ type Response struct {
 	Mirrors []Status `json:"mirrors"`
 	// Obstacles say why a promotion or failover is not complete. The same request may succeed later.
 	Obstacles []string `json:"obstacles,omitempty"`
+	// Permanent says that waiting does not remove the obstacles.
+	Permanent bool `json:"permanent,omitempty"`
 	// Missed is what a completed promotion found only at the source, or could not check.
 	Missed []string `json:"missed,omitempty"`
 	Notes  []string `json:"notes,omitempty"`
@@ -225,11 +230,8 @@ func (s *Service) create(ctx context.Context, r Request, response *Response) err
 	return s.put(ctx, meta.Mirror{Name: r.Name, IntervalMillis: intervalMillisDefault, ReplicationFactor: -1}, r, response)
 }
 
-// withSettings returns m with the settings of a request.
+// withSettings returns m with the settings of a request, except its addresses.
 func withSettings(m meta.Mirror, r Request) (meta.Mirror, error) {
-	if r.Source != nil {
-		m.Source = r.Source
-	}
 	m.TopicPattern, m.GroupPattern = *cmp.Or(r.TopicPattern, &m.TopicPattern), *cmp.Or(r.GroupPattern, &m.GroupPattern)
 	m.BytesPerSecond, m.IntervalMillis = *cmp.Or(r.BytesPerSecond, &m.BytesPerSecond), *cmp.Or(r.IntervalMillis, &m.IntervalMillis)
 	m.ReplicationFactor = *cmp.Or(r.ReplicationFactor, &m.ReplicationFactor)
@@ -245,7 +247,7 @@ func withSettings(m meta.Mirror, r Request) (meta.Mirror, error) {
 	case m.ReplicationFactor < 1 && m.ReplicationFactor != -1:
 		return m, invalidf("the replication factor must be positive")
 	}
-	return m, cmp.Or(checkAddresses(m.Source), badTopics, badGroups)
+	return m, cmp.Or(badTopics, badGroups)
 }
 
 // put stores a mirror. New addresses or topics are first checked at the source.
@@ -257,12 +259,11 @@ func (s *Service) put(ctx context.Context, m meta.Mirror, r Request, response *R
 		_, err = s.broker.ChangeMirror(ctx, meta.PutMirror{Mirror: m})
 		return err
 	}
+	var auth clientauth.Config
 	if r.Source != nil {
-		file, err := findFile(s.options.Files, m.Source)
-		if err != nil {
+		if auth, err = setSource(&m, s.options.Files, r.Source); err != nil {
 			return err
 		}
-		m.Secured = m.Secured || file.path != ""
 	}
 	src, err := s.open(&m)
 	if err != nil {
@@ -270,20 +271,23 @@ func (s *Service) put(ctx context.Context, m meta.Mirror, r Request, response *R
 	}
 	defer src.Close()
 	if err := s.checkSource(ctx, src, &m); err != nil {
-		return err
+		return auth.Explain(err)
 	}
 	if _, err := s.broker.ChangeMirror(ctx, meta.PutMirror{Mirror: m}); err != nil {
 		return err
 	}
 	s.followNow(ctx, src, m.Name, response)
+	if !m.Secured && len(s.options.Files) > 0 {
+		response.Notes = append(response.Notes, "the mirror connects without TLS and SASL: "+explainNoFile(s.options.Files, m.Source))
+	}
 	return nil
 }
 
 // checkSource learns the source's cluster id, and rejects a mirror that could not create its topics.
 func (s *Service) checkSource(ctx context.Context, src *source, m *meta.Mirror) error {
 	c, err := src.describe(ctx, nil)
-	if stateOf(err) == StateUnreachable && !m.Secured {
-		return fmt.Errorf("%w; if it needs TLS or SASL, list a client file for it in %s", err, FilesSetting)
+	if state := stateOf(err); (state == StateUnreachable || state == StateDenied) && !m.Secured {
+		return fmt.Errorf("%w; it may need TLS or SASL, and %s", err, explainNoFile(s.options.Files, m.Source))
 	} else if err != nil {
 		return err
 	}

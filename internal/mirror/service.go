@@ -47,6 +47,7 @@ type Service struct {
 	reportCall  rpc.Stub[struct{}, report]
 	countCall   rpc.Stub[group.CountMirrored, group.MirroredCounts]
 	offsetsCall rpc.Stub[offsetsRequest, []offsetsResult]
+	queueCall   rpc.Stub[queueRequest, group.ShareMirrored]
 
 	fetchers, copiedBytes, lostRecords atomic.Int64
 
@@ -61,6 +62,7 @@ func Start(options Options) *Service {
 	s.reportCall = rpc.Handle(s.broker.Peers(), rpc.MirrorReport, func(context.Context, struct{}) (report, error) { return s.localReport(), nil })
 	s.countCall = rpc.Handle(s.broker.Peers(), rpc.MirrorCount, s.countMirrored)
 	s.offsetsCall = rpc.Handle(s.broker.Peers(), rpc.MirrorOffsets, s.serveOffsets)
+	s.queueCall = rpc.Handle(s.broker.Peers(), rpc.MirrorQueue, s.serveQueue)
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel
 	s.running.Go(func() { s.run(ctx) })

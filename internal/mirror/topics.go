@@ -70,9 +70,7 @@ func (l *link) pollSource(ctx context.Context, m *meta.Mirror, result *polled) {
 	}
 	if m.GroupPattern != "" {
 		followed := slices.DeleteFunc(slices.Collect(l.broker.Image().MirrorTopics(m.Name)), func(t *meta.Topic) bool { return !copying(t) || t.Mirror.Paused })
-		positions := src.readGroups(ctx, m, followed, false, &groups)
-		l.storeGroups(ctx, positions, followed, l.gather(ctx).ends(followed), false, &groups)
-		if result.Groups = len(positions); len(groups.problems) == 0 {
+		if result.Groups = l.followGroups(ctx, src, m, followed, &groups); len(groups.problems) == 0 {
 			result.groupsAt = began
 		}
 	}
@@ -83,6 +81,8 @@ func (l *link) pollSource(ctx context.Context, m *meta.Mirror, result *polled) {
 // findings are sentences for the operator. Problems block a promotion, and notes do not.
 type findings struct {
 	problems, notes []string
+	// permanent says that some problem needs the operator.
+	permanent bool
 	// selected, if not nil, matches the topics whose problems count.
 	selected *regexp.Regexp
 }

@@ -39,6 +39,7 @@ type cluster struct {
 type sourceTopic struct {
 	id     string
 	starts map[int32]kadm.ListedOffset
+	origin *queuetag.Origin // nil until Origin has asked
 }
 
 func (c *cluster) Logs(ctx context.Context) (map[int32]redrive.Range, error) {
@@ -133,7 +134,7 @@ func (c *cluster) Source(ctx context.Context, name string, partition int32) (id 
 		if err = cmp.Or(err, details[name].Err); err == nil {
 			var starts kadm.ListedOffsets
 			starts, err = c.admin.ListStartOffsets(ctx, name)
-			topic, err = sourceTopic{meta.TopicID(details[name].ID).String(), starts[name]}, cmp.Or(err, starts.Error())
+			topic, err = sourceTopic{meta.TopicID(details[name].ID).String(), starts[name], nil}, cmp.Or(err, starts.Error())
 		} else if errors.Is(err, kerr.UnknownTopicOrPartition) {
 			err = nil
 		}

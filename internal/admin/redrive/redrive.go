@@ -221,7 +221,7 @@ func (r *run) handle(ctx context.Context, letters []Letter) error {
 		case !r.wants(l):
 			r.held = true
 		default:
-			id, start, err := r.cluster.Source(ctx, l.Source.Topic, l.Source.Partition)
+			id, start, err := r.locate(ctx, l.Source)
 			if err != nil {
 				return fmt.Errorf("source topic %q: %w", l.Source.Topic, err)
 			}

@@ -86,7 +86,7 @@ type Redriven struct {
 
 // Value is what a tag can hold.
 type Value interface {
-	Queue | Partition | Redrive | Redriven | Commit
+	Queue | Partition | Redrive | Redriven | Commit | Export | Exported | Origin
 }
 
 // Set writes value into tags.

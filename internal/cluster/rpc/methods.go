@@ -80,6 +80,8 @@ var (
 	MirrorReport  = define("mirror.report", meta.LevelRecovery, 3*time.Second, readOnly)
 	MirrorCount   = define("mirror.count", meta.LevelRecovery, 10*time.Second, readOnly)
 	MirrorOffsets = define("mirror.offsets", meta.LevelRecovery, 10*time.Second, 0)
+	MirrorQueue   = define("mirror.queue", 3, 20*time.Second, 0)
+	MirrorExport  = define("mirror.export", 3, 5*time.Second, readOnly)
 
 	GatewayProbe     = define("gateway.probe", meta.LevelRecovery, 0, readOnly)
 	GatewayAppend    = define("gateway.append", meta.LevelRecovery, 0, 0)

@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 func TestCredentialsInClientFiles(t *testing.T) {
@@ -34,5 +36,15 @@ func TestCredentialsInClientFiles(t *testing.T) {
 	}
 	if c, err := Load("", nil, "KAFKA_OPTS=-Djava.security.auth.login.config=missing"); err != nil || c.SASL != nil {
 		t.Errorf("a client without SASL read the JAAS file: %v", err)
+	}
+}
+
+func TestQuotesAreRemovedExceptFromCredentials(t *testing.T) {
+	c, err := Load("", []string{`security.protocol="SASL_PLAINTEXT"`, "sasl.mechanism='PLAIN'", "user=u", `pass="p"`})
+	if err != nil || c.SASL.Name() != "PLAIN" || c.password != `"p"` {
+		t.Fatalf("%+v, %v", c, err)
+	}
+	if err := c.Explain(kerr.SaslAuthenticationFailed); !strings.Contains(err.Error(), "quotes") {
+		t.Errorf("a failed login gives %v", err)
 	}
 }

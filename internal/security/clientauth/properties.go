@@ -8,10 +8,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"ringlog/internal/base/textfile"
 	"ringlog/internal/security/jaas"
 	"ringlog/internal/security/pemstore"
 	"ringlog/internal/security/tlsconn"
@@ -65,11 +67,23 @@ func Load(path string, overrides []string, environment ...string) (Config, error
 
 func set(values map[string]string, name, value string) (known bool) {
 	name = cmp.Or(aliases[name], name)
+	if name != userKey && !strings.HasSuffix(name, ".password") { // other clients take their quotes literally
+		value = textfile.Unquote(value)
+	}
 	if values[name] = value; name == jaasKey {
 		login := jaas.Options(value)
 		values[userKey], values[passwordKey] = login["username"], login["password"]
 	}
 	return slices.Contains(keys, name) || slices.Contains(storeKeys, name)
+}
+
+// Explain adds a likely cause to the error of a failed login.
+func (c Config) Explain(err error) error {
+	quoted := func(text string) bool { return textfile.Unquote(text) != strings.TrimSpace(text) }
+	if errors.Is(err, kerr.SaslAuthenticationFailed) && (quoted(c.user) || quoted(c.password)) {
+		return fmt.Errorf("%w; the quotes around %s or %s count as part of the value", err, userKey, passwordKey)
+	}
+	return err
 }
 
 func configOf(values map[string]string) (c Config, err error) {

@@ -31,6 +31,11 @@ transaction.state.log.min.isr=1
 transaction.state.log.num.partitions=2
 transaction.abort.timed.out.transaction.cleanup.interval.ms=1000
 group.initial.rebalance.delay.ms=0
+share.coordinator.state.topic.replication.factor=1
+share.coordinator.state.topic.min.isr=1
+share.coordinator.state.topic.num.partitions=2
+group.share.min.heartbeat.interval.ms=200
+group.share.heartbeat.interval.ms=200
 log.cleaner.backoff.ms=200
 log.cleaner.dedupe.buffer.size=8000000
 log.initial.task.delay.ms=100
@@ -59,6 +64,7 @@ func TestMigrationFromKafka(t *testing.T) {
 	cluster := ringlogtest.StartCluster(t, 3, "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3", "group.initial.rebalance.delay.ms=0", "log.cleaner.backoff.ms=200")
 	ringlog := mirrortest.NewSite(t, ringlogtest.Binary(t), cluster.Brokers()...)
 	w := mirrortest.NewWorkload(kafka)
+	kafka.StartQueue()
 	ringlog.Copy(kafka)
 	ringlog.AwaitState("plain", mirror.StateMirroring)
 	w.Write()
@@ -101,6 +107,7 @@ func TestMigrationFromKafka(t *testing.T) {
 	ringlog.Check(err)
 	w.AwaitStart(ringlog)
 	w.Compare(ringlog)
+	ringlog.FinishQueue()
 
 	feed(ringlog, half+half/2+1, 2*half)
 	launch(t, append(java("java", "ExactCount"), ringlog.Brokers, t.TempDir()))

@@ -1,0 +1,98 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"ringlog/group"
+	"ringlog/internal/base/queuetag"
+	"ringlog/internal/base/share"
+	"ringlog/internal/cluster/rpc"
+	"ringlog/meta"
+)
+
+// ExportQueue returns the stored progress of a share group for a mirror. It leaves out the partitions that an older
+// release leads.
+func (b *Broker) ExportQueue(ctx context.Context, groupID string) (map[meta.TopicID]queuetag.Exported, error) {
+	stored, err := b.shareStates(ctx, groupID)
+	if err != nil {
+		return nil, err
+	}
+	image, led := b.Image(), map[int32][]group.ShareState{}
+	for _, s := range stored.States {
+		if topic, ok := image.TopicByID(s.Topic); ok && int(s.Partition) < len(topic.Partitions) && len(s.Snapshot) > 0 {
+			leader := topic.Partitions[s.Partition].Leader
+			led[leader] = append(led[leader], s)
+		}
+	}
+	responses, failures := rpc.Each(slices.Collect(maps.Keys(led)), func(leader int32) ([]queuetag.Progress, error) {
+		return b.calls.shareExport.Call(ctx, leader, led[leader])
+	})
+	exported := map[meta.TopicID]queuetag.Exported{}
+	for leader, states := range led {
+		for i, s := range states {
+			if exported[s.Topic] == nil {
+				exported[s.Topic] = queuetag.Exported{}
+			}
+			if i < len(responses[leader]) {
+				exported[s.Topic][s.Partition] = responses[leader][i]
+			} else if !errors.Is(failures[leader], rpc.ErrUnsupported) {
+				exported[s.Topic][s.Partition] = queuetag.Progress{Error: fmt.Sprint("no response from its leader: ", failures[leader])}
+			}
+		}
+	}
+	return exported, nil
+}
+
+func (b *Broker) serveShareExport(ctx context.Context, states []group.ShareState) ([]queuetag.Progress, error) {
+	ctx, rows := b.ShareConfirmation(ctx), make([]queuetag.Progress, len(states))
+	for i, s := range states {
+		var err error
+		if rows[i].Progress, err = b.exportShare(ctx, s); err != nil {
+			rows[i].Error = err.Error()
+		}
+	}
+	return rows, nil
+}
+
+// exportShare compares a state with the log as a load would, since the log may have lost records after the last store.
+func (b *Broker) exportShare(ctx context.Context, s group.ShareState) (share.Progress, error) {
+	topic, log, err := b.ledPartition(SharePartition{s.Topic, s.Partition}, LeaderEpochAny)
+	if err != nil {
+		return share.Progress{}, err
+	}
+	state, err := share.Restore(s.Snapshot)
+	if err != nil {
+		return share.Progress{}, err
+	}
+	state.RestoreMarks(s.Marks)
+	err = shareLog{b, topic, s.Partition, LeaderEpochAny, log}.rejoin(ctx, state)
+	return state.Progress(), err
+}
+
+// MirrorQueue is MirrorOffsets for a share group. It sets the epochs of the request.
+func (b *Broker) MirrorQueue(ctx context.Context, index uint64, request group.MirrorShare) (group.ShareMirrored, error) {
+	if err := b.awaitIndex(ctx, index); err != nil {
+		return group.ShareMirrored{}, err
+	}
+	b.reconciler.settle()
+	offsets := make([]group.ShareOffset, len(request.Partitions))
+	for i, p := range request.Partitions {
+		offsets[i] = group.ShareOffset{Topic: p.Topic, Partition: p.Partition, Offset: p.Progress.Next}
+	}
+	epochs, err := b.resetEpochs(ctx, offsets)
+	if err != nil {
+		return group.ShareMirrored{}, err
+	}
+	for i, epoch := range epochs {
+		request.Partitions[i].Epoch = epoch
+	}
+	result, err := AskShareGroup[*group.ShareMirrored](ctx, b, request.GroupID, &request)
+	if err != nil {
+		return group.ShareMirrored{}, err
+	}
+	return *result, result.Err
+}

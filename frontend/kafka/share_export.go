@@ -1,0 +1,30 @@
+package kafka
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/base/queuetag"
+)
+
+// exportQueue adds queuetag.Exported or queuetag.Origin. The tags are on the topics, so the guard removes them with hidden ones.
+func (c *call) exportQueue(ctx context.Context, request *kmsg.Tags, one *kmsg.DescribeShareGroupOffsetsResponseGroup) {
+	if _, wanted := queuetag.Get[queuetag.Export](request); !wanted || len(one.Topics) == 0 {
+		for i := range one.Topics {
+			if topic, ok := c.session.protocol.broker.Image().TopicByID(one.Topics[i].TopicID); ok && topic.Mirror != nil {
+				queuetag.Set(&one.Topics[i].UnknownTags, queuetag.Origin{TopicID: topic.Mirror.SourceID.String()})
+			}
+		}
+		return
+	}
+	exported, err := c.session.protocol.broker.ExportQueue(ctx, one.GroupID)
+	if one.ErrorCode, one.ErrorMessage = c.answerTo(err); err != nil {
+		one.Topics = nil
+	}
+	for i := range one.Topics {
+		topic := &one.Topics[i]
+		queuetag.Set(&topic.UnknownTags, exported[topic.TopicID])
+		delete(exported, topic.TopicID) // a request may repeat a topic
+	}
+}

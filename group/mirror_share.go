@@ -1,0 +1,94 @@
+package group
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"slices"
+
+	"ringlog/internal/base/share"
+	"ringlog/meta"
+)
+
+// MirrorShare stores the progress that a share group has in the source of a mirror. A share-partition takes it until
+// a leader loads it or an operator resets it. Its answer is a *ShareMirrored.
+type MirrorShare struct {
+	GroupID string
+	// Final is as in MirrorOffsets.
+	Final      bool
+	Partitions []MirroredShare
+}
+
+// MirroredShare is the progress in one partition of a local topic.
+type MirroredShare struct {
+	Topic     [16]byte
+	Partition int32
+	Progress  share.Progress
+	// Epoch is as in AlterShareOffsets.Epochs.
+	Epoch int32
+}
+
+// ShareMirrored answers MirrorShare.
+type ShareMirrored struct {
+	// InUse says that the group has members or progress of its own in this cluster, in any topic.
+	InUse bool
+	// Local and Changed are as in OffsetsMirrored.
+	Local, Changed bool
+	// Passed counts the source's unfinished offsets that are finished in share-partitions which did not begin as copies.
+	Passed int64
+	Err    error `json:"-"`
+}
+
+func (r *MirrorShare) step(m *Machine, c call) {
+	result := &ShareMirrored{}
+	if g, err := m.shareGroupOf(r.GroupID); err == nil {
+		result.InUse = !g.isEmpty() || slices.ContainsFunc(g.states, (*shareState).isLocal)
+	}
+	for i := range r.Partitions {
+		result.Err = cmp.Or(result.Err, r.store(m, c, &r.Partitions[i], result))
+	}
+	c.answer(result)
+}
+
+func (s *shareState) isLocal() bool { return s.leaderEpoch != mirroredEpoch && len(s.Snapshot) > 0 }
+
+func (r *MirrorShare) store(m *Machine, c call, p *MirroredShare, result *ShareMirrored) error {
+	topic, ok := m.image.TopicByID(p.Topic)
+	copied, invalid := p.Progress.Partition(p.Epoch)
+	g, err := m.shareGroupOf(r.GroupID)
+	switch {
+	case !ok || topic.Mirror == nil || p.Partition < 0 || int(p.Partition) >= len(topic.Partitions):
+		return ErrUnknownTopic
+	case topic.Mirror.Phase != meta.MirrorCopying && !r.Final:
+		return nil
+	case invalid != nil || err == ErrInvalidGroupID:
+		return cmp.Or(invalid, err)
+	case err != nil && m.group(r.GroupID) != nil:
+		return fmt.Errorf("%w: a consumer group has its id in this cluster; delete that group", ErrInvalidRequest)
+	case c.full && !g.hasState(topic.ID, p.Partition):
+		return c.refuseFull(r.GroupID, ErrOffsetsFull)
+	case err != nil:
+		g = m.makeShareGroup(r.GroupID)
+		g.refresh(c, true)
+	}
+	s, _ := g.stateOf(topic, p.Partition)
+	stored, err := share.Restore(s.Snapshot)
+	if s.isLocal() {
+		if result.Local = true; err == nil && s.firstPartitions > 0 {
+			result.Passed += stored.Progress().Passed(p.Progress)
+		}
+		return err
+	}
+	changed := err != nil || !stored.Progress().SameJobs(p.Progress)
+	next := ShareState{Topic: s.Topic, Partition: s.Partition}
+	if next.Snapshot, next.Sequence = copied.Snapshot(); m.image.Finalized(meta.FeatureRedriveMarks) {
+		next.Marks = copied.Marks()
+	}
+	// After the promotion, a newer epoch could hide that the log has lost records.
+	if changed || topic.ReadOnly() && (!bytes.Equal(next.Snapshot, s.Snapshot) || !bytes.Equal(next.Marks, s.Marks)) {
+		s.ShareState, s.leaderEpoch, s.firstPartitions = next, mirroredEpoch, 0 // partitions without a copy start at their beginning
+		g.storeState(c, s)
+	}
+	result.Changed = result.Changed || changed
+	return nil
+}

@@ -1,0 +1,83 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"ringlog/group"
+	"ringlog/internal/cluster/rpc"
+	"ringlog/meta"
+)
+
+// rangesPerRequest is the number of unfinished ranges and marks at which a request to a coordinator is complete.
+const rangesPerRequest = 10_000
+
+type queueRequest struct {
+	ImageIndex uint64
+	Queue      group.MirrorShare
+}
+
+func (s *Service) serveQueue(ctx context.Context, r queueRequest) (group.ShareMirrored, error) {
+	return s.broker.MirrorQueue(ctx, r.ImageIndex, r.Queue)
+}
+
+func (s *Service) sendQueue(ctx context.Context, queue group.MirrorShare) (group.ShareMirrored, error) {
+	coordinator, err := s.broker.FindGroupCoordinator(ctx, queue.GroupID)
+	if err != nil {
+		return group.ShareMirrored{}, err
+	}
+	result, err := s.queueCall.Call(ctx, coordinator.ID, queueRequest{s.broker.Image().Index, queue})
+	if errors.Is(err, rpc.ErrUnsupported) {
+		err = fmt.Errorf("upgrade broker %d, its coordinator: %w", coordinator.ID, err)
+	}
+	return result, err
+}
+
+// capQueue is capOffsets for a share group. It returns the partitions of each request.
+func capQueue(queue queueProgress, ids map[string]meta.TopicID, ends map[partitionName]int64, deliveryLimit int16) (chunks [][]group.MirroredShare) {
+	ranges, last := 0, -1
+	for name, state := range queue {
+		end, ok := ends[name]
+		if !ok {
+			continue
+		}
+		if last < 0 || ranges >= rangesPerRequest || len(chunks[last]) == offsetsPerRequest {
+			chunks, ranges, last = append(chunks, nil), 0, last+1
+		}
+		chunks[last] = append(chunks[last], group.MirroredShare{Topic: ids[name.topic], Partition: name.partition, Progress: state.Within(end, deliveryLimit)})
+		ranges += len(state.Unfinished) + len(state.Recent) + len(state.Pinned)
+	}
+	return chunks
+}
+
+// storeQueues is storeGroups for share groups.
+func (s *Service) storeQueues(ctx context.Context, queues map[string]queueProgress, topics []*meta.Topic, ends map[partitionName]int64, final bool, f *findings) (changed []string) {
+	ids, reportPassed := idsOf(topics), f.notef
+	if final && slices.ContainsFunc(topics, copying) {
+		reportPassed = f.mistakef
+	}
+	for _, id := range slices.Sorted(maps.Keys(queues)) {
+		limit := s.broker.Defaults().ShareGroup(s.broker.Image().GroupConfigs(id)).DeliveryLimit
+		var total group.ShareMirrored
+		for _, partitions := range capQueue(queues[id], ids, ends, int16(limit)) {
+			result, err := s.sendQueue(ctx, group.MirrorShare{GroupID: id, Final: final, Partitions: partitions})
+			if err != nil {
+				f.problemf("cannot store the progress of queue %s: %v", id, err)
+				break
+			}
+			total.Local, total.Changed, total.Passed = total.Local || result.Local, total.Changed || result.Changed, total.Passed+result.Passed
+		}
+		if total.Changed {
+			changed = append(changed, id)
+		}
+		if total.Passed > 0 {
+			reportPassed("queue %s started here before it was copied, and is past %d jobs that are unfinished at the source; delete it here to get them, or promote with --exclude-groups", id, total.Passed)
+		} else if total.Local {
+			f.notef("queue %s keeps its own progress, because it was used in this cluster", id)
+		}
+	}
+	return changed
+}

@@ -1,0 +1,52 @@
+package mirrortest
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"ringlog/internal/mirror"
+)
+
+var withACLs = []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true"}
+
+func TestPromoteComparesPatternsAndGroupsWithTheSource(t *testing.T) {
+	t.Parallel()
+	_, east := standalone(t, withACLs...)
+	_, west := standalone(t)
+	east.CreateTopic("orders-eu", 1)
+	east.CreateTopic("other", 1)
+	for group, topic := range map[string]string{"shop-web": "orders-eu", "audit": "orders-eu", "unrelated": "other"} {
+		east.Check(east.Admin.CommitAllOffsets(east.Ctx, group, OffsetOf(topic, 0)))
+	}
+	east.Command("acl create --allow-principal alice --operation read --group reports")
+	west.Copy(east, "--topics", "orders-*", "--groups", "shop-*")
+	west.Rejects("write 'orders-.*'", "promote")
+	west.Rejects("nothing to fail over", "failover")
+	west.Mirror("set", "--topics", "orders-.*")
+	west.Rejects("write 'shop-.*'", "promote", "--exclude-groups", ".*")
+	west.Mirror("set", "--groups", "shop-.*")
+	west.Rejects("group audit has offsets in orders-eu", "promote")
+	west.AwaitState("orders-eu", mirror.StateMirroring)
+	expectNotes(west, west.Mirror("promote", "--exclude-groups", "audit").Notes, "not mirrored: other", "User:alice")
+
+	_, err := east.Admin.DeleteGroup(east.Ctx, "shop-web")
+	east.Check(err)
+	east.Command("acl create --allow-principal alice --operation describe --cluster")
+	expectNotes(west, west.Mirror("promote").Notes, "group audit has offsets", "lacks Describe", "cannot list the groups that have settings")
+}
+
+func TestClientFileAppliesToOtherSpellings(t *testing.T) {
+	t.Parallel()
+	_, east := standalone(t)
+	file := filepath.Join(t.TempDir(), "east.properties")
+	save := func(text string) { east.Check(os.WriteFile(file, []byte(text), 0o600)) }
+	save(`bootstrap.servers="` + strings.Replace(east.Brokers, "127.0.0.1", "localhost", 1) + "\"\nsecurity.protocol=SSL")
+	_, west := standalone(t, mirror.FilesSetting+"="+file)
+	west.Rejects("no response from the source", "create", "--source", east.Brokers, "--topics", ".*") // it has no TLS
+	save("bootstrap.servers=kafka.invalid\nsecurity.protocol=SSL")
+	west.Rejects("needs TLS or SASL", "create", "--source", "SSL://"+east.Brokers, "--topics", ".*")
+	west.Brokers = `"` + west.Brokers + `"`
+	expectNotes(west, west.Mirror("create", "--source", "'PLAINTEXT://"+east.Brokers+"'", "--topics", ".*").Notes, "is for kafka.invalid:9092")
+}
