@@ -214,7 +214,7 @@ type offsetsResult struct {
 
 // storeGroups sends the offsets to the local coordinators. It returns the groups whose offsets were different.
 func (s *Service) storeGroups(ctx context.Context, at positions, topics []*meta.Topic, ends map[partitionName]int64, final bool, f *findings) (changed []string) {
-	changed = s.storeQueues(ctx, at.queues, topics, ends, final, f)
+	changed = s.storeQueues(ctx, at, topics, ends, final, f)
 	ids, all := idsOf(topics), at.offsets
 	byNode := map[int32][]group.MirrorOffsets{}
 	for _, id := range slices.Sorted(maps.Keys(all)) {

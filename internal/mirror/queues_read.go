@@ -32,6 +32,13 @@ var errOnlyStart = errors.New("the source's release reports no more")
 // queueProgress is the state of a share group.
 type queueProgress map[partitionName]share.Progress
 
+// kafkaShare names a share-partition in Kafka. storedEpoch must be the leader epoch that its coordinator has reported:
+// Kafka rejects a read with a lower one, and would store a higher one.
+type kafkaShare struct {
+	topic                  meta.TopicID
+	partition, storedEpoch int32
+}
+
 // describeQueue returns those of the topics in which a share group has a position.
 func (s *source) describeQueue(ctx context.Context, id string, topics map[string]*meta.Topic) ([]kmsg.DescribeShareGroupOffsetsResponseGroupTopic, error) {
 	request := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
@@ -66,7 +73,7 @@ func (s *source) readQueue(ctx context.Context, id string, topics map[string]*me
 	if err != nil {
 		return nil, err
 	}
-	queue, fromKafka := queueProgress{}, map[partitionName]meta.TopicID{}
+	queue, fromKafka := queueProgress{}, map[partitionName]kafkaShare{}
 	var inexact error
 	for _, t := range used {
 		for i := range topics[t.Topic].Partitions { // one that was added while no worker ran has no position
@@ -83,7 +90,7 @@ func (s *source) readQueue(ctx context.Context, id string, topics map[string]*me
 			case exact:
 				queue[name] = state.Progress
 			case !isRinglog && p.StartOffset >= 0:
-				fromKafka[name] = t.TopicID
+				fromKafka[name] = kafkaShare{t.TopicID, p.Partition, max(p.LeaderEpoch, 0)}
 			case detail.Finished > 0 || detail.Error != "":
 				inexact = errOnlyStart
 			}
@@ -103,7 +110,7 @@ func (s *source) readQueue(ctx context.Context, id string, topics map[string]*me
 }
 
 // readKafkaStates asks Kafka's share coordinators, which know the finished records after each start offset.
-func (s *source) readKafkaStates(ctx context.Context, id string, partitions map[partitionName]meta.TopicID) (queueProgress, error) {
+func (s *source) readKafkaStates(ctx context.Context, id string, partitions map[partitionName]kafkaShare) (queueProgress, error) {
 	var (
 		reads errgroup.Group
 		mu    sync.Mutex
@@ -111,16 +118,16 @@ func (s *source) readKafkaStates(ctx context.Context, id string, partitions map[
 	queue := queueProgress{}
 	reads.SetLimit(statesParallel)
 	first := true
-	for name, topic := range partitions {
+	for name, at := range partitions {
 		reads.Go(func() error {
-			state, err := s.readKafkaState(ctx, id, topic, name.partition)
+			state, err := s.readKafkaState(ctx, id, at)
 			if mu.Lock(); err == nil {
 				queue[name] = state
 			}
 			mu.Unlock()
 			return err
 		})
-		if first && reads.Wait() != nil { // one denial in the source's audit log is enough
+		if first && isDenied(reads.Wait()) { // one denial in the source's audit log is enough
 			break
 		}
 		first = false
@@ -128,9 +135,9 @@ func (s *source) readKafkaStates(ctx context.Context, id string, partitions map[
 	return queue, reads.Wait()
 }
 
-func (s *source) readKafkaState(ctx context.Context, id string, topic meta.TopicID, partition int32) (share.Progress, error) {
+func (s *source) readKafkaState(ctx context.Context, id string, at kafkaShare) (share.Progress, error) {
 	find := kmsg.NewPtrFindCoordinatorRequest()
-	find.CoordinatorType, find.CoordinatorKeys = shareCoordinator, []string{fmt.Sprintf("%s:%s:%d", id, topic, partition)}
+	find.CoordinatorType, find.CoordinatorKeys = shareCoordinator, []string{fmt.Sprintf("%s:%s:%d", id, at.topic, at.partition)}
 	found, err := find.RequestWith(ctx, s)
 	if err != nil || len(found.Coordinators) != 1 {
 		return share.Progress{}, cmp.Or(err, errOnlyStart)
@@ -140,7 +147,7 @@ func (s *source) readKafkaState(ctx context.Context, id string, topic meta.Topic
 	}
 	request := kmsg.NewPtrReadShareGroupStateRequest()
 	request.GroupID, request.Topics = id, []kmsg.ReadShareGroupStateRequestTopic{{
-		TopicID: topic, Partitions: []kmsg.ReadShareGroupStateRequestTopicPartition{{Partition: partition, LeaderEpoch: -1}}, // Kafka would store any other epoch
+		TopicID: at.topic, Partitions: []kmsg.ReadShareGroupStateRequestTopicPartition{{Partition: at.partition, LeaderEpoch: at.storedEpoch}},
 	}}
 	response, err := request.RequestWith(ctx, s.Broker(int(found.Coordinators[0].NodeID)))
 	if err != nil || len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {

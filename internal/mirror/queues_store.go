@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"ringlog/group"
+	"ringlog/internal/base/queuetag"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/meta"
 )
@@ -53,19 +54,20 @@ func capQueue(queue queueProgress, ids map[string]meta.TopicID, ends map[partiti
 	return chunks
 }
 
-// storeQueues is storeGroups for share groups.
-func (s *Service) storeQueues(ctx context.Context, queues map[string]queueProgress, topics []*meta.Topic, ends map[partitionName]int64, final bool, f *findings) (changed []string) {
+// storeQueues is storeGroups for share groups. After a failure it removes the position of the queue's re-drive from at.
+func (s *Service) storeQueues(ctx context.Context, at positions, topics []*meta.Topic, ends map[partitionName]int64, final bool, f *findings) (changed []string) {
 	ids, reportPassed := idsOf(topics), f.notef
 	if final && slices.ContainsFunc(topics, copying) {
 		reportPassed = f.mistakef
 	}
-	for _, id := range slices.Sorted(maps.Keys(queues)) {
+	for _, id := range slices.Sorted(maps.Keys(at.queues)) {
 		limit := s.broker.Defaults().ShareGroup(s.broker.Image().GroupConfigs(id)).DeliveryLimit
 		var total group.ShareMirrored
-		for _, partitions := range capQueue(queues[id], ids, ends, int16(limit)) {
+		for _, partitions := range capQueue(at.queues[id], ids, ends, int16(limit)) {
 			result, err := s.sendQueue(ctx, group.MirrorShare{GroupID: id, Final: final, Partitions: partitions})
 			if err != nil {
 				f.problemf("cannot store the progress of queue %s: %v", id, err)
+				delete(at.offsets, id+queuetag.PositionSuffix)
 				break
 			}
 			total.Local, total.Changed, total.Passed = total.Local || result.Local, total.Changed || result.Changed, total.Passed+result.Passed
