@@ -51,8 +51,8 @@ func (s Settings) hasBootstrapPassword(access *meta.Access, c meta.Credential) b
 // bootstrapLogin ignores quotes around the whole value, which an environment file passes on.
 func (s Settings) bootstrapLogin() (user, password string) {
 	text := s[bootstrapUser]
-	if unquoted := textfile.Unquote(text); unquoted != strings.TrimSpace(text) {
-		text = unquoted
+	if textfile.IsQuoted(text) {
+		text = textfile.Unquote(text)
 	}
 	user, password, _ = strings.Cut(text, ":")
 	return user, password

@@ -16,3 +16,6 @@ func Unquote(text string) string {
 	}
 	return text
 }
+
+// IsQuoted reports whether Unquote would remove quotes.
+func IsQuoted(text string) bool { return Unquote(text) != strings.TrimSpace(text) }

@@ -24,6 +24,7 @@ func TestCredentialsInClientFiles(t *testing.T) {
 		"sasl.username = u\r\nsasl.password = a\\b\\u\\\\\\\r\n# the end":                         `a\b\u\\\`,
 		"sasl.username=u\nsasl.password=a\\\\b\nssl.truststore.location=":                         `a\b`,
 		"sasl.username: u\nsasl.password: a=\\\n b":                                               "a=b",
+		"security.protocol='SASL_PLAINTEXT'\nsasl.username='u'\nsasl.password='p'":                "p",
 		"": "from the file",
 	} {
 		if err := os.WriteFile("c.properties", []byte("security.protocol=SASL_PLAINTEXT\n"+text), 0o600); err != nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"ringlog/internal/base/kafkaconf"
 	"ringlog/internal/base/textfile"
 	"ringlog/internal/security/jaas"
 	"ringlog/internal/security/pemstore"
@@ -50,7 +51,11 @@ func Load(path string, overrides []string, environment ...string) (Config, error
 		if err != nil {
 			return Config{}, err
 		}
+		allQuoted := slices.ContainsFunc(file, func(p kafkaconf.Property) bool { return p.Name == protocolKey && textfile.IsQuoted(p.Value) })
 		for _, property := range file {
+			if allQuoted { // no other client accepts this file, so the quotes of its credentials are not literal either
+				property.Value = textfile.Unquote(property.Value)
+			}
 			set(values, property.Name, strings.TrimSpace(property.Value))
 		}
 	}
@@ -79,8 +84,7 @@ func set(values map[string]string, name, value string) (known bool) {
 
 // Explain adds a likely cause to the error of a failed login.
 func (c Config) Explain(err error) error {
-	quoted := func(text string) bool { return textfile.Unquote(text) != strings.TrimSpace(text) }
-	if errors.Is(err, kerr.SaslAuthenticationFailed) && (quoted(c.user) || quoted(c.password)) {
+	if errors.Is(err, kerr.SaslAuthenticationFailed) && (textfile.IsQuoted(c.user) || textfile.IsQuoted(c.password)) {
 		return fmt.Errorf("%w; the quotes around %s or %s count as part of the value", err, userKey, passwordKey)
 	}
 	return err
