@@ -86,7 +86,7 @@ func (m *Machine) Replay(record coord.Record) error {
 		return m.replayClassic(record)
 	case version == keyPendingOffset, version == keyTransaction:
 		return m.replayTransaction(version, record)
-	case keyShareGroup <= version && version <= keyShareState:
+	case keyShareGroup <= version && version <= keyShareTopic:
 		return m.replayShare(version, record)
 	case isConsumerKey(version):
 		return m.replayConsumer(version, record)

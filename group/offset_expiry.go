@@ -37,7 +37,7 @@ func (m *Machine) expireOffsets(c call) {
 }
 
 func (m *Machine) expireOffsetsOf(c call, g *group) {
-	if g.share != nil && len(g.share.states) > 0 {
+	if g.share != nil && g.share.expireTopics(c) {
 		return // as in Kafka, the positions of a share group do not expire
 	}
 	sinceMillis := int64(0) // what the commit time is raised to

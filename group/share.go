@@ -39,7 +39,9 @@ type shareGroup struct {
 
 	// states are sorted by topic id and partition.
 	states []*shareState
-	// heldBytes is about what members and states take.
+	// known has the topic names that the group uses or has used.
+	known map[string]shareTopic
+	// heldBytes is about what members, states and names take.
 	heldBytes int
 }
 
@@ -84,7 +86,7 @@ func errShareGroup(id string) error {
 func (m *Machine) makeShareGroup(id string) *shareGroup {
 	g := m.makeGroup(id)
 	if g.share == nil {
-		g.share = &shareGroup{machine: m, group: g, members: map[string]*shareMember{}}
+		g.share = &shareGroup{machine: m, group: g, members: map[string]*shareMember{}, known: map[string]shareTopic{}}
 	}
 	return g.share
 }
@@ -127,6 +129,7 @@ func (g *shareGroup) refresh(c call, membersChanged bool) {
 			}
 		}
 		g.imageIndex, hash = image.Index, int64(h.Sum64())
+		g.trackTopics(c)
 	}
 	if membersChanged || hash != g.topicsHash {
 		g.epoch, g.topicsHash = g.epoch+1, hash
@@ -225,5 +228,8 @@ func (g *shareGroup) loaded(m *Machine, c call) {
 
 func (g *shareGroup) appendTombstones(_ *Machine, c call) {
 	g.dropStates(c, func(*shareState) bool { return true })
+	for _, name := range g.knownNames() {
+		g.forgetTopic(c, name)
+	}
 	c.store(shareGroupKey(g.group.id), nil)
 }

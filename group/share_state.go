@@ -59,8 +59,12 @@ func (g *shareGroup) putState(s shareState) {
 }
 
 func (g *shareGroup) storeState(c call, s shareState) {
+	before := len(g.states)
 	g.putState(s)
 	c.store(shareStateKey(g.group.id, s.Topic, s.Partition), s.encode())
+	if len(g.states) > before {
+		g.rememberPosition(c, s.Topic) // afterwards: from now on only firstPartitions says that the topic is a successor
+	}
 }
 
 // stateOf returns a copy of a partition's state, or a new one.
@@ -70,6 +74,9 @@ func (g *shareGroup) stateOf(topic *meta.Topic, partition int32) (s shareState, 
 		return *g.states[at], true
 	}
 	s = shareState{ShareState{Topic: topic.ID, Partition: partition}, -1, g.machine.image.Index, int32(len(topic.Partitions))}
+	if g.predates(topic) {
+		s.firstPartitions = 0
+	}
 	for _, neighbour := range g.states[max(at-1, 0):min(at+1, len(g.states))] {
 		if neighbour.Topic == s.Topic {
 			s.firstPartitions = neighbour.firstPartitions
@@ -92,6 +99,7 @@ func (g *shareGroup) dropStates(c call, drop func(*shareState) bool) {
 
 func (g *shareGroup) dropDeletedTopics(c call) {
 	image := g.machine.image
+	g.trackTopics(c)
 	g.dropStates(c, func(s *shareState) bool {
 		_, exists := image.TopicByID(s.Topic)
 		return !exists && image.Index >= s.imageIndex
@@ -190,6 +198,8 @@ type ShareStates struct {
 	// Topics are those that members are subscribed to.
 	Topics []string
 	States []ShareState
+	// Unread are the initial states of partitions that were created after the group began to use their topic's name.
+	Unread []ShareState `json:",omitempty"`
 }
 
 func (r *ListShareStates) step(m *Machine, c call) {
@@ -198,7 +208,7 @@ func (r *ListShareStates) step(m *Machine, c call) {
 		c.answer(&ShareStates{Err: err})
 		return
 	}
-	answer := &ShareStates{State: g.state(), Members: len(g.members), Topics: g.topics()}
+	answer := &ShareStates{State: g.state(), Members: len(g.members), Topics: g.topics(), Unread: g.unread()}
 	for _, s := range g.states {
 		answer.States = append(answer.States, s.ShareState)
 	}
@@ -314,6 +324,10 @@ func (r *DeleteShareOffsets) step(m *Machine, c call) {
 			return named
 		})
 		for i, topic := range r.Topics {
+			if named, ok := m.image.TopicByID(topic); ok {
+				deleted[topic] = deleted[topic] || g.predates(named)
+				g.forgetTopic(c, named.Name)
+			}
 			answer.Deleted[i] = deleted[topic]
 		}
 	}

@@ -13,6 +13,7 @@ const (
 	keyShareGroup  = 10_002
 	keyShareMember = 10_003
 	keyShareState  = 10_004
+	keyShareTopic  = 10_005
 
 	valueShare = 0
 )
@@ -34,6 +35,18 @@ func shareMemberKey(group, member string) []byte {
 
 func shareStateKey(group string, topic [16]byte, partition int32) []byte {
 	return binary.BigEndian.AppendUint32(append(shareKey(keyShareState, group), topic[:]...), uint32(partition))
+}
+
+func shareTopicKey(group, name string) []byte {
+	return appendString(shareKey(keyShareTopic, group), name)
+}
+
+func encodeShareTopic(id [16]byte) []byte {
+	var v flexible
+	v.int16(valueShare)
+	v.bytes = append(v.bytes, id[:]...)
+	v.tags()
+	return v.bytes
 }
 
 func (g *shareGroup) encode() []byte {
@@ -82,11 +95,11 @@ func (s *shareState) encode() []byte {
 func (m *Machine) replayShare(version int16, record coord.Record) error {
 	key, value := reader{rest: record.Key[2:]}, reader{rest: record.Value}
 	id := key.shortText()
-	var memberID string
+	var name string // of a member or topic
 	var s shareState
 	switch version {
-	case keyShareMember:
-		memberID = key.shortText()
+	case keyShareMember, keyShareTopic:
+		name = key.shortText()
 	case keyShareState:
 		s.Topic, s.Partition = [16]byte(key.take(16)), key.int32()
 	}
@@ -94,7 +107,7 @@ func (m *Machine) replayShare(version int16, record coord.Record) error {
 		return fmt.Errorf("%w: a key of a share group", ErrRecord)
 	}
 	if record.Value == nil {
-		m.replayShareTombstone(version, id, memberID, &s)
+		m.replayShareTombstone(version, id, name, &s)
 		return nil
 	}
 	if layout := value.int16(); layout != valueShare {
@@ -105,7 +118,9 @@ func (m *Machine) replayShare(version int16, record coord.Record) error {
 	case keyShareGroup:
 		g.epoch, g.topicsHash = value.int32(), value.int64()
 	case keyShareMember:
-		g.put(&shareMember{id: memberID, joinedEpoch: value.int32(), rack: value.text(), clientID: value.text(), clientHost: value.text(), names: sortedNames(value.texts())})
+		g.put(&shareMember{id: name, joinedEpoch: value.int32(), rack: value.text(), clientID: value.text(), clientHost: value.text(), names: sortedNames(value.texts())})
+	case keyShareTopic:
+		g.putTopic(name, shareTopic{id: [16]byte(value.take(16)), stored: true})
 	case keyShareState:
 		s.Token, s.Sequence, s.leaderEpoch = uint64(value.int64()), uint64(value.int64()), value.int32()
 		s.imageIndex, s.firstPartitions, s.Snapshot = uint64(value.int64()), value.int32(), slices.Clone(value.take(value.count(1)))
@@ -124,7 +139,7 @@ func (m *Machine) replayShare(version int16, record coord.Record) error {
 	return nil
 }
 
-func (m *Machine) replayShareTombstone(version int16, id, memberID string, s *shareState) {
+func (m *Machine) replayShareTombstone(version int16, id, name string, s *shareState) {
 	g, err := m.shareGroupOf(id)
 	if err != nil {
 		return
@@ -134,7 +149,9 @@ func (m *Machine) replayShareTombstone(version int16, id, memberID string, s *sh
 		g.group.share = nil
 		m.maybeRemove(g.group)
 	case keyShareMember:
-		g.forget(memberID)
+		g.forget(name)
+	case keyShareTopic:
+		g.removeTopic(name)
 	case keyShareState:
 		if at, found := g.findState(s.Topic, s.Partition); found {
 			g.heldBytes -= shareStateHeldBytes + g.states[at].variableBytes()

@@ -36,6 +36,7 @@ const (
 	FeatureEarlyFencing
 	FeatureEpochCheckpoints
 	FeatureParallelReplication
+	FeatureQueueTopics
 	featureCount
 )
 
@@ -86,6 +87,8 @@ var featureTable = [featureCount]struct {
 	FeatureEpochCheckpoints:  {"epoch-checkpoints", 3, whenFinalized, "Recovery detects a corrupt leader epoch, also just after a leader change"},
 
 	FeatureParallelReplication: {"parallel-replication", 3, whenFinalized, "From its next startup, a broker replicates with one worker and link per shard"},
+
+	FeatureQueueTopics: {"queue-topics", 3, whenFinalized, "Queues remember across restarts and failovers that a topic was deleted, and read its successor from the start"},
 }
 
 // Features returns all features in the order of their levels.

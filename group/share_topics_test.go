@@ -1,0 +1,118 @@
+package group
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+
+	"ringlog/coord"
+	"ringlog/meta"
+)
+
+// successorRig is a share group whose member "a" has a position in "jobs".
+type successorRig struct {
+	*offsetsRig
+	topics *testTopics
+}
+
+func newSuccessorRig(t *testing.T, level meta.FeatureLevel) successorRig {
+	r := successorRig{newShareRig(t), newTestTopics()}
+	r.topics.apply(meta.RaiseLevel{Level: level})
+	r.create()
+	if r.heartbeat("a", JoinEpoch, "jobs"); r.loadShare(r.id(), 0, 0).Added {
+		t.Fatal("the first topic ignores share.auto.offset.reset")
+	}
+	return r
+}
+
+func (r successorRig) see(change *ImageChanged) { r.image = change.Image; r.notify(change) }
+func (r successorRig) create()                  { r.see(r.topics.create("jobs", 2)) }
+func (r successorRig) remove()                  { r.see(r.topics.remove("jobs")) }
+func (r successorRig) leave()                   { r.heartbeat("a", LeaveEpoch) }
+func (r successorRig) join()                    { r.heartbeat("a", JoinEpoch, "jobs") }
+func (r successorRig) passFourDays()            { r.pass(4 * day) }
+func (r successorRig) deleteGroup()             { r.ask(&Delete{GroupID: "workers"}) }
+
+func (r successorRig) deleteOffsets() {
+	r.ask(&DeleteShareOffsets{GroupID: "workers", Topics: []meta.TopicID{r.id()}})
+}
+
+func (r successorRig) replaceUnseen() {
+	r.topics.remove("jobs")
+	r.image = r.topics.create("jobs", 2).Image
+}
+
+func (r successorRig) finalize() {
+	r.topics.apply(meta.RaiseLevel{Level: meta.LevelMax})
+	r.see(&ImageChanged{Image: r.topics.image})
+}
+
+func (r successorRig) id() meta.TopicID {
+	topic, _ := r.image.Topic("jobs")
+	return topic.ID
+}
+
+func TestQueueReadsASuccessorTopicFromItsStart(t *testing.T) {
+	type s = successorRig
+	for name, c := range map[string]struct {
+		level meta.FeatureLevel
+		steps []func(s)
+		want  bool
+	}{
+		"running worker":     {meta.LevelRecovery, []func(s){s.remove, s.create}, true},
+		"restart in between": {meta.LevelRecovery, []func(s){s.remove, s.restart, s.create}, true},
+		"created later":      {meta.LevelRecovery, []func(s){s.leave, s.deleteGroup, s.remove, s.join, s.create}, true},
+		"finalized later":    {meta.LevelRecovery, []func(s){s.leave, s.finalize, s.remove, s.restart, s.create}, true},
+		"no coordinator":     {meta.LevelMax, []func(s){s.leave, s.replaceUnseen, s.restart}, true},
+		"no worker":          {meta.LevelMax, []func(s){s.leave, s.remove, s.passFourDays, s.create, s.passFourDays, s.passFourDays, s.restart}, true},
+		"expired":            {meta.LevelMax, []func(s){s.leave, s.remove, s.passFourDays, s.passFourDays, s.restart, s.create}, false},
+		"offsets deleted":    {meta.LevelMax, []func(s){s.leave, s.remove, s.create, s.deleteOffsets, s.restart}, false},
+		"group deleted":      {meta.LevelMax, []func(s){s.leave, s.remove, s.create, s.deleteGroup, s.restart}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newSuccessorRig(t, c.level)
+			for _, step := range c.steps {
+				step(r)
+			}
+			if unread := r.shareStates().Unread; (len(unread) == 2) != c.want {
+				t.Errorf("unread: %+v", unread)
+			}
+			r.join()
+			for partition := range int32(2) {
+				if loaded := r.loadShare(r.id(), partition, 0); loaded.Err != nil || loaded.Added != c.want {
+					t.Errorf("partition %d: %+v", partition, loaded)
+				}
+				r.restart()
+			}
+			r.leave()
+			r.deleteGroup()
+			live := map[string]bool{}
+			for _, record := range r.log {
+				if live[string(record.Key)] = true; record.Value == nil {
+					delete(live, string(record.Key))
+				}
+			}
+			if len(live) > 0 {
+				t.Errorf("records outlive the group: %v", live)
+			}
+		})
+	}
+}
+
+// The fixture is the key and value in hex. It is never rewritten.
+func TestShareTopicMatchesTheFixture(t *testing.T) {
+	isName := func(r coord.Record) bool { return slices.Equal(r.Key, shareTopicKey("workers", "jobs")) }
+	if slices.ContainsFunc(newSuccessorRig(t, meta.LevelRecovery).log, isName) {
+		t.Error("the record is written before its feature is finalized")
+	}
+	r := newSuccessorRig(t, meta.LevelMax)
+	record := r.log[slices.IndexFunc(r.log, isName)]
+	fixture, err := os.ReadFile("testdata/share-topic-v0.hex")
+	if written := fmt.Sprintf("%x %x\n", record.Key, record.Value); err != nil || string(fixture) != written {
+		t.Fatalf("the record differs from the fixture (%v):\n%s", err, written)
+	}
+	for size := range len(record.Value) {
+		wantError(t, "a truncated value", New(r.config, r.image).Replay(coord.Record{Key: record.Key, Value: record.Value[:size]}), ErrRecord)
+	}
+}
