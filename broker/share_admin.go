@@ -43,7 +43,7 @@ type QueuePartition struct {
 	Waiting, InFlight, BackedOff int64
 	// DeadPending counts the records whose dead letters are not committed yet.
 	DeadPending int64
-	// Dead counts the rejected and exhausted records that were not re-driven, and Lost those that retention removed
+	// Dead counts the rejected and exhausted records that were not re-driven, and Lost those that left the log
 	// unfinished. Both begin at the last reset.
 	Dead, Lost int64
 	// OldestMillis is the timestamp of the batch at Start, or -1.
@@ -87,6 +87,7 @@ func (b *Broker) DescribeQueue(ctx context.Context, groupID string) (*Queue, err
 	if err != nil {
 		return nil, err
 	}
+	stored.States = append(stored.States, stored.Unread...)
 	image, known := b.Image(), map[SharePartition]bool{}
 	for _, s := range stored.States {
 		known[SharePartition{s.Topic, s.Partition}] = true
@@ -193,6 +194,12 @@ func (b *Broker) shareStatus(ctx context.Context, groupID string, s group.ShareS
 		state, err := share.Restore(s.Snapshot)
 		if err != nil {
 			return row, err
+		}
+		if next, _ := state.Position(); next > ends.Start { // a position in tiered storage would cost a download
+			state.RestoreMarks(s.Marks)
+			if err := (shareLog{b, topic, s.Partition, LeaderEpochAny, log}).rejoin(ctx, state); err != nil {
+				return row, err
+			}
 		}
 		state.Trim(start)
 		if status = state.Status(b.Now(), row.End); status.DeadPending > 0 {

@@ -60,7 +60,7 @@ func (c *shareChunk) release() {
 	}
 }
 
-func (c *shareChunk) heldBytes() int64 { return int64(cap(c.data) + 60*cap(c.batches) + 16*c.listed) }
+func (c *shareChunk) heldBytes() int64 { return int64(cap(c.data) + 84*cap(c.batches) + 16*c.listed) }
 
 func (c *shareChunk) last() int64 { return c.batches[len(c.batches)-1].Last }
 
@@ -72,6 +72,7 @@ func (c *shareChunk) add(batch record.Batch, aborted []engine.AbortedTxn, keys b
 	if b.Last < c.from {
 		return true, nil
 	}
+	b.Empty = batch.RecordCount() == 0 && !batch.Control()
 	b.Skip = batch.Control() || batch.RecordCount() == 0 || batch.Transactional() && slices.ContainsFunc(aborted, func(a engine.AbortedTxn) bool {
 		return a.ProducerID == batch.ProducerID() && a.First <= b.First && b.First <= a.Last
 	})
@@ -139,6 +140,7 @@ func (b *Broker) readChunk(ctx context.Context, topic *Topic, partition int32, o
 		c.release()
 		return nil, err
 	}
+	c.markHoles(topic, partition)
 	return c, nil // the next read begins at the batch that failed
 }
 

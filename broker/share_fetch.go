@@ -32,6 +32,9 @@ type ShareFetch struct {
 	Exact     bool
 	// Wait is how long the fetch waits for its first record.
 	Wait time.Duration
+	// BlocksAcks says that the client sends no acknowledgement until the fetch returns, as in a Kafka share session.
+	// The fetch then ends early if records wait for one.
+	BlocksAcks bool
 }
 
 // ShareRecords is the result of a ShareFetch.
@@ -79,6 +82,8 @@ type shareFetch struct {
 	// The last pass found these logs read to their ends, a load or barrier in progress, and a read to repeat.
 	watched         []engine.ReadPart
 	starting, again bool
+	// awaitsAck says that it found records which wait for an acknowledgement of this session.
+	awaitsAck bool
 }
 
 // shareVisit is the state of a fetch in one partition.
@@ -124,6 +129,8 @@ func (s *ShareSession) Fetch(ctx context.Context, q ShareFetch) *ShareRecords {
 	s.mu.Lock()
 	s.turn++
 	turn := s.turn
+	// This delays an acknowledgement by at most a quarter of its job's duration, with a logarithmic number of fetches.
+	ackWait := max(time.Since(s.delivered)/4, time.Millisecond)
 	s.mu.Unlock()
 	visits := make([]shareVisit, len(q.Partitions))
 	for i := range visits {
@@ -136,18 +143,25 @@ func (s *ShareSession) Fetch(ctx context.Context, q ShareFetch) *ShareRecords {
 		}
 	}()
 	for began := time.Now(); ctx.Err() == nil && !s.isClosed(); {
-		f.watched, f.starting, f.again = nil, false, false
+		f.watched, f.starting, f.again, f.awaitsAck = nil, false, false, false
 		for i := 0; i < len(visits) && !f.full && f.request.Records > 0; i++ {
 			f.visit(ctx, &visits[i])
 		}
 		wait := q.Wait
 		if f.starting || f.again {
 			wait = max(wait, shareStartupWait)
+		} else if f.awaitsAck && q.BlocksAcks {
+			wait = min(wait, ackWait)
 		}
 		if wait -= time.Since(began); len(f.result.Parts) > 0 || wait <= 0 {
 			break
 		}
 		f.wait(ctx, wait)
+	}
+	if f.request.Taken() > 0 {
+		s.mu.Lock()
+		s.delivered = time.Now()
+		s.mu.Unlock()
 	}
 	return f.result
 }
@@ -231,18 +245,19 @@ func (f *shareFetch) acquire(ctx context.Context, v *shareVisit, part *SharePart
 		f.starting = true
 		return nil
 	}
-	if p.first() != f {
-		return nil
-	}
 	topic, log, err := f.broker.ledPartition(p.id, p.leaderEpoch)
 	if errors.Is(err, ErrFencedLeaderEpoch) {
 		return errShareReload
 	}
-	if err == nil {
+	if err != nil {
+		return err
+	}
+	if p.first() == f {
 		err = f.scan(ctx, p, topic, log, part)
 		next, _ := p.state.Position()
 		p.cache.shrink(p.group.shares, next)
 	}
+	f.awaitsAck = f.awaitsAck || f.request.Taken() == 0 && p.state.AwaitsAck(f.session.holder, log.Frontiers().HighWatermark)
 	return err
 }
 

@@ -23,6 +23,8 @@ type ShareSession struct {
 	seats map[SharePartition]*shareSeat
 	// turn rotates the partition at which fetches begin.
 	turn int
+	// delivered is when a fetch last acquired records.
+	delivered time.Time
 }
 
 // shareSeat is a session's use of a share-partition.

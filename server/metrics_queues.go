@@ -17,7 +17,7 @@ var queueMetrics = []metric{
 	queueMetric("renewed_locks_total", "Record locks that workers renewed.", counter, func(m *broker.ShareMetrics) int64 { return m.Renewed }),
 	queueMetric("expired_locks_total", "Record locks that expired.", counter, func(m *broker.ShareMetrics) int64 { return m.Expired }),
 	queueMetric("exhausted_records_total", "Records that reached the delivery limit.", counter, func(m *broker.ShareMetrics) int64 { return m.Exhausted }),
-	queueMetric("lost_records_total", "Unfinished records that retention deleted.", counter, func(m *broker.ShareMetrics) int64 { return m.Lost }),
+	queueMetric("lost_records_total", "Unfinished records that retention deleted or the log has lost.", counter, func(m *broker.ShareMetrics) int64 { return m.Lost }),
 	queueMetric("redriven_records_total", "Dead records that were made available again.", counter, func(m *broker.ShareMetrics) int64 { return m.Redriven }),
 	queueMetric("dead_letters_total", "Dead letters committed.", counter, func(m *broker.ShareMetrics) int64 { return m.DeadLetters }),
 	queueMetric("dead_letters_pending", "Dead records whose dead letter is not committed yet.", gauge, func(m *broker.ShareMetrics) int64 { return m.DeadPending }),

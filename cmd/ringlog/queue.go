@@ -185,7 +185,7 @@ func (app *application) warnAboutQueue(q *queueadmin.Queue) {
 			warn("dead letters cannot be written and are being retried: %s", p.DeadLetterError)
 		}
 		if p.Counts != nil && p.Lost > 0 {
-			warn("retention deleted %s", count(int(p.Lost), "unfinished record"))
+			warn("retention or a loss in the log removed %s", count(int(p.Lost), "unfinished record"))
 		}
 	}
 }

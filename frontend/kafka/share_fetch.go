@@ -58,7 +58,7 @@ func shareFetch(ctx context.Context, c *call, asked *kmsg.ShareFetchRequest, ans
 	access := c.session.security
 	fetched.records = s.Fetch(ctx, broker.ShareFetch{
 		Partitions: partitions, RecordsMax: int(asked.MaxRecords), BytesMax: access.FetchBytesMax(c.clientID, int(max(asked.MaxBytes, 0))),
-		BatchSize: int(asked.BatchSize), Exact: asked.ShareAcquireMode == shareAcquireExact, Wait: wait,
+		BatchSize: int(asked.BatchSize), Exact: asked.ShareAcquireMode == shareAcquireExact, Wait: wait, BlocksAcks: true,
 	})
 	s.AwaitAcknowledged(c.session.ctx, fetched.acks.parts)
 	for i := 0; access.Enforcing() && i < len(fetched.records.Parts); i++ { // access may have been revoked during the wait

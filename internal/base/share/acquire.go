@@ -85,6 +85,22 @@ func (p *Partition) Acquire(from int64, b *Batch, r *Request, out []Acquired) (_
 // A worker that fetches ahead would otherwise collect many, and exhaust them all in one crash.
 func (p *Partition) Occupied(holder Holder) bool { return slices.Contains(p.occupied, holder) }
 
+// AwaitsAck reports whether an acknowledgement by holder may give it records that it cannot get now: it holds a last
+// attempt, or it holds locks while the key order or the lock limit keeps records back. The readable log ends at end.
+func (p *Partition) AwaitsAck(holder Holder, end int64) bool {
+	if p.Occupied(holder) {
+		return true
+	}
+	if full := p.room() <= 0 && p.next < end; !full && !p.settings.Ordered {
+		return false
+	}
+	holds := slices.ContainsFunc(p.runs, func(r run) bool { return r.state == acquired && r.holder == holder })
+	if _, deliverable := p.Want(0, end); !holds || deliverable {
+		return false
+	}
+	return p.Status(p.nowMillis, end).Waiting > 0
+}
+
 func (p *Partition) noteLastAttempt(r *run) {
 	if r.state == acquired && r.count >= p.settings.DeliveryLimit && r.count > suspectCountMin && !p.Occupied(r.holder) {
 		p.occupied = append(p.occupied, r.holder)
@@ -129,6 +145,7 @@ func (p *Partition) reconcile(from int64, b *Batch) {
 				kept = appendRun(kept, piece)
 			} else {
 				vanished = true
+				p.countLost(b.lostWithin(piece.first, piece.last))
 			}
 		}
 	}
@@ -154,6 +171,7 @@ func (p *Partition) admit(b *Batch, r *Request) {
 		room += overshootMax
 	}
 	p.noteEpoch(b.Epoch)
+	p.countLost(b.lostWithin(p.next, b.Last))
 	p.nextTimestamp = 0
 	for {
 		first, last, key, ok := b.span(p.next)

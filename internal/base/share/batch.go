@@ -13,6 +13,10 @@ type Batch struct {
 	Epoch        int32
 	// Skip says that the batch has nothing to deliver: it is a marker, aborted or empty.
 	Skip bool
+	// Empty says that the batch only stands in for removed records.
+	Empty bool
+	// Holes are the lost offsets between the previous batch and the first record of this one.
+	Holes []Hole
 	// Records lists the records if there are gaps between them, and always with Settings.Ordered. Otherwise it is nil.
 	Records []Record
 }

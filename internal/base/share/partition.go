@@ -142,14 +142,12 @@ func (p *Partition) Trim(start int64) {
 			p.marks.remove(r.first, r.last)
 		}
 	}
-	if p.compact(); lost > 0 {
-		p.lost += lost
-		p.Counts.Lost += lost
-		p.Touch()
-	}
+	p.compact()
+	p.countLost(lost)
 }
 
-// Truncate forgets the offsets from end on, because the log lost them and will use them for other records.
+// Truncate forgets the offsets from end on, because the log lost them and will use them for other records. The
+// unfinished ones count as lost, unless they are dead already.
 func (p *Partition) Truncate(end int64) {
 	if end >= p.next || planted.KeepDivergedState.On() {
 		return
@@ -159,6 +157,11 @@ func (p *Partition) Truncate(end int64) {
 		p.epochs = p.epochs[:len(p.epochs)-1]
 	}
 	at := p.split(end)
+	for _, r := range p.runs[at:] {
+		if r.state != archiving {
+			p.countLost(r.size())
+		}
+	}
 	p.runs, p.next = p.runs[:at], end
 	p.compact()
 	p.Touch()

@@ -1,0 +1,59 @@
+package broker_test
+
+import (
+	"testing"
+	"time"
+
+	"ringlog/internal/base/share"
+	"ringlog/meta"
+)
+
+func TestLagOfAnIdleQueueFollowsAnUncleanElection(t *testing.T) {
+	withQueue(t, nil, func(q queueRig) {
+		q.commit(meta.RaiseLevel{Level: meta.LevelMax})
+		q.fork()
+		w := q.worker(1)
+		w.expect(time.Second, "0-3#1")
+		w.ack(0, 2, share.Accept)
+		q.electFork()
+		pass(time.Minute)
+		if got := q.describe(); got.Start != 2 || got.Lag != 4 || got.Lost != 1 {
+			q.Errorf("without a worker: %+v", got)
+		}
+		q.worker(3).expect(time.Minute, "2-5#1")
+		if got := q.describe(); got.Lost != 1 {
+			q.Errorf("with a worker: %+v", got)
+		}
+	})
+}
+
+func TestQueueCountsAcceptedGapsAsLost(t *testing.T) {
+	for _, policy := range []string{"delete", "compact"} {
+		t.Run(policy, func(t *testing.T) {
+			withQueue(t, nil, func(q queueRig) {
+				q.commit(meta.RaiseLevel{Level: meta.LevelMax})
+				q.setTopic("orders", "cleanup.policy="+policy)
+				q.produce("accepted")
+				q.produce("released")
+				w := q.worker(1)
+				w.expect(time.Second, "0-1#1")
+				w.ack(0, 0, share.Accept)
+				w.ack(1, 1, share.Release)
+				for _, key := range []string{"new", "kept", "last"} {
+					q.produce(key)
+				}
+				settle()
+				for _, offset := range []int64{0, 1, 2, 4} {
+					q.loseAndAccept(offset)
+				}
+				w.expect(time.Second, "3-3#1")
+				w.ack(3, 3, share.Accept)
+				w.expect(time.Second, "")
+				q.elect("orders", 3)
+				if got := q.describe(); got.Lag != 0 || got.Lost != 3 {
+					q.Errorf("%+v", got)
+				}
+			})
+		})
+	}
+}

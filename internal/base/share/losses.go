@@ -1,0 +1,21 @@
+package share
+
+// Hole is a range of offsets whose records the log has lost.
+type Hole struct{ First, Last int64 }
+
+// lostWithin counts the offsets from first to last that are in b.Holes.
+func (b *Batch) lostWithin(first, last int64) (count int64) {
+	for _, h := range b.Holes {
+		count += max(min(h.Last, last)-max(h.First, first)+1, 0)
+	}
+	return count
+}
+
+// countLost counts unfinished records that can no longer be delivered.
+func (p *Partition) countLost(count int64) {
+	if count > 0 {
+		p.lost += count
+		p.Counts.Lost += count
+		p.Touch()
+	}
+}
