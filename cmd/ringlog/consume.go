@@ -22,7 +22,7 @@ type consumeFlags struct {
 	count         int64
 	keyDelimiter  string
 	group, format string
-	queue         string
+	queue, ack    string
 	positioned    bool // --from or --isolation was given
 }
 
@@ -42,7 +42,9 @@ commits what it has printed. --from then applies only to partitions without an
 offset, and --until waits for the whole group to reach the position.
 
 With --queue it works in a share group and accepts what it has printed. --until
-end then waits until the queue has no unfinished record.
+end then waits until the queue has no unfinished record. --ack reject sends the
+printed records to the dead-letter topic instead. --ack release --count 1 puts
+one back, which uses up one of its attempts.
 
 --format takes rpk's syntax: %t topic, %p partition, %o offset, %k key, %v or %s
 value, %d timestamp in milliseconds, %h{%k=%v } headers, %v{hex}, %v{base64},
@@ -64,6 +66,7 @@ value, %d timestamp in milliseconds, %h{%k=%v } headers, %v{hex}, %v{base64},
 	flags.StringVarP(&f.keyDelimiter, "key-delimiter", "k", "", "print the key and this `text` before each value")
 	flags.StringVarP(&f.group, "group", "g", "", "consumer `group` to join and commit offsets for")
 	flags.StringVar(&f.queue, "queue", "", "share `group` to take records from as a worker")
+	flags.StringVar(&f.ack, "ack", ackAccept, "`verdict` on the records printed with --queue: accept, release or reject")
 	flags.StringVar(&f.format, "format", "", "output `template` for each record, or json")
 	flags.StringVar(&f.isolation, "isolation", readUncommitted, "isolation `level`; read_committed hides open and aborted transactions")
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
@@ -92,6 +95,9 @@ func (app *application) consume(ctx context.Context, topics []string, f consumeF
 	}
 	if f.group != "" && len(f.partitions) > 0 {
 		return usageErrorf("--partition cannot be used with --group, which assigns the partitions")
+	}
+	if err := f.checkAck(); err != nil {
+		return err
 	}
 	c := consumeRun{consumeFlags: f, poller: poller{app: app, hasEnd: f.until != "" || f.count > 0}, output: bufio.NewWriterSize(app.output, 64<<10)}
 	if c.write, err = app.formatWriter(c.output, f); err != nil {

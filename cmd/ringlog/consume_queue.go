@@ -27,7 +27,7 @@ const (
 	queueIdleCheck = 250 * time.Millisecond
 )
 
-// runQueue is `ringlog consume --queue`. A record is accepted only after it was written to the output.
+// runQueue is `ringlog consume --queue`. A record gets its verdict only after it was written to the output.
 func (c *consumeRun) runQueue(ctx context.Context, topics []string, until seek.Position) (err error) {
 	switch {
 	case c.group != "" || len(c.partitions) > 0:
@@ -57,13 +57,17 @@ func (c *consumeRun) wanted() int {
 }
 
 func (c *consumeRun) workOverKafka(ctx context.Context, topics []string) error {
-	partitions, err := c.checkQueue(ctx, topics)
+	known, err := c.checkQueue(ctx, topics)
 	if err != nil {
 		return err
 	}
+	fetchesMax := -1
+	if 0 < c.count && c.count <= queueRecordsMax {
+		fetchesMax = 0 // none ahead of a poll: records that are locked but not printed lose an attempt
+	}
 	var unconfirmed atomic.Pointer[error]
 	c.client, err = c.app.connect(ctx, kgo.ShareGroup(c.queue), kgo.ConsumeTopics(topics...), kgo.ShareMaxRecords(int32(c.wanted())), kgo.ShareMaxRecordsStrict(),
-		kgo.FetchMaxWait(queueIdleCheck), kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
+		kgo.MaxConcurrentFetches(fetchesMax), kgo.FetchMaxWait(queueIdleCheck), kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
 			if err := results.Error(); err != nil {
 				unconfirmed.Store(&err)
 			}
@@ -72,12 +76,16 @@ func (c *consumeRun) workOverKafka(ctx context.Context, topics []string) error {
 		return err
 	}
 	defer c.client.Close()
-	for done := false; !done && err == nil; {
+	for done, checked := false, time.Now(); !done && err == nil; {
 		var records []*kgo.Record
 		if records, err = c.pollQueue(ctx); len(records) > 0 {
-			err = cmp.Or(c.printAndAccept(ctx, records), err)
-		} else if err == nil {
-			done, err = c.drained(ctx, partitions)
+			err = cmp.Or(c.printAndAck(ctx, records), err)
+		}
+		if err == nil && (len(records) == 0 || time.Since(checked) > growthInterval && c.wanted() > 0) {
+			checked, err = time.Now(), c.followTopics(ctx, known)
+		}
+		if err == nil && len(records) == 0 {
+			done, err = c.drained(ctx, known)
 		}
 		done = done || c.wanted() == 0
 		if lost := unconfirmed.Swap(nil); lost != nil && err == nil {
@@ -89,27 +97,50 @@ func (c *consumeRun) workOverKafka(ctx context.Context, topics []string) error {
 	return err
 }
 
-// checkQueue returns the partition count of each topic.
-func (c *consumeRun) checkQueue(ctx context.Context, topics []string) (partitions map[string]int, err error) {
-	partitions = map[string]int{}
-	return partitions, c.app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) error {
+// followTopics updates known, and subscribes again to a topic that was deleted and created again. The client would
+// keep asking for the old one.
+func (c *consumeRun) followTopics(ctx context.Context, known kadm.TopicDetails) error {
+	admin := kadm.NewClient(c.client)
+	current, _ := admin.ListTopicsWithInternal(ctx, known.Names()...) // the next call tries again
+	for name, topic := range current {
+		switch before := known[name]; {
+		case isMissing(topic.Err) && c.until != "":
+			return topicFailure(ctx, admin, name, topic.Err)
+		case isMissing(topic.Err) && before.Err == nil:
+			fmt.Fprintf(c.app.errorOutput, "warning: topic %s was deleted; waiting for it to be created again\n", name)
+		case topic.Err != nil:
+			continue
+		case topic.ID != before.ID:
+			c.client.PurgeTopicsFromClient(name)
+			c.client.AddConsumeTopics(name)
+		}
+		known[name] = topic
+	}
+	return nil
+}
+
+// checkQueue returns the metadata of the topics.
+func (c *consumeRun) checkQueue(ctx context.Context, topics []string) (known kadm.TopicDetails, err error) {
+	err = c.app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) error {
 		if reason := clusterstatus.ExplainPending(ctx, client, meta.FeatureQueues); reason != "" {
 			return &failure{code: exitRefused, cause: errors.New(reason)}
 		}
+		if known, err = admin.ListTopicsWithInternal(ctx, topics...); err != nil {
+			return fmt.Errorf("fetching topic metadata: %w", err)
+		}
 		for _, topic := range topics {
-			numbers, err := partitionsOf(ctx, admin, topic)
-			if partitions[topic] = len(numbers); err != nil {
-				return err
+			if err := known[topic].Err; err != nil {
+				return topicFailure(ctx, admin, topic, err)
 			}
 		}
-		listed, err := admin.ListGroups(ctx)
+		listed, _ := admin.ListGroups(ctx) // joining reports what this misses
 		if g, exists := listed[c.queue]; exists && !isQueue(g) {
 			return notAQueue(c.queue)
-		} else if !exists && err == nil {
-			fmt.Fprintf(c.app.errorOutput, "queue %s is new and starts at its share.auto.offset.reset, by default after the existing records\n", printable(c.queue))
 		}
+		c.warnOfSettings(ctx, client, topics)
 		return nil
 	})
+	return known, err
 }
 
 func (c *consumeRun) pollQueue(ctx context.Context) ([]*kgo.Record, error) {
@@ -121,14 +152,17 @@ func (c *consumeRun) pollQueue(ctx context.Context) ([]*kgo.Record, error) {
 			return fetches.Records(), fmt.Errorf("queue %q: %w", c.queue, failed.Err)
 		}
 	}
+	if fetches.NumRecords() == 0 {
+		<-polling.Done() // a deleted topic fails every poll at once
+	}
 	return fetches.Records(), ctx.Err()
 }
 
-// printAndAccept waits for the acknowledgements even after an interrupt.
-func (c *consumeRun) printAndAccept(ctx context.Context, records []*kgo.Record) error {
+// printAndAck waits for the acknowledgements even after an interrupt.
+func (c *consumeRun) printAndAck(ctx context.Context, records []*kgo.Record) error {
 	err := c.printJobs(records...)
 	if err == nil {
-		c.client.MarkAcks(kgo.AckAccept)
+		c.client.MarkAcks(jobVerdicts[c.ack].kafka)
 	} else {
 		c.client.MarkAcks(kgo.AckRelease)
 	}
@@ -149,7 +183,7 @@ func (c *consumeRun) printJobs(records ...*kgo.Record) (err error) {
 }
 
 // drained reports whether --until end is reached. With any end, it fails if the cluster is unreachable.
-func (c *consumeRun) drained(ctx context.Context, partitions map[string]int) (bool, error) {
+func (c *consumeRun) drained(ctx context.Context, known kadm.TopicDetails) (bool, error) {
 	if !c.hasEnd {
 		return false, nil
 	}
@@ -160,8 +194,8 @@ func (c *consumeRun) drained(ctx context.Context, partitions map[string]int) (bo
 	if err != nil || c.until == "" {
 		return false, err
 	}
-	for topic, count := range partitions {
-		if !q.Drained(topic, count) {
+	for name, topic := range known {
+		if !q.Drained(name, len(topic.Partitions)) {
 			return false, nil
 		}
 	}
@@ -192,7 +226,7 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 			if failed = c.printJobs(toKafkaRecord(job.Record, &out)); failed != nil || c.wanted() == 0 {
 				stop()
 			}
-			return failed
+			return cmp.Or(failed, jobVerdicts[c.ack].native)
 		}
 		return client.RetryAfter(0, errors.New("ringlog consume has ended"))
 	})

@@ -146,9 +146,13 @@ func (b *Backlog) add(part Backlog) {
 // Drained reports whether the queue is known to have no unfinished record in a topic with that many partitions.
 func (q *Queue) Drained(topic string, partitions int) bool {
 	for _, p := range q.Partitions {
-		if p.Topic == topic && p.Lag != nil && *p.Lag == 0 {
-			partitions--
+		if p.Topic != topic {
+			continue
 		}
+		if p.Lag == nil || *p.Lag != 0 { // the topic may have grown
+			return false
+		}
+		partitions--
 	}
 	return partitions <= 0
 }
