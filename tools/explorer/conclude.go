@@ -176,8 +176,9 @@ func (r *run) inspect(s status) ending {
 	if _, found := v.topicIDs[r.plan.Topics[0].Name]; found && s.Healthy {
 		defect(offsetsLog, "unwritable", r.probeCoordinators(v))
 	}
-	if s.Healthy && r.plan.has(TakeJobs) {
+	if s.Healthy && (r.plan.has(TakeJobs) || r.plan.has(ResetQueue)) {
 		end.queue = r.plan.Topics[0].Name
+		r.ledger.checkLags(end, r.queueLags())
 		if err := r.drainQueue(end); err != nil {
 			end.defects, end.queue = append(end.defects, "the queue fails: "+oneLine(err.Error())), ""
 		}

@@ -22,6 +22,7 @@ var extensions = []struct {
 	{10, func(d Deployment) bool { return manyBrokers(d) && oneRelease(d) }, (*generator).spreadDamage},
 	{12, func(d Deployment) bool { return d.Brokers >= 3 && oneRelease(d) && len(d.Late) == 0 }, (*generator).isolation},
 	{35, twoNewDisks, (*generator).liveUnmount},
+	{15, oneRelease, func(g *generator) { g.amidWork(Step{Action: ResetQueue}) }},
 }
 
 func (g *generator) extend() {

@@ -24,7 +24,7 @@ func TestPlansRepeatAndReplay(t *testing.T) {
 func TestGeneratorCoversGrammar(t *testing.T) {
 	unseen := []Action{CreateTopic, DeleteTopic, Write, Read, Commit, Grant, Revoke, Deny, Settle, Wait, Kill, Stop, Start, Freeze, Slow, Thaw,
 		Clock, Setting, Upgrade, Snapshot, Restore, Wipe, Unmount, Mount, Swap, Remove, Flip, Cut, Reconnect, Elect, ElectUnclean, Drain, Move,
-		Reassign, Balance, Decommission, Recover, Finalize, Trim, TakeJobs, WriteSource, Mirror, Promote, Exchange, Isolate}
+		Reassign, Balance, Decommission, Recover, Finalize, Trim, TakeJobs, ResetQueue, WriteSource, Mirror, Promote, Exchange, Isolate}
 	for seed := range uint64(500) {
 		plan, snapshots := Generate(seed, true), map[string]bool{}
 		for _, s := range plan.Steps {

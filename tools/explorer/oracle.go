@@ -17,7 +17,7 @@ const (
 	Diverged     Class = "diverged"      // one offset had two committed records, and nothing reported it
 	Admitted     Class = "admitted"      // a deleted user or Allow ACL is back, or a Deny ACL is gone
 	Exposed      Class = "exposed"       // a read-committed consumer got a record of a transaction that was never committed
-	Skipped      Class = "skipped"       // the queue does not deliver a job that no worker has accepted
+	Skipped      Class = "skipped"       // the queue does not deliver or count a job that no worker has accepted
 	FalseHealth  Class = "false-health"  // status succeeds, but something is unreadable, unwritable or under-replicated
 	FalseSuccess Class = "false-success" // a command succeeded without doing what it says
 	Crashed      Class = "crashed"       // a node panicked
@@ -79,6 +79,7 @@ type entry struct {
 	aborted       bool // its producer never asked for a commit
 	outcomeLost   bool
 	accepted      bool // as a job
+	passed        bool // written before a reset of the queue
 	atSource      bool // written to the source of a mirror
 }
 
@@ -96,6 +97,8 @@ type ledger struct {
 	reported map[partition]bool
 	// faulty nodes had a storage fault, which makes them damaged, or a wrong clock or setting.
 	faulty, damaged, wrongClock, shortRetention map[int32]bool
+	// understated describes the partitions where the queue reported less lag than it had jobs.
+	understated []string
 	// loneClock is set if a standalone broker had a wrong clock.
 	loneClock bool
 }
@@ -263,7 +266,7 @@ func (l *ledger) judge(end ending) (findings []Finding) {
 	}
 	if end.healthy {
 		details[FalseHealth] = slices.Clone(end.defects)
-		details[Skipped] = l.unfinished(end)
+		details[Skipped] = append(l.unfinished(end), l.understated...)
 	}
 	l.isolation(end, details)
 	for _, class := range slices.Sorted(maps.Keys(details)) {

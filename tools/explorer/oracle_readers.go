@@ -57,10 +57,35 @@ func (l *ledger) deliver(m mark, offset int64, accepted bool) {
 	l.entries[m].accepted = l.entries[m].accepted || accepted
 }
 
+func (e entry) owed() bool { return !e.accepted && !e.passed }
+
+// passJobs records that the queue may have been reset to the end. Later jobs are owed, even at the same offsets.
+func (l *ledger) passJobs(topic string) {
+	for m, e := range l.entries {
+		l.entries[m].passed = e.passed || e.topic == topic
+	}
+}
+
+// checkLags compares the queue's lags with the jobs that it owes. It keeps the result, since a worker's next fetch
+// may correct them.
+func (l *ledger) checkLags(end ending, lags map[partition]int64) {
+	owed := map[partition]int64{}
+	for at, m := range end.served {
+		if l.entries[m].owed() {
+			owed[at.partition]++
+		}
+	}
+	for p, lag := range lags {
+		if lag < owed[p] {
+			l.understated = append(l.understated, fmt.Sprintf("%v has %d job(s) and a lag of %d", p, owed[p], lag))
+		}
+	}
+}
+
 // unfinished lists the jobs that are in the log and were never accepted. Those that it lacks are judged as records.
 func (l *ledger) unfinished(end ending) (jobs []string) {
 	for at, m := range end.served {
-		if at.topic == end.queue && !l.entries[m].accepted {
+		if at.topic == end.queue && l.entries[m].owed() {
 			jobs = append(jobs, fmt.Sprintf("%v at offset %d", at.partition, at.offset))
 		}
 	}

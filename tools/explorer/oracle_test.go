@@ -255,7 +255,19 @@ func TestOracle(t *testing.T) {
 		"hanging after a stated loss": {[]Class{FalseHealth}, func(s *scene) { s.inTransaction(true, false, 0); s.stated(transactionLog, 0, 9) }},
 		"hanging after a report":      {[]Class{FalseHealth}, func(s *scene) { s.inTransaction(true, false, 0); s.reported[orders] = true }},
 
-		"job accepted":            {fine, func(s *scene) { m := s.job(); s.deliver(m, 0, true); s.deliver(m, 0, false) }},
+		"job accepted":       {fine, func(s *scene) { m := s.job(); s.deliver(m, 0, true); s.deliver(m, 0, false) }},
+		"job before a reset": {fine, func(s *scene) { s.job(); s.passJobs(orders.topic) }},
+		"job after a reset":  {[]Class{Skipped}, func(s *scene) { s.passJobs(orders.topic); s.job() }},
+		"job in the lag": {fine, func(s *scene) {
+			m := s.job()
+			s.checkLags(s.end, map[partition]int64{orders: 1})
+			s.deliver(m, 0, true)
+		}},
+		"job not in the lag": {[]Class{Skipped}, func(s *scene) {
+			m := s.job()
+			s.checkLags(s.end, map[partition]int64{orders: 0})
+			s.deliver(m, 0, true)
+		}},
 		"job never delivered":     {[]Class{Skipped}, func(s *scene) { s.job() }},
 		"job not delivered again": {[]Class{Skipped}, func(s *scene) { s.deliver(s.job(), 0, false) }},
 		"acks=1, delivered":       {lost, func(s *scene) { s.deliver(s.write(0, false), 0, true) }},

@@ -65,6 +65,7 @@ const (
 	Revoke      Action = "revoke" // delete it
 	Deny        Action = "deny"
 	TakeJobs    Action = "take-jobs"
+	ResetQueue  Action = "reset-queue"
 	WriteSource Action = "write-source"
 	Settle      Action = "settle" // wait for leaders and in-sync replicas, as far as the running nodes allow
 	Wait        Action = "wait"

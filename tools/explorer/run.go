@@ -271,7 +271,7 @@ func (r *run) step(s Step) error {
 		return devcluster.Sleep(r.ctx, s.Duration)
 	case Settle:
 		r.settle()
-	case CreateTopic, DeleteTopic, Grant, Revoke, Deny, Write, Read, Commit, TakeJobs, Reassign:
+	case CreateTopic, DeleteTopic, Grant, Revoke, Deny, Write, Read, Commit, TakeJobs, ResetQueue, Reassign:
 		r.work(s)
 	default:
 		return r.operate(s)

@@ -38,6 +38,8 @@ func (r *run) work(s Step) {
 		err = r.withClient(2*workTimeout, func(ctx context.Context, client *kgo.Client) error {
 			return r.takeJobs(ctx, client, func(offset int64) bool { return s.Pick == 0 || offset%int64(1+s.Pick) != 0 })
 		})
+	case ResetQueue:
+		err = r.withClient(2*workTimeout, r.resetQueue)
 	case Commit:
 		err = r.withClient(workTimeout, r.commitOffsets)
 	case Reassign:
