@@ -53,6 +53,8 @@ type DeletedTopic struct {
 
 func (r *ImageChanged) step(m *Machine, c call) {
 	m.seeTopics(r)
+	namesStored := r.Image.Finalized(meta.FeatureQueueTopics)
+	everyShare := len(r.Deleted) > 0 || namesStored && !m.image.Finalized(meta.FeatureQueueTopics)
 	m.image = r.Image
 	if r.Config != nil {
 		m.config = r.Config
@@ -60,8 +62,8 @@ func (r *ImageChanged) step(m *Machine, c call) {
 	for _, topic := range r.Deleted {
 		m.deleteOffsetsOfTopic(c, topic)
 	}
-	for i := 0; len(r.Deleted) > 0 && i < len(m.order); i++ {
-		if g := m.order[i].share; g != nil {
+	for i := 0; (everyShare || !namesStored) && i < len(m.order); i++ {
+		if g := m.order[i].share; g != nil && (everyShare || g.hasUnstoredSuccessor()) {
 			g.dropDeletedTopics(c)
 		}
 	}

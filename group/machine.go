@@ -41,11 +41,13 @@ type Machine struct {
 	// that are to be measured again.
 	groupBytes int
 	touched    []*group
+
+	absentShares absentShares
 }
 
 // New returns a machine before its log was replayed.
 func New(config *Config, image *meta.Image) *Machine {
-	m := &Machine{config: config, image: image, topicsIndex: image.Index, groups: map[string]*group{}}
+	m := &Machine{config: config, image: image, topicsIndex: image.Index, groups: map[string]*group{}, absentShares: absentShares{}}
 	m.txns, m.unstable = map[int64]*txnOffsets{}, map[offsetName][]*txnOffsets{}
 	m.expiry.fire = m.expireOffsets
 	m.losing.fire = m.tombstoneLost

@@ -41,6 +41,8 @@ type shareGroup struct {
 	states []*shareState
 	// known has the topic names that the group uses or has used.
 	known map[string]shareTopic
+	// namesLostMillis is when the group found that known may be incomplete, or 0.
+	namesLostMillis int64
 	// heldBytes is about what members, states and names take.
 	heldBytes int
 }
@@ -223,10 +225,12 @@ func (g *shareGroup) loaded(m *Machine, c call) {
 		m.timers.arm(&member.session, c.nowMillis+g.sessionTimeoutMillis())
 		g.epoch = max(g.epoch, member.joinedEpoch) // a crash may have cut off the group's record
 	}
+	g.checkNames(c)
 	g.dropDeletedTopics(c)
 }
 
-func (g *shareGroup) appendTombstones(_ *Machine, c call) {
+func (g *shareGroup) appendTombstones(m *Machine, c call) {
+	m.absentShares.note(g.group.id, shareDeleted)
 	g.dropStates(c, func(*shareState) bool { return true })
 	for _, name := range g.knownNames() {
 		g.forgetTopic(c, name)

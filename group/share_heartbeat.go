@@ -37,6 +37,7 @@ type ShareHeartbeatAnswer struct {
 func (r *ShareHeartbeat) step(m *Machine, c call) {
 	answer, err := m.shareHeartbeat(c, r)
 	if err != nil {
+		m.noteLostShare(r)
 		answer = &ShareHeartbeatAnswer{Err: err, MemberID: r.MemberID}
 	}
 	c.answer(answer)
@@ -94,7 +95,11 @@ func (m *Machine) shareHeartbeat(c call, r *ShareHeartbeat) (*ShareHeartbeatAnsw
 	if err != nil {
 		return nil, err
 	}
+	lost := m.group(r.GroupID) == nil && m.absentShares.of(r.GroupID) == shareLost
 	g := m.makeShareGroup(r.GroupID)
+	if lost {
+		g.loseNames(c, "a worker was a member before, but the group's records are missing")
+	}
 	if r.Epoch == LeaveEpoch {
 		g.remove(c, member)
 		return &ShareHeartbeatAnswer{MemberID: r.MemberID, Epoch: LeaveEpoch}, nil

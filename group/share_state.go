@@ -97,12 +97,16 @@ func (g *shareGroup) dropStates(c call, drop func(*shareState) bool) {
 	})
 }
 
+// dropDeletedTopics keeps one state of a topic whose name is not stored, for checkNames to find.
 func (g *shareGroup) dropDeletedTopics(c call) {
-	image := g.machine.image
 	g.trackTopics(c)
+	known := g.knownByID()
+	var previous meta.TopicID
 	g.dropStates(c, func(s *shareState) bool {
-		_, exists := image.TopicByID(s.Topic)
-		return !exists && image.Index >= s.imageIndex
+		t, named := known[s.Topic]
+		keep := s.Topic != previous && (named && !t.stored || !named && g.namesLostMillis != 0)
+		previous = s.Topic
+		return !keep && g.topicDeleted(s)
 	})
 }
 
@@ -210,7 +214,9 @@ func (r *ListShareStates) step(m *Machine, c call) {
 	}
 	answer := &ShareStates{State: g.state(), Members: len(g.members), Topics: g.topics(), Unread: g.unread()}
 	for _, s := range g.states {
-		answer.States = append(answer.States, s.ShareState)
+		if !g.topicDeleted(s) {
+			answer.States = append(answer.States, s.ShareState)
+		}
 	}
 	c.answer(answer)
 }
@@ -330,6 +336,8 @@ func (r *DeleteShareOffsets) step(m *Machine, c call) {
 			}
 			answer.Deleted[i] = deleted[topic]
 		}
+		g.namesLostMillis = 0
+		g.dropDeletedTopics(c)
 	}
 	c.answer(answer)
 }

@@ -86,12 +86,17 @@ func (g *shareGroup) trackTopics(c call) {
 	}
 	for _, name := range g.topics() {
 		if _, found := g.known[name]; !found && len(name) <= storedTextBytesMax {
-			g.rememberTopic(c, name, g.currentID(name))
+			var id meta.TopicID
+			if g.namesLostMillis == 0 {
+				id = g.currentID(name)
+			}
+			g.rememberTopic(c, name, id)
 		}
 	}
 	for _, name := range g.knownNames() {
 		if id := g.known[name].id; id != g.currentID(name) || g.subscribes(name) || g.hasStateIn(id) {
 			g.rememberTopic(c, name, id)
+			g.storeSuccessor(c, name)
 		} else {
 			g.forgetTopic(c, name)
 		}
@@ -115,6 +120,10 @@ func (g *shareGroup) expireTopics(c call) (inUse bool) {
 		}
 		g.known[name] = t
 	}
+	if !g.machine.expiryPaused && c.nowMillis-g.namesLostMillis >= g.machine.config.OffsetsRetentionMillis {
+		g.namesLostMillis = 0
+	}
+	g.dropDeletedTopics(c)
 	return len(g.known)+len(g.states) > 0
 }
 

@@ -75,8 +75,8 @@ func TestQueueReadsASuccessorTopicFromItsStart(t *testing.T) {
 			for _, step := range c.steps {
 				step(r)
 			}
-			if unread := r.shareStates().Unread; (len(unread) == 2) != c.want {
-				t.Errorf("unread: %+v", unread)
+			if listed := r.shareStates(); (len(listed.States)+len(listed.Unread) == 2) != c.want {
+				t.Errorf("listed: %+v", listed)
 			}
 			r.join()
 			for partition := range int32(2) {
@@ -95,6 +95,40 @@ func TestQueueReadsASuccessorTopicFromItsStart(t *testing.T) {
 			}
 			if len(live) > 0 {
 				t.Errorf("records outlive the group: %v", live)
+			}
+		})
+	}
+}
+
+func (r successorRig) loseLog()      { r.log = nil; r.restart() }
+func (r successorRig) oldHeartbeat() { r.heartbeat("a", 1) }
+
+func TestQueueSkipsNothingWithoutStoredNames(t *testing.T) {
+	type s = successorRig
+	for name, c := range map[string]struct {
+		steps []func(s)
+		want  bool
+	}{
+		"before the first fetch": {[]func(s){s.remove, s.create, s.restart}, true},
+		"no worker":              {[]func(s){s.leave, s.remove, s.create, s.restart, s.passFourDays, s.passFourDays}, true},
+		"while deleted":          {[]func(s){s.leave, s.remove, s.restart, s.passFourDays, s.create, s.restart}, true},
+		"no coordinator":         {[]func(s){s.replaceUnseen, s.restart, s.restart}, true},
+		"finalized meanwhile":    {[]func(s){s.leave, s.remove, s.restart, s.finalize, s.restart, s.create}, true},
+		"created later":          {[]func(s){s.leave, s.deleteGroup, s.remove, s.join, s.create, s.restart}, true},
+		"expired":                {[]func(s){s.leave, s.remove, s.restart, s.passFourDays, s.passFourDays, s.restart, s.create}, false},
+		"offsets deleted":        {[]func(s){s.leave, s.remove, s.restart, s.create, s.join, s.leave, s.deleteOffsets, s.restart}, false},
+		"log lost":               {[]func(s){s.loseLog, s.oldHeartbeat, s.join, s.restart}, true},
+		"log lost at level 3":    {[]func(s){s.finalize, s.loseLog, s.oldHeartbeat, s.join, s.restart}, true},
+		"deleted, not lost":      {[]func(s){s.leave, s.deleteGroup, s.oldHeartbeat}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newSuccessorRig(t, meta.LevelRecovery)
+			for _, step := range c.steps {
+				step(r)
+			}
+			r.join()
+			if loaded := r.loadShare(r.id(), 1, 0); loaded.Err != nil || loaded.Added != c.want {
+				t.Errorf("%+v", loaded)
 			}
 		})
 	}

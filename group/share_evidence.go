@@ -1,0 +1,102 @@
+package group
+
+import (
+	"hash/fnv"
+
+	"ringlog/internal/base/share"
+	"ringlog/meta"
+)
+
+// A share group may lack the record of a topic name: it is not written until FeatureQueueTopics is finalized, and the
+// log can lose it. This file keeps other evidence that the group is not new to a topic.
+
+// absentSharesMax bounds absentShares.
+const absentSharesMax = 4096
+
+// absentShares says, by a hash of their ids, whether share groups that do not exist were lost or deleted.
+type absentShares map[uint64]shareAbsence
+
+type shareAbsence uint8
+
+const (
+	shareDeleted shareAbsence = iota + 1
+	shareLost
+)
+
+func absenceKey(id string) uint64 {
+	h := fnv.New64a()
+	h.Write([]byte(id))
+	return h.Sum64()
+}
+
+func (a absentShares) of(id string) shareAbsence { return a[absenceKey(id)] }
+
+func (a absentShares) note(id string, why shareAbsence) {
+	if len(a) >= absentSharesMax {
+		clear(a)
+	}
+	a[absenceKey(id)] = why
+}
+
+// noteLostShare takes the heartbeat of a member whose group is neither known nor deleted as evidence of a loss.
+func (m *Machine) noteLostShare(r *ShareHeartbeat) {
+	if r.Epoch > JoinEpoch && m.group(r.GroupID) == nil && m.absentShares.of(r.GroupID) == 0 {
+		m.absentShares.note(r.GroupID, shareLost)
+	}
+}
+
+// loseNames makes the group read the topics that seem new to it from their start, for offsets.retention.minutes.
+func (g *shareGroup) loseNames(c call, reason string) {
+	g.namesLostMillis = max(c.nowMillis, 1)
+	c.effects.Event("a share group ignores share.auto.offset.reset so that it skips no records", "group", g.group.id, "reason", reason)
+}
+
+func (g *shareGroup) topicDeleted(s *shareState) bool {
+	_, exists := g.machine.image.TopicByID(s.Topic)
+	return !exists && g.machine.image.Index >= s.imageIndex
+}
+
+func (g *shareGroup) knownByID() map[meta.TopicID]shareTopic {
+	byID := make(map[meta.TopicID]shareTopic, len(g.known))
+	for _, t := range g.known {
+		byID[t.id] = t
+	}
+	return byID
+}
+
+// checkNames looks, after a load, for the state of a deleted topic whose name was not stored.
+func (g *shareGroup) checkNames(c call) {
+	known := g.knownByID()
+	for _, s := range g.states {
+		if _, named := known[s.Topic]; !named && g.topicDeleted(s) {
+			g.loseNames(c, "the name of a deleted topic was not stored")
+			return
+		}
+	}
+}
+
+// unstoredSuccessor returns the topic of a known name if only memory says that it is a successor, or nil.
+func (g *shareGroup) unstoredSuccessor(name string) *meta.Topic {
+	if topic, exists := g.machine.image.Topic(name); exists && !g.known[name].stored && g.predates(topic) {
+		return topic
+	}
+	return nil
+}
+
+func (g *shareGroup) hasUnstoredSuccessor() bool {
+	for name := range g.known {
+		if g.unstoredSuccessor(name) != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// storeSuccessor stores a position in the first partition of such a topic. The others inherit its firstPartitions.
+func (g *shareGroup) storeSuccessor(c call, name string) {
+	if topic := g.unstoredSuccessor(name); topic != nil && !g.hasStateIn(topic.ID) {
+		s, _ := g.stateOf(topic, 0)
+		s.Snapshot, s.Sequence = share.New(0, -1).Snapshot()
+		g.storeState(c, s)
+	}
+}
