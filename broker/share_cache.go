@@ -73,6 +73,9 @@ func (c *shareChunk) add(batch record.Batch, aborted []engine.AbortedTxn, keys b
 		return true, nil
 	}
 	b.Empty = batch.RecordCount() == 0 && !batch.Control()
+	if b.Empty && batch.ProducerEpoch() == record.GapProducerEpoch {
+		b.Holes = []share.Hole{{First: b.First, Last: b.Last}}
+	}
 	b.Skip = batch.Control() || batch.RecordCount() == 0 || batch.Transactional() && slices.ContainsFunc(aborted, func(a engine.AbortedTxn) bool {
 		return a.ProducerID == batch.ProducerID() && a.First <= b.First && b.First <= a.Last
 	})
@@ -112,8 +115,15 @@ func (c *shareChunk) list(batch record.Batch, b *share.Batch, keys bool) error {
 
 // fetchNow reads from either tier without waiting for new records. The caller releases the fetch.
 func (b *Broker) fetchNow(ctx context.Context, topic *Topic, partition int32, offset int64, bytesMax int, readCommitted bool) *Fetch {
-	f, done := b.NewFetch(), make(chan struct{})
-	f.BytesMax, f.SkipRemoved, f.ReadCommitted, f.Done = bytesMax, true, readCommitted, func(*Fetch) { close(done) }
+	f := b.NewFetch()
+	f.SkipRemoved, f.ReadCommitted = true, readCommitted
+	return f.readNow(ctx, topic, partition, offset, bytesMax)
+}
+
+// readNow runs a new fetch of one partition and returns it.
+func (f *Fetch) readNow(ctx context.Context, topic *Topic, partition int32, offset int64, bytesMax int) *Fetch {
+	done := make(chan struct{})
+	f.BytesMax, f.Done = bytesMax, func(*Fetch) { close(done) }
 	part := f.Add()
 	part.Topic, part.Partition, part.Offset, part.BytesMax = topic, partition, offset, bytesMax
 	f.Start(ctx)
@@ -128,7 +138,9 @@ func (b *Broker) fetchNow(ctx context.Context, topic *Topic, partition int32, of
 
 // readChunk returns the batches from offset on, or nil if there are none to be had at the moment.
 func (b *Broker) readChunk(ctx context.Context, topic *Topic, partition int32, offset int64, bytesMax int, config *meta.ShareGroupConfig) (*shareChunk, error) {
-	f := b.fetchNow(ctx, topic, partition, offset, bytesMax, config.ReadCommitted)
+	f := b.NewFetch()
+	f.SkipRemoved, f.ReadCommitted = !topic.Config.Compact, config.ReadCommitted // only gap batches tell a loss from compaction
+	f.readNow(ctx, topic, partition, offset, bytesMax)
 	defer f.Release()
 	part := &f.Parts[0]
 	if part.Err != nil || len(part.Batches) == 0 {
@@ -140,7 +152,9 @@ func (b *Broker) readChunk(ctx context.Context, topic *Topic, partition int32, o
 		c.release()
 		return nil, err
 	}
-	c.markHoles(topic, partition)
+	if !topic.Config.Compact {
+		c.markHoles()
+	}
 	return c, nil // the next read begins at the batch that failed
 }
 

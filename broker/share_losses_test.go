@@ -4,7 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"ringlog/engine"
 	"ringlog/internal/base/share"
+	"ringlog/internal/repair"
 	"ringlog/meta"
 )
 
@@ -56,4 +58,21 @@ func TestQueueCountsAcceptedGapsAsLost(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A standalone broker has its gaps only in the log.
+func TestQueueCountsAGapThatTheMetadataLacks(t *testing.T) {
+	withQueue(t, nil, func(q queueRig) {
+		q.setTopic("orders", "cleanup.policy=compact")
+		for _, key := range []string{"a", "b", "c"} {
+			q.produce(key)
+		}
+		settle()
+		n := q.nodes[1]
+		n.overwrite(1, repair.Target{OffsetRange: engine.OffsetRange{From: 1, To: 2}, Epochs: n.ordersLog().State().Epochs}.Fill(nil, 0))
+		q.worker(1).expect(time.Second, "0-0#1 2-2#1")
+		if got := q.describe(); got.Lost != 1 {
+			q.Errorf("%+v", got)
+		}
+	})
 }
