@@ -14,6 +14,9 @@ import (
 // acksMax keeps an Acknowledge with the longest reasons within wire.ControlBytesMax.
 const acksMax = 2048
 
+// ErrUnconfirmed is wrapped by the [JobError] for a result that no broker has confirmed.
+var ErrUnconfirmed = errors.New("may be delivered again")
+
 // task is a locked job.
 type task struct {
 	job     Job
@@ -90,13 +93,13 @@ func (t *task) finish(result error) {
 
 func (t *task) settle(err error) {
 	if err != nil {
-		t.report("may be delivered again", err)
+		t.report(fmt.Errorf("%w: %w", ErrUnconfirmed, err))
 	}
 	t.lease.worker.settling.Done()
 }
 
-func (t *task) report(what string, err error) {
-	t.lease.worker.report(&JobError{TopicPartition{t.job.Topic, t.job.Partition}, t.job.Offset, fmt.Errorf("%s: %w", what, err)})
+func (t *task) report(err error) {
+	t.lease.worker.report(&JobError{TopicPartition{t.job.Topic, t.job.Partition}, t.job.Offset, err})
 }
 
 // sendResults sends what has accumulated behind the previous request.
@@ -163,7 +166,7 @@ func (l *lease) renewed(t *task, err error) {
 			t.cancel(ErrLockLost)
 		}
 	case err != nil && !l.conn.failed():
-		t.report("cannot renew the lock", err)
+		t.report(fmt.Errorf("cannot renew the lock: %w", err))
 	}
 }
 

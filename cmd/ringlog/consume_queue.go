@@ -76,6 +76,7 @@ func (c *consumeRun) workOverKafka(ctx context.Context, topics []string) error {
 		return err
 	}
 	defer c.client.Close()
+	var doubt error
 	for done, checked := false, time.Now(); !done && err == nil; {
 		var records []*kgo.Record
 		if records, err = c.pollQueue(ctx); len(records) > 0 {
@@ -87,14 +88,20 @@ func (c *consumeRun) workOverKafka(ctx context.Context, topics []string) error {
 		if err == nil && len(records) == 0 {
 			done, err = c.drained(ctx, known)
 		}
-		done = done || c.wanted() == 0
-		if lost := unconfirmed.Swap(nil); lost != nil && err == nil {
-			if err = fmt.Errorf("queue %q did not confirm printed records, so they may be delivered again: %w", c.queue, *lost); !done {
-				_, err = fmt.Fprintf(c.app.errorOutput, "warning: %v\n", err)
-			}
+		if lost := unconfirmed.Swap(nil); lost != nil {
+			doubt = c.unconfirmed(*lost)
+			fmt.Fprintf(c.app.errorOutput, "warning: %v\n", doubt)
 		}
+		if done && c.ack == ackAccept {
+			doubt = nil // a drained queue delivers nothing again
+		}
+		done = done || c.wanted() == 0
 	}
-	return err
+	return cmp.Or(err, doubt)
+}
+
+func (c *consumeRun) unconfirmed(cause error) error {
+	return fmt.Errorf("queue %q did not confirm printed records, so they may be delivered again: %w", c.queue, cause)
 }
 
 // followTopics updates known, and subscribes again to a topic that was deleted and created again. The client would
@@ -210,11 +217,14 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 	defer cluster.Close()
 	working, stop := context.WithCancel(ctx)
 	defer stop()
-	var failed error
+	var failed, doubt error
 	var warning sync.Mutex
 	config := client.WorkerConfig{Group: c.queue, Topics: topics, OnError: func(err error) {
 		warning.Lock()
 		defer warning.Unlock()
+		if job, ok := errors.AsType[*client.JobError](err); ok && errors.Is(job, client.ErrUnconfirmed) {
+			doubt = c.unconfirmed(job)
+		}
 		fmt.Fprintf(c.app.errorOutput, "warning: %s\n", escapeControls(err.Error()))
 	}}
 	if c.count == 0 { // records that are locked but not printed would lose an attempt
@@ -230,5 +240,5 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 		}
 		return client.RetryAfter(0, errors.New("ringlog consume has ended"))
 	})
-	return cmp.Or(failed, err, ctx.Err())
+	return cmp.Or(failed, err, ctx.Err(), doubt)
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -63,14 +64,16 @@ func (s site) testRecreatedUnderFranz(t *testing.T) {
 	q := newQueue(t, "recreated-franz", s.Address, 1)
 	ctx, cancel := context.WithTimeout(t.Context(), devcluster.Timeout)
 	defer cancel()
-	worker := connect(t, s.Address, kgo.ShareGroup(q.name), kgo.ConsumeTopics(q.name), kgo.FetchMaxWait(metadataAge), kgo.KeepRetryableFetchErrors())
+	worker := connect(t, s.Address, kgo.ShareGroup(q.name), kgo.ConsumeTopics(q.name), kgo.FetchMaxWait(metadataAge),
+		kgo.RetryBackoffFn(func(int) time.Duration { return metadataAge }))
 	q.produce("old")
 	check(t, worker.PollFetches(ctx).Err())
 	q.recreate()
 	q.await("the lag", func(d *queueadmin.Queue) bool { return *d.Lag == recreatedJobs })
-	for !errors.Is(worker.PollFetches(ctx).Err(), kerr.UnknownTopicID) {
-		check(t, ctx.Err())
+	for failed := map[int32]bool{}; !failed[1]; check(t, ctx.Err()) { // only the new assignment has partition 1
+		worker.PollFetches(ctx).EachError(func(_ string, partition int32, err error) { failed[partition] = errors.Is(err, kerr.UnknownTopicID) })
 	}
+	wantText(t, q.run("queue describe NAME --json"), `"lag": 100`)
 	worker.PurgeTopicsFromClient(q.name)
 	worker.AddConsumeTopics(q.name)
 	for got := 0; got < recreatedJobs; got += worker.PollFetches(ctx).NumRecords() {

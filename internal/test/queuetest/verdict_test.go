@@ -2,6 +2,8 @@ package queuetest
 
 import (
 	"context"
+	"io"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -10,7 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/client"
+	"ringlog/internal/admin/queueadmin"
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 // franz-go sends its next fetch before it acknowledges, and no acknowledgement while that fetch waits.
@@ -72,4 +76,28 @@ func (s site) testStartWarning(t *testing.T) {
 		}
 	}
 	q.wantFailure("consume dlq.NAME --queue NAME-late --until end --ack reject", 0, "share.auto.offset.reset=latest", "no dead-letter topic")
+}
+
+// The lock expires while the command waits for its output to be read. It then prints the same job again.
+func (s site) testUnconfirmedVerdict(t *testing.T) {
+	for protocol, flags := range map[string]string{"kafka": "", "native": " --protocol native --native-addr " + s.native} {
+		q := newQueue(t, "unconfirmed-"+protocol, s.Address, 1, "share.record.lock.duration.ms=500", "share.renew.acknowledge.enable=false")
+		q.produce(strings.Repeat("x", 500_000))
+		ctx, cancel := context.WithTimeout(t.Context(), devcluster.Timeout)
+		t.Cleanup(cancel)
+		command := exec.CommandContext(ctx, ringlogtest.Binary(t), append(strings.Fields("consume --count 2"+flags), q.name, "--queue", q.name, "--brokers", s.Address)...)
+		var errorOutput strings.Builder
+		command.Stderr = &errorOutput
+		output, err := command.StdoutPipe()
+		check(t, err)
+		check(t, command.Start())
+		_, err = output.Read(make([]byte, 1))
+		check(t, err)
+		q.await("the lock to expire", func(d *queueadmin.Queue) bool { return d.InFlight == 0 })
+		_, err = io.Copy(io.Discard, output)
+		check(t, err)
+		if err := command.Wait(); command.ProcessState.ExitCode() <= 0 || !strings.Contains(errorOutput.String(), "did not confirm") {
+			t.Errorf("%s: %v, %q", protocol, err, errorOutput.String())
+		}
+	}
 }

@@ -34,7 +34,8 @@ func TestOneBroker(t *testing.T) {
 	for name, test := range map[string]func(*testing.T){
 		"recreated native": s.testRecreatedUnderNativeWorker, "recreated command": s.testRecreatedUnderCommand, "recreated franz": s.testRecreatedUnderFranz,
 		"recreated idle": s.testRecreatedWithoutWorker, "last attempts": s.testLastAttempts, "ack flag": s.testAckFlag, "start warning": s.testStartWarning,
-		"verdicts": s.testVerdicts, "renewal": s.testRenewal, "lost lock": s.testLostLock, "stop": s.testStop, "refusals": s.testRefusals,
+		"unconfirmed": s.testUnconfirmedVerdict,
+		"verdicts":    s.testVerdicts, "renewal": s.testRenewal, "lost lock": s.testLostLock, "stop": s.testStop, "refusals": s.testRefusals,
 		"redrive": s.testRedrive, "expired sources": s.testExpiredSources, "full queue": s.testRedriveIntoFullQueue,
 		"console": s.testRedriveInConsole, "spread": s.testRedriveSeveralPartitions, "consume": s.testConsume, "mistakes": s.testCommandMistakes,
 		"no state": s.testRedriveWithoutQueueState, "regrown": s.testRedriveAfterLostLetters, "replaced": s.testRedriveOfReplacedSource,
