@@ -10,6 +10,10 @@ import (
 	"ringlog/meta"
 )
 
+// beganAsCopy is the firstPartitions of a state that continues the source's progress. As with 0, partitions without a
+// state start at their beginning.
+const beganAsCopy = -1
+
 // MirrorShare stores the progress that a share group has in the source of a mirror. A share-partition takes it until
 // a leader loads it or an operator resets it. Its answer is a *ShareMirrored.
 type MirrorShare struct {
@@ -34,7 +38,7 @@ type ShareMirrored struct {
 	InUse bool
 	// Local and Changed are as in OffsetsMirrored.
 	Local, Changed bool
-	// Passed counts the source's unfinished offsets that are finished in share-partitions which did not begin as copies.
+	// Passed counts the source's unfinished offsets that are finished here although they may never have run.
 	Passed int64
 	Err    error `json:"-"`
 }
@@ -74,10 +78,15 @@ func (r *MirrorShare) store(m *Machine, c call, p *MirroredShare, result *ShareM
 	s, _ := g.stateOf(topic, p.Partition)
 	stored, err := share.Restore(s.Snapshot)
 	if s.isLocal() {
-		if result.Local = true; err == nil && s.firstPartitions > 0 {
+		if result.Local = true; err != nil {
+			return err
+		}
+		if stored.RestoreMarks(s.Marks); s.firstPartitions == beganAsCopy {
+			result.Passed += stored.Progress().MissedRedrives(p.Progress)
+		} else {
 			result.Passed += stored.Progress().Passed(p.Progress)
 		}
-		return err
+		return nil
 	}
 	changed := err != nil || !stored.Progress().SameJobs(p.Progress)
 	next := ShareState{Topic: s.Topic, Partition: s.Partition}
@@ -86,7 +95,7 @@ func (r *MirrorShare) store(m *Machine, c call, p *MirroredShare, result *ShareM
 	}
 	// After the promotion, a newer epoch could hide that the log has lost records.
 	if changed || topic.ReadOnly() && (!bytes.Equal(next.Snapshot, s.Snapshot) || !bytes.Equal(next.Marks, s.Marks)) {
-		s.ShareState, s.leaderEpoch, s.firstPartitions = next, mirroredEpoch, 0 // partitions without a copy start at their beginning
+		s.ShareState, s.leaderEpoch, s.firstPartitions = next, mirroredEpoch, beganAsCopy
 		g.storeState(c, s)
 	}
 	result.Changed = result.Changed || changed

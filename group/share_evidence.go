@@ -97,6 +97,9 @@ func (g *shareGroup) storeSuccessor(c call, name string) {
 	if topic := g.unstoredSuccessor(name); topic != nil && !g.hasStateIn(topic.ID) {
 		s, _ := g.stateOf(topic, 0)
 		s.Snapshot, s.Sequence = share.New(0, -1).Snapshot()
+		if topic.ReadOnly() { // the source's progress may replace it
+			s.leaderEpoch = mirroredEpoch
+		}
 		g.storeState(c, s)
 	}
 }

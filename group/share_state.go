@@ -35,7 +35,7 @@ type shareState struct {
 	leaderEpoch int32
 	// imageIndex is of metadata that has the topic. An older image that lacks it does not prove its deletion.
 	imageIndex uint64
-	// firstPartitions is how many partitions the topic had when the group began to use it.
+	// firstPartitions is how many partitions the topic had when the group began to use it, or beganAsCopy.
 	firstPartitions int32
 }
 
@@ -301,6 +301,7 @@ func (m *Machine) alterShareOffsets(c call, r *AlterShareOffsets) error {
 		s, _ := g.stateOf(topic, o.Partition)
 		s.Snapshot, s.Sequence = share.New(o.Offset, epoch).Snapshot()
 		s.Token, s.leaderEpoch, s.Marks = 0, -1, share.MarksAfterReset(s.Marks)
+		s.firstPartitions = max(s.firstPartitions, 0) // no longer a copy
 		g.storeState(c, s)
 	}
 	return nil

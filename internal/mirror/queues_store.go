@@ -76,7 +76,7 @@ func (s *Service) storeQueues(ctx context.Context, at positions, topics []*meta.
 			changed = append(changed, id)
 		}
 		if total.Passed > 0 {
-			reportPassed("queue %s started here before it was copied, and is past %d jobs that are unfinished at the source; delete it here to get them, or promote with --exclude-groups", id, total.Passed)
+			reportPassed("queue %s has its own progress here, and is past %d jobs that are unfinished at the source; delete it here to get them, or promote with --exclude-groups", id, total.Passed)
 		} else if total.Local {
 			f.notef("queue %s keeps its own progress, because it was used in this cluster", id)
 		}

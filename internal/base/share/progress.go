@@ -1,6 +1,7 @@
 package share
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -81,3 +82,19 @@ func (g Progress) Passed(other Progress) (count int64) {
 
 // SameJobs reports whether the same offsets are finished in both.
 func (g Progress) SameJobs(other Progress) bool { return g.Passed(other) == 0 && other.Passed(g) == 0 }
+
+// MissedRedrives counts the offsets that wait in other after a re-drive, and are finished in g without one.
+func (g Progress) MissedRedrives(other Progress) (count int64) {
+	own := marks{g.Recent, g.Pinned}
+	for _, offset := range slices.Concat(other.Recent, other.Pinned) {
+		if !other.finished(offset) && g.finished(offset) && !own.has(offset) {
+			count++
+		}
+	}
+	return count
+}
+
+func (g Progress) finished(offset int64) bool {
+	i, _ := slices.BinarySearchFunc(g.Unfinished, offset, func(j Jobs, offset int64) int { return cmp.Compare(j.Last, offset) })
+	return offset < g.Next && (i == len(g.Unfinished) || offset < g.Unfinished[i].First)
+}
