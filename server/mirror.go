@@ -15,7 +15,7 @@ func (r *resolved) mirrorFiles() []string {
 
 // checkMirrorFiles comes before the logs are recovered, which may take long.
 func (s *Server) checkMirrorFiles(context.Context) error {
-	return mirror.CheckFiles(s.config.mirrorFiles())
+	return mirror.CheckFiles(s.config.mirrorFiles(), s.config.Logger)
 }
 
 // startMirrors gives fetched batches as much of the Go heap as large requests have.

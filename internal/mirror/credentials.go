@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"slices"
 	"strings"
@@ -25,6 +26,8 @@ var errCredentials = errors.New("this broker has no usable credentials for the s
 type clientFile struct {
 	path     string
 	modified time.Time
+	// seeds are the source's addresses as the file spells them: another spelling, such as localhost, may resolve to more.
+	seeds []string
 }
 
 // load reads the TLS and SASL settings. Its error says nothing of the contents, which a parser's message might quote.
@@ -42,13 +45,15 @@ func invalidFile(path string) error {
 	return fmt.Errorf("%w: %s is unreadable or invalid; for the reason, run ringlog topic list --command-config %[2]s", errCredentials, path)
 }
 
-// CheckFiles returns an error unless every client file is valid and names its servers.
-func CheckFiles(paths []string) error {
+// CheckFiles returns an error unless every client file is valid and names its servers. It only warns of malformed addresses.
+func CheckFiles(paths []string, logger *slog.Logger) error {
 	for _, path := range paths {
 		if _, err := (clientFile{path: path}).load(); err != nil {
 			return fmt.Errorf("%s: %w", FilesSetting, err)
 		}
-		if servers, err := serversOf(path); err != nil {
+		if servers, err := serversOf(path); errors.Is(err, clientauth.ErrServers) {
+			logger.Warn("a mirror's client file applies only to its valid addresses", "error", err)
+		} else if err != nil {
 			return fmt.Errorf("%s: %w", FilesSetting, err)
 		} else if len(servers) == 0 {
 			return fmt.Errorf("%s: %s has no bootstrap.servers, so it applies to no source", FilesSetting, path)
@@ -60,7 +65,7 @@ func CheckFiles(paths []string) error {
 func serversOf(path string) ([]hostport.Address, error) {
 	servers, err := clientauth.Servers(path, os.Environ()...)
 	if errors.Is(err, clientauth.ErrServers) {
-		return nil, fmt.Errorf("%w: %w", errCredentials, err)
+		return servers, err
 	} else if err != nil {
 		return nil, invalidFile(path)
 	}
@@ -73,21 +78,38 @@ func findFile(paths, addresses []string) (clientFile, error) {
 	for _, path := range paths {
 		info, statErr := os.Stat(path)
 		servers, err := serversOf(path)
-		if statErr != nil || err != nil {
-			problem = cmp.Or(err, invalidFile(path))
-			continue
-		}
-		unlisted := slices.DeleteFunc(slices.Clone(addresses), func(address string) bool {
-			parsed, err := hostport.Parse(address, hostport.KafkaPort)
-			return err == nil && slices.ContainsFunc(servers, parsed.Same)
-		})
-		if len(unlisted) == 0 {
-			return clientFile{path, info.ModTime()}, nil
-		} else if len(unlisted) < len(addresses) {
+		seeds, unlisted := matchServers(servers, addresses)
+		switch {
+		case statErr != nil:
+			problem = invalidFile(path)
+		case len(unlisted) == 0:
+			return clientFile{path, info.ModTime(), seeds}, nil
+		case errors.Is(err, clientauth.ErrServers):
+			problem = fmt.Errorf("%w: %w", errCredentials, err)
+		case err != nil:
+			problem = err
+		case len(seeds) > 0:
 			problem = fmt.Errorf("%w: bootstrap.servers in %s lacks %s", errCredentials, path, unlisted[0])
 		}
 	}
 	return clientFile{}, problem
+}
+
+// matchServers returns the spellings that servers has for addresses, and the addresses that it lacks.
+func matchServers(servers []hostport.Address, addresses []string) (seeds, unlisted []string) {
+	for _, address := range addresses {
+		parsed, err := hostport.Parse(address, hostport.KafkaPort)
+		at := slices.Index(hostport.Strings(servers), address)
+		if at < 0 && err == nil {
+			at = slices.IndexFunc(servers, parsed.Same)
+		}
+		if at < 0 {
+			unlisted = append(unlisted, address)
+		} else {
+			seeds = append(seeds, servers[at].String())
+		}
+	}
+	return seeds, unlisted
 }
 
 // fileOf returns the file of an existing mirror. A secured mirror never falls back to plaintext.
@@ -106,7 +128,10 @@ func fileOf(paths []string, m *meta.Mirror) (clientFile, error) {
 func explainNoFile(paths, addresses []string) string {
 	parts := []string{fmt.Sprintf("no client file in %s lists %s", FilesSetting, strings.Join(addresses, ","))}
 	for _, path := range paths {
-		servers, _ := serversOf(path) // findFile reports the error
+		servers, err := serversOf(path)
+		if err != nil { // findFile reports it
+			servers = nil
+		}
 		parts = append(parts, fmt.Sprintf("%s is for %s", path, cmp.Or(examples(hostport.Strings(servers)), "no address")))
 	}
 	return strings.Join(parts, "; ")

@@ -2,10 +2,14 @@ package mirror
 
 import (
 	"errors"
+	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/meta"
 )
@@ -24,9 +28,29 @@ func TestCredentialsGoOnlyToTheirServers(t *testing.T) {
 		t.Errorf("a broker without the file would connect in plaintext: %v", err)
 	}
 	checkAddresses := func(lists []string) error { _, err := ParseSource(lists); return err }
-	for _, err := range []error{CheckFiles(paths), checkAddresses([]string{"user:hunter2@a:1"}), checkAddresses([]string{"hunter2@a:1"})} {
+	for _, err := range []error{CheckFiles(paths, slog.Default()), checkAddresses([]string{"user:hunter2@a:1"}), checkAddresses([]string{"hunter2@a:1"})} {
 		if err == nil || strings.Contains(strings.ToLower(err.Error()), "hunter2") {
 			t.Errorf("bad input gives %v", err)
+		}
+	}
+}
+
+func TestSeedsAreSpeltAsInTheClientFile(t *testing.T) {
+	path, m := filepath.Join(t.TempDir(), "east.properties"), &meta.Mirror{Source: []string{"localhost:1"}, Secured: true}
+	for servers, want := range map[string]string{
+		"127.0.0.1:1": "[127.0.0.1:1]", "127.0.0.1:1,localhost:1": "[localhost:1]", "localhost:1,b:x": "[localhost:1]",
+		"a:1 ;localhost:1": "", "a:1 # localhost:1": "",
+	} {
+		if err := os.WriteFile(path, []byte("bootstrap.servers="+servers), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		var got string
+		if src, err := (&Service{options: Options{Files: []string{path}}}).open(m); err == nil { // does not connect yet
+			got = fmt.Sprint(src.OptValue(kgo.SeedBrokers))
+			src.Close()
+		}
+		if got != want {
+			t.Errorf("%s gives the seeds %q, want %q", servers, got, want)
 		}
 	}
 }

@@ -47,6 +47,9 @@ func dial(m *meta.Mirror, file clientFile) (*source, error) {
 	if err != nil {
 		return nil, err
 	}
+	if file.path != "" {
+		options = append(options, kgo.SeedBrokers(file.seeds...))
+	}
 	if auth.SASL != nil {
 		options = append(options, kgo.SASL(auth.SASL))
 	}

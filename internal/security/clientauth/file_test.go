@@ -49,3 +49,16 @@ func TestQuotesAreRemovedExceptFromCredentials(t *testing.T) {
 		t.Errorf("a failed login gives %v", err)
 	}
 }
+
+func TestUnquotingChangesNoWorkingFile(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const login = "security.protocol='SSL'\nsasl.username=u\nsasl.password='p'\nssl.endpoint.identification.algorithm=''\n"
+	for text, overrides := range map[string][]string{login + "security.protocol=SASL_SSL": nil, login: {"security.protocol=SASL_SSL"}} {
+		if err := os.WriteFile("c.properties", []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if c, err := Load("c.properties", overrides); err != nil || c.password != "'p'" || c.TLS.InsecureSkipVerify {
+			t.Errorf("%q with %v gives %+v, %v", text, overrides, c, err)
+		}
+	}
+}

@@ -51,7 +51,7 @@ func Load(path string, overrides []string, environment ...string) (Config, error
 		if err != nil {
 			return Config{}, err
 		}
-		allQuoted := slices.ContainsFunc(file, func(p kafkaconf.Property) bool { return p.Name == protocolKey && textfile.IsQuoted(p.Value) })
+		allQuoted := quotesProtocol(file, overrides)
 		for _, property := range file {
 			if allQuoted { // no other client accepts this file, so the quotes of its credentials are not literal either
 				property.Value = textfile.Unquote(property.Value)
@@ -70,9 +70,19 @@ func Load(path string, overrides []string, environment ...string) (Config, error
 	return configOf(values)
 }
 
+// quotesProtocol reports whether the security.protocol that applies is a quoted value of the file.
+func quotesProtocol(file []kafkaconf.Property, overrides []string) (quoted bool) {
+	for _, p := range file {
+		if p.Name == protocolKey {
+			quoted = textfile.IsQuoted(p.Value)
+		}
+	}
+	return quoted && !slices.ContainsFunc(overrides, func(o string) bool { return strings.HasPrefix(o, protocolKey+"=") })
+}
+
 func set(values map[string]string, name, value string) (known bool) {
 	name = cmp.Or(aliases[name], name)
-	if name != userKey && !strings.HasSuffix(name, ".password") { // other clients take their quotes literally
+	if name != userKey && name != hostCheckKey && !strings.HasSuffix(name, ".password") { // other clients take their quotes literally
 		value = textfile.Unquote(value)
 	}
 	if values[name] = value; name == jaasKey {

@@ -3,6 +3,8 @@ package clientauth
 import (
 	"errors"
 	"fmt"
+	"regexp"
+	"strings"
 
 	"ringlog/internal/base/hostport"
 )
@@ -10,7 +12,11 @@ import (
 // ErrServers marks an error in the addresses of a file. Its text quotes nothing from the file.
 var ErrServers = errors.New("invalid bootstrap.servers")
 
+// iniComment finds what may be a comment, whose addresses must get no credentials.
+var iniComment = regexp.MustCompile(`\s;`)
+
 // Servers returns the bootstrap.servers of a client.properties file, for which librdkafka has a second name.
+// With ErrServers it also returns the valid host:port items between commas.
 func Servers(path string, environment ...string) ([]hostport.Address, error) {
 	file, err := readFile(path, environment)
 	if err != nil {
@@ -23,10 +29,19 @@ func Servers(path string, environment ...string) ([]hostport.Address, error) {
 		}
 	}
 	addresses, err := hostport.ParseList(text, hostport.KafkaPort)
-	if err != nil {
-		return nil, fmt.Errorf("%w in %s: %w", ErrServers, path, err)
+	if err == nil && (len(addresses) == 0 && strings.TrimSpace(text) != "" || iniComment.MatchString(text)) {
+		err = errors.New("expected host:port, without a comment")
 	}
-	return addresses, nil
+	if err == nil {
+		return addresses, nil
+	}
+	addresses = nil
+	for item := range strings.SplitSeq(text, ",") {
+		if a, err := hostport.Parse(item, hostport.NoDefault); err == nil {
+			addresses = append(addresses, a)
+		}
+	}
+	return addresses, fmt.Errorf("%w in %s: %w", ErrServers, path, err)
 }
 
 // CheckSchemes returns an error if an address names a protocol whose TLS or SASL the configuration lacks.

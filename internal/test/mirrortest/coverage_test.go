@@ -50,3 +50,15 @@ func TestClientFileAppliesToOtherSpellings(t *testing.T) {
 	west.Brokers = `"` + west.Brokers + `"`
 	expectNotes(west, west.Mirror("create", "--source", "'PLAINTEXT://"+east.Brokers+"'", "--topics", ".*").Notes, "is for kafka.invalid:9092")
 }
+
+func TestBrokerStartsWithMalformedServersInAClientFile(t *testing.T) {
+	t.Parallel()
+	_, east := standalone(t)
+	var files []string
+	for _, servers := range []string{`""`, east.Brokers + ",127.0.0.1:PORT # to do"} {
+		files = append(files, filepath.Join(t.TempDir(), "east.properties"))
+		east.Check(os.WriteFile(files[len(files)-1], []byte("bootstrap.servers="+servers), 0o600))
+	}
+	_, west := standalone(t, mirror.FilesSetting+"="+strings.Join(files, ","))
+	west.Copy(east)
+}
