@@ -50,27 +50,28 @@ func (b *Broker) ExportQueue(ctx context.Context, groupID string) (map[meta.Topi
 func (b *Broker) serveShareExport(ctx context.Context, states []group.ShareState) ([]queuetag.Progress, error) {
 	ctx, rows := b.ShareConfirmation(ctx), make([]queuetag.Progress, len(states))
 	for i, s := range states {
-		var err error
-		if rows[i].Progress, err = b.exportShare(ctx, s); err != nil {
+		if state, err := b.peekShare(ctx, s); err != nil {
 			rows[i].Error = err.Error()
+		} else {
+			rows[i].Progress = state.Progress()
 		}
 	}
 	return rows, nil
 }
 
-// exportShare compares a state with the log as a load would, since the log may have lost records after the last store.
-func (b *Broker) exportShare(ctx context.Context, s group.ShareState) (share.Progress, error) {
+// peekShare compares a state with the log as a load would, since the log may have lost records after the last store.
+func (b *Broker) peekShare(ctx context.Context, s group.ShareState) (*share.Partition, error) {
 	topic, log, err := b.ledPartition(SharePartition{s.Topic, s.Partition}, LeaderEpochAny)
 	if err != nil {
-		return share.Progress{}, err
+		return nil, err
 	}
 	state, err := share.Restore(s.Snapshot)
 	if err != nil {
-		return share.Progress{}, err
+		return nil, err
 	}
 	state.RestoreMarks(s.Marks)
 	err = shareLog{b, topic, s.Partition, LeaderEpochAny, log}.rejoin(ctx, state)
-	return state.Progress(), err
+	return state, err
 }
 
 // MirrorQueue is MirrorOffsets for a share group. It sets the epochs of the request.
@@ -95,4 +96,29 @@ func (b *Broker) MirrorQueue(ctx context.Context, index uint64, request group.Mi
 		return group.ShareMirrored{}, err
 	}
 	return *result, result.Err
+}
+
+// previewRedrive serves a dry run in a mirrored topic from the stored state, if no leader owns that. A load would stop
+// the share-partition from following the source.
+func (b *Broker) previewRedrive(ctx context.Context, r redriveRequest) (result share.Redriven, done bool, err error) {
+	id := SharePartition{r.Topic, r.Partition}
+	topic, log, err := b.ledPartition(id, LeaderEpochAny)
+	if err != nil || topic.Mirror == nil || len(r.Offsets) > 0 {
+		return result, false, err
+	}
+	stored, err := b.shareStates(ctx, string(r.Group))
+	at := slices.IndexFunc(stored.States, func(s group.ShareState) bool { return s.Topic == r.Topic && s.Partition == r.Partition && s.Token == 0 })
+	if at < 0 {
+		return result, false, err
+	}
+	state, err := b.peekShare(ctx, stored.States[at])
+	if err != nil {
+		return result, false, err
+	}
+	reader, ends := sharePartition{broker: b, id: id, ctx: ctx}, log.Frontiers()
+	if err := reader.findSources(topic, &r.Redrive, ends.Next); err != nil {
+		return result, false, err
+	}
+	result, _ = state.Redrive(r.Redrive, b.possibleLogStart(topic, r.Partition, ends.Start), ends.Next)
+	return result, true, nil
 }

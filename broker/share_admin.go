@@ -286,6 +286,9 @@ func (b *Broker) serveRedrive(ctx context.Context, r redriveRequest) (response r
 	if err := b.awaitIndex(ctx, r.ImageIndex); err != nil {
 		return response, err
 	}
+	if result, done, err := b.previewRedrive(ctx, r); done || err != nil {
+		return redriveResponse{Redriven: result}, err
+	}
 	for err = errShareReload; err == errShareReload && ctx.Err() == nil; {
 		response.Redriven, err = b.redrive(ctx, string(r.Group), SharePartition{r.Topic, r.Partition}, r.Redrive)
 	}

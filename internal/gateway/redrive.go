@@ -33,10 +33,10 @@ func (o *Operator) Redrive(ctx context.Context, job *redrive.Job, sources []shar
 			if err := checkPartition(c.sources[s.Topic], s.Partition); err != nil {
 				return err
 			}
-			if !c.hasTopicOf(s) {
+			if !c.hasTopicOf(s) && c.sources[s.Topic].Mirror == nil {
 				return fail(extension.ErrConflict, "topic %s was deleted and created again, so the letter's record is gone", s.Topic)
 			}
-			selected[share.Source{Topic: s.Topic, Partition: s.Partition, Offset: s.Offset}] = true
+			selected[c.selectionKey(s)] = true
 		}
 		if c.letters, err = o.deadLetterTopic(ctx, job.Group); err != nil {
 			return err
@@ -44,7 +44,7 @@ func (o *Operator) Redrive(ctx context.Context, job *redrive.Job, sources []shar
 		position := redrive.PositionGroup(job.Group)
 		job.KeepPosition = !o.caller.Allows(meta.OpRead, meta.ACLGroup, position) || o.authorize(meta.OpRead, meta.ACLGroup, position) != nil
 		job.DeadLetterTopic, job.Selects = c.letters.Name, func(s share.Source) bool {
-			return selected[share.Source{Topic: s.Topic, Partition: s.Partition, Offset: s.Offset}] && c.hasTopicOf(s)
+			return c.sources[s.Topic] != nil && selected[c.selectionKey(s)]
 		}
 		switch err = job.Run(ctx, c); {
 		case errors.Is(err, redrive.ErrPosition):
@@ -164,4 +164,12 @@ func originOf(topic *broker.Topic) string {
 func (c *letterCluster) hasTopicOf(s share.Source) bool {
 	topic := c.sources[s.Topic]
 	return s.TopicID == "" || s.TopicID == topic.ID.String() || s.TopicID == originOf(topic)
+}
+
+// selectionKey tells a letter from those of other topics with the same name.
+func (c *letterCluster) selectionKey(s share.Source) share.Source {
+	if c.hasTopicOf(s) {
+		s.TopicID = ""
+	}
+	return share.Source{Topic: s.Topic, TopicID: s.TopicID, Partition: s.Partition, Offset: s.Offset}
 }

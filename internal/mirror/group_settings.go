@@ -83,6 +83,7 @@ func (s *Service) followGroupSettings(ctx context.Context, src *source, filter g
 			noteSettings(r.ResourceName, different, f)
 		}
 	}
+	f.settingsRead = true
 }
 
 // differentSettings returns the source's values that do not hold here. Broker defaults count only for queueSettings.
@@ -130,7 +131,8 @@ func noteSettings(id string, different map[string]string, f *findings) {
 		settings = append(settings, name+"="+different[name])
 	}
 	if topic := different[meta.ShareDeadLetterTopic.Name]; topic != "" {
-		f.notef("queue %s does not write its dead jobs to %s here; set that up before its workers start", id, topic)
+		f.notef("queue %s does not write its dead jobs to %s here; set that up before its workers start, because a queue without a dead-letter topic drops them", id, topic)
+		f.letterNotes = append(f.letterNotes, f.notes[len(f.notes)-1])
 	}
 	if len(settings) > 0 {
 		f.notef("group %s has other settings at the source, which ringlog config set group can add here: %s", id, strings.Join(settings, " "))

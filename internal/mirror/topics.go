@@ -37,6 +37,8 @@ type polled struct {
 	Failing  bool
 	Groups   int
 	groupsAt time.Time
+	// letterNotes outlast the source, because a failover needs them.
+	letterNotes []string
 }
 
 // poll follows the source's topics and groups if this is the live broker with the lowest id.
@@ -46,10 +48,13 @@ func (l *link) poll(ctx context.Context) {
 	var result polled
 	if first >= 0 && image.Brokers()[first].ID == l.broker.NodeID() {
 		l.mu.Lock()
-		result.Groups, result.groupsAt = l.polled.Groups, l.polled.groupsAt
+		result.Groups, result.groupsAt, result.letterNotes = l.polled.Groups, l.polled.groupsAt, l.polled.letterNotes
 		l.mu.Unlock()
 		if !m.Paused {
 			l.pollSource(ctx, m, &result)
+		}
+		if m.GroupPattern != "" {
+			result.Notes = distinct(slices.Concat(result.Notes, result.letterNotes))
 		}
 	}
 	l.mu.Lock()
@@ -73,6 +78,9 @@ func (l *link) pollSource(ctx context.Context, m *meta.Mirror, result *polled) {
 		if result.Groups = l.followGroups(ctx, src, m, followed, &groups); len(groups.problems) == 0 {
 			result.groupsAt = began
 		}
+		if groups.settingsRead && len(groups.problems) == 0 || len(groups.letterNotes) > len(result.letterNotes) {
+			result.letterNotes = clip(groups.letterNotes)
+		}
 	}
 	result.Notes = clip(slices.Concat(topics.problems, groups.problems, topics.notes, groups.notes))
 	result.Failing = len(topics.problems)+len(groups.problems) > 0
@@ -83,6 +91,9 @@ type findings struct {
 	problems, notes []string
 	// permanent says that some problem needs the operator.
 	permanent bool
+	// letterNotes are the notes about dead-letter topics. settingsRead says that the source has responded with the settings.
+	letterNotes  []string
+	settingsRead bool
 	// selected, if not nil, matches the topics whose problems count.
 	selected *regexp.Regexp
 }

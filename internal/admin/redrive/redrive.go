@@ -244,7 +244,8 @@ func (r *run) wants(l Letter) bool {
 }
 
 func follows(s, before share.Source) bool {
-	return s.Group == before.Group && s.Topic == before.Topic && s.TopicID == before.TopicID && s.Partition == before.Partition && s.Offset > before.Offset
+	return s.Group == before.Group && s.Topic == before.Topic && s.TopicID == before.TopicID && s.Partition == before.Partition && s.Offset > before.Offset &&
+		(s.Checksum == 0) == (before.Checksum == 0) // locate depends on it
 }
 
 func (r *run) pass(l Letter) {

@@ -17,13 +17,36 @@ func expectNotes(s *Site, notes []string, texts ...string) {
 	}
 }
 
+func awaitNote(s *Site, text string) {
+	s.Helper()
+	s.Until(text, func() error {
+		if status, _ := s.Try("status"); !strings.Contains(fmt.Sprint(status), text) {
+			return fmt.Errorf("the status is %v", status)
+		}
+		return nil
+	})
+}
+
+func enableLetters(s *Site) {
+	s.Command("config set topic dlq.jobs errors.deadletterqueue.group.enable=true")
+	s.Command("config set group mailer errors.deadletterqueue.topic.name=dlq.jobs")
+}
+
+func awaitQueue(s *Site) {
+	s.Until("the queue", func() error {
+		if list := s.Command("queue list --json"); !strings.Contains(list, `"waiting": 5`) {
+			return fmt.Errorf("the queues are %s", list)
+		}
+		return nil
+	})
+}
+
 func TestQueueResumesAfterPromotion(t *testing.T) {
 	t.Parallel()
 	_, east := standalone(t)
 	target, west := standalone(t)
-	const letters = "config set group mailer errors.deadletterqueue.topic.name=dlq.jobs"
-	east.CreateTopic("dlq.jobs", 1, "errors.deadletterqueue.group.enable=true")
-	east.Command(letters)
+	east.CreateTopic("dlq.jobs", 1)
+	enableLetters(east)
 	east.Command("config set group unstarted share.auto.offset.reset=earliest")
 	east.StartQueue()
 	west.Copy(east)
@@ -35,8 +58,7 @@ func TestQueueResumesAfterPromotion(t *testing.T) {
 	expectNotes(west, west.Mirror("promote").Notes, "queue mailer keeps its own progress")
 	expectNotes(west, []string{west.Command("config get group unstarted share.auto.offset.reset")}, "earliest")
 
-	west.Command("config set topic dlq.jobs errors.deadletterqueue.group.enable=true")
-	west.Command(letters)
+	enableLetters(west)
 	west.Command("queue redrive mailer --execute")
 	if got := west.Work(1, nil); got != "0/2" {
 		t.Errorf("after a re-drive of the copied letter, the worker got %s", got)
@@ -47,16 +69,15 @@ func TestQueueResumesAfterFailover(t *testing.T) {
 	t.Parallel()
 	source, east := standalone(t)
 	_, west := standalone(t)
+	east.CreateTopic("dlq.jobs", 1)
+	enableLetters(east)
 	east.StartQueue()
 	west.Copy(east)
-	west.Until("the queue", func() error {
-		if list := west.Command("queue list --json"); !strings.Contains(list, `"waiting": 5`) {
-			return fmt.Errorf("the queues are %s", list)
-		}
-		return nil
-	})
+	awaitQueue(west)
+	awaitNote(west, "does not write its dead jobs")
 	source.Kill()
-	west.Mirror("failover")
+	awaitNote(west, "are not followed")
+	expectNotes(west, west.Mirror("failover").Mirrors[0].Notes, "does not write its dead jobs")
 	west.FinishQueue()
 }
 
@@ -81,4 +102,36 @@ func TestPromoteRejectsAQueueThatWouldSkipJobs(t *testing.T) {
 	east.AddJobs(0, 1)
 	east.Client(kgo.ShareGroup(Queue), kgo.ConsumeTopics(Jobs)).PollFetches(east.Ctx)
 	west.Rejects("group mailer still has members", "promote")
+}
+
+func TestRedriveThroughTwoMirrors(t *testing.T) {
+	t.Parallel()
+	_, east := standalone(t)
+	_, west := standalone(t)
+	_, north := standalone(t)
+	east.CreateTopic("dlq.jobs", 1)
+	enableLetters(east)
+	east.CreateTopic(Jobs, 1) // leaves a letter of an earlier topic
+	east.AddJobs(0, 1)
+	east.Command("config set group mailer share.auto.offset.reset=earliest")
+	east.Work(1, map[int64]kgo.AckStatus{0: kgo.AckReject})
+	west.Copy(east, "--topics", "dlq.jobs")
+	west.AwaitEnd("dlq.jobs", 1)
+	_, err := east.Admin.DeleteTopic(east.Ctx, Jobs)
+	east.Check(err)
+	east.StartQueue()
+	west.Mirror("set", "--topics", ".*")
+	west.AwaitEnd("dlq.jobs", 2)
+	awaitQueue(west)
+	enableLetters(west)
+	expectNotes(west, []string{west.Command("queue redrive mailer --json")}, `"redriven": 1`, `"expired": 1`)
+	east.Work(5, nil)
+	if notes := fmt.Sprint(west.Mirror("promote").Notes); strings.Contains(notes, "its own progress") {
+		t.Errorf("a dry run has stopped the copy: %s", notes)
+	}
+
+	north.Copy(west)
+	north.Mirror("promote")
+	enableLetters(north)
+	expectNotes(north, []string{north.Command("queue redrive mailer --execute --skip-expired --json")}, `"redriven": 1`, `"expired": 1`)
 }
