@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/netip"
 	"strconv"
+	"strings"
 
 	"ringlog/internal/base/hostport"
 )
@@ -19,6 +20,11 @@ type address struct {
 // parseAddress reads "host:port" and Kafka's "PLAINTEXT://host:port".
 func parseAddress(text string) (address, error) {
 	a, err := hostport.Parse(text, hostport.NoDefault)
+	if host, port, _ := net.SplitHostPort(strings.TrimPrefix(text, plaintext+"://")); err != nil && !strings.Contains(text, ",") {
+		if number, err := strconv.ParseUint(port, 10, 16); err == nil { // see hostWarnings
+			return address{host, uint16(number)}, nil
+		}
+	}
 	switch {
 	case errors.Is(err, hostport.ErrCredentials):
 		return address{}, err
@@ -28,6 +34,26 @@ func parseAddress(text string) (address, error) {
 		return address{}, fmt.Errorf("%q: expected host:port", text)
 	}
 	return address{a.Host, a.Port}, nil
+}
+
+// hostWarnings names malformed hosts. They are no errors, because a broker works as long as nobody needs that address.
+func (r *resolved) hostWarnings() (warnings []SettingWarning) {
+	check := func(setting string, a address) {
+		if _, err := hostport.Parse(a.String(), hostport.NoDefault); err != nil {
+			warnings = append(warnings, SettingWarning{setting, fmt.Sprintf("the host for port %d is malformed: %v", a.port, err), "nothing can connect to that address", "correct the host", true})
+		}
+	}
+	listeners, _ := parseListeners(r.AdvertisedAddr) // resolve reports the errors
+	for _, entry := range listeners {
+		check("advertised.listeners", entry.address)
+	}
+	peers, _ := parsePeers(r.Cluster.Peers)
+	for _, entry := range peers {
+		check("peers", entry.address)
+	}
+	native, _ := parseAddress(r.NativeAdvertisedAddr)
+	check("native-advertised-addr", native)
+	return warnings
 }
 
 // String returns host:port.

@@ -54,8 +54,16 @@ func splitList(text string) (items []string) {
 	return items
 }
 
-func parseListeners(text string) (list []namedAddress, err error) {
-	for _, item := range hostport.Split(text) {
+func parseListeners(text string) ([]namedAddress, error) {
+	list, err := parseListenerItems(hostport.Split(text))
+	if byCommas, commasErr := parseListenerItems(splitList(text)); err != nil && commasErr == nil { // a host has a space
+		return byCommas, nil
+	}
+	return list, err
+}
+
+func parseListenerItems(items []string) (list []namedAddress, err error) {
+	for _, item := range items {
 		var entry namedAddress
 		if name, rest, found := strings.Cut(item, "://"); found {
 			entry.name, item = strings.ToUpper(name), rest
