@@ -41,11 +41,13 @@ type Machine struct {
 	// that are to be measured again.
 	groupBytes int
 	touched    []*group
+
+	absentShares absentShares
 }
 
 // New returns a machine before its log was replayed.
 func New(config *Config, image *meta.Image) *Machine {
-	m := &Machine{config: config, image: image, topicsIndex: image.Index, groups: map[string]*group{}}
+	m := &Machine{config: config, image: image, topicsIndex: image.Index, groups: map[string]*group{}, absentShares: absentShares{}}
 	m.txns, m.unstable = map[int64]*txnOffsets{}, map[offsetName][]*txnOffsets{}
 	m.expiry.fire = m.expireOffsets
 	m.losing.fire = m.tombstoneLost
@@ -86,7 +88,7 @@ func (m *Machine) Replay(record coord.Record) error {
 		return m.replayClassic(record)
 	case version == keyPendingOffset, version == keyTransaction:
 		return m.replayTransaction(version, record)
-	case keyShareGroup <= version && version <= keyShareState:
+	case keyShareGroup <= version && version <= keyShareTopic:
 		return m.replayShare(version, record)
 	case isConsumerKey(version):
 		return m.replayConsumer(version, record)

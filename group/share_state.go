@@ -35,7 +35,7 @@ type shareState struct {
 	leaderEpoch int32
 	// imageIndex is of metadata that has the topic. An older image that lacks it does not prove its deletion.
 	imageIndex uint64
-	// firstPartitions is how many partitions the topic had when the group began to use it.
+	// firstPartitions is how many partitions the topic had when the group began to use it, or beganAsCopy.
 	firstPartitions int32
 }
 
@@ -59,8 +59,12 @@ func (g *shareGroup) putState(s shareState) {
 }
 
 func (g *shareGroup) storeState(c call, s shareState) {
+	before := len(g.states)
 	g.putState(s)
 	c.store(shareStateKey(g.group.id, s.Topic, s.Partition), s.encode())
+	if len(g.states) > before {
+		g.rememberPosition(c, s.Topic) // afterwards: from now on only firstPartitions says that the topic is a successor
+	}
 }
 
 // stateOf returns a copy of a partition's state, or a new one.
@@ -70,6 +74,9 @@ func (g *shareGroup) stateOf(topic *meta.Topic, partition int32) (s shareState, 
 		return *g.states[at], true
 	}
 	s = shareState{ShareState{Topic: topic.ID, Partition: partition}, -1, g.machine.image.Index, int32(len(topic.Partitions))}
+	if g.predates(topic) {
+		s.firstPartitions = 0
+	}
 	for _, neighbour := range g.states[max(at-1, 0):min(at+1, len(g.states))] {
 		if neighbour.Topic == s.Topic {
 			s.firstPartitions = neighbour.firstPartitions
@@ -90,11 +97,16 @@ func (g *shareGroup) dropStates(c call, drop func(*shareState) bool) {
 	})
 }
 
+// dropDeletedTopics keeps one state of a topic whose name is not stored, for checkNames to find.
 func (g *shareGroup) dropDeletedTopics(c call) {
-	image := g.machine.image
+	g.trackTopics(c)
+	known := g.knownByID()
+	var previous meta.TopicID
 	g.dropStates(c, func(s *shareState) bool {
-		_, exists := image.TopicByID(s.Topic)
-		return !exists && image.Index >= s.imageIndex
+		t, named := known[s.Topic]
+		keep := s.Topic != previous && (named && !t.stored || !named && g.namesLostMillis != 0)
+		previous = s.Topic
+		return !keep && g.topicDeleted(s)
 	})
 }
 
@@ -190,6 +202,8 @@ type ShareStates struct {
 	// Topics are those that members are subscribed to.
 	Topics []string
 	States []ShareState
+	// Unread are the initial states of partitions that were created after the group began to use their topic's name.
+	Unread []ShareState `json:",omitempty"`
 }
 
 func (r *ListShareStates) step(m *Machine, c call) {
@@ -198,9 +212,11 @@ func (r *ListShareStates) step(m *Machine, c call) {
 		c.answer(&ShareStates{Err: err})
 		return
 	}
-	answer := &ShareStates{State: g.state(), Members: len(g.members), Topics: g.topics()}
+	answer := &ShareStates{State: g.state(), Members: len(g.members), Topics: g.topics(), Unread: g.unread()}
 	for _, s := range g.states {
-		answer.States = append(answer.States, s.ShareState)
+		if !g.topicDeleted(s) {
+			answer.States = append(answer.States, s.ShareState)
+		}
 	}
 	c.answer(answer)
 }
@@ -285,6 +301,7 @@ func (m *Machine) alterShareOffsets(c call, r *AlterShareOffsets) error {
 		s, _ := g.stateOf(topic, o.Partition)
 		s.Snapshot, s.Sequence = share.New(o.Offset, epoch).Snapshot()
 		s.Token, s.leaderEpoch, s.Marks = 0, -1, share.MarksAfterReset(s.Marks)
+		s.firstPartitions = max(s.firstPartitions, 0) // no longer a copy
 		g.storeState(c, s)
 	}
 	return nil
@@ -314,8 +331,14 @@ func (r *DeleteShareOffsets) step(m *Machine, c call) {
 			return named
 		})
 		for i, topic := range r.Topics {
+			if named, ok := m.image.TopicByID(topic); ok {
+				deleted[topic] = deleted[topic] || g.predates(named)
+				g.forgetTopic(c, named.Name)
+			}
 			answer.Deleted[i] = deleted[topic]
 		}
+		g.namesLostMillis = 0
+		g.dropDeletedTopics(c)
 	}
 	c.answer(answer)
 }

@@ -1,11 +1,14 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"strconv"
 	"strings"
+
+	"ringlog/internal/base/hostport"
 )
 
 // address is a host and a port.
@@ -16,25 +19,41 @@ type address struct {
 
 // parseAddress reads "host:port" and Kafka's "PLAINTEXT://host:port".
 func parseAddress(text string) (address, error) {
-	rest := text
-	if scheme, after, found := strings.Cut(text, "://"); found {
-		if !strings.EqualFold(scheme, "PLAINTEXT") {
-			return address{}, fmt.Errorf("%q: expected host:port", text)
+	a, err := hostport.Parse(text, hostport.NoDefault)
+	if host, port, _ := net.SplitHostPort(strings.TrimPrefix(text, plaintext+"://")); err != nil && !strings.Contains(text, ",") {
+		if number, err := strconv.ParseUint(port, 10, 16); err == nil { // see hostWarnings
+			return address{host, uint16(number)}, nil
 		}
-		rest = after
 	}
-	if strings.Contains(rest, ",") {
-		return address{}, fmt.Errorf("%q: expected a single address", text)
+	switch {
+	case errors.Is(err, hostport.ErrCredentials):
+		return address{}, err
+	case err != nil:
+		return address{}, fmt.Errorf("%q: %w", text, err)
+	case a.Scheme != "" && a.Scheme != plaintext:
+		return address{}, fmt.Errorf("%q: expected host:port", text)
 	}
-	host, port, err := net.SplitHostPort(rest)
-	if err != nil {
-		return address{}, fmt.Errorf("%q is not host:port", text)
+	return address{a.Host, a.Port}, nil
+}
+
+// hostWarnings names malformed hosts. They are no errors, because a broker works as long as nobody needs that address.
+func (r *resolved) hostWarnings() (warnings []SettingWarning) {
+	check := func(setting string, a address) {
+		if _, err := hostport.Parse(a.String(), hostport.NoDefault); err != nil {
+			warnings = append(warnings, SettingWarning{setting, fmt.Sprintf("the host for port %d is malformed: %v", a.port, err), "nothing can connect to that address", "correct the host", true})
+		}
 	}
-	number, err := strconv.ParseUint(port, 10, 16)
-	if err != nil {
-		return address{}, fmt.Errorf("%q: %q is not a port", text, port)
+	listeners, _ := parseListeners(r.AdvertisedAddr) // resolve reports the errors
+	for _, entry := range listeners {
+		check("advertised.listeners", entry.address)
 	}
-	return address{host: host, port: uint16(number)}, nil
+	peers, _ := parsePeers(r.Cluster.Peers)
+	for _, entry := range peers {
+		check("peers", entry.address)
+	}
+	native, _ := parseAddress(r.NativeAdvertisedAddr)
+	check("native-advertised-addr", native)
+	return warnings
 }
 
 // String returns host:port.
@@ -67,11 +86,5 @@ func (a address) clashes(b address) bool {
 
 // listens is the host as it is listened at: localhost, and an IPv4 address in IPv6, are written in several ways.
 func (a address) listens() string {
-	if strings.EqualFold(a.host, "localhost") {
-		return "127.0.0.1"
-	}
-	if ip, err := netip.ParseAddr(a.host); err == nil {
-		return ip.Unmap().String()
-	}
-	return strings.ToLower(a.host)
+	return hostport.CanonicalHost(a.host)
 }

@@ -1,15 +1,16 @@
 package mirror
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"net"
+	"log/slog"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
+	"ringlog/internal/base/hostport"
 	"ringlog/internal/security/clientauth"
 	"ringlog/meta"
 )
@@ -25,6 +26,8 @@ var errCredentials = errors.New("this broker has no usable credentials for the s
 type clientFile struct {
 	path     string
 	modified time.Time
+	// seeds are the source's addresses as the file spells them: another spelling, such as localhost, may resolve to more.
+	seeds []string
 }
 
 // load reads the TLS and SASL settings. Its error says nothing of the contents, which a parser's message might quote.
@@ -42,17 +45,31 @@ func invalidFile(path string) error {
 	return fmt.Errorf("%w: %s is unreadable or invalid; for the reason, run ringlog topic list --command-config %[2]s", errCredentials, path)
 }
 
-// CheckFiles returns an error unless every client file is valid and names its servers.
-func CheckFiles(paths []string) error {
+// CheckFiles returns an error unless every client file is valid and names its servers. It only warns of malformed addresses.
+func CheckFiles(paths []string, logger *slog.Logger) error {
 	for _, path := range paths {
 		if _, err := (clientFile{path: path}).load(); err != nil {
 			return fmt.Errorf("%s: %w", FilesSetting, err)
 		}
-		if servers, _ := clientauth.Servers(path, os.Environ()...); len(servers) == 0 {
+		if servers, err := serversOf(path); errors.Is(err, clientauth.ErrServers) {
+			logger.Warn("a mirror's client file applies only to its valid addresses", "error", err)
+		} else if err != nil {
+			return fmt.Errorf("%s: %w", FilesSetting, err)
+		} else if len(servers) == 0 {
 			return fmt.Errorf("%s: %s has no bootstrap.servers, so it applies to no source", FilesSetting, path)
 		}
 	}
 	return nil
+}
+
+func serversOf(path string) ([]hostport.Address, error) {
+	servers, err := clientauth.Servers(path, os.Environ()...)
+	if errors.Is(err, clientauth.ErrServers) {
+		return servers, err
+	} else if err != nil {
+		return nil, invalidFile(path)
+	}
+	return servers, nil
 }
 
 // findFile returns the first file whose bootstrap.servers has all the addresses. Credentials go nowhere else.
@@ -60,21 +77,39 @@ func findFile(paths, addresses []string) (clientFile, error) {
 	var problem error
 	for _, path := range paths {
 		info, statErr := os.Stat(path)
-		servers, err := clientauth.Servers(path, os.Environ()...)
-		if statErr != nil || err != nil {
+		servers, err := serversOf(path)
+		seeds, unlisted := matchServers(servers, addresses)
+		switch {
+		case statErr != nil:
 			problem = invalidFile(path)
-			continue
-		}
-		unlisted := slices.DeleteFunc(slices.Clone(addresses), func(address string) bool {
-			return slices.ContainsFunc(servers, func(server string) bool { return strings.EqualFold(server, address) })
-		})
-		if len(unlisted) == 0 {
-			return clientFile{path, info.ModTime()}, nil
-		} else if len(unlisted) < len(addresses) {
+		case len(unlisted) == 0:
+			return clientFile{path, info.ModTime(), seeds}, nil
+		case errors.Is(err, clientauth.ErrServers):
+			problem = fmt.Errorf("%w: %w", errCredentials, err)
+		case err != nil:
+			problem = err
+		case len(seeds) > 0:
 			problem = fmt.Errorf("%w: bootstrap.servers in %s lacks %s", errCredentials, path, unlisted[0])
 		}
 	}
 	return clientFile{}, problem
+}
+
+// matchServers returns the spellings that servers has for addresses, and the addresses that it lacks.
+func matchServers(servers []hostport.Address, addresses []string) (seeds, unlisted []string) {
+	for _, address := range addresses {
+		parsed, err := hostport.Parse(address, hostport.KafkaPort)
+		at := slices.Index(hostport.Strings(servers), address)
+		if at < 0 && err == nil {
+			at = slices.IndexFunc(servers, parsed.Same)
+		}
+		if at < 0 {
+			unlisted = append(unlisted, address)
+		} else {
+			seeds = append(seeds, servers[at].String())
+		}
+	}
+	return seeds, unlisted
 }
 
 // fileOf returns the file of an existing mirror. A secured mirror never falls back to plaintext.
@@ -84,21 +119,57 @@ func fileOf(paths []string, m *meta.Mirror) (clientFile, error) {
 	case file.path != "" || !m.Secured:
 		return file, nil
 	case err == nil:
-		err = fmt.Errorf("%w: no file in %s lists %s", errCredentials, FilesSetting, strings.Join(m.Source, ","))
+		err = fmt.Errorf("%w: %s", errCredentials, explainNoFile(paths, m.Source))
 	}
 	return file, err
 }
 
-// checkAddresses does not repeat a bad address, which may be a URL with a password.
-func checkAddresses(addresses []string) error {
-	if len(addresses) == 0 || len(addresses) > sourceAddressesMax {
-		return invalidf("the source needs 1 to %d addresses", sourceAddressesMax)
-	}
-	for i, address := range addresses {
-		host, port, _ := net.SplitHostPort(address)
-		if number, err := strconv.ParseUint(port, 10, 16); err != nil || number == 0 || host == "" || len(host) > 253 || strings.ContainsAny(host, "@/ \t\n") {
-			return invalidf("source address %d is not host:port; credentials belong in %s", i+1, FilesSetting)
+// explainNoFile says which addresses the client files are for instead.
+func explainNoFile(paths, addresses []string) string {
+	parts := []string{fmt.Sprintf("no client file in %s lists %s", FilesSetting, strings.Join(addresses, ","))}
+	for _, path := range paths {
+		servers, err := serversOf(path)
+		if err != nil { // findFile reports it
+			servers = nil
 		}
+		parts = append(parts, fmt.Sprintf("%s is for %s", path, cmp.Or(examples(hostport.Strings(servers)), "no address")))
 	}
-	return nil
+	return strings.Join(parts, "; ")
+}
+
+// ParseSource reads the lists of addresses in Request.Source.
+func ParseSource(lists []string) ([]hostport.Address, error) {
+	addresses, err := hostport.ParseList(strings.Join(lists, ","), hostport.KafkaPort)
+	switch {
+	case errors.Is(err, hostport.ErrCredentials):
+		return nil, invalidf("--source: %v; credentials belong in %s", err, FilesSetting)
+	case err != nil:
+		return nil, invalidf("--source: %v", err)
+	case len(addresses) == 0 || len(addresses) > sourceAddressesMax:
+		return nil, invalidf("the source needs 1 to %d addresses", sourceAddressesMax)
+	case slices.ContainsFunc(addresses, func(a hostport.Address) bool { return a.Host == "" || a.Port == 0 }):
+		return nil, invalidf("--source: each address needs a host and a port above 0")
+	}
+	return addresses, nil
+}
+
+// setSource gives a mirror new addresses, and returns the settings of their client file.
+func setSource(m *meta.Mirror, paths, lists []string) (auth clientauth.Config, err error) {
+	addresses, err := ParseSource(lists)
+	if err != nil {
+		return auth, err
+	}
+	m.Source = hostport.Strings(addresses)
+	file, err := findFile(paths, m.Source)
+	if err != nil {
+		return auth, err
+	}
+	if auth, err = file.load(); err != nil {
+		return auth, err
+	}
+	m.Secured = m.Secured || file.path != ""
+	if err := auth.CheckSchemes(addresses); err != nil {
+		return auth, invalidf("%v: %s", err, cmp.Or(file.path, explainNoFile(paths, m.Source)))
+	}
+	return auth, nil
 }

@@ -221,7 +221,7 @@ func (r *run) handle(ctx context.Context, letters []Letter) error {
 		case !r.wants(l):
 			r.held = true
 		default:
-			id, start, err := r.cluster.Source(ctx, l.Source.Topic, l.Source.Partition)
+			id, start, err := r.locate(ctx, l.Source)
 			if err != nil {
 				return fmt.Errorf("source topic %q: %w", l.Source.Topic, err)
 			}
@@ -244,7 +244,8 @@ func (r *run) wants(l Letter) bool {
 }
 
 func follows(s, before share.Source) bool {
-	return s.Group == before.Group && s.Topic == before.Topic && s.TopicID == before.TopicID && s.Partition == before.Partition && s.Offset > before.Offset
+	return s.Group == before.Group && s.Topic == before.Topic && s.TopicID == before.TopicID && s.Partition == before.Partition && s.Offset > before.Offset &&
+		(s.Checksum == 0) == (before.Checksum == 0) // locate depends on it
 }
 
 func (r *run) pass(l Letter) {

@@ -4,6 +4,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 func TestCredentialsInClientFiles(t *testing.T) {
@@ -22,6 +24,7 @@ func TestCredentialsInClientFiles(t *testing.T) {
 		"sasl.username = u\r\nsasl.password = a\\b\\u\\\\\\\r\n# the end":                         `a\b\u\\\`,
 		"sasl.username=u\nsasl.password=a\\\\b\nssl.truststore.location=":                         `a\b`,
 		"sasl.username: u\nsasl.password: a=\\\n b":                                               "a=b",
+		"security.protocol='SASL_PLAINTEXT'\nsasl.username='u'\nsasl.password='p'":                "p",
 		"": "from the file",
 	} {
 		if err := os.WriteFile("c.properties", []byte("security.protocol=SASL_PLAINTEXT\n"+text), 0o600); err != nil {
@@ -34,5 +37,28 @@ func TestCredentialsInClientFiles(t *testing.T) {
 	}
 	if c, err := Load("", nil, "KAFKA_OPTS=-Djava.security.auth.login.config=missing"); err != nil || c.SASL != nil {
 		t.Errorf("a client without SASL read the JAAS file: %v", err)
+	}
+}
+
+func TestQuotesAreRemovedExceptFromCredentials(t *testing.T) {
+	c, err := Load("", []string{`security.protocol="SASL_PLAINTEXT"`, "sasl.mechanism='PLAIN'", "user=u", `pass="p"`})
+	if err != nil || c.SASL.Name() != "PLAIN" || c.password != `"p"` {
+		t.Fatalf("%+v, %v", c, err)
+	}
+	if err := c.Explain(kerr.SaslAuthenticationFailed); !strings.Contains(err.Error(), "quotes") {
+		t.Errorf("a failed login gives %v", err)
+	}
+}
+
+func TestUnquotingChangesNoWorkingFile(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const login = "security.protocol='SSL'\nsasl.username=u\nsasl.password='p'\nssl.endpoint.identification.algorithm=''\n"
+	for text, overrides := range map[string][]string{login + "security.protocol=SASL_SSL": nil, login: {"security.protocol=SASL_SSL"}} {
+		if err := os.WriteFile("c.properties", []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if c, err := Load("c.properties", overrides); err != nil || c.password != "'p'" || c.TLS.InsecureSkipVerify {
+			t.Errorf("%q with %v gives %+v, %v", text, overrides, c, err)
+		}
 	}
 }

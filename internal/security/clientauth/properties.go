@@ -8,10 +8,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
+	"ringlog/internal/base/kafkaconf"
+	"ringlog/internal/base/textfile"
 	"ringlog/internal/security/jaas"
 	"ringlog/internal/security/pemstore"
 	"ringlog/internal/security/tlsconn"
@@ -48,7 +51,11 @@ func Load(path string, overrides []string, environment ...string) (Config, error
 		if err != nil {
 			return Config{}, err
 		}
+		allQuoted := quotesProtocol(file, overrides)
 		for _, property := range file {
+			if allQuoted { // no other client accepts this file, so the quotes of its credentials are not literal either
+				property.Value = textfile.Unquote(property.Value)
+			}
 			set(values, property.Name, strings.TrimSpace(property.Value))
 		}
 	}
@@ -63,13 +70,34 @@ func Load(path string, overrides []string, environment ...string) (Config, error
 	return configOf(values)
 }
 
+// quotesProtocol reports whether the security.protocol that applies is a quoted value of the file.
+func quotesProtocol(file []kafkaconf.Property, overrides []string) (quoted bool) {
+	for _, p := range file {
+		if p.Name == protocolKey {
+			quoted = textfile.IsQuoted(p.Value)
+		}
+	}
+	return quoted && !slices.ContainsFunc(overrides, func(o string) bool { return strings.HasPrefix(o, protocolKey+"=") })
+}
+
 func set(values map[string]string, name, value string) (known bool) {
 	name = cmp.Or(aliases[name], name)
+	if name != userKey && name != hostCheckKey && !strings.HasSuffix(name, ".password") { // other clients take their quotes literally
+		value = textfile.Unquote(value)
+	}
 	if values[name] = value; name == jaasKey {
 		login := jaas.Options(value)
 		values[userKey], values[passwordKey] = login["username"], login["password"]
 	}
 	return slices.Contains(keys, name) || slices.Contains(storeKeys, name)
+}
+
+// Explain adds a likely cause to the error of a failed login.
+func (c Config) Explain(err error) error {
+	if errors.Is(err, kerr.SaslAuthenticationFailed) && (textfile.IsQuoted(c.user) || textfile.IsQuoted(c.password)) {
+		return fmt.Errorf("%w; the quotes around %s or %s count as part of the value", err, userKey, passwordKey)
+	}
+	return err
 }
 
 func configOf(values map[string]string) (c Config, err error) {
