@@ -58,7 +58,7 @@ func (g *shareGroup) topicDeleted(s *shareState) bool {
 
 func (g *shareGroup) knownByID() map[meta.TopicID]shareTopic {
 	byID := make(map[meta.TopicID]shareTopic, len(g.known))
-	for _, t := range g.known {
+	for _, t := range g.known { // in any order: names share only the zero id, which no state has
 		byID[t.id] = t
 	}
 	return byID
@@ -84,7 +84,7 @@ func (g *shareGroup) unstoredSuccessor(name string) *meta.Topic {
 }
 
 func (g *shareGroup) hasUnstoredSuccessor() bool {
-	for name := range g.known {
+	for name := range g.known { // the result is the same in any order
 		if g.unstoredSuccessor(name) != nil {
 			return true
 		}
