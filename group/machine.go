@@ -47,7 +47,7 @@ type Machine struct {
 
 // New returns a machine before its log was replayed.
 func New(config *Config, image *meta.Image) *Machine {
-	m := &Machine{config: config, image: image, topicsIndex: image.Index, groups: map[string]*group{}, absentShares: absentShares{}}
+	m := &Machine{config: config, image: image, topicsIndex: image.Index, groups: map[string]*group{}}
 	m.txns, m.unstable = map[int64]*txnOffsets{}, map[offsetName][]*txnOffsets{}
 	m.expiry.fire = m.expireOffsets
 	m.losing.fire = m.tombstoneLost

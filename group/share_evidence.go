@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"hash/fnv"
 
 	"ringlog/internal/base/share"
@@ -10,11 +11,11 @@ import (
 // A share group may lack the record of a topic name: it is not written until FeatureQueueTopics is finalized, and the
 // log can lose it. This file keeps other evidence that the group is not new to a topic.
 
-// absentSharesMax bounds absentShares.
+// absentSharesMax bounds each generation of absentShares.
 const absentSharesMax = 4096
 
 // absentShares says, by a hash of their ids, whether share groups that do not exist were lost or deleted.
-type absentShares map[uint64]shareAbsence
+type absentShares struct{ recent, older map[uint64]shareAbsence }
 
 type shareAbsence uint8
 
@@ -29,13 +30,15 @@ func absenceKey(id string) uint64 {
 	return h.Sum64()
 }
 
-func (a absentShares) of(id string) shareAbsence { return a[absenceKey(id)] }
+func (a *absentShares) of(id string) shareAbsence {
+	return cmp.Or(a.recent[absenceKey(id)], a.older[absenceKey(id)])
+}
 
-func (a absentShares) note(id string, why shareAbsence) {
-	if len(a) >= absentSharesMax {
-		clear(a)
+func (a *absentShares) note(id string, why shareAbsence) {
+	if a.recent == nil || len(a.recent) >= absentSharesMax {
+		a.recent, a.older = map[uint64]shareAbsence{}, a.recent
 	}
-	a[absenceKey(id)] = why
+	a.recent[absenceKey(id)] = why
 }
 
 // noteLostShare takes the heartbeat of a member whose group is neither known nor deleted as evidence of a loss.

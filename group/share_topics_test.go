@@ -103,6 +103,14 @@ func TestQueueReadsASuccessorTopicFromItsStart(t *testing.T) {
 func (r successorRig) loseLog()      { r.log = nil; r.restart() }
 func (r successorRig) oldHeartbeat() { r.heartbeat("a", 1) }
 
+func (r successorRig) deleteOthers() {
+	for range absentSharesMax/2 + 1 {
+		id := fmt.Sprint("other", len(r.log))
+		r.ask(&AlterShareOffsets{GroupID: id, Offsets: []ShareOffset{{Topic: r.id()}}})
+		r.ask(&Delete{GroupID: id})
+	}
+}
+
 func TestQueueSkipsNothingWithoutStoredNames(t *testing.T) {
 	type s = successorRig
 	for name, c := range map[string]struct {
@@ -119,6 +127,8 @@ func TestQueueSkipsNothingWithoutStoredNames(t *testing.T) {
 		"offsets deleted":        {[]func(s){s.leave, s.remove, s.restart, s.create, s.join, s.leave, s.deleteOffsets, s.restart}, false},
 		"log lost":               {[]func(s){s.loseLog, s.oldHeartbeat, s.join, s.restart}, true},
 		"log lost at level 3":    {[]func(s){s.finalize, s.loseLog, s.oldHeartbeat, s.join, s.restart}, true},
+		"deleted, then moved":    {[]func(s){s.leave, s.deleteGroup, s.restart, s.oldHeartbeat}, false},
+		"deleted among many":     {[]func(s){s.deleteOthers, s.leave, s.deleteGroup, s.deleteOthers, s.oldHeartbeat}, false},
 		"deleted, not lost":      {[]func(s){s.leave, s.deleteGroup, s.oldHeartbeat}, false},
 	} {
 		t.Run(name, func(t *testing.T) {

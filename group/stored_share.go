@@ -140,6 +140,9 @@ func (m *Machine) replayShare(version int16, record coord.Record) error {
 }
 
 func (m *Machine) replayShareTombstone(version int16, id, name string, s *shareState) {
+	if version == keyShareGroup { // compaction may have removed the group's other records
+		m.absentShares.note(id, shareDeleted)
+	}
 	g, err := m.shareGroupOf(id)
 	if err != nil {
 		return
