@@ -58,6 +58,8 @@ type Options struct {
 	DiskLost bool
 	// KeepLeftOver, if set, is told of a damaged log whose files stay after its replacement.
 	KeepLeftOver func(meta.LogID)
+	// DiskAcceptedMillis is when an operator last accepted an older copy of a disk, or 0.
+	DiskAcceptedMillis int64
 	// Quorum describes the metadata quorum; nil when there is none.
 	Quorum func() QuorumStatus
 	// Finalize raises the feature level of a cluster after checking its members; nil on a standalone broker.

@@ -84,7 +84,7 @@ func (l *lostLogs) carryOut(ctx context.Context, image *meta.Image, tokens []str
 	for i := range plans {
 		if plan := &plans[i]; plan.Token != "" && accepted[plan.Token] {
 			topic, p, _ := findPartition(image, PartitionName{plan.Topic, plan.Partition}) // it was planned on this image
-			requests[plan.Broker] = append(requests[plan.Broker], replaceRequest{topic.ID, p.ID, p.LeaderEpoch, plan.Token, plan.NextOffset})
+			requests[plan.Broker] = append(requests[plan.Broker], replaceRequest{topic.ID, p.ID, p.LeaderEpoch, plan.Token, plan.NextOffset, plan.KnownEnd})
 			asked[plan.Broker] = append(asked[plan.Broker], plan)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/internal/lostlogs"
+	"ringlog/internal/repair"
 	"ringlog/internal/salvage"
 	"ringlog/meta"
 	"ringlog/record"
@@ -36,10 +37,12 @@ type logBuilder struct {
 	gapEpoch int32
 	queued   []engine.Append
 	bytes    int
+	// accepted has the offsets of earlier gaps, in which a gap batch would be mistaken for that of an acceptance.
+	accepted repair.Ranges
 }
 
-// build creates the new log of a command and makes it durable.
-func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.Remains, topic *Topic, p *meta.Partition, command meta.ReplaceLostLog) error {
+// build creates the new log of a command and makes it durable. The lost log is known to have reached knownEnd.
+func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.Remains, topic *Topic, p *meta.Partition, command meta.ReplaceLostLog, knownEnd int64) error {
 	b, store, label := l.broker, l.broker.engine.(*engine.Engine), fmt.Sprintf("%s-%d", topic.Name, p.ID)
 	config := logConfig(&topic.Config)
 	config.Delete, config.Compact, config.FlushMessages = false, false, 1 // the reconciler configures it when it is listed
@@ -51,7 +54,7 @@ func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.R
 	if err := salvage.MarkUnfinished(directory, command.Lost); err != nil {
 		return err
 	}
-	w := logBuilder{broker: b, log: log, next: startOfBuilt(remains), epochMax: command.LeaderEpoch}
+	w := logBuilder{broker: b, log: log, next: startOfBuilt(remains), epochMax: command.LeaderEpoch, accepted: offsetsOfGaps(p.Gaps)}
 	if len(p.Replicas) > 1 {
 		w.gapEpoch = command.LastEpoch
 	}
@@ -71,7 +74,13 @@ func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.R
 		return err
 	}
 	w.gapEpoch = command.LastEpoch
-	if err := w.fill(command.NextOffset); err != nil {
+	if topic.Internal {
+		knownEnd = command.NextOffset
+	}
+	if err := w.fill(min(knownEnd, command.NextOffset), true); err != nil {
+		return err
+	}
+	if err := w.fill(command.NextOffset, false); err != nil {
 		return err
 	}
 	if err := w.finish(ctx); err != nil {
@@ -121,21 +130,25 @@ func (w *logBuilder) add(batch record.Batch) error {
 	if batch.BaseOffset() < w.next || batch.BaseOffset()-w.next > lostlogs.NextOffsetMax {
 		return fmt.Errorf("%w: a batch at offset %d follows offset %d", engine.ErrCorrupt, batch.BaseOffset(), w.next)
 	}
-	if err := w.fill(batch.BaseOffset()); err != nil {
+	if err := w.fill(batch.BaseOffset(), true); err != nil {
 		return err
 	}
 	w.epoch = max(w.epoch, min(batch.LeaderEpoch(), w.epochMax))
 	return w.queue(slices.Clone(batch))
 }
 
-// fill covers the offsets up to end with empty batches.
-func (w *logBuilder) fill(end int64) error {
+// fill covers the offsets up to end with empty batches, which are gap batches if the offsets were used.
+func (w *logBuilder) fill(end int64, used bool) error {
 	for w.next < end {
+		w.epoch = max(w.epoch, w.gapEpoch)
+		options := record.BuilderOptions{BaseOffset: w.next}
+		if used && (w.epoch > w.epochMax || len(w.accepted.Within(repair.Between(w.next, end))) == 0) {
+			options = repair.GapOptions(w.next)
+		}
 		var builder record.Builder
-		builder.Reset(record.BuilderOptions{BaseOffset: w.next})
+		builder.Reset(options)
 		builder.SetLastOffsetDelta(int32(min(end-w.next, fillerOffsetsMax) - 1))
 		filler, _ := builder.Build() // only compression fails
-		w.epoch = max(w.epoch, w.gapEpoch)
 		if err := w.queue(filler); err != nil {
 			return err
 		}

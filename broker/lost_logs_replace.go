@@ -34,6 +34,7 @@ type replaceRequest struct {
 	LeaderEpoch int32
 	Token       string
 	NextOffset  int64
+	KnownEnd    int64
 }
 
 type replaceOutcome struct {
@@ -103,7 +104,7 @@ func (l *lostLogs) replaceLog(t *lostLogTask, log *lostLog, topic *Topic, p *met
 	b.reconciler.settle()
 	err := l.checkReplacement(log, command)
 	if err == nil {
-		err = l.build(ctx, t, log.remains, topic, p, command)
+		err = l.build(ctx, t, log.remains, topic, p, command, r.KnownEnd)
 	}
 	if err == nil {
 		err = l.checkReplacement(log, command)

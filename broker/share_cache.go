@@ -73,7 +73,7 @@ func (c *shareChunk) add(batch record.Batch, aborted []engine.AbortedTxn, keys b
 		return true, nil
 	}
 	b.Empty = batch.RecordCount() == 0 && !batch.Control()
-	if b.Empty && batch.ProducerEpoch() == record.GapProducerEpoch {
+	if isGapBatch(batch) {
 		b.Holes = []share.Hole{{First: b.First, Last: b.Last}}
 	}
 	b.Skip = batch.Control() || batch.RecordCount() == 0 || batch.Transactional() && slices.ContainsFunc(aborted, func(a engine.AbortedTxn) bool {
@@ -139,7 +139,7 @@ func (f *Fetch) readNow(ctx context.Context, topic *Topic, partition int32, offs
 // readChunk returns the batches from offset on, or nil if there are none to be had at the moment.
 func (b *Broker) readChunk(ctx context.Context, topic *Topic, partition int32, offset int64, bytesMax int, config *meta.ShareGroupConfig) (*shareChunk, error) {
 	f := b.NewFetch()
-	f.SkipRemoved, f.ReadCommitted = !topic.Config.Compact, config.ReadCommitted // only gap batches tell a loss from compaction
+	f.ReadCommitted = config.ReadCommitted // SkipRemoved would hide the gap batches
 	f.readNow(ctx, topic, partition, offset, bytesMax)
 	defer f.Release()
 	part := &f.Parts[0]
@@ -153,7 +153,7 @@ func (b *Broker) readChunk(ctx context.Context, topic *Topic, partition int32, o
 		return nil, err
 	}
 	if !topic.Config.Compact {
-		c.markHoles()
+		c.markHoles(topic.Config.MirroredBelow)
 	}
 	return c, nil // the next read begins at the batch that failed
 }

@@ -38,7 +38,10 @@ func (l shareLog) rejoin(ctx context.Context, state *share.Partition) error {
 	if err != nil {
 		return err
 	}
-	return state.Rejoin(end, func(offset int64) (int32, error) { return l.epochBefore(ctx, offset) })
+	if err = state.Rejoin(end, func(offset int64) (int32, error) { return l.epochBefore(ctx, offset) }); err == nil {
+		l.passEmpty(ctx, state, next)
+	}
+	return err
 }
 
 // epochBefore returns the epoch that identifies the log below offset: that of the nearest committed record, or -1.

@@ -1,15 +1,24 @@
 package broker
 
-import "ringlog/internal/base/share"
+import (
+	"context"
 
-// markHoles takes every offset without a batch of records as lost, as by accept-gap or a mirror that fell behind. It is
-// for topics that are not compacted.
-func (c *shareChunk) markHoles() {
+	"ringlog/internal/base/share"
+	"ringlog/record"
+)
+
+func isGapBatch(batch record.Batch) bool {
+	return batch.RecordCount() == 0 && batch.ProducerEpoch() == record.GapProducerEpoch
+}
+
+// markHoles adds to the gap batches the offsets without any batch, and those that a mirror has not copied. Other empty
+// batches cover unused or compacted offsets. It is for topics that are not compacted.
+func (c *shareChunk) markHoles(mirroredBelow int32) {
 	next := c.from
 	for i := range c.batches {
 		b := &c.batches[i]
 		end := b.First
-		if b.Empty {
+		if len(b.Holes) > 0 || b.Empty && b.Epoch < mirroredBelow {
 			end = b.Last + 1
 		}
 		if next < end {
@@ -17,4 +26,20 @@ func (c *shareChunk) markHoles() {
 		}
 		next = b.Last + 1
 	}
+}
+
+// passEmpty moves a state that has gone back from offset before over the offsets without records. Their jobs are finished
+// or were counted when it went back. After a failed read the state stays, and they are counted again.
+func (l shareLog) passEmpty(ctx context.Context, state *share.Partition, before int64) {
+	next, _ := state.Position()
+	if next >= before || next < l.local.Frontiers().Start {
+		return
+	}
+	_ = l.broker.scanBy(ctx, l.local, next, 1, func(batch record.Batch) (bool, error) {
+		if batch.RecordCount() > 0 {
+			return false, nil
+		}
+		state.Pass(min(batch.LastOffset()+1, before), batch.LeaderEpoch())
+		return batch.LastOffset()+1 < before, nil
+	})
 }

@@ -42,6 +42,8 @@ type shareLoadResponse struct {
 	Snapshot []byte
 	Marks    []byte `json:",omitempty"`
 	Added    bool
+	// MaybeLost says that the group may have had a position. Added is then set too, for a leader of an older release.
+	MaybeLost bool `json:",omitempty"`
 	// NoGroup and Deposed are the final refusals.
 	NoGroup, Deposed bool
 }
@@ -63,6 +65,8 @@ func (b *Broker) serveShareLoad(ctx context.Context, r shareLoadRequest) (shareL
 		return shareLoadResponse{NoGroup: true}, nil
 	case errors.Is(loaded.Err, group.ErrShareOwner):
 		return shareLoadResponse{Deposed: true}, nil
+	case loaded.Err == nil && len(loaded.Snapshot) == 0 && !loaded.Added && b.mayHaveLostState(request.GroupID):
+		return shareLoadResponse{Token: request.Token, Added: true, MaybeLost: true}, nil
 	}
 	return shareLoadResponse{Token: request.Token, Snapshot: loaded.Snapshot, Marks: loaded.Marks, Added: loaded.Added}, loaded.Err
 }
@@ -121,7 +125,7 @@ func (p *sharePartition) restore() (state *share.Partition, token uint64, err er
 	case loaded.Deposed:
 		return nil, 0, errShareDeposed
 	case len(loaded.Snapshot) == 0:
-		state, err = p.initialState(history, loaded.Added)
+		state, err = p.initialState(history, loaded)
 		return state, loaded.Token, err
 	}
 	if state, err = share.Restore(loaded.Snapshot); err != nil {
@@ -132,7 +136,7 @@ func (p *sharePartition) restore() (state *share.Partition, token uint64, err er
 }
 
 // initialState applies share.auto.offset.reset. The result is stored before the first delivery.
-func (p *sharePartition) initialState(log shareLog, added bool) (*share.Partition, error) {
+func (p *sharePartition) initialState(log shareLog, loaded shareLoadResponse) (*share.Partition, error) {
 	b, topic, config := p.broker, log.topic, p.group.config.Load()
 	list := b.ListOffset
 	if config.ReadCommitted {
@@ -142,9 +146,13 @@ func (p *sharePartition) initialState(log shareLog, added bool) (*share.Partitio
 	earlier := noOffset
 	switch {
 	case err != nil:
-	case added:
+	case loaded.Added && !loaded.MaybeLost:
 		earlier.Offset = 0
-	case config.Earliest:
+	case config.Earliest || loaded.MaybeLost:
+		if !config.Earliest {
+			b.log.Warn("a share group starts at the log start because its position may have been lost", "group", p.group.id, "topic", topic.Name,
+				"partition", p.id.Partition, "remedy", "to start elsewhere, stop its workers and run ringlog queue reset")
+		}
 		earlier, err = list(p.ctx, topic, p.id.Partition, p.leaderEpoch, TimestampEarliest)
 	case config.ResetMillis >= 0:
 		nowMillis, agreed := b.ExpiryTime()

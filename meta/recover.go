@@ -235,6 +235,14 @@ func (h *SurvivorHistory) check(r Recovery) error {
 // are unknown, because the transaction log may have lost records.
 func (i *Image) ProducerIDFloor() int64 { return i.recoveredIDs }
 
+// RecoveredMillis returns a time that is not before the second of the last recovery, or 0 if there was none.
+func (i *Image) RecoveredMillis() int64 {
+	if i.recoveredIDs == 0 {
+		return 0
+	}
+	return (recoveryClockStart + i.recoveredIDs/producerIDsPerSecond) * 1000
+}
+
 func hasRecovery(image *Image) bool           { return image.recoveredIDs > 0 }
 func encodeRecovery(e *encoder, image *Image) { e.signed(image.recoveredIDs) }
 func decodeRecovery(d *decoder, image *Image) { image.recoveredIDs = d.signed() }

@@ -19,6 +19,8 @@ type plannedDisk struct {
 	ahead    bool  // it is newer than the metadata says
 	unknown  bool  // it is this node's, but not on record
 	accepted bool  // it has the operator's ringlog.accept
+	// acceptedAt is when the last ringlog.accept was written, in Unix nanoseconds, or 0.
+	acceptedAt int64
 	// lead is how far run is above that in the stored list.
 	lead uint64
 	// provisional says that it is restored and must stay replaceable by the right disk. See findProvisionalDisks.
@@ -107,7 +109,7 @@ func (m *diskMatch) find(id engine.DiskID) int {
 // byLabel identifies a listed directory by its contents.
 func (m *diskMatch) byLabel(i int, metadata bool) error {
 	p, d := m.listed[i], &m.plan.disks[i]
-	d.path, d.metadata, d.accepted = p.path, metadata, p.accepted
+	d.path, d.metadata, d.accepted, d.acceptedAt = p.path, metadata, p.accepted, p.acceptedAt
 	if metadata && p.label == nil && p.err == nil { // its ringlog.properties identifies it
 		d.id = m.owner.directoryID
 		if m.owner.move.count > 0 { // that id has stayed with the first disk

@@ -26,6 +26,8 @@ type probe struct {
 	markedAt int64  // when that was written, in Unix nanoseconds
 	accepted bool   // it has a ringlog.accept
 	rejected bool   // it has a ringlog.rejected
+	// acceptedAt is when the last ringlog.accept was written, in Unix nanoseconds, or 0.
+	acceptedAt int64
 	// unfinished says that the last write of its ringlog.properties has failed or was interrupted.
 	unfinished bool
 	// labelledAt is when the label was written, in Unix nanoseconds.
@@ -94,7 +96,11 @@ func probeDirectory(path string) (probe, error) {
 		case name == rejectedName:
 			p.rejected = true
 			continue
-		case name == acceptName:
+		case name == acceptName, name == acceptedName:
+			at, _ := modifiedAt(filepath.Join(path, name)) // a running broker may have renamed it
+			if p.acceptedAt = max(p.acceptedAt, at); name == acceptedName {
+				continue
+			}
 			p.accepted = true
 		case name == logsName:
 			logs, err := datadir.Read(filepath.Join(path, name))

@@ -24,6 +24,8 @@ const (
 	sealName = "ringlog.seal"
 	// acceptName is an empty file by which the operator accepts the outdated copies on a disk.
 	acceptName = "ringlog.accept"
+	// acceptedName is that file once it is used up. Only its modification time counts.
+	acceptedName = "ringlog.accepted"
 )
 
 // locationTable is the content of the ringlog.locations files.
@@ -268,7 +270,7 @@ func rewriteLocations(dir, text, stored string) error {
 			return err
 		}
 	}
-	if err := os.Remove(filepath.Join(dir, acceptName)); !errors.Is(err, fs.ErrNotExist) {
+	if err := os.Rename(filepath.Join(dir, acceptName), filepath.Join(dir, acceptedName)); !errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(err, syncDirectory(dir))
 	}
 	return nil
@@ -366,4 +368,15 @@ func (s *Server) withheldLogs(image *meta.Image) (all []health.Withheld) {
 		}
 	}
 	return all
+}
+
+// diskAcceptedMillis returns broker.Options.DiskAcceptedMillis.
+func (s *Server) diskAcceptedMillis() (millis int64) {
+	if s.disks == nil {
+		return 0
+	}
+	for _, d := range s.disks.disks {
+		millis = max(millis, d.acceptedAt/1e6)
+	}
+	return millis
 }

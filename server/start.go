@@ -394,6 +394,8 @@ func (s *Server) openBroker(ctx context.Context) error {
 		NowMillis:         s.config.nowMillis,
 		Clock:             s.expiryTime,
 		Logger:            s.config.Logger,
+
+		DiskAcceptedMillis: s.diskAcceptedMillis(),
 	}))
 	s.broker.KeepMoves(moveStore(s.config.DataDir))
 	s.agreeOnTime(ctx)

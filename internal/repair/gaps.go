@@ -16,6 +16,11 @@ func isGapBatch(batch record.Batch) bool {
 	return batch.RecordCount() == 0 && batch.ProducerEpoch() == record.GapProducerEpoch
 }
 
+// GapOptions describes a gap batch that belongs to no acceptance in the metadata.
+func GapOptions(offset int64) record.BuilderOptions {
+	return record.BuilderOptions{BaseOffset: offset, Idempotent: true, ProducerID: record.NoProducerID, ProducerEpoch: record.GapProducerEpoch, BaseSequence: gapSequence}
+}
+
 // GivenUp returns the gaps in which consecutive batches have records or markers from before the gap was accepted, or the
 // gap batches of an earlier acceptance.
 func GivenUp[G ~gap](gaps []G, batches []byte) Ranges { return findGaps(gaps, batches, precedes) }

@@ -19,3 +19,12 @@ func (p *Partition) countLost(count int64) {
 		p.Touch()
 	}
 }
+
+// Pass moves the position up to end, over a batch of that leader epoch without records, and counts nothing.
+func (p *Partition) Pass(end int64, epoch int32) {
+	if end > p.next {
+		p.noteEpoch(epoch)
+		p.next = end
+		p.Touch()
+	}
+}

@@ -1,0 +1,82 @@
+package opstest
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"ringlog/internal/admin/queueadmin"
+)
+
+func TestQueueCountsTheKnownJobsOfALostLog(t *testing.T) {
+	t.Parallel()
+	s, n, _ := newBrokerWithDisks(t, 1, false)
+	policies := []string{"delete", "compact"} // also the names of the topics and queues
+	var committed kadm.Offsets
+	for _, name := range policies {
+		s.run("topic create "+name+" -p 1 --config cleanup.policy="+name, "")
+		s.run("config set group "+name+" share.auto.offset.reset=earliest", "")
+		s.produceToEach(name, 1, "finished")
+		s.run("consume "+name+" --count 1 --queue "+name, "finished")
+		s.produceToEach(name, 1, "a")
+		s.produceToEach(name, 1, "b")
+		committed.AddOffset(name, 0, 3, -1)
+	}
+	must(t, kadm.NewClient(s.client()).CommitAllOffsets(t.Context(), "witness", committed))
+	must(t, n.Stop())
+	for _, name := range policies {
+		must(t, os.RemoveAll(filepath.Dir(segmentFiles(t, name, n.DataDir)[0])))
+	}
+	must(t, s.Start(t.Context()))
+	s.eventually("cluster accept-loss --dry-run", "(at least 3)")
+	s.run("cluster accept-loss --yes", "Brought back 2")
+	for _, name := range policies {
+		s.produceToEach(name, 1, "new")
+		s.run("consume "+name+" --count 1 --queue "+name, "new")
+		if lost := runJSON[[]queueadmin.Queue](s, "queue describe "+name)[0].Lost; lost != 2 {
+			t.Errorf("%s: %d jobs are lost, want 2", name, lost)
+		}
+	}
+}
+
+func TestQueueSkipsNothingAfterItsStateWasLost(t *testing.T) {
+	t.Parallel()
+	const queue = "bp" // in partition 0 of 3 or 50
+	for _, loss := range []string{"log", "disk"} {
+		t.Run(loss, func(t *testing.T) {
+			t.Parallel()
+			s, n, dirs := newBrokerWithDisks(t, 2, false)
+			s.run("topic create t -p 1", "")
+			s.produceToEach("t", 1, "job-1")
+			s.run("consume t --queue other --until end", "")
+			must(t, n.Stop())
+			log := filepath.Dir(segmentFiles(t, "__consumer_offsets", dirs...)[0])
+			disk := filepath.Dir(filepath.Dir(log))
+			must(t, errors.Join(os.CopyFS(disk+".old", os.DirFS(disk)), s.Start(t.Context())))
+			s.run("queue reset "+queue+" --topic t --to start --execute", "")
+			must(t, n.Stop())
+			if loss == "log" {
+				must(t, errors.Join(os.RemoveAll(log), s.Start(t.Context())))
+				s.eventually("cluster accept-loss --yes", "Brought back")
+			} else {
+				must(t, errors.Join(os.RemoveAll(disk), os.Rename(disk+".old", disk)))
+				s.onHost("disk", "accept", disk)
+				must(t, s.Start(t.Context()))
+			}
+			must(t, errors.Join(n.Stop(), s.Start(t.Context())))
+			s.run("consume t --until end --queue "+queue, "job-1")
+			if loss == "disk" {
+				long := time.Now().AddDate(0, 0, -8)
+				must(t, errors.Join(n.Stop(), os.Chtimes(filepath.Join(disk, "ringlog.accepted"), long, long), s.Start(t.Context())))
+				if output := s.run("consume t --until end --queue later", ""); strings.Contains(output, "job-1") {
+					t.Error("a new queue ignores latest long after the loss")
+				}
+			}
+		})
+	}
+}
