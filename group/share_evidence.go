@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"hash/fnv"
 
 	"ringlog/internal/base/share"
@@ -10,11 +11,11 @@ import (
 // A share group may lack the record of a topic name: it is not written until FeatureQueueTopics is finalized, and the
 // log can lose it. This file keeps other evidence that the group is not new to a topic.
 
-// absentSharesMax bounds absentShares.
+// absentSharesMax bounds each generation of absentShares.
 const absentSharesMax = 4096
 
 // absentShares says, by a hash of their ids, whether share groups that do not exist were lost or deleted.
-type absentShares map[uint64]shareAbsence
+type absentShares struct{ recent, older map[uint64]shareAbsence }
 
 type shareAbsence uint8
 
@@ -29,13 +30,15 @@ func absenceKey(id string) uint64 {
 	return h.Sum64()
 }
 
-func (a absentShares) of(id string) shareAbsence { return a[absenceKey(id)] }
+func (a *absentShares) of(id string) shareAbsence {
+	return cmp.Or(a.recent[absenceKey(id)], a.older[absenceKey(id)])
+}
 
-func (a absentShares) note(id string, why shareAbsence) {
-	if len(a) >= absentSharesMax {
-		clear(a)
+func (a *absentShares) note(id string, why shareAbsence) {
+	if a.recent == nil || len(a.recent) >= absentSharesMax {
+		a.recent, a.older = map[uint64]shareAbsence{}, a.recent
 	}
-	a[absenceKey(id)] = why
+	a.recent[absenceKey(id)] = why
 }
 
 // noteLostShare takes the heartbeat of a member whose group is neither known nor deleted as evidence of a loss.
@@ -58,7 +61,7 @@ func (g *shareGroup) topicDeleted(s *shareState) bool {
 
 func (g *shareGroup) knownByID() map[meta.TopicID]shareTopic {
 	byID := make(map[meta.TopicID]shareTopic, len(g.known))
-	for _, t := range g.known {
+	for _, t := range g.known { // in any order: names share only the zero id, which no state has
 		byID[t.id] = t
 	}
 	return byID
@@ -84,7 +87,7 @@ func (g *shareGroup) unstoredSuccessor(name string) *meta.Topic {
 }
 
 func (g *shareGroup) hasUnstoredSuccessor() bool {
-	for name := range g.known {
+	for name := range g.known { // the result is the same in any order
 		if g.unstoredSuccessor(name) != nil {
 			return true
 		}

@@ -396,6 +396,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 		Logger:            s.config.Logger,
 
 		CoordinatorWorkers: s.config.coordinatorWorkers(),
+		DiskAcceptedMillis: s.diskAcceptedMillis(),
 	}))
 	s.broker.KeepMoves(moveStore(s.config.DataDir))
 	s.agreeOnTime(ctx)
