@@ -114,7 +114,7 @@ func (s Sources) override(config *Config) error {
 		if name, value, found := strings.Cut(override, "="); found {
 			faults = append(faults, config.Set(name, value))
 		} else {
-			faults = append(faults, fmt.Errorf("--set %q is not name=value", override))
+			faults = append(faults, fmt.Errorf("--set %q is not name=value", RedactSetting(override)))
 		}
 	}
 	return errors.Join(faults...)

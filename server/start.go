@@ -206,6 +206,7 @@ func (s *Server) listenAdmin(ctx context.Context, resources []admin.Resource, ro
 		Resources:     resources,
 		Routes:        routes(),
 		Profiling:     s.config.Profiling,
+		Arguments:     redactArguments(os.Args[1:]),
 		Logger:        s.config.Logger,
 	})
 	return err

@@ -15,6 +15,7 @@ import (
 	"ringlog/doctor/gather"
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/bench/scale"
+	"ringlog/server"
 )
 
 type perfScale struct {
@@ -112,5 +113,9 @@ func (s *perfScale) sweep(ctx context.Context) (report scale.Report, err error) 
 	}
 	options.Progress("temporary data is in " + printable(options.Dir))
 	report, err = scale.Sweep(ctx, options)
+	report.Settings = nil // reports are shared
+	for _, setting := range options.Settings {
+		report.Settings = append(report.Settings, server.RedactSetting(setting))
+	}
 	return report, errors.Join(err, os.RemoveAll(options.Dir))
 }

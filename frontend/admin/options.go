@@ -67,6 +67,8 @@ type Options struct {
 	Routes []Route
 	// Profiling serves /debug/pprof/.
 	Profiling bool
+	// Arguments follow the name of the program in /debug/pprof/cmdline. They must hold no secret.
+	Arguments []string
 
 	// RequestTimeout bounds reading one request and writing its answer; a
 	// profile may take the seconds that it asks for on top. Default 10 s.

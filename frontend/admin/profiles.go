@@ -28,7 +28,7 @@ type profiler struct{ options *Options }
 func (p profiler) register(mux *http.ServeMux) {
 	mux.HandleFunc("GET /debug/pprof/{$}", listProfiles)
 	mux.HandleFunc("GET /debug/pprof/", p.serveNamed)
-	mux.HandleFunc("GET /debug/pprof/cmdline", serveCommandLine)
+	mux.HandleFunc("GET /debug/pprof/cmdline", p.serveCommandLine)
 	mux.HandleFunc("GET /debug/pprof/symbol", serveSymbols)
 	mux.HandleFunc("GET /debug/pprof/profile", p.recorder("profile", 30*time.Second, pprof.StartCPUProfile, pprof.StopCPUProfile))
 	mux.HandleFunc("GET /debug/pprof/trace", p.recorder("trace", time.Second, trace.Start, trace.Stop))
@@ -46,9 +46,9 @@ func listProfiles(w http.ResponseWriter, _ *http.Request) {
 	fmt.Fprint(w, "</ul>\n")
 }
 
-func serveCommandLine(w http.ResponseWriter, _ *http.Request) {
+func (p profiler) serveCommandLine(w http.ResponseWriter, _ *http.Request) {
 	setPlainText(w)
-	fmt.Fprint(w, strings.Join(os.Args, "\x00"))
+	fmt.Fprint(w, strings.Join(append([]string{os.Args[0]}, p.options.Arguments...), "\x00"))
 }
 
 // serveSymbols names the functions at the addresses in the query, which are separated by plus signs.

@@ -119,6 +119,12 @@ func IsPassword(name string) bool {
 	return passwordFiles[d.Name] != ""
 }
 
+// IsSecret reports whether the value of a setting is or contains a password or a private key.
+func IsSecret(name string) bool {
+	d, _ := Find(name)
+	return IsPassword(name) || slices.Contains([]string{bootstrapUser, jaasConfig, pemstore.Key, pemstore.Chain}, d.Name) // one PEM text may hold chain and key
+}
+
 // MayBeEmpty reports whether an empty value differs from the default.
 func MayBeEmpty(name string) bool {
 	d, _ := Find(name)
