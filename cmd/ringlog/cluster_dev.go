@@ -64,11 +64,14 @@ func checkNodeSettings(settings []string) error {
 	var config server.Config
 	for _, setting := range settings {
 		name, value, found := strings.Cut(setting, "=")
+		is := func(other string) bool { return settingKey(name) == settingKey(other) }
 		switch {
 		case !found:
-			return fmt.Errorf("--set %q is not name=value", setting)
-		case slices.Contains(assignedSettings, name), strings.Contains(name, "advertise"):
+			return fmt.Errorf("--set %q is not name=value", server.RedactSetting(setting))
+		case slices.ContainsFunc(assignedSettings, is), strings.Contains(settingKey(name), "ADVERTISE"):
 			return fmt.Errorf("cannot set %s: this command assigns it to each node", name)
+		case is("metadata.log.dir") && !strings.Contains(value, "{id}"):
+			return fmt.Errorf("cannot set %s: all nodes would share that directory; put {id} in the path", name)
 		}
 		if err := config.Set(name, strings.ReplaceAll(value, "{id}", "1")); err != nil {
 			return err
@@ -78,7 +81,11 @@ func checkNodeSettings(settings []string) error {
 }
 
 func checkDevRoles(options devcluster.Options) error {
-	if options.Controllers > 0 && slices.ContainsFunc(options.Settings, func(s string) bool { return strings.HasPrefix(s, "process.roles=") }) {
+	setsRoles := func(setting string) bool {
+		name, _, _ := strings.Cut(setting, "=")
+		return settingKey(name) == settingKey("process.roles")
+	}
+	if options.Controllers > 0 && slices.ContainsFunc(options.Settings, setsRoles) {
 		return errors.New("cannot set process.roles: --controllers assigns it to each node")
 	}
 	return nil
