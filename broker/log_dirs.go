@@ -32,6 +32,14 @@ type LogDir struct {
 	Damage []features.Damage
 }
 
+// Entry returns the absolute path of the disk's entry in log.dirs. Path is its subdirectory for logs.
+func (d *LogDir) Entry() string {
+	if filepath.Base(d.Path) == "logs" {
+		return filepath.Dir(d.Path)
+	}
+	return d.Path
+}
+
 // LogSize is what one log takes.
 type LogSize struct {
 	Topic     string

@@ -52,7 +52,7 @@ func (p *diskPreferences) take(label string) (disk int, ok bool) {
 	return disk, ok
 }
 
-// findDisk returns the disk that path names, either as DescribeLogDirs does or as log.dirs does.
+// findDisk returns the disk that path names, either as LogDir.Path or as LogDir.Entry.
 func (b *Broker) findDisk(path string) (engine.DiskStatus, bool) {
 	disks := b.disks()
 	if len(disks) == 1 {

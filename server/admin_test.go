@@ -87,7 +87,7 @@ func TestDirectoryAndQuorumAreDescribed(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := dirs.(*kmsg.DescribeLogDirsResponse).Dirs[0]; got.Dir != filepath.Join(dir, "logs") || got.TotalBytes <= got.UsableBytes || got.UsableBytes <= 0 {
+	if got := dirs.(*kmsg.DescribeLogDirsResponse).Dirs[0]; got.Dir != dir || got.TotalBytes <= got.UsableBytes || got.UsableBytes <= 0 {
 		t.Errorf("directory %+v", got)
 	}
 	quorum := kmsg.NewPtrDescribeQuorumRequest()

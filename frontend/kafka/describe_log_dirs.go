@@ -11,6 +11,9 @@ package kafka
 // Each disk is one directory. As in Kafka, an offline one has KAFKA_STORAGE_ERROR and lists no partitions, a null list is
 // all partitions, and what has no log here is left out.
 //
+// A disk is named by its entry in log.dirs, which kafka-reassign-partitions.sh --verify compares with the plan. Ringlog's own
+// tools, of any release, send features.DiskTag and get the subdirectory that holds the logs.
+//
 // An error is one of a directory, and of a whole disk it would say that all is lost. So a single log that is offline, failed
 // or damaged is shown after the disks, in the directory of its own files, with KAFKA_STORAGE_ERROR.
 
@@ -50,6 +53,7 @@ func describeLogDirs(ctx context.Context, c *call, asked *kmsg.DescribeLogDirsRe
 		dir, logs := describeLogDir(&disks[i])
 		asked.UnknownTags.Each(func(tag uint32, _ []byte) {
 			if tag == features.DiskTag {
+				dir.Dir = disks[i].Path
 				state := features.DescribeDisk(disks[i].Err, disks[i].Full)
 				state.Damage = disks[i].Damage
 				if held := disks[i].Held; len(held) > 0 {
@@ -67,7 +71,7 @@ func describeLogDirs(ctx context.Context, c *call, asked *kmsg.DescribeLogDirsRe
 // describeLogDir returns the entry of a disk and those of its failed logs.
 func describeLogDir(described *broker.LogDir) (dir kmsg.DescribeLogDirsResponseDir, failed []kmsg.DescribeLogDirsResponseDir) {
 	dir = kmsg.NewDescribeLogDirsResponseDir()
-	dir.Dir, dir.TotalBytes, dir.UsableBytes = described.Path, described.TotalBytes, described.UsableBytes
+	dir.Dir, dir.TotalBytes, dir.UsableBytes = described.Entry(), described.TotalBytes, described.UsableBytes
 	dir.IsCordoned = described.Cordoned
 	if described.Err != nil {
 		dir.ErrorCode = kerr.KafkaStorageError.Code

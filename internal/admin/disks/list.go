@@ -22,7 +22,7 @@ import (
 // Disk is one data directory of a broker.
 type Disk struct {
 	Broker int32 `json:"broker"`
-	// Path is the log directory, as DescribeLogDirs and AlterReplicaLogDirs name it.
+	// Path is the directory that holds the logs: on Ringlog a subdirectory of the entry in log.dirs.
 	Path  string             `json:"path"`
 	State features.DiskState `json:"state"`
 	// Error is why the disk is offline.
