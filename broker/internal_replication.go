@@ -41,7 +41,7 @@ func (b *Broker) isSet(setting string) bool {
 // minISRChosen reports whether an operator has set min.insync.replicas for any broker.
 func (b *Broker) minISRChosen(image *meta.Image) bool {
 	dynamic := func(id int32) bool { return image.BrokerConfigs(id)[minISRSetting] != "" }
-	return b.options.MinISRChosen || dynamic(meta.EveryBroker) ||
+	return b.options.MinISRChosen || b.Defaults().Inherited(minISRSetting) != "" || dynamic(meta.EveryBroker) ||
 		slices.ContainsFunc(image.Brokers(), func(other *meta.Broker) bool { return other.MinISR > clusterMinISR || dynamic(other.ID) })
 }
 

@@ -19,14 +19,32 @@ func (b *Broker) defaultReplicationFactor() int16 {
 	if image := b.Image(); b.defaultFollowsBrokers(image) {
 		return int16(min(clusterReplicationFactor, len(image.MembersWith(meta.RoleCombined, meta.RoleBroker))))
 	}
-	return b.options.ReplicationFactor
+	return int16(b.inheritedOr("default.replication.factor", int64(b.options.ReplicationFactor)))
+}
+
+// defaultPartitions is num.partitions.
+func (b *Broker) defaultPartitions() int32 {
+	return int32(b.inheritedOr("num.partitions", int64(b.options.NumPartitions)))
+}
+
+// inheritedOr returns the number that this broker takes from the dedicated controllers, or else its own.
+func (b *Broker) inheritedOr(setting string, own int64) int64 {
+	if d := b.Defaults(); d.Inherited(setting) != "" {
+		return configInteger(d, setting)
+	}
+	return own
+}
+
+// factorDerived reports whether default.replication.factor is set neither here nor on a dedicated controller.
+func (b *Broker) factorDerived() bool {
+	return b.options.ReplicationFactorDerived && b.Defaults().Inherited("default.replication.factor") == ""
 }
 
 // defaultFollowsBrokers reports whether the default replication factor depends on the number of brokers. The default
 // that a node derives from its list of peers says nothing about brokers if there are dedicated controllers.
 func (b *Broker) defaultFollowsBrokers(image *meta.Image) bool {
 	key, _ := meta.BrokerConfigKey("default.replication.factor")
-	return image.Clustered() && b.Defaults().DescribeBroker(key).Source == meta.ConfigSourceDefault || b.options.ReplicationFactorDerived && len(image.Controllers()) > 0
+	return image.Clustered() && b.Defaults().DescribeBroker(key).Source == meta.ConfigSourceDefault || b.factorDerived() && len(image.Controllers()) > 0
 }
 
 // internalReplicationFactor caps a setting at the size of the cluster. Brokers that are expected but have not
@@ -48,7 +66,7 @@ func (b *Broker) internalReplicationFactor(setting string) int16 {
 // starting. Three dedicated controllers suggest three brokers, unless the operator has chosen a replication factor.
 func (b *Broker) checkBrokersJoined(image *meta.Image, setting string) error {
 	brokers, left := len(image.Brokers()), brokersGrace-time.Since(b.began)
-	if left <= 0 || brokers >= clusterReplicationFactor || len(image.Controllers()) < clusterReplicationFactor || !b.options.ReplicationFactorDerived || b.isSet(setting) {
+	if left <= 0 || brokers >= clusterReplicationFactor || len(image.Controllers()) < clusterReplicationFactor || !b.factorDerived() || b.isSet(setting) {
 		return nil
 	}
 	return fmt.Errorf("%d of %d brokers have joined; waiting up to %v for the others, or set %s", brokers, clusterReplicationFactor, left.Round(time.Second), setting)

@@ -138,7 +138,7 @@ func (b *Broker) partitionsAsked(specs []TopicSpec) (total int) {
 		case specs[i].Replicas != nil:
 			total += len(specs[i].Replicas)
 		case count == -1:
-			total += int(b.options.NumPartitions)
+			total += int(b.defaultPartitions())
 		case count > 0: // others are refused
 			total += int(count)
 		}
@@ -173,7 +173,7 @@ func (b *Broker) newTopic(spec *TopicSpec) (meta.NewTopic, error) {
 		partitions, topic.ReplicationFactor = int32(len(spec.Replicas)), 0
 	} else {
 		if partitions == -1 {
-			partitions = b.options.NumPartitions
+			partitions = b.defaultPartitions()
 		}
 		if topic.ReplicationFactor == -1 {
 			if topic.ReplicationFactor = b.defaultReplicationFactor(); b.defaultFollowsBrokers(b.Image()) {

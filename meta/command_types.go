@@ -58,6 +58,7 @@ var commandTypes = map[commandKind]commandType{
 	kindReportUnreachable:   {FeatureStepDown, FeatureStepDown.Level().frameVersion(), decodeReportUnreachable},
 	kindStepDown:            {FeatureStepDown, FeatureStepDown.Level().frameVersion(), decodeStepDown},
 	kindRestartLogs:         {FeatureDiskRecovery, FeatureDiskRecovery.Level().frameVersion(), decodeRestartLogs},
+	kindNodeSettings:        {FeatureControllerSettings, FeatureControllerSettings.Level().frameVersion(), decodeRecordNodeSettings},
 	kindSessionTimeout:      {FeatureEarlyFencing, FeatureEarlyFencing.Level().frameVersion(), decodeRecordSessionTimeout},
 }
 

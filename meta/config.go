@@ -54,6 +54,8 @@ type ConfigKey struct {
 
 	// feature is what a dynamic change needs. Older releases would store and show the value without applying it.
 	feature Feature
+	// decider of a topic setting is that of its synonyms.
+	decider Decider
 	// check returns why value is wrong, as a sentence, or "".
 	check func(value string) string
 	// unsupported, unless it is "", is why Ringlog cannot do what another value

@@ -9,30 +9,30 @@ var brokerConfigs = newConfigTable(slices.Concat(identityConfigs, networkConfigs
 	consumerGroupConfigs, shareBrokerConfigs(), clusterConfigs, brokerReplicationConfigs, brokerTierConfigs, brokerMirrorConfigs, salvageConfigs, synonymConfigs()))
 
 var identityConfigs = []*ConfigKey{
-	{Name: "node.id", Type: ConfigInt, Default: "1", check: between(0, 1<<31-1),
+	{Name: "node.id", Type: ConfigInt, Default: "1", check: between(0, 1<<31-1), decider: DecidedByEachNode,
 		Documentation: "Broker id. It is stored in the data directory and cannot change."},
-	{Name: "broker.id", Type: ConfigInt, Default: "1", check: between(0, 1<<31-1),
+	{Name: "broker.id", Type: ConfigInt, Default: "1", check: between(0, 1<<31-1), decider: DecidedByEachNode,
 		Documentation: "The older name of node.id."},
 	{Name: "broker.rack", Type: ConfigString, NoDefault: true,
 		Documentation: "Rack or availability zone of this broker."},
-	{Name: "process.roles", Type: ConfigList, Default: "broker,controller", check: listOf("broker", "controller"),
+	{Name: "process.roles", Type: ConfigList, Default: "broker,controller", check: listOf("broker", "controller"), decider: DecidedByEachNode,
 		Documentation: "Roles of this node in a cluster. A broker stores partitions, and a controller may vote in the metadata quorum."},
-	{Name: "log.dirs", Type: ConfigList, Default: "./data",
+	{Name: "log.dirs", Type: ConfigList, Default: "./data", decider: DecidedByEachNode,
 		Documentation: "The data directory. Only one is supported."},
-	{Name: "listeners", Type: ConfigList, Default: "PLAINTEXT://127.0.0.1:9092",
+	{Name: "listeners", Type: ConfigList, Default: "PLAINTEXT://127.0.0.1:9092", decider: DecidedByEachNode,
 		Documentation: "Where the broker listens for clients."},
-	{Name: "advertised.listeners", Type: ConfigList, NoDefault: true,
+	{Name: "advertised.listeners", Type: ConfigList, NoDefault: true, decider: DecidedByEachNode,
 		Documentation: "Address advertised to clients. Defaults to the listener address."},
 }
 
 var networkConfigs = []*ConfigKey{
 	{Name: "socket.request.max.bytes", Type: ConfigInt, Default: "104857600", check: atLeast(1024),
 		Documentation: "Maximum request size in bytes. A larger request closes the connection before memory is allocated."},
-	{Name: "max.connections", Type: ConfigInt, Default: "10000", check: atLeast(1), Dynamic: true,
+	{Name: "max.connections", Type: ConfigInt, Default: "10000", check: atLeast(1), Dynamic: true, decider: DecidedByEachNode,
 		Documentation: "Maximum open connections. The last sixteenth is reserved for addresses with fewer than 16; at the limit, a connection that never sent a request is evicted."},
-	{Name: "max.connections.per.ip", Type: ConfigInt, Default: "2147483647", check: atLeast(1), Dynamic: true,
+	{Name: "max.connections.per.ip", Type: ConfigInt, Default: "2147483647", check: atLeast(1), Dynamic: true, decider: DecidedByEachNode,
 		Documentation: "Maximum open connections per IP address."},
-	{Name: "connections.max.idle.ms", Type: ConfigLong, Default: "600000", check: atLeast(1),
+	{Name: "connections.max.idle.ms", Type: ConfigLong, Default: "600000", check: atLeast(1), decider: DecidedByEachNode,
 		Documentation: "Idle time after which a connection is closed, in milliseconds."},
 	{Name: "ringlog.connections.stall.timeout.ms", Type: ConfigLong, Default: "30000", check: between(1, 1<<31-1),
 		Documentation: "How long a connection may take to send its first request, continue a request or read a response while the broker is short of connections or request memory. Otherwise connections.max.idle.ms applies."},
@@ -47,11 +47,11 @@ var networkConfigs = []*ConfigKey{
 var topicDefaultConfigs = []*ConfigKey{
 	{Name: "auto.create.topics.enable", Type: ConfigBoolean, Default: "true",
 		Documentation: "Whether a topic is created when a client asks for it by name."},
-	{Name: "num.partitions", Type: ConfigInt, Default: "1", check: between(1, PartitionsPerRequestMax),
+	{Name: "num.partitions", Type: ConfigInt, Default: "1", check: between(1, PartitionsPerRequestMax), decider: DecidedByEither,
 		Documentation: "Default number of partitions for new topics."},
-	{Name: "default.replication.factor", Type: ConfigInt, Default: "1", check: between(1, ReplicationFactorMax),
+	{Name: "default.replication.factor", Type: ConfigInt, Default: "1", check: between(1, ReplicationFactorMax), decider: DecidedByEither,
 		Documentation: "Default replication factor for new topics."},
-	{Name: "delete.topic.enable", Type: ConfigBoolean, Default: "true",
+	{Name: "delete.topic.enable", Type: ConfigBoolean, Default: "true", decider: DecidedByEither,
 		Documentation: "Whether topics can be deleted."},
 	{Name: "producer.id.expiration.ms", Type: ConfigInt, Default: "86400000", check: atLeast(1), Dynamic: true, feature: FeatureDynamicSettings,
 		Documentation: "How long a partition keeps an idempotent producer's state after its last batch, in milliseconds."},
@@ -73,7 +73,7 @@ func synonymConfigs() []*ConfigKey {
 	var keys []*ConfigKey
 	for _, topic := range topicConfigs {
 		for n, synonym := range topic.Synonyms {
-			key := &ConfigKey{Name: synonym.Name, Type: topic.Type, Default: topic.Default, NoDefault: n > 0, Dynamic: true,
+			key := &ConfigKey{Name: synonym.Name, Type: topic.Type, Default: topic.Default, NoDefault: n > 0, Dynamic: true, decider: topic.decider,
 				Documentation: "The default of the topic configuration " + topic.Name + "."}
 			if synonym.Millis != 1 {
 				key.Type = ConfigInt // as Kafka has it for minutes and hours

@@ -55,7 +55,7 @@ type peerDefaults struct {
 // WithPeers returns d with the static settings of other brokers, by id. After WithDynamic, Topic and Expiry return
 // what keeps data longest. The Describe methods still return this broker's own values.
 func (d *Defaults) WithPeers(peers map[int32]RetentionSettings) *Defaults {
-	next := &Defaults{layers: d.layers}
+	next := &Defaults{layers: d.layers, derived: d.derived, inherited: d.inherited}
 	for _, id := range slices.Sorted(maps.Keys(peers)) {
 		next.peers = append(next.peers, peerDefaults{id, &Defaults{layers: []configLayer{{ConfigSourceBroker, retentionSettingsOf(peers[id])}}}})
 	}

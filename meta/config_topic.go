@@ -101,9 +101,9 @@ var compactionConfigs = []*ConfigKey{
 }
 
 var replicationConfigs = []*ConfigKey{
-	{Name: "min.insync.replicas", Type: ConfigInt, Default: "1", check: atLeast(1), Synonyms: same("min.insync.replicas"),
+	{Name: "min.insync.replicas", Type: ConfigInt, Default: "1", check: atLeast(1), Synonyms: same("min.insync.replicas"), decider: DecidedByEither,
 		Documentation: "How many replicas must be in sync for a produce with acks=all to be accepted."},
-	{Name: "unclean.leader.election.enable", Type: ConfigBoolean, Default: "false", Synonyms: same("unclean.leader.election.enable"),
+	{Name: "unclean.leader.election.enable", Type: ConfigBoolean, Default: "false", Synonyms: same("unclean.leader.election.enable"), decider: DecidedByEither,
 		Documentation: "Whether a replica that may lack committed records can become leader."},
 	{Name: "leader.replication.throttled.replicas", Type: ConfigList, Default: "", check: throttledReplicas,
 		Documentation: "Replicas whose leaders send at a limited rate: * or a list of partition:broker."},

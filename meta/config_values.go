@@ -46,6 +46,9 @@ type Defaults struct {
 	layers []configLayer // strongest first; the last is the broker's own
 	// peers have the static settings of WithPeers. WithDynamic resolves those that differ from this broker's.
 	peers, differing []peerDefaults
+
+	derived   []string          // see WithDerived
+	inherited map[string]string // see Inherited
 }
 
 // configLayer are broker configurations of one source.
@@ -73,10 +76,11 @@ func NewDefaults(broker map[string]string) (*Defaults, error) {
 // WithDynamic returns d with what image has set on a broker and on all of them in place
 // of what d had of that before.
 func (d *Defaults) WithDynamic(image *Image, broker int32) *Defaults {
-	next := &Defaults{peers: d.peers}
+	next := &Defaults{peers: d.peers, derived: d.derived, inherited: d.inheritedFrom(image)}
 	for _, layer := range []configLayer{
 		{ConfigSourceBrokerDynamic, image.BrokerConfigs(broker)},
 		{ConfigSourceEveryBroker, image.BrokerConfigs(EveryBroker)},
+		{ConfigSourceBroker, next.inherited},
 	} {
 		if len(layer.configs) > 0 {
 			next.layers = append(next.layers, layer)

@@ -75,6 +75,9 @@ func Diff(before, after *Image) Delta {
 			delta.BrokerConfigsChanged = append(delta.BrokerConfigsChanged, old.ID)
 		}
 	})
+	if !maps.Equal(before.inherited, after.inherited) {
+		delta.noteEveryBroker()
+	}
 	merge(before.groupConfigs, after.groupConfigs, compareGroupConfigs, func(old, now *GroupConfigs) {
 		switch {
 		case old == now:

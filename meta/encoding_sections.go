@@ -40,6 +40,7 @@ var sections = []section{
 	{44, FeatureLostLogs, hasReachedOffsets, encodeReachedOffsets, decodeReachedOffsets},
 	{45, FeatureRangeRepair, hasGaps, encodeGaps, decodeGaps},
 	{46, FeatureRangeRepair, hasGapTransactions, encodeGapTransactions, decodeGapTransactions},
+	{61, FeatureControllerSettings, hasNodeSettings, encodeNodeSettings, decodeNodeSettings},
 }
 
 // selfApplying is implemented by the commands from frameVersionSections on.

@@ -36,6 +36,7 @@ const (
 	FeatureEarlyFencing
 	FeatureEpochCheckpoints
 	FeatureParallelReplication
+	FeatureControllerSettings
 	featureCount
 )
 
@@ -86,6 +87,7 @@ var featureTable = [featureCount]struct {
 	FeatureEpochCheckpoints:  {"epoch-checkpoints", 3, whenFinalized, "Recovery detects a corrupt leader epoch, also just after a leader change"},
 
 	FeatureParallelReplication: {"parallel-replication", 3, whenFinalized, "From its next startup, a broker replicates with one worker and link per shard"},
+	FeatureControllerSettings:  {"controller-settings", 3, whenFinalized, "Brokers inherit topic defaults that are set on dedicated controllers"},
 }
 
 // Features returns all features in the order of their levels.

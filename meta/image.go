@@ -25,6 +25,7 @@ type Image struct {
 	tombstones     []*Tombstone     // in log id order
 	deletedTopics  []TopicID        // see DeletedTopics
 	brokerConfigs  []*BrokerConfigs // in id order, EveryBroker first
+	nodeSettings   []*BrokerConfigs // in id order; see RecordNodeSettings
 	groupConfigs   []*GroupConfigs  // in the order of the groups' ids
 	growths        []*Growth        // in the order of topic ids
 	remoteLogs     []*RemoteLog     // by topic id and partition
@@ -45,6 +46,8 @@ type Image struct {
 	restarts       []Restart        // oldest first
 	diskMoves      map[int32]uint64 // see LastDiskMove; copied when changed
 	sessionMillis  int64            // see SessionTimeoutMillis
+
+	inherited map[string]string // derived from the nodeSettings of dedicated controllers
 }
 
 // Tombstone remembers the log of a deleted partition until every broker that

@@ -99,7 +99,7 @@ func (i *Image) defaultMinISR() int32 {
 	for _, b := range i.brokers {
 		n, ok := minISRIn(i.BrokerConfigs(b.ID))
 		if !ok {
-			n = b.MinISR
+			n = i.staticMinISR(b)
 		}
 		highest = max(highest, n)
 	}

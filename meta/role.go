@@ -198,5 +198,8 @@ func (c *change) unregister(id int32) {
 	if c.next.BrokerConfigs(id) != nil {
 		c.putBrokerConfigs(id, nil)
 	}
+	if _, recorded := c.next.settingsOf(id); recorded {
+		c.setNodeSettings(without(c.next.nodeSettings, id, compareBrokerConfigsID))
+	}
 	c.refreshMinISR()
 }

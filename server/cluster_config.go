@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -132,6 +133,7 @@ func (r *resolved) resolveCluster(configs map[string]string) error {
 	if r.defaults, err = meta.NewDefaults(configs); err != nil {
 		return err
 	}
+	r.defaults = r.defaults.WithDerived(slices.DeleteFunc(slices.Sorted(maps.Keys(configs)), func(name string) bool { return r.Broker[name] != "" })...)
 	if r.bootstrapping && r.isBootstrapServer(entries[0].address) {
 		own, r.peering.founding.Alone = entries[0].address, true
 	}

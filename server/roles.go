@@ -84,18 +84,20 @@ func (r *resolved) isForBrokers(setting string) bool {
 	})
 }
 
-// brokerSideSettings take effect on the controllers in Kafka, and on the brokers here.
-var brokerSideSettings = []string{"default.replication.factor", "delete.topic.enable", "min.insync.replicas", "unclean.leader.election.enable"}
-
 func (r *resolved) controllerWarnings() (all []SettingWarning) {
 	if len(r.unopened) > 0 {
 		all = append(all, SettingWarning{Setting: rolesSetting, Problem: "a dedicated controller serves no clients",
 			Consequence: "it does not open " + strings.Join(r.unopened, ", "), Remedy: "remove these listeners, or use broker,controller"})
 	}
-	for _, name := range brokerSideSettings {
-		if key, _ := meta.BrokerConfigKey(name); r.isController() && cmp.Or(r.Broker[name], key.Default) != key.Default {
-			all = append(all, SettingWarning{Setting: name, Problem: "this setting has no effect on a dedicated controller",
+	for _, key := range meta.BrokerConfigKeys() {
+		switch {
+		case cmp.Or(r.Broker[key.Name], key.Default) == key.Default:
+		case r.isController() && key.DecidedBy() == meta.DecidedByBroker:
+			all = append(all, SettingWarning{Setting: key.Name, Problem: "this setting has no effect on a dedicated controller",
 				Consequence: "the brokers' value applies", Remedy: "set it on the brokers, and remove it here"})
+		case r.role() == meta.RoleBroker && key.DecidedBy() == meta.DecidedByController:
+			all = append(all, SettingWarning{Setting: key.Name, Problem: "this setting has no effect on a broker without a vote",
+				Consequence: "the active controller's value applies", Remedy: "set it on the controllers, and remove it here"})
 		}
 	}
 	return all

@@ -64,7 +64,10 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 			return err
 		}
 	}
-	return n.recordRole(ctx)
+	if err := n.recordRole(ctx); err != nil {
+		return err
+	}
+	return n.shareSettings(ctx)
 }
 
 // catchUp commits a command without effect, after which the image has everything committed before.

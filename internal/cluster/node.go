@@ -44,6 +44,8 @@ type Options struct {
 	// DiscardLastCopies is the opposite of meta.JoinCluster.KeepLastCopies.
 	DiscardLastCopies bool
 	Role              Role
+	// Settings are the meta.InheritableSettings of this node.
+	Settings map[string]string
 	// KeptLogs is set if the data directory is new and the node's other disks are not.
 	KeptLogs bool
 	// Voters is meta.JoinCluster.Voters.
@@ -91,6 +93,7 @@ type Node struct {
 	denied    atomic.Int64 // until when a response without a lease shows that there is a controller
 	beat      signal       // asks for a heartbeat now
 	reach     signal       // wakes watchReachability
+	settings  signal       // wakes shareSettings
 
 	mu        sync.Mutex
 	links     map[int32]*link
@@ -135,6 +138,7 @@ func New(options Options) *Node {
 	for _, r := range options.Conflicts {
 		n.conflicts.reports[r.NodeID] = r
 	}
+	n.settings = make(signal, 1)
 	n.leading.witness.Self = options.Self.NodeID
 	n.calls.init(n)
 	n.self.Store(&options.Self)
@@ -206,6 +210,9 @@ func (n *Node) follow() {
 		n.leading.wake.notify()
 		n.conflicts.wake.notify()
 		n.reach.notify()
+		if image.LacksNodeSettings(n.id(), n.options.Settings) {
+			n.settings.notify()
+		}
 		if b, ok := image.Node(n.id()); ok && n.epoch.Load() > 0 && b.Epoch > n.epoch.Load() {
 			n.fail(errors.New("duplicate node id: another process has registered with a copy of this data directory; " + rehearsalHint))
 		} else if image.Retired(n.id(), n.identity().Incarnation) {

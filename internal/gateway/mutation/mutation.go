@@ -151,7 +151,7 @@ func (c Client) admitDeletion(t *broker.DeletedTopic) error {
 		return cmp.Or(err, fmt.Errorf("%w: %.249s", broker.ErrUnknownTopic, name))
 	}
 	switch t.Name, t.ID = name, topic.ID; {
-	case !c.Deletion:
+	case !c.Deletion, c.Broker.Defaults().Inherited("delete.topic.enable") == "false":
 		return ErrDeletionDisabled
 	case topic.Internal: // the broker rejects it
 		return nil

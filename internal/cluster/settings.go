@@ -1,0 +1,43 @@
+package cluster
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"ringlog/meta"
+)
+
+// shareSettings records Options.Settings in the metadata if they are needed there: before this node registers, and
+// later when an upgrade is finalized or a controller brings the first setting to inherit.
+func (n *Node) shareSettings(ctx context.Context) error {
+	if image := n.image(); n.options.Role.Wanted == meta.RoleController && len(n.options.Settings) > 0 && !image.Finalized(meta.FeatureControllerSettings) {
+		n.log.Warn("brokers do not inherit this controller's settings yet", "settings", slices.Sorted(maps.Keys(n.options.Settings)),
+			"reason", image.Explain(meta.FeatureControllerSettings))
+	}
+	if err := n.recordSettings(ctx, n.insist); err != nil {
+		return err
+	}
+	n.running.Go(func() {
+		for {
+			select {
+			case <-n.ctx.Done():
+				return
+			case <-n.settings:
+			}
+			if err := n.recordSettings(n.ctx, n.attempt); err != nil && sleep(n.ctx, warnInterval) {
+				n.log.Warn("cannot record this node's settings in the metadata", "error", err)
+				n.settings.notify()
+			}
+		}
+	})
+	return nil
+}
+
+func (n *Node) recordSettings(ctx context.Context, propose func(context.Context, meta.Command) (meta.Result, error)) error {
+	if !n.image().LacksNodeSettings(n.id(), n.options.Settings) {
+		return nil
+	}
+	_, err := propose(ctx, meta.RecordNodeSettings{ID: n.id(), DirectoryID: n.identity().DirectoryID, Settings: n.options.Settings})
+	return err
+}

@@ -1,0 +1,83 @@
+package meta
+
+import (
+	"fmt"
+	"os"
+	"reflect"
+	"slices"
+	"testing"
+)
+
+func nodeSetting(id int32, name, value string) RecordNodeSettings {
+	return RecordNodeSettings{ID: id, Settings: map[string]string{name: value}}
+}
+
+func TestBrokersInheritTheSettingsOfControllers(t *testing.T) {
+	for _, c := range []struct {
+		name, first, second, own string
+		derived                  []string
+		want                     string
+	}{
+		{name: "num.partitions", first: "6", second: "12", want: "12"},
+		{name: "num.partitions", first: "12", second: "6", want: "12"},
+		{name: "num.partitions", first: "6", second: "6", own: "1", want: "1"},
+		{name: "num.partitions", first: "many", second: "many", want: "1"},
+		{name: "default.replication.factor", first: "2", second: "2", own: "3", derived: []string{"default.replication.factor"}, want: "2"},
+		{name: "unclean.leader.election.enable", first: "true", second: "true", want: "true"},
+		{name: "unclean.leader.election.enable", first: "true", second: "false", want: "false"},
+		{name: "delete.topic.enable", first: "false", second: "true", want: "false"},
+		{name: "auto.create.topics.enable", first: "false", second: "false", want: "true"},
+	} {
+		s, own := newRoleScene(t), map[string]string{}
+		s.accepts(RaiseLevel{Level: LevelMax}, nodeSetting(7, c.name, c.first), nodeSetting(8, c.name, c.second), nodeSetting(4, c.name, "99"))
+		if c.own != "" {
+			own[c.name] = c.own
+		}
+		defaults, _ := NewDefaults(own)
+		key, _ := BrokerConfigKey(c.name)
+		if got := defaults.WithDerived(c.derived...).WithPeers(nil).WithDynamic(s.image, 0).DescribeBroker(key).Value; got != c.want {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}
+
+func TestInheritedMinISRReachesPartitions(t *testing.T) {
+	const name = "min.insync.replicas"
+	s, three := newRoleScene(t), nodeSetting(7, name, "3")
+	if s.image.LacksNodeSettings(7, three.Settings) {
+		t.Error("settings are recorded before the upgrade is finalized")
+	}
+	s.accepts(RaiseLevel{Level: LevelMax})
+	registered := s.topic("t").Partitions[0].MinISR
+	for i, step := range []struct {
+		command Command
+		want    int32
+	}{
+		{three, registered}, // the brokers may have chosen theirs
+		{nodeSetting(0, name, "2"), registered},
+		{RecordNodeSettings{ID: 0}, 3},
+		{SetRole{ID: 7, Role: RoleCombined}, registered},
+	} {
+		if s.accepts(step.command); s.topic("t").Partitions[0].MinISR != step.want || registered == 3 {
+			t.Errorf("step %d: got %d, want %d", i, s.topic("t").Partitions[0].MinISR, step.want)
+		}
+	}
+}
+
+func TestNodeSettingsFixture(t *testing.T) {
+	s, command := newRoleScene(t), nodeSetting(7, "num.partitions", "6")
+	before, frame := s.image, AppendCommand(nil, command)
+	s.accepts(RaiseLevel{Level: LevelMax}, command, RecordNodeSettings{ID: 1})
+	var section encoder
+	encodeNodeSettings(&section, s.image)
+	if want, _ := os.ReadFile("testdata/node-settings-8.hex"); fmt.Sprintf("%x\n%x\n", frame, section.dst) != string(want) {
+		t.Errorf("the stored format changed:\n%x\n%x", frame, section.dst)
+	}
+	if decoded, err := DecodeCommand(frame); err != nil || !reflect.DeepEqual(decoded, command) {
+		t.Errorf("the command is read as %v: %v", decoded, err)
+	}
+	image, err := DecodeImage(AppendImage(nil, s.image))
+	if err != nil || image.LacksNodeSettings(1, nil) || !image.LacksNodeSettings(2, nil) || !slices.Contains(Diff(before, image).BrokerConfigsChanged, EveryBroker) {
+		t.Errorf("the snapshot is read differently: %v", err)
+	}
+}
