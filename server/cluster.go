@@ -130,14 +130,14 @@ func (s *Server) listenPeers(ctx context.Context) error {
 	if p.anyPort {
 		c.Logger.Info("peer address chosen; set peer-addr for a fixed one", "address", listener.Addr().String(), "advertised", p.advertise(p.listen).String())
 	}
-	if !p.listen.loopback() && c.peerTLS == nil {
+	if !p.listen.loopback() && c.peerTLS == nil && c.peerAccess.Key == nil {
 		c.Logger.Warn("the peer port is open to other machines, without encryption or authentication", "address", listener.Addr().String())
 	}
 	session := c.millis("broker.session.timeout.ms")
 	options := cluster.Options{
 		Self:     peer.Identity{NodeID: c.nodeID, DirectoryID: s.identity.directoryID, Address: p.advertise(p.listen).String()},
 		Listener: listener, TLS: c.peerTLS, Seeds: p.seeds, Founding: p.founding, Voters: p.voters, Fatal: s.leaveCluster, Logger: c.Logger,
-		Stored:    s.stored,
+		Stored: s.stored, Access: s.sharePeerPort(listener.Addr()),
 		Conflicts: conflicts, ConflictsChanged: s.applyConflictReports, Waiting: s.noteWait,
 		Role:              c.clusterRole(),
 		Settings:          meta.InheritableSettings(c.Broker),

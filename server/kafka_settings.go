@@ -48,7 +48,7 @@ func (c *Config) noteInvalid(name, reason string) {
 // pluginPrefixes begin the settings of ZooKeeper and of Kafka's plugins and distributions.
 var pluginPrefixes = []string{
 	"zookeeper.", "confluent.", "cruise.control.", "kafka.metrics.", "kafka.csv.metrics.", "kafka.ganglia.", "kafka.timeline.",
-	"external.kafka.", "password.encoder.", "rsm.config.", "rlmm.config.",
+	"external.kafka.", "password.encoder.", "rsm.config.", "rlmm.config.", "prometheus.metrics.reporter.",
 }
 
 // securitySwitches maps the settings that turn on a security feature to the value that does not.

@@ -16,6 +16,7 @@ import (
 
 	"ringlog/internal/base/logqueue"
 	"ringlog/internal/base/ratelog"
+	"ringlog/internal/cluster/peer"
 	"ringlog/internal/security"
 	"ringlog/meta"
 )
@@ -26,12 +27,17 @@ const (
 	peerListener  = "PEER"
 )
 
+var errUnsignedTokens = errors.New("unsigned tokens are accepted only on a loopback address")
+
 // secured is the resolved security configuration.
 type secured struct {
 	authority     *security.Authority
 	adminSecurity *security.Listener
 	peerTLS       *tls.Config
 	peerFiles     *security.TLSFiles // of peerTLS
+	peerAccess    peer.Access
+	toolGuard     *security.Listener // of the controller endpoint; nil if it is off
+	toolsOff      error              // why
 	protocols     map[string]string  // by listener name
 	auditFile     *os.File
 	auditQueue    *logqueue.Queue // in front of auditFile
@@ -86,7 +92,7 @@ func (r *resolved) resolveSecurity() (err error) {
 			l.FailureDelay = r.millis("connection.failed.authentication.delay.ms")
 		}
 		if l.AcceptsUnsigned() && !loopback {
-			err = errors.New("unsigned tokens are accepted only on a loopback address")
+			err = errUnsignedTokens
 		}
 		faults = append(faults, inSetting("listener "+names[0], err))
 		return l
@@ -111,12 +117,13 @@ func (r *resolved) resolveSecurity() (err error) {
 	if err := errors.Join(faults...); err != nil {
 		return err
 	}
+	r.toolGuard, r.toolsOff = r.resolveControllerEndpoint()
 	return r.checkControllerLogin()
 }
 
 // resolvePeerSecurity takes the PEER entry, or else what Kafka's controller and inter-broker settings ask for.
 func (r *resolved) resolvePeerSecurity() (err error) {
-	names := splitList(strings.ToUpper(peerListener + "," + r.ControllerListenerNames + "," + r.security[security.InterBrokerListener]))
+	names := r.peerListeners()
 	protocol := r.security[security.InterBrokerProtocol]
 	if r.peering == nil && cmp.Or(protocol, plaintext) != plaintext && r.firstSecure().protocol == plaintext {
 		return fmt.Errorf("%s would have no effect: the broker has no peers and only PLAINTEXT listeners", security.InterBrokerProtocol)
@@ -129,17 +136,50 @@ func (r *resolved) resolvePeerSecurity() (err error) {
 	}
 	switch protocol = cmp.Or(r.mappedProtocol(peerListener), protocol); {
 	case r.peering == nil, protocol == plaintext:
-	case protocol == "SSL":
-		r.protocols[peerListener] = protocol
-		if r.peerFiles, err = r.security.PeerTLS(r.authority, r.Logger, r.peering.advertise(r.peering.listen).host, names...); err == nil {
-			r.peerTLS = r.peerFiles.Config()
-		}
 	case protocol != "":
-		err = fmt.Errorf("brokers authenticate each other by certificate, not by %s: add PEER:SSL to %s", protocol, protocolMapSetting)
+		err = r.securePeerPort(protocol, names)
 	case r.isSecure() && (r.bootstrapping || !r.peering.listen.loopback()):
 		err = fmt.Errorf("it would give full access without authentication: add PEER:SSL to %s, or PEER:PLAINTEXT on a trusted network", protocolMapSetting)
 	}
 	return err
+}
+
+// peerListeners returns the listeners whose settings apply to the peer port, strongest first.
+func (r *resolved) peerListeners() []string {
+	return splitList(strings.ToUpper(peerListener + "," + r.ControllerListenerNames + "," + r.security[security.InterBrokerListener]))
+}
+
+// securePeerPort sets up TLS, the nodes' login, or both.
+func (r *resolved) securePeerPort(protocol string, names []string) (err error) {
+	r.protocols[peerListener] = protocol
+	openTLS := r.security.PeerTLS
+	if strings.HasPrefix(protocol, "SASL") {
+		if r.peerAccess.Key, err = r.peerKey(protocol, names); err != nil {
+			return fmt.Errorf("%w; to authenticate nodes by certificate, add PEER:SSL to %s", err, protocolMapSetting)
+		}
+		openTLS = r.security.PeerEncryption
+	}
+	if strings.HasSuffix(protocol, "SSL") {
+		if r.peerFiles, err = openTLS(r.authority, r.Logger, r.peering.advertise(r.peering.listen).host, names...); err == nil {
+			r.peerTLS = r.peerFiles.Config()
+		}
+	}
+	return err
+}
+
+func (r *resolved) peerKey(protocol string, names []string) ([]byte, error) {
+	for _, name := range names {
+		if other := r.protocols[name]; r.mappedProtocol(peerListener) == "" && other != protocol && strings.HasSuffix(other, "SSL") {
+			return nil, fmt.Errorf("it carries both metadata and replication, for which the settings ask for %s and %s", protocol, other)
+		}
+	}
+	if protocol == "SASL_PLAINTEXT" && r.security.ListsPeers() {
+		return nil, errors.New("ringlog.peer.principals would have no effect without TLS")
+	}
+	if r.security[security.InterBrokerProtocol] == protocol { // Kafka then uses the listener of that name
+		names = append(slices.Clip(names), protocol)
+	}
+	return r.security.PeerKey(r.loginFile, names...)
 }
 
 // openSecurity opens the audit log and fetches token keys, before any port is open.

@@ -83,6 +83,7 @@ type Server struct {
 	stats      *apistats.Recorder
 	listener   listener
 	unlimit    func() // ends what keeps the listener's limits up to date
+	tools      controllerEndpoint
 	admin      *admin.Server
 	console    *console.Console
 	web        *security.Web // nil without an admin port
@@ -285,6 +286,7 @@ func (s *Server) stop(ctx context.Context) error {
 		step("the mirrors", func() error { s.mirrors.Close(); return nil })
 	}
 	if s.cluster != nil {
+		step("the controller endpoint", s.tools.close)
 		step("the handover of leadership", func() error { s.handOver(ctx); return nil })
 	}
 	if g := s.gateway.Load(); g != nil {

@@ -138,6 +138,9 @@ func (a *alteration) resolve(key resourceKey, change *meta.ConfigAlteration) err
 		change.Broker = int32(id)
 		return nil
 	case kmsg.ConfigResourceTypeGroupConfig:
+		if a.call.session.protocol.controllerEndpoint {
+			return errGroupOnController
+		}
 		change.Scope, change.Group = meta.ConfigOfGroup, key.name
 		return nil
 	}

@@ -44,7 +44,7 @@ func apiVersions(_ context.Context, c *call, asked *kmsg.ApiVersionsRequest, ans
 		}
 	}
 	for _, row := range registry {
-		if row == nil {
+		if row == nil || !c.session.protocol.offers(row.key) {
 			continue
 		}
 		key := kmsg.NewApiVersionsResponseApiKey()

@@ -3,7 +3,7 @@ package kafka
 // DescribeCluster (key 60): versions 0 to 2.
 //
 //	0    cluster id, controller and brokers (KIP-700)
-//	1    endpoint type (KIP-919): brokers only
+//	1    endpoint type (KIP-919)
 //	2    fenced brokers, if asked for (KIP-1073)
 
 import (
@@ -27,10 +27,17 @@ func describeCluster(_ context.Context, c *call, asked *kmsg.DescribeClusterRequ
 	answer.ClusterID, answer.ControllerID = image.ClusterID, c.controllerID(image)
 	answer.EndpointType = endpointBrokers
 	answer.ClusterAuthorizedOperations = operationsNotAsked
-	if asked.Version >= 1 && asked.EndpointType != endpointBrokers {
+	mismatch := "this is a broker's endpoint"
+	if c.session.protocol.controllerEndpoint {
+		answer.EndpointType, mismatch = endpointControllers, "this is a controller's endpoint"
+	}
+	if asked.Version == 0 {
+		asked.EndpointType = endpointBrokers
+	}
+	if asked.EndpointType != answer.EndpointType {
 		code, text := kerr.UnsupportedEndpointType.Code, "this endpoint type does not exist"
-		if asked.EndpointType == endpointControllers {
-			code, text = kerr.MismatchedEndpointType.Code, "this is a broker's endpoint"
+		if asked.EndpointType == endpointControllers || asked.EndpointType == endpointBrokers {
+			code, text = kerr.MismatchedEndpointType.Code, mismatch
 		}
 		answer.ErrorCode, answer.ErrorMessage, answer.EndpointType = code, &text, asked.EndpointType
 		answer.ControllerID = -1
@@ -38,6 +45,10 @@ func describeCluster(_ context.Context, c *call, asked *kmsg.DescribeClusterRequ
 	}
 	if asked.IncludeClusterAuthorizedOperations {
 		answer.ClusterAuthorizedOperations = clusterOperations
+	}
+	if c.session.protocol.controllerEndpoint {
+		c.describeControllers(image, answer)
+		return
 	}
 	describeVersion(c, &asked.UnknownTags, &answer.UnknownTags)
 	for _, b := range image.Brokers() {

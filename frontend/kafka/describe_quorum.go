@@ -14,9 +14,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
-	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -64,16 +62,15 @@ func describeQuorum(_ context.Context, c *call, asked *kmsg.DescribeQuorumReques
 
 // voterListener returns the client address of a broker, or the peer address of a dedicated controller.
 func (c *call) voterListener(image *meta.Image, id int32) (listener kmsg.DescribeQuorumResponseNodeListener, known bool) {
-	if voter, registered := image.Broker(id); registered {
+	if voter, registered := image.Broker(id); registered && !c.session.protocol.controllerEndpoint {
 		host, port := c.session.address(voter)
 		listener.Name, listener.Host, listener.Port = "PLAINTEXT", host, uint16(port)
 		return listener, true
 	}
 	m, _ := image.Member(id)
-	host, portText, _ := net.SplitHostPort(m.PeerAddress)
-	port, err := strconv.ParseUint(portText, 10, 16)
-	listener.Name, listener.Host, listener.Port = "CONTROLLER", host, uint16(port)
-	return listener, err == nil && m.Role == meta.RoleController
+	listener.Name = "CONTROLLER"
+	listener.Host, listener.Port, known = peerAddress(m)
+	return listener, known && (m.Role == meta.RoleController || c.session.protocol.controllerEndpoint)
 }
 
 func (c *call) describeQuorumPartition(quorum *broker.QuorumStatus, topic string, number int32) kmsg.DescribeQuorumResponseTopicPartition {

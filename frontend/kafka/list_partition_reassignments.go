@@ -30,7 +30,9 @@ func listPartitionReassignments(ctx context.Context, c *call, request *kmsg.List
 	if c.session.protocol.statusOnly {
 		return
 	}
-	serveStallsTag(c, &request.UnknownTags, &response.UnknownTags)
+	if !c.session.protocol.controllerEndpoint {
+		serveStallsTag(c, &request.UnknownTags, &response.UnknownTags)
+	}
 	wanted := make(map[broker.PartitionName]bool)
 	for _, topic := range request.Topics {
 		for _, number := range topic.Partitions {

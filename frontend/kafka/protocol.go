@@ -49,6 +49,8 @@ type Options struct {
 	UnlistedLogs UnlistedLogs
 	// StatusOnly serves only logins and Health. Any other request closes its connection, so that clients try another broker.
 	StatusOnly bool
+	// ControllerEndpoint serves only the admin requests of a controller listener (KIP-919).
+	ControllerEndpoint bool
 	// CloseOnFailedLogin closes the connection instead of reporting the failure, which clients do not retry. It is for a broker
 	// that does not know all credentials.
 	CloseOnFailedLogin bool
@@ -76,6 +78,7 @@ type Protocol struct {
 	mirrors            Mirrors
 	unlistedLogs       UnlistedLogs
 	statusOnly         bool
+	controllerEndpoint bool
 	closeOnFailedLogin bool
 	resumeExpiry       ExpiryResumer
 	health             json.Marshaler
@@ -117,6 +120,7 @@ func New(o Options) *Protocol {
 		mirrors:            o.Mirrors,
 		unlistedLogs:       o.UnlistedLogs,
 		statusOnly:         o.StatusOnly,
+		controllerEndpoint: o.ControllerEndpoint,
 		closeOnFailedLogin: o.CloseOnFailedLogin,
 		resumeExpiry:       o.ResumeExpiry,
 		health:             o.Health,

@@ -150,7 +150,7 @@ func (s *session) Receive(frame *buffer.Buffer, data []byte) (err error) {
 	if string(r.clientID) != s.clientID {
 		s.clientID = string(r.clientID)
 	}
-	if r.api = lookup(r.key); r.api == nil || s.protocol.statusOnly && !servesStatus(kmsg.Key(r.key)) {
+	if r.api = lookup(r.key); r.api == nil || !s.protocol.offers(r.api.key) || s.protocol.statusOnly && !servesStatus(kmsg.Key(r.key)) {
 		frame.Release()
 		return fmt.Errorf("%w: API key %d", ErrUnsupported, r.key)
 	}

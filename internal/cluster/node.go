@@ -35,6 +35,7 @@ type Options struct {
 	Self     peer.Identity
 	Listener net.Listener
 	TLS      *tls.Config
+	Access   peer.Access
 	// Seeds are the peer addresses through which a new node finds the cluster.
 	Seeds []string
 	// Stored is the metadata in the data directory at startup, or nil.
@@ -144,7 +145,7 @@ func New(options Options) *Node {
 	n.self.Store(&options.Self)
 	n.ctx, n.cancel = context.WithCancelCause(context.Background())
 	n.transport = peer.New(peer.Options{Self: n.greeting, Route: n.route, Seeking: n.voterAt, Sought: n.noteSought, Found: n.noteFound,
-		Observed: n.noteObserved, TLS: options.TLS, Logger: n.warn})
+		Observed: n.noteObserved, TLS: options.TLS, Access: options.Access, Logger: n.warn})
 	n.caller = peer.NewCaller(func(ctx context.Context, node int32) (net.Conn, error) { return n.Dial(ctx, node, channelCall) })
 	n.running.Go(func() { n.transport.Serve(n.ctx, options.Listener) })
 	n.running.Go(n.watchRevision)

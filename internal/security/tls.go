@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"ringlog/internal/security/pemstore"
@@ -20,12 +19,13 @@ type tlsLoader struct {
 	clientAuth tls.ClientAuthType
 	log        *slog.Logger
 	stores     pemstore.Loader
+	dials      bool // it needs the trust store for servers
 	warned     bool
 }
 
 func (s *tlsLoader) load() (*tls.Config, error) {
 	verifiesClients := s.clientAuth != tls.NoClientCert
-	config, err := s.loadStores(&s.stores, verifiesClients)
+	config, err := s.loadStores(&s.stores, verifiesClients || s.dials)
 	switch {
 	case err != nil:
 		return nil, err
@@ -54,36 +54,4 @@ func (s *tlsLoader) load() (*tls.Config, error) {
 		s.log.Warn("ssl.cipher.suites lists suites that are not supported; clients must offer one of the others", "listener", s.names[0], "suites", unsupported)
 	}
 	return config, err
-}
-
-// PeerTLS returns mutual TLS that admits only the listed brokers. They reach this one at host.
-func (s Settings) PeerTLS(a *Authority, log *slog.Logger, host string, names ...string) (*TLSFiles, error) {
-	subjects := split(s[peerPrincipals], ";")
-	if len(subjects) == 0 {
-		return nil, fmt.Errorf("%s must list the brokers' certificate subjects, so that a client certificate cannot join the cluster", peerPrincipals)
-	}
-	for i := range subjects {
-		subjects[i] = strings.TrimPrefix(subjects[i], userPrefix)
-	}
-	loader := &tlsLoader{scope: scope{s, names}, clientAuth: tls.RequireAndVerifyClientCert, log: log}
-	files := &TLSFiles{port: names[0], log: log, anyHost: loader.clearable(hostCheck) == ""}
-	if files.anyHost {
-		host = ""
-	}
-	files.inspect = func(config *tls.Config, now time.Time) defects { return inspectPeer(config, host, now) }
-	files.load = func() (*tls.Config, error) {
-		config, err := loader.load()
-		if err != nil {
-			return nil, err
-		}
-		check := func(s subject) error {
-			if !slices.Contains(subjects, s.java) && !slices.Contains(subjects, s.legacy) {
-				return fmt.Errorf("certificate subject %q is not in %s", s.java, peerPrincipals)
-			}
-			return nil
-		}
-		config.VerifyConnection = func(state tls.ConnectionState) error { return check(subjectOf(state.PeerCertificates[0])) }
-		return config, check(subjectOf(config.Certificates[0].Leaf))
-	}
-	return files, files.open(a)
 }

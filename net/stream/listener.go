@@ -29,7 +29,8 @@ const carryingMax = 8
 type Listener struct {
 	options     Options
 	prefixBytes int
-	socket      *net.TCPListener
+	socket      *net.TCPListener // nil after Share
+	addr        net.Addr
 	log         *ratelog.Logger
 
 	// stopping is closed when no connection is accepted any more, and stopped when sweep is to end.
@@ -78,11 +79,18 @@ func Listen(ctx context.Context, addr string, options Options) (*Listener, error
 	if err != nil {
 		return nil, fmt.Errorf("stream: listen: %w", err)
 	}
+	l := newListener(socket.Addr(), options)
+	l.socket = socket.(*net.TCPListener)
+	l.running.Go(l.accept)
+	return l, nil
+}
+
+func newListener(addr net.Addr, options Options) *Listener {
 	l := &Listener{
 		options:     options,
 		prefixBytes: options.Protocol.PrefixBytes(),
-		socket:      socket.(*net.TCPListener),
-		log:         ratelog.New(options.Logger.With("listener", socket.Addr().String(), "protocol", options.Protocol.Name()), ratelog.Interval),
+		addr:        addr,
+		log:         ratelog.New(options.Logger.With("listener", addr.String(), "protocol", options.Protocol.Name()), ratelog.Interval),
 		stopping:    make(chan struct{}),
 		stopped:     make(chan struct{}),
 		carrying:    make(chan struct{}, carryingMax),
@@ -92,13 +100,12 @@ func Listen(ctx context.Context, addr string, options Options) (*Listener, error
 	l.mu.byAddress = make(map[netip.Addr]int)
 	l.mu.penalties = newPenalties()
 	l.mu.connectionsMax, l.mu.perAddressMax = options.ConnectionsMax, options.ConnectionsPerAddressMax
-	l.running.Go(l.accept)
 	l.running.Go(l.sweep)
-	return l, nil
+	return l
 }
 
 // Addr returns the address that the listener listens at.
-func (l *Listener) Addr() net.Addr { return l.socket.Addr() }
+func (l *Listener) Addr() net.Addr { return l.addr }
 
 // SetLimits replaces Options.ConnectionsMax and ConnectionsPerAddressMax for connections that
 // come from now on; those that are open stay. Both have to be above 0.
@@ -157,7 +164,9 @@ func (l *Listener) stop() []*connection {
 		l.mu.stopping = true
 		close(l.stopping)
 	}
-	_ = l.socket.Close() // fails only when it is closed already
+	if l.socket != nil {
+		_ = l.socket.Close() // fails only when it is closed already
+	}
 	open := make([]*connection, 0, len(l.mu.connections))
 	for c := range l.mu.connections {
 		open = append(open, c)
@@ -192,7 +201,7 @@ func (l *Listener) accept() {
 		switch {
 		case err == nil:
 			pause = acceptPauseMin
-			l.admit(socket)
+			l.admit(socket, nil, nil)
 		case errors.Is(err, net.ErrClosed):
 			return
 		case errors.Is(err, syscall.ECONNABORTED):
@@ -221,14 +230,15 @@ func (l *Listener) sleep(pause time.Duration) bool {
 	}
 }
 
-// admit serves an accepted socket or turns it away.
-func (l *Listener) admit(socket *net.TCPConn) {
+// admit serves an accepted socket or turns it away. secured and read are those of Adopt.
+func (l *Listener) admit(socket *net.TCPConn, secured *tlsConn, read []byte) {
 	remote := socket.RemoteAddr()
 	address := socket.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()
 	if !l.exceedsLimit(address) {
 		l.options.AwaitRoom(l.stopping, l.evictSilent) // register rejects it after a shutdown
 	}
 	c := newConnection(l, socket, address)
+	c.tls, c.reader.early = secured, read
 	evicted, delay, err := l.register(c, time.Now())
 	if evicted != nil {
 		evicted.Close(errEvicted)

@@ -33,7 +33,7 @@ func (c *connection) PeerCertificate() *x509.Certificate {
 // handshake starts TLS if the listener has it.
 func (c *connection) handshake() error {
 	config := c.listener.options.TLS
-	if config == nil {
+	if config == nil || c.tls != nil {
 		return nil
 	}
 	c.tls = &tlsConn{Conn: tlsconn.Server(c.socket, config)}

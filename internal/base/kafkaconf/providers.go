@@ -91,8 +91,10 @@ func newProvider(setting func(name string) (string, bool), environment []string)
 		return restrict(paths, readProperty)
 	case directoryClass:
 		return restrict(paths, readDirectoryEntry)
+	case secretClass:
+		return secretProvider(Variables(environment)), nil
 	}
-	return nil, fmt.Errorf("class must be EnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider of %s", strings.TrimSuffix(classPrefix, "."))
+	return nil, fmt.Errorf("class must be EnvVarConfigProvider, FileConfigProvider or DirectoryConfigProvider of %s, or %s", strings.TrimSuffix(classPrefix, "."), secretClass)
 }
 
 func envProvider(pattern string, variables map[string]string) (provider, error) {

@@ -8,6 +8,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"sync"
 	"time"
@@ -80,6 +81,7 @@ type Options struct {
 	Observed func(from Identity)
 	// TLS, if set, secures connections in both directions.
 	TLS    *tls.Config
+	Access Access
 	Logger *ratelog.Logger
 }
 
@@ -108,7 +110,7 @@ func (t *Transport) Serve(ctx context.Context, listener net.Listener) {
 		}
 		identified := unidentified.add(ctx, conn)
 		handlers.Go(func() {
-			if err := t.serve(ctx, conn, identified); errors.Is(err, ErrMalformed) {
+			if err := t.serve(ctx, conn, identified); errors.Is(err, ErrMalformed) || errors.Is(err, ErrLogin) || errors.Is(err, errNotNode) {
 				t.options.Logger.Warn("closed a peer connection", "address", conn.RemoteAddr().String(), "error", err)
 			}
 			<-slots
@@ -120,13 +122,28 @@ func (t *Transport) serve(ctx context.Context, conn net.Conn, identified func())
 	if t.options.TLS != nil {
 		conn = tlsconn.Server(conn, t.options.TLS)
 	}
-	defer conn.Close()
 	defer CloseWith(ctx, conn)()
 	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
-	request, err := ReadJSON[hello](conn, GreetingBytesMax)
+	access, opening := t.options.Access, make([]byte, openingBytes)
+	_, err := io.ReadFull(conn, opening)
+	if err == nil && access.Kafka != nil && isKafka(opening) {
+		identified()
+		_ = conn.SetDeadline(time.Time{})
+		access.Kafka(conn, opening)
+		return nil
+	}
+	defer conn.Close()
+	var request hello
+	if err == nil {
+		request, err = access.readHello(conn, opening)
+	}
 	if identified(); err != nil {
 		return err
 	}
+	return t.serveNode(ctx, conn, request)
+}
+
+func (t *Transport) serveNode(ctx context.Context, conn net.Conn, request hello) (err error) {
 	if request.Voter != nil && t.options.Sought != nil {
 		t.options.Sought(request.Identity, *request.Voter)
 	}
@@ -188,7 +205,13 @@ func (t *Transport) connect(ctx context.Context, address string, request hello) 
 		request.Voter = t.options.Seeking(address)
 	}
 	var response hello
-	if err = WriteJSON(conn, request); err == nil {
+	if key := t.options.Access.Key; key != nil {
+		err = logIn(conn, key)
+	}
+	if err == nil {
+		err = WriteJSON(conn, request)
+	}
+	if err == nil {
 		response, err = ReadJSON[hello](conn, GreetingBytesMax)
 	}
 	if err == nil && request.Voter != nil && t.options.Found != nil {
@@ -197,6 +220,8 @@ func (t *Transport) connect(ctx context.Context, address string, request hello) 
 	switch {
 	case !keep():
 		err = fmt.Errorf("no handshake from %s: %w", address, ctx.Err())
+	case errors.Is(err, ErrLogin):
+		err = fmt.Errorf("%s: %w", address, err)
 	case err != nil:
 		err = fmt.Errorf("no handshake from %s (is it a peer port?): %w", address, err)
 	case response.Rejection != "":

@@ -54,7 +54,7 @@ var layouts = map[string]layout{
 			listeners=CLIENT://{client},INTERNAL://{internal}
 			advertised.listeners=CLIENT://{client},INTERNAL://{internal}
 			listener.security.protocol.map=CONTROLLER:PLAINTEXT,CLIENT:PLAINTEXT,INTERNAL:PLAINTEXT`},
-	"strimzi": {quick: true, brokersFirst: true, // ringlog.peer.principals is the one setting that has to be added
+	"strimzi": {quick: true, brokersFirst: true,
 		shared: `node.id={id}
 			controller.quorum.voters={voters}
 			controller.listener.names=CONTROLPLANE-9090
@@ -67,8 +67,7 @@ var layouts = map[string]layout{
 			log.dirs={dir}
 			offsets.topic.replication.factor=3
 			default.replication.factor=3
-			min.insync.replicas=2
-			ringlog.peer.principals=CN=node`,
+			min.insync.replicas=2`,
 		controller: `process.roles=controller
 			listeners=CONTROLPLANE-9090://{peer}
 			advertised.listeners=CONTROLPLANE-9090://{peer}

@@ -1,0 +1,52 @@
+package peer
+
+import (
+	"bytes"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+
+	"ringlog/internal/security/tlsconn"
+)
+
+// Access says who may use the port, beyond what the TLS handshake checks.
+type Access struct {
+	// Key, if set, is a secret that both sides of a connection between nodes must have.
+	Key []byte
+	// CheckNode, if set, rejects a TLS client that is not a node.
+	CheckNode func(tls.ConnectionState) error
+	// Kafka, if set, takes over the connections of Kafka clients, together with the bytes that were read from them.
+	// Key and CheckNode do not apply to those.
+	Kafka func(conn net.Conn, read []byte)
+}
+
+var errNotNode = errors.New("the caller is not a node of this cluster")
+
+// openingBytes tell the protocols apart. No first frame of either is shorter.
+const openingBytes = headerBytes + 2
+
+// isKafka looks for a small length, API key and version, without the JSON object that follows a node's checksum.
+func isKafka(opening []byte) bool {
+	return opening[0] == 0 && opening[4] == 0 && opening[6] == 0 && string(opening[headerBytes:]) != `{"`
+}
+
+// readHello authenticates the node that has sent opening.
+func (a Access) readHello(conn net.Conn, opening []byte) (hello, error) {
+	if secured, ok := conn.(*tlsconn.Conn); ok && a.CheckNode != nil {
+		if err := a.CheckNode(secured.ConnectionState()); err != nil {
+			return hello{}, fmt.Errorf("%w: %w", errNotNode, err)
+		}
+	}
+	whole := struct {
+		io.Reader
+		io.Writer
+	}{io.MultiReader(bytes.NewReader(opening), conn), conn}
+	if a.Key != nil {
+		if err := acceptLogin(whole, a.Key); err != nil {
+			return hello{}, err
+		}
+	}
+	return ReadJSON[hello](whole, GreetingBytesMax)
+}

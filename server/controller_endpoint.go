@@ -1,0 +1,147 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strings"
+	"sync/atomic"
+
+	"ringlog/broker"
+	"ringlog/buffer"
+	"ringlog/frontend/kafka"
+	"ringlog/internal/base/ratelog"
+	"ringlog/internal/cluster/peer"
+	"ringlog/internal/security"
+	"ringlog/meta"
+	"ringlog/net/stream"
+)
+
+// Kafka's tools reach the peer port with --bootstrap-controller. These bounds keep them from crowding out the quorum.
+const (
+	toolConnectionsMax  = 256
+	toolRequestBytesMax = 4 << 20
+)
+
+// controllerEndpoint serves Kafka clients on the peer port.
+type controllerEndpoint struct {
+	addr     net.Addr
+	listener atomic.Pointer[stream.Listener] // nil until the metadata is current
+	unfollow func()                          // set on a dedicated controller
+}
+
+var errUnenforcedACLs = errors.New("the cluster has ACLs, but this node does not enforce them: set authorizer.class.name and super.users as on the brokers")
+
+// toolListener names the endpoint in logs and settings.
+func (r *resolved) toolListener() string {
+	return append(splitList(strings.ToUpper(r.ControllerListenerNames)), peerListener)[0]
+}
+
+// resolveControllerEndpoint returns the security of the endpoint, or why it is off. That is no reason to stop the node.
+// A client needs everything that the peer port or the controller listener asks for.
+func (r *resolved) resolveControllerEndpoint() (*security.Listener, error) {
+	if r.peering == nil || r.role() == meta.RoleBroker {
+		return nil, errors.New("this node does not have the controller role")
+	}
+	name := r.toolListener()
+	protocol := r.mappedProtocol(name)
+	sasl := r.peerAccess.Key != nil || strings.HasPrefix(protocol, "SASL")
+	restricted := r.authority.Enforcing() && !r.authority.AllowsByDefault()
+	switch {
+	case r.peerTLS != nil:
+	case strings.HasSuffix(protocol, "SSL"):
+		return nil, errors.New("the controller listener needs TLS, which the peer port does not have")
+	case !sasl && !restricted && r.isSecure():
+		return nil, errors.New("other listeners are secured, but the peer port has neither authentication nor ACLs that deny by default")
+	}
+	names := r.peerListeners()
+	if name != peerListener {
+		names = []string{name, peerListener}
+	}
+	guard, err := r.security.WithLoginFile(r.loginFile, names...).NewSharedListener(r.authority, r.Logger, r.peerTLS, sasl, names...)
+	if err != nil {
+		return nil, err
+	}
+	if guard.AcceptsUnsigned() && !r.peering.listen.loopback() {
+		return nil, errUnsignedTokens
+	}
+	guard.FailureDelay = r.millis("connection.failed.authentication.delay.ms")
+	// Where only the list of nodes protects the port, it applies to tools too.
+	if r.peerFiles != nil && (sasl || restricted || !r.security.ListsPeers()) {
+		r.peerTLS, r.peerAccess.CheckNode = r.peerFiles.SharedConfig()
+	}
+	return guard, nil
+}
+
+// sharePeerPort returns the access rules of the peer port at addr.
+func (s *Server) sharePeerPort(addr net.Addr) peer.Access {
+	s.tools.addr = addr
+	access, log := s.config.peerAccess, ratelog.New(s.config.Logger, ratelog.Interval)
+	access.Kafka = func(conn net.Conn, read []byte) {
+		err := s.config.toolsOff
+		switch l := s.tools.listener.Load(); {
+		case err != nil:
+		case l == nil:
+			err = errors.New("this node is starting")
+		case !s.config.authority.Enforcing() && security.HasOwnACLs(s.controller.Image().Access()):
+			err = errUnenforcedACLs
+		default:
+			l.Adopt(conn, read)
+			return
+		}
+		log.Warn("rejected a Kafka client on the peer port", "address", conn.RemoteAddr().String(), "reason", err)
+		_ = conn.Close()
+	}
+	return access
+}
+
+// openControllerEndpoint follows the registration of this node.
+func (s *Server) openControllerEndpoint(ctx context.Context) error {
+	c, b := s.config, s.broker
+	if c.toolGuard == nil {
+		return nil
+	}
+	if err := c.toolGuard.LoadKeys(ctx); err != nil {
+		c.Logger.Warn("cannot load the token keys of the controller listener", "error", err)
+	}
+	if c.isController() {
+		b = s.openMetadataBroker()
+		s.applyAddressLimits(ctx, c.value(addressLimitsSetting)) // logWarnings has reported unknown hosts
+	}
+	e := &endpoint{name: c.toolListener()}
+	protocol := kafka.New(kafka.Options{Broker: b, ControllerEndpoint: true, FrameBytesMax: toolRequestBytesMax, Logger: c.Logger})
+	options := stream.Options{
+		Protocol: protocol.ForListener(kafka.Listener{Name: e.name, Security: c.toolGuard}), TLS: c.toolGuard.TLS, Logger: c.Logger,
+		Pool: buffer.NewPool("tool frames", 4*toolRequestBytesMax), FrameBytesMax: toolRequestBytesMax + protocol.PrefixBytes(), OversizedFrames: true,
+		ConnectionsMax: min(int(c.integer("max.connections")), toolConnectionsMax), ConnectionsPerAddressMax: int(c.integer("max.connections.per.ip")),
+		IdleTimeout: c.millis("connections.max.idle.ms"),
+	}
+	_, err := s.listenLimited(ctx, e, options, func(_ context.Context, _ string, options stream.Options) (listener, error) {
+		options.HasRoom = nil // the peer port has already spent the descriptor
+		l, err := stream.Share(s.tools.addr, options)
+		s.tools.listener.Store(l)
+		return l, err
+	})
+	return err
+}
+
+func (s *Server) openMetadataBroker() *broker.Broker {
+	c, image := s.config, s.controller.Image()
+	b, publish := broker.NewMetadataOnly(broker.Options{
+		NodeID: c.nodeID, Controller: s.cluster, Cluster: &broker.Cluster{Call: s.cluster.Call}, Defaults: c.defaults, Quorum: s.quorumStatus,
+		Finalize: s.cluster.Finalize, Logger: c.Logger,
+	})
+	publish(image)
+	s.tools.unfollow = s.controller.Subscribe(image, func(_ meta.Delta, image *meta.Image) { publish(image) })
+	return b
+}
+
+func (e *controllerEndpoint) close() error {
+	if l := e.listener.Load(); l != nil {
+		closeStatusListeners(listenerGroup{l})
+	}
+	if e.unfollow != nil {
+		e.unfollow()
+	}
+	return nil
+}
