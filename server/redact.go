@@ -7,12 +7,16 @@ import (
 	"ringlog/internal/security"
 )
 
-const hidden = "[hidden]"
+const (
+	hidden = "[hidden]"
+	// separators end the name of a setting in a properties file, and so are typed elsewhere too.
+	separators = "=: \t"
+)
 
 // RedactSetting returns "name=value" in a form that may be published. It hides passwords, keys, the credentials in a URL,
 // and the value of any name that is not in Settings.
 func RedactSetting(assignment string) string {
-	end := strings.IndexAny(assignment, "=: \t")
+	end := strings.IndexAny(assignment, separators)
 	if end < 0 {
 		return assignment
 	}

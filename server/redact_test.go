@@ -32,3 +32,11 @@ func TestSettingsWithSecretNamesAreHidden(t *testing.T) {
 		}
 	}
 }
+
+func TestMalformedOverrideIsNotQuoted(t *testing.T) {
+	for _, override := range []string{"ssl.key.password:hunter2", "ssl.key.password hunter2=="} {
+		if _, err := (Sources{Overrides: []string{override}}).Load(); err == nil || strings.Contains(err.Error(), "hunter2") {
+			t.Errorf("%s: %v", override, err)
+		}
+	}
+}

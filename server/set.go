@@ -32,6 +32,9 @@ func findSetting(name string) (Setting, error) {
 		}
 		names = append(names, setting.Name, setting.Kafka)
 	}
+	if end := strings.IndexAny(name, separators); end >= 0 { // a value after the wrong separator
+		name = name[:end+1] + hidden
+	}
 	if near, ok := meta.Nearest(name, append(names, kafkaSettings...)); ok {
 		return Setting{}, fmt.Errorf("%w %q; did you mean %s?", errUnknownSetting, name, near)
 	}

@@ -26,6 +26,7 @@ import (
 	"ringlog/internal/security/clientauth"
 	"ringlog/internal/security/devcert"
 	"ringlog/internal/testkit/porttest"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/server"
 )
 
@@ -114,6 +115,9 @@ func TestControllerOfADistribution(t *testing.T) {
 			edits: []string{"SASL_PLAINTEXT", "SASL_SSL", "node.id", "ssl.keystore.location={keys}/node\nssl.truststore.location={keys}/ca\nnode.id"}},
 	} {
 		t.Run(name, func(t *testing.T) {
+			if c.edits != nil {
+				testenv.SoakOnly(t)
+			}
 			t.Parallel()
 			f := startRoles(t, strings.Fields(name)[0], c.edits...)
 			admin, alice := c.login(f, "admin"), c.login(f, "alice")
