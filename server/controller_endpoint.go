@@ -66,8 +66,8 @@ func (r *resolved) resolveControllerEndpoint() (*security.Listener, error) {
 		return nil, errUnsignedTokens
 	}
 	guard.FailureDelay = r.millis("connection.failed.authentication.delay.ms")
-	// Where only the list of nodes protects the port, it applies to tools too.
-	if r.peerFiles != nil && (sasl || restricted || !r.security.ListsPeers()) {
+	// The list of nodes applies to tools too, unless the operator has named a controller listener and protects it otherwise.
+	if r.peerFiles != nil && (!r.security.ListsPeers() || name != peerListener && (sasl || restricted)) {
 		r.peerTLS, r.peerAccess.CheckNode = r.peerFiles.SharedConfig()
 	}
 	return guard, nil

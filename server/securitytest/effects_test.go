@@ -143,7 +143,7 @@ func moveToAnotherDisk(t *testing.T) (covered kmsg.Key) {
 	f := start(t, "data-dir="+first+","+second, "cordoned.log.dirs="+second)
 	alice, observer := must(f.dial(f.sasl, f.as("alice"))), must(f.dial(f.sasl, f.as("admin")))
 	must(kadm.NewClient(f.admin).AlterBrokerConfigs(f.ctx, []kadm.AlterConfig{{Name: "cordoned.log.dirs", Value: &first}}, 1))
-	onSecond := regexp.MustCompile(regexp.QuoteMeta(second) + `/logs","Topics":\[`)
+	onSecond := regexp.MustCompile(regexp.QuoteMeta(second) + `","Topics":\[`)
 	view := &kmsg.DescribeLogDirsRequest{Version: 3}
 	request := f.requestWith(kmsg.AlterReplicaLogDirs, 2, fields{"Dir": second})
 	f.eachGrant(rightsOf(kmsg.AlterReplicaLogDirs), func(granted rights, wantDenied bool) {
