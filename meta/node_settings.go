@@ -56,6 +56,25 @@ func (i *Image) setNodeSettings(all []*BrokerConfigs) {
 			}
 		}
 	}
+	for _, m := range i.MembersWith(RoleController) {
+		settings, _ := i.settingsOf(m.ID)
+		maps.DeleteFunc(i.inherited, func(name, value string) bool { return settings[name] == "" && WeakensDurability(name, value) })
+	}
+}
+
+// WeakensDurability reports whether one of the InheritableSettings is less safe than a cluster's default. Brokers inherit
+// it only while every dedicated controller has recorded that setting. All nodes must compute the same result.
+func WeakensDurability(name, value string) bool {
+	number, _ := strconv.Atoi(value)
+	switch name {
+	case "unclean.leader.election.enable":
+		return value == "true"
+	case "min.insync.replicas":
+		return number < 2
+	case "default.replication.factor":
+		return number < 3
+	}
+	return false
 }
 
 // isSafer decides between controllers that disagree, so that the result does not depend on which of them leads.

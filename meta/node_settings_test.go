@@ -41,12 +41,42 @@ func TestBrokersInheritTheSettingsOfControllers(t *testing.T) {
 	}
 }
 
+func TestWeakerSettingNeedsEveryController(t *testing.T) {
+	for name, value := range map[string]string{"unclean.leader.election.enable": "true", "min.insync.replicas": "1", "default.replication.factor": "2"} {
+		s := newRoleScene(t)
+		s.accepts(RaiseLevel{Level: LevelMax}, JoinCluster{ID: 9, PeerAddress: "peer:1"})
+		third, _ := s.image.Member(9)
+		for i, step := range []struct {
+			command Command
+			want    string
+		}{
+			{nodeSetting(7, name, value), ""}, // controller 8 may be about to record a safer value
+			{nodeSetting(8, "num.partitions", "6"), ""},
+			{nodeSetting(8, name, value), value},
+			{SetRole{ID: 9, Role: RoleController}, ""},
+			{SetRole{ID: 9, Role: RoleCombined}, value},
+			{SetRole{ID: 9, Role: RoleController}, ""},
+			{ChangeMember{ID: 9, Incarnation: third.Incarnation, Op: MemberRemove}, value},
+		} {
+			s.accepts(step.command)
+			restored, err := DecodeImage(AppendImage(nil, s.image))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if s.image.inherited[name] != step.want || restored.inherited[name] != step.want {
+				t.Errorf("%s, step %d: got %q, from a snapshot %q, want %q", name, i, s.image.inherited[name], restored.inherited[name], step.want)
+			}
+		}
+	}
+}
+
 func TestInheritedMinISRReachesPartitions(t *testing.T) {
 	const name = "min.insync.replicas"
 	s, three := newRoleScene(t), nodeSetting(7, name, "3")
 	if s.image.LacksNodeSettings(7, three.Settings) {
 		t.Error("settings are recorded before the upgrade is finalized")
 	}
+	s.rejects(ErrNotFinalized, three)
 	s.accepts(RaiseLevel{Level: LevelMax})
 	registered := s.topic("t").Partitions[0].MinISR
 	for i, step := range []struct {

@@ -141,11 +141,11 @@ func (command SetRole) apply(c *change) (Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	if (m.Role == RoleController) != (command.Role == RoleController) {
+	wasController := m.Role == RoleController
+	m.Role = command.Role
+	if c.putMember(m); wasController != (m.Role == RoleController) {
 		c.unregister(m.ID)
 	}
-	m.Role = command.Role
-	c.putMember(m)
 	return c.applied(), nil
 }
 
@@ -198,7 +198,7 @@ func (c *change) unregister(id int32) {
 	if c.next.BrokerConfigs(id) != nil {
 		c.putBrokerConfigs(id, nil)
 	}
-	if _, recorded := c.next.settingsOf(id); recorded {
+	if hasNodeSettings(c.next) { // also without a record of this node: what is inherited depends on the set of controllers
 		c.setNodeSettings(without(c.next.nodeSettings, id, compareBrokerConfigsID))
 	}
 	c.refreshMinISR()
