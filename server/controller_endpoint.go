@@ -23,6 +23,14 @@ const (
 	toolRequestBytesMax = 4 << 20
 )
 
+// toolConnections leaves most descriptors to storage and replication, because the budget for clients does not cover tools.
+func toolConnections(descriptors uint64, known bool) int {
+	if !known {
+		return toolConnectionsMax
+	}
+	return int(min(max(descriptors/32, 1), toolConnectionsMax))
+}
+
 // controllerEndpoint serves Kafka clients on the peer port.
 type controllerEndpoint struct {
 	addr     net.Addr
@@ -66,8 +74,8 @@ func (r *resolved) resolveControllerEndpoint() (*security.Listener, error) {
 		return nil, errUnsignedTokens
 	}
 	guard.FailureDelay = r.millis("connection.failed.authentication.delay.ms")
-	// The list of nodes applies to tools too, unless the operator has named a controller listener and protects it otherwise.
-	if r.peerFiles != nil && (!r.security.ListsPeers() || name != peerListener && (sasl || restricted)) {
+	// The list of nodes applies to tools too, so an upgrade admits no further subject. Without one, a controller listener is as in Kafka.
+	if r.peerFiles != nil && name != peerListener && !r.security.ListsPeers() {
 		r.peerTLS, r.peerAccess.CheckNode = r.peerFiles.SharedConfig()
 	}
 	return guard, nil
@@ -113,7 +121,7 @@ func (s *Server) openControllerEndpoint(ctx context.Context) error {
 	options := stream.Options{
 		Protocol: protocol.ForListener(kafka.Listener{Name: e.name, Security: c.toolGuard}), TLS: c.toolGuard.TLS, Logger: c.Logger,
 		Pool: buffer.NewPool("tool frames", 4*toolRequestBytesMax), FrameBytesMax: toolRequestBytesMax + protocol.PrefixBytes(), OversizedFrames: true,
-		ConnectionsMax: min(int(c.integer("max.connections")), toolConnectionsMax), ConnectionsPerAddressMax: int(c.integer("max.connections.per.ip")),
+		ConnectionsMax: min(int(c.integer("max.connections")), toolConnections(descriptorLimit())), ConnectionsPerAddressMax: int(c.integer("max.connections.per.ip")),
 		IdleTimeout: c.millis("connections.max.idle.ms"),
 	}
 	_, err := s.listenLimited(ctx, e, options, func(_ context.Context, _ string, options stream.Options) (listener, error) {

@@ -1,9 +1,13 @@
 package server
 
 import (
+	"crypto/tls"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
+
+	"ringlog/internal/security/devcert"
 )
 
 func TestPeerPortIsNotWeakerThanConfigured(t *testing.T) {
@@ -14,16 +18,21 @@ func TestPeerPortIsNotWeakerThanConfigured(t *testing.T) {
 		acls  = "|authorizer.class.name=kafka.security.authorizer.AclAuthorizer"
 	)
 	for settings, want := range map[string]string{
-		"IN:PLAINTEXT,C:PLAINTEXT":                                                  "<nil>",
-		"IN:PLAINTEXT,C:SSL,PEER:PLAINTEXT":                                         "needs TLS",
-		"IN:SASL_PLAINTEXT,C:PLAINTEXT":                                             "neither authentication",
-		"IN:SASL_PLAINTEXT,C:PLAINTEXT" + acls:                                      "<nil>",
-		"IN:SASL_PLAINTEXT,C:PLAINTEXT|allow.everyone.if.no.acl.found=true" + acls:  "neither authentication",
-		"IN:PLAINTEXT,C:SASL_PLAINTEXT" + login + "x;":                              "<nil>",
-		"IN:PLAINTEXT,C:SASL_PLAINTEXT" + login + `"";`:                             "needs a username and password",
-		"IN:PLAINTEXT,C:SASL_PLAINTEXT" + login + `"${PASSWORD}";`:                  "unresolved placeholder",
-		"IN:PLAINTEXT,C:SASL_PLAINTEXT|ringlog.peer.principals=CN=a" + login + "x;": "no effect without TLS",
-		"IN:SASL_SSL,C:SASL_PLAINTEXT|inter.broker.listener.name=IN" + login + "x;": "both metadata and replication",
+		"IN:PLAINTEXT,C:PLAINTEXT":                                                     "<nil>",
+		"IN:PLAINTEXT,C:SSL,PEER:PLAINTEXT":                                            "needs TLS",
+		"IN:SASL_PLAINTEXT,C:PLAINTEXT":                                                "neither authentication",
+		"IN:SASL_PLAINTEXT,C:PLAINTEXT" + acls:                                         "<nil>",
+		"IN:SASL_PLAINTEXT,C:PLAINTEXT|allow.everyone.if.no.acl.found=true" + acls:     "neither authentication",
+		"IN:PLAINTEXT,C:SASL_PLAINTEXT" + login + "x;":                                 "<nil>",
+		"IN:PLAINTEXT,C:SASL_PLAINTEXT" + login + `"";`:                                "needs a username and password",
+		"IN:PLAINTEXT,C:SASL_PLAINTEXT" + login + `"${PASSWORD}";`:                     "unresolved placeholder",
+		"IN:PLAINTEXT,C:SASL_PLAINTEXT" + login + `"$(PASSWORD)";`:                     "unresolved placeholder",
+		"IN:PLAINTEXT,C:SASL_PLAINTEXT" + login + `"$PASSWORD";`:                       "unresolved placeholder",
+		"IN:PLAINTEXT,C:SASL_PLAINTEXT" + login + `"{{ password }}";`:                  "unresolved placeholder",
+		"IN:PLAINTEXT,C:SASL_PLAINTEXT" + login + `"controller-password-placeholder";`: "unresolved placeholder",
+		"IN:PLAINTEXT,C:SASL_PLAINTEXT" + login + `"$Ax7{{";`:                          "<nil>",
+		"IN:PLAINTEXT,C:SASL_PLAINTEXT|ringlog.peer.principals=CN=a" + login + "x;":    "no effect without TLS",
+		"IN:SASL_SSL,C:SASL_PLAINTEXT|inter.broker.listener.name=IN" + login + "x;":    "both metadata and replication",
 	} {
 		config, err := Sources{Overrides: strings.Split(node+settings, "|")}.Load()
 		if err == nil {
@@ -32,6 +41,34 @@ func TestPeerPortIsNotWeakerThanConfigured(t *testing.T) {
 		}
 		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: got %v, want %s", settings, err, want)
+		}
+	}
+}
+
+func TestOnlyAControllerListenerWithoutAListAdmitsOtherSubjects(t *testing.T) {
+	t.Chdir(t.TempDir())
+	ca, err := devcert.Issue("ca", "ca", time.Now().Add(time.Hour), nil)
+	mustSucceed(t, err)
+	_, err = devcert.Issue("node", "node", time.Now().Add(time.Hour), ca)
+	mustSucceed(t, err)
+	const (
+		node  = "peers=1@127.0.0.1:2,2@127.0.0.1:3|ssl.keystore.location=node|ssl.truststore.location=ca|ssl.client.auth=required|"
+		named = "listeners=IN://127.0.0.1:1,C://127.0.0.1:2|controller.listener.names=C|listener.security.protocol.map=IN:PLAINTEXT,"
+		list  = "|ringlog.peer.principals=CN=node"
+	)
+	for settings, want := range map[string]bool{
+		named + "C:SSL": true,
+		named + "C:SSL|authorizer.class.name=kafka.security.authorizer.AclAuthorizer" + list: false,
+		named + "C:SASL_SSL,PEER:SSL" + list:                                                 false,
+		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,PEER:SSL":                        false,
+	} {
+		config, err := Sources{Overrides: strings.Split(node+settings, "|")}.Load()
+		mustSucceed(t, err)
+		r, err := config.resolve()
+		mustSucceed(t, err)
+		handshake, err := r.peerTLS.GetConfigForClient(&tls.ClientHelloInfo{})
+		if mustSucceed(t, err); (handshake.VerifyConnection == nil) != want {
+			t.Errorf("%s: other subjects are admitted: %t", settings, !want)
 		}
 	}
 }

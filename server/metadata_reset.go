@@ -266,7 +266,7 @@ func (s *Server) explainOtherCluster(err error) error {
 		return err
 	}
 	reset := features.ResetStep(dir, s.peerList()).String()
-	if s.config.peerTLS != nil { // the command cannot identify them
+	if s.config.peerTLS != nil || s.config.peerAccess.Key != nil { // the command cannot identify them
 		reset += " while those peers are stopped"
 	}
 	return &UnreadableMetadataError{err, "this node's own metadata cannot be read (" + cause.Error() + ")\n" +

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -16,6 +17,9 @@ import (
 
 // peerKeyIterations is part of the peer protocol.
 const peerKeyIterations = 16384
+
+// templatePassword matches what a shell, Kubernetes, a template or the init container of Bitnami's chart should have replaced.
+var templatePassword = regexp.MustCompile(`^(\$[A-Z_][A-Z0-9_]+|\$\(\w+\)|\{\{.*\}\}|\w+-password-placeholder)$`)
 
 var errNoPrincipals = errors.New(peerPrincipals + " must list the brokers' certificate subjects, so that a client certificate cannot join the cluster")
 
@@ -114,7 +118,7 @@ func (s Settings) PeerKey(file jaas.File, listeners ...string) ([]byte, error) {
 	for _, login := range logins {
 		switch user, password := login["username"], login["password"]; {
 		case user == "" || password == "":
-		case isPlaceholder(password) || placeholder.MatchString(password):
+		case isPlaceholder(password) || placeholder.MatchString(password) || templatePassword.MatchString(password):
 			return nil, errors.New("the password of the nodes' login is an unresolved placeholder")
 		default:
 			return pbkdf2.Key(sha256.New, password, []byte("ringlog peer login "+user), peerKeyIterations, sha256.Size)

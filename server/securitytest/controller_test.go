@@ -115,7 +115,7 @@ func TestControllerOfADistribution(t *testing.T) {
 			edits: []string{"SASL_PLAINTEXT", "SASL_SSL", "node.id", "ssl.keystore.location={keys}/node\nssl.truststore.location={keys}/ca\nnode.id"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if c.edits != nil {
+			if name != "bitnami" { // TestControllerWithoutTheBrokersAuthorizer covers Secrets and certificates
 				testenv.SoakOnly(t)
 			}
 			t.Parallel()
@@ -136,13 +136,17 @@ func TestControllerOfADistribution(t *testing.T) {
 			if f.describeQuorum(anonymous) == nil {
 				t.Error("a client without credentials is served")
 			}
-			for _, key := range [][]byte{nil, []byte(password)} {
-				node := peer.New(peer.Options{Self: func() peer.Identity { return peer.Identity{NodeID: 5} }, TLS: admin.TLS, Access: peer.Access{Key: key}})
-				if found, _ := node.Observe(f.ctx, f.peer, ""); found.ClusterID != "" {
-					t.Error("a client's credentials are accepted from a node")
-				}
-			}
+			f.checkNotANode(admin)
 		})
+	}
+}
+
+func (f *fixture) checkNotANode(client clientauth.Config) {
+	for _, key := range [][]byte{nil, []byte(password)} {
+		node := peer.New(peer.Options{Self: func() peer.Identity { return peer.Identity{NodeID: 5} }, TLS: client.TLS, Access: peer.Access{Key: key}})
+		if found, _ := node.Observe(f.ctx, f.peer, ""); found.ClusterID != "" {
+			f.Error("a client's credentials are accepted from a node")
+		}
 	}
 }
 
@@ -178,12 +182,11 @@ func (f *fixture) checkControllerAPIs(tool *kgo.Broker) {
 
 func TestControllerWithoutTheBrokersAuthorizer(t *testing.T) {
 	t.Parallel()
-	f := startRoles(t, "strimzi", "process.roles=controller", "process.roles=controller\nauthorizer.class.name=\nsuper.users=\nringlog.peer.principals=CN=node")
-	if f.describeQuorum(f.byCertificate("alice")) == nil {
-		t.Error("a subject outside ringlog.peer.principals is served")
-	}
+	f := startRoles(t, "strimzi", "process.roles=controller", "process.roles=controller\nauthorizer.class.name=\nsuper.users=")
+	alice := f.byCertificate("alice")
+	check(f.describeQuorum(alice))
+	f.checkNotANode(alice)
 	node := f.byCertificate("node")
-	check(f.describeQuorum(node))
 	f.allowDescribe(f.client(f.sasl, node), "User:CN=alice")
 	for f.describeQuorum(node) == nil { // until the controller has applied the ACL
 	}
