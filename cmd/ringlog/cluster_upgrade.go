@@ -65,9 +65,16 @@ func newClusterUpgradeStatus(app *application) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		app.warnOfFinalization(status)
 		return app.print(upgrade, func() { app.printUpgrade(upgrade) })
 	})
 	return command
+}
+
+func (app *application) warnOfFinalization(status clusterstatus.Status) {
+	for _, warning := range status.FinalizationWarnings() {
+		fmt.Fprintln(app.errorOutput, "warning:", printable(warning))
+	}
 }
 
 func (app *application) printUpgrade(u clusterstatus.Upgrade) {
@@ -119,6 +126,7 @@ func newClusterFinalize(app *application) *cobra.Command {
 	command.Flags().BoolVar(&report.DryRun, "dry-run", false, "check every node, but change nothing")
 	app.clientFlags(command)
 	command.RunE = app.runsWithStatus(func(ctx context.Context, client *kgo.Client, status clusterstatus.Status) (err error) {
+		app.warnOfFinalization(status)
 		report.PreviousLevel = status.FeatureLevel
 		if report.FeatureLevel, err = clusterstatus.Finalize(ctx, client, status, app.timeout/2, report.DryRun); err != nil {
 			return err

@@ -23,6 +23,7 @@ type peerCalls struct {
 	revision  rpc.Stub[meta.Revision, bool]
 	notices   rpc.Stub[struct{}, notices]
 	approval  rpc.Stub[struct{}, string]
+	settings  rpc.Stub[struct{}, map[string]string]
 }
 
 func (c *peerCalls) init(n *Node) {
@@ -42,6 +43,7 @@ func (c *peerCalls) init(n *Node) {
 	c.revision = rpc.Handle(e, rpc.Revision, n.serveRevision)
 	c.notices = rpc.Handle(e, rpc.Notices, n.serveNotices)
 	c.approval = rpc.Handle(e, rpc.Approval, n.serveApproval)
+	c.settings = rpc.Handle(e, rpc.Settings, func(context.Context, struct{}) (map[string]string, error) { return n.options.Settings, nil })
 	rpc.Handle(e, rpc.History, n.serveHistory)
 }
 

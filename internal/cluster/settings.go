@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"context"
-	"maps"
-	"slices"
 
 	"ringlog/meta"
 )
@@ -12,7 +10,7 @@ import (
 // later when an upgrade is finalized or a controller brings the first setting to inherit.
 func (n *Node) shareSettings(ctx context.Context) error {
 	if image := n.image(); n.options.Role.Wanted == meta.RoleController && len(n.options.Settings) > 0 && !image.Finalized(meta.FeatureControllerSettings) {
-		n.log.Warn("brokers do not inherit this controller's settings yet", "settings", slices.Sorted(maps.Keys(n.options.Settings)),
+		n.log.Warn("brokers inherit this controller's settings once the upgrade is finalized", "settings", n.options.Settings,
 			"reason", image.Explain(meta.FeatureControllerSettings))
 	}
 	if err := n.recordSettings(ctx, n.insist); err != nil {
@@ -40,4 +38,20 @@ func (n *Node) recordSettings(ctx context.Context, propose func(context.Context,
 	}
 	_, err := propose(ctx, meta.RecordNodeSettings{ID: n.id(), DirectoryID: n.identity().DirectoryID, Settings: n.options.Settings})
 	return err
+}
+
+// PendingSettings returns the settings that finalization would put into effect, of each dedicated controller that responds.
+func (n *Node) PendingSettings(ctx context.Context) map[int32]map[string]string {
+	image := n.image()
+	if image.Finalized(meta.FeatureControllerSettings) {
+		return nil
+	}
+	var nodes []int32
+	for _, c := range image.Controllers() {
+		if !c.Session.Fenced {
+			nodes = append(nodes, c.Session.ID)
+		}
+	}
+	settings, _ := n.calls.settings.CallEach(ctx, nodes, struct{}{})
+	return settings
 }

@@ -38,6 +38,8 @@ type Status struct {
 	DifferingSettings []health.DifferingSetting `json:"differing_settings"`
 	// Controllers are the nodes with process.roles=controller.
 	Controllers []features.Controller `json:"controllers,omitempty"`
+	// pendingSettings is features.Roles.PendingSettings.
+	pendingSettings map[int32]map[string]string
 	// Findings are all problems. Problems has the summaries of those that make the cluster unhealthy.
 	Findings []health.Problem `json:"findings"`
 }
@@ -256,7 +258,8 @@ func (s *Status) addQuorum(ctx context.Context, source *kgo.Broker) {
 	if err != nil || len(response.Topics) == 0 || len(response.Topics[0].Partitions) == 0 {
 		return
 	}
-	s.Controllers = features.ReadRoles(response.UnknownTags.Each).Controllers
+	members := features.ReadRoles(response.UnknownTags.Each)
+	s.Controllers, s.pendingSettings = members.Controllers, members.PendingSettings
 	quorum, roles := response.Topics[0].Partitions[0], map[int32]string{}
 	if quorum.ErrorCode == 0 { // Metadata may name any broker that forwards admin requests
 		s.Controller = quorum.LeaderID

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -133,6 +134,27 @@ func (s *Status) Upgrade() (Upgrade, error) {
 		u.Features = append(u.Features, Feature{f.String(), int16(f.Level()), s.stateOf(f), f.Description()})
 	}
 	return u, nil
+}
+
+// FinalizationWarnings names the settings of dedicated controllers that have no effect until the upgrade is finalized.
+func (s *Status) FinalizationWarnings() (warnings []string) {
+	if s.stateOf(meta.FeatureControllerSettings) != FeaturePending {
+		return nil
+	}
+	for _, c := range s.Controllers {
+		settings, known := s.pendingSettings[c.ID]
+		if !known {
+			warnings = append(warnings, fmt.Sprintf("cannot read the topic defaults of controller %d, which brokers inherit after finalization", c.ID))
+		}
+		for _, name := range slices.Sorted(maps.Keys(settings)) {
+			text := fmt.Sprintf("controller %d sets %s=%s; after finalization, brokers without a value of their own can inherit it", c.ID, name, settings[name])
+			if meta.WeakensDurability(name, settings[name]) {
+				text += ", which weakens durability"
+			}
+			warnings = append(warnings, text)
+		}
+	}
+	return warnings
 }
 
 func (s *Status) stateOf(f meta.Feature) FeatureState {

@@ -9,6 +9,8 @@ const RolesTag = 0x5270
 type Roles struct {
 	Controllers []Controller `json:"controllers"`
 	BrokersOnly []int32      `json:"brokers_only"` // they are given no vote
+	// PendingSettings is broker.QuorumStatus.PendingSettings.
+	PendingSettings map[int32]map[string]string `json:"pending_settings,omitempty"`
 }
 
 // Controller is a node with process.roles=controller.

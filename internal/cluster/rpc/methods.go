@@ -38,6 +38,7 @@ var (
 	Revision  = define("cluster.revision", meta.FeatureRevisions.Level(), 3*time.Second, anyNode)
 	Notices   = define("cluster.notices", meta.FeatureRevisions.Level(), time.Second, anyNode)
 	Approval  = define("cluster.approval", meta.FeatureAdoption.Level(), time.Second, anyNode|readOnly)
+	Settings  = define("cluster.settings", meta.FeatureControllerSettings.Level(), time.Second, anyNode|readOnly)
 	Ping      = define("cluster.ping", meta.FeatureEarlyFencing.Level(), 0, anyNode|readOnly)
 	Silence   = define("cluster.silence", meta.FeatureEarlyFencing.Level(), time.Second, anyNode|readOnly)
 
