@@ -37,6 +37,7 @@ const (
 	FeatureEpochCheckpoints
 	FeatureParallelReplication
 	FeatureQueueTopics
+	FeatureControllerSettings
 	featureCount
 )
 
@@ -88,7 +89,8 @@ var featureTable = [featureCount]struct {
 
 	FeatureParallelReplication: {"parallel-replication", 3, whenFinalized, "From its next startup, a broker replicates with one worker and link per shard"},
 
-	FeatureQueueTopics: {"queue-topics", 3, whenFinalized, "Queues remember across restarts and failovers that a topic was deleted, and read its successor from the start"},
+	FeatureQueueTopics:        {"queue-topics", 3, whenFinalized, "Queues remember across restarts and failovers that a topic was deleted, and read its successor from the start"},
+	FeatureControllerSettings: {"controller-settings", 3, whenFinalized, "Brokers inherit topic defaults that are set on dedicated controllers"},
 }
 
 // Features returns all features in the order of their levels.

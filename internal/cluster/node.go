@@ -35,6 +35,7 @@ type Options struct {
 	Self     peer.Identity
 	Listener net.Listener
 	TLS      *tls.Config
+	Access   peer.Access
 	// Seeds are the peer addresses through which a new node finds the cluster.
 	Seeds []string
 	// Stored is the metadata in the data directory at startup, or nil.
@@ -44,6 +45,8 @@ type Options struct {
 	// DiscardLastCopies is the opposite of meta.JoinCluster.KeepLastCopies.
 	DiscardLastCopies bool
 	Role              Role
+	// Settings are the meta.InheritableSettings of this node.
+	Settings map[string]string
 	// KeptLogs is set if the data directory is new and the node's other disks are not.
 	KeptLogs bool
 	// Voters is meta.JoinCluster.Voters.
@@ -91,6 +94,7 @@ type Node struct {
 	denied    atomic.Int64 // until when a response without a lease shows that there is a controller
 	beat      signal       // asks for a heartbeat now
 	reach     signal       // wakes watchReachability
+	settings  signal       // wakes shareSettings
 
 	mu        sync.Mutex
 	links     map[int32]*link
@@ -135,12 +139,13 @@ func New(options Options) *Node {
 	for _, r := range options.Conflicts {
 		n.conflicts.reports[r.NodeID] = r
 	}
+	n.settings = make(signal, 1)
 	n.leading.witness.Self = options.Self.NodeID
 	n.calls.init(n)
 	n.self.Store(&options.Self)
 	n.ctx, n.cancel = context.WithCancelCause(context.Background())
 	n.transport = peer.New(peer.Options{Self: n.greeting, Route: n.route, Seeking: n.voterAt, Sought: n.noteSought, Found: n.noteFound,
-		Observed: n.noteObserved, TLS: options.TLS, Logger: n.warn})
+		Observed: n.noteObserved, TLS: options.TLS, Access: options.Access, Logger: n.warn})
 	n.caller = peer.NewCaller(func(ctx context.Context, node int32) (net.Conn, error) { return n.Dial(ctx, node, channelCall) })
 	n.running.Go(func() { n.transport.Serve(n.ctx, options.Listener) })
 	n.running.Go(n.watchRevision)
@@ -206,6 +211,9 @@ func (n *Node) follow() {
 		n.leading.wake.notify()
 		n.conflicts.wake.notify()
 		n.reach.notify()
+		if image.LacksNodeSettings(n.id(), n.options.Settings) {
+			n.settings.notify()
+		}
 		if b, ok := image.Node(n.id()); ok && n.epoch.Load() > 0 && b.Epoch > n.epoch.Load() {
 			n.fail(errors.New("duplicate node id: another process has registered with a copy of this data directory; " + rehearsalHint))
 		} else if image.Retired(n.id(), n.identity().Incarnation) {
