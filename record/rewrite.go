@@ -45,8 +45,12 @@ func (w *Rewriter) Rewrite(batch Batch, options BuilderOptions, keep []bool, byt
 		}
 	}
 	w.builder.lastDelta = batch.LastOffsetDelta()
+	return w.finishWithin()
+}
+
+func (w *Rewriter) finishWithin() (Batch, error) {
 	built, err := w.finish()
-	if err == nil && len(built) > bytesMax {
+	if err == nil && len(built) > w.bytesMax {
 		return nil, w.tooLarge()
 	}
 	return built, err
@@ -71,20 +75,28 @@ func (w *Rewriter) copyRecord(batch Batch, keep bool) error {
 	if p.err != nil {
 		return p.err
 	}
+	if err := w.begin(timestamp, offsetDelta, p.left); err != nil {
+		return err
+	}
+	p.pieces(p.left, w.write)
+	return p.err
+}
+
+// begin writes a record up to its key, from where it has restBytes.
+func (w *Rewriter) begin(timestamp int64, offsetDelta int32, restBytes int) error {
 	b := &w.builder
 	if b.count == 0 && b.options.DeleteHorizonMillis == 0 {
 		b.baseTimestamp = timestamp
 	}
 	b.count, b.maxTimestamp = b.count+1, max(b.maxTimestamp, timestamp)
 	timestampDelta := timestamp - b.baseTimestamp
-	length := 1 + varintBytes(timestampDelta) + varintBytes(int64(offsetDelta)) + p.left
+	length := 1 + varintBytes(timestampDelta) + varintBytes(int64(offsetDelta)) + restBytes
 	if length > DecompressedBytesLimit {
 		return w.tooLarge()
 	}
 	b.plain = append(appendVarint(b.plain, int32(length)), 0)
 	b.plain = appendVarint(appendVarlong(b.plain, timestampDelta), offsetDelta)
-	p.pieces(p.left, w.write)
-	return p.err
+	return nil
 }
 
 // write adds bytes of a record.
