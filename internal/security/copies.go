@@ -1,0 +1,92 @@
+package security
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+
+	"ringlog/meta"
+)
+
+// CheckCopy returns an error if anybody, from any address, may read the topic target but not source. It guards
+// records that the broker copies on its own authority. The error names principals, so it is not for clients.
+func (a *Authority) CheckCopy(source, target string) error {
+	if !a.enforcing {
+		return nil
+	}
+	current := a.Image().Access()
+	for _, access := range append([]*meta.Access{current}, a.changedACLs(current)...) {
+		if access == nil {
+			return errors.New("the ACLs were changed in newer metadata than the quorum's")
+		}
+		if err := a.compareReaders(access, source, target); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// oneSpelling matches a principal that is no certificate's subject, or one that every spelling writes alike.
+var oneSpelling = regexp.MustCompile(`^([^=]*|User:((CN|C|L|ST|STREET|O|OU)=[^=,+#\\[:^ascii:]]*(,|$))+)$`)
+
+// compareReaders tries one client of each class that the ACLs of the two topics can tell apart.
+func (a *Authority) compareReaders(access *meta.Access, source, target string) error {
+	addresses := map[string][]netip.Addr{everyUser: {netip.IPv4Unspecified(), netip.IPv6Unspecified()}}
+	// A certificate may be allowed under one spelling and denied under another. The ACLs do not say which belong together.
+	otherNames := map[string]bool{everyUser: true}
+	for _, topic := range []string{source, target} {
+		access.VisitACLs(meta.ACLTopic, topic, func(acls []meta.ACL) {
+			for _, acl := range acls {
+				addresses[acl.Principal] = append(addresses[acl.Principal], boundaries(acl)...)
+				if acl.Deny && !oneSpelling.MatchString(acl.Principal) {
+					otherNames[acl.Principal] = true
+				}
+			}
+		})
+	}
+	client, others := &Session{listener: &Listener{authority: a}}, slices.Sorted(maps.Keys(otherNames))
+	for _, principal := range slices.Sorted(maps.Keys(addresses)) { // everyUser stands for those that no ACL names
+		if principal != everyUser && slices.Contains(a.superUsers, principal) {
+			continue
+		}
+		for _, other := range others {
+			if other != everyUser && !strings.Contains(principal, "=") {
+				continue
+			}
+			client.identity.Store(&identity{principal: principal, deniedAs: []string{other}})
+			for _, client.address = range slices.Concat(addresses[principal], addresses[other], addresses[everyUser]) {
+				if !client.allowedBy(access, meta.OpRead, meta.ACLTopic, target) || client.allowedBy(access, meta.OpRead, meta.ACLTopic, source) {
+					continue
+				}
+				if other != everyUser {
+					return fmt.Errorf("%s is denied reading %s but not %s, and may be another spelling of %s", other, source, target, principal)
+				}
+				return fmt.Errorf("%s may read %s but not %s, for example from %v", principal, target, source, client.address)
+			}
+		}
+	}
+	return nil
+}
+
+// boundaries returns the addresses at which an ACL begins and ceases to apply.
+func boundaries(acl meta.ACL) []netip.Addr {
+	network := acl.Network().Masked()
+	if !network.IsValid() {
+		return nil
+	}
+	bytes := network.Addr().AsSlice()
+	for bit := network.Bits(); bit < 8*len(bytes); bit++ {
+		bytes[bit/8] |= 0x80 >> (bit % 8)
+	}
+	if last, _ := netip.AddrFromSlice(bytes); last.Next().IsValid() {
+		return []netip.Addr{network.Addr(), last.Next()}
+	}
+	return []netip.Addr{network.Addr()}
+}
+
+// ReadsEveryTopic reports whether no topic, present or future, is closed to the session.
+func (s *Session) ReadsEveryTopic() bool { return !s.decidesAny(false, meta.OpRead, meta.ACLTopic) }

@@ -1,0 +1,53 @@
+package security
+
+import (
+	"math/rand/v2"
+	"net/netip"
+	"testing"
+
+	"ringlog/meta"
+)
+
+func TestCheckCopyAgreesWithEveryClient(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	pick := func(from ...string) string { return from[random.IntN(len(from))] }
+	for range 1000 {
+		var acls []meta.ACL
+		for range random.IntN(7) {
+			acl := allow(meta.OpAll+meta.Operation(random.IntN(3)), topic, pick("jobs", "dlq.jobs", "*", "j...", "dlq..."))
+			acl.Principal, acl.Deny = userPrefix+pick("alice", "bob", "admin", "*"), random.IntN(4) == 0
+			acl.Host = pick("*", "*", "10.0.0.1/30", "10.0.0.0/31", "10.0.0.2", "0.0.0.0/0", "::1")
+			acls = append(acls, acl)
+		}
+		s := aliceUnder(t, acls...)
+		authority, leaks := s.listener.authority, false
+		authority.allowByDefault = random.IntN(2) == 0
+		for _, user := range []string{"alice", "bob", "admin", "carol"} {
+			s.identity.Store(&identity{principal: userPrefix + user})
+			for _, address := range []string{"10.0.0.0", "10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.9", "::1", "::9"} {
+				s.address = netip.MustParseAddr(address)
+				leaks = leaks || s.Allows(meta.OpRead, topic, "dlq.jobs") && !s.Allows(meta.OpRead, topic, "jobs")
+			}
+		}
+		if err := authority.CheckCopy("jobs", "dlq.jobs"); (err != nil) != leaks {
+			t.Fatalf("%+v, open by default %t: %v", acls, authority.allowByDefault, err)
+		}
+	}
+}
+
+func TestCheckCopyCountsADenyInAnotherSpelling(t *testing.T) {
+	reader, legacy := readACL("*", "2.5.4.5=#130137,CN=pump", false), "SERIALNUMBER=7,CN=pump"
+	for denial, leaks := range map[meta.ACL]bool{readACL("jobs", legacy, true): true, readACL("*", legacy, true): false, readACL("jobs", "CN=other,O=a b", true): false} {
+		if err := aliceUnder(t, reader, denial).listener.authority.CheckCopy("jobs", "dlq.jobs"); (err != nil) != leaks {
+			t.Errorf("%+v: %v", denial, err)
+		}
+	}
+}
+
+func TestCheckCopyCountsWithdrawnAccess(t *testing.T) {
+	s := aliceWith(t, meta.AlterAccess{AddACLs: []meta.ACL{readACL("*", "alice", false)}})
+	withdraw(t, s, meta.AlterAccess{AddACLs: []meta.ACL{readACL("jobs", "alice", true)}})
+	if s.listener.authority.CheckCopy("jobs", "dlq.jobs") == nil {
+		t.Error("alice would get copies")
+	}
+}
