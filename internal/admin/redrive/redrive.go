@@ -5,6 +5,8 @@
 //   - The marks of package share cover the letters after it: those selected out of order, and those of a run that has
 //     not saved its position yet. With meta.FeatureRedriveMarks a leader stores them in the same write as the re-drive.
 //
+// A request that is sent again after a lost response has the same run and step, so the queue only repeats its result.
+//
 // The position moves only after a re-drive is durable, so no failure skips a letter. A log that has lost its end uses
 // offsets again, so a position also identifies the letter before it, and a letter has a checksum of its source.
 package redrive
@@ -15,6 +17,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -116,6 +119,8 @@ type run struct {
 	held     bool
 	// saved is the position when this run last saved it, and stored the latest one that was read back.
 	saved, stored int64
+	// id and step identify the next request to the queue.
+	id, step int64
 }
 
 // Run fills in the tally. It takes the letters that exist now, so that a record that fails again does not loop.
@@ -130,7 +135,7 @@ func (j *Job) Run(ctx context.Context, cluster Cluster) error {
 	}
 	seen := map[share.Source]bool{}
 	for _, partition := range slices.Sorted(maps.Keys(logs)) {
-		r := run{Job: j, cluster: cluster, seen: seen, partition: partition, log: logs[partition], saved: -1}
+		r := run{Job: j, cluster: cluster, seen: seen, partition: partition, log: logs[partition], saved: -1, id: rand.Int64() | 1}
 		wanted, err := r.start(ctx, positions[partition])
 		if err != nil {
 			return fmt.Errorf("partition %d of %s: %w", partition, j.DeadLetterTopic, err)
@@ -263,11 +268,15 @@ func (r *run) revive(ctx context.Context, batch []Letter, gone, expired bool) er
 		for ; len(batch) > 0 && batch[0].Offset < r.stored; batch = batch[1:] { // a concurrent run was faster
 			r.Duplicates++
 			r.pass(batch[0])
+			r.step++
 		}
 		if len(batch) == 0 {
 			return nil
 		}
 		result, retry, err := r.request(ctx, batch, gone, expired)
+		if err == nil {
+			r.step++
+		}
 		if result.Handled == 0 {
 			if err != nil && !retry || time.Since(progressed) > r.Patience {
 				return fmt.Errorf("re-driving %s-%d: %w", source.Topic, source.Partition, cmp.Or(err, ErrQueueFull))
@@ -304,7 +313,7 @@ func (r *run) request(ctx context.Context, batch []Letter, gone, expired bool) (
 	for _, l := range batch {
 		offsets, checksums[l.Source.Offset] = append(offsets, l.Source.Offset), l.Source.Checksum
 	}
-	request := share.Redrive{Offsets: offsets, Once: !r.Again, Pin: r.held, Checksums: checksums}
+	request := share.Redrive{Offsets: offsets, Once: !r.Again, Pin: r.held, Checksums: checksums, Run: r.id, Step: r.step}
 	if !r.Execute {
 		request.Offsets, request.Check = nil, offsets
 	}

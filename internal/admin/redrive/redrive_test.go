@@ -223,6 +223,15 @@ func TestEveryJobSucceedsOnce(t *testing.T) {
 		},
 		"lost response": func(w *world) {
 			w.after = func() error { w.work(always); w.failOver(); return errLost }
+			w.run(bulk(), Tally{Redriven: jobs})
+		},
+		"lost response with --from": func(w *world) {
+			job := bulk()
+			job.Again, w.after = true, func() error { w.work(always); w.failOver(); return errLost }
+			w.run(job, Tally{Redriven: jobs})
+		},
+		"lost response, and another run moves the position": func(w *world) {
+			w.after = func() error { w.run(selection(0), Tally{Duplicates: 1}); return errLost }
 			w.run(bulk(), Tally{Redriven: jobs - PageLetters, Duplicates: PageLetters})
 		},
 		"killed before the position is saved": func(w *world) {

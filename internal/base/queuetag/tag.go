@@ -59,6 +59,8 @@ type Partition struct {
 	OldestMillis int64 `json:"oldest_ms"`
 	// DeadLetterError says why dead letters cannot be written.
 	DeadLetterError string `json:"dead_letter_error,omitempty"`
+	// DeadLetterWarning says why dead letters of the topic get no copy.
+	DeadLetterWarning string `json:"dead_letter_warning,omitempty"`
 	// Error says why the leader could not be asked. Only Dead and Lost are known then.
 	Error string `json:"error,omitempty"`
 }
@@ -71,6 +73,8 @@ type Redrive struct {
 	Once      bool             `json:"once,omitempty"`
 	Pin       bool             `json:"pin,omitempty"`
 	Checksums map[int64]uint32 `json:"checksums,omitempty"`
+	Run       int64            `json:"run,omitempty"`
+	Step      int64            `json:"step,omitempty"`
 }
 
 // Redriven is the result of a Redrive.

@@ -16,6 +16,8 @@ const (
 	HeaderChecksum = "ringlog.dlq.checksum"
 	// HeaderCopied is "true" if the letter has the key, value and headers of the source record.
 	HeaderCopied = "ringlog.dlq.copied"
+	// HeaderOmitted says why the letter lacks its copy or the worker's reason.
+	HeaderOmitted = "ringlog.dlq.omitted"
 	// HeaderPath lists the dead-letter topics that the record has passed through before, separated by commas.
 	HeaderPath = "ringlog.dlq.path"
 )

@@ -24,6 +24,7 @@ type Partition struct {
 	// occupied are the holders of records on their last attempt.
 	occupied []Holder
 	marks    marks
+	receipts receipts
 
 	sequence, committed uint64
 	// nowMillis is the time of the last Tick. No lock expires and no run becomes due before wakeMillis.

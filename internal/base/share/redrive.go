@@ -25,6 +25,9 @@ type Redrive struct {
 	Pin bool `json:",omitempty"`
 	// Checksums has each Source.Checksum that is known, by offset. A record that does not match has expired.
 	Checksums map[int64]uint32 `json:",omitempty"`
+	// Run, unless 0, is a random number of the caller, and Step rises with each of its requests. A request of up to
+	// RecentMarksMax offsets that is sent again with both unchanged gets its first result and changes nothing.
+	Run, Step int64 `json:",omitempty"`
 	// Found is set by the leader: the checksums of the records that its log has at the offsets, or 0 where it has none.
 	Found map[int64]uint32 `json:"-"`
 }
@@ -50,6 +53,9 @@ func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, seque
 	offsets, execute := r.Offsets, len(r.Check) == 0
 	if !execute {
 		offsets = r.Check
+	}
+	if first, repeated := p.receipts.replay(r); repeated && execute {
+		return first, p.Touch() // the first may not be durable yet
 	}
 	room := p.room() + min(p.Status(p.nowMillis, 0).InFlight, p.settings.RecordLocks)
 	for _, offset := range offsets {
@@ -79,6 +85,7 @@ func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, seque
 	if !execute {
 		return result, 0
 	}
+	p.receipts.add(r, result)
 	p.dead = max(p.dead-int64(result.Revived), 0)
 	p.Counts.Redriven += int64(result.Revived)
 	p.compact()
@@ -106,34 +113,39 @@ func (m *marks) remove(first, last int64) {
 	m.recent, m.pinned = slices.DeleteFunc(m.recent, within), slices.DeleteFunc(m.pinned, within)
 }
 
-// Marks encodes the re-drive marks and the leader epochs, or returns nil. They must be stored and replaced together with Snapshot.
+// Marks encodes the re-drive marks, leader epochs and receipts, or returns nil. They must be stored and replaced together with Snapshot.
 func (p *Partition) Marks() (encoded []byte) {
-	if len(p.marks.recent)+len(p.marks.pinned)+len(p.epochs) == 0 {
+	if len(p.marks.recent)+len(p.marks.pinned)+len(p.epochs)+len(p.receipts) == 0 {
 		return nil
 	}
-	for _, list := range [][]int64{p.marks.recent, p.marks.pinned} {
-		encoded = binary.AppendVarint(encoded, int64(len(list)))
-		var before int64
-		for _, offset := range list {
-			encoded, before = binary.AppendVarint(encoded, offset-before), offset
-		}
-	}
-	return p.appendEpochs(encoded)
+	encoded = appendOffsets(appendOffsets(nil, p.marks.recent), p.marks.pinned)
+	return p.appendReceipts(p.appendEpochs(encoded))
 }
 
 // RestoreMarks decodes the result of Marks. It drops malformed marks, which must not stop the queue.
 func (p *Partition) RestoreMarks(encoded []byte) {
 	r := snapshotReader{rest: encoded}
-	list := func(limit int64) (offsets []int64) {
-		var offset int64
-		for range r.number(0, limit) {
-			offset += r.number(-offset, math.MaxInt64-offset)
-			offsets = append(offsets, offset)
-		}
-		return offsets
-	}
-	if restored := (marks{list(RecentMarksMax), list(pinnedMarksMax)}); !r.failed {
+	if restored := (marks{r.offsets(RecentMarksMax), r.offsets(pinnedMarksMax)}); !r.failed {
 		p.marks = restored
 		p.restoreEpochs(r)
+		p.restoreReceipts(r)
 	}
+}
+
+func appendOffsets(encoded []byte, offsets []int64) []byte {
+	encoded = binary.AppendVarint(encoded, int64(len(offsets)))
+	var before int64
+	for _, offset := range offsets {
+		encoded, before = binary.AppendVarint(encoded, offset-before), offset
+	}
+	return encoded
+}
+
+func (r *snapshotReader) offsets(limit int64) (offsets []int64) {
+	var offset int64
+	for range r.number(0, limit) {
+		offset += r.number(-offset, math.MaxInt64-offset)
+		offsets = append(offsets, offset)
+	}
+	return offsets
 }

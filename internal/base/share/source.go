@@ -21,21 +21,34 @@ type Source struct {
 
 // SourceOf reads a dead letter's headers, of which the last of each name counts. It returns zero for any other record.
 func SourceOf[H any](headers []H, split func(H) (name string, value []byte)) Source {
-	values := map[string][]byte{}
+	values := LetterHeaders{}
 	for _, h := range headers {
-		name, value := split(h)
-		if values[name] = value; name == HeaderTopic {
-			delete(values, HeaderChecksum) // release 6d14751 copies that of an earlier letter and adds none
+		if name, value := split(h); IsLetterHeader(name) {
+			values.Add(name, value)
 		}
 	}
-	header := func(name string) string { return string(values[name]) }
-	partition, partitionErr := strconv.ParseUint(header(HeaderPartition), 10, 31)
-	offset, offsetErr := strconv.ParseUint(header(HeaderOffset), 10, 63)
-	checksum, _ := strconv.ParseUint(header(HeaderChecksum), 16, 32)
-	if partitionErr != nil || offsetErr != nil || header(HeaderGroup) == "" || header(HeaderTopic) == "" {
+	return values.Source()
+}
+
+// LetterHeaders has the values of a dead letter's headers by name.
+type LetterHeaders map[string]string
+
+// Add takes the next header.
+func (h LetterHeaders) Add(name string, value []byte) {
+	if h[name] = string(value); name == HeaderTopic {
+		delete(h, HeaderChecksum) // release 6d14751 copies that of an earlier letter and adds none
+	}
+}
+
+// Source returns zero if the headers are not those of a dead letter.
+func (h LetterHeaders) Source() Source {
+	partition, partitionErr := strconv.ParseUint(h[HeaderPartition], 10, 31)
+	offset, offsetErr := strconv.ParseUint(h[HeaderOffset], 10, 63)
+	checksum, _ := strconv.ParseUint(h[HeaderChecksum], 16, 32)
+	if partitionErr != nil || offsetErr != nil || h[HeaderGroup] == "" || h[HeaderTopic] == "" {
 		return Source{}
 	}
-	return Source{header(HeaderGroup), header(HeaderTopic), header(HeaderTopicID), int32(partition), int64(offset), uint32(checksum), header(HeaderCopied) == "true"}
+	return Source{h[HeaderGroup], h[HeaderTopic], h[HeaderTopicID], int32(partition), int64(offset), uint32(checksum), h[HeaderCopied] == "true"}
 }
 
 // SourceOfLetter is SourceOf for a whole letter. One without a checksum gets that of its copy, if it has a copy.
