@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"ringlog/engine"
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/base/stages"
@@ -58,6 +60,9 @@ type Options struct {
 	DiskLost bool
 	// KeepLeftOver, if set, is told of a damaged log whose files stay after its replacement.
 	KeepLeftOver func(meta.LogID)
+	// CheckCopy returns an error if somebody may read the topic target but not source. Dead letters then have nothing of
+	// their records' content. nil allows every copy.
+	CheckCopy func(source, target string) error
 	// Quorum describes the metadata quorum; nil when there is none.
 	Quorum func() QuorumStatus
 	// Finalize raises the feature level of a cluster after checking its members; nil on a standalone broker.
@@ -175,6 +180,7 @@ func New(o Options) *Broker {
 	b.checkers.init(b)
 	b.groups.init(b, givenNow)
 	b.shares.broker, b.shares.groups = b, map[string]*shareGroup{}
+	b.shares.letterMemory = semaphore.NewWeighted(letterMemoryBytes)
 	b.lag.init(b, givenNow)
 	b.calls.init(b)
 	b.salvage.init(b)

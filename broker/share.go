@@ -10,6 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"ringlog/group"
 	"ringlog/internal/base/share"
 	"ringlog/meta"
@@ -54,6 +56,9 @@ type shares struct {
 	cachedBytes                                      atomic.Int64
 	deadLetters, deadLetterFailures, deadLetterLoops atomic.Int64
 	stores, storeFailures, storedBytes               atomic.Int64
+
+	letterMemory  *semaphore.Weighted
+	omittedCopies atomic.Int64
 }
 
 // shareGroup is a share group that has sessions or share-partitions on this broker.
@@ -178,6 +183,8 @@ type ShareMetrics struct {
 	DeadLetters, DeadLetterFailures, DeadLetterLoops int64
 	// Stores counts requests to coordinators.
 	Stores, StoreFailures, StoredBytes int64
+	// OmittedCopies counts the dead letters that lack the copy that their group asks for.
+	OmittedCopies int64
 }
 
 // ShareMetrics returns the current figures.
@@ -200,6 +207,7 @@ func (b *Broker) ShareMetrics() ShareMetrics {
 		Expired: counts.Expired, Exhausted: counts.Exhausted, Lost: counts.Lost, Redriven: counts.Redriven,
 		DeadLetters: s.deadLetters.Load(), DeadLetterFailures: s.deadLetterFailures.Load(), DeadLetterLoops: s.deadLetterLoops.Load(),
 		Stores: s.stores.Load(), StoreFailures: s.storeFailures.Load(), StoredBytes: s.storedBytes.Load(),
+		OmittedCopies: s.omittedCopies.Load(),
 	}
 }
 

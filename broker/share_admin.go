@@ -12,6 +12,7 @@ import (
 	"ringlog/engine"
 	"ringlog/group"
 	"ringlog/internal/base/share"
+	"ringlog/internal/deadletter"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -52,6 +53,8 @@ type QueuePartition struct {
 	DeadLetterError string
 	// Error says why the leader has not described the partition. Only Start, Dead and Lost are set then.
 	Error string
+	// DeadLetterWarning, in the first partition of a topic, says why its dead letters get no copy.
+	DeadLetterWarning string `json:"-"`
 }
 
 type shareStatesResponse struct {
@@ -99,7 +102,7 @@ func (b *Broker) DescribeQueue(ctx context.Context, groupID string) (*Queue, err
 			}
 		}
 	}
-	return &Queue{GroupID: groupID, State: stored.State, Members: stored.Members, Partitions: b.describeStates(ctx, groupID, stored.States),
+	return &Queue{GroupID: groupID, State: stored.State, Members: stored.Members, Partitions: b.withCopyWarnings(groupID, b.describeStates(ctx, groupID, stored.States)),
 		DeadLetterTopic: b.Defaults().ShareGroup(image.GroupConfigs(groupID)).DeadLetterTopic}, nil
 }
 
@@ -319,8 +322,8 @@ func (p *sharePartition) findSources(topic *Topic, r *share.Redrive, end int64) 
 	unread := slices.DeleteFunc(slices.Concat(r.Offsets, r.Check), func(offset int64) bool { return offset >= end })
 	r.Found = map[int64]uint32{}
 	began := time.Now()
-	err := p.visitSources(topic, unread, func(source *record.Record) bool {
-		r.Found[unread[0]], unread = matchingChecksum(source, r.Checksums[unread[0]]), unread[1:]
+	err := p.visitSources(topic, unread, func(source *deadletter.Record) bool {
+		r.Found[unread[0]], unread = source.Checksum(r.Checksums[unread[0]]), unread[1:]
 		return time.Since(began) < time.Second
 	})
 	if len(unread) > 0 {
@@ -328,21 +331,4 @@ func (p *sharePartition) findSources(topic *Topic, r *share.Redrive, end int64) 
 		r.Offsets, r.Check = slices.DeleteFunc(slices.Clone(r.Offsets), later), slices.DeleteFunc(slices.Clone(r.Check), later)
 	}
 	return err
-}
-
-// matchingChecksum returns the sourceChecksum of r, or wanted if that is the checksum of a copy of r.
-func matchingChecksum(r *record.Record, wanted uint32) uint32 {
-	sum := sourceChecksum(r)
-	if r == nil || wanted == 0 || sum == wanted {
-		return sum
-	}
-	var all []record.Header
-	headers := r.Headers()
-	for h, ok := headers.Next(); ok; h, ok = headers.Next() {
-		all = append(all, h)
-	}
-	if share.CopyChecksum(r.Key, r.Value, all, func(h record.Header) (string, []byte) { return string(h.Key), h.Value }) == wanted {
-		return wanted
-	}
-	return sum
 }

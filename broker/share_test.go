@@ -384,7 +384,7 @@ func TestDeadLettersOutlastAnOutageAndAFailover(t *testing.T) {
 		if got, want := q.letters("dlq.orders"), []string{
 			"a=v h=a topic=orders partition=0 offset=0 count=1 message=malformed cause=rejected copied=true",
 			"b=v h=b topic=orders partition=0 offset=1 count=2 message=Offset delivery count exceeded the threshold. cause=exhausted copied=true",
-			"= topic=orders partition=0 offset=2 count=1 message=Offset rejected by client. cause=rejected",
+			"= topic=orders partition=0 offset=2 count=1 message=Offset rejected by client. cause=rejected omitted=size",
 		}; !slices.Equal(got, want) {
 			q.Fatalf("dead letters:\n%s", strings.Join(got, "\n"))
 		}

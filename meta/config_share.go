@@ -53,7 +53,7 @@ var (
 	ShareDeadLetterTopic = &ConfigKey{Name: "errors.deadletterqueue.topic.name", Type: ConfigString, check: optionalTopicName,
 		Documentation: "Topic that gets a dead letter for each record that this share group rejects or gives up on. It needs errors.deadletterqueue.group.enable=true and the broker's errors.deadletterqueue.topic.name.prefix."}
 	ShareDeadLetterCopy = &ConfigKey{Name: "errors.deadletterqueue.copy.record.enable", Type: ConfigBoolean, Default: "false",
-		Documentation: "Whether a dead letter includes the key, value and headers of its record."}
+		Documentation: "Whether a dead letter includes the key, value and headers of its record. With ACLs, every reader of the dead-letter topic must also be allowed to read the source topic."}
 	ShareBackoff = &ConfigKey{Name: "ringlog.share.retry.backoff.ms", Type: ConfigLong, Default: "0", check: between(0, shareDelayMillisMax),
 		Documentation: "Pause before a released or expired record is delivered again, in milliseconds. It doubles with each delivery."}
 	ShareBackoffMax = &ConfigKey{Name: "ringlog.share.retry.backoff.max.ms", Type: ConfigLong, Default: "3600000", check: between(0, shareDelayMillisMax),
@@ -203,6 +203,19 @@ func (d *Defaults) checkShareGroup(image *Image, a *ConfigAlteration) error {
 		return d.checkSession(configs, ShareSessionTimeout, ShareHeartbeatInterval)
 	}
 	return nil
+}
+
+// NewCopyTarget returns the dead-letter topic that starts to get copies of a group's records through an alteration, or "".
+func (d *Defaults) NewCopyTarget(image *Image, a *ConfigAlteration) string {
+	if a.Scope != ConfigOfGroup {
+		return ""
+	}
+	configs := image.GroupConfigs(a.Group)
+	before, after := d.ShareGroup(configs), d.ShareGroup(a.changed(configs))
+	if !after.DeadLetterCopy || before.DeadLetterCopy && before.DeadLetterTopic == after.DeadLetterTopic {
+		return ""
+	}
+	return after.DeadLetterTopic
 }
 
 // TakesDeadLetters reports whether errors.deadletterqueue.group.enable is set on the topic.

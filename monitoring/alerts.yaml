@@ -516,6 +516,14 @@ groups:
           why: Nothing is lost, but a partition stops delivering once its dead records fill share.partition.max.record.locks.
           action: "`ringlog queue describe` gives the reason. Repair or create the dead-letter topic."
 
+      - alert: RinglogDeadLettersWithoutCopies
+        expr: increase(ringlog_queue_dead_letter_omitted_copies_total[1h]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} wrote dead letters without their copies"
+          why: These jobs can be re-driven only until retention removes them from the source topic.
+          action: The broker's log gives the reason. Correct the ACLs or size limits of the dead-letter topic, then run `ringlog queue redrive`.
+
       - alert: RinglogQueueLostRecords
         expr: delta(ringlog_queue_records{state="lost"}[1h]) > 0
         labels: {severity: page}

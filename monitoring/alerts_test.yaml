@@ -98,6 +98,8 @@ tests:
       - {series: 'ringlog_queue_dead_letters_pending{instance="well"}', values: '3x600'}
       - {series: 'ringlog_queue_dead_letter_failures_total{instance="sick"}', values: '0+1x600'}
       - {series: 'ringlog_queue_dead_letter_failures_total{instance="well"}', values: '4x600'}
+      - {series: 'ringlog_queue_dead_letter_omitted_copies_total{instance="sick"}', values: '0+1x600'}
+      - {series: 'ringlog_queue_dead_letter_omitted_copies_total{instance="well"}', values: '4x600'}
       - {series: 'ringlog_queue_records{instance="sick", group="mailer", state="lost"}', values: '0+1x600'}
       - {series: 'ringlog_queue_records{instance="well", group="mailer", state="lost"}', values: '4x600'}
       - {series: 'ringlog_queue_records{instance="sick", group="mailer", state="dead"}', values: '0+1x600'}
@@ -179,6 +181,7 @@ tests:
           - {labels: '{alertname="RinglogNotReady", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogProducesRefused", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogDeadLettersStuck", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogDeadLettersWithoutCopies", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogQueueHasDeadRecords", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogQueueLostRecords", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogRebalanceStorm", instance="sick"}', value: 1}

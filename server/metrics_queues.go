@@ -22,6 +22,7 @@ var queueMetrics = []metric{
 	queueMetric("dead_letters_total", "Dead letters committed.", counter, func(m *broker.ShareMetrics) int64 { return m.DeadLetters }),
 	queueMetric("dead_letters_pending", "Dead records whose dead letter is not committed yet.", gauge, func(m *broker.ShareMetrics) int64 { return m.DeadPending }),
 	queueMetric("dead_letter_failures_total", "Failed attempts to write dead letters; they are retried.", counter, func(m *broker.ShareMetrics) int64 { return m.DeadLetterFailures }),
+	queueMetric("dead_letter_omitted_copies_total", "Dead letters written without their copy because of ACLs, size or an unreadable source.", counter, func(m *broker.ShareMetrics) int64 { return m.OmittedCopies }),
 	queueMetric("dead_letter_loops_total", "Dead letters not written because the record had already passed through that topic.", counter, func(m *broker.ShareMetrics) int64 { return m.DeadLetterLoops }),
 	queueMetric("stores_total", "Writes of delivery state to a coordinator.", counter, func(m *broker.ShareMetrics) int64 { return m.Stores }),
 	queueMetric("store_failures_total", "Failed writes of delivery state.", counter, func(m *broker.ShareMetrics) int64 { return m.StoreFailures }),

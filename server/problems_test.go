@@ -23,7 +23,7 @@ import (
 
 // alertsWithoutAKind need rates over time, which only Prometheus has, or concern clients and queues.
 var alertsWithoutAKind = strings.Fields(`RinglogBug RinglogSlowFlushes RinglogMirrorBehind RinglogProducesRefused RinglogSlowProduces
-	RinglogConnectionsRefused RinglogClocksApart RinglogSmallBatches RinglogUnevenTopic RinglogDeadLettersStuck RinglogQueueLostRecords RinglogQueueHasDeadRecords`)
+	RinglogConnectionsRefused RinglogClocksApart RinglogSmallBatches RinglogUnevenTopic RinglogDeadLettersStuck RinglogDeadLettersWithoutCopies RinglogQueueLostRecords RinglogQueueHasDeadRecords`)
 
 // The tables of docs/troubleshooting.md give each kind its alerts, or the reason why it has none.
 func TestEveryKindHasAnAlertOrAReason(t *testing.T) {

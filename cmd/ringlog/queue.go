@@ -181,6 +181,9 @@ func (app *application) warnAboutQueue(q *queueadmin.Queue) {
 		if p.Error != "" {
 			warn("not counted: %s", p.Error)
 		}
+		if p.DeadLetterWarning != "" {
+			warn("%s", p.DeadLetterWarning)
+		}
 		if p.DeadLetterError != "" {
 			warn("dead letters cannot be written and are being retried: %s", p.DeadLetterError)
 		}

@@ -146,6 +146,8 @@ func (a *alteration) resolve(key resourceKey, change *meta.ConfigAlteration) err
 
 // run has the sound resources altered and returns what became of each.
 func (a *alteration) run(ctx context.Context, validateOnly bool) []error {
+	ctx, cancel := context.WithTimeout(ctx, quorumTimeout)
+	defer cancel()
 	answers := make([]error, len(a.resources))
 	var changes []meta.ConfigAlteration
 	var at []int
@@ -157,11 +159,11 @@ func (a *alteration) run(ctx context.Context, validateOnly bool) []error {
 		case resource.err != nil:
 			answers[i] = resource.err
 		default:
-			changes, at = append(changes, resource.change), append(at, i)
+			if answers[i] = a.call.authorizeCopies(ctx, &resource.change); answers[i] == nil {
+				changes, at = append(changes, resource.change), append(at, i)
+			}
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, quorumTimeout)
-	defer cancel()
 	altered, err := a.broker.AlterConfigs(ctx, changes, validateOnly)
 	for n, i := range at {
 		if answers[i] = err; err == nil {

@@ -17,7 +17,7 @@ import (
 func queueDetail(p *broker.QueuePartition) (tags kmsg.Tags) {
 	queuetag.Set(&tags, queuetag.Partition{
 		Counts:   queuetag.Counts{Waiting: p.Waiting, InFlight: p.InFlight, BackedOff: p.BackedOff, DeadPending: p.DeadPending, Dead: p.Dead, Lost: p.Lost},
-		Finished: p.Finished(), OldestMillis: p.OldestMillis, DeadLetterError: p.DeadLetterError, Error: p.Error,
+		Finished: p.Finished(), OldestMillis: p.OldestMillis, DeadLetterError: p.DeadLetterError, DeadLetterWarning: p.DeadLetterWarning, Error: p.Error,
 	})
 	return tags
 }
@@ -37,7 +37,7 @@ func (c *call) redrive(ctx context.Context, asked *kmsg.AlterShareGroupOffsetsRe
 	err := fmt.Errorf("%w: %s", group.ErrUnknownTopic, clip(t.Topic))
 	if topic, ok := b.Image().Topic(t.Topic); ok {
 		done, failure := b.RedriveWith(ctx, asked.GroupID, broker.SharePartition{Topic: topic.ID, Partition: request.Partition},
-			share.Redrive{Offsets: request.Offsets, Check: request.Check, Once: request.Once, Pin: request.Pin, Checksums: request.Checksums})
+			share.Redrive{Offsets: request.Offsets, Check: request.Check, Once: request.Once, Pin: request.Pin, Checksums: request.Checksums, Run: request.Run, Step: request.Step})
 		if err = failure; err == nil {
 			queuetag.Set(&result.UnknownTags, queuetag.Redriven(done))
 		}

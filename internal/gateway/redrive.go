@@ -1,16 +1,18 @@
 package gateway
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"math"
 	"time"
 
 	"ringlog/broker"
 	"ringlog/extension"
 	"ringlog/group"
 	"ringlog/internal/admin/redrive"
+	"ringlog/internal/admission"
 	"ringlog/internal/base/share"
+	"ringlog/internal/deadletter"
 	"ringlog/internal/security"
 	"ringlog/meta"
 	"ringlog/record"
@@ -103,17 +105,50 @@ func (c *letterCluster) Logs(ctx context.Context) (map[int32]redrive.Range, erro
 	return logs, nil
 }
 
-func (c *letterCluster) Read(ctx context.Context, partition int32, from int64) (letters []redrive.Letter, next int64, err error) {
+func (c *letterCluster) Read(ctx context.Context, partition int32, from int64) ([]redrive.Letter, int64, error) {
+	var holding admission.Holding
+	if err := c.g.Memory.Take(ctx, &holding, pageFactor*pageBytesMax); err != nil {
+		return nil, from, err
+	}
+	defer c.g.Memory.Give(&holding)
 	response, err := c.fetch(ctx, partition, from, time.Second)
 	if err != nil {
 		return nil, from, err
 	}
-	page, size, err := decodePage(response, pageLimits{bytesMax: pageBytesMax, recordsMax: redrive.PageLetters, inflatedMax: math.MaxInt})
-	c.caller.Charge(security.FetchRate, size.payload)
-	for _, r := range page.Records {
-		letters = append(letters, redrive.Letter{Offset: r.Offset, Millis: r.Timestamp.UnixMilli(), Source: share.SourceOfLetter(r.Key, r.Value, r.Headers, func(h record.Header) (string, []byte) { return string(h.Key), h.Value })})
+	page := letterPage{next: response.Body.Offset}
+	batches, err := splitBatches(response.batches)
+	for ; err == nil && len(batches) > 0 && len(page.letters) < redrive.PageLetters; batches = batches[1:] {
+		c.caller.Charge(security.FetchRate, len(batches[0]))
+		err = cmp.Or(ctx.Err(), page.add(batches[0]))
 	}
-	return letters, page.Next, err
+	return page.letters, page.next, err
+}
+
+// letterPage has up to redrive.PageLetters letters and the offset after them.
+type letterPage struct {
+	letters []redrive.Letter
+	next    int64
+}
+
+func (p *letterPage) add(batch record.Batch) error {
+	if err := batch.Check(); err != nil {
+		return err
+	}
+	defer admission.AwaitDecompressor(batch).Release()
+	scanner := deadletter.Scan(batch)
+	defer scanner.Close()
+	for len(p.letters) < redrive.PageLetters {
+		r, err := scanner.Next(p.next)
+		if err != nil {
+			return err
+		}
+		if r == nil || batch.Control() {
+			p.next = max(p.next, batch.LastOffset()+1)
+			break
+		}
+		p.letters, p.next = append(p.letters, redrive.Letter{Offset: r.Offset, Millis: r.Millis, Source: r.Source()}), r.Offset+1
+	}
+	return nil
 }
 
 func (c *letterCluster) atPosition(ctx context.Context, op operation[groupOffsets, groupOffsets], request groupOffsets) (groupOffsets, error) {
@@ -142,7 +177,7 @@ func (c *letterCluster) Source(_ context.Context, topic string, _ int32) (id str
 	return c.sources[topic].ID.String(), 0, nil
 }
 
-// Revive is not retried: the second attempt would report the letters of the first as re-driven before.
+// Revive is not retried: on release 6d14751, a second attempt would deliver the records again.
 func (c *letterCluster) Revive(ctx context.Context, topic string, partition int32, request share.Redrive) (result share.Redriven, retry bool, err error) {
 	result, err = c.g.Broker.RedriveWith(ctx, c.job.Group, broker.SharePartition{Topic: c.sources[topic].ID, Partition: partition}, request)
 	return result, false, err

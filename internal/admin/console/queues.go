@@ -27,7 +27,7 @@ type queueCounts struct {
 	Lost      int64 `json:"lost"`
 	// Oldest is the age of the oldest unfinished record.
 	Oldest *float64 `json:"oldest_seconds"`
-	// Error says why the counts are incomplete, or why dead letters are not written.
+	// Error says why the counts are incomplete, or why dead letters are not written or get no copy.
 	Error string `json:"error,omitempty"`
 }
 
@@ -58,7 +58,7 @@ func newQueueRow(q *broker.Queue, seesTopic func(string) bool) (row queueRow, pa
 		if p.DeadLetterError != "" && row.DeadLetterTopic == "" { // the text may name that topic
 			p.DeadLetterError = "dead letters are not being written"
 		}
-		counts := queueCounts{p.Waiting, p.InFlight, p.BackedOff, p.Dead, p.Lost, nil, cmp.Or(p.Error, p.DeadLetterError)}
+		counts := queueCounts{p.Waiting, p.InFlight, p.BackedOff, p.Dead, p.Lost, nil, cmp.Or(p.Error, p.DeadLetterError, p.DeadLetterWarning)}
 		if p.OldestMillis >= 0 {
 			counts.Oldest = new(max(0, time.Since(time.UnixMilli(p.OldestMillis)).Seconds()))
 		}

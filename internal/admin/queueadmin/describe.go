@@ -58,6 +58,8 @@ type Partition struct {
 	Backlog
 	DeadLetterError string `json:"dead_letter_error,omitempty"`
 	Error           string `json:"error,omitempty"`
+	// DeadLetterWarning says why dead letters of the topic get no copy.
+	DeadLetterWarning string `json:"dead_letter_warning,omitempty"`
 }
 
 // Describe returns a queue's workers and partitions.
@@ -117,6 +119,7 @@ func partitionOf(topic string, from *kmsg.DescribeShareGroupOffsetsResponseGroup
 	}
 	detail, detailed := queuetag.Get[queuetag.Partition](&from.UnknownTags)
 	p.Finished, p.DeadLetterError, p.Error = detail.Finished, detail.DeadLetterError, detail.Error
+	p.DeadLetterWarning = detail.DeadLetterWarning
 	if from.Lag < 0 {
 		return p
 	}

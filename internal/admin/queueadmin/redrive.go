@@ -21,7 +21,13 @@ import (
 // Redrive runs a job. republishTo, unless empty, receives copies of the records whose source has expired.
 // The client must keep control records and consume nothing else.
 func Redrive(ctx context.Context, client *kgo.Client, job *redrive.Job, republishTo string) error {
-	return job.Run(ctx, &cluster{job, client, kadm.NewClient(client), republishTo, -1, 0, map[string]sourceTopic{}})
+	c := &cluster{Job: job, client: client, admin: kadm.NewClient(client), republishTo: republishTo, reading: -1,
+		sources: map[string]sourceTopic{}, producers: map[uint8]*kgo.Client{}}
+	err := job.Run(ctx, c)
+	for _, producer := range c.producers {
+		producer.Close()
+	}
+	return err
 }
 
 // cluster implements redrive.Cluster.
@@ -33,6 +39,7 @@ type cluster struct {
 	reading     int32 // the partition that the client consumes
 	next        int64 // the offset that it returns next
 	sources     map[string]sourceTopic
+	producers   map[uint8]*kgo.Client // by codec
 }
 
 // sourceTopic is what is left of a topic; the zero value if it is gone.
@@ -83,12 +90,30 @@ func (c *cluster) letter(record *kgo.Record) redrive.Letter {
 		}
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.Patience) // an interrupt must not hide the copy
 		defer cancel()
-		if err := c.client.ProduceSync(ctx, &kgo.Record{Topic: c.republishTo, Key: record.Key, Value: record.Value, Headers: headers}).FirstErr(); err != nil {
+		if err := c.produce(ctx, record.Attrs.CompressionType(), &kgo.Record{Topic: c.republishTo, Key: record.Key, Value: record.Value, Headers: headers}); err != nil {
 			return fmt.Errorf("republishing to %q: %w", c.republishTo, err)
 		}
 		return nil
 	}
 	return l
+}
+
+// copyBytesMax is above the size of any letter, which leaves the limit to the broker.
+const copyBytesMax = 256 << 20
+
+var codecs = map[uint8]kgo.CompressionCodec{1: kgo.GzipCompression(), 2: kgo.SnappyCompression(), 3: kgo.Lz4Compression(), 4: kgo.ZstdCompression()}
+
+// produce sends a copy in the codec of its letter, since it may be too large in another.
+func (c *cluster) produce(ctx context.Context, codec uint8, record *kgo.Record) error {
+	if c.producers[codec] == nil {
+		producer, err := kgo.NewClient(append(slices.Clone(c.client.Opts()), kgo.ProducerBatchCompression(cmp.Or(codecs[codec], kgo.SnappyCompression())),
+			kgo.ProducerBatchMaxBytes(copyBytesMax), kgo.BrokerMaxWriteBytes(2*copyBytesMax))...)
+		if err != nil {
+			return err
+		}
+		c.producers[codec] = producer
+	}
+	return c.producers[codec].ProduceSync(ctx, record).FirstErr()
 }
 
 func (c *cluster) Positions(ctx context.Context) (map[int32]redrive.Position, error) {
@@ -150,7 +175,7 @@ func (c *cluster) Source(ctx context.Context, name string, partition int32) (id 
 
 func (c *cluster) Revive(ctx context.Context, topic string, partition int32, r share.Redrive) (none share.Redriven, retry bool, _ error) {
 	carrier := []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{Partition: queuetag.RedrivePartition}}
-	queuetag.Set(&carrier[0].UnknownTags, queuetag.Redrive{Partition: partition, Offsets: r.Offsets, Check: r.Check, Once: r.Once, Pin: r.Pin, Checksums: r.Checksums})
+	queuetag.Set(&carrier[0].UnknownTags, queuetag.Redrive{Partition: partition, Offsets: r.Offsets, Check: r.Check, Once: r.Once, Pin: r.Pin, Checksums: r.Checksums, Run: r.Run, Step: r.Step})
 	request := kmsg.AlterShareGroupOffsetsRequest{GroupID: c.Group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: topic, Partitions: carrier}}}
 	response, err := request.RequestWith(ctx, c.client)
 	if err != nil {

@@ -53,6 +53,7 @@ var arrows = []arrow{
 	{"internal/base/...", nil, "base packages are leaves"},
 	{"internal/lostlogs", []string{"meta"}, "it decides from what brokers report, and does no I/O"},
 	{"internal/salvage", []string{"engine", "engine/journal", "engine/plan", "engine/segment", "record", "meta"}, "salvage stores the batches that it is given; who sets records aside is not its business"},
+	{"internal/deadletter", []string{"record"}, "dead letters are built from the batches and settings that are handed in"},
 	{"internal/repair", []string{"engine", "engine/segment", "record"}, "a repair is planned from what the broker has gathered"},
 	{"internal/replication", append([]string{"engine", "replica"}, leaves...), "replication drives the engine from images and frames; the broker supplies both"},
 	{"internal/mirror", append([]string{"broker", "group"}, leaves...), "a mirror reads its source as a client and reaches local logs through package broker"},
@@ -91,7 +92,7 @@ var arrows = []arrow{
 
 // innards may be imported by everybody: checks that are free in production, names of fields, and the way to
 // log what peers provoke.
-var innards = []string{"internal/base/...", "internal/admission", "internal/cluster/rpc", "internal/layout", "internal/lostlogs", "internal/nativewire", "internal/salvage", "internal/txn", "internal/security", "internal/security/clientauth", "internal/security/jaas", "internal/security/tlsconn"}
+var innards = []string{"internal/base/...", "internal/admission", "internal/cluster/rpc", "internal/deadletter", "internal/layout", "internal/lostlogs", "internal/nativewire", "internal/salvage", "internal/txn", "internal/security", "internal/security/clientauth", "internal/security/jaas", "internal/security/tlsconn"}
 
 // scenery may be imported by everybody's tests.
 var scenery = []string{"internal/testkit/...", "internal/drill/devcluster", "internal/security/devcert"}

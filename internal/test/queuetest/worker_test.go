@@ -36,7 +36,7 @@ func TestOneBroker(t *testing.T) {
 		"redrive": s.testRedrive, "expired sources": s.testExpiredSources, "full queue": s.testRedriveIntoFullQueue,
 		"console": s.testRedriveInConsole, "spread": s.testRedriveSeveralPartitions, "consume": s.testConsume, "mistakes": s.testCommandMistakes,
 		"no state": s.testRedriveWithoutQueueState, "regrown": s.testRedriveAfterLostLetters, "replaced": s.testRedriveOfReplacedSource,
-		"legacy": s.testRedriveWithoutIdentities,
+		"legacy": s.testRedriveWithoutIdentities, "lost response": s.testRedriveWithLostResponse, "large letters": s.testLargeLetters,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -1,0 +1,118 @@
+package securitytest
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/admin/queueadmin"
+	"ringlog/internal/admin/redrive"
+	"ringlog/meta"
+)
+
+// guardedQueue is a queue and a topic of one name. alice may configure the queue and owns its dead-letter topic.
+type guardedQueue struct {
+	*fixture
+	name, letters string
+	alice         *kgo.Client
+}
+
+func (f *fixture) guardedQueue(name string) guardedQueue {
+	q, admin := guardedQueue{fixture: f, name: name, letters: "dlq." + name}, kadm.NewClient(f.admin)
+	must(admin.CreateTopic(f.ctx, 1, 1, nil, name))
+	must(admin.CreateTopic(f.ctx, 1, 1, map[string]*string{"errors.deadletterqueue.group.enable": new("true")}, q.letters))
+	q.addACL(kadm.NewACLs().Allow("User:alice").Groups(name).Operations(kadm.OpAlterConfigs))
+	q.addACL(kadm.NewACLs().Allow("User:alice").Topics(name, q.letters).Operations(kadm.OpAll))
+	q.alice = f.client(f.sasl, f.as("alice"), kgo.ConsumeTopics(q.letters))
+	return q
+}
+
+func (q guardedQueue) addACL(acl *kadm.ACLBuilder) {
+	check(must(kadm.NewClient(q.admin).CreateACLs(q.ctx, acl.ResourcePatternType(kadm.ACLPatternLiteral)))[0].Err)
+}
+
+func (q guardedQueue) deny(op kadm.ACLOperation, topic string) {
+	q.addACL(kadm.NewACLs().Deny("User:alice").Topics(topic).Operations(op))
+}
+
+func (q guardedQueue) set(client *kgo.Client, key *meta.ConfigKey, value string) error {
+	request := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: q.name,
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: key.Name, Value: &value}},
+	}}}
+	return kerr.ErrorForCode(must(request.RequestWith(q.ctx, client)).Resources[0].ErrorCode)
+}
+
+func (q guardedQueue) subscribe() {
+	var start kadm.Offsets
+	start.AddOffset(q.name, 0, 0, -1)
+	check(must(kadm.NewClient(q.admin).AlterShareGroupOffsets(q.ctx, q.name, start)).Error())
+}
+
+// letter rejects a record and returns what alice reads in the dead-letter topic.
+func (q guardedQueue) letter() string {
+	secret := []byte("secret")
+	worker := q.client(q.sasl, q.as("admin"), kgo.ShareGroup(q.name), kgo.ConsumeTopics(q.name), kgo.FetchMaxWait(10*time.Millisecond))
+	defer worker.Close()
+	check(worker.ProduceSync(q.ctx, &kgo.Record{Topic: q.name, Key: secret, Value: secret, Headers: []kgo.RecordHeader{{Key: "h", Value: secret}}}).FirstErr())
+	worker.PollFetches(q.ctx).Records()[0].Ack(kgo.AckReject)
+	check(worker.FlushAcks(q.ctx))
+	letter := q.alice.PollFetches(q.ctx).Records()[0]
+	return fmt.Sprintf("%s %s %s", letter.Key, letter.Value, letter.Headers)
+}
+
+func TestDeadLettersRespectTheACLsOfTheirSource(t *testing.T) {
+	t.Parallel()
+	f := start(t, "group.share.min.heartbeat.interval.ms=50", "group.share.heartbeat.interval.ms=50")
+	for _, order := range []string{"name-copy-subscribe", "deny-name-copy-subscribe", "subscribe-copy-name-deny"} {
+		q := f.guardedQueue(order)
+		steps := map[string]func(){
+			"name":      func() { check(q.set(q.alice, meta.ShareDeadLetterTopic, q.letters)) },
+			"copy":      func() { check(q.set(q.alice, meta.ShareDeadLetterCopy, "true")) },
+			"deny":      func() { q.deny(kadm.OpRead, q.name) },
+			"subscribe": q.subscribe,
+		}
+		for step := range strings.SplitSeq(order, "-") {
+			steps[step]()
+		}
+		denied, letter := strings.Contains(order, "deny"), q.letter()
+		if strings.Contains(letter, "secret") == denied || strings.Contains(letter, "ringlog.dlq.omitted access") != denied {
+			t.Errorf("%s: alice reads %s", order, letter)
+		}
+		if text := fmt.Sprint(must(queueadmin.Describe(f.ctx, f.admin, q.name)).Partitions); strings.Contains(text, "may not read") != denied || strings.Contains(text, "alice") {
+			t.Errorf("%s: described as %s", order, text)
+		}
+		job := &redrive.Job{Group: q.name, DeadLetterTopic: q.letters, Execute: true, Patience: time.Minute}
+		check(queueadmin.Redrive(f.ctx, f.client(f.sasl, f.as("admin"), kgo.FetchMaxWait(10*time.Millisecond)), job, ""))
+		if job.Redriven != 1 || job.Unverified != 0 {
+			t.Errorf("%s: re-drive: %+v", order, job)
+		}
+	}
+
+	expect := func(what string, got, want error) {
+		if !errors.Is(got, want) {
+			t.Errorf("%s: %v, want %v", what, got, want)
+		}
+	}
+	q := f.guardedQueue("unreadable")
+	q.subscribe()
+	q.deny(kadm.OpRead, q.name)
+	expect("naming a topic without copies", q.set(q.alice, meta.ShareDeadLetterTopic, q.letters), nil)
+	expect("turning copies on", q.set(q.alice, meta.ShareDeadLetterCopy, " TRUE"), kerr.TopicAuthorizationFailed)
+	check(q.set(f.admin, meta.ShareDeadLetterCopy, "true"))
+	expect("another setting", q.set(q.alice, meta.ShareDeliveryLimit, "3"), nil)
+	check(q.set(f.admin, meta.ShareDeadLetterTopic, "dlq.other"))
+	expect("redirecting copies", q.set(q.alice, meta.ShareDeadLetterTopic, q.letters), kerr.TopicAuthorizationFailed)
+	expect("turning copies off", q.set(q.alice, meta.ShareDeadLetterCopy, "false"), nil)
+
+	q = f.guardedQueue("unwritable")
+	check(q.set(f.admin, meta.ShareDeadLetterTopic, "dlq.other"))
+	expect("copies into a foreign topic", q.set(q.alice, meta.ShareDeadLetterCopy, "true"), kerr.TopicAuthorizationFailed)
+}
