@@ -55,7 +55,7 @@ func (app *application) redrive(ctx context.Context, r *redrive.Job, from, to st
 	if err != nil {
 		return err
 	}
-	client, err := app.connect(ctx, kgo.KeepControlRecords())
+	client, err := app.connect(ctx, kgo.KeepControlRecords(), kgo.FetchMaxPartitionBytes(queueadmin.RedriveFetchBytes))
 	if err != nil {
 		return err
 	}

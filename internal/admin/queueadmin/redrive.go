@@ -18,6 +18,9 @@ import (
 	"ringlog/meta"
 )
 
+// RedriveFetchBytes is about a page of letters without copies. It is small because a client decompresses a whole fetch at once.
+const RedriveFetchBytes = 64 << 10
+
 // Redrive runs a job. republishTo, unless empty, receives copies of the records whose source has expired.
 // The client must keep control records and consume nothing else.
 func Redrive(ctx context.Context, client *kgo.Client, job *redrive.Job, republishTo string) error {

@@ -46,7 +46,7 @@ var arrows = []arrow{
 	{"doctor/...", nil, "doctor judges facts that it is given"},
 	{"lag/...", nil, "lag reckons with what it is given: who looks is the broker, or the command line from outside"},
 	{"dump/...", []string{"engine/bridge", "engine/segment", "engine/journal", "engine/plan", "replica", "record", "meta", "raftctl"}, "what is stored is read with the decoders of its owners, and no engine runs"},
-	{"internal/admission", nil, "request memory is accounted without knowing a protocol"},
+	{"internal/admission", []string{"record"}, "request memory is accounted without knowing a protocol"},
 	{"internal/layout", nil, "layout describes fields and knows no format"},
 	{"internal/nativewire", nil, "the wire format is shared by the broker and the client, and knows neither"},
 	{"internal/base/zerocopy", []string{"buffer"}, "it moves the pool's pages and knows no protocol"},
