@@ -51,3 +51,11 @@ func TestCheckCopyCountsWithdrawnAccess(t *testing.T) {
 		t.Error("alice would get copies")
 	}
 }
+
+func TestCheckCopyFindsTheRestOfAWiderNetwork(t *testing.T) {
+	source, target := readACL("jobs", "alice", false), readACL("dlq.jobs", "alice", false)
+	source.Host, target.Host = "10.0.0.0/24", "10.0.0.0/16"
+	if aliceUnder(t, source, target).listener.authority.CheckCopy("jobs", "dlq.jobs") == nil {
+		t.Error("alice would get copies at 10.0.1.0")
+	}
+}
