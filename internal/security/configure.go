@@ -25,6 +25,9 @@ func (s Settings) NewAuthority() (*Authority, error) {
 			return a, fmt.Errorf("%s: write %q as User:NAME, with semicolons between users", superUsers, principal)
 		}
 	}
+	for key, value := range s {
+		a.mapsSubjects = a.mapsSubjects || strings.HasSuffix(key, mappingRules) && strings.Contains(value, "RULE:")
+	}
 	_, err := s.BootstrapUser()
 	return a, err
 }

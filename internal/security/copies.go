@@ -18,7 +18,11 @@ func (a *Authority) CheckCopy(source, target string) error {
 	if !a.enforcing {
 		return nil
 	}
-	current := a.Image().Access()
+	image := a.Image()
+	if image == UnknownAccess() {
+		return errors.New("this node does not know the current ACLs")
+	}
+	current := image.Access()
 	for _, access := range append([]*meta.Access{current}, a.changedACLs(current)...) {
 		if access == nil {
 			return errors.New("the ACLs were changed in newer metadata than the quorum's")
@@ -37,12 +41,17 @@ var oneSpelling = regexp.MustCompile(`^([^=]*|User:((CN|C|L|ST|STREET|O|OU)=[^=,
 func (a *Authority) compareReaders(access *meta.Access, source, target string) error {
 	addresses := map[string][]netip.Addr{everyUser: {netip.IPv4Unspecified(), netip.IPv6Unspecified()}}
 	// A certificate may be allowed under one spelling and denied under another. The ACLs do not say which belong together.
-	otherNames := map[string]bool{everyUser: true}
-	for _, topic := range []string{source, target} {
+	// A mapping rule can turn a spelling into any name.
+	otherNames, deniedTarget := map[string]bool{everyUser: true}, map[[2]string]bool{}
+	for _, topic := range []string{target, source} {
 		access.VisitACLs(meta.ACLTopic, topic, func(acls []meta.ACL) {
 			for _, acl := range acls {
 				addresses[acl.Principal] = append(addresses[acl.Principal], boundaries(acl)...)
-				if acl.Deny && !oneSpelling.MatchString(acl.Principal) {
+				switch who := [2]string{acl.Principal, acl.Host}; {
+				case !acl.Deny || acl.Operation != meta.OpRead && acl.Operation != meta.OpAll:
+				case topic == target:
+					deniedTarget[who] = true
+				case !deniedTarget[who] && (a.mapsSubjects || !oneSpelling.MatchString(acl.Principal)):
 					otherNames[acl.Principal] = true
 				}
 			}
@@ -54,7 +63,7 @@ func (a *Authority) compareReaders(access *meta.Access, source, target string) e
 			continue
 		}
 		for _, other := range others {
-			if other != everyUser && !strings.Contains(principal, "=") {
+			if other != everyUser && !a.mapsSubjects && !strings.Contains(principal, "=") {
 				continue
 			}
 			client.identity.Store(&identity{principal: principal, deniedAs: []string{other}})

@@ -59,3 +59,30 @@ func TestCheckCopyFindsTheRestOfAWiderNetwork(t *testing.T) {
 		t.Error("alice would get copies at 10.0.1.0")
 	}
 }
+
+func TestCheckCopyCountsEveryMappedNameOfACertificate(t *testing.T) {
+	const rule = `RULE:SERIALNUMBER=.*,CN=(.*)/device-$1/,`
+	for _, row := range []struct{ rules, allowed, denied string }{
+		{rule + "DEFAULT", deviceJava, "device-admin"},
+		{rule + "DEFAULT", "device-admin", deviceJava},
+		{rule + `RULE:.*CN=([^,]*).*/$1/`, "device-admin", "admin"},
+	} {
+		p, s := connectWith(t, device, row.rules, Settings{"listener.name.test." + mappingRules: row.rules}, readACL("*", row.allowed, false), readACL("jobs", row.denied, true))
+		if s.Allows(meta.OpRead, topic, "jobs") || !s.Allows(meta.OpRead, topic, "dlq.jobs") {
+			t.Fatalf("%+v: the certificate must read only the letters", row)
+		}
+		if p.authority.CheckCopy("jobs", "dlq.jobs") == nil {
+			t.Errorf("%+v: the certificate would get copies", row)
+		}
+		p.alter(meta.AlterAccess{AddACLs: []meta.ACL{readACL("dlq.jobs", row.denied, true)}})
+		if err := p.authority.CheckCopy("jobs", "dlq.jobs"); err != nil {
+			t.Errorf("%+v, denied on both topics: %v", row, err)
+		}
+	}
+}
+
+func TestCheckCopyNeedsKnownACLs(t *testing.T) {
+	if a := (&Authority{enforcing: true, Image: UnknownAccess}); a.CheckCopy("jobs", "dlq.jobs") == nil {
+		t.Error("unknown ACLs allow copies")
+	}
+}

@@ -43,6 +43,7 @@ type Authority struct {
 	Metrics Metrics
 
 	enforcing, allowByDefault bool
+	mapsSubjects              bool // a port has a RULE in ssl.principal.mapping.rules
 	superUsers                []string
 	withdrawn                 atomic.Pointer[withdrawn]
 	buckets                   buckets
