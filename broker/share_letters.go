@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"ringlog/buffer"
 	"ringlog/internal/base/share"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/deadletter"
@@ -72,27 +73,47 @@ func (p *sharePartition) sendLetters(letters []share.Letter, config *meta.ShareG
 	if err != nil {
 		return nil, err
 	}
-	memory, bytes := b.shares.letterMemory, int64(deadletter.BatchBytesMax)
-	if config.DeadLetterCopy {
-		bytes = max(bytes, int64(target.Config.MessageBytesMax))
+	options := deadletter.Options{Group: p.group.id, Topic: source.Name, TopicID: source.ID.String(), Partition: p.id.Partition,
+		FromLetters: source.TakesDeadLetters(), Target: letterTarget(target), Copies: config.DeadLetterCopy, ReservedBytes: deadletter.BatchBytesMax}
+	for {
+		w, err := p.commitLetters(letters, source, target, options)
+		switch {
+		case exceedsEngineLimit(err) && options.Target.BytesMax > deadletter.BatchBytesMax:
+			options.Target.BytesMax = deadletter.BatchBytesMax
+		case err != nil:
+			return nil, err
+		case w.Written+w.Loops == 0 && w.NeededBytes > 0:
+			options.ReservedBytes = w.NeededBytes
+		default:
+			return letters[:w.Written+w.Loops], nil
+		}
 	}
-	held := min(letterMemoryFactor*bytes, letterMemoryBytes)
+}
+
+// exceedsEngineLimit reports whether a leader can never store a batch that its topic allows. A peer's error is only text.
+func exceedsEngineLimit(err error) bool {
+	return err != nil && strings.Contains(err.Error(), buffer.ErrTooLarge.Error())
+}
+
+// commitLetters builds a batch within the broker's budget and appends it to target.
+func (p *sharePartition) commitLetters(letters []share.Letter, source, target *Topic, options deadletter.Options) (*deadletter.Writer, error) {
+	b := p.broker
+	memory, held := b.shares.letterMemory, min(letterMemoryFactor*int64(options.ReservedBytes), letterMemoryBytes)
 	if err := memory.Acquire(p.ctx, held); err != nil {
 		return nil, err
 	}
 	defer func() { memory.Release(held) }()
 
 	denial := b.checkCopy(source.Name, target.Name)
-	options := deadletter.Options{Group: p.group.id, Topic: source.Name, TopicID: source.ID.String(), Partition: p.id.Partition,
-		FromLetters: source.TakesDeadLetters(), Target: letterTarget(target), Copies: config.DeadLetterCopy, Restricted: denial != nil, NowMillis: b.Now()}
+	options.Restricted, options.NowMillis = denial != nil, b.Now()
 	w := deadletter.NewWriter(options)
 	offsets := make([]int64, len(letters))
 	for i, l := range letters {
 		offsets[i] = l.Offset
 	}
-	err = p.visitSources(source, offsets, func(r *deadletter.Record) bool { return w.Add(letters[w.Written+w.Loops], r) })
+	err := p.visitSources(source, offsets, func(r *deadletter.Record) bool { return w.Add(letters[w.Written+w.Loops], r) })
 	if w.Written+w.Loops == 0 {
-		return nil, err
+		return w, err
 	}
 	if w.Written > 0 {
 		batch, err := w.Build()
@@ -114,7 +135,7 @@ func (p *sharePartition) sendLetters(letters []share.Letter, config *meta.ShareG
 		b.limitedLogger.Error("dead-letter loop: records are not written to a topic that they came from",
 			"group", p.group.id, "topic", source.Name, "dead_letter_topic", target.Name, "records", w.Loops)
 	}
-	return letters[:w.Written+w.Loops], nil
+	return w, nil
 }
 
 func letterTarget(t *Topic) deadletter.Target {

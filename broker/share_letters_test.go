@@ -30,7 +30,7 @@ func (q queueRig) acquireCompressed(fill func(b *record.Builder, now int64)) wor
 
 func TestLettersAndRedriveStreamTheirSources(t *testing.T) {
 	withQueue(t, copiesToLetters, func(q queueRig) {
-		q.createDeadLetterTopic("dlq.orders")
+		q.createDeadLetterTopic("dlq.orders", "max.message.bytes=2147483647")
 		w := q.acquireCompressed(func(b *record.Builder, now int64) {
 			b.Append(now, []byte("headers"), nil, make([]record.Header, 500_000)...)
 			b.Append(now, []byte("huge"), make([]byte, 65<<20))
@@ -76,6 +76,44 @@ func TestCreatedDeadLetterTopicTakesTheRecordsOfItsSource(t *testing.T) {
 		settle()
 		if got := q.nodes[1].topic("dlq.orders").Config.MessageBytesMax; got != 5_000_000 {
 			q.Errorf("max.message.bytes is %d", got)
+		}
+	})
+}
+
+// The engines of the rig store batches of up to 2 MiB.
+func TestLetterAboveTheEnginesLimitDoesNotStopTheQueue(t *testing.T) {
+	for compression, want := range map[string]string{"producer": "copied=true", "uncompressed": "omitted=size"} {
+		withQueue(t, copiesToLetters, func(q queueRig) {
+			q.createDeadLetterTopic("dlq.orders", "max.message.bytes=100000000", "compression.type="+compression)
+			q.acquireCompressed(func(b *record.Builder, now int64) {
+				b.Append(now, []byte("large"), make([]byte, 3<<20))
+				b.Append(now, []byte("small"), nil)
+			}).ack(0, 1, share.Reject)
+			settle()
+			if got := q.letters("dlq.orders"); len(got) != 2 || !strings.HasSuffix(got[0], want) || !strings.HasPrefix(got[1], "small=") {
+				q.Errorf("%s: letters %.20q: %s", compression, got, q.describe().DeadLetterError)
+			}
+		})
+	}
+}
+
+func TestLettersWaitOnlyForTheMemoryThatTheyNeed(t *testing.T) {
+	withQueue(t, copiesToLetters, func(q queueRig) {
+		q.createDeadLetterTopic("dlq.orders", "max.message.bytes=100000000")
+		memory, size := q.nodes[1].LetterMemory()
+		q.check(memory.Acquire(q.Context(), size))
+		q.acquireCompressed(func(b *record.Builder, now int64) {
+			b.Append(now, []byte("small"), nil)
+			b.Append(now, []byte("large"), make([]byte, 900_000))
+		}).ack(0, 1, share.Reject)
+		for want, freed := range []int64{0, 2 << 20, size - 2<<20} {
+			memory.Release(freed)
+			if settle(); len(q.letters("dlq.orders")) != want {
+				q.Errorf("after %d more bytes were freed: letters %.20q, want %d", freed, q.letters("dlq.orders"), want)
+			}
+		}
+		if !memory.TryAcquire(size) {
+			q.Error("memory is still reserved")
 		}
 	})
 }

@@ -7,7 +7,7 @@ import (
 // omissionCauses are shown to clients, so they name no principal and no topic.
 var omissionCauses = map[deadletter.Omission]string{
 	deadletter.OmittedAccess:     "a reader of the dead-letter topic may not read the source topic; allow both or neither",
-	deadletter.OmittedSize:       "the record is too large for the dead-letter topic; give it the source's max.message.bytes, max.decompressed.message.bytes and compression.type",
+	deadletter.OmittedSize:       "the record is too large for the dead-letter topic; give it the source's max.message.bytes, max.decompressed.message.bytes and compression.type, and its brokers enough memory",
 	deadletter.OmittedUnreadable: "the record was removed or is corrupt",
 }
 

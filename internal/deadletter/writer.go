@@ -14,6 +14,8 @@ import (
 const (
 	// BatchBytesMax bounds a batch of several letters, which is never compressed. A single letter may be larger.
 	BatchBytesMax = 512 << 10
+	// plainBytesMax is the size above which a copy stays compressed, whatever its topic allows.
+	plainBytesMax = 1 << 20
 	// pathBytesMax bounds share.HeaderPath.
 	pathBytesMax = 4096
 	// recordOverheadMax covers the length, attributes, deltas and header count of a record.
@@ -54,6 +56,8 @@ type Options struct {
 	// they have no copy, no reason, which may quote it, and a checksum of its timestamp only.
 	Restricted bool
 	NowMillis  int64
+	// ReservedBytes is the size of batch that the caller has memory for, if that is above BatchBytesMax.
+	ReservedBytes int
 }
 
 // Writer builds one batch of letters.
@@ -62,6 +66,8 @@ type Writer struct {
 	Written, Loops int
 	// Omitted counts the written letters that are incomplete.
 	Omitted map[Omission]int
+	// NeededBytes, unless 0, is the Options.ReservedBytes without which the next letter cannot be added.
+	NeededBytes int
 
 	options Options
 	fields  record.FieldWriter
@@ -94,7 +100,11 @@ func (w *Writer) Add(l share.Letter, source *Record) (more bool) {
 	if w.Written > 0 && w.bytes+d.bytes() > min(o.Target.BytesMax, BatchBytesMax) {
 		return false
 	}
-	if d.copied != nil && w.bytes+d.bytes() > o.Target.BytesMax {
+	if needed := min(w.bytes+d.bytes(), o.Target.BytesMax); needed > max(o.ReservedBytes, BatchBytesMax) {
+		w.NeededBytes = needed
+		return false
+	}
+	if d.copied != nil && w.bytes+d.bytes() > min(o.Target.BytesMax, plainBytesMax) {
 		if w.single, w.err = o.buildLarge(d); !errors.Is(w.err, record.ErrRewriteTooLarge) {
 			w.Written++
 			return false
@@ -122,9 +132,12 @@ func (o *Options) buildLarge(d draft) (record.Batch, error) {
 	if !target.FixedCodec {
 		target.Codec, target.Level = source.Codec(), 0
 	}
+	// Clients decode a letter in memory, and the target's leader validates it within the timeout of one call.
+	if d.bytes() > record.DecompressedBytesMax && (target.Codec != record.CodecNone || source.Codec() != record.CodecNone) {
+		return nil, record.ErrRewriteTooLarge
+	}
 	if target.Codec != record.CodecNone {
-		// Clients decode a letter in memory, and the target's leader validates it within the timeout of one call.
-		if d.bytes() > record.DecompressedBytesMax || target.DecompressedMax > 0 && d.copied.copyBytes > target.DecompressedMax {
+		if target.DecompressedMax > 0 && d.copied.copyBytes > target.DecompressedMax {
 			return nil, record.ErrRewriteTooLarge
 		}
 		if len(source) <= target.BytesMax { // the producer may have compressed better
