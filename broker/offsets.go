@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ringlog/engine"
+	"ringlog/internal/admission"
 	"ringlog/record"
 )
 
@@ -141,6 +142,9 @@ func (b *Broker) offsetOfTimestamp(ctx context.Context, log *engine.Log, id engi
 // findTimestamp is record.FindTimestamp for records from start on: the log may
 // start inside a batch (DeleteRecords).
 func findTimestamp(batch record.Batch, timestamp, start int64) (int64, int64, bool, error) {
+	if batch.MaxTimestamp() >= timestamp {
+		defer admission.AwaitDecompressor(batch).Release()
+	}
 	if batch.BaseOffset() >= start || batch.MaxTimestamp() < timestamp {
 		return record.FindTimestamp(batch, timestamp)
 	}
@@ -157,6 +161,7 @@ func findTimestamp(batch record.Batch, timestamp, start int64) (int64, int64, bo
 
 // maxTimestamp is record.MaxTimestamp for records from start on.
 func maxTimestamp(batch record.Batch, start int64) (offset, timestamp int64, ok bool, err error) {
+	defer admission.AwaitDecompressor(batch).Release()
 	if batch.BaseOffset() >= start {
 		return record.MaxTimestamp(batch)
 	}

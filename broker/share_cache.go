@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 
 	"ringlog/engine"
+	"ringlog/internal/admission"
 	"ringlog/internal/base/share"
 	"ringlog/meta"
 	"ringlog/record"
@@ -89,6 +90,7 @@ func (c *shareChunk) add(batch record.Batch, aborted []engine.AbortedTxn, keys b
 
 // list fills b.Records. If there are too many, b ends early and a later read describes the rest.
 func (c *shareChunk) list(batch record.Batch, b *share.Batch, keys bool) error {
+	defer admission.AwaitDecompressor(batch).Release()
 	var reader record.Reader
 	defer reader.Close()
 	for reader.Skim(batch); c.listed < shareListedRecordsMax && reader.Next(); {

@@ -170,13 +170,24 @@ func (m *Memory) Answered(h *Holding, conn Conn, bytes int64) {
 func (m *Memory) Resize(h *Holding, bytes int64) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	return h.bytes > 0 && m.resizeLocked(h, bytes)
+}
+
+func (m *Memory) resizeLocked(h *Holding, bytes int64) bool {
 	more := bytes - h.bytes
-	if h.bytes == 0 || more > 0 && (len(m.mu.waiting) > 0 || m.mu.used+more > m.limit) {
+	if more > 0 && (len(m.mu.waiting) > 0 || m.mu.used+more > m.limit) {
 		return false
 	}
 	m.mu.used, h.bytes = m.mu.used+more, bytes
 	m.grantLocked()
 	return true
+}
+
+// Grow makes h hold at least bytes, if that needs no wait. Unlike Resize, it may begin a holding.
+func (m *Memory) Grow(h *Holding, bytes int64) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.resizeLocked(h, max(bytes, h.bytes))
 }
 
 // Progress notes that the client of an answer reads it.

@@ -1,12 +1,12 @@
 package gateway
 
 import (
-	"bytes"
 	"math"
 	"slices"
 	"time"
 
 	"ringlog/extension"
+	"ringlog/internal/admission"
 	"ringlog/record"
 )
 
@@ -18,68 +18,101 @@ const (
 
 type abortedTransaction struct{ ProducerID, FirstOffset int64 }
 
-// pageSize is what a page counts against the fetch quota and against request memory.
-type pageSize struct {
-	payload, heap int
-	// oversized is the size of the compressed record that exceeded inflatedMax and left the page empty, or 0.
-	oversized int
+// pageLimits bound a page beyond its first record. recordsMax may be 0.
+type pageLimits struct{ bytesMax, recordsMax int }
+
+// pageDecoder decodes one fetch. It charges each record to request memory before it allocates it, and never waits for
+// that memory.
+type pageDecoder struct {
+	pageLimits
+	memory  *admission.Memory // nil in process
+	holding *admission.Holding
+
+	// page is valid up to page.Next even after an error.
+	page extension.Page
+	// payload counts against the fetch quota. fetched and decoded count against request memory; overhead is part of decoded.
+	payload, fetched, decoded, overhead int
+	// needed is the request memory for lack of which the page ends, or 0.
+	needed int
 }
 
-// pageLimits bound a page. inflatedMax is the largest record that may be decompressed into memory.
-type pageLimits struct{ bytesMax, recordsMax, inflatedMax int }
-
-// decodePage returns the visible records of a fetch. The page is valid up to page.Next even with an error.
-func decodePage(response message[fetchResult], limits pageLimits) (page extension.Page, size pageSize, err error) {
+// decode fills the page with the visible records of a fetch.
+func (d *pageDecoder) decode(response message[fetchResult]) error {
 	result := &response.Body
-	page = extension.Page{Next: result.Offset, Start: result.Start, HighWatermark: result.HighWatermark}
+	d.page = extension.Page{Next: result.Offset, Start: result.Start, HighWatermark: result.HighWatermark}
 	batches, err := splitBatches(response.batches)
 	if err != nil {
-		return page, size, err
+		return err
 	}
 	for _, batch := range batches {
-		size.heap += len(batch)
+		d.fetched += len(batch)
 	}
-	reader, overhead := record.Reader{DecompressedBytesMax: record.DecompressedBytesLimit}, 0
-	defer reader.Close()
 	for _, batch := range batches {
 		if err := batch.Check(); err != nil {
-			return page, size, err
+			return err
 		}
 		if !result.aborts(batch) && !batch.Control() {
-			compressed, keptMax := batch.Codec() != record.CodecNone, math.MaxInt
-			if compressed {
-				keptMax = limits.inflatedMax
-			}
-			for reader.Reset(batch); ; {
-				encoded, ok := reader.NextWithin(keptMax)
-				if !ok {
-					break
-				}
-				stored := reader.Record()
-				if stored.Offset < page.Next {
-					continue
-				}
-				if encoded > keptMax {
-					if len(page.Records) == 0 {
-						page.Next, size.oversized = stored.Offset, encoded
-					}
-					return page, size, nil
-				}
-				r := ownRecord(stored, compressed)
-				payload, extra := recordBytes(&r), recordOverhead+headerOverhead*len(r.Headers)
-				if n := len(page.Records); n > 0 && (n == limits.recordsMax || size.payload+payload > limits.bytesMax || overhead+extra > pageOverheadMax) {
-					return page, size, nil
-				}
-				size.payload, size.heap, overhead = size.payload+payload, size.heap+payload+extra, overhead+extra
-				page.Records, page.Next = append(page.Records, r), r.Offset+1
-			}
-			if err := reader.Err(); err != nil {
-				return page, size, err
+			if complete, err := d.addBatch(batch); !complete {
+				return err
 			}
 		}
-		page.Next = max(page.Next, batch.LastOffset()+1)
+		d.page.Next = max(d.page.Next, batch.LastOffset()+1)
 	}
-	return page, size, nil
+	return nil
+}
+
+func (d *pageDecoder) addBatch(batch record.Batch) (complete bool, err error) {
+	defer admission.AwaitDecompressor(batch).Release()
+	reader := record.Reader{DecompressedBytesMax: record.DecompressedBytesLimit}
+	defer reader.Close()
+	compressed, inflatedMax := batch.Codec() != record.CodecNone, math.MaxInt
+	if compressed && d.memory != nil {
+		inflatedMax = max(pageBytesMax, int(d.holding.Bytes())/inflatedFactor)
+	}
+	for reader.Reset(batch); ; {
+		encoded, ok := reader.NextWithin(inflatedMax)
+		switch stored := reader.Record(); {
+		case !ok:
+			return reader.Err() == nil, reader.Err()
+		case stored.Offset < d.page.Next:
+		case encoded > inflatedMax:
+			d.page.Next, d.needed = stored.Offset, inflatedFactor*encoded
+			return false, nil
+		case !d.add(stored, encoded, compressed):
+			return false, nil
+		}
+	}
+}
+
+// add returns false if the page ends before the record.
+func (d *pageDecoder) add(stored *record.Record, encoded int, compressed bool) bool {
+	overhead, copied := recordOverhead+headerOverhead*stored.HeaderCount, 0
+	if n := len(d.page.Records); n > 0 && (n == d.recordsMax || d.payload+encoded > d.bytesMax || d.overhead+overhead > pageOverheadMax) {
+		return false
+	}
+	if compressed {
+		copied = encoded
+	}
+	if !d.charge(overhead + copied) {
+		d.page.Next = stored.Offset
+		return false
+	}
+	d.payload, d.overhead = d.payload+encoded, d.overhead+overhead
+	d.page.Records, d.page.Next = append(d.page.Records, ownRecord(stored, copied)), stored.Offset+1
+	return true
+}
+
+func (d *pageDecoder) charge(bytes int) bool {
+	total := int64(d.fetched + d.decoded + bytes)
+	if d.memory != nil && total > max(admission.SmallBytes, d.holding.Bytes()) && !d.memory.Grow(d.holding, total+admission.SmallBytes) {
+		// A batch that exceeds request memory stays readable, by one request at a time.
+		if total = min(total, max(d.memory.Usage().LimitBytes, int64(d.decoded+bytes))); total > d.holding.Bytes() {
+			d.needed = int(total)
+			return false
+		}
+	}
+	d.decoded += bytes
+	return true
 }
 
 // aborts reports whether the next batch belongs to an aborted transaction, and forgets that at its marker.
@@ -95,15 +128,19 @@ func (r *fetchResult) aborts(batch record.Batch) bool {
 	return false
 }
 
-// ownRecord copies the fields of a decompressed record, which the reader overwrites.
-func ownRecord(stored *record.Record, compressed bool) extension.Record {
+// ownRecord copies the fields of a decompressed record of that size, which the reader overwrites. With size 0 they stay
+// in the batch.
+func ownRecord(stored *record.Record, size int) extension.Record {
+	copies := make([]byte, 0, size)
 	own := func(field []byte) []byte {
-		if compressed {
-			return bytes.Clone(field)
+		if size == 0 || field == nil {
+			return field
 		}
-		return field
+		copies = append(copies, field...)
+		return slices.Clip(copies[len(copies)-len(field):])
 	}
 	r := extension.Record{Key: own(stored.Key), Value: own(stored.Value), Timestamp: time.UnixMilli(stored.Timestamp), Offset: stored.Offset}
+	r.Headers = slices.Grow(r.Headers, stored.HeaderCount)
 	for headers := stored.Headers(); len(r.Headers) < stored.HeaderCount; {
 		h, _ := headers.Next()
 		r.Headers = append(r.Headers, record.Header{Key: own(h.Key), Value: own(h.Value)})

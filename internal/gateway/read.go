@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"iter"
-	"math"
 	"time"
 
 	"ringlog/broker"
@@ -48,6 +47,8 @@ type fetchResult struct {
 	Start, HighWatermark int64
 	Aborted              []abortedTransaction
 	Withheld             bool
+	// WithheldBytes is at least the size of the first batch. Release 6d14751 does not set it.
+	WithheldBytes int `json:",omitempty"`
 }
 
 // Read implements extension.Log.
@@ -81,11 +82,13 @@ func (s *session) read(ctx context.Context, r extension.ReadRequest, holding *ad
 	}
 	request := fetchRequest{Topic: topic.ID, Partition: r.Partition, Offset: r.Offset, Uncommitted: r.Uncommitted, Probe: s.conn != nil}
 	request.BytesMax = s.security.FetchBytesMax(s.clientID, min(cmp.Or(r.BytesMax, pageBytesMax), pageBytesMax))
-	limits := pageLimits{bytesMax: request.BytesMax, recordsMax: r.RecordsMax, inflatedMax: pageBytesMax}
-	if s.conn == nil {
-		limits.inflatedMax = math.MaxInt
-	}
-	for deadline, skips := time.Now().Add(r.Wait), 0; ; {
+	request.Wait = r.Wait
+	return s.readPage(ctx, topic, request, pageLimits{request.BytesMax, r.RecordsMax}, holding)
+}
+
+// readPage waits up to request.Wait for records, and charges them to holding and to the fetch quota.
+func (s *session) readPage(ctx context.Context, topic *broker.Topic, request fetchRequest, limits pageLimits, holding *admission.Holding) (page extension.Page, err error) {
+	for deadline, skips, needed := time.Now().Add(request.Wait), 0, 0; ; {
 		began := time.Now()
 		request.Wait = min(max(deadline.Sub(began), 0), fetchWaitMax)
 		response, err := s.fetchAdmitted(ctx, topic, request, holding)
@@ -93,30 +96,35 @@ func (s *session) read(ctx context.Context, r extension.ReadRequest, holding *ad
 			err = s.admit()
 		}
 		if err == nil { // access may have been revoked during the wait
-			_, err = s.topic(meta.OpRead, r.Topic)
+			_, err = s.topic(meta.OpRead, topic.Name)
 		}
 		if err != nil {
 			return page, err
 		}
-		page, size, err := decodePage(response, limits)
-		if size.oversized > 0 {
-			page, size, err = s.readOversized(ctx, topic, request, page.Next, size.oversized, holding)
-			if err != nil {
-				return page, err
-			}
+		d := pageDecoder{pageLimits: limits, holding: holding}
+		if s.conn != nil {
+			d.memory = s.g.Memory
 		}
-		if len(page.Records) == 0 || size.heap <= admission.SmallBytes {
+		err = d.decode(response)
+		page = d.page
+		if heap := d.fetched + d.decoded; s.conn != nil && len(page.Records) > 0 && heap > admission.SmallBytes {
+			s.account(holding, heap)
+		} else {
 			s.g.Memory.Give(holding)
 		}
 		if len(page.Records) > 0 { // an error behind them is found by the next read
-			if s.conn != nil && size.heap > admission.SmallBytes {
-				s.account(holding, size.heap)
-			}
-			s.security.Owe(security.FetchRate, s.clientID, float64(size.payload))
+			s.security.Owe(security.FetchRate, s.clientID, float64(d.payload))
 			return page, nil
 		}
+		if d.needed > 0 { // the record is fetched again, so that no batch is held during the wait
+			request.Offset, needed = page.Next, max(needed, d.needed)
+			if err := s.holdRecord(ctx, holding, request, needed); err != nil {
+				return page, err
+			}
+			continue
+		}
 		if err != nil {
-			return page, fail(extension.ErrStorage, "cannot read offset %d of %s-%d: %v", page.Next, topic.Name, r.Partition, err)
+			return page, fail(extension.ErrStorage, "cannot read offset %d of %s-%d: %v", page.Next, topic.Name, request.Partition, err)
 		}
 		switch request.Offset = page.Next; {
 		case page.Next > response.Body.Offset && skips < skipsMax:
@@ -129,35 +137,24 @@ func (s *session) read(ctx context.Context, r extension.ReadRequest, holding *ad
 	}
 }
 
-// readOversized reads one large compressed record under request memory. It fetches the record again, so that no
-// batch is held during the wait.
-func (s *session) readOversized(ctx context.Context, topic *broker.Topic, request fetchRequest, offset int64, encoded int, holding *admission.Holding) (page extension.Page, size pageSize, err error) {
-	s.g.Memory.Give(holding)
-	if most := s.g.Memory.Usage().LimitBytes / inflatedFactor; int64(encoded) > most {
-		return page, size, fail(extension.ErrTooLarge, "the record at offset %d decompresses to %d bytes and request memory allows %d: skip it, or read it with a Kafka or native client", offset, encoded, most)
+// holdRecord waits for the request memory that the first record of request needs.
+func (s *session) holdRecord(ctx context.Context, holding *admission.Holding, request fetchRequest, needed int) error {
+	if limit := s.g.Memory.Usage().LimitBytes; int64(needed) > limit {
+		return fail(extension.ErrTooLarge, "the record at offset %d needs %d bytes to decode and request memory has %d: skip it, or read it with a Kafka or native client", request.Offset, needed, limit)
 	}
-	if err := s.hold(ctx, holding, inflatedFactor*encoded); err != nil {
-		return page, size, err
-	}
-	request.Offset, request.Wait, request.Probe = offset, 0, false
-	response, err := s.g.fetch(ctx, topic, request)
-	if err != nil {
-		return page, size, err
-	}
-	page, size, err = decodePage(response, pageLimits{recordsMax: 1, inflatedMax: encoded})
-	if size.heap = max(size.heap, inflatedFactor*encoded); len(page.Records) > 0 {
-		err = nil // the next read finds it
-	}
-	return page, size, err
+	return s.hold(ctx, holding, needed+request.BytesMax)
 }
 
 // fetchAdmitted repeats a fetch with request memory if its result is large.
 func (s *session) fetchAdmitted(ctx context.Context, topic *broker.Topic, request fetchRequest, holding *admission.Holding) (message[fetchResult], error) {
+	if holding.Bytes() > 0 {
+		request.Wait, request.Probe = 0, false
+	}
 	response, err := s.g.fetch(ctx, topic, request)
 	if err != nil || !response.Body.Withheld {
 		return response, err
 	}
-	if err := s.hold(ctx, holding, pageFactor*request.BytesMax); err != nil {
+	if err := s.hold(ctx, holding, pageFactor*max(request.BytesMax, response.Body.WithheldBytes)); err != nil {
 		return response, err
 	}
 	request.Offset, request.Wait, request.Probe = response.Body.Offset, 0, false
@@ -236,7 +233,7 @@ func (g *Gateway) serveFetch(ctx context.Context, request message[fetchRequest])
 	}
 	result.Start, result.HighWatermark = part.Start, part.HighWatermark
 	if q.Probe && part.Bytes > 0 && (part.Bytes > probeBytes || q.BytesMax > probeBytes && hasMore(part, q.Uncommitted)) {
-		result.Withheld = true
+		result.Withheld, result.WithheldBytes = true, part.Bytes
 		return response, nil
 	}
 	for _, a := range part.Aborted {

@@ -3,7 +3,6 @@ package gateway
 import (
 	"context"
 	"errors"
-	"math"
 	"time"
 
 	"ringlog/broker"
@@ -108,12 +107,13 @@ func (c *letterCluster) Read(ctx context.Context, partition int32, from int64) (
 	if err != nil {
 		return nil, from, err
 	}
-	page, size, err := decodePage(response, pageLimits{bytesMax: pageBytesMax, recordsMax: redrive.PageLetters, inflatedMax: math.MaxInt})
-	c.caller.Charge(security.FetchRate, size.payload)
-	for _, r := range page.Records {
+	d := pageDecoder{pageLimits: pageLimits{bytesMax: pageBytesMax, recordsMax: redrive.PageLetters}}
+	err = d.decode(response)
+	c.caller.Charge(security.FetchRate, d.payload)
+	for _, r := range d.page.Records {
 		letters = append(letters, redrive.Letter{Offset: r.Offset, Millis: r.Timestamp.UnixMilli(), Source: share.SourceOfLetter(r.Key, r.Value, r.Headers, func(h record.Header) (string, []byte) { return string(h.Key), h.Value })})
 	}
-	return letters, page.Next, err
+	return letters, d.page.Next, err
 }
 
 func (c *letterCluster) atPosition(ctx context.Context, op operation[groupOffsets, groupOffsets], request groupOffsets) (groupOffsets, error) {

@@ -56,6 +56,7 @@ type Console struct {
 	Options
 	web       *security.Web
 	scanSlots chan struct{}
+	downloads chan struct{}
 
 	scanQuery         *clusterview.Query[scanRequest, []scanResult]
 	groupsQuery       *clusterview.Query[[]string, []listedGroup]
@@ -66,7 +67,7 @@ type Console struct {
 
 // New registers the console's queries with the view. It must be called before the broker starts.
 func New(options Options) *Console {
-	c := &Console{Options: options, scanSlots: make(chan struct{}, scansMax)}
+	c := &Console{Options: options, scanSlots: make(chan struct{}, scansMax), downloads: make(chan struct{}, downloadsMax)}
 	c.scanQuery = clusterview.Register(c.View, rpc.ConsoleScan, c.serveScan)
 	c.groupsQuery = clusterview.Register(c.View, rpc.ConsoleGroups, c.serveGroups)
 	c.groupQuery = clusterview.Register(c.View, rpc.ConsoleGroup, c.serveGroup)

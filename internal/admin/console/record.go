@@ -182,7 +182,13 @@ func (c *Console) download(w http.ResponseWriter, raw *http.Request) {
 	var topic *broker.Topic
 	var result *scanResult
 	if err == nil {
-		topic, result, err = c.readRecord(r, downloadBytesMax)
+		select {
+		case c.downloads <- struct{}{}:
+			defer func() { <-c.downloads }()
+			topic, result, err = c.readRecord(r, downloadBytesMax)
+		case <-r.ctx.Done():
+			err = errors.New("too many downloads are running; try again")
+		}
 	}
 	if err != nil {
 		rejectJSON(w, raw, err)

@@ -191,6 +191,9 @@ func (c *Console) serveScan(ctx context.Context, q scanRequest) ([]scanResult, e
 			read: pacer.paced(ctx, func(offset int64, visit batchVisitor) error {
 				return readBatches(ctx, b, topic, part.Partition, offset, q.Committed, visit)
 			})}
+		if g := c.Gateway(); g != nil {
+			s.memory = scanMemory{ctx: ctx, memory: g.Memory}
+		}
 		*s.result = scanResult{Partition: part.Partition, Next: part.At}
 		if err := s.place(ctx, b, topic); err != nil {
 			s.result.Error = err.Error()

@@ -1,8 +1,8 @@
 package console
 
 import (
+	"cmp"
 	"errors"
-	"math"
 	"slices"
 	"time"
 
@@ -20,6 +20,10 @@ type scanner struct {
 	until  time.Time
 	reader record.Reader
 	kept   int // bytes of the records to return
+	memory scanMemory
+	// starved ends the scan at starvedAt, a record for which there was no memory.
+	starved   error
+	starvedAt int64
 }
 
 // keptShare is the part of the budget that may be returned, rather than only searched.
@@ -32,6 +36,7 @@ func (s *scanner) full() bool {
 }
 
 func (s *scanner) run(floor int64) error {
+	defer s.memory.release()
 	defer s.reader.Close()
 	if s.Backward {
 		return s.backward(max(floor, s.result.Start))
@@ -56,10 +61,14 @@ func (s *scanner) forward() error {
 				}
 				return !s.full()
 			})
+			if s.starved != nil {
+				r.Next = s.starvedAt
+				return false
+			}
 			r.Next = max(r.Next, next)
 			return r.Next < r.End && s.hungry()
 		})
-		if err != nil {
+		if err = cmp.Or(err, s.starved); err != nil {
 			return err
 		}
 		if r.Next == before {
@@ -118,9 +127,9 @@ func (s *scanner) window(from, floor int64) (found []scannedRecord, searched int
 				return true
 			})
 			at = max(at, batch.LastOffset()+1)
-			return at < to
+			return at < to && s.starved == nil
 		})
-		if err == nil && at == before {
+		if err = cmp.Or(err, s.starved); err == nil && at == before {
 			err = errNoProgress
 		}
 		if err != nil {
@@ -154,13 +163,22 @@ func (s *scanner) walk(batch record.Batch, hidden bool, from, to int64, visit fu
 	plain, next := 0, max(from, batch.BaseOffset())
 	defer func() { s.result.Bytes += max(0, plain-len(batch)) }() // decompression counts too
 	for s.reader.Reset(batch); ; {
-		size, more := s.reader.NextWithin(math.MaxInt)
+		size, more := s.reader.NextWithin(s.memory.within(batch))
 		if !more {
 			break
 		}
 		r := s.reader.Record()
 		if plain += size; r.Offset >= to {
 			return
+		}
+		if r.Offset >= from && size > s.memory.within(batch) { // it was only skimmed
+			from, plain = r.Offset, 0
+			s.reader.Close()
+			if s.starved, s.starvedAt = s.memory.grow(size), from; s.starved != nil {
+				return
+			}
+			s.reader.Reset(batch)
+			continue
 		}
 		if next = max(next, r.Offset+1); r.Offset >= from && s.Filter.matches(r) && !visit(s.copyOf(r, facts)) {
 			return

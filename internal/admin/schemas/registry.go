@@ -41,6 +41,8 @@ var (
 
 // Registry is a client with a cache. It is safe for concurrent use.
 type Registry struct {
+	decoding sync.Mutex
+
 	base   string
 	user   *url.Userinfo
 	client *http.Client
@@ -103,13 +105,20 @@ func (d *Decoder) Decode(ctx context.Context, data []byte) (text []byte, format 
 	}
 	e := d.lookup(ctx, id)
 	if err = e.err; err == nil {
-		text, err = e.decode(data[frameBytes:])
+		text, err = d.Registry.decode(e, data[frameBytes:])
 		d.output += len(text)
 	}
 	if err != nil {
 		return nil, "", fmt.Errorf("schema %d: %w", id, err)
 	}
 	return text, e.format, nil
+}
+
+// decode runs one decoder at a time: a Protobuf message can take a hundred times its size before that can be checked.
+func (r *Registry) decode(e *entry, payload []byte) ([]byte, error) {
+	r.decoding.Lock()
+	defer r.decoding.Unlock()
+	return e.decode(payload)
 }
 
 func (d *Decoder) lookup(ctx context.Context, id uint32) *entry {

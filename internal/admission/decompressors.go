@@ -1,0 +1,33 @@
+package admission
+
+import (
+	"runtime"
+
+	"ringlog/record"
+)
+
+// decompressors has a semaphore for each cost. Like the pools of package record, they belong to the process.
+var decompressors = [...]chan struct{}{
+	record.CostDecompressor: make(chan struct{}, max(runtime.GOMAXPROCS(0), 4)),
+	record.CostBlock:        make(chan struct{}, 1),
+}
+
+// Decompressor is the permission to decode one stored batch.
+type Decompressor struct{ slots chan struct{} }
+
+// AwaitDecompressor bounds the batches that requests decode at a time, since a decompressor takes megabytes whatever
+// its input. The caller must not wait for anything until Release.
+func AwaitDecompressor(batch record.Batch) Decompressor {
+	slots := decompressors[record.CostOf(batch)]
+	if slots != nil {
+		slots <- struct{}{}
+	}
+	return Decompressor{slots}
+}
+
+// Release is called once, after the reader is closed.
+func (d Decompressor) Release() {
+	if d.slots != nil {
+		<-d.slots
+	}
+}
