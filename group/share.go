@@ -165,7 +165,7 @@ func (g *shareGroup) assignment(member *shareMember) (named []NamedPartitions) {
 		if !ok {
 			continue
 		}
-		subscribers, count := g.subscriptions()[name], len(topic.Partitions)
+		subscribers, count := g.dividers(member, name), len(topic.Partitions)
 		rank, _ := slices.BinarySearchFunc(subscribers, member, compareShareMembers)
 		own := NamedPartitions{Topic: name, ID: topic.ID}
 		for p := rank * count / len(subscribers); p*len(subscribers) < (rank+1)*count; p++ {

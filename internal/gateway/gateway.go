@@ -48,6 +48,7 @@ type Gateway struct {
 	producers  producers
 	forwarding forwarding
 	calls      peerCalls
+	leases     leases
 	rotation   atomic.Uint32 // chooses partitions for records without a key
 
 	draining, closing context.Context
@@ -61,6 +62,7 @@ func New(o Options) *Gateway {
 	g := &Gateway{Options: o, log: ratelog.New(o.Logger, ratelog.Interval)}
 	g.closing, g.close = context.WithCancel(context.Background())
 	g.draining, g.drain = context.WithCancel(g.closing)
+	g.leases.granted = map[string]*lease{}
 	g.calls.init(g)
 	return g
 }
@@ -77,6 +79,7 @@ func (g *Gateway) Close() {
 	g.close()
 	g.entering.Unlock()
 	g.active.Wait()
+	g.leases.close()
 }
 
 // run gives op a context that ends with the timeout or the gateway.

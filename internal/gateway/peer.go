@@ -41,6 +41,9 @@ type peerCalls struct {
 	probe             operation[struct{}, struct{}] // shows that a node takes forwarded requests
 	append            operation[appendRequest, []appendResult]
 	fetch             operation[fetchRequest, fetchResult]
+	join              operation[joinRequest, membership]
+	lock              operation[lockRequest, lockResult]
+	settle            operation[settleRequest, []*extension.Error]
 	commit, committed operation[groupOffsets, groupOffsets]
 	reset             rpc.Stub[resetRequest, string]
 }
@@ -49,6 +52,9 @@ func (c *peerCalls) init(g *Gateway) {
 	c.probe = handle(g, rpc.GatewayProbe, func(_ context.Context, request message[struct{}]) (message[struct{}], error) { return request, nil })
 	c.append = handle(g, rpc.GatewayAppend, g.serveAppend)
 	c.fetch = handle(g, rpc.GatewayFetch, g.serveFetch)
+	c.join = handle(g, rpc.GatewayJoin, g.serveJoin)
+	c.lock = handle(g, rpc.GatewayLock, g.serveLock)
+	c.settle = handle(g, rpc.GatewaySettle, g.serveSettle)
 	c.commit = handle(g, rpc.GatewayCommit, g.serveCommit)
 	c.committed = handle(g, rpc.GatewayCommitted, g.serveCommitted)
 	c.reset = rpc.Handle(g.Broker.Peers(), rpc.ConsoleCommit, g.serveReset)

@@ -37,7 +37,7 @@ func (h holder) Busy() bool         { return h.working.Load() > 0 }
 
 // do is the entry of every operation. op must check the ACLs before it looks up anything.
 func (s *session) do(ctx context.Context, api apistats.API, timeout time.Duration, op func(context.Context) error) error {
-	if api != apistats.Fetch {
+	if api != apistats.Fetch && api != apistats.ShareFetch {
 		s.working.Add(1)
 		defer s.working.Add(-1)
 	}

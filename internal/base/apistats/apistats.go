@@ -28,6 +28,8 @@ const (
 	TxnOffsetCommit        API = 28
 	SASLAuthenticate       API = 36
 	ConsumerGroupHeartbeat API = 68
+	ShareFetch             API = 78
+	ShareAcknowledge       API = 79
 )
 
 // Recorder is safe for concurrent use. A nil Recorder counts nothing.

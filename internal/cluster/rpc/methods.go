@@ -84,6 +84,9 @@ var (
 	GatewayProbe     = define("gateway.probe", meta.LevelRecovery, 0, readOnly)
 	GatewayAppend    = define("gateway.append", meta.LevelRecovery, 0, 0)
 	GatewayFetch     = define("gateway.fetch", meta.LevelRecovery, 0, 0) // may wait, so the gateway retries it with the time that is left
+	GatewayJoin      = define("gateway.join", 3, 10*time.Second, 0)
+	GatewayLock      = define("gateway.lock", 3, 10*time.Second, 0)
+	GatewaySettle    = define("gateway.settle", 3, 0, 0)
 	GatewayCommit    = define("gateway.commit", meta.LevelRecovery, 0, 0)
 	GatewayCommitted = define("gateway.committed", meta.LevelRecovery, 0, readOnly)
 
