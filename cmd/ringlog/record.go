@@ -1,11 +1,7 @@
 package main
 
 import (
-	"bytes"
-	"fmt"
-	"strconv"
 	"time"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -61,43 +57,6 @@ func headerToJSON(name, value []byte) jsonHeader {
 	return h
 }
 
-// isText says whether a line of JSON is what it seems: the decoder puts U+FFFD in the place of bytes that are no UTF-8, and of half a pair of
-// surrogates, as other languages write such bytes, and a record would be stored that nobody has sent.
-func isText(line []byte) bool {
-	if !utf8.Valid(line) {
-		return false
-	}
-	for {
-		at := bytes.IndexByte(line, '\\')
-		if at < 0 || at+1 == len(line) {
-			return true
-		}
-		first, escaped := codeUnit(line[at:])
-		if !escaped {
-			line = line[at+2:]
-			continue
-		}
-		line = line[at+len(`\uXXXX`):]
-		if !utf16.IsSurrogate(first) {
-			continue
-		}
-		second, escaped := codeUnit(line)
-		if !escaped || utf16.DecodeRune(first, second) == utf8.RuneError {
-			return false
-		}
-		line = line[len(`\uXXXX`):]
-	}
-}
-
-// codeUnit reads the code unit of an escape like \uD83D at the beginning of text, if there is one.
-func codeUnit(text []byte) (unit rune, escaped bool) {
-	if len(text) < len(`\uXXXX`) || text[0] != '\\' || text[1] != 'u' {
-		return 0, false
-	}
-	number, err := strconv.ParseUint(string(text[2:6]), 16, 16)
-	return rune(number), err == nil
-}
-
 // splitText returns bytes as text where they are text, else as they are; null
 // is neither.
 func splitText(data []byte) (text *string, raw []byte) {
@@ -109,15 +68,4 @@ func splitText(data []byte) (text *string, raw []byte) {
 	}
 	s := string(data)
 	return &s, nil
-}
-
-// joinText is the inverse of splitText.
-func joinText(name string, text *string, raw []byte) ([]byte, error) {
-	switch {
-	case text != nil && raw != nil:
-		return nil, fmt.Errorf("%s is given both as text and as base64", name)
-	case text != nil:
-		return []byte(*text), nil
-	}
-	return raw, nil
 }

@@ -1,4 +1,4 @@
-package httpapi
+package recordjson
 
 import (
 	"bytes"
@@ -13,21 +13,32 @@ import (
 	"unicode/utf8"
 )
 
-// depthMax bounds the nesting of a JSON value.
-const depthMax = 64
+const binaryHint = `; put binary data into "key_base64" and "value_base64"`
 
-var errEncoding = errors.New("the text is not valid UTF-8; send binary data in a _base64 field")
+var errEncoding = errors.New("the text is not valid UTF-8" + binaryHint)
 
-// scanner reads JSON in one pass and unescapes strings in place. Unlike encoding/json, it rejects invalid UTF-8 and
+// Limits bound the nesting of a value and the headers of all records of a Scanner. Zero is no limit.
+type Limits struct{ Depth, Headers int }
+
+// Scanner reads JSON in one pass and unescapes strings in place. Unlike encoding/json, it rejects invalid UTF-8 and
 // unpaired surrogates instead of replacing them, which would change the stored bytes.
-type scanner struct {
+type Scanner struct {
 	data     []byte
 	at       int
 	newlines int // before at
+
+	limits      Limits
+	headerCount int
 }
 
-// peek skips white space and returns the next byte, or 0 at the end.
-func (s *scanner) peek() byte {
+// NewScanner returns a scanner that overwrites data.
+func NewScanner(data []byte, limits Limits) *Scanner { return &Scanner{data: data, limits: limits} }
+
+// Line returns the number of the current line, from 1.
+func (s *Scanner) Line() int { return s.newlines + 1 }
+
+// Peek skips white space and returns the next byte, or 0 at the end.
+func (s *Scanner) Peek() byte {
 	for ; s.at < len(s.data); s.at++ {
 		switch c := s.data[s.at]; c {
 		case '\n':
@@ -40,29 +51,56 @@ func (s *scanner) peek() byte {
 	return 0
 }
 
-func (s *scanner) atEnd() bool { return s.peek() == 0 && s.at == len(s.data) }
+// AtEnd reports whether only white space is left.
+func (s *Scanner) AtEnd() bool { return s.Peek() == 0 && s.at == len(s.data) }
 
 // take consumes c if it is next.
-func (s *scanner) take(c byte) bool {
-	found := s.peek() == c
+func (s *Scanner) take(c byte) bool {
+	found := s.Peek() == c
 	if found {
 		s.at++
 	}
 	return found
 }
 
-func (s *scanner) expected(what string) error {
-	if s.atEnd() {
-		return fmt.Errorf("expected %s, but the body ends", what)
+// Expected returns the error for a text that does not continue with what.
+func (s *Scanner) Expected(what string) error {
+	if s.AtEnd() {
+		return fmt.Errorf("expected %s, but the JSON ends", what)
 	}
 	found, _ := utf8.DecodeRune(s.data[s.at:])
-	return fmt.Errorf("expected %s, found %q", what, found)
+	return fmt.Errorf("expected %s, found %q%s", what, found, syntaxHint(s.data, s.at))
 }
 
+// syntaxHint names the common ways in which text is almost JSON at a position.
+func syntaxHint(text []byte, at int) string {
+	switch before, rest := bytes.TrimSpace(text[:at]), text[at:]; {
+	case bytes.HasPrefix(rest, []byte("NaN")), bytes.HasPrefix(rest, []byte("Infinity")):
+		return "; JSON has no NaN or Infinity, write null or leave the field out"
+	case bytes.HasSuffix(before, []byte(",")) && bytes.IndexAny(rest, "}]") == 0:
+		return "; remove the trailing comma"
+	case bytes.IndexAny(rest, "/#`") == 0:
+		return "; remove comments and Markdown fences"
+	}
+	return ""
+}
+
+// malformed describes the fault in a value that is not valid JSON.
+func malformed(raw []byte) error {
+	err, hint := json.Unmarshal(raw, new(json.RawMessage)), ""
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		hint = syntaxHint(raw, max(min(int(syntax.Offset), len(raw))-1, 0))
+	}
+	return fmt.Errorf("malformed value: %w%s", err, hint)
+}
+
+// Array calls element when the scanner is at each one.
+func (s *Scanner) Array(element func() error) error { return s.list('[', ']', element) }
+
 // list calls element for each entry between two brackets.
-func (s *scanner) list(open, end byte, element func() error) error {
+func (s *Scanner) list(open, end byte, element func() error) error {
 	if !s.take(open) {
-		return s.expected(strconv.QuoteRune(rune(open)))
+		return s.Expected(strconv.QuoteRune(rune(open)))
 	}
 	if s.take(end) {
 		return nil
@@ -72,32 +110,32 @@ func (s *scanner) list(open, end byte, element func() error) error {
 			return err
 		}
 		if !s.take(',') {
-			return s.expected("',' or " + strconv.QuoteRune(rune(end)))
+			return s.Expected("',' or " + strconv.QuoteRune(rune(end)))
 		}
 	}
 }
 
-// object calls member with each name, when the scanner is at its value.
-func (s *scanner) object(member func(name []byte) error) error {
+// Object calls member with each name, when the scanner is at its value.
+func (s *Scanner) Object(member func(name []byte) error) error {
 	return s.list('{', '}', func() error {
 		name, err := s.text()
 		if err != nil {
 			return err
 		}
 		if !s.take(':') {
-			return s.expected("':'")
+			return s.Expected("':'")
 		}
 		return member(name)
 	})
 }
 
 // text reads a string. The result is never nil without an error.
-func (s *scanner) text() ([]byte, error) {
+func (s *Scanner) text() ([]byte, error) {
 	if !s.take('"') {
-		return nil, s.expected("a string in double quotes")
+		return nil, s.Expected("a string in double quotes")
 	}
 	for start, end := s.at, s.at; ; {
-		plain := s.data[s.at : s.at+plainPrefix(s.data[s.at:])]
+		plain := s.data[s.at : s.at+PlainPrefix(s.data[s.at:])]
 		if !utf8.Valid(plain) {
 			return nil, errEncoding
 		}
@@ -121,7 +159,7 @@ func (s *scanner) text() ([]byte, error) {
 	}
 }
 
-func (s *scanner) escape() (rune, error) {
+func (s *Scanner) escape() (rune, error) {
 	if s.at+1 < len(s.data) {
 		if i := strings.IndexByte(`"\/bfnrt`, s.data[s.at+1]); i >= 0 {
 			s.at += 2
@@ -135,14 +173,14 @@ func (s *scanner) escape() (rune, error) {
 	if utf16.IsSurrogate(r) {
 		low, _ := s.codeUnit()
 		if r = utf16.DecodeRune(r, low); r == utf8.RuneError {
-			return 0, errors.New("a string contains an unpaired surrogate")
+			return 0, errors.New("a string contains an unpaired surrogate" + binaryHint)
 		}
 	}
 	return r, nil
 }
 
 // codeUnit reads a \u escape.
-func (s *scanner) codeUnit() (r rune, ok bool) {
+func (s *Scanner) codeUnit() (r rune, ok bool) {
 	digits, found := bytes.CutPrefix(s.data[s.at:], []byte(`\u`))
 	if !found || len(digits) < 4 {
 		return 0, false
@@ -154,9 +192,9 @@ func (s *scanner) codeUnit() (r rune, ok bool) {
 	return rune(n), err == nil
 }
 
-// content reads any value: nil for null, the characters of a string, and otherwise the JSON text as it was sent.
-func (s *scanner) content() ([]byte, error) {
-	if s.peek() == '"' {
+// Content reads any value: nil for null, the characters of a string, and otherwise the JSON text as it was sent.
+func (s *Scanner) Content() ([]byte, error) {
+	if s.Peek() == '"' {
 		return s.text()
 	}
 	raw, err := s.delimit()
@@ -164,9 +202,9 @@ func (s *scanner) content() ([]byte, error) {
 	case err != nil:
 		return nil, err
 	case len(raw) == 0:
-		return nil, s.expected("a value")
+		return nil, s.Expected("a value")
 	case !json.Valid(raw):
-		return nil, fmt.Errorf("malformed value: %w", json.Unmarshal(raw, new(json.RawMessage)))
+		return nil, malformed(raw)
 	case !utf8.Valid(raw):
 		return nil, errEncoding
 	}
@@ -178,7 +216,7 @@ func (s *scanner) content() ([]byte, error) {
 }
 
 // delimit returns the unchecked text of the next value, which is not a string.
-func (s *scanner) delimit() ([]byte, error) {
+func (s *Scanner) delimit() ([]byte, error) {
 	rest, depth, quoted := s.data[s.at:], 0, false
 	for i := 0; i < len(rest); i++ {
 		switch c := rest[i]; {
@@ -188,8 +226,8 @@ func (s *scanner) delimit() ([]byte, error) {
 			quoted = !quoted
 		case quoted:
 		case c == '{' || c == '[':
-			if depth++; depth > depthMax {
-				return nil, fmt.Errorf("a value is nested more than %d levels deep", depthMax)
+			if depth++; s.limits.Depth > 0 && depth > s.limits.Depth {
+				return nil, fmt.Errorf("a value is nested more than %d levels deep", s.limits.Depth)
 			}
 		case depth == 0 && (c == ',' || c == '}' || c == ']' || c <= ' '):
 			return rest[:i:i], nil
@@ -200,8 +238,8 @@ func (s *scanner) delimit() ([]byte, error) {
 	return rest, nil
 }
 
-// plainPrefix returns how many bytes at the start of text need no escape in a JSON string.
-func plainPrefix(text []byte) (n int) {
+// PlainPrefix returns how many bytes at the start of text need no escape in a JSON string.
+func PlainPrefix(text []byte) (n int) {
 	const ones, highs = 0x0101010101010101, 0x8080808080808080
 	for ; n+8 <= len(text); n += 8 {
 		word := binary.LittleEndian.Uint64(text[n:])

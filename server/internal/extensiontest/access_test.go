@@ -173,7 +173,7 @@ func TestClientCertificateIsThePrincipal(t *testing.T) {
 	}
 	ca := issue("ca", nil)
 	issue("broker", ca)
-	f := start(t, withACLs+"listeners=SSL://127.0.0.1:0|super.users=User:CN=alice|ssl.client.auth=requested|ssl.keystore.location="+filepath.Join(dir, "broker")+
+	f := start(t, withACLs+"http-allowed-origins=*|listeners=SSL://127.0.0.1:0|super.users=User:CN=alice|ssl.client.auth=requested|ssl.keystore.location="+filepath.Join(dir, "broker")+
 		"|ssl.truststore.location="+filepath.Join(dir, "ca"), extension.Frontend{Name: "LIST", Addr: "127.0.0.1:0", Protocol: listTopics})
 	check(f.log.CreateTopic(f.ctx, "t", extension.TopicConfig{}))
 	f.url = strings.Replace(f.url, "http", "https", 1)
@@ -183,6 +183,7 @@ func TestClientCertificateIsThePrincipal(t *testing.T) {
 		f.http = &http.Client{Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}
 		f.expect(strings.Replace(`200 {"topics":["`+visible+`"]}`, `""`, "", 1), "GET /v1/topics", "")
 		f.expect(failure(401, "unauthenticated"), "GET /v1/topics", "", basic("alice", password))
+		f.expect(failure(403, "denied"), "GET /v1/topics", "", "Origin: https://other.example")
 		conn := tls.Client(f.dial("LIST"), config)
 		must(io.WriteString(conn, "\n"))
 		if line := must(bufio.NewReader(conn).ReadString('\n')); line != "["+visible+"] <nil>\n" {

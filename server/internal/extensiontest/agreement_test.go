@@ -97,6 +97,7 @@ func testFrontendsAgree(t *testing.T, c *cluster) {
 	}
 	c.createTopic("limited")
 	c.createTopic("t")
+	testQueueOnAnyNode(t, c)
 	expect := func(what string, d driver, got, want outcome) {
 		if got != want {
 			t.Errorf("%s, %s: got %s, want %s", d.name, what, got, want)

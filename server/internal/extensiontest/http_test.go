@@ -210,3 +210,14 @@ func TestHTTPConnectionLimit(t *testing.T) {
 	await(f.ctx, func() bool { return f.metric("network_connections") == 0 })
 	f.expect("200", "GET /v1/topics", "")
 }
+
+func TestHTTPReadsRecordsAsTheCLIDoes(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	f.expect(failure(400, "invalid"), produce, `[{"value":"v","timestamp":1700000000}]`)
+	f.expect(failure(400, "invalid"), produce, `[{"value":"v","topic":"other"}]`)
+	f.expect("200", produce, `{"topic":"old","partition":4,"offset":9,"timestamp":"2024-01-01T00:00:00Z","append_time":true,`+
+		`"headers":[{"name":"h","value":"x"}],"value":null,"value_base64":"/w=="}`, ndjson)
+	f.expect(`200 {"records":[{"offset":0,"key":null,"value_base64":"/w==","timestamp":1704067200000,"headers":[{"key":"h","value":"x"}]}]`, consume, "")
+	f.expect("200", "POST /v1/topics/t/partitions/0/records", `[{"value":"v","topic":"t","partition":0}]`)
+}

@@ -70,7 +70,7 @@ func conforms(r *http.Response, body []byte) error {
 	case len(documented.Content) == 0 && len(body) == 0:
 		return nil
 	}
-	content, found := documented.Content[r.Header.Get("Content-Type")]
+	content, found := documented.Content[strings.TrimSuffix(r.Header.Get("Content-Type"), "; charset=utf-8")]
 	if !found {
 		return fmt.Errorf("media type %q is not documented", r.Header.Get("Content-Type"))
 	}

@@ -54,6 +54,9 @@ var routes = []route{
 	{"GET", partitionPath + "/tail", []string{"offset", "isolation", "encoding"}, (*exchange).tail},
 	{"GET", "/v1/groups/{group}/topics/{topic}/offsets", nil, (*exchange).committed},
 	{"POST", "/v1/groups/{group}/topics/{topic}/offsets", nil, (*exchange).commit},
+	{"POST", queuePath + "/fetch", []string{"encoding", "max_wait_ms", "max_records"}, (*exchange).fetchJobs},
+	{"POST", queuePath + "/renew", nil, (*exchange).renewJobs},
+	{"POST", queuePath + "/acknowledge", nil, (*exchange).acknowledgeJobs},
 }
 
 // exchange is one request.
@@ -66,6 +69,8 @@ type exchange struct {
 	query   url.Values
 	// stored says where the records of a failed produce are.
 	stored []extension.Position
+	// settled has the result of each acknowledgement.
+	settled []jobResult
 }
 
 type exchangeKey struct{}

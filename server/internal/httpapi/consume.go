@@ -20,8 +20,6 @@ const (
 	waitMillisMax = 300_000
 	// keepAlive is how often an idle tail writes, so that proxies keep it open.
 	keepAlive = 15 * time.Second
-	// chunkBytes is how much of a response is encoded before it is written.
-	chunkBytes = 32 << 10
 )
 
 // reading is a parsed read request.
@@ -69,19 +67,6 @@ func (x *exchange) parseReading(defaultOffset string) (r reading, err error) {
 	return r, err
 }
 
-// writeRecords writes out, each record as encode appends it, and then end.
-func (x *exchange) writeRecords(out []byte, records []extension.Record, encode func(out []byte, i int) []byte, end string) error {
-	for i := range records {
-		if out = encode(out, i); len(out) >= chunkBytes {
-			if err := x.write(out); err != nil {
-				return err
-			}
-			out = out[:0]
-		}
-	}
-	return x.write(append(out, end...))
-}
-
 func (x *exchange) consume() error {
 	r, err := x.parseReading("earliest")
 	if err != nil {
@@ -91,19 +76,21 @@ func (x *exchange) consume() error {
 		header := x.w.Header()
 		header.Set(nextOffsetHeader, strconv.FormatInt(page.Next, 10))
 		header.Set(highWatermarkHeader, strconv.FormatInt(page.HighWatermark, 10))
+		e := encoder{write: x.write, binary: r.binary}
 		if formatOf(x.r.Header.Get("Accept")) == formatNDJSON {
-			header.Set("Content-Type", ndjsonType)
-			return x.writeRecords(nil, page.Records, func(out []byte, i int) []byte {
-				return append(appendRecord(out, &page.Records[i], r.binary), '\n')
-			}, "")
-		}
-		header.Set("Content-Type", jsonType)
-		return x.writeRecords([]byte(`{"records":[`), page.Records, func(out []byte, i int) []byte {
-			if i > 0 {
-				out = append(out, ',')
+			header.Set("Content-Type", ndjsonType+withCharset)
+			for i := range page.Records {
+				e.members("{", &page.Records[i], "}\n")
 			}
-			return appendRecord(out, &page.Records[i], r.binary)
-		}, fmt.Sprintf(`],"next_offset":%d,"start_offset":%d,"high_watermark":%d}`+"\n", page.Next, page.Start, page.HighWatermark))
+			return e.flush()
+		}
+		header.Set("Content-Type", jsonType+withCharset)
+		e.raw(`{"records":[`)
+		for i, opening := 0, "{"; i < len(page.Records); i, opening = i+1, ",{" {
+			e.members(opening, &page.Records[i], "}")
+		}
+		e.raw(fmt.Sprintf(`],"next_offset":%d,"start_offset":%d,"high_watermark":%d}`+"\n", page.Next, page.Start, page.HighWatermark))
+		return e.flush()
 	})
 }
 
@@ -147,7 +134,7 @@ func (x *exchange) tail() error {
 	for begun := false; ; {
 		err := x.session.Read(x.ctx, r.ReadRequest, func(page extension.Page) error {
 			if !begun {
-				x.w.Header().Set("Content-Type", "text/event-stream")
+				x.w.Header().Set("Content-Type", "text/event-stream"+withCharset)
 				x.w.Header().Set("X-Accel-Buffering", "no")
 			}
 			begun, r.Offset, r.Wait = true, page.Next, keepAlive
@@ -173,14 +160,15 @@ func (x *exchange) tail() error {
 }
 
 func (x *exchange) writeEvents(page extension.Page, binary bool) error {
-	end := ""
+	e := encoder{write: x.write, binary: binary}
 	if len(page.Records) == 0 { // sets the id without an event, so that a client that has seen none resumes here
-		end = fmt.Sprintf("id: %d\n\n", page.Next-1)
+		e.raw(fmt.Sprintf("id: %d\n\n", page.Next-1))
 	}
-	err := x.writeRecords(nil, page.Records, func(out []byte, i int) []byte {
-		out = strconv.AppendInt(append(out, "id: "...), page.Records[i].Offset, 10)
-		return append(appendRecord(append(out, "\ndata: "...), &page.Records[i], binary), "\n\n"...)
-	}, end)
+	for i := range page.Records {
+		e.number("id: ", page.Records[i].Offset)
+		e.members("\ndata: {", &page.Records[i], "}\n\n")
+	}
+	err := e.flush()
 	if err == nil && http.NewResponseController(x.w).Flush() != nil {
 		return errDisconnected
 	}

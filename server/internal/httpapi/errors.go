@@ -48,13 +48,16 @@ func invalid(format string, arguments ...any) *extension.Error {
 	return fail(extension.ErrInvalid, format, arguments...)
 }
 
+type errorDetail struct {
+	Code    extension.Code `json:"code"`
+	Message string         `json:"message"`
+	Record  *int           `json:"record,omitempty"`
+}
+
 type errorBody struct {
-	Error struct {
-		Code    extension.Code `json:"code"`
-		Message string         `json:"message"`
-		Record  *int           `json:"record,omitempty"`
-	} `json:"error"`
-	Offsets []position `json:"offsets,omitempty"`
+	Error   errorDetail `json:"error"`
+	Offsets []position  `json:"offsets,omitempty"`
+	Jobs    []jobResult `json:"jobs,omitempty"`
 }
 
 func describeError(err error) (body errorBody, failure *extension.Error) {
@@ -74,7 +77,7 @@ func (x *exchange) finish(err error) {
 		return
 	}
 	body, failure := describeError(err)
-	body.Offsets = positionsOf(x.stored)
+	body.Offsets, body.Jobs = positionsOf(x.stored), x.settled
 	switch header := x.w.Header(); failure.Code {
 	case extension.ErrUnauthenticated:
 		header["Www-Authenticate"] = []string{`Basic realm="ringlog", charset="UTF-8"`, `Bearer realm="ringlog"`}
@@ -85,7 +88,7 @@ func (x *exchange) finish(err error) {
 }
 
 func respond[T any](x *exchange, status int, body T) error {
-	x.w.Header().Set("Content-Type", jsonType)
+	x.w.Header().Set("Content-Type", jsonType+withCharset)
 	x.w.WriteHeader(status)
 	encoder := json.NewEncoder(x.w)
 	encoder.SetEscapeHTML(false)

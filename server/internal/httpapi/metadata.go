@@ -8,10 +8,17 @@ import (
 	"net/http"
 
 	"ringlog/extension"
+	"ringlog/internal/base/recordjson"
 )
 
 // controlBytesMax bounds the bodies that encoding/json decodes.
 const controlBytesMax = 1 << 20
+
+func strictDecoder(text []byte) *json.Decoder {
+	decoder := json.NewDecoder(bytes.NewReader(text))
+	decoder.DisallowUnknownFields()
+	return decoder
+}
 
 // decodeBody reads a JSON body strictly.
 func decodeBody[T any](x *exchange) (value T, err error) {
@@ -23,9 +30,11 @@ func decodeBody[T any](x *exchange) (value T, err error) {
 		if err != nil {
 			return err
 		}
-		decoder := json.NewDecoder(bytes.NewReader(body))
-		decoder.DisallowUnknownFields()
+		decoder := strictDecoder(body)
 		err = decoder.Decode(&value)
+		if failure, ok := errors.AsType[*extension.Error](err); ok {
+			return failure
+		}
 		if mismatch, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 			return invalid("field %.64q cannot be a JSON %.64s", mismatch.Field, mismatch.Value)
 		} else if err != nil {
@@ -81,7 +90,7 @@ func (x *exchange) createTopic() error {
 	config := extension.TopicConfig{Partitions: request.Partitions, ReplicationFactor: request.ReplicationFactor, Configs: map[string]string{}}
 	for name, raw := range request.Configs {
 		composite := raw[0] == '{' || raw[0] == '['
-		value, err := (&scanner{data: raw}).content()
+		value, err := recordjson.NewScanner(raw, recordjson.Limits{}).Content()
 		if err != nil || value == nil || composite {
 			return invalid("configs: %.64q must be a string, number or boolean", name)
 		}

@@ -121,6 +121,45 @@ paths:
       responses:
         "200": {description: The offsets are durable, content: {application/json: {schema: {$ref: "#/components/schemas/Offsets"}}}}
         default: {$ref: "#/components/responses/Error"}
+  /v1/queues/{group}/topics/{topic}/fetch:
+    post:
+      operationId: fetchJobs
+      summary: Lock and read jobs of a queue
+      parameters:
+        - $ref: "#/components/parameters/group"
+        - $ref: "#/components/parameters/topic"
+        - $ref: "#/components/parameters/encoding"
+        - {name: max_wait_ms, in: query, description: How long to wait for the first job, schema: {type: integer, minimum: 0, maximum: 300000, default: 0}}
+        - {name: max_records, in: query, schema: {type: integer, minimum: 1, maximum: 1000, default: 1}}
+      responses:
+        "200": {description: "The jobs, which may be none", content: {application/json: {schema: {$ref: "#/components/schemas/Jobs"}}}}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/queues/{group}/topics/{topic}/renew:
+    post:
+      operationId: renewJobs
+      summary: Restart the locks of jobs
+      parameters: [{$ref: "#/components/parameters/group"}, {$ref: "#/components/parameters/topic"}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, required: [jobs], properties: {jobs: {type: array, minItems: 1, maxItems: 1000, items: {$ref: "#/components/schemas/Renewal"}}}}
+      responses:
+        "200": {$ref: "#/components/responses/Settled"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/queues/{group}/topics/{topic}/acknowledge:
+    post:
+      operationId: acknowledgeJobs
+      summary: Accept, release or reject jobs, durably
+      parameters: [{$ref: "#/components/parameters/group"}, {$ref: "#/components/parameters/topic"}]
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {type: object, required: [jobs], properties: {jobs: {type: array, minItems: 1, maxItems: 1000, items: {$ref: "#/components/schemas/Acknowledgement"}}}}
+      responses:
+        "200": {$ref: "#/components/responses/Settled"}
+        default: {$ref: "#/components/responses/Error"}
 components:
   securitySchemes:
     basic: {type: http, scheme: basic}
@@ -146,6 +185,11 @@ components:
         application/x-ndjson: {schema: {$ref: "#/components/schemas/NewRecord"}}
         application/octet-stream: {}
   responses:
+    Settled:
+      description: The request succeeded for every job
+      content:
+        application/json:
+          schema: {type: object, required: [jobs], properties: {jobs: {type: array, items: {$ref: "#/components/schemas/JobResult"}}}}
     Stored:
       description: The records are durable on all in-sync replicas. Their positions are in the order of the request.
       content: {application/json: {schema: {$ref: "#/components/schemas/Offsets"}}}
@@ -157,7 +201,7 @@ components:
   schemas:
     NewRecord:
       type: object
-      description: Needs value or value_base64.
+      description: Needs value or value_base64. The output of ringlog consume --json, rpk and kcat is also accepted.
       properties:
         key: {description: As value}
         value: {description: "A string is stored as UTF-8, null as a tombstone, and any other JSON as it was sent"}
@@ -191,6 +235,47 @@ components:
         next_offset: {type: integer, format: int64, description: The offset for the next request}
         start_offset: {type: integer, format: int64}
         high_watermark: {type: integer, format: int64}
+    Jobs:
+      type: object
+      required: [jobs, unreadable]
+      properties:
+        jobs: {type: array, items: {$ref: "#/components/schemas/Job"}}
+        unreadable: {type: array, description: Locked jobs whose records could not be read, items: {$ref: "#/components/schemas/JobResult"}}
+    Job:
+      type: object
+      required: [receipt, delivery_count, lock_ms, partition, offset, timestamp]
+      properties:
+        receipt: {type: string, description: An opaque name of this delivery}
+        delivery_count: {type: integer, description: 1 at the first delivery}
+        lock_ms: {type: integer, description: How long the fetch and each renewal lock the job}
+        partition: {type: integer}
+        offset: {type: integer, format: int64}
+        key: {type: [string, "null"]}
+        value: {type: [string, "null"]}
+        key_base64: {type: [string, "null"], contentEncoding: base64}
+        value_base64: {type: [string, "null"], contentEncoding: base64}
+        headers: {type: array, items: {$ref: "#/components/schemas/Header"}}
+        timestamp: {type: integer, format: int64, description: Milliseconds since 1970}
+    Renewal:
+      type: object
+      required: [receipt]
+      properties: {receipt: {type: string}}
+    Acknowledgement:
+      type: object
+      required: [receipt, outcome]
+      properties:
+        receipt: {type: string}
+        outcome: {type: string, enum: [accept, release, reject]}
+        delay_ms: {type: integer, minimum: 0, maximum: 604800000, description: Replaces the group's back-off in a release}
+        reason: {type: string, description: Up to 256 bytes for the dead letter}
+    JobResult:
+      type: object
+      required: [receipt]
+      properties:
+        receipt: {type: string}
+        partition: {type: integer}
+        offset: {type: integer, format: int64}
+        error: {type: object, required: [code, message], properties: {code: {type: string}, message: {type: string}}}
     Position:
       type: object
       required: [partition, offset]
@@ -244,3 +329,7 @@ components:
           type: array
           description: After a produce that failed midway, the position of each record. With offset -1 it may or may not be stored.
           items: {$ref: "#/components/schemas/Position"}
+        jobs:
+          type: array
+          description: After a renewal or acknowledgement that failed for some jobs, the result of each
+          items: {$ref: "#/components/schemas/JobResult"}

@@ -11,7 +11,10 @@ import (
 const (
 	jsonType   = "application/json"
 	ndjsonType = "application/x-ndjson"
+	formType   = "application/x-www-form-urlencoded"
 	rawType    = "application/octet-stream"
+	// withCharset follows the type of a text response. Without it, some clients assume ISO 8859-1.
+	withCharset = "; charset=utf-8"
 )
 
 type format int
@@ -23,15 +26,18 @@ const (
 )
 
 var formats = map[string]format{
-	jsonType: formatJSON, "": formatJSON, "application/x-www-form-urlencoded": formatJSON, // the default of curl -d
+	jsonType: formatJSON, "": formatJSON, formType: formatJSON, // the default of curl -d
 	ndjsonType: formatNDJSON, "application/ndjson": formatNDJSON, "application/jsonl": formatNDJSON,
 	rawType: formatRaw, // not text/plain, which browsers put on any string, JSON included
 }
 
 // formatOf returns 0 for an unknown media type.
-func formatOf(mediaType string) format {
+func formatOf(mediaType string) format { return formats[essence(mediaType)] }
+
+// essence returns a media type without its parameters.
+func essence(mediaType string) string {
 	mediaType, _, _ = strings.Cut(mediaType, ";")
-	return formats[strings.ToLower(strings.TrimSpace(mediaType))]
+	return strings.ToLower(strings.TrimSpace(mediaType))
 }
 
 type position struct {
@@ -76,7 +82,7 @@ func (x *exchange) produce() error {
 	err = x.withBody(func(body []byte) (err error) {
 		records := []extension.Record{{Value: body}}
 		if format != formatRaw {
-			if records, err = parseRecords(body, format == formatNDJSON); err != nil {
+			if records, err = parseRecords(body, format == formatNDJSON, destination{x.r.PathValue("topic"), partition}); err != nil {
 				return err
 			}
 		} else if x.query.Has("key") {
