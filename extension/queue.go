@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Queues works on share groups without keeping a connection. The broker's Sessions implement it. Both methods need
-// Read on the group and on the topic, and may be called on any node.
+// Queues works on share groups without keeping a connection. The broker's Log and Sessions implement it. Both
+// methods need Read on the group and on the topic, and may be called on any node.
 type Queues interface {
 	// FetchJobs locks jobs and calls use for each. A job counts as request memory until use returns. Once use has been
 	// called, the only error is one of use. Jobs that are not acknowledged are delivered again when their locks expire.

@@ -21,8 +21,6 @@ import (
 // jobsMax bounds the jobs of one request.
 const jobsMax = 1000
 
-var _ extension.Queues = (*session)(nil)
-
 // worker is who may use a lease.
 type worker struct {
 	Group     string

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -132,13 +133,23 @@ func TestHTTPQueueNeedsReadOnGroupAndTopic(t *testing.T) {
 	admin, alice := f.admin(), basic("alice", password)
 	f.configureQueue(f.kafka(kgo.SASL(scram.Auth{User: "admin", Pass: password}.AsSha256Mechanism())))
 	check(must(admin.AlterUserSCRAMs(f.ctx, nil, []kadm.UpsertSCRAM{{User: "alice", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: password}})).Error())
-	must(f.log.Append(f.ctx, "jobs", 0, extension.Record{Value: make([]byte, 1000)}))
+	large := extension.Record{Value: make([]byte, 1000)}
+	must(f.log.Append(f.ctx, "jobs", 0, large))
 	topic, group := kadm.NewACLs().Topics("jobs"), kadm.NewACLs().Groups("workers")
 	for _, op := range []kadm.ACLOperation{kadm.OpDescribe, kadm.OpRead} {
 		for _, acl := range []*kadm.ACLBuilder{topic, group} {
 			must(admin.CreateACLs(f.ctx, acl.Allow("User:alice").AllowHosts("*").Operations(op).ResourcePatternType(kadm.ACLPatternLiteral)))
 		}
 	}
+	f.jobs("200", "acknowledge", receipts(accept, f.fetchJobs(1, alice).Jobs...), alice)
+	var waiting sync.WaitGroup
+	waiting.Go(func() { f.expect(failure(403, "denied"), queue+"fetch?max_wait_ms=200000", "", alice) })
+	f.jobs("200", "fetch?max_wait_ms=30", "", alice) // usually lets the other fetch begin its wait
+	must(admin.DeleteACLs(f.ctx, group))
+	must(f.log.Append(f.ctx, "jobs", 0, large, large))
+	waiting.Wait()
+	must(admin.CreateACLs(f.ctx, group))
+
 	setQuota(f.ctx, admin, "alice", "consumer_byte_rate", 1)
 	held := f.fetchJobs(1, alice).Jobs
 	f.jobs("429", "fetch", "", alice)

@@ -32,7 +32,7 @@ func parseRecords(body []byte, ndjson bool, to destination) ([]extension.Record,
 		return nil, err
 	}
 	p := &parser{Scanner: recordjson.NewScanner(body, recordjson.Limits{Depth: depthMax, Headers: headersMax}), to: to}
-	if ndjson {
+	if ndjson && p.Peek() != '[' {
 		for err == nil && !p.AtEnd() {
 			err = p.record()
 		}

@@ -57,7 +57,7 @@ func TestAcceptedRecords(t *testing.T) {
 	} {
 		for body, ndjson := range map[string]bool{
 			`{"records":[` + text + "," + text + "]}": false, "\xef\xbb\xbf [" + text + ",\r\n" + text + "]\r\n": false,
-			text + "\n" + text: true, "\xef\xbb\xbf" + text + "\r\n\r\n" + text + "\r\n": true,
+			text + "\n" + text: true, "[" + text + "," + text + "]": true, "\xef\xbb\xbf" + text + "\r\n\r\n" + text + "\r\n": true,
 		} {
 			if records, err := parseRecords([]byte(body), ndjson, destination{}); err != nil || show(records) != want+", "+want {
 				t.Errorf("%s: got %s, %v; want %s twice", body, show(records), err, want)

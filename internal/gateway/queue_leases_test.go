@@ -1,0 +1,85 @@
+package gateway
+
+import (
+	"errors"
+	"log/slog"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ringlog/broker"
+	"ringlog/broker/brokertest"
+	"ringlog/buffer"
+	"ringlog/engine"
+	"ringlog/engine/disk"
+	"ringlog/engine/disk/crash"
+	"ringlog/extension"
+	"ringlog/group"
+)
+
+// simulatedBroker keeps its logs in memory and runs on the clock of synctest.
+func simulatedBroker(t *testing.T) *broker.Broker {
+	began := time.Now().Add(-time.Second)
+	options := engine.Options{Tail: buffer.NewPool("tail", 4<<20), Cold: buffer.NewPool("cold", 4<<20), JournalBytes: engine.JournalBytesMin}
+	options.OpenDisk = func() (disk.Disk, error) { return crash.New(crash.Options{Blocking: true, InOrder: true}), nil }
+	options.Monotonic = func() time.Duration { return time.Since(began) }
+	store, err := engine.New(options)
+	mustSucceed(t, err)
+	t.Cleanup(func() { mustSucceed(t, errors.Join(options.Tail.Close(), options.Cold.Close())) })
+	b, _ := brokertest.Start(t, store, brokertest.Options{Configs: map[string]string{"offsets.topic.num.partitions": "1"}})
+	return b
+}
+
+func TestLeasesFollowTheirLocks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := simulatedBroker(t)
+		brokertest.CreateTopic(t, b, "orders", 1, nil)
+		g := New(Options{Broker: b, Logger: slog.New(slog.DiscardHandler)})
+		defer g.Close()
+		s, ctx := g.Local().(extension.Queues), t.Context()
+		fetch := func() (job extension.Job) {
+			mustSucceed(t, s.FetchJobs(ctx, extension.JobRequest{Group: "g", Topic: "orders", JobsMax: 1, Wait: time.Second}, func(j extension.Job) error { job = j; return j.Err }))
+			return job
+		}
+		settle := func(job extension.Job, outcome extension.Outcome) error {
+			results, err := s.Acknowledge(ctx, "g", "orders", extension.Acknowledgement{Receipt: job.Receipt, Outcome: outcome})
+			return errors.Join(append(results, err)...)
+		}
+		expect := func(when string, sessions int64, members int) {
+			t.Helper()
+			states, err := broker.AskGroup[*group.ShareStates](ctx, b, "g", &group.ListShareStates{GroupID: "g"})
+			mustSucceed(t, err)
+			if got := b.ShareMetrics().Sessions; got != sessions || states.Members != members {
+				t.Errorf("%s: %d sessions and %d members, want %d and %d", when, got, states.Members, sessions, members)
+			}
+		}
+		fetch()
+		_, err := g.Local().Append(ctx, "orders", 0, extension.Record{})
+		mustSucceed(t, err)
+		job := fetch()
+		for range 10 {
+			<-time.After(job.Lock * 2 / 3)
+			mustSucceed(t, settle(job, extension.Renew))
+		}
+		expect("during a long job", 1, 1)
+		mustSucceed(t, settle(job, extension.Release))
+		if job = fetch(); job.DeliveryCount != 2 {
+			t.Errorf("after a release: %+v", job)
+		}
+		expect("after another fetch", 1, 1)
+		<-time.After(2 * job.Lock)
+		expect("after the lock has expired", 0, 0)
+		if err := settle(job, extension.Accept); !errors.Is(err, extension.ErrConflict) {
+			t.Errorf("accepting an expired job: %v", err)
+		}
+		mustSucceed(t, settle(fetch(), extension.Accept))
+		<-time.After(20 * time.Second)
+		expect("when idle", 0, 1)
+	})
+}
+
+func mustSucceed(t *testing.T, err error) {
+	if t.Helper(); err != nil {
+		t.Fatal(err)
+	}
+}
