@@ -38,6 +38,7 @@ type lease struct {
 	session *broker.ShareSession
 	id      string    // while granted
 	jobs    int64     // not settled
+	fetched time.Time // when the last fetch ended
 	until   time.Time // zero while fetching and when closed
 	timer   *time.Timer
 }
@@ -62,7 +63,8 @@ func (t *leases) take(b *broker.Broker, key leaseKey) (*lease, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for i, l := range slices.Backward(t.idle) {
-		if l.key == key {
+		// A long job can outlast the proxy member. The group may then be deleted, and its successor repeats its epochs.
+		if l.key == key && time.Since(l.fetched) < leaseIdleTime {
 			t.idle, l.until = slices.Delete(t.idle, i, i+1), time.Time{}
 			return l, nil
 		}
@@ -85,7 +87,7 @@ func (t *leases) take(b *broker.Broker, key leaseKey) (*lease, error) {
 func (t *leases) grant(l *lease, jobs int64) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if l.jobs = jobs; jobs == 0 {
+	if l.jobs, l.fetched = jobs, time.Now(); jobs == 0 {
 		t.parkLocked(l)
 		return ""
 	}

@@ -15,6 +15,7 @@ import (
 	"ringlog/engine/disk/crash"
 	"ringlog/extension"
 	"ringlog/group"
+	"ringlog/meta"
 )
 
 // simulatedBroker keeps its logs in memory and runs on the clock of synctest.
@@ -66,7 +67,9 @@ func TestLeasesFollowTheirLocks(t *testing.T) {
 		if job = fetch(); job.DeliveryCount != 2 {
 			t.Errorf("after a release: %+v", job)
 		}
-		expect("after another fetch", 1, 1)
+		mustSucceed(t, settle(job, extension.Release))
+		job = fetch()
+		expect("after a long job and a short one, whose session is reused", 2, 1)
 		<-time.After(2 * job.Lock)
 		expect("after the lock has expired", 0, 0)
 		if err := settle(job, extension.Accept); !errors.Is(err, extension.ErrConflict) {
@@ -75,6 +78,36 @@ func TestLeasesFollowTheirLocks(t *testing.T) {
 		mustSucceed(t, settle(fetch(), extension.Accept))
 		<-time.After(20 * time.Second)
 		expect("when idle", 0, 1)
+	})
+}
+
+// A group that is created again repeats its epochs, and a job can outlast the proxy member.
+func TestLeaseIsNotReusedAfterItsQueueIsDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := simulatedBroker(t)
+		brokertest.CreateTopic(t, b, "orders", 1, nil)
+		g := New(Options{Broker: b, Logger: slog.New(slog.DiscardHandler)})
+		defer g.Close()
+		s, ctx := g.Local().(extension.Queues), t.Context()
+		_, err := g.Local().Append(ctx, "orders", 0, extension.Record{})
+		mustSucceed(t, err)
+		for round := range 2 {
+			results, err := b.AlterConfigs(ctx, []meta.ConfigAlteration{{Scope: meta.ConfigOfGroup, Group: "g", Changes: []meta.ConfigChange{
+				{Name: "share.auto.offset.reset", Value: "earliest"}, {Name: "share.record.lock.duration.ms", Value: "60000"},
+			}}}, false)
+			mustSucceed(t, errors.Join(append(results, err)...))
+			ack := extension.Acknowledgement{Outcome: extension.Accept}
+			mustSucceed(t, s.FetchJobs(ctx, extension.JobRequest{Group: "g", Topic: "orders", JobsMax: 1, Wait: time.Second}, func(j extension.Job) error { ack.Receipt = j.Receipt; return j.Err }))
+			if ack.Receipt == "" {
+				t.Fatalf("queue %d delivered no job", round)
+			}
+			<-time.After(50 * time.Second)
+			results, err = s.Acknowledge(ctx, "g", "orders", ack)
+			mustSucceed(t, errors.Join(append(results, err)...))
+			deleted, err := broker.AskGroup[*group.Deleted](ctx, b, "g", &group.Delete{GroupID: "g"})
+			mustSucceed(t, err)
+			mustSucceed(t, deleted.Err)
+		}
 	})
 }
 
