@@ -49,6 +49,7 @@ type Gateway struct {
 	forwarding forwarding
 	calls      peerCalls
 	leases     leases
+	largeReads slots         // see holdPage
 	rotation   atomic.Uint32 // chooses partitions for records without a key
 
 	draining, closing context.Context
@@ -59,7 +60,7 @@ type Gateway struct {
 
 // New returns a gateway to a started broker.
 func New(o Options) *Gateway {
-	g := &Gateway{Options: o, log: ratelog.New(o.Logger, ratelog.Interval)}
+	g := &Gateway{Options: o, log: ratelog.New(o.Logger, ratelog.Interval), largeReads: make(slots, 1)}
 	g.closing, g.close = context.WithCancel(context.Background())
 	g.draining, g.drain = context.WithCancel(g.closing)
 	g.leases.granted = map[string]*lease{}

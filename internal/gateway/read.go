@@ -142,7 +142,19 @@ func (s *session) holdRecord(ctx context.Context, holding *admission.Holding, re
 	if limit := s.g.Memory.Usage().LimitBytes; int64(needed) > limit {
 		return fail(extension.ErrTooLarge, "the record at offset %d needs %d bytes to decode and request memory has %d: skip it, or read it with a Kafka or native client", request.Offset, needed, limit)
 	}
-	return s.hold(ctx, holding, needed+request.BytesMax)
+	return s.holdPage(ctx, holding, needed+request.BytesMax)
+}
+
+// holdPage waits for the request memory of a read. Reads above the usual size enter its queue one at a time. Otherwise
+// an upload would wait until each of their clients in turn has read its response or been evicted.
+func (s *session) holdPage(ctx context.Context, holding *admission.Holding, bytes int) error {
+	if bytes > pageFactor*pageBytesMax {
+		if err := s.g.largeReads.take(ctx); err != nil {
+			return fail(extension.ErrUnavailable, "waiting for request memory: %v", err)
+		}
+		defer s.g.largeReads.give()
+	}
+	return s.hold(ctx, holding, bytes)
 }
 
 // fetchAdmitted repeats a fetch with request memory if its result is large.
@@ -154,7 +166,7 @@ func (s *session) fetchAdmitted(ctx context.Context, topic *broker.Topic, reques
 	if err != nil || !response.Body.Withheld {
 		return response, err
 	}
-	if err := s.hold(ctx, holding, pageFactor*max(request.BytesMax, response.Body.WithheldBytes)); err != nil {
+	if err := s.holdPage(ctx, holding, pageFactor*max(request.BytesMax, response.Body.WithheldBytes)); err != nil {
 		return response, err
 	}
 	request.Offset, request.Wait, request.Probe = response.Body.Offset, 0, false

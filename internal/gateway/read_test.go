@@ -1,0 +1,55 @@
+package gateway
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ringlog/broker/brokertest"
+	"ringlog/extension"
+	"ringlog/internal/admission"
+	"ringlog/record"
+)
+
+// cancelingConn ends a request when it is evicted.
+type cancelingConn context.CancelCauseFunc
+
+func (c cancelingConn) Close(reason error) { c(reason) }
+
+func TestStalledReadersOfLargeRecordsDoNotStarveUploads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := simulatedBroker(t)
+		brokertest.CreateTopic(t, b, "orders", 1, nil)
+		g := New(Options{Broker: b, Memory: admission.New(32 << 20), Logger: slog.New(slog.DiscardHandler)})
+		defer g.Close()
+		_, err := g.Local().Append(t.Context(), "orders", 0, extension.Record{Headers: make([]record.Header, 400_000)})
+		mustSucceed(t, err)
+		var readers sync.WaitGroup
+		defer readers.Wait()
+		all, stop := context.WithCancel(t.Context())
+		defer stop()
+		connect := func() (context.Context, *session) {
+			ctx, cancel := context.WithCancelCause(all)
+			return ctx, &session{g: g, conn: cancelingConn(cancel)}
+		}
+		served := make(chan error, 16)
+		for range cap(served) {
+			ctx, s := connect()
+			readers.Go(func() {
+				served <- s.Read(ctx, extension.ReadRequest{Topic: "orders", Wait: time.Hour}, func(extension.Page) error { <-ctx.Done(); return nil })
+			})
+		}
+		for range 2 { // by now, each reader knows how much it needs
+			mustSucceed(t, <-served)
+		}
+		for range 2 {
+			ctx, s := connect()
+			release, err := s.Reserve(ctx, 1<<20)
+			release()
+			mustSucceed(t, err)
+		}
+	})
+}
