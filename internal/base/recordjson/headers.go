@@ -63,11 +63,13 @@ func (s *Scanner) headerObject() (h record.Header, err error) {
 	if err != nil {
 		return h, err
 	}
-	if m.content[nameBase64] != nil { // the CLI also prints an approximation
-		m.content[name] = nil
-	}
-	if h.Key, err = m.oneOf(key, keyBase64, name, nameBase64); err != nil {
+	if h.Key, err = m.oneOf(key, keyBase64); err != nil {
 		return h, err
+	}
+	for _, f := range [...]field{name, nameBase64} { // the last one wins, since the CLI also prints an approximation
+		if h.Key == nil || len(m.content[f]) > 0 {
+			h.Key = m.content[f]
+		}
 	}
 	if h.Key == nil {
 		return h, errors.New("a header has no key")

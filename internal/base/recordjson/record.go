@@ -5,6 +5,7 @@ package recordjson
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -111,6 +112,7 @@ func (m *members) oneOf(alternatives ...field) ([]byte, error) {
 // Record reads one object.
 func (s *Scanner) Record() (r Record, err error) {
 	var m members
+	var quoted [fieldCount]bool
 	err = s.Object(func(text []byte) error {
 		f, err := m.add(text, recordFields)
 		switch {
@@ -118,12 +120,8 @@ func (s *Scanner) Record() (r Record, err error) {
 		case f == headers:
 			r.HeaderObject = s.Peek() == '{'
 			r.Headers, err = s.headers()
-		case f == timestamp || f == ts && m.content[timestamp] == nil:
-			quoted := s.Peek() == '"'
-			if m.content[f], err = s.Content(); m.content[f] != nil {
-				r.Timestamp, err = parseTime(m.content[f], quoted)
-			}
 		default:
+			quoted[f] = s.Peek() == '"'
 			m.content[f], err = s.field(f)
 		}
 		return err
@@ -132,6 +130,13 @@ func (s *Scanner) Record() (r Record, err error) {
 		return r, err
 	}
 	r.Topic, r.Partition, r.Offset = m.content[topic], m.content[partition], m.content[offset]
+	clock := timestamp
+	if m.content[timestamp] == nil {
+		clock = ts
+	}
+	if r.Timestamp, err = r.parseTime(m.content[clock], quoted[clock]); err != nil {
+		return r, err
+	}
 	r.HasValue = m.seen&(1<<value|1<<valueBase64|1<<payload) != 0
 	if r.Key, err = m.oneOf(key, keyBase64); err == nil {
 		r.Value, err = m.oneOf(value, valueBase64, payload)
@@ -144,6 +149,12 @@ func (s *Scanner) field(f field) ([]byte, error) {
 	content, err := s.Content()
 	if content == nil || f != keyBase64 && f != valueBase64 && f != nameBase64 {
 		return content, err
+	}
+	if !quoted { // some serializers write bytes as an array of numbers
+		var data []byte
+		if json.Unmarshal(content, &data) == nil {
+			return data, nil
+		}
 	}
 	if content, err = decodeBase64(content); err != nil || !quoted {
 		return nil, errors.New(fieldNames[f] + " is not a base64 string")
@@ -162,7 +173,15 @@ func decodeBase64(text []byte) ([]byte, error) {
 }
 
 // parseTime rejects numbers that are more likely seconds, microseconds or a date such as "20240131".
-func parseTime(text []byte, quoted bool) (time.Time, error) {
+func (r *Record) parseTime(text []byte, quoted bool) (time.Time, error) {
+	if text == nil {
+		return time.Time{}, nil
+	}
+	if r.Offset != nil && r.Topic == nil && r.Partition == nil && !quoted { // read over HTTP, so this is what was stored
+		if millis, err := strconv.ParseUint(string(text), 10, 63); err == nil {
+			return time.UnixMilli(int64(millis)), nil
+		}
+	}
 	if millis, ok := wholeNumber(text); ok {
 		compactDate := quoted && len(text) == len("20240131")
 		if millis >= record.NoTimestamp && millis < 1e13 && !seek.IsEpochSeconds(millis) && !compactDate {

@@ -19,6 +19,11 @@ func TestWildcardOriginCannotUseAStoredLogin(t *testing.T) {
 	f.expect(`200 {"topics":[]}`, "GET /v1/topics", "", other, login)
 	f.expect("200", produce, body, other, login, "Content-Type: application/json")
 	f.expect("200", produce, body, "Origin: https://app.example", login)
+	const form = "Content-Type: application/x-www-form-urlencoded"
+	f.expect("200", produce, body, login, form)                                       // curl
+	f.expect("200", produce, body, login, form, other, "Sec-Fetch-Site: same-origin") // a proxy has replaced Host
+	f.expect(denied, produce, body, login, form, other, "Sec-Fetch-Site: same-site")
+	f.expect(denied, queue+"fetch", "", login, other)
 
 	const asked = "authorization,traceparent,x-request-id"
 	header := f.expect("204", "OPTIONS /v1/topics/t/records", "", other, "Access-Control-Request-Headers: "+asked)

@@ -84,10 +84,11 @@ func rejectStoredLogin(r *http.Request) error {
 	stored := login != "" && !strings.EqualFold(scheme, "Bearer") || r.Header.Get("Cookie") != "" // a proxy may turn a cookie into a login
 	mediaType := essence(r.Header.Get("Content-Type"))
 	preflighted := formats[mediaType] != 0 && mediaType != "" && mediaType != formType
+	ownPage := r.Header.Get("Sec-Fetch-Site") == "same-origin" // behind a proxy that replaces Host
 	switch {
 	case certificate && login == "" && r.Method != http.MethodOptions:
 		return fail(extension.ErrDenied, "* does not cover requests with a client certificate: add the origin to %s", OriginsSetting)
-	case stored && r.Method == http.MethodPost && !preflighted:
+	case stored && r.Method == http.MethodPost && !preflighted && !ownPage:
 		return fail(extension.ErrDenied, "the login may be one that the browser has stored: send Content-Type %s, or add the origin to %s", jsonType, OriginsSetting)
 	}
 	return nil
