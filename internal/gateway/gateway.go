@@ -48,6 +48,8 @@ type Gateway struct {
 	producers  producers
 	forwarding forwarding
 	calls      peerCalls
+	leases     leases
+	largeReads slots         // see holdPage
 	rotation   atomic.Uint32 // chooses partitions for records without a key
 
 	draining, closing context.Context
@@ -58,15 +60,22 @@ type Gateway struct {
 
 // New returns a gateway to a started broker.
 func New(o Options) *Gateway {
-	g := &Gateway{Options: o, log: ratelog.New(o.Logger, ratelog.Interval)}
+	g := &Gateway{Options: o, log: ratelog.New(o.Logger, ratelog.Interval), largeReads: make(slots, 1)}
 	g.closing, g.close = context.WithCancel(context.Background())
 	g.draining, g.drain = context.WithCancel(g.closing)
+	g.leases.granted = map[string]*lease{}
 	g.calls.init(g)
 	return g
 }
 
 // Local returns the log for this process, which is not subject to ACLs, quotas or request memory.
-func (g *Gateway) Local() extension.Log { return struct{ extension.Log }{&session{g: g}} }
+func (g *Gateway) Local() extension.Log {
+	s := &session{g: g}
+	return struct {
+		extension.Log
+		extension.Queues
+	}{s, s}
+}
 
 // Drain ends reads and retries, so that they do not hold up a shutdown. Writes in progress go on.
 func (g *Gateway) Drain() { g.drain() }
@@ -77,6 +86,7 @@ func (g *Gateway) Close() {
 	g.close()
 	g.entering.Unlock()
 	g.active.Wait()
+	g.leases.close()
 }
 
 // run gives op a context that ends with the timeout or the gateway.

@@ -50,6 +50,7 @@ var arrows = []arrow{
 	{"internal/layout", nil, "layout describes fields and knows no format"},
 	{"internal/nativewire", nil, "the wire format is shared by the broker and the client, and knows neither"},
 	{"internal/base/zerocopy", []string{"buffer"}, "it moves the pool's pages and knows no protocol"},
+	{"internal/base/recordjson", []string{"record"}, "the CLI and the HTTP frontend read records alike"},
 	{"internal/base/...", nil, "base packages are leaves"},
 	{"internal/lostlogs", []string{"meta"}, "it decides from what brokers report, and does no I/O"},
 	{"internal/salvage", []string{"engine", "engine/journal", "engine/plan", "engine/segment", "record", "meta"}, "salvage stores the batches that it is given; who sets records aside is not its business"},
