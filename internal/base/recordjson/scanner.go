@@ -1,0 +1,255 @@
+package recordjson
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/bits"
+	"strconv"
+	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+)
+
+const binaryHint = `; put binary data into "key_base64" and "value_base64"`
+
+var errEncoding = errors.New("the text is not valid UTF-8" + binaryHint)
+
+// Limits bound the nesting of a value and the headers of all records of a Scanner. Zero is no limit.
+type Limits struct{ Depth, Headers int }
+
+// Scanner reads JSON in one pass and unescapes strings in place. Unlike encoding/json, it rejects invalid UTF-8 and
+// unpaired surrogates instead of replacing them, which would change the stored bytes.
+type Scanner struct {
+	data     []byte
+	at       int
+	newlines int // before at
+
+	limits      Limits
+	headerCount int
+}
+
+// NewScanner returns a scanner that overwrites data.
+func NewScanner(data []byte, limits Limits) *Scanner { return &Scanner{data: data, limits: limits} }
+
+// Line returns the number of the current line, from 1.
+func (s *Scanner) Line() int { return s.newlines + 1 }
+
+// Peek skips white space and returns the next byte, or 0 at the end.
+func (s *Scanner) Peek() byte {
+	for ; s.at < len(s.data); s.at++ {
+		switch c := s.data[s.at]; c {
+		case '\n':
+			s.newlines++
+		case ' ', '\t', '\r':
+		default:
+			return c
+		}
+	}
+	return 0
+}
+
+// AtEnd reports whether only white space is left.
+func (s *Scanner) AtEnd() bool { return s.Peek() == 0 && s.at == len(s.data) }
+
+// take consumes c if it is next.
+func (s *Scanner) take(c byte) bool {
+	found := s.Peek() == c
+	if found {
+		s.at++
+	}
+	return found
+}
+
+// Expected returns the error for a text that does not continue with what.
+func (s *Scanner) Expected(what string) error {
+	if s.AtEnd() {
+		return fmt.Errorf("expected %s, but the JSON ends", what)
+	}
+	found, _ := utf8.DecodeRune(s.data[s.at:])
+	return fmt.Errorf("expected %s, found %q%s", what, found, syntaxHint(s.data, s.at))
+}
+
+// syntaxHint names the common ways in which text is almost JSON at a position.
+func syntaxHint(text []byte, at int) string {
+	switch before, rest := bytes.TrimSpace(text[:at]), text[at:]; {
+	case bytes.HasPrefix(rest, []byte("NaN")), bytes.HasPrefix(rest, []byte("Infinity")):
+		return "; JSON has no NaN or Infinity, write null or leave the field out"
+	case bytes.HasSuffix(before, []byte(",")) && bytes.IndexAny(rest, "}]") == 0:
+		return "; remove the trailing comma"
+	case bytes.IndexAny(rest, "/#`") == 0:
+		return "; remove comments and Markdown fences"
+	}
+	return ""
+}
+
+// malformed describes the fault in a value that is not valid JSON.
+func malformed(raw []byte) error {
+	err, hint := json.Unmarshal(raw, new(json.RawMessage)), ""
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		hint = syntaxHint(raw, max(min(int(syntax.Offset), len(raw))-1, 0))
+	}
+	return fmt.Errorf("malformed value: %w%s", err, hint)
+}
+
+// Array calls element when the scanner is at each one.
+func (s *Scanner) Array(element func() error) error { return s.list('[', ']', element) }
+
+// list calls element for each entry between two brackets.
+func (s *Scanner) list(open, end byte, element func() error) error {
+	if !s.take(open) {
+		return s.Expected(strconv.QuoteRune(rune(open)))
+	}
+	if s.take(end) {
+		return nil
+	}
+	for {
+		if err := element(); err != nil || s.take(end) {
+			return err
+		}
+		if !s.take(',') {
+			return s.Expected("',' or " + strconv.QuoteRune(rune(end)))
+		}
+	}
+}
+
+// Object calls member with each name, when the scanner is at its value.
+func (s *Scanner) Object(member func(name []byte) error) error {
+	return s.list('{', '}', func() error {
+		name, err := s.text()
+		if err != nil {
+			return err
+		}
+		if !s.take(':') {
+			return s.Expected("':'")
+		}
+		return member(name)
+	})
+}
+
+// text reads a string. The result is never nil without an error.
+func (s *Scanner) text() ([]byte, error) {
+	if !s.take('"') {
+		return nil, s.Expected("a string in double quotes")
+	}
+	for start, end := s.at, s.at; ; {
+		plain := s.data[s.at : s.at+PlainPrefix(s.data[s.at:])]
+		if !utf8.Valid(plain) {
+			return nil, errEncoding
+		}
+		if end != s.at {
+			copy(s.data[end:], plain)
+		}
+		switch end, s.at = end+len(plain), s.at+len(plain); {
+		case s.at == len(s.data):
+			return nil, errors.New("a string does not end")
+		case s.data[s.at] == '"':
+			s.at++
+			return s.data[start:end:end], nil
+		case s.data[s.at] != '\\':
+			return nil, fmt.Errorf("a string contains an unescaped %q", s.data[s.at])
+		}
+		r, err := s.escape()
+		if err != nil {
+			return nil, err
+		}
+		end += utf8.EncodeRune(s.data[end:], r) // never longer than its escape
+	}
+}
+
+func (s *Scanner) escape() (rune, error) {
+	if s.at+1 < len(s.data) {
+		if i := strings.IndexByte(`"\/bfnrt`, s.data[s.at+1]); i >= 0 {
+			s.at += 2
+			return rune("\"\\/\b\f\n\r\t"[i]), nil
+		}
+	}
+	r, ok := s.codeUnit()
+	if !ok {
+		return 0, errors.New(`a string contains an invalid escape; write a backslash as \\`)
+	}
+	if utf16.IsSurrogate(r) {
+		low, _ := s.codeUnit()
+		if r = utf16.DecodeRune(r, low); r == utf8.RuneError {
+			return 0, errors.New("a string contains an unpaired surrogate" + binaryHint)
+		}
+	}
+	return r, nil
+}
+
+// codeUnit reads a \u escape.
+func (s *Scanner) codeUnit() (r rune, ok bool) {
+	digits, found := bytes.CutPrefix(s.data[s.at:], []byte(`\u`))
+	if !found || len(digits) < 4 {
+		return 0, false
+	}
+	n, err := strconv.ParseUint(string(digits[:4]), 16, 16)
+	if err == nil {
+		s.at += 6
+	}
+	return rune(n), err == nil
+}
+
+// Content reads any value: nil for null, the characters of a string, and otherwise the JSON text as it was sent.
+func (s *Scanner) Content() ([]byte, error) {
+	if s.Peek() == '"' {
+		return s.text()
+	}
+	raw, err := s.delimit()
+	switch {
+	case err != nil:
+		return nil, err
+	case len(raw) == 0:
+		return nil, s.Expected("a value")
+	case !json.Valid(raw):
+		return nil, malformed(raw)
+	case !utf8.Valid(raw):
+		return nil, errEncoding
+	}
+	s.at, s.newlines = s.at+len(raw), s.newlines+bytes.Count(raw, []byte{'\n'})
+	if string(raw) == "null" {
+		return nil, nil
+	}
+	return raw, nil
+}
+
+// delimit returns the unchecked text of the next value, which is not a string.
+func (s *Scanner) delimit() ([]byte, error) {
+	rest, depth, quoted := s.data[s.at:], 0, false
+	for i := 0; i < len(rest); i++ {
+		switch c := rest[i]; {
+		case quoted && c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted
+		case quoted:
+		case c == '{' || c == '[':
+			if depth++; s.limits.Depth > 0 && depth > s.limits.Depth {
+				return nil, fmt.Errorf("a value is nested more than %d levels deep", s.limits.Depth)
+			}
+		case depth == 0 && (c == ',' || c == '}' || c == ']' || c <= ' '):
+			return rest[:i:i], nil
+		case c == '}' || c == ']':
+			depth--
+		}
+	}
+	return rest, nil
+}
+
+// PlainPrefix returns how many bytes at the start of text need no escape in a JSON string.
+func PlainPrefix(text []byte) (n int) {
+	const ones, highs = 0x0101010101010101, 0x8080808080808080
+	for ; n+8 <= len(text); n += 8 {
+		word := binary.LittleEndian.Uint64(text[n:])
+		// A subtraction sets the high bit of the first byte that is below ' ' or equals '"' or '\\'.
+		if special := ((word - ' '*ones) | ((word ^ '"'*ones) - ones) | ((word ^ '\\'*ones) - ones)) &^ word & highs; special != 0 {
+			return n + bits.TrailingZeros64(special)/8
+		}
+	}
+	for n < len(text) && text[n] >= ' ' && text[n] != '"' && text[n] != '\\' {
+		n++
+	}
+	return n
+}
