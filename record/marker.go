@@ -6,7 +6,7 @@ func (b Batch) Marker() (kind ControlType, coordinatorEpoch int32, ok bool) {
 		return 0, 0, false
 	}
 	var r Reader
-	r.Reset(b)
+	r.Skim(b)
 	defer r.Close()
 	if !r.Next() {
 		return 0, 0, false
