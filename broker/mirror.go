@@ -108,19 +108,27 @@ func (l *MirrorLog) OpenTransactions(ctx context.Context) (open []txn.Producer, 
 
 // BatchAt returns a copy of the batch that covers an offset, committed or not, or nil if the local log lacks it.
 func (l *MirrorLog) BatchAt(ctx context.Context, offset int64) (record.Batch, error) {
-	read := &engine.Read{Parts: []engine.ReadPart{{Log: l.log, Offset: offset, BytesMax: 1, Bound: engine.BoundNext}}, BytesMax: 1, Aside: true}
-	err := l.broker.awaitRead(ctx, read)
+	data, err := l.ReadAt(ctx, offset, 1)
 	if errors.Is(err, ErrOffsetOutOfRange) || errors.Is(err, ErrCorruptLog) {
 		return nil, nil
 	} else if err != nil {
+		return nil, err
+	}
+	batch, _, err := record.Next(data)
+	return batch, err
+}
+
+// ReadAt returns a copy of the local batches from the one that covers an offset, committed or not. Only the first may exceed bytesMax.
+func (l *MirrorLog) ReadAt(ctx context.Context, offset int64, bytesMax int) ([]byte, error) {
+	read := &engine.Read{Parts: []engine.ReadPart{{Log: l.log, Offset: offset, BytesMax: bytesMax, Bound: engine.BoundNext}}, BytesMax: bytesMax, Aside: true}
+	if err := l.broker.awaitRead(ctx, read); err != nil {
 		return nil, err
 	}
 	defer read.Release()
 	if len(read.Parts[0].Batches) == 0 {
 		return nil, fmt.Errorf("%w: no batch at offset %d yet", ErrUnreadable, offset)
 	}
-	batch, _, err := record.Next(read.Parts[0].Batches[0])
-	return slices.Clone(batch), err
+	return slices.Concat(read.Parts[0].Batches...), nil
 }
 
 // DeleteBelow raises the start offset, whatever the cleanup policy.

@@ -37,8 +37,8 @@ type copyPlan struct {
 	// epochs, if epochsChanged, must be in metadata before the batches are appended.
 	epochs        []meta.SourceEpoch
 	epochsChanged int
-	// compacted says that the source has removed records among these offsets.
-	compacted bool
+	// compactedBelow, unless 0, follows the last batch in or before which the source has removed records.
+	compactedBelow int64
 	// diverged says that a batch has records on both sides of the log end.
 	diverged bool
 }
@@ -94,7 +94,9 @@ func (p *copyPlan) add(batch record.Batch, f fetched) error {
 		}
 	}
 	empty := batch.RecordCount() == 0 || isEndMarker(batch)
-	p.compacted = p.compacted || empty || base > max(p.next, f.position) || int64(batch.RecordCount()) <= last-base
+	if empty || base > max(p.next, f.position) || int64(batch.RecordCount()) <= last-base {
+		p.compactedBelow = last + 1
+	}
 	p.enterEpoch(batch.LeaderEpoch(), last)
 	if base < p.next || empty { // an empty batch must not open a transaction
 		p.fill(last + 1)
@@ -146,6 +148,8 @@ func epochAt(epochs []meta.SourceEpoch, offset int64) int32 {
 }
 
 func hasRecordFrom(batch record.Batch, offset int64) (bool, error) {
+	decoding.Lock()
+	defer decoding.Unlock()
 	var reader record.Reader
 	defer reader.Close()
 	for reader.Skim(batch); reader.Next(); {
@@ -156,42 +160,29 @@ func hasRecordFrom(batch record.Batch, offset int64) (bool, error) {
 	return false, reader.Err()
 }
 
-var errTimeNotAgreed = errors.New("cannot tell whether tombstones were missed while expiry is paused; see ringlog cluster expiry")
-
-// reportFor returns the result of stateAfter if it is a change. A time that is not agreed causes no fault, which would be permanent.
-func (p *copyPlan) reportFor(state meta.MirrorPartition, config *meta.TopicConfig, next, syncedMillis, nowMillis int64, agreed bool) (*meta.MirrorPartition, error) {
-	if !agreed {
+// stateAfter returns the metadata, if any, that must be committed before the plan's batches are appended to a log that
+// ends at next. A fault forbids the append, and so does needsAudit. syncedMillis is when the copy was last complete,
+// and v is the result of its last audit.
+func (p *copyPlan) stateAfter(state meta.MirrorPartition, config *meta.TopicConfig, v *verdict, next, syncedMillis, nowMillis int64, timeAgreed bool) (report *meta.MirrorPartition, needsAudit bool) {
+	if !timeAgreed {
 		syncedMillis = 0 // a stamp from a clock that is ahead would hide missed tombstones later
 	}
-	switch state, changed := p.stateAfter(state, config, next, syncedMillis, nowMillis); {
-	case !changed:
-		return nil, nil
-	case !agreed && state.Fault == meta.MirrorLostTombstones:
-		return nil, errTimeNotAgreed
-	default:
-		return &state, nil
-	}
-}
-
-// stateAfter returns the metadata that must be committed before the plan's batches are appended to a log that ends at
-// next, and whether it differs from state. A fault forbids the append. syncedMillis is when the copy was last complete.
-func (p *copyPlan) stateAfter(state meta.MirrorPartition, config *meta.TopicConfig, next, syncedMillis, nowMillis int64) (meta.MirrorPartition, bool) {
 	syncedMillis = max(syncedMillis, state.SyncedMillis)
 	if next <= state.From { // nothing that a missed tombstone could delete is here yet
 		syncedMillis = nowMillis
 	}
+	const refreshMillisMin = 60_000
 	switch {
 	case p.diverged:
 		state.Fault, state.FaultOffset = meta.MirrorDiverged, p.next
-		return state, true
-	case config.Compact && p.compacted && nowMillis-syncedMillis > config.TombstoneMillis:
+	case v.missed:
 		state.Fault, state.FaultOffset = meta.MirrorLostTombstones, next
-		return state, true
+	case config.Compact && p.compactedBelow > 0 && nowMillis-syncedMillis > config.TombstoneMillis && !v.permits(p, next):
+		return nil, true
+	case p.epochsChanged == 0 && (!config.Compact || syncedMillis-state.SyncedMillis < max(config.TombstoneMillis/10, refreshMillisMin)):
+		return nil, false
+	default:
+		state.Epochs, state.SyncedMillis = p.epochs, syncedMillis
 	}
-	const refreshMillisMin = 60_000
-	if p.epochsChanged == 0 && (!config.Compact || syncedMillis-state.SyncedMillis < max(config.TombstoneMillis/10, refreshMillisMin)) {
-		return state, false
-	}
-	state.Epochs, state.SyncedMillis = p.epochs, syncedMillis
-	return state, true
+	return new(state), false
 }

@@ -41,7 +41,7 @@ func (p copyPlan) String() string {
 	if p.epochsChanged > 0 {
 		words = append(words, fmt.Sprint(p.epochs))
 	}
-	return strings.Join(words, ", ") + map[bool]string{true: " compacted"}[p.compacted] + map[bool]string{true: "diverged"}[p.diverged]
+	return strings.Join(words, ", ") + map[bool]string{true: " compacted"}[p.compactedBelow > 0] + map[bool]string{true: "diverged"}[p.diverged]
 }
 
 func TestPlanContinuesTheLogWithoutHoles(t *testing.T) {
@@ -102,41 +102,39 @@ func TestEpochsAreBounded(t *testing.T) {
 	}
 }
 
-func TestCompactionStopsACopyThatIsTooFarBehind(t *testing.T) {
+func TestCompactionNeedsAnAuditOfACopyThatIsTooFarBehind(t *testing.T) {
 	const day = 86_400_000
 	state, config := meta.MirrorPartition{From: 5, SyncedMillis: day}, meta.TopicConfig{Compact: true, TombstoneMillis: day}
+	compacted := copyPlan{compactedBelow: 12}
 	for name, c := range map[string]struct {
 		plan             copyPlan
+		verdict          verdict
 		next, synced, at int64
-		want             meta.MirrorFault
-		stored           bool
+		agreed           bool
+		want             string
 	}{
-		"in time":            {copyPlan{compacted: true}, 10, 0, 2 * day, meta.NoMirrorFault, false},
-		"too late":           {copyPlan{compacted: true}, 10, 0, 2*day + 1, meta.MirrorLostTombstones, true},
-		"nothing removed":    {copyPlan{}, 10, 0, 9 * day, meta.NoMirrorFault, false},
-		"nothing copied yet": {copyPlan{compacted: true}, 5, 0, 9 * day, meta.NoMirrorFault, true},
-		"in sync since":      {copyPlan{compacted: true}, 10, 9 * day, 9 * day, meta.NoMirrorFault, true},
-		"a new epoch":        {copyPlan{epochsChanged: 1}, 10, 0, day, meta.NoMirrorFault, true},
-		"diverged":           {copyPlan{diverged: true}, 10, 0, day, meta.MirrorDiverged, true},
+		"in time":            {compacted, verdict{}, 10, 0, 2 * day, true, "append"},
+		"too late":           {compacted, verdict{}, 10, 0, 2*day + 1, true, "audit"},
+		"audited":            {compacted, verdict{end: 12}, 10, 0, 9 * day, true, "append"},
+		"beyond the audit":   {compacted, verdict{end: 11}, 10, 0, 9 * day, true, "audit"},
+		"a missed tombstone": {compacted, verdict{missed: true, end: 12}, 10, 0, 9 * day, true, "store fault 3"},
+		"nothing removed":    {copyPlan{}, verdict{}, 10, 0, 9 * day, true, "append"},
+		"nothing copied yet": {compacted, verdict{}, 5, 0, 9 * day, true, "store fault 0"},
+		"in sync since":      {compacted, verdict{}, 10, 9 * day, 9 * day, true, "store fault 0"},
+		"a new epoch":        {copyPlan{epochsChanged: 1}, verdict{}, 10, 0, day, true, "store fault 0"},
+		"diverged":           {copyPlan{diverged: true}, verdict{}, 10, 0, day, true, "store fault 1"},
+		"no agreed time":     {compacted, verdict{}, 10, 9 * day, 9 * day, false, "audit"},
+		"it is not stored":   {copyPlan{}, verdict{}, 10, 9 * day, 9 * day, false, "append"},
 	} {
-		if got, stored := c.plan.stateAfter(state, &config, c.next, c.synced, c.at); got.Fault != c.want || stored != c.stored {
-			t.Errorf("%s: %+v, stored: %v", name, got, stored)
+		got := "append"
+		if report, needsAudit := c.plan.stateAfter(state, &config, &c.verdict, c.next, c.synced, c.at, c.agreed); needsAudit {
+			got = "audit"
+		} else if report != nil {
+			got = fmt.Sprint("store fault ", report.Fault)
 		}
-	}
-}
-
-func TestTimeThatIsNotAgreedNeitherFaultsNorAdvancesACopy(t *testing.T) {
-	const day = 86_400_000
-	state, config := meta.MirrorPartition{From: 5, SyncedMillis: day}, meta.TopicConfig{Compact: true, TombstoneMillis: day}
-	compacted, intact := copyPlan{compacted: true}, copyPlan{}
-	if report, err := compacted.reportFor(state, &config, 10, 0, 9*day, true); err != nil || report.Fault != meta.MirrorLostTombstones {
-		t.Errorf("with an agreed time: %+v, %v", report, err)
-	}
-	if report, err := compacted.reportFor(state, &config, 10, 0, 9*day, false); report != nil || !errors.Is(err, errTimeNotAgreed) {
-		t.Errorf("a copy that may have missed tombstones: %+v, %v", report, err)
-	}
-	if report, err := intact.reportFor(state, &config, 10, 9*day, 9*day, false); report != nil || err != nil {
-		t.Errorf("a copy that is in sync: %+v, %v", report, err)
+		if got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
 	}
 }
 

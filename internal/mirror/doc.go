@@ -6,6 +6,6 @@
 //	                   └─▶ on the live broker with the lowest id: topics, settings and group offsets
 //
 // A partition's leader copies it, and keeps in meta.MirrorPartition what the log cannot hold. The decisions that
-// protect data are pure functions: copy.go for batches, verify.go for the source's history, and cutover.go for a
-// promotion. See docs/mirroring.md.
+// protect data are pure functions: copy.go for batches, verify.go for the source's history, audit.go for missed
+// tombstones, and cutover.go for a promotion. See docs/mirroring.md.
 package mirror

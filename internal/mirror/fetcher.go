@@ -33,8 +33,9 @@ var errHalted = errors.New("the partition is no longer copied here")
 // claim is a partition that a fetcher has to itself for one round, with what was known when the round began.
 type claim struct {
 	*partition
-	leaderEpoch int32 // at the source; every request names it, so a new leader is noticed
-	ready       bool  // verified, and no step of the round has failed
+	leaderEpoch int32        // at the source; every request names it, so a new leader is noticed
+	topicID     meta.TopicID // at the source, or zero
+	ready       bool         // verified, and no step of the round has failed
 	// report, if set, must be committed before the round goes on.
 	report *meta.MirrorPartition
 	plan   copyPlan
@@ -44,13 +45,14 @@ type claim struct {
 type fetcher struct {
 	*link
 	node      int32
+	size      fetchSize
 	responses chan struct{} // one value for each response in memory
 }
 
 func (l *link) fetchFrom(ctx context.Context, node int32) {
 	l.fetchers.Add(1)
 	defer l.fetchers.Add(-1)
-	f := &fetcher{l, node, make(chan struct{}, responsesMax)}
+	f := &fetcher{l, node, fetchBytesMax, make(chan struct{}, responsesMax)}
 	for {
 		select {
 		case f.responses <- struct{}{}:
@@ -106,11 +108,11 @@ func (f *fetcher) claim() (claims []*claim, assigned int) {
 			continue
 		}
 		assigned++
-		if p.claimed || now.Before(p.retryAt) || p.uncommitted > uncommittedMax || !p.verified && p.uncommitted > 0 {
+		if p.claimed || p.auditing || now.Before(p.retryAt) || p.uncommitted > uncommittedMax || !p.verified && p.uncommitted > 0 {
 			continue
 		}
 		p.claimed = true
-		claims = append(claims, &claim{partition: p, leaderEpoch: p.sourceEpoch, ready: p.verified})
+		claims = append(claims, &claim{partition: p, leaderEpoch: p.sourceEpoch, topicID: p.currentID, ready: p.verified})
 	}
 	slices.SortFunc(claims, func(a, b *claim) int {
 		return cmp.Or(a.servedAt.Compare(b.servedAt), cmp.Compare(a.name.topic, b.name.topic), cmp.Compare(a.id, b.id))
@@ -155,32 +157,34 @@ func (f *fetcher) round(ctx context.Context, claims []*claim, hurry bool, hold f
 	if len(ready) == 0 {
 		return 0
 	}
-	response, err := f.request(ready, hurry || len(ready) < len(claims)).RequestWith(ctx, src.Broker(int(f.node)))
-	if err == nil {
-		err = kerr.ErrorForCode(response.ErrorCode)
-	}
+	response, err := src.fetch(ctx, f.node, f.request(ready, f.size, hurry || len(ready) < len(claims)))
 	if err != nil {
-		f.drop(ctx, unreachable(err), ready...)
+		f.drop(ctx, err, ready...)
 		return 0
 	}
+	received, throttle := time.Now(), time.Duration(response.ThrottleMillis)*time.Millisecond
 	bytes = f.plan(ctx, ready, response)
+	f.charge(bytes)
 	f.commitReports(ctx, ready)
 	for _, c := range ready {
 		if c.ready && len(c.plan.batches) > 0 {
 			f.append(ctx, c, hold())
 		}
 	}
+	if f.size = f.size.after(bytes, throttle > 0); throttle > 0 {
+		f.awaitQuota(ctx, src, whereReady(ready, true), received.Add(throttle))
+	}
 	return bytes
 }
 
-func (f *fetcher) request(claims []*claim, hurry bool) *kmsg.FetchRequest {
-	limit := f.options.MemoryBytes / (responsesMax * f.fetchers.Load())
+func (f *fetcher) request(claims []*claim, size fetchSize, hurry bool) *kmsg.FetchRequest {
+	limit := min(int64(size), f.options.MemoryBytes/(responsesMax*max(f.fetchers.Load(), 1)))
 	if rate := f.current().BytesPerSecond; rate > 0 {
 		limit = min(limit, rate/4)
 	}
 	request := kmsg.NewPtrFetchRequest()
 	request.ReplicaID, request.SessionEpoch, request.IsolationLevel, request.MinBytes = -1, -1, readUncommitted, 1
-	request.MaxBytes, request.MaxWaitMillis = int32(min(max(limit, fetchBytesMin), fetchBytesMax)), int32(fetchWait.Milliseconds())
+	request.MaxBytes, request.MaxWaitMillis = int32(max(limit, fetchBytesMin)), int32(fetchWait.Milliseconds())
 	if hurry {
 		request.MaxWaitMillis = int32(fetchWaitShort.Milliseconds())
 	}
@@ -188,7 +192,7 @@ func (f *fetcher) request(claims []*claim, hurry bool) *kmsg.FetchRequest {
 	part.PartitionMaxBytes = max(request.MaxBytes/int32(len(claims)), min(partitionBytesMin, request.MaxBytes))
 	for i, c := range claims {
 		if i == 0 || claims[i-1].topic != c.topic {
-			request.Topics = append(request.Topics, kmsg.FetchRequestTopic{Topic: c.name.topic, TopicID: c.sourceID})
+			request.Topics = append(request.Topics, kmsg.FetchRequestTopic{Topic: c.name.topic, TopicID: c.topicID})
 		}
 		part.Partition, part.CurrentLeaderEpoch, part.FetchOffset = c.id, c.leaderEpoch, c.fetchOffset()
 		topic := &request.Topics[len(request.Topics)-1]
@@ -201,7 +205,7 @@ func (f *fetcher) request(claims []*claim, hurry bool) *kmsg.FetchRequest {
 func (f *fetcher) plan(ctx context.Context, claims []*claim, response *kmsg.FetchResponse) (bytes int) {
 	names, waiting := map[[16]byte]string{}, make(map[partitionName]*claim, len(claims))
 	for _, c := range claims {
-		names[c.sourceID], waiting[c.name] = c.name.topic, c
+		names[c.topicID], waiting[c.name] = c.name.topic, c
 	}
 	now := time.Now()
 	for _, topic := range response.Topics {
@@ -214,23 +218,27 @@ func (f *fetcher) plan(ctx context.Context, claims []*claim, response *kmsg.Fetc
 			}
 			delete(waiting, c.name)
 			bytes += len(part.RecordBatches)
-			if err := f.planPartition(c, part, now); err != nil {
+			if err := f.planPartition(ctx, c, part, now); err != nil {
 				f.drop(ctx, err, c)
 			}
 		}
 	}
+	return bytes
+}
+
+// charge counts fetched bytes against the mirror's throttle.
+func (f *fetcher) charge(bytes int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if rate := f.mirror.BytesPerSecond; rate > 0 {
-		if f.freeAt.Before(now) {
+		if now := time.Now(); f.freeAt.Before(now) {
 			f.freeAt = now
 		}
 		f.freeAt = f.freeAt.Add(time.Duration(float64(bytes) / float64(rate) * float64(time.Second)))
 	}
-	return bytes
 }
 
-func (f *fetcher) planPartition(c *claim, part *kmsg.FetchResponseTopicPartition, now time.Time) (err error) {
+func (f *fetcher) planPartition(ctx context.Context, c *claim, part *kmsg.FetchResponseTopicPartition, now time.Time) (err error) {
 	if part.ErrorCode == kerr.OffsetOutOfRange.Code {
 		c.rejected, c.rejectedEpoch = c.fetchOffset(), c.leaderEpoch
 	}
@@ -266,8 +274,13 @@ func (f *fetcher) planPartition(c *claim, part *kmsg.FetchResponseTopicPartition
 	}
 	f.mu.Unlock()
 	_, agreed := f.broker.ExpiryTime()
-	c.report, err = c.plan.reportFor(state, &topic.Config, c.next, f.stamp(syncedAt), f.stamp(now), agreed)
-	return err
+	var needsAudit bool
+	if c.report, needsAudit = c.plan.stateAfter(state, &topic.Config, &c.verdict, c.next, f.stamp(syncedAt), f.stamp(now), agreed); needsAudit {
+		f.startAudit(ctx, c, part)
+	} else if c.next >= c.verdict.end {
+		c.verdict = verdict{}
+	}
+	return nil
 }
 
 // commitReports stores the reports in one command. Partitions whose report fails or has a fault leave the round.

@@ -31,7 +31,7 @@ func (f *fetcher) verify(ctx context.Context, src *source, claims []*claim) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, c := range claims {
-		c.ready = c.ready && c.sourceEpoch == c.leaderEpoch && c.leader == f.node
+		c.ready = c.ready && c.sourceEpoch == c.leaderEpoch && c.leader == f.node && c.currentID == c.topicID
 		c.verified, c.comparing = c.ready, c.last != fingerprint{}
 	}
 }
@@ -48,7 +48,7 @@ func (f *fetcher) askHistories(ctx context.Context, src *source, claims []*claim
 			f.drop(ctx, cmp.Or(err, errHalted), c)
 			continue
 		}
-		c.log, c.next = log, log.Frontiers().Next
+		c.log, c.next, c.verdict = log, log.Frontiers().Next, verdict{}
 		asked, leaderEpochs[c.name] = append(asked, c), c.leaderEpoch
 		if last := epochAt(state.Epochs, c.next-1); last != noEpoch {
 			mirrored[c.name] = true

@@ -51,11 +51,14 @@ type partition struct {
 	halted      bool  // paused or faulted
 	leader      int32 // at the source, or meta.NoLeader
 	sourceEpoch int32
-	claimed     bool // by a fetcher
-	verified    bool // the source's leader continues this log
-	comparing   bool // the last record is still to be compared
-	uncommitted int  // bytes
+	currentID   meta.TopicID // sourceID, or the id that a source has given a topic that had none
+	claimed     bool         // by a fetcher
+	verified    bool         // the source's leader continues this log
+	comparing   bool         // the last record is still to be compared
+	auditing    bool         // an audit has the partition, as if it had claimed it
+	uncommitted int          // bytes
 	servedAt    time.Time
+	throttledAt time.Time // by a quota of the source
 	retryAt     time.Time
 	err         error
 	progress    progress
@@ -66,6 +69,7 @@ type partition struct {
 	last           fingerprint // of the record before next, until it has been compared
 	rejected       int64       // an offset that was out of range for the leader of rejectedEpoch, or -1
 	rejectedEpoch  int32
+	verdict        verdict // of the last audit since the partition was verified
 }
 
 func (s *Service) startLink(ctx context.Context, m *meta.Mirror) *link {
@@ -222,8 +226,8 @@ func (l *link) route(ctx context.Context) {
 			l.failLocked(ctx, p, err)
 			continue
 		}
-		if at.Leader != p.leader || at.LeaderEpoch != p.sourceEpoch {
-			p.leader, p.sourceEpoch, p.verified, p.retryAt = at.Leader, at.LeaderEpoch, false, time.Time{}
+		if id := c.topics[p.name.topic].TopicID; at.Leader != p.leader || at.LeaderEpoch != p.sourceEpoch || id != p.currentID {
+			p.leader, p.sourceEpoch, p.currentID, p.verified, p.retryAt = at.Leader, at.LeaderEpoch, id, false, time.Time{}
 		}
 		if node := p.leader; !l.fetching[node] && !p.halted {
 			l.fetching[node] = true

@@ -18,7 +18,7 @@ func TestTheEndMarkerOfARinglogSourceIsNoRecord(t *testing.T) {
 		t.Errorf("compared %v, differs %v, %v", compared, differs, err)
 	}
 	plan, err := planCopy(epochsOf(1, 0), 9, fetched{9, 10, marker})
-	if err != nil || plan.next != 10 || !plan.compacted || plan.batches[0].RecordCount() != 0 {
+	if err != nil || plan.next != 10 || plan.compactedBelow == 0 || plan.batches[0].RecordCount() != 0 {
 		t.Errorf("the marker is copied as %v: %v", plan, err)
 	}
 }

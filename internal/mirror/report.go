@@ -102,6 +102,8 @@ func (l *link) describe(p *partition, m *meta.Mirror, topic *meta.Topic, now tim
 	case status.State != StateOffline:
 	case p.err != nil:
 		status.State, status.Detail = stateOf(p.err), p.err.Error()
+	case p.auditing:
+		status.State, status.Detail = StateStarting, "the copy is further behind than delete.retention.ms and is being checked for missed tombstones"
 	case !p.verified || p.comparing || p.progress.contactAt.IsZero():
 		status.State, status.Detail = StateStarting, ""
 	case age > contactAgeMax && now.Sub(l.freeAt) > contactAgeMax:
@@ -111,6 +113,9 @@ func (l *link) describe(p *partition, m *meta.Mirror, topic *meta.Topic, now tim
 		status.BytesPerSecond, status.GainPerSecond = p.progress.bytesPerSecond, p.progress.gain
 		if p.progress.settle(f.HighWatermark); *status.LagRecords > 0 {
 			*status.LagSeconds = float64(l.stamp(now)-max(l.stamp(p.progress.syncedAt), state.SyncedMillis)) / 1000
+		}
+		if now.Sub(p.throttledAt) < contactAgeMax {
+			status.Detail = "a quota of the source limits the rate"
 		}
 		status.estimate()
 	}

@@ -50,13 +50,15 @@ type Service struct {
 
 	fetchers, copiedBytes, lostRecords atomic.Int64
 
+	audits chan struct{} // one runs at a time, which bounds their memory
+
 	mu    sync.Mutex
 	links map[string]*link // by mirror; only run changes it
 }
 
 // Start follows the metadata of a broker that has started.
 func Start(options Options) *Service {
-	s := &Service{options: options, broker: options.Broker, log: options.Logger, links: map[string]*link{}}
+	s := &Service{options: options, broker: options.Broker, log: options.Logger, links: map[string]*link{}, audits: make(chan struct{}, 1)}
 	s.limitedLogger = ratelog.New(options.Logger, time.Minute)
 	s.reportCall = rpc.Handle(s.broker.Peers(), rpc.MirrorReport, func(context.Context, struct{}) (report, error) { return s.localReport(), nil })
 	s.countCall = rpc.Handle(s.broker.Peers(), rpc.MirrorCount, s.countMirrored)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -27,6 +28,7 @@ var (
 	errOtherCluster = errors.New("another cluster responds at the source's address")
 	errDeleted      = errors.New("the topic no longer exists at the source")
 	errRecreated    = errors.New("the topic was deleted and created again at the source")
+	errNotListed    = errors.New("the source's response lacks the partition")
 	errUnreachable  = errors.New("no response from the source")
 )
 
@@ -122,6 +124,27 @@ func (c catalog) find(name string, id meta.TopicID) (*kmsg.MetadataResponseTopic
 	}
 }
 
+// fetchByName is a Fetch in a version that has topic names. Kafka offers the later versions even if its
+// inter.broker.protocol.version gives topics no ids.
+type fetchByName struct{ *kmsg.FetchRequest }
+
+// MaxVersion implements kmsg.Request.
+func (fetchByName) MaxVersion() int16 { return 12 }
+
+// fetch sends a Fetch to one broker, after any pause that its last response has asked for.
+func (s *source) fetch(ctx context.Context, node int32, fetch *kmsg.FetchRequest) (*kmsg.FetchResponse, error) {
+	var request kmsg.Request = fetch
+	if slices.ContainsFunc(fetch.Topics, func(t kmsg.FetchRequestTopic) bool { return meta.TopicID(t.TopicID).IsZero() }) {
+		request = fetchByName{fetch}
+	}
+	received, err := s.Broker(int(node)).Request(ctx, request)
+	if err != nil {
+		return nil, unreachable(err)
+	}
+	response := received.(*kmsg.FetchResponse)
+	return response, kerr.ErrorForCode(response.ErrorCode)
+}
+
 // partitionName names a partition in both clusters.
 type partitionName struct {
 	topic     string
@@ -150,7 +173,7 @@ func (l listedOffsets) get(name partitionName) listedOffset {
 	if listed, ok := l[name]; ok {
 		return listed
 	}
-	return listedOffset{err: errors.New("the source's response lacks the partition")}
+	return listedOffset{err: errNotListed}
 }
 
 // listOffsets asks for one offset of each partition, from leaders of the given epochs.

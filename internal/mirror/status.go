@@ -117,7 +117,7 @@ type PartitionStatus struct {
 func summarize(parts []Summary) Summary {
 	total := Summary{State: StatePromoted, LagRecords: new(int64), LagSeconds: new(float64)}
 	for _, part := range parts {
-		if part.State.rank() > total.State.rank() {
+		if part.State.rank() > total.State.rank() || part.State == StateMirroring && total.State == StateMirroring && total.Detail == "" {
 			total.State, total.Detail = part.State, part.Detail
 		}
 		total.CopiedRecords += part.CopiedRecords

@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"crypto/sha256"
-	"fmt"
 
 	"ringlog/meta"
 	"ringlog/record"
@@ -71,9 +70,10 @@ func divergence(state meta.MirrorPartition, next int64, h history) (offset int64
 }
 
 // startToFollow returns the start offset that a log should have, given the source's. Records before a gap exist
-// nowhere else, so only local retention deletes them.
+// nowhere else, so they outlast the deletion that caused it. They go with the next one: a topic that is only ever purged
+// has no retention that would delete them.
 func startToFollow(state meta.MirrorPartition, start, committed, sourceStart int64) int64 {
-	if state.Lost > 0 && start < state.LostFrom {
+	if onlyGap := state.Lost == state.LostTo-state.LostFrom; onlyGap && start < state.LostFrom && sourceStart <= state.LostTo {
 		sourceStart = min(sourceStart, state.From)
 	}
 	if state.Fault != meta.NoMirrorFault || sourceStart > committed {
@@ -89,18 +89,9 @@ func fingerprintAt(batch record.Batch, offset int64) (sum fingerprint, err error
 	if isEndMarker(batch) {
 		return sum, nil
 	}
-	reader := record.Reader{DecompressedBytesMax: record.DecompressedBytesLimit}
-	defer reader.Close()
-	for reader.Reset(batch); reader.Next(); {
-		if r := reader.Record(); r.Offset == offset {
-			hash := sha256.New()
-			fmt.Fprintln(hash, r.Timestamp, len(r.Key), len(r.Value))
-			hash.Write(r.Key)
-			hash.Write(r.Value)
-			return fingerprint(hash.Sum(nil)), nil
-		}
-	}
-	return sum, reader.Err()
+	decoding.Lock()
+	defer decoding.Unlock()
+	return batch.DigestAt(offset)
 }
 
 // compareLast compares the last mirrored record with the response to a fetch at its offset. Epochs alone miss a source

@@ -2,9 +2,11 @@ package mirror
 
 import (
 	"fmt"
+	"runtime"
 	"testing"
 
 	"ringlog/meta"
+	"ringlog/record"
 )
 
 func TestHistoryOfTheSource(t *testing.T) {
@@ -64,6 +66,35 @@ func TestTheLastRecordIsCompared(t *testing.T) {
 	}
 }
 
+func TestLargeRecordsAreComparedInBoundedMemory(t *testing.T) {
+	value := make([]byte, 16<<20)
+	build := func(codec record.Codec, control bool) record.Batch {
+		var b record.Builder
+		b.Reset(record.BuilderOptions{Codec: codec, Control: control})
+		b.Append(1, nil, value)
+		batch, err := b.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return batch
+	}
+	last, _ := fingerprintAt(build(record.CodecNone, false), 0)
+	same, marker := build(record.CodecGzip, false), build(record.CodecGzip, true)
+	value[len(value)-1]++
+	other := build(record.CodecGzip, false)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for want, batch := range map[bool]record.Batch{false: same, true: other} {
+		if _, differs, err := compareLast(last, 0, batch); differs != want || err != nil {
+			t.Errorf("differs: %v, %v; want %v", differs, err, want)
+		}
+	}
+	marker.Marker() // as the replica does with a mirrored control batch
+	if runtime.ReadMemStats(&after); after.TotalAlloc-before.TotalAlloc > 4<<20 {
+		t.Errorf("allocated %d bytes", after.TotalAlloc-before.TotalAlloc)
+	}
+}
+
 func TestTheStartFollowsOnlyOverRecordsThatTheSourceStillContinues(t *testing.T) {
 	gap := meta.MirrorPartition{From: 2, Lost: 5, LostFrom: 10, LostTo: 15}
 	for name, c := range map[string]struct {
@@ -73,6 +104,8 @@ func TestTheStartFollowsOnlyOverRecordsThatTheSourceStillContinues(t *testing.T)
 		"deleted at the source": {meta.MirrorPartition{}, 0, 7, 7},
 		"beyond the copy":       {meta.MirrorPartition{}, 0, 21, 0},
 		"records before a gap":  {gap, 0, 15, 2},
+		"a purge after the gap": {gap, 0, 16, 16},
+		"a second gap":          {meta.MirrorPartition{Lost: 7, LostFrom: 10, LostTo: 15}, 0, 15, 15},
 		"they have expired":     {gap, 10, 16, 16},
 		"diverged":              {meta.MirrorPartition{Fault: meta.MirrorDiverged}, 0, 7, 0},
 	} {

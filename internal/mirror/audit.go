@@ -1,0 +1,242 @@
+package mirror
+
+// A copy that is more than delete.retention.ms behind may find that the source has removed tombstones or transaction
+// markers. An audit decides whether that did harm, in this order:
+//
+//  1. List the tombstones and markers that the source still has after the copy's end.
+//  2. Find the values of the copy that the source has removed. A tombstone or marker that step 1 did not find
+//     took the records that it applied to with it.
+//  3. Look for a later committed record for the key of each such value. If there is none, its tombstone is gone.
+//
+// The copy then continues for as long as it receives everything on the list.
+
+import (
+	"encoding/binary"
+	"errors"
+	"iter"
+	"math"
+	"slices"
+
+	"ringlog/record"
+)
+
+const (
+	// auditKeysMax bounds the keys in memory, at about 64 bytes each. More are audited in several passes.
+	auditKeysMax   = 1 << 18
+	auditPassesMax = 1 << 16
+	// expiringMax bounds the list of one partition, beyond the batches of one response. Another audit continues it.
+	expiringMax = 1 << 14
+)
+
+var errTooManyKeys = errors.New("too many keys or open transactions to compare with the source")
+
+// expiring stands for the tombstones or the marker of one batch.
+type expiring struct{ lastOffset, count int64 }
+
+func appendExpiring(list []expiring, batch record.Batch) ([]expiring, error) {
+	var reader record.Reader
+	defer reader.Close()
+	var e expiring
+	for reader.Skim(batch); reader.Next(); {
+		if r := reader.Record(); r.Value == nil || batch.Control() {
+			e = expiring{r.Offset, e.count + 1}
+		}
+	}
+	if e.count > 0 && !isEndMarker(batch) {
+		list = append(list, e)
+	}
+	return list, reader.Err()
+}
+
+// verdict is the result of an audit. The zero value permits nothing.
+type verdict struct {
+	// missed says that the copy has records whose tombstone or marker it cannot get.
+	missed bool
+	// expiring is what the copy must receive below end.
+	expiring []expiring
+	end      int64
+}
+
+// permits reports whether a plan for a log that ends at next lacks no tombstone or marker that the copy needs.
+func (v *verdict) permits(plan *copyPlan, next int64) bool {
+	if v.missed || plan.compactedBelow > v.end {
+		return false
+	}
+	within := func(list []expiring) []expiring {
+		return slices.DeleteFunc(list, func(e expiring) bool { return e.lastOffset < next || e.lastOffset >= min(plan.next, v.end) })
+	}
+	wanted := within(slices.Clone(v.expiring))
+	if len(wanted) == 0 {
+		return true
+	}
+	decoding.Lock()
+	defer decoding.Unlock()
+	var found []expiring
+	for _, batch := range plan.batches {
+		var err error
+		if found, err = appendExpiring(found, batch); err != nil {
+			return false // the next audit reports it
+		}
+	}
+	return slices.Equal(within(found), wanted)
+}
+
+// audit compares a copy with its source.
+type audit struct {
+	local, source logReader
+	// Both logs have the offsets from start to next, where the copy ends. It continues at position.
+	start, next, position int64
+	// The verdict reaches at least planned, and about as far as sourceEnd.
+	planned, sourceEnd int64
+	// open has the producers with an open transaction in the copy.
+	open    []int64
+	keysMax int
+}
+
+func (a *audit) run() (v verdict, err error) {
+	for batch, err := range a.source.batches(a.position, max(a.planned, a.sourceEnd)) {
+		if err == nil {
+			v.expiring, err = appendExpiring(v.expiring, batch)
+		}
+		if err != nil {
+			return verdict{}, err
+		}
+		if v.end = batch.LastOffset() + 1; v.end >= a.planned && len(v.expiring) >= expiringMax {
+			break
+		}
+	}
+	for pass, passes := uint32(0), uint32(1); pass < passes && !v.missed; {
+		v.missed, err = a.findMissed(&orphans{pass: pass, passes: passes, keys: map[keyHash]struct{}{}, open: map[int64]*transaction{}, sizeMax: a.keysMax})
+		if pass++; err == errTooManyKeys && passes < auditPassesMax {
+			pass, passes = 0, 4*passes
+		} else if err != nil {
+			return verdict{}, err
+		}
+	}
+	return v, nil
+}
+
+// findMissed does steps 2 and 3 for the keys of one pass.
+func (a *audit) findMissed(o *orphans) (bool, error) {
+	if err := a.findOrphans(o); err != nil {
+		return false, err
+	}
+	for _, producer := range a.open {
+		if t := o.open[producer]; t == nil || !t.atSource { // a marker stays only while a record of its transaction does
+			return true, nil
+		}
+	}
+	if o.none() {
+		return false, nil
+	}
+	for e, err := range a.source.entries(a.position, math.MaxInt64) {
+		if err == nil {
+			err = o.add(e, true)
+		}
+		if err != nil || o.none() {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+func (a *audit) findOrphans(o *orphans) error {
+	pull, stop := iter.Pull2(a.source.entries(a.start, a.next))
+	defer stop()
+	remote, more := entry{offset: -1}, true
+	for e, err := range a.local.entries(a.start, a.next) {
+		for err == nil && more && remote.offset < e.offset {
+			remote, err, more = pull()
+		}
+		if err == nil {
+			err = o.add(e, more && remote.offset == e.offset)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// orphans tracks the keys whose latest committed record is a value that the source has removed.
+type orphans struct {
+	pass, passes uint32 // select the keys
+	keys         map[keyHash]struct{}
+	open         map[int64]*transaction
+	// pending counts the writes of open transactions, and pendingOrphans the orphans that they have written.
+	pending, pendingOrphans, sizeMax int
+}
+
+// transaction has the last write of each key until its marker.
+type transaction struct {
+	writes   map[keyHash]keyWrite
+	orphans  int
+	atSource bool // the source has one of its records
+}
+
+type keyWrite struct {
+	offset int64
+	orphan bool
+}
+
+func (o *orphans) none() bool { return len(o.keys)+o.pendingOrphans == 0 }
+
+// add takes the entries of a log in order.
+func (o *orphans) add(e entry, atSource bool) error {
+	write, selected := keyWrite{e.offset, e.kind == valueEntry && !atSource}, binary.BigEndian.Uint32(e.key[:])%o.passes == o.pass
+	switch t := o.open[e.producer]; {
+	case e.kind == commitEntry || e.kind == abortEntry:
+		o.end(e)
+	case e.producer != noProducer:
+		if t == nil {
+			t = &transaction{writes: map[keyHash]keyWrite{}}
+			o.open[e.producer] = t
+		}
+		if t.atSource = t.atSource || atSource; selected {
+			o.hold(t, e.key, write)
+		}
+	case selected:
+		o.apply(e.key, write)
+	}
+	if len(o.keys)+len(o.open)+o.pending > o.sizeMax {
+		return errTooManyKeys
+	}
+	return nil
+}
+
+func (o *orphans) hold(t *transaction, key keyHash, write keyWrite) {
+	if _, again := t.writes[key]; !again {
+		o.pending++
+	}
+	if t.writes[key] = write; write.orphan {
+		t.orphans++
+		o.pendingOrphans++
+	}
+}
+
+func (o *orphans) end(marker entry) {
+	t := o.open[marker.producer]
+	if t == nil {
+		return
+	}
+	delete(o.open, marker.producer)
+	o.pending, o.pendingOrphans = o.pending-len(t.writes), o.pendingOrphans-t.orphans
+	if marker.kind == commitEntry {
+		for key, write := range t.writes {
+			o.apply(key, write)
+		}
+	}
+}
+
+// apply takes a committed write, which replaces the earlier writes of its key, also those of open transactions.
+func (o *orphans) apply(key keyHash, write keyWrite) {
+	if delete(o.keys, key); write.orphan {
+		o.keys[key] = struct{}{}
+	}
+	for _, t := range o.open {
+		if earlier, ok := t.writes[key]; ok && earlier.offset < write.offset {
+			delete(t.writes, key)
+			o.pending--
+		}
+	}
+}

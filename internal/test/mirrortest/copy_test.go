@@ -1,0 +1,148 @@
+package mirrortest
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/mirror"
+	"ringlog/record"
+)
+
+func TestSourceWithoutTopicIDs(t *testing.T) {
+	t.Parallel()
+	_, east := standalone(t)
+	_, west := standalone(t)
+	for _, topic := range []string{"a", "b"} {
+		east.CreateTopic(topic, 1)
+		write(east, east.Client(), topic, topic)
+	}
+	var upgraded, byID atomic.Bool
+	west.Copy(proxy(east, func(response kmsg.Response) {
+		metadata, ok := response.(*kmsg.MetadataResponse)
+		if !ok {
+			byID.Store(response.GetVersion() >= 13)
+		}
+		for i := 0; ok && !upgraded.Load() && i < len(metadata.Topics); i++ {
+			metadata.Topics[i].TopicID = [16]byte{}
+		}
+	}))
+	west.AwaitEnd("a", 1)
+	west.AwaitEnd("b", 1)
+	upgraded.Store(true)
+	west.Await("a", func(mirror.TopicStatus) bool { return byID.Load() })
+	write(east, east.Client(), "a", "c")
+	west.AwaitEnd("a", 2)
+	expect(west, "a", "0:a 1:c")
+	expect(west, "b", "0:b")
+}
+
+func TestQuotaOfTheSourceIsNoOutage(t *testing.T) {
+	t.Parallel()
+	source, east := standalone(t)
+	_, west := standalone(t)
+	east.CreateTopic("t", 1)
+	var exceeded atomic.Bool
+	west.Copy(proxy(east, func(response kmsg.Response) {
+		if fetch, ok := response.(*kmsg.FetchResponse); ok && exceeded.Load() {
+			fetch.Topics, fetch.ThrottleMillis = nil, 600_000 // Kafka withholds all partitions
+		}
+	}))
+	west.AwaitEnd("t", 0)
+	exceeded.Store(true)
+	write(east, east.Client(), "t", "a", "b")
+	west.Await("t", func(s mirror.TopicStatus) bool {
+		return s.State == mirror.StateMirroring && *s.LagRecords == 2 && strings.Contains(s.Detail, "quota")
+	})
+	source.Kill()
+	west.AwaitState("t", mirror.StateUnreachable)
+}
+
+func TestPurgesAreFollowedAfterAGap(t *testing.T) {
+	t.Parallel()
+	_, east := standalone(t)
+	_, west := standalone(t)
+	east.CreateTopic("t", 1, "retention.ms=-1")
+	write(east, east.Client(), "t", "a")
+	west.Copy(east)
+	west.AwaitEnd("t", 1)
+	west.Mirror("pause")
+	write(east, east.Client(), "t", "b", "c", "d")
+	_, err := east.Admin.DeleteRecords(east.Ctx, OffsetOf("t", 2))
+	east.Check(err)
+	west.Mirror("resume")
+	west.AwaitEnd("t", 4)
+	expect(west, "t", "0:a 2:c 3:d")
+	_, err = east.Admin.DeleteRecords(east.Ctx, OffsetOf("t", 3))
+	east.Check(err)
+	west.Until("the second purge", func() error {
+		if first := west.Read("t")[0][0].Offset; first != 3 {
+			return fmt.Errorf("the copy starts at %d", first)
+		}
+		return nil
+	})
+}
+
+// firstBatchOnly makes a small log take many responses.
+func firstBatchOnly(response kmsg.Response) {
+	if fetch, ok := response.(*kmsg.FetchResponse); ok {
+		for _, topic := range fetch.Topics {
+			if batch, _, err := record.Next(topic.Partitions[0].RecordBatches); err == nil {
+				topic.Partitions[0].RecordBatches = batch
+			}
+		}
+	}
+}
+
+func TestCompactedCopyStopsOnlyForAMissedTombstone(t *testing.T) {
+	t.Parallel()
+	_, east := standalone(t)
+	_, west := standalone(t)
+	east.CreateTopic("t", 1, "cleanup.policy=compact", "segment.ms=50", "min.cleanable.dirty.ratio=0", "delete.retention.ms=1")
+	client, end := east.Client(), int64(0)
+	put := func(value []byte, keys ...string) {
+		for _, key := range keys {
+			east.Check(client.ProduceSync(east.Ctx, &kgo.Record{Topic: "t", Key: []byte(key), Value: value}).FirstErr())
+			end++
+		}
+	}
+	awaitRemoved := func(offset int64) {
+		east.Until("compaction", func() error {
+			put([]byte("rolls a segment"), fmt.Sprint(end))
+			if slices.ContainsFunc(east.Read("t")[0], func(r *kgo.Record) bool { return r.Offset == offset }) {
+				return fmt.Errorf("offset %d is still there", offset)
+			}
+			return nil
+		})
+	}
+	awaitCopy := func() {
+		t.Helper()
+		status := west.Await("t", func(s mirror.TopicStatus) bool { return s.State == mirror.StateOverrun || s.Partitions[0].End == end })
+		if got, want := visible(compacted, west.Read("t")[0]), visible(compacted, east.Read("t")[0]); !slices.Equal(got, want) {
+			t.Fatalf("the copy is %s and has %q, want %q", status.State, got, want)
+		}
+	}
+	put([]byte("1"), "a", "b", "c", "d", "d")
+	awaitRemoved(end - 2)
+	west.Copy(proxy(east, firstBatchOnly))
+	awaitCopy()
+
+	west.Mirror("pause")
+	put([]byte("2"), "a", "a")
+	awaitRemoved(end - 2)
+	west.Mirror("resume")
+	awaitCopy()
+
+	west.Mirror("pause")
+	put(nil, "b")
+	awaitRemoved(end - 1)
+	west.Mirror("resume")
+	west.AwaitState("t", mirror.StateOverrun)
+	west.Mirror("resync", "--discard")
+	awaitCopy()
+}
