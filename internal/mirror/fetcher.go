@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -15,17 +14,18 @@ import (
 )
 
 const (
-	// responsesMax is how many responses a fetcher holds: one is received while logs take the other.
-	responsesMax                 = 2
+	// partitionHeaderBytes is about what a response takes for each partition besides its batches.
+	partitionHeaderBytes         = 64
 	fetchBytesMin, fetchBytesMax = 64 << 10, 8 << 20
 	partitionBytesMin            = 1 << 20
 	// uncommittedMax bounds the bytes of one partition that wait for the disk or for followers.
 	uncommittedMax = 32 << 20
 	// fetchWait is the long poll, and fetchWaitShort replaces it while some partitions are left out.
 	fetchWait, fetchWaitShort = 500 * time.Millisecond, 50 * time.Millisecond
-	// After a small response a fetcher pauses, longer with more partitions: each request names them all.
+	// A fetcher that has caught up pauses, longer with more partitions: each request names them all. After a small
+	// response it pauses longer.
 	smallBytes                    = 256 << 10
-	smallPause, pausePerPartition = 2 * time.Millisecond, 25 * time.Microsecond
+	smallPause, pausePerPartition = 2 * time.Millisecond, 10 * time.Microsecond
 )
 
 var errHalted = errors.New("the partition is no longer copied here")
@@ -39,49 +39,50 @@ type claim struct {
 	// report, if set, must be committed before the round goes on.
 	report *meta.MirrorPartition
 	plan   copyPlan
+	behind bool // the plan ends before the source does
 }
 
 // fetcher copies the partitions that one source broker leads.
 type fetcher struct {
 	*link
-	node      int32
-	size      fetchSize
-	responses chan struct{} // one value for each response in memory
+	node   int32
+	size   fetchSize
+	memory *responseMemory
 }
 
 func (l *link) fetchFrom(ctx context.Context, node int32) {
 	l.fetchers.Add(1)
 	defer l.fetchers.Add(-1)
-	f := &fetcher{l, node, fetchBytesMax, make(chan struct{}, responsesMax)}
+	f := &fetcher{l, node, fetchBytesMax, newResponseMemory()}
 	for {
-		select {
-		case f.responses <- struct{}{}:
-		case <-ctx.Done():
-			return
-		}
+		f.memory.await(ctx, f.bytesMax())
 		f.awaitThrottle(ctx)
 		claims, assigned := f.claim()
 		if assigned == 0 || ctx.Err() != nil {
 			return
 		}
-		var holders atomic.Int32
-		hold := func() func() {
-			holders.Add(1)
-			return func() {
-				if holders.Add(-1) == 0 {
-					<-f.responses
-				}
-			}
+		pause := 5*smallPause + pauseAfter(0, assigned, false)
+		if len(claims) > 0 {
+			bytes := f.round(ctx, claims, len(claims) < assigned)
+			pause = pauseAfter(bytes, assigned, slices.ContainsFunc(claims, func(c *claim) bool { return c.behind }))
 		}
-		release, pause := hold(), smallPause
-		if len(claims) > 0 && f.round(ctx, claims, len(claims) < assigned, hold) >= smallBytes {
-			pause = 0
-		} else if pause += time.Duration(assigned) * pausePerPartition; len(claims) == 0 {
-			pause += 5 * smallPause
-		}
-		release()
 		f.unclaim(claims)
 		sleep(ctx, pause)
+	}
+}
+
+// bytesMax is half of a fetcher's memory: a response is received into one half while logs take the other.
+func (f *fetcher) bytesMax() int64 { return f.options.MemoryBytes / (2 * max(f.fetchers.Load(), 1)) }
+
+// pauseAfter returns the pause after a response of that size. behind says that the source has more.
+func pauseAfter(bytes, partitions int, behind bool) time.Duration {
+	switch pause := time.Duration(partitions) * pausePerPartition; {
+	case behind && bytes > 0:
+		return 0
+	case bytes < smallBytes:
+		return smallPause + pause*5/2
+	default:
+		return pause.Truncate(time.Millisecond)
 	}
 }
 
@@ -143,8 +144,8 @@ func whereReady(claims []*claim, ready bool) []*claim {
 	return slices.DeleteFunc(slices.Clone(claims), func(c *claim) bool { return c.ready != ready })
 }
 
-// round verifies, fetches and appends once, and returns the bytes received. hold keeps the response counted until its result is called.
-func (f *fetcher) round(ctx context.Context, claims []*claim, hurry bool, hold func() (release func())) (bytes int) {
+// round verifies, fetches and appends once, and returns the bytes received.
+func (f *fetcher) round(ctx context.Context, claims []*claim, hurry bool) (bytes int) {
 	src, err := f.connect(false)
 	if err != nil {
 		f.drop(ctx, err, claims...)
@@ -166,10 +167,10 @@ func (f *fetcher) round(ctx context.Context, claims []*claim, hurry bool, hold f
 	bytes = f.plan(ctx, ready, response)
 	f.charge(bytes)
 	f.commitReports(ctx, ready)
-	for _, c := range ready {
-		if c.ready && len(c.plan.batches) > 0 {
-			f.append(ctx, c, hold())
-		}
+	appending := slices.DeleteFunc(whereReady(ready, true), func(c *claim) bool { return len(c.plan.batches) == 0 })
+	release := f.memory.hold(bytes+len(ready)*partitionHeaderBytes, len(appending))
+	for _, c := range appending {
+		f.append(ctx, c, release)
 	}
 	if f.size = f.size.after(bytes, throttle > 0); throttle > 0 {
 		f.awaitQuota(ctx, src, whereReady(ready, true), received.Add(throttle))
@@ -178,7 +179,7 @@ func (f *fetcher) round(ctx context.Context, claims []*claim, hurry bool, hold f
 }
 
 func (f *fetcher) request(claims []*claim, size fetchSize, hurry bool) *kmsg.FetchRequest {
-	limit := min(int64(size), f.options.MemoryBytes/(responsesMax*max(f.fetchers.Load(), 1)))
+	limit := min(int64(size), f.bytesMax())
 	if rate := f.current().BytesPerSecond; rate > 0 {
 		limit = min(limit, rate/4)
 	}
@@ -207,7 +208,8 @@ func (f *fetcher) plan(ctx context.Context, claims []*claim, response *kmsg.Fetc
 	for _, c := range claims {
 		names[c.topicID], waiting[c.name] = c.name.topic, c
 	}
-	now := time.Now()
+	now := moment{at: time.Now(), millis: f.broker.Now()}
+	_, now.agreed = f.broker.ExpiryTime()
 	for _, topic := range response.Topics {
 		name := cmp.Or(topic.Topic, names[topic.TopicID])
 		for i := range topic.Partitions {
@@ -238,7 +240,7 @@ func (f *fetcher) charge(bytes int) {
 	}
 }
 
-func (f *fetcher) planPartition(ctx context.Context, c *claim, part *kmsg.FetchResponseTopicPartition, now time.Time) (err error) {
+func (f *fetcher) planPartition(ctx context.Context, c *claim, part *kmsg.FetchResponseTopicPartition, now moment) (err error) {
 	if part.ErrorCode == kerr.OffsetOutOfRange.Code {
 		c.rejected, c.rejectedEpoch = c.fetchOffset(), c.leaderEpoch
 	}
@@ -253,7 +255,7 @@ func (f *fetcher) planPartition(ctx context.Context, c *claim, part *kmsg.FetchR
 		compared, differs, err := compareLast(c.last, c.next-1, part.RecordBatches)
 		if differs {
 			state.Fault, state.FaultOffset = meta.MirrorDiverged, c.next-1
-			c.report = &state
+			c.report = new(state)
 		}
 		if !compared || differs {
 			return err
@@ -264,18 +266,18 @@ func (f *fetcher) planPartition(ctx context.Context, c *claim, part *kmsg.FetchR
 		return err
 	}
 	f.mu.Lock()
-	c.progress.observe(now, part.LogStartOffset, part.HighWatermark, c.log.Frontiers().HighWatermark, len(part.RecordBatches))
+	c.progress.observe(now.at, part.LogStartOffset, part.HighWatermark, c.log.Frontiers().HighWatermark, len(part.RecordBatches))
 	c.comparing = false
 	syncedAt := c.progress.syncedAt
 	if len(c.plan.batches) > 0 {
-		c.servedAt = now
+		c.servedAt = now.at
 	} else if c.verified && c.uncommitted == 0 { // otherwise the commit clears the error
 		c.err = nil
 	}
 	f.mu.Unlock()
-	_, agreed := f.broker.ExpiryTime()
+	c.behind = c.plan.next < part.HighWatermark
 	var needsAudit bool
-	if c.report, needsAudit = c.plan.stateAfter(state, &topic.Config, &c.verdict, c.next, f.stamp(syncedAt), f.stamp(now), agreed); needsAudit {
+	if c.report, needsAudit = c.plan.stateAfter(state, &topic.Config, &c.verdict, c.next, now.stamp(syncedAt), now.millis, now.agreed); needsAudit {
 		f.startAudit(ctx, c, part)
 	} else if c.next >= c.verdict.end {
 		c.verdict = verdict{}

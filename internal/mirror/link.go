@@ -296,10 +296,17 @@ func (p *partition) fetchOffset() int64 {
 	return p.position
 }
 
+// moment is one reading of the clocks.
+type moment struct {
+	at     time.Time
+	millis int64 // the broker's time
+	agreed bool  // by the cluster
+}
+
 // stamp returns the broker's time at an earlier moment, in Unix milliseconds, or 0 for the zero time.
-func (l *link) stamp(at time.Time) int64 {
+func (m moment) stamp(at time.Time) int64 {
 	if at.IsZero() {
 		return 0
 	}
-	return l.broker.Now() - time.Since(at).Milliseconds()
+	return m.millis - m.at.Sub(at).Milliseconds()
 }

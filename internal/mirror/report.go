@@ -112,7 +112,8 @@ func (l *link) describe(p *partition, m *meta.Mirror, topic *meta.Topic, now tim
 		status.State, status.Detail, status.LagRecords, status.LagSeconds = StateMirroring, "", status.LastKnownLag, new(0.0)
 		status.BytesPerSecond, status.GainPerSecond = p.progress.bytesPerSecond, p.progress.gain
 		if p.progress.settle(f.HighWatermark); *status.LagRecords > 0 {
-			*status.LagSeconds = float64(l.stamp(now)-max(l.stamp(p.progress.syncedAt), state.SyncedMillis)) / 1000
+			clock := moment{at: time.Now(), millis: l.broker.Now()}
+			*status.LagSeconds = float64(clock.millis-max(clock.stamp(p.progress.syncedAt), state.SyncedMillis)) / 1000
 		}
 		if now.Sub(p.throttledAt) < contactAgeMax {
 			status.Detail = "a quota of the source limits the rate"
