@@ -25,7 +25,7 @@ type options struct {
 func main() {
 	var o options
 	flag.StringVar(&o.binary, "ringlog", "bin/ringlog", "the binary to measure")
-	flag.StringVar(&o.jars, "classpath", "", "Java class path with Kafka's broker and tools")
+	flag.StringVar(&o.jars, "classpath", "", "Java class path with Kafka's broker and tools; without it only the run with many partitions is made")
 	flag.StringVar(&o.mm2Jars, "mirrormaker-classpath", "", "Java class path with connect-mirror and its dependencies; without it MirrorMaker 2 is left out")
 	flag.StringVar(&o.dir, "dir", "", "directory on the disk to measure (default: the temporary one)")
 	flag.IntVar(&o.port, "port", 22200, "first of 20 loopback ports")
@@ -46,14 +46,18 @@ func main() {
 }
 
 func run(ctx context.Context, o options) (err error) {
-	if o.jars == "" || o.rounds < 1 {
-		return errors.New("-classpath and at least one round are required")
+	if o.rounds < 1 {
+		return errors.New("at least one round is required")
 	}
 	if o.dir, err = os.MkdirTemp(o.dir, "mirrorbench-"); err != nil {
 		return err
 	}
 	b := &bench{options: o}
-	for _, step := range []func(context.Context) error{b.startKafka, b.measureBacklog, b.measureLag, b.measureMemory} {
+	var steps []func(context.Context) error
+	if o.jars != "" {
+		steps = append(steps, b.startKafka, b.measureBacklog, b.measureLag)
+	}
+	for _, step := range append(steps, b.measureMemory) {
 		if err = step(ctx); err != nil {
 			break
 		}

@@ -92,9 +92,7 @@ func (b *bench) measureLag(ctx context.Context) error {
 		return err
 	}
 	defer to.stop()
-	lags, err := b.underLoad(ctx, b.kafka, to, 6)
-	spread("lag at 50 MB/s", "ms", lags)
-	return err
+	return b.underLoad(ctx, b.kafka, to, 6)
 }
 
 // measureMemory mirrors from Ringlog, so that the source shows what the same partitions and load cost without a mirror.
@@ -104,28 +102,38 @@ func (b *bench) measureMemory(ctx context.Context) error {
 	if err = cmp.Or(fromErr, err); err != nil {
 		return err
 	}
-	lags, err := b.underLoad(ctx, from, to, b.partitions)
-	if err != nil {
+	if err := b.underLoad(ctx, from, to, b.partitions); err != nil {
 		return err
 	}
-	spread(fmt.Sprintf("lag at 50 MB/s, %d partitions", b.partitions), "ms", lags)
 	mirror, err := to.peakMiB()
 	source, _ := from.peakMiB()
 	fmt.Printf("peak RSS with memory=%dMiB: mirror %.0f MiB, its source %.0f MiB\n", b.memory, mirror, source)
 	return err
 }
 
-// underLoad mirrors a new topic that receives 50 MB/s, and returns samples of the lag in milliseconds.
-func (b *bench) underLoad(ctx context.Context, from, to *system, partitions int) (lags []float64, err error) {
+// underLoad mirrors a new topic and prints the lag of two runs. The first includes the first write to each partition.
+func (b *bench) underLoad(ctx context.Context, from, to *system, partitions int) error {
 	if _, err := b.ringlog(ctx, from, produce+"--durability written --count 1000", partitions, "steady"); err != nil {
-		return nil, err
+		return err
 	}
 	if err := b.mirror(ctx, from, to, "steady"); err != nil {
-		return nil, err
+		return err
 	}
-	if _, _, err := to.await(ctx, "steady", from.records(ctx, "steady")); err != nil {
-		return nil, err
+	for _, age := range []string{"new", "used"} {
+		if _, _, err := to.await(ctx, "steady", from.records(ctx, "steady")); err != nil {
+			return err
+		}
+		lags, err := b.sampleLag(ctx, from, to, partitions)
+		if err != nil {
+			return err
+		}
+		spread(fmt.Sprintf("lag at 50 MB/s, %d %s partitions", partitions, age), "ms", lags)
 	}
+	return nil
+}
+
+// sampleLag produces 50 MB/s, and returns samples of the lag of the slowest partition in milliseconds.
+func (b *bench) sampleLag(ctx context.Context, from, to *system, partitions int) (lags []float64, err error) {
 	loading, done := context.WithCancelCause(ctx)
 	defer done(nil)
 	go func() {
@@ -137,11 +145,10 @@ func (b *bench) underLoad(ctx context.Context, from, to *system, partitions int)
 	}()
 	for devcluster.Sleep(loading, 100*time.Millisecond) == nil {
 		began := time.Now()
-		ended, _, err := to.await(ctx, "steady", from.records(ctx, "steady"))
-		if err != nil {
+		if err := catchUp(ctx, from, to, "steady", partitions); err != nil {
 			return nil, err
 		}
-		lags = append(lags, ended.Sub(began).Seconds()*1000)
+		lags = append(lags, time.Since(began).Seconds()*1000)
 	}
 	if err := context.Cause(loading); err != context.Canceled {
 		return nil, err

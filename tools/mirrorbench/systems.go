@@ -62,6 +62,7 @@ type bench struct {
 // system is a process and, if it is a broker, its client.
 type system struct {
 	*kadm.Client
+	client       *kgo.Client
 	address, dir string
 	process      *exec.Cmd
 }
@@ -87,9 +88,10 @@ func (b *bench) spawn(ctx context.Context, name, address string, argv []string) 
 	if b.started = append(b.started, s); address == "" {
 		return s, nil
 	}
-	if s.Client, err = kadm.NewOptClient(kgo.SeedBrokers(address), kgo.MetadataMinAge(10*time.Millisecond), kgo.RequestRetries(0)); err != nil {
+	if s.client, err = kgo.NewClient(kgo.SeedBrokers(address), kgo.MetadataMinAge(10*time.Millisecond), kgo.RequestRetries(0)); err != nil {
 		return nil, err
 	}
+	s.Client = kadm.NewClient(s.client)
 	return s, devcluster.Await(ctx, name, func(ctx context.Context) error { _, err := s.ListGroups(ctx); return err })
 }
 
