@@ -106,7 +106,9 @@ func (a *audit) run() (v verdict, err error) {
 		}
 	}
 	for pass, passes := uint32(0), uint32(1); pass < passes && !v.missed; {
-		v.missed, err = a.findMissed(&orphans{pass: pass, passes: passes, keys: map[keyHash]struct{}{}, open: map[int64]*transaction{}, sizeMax: a.keysMax})
+		if v.missed, err = a.findMissed(pass, passes); v.missed {
+			v.missed, err = a.findMissed(pass, passes) // local compaction may have removed a tombstone after its value was read
+		}
 		if pass++; err == errTooManyKeys && passes < auditPassesMax {
 			pass, passes = 0, 4*passes
 		} else if err != nil {
@@ -117,7 +119,8 @@ func (a *audit) run() (v verdict, err error) {
 }
 
 // findMissed does steps 2 and 3 for the keys of one pass.
-func (a *audit) findMissed(o *orphans) (bool, error) {
+func (a *audit) findMissed(pass, passes uint32) (bool, error) {
+	o := &orphans{pass: pass, passes: passes, keys: map[keyHash]struct{}{}, open: map[int64]*transaction{}, sizeMax: a.keysMax}
 	if err := a.findOrphans(o); err != nil {
 		return false, err
 	}

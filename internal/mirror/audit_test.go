@@ -88,6 +88,18 @@ func TestAuditFindsMissedTombstonesAndMarkers(t *testing.T) {
 	}
 }
 
+func TestLocalCompactionDuringAnAuditIsNoOverrun(t *testing.T) {
+	a := auditOf("a b a- c", ". b . c . d")
+	read := a.local
+	a.local = func(offset int64) ([]byte, int64, error) {
+		defer func() { read, _ = readerOf(". b . c") }()
+		return read(offset)
+	}
+	if v, err := a.run(); err != nil || v.missed {
+		t.Errorf("%+v, %v", v, err)
+	}
+}
+
 func TestAuditHasNoVerdictAfterAFailedRead(t *testing.T) {
 	for _, failure := range []error{errUnreachable, nil} { // nil: a response without batches
 		for failing := 1; ; failing++ {

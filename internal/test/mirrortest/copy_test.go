@@ -103,7 +103,7 @@ func TestCompactedCopyStopsOnlyForAMissedTombstone(t *testing.T) {
 	t.Parallel()
 	_, east := standalone(t)
 	_, west := standalone(t)
-	east.CreateTopic("t", 1, "cleanup.policy=compact", "segment.ms=50", "min.cleanable.dirty.ratio=0", "delete.retention.ms=1")
+	east.CreateTopic("t", 1, "cleanup.policy=compact", "segment.ms=1", "min.cleanable.dirty.ratio=0", "delete.retention.ms=1")
 	client, end := east.Client(), int64(0)
 	put := func(value []byte, keys ...string) {
 		for _, key := range keys {
@@ -112,8 +112,11 @@ func TestCompactedCopyStopsOnlyForAMissedTombstone(t *testing.T) {
 		}
 	}
 	awaitRemoved := func(offset int64) {
+		attempts := 0
 		east.Until("compaction", func() error {
-			put([]byte("rolls a segment"), fmt.Sprint(end))
+			if attempts++; attempts <= 2 { // rolling more would only delay the cleaner
+				put([]byte("rolls a segment"), fmt.Sprint(end))
+			}
 			if slices.ContainsFunc(east.Read("t")[0], func(r *kgo.Record) bool { return r.Offset == offset }) {
 				return fmt.Errorf("offset %d is still there", offset)
 			}
