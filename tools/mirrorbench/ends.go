@@ -28,15 +28,28 @@ func catchUp(ctx context.Context, from, to *system, topic string, partitions int
 	return err
 }
 
-// ends returns the high watermarks of the partitions that are keys of which.
+// ends returns the high watermarks of the partitions that are keys of which. It takes them from a minimal Fetch:
+// ListOffsets waits for a shard once per partition, which would count as lag.
 func (s *system) ends(ctx context.Context, topic string, which map[int32]int64) (map[int32]int64, error) {
-	asked := kmsg.ListOffsetsRequestTopic{Topic: topic}
-	for id := range which {
-		asked.Partitions = append(asked.Partitions, kmsg.ListOffsetsRequestTopicPartition{Partition: id, CurrentLeaderEpoch: -1, Timestamp: -1})
+	if s.lastEnds == nil {
+		topics, err := s.ListTopics(ctx, topic)
+		if err != nil {
+			return nil, err
+		}
+		s.sampledID, s.lastEnds = topics[topic].ID, map[int32]int64{}
 	}
-	request := kmsg.NewPtrListOffsetsRequest()
+	asked, part := kmsg.FetchRequestTopic{Topic: topic, TopicID: s.sampledID}, kmsg.NewFetchRequestTopicPartition()
+	for id := range which {
+		part.Partition, part.FetchOffset, part.PartitionMaxBytes = id, s.lastEnds[id], 1
+		asked.Partitions = append(asked.Partitions, part)
+	}
+	request := kmsg.NewPtrFetchRequest()
+	request.ReplicaID, request.MaxBytes = -1, 1
 	request.Topics = append(request.Topics, asked)
 	response, err := request.RequestWith(ctx, s.client.SeedBrokers()[0])
+	if err == nil {
+		err = kerr.ErrorForCode(response.ErrorCode)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +58,7 @@ func (s *system) ends(ctx context.Context, topic string, which map[int32]int64) 
 		if err := kerr.ErrorForCode(p.ErrorCode); err != nil {
 			return nil, err
 		}
-		ends[p.Partition] = p.Offset
+		ends[p.Partition], s.lastEnds[p.Partition] = p.HighWatermark, p.HighWatermark
 	}
 	return ends, nil
 }

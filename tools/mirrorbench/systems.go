@@ -65,6 +65,9 @@ type system struct {
 	client       *kgo.Client
 	address, dir string
 	process      *exec.Cmd
+	// The id and the last known ends of the one topic whose lag is sampled.
+	sampledID kadm.TopicID
+	lastEnds  map[int32]int64
 }
 
 func (b *bench) address(n int) string { return fmt.Sprint("127.0.0.1:", b.port+n) }
