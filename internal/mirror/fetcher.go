@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -15,17 +14,18 @@ import (
 )
 
 const (
-	// responsesMax is how many responses a fetcher holds: one is received while logs take the other.
-	responsesMax                 = 2
+	// partitionHeaderBytes is about what a response takes for each partition besides its batches.
+	partitionHeaderBytes         = 64
 	fetchBytesMin, fetchBytesMax = 64 << 10, 8 << 20
 	partitionBytesMin            = 1 << 20
 	// uncommittedMax bounds the bytes of one partition that wait for the disk or for followers.
 	uncommittedMax = 32 << 20
 	// fetchWait is the long poll, and fetchWaitShort replaces it while some partitions are left out.
 	fetchWait, fetchWaitShort = 500 * time.Millisecond, 50 * time.Millisecond
-	// After a small response a fetcher pauses, longer with more partitions: each request names them all.
+	// A fetcher that has caught up pauses, longer with more partitions: each request names them all. After a small
+	// response it pauses longer.
 	smallBytes                    = 256 << 10
-	smallPause, pausePerPartition = 2 * time.Millisecond, 25 * time.Microsecond
+	smallPause, pausePerPartition = 2 * time.Millisecond, 10 * time.Microsecond
 )
 
 var errHalted = errors.New("the partition is no longer copied here")
@@ -33,53 +33,56 @@ var errHalted = errors.New("the partition is no longer copied here")
 // claim is a partition that a fetcher has to itself for one round, with what was known when the round began.
 type claim struct {
 	*partition
-	leaderEpoch int32 // at the source; every request names it, so a new leader is noticed
-	ready       bool  // verified, and no step of the round has failed
+	leaderEpoch int32        // at the source; every request names it, so a new leader is noticed
+	topicID     meta.TopicID // at the source, or zero
+	ready       bool         // verified, and no step of the round has failed
 	// report, if set, must be committed before the round goes on.
 	report *meta.MirrorPartition
 	plan   copyPlan
+	behind bool // the plan ends before the source does
 }
 
 // fetcher copies the partitions that one source broker leads.
 type fetcher struct {
 	*link
-	node      int32
-	responses chan struct{} // one value for each response in memory
+	node   int32
+	size   fetchSize
+	memory *responseMemory
 }
 
 func (l *link) fetchFrom(ctx context.Context, node int32) {
 	l.fetchers.Add(1)
 	defer l.fetchers.Add(-1)
-	f := &fetcher{l, node, make(chan struct{}, responsesMax)}
+	f := &fetcher{l, node, fetchBytesMax, newResponseMemory()}
 	for {
-		select {
-		case f.responses <- struct{}{}:
-		case <-ctx.Done():
-			return
-		}
+		f.memory.await(ctx, f.bytesMax())
 		f.awaitThrottle(ctx)
 		claims, assigned := f.claim()
 		if assigned == 0 || ctx.Err() != nil {
 			return
 		}
-		var holders atomic.Int32
-		hold := func() func() {
-			holders.Add(1)
-			return func() {
-				if holders.Add(-1) == 0 {
-					<-f.responses
-				}
-			}
+		pause := 5*smallPause + pauseAfter(0, assigned, false)
+		if len(claims) > 0 {
+			bytes := f.round(ctx, claims, len(claims) < assigned)
+			pause = pauseAfter(bytes, assigned, slices.ContainsFunc(claims, func(c *claim) bool { return c.behind }))
 		}
-		release, pause := hold(), smallPause
-		if len(claims) > 0 && f.round(ctx, claims, len(claims) < assigned, hold) >= smallBytes {
-			pause = 0
-		} else if pause += time.Duration(assigned) * pausePerPartition; len(claims) == 0 {
-			pause += 5 * smallPause
-		}
-		release()
 		f.unclaim(claims)
 		sleep(ctx, pause)
+	}
+}
+
+// bytesMax is half of a fetcher's memory: a response is received into one half while logs take the other.
+func (f *fetcher) bytesMax() int64 { return f.options.MemoryBytes / (2 * max(f.fetchers.Load(), 1)) }
+
+// pauseAfter returns the pause after a response of that size. behind says that the source has more.
+func pauseAfter(bytes, partitions int, behind bool) time.Duration {
+	switch pause := time.Duration(partitions) * pausePerPartition; {
+	case behind && bytes > 0:
+		return 0
+	case bytes < smallBytes:
+		return smallPause + pause*5/2
+	default:
+		return pause.Truncate(time.Millisecond)
 	}
 }
 
@@ -106,11 +109,11 @@ func (f *fetcher) claim() (claims []*claim, assigned int) {
 			continue
 		}
 		assigned++
-		if p.claimed || now.Before(p.retryAt) || p.uncommitted > uncommittedMax || !p.verified && p.uncommitted > 0 {
+		if p.claimed || p.auditing || now.Before(p.retryAt) || p.uncommitted > uncommittedMax || !p.verified && p.uncommitted > 0 {
 			continue
 		}
 		p.claimed = true
-		claims = append(claims, &claim{partition: p, leaderEpoch: p.sourceEpoch, ready: p.verified})
+		claims = append(claims, &claim{partition: p, leaderEpoch: p.sourceEpoch, topicID: p.currentID, ready: p.verified})
 	}
 	slices.SortFunc(claims, func(a, b *claim) int {
 		return cmp.Or(a.servedAt.Compare(b.servedAt), cmp.Compare(a.name.topic, b.name.topic), cmp.Compare(a.id, b.id))
@@ -141,8 +144,8 @@ func whereReady(claims []*claim, ready bool) []*claim {
 	return slices.DeleteFunc(slices.Clone(claims), func(c *claim) bool { return c.ready != ready })
 }
 
-// round verifies, fetches and appends once, and returns the bytes received. hold keeps the response counted until its result is called.
-func (f *fetcher) round(ctx context.Context, claims []*claim, hurry bool, hold func() (release func())) (bytes int) {
+// round verifies, fetches and appends once, and returns the bytes received.
+func (f *fetcher) round(ctx context.Context, claims []*claim, hurry bool) (bytes int) {
 	src, err := f.connect(false)
 	if err != nil {
 		f.drop(ctx, err, claims...)
@@ -155,32 +158,34 @@ func (f *fetcher) round(ctx context.Context, claims []*claim, hurry bool, hold f
 	if len(ready) == 0 {
 		return 0
 	}
-	response, err := f.request(ready, hurry || len(ready) < len(claims)).RequestWith(ctx, src.Broker(int(f.node)))
-	if err == nil {
-		err = kerr.ErrorForCode(response.ErrorCode)
-	}
+	response, err := src.fetch(ctx, f.node, f.request(ready, f.size, hurry || len(ready) < len(claims)))
 	if err != nil {
-		f.drop(ctx, unreachable(err), ready...)
+		f.drop(ctx, err, ready...)
 		return 0
 	}
+	received, throttle := time.Now(), time.Duration(response.ThrottleMillis)*time.Millisecond
 	bytes = f.plan(ctx, ready, response)
+	f.charge(bytes)
 	f.commitReports(ctx, ready)
-	for _, c := range ready {
-		if c.ready && len(c.plan.batches) > 0 {
-			f.append(ctx, c, hold())
-		}
+	appending := slices.DeleteFunc(whereReady(ready, true), func(c *claim) bool { return len(c.plan.batches) == 0 })
+	release := f.memory.hold(bytes+len(ready)*partitionHeaderBytes, len(appending))
+	for _, c := range appending {
+		f.append(ctx, c, release)
+	}
+	if f.size = f.size.after(bytes, throttle > 0); throttle > 0 {
+		f.awaitQuota(ctx, src, whereReady(ready, true), received.Add(throttle))
 	}
 	return bytes
 }
 
-func (f *fetcher) request(claims []*claim, hurry bool) *kmsg.FetchRequest {
-	limit := f.options.MemoryBytes / (responsesMax * f.fetchers.Load())
+func (f *fetcher) request(claims []*claim, size fetchSize, hurry bool) *kmsg.FetchRequest {
+	limit := min(int64(size), f.bytesMax())
 	if rate := f.current().BytesPerSecond; rate > 0 {
 		limit = min(limit, rate/4)
 	}
 	request := kmsg.NewPtrFetchRequest()
 	request.ReplicaID, request.SessionEpoch, request.IsolationLevel, request.MinBytes = -1, -1, readUncommitted, 1
-	request.MaxBytes, request.MaxWaitMillis = int32(min(max(limit, fetchBytesMin), fetchBytesMax)), int32(fetchWait.Milliseconds())
+	request.MaxBytes, request.MaxWaitMillis = int32(max(limit, fetchBytesMin)), int32(fetchWait.Milliseconds())
 	if hurry {
 		request.MaxWaitMillis = int32(fetchWaitShort.Milliseconds())
 	}
@@ -188,7 +193,7 @@ func (f *fetcher) request(claims []*claim, hurry bool) *kmsg.FetchRequest {
 	part.PartitionMaxBytes = max(request.MaxBytes/int32(len(claims)), min(partitionBytesMin, request.MaxBytes))
 	for i, c := range claims {
 		if i == 0 || claims[i-1].topic != c.topic {
-			request.Topics = append(request.Topics, kmsg.FetchRequestTopic{Topic: c.name.topic, TopicID: c.sourceID})
+			request.Topics = append(request.Topics, kmsg.FetchRequestTopic{Topic: c.name.topic, TopicID: c.topicID})
 		}
 		part.Partition, part.CurrentLeaderEpoch, part.FetchOffset = c.id, c.leaderEpoch, c.fetchOffset()
 		topic := &request.Topics[len(request.Topics)-1]
@@ -201,9 +206,10 @@ func (f *fetcher) request(claims []*claim, hurry bool) *kmsg.FetchRequest {
 func (f *fetcher) plan(ctx context.Context, claims []*claim, response *kmsg.FetchResponse) (bytes int) {
 	names, waiting := map[[16]byte]string{}, make(map[partitionName]*claim, len(claims))
 	for _, c := range claims {
-		names[c.sourceID], waiting[c.name] = c.name.topic, c
+		names[c.topicID], waiting[c.name] = c.name.topic, c
 	}
-	now := time.Now()
+	now := moment{at: time.Now(), millis: f.broker.Now()}
+	_, now.agreed = f.broker.ExpiryTime()
 	for _, topic := range response.Topics {
 		name := cmp.Or(topic.Topic, names[topic.TopicID])
 		for i := range topic.Partitions {
@@ -214,23 +220,27 @@ func (f *fetcher) plan(ctx context.Context, claims []*claim, response *kmsg.Fetc
 			}
 			delete(waiting, c.name)
 			bytes += len(part.RecordBatches)
-			if err := f.planPartition(c, part, now); err != nil {
+			if err := f.planPartition(ctx, c, part, now); err != nil {
 				f.drop(ctx, err, c)
 			}
 		}
 	}
+	return bytes
+}
+
+// charge counts fetched bytes against the mirror's throttle.
+func (f *fetcher) charge(bytes int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if rate := f.mirror.BytesPerSecond; rate > 0 {
-		if f.freeAt.Before(now) {
+		if now := time.Now(); f.freeAt.Before(now) {
 			f.freeAt = now
 		}
 		f.freeAt = f.freeAt.Add(time.Duration(float64(bytes) / float64(rate) * float64(time.Second)))
 	}
-	return bytes
 }
 
-func (f *fetcher) planPartition(c *claim, part *kmsg.FetchResponseTopicPartition, now time.Time) (err error) {
+func (f *fetcher) planPartition(ctx context.Context, c *claim, part *kmsg.FetchResponseTopicPartition, now moment) (err error) {
 	if part.ErrorCode == kerr.OffsetOutOfRange.Code {
 		c.rejected, c.rejectedEpoch = c.fetchOffset(), c.leaderEpoch
 	}
@@ -245,7 +255,7 @@ func (f *fetcher) planPartition(c *claim, part *kmsg.FetchResponseTopicPartition
 		compared, differs, err := compareLast(c.last, c.next-1, part.RecordBatches)
 		if differs {
 			state.Fault, state.FaultOffset = meta.MirrorDiverged, c.next-1
-			c.report = &state
+			c.report = new(state)
 		}
 		if !compared || differs {
 			return err
@@ -256,18 +266,23 @@ func (f *fetcher) planPartition(c *claim, part *kmsg.FetchResponseTopicPartition
 		return err
 	}
 	f.mu.Lock()
-	c.progress.observe(now, part.LogStartOffset, part.HighWatermark, c.log.Frontiers().HighWatermark, len(part.RecordBatches))
+	c.progress.observe(now.at, part.LogStartOffset, part.HighWatermark, c.log.Frontiers().HighWatermark, len(part.RecordBatches))
 	c.comparing = false
 	syncedAt := c.progress.syncedAt
 	if len(c.plan.batches) > 0 {
-		c.servedAt = now
+		c.servedAt = now.at
 	} else if c.verified && c.uncommitted == 0 { // otherwise the commit clears the error
 		c.err = nil
 	}
 	f.mu.Unlock()
-	_, agreed := f.broker.ExpiryTime()
-	c.report, err = c.plan.reportFor(state, &topic.Config, c.next, f.stamp(syncedAt), f.stamp(now), agreed)
-	return err
+	c.behind = c.plan.next < part.HighWatermark
+	var needsAudit bool
+	if c.report, needsAudit = c.plan.stateAfter(state, &topic.Config, &c.verdict, c.next, now.stamp(syncedAt), now.millis, now.agreed); needsAudit {
+		f.startAudit(ctx, c, part)
+	} else if c.next >= c.verdict.end {
+		c.verdict = verdict{}
+	}
+	return nil
 }
 
 // commitReports stores the reports in one command. Partitions whose report fails or has a fault leave the round.
