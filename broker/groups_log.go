@@ -90,7 +90,7 @@ func (l coordinatorLog) Load(ctx context.Context, partition, epoch int32, visit 
 		}
 		return true, reader.Err()
 	})
-	if err == nil && l.topic == meta.OffsetsTopic {
+	if err == nil && string(l.topic) == meta.OffsetsTopic {
 		l.broker.groups.losses.raise(partition, loss.result(l.broker.Now()))
 	}
 	return err
