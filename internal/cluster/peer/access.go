@@ -32,19 +32,29 @@ func isKafka(opening []byte) bool {
 	return opening[0] == 0 && opening[4] == 0 && opening[6] == 0 && string(opening[headerBytes:]) != `{"`
 }
 
+// CheckCertificate applies CheckNode to an accepted connection.
+func (a Access) CheckCertificate(conn net.Conn) error {
+	if secured, ok := conn.(*tlsconn.Conn); ok && a.CheckNode != nil {
+		return a.CheckNode(secured.ConnectionState())
+	}
+	return nil
+}
+
 // readHello authenticates the node that has sent opening.
 func (a Access) readHello(conn net.Conn, opening []byte) (hello, error) {
-	if secured, ok := conn.(*tlsconn.Conn); ok && a.CheckNode != nil {
-		if err := a.CheckNode(secured.ConnectionState()); err != nil {
-			return hello{}, fmt.Errorf("%w: %w", errNotNode, err)
-		}
+	if err := a.CheckCertificate(conn); err != nil {
+		return hello{}, fmt.Errorf("%w: %w", errNotNode, err)
 	}
 	whole := struct {
 		io.Reader
 		io.Writer
 	}{io.MultiReader(bytes.NewReader(opening), conn), conn}
 	if a.Key != nil {
-		if err := acceptLogin(whole, a.Key); err != nil {
+		key, err := bindKey(conn, a.Key)
+		if err == nil {
+			err = acceptLogin(whole, key)
+		}
+		if err != nil {
 			return hello{}, err
 		}
 	}

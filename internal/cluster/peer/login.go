@@ -7,7 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"time"
+
+	"ringlog/internal/security/tlsconn"
 )
 
 // With Access.Key, four frames precede the hello: the dialer's nonce, the acceptor's nonce, the dialer's proof and the
@@ -17,7 +20,7 @@ import (
 const loginFailureDelay = 100 * time.Millisecond
 
 // ErrLogin is returned when the other side does not prove that it has the key.
-var ErrLogin = errors.New("peer login failed: all nodes need the same security protocol, username and password for the peer port")
+var ErrLogin = errors.New("peer login failed: all nodes need the same security protocol, username and password for the peer port, and no proxy may terminate TLS between them")
 
 type loginFrame struct {
 	Nonce [32]byte `json:",omitzero"`
@@ -27,6 +30,26 @@ type loginFrame struct {
 func newNonce() (f loginFrame) {
 	_, _ = rand.Read(f.Nonce[:]) // never fails
 	return f
+}
+
+// bindKey returns the key for one connection. With TLS it depends on the channel binding of RFC 9266, so that a proof
+// cannot be relayed to another connection.
+func bindKey(conn net.Conn, key []byte) ([]byte, error) {
+	secured, ok := conn.(*tlsconn.Conn)
+	if !ok {
+		return key, nil
+	}
+	if err := secured.Handshake(); err != nil {
+		return nil, err
+	}
+	state := secured.ConnectionState()
+	binding, err := state.ExportKeyingMaterial("EXPORTER-Channel-Binding", []byte{}, sha256.Size)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrLogin, err)
+	}
+	mac := hmac.New(sha256.New, key)
+	fmt.Fprintf(mac, "channel %x", binding)
+	return mac.Sum(nil), nil
 }
 
 // proofs returns what each side must send.

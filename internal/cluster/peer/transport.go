@@ -206,7 +206,9 @@ func (t *Transport) connect(ctx context.Context, address string, request hello) 
 	}
 	var response hello
 	if key := t.options.Access.Key; key != nil {
-		err = logIn(conn, key)
+		if key, err = bindKey(conn, key); err == nil {
+			err = logIn(conn, key)
+		}
 	}
 	if err == nil {
 		err = WriteJSON(conn, request)
