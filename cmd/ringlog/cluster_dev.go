@@ -25,7 +25,7 @@ func newClusterDev(app *application) *cobra.Command {
 		Short: "Run a cluster on this machine",
 		Long: `Run a cluster of "ringlog serve" processes on loopback until interrupted. An existing data directory is resumed with its nodes and ports. A node that you kill stays down until you restart it; the others keep running.
 
-Kafka ports count up from the base port, admin ports from base+20, peer ports from base+40 and native ports from base+60. Dedicated controllers have ids from 101 and take the last admin and peer ports. With --json, one line describes the nodes once they are ready; a node's "argv" restarts it.`,
+Kafka ports count up from the base port, admin ports from base+20, peer ports from base+40 and native ports from base+60. Dedicated controllers have ids from 101 and take the last admin and peer ports. With --json, one line describes the nodes once they are ready; a node's "argv" restarts it and includes any secrets given with --set.`,
 		Example: `  ringlog cluster dev
   ringlog cluster dev --controllers 3
   ringlog cluster dev --nodes 5 --data-dir ./five --base-port 19092
@@ -132,7 +132,7 @@ func (app *application) runDevCluster(ctx context.Context, options devcluster.Op
 	signal.Ignore(syscall.SIGPIPE) // a script may read the first line and close the pipe
 	exits := make(chan string, options.Nodes+options.Controllers)
 	options.OnExit = func(n *devcluster.Node, err error) {
-		exits <- fmt.Sprintf("%v\nrestart it with: %s", err, commandLine(n.Argv))
+		exits <- fmt.Sprintf("%v\n%s", err, restartHint(n.Argv))
 	}
 	cluster, err := devcluster.New(options)
 	if err != nil {
@@ -156,6 +156,21 @@ func (app *application) runDevCluster(ctx context.Context, options devcluster.Op
 		}
 	}
 	return errors.Join(err, cluster.Stop())
+}
+
+// restartHint returns a node's command line without the secrets in its settings.
+func restartHint(argv []string) string {
+	shown := slices.Clone(argv)
+	for i := 1; i < len(argv); i++ {
+		if argv[i-1] == "--set" {
+			shown[i] = server.RedactSetting(argv[i])
+		}
+	}
+	hint := "restart it with: " + commandLine(shown)
+	if !slices.Equal(shown, argv) {
+		hint = "fill in the hidden values and " + hint
+	}
+	return hint
 }
 
 // ownFailure reports an error of a cluster that this command started, without advice about --brokers.

@@ -63,7 +63,7 @@ func newGroupList(app *application) *cobra.Command {
 		Short: "List consumer groups",
 		Example: `  ringlog group list
   ringlog group list --state Empty --json`,
-		Args: cobra.NoArgs,
+		Args: exactly(),
 	}
 	app.clientFlags(command)
 	flags := command.Flags()

@@ -51,7 +51,7 @@ func newQueueList(app *application) *cobra.Command {
 		Short:   "List queues with their backlog",
 		Long:    "List queues with their workers and records.\n\n" + backlogHelp,
 		Example: "  ringlog queue list --json",
-		Args:    cobra.NoArgs,
+		Args:    exactly(),
 	}
 	app.showQueues(command, func(queues []*queueadmin.Queue) {
 		rows := [][]string{append([]string{"GROUP", "STATE", "WORKERS"}, backlogHeadings...)}

@@ -174,6 +174,14 @@ func (app *application) brokerList() (addresses []string) {
 	return addresses
 }
 
+// unexpectedArgument does not quote the argument, which may be a password that was separated from its flag.
+func unexpectedArgument(expected ...string) error {
+	if len(expected) == 0 {
+		return errors.New("unexpected argument: this command takes only flags; quote a value that contains spaces")
+	}
+	return fmt.Errorf("unexpected argument after %s", strings.Join(expected, " "))
+}
+
 // exactly demands its arguments by name: exactly("TOPIC").
 func exactly(names ...string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, arguments []string) error {
@@ -181,7 +189,7 @@ func exactly(names ...string) cobra.PositionalArgs {
 			return fmt.Errorf("%s is missing", strings.Join(names[len(arguments):], " "))
 		}
 		if len(arguments) > len(names) {
-			return fmt.Errorf("unexpected argument %q", arguments[len(names)])
+			return unexpectedArgument(names...)
 		}
 		return nil
 	}
@@ -191,7 +199,7 @@ func exactly(names ...string) cobra.PositionalArgs {
 func atMost(name string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, arguments []string) error {
 		if len(arguments) > 1 {
-			return fmt.Errorf("unexpected argument %q: give one %s", arguments[1], name)
+			return unexpectedArgument(name)
 		}
 		return nil
 	}

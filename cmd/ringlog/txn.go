@@ -34,7 +34,7 @@ func newTxnList(app *application) *cobra.Command {
 partition in which the transaction has records; they wait for it if they use
 read_committed.`,
 		Example: "  ringlog txn list\n  ringlog txn list --all --json",
-		Args:    cobra.NoArgs,
+		Args:    exactly(),
 	}
 	app.clientFlags(command)
 	all := command.Flags().Bool("all", false, "include transactional ids without an open transaction")
