@@ -38,11 +38,20 @@ type controllerEndpoint struct {
 	unfollow func()                          // set on a dedicated controller
 }
 
-var errUnenforcedACLs = errors.New("the cluster has ACLs, but this node does not enforce them: set authorizer.class.name and super.users as on the brokers")
+const authorizerRemedy = "set authorizer.class.name and super.users as on the brokers"
+
+var (
+	errUnenforcedACLs = errors.New("the cluster has ACLs, but this node does not enforce them: " + authorizerRemedy)
+	errOnlyNodes      = errors.New("without an authorizer, the peer port serves only tools with the nodes' certificate or login: use those, or " + authorizerRemedy)
+)
 
 // toolListener names the endpoint in logs and settings.
 func (r *resolved) toolListener() string {
 	return append(splitList(strings.ToUpper(r.ControllerListenerNames)), peerListener)[0]
+}
+
+func (r *resolved) toolsLogIn() bool {
+	return r.peerAccess.Key != nil || strings.HasPrefix(r.mappedProtocol(r.toolListener()), "SASL")
 }
 
 // resolveControllerEndpoint returns the security of the endpoint, or why it is off. That is no reason to stop the node.
@@ -52,8 +61,7 @@ func (r *resolved) resolveControllerEndpoint() (*security.Listener, error) {
 		return nil, errors.New("this node does not have the controller role")
 	}
 	name := r.toolListener()
-	protocol := r.mappedProtocol(name)
-	sasl := r.peerAccess.Key != nil || strings.HasPrefix(protocol, "SASL")
+	protocol, sasl := r.mappedProtocol(name), r.toolsLogIn()
 	restricted := r.authority.Enforcing() && !r.authority.AllowsByDefault()
 	switch {
 	case r.peerTLS != nil:
@@ -91,8 +99,8 @@ func (s *Server) sharePeerPort(addr net.Addr) peer.Access {
 		case err != nil:
 		case l == nil:
 			err = errors.New("this node is starting")
-		case !s.config.authority.Enforcing() && security.HasOwnACLs(s.controller.Image().Access()):
-			err = errUnenforcedACLs
+		case !s.config.authority.Enforcing() && access.CheckCertificate(conn) != nil:
+			err = errOnlyNodes
 		default:
 			l.Adopt(conn, read)
 			return
@@ -103,11 +111,31 @@ func (s *Server) sharePeerPort(addr net.Addr) peer.Access {
 	return access
 }
 
+// gateWithoutAuthorizer limits the endpoint to callers that have full access as nodes anyway. This node cannot tell
+// whether the brokers have an authorizer, which denies access even without any ACL. sharePeerPort checks certificates.
+func (s *Server) gateWithoutAuthorizer() func(principal string) error {
+	c := s.config
+	byCertificate := c.peerTLS != nil && c.peerAccess.Key == nil
+	byLogin, node := c.toolsLogIn() && !byCertificate, c.security.PeerPrincipal(c.loginFile, c.peerLoginListeners()...)
+	return func(principal string) error {
+		switch {
+		case security.HasOwnACLs(s.controller.Image().Access()):
+			return errUnenforcedACLs
+		case byLogin && principal != node:
+			return errOnlyNodes
+		}
+		return nil
+	}
+}
+
 // openControllerEndpoint follows the registration of this node.
 func (s *Server) openControllerEndpoint(ctx context.Context) error {
 	c, b := s.config, s.broker
 	if c.toolGuard == nil {
 		return nil
+	}
+	if !c.authority.Enforcing() {
+		c.toolGuard.Gate = s.gateWithoutAuthorizer()
 	}
 	if err := c.toolGuard.LoadKeys(ctx); err != nil {
 		c.Logger.Warn("cannot load the token keys of the controller listener", "error", err)

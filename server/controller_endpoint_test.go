@@ -3,6 +3,7 @@ package server
 import (
 	"crypto/tls"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -69,6 +70,20 @@ func TestOnlyAControllerListenerWithoutAListAdmitsOtherSubjects(t *testing.T) {
 		handshake, err := r.peerTLS.GetConfigForClient(&tls.ClientHelloInfo{})
 		if mustSucceed(t, err); (handshake.VerifyConnection == nil) != want {
 			t.Errorf("%s: other subjects are admitted: %t", settings, !want)
+		}
+	}
+}
+
+func TestUnmetSettingsOfBitnamiAreWarnings(t *testing.T) {
+	keystore, truststore := certificateSettings(t, time.Hour)
+	for protocol, want := range map[string]bool{"SASL_SSL": true, "SSL": false} {
+		config, err := Sources{Environment: []string{"KAFKA_CLIENT_USERS=user1"},
+			Overrides: strings.Fields("listeners=" + protocol + "://127.0.0.1:1 ssl.client.auth=required " + keystore + truststore)}.Load()
+		mustSucceed(t, err)
+		for _, name := range []string{"ssl.client.auth", "KAFKA_CLIENT_USERS"} {
+			if slices.ContainsFunc(config.Warnings(t.Context()), func(w SettingWarning) bool { return w.Setting == name && w.Severe }) != want {
+				t.Errorf("%s: a warning about %s: %t", protocol, name, !want)
+			}
 		}
 	}
 }

@@ -110,6 +110,9 @@ func (r *resolved) resolveSecurity() (err error) {
 	}
 	faults = append(faults, inSetting("peer port", r.resolvePeerSecurity()))
 	for _, name := range slices.DeleteFunc(r.security.Unused(r.protocols), r.isForBrokers) {
+		if name == clientAuthSetting && r.ignoresClientAuth() {
+			continue
+		}
 		if !slices.Contains(clientSettings, name) || !slices.Contains(r.notes.applied, "KAFKA_"+variableName(name)) { // meant for a client
 			faults = append(faults, fmt.Errorf("%s would have no effect: it applies to no listener with that security protocol; see listeners and %s", name, protocolMapSetting))
 		}
@@ -176,10 +179,16 @@ func (r *resolved) peerKey(protocol string, names []string) ([]byte, error) {
 	if protocol == "SASL_PLAINTEXT" && r.security.ListsPeers() {
 		return nil, errors.New("ringlog.peer.principals would have no effect without TLS")
 	}
-	if r.security[security.InterBrokerProtocol] == protocol { // Kafka then uses the listener of that name
-		names = append(slices.Clip(names), protocol)
+	return r.security.PeerKey(r.loginFile, r.peerLoginListeners()...)
+}
+
+// peerLoginListeners returns the listeners whose JAAS entries may hold the nodes' login.
+func (r *resolved) peerLoginListeners() []string {
+	names := r.peerListeners()
+	if protocol := r.security[security.InterBrokerProtocol]; protocol == r.protocols[peerListener] { // Kafka then uses the listener of that name
+		names = append(names, protocol)
 	}
-	return r.security.PeerKey(r.loginFile, names...)
+	return names
 }
 
 // openSecurity opens the audit log and fetches token keys, before any port is open.

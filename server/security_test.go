@@ -94,7 +94,7 @@ func TestUnsafeSecuritySettingsAreRejected(t *testing.T) {
 		{ssl + keystore + "ssl.enabled.protocols=TLSv1.1", "TLSv1.2 or TLSv1.3"},
 		{ssl + keystore + "ssl.principal.mapping.rules=RULE:(/x/", "ssl.principal.mapping.rules"},
 		{ssl + keystore + "sasl.enabled.mechanisms=PLAIN", "no effect"},
-		{"listeners=SASL_SSL://127.0.0.1:1 ssl.client.auth=required " + keystore + truststore, "no effect"},
+		{sasl + "ssl.client.auth=required", "no effect"},
 
 		{withACLs + "peer-addr=192.0.2.1:1", "PEER:SSL"},
 		{peer + "security.inter.broker.protocol=SASL_SSL", "by certificate"},

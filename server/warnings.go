@@ -10,6 +10,12 @@ import (
 	"ringlog/internal/security/jaas"
 )
 
+const (
+	clientAuthSetting = "ssl.client.auth"
+	// bitnamiUsers lists users that the scripts of Bitnami's image create.
+	bitnamiUsers = "KAFKA_CLIENT_USERS"
+)
+
 // SettingWarning is about a setting with which the broker starts, but which does not do what it seems to.
 // It never contains a secret.
 type SettingWarning struct {
@@ -36,6 +42,10 @@ func (r *resolved) warnings(ctx context.Context) []SettingWarning {
 	all := slices.Concat(slices.Collect(maps.Values(r.notes.values)), r.ignoredWarnings(), r.loginWarnings(), r.adminWarnings(), r.directoryWarnings(), r.controllerWarnings(), unknownHosts)
 	for name, consequence := range r.security.PlaceholderPasswords() {
 		all = append(all, SettingWarning{name, "a password contains a placeholder", consequence, "resolve it, or choose a password without ${...}", true})
+	}
+	if r.ignoresClientAuth() {
+		all = append(all, SettingWarning{clientAuthSetting, "as in Kafka, SASL_SSL listeners ignore this setting without a listener prefix",
+			"it makes no client present a certificate", "set " + listenerPrefix + "NAME." + clientAuthSetting + " instead, or remove the setting", true})
 	}
 	if r.pinned && r.isController() {
 		all = append(all, SettingWarning{Setting: affinitySetting, Problem: "a dedicated controller has no shards or event loops",
@@ -79,6 +89,11 @@ func (r *resolved) ignoredWarnings() (all []SettingWarning) {
 	return all
 }
 
+// ignoresClientAuth reports whether only SASL_SSL listeners can be meant by ssl.client.auth, as in Bitnami's chart.
+func (r *resolved) ignoresClientAuth() bool {
+	return slices.Contains(slices.Collect(maps.Values(r.protocols)), "SASL_SSL") && slices.Contains(r.security.Unused(r.protocols), clientAuthSetting)
+}
+
 // loginWarnings covers sasl.jaas.config and the JAAS file, if a listener uses SASL.
 func (r *resolved) loginWarnings() (all []SettingWarning) {
 	var listeners []string
@@ -89,6 +104,11 @@ func (r *resolved) loginWarnings() (all []SettingWarning) {
 	}
 	if len(listeners) == 0 {
 		return nil
+	}
+	if slices.Contains(r.notes.unrelated, bitnamiUsers) {
+		all = append(all, SettingWarning{bitnamiUsers, "the scripts of Bitnami's image do not run, so these users are not created",
+			"they cannot log in with SCRAM until they exist, and with PLAIN only if a JAAS entry lists them",
+			"run ringlog user create for each, as a PLAIN user or as ringlog.bootstrap.user, and remove the variable", true})
 	}
 	if err := r.notes.loginFileErr; err != nil {
 		all = append(all, SettingWarning{jaas.FileProperty, fmt.Sprintf("the JAAS file in KAFKA_OPTS cannot be used: %v", err),

@@ -103,9 +103,8 @@ func (f *TLSFiles) SharedConfig() (config *tls.Config, checkNode func(tls.Connec
 	}}, f.current.Load().VerifyConnection
 }
 
-// PeerKey derives the key with which nodes log in to each other from the username and password that a Kafka broker would
-// use on the first of the listeners that has them.
-func (s Settings) PeerKey(file jaas.File, listeners ...string) ([]byte, error) {
+// peerLogin returns the username and password that a Kafka broker would use on the first of the listeners that has them.
+func (s Settings) peerLogin(file jaas.File, listeners []string) (user, password string) {
 	var logins []map[string]string
 	for _, listener := range listeners {
 		for _, mechanism := range allMechanisms {
@@ -116,15 +115,31 @@ func (s Settings) PeerKey(file jaas.File, listeners ...string) ([]byte, error) {
 		logins = append(logins, entry.Options)
 	}
 	for _, login := range logins {
-		switch user, password := login["username"], login["password"]; {
-		case user == "" || password == "":
-		case isPlaceholder(password) || placeholder.MatchString(password) || templatePassword.MatchString(password):
-			return nil, errors.New("the password of the nodes' login is an unresolved placeholder")
-		default:
-			return pbkdf2.Key(sha256.New, password, []byte("ringlog peer login "+user), peerKeyIterations, sha256.Size)
+		if login["username"] != "" && login["password"] != "" {
+			return login["username"], login["password"]
 		}
 	}
-	return nil, fmt.Errorf("SASL between nodes needs a username and password in %s", loginSetting(listeners[0], mechanismPlain))
+	return "", ""
+}
+
+// PeerPrincipal returns the principal of the nodes' login, or "" if there is none.
+func (s Settings) PeerPrincipal(file jaas.File, listeners ...string) string {
+	if user, _ := s.peerLogin(file, listeners); user != "" {
+		return userPrefix + user
+	}
+	return ""
+}
+
+// PeerKey derives the key with which nodes log in to each other.
+func (s Settings) PeerKey(file jaas.File, listeners ...string) ([]byte, error) {
+	user, password := s.peerLogin(file, listeners)
+	switch {
+	case user == "":
+		return nil, fmt.Errorf("SASL between nodes needs a username and password in %s", loginSetting(listeners[0], mechanismPlain))
+	case isPlaceholder(password) || placeholder.MatchString(password) || templatePassword.MatchString(password):
+		return nil, errors.New("the password of the nodes' login is an unresolved placeholder")
+	}
+	return pbkdf2.Key(sha256.New, password, []byte("ringlog peer login "+user), peerKeyIterations, sha256.Size)
 }
 
 // NewSharedListener is NewListener for the clients of the peer port, whose TLS configuration, if any, is given.

@@ -64,6 +64,8 @@ type Listener struct {
 	TLS *tls.Config
 	// FailureDelay is how long every failed authentication takes.
 	FailureDelay time.Duration
+	// Gate, if set, can reject each request that Admit would accept after authentication.
+	Gate func(principal string) error
 
 	authority  *Authority
 	name       string
@@ -160,6 +162,16 @@ func (s *Session) Admit(handshake bool) error {
 	if s == nil {
 		return nil
 	}
+	err := s.checkIdentity(handshake)
+	if gate := s.listener.Gate; gate != nil && err == nil && !handshake {
+		if err = gate(s.principal()); err != nil {
+			s.audit(eventDenied, err.Error())
+		}
+	}
+	return err
+}
+
+func (s *Session) checkIdentity(handshake bool) error {
 	switch id := s.identity.Load(); {
 	case s.rejected != nil:
 		return s.rejected

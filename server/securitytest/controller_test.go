@@ -112,7 +112,7 @@ func TestControllerOfADistribution(t *testing.T) {
 			login: func(f *fixture, user string) clientauth.Config {
 				return clientauth.Config{TLS: f.tls(), SASL: f.byPassword(user).SASL}
 			},
-			edits: []string{"SASL_PLAINTEXT", "SASL_SSL", "node.id", "ssl.keystore.location={keys}/node\nssl.truststore.location={keys}/ca\nnode.id"}},
+			edits: []string{"SASL_PLAINTEXT", "SASL_SSL", "node.id", "ssl.client.auth=required\nssl.keystore.location={keys}/node\nssl.truststore.location={keys}/ca\nnode.id"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if name != "bitnami" { // TestControllerWithoutTheBrokersAuthorizer covers Secrets and certificates
@@ -182,13 +182,27 @@ func (f *fixture) checkControllerAPIs(tool *kgo.Broker) {
 
 func TestControllerWithoutTheBrokersAuthorizer(t *testing.T) {
 	t.Parallel()
-	f := startRoles(t, "strimzi", "process.roles=controller", "process.roles=controller\nauthorizer.class.name=\nsuper.users=")
-	alice := f.byCertificate("alice")
-	check(f.describeQuorum(alice))
-	f.checkNotANode(alice)
-	node := f.byCertificate("node")
-	f.allowDescribe(f.client(f.sasl, node), "User:CN=alice")
-	for f.describeQuorum(node) == nil { // until the controller has applied the ACL
+	for layout, c := range map[string]struct {
+		login func(*fixture, string) clientauth.Config
+		node  string
+	}{"strimzi": {(*fixture).byCertificate, "node"}, "bitnami": {(*fixture).byPassword, "controller_user"}} {
+		t.Run(layout, func(t *testing.T) {
+			t.Parallel()
+			f := startRoles(t, layout, "process.roles=controller", "process.roles=controller\nauthorizer.class.name=\nsuper.users=", "controller-secret", password)
+			alice, node := c.login(f, "alice"), c.login(f, c.node)
+			if f.describeQuorum(alice) == nil {
+				t.Error("the controller serves a user whom the brokers deny")
+			}
+			f.checkNotANode(alice)
+			open := f.tool(node)
+			check(kerr.ErrorForCode(must(kmsg.NewPtrDescribeQuorumRequest().RequestWith(f.ctx, open)).ErrorCode))
+			f.allowDescribe(f.client(f.sasl, c.login(f, "admin")), "User:other")
+			for f.describeQuorum(node) == nil { // until the controller has applied the ACL
+			}
+			if _, err := open.Request(f.ctx, kmsg.NewPtrDescribeQuorumRequest()); err == nil {
+				t.Error("an open connection is served after the first ACL")
+			}
+			check(f.ctx.Err())
+		})
 	}
-	check(f.ctx.Err())
 }
