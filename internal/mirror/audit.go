@@ -55,11 +55,14 @@ type verdict struct {
 	// expiring is what the copy must receive below end.
 	expiring []expiring
 	end      int64
+	// endMillis, unless 0, is a time at which the source had nothing from end on.
+	endMillis int64
 }
 
 // permits reports whether a plan for a log that ends at next lacks no tombstone or marker that the copy needs.
-func (v *verdict) permits(plan *copyPlan, next int64) bool {
-	if v.missed || plan.compactedBelow > v.end {
+// Those written since horizonMillis cannot have expired, so a source that compacts during an audit causes no other.
+func (v *verdict) permits(plan *copyPlan, next, horizonMillis int64) bool {
+	if recent := v.endMillis != 0 && v.endMillis >= horizonMillis; v.missed || plan.compactedBelow > v.end && !recent {
 		return false
 	}
 	within := func(list []expiring) []expiring {
@@ -88,6 +91,8 @@ type audit struct {
 	start, next, position int64
 	// The verdict reaches at least planned, and about as far as sourceEnd.
 	planned, sourceEnd int64
+	// sourceEndMillis is when sourceEnd was read, or 0 if the time was not agreed.
+	sourceEndMillis int64
 	// open has the producers with an open transaction in the copy.
 	open    []int64
 	keysMax int
@@ -104,6 +109,9 @@ func (a *audit) run() (v verdict, err error) {
 		if v.end = batch.LastOffset() + 1; v.end >= a.planned && len(v.expiring) >= expiringMax {
 			break
 		}
+	}
+	if v.end >= a.sourceEnd {
+		v.endMillis = a.sourceEndMillis
 	}
 	for pass, passes := uint32(0), uint32(1); pass < passes && !v.missed; {
 		if v.missed, err = a.findMissed(pass, passes); v.missed {

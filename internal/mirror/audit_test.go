@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"ringlog/meta"
 	"ringlog/record"
 )
 
@@ -135,8 +136,34 @@ func TestVerdictEndsWhenATombstoneOrMarkerExpires(t *testing.T) {
 	} {
 		batches, end := logOf(source)
 		plan, err := planCopy(nil, 1, fetched{1, end, slices.Concat(batches...)})
-		if got := v.permits(&plan, 1); got != want || err != nil {
+		if got := v.permits(&plan, 1, 0); got != want || err != nil {
 			t.Errorf("%s: %v, %v", source, got, err)
+		}
+	}
+}
+
+func TestCompactionDuringAnAuditCausesNoOther(t *testing.T) {
+	a := auditOf("a", ". . a- b")
+	a.sourceEndMillis = 1000
+	v, err := a.run()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, c := range map[string]struct {
+		source             string
+		nowMillis          int64
+		agreed, needsAudit bool
+	}{
+		"within delete.retention.ms": {". . a- . . b", 1100, true, false},
+		"after it":                   {". . a- . . b", 1101, true, true},
+		"an unknown time":            {". . a- . . b", 1100, false, true},
+		"a listed tombstone is gone": {". . . . . b", 1100, true, true},
+	} {
+		batches, end := logOf(c.source)
+		plan, err := planCopy(nil, 1, fetched{1, end, slices.Concat(batches...)})
+		_, got := plan.stateAfter(meta.MirrorPartition{}, &meta.TopicConfig{Compact: true, TombstoneMillis: 100}, &v, 1, 0, c.nowMillis, c.agreed)
+		if got != c.needsAudit || err != nil {
+			t.Errorf("%s: %v, %v", name, got, err)
 		}
 	}
 }

@@ -3,8 +3,10 @@ package mirror
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
+	"ringlog/internal/txn"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -41,6 +43,8 @@ type copyPlan struct {
 	compactedBelow int64
 	// diverged says that a batch has records on both sides of the log end.
 	diverged bool
+	// lostMarkers says that a gap is too small for the markers of the transactions that it interrupts.
+	lostMarkers bool
 }
 
 // planCopy turns a response into batches that continue a log that ends at next. It returns an error only if the first
@@ -123,6 +127,29 @@ func (p *copyPlan) fill(end int64) {
 	}
 }
 
+// abortInGap puts an abort marker for each open transaction into the gap below position, if the plan begins with one.
+// The source has deleted their records and perhaps their markers, so a later commit must not apply to them.
+func (p *copyPlan) abortInGap(open []txn.Producer, position, nowMillis int64) error {
+	if len(open) == 0 || len(p.batches) == 0 || p.batches[0].RecordCount() > 0 || p.batches[0].BaseOffset() >= position {
+		return nil
+	}
+	gap, end := copyPlan{next: p.batches[0].BaseOffset()}, p.batches[0].LastOffset()+1
+	if p.lostMarkers = int64(len(open)) > min(end, position)-gap.next; p.lostMarkers {
+		return nil
+	}
+	for _, producer := range open {
+		marker, err := txn.Marker{Producer: producer}.Batch(nowMillis)
+		if err != nil {
+			return err
+		}
+		marker.SetBaseOffset(gap.next)
+		gap.batches, gap.next = append(gap.batches, marker), gap.next+1
+	}
+	gap.fill(end)
+	p.batches = append(gap.batches, p.batches[1:]...)
+	return nil
+}
+
 // enterEpoch notes the source's epoch for the offsets from next to last. A gap counts as part of the batch after it:
 // the epoch before it may end where the gap begins. Entries from next on are left over from batches that were never stored.
 func (p *copyPlan) enterEpoch(epoch int32, last int64) {
@@ -164,7 +191,9 @@ func hasRecordFrom(batch record.Batch, offset int64) (bool, error) {
 // ends at next. A fault forbids the append, and so does needsAudit. syncedMillis is when the copy was last complete,
 // and v is the result of its last audit.
 func (p *copyPlan) stateAfter(state meta.MirrorPartition, config *meta.TopicConfig, v *verdict, next, syncedMillis, nowMillis int64, timeAgreed bool) (report *meta.MirrorPartition, needsAudit bool) {
+	horizonMillis := nowMillis - config.TombstoneMillis
 	if !timeAgreed {
+		horizonMillis = math.MaxInt64
 		syncedMillis = 0 // a stamp from a clock that is ahead would hide missed tombstones later
 	}
 	syncedMillis = max(syncedMillis, state.SyncedMillis)
@@ -175,9 +204,11 @@ func (p *copyPlan) stateAfter(state meta.MirrorPartition, config *meta.TopicConf
 	switch {
 	case p.diverged:
 		state.Fault, state.FaultOffset = meta.MirrorDiverged, p.next
+	case p.lostMarkers:
+		state.Fault, state.FaultOffset = meta.MirrorLostMarkers, next
 	case v.missed:
 		state.Fault, state.FaultOffset = meta.MirrorLostTombstones, next
-	case config.Compact && p.compactedBelow > 0 && nowMillis-syncedMillis > config.TombstoneMillis && !v.permits(p, next):
+	case config.Compact && p.compactedBelow > 0 && nowMillis-syncedMillis > config.TombstoneMillis && !v.permits(p, next, horizonMillis):
 		return nil, true
 	case p.epochsChanged == 0 && (!config.Compact || syncedMillis-state.SyncedMillis < max(config.TombstoneMillis/10, refreshMillisMin)):
 		return nil, false

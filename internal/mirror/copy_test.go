@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"ringlog/internal/txn"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -150,4 +151,38 @@ func FuzzPlanCopy(f *testing.F) {
 			next = batch.LastOffset() + 1
 		}
 	})
+}
+
+func TestAbortMarkersTakeOnlyOffsetsThatTheSourceHasDeleted(t *testing.T) {
+	for name, c := range map[string]struct {
+		fetched
+		markers int
+		fault   bool
+	}{
+		"a large gap":                 {fetched{15, 16, one(1, 15)}, 2, false},
+		"just enough":                 {fetched{12, 13, one(1, 12)}, 2, false},
+		"an empty source":             {fetched{15, 15, nil}, 2, false},
+		"too small":                   {fetched{11, 16, one(1, 15)}, 0, true},
+		"a batch that narrows it":     {fetched{12, 13, batchOf(1, 11, 12, 11, 12)}, 0, true},
+		"a batch that closes it":      {fetched{11, 12, batchOf(1, 10, 11, 10, 11)}, 0, false},
+		"compaction, after the abort": {fetched{10, 16, one(1, 15)}, 0, false},
+	} {
+		plan, err := planCopy(nil, 10, c.fetched)
+		if err == nil {
+			err = plan.abortInGap([]txn.Producer{{ID: 1}, {ID: 2}}, c.position, 1)
+		}
+		markers, next := 0, int64(10)
+		for _, batch := range plan.batches {
+			if kind, _, ok := batch.Marker(); ok && kind == record.ControlAbort {
+				markers++
+			}
+			if batch.BaseOffset() != next {
+				t.Errorf("%s: a batch at %d, want %d", name, batch.BaseOffset(), next)
+			}
+			next = batch.LastOffset() + 1
+		}
+		if err != nil || markers != c.markers || plan.lostMarkers != c.fault || next != c.sourceEnd {
+			t.Errorf("%s: %d markers, fault %v, end %d, %v", name, markers, plan.lostMarkers, next, err)
+		}
+	}
 }

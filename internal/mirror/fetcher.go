@@ -265,6 +265,9 @@ func (f *fetcher) planPartition(ctx context.Context, c *claim, part *kmsg.FetchR
 	if c.plan, err = planCopy(state.Epochs, c.next, fetched{c.position, part.HighWatermark, part.RecordBatches}); err != nil {
 		return err
 	}
+	if err := c.plan.abortInGap(c.interrupted, c.position, now.millis); err != nil {
+		return err
+	}
 	f.mu.Lock()
 	c.progress.observe(now.at, part.LogStartOffset, part.HighWatermark, c.log.Frontiers().HighWatermark, len(part.RecordBatches))
 	c.comparing = false
@@ -278,9 +281,9 @@ func (f *fetcher) planPartition(ctx context.Context, c *claim, part *kmsg.FetchR
 	c.behind = c.plan.next < part.HighWatermark
 	var needsAudit bool
 	if c.report, needsAudit = c.plan.stateAfter(state, &topic.Config, &c.verdict, c.next, now.stamp(syncedAt), now.millis, now.agreed); needsAudit {
-		f.startAudit(ctx, c, part)
+		f.startAudit(ctx, c, part, now)
 	} else if c.next >= c.verdict.end {
-		c.verdict = verdict{}
+		c.verdict.expiring = nil
 	}
 	return nil
 }

@@ -14,8 +14,11 @@ import (
 const auditReadBytes = 1 << 20
 
 // startAudit takes a partition out of the rounds until it has a new verdict.
-func (f *fetcher) startAudit(ctx context.Context, c *claim, part *kmsg.FetchResponseTopicPartition) {
+func (f *fetcher) startAudit(ctx context.Context, c *claim, part *kmsg.FetchResponseTopicPartition, now moment) {
 	a := audit{start: part.LogStartOffset, next: c.next, position: c.position, planned: c.plan.next, sourceEnd: part.HighWatermark, keysMax: auditKeysMax}
+	if now.agreed {
+		a.sourceEndMillis = now.millis
+	}
 	c.ready, c.plan = false, copyPlan{}
 	own := *c
 	f.mu.Lock()

@@ -88,13 +88,15 @@ func (f *fetcher) judge(ctx context.Context, c *claim, h history) error {
 	if !ok {
 		return errHalted
 	}
-	inTransaction := false
-	if h.start > c.next && c.next > 0 {
+	stable := c.next
+	if c.interrupted = nil; h.start > c.next && c.next > 0 {
 		open, err := c.log.OpenTransactions(ctx)
 		if err != nil {
 			return err
 		}
-		inTransaction = len(open) > 0
+		if c.interrupted = open; len(open) > 0 {
+			stable = c.log.Frontiers().Stable
+		}
 	}
 	if c.last = (fingerprint{}); h.start < c.next {
 		batch, err := c.log.BatchAt(ctx, c.next-1)
@@ -105,7 +107,7 @@ func (f *fetcher) judge(ctx context.Context, c *claim, h history) error {
 			return err
 		}
 	}
-	if state, changed := verifyHistory(state, c.next, inTransaction, h, f.broker.Now()); changed {
+	if state, changed := verifyHistory(state, c.next, stable, h, f.broker.Now()); changed {
 		c.report = &state
 	}
 	c.position, c.ready = max(c.next, h.start), true

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ringlog/broker"
+	"ringlog/internal/txn"
 	"ringlog/meta"
 )
 
@@ -69,7 +70,8 @@ type partition struct {
 	last           fingerprint // of the record before next, until it has been compared
 	rejected       int64       // an offset that was out of range for the leader of rejectedEpoch, or -1
 	rejectedEpoch  int32
-	verdict        verdict // of the last audit since the partition was verified
+	interrupted    []txn.Producer // the transactions that are open at next, if position lies above it
+	verdict        verdict        // of the last audit since the partition was verified
 }
 
 func (s *Service) startLink(ctx context.Context, m *meta.Mirror) *link {

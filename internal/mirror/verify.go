@@ -19,8 +19,9 @@ type history struct {
 }
 
 // verifyHistory decides whether the source continues a log that ends at next. It returns the state to commit before
-// the next fetch, and whether that differs from state.
-func verifyHistory(state meta.MirrorPartition, next int64, inTransaction bool, h history, nowMillis int64) (meta.MirrorPartition, bool) {
+// the next fetch, and whether that differs from state. A gap counts from stable, where the first open transaction
+// begins, because abortInGap hides records that may have been committed.
+func verifyHistory(state meta.MirrorPartition, next, stable int64, h history, nowMillis int64) (meta.MirrorPartition, bool) {
 	if state.Version == 0 && next == 0 {
 		state.From, state.SyncedMillis = h.start, nowMillis
 		return state, true
@@ -29,14 +30,10 @@ func verifyHistory(state meta.MirrorPartition, next int64, inTransaction bool, h
 		state.Fault, state.FaultOffset = meta.MirrorDiverged, offset
 		return state, true
 	}
-	from := max(next, state.From)
-	if h.start <= from {
+	if h.start <= max(next, state.From) {
 		return state, false
 	}
-	if inTransaction {
-		state.Fault, state.FaultOffset = meta.MirrorLostMarkers, next
-		return state, true
-	}
+	from := max(stable, state.From)
 	counted := max(min(h.start, state.LostTo)-max(from, state.LostFrom), 0)
 	if counted == h.start-from {
 		return state, false

@@ -13,7 +13,7 @@ func TestHistoryOfTheSource(t *testing.T) {
 	mirrored := meta.MirrorPartition{Version: 1, From: 2, Epochs: epochsOf(1, 2, 3, 8)}
 	noEpochs, afterGap := meta.MirrorPartition{Version: 1}, mirrored
 	afterGap.Lost, afterGap.LostFrom, afterGap.LostTo = 5, 10, 15
-	const diverged, lostMarkers = "fault 1 at ", "fault 2 at "
+	const diverged = "fault 1 at "
 	for name, c := range map[string]struct {
 		state meta.MirrorPartition
 		next  int64
@@ -31,12 +31,16 @@ func TestHistoryOfTheSource(t *testing.T) {
 		"a log without metadata":  {meta.MirrorPartition{}, 10, false, history{4, 2, -1, -1, -1}, diverged + "0"},
 		"retention up to the end": {mirrored, 10, true, history{4, 10, 3, 20, 9}, "unchanged"},
 		"a gap":                   {mirrored, 10, false, history{4, 15, 3, 20, 10}, "from 2, lost 5 [10,15)"},
-		"a gap in a transaction":  {mirrored, 10, true, history{4, 15, 3, 20, 10}, lostMarkers + "10"},
+		"a gap in a transaction":  {mirrored, 10, true, history{4, 15, 3, 20, 10}, "from 2, lost 7 [8,15)"},
 		"a known gap":             {afterGap, 10, false, history{4, 15, 3, 20, -1}, "unchanged"},
 		"a gap that has grown":    {afterGap, 9, false, history{4, 17, 3, 20, -1}, "from 2, lost 8 [9,17)"},
 		"a second gap":            {afterGap, 20, false, history{4, 22, 3, 30, -1}, "from 2, lost 7 [20,22)"},
 	} {
-		state, changed := verifyHistory(c.state, c.next, c.open, c.h, 1)
+		stable := c.next
+		if c.open {
+			stable -= 2
+		}
+		state, changed := verifyHistory(c.state, c.next, stable, c.h, 1)
 		got := fmt.Sprintf("from %d, lost %d [%d,%d)", state.From, state.Lost, state.LostFrom, state.LostTo)
 		if !changed {
 			got = "unchanged"

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -86,6 +87,56 @@ func TestPurgesAreFollowedAfterAGap(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+// begin opens a transaction with one record, whose value is the transactional id.
+func begin(s *Site, topic, id string) *kgo.Client {
+	client := s.Client(kgo.TransactionalID(id), kgo.TransactionTimeout(5*time.Minute))
+	s.Check(client.BeginTransaction())
+	write(s, client, topic, id)
+	return client
+}
+
+// openTwo opens more transactions than a gap of one offset can abort.
+func openTwo(s *Site, topic string) (abort func()) {
+	first, second := begin(s, topic, "first"), begin(s, topic, "second")
+	return func() {
+		s.Check(first.EndTransaction(s.Ctx, kgo.TryAbort))
+		s.Check(second.EndTransaction(s.Ctx, kgo.TryAbort))
+	}
+}
+
+func TestPurgeDuringTransactionsIsAGap(t *testing.T) {
+	t.Parallel()
+	_, east := standalone(t)
+	target, west := standalone(t)
+	east.CreateTopic("t", 1, "retention.ms=-1")
+	write(east, east.Client(), "t", "a")
+	aborted, spanning := begin(east, "t", "aborted"), begin(east, "t", "spanning")
+	west.Copy(east)
+	west.AwaitEnd("t", 3)
+	west.Mirror("pause")
+	east.Check(aborted.EndTransaction(east.Ctx, kgo.TryAbort))
+	east.Check(aborted.BeginTransaction())
+	write(east, aborted, "t", "b", "c", "d")
+	write(east, spanning, "t", "e")
+	east.Check(aborted.EndTransaction(east.Ctx, kgo.TryCommit))
+	east.Check(spanning.EndTransaction(east.Ctx, kgo.TryCommit))
+	east.Read("t")
+	_, err := east.Admin.DeleteRecords(east.Ctx, OffsetOf("t", 6))
+	east.Check(err)
+	west.Mirror("resume")
+	west.AwaitEnd("t", 10)
+	if p := west.AwaitState("t", mirror.StateMirroring).Partitions[0]; p.LostRecords != 5 || p.LostFrom != 1 || p.LostTo != 5 {
+		t.Fatalf("the gap is reported as %+v", p)
+	}
+	expect(west, "t", "0:a 6:d 7:e")
+	target.Kill()
+	target.Restart()
+	west.AwaitEnd("t", 10)
+	west.Rejects("--accept-gaps", "promote", "--give-up-after", "0")
+	west.Mirror("promote", "--accept-gaps")
+	expect(west, "t", "0:a 6:d 7:e")
 }
 
 // firstBatchOnly makes a small log take many responses.

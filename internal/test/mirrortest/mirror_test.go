@@ -222,20 +222,18 @@ func TestSourceFaultsKeepTheMirroredRecords(t *testing.T) {
 	source.Restart()
 	write(east, client, "shorter", "b")
 	write(east, client, "rewritten", "b")
-	open := east.Client(kgo.TransactionalID("open"), kgo.TransactionTimeout(5*time.Minute))
-	east.Check(open.BeginTransaction())
-	write(east, open, "marker", "open")
+	abort := openTwo(east, "marker")
 	west.Copy(east)
-	for topic, end := range map[string]int64{"gap": 1, "marker": 2, "recreated": 1, "deleted": 1, "shorter": 2, "rewritten": 2, "healthy": 1} {
+	for topic, end := range map[string]int64{"gap": 1, "marker": 3, "recreated": 1, "deleted": 1, "shorter": 2, "rewritten": 2, "healthy": 1} {
 		west.AwaitEnd(topic, end)
 	}
 
 	west.Mirror("pause")
-	east.Check(open.EndTransaction(east.Ctx, kgo.TryAbort))
+	abort()
 	east.Read("marker")
-	for _, topic := range topics[:2] {
+	for topic, start := range map[string]int64{"gap": 3, "marker": 4} {
 		write(east, client, topic, "b", "c", "d")
-		_, err := east.Admin.DeleteRecords(east.Ctx, OffsetOf(topic, 3))
+		_, err := east.Admin.DeleteRecords(east.Ctx, OffsetOf(topic, start))
 		east.Check(err)
 	}
 	_, err := east.Admin.DeleteTopics(east.Ctx, "recreated", "deleted")
@@ -257,7 +255,7 @@ func TestSourceFaultsKeepTheMirroredRecords(t *testing.T) {
 	west.Rejects("--discard", "resync")
 	west.Mirror("resync", "--discard")
 	west.AwaitEnd("recreated", 2)
-	west.AwaitEnd("marker", 6)
+	west.AwaitEnd("marker", 8)
 	expect(west, "deleted", "0:a")
 
 	source.Kill() // another cluster takes the address

@@ -4,10 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/mirror"
 )
@@ -53,13 +51,11 @@ func TestAStoppedTopicKeepsItsRetention(t *testing.T) {
 	_, east := standalone(t)
 	_, west := standalone(t)
 	east.CreateTopic("t", 1, "retention.ms=-1")
-	open := east.Client(kgo.TransactionalID("open"), kgo.TransactionTimeout(5*time.Minute))
-	east.Check(open.BeginTransaction())
-	write(east, open, "t", "open")
+	abort := openTwo(east, "t")
 	west.Copy(east)
-	west.AwaitEnd("t", 1)
+	west.AwaitEnd("t", 2)
 	west.Mirror("pause")
-	east.Check(open.EndTransaction(east.Ctx, kgo.TryAbort))
+	abort()
 	east.Read("t")
 	write(east, east.Client(), "t", "b", "c")
 	_, err := east.Admin.DeleteRecords(east.Ctx, OffsetOf("t", 3))
