@@ -42,7 +42,7 @@ func (r *FieldReader) Reset(batch Batch) {
 // Next moves to the next record. It returns false after the last one and on an error.
 func (r *FieldReader) Next() bool {
 	p := &r.passage
-	if r.begun >= int(r.batch.RecordCount()) {
+	if r.batch == nil || r.begun >= int(r.batch.RecordCount()) {
 		return false
 	}
 	if p.pieces(p.left, nil); p.err != nil {
