@@ -28,6 +28,17 @@ func (rs receipts) replay(r Redrive) (result Redriven, found bool) {
 	return result, i >= 0
 }
 
+// withLosses adds to the first result of r the records that the log has lost since, as in the failover that also lost
+// the response. Their letters may have the only copies, so the caller must not pass them as re-driven.
+func (p *Partition) withLosses(first Redriven, r Redrive, start, end int64) Redriven {
+	for _, offset := range r.Offsets[:min(first.Handled, len(r.Offsets))] {
+		if _, expired := p.classify(r, offset, start, end); expired && !slices.Contains(first.Expired, offset) {
+			first.Expired, first.Revived = append(slices.Clip(first.Expired), offset), max(first.Revived-1, 0)
+		}
+	}
+	return first
+}
+
 func (rs *receipts) add(r Redrive, result Redriven) {
 	if r.Run != 0 && result.Handled <= RecentMarksMax {
 		others := slices.DeleteFunc(*rs, func(c receipt) bool { return c.run == r.Run })

@@ -35,3 +35,34 @@ func TestRepeatedAndLateRequestsChangeNothing(t *testing.T) {
 		t.Errorf("%d receipts", len(p.receipts))
 	}
 }
+
+func TestRepeatedRequestReportsRecordsThatWereLostMeanwhile(t *testing.T) {
+	for name, log := range map[string]struct {
+		start, common, end int64
+		found              map[int64]uint32
+		expired            []int64
+	}{
+		"intact":    {0, 2, 2, map[int64]uint32{0: 7, 1: 8}, nil},
+		"shortened": {0, 1, 1, map[int64]uint32{0: 7}, []int64{1}},
+		"rewritten": {0, 1, 2, map[int64]uint32{0: 7, 1: 9}, []int64{1}},
+		"retention": {1, 2, 2, map[int64]uint32{0: 0, 1: 8}, []int64{0}},
+	} {
+		p := New(2, -1)
+		p.Configure(1, Settings{RecordLocks: 10})
+		sums := map[int64]uint32{0: 7, 1: 8}
+		request := Redrive{Offsets: []int64{0, 1}, Once: true, Checksums: sums, Found: sums, Run: 1}
+		p.Redrive(request, 0, 2)
+		snapshot, _ := p.Snapshot()
+		successor, err := Restore(snapshot)
+		if err != nil {
+			t.Fatal(err)
+		}
+		successor.RestoreMarks(p.Marks())
+		successor.Truncate(log.common)
+		request.Found = log.found
+		want := Redriven{Handled: 2, Revived: 2 - len(log.expired), Expired: log.expired, Checked: true}
+		if got, _ := successor.Redrive(request, log.start, log.end); !reflect.DeepEqual(got, want) {
+			t.Errorf("%s: got %+v, want %+v", name, got, want)
+		}
+	}
+}

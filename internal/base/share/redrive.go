@@ -55,17 +55,14 @@ func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, seque
 		offsets = r.Check
 	}
 	if first, repeated := p.receipts.replay(r); repeated && execute {
-		return first, p.Touch() // the first may not be durable yet
+		return p.withLosses(first, r, start, end), p.Touch() // the first may not be durable yet
 	}
 	room := p.room() + min(p.Status(p.nowMillis, 0).InFlight, p.settings.RecordLocks)
 	for _, offset := range offsets {
 		i := p.search(offset)
 		unfinished := i < len(p.runs) && p.runs[i].first <= offset
-		found, read := r.Found[offset]
-		differs := r.Checksums[offset] != 0 && found != r.Checksums[offset]
-		missing, replaced := differs || read && found == 0, differs && found != 0 // if replaced, a mark is about the other record
-		dying, repeated := unfinished && p.runs[i].state == archiving, r.Once && p.marks.has(offset) && !replaced
-		expired := (offset < start || missing) && !repeated || offset >= end // a restored or truncated log has lost its end
+		dying := unfinished && p.runs[i].state == archiving
+		repeated, expired := p.classify(r, offset, start, end)
 		revive := !expired && !repeated && (dying || !unfinished && offset < p.next)
 		if execute && revive && (dying || int64(result.Revived) >= room) {
 			break
@@ -90,6 +87,15 @@ func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, seque
 	p.Counts.Redriven += int64(result.Revived)
 	p.compact()
 	return result, p.Touch()
+}
+
+// classify reports whether the record at an offset of r was re-driven before, and whether the log has lost it.
+func (p *Partition) classify(r Redrive, offset, start, end int64) (repeated, expired bool) {
+	found, read := r.Found[offset]
+	differs := r.Checksums[offset] != 0 && found != r.Checksums[offset]
+	missing, replaced := differs || read && found == 0, differs && found != 0 // if replaced, a mark is about the other record
+	repeated = r.Once && p.marks.has(offset) && !replaced
+	return repeated, (offset < start || missing) && !repeated || offset >= end // a restored or truncated log has lost its end
 }
 
 // marks are offsets that were re-driven and have not died since, oldest first. A finished record with a mark was
