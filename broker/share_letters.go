@@ -105,6 +105,9 @@ func (p *sharePartition) commitLetters(letters []share.Letter, source, target *T
 	defer func() { memory.Release(held) }()
 
 	denial := b.checkCopy(source.Name, target.Name)
+	if options.Copies && errors.Is(denial, share.ErrReadersUnknown) { // a copy cannot be added later
+		return nil, denial
+	}
 	options.Restricted, options.NowMillis = denial != nil, b.Now()
 	w := deadletter.NewWriter(options)
 	offsets := make([]int64, len(letters))

@@ -6,3 +6,6 @@ import "golang.org/x/sync/semaphore"
 func (b *Broker) LetterMemory() (*semaphore.Weighted, int64) {
 	return b.shares.letterMemory, letterMemoryBytes
 }
+
+// SetCheckCopy replaces Options.CheckCopy. REQUIRES: no dead letter is pending.
+func (b *Broker) SetCheckCopy(check func(source, target string) error) { b.options.CheckCopy = check }

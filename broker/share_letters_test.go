@@ -3,6 +3,7 @@ package broker_test
 import (
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -114,6 +115,28 @@ func TestLettersWaitOnlyForTheMemoryThatTheyNeed(t *testing.T) {
 		}
 		if !memory.TryAcquire(size) {
 			q.Error("memory is still reserved")
+		}
+	})
+}
+
+func TestCopiesWaitUntilTheACLsAreKnown(t *testing.T) {
+	withQueue(t, copiesToLetters, func(q queueRig) {
+		var known atomic.Bool
+		q.nodes[1].SetCheckCopy(func(_, _ string) error {
+			if known.Load() {
+				return nil
+			}
+			return share.ErrReadersUnknown
+		})
+		q.createDeadLetterTopic("dlq.orders")
+		q.acquireCompressed(func(b *record.Builder, now int64) { b.Append(now, []byte("job"), nil) }).ack(0, 0, share.Reject)
+		if settle(); !strings.Contains(q.describe().DeadLetterError, "ACLs") {
+			q.Errorf("%+v, want a letter that waits", q.describe())
+		}
+		known.Store(true)
+		time.Sleep(10 * time.Second) // simulated
+		if got := q.letters("dlq.orders"); len(got) != 1 || !strings.HasSuffix(got[0], "copied=true") {
+			q.Errorf("letters %q", got)
 		}
 	})
 }

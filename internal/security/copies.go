@@ -1,7 +1,6 @@
 package security
 
 import (
-	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -9,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"ringlog/internal/base/share"
 	"ringlog/meta"
 )
 
@@ -20,12 +20,12 @@ func (a *Authority) CheckCopy(source, target string) error {
 	}
 	image := a.Image()
 	if image == UnknownAccess() {
-		return errors.New("this node does not know the current ACLs")
+		return share.ErrReadersUnknown
 	}
 	current := image.Access()
 	for _, access := range append([]*meta.Access{current}, a.changedACLs(current)...) {
 		if access == nil {
-			return errors.New("the ACLs were changed in newer metadata than the quorum's")
+			return fmt.Errorf("%w: they were changed in newer metadata than the quorum's", share.ErrReadersUnknown)
 		}
 		if err := a.compareReaders(access, source, target); err != nil {
 			return err

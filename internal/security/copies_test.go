@@ -1,10 +1,12 @@
 package security
 
 import (
+	"errors"
 	"math/rand/v2"
 	"net/netip"
 	"testing"
 
+	"ringlog/internal/base/share"
 	"ringlog/meta"
 )
 
@@ -82,7 +84,7 @@ func TestCheckCopyCountsEveryMappedNameOfACertificate(t *testing.T) {
 }
 
 func TestCheckCopyNeedsKnownACLs(t *testing.T) {
-	if a := (&Authority{enforcing: true, Image: UnknownAccess}); a.CheckCopy("jobs", "dlq.jobs") == nil {
-		t.Error("unknown ACLs allow copies")
+	if a := (&Authority{enforcing: true, Image: UnknownAccess}); !errors.Is(a.CheckCopy("jobs", "dlq.jobs"), share.ErrReadersUnknown) {
+		t.Error("unknown ACLs decide about copies")
 	}
 }

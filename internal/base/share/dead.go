@@ -1,5 +1,10 @@
 package share
 
+import "errors"
+
+// ErrReadersUnknown means that a broker cannot tell at present who may read a dead-letter topic.
+var ErrReadersUnknown = errors.New("this broker does not know the current ACLs")
+
 // The headers of a dead letter. All values are text. The first six are Kafka's (KIP-1191).
 const (
 	HeaderTopic     = "__dlq.errors.topic"
