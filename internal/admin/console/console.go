@@ -20,6 +20,7 @@ import (
 	"ringlog/frontend/admin"
 	"ringlog/internal/admin/clusterview"
 	"ringlog/internal/admin/schemas"
+	"ringlog/internal/admission"
 	"ringlog/internal/base/features"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/gateway"
@@ -56,7 +57,8 @@ type Console struct {
 	Options
 	web       *security.Web
 	scanSlots chan struct{}
-	downloads chan struct{}
+	// pageMemory and downloadMemory bound the results of scans until their responses are written.
+	pageMemory, downloadMemory *admission.Memory
 
 	scanQuery         *clusterview.Query[scanRequest, []scanResult]
 	groupsQuery       *clusterview.Query[[]string, []listedGroup]
@@ -67,7 +69,7 @@ type Console struct {
 
 // New registers the console's queries with the view. It must be called before the broker starts.
 func New(options Options) *Console {
-	c := &Console{Options: options, scanSlots: make(chan struct{}, scansMax), downloads: make(chan struct{}, downloadsMax)}
+	c := &Console{Options: options, scanSlots: make(chan struct{}, scansMax), pageMemory: admission.New(pageMemoryBytes), downloadMemory: admission.New(downloadMemoryBytes)}
 	c.scanQuery = clusterview.Register(c.View, rpc.ConsoleScan, c.serveScan)
 	c.groupsQuery = clusterview.Register(c.View, rpc.ConsoleGroups, c.serveGroups)
 	c.groupQuery = clusterview.Register(c.View, rpc.ConsoleGroup, c.serveGroup)

@@ -182,13 +182,8 @@ func (c *Console) download(w http.ResponseWriter, raw *http.Request) {
 	var topic *broker.Topic
 	var result *scanResult
 	if err == nil {
-		select {
-		case c.downloads <- struct{}{}:
-			defer func() { <-c.downloads }()
-			topic, result, err = c.readRecord(r, downloadBytesMax)
-		case <-r.ctx.Done():
-			err = errors.New("too many downloads are running; try again")
-		}
+		r.results.memory = c.downloadMemory
+		topic, result, err = c.readRecord(r, downloadBytesMax)
 	}
 	if err != nil {
 		rejectJSON(w, raw, err)

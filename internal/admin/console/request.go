@@ -26,6 +26,7 @@ type request struct {
 	form        url.Values
 	image       *meta.Image
 	peerTimeout time.Duration
+	results     resultMemory
 
 	mu      sync.Mutex
 	missing []clusterview.Missing // nodes whose data the response lacks, by id
@@ -37,13 +38,15 @@ func (c *Console) begin(w http.ResponseWriter, raw *http.Request) (r *request, e
 	if raw.Method == http.MethodPost && http.NewResponseController(w).SetWriteDeadline(time.Now().Add(changeTimeout+peerTimeout)) == nil {
 		total, perPeer = changeTimeout, changeTimeout
 	}
-	ctx, end := context.WithTimeout(raw.Context(), total)
+	ctx, cancel := context.WithTimeout(raw.Context(), total)
 	if err = raw.ParseForm(); err != nil {
 		err = invalid("malformed or oversized parameters: %v", err)
 	} else if kind := raw.Header.Get("Content-Type"); raw.Method == http.MethodPost && raw.ContentLength != 0 && !strings.HasPrefix(kind, "application/x-www-form-urlencoded") {
 		err = invalid("send the parameters as application/x-www-form-urlencoded")
 	}
-	return &request{Caller: security.CallerOf(ctx), ctx: ctx, form: raw.Form, peerTimeout: perPeer, image: c.Broker().Image(), missing: []clusterview.Missing{}}, end, err
+	r = &request{Caller: security.CallerOf(ctx), ctx: ctx, form: raw.Form, peerTimeout: perPeer, image: c.Broker().Image(), missing: []clusterview.Missing{}}
+	r.results.memory = c.pageMemory
+	return r, func() { cancel(); r.results.release() }, err
 }
 
 func (r *request) note(missing []clusterview.Missing) {

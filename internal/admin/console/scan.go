@@ -134,6 +134,9 @@ func (c *Console) scan(r *request, topic *meta.Topic, whole scanRequest) ([]scan
 		if err := r.Reserve(security.FetchRate, 0); err != nil {
 			return nil, err
 		}
+		if err := r.results.reserve(r.ctx, &whole); err != nil {
+			return nil, err
+		}
 	}
 	results, byLeader := make([]scanResult, len(whole.Parts)), map[int32][]int{}
 	for i, part := range whole.Parts {
@@ -161,6 +164,7 @@ func (c *Console) scan(r *request, topic *meta.Topic, whole scanRequest) ([]scan
 		})
 	}
 	calls.Wait()
+	r.results.shrink(results)
 	read := 0
 	for i := range results {
 		read += results[i].Bytes

@@ -14,8 +14,6 @@ const (
 	freeRecordBytes = 1 << 20
 	// windowFactor covers the reader's window while it grows, and the excerpts.
 	windowFactor = 3
-	// downloadsMax bounds the keys and values that wait in memory for their clients.
-	downloadsMax = 2
 )
 
 var errScanMemory = errors.New("there is no request memory for a large record; try again")

@@ -143,9 +143,11 @@ func (s *scanner) keep(r scannedRecord) {
 	s.result.Records, s.kept = append(s.result.Records, r), s.kept+r.bytes()
 }
 
+// The memory of a scannedRecord and of a header, without their excerpts.
+const perRecord, perHeader = 200, 64
+
 // bytes is the memory that the record takes.
 func (r *scannedRecord) bytes() int {
-	const perRecord, perHeader = 200, 64
 	size := perRecord + len(r.Key.Data) + len(r.Value.Data) + perHeader*len(r.Headers)
 	for _, h := range r.Headers {
 		size += len(h[0].Data) + len(h[1].Data)
