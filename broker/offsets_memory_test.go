@@ -7,6 +7,7 @@ import (
 
 	"ringlog/internal/admission"
 	"ringlog/internal/base/share"
+	"ringlog/internal/deadletter"
 	"ringlog/record"
 )
 
@@ -22,6 +23,10 @@ func TestLookupsWaitForADecompressor(t *testing.T) {
 		"timestamp":         func() error { _, _, _, err := findTimestamp(batch, 1, 0); return err },
 		"largest timestamp": func() error { _, _, _, err := maxTimestamp(batch, 0); return err },
 		"keys of a queue":   func() error { return new(shareChunk).list(batch, new(share.Batch), true) },
+		"dead letters": func() error {
+			_, err := (&sourceWalk{[]int64{0}, func(*deadletter.Record) bool { return true }}).scan(batch)
+			return err
+		},
 	} {
 		only, done := admission.AwaitDecompressor(batch), make(chan error, 1)
 		go func() { done <- lookUp() }()

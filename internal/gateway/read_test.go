@@ -3,6 +3,9 @@ package gateway
 import (
 	"context"
 	"log/slog"
+	"runtime"
+	"runtime/pprof"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -52,4 +55,26 @@ func TestStalledReadersOfLargeRecordsDoNotStarveUploads(t *testing.T) {
 			mustSucceed(t, err)
 		}
 	})
+}
+
+func TestPagesWaitForADecompressor(t *testing.T) {
+	var builder record.Builder
+	builder.Reset(record.BuilderOptions{Codec: record.CodecSnappy})
+	builder.Append(0, nil, make([]byte, 2<<20))
+	batch, err := builder.Build()
+	mustSucceed(t, err)
+	only, done := admission.AwaitDecompressor(batch), make(chan error, 2)
+	go func() { done <- new(pageDecoder).decode(message[fetchResult]{batches: [][]byte{batch}}) }()
+	go func() { done <- new(letterPage).add(batch) }()
+	for waiting := 0; waiting+len(done) < cap(done); runtime.Gosched() {
+		var stacks strings.Builder
+		mustSucceed(t, pprof.Lookup("goroutine").WriteTo(&stacks, 2))
+		waiting = strings.Count(stacks.String(), "admission.AwaitDecompressor")
+	}
+	if len(done) > 0 {
+		t.Errorf("%d pages were decoded without a decompressor", len(done))
+	}
+	only.Release()
+	mustSucceed(t, <-done)
+	mustSucceed(t, <-done)
 }

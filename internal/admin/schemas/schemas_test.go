@@ -197,3 +197,16 @@ func TestOneRequestDecodesABoundedAmount(t *testing.T) {
 		t.Error("a record was decoded after its request had ended")
 	}
 }
+
+func TestOneRecordIsDecodedAtATime(t *testing.T) {
+	r := &Registry{}
+	r.cache = map[uint32]*entry{1: {decode: func(data []byte) ([]byte, error) {
+		if r.decoding.TryLock() {
+			return nil, errors.New("another decoder could start")
+		}
+		return data, nil
+	}}}
+	if text, _, err := (&Decoder{Registry: r}).Decode(t.Context(), []byte{0, 0, 0, 0, 1, '7'}); err != nil || string(text) != "7" {
+		t.Errorf("got %q, %v", text, err)
+	}
+}
