@@ -266,7 +266,7 @@ components:
       properties:
         receipt: {type: string}
         outcome: {type: string, enum: [accept, release, reject]}
-        delay_ms: {type: integer, minimum: 0, maximum: 604800000, description: Replaces the group's back-off in a release}
+        delay_ms: {type: integer, minimum: 0, maximum: 604800000, description: Replaces the group's back-off in a release unless it is 0}
         reason: {type: string, description: Up to 256 bytes for the dead letter}
     JobResult:
       type: object
