@@ -37,21 +37,27 @@ func (a *Authority) CheckCopy(source, target string) error {
 // oneSpelling matches a principal that is no certificate's subject, or one that every spelling writes alike.
 var oneSpelling = regexp.MustCompile(`^([^=]*|User:((CN|C|L|ST|STREET|O|OU)=[^=,+#\\[:^ascii:]]*(,|$))+)$`)
 
+// hexadecimalValue matches a subject with a value, such as a NumericString, that only the legacy spelling writes as text.
+// That spelling can match oneSpelling.
+var hexadecimalValue = regexp.MustCompile(`[:,](CN|C|L|ST|STREET|O|OU)=#`)
+
 // compareReaders tries one client of each class that the ACLs of the two topics can tell apart.
 func (a *Authority) compareReaders(access *meta.Access, source, target string) error {
 	addresses := map[string][]netip.Addr{everyUser: {netip.IPv4Unspecified(), netip.IPv6Unspecified()}}
 	// A certificate may be allowed under one spelling and denied under another. The ACLs do not say which belong together.
 	// A mapping rule can turn a spelling into any name.
 	otherNames, deniedTarget := map[string]bool{everyUser: true}, map[[2]string]bool{}
+	var hexadecimal bool // in an ACL of target
 	for _, topic := range []string{target, source} {
 		access.VisitACLs(meta.ACLTopic, topic, func(acls []meta.ACL) {
 			for _, acl := range acls {
 				addresses[acl.Principal] = append(addresses[acl.Principal], boundaries(acl)...)
+				hexadecimal = hexadecimal || topic == target && hexadecimalValue.MatchString(acl.Principal)
 				switch who := [2]string{acl.Principal, acl.Host}; {
 				case !acl.Deny || acl.Operation != meta.OpRead && acl.Operation != meta.OpAll:
 				case topic == target:
 					deniedTarget[who] = true
-				case !deniedTarget[who] && (a.mapsSubjects || !oneSpelling.MatchString(acl.Principal)):
+				case !deniedTarget[who] && (a.mapsSubjects || hexadecimal && strings.Contains(acl.Principal, "=") || !oneSpelling.MatchString(acl.Principal)):
 					otherNames[acl.Principal] = true
 				}
 			}

@@ -1,6 +1,7 @@
 package security
 
 import (
+	"crypto/x509"
 	"errors"
 	"math/rand/v2"
 	"net/netip"
@@ -86,5 +87,18 @@ func TestCheckCopyCountsEveryMappedNameOfACertificate(t *testing.T) {
 func TestCheckCopyNeedsKnownACLs(t *testing.T) {
 	if a := (&Authority{enforcing: true, Image: UnknownAccess}); !errors.Is(a.CheckCopy("jobs", "dlq.jobs"), share.ErrReadersUnknown) {
 		t.Error("unknown ACLs decide about copies")
+	}
+}
+
+func TestCheckCopyCountsTheTextOfAHexadecimalValue(t *testing.T) {
+	const numericCN = "\x30\x0c\x31\x0a\x30\x08\x06\x03\x55\x04\x03\x12\x017"
+	name := subjectOf(&x509.Certificate{RawSubject: []byte(numericCN)})
+	rules, _ := parseRules("DEFAULT")
+	s := aliceUnder(t, readACL("*", name.java, false), readACL("jobs", name.legacy, true))
+	if s.identity.Store(identityOf(rules, name)); s.Allows(meta.OpRead, topic, "jobs") || !s.Allows(meta.OpRead, topic, "dlq.jobs") {
+		t.Fatalf("%+v must read only the letters", name)
+	}
+	if s.listener.authority.CheckCopy("jobs", "dlq.jobs") == nil {
+		t.Errorf("%+v would get copies", name)
 	}
 }
