@@ -205,6 +205,9 @@ func enablesTier(configs map[string]string) bool {
 
 // probeTier rejects configs that enable tiered storage while the store does not work.
 func (b *Broker) probeTier(ctx context.Context, configs map[string]string) error {
+	if b.engine == nil && enablesTier(configs) {
+		return &meta.ConfigError{Name: remoteStorageEnable, Value: "true", Reason: "a controller cannot check tiered storage; send the request to a broker"}
+	}
 	if b.tier == nil || !enablesTier(configs) {
 		return nil
 	}

@@ -1,0 +1,15 @@
+package broker
+
+import (
+	"log/slog"
+	"testing"
+)
+
+func TestControllerRejectsTieringThatItCannotProbe(t *testing.T) {
+	b, _ := NewMetadataOnly(Options{Logger: slog.New(slog.DiscardHandler)})
+	for value, rejected := range map[string]bool{"true": true, "false": false} {
+		if err := b.probeTier(t.Context(), map[string]string{remoteStorageEnable: value}); (err != nil) != rejected {
+			t.Errorf("%s: %v", value, err)
+		}
+	}
+}
