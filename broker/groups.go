@@ -109,8 +109,8 @@ func (b *Broker) StopGroups() {
 }
 
 // apply tells the coordinators of a change that requests see by now.
-func (g *groups) apply(delta *meta.Delta, image *meta.Image) {
-	if len(delta.TopicsCreated)+len(delta.TopicsChanged)+len(delta.TopicsDeleted)+len(delta.GroupConfigsChanged)+len(delta.BrokerConfigsChanged) > 0 {
+func (g *groups) apply(delta *meta.Delta, before, image *meta.Image) {
+	if before.Level() != image.Level() || len(delta.TopicsCreated)+len(delta.TopicsChanged)+len(delta.TopicsDeleted)+len(delta.GroupConfigsChanged)+len(delta.BrokerConfigsChanged) > 0 {
 		changed := &group.ImageChanged{Image: image, Config: groupConfig(g.broker.Defaults())}
 		for _, topic := range delta.TopicsDeleted {
 			changed.Deleted = append(changed.Deleted, group.DeletedTopic{Name: topic.Name, ID: topic.ID})

@@ -194,7 +194,7 @@ func (r *reconciler) apply(ctx context.Context, delta meta.Delta, image *meta.Im
 	r.replicate(image, delta.TopicsDeleted)
 	r.broker.groups.announce(image)
 	r.publish(image)
-	r.broker.groups.apply(&delta, image)
+	r.broker.groups.apply(&delta, before, image)
 	r.broker.shares.apply(&delta)
 	r.broker.applyTransactions(&delta, image)
 	for _, old := range replaced {
