@@ -56,6 +56,33 @@ func (r *MirrorShare) step(m *Machine, c call) {
 
 func (s *shareState) isLocal() bool { return s.leaderEpoch != mirroredEpoch && len(s.Snapshot) > 0 }
 
+// inherit updates inherited before a leader loads or replaces the state.
+func (s *shareState) inherit(image *meta.Image) {
+	if s.firstPartitions != beganAsCopy || !image.Finalized(meta.FeatureRedriveMarks) {
+		return
+	}
+	switch topic, ok := image.TopicByID(s.Topic); {
+	case ok && !topic.ReadOnly():
+		s.inherited = nil
+	case s.leaderEpoch == mirroredEpoch:
+		s.inherited = s.Snapshot
+	case len(s.Snapshot) == 0: // the partition starts at its beginning
+		s.inherited, _ = share.New(0, -1).Snapshot()
+	}
+}
+
+// passed returns a local state's part of ShareMirrored.Passed. Without inherited, no job is known to have run here.
+func (s *shareState) passed(own, source share.Progress, topic *meta.Topic) int64 {
+	if s.firstPartitions == beganAsCopy && !topic.ReadOnly() {
+		return own.MissedRedrives(source)
+	}
+	inherited, err := share.Restore(s.inherited)
+	if err != nil {
+		return own.Passed(source)
+	}
+	return max(own.MissedRedrives(source), own.MissedReset(inherited.Progress(), source))
+}
+
 func (r *MirrorShare) store(m *Machine, c call, p *MirroredShare, result *ShareMirrored) error {
 	topic, ok := m.image.TopicByID(p.Topic)
 	copied, invalid := p.Progress.Partition(p.Epoch)
@@ -81,11 +108,8 @@ func (r *MirrorShare) store(m *Machine, c call, p *MirroredShare, result *ShareM
 		if result.Local = true; err != nil {
 			return err
 		}
-		if stored.RestoreMarks(s.Marks); s.firstPartitions == beganAsCopy {
-			result.Passed += stored.Progress().MissedRedrives(p.Progress)
-		} else {
-			result.Passed += stored.Progress().Passed(p.Progress)
-		}
+		stored.RestoreMarks(s.Marks)
+		result.Passed += s.passed(stored.Progress(), p.Progress, topic)
 		return nil
 	}
 	changed := err != nil || !stored.Progress().SameJobs(p.Progress)

@@ -1,6 +1,8 @@
 package group
 
 import (
+	"fmt"
+	"os"
 	"testing"
 
 	"ringlog/internal/base/share"
@@ -41,7 +43,8 @@ func TestMirrorCountsTheJobsThatALocalQueueHasPassed(t *testing.T) {
 		"reset":                   {[]func(s){reset}, behind, 5},
 		"copy that was reset":     {[]func(s){copied, reset}, behind, 5},
 		"workers moved first":     {[]func(s){copied, work}, behind, 0},
-		"re-driven at the source": {[]func(s){copied, work}, redriven, 1},
+		"re-driven at the source": {[]func(s){copied, work}, redriven, 2},
+		"reset at the source":     {[]func(s){copied, work, work}, share.Progress{Next: 1}, 2},
 	} {
 		for _, level := range []meta.FeatureLevel{2, meta.LevelMax} {
 			r := newSuccessorRig(t, level)
@@ -49,9 +52,24 @@ func TestMirrorCountsTheJobsThatALocalQueueHasPassed(t *testing.T) {
 				step(r)
 			}
 			r.restart()
-			if got := r.copyProgress(c.source); got.Err != nil || got.Passed != c.passed || got.Local != (c.steps != nil) {
-				t.Errorf("%s at level %d: %+v, want %d passed", name, level, got, c.passed)
+			want := c.passed
+			if level == 2 && c.steps != nil { // it does not store which jobs ran here
+				want = share.Progress{Next: 9}.Passed(c.source)
+			}
+			if got := r.copyProgress(c.source); got.Err != nil || got.Passed != want || got.Local != (c.steps != nil) {
+				t.Errorf("%s at level %d: %+v, want %d passed", name, level, got, want)
 			}
 		}
+	}
+}
+
+// The fixture is the value in hex. It is never rewritten.
+func TestInheritedSnapshotMatchesTheFixture(t *testing.T) {
+	s := shareState{firstPartitions: beganAsCopy}
+	s.Snapshot, _ = share.New(9, -1).Snapshot()
+	s.inherited, _ = share.New(3, -1).Snapshot()
+	fixture, err := os.ReadFile("testdata/share-inherited-v0.hex")
+	if written := fmt.Sprintf("%x\n", s.encode()); err != nil || string(fixture) != written {
+		t.Fatalf("the value differs from the fixture (%v):\n%s", err, written)
 	}
 }

@@ -52,7 +52,7 @@ func TestMirroredQueuesNeverReplaceLocalOrFinalOnes(t *testing.T) {
 	expect(store("q", 7, true), ShareMirrored{Changed: true})
 	expect(store("q", 9, false), ShareMirrored{})
 	r.ask(&LoadShare{GroupID: "q", Topic: id, Token: 1})
-	expect(store("q", 2, true), ShareMirrored{InUse: true, Local: true})
+	expect(store("q", 2, true), ShareMirrored{InUse: true, Local: true, Passed: 5})
 }
 
 func TestMirroredOffsetsNeverReplaceLocalOrFinalOnes(t *testing.T) {

@@ -37,7 +37,11 @@ type shareState struct {
 	imageIndex uint64
 	// firstPartitions is how many partitions the topic had when the group began to use it, or beganAsCopy.
 	firstPartitions int32
+	// inherited is the copied snapshot that local workers began with. It is dropped after the topic's promotion.
+	inherited []byte
 }
+
+func (s *shareState) variableBytes() int { return s.ShareState.variableBytes() + len(s.inherited) }
 
 const shareStateHeldBytes = 128
 
@@ -73,7 +77,7 @@ func (g *shareGroup) stateOf(topic *meta.Topic, partition int32) (s shareState, 
 	if found {
 		return *g.states[at], true
 	}
-	s = shareState{ShareState{Topic: topic.ID, Partition: partition}, -1, g.machine.image.Index, int32(len(topic.Partitions))}
+	s = shareState{ShareState{Topic: topic.ID, Partition: partition}, -1, g.machine.image.Index, int32(len(topic.Partitions)), nil}
 	if g.predates(topic) {
 		s.firstPartitions = 0
 	}
@@ -153,6 +157,7 @@ func (m *Machine) loadShare(c call, r *LoadShare) (shareState, error) {
 	case r.LeaderEpoch < s.leaderEpoch:
 		return shareState{}, ErrShareOwner
 	}
+	s.inherit(m.image)
 	s.Token, s.Sequence, s.leaderEpoch = r.Token, 0, r.LeaderEpoch
 	g.storeState(c, s)
 	return s, nil
@@ -185,6 +190,7 @@ func (g *shareGroup) storeShare(c call, s ShareState) (owner bool) {
 		return false
 	}
 	if stored := *g.states[at]; s.Sequence >= stored.Sequence || planted.IgnoreStoreSequence.On() {
+		stored.inherit(g.machine.image)
 		stored.ShareState = s
 		g.storeState(c, stored)
 	}
@@ -301,7 +307,7 @@ func (m *Machine) alterShareOffsets(c call, r *AlterShareOffsets) error {
 		s, _ := g.stateOf(topic, o.Partition)
 		s.Snapshot, s.Sequence = share.New(o.Offset, epoch).Snapshot()
 		s.Token, s.leaderEpoch, s.Marks = 0, -1, share.MarksAfterReset(s.Marks)
-		s.firstPartitions = max(s.firstPartitions, 0) // no longer a copy
+		s.firstPartitions, s.inherited = max(s.firstPartitions, 0), nil // no longer a copy
 		g.storeState(c, s)
 	}
 	return nil

@@ -70,8 +70,8 @@ func (member *shareMember) encode() []byte {
 	return v.bytes
 }
 
-// tagShareMarks is the tagged field that holds ShareState.Marks.
-const tagShareMarks = 0
+// The tagged fields that hold ShareState.Marks and shareState.inherited.
+const tagShareMarks, tagShareInherited = 0, 1
 
 func (s *shareState) encode() []byte {
 	v := flexible{make([]byte, 0, 48+s.variableBytes())}
@@ -83,11 +83,14 @@ func (s *shareState) encode() []byte {
 	v.int32(s.firstPartitions)
 	v.count(len(s.Snapshot))
 	v.bytes = append(v.bytes, s.Snapshot...)
-	if len(s.Marks) == 0 {
-		v.tags()
-	} else {
-		v.tags(tag{tagShareMarks, func(v *flexible) { v.bytes = append(v.bytes, s.Marks...) }})
+	tags := make([]tag, 0, 2)
+	if len(s.Marks) > 0 {
+		tags = append(tags, tag{tagShareMarks, func(v *flexible) { v.bytes = append(v.bytes, s.Marks...) }})
 	}
+	if len(s.inherited) > 0 {
+		tags = append(tags, tag{tagShareInherited, func(v *flexible) { v.bytes = append(v.bytes, s.inherited...) }})
+	}
+	v.tags(tags...)
 	return v.bytes
 }
 
@@ -126,8 +129,11 @@ func (m *Machine) replayShare(version int16, record coord.Record) error {
 		s.imageIndex, s.firstPartitions, s.Snapshot = uint64(value.int64()), value.int32(), slices.Clone(value.take(value.count(1)))
 	}
 	value.tags(func(tag uint64, field *reader) {
-		if tag == tagShareMarks {
+		switch tag {
+		case tagShareMarks:
 			s.Marks = slices.Clone(field.rest)
+		case tagShareInherited:
+			s.inherited = slices.Clone(field.rest)
 		}
 	})
 	if version == keyShareState {

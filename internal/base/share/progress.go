@@ -94,6 +94,18 @@ func (g Progress) MissedRedrives(other Progress) (count int64) {
 	return count
 }
 
+// MissedReset counts the offsets that wait in other although they were finished in origin, which g continues, unless g
+// has re-driven them.
+func (g Progress) MissedReset(origin, other Progress) int64 {
+	count := origin.Passed(other)
+	for _, offset := range slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Recent, g.Pinned)))) {
+		if origin.finished(offset) && !other.finished(offset) && !(&marks{origin.Recent, origin.Pinned}).has(offset) {
+			count--
+		}
+	}
+	return min(count, g.Passed(other))
+}
+
 func (g Progress) finished(offset int64) bool {
 	i, _ := slices.BinarySearchFunc(g.Unfinished, offset, func(j Jobs, offset int64) int { return cmp.Compare(j.Last, offset) })
 	return offset < g.Next && (i == len(g.Unfinished) || offset < g.Unfinished[i].First)

@@ -135,3 +135,17 @@ func TestRedriveThroughTwoMirrors(t *testing.T) {
 	enableLetters(north)
 	expectNotes(north, []string{north.Command("queue redrive mailer --execute --skip-expired --json")}, `"redriven": 1`, `"expired": 1`)
 }
+
+func TestPromoteRejectsAQueueThatMissedAReset(t *testing.T) {
+	t.Parallel()
+	_, east := standalone(t)
+	_, west := standalone(t)
+	east.StartQueue()
+	west.Copy(east)
+	awaitQueue(west)
+	west.Work(5, nil)
+	east.Command("queue reset mailer --topic jobs --to start --execute")
+	west.Rejects("past 4 jobs that are unfinished at the source", "promote")
+	east.Work(9, nil)
+	west.Mirror("promote")
+}
