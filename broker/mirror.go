@@ -11,6 +11,7 @@ import (
 	"ringlog/engine"
 	"ringlog/group"
 	"ringlog/internal/replication"
+	"ringlog/internal/salvage"
 	"ringlog/internal/txn"
 	"ringlog/meta"
 	"ringlog/record"
@@ -129,6 +130,21 @@ func (l *MirrorLog) ReadAt(ctx context.Context, offset int64, bytesMax int) ([]b
 		return nil, fmt.Errorf("%w: no batch at offset %d yet", ErrUnreadable, offset)
 	}
 	return slices.Concat(read.Parts[0].Batches...), nil
+}
+
+// SetAsideBelow copies the records below an offset to salvage. It fails if they find no room there.
+func (l *MirrorLog) SetAsideBelow(ctx context.Context, offset int64) error {
+	b, disk, start := l.broker, l.log.Disk(), l.Frontiers().Start
+	source, err := salvage.NewSource(b.logDirectory(disk, l.log.ID().String()), b.openForSalvage(l.log))
+	if err != nil {
+		return err
+	}
+	if local := l.log.Frontiers().Start; start < local {
+		return fmt.Errorf("the offsets below %d are only in tiered storage", local)
+	}
+	_, err = b.salvage.store.AddBelow(ctx, disk, salvage.Request{Topic: l.topic.Name, TopicID: l.topic.ID, Partition: l.partition,
+		Log: meta.LogID(l.log.ID()), From: start, Reason: salvage.ReasonSuperseded, Accepted: true}, offset, source)
+	return err
 }
 
 // DeleteBelow raises the start offset, whatever the cleanup policy.

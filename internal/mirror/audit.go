@@ -13,6 +13,7 @@ package mirror
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"iter"
 	"math"
 	"slices"
@@ -26,9 +27,18 @@ const (
 	auditPassesMax = 1 << 16
 	// expiringMax bounds the list of one partition, beyond the batches of one response. Another audit continues it.
 	expiringMax = 1 << 14
+	// losingReadsMax is how many reads in a row may leave an audit no closer to the source's end than it has been.
+	losingReadsMax = 256
 )
 
 var errTooManyKeys = errors.New("too many keys or open transactions to compare with the source")
+
+var errOutgrown = errors.New("the source grows faster than it is read; raise --throttle or the source's quota")
+
+// startMoved is the error of a read below the start of a log.
+type startMoved struct{ start int64 }
+
+func (e startMoved) Error() string { return fmt.Sprintf("the log now starts at offset %d", e.start) }
 
 // expiring stands for the tombstones or the marker of one batch.
 type expiring struct{ lastOffset, count int64 }
@@ -57,6 +67,28 @@ type verdict struct {
 	end      int64
 	// endMillis, unless 0, is a time at which the source had nothing from end on.
 	endMillis int64
+	// head has the first batches that the audit has read, from headOffset on.
+	head       []byte
+	headOffset int64
+}
+
+// takeHead returns batches to copy if the source's response at position is not permitted, so that each audit advances
+// the copy. They are older than the list, which may lack the tombstones of their values, so the verdict ends with them.
+func (v *verdict) takeHead(position int64) []byte {
+	head, end := v.head, int64(0)
+	if len(head) == 0 || v.headOffset != position || v.missed {
+		return nil
+	}
+	for batch, rest, err := record.Next(head); err == nil; batch, rest, err = record.Next(rest) {
+		end = batch.LastOffset() + 1
+	}
+	*v = verdict{expiring: v.expiring, end: end}
+	return head
+}
+
+// skipTo stops expecting what lies in a gap below position.
+func (v *verdict) skipTo(position int64) {
+	v.expiring = slices.DeleteFunc(v.expiring, func(e expiring) bool { return e.lastOffset < position })
 }
 
 // permits reports whether a plan for a log that ends at next lacks no tombstone or marker that the copy needs.
@@ -98,13 +130,31 @@ type audit struct {
 	keysMax int
 }
 
-func (a *audit) run() (v verdict, err error) {
+// fromStart repeats a step from the new start of a log whose retention has overtaken it. What the step had read of that
+// log lies below that start.
+func fromStart[T any](a *audit, step func() (T, error)) (T, error) {
+	for {
+		result, err := step()
+		moved, ok := errors.AsType[startMoved](err)
+		if !ok || moved.start <= a.start {
+			return result, err
+		}
+		a.start, a.position = moved.start, max(a.position, moved.start)
+	}
+}
+
+// list does step 1.
+func (a *audit) list() (v verdict, err error) {
+	v.headOffset = a.position
 	for batch, err := range a.source.batches(a.position, max(a.planned, a.sourceEnd)) {
 		if err == nil {
 			v.expiring, err = appendExpiring(v.expiring, batch)
 		}
 		if err != nil {
 			return verdict{}, err
+		}
+		if len(v.head) < auditReadBytes {
+			v.head = append(v.head, batch...)
 		}
 		if v.end = batch.LastOffset() + 1; v.end >= a.planned && len(v.expiring) >= expiringMax {
 			break
@@ -113,9 +163,18 @@ func (a *audit) run() (v verdict, err error) {
 	if v.end >= a.sourceEnd {
 		v.endMillis = a.sourceEndMillis
 	}
+	return v, nil
+}
+
+func (a *audit) run() (verdict, error) {
+	v, err := fromStart(a, a.list)
+	if err != nil {
+		return verdict{}, err
+	}
 	for pass, passes := uint32(0), uint32(1); pass < passes && !v.missed; {
-		if v.missed, err = a.findMissed(pass, passes); v.missed {
-			v.missed, err = a.findMissed(pass, passes) // local compaction may have removed a tombstone after its value was read
+		find := func() (bool, error) { return a.findMissed(pass, passes) }
+		if v.missed, err = fromStart(a, find); v.missed {
+			v.missed, err = fromStart(a, find) // local compaction may have removed a tombstone after its value was read
 		}
 		if pass++; err == errTooManyKeys && passes < auditPassesMax {
 			pass, passes = 0, 4*passes
@@ -140,7 +199,7 @@ func (a *audit) findMissed(pass, passes uint32) (bool, error) {
 	if o.none() {
 		return false, nil
 	}
-	for e, err := range a.source.entries(a.position, math.MaxInt64) {
+	for e, err := range a.source.gaining().entries(a.position, math.MaxInt64) {
 		if err == nil {
 			err = o.add(e, true)
 		}
@@ -149,6 +208,23 @@ func (a *audit) findMissed(pass, passes uint32) (bool, error) {
 		}
 	}
 	return true, nil
+}
+
+// gaining returns a reader that reads to the log's present end, and beyond it only while it approaches the moving end.
+func (read logReader) gaining() logReader {
+	firstEnd, closest, losing := int64(math.MaxInt64), int64(math.MaxInt64), 0
+	return func(offset int64) ([]byte, int64, error) {
+		data, end, err := read(offset)
+		if firstEnd = min(firstEnd, end); err != nil || offset < firstEnd {
+			return data, end, err
+		}
+		if losing++; end-offset < closest {
+			closest, losing = end-offset, 0
+		} else if losing == losingReadsMax {
+			return nil, 0, errOutgrown
+		}
+		return data, end, nil
+	}
 }
 
 func (a *audit) findOrphans(o *orphans) error {

@@ -167,3 +167,53 @@ func TestCompactionDuringAnAuditCausesNoOther(t *testing.T) {
 		}
 	}
 }
+
+func TestAuditContinuesAfterRetention(t *testing.T) {
+	for source, missed := range map[string]bool{". b c d . f . e g": false, ". b c d . f . . g": true} {
+		for _, start := range []int64{3, 7} {
+			for after := range 5 {
+				a, reads := auditOf("a b c d e f", source), 0
+				read := a.source
+				a.source = func(offset int64) ([]byte, int64, error) {
+					if reads++; reads > after && offset < start {
+						return nil, 0, startMoved{start}
+					}
+					return read(offset)
+				}
+				if v, err := a.run(); err != nil || v.missed != (missed && start == 3) {
+					t.Errorf("%s starts at %d after %d reads: %v, %v", source, start, after, v.missed, err)
+				}
+			}
+		}
+	}
+}
+
+func TestAuditEndsIfTheSourceOutgrowsIt(t *testing.T) {
+	for growth, want := range map[int64]error{1: nil, 2: errOutgrown, 5: errOutgrown} { // offsets in two reads
+		a, reads := auditOf("a", ". . b"), int64(0)
+		a.source = func(offset int64) ([]byte, int64, error) {
+			if reads++; reads > 100*losingReadsMax {
+				t.Fatal("the audit does not end")
+			}
+			batches, _ := logOf("b")
+			batches[0].SetBaseOffset(max(offset, 2))
+			return batches[0], 2*losingReadsMax + reads*growth/2, nil
+		}
+		if v, err := a.run(); !errors.Is(err, want) || v.missed != (want == nil) {
+			t.Errorf("growth %d: %v, %v", growth, v.missed, err)
+		}
+	}
+}
+
+func TestEachAuditAdvancesTheCopy(t *testing.T) {
+	v, _ := auditOf("a", ". . a- b").run()
+	v.end, v.endMillis = 6, 1 // as if the list went on
+	batches, end := logOf(". . . . . b")
+	plan, err := planCopy(nil, 1, fetched{1, end, v.takeHead(1)})
+	if err != nil || plan.next != 4 || !v.permits(&plan, 1, 0) {
+		t.Errorf("the plan up to %d is not permitted: %v", plan.next, err)
+	}
+	if plan, _ = planCopy(nil, 4, fetched{4, end, batches[0]}); v.permits(&plan, 4, 0) {
+		t.Error("the verdict covers compaction after batches that are older than its list")
+	}
+}

@@ -273,6 +273,7 @@ func (p *promotion) prove(ctx context.Context, m *meta.Mirror, topics []*meta.To
 		f.problemf("%v", err)
 		return
 	}
+	p.src.proveTails(ctx, local, topics, f)
 	if f.problems = append(obstacles(local.status(m, topics), before, p.verified, acceptGaps), f.problems...); len(f.problems) == 0 {
 		p.storeGroups(ctx, p.groups, topics, local.ends(topics), true, f)
 	}

@@ -39,6 +39,7 @@ type claim struct {
 	// report, if set, must be committed before the round goes on.
 	report *meta.MirrorPartition
 	plan   copyPlan
+	byName bool // the response has no topic ids
 	behind bool // the plan ends before the source does
 }
 
@@ -164,6 +165,10 @@ func (f *fetcher) round(ctx context.Context, claims []*claim, hurry bool) (bytes
 		return 0
 	}
 	received, throttle := time.Now(), time.Duration(response.ThrottleMillis)*time.Millisecond
+	if response.Version <= (fetchByName{}).MaxVersion() {
+		f.confirmTails(ctx, src, ready, response)
+		ready = whereReady(ready, true)
+	}
 	bytes = f.plan(ctx, ready, response)
 	f.charge(bytes)
 	f.commitReports(ctx, ready)
@@ -281,8 +286,17 @@ func (f *fetcher) planPartition(ctx context.Context, c *claim, part *kmsg.FetchR
 	c.behind = c.plan.next < part.HighWatermark
 	var needsAudit bool
 	if c.report, needsAudit = c.plan.stateAfter(state, &topic.Config, &c.verdict, c.next, now.stamp(syncedAt), now.millis, now.agreed); needsAudit {
+		if part.RecordBatches = c.verdict.takeHead(c.position); part.RecordBatches != nil {
+			return f.planPartition(ctx, c, part, now)
+		}
+		c.verdict = verdict{}
 		f.startAudit(ctx, c, part, now)
-	} else if c.next >= c.verdict.end {
+		return nil
+	}
+	if len(c.plan.batches) > 0 {
+		c.verdict.head = nil
+	}
+	if c.next >= c.verdict.end {
 		c.verdict.expiring = nil
 	}
 	return nil
@@ -328,8 +342,12 @@ func (f *fetcher) append(ctx context.Context, c *claim, consumed func()) {
 		bytes += len(batch)
 	}
 	p.next, p.position = c.plan.next, max(p.position, c.plan.next)
+	var last tail
+	if c.byName || p.sourceID.IsZero() {
+		last, _ = tailOf(c.plan.batches[len(c.plan.batches)-1]) // a batch that cannot be decoded is copied all the same
+	}
 	f.mu.Lock()
-	p.uncommitted += bytes
+	p.uncommitted, p.tail = p.uncommitted+bytes, last
 	f.mu.Unlock()
 	p.log.Append(c.plan.batches, consumed, func(err error) {
 		go func() { // off the shard's thread

@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -28,6 +29,9 @@ func (f *fetcher) startAudit(ctx context.Context, c *claim, part *kmsg.FetchResp
 		v, err := f.runAudit(ctx, &own, &a)
 		f.mu.Lock()
 		defer f.mu.Unlock()
+		if own.auditErr = err; err != nil && ctx.Err() == nil && !errors.Is(err, errHalted) {
+			f.limitedLogger.Warn("cannot check a mirrored partition for missed tombstones; retrying", "mirror", f.name, "topic", own.name.topic, "partition", own.id, "error", err)
+		}
 		if own.verdict, own.auditing = v, false; err != nil {
 			f.failLocked(ctx, own.partition, fmt.Errorf("checking for missed tombstones: %w", err))
 			own.retryAt = own.retryAt.Add(time.Duration(f.mirror.IntervalMillis) * time.Millisecond) // an attempt may read much
@@ -65,6 +69,9 @@ func (f *fetcher) runAudit(ctx context.Context, c *claim, a *audit) (verdict, er
 	a.start, a.source = max(a.start, c.log.Frontiers().Start), f.sourceReader(ctx, src, c)
 	a.local = func(offset int64) ([]byte, int64, error) {
 		data, err := c.log.ReadAt(ctx, offset, auditReadBytes)
+		if start := c.log.Frontiers().Start; err != nil && offset < start {
+			err = startMoved{start}
+		}
 		return data, a.next, err
 	}
 	return a.run()
@@ -82,7 +89,11 @@ func (f *fetcher) mayAudit(c *claim) bool {
 func (f *fetcher) sourceReader(ctx context.Context, src *source, c *claim) logReader {
 	size := fetchSize(auditReadBytes)
 	return func(offset int64) ([]byte, int64, error) {
-		for f.awaitThrottle(ctx); f.mayAudit(c); {
+		f.awaitThrottle(ctx)
+		for range withheldMax {
+			if !f.mayAudit(c) {
+				return nil, 0, errHalted
+			}
 			request := f.request([]*claim{c}, min(size, auditReadBytes), true)
 			request.Topics[0].Partitions[0].FetchOffset = offset
 			response, err := src.fetch(ctx, f.node, request)
@@ -96,11 +107,17 @@ func (f *fetcher) sourceReader(ctx context.Context, src *source, c *claim) logRe
 			} else {
 				err = errNotListed
 			}
+			if part.ErrorCode == kerr.OffsetOutOfRange.Code {
+				starts, _ := listOffsets(ctx, src.Broker(int(f.node)), map[partitionName]int32{c.name: c.leaderEpoch}, earliest, readUncommitted)
+				if start := starts.get(c.name); start.err == nil && offset < start.offset {
+					err = startMoved{start.offset}
+				}
+			}
 			f.charge(len(part.RecordBatches))
 			if size = size.after(len(part.RecordBatches), response.ThrottleMillis > 0); listed || response.ThrottleMillis <= 0 {
 				return part.RecordBatches, part.HighWatermark, cmp.Or(err, kerr.ErrorForCode(part.ErrorCode))
 			}
 		}
-		return nil, 0, errHalted
+		return nil, 0, errors.New("the source's quota withholds the batch; raise its consumer_byte_rate")
 	}
 }

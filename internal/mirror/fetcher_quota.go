@@ -8,6 +8,9 @@ import (
 // endsInterval is how often a fetcher lists the source's ends while a quota withholds its fetches.
 const endsInterval = 2 * time.Second
 
+// withheldMax bounds the attempts of a comparison to get a batch. Kafka never sends one that exceeds a quota's window.
+const withheldMax = 32
+
 // fetchSize is how many bytes to request under a quota of the source. Kafka withholds a whole response that does not
 // fit into what is left of the quota's window, so large fetches leave up to half of each window unused.
 type fetchSize int64

@@ -48,7 +48,11 @@ func (f *fetcher) askHistories(ctx context.Context, src *source, claims []*claim
 			f.drop(ctx, cmp.Or(err, errHalted), c)
 			continue
 		}
-		c.log, c.next, c.verdict = log, log.Frontiers().Next, verdict{}
+		next := log.Frontiers().Next
+		if overtaken := c.rejected == c.position && c.rejectedEpoch == c.leaderEpoch && c.next == next; !overtaken {
+			c.verdict = verdict{} // otherwise retention could overtake the copy again during each audit
+		}
+		c.log, c.next = log, next
 		asked, leaderEpochs[c.name] = append(asked, c), c.leaderEpoch
 		if last := epochAt(state.Epochs, c.next-1); last != noEpoch {
 			mirrored[c.name] = true
@@ -98,18 +102,23 @@ func (f *fetcher) judge(ctx context.Context, c *claim, h history) error {
 			stable = c.log.Frontiers().Stable
 		}
 	}
-	if c.last = (fingerprint{}); h.start < c.next {
+	var last tail
+	if h.start < c.next {
 		batch, err := c.log.BatchAt(ctx, c.next-1)
 		if err == nil && batch != nil {
-			c.last, err = fingerprintAt(batch, c.next-1)
+			last, err = tailOf(batch)
 		}
 		if err != nil {
 			return err
 		}
 	}
+	f.mu.Lock()
+	c.last, c.tail = last.Sum, last
+	f.mu.Unlock()
 	if state, changed := verifyHistory(state, c.next, stable, h, f.broker.Now()); changed {
 		c.report = &state
 	}
 	c.position, c.ready = max(c.next, h.start), true
+	c.verdict.skipTo(c.position)
 	return nil
 }

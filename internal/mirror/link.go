@@ -9,7 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/errgroup"
 
 	"ringlog/broker"
 	"ringlog/internal/txn"
@@ -57,12 +56,16 @@ type partition struct {
 	verified    bool         // the source's leader continues this log
 	comparing   bool         // the last record is still to be compared
 	auditing    bool         // an audit has the partition, as if it had claimed it
+	auditErr    error        // of the last audit
 	uncommitted int          // bytes
 	servedAt    time.Time
 	throttledAt time.Time // by a quota of the source
 	retryAt     time.Time
 	err         error
 	progress    progress
+	tail        tail // only a fetcher that has claimed the partition writes it
+
+	salvageAt time.Time // when followStarts, which owns it, may try again
 
 	// Owned by the fetcher that has claimed the partition.
 	log            *broker.MirrorLog
@@ -267,27 +270,6 @@ func (l *link) state(p *partition) (*broker.Topic, meta.MirrorPartition, bool) {
 	}
 	state := topic.Mirror.Partition(p.id)
 	return topic, state, state.Fault == meta.NoMirrorFault
-}
-
-// followStarts deletes what the source has deleted.
-func (l *link) followStarts(ctx context.Context) {
-	var group errgroup.Group
-	group.SetLimit(logsParallel)
-	for _, p := range l.runningPartitions() {
-		l.mu.Lock()
-		sourceStart := p.progress.sourceStart
-		l.mu.Unlock()
-		_, state, ok := l.state(p)
-		log, err := l.broker.MirrorLog(p.topic, p.id, p.epoch)
-		if !ok || err != nil {
-			continue
-		}
-		f := log.Frontiers()
-		if start := startToFollow(state, f.Start, f.HighWatermark, sourceStart); start > f.Start {
-			group.Go(func() error { return log.DeleteBelow(ctx, start) })
-		}
-	}
-	_ = group.Wait() // repeated at the next interval
 }
 
 // fetchOffset steps back to the last mirrored record while that is to be compared.

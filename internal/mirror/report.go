@@ -15,6 +15,8 @@ type report struct {
 	// Partitions has those that have a responding leader, by topic id and partition.
 	Partitions map[string]map[int32]PartitionStatus
 	Polls      map[string]pollReport
+	// Tails is like Partitions, for topics that had no id at the source.
+	Tails map[string]map[int32]tail `json:",omitempty"`
 }
 
 type pollReport struct {
@@ -24,7 +26,7 @@ type pollReport struct {
 
 // localReport describes the partitions that this broker leads.
 func (s *Service) localReport() report {
-	r := report{map[string]map[int32]PartitionStatus{}, map[string]pollReport{}}
+	r := report{map[string]map[int32]PartitionStatus{}, map[string]pollReport{}, map[string]map[int32]tail{}}
 	image, now := s.broker.Image(), time.Now()
 	for _, m := range image.Mirrors() {
 		l := s.link(m.Name)
@@ -38,6 +40,9 @@ func (s *Service) localReport() report {
 			for i := range topic.Partitions {
 				if p := l.partitions[partitionKey{topic.ID, int32(i), topic.Partitions[i].LeaderEpoch}]; p != nil {
 					led[p.id] = l.describe(p, m, topic, now)
+					if p.sourceID.IsZero() && p.tail.Offset >= p.progress.sourceStart {
+						r.putTail(topic.ID.String(), p.id, p.tail)
+					}
 				}
 			}
 			r.Partitions[topic.ID.String()] = led
@@ -51,6 +56,16 @@ func (s *Service) localReport() report {
 		}
 	}
 	return r
+}
+
+func (r report) putTail(topic string, id int32, t tail) {
+	if !t.known() {
+		return
+	}
+	if r.Tails[topic] == nil {
+		r.Tails[topic] = map[int32]tail{}
+	}
+	r.Tails[topic][id] = t
 }
 
 // storedStatus is what metadata alone says about a partition.
@@ -102,6 +117,8 @@ func (l *link) describe(p *partition, m *meta.Mirror, topic *meta.Topic, now tim
 	case status.State != StateOffline:
 	case p.err != nil:
 		status.State, status.Detail = stateOf(p.err), p.err.Error()
+	case p.auditing && p.auditErr != nil:
+		status.State, status.Detail = StateRetrying, fmt.Sprint("checking for missed tombstones again, after: ", p.auditErr)
 	case p.auditing:
 		status.State, status.Detail = StateStarting, "the copy is further behind than delete.retention.ms and is being checked for missed tombstones"
 	case !p.verified || p.comparing || p.progress.contactAt.IsZero():
@@ -161,6 +178,7 @@ func (r report) merge(image *meta.Image, node int32, from report) {
 					r.Partitions[key] = map[int32]PartitionStatus{}
 				}
 				r.Partitions[key][id] = status
+				r.putTail(key, id, from.Tails[key][id])
 			}
 		}
 	}

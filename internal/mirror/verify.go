@@ -66,11 +66,17 @@ func divergence(state meta.MirrorPartition, next int64, h history) (offset int64
 	return state.From, h.rejected >= h.start // out of range, but not below the start
 }
 
-// startToFollow returns the start offset that a log should have, given the source's. Records before a gap exist
-// nowhere else, so they outlast the deletion that caused it. They go with the next one: a topic that is only ever purged
-// has no retention that would delete them.
-func startToFollow(state meta.MirrorPartition, start, committed, sourceStart int64) int64 {
-	if onlyGap := state.Lost == state.LostTo-state.LostFrom; onlyGap && start < state.LostFrom && sourceStart <= state.LostTo {
+// onlyPurged reports whether nothing but DeleteRecords bounds a topic's size.
+func onlyPurged(config *meta.TopicConfig) bool {
+	return !config.Compact && config.RetentionMillis < 0 && config.RetentionBytes < 0
+}
+
+// startToFollow returns the start offset that a log should have, given the source's. beforeGap says that it has records
+// before a gap. They exist nowhere else, and the gap may hide that the source was restored, so they are left to local
+// retention. If the topic has none, they go with the deletion after the one that caused the gap.
+func startToFollow(state meta.MirrorPartition, config *meta.TopicConfig, beforeGap bool, start, committed, sourceStart int64) int64 {
+	purgedAgain := state.Lost > state.LostTo-state.LostFrom || sourceStart > state.LostTo
+	if beforeGap && !(purgedAgain && onlyPurged(config)) {
 		sourceStart = min(sourceStart, state.From)
 	}
 	if state.Fault != meta.NoMirrorFault || sourceStart > committed {

@@ -113,8 +113,16 @@ func TestTheStartFollowsOnlyOverRecordsThatTheSourceStillContinues(t *testing.T)
 		"they have expired":     {gap, 10, 16, 16},
 		"diverged":              {meta.MirrorPartition{Fault: meta.MirrorDiverged}, 0, 7, 0},
 	} {
-		if got := startToFollow(c.state, c.start, 20, c.sourceStart); got != c.want {
+		if got := startToFollow(c.state, &meta.TopicConfig{RetentionMillis: -1, RetentionBytes: -1}, c.start < c.state.LostFrom, c.start, 20, c.sourceStart); got != c.want {
 			t.Errorf("%s: %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestRecordsBeforeAGapAreLeftToLocalRetention(t *testing.T) {
+	for _, config := range []meta.TopicConfig{{RetentionMillis: 1, RetentionBytes: -1}, {RetentionMillis: -1, RetentionBytes: 1}, {Compact: true, RetentionMillis: -1, RetentionBytes: -1}} {
+		if got := startToFollow(meta.MirrorPartition{Lost: 7, LostFrom: 10, LostTo: 15}, &config, true, 0, 20, 16); got != 0 {
+			t.Errorf("the start moves to %d with %+v", got, config)
 		}
 	}
 }

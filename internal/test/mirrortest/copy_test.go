@@ -87,6 +87,81 @@ func TestPurgesAreFollowedAfterAGap(t *testing.T) {
 		}
 		return nil
 	})
+	expectNotes(west, []string{west.Command("salvage export t")}, `"a"`)
+}
+
+func TestTopicThatIsRecreatedBetweenFetchesByName(t *testing.T) {
+	t.Parallel()
+	_, east := standalone(t)
+	_, west := standalone(t)
+	for _, topic := range []string{"longer", "equal"} {
+		east.CreateTopic(topic, 1)
+		write(east, east.Client(), topic, "a")
+	}
+	var hold atomic.Bool
+	held, released := make(chan struct{}), make(chan struct{})
+	west.Copy(proxy(east, func(response kmsg.Response) {
+		if metadata, ok := response.(*kmsg.MetadataResponse); ok {
+			for i := range metadata.Topics {
+				metadata.Topics[i].TopicID = [16]byte{}
+			}
+		} else if hold.Swap(false) {
+			close(held)
+			<-released
+		}
+	}), "--interval", "1m")
+	west.AwaitEnd("longer", 1)
+	west.AwaitEnd("equal", 1)
+	hold.Store(true)
+	<-held
+	for topic, values := range map[string][]string{"longer": {"x", "y"}, "equal": {"x"}} {
+		_, err := east.Admin.DeleteTopic(east.Ctx, topic)
+		east.Check(err)
+		east.CreateTopic(topic, 1)
+		write(east, east.Client(), topic, values...)
+	}
+	close(released)
+	if _, err := west.Try("promote", "--topics", "equal", "--give-up-after", "0"); !strings.Contains(fmt.Sprint(err), "equal-0") {
+		t.Errorf("promoting the copy of another topic: %v", err)
+	}
+	west.Await("longer", func(s mirror.TopicStatus) bool { return s.State == mirror.StateDiverged || s.Partitions[0].End > 1 })
+	expect(west, "longer", "0:a")
+}
+
+func TestRetentionThatOvertakesEveryAudit(t *testing.T) {
+	t.Parallel()
+	_, east := standalone(t)
+	_, west := standalone(t)
+	east.CreateTopic("t", 1, "cleanup.policy=compact,delete", "delete.retention.ms=0")
+	client := east.Client(kgo.DefaultProduceTopic("t"))
+	put := func(count int) {
+		for range count {
+			east.Check(client.ProduceSync(east.Ctx, kgo.KeyStringRecord("k", "v")).FirstErr())
+		}
+	}
+	put(1)
+	var reads, start atomic.Int64
+	west.Copy(proxy(east, func(response kmsg.Response) {
+		fetch, ok := response.(*kmsg.FetchResponse)
+		if !ok || len(fetch.Topics) == 0 {
+			return
+		}
+		part := &fetch.Topics[0].Partitions[0]
+		if batch, rest, err := record.Next(part.RecordBatches); err == nil && len(rest) > 0 && batch.BaseOffset() > 0 {
+			if part.RecordBatches = rest; reads.Add(1)%2 == 0 { // as if compacted; each second read is an audit's
+				east.Admin.DeleteRecords(east.Ctx, OffsetOf("t", 2+start.Add(1)))
+			}
+		}
+	}))
+	west.AwaitEnd("t", 1)
+	west.Mirror("pause")
+	put(11)
+	_, err := east.Admin.DeleteRecords(east.Ctx, OffsetOf("t", 2))
+	east.Check(err)
+	west.Mirror("resume")
+	if west.AwaitEnd("t", 12); start.Load() == 0 || start.Load() > 4 {
+		t.Errorf("the copy took %d audits", start.Load())
+	}
 }
 
 // begin opens a transaction with one record, whose value is the transactional id.
