@@ -126,6 +126,7 @@ type Broker struct {
 	creating       creations
 	groups         groups
 	shares         shares
+	queueStarts    queueStarts
 	lag            lagWatch
 	txns           transactions
 	salvage        salvager
@@ -185,6 +186,7 @@ func New(o Options) *Broker {
 	b.groups.init(b, givenNow)
 	b.shares.broker, b.shares.groups = b, map[string]*shareGroup{}
 	b.shares.letterMemory = semaphore.NewWeighted(letterMemoryBytes)
+	b.queueStarts.broker = b
 	b.lag.init(b, givenNow)
 	b.calls.init(b)
 	b.salvage.init(b)

@@ -38,6 +38,7 @@ type clusterRig struct {
 	opening atomic.Pointer[func(n *rigNode, label string)] // if set, called before a log is opened
 	// elections holds back proposals of ElectLeaders until they time out.
 	elections    valve
+	queueStarts  valve
 	lastElection atomic.Pointer[meta.Command] // proposed, but perhaps not committed
 	// recordingGaps, if set, handles the next proposal of RecordGaps.
 	recordingGaps atomic.Pointer[func(meta.Command) (meta.Result, error)]
@@ -222,6 +223,10 @@ func (n *rigNode) call(ctx context.Context, id int32, method string, body []byte
 // Propose implements broker.Controller.
 func (c *clusterRig) Propose(ctx context.Context, command meta.Command) (meta.Result, error) {
 	switch command.(type) {
+	case meta.ChangeQueueStarts:
+		if err := c.queueStarts.wait(ctx); err != nil {
+			return nil, err
+		}
 	case meta.RecordGaps:
 		if handle := c.recordingGaps.Swap(nil); handle != nil {
 			return (*handle)(command)

@@ -22,7 +22,6 @@ type groups struct {
 	// nowMillis is coord.Options.NowMillis.
 	nowMillis func() int64
 	series    groupSeries
-	losses    lossTimes
 
 	// creating is held by who creates an internal topic; a channel, because waiting for it ends
 	// with the caller's context.
@@ -134,7 +133,10 @@ func AskGroup[A any](ctx context.Context, b *Broker, groupID string, request any
 }
 
 // GroupAnswer is an answer that may not have come yet.
-type GroupAnswer struct{ from chan answered }
+type GroupAnswer struct {
+	from     chan answered
+	deletion *queueDeletion
+}
 
 // answered is what came.
 type answered struct {
@@ -148,7 +150,9 @@ func (b *Broker) StartAskGroup(groupID string, request any) GroupAnswer {
 	if err != nil {
 		return groupRefused(err)
 	}
-	return b.groups.ask(partition, request)
+	pending := b.groups.ask(partition, request)
+	pending.deletion = b.queueStarts.deletionBy(request)
+	return pending
 }
 
 // CommitOffsetsThen calls done once, when the commit is durable or has failed. done must not block.
@@ -225,6 +229,9 @@ func groupRefused(err error) GroupAnswer {
 func awaitAnswer[A any](ctx context.Context, pending GroupAnswer) (answer A, err error) {
 	select {
 	case came := <-pending.from:
+		if came.err == nil && pending.deletion != nil {
+			came.err = pending.deletion.finish(ctx, came.answer)
+		}
 		if came.err != nil {
 			return answer, came.err
 		}

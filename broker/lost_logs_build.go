@@ -41,8 +41,8 @@ type logBuilder struct {
 	accepted repair.Ranges
 }
 
-// build creates the new log of a command and makes it durable. The lost log is known to have reached knownEnd.
-func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.Remains, topic *Topic, p *meta.Partition, command meta.ReplaceLostLog, knownEnd int64) error {
+// build creates the new log of a command and makes it durable.
+func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.Remains, topic *Topic, p *meta.Partition, command meta.ReplaceLostLog) error {
 	b, store, label := l.broker, l.broker.engine.(*engine.Engine), fmt.Sprintf("%s-%d", topic.Name, p.ID)
 	config := logConfig(&topic.Config)
 	config.Delete, config.Compact, config.FlushMessages = false, false, 1 // the reconciler configures it when it is listed
@@ -74,10 +74,7 @@ func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.R
 		return err
 	}
 	w.gapEpoch = command.LastEpoch
-	if topic.Internal {
-		knownEnd = command.NextOffset
-	}
-	if err := w.fill(min(knownEnd, command.NextOffset), true); err != nil {
+	if err := w.fill(command.NextOffset-command.Unused, true); err != nil {
 		return err
 	}
 	if err := w.fill(command.NextOffset, false); err != nil {

@@ -99,12 +99,13 @@ func (l *lostLogs) replaceLog(t *lostLogTask, log *lostLog, topic *Topic, p *met
 	command := meta.ReplaceLostLog{Topic: topic.ID, Partition: p.ID, LeaderEpoch: r.LeaderEpoch, Broker: self.ID, BrokerEpoch: self.Epoch,
 		Lost: meta.LogID(b.logID(p)), LastEpoch: r.LeaderEpoch + lostEpochSkipMin + rand.Int32N(lostEpochSkipMax),
 		NextOffset: max(r.NextOffset, log.remains.End)}
+	command.Unused = max(command.NextOffset-max(r.KnownEnd, log.remains.End), 0)
 	_, _ = crand.Read(command.New[:]) // it never fails
 	_, undecided := l.frozen.Swap(command.Lost, true)
 	b.reconciler.settle()
 	err := l.checkReplacement(log, command)
 	if err == nil {
-		err = l.build(ctx, t, log.remains, topic, p, command, r.KnownEnd)
+		err = l.build(ctx, t, log.remains, topic, p, command)
 	}
 	if err == nil {
 		err = l.checkReplacement(log, command)

@@ -95,6 +95,9 @@ func (b *Broker) MirrorQueue(ctx context.Context, index uint64, request group.Mi
 	if err != nil {
 		return group.ShareMirrored{}, err
 	}
+	if result.Changed {
+		b.queueStarts.record(request.GroupID)
+	}
 	return *result, result.Err
 }
 

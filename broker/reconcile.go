@@ -101,6 +101,7 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	r.retry.Go(b.watchGaps)
 	r.retry.Go(b.reportCreatedLogs)
 	r.retry.Go(b.recordReached)
+	r.retry.Go(b.queueStarts.run)
 	r.retry.Go(b.resumeLetters)
 	b.lag.start()
 	return nil

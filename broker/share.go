@@ -268,6 +268,7 @@ func (b *Broker) AlterShareOffsets(ctx context.Context, request *group.AlterShar
 	if err != nil {
 		return err
 	}
+	b.queueStarts.record(request.GroupID)
 	return answer.Err
 }
 

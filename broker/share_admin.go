@@ -204,6 +204,7 @@ func (b *Broker) shareStatus(ctx context.Context, groupID string, s group.ShareS
 				return row, err
 			}
 		}
+		state.Unused = unusedOffsets(topic, s.Partition)
 		state.Trim(start)
 		if status = state.Status(b.Now(), row.End); status.DeadPending > 0 {
 			_, _ = b.shares.partition(groupID, id) // loading resumes the dead letters; the next description tries again

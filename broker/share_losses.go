@@ -43,3 +43,11 @@ func (l shareLog) passEmpty(ctx context.Context, state *share.Partition, before 
 		return batch.LastOffset()+1 < before, nil
 	})
 }
+
+// unusedOffsets returns share.Partition.Unused.
+func unusedOffsets(topic *Topic, partition int32) (unused []share.Hole) {
+	for _, u := range topic.Partitions[partition].Unused {
+		unused = append(unused, share.Hole(u))
+	}
+	return unused
+}

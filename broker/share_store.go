@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -65,7 +66,7 @@ func (b *Broker) serveShareLoad(ctx context.Context, r shareLoadRequest) (shareL
 		return shareLoadResponse{NoGroup: true}, nil
 	case errors.Is(loaded.Err, group.ErrShareOwner):
 		return shareLoadResponse{Deposed: true}, nil
-	case loaded.Err == nil && len(loaded.Snapshot) == 0 && !loaded.Added && b.mayHaveLostState(request.GroupID):
+	case loaded.Err == nil && len(loaded.Snapshot) == 0 && !loaded.Added && b.queueStarts.mayBeLost(request.GroupID, request.Topic, r.Partition):
 		return shareLoadResponse{Token: request.Token, Added: true, MaybeLost: true}, nil
 	}
 	return shareLoadResponse{Token: request.Token, Snapshot: loaded.Snapshot, Marks: loaded.Marks, Added: loaded.Added}, loaded.Err
@@ -132,6 +133,7 @@ func (p *sharePartition) restore() (state *share.Partition, token uint64, err er
 		return nil, 0, fmt.Errorf("%w; upgrade this broker, or reset the offsets of group %q", err, groupID)
 	}
 	state.RestoreMarks(loaded.Marks)
+	state.Unused = unusedOffsets(topic, p.id.Partition)
 	return state, loaded.Token, history.rejoin(p.ctx, state) // a restore, an unclean election or a relaxed topic may have lost records
 }
 
@@ -169,6 +171,7 @@ func (p *sharePartition) initialState(log shareLog, loaded shareLoadResponse) (*
 	}
 	epoch, err := log.epochBefore(p.ctx, found.Offset) // that of the latest offset may have no committed record
 	state := share.New(found.Offset, epoch)
+	state.Unused = unusedOffsets(topic, p.id.Partition)
 	state.Touch()
 	return state, err
 }
@@ -245,7 +248,12 @@ type shareStoreRequest struct {
 }
 
 func (b *Broker) serveShareStore(ctx context.Context, r shareStoreRequest) (*group.ShareStored, error) {
-	return AskGroup[*group.ShareStored](ctx, b, string(r.Group), &group.StoreShare{GroupID: string(r.Group), States: r.States})
+	groupID := string(r.Group)
+	stored, err := AskGroup[*group.ShareStored](ctx, b, groupID, &group.StoreShare{GroupID: groupID, States: r.States})
+	if err == nil && slices.ContainsFunc(r.States, func(s group.ShareState) bool { return b.queueStarts.lacks(groupID, s) }) {
+		b.queueStarts.record(groupID)
+	}
+	return stored, err
 }
 
 // store sends one request and returns the partitions that did not fit into it.

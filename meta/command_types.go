@@ -52,6 +52,7 @@ var commandTypes = map[commandKind]commandType{
 	kindRecordCompaction:    {FeatureRecordedDeletions, FeatureRecordedDeletions.Level().frameVersion(), decodeRecordCompaction},
 	kindReplaceLostLog:      {FeatureLostLogs, FeatureLostLogs.Level().frameVersion(), decodeReplaceLostLog},
 	kindRecordReached:       {FeatureLostLogs, FeatureLostLogs.Level().frameVersion(), decodeRecordReached},
+	kindChangeQueueStarts:   {FeatureQueueStarts, FeatureQueueStarts.Level().frameVersion(), decodeChangeQueueStarts},
 	kindRecordGaps:          {FeatureRangeRepair, FeatureRangeRepair.Level().frameVersion(), decodeRecordGaps},
 	kindRecordGapOutcomes:   {FeatureRangeRepair, FeatureRangeRepair.Level().frameVersion(), decodeRecordGapOutcomes},
 	kindWitnessDiskMove:     {FeatureWitnessedMoves, FeatureWitnessedMoves.Level().frameVersion(), decodeWitnessDiskMove},

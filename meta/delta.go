@@ -145,5 +145,6 @@ func (p *Partition) equal(other *Partition) bool {
 		slices.Equal(p.Unverified, other.Unverified) && slices.Equal(p.Uncompared, other.Uncompared) && slices.Equal(p.Disputes, other.Disputes) &&
 		p.Resynced == other.Resynced && slices.Equal(p.Reviews, other.Reviews) && p.UnprovenEpoch == other.UnprovenEpoch &&
 		p.UncommittedEpoch == other.UncommittedEpoch && p.Deleted == other.Deleted && p.Compacted == other.Compacted && p.Reached == other.Reached &&
+		slices.Equal(p.Unused, other.Unused) &&
 		slices.Equal(p.Gaps, other.Gaps) && slices.Equal(p.GapMarkers, other.GapMarkers) && slices.Equal(p.GapTransactions, other.GapTransactions)
 }

@@ -167,6 +167,7 @@ func (i *Image) overruleDisputes(p *Partition, leader int32) {
 		p.acceptLoss(losers)
 	}
 	p.UncleanEpoch, p.Resynced, p.Disputes, p.Uncompared = p.LeaderEpoch, false, nil, nil
+	p.Unused = nil // the new leader may use them
 }
 
 // Overrules reports whether an unclean election has given up what a log with that last epoch has beyond the leader's.

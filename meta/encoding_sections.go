@@ -41,6 +41,7 @@ var sections = []section{
 	{45, FeatureRangeRepair, hasGaps, encodeGaps, decodeGaps},
 	{46, FeatureRangeRepair, hasGapTransactions, encodeGapTransactions, decodeGapTransactions},
 	{61, FeatureControllerSettings, hasNodeSettings, encodeNodeSettings, decodeNodeSettings},
+	{73, FeatureQueueStarts, hasQueueStarts, encodeQueueStarts, decodeQueueStarts},
 }
 
 // selfApplying is implemented by the commands from frameVersionSections on.

@@ -38,6 +38,7 @@ const (
 	FeatureParallelReplication
 	FeatureQueueTopics
 	FeatureControllerSettings
+	FeatureQueueStarts
 	featureCount
 )
 
@@ -91,6 +92,7 @@ var featureTable = [featureCount]struct {
 
 	FeatureQueueTopics:        {"queue-topics", 3, whenFinalized, "Queues remember across restarts and failovers that a topic was deleted, and read its successor from the start"},
 	FeatureControllerSettings: {"controller-settings", 3, whenFinalized, "Brokers inherit topic defaults that are set on dedicated controllers"},
+	FeatureQueueStarts:        {"queue-starts", 3, whenFinalized, "A queue whose position was lost is not taken for a new one"},
 }
 
 // Features returns all features in the order of their levels.

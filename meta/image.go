@@ -46,6 +46,7 @@ type Image struct {
 	restarts       []Restart        // oldest first
 	diskMoves      map[int32]uint64 // see LastDiskMove; copied when changed
 	sessionMillis  int64            // see SessionTimeoutMillis
+	queueStarts    queueStarts
 
 	inherited map[string]string // derived from the nodeSettings of dedicated controllers
 }

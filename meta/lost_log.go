@@ -20,6 +20,24 @@ type ReplaceLostLog struct {
 	LastEpoch int32
 	// NextOffset is the end of the new log.
 	NextOffset int64
+	// Unused counts the offsets just below NextOffset that are not known to have had records.
+	Unused int64
+}
+
+// UnusedOffsets is a range of offsets, including Last, that is not known to have had records.
+type UnusedOffsets struct{ First, Last int64 }
+
+// unusedRangesMax bounds Partition.Unused.
+const unusedRangesMax = 16
+
+// unusedAfter returns Partition.Unused for the new log.
+func (command ReplaceLostLog) unusedAfter(before []UnusedOffsets) []UnusedOffsets {
+	first := command.NextOffset - command.Unused
+	all := slices.DeleteFunc(slices.Clone(before), func(u UnusedOffsets) bool { return u.Last >= first })
+	if command.Unused > 0 {
+		all = append(all, UnusedOffsets{first, command.NextOffset - 1})
+	}
+	return all[max(len(all)-unusedRangesMax, 0):]
 }
 
 const kindReplaceLostLog commandKind = 115
@@ -36,6 +54,7 @@ func (command ReplaceLostLog) apply(c *change) (Result, error) {
 	p.Reached = max(p.Reached, command.NextOffset)
 	if !c.next.Clustered() {
 		p.lead(command.Broker)
+		p.Unused = command.unusedAfter(old.Unused)
 		p.LogID, p.PartitionEpoch = command.New, p.PartitionEpoch+1
 		changed, topics := *topic, c.editTopics()
 		changed.Partitions = slices.Clone(topic.Partitions)
@@ -49,6 +68,7 @@ func (command ReplaceLostLog) apply(c *change) (Result, error) {
 	p.setLog(command.Broker, log)
 	p.Leader = NoLeader // so that the election overrules all other replicas
 	c.next.electUnclean(&p, command.Broker)
+	p.Unused = command.unusedAfter(old.Unused)
 	e := c.editPartitions()
 	e.put(topic, &p, e.minISR(topic))
 	e.tombstones = slices.DeleteFunc(e.tombstones, func(t *Tombstone) bool { return t.LogID == command.Lost })
@@ -89,11 +109,12 @@ func (command ReplaceLostLog) encode(e *encoder) {
 	e.id(command.New)
 	e.signed(int64(command.LastEpoch))
 	e.signed(command.NextOffset)
+	e.signed(command.Unused)
 }
 
 func decodeReplaceLostLog(d *decoder) Command {
 	return ReplaceLostLog{Topic: d.id(), Partition: d.int32(), LeaderEpoch: d.int32(), Broker: d.int32(), BrokerEpoch: d.signed(),
-		Lost: d.id(), New: d.id(), LastEpoch: d.int32(), NextOffset: d.signed()}
+		Lost: d.id(), New: d.id(), LastEpoch: d.int32(), NextOffset: d.signed(), Unused: d.signed()}
 }
 
 func hasReachedOffsets(image *Image) bool {
@@ -108,11 +129,16 @@ func hasReachedOffsets(image *Image) bool {
 func encodeReachedOffsets(e *encoder, image *Image) {
 	for _, p := range image.Partitions() {
 		e.signed(p.Reached)
+		encodeList(e, p.Unused, func(u UnusedOffsets) {
+			e.signed(u.First)
+			e.signed(u.Last)
+		})
 	}
 }
 
 func decodeReachedOffsets(d *decoder, image *Image) {
 	for _, p := range image.Partitions() {
 		p.Reached = d.signed()
+		p.Unused = decodeList(d, func() UnusedOffsets { return UnusedOffsets{d.signed(), d.signed()} })
 	}
 }

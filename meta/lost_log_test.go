@@ -8,7 +8,7 @@ import (
 )
 
 func TestReplaceLostLogFixture(t *testing.T) {
-	command := ReplaceLostLog{Topic: TopicID{1}, Partition: 2, LeaderEpoch: 3, Broker: 4, BrokerEpoch: 5, Lost: LogID{6}, New: LogID{7}, LastEpoch: 800, NextOffset: 1e9}
+	command := ReplaceLostLog{Topic: TopicID{1}, Partition: 2, LeaderEpoch: 3, Broker: 4, BrokerEpoch: 5, Lost: LogID{6}, New: LogID{7}, LastEpoch: 800, NextOffset: 1e9, Unused: 9}
 	frame, c := AppendCommand(nil, command), newCluster(t, 1)
 	c.create(topic(t, "t", 2, 1))
 	c.must(replaceFirstLog(c, c.topic("t").Partitions[0].Leader))
@@ -27,7 +27,7 @@ func replaceFirstLog(c *cluster, broker int32) ReplaceLostLog {
 	p := &topic.Partitions[0]
 	log, _ := p.Log(broker)
 	b, _ := c.image.Broker(broker)
-	return ReplaceLostLog{Topic: topic.ID, LeaderEpoch: p.LeaderEpoch, Broker: broker, BrokerEpoch: b.Epoch, Lost: log.ID, New: LogID{9}, LastEpoch: 500, NextOffset: 2e9}
+	return ReplaceLostLog{Topic: topic.ID, LeaderEpoch: p.LeaderEpoch, Broker: broker, BrokerEpoch: b.Epoch, Lost: log.ID, New: LogID{9}, LastEpoch: 500, NextOffset: 2e9, Unused: 2e9 - 7}
 }
 
 func TestReplacedLostLogLeadsAndKeepsTheOldFiles(t *testing.T) {
@@ -67,7 +67,7 @@ func TestReplacedLostLogLeadsAndKeepsTheOldFiles(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if topic, _ := stored.Topic("t"); topic.Partitions[0].Reached != command.NextOffset {
+		if topic, _ := stored.Topic("t"); topic.Partitions[0].Reached != command.NextOffset || fmt.Sprint(topic.Partitions[0].Unused) != "[{7 1999999999}]" {
 			t.Errorf("the snapshot has %+v", topic.Partitions[0])
 		}
 		for _, broker := range except(p.Replicas, command.Broker) {

@@ -48,6 +48,8 @@ type Partition struct {
 	ISR []int32
 	// Reached is an offset that the partition's log has reached, from ReplaceLostLog or RecordReached, or 0.
 	Reached int64 `json:",omitempty"`
+	// Unused are the latest ranges that ReplaceLostLog has skipped, ascending.
+	Unused []UnusedOffsets `json:",omitempty"`
 
 	// The remaining fields are set in clusters only.
 

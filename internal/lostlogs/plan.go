@@ -77,12 +77,8 @@ func moreComplete(a, b *Replica) *Replica {
 	return a
 }
 
-// nextOffset leaves no gap in a mirrored partition, whose offsets are the source's, or in an internal one. The
-// offsets topic gets a gap of one offset, which tells its coordinators of the loss.
+// nextOffset leaves no gap in a mirrored partition, whose offsets are the source's, or in an internal one.
 func nextOffset(topic *meta.Topic, r Remains, least int64) int64 {
-	if topic.Name == meta.OffsetsTopic {
-		return r.End + 1
-	}
 	if topic.ReadOnly() || topic.Internal {
 		return r.End
 	}

@@ -145,7 +145,7 @@ func (p *Partition) reconcile(from int64, b *Batch) {
 				kept = appendRun(kept, piece)
 			} else {
 				vanished = true
-				p.countLost(b.lostWithin(piece.first, piece.last))
+				p.countLost(p.lostWithin(b, piece.first, piece.last))
 			}
 		}
 	}
@@ -171,7 +171,7 @@ func (p *Partition) admit(b *Batch, r *Request) {
 		room += overshootMax
 	}
 	p.noteEpoch(b.Epoch)
-	p.countLost(b.lostWithin(p.next, b.Last))
+	p.countLost(p.lostWithin(b, p.next, b.Last))
 	p.nextTimestamp = 0
 	for {
 		first, last, key, ok := b.span(p.next)

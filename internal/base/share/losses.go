@@ -3,9 +3,18 @@ package share
 // Hole is a range of offsets whose records the log has lost.
 type Hole struct{ First, Last int64 }
 
-// lostWithin counts the offsets from first to last that are in b.Holes.
-func (b *Batch) lostWithin(first, last int64) (count int64) {
-	for _, h := range b.Holes {
+// lostWithin counts the used offsets from first to last that are in b.Holes.
+func (p *Partition) lostWithin(b *Batch, first, last int64) int64 {
+	count := overlap(b.Holes, first, last)
+	for _, u := range p.Unused {
+		count -= overlap(b.Holes, max(first, u.First), min(last, u.Last))
+	}
+	return count
+}
+
+// overlap counts the offsets from first to last that are in holes.
+func overlap(holes []Hole, first, last int64) (count int64) {
+	for _, h := range holes {
 		count += max(min(h.Last, last)-max(h.First, first)+1, 0)
 	}
 	return count

@@ -10,6 +10,8 @@ import (
 type Partition struct {
 	// Counts are for metrics.
 	Counts Counts
+	// Unused are disjoint ranges that never had records. They do not count as lost, and are not stored.
+	Unused []Hole
 
 	settings Settings
 	// next is the first offset that was never admitted, and epoch the leader epoch of the record before it, or -1.
@@ -133,6 +135,7 @@ func (p *Partition) Trim(start int64) {
 	}
 	lost := max(start-p.next, 0)
 	if lost > 0 {
+		lost -= overlap(p.Unused, p.next, start-1)
 		p.next, p.nextTimestamp = start, 0 // the epochs stay, in case an older copy of the log returns
 	}
 	for i := range p.split(start) {

@@ -23,6 +23,7 @@ func TestQueueCountsTheKnownJobsOfALostLog(t *testing.T) {
 		s.run("config set group "+name+" share.auto.offset.reset=earliest", "")
 		s.produceToEach(name, 1, "finished")
 		s.run("consume "+name+" --count 1 --queue "+name, "finished")
+		s.run("queue reset idle-"+name+" --topic "+name+" --to start --execute", "")
 		s.produceToEach(name, 1, "a")
 		s.produceToEach(name, 1, "b")
 		committed.AddOffset(name, 0, 3, -1)
@@ -42,6 +43,27 @@ func TestQueueCountsTheKnownJobsOfALostLog(t *testing.T) {
 			t.Errorf("%s: %d jobs are lost, want 2", name, lost)
 		}
 	}
+	expectLost := func(queue string, want int64) {
+		t.Helper()
+		if lost := runJSON[[]queueadmin.Queue](s, "queue describe "+queue)[0].Lost; lost != want {
+			t.Errorf("%s: %d jobs are lost, want %d", queue, lost, want)
+		}
+	}
+	var trim kadm.Offsets
+	trim.AddOffset("delete", 0, 1e9, -1)
+	trimmed, err := kadm.NewClient(s.client()).DeleteRecords(t.Context(), trim)
+	must(t, errors.Join(err, trimmed.Error()))
+	expectLost("idle-delete", 3)
+	s.run("consume delete --count 1 --queue idle-delete", "new")
+	expectLost("idle-delete", 3)
+
+	must(t, n.Stop())
+	must(t, errors.Join(os.RemoveAll(filepath.Dir(segmentFiles(t, "compact", n.DataDir)[0])), s.Start(t.Context())))
+	s.eventually("cluster accept-loss --dry-run", "(at least 1000000001)")
+	s.run("cluster accept-loss --yes", "Brought back 1")
+	s.produceToEach("compact", 1, "newest")
+	s.run("consume compact --count 1 --queue idle-compact", "newest")
+	expectLost("idle-compact", 4)
 }
 
 func TestQueueSkipsNothingAfterItsStateWasLost(t *testing.T) {
@@ -54,6 +76,7 @@ func TestQueueSkipsNothingAfterItsStateWasLost(t *testing.T) {
 			s.run("topic create t -p 1", "")
 			s.produceToEach("t", 1, "job-1")
 			s.run("consume t --queue other --until end", "")
+			s.run("disk move __consumer_offsets --to "+dirs[1], "") // away from the metadata
 			must(t, n.Stop())
 			log := filepath.Dir(segmentFiles(t, "__consumer_offsets", dirs...)[0])
 			disk := filepath.Dir(filepath.Dir(log))
@@ -69,13 +92,14 @@ func TestQueueSkipsNothingAfterItsStateWasLost(t *testing.T) {
 				must(t, s.Start(t.Context()))
 			}
 			must(t, errors.Join(n.Stop(), s.Start(t.Context())))
-			s.run("consume t --until end --queue "+queue, "job-1")
 			if loss == "disk" {
+				s.run("consume t --until end --queue unrecorded", "job-1")
 				long := time.Now().AddDate(0, 0, -8)
 				must(t, errors.Join(n.Stop(), os.Chtimes(filepath.Join(disk, "ringlog.accepted"), long, long), s.Start(t.Context())))
-				if output := s.run("consume t --until end --queue later", ""); strings.Contains(output, "job-1") {
-					t.Error("a new queue ignores latest long after the loss")
-				}
+			}
+			s.run("consume t --until end --queue "+queue, "job-1")
+			if output := s.run("consume t --until end --queue later", ""); strings.Contains(output, "job-1") {
+				t.Error("a new queue ignores latest")
 			}
 		})
 	}

@@ -1,0 +1,219 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"ringlog/group"
+	"ringlog/meta"
+)
+
+const (
+	// queueStartTimeout is how long a new queue waits for the metadata quorum.
+	queueStartTimeout = 2 * time.Second
+	// queueSweepInterval is the time between sweeps, and queueSweepRetry that after a failure.
+	queueSweepInterval, queueSweepRetry = time.Minute, 5 * time.Second
+)
+
+// queueStarts records in the metadata where the queues that this broker coordinates have a position. Without that, a
+// queue whose state was lost with records of the offsets topic would look new, and skip its jobs.
+type queueStarts struct {
+	broker *Broker
+	// busy has, by group id, a channel that is closed when the change of that group's record ends.
+	busy sync.Map
+	// failing says that requests leave the recording to the sweep.
+	failing atomic.Bool
+}
+
+// mayBeLost reports whether a queue without a position may have had one. After a recovery or the acceptance of an older
+// disk, the metadata may have lost the record too.
+func (q *queueStarts) mayBeLost(groupID string, topic meta.TopicID, partition int32) bool {
+	b := q.broker
+	if b.Image().QueueStarted(meta.KeyOfQueue(groupID), topic, partition) {
+		return true
+	}
+	millis := max(b.options.DiskAcceptedMillis, b.Image().RecoveredMillis())
+	nowMillis, agreed := b.ExpiryTime()
+	return millis > 0 && (!agreed || nowMillis-millis < groupConfig(b.Defaults()).OffsetsRetentionMillis)
+}
+
+// lock keeps a record that was decided before a deletion from being written after it.
+func (q *queueStarts) lock(ctx context.Context, groupID string) (unlock func(), err error) {
+	for own := make(chan struct{}); ; {
+		other, held := q.busy.LoadOrStore(groupID, own)
+		if !held {
+			return func() { q.busy.Delete(groupID); close(own) }, nil
+		}
+		select {
+		case <-other.(chan struct{}):
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+// lacks reports whether the position of a state has yet to be recorded, and can be.
+func (q *queueStarts) lacks(groupID string, s group.ShareState) bool {
+	image, key := q.broker.Image(), meta.KeyOfQueue(groupID)
+	if len(s.Snapshot) == 0 || image.QueueStarted(key, s.Topic, s.Partition) {
+		return false
+	}
+	if !image.HasRoomForQueueStart(key, s.Topic) {
+		q.warn(groupID, meta.ErrQueueStartsFull)
+		return false
+	}
+	return true
+}
+
+func (q *queueStarts) warn(groupID string, err error) {
+	q.broker.limitedLogger.Warn("cannot record the start of a share group in the metadata", "group", groupID, "error", err)
+}
+
+// record runs after a new position was stored, and before that is confirmed.
+func (q *queueStarts) record(groupID string) {
+	if q.broker.Image().Finalized(meta.FeatureQueueStarts) && !q.failing.Load() && q.update(groupID, queueStartTimeout) != nil {
+		q.failing.Store(true)
+	}
+}
+
+// update records the stored positions of a queue. It fails only for lack of the quorum.
+func (q *queueStarts) update(groupID string, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(q.broker.closing, timeout)
+	defer cancel()
+	unlock, err := q.lock(ctx, groupID)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	stored, err := q.broker.serveShareStates(ctx, []byte(groupID))
+	if err != nil {
+		return nil // the next store or sweep repeats it, here or on the next coordinator
+	}
+	added := slices.DeleteFunc(append(stored.States, stored.Unread...), func(s group.ShareState) bool { return !q.lacks(groupID, s) })
+	if len(added) == 0 {
+		return nil
+	}
+	err = q.propose(ctx, meta.ChangeQueueStarts{Queue: meta.KeyOfQueue(groupID), Starts: startsOf(q.broker.Image(), added)})
+	if err != nil && q.broker.closing.Err() == nil {
+		q.warn(groupID, err)
+	}
+	return err
+}
+
+// startsOf returns the topics of states, with all other partitions as pending.
+func startsOf(image *meta.Image, states []group.ShareState) (starts []meta.QueueStart) {
+	started, seen := map[SharePartition]bool{}, map[meta.TopicID]bool{}
+	for _, s := range states {
+		started[SharePartition{s.Topic, s.Partition}] = true
+	}
+	for _, s := range states {
+		topic, exists := image.TopicByID(s.Topic)
+		if !exists || seen[topic.ID] {
+			continue
+		}
+		start := meta.QueueStart{Topic: topic.ID}
+		for i := range int32(len(topic.Partitions)) {
+			if !started[SharePartition{topic.ID, i}] {
+				start.Pending = append(start.Pending, i)
+			}
+		}
+		starts, seen[topic.ID] = append(starts, start), true
+	}
+	return starts
+}
+
+func (q *queueStarts) propose(ctx context.Context, command meta.ChangeQueueStarts) error {
+	result, err := q.broker.options.Controller.Propose(ctx, command)
+	if err != nil {
+		return err
+	}
+	return q.broker.awaitIndex(ctx, result.(meta.Applied).Index)
+}
+
+// run records the queues that started below the feature level or without the quorum, and are idle since.
+func (q *queueStarts) run() {
+	b := q.broker
+	var swept time.Time
+	for sleep(b.closing, queueSweepRetry); b.closing.Err() == nil; sleep(b.closing, queueSweepRetry) {
+		if b.Image().Finalized(meta.FeatureQueueStarts) && (q.failing.Load() || time.Since(swept) >= queueSweepInterval) && q.sweep() {
+			swept = time.Now()
+		}
+	}
+}
+
+func (q *queueStarts) sweep() (complete bool) {
+	ctx, cancel := context.WithTimeout(q.broker.closing, queueSweepRetry)
+	defer cancel()
+	pages, err := AskAllGroups[*group.Listed](ctx, q.broker, func() any { return &group.List{Types: []string{group.TypeShare}} })
+	for _, page := range pages {
+		for _, listed := range page.Groups {
+			if q.update(listed.GroupID, replicationProposalTimeout) != nil {
+				return false
+			}
+		}
+	}
+	q.failing.Store(false)
+	return err == nil
+}
+
+// queueDeletion completes a request that deletes a group, or its positions in some topics. It also applies to a queue
+// that only the metadata knows, so a request that failed halfway can be repeated.
+type queueDeletion struct {
+	starts  *queueStarts
+	groupID string
+	topics  []meta.TopicID
+}
+
+// deletionBy returns nil for other requests.
+func (q *queueStarts) deletionBy(request any) *queueDeletion {
+	switch r := request.(type) {
+	case *group.Delete:
+		return &queueDeletion{q, r.GroupID, nil}
+	case *group.DeleteShareOffsets:
+		return &queueDeletion{q, r.GroupID, r.Topics}
+	}
+	return nil
+}
+
+// finish takes the coordinator's response and amends it.
+func (d *queueDeletion) finish(ctx context.Context, response any) (err error) {
+	switch r := response.(type) {
+	case *group.Deleted:
+		_, err = d.forget(ctx, &r.Err, func(meta.TopicID) bool { return false })
+	case *group.ShareOffsetsChanged:
+		var forgotten []meta.TopicID
+		forgotten, err = d.forget(ctx, &r.Err, func(id meta.TopicID) bool { return !slices.Contains(d.topics, id) })
+		for i, id := range d.topics {
+			r.Deleted[i] = r.Deleted[i] || slices.Contains(forgotten, id)
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%w: cannot remove share group %q from the metadata; repeat the deletion: %v", ErrCoordinatorUnavailable, d.groupID, err)
+	}
+	return nil
+}
+
+func (d *queueDeletion) forget(ctx context.Context, outcome *error, keep func(meta.TopicID) bool) ([]meta.TopicID, error) {
+	if *outcome != nil && !errors.Is(*outcome, group.ErrGroupNotFound) {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, replicationProposalTimeout)
+	defer cancel()
+	unlock, err := d.starts.lock(ctx, d.groupID)
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	key := meta.KeyOfQueue(d.groupID)
+	topics := slices.DeleteFunc(d.starts.broker.Image().QueueTopics(key), keep)
+	if len(topics) == 0 {
+		return nil, nil
+	}
+	*outcome = nil
+	return topics, d.starts.propose(ctx, meta.ChangeQueueStarts{Queue: key, Forget: topics})
+}

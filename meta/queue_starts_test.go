@@ -1,0 +1,55 @@
+package meta
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"reflect"
+	"testing"
+)
+
+func TestQueueStartsFixture(t *testing.T) {
+	command := ChangeQueueStarts{KeyOfQueue("q"), []TopicID{{1}}, []QueueStart{{TopicID{2}, []int32{3, 4}}}}
+	frame, image := AppendCommand(nil, command), NewImage()
+	image.queueStarts.put(command.Queue, command.Starts[0])
+	var section encoder
+	encodeQueueStarts(&section, image)
+	if want, err := os.ReadFile("testdata/queue-starts-8.hex"); err != nil || fmt.Sprintf("%x\n%x\n", frame, section.dst) != string(want) {
+		t.Errorf("the stored format changed (%v):\n%x\n%x", err, frame, section.dst)
+	}
+	if decoded, err := DecodeCommand(frame); err != nil || !reflect.DeepEqual(decoded, command) {
+		t.Errorf("the command is read as %+v: %v", decoded, err)
+	}
+}
+
+func TestQueueStartsAccumulateUpToALimit(t *testing.T) {
+	c := newCluster(t, 1)
+	c.must(RaiseLevel{Level: LevelMax})
+	c.create(topic(t, "t", 3, 1))
+	id := c.topic("t").ID
+	start := func(queue byte, pending ...int32) Command {
+		return ChangeQueueStarts{Queue: QueueKey{queue}, Starts: []QueueStart{{id, pending}}}
+	}
+	c.must(start(1, 1, 2))
+	c.must(start(2, make([]int32, queueStartsMax)...))
+	if _, err := c.apply(start(3)); !errors.Is(err, ErrQueueStartsFull) {
+		t.Errorf("at the limit: %v", err)
+	}
+	before := c.image
+	c.must(start(1, 0, 2))
+	c.must(ChangeQueueStarts{Queue: QueueKey{2}, Forget: []TopicID{id}})
+	c.must(start(3))
+	stored, err := DecodeImage(AppendImage(nil, c.image))
+	if err != nil || before.QueueStarted(QueueKey{1}, id, 1) {
+		t.Fatalf("an earlier image has changed, or: %v", err)
+	}
+	for partition, want := range []bool{true, true, false, true} { // the last one is added later
+		if stored.QueueStarted(QueueKey{1}, id, int32(partition)) != want {
+			t.Errorf("partition %d: want %v", partition, want)
+		}
+	}
+	c.must(DeleteTopics{IDs: []TopicID{id}})
+	if c.must(start(1)); hasQueueStarts(c.image) {
+		t.Error("a deleted topic has records")
+	}
+}
