@@ -61,7 +61,7 @@ func (c *consumeRun) warnOfSettings(ctx context.Context, cluster *kgo.Client, to
 	for _, topic := range topics {
 		started := func(p queueadmin.Partition) bool { return p.Topic == topic && p.Start != nil }
 		if errors.Is(err, kerr.GroupIDNotFound) || err == nil && !slices.ContainsFunc(q.Partitions, started) {
-			fmt.Fprintf(c.app.errorOutput, "queue %s is new to topic %s and starts at %s, unless the cluster has recently lost queue state\n", printable(c.queue), topic, start)
+			fmt.Fprintf(c.app.errorOutput, "queue %s is new to topic %s and starts at %s, unless its position may have been lost\n", printable(c.queue), topic, start)
 		}
 	}
 }
