@@ -134,7 +134,7 @@ func TestCopiesWaitUntilTheACLsAreKnown(t *testing.T) {
 			q.Errorf("%+v, want a letter that waits", q.describe())
 		}
 		known.Store(true)
-		time.Sleep(10 * time.Second) // simulated
+		pass(10 * time.Second) // simulated
 		if got := q.letters("dlq.orders"); len(got) != 1 || !strings.HasSuffix(got[0], "copied=true") {
 			q.Errorf("letters %q", got)
 		}

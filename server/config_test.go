@@ -88,7 +88,7 @@ func TestWhatContradictsItselfIsRefused(t *testing.T) {
 		"SSL":                {func(c *Config) { c.KafkaAddr = "SSL://127.0.0.1:9092" }, "PLAINTEXT"},
 		"two listeners":      {func(c *Config) { c.KafkaAddr = "127.0.0.1:9092,127.0.0.1:9093" }, "one listener"},
 		"no event loop":      {func(c *Config) { c.NetworkLoops = -1 }, "ringlog.network.loops"},
-		"port out of range":  {func(c *Config) { c.KafkaAddr = "127.0.0.1:65536" }, "not a port"},
+		"port out of range":  {func(c *Config) { c.KafkaAddr = "127.0.0.1:65536" }, "a port up to 65535"},
 	} {
 		c := Config{MemoryBytes: memoryBytesMin}
 		test.change(&c)

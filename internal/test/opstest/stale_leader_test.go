@@ -33,6 +33,7 @@ func (s *restoreSite) writeMany(count int) {
 
 // killBrokers kills the brokers so that the third is the last member of the ISR.
 func (s *restoreSite) killBrokers() {
+	must(s.t, s.AwaitInSync(s.t.Context())) // a slow snapshot gets the third fenced
 	s.Nodes[0].Kill()
 	s.Nodes[1].Kill()
 	s.only(s.Nodes[2]).eventually("cluster status", "broker 1 is fenced; broker 2 is fenced")

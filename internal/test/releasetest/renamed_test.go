@@ -5,6 +5,7 @@ package releasetest
 var formerTypeNames = map[string]string{
 	"lagverdict.Report":     "groupRow",
 	"health.Problem":        "problem",
+	"httpapi.errorDetail":   "errorBody",
 	"offsetreset.Plan":      "resetReport",
 	"offsetreset.Row":       "resetOffset resetRow",
 	"redrive.Job":           "Redrive",

@@ -40,7 +40,7 @@ func TestReleasedNamesRemain(t *testing.T) {
 	in.populateQueue()
 	in.contents()
 	fixed := slices.Concat(in.commands(""), in.settings("settings"), in.settings("settings --topic"), jsonTags(t), documentedMetrics(t),
-		in.frontendRoutes(), in.consoleChanges())
+		in.frontendRoutes(), in.consoleChanges(), in.inputFields())
 	expectNames(t, surfaceBaseline, guarded(), func(needed func(string) bool) []string { return slices.Concat(fixed, in.routes(needed), in.metrics()) })
 }
 
@@ -146,6 +146,24 @@ func (in operator) metrics() (names []string) {
 		for _, label := range labelPattern.FindAllStringSubmatch(sample[2], -1) {
 			names = append(names, "label "+sample[1]+" "+label[1])
 		}
+	}
+	return names
+}
+
+// inputFields lists the fields that produce accepts. Its reader has no struct tags, and rejects unknown fields.
+func (in operator) inputFields() (names []string) {
+	in.client("", "topic create input-fields -p 1")
+	for _, line := range []string{
+		`{"key":"k","value":"v","headers":[{"key":"h","value":"x"}],"timestamp":1700000000000,"partition":0,"offset":5}`,
+		`{"payload":"v","ts":1700000000000,"tstype":"create","broker":1}`,
+	} {
+		in.client(line+"\n", "produce input-fields --input json")
+		walkJSON(in.t, line, func(path, _ string) {
+			field, ofHeader, nested := strings.Cut(strings.TrimPrefix(path, "."), ".")
+			if names = append(names, "json inputRecord."+field); nested {
+				names = append(names, "json ."+ofHeader)
+			}
+		})
 	}
 	return names
 }

@@ -154,7 +154,7 @@ func TestInvalidFrontendsAreRejected(t *testing.T) {
 	}{
 		{"already in use", named("a")}, {"already in use", named("HTTP")}, {"reserved", named("peer")}, {"reserved", named("SSL")}, {"the name must", named("")},
 		{"port of its own", extension.Frontend{Name: "B", Addr: ":1", Protocol: listTopics}},
-		{"not host:port", extension.Frontend{Name: "B", Protocol: listTopics}},
+		{"expected host:port", extension.Frontend{Name: "B", Protocol: listTopics}},
 		{"exactly one", extension.Frontend{Name: "B", Addr: "127.0.0.1:2"}},
 	} {
 		if config := must(configure(t, "", valid, row.frontend)); !strings.Contains(fmt.Sprint(config.Validate()), row.want) {
