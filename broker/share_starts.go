@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -26,6 +27,8 @@ type queueStarts struct {
 	broker *Broker
 	// busy has, by group id, a channel that is closed when the change of that group's record ends.
 	busy sync.Map
+	// unconfirmed has, by group id, the topics of failed proposals. They may commit until a later proposal has.
+	unconfirmed sync.Map
 	// failing says that requests leave the recording to the sweep.
 	failing atomic.Bool
 }
@@ -98,11 +101,29 @@ func (q *queueStarts) update(groupID string, timeout time.Duration) error {
 	if len(added) == 0 {
 		return nil
 	}
-	err = q.propose(ctx, meta.ChangeQueueStarts{Queue: meta.KeyOfQueue(groupID), Starts: startsOf(q.broker.Image(), added)})
+	starts := startsOf(q.broker.Image(), added)
+	err = q.propose(ctx, meta.ChangeQueueStarts{Queue: meta.KeyOfQueue(groupID), Starts: starts})
 	if err != nil && q.broker.closing.Err() == nil {
+		topics := q.possibleTopics(groupID)
+		for _, s := range starts {
+			topics[s.Topic] = true
+		}
+		q.unconfirmed.Store(groupID, topics)
 		q.warn(groupID, err)
 	}
 	return err
+}
+
+// possibleTopics returns the topics in which a queue has a record, or may get one from a failed proposal.
+func (q *queueStarts) possibleTopics(groupID string) map[meta.TopicID]bool {
+	topics := map[meta.TopicID]bool{}
+	if proposed, ok := q.unconfirmed.Load(groupID); ok {
+		maps.Copy(topics, proposed.(map[meta.TopicID]bool))
+	}
+	for _, id := range q.broker.Image().QueueTopics(meta.KeyOfQueue(groupID)) {
+		topics[id] = true
+	}
+	return topics
 }
 
 // startsOf returns the topics of states, with all other partitions as pending.
@@ -132,7 +153,10 @@ func (q *queueStarts) propose(ctx context.Context, command meta.ChangeQueueStart
 	if err != nil {
 		return err
 	}
-	return q.broker.awaitIndex(ctx, result.(meta.Applied).Index)
+	if err = q.broker.awaitIndex(ctx, result.(meta.Applied).Index); err == nil {
+		q.unconfirmed.Clear()
+	}
+	return err
 }
 
 // run records the queues that started below the feature level or without the quorum, and are idle since.
@@ -210,7 +234,7 @@ func (d *queueDeletion) forget(ctx context.Context, outcome *error, keep func(me
 	}
 	defer unlock()
 	key := meta.KeyOfQueue(d.groupID)
-	topics := slices.DeleteFunc(d.starts.broker.Image().QueueTopics(key), keep)
+	topics := slices.DeleteFunc(slices.Collect(maps.Keys(d.starts.possibleTopics(d.groupID))), keep)
 	if len(topics) == 0 {
 		return nil, nil
 	}

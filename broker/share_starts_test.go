@@ -107,3 +107,21 @@ func TestDeletedQueueIsNewAgain(t *testing.T) {
 		})
 	}
 }
+
+func TestDeletionWaitsForAStartThatMayStillCommit(t *testing.T) {
+	withLatestQueue(t, func(q queueRig) {
+		remove := func() error {
+			_, err := broker.AskGroup[*group.Deleted](q.Context(), q.nodes[2].Broker, queueID, &group.Delete{GroupID: queueID})
+			return err
+		}
+		q.commit(meta.RaiseLevel{Level: meta.LevelMax})
+		pass(2 * time.Minute) // the member expires
+		q.queueStarts.shut()
+		q.check(q.nodes[2].AlterShareOffsets(q.Context(), &group.AlterShareOffsets{GroupID: queueID, Offsets: []group.ShareOffset{{Topic: q.orders.Topic, Offset: 1}}}))
+		q.expectError(remove(), broker.ErrCoordinatorUnavailable)
+		q.queueStarts.open()
+		q.commit(meta.ChangeQueueStarts{Queue: meta.KeyOfQueue(queueID), Starts: []meta.QueueStart{{Topic: q.orders.Topic}}}) // the one that timed out
+		q.check(remove())
+		q.expectStarted(false)
+	})
+}

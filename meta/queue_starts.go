@@ -115,11 +115,12 @@ func (command ChangeQueueStarts) apply(c *change) (Result, error) {
 	c.next.queueStarts = c.next.queueStarts.without(func(r *queueRecord) bool {
 		return r.queue == command.Queue && slices.Contains(command.Forget, r.Topic)
 	})
+	full := c.next.queueStarts.size >= queueStartsMax // a command may cross the limit, or its broker would repeat it forever
 	for _, s := range command.Starts {
 		if _, exists := c.next.TopicByID(s.Topic); !exists {
 			continue
 		}
-		if !c.next.HasRoomForQueueStart(command.Queue, s.Topic) {
+		if full && !c.next.HasRoomForQueueStart(command.Queue, s.Topic) {
 			return nil, ErrQueueStartsFull
 		}
 		c.next.queueStarts.put(command.Queue, s)

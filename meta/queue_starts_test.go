@@ -53,3 +53,14 @@ func TestQueueStartsAccumulateUpToALimit(t *testing.T) {
 		t.Error("a deleted topic has records")
 	}
 }
+
+func TestQueueStartsThatCrossTheLimitAreRecorded(t *testing.T) {
+	c := newCluster(t, 1)
+	c.must(RaiseLevel{Level: LevelMax})
+	c.create(topic(t, "a", 1, 1))
+	c.create(topic(t, "b", 1, 1))
+	c.must(ChangeQueueStarts{Starts: []QueueStart{{c.topic("a").ID, make([]int32, queueStartsMax)}, {Topic: c.topic("b").ID}}})
+	if !c.image.QueueStarted(QueueKey{}, c.topic("b").ID, 0) {
+		t.Error("the second start is missing")
+	}
+}
