@@ -22,6 +22,7 @@ type groups struct {
 	// nowMillis is coord.Options.NowMillis.
 	nowMillis func() int64
 	series    groupSeries
+	losses    lossTimes
 
 	// creating is held by who creates an internal topic; a channel, because waiting for it ends
 	// with the caller's context.

@@ -74,19 +74,26 @@ func (l coordinatorLog) Load(ctx context.Context, partition, epoch int32, visit 
 	l.series.begin(partition)
 	var reader record.Reader
 	defer reader.Close()
-	return l.broker.scanBy(ctx, log, log.Frontiers().Start, groupReadBytes, func(batch record.Batch) (bool, error) {
+	loss := newLossDater(p)
+	err = l.broker.scanBy(ctx, log, log.Frontiers().Start, groupReadBytes, func(batch record.Batch) (bool, error) {
 		if err := rejectGivenUp(log, p, batch); err != nil || batch.Control() {
 			return true, err
 		}
+		loss.seeBatch(batch)
 		reader.Reset(batch)
 		for reader.Next() {
 			r := reader.Record()
+			loss.seeRecord(batch.LeaderEpoch(), r)
 			if err := visit(coord.Record{Key: r.Key, Value: r.Value, TimestampMillis: r.Timestamp}); err != nil {
 				return false, fmt.Errorf("offset %d of %s: %w", r.Offset, log.Label(), err)
 			}
 		}
 		return true, reader.Err()
 	})
+	if err == nil && string(l.topic) == meta.OffsetsTopic {
+		l.broker.groups.losses.raise(partition, loss.result(l.broker.Now()))
+	}
+	return err
 }
 
 // groupSeries has what each partition's coordinator has appended since it was loaded. On a full disk a small append may fit

@@ -99,7 +99,9 @@ func (l *lostLogs) replaceLog(t *lostLogTask, log *lostLog, topic *Topic, p *met
 	command := meta.ReplaceLostLog{Topic: topic.ID, Partition: p.ID, LeaderEpoch: r.LeaderEpoch, Broker: self.ID, BrokerEpoch: self.Epoch,
 		Lost: meta.LogID(b.logID(p)), LastEpoch: r.LeaderEpoch + lostEpochSkipMin + rand.Int32N(lostEpochSkipMax),
 		NextOffset: max(r.NextOffset, log.remains.End)}
-	command.Unused = max(command.NextOffset-max(r.KnownEnd, log.remains.End), 0)
+	if !topic.Internal { // there, a gap batch tells the coordinator of the loss
+		command.Unused = max(command.NextOffset-max(r.KnownEnd, log.remains.End), 0)
+	}
 	_, _ = crand.Read(command.New[:]) // it never fails
 	_, undecided := l.frozen.Swap(command.Lost, true)
 	b.reconciler.settle()

@@ -76,3 +76,39 @@ func TestQueueCountsAGapThatTheMetadataLacks(t *testing.T) {
 		}
 	})
 }
+
+func TestQueueSkipsNothingAfterAnUncleanElectionOfItsCoordinator(t *testing.T) {
+	for name, c := range map[string]struct {
+		unclean bool
+		want    string
+	}{"clean": {false, ""}, "unclean": {true, "1-2#1"}} {
+		t.Run(name, func(t *testing.T) {
+			withQueue(t, []string{"share.auto.offset.reset=latest"}, func(q queueRig) {
+				q.setTopic(meta.OffsetsTopic, "min.insync.replicas=1")
+				for _, key := range []string{"trimmed", "a", "b"} {
+					q.produce(key)
+				}
+				_, err := q.nodes[1].DeleteRecords(q.Context(), q.nodes[1].topic("orders"), 0, 1)
+				q.check(err)
+				offsets := q.nodes[2].topic(meta.OffsetsTopic).ID
+				q.commit(meta.ReassignPartitions{Partitions: []meta.Reassignment{{Topic: offsets, Replicas: []int32{3, 2}}}})
+				q.elect(meta.OffsetsTopic, 3)
+				if c.unclean {
+					q.nodes[3].frames.shut()
+					pass(2 * time.Minute) // the session's expiry is not copied
+					q.fence(3)
+					q.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: offsets, Leader: 2, Unclean: true}}})
+					q.heal()
+				} else {
+					q.elect(meta.OffsetsTopic, 2)
+				}
+				pass(time.Second)
+				q.join("fresh", "orders")
+				q.worker(1).expect(time.Second, c.want)
+				if queue, err := q.nodes[1].DescribeQueue(q.Context(), queueID); err != nil || queue.Partitions[0].Lost != 0 {
+					q.Errorf("%+v, %v", queue, err)
+				}
+			})
+		})
+	}
+}

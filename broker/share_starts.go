@@ -33,16 +33,9 @@ type queueStarts struct {
 	failing atomic.Bool
 }
 
-// mayBeLost reports whether a queue without a position may have had one. After a recovery or the acceptance of an older
-// disk, the metadata may have lost the record too.
+// mayBeLost reports whether a queue without a position may have had one.
 func (q *queueStarts) mayBeLost(groupID string, topic meta.TopicID, partition int32) bool {
-	b := q.broker
-	if b.Image().QueueStarted(meta.KeyOfQueue(groupID), topic, partition) {
-		return true
-	}
-	millis := max(b.options.DiskAcceptedMillis, b.Image().RecoveredMillis())
-	nowMillis, agreed := b.ExpiryTime()
-	return millis > 0 && (!agreed || nowMillis-millis < groupConfig(b.Defaults()).OffsetsRetentionMillis)
+	return q.broker.Image().QueueStarted(meta.KeyOfQueue(groupID), topic, partition) || q.broker.mayHaveLostState(groupID)
 }
 
 // lock keeps a record that was decided before a deletion from being written after it.

@@ -24,9 +24,12 @@ func (q queueRig) expectStarted(want bool) {
 	}
 }
 
-func TestOnlyAQueueThatHadStartedIgnoresLatestAfterALoss(t *testing.T) {
+func TestOnlyAQueueThatHadStartedIgnoresLatestLongAfterALoss(t *testing.T) {
+	short := map[string]string{"offsets.retention.minutes": "1"}
 	for started, want := range map[bool]string{false: "", true: "0-1#1"} {
-		withLatestQueue(t, func(q queueRig) {
+		withConfiguredCluster(t, map[int32]map[string]string{1: short, 2: short, 3: short}, func(c *clusterRig) {
+			q := newQueue(c, "share.auto.offset.reset=latest")
+			q.produce("old")
 			q.commit(meta.RaiseLevel{Level: meta.LevelMax})
 			q.setTopic(meta.OffsetsTopic, "min.insync.replicas=1")
 			offsets := q.nodes[2].topic(meta.OffsetsTopic).ID
@@ -41,7 +44,7 @@ func TestOnlyAQueueThatHadStartedIgnoresLatestAfterALoss(t *testing.T) {
 			q.fence(3)
 			q.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: offsets, Leader: 2, Unclean: true}}})
 			q.heal()
-			pass(time.Second)
+			pass(2 * time.Minute)
 			q.join("fresh", "orders")
 			q.worker(1).expect(time.Second, want)
 		})

@@ -77,8 +77,12 @@ func moreComplete(a, b *Replica) *Replica {
 	return a
 }
 
-// nextOffset leaves no gap in a mirrored partition, whose offsets are the source's, or in an internal one.
+// nextOffset leaves no gap in a mirrored partition, whose offsets are the source's, or in an internal one. The
+// offsets topic gets a gap of one offset, which tells its coordinators of the loss.
 func nextOffset(topic *meta.Topic, r Remains, least int64) int64 {
+	if topic.Name == meta.OffsetsTopic {
+		return r.End + 1
+	}
 	if topic.ReadOnly() || topic.Internal {
 		return r.End
 	}

@@ -92,11 +92,16 @@ func TestQueueSkipsNothingAfterItsStateWasLost(t *testing.T) {
 				must(t, s.Start(t.Context()))
 			}
 			must(t, errors.Join(n.Stop(), s.Start(t.Context())))
-			if loss == "disk" {
-				s.run("consume t --until end --queue unrecorded", "job-1")
-				long := time.Now().AddDate(0, 0, -8)
-				must(t, errors.Join(n.Stop(), os.Chtimes(filepath.Join(disk, "ringlog.accepted"), long, long), s.Start(t.Context())))
+			if loss == "log" {
+				s.run("topic delete t --yes", "") // which removes the record of the start
+				s.run("topic create t -p 1", "")
+				s.produceToEach("t", 1, "job-2")
+				s.run("consume t --until end --queue "+queue, "job-2")
+				return
 			}
+			s.run("consume t --until end --queue unrecorded", "job-1")
+			long := time.Now().AddDate(0, 0, -8)
+			must(t, errors.Join(n.Stop(), os.Chtimes(filepath.Join(disk, "ringlog.accepted"), long, long), s.Start(t.Context())))
 			s.run("consume t --until end --queue "+queue, "job-1")
 			if output := s.run("consume t --until end --queue later", ""); strings.Contains(output, "job-1") {
 				t.Error("a new queue ignores latest")
