@@ -24,9 +24,12 @@ func (q queueRig) expectStarted(want bool) {
 	}
 }
 
-func TestOnlyAQueueThatHadStartedIgnoresLatestAfterALoss(t *testing.T) {
+func TestOnlyAQueueThatHadStartedIgnoresLatestLongAfterALoss(t *testing.T) {
+	short := map[string]string{"offsets.retention.minutes": "1"}
 	for started, want := range map[bool]string{false: "", true: "0-1#1"} {
-		withLatestQueue(t, func(q queueRig) {
+		withConfiguredCluster(t, map[int32]map[string]string{1: short, 2: short, 3: short}, func(c *clusterRig) {
+			q := newQueue(c, "share.auto.offset.reset=latest")
+			q.produce("old")
 			q.commit(meta.RaiseLevel{Level: meta.LevelMax})
 			q.setTopic(meta.OffsetsTopic, "min.insync.replicas=1")
 			offsets := q.nodes[2].topic(meta.OffsetsTopic).ID
@@ -41,7 +44,7 @@ func TestOnlyAQueueThatHadStartedIgnoresLatestAfterALoss(t *testing.T) {
 			q.fence(3)
 			q.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: offsets, Leader: 2, Unclean: true}}})
 			q.heal()
-			pass(time.Second)
+			pass(2 * time.Minute)
 			q.join("fresh", "orders")
 			q.worker(1).expect(time.Second, want)
 		})
@@ -106,4 +109,22 @@ func TestDeletedQueueIsNewAgain(t *testing.T) {
 			q.worker(1).expect(time.Second, "")
 		})
 	}
+}
+
+func TestDeletionWaitsForAStartThatMayStillCommit(t *testing.T) {
+	withLatestQueue(t, func(q queueRig) {
+		remove := func() error {
+			_, err := broker.AskGroup[*group.Deleted](q.Context(), q.nodes[2].Broker, queueID, &group.Delete{GroupID: queueID})
+			return err
+		}
+		q.commit(meta.RaiseLevel{Level: meta.LevelMax})
+		pass(2 * time.Minute) // the member expires
+		q.queueStarts.shut()
+		q.check(q.nodes[2].AlterShareOffsets(q.Context(), &group.AlterShareOffsets{GroupID: queueID, Offsets: []group.ShareOffset{{Topic: q.orders.Topic, Offset: 1}}}))
+		q.expectError(remove(), broker.ErrCoordinatorUnavailable)
+		q.queueStarts.open()
+		q.commit(meta.ChangeQueueStarts{Queue: meta.KeyOfQueue(queueID), Starts: []meta.QueueStart{{Topic: q.orders.Topic}}}) // the one that timed out
+		q.check(remove())
+		q.expectStarted(false)
+	})
 }
