@@ -183,9 +183,10 @@ func (o *operator) replaceDisks(s status) bool {
 	return false
 }
 
+// replaceEmptyDisks includes a disk that the node's error names, where a rejected startup may have left files.
 func (o *operator) replaceEmptyDisks(n *node) {
 	for _, path := range n.paths("") {
-		if len(glob(path, "*")) == 0 {
+		if len(glob(path, "*")) == 0 || strings.Contains(n.lastWords(), "run ringlog disk replace "+path+",") {
 			o.command(remedyTimeout, "disk", "replace", path)
 		}
 	}
