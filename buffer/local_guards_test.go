@@ -97,7 +97,7 @@ func TestLocalExhaustsThePoolWithoutLeaks(t *testing.T) {
 
 func TestWarmersTakeDifferentEmptiedPages(t *testing.T) {
 	p := newPool(t.Name(), 2*hugePageBytes, false)
-	p.free(p.TryGet(2*hugePageBytes), true)
+	p.free(p.TryGet(2*hugePageBytes), true, 0)
 	first, _ := p.takeToWarmLocked()
 	if second, found := p.takeToWarmLocked(); !found || second == first {
 		t.Errorf("pages %d and %d, found: %v", first, second, found)

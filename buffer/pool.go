@@ -41,6 +41,8 @@ type Pool struct {
 
 	inUseBytes atomic.Int64 // includes cached blocks
 	oversized  oversized
+	// touchedCount is the number of chunks in mu.touched. It changes under mu.
+	touchedCount atomic.Int64
 
 	hugePages     []hugePage
 	cannotReplace atomic.Bool // replacing an exposed page has failed
@@ -56,8 +58,6 @@ type Pool struct {
 		warmth  warmth
 		warming int // huge pages that are being touched
 		locals  []*Local
-		// touchedCount is the number of chunks in touched.
-		touchedCount int
 		// emptied are free chunks in touched whose page was replaced, and so is missing until refill.
 		emptied bitset
 		// replacingBytes is released and waits for replaceQueued. It counts as in use.
@@ -292,7 +292,7 @@ func (p *Pool) touchLocked(chunk int) {
 	p.mu.emptied.remove(chunk)
 	if !p.mu.touched.has(chunk) {
 		p.mu.touched.add(chunk)
-		p.mu.touchedCount++
+		p.touchedCount.Add(1)
 	}
 }
 
@@ -314,12 +314,12 @@ func (p *Pool) giveBack(b *Buffer) {
 		return
 	}
 	if replaced, reusable := p.replaceExposed(b); reusable {
-		p.free(b, replaced)
+		p.free(b, replaced, 0)
 	}
 }
 
-// free makes the block of b available. emptied says that its pages are missing.
-func (p *Pool) free(b *Buffer, emptied bool) {
+// free makes the block of b available. emptied says that its pages are missing, and queuedBytes is its part of replacingBytes.
+func (p *Pool) free(b *Buffer, emptied bool, queuedBytes int64) {
 	if p.poison != nil {
 		p.poison.freed(b.memory, b.page)
 	}
@@ -332,6 +332,7 @@ func (p *Pool) free(b *Buffer, emptied bool) {
 		}
 	}
 	p.mu.Lock()
+	p.mu.replacingBytes -= queuedBytes
 	if b.local != nil {
 		b.local.drainLocked()
 	}

@@ -65,7 +65,7 @@ func (p *Pool) discard(page, order, kept int) (discardedBytes int64) {
 		p.mu.Lock()
 		p.mu.touched.remove(chunk)
 		p.mu.emptied.remove(chunk)
-		p.mu.touchedCount--
+		p.touchedCount.Add(-1)
 		p.mu.Unlock()
 	}
 	p.mu.Lock()

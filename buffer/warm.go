@@ -132,7 +132,7 @@ func (p *Pool) takeWarmLocked(order int) *Buffer {
 			return p.takeLocked(order) // the rest of its huge page is in use
 		}
 	}
-	if p.mu.touchedCount < len(p.hugePages) {
+	if int(p.touchedCount.Load()) < len(p.hugePages) {
 		p.mu.warmth.wake()
 	}
 	for _, emptied := range [...]bool{false, true} {
@@ -197,9 +197,9 @@ func (p *Pool) shortOfWarm() (short, urgent bool) {
 	return ready < lead, 2*ready < lead
 }
 
-// warmFreeLocked is how much free memory has been touched: all that is held has.
-func (p *Pool) warmFreeLocked() int64 {
-	return int64(p.mu.touchedCount)*hugePageBytes - p.inUseBytes.Load()
+// warmFree is how much free memory has been touched: all that is held has.
+func (p *Pool) warmFree() int64 {
+	return p.touchedCount.Load()*hugePageBytes - p.inUseBytes.Load()
 }
 
 // warm touches the lowest free piece that never was, and returns false when there is none.

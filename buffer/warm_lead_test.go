@@ -13,7 +13,7 @@ func TestWarmMemoryIsFoundWhileTheWarmerWorks(t *testing.T) {
 	kept(p, 2*hugePageBytes)
 	warmToLead(p)
 	p.takeToWarmLocked()
-	if p.TryGetWarm(hugePageBytes) == nil || p.TryGetWarm(pageBytes) == nil || p.mu.touchedCount != 2 {
+	if p.TryGetWarm(hugePageBytes) == nil || p.TryGetWarm(pageBytes) == nil || int(p.touchedCount.Load()) != 2 {
 		t.Error("touched memory was not handed out")
 	}
 }

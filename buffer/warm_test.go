@@ -14,7 +14,7 @@ func kept(p *Pool, aheadBytes int64) {
 func (p *Pool) warmFreeBytes() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.warmFreeLocked()
+	return p.warmFree()
 }
 
 // A pool that is kept warm gives cold memory to TryGet only, and asks for more

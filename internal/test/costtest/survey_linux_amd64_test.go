@@ -18,8 +18,9 @@ var surveyRequests = flag.Int("requests", 256, "requests for each lane and load 
 // surveyMemoryBytes gives each shard 128 MiB of tail, half of what it gets by default.
 const surveyMemoryBytes = lanes * 256 << 20
 
-// sharedLocksMax is the bound for each 16 KiB that is produced, replicated and fetched.
-const sharedLocksMax = 0.1
+// sharedLocksMax bounds a batch that is produced, replicated and fetched, by its size in 16 KiB. A spliced page of 2 MiB
+// costs 12 locks on the three nodes, and holds seven large batches.
+var sharedLocksMax = map[int]float64{1: 0.1, 16: 2}
 
 // TestCensus runs more kinds of load than TestBudgets, and long enough to see what happens once in many batches.
 func TestCensus(t *testing.T) {
@@ -88,7 +89,7 @@ func (r *rig) idleSites() map[string]bool {
 // expectFewSharedLocks checks the average. A site that runs in idle brokers counts only if the median request shares it too.
 func (r *rig) expectFewSharedLocks(l surveyed, idle map[string]bool) {
 	median := r.measure(budgetWindows, 1, l.request)
-	c := r.measure(1, max(*surveyRequests/l.scale, 16), l.request).without(periodic...)
+	c := r.measure(1, max(*surveyRequests/l.scale, 64), l.request).without(periodic...)
 	c = slices.DeleteFunc(c, func(r rate) bool { return r.kind != kindLock })
 	for i := range c {
 		if idle[c[i].site] && median.sum(kindLock, c[i].site).shared == 0 {
@@ -97,7 +98,7 @@ func (r *rig) expectFewSharedLocks(l surveyed, idle map[string]bool) {
 	}
 	shared := c.sum(kindLock, "").shared
 	r.t.Logf("%s, average: %.3f process-wide locks; %v", l.name, shared, c)
-	if err := within("process-wide locks", shared, sharedLocksMax*float64(l.scale)); err != nil {
+	if err := within("process-wide locks", shared, sharedLocksMax[l.scale]); err != nil {
 		r.t.Errorf("%s: %v", l.name, err)
 	}
 }
