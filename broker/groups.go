@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"ringlog/coord"
 	"ringlog/group"
@@ -110,7 +111,8 @@ func (b *Broker) StopGroups() {
 
 // apply tells the coordinators of a change that requests see by now.
 func (g *groups) apply(delta *meta.Delta, before, image *meta.Image) {
-	if before.Level() != image.Level() || len(delta.TopicsCreated)+len(delta.TopicsChanged)+len(delta.TopicsDeleted)+len(delta.GroupConfigsChanged)+len(delta.BrokerConfigsChanged) > 0 {
+	finalized := slices.ContainsFunc(meta.Features(), func(f meta.Feature) bool { return image.Finalized(f) && !before.Finalized(f) })
+	if finalized || len(delta.TopicsCreated)+len(delta.TopicsChanged)+len(delta.TopicsDeleted)+len(delta.GroupConfigsChanged)+len(delta.BrokerConfigsChanged) > 0 {
 		changed := &group.ImageChanged{Image: image, Config: groupConfig(g.broker.Defaults())}
 		for _, topic := range delta.TopicsDeleted {
 			changed.Deleted = append(changed.Deleted, group.DeletedTopic{Name: topic.Name, ID: topic.ID})

@@ -27,6 +27,7 @@ var withoutCode = map[string]string{
 	"record.ErrKeyMissing":         "wraps ErrInvalidRecord",
 	"record.ErrDecompress":         "wraps ErrInvalidRecord",
 	"broker.ErrAdoptedNotReady":    "the server turns it into a warning",
+	"meta.ErrQueueStartsFull":      "the broker logs it, and the queue starts anyway",
 	"group.ErrRecord":              "a coordinator does not load such a log",
 	"meta.ErrStaleBroker":          "comes within ErrNoProducerIDs",
 	"meta.ErrProducerIDsExhausted": "comes within ErrNoProducerIDs",
