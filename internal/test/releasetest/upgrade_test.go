@@ -119,7 +119,8 @@ func testRollingUpgrade(t *testing.T, from upgrade) {
 			}
 		}
 		u := &rollingUpgrade{Run: r, operator: operate(t, current, r.Nodes[0])}
-		u.client("", createArchive)
+		// Retention by age pauses on a leader that is the only upgraded node. Retention by size continues.
+		u.client("", createArchive+" -c local.retention.bytes=0")
 		u.expectLevel(from.level, false)
 		u.roll(old, current, mixed)
 		u.expectLevel(from.level, true)
