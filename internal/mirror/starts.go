@@ -2,7 +2,6 @@ package mirror
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -10,9 +9,6 @@ import (
 	"ringlog/broker"
 	"ringlog/meta"
 )
-
-// repartitionSuffix ends the names of the topics that Kafka Streams purges as soon as it has processed them.
-const repartitionSuffix = "-repartition"
 
 // followStarts deletes what the source has deleted.
 func (l *link) followStarts(ctx context.Context) {
@@ -39,11 +35,12 @@ func (l *link) followStart(ctx context.Context, p *partition) error {
 	if start <= f.Start {
 		return nil
 	}
-	if beforeGap && start > state.From && !strings.HasSuffix(p.name.topic, repartitionSuffix) {
+	if beforeGap && start > state.From {
 		began := time.Now()
 		if err := log.SetAsideBelow(ctx, min(start, state.LostTo)); err != nil {
 			p.salvageAt = time.Now().Add(10 * time.Since(began)) // the attempt may have written much
-			l.limitedLogger.Warn("cannot set aside mirrored records before a gap; the source's deletions are not followed", "mirror", l.name, "topic", p.name.topic, "partition", p.id, "error", err)
+			l.limitedLogger.Warn("cannot set aside mirrored records before a gap; the source's deletions are not followed", "mirror", l.name, "topic", p.name.topic, "partition", p.id, "error", err,
+				"remedy", "free space, raise ringlog.salvage.max.bytes, or discard the copy with ringlog mirror resync")
 			return err
 		}
 	}

@@ -66,28 +66,29 @@ func TestQuotaOfTheSourceIsNoOutage(t *testing.T) {
 
 func TestPurgesAreFollowedAfterAGap(t *testing.T) {
 	t.Parallel()
+	const topic = "counts-repartition"
 	_, east := standalone(t)
 	_, west := standalone(t)
-	east.CreateTopic("t", 1, "retention.ms=-1")
-	write(east, east.Client(), "t", "a")
+	east.CreateTopic(topic, 1, "retention.ms=-1")
+	write(east, east.Client(), topic, "a")
 	west.Copy(east)
-	west.AwaitEnd("t", 1)
+	west.AwaitEnd(topic, 1)
 	west.Mirror("pause")
-	write(east, east.Client(), "t", "b", "c", "d")
-	_, err := east.Admin.DeleteRecords(east.Ctx, OffsetOf("t", 2))
+	write(east, east.Client(), topic, "b", "c", "d")
+	_, err := east.Admin.DeleteRecords(east.Ctx, OffsetOf(topic, 2))
 	east.Check(err)
 	west.Mirror("resume")
-	west.AwaitEnd("t", 4)
-	expect(west, "t", "0:a 2:c 3:d")
-	_, err = east.Admin.DeleteRecords(east.Ctx, OffsetOf("t", 3))
+	west.AwaitEnd(topic, 4)
+	expect(west, topic, "0:a 2:c 3:d")
+	_, err = east.Admin.DeleteRecords(east.Ctx, OffsetOf(topic, 3))
 	east.Check(err)
 	west.Until("the second purge", func() error {
-		if first := west.Read("t")[0][0].Offset; first != 3 {
+		if first := west.Read(topic)[0][0].Offset; first != 3 {
 			return fmt.Errorf("the copy starts at %d", first)
 		}
 		return nil
 	})
-	expectNotes(west, []string{west.Command("salvage export t")}, `"a"`)
+	expectNotes(west, []string{west.Command("salvage export " + topic)}, `"a"`)
 }
 
 func TestTopicThatIsRecreatedBetweenFetchesByName(t *testing.T) {
