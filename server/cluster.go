@@ -140,7 +140,7 @@ func (s *Server) listenPeers(ctx context.Context) error {
 		Stored: s.stored, Access: s.sharePeerPort(listener.Addr()),
 		Conflicts: conflicts, ConflictsChanged: s.applyConflictReports, Waiting: s.noteWait,
 		Role:              c.clusterRole(),
-		Settings:          meta.InheritableSettings(c.Broker),
+		Settings:          c.sharedSettings(),
 		Controller:        controller.Config{SessionTimeout: session, SilenceTimeout: c.leaderSilence()},
 		HeartbeatInterval: min(c.millis("broker.heartbeat.interval.ms"), session/4),
 		DiscardLastCopies: c.boolean("ringlog.discard.last.copies"),

@@ -43,7 +43,17 @@ const authorizerRemedy = "set authorizer.class.name and super.users as on the br
 var (
 	errUnenforcedACLs = errors.New("the cluster has ACLs, but this node does not enforce them: " + authorizerRemedy)
 	errOnlyNodes      = errors.New("without an authorizer, the peer port serves only tools with the nodes' certificate or login: use those, or " + authorizerRemedy)
+	errAnonymous      = errors.New("a broker is secured or the upgrade is not finalized, so this controller serves no anonymous tool: connect to a broker, or " + authorizerRemedy)
 )
+
+// sharedSettings returns what other nodes need to know of this node's static settings.
+func (r *resolved) sharedSettings() map[string]string {
+	settings := meta.InheritableSettings(r.Broker)
+	if r.isSecure() && !r.isController() {
+		settings[meta.SecuredSetting] = "true"
+	}
+	return settings
+}
 
 // toolListener names the endpoint in logs and settings.
 func (r *resolved) toolListener() string {
@@ -111,8 +121,8 @@ func (s *Server) sharePeerPort(addr net.Addr) peer.Access {
 	return access
 }
 
-// gateWithoutAuthorizer limits the endpoint to callers that have full access as nodes anyway. This node cannot tell
-// whether the brokers have an authorizer, which denies access even without any ACL. sharePeerPort checks certificates.
+// gateWithoutAuthorizer limits the endpoint to callers that have full access as nodes anyway. The brokers may
+// have an authorizer, which denies access even without any ACL. sharePeerPort checks certificates.
 func (s *Server) gateWithoutAuthorizer() func(principal string) error {
 	c := s.config
 	byCertificate := c.peerTLS != nil && c.peerAccess.Key == nil
@@ -123,6 +133,8 @@ func (s *Server) gateWithoutAuthorizer() func(principal string) error {
 			return errUnenforcedACLs
 		case byLogin && principal != node:
 			return errOnlyNodes
+		case !byLogin && !byCertificate && c.isController() && s.controller.Image().MayHaveSecuredBroker():
+			return errAnonymous
 		}
 		return nil
 	}

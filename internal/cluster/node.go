@@ -45,7 +45,7 @@ type Options struct {
 	// DiscardLastCopies is the opposite of meta.JoinCluster.KeepLastCopies.
 	DiscardLastCopies bool
 	Role              Role
-	// Settings are the meta.InheritableSettings of this node.
+	// Settings are the meta.InheritableSettings of this node, and meta.SecuredSetting.
 	Settings map[string]string
 	// KeptLogs is set if the data directory is new and the node's other disks are not.
 	KeptLogs bool

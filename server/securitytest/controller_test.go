@@ -206,3 +206,20 @@ func TestControllerWithoutTheBrokersAuthorizer(t *testing.T) {
 		})
 	}
 }
+
+func TestPlaintextControllerIsAsClosedAsItsBrokers(t *testing.T) {
+	t.Parallel()
+	for setting, open := range map[string]bool{
+		"num.partitions=1": true,
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer":            false,
+		"listener.security.protocol.map=CONTROLLER:PLAINTEXT,PEER:PLAINTEXT,CLIENT:SASL_PLAINTEXT": false,
+	} {
+		t.Run(setting[:strings.Index(setting, "=")], func(t *testing.T) {
+			t.Parallel()
+			f := startRoles(t, "plaintext", "{setting}", setting)
+			if err := f.describeQuorum(clientauth.Config{}); (err == nil) != open {
+				t.Errorf("an anonymous tool: %v", err)
+			}
+		})
+	}
+}
