@@ -126,6 +126,11 @@ func (p *sharePartition) commitLetters(letters []share.Letter, source, target *T
 		unused := max(held-letterMemoryFactor*int64(len(batch)), 0) // a stuck topic must not hold up other queues
 		memory.Release(unused)
 		held -= unused
+		if options.Copies && !options.Restricted {
+			if err := b.protectCopies(p.ctx, source.Name, target); err != nil {
+				return nil, err
+			}
+		}
 		request := lettersRequest{target.ID, p.id.Partition % int32(len(target.Partitions)), batch, b.Image().Index}
 		if _, err = b.calls.letters.Call(p.ctx, target.Partitions[request.Partition].Leader, request); err != nil {
 			return nil, fmt.Errorf("append to %s-%d: %w", target.Name, request.Partition, err)

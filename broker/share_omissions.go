@@ -11,13 +11,6 @@ var omissionCauses = map[deadletter.Omission]string{
 	deadletter.OmittedUnreadable: "the record was removed or is corrupt",
 }
 
-func (b *Broker) checkCopy(source, target string) error {
-	if b.options.CheckCopy == nil {
-		return nil
-	}
-	return b.options.CheckCopy(source, target)
-}
-
 // reportOmissions counts and logs the incomplete letters of a committed batch. denial is the result of checkCopy.
 func (p *sharePartition) reportOmissions(o *deadletter.Options, omitted map[deadletter.Omission]int, denial error) {
 	for omission, count := range omitted {

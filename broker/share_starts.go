@@ -35,7 +35,8 @@ type queueStarts struct {
 
 // mayBeLost reports whether a queue without a position may have had one.
 func (q *queueStarts) mayBeLost(groupID string, topic meta.TopicID, partition int32) bool {
-	return q.broker.Image().QueueStarted(meta.KeyOfQueue(groupID), topic, partition) || q.broker.mayHaveLostState(groupID)
+	image, key := q.broker.Image(), meta.KeyOfQueue(groupID)
+	return image.QueueStarted(key, topic, partition) || image.QueuePredates(key, topic) || q.broker.mayHaveLostState(groupID)
 }
 
 // lock keeps a record that was decided before a deletion from being written after it.
@@ -204,9 +205,15 @@ func (d *queueDeletion) finish(ctx context.Context, response any) (err error) {
 		_, err = d.forget(ctx, &r.Err, func(meta.TopicID) bool { return false })
 	case *group.ShareOffsetsChanged:
 		var forgotten []meta.TopicID
-		forgotten, err = d.forget(ctx, &r.Err, func(id meta.TopicID) bool { return !slices.Contains(d.topics, id) })
+		earlier := make([]meta.TopicID, len(d.topics))
 		for i, id := range d.topics {
-			r.Deleted[i] = r.Deleted[i] || slices.Contains(forgotten, id)
+			if topic, exists := d.starts.broker.Image().TopicByID(id); exists {
+				earlier[i] = meta.DeletedTopicKey(topic.Name)
+			}
+		}
+		forgotten, err = d.forget(ctx, &r.Err, func(id meta.TopicID) bool { return !slices.Contains(d.topics, id) && !slices.Contains(earlier, id) })
+		for i, id := range d.topics {
+			r.Deleted[i] = r.Deleted[i] || slices.Contains(forgotten, id) || slices.Contains(forgotten, earlier[i])
 		}
 	}
 	if err != nil {

@@ -128,3 +128,26 @@ func TestDeletionWaitsForAStartThatMayStillCommit(t *testing.T) {
 		q.expectStarted(false)
 	})
 }
+
+func TestQueueWithoutStateReadsARecreatedTopicFromTheStart(t *testing.T) {
+	for deleteOffsets, want := range map[bool]string{false: "0-0#1", true: ""} {
+		withLatestQueue(t, func(q queueRig) {
+			q.commit(meta.RaiseLevel{Level: meta.LevelMax})
+			pass(2 * time.Minute) // the member expires
+			_, err := broker.AskGroup[*group.Deleted](q.Context(), q.nodes[2].Broker, queueID, &group.Delete{GroupID: queueID})
+			q.check(err)
+			q.commit(meta.ChangeQueueStarts{Queue: meta.KeyOfQueue(queueID), Starts: []meta.QueueStart{{Topic: q.orders.Topic}}}) // all that a loss leaves
+			q.commit(meta.DeleteTopics{IDs: []meta.TopicID{q.orders.Topic}})
+			q.createTopic(q.nodes[1], "orders", 1, 2, 3)
+			q.orders.Topic = q.nodes[1].topic("orders").ID
+			q.produce("job")
+			if deleteOffsets {
+				request := &group.DeleteShareOffsets{GroupID: queueID, Topics: []meta.TopicID{q.orders.Topic}}
+				_, err = broker.AskGroup[*group.ShareOffsetsChanged](q.Context(), q.nodes[2].Broker, queueID, request)
+				q.check(err)
+			}
+			q.join("fresh", "orders")
+			q.worker(1).expect(time.Second, want)
+		})
+	}
+}

@@ -173,7 +173,8 @@ func (c *change) deleteTopics(command DeleteTopics) (Result, error) {
 	c.next.topicsByName, c.next.topicsByID, c.next.collisions = byName.done(), byID.done(), collisions.done()
 	c.next.replicas = replicas
 	c.forgetGrowths()
-	c.forgetQueueStarts()
+	c.keepQueueStartsByName()
+	c.forgetCopySources()
 	c.next.tombstones = withAll(c.next.tombstones, tombstones, compareTombstones)
 	slices.SortFunc(c.delta.TopicsDeleted, compareTopics)
 	return DeleteTopicsResult{Topics: results}, nil

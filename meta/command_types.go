@@ -53,6 +53,7 @@ var commandTypes = map[commandKind]commandType{
 	kindReplaceLostLog:      {FeatureLostLogs, FeatureLostLogs.Level().frameVersion(), decodeReplaceLostLog},
 	kindRecordReached:       {FeatureLostLogs, FeatureLostLogs.Level().frameVersion(), decodeRecordReached},
 	kindChangeQueueStarts:   {FeatureQueueStarts, FeatureQueueStarts.Level().frameVersion(), decodeChangeQueueStarts},
+	kindRecordCopySources:   {FeatureCopySources, FeatureCopySources.Level().frameVersion(), decodeRecordCopySources},
 	kindRecordGaps:          {FeatureRangeRepair, FeatureRangeRepair.Level().frameVersion(), decodeRecordGaps},
 	kindRecordGapOutcomes:   {FeatureRangeRepair, FeatureRangeRepair.Level().frameVersion(), decodeRecordGapOutcomes},
 	kindWitnessDiskMove:     {FeatureWitnessedMoves, FeatureWitnessedMoves.Level().frameVersion(), decodeWitnessDiskMove},

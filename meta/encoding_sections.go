@@ -42,6 +42,7 @@ var sections = []section{
 	{46, FeatureRangeRepair, hasGapTransactions, encodeGapTransactions, decodeGapTransactions},
 	{61, FeatureControllerSettings, hasNodeSettings, encodeNodeSettings, decodeNodeSettings},
 	{73, FeatureQueueStarts, hasQueueStarts, encodeQueueStarts, decodeQueueStarts},
+	{74, FeatureCopySources, hasCopySources, encodeCopySources, decodeCopySources},
 }
 
 // selfApplying is implemented by the commands from frameVersionSections on.

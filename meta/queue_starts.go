@@ -11,6 +11,9 @@ import (
 // queueStartsMax is the number of records plus pending partitions at which an image takes no new record.
 const queueStartsMax = 200_000
 
+// deletedStartsMax is the share of that for deleted topics.
+const deletedStartsMax = 50_000
+
 // ErrQueueStartsFull rejects a ChangeQueueStarts that adds a topic.
 var ErrQueueStartsFull = errors.New("meta: too many queue starts are recorded; delete unused queues")
 
@@ -22,6 +25,9 @@ func KeyOfQueue(groupID string) QueueKey {
 	sum := sha256.Sum256([]byte(groupID))
 	return QueueKey(sum[:16])
 }
+
+// DeletedTopicKey replaces the id of a deleted topic in queue starts, so that they apply to the next topic of that name.
+func DeletedTopicKey(name string) TopicID { return TopicID(KeyOfQueue(name)) }
 
 // QueueStart says that a share group has started in a topic, so that a missing position there is a lost one. It has no
 // offsets, because the topic may lose records and use their offsets again.
@@ -84,7 +90,13 @@ func (i *Image) QueueStarted(queue QueueKey, topic TopicID, partition int32) boo
 	return found && i.queueStarts.records[at].covers(partition)
 }
 
-// QueueTopics returns the topics in which a queue has started.
+// QueuePredates reports whether a queue has had a position in an earlier topic of the same name, and none in this one.
+func (i *Image) QueuePredates(queue QueueKey, id TopicID) bool {
+	topic, exists := i.TopicByID(id)
+	return exists && i.QueueStarted(queue, DeletedTopicKey(topic.Name), 0)
+}
+
+// QueueTopics returns the topics in which a queue has started, with a DeletedTopicKey for each deleted one.
 func (i *Image) QueueTopics(queue QueueKey) (topics []TopicID) {
 	records := i.queueStarts.records
 	for at, _ := i.queueStarts.find(queue, TopicID{}); at < len(records) && records[at].queue == queue; at++ {
@@ -112,11 +124,17 @@ const kindChangeQueueStarts commandKind = 183
 func (ChangeQueueStarts) kind() commandKind { return kindChangeQueueStarts }
 
 func (command ChangeQueueStarts) apply(c *change) (Result, error) {
+	forget, starts := slices.Clone(command.Forget), slices.Clone(command.Starts)
+	for i, s := range starts {
+		if topic, _ := c.next.TopicByID(s.Topic); c.next.QueuePredates(command.Queue, s.Topic) {
+			forget, starts[i].Pending = append(forget, DeletedTopicKey(topic.Name)), nil
+		}
+	}
 	c.next.queueStarts = c.next.queueStarts.without(func(r *queueRecord) bool {
-		return r.queue == command.Queue && slices.Contains(command.Forget, r.Topic)
+		return r.queue == command.Queue && slices.Contains(forget, r.Topic)
 	})
 	full := c.next.queueStarts.size >= queueStartsMax // a command may cross the limit, or its broker would repeat it forever
-	for _, s := range command.Starts {
+	for _, s := range starts {
 		if _, exists := c.next.TopicByID(s.Topic); !exists {
 			continue
 		}
@@ -128,12 +146,27 @@ func (command ChangeQueueStarts) apply(c *change) (Result, error) {
 	return c.applied(), nil
 }
 
-// forgetQueueStarts runs after topics were deleted.
-func (c *change) forgetQueueStarts() {
-	c.next.queueStarts = c.next.queueStarts.without(func(r *queueRecord) bool {
+// keepQueueStartsByName runs after topics were deleted. At deletedStartsMax it drops the records of earlier deletions,
+// which nothing else removes once their queue has expired.
+func (c *change) keepQueueStartsByName() {
+	keys := map[TopicID]TopicID{}
+	for _, topic := range c.delta.TopicsDeleted {
+		keys[topic.ID] = DeletedTopicKey(topic.Name)
+	}
+	before := c.next.queueStarts
+	next := before.without(func(r *queueRecord) bool {
 		_, exists := c.next.TopicByID(r.Topic)
 		return !exists
 	})
+	if len(before.records)-len(next.records) <= deletedStartsMax {
+		next = before.without(func(r *queueRecord) bool { return keys[r.Topic] != TopicID{} })
+	}
+	for _, r := range before.records {
+		if key, deleted := keys[r.Topic]; deleted {
+			next.put(r.queue, QueueStart{Topic: key})
+		}
+	}
+	c.next.queueStarts = next
 }
 
 func (e *encoder) queueStart(s QueueStart) {

@@ -49,8 +49,35 @@ func TestQueueStartsAccumulateUpToALimit(t *testing.T) {
 		}
 	}
 	c.must(DeleteTopics{IDs: []TopicID{id}})
-	if c.must(start(1)); hasQueueStarts(c.image) {
+	if c.must(start(1)); c.image.QueueStarted(QueueKey{1}, id, 0) {
 		t.Error("a deleted topic has records")
+	}
+}
+
+func TestQueueStartsPassToATopicOfTheSameName(t *testing.T) {
+	c := newCluster(t, 1)
+	c.must(RaiseLevel{Level: LevelMax})
+	var queue QueueKey
+	c.create(topic(t, "t", 2, 1))
+	c.must(ChangeQueueStarts{Starts: []QueueStart{{c.topic("t").ID, []int32{0}}}})
+	for range 2 {
+		c.must(DeleteTopics{IDs: []TopicID{c.topic("t").ID}})
+		c.create(topic(t, "t", 2, 1))
+	}
+	id := c.topic("t").ID
+	if !c.image.QueuePredates(queue, id) || c.image.QueuePredates(QueueKey{1}, id) {
+		t.Error("only the queue that started predates the topic")
+	}
+	c.must(ChangeQueueStarts{Starts: []QueueStart{{id, []int32{1}}}})
+	if !c.image.QueueStarted(queue, id, 1) || c.image.queueStarts.size != 1 {
+		t.Errorf("want one record for all partitions, got a size of %d", c.image.queueStarts.size)
+	}
+	for i := range deletedStartsMax {
+		c.image.queueStarts.put(QueueKey{1, byte(i >> 8), byte(i)}, QueueStart{Topic: DeletedTopicKey("old")})
+	}
+	c.must(DeleteTopics{IDs: []TopicID{id}})
+	if len(c.image.QueueTopics(queue)) != 1 || c.image.queueStarts.size != 1 {
+		t.Errorf("want only the latest deletion at the limit, got a size of %d", c.image.queueStarts.size)
 	}
 }
 

@@ -387,7 +387,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 		DiskSpace:         func() (total, usable int64, err error) { return diskSpace(logDir) },
 		DiskMissing:       len(s.offlineDisks()) > 0,
 		DiskLost:          s.diskLost(),
-		CheckCopy:         s.config.authority.CheckCopy,
+		CheckCopy:         s.config.authority.CopyCheck(),
 		KeepLeftOver:      s.keepLeftOver,
 		Quorum:            s.quorumStatus,
 		Version:           s.config.Version,

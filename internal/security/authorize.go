@@ -34,7 +34,8 @@ func (s *Session) unrestricted() bool {
 	return !s.Enforcing() || slices.ContainsFunc(s.listener.authority.superUsers, s.who().is)
 }
 
-// Allows decides as Kafka's StandardAuthorizer does. It audits nothing, which suits listings.
+// Allows decides as Kafka's StandardAuthorizer does, except that copies in dead letters also need Read on their source.
+// It audits nothing, which suits listings.
 func (s *Session) Allows(op meta.Operation, resource meta.ACLResource, name string) bool {
 	if s != nil && s.readOnly && !describes(op) {
 		return false
@@ -42,7 +43,12 @@ func (s *Session) Allows(op meta.Operation, resource meta.ACLResource, name stri
 	if s.unrestricted() {
 		return true
 	}
-	current := s.access()
+	image := s.listener.authority.Image()
+	return s.allowedByAll(image.Access(), op, resource, name) && s.deniedSource(image, op, resource, name) == ""
+}
+
+// allowedByAll applies the current ACLs and those of newer metadata than the quorum's.
+func (s *Session) allowedByAll(current *meta.Access, op meta.Operation, resource meta.ACLResource, name string) bool {
 	for _, changed := range s.listener.authority.changedACLs(current) {
 		if changed == nil || !s.allowedBy(changed, op, resource, name) {
 			return false
@@ -115,6 +121,11 @@ func (s *Session) Check(op meta.Operation, resource meta.ACLResource, name strin
 func (s *Session) decide(op meta.Operation, resource meta.ACLResource, name string) error {
 	if s.Allows(op, resource, name) {
 		return nil
+	}
+	if s.Enforcing() && !s.readOnly {
+		if source := s.deniedSource(s.listener.authority.Image(), op, resource, name); source != "" {
+			name += " (has copies from " + source + ")"
+		}
 	}
 	if s.auditDecision(eventDenied, op, resource, name); s.readOnly {
 		return ErrReadOnly

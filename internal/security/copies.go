@@ -12,12 +12,30 @@ import (
 	"ringlog/meta"
 )
 
-// CheckCopy returns an error if anybody, from any address, may read the topic target but not source. It guards
-// records that the broker copies on its own authority. The error names principals, so it is not for clients.
-func (a *Authority) CheckCopy(source, target string) error {
+// CopyCheck returns CheckCopy, or nil if ACLs are off.
+func (a *Authority) CopyCheck() func(source, target string) error {
 	if !a.enforcing {
 		return nil
 	}
+	return a.CheckCopy
+}
+
+// deniedSource returns a topic that the session may not read, and whose records a request would read as copies, or "".
+func (s *Session) deniedSource(image *meta.Image, op meta.Operation, resource meta.ACLResource, name string) string {
+	if op != meta.OpRead || resource != meta.ACLTopic {
+		return ""
+	}
+	for _, source := range image.CopySources(name) {
+		if !s.allowedByAll(image.Access(), op, resource, source) {
+			return source
+		}
+	}
+	return ""
+}
+
+// CheckCopy returns an error if anybody, from any address, may read the topic target but not source. It guards
+// records that the broker copies on its own authority. The error names principals, so it is not for clients.
+func (a *Authority) CheckCopy(source, target string) error {
 	image := a.Image()
 	if image == UnknownAccess() {
 		return share.ErrReadersUnknown

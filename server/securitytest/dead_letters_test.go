@@ -116,3 +116,31 @@ func TestDeadLettersRespectTheACLsOfTheirSource(t *testing.T) {
 	check(q.set(f.admin, meta.ShareDeadLetterTopic, "dlq.other"))
 	expect("copies into a foreign topic", q.set(q.alice, meta.ShareDeadLetterCopy, "true"), kerr.TopicAuthorizationFailed)
 }
+
+func TestLaterGrantDoesNotExposeCopies(t *testing.T) {
+	t.Parallel()
+	f := start(t, "group.share.min.heartbeat.interval.ms=50", "group.share.heartbeat.interval.ms=50")
+	first, second := f.guardedQueue("jobs"), f.guardedQueue("chained")
+	second.name = first.letters
+	for _, q := range []guardedQueue{first, second} {
+		check(q.set(f.admin, meta.ShareDeadLetterTopic, q.letters))
+		check(q.set(f.admin, meta.ShareDeadLetterCopy, "true"))
+		if q.subscribe(); !strings.Contains(q.letter(), "secret") {
+			t.Fatalf("%s has no copy", q.letters)
+		}
+	}
+	f.addUser("bob")
+	expectReads := func(want error) {
+		for _, topic := range []string{first.letters, second.letters} {
+			bob := f.client(f.sasl, f.as("bob"), kgo.ConsumeTopics(topic))
+			if err := bob.PollFetches(f.ctx).Err(); !errors.Is(err, want) {
+				t.Errorf("bob reads %s: %v, want %v", topic, err, want)
+			}
+			bob.Close()
+		}
+	}
+	first.addACL(kadm.NewACLs().Allow("User:bob").Topics(first.letters, second.letters).Operations(kadm.OpRead))
+	expectReads(kerr.TopicAuthorizationFailed)
+	first.addACL(kadm.NewACLs().Allow("User:bob").Topics(first.name).Operations(kadm.OpRead))
+	expectReads(nil)
+}

@@ -90,7 +90,11 @@ func startWith(t testing.TB, frontends []extension.Frontend, settings ...string)
 func (f *fixture) createTopicAndUser(replicas int16) {
 	ctx, admin := f.ctx, kadm.NewClient(f.admin)
 	f.topicID = must(admin.CreateTopic(ctx, 1, replicas, nil, name)).ID
-	check(must(admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: "alice", Mechanism: kadm.ScramSha256, Iterations: 4096, Password: password}})).Error())
+	f.addUser("alice")
+}
+
+func (f *fixture) addUser(user string) {
+	check(must(kadm.NewClient(f.admin).AlterUserSCRAMs(f.ctx, nil, []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: password}})).Error())
 }
 
 func (f *fixture) path(file string) string { return filepath.Join(f.dir, file) }

@@ -1,0 +1,85 @@
+package meta
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+)
+
+// copySourcesMax bounds the sources of all topics together.
+const copySourcesMax = 200_000
+
+// ErrCopySourcesFull rejects a RecordCopySources.
+var ErrCopySourcesFull = errors.New("meta: too many sources of dead letters are recorded; delete unused dead-letter topics")
+
+// CopySources returns the sorted names of the topics whose records brokers have copied into a topic. They are names
+// because ACLs are, and they outlive the source. The caller must not change the result.
+func (i *Image) CopySources(topic string) []string { return i.copySources[topic] }
+
+// RecordCopySources adds to the CopySources of a topic. Its result is an Applied.
+type RecordCopySources struct {
+	Topic   TopicID
+	Sources []string
+}
+
+const kindRecordCopySources commandKind = 184
+
+func (RecordCopySources) kind() commandKind { return kindRecordCopySources }
+
+func (command RecordCopySources) apply(c *change) (Result, error) {
+	topic, ok := c.next.TopicByID(command.Topic)
+	if !ok {
+		return nil, fmt.Errorf("%w: no topic has id %s", ErrUnknownTopic, command.Topic)
+	}
+	sources := slices.Concat(c.next.copySources[topic.Name], command.Sources)
+	slices.Sort(sources)
+	all, count := map[string][]string{}, 0
+	maps.Copy(all, c.next.copySources)
+	all[topic.Name] = slices.Compact(sources)
+	for _, name := range sortedKeys(all) {
+		count += len(all[name])
+	}
+	if count > copySourcesMax {
+		return nil, ErrCopySourcesFull
+	}
+	c.next.copySources = all
+	return c.applied(), nil
+}
+
+// forgetCopySources runs after topics were deleted.
+func (c *change) forgetCopySources() {
+	rest := maps.Clone(c.next.copySources)
+	for _, topic := range c.delta.TopicsDeleted {
+		delete(rest, topic.Name)
+	}
+	if c.next.copySources = nil; len(rest) > 0 {
+		c.next.copySources = rest
+	}
+}
+
+func (command RecordCopySources) encode(e *encoder) {
+	e.id(command.Topic)
+	encodeList(e, command.Sources, e.text)
+}
+
+func decodeRecordCopySources(d *decoder) Command {
+	return RecordCopySources{d.id(), decodeList(d, d.text)}
+}
+
+func hasCopySources(image *Image) bool { return len(image.copySources) > 0 }
+
+func encodeCopySources(e *encoder, image *Image) {
+	encodeList(e, sortedKeys(image.copySources), func(name string) {
+		e.text(name)
+		encodeList(e, image.copySources[name], e.text)
+	})
+}
+
+func decodeCopySources(d *decoder, image *Image) {
+	image.copySources = map[string][]string{}
+	for n := d.count(1); n > 0 && d.err == nil; n-- {
+		name := d.text()
+		image.copySources[name] = decodeList(d, d.text)
+	}
+}
