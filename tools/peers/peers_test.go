@@ -24,7 +24,7 @@ func TestPageStatesLossesAndGaps(t *testing.T) {
 		t.Fatal(err)
 	}
 	page, _ := os.ReadFile(filepath.Join(root, "BENCHMARKS.md"))
-	for _, want := range []string{"abc1234", "| bulk | kafka | 3 x 30s | reno | new | 200 [198..202] |", "ringlog against kafka: MB/s x 0.5 (worse)",
+	for _, want := range []string{"abc1234", "| bulk | kafka | 3 x 30s | reno | new | 200 [198..202] |", "ringlog against kafka: MB/s x 0.5 (100 against 200)",
 		"| seconds | 3 | 2 [1..3] |", "recovery did not complete", "Not measured: tiering.", "(docs/plots/peers-throughput.svg)"} {
 		if strings.Count(string(page), want) != 1 {
 			t.Errorf("%q is not stated once:\n%s", want, page)

@@ -38,8 +38,8 @@ func losses(runs lab.Runs) (lines []string) {
 		for _, pair := range pairings {
 			var metrics []string
 			for _, d := range lab.Compare(row.Labelled(pair[1]), row.Labelled(pair[0])).Differences {
-				if d.Behind && !strings.HasPrefix(pair[1], "bare") && pair[1] != "ringlog" {
-					metrics = append(metrics, fmt.Sprintf("%s x %s (%s)", d.Metric, chart.Number(d.Ratio), d.Verdict))
+				if medians(d).behind() && !strings.HasPrefix(pair[1], "bare") && pair[1] != "ringlog" {
+					metrics = append(metrics, medians(d).String())
 				}
 			}
 			if metrics != nil {
@@ -56,7 +56,13 @@ func (o outcome) ratios() (lines []string) {
 	for _, pair := range pairings {
 		for _, d := range lab.Compare(o.Report.Runs.Labelled(pair[1]), o.Report.Runs.Labelled(pair[0])).Differences {
 			if d.Metric == row.ratio {
-				lines = append(lines, fmt.Sprintf("%s, %s over %s: %s x %s (%s)", o.Row, pair[0], pair[1], d.Metric, chart.Number(d.Ratio), d.Verdict))
+				line := fmt.Sprintf("%s, %s over %s: %s", o.Row, pair[0], pair[1], medians(d))
+				for _, label := range pair {
+					if len(o.Report.Runs.Labelled(label).Warnings()) > 0 {
+						line += "; see the warnings for " + label
+					}
+				}
+				lines = append(lines, line)
 			}
 		}
 	}
@@ -76,7 +82,11 @@ func (all outcomes) markdown() (text string) {
 	var methods, rounds, causes, omitted, ratios, warnings []string
 	for _, row := range runs.ByWorkload() {
 		w := slices.MaxFunc(row, func(a, b lab.Result) int { return cmp.Compare(a.Workload.WarmUp.Duration, b.Workload.WarmUp.Duration) }).Workload
-		methods = appendNew(methods, w.Name+": "+w.Caption())
+		method := w.Name + ": " + w.Caption()
+		if w.Scanners > 0 {
+			method += fmt.Sprintf(". %d consumers read the same %d MB repeatedly", w.Scanners*w.Consumers, w.PrefillBytes/1e6)
+		}
+		methods = appendNew(methods, method)
 		for _, system := range row.ByLabel() {
 			if w.Replicas > 1 && w.Rate > 0 {
 				rounds = append(rounds, fmt.Sprintf("%s, %s: %s", w.Title(), system[0].Label, p99ByRound(system)))
@@ -99,6 +109,9 @@ func (all outcomes) markdown() (text string) {
 		}
 		if o.Method != "" {
 			methods = append(methods, o.Row+": "+o.Method)
+		}
+		for _, warning := range o.Warnings {
+			warnings = append(warnings, o.Row+": "+warning)
 		}
 		if !o.Complete {
 			warnings = append(warnings, o.Row+" did not complete")
@@ -130,8 +143,8 @@ func plots(runs lab.Runs) map[string]chart.Chart {
 	// Reads and single-record requests would not fit on the same scale.
 	batched := runs.Filter(func(r lab.Result) bool { return r.Workload.Producers > 0 && r.Workload.Depth > 1 }).ThroughputPlot()
 	batched.YLabel = "MB/s produced (ringlog, baseline, bare and *-fsync acknowledge after fsync)"
-	latency := runs.Filter(func(r lab.Result) bool { return r.Workload.Name == "latency" }).PercentilePlot()
-	latency.Title += " at 100 MB/s (ringlog and bare fsync)"
+	latency := medianRuns(runs.Filter(func(r lab.Result) bool { return r.Workload.Name == "latency" })).PercentilePlot()
+	latency.Title += " at 100 MB/s, median run (ringlog and bare fsync)"
 	return map[string]chart.Chart{"peers-throughput.svg": batched, "peers-latency.svg": latency}
 }
 
@@ -141,7 +154,8 @@ Every figure was measured at commit %s by ` + "`make benchmarks`" + ` with the %
 A section that names a commit was measured again at that commit.
 [Benchmarking](docs/benchmarking.md#published-results) describes the systems, the method and its limits.
 Results are the median [minimum..maximum] of interleaved runs. Clients and brokers share the cores and the disk,
-so compare figures within a workload; absolute rates do not transfer.
+so compare figures within a workload; absolute rates do not transfer. Ratios between systems are of these medians.
+The lists of where Ringlog is behind cover throughput, latency and CPU in the tables with a *system* column. They omit memory and the bare server.
 `
 
 // writePage writes BENCHMARKS.md and its plots under root.

@@ -28,6 +28,8 @@ type outcome struct {
 	Figures  []figure   `json:"figures,omitempty"`
 	// Omitted has the reasons why the row or parts of it were not measured.
 	Omitted []string `json:"omitted,omitempty"`
+	// Warnings qualify the figures of a task.
+	Warnings []string `json:"warnings,omitempty"`
 	// SlowTime is by the name of a measurement.
 	SlowTime map[string]slowTime `json:"slow_time,omitempty"`
 	// Table is Markdown from a program that summarises its own runs.

@@ -39,7 +39,7 @@ const (
 )
 
 var sections = []section{
-	{"data-path", "Data path", "Of the brokers, only `ringlog`, `ringlog-fresh` (started for each run), `ringlog-portable` (without io_uring) and `baseline` fsync before acknowledging. Kafka has its default settings. With 1,000-byte records,\nMB/s is also thousands of records per second.", []definition{
+	{"data-path", "Data path", "Of the brokers, only `ringlog`, `ringlog-fresh` (started for each run), `ringlog-portable` (without io_uring) and `baseline` fsync before acknowledging. Kafka has its default settings, except for prompt retention checks and deletion. With 1,000-byte records,\nMB/s is also thousands of records per second. Latency includes the generator's lateness.", []definition{
 		{name: "bulk-new", workload: "bulk", set: newBlocks, short: brief, full: newBlocksFull, systems: "ringlog ringlog-portable ringlog-written baseline kafka bare-new"},
 		{name: "bulk", set: recycledBlocks, short: "warm_up=5s duration=10s", systems: "ringlog bare", fullSystems: "baseline kafka"},
 		{name: "million", set: recycledBlocks, short: "warm_up=5s duration=10s", full: "warm_up=15s", systems: "ringlog", fullSystems: "bare", fullOnly: true},
@@ -59,7 +59,7 @@ var sections = []section{
 		{name: "scale-replicated", task: shardSweep(3)},
 		{name: "tailing-calls", task: &task{needs("perf kcat"), tailingCalls}},
 	}},
-	{"tail-latency", "Latency under faults and load", "Durable 1,000-byte records with acks=all. Percentages are shares of the time of [slow requests](docs/stalls.md), over all runs.", []definition{
+	{"tail-latency", "Latency under faults and load", "Durable 1,000-byte records with acks=all. The fresh broker is on tmpfs, where fsync costs nothing. Percentages are shares of the time of [slow requests](docs/stalls.md), over all runs.", []definition{
 		{name: "slow-nodes", task: goBenchmarks(slowNodes), rounds: 2},
 		{name: "replication-cost", task: &task{run: replicationLatency}},
 		{name: "system-calls", task: &task{needs("perf"), systemCalls}},
@@ -68,7 +68,7 @@ var sections = []section{
 		{name: "fresh", task: inMemory(freshBroker)},
 		{name: "deletion", task: &task{run: afterDeletion}, rounds: 2},
 	}},
-	{"peers", "Other workloads and systems", "`ringlog`, `ringlog-512m` and `*-fsync` fsync before acknowledging.", []definition{
+	{"peers", "Other workloads and systems", "`ringlog`, `ringlog-512m` and `*-fsync` fsync before acknowledging. `bulk-others` is the workload of `bulk-new`, measured at another time.\nJetStream acknowledges each record, through its Go client and without its batch APIs; the others get pre-encoded batches.", []definition{
 		{name: "bulk-others", workload: "bulk", set: newBlocks, short: brief, full: newBlocksFull, systems: "kafka-fsync jetstream ringlog-512m ringlog-tls", fullSystems: "jetstream-fsync kafka-tls"},
 		{name: "partitions", set: newBlocks, short: brief, full: newBlocksFull, systems: "ringlog ringlog-written kafka", ratio: "MB/s"},
 	}},
@@ -103,7 +103,7 @@ var sections = []section{
 		{name: "groups", task: offsetCommits(1), workload: "ping", set: committers, short: brief, systems: "ringlog baseline kafka", fullSystems: "kafka-fsync"},
 		{name: "groups-wide", task: offsetCommits(32), workload: "ping", set: committers, short: brief, systems: "ringlog baseline", fullSystems: "kafka"},
 	}},
-	{"security", "Security", "The ACL rows send one-record requests to a broker without network or disk. TLS throughput is `ringlog-tls` above.", []definition{
+	{"security", "Security", "The ACL rows send one-record requests to a broker without network or disk. TLS throughput is `ringlog-tls` above, which does not fsync before acknowledging.", []definition{
 		{name: "security", task: goBenchmarks(security)},
 	}},
 	{"tiering", "Tiered storage", "SeaweedFS shares the cores with the broker and the client, and keeps its data in memory. Records are 10 KB of repeated text.\nIn the control, the benchmark process uploads at the same rate while the broker serves a local topic.", []definition{

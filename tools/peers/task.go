@@ -119,6 +119,11 @@ func (t *taskRun) describe(format string, arguments ...any) {
 	t.current.Method = fmt.Sprintf(format, arguments...)
 }
 
+// warn prints warnings below the task's figures.
+func (t *taskRun) warn(warnings ...string) {
+	t.current.Warnings = appendNew(t.current.Warnings, warnings...)
+}
+
 // add records values of a figure. It ignores those that are not finite.
 func (t *taskRun) add(name string, values ...float64) {
 	figures := &t.current.Figures

@@ -211,11 +211,18 @@ func (t *taskRun) compact(ctx context.Context, c *cluster, topic string, paced l
 	if err == nil && after == before {
 		return errors.New("nothing was compacted")
 	}
+	if err != nil {
+		return err
+	}
+	if after == during {
+		t.warn("compaction ended before the producer, so the latency during it and its rate are understated")
+	}
+	t.warn(append(alone.Notes, beside.Notes...)...)
 	t.addLatency("Producer without compaction", alone.Produce.Latency)
 	t.addLatency("Producer during compaction", beside.Produce.Latency)
 	t.add("Compaction reads with the producer, MB/s", (during-before)/1e6/idle.Sub(began).Seconds())
 	t.add("Compaction reads on an idle broker, MB/s", (after-during)/1e6/progressed.Sub(idle).Seconds())
-	return err
+	return nil
 }
 
 var loggedError = regexp.MustCompile(`.*level=ERROR.*`)
@@ -240,9 +247,7 @@ func millionInMemory(ctx context.Context, t *taskRun) error {
 			}
 			t.add("A million records/s on tmpfs, MB/s", float64(result.Produce.Bytes)/result.Seconds/1e6)
 			t.addLatency("A million records/s on tmpfs", result.Produce.Latency)
-			for _, note := range result.Notes {
-				t.note("%s: %s", t.current.Row, note)
-			}
+			t.warn(result.Notes...)
 		}
 		return nil
 	})
@@ -270,9 +275,7 @@ func soak(ctx context.Context, t *taskRun) error {
 				t.add(name+", broker RSS MB", float64(s.Brokers[0].RSSBytes)/1e6)
 			}
 		}
-		for _, note := range result.Notes {
-			t.note("soak: %s", note)
-		}
+		t.warn(result.Notes...)
 		for name, want := range map[string]float64{"healthy": 1, "engine_poisoned_logs": 0, "engine_poisoned_shards": 0, "engine_corruptions_total": 0} {
 			if got, err := c.metric(ctx, name); err != nil || got != want {
 				return cmp.Or(err, fmt.Errorf("ringlog_%s is %g", name, got))

@@ -42,15 +42,21 @@ func offsetCommits(offsets int) *task {
 		t.describe("%d connections with one request in flight each commit %d of %d partitions for %d groups without members, for %v",
 			w.Producers, offsets, w.Partitions, commitGroups, w.Duration.Duration)
 		load := commitLoad{connections: w.Producers, partitions: w.Partitions, offsets: offsets}
+		failed := map[string]bool{}
+		var failures error
 		for round := range t.rounds {
 			for i := range t.row.systems {
 				s := t.row.systems[(i+round)%len(t.row.systems)]
-				if err := t.measureCommits(ctx, s, load); err != nil {
-					return fmt.Errorf("%s: %w", s.name, err)
+				if failed[s.name] || ctx.Err() != nil {
+					continue
+				}
+				if _, err := t.alone(ctx, func() (lab.Result, error) { return lab.Result{}, t.measureCommits(ctx, s, load) }); err != nil {
+					failed[s.name], failures = true, errors.Join(failures, fmt.Errorf("%s: %w", s.name, err))
+					t.discardCluster(s.server)
 				}
 			}
 		}
-		return nil
+		return errors.Join(failures, context.Cause(ctx))
 	}}
 }
 

@@ -68,7 +68,7 @@ func (t *taskRun) produce(ctx context.Context, c *cluster, flags string, rate in
 		err = fmt.Errorf("%d produce requests, with errors %v", report.Requests, report.Errors)
 	}
 	if report.UnsentRequests > 0 {
-		t.note("%s: the broker did not sustain the rate, so the latencies omit requests that were never sent.", t.current.Row)
+		t.warn("the broker did not sustain the rate, so the latencies omit requests that were never sent")
 	}
 	return report, err
 }

@@ -30,9 +30,7 @@ func (t *taskRun) addSweep(prefix string, report scale.Report) {
 		}
 		t.add(name+", MB per broker CPU second", efficiency[p.Shards]...)
 		t.current.Method += fmt.Sprintf(". Limit with shards=%d: %s", p.Shards, p.Limit.Stage)
-		for _, warning := range p.Runs().Warnings() {
-			t.note("%s: %s", t.current.Row, warning)
-		}
+		t.warn(p.Runs().Warnings()...)
 	}
 	t.addRatios(prefix+"bytes per broker CPU second, 8 shards over 1", efficiency[8], efficiency[1])
 	switch serial := report.Serial; {
