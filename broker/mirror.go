@@ -143,7 +143,7 @@ func (l *MirrorLog) SetAsideBelow(ctx context.Context, offset int64) error {
 		return fmt.Errorf("the offsets below %d are only in tiered storage", local)
 	}
 	_, err = b.salvage.store.AddBelow(ctx, disk, salvage.Request{Topic: l.topic.Name, TopicID: l.topic.ID, Partition: l.partition,
-		Log: meta.LogID(l.log.ID()), From: start, Reason: salvage.ReasonSuperseded, Accepted: true}, offset, source)
+		Log: meta.LogID(l.log.ID()), From: start, Reason: salvage.ReasonSuperseded, Accepted: true, CanWait: true}, offset, source)
 	return err
 }
 

@@ -57,6 +57,7 @@ type partition struct {
 	comparing   bool         // the last record is still to be compared
 	auditing    bool         // an audit has the partition, as if it had claimed it
 	auditErr    error        // of the last audit
+	salvageErr  error        // why the source's deletions are not followed
 	uncommitted int          // bytes
 	servedAt    time.Time
 	throttledAt time.Time // by a quota of the source

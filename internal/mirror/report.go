@@ -135,6 +135,9 @@ func (l *link) describe(p *partition, m *meta.Mirror, topic *meta.Topic, now tim
 		if now.Sub(p.throttledAt) < contactAgeMax {
 			status.Detail = "a quota of the source limits the rate"
 		}
+		if p.salvageErr != nil {
+			status.Detail = fmt.Sprintf("the copy grows, because the source's deletions are not followed: %v; %s", p.salvageErr, salvageRemedy)
+		}
 		status.estimate()
 	}
 	return status

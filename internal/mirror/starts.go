@@ -10,6 +10,8 @@ import (
 	"ringlog/meta"
 )
 
+const salvageRemedy = "make room with ringlog salvage drop or a higher ringlog.salvage.max.bytes, or discard the copy with ringlog mirror resync"
+
 // followStarts deletes what the source has deleted.
 func (l *link) followStarts(ctx context.Context) {
 	var group errgroup.Group
@@ -29,6 +31,12 @@ func (l *link) followStart(ctx context.Context, p *partition) error {
 	if !ok || err != nil || time.Now().Before(p.salvageAt) {
 		return err
 	}
+	var salvageErr error
+	defer func() {
+		l.mu.Lock()
+		p.salvageErr = salvageErr
+		l.mu.Unlock()
+	}()
 	f := log.Frontiers()
 	beforeGap := startsBeforeGap(ctx, log, state, f.Start)
 	start := startToFollow(state, &topic.Config, beforeGap, f.Start, f.HighWatermark, sourceStart)
@@ -37,11 +45,11 @@ func (l *link) followStart(ctx context.Context, p *partition) error {
 	}
 	if beforeGap && start > state.From {
 		began := time.Now()
-		if err := log.SetAsideBelow(ctx, min(start, state.LostTo)); err != nil {
+		if salvageErr = log.SetAsideBelow(ctx, min(start, state.LostTo)); salvageErr != nil {
 			p.salvageAt = time.Now().Add(10 * time.Since(began)) // the attempt may have written much
-			l.limitedLogger.Warn("cannot set aside mirrored records before a gap; the source's deletions are not followed", "mirror", l.name, "topic", p.name.topic, "partition", p.id, "error", err,
-				"remedy", "free space, raise ringlog.salvage.max.bytes, or discard the copy with ringlog mirror resync")
-			return err
+			l.limitedLogger.Warn("cannot set aside mirrored records before a gap; the source's deletions are not followed", "mirror", l.name, "topic", p.name.topic, "partition", p.id, "error", salvageErr,
+				"remedy", salvageRemedy)
+			return salvageErr
 		}
 	}
 	return log.DeleteBelow(ctx, start)

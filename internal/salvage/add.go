@@ -23,6 +23,8 @@ type Request struct {
 	Accepted bool
 	// Final says that the whole log is deleted next, so that the entry can share its files and needs no room.
 	Final bool
+	// CanWait says that the log can keep the records. They then get ErrNoRoom instead of causing an eviction.
+	CanWait bool
 }
 
 // Add durably stores the records of source on the disk with that index. Only if it succeeds may the log lose them.
@@ -39,6 +41,13 @@ func (s *Store) Add(ctx context.Context, disk int, request Request, source *Sour
 	}
 	publish := func(w *staging, summary *summary) (err error) {
 		h.ID = summary.finish(source.end)
+		if request.CanWait {
+			release, err := s.claimRoom(h)
+			if err != nil {
+				return err
+			}
+			defer release()
+		}
 		id, err = s.publish(h, w.directory)
 		return err
 	}

@@ -59,6 +59,8 @@ type Store struct {
 	failures *ratelog.Logger
 	// The disks that are busy with torn tails, and with evictions and drops.
 	settling, evicting []atomic.Bool
+	// See claimRoom.
+	claims, claimedBytes atomic.Int64
 
 	mu       sync.Mutex // never held during I/O
 	entries  map[string]*header

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -68,7 +69,7 @@ func TestPurgesAreFollowedAfterAGap(t *testing.T) {
 	t.Parallel()
 	const topic = "counts-repartition"
 	_, east := standalone(t)
-	_, west := standalone(t)
+	_, west := standalone(t, "ringlog.salvage.max.bytes=1")
 	east.CreateTopic(topic, 1, "retention.ms=-1")
 	write(east, east.Client(), topic, "a")
 	west.Copy(east)
@@ -82,6 +83,11 @@ func TestPurgesAreFollowedAfterAGap(t *testing.T) {
 	expect(west, topic, "0:a 2:c 3:d")
 	_, err = east.Admin.DeleteRecords(east.Ctx, OffsetOf(topic, 3))
 	east.Check(err)
+	west.Await(topic, func(s mirror.TopicStatus) bool { return strings.Contains(s.Detail, "deletions are not followed") })
+	expect(west, topic, "0:a 2:c 3:d")
+	_, err = west.Admin.AlterBrokerConfigs(west.Ctx, []kadm.AlterConfig{{Name: "ringlog.salvage.max.bytes", Value: new("1000000")}})
+	west.Check(err)
+	west.Await(topic, func(s mirror.TopicStatus) bool { return s.Detail == "" })
 	west.Until("the second purge", func() error {
 		if first := west.Read(topic)[0][0].Offset; first != 3 {
 			return fmt.Errorf("the copy starts at %d", first)
