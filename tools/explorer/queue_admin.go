@@ -3,8 +3,10 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -25,9 +27,11 @@ func (r *run) resetQueue(ctx context.Context, client *kgo.Client) error {
 	if err = cmp.Or(err, ends.Error()); err != nil {
 		return err
 	}
-	r.ledger.passJobs(topic)
 	results, err := admin.AlterShareGroupOffsets(ctx, queueName, ends.Offsets())
-	return cmp.Or(err, results.Error())
+	if err = cmp.Or(err, results.Error()); !errors.Is(err, kerr.NonEmptyGroup) { // after other errors it may have taken effect
+		r.ledger.passJobs(topic)
+	}
+	return err
 }
 
 // queueLags returns the lags that the queue reports. A partition without a position has none.
