@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"ringlog/internal/security"
 	"ringlog/meta"
@@ -32,7 +33,9 @@ func Plan(image *meta.Image, all []Log, r Request) (plan Response, err error) {
 	case first.Topic == "":
 		err = checkNameless(image.Access(), r)
 	default:
-		err = checkAccess(image.Access(), r.Topic, plan.Topic)
+		for _, origin := range append([]string{r.Topic}, image.CopySources(r.Topic)...) {
+			err = cmp.Or(err, checkAccess(image.Access(), origin, plan.Topic))
+		}
 	}
 	if err != nil {
 		return plan, err
@@ -88,6 +91,9 @@ func warnings(image *meta.Image, former string, authorizing bool, plan Response)
 	if slices.Sort(partial); len(partial) > 0 {
 		found = append(found, fmt.Sprintf("Partitions %v lack their first offsets. If %s was tiered, those records are not adopted, and stay in the remote store. "+
 			"To read them, run ringlog tier take, tier held and tier export before any tier release.", partial, former))
+	}
+	if authorizing && (strings.HasPrefix(former, "dlq.") || len(image.CopySources(former)) > 0) {
+		found = append(found, fmt.Sprintf("Dead letters can have copies of other topics' records. Allow reading %s only to those who may read these topics.", plan.Topic))
 	}
 	if former == meta.OffsetsTopic {
 		found = append(found, "Groups do not use the adopted offsets. On a broker's host, ringlog dump "+meta.OffsetsTopic+" --records decodes them; set them with ringlog group reset.")

@@ -135,3 +135,20 @@ func TestAdoptionOnACordonedBrokerNamesTheWayOut(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 }
+
+func TestAdoptedCopiesKeepTheReadersOfTheirSource(t *testing.T) {
+	image := imageWith(t, meta.ACL{ACLPattern: meta.ACLPattern{Resource: meta.ACLTopic, Name: "jobs"}, Principal: "User:eve", Host: "*", Operation: meta.OpRead, Deny: true})
+	for _, command := range []meta.Command{meta.RaiseLevel{Level: meta.LevelMax}, meta.RecordCopySources{Topic: meta.TopicID{1}, Sources: []string{"jobs"}}} {
+		var err error
+		if image, _, _, err = meta.Apply(image, image.Index+1, command); err != nil {
+			t.Fatal(err)
+		}
+	}
+	logs := []Log{{ID: "listed", Topic: "taken", EndOffset: 1}, {ID: "lost", Topic: "dlq.a", EndOffset: 1}}
+	if got := describe(Plan(image, logs, Request{Topic: "taken", As: "b"})); !strings.Contains(got, "is denied reading jobs but not b") {
+		t.Errorf("a known source: %s", got)
+	}
+	if plan, err := Plan(image, logs, Request{Topic: "dlq.a", Authorizing: true}); !strings.Contains(strings.Join(plan.Warnings, " "), "copies") {
+		t.Errorf("unknown sources: %q, %v", plan.Warnings, err)
+	}
+}

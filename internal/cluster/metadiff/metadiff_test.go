@@ -57,4 +57,9 @@ func TestEveryKindOfChangeIsListed(t *testing.T) {
 			t.Errorf("got %s, want %s", got, want)
 		}
 	}
+	base = apply(t, base, meta.RaiseLevel{Level: 3})
+	copied := apply(t, base, meta.RecordCopySources{Topic: id, Sources: []string{"jobs"}})
+	if got := fmt.Sprint(Compare(copied, base)); !strings.Contains(got, `deny-acl Read on Topic "a", which has copies from "jobs"`) || copied.Revision() == base.Revision() {
+		t.Errorf("a lost source of copies is no revision, or is listed as %s", got)
+	}
 }
