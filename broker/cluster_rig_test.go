@@ -39,6 +39,7 @@ type clusterRig struct {
 	// elections holds back proposals of ElectLeaders until they time out.
 	elections    valve
 	queueStarts  valve
+	copySources  valve
 	lastElection atomic.Pointer[meta.Command] // proposed, but perhaps not committed
 	// recordingGaps, if set, handles the next proposal of RecordGaps.
 	recordingGaps atomic.Pointer[func(meta.Command) (meta.Result, error)]
@@ -223,6 +224,10 @@ func (n *rigNode) call(ctx context.Context, id int32, method string, body []byte
 // Propose implements broker.Controller.
 func (c *clusterRig) Propose(ctx context.Context, command meta.Command) (meta.Result, error) {
 	switch command.(type) {
+	case meta.RecordCopySources:
+		if err := c.copySources.wait(ctx); err != nil {
+			return nil, err
+		}
 	case meta.ChangeQueueStarts:
 		if err := c.queueStarts.wait(ctx); err != nil {
 			return nil, err

@@ -111,3 +111,19 @@ func TestNodeSettingsFixture(t *testing.T) {
 		t.Errorf("the snapshot is read differently: %v", err)
 	}
 }
+
+func TestControllersKnowOfSecuredBrokers(t *testing.T) {
+	s, secured := newRoleScene(t), nodeSetting(4, SecuredSetting, "true")
+	if !s.image.MayHaveSecuredBroker() {
+		t.Error("brokers that cannot record their settings count as open")
+	}
+	if s.accepts(RaiseLevel{Level: LevelMax}); !s.image.LacksNodeSettings(4, secured.Settings) {
+		t.Error("a secured broker would not record that")
+	}
+	if s.accepts(secured); !s.image.MayHaveSecuredBroker() {
+		t.Error("the record is ignored")
+	}
+	if s.accepts(RecordNodeSettings{ID: 4}); s.image.MayHaveSecuredBroker() {
+		t.Error("a broker that restarted without security counts as secured")
+	}
+}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net/netip"
+	"strings"
 	"testing"
 
 	"ringlog/internal/base/share"
@@ -100,5 +101,44 @@ func TestCheckCopyCountsTheTextOfAHexadecimalValue(t *testing.T) {
 	}
 	if s.listener.authority.CheckCopy("jobs", "dlq.jobs") == nil {
 		t.Errorf("%+v would get copies", name)
+	}
+}
+
+func TestRecordedSourcesRestrictOnlyReading(t *testing.T) {
+	p, letters := enforcingPort(t, allow(meta.OpAll, topic, "dlq"), allow(meta.OpAll, group, "dlq")), meta.NewTopic{Name: "dlq", ReplicationFactor: 1}
+	s, _ := p.connectAs("alice")
+	err := letters.Draw(rand.NewChaCha8([32]byte{}), 1)
+	read := func() error { return s.CheckTopic(meta.OpRead, letters.ID, "dlq") }
+	if err = errors.Join(err, read()); err != nil { // caches the grant
+		t.Fatal(err)
+	}
+	for _, command := range []meta.Command{
+		meta.StartBroker{ID: 1, Host: "127.0.0.1", Port: 9092, LogsEpochMax: -1}, meta.RaiseLevel{Level: meta.LevelMax},
+		meta.CreateTopics{Topics: []meta.NewTopic{letters}}, meta.RecordCopySources{Topic: letters.ID, Sources: []string{"dlq", "jobs"}},
+	} {
+		if p.image, _, _, err = meta.Apply(p.image, p.image.Index+1, command); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err, audit := read(), p.audited(); !errors.Is(err, ErrTopicDenied) || !strings.Contains(audit, "has copies from jobs") {
+		t.Errorf("without Read on a source: %v, audited as %s", err, audit)
+	}
+	admin, _ := p.connectAs("admin")
+	if !s.Allows(meta.OpWrite, topic, "dlq") || !s.Allows(meta.OpRead, group, "dlq") || !admin.Allows(meta.OpRead, topic, "dlq") {
+		t.Error("sources restrict a writer, a group or a super user")
+	}
+	p.alter(meta.AlterAccess{AddACLs: []meta.ACL{readACL("jobs", "alice", false)}})
+	if err := read(); err != nil {
+		t.Errorf("with Read on all sources: %v", err)
+	}
+	withdraw(t, s, meta.AlterAccess{AddACLs: []meta.ACL{readACL("jobs", "alice", true)}})
+	if read() == nil {
+		t.Error("a withdrawn Read on the source still counts")
+	}
+}
+
+func TestCopiesAreNotCheckedWithoutAnAuthorizer(t *testing.T) {
+	if new(Authority).CopyCheck() != nil {
+		t.Error("sources would be recorded")
 	}
 }

@@ -17,7 +17,7 @@ import (
 // withdraw reports a change to the session's authority, as it arrives from another node.
 func withdraw(t *testing.T, s *Session, change meta.AlterAccess) {
 	a := s.listener.authority
-	newer, _, _, err := meta.Apply(a.Image(), 3, change)
+	newer, _, _, err := meta.Apply(a.Image(), a.Image().Index+1, change)
 	if err != nil {
 		t.Fatal(err)
 	}
