@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -43,5 +44,11 @@ func (b *Broker) protectCopies(ctx context.Context, source string, target *Topic
 	if err != nil {
 		return fmt.Errorf("record the source of copies in the metadata: %w", err)
 	}
-	return b.awaitIndex(ctx, result.(meta.Applied).Index)
+	if err := b.awaitIndex(ctx, result.(meta.Applied).Index); err != nil {
+		return err
+	}
+	if b.checkCopy(source, target.Name) != nil { // a follower could know that grant, and not yet the sources
+		return errors.New("the readers of the dead-letter topic have changed")
+	}
+	return nil
 }

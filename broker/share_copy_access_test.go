@@ -79,3 +79,34 @@ func TestOnlyTheFirstCopyWaitsForTheQuorum(t *testing.T) {
 		expect(2)
 	})
 }
+
+func TestGrantBeforeTheSourceIsRecordedOmitsTheCopy(t *testing.T) {
+	withQueue(t, copiesToLetters, func(q queueRig) {
+		q.commit(meta.RaiseLevel{Level: meta.LevelMax})
+		q.nodes[1].SetCheckCopy(func(_, target string) error {
+			if len(q.nodes[1].Image().CopySources(target)) > 0 {
+				return errors.New("denied")
+			}
+			return nil
+		})
+		q.createDeadLetterTopic("dlq.orders")
+		q.rejectOneJob()
+		pass(time.Minute)
+		if got := q.letters("dlq.orders"); len(got) != 1 || strings.HasPrefix(got[0], "job=") {
+			q.Errorf("letters %q", got)
+		}
+	})
+}
+
+func TestReasonWithoutACopyRecordsItsSource(t *testing.T) {
+	withQueue(t, copiesToLetters[:1], func(q queueRig) {
+		q.commit(meta.RaiseLevel{Level: meta.LevelMax})
+		q.nodes[1].SetCheckCopy(denyCopiesOf(""))
+		q.createDeadLetterTopic("dlq.orders")
+		w := q.acquireCompressed(func(b *record.Builder, now int64) { b.Append(now, nil, nil) })
+		q.check(w.try(share.Ack{Type: share.Reject, Reason: "quotes the record"}))
+		if settle(); len(q.nodes[1].Image().CopySources("dlq.orders")) != 1 {
+			q.Error("a later reader would get the reason")
+		}
+	})
+}

@@ -126,7 +126,7 @@ func (p *sharePartition) commitLetters(letters []share.Letter, source, target *T
 		unused := max(held-letterMemoryFactor*int64(len(batch)), 0) // a stuck topic must not hold up other queues
 		memory.Release(unused)
 		held -= unused
-		if options.Copies && !options.Restricted {
+		if !options.Restricted && (options.Copies || slices.ContainsFunc(letters, func(l share.Letter) bool { return l.Reason != "" })) {
 			if err := b.protectCopies(p.ctx, source.Name, target); err != nil {
 				return nil, err
 			}

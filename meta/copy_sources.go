@@ -13,9 +13,24 @@ const copySourcesMax = 200_000
 // ErrCopySourcesFull rejects a RecordCopySources.
 var ErrCopySourcesFull = errors.New("meta: too many sources of dead letters are recorded; delete unused dead-letter topics")
 
+// copySources belong to one topic of a name.
+type copySources struct {
+	topic TopicID
+	names []string
+}
+
 // CopySources returns the sorted names of the topics whose records brokers have copied into a topic. They are names
 // because ACLs are, and they outlive the source. The caller must not change the result.
-func (i *Image) CopySources(topic string) []string { return i.copySources[topic] }
+func (i *Image) CopySources(topic string) []string {
+	sources, found := i.copySources[topic]
+	if !found {
+		return nil
+	}
+	if current, exists := i.Topic(topic); exists && current.ID != sources.topic {
+		return nil
+	}
+	return sources.names
+}
 
 // RecordCopySources adds to the CopySources of a topic. Its result is an Applied.
 type RecordCopySources struct {
@@ -32,13 +47,13 @@ func (command RecordCopySources) apply(c *change) (Result, error) {
 	if !ok {
 		return nil, fmt.Errorf("%w: no topic has id %s", ErrUnknownTopic, command.Topic)
 	}
-	sources := slices.Concat(c.next.copySources[topic.Name], command.Sources)
+	sources := slices.Concat(c.next.CopySources(topic.Name), command.Sources)
 	slices.Sort(sources)
-	all, count := map[string][]string{}, 0
+	all, count := map[string]copySources{}, 0
 	maps.Copy(all, c.next.copySources)
-	all[topic.Name] = slices.Compact(sources)
+	all[topic.Name] = copySources{topic.ID, slices.Compact(sources)}
 	for _, name := range sortedKeys(all) {
-		count += len(all[name])
+		count += len(all[name].names)
 	}
 	if count > copySourcesMax {
 		return nil, ErrCopySourcesFull
@@ -47,12 +62,14 @@ func (command RecordCopySources) apply(c *change) (Result, error) {
 	return c.applied(), nil
 }
 
-// forgetCopySources runs after topics were deleted.
+// forgetCopySources runs after topics were deleted. It keeps their sources until the next deletion, because a request
+// may have found such a topic and not be authorized yet.
 func (c *change) forgetCopySources() {
 	rest := maps.Clone(c.next.copySources)
-	for _, topic := range c.delta.TopicsDeleted {
-		delete(rest, topic.Name)
-	}
+	maps.DeleteFunc(rest, func(_ string, sources copySources) bool {
+		_, exists := c.next.TopicByID(sources.topic)
+		return !exists && !slices.ContainsFunc(c.delta.TopicsDeleted, func(t *Topic) bool { return t.ID == sources.topic })
+	})
 	if c.next.copySources = nil; len(rest) > 0 {
 		c.next.copySources = rest
 	}
@@ -72,14 +89,15 @@ func hasCopySources(image *Image) bool { return len(image.copySources) > 0 }
 func encodeCopySources(e *encoder, image *Image) {
 	encodeList(e, sortedKeys(image.copySources), func(name string) {
 		e.text(name)
-		encodeList(e, image.copySources[name], e.text)
+		e.id(image.copySources[name].topic)
+		encodeList(e, image.copySources[name].names, e.text)
 	})
 }
 
 func decodeCopySources(d *decoder, image *Image) {
-	image.copySources = map[string][]string{}
+	image.copySources = map[string]copySources{}
 	for n := d.count(1); n > 0 && d.err == nil; n-- {
 		name := d.text()
-		image.copySources[name] = decodeList(d, d.text)
+		image.copySources[name] = copySources{d.id(), decodeList(d, d.text)}
 	}
 }

@@ -13,7 +13,7 @@ import (
 func TestCopySourcesFixture(t *testing.T) {
 	command := RecordCopySources{TopicID{1}, []string{"a", "b"}}
 	frame, image := AppendCommand(nil, command), NewImage()
-	image.copySources = map[string][]string{"dlq": command.Sources}
+	image.copySources = map[string]copySources{"dlq": {command.Topic, command.Sources}}
 	var section encoder
 	encodeCopySources(&section, image)
 	if want, err := os.ReadFile("testdata/copy-sources-8.hex"); err != nil || fmt.Sprintf("%x\n%x\n", frame, section.dst) != string(want) {
@@ -49,8 +49,16 @@ func TestCopySourcesLastAsLongAsTheCopies(t *testing.T) {
 		t.Errorf("the snapshot has %v", got)
 	}
 	c.must(DeleteTopics{IDs: []TopicID{id}})
-	if _, err := c.apply(RecordCopySources{id, []string{"a"}}); !errors.Is(err, ErrUnknownTopic) || hasCopySources(c.image) {
-		t.Errorf("a deleted topic has sources: %v", err)
+	if _, err := c.apply(RecordCopySources{id, []string{"a"}}); !errors.Is(err, ErrUnknownTopic) || len(c.image.CopySources("dlq")) != 2 {
+		t.Errorf("just after the deletion: %v, %v", c.image.CopySources("dlq"), err)
+	}
+	successor := topic(t, "other id", 1, 1)
+	successor.Name = "dlq"
+	if c.create(successor); c.image.CopySources("dlq") != nil {
+		t.Error("a new topic has the sources of the deleted one")
+	}
+	if c.must(DeleteTopics{IDs: []TopicID{c.topic("dlq").ID}}); hasCopySources(c.image) {
+		t.Error("the sources outlast the next deletion")
 	}
 	if got := before.CopySources("dlq"); !slices.Equal(got, []string{"b"}) {
 		t.Errorf("an earlier image changed to %v", got)

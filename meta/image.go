@@ -47,7 +47,7 @@ type Image struct {
 	diskMoves      map[int32]uint64 // see LastDiskMove; copied when changed
 	sessionMillis  int64            // see SessionTimeoutMillis
 	queueStarts    queueStarts
-	copySources    map[string][]string // see CopySources; copied when changed
+	copySources    map[string]copySources // by topic name; copied when changed
 
 	inherited map[string]string // derived from the nodeSettings of dedicated controllers
 }

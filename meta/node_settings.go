@@ -18,11 +18,12 @@ type RecordNodeSettings struct {
 // SecuredSetting is also among the Settings of a broker that has ACLs or a secured listener.
 const SecuredSetting = "secured"
 
-// MayHaveSecuredBroker reports whether a broker has recorded SecuredSetting, or could not. Brokers record it only if
-// there is a dedicated controller.
+// MayHaveSecuredBroker reports whether a broker has recorded SecuredSetting, or has yet to record its settings.
 func (i *Image) MayHaveSecuredBroker() bool {
-	return !i.Finalized(FeatureControllerSettings) ||
-		slices.ContainsFunc(i.nodeSettings, func(node *BrokerConfigs) bool { return node.Configs[SecuredSetting] != "" })
+	return !i.Finalized(FeatureControllerSettings) || slices.ContainsFunc(i.Brokers(), func(b *Broker) bool {
+		settings, recorded := i.settingsOf(b.ID)
+		return !recorded || settings[SecuredSetting] != ""
+	})
 }
 
 const kindNodeSettings commandKind = 171
@@ -113,7 +114,7 @@ func InheritableSettings(static map[string]string) map[string]string {
 	return settings
 }
 
-// LacksNodeSettings reports whether a member must propose a RecordNodeSettings. None does while no other node needs it.
+// LacksNodeSettings reports whether a member must propose a RecordNodeSettings. None does without a dedicated controller.
 func (i *Image) LacksNodeSettings(node int32, settings map[string]string) bool {
 	if !i.Finalized(FeatureControllerSettings) {
 		return false
@@ -122,7 +123,7 @@ func (i *Image) LacksNodeSettings(node int32, settings map[string]string) bool {
 	if stored, recorded := i.settingsOf(node); recorded || m.Role == RoleController {
 		return !maps.Equal(stored, settings)
 	}
-	return len(i.inherited) > 0 || settings[SecuredSetting] != "" && len(i.MembersWith(RoleController)) > 0
+	return len(i.MembersWith(RoleController)) > 0
 }
 
 // staticMinISR is the min.insync.replicas that a broker has registered with or, once it is known to set none, inherits.

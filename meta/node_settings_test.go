@@ -120,6 +120,12 @@ func TestControllersKnowOfSecuredBrokers(t *testing.T) {
 	if s.accepts(RaiseLevel{Level: LevelMax}); !s.image.LacksNodeSettings(4, secured.Settings) {
 		t.Error("a secured broker would not record that")
 	}
+	if !s.image.MayHaveSecuredBroker() {
+		t.Error("brokers without a record count as open")
+	}
+	for _, b := range s.image.Brokers() {
+		s.accepts(RecordNodeSettings{ID: b.ID})
+	}
 	if s.accepts(secured); !s.image.MayHaveSecuredBroker() {
 		t.Error("the record is ignored")
 	}

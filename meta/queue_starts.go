@@ -54,9 +54,11 @@ type queueStarts struct {
 }
 
 func (q *queueStarts) find(queue QueueKey, topic TopicID) (at int, found bool) {
-	return slices.BinarySearchFunc(q.records, topic, func(r *queueRecord, topic TopicID) int {
-		return cmp.Or(bytes.Compare(r.queue[:], queue[:]), bytes.Compare(r.Topic[:], topic[:]))
-	})
+	return slices.BinarySearchFunc(q.records, topic, func(r *queueRecord, topic TopicID) int { return r.compare(queue, topic) })
+}
+
+func (r *queueRecord) compare(queue QueueKey, topic TopicID) int {
+	return cmp.Or(bytes.Compare(r.queue[:], queue[:]), bytes.Compare(r.Topic[:], topic[:]))
 }
 
 // put adds a record, or keeps the partitions that are pending in both. REQUIRES: no other image shares records.
@@ -163,10 +165,14 @@ func (c *change) keepQueueStartsByName() {
 	}
 	for _, r := range before.records {
 		if key, deleted := keys[r.Topic]; deleted {
-			next.put(r.queue, QueueStart{Topic: key})
+			next.records = append(next.records, &queueRecord{r.queue, QueueStart{Topic: key}})
 		}
 	}
-	c.next.queueStarts = next
+	slices.SortFunc(next.records, func(a, b *queueRecord) int { return a.compare(b.queue, b.Topic) })
+	c.next.queueStarts = queueStarts{}
+	for _, r := range next.records {
+		c.next.queueStarts.put(r.queue, r.QueueStart)
+	}
 }
 
 func (e *encoder) queueStart(s QueueStart) {
