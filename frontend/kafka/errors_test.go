@@ -28,6 +28,7 @@ var withoutCode = map[string]string{
 	"record.ErrDecompress":         "wraps ErrInvalidRecord",
 	"broker.ErrAdoptedNotReady":    "the server turns it into a warning",
 	"meta.ErrQueueStartsFull":      "the broker logs it, and the queue starts anyway",
+	"meta.ErrCopySourcesFull":      "the letters wait, and the queue reports it as text",
 	"group.ErrRecord":              "a coordinator does not load such a log",
 	"meta.ErrStaleBroker":          "comes within ErrNoProducerIDs",
 	"meta.ErrProducerIDsExhausted": "comes within ErrNoProducerIDs",
