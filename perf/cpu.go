@@ -3,6 +3,7 @@ package perf
 import (
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -20,6 +21,19 @@ type CPU struct {
 	// Foreign is everybody else's on this machine: with an unknown local broker,
 	// the broker's too. A figure beside much foreign CPU proves little.
 	Foreign float64 `json:"foreign"`
+	// Stolen is the time for which a hypervisor kept runnable virtual CPUs waiting.
+	Stolen float64 `json:"stolen,omitempty"`
+}
+
+// stolenPercentMax is the share of one core from which pauses of the virtual CPUs alone can set a p99.
+const stolenPercentMax = 3
+
+// Warnings lists what makes the latencies of a run with this CPU use unreliable.
+func (c CPU) Warnings() []string {
+	if c.Stolen <= stolenPercentMax {
+		return nil
+	}
+	return []string{fmt.Sprintf("the hypervisor took more than %d %% of a core (steal time), so latencies include its pauses", stolenPercentMax)}
 }
 
 // ProcessCPU is the cost of one process, in percent of one core.
@@ -37,6 +51,7 @@ type cpuTimes struct {
 	user, system time.Duration // this process
 	server       [2]time.Duration
 	machine      time.Duration // all processes, interrupts included
+	stolen       time.Duration
 }
 
 // CPUMeter compares the CPU used at two moments.
@@ -64,7 +79,7 @@ func (m *CPUMeter) read() cpuTimes {
 		}
 	}
 	if stat, err := os.ReadFile("/proc/stat"); err == nil {
-		t.machine = parseMachineStat(string(stat))
+		t.machine, t.stolen = parseMachineStat(string(stat)), parseStolenTime(string(stat))
 	}
 	return t
 }
@@ -83,7 +98,8 @@ func (m *CPUMeter) Stop() CPU {
 		c.Server = &ProcessCPU{User: percent(end.server[0] - m.start.server[0]), System: percent(end.server[1] - m.start.server[1])}
 		others -= c.Server.User + c.Server.System
 	}
-	c.Foreign = max(others, 0) // the counters tick at different moments
+	c.Foreign = max(others, 0)                                      // the counters tick at different moments
+	c.Stolen = percent(max(end.stolen-m.start.stolen-clockTick, 0)) // one tick may be rounding
 	return c
 }
 
@@ -108,14 +124,18 @@ func parseProcessStat(stat string) (times [2]time.Duration) {
 
 // parseMachineStat adds up what the first line of /proc/stat calls used: user,
 // nice, system, irq and softirq. Stolen time is the host's, not used here.
-func parseMachineStat(stat string) time.Duration {
+func parseMachineStat(stat string) time.Duration { return sumMachineTimes(stat, 1, 2, 3, 6, 7) }
+
+func parseStolenTime(stat string) time.Duration { return sumMachineTimes(stat, 8) }
+
+func sumMachineTimes(stat string, columns ...int) time.Duration {
 	line, _, _ := strings.Cut(stat, "\n")
 	fields := strings.Fields(line)
-	if len(fields) < 8 || fields[0] != "cpu" {
+	if len(fields) <= slices.Max(columns) || fields[0] != "cpu" {
 		return 0
 	}
 	var used time.Duration
-	for _, i := range []int{1, 2, 3, 6, 7} {
+	for _, i := range columns {
 		ticks, err := strconv.ParseInt(fields[i], 10, 64)
 		if err != nil {
 			return 0

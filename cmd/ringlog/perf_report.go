@@ -44,7 +44,7 @@ func printReport(output io.Writer, report perf.Report) {
 	for _, name := range slices.Sorted(maps.Keys(report.Errors)) {
 		fmt.Fprintf(output, "  error       %s: %d responses\n", name, report.Errors[name])
 	}
-	for _, note := range report.Notes {
+	for _, note := range slices.Concat(report.Notes, report.CPU.Warnings()) {
 		fmt.Fprintf(output, "  note        %s\n", note)
 	}
 }

@@ -81,6 +81,9 @@ func (t *taskRun) measureProduce(ctx context.Context, c *cluster, name, flags st
 		return err
 	})
 	t.addLatency(name, report.AckLatency)
+	if err == nil {
+		t.add(name+", steal time, % of a core", report.CPU.Stolen)
+	}
 	return report, err
 }
 

@@ -61,6 +61,8 @@ type Result struct {
 	DeletedRecords int64 `json:"deleted_records,omitempty"`
 	// DirtyBytes is what the machine's page cache had yet to write when the measurement ended.
 	DirtyBytes int64 `json:"dirty_bytes,omitempty"`
+	// StolenCPUSeconds is the time for which a hypervisor kept runnable virtual CPUs waiting.
+	StolenCPUSeconds float64 `json:"stolen_cpu_seconds,omitempty"`
 	// OtherCPUSeconds was used by the rest of the machine, kernel threads included.
 	OtherCPUSeconds float64  `json:"other_cpu_seconds"`
 	Series          []Sample `json:"series"`

@@ -253,7 +253,9 @@ func (r *run) measure(ctx context.Context, phase string, duration time.Duration)
 	for _, broker := range brokers {
 		result.Brokers = append(result.Brokers, broker.total())
 	}
-	result.OtherCPUSeconds = max(0, machine.Stop().Foreign/100*result.Seconds-result.BrokerTotal().CPUSeconds)
+	cpu := machine.Stop()
+	result.StolenCPUSeconds = cpu.Stolen / 100 * result.Seconds
+	result.OtherCPUSeconds = max(0, cpu.Foreign/100*result.Seconds-result.BrokerTotal().CPUSeconds)
 }
 
 func (r *run) sample(seconds float64, generator *process, brokers []*process) Sample {
@@ -276,6 +278,9 @@ func (r *run) summarise() {
 	}
 	if len(result.Brokers) > 0 && result.OtherCPUSeconds > 0.5*seconds {
 		result.Notes = append(result.Notes, "other processes and the kernel used more than half a core")
+	}
+	if result.StolenCPUSeconds > 0 {
+		result.Notes = append(result.Notes, perf.CPU{Stolen: 100 * result.StolenCPUSeconds / seconds}.Warnings()...)
 	}
 }
 
