@@ -63,7 +63,7 @@ func examineDisks(f *Facts, l *list) {
 		case d.Error != "" || d.Writable == No || kernelFileSystems[d.FileSystem]:
 			l.fail(check, d.Path+": "+orElse(d.Error, "it cannot be written to"), "the broker cannot store logs there", "check the path, its owner and its permissions")
 		case d.Restored:
-			l.warn(check, d.Path+" is an older copy of the disk", "it lacks what was written since; unless other brokers have all of that, it is not used until you run ringlog disk accept",
+			l.warn(check, d.Path+" is an older copy of the disk, or may be one", "it lacks anything written since; unless other brokers have all of that, it is not used until you run ringlog disk accept",
 				"if that is not intended, mount the current disk before the broker starts")
 		case shared >= 0:
 			l.warn(check, d.Path+" and "+f.Disks[shared].Path+" are both on the file system at "+d.MountPoint, "they fill up and fail together, and share one disk's throughput",

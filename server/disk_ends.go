@@ -68,6 +68,8 @@ func (plan *diskPlan) loadEnds(metadataDir string, listed []probe) error {
 			d.restored = true
 		case err != nil:
 			return fmt.Errorf("server: cannot tell whether %s is an older copy: %w; delete that file to use the disk as it is", d.path, err)
+		case d.unproven:
+			d.ends, d.restored, d.unproven, d.err = &ends, false, false, needsAccept(errMayBeOlder, d.path)
 		case d.restored:
 			d.ends, d.restored, d.err = &ends, false, needsAccept(errRejected, d.path)
 		default:

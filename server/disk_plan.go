@@ -25,6 +25,10 @@ type plannedDisk struct {
 	lead uint64
 	// provisional says that it is restored and must stay replaceable by the right disk. See findProvisionalDisks.
 	provisional bool
+	// unproven says that it counts as restored only because it is a copy. See findCopies.
+	unproven bool
+	// staleMedium is probe.lastUsedByOlderRelease.
+	staleMedium bool
 	// ends is what its logs must have, if an older copy of it has appeared.
 	ends *diskEnds
 	// diverged says that such a copy was online.
@@ -43,6 +47,8 @@ type diskPlan struct {
 	acceptMetadataOn string
 	// olderRelease says that an older release has written the label that shows it.
 	olderRelease bool
+	// unprovenMetadata is plannedDisk.unproven for the metadata directory.
+	unprovenMetadata bool
 }
 
 // planDisks decides from what the directories hold. listed are the configured ones; former reads those that are only on
@@ -80,7 +86,7 @@ func planDisks(id identity, metadataDir string, listed []probe, former func(path
 		}
 		m.plan.disks[i].isNew = true
 	}
-	m.findOlderMetadata()
+	m.findOlderMetadata(m.findCopies())
 	return m.plan, nil
 }
 
@@ -94,6 +100,8 @@ type diskMatch struct {
 	plan        diskPlan
 	// unlistedProof says that a disk that is not listed was used with newer metadata.
 	unlistedProof bool
+	// unlistedOriginal says that such a disk is known not to be a copy.
+	unlistedOriginal bool
 }
 
 func (m *diskMatch) take(at int) diskRecord {
@@ -217,6 +225,7 @@ func (m *diskMatch) unlisted(r diskRecord, p probe) {
 	// A first directory without a label is identified by its ringlog.properties.
 	there := p.label != nil && p.label.id == r.id || p.label == nil && p.identity && r.id == m.owner.directoryID
 	offline := plannedDisk{diskRecord: r, err: errUnlisted}
+	m.unlistedOriginal = m.unlistedOriginal || there && p.medium.original
 	if there && m.provesOlderList(p, r.run) {
 		m.unlistedProof, offline.run, offline.lead = true, p.label.run, p.label.run-r.run
 	}

@@ -34,6 +34,7 @@ type probe struct {
 	labelledAt int64
 	logsDir    bool // it has the engine's directory
 	logs       bool // with at least one log in it
+	medium     foundMedium
 }
 
 // empty reports whether the directory is missing or has no data. So is a mount point without its disk.
@@ -130,6 +131,9 @@ func probeDirectory(path string) (probe, error) {
 			p.label = &label
 		}
 		p.other = entry.Name()
+	}
+	if !p.lastUsedByOlderRelease() {
+		p.medium = readMedium(path)
 	}
 	return p, nil
 }

@@ -20,7 +20,7 @@ var (
 
 // isOlderCopy reports whether err says that using a disk may lose acknowledged records.
 func isOlderCopy(err error) bool {
-	return errors.Is(err, errOlderLabel) || errors.Is(err, errRejected) || errors.Is(err, engine.ErrDiskOutdated)
+	return errors.Is(err, errOlderLabel) || errors.Is(err, errRejected) || errors.Is(err, errMayBeOlder) || errors.Is(err, engine.ErrDiskOutdated)
 }
 
 // olderCopyError is the reason why the disk at path is an older copy, with the remedy.

@@ -30,7 +30,7 @@ func (m *diskMatch) listWasNotWritten() bool {
 }
 
 // findOlderMetadata sets diskPlan.olderMetadata and acceptMetadataOn.
-func (m *diskMatch) findOlderMetadata() {
+func (m *diskMatch) findOlderMetadata(mayBeOlder bool) {
 	proven, accepted, target := m.unlistedProof, false, -1
 	for i, p := range m.listed {
 		d := &m.plan.disks[i]
@@ -43,13 +43,19 @@ func (m *diskMatch) findOlderMetadata() {
 			m.plan.olderRelease = p.label.variables == variablesUnknown
 		}
 	}
+	m.plan.unprovenMetadata = mayBeOlder && !proven
+	for i, p := range m.listed {
+		if m.plan.unprovenMetadata && p.labelled() && !p.rejected && (target < 0 || m.plan.disks[target].restored && !m.plan.disks[target].metadata) {
+			target = i
+		}
+	}
 	if target < 0 { // only rejected or unlisted disks have the proof
 		target = slices.IndexFunc(m.listed, func(p probe) bool { return p.rejected && p.labelled() })
 	}
 	if target >= 0 {
 		m.plan.acceptMetadataOn, accepted = m.listed[target].path, accepted || m.listed[target].accepted
 	}
-	m.plan.olderMetadata = proven && !accepted
+	m.plan.olderMetadata = (proven || mayBeOlder) && !accepted
 }
 
 // soleLogs returns the logs of this broker that may have committed records which no other replica has.
@@ -83,14 +89,18 @@ func (s *Server) checkOlderMetadata(image *meta.Image) error {
 }
 
 func (s *Server) olderMetadataError() error {
-	remedy := needsAccept(errRejected, s.disks.acceptMetadataOn)
+	cause, evidence := errRejected, ", because the other disks were used with newer metadata"
+	if s.disks.unprovenMetadata {
+		cause, evidence = errMayBeOlder, ""
+	}
+	remedy := needsAccept(cause, s.disks.acceptMetadataOn)
 	if s.disks.acceptMetadataOn == "" {
-		remedy = fmt.Errorf("%w; mount the right disk, or list the others in log.dirs", errRejected)
+		remedy = fmt.Errorf("%w; mount the right disk, or list the others in log.dirs", cause)
 	}
 	if s.disks.olderRelease {
 		remedy = fmt.Errorf("%w. If nothing was restored, the previous release could not write to that directory, and accepting loses nothing", remedy)
 	}
-	return fmt.Errorf("server: cannot use %s, because the other disks were used with newer metadata: %w", absolute(s.config.DataDir), remedy)
+	return fmt.Errorf("server: cannot use %s%s: %w", absolute(s.config.DataDir), evidence, remedy)
 }
 
 // findProvisionalDisks marks those disks and withholds the soleLogs that they lack.
@@ -137,7 +147,9 @@ func (s *Server) hasProvisionalDisk() bool {
 // withholdReason is the error text for a log that is withheld on the disk.
 func (d *plannedDisk) withholdReason() string {
 	cause := "a disk that is missing may have a newer copy"
-	if d.provisional {
+	if d.provisional && d.unproven {
+		cause = "that directory is a copy that may be older than the disk"
+	} else if d.provisional {
 		cause = "that directory is an older copy of the disk"
 	}
 	return fmt.Sprintf("the log in %s may be outdated: %s; run ringlog cluster status", d.path, cause)

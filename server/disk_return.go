@@ -70,6 +70,8 @@ func (d plannedDisk) recognize(p probe, own diskLabel) error {
 		return needsAccept(errOlderLabel, d.path)
 	case p.rejected && d.err != nil: // otherwise the engine knows where its logs ended, and checks them again
 		return needsAccept(errRejected, d.path)
+	case p.medium.copiedInUse() && d.err != nil:
+		return needsAccept(errMayBeOlder, d.path)
 	case d.restored:
 		problem = "startup found that it was restored"
 	case p.label.run > max(d.run, own.run) || p.label.replacement != own.replacement || p.label.move.contradicts(own.move, p.label.run > d.run):
@@ -137,6 +139,7 @@ func (s *Server) labelReturnedDisk(index int) error {
 			s.config.Logger.Warn("cannot record the metadata history of a disk", "directory", d.path, "error", err)
 		}
 	}
+	s.changeMedium(d.path, lock, setMedium(mediumServing))
 	err := s.advanceAndRecord(index)
 	if errors.Is(err, syscall.ENOSPC) { // as at startup, a full disk keeps its old label
 		return nil

@@ -143,8 +143,8 @@ func (s *Server) discountUnsyncedLabels() {
 	}
 }
 
-// labelDisksAtShutdown ignores errors, which only let a snapshot of this run pass. REQUIRES: diskSet.recording.
-func (s *Server) labelDisksAtShutdown() {
+// labelDisksInUse ignores errors, which only let a snapshot of this run pass. REQUIRES: diskSet.recording.
+func (s *Server) labelDisksInUse() {
 	for range provingLead {
 		for i, status := range s.engine.Disks() {
 			if d := &s.disks.disks[i]; status.Err == nil && !d.provisional {

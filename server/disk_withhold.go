@@ -364,7 +364,7 @@ func (s *Server) withheldLogs(image *meta.Image) (all []health.Withheld) {
 	for i, logs := range counts {
 		if logs > 0 {
 			all = append(all, health.Withheld{Path: s.disks.disks[i].path, Logs: logs, Missing: strings.Join(missing, ", "), Reopens: reopens,
-				Doubted: s.disks.locations.doubted[i], Restored: s.disks.disks[i].provisional})
+				Doubted: s.disks.locations.doubted[i], Restored: s.disks.disks[i].provisional, Unproven: s.disks.disks[i].provisional && s.disks.disks[i].unproven})
 		}
 	}
 	return all

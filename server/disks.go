@@ -72,7 +72,7 @@ func (s *Server) openDisks(context.Context) error {
 	if err := s.raiseFormatForDisks(); err != nil { // only now: a directory that cannot be used must not end rollback
 		return err
 	}
-	if slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.restored || d.ahead }) {
+	if slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.restored || d.ahead }) || s.disks.unprovenMetadata {
 		s.lock.interrupted = true // the mark of a clean shutdown says nothing about that copy
 		if err := s.lock.mark(markServing); err != nil {
 			return fmt.Errorf("server: updating %s: %w", lockName, err)
@@ -147,6 +147,9 @@ func (s *Server) lockDisk(i int) error {
 		if err == nil && !planned.metadata {
 			lock, err = lockDirectory(planned.path)
 		}
+		if err == nil && planned.staleMedium { // before a new label hides that
+			_ = forgetMedium(planned.path) // adoptMedia tries again
+		}
 		return lock, err
 	})
 	s.disks.locks[i].Store(lock)
@@ -201,6 +204,8 @@ func (s *Server) logDisks() {
 			}
 		case d.unknown:
 			log.Warn("using a disk of this node that was not on record", "directory", d.path, "id", d.id)
+		case d.unproven:
+			log.Warn("disk is a copy that may be older: its last use did not end with a clean shutdown", "directory", d.path, "id", d.id)
 		case d.restored:
 			log.Warn("disk was restored from an older copy: it lacks what was written to it since", "directory", d.path, "id", d.id)
 		case d.ahead:
@@ -313,7 +318,7 @@ func (s *Server) closeDisks() {
 	s.disks.recording.Lock()
 	defer s.disks.recording.Unlock()
 	if s.started.Load() {
-		s.labelDisksAtShutdown()
+		s.labelDisksInUse()
 	}
 	for i := range s.disks.locks {
 		if lock := s.disks.locks[i].Swap(nil); lock != nil {

@@ -6,10 +6,9 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
-)
 
-// zfsMagic identifies ZFS, which rolls a mounted file system back without changing any file's identity.
-const zfsMagic = 0x2fc12fc1
+	"ringlog/internal/base/fsinfo"
+)
 
 // fileIdentity returns a text that changes when the file is written or restored, when its file system is mounted
 // again and when the host reboots. It is empty if the system cannot tell.
@@ -17,7 +16,7 @@ func fileIdentity(path string) string {
 	var file unix.Statx_t
 	var system unix.Statfs_t
 	boot, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if err != nil || unix.Statfs(path, &system) != nil || system.Type == zfsMagic ||
+	if err != nil || unix.Statfs(path, &system) != nil || system.Type == fsinfo.ZFSMagic || // it rolls back without changing any file's identity
 		unix.Statx(unix.AT_FDCWD, path, 0, unix.STATX_BASIC_STATS|unix.STATX_MNT_ID_UNIQUE, &file) != nil ||
 		file.Mask&unix.STATX_MNT_ID_UNIQUE == 0 { // before Linux 6.8, the ids of mounts are reused
 		return ""

@@ -290,7 +290,7 @@ func (m *metadataRelocation) becomesDisk(s *metadataSite) bool {
 func (m *metadataRelocation) retire(s *metadataSite, lock *directoryLock, keepAs string) error {
 	isDisk := s.label != nil || m.becomesDisk(s)
 	goes := func(name string) bool {
-		return isMetadataFile(name) || name == sealName || !isDisk && (name == locationsName || name == historyName)
+		return isMetadataFile(name) || name == sealName || !isDisk && (name == locationsName || name == historyName || name == mediumName)
 	}
 	return m.steps(
 		func() error { return lock.mark(markServing) },

@@ -352,6 +352,13 @@ func (p *metadataPlan) findObstacle(c *Config, disks diskPlan) *SettingWarning {
 	}
 	const older = "%s is an older copy of the disk"
 	const accept = "mount the right disk, or run ringlog disk accept on that directory, and restart"
+	const unproven = "%s is a copy that may be older than the disk"
+	if i := slices.IndexFunc(disks.disks, func(d plannedDisk) bool { return d.unproven && !d.accepted }); i >= 0 { // the source may be the only original
+		return stays(fmt.Sprintf(unproven, disks.disks[i].path), accept)
+	}
+	if disks.olderMetadata && disks.unprovenMetadata {
+		return stays(fmt.Sprintf(unproven, p.current.path), accept)
+	}
 	if isLogDir && disks.disks[at].restored && !disks.disks[at].accepted {
 		return stays(fmt.Sprintf(older, target.path), accept)
 	}

@@ -338,6 +338,9 @@ func (s *Server) stop(ctx context.Context) error {
 	if engineRuns && s.follow != nil && len(errs) == 0 && len(s.offlineDisks()) == 0 && !s.hasProvisionalDisk() { // else the mark is still that of the run before
 		_ = s.lock.mark(markStopped) // without it, the next startup assumes a crash
 	}
+	if engineRuns && s.follow != nil {
+		step("the state of the directories", func() error { s.changeMedia(setMedium(mediumStopped)); return nil })
+	}
 	if s.disks != nil {
 		step("the disks", func() error { s.closeDisks(); return nil })
 	}

@@ -423,6 +423,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 		return fmt.Errorf("server: starting broker %d: %w", s.config.nodeID, err)
 	}
 	s.acceptDiskLosses()
+	s.adoptMedia()
 	image := s.controller.Image()
 	s.keepHistory(image)
 	s.applyStorageSettings(image)

@@ -18,7 +18,7 @@ func newDiskAccept(app *application) *cobra.Command {
 because DIRECTORY is an older copy of the disk, because they last lived on a disk
 that was given up, or because a disk is missing and the broker cannot rule out
 that DIRECTORY was restored. Run it also to use a disk that stays offline because
-the broker has rejected it as an older copy.
+the broker has rejected it as an older copy, or as a copy that may be older.
 
 From its next startup the broker serves the copies in DIRECTORY. If they are
 outdated, the newer records are lost, and their offsets are used again. Logs

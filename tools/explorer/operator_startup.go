@@ -12,7 +12,7 @@ import (
 
 var (
 	resetCommand = regexp.MustCompile("restore a backup of the node, or run `ringlog (cluster metadata reset [^`]+)`")
-	olderDisk    = regexp.MustCompile("rejected as an older copy[^`]*`ringlog disk accept ([^`]+)`")
+	olderDisk    = regexp.MustCompile("(?:rejected as an older copy|a copy that may be older)[^`]*`ringlog disk accept ([^`]+)`")
 	lostDisk     = regexp.MustCompile("if it is lost, run `ringlog disk replace ([^`]+)`")
 	approval     = regexp.MustCompile(`ringlog\.reviewed\.access=\w+`)
 	asideRemedy  = regexp.MustCompile(`move the contents of (\S+) aside and run ringlog disk replace`)

@@ -65,6 +65,8 @@ type Withheld struct {
 	Doubted bool `json:"doubted,omitempty"`
 	// Restored says that Path is an older copy of the disk. Logs includes those that it lacks.
 	Restored bool `json:"restored,omitempty"`
+	// Unproven says that this copy may also be complete.
+	Unproven bool `json:"unproven,omitempty"`
 	// Copies is set instead of Path for one log that is on several disks. It has the directories other than the one that
 	// was last in use, or all if that is not recorded.
 	Copies []string `json:"copies,omitempty"`
@@ -122,7 +124,11 @@ func withheldLogs(b *Broker) (found []finding) {
 
 func restoredDisk(broker int32, w Withheld) finding {
 	loss := fmt.Sprintf("the records written to %d log(s) since the copy was made that no other replica has", w.Logs)
-	return finding{fmt.Sprintf("keeps %d log(s) on %s offline, because it is an older copy of the disk", w.Logs, w.Path),
+	what := "an older copy of the disk"
+	if w.Unproven {
+		what = "a copy that may be older than the disk, whose last use did not end with a clean shutdown"
+	}
+	return finding{fmt.Sprintf("keeps %d log(s) on %s offline, because it is %s", w.Logs, w.Path, what),
 		fmt.Sprintf("Stop the broker, mount the right disk and start it. If that disk is lost, run `ringlog disk accept %s` on the broker's host and restart. "+
 			"That loses %s and uses their offsets again, so consumers that have read them may skip new records.", shellWord(w.Path), loss), []fix{
 			lossless("", do(features.ActionStop, broker), manual("mount the right disk at "+w.Path).On(broker), do(features.ActionStart, broker)),

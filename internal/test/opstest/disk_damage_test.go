@@ -132,6 +132,7 @@ func TestOutdatedCopyOfAMovedLogStaysOffline(t *testing.T) {
 			n.Kill()
 			for _, dir := range snapshots {
 				must(t, errors.Join(os.RemoveAll(dir), os.Rename(dir+".snapshot", dir)))
+				hideCopy(t, dir)
 			}
 			mount := unmount(t, current)
 			must(t, n.Start(t.Context()))

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/base/fsinfo"
 )
 
 func TestOlderCopyOfADiskNeedsAcceptance(t *testing.T) {
@@ -121,6 +123,9 @@ func TestOlderCopyOfTheLastInSyncReplica(t *testing.T) {
 	s.expectRecords("orders", 20)
 }
 
+// hideCopy makes a copy of a disk as hard to recognize as a rollback in place.
+func hideCopy(t *testing.T, dir string) { must(t, os.Remove(dir+"/ringlog.medium")) }
+
 // No label tells such a snapshot from a disk that got no further writes before the crash.
 func TestSnapshotFromJustBeforeACrash(t *testing.T) {
 	t.Parallel()
@@ -142,6 +147,11 @@ func TestSnapshotFromJustBeforeACrash(t *testing.T) {
 			label, err := os.ReadFile(disk + "/ringlog.disk") // it may have been renewed on a slow machine
 			must(t, errors.Join(err, os.WriteFile(disk+".snapshot/ringlog.disk", label, 0o600)))
 			must(t, errors.Join(os.Rename(disk, disk+".right"), os.Rename(disk+".snapshot", disk), n.Start(t.Context())))
+			if fsinfo.MediumOf(disk) != "" {
+				s.awaitRemedy("logs-withheld", "a copy that may be older")
+				s.onHost("disk", "accept", disk)
+				must(t, errors.Join(n.Stop(), n.Start(t.Context())))
+			}
 
 			s.fill("orders", 10, 1)
 			err = s.pollOrders(t, kgo.NewOffset().At(10).WithEpoch(last.Records()[0].LeaderEpoch)).Err()

@@ -197,6 +197,7 @@ func TestRestartDoesNotAcceptARejectedDisk(t *testing.T) {
 			}
 			if c.unmarked {
 				must(t, os.Remove(disk+"/ringlog.rejected"))
+				hideCopy(t, disk)
 				if n.Start(t.Context()) == nil {
 					t.Fatal("the broker has started on an older copy")
 				}

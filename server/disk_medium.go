@@ -1,0 +1,164 @@
+package server
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"ringlog/internal/base/fsinfo"
+)
+
+// A snapshot from shortly before a crash has the same label as its disk. So each directory has a file that records its own
+// physical identity, which a copy contradicts. It is overwritten in place, which keeps its inode and works on a full disk.
+// See docs/format/disks.md.
+
+const (
+	mediumName   = "ringlog.medium"
+	mediumHeader = "ringlog medium 1\n"
+)
+
+// mediumState values have one length, so that one can be written over another.
+type mediumState string
+
+const (
+	mediumServing mediumState = "serving"
+	mediumStopped mediumState = "stopped"
+	// mediumDoubted keeps the verdict on a provisional copy, whatever happens to the other directories.
+	mediumDoubted mediumState = "doubted"
+)
+
+var errMayBeOlder = errors.New("it is a copy that may be older than the disk, whose last use did not end with a clean shutdown")
+
+// foundMedium is what a ringlog.medium shows. Without evidence, it is neither original nor copied.
+type foundMedium struct {
+	state            mediumState
+	original, copied bool
+}
+
+func (f foundMedium) copiedInUse() bool { return f.copied && f.state != mediumStopped }
+
+func readMedium(dir string) (f foundMedium) {
+	path := filepath.Join(dir, mediumName)
+	text, _ := readProperties(path)
+	text, known := strings.CutPrefix(text, mediumHeader)
+	if lines := strings.SplitN(text, "\n", 3); known && len(lines) == 3 {
+		f.state = mediumState(lines[0])
+		f.original, f.copied = fsinfo.Medium(lines[1]).Compare(fsinfo.MediumOf(path))
+	}
+	return f
+}
+
+// writeMedium sets the state. With mediumServing it also makes the directory the original.
+func writeMedium(dir string, state mediumState) error {
+	path := filepath.Join(dir, mediumName)
+	file, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	text := mediumHeader + string(state) + "\n"
+	if state == mediumServing {
+		text += string(fsinfo.MediumOf(path)) + "\n"
+	}
+	_, err = file.WriteString(text)
+	return errors.Join(err, file.Sync(), file.Close(), syncDirectory(dir))
+}
+
+func forgetMedium(dir string) error {
+	if err := os.Remove(filepath.Join(dir, mediumName)); !errors.Is(err, fs.ErrNotExist) {
+		return errors.Join(err, syncDirectory(dir))
+	}
+	return nil
+}
+
+// lastUsedByOlderRelease reports whether the directory's ringlog.medium is stale, because that release does not update it.
+func (p *probe) lastUsedByOlderRelease() bool {
+	return p.labelled() && p.label.variables == variablesUnknown
+}
+
+// findCopies marks the data disks that may be older although their labels are not, and reports the same for the metadata
+// directory. If no directory is an original, the whole node was restored.
+func (m *diskMatch) findCopies() (metadataMayBeOlder bool) {
+	metadata := m.read([]string{m.metadataDir})[0].medium
+	anyOriginal, ranWithoutList := metadata.original || m.unlistedOriginal, false
+	for i, p := range m.listed {
+		if p.labelled() && p.medium.original {
+			anyOriginal = true
+			ranWithoutList = ranWithoutList || m.plan.disks[i].ahead && p.medium.state == mediumServing
+		}
+	}
+	// A copy of a stopped disk also has the current run if the disk was full from then until a crash.
+	crashed := metadata.original && metadata.state == mediumServing
+	for i, p := range m.listed {
+		d := &m.plan.disks[i]
+		d.staleMedium = p.lastUsedByOlderRelease()
+		if !p.medium.copied || d.metadata || d.isNew || d.restored || d.err != nil {
+			continue
+		}
+		if crashed || anyOriginal && p.medium.copiedInUse() || p.medium.state == mediumDoubted {
+			d.restored, d.unproven = true, true
+		}
+	}
+	return anyOriginal && metadata.copiedInUse() || ranWithoutList && metadata.copied
+}
+
+// changeMedium applies change to the directory that has lock. A failure must not stop the broker.
+func (s *Server) changeMedium(dir string, lock *directoryLock, change func(dir string) error) {
+	_, err := within(probeTimeout, func() (struct{}, error) {
+		if lock == nil || !lock.stands() {
+			return struct{}{}, nil
+		}
+		return struct{}{}, change(dir)
+	})
+	if err != nil {
+		s.config.Logger.Warn("cannot record the physical identity of a directory", "directory", dir, "error", err)
+	}
+}
+
+// changeMedia applies change to the directories in use. That with the metadata is last, because its state also counts for the others.
+func (s *Server) changeMedia(change func(dir string) error) {
+	for i, status := range s.engine.Disks() {
+		if lock := s.diskLock(i); lock != nil && status.Err == nil && !s.disks.disks[i].provisional {
+			s.changeMedium(s.disks.disks[i].path, lock, change)
+		}
+	}
+	s.changeMedium(s.config.DataDir, s.lock, change)
+}
+
+func setMedium(state mediumState) func(dir string) error {
+	return func(dir string) error { return writeMedium(dir, state) }
+}
+
+// adoptMedia makes the directories in use the originals, before any of them takes a record.
+func (s *Server) adoptMedia() {
+	if s.lock.interrupted && readMedium(s.config.DataDir).copiedInUse() {
+		s.config.Logger.Warn("the node runs on a copy from a run that did not shut down: if later records are lost, reset the consumers that have read them", "directory", s.config.DataDir)
+	}
+	if s.disks != nil {
+		s.settleUnprovenCopies()
+	}
+	s.changeMedia(func(dir string) error { // otherwise a crash could leave a restored node with both originals and copies
+		if !readMedium(dir).copied {
+			return nil
+		}
+		return forgetMedium(dir)
+	})
+	s.changeMedia(setMedium(mediumServing))
+}
+
+// settleUnprovenCopies records the doubt on provisional copies, and makes the disks that the others replace count as older.
+func (s *Server) settleUnprovenCopies() {
+	set := s.disks
+	set.recording.Lock()
+	defer set.recording.Unlock()
+	for i, d := range set.disks {
+		if d.unproven && d.provisional {
+			s.changeMedium(d.path, s.diskLock(i), setMedium(mediumDoubted))
+		}
+	}
+	if set.unprovenMetadata || slices.ContainsFunc(set.disks, func(d plannedDisk) bool { return d.unproven && !d.provisional }) {
+		s.labelDisksInUse()
+	}
+}
