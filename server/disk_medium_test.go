@@ -8,9 +8,11 @@ import (
 	"ringlog/internal/base/fsinfo"
 )
 
+const needsMedia = "this file system does not tell a file from its copy; the test runs on Linux with TMPDIR on ext4, XFS or tmpfs"
+
 func requireMedia(t *testing.T) {
 	if fsinfo.MediumOf(t.TempDir()) == "" {
-		t.Skip("copies cannot be recognized here; on Linux, set TMPDIR to a directory on ext4, XFS or tmpfs")
+		t.Skip(needsMedia)
 	}
 }
 
