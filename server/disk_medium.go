@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -66,6 +67,41 @@ func writeMedium(dir string, state mediumState) error {
 	return errors.Join(err, file.Sync(), file.Close(), syncDirectory(dir))
 }
 
+// renewMedium follows a directory in use to other devices, as after pvmove. It leaves the state alone, which a shutdown
+// may be writing. The next call repeats a write that fails.
+func renewMedium(dir string, lock *directoryLock) {
+	const prefix = mediumHeader + string(mediumServing) + "\n"
+	path := filepath.Join(dir, mediumName)
+	text, _ := readProperties(path)
+	now := string(fsinfo.MediumOf(path)) + "\n"
+	if recorded, serving := strings.CutPrefix(text, prefix); !serving || now == "\n" || strings.HasPrefix(recorded, now) {
+		return
+	}
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return
+	}
+	defer file.Close()
+	if lock.stands() { // only now, so that the file is not on a copy that was mounted meanwhile
+		_, _ = file.WriteAt([]byte(now), int64(len(prefix)))
+		_ = file.Sync()
+	}
+}
+
+func (k *diskKeeper) renewMedium() {
+	s := k.server
+	if lock := s.diskLock(k.index); lock != nil && !s.disks.disks[k.index].provisional && k.status().Err == nil {
+		renewMedium(s.disks.disks[k.index].path, lock)
+	}
+}
+
+// keepMetadataMedium does the same for the metadata directory, which may have no keeper.
+func (s *Server) keepMetadataMedium(ctx context.Context) {
+	for tick(ctx) {
+		renewMedium(s.config.DataDir, s.lock)
+	}
+}
+
 func forgetMedium(dir string) error {
 	if err := os.Remove(filepath.Join(dir, mediumName)); !errors.Is(err, fs.ErrNotExist) {
 		return errors.Join(err, syncDirectory(dir))
@@ -79,7 +115,7 @@ func (p *probe) lastUsedByOlderRelease() bool {
 }
 
 // findCopies marks the data disks that may be older although their labels are not, and reports the same for the metadata
-// directory. If no directory is an original, the whole node was restored.
+// directory. If no directory is an original and none is missing, the whole node was restored.
 func (m *diskMatch) findCopies() (metadataMayBeOlder bool) {
 	metadata := m.read([]string{m.metadataDir})[0].medium
 	anyOriginal, ranWithoutList := metadata.original || m.unlistedOriginal, false
@@ -87,6 +123,11 @@ func (m *diskMatch) findCopies() (metadataMayBeOlder bool) {
 		if p.labelled() && p.medium.original {
 			anyOriginal = true
 			ranWithoutList = ranWithoutList || m.plan.disks[i].ahead && p.medium.state == mediumServing
+		}
+	}
+	for i, p := range m.listed {
+		if !anyOriginal && metadata.copiedInUse() && !p.labelled() && m.plan.disks[i].err != nil {
+			anyOriginal, m.plan.possibleOriginal = true, p.path
 		}
 	}
 	// A copy of a stopped disk also has the current run if the disk was full from then until a crash.

@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"os"
+	"strings"
 	"testing"
 
 	"ringlog/internal/base/fsinfo"
@@ -83,6 +84,11 @@ func TestCopyOfADiskThatNeedsNoAcceptance(t *testing.T) {
 		"whole node":                func(n movingNode) { mountCopy(n.T, "a"); mountCopy(n.T, "b") },
 		"data after a shutdown":     func(n movingNode) { n.expectIn("a", dirs); mountCopy(n.T, "b") },
 		"metadata after a shutdown": func(n movingNode) { n.expectIn("a", dirs); mountCopy(n.T, "a") },
+		"without the record, as status advises": func(n movingNode) {
+			mountCopy(n.T, "b")
+			mustSucceed(n.T, os.Remove("b/"+mediumName))
+		},
+		"new permissions": func(n movingNode) { mustSucceed(n.T, os.Chmod("b/"+mediumName, 0o660)) },
 		"unwritable record": func(n movingNode) {
 			mustSucceed(n.T, errors.Join(os.Remove("b/"+mediumName), os.Mkdir("b/"+mediumName, 0o700)))
 		},
@@ -129,7 +135,7 @@ func TestCopyOfACrashedDiskIsMountedLate(t *testing.T) {
 	mount := unmount(t, "b")
 	s := start(t, disksConfig(t, dirs))
 	mount()
-	waitUntil(t, "the copy is rejected", func() bool { return isOlderCopy(s.offlineReason(1)) })
+	waitUntil(t, "the copy is rejected", func() bool { d := s.healthFacts().Disks[1]; return d.Older && d.MayBeComplete })
 	mustSucceed(t, os.Rename("b", "copy"))
 	mountRight()
 	waitUntil(t, "the disk returns", func() bool { return len(s.offlineDisks()) == 0 })
@@ -153,4 +159,74 @@ func TestDiskMediumFormat(t *testing.T) {
 			t.Errorf("%q was not replaced", text)
 		}
 	}
+}
+
+func TestCopyOfTheMetadataWhileADiskIsMissing(t *testing.T) {
+	const dirs = "log.dirs=a,b"
+	for name, remedy := range map[string]func(t *testing.T, mount func()){
+		"whole node": func(t *testing.T, mount func()) { mount(); mountCopy(t, "b") },
+		"accept":     func(t *testing.T, _ func()) { mustSucceed(t, AcceptDiskCopies("a")) },
+		"replace":    func(t *testing.T, _ func()) { mustSucceed(t, writeFile("b/"+replaceName, "")) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			newCrashedNode(t, dirs)
+			mountCopy(t, "a")
+			mount := unmount(t, "b")
+			expectNoStartup(t, dirs, "mount "+absolute("b")+" too")
+			remedy(t, mount)
+			for _, want := range []bool{true, false} {
+				var log journal
+				config := disksConfig(t, dirs)
+				config.Logger = log.logger()
+				if stop(t, start(t, config)); strings.Contains(log.String(), "the node runs on a copy") != want {
+					t.Errorf("want a warning: %t, got\n%s", want, log.String())
+				}
+			}
+		})
+	}
+}
+
+func TestCopyOfTheMetadataWithAnUnlistedOriginal(t *testing.T) {
+	newCrashedNode(t, "log.dirs=a,b")
+	mountCopy(t, "a")
+	expectNoStartup(t, "log.dirs=a", errMayBeOlder.Error())
+}
+
+func TestCopyOfStoppedMetadataWhoseListWasNotWritten(t *testing.T) {
+	const dirs = "log.dirs=a,b"
+	newCrashedNode(t, dirs)
+	mountCopy(t, "a")
+	label := probeAll([]string{"b"})[0].label
+	label.run++
+	mustSucceed(t, errors.Join(writeMedium("a", mediumStopped), replaceFile("b", labelName, label.text())))
+	expectNoStartup(t, dirs, errMayBeOlder.Error())
+}
+
+func TestDiskMediumFollowsALiveMigration(t *testing.T) {
+	requireMedia(t)
+	t.Chdir(t.TempDir())
+	s := start(t, disksConfig(t, "log.dirs=a metadata.log.dir=m"))
+	for _, dir := range []string{"a", "m"} {
+		mustSucceed(t, os.WriteFile(dir+"/"+mediumName, []byte(mediumHeader+"serving\ninode=0\n"), 0o600))
+	}
+	waitUntil(t, "the records are renewed", func() bool { return readMedium("a").original && readMedium("m").original })
+	stop(t, s)
+	lock, err := lockDirectory("m")
+	mustSucceed(t, err)
+	defer func() { mustSucceed(t, lock.release()) }()
+	mountCopy(t, "m")
+	mustSucceed(t, os.WriteFile("m/"+mediumName, []byte(mediumHeader+"serving\ninode=0\n"), 0o600))
+	if renewMedium("m", lock); readMedium("m").original {
+		t.Error("a directory without the lock became the original")
+	}
+}
+
+func TestCopyOfADiskThatMissedTheLastRun(t *testing.T) {
+	const dirs = "log.dirs=a,b"
+	newCrashedNode(t, dirs)
+	mount := unmount(t, "b")
+	stop(t, start(t, disksConfig(t, dirs)))
+	mount()
+	mountCopy(t, "b")
+	expectUnprovenCopy(t, dirs)
 }

@@ -49,6 +49,8 @@ type diskPlan struct {
 	olderRelease bool
 	// unprovenMetadata is plannedDisk.unproven for the metadata directory.
 	unprovenMetadata bool
+	// possibleOriginal is a missing disk without which startup cannot tell whether the whole node was restored.
+	possibleOriginal string
 }
 
 // planDisks decides from what the directories hold. listed are the configured ones; former reads those that are only on

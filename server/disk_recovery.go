@@ -44,6 +44,9 @@ func (s *Server) watchDisks() {
 		<-s.stopping
 		cancel()
 	})
+	if s.disks != nil {
+		s.disks.keepers.Go(func() { s.keepMetadataMedium(ctx) })
+	}
 	for _, d := range s.engine.Disks() {
 		k := &diskKeeper{server: s, index: d.Index, logs: d.Directory, began: time.Now()}
 		if s.disks != nil {
@@ -74,6 +77,7 @@ func (k *diskKeeper) run(ctx context.Context) {
 			k.checkMount()
 			k.checkWrites(ctx)
 			k.renewLabel()
+			k.renewMedium()
 		}
 		if k.status().Err != nil {
 			k.recover(ctx)

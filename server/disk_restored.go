@@ -7,6 +7,7 @@ import (
 	"syscall"
 
 	"ringlog/engine"
+	"ringlog/internal/base/features"
 	"ringlog/meta"
 )
 
@@ -96,6 +97,9 @@ func (s *Server) olderMetadataError() error {
 	remedy := needsAccept(cause, s.disks.acceptMetadataOn)
 	if s.disks.acceptMetadataOn == "" {
 		remedy = fmt.Errorf("%w; mount the right disk, or list the others in log.dirs", cause)
+	}
+	if path := s.disks.possibleOriginal; path != "" && s.disks.unprovenMetadata {
+		remedy = fmt.Errorf("%w. If the whole node was restored, mount %s too or, if it is lost, run %s", remedy, path, features.Run("disk", "replace", path))
 	}
 	if s.disks.olderRelease {
 		remedy = fmt.Errorf("%w. If nothing was restored, the previous release could not write to that directory, and accepting loses nothing", remedy)

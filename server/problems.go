@@ -51,7 +51,7 @@ func (s *Server) healthFacts() *health.Broker {
 		reason := s.offlineReason(i)
 		facts.Disks = append(facts.Disks, health.Disk{Path: d.Path, State: d.State, UsedShare: d.UsedShare(), Unproven: slices.Contains(unproven, i),
 			Reopens: s.reopensByItself(status[i]), Error: d.Error, Older: isOlderCopy(reason), NeedsAccept: isOlderCopy(reason) && s.canReject(i),
-			Diverged: isDiverged(reason), OtherContents: errors.Is(reason, errOtherContents)})
+			MayBeComplete: errors.Is(reason, errMayBeOlder), Diverged: isDiverged(reason), OtherContents: errors.Is(reason, errOtherContents)})
 	}
 	if remote := s.broker.Tier(); remote != nil {
 		facts.TierUnchecked, facts.TierNewIDFile = !remote.Checked(), s.drawnIDFile

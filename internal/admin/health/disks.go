@@ -25,7 +25,7 @@ func offlineDisks(f *Facts) (problems []Problem) {
 				fixes = []fix{
 					lossless("", repair, wait("the broker reopens the disk")),
 					lossless("it cannot be repaired while the broker runs", do(features.ActionStop, b.ID),
-						manual("repair the file system, or copy all its files to another disk and mount that in its place").On(b.ID), do(features.ActionStart, b.ID)),
+						manual("repair the file system, or copy all its files except ringlog.medium to another disk and mount that in its place").On(b.ID), do(features.ActionStart, b.ID)),
 				}
 				remedy = "Repair the device and mount it: the broker reopens it without a restart. `ringlog disk list` says what it waits for."
 			}
@@ -67,7 +67,11 @@ func olderDiskRemedy(broker int32, d Disk) (string, []fix) {
 		return fmt.Sprintf("An older copy of it was in use, so each copy may lack records. Mount the one to keep, then %s, which loses %s.", how, eitherLoss),
 			[]fix{lossy("", eitherLoss, slices.Insert(steps, 0, manual("mount the copy to keep").On(broker))...)}
 	}
-	return fmt.Sprintf("It is an older copy. Mount the right disk. If that is lost, %s, which loses %s.", how, loss), []fix{
+	what := "an older copy"
+	if d.MayBeComplete {
+		what = "a copy that may be older than the disk"
+	}
+	return fmt.Sprintf("It is %s. Mount the right disk. If that is lost, %s, which loses %s.", what, how, loss), []fix{
 		swap,
 		lossy("only this copy is left", loss, steps...),
 	}

@@ -33,3 +33,9 @@ func TestUsingAnOlderDiskLosesData(t *testing.T) {
 		}
 	}
 }
+
+func TestUnprovenCopyIsNotCalledOlder(t *testing.T) {
+	if remedy, _ := olderDiskRemedy(1, Disk{Path: "/a/logs", Older: true, MayBeComplete: true}); !strings.Contains(remedy, "may be older") {
+		t.Error(remedy)
+	}
+}

@@ -117,6 +117,8 @@ type Disk struct {
 	// Older says that the disk is offline because it lacks records that it had, and NeedsAccept that a restart does not change that.
 	Older       bool `json:"older,omitempty"`
 	NeedsAccept bool `json:"needs_accept,omitempty"`
+	// MayBeComplete qualifies Older: the disk is a copy, but is not known to lack records.
+	MayBeComplete bool `json:"may_be_complete,omitempty"`
 	// Diverged says that an older copy was online, so that the original may lack records too.
 	Diverged bool `json:"diverged,omitempty"`
 	// OtherContents says that the disk is offline because something else is mounted in its place.
