@@ -57,6 +57,7 @@ func TestQuorumTellsAFailedDiskFromARestoredOne(t *testing.T) {
 	n.Kill()
 	for _, dir := range dirs[:2] {
 		must(t, errors.Join(os.RemoveAll(dir), os.Rename(dir+".snapshot", dir)))
+		hideCopy(t, dir)
 	}
 	unmount(t, dirs[2])
 	must(t, n.Start(t.Context()))
