@@ -353,3 +353,15 @@ func TestFollowerThatHasWaitedForTheOperatorIsPatched(t *testing.T) {
 		}
 	})
 }
+
+func TestCompactedLogThatLacksAGapPrefersARefill(t *testing.T) {
+	withFiveRecords(t, func(c *clusterRig) {
+		c.check(tieredRig{clusterRig: c}.alter("cleanup.policy=compact", "min.compaction.lag.ms=86400000"))
+		c.loseAndAccept(0) // no batch precedes it, so the plan allows a patch
+		old := c.nodes[3].ordersLog()
+		c.lose(0, 3)
+		if pass(15 * time.Second); c.nodes[3].ordersLog() == old {
+			c.Error("the log was not replaced")
+		}
+	})
+}

@@ -33,9 +33,7 @@ func TestAbortedTransactionIsCheckedAfterStartupAndCompaction(t *testing.T) {
 
 // PlanIfCorrupt returns the plan that the broker would make if an offset of partition 0 were corrupt.
 func (b *Broker) PlanIfCorrupt(topic *Topic, offset int64) repair.Plan {
-	x := b.newDamagedLog(PartitionName{topic.Name, 0}, topic, topic.localLog(0))
-	x.readable.Quarantined = repair.Between(offset, offset+1)
-	s := b.situationOf(&x, b.askReplicas([]damagedLog{x})[0])
+	s := b.situationOf(b.assumeCorrupt(topic, offset))
 	return s.Plan()
 }
 

@@ -41,7 +41,7 @@ func TestPatchAcceptsOnlyExplainedDifferences(t *testing.T) {
 		"earlier gap":              {partition: meta.Partition{Gaps: []meta.Gap{{To: 3, Epoch: 5}}}, want: unresolved},
 		"shorter gap":              {partition: meta.Partition{Gaps: []meta.Gap{{To: 1, Epoch: 6}}}, want: "[{{0 3} true} {{1 3} false}]"},
 	} {
-		g := overwriteGuard{damaged: &damagedLog{topic: &Topic{Topic: &meta.Topic{Partitions: []meta.Partition{c.partition}}}}}
+		g := overwriteGuard{damaged: damagedLogOf(c.partition)}
 		for offset := range int64(4) {
 			g.intact = append(g.intact, salvage.FingerprintOf(batch(offset, same)))
 		}
@@ -56,5 +56,12 @@ func TestPatchAcceptsOnlyExplainedDifferences(t *testing.T) {
 		if got := fmt.Sprint(g.saved); got != c.want {
 			t.Errorf("%s: entries %s, want %s", name, got, c.want)
 		}
+	}
+
+	// An explained difference must not hide an earlier one in the same response.
+	g := overwriteGuard{damaged: damagedLogOf(meta.Partition{}), intact: []salvage.Fingerprint{salvage.FingerprintOf(batch(0, same)), salvage.FingerprintOf(batch(1, same))}}
+	d, err := g.unsaved(engine.Defect{OffsetRange: engine.OffsetRange{To: 2}}, 0, engine.PatchBatches{Batches: append(batch(0, other), batch(1, empty)...), Cleaned: 2})
+	if err != nil || d == nil || d.accepted {
+		t.Errorf("mixed differences: %v, %v", d, err)
 	}
 }

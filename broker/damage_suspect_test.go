@@ -220,3 +220,29 @@ func TestRestoredLeaderServesNoAbortedTransaction(t *testing.T) {
 		c.expectBatches(c.nodes[3].fetch(4, readCommitted, beforeMarker), 4) // it is listed as aborted
 	})
 }
+
+func TestFollowerTakesNoGapFromALessSuspectLeader(t *testing.T) {
+	withLostMarker(t, "ett", func(c *clusterRig) {
+		c.loseAndAccept(5)
+		n := c.nodes[3]
+		n.restoreInterrupted()
+		own := n.Suspicion(n.topic("orders"))
+		for _, leader := range []repair.Suspicion{own - 1, own} {
+			if takes, err := n.AnnounceGap(n.topic("orders"), repair.Between(5, 6), leader); err != nil || takes != (leader == own) {
+				c.Errorf("suspicion %d, the leader's %d: %t, %v", own, leader, takes, err)
+			}
+		}
+	})
+}
+
+func TestSuspectLeaderFinishesAnAcceptanceBeforeItHandsOver(t *testing.T) {
+	withRevivedLeader(t, func(c *clusterRig) {
+		c.lose(6, 1, 2, 3)
+		end := c.nodes[1].BeginAcceptance(c.nodes[1].topic("orders"))
+		pass(3 * time.Second)
+		c.expectLeader(1)
+		end()
+		pass(3 * time.Second)
+		c.expectLeader(2)
+	})
+}

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 
 	"ringlog/engine"
@@ -67,5 +69,80 @@ func TestOffsetsAreLostOnlyIfNoCopyCanTurnUp(t *testing.T) {
 		if fixes := d.Fixes(); d.State != c.state || d.Lost.String() != c.lost || fixes[0].LosesData != (c.lost != "") || c.lost != "" && *fixes[0].LostOffsets != 50 {
 			t.Errorf("%s: %+v, %+v", name, d, fixes)
 		}
+	}
+}
+
+func TestReplacementNeedsACompleteSourceAndNoDispute(t *testing.T) {
+	for name, c := range map[string]struct {
+		leader   readableLog
+		disputed int32
+		replace  bool
+	}{
+		"the leader has the range":    {readableLog{End: 5}, 3, true},
+		"it lacks the last offset":    {readableLog{End: 4}, 3, false},
+		"it has records of a gap":     {readableLog{End: 5, GivenUp: true}, 3, false},
+		"the damaged log is disputed": {readableLog{End: 5}, 1, false},
+	} {
+		p := &meta.Partition{Leader: 2, Replicas: []int32{1, 2, 3}, Disputes: []meta.Dispute{{Broker: c.disputed}}}
+		logs := map[int32]readableLog{1: {End: 5, Quarantined: repair.Between(2, 5)}, 2: c.leader}
+		if _, replace := judgeDamage(PartitionName{}, p, 1, logs); replace != c.replace {
+			t.Errorf("%s: replace %t", name, replace)
+		}
+	}
+}
+
+func TestUncertainLossIsNotOfferedAsAGap(t *testing.T) {
+	for name, c := range map[string]struct {
+		unmatched, coarse, absent, oldLevel bool
+		leaderEnd                           int64
+		rejected                            repair.Ranges
+		lost                                string
+	}{
+		"certain":                         {lost: "2"},
+		"the log is not compared":         {unmatched: true},
+		"narrowing has failed":            {coarse: true},
+		"a broker is absent":              {absent: true},
+		"the upgrade is not finalized":    {oldLevel: true},
+		"the leader can refill it later":  {leaderEnd: 9},
+		"the leader's batch was rejected": {leaderEnd: 9, rejected: repair.Between(2, 3), lost: "2"},
+	} {
+		s := repair.Situation{Own: repair.Copy{End: 9, Quarantined: repair.Between(2, 3), Matched: !c.unmatched, Narrowed: !c.coarse},
+			Others:   map[int32]repair.Copy{2: {End: c.leaderEnd, Quarantined: repair.Between(5, 6), Matched: true, Narrowed: true}},
+			Rejected: map[int32]repair.Ranges{2: c.rejected}, Compacted: 9} // no patch is safe
+		d := features.Damage{State: features.DamageLost}
+		if c.absent {
+			d.State = features.DamageWaiting
+		}
+		if judgeRanges(&d, s, 2, !c.oldLevel, engine.ErrUnreadable); d.Lost.String() != c.lost {
+			t.Errorf("%s: %+v", name, d)
+		}
+	}
+}
+
+func TestVerdictOffersOnlyTheGapThatTheLeaderWouldAccept(t *testing.T) {
+	lacks := repair.Between(2, 5)
+	outlook := &gapOutlook{Lost: spansOf(lacks), Aborts: 3}
+	for name, c := range map[string]struct {
+		leader readableLog
+		want   string
+	}{
+		"the leader lacks more":  {readableLog{Quarantined: lacks, Outlook: outlook}, `lost "2-4" 3`},
+		"it has no outlook yet":  {readableLog{Quarantined: lacks}, `checking "" 0`},
+		"no room for markers":    {readableLog{Quarantined: lacks, Outlook: &gapOutlook{Lost: outlook.Lost, NoRoom: true}}, `lost "" 0`},
+		"it lacks other offsets": {readableLog{Quarantined: repair.Between(3, 5), Outlook: outlook}, `lost "" 0`},
+	} {
+		d := features.Damage{State: features.DamageLost, Lost: spansOf(repair.Between(2, 3))}
+		judgeGap(&d, c.leader)
+		if got := fmt.Sprintf("%s %q %d", d.State, d.Lost, d.Aborts); got != c.want {
+			t.Errorf("%s: got %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+func TestLeaderStaysRejectedOnlyInGaps(t *testing.T) {
+	all, gap := repair.Between(0, 9), repair.Between(2, 3)
+	rejected := map[int32]repair.Ranges{1: all, 2: all}
+	if got := lastingRejections(rejected, 1, gap); !slices.Equal(got[1], gap) || !slices.Equal(got[2], all) || !slices.Equal(rejected[1], all) {
+		t.Errorf("got %v from %v", got, rejected)
 	}
 }
