@@ -209,16 +209,19 @@ func (b *Broker) judge(x *damagedLog, logs map[int32]readableLog, wake chan<- st
 
 // followRepairs returns the verdicts on the logs that have been patched or replaced.
 func (b *Broker) followRepairs(before map[engine.LogID]damageVerdict) map[engine.LogID]damageVerdict {
-	image, verdicts := b.Image(), make(map[engine.LogID]damageVerdict)
+	verdicts := make(map[engine.LogID]damageVerdict)
 	for id, v := range before {
-		topic, ok := image.TopicByID(v.topic)
-		if !ok {
+		topic, err := b.TopicByID(v.topic)
+		if err != nil {
 			continue
 		}
 		log, hosted := topic.Partitions[v.Partition].Log(b.options.NodeID)
 		replaced := engine.LogID(log.ID) != id
 		if !hosted || !replaced && !v.patching {
 			continue
+		}
+		if local := topic.localLog(v.Partition); !replaced && v.Pending() && (local == nil || len(local.Quarantined()) > 0) {
+			continue // damagedLogs also omits a log that was closed before its patch
 		}
 		if v.replace, v.moreSuspect = replaced, nil; v.State != features.DamageRepaired {
 			if v.State, v.Error, v.Successors, v.repairedAt = features.DamageRepairing, "", nil, time.Now(); !replaced || log.Previous == (meta.LogID{}) {

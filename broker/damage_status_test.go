@@ -111,3 +111,16 @@ func TestStatusStatesTheFullCostOfItsRemedies(t *testing.T) {
 		}
 	})
 }
+
+func TestLogThatClosesDuringAPatchIsNotReportedAsRepaired(t *testing.T) {
+	withFiveRecords(t, func(c *clusterRig) {
+		n := c.nodes[3]
+		c.failCalls("broker.range")
+		c.lose(2, 3)
+		pass(time.Second)
+		n.expectDamage(features.DamageRepairing)
+		n.closeDisk()
+		pass(time.Second)
+		n.expectDamage()
+	})
+}
