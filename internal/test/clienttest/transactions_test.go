@@ -39,7 +39,8 @@ func TestEveryClientAbortsAndCommits(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()
 			records := committedReader(t, c.name, strings.Split(broker.Address, ",")...).PollFetches(ctx).Records()
-			if len(records) != 1 || string(records[0].Value) != "committed" || records[0].Offset != 2 {
+			mayRepeat := *rolling && c.name == "kafkajs" // it starts over when the coordinator moves
+			if len(records) != 1 || string(records[0].Value) != "committed" || records[0].Offset < 2 || records[0].Offset > 2 && !mayRepeat {
 				t.Errorf("read %+v, want only the committed record at offset 2", records)
 			}
 		})

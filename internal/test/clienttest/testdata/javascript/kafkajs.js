@@ -21,6 +21,36 @@ const countPauseMilliseconds = 200;
 const patienceMilliseconds = 60_000;
 
 /**
+ * Repeats work that creates its own producer. kafkajs does not retry EndTxn when the coordinator moves, and its
+ * producer is unusable afterwards.
+ * @param {(repeated: boolean) => Promise<void>} work
+ */
+async function retrying(work) {
+  for (let repeated = false; ; repeated = true) {
+    try {
+      return await work(repeated);
+    } catch (error) {
+      if (!error.retriable) throw error;
+      console.error(error.message);
+    }
+  }
+}
+
+/**
+ * Ends the previous producer's transaction, and returns the group's offset or 0.
+ * @param {import("kafkajs").Kafka} kafka
+ * @param {import("kafkajs").Producer} producer
+ * @param {string} topic
+ * @param {string} group
+ */
+async function lastCommitted(kafka, producer, topic, group) {
+  await (await producer.transaction()).abort();
+  const admin = kafka.admin();
+  const [{ partitions }] = await admin.fetchOffsets({ groupId: group, topics: [topic] }).finally(() => admin.disconnect());
+  return Math.max(0, ...partitions.map(({ offset }) => Number(offset)));
+}
+
+/**
  * Continues after the last committed number with a new producer.
  * @param {import("kafkajs").Kafka} kafka
  * @param {string} topic
@@ -30,9 +60,7 @@ const patienceMilliseconds = 60_000;
 async function countFromCommitted(kafka, topic, group) {
   const producer = kafka.producer({ transactionalId: group, maxInFlightRequests: 1, idempotent: true });
   await producer.connect();
-  await (await producer.transaction()).abort(); // ends the previous producer's transaction
-  const [{ partitions }] = await kafka.admin().fetchOffsets({ groupId: group, topics: [topic] });
-  for (let number = Math.max(Number(partitions[0].offset), 0) + 1; ; number++) {
+  for (let number = (await lastCommitted(kafka, producer, topic, group)) + 1; ; number++) {
     const transaction = await producer.transaction();
     await transaction.send({ topic, messages: [{ value: String(number) }] });
     await transaction.sendOffsets({ consumerGroupId: group, topics: [{ topic, partitions: [{ partition: 0, offset: String(number) }] }] });
@@ -140,15 +168,21 @@ const commands = {
   },
 
   async transact(kafka, topic) {
-    const producer = kafka.producer({ transactionalId: "kafkajs", maxInFlightRequests: 1, idempotent: true });
-    await producer.connect();
-    for (const [value, end] of [["aborted", "abort"], ["committed", "commit"]]) {
-      const transaction = await producer.transaction();
-      await transaction.send({ topic, messages: [{ key: "key", value }] });
-      await transaction.sendOffsets({ consumerGroupId: topic, topics: [{ topic, partitions: [{ partition: 0, offset: "1" }] }] });
-      await transaction[end]();
-    }
-    await producer.disconnect();
+    await retrying(async (repeated) => {
+      const producer = kafka.producer({ transactionalId: "kafkajs", maxInFlightRequests: 1, idempotent: true });
+      try {
+        await producer.connect();
+        if (repeated && (await lastCommitted(kafka, producer, topic, topic)) > 0) return;
+        for (const [value, end] of [["aborted", "abort"], ["committed", "commit"]]) {
+          const transaction = await producer.transaction();
+          await transaction.send({ topic, messages: [{ key: "key", value }] });
+          await transaction.sendOffsets({ consumerGroupId: topic, topics: [{ topic, partitions: [{ partition: 0, offset: "1" }] }] });
+          await transaction[end]();
+        }
+      } finally {
+        await producer.disconnect();
+      }
+    });
   },
 
   async follow(kafka, topic, group) {
@@ -159,15 +193,7 @@ const commands = {
   },
 
   async count(kafka, topic, group) {
-    for (;;) {
-      try {
-        await countFromCommitted(kafka, topic, group);
-      } catch (error) {
-        // kafkajs does not retry EndTxn when the coordinator moves, and its producer is unusable afterwards.
-        if (!error.retriable) throw error;
-        console.error(error.message);
-      }
-    }
+    await retrying(() => countFromCommitted(kafka, topic, group));
   },
 };
 

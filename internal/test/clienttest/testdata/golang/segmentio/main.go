@@ -50,17 +50,17 @@ func (client) Read(address, topic, group string, count int) error {
 			headers = append(headers, fmt.Sprintf("%s:%s", header.Key, header.Value))
 		}
 		story.Show(message.Key, message.Value, headers...)
-		if err := commit(reader, message); err != nil {
+		if err := retry(func() error { return reader.CommitMessages(context.Background(), message) }); err != nil {
 			return err
 		}
 	}
 	return reader.Close()
 }
 
-// commit retries while the coordinator moves, which kafka-go leaves to the application.
-func commit(reader *kafka.Reader, message kafka.Message) (err error) {
+// retry repeats a request while the coordinator moves, which kafka-go leaves to the application.
+func retry(request func() error) (err error) {
 	for range 30 {
-		if err = reader.CommitMessages(context.Background(), message); err == nil {
+		if err = request(); err == nil {
 			break
 		}
 		time.Sleep(time.Second)
@@ -155,12 +155,20 @@ func (client) Admin(address, topic string) error {
 // transactional producer.
 func (client) Transact(address, _ string) error {
 	ctx, admin := context.Background(), &kafka.Client{Addr: kafka.TCP(story.Brokers(address)...), Timeout: story.Patience}
-	found, err := admin.FindCoordinator(ctx, &kafka.FindCoordinatorRequest{Key: "kafka-go", KeyType: kafka.CoordinatorKeyTypeTransaction})
-	if err = errors.Join(err, found.Error); err != nil {
-		return err
-	}
-	begun, err := admin.InitProducerID(ctx, &kafka.InitProducerIDRequest{TransactionalID: "kafka-go", TransactionTimeoutMs: 10000})
-	return errors.Join(err, begun.Error)
+	return retry(func() error {
+		found, err := admin.FindCoordinator(ctx, &kafka.FindCoordinatorRequest{Key: "kafka-go", KeyType: kafka.CoordinatorKeyTypeTransaction})
+		if err != nil {
+			return err
+		}
+		if found.Error != nil {
+			return found.Error
+		}
+		begun, err := admin.InitProducerID(ctx, &kafka.InitProducerIDRequest{TransactionalID: "kafka-go", TransactionTimeoutMs: 10000})
+		if err != nil {
+			return err
+		}
+		return begun.Error
+	})
 }
 
 func (client) Follow(address, topic, group string) error {
