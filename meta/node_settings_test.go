@@ -133,3 +133,14 @@ func TestControllersKnowOfSecuredBrokers(t *testing.T) {
 		t.Error("a broker that restarted without security counts as secured")
 	}
 }
+
+func TestSecuredSettingFixture(t *testing.T) {
+	command := nodeSetting(4, SecuredSetting, "true")
+	frame := AppendCommand(nil, command)
+	if want, err := os.ReadFile("testdata/node-secured-8.hex"); fmt.Sprintf("%x\n", frame) != string(want) {
+		t.Errorf("the stored format changed (%v):\n%x", err, frame)
+	}
+	if decoded, err := DecodeCommand(frame); err != nil || !reflect.DeepEqual(decoded, command) {
+		t.Errorf("the command is read as %v: %v", decoded, err)
+	}
+}

@@ -91,3 +91,20 @@ func TestQueueStartsThatCrossTheLimitAreRecorded(t *testing.T) {
 		t.Error("the second start is missing")
 	}
 }
+
+func TestDeletedTopicStartFixture(t *testing.T) {
+	c := newCluster(t, 1)
+	c.must(RaiseLevel{Level: LevelMax})
+	c.create(topic(t, "t", 2, 1))
+	c.must(ChangeQueueStarts{Queue: KeyOfQueue("q"), Starts: []QueueStart{{c.topic("t").ID, []int32{1}}}})
+	c.must(DeleteTopics{IDs: []TopicID{c.topic("t").ID}})
+	var section encoder
+	encodeQueueStarts(&section, c.image)
+	if want, err := os.ReadFile("testdata/queue-starts-deleted-8.hex"); fmt.Sprintf("%x\n", section.dst) != string(want) {
+		t.Errorf("the stored format changed (%v):\n%x", err, section.dst)
+	}
+	c.create(topic(t, "t", 2, 1))
+	if stored, err := DecodeImage(AppendImage(nil, c.image)); err != nil || !stored.QueuePredates(KeyOfQueue("q"), c.topic("t").ID) {
+		t.Errorf("the stored start does not apply to the next topic: %v", err)
+	}
+}
