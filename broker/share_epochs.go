@@ -28,7 +28,7 @@ func (l shareLog) start() int64 {
 
 // rejoin moves a stored state back to where the log may differ from the one that it has read.
 func (l shareLog) rejoin(ctx context.Context, state *share.Partition) error {
-	next, _ := state.Position()
+	next, storedEpoch := state.Position()
 	if l.broker.mayRegain(l.topic, l.partition, next, l.local.Frontiers().Start) {
 		return errRemoteUnchecked
 	}
@@ -38,10 +38,21 @@ func (l shareLog) rejoin(ctx context.Context, state *share.Partition) error {
 	if err != nil {
 		return err
 	}
+	if start := l.start(); storedEpoch < 0 && start < next && l.mayHaveLostEnd() {
+		l.broker.limitedLogger.Warn("a queue position without a leader epoch goes back to the log start because records may have been lost",
+			"topic", l.topic.Name, "partition", l.partition, "offset", next, "remedy", "to start elsewhere, stop the workers and run ringlog queue reset")
+		end = start
+	}
 	if err = state.Rejoin(end, func(offset int64) (int32, error) { return l.epochBefore(ctx, offset) }); err == nil {
 		l.passEmpty(ctx, state, next)
 	}
 	return err
+}
+
+// mayHaveLostEnd reports whether the log may ever have used offsets twice. A position without an epoch cannot show that
+// it is later than that: a reset erases the epoch of its leader, and each load renews that and the record's timestamp.
+func (l shareLog) mayHaveLostEnd() bool {
+	return l.topic.Partitions[l.partition].UncleanEpoch > 0 || l.broker.restoredMillis() > 0
 }
 
 // epochBefore returns the epoch that identifies the log below offset: that of the nearest committed record, or -1.

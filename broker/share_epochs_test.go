@@ -69,6 +69,7 @@ func TestQueueSkipsNothingInALogThatDiverged(t *testing.T) {
 		"with the list of epochs": {meta.LevelMax, func(q queueRig) { consume(q, 0) }, "2-5#1"},
 		"with the last epoch":     {meta.LevelRecovery, func(q queueRig) { consume(q, 0) }, "0-5#1"},
 		"reset above the fork":    {meta.LevelRecovery, func(q queueRig) { q.check(q.reset(4)) }, "0-5#1"},
+		"reset without an epoch":  {meta.LevelRecovery, func(q queueRig) { q.resetWithoutEpoch(4) }, "0-5#1"},
 		"reset below the fork":    {meta.LevelMax, func(q queueRig) { consume(q, 0); q.check(q.reset(1)) }, "1-5#1"},
 		"read on after a reset":   {meta.LevelMax, func(q queueRig) { q.check(q.reset(2)); consume(q, 2) }, "2-5#1"},
 		"reset in an empty log":   {meta.LevelRecovery, func(q queueRig) { q.copyEmptyLog(); q.check(q.reset(4)) }, "0-5#1"},
@@ -103,6 +104,9 @@ func TestChosenPositionOutlastsFailovers(t *testing.T) {
 			q.check(q.reset(3))
 			q.elect("orders", 3)
 			q.worker(3).expect(time.Second, "3-3#1")
+			q.resetWithoutEpoch(2)
+			q.elect("orders", 1)
+			q.worker(1).expect(time.Second, "2-3#1")
 		})
 	}
 }
@@ -145,4 +149,14 @@ func TestQueueComparesEpochsInTieredStorage(t *testing.T) {
 			})
 		})
 	}
+}
+
+// resetWithoutEpoch stores a position as release 6d14751 does.
+func (q queueRig) resetWithoutEpoch(offset int64) {
+	_, err := q.heartbeat("m", group.LeaveEpoch)
+	q.check(err)
+	reset := &group.AlterShareOffsets{GroupID: queueID, Offsets: []group.ShareOffset{{Topic: q.orders.Topic, Offset: offset}}}
+	_, err = broker.AskGroup[*group.ShareOffsetsChanged](q.Context(), q.nodes[2].Broker, queueID, reset)
+	q.check(err)
+	q.join("m", "orders")
 }

@@ -47,9 +47,14 @@ func (d *lossDater) result(nowMillis int64) int64 {
 	return d.millis
 }
 
+// restoredMillis returns when an operator last accepted an older disk or recovered the cluster, or 0.
+func (b *Broker) restoredMillis() int64 {
+	return max(b.options.DiskAcceptedMillis, b.Image().RecoveredMillis())
+}
+
 // mayHaveLostState reports whether the loaded partition of a group has lost records recently.
 func (b *Broker) mayHaveLostState(groupID string) bool {
-	millis := max(b.options.DiskAcceptedMillis, b.Image().RecoveredMillis())
+	millis := b.restoredMillis()
 	if p, err := b.coordinatorPartition(meta.OffsetsTopic, groupID); err == nil {
 		millis = max(millis, b.groups.losses.of(p.ID))
 	}
