@@ -66,7 +66,13 @@ func (l *MirrorLog) Frontiers() engine.Frontiers {
 
 // Append appends batches at the offsets that they have, and overwrites their leader epochs. consumed is called when
 // their memory is free, and then done when they are committed or one has failed. Neither may block.
+// The first dead letter from a source makes Append wait for the metadata quorum.
 func (l *MirrorLog) Append(batches []record.Batch, consumed func(), done func(error)) {
+	if err := l.broker.protectMirroredCopies(l.topic.ID, batches); err != nil {
+		consumed()
+		done(err)
+		return
+	}
 	appends, deadline := make([]engine.Append, len(batches)), l.broker.Now()+replicaWaitTimeout.Milliseconds()
 	for i, batch := range batches {
 		appends[i] = engine.Append{Log: l.log, Batch: batch, Mirrored: true, CheckEpoch: true, Epoch: l.epoch, DeadlineMillis: deadline}

@@ -103,6 +103,9 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	r.retry.Go(b.recordReached)
 	r.retry.Go(b.queueStarts.run)
 	r.retry.Go(b.resumeLetters)
+	if b.options.CheckCopy != nil {
+		r.retry.Go(b.scanCopies)
+	}
 	b.lag.start()
 	return nil
 }

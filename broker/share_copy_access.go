@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"ringlog/meta"
@@ -30,25 +31,41 @@ func (b *Broker) checkCopy(source, target string) error {
 // protectCopies makes reading target require Read on source, so that no later ACL or setting exposes the copies. The
 // target's leader must apply this broker's metadata before it appends them.
 func (b *Broker) protectCopies(ctx context.Context, source string, target *Topic) error {
-	image := b.Image()
-	missing := slices.DeleteFunc(originsOf(image, source), func(origin string) bool {
-		_, recorded := slices.BinarySearch(image.CopySources(target.Name), origin)
-		return recorded
-	})
-	if len(missing) == 0 || b.options.CheckCopy == nil || !image.Finalized(meta.FeatureCopySources) {
+	if !b.recordsCopySources() {
+		return nil
+	}
+	if err := b.recordCopySources(ctx, target.Topic, source); err != nil {
+		return err
+	}
+	if b.checkCopy(source, target.Name) != nil { // a follower could know that grant, and not yet the sources, whoever recorded them
+		return errors.New("the readers of the dead-letter topic have changed")
+	}
+	return nil
+}
+
+func (b *Broker) recordsCopySources() bool {
+	return b.options.CheckCopy != nil && b.Image().Finalized(meta.FeatureCopySources)
+}
+
+// recordCopySources returns once this broker's metadata lists sources, and their own sources, for target.
+func (b *Broker) recordCopySources(ctx context.Context, target *meta.Topic, sources ...string) error {
+	image, missing := b.Image(), map[string]bool{}
+	known := image.CopySources(target.Name)
+	for _, source := range sources {
+		for _, origin := range originsOf(image, source) {
+			if _, recorded := slices.BinarySearch(known, origin); !recorded {
+				missing[origin] = true
+			}
+		}
+	}
+	if len(missing) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, replicationProposalTimeout)
 	defer cancel()
-	result, err := b.options.Controller.Propose(ctx, meta.RecordCopySources{Topic: target.ID, Sources: missing})
+	result, err := b.options.Controller.Propose(ctx, meta.RecordCopySources{Topic: target.ID, Sources: slices.Sorted(maps.Keys(missing))})
 	if err != nil {
 		return fmt.Errorf("record the source of copies in the metadata: %w", err)
 	}
-	if err := b.awaitIndex(ctx, result.(meta.Applied).Index); err != nil {
-		return err
-	}
-	if b.checkCopy(source, target.Name) != nil { // a follower could know that grant, and not yet the sources
-		return errors.New("the readers of the dead-letter topic have changed")
-	}
-	return nil
+	return b.awaitIndex(ctx, result.(meta.Applied).Index)
 }

@@ -211,7 +211,7 @@ func (u *unlistedLogs) adopt(ctx context.Context, r unlisted.Request, all unlist
 	for _, l := range plan.Logs {
 		logs[l.Partition] = broker.AdoptedLog{Broker: l.Broker, ID: parseLogID(l.ID), LastEpoch: l.LastEpoch}
 	}
-	err = u.server.broker.AdoptLogs(ctx, plan.Topic, int32(len(plan.Logs)+len(plan.EmptyPartitions)), logs, unlisted.AdoptedConfigs())
+	err = u.server.broker.AdoptLogs(ctx, plan.Topic, int32(len(plan.Logs)+len(plan.EmptyPartitions)), logs, unlisted.AdoptedConfigs(u.server.broker.Image(), r.Topic))
 	if errors.Is(err, broker.ErrAdoptedNotReady) { // the adoption is committed, and cannot be repeated
 		plan.Warnings = append(plan.Warnings, "some logs of the topic are offline or still opening; check ringlog cluster status before you use it or drop other logs", err.Error())
 		return plan, nil

@@ -25,8 +25,11 @@ const topicsPerRequest = 100
 var copiedSettings = []string{
 	"cleanup.policy", "retention.ms", "retention.bytes", "ringlog.retention.strict", "ringlog.retention.timestamp", "segment.bytes", "segment.ms",
 	"delete.retention.ms", "min.cleanable.dirty.ratio", "min.compaction.lag.ms", "max.compaction.lag.ms", "max.message.bytes", "compression.type",
-	"message.timestamp.type", "message.timestamp.before.max.ms", "message.timestamp.after.max.ms",
+	"message.timestamp.type", "message.timestamp.before.max.ms", "message.timestamp.after.max.ms", letterSetting,
 }
+
+// letterSetting makes brokers protect the copies in dead letters. A mirror never turns it off.
+const letterSetting = "errors.deadletterqueue.group.enable"
 
 // retentionSettings decide what is deleted, so a local default must never stand in for one of them.
 var retentionSettings = copiedSettings[:3]
@@ -273,6 +276,9 @@ func settingsOf(described []kmsg.DescribeConfigsResponseResourceConfig) (setting
 		} else if copied || config.Source == kmsg.ConfigSourceDynamicTopicConfig {
 			skipped = append(skipped, config.Name)
 		}
+	}
+	if !(&meta.Topic{Configs: settings}).TakesDeadLetters() {
+		delete(settings, letterSetting)
 	}
 	for _, name := range retentionSettings {
 		if _, ok := settings[name]; !ok {

@@ -144,3 +144,46 @@ func TestLaterGrantDoesNotExposeCopies(t *testing.T) {
 	first.addACL(kadm.NewACLs().Allow("User:bob").Topics(first.name).Operations(kadm.OpRead))
 	expectReads(nil)
 }
+
+func TestWritingLettersNeedsTheRightsThatARedriveUses(t *testing.T) {
+	t.Parallel()
+	f := start(t, "group.share.min.heartbeat.interval.ms=50", "group.share.heartbeat.interval.ms=50")
+	q := f.guardedQueue("jobs")
+	expectWrite := func(when string, want error) {
+		alice := f.client(f.sasl, f.as("alice"), kgo.DisableIdempotentWrite())
+		defer alice.Close()
+		if err := alice.ProduceSync(f.ctx, &kgo.Record{Topic: q.letters}).FirstErr(); !errors.Is(err, want) {
+			t.Errorf("%s: %v, want %v", when, err, want)
+		}
+		check(q.set(q.alice, meta.ShareDeadLetterCopy, "false"))
+		check(q.set(q.alice, meta.ShareDeadLetterTopic, q.letters))
+		check(q.set(q.alice, meta.ShareDeadLetterCopy, "true"))
+	}
+	q.subscribe()
+	check(q.set(q.alice, meta.ShareDeadLetterTopic, q.letters))
+	expectWrite("without Read on the queue", kerr.TopicAuthorizationFailed)
+	q.letter()
+	q.addACL(kadm.NewACLs().Allow("User:alice").Groups(q.name).Operations(kadm.OpRead))
+	expectWrite("with all rights", nil)
+	q.deny(kadm.OpWrite, q.name)
+	expectWrite("without Write on the source", kerr.TopicAuthorizationFailed)
+}
+
+func TestCopiedLettersFollowTheACLsOfTheirSource(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	q := f.guardedQueue("jobs")
+	q.subscribe()
+	q.deny(kadm.OpRead, q.name)
+	letter := &kgo.Record{Topic: q.letters, Value: []byte("secret")}
+	for name, value := range map[string]string{"topic": q.name, "partition": "0", "offset": "0", "group": "g"} {
+		letter.Headers = append(letter.Headers, kgo.RecordHeader{Key: "__dlq.errors." + name, Value: []byte(value)})
+	}
+	check(f.admin.ProduceSync(f.ctx, letter).FirstErr())
+	alice := f.client(f.sasl, f.as("alice"), kgo.ConsumeTopics(q.letters), kgo.FetchMaxWait(50*time.Millisecond))
+	for !errors.Is(alice.PollFetches(f.ctx).Err(), kerr.TopicAuthorizationFailed) {
+		if f.ctx.Err() != nil {
+			t.Fatal("alice may still read the copy")
+		}
+	}
+}

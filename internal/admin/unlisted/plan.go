@@ -12,8 +12,17 @@ import (
 )
 
 // AdoptedConfigs keep the cluster's defaults from deleting or compacting adopted records.
-func AdoptedConfigs() map[string]string {
-	return map[string]string{"retention.ms": "-1", "retention.bytes": "-1", "cleanup.policy": "delete"}
+// They also make brokers look for the sources of dead letters.
+func AdoptedConfigs(image *meta.Image, former string) map[string]string {
+	configs := map[string]string{"retention.ms": "-1", "retention.bytes": "-1", "cleanup.policy": "delete"}
+	if mayHaveLetters(image, former) {
+		configs["errors.deadletterqueue.group.enable"] = "true"
+	}
+	return configs
+}
+
+func mayHaveLetters(image *meta.Image, former string) bool {
+	return strings.HasPrefix(former, "dlq.") || len(image.CopySources(former)) > 0
 }
 
 // Plan chooses one log for each partition of the topic to adopt. The others stay unlisted: a log does not name the id of
@@ -92,8 +101,8 @@ func warnings(image *meta.Image, former string, authorizing bool, plan Response)
 		found = append(found, fmt.Sprintf("Partitions %v lack their first offsets. If %s was tiered, those records are not adopted, and stay in the remote store. "+
 			"To read them, run ringlog tier take, tier held and tier export before any tier release.", partial, former))
 	}
-	if authorizing && (strings.HasPrefix(former, "dlq.") || len(image.CopySources(former)) > 0) {
-		found = append(found, fmt.Sprintf("Dead letters can have copies of other topics' records. Allow reading %s only to those who may read these topics.", plan.Topic))
+	if authorizing && mayHaveLetters(image, former) {
+		found = append(found, fmt.Sprintf("Dead letters can have copies of other topics' records. Until the brokers have read %s and recorded those topics, only its own ACLs apply.", plan.Topic))
 	}
 	if former == meta.OffsetsTopic {
 		found = append(found, "Groups do not use the adopted offsets. On a broker's host, ringlog dump "+meta.OffsetsTopic+" --records decodes them; set them with ringlog group reset.")

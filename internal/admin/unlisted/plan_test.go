@@ -152,3 +152,11 @@ func TestAdoptedCopiesKeepTheReadersOfTheirSource(t *testing.T) {
 		t.Errorf("unknown sources: %q, %v", plan.Warnings, err)
 	}
 }
+
+func TestAdoptedLettersFormADeadLetterTopic(t *testing.T) {
+	for former, want := range map[string]bool{"dlq.a": true, "a": false} {
+		if topic := (meta.Topic{Configs: AdoptedConfigs(imageWith(t), former)}); topic.TakesDeadLetters() != want {
+			t.Errorf("%s is adopted with %v", former, topic.Configs)
+		}
+	}
+}
