@@ -3,6 +3,7 @@ package broker_test
 import (
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -107,6 +108,26 @@ func TestReasonWithoutACopyRecordsItsSource(t *testing.T) {
 		q.check(w.try(share.Ack{Type: share.Reject, Reason: "quotes the record"}))
 		if settle(); len(q.nodes[1].Image().CopySources("dlq.orders")) != 1 {
 			q.Error("a later reader would get the reason")
+		}
+	})
+}
+
+func TestGrantBeforeAnotherPartitionRecordsTheSourceOmitsTheCopy(t *testing.T) {
+	withQueue(t, copiesToLetters, func(q queueRig) {
+		q.commit(meta.RaiseLevel{Level: meta.LevelMax})
+		q.createDeadLetterTopic("dlq.orders")
+		q.commit(meta.RecordCopySources{Topic: q.nodes[1].topic("dlq.orders").ID, Sources: []string{"orders"}})
+		var granted atomic.Bool
+		q.nodes[1].SetCheckCopy(func(_, _ string) error {
+			if granted.Swap(true) {
+				return errors.New("denied")
+			}
+			return nil
+		})
+		q.rejectOneJob()
+		pass(time.Minute)
+		if got := q.letters("dlq.orders"); len(got) != 1 || strings.HasPrefix(got[0], "job=") {
+			q.Errorf("letters %q", got)
 		}
 	})
 }
