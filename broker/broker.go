@@ -102,6 +102,8 @@ type Broker struct {
 	engine  engine.API
 	log     *slog.Logger
 	began   time.Time
+	// mirroredCopyFailure is the last failure of protectMirroredCopies.
+	mirroredCopyFailure atomic.Pointer[copyFailure]
 	// limitedLogger is for lines that clients can provoke.
 	limitedLogger *ratelog.Logger
 	// fetchBytesMax is fetch.max.bytes, above which no client can ask.

@@ -34,7 +34,7 @@ func (b *Broker) protectCopies(ctx context.Context, source string, target *Topic
 	if !b.recordsCopySources() {
 		return nil
 	}
-	if err := b.recordCopySources(ctx, target.Topic, source); err != nil {
+	if err := b.proposeCopySources(ctx, target.Topic, b.missingCopySources(target.Topic, []string{source})); err != nil {
 		return err
 	}
 	if b.checkCopy(source, target.Name) != nil { // a follower could know that grant, and not yet the sources, whoever recorded them
@@ -47,8 +47,8 @@ func (b *Broker) recordsCopySources() bool {
 	return b.options.CheckCopy != nil && b.Image().Finalized(meta.FeatureCopySources)
 }
 
-// recordCopySources returns once this broker's metadata lists sources, and their own sources, for target.
-func (b *Broker) recordCopySources(ctx context.Context, target *meta.Topic, sources ...string) error {
+// missingCopySources returns those of sources, and of their own sources, that the metadata does not list for target.
+func (b *Broker) missingCopySources(target *meta.Topic, sources []string) []string {
 	image, missing := b.Image(), map[string]bool{}
 	known := image.CopySources(target.Name)
 	for _, source := range sources {
@@ -58,12 +58,17 @@ func (b *Broker) recordCopySources(ctx context.Context, target *meta.Topic, sour
 			}
 		}
 	}
+	return slices.Sorted(maps.Keys(missing))
+}
+
+// proposeCopySources returns once this broker's metadata lists the sources.
+func (b *Broker) proposeCopySources(ctx context.Context, target *meta.Topic, missing []string) error {
 	if len(missing) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, replicationProposalTimeout)
 	defer cancel()
-	result, err := b.options.Controller.Propose(ctx, meta.RecordCopySources{Topic: target.ID, Sources: slices.Sorted(maps.Keys(missing))})
+	result, err := b.options.Controller.Propose(ctx, meta.RecordCopySources{Topic: target.ID, Sources: missing})
 	if err != nil {
 		return fmt.Errorf("record the source of copies in the metadata: %w", err)
 	}

@@ -16,44 +16,82 @@ import (
 const (
 	copyScanInterval = time.Second
 	copyScanBytes    = 1 << 20
+	// After each read the scan pauses for copyScanPause plus copyScanIdleRatio times its duration, up to copyScanInterval.
+	copyScanPause     = 10 * time.Millisecond
+	copyScanIdleRatio = 9
+	// mirroredCopyBackoff spaces a mirror's waits for a failing quorum, which also delay the fetcher's other topics.
+	mirroredCopyBackoff = 30 * time.Second
 	// absentSourcesMax is the number of a topic's sources from which a letter can only add topics that exist.
 	// Clients can write letters too, and must not fill the metadata with invented names.
 	absentSourcesMax = 1000
 )
 
-// copyScan is the progress in a dead-letter partition during one leader epoch.
+// copyScan is the progress in a dead-letter partition that this broker leads or has led.
 type copyScan struct {
-	leaderEpoch int32
-	next        int64
+	next int64
+	// batchEpoch is the epoch of the last batch read. Under another leaderEpoch it shows whether next still holds.
+	batchEpoch, leaderEpoch int32
+	// imageIndex is that of the metadata at the last step.
+	imageIndex uint64
 }
 
 // scanCopies records the sources of letters that did not pass protectCopies, by reading the dead-letter partitions
 // that this broker leads. It stores no progress, because the log may change while no broker has an authorizer.
 func (b *Broker) scanCopies() {
 	var listed *meta.Image
+	var listedAt time.Time
 	var scans map[SharePartition]*copyScan
 	for b.closing.Err() == nil {
-		if image := b.Image(); image != listed && b.recordsCopySources() {
-			listed, scans = image, b.listCopyScans(image, scans)
+		view := b.view.Load()
+		if view.image != listed && time.Since(listedAt) >= copyScanInterval && b.recordsCopySources() {
+			listed, listedAt, scans = view.image, time.Now(), b.listCopyScans(view.image, scans)
 		}
 		behind := false
 		for id, scan := range scans {
-			topic, log, err := b.ledPartition(id, scan.leaderEpoch)
-			if err != nil {
-				continue
-			}
-			f := log.Frontiers()
-			from := max(scan.next, b.possibleLogStart(topic, id.Partition, f.Start))
-			if next, err := b.scanCopiesAt(b.closing, topic, id.Partition, from, f.HighWatermark); err == nil {
-				scan.next, behind = next, behind || from < next && next < f.HighWatermark
-			} else if b.closing.Err() == nil {
-				b.limitedLogger.Warn("cannot record the sources of stored dead letters", "topic", topic.Name, "partition", id.Partition, "error", err)
+			behind = b.closing.Err() == nil && b.advanceCopyScan(id, scan) || behind
+		}
+		if len(scans) == 0 {
+			select {
+			case <-view.replaced:
+			case <-b.closing.Done():
 			}
 		}
 		if !behind {
 			sleep(b.closing, copyScanInterval)
 		}
 	}
+}
+
+// advanceCopyScan makes one paced step and reports whether another can follow at once.
+func (b *Broker) advanceCopyScan(id SharePartition, scan *copyScan) (behind bool) {
+	topic, log, err := b.ledPartition(id, LeaderEpochAny)
+	if err != nil {
+		return false
+	}
+	history := shareLog{b, topic, id.Partition, topic.Partitions[id.Partition].LeaderEpoch, log}
+	if scan.next > 0 && scan.leaderEpoch != history.leaderEpoch {
+		epoch, end, err := history.epochEnd(b.closing, scan.batchEpoch, scan.next)
+		if err != nil || epoch != scan.batchEpoch {
+			end = 0
+		}
+		scan.next = min(scan.next, end)
+	}
+	scan.leaderEpoch, scan.next = history.leaderEpoch, max(scan.next, history.start())
+	from, end, index := scan.next, log.Frontiers().HighWatermark, b.Image().Index
+	if from >= end && scan.imageIndex == index {
+		return false
+	}
+	began := time.Now()
+	if after, err := b.scanCopiesAt(b.closing, topic, id.Partition, *scan, end); err == nil {
+		after.imageIndex = index
+		*scan = after
+	} else if b.closing.Err() == nil {
+		b.limitedLogger.Warn("cannot record the sources of stored dead letters", "topic", topic.Name, "partition", id.Partition, "error", err)
+	}
+	if from < end {
+		sleep(b.closing, min(copyScanPause+copyScanIdleRatio*time.Since(began), copyScanInterval))
+	}
+	return from < scan.next && scan.next < end
 }
 
 func (b *Broker) listCopyScans(image *meta.Image, before map[SharePartition]*copyScan) map[SharePartition]*copyScan {
@@ -64,34 +102,35 @@ func (b *Broker) listCopyScans(image *meta.Image, before map[SharePartition]*cop
 		}
 		for i := range topic.Partitions {
 			p, id := &topic.Partitions[i], SharePartition{topic.ID, int32(i)}
-			if scan := before[id]; scan != nil && scan.leaderEpoch == p.LeaderEpoch {
+			if scan := before[id]; scan != nil {
 				scans[id] = scan
 			} else if p.Leader == b.options.NodeID {
-				scans[id] = &copyScan{leaderEpoch: p.LeaderEpoch}
+				scans[id] = &copyScan{}
 			}
 		}
 	}
 	return scans
 }
 
-// scanCopiesAt handles one read and returns the offset after it. It always passes the known sources on too: in a
+// scanCopiesAt handles one read and returns the progress after it. It always passes the known sources on too: in a
 // chain of dead-letter topics, their own sources may have been found since.
-func (b *Broker) scanCopiesAt(ctx context.Context, topic *Topic, partition int32, from, end int64) (next int64, err error) {
+func (b *Broker) scanCopiesAt(ctx context.Context, topic *Topic, partition int32, scan copyScan, end int64) (_ copyScan, err error) {
 	found := b.knownSources(topic.Topic)
-	if next = from; from < end {
+	if from := scan.next; from < end {
 		f := b.fetchNow(ctx, topic, partition, from, copyScanBytes, false)
 		if err = f.Parts[0].Err; err == nil {
-			next, _, err = visitAll(f.Parts[0].Batches, from, func(batch record.Batch) (bool, error) {
+			scan.next, _, err = visitAll(f.Parts[0].Batches, from, func(batch record.Batch) (bool, error) {
 				found.add(batch)
+				scan.batchEpoch = batch.LeaderEpoch()
 				return true, nil
 			})
 		}
 		f.Release()
 	}
 	if errors.Is(err, ErrCorruptLog) || errors.Is(err, record.ErrCorrupt) { // no client can read it either
-		next, err = next+1, nil
+		scan.next, err = scan.next+1, nil // a longer step could pass a readable letter
 	}
-	return next, errors.Join(err, found.record(ctx))
+	return scan, errors.Join(err, b.proposeCopySources(ctx, topic.Topic, found.missing()))
 }
 
 // protectMirroredCopies records the sources of the letters that a mirror is about to append.
@@ -107,7 +146,20 @@ func (b *Broker) protectMirroredCopies(id meta.TopicID, batches []record.Batch) 
 	for _, batch := range batches {
 		found.add(batch)
 	}
-	return found.record(b.closing)
+	missing := found.missing()
+	if last := b.mirroredCopyFailure.Load(); len(missing) > 0 && last != nil && time.Since(last.at) < mirroredCopyBackoff {
+		return last.err
+	}
+	err := b.proposeCopySources(b.closing, topic, missing)
+	if err != nil {
+		b.mirroredCopyFailure.Store(&copyFailure{time.Now(), err})
+	}
+	return err
+}
+
+type copyFailure struct {
+	at  time.Time
+	err error
 }
 
 // sourceSet collects the sources of a dead-letter topic.
@@ -139,6 +191,6 @@ func (s sourceSet) add(batch record.Batch) {
 	}
 }
 
-func (s sourceSet) record(ctx context.Context) error {
-	return s.broker.recordCopySources(ctx, s.topic, slices.Collect(maps.Keys(s.names))...)
+func (s sourceSet) missing() []string {
+	return s.broker.missingCopySources(s.topic, slices.Collect(maps.Keys(s.names)))
 }

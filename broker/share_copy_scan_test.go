@@ -106,7 +106,29 @@ func TestMirrorRecordsSourcesBeforeItAppends(t *testing.T) {
 			q.Error("a letter without a recorded source was appended or skipped")
 		}
 		q.copySources.open()
+		if copyBatch(letter) == nil {
+			q.Error("the mirror waited for the quorum again without a backoff")
+		}
+		pass(30 * time.Second)
 		q.check(copyBatch(letter))
 		q.expectSources("dlq.m", "jobs")
+	})
+}
+
+func TestCopyScanPausesAndResumesUnderANewEpoch(t *testing.T) {
+	withQueue(t, nil, func(q queueRig) {
+		step := q.nodes[1].CopyScanner(q.orders)
+		expect := func(want int64, reads bool) {
+			q.Helper()
+			began := time.Now() // the clock is simulated
+			if got := step(); got != want || (time.Since(began) > 0) != reads {
+				q.Errorf("at %d after %v, want %d and a pause: %v", got, time.Since(began), want, reads)
+			}
+		}
+		q.produce("a", "b")
+		expect(2, true)
+		q.elect("orders", 3)
+		q.elect("orders", 1)
+		expect(2, false)
 	})
 }

@@ -63,7 +63,7 @@ func (l shareLog) epochBefore(ctx context.Context, offset int64) (int32, error) 
 	}
 	start := l.start()
 	epoch, err := l.epochAt(ctx, min(max(offset-1, start), l.local.Frontiers().HighWatermark-1))
-	if epoch < 0 && err == nil && offset <= start {
+	if epoch < 0 && err == nil && (offset <= start || l.mayHaveLostEnd()) { // without an epoch, rejoin would undo a reset
 		epoch = l.topic.Partitions[l.partition].LeaderEpoch
 	}
 	return epoch, err

@@ -160,3 +160,39 @@ func (q queueRig) resetWithoutEpoch(offset int64) {
 	q.check(err)
 	q.join("m", "orders")
 }
+
+func TestKnownLossRewindsOnceAndKeepsLaterResets(t *testing.T) {
+	withQueue(t, nil, func(q queueRig) {
+		q.commit(meta.RaiseLevel{Level: meta.LevelMax})
+		q.fork()
+		q.resetWithoutEpoch(4)
+		q.electFork()
+		n, w := q.nodes[3], q.worker(3)
+		w.expect(time.Minute, "0-5#1")
+		w.ack(0, 5, share.Accept)
+		q.commit(meta.ReassignPartitions{Partitions: []meta.Reassignment{{Topic: q.orders.Topic, Replicas: []int32{3, 2}}}})
+		pass(time.Minute)
+		q.join("m", "orders")
+		q.elect("orders", 2)
+		q.worker(2).expect(time.Second, "")
+		q.elect("orders", 3)
+		q.check(q.reset(4))
+		q.worker(3).expect(time.Second, "4-5#1")
+
+		_, err := n.DeleteRecords(q.Context(), n.topic("orders"), 0, broker.DeleteToHighWatermark)
+		q.check(err)
+		q.check(q.reset(6))
+		q.check(n.send(keyed("a", "b")).result())
+		q.worker(3).expect(time.Second, "6-7#1")
+	})
+}
+
+func TestResetAheadOfAnEmptyLogOutlastsAnEarlierLoss(t *testing.T) {
+	withQueue(t, nil, func(q queueRig) {
+		q.commit(meta.RaiseLevel{Level: meta.LevelMax})
+		q.nodes[1].SetDiskAccepted(1)
+		q.check(q.reset(2))
+		q.produce("a", "b", "c")
+		q.worker(1).expect(time.Second, "2-2#1")
+	})
+}

@@ -15,3 +15,15 @@ func (b *Broker) StartCopyScan() {
 	b.SetCheckCopy(func(_, _ string) error { return nil })
 	b.reconciler.retry.Go(b.scanCopies)
 }
+
+// SetDiskAccepted replaces Options.DiskAcceptedMillis. REQUIRES: no queue is loading.
+func (b *Broker) SetDiskAccepted(millis int64) { b.options.DiskAcceptedMillis = millis }
+
+// CopyScanner returns a function that makes one step of a new scan and returns its position.
+func (b *Broker) CopyScanner(id SharePartition) func() int64 {
+	var scan copyScan
+	return func() int64 {
+		b.advanceCopyScan(id, &scan)
+		return scan.next
+	}
+}

@@ -94,7 +94,7 @@ var featureTable = [featureCount]struct {
 	FeatureQueueTopics:        {"queue-topics", 3, whenFinalized, "Queues remember across restarts and failovers that a topic was deleted, and read its successor from the start"},
 	FeatureControllerSettings: {"controller-settings", 3, whenFinalized, "Brokers inherit topic defaults that are set on dedicated controllers"},
 	FeatureQueueStarts:        {"queue-starts", 3, whenFinalized, "A queue whose position was lost is not taken for a new one"},
-	FeatureCopySources:        {"copy-sources", 3, whenFinalized, "Reading or writing a dead-letter topic requires the same right on the sources of its copies"},
+	FeatureCopySources:        {"copy-sources", 3, whenFinalized, "Reading a dead-letter topic requires Read on the sources of its copies"},
 }
 
 // Features returns all features in the order of their levels.

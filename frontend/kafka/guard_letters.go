@@ -17,7 +17,7 @@ func (c *call) authorizeCopies(ctx context.Context, change *meta.ConfigAlteratio
 	if target == "" {
 		return nil
 	}
-	if err := s.CheckDeadLetterTarget(target); err != nil {
+	if err := s.Check(meta.OpWrite, meta.ACLTopic, target); err != nil {
 		return fmt.Errorf("%w: copies in dead letters need Write on the dead-letter topic", err)
 	}
 	if s.ReadsEveryTopic() {

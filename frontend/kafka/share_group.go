@@ -88,7 +88,7 @@ func guardShareGroupDescribe(g guard, q *kmsg.ShareGroupDescribeRequest, r *kmsg
 // deadLetterTarget requires Write on the topic that a setting of a group names for dead letters.
 func (g guard) deadLetterTarget(kind kmsg.ConfigResourceType, name string, value *string) error {
 	if topic := strings.TrimSpace(orEmpty(value)); kind == kmsg.ConfigResourceTypeGroupConfig && name == meta.ShareDeadLetterTopic.Name && topic != "" {
-		return g.CheckDeadLetterTarget(topic)
+		return g.topic(meta.OpWrite, topic)
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func (s *Session) unrestricted() bool {
 	return !s.Enforcing() || slices.ContainsFunc(s.listener.authority.superUsers, s.who().is)
 }
 
-// Allows decides as Kafka's StandardAuthorizer does, except that dead-letter topics also need rights on their sources and queues.
+// Allows decides as Kafka's StandardAuthorizer does, except that copies in dead letters also need Read on their source.
 // It audits nothing, which suits listings.
 func (s *Session) Allows(op meta.Operation, resource meta.ACLResource, name string) bool {
 	if s != nil && s.readOnly && !describes(op) {
@@ -44,7 +44,7 @@ func (s *Session) Allows(op meta.Operation, resource meta.ACLResource, name stri
 		return true
 	}
 	image := s.listener.authority.Image()
-	return s.allowedByAll(image.Access(), op, resource, name) && s.letterDenial(image, op, resource, name) == ""
+	return s.allowedByAll(image.Access(), op, resource, name) && s.deniedSource(image, op, resource, name) == ""
 }
 
 // allowedByAll applies the current ACLs and those of newer metadata than the quorum's.
@@ -123,8 +123,8 @@ func (s *Session) decide(op meta.Operation, resource meta.ACLResource, name stri
 		return nil
 	}
 	if s.Enforcing() && !s.readOnly {
-		if reason := s.letterDenial(s.listener.authority.Image(), op, resource, name); reason != "" {
-			name += " (" + reason + ")"
+		if source := s.deniedSource(s.listener.authority.Image(), op, resource, name); source != "" {
+			name += " (has copies from " + source + ")"
 		}
 	}
 	if s.auditDecision(eventDenied, op, resource, name); s.readOnly {

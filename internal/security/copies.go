@@ -20,38 +20,17 @@ func (a *Authority) CopyCheck() func(source, target string) error {
 	return a.CheckCopy
 }
 
-// letterDenial returns why the session may not read or write a dead-letter topic whatever that topic's ACLs say, or "".
-// A reader gets records of the sources. A writer decides what a re-drive delivers to the queues and publishes.
-func (s *Session) letterDenial(image *meta.Image, op meta.Operation, resource meta.ACLResource, name string) string {
-	if op != meta.OpRead && op != meta.OpWrite || resource != meta.ACLTopic {
+// deniedSource returns a topic that the session may not read, and whose records a request would read as copies, or "".
+func (s *Session) deniedSource(image *meta.Image, op meta.Operation, resource meta.ACLResource, name string) string {
+	if op != meta.OpRead || resource != meta.ACLTopic {
 		return ""
 	}
 	for _, source := range image.CopySources(name) {
 		if !s.allowedByAll(image.Access(), op, resource, source) {
-			return "has copies from " + source
-		}
-	}
-	if op == meta.OpRead || !image.Finalized(meta.FeatureCopySources) {
-		return ""
-	}
-	if topic, exists := image.Topic(name); !exists || !topic.TakesDeadLetters() {
-		return ""
-	}
-	for _, g := range image.GroupsWithConfigs() {
-		if strings.TrimSpace(g.Configs[meta.ShareDeadLetterTopic.Name]) == name && !s.allowedByAll(image.Access(), meta.OpRead, meta.ACLGroup, g.Group) {
-			return "has the dead letters of " + g.Group
+			return source
 		}
 	}
 	return ""
-}
-
-// CheckDeadLetterTarget authorizes sending a queue's dead letters to a topic. Write in the topic's own ACLs is enough,
-// because the broker writes those letters.
-func (s *Session) CheckDeadLetterTarget(topic string) error {
-	if s.Enforcing() && !s.readOnly && s.allowedByAll(s.access(), meta.OpWrite, meta.ACLTopic, topic) {
-		return nil
-	}
-	return s.Check(meta.OpWrite, meta.ACLTopic, topic)
 }
 
 // CheckCopy returns an error if anybody, from any address, may read the topic target but not source. It guards

@@ -104,7 +104,7 @@ func TestCheckCopyCountsTheTextOfAHexadecimalValue(t *testing.T) {
 	}
 }
 
-func TestRecordedSourcesRestrictReadingAndWriting(t *testing.T) {
+func TestRecordedSourcesRestrictOnlyReading(t *testing.T) {
 	p, letters := enforcingPort(t, allow(meta.OpAll, topic, "dlq"), allow(meta.OpAll, group, "dlq")), meta.NewTopic{Name: "dlq", ReplicationFactor: 1}
 	s, _ := p.connectAs("alice")
 	err := letters.Draw(rand.NewChaCha8([32]byte{}), 1)
@@ -124,11 +124,8 @@ func TestRecordedSourcesRestrictReadingAndWriting(t *testing.T) {
 		t.Errorf("without Read on a source: %v, audited as %s", err, audit)
 	}
 	admin, _ := p.connectAs("admin")
-	if s.Allows(meta.OpWrite, topic, "dlq") {
-		t.Error("a writer needs no Write on the sources")
-	}
-	if s.CheckDeadLetterTarget("dlq") != nil || !s.Allows(meta.OpRead, group, "dlq") || !admin.Allows(meta.OpRead, topic, "dlq") {
-		t.Error("sources restrict configuring a queue, a group or a super user")
+	if !s.Allows(meta.OpWrite, topic, "dlq") || !s.Allows(meta.OpRead, group, "dlq") || !admin.Allows(meta.OpRead, topic, "dlq") {
+		t.Error("sources restrict a writer, a group or a super user")
 	}
 	p.alter(meta.AlterAccess{AddACLs: []meta.ACL{readACL("jobs", "alice", false)}})
 	if err := read(); err != nil {
