@@ -63,6 +63,8 @@ type Produce struct {
 	// ZstdRefused refuses zstd batches: the protocol's version has no code for
 	// them (KIP-110).
 	ZstdRefused bool
+	// Letters, if set, authorizes the records that pose as dead letters; see GuardsLetters.
+	Letters LetterAuthorizer
 	// Sequence is what orders the produces of the connection that this one came by. Without
 	// one everything is checked in the goroutine of Start, however long that takes.
 	Sequence *Sequence
@@ -127,7 +129,7 @@ func (p *Produce) Release() {
 	}
 	p.Acks, p.Checked, p.ZstdRefused, p.Sequence = 0, false, false, nil
 	p.Consumed, p.Done, p.broker, p.Timeout = nil, nil, nil, 0
-	p.TransactionalID, p.AddPartitions = nil, false
+	p.TransactionalID, p.AddPartitions, p.Letters = nil, false, nil
 	produces.Put(p)
 }
 
@@ -196,11 +198,15 @@ func (p *Produce) check(inPlace bool) (done bool) {
 			err = p.admit(part)
 		}
 		if err == nil && !p.Checked {
-			if inPlace && recompresses(part) {
+			guarded := p.Letters != nil && p.broker.GuardsLetters(part.Topic.Topic)
+			if inPlace && (guarded || recompresses(part)) {
 				return false // before anything of it is begun
 			}
 			if done, err = p.validate(part, inPlace); !done && err == nil {
 				return false
+			}
+			if err == nil && guarded {
+				err = p.authorizeLetters(part)
 			}
 		}
 		if err == nil && !p.Checked && recompresses(part) {

@@ -26,6 +26,7 @@ func (c *produceCall) guard(body []byte) {
 	if s.Charge(security.ProduceRate, c.clientID, len(body)); !s.Enforcing() {
 		return
 	}
+	c.produce.Letters = s
 	for i := range c.topics {
 		parts := c.produce.Parts[c.topics[i].start:c.topics[i].end]
 		if len(parts) == 0 {

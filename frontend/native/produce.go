@@ -60,6 +60,9 @@ func (s *session) produce(h wire.Header, frame *buffer.Buffer, body []byte) erro
 	p.Acks, p.Sequence, p.Consumed, p.Done = broker.Acks(c.request.Acks), &s.produces, c.consumed, c.done
 	p.Timeout = requestTimeout
 	p.TransactionalID, p.AddPartitions = []byte(c.request.TransactionalID), true
+	if s.security.Enforcing() {
+		p.Letters = s.security
+	}
 	part := p.Add()
 	part.Partition, part.Records = c.request.Partition.Number, c.request.Batch
 	switch {

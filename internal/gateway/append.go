@@ -12,6 +12,7 @@ import (
 	"ringlog/internal/base/apistats"
 	"ringlog/internal/base/keyhash"
 	"ringlog/internal/base/stages"
+	"ringlog/internal/deadletter"
 	"ringlog/internal/security"
 	"ringlog/meta"
 	"ringlog/record"
@@ -63,6 +64,13 @@ func (s *session) Append(ctx context.Context, name string, partition int32, reco
 func (a *appending) run(ctx context.Context, partition int32) error {
 	if err := a.topic.CheckWritable(); err != nil {
 		return err
+	}
+	if a.security.Enforcing() && a.g.Broker.GuardsLetters(a.topic.Topic) {
+		for i := range a.records {
+			if err := deadletter.AuthorizeHeaders(a.records[i].Headers, a.security.CheckLetter); err != nil {
+				return err
+			}
+		}
 	}
 	if partition != extension.AnyPartition {
 		if err := checkPartition(a.topic, partition); err != nil {

@@ -33,6 +33,15 @@ func (s *Session) deniedSource(image *meta.Image, op meta.Operation, resource me
 	return ""
 }
 
+// CheckLetter authorizes a record that poses as a dead letter, since a re-drive would act on it. The error is always
+// that of a topic, which producers expect.
+func (s *Session) CheckLetter(queue, source string) error {
+	if s.Check(meta.OpRead, meta.ACLGroup, queue) != nil || s.Check(meta.OpWrite, meta.ACLTopic, source) != nil {
+		return fmt.Errorf("%w: a record with dead-letter headers needs Read on the queue and Write on the topics that it names", denials[meta.ACLTopic])
+	}
+	return nil
+}
+
 // CheckCopy returns an error if anybody, from any address, may read the topic target but not source. It guards
 // records that the broker copies on its own authority. The error names principals, so it is not for clients.
 func (a *Authority) CheckCopy(source, target string) error {

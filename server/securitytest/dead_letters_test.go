@@ -14,7 +14,10 @@ import (
 
 	"ringlog/internal/admin/queueadmin"
 	"ringlog/internal/admin/redrive"
+	"ringlog/internal/base/share"
+	wire "ringlog/internal/nativewire"
 	"ringlog/meta"
+	"ringlog/record"
 )
 
 // guardedQueue is a queue and a topic of one name. alice may configure the queue and owns its dead-letter topic.
@@ -147,26 +150,47 @@ func TestLaterGrantDoesNotExposeCopies(t *testing.T) {
 
 func TestWritingLettersNeedsTheRightsThatARedriveUses(t *testing.T) {
 	t.Parallel()
-	f := start(t, "group.share.min.heartbeat.interval.ms=50", "group.share.heartbeat.interval.ms=50")
+	f := start(t, "http-addr=127.0.0.1:0", "group.share.min.heartbeat.interval.ms=50", "group.share.heartbeat.interval.ms=50")
 	q := f.guardedQueue("jobs")
-	expectWrite := func(when string, want error) {
+	id := [16]byte(must(kadm.NewClient(f.admin).ListTopics(f.ctx, q.letters))[q.letters].ID)
+	expectWrite := func(when string, want error, headers ...string) {
 		alice := f.client(f.sasl, f.as("alice"), kgo.DisableIdempotentWrite())
 		defer alice.Close()
-		if err := alice.ProduceSync(f.ctx, &kgo.Record{Topic: q.letters}).FirstErr(); !errors.Is(err, want) {
+		r := &kgo.Record{Topic: q.letters, Value: make([]byte, 1000)}
+		var native []record.Header
+		var pairs []string
+		for i := 0; i < len(headers); i += 2 {
+			pairs = append(pairs, `"`+headers[i]+`":"`+headers[i+1]+`"`)
+			native = append(native, record.Header{Key: []byte(headers[i]), Value: []byte(headers[i+1])})
+			r.Headers = append(r.Headers, kgo.RecordHeader{Key: headers[i], Value: []byte(headers[i+1])})
+		}
+		body := `[{"value":1,"headers":{` + strings.Join(pairs, ",") + `}}]`
+		if got := f.post(f.server.FrontendAddr("HTTP").String()+"/v1/topics/"+q.letters+"/records", "application/json", body); (got == denied) != (want != nil) {
+			t.Errorf("%s: over HTTP %v", when, got)
+		}
+		var b record.Builder
+		b.Reset(record.BuilderOptions{})
+		b.Append(time.Now().UnixMilli(), nil, nil, native...)
+		request := &wire.Produce{Partition: wire.Partition{Topic: id}, Acks: -1, Batch: must(b.Build())}
+		if h, _ := f.nativeCall(f.as("alice"), wire.KindProduce, request); (h.Code == wire.CodeDenied) != (want != nil) {
+			t.Errorf("%s: native code %v", when, h.Code)
+		}
+		if err := alice.ProduceSync(f.ctx, r).FirstErr(); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", when, err, want)
 		}
-		check(q.set(q.alice, meta.ShareDeadLetterCopy, "false"))
-		check(q.set(q.alice, meta.ShareDeadLetterTopic, q.letters))
-		check(q.set(q.alice, meta.ShareDeadLetterCopy, "true"))
 	}
+	letter := []string{share.HeaderTopic, q.name, share.HeaderGroup, q.name, share.HeaderPartition, "0", share.HeaderOffset, "0"}
 	q.subscribe()
 	check(q.set(q.alice, meta.ShareDeadLetterTopic, q.letters))
-	expectWrite("without Read on the queue", kerr.TopicAuthorizationFailed)
-	q.letter()
+	expectWrite("an ordinary record without Read on the queue", nil)
+	expectWrite("without Read on the queue", kerr.TopicAuthorizationFailed, letter...)
 	q.addACL(kadm.NewACLs().Allow("User:alice").Groups(q.name).Operations(kadm.OpRead))
-	expectWrite("with all rights", nil)
+	expectWrite("with all rights", nil, letter...)
+	q.deny(kadm.OpWrite, "earlier")
+	expectWrite("without Write on the path", kerr.TopicAuthorizationFailed, append(letter, share.HeaderPath, "earlier")...)
 	q.deny(kadm.OpWrite, q.name)
-	expectWrite("without Write on the source", kerr.TopicAuthorizationFailed)
+	expectWrite("without Write on the source", kerr.TopicAuthorizationFailed, letter...)
+	expectWrite("an ordinary record without Write on the source", nil, "error", "timeout")
 }
 
 func TestCopiedLettersFollowTheACLsOfTheirSource(t *testing.T) {

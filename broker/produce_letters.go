@@ -1,0 +1,23 @@
+package broker
+
+import (
+	"ringlog/internal/admission"
+	"ringlog/internal/deadletter"
+	"ringlog/meta"
+)
+
+// LetterAuthorizer decides whether a client may write a dead letter that names a queue and a source. It must not block.
+type LetterAuthorizer interface {
+	CheckLetter(queue, source string) error
+}
+
+// GuardsLetters reports whether the letters that clients write to a topic need authorization.
+func (b *Broker) GuardsLetters(topic *meta.Topic) bool {
+	return b.recordsCopySources() && topic.TakesDeadLetters()
+}
+
+// authorizeLetters reads a validated batch again. It may wait for a decompressor.
+func (p *Produce) authorizeLetters(part *ProducePart) error {
+	defer admission.AwaitDecompressor(part.Records).Release()
+	return deadletter.AuthorizeBatch(part.Records, p.Letters.CheckLetter)
+}
