@@ -132,7 +132,7 @@ func TestEveryFileOfADataDirectoryIsShown(t *testing.T) {
 			return err
 		}
 		switch name := entry.Name(); {
-		case name == "ringlog.lock", name == "ringlog.properties", name == "ringlog.expiry", strings.HasSuffix(name, ".reserve"), strings.HasSuffix(name, segment.NewSuffix):
+		case name == "ringlog.lock", name == "ringlog.properties", name == "ringlog.expiry", name == "ringlog.medium", strings.HasSuffix(name, ".reserve"), strings.HasSuffix(name, segment.NewSuffix):
 			return nil // for people, and nothing but space
 		case segment.IsPrepared(name):
 			return nil
