@@ -99,24 +99,37 @@ func withCluster(t *testing.T, test func(c *clusterRig)) { withConfiguredCluster
 func withConfiguredCluster(t *testing.T, configs map[int32]map[string]string, test func(c *clusterRig)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := formCluster(t)
-		for id := int32(1); id <= 3; id++ {
-			c.start(id, configs[id])
-		}
-		t.Cleanup(c.heal)
-		c.createTopic(c.nodes[1], "orders", 1, 2, 3)
+		c.startAll(configs)
 		test(c)
 	})
+}
+
+// startAll starts the brokers and creates "orders".
+func (c *clusterRig) startAll(configs map[int32]map[string]string) {
+	for id := int32(1); id <= 3; id++ {
+		c.start(id, configs[id])
+	}
+	c.Cleanup(c.heal)
+	c.createTopic(c.nodes[1], "orders", 1, 2, 3)
 }
 
 // formCluster registers three brokers and starts none.
 func formCluster(t *testing.T) *clusterRig {
 	c := &clusterRig{T: t, image: meta.NewImage()}
 	c.commit(meta.FormatCluster{ClusterID: "abcdefghijklmnopqrstuw"})
+	c.registerBrokers()
+	return c
+}
+
+func (c *clusterRig) registerBrokers() {
 	for id := int32(1); id <= 3; id++ {
 		c.commit(meta.JoinCluster{ID: id, PeerAddress: fmt.Sprint("peer:", id), Voters: 3})
-		c.commit(meta.StartBroker{ID: id, Host: "host", Port: id, MinISR: 2, Rack: new(fmt.Sprint("rack-", id))})
+		start := meta.StartBroker{ID: id, Host: "host", Port: id, MinISR: 2, Rack: new(fmt.Sprint("rack-", id))}
+		if b, known := c.image.Broker(id); known {
+			start.PreviousEpoch = b.Epoch
+		}
+		c.commit(start)
 	}
-	return c
 }
 
 // simulatedEngine starts an engine whose memory is freed when the test ends.

@@ -3,6 +3,7 @@ package broker_test
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ringlog/broker"
@@ -195,4 +196,41 @@ func TestResetAheadOfAnEmptyLogOutlastsAnEarlierLoss(t *testing.T) {
 		q.produce("a", "b", "c")
 		q.worker(1).expect(time.Second, "2-2#1")
 	})
+}
+
+// recoverMetadata does what cluster recover on broker 1 does, and lets the others return. REQUIRES: no broker runs.
+func (c *clusterRig) recoverMetadata() {
+	image, err := meta.NewSurvivorHistory(1, c.image).Recover(meta.Recovery{Generation: [16]byte{1}})
+	c.check(err)
+	c.image = image
+	c.registerBrokers()
+}
+
+func TestPositionWithoutAnEpochIsRewoundAfterARestore(t *testing.T) {
+	for name, x := range map[string]struct {
+		acceptedMillis int64
+		recovered      bool
+		want           string
+	}{
+		"no restore":      {want: "2-2#1"},
+		"disk accept":     {acceptedMillis: 1, want: "0-2#1"},
+		"cluster recover": {recovered: true, want: "0-2#1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := formCluster(t)
+				if x.recovered {
+					c.recoverMetadata()
+				}
+				c.startAll(nil)
+				q := newQueue(c)
+				q.nodes[1].SetDiskAccepted(x.acceptedMillis)
+				q.produce("a", "b", "c")
+				q.resetWithoutEpoch(2)
+				q.worker(1).expect(time.Second, x.want)
+				q.check(q.reset(1))
+				q.worker(1).expect(time.Second, "1-2#1")
+			})
+		})
+	}
 }

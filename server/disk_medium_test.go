@@ -21,16 +21,22 @@ func requireMedia(t *testing.T) {
 func newCrashedNode(t *testing.T, settings string) movingNode {
 	requireMedia(t)
 	n := newMovingNode(t, settings)
+	startAndCrash(t, settings)
+	return n
+}
+
+// startAndCrash undoes what the shutdown writes to the media, the locks and the given files.
+func startAndCrash(t *testing.T, settings string, files ...string) {
 	s := start(t, disksConfig(t, settings))
 	for _, dir := range s.witnesses() {
-		for _, name := range []string{mediumName, lockName} {
-			text, err := os.ReadFile(dir + "/" + name)
-			mustSucceed(t, err)
-			defer func() { mustSucceed(t, os.WriteFile(dir+"/"+name, text, 0o600)) }()
-		}
+		files = append(files, dir+"/"+mediumName, dir+"/"+lockName)
+	}
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		mustSucceed(t, err)
+		defer func() { mustSucceed(t, os.WriteFile(file, text, 0o600)) }()
 	}
 	stop(t, s)
-	return n
 }
 
 func mountCopy(t *testing.T, dir string) (mountRight func()) {
@@ -229,4 +235,42 @@ func TestCopyOfADiskThatMissedTheLastRun(t *testing.T) {
 	mount()
 	mountCopy(t, "b")
 	expectUnprovenCopy(t, dirs)
+}
+
+// The original has renewed a label after the copy was made, so the usual advance at startup does not outrun it.
+func TestOriginalIsOlderOnceItsCopyWasAccepted(t *testing.T) {
+	const dirs = "log.dirs=a,b"
+	advanceLabel := func(t *testing.T, dir string) {
+		label := probeAll([]string{dir})[0].label
+		label.run++
+		mustSucceed(t, replaceFile(dir, labelName, label.text()))
+	}
+	acceptAndCrash := func(t *testing.T, dir string) {
+		mustSucceed(t, AcceptDiskCopies(dir))
+		startAndCrash(t, dirs, "a/"+propertiesName, "a/"+labelName, "b/"+labelName)
+	}
+	t.Run("data", func(t *testing.T) {
+		newCrashedNode(t, dirs)
+		mountOriginal := mountCopy(t, "b")
+		advanceLabel(t, "b.right")
+		acceptAndCrash(t, "b")
+		mountOriginal()
+		if w := start(t, disksConfig(t, dirs)).healthFacts().Withheld; len(w) != 1 || !w[0].Restored || w[0].Unproven {
+			t.Errorf("status has %+v", w)
+		}
+	})
+	t.Run("metadata", func(t *testing.T) {
+		newCrashedNode(t, dirs)
+		mountOriginal := mountCopy(t, "a")
+		advanceLabel(t, "b")
+		id, err := readIdentity("a.right")
+		mustSucceed(t, err)
+		records := id.diskRecords("a")
+		records[1].run++
+		id.disks = formatDiskRecords(records)
+		mustSucceed(t, id.write("a.right"))
+		acceptAndCrash(t, "a")
+		mountOriginal()
+		expectNoStartup(t, dirs, "the other disks were used with newer metadata")
+	})
 }
