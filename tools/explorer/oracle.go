@@ -209,6 +209,16 @@ func (l *ledger) acceptEnds(onDisk func(partition) bool) {
 	}
 }
 
+// noteRetired counts the last copies in a node's retired directory as salvage, if storage faults on that node and on
+// enough others explain why no replica has them. Otherwise the directory should not have been retired.
+func (l *ledger) noteRetired(node int32, exported, elsewhere marks) {
+	for m := range exported {
+		if e := &l.entries[m]; !elsewhere[m] && l.damaged[node] && e.replicas > 1 && len(l.damaged) >= e.replicas {
+			e.salvaged, l.reported[e.partition] = true, true
+		}
+	}
+}
+
 // ending is what clients and the explorer see at the end of a history.
 type ending struct {
 	healthy bool
