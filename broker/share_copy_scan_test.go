@@ -13,16 +13,19 @@ import (
 	"ringlog/record"
 )
 
+func letterHeaders(source string, offset int, message string) (headers []record.Header) {
+	for name, value := range map[string]string{share.HeaderTopic: source, share.HeaderPartition: "0", share.HeaderOffset: fmt.Sprint(offset), share.HeaderGroup: "g", share.HeaderMessage: message} {
+		headers = append(headers, record.Header{Key: []byte(name), Value: []byte(value)})
+	}
+	return headers
+}
+
 // lettersFrom returns a batch with one letter from each source.
 func (q queueRig) lettersFrom(value []byte, message string, sources ...string) record.Batch {
 	var b record.Builder
 	b.Reset(record.BuilderOptions{Codec: record.CodecGzip})
 	for _, source := range sources {
-		var headers []record.Header
-		for name, value := range map[string]string{share.HeaderTopic: source, share.HeaderPartition: "0", share.HeaderOffset: "0", share.HeaderGroup: "g", share.HeaderMessage: message} {
-			headers = append(headers, record.Header{Key: []byte(name), Value: []byte(value)})
-		}
-		b.Append(time.Now().UnixMilli(), nil, value, headers...)
+		b.Append(time.Now().UnixMilli(), nil, value, letterHeaders(source, 0, message)...)
 	}
 	batch, err := b.Build()
 	q.check(err)

@@ -406,7 +406,7 @@ func TestDeadLetterLoopIsBroken(t *testing.T) {
 		var b record.Builder
 		b.Reset(record.BuilderOptions{})
 		for _, path := range []string{"dlq.first", "dlq.other"} {
-			b.Append(time.Now().UnixMilli(), nil, nil, record.Header{Key: []byte(share.HeaderPath), Value: []byte(path)})
+			b.Append(time.Now().UnixMilli(), nil, nil, append(letterHeaders("jobs", 0, ""), record.Header{Key: []byte(share.HeaderPath), Value: []byte(path)})...)
 		}
 		batch, _ := b.Build()
 		q.check(q.nodes[1].send(batch).result())

@@ -3,6 +3,7 @@ package deadletter
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"hash/crc32"
 	"math/rand/v2"
 	"reflect"
@@ -117,5 +118,31 @@ func TestScannerRejectsWhatTheReaderRejects(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestOnlyALetterPassesItsPathOn(t *testing.T) {
+	for _, path := range []string{"unrelated", "dlq.next"} {
+		forged := job{headers: []record.Header{{Key: []byte(share.HeaderPath), Value: []byte(path)}}}
+		letter := letterOf(scan(t, forged.batch(record.CodecNone)), Options{FromLetters: true, Copies: true, Target: Target{Name: "dlq.next"}})
+		if got := scan(t, letter).letter[share.HeaderPath]; got != "jobs" {
+			t.Fatalf("path %q, want only the source", got)
+		}
+	}
+}
+
+func TestAuthorizationAndRedriveAgreeOnRepeatedHeaders(t *testing.T) {
+	var j job
+	for _, h := range [][2]string{{share.HeaderGroup, "own"}, {share.HeaderTopic, ""}, {share.HeaderPartition, "0"}, {share.HeaderOffset, "0"}, {share.HeaderGroup, "g"}, {share.HeaderTopic, "jobs"}} {
+		j.headers = append(j.headers, record.Header{Key: []byte(h[0]), Value: []byte(h[1])})
+	}
+	var got []string
+	note := func(queue, source string) error { got = append(got, queue+" "+source); return nil }
+	batch := j.batch(record.CodecGzip)
+	streamed, decoded := scan(t, batch).Source(), share.SourceOf(j.headers, func(h record.Header) (string, []byte) { return string(h.Key), h.Value })
+	batch.SetBaseOffset(-100)
+	err := errors.Join(AuthorizeBatch(batch, note), AuthorizeHeaders(j.headers, note), note(streamed.Group, streamed.Topic), note(decoded.Group, decoded.Topic))
+	if err != nil || !slices.Equal(got, slices.Repeat([]string{"g jobs"}, 4)) {
+		t.Errorf("%q, %v", got, err)
 	}
 }

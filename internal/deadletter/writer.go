@@ -157,7 +157,7 @@ func (o *Options) path(source *Record) (path []string) {
 	if !o.FromLetters {
 		return nil
 	}
-	if source != nil {
+	if source != nil && source.Source().Topic != "" { // the path of any other record was never authorized
 		if earlier := source.letter[share.HeaderPath]; earlier != "" && len(earlier) < pathBytesMax {
 			path = strings.Split(earlier, ",")
 		}
