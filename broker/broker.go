@@ -104,6 +104,7 @@ type Broker struct {
 	began   time.Time
 	// mirroredCopyFailure is the last failure of protectMirroredCopies.
 	mirroredCopyFailure atomic.Pointer[copyFailure]
+	copyRecordings      copyRecordings
 	// limitedLogger is for lines that clients can provoke.
 	limitedLogger *ratelog.Logger
 	// fetchBytesMax is fetch.max.bytes, above which no client can ask.

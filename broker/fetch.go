@@ -43,6 +43,8 @@ type FetchPart struct {
 	Diverges       bool
 	DivergingEpoch int32
 	DivergingEnd   int64
+	// Withheld says that the part has no batches because the sources of its dead letters are not recorded yet.
+	Withheld bool
 	// Redirected says that the consumer should fetch from PreferredReplica, which is in its rack.
 	Redirected       bool
 	PreferredReplica int32
@@ -64,7 +66,7 @@ type Fetch struct {
 	SkipRemoved bool
 	// ReadCommitted stops at the last stable offset and lists aborted transactions.
 	ReadCommitted bool
-	// Done is called once, on a shard's thread, in the goroutine of Start or in that of a timer; it must
+	// Done is called once, on a shard's thread, in the goroutine of Start or in another one; it must
 	// not block.
 	Done func(*Fetch)
 
@@ -75,6 +77,9 @@ type Fetch struct {
 	readOf   []int       // of each of Parts, its place in read, or -1
 	started  atomic.Bool // read is handed to the engine
 	answered func(*engine.Read)
+
+	// guarded says that dead letters are inspected before Done. internal prevents that, if no client gets their content.
+	guarded, internal bool
 
 	stall           stallWatch // used only with several disks
 	answeredWatched func(*engine.Read)
@@ -125,6 +130,7 @@ func (f *Fetch) Release() {
 	}
 	f.BytesMax, f.BytesMin, f.Wait, f.SkipRemoved, f.ReadCommitted = 0, 0, 0, false, false
 	f.Done, f.broker, f.rack = nil, nil, f.rack[:0]
+	f.guarded, f.internal = false, false
 	f.read.Parts, f.read.Done = f.read.Parts[:0], nil
 	fetches.Put(f)
 }
@@ -200,6 +206,9 @@ func (f *Fetch) Start(ctx context.Context) {
 			part.HighWatermark, part.LastStable, part.Start = ends.HighWatermark, ends.Stable, f.broker.possibleLogStart(part.Topic, part.Partition, ends.Start)
 			failed = true
 			continue
+		}
+		if f.broker.guardsCopies(part.Topic) {
+			f.guarded = !f.internal
 		}
 		if f.isRemote(part, log) {
 			if failed = failed || part.Err != nil; part.Err == nil && !part.Diverges {
@@ -311,7 +320,7 @@ func (f *Fetch) readDone(read *engine.Read) {
 		to.LastStable = from.Frontiers.Stable
 	}
 	f.countRack()
-	f.Done(f)
+	f.finish()
 }
 
 // compareEpochs finds out whether the client's log, which ends at the part's offset

@@ -38,7 +38,7 @@ func (r *reconciler) newBatch(ctx context.Context, budget int) *logBatch {
 // add queues the logs of a topic. previous is what this broker has served of it so far, or nil.
 func (x *logBatch) add(previous *Topic, topic *meta.Topic) {
 	r, b := x.r, x.r.broker
-	opened := &Topic{Topic: topic, Config: r.defaults.Topic(topic), logs: make([]partitionLog, len(topic.Partitions))}
+	opened := &Topic{Topic: topic, Config: r.defaults.Topic(topic), logs: make([]partitionLog, len(topic.Partitions)), takesLetters: topic.TakesDeadLetters()}
 	opened.setCodec(&opened.Config)
 	config, deferred := logConfig(&opened.Config), 0
 	for i := range topic.Partitions {

@@ -24,7 +24,7 @@ func TestLookupsWaitForADecompressor(t *testing.T) {
 		"largest timestamp": func() error { _, _, _, err := maxTimestamp(batch, 0); return err },
 		"keys of a queue":   func() error { return new(shareChunk).list(batch, new(share.Batch), true) },
 		"dead letters": func() error {
-			_, err := (&sourceWalk{[]int64{0}, func(*deadletter.Record) bool { return true }}).scan(batch)
+			_, err := (&sourceWalk{offsets: []int64{0}, visit: func(*deadletter.Record) bool { return true }}).scan(batch)
 			return err
 		},
 	} {

@@ -40,6 +40,7 @@ type peerCalls struct {
 	shareStatus    rpc.Stub[shareStoreRequest, []QueuePartition]
 	redrive        rpc.Stub[redriveRequest, redriveResponse]
 	letters        rpc.Stub[lettersRequest, struct{}]
+	trace          rpc.Stub[traceRequest, traceResponse]
 	lagObserve     rpc.Stub[lagQuery, []lag.PartitionLook]
 	lagObserveMany rpc.Stub[[]lagPosition, []*lag.PartitionLook]
 	lagVersions    rpc.Stub[rpc.Raw, rpc.Raw]
@@ -73,6 +74,7 @@ func (c *peerCalls) init(b *Broker) {
 	c.shareStatus = rpc.Handle(e, rpc.ShareStatus, b.serveShareStatus)
 	c.redrive = rpc.Handle(e, rpc.ShareRedrive, b.serveRedrive)
 	c.letters = rpc.Handle(e, rpc.ShareLetters, b.serveLetters)
+	c.trace = rpc.Handle(e, rpc.ShareTrace, b.serveTrace)
 	c.lagObserve = rpc.Handle(e, rpc.LagObserve, b.lag.serveObserve)
 	c.lagObserveMany = rpc.Handle(e, rpc.LagObserveMany, b.lag.serveObserveMany)
 	c.lagVersions = rpc.Handle(e, rpc.LagVersions, b.lag.serveVersions)

@@ -333,10 +333,11 @@ func (p *sharePartition) findSources(topic *Topic, r *share.Redrive, end int64) 
 	unread := slices.DeleteFunc(slices.Concat(r.Offsets, r.Check), func(offset int64) bool { return offset >= end })
 	r.Found = map[int64]uint32{}
 	began := time.Now()
-	err := p.visitSources(topic, unread, func(source *deadletter.Record) bool {
+	walk := sourceWalk{offsets: unread, visit: func(source *deadletter.Record) bool {
 		r.Found[unread[0]], unread = source.Checksum(r.Checksums[unread[0]]), unread[1:]
 		return time.Since(began) < time.Second
-	})
+	}}
+	err := walk.run(p.ctx, p.broker, topic, p.id.Partition)
 	if len(unread) > 0 {
 		later := func(offset int64) bool { return offset >= unread[0] }
 		r.Offsets, r.Check = slices.DeleteFunc(slices.Clone(r.Offsets), later), slices.DeleteFunc(slices.Clone(r.Check), later)

@@ -37,7 +37,9 @@ type shareChunk struct {
 	bounds []int32
 	// listed is the number of share.Records in batches.
 	listed int
-	refs   atomic.Int32
+	// guarded says that the sources of its dead letters are recorded.
+	guarded bool
+	refs    atomic.Int32
 }
 
 var largeShareChunks = sync.Pool{New: func() any { return &shareChunk{data: make([]byte, 0, shareReadBytes)} }}
@@ -115,10 +117,10 @@ func (c *shareChunk) list(batch record.Batch, b *share.Batch, keys bool) error {
 	return reader.Err()
 }
 
-// fetchNow reads from either tier without waiting for new records. The caller releases the fetch.
+// fetchNow reads from either tier without waiting for new records, and withholds no dead letters. The caller releases the fetch.
 func (b *Broker) fetchNow(ctx context.Context, topic *Topic, partition int32, offset int64, bytesMax int, readCommitted bool) *Fetch {
 	f := b.NewFetch()
-	f.SkipRemoved, f.ReadCommitted = true, readCommitted
+	f.SkipRemoved, f.ReadCommitted, f.internal = true, readCommitted, true
 	return f.readNow(ctx, topic, partition, offset, bytesMax)
 }
 
@@ -149,6 +151,7 @@ func (b *Broker) readChunk(ctx context.Context, topic *Topic, partition int32, o
 		return nil, part.Err
 	}
 	c := newShareChunk(offset, part.Bytes)
+	c.guarded = f.guarded
 	_, _, err := visitAll(part.Batches, offset, func(batch record.Batch) (bool, error) { return c.add(batch, part.Aborted, config.Ordered) })
 	if len(c.batches) == 0 {
 		c.release()

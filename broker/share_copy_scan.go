@@ -167,30 +167,51 @@ type sourceSet struct {
 	broker *Broker
 	topic  *meta.Topic
 	names  map[string]bool
+	// With traces, earlier collects the source records that may be dead letters themselves.
+	traces  bool
+	earlier []sharePosition
 }
 
-func (b *Broker) knownSources(topic *meta.Topic) sourceSet {
-	s := sourceSet{b, topic, map[string]bool{}}
+func (b *Broker) knownSources(topic *meta.Topic) *sourceSet {
+	s := &sourceSet{broker: b, topic: topic, names: map[string]bool{}}
 	for _, name := range b.Image().CopySources(topic.Name) {
 		s.names[name] = true
 	}
 	return s
 }
 
-func (s sourceSet) add(batch record.Batch) {
+// add ends at a record that cannot be decoded.
+func (s *sourceSet) add(batch record.Batch) {
 	defer admission.AwaitDecompressor(batch).Release()
-	for name := range deadletter.Revealed(batch) {
-		if s.names[name] || meta.CheckTopicName(name) != nil {
-			continue
-		}
-		if _, exists := s.broker.Image().Topic(name); exists || len(s.names) < absentSourcesMax {
-			s.names[name] = true
-		} else {
-			s.broker.limitedLogger.Warn("dead letters name too many unknown topics; reading them does not require Read on this one", "topic", s.topic.Name, "source", name)
-		}
+	scanner := deadletter.Scan(batch)
+	defer scanner.Close()
+	for r, _ := scanner.Next(0); r != nil; r, _ = scanner.Next(0) {
+		s.addLetter(r)
 	}
 }
 
-func (s sourceSet) missing() []string {
+func (s *sourceSet) addLetter(r *deadletter.Record) {
+	source, names := r.Revealed()
+	for name := range names {
+		s.addName(name)
+	}
+	// The name decides, because mirrors and adoption keep the offsets under another topic id.
+	if topic, exists := s.broker.Image().Topic(source.Topic); s.traces && exists && topic.TakesDeadLetters() && int(source.Partition) < len(topic.Partitions) {
+		s.earlier = append(s.earlier, sharePosition{topic.ID, source.Partition, source.Offset})
+	}
+}
+
+func (s *sourceSet) addName(name string) {
+	if name == "" || s.names[name] || meta.CheckTopicName(name) != nil {
+		return
+	}
+	if _, exists := s.broker.Image().Topic(name); exists || len(s.names) < absentSourcesMax {
+		s.names[name] = true
+	} else {
+		s.broker.limitedLogger.Warn("dead letters name too many unknown topics; reading them does not require Read on this one", "topic", s.topic.Name, "source", name)
+	}
+}
+
+func (s *sourceSet) missing() []string {
 	return s.broker.missingCopySources(s.topic, slices.Collect(maps.Keys(s.names)))
 }

@@ -35,6 +35,9 @@ type ShareFetch struct {
 	// BlocksAcks says that the client sends no acknowledgement until the fetch returns, as in a Kafka share session.
 	// The fetch then ends early if records wait for one.
 	BlocksAcks bool
+	// AuthorizedIndex, unless 0, is the index of the metadata before the worker was authorized. Newer metadata may list
+	// another source of dead letters, so the fetch then ends without acquiring any.
+	AuthorizedIndex uint64
 }
 
 // ShareRecords is the result of a ShareFetch.
@@ -42,6 +45,8 @@ type ShareRecords struct {
 	// Parts are the partitions that have records or an error.
 	Parts []SharePart
 	Bytes int
+	// Reauthorize says that the fetch ended because of ShareFetch.AuthorizedIndex.
+	Reauthorize bool
 
 	chunks    []*shareChunk
 	heldBytes int64
@@ -78,6 +83,8 @@ type shareFetch struct {
 	full     bool
 	woken    chan struct{}
 	visits   []shareVisit
+
+	authorizedIndex uint64
 
 	// The last pass found these logs read to their ends, a load or barrier in progress, and a read to repeat.
 	watched         []engine.ReadPart
@@ -122,7 +129,7 @@ func (f *shareFetch) leaveOthers(p *sharePartition) {
 func (s *ShareSession) Fetch(ctx context.Context, q ShareFetch) *ShareRecords {
 	b := s.group.shares.broker
 	f := &shareFetch{session: s, broker: b, bytesMax: min(q.BytesMax, b.fetchBytesMax), result: new(ShareRecords), woken: make(chan struct{}, 1),
-		request: share.Request{Holder: s.holder, Records: int64(min(q.RecordsMax, math.MaxInt32)), Exact: q.Exact, BatchSize: int64(q.BatchSize)}}
+		request: share.Request{Holder: s.holder, Records: int64(min(q.RecordsMax, math.MaxInt32)), Exact: q.Exact, BatchSize: int64(q.BatchSize)}, authorizedIndex: q.AuthorizedIndex}
 	if q.RecordsMax <= 0 {
 		return f.result
 	}
@@ -153,7 +160,7 @@ func (s *ShareSession) Fetch(ctx context.Context, q ShareFetch) *ShareRecords {
 		} else if f.awaitsAck && q.BlocksAcks {
 			wait = min(wait, ackWait)
 		}
-		if wait -= time.Since(began); len(f.result.Parts) > 0 || wait <= 0 {
+		if wait -= time.Since(began); len(f.result.Parts) > 0 || f.result.Reauthorize || wait <= 0 {
 			break
 		}
 		f.wait(ctx, wait)
@@ -276,6 +283,7 @@ func (f *shareFetch) scan(ctx context.Context, p *sharePartition, topic *Topic, 
 		p.state.Trim(f.broker.possibleLogStart(topic, p.id.Partition, ends.Start))
 	}
 	refresh()
+	guarded := f.broker.guardsCopies(topic)
 	for from, reads := p.scanStart(), 0; !f.session.isClosed() && ctx.Err() == nil; {
 		offset, ok := p.state.Want(from, end)
 		if !ok {
@@ -283,8 +291,19 @@ func (f *shareFetch) scan(ctx context.Context, p *sharePartition, topic *Topic, 
 			return nil
 		}
 		c, i := p.cache.find(offset)
+		if guarded && c != nil {
+			if !c.guarded {
+				p.cache.drop(p.group.shares)
+				continue
+			}
+			if f.authorizedIndex != 0 && f.broker.Image().Index > f.authorizedIndex {
+				f.result.Reauthorize = true
+				return nil
+			}
+		}
 		if c == nil {
-			if reads++; reads > shareReadsMax || offset < ends.Start && f.request.Taken() > 0 { // locks must not wait for a download
+			// Locks must not wait for a download, or be lost to a source that the read records.
+			if reads++; reads > shareReadsMax || (offset < ends.Start || guarded) && f.request.Taken() > 0 {
 				f.again = true
 				return nil
 			}

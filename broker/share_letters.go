@@ -114,7 +114,9 @@ func (p *sharePartition) commitLetters(letters []share.Letter, source, target *T
 	for i, l := range letters {
 		offsets[i] = l.Offset
 	}
-	err := p.visitSources(source, offsets, func(r *deadletter.Record) bool { return w.Add(letters[w.Written+w.Loops], r) })
+	reveals := !options.Restricted && (options.Copies || slices.ContainsFunc(letters, func(l share.Letter) bool { return l.Reason != "" }))
+	walk := sourceWalk{offsets: offsets, copies: reveals, visit: func(r *deadletter.Record) bool { return w.Add(letters[w.Written+w.Loops], r) }}
+	err := walk.run(p.ctx, b, source, p.id.Partition)
 	if w.Written+w.Loops == 0 {
 		return w, err
 	}
@@ -126,7 +128,7 @@ func (p *sharePartition) commitLetters(letters []share.Letter, source, target *T
 		unused := max(held-letterMemoryFactor*int64(len(batch)), 0) // a stuck topic must not hold up other queues
 		memory.Release(unused)
 		held -= unused
-		if !options.Restricted && (options.Copies || slices.ContainsFunc(letters, func(l share.Letter) bool { return l.Reason != "" })) {
+		if reveals {
 			if err := b.protectCopies(p.ctx, source.Name, target); err != nil {
 				return nil, err
 			}

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -9,10 +10,14 @@ import (
 	"ringlog/record"
 )
 
-// sourceWalk has the offsets that visitSources has yet to visit.
+var errNotReadYet = errors.New("cannot be read yet")
+
+// sourceWalk has the offsets that run has yet to visit.
 type sourceWalk struct {
 	offsets []int64
 	visit   func(*deadletter.Record) bool
+	// copies says that content is passed on, so the sources of dead letters must be recorded first.
+	copies bool
 }
 
 // through visits the offsets up to last.
@@ -24,12 +29,14 @@ func (w *sourceWalk) through(last int64, r *deadletter.Record) {
 	}
 }
 
-// visitSources calls visit for each of the ascending offsets until it returns false. The record is nil if it was
+// run calls visit for each of the ascending offsets until it returns false. The record is nil if it was
 // removed or is unreadable. visit must not wait.
-func (p *sharePartition) visitSources(topic *Topic, offsets []int64, visit func(*deadletter.Record) bool) error {
-	for w := (&sourceWalk{offsets, visit}); len(w.offsets) > 0; {
+func (w *sourceWalk) run(ctx context.Context, b *Broker, topic *Topic, partition int32) error {
+	for len(w.offsets) > 0 {
 		offset, before := w.offsets[0], len(w.offsets)
-		f := p.broker.fetchNow(p.ctx, topic, p.id.Partition, offset, shareSmallReadBytes, false)
+		f := b.NewFetch()
+		f.SkipRemoved, f.internal = true, !w.copies
+		f.readNow(ctx, topic, partition, offset, shareSmallReadBytes)
 		err := f.Parts[0].Err
 		if err == nil {
 			_, _, err = visitAll(f.Parts[0].Batches, offset, w.scan)
@@ -41,7 +48,7 @@ func (p *sharePartition) visitSources(topic *Topic, offsets []int64, visit func(
 		case err != nil:
 			return err
 		case len(w.offsets) == before:
-			return fmt.Errorf("broker: offset %d of %s-%d cannot be read yet", offset, topic.Name, p.id.Partition)
+			return fmt.Errorf("broker: offset %d of %s-%d %w", offset, topic.Name, partition, errNotReadYet)
 		}
 	}
 	return nil

@@ -87,7 +87,7 @@ func (f *Fetch) startRemote(failed, watched bool) {
 			<-remote.localDone
 		}
 		if f.fitRemote(); f.stall.abandoned {
-			f.Done(f)
+			f.finish()
 		} else {
 			f.readDone(&f.read)
 		}

@@ -33,6 +33,8 @@ type Topic struct {
 	// if they come in another.
 	codec      record.Codec
 	recompress bool
+	// takesLetters caches TakesDeadLetters for fetches.
+	takesLetters bool
 }
 
 // partitionLog is what this broker has of a partition.

@@ -264,6 +264,7 @@ func (s *salvageSite) loseRecords() map[string]string {
 	s.expect("topic create orders binary copy transactions guarded reused late evicted damaged resent unmarked --partitions 1", exitOK)
 	s.expect("topic create compacted --partitions 1 --config cleanup.policy=compact", exitOK)
 	s.expect("topic create large --partitions 1 --config max.message.bytes=100000", exitOK)
+	s.expect("topic create dlq.jobs --partitions 1 --config errors.deadletterqueue.group.enable=true", exitOK)
 	s.expect("user create alice --password-stdin", exitOK)
 	s.expect("group reset readers --topic orders --to beginning --execute", exitOK)
 	topics, err := kadm.NewClient(s.client).ListTopicsWithInternal(s.Context())
@@ -289,6 +290,13 @@ func (s *salvageSite) loseRecords() map[string]string {
 	shorter.end(2, record.ControlAbort).end(1, record.ControlCommit).transactional(3, "open").plain("plain").setAside(3, of("transactions"), unlimited)
 	ids["guarded"] = log.plain("secret").setAside(1, of("guarded"), unlimited)
 	log.plain("secret", "more").setAside(2, of("guarded"), unlimited)
+	log.build(record.BuilderOptions{}, func(b *record.Builder) {
+		var headers []record.Header
+		for name, value := range map[string]string{"topic": "jobs", "partition": "0", "offset": "0", "group": "g"} {
+			headers = append(headers, record.Header{Key: []byte("__dlq.errors." + name), Value: []byte(value)})
+		}
+		b.Append(s.millis, nil, []byte("secret"), headers...)
+	}).setAside(2, of("dlq.jobs"), unlimited)
 	ids["reused"] = log.plain("old").setAside(1, salvage.Request{Topic: "reused", TopicID: meta.TopicID{1}}, unlimited)
 	log.plain("x").setAside(2, of("late"), unlimited)
 	log.plain("x").plain("y").setAside(3, of("late"), unlimited)
@@ -368,6 +376,12 @@ func testSalvageAuthorization(s *salvageSite, ids map[string]string) {
 	s.expectValues("salvage export"+entry, "secret")
 	s.expect("salvage replay"+entry, exitRefused, denied)
 	s.expect("salvage replay --to reused --execute"+entry, exitRefused, denied)
+	grant("read", "--topic dlq.jobs")
+	if output, _, code := s.try("", "salvage export dlq.jobs"+asAlice); code == exitOK || strings.Contains(output, "secret") {
+		s.Errorf("without Read on the source of a letter: %s", output)
+	}
+	s.await("salvage export dlq.jobs"+asAlice, exitRefused, denied)
+	s.expect("salvage drop dlq.jobs --execute", exitOK)
 
 	// These requests bypass the command's own listing and checks.
 	alice := s.connect(s.login("user=alice", "pass=secret"))

@@ -93,6 +93,9 @@ func (c *call) serveSalvage(q features.SalvageRequest, r *features.SalvageRespon
 		if err = check(meta.OpRead); err == nil {
 			batches, err = c.readSalvage(q, &r.Page)
 		}
+		if err == nil && topic != nil {
+			err = cmp.Or(b.AwaitCopySources(c.session.ctx, topic, entry.Partition, [][]byte{batches}), check(meta.OpRead))
+		}
 	case features.SalvageCheckReplay:
 		if err = cmp.Or(check(meta.OpRead), check(meta.OpWrite)); err == nil {
 			r.Target, err = c.replayTarget(topic, q.To)

@@ -52,13 +52,14 @@ func shareFetch(ctx context.Context, c *call, asked *kmsg.ShareFetchRequest, ans
 	if s.StartAcknowledge(fetched.acks.parts); asked.ShareSessionEpoch == shareEpochClose {
 		s.Close()
 	}
+	index := c.session.protocol.broker.Image().Index
 	if partitions = fetched.authorize(c, partitions); len(fetched.denied) > 0 {
 		wait = 0
 	}
 	access := c.session.security
 	fetched.records = s.Fetch(ctx, broker.ShareFetch{
 		Partitions: partitions, RecordsMax: int(asked.MaxRecords), BytesMax: access.FetchBytesMax(c.clientID, int(max(asked.MaxBytes, 0))),
-		BatchSize: int(asked.BatchSize), Exact: asked.ShareAcquireMode == shareAcquireExact, Wait: wait, BlocksAcks: true,
+		BatchSize: int(asked.BatchSize), Exact: asked.ShareAcquireMode == shareAcquireExact, Wait: wait, BlocksAcks: true, AuthorizedIndex: index,
 	})
 	s.AwaitAcknowledged(c.session.ctx, fetched.acks.parts)
 	for i := 0; access.Enforcing() && i < len(fetched.records.Parts); i++ { // access may have been revoked during the wait

@@ -103,7 +103,7 @@ func (c *call) acquire(ctx context.Context, request *wire.Acquire) (wire.Message
 	response := &wire.Acquired{LockMillis: session.LockMillis()}
 	fetch := broker.ShareFetch{
 		RecordsMax: int(request.RecordsMax), BytesMax: c.security.FetchBytesMax(c.clientID, pushBytesMax), Exact: true,
-		Wait: min(time.Duration(request.WaitMillis)*time.Millisecond, acquireWaitMax),
+		Wait: min(time.Duration(request.WaitMillis)*time.Millisecond, acquireWaitMax), AuthorizedIndex: c.broker.Image().Index,
 	}
 	if fetch.Partitions = c.readable(request.Partitions, response); len(fetch.Partitions) == 0 {
 		return response, nil

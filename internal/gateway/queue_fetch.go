@@ -30,6 +30,7 @@ type lockRequest struct {
 	Partitions        []int32
 	JobsMax, BytesMax int
 	Wait              time.Duration
+	AuthorizedIndex   uint64 `json:",omitempty"` // see broker.ShareFetch
 }
 
 type lockResult struct {
@@ -67,6 +68,7 @@ func (s *session) FetchJobs(ctx context.Context, r extension.JobRequest, use fun
 func (s *session) lockJobs(ctx context.Context, r extension.JobRequest) (topic *broker.Topic, locked lockResult, err error) {
 	request := lockRequest{JobsMax: r.JobsMax, BytesMax: s.security.FetchBytesMax(s.clientID, pageBytesMax)}
 	for began, rejoin := time.Now(), (time.Time{}); ; {
+		request.AuthorizedIndex = s.g.Broker.Image().Index
 		if request.Worker, topic, err = s.worker(r.Group, r.Topic); err == nil {
 			err = s.security.Spend(security.FetchRate, s.clientID, 0)
 		}
@@ -139,7 +141,7 @@ func (g *Gateway) serveLock(ctx context.Context, request message[lockRequest]) (
 	if err != nil {
 		return response, queueError(err)
 	}
-	fetch := broker.ShareFetch{RecordsMax: q.JobsMax, BytesMax: q.BytesMax, Exact: true, Wait: q.Wait}
+	fetch := broker.ShareFetch{RecordsMax: q.JobsMax, BytesMax: q.BytesMax, Exact: true, Wait: q.Wait, AuthorizedIndex: q.AuthorizedIndex}
 	for _, p := range q.Partitions {
 		fetch.Partitions = append(fetch.Partitions, broker.SharePartition{Topic: q.Worker.Topic, Partition: p})
 	}
@@ -156,6 +158,9 @@ func (g *Gateway) serveLock(ctx context.Context, request message[lockRequest]) (
 	result.LockMillis = l.session.LockMillis()
 	if result.Lease = g.leases.grant(l, jobs); jobs == 0 && err != nil {
 		return response, queueError(err)
+	}
+	if jobs == 0 && records.Reauthorize {
+		return response, fail(extension.ErrUnavailable, "the metadata has changed since the request was authorized")
 	}
 	return response, nil
 }

@@ -49,6 +49,8 @@ type fetchResult struct {
 	Withheld             bool
 	// WithheldBytes is at least the size of the first batch. Release 6d14751 does not set it.
 	WithheldBytes int `json:",omitempty"`
+	// SourcesIndex is the leader's CopySourcesIndex.
+	SourcesIndex uint64 `json:",omitempty"`
 }
 
 // Read implements extension.Log.
@@ -185,6 +187,9 @@ func (g *Gateway) fetch(ctx context.Context, topic *broker.Topic, request fetchR
 		}
 		return err
 	})
+	if index := response.Body.SourcesIndex; err == nil && index != 0 {
+		err = g.Broker.AwaitIndex(ctx, index)
+	}
 	return response, err
 }
 
@@ -243,6 +248,9 @@ func (g *Gateway) serveFetch(ctx context.Context, request message[fetchRequest])
 	if part.Err != nil {
 		return response, part.Err
 	}
+	if part.Withheld { // an empty page would say that the record does not exist
+		return response, fail(extension.ErrUnavailable, "the sources of the dead letters in %s-%d are not recorded yet", topic.Name, q.Partition)
+	}
 	result.Start, result.HighWatermark = part.Start, part.HighWatermark
 	if q.Probe && part.Bytes > 0 && (part.Bytes > probeBytes || q.BytesMax > probeBytes && hasMore(part, q.Uncommitted)) {
 		result.Withheld, result.WithheldBytes = true, part.Bytes
@@ -251,7 +259,7 @@ func (g *Gateway) serveFetch(ctx context.Context, request message[fetchRequest])
 	for _, a := range part.Aborted {
 		result.Aborted = append(result.Aborted, abortedTransaction{a.ProducerID, a.First})
 	}
-	response.batches = [][]byte{bytes.Join(part.Batches, nil)}
+	response.batches, result.SourcesIndex = [][]byte{bytes.Join(part.Batches, nil)}, g.Broker.CopySourcesIndex(topic)
 	return response, nil
 }
 

@@ -193,21 +193,66 @@ func TestWritingLettersNeedsTheRightsThatARedriveUses(t *testing.T) {
 	expectWrite("an ordinary record without Write on the source", nil, "error", "timeout")
 }
 
+// Each read follows its letter at once, so the background scan has seldom seen it.
 func TestCopiedLettersFollowTheACLsOfTheirSource(t *testing.T) {
 	t.Parallel()
-	f := start(t)
-	q := f.guardedQueue("jobs")
-	q.subscribe()
-	q.deny(kadm.OpRead, q.name)
-	letter := &kgo.Record{Topic: q.letters, Value: []byte("secret")}
-	for name, value := range map[string]string{"topic": q.name, "partition": "0", "offset": "0", "group": "g"} {
-		letter.Headers = append(letter.Headers, kgo.RecordHeader{Key: "__dlq.errors." + name, Value: []byte(value)})
+	f := start(t, "http-addr=127.0.0.1:0")
+	admin, web, alice := kadm.NewClient(f.admin), consoleClient(t, f.tls()), must(f.dial(f.sasl, f.as("alice")))
+	must(admin.AlterTopicConfigs(f.ctx, []kadm.AlterConfig{{Name: "errors.deadletterqueue.group.enable", Value: new("true")}}, name))
+	queue, api := f.openQueue(), "https://"+f.server.FrontendAddr("HTTP").String()+"/v1"
+	defer queue.Close()
+	var offset int64
+	byKafka := func(request kmsg.Request) (bool, bool) {
+		text := responseText(alice, request)
+		return strings.Contains(text, `"ErrorCode":29,`), strings.Contains(text, `":"AAAAAAAA`) // a base offset in base64
 	}
-	check(f.admin.ProduceSync(f.ctx, letter).FirstErr())
-	alice := f.client(f.sasl, f.as("alice"), kgo.ConsumeTopics(q.letters), kgo.FetchMaxWait(50*time.Millisecond))
-	for !errors.Is(alice.PollFetches(f.ctx).Err(), kerr.TopicAuthorizationFailed) {
-		if f.ctx.Err() != nil {
-			t.Fatal("alice may still read the copy")
+	byHTTP := func(method, address, query string) (bool, bool) {
+		status, text := f.console(web, "alice", method, address, query)
+		if status/100 == 4 && status != 403 {
+			t.Fatalf("%s: %d %s", address, status, text)
 		}
+		return status == 403, strings.Contains(text, "secret")
+	}
+	for source, read := range map[string]func() (denied, exposed bool){
+		"fetch": func() (bool, bool) {
+			return byKafka(f.requestWith(kmsg.Fetch, 4, fields{"FetchOffset": offset, "ReplicaID": -1}))
+		},
+		"share-fetch": func() (bool, bool) { return byKafka(f.openShareSession(10)) },
+		"http": func() (bool, bool) {
+			return byHTTP("GET", api+"/topics/"+name+"/partitions/0/records", fmt.Sprint("offset=", offset))
+		},
+		"http-queue": func() (bool, bool) { return byHTTP("POST", api+"/queues/"+name+"/topics/"+name+"/fetch", "") },
+		"console": func() (bool, bool) {
+			return byHTTP("GET", "https://"+f.server.AdminAddr().String()+"/v1/console/records", "topic="+name)
+		},
+		"native": func() (bool, bool) {
+			_, body := f.nativeCall(f.as("alice"), wire.KindSubscribe, &wire.Subscribe{Credit: 1, Positions: []wire.Position{{Partition: queue.partition, Offset: offset}}})
+			return strings.HasPrefix(string(body[max(len(body)-18, 0):]), "\x00\x1d"), strings.Contains(string(body), "secret")
+		},
+		"native-queue": func() (bool, bool) {
+			got := queue.acquire().Deliveries
+			return len(got) > 0 && got[0].Code == wire.CodeDenied, len(got) > 0 && len(got[0].Batches) > 0
+		},
+	} {
+		letter := &kgo.Record{Topic: name, Value: []byte("secret")}
+		for name, value := range map[string]string{"topic": source, "partition": "0", "offset": "0", "group": "g"} {
+			letter.Headers = append(letter.Headers, kgo.RecordHeader{Key: "__dlq.errors." + name, Value: []byte(value)})
+		}
+		check(f.admin.ProduceSync(f.ctx, letter).FirstErr())
+		for denied, exposed := false, false; !denied; check(f.ctx.Err()) {
+			if denied, exposed = read(); exposed {
+				t.Fatalf("%s: alice was not denied the copy", source)
+			}
+		}
+		guardedQueue{fixture: f}.addACL(kadm.NewACLs().Allow("User:alice").Topics(source).Operations(kadm.OpRead))
+		var got []wire.Delivery
+		for ; len(got) == 0; check(f.ctx.Err()) {
+			got = queue.acquire().Deliveries
+		}
+		if locked := got[0].Locked; len(locked) != 1 || locked[0] != (wire.Locked{First: offset, Last: offset, Count: 1}) {
+			t.Fatalf("%s: want the first delivery of offset %d: %+v", source, offset, locked)
+		}
+		queue.call(wire.KindAcknowledge, &wire.Acknowledge{Group: name, Records: []wire.Ack{{Partition: queue.partition, Offset: offset, Outcome: wire.Accept}}}, new(wire.Acknowledged))
+		offset++
 	}
 }

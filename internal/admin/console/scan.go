@@ -2,6 +2,7 @@ package console
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -70,6 +71,8 @@ type scanResult struct {
 	// Appended are the times of the first and the last append to the segment of the first record, or zero.
 	Appended [2]int64
 	Error    string
+	// SourcesIndex is the leader's CopySourcesIndex.
+	SourcesIndex uint64 `json:",omitempty"`
 }
 
 type scannedRecord struct {
@@ -165,11 +168,18 @@ func (c *Console) scan(r *request, topic *meta.Topic, whole scanRequest) ([]scan
 	}
 	calls.Wait()
 	r.results.shrink(results)
-	read := 0
+	read, index := 0, uint64(0)
 	for i := range results {
-		read += results[i].Bytes
+		read, index = read+results[i].Bytes, max(index, results[i].SourcesIndex)
 	}
 	r.Charge(security.FetchRate, read)
+	if index != 0 { // the scan may have found another source of dead letters
+		ctx, cancel := context.WithTimeout(r.ctx, r.peerTimeout)
+		defer cancel()
+		if err := cmp.Or(c.Broker().AwaitIndex(ctx, index), r.Authorize(meta.OpRead, meta.ACLTopic, topic.Name)); err != nil {
+			return nil, err
+		}
+	}
 	return results, nil
 }
 
@@ -206,6 +216,7 @@ func (c *Console) serveScan(ctx context.Context, q scanRequest) ([]scanResult, e
 		} else if q.Trace && len(s.result.Records) > 0 {
 			s.result.Appended = appendTimes(ctx, b, topic, part.Partition, s.result.Records[0].Offset)
 		}
+		s.result.SourcesIndex = b.CopySourcesIndex(topic)
 	}
 	return results, nil
 }

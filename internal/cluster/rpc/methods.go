@@ -70,6 +70,7 @@ var (
 	ShareStates  = define("share.states", meta.LevelRecovery, 3*time.Second, readOnly)
 	ShareStatus  = define("share.status", meta.LevelRecovery, 3*time.Second, readOnly)
 	ShareEpochs  = define("share.epochs", meta.LevelMax, 10*time.Second, readOnly)
+	ShareTrace   = define("share.trace", meta.FeatureCopySources.Level(), 10*time.Second, readOnly)
 	ShareRedrive = define("share.redrive", meta.LevelRecovery, 3*time.Second, 0)
 	ShareLetters = define("share.letters", meta.LevelRecovery, 3*time.Second, 0)
 

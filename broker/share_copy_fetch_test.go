@@ -1,0 +1,168 @@
+package broker_test
+
+import (
+	"errors"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"ringlog/broker"
+	"ringlog/extension"
+	"ringlog/internal/admission"
+	"ringlog/internal/base/share"
+	"ringlog/internal/gateway"
+	"ringlog/meta"
+	"ringlog/record"
+)
+
+// guardOrders makes "orders" a dead-letter topic under an authorizer. No background scan runs.
+func (q queueRig) guardOrders() {
+	for _, n := range q.nodes[1:] {
+		n.SetCheckCopy(denyCopiesOf(""))
+	}
+	q.commit(meta.RaiseLevel{Level: meta.LevelMax})
+	q.setTopic("orders", "errors.deadletterqueue.group.enable=true")
+}
+
+// storeLetter appends the copy of a record without recording its source.
+func (q queueRig) storeLetter(topic, source string, offset int) {
+	var b record.Builder
+	b.Reset(record.BuilderOptions{})
+	b.Append(time.Now().UnixMilli(), nil, []byte("secret"), letterHeaders(source, offset, "")...)
+	batch, _ := b.Build()
+	n := q.nodes[q.nodes[1].topic(topic).Partitions[0].Leader]
+	q.check(n.send(batch, toTopic(n.topic(topic), 0)).result())
+	settle()
+}
+
+func TestFetchReturnsLettersOnlyWithRecordedSources(t *testing.T) {
+	for node, rack := range map[int32]string{1: "", 3: "rack-3"} {
+		withQueue(t, nil, func(q queueRig) {
+			n := q.nodes[node]
+			q.storeLetter("orders", "jobs", 0)
+			q.guardOrders()
+			for _, stalled := range []*valve{&q.copySources, &n.metadata} {
+				stalled.shut()
+				q.expectBatches(n.fetch(0, inRack(rack)))
+				pass(4 * time.Second)
+				stalled.open()
+			}
+			q.expectBatches(n.fetch(0, inRack(rack)), 0)
+			q.expectSources("orders", "jobs")
+			q.copySources.shut()
+			q.elect("orders", 2)
+			q.expectBatches(q.nodes[2].fetch(0), 0)
+		})
+	}
+}
+
+func TestTieredLettersWaitForTheirSources(t *testing.T) {
+	withTieredCluster(t, meta.LevelRecovery, func(c tieredRig) {
+		q := queueRig{clusterRig: c.clusterRig}
+		c.check(c.alter("segment.ms=1", "local.retention.bytes=0"))
+		q.storeLetter("orders", "jobs", 0)
+		q.produce("next segment")
+		q.guardOrders()
+		if pass(30 * time.Second); c.nodes[1].LocalStart("orders") < 5 {
+			c.Fatal("the letter is still local")
+		}
+		oneBatch := func(f *broker.Fetch) { f.BytesMax = 1 }
+		c.copySources.shut()
+		c.expectBatches(c.nodes[1].fetch(4, oneBatch))
+		c.copySources.open()
+		c.expectBatches(c.nodes[1].fetch(4, oneBatch), 4)
+		q.expectSources("orders", "jobs")
+	})
+}
+
+func TestWorkerIsAuthorizedAgainBeforeItLocksLettersOfANewSource(t *testing.T) {
+	withQueue(t, nil, func(q queueRig) {
+		w := q.worker(1)
+		expect := func(limit, wantParts int, reauthorize bool) {
+			q.Helper()
+			got := w.Fetch(q.Context(), broker.ShareFetch{Partitions: []broker.SharePartition{q.orders}, RecordsMax: limit, BytesMax: 1 << 20, AuthorizedIndex: q.nodes[1].Image().Index})
+			if got.Release(); len(got.Parts) != wantParts || got.Reauthorize != reauthorize {
+				q.Fatalf("%d parts, reauthorize: %v", len(got.Parts), got.Reauthorize)
+			}
+		}
+		q.produce("no letter")
+		q.storeLetter("orders", "jobs", 0)
+		expect(1, 1, false) // caches the letter
+		q.guardOrders()
+		q.copySources.shut()
+		expect(1, 0, false)
+		pass(4 * time.Second)
+		q.copySources.open()
+		expect(1, 0, true)
+		q.storeLetter("orders", "other", 0)
+		expect(10, 1, false) // a fetch that has a lock reads no further
+		expect(10, 0, true)
+		w.expect(0, "2-2#1")
+	})
+}
+
+func TestFetchTracesChainedLetters(t *testing.T) {
+	withQueue(t, nil, func(q queueRig) {
+		n := q.nodes[1]
+		q.createDeadLetterTopic("dlq.a")
+		q.createDeadLetterTopic("dlq.b")
+		q.storeLetter("dlq.a", "jobs", 0)
+		q.storeLetter("dlq.b", "dlq.a", 0)
+		q.storeLetter("orders", "dlq.b", 0)
+		q.storeLetter("orders", "dlq.b", 1)  // which does not exist
+		q.storeLetter("orders", "orders", 2) // a cycle
+		q.guardOrders()
+		q.commit(meta.RecordCopySources{Topic: q.orders.Topic, Sources: []string{"dlq.a", "dlq.b", "orders"}})
+		q.nodes[3].calls.shut()
+		q.expectBatches(n.fetch(0))
+		q.nodes[3].calls.open()
+		q.expectBatches(n.fetch(0), 0, 1, 2)
+		q.expectSources("orders", "dlq.a dlq.b jobs orders")
+		q.nodes[3].calls.shut()
+		q.expectBatches(n.fetch(0), 0, 1, 2)
+	})
+}
+
+func TestLetterOfALetterRespectsAnUnrecordedSource(t *testing.T) {
+	withQueue(t, copiesToLetters, func(q queueRig) {
+		q.createDeadLetterTopic("dlq.orders")
+		q.storeLetter("orders", "jobs", 0)
+		w := q.worker(1)
+		w.expect(0, "0-0#1")
+		q.guardOrders()
+		q.nodes[1].SetCheckCopy(denyCopiesOf("jobs"))
+		w.ack(0, 0, share.Reject)
+		pass(10 * time.Second)
+		if got := q.letters("dlq.orders"); len(got) != 1 || strings.Contains(got[0], "secret") {
+			q.Errorf("letters %q", got)
+		}
+	})
+}
+
+func TestForwardedReadWaitsUntilItsBrokerKnowsTheSources(t *testing.T) {
+	withQueue(t, nil, func(q queueRig) {
+		var origin *gateway.Gateway
+		for _, n := range q.nodes[1:3] {
+			origin = gateway.New(gateway.Options{Broker: n.Broker, Memory: admission.New(32 << 20), Logger: slog.New(slog.DiscardHandler)})
+			defer origin.Close()
+		}
+		q.storeLetter("orders", "jobs", 0)
+		q.guardOrders()
+		records := 0
+		read := func() error {
+			return origin.Local().Read(q.Context(), extension.ReadRequest{Topic: "orders"}, func(p extension.Page) error { records += len(p.Records); return nil })
+		}
+		for _, stalled := range []*valve{&q.copySources, &q.nodes[2].metadata} {
+			stalled.shut()
+			if err := read(); !errors.Is(err, extension.ErrUnavailable) {
+				q.Errorf("read %d records: %v", records, err)
+			}
+			pass(4 * time.Second)
+			stalled.open()
+		}
+		if q.check(read()); records != 1 {
+			q.Errorf("read %d records", records)
+		}
+	})
+}
