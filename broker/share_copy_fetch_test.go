@@ -1,17 +1,12 @@
 package broker_test
 
 import (
-	"errors"
-	"log/slog"
 	"strings"
 	"testing"
 	"time"
 
 	"ringlog/broker"
-	"ringlog/extension"
-	"ringlog/internal/admission"
 	"ringlog/internal/base/share"
-	"ringlog/internal/gateway"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -136,33 +131,6 @@ func TestLetterOfALetterRespectsAnUnrecordedSource(t *testing.T) {
 		pass(10 * time.Second)
 		if got := q.letters("dlq.orders"); len(got) != 1 || strings.Contains(got[0], "secret") {
 			q.Errorf("letters %q", got)
-		}
-	})
-}
-
-func TestForwardedReadWaitsUntilItsBrokerKnowsTheSources(t *testing.T) {
-	withQueue(t, nil, func(q queueRig) {
-		var origin *gateway.Gateway
-		for _, n := range q.nodes[1:3] {
-			origin = gateway.New(gateway.Options{Broker: n.Broker, Memory: admission.New(32 << 20), Logger: slog.New(slog.DiscardHandler)})
-			defer origin.Close()
-		}
-		q.storeLetter("orders", "jobs", 0)
-		q.guardOrders()
-		records := 0
-		read := func() error {
-			return origin.Local().Read(q.Context(), extension.ReadRequest{Topic: "orders"}, func(p extension.Page) error { records += len(p.Records); return nil })
-		}
-		for _, stalled := range []*valve{&q.copySources, &q.nodes[2].metadata} {
-			stalled.shut()
-			if err := read(); !errors.Is(err, extension.ErrUnavailable) {
-				q.Errorf("read %d records: %v", records, err)
-			}
-			pass(4 * time.Second)
-			stalled.open()
-		}
-		if q.check(read()); records != 1 {
-			q.Errorf("read %d records", records)
 		}
 	})
 }

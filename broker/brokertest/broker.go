@@ -25,6 +25,8 @@ type Options struct {
 	// OfflineRetryInterval is that of broker.Options.
 	OfflineRetryInterval time.Duration
 	Logger               *slog.Logger // nil is that of broker.Options
+	// CheckCopy is that of broker.Options.
+	CheckCopy func(source, target string) error
 }
 
 // Start starts a broker on store as a server would: it recovers the logs, gets an
@@ -53,6 +55,7 @@ func Start(t testing.TB, store engine.API, o Options) (b *broker.Broker, stop fu
 		Defaults:             defaults,
 		OfflineRetryInterval: o.OfflineRetryInterval,
 		Logger:               o.Logger,
+		CheckCopy:            o.CheckCopy,
 		CoordinatorWorkers:   3,
 	})
 	ctx := context.Background()

@@ -20,6 +20,10 @@ import (
 
 // simulatedBroker keeps its logs in memory and runs on the clock of synctest.
 func simulatedBroker(t *testing.T) *broker.Broker {
+	return simulatedBrokerWith(t, brokertest.Options{Configs: map[string]string{"offsets.topic.num.partitions": "1"}})
+}
+
+func simulatedBrokerWith(t *testing.T, o brokertest.Options) *broker.Broker {
 	began := time.Now().Add(-time.Second)
 	options := engine.Options{Tail: buffer.NewPool("tail", 4<<20), Cold: buffer.NewPool("cold", 4<<20), JournalBytes: engine.JournalBytesMin}
 	options.OpenDisk = func() (disk.Disk, error) { return crash.New(crash.Options{Blocking: true, InOrder: true}), nil }
@@ -27,7 +31,7 @@ func simulatedBroker(t *testing.T) *broker.Broker {
 	store, err := engine.New(options)
 	mustSucceed(t, err)
 	t.Cleanup(func() { mustSucceed(t, errors.Join(options.Tail.Close(), options.Cold.Close())) })
-	b, _ := brokertest.Start(t, store, brokertest.Options{Configs: map[string]string{"offsets.topic.num.partitions": "1"}})
+	b, _ := brokertest.Start(t, store, o)
 	return b
 }
 

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"runtime"
 	"runtime/pprof"
@@ -14,6 +15,7 @@ import (
 	"ringlog/broker/brokertest"
 	"ringlog/extension"
 	"ringlog/internal/admission"
+	"ringlog/meta"
 	"ringlog/record"
 )
 
@@ -54,6 +56,39 @@ func TestStalledReadersOfLargeRecordsDoNotStarveUploads(t *testing.T) {
 			release()
 			mustSucceed(t, err)
 		}
+	})
+}
+
+func TestLettersAreUnavailableUntilThisBrokerKnowsTheirSources(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		controller := brokertest.NewController()
+		b := simulatedBrokerWith(t, brokertest.Options{Controller: controller, CheckCopy: func(_, _ string) error { return nil }})
+		_, err := controller.Propose(t.Context(), meta.RaiseLevel{Level: meta.LevelMax})
+		mustSucceed(t, err)
+		brokertest.CreateTopic(t, b, "dlq.jobs", 1, map[string]string{"errors.deadletterqueue.group.enable": "true"})
+		g := New(Options{Broker: b, Memory: admission.New(32 << 20), Logger: slog.New(slog.DiscardHandler)})
+		defer g.Close()
+		letter := extension.Record{Value: []byte("secret")}
+		for name, value := range map[string]string{"topic": "jobs", "partition": "0", "offset": "0", "group": "g"} {
+			letter.Headers = append(letter.Headers, record.Header{Key: []byte("__dlq.errors." + name), Value: []byte(value)})
+		}
+		expect := func(when string, want error) {
+			if err := g.Local().Read(t.Context(), extension.ReadRequest{Topic: "dlq.jobs"}, func(extension.Page) error { return nil }); !errors.Is(err, want) {
+				t.Errorf("%s: %v, want %v", when, err, want)
+			}
+		}
+		controller.Fail(meta.ErrCopySourcesFull)
+		_, err = g.Local().Append(t.Context(), "dlq.jobs", 0, letter)
+		mustSucceed(t, err)
+		expect("while proposals fail", extension.ErrUnavailable)
+		controller.Fail(nil)
+		expect("once they succeed", nil)
+		g.calls.fetch.serve = func(ctx context.Context, request message[fetchRequest]) (message[fetchResult], error) {
+			response, err := g.serveFetch(ctx, request)
+			response.Body.SourcesIndex++
+			return response, err
+		}
+		expect("behind the leader's metadata", extension.ErrUnavailable)
 	})
 }
 
