@@ -78,7 +78,8 @@ type Fetch struct {
 	started  atomic.Bool // read is handed to the engine
 	answered func(*engine.Read)
 
-	// guarded says that dead letters are inspected before Done. internal prevents that, if no client gets their content.
+	// guarded says that dead letters are inspected before Done. internal prevents that, if no client gets their content,
+	// and hides the fetch from the lag monitor.
 	guarded, internal bool
 
 	stall           stallWatch // used only with several disks
@@ -207,9 +208,6 @@ func (f *Fetch) Start(ctx context.Context) {
 			failed = true
 			continue
 		}
-		if f.broker.guardsCopies(part.Topic) {
-			f.guarded = !f.internal
-		}
 		if f.isRemote(part, log) {
 			if failed = failed || part.Err != nil; part.Err == nil && !part.Diverges {
 				f.remoteParts = append(f.remoteParts, i)
@@ -304,14 +302,16 @@ func (f *Fetch) readDone(read *engine.Read) {
 			err = nil
 		}
 		if err != nil {
-			if errors.Is(err, engine.ErrOffsetOutOfRange) && from.Offset < from.Frontiers.Start {
+			if !f.internal && errors.Is(err, engine.ErrOffsetOutOfRange) && from.Offset < from.Frontiers.Start {
 				f.broker.lag.fell(from.Log.ID(), from.Offset, start)
 			}
 			to.Err = err
 			to.countFetch()
 			continue
 		}
-		f.broker.lag.falls.read(from.Log.ID(), from.Offset)
+		if !f.internal {
+			f.broker.lag.falls.read(from.Log.ID(), from.Offset)
+		}
 		if !to.Diverges {
 			to.Batches, to.Bytes = from.Batches, from.Bytes
 		}

@@ -37,9 +37,9 @@ type shareChunk struct {
 	bounds []int32
 	// listed is the number of share.Records in batches.
 	listed int
-	// guarded says that the sources of its dead letters are recorded.
-	guarded bool
-	refs    atomic.Int32
+	// sourcesIndex is the index of metadata that lists the sources of its dead letters, or 0 if it was not inspected.
+	sourcesIndex uint64
+	refs         atomic.Int32
 }
 
 var largeShareChunks = sync.Pool{New: func() any { return &shareChunk{data: make([]byte, 0, shareReadBytes)} }}
@@ -151,7 +151,9 @@ func (b *Broker) readChunk(ctx context.Context, topic *Topic, partition int32, o
 		return nil, part.Err
 	}
 	c := newShareChunk(offset, part.Bytes)
-	c.guarded = f.guarded
+	if f.guarded {
+		c.sourcesIndex = b.Image().Index
+	}
 	_, _, err := visitAll(part.Batches, offset, func(batch record.Batch) (bool, error) { return c.add(batch, part.Aborted, config.Ordered) })
 	if len(c.batches) == 0 {
 		c.release()

@@ -38,7 +38,13 @@ type letterBatch struct {
 	offset int64
 }
 
-func (b *Broker) guardsCopies(topic *Topic) bool { return topic.takesLetters && b.recordsCopySources() }
+func (b *Broker) guardsCopies(topic *Topic) bool {
+	if !b.recordsCopySources() {
+		return false
+	}
+	current, exists := b.Image().TopicByID(topic.ID) // the setting may have been turned on while the fetch waited
+	return topic.takesLetters || exists && current != topic.Topic && current.TakesDeadLetters()
+}
 
 // CopySourcesIndex returns the index of metadata that lists the sources of the dead letters fetched from a topic so far,
 // or 0 if the topic is not guarded. Another broker must apply it before it authorizes their reader.
@@ -51,6 +57,9 @@ func (b *Broker) CopySourcesIndex(topic *Topic) uint64 {
 
 // finish ends a fetch that may have batches.
 func (f *Fetch) finish() {
+	for i := 0; i < len(f.Parts) && !f.internal && !f.guarded; i++ {
+		f.guarded = len(f.Parts[i].Batches) > 0 && f.broker.guardsCopies(f.Parts[i].Topic)
+	}
 	if f.guarded {
 		go f.finishGuarded()
 		return

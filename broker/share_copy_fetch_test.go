@@ -134,3 +134,47 @@ func TestLetterOfALetterRespectsAnUnrecordedSource(t *testing.T) {
 		}
 	})
 }
+
+func TestFetchThatPredatesTheSettingIsInspected(t *testing.T) {
+	withQueue(t, nil, func(q queueRig) {
+		q.nodes[1].SetCheckCopy(denyCopiesOf(""))
+		parked := make(chan fetched, 1)
+		go func() { parked <- q.nodes[1].fetch(0, func(f *broker.Fetch) { f.BytesMin, f.Wait = 1, time.Minute }) }()
+		settle()
+		q.guardOrders()
+		q.storeLetter("orders", "jobs", 0)
+		q.expectBatches(<-parked, 0)
+		q.expectSources("orders", "jobs")
+	})
+}
+
+func TestUnrelatedMetadataDoesNotStarveWorkersOfLetters(t *testing.T) {
+	withQueue(t, nil, func(q queueRig) {
+		w := q.worker(1)
+		q.storeLetter("orders", "jobs", 0)
+		q.guardOrders()
+		for _, unrelated := range []string{"a", "b"} {
+			index := q.nodes[1].Image().Index
+			q.createDeadLetterTopic(unrelated)
+			got := w.Fetch(q.Context(), broker.ShareFetch{Partitions: []broker.SharePartition{q.orders}, RecordsMax: 1, BytesMax: 1 << 20, AuthorizedIndex: index})
+			if got.Release(); got.Bytes > 0 {
+				return
+			}
+		}
+		q.Error("the worker got no letter after it was authorized again")
+	})
+}
+
+func TestTraceOfAnExpiredLetterIsNoConsumerLoss(t *testing.T) {
+	withQueue(t, nil, func(q queueRig) {
+		n := q.nodes[1]
+		q.produce("expires")
+		q.storeLetter("orders", "orders", 0)
+		_, err := n.DeleteRecords(q.Context(), n.topic("orders"), 0, 1)
+		q.check(err)
+		q.guardOrders()
+		if q.expectBatches(n.fetch(1), 1); n.HasOutOfRangeFetches() {
+			q.Error("the trace counts as a consumer whose records were deleted")
+		}
+	})
+}

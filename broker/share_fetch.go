@@ -36,7 +36,7 @@ type ShareFetch struct {
 	// The fetch then ends early if records wait for one.
 	BlocksAcks bool
 	// AuthorizedIndex, unless 0, is the index of the metadata before the worker was authorized. Newer metadata may list
-	// another source of dead letters, so the fetch then ends without acquiring any.
+	// another source of dead letters, so the fetch ends instead of acquiring letters that were read under it.
 	AuthorizedIndex uint64
 }
 
@@ -292,11 +292,11 @@ func (f *shareFetch) scan(ctx context.Context, p *sharePartition, topic *Topic, 
 		}
 		c, i := p.cache.find(offset)
 		if guarded && c != nil {
-			if !c.guarded {
+			if c.sourcesIndex == 0 {
 				p.cache.drop(p.group.shares)
 				continue
 			}
-			if f.authorizedIndex != 0 && f.broker.Image().Index > f.authorizedIndex {
+			if f.result.Reauthorize || f.authorizedIndex != 0 && c.sourcesIndex > f.authorizedIndex {
 				f.result.Reauthorize = true
 				return nil
 			}

@@ -27,3 +27,6 @@ func (b *Broker) CopyScanner(id SharePartition) func() int64 {
 		return scan.next
 	}
 }
+
+// HasOutOfRangeFetches reports whether the lag monitor knows of a fetch of deleted records.
+func (b *Broker) HasOutOfRangeFetches() bool { return b.lag.falls.noteBelow.Load() != nil }
