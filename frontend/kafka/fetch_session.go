@@ -219,7 +219,7 @@ func (c *fetchCall) answerSession() error {
 
 // toldOf is what an answer could say of a part.
 func toldOf(part *broker.FetchPart) fetchsession.Told {
-	return fetchsession.Told{HighWatermark: part.HighWatermark, Start: part.Start, Bytes: part.Bytes, Failed: part.Err != nil, Diverges: part.Diverges || part.Redirected}
+	return fetchsession.Told{HighWatermark: part.HighWatermark, Start: part.Start, Bytes: part.Bytes, Failed: part.Err != nil, Diverges: part.Diverges || part.Redirected, Withheld: part.Withheld}
 }
 
 // omits reports whether the answer leaves a part out.

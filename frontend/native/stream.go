@@ -207,14 +207,14 @@ func (s *subscription) moveCursors(f *broker.Fetch) {
 	first := -1
 	for i := range f.Parts {
 		part, c := &f.Parts[i], s.cursorOfPart(i)
+		if first < 0 && (part.Bytes > 0 || part.Withheld) { // withheld batches have used the byte limit too
+			first = i
+		}
 		if c.Code = codeOf(part.Err); part.Bytes == 0 {
 			continue
 		}
 		for rest := record.Batch(part.Batches[len(part.Batches)-1]); len(rest) > 0; rest = rest[rest.SizeBytes():] {
 			c.Offset = rest.LastOffset() + 1
-		}
-		if first < 0 {
-			first = i
 		}
 	}
 	s.rotate = (s.rotate + first + 1) % len(s.cursors)

@@ -28,6 +28,7 @@ type Told struct {
 	Bytes         int  // of records
 	Failed        bool // there is an error code
 	Diverges      bool // the client has to truncate
+	Withheld      bool // records have used the byte limit, but are not sent
 }
 
 // none is the slot of no partition.
@@ -102,7 +103,7 @@ func (s *Session) Answer(number int32, told Told) (tell bool) {
 	if told.Failed {
 		p.highWatermark = unknown
 	}
-	if told.Bytes > 0 {
+	if told.Bytes > 0 || told.Withheld {
 		s.unlink(number)
 		s.link(number)
 	}

@@ -294,3 +294,10 @@ func TestARequestOfASessionAllocatesNothing(t *testing.T) {
 		t.Errorf("%v allocations", got)
 	}
 }
+
+func TestWithheldPartitionIsReadLast(t *testing.T) {
+	s := newCache(1).Create(0, 7, false, wishes(0, 1))
+	if s.Answer(0, Told{Withheld: true}); !slices.Equal(partitions(s), []int32{1, 0}) {
+		t.Errorf("order %v", partitions(s))
+	}
+}
