@@ -201,6 +201,8 @@ func TestCopiedLettersFollowTheACLsOfTheirSource(t *testing.T) {
 	must(admin.AlterTopicConfigs(f.ctx, []kadm.AlterConfig{{Name: "errors.deadletterqueue.group.enable", Value: new("true")}}, name))
 	queue, api := f.openQueue(), "https://"+f.server.FrontendAddr("HTTP").String()+"/v1"
 	defer queue.Close()
+	guardedQueue{fixture: f}.addACL(kadm.NewACLs().Allow("User:alice").Groups("readers").Operations(kadm.OpDescribe))
+	check(admin.CommitAllOffsets(f.ctx, "readers", kadm.Offsets{name: {0: {Topic: name, LeaderEpoch: -1}}}))
 	var offset int64
 	byKafka := func(request kmsg.Request) (bool, bool) {
 		text := responseText(alice, request)
@@ -243,6 +245,9 @@ func TestCopiedLettersFollowTheACLsOfTheirSource(t *testing.T) {
 			if denied, exposed = read(); exposed {
 				t.Fatalf("%s: alice was not denied the copy", source)
 			}
+		}
+		if denied, _ := byHTTP("GET", "https://"+f.server.AdminAddr().String()+"/v1/console/reset-offsets", "group=readers&to=end&topic="+name); denied {
+			t.Error("the preview of an offset reset needs more than Describe")
 		}
 		guardedQueue{fixture: f}.addACL(kadm.NewACLs().Allow("User:alice").Topics(source).Operations(kadm.OpRead))
 		var got []wire.Delivery

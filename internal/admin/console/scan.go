@@ -173,7 +173,7 @@ func (c *Console) scan(r *request, topic *meta.Topic, whole scanRequest) ([]scan
 		read, index = read+results[i].Bytes, max(index, results[i].SourcesIndex)
 	}
 	r.Charge(security.FetchRate, read)
-	if index != 0 { // the scan may have found another source of dead letters
+	if index != 0 && whole.Limit > 0 { // a scan of records may have found another source of dead letters
 		ctx, cancel := context.WithTimeout(r.ctx, r.peerTimeout)
 		defer cancel()
 		if err := cmp.Or(c.Broker().AwaitIndex(ctx, index), r.Authorize(meta.OpRead, meta.ACLTopic, topic.Name)); err != nil {
