@@ -77,6 +77,10 @@ func TestLettersAreUnavailableUntilThisBrokerKnowsTheirSources(t *testing.T) {
 				t.Errorf("%s: %v, want %v", when, err, want)
 			}
 		}
+		fetchJobs := func() error {
+			return g.Local().(extension.Queues).FetchJobs(t.Context(), extension.JobRequest{Group: "g", Topic: "dlq.jobs", JobsMax: 1}, func(extension.Job) error { return nil })
+		}
+		mustSucceed(t, fetchJobs())
 		controller.Fail(meta.ErrCopySourcesFull)
 		_, err = g.Local().Append(t.Context(), "dlq.jobs", 0, letter)
 		mustSucceed(t, err)
@@ -89,6 +93,13 @@ func TestLettersAreUnavailableUntilThisBrokerKnowsTheirSources(t *testing.T) {
 			return response, err
 		}
 		expect("behind the leader's metadata", extension.ErrUnavailable)
+		g.calls.lock.serve = func(ctx context.Context, request message[lockRequest]) (message[lockResult], error) {
+			request.Body.AuthorizedIndex--
+			return g.serveLock(ctx, request)
+		}
+		if err := fetchJobs(); !errors.Is(err, extension.ErrUnavailable) {
+			t.Errorf("a worker behind the leader's metadata: %v", err)
+		}
 	})
 }
 
