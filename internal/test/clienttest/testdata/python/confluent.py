@@ -48,12 +48,18 @@ class Confluent:
                     member.poll(0.1)
                 return [len(member.assignment()) for member in members]
 
+            def leave(member):
+                # close() can hang if the group ends while the client's rebalance callback still calls into it.
+                member.unsubscribe()
+                story.until("the member has none", lambda: poll(member) == [0])
+                member.close()
+
             story.until("the first has all", lambda: poll(first) == [4])
             second = self.member(address, topic, name)
             story.until("both have half", lambda: poll(first, second) == [2, 2])
-            first.close()
+            leave(first)
             story.until("the second has all", lambda: poll(second) == [4])
-            second.close()
+            leave(second)
 
     def admin(self, address, topic):
         admin = AdminClient({"bootstrap.servers": address})
