@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/broker"
 	"ringlog/broker/brokertest"
 	"ringlog/record"
 )
@@ -274,5 +275,11 @@ func TestASessionKeepsNoNameThatNoTopicCanHave(t *testing.T) {
 	}
 	if status := s.protocol.FetchSessions(); status.Sessions != 0 {
 		t.Errorf("%+v", status)
+	}
+}
+
+func TestSessionLearnsOfWithheldRecords(t *testing.T) {
+	if !toldOf(&broker.FetchPart{Withheld: true}).Withheld {
+		t.Error("the session would keep a withheld partition first, where it uses up the byte limit")
 	}
 }
