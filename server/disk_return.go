@@ -195,7 +195,7 @@ func (s *Server) settleReturnedDisk(index int) error {
 	}
 	text := t.fileText(witnessed)
 	for i, dir := range dirs {
-		_, err := within(probeTimeout, func() (struct{}, error) { return struct{}{}, replaceFile(dir, locationsName, text) })
+		err := s.writeIfMounted(dir, func() error { return replaceFile(dir, locationsName, text) })
 		if err != nil && i == 0 && !errors.Is(err, syscall.ENOSPC) {
 			return err
 		} else if err != nil {

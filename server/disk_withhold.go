@@ -307,13 +307,30 @@ func (s *Server) recordDisk(id engine.LogID, from, to int) error {
 	t.all[id] = now
 	var errs []error
 	for i, dir := range s.witnesses() {
-		_, err := within(probeTimeout, func() (struct{}, error) { return struct{}{}, appendLocation(dir, now.line(id)+witnessLine(witnessed)) })
+		err := s.writeIfMounted(dir, func() error { return appendLocation(dir, now.line(id)+witnessLine(witnessed)) })
 		if t.incomplete = t.incomplete || i == 0 && err != nil; err != nil && dir != source.path && (i > 0 || !source.metadata) {
 			errs = append(errs, fmt.Errorf("server: recording the move in %s: %w", dir, err))
 		}
 	}
 	t.seal(s.config.DataDir)
 	return errors.Join(errs...)
+}
+
+// writeIfMounted keeps a write out of the mount point of a disk whose absence has not been noticed yet.
+func (s *Server) writeIfMounted(dir string, write func() error) error {
+	lock := s.lock
+	for i := range s.disks.disks {
+		if d := &s.disks.disks[i]; d.path == dir && !d.metadata {
+			lock = s.diskLock(i)
+		}
+	}
+	_, err := within(probeTimeout, func() (struct{}, error) {
+		if lock == nil || !lock.stands() {
+			return struct{}{}, errNotMounted
+		}
+		return struct{}{}, write()
+	})
+	return err
 }
 
 func appendLocation(dir, line string) error {
