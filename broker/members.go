@@ -72,17 +72,35 @@ func (b *Broker) Unregister(ctx context.Context, id int32) error {
 	}
 	image = b.Image() // the check may have waited
 	if m.Voter || m.Nominated {
-		ids, members := nominatedExcept(image, id), append(image.MembersWith(meta.RoleController), image.MembersWith(meta.RoleCombined)...)
-		spare := slices.IndexFunc(members, func(s meta.Member) bool { return !s.Nominated && image.Alive(s.ID) && !image.Cordoned(s.ID) })
-		if m.Nominated && spare >= 0 {
-			ids = append(ids, members[spare].ID)
-		}
+		ids, withdrawn := nomineesAfter(image, m)
 		if err := b.nominate(ctx, ids, id); err != nil {
 			return err
+		}
+		if len(withdrawn) > 0 {
+			b.log.Warn("nodes that are down will not get their votes back; use ringlog cluster voters add if they return", "nodes", withdrawn, "voters", ids)
 		}
 	}
 	if _, err = b.proposeChange(ctx, meta.ChangeMember{ID: id, Incarnation: m.Incarnation, Op: meta.MemberRemove}); err == nil {
 		b.log.Info("broker removed from the cluster", "node", id)
 	}
 	return err
+}
+
+// nomineesAfter returns who is to vote once a member has left. It also withdraws the nominees that are down and have no
+// vote yet, as after a recovery: no nomination may name them, so two of them would block each other's removal.
+func nomineesAfter(image *meta.Image, leaving meta.Member) (ids, withdrawn []int32) {
+	_, nominated := image.Voters()
+	for _, id := range nominatedExcept(image, leaving.ID) {
+		if m, _ := image.Member(id); m.Voter || image.Alive(id) {
+			ids = append(ids, id)
+		} else {
+			withdrawn = append(withdrawn, id)
+		}
+	}
+	for _, spare := range append(image.MembersWith(meta.RoleController), image.MembersWith(meta.RoleCombined)...) {
+		if len(ids) < len(nominated) && spare.ID != leaving.ID && !spare.Nominated && image.Alive(spare.ID) && !image.Cordoned(spare.ID) {
+			ids = append(ids, spare.ID)
+		}
+	}
+	return ids, withdrawn
 }
