@@ -57,6 +57,9 @@ func (o *operator) isSensible(s status, command string) bool {
 	if s.reports("no-controller") && command != "" && command != "disk accept" { // it would only use up its attempts
 		return false
 	}
+	if s.reports("disk-offline") && strings.HasPrefix(command, "salvage") { // it would fail for the entries on that disk
+		return false
+	}
 	switch command {
 	case "salvage replay": // old values would replace newer ones
 		return !slices.ContainsFunc(o.plan.Topics, func(t Topic) bool { return t.Compacted })
@@ -72,6 +75,10 @@ func (o *operator) follow(s status, fix features.Fix) {
 		switch step.Action {
 		case features.ActionStop, features.ActionRestart:
 			o.halt(o.selected([]int32{*step.Node}), (*node).stop)
+		case features.ActionManual:
+			if strings.Contains(step.Note, discardLastCopies) {
+				o.replaceRemoved(s)
+			}
 		case features.ActionRun:
 			if fix.LosesData {
 				o.runLossy(s, step.Command[1:])

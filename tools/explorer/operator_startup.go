@@ -1,6 +1,7 @@
 package main
 
 import (
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -185,4 +186,20 @@ func (o *operator) removeAbsent(s status) bool {
 		}
 	}
 	return false
+}
+
+// replaceRemoved provides empty nodes for the decommissioned brokers that restored metadata still lists. It excuses nothing.
+func (o *operator) replaceRemoved(s status) {
+	for _, b := range s.Brokers {
+		for _, n := range o.nodes {
+			if n.removed && n.ID == b.ID {
+				n.removed, n.settings = false, append(n.settings, discardLastCopies)
+				// The election has to wait for the node.
+				maps.DeleteFunc(o.tried, func(remedy string, _ int) bool { return strings.Contains(remedy, "cluster elect") })
+				if err := o.emptyNode(n); err != nil {
+					o.logf("  %v", err)
+				}
+			}
+		}
+	}
 }

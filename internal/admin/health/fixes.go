@@ -128,11 +128,17 @@ func offlineFixes(s subject) []fix {
 	if slices.ContainsFunc(s.Brokers, func(b Broker) bool { return b.LostLogs > 0 }) { // an election may choose an empty log, and use its offsets again
 		condition += ", and `ringlog cluster accept-loss` has not brought them back"
 	}
-	return []fix{
+	elect := runOn(s.topics, "cluster", "elect", "--unclean")
+	fixes := []fix{
 		s.startDown("a replica that has all committed records takes over"),
 		lossy(condition, fmt.Sprintf("in %d partition(s), the committed records that the elected replica lacks; the command prints their first offsets, "+
-			"and a replica that returns sets them aside as salvage", len(s.partitions)), runOn(s.topics, "cluster", "elect", "--unclean")),
+			"and a replica that returns sets them aside as salvage", len(s.partitions)), elect),
 	}
+	if slices.ContainsFunc(s.Brokers, func(b Broker) bool { return b.Down != "" }) {
+		fixes = append(fixes, lossy("every broker with a replica is gone for good", "all records of those partitions",
+			manual("start a node with the id of one of them, empty data directories and ringlog.discard.last.copies=true"), elect))
+	}
+	return fixes
 }
 
 func disputedFixes(s subject) []fix {
