@@ -203,7 +203,9 @@ func (s *Server) settleReturnedDisk(index int) error {
 			t.incomplete = t.incomplete || dir == s.config.DataDir
 		}
 	}
-	t.seal(s.config.DataDir)
+	if s.lock.stands() {
+		t.seal(s.config.DataDir)
+	}
 	t.setReturning(index, true)
 	return nil
 }

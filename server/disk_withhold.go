@@ -316,23 +316,6 @@ func (s *Server) recordDisk(id engine.LogID, from, to int) error {
 	return errors.Join(errs...)
 }
 
-// writeIfMounted keeps a write out of the mount point of a disk whose absence has not been noticed yet.
-func (s *Server) writeIfMounted(dir string, write func() error) error {
-	lock := s.lock
-	for i := range s.disks.disks {
-		if d := &s.disks.disks[i]; d.path == dir && !d.metadata {
-			lock = s.diskLock(i)
-		}
-	}
-	_, err := within(probeTimeout, func() (struct{}, error) {
-		if lock == nil || !lock.stands() {
-			return struct{}{}, errNotMounted
-		}
-		return struct{}{}, write()
-	})
-	return err
-}
-
 func appendLocation(dir, line string) error {
 	file, err := os.OpenFile(filepath.Join(dir, locationsName), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {

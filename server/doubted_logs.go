@@ -122,7 +122,7 @@ func (s *Server) saveDoubts() {
 			}
 			continue
 		}
-		if err := writeIDs(s.config.DataDir, doubtedName, s.doubted.list()); err != nil {
+		if err := s.writeMetadataFile(func(dir string) error { return writeIDs(dir, doubtedName, s.doubted.list()) }); err != nil {
 			s.config.Logger.Warn("cannot record the logs that may be from another metadata history", "error", err)
 		}
 	}

@@ -76,7 +76,7 @@ func (s *Server) storeExpiryRecords(failing bool) {
 func (s *Server) storeExpiryRecord(quiet bool) (ok bool) {
 	text, err := json.Marshal(expiryFile{expiryVersion, *s.expiry.record.Load()})
 	if err == nil {
-		err = replaceFile(s.config.DataDir, expiryName, string(text)+"\n")
+		err = s.writeMetadataFile(func(dir string) error { return replaceFile(dir, expiryName, string(text)+"\n") })
 	}
 	if err != nil && !quiet {
 		s.config.Logger.Warn("cannot store the current time for the next run", "error", err)

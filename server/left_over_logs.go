@@ -40,7 +40,7 @@ func (s *Server) keepLeftOver(id meta.LogID) {
 }
 
 func (s *Server) saveLeftOver(lines string) {
-	if err := replaceFile(s.config.DataDir, leftOverName, lines); err != nil {
+	if err := s.writeMetadataFile(func(dir string) error { return replaceFile(dir, leftOverName, lines) }); err != nil {
 		s.config.Logger.Warn("cannot record the left-over logs", "error", err)
 	}
 }

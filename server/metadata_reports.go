@@ -48,7 +48,7 @@ func (s *Server) applyConflictReports(reports []cluster.ConflictReport) error {
 	if err != nil {
 		return err
 	}
-	return replaceFile(s.config.DataDir, reportsName, string(text))
+	return s.writeMetadataFile(func(dir string) error { return replaceFile(dir, reportsName, string(text)) })
 }
 
 func (s *Server) withdrawAccess(reports []cluster.ConflictReport) {

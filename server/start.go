@@ -400,7 +400,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 		CoordinatorWorkers: s.config.coordinatorWorkers(),
 		DiskAcceptedMillis: s.diskAcceptedMillis(),
 	}))
-	s.broker.KeepMoves(moveStore(s.config.DataDir))
+	s.broker.KeepMoves(mountedMoveStore{moveStore(s.config.DataDir), s})
 	s.agreeOnTime(ctx)
 	began := time.Now()
 	recovered, err := s.broker.Recover(ctx, s.controller.Image())
