@@ -86,12 +86,12 @@ func (b *Broker) Unregister(ctx context.Context, id int32) error {
 	return err
 }
 
-// nomineesAfter returns who is to vote once a member has left. It also withdraws the nominees that are down and have no
-// vote yet, as after a recovery: no nomination may name them, so two of them would block each other's removal.
+// nomineesAfter returns who is to vote once a member has left. No nomination may name a nominee that is down and has
+// no vote yet, so after a recovery two of them would block each other's removal. They are withdrawn, unless a voter leaves.
 func nomineesAfter(image *meta.Image, leaving meta.Member) (ids, withdrawn []int32) {
 	_, nominated := image.Voters()
 	for _, id := range nominatedExcept(image, leaving.ID) {
-		if m, _ := image.Member(id); m.Voter || image.Alive(id) {
+		if m, _ := image.Member(id); m.Voter || image.Alive(id) || leaving.Voter {
 			ids = append(ids, id)
 		} else {
 			withdrawn = append(withdrawn, id)

@@ -29,6 +29,10 @@ func TestAbsentNomineesDoNotBlockARemoval(t *testing.T) {
 			apply(meta.StartBroker{ID: id})
 			apply(meta.UnfenceBroker{ID: id, Epoch: int64(image.Index)})
 		}
+		voter, _ := image.Member(0)
+		if _, withdrawn := nomineesAfter(image, voter); len(withdrawn) > 0 {
+			t.Errorf("running %v: a voter's removal also withdraws %v", running, withdrawn)
+		}
 		leaving, _ := image.Member(2)
 		ids, withdrawn := nomineesAfter(image, leaving)
 		if got := fmt.Sprint(ids, withdrawn); got != want {
