@@ -76,8 +76,8 @@ func (o *operator) follow(s status, fix features.Fix) {
 		case features.ActionStop, features.ActionRestart:
 			o.halt(o.selected([]int32{*step.Node}), (*node).stop)
 		case features.ActionManual:
-			if strings.Contains(step.Note, discardLastCopies) {
-				o.replaceRemoved(s)
+			if step.Node != nil && strings.Contains(step.Note, discardLastCopies) {
+				o.replaceRemoved(*step.Node)
 			}
 		case features.ActionRun:
 			if fix.LosesData {

@@ -72,13 +72,17 @@ func (o *operator) moveDiskAside(n *node, words string) bool {
 
 // exportRetired dumps the topics of a retired directory, if the node's error advises it.
 func (o *operator) exportRetired(n *node) {
-	if !strings.Contains(n.lastWords(), "export its records with ringlog dump TOPIC --records") {
+	if !strings.Contains(n.lastWords(), "export its records with ringlog dump TOPIC --records --json --data-dir DIRECTORY") {
 		return
 	}
 	elsewhere := o.copies(o.filter(func(other *node) bool { return other != n }))
+	var brokers []int32
+	for _, b := range o.filter((*node).isBroker) {
+		brokers = append(brokers, b.ID)
+	}
 	for _, t := range o.plan.Topics {
 		dumped := o.query(remedyTimeout, "dump", t.Name, "--records", "--json", "--data-dir", n.dataDirs())
-		o.ledger.noteRetired(n.ID, exportedMarks(dumped.output), elsewhere)
+		o.ledger.noteRetired(brokers, exportedMarks(dumped.output), elsewhere)
 	}
 }
 
@@ -188,18 +192,19 @@ func (o *operator) removeAbsent(s status) bool {
 	return false
 }
 
-// replaceRemoved provides empty nodes for the decommissioned brokers that restored metadata still lists. It excuses nothing.
-func (o *operator) replaceRemoved(s status) {
-	for _, b := range s.Brokers {
-		for _, n := range o.nodes {
-			if n.removed && n.ID == b.ID {
-				n.removed, n.settings = false, append(n.settings, discardLastCopies)
-				// The election has to wait for the node.
-				maps.DeleteFunc(o.tried, func(remedy string, _ int) bool { return strings.Contains(remedy, "cluster elect") })
-				if err := o.emptyNode(n); err != nil {
-					o.logf("  %v", err)
-				}
-			}
+// replaceRemoved provides an empty node for a decommissioned broker that restored metadata still lists. It excuses nothing.
+func (o *operator) replaceRemoved(id int32) {
+	at := slices.IndexFunc(o.nodes, func(n *node) bool { return n.removed && n.ID == id })
+	if at < 0 {
+		return
+	}
+	n := o.nodes[at]
+	n.removed, n.settings = false, append(n.settings, discardLastCopies)
+	for _, path := range n.paths("") {
+		if err := emptyDir(path); err != nil {
+			o.logf("  %v", err)
 		}
 	}
+	// The election has to wait for the node.
+	maps.DeleteFunc(o.tried, func(remedy string, _ int) bool { return strings.Contains(remedy, "cluster elect") })
 }

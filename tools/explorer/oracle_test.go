@@ -323,7 +323,7 @@ func TestRetiredDirectoryCountsAsSalvageOnlyAfterFaultsOnAllReplicas(t *testing.
 		for _, id := range c.damaged {
 			l.damaged[id] = true
 		}
-		l.noteRetired(1, marks{m: true}, marks{m: c.elsewhere})
+		l.noteRetired([]int32{1, 2, 3}, marks{m: true}, marks{m: c.elsewhere})
 		if e := l.entries[m]; e.salvaged != c.want || l.reported[e.partition] != c.want {
 			t.Errorf("%s: salvaged %v, reported %v, want %v", name, e.salvaged, l.reported[e.partition], c.want)
 		}

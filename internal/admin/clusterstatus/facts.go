@@ -68,7 +68,7 @@ func (s *Status) judge(f health.Facts) {
 			disputed = max(disputed, d.To-d.From+1)
 		}
 		f.Partitions = append(f.Partitions, health.Partition{DisputedOffsets: disputed, Topic: p.Topic, ID: p.Partition, Offline: i < len(s.Offline), Disputed: len(p.Disputes) > 0,
-			InSync: len(p.InSync), BelowMinISR: p.replication.BelowMinISR, Established: p.replication.Established, Replicas: len(p.Replicas)})
+			InSync: len(p.InSync), BelowMinISR: p.replication.BelowMinISR, Established: p.replication.Established, Replicas: len(p.Replicas), Brokers: p.Replicas})
 	}
 	s.Findings, s.DifferingSettings = health.Judge(f), f.DifferingSettings()
 	for _, p := range s.Findings {

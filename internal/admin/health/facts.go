@@ -141,6 +141,8 @@ type Partition struct {
 	InSync, Established, Replicas int
 	// DisputedOffsets counts those that a follower has and the leader lacks.
 	DisputedOffsets int64
+	// Brokers are those with a replica.
+	Brokers []int32
 }
 
 // DescribePartition reads a partition's facts from the metadata.
@@ -150,7 +152,7 @@ func DescribePartition(image *meta.Image, p *meta.Partition) Partition {
 		disputed = max(disputed, d.To-d.From)
 	}
 	return Partition{DisputedOffsets: disputed, ID: p.ID, Offline: image.Leaderless(p), Disputed: p.Disputed(), BelowMinISR: len(p.ISR) < int(p.MinISR),
-		InSync: len(p.ISR), Established: len(p.Established()), Replicas: len(p.Replicas)}
+		InSync: len(p.ISR), Established: len(p.Established()), Replicas: len(p.Replicas), Brokers: p.Replicas}
 }
 
 // FromImage returns the facts that the metadata holds, without the names of the topics that are not visible.

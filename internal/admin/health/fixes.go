@@ -134,9 +134,13 @@ func offlineFixes(s subject) []fix {
 		lossy(condition, fmt.Sprintf("in %d partition(s), the committed records that the elected replica lacks; the command prints their first offsets, "+
 			"and a replica that returns sets them aside as salvage", len(s.partitions)), elect),
 	}
-	if slices.ContainsFunc(s.Brokers, func(b Broker) bool { return b.Down != "" }) {
-		fixes = append(fixes, lossy("every broker with a replica is gone for good", "all records of those partitions",
-			manual("start a node with the id of one of them, empty data directories and ringlog.discard.last.copies=true"), elect))
+	for _, p := range s.partitions {
+		if len(p.Brokers) > 0 && !slices.ContainsFunc(s.Brokers, func(b Broker) bool { return b.Down == "" && slices.Contains(p.Brokers, b.ID) }) {
+			replace := manual("start once with new data directories and --set ringlog.discard.last.copies=true; keep any old ones, which cannot rejoin")
+			return append(fixes, lossy(fmt.Sprintf("brokers %v are gone for good", p.Brokers),
+				"all records that only those brokers have and, in other offline partitions, those that the elected replica lacks",
+				replace.On(p.Brokers[0]), wait("the broker joins"), elect))
+		}
 	}
 	return fixes
 }

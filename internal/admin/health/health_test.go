@@ -139,7 +139,8 @@ func TestRemedyNamesOnlyVisibleTopics(t *testing.T) {
 
 func TestPartitionWithoutAnyBrokerHasAFix(t *testing.T) {
 	for down, want := range map[string]bool{"fenced": true, "": false} {
-		fixes := offlineFixes(subject{Facts: &Facts{Brokers: []Broker{{ID: 1, Down: down}}}, topics: []string{"t"}})
+		fixes := offlineFixes(subject{Facts: &Facts{Brokers: []Broker{{ID: 1, Down: down}, {ID: 2, Down: "fenced"}, {ID: 3}}},
+			partitions: []Partition{{Brokers: []int32{1, 2}}}, topics: []string{"t"}})
 		last := fixes[len(fixes)-1]
 		if got := last.LosesData && strings.Contains(last.String(), "ringlog.discard.last.copies=true"); got != want {
 			t.Errorf("with a broker that is %q, the last fix is %v", down, last)
