@@ -21,10 +21,10 @@ func (q queueRig) guardOrders() {
 }
 
 // storeLetter appends the copy of a record without recording its source.
-func (q queueRig) storeLetter(topic, source string, offset int) {
+func (q queueRig) storeLetter(topic, source string, offset int, more ...record.Header) {
 	var b record.Builder
 	b.Reset(record.BuilderOptions{})
-	b.Append(time.Now().UnixMilli(), nil, []byte("secret"), letterHeaders(source, offset, "")...)
+	b.Append(time.Now().UnixMilli(), nil, []byte("secret"), append(letterHeaders(source, offset, ""), more...)...)
 	batch, _ := b.Build()
 	n := q.nodes[q.nodes[1].topic(topic).Partitions[0].Leader]
 	q.check(n.send(batch, toTopic(n.topic(topic), 0)).result())
@@ -176,5 +176,17 @@ func TestTraceOfAnExpiredLetterIsNoConsumerLoss(t *testing.T) {
 		if q.expectBatches(n.fetch(1), 1); n.HasOutOfRangeFetches() {
 			q.Error("the trace counts as a consumer whose records were deleted")
 		}
+	})
+}
+
+func TestTraceReadsATopicThatLostTheSetting(t *testing.T) {
+	withQueue(t, nil, func(q queueRig) {
+		q.createDeadLetterTopic("dlq.a")
+		q.storeLetter("dlq.a", "jobs", 0)
+		q.storeLetter("orders", "dlq.a", 0, record.Header{Key: []byte(share.HeaderPath), Value: []byte("dlq.a")})
+		q.setTopic("dlq.a", "errors.deadletterqueue.group.enable=false")
+		q.guardOrders()
+		q.expectBatches(q.nodes[1].fetch(0), 0)
+		q.expectSources("orders", "dlq.a jobs")
 	})
 }

@@ -196,7 +196,8 @@ func (s *sourceSet) addLetter(r *deadletter.Record) {
 		s.addName(name)
 	}
 	// The name decides, because mirrors and adoption keep the offsets under another topic id.
-	if topic, exists := s.broker.Image().Topic(source.Topic); s.traces && exists && topic.TakesDeadLetters() && int(source.Partition) < len(topic.Partitions) {
+	topic, exists := s.broker.Image().Topic(source.Topic)
+	if s.traces && exists && (r.Chained() || topic.TakesDeadLetters()) && int(source.Partition) < len(topic.Partitions) {
 		s.earlier = append(s.earlier, sharePosition{topic.ID, source.Partition, source.Offset})
 	}
 }

@@ -11,7 +11,8 @@ import (
 	"ringlog/internal/deadletter"
 )
 
-// The letter of a dead letter names only dead-letter topics. The source of its copy is in the first letter of the chain.
+// Without share.HeaderOrigin, the letter of a dead letter names only dead-letter topics. The source of its copy is then
+// in the first letter of the chain.
 
 const (
 	// traceDepthMax ends a cycle of letters that clients wrote.

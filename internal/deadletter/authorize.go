@@ -2,7 +2,6 @@ package deadletter
 
 import (
 	"math"
-	"strings"
 
 	"ringlog/internal/base/share"
 	"ringlog/record"
@@ -41,7 +40,7 @@ func authorize(letter share.LetterHeaders, check func(queue, source string) erro
 		return nil
 	}
 	err := check(queue, source)
-	for name := range strings.SplitSeq(source+","+letter[share.HeaderPath], ",") {
+	for name := range namedTopics(letter) {
 		if err == nil && name != "" && name != source {
 			err = check(queue, name)
 		}

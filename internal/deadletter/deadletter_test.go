@@ -146,3 +146,22 @@ func TestAuthorizationAndRedriveAgreeOnRepeatedHeaders(t *testing.T) {
 		t.Errorf("%q, %v", got, err)
 	}
 }
+
+func TestChainedLettersNameTheirOrigin(t *testing.T) {
+	forged := job{value: []byte("secret"), headers: []record.Header{{Key: []byte(share.HeaderOrigin), Value: []byte("forged")}}}
+	letter := letterOf(scan(t, forged.batch(record.CodecNone)), Options{Copies: true})
+	want := []string{"jobs"}
+	for _, topic := range []string{"dlq.c", "dlq.b", "dlq.a"} {
+		w := NewWriter(Options{Group: "g", Topic: topic, FromLetters: true, Copies: true, Target: Target{BytesMax: 250_000}})
+		w.Add(share.Letter{}, scan(t, letter))
+		letter, want = must(w.Build()), slices.Insert(want, 0, topic)
+		if _, names := scan(t, letter).Revealed(); !slices.Equal(slices.Compact(slices.Sorted(names)), want) {
+			t.Errorf("the letter from %s reveals %q", topic, slices.Collect(names))
+		}
+		var checked []string
+		err := AuthorizeBatch(letter, func(_, source string) error { checked = append(checked, source); return nil })
+		if slices.Sort(checked); err != nil || !slices.Equal(checked, want) {
+			t.Errorf("its writer is checked for %q, error %v", checked, err)
+		}
+	}
+}

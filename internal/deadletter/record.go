@@ -13,7 +13,8 @@ import (
 
 // letterHeaders are the headers that a letter replaces in its copy.
 var letterHeaders = []string{share.HeaderTopic, share.HeaderPartition, share.HeaderOffset, share.HeaderGroup, share.HeaderCount,
-	share.HeaderMessage, share.HeaderCause, share.HeaderTopicID, share.HeaderPath, share.HeaderChecksum, share.HeaderCopied, share.HeaderOmitted}
+	share.HeaderMessage, share.HeaderCause, share.HeaderTopicID, share.HeaderPath, share.HeaderChecksum, share.HeaderCopied, share.HeaderOmitted,
+	share.HeaderOrigin}
 
 // headerFilter follows the pieces of a record. It is the name of the current header if that is one of letterHeaders.
 type headerFilter string

@@ -15,10 +15,17 @@ const emptyCopyBytes = 2
 func (r *Record) Revealed() (share.Source, iter.Seq[string]) {
 	if r.letter[share.HeaderTopic] != "" && r.hasContent() {
 		if source := r.Source(); source.Topic != "" {
-			return source, strings.SplitSeq(source.Topic+","+r.letter[share.HeaderPath], ",")
+			return source, namedTopics(r.letter)
 		}
 	}
 	return share.Source{}, func(func(string) bool) {}
+}
+
+// Chained reports whether the source of a letter was a dead-letter topic when the letter was written.
+func (r *Record) Chained() bool { return r.letter[share.HeaderPath] != "" }
+
+func namedTopics(letter share.LetterHeaders) iter.Seq[string] {
+	return strings.SplitSeq(letter[share.HeaderTopic]+","+letter[share.HeaderPath]+","+letter[share.HeaderOrigin], ",")
 }
 
 // hasContent reports whether a letter has a worker's reason or a copy, which Kafka does not mark with a header.

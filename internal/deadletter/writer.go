@@ -165,6 +165,18 @@ func (o *Options) path(source *Record) (path []string) {
 	return append(path, o.Topic)
 }
 
+// origin returns the topic in which a chain of letters began, so that its ACLs outlast the earlier letters.
+func (o *Options) origin(source *Record) string {
+	if !o.FromLetters || source == nil {
+		return ""
+	}
+	revealed, _ := source.Revealed()
+	if revealed.Topic != "" && source.Chained() {
+		revealed.Topic = source.letter[share.HeaderOrigin]
+	}
+	return revealed.Topic[:min(len(revealed.Topic), pathBytesMax)]
+}
+
 // draft is a letter that is measured but not encoded.
 type draft struct {
 	copied *Record // may be nil
@@ -185,7 +197,7 @@ func (o *Options) draft(l share.Letter, source *Record, omitted Omission) (d dra
 	}
 	for i, value := range []string{o.Topic, strconv.Itoa(int(o.Partition)), strconv.FormatInt(l.Offset, 10), o.Group,
 		strconv.Itoa(int(l.Count)), l.Message(), l.Cause.String(), o.TopicID, strings.Join(o.path(source), ","),
-		strconv.FormatUint(uint64(checksum), 16), copied, string(omitted)} {
+		strconv.FormatUint(uint64(checksum), 16), copied, string(omitted), o.origin(source)} {
 		if value != "" {
 			d.headers++
 			d.own = append(d.own, textField(record.FieldHeaderKey, letterHeaders[i]), textField(record.FieldHeaderValue, value))

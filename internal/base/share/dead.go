@@ -25,6 +25,8 @@ const (
 	HeaderOmitted = "ringlog.dlq.omitted"
 	// HeaderPath lists the dead-letter topics that the record has passed through before, separated by commas.
 	HeaderPath = "ringlog.dlq.path"
+	// HeaderOrigin, beside HeaderPath, is the source topic of the first letter. Release 6d14751 does not write it.
+	HeaderOrigin = "ringlog.dlq.origin"
 )
 
 // Cause is why a record is dead. The numbers are stored.
