@@ -43,6 +43,14 @@ func (l shareLog) rejoin(ctx context.Context, state *share.Partition) error {
 			"topic", l.topic.Name, "partition", l.partition, "offset", next, "remedy", "to start elsewhere, stop the workers and run ringlog queue reset")
 		end = start
 	}
+	if storedEpoch < 0 && l.relaxed() && l.start() < min(end, next) {
+		if end, err = l.firstEpochEnd(ctx, min(end, next)); err != nil {
+			return err
+		} else if end < next {
+			l.broker.limitedLogger.Warn("a queue position without a leader epoch goes back because a relaxed topic may have lost records",
+				"topic", l.topic.Name, "partition", l.partition, "offset", next, "to", end, "remedy", "to start elsewhere, stop the workers and run ringlog queue reset")
+		}
+	}
 	if err = state.Rejoin(end, func(offset int64) (int32, error) { return l.epochBefore(ctx, offset) }); err == nil {
 		l.passEmpty(ctx, state, next)
 	}
@@ -55,6 +63,18 @@ func (l shareLog) mayHaveLostEnd() bool {
 	return l.topic.Partitions[l.partition].UncleanEpoch > 0 || l.broker.restoredMillis() > 0
 }
 
+func (l shareLog) relaxed() bool { return l.topic.Config.FlushMessages > 1 }
+
+// firstEpochEnd returns the lowest offset, up to limit, that a power loss may have given to another record. Such a loss
+// leaves no trace but a new leader epoch.
+func (l shareLog) firstEpochEnd(ctx context.Context, limit int64) (int64, error) {
+	found, end, err := l.epochEnd(ctx, 0, limit)
+	if found != 0 {
+		return l.start(), err
+	}
+	return max(min(end, limit), l.start()), err
+}
+
 // epochBefore returns the epoch that identifies the log below offset: that of the nearest committed record, or -1.
 // A copy of an empty log knows none and gives the leader's, so that a log which lacks that epoch is read from its start.
 func (l shareLog) epochBefore(ctx context.Context, offset int64) (int32, error) {
@@ -63,7 +83,7 @@ func (l shareLog) epochBefore(ctx context.Context, offset int64) (int32, error) 
 	}
 	start := l.start()
 	epoch, err := l.epochAt(ctx, min(max(offset-1, start), l.local.Frontiers().HighWatermark-1))
-	if epoch < 0 && err == nil && (offset <= start || l.mayHaveLostEnd()) { // without an epoch, rejoin would undo a reset
+	if epoch < 0 && err == nil && (offset <= start || l.relaxed() || l.mayHaveLostEnd()) { // without an epoch, rejoin would undo a reset
 		epoch = l.topic.Partitions[l.partition].LeaderEpoch
 	}
 	return epoch, err

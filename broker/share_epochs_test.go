@@ -234,3 +234,31 @@ func TestPositionWithoutAnEpochIsRewoundAfterARestore(t *testing.T) {
 		})
 	}
 }
+
+func TestPositionWithoutAnEpochInARelaxedTopic(t *testing.T) {
+	for name, x := range map[string]struct {
+		firstEpoch []string
+		position   int64
+		want       string
+	}{
+		"within the first epoch": {[]string{"a", "b"}, 1, "1-3#1"},
+		"after the first epoch":  {[]string{"a", "b"}, 3, "2-3#1"},
+		"first epoch is empty":   {nil, 1, "0-1#1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withQueue(t, nil, func(q queueRig) {
+				q.setTopic("orders", "flush.messages=1000")
+				for _, key := range x.firstEpoch {
+					q.produce(key)
+				}
+				q.elect("orders", 3)
+				q.elect("orders", 1)
+				q.produce("c", "d")
+				q.resetWithoutEpoch(x.position)
+				q.worker(1).expect(time.Second, x.want)
+				q.check(q.reset(int64(len(x.firstEpoch)) + 2))
+				q.worker(1).expect(time.Second, "")
+			})
+		})
+	}
+}

@@ -24,9 +24,15 @@ func (q queueRig) expectStarted(want bool) {
 	}
 }
 
-func TestOnlyAQueueThatHadStartedIgnoresLatestLongAfterALoss(t *testing.T) {
-	short := map[string]string{"offsets.retention.minutes": "1"}
-	for started, want := range map[bool]string{false: "", true: "0-1#1"} {
+func TestWhichQueuesIgnoreLatestLongAfterALoss(t *testing.T) {
+	for _, x := range []struct {
+		windowEnded, started bool
+		want                 string
+	}{{false, false, "0-1#1"}, {true, false, ""}, {true, true, "0-1#1"}} {
+		short := map[string]string{"offsets.retention.minutes": "1"}
+		if x.windowEnded {
+			short["ringlog.queue.loss.window.ms"] = "60000"
+		}
 		withConfiguredCluster(t, map[int32]map[string]string{1: short, 2: short, 3: short}, func(c *clusterRig) {
 			q := newQueue(c, "share.auto.offset.reset=latest")
 			q.produce("old")
@@ -38,7 +44,7 @@ func TestOnlyAQueueThatHadStartedIgnoresLatestLongAfterALoss(t *testing.T) {
 			q.produce("job")
 			q.nodes[3].frames.shut()
 			pass(2 * time.Minute) // the member expires
-			if started {
+			if x.started {
 				q.check(q.nodes[3].AlterShareOffsets(q.Context(), &group.AlterShareOffsets{GroupID: queueID, Offsets: []group.ShareOffset{{Topic: q.orders.Topic, Offset: 1}}}))
 			}
 			q.fence(3)
@@ -46,7 +52,7 @@ func TestOnlyAQueueThatHadStartedIgnoresLatestLongAfterALoss(t *testing.T) {
 			q.heal()
 			pass(2 * time.Minute)
 			q.join("fresh", "orders")
-			q.worker(1).expect(time.Second, want)
+			q.worker(1).expect(time.Second, x.want)
 		})
 	}
 }
