@@ -8,6 +8,10 @@ import (
 
 	"ringlog/broker"
 	"ringlog/engine"
+	"ringlog/internal/cluster"
+	"ringlog/internal/cluster/expiry"
+	"ringlog/internal/security"
+	"ringlog/meta"
 )
 
 func TestMoveIsNotRecordedInAnEmptyMountPoint(t *testing.T) {
@@ -33,12 +37,26 @@ func TestMetadataFilesAreNotWrittenToAnEmptyMountPoint(t *testing.T) {
 	s := &Server{config: &resolved{Config: Config{DataDir: dir, Logger: slog.New(slog.DiscardHandler)}}, lock: lock}
 	mustSucceed(t, errors.Join(os.Rename(dir, dir+".unmounted"), os.Mkdir(dir, 0o700)))
 	moves := mountedMoveStore{moveStore(dir), s}
-	for _, err := range []error{moves.Add(broker.RequestedMove{}), moves.Replace(make([]broker.RequestedMove, 1))} {
+	s.config.authority = new(security.Authority)
+	image := meta.NewImage()
+	for name, err := range map[string]error{
+		"a move":            moves.Add(broker.RequestedMove{}),
+		"all moves":         moves.Replace(make([]broker.RequestedMove, 1)),
+		"conflict reports":  s.applyConflictReports(make([]cluster.ConflictReport, 1)),
+		"doubted removals":  s.distrustRemovals(nil, image, false),
+		"replaced metadata": s.prepareForSnapshot(image, image, nil),
+	} {
 		if !errors.Is(err, ErrDirectoryGone) {
-			t.Errorf("storing a move: %v", err)
+			t.Errorf("storing %s: %v", name, err)
 		}
 	}
 	s.saveLeftOver("")
+	s.expiry.record.Store(new(expiry.Record))
+	s.storeExpiryRecord(true)
+	s.doubted.logs, s.doubted.changed, s.stopping = map[meta.LogID]bool{{1}: true}, make(chan struct{}, 1), make(chan struct{})
+	s.doubted.changed <- struct{}{}
+	close(s.stopping)
+	s.saveDoubts()
 	if files, err := os.ReadDir(dir); err != nil || len(files) > 0 {
 		t.Errorf("the mount point has %v, error %v", files, err)
 	}

@@ -25,10 +25,12 @@ func (s *Server) distrustRemovals(stored, quorum *meta.Image, discarded bool) er
 			replicas = append(replicas, t.LogID)
 		}
 	}
-	if err := addIDs(s.config.DataDir, doubtedName, replicas); err != nil {
-		return err
-	}
-	return s.foreign.add(s.config.DataDir, quorum, foreignDeletions(stored, quorum, discarded))
+	return s.writeMetadataFile(func(dir string) error {
+		if err := addIDs(dir, doubtedName, replicas); err != nil {
+			return err
+		}
+		return s.foreign.add(dir, quorum, foreignDeletions(stored, quorum, discarded))
+	})
 }
 
 func foreignDeletions(stored, quorum *meta.Image, discarded bool) []meta.LogID {

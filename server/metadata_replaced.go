@@ -65,10 +65,12 @@ func (c *MetadataConflict) include(earlier MetadataConflict) {
 
 // prepareForSnapshot is raftctl.Options.Replacing. Nothing shows that the snapshot continues own.
 func (s *Server) prepareForSnapshot(own, snapshot *meta.Image, keep func() (string, error)) error {
-	if err := s.foreign.add(s.config.DataDir, snapshot, foreignDeletions(own, snapshot, false)); err != nil {
-		return err
-	}
-	return s.recordReplaced(own, snapshot, keep)
+	return s.writeMetadataFile(func(dir string) error {
+		if err := s.foreign.add(dir, snapshot, foreignDeletions(own, snapshot, false)); err != nil {
+			return err
+		}
+		return s.recordReplaced(own, snapshot, keep)
+	})
 }
 
 // recordReplaced precedes the replacement of metadata without revisions.
