@@ -120,7 +120,7 @@ func (s *Server) rejectAtStartup(index int, cause error) error {
 }
 
 func (s *Server) forgetEnds(disk engine.DiskID) error {
-	err := os.Remove(filepath.Join(s.config.DataDir, endsName(disk)))
+	err := s.writeMetadataFile(func(dir string) error { return os.Remove(filepath.Join(dir, endsName(disk))) })
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}

@@ -203,9 +203,7 @@ func (s *Server) settleReturnedDisk(index int) error {
 			t.incomplete = t.incomplete || dir == s.config.DataDir
 		}
 	}
-	if s.lock.stands() {
-		t.seal(s.config.DataDir)
-	}
+	s.sealLocations()
 	t.setReturning(index, true)
 	return nil
 }

@@ -85,7 +85,7 @@ func (s *Server) recordDisks() error {
 	s.identity.disks = formatDiskRecords(slices.Concat(records, s.disks.givenUp, s.disks.drained))
 	current := s.identity
 	current.level = max(current.level, s.recordedLevel)
-	if err := current.write(s.config.DataDir); err != nil || s.disks.olderMetadata {
+	if err := s.writeMetadataFile(current.write); err != nil || s.disks.olderMetadata {
 		return err
 	}
 	for i := range s.disks.disks {

@@ -21,10 +21,19 @@ func (s *Server) writeIfMounted(dir string, write func() error) error {
 
 // writeMetadataFile does the same for the metadata directory, whose absence stops the node.
 func (s *Server) writeMetadataFile(write func(dir string) error) error {
-	if s.lock != nil && !s.lock.stands() {
+	if s.metadataGone() {
 		return ErrDirectoryGone
 	}
 	return write(s.config.DataDir)
+}
+
+func (s *Server) metadataGone() bool { return s.lock != nil && !s.lock.stands() }
+
+// sealLocations REQUIRES the lock of the location table.
+func (s *Server) sealLocations() {
+	if !s.metadataGone() {
+		s.disks.locations.seal(s.config.DataDir)
+	}
 }
 
 // mountedMoveStore is the moveStore of a server's metadata directory.

@@ -38,8 +38,13 @@ func TestMetadataFilesAreNotWrittenToAnEmptyMountPoint(t *testing.T) {
 	mustSucceed(t, errors.Join(os.Rename(dir, dir+".unmounted"), os.Mkdir(dir, 0o700)))
 	moves := mountedMoveStore{moveStore(dir), s}
 	s.config.authority = new(security.Authority)
+	s.disks = new(diskSet)
 	image := meta.NewImage()
 	for name, err := range map[string]error{
+		"no reports":        s.applyConflictReports(nil),
+		"the feature level": s.raiseFormat(image),
+		"the disks":         s.recordDisks(),
+		"no log ends":       s.forgetEnds(engine.DiskID{}),
 		"a move":            moves.Add(broker.RequestedMove{}),
 		"all moves":         moves.Replace(make([]broker.RequestedMove, 1)),
 		"conflict reports":  s.applyConflictReports(make([]cluster.ConflictReport, 1)),
@@ -50,6 +55,10 @@ func TestMetadataFilesAreNotWrittenToAnEmptyMountPoint(t *testing.T) {
 			t.Errorf("storing %s: %v", name, err)
 		}
 	}
+	if s.replacedIsAcknowledged() {
+		t.Error("the missing report counts as acknowledged")
+	}
+	s.sealLocations()
 	s.saveLeftOver("")
 	s.expiry.record.Store(new(expiry.Record))
 	s.storeExpiryRecord(true)

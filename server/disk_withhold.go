@@ -312,7 +312,7 @@ func (s *Server) recordDisk(id engine.LogID, from, to int) error {
 			errs = append(errs, fmt.Errorf("server: recording the move in %s: %w", dir, err))
 		}
 	}
-	t.seal(s.config.DataDir)
+	s.sealLocations()
 	return errors.Join(errs...)
 }
 

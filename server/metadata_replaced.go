@@ -148,7 +148,7 @@ func (s *Server) watchReplaced() {
 func (s *Server) replacedIsAcknowledged() bool {
 	s.replaced.Lock()
 	defer s.replaced.Unlock()
-	if _, err := os.Stat(filepath.Join(s.config.DataDir, replacedName)); !errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(s.config.DataDir, replacedName)); !errors.Is(err, fs.ErrNotExist) || s.metadataGone() {
 		return false
 	}
 	s.replaced.report.Store(nil)

@@ -42,7 +42,7 @@ func (s *Server) loadConflictReports() ([]cluster.ConflictReport, error) {
 func (s *Server) applyConflictReports(reports []cluster.ConflictReport) error {
 	s.withdrawAccess(reports)
 	if len(reports) == 0 {
-		return removeDurably(s.config.DataDir, reportsName)
+		return s.writeMetadataFile(func(dir string) error { return removeDurably(dir, reportsName) })
 	}
 	text, err := json.Marshal(storedReports{conflictVersion, reports})
 	if err != nil {
