@@ -137,7 +137,7 @@ func offlineFixes(s subject) []fix {
 	for _, p := range s.partitions {
 		if len(p.Brokers) > 0 && !slices.ContainsFunc(s.Brokers, func(b Broker) bool { return b.Down == "" && slices.Contains(p.Brokers, b.ID) }) {
 			replace := manual("start once with new data directories and --set ringlog.discard.last.copies=true; keep any old ones, which cannot rejoin")
-			return append(fixes, lossy(fmt.Sprintf("brokers %v are gone for good", p.Brokers),
+			return append(fixes, lossy(fmt.Sprintf("brokers %v are gone for good, and no replica of another offline partition can return", p.Brokers),
 				"all records that only those brokers have and, in other offline partitions, those that the elected replica lacks",
 				replace.On(p.Brokers[0]), wait("the broker joins"), elect))
 		}
