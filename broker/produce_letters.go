@@ -13,7 +13,12 @@ type LetterAuthorizer interface {
 
 // GuardsLetters reports whether the letters that clients write to a topic need authorization.
 func (b *Broker) GuardsLetters(topic *meta.Topic) bool {
-	return b.recordsCopySources() && topic.TakesDeadLetters()
+	return b.recordsCopySources() && b.holdsLetters(topic)
+}
+
+// holdsLetters includes a topic with copies whose setting was turned off.
+func (b *Broker) holdsLetters(topic *meta.Topic) bool {
+	return topic.TakesDeadLetters() || len(b.Image().CopySources(topic.Name)) > 0
 }
 
 // authorizeLetters reads a validated batch again. It may wait for a decompressor.

@@ -190,3 +190,23 @@ func TestTraceReadsATopicThatLostTheSetting(t *testing.T) {
 		q.expectSources("orders", "dlq.a jobs")
 	})
 }
+
+func TestLetterFromAFormerDeadLetterTopicNamesItsOrigin(t *testing.T) {
+	withQueue(t, copiesToLetters, func(q queueRig) {
+		q.createDeadLetterTopic("dlq.orders")
+		q.storeLetter("orders", "jobs", 0)
+		q.guardOrders()
+		q.expectBatches(q.nodes[1].fetch(0), 0)
+		q.setTopic("orders", "errors.deadletterqueue.group.enable=false")
+		w := q.worker(1)
+		w.expect(0, "0-0#1")
+		w.ack(0, 0, share.Reject)
+		pass(10 * time.Second)
+		if got := q.letters("dlq.orders"); len(got) != 1 || !strings.Contains(got[0], "origin=jobs") {
+			q.Errorf("letters %q", got)
+		}
+		if n := q.nodes[1]; !n.GuardsLetters(n.topic("orders").Topic) {
+			q.Error("clients may write unauthorized origins")
+		}
+	})
+}

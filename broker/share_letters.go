@@ -74,7 +74,7 @@ func (p *sharePartition) sendLetters(letters []share.Letter, config *meta.ShareG
 		return nil, err
 	}
 	options := deadletter.Options{Group: p.group.id, Topic: source.Name, TopicID: source.ID.String(), Partition: p.id.Partition,
-		FromLetters: source.TakesDeadLetters(), Target: letterTarget(target), Copies: config.DeadLetterCopy, ReservedBytes: deadletter.BatchBytesMax}
+		FromLetters: b.holdsLetters(source.Topic), Target: letterTarget(target), Copies: config.DeadLetterCopy, ReservedBytes: deadletter.BatchBytesMax}
 	for {
 		w, err := p.commitLetters(letters, source, target, options)
 		switch {

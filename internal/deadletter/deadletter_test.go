@@ -165,3 +165,12 @@ func TestChainedLettersNameTheirOrigin(t *testing.T) {
 		}
 	}
 }
+
+func TestOriginThatAnOlderReleaseCopiedIsIgnored(t *testing.T) {
+	headers := share.LetterHeaders{}
+	headers.Add(share.HeaderOrigin, []byte("forged"))
+	headers.Add(share.HeaderTopic, []byte("jobs"))
+	if names := slices.Collect(namedTopics(headers)); slices.Contains(names, "forged") {
+		t.Errorf("the letter names %q", names)
+	}
+}

@@ -37,6 +37,7 @@ type LetterHeaders map[string]string
 func (h LetterHeaders) Add(name string, value []byte) {
 	if h[name] = string(value); name == HeaderTopic {
 		delete(h, HeaderChecksum) // release 6d14751 copies that of an earlier letter and adds none
+		delete(h, HeaderOrigin)   // or that of a job, which nobody has authorized
 	}
 }
 
