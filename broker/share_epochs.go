@@ -48,7 +48,8 @@ func (l shareLog) rejoin(ctx context.Context, state *share.Partition) error {
 			return err
 		} else if end < next {
 			l.broker.limitedLogger.Warn("a queue position without a leader epoch goes back because a relaxed topic may have lost records",
-				"topic", l.topic.Name, "partition", l.partition, "offset", next, "to", end, "remedy", "to start elsewhere, stop the workers and run ringlog queue reset")
+				"topic", l.topic.Name, "partition", l.partition, "offset", next, "to", end,
+				"remedy", "to start elsewhere, stop the workers, upgrade all brokers and run ringlog queue reset")
 		}
 	}
 	if err = state.Rejoin(end, func(offset int64) (int32, error) { return l.epochBefore(ctx, offset) }); err == nil {

@@ -25,14 +25,13 @@ func (q queueRig) expectStarted(want bool) {
 }
 
 func TestWhichQueuesIgnoreLatestLongAfterALoss(t *testing.T) {
+	const before, after = "946684800000", "946688400000" // the start of a synctest clock, and an hour later
 	for _, x := range []struct {
-		windowEnded, started bool
-		want                 string
-	}{{false, false, "0-1#1"}, {true, false, ""}, {true, true, "0-1#1"}} {
-		short := map[string]string{"offsets.retention.minutes": "1"}
-		if x.windowEnded {
-			short["ringlog.queue.loss.window.ms"] = "60000"
-		}
+		checked string
+		started bool
+		want    string
+	}{{"0", false, "0-1#1"}, {before, false, "0-1#1"}, {after, false, ""}, {after, true, "0-1#1"}} {
+		short := map[string]string{"offsets.retention.minutes": "1", "ringlog.queue.losses.checked.at.ms": x.checked}
 		withConfiguredCluster(t, map[int32]map[string]string{1: short, 2: short, 3: short}, func(c *clusterRig) {
 			q := newQueue(c, "share.auto.offset.reset=latest")
 			q.produce("old")

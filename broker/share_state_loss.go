@@ -9,8 +9,8 @@ import (
 )
 
 // A queue whose state was lost looks new if queueStarts has no record of it: below the feature level, without the quorum,
-// or in a topic that was created again. So for ringlog.queue.loss.window.ms after its partition of the offsets topic may
-// have lost records, a queue without a position starts at the log start.
+// or in a topic that was created again. So after its partition of the offsets topic may have lost records, a queue
+// without a position starts at the log start, until an operator has checked the queues.
 
 // lossDater finds, while such a partition is loaded, a time that is not before its last loss: that of the first record
 // written afterwards.
@@ -52,15 +52,13 @@ func (b *Broker) restoredMillis() int64 {
 	return max(b.options.DiskAcceptedMillis, b.Image().RecoveredMillis())
 }
 
-// mayHaveLostState reports whether the loaded partition of a group has lost records within that window.
+// mayHaveLostState reports whether the loaded partition of a group has lost records since that check.
 func (b *Broker) mayHaveLostState(groupID string) bool {
 	millis := b.restoredMillis()
 	if p, err := b.coordinatorPartition(meta.OffsetsTopic, groupID); err == nil {
 		millis = max(millis, b.groups.losses.of(p.ID))
 	}
-	nowMillis, agreed := b.ExpiryTime()
-	window := configInteger(b.Defaults(), "ringlog.queue.loss.window.ms")
-	return millis > 0 && (window < 0 || !agreed || nowMillis-millis < window)
+	return millis > configInteger(b.Defaults(), "ringlog.queue.losses.checked.at.ms")
 }
 
 // lossTimes has the result of a lossDater for each partition that was loaded.

@@ -154,7 +154,7 @@ func (p *sharePartition) initialState(log shareLog, loaded shareLoadResponse) (*
 		if !config.Earliest {
 			b.log.Warn("a share group starts at the log start because its position may have been lost", "group", p.group.id, "topic", topic.Name,
 				"partition", p.id.Partition, "remedy", "to start elsewhere, stop its workers and run ringlog queue reset; "+
-					"once all earlier queues are back, ringlog.queue.loss.window.ms lets new ones start as configured")
+					"once all earlier queues are back, set ringlog.queue.losses.checked.at.ms to the current time")
 		}
 		earlier, err = list(p.ctx, topic, p.id.Partition, p.leaderEpoch, TimestampEarliest)
 	case config.ResetMillis >= 0:

@@ -82,8 +82,8 @@ var deadLetterPrefix = &ConfigKey{Name: "errors.deadletterqueue.topic.name.prefi
 // shareBrokerConfigs returns the broker's settings for share groups.
 func shareBrokerConfigs() []*ConfigKey {
 	keys := []*ConfigKey{
-		{Name: "ringlog.queue.loss.window.ms", Type: ConfigLong, Default: "-1", check: atLeast(-1), Dynamic: true, feature: FeatureQueueStarts,
-			Documentation: "How long after a loss of group state a queue without a position starts at the log start, in milliseconds; -1 is no limit."},
+		{Name: "ringlog.queue.losses.checked.at.ms", Type: ConfigLong, Default: "0", check: atLeast(0), Dynamic: true, feature: FeatureQueueStarts,
+			Documentation: "When you last saw that no queue is missing, in Unix milliseconds. After a later loss of group state, new queues start at the log start."},
 		{Name: "group.share.max.size", Type: ConfigInt, Default: "200", check: between(1, 1000),
 			Documentation: "Maximum members of a share group."},
 		{Name: "group.share.max.share.sessions", Type: ConfigInt, Default: "2000", check: atLeast(1),
