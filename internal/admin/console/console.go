@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 
@@ -87,6 +88,8 @@ type page struct {
 	scans  bool
 	load   func(*Console, *request) (any, error)
 	change func(*Console, *request) (*outcome, error)
+	// command returns the equivalent of change. It uses only the parameters, which may be incomplete, and shows no secret.
+	command func(*request) commandLine
 	// done is shown after the change.
 	done string
 }
@@ -96,6 +99,9 @@ func (p *page) apply(c *Console, r *request) (*outcome, error) {
 	result, err := p.change(c, r)
 	if cause, is := errors.AsType[*extension.Error](err); is {
 		err = &failure{cmp.Or(statuses[cause.Code], http.StatusServiceUnavailable), strings.Replace(err.Error(), cause.Error(), cause.Message, 1)}
+	}
+	if err == nil && p.command != nil {
+		result.Command = p.command(r)
 	}
 	return result, err
 }
@@ -119,15 +125,15 @@ func loads[T any](load func(*Console, *request) (*T, error)) func(*Console, *req
 	}
 }
 
-var pages = []*page{
+var pages = slices.Concat(basicPages, schemaPages, accessPages, operationPages)
+
+var basicPages = []*page{
 	{Name: "overview", Section: "overview", Title: "Overview", Live: true, load: loads((*Console).overview)},
 	{Name: "broker", Section: "overview", Title: "Broker", Live: true, load: loads((*Console).brokerDetail)},
 	{Name: "topics", Section: "topics", Title: "Topics", Live: true, load: loads((*Console).topics)},
 	{Name: "topic", Section: "topics", Title: "Partitions", Live: true, load: loads((*Console).topic)},
 	{Name: "topic-config", Section: "topics", Title: "Configuration", load: loads((*Console).topicConfig)},
 	{Name: "hot-keys", Section: "topics", Title: "Hot keys", scans: true, load: loads((*Console).hotKeys)},
-	{Name: "mirrors", Section: "topics", Title: "Mirrors", Live: true, load: loads((*Console).mirrors)},
-	{Name: "salvage", Section: "topics", Title: "Salvage", Live: true, load: loads((*Console).salvage)},
 	{Name: "groups", Section: "groups", Title: "Consumer groups", Live: true, load: loads((*Console).groups)},
 	{Name: "group", Section: "groups", Title: "Group", Live: true, load: loads((*Console).group)},
 	{Name: "queues", Section: "groups", Title: "Queues", Live: true, load: loads((*Console).queues)},
@@ -139,13 +145,8 @@ var pages = []*page{
 	{Name: "create-topic", Section: "changes", Title: "Create topic", change: (*Console).createTopic, done: "The topic was created."},
 	{Name: "alter-topic", Section: "changes", Title: "Alter topic", change: (*Console).alterTopic, done: "The topic was changed."},
 	{Name: "delete-topic", Section: "changes", Title: "Delete topic", change: (*Console).deleteTopic, done: "The topic was deleted."},
-	{Name: "produce", Section: "changes", Title: "Produce", change: (*Console).produce, done: "The record was produced."},
 	{Name: "reset-offsets", Section: "changes", Title: "Reset offsets", scans: true, load: loads((*Console).previewReset), change: (*Console).resetOffsets,
 		done: "The offsets were reset. The figures below follow within a few seconds."},
-	{Name: "redrive", Section: "changes", Title: "Re-drive", scans: true, load: loads((*Console).deadLetters), change: (*Console).redrive, done: "The records are available to the queue again."},
-	{Name: "users", Section: "access", Title: "Users", load: loads((*Console).users)},
-	{Name: "acls", Section: "access", Title: "ACLs", load: loads((*Console).acls)},
-	{Name: "quotas", Section: "access", Title: "Quotas", load: loads((*Console).quotas)},
 	{Name: "transactions", Section: "access", Title: "Open transactions", Live: true, load: loads((*Console).transactions)},
 }
 
@@ -170,6 +171,9 @@ func (c *Console) Routes(web *security.Web) (routes []admin.Route) {
 			ui("POST "+uiPrefix+p.Name, c.submitPage(p))
 			api("POST "+apiPrefix+p.Name, c.serveJSON(loads(p.apply)))
 		}
+		if p.command != nil {
+			api("POST "+apiPrefix+p.Name+"/command", c.serveJSON(loads(p.previewCommand)))
+		}
 	}
 	api("GET "+apiPrefix+"record-data", ownSiteOnly(c.download, rejectOtherSite))
 	ui("GET "+uiPrefix, c.home)
@@ -189,7 +193,8 @@ type outcome struct {
 	Offset     *int64 `json:"offset,omitempty"`
 	Records    *int   `json:"records,omitempty"`
 	// Unverified is redrive.Job.Unverified.
-	Unverified int64 `json:"unverified,omitempty"`
+	Unverified int64       `json:"unverified,omitempty"`
+	Command    commandLine `json:"command,omitempty"`
 	// next is the page that shows it.
 	next string
 }

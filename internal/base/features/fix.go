@@ -96,7 +96,7 @@ func (f Fix) String() string {
 
 // ShellWord quotes an argument if a shell would split or expand it.
 func ShellWord(word string) string {
-	if !strings.ContainsAny(word, " \t\n'\"\\$`*?[]{}()<>|&;!#~") {
+	if word != "" && !strings.ContainsAny(word, " \t\r\n'\"\\$`*?[]{}()<>|&;!#~") {
 		return word
 	}
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
