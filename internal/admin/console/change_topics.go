@@ -80,3 +80,26 @@ func (c *Console) deleteTopic(r *request) (*outcome, error) {
 	}
 	return &outcome{Topic: name, next: link("topics")}, err
 }
+
+// withSettings adds the lines of the parameter config. Without unset, those with an empty value are left out.
+func (l commandLine) withSettings(r *request, set, unset string) commandLine {
+	pairs, _ := r.lines("config") // the change reports a malformed line
+	for _, pair := range pairs {
+		l = l.when(pair[1] != "", set, pair[0]+"="+pair[1]).when(pair[1] == "" && unset != "", unset, pair[0])
+	}
+	return l
+}
+
+func createTopicCommand(r *request) commandLine {
+	return cli("topic", "create").option("--partitions", r.text("partitions")).option("--replication-factor", r.text("replicas")).
+		withSettings(r, "--config", "").operands(cmp.Or(r.text("topic"), "TOPIC"))
+}
+
+func alterTopicCommand(r *request) commandLine {
+	return cli("topic", "alter").when(r.text("partitions") != "", "--partitions", r.text("partitions"), "--yes").
+		withSettings(r, "--set", "--unset").operands(cmp.Or(r.text("topic"), "TOPIC"))
+}
+
+func deleteTopicCommand(r *request) commandLine {
+	return cli("topic", "delete").operands(cmp.Or(r.text("topic"), "TOPIC"))
+}

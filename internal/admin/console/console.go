@@ -58,6 +58,7 @@ type Console struct {
 	Options
 	web       *security.Web
 	scanSlots chan struct{}
+	commands  commandLog
 	// pageMemory and downloadMemory bound the results of scans until their responses are written.
 	pageMemory, downloadMemory *admission.Memory
 
@@ -142,10 +143,10 @@ var basicPages = []*page{
 	{Name: "record", Section: "records", Title: "Record", scans: true, load: loads((*Console).record)},
 	{Name: "latency", Section: "latency", Title: "Latency", Live: true, load: loads((*Console).latency)},
 	{Name: "planner", Section: "planner", Title: "Planner", load: loads((*Console).planner)},
-	{Name: "create-topic", Section: "changes", Title: "Create topic", change: (*Console).createTopic, done: "The topic was created."},
-	{Name: "alter-topic", Section: "changes", Title: "Alter topic", change: (*Console).alterTopic, done: "The topic was changed."},
-	{Name: "delete-topic", Section: "changes", Title: "Delete topic", change: (*Console).deleteTopic, done: "The topic was deleted."},
-	{Name: "reset-offsets", Section: "changes", Title: "Reset offsets", scans: true, load: loads((*Console).previewReset), change: (*Console).resetOffsets,
+	{Name: "create-topic", Section: "changes", Title: "Create topic", change: (*Console).createTopic, command: createTopicCommand, done: "The topic was created."},
+	{Name: "alter-topic", Section: "changes", Title: "Alter topic", change: (*Console).alterTopic, command: alterTopicCommand, done: "The topic was changed."},
+	{Name: "delete-topic", Section: "changes", Title: "Delete topic", change: (*Console).deleteTopic, command: deleteTopicCommand, done: "The topic was deleted."},
+	{Name: "reset-offsets", Section: "changes", Title: "Reset offsets", scans: true, load: loads((*Console).previewReset), change: (*Console).resetOffsets, command: resetOffsetsCommand,
 		done: "The offsets were reset. The figures below follow within a few seconds."},
 	{Name: "transactions", Section: "access", Title: "Open transactions", Live: true, load: loads((*Console).transactions)},
 }

@@ -86,6 +86,12 @@ func (c *Console) resetOffsets(r *request) (*outcome, error) {
 	})
 }
 
+// resetOffsetsCommand has the offsets of the preview, since its position may mean others by now.
+func resetOffsetsCommand(r *request) commandLine {
+	rows := strings.Fields(strings.ReplaceAll(r.form.Get("offsets"), ":", ","))
+	return cli("group", "reset", "--from-file", "/dev/stdin", "--execute").operands(r.form.Get("group")).input(rows...)
+}
+
 // planReset leaves out the topics that the user may not describe. Unlike the command, it creates no group, and it
 // previews an active one, whose coordinator rejects the commit.
 func (c *Console) planReset(r *request, request offsetreset.Request) (plan *offsetreset.Plan, members int, err error) {

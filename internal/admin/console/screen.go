@@ -54,13 +54,16 @@ type screen struct {
 	Status  int
 	Node    int32
 	Version string
+	// Command is that of the change that led here.
+	Command commandLine
 	// Request is nil before login.
 	Request *request
 	form    url.Values
 }
 
 func (c *Console) newScreen(p *page, r *request) *screen {
-	return &screen{Page: p, Request: r, form: r.form, Node: c.Broker().NodeID(), Version: c.Broker().Version()}
+	return &screen{Page: p, Request: r, form: r.form, Node: c.Broker().NodeID(), Version: c.Broker().Version(),
+		Command: c.commands.find(r.Principal(), r.text("change"))}
 }
 
 // write renders the page. After an error only forms remain, so that the user can correct them.
@@ -108,7 +111,7 @@ func (s *screen) With(pairs ...any) string {
 	values := url.Values{}
 	maps.Copy(values, s.form)
 	maps.DeleteFunc(values, func(name string, value []string) bool {
-		return name == "done" || name == "unverified" || value[0] == ""
+		return name == "done" || name == "change" || name == "unverified" || value[0] == ""
 	})
 	return withParameters(uiPrefix+s.Page.Name, values, pairs...)
 }
@@ -176,12 +179,13 @@ func (t tab) Key() string { return t.Name[:1] }
 
 // Sections is the main navigation.
 func (s *screen) Sections() (tabs []tab) {
-	cluster, access := s.Request.seesCluster(), "transactions"
+	cluster, access, maintenance := s.Request.seesCluster(), "transactions", "salvage"
 	if cluster {
-		access = "users"
+		access, maintenance = "users", "reassignments"
 	}
 	for _, section := range [][3]string{{"overview", "Overview"}, {"topics", "Topics"}, {"groups", "Groups"}, {"records", "Records"},
-		{"latency", "Latency"}, {"planner", "Planner"}, {"changes", "Changes", "create-topic"}, {"access", "Access", access}} {
+		{"schemas", "Schemas"}, {"latency", "Latency"}, {"planner", "Planner"}, {"changes", "Changes", "create-topic"},
+		{"maintenance", "Maintenance", maintenance}, {"access", "Access", access}} {
 		if name := section[0]; cluster || name != "overview" && name != "latency" {
 			tabs = append(tabs, tab{name, section[1], link(cmp.Or(section[2], name)), name == s.Page.Section})
 		}

@@ -79,7 +79,7 @@ func (c *Console) submitPage(p *page) http.HandlerFunc {
 		if strings.Contains(result.next, "?") {
 			separator = "&"
 		}
-		http.Redirect(w, raw, result.next+separator+"done="+p.Name, http.StatusSeeOther)
+		http.Redirect(w, raw, result.next+separator+"done="+p.Name+"&change="+c.commands.add(r.Principal(), result.Command), http.StatusSeeOther)
 	}
 }
 

@@ -158,6 +158,7 @@ addEventListener("DOMContentLoaded", () => {
   const address = new URL(location.href);
   if (address.searchParams.has("done")) { // a confirmation does not belong in a shared link
     address.searchParams.delete("done");
+    address.searchParams.delete("change");
     history.replaceState(null, "", address);
   }
   if ($("main[data-live]")) repeat(() => refresh(true), refreshMillis);
