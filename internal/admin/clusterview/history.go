@@ -2,7 +2,8 @@ package clusterview
 
 import (
 	"cmp"
-	"hash/maphash"
+	"crypto/sha256"
+	"encoding/binary"
 	"maps"
 	"slices"
 	"sync"
@@ -25,12 +26,13 @@ const (
 
 type stageHistograms = stages.Histograms
 
-// nameKey stands for a topic or group, because a group id can have 32 KiB.
+// nameKey stands for a topic or group, because a group id can have 32 KiB. It is the same on all brokers.
 type nameKey uint64
 
-var nameSeed = maphash.MakeSeed()
-
-func keyOf(name string) nameKey { return nameKey(maphash.String(nameSeed, name)) }
+func keyOf(name string) nameKey {
+	sum := sha256.Sum256([]byte(name))
+	return nameKey(binary.BigEndian.Uint64(sum[:]))
+}
 
 type entry[V any] struct {
 	key   nameKey
@@ -57,7 +59,8 @@ type sample struct {
 	seconds             float64 // 0 in the first
 	rates               Rates
 	diskUsed, diskBytes int64
-	stages              *stageHistograms // nil without produces
+	stages              *stageHistograms  // nil without produces
+	copiedLatency       *stages.Histogram // replaces stages in a sample from another broker
 	topics              []entry[compactRates]
 	allTopics           bool // topics lacks only idle ones
 	groups              []entry[groupLag]

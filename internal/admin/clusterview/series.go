@@ -44,7 +44,9 @@ func (i *interval) point() Point {
 
 // History returns up to 120 points for a window of up to an hour.
 func (v *View) History(ctx context.Context, window time.Duration) (History, []Missing) {
-	return merged(ctx, v.intervals, clampWindow(window), func(reports map[int32][]interval) History { return mergeIntervals(window, reports) })
+	return merged(ctx, v.intervals, clampWindow(window), func(reports map[int32][]interval) History {
+		return mergeIntervals(window, withCopies(v, reports, func(h *history) []interval { return h.intervals(window, time.Now()) }))
+	})
 }
 
 func mergeIntervals(window time.Duration, reports map[int32][]interval) History {
@@ -102,8 +104,8 @@ func (h *history) intervals(window time.Duration, now time.Time) (intervals []in
 		var seconds float64
 		i.Rates, seconds = averageRates(step.samples, func(s *sample) (Rates, bool) { return s.rates, true })
 		for _, s := range step.samples {
-			if s.stages != nil {
-				i.Latency.Add(&s.stages[stages.Total])
+			if latency := s.latency(); latency != nil {
+				i.Latency.Add(latency)
 			}
 		}
 		if seconds > 0 {
@@ -195,6 +197,7 @@ type TopicPoint struct {
 // broker's 100 busiest.
 func (v *View) TopicHistory(ctx context.Context, topic string, window time.Duration) ([]TopicPoint, []Missing) {
 	return merged(ctx, v.topicHistory, seriesRequest{[]byte(topic), clampWindow(window)}, func(reports map[int32][]TopicPoint) []TopicPoint {
+		reports = withCopies(v, reports, func(h *history) []TopicPoint { return h.topicPoints(keyOf(topic), window, time.Now()) })
 		return mergeByTime(reports, func(p *TopicPoint) time.Time { return p.At }, func(sum, p *TopicPoint) { sum.Add(p.Rates, 1) })
 	})
 }
@@ -228,6 +231,7 @@ type GroupPoint struct {
 // coordinator's 100 most lagging.
 func (v *View) GroupHistory(ctx context.Context, group string, window time.Duration) ([]GroupPoint, []Missing) {
 	return merged(ctx, v.groupHistory, seriesRequest{[]byte(group), clampWindow(window)}, func(reports map[int32][]GroupPoint) []GroupPoint {
+		reports = withCopies(v, reports, func(h *history) []GroupPoint { return h.groupPoints(keyOf(group), window, time.Now()) })
 		// Two brokers have a point while the group moves between them.
 		return mergeByTime(reports, func(p *GroupPoint) time.Time { return p.At }, func(sum, p *GroupPoint) {
 			sum.Lag, sum.Seconds = max(sum.Lag, p.Lag), max(sum.Seconds, p.Seconds)

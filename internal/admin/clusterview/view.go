@@ -10,6 +10,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -36,6 +37,7 @@ type View struct {
 	cache    cache
 	meters   meters
 	history  history
+	copies   copies
 
 	brokers      *Query[struct{}, Broker]
 	topics       *Query[struct{}, map[string]Topic]
@@ -47,6 +49,7 @@ type View struct {
 	groupHistory *Query[seriesRequest, []GroupPoint]
 	lag          *Query[lagSelection, lagReport]
 	rebalances   *Query[[]byte, rebalancesReport]
+	samples      *Query[samplesRequest, []sentSample]
 }
 
 // New returns a View that responds to no peer before Start.
@@ -62,6 +65,7 @@ func New() *View {
 	v.groupHistory = Register(v, rpc.ViewGroupHistory, v.serveGroupHistory)
 	v.lag = Register(v, rpc.ViewLag, v.serveLag)
 	v.rebalances = Register(v, rpc.ViewRebalances, v.serveRebalances)
+	v.samples = Register(v, rpc.ViewSamples, v.serveSamples)
 	return v
 }
 
@@ -76,6 +80,13 @@ func (v *View) Start(source Source) {
 
 // Run samples the history until stop is closed. REQUIRES: Start was called.
 func (v *View) Run(stop <-chan struct{}) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var copying sync.WaitGroup
+	defer copying.Wait()
+	defer cancel()
+	if v.broker().Image().Clustered() {
+		copying.Go(func() { v.keepCopies(ctx) })
+	}
 	for {
 		// Multiples of the interval, so that the samples of all brokers cover the same time.
 		now := time.Now()

@@ -144,7 +144,7 @@ func (c *Console) findTopic(name string) (*broker.Topic, error) {
 	return topic, err
 }
 
-// window returns the period of the plots. It is shortened to this node's longest-running peer, for finer steps.
+// window returns the period of the plots. It is shortened to what has a history, for finer steps.
 func (c *Console) window(r *request) (time.Duration, error) {
 	window, err := time.ParseDuration(cmp.Or(r.text("window"), "1h"))
 	if err != nil || window < time.Minute || window > time.Hour {
@@ -152,7 +152,7 @@ func (c *Console) window(r *request) (time.Duration, error) {
 	}
 	brokers, missing := c.View.Brokers(r.ctx)
 	r.note(missing)
-	uptime := time.Duration(0)
+	uptime := min(max(time.Since(c.View.HistoryStart()), 0), window)
 	for i := range brokers {
 		uptime = max(uptime, time.Since(brokers[i].StartedAt))
 	}

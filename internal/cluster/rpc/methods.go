@@ -100,6 +100,7 @@ var (
 	ViewHistory      = define("view.view/history", meta.LevelRecovery, 0, readOnly)
 	ViewStages       = define("view.view/stages", meta.LevelRecovery, 0, readOnly)
 	ViewStalls       = define("view.view/stalls", meta.LevelMax, 0, readOnly)
+	ViewSamples      = define("view.view/samples", meta.LevelMax, 0, readOnly)
 	ViewTopicHistory = define("view.view/topic-history", meta.LevelRecovery, 0, readOnly)
 	ViewGroupHistory = define("view.view/group-history", meta.LevelRecovery, 0, readOnly)
 	ViewLag          = define("view.view/lag", meta.LevelRecovery, 0, readOnly)

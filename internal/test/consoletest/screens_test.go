@@ -152,7 +152,7 @@ func TestScreens(t *testing.T) {
 	b.tolerated = ""
 	b.fill("confirm", "made")
 	b.click("Delete topic")
-	b.await(showing([]string{"The topic was deleted"}) + " && !document.body.innerText.includes('made')")
+	b.await(showing([]string{"The topic was deleted"}) + " && !document.querySelector('tbody').innerText.includes('made')")
 	b.open(s.ui("produce?topic=orders"))
 	b.fill("partition", "1", "key", "from-form", "value", "two\nlines", "headers", "origin=console")
 	b.click("Produce")
@@ -205,9 +205,15 @@ func TestScreens(t *testing.T) {
 
 	t.Log("an open overview names a killed node")
 	b.open(s.ui("overview"))
+	early := s.earlyPoint()
 	s.Nodes[2].Kill()
 	b.expect("Broker 3 is ", "2 of 3 up")
 	b.sound()
+
+	t.Log("its share stays in the plots, also after its restart")
+	s.expectPoint(0, early)
+	must(t, s.Nodes[2].Start(t.Context()))
+	s.expectPoint(2, early)
 }
 
 func TestLogin(t *testing.T) {
