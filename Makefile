@@ -65,9 +65,9 @@ QUICK_COMPILE = -dwarf=false -c=1
 BACKGROUND = nice -n 10 env
 TOOLEXEC = $(BACKGROUND) GOMAXPROCS=1 GOGC=1000 GOMEMLIMIT=1GiB
 # Large packages off the data path are also compiled without inlining.
-NOT_INLINED = $(addprefix ringlog/,cmd doctor dump server tools) go.yaml.in \
+NOT_INLINED = $(addprefix ringlog/,cmd doctor dump server tools) go.yaml.in cel.dev google.golang.org/genproto \
   $(addprefix ringlog/internal/,admin bench drill mirror test/...test test/blackbox) \
-  $(addprefix github.com/,bufbuild go-jose hanwen johannesboyne minio/minio-go nats-io pelletier prometheus/procfs spf13 tinylib) \
+  $(addprefix github.com/,antlr4-go bufbuild fxamacker go-jose hanwen johannesboyne minio/minio-go nats-io pelletier prometheus/procfs spf13 tinylib) \
   $(addprefix github.com/twmb/franz-go/pkg/,kadm kgo)
 QUICK_FLAGS := $(shell $(GO) env GOFLAGS) '-toolexec=$(TOOLEXEC)'
 $(filter-out race-quick,$(CHECKS)) lint test-binary check-programs: export GOFLAGS := $(QUICK_FLAGS) \
@@ -117,6 +117,7 @@ vet: # `go tool staticcheck` would ignore GOFLAGS and compile the standard libra
 	$(GO) vet ./...
 	$(GO) build -ldflags=-w -o bin/test/ $(STATICCHECK)
 	$(BACKGROUND) $(ROOMY) bin/test/staticcheck ./...
+	$(if $(shell command -v tsc),tsc --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2022 internal/admin/console/assets/*.js,@echo "tsc is not installed; the console's scripts are not checked")
 
 lint: vet
 	$(GO) test ./internal/test/lint

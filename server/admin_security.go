@@ -55,7 +55,7 @@ func (r *resolved) adminIsRemote() bool {
 // newWeb configures the login of the admin port. REQUIRES: the port is on.
 func (r *resolved) newWeb(clusterID string, ready func() bool) *security.Web {
 	options := security.WebOptions{
-		Port: r.adminSecurity, Ready: ready, Exposed: r.adminIsRemote() || r.AdminTLSProxy, TLSProxy: r.AdminTLSProxy, AllowAnyone: r.AdminAllowAnyone,
+		Port: r.adminSecurity, Ready: ready, Exposed: r.adminIsExposed(), TLSProxy: r.AdminTLSProxy, AllowAnyone: r.AdminAllowAnyone,
 		CookieName: fmt.Sprintf("ringlog-%08x-%d", crc32.ChecksumIEEE([]byte(clusterID)), r.nodeID),
 	}
 	for _, e := range slices.Insert(r.clientEndpoints(), 0, r.firstSecure()) {
@@ -75,7 +75,7 @@ func (r *resolved) controllerLacksLogin() bool {
 
 // checkControllerLogin refuses to expose an admin port without the login that admin-strict promises.
 func (r *resolved) checkControllerLogin() error {
-	if r.controllerLacksLogin() && r.AdminStrict && (r.adminIsRemote() || r.AdminTLSProxy) {
+	if r.controllerLacksLogin() && r.AdminStrict && r.adminIsExposed() {
 		return fmt.Errorf("%s: the admin port would need no login, because a dedicated controller does not use the client listeners' authentication: %s",
 			adminStrictSetting, controllerLoginRemedy)
 	}
@@ -111,10 +111,13 @@ func (r *resolved) adminWarnings() (all []SettingWarning) {
 		}
 		warn("admin-addr", "the admin port needs a login but has no TLS", consequence, encrypt)
 	}
+	if needsLogin {
+		all = append(all, r.adminProxyWarnings()...)
+	}
 	switch {
 	case r.AdminAllowAnyone && needsLogin:
 		warn(adminAnyoneSetting, "the console needs a login on this broker", "the setting has no effect", "remove the setting")
-	case r.AdminAllowAnyone && (r.adminIsRemote() || r.AdminTLSProxy):
+	case r.AdminAllowAnyone && r.adminIsExposed():
 		warn(adminAnyoneSetting, "the console has no login", "anyone who reaches the admin port can read records and delete topics", "restrict the port, or enable SASL")
 	}
 	return all

@@ -61,6 +61,8 @@ type Config struct {
 	AdminAllowRemote bool
 	// AdminHosts lists further host names of the admin port, separated by commas.
 	AdminHosts string
+	// AdminPublicURL is the address under which a reverse proxy publishes the admin port.
+	AdminPublicURL string
 	// AdminStrict applies the console's rules for host names, login and encryption to every client of the admin port.
 	AdminStrict bool
 	// AdminTLSProxy declares that a proxy in front of the admin port terminates TLS.
@@ -276,6 +278,7 @@ func (c *Config) resolve() (*resolved, error) {
 	fault(r.resolveNative())
 	fault(r.resolveSchemaRegistry())
 	fault(c.checkAdminHosts())
+	fault(c.checkAdminProxy())
 	fault(r.resolveAdded())
 	r.dropClientListeners()
 	if c.AdminAddr != AdminOff {

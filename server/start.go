@@ -196,6 +196,7 @@ func (s *Server) listenAdmin(ctx context.Context, resources []admin.Resource, ro
 		Address:       at.String(),
 		AllowRemote:   s.config.AdminAllowRemote,
 		Hosts:         s.config.adminHosts(),
+		PublicURL:     s.config.adminPublicURL(),
 		Strict:        s.config.AdminStrict,
 		TLS:           s.config.adminSecurity.TLS,
 		Protect:       s.protectAdmin,

@@ -11,6 +11,7 @@ need() { # command, package
 need kcat kcat
 need curl curl
 [ "$(uname -s)" != Linux ] || need chromium chromium # for the console
+[ "$(uname -s)" != Linux ] || need tsc node-typescript # checks the types of its scripts
 need gcc build-essential # the race detector needs cgo
 if [ "$(uname -s)" = Linux ] && [ "$(id -u)" = 0 ]; then # nobody else may mount
   need mkfs.ext4 e2fsprogs
@@ -20,20 +21,22 @@ if [ "$(uname -s)" = Linux ] && [ "$(id -u)" = 0 ]; then # nobody else may mount
   need nsenter util-linux
 fi
 
-# Prometheus checks the alerts and the dashboard. Only its two programs are taken out of Debian's package, into bin:
-# installed as a whole it would start a server of its own.
-take_prometheus() {
-  local into
+# Extracts programs from a Debian package into bin. Installing the package would start a server.
+extract() { # package, paths
+  local package=$1 program=${2##*/} into
+  shift
+  if command -v "$program" >/dev/null || [ -x "$bin/$program" ] || [ "$(id -u)" != 0 ] || ! command -v apt-get >/dev/null; then
+    return
+  fi
   into=$(mktemp -d)
-  (cd "$into" && { apt-get download -qq prometheus || { apt-get update -qq && apt-get download -qq prometheus; }; } && dpkg -x prometheus_*.deb .) >/dev/null 2>&1 &&
-    mkdir -p "$bin" && cp "$into/usr/bin/prometheus" "$into/usr/bin/promtool" "$bin/" ||
-    echo "Prometheus cannot be had; the tests that ask it are left out." >&2
+  (cd "$into" && { apt-get download -qq "$package" || { apt-get update -qq && apt-get download -qq "$package"; }; } &&
+    dpkg -x "$package"_*.deb . && mkdir -p "$bin" && cp "$@" "$bin/") >/dev/null 2>&1 ||
+    echo "Cannot download $package; the tests that need it are skipped." >&2
   rm -rf "$into"
 }
 bin=$(cd "$(dirname "$0")/.." && pwd)/bin
-if ! command -v promtool >/dev/null && [ ! -x "$bin/promtool" ] && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
-  take_prometheus
-fi
+extract prometheus usr/bin/promtool usr/bin/prometheus # checks the alerts and the dashboard
+extract nginx usr/sbin/nginx                           # a proxy for the console
 [ ${#missing[@]} -gt 0 ] || exit 0
 
 if [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then

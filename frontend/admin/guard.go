@@ -26,6 +26,7 @@ func (r Route) path() string { return r.Pattern[strings.Index(r.Pattern, "/"):] 
 type guard struct {
 	options     *Options
 	hosts       httpguard.Hosts
+	proxy       httpguard.Proxy
 	origins     http.CrossOriginProtection
 	costlyPaths []string
 	hasConsole  bool
@@ -36,9 +37,10 @@ type guard struct {
 
 func newGuard(options *Options, builtIn http.Handler) *guard {
 	configured, _, _ := net.SplitHostPort(options.Address) // Validate saw that it splits
+	proxy, _ := httpguard.ParseProxy(options.PublicURL)    // and that this parses
 	g := &guard{
-		options: options, routes: http.NewServeMux(), lenient: builtIn,
-		hosts: httpguard.Hosts{Names: append([]string{configured}, options.Hosts...), AnyAddress: options.AllowRemote},
+		options: options, proxy: proxy, routes: http.NewServeMux(), lenient: builtIn,
+		hosts: httpguard.Hosts{Names: append([]string{configured, proxy.Name()}, options.Hosts...), AnyAddress: options.AllowRemote},
 	}
 	if options.Protect != nil {
 		g.lenient = options.Protect(builtIn)
@@ -59,6 +61,8 @@ func newGuard(options *Options, builtIn http.Handler) *guard {
 }
 
 func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	host := r.Host
+	w, r = g.proxy.Adapt(w, r)
 	header := w.Header()
 	header.Set("Cache-Control", "no-store")
 	header.Set("X-Content-Type-Options", "nosniff")
@@ -69,11 +73,11 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	strict := g.options.Strict || browser || pattern != ""
 	next, bodyBytes := g.lenient, int64(bodyBytesMax)
 	switch {
-	case (strict || !g.options.AllowRemote) && !g.hosts.Allows(r.Host):
-		http.Error(w, fmt.Sprintf("admin: unexpected Host %.100q: add the name to admin-hosts", r.Host), http.StatusMisdirectedRequest)
+	case (strict || !g.options.AllowRemote) && !g.hosts.Allows(host):
+		http.Error(w, fmt.Sprintf("admin: unexpected Host %.100q: add the name to admin-hosts", host), http.StatusMisdirectedRequest)
 		return
 	case strict && !g.allowsOrigin(r):
-		http.Error(w, "admin: cross-site request rejected", http.StatusForbidden)
+		http.Error(w, "admin: cross-site request rejected; behind a proxy, set admin-public-url", http.StatusForbidden)
 		return
 	case browser && g.isCostly(r.URL.Path) && !httpguard.SameOrigin(r):
 		http.Error(w, "admin: this request may come from another site: use HTTPS, localhost or a command-line client", http.StatusForbidden)

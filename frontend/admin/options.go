@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"ringlog/internal/base/httpguard"
 )
 
 // DefaultAddress is where the server listens when nothing else is said.
@@ -48,6 +50,8 @@ type Options struct {
 	// Hosts are the names that a Host header may have, besides localhost, the host of Address and IP addresses.
 	// "*.example.com" stands for every name below example.com.
 	Hosts []string
+	// PublicURL, if set, is the address under which a reverse proxy publishes the port. It may have a path.
+	PublicURL string
 	// Strict applies the strict rules to every request, not only to browsers and Routes.
 	Strict bool
 	// Protect, if set, wraps the handler of everything but Routes.
@@ -116,6 +120,9 @@ func setDefault[T comparable](field *T, value T) {
 // filled in.
 func (o *Options) Validate() error {
 	var faults []error
+	if _, err := httpguard.ParseProxy(o.PublicURL); err != nil {
+		faults = append(faults, fmt.Errorf("admin: PublicURL: %w", err))
+	}
 	if o.Gatherer == nil {
 		faults = append(faults, ErrGathererMissing)
 	}

@@ -16,6 +16,7 @@ import (
 	"sync"
 
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/base/httpguard"
 	"ringlog/meta"
 )
 
@@ -59,11 +60,13 @@ type screen struct {
 	// Request is nil before login.
 	Request *request
 	form    url.Values
+	// prefix is the path under which a proxy publishes the port.
+	prefix string
 }
 
 func (c *Console) newScreen(p *page, r *request) *screen {
 	return &screen{Page: p, Request: r, form: r.form, Node: c.Broker().NodeID(), Version: c.Broker().Version(),
-		Command: c.commands.find(r.Principal(), r.text("change"))}
+		Command: c.commands.find(r.Principal(), r.text("change")), prefix: httpguard.Prefix(r.ctx)}
 }
 
 // write renders the page. After an error only forms remain, so that the user can correct them.
@@ -88,7 +91,18 @@ func (s *screen) write(w http.ResponseWriter, err error) {
 	w.Header().Set("Content-Security-Policy", contentPolicy)
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(s.Status)
-	_, _ = body.WriteTo(w) // fails only if the client has left
+	_, _ = w.Write(withPrefix(body.Bytes(), s.prefix)) // fails only if the client has left
+}
+
+// withPrefix changes the addresses in a page. Users' text cannot match, because its quotes are escaped.
+func withPrefix(html []byte, prefix string) []byte {
+	if prefix == "" {
+		return html
+	}
+	for _, attribute := range []string{` href="`, ` src="`, ` action="`, ` formaction="`} {
+		html = bytes.ReplaceAll(html, []byte(attribute+"/"), []byte(attribute+prefix+"/"))
+	}
+	return html
 }
 
 // sentence drops the name of the package that an error comes from.

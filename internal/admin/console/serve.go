@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/base/httpguard"
 	"ringlog/internal/security"
 )
 
@@ -114,7 +115,7 @@ var loginPage = &page{Name: "login", Title: "Log in"}
 
 // loginScreen has the login methods as its data, unless a login is impossible now.
 func (c *Console) loginScreen(raw *http.Request) *screen {
-	s := &screen{Page: loginPage, form: raw.Form}
+	s := &screen{Page: loginPage, form: raw.Form, prefix: httpguard.Prefix(raw.Context())}
 	if c.web.Available(raw) == nil {
 		s.Data = c.web.Methods()
 	}

@@ -47,7 +47,7 @@ func startBrowser(t testing.TB) *browser {
 	command := exec.Command(path, "--headless", "--remote-debugging-pipe", "--no-sandbox", "--no-zygote", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run",
 		"--disable-background-networking", "--disable-component-update", "--disable-extensions", "--disable-crash-reporter", "--no-proxy-server", "--hide-scrollbars",
 		"--disable-features=RenderDocument,BackForwardCache,SpareRendererForSitePerProcess", // each costs a process or a frame per page
-		"--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--no-startup-window", "--user-data-dir="+profile)
+		"--host-resolver-rules=MAP proxy.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--no-startup-window", "--user-data-dir="+profile)
 	command.ExtraFiles, command.Env = []*os.File{theirInput, theirOutput}, append(os.Environ(), "HOME="+profile, "TMPDIR="+profile)
 	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	must(t, command.Start())

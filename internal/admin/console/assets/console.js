@@ -1,5 +1,6 @@
 // The server renders every page. This script only refreshes them in place, tails records, and handles keys and the theme.
 // It never builds markup from data.
+// @ts-nocheck
 "use strict";
 
 const refreshMillis = 5000, tailMillis = 1000, tailRowsMax = 200;
