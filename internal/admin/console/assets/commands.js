@@ -26,7 +26,7 @@
     new FormData(form).forEach((value, name) => body.append(name, String(value)));
     form.querySelectorAll("input[type=password]").forEach(field => body.delete(field.getAttribute("name") ?? ""));
     try {
-      const response = await fetch(address, { method: "POST", body, headers: { "Ringlog-Poll": "1" }, signal: AbortSignal.timeout(15000) });
+      const response = await fetch(address, { method: "POST", body, headers: { "Ringlog-Poll": "1" } });
       return (await response.json()).data.command ?? "";
     } catch {
       return "";
