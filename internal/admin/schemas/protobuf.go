@@ -48,7 +48,7 @@ func (r *Registry) loadProtobuf(ctx context.Context, sources []source, e *entry)
 	case r.compiling <- struct{}{}:
 		defer func() { <-r.compiling }()
 	case <-ctx.Done():
-		return errors.New("another schema is being compiled; reload the page")
+		return fmt.Errorf("%w: another schema is being compiled", ErrUnavailable)
 	}
 	const expansion = 16 // of text by compiling, roughly; the cache counts text
 	e.bytes += int(names / expansion)

@@ -36,6 +36,10 @@ const (
 	retryAfter     = 10 * time.Second
 )
 
+// ErrUnavailable means that a schema could not be looked up, so the data may well be valid. Any other error of a
+// Decoder, including an id that the registry does not know, means that the data does not decode.
+var ErrUnavailable = errors.New("the schema registry is unavailable")
+
 var (
 	errTruncated = errors.New("the data ends before the schema does")
 	errTooLarge  = errors.New("the decoded record is too large or too deeply nested")
@@ -43,6 +47,7 @@ var (
 
 // Registry is a client with a cache. It is safe for concurrent use.
 type Registry struct {
+	// decoding is held while a Protobuf message is in memory.
 	decoding sync.Mutex
 
 	base   string
@@ -91,9 +96,11 @@ func ID(data []byte) (id uint32, framed bool) {
 // Decoder decodes the records of one request. It bounds their output, and the number and total time of their lookups.
 type Decoder struct {
 	Registry *Registry
-	lookups  int
-	output   int
-	deadline time.Time
+	// Unbounded lifts these bounds. Those of each record and each lookup remain.
+	Unbounded bool
+	lookups   int
+	output    int
+	deadline  time.Time
 }
 
 // Decode returns data as JSON, and its format: avro, protobuf or json. REQUIRES: data has an ID.
@@ -102,7 +109,10 @@ func (d *Decoder) Decode(ctx context.Context, data []byte) (text []byte, format 
 	if len(data) > RecordBytesMax {
 		return nil, "", fmt.Errorf("schema %d: records above %d KiB are not decoded", id, RecordBytesMax>>10)
 	}
-	if ctx.Err() != nil || d.output >= totalBytesMax {
+	if d.Unbounded && ctx.Err() != nil {
+		return nil, "", fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
+	}
+	if ctx.Err() != nil || !d.Unbounded && d.output >= totalBytesMax {
 		return nil, "", fmt.Errorf("schema %d: too much to decode in one request; open the record", id)
 	}
 	e := d.lookup(ctx, id)
@@ -116,10 +126,12 @@ func (d *Decoder) Decode(ctx context.Context, data []byte) (text []byte, format 
 	return text, e.format, nil
 }
 
-// decode runs one decoder at a time: a Protobuf message can take a hundred times its size before that can be checked.
+// decode runs one Protobuf decoder at a time: a message can take a hundred times its size before that can be checked.
 func (r *Registry) decode(e *entry, payload []byte) ([]byte, error) {
-	r.decoding.Lock()
-	defer r.decoding.Unlock()
+	if e.format == "protobuf" {
+		r.decoding.Lock()
+		defer r.decoding.Unlock()
+	}
 	return e.decode(payload)
 }
 
@@ -131,7 +143,7 @@ func (d *Decoder) lookup(ctx context.Context, id uint32) *entry {
 	if e != nil && (e.err == nil || time.Now().Before(e.retryAt)) {
 		return e
 	}
-	if d.lookups++; d.lookups == 1 {
+	if d.lookups++; d.lookups == 1 || d.Unbounded {
 		d.deadline = time.Now().Add(lookupTimeout)
 	} else if d.lookups > lookupsMax || time.Now().After(d.deadline) {
 		return &entry{err: errors.New("not looked up yet; reload the page")}
@@ -237,14 +249,17 @@ func (r *Registry) get(ctx context.Context, path string) (d document, err error)
 	}
 	response, err := r.client.Do(request)
 	if err != nil {
-		return d, fmt.Errorf("the schema registry does not respond: %w", errors.Unwrap(err))
+		return d, fmt.Errorf("%w: %w", ErrUnavailable, errors.Unwrap(err))
 	}
 	defer response.Body.Close()
+	if response.StatusCode == http.StatusNotFound {
+		return d, errors.New("not found in the schema registry (status 404)")
+	}
 	if response.StatusCode != http.StatusOK {
-		return d, fmt.Errorf("the schema registry responds with status %d", response.StatusCode)
+		return d, fmt.Errorf("%w: status %d", ErrUnavailable, response.StatusCode)
 	}
 	if err := json.NewDecoder(io.LimitReader(response.Body, 2*schemaBytesMax)).Decode(&d); err != nil {
-		return d, fmt.Errorf("the schema registry's response is malformed or too large: %w", err)
+		return d, fmt.Errorf("%w: its response is malformed or too large: %w", ErrUnavailable, err)
 	}
 	return d, nil
 }

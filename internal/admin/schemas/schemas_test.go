@@ -200,7 +200,7 @@ func TestOneRequestDecodesABoundedAmount(t *testing.T) {
 
 func TestOneRecordIsDecodedAtATime(t *testing.T) {
 	r := &Registry{}
-	r.cache = map[uint32]*entry{1: {decode: func(data []byte) ([]byte, error) {
+	r.cache = map[uint32]*entry{1: {format: "protobuf", decode: func(data []byte) ([]byte, error) {
 		if r.decoding.TryLock() {
 			return nil, errors.New("another decoder could start")
 		}
