@@ -1,0 +1,175 @@
+package search
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+	"unicode/utf8"
+
+	"cel.dev/cel-go/cel"
+	"cel.dev/cel-go/common/types"
+	"cel.dev/cel-go/common/types/ref"
+	"cel.dev/cel-go/interpreter"
+)
+
+const expressionDepthMax = 32
+
+var loadEnvironment = sync.OnceValues(func() (*cel.Env, error) {
+	stringMethod := func(name string, change func(string) string) cel.EnvOption {
+		return cel.Function(name, cel.MemberOverload("string_"+name, []*cel.Type{cel.StringType}, cel.StringType,
+			cel.UnaryBinding(func(s ref.Val) ref.Val { return types.String(change(string(s.(types.String)))) })))
+	}
+	return cel.NewEnv(
+		cel.Variable("key", cel.DynType), cel.Variable("value", cel.DynType),
+		cel.Variable("headers", cel.MapType(cel.StringType, cel.DynType)), cel.Variable("timestamp", cel.TimestampType),
+		cel.Variable("partition", cel.IntType), cel.Variable("offset", cel.IntType),
+		stringMethod("lower", strings.ToLower), stringMethod("upper", strings.ToUpper),
+		cel.CrossTypeNumericComparisons(true), cel.ParserRecursionLimit(expressionDepthMax),
+		cel.ASTValidators(cel.ValidateDurationLiterals(), cel.ValidateTimestampLiterals()),
+	)
+})
+
+// expression is a CEL program, and the activation that gives it the Matcher's current record.
+type expression struct {
+	matcher *Matcher
+	program cel.Program
+	budget  budget
+	trees   [ValuePart + 1]tree
+
+	// The rest is set during match.
+	contents  [ValuePart + 1]ref.Val
+	headers   ref.Val
+	undecoded error
+}
+
+func compileExpression(source string, m *Matcher) (*expression, error) {
+	env, err := loadEnvironment()
+	if err != nil {
+		return nil, err
+	}
+	checked, issues := env.Compile(source)
+	if issues.Err() != nil {
+		return nil, explain(issues.Errors()[0])
+	}
+	if result := checked.OutputType(); result.Kind() != types.BoolKind && result.Kind() != types.DynKind {
+		return nil, fmt.Errorf(`invalid expression: its result has type %s; write a condition such as value.state == "paid"`, result)
+	}
+	e := &expression{matcher: m}
+	e.trees[KeyPart].budget, e.trees[ValuePart].budget = &e.budget, &e.budget
+	if e.program, err = env.Program(checked, cel.EvalOptions(cel.OptOptimize), cel.CostLimit(1e6)); err != nil {
+		return nil, fmt.Errorf("invalid expression: %w", err)
+	}
+	return e, nil
+}
+
+// explain adds the remedy for common mistakes.
+func explain(issue *cel.Error) error {
+	message := strings.TrimSuffix(issue.Message, " (in container '')")
+	switch lower := strings.ToLower(message); {
+	case strings.Contains(lower, "undeclared reference to 'lower"), strings.Contains(lower, "undeclared reference to 'tolower"):
+		message += "; use lower()"
+	case strings.Contains(lower, "undeclared reference"):
+		message += "; the variables are key, value, headers, timestamp, partition and offset, and text needs quotes"
+	case strings.Contains(lower, "at: '="):
+		message += "; compare with =="
+	case strings.Contains(lower, "'and'"), strings.Contains(lower, "'or'"):
+		message += "; combine conditions with && and ||"
+	case strings.Contains(lower, "applied to '(timestamp"):
+		message += `; write a time as timestamp("2026-01-31T08:00:00Z")`
+	}
+	if column := issue.Location.Column(); column >= 0 {
+		return fmt.Errorf("invalid expression at line %d, column %d: %s", issue.Location.Line(), column+1, message)
+	}
+	return fmt.Errorf("invalid expression: %s", message)
+}
+
+// match takes an error that CEL yields as a value, such as a missing field or a wrong type, for no match.
+func (e *expression) match() (bool, error) {
+	defer e.release()
+	e.budget = budget{ctx: e.matcher.ctx}
+	result, _, err := e.program.Eval(e)
+	switch result := result.(type) {
+	case nil:
+		return false, err
+	case types.Bool:
+		return bool(result), nil
+	case *types.Err, types.Null:
+		return false, e.undecoded
+	}
+	return false, fmt.Errorf("the expression's result has type %s, not bool", result.Type().TypeName())
+}
+
+func (e *expression) release() {
+	e.headers, e.undecoded = nil, nil
+	for part := range e.trees {
+		e.contents[part], e.trees[part].text = nil, nil
+		clear(e.trees[part].large)
+	}
+}
+
+// Parent implements interpreter.Activation.
+func (e *expression) Parent() interpreter.Activation { return nil }
+
+// ResolveName implements interpreter.Activation.
+func (e *expression) ResolveName(name string) (any, bool) {
+	switch r := &e.matcher.record; name {
+	case "key":
+		return e.content(KeyPart), true
+	case "value":
+		return e.content(ValuePart), true
+	case "headers":
+		if e.headers == nil {
+			e.headers = &object{source: headerSource{e}}
+		}
+		return e.headers, true
+	case "timestamp":
+		return types.Timestamp{Time: time.UnixMilli(r.Timestamp).UTC()}, true
+	case "partition":
+		return types.Int(r.Partition), true
+	case "offset":
+		return types.Int(r.Offset), true
+	}
+	return nil, false
+}
+
+func (e *expression) content(part Part) ref.Val {
+	if e.contents[part] == nil {
+		value, err := e.decode(part)
+		if err != nil {
+			value, e.undecoded = types.WrapErr(err), err
+		}
+		e.contents[part] = value
+	}
+	return e.contents[part]
+}
+
+func (e *expression) decode(part Part) (ref.Val, error) {
+	switch c := e.matcher.content(part); {
+	case c.err != nil:
+		return nil, c.err
+	case c.Format == Hex:
+		return types.Bytes(c.Data), nil
+	case c.Format == Text:
+		return e.budget.newString(c.Data), nil
+	case c.IsJSON() && (c.Format != Auto || mayBeJSON(c.Data, e.matcher.formats[part])):
+		if err := e.trees[part].parse(c.Data); err == nil {
+			return e.trees[part].at(0), nil
+		} else if errors.Is(err, errTooLarge) {
+			return nil, part.wrap(err)
+		}
+	}
+	return e.plain(e.matcher.contents[part].stored), nil
+}
+
+// plain returns null, a string or bytes.
+func (e *expression) plain(data []byte) ref.Val {
+	if data == nil {
+		return types.NullValue
+	}
+	if e.budget.work(len(data)); utf8.Valid(data) {
+		return e.budget.newString(data)
+	}
+	return types.Bytes(data)
+}
