@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"encoding/json"
 	"strings"
@@ -17,6 +18,7 @@ const readCommitted, readUncommitted = "read_committed", "read_uncommitted"
 // consumeFlags are what `ringlog consume` is told.
 type consumeFlags struct {
 	protocolFlags
+	searchFlags
 	partitions    []int32
 	from, until   string
 	count         int64
@@ -48,16 +50,21 @@ one back, which uses up one of its attempts.
 
 --format takes rpk's syntax: %t topic, %p partition, %o offset, %k key, %v or %s
 value, %d timestamp in milliseconds, %h{%k=%v } headers, %v{hex}, %v{base64},
-\n and \t. With --json each record is an object that produce --input json reads.`,
+\n and \t. With --json each record is an object that produce --input json reads.
+
+` + searchHelp,
 		Example: `  ringlog consume orders --until end
   ringlog consume orders payments --group billing
   ringlog consume orders --from 7d --format '%p %o %k %v\n'
   ringlog consume orders --from -10 --until end --partition 0
+  ringlog consume orders --until end --search refunded
+  ringlog consume orders --filter 'value.total >= 100' --schema-registry http://registry:8081
   ringlog consume orders --from 1h --json | jq .value`,
 		Args: atLeastOne("TOPIC"),
 	}
 	app.clientFlags(command)
 	f.addProtocolFlags(command)
+	f.addSearchFlags(command)
 	flags := command.Flags()
 	flags.Int32SliceVarP(&f.partitions, "partition", "p", nil, "`number` of a partition to read, all without it; may be repeated")
 	flags.StringVarP(&f.from, "from", "f", "beginning", "`position` of the first record")
@@ -103,13 +110,18 @@ func (app *application) consume(ctx context.Context, topics []string, f consumeF
 	if c.write, err = app.formatWriter(c.output, f); err != nil {
 		return err
 	}
-	if f.queue != "" {
-		return c.runQueue(ctx, topics, until)
+	if err := c.prepareSearch(); err != nil {
+		return err
 	}
-	if !f.useKafka() {
-		return explainNative(c.runNative(ctx, topics, from, until))
+	switch {
+	case f.queue != "":
+		err = c.runQueue(ctx, topics, until)
+	case f.useKafka():
+		err = c.run(ctx, topics, from, until)
+	default:
+		err = explainNative(c.runNative(ctx, topics, from, until))
 	}
-	return c.run(ctx, topics, from, until)
+	return cmp.Or(err, c.searchFailure())
 }
 
 // formatWriter is recordWriter with support for --format.

@@ -101,7 +101,7 @@ func (n *nativeConsume) step(ctx context.Context) error {
 	case err != nil:
 		return err
 	}
-	printed, err := n.printRecords(records)
+	printed, err := n.printRecords(ctx, records)
 	if err != nil {
 		return fmt.Errorf("writing records: %w", err)
 	}
@@ -123,8 +123,8 @@ func (n *nativeConsume) warn(err error) error {
 	return err
 }
 
-// printRecords returns, per partition, the offset after the last record that it printed.
-func (n *nativeConsume) printRecords(records []client.Record) (map[client.TopicPartition]int64, error) {
+// printRecords returns, per partition, the offset after the last record that it printed or that a filter hid.
+func (n *nativeConsume) printRecords(ctx context.Context, records []client.Record) (map[client.TopicPartition]int64, error) {
 	printed := map[client.TopicPartition]int64{}
 	var out kgo.Record
 	for _, r := range records {
@@ -135,10 +135,12 @@ func (n *nativeConsume) printRecords(records []client.Record) (map[client.TopicP
 		if span := n.spans[at]; span == nil || r.Offset >= span.end || n.finished() {
 			continue
 		}
-		if err := n.write(toKafkaRecord(r, &out)); err != nil {
+		if err := n.emit(ctx, toKafkaRecord(r, &out)); err != nil {
 			return nil, err
 		}
-		n.printed++
+		if n.halted != nil {
+			break
+		}
 		printed[client.TopicPartition{Topic: r.Topic, Partition: r.Partition}] = r.Offset + 1
 	}
 	n.advanceSpans()

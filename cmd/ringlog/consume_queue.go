@@ -50,6 +50,9 @@ func (c *consumeRun) runQueue(ctx context.Context, topics []string, until seek.P
 
 // wanted is how many more records may be locked.
 func (c *consumeRun) wanted() int {
+	if c.halted != nil {
+		return 0
+	}
 	if c.count == 0 {
 		return queueRecordsMax
 	}
@@ -167,25 +170,24 @@ func (c *consumeRun) pollQueue(ctx context.Context) ([]*kgo.Record, error) {
 
 // printAndAck waits for the acknowledgements even after an interrupt.
 func (c *consumeRun) printAndAck(ctx context.Context, records []*kgo.Record) error {
-	err := c.printJobs(records...)
-	if err == nil {
-		c.client.MarkAcks(jobVerdicts[c.ack].kafka)
-	} else {
-		c.client.MarkAcks(kgo.AckRelease)
+	before := c.printed
+	err := c.printJobs(ctx, records...)
+	if printed := records[:c.printed-before]; err == nil && len(printed) > 0 {
+		c.client.MarkAcks(jobVerdicts[c.ack].kafka, printed...)
 	}
+	c.client.MarkAcks(kgo.AckRelease) // those without a verdict
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.app.timeout)
 	defer cancel()
 	return cmp.Or(err, c.client.FlushAcks(ctx))
 }
 
-func (c *consumeRun) printJobs(records ...*kgo.Record) (err error) {
-	for i := 0; i < len(records) && err == nil; i++ {
-		err = c.write(records[i])
+func (c *consumeRun) printJobs(ctx context.Context, records ...*kgo.Record) (err error) {
+	for i := 0; i < len(records) && err == nil && c.halted == nil; i++ {
+		err = c.emit(ctx, records[i])
 	}
 	if err = cmp.Or(err, c.output.Flush()); err != nil {
 		return fmt.Errorf("writing records: %w", err)
 	}
-	c.printed += int64(len(records))
 	return nil
 }
 
@@ -233,10 +235,10 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 	var out kgo.Record
 	err = cluster.Work(working, config, func(_ context.Context, job client.Job) error {
 		if failed == nil && c.wanted() > 0 {
-			if failed = c.printJobs(toKafkaRecord(job.Record, &out)); failed != nil || c.wanted() == 0 {
+			if failed = c.printJobs(ctx, toKafkaRecord(job.Record, &out)); failed != nil || c.wanted() == 0 {
 				stop()
 			}
-			return cmp.Or(failed, jobVerdicts[c.ack].native)
+			return cmp.Or(failed, c.halted, jobVerdicts[c.ack].native)
 		}
 		return client.RetryAfter(0, errors.New("ringlog consume has ended"))
 	})

@@ -22,6 +22,7 @@ type topicPartition struct {
 type consumeRun struct {
 	consumeFlags
 	poller
+	searchState
 	output  *bufio.Writer
 	write   func(*kgo.Record) error
 	spans   map[topicPartition]*span // what remains to be printed
@@ -86,7 +87,9 @@ func (c *consumeRun) dropFinished() {
 	maps.DeleteFunc(c.spans, func(_ topicPartition, s *span) bool { return s.next >= s.end })
 }
 
-func (c *consumeRun) finished() bool { return len(c.spans) == 0 || c.count > 0 && c.printed == c.count }
+func (c *consumeRun) finished() bool {
+	return len(c.spans) == 0 || c.count > 0 && c.printed == c.count || c.halted != nil
+}
 
 // printAll polls and prints until it is finished or ctx ends.
 func (c *consumeRun) printAll(ctx context.Context) error {
@@ -101,7 +104,7 @@ func (c *consumeRun) printAll(ctx context.Context) error {
 			return err
 		}
 		c.addNewPartitions(fetches)
-		consumed, err := c.print(fetches)
+		consumed, err := c.print(ctx, fetches)
 		if err != nil {
 			return fmt.Errorf("writing records: %w", err)
 		}
@@ -127,8 +130,8 @@ func (c *consumeRun) addNewPartitions(fetches kgo.Fetches) {
 	})
 }
 
-// print writes and flushes the records that lie within their spans, and returns them.
-func (c *consumeRun) print(fetches kgo.Fetches) (consumed []*kgo.Record, err error) {
+// print writes and flushes the records that lie within their spans, and returns them with those that a filter hid.
+func (c *consumeRun) print(ctx context.Context, fetches kgo.Fetches) (consumed []*kgo.Record, err error) {
 	for record := range fetches.RecordsAll() {
 		if c.finished() {
 			break
@@ -139,13 +142,15 @@ func (c *consumeRun) print(fetches kgo.Fetches) (consumed []*kgo.Record, err err
 			continue // finished already; the client had fetched ahead
 		}
 		if record.Offset < span.end {
-			consumed = append(consumed, record)
 			if !record.Attrs.IsControl() {
-				if err := c.write(record); err != nil {
+				if err := c.emit(ctx, record); err != nil {
 					return nil, err
 				}
-				c.printed++
 			}
+			if c.halted != nil {
+				break
+			}
+			consumed = append(consumed, record)
 		}
 		if span.next = record.Offset + 1; span.next >= span.end {
 			delete(c.spans, at)

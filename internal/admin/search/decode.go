@@ -66,7 +66,12 @@ var errNoRegistry = errors.New("the data names a schema, but no schema registry 
 // it is the data as text or hex.
 func Decode(ctx context.Context, registry *schemas.Decoder, data []byte, format Format) (Decoded, error) {
 	decoded, err := convert(ctx, registry, data, format)
-	switch {
+	return classify(decoded, format), err
+}
+
+// classify completes a result of convert.
+func classify(decoded Decoded, format Format) Decoded {
+	switch data := decoded.Data; {
 	case decoded.Format != Auto:
 	case mayBeJSON(data, format) && validJSON(data):
 		decoded.Format = JSON
@@ -75,7 +80,7 @@ func Decode(ctx context.Context, registry *schemas.Decoder, data []byte, format 
 	default:
 		decoded.Format = Hex
 	}
-	return decoded, err
+	return decoded
 }
 
 // convert turns binary formats into JSON. It returns other data as Auto, because telling JSON, text and hex apart

@@ -13,6 +13,8 @@ import (
 const (
 	documentTokensMax = 128 << 10
 	documentDepthMax  = 512
+	// escapeBytes is the most text that one byte of a string can take.
+	escapeBytes = len(`\u0000`)
 )
 
 // document is JSON text with an index of its names and values. One pass validates and indexes it; only the values that
@@ -242,7 +244,7 @@ func (d *document) member(object int32, name string) (found int32, searched int)
 	for i, end := object+1, d.tokens[object].next; i < end; i = d.tokens[i+1].next {
 		quoted := d.raw(i)
 		searched += len(quoted)
-		if size := len(quoted) - 2; size < len(name) || size > 6*len(name) || size > 0 && quoted[1] != name[0] && quoted[1] != '\\' {
+		if size := len(quoted) - 2; size < len(name) || size > escapeBytes*len(name) || size > 0 && quoted[1] != name[0] && quoted[1] != '\\' {
 			continue
 		}
 		if string(d.content(i)) == name {

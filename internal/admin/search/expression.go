@@ -35,12 +35,13 @@ var loadEnvironment = sync.OnceValues(func() (*cel.Env, error) {
 type expression struct {
 	matcher *Matcher
 	program cel.Program
+	frame   *interpreter.ExecutionFrame
 	budget  budget
 	trees   [ValuePart + 1]tree
 
 	// The rest is set during match.
 	contents  [ValuePart + 1]ref.Val
-	headers   ref.Val
+	headers   object
 	undecoded error
 }
 
@@ -57,8 +58,16 @@ func compileExpression(source string, m *Matcher) (*expression, error) {
 		return nil, fmt.Errorf(`invalid expression: its result has type %s; write a condition such as value.state == "paid"`, result)
 	}
 	e := &expression{matcher: m}
+	e.headers.source = headerSource{e}
 	e.trees[KeyPart].budget, e.trees[ValuePart].budget = &e.budget, &e.budget
-	if e.program, err = env.Program(checked, cel.EvalOptions(cel.OptOptimize), cel.CostLimit(1e6)); err != nil {
+	decorator, err := rewrite(checked.NativeRep(), &e.budget)
+	if err == nil {
+		e.program, err = env.Program(checked, cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(decorator))
+	}
+	if err == nil {
+		e.frame, err = interpreter.NewExecutionFrame(e)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("invalid expression: %w", err)
 	}
 	return e, nil
@@ -89,7 +98,7 @@ func explain(issue *cel.Error) error {
 func (e *expression) match() (bool, error) {
 	defer e.release()
 	e.budget = budget{ctx: e.matcher.ctx}
-	result, _, err := e.program.Eval(e)
+	result, _, err := e.program.Eval(e.frame)
 	switch result := result.(type) {
 	case nil:
 		return false, err
@@ -102,10 +111,10 @@ func (e *expression) match() (bool, error) {
 }
 
 func (e *expression) release() {
-	e.headers, e.undecoded = nil, nil
+	e.headers.built, e.undecoded = nil, nil
 	for part := range e.trees {
-		e.contents[part], e.trees[part].text = nil, nil
-		clear(e.trees[part].large)
+		e.contents[part] = nil
+		e.trees[part].release()
 	}
 }
 
@@ -120,10 +129,7 @@ func (e *expression) ResolveName(name string) (any, bool) {
 	case "value":
 		return e.content(ValuePart), true
 	case "headers":
-		if e.headers == nil {
-			e.headers = &object{source: headerSource{e}}
-		}
-		return e.headers, true
+		return &e.headers, true
 	case "timestamp":
 		return types.Timestamp{Time: time.UnixMilli(r.Timestamp).UTC()}, true
 	case "partition":

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"ringlog/internal/admin/schemas"
@@ -135,19 +136,34 @@ func (m *Matcher) matchAll() (matched bool, undecided error) {
 
 func (m *Matcher) content(part Part) *content {
 	c := &m.contents[part]
-	if c.converted {
-		return c
-	}
-	c.converted = true
-	c.Decoded, c.err = convert(m.ctx, &m.registry, c.stored, m.formats[part])
-	// A long and other binary data can begin with a zero byte too. Real schema ids are small.
-	if id, framed := schemas.ID(c.stored); framed && c.Format == Auto && c.err == nil && id < 1<<24 && len(c.stored) != 8 {
-		c.err = errNoRegistry
-	}
-	if c.err != nil {
-		c.err = part.wrap(c.err)
+	if !c.converted {
+		c.converted = true
+		c.Decoded, c.err = m.convert(m.ctx, part, c.stored)
 	}
 	return c
+}
+
+// Decode decodes a key or value in the query's format. It fails where Match could not examine the data.
+func (m *Matcher) Decode(ctx context.Context, part Part, data []byte) (Decoded, error) {
+	decoded, err := m.convert(ctx, part, data)
+	return classify(decoded, m.formats[part]), err
+}
+
+func (m *Matcher) convert(ctx context.Context, part Part, data []byte) (Decoded, error) {
+	format := m.formats[part]
+	decoded, err := convert(ctx, &m.registry, data, format)
+	if id, framed := schemas.ID(data); framed && decoded.Format == Auto && (format == Auto || format == JSON) {
+		// A long key or a binary UUID can begin with a zero byte too. Real schema ids are small.
+		if coincidence := part == KeyPart && len(data) == 8 || id >= 1<<24 && len(data) <= schemas.RecordBytesMax; !coincidence {
+			err = cmp.Or(err, errNoRegistry)
+		} else if !errors.Is(err, schemas.ErrUnavailable) {
+			err = nil
+		}
+	}
+	if err != nil {
+		err = part.wrap(err)
+	}
+	return decoded, err
 }
 
 func (p Part) wrap(err error) error {

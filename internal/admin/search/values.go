@@ -18,6 +18,14 @@ type tree struct {
 	document
 	budget *budget
 	large  map[int32]ref.Val
+	// objects[:used] spare an allocation for the first objects of a record.
+	objects [32]object
+	used    int
+}
+
+func (t *tree) release() {
+	clear(t.objects[:t.used])
+	t.text, t.large, t.used = nil, nil, 0
 }
 
 func (t *tree) at(index int32) ref.Val {
@@ -37,11 +45,20 @@ func (t *tree) decode(index int32) ref.Val {
 	text := t.raw(index)
 	switch text[0] {
 	case '{':
-		return &object{source: t, index: index}
+		if t.used == len(t.objects) {
+			return &object{source: t, index: index}
+		}
+		o := &t.objects[t.used]
+		o.source, o.index, t.used = t, index, t.used+1
+		return o
 	case '[':
-		elements := make([]ref.Val, 0, 8)
+		count := 0
 		for i := index + 1; i < t.tokens[index].next; i = t.tokens[i].next {
-			t.budget.allocate(valueBytes)
+			count++
+		}
+		t.budget.allocate((1 + count) * valueBytes)
+		elements := make([]ref.Val, 0, count)
+		for i := index + 1; len(elements) < count; i = t.tokens[i].next {
 			elements = append(elements, t.at(i))
 		}
 		return types.NewRefValList(types.DefaultTypeAdapter, elements)
@@ -75,6 +92,7 @@ func (t *tree) lookUp(index int32, name string) ref.Val {
 }
 
 func (t *tree) collect(index int32, into map[ref.Val]ref.Val) {
+	t.budget.allocate(mapBytes)
 	for i := index + 1; i < t.tokens[index].next; i = t.tokens[i+1].next {
 		t.budget.allocate(2 * valueBytes)
 		into[t.at(i)] = t.at(i + 1)

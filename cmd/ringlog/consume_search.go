@@ -1,0 +1,168 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/admin/schemas"
+	"ringlog/internal/admin/search"
+	"ringlog/record"
+)
+
+const searchHelp = `--search and --filter print only matching records, and --count counts those. A
+group also commits the records that did not match; a queue cannot be filtered.
+--schema-registry, --key-format and --value-format print decoded data, which
+--json adds as key_decoded and value_decoded. If a record cannot be examined or
+decoded, the exit code is 1, and a group or queue stops before that record.`
+
+// undecodedWarningsMax is how many records get a warning of their own.
+const undecodedWarningsMax = 10
+
+type searchFlags struct {
+	query       search.Query
+	registryURL string
+}
+
+func (f *searchFlags) addSearchFlags(command *cobra.Command) {
+	flags, formats := command.Flags(), strings.Join(search.Formats(), ", ")
+	flags.StringVar(&f.query.Text, "search", "", "print only records with this `text` in the key, the value or a header, ignoring case")
+	flags.StringVar(&f.query.Expression, "filter", "", "print only records that meet this CEL `expression` over key, value, headers, timestamp, partition and offset")
+	flags.StringVar(&f.registryURL, "schema-registry", "", "`URL` of a schema registry, to decode Avro, Protobuf and JSON Schema records")
+	flags.StringVar((*string)(&f.query.KeyFormat), "key-format", "", "decode keys in this `format`: "+formats)
+	flags.StringVar((*string)(&f.query.ValueFormat), "value-format", "", "decode values in this `format`: "+formats)
+}
+
+type searchState struct {
+	matcher *search.Matcher
+	// decodes says whether the key and the value are printed decoded.
+	decodes [search.ValuePart + 1]bool
+	headers []record.Header
+	// unexamined records were left out, and undecoded ones printed as text or hex.
+	unexamined, undecoded int64
+	// halted is why the run ends before a record, which must not be committed or acknowledged.
+	halted error
+}
+
+func (c *consumeRun) prepareSearch() (err error) {
+	if c.queue != "" && !c.query.Empty() {
+		return &failure{exitUsage, errors.New("--search and --filter cannot be used with --queue: a hidden job would be lost or use up its attempts"),
+			"search the topic without --queue, which leaves the jobs as they are"}
+	}
+	var registry *schemas.Registry
+	if c.registryURL != "" {
+		if registry, err = schemas.New(c.registryURL); err != nil {
+			return usageErrorf("--schema-registry: %w", err)
+		}
+	} else if c.query.KeyFormat == search.Registry || c.query.ValueFormat == search.Registry {
+		return usageErrorf("the format registry needs --schema-registry")
+	}
+	if c.matcher, err = search.Compile(c.query, registry); err != nil {
+		return usageErrorf("%w", err)
+	}
+	printsKey := c.app.json || c.keyDelimiter != "" || strings.Contains(strings.ToLower(c.format), "%k")
+	c.decodes[search.KeyPart] = printsKey && (registry != nil || c.query.KeyFormat != "")
+	c.decodes[search.ValuePart] = registry != nil || c.query.ValueFormat != ""
+	return nil
+}
+
+// emit prints and counts a record if it matches. It returns only errors of the output; callers also check halted.
+func (c *consumeRun) emit(ctx context.Context, r *kgo.Record) error {
+	if !c.query.Empty() && !c.matches(ctx, r) {
+		return nil
+	}
+	if c.decodes[search.KeyPart] || c.decodes[search.ValuePart] {
+		return c.emitDecoded(ctx, r)
+	}
+	c.printed++
+	return c.write(r)
+}
+
+func (c *consumeRun) matches(ctx context.Context, r *kgo.Record) bool {
+	c.headers = c.headers[:0]
+	for _, h := range r.Headers {
+		c.headers = append(c.headers, record.Header{Key: []byte(h.Key), Value: h.Value})
+	}
+	matched, err := c.matcher.Match(ctx, search.Record{Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli(),
+		Key: r.Key, Value: r.Value, Headers: c.headers})
+	if err != nil {
+		c.reportRecord(ctx, r, err, &c.unexamined)
+	}
+	return matched
+}
+
+// decodedRecord is a line of --json. The stored key and value stay in it.
+type decodedRecord struct {
+	jsonRecord
+	KeyDecoded   json.RawMessage `json:"key_decoded,omitempty"`
+	ValueDecoded json.RawMessage `json:"value_decoded,omitempty"`
+}
+
+func (c *consumeRun) emitDecoded(ctx context.Context, r *kgo.Record) error {
+	key, keyErr := c.render(ctx, search.KeyPart, r.Key)
+	value, valueErr := c.render(ctx, search.ValuePart, r.Value)
+	if err := cmp.Or(keyErr, valueErr); err != nil {
+		if c.reportRecord(ctx, r, err, &c.undecoded); c.halted != nil {
+			return nil
+		}
+	}
+	if c.printed++; c.app.json {
+		encoder := json.NewEncoder(c.output)
+		encoder.SetEscapeHTML(false)
+		return encoder.Encode(decodedRecord{toJSON(r), key, value})
+	}
+	shown := *r
+	shown.Key, shown.Value = key, value
+	return c.write(&shown)
+}
+
+// render returns what to print for a key or value. With --json that is a JSON value, or nil if nothing was decoded.
+func (c *consumeRun) render(ctx context.Context, part search.Part, data []byte) (_ []byte, err error) {
+	decoded := search.Decoded{Format: search.Text, Data: data}
+	if c.decodes[part] {
+		decoded, err = c.matcher.Decode(ctx, part, data)
+	}
+	if decoded.Format == search.Hex {
+		decoded.Data = hex.AppendEncode([]byte{}, data)
+	}
+	switch {
+	case c.app.json && (err != nil || !c.decodes[part] || data == nil):
+		return nil, err
+	case c.app.json && !decoded.IsJSON():
+		return json.Marshal(string(decoded.Data))
+	}
+	return decoded.Data, err
+}
+
+// reportRecord halts a group or queue, which would never return to the record. Otherwise it warns and counts.
+func (c *consumeRun) reportRecord(ctx context.Context, r *kgo.Record, cause error, count *int64) {
+	err := fmt.Errorf("offset %d of %s, partition %d: %s", r.Offset, r.Topic, r.Partition, escapeControls(cause.Error()))
+	if ctx.Err() != nil || c.group != "" || c.queue != "" {
+		c.halted = cmp.Or(ctx.Err(), err)
+	} else if *count++; *count <= undecodedWarningsMax {
+		fmt.Fprintf(c.app.errorOutput, "warning: %v\n", err)
+	}
+}
+
+// searchFailure keeps a script from taking incomplete output for complete.
+func (c *consumeRun) searchFailure() error {
+	const hint = "check --schema-registry, --key-format and --value-format; the formats text and hex accept any data"
+	switch interrupted := errors.Is(c.halted, context.Canceled); {
+	case interrupted && c.hasEnd:
+		return c.halted
+	case c.halted != nil && !interrupted:
+		return &failure{exitFailed, fmt.Errorf("stopped before %w", c.halted), hint}
+	case c.unexamined > 0:
+		return &failure{exitFailed, fmt.Errorf("%d of the records could not be examined, so matches may be missing", c.unexamined), hint}
+	case c.undecoded > 0:
+		return &failure{exitFailed, fmt.Errorf("%d of the printed records could not be decoded", c.undecoded), hint}
+	}
+	return nil
+}

@@ -1,0 +1,87 @@
+package main
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"ringlog/internal/testkit/ringlogtest"
+)
+
+func TestConsumeSearch(t *testing.T) {
+	t.Parallel()
+	broker, address := ringlogtest.StartNative(t, ringlogtest.Options{})
+	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, "/down") {
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+		fmt.Fprintf(w, `{"schema":%q}`, `{"type":"record","name":"R","fields":[{"name":"n","type":"long"}]}`)
+	}))
+	t.Cleanup(registry.Close)
+	run := func(t *testing.T, want exitCode, input, line string) string {
+		t.Helper()
+		line = strings.ReplaceAll(line, "REGISTRY", "--schema-registry "+registry.URL) + " --timeout 2m -b " + broker.Address
+		output, complaint, code := (script{}).execute(t, strings.NewReader(input), splitArguments(line)...)
+		if code != want {
+			t.Fatalf("%s: exit code %d, want %d\n%s", line, code, want, complaint)
+		}
+		return output
+	}
+
+	t.Run("manual", func(t *testing.T) {
+		t.Parallel()
+		page, err := os.ReadFile("../../docs/search.md")
+		commands := regexp.MustCompile("(?m)^\\$ ringlog (.*)\n([^$`]*)").FindAllStringSubmatch(string(page), -1)
+		filters := regexp.MustCompile("(?m)^\\| `(.*)` \\| ([abc ]+)\\|$").FindAllStringSubmatch(string(page), -1)
+		if len(commands) == 0 || len(filters) == 0 {
+			t.Fatalf("found no examples: %v", err)
+		}
+		run(t, exitOK, "", "topic create orders --partitions 1")
+		run(t, exitOK, commands[0][2], "produce orders -k ' ' -H source=web")
+		for _, c := range commands {
+			expect(t, c[1], run(t, exitOK, "", c[1]), c[2])
+		}
+		for _, f := range filters {
+			expect(t, f[1], run(t, exitOK, "", "consume orders -u end --format '%k ' --filter '"+f[1]+"'"), f[2])
+		}
+	})
+
+	const one, two, three, avro = "{\"n\":1}\n", "{\"n\":2}\n", "{\"n\":3}\n", "\x00\x00\x00\x00\x01\x04\n"
+	run(t, exitOK, "", "topic create mixed --partitions 1")
+	run(t, exitOK, one+avro+three, "produce mixed")
+	for _, flags := range []string{"--queue q --search x", "--queue q --filter true", "--filter n", "--key-format xml", "--value-format registry", "--schema-registry x"} {
+		run(t, exitUsage, "", "consume mixed -u end "+flags)
+	}
+	if line := run(t, exitOK, "", "consume mixed -f 1 -n 1 --json REGISTRY"); !strings.HasSuffix(line, `\u0001\u0004","value_decoded":{"n":2}}`+"\n") {
+		t.Errorf("--json printed %s", line)
+	}
+	for name, protocol := range map[string]string{"kafka": "", "native": " --protocol native --native-addr " + address} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			run(t, exitOK, "", "config set group q"+name+" share.auto.offset.reset=earliest")
+			for _, c := range []struct {
+				flags, output string
+				code          exitCode
+			}{
+				{"-u end", one + avro + three, exitOK},
+				{"-n 1 --filter value.n>1 REGISTRY", two, exitOK},
+				{"-u end --search absent REGISTRY", "", exitOK},
+				{"-u end --filter value.n>1", three, exitFailed},
+				{"-u end REGISTRY/down", one + "000000000104\n" + three, exitFailed},
+				{"-u end --filter value.n>0 REGISTRY/down -g " + name, one, exitFailed},
+				{"-u end --filter value.n<3 REGISTRY -g " + name, two, exitOK},
+				{"-u end -g " + name, "", exitOK},
+				{"-n 3 REGISTRY/down --queue q" + name, one, exitFailed},
+			} {
+				expect(t, c.flags, run(t, c.code, "", "consume mixed "+c.flags+protocol), c.output)
+			}
+			if rest := run(t, exitOK, "", "consume mixed -u end REGISTRY --queue q"+name); rest != two+three && rest != three+two {
+				t.Errorf("the queue still held %q", rest)
+			}
+		})
+	}
+}
