@@ -14,7 +14,7 @@ import (
 
 func TestConsumeSearch(t *testing.T) {
 	t.Parallel()
-	broker, address := ringlogtest.StartNative(t, ringlogtest.Options{})
+	broker, address := ringlogtest.StartNative(t, ringlogtest.Options{Flags: []string{"--set", "group.initial.rebalance.delay.ms=0"}})
 	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, "/down") {
 			w.WriteHeader(http.StatusServiceUnavailable)

@@ -76,6 +76,7 @@ var arrows = []arrow{
 	{"internal/admin/offsetreset", nil, "a reset is planned from what the command or the console supplies"},
 	{"internal/admin/redrive", nil, "a re-drive reaches the cluster through its Cluster interface"},
 	{"internal/admin/salvageadmin", []string{"record"}, "admin tools reach a cluster through the Kafka protocol, as any client would"},
+	{"internal/admin/search", []string{"record", "internal/admin/schemas"}, "a search examines the records that it is given"},
 	{"internal/admin/skew", nil, "skew is judged from the figures and keys that it is given"},
 	{"internal/admin/...", []string{"meta"}, "admin tools reach a cluster through the Kafka protocol, as any client would"},
 	{"internal/bench/...", []string{"internal/admin/stalladmin", "internal/drill/devcluster", "perf", "client", "record", "meta"}, "benchmarks use a broker as a client does"},
