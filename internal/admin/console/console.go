@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"ringlog/broker"
@@ -59,10 +60,12 @@ type Console struct {
 	web       *security.Web
 	scanSlots chan struct{}
 	commands  commandLog
+	exports   atomic.Int32
 	// pageMemory and downloadMemory bound the results of scans until their responses are written.
 	pageMemory, downloadMemory *admission.Memory
 
 	scanQuery         *clusterview.Query[scanRequest, []scanResult]
+	searchQuery       *clusterview.Query[scanRequest, []scanResult]
 	groupsQuery       *clusterview.Query[[]string, []listedGroup]
 	groupQuery        *clusterview.Query[[]byte, describedGroup]
 	salvageQuery      *clusterview.Query[struct{}, features.SalvageListing]
@@ -73,6 +76,7 @@ type Console struct {
 func New(options Options) *Console {
 	c := &Console{Options: options, scanSlots: make(chan struct{}, scansMax), pageMemory: admission.New(pageMemoryBytes), downloadMemory: admission.New(downloadMemoryBytes)}
 	c.scanQuery = clusterview.Register(c.View, rpc.ConsoleScan, c.serveScan)
+	c.searchQuery = clusterview.Register(c.View, rpc.ConsoleSearch, c.serveScan)
 	c.groupsQuery = clusterview.Register(c.View, rpc.ConsoleGroups, c.serveGroups)
 	c.groupQuery = clusterview.Register(c.View, rpc.ConsoleGroup, c.serveGroup)
 	c.salvageQuery = clusterview.Register(c.View, rpc.ConsoleSalvage, c.serveSalvage)
@@ -177,6 +181,7 @@ func (c *Console) Routes(web *security.Web) (routes []admin.Route) {
 		}
 	}
 	api("GET "+apiPrefix+"record-data", ownSiteOnly(c.download, rejectOtherSite))
+	api("GET "+apiPrefix+"records-export", ownSiteOnly(c.export, rejectOtherSite))
 	ui("GET "+uiPrefix, c.home)
 	add("GET "+uiPrefix+"assets/{name}", http.HandlerFunc(serveAsset))
 	add("GET "+uiPrefix+"login", http.HandlerFunc(c.showLogin))

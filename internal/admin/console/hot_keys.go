@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/admin/search"
 	"ringlog/internal/admin/skew"
 	"ringlog/meta"
 )
@@ -65,7 +66,7 @@ func (c *Console) hotKeys(r *request) (*hotKeys, error) {
 			}
 		}
 		p.Heaviest(hotKeysMax, func(key skew.Key, records int) {
-			p.Keys = append(p.Keys, hotKey{show(excerpt{[]byte(key.Start), key.Size}, formatAuto, skew.KeyBytesMax, false), records, float64(records) / float64(p.Sampled)})
+			p.Keys = append(p.Keys, hotKey{show(excerpt{[]byte(key.Start), key.Size}, search.Auto, skew.KeyBytesMax, false), records, float64(records) / float64(p.Sampled)})
 		})
 	}
 	return h, err

@@ -12,7 +12,7 @@ const (
 	// refreshHeader tells a live page by what factor to lengthen its refresh interval.
 	refreshHeader    = "Ringlog-Refresh-Factor"
 	refreshFactorMax = 4
-	// scanPauseMax bounds the pauses of one scan, so that a search keeps half of its time.
+	// scanPauseMax bounds the pauses of a scan that has no filter, and hence no time limit.
 	scanPauseMax = scanTime / 2
 )
 
@@ -26,11 +26,17 @@ type batchReader = func(offset int64, visit batchVisitor) error
 type scanPacer struct {
 	pace             func() pacing.Pace
 	lastRead, paused time.Duration
+	// searching scans follow each other without a break, so they may pause for all of their time.
+	searching bool
 }
 
 func (p *scanPacer) paced(ctx context.Context, read batchReader) batchReader {
 	return func(offset int64, visit batchVisitor) error {
-		pause := min(p.lastRead*time.Duration(max(p.pace().Slowdown-1, 0)), scanPauseMax-p.paused)
+		pauseMax := scanPauseMax
+		if p.searching {
+			pauseMax = scanTime
+		}
+		pause := min(p.lastRead*time.Duration(max(p.pace().Slowdown-1, 0)), pauseMax-p.paused)
 		p.paused += pause
 		pacing.Sleep(ctx, pause)
 		began := time.Now()

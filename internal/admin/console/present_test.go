@@ -9,28 +9,33 @@ import (
 	"time"
 
 	"ringlog/internal/admin/health"
+	"ringlog/internal/admin/search"
 	"ringlog/internal/base/features"
 	"ringlog/internal/bench/sizing"
 	"ringlog/lag"
 )
 
 func TestShow(t *testing.T) {
-	for _, c := range []struct{ data, format, want string }{
-		{` {"id" :9007199254740993,"a":[ ],"s":"x\", {"} `, formatAuto, `json {"id": 9007199254740993, "a": [], "s": "x\", {"}`},
-		{`1.10`, formatAuto, "text 1.10"},
-		{`1.10`, formatJSON, "json 1.10"},
-		{`{broken`, formatJSON, "text {broken"},
-		{"\x00\xff", formatAuto, "hex 00ff"},
-		{"a\x1b\xff\u202e", formatText, "text a\ufffd\ufffd\ufffd"},
-		{"ab", formatHex, "hex 6162"},
-		{"a" + strings.Repeat("é", 100), formatAuto, "text a" + strings.Repeat("é", 31) + "\ufffd"},
+	for _, c := range []struct {
+		data   string
+		format search.Format
+		want   string
+	}{
+		{` {"id" :9007199254740993,"a":[ ],"s":"x\", {"} `, search.Auto, `json {"id": 9007199254740993, "a": [], "s": "x\", {"}`},
+		{`1.10`, search.Auto, "text 1.10"},
+		{`1.10`, search.JSON, "json 1.10"},
+		{`{broken`, search.JSON, "text {broken"},
+		{"\x00\xff", search.Auto, "hex 00ff"},
+		{"a\x1b\xff\u202e", search.Text, "text a\ufffd\ufffd\ufffd"},
+		{"ab", search.Hex, "hex 6162"},
+		{"a" + strings.Repeat("é", 100), search.Auto, "text a" + strings.Repeat("é", 31) + "\ufffd"},
 	} {
 		if s := show(excerptOf([]byte(c.data), 100), c.format, 64, false); s.Format+" "+s.Text != c.want {
 			t.Errorf("%q as %q: %+v, want %s", c.data, c.format, s, c.want)
 		}
 	}
 	deep := strings.Repeat("[", 5000) + strings.Repeat("1,", 50_000) + "1" + strings.Repeat("]", 5000)
-	if s := show(excerptOf([]byte(deep), len(deep)), formatAuto, detailBytesMax, true); s.Format != formatJSON || !s.Truncated || len(s.Text) > 2*detailBytesMax {
+	if s := show(excerptOf([]byte(deep), len(deep)), search.Auto, detailBytesMax, true); s.Format != "json" || !s.Truncated || len(s.Text) > 2*detailBytesMax {
 		t.Errorf("deep JSON: %s, %d bytes", s.Format, len(s.Text))
 	}
 }
@@ -42,7 +47,7 @@ func FuzzLayOutJSON(f *testing.F) {
 		if len(text) > 500 || json.Indent(&want, []byte(strings.TrimSpace(text)), "", "  ") != nil || !json.Valid([]byte(text)) {
 			return
 		}
-		if got, _ := layOutJSON([]byte(text), 1<<20, true); got != strings.Map(visibleRune, want.String()) {
+		if got, _ := layOutJSON([]byte(text), 1<<20, true); got != strings.Map(search.VisibleRune, want.String()) {
 			t.Errorf("got %s, want %s", got, &want)
 		}
 	})

@@ -2,8 +2,6 @@ package console
 
 import (
 	"cmp"
-	"strconv"
-	"strings"
 	"time"
 
 	"ringlog/internal/base/seek"
@@ -11,7 +9,7 @@ import (
 )
 
 const (
-	// browsedPartitionsMax keeps a cursor short enough for a URL.
+	// browsedPartitionsMax are read together, which keeps a cursor short enough for a URL.
 	browsedPartitionsMax = 64
 	pageRecords          = 50
 	pageRecordsMax       = 500
@@ -36,6 +34,22 @@ type recordList struct {
 	Skipped      int64            `json:"skipped"`
 	ScannedBytes int              `json:"scanned_bytes"`
 	Errors       map[int32]string `json:"errors,omitempty"`
+	// Stalled says that the cursor cannot advance until a partition in Errors recovers.
+	Stalled bool `json:"stalled,omitempty"`
+	// Unexamined counts the records of which it is unknown whether they match.
+	Unexamined       int64  `json:"unexamined"`
+	UnexaminedReason string `json:"unexamined_reason,omitempty"`
+	// Undecoded are the partitions in which an older leader has searched only the stored bytes.
+	Undecoded []int32 `json:"undecoded_partitions,omitempty"`
+	// Progress is the share of the selected partitions that lies behind the cursor.
+	Progress float64     `json:"progress"`
+	Columns  []string    `json:"columns,omitempty"`
+	Command  commandLine `json:"command,omitempty"`
+
+	Selected  partitionRange `json:"-"`
+	Totals    searchTotals   `json:"-"`
+	Limit     int            `json:"-"`
+	Searching bool           `json:"-"`
 }
 
 // records lists the newest records first, or with from the oldest first. Without a topic it is empty.
@@ -63,12 +77,15 @@ func (c *Console) search(r *request, topic *meta.Topic, narrow func(*scanRequest
 	if err := cmp.Or(badScan, badFormat); err != nil {
 		return nil, err
 	}
+	scan.Search = presenter.terms.forLeaders()
+	list.Columns, list.Searching, list.Command = presenter.terms.Columns, scan.selective(), consumeCommand(r, list, &presenter.terms)
 	narrow(&scan)
 	results, err := c.scan(r, topic, scan)
 	if err != nil {
 		return nil, err
 	}
 	merge(results, scan.Backward, scan.Limit, func(partition int32, found *scannedRecord) {
+		list.Totals.count(found)
 		visit(presenter.row(partition, found), found)
 	})
 	list.finish(&scan, results, r.text("since") != "")
@@ -76,9 +93,7 @@ func (c *Console) search(r *request, topic *meta.Topic, narrow func(*scanRequest
 }
 
 func (l *recordList) parse(r *request) (scan scanRequest, err error) {
-	name, value, _ := strings.Cut(r.text("header"), "=")
-	scan = scanRequest{Backward: true, Committed: r.flag("committed"), KeyBytes: listedBytesMax, ValueBytes: listedBytesMax, Budget: scanBytesMax,
-		Filter: filter{[]byte(r.form.Get("key")), []byte(r.form.Get("value")), []byte(name), []byte(value)}}
+	scan = scanRequest{Backward: true, Committed: r.flag("committed"), KeyBytes: listedBytesMax, ValueBytes: listedBytesMax, Budget: scanBytesMax}
 	if from := r.text("from"); from != "" {
 		if scan.From, err = seek.Parse(from, time.Now()); err != nil {
 			return scan, invalid("the position %.200v", err)
@@ -89,10 +104,10 @@ func (l *recordList) parse(r *request) (scan scanRequest, err error) {
 	if err := cmp.Or(badLimit, l.selectPartitions(r.text("partition"))); err != nil {
 		return scan, err
 	}
-	count := int(l.Last-l.First) + 1
-	cursor, badCursor := parseCursor(r.text("cursor"), count)
+	cursor, badCursor := l.openCursor(r.text("cursor"))
+	count := len(cursor)
 	since, badSince := parseCursor(r.text("since"), count)
-	if err := cmp.Or(badCursor, badSince); err != nil {
+	if err := cmp.Or(badCursor, badSince, l.Totals.parse(r)); err != nil {
 		return scan, err
 	}
 	if r.text("since") != "" {
@@ -101,47 +116,8 @@ func (l *recordList) parse(r *request) (scan scanRequest, err error) {
 	for i := range count {
 		scan.Parts = append(scan.Parts, scanPart{l.First + int32(i), cursor[i], since[i]})
 	}
-	scan.Limit, l.Backward = int(limit), scan.Backward
+	scan.Limit, l.Limit, l.Backward = int(limit), int(limit), scan.Backward
 	return scan, nil
-}
-
-// selectPartitions reads a number or a range such as 64-127. The default is the first partitions.
-func (l *recordList) selectPartitions(text string) error {
-	if l.Last = min(l.Partitions, browsedPartitionsMax) - 1; text == "" {
-		return nil
-	}
-	from, to, _ := strings.Cut(text, "-")
-	first, badFirst := strconv.ParseUint(from, 10, 31)
-	last, badLast := strconv.ParseUint(cmp.Or(to, from), 10, 31)
-	if badFirst != nil || badLast != nil || first > last || last >= uint64(l.Partitions) || last-first >= browsedPartitionsMax {
-		return invalid("partition must be a number from 0 to %d, or a range of at most %d such as 0-%d", l.Partitions-1, browsedPartitionsMax, l.Last)
-	}
-	l.First, l.Last = int32(first), int32(last)
-	return nil
-}
-
-// Partial reports whether the default selection leaves partitions out.
-func (l *recordList) Partial() bool { return l.Last-l.First+1 < l.Partitions }
-
-// A cursor has an offset for each selected partition.
-const cursorSeparator = "_"
-
-func parseCursor(text string, count int) ([]int64, error) {
-	if text == "" {
-		text = strings.Repeat(cursorSeparator+"-1", count)[1:]
-	}
-	var offsets []int64
-	for field := range strings.SplitSeq(text, cursorSeparator) {
-		offset, err := strconv.ParseInt(field, 10, 64)
-		if err != nil || offset < unplaced {
-			return nil, invalid("the cursor is malformed")
-		}
-		offsets = append(offsets, offset)
-	}
-	if len(offsets) != count {
-		return nil, invalid("the cursor is for other partitions; search again")
-	}
-	return offsets, nil
 }
 
 // merge visits up to limit records by timestamp, keeping each partition's order. It moves Next back to what is left.
@@ -162,26 +138,7 @@ func merge(results []scanResult, backward bool, limit int, visit func(partition 
 	}
 	for i := range results {
 		if r := &results[i]; len(r.Records) > 0 {
-			r.Next = r.Records[0].Offset + int64(oneIf(backward))
+			r.Next, r.Unexamined = r.Records[0].Offset+int64(oneIf(backward)), r.Records[0].Unexamined
 		}
-	}
-}
-
-// finish sets the cursors. A partition that failed keeps its place.
-func (l *recordList) finish(scan *scanRequest, results []scanResult, tailing bool) {
-	var cursor, tail []string
-	more := false
-	for i, r := range results {
-		floor, end := scan.Parts[i].Floor, r.End
-		if l.ScannedBytes += r.Bytes; r.Error != "" {
-			l.Errors[r.Partition], end = r.Error, floor
-		} else if tailing && floor != unplaced {
-			l.Skipped += max(0, r.Next-max(floor, r.Start))
-		}
-		more = more || scan.Backward && r.Next > r.Start || !scan.Backward && r.Next != unplaced && r.Next < r.End
-		cursor, tail = append(cursor, strconv.FormatInt(r.Next, 10)), append(tail, strconv.FormatInt(end, 10))
-	}
-	if l.Tail = strings.Join(tail, cursorSeparator); more && !tailing {
-		l.Cursor = strings.Join(cursor, cursorSeparator)
 	}
 }

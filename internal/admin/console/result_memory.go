@@ -25,6 +25,9 @@ type resultMemory struct {
 func (m *resultMemory) reserve(ctx context.Context, q *scanRequest) error {
 	m.release()
 	oneEach := len(q.Parts) * (perRecord + q.KeyBytes + q.ValueBytes + headersMax*(perHeader+2*headerBytesMax))
+	if q.Search != nil && !q.WholeHeaders {
+		oneEach += len(q.Parts) * summaryBytesMax
+	}
 	if m.memory.Take(ctx, &m.holding, int64(min(q.Limit*oneEach, q.Budget/keptShare+oneEach))) != nil {
 		return errResultMemory
 	}

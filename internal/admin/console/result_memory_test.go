@@ -33,8 +33,8 @@ func (w *meteredResponse) Write(p []byte) (int, error) {
 	return w.ResponseRecorder.Write(p)
 }
 
-func TestResultsHoldMemoryUntilTheyAreSent(t *testing.T) {
-	const valueBytes = 10_000
+// startConsole serves the topic orders, which has one partition.
+func startConsole(t *testing.T, adjust func(*Console), records ...extension.Record) (*Console, *security.Web) {
 	store, err := engine.New(engine.Options{Tail: buffer.NewPool("tail", 4<<20), Cold: buffer.NewPool("cold", 4<<20), JournalBytes: engine.JournalBytesMin,
 		OpenDisk: func() (disk.Disk, error) { return crash.New(crash.Options{Blocking: true, InOrder: true}), nil }})
 	if err != nil {
@@ -43,17 +43,23 @@ func TestResultsHoldMemoryUntilTheyAreSent(t *testing.T) {
 	b, _ := brokertest.Start(t, store, brokertest.Options{})
 	brokertest.CreateTopic(t, b, "orders", 1, nil)
 	g := gateway.New(gateway.Options{Broker: b, Logger: slog.New(slog.DiscardHandler)})
-	defer g.Close()
-	if _, err := g.Local().Append(t.Context(), "orders", 0, extension.Record{Value: make([]byte, valueBytes)}); err != nil {
+	t.Cleanup(func() { g.Close() })
+	if _, err := g.Local().Append(t.Context(), "orders", 0, records...); err != nil {
 		t.Fatal(err)
 	}
 	c := New(Options{Broker: func() *broker.Broker { return b }, Gateway: func() *gateway.Gateway { return g }, View: clusterview.New()})
+	adjust(c)
 	c.View.Start(clusterview.Source{Broker: b, Disk: func() (int64, int64) { return 0, 0 }})
 	port, err := security.Settings{}.NewListener(&security.Authority{Image: b.Image}, g.Logger, "PLAINTEXT", "ADMIN")
 	if err != nil {
 		t.Fatal(err)
 	}
-	web := security.NewWeb(security.WebOptions{Port: port, Ready: func() bool { return true }})
+	return c, security.NewWeb(security.WebOptions{Port: port, Ready: func() bool { return true }})
+}
+
+func TestResultsHoldMemoryUntilTheyAreSent(t *testing.T) {
+	const valueBytes = 10_000
+	c, web := startConsole(t, func(*Console) {}, extension.Record{Value: make([]byte, valueBytes)})
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
 	for memory, handler := range map[*admission.Memory]http.HandlerFunc{c.pageMemory: c.serveJSON(loads((*Console).records)), c.downloadMemory: c.download} {

@@ -51,6 +51,13 @@ type scanRequest struct {
 	LastHeaders bool
 	// Trace adds when the first record was appended.
 	Trace bool
+
+	// An older leader would ignore the following fields. See askLeader.
+
+	// Search selects decoded records among those that pass Filter.
+	Search *searchTerms `json:",omitempty"`
+	// WholeHeaders returns as many uncut headers as fit into what the key and the value leave of their limits.
+	WholeHeaders bool `json:",omitempty"`
 }
 
 type scanPart struct {
@@ -73,6 +80,11 @@ type scanResult struct {
 	Error    string
 	// SourcesIndex is the leader's CopySourcesIndex.
 	SourcesIndex uint64 `json:",omitempty"`
+	// Unexamined counts the records up to Next of which it is unknown whether they match, and Reason explains one.
+	Unexamined int64  `json:",omitempty"`
+	Reason     string `json:",omitempty"`
+	// undecoded says that an older leader has searched only the stored bytes.
+	undecoded bool
 }
 
 type scannedRecord struct {
@@ -84,6 +96,10 @@ type scannedRecord struct {
 	Batch             batchFacts
 	// Error says why the rest of a batch cannot be read. The record then stands for that rest.
 	Error string
+	// Unexamined is that of the result when the scan reached this record.
+	Unexamined int64 `json:",omitempty"`
+	// Summary is present if a search has cut the key or the value.
+	Summary *recordSummary `json:",omitempty"`
 }
 
 type batchFacts struct {
@@ -108,6 +124,8 @@ func excerptOf(data []byte, limit int) excerpt {
 	}
 	return excerpt{bytes.Clone(data[:min(len(data), limit)]), len(data)}
 }
+
+func (e excerpt) cut() bool { return len(e.Data) < e.Size }
 
 // filter selects records by substrings of their bytes. Empty fields match everything.
 type filter struct{ Key, Value, HeaderName, HeaderValue []byte }
@@ -156,7 +174,7 @@ func (c *Console) scan(r *request, topic *meta.Topic, whole scanRequest) ([]scan
 			own.Parts = append(own.Parts, whole.Parts[i])
 		}
 		calls.Go(func() {
-			theirs, err := ask(r, c.scanQuery, leader, own)
+			theirs, err := c.askLeader(r, leader, own)
 			for n, i := range places {
 				if err != nil {
 					results[i].Error = err.Error()
@@ -198,27 +216,52 @@ func (c *Console) serveScan(ctx context.Context, q scanRequest) ([]scanResult, e
 	if err != nil {
 		return nil, err
 	}
-	ctx, began := b.ShareConfirmation(ctx), time.Now()
-	results, pacer := make([]scanResult, len(q.Parts)), scanPacer{pace: b.BackgroundPace}
-	for i, part := range q.Parts {
-		s := scanner{scanRequest: &q, result: &results[i], budget: q.Budget / len(q.Parts), until: began.Add(scanTime * time.Duration(i+1) / time.Duration(len(q.Parts))),
-			read: pacer.paced(ctx, func(offset int64, visit batchVisitor) error {
-				return readBatches(ctx, b, topic, part.Partition, offset, q.Committed, visit)
-			})}
-		if g := c.Gateway(); g != nil {
-			s.memory = scanMemory{ctx: ctx, memory: g.Memory}
+	shared := scanner{scanRequest: &q, memory: scanMemory{ctx: ctx}}
+	if g := c.Gateway(); g != nil {
+		shared.memory.memory = g.Memory
+	}
+	if q.Search != nil {
+		if shared.examiner, err = c.compile(ctx, *q.Search, previewBytesMax, false); err != nil {
+			return nil, err
 		}
-		*s.result = scanResult{Partition: part.Partition, Next: part.At}
-		if err := s.place(ctx, b, topic); err != nil {
-			s.result.Error = err.Error()
-		} else if err := s.run(part.Floor); err != nil {
+	}
+	ctx = b.ShareConfirmation(ctx)
+	results := make([]scanResult, len(q.Parts))
+	var unfinished []int // these share the budget and the time
+	for i, part := range q.Parts {
+		results[i] = scanResult{Partition: part.Partition, Next: part.At}
+		shared.result = &results[i]
+		if err := shared.place(ctx, b, topic); err != nil {
+			results[i].Error = err.Error()
+		} else if results[i].remaining(q.Backward, part.Floor) > 0 {
+			unfinished = append(unfinished, i)
+		}
+	}
+	began, pacer := time.Now(), scanPacer{pace: b.BackgroundPace, searching: q.selective()}
+	for n, i := range unfinished {
+		s, part := shared, q.Parts[i]
+		s.result, s.budget, s.until = &results[i], q.Budget/len(unfinished), began.Add(scanTime*time.Duration(n+1)/time.Duration(len(unfinished)))
+		s.read = pacer.paced(ctx, func(offset int64, visit batchVisitor) error {
+			return readBatches(ctx, b, topic, part.Partition, offset, q.Committed, visit)
+		})
+		if err := s.run(part.Floor); err != nil {
 			s.result.Error = err.Error()
 		} else if q.Trace && len(s.result.Records) > 0 {
 			s.result.Appended = appendTimes(ctx, b, topic, part.Partition, s.result.Records[0].Offset)
 		}
-		s.result.SourcesIndex = b.CopySourcesIndex(topic)
+	}
+	for i := range results {
+		results[i].SourcesIndex = b.CopySourcesIndex(topic)
 	}
 	return results, nil
+}
+
+// remaining returns how many offsets the scan has yet to pass.
+func (r *scanResult) remaining(backward bool, floor int64) int64 {
+	if backward {
+		return max(0, r.Next-max(floor, r.Start))
+	}
+	return max(0, r.End-r.Next)
 }
 
 // place finds the ends of the log and where the scan starts.

@@ -21,10 +21,24 @@ type scanner struct {
 	reader record.Reader
 	kept   int // bytes of the records to return
 	memory scanMemory
-	// starved ends the scan at starvedAt, a record for which there was no memory.
-	starved   error
-	starvedAt int64
+	// stopped ends the scan at stoppedAt, a record for which there was no memory or no time.
+	stopped   error
+	stoppedAt int64
+	// examiner is nil without a search.
+	examiner examiner
+	// examined counts its calls.
+	examined int64
 }
+
+// examiner applies a search to records.
+type examiner interface {
+	// examine returns a reason if it cannot tell whether the record matches. An error ends the scan.
+	examine(partition int32, r *record.Record) (matches bool, reason string, err error)
+	summarize(r *record.Record) *recordSummary
+}
+
+// errOverdue interrupts a batch that takes too long to examine.
+var errOverdue = errors.New("the search is out of time")
 
 // keptShare is the part of the budget that may be returned, rather than only searched.
 const keptShare = 8
@@ -38,6 +52,11 @@ func (s *scanner) full() bool {
 func (s *scanner) run(floor int64) error {
 	defer s.memory.release()
 	defer s.reader.Close()
+	if s.examiner != nil {
+		if err := s.memory.beginSearch(); err != nil {
+			return err
+		}
+	}
 	if s.Backward {
 		return s.backward(max(floor, s.result.Start))
 	}
@@ -46,7 +65,7 @@ func (s *scanner) run(floor int64) error {
 
 // hungry reports whether to read on. Without a filter time is no limit: a page would come out short on a busy broker.
 func (s *scanner) hungry() bool {
-	return !s.full() && (s.result.Bytes == 0 || s.result.Bytes < s.budget && (s.Filter.empty() || !s.spent()))
+	return !s.full() && (s.result.Bytes == 0 || s.result.Bytes < s.budget && (!s.selective() || !s.spent()))
 }
 
 func (s *scanner) forward() error {
@@ -61,14 +80,16 @@ func (s *scanner) forward() error {
 				}
 				return !s.full()
 			})
-			if s.starved != nil {
-				r.Next = s.starvedAt
+			if s.stopped != nil {
+				r.Next = s.stoppedAt
 				return false
 			}
 			r.Next = max(r.Next, next)
 			return r.Next < r.End && s.hungry()
 		})
-		if err = cmp.Or(err, s.starved); err != nil {
+		if err = cmp.Or(err, s.stopped); errors.Is(err, errOverdue) {
+			return nil
+		} else if err != nil {
 			return err
 		}
 		if r.Next == before {
@@ -83,15 +104,25 @@ var errNoProgress = errors.New("the log returned no further batch")
 // backward reads windows of growing size that end at result.Next, since a log can only be read forward.
 func (s *scanner) backward(floor int64) error {
 	r := s.result
-	for size := int64(1); r.Next > floor && s.hungry(); {
-		before := r.Bytes
+	for size, first := int64(1), r.Next; r.Next > floor && s.hungry(); {
+		before, unexamined := r.Bytes, r.Unexamined
 		found, from, complete, err := s.window(max(floor, r.Next-size), floor)
+		// The end of a slow batch is tried again. This terminates, because one record is never overdue.
+		for grace := scanTime / time.Duration(max(len(s.Parts), 1)); errors.Is(err, errOverdue) && r.Next == first; {
+			floor = max(floor, r.Next-max(s.examined/2, 1))
+			s.stopped, s.examined, s.until, r.Unexamined = nil, 0, time.Now().Add(grace-scanTime), unexamined
+			found, from, complete, err = s.window(floor, floor)
+		}
 		if err != nil || !complete {
+			if r.Unexamined = unexamined; errors.Is(err, errOverdue) {
+				return nil
+			}
 			return err
 		}
 		for _, one := range slices.Backward(found) {
+			one.Unexamined = unexamined + r.Unexamined - one.Unexamined // the window was read forward
 			if s.keep(one); s.full() {
-				from = one.Offset
+				from, r.Unexamined = one.Offset, one.Unexamined
 				break
 			}
 		}
@@ -115,7 +146,7 @@ func (s *scanner) window(from, floor int64) (found []scannedRecord, searched int
 		err := s.read(at, func(batch record.Batch, hidden bool) bool {
 			if at == from {
 				searched = min(from, max(batch.BaseOffset(), floor))
-				if s.Filter.empty() { // spares copying the records that would be dropped
+				if !s.selective() { // spares copying the records that would be dropped
 					searched = max(searched, min(from, to-int64(wanted)))
 				}
 			}
@@ -127,9 +158,9 @@ func (s *scanner) window(from, floor int64) (found []scannedRecord, searched int
 				return true
 			})
 			at = max(at, batch.LastOffset()+1)
-			return at < to && s.starved == nil
+			return at < to && s.stopped == nil
 		})
-		if err = cmp.Or(err, s.starved); err == nil && at == before {
+		if err = cmp.Or(err, s.stopped); err == nil && at == before {
 			err = errNoProgress
 		}
 		if err != nil {
@@ -148,7 +179,7 @@ const perRecord, perHeader = 200, 64
 
 // bytes is the memory that the record takes.
 func (r *scannedRecord) bytes() int {
-	size := perRecord + len(r.Key.Data) + len(r.Value.Data) + perHeader*len(r.Headers)
+	size := perRecord + len(r.Key.Data) + len(r.Value.Data) + perHeader*len(r.Headers) + r.Summary.bytes()
 	for _, h := range r.Headers {
 		size += len(h[0].Data) + len(h[1].Data)
 	}
@@ -176,23 +207,48 @@ func (s *scanner) walk(batch record.Batch, hidden bool, from, to int64, visit fu
 		if r.Offset >= from && size > s.memory.within(batch) { // it was only skimmed
 			from, plain = r.Offset, 0
 			s.reader.Close()
-			if s.starved, s.starvedAt = s.memory.grow(size), from; s.starved != nil {
+			if s.stopped, s.stoppedAt = s.memory.grow(size), from; s.stopped != nil {
 				return
 			}
 			s.reader.Reset(batch)
 			continue
 		}
-		if next = max(next, r.Offset+1); r.Offset >= from && s.Filter.matches(r) && !visit(s.copyOf(r, facts)) {
+		if next = max(next, r.Offset+1); r.Offset >= from && s.matches(r) && !visit(s.copyOf(r, facts)) || s.stopped != nil {
 			return
 		}
 	}
 	if err := s.reader.Err(); err != nil && next < to && next <= batch.LastOffset() {
-		visit(scannedRecord{Offset: next, Timestamp: batch.MaxTimestamp(), Key: excerpt{Size: -1}, Value: excerpt{Size: -1}, Batch: facts, Error: err.Error()})
+		visit(scannedRecord{Offset: next, Timestamp: batch.MaxTimestamp(), Key: excerpt{Size: -1}, Value: excerpt{Size: -1}, Batch: facts, Error: err.Error(), Unexamined: s.result.Unexamined})
 	}
+}
+
+// matches counts a record that cannot be examined, and may stop the scan.
+func (s *scanner) matches(r *record.Record) bool {
+	if passes := s.Filter.matches(r); !passes || s.examiner == nil {
+		return passes
+	}
+	if s.examined > 0 && time.Since(s.until) > scanTime {
+		s.stopped, s.stoppedAt = errOverdue, r.Offset
+		return false
+	}
+	s.examined++
+	matches, reason, err := s.examiner.examine(s.result.Partition, r)
+	if s.stopped, s.stoppedAt = err, r.Offset; reason != "" {
+		s.result.Unexamined, s.result.Reason = s.result.Unexamined+1, reason
+	}
+	return matches
 }
 
 func (s *scanner) copyOf(r *record.Record, facts batchFacts) scannedRecord {
 	one := scannedRecord{Offset: r.Offset, Timestamp: r.Timestamp, Key: excerptOf(r.Key, s.KeyBytes), KeyDigest: skew.Digest(r.Key), Value: excerptOf(r.Value, s.ValueBytes), HeaderCount: r.HeaderCount, Batch: facts}
+	one.Unexamined = s.result.Unexamined
+	if s.WholeHeaders {
+		one.Headers = wholeHeaders(r, s.KeyBytes+s.ValueBytes-len(one.Key.Data)-len(one.Value.Data))
+		return one
+	}
+	if s.examiner != nil && (one.Key.cut() || one.Value.cut()) {
+		one.Summary = s.examiner.summarize(r)
+	}
 	for headers, left := r.Headers(), r.HeaderCount; s.ValueBytes > 0 && len(one.Headers) < headersMax; left-- {
 		h, more := headers.Next()
 		if !more {
@@ -203,4 +259,14 @@ func (s *scanner) copyOf(r *record.Record, facts batchFacts) scannedRecord {
 		}
 	}
 	return one
+}
+
+func wholeHeaders(r *record.Record, room int) (kept [][2]excerpt) {
+	for headers := r.Headers(); ; {
+		h, more := headers.Next()
+		if room -= perHeader + len(h.Key) + len(h.Value); !more || room < 0 {
+			return kept
+		}
+		kept = append(kept, [2]excerpt{excerptOf(h.Key, len(h.Key)), excerptOf(h.Value, len(h.Value))})
+	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"ringlog/internal/admin/search"
 	"ringlog/record"
 )
 
@@ -51,12 +52,29 @@ func (l *fakeLog) read(offset int64, visit batchVisitor) error {
 	return nil
 }
 
+// everyThird cannot examine every third offset, and matches the others.
+type everyThird struct{}
+
+func (everyThird) summarize(*record.Record) *recordSummary { return nil }
+
+func (everyThird) examine(_ int32, r *record.Record) (bool, string, error) {
+	if r.Offset%3 == 0 {
+		return false, "unknown schema", nil
+	}
+	return true, "", nil
+}
+
 func TestPagingReturnsEveryMatchOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		logs := []*fakeLog{drawLog(t), drawLog(t)}
 		q := scanRequest{Backward: rapid.Bool().Draw(t, "backward"), Limit: rapid.IntRange(1, 20).Draw(t, "limit"), ValueBytes: 1000,
 			Filter: filter{Value: []byte(rapid.SampledFrom([]string{"", "a"}).Draw(t, "filter"))}}
 		budget, until := rapid.SampledFrom([]int{1, 3000, 1 << 20}).Draw(t, "budget"), time.Now().Add(rapid.SampledFrom([]time.Duration{-time.Hour, time.Hour}).Draw(t, "time"))
+		var decoding examiner
+		if rapid.Bool().Draw(t, "search") {
+			decoding, q.Search = everyThird{}, &searchTerms{Query: search.Query{Text: "any"}}
+		}
+		unexamined := int64(0)
 		results, got := make([]scanResult, 2), [2][]int64{}
 		for i, log := range logs {
 			start := rapid.Int64Range(0, log.end/2).Draw(t, "start")
@@ -66,8 +84,8 @@ func TestPagingReturnsEveryMatchOnce(t *testing.T) {
 		}
 		for pages, more := 0, true; more; pages++ {
 			for i, log := range logs {
-				results[i].Records, results[i].Bytes = nil, 0
-				s := scanner{scanRequest: &q, result: &results[i], read: log.read, budget: budget, until: until}
+				results[i].Records, results[i].Bytes, results[i].Unexamined = nil, 0, 0
+				s := scanner{scanRequest: &q, result: &results[i], read: log.read, budget: budget, until: until, examiner: decoding}
 				if err := s.run(unplaced); err != nil || len(results[i].Records) > q.Limit || pages > 20_000 {
 					t.Fatalf("page %d has %d records: %v", pages, len(results[i].Records), err)
 				}
@@ -76,12 +94,16 @@ func TestPagingReturnsEveryMatchOnce(t *testing.T) {
 			list := recordList{}
 			q.Parts = make([]scanPart, 2)
 			list.finish(&q, results, false)
-			more = list.Cursor != ""
+			more, unexamined = list.Cursor != "", unexamined+list.Unexamined
 		}
 		for i, log := range logs {
 			var want []int64
 			for offset := results[i].Start; offset < log.end; offset++ {
 				if value := log.values[offset]; value != nil && bytes.Contains(value, q.Filter.Value) {
+					if decoding != nil && offset%3 == 0 {
+						unexamined--
+						continue
+					}
 					want = append(want, offset)
 				}
 			}
@@ -91,6 +113,9 @@ func TestPagingReturnsEveryMatchOnce(t *testing.T) {
 			if !slices.Equal(got[i], want) {
 				t.Fatalf("partition %d: got %v, want %v", i, got[i], want)
 			}
+		}
+		if unexamined != 0 {
+			t.Fatalf("the count of unexamined records is off by %d", unexamined)
 		}
 	})
 }

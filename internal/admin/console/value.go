@@ -4,26 +4,18 @@ import (
 	"bytes"
 	"context"
 	"encoding/hex"
-	"encoding/json"
-	"slices"
+	"errors"
+	"fmt"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
 	"ringlog/internal/admin/schemas"
-)
-
-// The formats that a request can ask for.
-const (
-	formatAuto = ""
-	formatText = "text"
-	formatJSON = "json"
-	formatHex  = "hex"
+	"ringlog/internal/admin/search"
 )
 
 // shown is a key, value or header as text.
 type shown struct {
-	// Format is null, text, json, hex, avro or protobuf.
+	// Format is null, text, json, hex, avro, protobuf, msgpack, cbor or int.
 	Format    string `json:"format"`
 	Text      string `json:"text"`
 	Size      int    `json:"size"`
@@ -31,51 +23,72 @@ type shown struct {
 	Schema    uint32 `json:"schema_id,omitempty"`
 	// Note says why it is not decoded.
 	Note string `json:"note,omitempty"`
+	// Pieces are the text around the matches of a search. Those at odd positions are the matches.
+	Pieces []string `json:"highlight,omitempty"`
 }
 
-// show renders at most limit bytes of text. JSON is never parsed into numbers, so 64-bit integers stay exact.
-func show(e excerpt, format string, limit int, multiline bool) shown {
-	if e.Size < 0 {
-		return shown{Format: "null"}
-	}
-	data, whole := e.Data, len(e.Data) == e.Size
-	s := shown{Format: formatText, Size: e.Size}
-	start := bytes.TrimLeft(data, " \t\r\n")
-	structured := len(start) > 0 && (start[0] == '{' || start[0] == '[')
+// show renders at most limit bytes of text, without a schema registry.
+func show(e excerpt, format search.Format, limit int, multiline bool) shown {
+	return decode(context.Background(), nil, e, format).render(limit, multiline)
+}
+
+// decodedExcerpt is an excerpt in readable form.
+type decodedExcerpt struct {
+	search.Decoded
+	stored excerpt
+	err    error
+}
+
+var errCut = errors.New("too large to decode on this page")
+
+// decode treats an excerpt that is cut as text or hex.
+func decode(ctx context.Context, registry *schemas.Decoder, e excerpt, format search.Format) decodedExcerpt {
+	d := decodedExcerpt{Decoded: search.Decoded{Format: format, Data: e.Data}, stored: e}
 	switch {
-	case whole && (format == formatJSON || format == formatAuto && structured) && utf8.Valid(data) && json.Valid(data):
-		s.Format = formatJSON
-		s.Text, s.Truncated = layOutJSON(data, limit, multiline)
-	case format == formatHex || format != formatText && !isText(data, whole):
-		s.Format, data = formatHex, data[:min(len(data), limit/4)]
-		if s.Text, s.Truncated = hex.EncodeToString(data), len(data) < e.Size; multiline {
+	case !e.cut():
+		d.Decoded, d.err = search.Decode(ctx, registry, e.Data, format)
+	case format == search.Text || format == search.Hex:
+	case search.IsText(wholeRunes(e.Data)):
+		d.Format = search.Text
+	default:
+		_, framed := schemas.ID(e.Data)
+		if d.Format = search.Hex; format != search.Auto || framed && registry != nil && registry.Registry != nil {
+			d.err = errCut
+		}
+	}
+	return d
+}
+
+// wholeRunes drops a last character that is incomplete.
+func wholeRunes(data []byte) []byte {
+	for i := max(0, len(data)-utf8.UTFMax); i < len(data); i++ {
+		if !utf8.FullRune(data[i:]) {
+			return data[:i]
+		}
+	}
+	return data
+}
+
+// render never parses JSON into numbers, so 64-bit integers stay exact.
+func (d decodedExcerpt) render(limit int, multiline bool) shown {
+	s := shown{Format: string(d.Format), Size: max(d.stored.Size, 0), Schema: d.Schema}
+	if d.err != nil {
+		s.Note = fmt.Sprintf("%.*s", reasonRunesMax, d.err)
+	}
+	switch d.Format {
+	case search.Null:
+	case search.Hex:
+		data := d.Data[:min(len(d.Data), limit/4)]
+		if s.Text, s.Truncated = hex.EncodeToString(data), len(data) < s.Size; multiline {
 			s.Text = hex.Dump(data)
 		}
+	case search.Text:
+		data := d.Data[:min(len(d.Data), limit)]
+		s.Text, s.Truncated = strings.Map(search.VisibleRune, string(data)), len(data) < s.Size
 	default:
-		data = data[:min(len(data), limit)]
-		s.Text, s.Truncated = strings.Map(visibleRune, string(data)), len(data) < e.Size
+		s.Text, s.Truncated = layOutJSON(d.Data, limit, multiline)
 	}
 	return s
-}
-
-// visibleRune replaces control characters, including those that reverse the direction of text.
-func visibleRune(r rune) rune {
-	if r != '\n' && r != '\t' && r != '\r' && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)) {
-		return utf8.RuneError
-	}
-	return r
-}
-
-// isText allows data that is not whole to end inside a character.
-func isText(data []byte, whole bool) bool {
-	for len(data) > 0 && (whole || utf8.FullRune(data)) {
-		r, size := utf8.DecodeRune(data)
-		if r == utf8.RuneError && size == 1 || unicode.IsControl(r) && visibleRune(r) != r {
-			return false
-		}
-		data = data[size:]
-	}
-	return true
 }
 
 // layOutJSON replaces the spacing of valid JSON. Unlike json.Indent it stops at a limit, which deep nesting needs.
@@ -117,72 +130,5 @@ func layOutJSON(data []byte, limit int, multiline bool) (text string, truncated 
 			out = append(out, c)
 		}
 	}
-	return strings.Map(visibleRune, string(out)), len(bytes.TrimSpace(data[i:])) > 0
+	return strings.Map(search.VisibleRune, string(out)), len(bytes.TrimSpace(data[i:])) > 0
 }
-
-// presenter renders the records of one request.
-type presenter struct {
-	ctx       context.Context
-	format    string
-	limit     int
-	multiline bool
-	decoder   schemas.Decoder
-}
-
-func (c *Console) newPresenter(r *request, limit int, multiline bool) (*presenter, error) {
-	format := r.text("format")
-	if !slices.Contains([]string{formatAuto, formatText, formatJSON, formatHex}, format) {
-		return nil, invalid("format must be text, json or hex")
-	}
-	return &presenter{r.ctx, format, limit, multiline, schemas.Decoder{Registry: c.Registry}}, nil
-}
-
-// show decodes data that names a schema, if there is a registry.
-func (p *presenter) show(e excerpt) shown {
-	id, framed := schemas.ID(e.Data)
-	plain := show(e, p.format, p.limit, p.multiline)
-	if !framed || p.decoder.Registry == nil || p.format == formatText || p.format == formatHex {
-		return plain
-	}
-	if len(e.Data) < e.Size && len(e.Data) <= schemas.RecordBytesMax {
-		plain.Note = "too large to decode in a list; open the record"
-		return plain
-	}
-	text, format, err := p.decoder.Decode(p.ctx, e.Data)
-	if err != nil {
-		plain.Note = err.Error()
-		return plain
-	}
-	decoded := shown{Format: format, Size: e.Size, Schema: id}
-	decoded.Text, decoded.Truncated = layOutJSON(text, p.limit, p.multiline)
-	return decoded
-}
-
-type recordRow struct {
-	Partition int32 `json:"partition"`
-	Offset    int64 `json:"offset"`
-	// Timestamp is in Unix milliseconds.
-	Timestamp   int64       `json:"timestamp"`
-	Key         shown       `json:"key"`
-	Value       shown       `json:"value"`
-	Headers     []headerRow `json:"headers"`
-	HeaderCount int         `json:"header_count"`
-	Error       string      `json:"error,omitempty"`
-}
-
-type headerRow struct {
-	Name  shown `json:"name"`
-	Value shown `json:"value"`
-}
-
-func (p *presenter) row(partition int32, r *scannedRecord) recordRow {
-	row := recordRow{Partition: partition, Offset: r.Offset, Timestamp: r.Timestamp, Key: p.show(r.Key), Value: p.show(r.Value),
-		Headers: []headerRow{}, HeaderCount: r.HeaderCount, Error: r.Error}
-	for _, h := range r.Headers {
-		row.Headers = append(row.Headers, headerRow{show(h[0], formatText, headerBytesMax, false), show(h[1], formatAuto, headerBytesMax, false)})
-	}
-	return row
-}
-
-// Time is the record's timestamp as text.
-func (r recordRow) Time() string { return formatMillis(r.Timestamp) }

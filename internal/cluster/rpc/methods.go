@@ -106,6 +106,7 @@ var (
 	ViewRebalances   = define("view.view/rebalances", meta.LevelRecovery, 0, readOnly)
 
 	ConsoleScan         = define("view.console.scan", meta.LevelRecovery, 0, readOnly)
+	ConsoleSearch       = define("view.console.search", 3, 0, readOnly)
 	ConsoleGroups       = define("view.console.groups", meta.LevelRecovery, 0, readOnly)
 	ConsoleGroup        = define("view.console.group", meta.LevelRecovery, 0, readOnly)
 	ConsoleTransactions = define("view.console.transactions", meta.LevelRecovery, 0, readOnly)

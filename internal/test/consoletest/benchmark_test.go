@@ -144,16 +144,7 @@ func BenchmarkOverhead(b *testing.B) {
 				}
 			})
 		}
-		output, err := exec.Command(ringlogtest.Binary(b), "perf", "produce", "bulk", "--brokers", broker.Address, "--partitions", "8", "--duration", load.String(), "--metrics", "off", "--json").Output()
-		must(b, err)
-		var report struct {
-			Rate    float64               `json:"mb_per_s"`
-			Latency struct{ P99 float64 } `json:"ack_latency_us"`
-		}
-		if must(b, json.Unmarshal(output, &report)); report.Rate == 0 || report.Latency.P99 == 0 {
-			b.Fatalf("unexpected report: %s", output)
-		}
-		return report.Rate, report.Latency.P99 / 1000
+		return produceLoad(b, broker, "bulk", "--partitions", "8", "--duration", load.String())
 	}
 	run() // creates the topic and fills it to its retention
 	cases := [2][]string{nil, {"overview", "topics", "topic?topic=bulk", "groups", "latency", "records?topic=bulk&tail=true"}}
@@ -167,4 +158,18 @@ func BenchmarkOverhead(b *testing.B) {
 		b.Logf("%s-MB/s: %.1f", name, rates[i])
 		b.Logf("%s-p99-ms: %.2f", name, latencies[i])
 	}
+}
+
+// produceLoad runs perf produce, and returns MB/s and the p99 in milliseconds.
+func produceLoad(b *testing.B, broker *ringlogtest.Broker, arguments ...string) (megabytes, p99 float64) {
+	output, err := exec.Command(ringlogtest.Binary(b), append([]string{"perf", "produce", "--brokers", broker.Address, "--metrics", "off", "--json"}, arguments...)...).Output()
+	must(b, err)
+	var report struct {
+		Rate    float64               `json:"mb_per_s"`
+		Latency struct{ P99 float64 } `json:"ack_latency_us"`
+	}
+	if must(b, json.Unmarshal(output, &report)); report.Rate == 0 || report.Latency.P99 == 0 {
+		b.Fatalf("unexpected report: %s", output)
+	}
+	return report.Rate, report.Latency.P99 / 1000
 }

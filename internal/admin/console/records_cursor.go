@@ -1,0 +1,107 @@
+package console
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// A scan finishes one set of up to browsedPartitionsMax partitions before it begins the next. Its cursor has an offset
+// for each partition of the set. After the first set, the set's first partition precedes them: 64~17_0_230.
+const (
+	cursorSeparator = "_"
+	setSeparator    = "~"
+)
+
+// partitionRange includes both ends.
+type partitionRange struct{ First, Last int32 }
+
+// selectPartitions reads a number or a range such as 64-127. The default is all partitions.
+func (l *recordList) selectPartitions(text string) error {
+	if l.Selected = (partitionRange{0, l.Partitions - 1}); text == "" {
+		return nil
+	}
+	from, to, _ := strings.Cut(text, "-")
+	first, badFirst := strconv.ParseUint(from, 10, 31)
+	last, badLast := strconv.ParseUint(cmp.Or(to, from), 10, 31)
+	if badFirst != nil || badLast != nil || first > last || last >= uint64(l.Partitions) {
+		return invalid("partition must be a number from 0 to %d, or a range such as 0-%[1]d", l.Partitions-1)
+	}
+	l.Selected = partitionRange{int32(first), int32(last)}
+	return nil
+}
+
+// Partial reports whether this response leaves partitions out.
+func (l *recordList) Partial() bool { return l.Last-l.First+1 < l.Partitions }
+
+// Later is the range of the selected partitions after those of this response, or "".
+func (l *recordList) Later() string {
+	if l.Last >= l.Selected.Last {
+		return ""
+	}
+	return fmt.Sprint(l.Last+1, "-", l.Selected.Last)
+}
+
+var errOtherPartitions = invalid("the cursor is for other partitions; search again")
+
+// openCursor sets the partitions to read, and returns their offsets.
+func (l *recordList) openCursor(text string) ([]int64, error) {
+	l.First = l.Selected.First
+	if set, offsets, found := strings.Cut(text, setSeparator); found {
+		first, err := strconv.ParseInt(set, 10, 32)
+		if l.First, text = int32(first), offsets; err != nil || l.First < l.Selected.First || l.First > l.Selected.Last {
+			return nil, errOtherPartitions
+		}
+	}
+	l.Last = min(l.First+browsedPartitionsMax-1, l.Selected.Last)
+	return parseCursor(text, int(l.Last-l.First)+1)
+}
+
+func parseCursor(text string, count int) ([]int64, error) {
+	if text == "" {
+		return slices.Repeat([]int64{unplaced}, count), nil
+	}
+	var offsets []int64
+	for field := range strings.SplitSeq(text, cursorSeparator) {
+		offset, err := strconv.ParseInt(field, 10, 64)
+		if err != nil || offset < unplaced {
+			return nil, invalid("the cursor is malformed")
+		}
+		offsets = append(offsets, offset)
+	}
+	if len(offsets) != count {
+		return nil, errOtherPartitions
+	}
+	return offsets, nil
+}
+
+// finish sets the cursors and the progress. A partition that failed keeps its place, so the scan cannot end without it.
+func (l *recordList) finish(scan *scanRequest, results []scanResult, tailing bool) {
+	var cursor, tail []string
+	var remaining, stored int64
+	for i, r := range results {
+		floor, end := scan.Parts[i].Floor, r.End
+		if l.account(&r); r.Error != "" {
+			l.Errors[r.Partition], end = r.Error, floor
+		} else {
+			left := r.remaining(scan.Backward, floor)
+			if remaining, stored = remaining+left, stored+r.End-r.Start; tailing && floor != unplaced {
+				l.Skipped += left
+			}
+		}
+		cursor, tail = append(cursor, strconv.FormatInt(r.Next, 10)), append(tail, strconv.FormatInt(end, 10))
+	}
+	done := float64(len(results)-len(l.Errors)) * (1 - float64(remaining)/float64(max(stored, 1)))
+	l.Progress = (float64(l.First-l.Selected.First) + done) / float64(l.Selected.Last-l.Selected.First+1)
+	switch l.Tail = strings.Join(tail, cursorSeparator); {
+	case tailing:
+	case remaining > 0 || len(l.Errors) > 0:
+		if l.Cursor, l.Stalled = strings.Join(cursor, cursorSeparator), remaining == 0; l.First > l.Selected.First {
+			l.Cursor = fmt.Sprint(l.First, setSeparator, l.Cursor)
+		}
+	case l.Last < l.Selected.Last:
+		l.Cursor = fmt.Sprint(l.Last+1, setSeparator)
+	}
+}

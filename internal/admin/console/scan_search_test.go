@@ -1,0 +1,125 @@
+package console
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"ringlog/extension"
+	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/admin/search"
+	"ringlog/internal/cluster/rpc"
+	"ringlog/record"
+)
+
+type leaderFunc = func(*Console, context.Context, scanRequest) ([]scanResult, error)
+
+// withLeader returns a client of a console whose searches go to serve. A response is its status, body and read error.
+func withLeader(t *testing.T, serve leaderFunc, records ...extension.Record) func(path string, want ...string) {
+	c, web := startConsole(t, func(c *Console) {
+		c.View = clusterview.New()
+		c.scanQuery = clusterview.Register(c.View, rpc.ConsoleScan, c.serveScan)
+		c.searchQuery = clusterview.Register(c.View, rpc.ConsoleSearch, func(ctx context.Context, q scanRequest) ([]scanResult, error) { return serve(c, ctx, q) })
+	}, records...)
+	routes := http.NewServeMux()
+	for _, route := range c.Routes(web) {
+		routes.Handle(route.Pattern, route.Handler)
+	}
+	server := httptest.NewServer(routes)
+	t.Cleanup(func() {
+		if server.Close(); c.downloadMemory.Usage().InUseBytes+c.Gateway().Memory.Usage().InUseBytes != 0 {
+			t.Error("memory was not released")
+		}
+	})
+	return func(path string, want ...string) {
+		t.Helper()
+		response, err := http.Get(server.URL + path + "&topic=orders")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer response.Body.Close()
+		body, err := io.ReadAll(response.Body)
+		got := fmt.Sprint(string(body), response.Status, err)
+		if slices.ContainsFunc(want, func(text string) bool { return !strings.Contains(got, text) }) || strings.Contains(got, "No records") || strings.Contains(got, ">complete<") {
+			t.Errorf("%s: want %q and no claim of completeness, got %s", path, want, got[max(0, len(got)-2000):])
+		}
+	}
+}
+
+const exportPath = apiPrefix + "records-export?"
+
+func TestOlderLeaderIsReported(t *testing.T) {
+	expect := withLeader(t, func(*Console, context.Context, scanRequest) ([]scanResult, error) {
+		return nil, clusterview.Missing{Node: 2, Reason: clusterview.OlderRelease}
+	}, extension.Record{Value: []byte("paid")}, extension.Record{Value: []byte("open"), Headers: []record.Header{{Key: []byte("h"), Value: make([]byte, 300)}}})
+	expect("/ui/records?value=paid", "<mark>paid", "1 found", "only the stored bytes")
+	expect("/ui/records?value=absent", "0 found", "only the stored bytes")
+	expect("/ui/records?q=paid", "Partition 0: broker 2 runs an older release", "data-stalled", `rel="next"`)
+	expect("/ui/records?filter=true&from=start", "0 found", "data-stalled")
+	expect(exportPath+"value=paid", "409", "older release")
+	expect(exportPath+"value=paid&partial=true", "200 OK", `"value":"paid"`)
+	expect(exportPath, "409", "offset 1 is too large")
+}
+
+func TestLeaderWithoutRegistryIsReported(t *testing.T) {
+	expect := withLeader(t, func(c *Console, ctx context.Context, q scanRequest) ([]scanResult, error) {
+		q.Search.Registry = true
+		return c.serveScan(ctx, q)
+	}, extension.Record{Value: []byte("\x00\x00\x00\x00\x07abc")})
+	expect("/ui/records?q=refunded", "1 record could not be examined", "lacks the schema-registry setting")
+	expect(exportPath+"q=refunded", "409", "could not be examined")
+}
+
+func TestInterruptedExportFails(t *testing.T) {
+	for cause, interrupt := range map[string]func(*scanResult){
+		"disk failed":  func(r *scanResult) { r.Error = "disk failed" },
+		"were removed": func(r *scanResult) { r.Start, r.Records = r.End, nil },
+		"unreadable":   func(r *scanResult) { r.Records[0].Error = "corrupt" },
+	} {
+		expect := withLeader(t, func(c *Console, ctx context.Context, q scanRequest) ([]scanResult, error) {
+			q.Limit = 1
+			results, err := c.serveScan(ctx, q)
+			if err == nil && q.Parts[0].At == 1 {
+				interrupt(&results[0])
+			}
+			return results, err
+		}, extension.Record{Value: make([]byte, exportBufferBytes)}, extension.Record{})
+		expect(exportPath, "}\nEXPORT INCOMPLETE", cause, "unexpected EOF")
+	}
+}
+
+func TestFormulasStayText(t *testing.T) {
+	for text, want := range map[string]string{"=1": "'=1", "+A1": "'+A1", "-1+A1": "'-1+A1", "@a": "'@a", " \n=1": "' \n=1", "\tx": "'\tx", "＝1": "'＝1", "-1.5": "-1.5", `a";=1`: `a"";=1`} {
+		var got strings.Builder
+		w := bufio.NewWriter(&got)
+		if writeCell(w, []byte(text)); w.Flush() != nil || got.String() != `,"`+want+`"` {
+			t.Errorf("%q became %q", text, &got)
+		}
+	}
+}
+
+func TestSearchFixture(t *testing.T) {
+	const fixture = `{"Request":{"WholeHeaders":true,"Search":{"Text":"t","Expression":"e","Key":"aw==","Value":"aw==","HeaderName":"aw==","HeaderValue":"aw==",
+		"KeyFormat":"int","ValueFormat":"cbor","Columns":["c"],"Registry":true}},
+		"Result":{"Unexamined":2,"Reason":"r","Records":[{"Unexamined":1,"Summary":{"key":{"format":"null"},"value":{"text":"t","highlight":["","t",""]},"fields":["f"]}}]}}`
+	var got, want struct {
+		Request scanRequest
+		Result  scanResult
+	}
+	k := []byte("k")
+	want.Request = scanRequest{WholeHeaders: true, Search: &searchTerms{search.Query{Text: "t", Expression: "e", Key: k, Value: k, HeaderName: k, HeaderValue: k,
+		KeyFormat: search.Integer, ValueFormat: search.CBOR}, []string{"c"}, true}}
+	want.Result = scanResult{Unexamined: 2, Reason: "r", Records: []scannedRecord{{Unexamined: 1,
+		Summary: &recordSummary{shown{Format: "null"}, shown{Text: "t", Pieces: []string{"", "t", ""}}, []string{"f"}}}}}
+	if err := json.Unmarshal([]byte(fixture), &got); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
