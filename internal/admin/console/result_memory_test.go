@@ -42,7 +42,7 @@ func startConsole(t *testing.T, adjust func(*Console), records ...extension.Reco
 	}
 	b, _ := brokertest.Start(t, store, brokertest.Options{})
 	brokertest.CreateTopic(t, b, "orders", 1, nil)
-	g := gateway.New(gateway.Options{Broker: b, Logger: slog.New(slog.DiscardHandler)})
+	g := gateway.New(gateway.Options{Broker: b, Memory: admission.New(64 << 20), Logger: slog.New(slog.DiscardHandler)})
 	t.Cleanup(func() { g.Close() })
 	if _, err := g.Local().Append(t.Context(), "orders", 0, records...); err != nil {
 		t.Fatal(err)

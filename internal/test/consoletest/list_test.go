@@ -73,6 +73,7 @@ func (s listSite) logInReader() {
 	_, err := s.admin.CreateACLs(s.t.Context(), kadm.NewACLs().Allow("User:reader").Topics("orders", "wide").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral))
 	must(s.t, err)
 	s.b.logIn(s.ui(""), "reader")
+	s.press("#theme") // for the screenshots
 	if _, err := s.download("http://"+s.AdminAddress+"/v1/console/records-export?topic=copy", "same-origin"); !strings.Contains(fmt.Sprint(err), "lacks the ACL") {
 		s.t.Errorf("export without Read: %v", err)
 	}
@@ -148,7 +149,6 @@ func (s listSite) cancelAndResume() {
 	b.open(s.ui("records?topic=wide&q=needle&limit=1"))
 	b.expect("needle first", "paused", "partitions 0–63 of 66")
 	b.value("const send = fetch, held = Promise.withResolvers(); window.fetch = (...request) => held.promise.then(() => send(...request))")
-	s.press("#theme")
 	s.press("#resume")
 	b.expect("searching")
 	b.sound()
