@@ -33,6 +33,7 @@ func TestRecordList(t *testing.T) {
 	defer registry.Close()
 	for i, start := range []func(testing.TB, ...string) *single{startStandalone, startSecured} {
 		s, secured := listSite{start(t, "schema-registry="+registry.URL), b, registry.URL}, i == 1
+		b.open(s.ui("topics")) // records cannot be opened from another site
 		if s.seed(); secured {
 			s.logInReader()
 		}
