@@ -34,6 +34,9 @@ func TestShow(t *testing.T) {
 			t.Errorf("%q as %q: %+v, want %s", c.data, c.format, s, c.want)
 		}
 	}
+	if s := show(excerpt{[]byte{}, -1}, search.Auto, 64, false); s.Format != "null" {
+		t.Errorf("a null hot key: %+v", s)
+	}
 	deep := strings.Repeat("[", 5000) + strings.Repeat("1,", 50_000) + "1" + strings.Repeat("]", 5000)
 	if s := show(excerptOf([]byte(deep), len(deep)), search.Auto, detailBytesMax, true); s.Format != "json" || !s.Truncated || len(s.Text) > 2*detailBytesMax {
 		t.Errorf("deep JSON: %s, %d bytes", s.Format, len(s.Text))

@@ -71,7 +71,10 @@ func wholeRunes(data []byte) []byte {
 
 // render never parses JSON into numbers, so 64-bit integers stay exact.
 func (d decodedExcerpt) render(limit int, multiline bool) shown {
-	s := shown{Format: string(d.Format), Size: max(d.stored.Size, 0), Schema: d.Schema}
+	if d.stored.Size < 0 {
+		return shown{Format: string(search.Null)}
+	}
+	s := shown{Format: string(d.Format), Size: d.stored.Size, Schema: d.Schema}
 	if d.err != nil {
 		s.Note = fmt.Sprintf("%.*s", reasonRunesMax, d.err)
 	}

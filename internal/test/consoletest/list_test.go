@@ -146,7 +146,7 @@ func (s listSite) rows(mayWrite bool) {
 func (s listSite) cancelAndResume() {
 	b := s.b
 	b.open(s.ui("records?topic=wide&q=last"))
-	b.expect("needle last", "partial", "1 record could not be examined")
+	b.expect("needle last", "partial", "1 record could not be examined", "partition 1, offset 0")
 	b.open(s.ui("records?topic=wide&q=needle&limit=1"))
 	b.expect("needle first", "paused", "partitions 0–63 of 66")
 	b.value("const send = fetch, held = Promise.withResolvers(); window.fetch = (...request) => held.promise.then(() => send(...request))")

@@ -95,7 +95,7 @@ func BenchmarkSearch(b *testing.B) {
 // BenchmarkSearchLatency divides the p99 of an open-loop producer during a continuous search, and with five tabs of which
 // one tails its topic with a search, by its p99 alone in the same round.
 func BenchmarkSearchLatency(b *testing.B) {
-	s, length := startSearched(b), *load*2/3
+	s, length := startSearched(b), *load/2
 	names := [...]string{"text", "expression", "tabs", "alone"}
 	const tabs, alone = 2, 3
 	var latencies, searchRates [len(names)][]float64

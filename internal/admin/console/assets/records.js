@@ -14,8 +14,14 @@
   /** @param {ParentNode} page */
   const rowsOf = page => [...page.querySelectorAll("#rows > .record")];
 
-  /** @param {Document} page */
-  const showErrors = page => element("#errors").replaceChildren(...page.querySelectorAll("#errors > *, [role=alert]"));
+  /**
+   * Keeps the reason for unexamined records, which only the step that met them has.
+   * @param {Document} page
+   */
+  function showErrors(page) {
+    page.querySelector("#reason:empty")?.append(document.querySelector("#reason")?.textContent ?? "");
+    element("#errors").replaceChildren(...page.querySelectorAll("#errors > *, [role=alert]"));
+  }
 
   /**
    * Follows the link to the next page until a page of matches has arrived. A cancelled request leaves the link as it
