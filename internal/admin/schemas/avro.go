@@ -1,27 +1,28 @@
 package schemas
 
 import (
-	"bytes"
 	"encoding/binary"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"math"
-	"math/big"
 	"strconv"
-	"time"
 )
 
 // avroReader writes Avro's binary encoding as JSON, in the order of the schema. After an error it reads zeros.
 type avroReader struct {
+	jsonWriter
 	data []byte
-	out  bytes.Buffer
 	err  error
+	// nameBranches writes the value of a union as {"type": value}.
+	nameBranches bool
 }
 
-func (t *avroType) decode(data []byte) ([]byte, error) {
-	r := avroReader{data: data}
-	if r.value(t, 0); len(r.data) > 0 {
+func (t *avroType) decode(data []byte) ([]byte, error) { return t.read(avroReader{data: data}) }
+
+func (t *avroType) read(r avroReader) ([]byte, error) {
+	if t.kind == "bytes" { // serializers write these without a length
+		r.binary(t, r.data)
+	} else if r.value(t, 0); len(r.data) > 0 {
 		r.fail(errors.New("the data goes on after the schema ends"))
 	}
 	return r.out.Bytes(), r.err
@@ -61,13 +62,6 @@ func (r *avroReader) index(count int) (int64, bool) {
 	return i, r.err == nil
 }
 
-func (r *avroReader) text(text string) {
-	encoder := json.NewEncoder(&r.out)
-	encoder.SetEscapeHTML(false)
-	_ = encoder.Encode(text) // a string always encodes
-	r.out.Truncate(r.out.Len() - 1)
-}
-
 // value writes at least one byte, so the output limit also ends arrays whose elements take no input.
 func (r *avroReader) value(t *avroType, depth int) {
 	if depth > depthMax || r.out.Len() > outputBytesMax {
@@ -99,12 +93,12 @@ func (r *avroReader) value(t *avroType, depth int) {
 		}
 	case "union":
 		if i, ok := r.index(len(t.children)); ok {
-			r.value(t.children[i], depth+1)
+			r.branch(t.children[i], depth+1)
 		}
 	case "record":
 		r.out.WriteByte('{')
 		for i := 0; i < len(t.names) && r.err == nil; i++ {
-			r.member(i == 0, t.names[i])
+			r.member(t.names[i])
 			r.value(t.children[i], depth+1)
 		}
 		r.out.WriteByte('}')
@@ -113,17 +107,18 @@ func (r *avroReader) value(t *avroType, depth int) {
 	}
 }
 
-func (r *avroReader) member(first bool, name string) {
-	if !first {
-		r.out.WriteByte(',')
+func (r *avroReader) branch(t *avroType, depth int) {
+	if r.nameBranches && t.kind != "null" {
+		r.out.WriteByte('{')
+		r.member(t.branchName())
+		defer r.out.WriteByte('}')
 	}
-	r.text(name)
-	r.out.WriteByte(':')
+	r.value(t, depth)
 }
 
 // blocks reads an array or a map.
 func (r *avroReader) blocks(t *avroType, depth int) {
-	brackets, first := "[]", true
+	brackets := "[]"
 	if t.kind == "map" {
 		brackets = "{}"
 	}
@@ -133,11 +128,11 @@ func (r *avroReader) blocks(t *avroType, depth int) {
 			count = -count
 			r.long() // the block's size
 		}
-		for ; count > 0 && r.err == nil; count, first = count-1, false {
+		for ; count > 0 && r.err == nil; count-- {
 			if t.kind == "map" {
-				r.member(first, string(r.take(r.long())))
-			} else if !first {
-				r.out.WriteByte(',')
+				r.member(string(r.take(r.long())))
+			} else {
+				r.element()
 			}
 			r.value(t.children[0], depth+1)
 		}
@@ -146,16 +141,13 @@ func (r *avroReader) blocks(t *avroType, depth int) {
 }
 
 func (r *avroReader) integer(logical string, value int64) {
-	switch logical {
-	case "timestamp-millis":
-		r.text(time.UnixMilli(value).UTC().Format(time.RFC3339Nano))
-	case "timestamp-micros":
-		r.text(time.UnixMicro(value).UTC().Format(time.RFC3339Nano))
-	case "date":
-		r.text(time.Unix(value*86400, 0).UTC().Format(time.DateOnly))
-	default:
-		r.out.WriteString(strconv.FormatInt(value, 10))
+	if t := avroTimes[logical]; t != nil {
+		if text, ok := t.format(value); ok {
+			r.text(text)
+			return
+		}
 	}
+	r.out.WriteString(strconv.FormatInt(value, 10))
 }
 
 func (r *avroReader) float(value float64, bits int) {
@@ -168,15 +160,15 @@ func (r *avroReader) float(value float64, bits int) {
 
 // binary writes a decimal as a number, and other bytes in hexadecimal.
 func (r *avroReader) binary(t *avroType, data []byte) {
-	const decimalBytesMax, scaleMax = 64, 200
-	if t.logical != "decimal" || len(data) == 0 || len(data) > decimalBytesMax || t.scale < 0 || t.scale > scaleMax {
+	if t.isDecimal() && len(data) > 0 {
+		if text, ok := formatDecimal(data, t.scale); ok {
+			r.out.WriteString(text)
+			return
+		}
+	}
+	if t.logical == "uuid" && len(data) == 16 {
+		r.text(formatUUID(data))
+	} else {
 		r.text(hex.EncodeToString(data))
-		return
 	}
-	unscaled := new(big.Int).SetBytes(data)
-	if data[0] >= 0x80 { // two's complement
-		unscaled.Sub(unscaled, new(big.Int).Lsh(big.NewInt(1), uint(8*len(data))))
-	}
-	divisor := new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(t.scale)), nil)
-	r.out.WriteString(new(big.Rat).SetFrac(unscaled, divisor).FloatString(t.scale))
 }

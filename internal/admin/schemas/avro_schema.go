@@ -10,12 +10,15 @@ import (
 
 // avroType is a node of a schema. Recursive schemas form cycles.
 type avroType struct {
-	kind     string // a primitive, record, enum, array, map, fixed or union
-	logical  string
-	names    []string    // of a record's fields, or an enum's symbols
-	children []*avroType // fields, union branches, or the element type
-	size     int
-	scale    int
+	kind             string // a primitive, record, enum, array, map, fixed or union
+	logical          string
+	names            []string    // of a record's fields, or an enum's symbols
+	children         []*avroType // fields, union branches, or the element type
+	size             int
+	scale, precision int
+	name             string            // the full name, if it has one
+	fields           map[string]int    // indexes into names
+	defaults         []json.RawMessage // by field; nil for none
 }
 
 var avroPrimitives = []string{"null", "boolean", "int", "long", "float", "double", "bytes", "string"}
@@ -24,7 +27,7 @@ var avroPrimitives = []string{"null", "boolean", "int", "long", "float", "double
 type avroNames map[string]*avroType
 
 // compileAvro compiles the last source, which may use the named types of the others.
-func compileAvro(sources []source) (func([]byte) ([]byte, error), error) {
+func compileAvro(sources []source) (*avroType, error) {
 	var root *avroType
 	names := avroNames{}
 	for _, s := range sources {
@@ -33,7 +36,7 @@ func compileAvro(sources []source) (func([]byte) ([]byte, error), error) {
 			return nil, fmt.Errorf("invalid Avro schema: %.300s", err)
 		}
 	}
-	return root.decode, nil
+	return root, nil
 }
 
 func (names avroNames) parse(text json.RawMessage, namespace string, depth int) (*avroType, error) {
@@ -80,14 +83,14 @@ func (names avroNames) parseChildren(t *avroType, texts []json.RawMessage, names
 
 func (names avroNames) parseObject(text json.RawMessage, namespace string, depth int) (*avroType, error) {
 	var object struct {
-		Type, Items, Values json.RawMessage
-		Name, LogicalType   string
-		Namespace           *string
-		Symbols             []string
-		Size, Scale         json.Number
-		Fields              []struct {
-			Name string
-			Type json.RawMessage
+		Type, Items, Values    json.RawMessage
+		Name, LogicalType      string
+		Namespace              *string
+		Symbols                []string
+		Size, Scale, Precision json.Number
+		Fields                 []struct {
+			Name          string
+			Type, Default json.RawMessage
 		}
 	}
 	if err := json.Unmarshal(text, &object); err != nil {
@@ -95,7 +98,8 @@ func (names avroNames) parseObject(text json.RawMessage, namespace string, depth
 	}
 	size, _ := object.Size.Int64()
 	scale, _ := object.Scale.Int64()
-	t := &avroType{logical: object.LogicalType, names: object.Symbols, size: int(size), scale: int(scale)}
+	precision, _ := object.Precision.Int64()
+	t := &avroType{logical: object.LogicalType, names: object.Symbols, size: int(size), scale: int(scale), precision: int(precision)}
 	_ = json.Unmarshal(object.Type, &t.kind) // otherwise it is a schema itself
 	var children []json.RawMessage
 	switch t.kind {
@@ -109,10 +113,12 @@ func (names avroNames) parseObject(text json.RawMessage, namespace string, depth
 		if len(namespace) > 1024 {
 			return nil, errors.New("a namespace is too long")
 		}
-		names[strings.TrimPrefix(namespace+"."+object.Name, ".")] = t
+		t.name = strings.TrimPrefix(namespace+"."+object.Name, ".")
+		names[t.name] = t
 		if t.kind == "record" || t.kind == "error" {
-			t.kind, t.names = "record", nil
-			for _, field := range object.Fields {
+			t.kind, t.names, t.fields = "record", nil, map[string]int{}
+			for i, field := range object.Fields {
+				t.fields[field.Name], t.defaults = i, append(t.defaults, field.Default)
 				t.names, children = append(t.names, field.Name), append(children, field.Type)
 			}
 		}

@@ -1,153 +1,166 @@
 package schemas
 
 import (
-	"context"
-	"encoding/binary"
+	"cmp"
+	"encoding/base64"
+	"encoding/json"
 	"errors"
-	"fmt"
-	"maps"
+	"math"
+	"slices"
+	"strings"
+	"unicode/utf8"
 
-	"github.com/bufbuild/protocompile"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/dynamicpb"
-	"google.golang.org/protobuf/types/known/emptypb"
 )
 
-// builtinProtos are imports that the registry provides itself, and so lists in no schema's references.
-var builtinProtos = map[string]string{
-	"confluent/meta.proto": `syntax = "proto3"; package confluent; import "google/protobuf/descriptor.proto";
-		message Meta { string doc = 1; map<string, string> params = 2; repeated string tags = 3; }
-		extend google.protobuf.FileOptions { Meta file_meta = 1088; }
-		extend google.protobuf.MessageOptions { Meta message_meta = 1088; }
-		extend google.protobuf.FieldOptions { Meta field_meta = 1088; }
-		extend google.protobuf.EnumOptions { Meta enum_meta = 1088; }
-		extend google.protobuf.EnumValueOptions { Meta enum_value_meta = 1088; }`,
-	"confluent/type/decimal.proto": `syntax = "proto3"; package confluent.type;
-		message Decimal { bytes value = 1; uint32 precision = 2; int32 scale = 3; }`,
-	"google/type/date.proto": `syntax = "proto3"; package google.type;
-		message Date { int32 year = 1; int32 month = 2; int32 day = 3; }`,
-	"google/type/timeofday.proto": `syntax = "proto3"; package google.type;
-		message TimeOfDay { int32 hours = 1; int32 minutes = 2; int32 seconds = 3; int32 nanos = 4; }`,
-	"google/type/money.proto": `syntax = "proto3"; package google.type;
-		message Money { string currency_code = 1; int64 units = 2; int32 nanos = 3; }`,
+const (
+	anyMessage     = "google.protobuf.Any"
+	decimalMessage = "confluent.type.Decimal"
+)
+
+// protoPrinter writes Protobuf's JSON mapping with zero values. Unlike protojson it bounds its output and prints
+// decimals as numbers. It leaves the content of an Any encoded, which would escape the nesting limit.
+type protoPrinter struct {
+	jsonWriter
+	name protoreflect.FullName
+	// lossy says that the JSON lacks a part of the data.
+	lossy bool
+	err   error
 }
 
-// loadProtobuf compiles one schema at a time, and only one of a bounded size.
-func (r *Registry) loadProtobuf(ctx context.Context, sources []source, e *entry) (err error) {
-	var names int64
-	for _, s := range sources {
-		size, err := fullNameBytes(s.text)
-		if names += size; err != nil || names > nameBytesMax {
-			return errSchemaTooLarge
-		}
-	}
-	select {
-	case r.compiling <- struct{}{}:
-		defer func() { <-r.compiling }()
-	case <-ctx.Done():
-		return fmt.Errorf("%w: another schema is being compiled", ErrUnavailable)
-	}
-	const expansion = 16 // of text by compiling, roughly; the cache counts text
-	e.bytes += int(names / expansion)
-	e.decode, err = compileProtobuf(context.WithoutCancel(ctx), sources) // canceled, it would continue in the background
-	return err
+func (s *protoSchema) decode(data []byte) ([]byte, error) {
+	p := s.print(data)
+	return p.out.Bytes(), p.err
 }
 
-// compileProtobuf compiles the last source. Imports resolve to the other sources only, never to files.
-func compileProtobuf(ctx context.Context, sources []source) (func([]byte) ([]byte, error), error) {
-	texts := maps.Clone(builtinProtos)
-	for _, s := range sources {
-		texts[s.name] = s.text
+// editable returns the name of the message in data.
+func (s *protoSchema) editable(data []byte) (string, error) {
+	p := s.print(data)
+	if p.lossy {
+		return "", errLossy
 	}
-	compiler := protocompile.Compiler{
-		Resolver:       protocompile.WithStandardImports(&protocompile.SourceResolver{Accessor: protocompile.SourceAccessorFromMap(texts)}),
-		MaxParallelism: 1,
-	}
-	files, err := compiler.Compile(ctx, sources[len(sources)-1].name)
-	if err != nil {
-		return nil, fmt.Errorf("invalid Protobuf schema: %.300s", err)
-	}
-	return func(data []byte) ([]byte, error) {
-		descriptor, data, err := selectMessage(files[0].Messages(), data)
-		if err != nil {
-			return nil, err
-		}
-		message := dynamicpb.NewMessage(descriptor)
-		if err := (proto.UnmarshalOptions{RecursionLimit: depthMax, AllowPartial: true}).Unmarshal(data, message); err != nil {
-			return nil, err
-		}
-		if budget := outputBytesMax; !fits(message, &budget) {
-			return nil, errTooLarge
-		}
-		text, err := protojson.MarshalOptions{UseProtoNames: true, AllowPartial: true, Resolver: new(opaqueTypes)}.Marshal(message)
-		if err != nil {
-			return nil, err
-		}
-		return decodeJSON(text) // protojson varies its spacing
-	}, nil
+	return string(p.name), p.err
 }
 
-// selectMessage reads the path of indexes that precedes the payload and names its message type.
-func selectMessage(messages protoreflect.MessageDescriptors, data []byte) (message protoreflect.MessageDescriptor, rest []byte, err error) {
-	next := func() int64 {
-		value, n := binary.Varint(data)
-		if n <= 0 {
-			return -1
+// print prefers the first candidate that accounts for all of the data.
+func (s *protoSchema) print(data []byte) (best *protoPrinter) {
+	candidates, payload := s.candidates(data)
+	for _, descriptor := range candidates {
+		p := &protoPrinter{name: descriptor.FullName()}
+		if p.err = p.record(descriptor, payload); p.err == nil && !p.lossy {
+			return p
 		}
-		data = data[n:]
-		return value
+		if best == nil || best.err != nil && p.err == nil {
+			best = p
+		}
 	}
-	count := next()
-	for i := int64(0); i < max(count, 1); i++ {
-		index := count // an empty path means the first message
-		if count > 0 {
-			index = next()
-		}
-		if index < 0 || index >= int64(messages.Len()) {
-			return nil, nil, errors.New("the record names no message of the schema")
-		}
-		message = messages.Get(int(index))
-		messages = message.Messages()
-	}
-	return message, data, nil
+	return cmp.Or(best, &protoPrinter{err: errors.New("the record names no message of the schema")})
 }
 
-// opaqueTypes shows only the type of a google.protobuf.Any. Decoding its content would escape the nesting limit.
-type opaqueTypes struct{ protoregistry.Types }
-
-func (*opaqueTypes) FindMessageByURL(string) (protoreflect.MessageType, error) {
-	return new(emptypb.Empty).ProtoReflect().Type(), nil
+func (p *protoPrinter) record(descriptor protoreflect.MessageDescriptor, payload []byte) (err error) {
+	defer recoverSchema(&err)
+	m := dynamicpb.NewMessage(descriptor)
+	if err := (proto.UnmarshalOptions{RecursionLimit: depthMax, AllowPartial: true}).Unmarshal(payload, m); err != nil {
+		return err
+	}
+	if p.message(m); p.full() {
+		return errTooLarge
+	}
+	return nil
 }
 
-// fits charges the names in a message to budget. Unlike values, their size is not bounded by that of the record.
-func fits(message protoreflect.Message, budget *int) bool {
-	charge := func(field protoreflect.FieldDescriptor, value protoreflect.Value) {
-		if field.Message() != nil {
-			fits(value.Message(), budget)
-		} else if enum := field.Enum(); enum != nil {
-			if symbol := enum.Values().ByNumber(value.Enum()); symbol != nil {
-				*budget -= len(symbol.Name())
-			}
+func (p *protoPrinter) full() bool { return p.out.Len() > outputBytesMax }
+
+// hasOwnJSON reports whether a message is one of the built-in types that are not written as their fields.
+func hasOwnJSON(m protoreflect.MessageDescriptor) bool {
+	file, builtin := strings.CutPrefix(m.ParentFile().Path(), "google/protobuf/")
+	return builtin && slices.Contains([]string{"timestamp.proto", "duration.proto", "wrappers.proto", "struct.proto", "field_mask.proto"}, file)
+}
+
+func (p *protoPrinter) message(m protoreflect.Message) {
+	descriptor, fields := m.Descriptor(), m.Descriptor().Fields()
+	p.lossy = p.lossy || len(m.GetUnknown()) > 0
+	if descriptor.FullName() == decimalMessage {
+		if text, ok := formatDecimal(m.Get(fields.ByName("value")).Bytes(), int(m.Get(fields.ByName("scale")).Int())); ok {
+			p.out.WriteString(text)
+			return
+		}
+	} else if hasOwnJSON(descriptor) {
+		if text, err := protojson.Marshal(m.Interface()); err == nil && json.Compact(&p.out, text) == nil {
+			return
+		}
+		p.lossy = true // out of range: its fields are shown, but cannot be encoded again
+	}
+	p.out.WriteByte('{')
+	for i := 0; i < fields.Len() && !p.full(); i++ {
+		if field := fields.Get(i); !field.HasPresence() || m.Has(field) {
+			p.member(memberName(field))
+			p.field(field, m.Get(field))
 		}
 	}
-	message.Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
-		switch *budget -= len(field.Name()); {
-		case field.IsList():
-			for i := range value.List().Len() {
-				charge(field, value.List().Get(i))
-			}
-		case field.IsMap():
-			value.Map().Range(func(_ protoreflect.MapKey, element protoreflect.Value) bool {
-				charge(field.MapValue(), element)
-				return true
-			})
-		default:
-			charge(field, value)
+	p.out.WriteByte('}')
+}
+
+func memberName(field protoreflect.FieldDescriptor) string {
+	if field.FullName() == anyMessage+".type_url" {
+		return "@type"
+	}
+	return field.TextName()
+}
+
+func (p *protoPrinter) field(field protoreflect.FieldDescriptor, value protoreflect.Value) {
+	switch {
+	case field.IsList():
+		p.out.WriteByte('[')
+		for i := 0; i < value.List().Len() && !p.full(); i++ {
+			p.element()
+			p.value(field, value.List().Get(i))
 		}
-		return *budget >= 0
-	})
-	return *budget >= 0
+		p.out.WriteByte(']')
+	case field.IsMap():
+		var keys []protoreflect.MapKey
+		for key := range value.Map().Range {
+			keys, p.lossy = append(keys, key), p.lossy || !utf8.ValidString(key.String())
+		}
+		slices.SortFunc(keys, func(a, b protoreflect.MapKey) int { return cmp.Compare(a.String(), b.String()) })
+		p.out.WriteByte('{')
+		for i := 0; i < len(keys) && !p.full(); i++ {
+			p.member(keys[i].String())
+			p.value(field.MapValue(), value.Map().Get(keys[i]))
+		}
+		p.out.WriteByte('}')
+	default:
+		p.value(field, value)
+	}
+}
+
+func (p *protoPrinter) value(field protoreflect.FieldDescriptor, value protoreflect.Value) {
+	switch v := value.Interface().(type) {
+	case protoreflect.Message:
+		p.message(v)
+	case string:
+		p.lossy = p.lossy || !utf8.ValidString(v)
+		p.text(v)
+	case []byte:
+		p.text(base64.StdEncoding.EncodeToString(v))
+	case int64, uint64:
+		p.text(value.String())
+	case float32, float64:
+		if text, err := json.Marshal(v); err == nil {
+			p.out.Write(text)
+		} else {
+			p.text(cmp.Or(map[float64]string{math.Inf(1): "Infinity", math.Inf(-1): "-Infinity"}[value.Float()], "NaN"))
+		}
+	case protoreflect.EnumNumber:
+		if symbol := field.Enum().Values().ByNumber(v); symbol != nil {
+			p.text(string(symbol.Name()))
+		} else {
+			p.out.WriteString(value.String())
+		}
+	default:
+		p.out.WriteString(value.String())
+	}
 }

@@ -3,6 +3,8 @@ package schemas
 import (
 	"errors"
 	"strings"
+
+	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
 const (
@@ -72,4 +74,22 @@ func skippedBytes(text string) int {
 		}
 	}
 	return len(text)
+}
+
+// descriptorNameBytes is fullNameBytes for a part of a serialized descriptor, in a scope whose name has a length.
+func descriptorNameBytes(part protoreflect.Message, scope int) int64 {
+	name := part.Descriptor().Fields().ByName("name")
+	if name == nil {
+		return 0
+	}
+	scope += 1 + len(part.Get(name).String())
+	size := int64(packageBytesMax + scope)
+	for field, value := range part.Range {
+		if field.IsList() && field.Message() != nil {
+			for i := range value.List().Len() {
+				size += descriptorNameBytes(value.List().Get(i).Message(), scope)
+			}
+		}
+	}
+	return size
 }

@@ -1,11 +1,10 @@
-// Package schemas decodes Avro, Protobuf and JSON Schema records to JSON, with schemas from a registry that has
+// Package schemas converts Avro, Protobuf and JSON Schema records to and from JSON, with schemas from a registry that has
 // Confluent's HTTP API. Records and schemas are untrusted: size, nesting and output are bounded.
 package schemas
 
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -23,7 +22,6 @@ const (
 	// RecordBytesMax is the largest key or value that is decoded.
 	RecordBytesMax = 256 << 10
 
-	frameBytes     = 5 // a zero byte and the schema id
 	depthMax       = 64
 	outputBytesMax = 1 << 20
 	schemaBytesMax = 512 << 10 // of a schema with all that it refers to
@@ -40,6 +38,9 @@ const (
 // Decoder, including an id that the registry does not know, means that the data does not decode.
 var ErrUnavailable = errors.New("the schema registry is unavailable")
 
+// ErrNotFound means that the registry has no such schema, subject or version.
+var ErrNotFound = errors.New("not found in the schema registry (status 404)")
+
 var (
 	errTruncated = errors.New("the data ends before the schema does")
 	errTooLarge  = errors.New("the decoded record is too large or too deeply nested")
@@ -49,25 +50,29 @@ var (
 type Registry struct {
 	// decoding is held while a Protobuf message is in memory.
 	decoding sync.Mutex
+	// encoding is held while JSON input is in memory, which expands as much.
+	encoding sync.Mutex
 
 	base   string
 	user   *url.Userinfo
 	client *http.Client
-	// compiling is held while a Protobuf schema is compiled.
+	// compiling is held while a Protobuf schema or a JSON Schema is compiled.
 	compiling chan struct{}
 
 	mu         sync.Mutex
-	cache      map[uint32]*entry
+	cache      map[schemaKey]*entry
 	cacheBytes int
 }
 
 // entry is a compiled schema, or why there is none.
 type entry struct {
-	format  string
-	decode  func(data []byte) ([]byte, error)
-	bytes   int
-	err     error
-	retryAt time.Time
+	format   string
+	decode   func(data []byte) ([]byte, error)
+	avro     *avroType
+	protobuf *protoSchema
+	bytes    int
+	err      error
+	retryAt  time.Time
 }
 
 // New returns a client of the registry at an http or https URL, which may include a user and a password.
@@ -78,19 +83,10 @@ func New(address string) (*Registry, error) {
 	}
 	user := at.User
 	at.User = nil
-	return &Registry{base: strings.TrimSuffix(at.String(), "/"), user: user, compiling: make(chan struct{}, 1), cache: map[uint32]*entry{}, client: &http.Client{
+	return &Registry{base: strings.TrimSuffix(at.String(), "/"), user: user, compiling: make(chan struct{}, 1), cache: map[schemaKey]*entry{}, client: &http.Client{
 		Transport:     &http.Transport{DisableKeepAlives: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}, nil
-}
-
-// ID returns the schema id of data in the registry's wire format.
-func ID(data []byte) (id uint32, framed bool) {
-	if len(data) < frameBytes || data[0] != 0 {
-		return 0, false
-	}
-	id = binary.BigEndian.Uint32(data[1:])
-	return id, int32(id) > 0
 }
 
 // Decoder decodes the records of one request. It bounds their output, and the number and total time of their lookups.
@@ -103,25 +99,25 @@ type Decoder struct {
 	deadline  time.Time
 }
 
-// Decode returns data as JSON, and its format: avro, protobuf or json. REQUIRES: data has an ID.
+// Decode returns data as JSON, and its format: avro, protobuf or json. REQUIRES: data has an ID, or is from Frame.
 func (d *Decoder) Decode(ctx context.Context, data []byte) (text []byte, format string, err error) {
-	id, _ := ID(data)
+	id, payload := splitFrame(data)
 	if len(data) > RecordBytesMax {
-		return nil, "", fmt.Errorf("schema %d: records above %d KiB are not decoded", id, RecordBytesMax>>10)
+		return nil, "", fmt.Errorf("schema %s: records above %d KiB are not decoded", id, RecordBytesMax>>10)
 	}
 	if d.Unbounded && ctx.Err() != nil {
 		return nil, "", fmt.Errorf("%w: %w", ErrUnavailable, ctx.Err())
 	}
 	if ctx.Err() != nil || !d.Unbounded && d.output >= totalBytesMax {
-		return nil, "", fmt.Errorf("schema %d: too much to decode in one request; open the record", id)
+		return nil, "", fmt.Errorf("schema %s: too much to decode in one request; open the record", id)
 	}
 	e := d.lookup(ctx, id)
 	if err = e.err; err == nil {
-		text, err = d.Registry.decode(e, data[frameBytes:])
+		text, err = d.Registry.decode(e, payload)
 		d.output += len(text)
 	}
 	if err != nil {
-		return nil, "", fmt.Errorf("schema %d: %w", id, err)
+		return nil, "", fmt.Errorf("schema %s: %w", id, err)
 	}
 	return text, e.format, nil
 }
@@ -135,11 +131,15 @@ func (r *Registry) decode(e *entry, payload []byte) ([]byte, error) {
 	return e.decode(payload)
 }
 
-func (d *Decoder) lookup(ctx context.Context, id uint32) *entry {
-	r := d.Registry
+func (r *Registry) cached(id schemaKey) *entry {
 	r.mu.Lock()
-	e := r.cache[id]
-	r.mu.Unlock()
+	defer r.mu.Unlock()
+	return r.cache[id]
+}
+
+func (d *Decoder) lookup(ctx context.Context, id schemaKey) *entry {
+	r := d.Registry
+	e := r.cached(id)
 	if e != nil && (e.err == nil || time.Now().Before(e.retryAt)) {
 		return e
 	}
@@ -158,7 +158,7 @@ func (d *Decoder) lookup(ctx context.Context, id uint32) *entry {
 }
 
 // store evicts arbitrary entries when the cache is full.
-func (r *Registry) store(id uint32, e *entry) {
+func (r *Registry) store(id schemaKey, e *entry) {
 	e.bytes = max(e.bytes, entryBytesMin)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -176,21 +176,11 @@ func (r *Registry) store(id uint32, e *entry) {
 	r.cache[id], r.cacheBytes = e, r.cacheBytes+e.bytes
 }
 
-// document is a schema as the registry returns it.
-type document struct {
-	Type       string `json:"schemaType"` // absent for Avro
-	Schema     string `json:"schema"`
-	References []struct {
-		Name, Subject string
-		Version       int
-	} `json:"references"`
-}
-
 // source is a schema's text under the name by which others refer to it.
 type source struct{ name, text string }
 
-func (r *Registry) load(ctx context.Context, id uint32, e *entry) error {
-	root, err := r.get(ctx, fmt.Sprintf("/schemas/ids/%d", id))
+func (r *Registry) load(ctx context.Context, id schemaKey, e *entry) error {
+	root, err := r.get(ctx, id.path())
 	if err != nil {
 		return err
 	}
@@ -198,12 +188,29 @@ func (r *Registry) load(ctx context.Context, id uint32, e *entry) error {
 		e.format, e.decode = "json", decodeJSON
 		return nil
 	}
-	var sources []source // each after those it refers to
-	var collect func(name string, d document) error
+	sources, size, err := r.sources(ctx, "schema-"+id.String()+".proto", root)
+	if err != nil {
+		return err
+	}
+	switch e.bytes = size; root.Type {
+	case "", "AVRO":
+		e.avro, err = compileAvro(sources)
+		e.format, e.decode = "avro", e.avro.decode
+	case "PROTOBUF":
+		e.format = "protobuf"
+		err = r.loadProtobuf(ctx, sources, e)
+	default:
+		err = fmt.Errorf("unsupported schema type %.40q", root.Type)
+	}
+	return err
+}
+
+// sources returns a schema and its references, each after those it refers to, and their size.
+func (r *Registry) sources(ctx context.Context, name string, root Version) (sources []source, size int, err error) {
+	var collect func(name string, d Version) error
 	seen := map[string]bool{}
-	collect = func(name string, d document) error {
-		if e.bytes += len(d.Schema); e.bytes > schemaBytesMax || len(seen) > referencesMax {
-			e.bytes = 0
+	collect = func(name string, d Version) error {
+		if size += len(d.Schema); size > schemaBytesMax || len(seen) > referencesMax {
 			return errors.New("the schema and its references are too large")
 		}
 		for _, to := range d.References {
@@ -211,7 +218,7 @@ func (r *Registry) load(ctx context.Context, id uint32, e *entry) error {
 				continue
 			}
 			seen[to.Name] = true
-			next, err := r.get(ctx, fmt.Sprintf("/subjects/%s/versions/%d?deleted=true", url.PathEscape(to.Subject), to.Version))
+			next, err := r.get(ctx, fmt.Sprintf("%s/%d?deleted=true", versionsPath(to.Subject), to.Version))
 			if err == nil {
 				err = collect(to.Name, next)
 			}
@@ -222,23 +229,34 @@ func (r *Registry) load(ctx context.Context, id uint32, e *entry) error {
 		sources = append(sources, source{name, d.Schema})
 		return nil
 	}
-	if err := collect(fmt.Sprintf("schema-%d.proto", id), root); err != nil {
-		return err
-	}
-	switch root.Type {
-	case "", "AVRO":
-		e.format = "avro"
-		e.decode, err = compileAvro(sources)
-	case "PROTOBUF":
-		e.format = "protobuf"
-		err = r.loadProtobuf(ctx, sources, e)
-	default:
-		err = fmt.Errorf("unsupported schema type %.40q", root.Type)
-	}
-	return err
+	err = collect(name, root)
+	return sources, size, err
 }
 
-func (r *Registry) get(ctx context.Context, path string) (d document, err error) {
+// compile runs one compiler at a time.
+func (r *Registry) compile(ctx context.Context, run func() error) (err error) {
+	select {
+	case r.compiling <- struct{}{}:
+		defer func() { <-r.compiling }()
+	case <-ctx.Done():
+		return fmt.Errorf("%w: another schema is being compiled", ErrUnavailable)
+	}
+	defer recoverSchema(&err)
+	return run()
+}
+
+// recoverSchema turns a panic into an error. Protobuf's reflection panics if a schema redefines a built-in type.
+func recoverSchema(err *error) {
+	if cause := recover(); cause != nil {
+		*err = fmt.Errorf("cannot apply the schema: %.200v", cause)
+	}
+}
+
+func (r *Registry) get(ctx context.Context, path string) (Version, error) {
+	return fetch[Version](ctx, r, path, 2*schemaBytesMax)
+}
+
+func fetch[T Version | []string | []int](ctx context.Context, r *Registry, path string, bytesMax int64) (d T, err error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, r.base+path, nil)
 	if err != nil {
 		return d, err
@@ -253,12 +271,12 @@ func (r *Registry) get(ctx context.Context, path string) (d document, err error)
 	}
 	defer response.Body.Close()
 	if response.StatusCode == http.StatusNotFound {
-		return d, errors.New("not found in the schema registry (status 404)")
+		return d, ErrNotFound
 	}
 	if response.StatusCode != http.StatusOK {
 		return d, fmt.Errorf("%w: status %d", ErrUnavailable, response.StatusCode)
 	}
-	if err := json.NewDecoder(io.LimitReader(response.Body, 2*schemaBytesMax)).Decode(&d); err != nil {
+	if err := json.NewDecoder(io.LimitReader(response.Body, bytesMax)).Decode(&d); err != nil {
 		return d, fmt.Errorf("%w: its response is malformed or too large: %w", ErrUnavailable, err)
 	}
 	return d, nil

@@ -125,7 +125,7 @@ func TestLookupsAndCacheAreBounded(t *testing.T) {
 		t.Errorf("%d requests, want %d", got, lookupsMax-1)
 	}
 	for id := range uint32(2000) {
-		registry.store(id%1500, new(entry))
+		registry.store(schemaKey{id: id % 1500}, new(entry))
 	}
 	if registry.cacheBytes != cacheBytesMax || len(registry.cache) != cacheBytesMax/entryBytesMin {
 		t.Errorf("%d entries of %d bytes", len(registry.cache), registry.cacheBytes)
@@ -144,11 +144,11 @@ func FuzzAvro(f *testing.F) {
 	f.Add(order, validOrder[frameBytes:])
 	f.Add(`["null",{"type":"fixed","name":"F","size":-1},{"type":"map","values":"F"}]`, []byte{2, 0})
 	f.Fuzz(func(t *testing.T, text string, data []byte) {
-		decode, err := compileAvro([]source{{text: `{"type":"enum","name":"shop.State","symbols":["NEW","PAID"]}`}, {text: text}})
+		root, err := compileAvro([]source{{text: `{"type":"enum","name":"shop.State","symbols":["NEW","PAID"]}`}, {text: text}})
 		if err != nil {
 			return
 		}
-		if out, err := decode(data); err == nil && !json.Valid(out) {
+		if out, err := root.decode(data); err == nil && !json.Valid(out) {
 			t.Errorf("invalid JSON: %s", out)
 		}
 	})
@@ -200,7 +200,7 @@ func TestOneRequestDecodesABoundedAmount(t *testing.T) {
 
 func TestOneRecordIsDecodedAtATime(t *testing.T) {
 	r := &Registry{}
-	r.cache = map[uint32]*entry{1: {format: "protobuf", decode: func(data []byte) ([]byte, error) {
+	r.cache = map[schemaKey]*entry{{id: 1}: {format: "protobuf", decode: func(data []byte) ([]byte, error) {
 		if r.decoding.TryLock() {
 			return nil, errors.New("another decoder could start")
 		}
