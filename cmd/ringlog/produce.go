@@ -30,6 +30,7 @@ type produceFlags struct {
 	codec          string
 	batchBytes     int32
 	linger         time.Duration
+	schemas        produceSchemas
 }
 
 func newProduce(app *application) *cobra.Command {
@@ -45,6 +46,9 @@ objects with any of "key", "value", "headers", "timestamp" (RFC 3339 or epoch
 milliseconds) and "partition". A key or value that is not a string is sent as
 JSON text. Binary data goes into "key_base64" and "value_base64". --input whole
 sends all of standard input as one record.
+
+With --schema-registry and --value-subject, each value is JSON and is encoded
+with that schema. --key-subject does the same for keys.
 
 With --acks all, the default, records are reported once they are durable and are
 not duplicated by a broker restart. The topic must exist, regardless of
@@ -69,6 +73,7 @@ auto.create.topics.enable.`,
 	flags.StringVarP(&f.codec, "codec", "c", "none", "`compression`: none, gzip, snappy, lz4 or zstd")
 	flags.Int32Var(&f.batchBytes, "batch-bytes", 1_000_000, "largest batch to send, in `bytes`; a record must fit into one")
 	flags.DurationVar(&f.linger, "linger", 5*time.Millisecond, "how long to wait for more records before a batch is sent")
+	f.schemas.addFlags(flags)
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
 		return app.produce(ctx, arguments[0], f)
 	})
@@ -78,6 +83,9 @@ auto.create.topics.enable.`,
 func (app *application) produce(ctx context.Context, topic string, f produceFlags) error {
 	options, err := f.options()
 	if err != nil {
+		return err
+	}
+	if err := f.schemas.load(ctx, app.timeout); err != nil {
 		return err
 	}
 	f.keyDelimiter = unescape(f.keyDelimiter)

@@ -117,6 +117,9 @@ func (r *recordReader) readWhole(input io.Reader) (*kgo.Record, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading standard input: %w", err)
 	}
+	if len(value) == int(r.batchBytes) { // it may be cut, and a schema could make it fit
+		return nil, r.tooLarge()
+	}
 	return r.finish(&kgo.Record{Partition: -1, Value: value})
 }
 
@@ -149,6 +152,9 @@ func (r *recordReader) finish(record *kgo.Record) (*kgo.Record, error) {
 	}
 	if r.emptyAsNull {
 		record.Key, record.Value = nullWhenEmpty(record.Key), nullWhenEmpty(record.Value)
+	}
+	if err := r.schemas.encode(record); err != nil {
+		return nil, err
 	}
 	if batchBytesOf(record) > int(r.batchBytes) {
 		return nil, r.tooLarge()

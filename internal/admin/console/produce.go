@@ -2,41 +2,56 @@ package console
 
 import (
 	"cmp"
-	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
-	"strings"
 
 	"ringlog/extension"
+	"ringlog/internal/admin/schemas"
 	"ringlog/meta"
 	"ringlog/record"
 )
 
+// draft is the record of the produce form, before any schema is applied.
+type draft struct {
+	key, value draftPart
+	headers    []record.Header
+}
+
+func (r *request) draft() (*draft, error) {
+	key, badKey := readPart(r.form, "key")
+	value, badValue := readPart(r.form, "value")
+	headers, badHeaders := r.draftHeaders()
+	if err := cmp.Or(badKey, badValue, badHeaders); err != nil {
+		return nil, err
+	}
+	if len(key.data) == 0 && !key.unedited && !r.flag("empty-key") {
+		key = draftPart{}
+	}
+	if r.flag("tombstone") {
+		if len(value.data) > 0 {
+			return nil, invalid("a tombstone has no value")
+		}
+		value = draftPart{}
+	}
+	return &draft{key, value, headers}, nil
+}
+
 // produce appends one record with acks=all.
 func (c *Console) produce(r *request) (*outcome, error) {
 	name, badName := r.topicName()
-	key, badKey := r.payload("key")
-	value, badValue := r.payload("value")
-	pairs, badHeaders := r.lines("headers")
+	d, badRecord := r.draft()
 	partition, badPartition := r.integer("partition", int64(extension.AnyPartition), 0, math.MaxInt32)
-	if err := cmp.Or(badName, badKey, badValue, badHeaders, badPartition); err != nil {
+	if err := cmp.Or(badName, badRecord, badPartition); err != nil {
 		return nil, err
 	}
-	if len(key) == 0 {
-		key = nil
+	key, badKey := c.encodePart(r, name, d.key, d.headers)
+	value, badValue := c.encodePart(r, name, d.value, d.headers)
+	if err := cmp.Or(badKey, badValue); err != nil {
+		return nil, err
 	}
-	if r.flag("tombstone") {
-		if len(value) > 0 {
-			return nil, invalid("a tombstone has no value")
-		}
-		value = nil
-	}
-	var headers []record.Header
-	for _, pair := range pairs {
-		headers = append(headers, record.Header{Key: []byte(pair[0]), Value: []byte(pair[1])})
-	}
-	at, err := c.operator(r).Produce(r.ctx, name, int32(partition), extension.Record{Key: key, Value: value, Headers: headers})
+	at, err := c.operator(r).Produce(r.ctx, name, int32(partition), extension.Record{Key: key, Value: value, Headers: d.headers})
 	if errors.Is(err, extension.ErrUnavailable) || errors.Is(err, extension.ErrStorage) {
 		return nil, fmt.Errorf("the record was not acknowledged, and may or may not be stored: %w", err)
 	}
@@ -47,19 +62,55 @@ func (c *Console) produce(r *request) (*outcome, error) {
 	return &outcome{Topic: name, Partition: &at.Partition, Offset: &at.Offset, next: next}, err
 }
 
-// payload decodes a key or value. The encoding "lines" undoes what browsers do to the line breaks of a text area.
-func (r *request) payload(name string) ([]byte, error) {
-	switch text := r.form.Get(name); r.text("encoding") {
-	case "", "raw":
-		return []byte(text), nil
-	case "lines":
-		return []byte(strings.ReplaceAll(text, "\r\n", "\n")), nil
-	case "hex":
-		data, err := hex.AppendDecode([]byte{}, []byte(strings.Join(strings.Fields(text), "")))
-		if err != nil {
-			return nil, invalid("the %s is not hexadecimal", name)
-		}
-		return data, nil
+// encodePart applies the chosen schema, if any. It authorizes first, because errors reveal the schema's fields.
+func (c *Console) encodePart(r *request, topic string, p draftPart, headers []record.Header) ([]byte, error) {
+	var err error
+	switch {
+	case p.schema == schemas.Choice{}:
+		return p.data, nil
+	case !r.Allows(meta.OpWrite, meta.ACLTopic, topic):
+		err = r.Explain(r.AuthorizeChange(meta.OpWrite, meta.ACLTopic, topic), meta.OpWrite, meta.ACLTopic, topic)
+	case p.schema.ID != "": // with Write and Read, a user can have a record with any id decoded anyway
+		err = r.require(meta.OpRead, meta.ACLTopic, topic)
+	default:
+		err = r.requireSubject(p.schema.Subject)
 	}
-	return nil, invalid("encoding must be raw, lines or hex")
+	if err = cmp.Or(err, c.requireRegistry()); err != nil {
+		return nil, err
+	}
+	encoder, err := c.Registry.Encoder(r.ctx, p.schema)
+	if err != nil {
+		return nil, registryFailure(err)
+	}
+	data, err := encoder.Encode(p.data, schemaHeader(headers, p.name))
+	if err != nil {
+		return nil, invalid("the %s does not fit its schema: %v", p.name, err)
+	}
+	return data, nil
+}
+
+// produceCommand is empty while the form is invalid. The registry's URL is a variable, because it can hold a password.
+func produceCommand(r *request) commandLine {
+	d, err := r.draft()
+	if err != nil {
+		return ""
+	}
+	command, line := cli("produce", "--input", "json").option("--partition", r.text("partition")), inputObject{}
+	if d.key.schema != (schemas.Choice{}) || d.value.schema != (schemas.Choice{}) {
+		command += ` --schema-registry "$SCHEMA_REGISTRY_URL"`
+	}
+	line.set("value", nil)
+	for _, p := range []draftPart{d.key, d.value} {
+		flag := "--" + p.name
+		command = command.option(flag+"-subject", p.schema.Subject).option(flag+"-version", p.schema.Version).option(flag+"-schema-id", p.schema.ID).option(flag+"-message", p.schema.Message)
+		if p.schema != (schemas.Choice{}) && json.Valid(p.data) && p.data[0] == '{' {
+			line[p.name] = p.data
+		} else if p.data != nil {
+			line.set(p.name, p.data)
+		}
+	}
+	if len(d.headers) > 0 {
+		line["headers"] = json.RawMessage(headersAsJSON(d.headers))
+	}
+	return command.operands(r.text("topic")).input(string(plainJSON(line)))
 }

@@ -24,6 +24,7 @@ type request struct {
 	*security.Caller
 	ctx         context.Context
 	form        url.Values
+	posted      url.Values // the part of form that is not from the address
 	image       *meta.Image
 	peerTimeout time.Duration
 	results     resultMemory
@@ -45,7 +46,7 @@ func (c *Console) begin(w http.ResponseWriter, raw *http.Request) (r *request, e
 		err = invalid("send the parameters as application/x-www-form-urlencoded")
 	}
 	r = &request{Caller: security.CallerOf(ctx), ctx: ctx, form: raw.Form, peerTimeout: perPeer, image: c.Broker().Image(), missing: []clusterview.Missing{}}
-	r.results.memory = c.pageMemory
+	r.results.memory, r.posted = c.pageMemory, raw.PostForm
 	return r, func() { cancel(); r.results.release() }, err
 }
 
