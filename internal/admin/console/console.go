@@ -14,6 +14,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"ringlog/broker"
@@ -58,10 +59,13 @@ type Console struct {
 	Options
 	web       *security.Web
 	scanSlots chan struct{}
+	commands  commandLog
+	exports   atomic.Int32
 	// pageMemory and downloadMemory bound the results of scans until their responses are written.
 	pageMemory, downloadMemory *admission.Memory
 
 	scanQuery         *clusterview.Query[scanRequest, []scanResult]
+	searchQuery       *clusterview.Query[scanRequest, []scanResult]
 	groupsQuery       *clusterview.Query[[]string, []listedGroup]
 	groupQuery        *clusterview.Query[[]byte, describedGroup]
 	salvageQuery      *clusterview.Query[struct{}, features.SalvageListing]
@@ -72,6 +76,7 @@ type Console struct {
 func New(options Options) *Console {
 	c := &Console{Options: options, scanSlots: make(chan struct{}, scansMax), pageMemory: admission.New(pageMemoryBytes), downloadMemory: admission.New(downloadMemoryBytes)}
 	c.scanQuery = clusterview.Register(c.View, rpc.ConsoleScan, c.serveScan)
+	c.searchQuery = clusterview.Register(c.View, rpc.ConsoleSearch, c.serveScan)
 	c.groupsQuery = clusterview.Register(c.View, rpc.ConsoleGroups, c.serveGroups)
 	c.groupQuery = clusterview.Register(c.View, rpc.ConsoleGroup, c.serveGroup)
 	c.salvageQuery = clusterview.Register(c.View, rpc.ConsoleSalvage, c.serveSalvage)
@@ -142,10 +147,10 @@ var basicPages = []*page{
 	{Name: "record", Section: "records", Title: "Record", scans: true, load: loads((*Console).record)},
 	{Name: "latency", Section: "latency", Title: "Latency", Live: true, load: loads((*Console).latency)},
 	{Name: "planner", Section: "planner", Title: "Planner", load: loads((*Console).planner)},
-	{Name: "create-topic", Section: "changes", Title: "Create topic", change: (*Console).createTopic, done: "The topic was created."},
-	{Name: "alter-topic", Section: "changes", Title: "Alter topic", change: (*Console).alterTopic, done: "The topic was changed."},
-	{Name: "delete-topic", Section: "changes", Title: "Delete topic", change: (*Console).deleteTopic, done: "The topic was deleted."},
-	{Name: "reset-offsets", Section: "changes", Title: "Reset offsets", scans: true, load: loads((*Console).previewReset), change: (*Console).resetOffsets,
+	{Name: "create-topic", Section: "changes", Title: "Create topic", change: (*Console).createTopic, command: createTopicCommand, done: "The topic was created."},
+	{Name: "alter-topic", Section: "changes", Title: "Alter topic", change: (*Console).alterTopic, command: alterTopicCommand, done: "The topic was changed."},
+	{Name: "delete-topic", Section: "changes", Title: "Delete topic", change: (*Console).deleteTopic, command: deleteTopicCommand, done: "The topic was deleted."},
+	{Name: "reset-offsets", Section: "changes", Title: "Reset offsets", scans: true, load: loads((*Console).previewReset), change: (*Console).resetOffsets, command: resetOffsetsCommand,
 		done: "The offsets were reset. The figures below follow within a few seconds."},
 	{Name: "transactions", Section: "access", Title: "Open transactions", Live: true, load: loads((*Console).transactions)},
 }
@@ -176,6 +181,7 @@ func (c *Console) Routes(web *security.Web) (routes []admin.Route) {
 		}
 	}
 	api("GET "+apiPrefix+"record-data", ownSiteOnly(c.download, rejectOtherSite))
+	api("GET "+apiPrefix+"records-export", ownSiteOnly(c.export, rejectOtherSite))
 	ui("GET "+uiPrefix, c.home)
 	add("GET "+uiPrefix+"assets/{name}", http.HandlerFunc(serveAsset))
 	add("GET "+uiPrefix+"login", http.HandlerFunc(c.showLogin))
