@@ -35,7 +35,7 @@ func readPart(form url.Values, name string) (p draftPart, err error) {
 	lines := strings.ReplaceAll(text, "\r\n", "\n")
 	p = draftPart{name: name, data: []byte(lines)}
 	encoding := cmp.Or(field("-encoding"), strings.TrimSpace(form.Get("encoding")))
-	if field("-encoding") == "" && field("-subject") != "" {
+	if field("-encoding") == "" && field("-subject")+field("-schema-id") != "" {
 		encoding = "subject"
 	}
 	switch encoding {
@@ -49,7 +49,7 @@ func readPart(form url.Values, name string) (p draftPart, err error) {
 			err = invalid("the %s is not hexadecimal", name)
 		}
 	case "subject":
-		if p.schema = (schemas.Choice{Subject: field("-subject"), Version: field("-version"), Message: field("-message")}); p.schema.Subject == "" {
+		if p.schema = (schemas.Choice{Subject: field("-subject"), Version: field("-version"), ID: field("-schema-id"), Message: field("-message")}); p.schema.Subject+p.schema.ID == "" {
 			err = invalid("choose a subject for the %s", name)
 		}
 	case "original":

@@ -23,7 +23,7 @@ const (
 	subjectLookupsMax = 4
 	versionsShownMax  = 200
 	// subjectMemoryBytes is reserved for the registry's responses to one page.
-	subjectMemoryBytes = 8 << 20
+	subjectMemoryBytes = 4 << 20
 )
 
 // topicSubject matches the names that serializers derive from a topic by default.
@@ -34,7 +34,7 @@ func (r *request) seesSubject(subject string) bool {
 	if m := topicSubject.FindStringSubmatch(subject); m != nil && (r.Allows(meta.OpRead, meta.ACLTopic, m[1]) || r.Allows(meta.OpWrite, meta.ACLTopic, m[1])) {
 		return true
 	}
-	return r.Allows(meta.OpDescribeConfigs, meta.ACLCluster, meta.ClusterResourceName)
+	return !r.ReadOnly() && r.Allows(meta.OpDescribeConfigs, meta.ACLCluster, meta.ClusterResourceName)
 }
 
 func (r *request) requireSubject(subject string) error {
@@ -43,6 +43,9 @@ func (r *request) requireSubject(subject string) error {
 	}
 	if m := topicSubject.FindStringSubmatch(subject); m != nil {
 		return r.require(meta.OpRead, meta.ACLTopic, m[1])
+	}
+	if r.ReadOnly() { // which denies reading records, with the remedy
+		return r.require(meta.OpRead, meta.ACLTopic, subject)
 	}
 	return r.requireCluster(meta.OpDescribeConfigs)
 }

@@ -61,6 +61,7 @@ func TestRecordsOfConfluentSerializers(t *testing.T) {
 		if err != nil || string(text) != r.JSON || choice.Message != r.Message {
 			t.Fatalf("%s is editable as %s, %v: %v", r.JSON, text, choice, err)
 		}
+		choice.ID = strings.ReplaceAll(choice.ID, "-", "")
 		encoder, err := registry.Encoder(t.Context(), choice)
 		if err != nil {
 			t.Fatal(err)

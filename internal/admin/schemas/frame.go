@@ -56,7 +56,7 @@ func splitFrame(data []byte) (key schemaKey, payload []byte) {
 }
 
 func parseKey(text string) (schemaKey, error) {
-	if id, err := strconv.ParseUint(text, 10, 31); err == nil && id > 0 {
+	if id, err := strconv.ParseUint(text, 10, 31); err == nil && id > 0 && len(text) < 32 { // a GUID can be all digits
 		return schemaKey{id: uint32(id)}, nil
 	}
 	if guid, err := hex.DecodeString(strings.ReplaceAll(text, "-", "")); err == nil && len(guid) == 16 {

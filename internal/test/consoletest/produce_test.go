@@ -163,14 +163,16 @@ func (s produceSite) checkACLs() {
 	s.edit(kgo.Record{Value: []byte("\x00\x00\x00\x00\x01\x02a")})
 	s.b.fill("value", `{"state": "paid"}`)
 	s.submit("paid", kgo.Record{Value: []byte("\x00\x00\x00\x00\x01\x08paid")})
+	must(s.t, s.kafka.ProduceSync(s.t.Context(), &kgo.Record{Topic: "orders", Headers: make([]kgo.RecordHeader, 17_000)}).FirstErr())
 	for _, c := range []struct{ user, method, page, want string }{
 		{"editor", "GET", "schema?subject=payroll-value", "403"},
 		{"editor", "GET", "schema?subject=shop.Order", "403"},
 		{"editor", "GET", "schema?subject=orders-value&version=../../payroll-value/versions/1", "400"},
 		{"editor", "POST", "produce?topic=orders&value=1&value-subject=payroll-value", "403"},
-		{"editor", "GET", "produce?topic=orders&resend=0:3", "404"},
+		{"editor", "GET", "produce?topic=orders&resend=0:3", "400"},
+		{"editor", "GET", "produce?topic=orders&resend=0:4", "404"},
 		{"writer", "GET", "produce?topic=orders&resend=0:0", "403"},
-		{"writer", "POST", "produce?topic=orders&value=x&value-encoding=original&value-original-id=5", "403"},
+		{"writer", "POST", "produce?topic=orders&value=x&value-schema-id=5", "403"},
 		{"reader", "POST", "produce?topic=orders&value=x&value-encoding=original&value-original-id=5", "403"},
 		{"writer", "POST", "produce?topic=orders&key=%22k%22&key-subject=orders-key", "<nil>"},
 		{"admin", "GET", "schema?subject=payroll-value", "<nil>"},
