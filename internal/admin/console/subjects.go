@@ -31,10 +31,13 @@ var topicSubject = regexp.MustCompile(`^([\w.-]+)-(key|value)$`)
 
 // seesSubject stands in for the registry's own access control, which sees only the broker's credentials.
 func (r *request) seesSubject(subject string) bool {
+	if r.ReadOnly() {
+		return false
+	}
 	if m := topicSubject.FindStringSubmatch(subject); m != nil && (r.Allows(meta.OpRead, meta.ACLTopic, m[1]) || r.Allows(meta.OpWrite, meta.ACLTopic, m[1])) {
 		return true
 	}
-	return !r.ReadOnly() && r.Allows(meta.OpDescribeConfigs, meta.ACLCluster, meta.ClusterResourceName)
+	return r.Allows(meta.OpDescribeConfigs, meta.ACLCluster, meta.ClusterResourceName)
 }
 
 func (r *request) requireSubject(subject string) error {

@@ -140,8 +140,8 @@ for conf in ({}, {"schema.id.serializer": header_schema_id_serializer}):
         '{"id":9007199254740993,"note":"Mühlweg","state":"REFUNDED","price":123456789012345678.90,"tax":-0.128,"day":"1969-07-20",'
         '"clock":"01:02:03.000004","at":"1969-01-02T03:04:05.006Z","local":"2024-02-29T12:00:00",'
         '"uid":"00000000-0000-0000-0000-000000000007","tags":{"a":[0.1],"b":[]},"blob":"00ff","paid":false}')
-    add(AvroSerializer(client, '"bytes"', conf=conf), AvroDeserializer(client), b"\x02\xff", '"02ff"')
-    add(AvroSerializer(client, '"string"', conf=conf), AvroDeserializer(client), "k", '"k"')
+    add(AvroSerializer(client, '"bytes"', conf=conf), AvroDeserializer(client), b"\x0a\xff1234", '"0aff31323334"')
+    add(AvroSerializer(client, '"string"', conf=conf), AvroDeserializer(client), "order-1", '"order-1"')
     add(JSONSerializer(JSON, client, conf=conf), JSONDeserializer(JSON, schema_registry_client=client),
         {"id": 2**53 + 1, "street": "a"}, '{"id":9007199254740993,"street":"a"}')
     for name, fields, shown in [
