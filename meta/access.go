@@ -114,6 +114,13 @@ func (command AlterAccess) apply(c *change) (Result, error) {
 	return Applied{Index: c.next.Index}, nil
 }
 
+// WithACLs returns a copy that has the ACL changes of command.
+func (a *Access) WithACLs(command AlterAccess) *Access {
+	next := *a
+	next.alterACLs(command)
+	return &next
+}
+
 func (a *Access) alterACLs(command AlterAccess) {
 	removed := map[ACL]bool{}
 	for _, acl := range command.RemoveACLs {

@@ -139,3 +139,18 @@ func (a *Access) VisitACLs(resource ACLResource, name string, visit func([]ACL))
 		}
 	}
 }
+
+// ParseACLResource returns the resource type with a Kafka name, or 0.
+func ParseACLResource(name string) ACLResource { return parseEnum(name, ACLTopic, aclUser) }
+
+// ParseOperation returns the operation with a Kafka name, or 0.
+func ParseOperation(name string) Operation { return parseEnum(name, OpAll, opLast) }
+
+func parseEnum[T ACLResource | Operation](name string, first, last T) T {
+	for value := first; value <= last; value++ {
+		if strings.EqualFold(fmt.Sprint(value), name) {
+			return value
+		}
+	}
+	return 0
+}

@@ -130,10 +130,7 @@ func DescribeEveryBroker(image *Image) []ConfigValue {
 	configs := image.BrokerConfigs(EveryBroker)
 	var values []ConfigValue
 	for _, name := range sortedKeys(configs) {
-		key, known := BrokerConfigKey(name)
-		if !known {
-			key, known = inertConfigs.lookup(name)
-		}
+		key, known := AcceptedBrokerConfigKey(name)
 		if !known {
 			continue // of a newer version: it does nothing here
 		}
@@ -334,4 +331,12 @@ func (v configReader) limit(name string) int64 {
 		return 0
 	}
 	return v.integer(name)
+}
+
+// AcceptedBrokerConfigKey is BrokerConfigKey that also finds the settings of Kafka that are stored but have no effect.
+func AcceptedBrokerConfigKey(name string) (*ConfigKey, bool) {
+	if key, known := BrokerConfigKey(name); known {
+		return key, true
+	}
+	return inertConfigs.lookup(name)
 }

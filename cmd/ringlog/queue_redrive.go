@@ -18,6 +18,7 @@ import (
 func newQueueRedrive(app *application) *cobra.Command {
 	var job redrive.Job
 	var from, to string
+	var sources []string
 	command := &cobra.Command{
 		Use:   "redrive GROUP",
 		Short: "Deliver the dead letters of a queue again",
@@ -40,12 +41,28 @@ twice is delivered twice.
 	flags := command.Flags()
 	flags.StringVar(&from, "from", "", "`position` of the first letter (default after the last re-drive)")
 	flags.StringVar(&job.DeadLetterTopic, "dead-letter-topic", "", "`topic` to read (default the queue's errors.deadletterqueue.topic.name)")
+	flags.StringSliceVar(&sources, "source", nil, "re-drive only these `records`, as TOPIC:PARTITION:OFFSET[:TOPIC-ID]")
 	flags.StringVar(&to, "to", "", "`topic` that receives the letter's copy if the source record has expired")
 	flags.BoolVar(&job.SkipExpired, "skip-expired", false, "skip letters whose source has expired and that are not republished")
 	flags.BoolVar(&job.Execute, "execute", false, "re-drive; without it nothing is changed")
+	command.MarkFlagsMutuallyExclusive("source", "skip-expired")
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
 		job.Group, job.Patience, job.Again = arguments[0], app.timeout, from != ""
-		return app.redrive(ctx, &job, from, to)
+		if sources == nil {
+			return app.redrive(ctx, &job, from, to)
+		}
+		selection, err := redrive.ParseSelection(sources)
+		if err != nil {
+			return usageErrorf("--source: %w", err)
+		}
+		job.Selects = selection.Has
+		if err := app.redrive(ctx, &job, from, to); err != nil {
+			return err
+		}
+		if err := selection.Check(job.Tally); err != nil {
+			return &failure{exitRefused, err, "to repeat a re-drive, add --from start"}
+		}
+		return nil
 	})
 	return command
 }

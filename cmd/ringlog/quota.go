@@ -34,14 +34,10 @@ func newQuota(app *application) *cobra.Command {
 func (app *application) parseQuota(argument string) (op kmsg.AlterClientQuotasRequestEntryOp, err error) {
 	key, value, _ := strings.Cut(argument, "=")
 	op.Key = key
-	if strings.HasSuffix(key, "_byte_rate") {
+	if op.Value, err = units.Quota(key, value); err != nil && strings.HasSuffix(key, "_byte_rate") {
 		var bytes int64
 		bytes, err = app.bytesPerSecond(value)
 		op.Value = float64(bytes)
-	} else if key == "request_percentage" {
-		op.Value, err = units.Number(strings.TrimSuffix(value, "%"))
-	} else {
-		op.Value, err = units.Rate(value)
 	}
 	if plain, plainErr := strconv.ParseFloat(value, 64); err != nil && plainErr == nil { // as earlier releases read it
 		fmt.Fprintf(app.errorOutput, "warning: %v; using %g\n", err, plain)

@@ -14,12 +14,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/base/textfile"
+	"ringlog/internal/security"
 )
 
-const (
-	passwordBytesMax = 4096
-	scramIterations  = 4096
-)
+const scramIterations = 4096
 
 type userReport struct {
 	User      string `json:"user"`
@@ -57,15 +55,16 @@ func newUserCreate(app *application) *cobra.Command {
 }
 
 func readPassword(input io.Reader) (string, error) {
-	text, err := io.ReadAll(io.LimitReader(textfile.NewTextReader(input), passwordBytesMax+1))
+	text, err := io.ReadAll(io.LimitReader(textfile.NewTextReader(input), security.PasswordBytesMax+1))
 	password := strings.TrimRight(string(text), "\r\n")
-	switch {
-	case err != nil:
+	if err != nil {
 		return "", err
-	case strings.Contains(password, "\x00"):
-		return "", usageErrorf("the password contains a zero byte; save it as UTF-8, or as UTF-16 with a byte order mark")
-	case password == "" || len(text) > passwordBytesMax || strings.Contains(password, "\n"):
-		return "", usageErrorf("the password must be one line of 1 to %d bytes", passwordBytesMax)
+	}
+	if len(text) > security.PasswordBytesMax { // the input was not read to its end
+		password = string(text)
+	}
+	if err := security.CheckNewPassword(password); err != nil {
+		return "", usageErrorf("%w", err)
 	}
 	return password, nil
 }

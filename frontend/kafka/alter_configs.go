@@ -172,6 +172,9 @@ func (a *alteration) run(ctx context.Context, validateOnly bool) []error {
 		if answers[i] = err; err == nil {
 			answers[i] = ofScope(changes[n].Scope, altered[n])
 		}
+		if answers[i] == nil && !validateOnly && changes[n].Scope == meta.ConfigOfBroker {
+			a.call.session.security.AuditBrokerConfig(changes[n])
+		}
 	}
 	return answers
 }

@@ -15,11 +15,11 @@ func createACLs(ctx context.Context, c *call, request *kmsg.CreateACLsRequest, r
 	errs := make([]error, len(request.Creations))
 	for i, creation := range request.Creations {
 		acl, err := aclOf(creation)
-		if errs[i] = cmp.Or(c.checkAuthorizer(), err); errs[i] == nil {
+		if errs[i] = cmp.Or(c.mutations(0).CheckAuthorizer(), err); errs[i] == nil {
 			command.AddACLs = append(command.AddACLs, acl)
 		}
 	}
-	err := c.alterAccess(ctx, command)
+	err := c.mutations(0).AlterAccess(ctx, command)
 	response.Results = make([]kmsg.CreateACLsResponseResult, len(errs))
 	for i := range errs {
 		response.Results[i].ErrorCode, response.Results[i].ErrorMessage = c.answerTo(cmp.Or(errs[i], err))

@@ -22,7 +22,7 @@ func deleteACLs(ctx context.Context, c *call, request *kmsg.DeleteACLsRequest, r
 		}
 		command.RemoveACLs = append(command.RemoveACLs, matched[i]...)
 	}
-	err := c.alterAccess(ctx, command)
+	err := c.mutations(0).AlterAccess(ctx, command)
 	response.Results = make([]kmsg.DeleteACLsResponseResult, len(errs))
 	for i := range errs {
 		result := &response.Results[i]

@@ -2,15 +2,12 @@ package kafka
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/meta"
 )
-
-var errSecurityDisabled = errors.New("kafka: no authorizer is configured on the broker")
 
 // The wire values of ACL.Prefixed and ACL.Deny.
 var (
@@ -37,15 +34,8 @@ func describeACLs(_ context.Context, c *call, q *kmsg.DescribeACLsRequest, respo
 	}
 }
 
-func (c *call) checkAuthorizer() error {
-	if !c.session.security.Enforcing() {
-		return errSecurityDisabled
-	}
-	return nil
-}
-
 func (c *call) matchACLs(f kmsg.DeleteACLsRequestFilter) (matched []meta.ACL, err error) {
-	if err := c.checkAuthorizer(); err != nil {
+	if err := c.mutations(0).CheckAuthorizer(); err != nil {
 		return nil, err
 	}
 	if f.ResourceType <= 0 || f.ResourcePatternType <= 0 || f.Operation <= 0 || f.PermissionType <= 0 {

@@ -6,14 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/gateway/mutation"
 	"ringlog/meta"
-)
-
-// What quotas are for. An address has its own; a user and a client id may have one together.
-const (
-	quotaOfUser     = "user"
-	quotaOfClientID = "client-id"
-	quotaOfAddress  = "ip"
 )
 
 func describeClientQuotas(_ context.Context, c *call, asked *kmsg.DescribeClientQuotasRequest, answer *kmsg.DescribeClientQuotasResponse) {
@@ -31,7 +25,7 @@ func checkQuotaFilter(components []kmsg.DescribeClientQuotasRequestComponent) er
 		of := &components[i]
 		isExact := of.MatchType == kmsg.QuotasMatchTypeExact
 		switch {
-		case of.EntityType != quotaOfUser && of.EntityType != quotaOfClientID && of.EntityType != quotaOfAddress:
+		case of.EntityType != mutation.QuotaOfUser && of.EntityType != mutation.QuotaOfClientID && of.EntityType != mutation.QuotaOfAddress:
 			return fmt.Errorf("%w: there are no quotas for a %q", errUnsupportedVersion, clip(of.EntityType))
 		case seen[of.EntityType]:
 			return fmt.Errorf("%w: the filter names %s twice", errInvalidRequest, of.EntityType)
@@ -42,7 +36,7 @@ func checkQuotaFilter(components []kmsg.DescribeClientQuotasRequestComponent) er
 		}
 		seen[of.EntityType] = true
 	}
-	if seen[quotaOfAddress] && len(seen) > 1 {
+	if seen[mutation.QuotaOfAddress] && len(seen) > 1 {
 		return fmt.Errorf("%w: an ip filter cannot be combined with user or client-id", errInvalidRequest)
 	}
 	return nil
@@ -66,13 +60,13 @@ func matchQuotas(quotas []meta.Quota, filter *kmsg.DescribeClientQuotasRequest) 
 
 // matchEntity returns nil if the filter excludes the entity.
 func matchEntity(e meta.QuotaEntity, filter *kmsg.DescribeClientQuotasRequest) (parts []kmsg.DescribeClientQuotasResponseEntryEntity) {
-	fields := entityFields(&e)
+	fields := mutation.QuotaFields(&e)
 	for _, c := range filter.Components {
 		if name := *fields[c.EntityType]; name == "" || !nilOr(c.Match, name) || c.MatchType == kmsg.QuotasMatchTypeDefault && name != meta.QuotaDefault {
 			return nil
 		}
 	}
-	for _, kind := range []string{quotaOfUser, quotaOfClientID, quotaOfAddress} {
+	for _, kind := range []string{mutation.QuotaOfUser, mutation.QuotaOfClientID, mutation.QuotaOfAddress} {
 		if name := fields[kind]; *name == meta.QuotaDefault {
 			parts = append(parts, kmsg.DescribeClientQuotasResponseEntryEntity{Type: kind})
 		} else if *name != "" {

@@ -199,7 +199,7 @@ var codes = []struct {
 
 	{errUnsupportedVersion, kerr.UnsupportedVersion},
 	{errOtherBroker, kerr.RebootstrapRequired},
-	{errSecurityDisabled, kerr.SecurityDisabled},
+	{mutation.ErrNoAuthorizer, kerr.SecurityDisabled},
 	{errNoAuthentication, kerr.IllegalSaslState},
 	{security.ErrState, kerr.IllegalSaslState},
 	{security.ErrMechanism, kerr.UnsupportedSaslMechanism},

@@ -1,7 +1,6 @@
 package kafka
 
 import (
-	"context"
 	"reflect"
 	"slices"
 	"time"
@@ -171,16 +170,4 @@ func (g guard) restrict(operations *int32, resource meta.ACLResource, name strin
 			*operations &^= 1 << op
 		}
 	}
-}
-
-// alterAccess commits and audits a change.
-func (c *call) alterAccess(ctx context.Context, command meta.AlterAccess) error {
-	if len(command.AddACLs)+len(command.RemoveACLs)+len(command.Credentials)+len(command.Quotas) == 0 {
-		return nil
-	}
-	err := c.session.protocol.broker.AlterAccess(ctx, command)
-	if err == nil {
-		c.session.security.AuditChange(command)
-	}
-	return err
 }

@@ -108,5 +108,5 @@ func alterUserSCRAMCredentials(ctx context.Context, c *call, request *kmsg.Alter
 			command.Credentials = append(command.Credentials, change.credentials...)
 		}
 	}
-	response.Results = c.userResults(changes, c.alterAccess(ctx, command))
+	response.Results = c.userResults(changes, c.mutations(0).AlterAccess(ctx, command))
 }

@@ -39,7 +39,7 @@ func (c *call) redrive(ctx context.Context, asked *kmsg.AlterShareGroupOffsetsRe
 		done, failure := b.RedriveWith(ctx, asked.GroupID, broker.SharePartition{Topic: topic.ID, Partition: request.Partition},
 			share.Redrive{Offsets: request.Offsets, Check: request.Check, Once: request.Once, Pin: request.Pin, Checksums: request.Checksums, Run: request.Run, Step: request.Step})
 		if err = failure; err == nil {
-			queuetag.Set(&result.UnknownTags, queuetag.Redriven(done))
+			queuetag.Set(&result.UnknownTags, queuetag.Redriven{Handled: done.Handled, Revived: done.Revived, Expired: done.Expired, Checked: done.Checked})
 		}
 	}
 	result.ErrorCode, result.ErrorMessage = c.answerTo(err)

@@ -30,7 +30,7 @@ var codes = []struct {
 	errs []error
 }{
 	{extension.ErrUnauthenticated, []error{security.ErrAuthentication, security.ErrUnauthenticated}},
-	{extension.ErrDenied, []error{security.ErrTopicDenied, security.ErrGroupDenied, security.ErrReadOnly}},
+	{extension.ErrDenied, []error{security.ErrTopicDenied, security.ErrGroupDenied, security.ErrClusterDenied, security.ErrReadOnly}},
 	{extension.ErrNotFound, []error{broker.ErrUnknownTopic, meta.ErrUnknownTopic}},
 	{extension.ErrThrottled, []error{security.ErrQuota}},
 	{extension.ErrStorage, []error{broker.ErrLogOffline, broker.ErrNoSpace, broker.ErrStorage, broker.ErrUnreadable, broker.ErrCorruptLog, record.ErrCorrupt}},
@@ -47,7 +47,7 @@ var codes = []struct {
 	{extension.ErrExists, []error{meta.ErrTopicExists}},
 	{extension.ErrConflict, []error{
 		group.ErrUnknownMember, group.ErrIllegalGeneration, group.ErrRebalanceInProgress, group.ErrStaleMemberEpoch, group.ErrFencedMemberEpoch, group.ErrGroupNotFound,
-		meta.ErrMirrored, broker.ErrMirrored, meta.ErrNotFinalized, mutation.ErrDeletionDisabled,
+		meta.ErrMirrored, broker.ErrMirrored, meta.ErrNotFinalized, mutation.ErrDeletionDisabled, mutation.ErrNoAuthorizer,
 	}},
 	{extension.ErrInvalid, []error{
 		record.ErrInvalidRecord, record.ErrInvalidTimestamp, broker.ErrInternalTopic, group.ErrInvalidGroupID, meta.ErrInvalidTopicName,

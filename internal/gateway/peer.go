@@ -44,6 +44,9 @@ type peerCalls struct {
 	join              operation[joinRequest, membership]
 	lock              operation[lockRequest, lockResult]
 	settle            operation[settleRequest, []*extension.Error]
+	deleteGroup       operation[[]byte, struct{}]
+	settings          operation[struct{}, []BrokerSetting]
+	configure         operation[SettingChange, struct{}]
 	commit, committed operation[groupOffsets, groupOffsets]
 	reset             rpc.Stub[resetRequest, string]
 }
@@ -55,6 +58,9 @@ func (c *peerCalls) init(g *Gateway) {
 	c.join = handle(g, rpc.GatewayJoin, g.serveJoin)
 	c.lock = handle(g, rpc.GatewayLock, g.serveLock)
 	c.settle = handle(g, rpc.GatewaySettle, g.serveSettle)
+	c.deleteGroup = handle(g, rpc.GatewayDeleteGroup, g.serveDeleteGroup)
+	c.settings = handle(g, rpc.GatewaySettings, g.serveSettings)
+	c.configure = handle(g, rpc.GatewayConfigure, g.serveConfigure)
 	c.commit = handle(g, rpc.GatewayCommit, g.serveCommit)
 	c.committed = handle(g, rpc.GatewayCommitted, g.serveCommitted)
 	c.reset = rpc.Handle(g.Broker.Peers(), rpc.ConsoleCommit, g.serveReset)

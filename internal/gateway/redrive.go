@@ -174,6 +174,9 @@ func (c *letterCluster) SavePosition(ctx context.Context, partition int32, p red
 
 // Source leaves the log start to the leader, since an expired letter does not stop a selection.
 func (c *letterCluster) Source(_ context.Context, topic string, _ int32) (id string, start int64, err error) {
+	if c.sources[topic] == nil {
+		return "", 0, nil
+	}
 	return c.sources[topic].ID.String(), 0, nil
 }
 

@@ -136,3 +136,22 @@ func (s *Session) AuditChange(command meta.AlterAccess) {
 	}
 	s.auditQueue().Flush(auditWait) // the change is stored either way, and its entries stay queued
 }
+
+// AuditBrokerConfig records a committed change of broker settings. It may block.
+func (s *Session) AuditBrokerConfig(a meta.ConfigAlteration) {
+	target := fmt.Sprint("broker ", a.Broker)
+	if a.Broker == meta.EveryBroker {
+		target = "all brokers"
+	}
+	if a.Replace {
+		s.audit(eventChanged, "configure "+target+": replace all settings")
+	}
+	for _, c := range a.Changes {
+		detail := fmt.Sprintf("configure %s: %s %s", target, c.Op, c.Name)
+		if key, known := meta.AcceptedBrokerConfigKey(c.Name); known && !key.Sensitive && c.Op != meta.ConfigDelete {
+			detail += "=" + c.Value
+		}
+		s.audit(eventChanged, detail)
+	}
+	s.auditQueue().Flush(auditWait)
+}

@@ -73,6 +73,7 @@ type quotaRow struct {
 	IP       string  `json:"ip,omitempty"`
 	Key      string  `json:"key"`
 	Value    float64 `json:"value"`
+	entity   meta.QuotaEntity
 }
 
 // Limit is the value with its unit.
@@ -100,7 +101,7 @@ func (c *Console) quotas(r *request) (*rowList[quotaRow], error) {
 	matches := r.matcher()
 	for _, q := range r.image.Access().Quotas {
 		if matches(q.User, q.ClientID, q.IP) {
-			rows = append(rows, quotaRow{entity(q.User), entity(q.ClientID), entity(q.IP), q.Key, q.Value})
+			rows = append(rows, quotaRow{entity(q.User), entity(q.ClientID), entity(q.IP), q.Key, q.Value, q.QuotaEntity})
 		}
 	}
 	return listOf(r, rows)

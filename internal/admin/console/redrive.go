@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,18 +18,21 @@ type deadLetters struct {
 	Letters []deadLetter `json:"letters"`
 	// Search has the dead-letter topic and the cursor. Its records are in Letters.
 	Search *recordList `json:"search"`
+	// StateError says why letters lack their state.
+	StateError string `json:"state_error,omitempty"`
 }
 
 type deadLetter struct {
 	Letter recordRow `json:"letter"`
 	// Source is the parameter that re-drives the record: topic:partition:offset:topic id.
-	Source     string `json:"source"`
-	Topic      string `json:"topic"`
-	Partition  int32  `json:"partition"`
-	Offset     int64  `json:"offset"`
-	Cause      string `json:"cause"`
-	Message    string `json:"message"`
-	Deliveries string `json:"deliveries"`
+	Source     string        `json:"source"`
+	Topic      string        `json:"topic"`
+	Partition  int32         `json:"partition"`
+	Offset     int64         `json:"offset"`
+	Cause      string        `json:"cause"`
+	Message    string        `json:"message"`
+	Deliveries string        `json:"deliveries"`
+	State      redrive.State `json:"state,omitempty"`
 }
 
 // deadLetters lists a queue's letters, newest first. It takes the parameters of records.
@@ -54,24 +58,51 @@ func (c *Console) deadLetters(r *request) (*deadLetters, error) {
 	ofGroup := func(scan *scanRequest) {
 		scan.LastHeaders, scan.Filter.HeaderName, scan.Filter.HeaderValue = true, []byte(share.HeaderGroup), []byte(d.Group)
 	}
+	var listed []*redrive.Listed
 	d.Search, err = c.search(r, topic.Topic, ofGroup, func(row recordRow, found *scannedRecord) {
 		source := share.SourceOf(found.Headers, func(h [2]excerpt) (string, []byte) { return string(h[0].Data), h[1].Data })
-		if source.Group == d.Group {
+		if source.Group != "" && found.isLetterOf(d.Group) {
+			listed = append(listed, &redrive.Listed{Partition: row.Partition, Offset: row.Offset, Source: source})
 			d.Letters = append(d.Letters, deadLetter{row, fmt.Sprintf("%s:%d:%d:%s", source.Topic, source.Partition, source.Offset, source.TopicID), source.Topic, source.Partition, source.Offset,
-				found.header(share.HeaderCause), found.header(share.HeaderMessage), found.header(share.HeaderCount)})
+				found.header(share.HeaderCause), found.header(share.HeaderMessage), found.header(share.HeaderCount), redrive.Unknown})
 		}
 	})
-	return d, err
+	if err != nil || len(listed) == 0 {
+		return d, err
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, r.peerTimeout)
+	defer cancel()
+	if err := c.operator(r).LetterStates(ctx, d.Group, topic, listed); err != nil {
+		d.StateError = err.Error()
+	}
+	for i, l := range listed {
+		d.Letters[i].State = l.State
+	}
+	return d, nil
+}
+
+// isLetterOf compares the length and the start of the group's id, because a scan truncates headers. The scan's filter
+// has found the whole id.
+func (r *scannedRecord) isLetterOf(group string) bool {
+	id := r.lastHeader(share.HeaderGroup)
+	return id.Size == len(group) && strings.HasPrefix(group, string(id.Data))
+}
+
+func (r *scannedRecord) lastHeader(name string) excerpt {
+	for _, h := range slices.Backward(r.Headers) {
+		if string(h[0].Data) == name {
+			return h[1]
+		}
+	}
+	return excerpt{}
 }
 
 // header returns the last value of a header, or "".
-func (r *scannedRecord) header(name string) string {
-	for _, h := range slices.Backward(r.Headers) {
-		if string(h[0].Data) == name {
-			return string(h[1].Data)
-		}
-	}
-	return ""
+func (r *scannedRecord) header(name string) string { return string(r.lastHeader(name).Data) }
+
+func redriveCommand(r *request) commandLine {
+	sources := cmp.Or(strings.Join(r.form["source"], ","), "TOPIC:PARTITION:OFFSET") // without the flag, all letters are re-driven
+	return cli("queue", "redrive", "--source", sources).when(r.flag("again"), "--from", "start").with("--execute").operands(r.form.Get("group"))
 }
 
 // redrivePatience covers the moment between the append of a letter and the end of its record.
@@ -84,15 +115,9 @@ func (c *Console) redrive(r *request) (*outcome, error) {
 	if n := len(r.form["source"]); n == 0 || n > pageRecordsMax {
 		return nil, invalid("select from 1 to %d dead letters", pageRecordsMax)
 	}
-	var sources []share.Source
-	selected := map[groupOffset]bool{}
-	for _, text := range r.form["source"] {
-		fields := append(strings.SplitN(text, ":", 4), "", "", "")
-		at, err := parseOffset(strings.Join(fields[:3], ":"))
-		if err != nil {
-			return nil, err
-		}
-		selected[at], sources = true, append(sources, share.Source{Topic: at.Topic, Partition: at.Partition, Offset: at.Offset, TopicID: fields[3]})
+	sources, err := redrive.ParseSelection(r.form["source"])
+	if err != nil {
+		return nil, invalid("%v", err)
 	}
 	if r.form.Has("letter") {
 		job.Ranges = map[int32]redrive.Range{}
@@ -108,9 +133,8 @@ func (c *Console) redrive(r *request) (*outcome, error) {
 	if err := c.operator(r).Redrive(r.ctx, job, sources); err != nil {
 		return nil, err
 	}
-	if rest := int64(len(selected)) - job.Redriven; rest > 0 || job.Expired > 0 { // two letters may name different records at one offset
-		return nil, conflict("%d re-driven; %d removed by retention or otherwise no longer in the log; %d already re-driven, passed over by --from or without a letter",
-			job.Redriven, job.Expired, max(rest-job.Expired, 0))
+	if err := sources.Check(job.Tally); err != nil {
+		return nil, conflict("%v", err)
 	}
 	next := link("queue", "group", job.Group)
 	if job.Unverified > 0 {

@@ -189,7 +189,7 @@ func (c *cluster) Revive(ctx context.Context, topic string, partition int32, r s
 	for _, t := range response.Topics {
 		for _, p := range t.Partitions {
 			if result, ok := queuetag.Get[queuetag.Redriven](&p.UnknownTags); ok && uint(result.Handled) <= uint(len(r.Offsets)+len(r.Check)) {
-				return share.Redriven(result), false, nil
+				return share.Redriven{Handled: result.Handled, Revived: result.Revived, Expired: result.Expired, Checked: result.Checked}, false, nil
 			}
 			err = cmp.Or(err, brokerError(p.ErrorCode, p.ErrorMessage))
 		}

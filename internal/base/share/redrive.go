@@ -21,6 +21,8 @@ type Redrive struct {
 	Check []int64 `json:",omitempty"`
 	// Once leaves out the records that were re-driven before and have not died since.
 	Once bool `json:",omitempty"`
+	// List asks a dry run for Redriven.Repeated.
+	List bool `json:",omitempty"`
 	// Pin remembers the offsets until a request without Pin names them.
 	Pin bool `json:",omitempty"`
 	// Checksums has each Source.Checksum that is known, by offset. A record that does not match has expired.
@@ -40,6 +42,8 @@ type Redriven struct {
 	Revived int
 	// Expired are those that the log no longer has.
 	Expired []int64
+	// Repeated are those that were re-driven and have not died since. See Redrive.List.
+	Repeated []int64 `json:",omitempty"`
 	// Checked says that the records were compared with Redrive.Checksums.
 	Checked bool `json:",omitempty"`
 }
@@ -71,6 +75,8 @@ func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, seque
 			result.Expired = append(result.Expired, offset)
 		} else if revive {
 			result.Revived++
+		} else if repeated && r.List && !execute {
+			result.Repeated = append(result.Repeated, offset)
 		}
 		if execute && revive {
 			p.runs = slices.Insert(p.runs, i, run{offset, offset, attributes{sequence: p.sequence + 1}})

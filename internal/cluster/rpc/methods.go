@@ -94,6 +94,10 @@ var (
 	GatewayCommit    = define("gateway.commit", meta.LevelRecovery, 0, 0)
 	GatewayCommitted = define("gateway.committed", meta.LevelRecovery, 0, readOnly)
 
+	GatewayDeleteGroup = define("gateway.delete-group", 3, 0, 0)
+	GatewaySettings    = define("gateway.settings", 3, 4*time.Second, readOnly)
+	GatewayConfigure   = define("gateway.configure", 3, 0, 0)
+
 	ViewBroker       = define("view.view/broker", meta.LevelRecovery, 0, readOnly)
 	ViewTopics       = define("view.view/topics", meta.LevelRecovery, 0, readOnly)
 	ViewReplicas     = define("view.view/replicas", meta.LevelRecovery, 0, readOnly)

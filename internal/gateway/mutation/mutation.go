@@ -1,4 +1,4 @@
-// Package mutation creates, alters and deletes topics for the clients of every frontend.
+// Package mutation creates, alters and deletes topics, ACLs, users and quotas for the clients of every frontend.
 //
 // Client.Admit decides who may make a change and what it costs. As in KIP-599, controller_mutation_rate is charged
 // for each topic after it was validated, with the number of partitions that are created or deleted. A change that is

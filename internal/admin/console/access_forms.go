@@ -1,0 +1,64 @@
+package console
+
+import (
+	"net/url"
+	"slices"
+
+	"ringlog/meta"
+)
+
+// MayAlterAccess reports whether the user may change users.
+func (s *screen) MayAlterAccess() bool {
+	return s.Request.Allows(meta.OpAlter, meta.ACLCluster, meta.ClusterResourceName)
+}
+
+// MayAlterACLs also needs an authorizer.
+func (s *screen) MayAlterACLs() bool { return s.MayAlterAccess() && s.Request.Session().Enforcing() }
+
+// MayConfigure reports whether the user may change quotas and broker settings.
+func (s *screen) MayConfigure() bool {
+	return s.Request.Allows(meta.OpAlterConfigs, meta.ACLCluster, meta.ClusterResourceName)
+}
+
+// MayDeleteGroup reports whether the user may delete a group or queue.
+func (s *screen) MayDeleteGroup(id string) bool {
+	return s.Request.Allows(meta.OpDelete, meta.ACLGroup, id)
+}
+
+// MayReadGroup reports whether the user has the group's ACL for a reset or a re-drive.
+func (s *screen) MayReadGroup(id string) bool {
+	return s.Request.Allows(meta.OpRead, meta.ACLGroup, id)
+}
+
+// FormAddress returns the address of this page with only the named parameters. Unlike a hidden field, it keeps line
+// breaks and invalid UTF-8, so that a form changes exactly the row that led to it.
+func (s *screen) FormAddress(names ...string) string {
+	values := url.Values{}
+	for _, name := range names {
+		if s.form.Has(name) {
+			values[name] = s.form[name]
+		}
+	}
+	return withParameters(link(s.Page.Name), values)
+}
+
+// ParamHas reports whether a repeated parameter has a value.
+func (s *screen) ParamHas(name, value string) bool { return slices.Contains(s.form[name], value) }
+
+// requireBooleans rejects values that flag would take for false, such as deny=1.
+func (r *request) requireBooleans(names ...string) error {
+	for _, name := range names {
+		if !slices.Contains([]string{"", "true", "false"}, r.form.Get(name)) {
+			return invalid("%s must be true or false", name)
+		}
+	}
+	return nil
+}
+
+// confirms checks that the user has entered a name, as it is or as pages show it.
+func (r *request) confirms(name string) error {
+	if entered := r.form.Get("confirm"); name == "" || entered != name && entered != printable(name) {
+		return invalid("to confirm, enter the name exactly")
+	}
+	return nil
+}

@@ -1,0 +1,34 @@
+package console
+
+import (
+	"cmp"
+
+	"ringlog/meta"
+)
+
+func setUserCommand(r *request) commandLine {
+	return cli("user", "create", "--password-stdin").option("--mechanism", r.text("mechanism")).operands(r.form.Get("user")) + " < password.txt"
+}
+
+func (c *Console) setUser(r *request) (*outcome, error) {
+	password := r.form.Get("password")
+	mistyped := r.form.Has("repeat") && r.form.Get("repeat") != password
+	r.form.Del("password") // pages build addresses from the parameters
+	r.form.Del("repeat")
+	if mistyped {
+		return nil, invalid("the two passwords differ")
+	}
+	return &outcome{next: link("users")}, c.operator(r).SetPassword(r.ctx, r.form.Get("user"), cmp.Or(r.text("mechanism"), "SCRAM-SHA-256"), meta.Secret(password))
+}
+
+func deleteUserCommand(r *request) commandLine {
+	return cli("user", "delete").operands(r.form.Get("user"))
+}
+
+func (c *Console) deleteUser(r *request) (*outcome, error) {
+	user := r.form.Get("user")
+	if err := r.confirms(user); err != nil {
+		return nil, err
+	}
+	return &outcome{next: link("users")}, c.operator(r).DeleteUser(r.ctx, user, r.flag("accept_lockout"))
+}
