@@ -1,0 +1,40 @@
+package gateway
+
+import (
+	"encoding/json"
+	"errors"
+	"testing"
+
+	"ringlog/extension"
+	"ringlog/internal/base/share"
+	"ringlog/meta"
+)
+
+func TestReadOnlyPortRejectsAccessChanges(t *testing.T) {
+	g, _ := startGateway(t)
+	o, ctx := anonymousOperator(t, g, true), t.Context()
+	for i, err := range []error{
+		o.CreateACLs(ctx, nil, true), o.DeleteACL(ctx, meta.ACL{}, true), o.SetPassword(ctx, "u", "SCRAM-SHA-256", "p"), o.DeleteUser(ctx, "u", true),
+		o.AlterQuota(ctx, nil, QuotaChange{}), o.ConfigureBroker(ctx, meta.EveryBroker, SettingChange{}), o.DeleteGroup(ctx, "g"),
+	} {
+		if !errors.Is(err, extension.ErrDenied) {
+			t.Errorf("change %d: %v", i, err)
+		}
+	}
+}
+
+func TestAccessMessagesMatchTheFixture(t *testing.T) {
+	secret := meta.ConfigValue{Key: &meta.ConfigKey{Name: "n", Sensitive: true}, Synonyms: []meta.ConfigSynonymValue{{Value: "password", Source: meta.ConfigSourceBroker}}}
+	for want, body := range map[string]any{
+		`[{"name":"n","documentation":"","dynamic":false,"secret":true,"values":[{"value":"","source":"static"}]}]`: settingsOf([]meta.ConfigValue{secret}),
+
+		`{"Name":"n","Value":"v"}`:                                SettingChange{"n", new("v")},
+		`{"Body":"/w=="}`:                                         message[[]byte]{Body: []byte{0xff}},
+		`{"Offsets":null,"Check":[1],"List":true}`:                share.Redrive{Check: []int64{1}, List: true},
+		`{"Handled":1,"Revived":0,"Expired":null,"Repeated":[1]}`: share.Redriven{Handled: 1, Repeated: []int64{1}},
+	} {
+		if got, err := json.Marshal(body); err != nil || string(got) != want {
+			t.Errorf("got %s, want %s: %v", got, want, err)
+		}
+	}
+}
