@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"ringlog/extension"
+	"ringlog/internal/admin/redrive"
 	"ringlog/internal/base/share"
 	"ringlog/meta"
 )
@@ -36,5 +37,13 @@ func TestAccessMessagesMatchTheFixture(t *testing.T) {
 		if got, err := json.Marshal(body); err != nil || string(got) != want {
 			t.Errorf("got %s, want %s: %v", got, want, err)
 		}
+	}
+}
+
+func TestLetterStatesNeedReadAccess(t *testing.T) {
+	g, _ := startGateway(t)
+	letter := &redrive.Listed{Source: share.Source{Group: "g", Topic: "absent"}}
+	if err := anonymousOperator(t, g, true).LetterStates(t.Context(), "g", nil, []*redrive.Listed{letter}); err != nil || letter.State != redrive.Unknown {
+		t.Errorf("state %q, %v", letter.State, err)
 	}
 }

@@ -85,7 +85,7 @@ func TestAccessAdministration(t *testing.T) {
 		a.testSettings()
 		a.testLetters()
 		a.testGroupDeletion()
-		entries := []string{"set SCRAM-SHA-512 credential of -eve", "delete SCRAM-SHA-512 credential of -eve", "Key:producer_byte_rate Value:2e+06", "all brokers: set log.retention.ms=172800000", "Delete Group:billing"}
+		entries := []string{"set SCRAM-SHA-512 credential of -eve", "delete SCRAM-SHA-512 credential of -eve", "Key:producer_byte_rate Value:2e+06", "all brokers: SET log.retention.ms=172800000", "Delete Group:billing"}
 		if secured {
 			a.testACLs()
 			a.testPermissions()
@@ -127,7 +127,7 @@ func (a accessRig) testUsers() {
 	a.expectStatus(400, "set-user", "user=-eve&password=p&mechanism=PLAIN")
 	a.expectStatus(400, "delete-user", "user=-eve&confirm=eve")
 	a.expectStatus(404, "delete-user", "user=x&confirm=x")
-	a.follow("Delete", "-eve")
+	a.follow("Delete user", "-eve")
 	a.fill("confirm", "-eve")
 	a.submit("Delete user", "-eve", "echo p | ringlog user create --password-stdin --mechanism SCRAM-SHA-512 -- -eve", "ringlog user list")
 }
