@@ -99,6 +99,7 @@ func TestEveryConsoleRouteChecksACLs(t *testing.T) {
 	f := start(t, "ringlog.lag.interval.ms=100")
 	client, base := consoleClient(t, f.tls()), "https://"+f.server.AdminAddr().String()
 	f.seedConsole(client, base)
+	f.seedIdleGroups()
 	var patterns []string
 	for _, route := range new(console.Console).Routes(new(security.Web)) {
 		patterns = append(patterns, route.Pattern)
