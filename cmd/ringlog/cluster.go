@@ -15,6 +15,7 @@ func newCluster(app *application) *cobra.Command {
 		newClusterDev(app),
 		newClusterStatus(app),
 		newClusterBalance(app),
+		newClusterMove(app),
 		newClusterDecommission(app),
 		newClusterVoters(app),
 		newClusterElect(app),

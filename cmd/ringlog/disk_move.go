@@ -127,9 +127,7 @@ func (app *application) runDiskMoves(ctx context.Context, mover disks.Mover, goa
 	if goal.From == "" || slices.ContainsFunc(moves, hasFailed) {
 		return app.reportDiskMoves(mover.ID, moves, "moved", "")
 	}
-	return app.reportDiskMoves(mover.ID, moves, "moved", printable(goal.From)+
-		" is drained and can be removed from log.dirs. If it holds metadata.db, also set metadata.log.dir to another directory,\n"+
-		"and keep this disk mounted until the broker has restarted and moved the metadata. ringlog doctor says what that startup will do.")
+	return app.reportDiskMoves(mover.ID, moves, "moved", printable(goal.From)+disks.Drained)
 }
 
 func (app *application) cancelDiskMoves(ctx context.Context, mover disks.Mover, goal disks.Goal) error {

@@ -13,6 +13,7 @@ import (
 
 	"ringlog/dump"
 	"ringlog/engine/segment"
+	"ringlog/internal/admin/recordline"
 	"ringlog/internal/layout"
 	"ringlog/meta"
 	"ringlog/raftctl"
@@ -146,7 +147,7 @@ func (d *dumper) printStored(output *bufio.Writer, report *storedReport, data []
 	}
 	for _, p := range report.producers {
 		fmt.Fprintf(output, "producer %d: epoch %d, last sequence %d, last timestamp %s, last append %s\n",
-			p.ID, p.Epoch, p.LastSequence, timeText(p.LastTimestamp), timeText(p.LastAppend))
+			p.ID, p.Epoch, p.LastSequence, recordline.TimeText(p.LastTimestamp), recordline.TimeText(p.LastAppend))
 	}
 }
 

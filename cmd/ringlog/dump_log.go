@@ -9,9 +9,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"ringlog/dump"
+	"ringlog/internal/admin/recordline"
 	"ringlog/internal/layout"
 	"ringlog/meta"
 	"ringlog/record"
@@ -163,16 +163,8 @@ func printBatch(output *bufio.Writer, r *batchReport, heading *string) {
 		producer = fmt.Sprintf("%d epoch %d sequence %d", r.ProducerID, r.ProducerEpoch, r.BaseSequence)
 	}
 	line := fmt.Sprintf("%12d %9d %-25s %6d %8d  %-13s %-24s %s", r.Position, r.Bytes, fmt.Sprintf("%d..%d", r.BaseOffset, r.LastOffset), r.LeaderEpoch,
-		r.Records, r.Attributes, timeText(r.MaxTimestamp), producer)
+		r.Records, r.Attributes, recordline.TimeText(r.MaxTimestamp), producer)
 	fmt.Fprintln(output, strings.TrimRight(line, " "))
-}
-
-// timeText writes Unix milliseconds as UTC.
-func timeText(millis int64) string {
-	if millis < 0 {
-		return "none"
-	}
-	return time.UnixMilli(millis).UTC().Format("2006-01-02T15:04:05.000Z")
 }
 
 // showRecords unpacks a batch.
@@ -203,47 +195,18 @@ func (d *dumper) showRecords(output *bufio.Writer, encoder *json.Encoder, label 
 
 // recordToJSON is toJSON for a record as it is stored.
 func recordToJSON(label string, batch record.Batch, r *record.Record) jsonRecord {
-	line := jsonRecord{Topic: label, Offset: &r.Offset, AppendTime: batch.LogAppendTime()}
-	if topic, partition := splitLabel(label); partition >= 0 {
-		line.Topic, line.Partition = topic, new(partition)
-	}
-	if line.Topic == meta.OffsetsTopic {
-		line.Says = groupRecord(r.Key, r.Value)
-	}
-	if batch.Control() {
-		line.Says = controlText(batch)
-	}
-	if timestamp := time.UnixMilli(r.Timestamp).UTC(); 0 <= timestamp.Year() && timestamp.Year() <= 9999 {
-		line.Timestamp = &timestamp
-	} else { // producers choose it, and RFC 3339 cannot express it
-		line.Says = strings.TrimPrefix(fmt.Sprint(line.Says, "; timestamp ", r.Timestamp), "; ")
-	}
-	line.Key, line.KeyBase64 = splitText(r.Key)
-	line.Value, line.ValueBase64 = splitText(r.Value)
-	headers := r.Headers()
-	for header, ok := headers.Next(); ok; header, ok = headers.Next() {
-		line.Headers = append(line.Headers, headerToJSON(header.Key, header.Value))
-	}
-	return line
-}
-
-func controlText(batch record.Batch) string {
-	kind, serial, ok := batch.Marker()
-	if !ok {
-		return "control record of an unknown type"
-	}
-	name := [...]string{record.ControlAbort: "ABORT", record.ControlCommit: "COMMIT"}[kind]
-	return fmt.Sprintf("%s marker of producer %d, epoch %d, transaction %d", name, batch.ProducerID(), batch.ProducerEpoch(), serial)
+	topic, partition := splitLabel(label)
+	return recordline.Stored(topic, partition, batch, r)
 }
 
 func printRecord(output *bufio.Writer, label string, batch record.Batch, r *record.Record) {
-	fmt.Fprintf(output, "%12d  %s", r.Offset, timeText(r.Timestamp))
+	fmt.Fprintf(output, "%12d  %s", r.Offset, recordline.TimeText(r.Timestamp))
 	if batch.Control() {
-		fmt.Fprintf(output, "  %s\n", controlText(batch))
+		fmt.Fprintf(output, "  %s\n", recordline.ControlText(batch))
 		return
 	}
 	if topic, _ := splitLabel(label); topic == meta.OffsetsTopic {
-		if said := groupRecord(r.Key, r.Value); said != "" {
+		if said := recordline.GroupRecord(r.Key, r.Value); said != "" {
 			fmt.Fprintf(output, "  %s\n", said)
 			return
 		}

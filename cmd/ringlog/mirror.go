@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/base/hostport"
-	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/mirror"
 )
 
@@ -161,7 +159,12 @@ func (app *application) cutsOver(op mirror.Op, command *cobra.Command) *cobra.Co
 	}
 	limit := command.Flags().Duration("give-up-after", 2*time.Minute, "how long to wait for obstacles to clear; 0 makes one attempt")
 	return app.mirrorCommand(command, request, func(ctx context.Context, client *kgo.Client) error {
-		response, err := app.awaitCutover(ctx, client, *request, *limit)
+		send := func() (mirror.Response, error) { return sendMirror(ctx, client, *request) }
+		response, err := mirror.AwaitCutover(ctx, *limit, send, func(obstacle string) {
+			if !app.json {
+				fmt.Fprintln(app.errorOutput, "waiting:", escapeControls(obstacle))
+			}
+		})
 		if err == nil {
 			err = app.print(response, func() { app.printCutover(op, response) })
 		}
@@ -173,21 +176,4 @@ func (app *application) cutsOver(op mirror.Op, command *cobra.Command) *cobra.Co
 		}
 		return err
 	})
-}
-
-// awaitCutover repeats a request while it has obstacles.
-func (app *application) awaitCutover(ctx context.Context, client *kgo.Client, request mirror.Request, limit time.Duration) (mirror.Response, error) {
-	for began, shown := time.Now(), ""; ; {
-		response, err := sendMirror(ctx, client, request)
-		if err != nil || len(response.Obstacles) == 0 || response.Permanent || time.Since(began) >= limit {
-			return response, err
-		}
-		if first := response.Obstacles[0]; first != shown && !app.json {
-			shown = first
-			fmt.Fprintln(app.errorOutput, "waiting:", escapeControls(first))
-		}
-		if err := devcluster.Sleep(ctx, 250*time.Millisecond); err != nil {
-			return response, cmp.Or(ctx.Err(), err)
-		}
-	}
 }

@@ -209,15 +209,7 @@ given. A held log, which the broker could not set aside, is deleted only by --id
 			Missing  []salvageadmin.Missing `json:"missing"`
 		}{*execute, []salvageadmin.Entry{}, l.Missing}
 		var failures []error
-		entries := slices.Concat(l.Entries, l.Evicted)
-		l.Held = slices.DeleteFunc(l.Held, func(h features.SalvageHeld) bool { // nobody has seen its records, so it must be named
-			named := slices.Contains(selection.ids, h.ID)
-			if named {
-				entries = append(entries, salvageadmin.Entry{ID: h.ID, Broker: h.Broker, Topic: h.Topic, Partition: h.Partition, To: -1, Reason: "held"})
-			}
-			return named
-		})
-		for _, e := range entries {
+		for _, e := range l.ToDrop(selection.ids) {
 			if *execute {
 				if err := salvageadmin.Drop(ctx, client, e); err != nil {
 					failures = append(failures, fmt.Errorf("dropping entry %s of %s-%d: %w", e.ID, e.Topic, e.Partition, err))

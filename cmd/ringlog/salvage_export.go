@@ -7,8 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -40,10 +38,7 @@ transactions, and decodes committed group offsets.`,
 			if counts[r.Outcome]++; r.Outcome == features.SalvageAborted && !*withAborted {
 				return nil
 			}
-			line := recordToJSON(fmt.Sprintf("%s-%d", e.Topic, e.Partition), r.Batch, r.Record)
-			notes := []string{transactionNotes[r.Outcome], line.Says}
-			line.Says = strings.Join(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), "; ")
-			if err := encoder.Encode(line); err != nil {
+			if err := encoder.Encode(r.Line(e)); err != nil {
 				return fmt.Errorf("writing offset %d of entry %s: %w", r.Offset, e.ID, err)
 			}
 			return nil
@@ -62,5 +57,3 @@ transactions, and decodes committed group offsets.`,
 	})
 	return command
 }
-
-var transactionNotes = map[features.SalvageOutcome]string{features.SalvageOpen: "open transaction", features.SalvageAborted: "aborted transaction"}

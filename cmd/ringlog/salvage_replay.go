@@ -63,9 +63,7 @@ unconfirmed, with a warning, until a user who may has repeated the command.`,
 		return nil
 	}
 	app.runsOnSalvage(command, &selection, func(ctx context.Context, client *kgo.Client, l salvageadmin.Listing) error {
-		l.Entries = slices.DeleteFunc(l.Entries, func(e salvageadmin.Entry) bool {
-			return e.Replayed && !e.Unconfirmed && !slices.Contains(selection.ids, e.ID)
-		})
+		l.Entries = l.ToReplay(selection.ids)
 		return app.replaySalvage(ctx, client, &replay, l)
 	})
 	return command

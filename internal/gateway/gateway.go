@@ -39,6 +39,7 @@ type Options struct {
 	AutoCreateTopics bool
 	DeleteTopics     bool
 	Logger           *slog.Logger
+	Relay            RelayOptions
 }
 
 // Gateway is safe for concurrent use.

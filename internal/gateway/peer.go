@@ -46,6 +46,7 @@ type peerCalls struct {
 	settle            operation[settleRequest, []*extension.Error]
 	commit, committed operation[groupOffsets, groupOffsets]
 	reset             rpc.Stub[resetRequest, string]
+	relay             rpc.Stub[relayRequest, rpc.Raw]
 }
 
 func (c *peerCalls) init(g *Gateway) {
@@ -57,6 +58,7 @@ func (c *peerCalls) init(g *Gateway) {
 	c.settle = handle(g, rpc.GatewaySettle, g.serveSettle)
 	c.commit = handle(g, rpc.GatewayCommit, g.serveCommit)
 	c.committed = handle(g, rpc.GatewayCommitted, g.serveCommitted)
+	c.relay = rpc.Handle(g.Broker.Peers(), rpc.GatewayRelay, g.serveRelay)
 	c.reset = rpc.Handle(g.Broker.Peers(), rpc.ConsoleCommit, g.serveReset)
 	rpc.Handle(g.Broker.Peers(), rpc.ConsoleProduce, g.serveConsoleBatch)
 }

@@ -53,3 +53,23 @@ func Send(ctx context.Context, client kmsg.Requestor, r Request) (response Respo
 	})
 	return response, err
 }
+
+// AwaitCutover repeats a promotion or failover for up to limit while it has obstacles, and tells waiting of each new one.
+// The caller must check the response's Obstacles and Missed.
+func AwaitCutover(ctx context.Context, limit time.Duration, send func() (Response, error), waiting func(obstacle string)) (Response, error) {
+	for began, shown := time.Now(), ""; ; {
+		response, err := send()
+		if err != nil || len(response.Obstacles) == 0 || response.Permanent || time.Since(began) >= limit {
+			return response, err
+		}
+		if first := response.Obstacles[0]; first != shown {
+			shown = first
+			waiting(first)
+		}
+		select {
+		case <-ctx.Done():
+			return response, ctx.Err()
+		case <-time.After(250 * time.Millisecond):
+		}
+	}
+}

@@ -63,12 +63,13 @@ func Register[Q, R any](v *View, method *rpc.Method, serve func(context.Context,
 func (q *Query[Q, R]) On(ctx context.Context, node int32, request Q) (R, error) {
 	response, err := q.stub.Call(ctx, node, request)
 	if err != nil && node != q.view.broker().NodeID() && !rpc.Rejected(err) {
-		err = missingFor(node, err)
+		err = MissingFor(node, err)
 	}
 	return response, err
 }
 
-func missingFor(node int32, err error) Missing {
+// MissingFor classifies the error of a call to a broker.
+func MissingFor(node int32, err error) Missing {
 	switch known, is := errors.AsType[Missing](err); {
 	case is:
 		return known
@@ -108,7 +109,7 @@ func gather[R any](ctx context.Context, v *View, timeout time.Duration, ask func
 	}
 	responses, failures := rpc.Each(nodes, func(node int32) (R, error) { return ask(ctx, node) })
 	for _, node := range slices.Sorted(maps.Keys(failures)) {
-		missing = append(missing, missingFor(node, failures[node]))
+		missing = append(missing, MissingFor(node, failures[node]))
 	}
 	return responses, missing
 }

@@ -56,8 +56,9 @@ type Options struct {
 // Console serves the pages of this node and the queries of the other nodes' consoles.
 type Console struct {
 	Options
-	web       *security.Web
-	scanSlots chan struct{}
+	web        *security.Web
+	scanSlots  chan struct{}
+	operations operations
 	// pageMemory and downloadMemory bound the results of scans until their responses are written.
 	pageMemory, downloadMemory *admission.Memory
 
@@ -180,6 +181,7 @@ func (c *Console) Routes(web *security.Web) (routes []admin.Route) {
 	add("GET "+uiPrefix+"assets/{name}", http.HandlerFunc(serveAsset))
 	add("GET "+uiPrefix+"login", http.HandlerFunc(c.showLogin))
 	add("POST "+uiPrefix+"login", http.HandlerFunc(c.login))
+	api("GET "+apiPrefix+"export-salvage", ownSiteOnly(c.exportSalvage, rejectOtherSite))
 	add("POST "+uiPrefix+"logout", http.HandlerFunc(c.logout))
 	return routes
 }
@@ -195,6 +197,8 @@ type outcome struct {
 	// Unverified is redrive.Job.Unverified.
 	Unverified int64       `json:"unverified,omitempty"`
 	Command    commandLine `json:"command,omitempty"`
+	// Operation is a change that can outlast its request.
+	Operation *operation `json:"operation,omitempty"`
 	// next is the page that shows it.
 	next string
 }

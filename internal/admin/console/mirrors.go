@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 
 	"ringlog/internal/mirror"
@@ -46,7 +47,5 @@ func hideNames(m *mirror.Status, seesTopic func(string) bool, seesAll bool) {
 	}
 }
 
-// ShowsMirrors reports whether there are mirrors that the user may see.
-func (s *screen) ShowsMirrors() bool {
-	return len(s.Request.image.Mirrors()) > 0 && s.Request.seesCluster()
-}
+// PatternOf returns the pattern that selects only one topic of a mirror.
+func (s *screen) PatternOf(topic string) string { return regexp.QuoteMeta(topic) }

@@ -21,12 +21,18 @@ const (
 	movePoll = 100 * time.Millisecond
 )
 
+// Drained follows the name of a directory in the report of a complete drain.
+const Drained = " is drained and can be removed from log.dirs. If it holds metadata.db, also set metadata.log.dir to another directory,\n" +
+	"and keep this disk mounted until the broker has restarted and moved the metadata. ringlog doctor says what that startup will do."
+
 // Mover moves replicas between the disks of one broker.
 type Mover struct {
 	Broker kmsg.Requestor
 	ID     int32
 	// Timeout bounds each request.
 	Timeout time.Duration
+	// Unattended keeps Execute from requesting a move again, which would undo its cancellation by someone else.
+	Unattended bool
 }
 
 // Progress is what remains to do.
@@ -89,7 +95,9 @@ func (m Mover) Execute(ctx context.Context, goal Goal, progress func(Progress)) 
 				continue
 			}
 			if !move.running && move.Error == "" {
-				if len(tried[name]) == moveTries {
+				if earlier, known := seen[name]; known && m.Unattended {
+					move.To, move.Error = earlier.To, "the move was canceled, or the broker gave it up and logged the reason"
+				} else if len(tried[name]) == moveTries {
 					move.To, move.Error = seen[name].To, "the broker gave the move up; its log has the reason"
 				} else {
 					tried[name], requests = append(tried[name], move.To), append(requests, move)

@@ -116,6 +116,24 @@ func (l *Listing) Select(topics, ids []string) (unknown []string) {
 	return unknown
 }
 
+// ToReplay returns the entries that have no confirmed replay, and those that ids name.
+func (l *Listing) ToReplay(ids []string) []Entry {
+	return slices.DeleteFunc(slices.Clone(l.Entries), func(e Entry) bool { return e.Replayed && !e.Unconfirmed && !slices.Contains(ids, e.ID) })
+}
+
+// ToDrop returns the entries, the evictions, and the held logs that ids name. It removes the latter from Held.
+func (l *Listing) ToDrop(ids []string) []Entry {
+	entries := slices.Concat(l.Entries, l.Evicted)
+	l.Held = slices.DeleteFunc(l.Held, func(h features.SalvageHeld) bool { // nobody has seen its records, so it must be named
+		named := slices.Contains(ids, h.ID)
+		if named {
+			entries = append(entries, Entry{ID: h.ID, Broker: h.Broker, Topic: h.Topic, Partition: h.Partition, To: -1, Reason: "held"})
+		}
+		return named
+	})
+	return entries
+}
+
 // Drop deletes an entry, or the report of its eviction. It is no error if the entry is gone already.
 func Drop(ctx context.Context, client *kgo.Client, e Entry) error {
 	_, _, err := send(ctx, client, e.Broker, features.SalvageRequest{Op: features.SalvageDrop, ID: e.ID})

@@ -91,6 +91,7 @@ var (
 	GatewayJoin      = define("gateway.join", 3, 10*time.Second, 0)
 	GatewayLock      = define("gateway.lock", 3, 10*time.Second, 0)
 	GatewaySettle    = define("gateway.settle", 3, 0, 0)
+	GatewayRelay     = define("gateway.relay", 3, 3*time.Minute, 0)
 	GatewayCommit    = define("gateway.commit", meta.LevelRecovery, 0, 0)
 	GatewayCommitted = define("gateway.committed", meta.LevelRecovery, 0, readOnly)
 

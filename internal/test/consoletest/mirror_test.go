@@ -29,7 +29,7 @@ func (s *site) mirror() *ringlogtest.Broker {
 
 func (s *site) testMirrors(b *browser) {
 	source := s.mirror()
-	b.visit(s.ui("topics"), "legacy mirrored", "Mirrors")
+	b.visit(s.ui("topics"), "legacy mirrored")
 	b.visit(s.ui("mirrors"), "east", "legacy\tmirroring")
 	b.sound()
 	source.Kill()

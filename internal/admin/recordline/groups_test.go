@@ -1,4 +1,4 @@
-package main
+package recordline
 
 import (
 	"strings"
@@ -26,11 +26,11 @@ func TestCommittedOffsetsAreReadable(t *testing.T) {
 		{[]byte{0}, nil, ""},
 		{[]byte{0, 1, 9}, nil, ""},
 	} {
-		if got := groupRecord(c.key, c.value); got != c.wanted {
+		if got := GroupRecord(c.key, c.value); got != c.wanted {
 			t.Errorf("%q, want %q", got, c.wanted)
 		}
 	}
-	if got := groupRecord(offset.AppendTo(nil), []byte{0}); !strings.Contains(got, "billing") {
+	if got := GroupRecord(offset.AppendTo(nil), []byte{0}); !strings.Contains(got, "billing") {
 		t.Errorf("a damaged value is said to be %q", got)
 	}
 }

@@ -1,4 +1,4 @@
-package main
+package recordline
 
 import (
 	"encoding/binary"
@@ -7,9 +7,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// groupRecord says in words what a record of the topic of committed offsets and groups is, which are Kafka's own; ""
+// GroupRecord says in words what a record of the topic of committed offsets and groups is, which are Kafka's own; ""
 // when it is not known.
-func groupRecord(key, value []byte) string {
+func GroupRecord(key, value []byte) string {
 	if len(key) < 2 {
 		return ""
 	}
@@ -39,7 +39,7 @@ func committedOffset(value []byte) string {
 	if err := v.ReadFrom(value); err != nil {
 		return err.Error()
 	}
-	return fmt.Sprintf("offset %d, leader epoch %d, metadata %q, committed %s", v.Offset, v.LeaderEpoch, v.Metadata, timeText(v.CommitTimestamp))
+	return fmt.Sprintf("offset %d, leader epoch %d, metadata %q, committed %s", v.Offset, v.LeaderEpoch, v.Metadata, TimeText(v.CommitTimestamp))
 }
 
 func groupMetadata(value []byte) string {
@@ -54,5 +54,9 @@ func groupMetadata(value []byte) string {
 	if v.Protocol != nil {
 		protocol = *v.Protocol
 	}
-	return fmt.Sprintf("generation %d, %s, protocol %q of type %q", v.Generation, count(len(v.Members), "member"), protocol, v.ProtocolType)
+	noun := "members"
+	if len(v.Members) == 1 {
+		noun = "member"
+	}
+	return fmt.Sprintf("generation %d, %d %s, protocol %q of type %q", v.Generation, len(v.Members), noun, protocol, v.ProtocolType)
 }

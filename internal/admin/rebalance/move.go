@@ -1,0 +1,57 @@
+package rebalance
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+func (c *Cluster) partition(ctx context.Context, topic string, number int32) (*Partition, error) {
+	partitions, err := c.partitions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	at := slices.IndexFunc(partitions, func(p *Partition) bool { return p.Topic == topic && p.Partition == number })
+	if at < 0 {
+		return nil, fmt.Errorf("partition %d of topic %q: %w", number, topic, kerr.UnknownTopicOrPartition)
+	}
+	return partitions[at], nil
+}
+
+// StartMove gives one partition other replicas, as many as it has. It leaves the throttle alone, which other moves may use.
+func (c *Cluster) StartMove(ctx context.Context, topic string, number int32, to []int32) (*Plan, error) {
+	p, err := c.partition(ctx, topic, number)
+	if err != nil {
+		return nil, err
+	}
+	if len(to) != len(p.To) {
+		return nil, fmt.Errorf("%s has a replication factor of %d, so name that many brokers; ringlog cluster balance changes the factor", p, len(p.To))
+	}
+	p.To = to
+	plan := &Plan{Moves: []*Partition{p}}
+	plan.measure(c.sizes(ctx))
+	return plan, c.reassign(ctx, plan.Moves, false, func(*Partition) []int32 { return to })
+}
+
+// Await reports what remains of started moves until they are done.
+func (c *Cluster) Await(ctx context.Context, plan *Plan, progress func(remaining *Plan)) error {
+	return c.await(ctx, *plan, progress)
+}
+
+// CancelMove returns one partition to the replicas that it had. It fails if the move is complete.
+func (c *Cluster) CancelMove(ctx context.Context, topic string, number int32) error {
+	p, err := c.partition(ctx, topic, number)
+	if err != nil {
+		return err
+	}
+	if err := c.reassign(ctx, []*Partition{p}, true, func(*Partition) []int32 { return nil }); err != nil {
+		return err
+	}
+	now, err := c.partition(ctx, topic, number)
+	if err == nil && slices.Equal(now.From, p.To) {
+		err = fmt.Errorf("%s is not moving; its replicas are %v", p, now.From)
+	}
+	return err
+}

@@ -1,0 +1,99 @@
+package gateway
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"time"
+
+	"ringlog/buffer"
+	"ringlog/extension"
+	"ringlog/frontend"
+	"ringlog/internal/cluster/rpc"
+	"ringlog/internal/security"
+)
+
+const relayProbeTimeout = 2 * time.Second
+
+// RelayOptions name the frontend that serves the requests of Operator.Relay.
+type RelayOptions struct {
+	Authority  *security.Authority
+	Frames     *buffer.Pool
+	NewSession func(frontend.Conn, *security.Session) frontend.Session
+}
+
+// relayRequest has one frame in place of batches. Without a frame it only tests that a node has the method.
+type relayRequest = message[security.Delegation]
+
+// Relay passes one request frame to the frontend of a broker, which authorizes, charges and audits it as if the caller
+// had connected there. It returns the response frame.
+func (o *Operator) Relay(ctx context.Context, node int32, frame []byte) ([]byte, error) {
+	return o.g.calls.relay.Call(ctx, node, relayRequest{Body: o.caller.Delegation(), batches: [][]byte{frame}})
+}
+
+// CheckRelay fails if a running broker is too old for Relay. A plan would take that broker for dead.
+func (o *Operator) CheckRelay(ctx context.Context) error {
+	image := o.g.Broker.Image()
+	if image.Level() >= rpc.GatewayRelay.Since {
+		return nil
+	}
+	var nodes []int32
+	for _, b := range image.Brokers() {
+		nodes = append(nodes, b.ID)
+	}
+	ctx, cancel := context.WithTimeout(ctx, relayProbeTimeout)
+	defer cancel()
+	_, failures := o.g.calls.relay.CallEach(ctx, nodes, relayRequest{})
+	for _, node := range nodes {
+		if errors.Is(failures[node], rpc.ErrUnsupported) {
+			return fail(extension.ErrConflict, "broker %d runs an older release: finish the upgrade, or use the command line", node)
+		}
+	}
+	return nil
+}
+
+// Run gives work that can outlast its request a context that ends with the timeout or at shutdown, which waits for it.
+func (o *Operator) Run(ctx context.Context, timeout time.Duration, work func(context.Context) error) error {
+	return o.g.runUntilDrained(ctx, timeout, work)
+}
+
+func (g *Gateway) runUntilDrained(ctx context.Context, timeout time.Duration, work func(context.Context) error) error {
+	return g.run(ctx, timeout, func(ctx context.Context) error {
+		ctx, cancel := g.untilDrained(ctx)
+		defer cancel()
+		return work(ctx)
+	})
+}
+
+func (g *Gateway) serveRelay(ctx context.Context, request relayRequest) (response rpc.Raw, err error) {
+	data := slices.Concat(request.batches...)
+	if len(data) == 0 {
+		return nil, nil
+	}
+	err = g.runUntilDrained(ctx, rpc.GatewayRelay.Timeout, func(ctx context.Context) error {
+		ctx, cancel := context.WithCancelCause(ctx)
+		defer cancel(nil)
+		conn := &relayConn{from: request.Body.Address, cancel: cancel, response: make(chan []byte, 1)}
+		guard := g.Relay.Authority.Delegated(request.Body, conn)
+		session := g.Relay.NewSession(conn, guard)
+		defer session.Closed(net.ErrClosed)
+		frame, err := g.Relay.Frames.Get(ctx, len(data))
+		if err != nil {
+			return err
+		}
+		copy(frame.Bytes(), data)
+		if err := session.Receive(frame, frame.Bytes()[:len(data)]); err != nil {
+			return err
+		}
+		if response, err = conn.await(ctx); err != nil {
+			return err
+		}
+		select { // no connection remains to be muted, so a quota delays the response
+		case <-time.After(guard.Throttle()):
+		case <-ctx.Done():
+		}
+		return nil
+	})
+	return response, err
+}
