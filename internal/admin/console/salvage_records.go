@@ -61,7 +61,7 @@ func showSalvaged(data []byte) shown {
 	if data == nil {
 		e.Size = -1
 	}
-	return show(e, formatAuto, salvageBytesShown, false)
+	return show(e, "", salvageBytesShown, false)
 }
 
 func (c *Console) salvageEntry(r *request) (*salvageEntryPage, error) {
