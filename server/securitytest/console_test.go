@@ -119,6 +119,8 @@ func TestEveryConsoleRouteChecksACLs(t *testing.T) {
 				t.Fatalf("%s is missing from consolePages", pattern)
 			case role >= page.role && (strings.HasSuffix(path, "/queue") || strings.HasSuffix(path, "/redrive")):
 				want = http.StatusNotFound // permitted, but the group is no queue
+			case role >= page.role && consoleRejections[method+" "+path[slash+1:]] != 0:
+				want = consoleRejections[method+" "+path[slash+1:]]
 			case role == anonymousRole && isUI, role >= page.role && isUI && method == "POST":
 				want = http.StatusSeeOther
 			case role == anonymousRole:

@@ -17,6 +17,7 @@ import (
 	"ringlog/internal/admin/disks"
 	"ringlog/internal/admin/relayclient"
 	"ringlog/internal/gateway"
+	"ringlog/meta"
 )
 
 const (
@@ -78,6 +79,9 @@ type preparation func(*Console, *request) (*task, error)
 func operates(p *page, prepare preparation) *page {
 	p.Section = maintenance
 	p.change = func(c *Console, r *request) (*outcome, error) {
+		if r.ReadOnly() {
+			return nil, r.requireCluster(meta.OpAlter)
+		}
 		t, err := prepare(c, r)
 		if err == nil {
 			err = c.operator(r).CheckRelay(r.ctx)

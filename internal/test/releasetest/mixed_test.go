@@ -248,6 +248,14 @@ func (m *mixedCluster) readPages() {
 			"record?topic=archive&partition=0&offset=0", fmt.Sprint("broker?node=", m.nodes[0].ID), fmt.Sprint("broker?node=", m.nodes[1].ID)} {
 			m.awaitBody(node.Admin + consoleAPI + page)
 		}
+		if node.Argv[0] == m.binary {
+			await(m.t, "the rejection of maintenance", func(context.Context) error {
+				if _, body := m.request("GET", node.Admin+consoleAPI+"rebalance", ""); !strings.Contains(body, "runs an older release") {
+					return errors.New(body)
+				}
+				return nil
+			})
+		}
 		m.awaitBody(node.Admin+"/v1/tier", `"archive"`)
 		m.through(node).awaitOutput("cluster status", true, "")
 	}

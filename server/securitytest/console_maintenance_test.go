@@ -1,0 +1,34 @@
+package securitytest
+
+import (
+	"net/http"
+	"strings"
+)
+
+// consoleRejections has the status of permitted requests that name something invalid or absent.
+var consoleRejections = map[string]int{}
+
+// The maintenance routes are used here without effect. TestMaintenance in package consoletest makes their changes.
+func init() {
+	add := func(method, names string, role consoleRole, status int) {
+		for name := range strings.FieldsSeq(names) {
+			route := method + " " + name
+			page := consolePages[route]
+			page.parameters, page.role = "id=none&node=99&partition=x&topic=none", role
+			consolePages[route], consoleRejections[route] = page, status
+		}
+	}
+	const (
+		malformed = "move-partition cancel-reassignments create-mirror set-mirror pause-mirror resume-mirror resync-mirror delete-mirror promote-mirror failover-mirror "
+		absent    = "elect-leaders cancel-disk-moves cancel-drain "
+		previewed = "rebalance move-replicas drain-disk "
+		salvage   = "replay-salvage drop-salvage "
+	)
+	add("GET", malformed+absent+salvage+"operations", noACLsRole, 0)
+	add("GET", "reassignments disks", describeRole, 0)
+	add("GET", previewed+"disk", describeRole, http.StatusNotFound)
+	add("GET", "operation salvage-entry export-salvage", noACLsRole, http.StatusNotFound)
+	add("POST", malformed, superRole, http.StatusBadRequest)
+	add("POST", absent+previewed, superRole, http.StatusNotFound)
+	add("POST", salvage, noACLsRole, http.StatusNotFound)
+}
