@@ -3,12 +3,12 @@ package gateway
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"slices"
 	"time"
 
 	"ringlog/buffer"
-	"ringlog/extension"
 	"ringlog/frontend"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/security"
@@ -47,7 +47,7 @@ func (o *Operator) CheckRelay(ctx context.Context) error {
 	_, failures := o.g.calls.relay.CallEach(ctx, nodes, relayRequest{})
 	for _, node := range nodes {
 		if errors.Is(failures[node], rpc.ErrUnsupported) {
-			return fail(extension.ErrConflict, "broker %d runs an older release: finish the upgrade, or use the command line", node)
+			return fmt.Errorf("broker %d runs an older release: finish the upgrade, or use the command line", node)
 		}
 	}
 	return nil

@@ -49,3 +49,9 @@ func hideNames(m *mirror.Status, seesTopic func(string) bool, seesAll bool) {
 
 // PatternOf returns the pattern that selects only one topic of a mirror.
 func (s *screen) PatternOf(topic string) string { return regexp.QuoteMeta(topic) }
+
+// MirrorPaused reports whether a whole mirror is paused. Its state does not tell while a topic is failing.
+func (s *screen) MirrorPaused(name string) bool {
+	m, found := s.Request.image.Mirror(name)
+	return found && m.Paused && !m.Stopped
+}

@@ -35,9 +35,13 @@ func (c *Cluster) StartMove(ctx context.Context, topic string, number int32, to 
 	return plan, c.reassign(ctx, plan.Moves, false, func(*Partition) []int32 { return to })
 }
 
-// Await reports what remains of started moves until they are done.
+// Await reports what remains of the plan of StartMove until it is done.
 func (c *Cluster) Await(ctx context.Context, plan *Plan, progress func(remaining *Plan)) error {
-	return c.await(ctx, *plan, progress)
+	if err := c.await(ctx, *plan, progress); err != nil {
+		return err
+	}
+	_, err := c.partition(ctx, plan.Moves[0].Topic, plan.Moves[0].Partition) // await also ends when the topic is deleted or hidden
+	return err
 }
 
 // CancelMove returns one partition to the replicas that it had. It fails if the move is complete.

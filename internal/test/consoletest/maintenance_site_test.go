@@ -110,7 +110,7 @@ func (m *maintained) outcome(user, path string) string {
 func (m *maintained) contains(text, part string) {
 	m.t.Helper()
 	if !strings.Contains(text, part) {
-		m.t.Fatalf("got %.2000s, want %s", text, part)
+		m.t.Errorf("got %.2000s, want %s", text, part)
 	}
 }
 
@@ -118,7 +118,7 @@ func (m *maintained) contains(text, part string) {
 func (m *maintained) rejected(path, reason string) {
 	m.t.Helper()
 	if text := m.outcome("operator", path); !strings.Contains(text, reason) || strings.Contains(text, `"state":"done"`) {
-		m.t.Fatalf("%s: got %s, want a failure with %s", path, text, reason)
+		m.t.Errorf("%s: got %s, want a failure with %s", path, text, reason)
 	}
 }
 
