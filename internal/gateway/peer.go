@@ -49,6 +49,7 @@ type peerCalls struct {
 	configure         operation[SettingChange, struct{}]
 	commit, committed operation[groupOffsets, groupOffsets]
 	reset             rpc.Stub[resetRequest, string]
+	relay             rpc.Stub[relayRequest, rpc.Raw]
 }
 
 func (c *peerCalls) init(g *Gateway) {
@@ -63,6 +64,7 @@ func (c *peerCalls) init(g *Gateway) {
 	c.configure = handle(g, rpc.GatewayConfigure, g.serveConfigure)
 	c.commit = handle(g, rpc.GatewayCommit, g.serveCommit)
 	c.committed = handle(g, rpc.GatewayCommitted, g.serveCommitted)
+	c.relay = rpc.Handle(g.Broker.Peers(), rpc.GatewayRelay, g.serveRelay)
 	c.reset = rpc.Handle(g.Broker.Peers(), rpc.ConsoleCommit, g.serveReset)
 	rpc.Handle(g.Broker.Peers(), rpc.ConsoleProduce, g.serveConsoleBatch)
 }

@@ -61,6 +61,8 @@ type Console struct {
 	scanSlots chan struct{}
 	commands  commandLog
 	exports   atomic.Int32
+	// operations are the changes that run in the background.
+	operations operations
 	// pageMemory and downloadMemory bound the results of scans until their responses are written.
 	pageMemory, downloadMemory *admission.Memory
 
@@ -186,6 +188,7 @@ func (c *Console) Routes(web *security.Web) (routes []admin.Route) {
 	add("GET "+uiPrefix+"assets/{name}", http.HandlerFunc(serveAsset))
 	add("GET "+uiPrefix+"login", http.HandlerFunc(c.showLogin))
 	add("POST "+uiPrefix+"login", http.HandlerFunc(c.login))
+	api("GET "+apiPrefix+"export-salvage", ownSiteOnly(c.exportSalvage, rejectOtherSite))
 	add("POST "+uiPrefix+"logout", http.HandlerFunc(c.logout))
 	return routes
 }
@@ -201,6 +204,8 @@ type outcome struct {
 	// Unverified is redrive.Job.Unverified.
 	Unverified int64       `json:"unverified,omitempty"`
 	Command    commandLine `json:"command,omitempty"`
+	// Operation is a change that can outlast its request.
+	Operation *operation `json:"operation,omitempty"`
 	// next is the page that shows it.
 	next string
 }
