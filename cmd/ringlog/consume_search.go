@@ -85,13 +85,18 @@ func (c *consumeRun) emit(ctx context.Context, r *kgo.Record) error {
 	return c.write(r)
 }
 
-func (c *consumeRun) matches(ctx context.Context, r *kgo.Record) bool {
+// searched is valid until the next call.
+func (c *consumeRun) searched(r *kgo.Record) search.Record {
 	c.headers = c.headers[:0]
 	for _, h := range r.Headers {
 		c.headers = append(c.headers, record.Header{Key: []byte(h.Key), Value: h.Value})
 	}
-	matched, err := c.matcher.Match(ctx, search.Record{Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli(),
-		Key: r.Key, Value: r.Value, Headers: c.headers})
+	return search.Record{Partition: r.Partition, Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli(),
+		Key: r.Key, Value: r.Value, Headers: c.headers}
+}
+
+func (c *consumeRun) matches(ctx context.Context, r *kgo.Record) bool {
+	matched, err := c.matcher.Match(ctx, c.searched(r))
 	if err != nil {
 		c.reportRecord(ctx, r, err, &c.unexamined)
 	}
@@ -106,8 +111,8 @@ type decodedRecord struct {
 }
 
 func (c *consumeRun) emitDecoded(ctx context.Context, r *kgo.Record) error {
-	key, keyErr := c.render(ctx, search.KeyPart, r.Key)
-	value, valueErr := c.render(ctx, search.ValuePart, r.Value)
+	key, keyErr := c.render(ctx, r, search.KeyPart, r.Key)
+	value, valueErr := c.render(ctx, r, search.ValuePart, r.Value)
 	if err := cmp.Or(keyErr, valueErr); err != nil {
 		if c.reportRecord(ctx, r, err, &c.undecoded); c.halted != nil {
 			return nil
@@ -124,10 +129,10 @@ func (c *consumeRun) emitDecoded(ctx context.Context, r *kgo.Record) error {
 }
 
 // render returns what to print for a key or value. With --json that is a JSON value, or nil if nothing was decoded.
-func (c *consumeRun) render(ctx context.Context, part search.Part, data []byte) (_ []byte, err error) {
+func (c *consumeRun) render(ctx context.Context, r *kgo.Record, part search.Part, data []byte) (_ []byte, err error) {
 	decoded := search.Decoded{Format: search.Text, Data: data}
 	if c.decodes[part] {
-		decoded, err = c.matcher.Decode(ctx, part, data)
+		decoded, err = c.matcher.Decode(ctx, part, c.searched(r).SchemaHeader(part), data)
 	}
 	if decoded.Format == search.Hex {
 		decoded.Data = hex.AppendEncode([]byte{}, data)

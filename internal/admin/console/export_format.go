@@ -36,7 +36,9 @@ func csvRows(w *bufio.Writer, p *presenter) exportFormat {
 	}
 	w.WriteString("\r\n")
 	return func(ctx context.Context, partition int32, r *scannedRecord) {
-		key, value := decode(ctx, &p.decoder, r.Key, p.terms.KeyFormat), decode(ctx, &p.decoder, r.Value, p.terms.ValueFormat)
+		source := r.headerSource()
+		key := decode(ctx, &p.decoder, source.SchemaHeader(search.KeyPart), r.Key, p.terms.KeyFormat)
+		value := decode(ctx, &p.decoder, source.SchemaHeader(search.ValuePart), r.Value, p.terms.ValueFormat)
 		fmt.Fprintf(w, "%d,%d,%s", partition, r.Offset, time.UnixMilli(r.Timestamp).UTC().Format("2006-01-02T15:04:05.000Z"))
 		var headers []byte
 		for _, h := range r.Headers {

@@ -14,6 +14,7 @@ import (
 	"unicode/utf8"
 
 	"ringlog/internal/admin/schemas"
+	"ringlog/internal/admin/search"
 	"ringlog/internal/base/recordjson"
 	"ringlog/record"
 )
@@ -126,17 +127,11 @@ func headersAsJSON(headers []record.Header) string {
 }
 
 // schemaHeader returns the header that names the schema of the key or the value, or nil.
-func schemaHeader(headers []record.Header, part string) (value []byte) {
-	name := schemas.ValueHeader
+func schemaHeader(headers []record.Header, part string) []byte {
 	if part == "key" {
-		name = schemas.KeyHeader
+		return search.Record{Headers: headers}.SchemaHeader(search.KeyPart)
 	}
-	for _, h := range headers {
-		if string(h.Key) == name {
-			value = h.Value
-		}
-	}
-	return value
+	return search.Record{Headers: headers}.SchemaHeader(search.ValuePart)
 }
 
 // inputObject is a record or a header for ringlog produce --input json.

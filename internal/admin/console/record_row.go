@@ -10,6 +10,7 @@ import (
 
 	"ringlog/internal/admin/schemas"
 	"ringlog/internal/admin/search"
+	"ringlog/record"
 )
 
 const (
@@ -86,9 +87,17 @@ func (s *recordSummary) bytes() (size int) {
 	return size
 }
 
-func (p *presenter) summary(key, value excerpt) *recordSummary {
-	decoded := decode(p.ctx, &p.decoder, value, p.terms.ValueFormat)
-	s := &recordSummary{p.highlight(search.KeyPart, decode(p.ctx, &p.decoder, key, p.terms.KeyFormat), p.limit, p.multiline),
+// headerSource has the headers that the scan kept.
+func (r *scannedRecord) headerSource() (source search.Record) {
+	for _, h := range r.Headers {
+		source.Headers = append(source.Headers, record.Header{Key: h[0].Data, Value: h[1].Data})
+	}
+	return source
+}
+
+func (p *presenter) summary(source search.Record, key, value excerpt) *recordSummary {
+	decoded := decode(p.ctx, &p.decoder, source.SchemaHeader(search.ValuePart), value, p.terms.ValueFormat)
+	s := &recordSummary{p.highlight(search.KeyPart, decode(p.ctx, &p.decoder, source.SchemaHeader(search.KeyPart), key, p.terms.KeyFormat), p.limit, p.multiline),
 		p.highlight(search.ValuePart, decoded, p.limit, p.multiline), nil}
 	for field := range p.fields(decoded) {
 		short := fmt.Sprintf("%.*s", fieldRunesMax, field)
@@ -137,11 +146,11 @@ type headerRow struct {
 func (p *presenter) row(partition int32, r *scannedRecord) recordRow {
 	summary := r.Summary
 	if summary == nil {
-		summary = p.summary(r.Key, r.Value)
+		summary = p.summary(r.headerSource(), r.Key, r.Value)
 	}
 	row := recordRow{partition, r.Offset, r.Timestamp, *summary, []headerRow{}, r.HeaderCount, r.Error}
 	for _, h := range r.Headers {
-		row.Headers = append(row.Headers, headerRow{p.highlight(search.HeaderNamePart, decode(p.ctx, nil, h[0], search.Text), headerBytesMax, false),
+		row.Headers = append(row.Headers, headerRow{p.highlight(search.HeaderNamePart, decode(p.ctx, nil, nil, h[0], search.Text), headerBytesMax, false),
 			p.highlight(search.HeaderValuePart, decodeHeader(h[1]), headerBytesMax, false)})
 	}
 	return row
@@ -153,7 +162,7 @@ func decodeHeader(e excerpt) decodedExcerpt {
 	if !search.IsText(wholeRunes(e.Data)) {
 		format = search.Hex
 	}
-	return decode(context.Background(), nil, e, format)
+	return decode(context.Background(), nil, nil, e, format)
 }
 
 // Time is the record's timestamp as text.

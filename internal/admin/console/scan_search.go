@@ -94,5 +94,5 @@ func needsSchema(data []byte, format search.Format) bool {
 
 // summarize runs on the leader, which alone has all of a large record.
 func (p *presenter) summarize(r *record.Record) *recordSummary {
-	return p.summary(excerpt{r.Key, len(r.Key)}, excerpt{r.Value, len(r.Value)})
+	return p.summary(search.Stored(0, r), excerpt{r.Key, len(r.Key)}, excerpt{r.Value, len(r.Value)})
 }

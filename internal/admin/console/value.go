@@ -29,7 +29,7 @@ type shown struct {
 
 // show renders at most limit bytes of text, without a schema registry.
 func show(e excerpt, format search.Format, limit int, multiline bool) shown {
-	return decode(context.Background(), nil, e, format).render(limit, multiline)
+	return decode(context.Background(), nil, nil, e, format).render(limit, multiline)
 }
 
 // decodedExcerpt is an excerpt in readable form.
@@ -42,16 +42,16 @@ type decodedExcerpt struct {
 var errCut = errors.New("too large to decode on this page")
 
 // decode treats an excerpt that is cut as text or hex.
-func decode(ctx context.Context, registry *schemas.Decoder, e excerpt, format search.Format) decodedExcerpt {
+func decode(ctx context.Context, registry *schemas.Decoder, header []byte, e excerpt, format search.Format) decodedExcerpt {
 	d := decodedExcerpt{Decoded: search.Decoded{Format: format, Data: e.Data}, stored: e}
 	switch {
 	case !e.cut():
-		d.Decoded, d.err = search.Decode(ctx, registry, e.Data, format)
+		d.Decoded, d.err = search.Decode(ctx, registry, header, e.Data, format)
 	case format == search.Text || format == search.Hex:
 	case search.IsText(wholeRunes(e.Data)):
 		d.Format = search.Text
 	default:
-		_, framed := schemas.ID(e.Data)
+		_, framed := schemas.Frame(header, e.Data)
 		if d.Format = search.Hex; format != search.Auto || framed && registry != nil && registry.Registry != nil {
 			d.err = errCut
 		}

@@ -63,9 +63,9 @@ func (d Decoded) IsJSON() bool { return d.Format != Null && d.Format != Text && 
 var errNoRegistry = errors.New("the data names a schema, but no schema registry is configured")
 
 // Decode decodes a whole key or value; nil is null. The registry may be nil. With an error, the result is still usable:
-// it is the data as text or hex.
-func Decode(ctx context.Context, registry *schemas.Decoder, data []byte, format Format) (Decoded, error) {
-	decoded, err := convert(ctx, registry, data, format)
+// it is the data as text or hex. header is from Record.SchemaHeader, or nil.
+func Decode(ctx context.Context, registry *schemas.Decoder, header, data []byte, format Format) (Decoded, error) {
+	decoded, err := convert(ctx, registry, header, data, format)
 	return classify(decoded, format), err
 }
 
@@ -85,8 +85,9 @@ func classify(decoded Decoded, format Format) Decoded {
 
 // convert turns binary formats into JSON. It returns other data as Auto, because telling JSON, text and hex apart
 // takes a pass that most searches do not need.
-func convert(ctx context.Context, registry *schemas.Decoder, data []byte, format Format) (Decoded, error) {
-	id, framed := schemas.ID(data)
+func convert(ctx context.Context, registry *schemas.Decoder, header, data []byte, format Format) (Decoded, error) {
+	frame, framed := schemas.Frame(header, data)
+	id, _ := schemas.ID(frame)
 	connected := registry != nil && registry.Registry != nil
 	decoded := Decoded{Format: format}
 	var err error
@@ -101,7 +102,7 @@ func convert(ctx context.Context, registry *schemas.Decoder, data []byte, format
 		decoded.Data, err = transcode(data, format)
 	case framed && connected:
 		var name string
-		decoded.Data, name, err = registry.Decode(ctx, data)
+		decoded.Data, name, err = registry.Decode(ctx, frame)
 		decoded.Format, decoded.Schema = Format(name), id
 	case format == Registry && framed:
 		err = errNoRegistry

@@ -145,12 +145,12 @@ func TestBinaryFormatsAgreeWithTheirEncoders(t *testing.T) {
 		packed, _ := msgp.AppendIntf(nil, value)
 		concise, _ := cbor.Marshal(value)
 		for format, data := range map[Format][]byte{MessagePack: packed, CBOR: concise} {
-			d, err := Decode(t.Context(), nil, data, Auto)
+			d, err := Decode(t.Context(), nil, nil, data, Auto)
 			if err != nil || d.Format != format || !reflect.DeepEqual(parse(d.Data), parse(g.store(value))) {
 				t.Fatalf("%s %x: %s %q, %v", format, data, d.Format, d.Data, err)
 			}
 			data = g.corrupt(data, byte(g.Uint32()))
-			if d, err := Decode(t.Context(), nil, data, format); err == nil && !validJSON(d.Data) {
+			if d, err := Decode(t.Context(), nil, nil, data, format); err == nil && !validJSON(d.Data) {
 				t.Fatalf("%s %x: invalid JSON %q", format, data, d.Data)
 			}
 		}

@@ -49,6 +49,17 @@ func Stored(partition int32, r *record.Record) Record {
 	return Record{Partition: partition, Offset: r.Offset, Timestamp: r.Timestamp, Key: r.Key, Value: r.Value, stored: r.Headers()}
 }
 
+// SchemaHeader returns the value of the header that names the schema of the key or the value, or nil.
+func (r Record) SchemaHeader(part Part) (value []byte) {
+	name := [...]string{KeyPart: schemas.KeyHeader, ValuePart: schemas.ValueHeader}[part]
+	for h := range r.allHeaders {
+		if string(h.Key) == name {
+			value = h.Value
+		}
+	}
+	return value
+}
+
 func (r *Record) allHeaders(yield func(record.Header) bool) {
 	for _, h := range r.Headers {
 		if !yield(h) {
@@ -138,21 +149,25 @@ func (m *Matcher) content(part Part) *content {
 	c := &m.contents[part]
 	if !c.converted {
 		c.converted = true
-		c.Decoded, c.err = m.convert(m.ctx, part, c.stored)
+		c.Decoded, c.err = m.convert(m.ctx, part, m.record.SchemaHeader(part), c.stored)
 	}
 	return c
 }
 
 // Decode decodes a key or value in the query's format. It fails where Match could not examine the data.
-func (m *Matcher) Decode(ctx context.Context, part Part, data []byte) (Decoded, error) {
-	decoded, err := m.convert(ctx, part, data)
+func (m *Matcher) Decode(ctx context.Context, part Part, header, data []byte) (Decoded, error) {
+	decoded, err := m.convert(ctx, part, header, data)
 	return classify(decoded, m.formats[part]), err
 }
 
-func (m *Matcher) convert(ctx context.Context, part Part, data []byte) (Decoded, error) {
+func (m *Matcher) convert(ctx context.Context, part Part, header, data []byte) (Decoded, error) {
 	format := m.formats[part]
-	decoded, err := convert(ctx, &m.registry, data, format)
-	if id, framed := schemas.ID(data); framed && decoded.Format == Auto && (format == Auto || format == JSON) {
+	decoded, err := convert(ctx, &m.registry, header, data, format)
+	if _, named := schemas.Frame(header, []byte{}); named {
+		if decoded.Format == Auto && !validJSON(data) {
+			err = cmp.Or(err, errNoRegistry)
+		}
+	} else if id, framed := schemas.ID(data); framed && decoded.Format == Auto && (format == Auto || format == JSON) {
 		// A long key or a binary UUID can begin with a zero byte too. Real schema ids are small.
 		if coincidence := part == KeyPart && len(data) == 8 || id >= 1<<24 && len(data) <= schemas.RecordBytesMax; !coincidence {
 			err = cmp.Or(err, errNoRegistry)

@@ -58,7 +58,7 @@ func TestTextIsFoundAndHighlighted(t *testing.T) {
 			expectOutcome(t, q, nil, r, fmt.Sprint(c.marked != ""))
 		}
 		shown, marked := c.value, ""
-		decoded, _ := Decode(t.Context(), nil, value, Auto)
+		decoded, _ := Decode(t.Context(), nil, nil, value, Auto)
 		if decoded.Format == Hex {
 			shown = hex.Dump(value)
 		}
@@ -219,7 +219,7 @@ func TestDecode(t *testing.T) {
 		{Registry, "01", "schema id"},
 	} {
 		data, _ := hex.DecodeString(c.digits)
-		d, err := Decode(t.Context(), nil, data, c.format)
+		d, err := Decode(t.Context(), nil, nil, data, c.format)
 		if got := fmt.Sprintf("%s %s %v", d.Format, d.Data, err); !strings.Contains(got, c.want) {
 			t.Errorf("%s %s: %.200q, want %s", c.format, c.digits, got, c.want)
 		}

@@ -147,6 +147,11 @@ func (s produceSite) checkResend() {
 	s.b.fill("value", `{"state": "paid"}`)
 	r.Value = []byte("\x08paid")
 	s.submit("paid", r)
+	s.b.expect(`"state": "paid"`)
+	s.b.visit(s.ui("records?topic=orders&value=state%22:%22paid"), `"state": "paid"`)
+	if found := s.shell(`ringlog consume orders --until end --schema-registry "$SCHEMA_REGISTRY_URL" --filter 'value.state == "paid"'`); strings.Count(found, `{"state":"paid"}`) != 2 {
+		s.t.Errorf("consume found %s", found)
+	}
 	s.b.visit(s.ui("produce?topic=orders&resend=0:999"))
 	s.b.await("!!document.querySelector('[role=alert]')")
 }
