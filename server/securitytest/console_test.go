@@ -41,6 +41,7 @@ var consolePages = map[string]struct {
 	"GET topics": {"", noACLsRole}, "GET groups": {"", noACLsRole}, "GET transactions": {"", noACLsRole}, "GET planner": {"", noACLsRole}, "GET salvage": {"", noACLsRole},
 	"GET topic": {"topic=payroll", describeRole}, "GET topic-config": {"topic=payroll", superRole}, "GET group": {"group=payroll", describeRole},
 	"GET hot-keys": {"topic=payroll", readRole}, "GET records": {"topic=payroll", readRole}, "GET record": {"topic=payroll&offset=0", readRole},
+	"GET schemas": {"", noACLsRole}, "GET schema": {"subject=payroll-value", readRole}, "GET records-export": {"topic=payroll", readRole},
 	"GET record-data":  {"topic=payroll&offset=0", readRole},
 	"GET create-topic": {"", noACLsRole}, "GET alter-topic": {"", noACLsRole}, "GET delete-topic": {"", noACLsRole}, "GET produce": {"", noACLsRole},
 	"GET reset-offsets":  {"group=payroll&to=start", describeRole},

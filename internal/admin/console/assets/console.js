@@ -1,9 +1,9 @@
-// The server renders every page. This script only refreshes them in place, tails records, and handles keys and the theme.
+// The server renders every page. This script only refreshes them in place, and handles keys and the theme.
 // It never builds markup from data.
 // @ts-nocheck
 "use strict";
 
-const refreshMillis = 5000, tailMillis = 1000, tailRowsMax = 200;
+const refreshMillis = 5000;
 const root = document.documentElement;
 const $ = (selector, within = document) => within.querySelector(selector);
 
@@ -72,32 +72,6 @@ function repeat(task, millis) {
   }, millis * refreshFactor);
 }
 
-function follow(section) {
-  let paused = false, skipped = 0n;
-  $("#pause").addEventListener("click", event => {
-    paused = !paused;
-    event.target.textContent = paused ? "Resume" : "Pause";
-    $(".badge", section).hidden = paused;
-  });
-  repeat(async () => {
-    if (paused) return;
-    const address = new URL(location.href);
-    address.searchParams.set("since", section.dataset.tail);
-    const page = await load(address, true);
-    if (!page || paused) return;
-    const next = $("#records", page);
-    $("#errors").replaceChildren(...page.querySelectorAll("#errors > *, [role=alert]"));
-    if (!next) return;
-    const rows = $("tbody", section);
-    rows.prepend(...next.querySelectorAll("tbody tr"));
-    while (rows.children.length > tailRowsMax) rows.lastElementChild.remove();
-    if (rows.children.length > 0) $("#none")?.remove();
-    section.dataset.tail = next.dataset.tail;
-    skipped += BigInt(next.dataset.skipped);
-    if (skipped > 0n) $("#progress").textContent = `${skipped.toLocaleString("en")} records skipped to keep up`;
-  }, tailMillis);
-}
-
 // addressOf is where a form leads, without its empty fields.
 function addressOf(form) {
   const address = new URL(form.action);
@@ -163,5 +137,4 @@ addEventListener("DOMContentLoaded", () => {
     history.replaceState(null, "", address);
   }
   if ($("main[data-live]")) repeat(() => refresh(true), refreshMillis);
-  if ($("[data-following]")) follow($("#records"));
 });
