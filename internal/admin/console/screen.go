@@ -16,6 +16,7 @@ import (
 	"sync"
 
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/base/httpguard"
 	"ringlog/meta"
 )
 
@@ -54,13 +55,18 @@ type screen struct {
 	Status  int
 	Node    int32
 	Version string
+	// Command is that of the change that led here.
+	Command commandLine
 	// Request is nil before login.
 	Request *request
 	form    url.Values
+	// prefix is the path under which a proxy publishes the port.
+	prefix string
 }
 
 func (c *Console) newScreen(p *page, r *request) *screen {
-	return &screen{Page: p, Request: r, form: r.form, Node: c.Broker().NodeID(), Version: c.Broker().Version()}
+	return &screen{Page: p, Request: r, form: r.form, Node: c.Broker().NodeID(), Version: c.Broker().Version(),
+		Command: c.commands.find(r.Principal(), r.text("change")), prefix: httpguard.Prefix(r.ctx)}
 }
 
 // write renders the page. After an error only forms remain, so that the user can correct them.
@@ -85,7 +91,18 @@ func (s *screen) write(w http.ResponseWriter, err error) {
 	w.Header().Set("Content-Security-Policy", contentPolicy)
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(s.Status)
-	_, _ = body.WriteTo(w) // fails only if the client has left
+	_, _ = w.Write(withPrefix(body.Bytes(), s.prefix)) // fails only if the client has left
+}
+
+// withPrefix changes the addresses in a page. Users' text cannot match, because its quotes are escaped.
+func withPrefix(html []byte, prefix string) []byte {
+	if prefix == "" {
+		return html
+	}
+	for _, attribute := range []string{` href="`, ` src="`, ` action="`, ` formaction="`} {
+		html = bytes.ReplaceAll(html, []byte(attribute+"/"), []byte(attribute+prefix+"/"))
+	}
+	return html
 }
 
 // sentence drops the name of the package that an error comes from.
@@ -108,7 +125,7 @@ func (s *screen) With(pairs ...any) string {
 	values := url.Values{}
 	maps.Copy(values, s.form)
 	maps.DeleteFunc(values, func(name string, value []string) bool {
-		return name == "done" || name == "unverified" || value[0] == ""
+		return name == "done" || name == "change" || name == "unverified" || value[0] == ""
 	})
 	return withParameters(uiPrefix+s.Page.Name, values, pairs...)
 }
@@ -176,12 +193,13 @@ func (t tab) Key() string { return t.Name[:1] }
 
 // Sections is the main navigation.
 func (s *screen) Sections() (tabs []tab) {
-	cluster, access := s.Request.seesCluster(), "transactions"
+	cluster, access, maintenance := s.Request.seesCluster(), "transactions", "salvage"
 	if cluster {
-		access = "users"
+		access, maintenance = "users", "reassignments"
 	}
 	for _, section := range [][3]string{{"overview", "Overview"}, {"topics", "Topics"}, {"groups", "Groups"}, {"records", "Records"},
-		{"latency", "Latency"}, {"planner", "Planner"}, {"changes", "Changes", "create-topic"}, {"access", "Access", access}} {
+		{"schemas", "Schemas"}, {"latency", "Latency"}, {"planner", "Planner"}, {"changes", "Changes", "create-topic"},
+		{"maintenance", "Maintenance", maintenance}, {"access", "Access", access}} {
 		if name := section[0]; cluster || name != "overview" && name != "latency" {
 			tabs = append(tabs, tab{name, section[1], link(cmp.Or(section[2], name)), name == s.Page.Section})
 		}

@@ -1,5 +1,6 @@
 // The server renders every page. This script only refreshes them in place, tails records, and handles keys and the theme.
 // It never builds markup from data.
+// @ts-nocheck
 "use strict";
 
 const refreshMillis = 5000, tailMillis = 1000, tailRowsMax = 200;
@@ -158,6 +159,7 @@ addEventListener("DOMContentLoaded", () => {
   const address = new URL(location.href);
   if (address.searchParams.has("done")) { // a confirmation does not belong in a shared link
     address.searchParams.delete("done");
+    address.searchParams.delete("change");
     history.replaceState(null, "", address);
   }
   if ($("main[data-live]")) repeat(() => refresh(true), refreshMillis);
