@@ -2,7 +2,9 @@ package search
 
 import (
 	"context"
+	"regexp"
 	"regexp/syntax"
+	"strings"
 
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
@@ -63,6 +65,14 @@ func byteSize(v ref.Val) int {
 // read charges for a pass over a string or bytes.
 func (b *budget) read(v ref.Val) { b.work(byteSize(v)) }
 
+// iterate charges for the start of a loop: CEL copies all keys of a map, even if the loop ends at the first.
+func (b *budget) iterate(v ref.Val) {
+	b.read(v)
+	if members, ok := v.(traits.Mapper); ok {
+		b.work(stepWork * int(members.Size().(types.Int)))
+	}
+}
+
 // copy charges for a shallow copy.
 func (b *budget) copy(v ref.Val) {
 	switch v := v.(type) {
@@ -89,6 +99,20 @@ func (b *budget) compare(v ref.Val) {
 			}
 		}
 	}
+}
+
+// wideRange finds the end of a range beyond ASCII.
+var wideRange = regexp.MustCompile(`-(\\x\{|[^[:ascii:]])`)
+
+// regexParseSize charges, in instructions, for what is slow to parse: a named class is copied at each use, and after the
+// flag (?i) a range is folded one character at a time.
+func regexParseSize(pattern string) int {
+	const classSize, foldedRangeSize = 10, 100
+	size := classSize * strings.Count(strings.ToLower(pattern), `\p`)
+	if strings.Contains(pattern, "(?") {
+		size += foldedRangeSize * len(wideRange.FindAllStringIndex(pattern, -1))
+	}
+	return size
 }
 
 // regexSize estimates the instructions of a pattern without compiling it, which can take a hundred megabytes.

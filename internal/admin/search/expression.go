@@ -12,9 +12,13 @@ import (
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/interpreter"
+
+	"ringlog/internal/admin/schemas"
 )
 
 const expressionDepthMax = 32
+
+var errAmbiguousKey = errors.New("the data is a long or has an unknown schema; choose the key format int, registry or hex")
 
 var loadEnvironment = sync.OnceValues(func() (*cel.Env, error) {
 	stringMethod := func(name string, change func(string) string) cel.EnvOption {
@@ -45,12 +49,21 @@ type expression struct {
 	undecoded error
 }
 
-func compileExpression(source string, m *Matcher) (*expression, error) {
+func compileExpression(source string, m *Matcher) (_ *expression, err error) {
+	defer func() { // CEL evaluates constants while planning, and recovers only in Eval
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("invalid expression: %v", cause)
+		}
+	}()
 	env, err := loadEnvironment()
 	if err != nil {
 		return nil, err
 	}
-	checked, issues := env.Compile(source)
+	checked, issues := env.Parse(source)
+	if issues.Err() == nil {
+		eraseLoopTypes(checked.NativeRep())
+		checked, issues = env.Check(checked)
+	}
 	if issues.Err() != nil {
 		return nil, explain(issues.Errors()[0])
 	}
@@ -166,7 +179,11 @@ func (e *expression) decode(part Part) (ref.Val, error) {
 			return nil, part.wrap(err)
 		}
 	}
-	return e.plain(e.matcher.contents[part].stored), nil
+	stored := e.matcher.contents[part].stored
+	if _, framed := schemas.ID(stored); framed && part == KeyPart && len(stored) == longBytes {
+		return nil, part.wrap(errAmbiguousKey)
+	}
+	return e.plain(stored), nil
 }
 
 // plain returns null, a string or bytes.

@@ -18,7 +18,11 @@ import (
 const (
 	regexProgramMax = 2000 // instructions of all patterns of an expression
 	timeZoneWork    = 16 << 10
+	// substringBytes of the argument of contains() count as one more pass: at worst it is compared at every position.
+	substringBytes = 256
 )
+
+var errRegexTooLarge = errors.New("the regular expressions are too large")
 
 // meter charges an expression's loops and operands to a budget, before the operation that uses them runs. CEL's own
 // cost tracker charges afterwards, and halves the speed of a search.
@@ -36,6 +40,7 @@ func (m *meter) visit(e ast.Expr) error {
 		step := e.AsComprehension().LoopStep()
 		work := fixedWork(step)
 		m.wrap(step, func(ref.Val) { b.work(work) })
+		m.wrap(e.AsComprehension().IterRange(), b.iterate)
 	case ast.MapKind:
 		for _, entry := range e.AsMap().Entries() {
 			m.wrap(entry.AsMapEntry().Key(), b.compare)
@@ -56,7 +61,7 @@ func (m *meter) visitCall(call ast.CallExpr) error {
 	}
 	charge := b.read
 	switch name := call.FunctionName(); name {
-	case operators.LogicalAnd, operators.LogicalOr, operators.LogicalNot, operators.Conditional, operators.NotStrictlyFalse:
+	case operators.LogicalAnd, operators.LogicalOr, operators.LogicalNot, operators.Conditional, operators.NotStrictlyFalse, overloads.TypeConvertDyn:
 		return nil
 	case operators.Equals, operators.NotEquals, operators.Less, operators.LessEquals, operators.Greater, operators.GreaterEquals,
 		overloads.StartsWith, overloads.EndsWith:
@@ -67,6 +72,9 @@ func (m *meter) visitCall(call ast.CallExpr) error {
 	case operators.Index:
 		operands, charge = operands[1:], b.compare
 	case operators.In:
+		if isSet(operands[1]) {
+			m.rewriter.wrap(operands[0], func(planned node) node { return hashable{planned} })
+		}
 		charge = func(v ref.Val) {
 			if _, lazy := v.(*object); !lazy { // which charges for its lookups
 				b.compare(v)
@@ -78,6 +86,11 @@ func (m *meter) visitCall(call ast.CallExpr) error {
 				m.wrapAlways(operand, b.copy)
 			}
 		}
+		return nil
+	case overloads.Contains:
+		var textBytes int
+		m.wrapAlways(operands[0], func(v ref.Val) { textBytes = byteSize(v) })
+		m.wrapAlways(operands[1], func(v ref.Val) { b.work(textBytes * (1 + byteSize(v)/substringBytes)) })
 		return nil
 	case overloads.Matches:
 		return m.visitMatches(operands[0], operands[1])
@@ -97,9 +110,12 @@ func (m *meter) visitMatches(text, pattern ast.Expr) error {
 	if !ok {
 		return errors.New("the pattern of matches() must be a string in quotes")
 	}
+	if m.regexSize += regexParseSize(string(source)); m.regexSize > regexProgramMax {
+		return errRegexTooLarge
+	}
 	size, err := regexSize(string(source))
 	if m.regexSize += size; m.regexSize > regexProgramMax {
-		return errors.New("the regular expressions are too large")
+		return errRegexTooLarge
 	}
 	m.wrapAlways(text, func(v ref.Val) { m.budget.work(size * byteSize(v)) })
 	return err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/overloads"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/interpreter"
 )
@@ -33,21 +34,38 @@ func rewrite(checked *ast.AST, b *budget) (_ interpreter.InterpretableDecoratorV
 	return r.decorate, err
 }
 
-// wrap turns e into a call of wrapFunction. The operand keeps the id under which the checker described it.
+// eraseLoopTypes gives the loop variables of a parsed expression the type dyn. Otherwise each .map(a, {a: a}) doubles the
+// size of a type, and the checker has no limit on time or memory.
+func eraseLoopTypes(parsed *ast.AST) {
+	r := &rewriter{lastID: ast.MaxID(parsed)}
+	ast.PostOrderVisit(parsed.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
+		if e.Kind() == ast.ComprehensionKind {
+			r.call(overloads.TypeConvertDyn, e.AsComprehension().IterRange())
+		}
+	}))
+}
+
 func (r *rewriter) wrap(e ast.Expr, wrapper func(planned node) node) {
+	r.call(wrapFunction, e)
+	r.wrappers[r.lastID] = wrapper
+}
+
+// call turns e into a call with e as its operand, which keeps the id under which the checker described it.
+func (r *rewriter) call(function string, e ast.Expr) {
 	factory := ast.NewExprFactory()
 	operand := factory.NewUnspecifiedExpr(e.ID())
 	operand.SetKindCase(e)
 	r.lastID++
 	e.SetKindCase(factory.NewLiteral(0, types.NullValue)) // so that only e is renumbered
 	e.RenumberIDs(func(int64) int64 { return r.lastID })
-	e.SetKindCase(factory.NewCall(r.lastID, wrapFunction, operand))
-	r.wrappers[r.lastID] = wrapper
+	e.SetKindCase(factory.NewCall(r.lastID, function, operand))
 }
 
 func (r *rewriter) decorate(planned node) (node, error) {
 	if call, ok := planned.(interpreter.InterpretableCall); ok && call.Function() == wrapFunction {
 		return r.wrappers[call.ID()](call.Args()[0]), nil
+	} else if ok && call.Function() == overloads.TypeConvertDyn { // which matters only to the checker
+		return call.Args()[0], nil
 	}
 	return planned, nil
 }

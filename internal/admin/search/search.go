@@ -16,6 +16,9 @@ import (
 // QueryBytesMax is the longest text and the longest expression.
 const QueryBytesMax = 4096
 
+// longBytes is the size of what Kafka's LongSerializer writes.
+const longBytes = 8
+
 // Query selects the records that meet all of its conditions. It can be sent as JSON.
 type Query struct {
 	// Text occurs in the key, the value or a header, without regard to case.
@@ -154,7 +157,7 @@ func (m *Matcher) convert(ctx context.Context, part Part, data []byte) (Decoded,
 	decoded, err := convert(ctx, &m.registry, data, format)
 	if id, framed := schemas.ID(data); framed && decoded.Format == Auto && (format == Auto || format == JSON) {
 		// A long key or a binary UUID can begin with a zero byte too. Real schema ids are small.
-		if coincidence := part == KeyPart && len(data) == 8 || id >= 1<<24 && len(data) <= schemas.RecordBytesMax; !coincidence {
+		if coincidence := part == KeyPart && len(data) == longBytes || id >= 1<<24 && len(data) <= schemas.RecordBytesMax; !coincidence {
 			err = cmp.Or(err, errNoRegistry)
 		} else if !errors.Is(err, schemas.ErrUnavailable) {
 			err = nil

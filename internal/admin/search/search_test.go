@@ -102,6 +102,7 @@ func TestRecordsWithSchemas(t *testing.T) {
 		{Query{Text: "refunded"}, down, "", "unavailable"},
 		{Query{Text: "refunded"}, "", unknown, "404"},
 		{Query{Text: "refunded"}, unknown, "", "false"}, // a long
+		{Query{Expression: "key.n == 4711"}, unknown, "", "choose the key format"},
 		{Query{Text: "refunded"}, "", known + strings.Repeat("x", schemas.RecordBytesMax), "schema 1"},
 		{Query{Text: "refunded", Expression: "offset > 0"}, "", down, "false"},
 		{Query{Value: []byte("PAID"), Expression: "offset == 0"}, "", down, "unavailable"},
@@ -141,6 +142,8 @@ func TestExpressions(t *testing.T) {
 	}
 	expectOutcome(t, Query{HeaderName: []byte("h"), HeaderValue: []byte("ol")}, nil, r, "true")
 	expectOutcome(t, Query{HeaderName: []byte("none"), HeaderValue: []byte("ol")}, nil, r, "false")
+	expectOutcome(t, Query{Expression: `!(key in ["a"]) && key in [b"\xff"]`}, nil, Record{Key: []byte{0xff}}, "true")
+	expectOutcome(t, Query{Expression: `value.a == 2 && value == {"a": 2}`}, nil, Record{Value: []byte(`{"a":1,"\u0061":2}`)}, "true")
 	expectOutcome(t, Query{Text: "NONE"}, nil, r, "true")
 	expectOutcome(t, Query{Expression: `value.startsWith("[INFO]")`}, nil, Record{Value: []byte("[INFO] up")}, "true")
 }
@@ -158,6 +161,10 @@ func TestCompileErrors(t *testing.T) {
 		{`value.matches("(")`, "missing closing )"},
 		{`value.matches(key)`, "in quotes"},
 		{`value.matches("(abc){1000}")`, "too large"},
+		{`value.matches("(?i)[` + strings.Repeat("B-\U0001e942", 30) + `]")`, "too large"},
+		{`value.matches(r"[` + strings.Repeat(`\pL`, 300) + `]")`, "too large"},
+		{`{b"a": 1} == value`, "invalid expression"},
+		{`[1].map(a, {a: a}).map(a, {a: a})`, "type list(map(dyn, dyn));"}, // the type does not grow
 		{`google.protobuf.ListValue{values: value} == []`, "cannot be constructed"},
 		{strings.Repeat("[", 100) + strings.Repeat("]", 100), "recursion"},
 		{strings.Repeat(" ", QueryBytesMax) + "true", "at most"},
@@ -174,6 +181,7 @@ func TestLimitsAreReported(t *testing.T) {
 		{`value.l.all(a, value.l.all(b, a > 0)) || true`, "cost limit"},
 		{`value.l.exists(a, value.s.contains("y"))`, "cost limit"},
 		{`value.l.all(a, value == value)`, "cost limit"},
+		{`value.s.contains(value.s)`, "cost limit"},
 		{`value.s.matches("y{100}")`, "cost limit"},
 		{`[value.s]` + strings.Repeat(`.map(a, [a, a])`, 8) + `.all(a, a == a)`, "cost limit"},
 		{`[value.s]` + strings.Repeat(`.map(a, a + a)`, 4) + `.size() == 1`, "memory limit"},
@@ -183,6 +191,11 @@ func TestLimitsAreReported(t *testing.T) {
 	} {
 		expectOutcome(t, Query{Expression: c[0]}, nil, r, c[1])
 	}
+	var wide Record
+	for i := range 1200 {
+		wide.Headers = append(wide.Headers, record.Header{Key: fmt.Append(nil, i)})
+	}
+	expectOutcome(t, Query{Expression: "headers.all(a, headers.exists(b, true))"}, nil, wide, "cost limit")
 	for _, value := range []string{strings.Repeat("[", 1000) + strings.Repeat("]", 1000), "[" + strings.Repeat("1,", documentTokensMax) + "1]"} {
 		expectOutcome(t, Query{Expression: "value[0] == 1"}, nil, Record{Value: []byte(value)}, "too large")
 	}
