@@ -14,6 +14,7 @@ import (
 
 	"ringlog/internal/admin/schemas"
 	"ringlog/internal/admin/search"
+	"ringlog/internal/base/recordjson"
 	"ringlog/record"
 )
 
@@ -22,6 +23,10 @@ group also commits the records that did not match; a queue cannot be filtered.
 --schema-registry, --key-format and --value-format print decoded data, which
 --json adds as key_decoded and value_decoded. If a record cannot be examined or
 decoded, the exit code is 1, and a group or queue stops before that record.`
+
+// registryVariable is not the flag's default, which --help would print with its password. It also configures a broker,
+// so it alone must not change the output of scripts in a broker's environment.
+const registryVariable = "RINGLOG_SCHEMA_REGISTRY"
 
 // undecodedWarningsMax is how many records get a warning of their own.
 const undecodedWarningsMax = 10
@@ -35,7 +40,7 @@ func (f *searchFlags) addSearchFlags(command *cobra.Command) {
 	flags, formats := command.Flags(), strings.Join(search.Formats(), ", ")
 	flags.StringVar(&f.query.Text, "search", "", "print only records with this `text` in the key, the value or a header, ignoring case")
 	flags.StringVar(&f.query.Expression, "filter", "", "print only records that meet this CEL `expression` over key, value, headers, timestamp, partition and offset")
-	flags.StringVar(&f.registryURL, "schema-registry", "", "`URL` of a schema registry, to decode Avro, Protobuf and JSON Schema records")
+	flags.StringVar(&f.registryURL, "schema-registry", "", "`URL` of a schema registry, to decode Avro, Protobuf and JSON Schema records, or set "+registryVariable+" and --value-format auto")
 	flags.StringVar((*string)(&f.query.KeyFormat), "key-format", "", "decode keys in this `format`: "+formats)
 	flags.StringVar((*string)(&f.query.ValueFormat), "value-format", "", "decode values in this `format`: "+formats)
 }
@@ -56,20 +61,23 @@ func (c *consumeRun) prepareSearch() (err error) {
 		return &failure{exitUsage, errors.New("--search and --filter cannot be used with --queue: a hidden job would be lost or use up its attempts"),
 			"search the topic without --queue, which leaves the jobs as they are"}
 	}
+	if c.query.Empty() && c.registryURL == "" && c.query.KeyFormat == "" && c.query.ValueFormat == "" {
+		return nil
+	}
 	var registry *schemas.Registry
-	if c.registryURL != "" {
-		if registry, err = schemas.New(c.registryURL); err != nil {
-			return usageErrorf("--schema-registry: %w", err)
+	if address := cmp.Or(c.registryURL, c.app.variable(registryVariable)); address != "" {
+		if registry, err = schemas.New(address); err != nil {
+			return usageErrorf("--schema-registry or %s: %w", registryVariable, err)
 		}
 	} else if c.query.KeyFormat == search.Registry || c.query.ValueFormat == search.Registry {
-		return usageErrorf("the format registry needs --schema-registry")
+		return usageErrorf("the format registry needs --schema-registry or %s", registryVariable)
 	}
 	if c.matcher, err = search.Compile(c.query, registry); err != nil {
 		return usageErrorf("%w", err)
 	}
 	printsKey := c.app.json || c.keyDelimiter != "" || strings.Contains(strings.ToLower(c.format), "%k")
-	c.decodes[search.KeyPart] = printsKey && (registry != nil || c.query.KeyFormat != "")
-	c.decodes[search.ValuePart] = registry != nil || c.query.ValueFormat != ""
+	c.decodes[search.KeyPart] = printsKey && (c.registryURL != "" || c.query.KeyFormat != "")
+	c.decodes[search.ValuePart] = c.registryURL != "" || c.query.ValueFormat != ""
 	return nil
 }
 
@@ -103,6 +111,8 @@ type decodedRecord struct {
 	jsonRecord
 	KeyDecoded   json.RawMessage `json:"key_decoded,omitempty"`
 	ValueDecoded json.RawMessage `json:"value_decoded,omitempty"`
+	KeyCRC       uint32          `json:"key_decoded_crc,omitempty"`
+	ValueCRC     uint32          `json:"value_decoded_crc,omitempty"`
 }
 
 func (c *consumeRun) emitDecoded(ctx context.Context, r *kgo.Record) error {
@@ -116,7 +126,7 @@ func (c *consumeRun) emitDecoded(ctx context.Context, r *kgo.Record) error {
 	if c.printed++; c.app.json {
 		encoder := json.NewEncoder(c.output)
 		encoder.SetEscapeHTML(false)
-		return encoder.Encode(decodedRecord{toJSON(r), key, value})
+		return encoder.Encode(decodedRecord{toJSON(r), key, value, recordjson.DecodedChecksum(key), recordjson.DecodedChecksum(value)})
 	}
 	shown := *r
 	shown.Key, shown.Value = key, value

@@ -56,8 +56,15 @@ func TestConsumeSearch(t *testing.T) {
 	for _, flags := range []string{"--queue q --search x", "--queue q --filter true", "--filter n", "--key-format xml", "--value-format registry", "--schema-registry x"} {
 		run(t, exitUsage, "", "consume mixed -u end "+flags)
 	}
-	if line := run(t, exitOK, "", "consume mixed -f 1 -n 1 --json REGISTRY"); !strings.HasSuffix(line, `\u0001\u0004","value_decoded":{"n":2}}`+"\n") {
-		t.Errorf("--json printed %s", line)
+	exported := run(t, exitOK, "", "consume mixed -u end --json REGISTRY")
+	run(t, exitOK, "", "topic create copy --partitions 1")
+	run(t, exitOK, exported, "produce copy --input json")
+	expect(t, "the copy", run(t, exitOK, "", "consume copy -u end"), one+avro+three)
+	run(t, exitFailed, strings.Replace(exported, `"value_decoded":{"n":2}`, `"value_decoded":{"n":4}`, 1), "produce copy --input json")
+	for _, c := range [][3]string{{"invalid", "", avro}, {registry.URL, "--filter value.n==2", avro}, {registry.URL, "--value-format auto", two}} {
+		shell := script{variables: map[string]string{registryVariable: c[0]}}
+		output, complaint, _ := shell.execute(t, nil, strings.Fields("consume mixed -f 1 -n 1 -u end --timeout 2m -b "+broker.Address+" "+c[1])...)
+		expect(t, c[1]+complaint, output, c[2])
 	}
 	for name, protocol := range map[string]string{"kafka": "", "native": " --protocol native --native-addr " + address} {
 		t.Run(name, func(t *testing.T) {

@@ -4,6 +4,7 @@ package recordjson
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -61,11 +62,17 @@ const (
 	says
 	tsType
 	broker
+	// These are only checked for edits.
+	keyDecoded
+	keyDecodedCRC
+	valueDecoded
+	valueDecodedCRC
 	fieldCount
 )
 
 var fieldNames = [fieldCount]string{"key", "key_base64", "value", "value_base64", "payload", "name", "name_base64", "headers",
-	"timestamp", "ts", "topic", "partition", "offset", "append_time", "says", "tstype", "broker"}
+	"timestamp", "ts", "topic", "partition", "offset", "append_time", "says", "tstype", "broker",
+	"key_decoded", "key_decoded_crc", "value_decoded", "value_decoded_crc"}
 
 // fieldSet has one bit for each field.
 type fieldSet uint32
@@ -120,6 +127,8 @@ func (s *Scanner) Record() (r Record, err error) {
 		case f == headers:
 			r.HeaderObject = s.Peek() == '{'
 			r.Headers, err = s.headers()
+		case f == keyDecoded || f == valueDecoded:
+			m.content[f], err = s.raw()
 		default:
 			quoted[f] = s.Peek() == '"'
 			m.content[f], err = s.field(f)
@@ -141,7 +150,7 @@ func (s *Scanner) Record() (r Record, err error) {
 	if r.Key, err = m.oneOf(key, keyBase64); err == nil {
 		r.Value, err = m.oneOf(value, valueBase64, payload)
 	}
-	return r, err
+	return r, cmp.Or(err, m.checkDecoded(keyDecoded, keyDecodedCRC, r.Key), m.checkDecoded(valueDecoded, valueDecodedCRC, r.Value))
 }
 
 func (s *Scanner) field(f field) ([]byte, error) {

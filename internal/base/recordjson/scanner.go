@@ -197,6 +197,16 @@ func (s *Scanner) Content() ([]byte, error) {
 	if s.Peek() == '"' {
 		return s.text()
 	}
+	raw, err := s.raw()
+	if string(raw) == "null" {
+		return nil, nil
+	}
+	return raw, err
+}
+
+// raw reads any value as the JSON text that was sent.
+func (s *Scanner) raw() ([]byte, error) {
+	s.Peek()
 	raw, err := s.delimit()
 	switch {
 	case err != nil:
@@ -209,13 +219,10 @@ func (s *Scanner) Content() ([]byte, error) {
 		return nil, errEncoding
 	}
 	s.at, s.newlines = s.at+len(raw), s.newlines+bytes.Count(raw, []byte{'\n'})
-	if string(raw) == "null" {
-		return nil, nil
-	}
 	return raw, nil
 }
 
-// delimit returns the unchecked text of the next value, which is not a string.
+// delimit returns the unchecked text of the next value.
 func (s *Scanner) delimit() ([]byte, error) {
 	rest, depth, quoted := s.data[s.at:], 0, false
 	for i := 0; i < len(rest); i++ {
