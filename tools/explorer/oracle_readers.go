@@ -57,7 +57,16 @@ func (l *ledger) deliver(m mark, offset int64, accepted bool) {
 	l.entries[m].accepted = l.entries[m].accepted || accepted
 }
 
-func (e entry) owed() bool { return !e.accepted && !e.passed }
+// owed excludes a job that compaction may have removed when the queue passed it. Another replica can still have it.
+func (l *ledger) owed(m mark) bool {
+	e := l.entries[m]
+	for _, later := range l.entries[m+1:] {
+		if e.key != "" && later.key == e.key && later.partition == e.partition && later.committed && !later.aborted && later.offset > e.offset {
+			return false
+		}
+	}
+	return !e.accepted && !e.passed
+}
 
 // passJobs records that the queue may have been reset to the end. Later jobs are owed, even at the same offsets.
 func (l *ledger) passJobs(topic string) {
@@ -71,7 +80,7 @@ func (l *ledger) passJobs(topic string) {
 func (l *ledger) checkLags(end ending, lags map[partition]int64) {
 	owed := map[partition]int64{}
 	for at, m := range end.served {
-		if l.entries[m].owed() {
+		if l.owed(m) {
 			owed[at.partition]++
 		}
 	}
@@ -85,7 +94,7 @@ func (l *ledger) checkLags(end ending, lags map[partition]int64) {
 // unfinished lists the jobs that are in the log and were never accepted. Those that it lacks are judged as records.
 func (l *ledger) unfinished(end ending) (jobs []string) {
 	for at, m := range end.served {
-		if at.topic == end.queue && l.entries[m].owed() {
+		if at.topic == end.queue && l.owed(m) {
 			jobs = append(jobs, fmt.Sprintf("%v at offset %d", at.partition, at.offset))
 		}
 	}

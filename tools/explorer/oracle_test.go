@@ -268,6 +268,14 @@ func TestOracle(t *testing.T) {
 			s.checkLags(s.end, map[partition]int64{orders: 0})
 			s.deliver(m, 0, true)
 		}},
+		"job compacted on another replica": {fine, func(s *scene) {
+			s.end.queue = orders.topic
+			s.serve(s.keyed(0, false))
+			later := s.keyed(1, false)
+			s.serve(later)
+			s.deliver(later, 1, true)
+		}},
+		"last job of its key":     {[]Class{Skipped}, func(s *scene) { s.end.queue = orders.topic; s.serve(s.keyed(0, false)) }},
 		"job never delivered":     {[]Class{Skipped}, func(s *scene) { s.job() }},
 		"job not delivered again": {[]Class{Skipped}, func(s *scene) { s.deliver(s.job(), 0, false) }},
 		"acks=1, delivered":       {lost, func(s *scene) { s.deliver(s.write(0, false), 0, true) }},
