@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -22,6 +23,8 @@ const (
 type copies struct {
 	mu     sync.Mutex
 	byNode map[int32]*history
+	// offered says that this broker has tried to restore its own history. A copy begun earlier would lack that part.
+	offered atomic.Bool
 }
 
 func (c *copies) all() map[int32]*history {
@@ -84,6 +87,7 @@ func (v *View) keepCopies(ctx context.Context) {
 		slices.Sort(running)
 		if self := v.broker().NodeID(); slices.Contains(running, self) {
 			restored = restored || v.fetchSamples(ctx, &v.history, self, time.Time{}, keepersOf(self, running))
+			v.copies.offered.Store(true)
 			v.updateCopies(ctx, planCopies(self, running, fenced, slices.Sorted(maps.Keys(v.copies.all()))))
 		}
 		select {
@@ -112,6 +116,7 @@ func (v *View) updateCopies(ctx context.Context, plan map[int32][]int32) {
 
 // fetchSamples adds to h the samples of a node after a time, and reports whether that is complete.
 func (v *View) fetchSamples(ctx context.Context, h *history, node int32, after time.Time, sources []int32) (complete bool) {
+	complete = len(sources) > 0
 	for _, source := range sources {
 		request := samplesRequest{Node: node, After: after, Now: time.Now()}
 		for range samplesMax/samplesPageMax + 1 {
@@ -119,7 +124,7 @@ func (v *View) fetchSamples(ctx context.Context, h *history, node int32, after t
 			page, err := v.samples.On(bounded, source, request)
 			cancel()
 			if h.insert(page); len(page) < samplesPageMax {
-				complete = complete || err == nil
+				complete = complete && (err == nil || MissingFor(source, err).Reason == OlderRelease)
 				break
 			}
 			request.After = page[len(page)-1].At
@@ -129,7 +134,7 @@ func (v *View) fetchSamples(ctx context.Context, h *history, node int32, after t
 }
 
 func (v *View) serveSamples(_ context.Context, request samplesRequest) ([]sentSample, error) {
-	if request.Node == v.broker().NodeID() {
+	if request.Node == v.broker().NodeID() && v.copies.offered.Load() {
 		return v.history.page(request), nil
 	}
 	if h := v.copies.all()[request.Node]; h != nil {

@@ -71,3 +71,15 @@ func TestSamplesFixture(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 }
+
+func TestBrokerCountsOnlyForItsPartOfAStep(t *testing.T) {
+	var h history
+	for _, n := range []int{50, 0, 1, 2} { // the clock is set back
+		record(&h, n, 1, 0)
+	}
+	for n, want := range map[int]float64{2: 1, 3: 1, 60: 0.5} {
+		if points := h.topicPoints(keyOf("0"), time.Hour, sampleTime(n)); len(points) != 1 || points[0].BytesIn != want {
+			t.Errorf("at sample %d: %+v, want %g", n, points, want)
+		}
+	}
+}

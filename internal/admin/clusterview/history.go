@@ -102,6 +102,7 @@ func (h *history) add(s *sample, topics []entry[compactRates], groups []entry[gr
 	s.topics = rank(topics, h.followed, func(c compactRates) float64 { r := c.expand(); return r.BytesIn + r.BytesOut })
 	s.allTopics = len(topics) <= rankedMax || s.topics[rankedMax-1].value == compactRates{}
 	s.groups = rank(groups, h.followed, func(l groupLag) float64 { return float64(l.records) })
+	h.samples = slices.DeleteFunc(h.samples, func(old *sample) bool { return old.at.After(s.at) }) // the clock was set back
 	if len(h.samples) == samplesMax {
 		h.samples = slices.Delete(h.samples, 0, 1)
 	}
@@ -144,6 +145,17 @@ func stepOf(window time.Duration) time.Duration {
 type step struct {
 	at      time.Time
 	samples []*sample
+}
+
+// uptime returns the part of the step so far in which the broker ran. Without it, the rates of a broker that failed
+// and of its successor would both count for the whole step.
+func (s step) uptime(window time.Duration, now time.Time) float64 {
+	var seconds float64
+	for _, sample := range s.samples {
+		seconds += max(sample.seconds, sampleInterval.Seconds())
+	}
+	due := min(max(now.Sub(s.at).Truncate(sampleInterval), sampleInterval), stepOf(window))
+	return min(seconds/due.Seconds(), 1)
 }
 
 // steps groups the samples of a window, oldest first. Steps begin at the same times on all brokers.

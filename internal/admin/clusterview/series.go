@@ -102,7 +102,7 @@ func (h *history) intervals(window time.Duration, now time.Time) (intervals []in
 		last := step.samples[len(step.samples)-1]
 		i := interval{Point: Point{At: step.at, DiskUsedBytes: last.diskUsed, DiskBytes: last.diskBytes}}
 		var seconds float64
-		i.Rates, seconds = averageRates(step.samples, func(s *sample) (Rates, bool) { return s.rates, true })
+		i.Rates, seconds = averageRates(step.samples, step.uptime(window, now), func(s *sample) (Rates, bool) { return s.rates, true })
 		for _, s := range step.samples {
 			if latency := s.latency(); latency != nil {
 				i.Latency.Add(latency)
@@ -116,8 +116,8 @@ func (h *history) intervals(window time.Duration, now time.Time) (intervals []in
 	return intervals
 }
 
-// averageRates returns the average over the samples that have rates, and the time that those cover.
-func averageRates(samples []*sample, of func(*sample) (Rates, bool)) (average Rates, seconds float64) {
+// averageRates returns the average over the samples that have rates, and the time that those cover. Both include downtime.
+func averageRates(samples []*sample, uptime float64, of func(*sample) (Rates, bool)) (average Rates, seconds float64) {
 	var sum Rates
 	for _, s := range samples {
 		if rates, known := of(s); known {
@@ -125,7 +125,7 @@ func averageRates(samples []*sample, of func(*sample) (Rates, bool)) (average Ra
 			seconds += s.seconds
 		}
 	}
-	if seconds > 0 {
+	if seconds /= uptime; seconds > 0 {
 		average.Add(sum, 1/seconds)
 	}
 	return average, seconds
@@ -209,7 +209,7 @@ func (v *View) serveTopicHistory(_ context.Context, request seriesRequest) ([]To
 func (h *history) topicPoints(key nameKey, window time.Duration, now time.Time) (points []TopicPoint) {
 	h.follow(key, now)
 	for _, step := range h.steps(window, now) {
-		rates, seconds := averageRates(step.samples, func(s *sample) (Rates, bool) {
+		rates, seconds := averageRates(step.samples, step.uptime(window, now), func(s *sample) (Rates, bool) {
 			rates, found := find(s.topics, key)
 			return rates.expand(), found || s.allTopics
 		})
