@@ -22,10 +22,10 @@ type loggedCommand struct {
 	command       commandLine
 }
 
-// add returns the id for find, or "" if the command is too long to keep.
+// add returns the id for find.
 func (l *commandLog) add(principal string, command commandLine) (id string) {
-	if command == "" || len(command) > loggedCommandBytesMax {
-		return ""
+	if len(command) > loggedCommandBytesMax {
+		command = "# The command is too long to repeat here."
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
