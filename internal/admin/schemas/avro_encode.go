@@ -9,6 +9,7 @@ import (
 	"math"
 	"math/big"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -105,11 +106,11 @@ func (w *avroWriter) number(t *avroType, n *node) (err error) {
 	var integer int64
 	switch {
 	case t.kind == "float":
-		value, err := n.float(32)
+		value, err := w.float(n, 32)
 		w.out = binary.LittleEndian.AppendUint32(w.out, math.Float32bits(float32(value)))
 		return err
 	case t.kind == "double":
-		value, err := n.float(64)
+		value, err := w.float(n, 64)
 		w.out = binary.LittleEndian.AppendUint64(w.out, math.Float64bits(value))
 		return err
 	case n.kind == stringNode:
@@ -123,6 +124,14 @@ func (w *avroWriter) number(t *avroType, n *node) (err error) {
 	}
 	w.out = binary.AppendVarint(w.out, integer)
 	return err
+}
+
+// float rounds a default, as Avro's libraries do.
+func (w *avroWriter) float(n *node, bits int) (float64, error) {
+	if w.inDefault && n.kind == numberNode {
+		return strconv.ParseFloat(n.text, bits)
+	}
+	return n.float(bits)
 }
 
 func (w *avroWriter) binary(t *avroType, n *node) error {
@@ -220,7 +229,13 @@ func (w *avroWriter) fallback(t *avroType, text []byte, depth int) error {
 	return w.value(t, n, depth)
 }
 
+// converts reports whether a reader gets something other than the JSON value: bytes for "cafe", or 0.10000000149 for 0.1.
+func (t *avroType) converts(kind nodeKind) bool {
+	return t.kind == "float" || kind == stringNode && t.kind != "string" && t.kind != "enum"
+}
+
 // union writes the branch that {"type": value} names, or else the first that holds the value exactly.
+// Branches that convert it come last, except in a default.
 func (w *avroWriter) union(t *avroType, n *node, depth int) (failure error) {
 	start := len(w.out)
 	settles := func(i int, value *node) bool {
@@ -240,9 +255,11 @@ func (w *avroWriter) union(t *avroType, n *node, depth int) (failure error) {
 			return failure
 		}
 	}
-	for i, branch := range t.children {
-		if branch.takes(n.kind) && settles(i, n) {
-			return failure
+	for _, converting := range []bool{false, true} {
+		for i, branch := range t.children {
+			if branch.takes(n.kind) && (w.inDefault || branch.converts(n.kind)) == converting && settles(i, n) {
+				return failure
+			}
 		}
 	}
 	return cmp.Or(failure, n.expected(oneOf(names)))

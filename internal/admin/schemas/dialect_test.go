@@ -101,7 +101,7 @@ func TestProtobufDialect(t *testing.T) {
 		"Java's second message":    {implicit, "\x04\x00\x02\x08\x05", `{"n":5}`},
 		"Go counts a map":          {implicit, "\x04\x00\x02" + pair, parties},
 		"Go's last message":        {implicit, "\x04\x00\x04", `{"n":0}`},
-		"written entry counts":     {explicit, "\x04\x00\x02", `{"payer":"","payee":""}`},
+		"written entry counts":     {explicit, "\x04\x00\x02", `{"payer":"","payee":"","@warning":"read as shop.Order.Refund, but it may be shop.Order.Count`},
 		"normalized indexes":       {explicit, "\x04\x00\x00" + pair, parties},
 		"written entry is a map":   {explicit, "\x00\x0a\x06" + pair, `{"tags":{"a":"b"}}`},
 		"irregular entry":          {strings.ReplaceAll(explicit, "TagsEntry", "Pair"), "\x00\x0a\x06" + pair, `{"tags":[{"key":"a","value":"b"}]}`},

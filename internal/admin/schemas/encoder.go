@@ -15,6 +15,7 @@ type Choice struct {
 	// ID is a schema id, or the GUID that the record's header names.
 	ID string
 	// Message is the full name of a Protobuf message. The default is the first.
+	// NAME@HEX also gives the encoded message indexes, which are otherwise Java's.
 	Message string
 }
 
@@ -50,7 +51,7 @@ func (r *Registry) Encoder(ctx context.Context, choice Choice) (*Encoder, error)
 	encoder := &Encoder{registry: r, key: key, protobuf: e.protobuf}
 	switch {
 	case e.protobuf != nil:
-		encoder.message, err = e.protobuf.find(choice.Message)
+		encoder.message, err = e.protobuf.choose(choice.Message)
 		encoder.format = encoder.message
 	case choice.Message != "":
 		err = errors.New("only a Protobuf schema has messages to choose from")
@@ -110,10 +111,14 @@ func (e *Encoder) namedBy(header []byte) bool {
 	return slices.Contains(candidates, e.message.descriptor)
 }
 
-// Messages returns the choices for Choice.Message.
+// Messages returns the first choices for Choice.Message.
 func (e *Encoder) Messages() (names []string) {
 	if e.protobuf != nil {
+		size := 0
 		for m := range e.protobuf.messages {
+			if size += len(m.descriptor.FullName()); size > sampleBytesMax {
+				break
+			}
 			names = append(names, string(m.descriptor.FullName()))
 		}
 	}
@@ -142,7 +147,7 @@ func (r *Registry) Editable(ctx context.Context, data []byte) ([]byte, Choice, e
 	return text, choice, err
 }
 
-var errLossy = errors.New("it holds data that its schema's JSON form would lose")
+var errLossy = errors.New("the record has data that its schema's JSON form omits or changes")
 
 func encodesTo(f format, text, payload []byte) bool {
 	value, err := parseJSON(text, outputBytesMax)

@@ -6,22 +6,21 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"time"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
 )
 
-// validationTime ends a validation whose steps are slow, such as those with large patterns or enums.
-const validationTime = 5 * time.Second
+// subschemasMax bounds the time to compile, which is quadratic.
+const subschemasMax = 10_000
 
-// jsonSchema validates records. It is also the validator's loader, and an extension that meters its work.
+// jsonSchema validates records. It is also the validator's loader.
 type jsonSchema struct {
-	sources  []source
-	root     *jsonschema.Schema
-	steps    int
-	deadline time.Time
+	sources    []source
+	root       *jsonschema.Schema
+	subschemas int
+	meter      validationMeter
 }
 
 func (r *Registry) loadJSONSchema(ctx context.Context, key schemaKey) (*jsonSchema, error) {
@@ -37,9 +36,7 @@ func (r *Registry) loadJSONSchema(ctx context.Context, key schemaKey) (*jsonSche
 		compiler := jsonschema.NewCompiler()
 		compiler.DefaultDraft(jsonschema.Draft7) // as in Confluent's registry
 		compiler.UseLoader(s)
-		compiler.AssertVocabs()
-		compiler.RegisterVocabulary(&jsonschema.Vocabulary{URL: "urn:ringlog:steps",
-			Compile: func(*jsonschema.CompilerContext, map[string]any) (jsonschema.SchemaExt, error) { return s, nil }})
+		s.meter.attach(compiler)
 		if s.root, err = compiler.Compile("registry:///" + s.sources[len(s.sources)-1].name); err != nil {
 			return fmt.Errorf("invalid JSON Schema: %.400s", err)
 		}
@@ -58,28 +55,28 @@ func (s *jsonSchema) Load(address string) (any, error) {
 	if best.name == "" {
 		return nil, errors.New("it is not among the schema's references")
 	}
-	if _, err := parseJSON([]byte(best.text), schemaBytesMax); err != nil {
+	n, err := parseJSON([]byte(best.text), schemaBytesMax)
+	if err != nil {
 		return nil, err
+	}
+	if s.countSubschemas(n); s.subschemas > subschemasMax {
+		return nil, fmt.Errorf("it has more than %d subschemas", subschemasMax)
 	}
 	return jsonschema.UnmarshalJSON(strings.NewReader(best.text))
 }
 
-// Validate is called for each subschema that is applied to a value. Only a panic can stop the validator.
-func (s *jsonSchema) Validate(_ *jsonschema.ValidatorContext, value any) {
-	switch value := value.(type) {
-	case []any:
-		s.steps += len(value)
-	case map[string]any:
-		s.steps += len(value)
+func (s *jsonSchema) countSubschemas(n *node) {
+	if n.kind == objectNode || n.kind == boolNode {
+		s.subschemas++
 	}
-	if s.steps++; s.steps > stepsMax/2 || !s.deadline.IsZero() && time.Now().After(s.deadline) {
-		panic(errTooComplex)
+	for _, child := range n.children {
+		s.countSubschemas(child)
 	}
 }
 
 func (s *jsonSchema) encode(n *node) (_ []byte, err error) {
 	defer recoverSchema(&err)
-	s.steps, s.deadline = 0, time.Now().Add(validationTime)
+	s.meter.reset()
 	value, err := jsonschema.UnmarshalJSON(bytes.NewReader(n.raw))
 	if err == nil {
 		err = s.root.Validate(value)

@@ -1,10 +1,12 @@
 package schemas
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -19,6 +21,8 @@ import (
 const (
 	anyMessage     = "google.protobuf.Any"
 	decimalMessage = "confluent.type.Decimal"
+	// fieldVisitsMax bounds the work for unset fields, which take no input and no output.
+	fieldVisitsMax = 4 << 20
 )
 
 // protoPrinter writes Protobuf's JSON mapping with zero values. Unlike protojson it bounds its output and prints
@@ -28,36 +32,76 @@ type protoPrinter struct {
 	name protoreflect.FullName
 	// lossy says that the JSON lacks a part of the data.
 	lossy bool
-	err   error
+	// incomplete says that a required field is missing.
+	incomplete bool
+	// rival is another message that the data fits as well.
+	rival   protoreflect.FullName
+	indexes []byte
+	visits  int
+	err     error
 }
 
+// decode puts a warning into the JSON, so that it reaches every page, export and terminal.
 func (s *protoSchema) decode(data []byte) ([]byte, error) {
 	p := s.print(data)
+	if doubt := p.doubt(); doubt != nil && p.err == nil && bytes.HasSuffix(p.out.Bytes(), []byte("}")) {
+		p.out.Truncate(p.out.Len() - 1)
+		p.member("@warning")
+		p.text(doubt.Error())
+		p.out.WriteByte('}')
+	}
 	return p.out.Bytes(), p.err
 }
 
-// editable returns the name of the message in data.
+// editable returns the Choice.Message that writes the same message and indexes as in data.
 func (s *protoSchema) editable(data []byte) (string, error) {
 	p := s.print(data)
-	if p.lossy {
-		return "", errLossy
+	if err := cmp.Or(p.err, p.doubt()); err != nil {
+		return "", err
 	}
-	return string(p.name), p.err
+	m, err := s.find(string(p.name))
+	if !bytes.Equal(m.indexes, p.indexes) {
+		return fmt.Sprintf("%s@%x", p.name, p.indexes), err
+	}
+	return string(p.name), err
 }
 
-// print prefers the first candidate that accounts for all of the data.
+// print chooses the first of the candidates that the data fits best.
 func (s *protoSchema) print(data []byte) (best *protoPrinter) {
 	candidates, payload := s.candidates(data)
 	for _, descriptor := range candidates {
-		p := &protoPrinter{name: descriptor.FullName()}
-		if p.err = p.record(descriptor, payload); p.err == nil && !p.lossy {
+		p := &protoPrinter{name: descriptor.FullName(), indexes: data[:len(data)-len(payload)]}
+		switch p.err = p.record(descriptor, payload); {
+		case errors.Is(p.err, errTooLarge): // it may still be the right one
 			return p
-		}
-		if best == nil || best.err != nil && p.err == nil {
+		case best == nil || p.misfit() < best.misfit():
 			best = p
+		case p.misfit() == best.misfit():
+			best.rival = p.name
 		}
 	}
 	return cmp.Or(best, &protoPrinter{err: errors.New("the record names no message of the schema")})
+}
+
+func (p *protoPrinter) misfit() int {
+	switch {
+	case p.err != nil:
+		return 2
+	case p.lossy || p.incomplete:
+		return 1
+	}
+	return 0
+}
+
+// doubt says why the JSON may differ from what the producer wrote.
+func (p *protoPrinter) doubt() error {
+	switch {
+	case p.rival != "":
+		return fmt.Errorf("read as %.200s, but it may be %.200s: serializers number messages after a map differently", p.name, p.rival)
+	case p.lossy:
+		return errLossy
+	}
+	return nil
 }
 
 func (p *protoPrinter) record(descriptor protoreflect.MessageDescriptor, payload []byte) (err error) {
@@ -72,7 +116,7 @@ func (p *protoPrinter) record(descriptor protoreflect.MessageDescriptor, payload
 	return nil
 }
 
-func (p *protoPrinter) full() bool { return p.out.Len() > outputBytesMax }
+func (p *protoPrinter) full() bool { return p.out.Len() > outputBytesMax || p.visits > fieldVisitsMax }
 
 // hasOwnJSON reports whether a message is one of the built-in types that are not written as their fields.
 func hasOwnJSON(m protoreflect.MessageDescriptor) bool {
@@ -96,9 +140,12 @@ func (p *protoPrinter) message(m protoreflect.Message) {
 	}
 	p.out.WriteByte('{')
 	for i := 0; i < fields.Len() && !p.full(); i++ {
+		p.visits++
 		if field := fields.Get(i); !field.HasPresence() || m.Has(field) {
 			p.member(memberName(field))
 			p.field(field, m.Get(field))
+		} else if field.Cardinality() == protoreflect.Required {
+			p.incomplete = true
 		}
 	}
 	p.out.WriteByte('}')

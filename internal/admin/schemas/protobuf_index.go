@@ -2,8 +2,10 @@ package schemas
 
 import (
 	"encoding/binary"
+	"encoding/hex"
 	"fmt"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
@@ -97,6 +99,20 @@ func (s *protoSchema) messages(yield func(protoMessage) bool) {
 		return true
 	}
 	walk(s.file.Messages(), nil, 1)
+}
+
+// choose resolves a Choice.Message.
+func (s *protoSchema) choose(choice string) (protoMessage, error) {
+	name, indexes, given := strings.Cut(choice, "@")
+	m, err := s.find(name)
+	if err != nil || !given {
+		return m, err
+	}
+	m.indexes, err = hex.DecodeString(indexes)
+	if candidates, rest := s.candidates(m.indexes); err != nil || len(rest) > 0 || !slices.Contains(candidates, m.descriptor) {
+		return m, fmt.Errorf("%.40q are not the indexes of message %.200s", indexes, m.descriptor.FullName())
+	}
+	return m, nil
 }
 
 // find returns the message with a name, with or without the package, or the first for "".

@@ -64,6 +64,9 @@ func (l *protoLinker) link(name string) (protoreflect.FileDescriptor, error) {
 		}
 	}
 	file.Name, file.Service, file.Extension, file.SourceCodeInfo = &name, nil, nil, nil
+	if err := checkOneofs(file); err != nil {
+		return nil, err
+	}
 	l.qualifyTypes(file)
 	linked, err := protodesc.NewFile(file, &l.files)
 	if err != nil { // an entry that breaks the rules for maps is still a message

@@ -2,9 +2,11 @@ package schemas
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/descriptorpb"
 )
 
 const (
@@ -12,6 +14,8 @@ const (
 	nameBytesMax = 16 << 20
 	// packageBytesMax is the compiler's limit for a package name.
 	packageBytesMax = 512
+	// oneofFieldsMax bounds the time to read a member of a oneof, which clears all others.
+	oneofFieldsMax = 1024
 )
 
 var errSchemaTooLarge = errors.New("the schema has too many long names or is too deeply nested")
@@ -74,6 +78,21 @@ func skippedBytes(text string) int {
 		}
 	}
 	return len(text)
+}
+
+func checkOneofs(file *descriptorpb.FileDescriptorProto) (err error) {
+	walkMessages(file, func(name protoreflect.FullName, m *descriptorpb.DescriptorProto) {
+		members := map[int32]int{}
+		for _, field := range m.Field {
+			if field.OneofIndex == nil {
+				continue
+			}
+			if members[*field.OneofIndex]++; members[*field.OneofIndex] == oneofFieldsMax+1 {
+				err = fmt.Errorf("a oneof of %.200s has more than %d fields", name, oneofFieldsMax)
+			}
+		}
+	})
+	return err
 }
 
 // descriptorNameBytes is fullNameBytes for a part of a serialized descriptor, in a scope whose name has a length.

@@ -81,6 +81,9 @@ func New(address string) (*Registry, error) {
 	if err != nil || at.Scheme != "http" && at.Scheme != "https" || at.Host == "" || at.RawQuery != "" || at.Fragment != "" || strings.Contains(at.Host, ",") {
 		return nil, errors.New("expected one URL such as https://user:password@registry.example.org:8081") // the value may hold a password
 	}
+	if at.User == nil && strings.Contains(at.EscapedPath(), "@") { // the password would be taken for a port and a path
+		return nil, errors.New("write / in a user or password as %2F, and @ in a path as %40")
+	}
 	user := at.User
 	at.User = nil
 	return &Registry{base: strings.TrimSuffix(at.String(), "/"), user: user, compiling: make(chan struct{}, 1), cache: map[schemaKey]*entry{}, client: &http.Client{

@@ -133,7 +133,7 @@ func TestLookupsAndCacheAreBounded(t *testing.T) {
 }
 
 func TestInvalidAddressIsRejectedWithoutItsPassword(t *testing.T) {
-	for _, address := range []string{"registry:8081", "ftp://u:hunter2@h", "http://u:hunter2@h:x", "http://a,b"} {
+	for _, address := range []string{"registry:8081", "ftp://u:hunter2@h", "http://u:hunter2@h:x", "http://a,b", "http://u:12/hunter2@h"} {
 		if _, err := New(address); err == nil || strings.Contains(err.Error(), "hunter2") {
 			t.Errorf("%s: %v", address, err)
 		}

@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // listBytesMax bounds a list of subjects or versions.
@@ -38,6 +39,9 @@ func (r *Registry) Subjects(ctx context.Context) ([]string, error) {
 
 // Versions returns the versions of a subject, oldest first.
 func (r *Registry) Versions(ctx context.Context, subject string) ([]int, error) {
+	if err := checkSubject(subject); err != nil {
+		return nil, err
+	}
 	versions, err := fetch[[]int](ctx, r, versionsPath(subject), listBytesMax)
 	slices.Sort(versions)
 	return versions, err
@@ -45,6 +49,9 @@ func (r *Registry) Versions(ctx context.Context, subject string) ([]int, error) 
 
 // Version returns a version of a subject: a number, or "latest" or "".
 func (r *Registry) Version(ctx context.Context, subject, version string) (Version, error) {
+	if err := checkSubject(subject); err != nil {
+		return Version{}, err
+	}
 	version = cmp.Or(version, "latest")
 	if number, err := strconv.ParseUint(version, 10, 31); version != "latest" && (err != nil || number == 0) {
 		return Version{}, fmt.Errorf("version %.40q is neither a positive number nor latest", version)
@@ -54,6 +61,14 @@ func (r *Registry) Version(ctx context.Context, subject, version string) (Versio
 		return v, fmt.Errorf("subject %.200q, version %s: %w", subject, version, err)
 	}
 	return v, nil
+}
+
+// checkSubject rejects names that a server or proxy would resolve to another path, even when they are escaped.
+func checkSubject(subject string) error {
+	if subject == "." || strings.Contains("/"+subject+"/", "/../") {
+		return fmt.Errorf("subject %.200q is a relative path", subject)
+	}
+	return nil
 }
 
 func versionsPath(subject string) string { return "/subjects/" + url.PathEscape(subject) + "/versions" }
