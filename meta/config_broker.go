@@ -18,7 +18,7 @@ var identityConfigs = []*ConfigKey{
 	{Name: "process.roles", Type: ConfigList, Default: "broker,controller", check: listOf("broker", "controller"), decider: DecidedByEachNode,
 		Documentation: "Roles of this node in a cluster. A broker stores partitions, and a controller may vote in the metadata quorum."},
 	{Name: "log.dirs", Type: ConfigList, Default: "./data", decider: DecidedByEachNode,
-		Documentation: "The data directory. Only one is supported."},
+		Documentation: "Comma-separated data directories, one for each disk."},
 	{Name: "listeners", Type: ConfigList, Default: "PLAINTEXT://127.0.0.1:9092", decider: DecidedByEachNode,
 		Documentation: "Where the broker listens for clients."},
 	{Name: "advertised.listeners", Type: ConfigList, NoDefault: true, decider: DecidedByEachNode,

@@ -32,8 +32,25 @@ func (o *Operator) alterAccess(ctx context.Context, op meta.Operation, acceptLoc
 		if !acceptLockout && o.session.security.LockedOutBy(command) {
 			return fail(extension.ErrConflict, "this would lock you out: %s could no longer change users and ACLs; accept the lockout to continue", o.caller.Principal())
 		}
-		return o.session.mutations().AlterAccess(ctx, command)
+		if err := o.session.mutations().AlterAccess(ctx, command); err != nil {
+			return err
+		}
+		return checkNoCredentialMissed(o.g.Broker.Image().Access(), command.Credentials)
 	})
+}
+
+// checkNoCredentialMissed runs after a change of one user. The metadata that it was planned from may have lacked a
+// credential, whose password would still be valid.
+func checkNoCredentialMissed(access *meta.Access, changed []meta.Credential) error {
+	if len(changed) == 0 {
+		return nil
+	}
+	for _, stored := range access.Credentials {
+		if stored.User == changed[0].User && !slices.ContainsFunc(changed, func(c meta.Credential) bool { return c.Mechanism == stored.Mechanism }) {
+			return fail(extension.ErrUnavailable, "user %.256q has just received another credential, which is still valid; repeat the change", stored.User)
+		}
+	}
+	return nil
 }
 
 // CreateACLs creates all the bindings, or none.
@@ -85,10 +102,13 @@ func (o *Operator) DeleteUser(ctx context.Context, user string, acceptLockout bo
 
 // AlterQuota sets or removes one quota.
 func (o *Operator) AlterQuota(ctx context.Context, names []QuotaName, change QuotaChange) error {
-	return o.alterAccess(ctx, meta.OpAlterConfigs, false, func(*meta.Access) (command meta.AlterAccess, err error) {
+	return o.alterAccess(ctx, meta.OpAlterConfigs, false, func(access *meta.Access) (command meta.AlterAccess, err error) {
 		entity, err := mutation.QuotaEntity(names)
 		if err == nil {
 			command.Quotas, err = mutation.Quotas(entity, change)
+		}
+		if err == nil && change.Remove && access.Quota(entity, change.Key) == 0 {
+			err = fail(extension.ErrNotFound, "there is no such quota")
 		}
 		return command, err
 	})

@@ -47,3 +47,18 @@ func TestLetterStatesNeedReadAccess(t *testing.T) {
 		t.Errorf("state %q, %v", letter.State, err)
 	}
 }
+
+func TestUserChangeReportsACredentialThatItMissed(t *testing.T) {
+	g, _ := startGateway(t)
+	o, ctx := anonymousOperator(t, g, false), t.Context()
+	err := o.alterAccess(ctx, meta.OpAlter, false, func(*meta.Access) (meta.AlterAccess, error) {
+		deletion := meta.AlterAccess{Credentials: []meta.Credential{{User: "u", Mechanism: 1}}}
+		return deletion, o.SetPassword(ctx, "u", "SCRAM-SHA-512", "p")
+	})
+	if !errors.Is(err, extension.ErrUnavailable) {
+		t.Errorf("a deletion that left a credential: %v", err)
+	}
+	if err := o.DeleteUser(ctx, "u", false); err != nil || len(g.Broker.Image().Access().Credentials) > 0 {
+		t.Errorf("the repeated deletion left a credential or failed: %v", err)
+	}
+}

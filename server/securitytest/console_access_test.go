@@ -1,6 +1,13 @@
 package securitytest
 
-import "github.com/twmb/franz-go/pkg/kadm"
+import (
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"ringlog/meta"
+)
 
 // The forms of these changes show nothing from the cluster to a user who may not submit them.
 func init() {
@@ -30,5 +37,53 @@ func (f *fixture) seedIdleGroups() {
 	offsets.AddOffset("hidden", 0, 0, -1)
 	for _, id := range []string{"idle-ui", "idle-v1"} {
 		check(kadm.NewClient(f.admin).CommitAllOffsets(f.ctx, id, offsets))
+	}
+}
+
+func TestConsoleChangesOnlyWhatItShows(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	f.grant(rights{meta.ACLCluster: meta.OpAlter})
+	client, base := consoleClient(t, f.tls()), "https://"+f.server.AdminAddr().String()
+	const own = "principal=User:alice&host=*&resource_type=Cluster&operation=Alter"
+	for _, step := range []struct {
+		user, page, parameters string
+		status                 int
+		text                   string
+	}{
+		{"admin", "create-acl", "principal=alice+&preset=producer&topic=t", 400, "blank"},
+		{"admin", "create-acl", "principal=alice&preset=consumer&topic=t&group=team+&prefixed=true", 400, "blank"},
+		{"admin", "set-user", "user=alice+&password=p", 400, "blank"},
+		{"admin", "set-quota", "user=alice+&key=producer_byte_rate&value=1MB", 400, "blank"},
+		{"admin", "delete-quota", "user=alice&key=producer_byte_rate", 404, "no such quota"},
+		{"admin", "set-user", "user=alice+&password=p&existing=true", 200, ""},
+		{"admin", "set-user", "user=ali%0Ace&password=p", 200, ""},
+		{"admin", "set-user", "user=*&password=p", 200, ""},
+		{"admin", "delete-user", "user=alice+&confirm=alice", 400, "to confirm"},
+		{"admin", "delete-group", "group=g", 400, "to confirm"},
+		{"admin", "delete-acl", own + "&operation=All", 400, "one operation"},
+		{"admin", "delete-acl/command", own, 200, "ringlog acl delete"},
+		{"admin", "delete-acl/command", own + "&operation=All", 200, "invalid"},
+		{"admin", "create-acl/command", own + "&resource_name=orders", 200, "invalid"},
+		{"admin", "create-acl/command", own + "&deny=yes", 200, "invalid"},
+		{"admin", "redrive/command", "group=g&source=t:0:1:id,t:0:2", 200, `'\"t:0:1:id,t:0:2\"'`},
+		{"alice", "delete-acl", own, 409, "lock you out"},
+		{"alice", "create-acl", own + "&deny=true", 409, "lock you out"},
+		{"alice", "delete-user", "user=alice&confirm=alice", 409, "lock you out"},
+		{"alice", "delete-acl", own + "&accept_lockout=true", 200, ""},
+	} {
+		if status, text := f.console(client, step.user, "POST", base+"/v1/console/"+step.page, step.parameters); status != step.status || !strings.Contains(text, step.text) {
+			t.Errorf("%v: %d %s", step, status, text)
+		}
+	}
+	_, users := f.console(client, "admin", "GET", base+"/ui/users", "")
+	if ungrantable := strings.Count(users, ">Delete user<") - strings.Count(users, ">Grant<"); ungrantable != 3 {
+		t.Errorf("%d users lack a Grant link, want 3", ungrantable)
+	}
+	for _, page := range []string{"set-user", "delete-user", "delete-acl", "delete-quota", "delete-group"} {
+		_, text := f.console(client, "admin", "GET", base+"/ui/"+page, "existing=true&user=a+&principal=a+&group=a+&confirm=a+&accept_lockout=true")
+		if !strings.Contains(text, "<b>&#34;a &#34;</b>") || strings.Contains(text, "confirm=") || strings.Contains(text, "accept_lockout") {
+			t.Errorf("%s hides the blank, or takes a confirmation from its address: %s", page, text)
+		}
 	}
 }

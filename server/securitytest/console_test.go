@@ -110,8 +110,12 @@ func TestEveryConsoleRouteChecksACLs(t *testing.T) {
 		f.grant(map[consoleRole]rights{describeRole: describeRights, readRole: readRights}[role])
 		for _, pattern := range patterns {
 			method, path, _ := strings.Cut(pattern, " ")
-			slash := strings.LastIndexByte(path, '/')
-			page, listed := consolePages[method+" "+path[slash+1:]]
+			form, isCommand := strings.CutSuffix(path, "/command")
+			slash := strings.LastIndexByte(form, '/')
+			page, listed := consolePages[method+" "+form[slash+1:]]
+			if isCommand { // it only repeats the parameters
+				page.role = noACLsRole
+			}
 			isUI, want := strings.HasPrefix(path, "/ui/"), http.StatusOK
 			switch {
 			case open[pattern] != 0:

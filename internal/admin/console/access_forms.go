@@ -3,6 +3,10 @@ package console
 import (
 	"net/url"
 	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"ringlog/meta"
 )
@@ -57,8 +61,35 @@ func (r *request) requireBooleans(names ...string) error {
 
 // confirms checks that the user has entered a name, as it is or as pages show it.
 func (r *request) confirms(name string) error {
-	if entered := r.form.Get("confirm"); name == "" || entered != name && entered != printable(name) {
+	if entered := r.form.Get("confirm"); name == "" || entered != name && entered != exactName(name) {
 		return invalid("to confirm, enter the name exactly")
 	}
 	return nil
+}
+
+// requireUnpadded rejects typed names with surrounding blanks. Both trimming and keeping them could miss the name that
+// the user meant.
+func (r *request) requireUnpadded(names ...string) error {
+	for _, name := range names {
+		if r.form.Get(name) != r.text(name) {
+			return invalid("%s starts or ends with a blank; remove it, or use the command line for such a name", name)
+		}
+	}
+	return nil
+}
+
+// exactName shows a whole name, quoted if a page would make it look like another.
+func exactName(name string) string {
+	if utf8.ValidString(name) && name == strings.Join(strings.Fields(name), " ") && !strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		return name
+	}
+	return strings.ReplaceAll(strconv.Quote(name), "  ", ` \x20`)
+}
+
+// Exact is exactName for templates.
+func (*screen) Exact(name string) string { return exactName(name) }
+
+// MayGrantTo reports whether the ACL form can name just this user: a text field drops line breaks, and * is everyone.
+func (s *screen) MayGrantTo(user string) bool {
+	return s.MayAlterACLs() && user != "*" && exactName(user) == user
 }

@@ -19,10 +19,13 @@ type grant struct {
 type aclForm struct {
 	common meta.ACL
 	grants []grant
+	// err says why the parameters are ambiguous.
+	err error
 }
 
 func (r *request) aclForm(principal, host string, grants ...grant) aclForm {
-	return aclForm{meta.ACL{ACLPattern: meta.ACLPattern{Prefixed: r.flag("prefixed")}, Principal: principal, Host: host, Deny: r.flag("deny")}, grants}
+	common := meta.ACL{ACLPattern: meta.ACLPattern{Prefixed: r.flag("prefixed")}, Principal: principal, Host: host, Deny: r.flag("deny")}
+	return aclForm{common, grants, r.requireBooleans("deny", "prefixed")}
 }
 
 // grant leaves an unknown resource type or operation zero, which no ACL can have.
@@ -45,6 +48,7 @@ func (r *request) grant(name string) grant {
 // newACLs expands the presets as --producer and --consumer of kafka-acls.sh do.
 func (r *request) newACLs() aclForm {
 	f := r.aclForm("User:"+strings.TrimPrefix(r.text("principal"), "User:"), cmp.Or(r.text("host"), "*"))
+	f.err = cmp.Or(f.err, r.requireUnpadded("principal", "resource_name", "group", "transactional_id"))
 	add := func(resource meta.ACLResource, parameter string, operations ...meta.Operation) {
 		f.grants = append(f.grants, grant{resource, r.text(parameter), operations})
 	}
@@ -64,7 +68,11 @@ func (r *request) newACLs() aclForm {
 
 // existingACL takes the fields of an aclRow unchanged.
 func (r *request) existingACL() aclForm {
-	return r.aclForm(r.form.Get("principal"), r.form.Get("host"), r.grant(r.form.Get("resource_name")))
+	f := r.aclForm(r.form.Get("principal"), r.form.Get("host"), r.grant(r.form.Get("resource_name")))
+	if len(f.bindings()) != 1 {
+		f.err = invalid("give one operation")
+	}
+	return f
 }
 
 func (f aclForm) bindings() (acls []meta.ACL) {
@@ -81,6 +89,9 @@ func (f aclForm) bindings() (acls []meta.ACL) {
 // command gives every flag, because one that is left out of a deletion matches anything.
 func (f aclForm) command(verb string) commandLine {
 	const unsupported = "# ringlog acl cannot name this principal or resource; use kafka-acls.sh"
+	if f.err != nil || slices.ContainsFunc(f.bindings(), func(acl meta.ACL) bool { return acl.Check() != nil }) {
+		return "# the form is incomplete or invalid" // a command could still apply a part of it
+	}
 	if !strings.HasPrefix(f.common.Principal, "User:") {
 		return unsupported
 	}
@@ -100,9 +111,7 @@ func (f aclForm) command(verb string) commandLine {
 		}
 		var operations []string
 		for _, op := range g.operations {
-			if op != 0 {
-				operations = append(operations, op.String())
-			}
+			operations = append(operations, op.String())
 		}
 		line := cli("acl", verb, permission, f.common.Principal, "--operation", strings.Join(operations, ",")).with(resource...)
 		lines = append(lines, string(line.with("--resource-pattern-type", pattern, "--host", listItem(f.common.Host))))
@@ -122,17 +131,17 @@ func createACLsCommand(r *request) commandLine { return r.newACLs().command("cre
 func deleteACLCommand(r *request) commandLine  { return r.existingACL().command("delete") }
 
 func (c *Console) createACLs(r *request) (*outcome, error) {
-	if err := r.requireBooleans("deny", "prefixed"); err != nil {
-		return nil, err
-	}
 	f := r.newACLs()
+	if f.err != nil {
+		return nil, f.err
+	}
 	return &outcome{next: link("acls", "q", f.common.Principal)}, c.operator(r).CreateACLs(r.ctx, f.bindings(), r.flag("accept_lockout"))
 }
 
 func (c *Console) deleteACL(r *request) (*outcome, error) {
-	acls := r.existingACL().bindings()
-	if err := r.requireBooleans("deny", "prefixed"); err != nil || len(acls) != 1 {
-		return nil, cmp.Or(err, invalid("give one operation"))
+	f := r.existingACL()
+	if f.err != nil {
+		return nil, f.err
 	}
-	return &outcome{next: link("acls")}, c.operator(r).DeleteACL(r.ctx, acls[0], r.flag("accept_lockout"))
+	return &outcome{next: link("acls")}, c.operator(r).DeleteACL(r.ctx, f.bindings()[0], r.flag("accept_lockout"))
 }

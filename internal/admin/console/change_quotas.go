@@ -58,6 +58,9 @@ func setQuotaCommand(r *request) commandLine {
 func deleteQuotaCommand(r *request) commandLine { return quotaCommand(r, "delete", r.text("key")) }
 
 func (c *Console) setQuota(r *request) (*outcome, error) {
+	if err := r.requireUnpadded(quotaTypes[:]...); err != nil && !r.flag("existing") {
+		return nil, err
+	}
 	value, err := units.Quota(r.text("key"), r.text("value"))
 	if err != nil {
 		return nil, invalid("the limit: %.300v", err)

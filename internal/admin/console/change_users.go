@@ -18,6 +18,9 @@ func (c *Console) setUser(r *request) (*outcome, error) {
 	if mistyped {
 		return nil, invalid("the two passwords differ")
 	}
+	if err := r.requireUnpadded("user"); err != nil && !r.flag("existing") {
+		return nil, err
+	}
 	return &outcome{next: link("users")}, c.operator(r).SetPassword(r.ctx, r.form.Get("user"), cmp.Or(r.text("mechanism"), "SCRAM-SHA-256"), meta.Secret(password))
 }
 

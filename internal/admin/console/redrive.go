@@ -101,7 +101,11 @@ func (r *scannedRecord) lastHeader(name string) excerpt {
 func (r *scannedRecord) header(name string) string { return string(r.lastHeader(name).Data) }
 
 func redriveCommand(r *request) commandLine {
-	sources := cmp.Or(strings.Join(r.form["source"], ","), "TOPIC:PARTITION:OFFSET") // without the flag, all letters are re-driven
+	var items []string
+	for _, source := range r.form["source"] {
+		items = append(items, listItem(source))
+	}
+	sources := cmp.Or(strings.Join(items, ","), "TOPIC:PARTITION:OFFSET") // without the flag, all letters are re-driven
 	return cli("queue", "redrive", "--source", sources).when(r.flag("again"), "--from", "start").with("--execute").operands(r.form.Get("group"))
 }
 

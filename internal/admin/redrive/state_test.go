@@ -14,7 +14,11 @@ func TestStatesOfLetters(t *testing.T) {
 		for _, l := range w.letters {
 			listed = append(listed, &Listed{Offset: l.Offset, Source: l.Source})
 		}
+		redriven, position := w.queue.Counts.Redriven, w.position
 		err := FillStates(t.Context(), w, listed)
+		if w.queue.Counts.Redriven != redriven || w.position != position {
+			t.Error("listing re-drove a letter or moved the position")
+		}
 		var got []State
 		for _, l := range listed {
 			got = append(got, l.State)

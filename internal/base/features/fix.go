@@ -3,6 +3,7 @@ package features
 import (
 	"fmt"
 	"strings"
+	"unicode"
 )
 
 // Fix is a remedy in a form that a program can follow.
@@ -94,10 +95,31 @@ func (f Fix) String() string {
 	return "if " + f.When + ": " + strings.Join(steps, "; ")
 }
 
-// ShellWord quotes an argument if a shell would split or expand it.
+// ShellWord quotes an argument if a shell would split or expand it. The result is safe to paste: it has no
+// control character but newline.
 func ShellWord(word string) string {
+	if strings.Contains(word, "\x00") { // a shell would drop it, and so name something else
+		return `"${zero_byte?cannot be part of an argument}"`
+	}
+	if strings.ContainsFunc(word, func(r rune) bool { return r == unicode.ReplacementChar || r != '\n' && !unicode.IsPrint(r) }) {
+		return printfWord(word)
+	}
 	if word != "" && !strings.ContainsAny(word, " \t\r\n'\"\\$`*?[]{}()<>|&;!#~") {
 		return word
 	}
 	return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+}
+
+// printfWord writes a word with octal escapes. Not every sh has $'...'.
+func printfWord(word string) string {
+	body := strings.TrimRight(word, "\n") // command substitution drops these
+	quoted := []byte(`"$(printf %b '`)
+	for _, b := range []byte(body) {
+		if b < ' ' || b > '~' || strings.IndexByte(`\'!`, b) >= 0 {
+			quoted = fmt.Appendf(quoted, `\0%03o`, b)
+		} else {
+			quoted = append(quoted, b)
+		}
+	}
+	return string(quoted) + `')` + word[len(body):] + `"`
 }
