@@ -1,10 +1,7 @@
 package console
 
 import (
-	"fmt"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 
 	"ringlog/internal/base/features"
 )
@@ -18,25 +15,9 @@ func cli(words ...string) commandLine { return commandLine("ringlog").with(words
 func (l commandLine) with(words ...string) commandLine {
 	quoted := []string{string(l)}
 	for _, word := range words {
-		quoted = append(quoted, pasteSafe(word))
+		quoted = append(quoted, features.ShellWord(word))
 	}
 	return commandLine(strings.Join(quoted, " "))
-}
-
-// pasteSafe quotes a word. A terminal would act on pasted control characters even within quotes, so printf produces them.
-func pasteSafe(word string) string {
-	hidden := func(r rune) bool { return r != '\n' && (unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r)) }
-	var quoted strings.Builder
-	for at := strings.IndexFunc(word, hidden); at >= 0; at = strings.IndexFunc(word, hidden) {
-		_, size := utf8.DecodeRuneInString(word[at:])
-		quoted.WriteString(features.ShellWord(word[:at]) + `"$(printf '`)
-		for _, b := range []byte(word[at : at+size]) {
-			fmt.Fprintf(&quoted, `\%03o`, b)
-		}
-		quoted.WriteString(`')"`)
-		word = word[at+size:]
-	}
-	return quoted.String() + features.ShellWord(word)
 }
 
 // option adds a flag with its value, unless that is empty.
