@@ -111,7 +111,7 @@ func (s *Server) openGateway() {
 	options := gateway.Options{
 		Broker: s.broker, Memory: s.kafka.Admission(), Stats: s.stats, Logger: s.config.Logger,
 		AutoCreateTopics: s.config.boolean("auto.create.topics.enable"), DeleteTopics: s.config.boolean("delete.topic.enable"),
-		Relay: gateway.RelayOptions{Authority: s.config.authority, Frames: s.pools.frames, NewSession: s.kafka.NewRelayedSession},
+		Relay: gateway.RelayOptions{Authority: s.config.authority, Frames: s.pools.frames, NewSession: s.kafka.NewSession},
 	}
 	s.gateway.Store(gateway.New(options))
 }

@@ -34,7 +34,7 @@ transactions, and decodes committed group offsets.`,
 		encoder.SetEscapeHTML(false)
 		advance, done := app.salvageProgress("exporting", l.Entries, 1)
 		counts := map[features.SalvageOutcome]int{}
-		failures := salvageadmin.Export(ctx, client, l.Entries, advance, func(e salvageadmin.Entry, r salvageadmin.Record) error {
+		failures := salvageadmin.Export(ctx, client, l.Entries, salvageadmin.Limits{}, advance, func(e salvageadmin.Entry, r salvageadmin.Record) error {
 			if counts[r.Outcome]++; r.Outcome == features.SalvageAborted && !*withAborted {
 				return nil
 			}

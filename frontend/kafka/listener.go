@@ -36,17 +36,9 @@ func (p *listenerProtocol) NewSession(conn frontend.Conn) frontend.Session {
 	return s
 }
 
-// NewRelayedSession starts a session for a console's user, who is already authenticated. Such requests travel between
-// brokers by id, so the session gives each broker's id as its host.
-func (p *Protocol) NewRelayedSession(conn frontend.Conn, user *security.Session) frontend.Session {
-	s := p.NewSession(conn).(*session)
-	s.security, s.relayed = user, true
-	return s
-}
-
 // address returns the address at which this session's client reaches b.
 func (s *session) address(b *meta.Broker) (host string, port int32) {
-	if s.relayed {
+	if s.relayed { // such requests travel between brokers by id
 		return strconv.Itoa(int(b.ID)), b.Port
 	}
 	if s.listener == nil {

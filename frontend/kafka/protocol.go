@@ -13,6 +13,7 @@ import (
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/base/stages"
 	"ringlog/internal/base/stripe"
+	"ringlog/internal/security"
 )
 
 // frameBytesMaxDefault is socket.request.max.bytes of Kafka.
@@ -144,6 +145,9 @@ func (p *Protocol) Metrics() *Metrics { return &p.metrics }
 func (p *Protocol) NewSession(conn frontend.Conn) frontend.Session {
 	s := &session{protocol: p, conn: conn}
 	s.timed, _ = conn.(stages.Conn)
+	if delegated, is := conn.(security.DelegatedConn); is {
+		s.security, s.relayed = delegated.User(), true
+	}
 	s.waiting.copies = p.copies.NewPart()
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	p.metrics.Sessions.Add(1)

@@ -62,7 +62,7 @@ type session struct {
 
 	security   *security.Session // nil allows everything
 	bareTokens atomic.Bool       // frames are SASL tokens without a header
-	relayed    bool              // see NewRelayedSession
+	relayed    bool              // conn is a security.DelegatedConn
 
 	// request is the frame that Receive is working on: a field because it is
 	// handed to functions that the compiler cannot see through, and would be

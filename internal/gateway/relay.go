@@ -2,11 +2,14 @@ package gateway
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
 	"slices"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/buffer"
 	"ringlog/frontend"
@@ -16,11 +19,13 @@ import (
 
 const relayProbeTimeout = 2 * time.Second
 
-// RelayOptions name the frontend that serves the requests of Operator.Relay.
+var errRelayPanicked = errors.New("internal error; see the broker's log")
+
+// RelayOptions name the frontend that serves the requests of a Relay.
 type RelayOptions struct {
 	Authority  *security.Authority
 	Frames     *buffer.Pool
-	NewSession func(frontend.Conn, *security.Session) frontend.Session
+	NewSession func(frontend.Conn) frontend.Session
 }
 
 // relayRequest has one frame in place of batches. Without a frame it only tests that a node has the method.
@@ -28,9 +33,7 @@ type relayRequest = message[security.Delegation]
 
 // Relay passes one request frame to the frontend of a broker, which authorizes, charges and audits it as if the caller
 // had connected there. It returns the response frame.
-func (o *Operator) Relay(ctx context.Context, node int32, frame []byte) ([]byte, error) {
-	return o.g.calls.relay.Call(ctx, node, relayRequest{Body: o.caller.Delegation(), batches: [][]byte{frame}})
-}
+type Relay = func(ctx context.Context, node int32, frame []byte) ([]byte, error)
 
 // CheckRelay fails if a running broker is too old for Relay. A plan would take that broker for dead.
 func (o *Operator) CheckRelay(ctx context.Context) error {
@@ -53,9 +56,25 @@ func (o *Operator) CheckRelay(ctx context.Context) error {
 	return nil
 }
 
-// Run gives work that can outlast its request a context that ends with the timeout or at shutdown, which waits for it.
-func (o *Operator) Run(ctx context.Context, timeout time.Duration, work func(context.Context) error) error {
-	return o.g.runUntilDrained(ctx, timeout, work)
+// Run gives a Relay to work that can outlast its request. The context ends with the timeout, at the first request after
+// the caller's login has ended, or at shutdown, which waits for the work.
+func (o *Operator) Run(ctx context.Context, timeout time.Duration, work func(context.Context, Relay) error) error {
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	relay := func(ctx context.Context, node int32, frame []byte) ([]byte, error) {
+		if err := o.caller.CheckLogin(); err != nil {
+			stop(err)
+			return nil, err
+		}
+		return o.g.calls.relay.Call(ctx, node, relayRequest{Body: o.caller.Delegation(), batches: [][]byte{frame}})
+	}
+	return o.g.runUntilDrained(ctx, timeout, func(ctx context.Context) error {
+		err := work(ctx, relay)
+		if cause := context.Cause(ctx); err != nil && cause != nil && !errors.Is(err, cause) {
+			return fmt.Errorf("%w: %w", cause, err)
+		}
+		return err
+	})
 }
 
 func (g *Gateway) runUntilDrained(ctx context.Context, timeout time.Duration, work func(context.Context) error) error {
@@ -66,17 +85,33 @@ func (g *Gateway) runUntilDrained(ctx context.Context, timeout time.Duration, wo
 	})
 }
 
+// onlyDescribes reports whether a read-only caller may send a frame. Without ACLs the frontend checks few requests.
+func onlyDescribes(frame []byte) bool {
+	const keyAt = 4
+	allowed := []kmsg.Key{kmsg.ApiVersions, kmsg.Metadata, kmsg.DescribeCluster, kmsg.DescribeConfigs, kmsg.DescribeLogDirs, kmsg.DescribeQuorum, kmsg.ListPartitionReassignments}
+	return len(frame) >= keyAt+2 && slices.Contains(allowed, kmsg.Key(binary.BigEndian.Uint16(frame[keyAt:])))
+}
+
 func (g *Gateway) serveRelay(ctx context.Context, request relayRequest) (response rpc.Raw, err error) {
 	data := slices.Concat(request.batches...)
 	if len(data) == 0 {
 		return nil, nil
 	}
+	if request.Body.ReadOnly && !onlyDescribes(data) {
+		return nil, security.ErrReadOnly
+	}
+	defer func() {
+		if cause := recover(); cause != nil {
+			g.panicked("relay", cause)
+			response, err = nil, errRelayPanicked
+		}
+	}()
 	err = g.runUntilDrained(ctx, rpc.GatewayRelay.Timeout, func(ctx context.Context) error {
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
 		conn := &relayConn{from: request.Body.Address, cancel: cancel, response: make(chan []byte, 1)}
-		guard := g.Relay.Authority.Delegated(request.Body, conn)
-		session := g.Relay.NewSession(conn, guard)
+		conn.user = g.Relay.Authority.Delegated(request.Body, conn)
+		session := g.Relay.NewSession(conn)
 		defer session.Closed(net.ErrClosed)
 		frame, err := g.Relay.Frames.Get(ctx, len(data))
 		if err != nil {
@@ -90,7 +125,7 @@ func (g *Gateway) serveRelay(ctx context.Context, request relayRequest) (respons
 			return err
 		}
 		select { // no connection remains to be muted, so a quota delays the response
-		case <-time.After(guard.Throttle()):
+		case <-time.After(conn.user.Throttle()):
 		case <-ctx.Done():
 		}
 		return nil

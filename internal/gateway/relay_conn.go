@@ -9,15 +9,19 @@ import (
 	"time"
 
 	"ringlog/frontend"
+	"ringlog/internal/security"
 )
 
 // relayConn is a connection that carries one request and its response.
 type relayConn struct {
+	user     *security.Session
 	from     netip.Addr
 	cancel   context.CancelCauseFunc
 	onTurn   func()
 	response chan []byte
 }
+
+var _ security.DelegatedConn = (*relayConn)(nil)
 
 // await starts the request that the session has received, and waits for its response.
 func (c *relayConn) await(ctx context.Context) ([]byte, error) {
@@ -49,6 +53,7 @@ func (c *relayConn) Complete(reply frontend.Reply) {
 	}()
 }
 
+func (c *relayConn) User() *security.Session            { return c.user }
 func (c *relayConn) Pending() int                       { return 0 }
 func (c *relayConn) RemoteAddr() net.Addr               { return &net.TCPAddr{IP: c.from.AsSlice()} }
 func (c *relayConn) LocalAddr() net.Addr                { return new(net.TCPAddr) }

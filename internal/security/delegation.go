@@ -1,6 +1,7 @@
 package security
 
 import (
+	"errors"
 	"net/netip"
 	"time"
 
@@ -18,6 +19,23 @@ type Delegation struct {
 	Address                      netip.Addr
 	Listener                     string
 	ReadOnly                     bool
+}
+
+// DelegatedConn is a connection whose user another port has authenticated.
+type DelegatedConn interface {
+	frontend.SecureConn
+	User() *Session
+}
+
+var errLoginEnded = errors.New("the login has expired, or its password was changed or deleted")
+
+// CheckLogin fails once the caller's credentials are no longer valid. It is for work that outlasts its request.
+func (c *Caller) CheckLogin() error {
+	user := c.session.who().stored.user
+	if c.session.checkIdentity(false) != nil || user != "" && passwordVersionOf(c.access, user) != passwordVersionOf(c.session.access(), user) {
+		return errLoginEnded
+	}
+	return nil
 }
 
 // Delegation returns the caller's identity and restrictions.

@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"testing"
 	"time"
+
+	"ringlog/meta"
 )
 
 func TestDelegationKeepsIdentityAndRestrictions(t *testing.T) {
@@ -24,7 +26,29 @@ func TestDelegationKeepsIdentityAndRestrictions(t *testing.T) {
 	if !reflect.DeepEqual(s.who(), origin.who()) || s.address != origin.address || !s.readOnly || s.listener.name != "ADMIN" {
 		t.Errorf("got %+v from %v, read-only %t", s.who(), s.address, s.readOnly)
 	}
-	if s.Admit(false) == nil {
+	if s.Admit(false) == nil || (&Caller{session: s}).CheckLogin() == nil {
 		t.Error("an expired login was admitted")
+	}
+}
+
+func TestLoginEndsForBackgroundWork(t *testing.T) {
+	p := enforcingPort(t)
+	w := webFor(p, nil)
+	for name, revoke := range map[string]func(){
+		"changed": func() { p.addUser("alice", "other salt", 4096) },
+		"deleted": func() {
+			p.alter(meta.AlterAccess{Credentials: []meta.Credential{{User: "alice", Mechanism: scramSHA256}}})
+		},
+	} {
+		p.addUser("alice", "salt", 4096)
+		_, cookie := logIn(t, w, aliceCredentials)
+		browser, _ := visit(w, cookie)
+		script, _ := visit(w, byPassword("alice", secret))
+		if p.addUser("bob", name, 4096); browser.CheckLogin() != nil || script.CheckLogin() != nil {
+			t.Error("a change of another user ended the login")
+		}
+		if revoke(); browser.CheckLogin() == nil || script.CheckLogin() == nil {
+			t.Errorf("the login is valid after the password was %s", name)
+		}
 	}
 }

@@ -24,6 +24,7 @@ type Caller struct {
 	web        *Web
 	session    *Session
 	hasSession bool
+	access     *meta.Access // as it was before authentication; nil on a port without login
 }
 
 type callerKey struct{}

@@ -31,9 +31,9 @@ func replaySalvage(c *Console, r *request) (*task, error) {
 	}
 	replay := &salvageadmin.Replay{
 		To: r.text("to"), Open: cmp.Or(salvageadmin.OpenPolicy(r.text("open-transactions")), salvageadmin.OpenFail), Patience: relayclient.Timeout,
-		AllowDuplicates: r.flag("allow-duplicates"), Overwrite: r.flag("allow-overwrite"), Execute: r.flag("execute"),
+		AllowDuplicates: r.flag("allow-duplicates"), Overwrite: r.flag("allow-overwrite"), Execute: r.flag("execute"), Limits: salvageLimits,
 	}
-	switch compacted := r.seesTopic(replay.To) && c.isCompacted(replay.To); {
+	switch compacted := r.Allows(meta.OpWrite, meta.ACLTopic, replay.To) && c.isCompacted(replay.To); {
 	case !slices.Contains([]salvageadmin.OpenPolicy{salvageadmin.OpenFail, salvageadmin.OpenSkip, salvageadmin.OpenReplay}, replay.Open):
 		err = invalid("open-transactions must be fail, skip or replay")
 	case replay.Execute && (replay.Overwrite || compacted):

@@ -139,8 +139,8 @@ func (c *Console) runOperation(operator *gateway.Operator, o *operation, t *task
 
 // withClient runs work with a Kafka client that has the user's identity, and gives its error an HTTP status.
 func (c *Console) withClient(ctx context.Context, operator *gateway.Operator, work func(context.Context, *kgo.Client) error) error {
-	return operator.Run(ctx, operationTimeMax, func(ctx context.Context) error {
-		client, err := relayclient.New(ctx, c.Broker().NodeID(), operator.Relay)
+	return operator.Run(ctx, operationTimeMax, func(ctx context.Context, relay gateway.Relay) error {
+		client, err := relayclient.New(ctx, c.Broker().NodeID(), relay)
 		if err != nil {
 			return err
 		}

@@ -80,6 +80,9 @@ func executeRebalance(r *request) (*task, error) {
 		case now.Reduces && unconfirmed != nil:
 			return "", unconfirmed
 		}
-		return "Moved " + plural(len(plan.Moves), "partition") + " and removed the throttle.", movesContinue(cluster.Execute(ctx, plan, t.remainingMoves))
+		if err = cluster.Execute(ctx, plan, t.remainingMoves); err == nil {
+			err = cluster.CheckListed(ctx, plan)
+		}
+		return "Moved " + plural(len(plan.Moves), "partition") + " and removed the throttle.", movesContinue(err)
 	}}, cmp.Or(r.precheckCluster(meta.OpAlterConfigs), err)
 }

@@ -25,6 +25,8 @@ const (
 	salvageExportMax    = 15 * time.Minute
 )
 
+var salvageLimits = salvageadmin.Limits{RecordBytes: 2 << 20, BatchBytes: downloadBytesMax, IndexBytes: downloadBytesMax}
+
 var errSalvageShown = errors.New("the page is full")
 
 // readSalvage visits the records of entries. It holds the memory of one download meanwhile.
@@ -35,7 +37,7 @@ func (c *Console) readSalvage(ctx context.Context, r *request, entries []salvage
 	}
 	defer c.downloadMemory.Give(&holding)
 	return c.withClient(ctx, c.operator(r), func(ctx context.Context, client *kgo.Client) error {
-		return errors.Join(salvageadmin.Export(ctx, client, entries, func(int64) {}, visit)...)
+		return errors.Join(salvageadmin.Export(ctx, client, entries, salvageLimits, func(int64) {}, visit)...)
 	})
 }
 
@@ -139,6 +141,9 @@ func (c *Console) exportSalvage(w http.ResponseWriter, raw *http.Request) {
 		_, _ = download.Write(nil) // an empty export needs the headers too
 		_ = output.Flush()         // fails only if the client has left
 	case download.started:
+		// A proxy that speaks HTTP/1.0 takes the abort for the end, so the last line is not JSON either.
+		fmt.Fprintf(output, "INCOMPLETE EXPORT: %q\n", err)
+		_, _ = output.Flush(), control.Flush()
 		panic(http.ErrAbortHandler)
 	default:
 		rejectJSON(w, raw, fmt.Errorf("%w; ringlog salvage export prints the records that can be read", err))

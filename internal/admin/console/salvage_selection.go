@@ -20,6 +20,9 @@ type salvageSelection struct {
 
 // selectSalvage takes the parameter id, or else topic. It fails if a broker that does not respond could have more.
 func (c *Console) selectSalvage(r *request) (*salvageSelection, error) {
+	if r.ReadOnly() {
+		return nil, r.requireCluster(meta.OpAlter)
+	}
 	s, topics := new(salvageSelection), []string{r.text("topic")}
 	if id := r.text("id"); id != "" {
 		s.ids, topics = []string{id}, nil
@@ -45,6 +48,9 @@ func (c *Console) selectSalvage(r *request) (*salvageSelection, error) {
 		s.topic = s.Held[0].Topic
 	default:
 		return nil, notFound("there is no such salvage entry among those that you may describe")
+	}
+	if named := r.text("topic"); named != "" && named != s.topic {
+		return nil, invalid("the entry belongs to topic %q, not %q", printable(s.topic), printable(named))
 	}
 	return s, nil
 }

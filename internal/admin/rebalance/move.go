@@ -40,8 +40,23 @@ func (c *Cluster) Await(ctx context.Context, plan *Plan, progress func(remaining
 	if err := c.await(ctx, *plan, progress); err != nil {
 		return err
 	}
-	_, err := c.partition(ctx, plan.Moves[0].Topic, plan.Moves[0].Partition) // await also ends when the topic is deleted or hidden
-	return err
+	return c.CheckListed(ctx, plan)
+}
+
+// CheckListed fails if a topic of the plan is deleted or hidden from the user, which also ends the wait for its moves.
+func (c *Cluster) CheckListed(ctx context.Context, plan *Plan) error {
+	partitions, err := c.partitions(ctx)
+	if err != nil {
+		return err
+	}
+	listed := map[string]bool{}
+	for _, p := range partitions {
+		listed[p.Topic] = true
+	}
+	if at := slices.IndexFunc(plan.Moves, func(p *Partition) bool { return !listed[p.Topic] }); at >= 0 {
+		return fmt.Errorf("the move of %s is not confirmed, because its topic is deleted or hidden: %w", plan.Moves[at], kerr.UnknownTopicOrPartition)
+	}
+	return nil
 }
 
 // CancelMove returns one partition to the replicas that it had. It fails if the move is complete.

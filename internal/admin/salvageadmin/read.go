@@ -24,6 +24,7 @@ var ErrCorrupt = errors.New("corrupt records were left out")
 type source struct {
 	client   *kgo.Client
 	progress Progress
+	limits   Limits
 }
 
 // batches visits the batches of an entry, which are valid until visit returns. It goes on after corrupt offsets.
@@ -61,19 +62,29 @@ func (s source) batches(ctx context.Context, e Entry, visit func(record.Batch, f
 }
 
 // eachRecord visits the records of a batch, unless it is a control batch.
-func eachRecord(batch record.Batch, visit func(*record.Record) error) error {
+func eachRecord(batch record.Batch, limits Limits, visit func(*record.Record) error) error {
 	if batch.Control() {
 		return nil
 	}
-	reader := record.Reader{DecompressedBytesMax: record.DecompressedBytesLimit}
+	reader := record.Reader{DecompressedBytesMax: int64(cmp.Or(limits.BatchBytes, record.DecompressedBytesLimit))}
 	reader.Reset(batch)
 	defer reader.Close()
-	for reader.Next() {
+	for bytesMax := cmp.Or(limits.RecordBytes, math.MaxInt); ; {
+		size, more := reader.NextWithin(bytesMax)
+		if !more {
+			break
+		}
+		if r := reader.Record(); size+headerBytes*int(r.HeaderCount) > bytesMax {
+			return fmt.Errorf("decoding the record at offset %d: %w", r.Offset, errLimit)
+		}
 		if err := visit(reader.Record()); err != nil {
 			return err
 		}
 	}
 	if err := reader.Err(); err != nil {
+		if limits.BatchBytes > 0 && errors.Is(err, record.ErrDecompressedTooLarge) {
+			err = errLimit
+		}
 		return fmt.Errorf("decoding the batch at offset %d: %w", batch.BaseOffset(), err)
 	}
 	return nil
@@ -101,7 +112,7 @@ func (v *survey) add(ctx context.Context, from source, e Entry) error {
 	v.otherOffsets = v.otherOffsets || len(e.Corrupt) == 0 && e.Records <= e.To-e.From
 	return from.batches(ctx, e, func(batch record.Batch, _ features.SalvageOutcome) error {
 		v.transactional = v.transactional || batch.Transactional()
-		return eachRecord(batch, func(r *record.Record) error {
+		return eachRecord(batch, from.limits, func(r *record.Record) error {
 			v.oldestMillis = min(v.oldestMillis, r.Timestamp)
 			if id, ok := bySequence(batch, r, 0); ok {
 				known, exists := v.sequences[id.producer]
@@ -110,7 +121,7 @@ func (v *survey) add(ctx context.Context, from source, e Entry) error {
 				}
 				v.sequences[id.producer] = features.SalvageRange{From: min(known.From, id.number), To: max(known.To, id.number)}
 			}
-			return nil
+			return from.limits.checkIndex(len(v.sequences) * mapEntryBytes)
 		})
 	})
 }
@@ -135,7 +146,7 @@ type Record struct {
 // unless visit leaves it for another entry, which may know how its transaction ended.
 func (s source) records(ctx context.Context, e Entry, seen recordSet, visit func(Record) (handled bool, err error)) (duplicates int64, _ error) {
 	err := s.batches(ctx, e, func(batch record.Batch, outcome features.SalvageOutcome) error {
-		return eachRecord(batch, func(r *record.Record) error {
+		return eachRecord(batch, s.limits, func(r *record.Record) error {
 			if !e.Offsets().Contains(r.Offset) {
 				return nil
 			}
@@ -150,7 +161,7 @@ func (s source) records(ctx context.Context, e Entry, seen recordSet, visit func
 			if seen.add(position); sequenced {
 				seen.add(sequence)
 			}
-			return nil
+			return s.limits.checkIndex(len(seen) * mapEntryBytes)
 		})
 	})
 	return duplicates, err
@@ -158,8 +169,8 @@ func (s source) records(ctx context.Context, e Entry, seen recordSet, visit func
 
 // Export visits the records of entries, each once and without transaction markers. It goes on after an entry that it
 // cannot read, and returns one error for each. An error of visit ends it.
-func Export(ctx context.Context, client *kgo.Client, entries []Entry, progress Progress, visit func(Entry, Record) error) (failures []error) {
-	from := source{client, progress}
+func Export(ctx context.Context, client *kgo.Client, entries []Entry, limits Limits, progress Progress, visit func(Entry, Record) error) (failures []error) {
+	from := source{client, progress, limits}
 	for _, group := range byPartition(entries) {
 		seen := recordSet{}
 		for _, e := range group {

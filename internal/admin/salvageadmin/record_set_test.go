@@ -26,7 +26,7 @@ func TestRecordsAtOnePositionDifferByContent(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		err = eachRecord(batch, func(r *record.Record) error {
+		err = eachRecord(batch, Limits{}, func(r *record.Record) error {
 			if id := byPosition(batch, r, checksum(r)); r.OffsetDelta == 0 {
 				if seen.has(id) {
 					t.Errorf("record %d is taken for an earlier one", i)

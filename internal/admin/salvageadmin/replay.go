@@ -44,6 +44,7 @@ type Replay struct {
 	Execute bool
 	// Patience is how long a request to a partition's leader is retried.
 	Patience time.Duration
+	Limits   Limits
 	// Progress sees each entry twice.
 	Progress Progress
 	// Scanned is told how many offsets of a target have been read.
@@ -93,7 +94,7 @@ func (r *Replay) Run(ctx context.Context, client *kgo.Client, entries []Entry) [
 
 // partition replays the entries of one partition. An error applies to all but the first done of them.
 func (r *Replay) partition(ctx context.Context, client *kgo.Client, results []Result) (done int, _ error) {
-	from, v := source{client, r.Progress}, newSurvey()
+	from, v := source{client, r.Progress, r.Limits}, newSurvey()
 	var to *target
 	for i := range results {
 		result := &results[i]
@@ -136,7 +137,7 @@ func (r *Replay) partition(ctx context.Context, client *kgo.Client, results []Re
 func (r *Replay) findPresent(ctx context.Context, to *target, prefix string, v *survey, seen recordSet) error {
 	sinceMillis := min(v.oldestMillis, v.setAsideMillis, time.Now().UnixMilli()) // a copy has its original's timestamp, or the time of its append
 	// A record of a transaction counts only with its commit marker, which the log may have lost.
-	undecided := map[int64][]identity{}
+	undecided, undecidedCount := map[int64][]identity{}, 0
 	return to.scan(ctx, sinceMillis, r.Scanned, func(batch record.Batch) error {
 		producer := batch.ProducerID()
 		if kind, _, marker := batch.Marker(); marker {
@@ -145,9 +146,10 @@ func (r *Replay) findPresent(ctx context.Context, to *target, prefix string, v *
 					seen.add(id)
 				}
 			}
+			undecidedCount -= len(undecided[producer])
 			delete(undecided, producer)
 		}
-		return eachRecord(batch, func(stored *record.Record) error {
+		return eachRecord(batch, r.Limits, func(stored *record.Record) error {
 			sum := checksum(stored)
 			if id, ok := byOrigin(prefix, stored, sum); ok && !batch.Transactional() && v.mayHave(id) {
 				seen.add(id)
@@ -156,13 +158,14 @@ func (r *Replay) findPresent(ctx context.Context, to *target, prefix string, v *
 			case !to.Original || !v.mayHave(id):
 			case batch.Transactional():
 				undecided[producer] = append(undecided[producer], id)
+				undecidedCount++
 			default:
 				seen.add(id)
 			}
 			if id, ok := bySequence(batch, stored, sum); ok && to.Original && v.mayHave(id) {
 				seen.add(id)
 			}
-			return nil
+			return r.Limits.checkIndex(len(seen)*mapEntryBytes + undecidedCount*identityBytes)
 		})
 	})
 }

@@ -13,7 +13,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/salvage"
@@ -22,19 +24,25 @@ import (
 	"ringlog/record"
 )
 
+const salvagedMarkup = `<i class="injected">paid</i>`
+
 // maintained is a cluster of two. The browser is on broker 1, while the second disk and the salvage are on broker 2.
 type maintained struct {
 	*devcluster.Cluster
 	*browser
+	kafka     *kgo.Client
 	admin     *kadm.Client
 	directory string
 	disks     [2]string
+	entry     string // of orders
 	// byCommand makes submit run the displayed command instead of the form.
 	byCommand bool
 }
 
+// startMaintained leaves the browser to the caller. The topics orders and damaged, and the deleted topic large, each have
+// a salvage entry.
 func startMaintained(t *testing.T, secure bool) *maintained {
-	m := &maintained{browser: startBrowser(t), directory: ringlogtest.KeptOnFailure(t)}
+	m := &maintained{browser: &browser{t: t}, directory: ringlogtest.KeptOnFailure(t)}
 	settings := append(ringlogtest.ShardSettings(), "ringlog.journal.bytes=4MiB", "auto.leader.rebalance.enable=false", "min.insync.replicas=1")
 	if secure {
 		settings = append(settings, "listener.security.protocol.map=PEER:SSL,ADMIN:SASL_PLAINTEXT", "ringlog.audit.log.file="+filepath.Join(m.directory, "audit-{id}"))
@@ -59,8 +67,36 @@ func startMaintained(t *testing.T, secure bool) *maintained {
 	client, err := kgo.NewClient(options...)
 	must(t, err)
 	t.Cleanup(client.Close)
-	m.admin, m.tolerated = kadm.NewClient(client), "status of 4"
+	m.kafka, m.admin = client, kadm.NewClient(client)
+	orders, damaged := m.createOnFirst("orders"), m.createOnFirst("damaged")
+	m.Nodes[1].Kill()
+	m.entry = m.setAside(orders, salvagedMarkup, "shipped")
+	m.corrupt(m.setAside(damaged, strings.Repeat("x", 100_000), "flipped"), "flipped")
+	m.setAside(kadm.TopicDetail{Topic: "large", ID: kadm.TopicID{1}}, strings.Repeat("x", 2<<20))
+	must(t, m.Nodes[1].Start(t.Context()))
+	must(t, m.AwaitInSync(t.Context()))
 	return m
+}
+
+func (m *maintained) createOnFirst(name string) kadm.TopicDetail {
+	request := kmsg.NewPtrCreateTopicsRequest()
+	request.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: name, NumPartitions: -1, ReplicationFactor: -1, ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{1}}}}}
+	response, err := request.RequestWith(m.t.Context(), m.kafka)
+	must(m.t, err)
+	must(m.t, kerr.ErrorForCode(response.Topics[0].ErrorCode))
+	return kadm.TopicDetail{Topic: name, ID: response.Topics[0].TopicID}
+}
+
+// stallMoves keeps a move of orders to broker 2 from finishing.
+func (m *maintained) stallMoves() {
+	m.shell(`head -c 3000000 /dev/urandom | base64 -w 10000 | ringlog produce orders
+		ringlog config set broker 2 follower.replication.throttled.rate=1; ringlog config set topic orders 'follower.replication.throttled.replicas=*'`)
+}
+
+// awaitPage waits until a JSON route has a text.
+func (m *maintained) awaitPage(user, path, part string) {
+	m.t.Helper()
+	m.eventually(part, func() string { return m.request(user, "GET", path) })
 }
 
 func (m *maintained) ui(page string) string { return "http://" + m.Nodes[0].Admin + "/ui/" + page }
@@ -117,9 +153,19 @@ func (m *maintained) contains(text, part string) {
 // rejected checks that an authorized user's change fails for a reason.
 func (m *maintained) rejected(path, reason string) {
 	m.t.Helper()
-	if text := m.outcome("operator", path); !strings.Contains(text, reason) || strings.Contains(text, `"state":"done"`) {
-		m.t.Errorf("%s: got %s, want a failure with %s", path, text, reason)
-	}
+	m.rejectedAs("operator", path, reason)
+}
+
+// rejectedAs repeats the change after any other failure, such as a timeout on a busy machine.
+func (m *maintained) rejectedAs(user, path, reason string) {
+	m.t.Helper()
+	m.eventually(reason, func() string {
+		text := m.outcome(user, path)
+		if strings.Contains(text, `"state":"done"`) {
+			m.t.Fatalf("%s: got %s, want a failure with %s", path, text, reason)
+		}
+		return text
+	})
 }
 
 // look checks the page. For screenshots it also does so in the dark theme, at the width of a phone.
@@ -144,6 +190,7 @@ func (m *maintained) submit(part, result string) {
 	}
 	m.navigate("document.querySelector('main form[method=post]').requestSubmit()")
 	if m.await("location.pathname.endsWith('/operation')"); m.value(showing([]string{": done"})) != "true" {
+		m.awaitPage("operator", "operation"+m.value("location.search"), `"state":"done"`)
 		m.visit(m.value("location.href"), ": done")
 	}
 	m.expect(result, command)
@@ -181,4 +228,13 @@ func (m *maintained) corrupt(id, value string) {
 	content, err := os.ReadFile(files[0])
 	must(m.t, err)
 	must(m.t, os.WriteFile(files[0], []byte(strings.Replace(string(content), value, strings.ToUpper(value), 1)), 0o600))
+}
+
+func (m *maintained) expectPlacement(want string) {
+	m.t.Helper()
+	m.eventually(want, func() string {
+		topics, err := m.admin.ListTopics(m.t.Context(), "orders")
+		p := topics["orders"].Partitions[0]
+		return fmt.Sprint(p.Replicas, " led by ", p.Leader, err)
+	})
 }

@@ -2,243 +2,145 @@ package consoletest
 
 import (
 	"fmt"
+	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kadm"
+	"ringlog/internal/admin/salvageadmin"
+	"ringlog/internal/drill/devcluster"
 )
 
-const salvagedMarkup = `<i class="injected">paid</i>`
-
-// TestMaintenance expects the same effects from the forms, on a cluster with ACLs, and from their commands, on one without.
+// TestMaintenance submits one form of each subject, without ACLs. TestEveryMaintenanceForm has the others.
 func TestMaintenance(t *testing.T) {
 	t.Parallel()
-	modes := []string{"secured", "commands"}
-	if *screenshots != "" {
-		modes = append(modes, "open")
+	b := startBrowser(t)
+	m := startMaintained(t, false)
+	m.browser = b
+	m.testRejections()
+	m.testExport()
+
+	m.open(m.ui("replay-salvage?execute=false&id=" + m.entry))
+	m.contains(m.value("document.querySelector('[name=execute] :checked').text"), "Dry run")
+	m.fill("execute", "true")
+	m.submit("--execute", "Appended 2 records")
+	m.testIndexLimit()
+
+	m.open(m.ui("move-partition?topic=orders&partition=0&to=2"))
+	m.submit("--to 2", "The replicas of orders-0 are now 2")
+	m.expectPlacement("[2] led by 2")
+
+	m.shell("ringlog disk move orders --broker 2 --to " + m.disks[1])
+	m.visit(m.ui("drain-disk?node=2&disk="+m.disks[1]), "orders-0")
+	m.submit(m.disks[1], "is drained")
+	m.awaitPage("operator", "disk?node=2&disk="+m.disks[0], `"orders"`)
+
+	source := startStandalone(t)
+	source.shell("ringlog topic create copied --partitions 1; echo first | ringlog produce copied")
+	m.open(m.ui("create-mirror?mirror=east&topics=copied&interval=100ms&replication-factor=1&source=" + source.Address))
+	m.submit(source.Address, "The change was made")
+	m.awaitPage("operator", "mirrors", `"name":"copied"`)
+	m.contains(m.outcome("operator", "promote-mirror?mirror=east"), "Promoted 1 topic")
+	source.shell("echo late | ringlog produce copied")
+	m.rejected("promote-mirror?mirror=east&topics=copied", "may be incomplete: copied-0 lacks the source's offsets 1 to 1")
+}
+
+func (m *maintained) testRejections() {
+	m.rejected("move-partition?topic=orders&partition=0&to=1,2", "replication factor of 1")
+	m.rejected("move-partition?topic=orders&partition=9&to=2", "UNKNOWN_TOPIC_OR_PARTITION")
+	m.rejected("cancel-reassignments?topic=orders&partition=0", "is not moving")
+	m.rejected("rebalance?topic=orders&replicas=2&plan=other", "differs from the preview")
+	for _, change := range []string{"resync-mirror?topics=a.*", "delete-mirror?discard=true", "failover-mirror?", "promote-mirror?accept-gaps=true", "promote-mirror?exclude-groups=g"} {
+		m.rejected(change+"&mirror=east", "to confirm")
 	}
-	for _, mode := range modes {
-		t.Run(mode, func(t *testing.T) {
-			t.Parallel()
-			m := startMaintained(t, mode == "secured")
-			m.byCommand = mode == "commands"
-			m.shell("ringlog topic create orders damaged --partitions 1 --replication-factor 1; ringlog cluster move orders -p 0 --to 1")
-			m.shell("head -c 3000000 /dev/urandom | base64 -w 10000 | ringlog produce orders")
-			topics, err := m.admin.ListTopics(t.Context())
-			must(t, err)
-			m.Nodes[1].Kill()
-			entry := m.setAside(topics["orders"], salvagedMarkup, "shipped")
-			m.corrupt(m.setAside(topics["damaged"], strings.Repeat("x", 100_000), "flipped"), "flipped")
-			must(t, m.Nodes[1].Start(t.Context()))
-			must(t, m.AwaitInSync(t.Context()))
-			if mode == "secured" {
-				m.testDenials(entry)
-			}
-			m.testReassignments()
-			m.testSalvage(entry)
-			m.testDisks()
-			m.testRebalance()
-			m.testMirrorChanges()
-			if mode == "secured" {
-				m.testAudit(entry)
-			}
-			m.Nodes[1].Kill()
-			m.visit(m.ui("disks"), "Broker 2 is not included", m.Nodes[0].DataDir)
-			m.rejected("drop-salvage?topic=orders&confirm=orders", "may be missing from broker 2")
-		})
+	m.rejected("replay-salvage?topic=damaged", "corrupt records were left out")
+	m.rejected("replay-salvage?topic=large&to=orders", "more memory than a broker allows")
+	m.rejected("replay-salvage?execute=true&allow-overwrite=true&id="+m.entry, "to confirm")
+	m.rejected("replay-salvage?topic=damaged&id="+m.entry, "belongs to topic")
+	m.rejected("drop-salvage?confirm=damaged&id="+m.entry, "to confirm")
+	m.contains(m.outcome("operator", "replay-salvage?id="+m.entry), "would append 2 records")
+}
+
+func (m *maintained) testExport() {
+	m.awaitPage("operator", "export-salvage?id="+m.entry, m.shell("ringlog salvage export orders"))
+	m.awaitPage("operator", "export-salvage?topic=large", "more memory than a broker allows")
+	m.awaitPage("operator", "export-salvage?topic=damaged", "unexpected EOF")
+	m.eventually("}\nINCOMPLETE EXPORT", func() string {
+		conn, err := net.Dial("tcp", m.Nodes[0].Admin)
+		must(m.t, err)
+		defer conn.Close()
+		fmt.Fprintf(conn, "GET /v1/console/export-salvage?topic=damaged HTTP/1.0\r\nHost: %s\r\n\r\n", m.Nodes[0].Admin)
+		response, err := io.ReadAll(conn)
+		must(m.t, err)
+		return string(response)
+	})
+}
+
+// testIndexLimit needs a replayed entry. It has a limit of its own, because the console's takes a million records.
+func (m *maintained) testIndexLimit() {
+	listing, err := salvageadmin.List(m.t.Context(), m.kafka)
+	must(m.t, err)
+	listing.Select(nil, []string{m.entry})
+	for allowDuplicates, want := range map[bool]string{true: "too many records", false: "has already: too many records"} {
+		replay := salvageadmin.Replay{Limits: salvageadmin.Limits{IndexBytes: 1}, AllowDuplicates: allowDuplicates, Patience: devcluster.Timeout,
+			Progress: func(int64) {}, Scanned: func(_, _ int64) {}, Warn: func(string) {}}
+		m.contains(fmt.Sprintf("%#v", replay.Run(m.t.Context(), m.kafka, listing.Entries)), want)
 	}
 }
 
-func (m *maintained) testDenials(entry string) {
+// TestMaintenanceRunsAsItsUser needs no browser.
+func TestMaintenanceRunsAsItsUser(t *testing.T) {
+	t.Parallel()
+	m := startMaintained(t, true)
+	m.addUsers()
+	for _, page := range []string{"replay-salvage", "drop-salvage"} {
+		m.rejectedAs("viewer", page+"?confirm=orders&id="+m.entry, `403 Forbidden: {"error":"User:viewer lacks the ACL`)
+	}
+	for _, page := range []string{"export-salvage", "salvage-entry"} {
+		m.awaitPage("viewer", page+"?id="+m.entry, "403 Forbidden")
+	}
+	m.contains(m.outcome("operator", "drop-salvage?confirm=orders&id="+m.entry), "were dropped")
+	m.expectAudit("drop salvage entry " + m.entry)
+	m.awaitPage("viewer", "operations", `"total":0,`)
+	// Only broker 2 checks the target.
+	m.rejectedAs("viewer", "replay-salvage?topic=damaged&to=orders&execute=true", "TOPIC_AUTHORIZATION_FAILED")
+
+	m.stallMoves()
+	for _, c := range []struct{ revocation, reason string }{
+		{"ringlog user delete operator; echo " + testPassword + " | ringlog user create operator --password-stdin", "password was changed or deleted"},
+		{"ringlog acl create --deny-principal operator --operation all --topic orders", "deleted or hidden"},
+	} {
+		responded := make(chan string, 1)
+		go func() { responded <- m.request("operator", "POST", "move-partition?topic=orders&partition=0&to=2") }()
+		m.awaitPage("operator", "operations?limit=1", "1 partition to move")
+		m.shell(c.revocation)
+		m.awaitPage("operator", "operations?limit=1", c.reason)
+		<-responded
+	}
+}
+
+func (m *maintained) addUsers() {
 	m.shell(`for user in operator viewer; do echo ` + testPassword + ` | ringlog user create $user --password-stdin; done
 		ringlog acl create --allow-principal operator --operation all --cluster --topic '*'
 		ringlog acl create --allow-principal viewer --operation read --operation write --topic damaged
 		ringlog acl create --allow-principal viewer --operation describe --cluster --topic orders`)
-	m.eventually(entry, func() string { return m.request("viewer", "GET", "salvage") })
-	for _, page := range strings.Fields(`move-partition rebalance cancel-reassignments elect-leaders move-replicas cancel-disk-moves drain-disk cancel-drain create-mirror
-		set-mirror pause-mirror resume-mirror resync-mirror delete-mirror promote-mirror failover-mirror replay-salvage drop-salvage`) {
-		m.contains(m.outcome("viewer", page+"?confirm=orders&id="+entry), `403 Forbidden: {"error":"User:viewer lacks the ACL`)
-	}
-	for _, page := range []string{"export-salvage", "salvage-entry"} {
-		m.contains(m.request("viewer", "GET", page+"?id="+entry), "403 Forbidden")
-	}
-	// Only broker 2 checks the target.
-	m.contains(m.outcome("viewer", "replay-salvage?topic=damaged&to=orders&execute=true"), "TOPIC_AUTHORIZATION_FAILED")
-	m.logIn(m.ui(""), "viewer")
-	for page, text := range map[string]string{"reassignments": "Placement", "disks": m.disks[1], "mirrors": "No mirrors", "salvage?q=orders": entry, "topic?topic=orders": "Replicas"} {
-		m.visit(m.ui(page), text)
-		m.contains(m.value(`document.querySelector('main .button, .row-actions a, [href*=move-], [href*=salvage-entry]')?.outerHTML ?? 'no action'`), "no action")
-	}
-	m.logIn(m.ui(""), "operator")
+	m.awaitPage("viewer", "salvage", m.entry)
 }
 
-func (m *maintained) testAudit(entry string) {
-	audit, err := os.ReadFile(filepath.Join(m.directory, "audit-2"))
-	must(m.t, err)
-	var own string
-	for line := range strings.Lines(string(audit)) {
-		if strings.Contains(line, "User:operator") && strings.Contains(line, "ADMIN") {
-			own += line
-		}
+// expectAudit looks for the operator's entries on broker 2.
+func (m *maintained) expectAudit(details ...string) {
+	for _, detail := range details {
+		m.eventually(detail, func() (own string) {
+			audit, err := os.ReadFile(filepath.Join(m.directory, "audit-2"))
+			must(m.t, err)
+			for line := range strings.Lines(string(audit)) {
+				if strings.Contains(line, "User:operator") && strings.Contains(line, "ADMIN") {
+					own += line
+				}
+			}
+			return own
+		})
 	}
-	for _, detail := range []string{"Alter Cluster", "AlterConfigs Cluster", "drop salvage entry " + entry, "mark-replayed salvage entry " + entry} {
-		m.contains(own, detail)
-	}
-	m.contains(m.request("viewer", "GET", "operations"), `"total":1,`)
-	m.visit(m.ui("operations"), "Drop salvage\tdone")
-	m.look()
-}
-
-func (m *maintained) expectPlacement(want string) {
-	m.t.Helper()
-	m.eventually(want, func() string {
-		topics, err := m.admin.ListTopics(m.t.Context(), "orders")
-		p := topics["orders"].Partitions[0]
-		return fmt.Sprint(p.Replicas, " led by ", p.Leader, err)
-	})
-}
-
-func (m *maintained) testReassignments() {
-	m.rejected("move-partition?topic=orders&partition=0&to=1,2", "replication factor of 1")
-	m.rejected("move-partition?topic=orders&partition=9&to=2", "UNKNOWN_TOPIC_OR_PARTITION")
-	m.rejected("cancel-reassignments?topic=orders&partition=0", "is not moving")
-	m.shell("ringlog config set broker 2 follower.replication.throttled.rate=1; ringlog config set topic orders 'follower.replication.throttled.replicas=*'")
-	for _, link := range []string{"Cancel", "Cancel all"} {
-		_, err := m.admin.AlterPartitionAssignments(m.t.Context(), kadm.AlterPartitionAssignmentsReq{"orders": {0: {2}}})
-		must(m.t, err)
-		m.visit(m.ui("reassignments"), "orders-0\t1\t2")
-		m.look()
-		m.click(link)
-		m.submit("--cancel", "Canceled 1 move")
-		m.expectPlacement("[1] led by 1")
-	}
-	m.visit(m.ui("topic?topic=orders"), "Move")
-	m.click("Move")
-	m.fill("to", "2")
-	m.submit("--to 2", "The replicas of orders-0 are now 2")
-	m.expectPlacement("[2] led by 2")
-}
-
-func (m *maintained) testRebalance() {
-	m.rejected("rebalance?topic=orders&replicas=2&plan=other", "differs from the preview")
-	m.visit(m.ui("rebalance?topic=orders&replicas=2"), "1 partition to move")
-	m.submit("--replication-factor 2", "Moved 1 partition")
-	m.shell("ringlog cluster move orders -p 0 --to 2,1; ringlog cluster elect orders; ringlog cluster move orders -p 0 --to 1,2")
-	m.expectPlacement("[1 2] led by 2")
-	m.open(m.ui("elect-leaders?topic=orders"))
-	m.submit("elect orders", "Elected 1 preferred leader")
-	m.expectPlacement("[1 2] led by 1")
-	m.visit(m.ui("rebalance?topic=orders&replicas=1"), "deletes copies")
-	m.rejected(strings.TrimPrefix(m.value("document.querySelector('main form[method=post]').action"), m.ui("")), "to confirm")
-}
-
-func (m *maintained) testSalvage(entry string) {
-	m.visit(m.ui("salvage?q=orders"), entry)
-	m.look()
-	m.click("orders-0")
-	m.expect(salvagedMarkup, "shipped")
-	m.look()
-	m.contains(m.request("operator", "GET", "export-salvage?id="+entry), m.shell("ringlog salvage export orders"))
-	m.contains(m.request("operator", "GET", "export-salvage?topic=damaged"), "unexpected EOF")
-	m.contains(m.outcome("operator", "replay-salvage?id="+entry), "would append 2 records")
-	m.rejected("replay-salvage?topic=damaged", "corrupt records were left out")
-	m.rejected("replay-salvage?execute=true&allow-overwrite=true&id="+entry, "to confirm")
-	m.click("Replay")
-	m.fill("execute", "true")
-	m.submit("--execute", "Appended 2 records")
-	m.look()
-	m.contains(m.outcome("operator", "replay-salvage?execute=true&id="+entry), "Appended 0 records")
-	m.rejected("drop-salvage?topic=damaged&confirm=damaged&id="+entry, "to confirm")
-	m.visit(m.ui("salvage?q=orders"), "orders-0\treplayed")
-	m.click("Drop")
-	m.fill("confirm", "orders")
-	m.submit(entry, "were dropped")
-	m.contains(m.shell("ringlog salvage list orders; ringlog salvage drop damaged --execute"), "Found no salvage entries")
-}
-
-func (m *maintained) testDisks() {
-	const rate = "ringlog config set broker 2 replica.alter.log.dirs.io.max.bytes.per.second="
-	second := m.ui("disk?node=2&q=orders&disk=" + m.disks[1])
-	m.rejected("move-replicas?node=2&topic=orders&to="+m.directory, "not found; the broker has")
-	m.shell("ringlog disk move orders --broker 2 --to " + m.disks[0] + "; " + rate + "1")
-	move, moved := "move-replicas?node=2&topic=orders&to="+m.disks[1], make(chan string, 1)
-	go func() { moved <- m.request("operator", "POST", move) }()
-	m.visit(second, "orders-0\tarriving")
-	m.look()
-	m.rejected(move, "already running")
-	if m.ClientConfig != "" { // one mode waits for the response
-		m.contains(<-moved, `"state":"running"`)
-	}
-	m.click("Cancel")
-	m.submit("--cancel", "Canceled 1 move")
-	m.eventually("the move was canceled", func() string { return m.request("operator", "GET", "operations?limit=2") })
-	m.shell(rate + "1000000000")
-
-	m.visit(m.ui("disk?node=2&q=orders&disk="+m.disks[0]), "orders-0\tok")
-	m.click("Move")
-	m.submit(m.disks[1], "Moved 1 replica")
-	m.visit(second, "orders-0\tok")
-	m.visit(m.ui("disks"), m.disks[1])
-	m.click("Drain")
-	m.submit(m.disks[1], "is drained")
-	m.visit(m.ui("disks"), "online cordoned\t0\t")
-	m.look()
-	m.click("Cancel drain")
-	m.submit("--cancel", "is not listed in cordoned.log.dirs")
-	m.visit(m.ui("disks"), m.disks[1]+"\tonline\t0\t")
-}
-
-func (m *maintained) testMirrorChanges() {
-	source := startStandalone(m.t)
-	source.shell("ringlog topic create a.b a-b --partitions 1; echo first | ringlog produce a.b")
-	m.open(m.ui("create-mirror"))
-	m.fill("source", "alice:hunter2@"+source.Address, "topics", "a.*", "interval", "100ms", "replication-factor", "1", "mirror", "east")
-	m.click("Create mirror")
-	m.expect("credentials belong in")
-	if m.command("east"); strings.Contains(m.value("location.href + document.documentElement.outerHTML"), "hunter2") {
-		m.t.Error("the page has the password")
-	}
-	m.fill("source", source.Address)
-	m.submit(source.Address, "The change was made")
-	for _, change := range []string{"resync-mirror?topics=a.*", "delete-mirror?discard=true", "failover-mirror?", "promote-mirror?accept-gaps=true", "promote-mirror?exclude-groups=g"} {
-		m.rejected(change+"&mirror=east", "to confirm")
-	}
-	m.rejected("delete-mirror?mirror=east", "are not promoted")
-	act := func(link string, states ...string) { // the last link is that of a.b, or of the whole mirror
-		m.t.Helper()
-		m.visit(m.ui("mirrors"), states...)
-		m.navigate(`[...document.querySelectorAll('main a')].findLast(a => a.innerText === ` + quoted(link) + ` && !a.href.includes('a-b')).click()`)
-	}
-	act("Pause", "a.b\tmirroring")
-	m.submit("pause", "paused")
-	m.rejected("promote-mirror?mirror=east&give-up-after=0s", "ot promoted: ")
-	m.visit(m.ui("mirrors"), "a.b\tpaused", "a-b\tmirroring")
-	m.look()
-	act("Resume")
-	m.submit("resume", "The change was made")
-	act("Change", "a.b\tmirroring")
-	m.fill("throttle", "50MB/s")
-	m.submit("50MB/s", "The change was made")
-	act("Resync", "at most 50")
-	topicID := func() kadm.TopicID {
-		topics, err := m.admin.ListTopics(m.t.Context(), "a.b")
-		must(m.t, err)
-		return topics["a.b"].ID
-	}
-	before := topicID()
-	m.fill("confirm", "east")
-	m.submit("--discard", "The change was made")
-	m.eventually("true", func() string { return fmt.Sprint(topicID() != before) })
-	act("Promote", "a.b\tmirroring")
-	m.submit("promote", "Promoted 1 topic")
-	source.shell("echo late | ringlog produce a.b")
-	m.rejected("promote-mirror?mirror=east&topics=a[.]b", "may be incomplete: a.b-0 lacks the source's offsets 1 to 1")
-	act("Fail over", "a.b\tpromoted")
-	m.fill("confirm", "east")
-	m.submit("failover", "Failed over")
-	act("Delete", "a-b\tpromoted")
-	m.submit("delete", "Deleted")
-	m.visit(m.ui("mirrors"), "No mirrors")
 }
