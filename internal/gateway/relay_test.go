@@ -9,13 +9,12 @@ import (
 
 	"ringlog/broker/brokertest"
 	"ringlog/frontend"
-	"ringlog/internal/base/apistats"
 	"ringlog/internal/security"
 )
 
 func TestRelayRestrictsReadOnlyCallersAndSurvivesPanics(t *testing.T) {
 	b, _ := brokertest.Start(t, brokertest.NewEngine(), brokertest.Options{})
-	g := New(Options{Broker: b, Stats: new(apistats.Recorder), Logger: slog.New(slog.DiscardHandler),
+	g := New(Options{Broker: b, Logger: slog.New(slog.DiscardHandler),
 		Relay: RelayOptions{NewSession: func(frontend.Conn) frontend.Session { panic("the frontend was reached") }}})
 	defer g.Close()
 	for _, key := range []kmsg.Key{kmsg.Produce, kmsg.Fetch, kmsg.AlterPartitionAssignments, kmsg.UpdateFeatures, kmsg.DescribeLogDirs} {

@@ -8,7 +8,7 @@ import (
 // consoleRejections has the status of permitted requests that name something invalid or absent.
 var consoleRejections = map[string]int{}
 
-// The maintenance routes are used here without effect. TestMaintenance in package consoletest makes their changes.
+// The maintenance routes are used here without effect. Package consoletest makes their changes.
 func init() {
 	add := func(method, names string, role consoleRole, status int) {
 		for name := range strings.FieldsSeq(names) {
