@@ -21,8 +21,8 @@ TEST_TIMEOUT ?= 30m
 # Packages tested at once. Most tests wait for disks and timers, so this exceeds two cores.
 JOBS ?= 5
 # The longest packages start first, so that none of them runs alone at the end.
-LONGEST = $(addprefix ./internal/test/,opstest releasetest killtest) ./cmd/ringlog ./server/securitytest \
-  ./server/internal/extensiontest ./tools/chaos ./tools/explorer $(addprefix ./internal/test/,tiertest blackbox consoletest) ./server ./net/...
+LONGEST = $(addprefix ./internal/test/,opstest releasetest killtest consoletest) ./cmd/ringlog ./server/securitytest \
+  ./server/internal/extensiontest ./tools/chaos ./tools/explorer $(addprefix ./internal/test/,tiertest blackbox) ./server ./net/...
 # Property tests use a fixed seed; `make soak` sets 0, which draws one.
 export RAPID_SEED ?= 1
 # `make check` runs the race detector on the tests of RACE_WHOLE that do not match RACE_SKIP, and on those of RACE_PART

@@ -51,6 +51,9 @@ func newClusterBalance(app *application) *cobra.Command {
 		if err := cluster.Execute(ctx, plan, app.moveProgress(plan)); err != nil {
 			return interruptedMoves(ctx, err)
 		}
+		if err := cluster.CheckVisible(ctx, plan); err != nil {
+			return err
+		}
 		return app.reportMoves(plan, true, "Done.")
 	})
 }

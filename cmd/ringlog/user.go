@@ -84,7 +84,24 @@ func setPassword(ctx context.Context, admin *kadm.Client, user, password string,
 		upserts = append(upserts, kadm.UpsertSCRAM{User: user, Mechanism: m, Iterations: count, Password: password})
 	}
 	results, err := admin.AlterUserSCRAMs(ctx, nil, upserts)
-	return cmp.Or(err, results.Error())
+	if err = cmp.Or(err, results.Error()); err != nil {
+		return err
+	}
+	return deleteOtherCredentials(ctx, admin, user, iterations)
+}
+
+// deleteOtherCredentials follows a change, since the description before it may have come from a broker that is behind.
+func deleteOtherCredentials(ctx context.Context, admin *kadm.Client, user string, kept map[kadm.ScramMechanism]int32) error {
+	for _, mechanism := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
+		if kept[mechanism] != 0 {
+			continue
+		}
+		results, err := admin.AlterUserSCRAMs(ctx, []kadm.DeleteSCRAM{{User: user, Mechanism: mechanism}}, nil)
+		if err = cmp.Or(err, results.Error()); err != nil && !errors.Is(err, kerr.ResourceNotFound) {
+			return err
+		}
+	}
+	return nil
 }
 
 func (app *application) listUsers(ctx context.Context, client *kgo.Client, _ []string) error {
@@ -110,6 +127,9 @@ func (app *application) deleteUser(ctx context.Context, client *kgo.Client, name
 	for _, info := range users[name].CredInfos {
 		results, requestErr := admin.AlterUserSCRAMs(ctx, []kadm.DeleteSCRAM{{User: name, Mechanism: info.Mechanism}}, nil)
 		err = cmp.Or(err, requestErr, results.Error())
+	}
+	if err == nil {
+		err = deleteOtherCredentials(ctx, admin, name, nil)
 	}
 	if err != nil {
 		return err

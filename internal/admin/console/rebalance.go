@@ -81,7 +81,7 @@ func executeRebalance(r *request) (*task, error) {
 			return "", unconfirmed
 		}
 		if err = cluster.Execute(ctx, plan, t.remainingMoves); err == nil {
-			err = cluster.CheckListed(ctx, plan)
+			err = cluster.CheckVisible(ctx, plan)
 		}
 		return "Moved " + plural(len(plan.Moves), "partition") + " and removed the throttle.", movesContinue(err)
 	}}, cmp.Or(r.precheckCluster(meta.OpAlterConfigs), err)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 func (c *Cluster) partition(ctx context.Context, topic string, number int32) (*Partition, error) {
@@ -40,23 +41,23 @@ func (c *Cluster) Await(ctx context.Context, plan *Plan, progress func(remaining
 	if err := c.await(ctx, *plan, progress); err != nil {
 		return err
 	}
-	return c.CheckListed(ctx, plan)
+	_, err := c.partition(ctx, plan.Moves[0].Topic, plan.Moves[0].Partition) // await also ends when the topic is deleted or hidden
+	return err
 }
 
-// CheckListed fails if a topic of the plan is deleted or hidden from the user, which also ends the wait for its moves.
-func (c *Cluster) CheckListed(ctx context.Context, plan *Plan) error {
-	partitions, err := c.partitions(ctx)
-	if err != nil {
-		return err
+// CheckVisible fails if a topic of the plan is hidden from the user, which ends the wait for its moves early.
+func (c *Cluster) CheckVisible(ctx context.Context, plan *Plan) error {
+	request, named := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}, map[string]bool{}
+	for _, p := range plan.Moves {
+		if !named[p.Topic] {
+			request.Topics, named[p.Topic] = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &p.Topic}), true
+		}
 	}
-	listed := map[string]bool{}
-	for _, p := range partitions {
-		listed[p.Topic] = true
+	response, err := request.RequestWith(ctx, c.client)
+	if err == nil && slices.ContainsFunc(response.Topics, func(t kmsg.MetadataResponseTopic) bool { return t.ErrorCode == kerr.TopicAuthorizationFailed.Code }) {
+		err = fmt.Errorf("some moves are not confirmed, because their topic can no longer be described: %w", kerr.TopicAuthorizationFailed)
 	}
-	if at := slices.IndexFunc(plan.Moves, func(p *Partition) bool { return !listed[p.Topic] }); at >= 0 {
-		return fmt.Errorf("the move of %s is not confirmed, because its topic is deleted or hidden: %w", plan.Moves[at], kerr.UnknownTopicOrPartition)
-	}
-	return nil
+	return err
 }
 
 // CancelMove returns one partition to the replicas that it had. It fails if the move is complete.
