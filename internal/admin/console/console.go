@@ -58,13 +58,15 @@ type Options struct {
 type Console struct {
 	Options
 	web       *security.Web
-	scanSlots chan struct{}
+	scanSlots *admission.Memory
 	commands  commandLog
 	exports   atomic.Int32
 	// operations are the changes that run in the background.
 	operations operations
 	// pageMemory and downloadMemory bound the results of scans until their responses are written.
 	pageMemory, downloadMemory *admission.Memory
+	// Searches run back to back, so they have their own slots and result memory, and other pages do not wait for them.
+	searchSlots, searchMemory *admission.Memory
 
 	scanQuery         *clusterview.Query[scanRequest, []scanResult]
 	searchQuery       *clusterview.Query[scanRequest, []scanResult]
@@ -76,7 +78,8 @@ type Console struct {
 
 // New registers the console's queries with the view. It must be called before the broker starts.
 func New(options Options) *Console {
-	c := &Console{Options: options, scanSlots: make(chan struct{}, scansMax), pageMemory: admission.New(pageMemoryBytes), downloadMemory: admission.New(downloadMemoryBytes)}
+	c := &Console{Options: options, scanSlots: admission.New(scansMax), pageMemory: admission.New(pageMemoryBytes), downloadMemory: admission.New(downloadMemoryBytes)}
+	c.searchSlots, c.searchMemory = admission.New(scansMax), admission.New(searchMemoryBytes)
 	c.scanQuery = clusterview.Register(c.View, rpc.ConsoleScan, c.serveScan)
 	c.searchQuery = clusterview.Register(c.View, rpc.ConsoleSearch, c.serveScan)
 	c.groupsQuery = clusterview.Register(c.View, rpc.ConsoleGroups, c.serveGroups)

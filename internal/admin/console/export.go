@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"ringlog/internal/base/httpguard"
 	"ringlog/internal/base/pacing"
 	"ringlog/internal/base/seek"
 	"ringlog/internal/security"
@@ -70,6 +71,7 @@ func (c *Console) export(w http.ResponseWriter, raw *http.Request) {
 	defer end()
 	ctx, cancel := context.WithTimeoutCause(raw.Context(), exportTime, fmt.Errorf("an export may take %v; use ringlog consume", exportTime))
 	defer cancel()
+	finish := httpguard.BeginStream(w, raw)
 	e := &exporter{Console: c, request: r, response: attachment{writer: w}}
 	if err == nil {
 		err = e.prepare()
@@ -82,11 +84,12 @@ func (c *Console) export(w http.ResponseWriter, raw *http.Request) {
 	case !e.response.started:
 		rejectJSON(w, raw, err)
 	default:
-		// A proxy that speaks HTTP/1.0 hides the abort, so the file also ends with a line that is no record.
+		// The last line gives the cause, and keeps produce from accepting the file as whole.
 		fmt.Fprintf(e.output, "EXPORT INCOMPLETE: %s\n", strings.Map(plainRune, err.Error()))
 		_ = cmp.Or(e.output.Flush(), http.NewResponseController(w).Flush()) // fails only if the client has left
 		panic(http.ErrAbortHandler)
 	}
+	finish()
 }
 
 // plainRune keeps a message within one cell of a CSV file.

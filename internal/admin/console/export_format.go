@@ -6,12 +6,13 @@ import (
 	"encoding/hex"
 	"fmt"
 	"regexp"
+	"strings"
 	"time"
+	"unicode"
 	"unicode/utf8"
 
+	"ringlog/internal/admin/recordline"
 	"ringlog/internal/admin/search"
-	"ringlog/internal/base/recordjson"
-	"ringlog/record"
 )
 
 // exportFormat writes one whole record. Its writer keeps any error.
@@ -20,11 +21,14 @@ type exportFormat func(ctx context.Context, partition int32, r *scannedRecord)
 // jsonLines has the stored bytes, so that producing the file gives the same records.
 func jsonLines(w *bufio.Writer, topic string) exportFormat {
 	return func(_ context.Context, partition int32, r *scannedRecord) {
-		line := recordjson.Record{Key: r.Key.Data, Value: r.Value.Data, Timestamp: time.UnixMilli(r.Timestamp)}
+		line := recordline.Line{Topic: topic, Partition: &partition, Offset: &r.Offset, AppendTime: r.Batch.LogAppendTime}
+		line.SetTimestamp(r.Timestamp)
+		line.Key, line.KeyBase64 = recordline.SplitText(r.Key.Data)
+		line.Value, line.ValueBase64 = recordline.SplitText(r.Value.Data)
 		for _, h := range r.Headers {
-			line.Headers = append(line.Headers, record.Header{Key: h[0].Data, Value: h[1].Data})
+			line.Headers = append(line.Headers, recordline.NewHeader(h[0].Data, h[1].Data))
 		}
-		line.WriteLine(w, topic, partition, r.Offset)
+		line.Write(w)
 	}
 }
 
@@ -64,23 +68,34 @@ func (d *decodedExcerpt) wholeText() []byte {
 	return hex.AppendEncode(nil, d.Data)
 }
 
-var (
-	// Spreadsheets may skip blanks and control characters, and accept full-width signs.
-	formulaStart   = regexp.MustCompile(`^([\t\r]|[\pZ\pC]*[-=+@－＝＋＠])`)
-	negativeNumber = regexp.MustCompile(`^-\d+(\.\d+)?([eE][-+]?\d+)?$`)
-)
+// formulaSigns include the full-width forms, which some spreadsheets accept.
+const formulaSigns = "-=+@－＝＋＠"
 
-// writeCell writes a comma and a cell, with an apostrophe before a formula. Unlike encoding/csv it always quotes,
-// because some spreadsheets also split at semicolons and tabs.
+// negativeNumber allows the comma of an indented JSON array.
+var negativeNumber = regexp.MustCompile(`^-\d+(\.\d+)?([eE][-+]?\d+)?,?($|[\r\n])`)
+
+// writeCell writes a comma and a quoted cell, with an apostrophe before a formula. A spreadsheet that splits only at
+// semicolons ignores these quotes, so a formula can also begin after a semicolon or a line break.
 func writeCell(w *bufio.Writer, text []byte) {
 	w.WriteString(`,"`)
-	if formulaStart.Match(text) && !negativeNumber.Match(text) {
-		w.WriteByte('\'')
-	}
-	for _, c := range text {
-		if w.WriteByte(c); c == '"' {
-			w.WriteByte(c)
+	// atStart says that only characters that a spreadsheet may skip precede this one in its cell.
+	for atStart, skipsQuote := true, false; len(text) > 0; {
+		r, size := utf8.DecodeRune(text)
+		switch {
+		case r == ';' || r == '\n' || r == '\r':
+			atStart, skipsQuote = true, true
+		case !atStart || r == '"' && skipsQuote:
+		case unicode.In(r, unicode.Z, unicode.C):
+			skipsQuote = false
+		default:
+			if atStart = false; strings.ContainsRune(formulaSigns, r) && !negativeNumber.Match(text) {
+				w.WriteByte('\'')
+			}
 		}
+		if w.WriteRune(r); r == '"' {
+			w.WriteRune(r)
+		}
+		text = text[size:]
 	}
 	w.WriteByte('"')
 }

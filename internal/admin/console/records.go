@@ -26,8 +26,10 @@ type recordList struct {
 	Partitions int32       `json:"partitions"`
 	Backward   bool        `json:"newest_first"`
 	Records    []recordRow `json:"records"`
-	// Cursor continues the scan. It is absent at the end.
-	Cursor string `json:"cursor,omitempty"`
+	// Cursor continues the scan. It is absent once all selected partitions are read.
+	Cursor string `json:"next,omitempty"`
+	// ScriptCursor is Cursor, but absent where scripts written for earlier releases expect the end. See finish.
+	ScriptCursor string `json:"cursor,omitempty"`
 	// Tail, passed as since, returns what was appended after this response.
 	Tail string `json:"tail,omitempty"`
 	// Skipped counts the offsets after since that the response leaves unread.
@@ -50,6 +52,8 @@ type recordList struct {
 	Totals    searchTotals   `json:"-"`
 	Limit     int            `json:"-"`
 	Searching bool           `json:"-"`
+	// firstSetOnly says that the request has the parameters with which earlier releases read only the first set.
+	firstSetOnly bool
 }
 
 // records lists the newest records first, or with from the oldest first. Without a topic it is empty.
@@ -104,16 +108,15 @@ func (l *recordList) parse(r *request) (scan scanRequest, err error) {
 	if err := cmp.Or(badLimit, l.selectPartitions(r.text("partition"))); err != nil {
 		return scan, err
 	}
-	cursor, badCursor := l.openCursor(r.text("cursor"))
-	count := len(cursor)
-	since, badSince := parseCursor(r.text("since"), count)
-	if err := cmp.Or(badCursor, badSince, l.Totals.parse(r)); err != nil {
+	l.firstSetOnly = r.text("partition")+r.text("q")+r.text("filter") == ""
+	cursor, since, badCursor := l.openCursors(r.text("cursor"), r.text("since"))
+	if err := cmp.Or(badCursor, l.Totals.parse(r)); err != nil {
 		return scan, err
 	}
 	if r.text("since") != "" {
 		scan.Backward, scan.Budget = true, tailBytesMax
 	}
-	for i := range count {
+	for i := range cursor {
 		scan.Parts = append(scan.Parts, scanPart{l.First + int32(i), cursor[i], since[i]})
 	}
 	scan.Limit, l.Limit, l.Backward = int(limit), int(limit), scan.Backward

@@ -46,17 +46,27 @@ func (l *recordList) Later() string {
 
 var errOtherPartitions = invalid("the cursor is for other partitions; search again")
 
-// openCursor sets the partitions to read, and returns their offsets.
-func (l *recordList) openCursor(text string) ([]int64, error) {
+// openCursors sets the partitions to read, and returns their offsets.
+func (l *recordList) openCursors(cursorText, sinceText string) (cursor, since []int64, err error) {
 	l.First = l.Selected.First
-	if set, offsets, found := strings.Cut(text, setSeparator); found {
+	if set, _, found := strings.Cut(cmp.Or(cursorText, sinceText), setSeparator); found {
 		first, err := strconv.ParseInt(set, 10, 32)
-		if l.First, text = int32(first), offsets; err != nil || l.First < l.Selected.First || l.First > l.Selected.Last {
-			return nil, errOtherPartitions
+		if l.First = int32(first); err != nil || l.First < l.Selected.First || l.First > l.Selected.Last {
+			return nil, nil, errOtherPartitions
 		}
 	}
 	l.Last = min(l.First+browsedPartitionsMax-1, l.Selected.Last)
-	return parseCursor(text, int(l.Last-l.First)+1)
+	count := int(l.Last-l.First) + 1
+	cursor, badCursor := parseCursor(strings.TrimPrefix(cursorText, l.setPrefix()), count)
+	since, badSince := parseCursor(strings.TrimPrefix(sinceText, l.setPrefix()), count)
+	return cursor, since, cmp.Or(badCursor, badSince)
+}
+
+func (l *recordList) setPrefix() string {
+	if l.First == l.Selected.First {
+		return ""
+	}
+	return fmt.Sprint(l.First, setSeparator)
 }
 
 func parseCursor(text string, count int) ([]int64, error) {
@@ -77,10 +87,12 @@ func parseCursor(text string, count int) ([]int64, error) {
 	return offsets, nil
 }
 
-// finish sets the cursors and the progress. A partition that failed keeps its place, so the scan cannot end without it.
+// finish sets the cursors and the progress. A partition that failed keeps its place, so Cursor cannot end without it.
+// ScriptCursor waits only for a partition that is known to have records left.
 func (l *recordList) finish(scan *scanRequest, results []scanResult, tailing bool) {
 	var cursor, tail []string
 	var remaining, stored int64
+	more := false
 	for i, r := range results {
 		floor, end := scan.Parts[i].Floor, r.End
 		if l.account(&r); r.Error != "" {
@@ -91,17 +103,19 @@ func (l *recordList) finish(scan *scanRequest, results []scanResult, tailing boo
 				l.Skipped += left
 			}
 		}
+		more = more || r.Next != unplaced && r.remaining(scan.Backward, floor) > 0
 		cursor, tail = append(cursor, strconv.FormatInt(r.Next, 10)), append(tail, strconv.FormatInt(end, 10))
 	}
 	done := float64(len(results)-len(l.Errors)) * (1 - float64(remaining)/float64(max(stored, 1)))
 	l.Progress = (float64(l.First-l.Selected.First) + done) / float64(l.Selected.Last-l.Selected.First+1)
-	switch l.Tail = strings.Join(tail, cursorSeparator); {
+	switch l.Tail = l.setPrefix() + strings.Join(tail, cursorSeparator); {
 	case tailing:
 	case remaining > 0 || len(l.Errors) > 0:
-		if l.Cursor, l.Stalled = strings.Join(cursor, cursorSeparator), remaining == 0; l.First > l.Selected.First {
-			l.Cursor = fmt.Sprint(l.First, setSeparator, l.Cursor)
-		}
+		l.Cursor, l.Stalled = l.setPrefix()+strings.Join(cursor, cursorSeparator), remaining == 0
 	case l.Last < l.Selected.Last:
-		l.Cursor = fmt.Sprint(l.Last+1, setSeparator)
+		l.Cursor, more = fmt.Sprint(l.Last+1, setSeparator), !l.firstSetOnly || l.First > 0
+	}
+	if more {
+		l.ScriptCursor = l.Cursor
 	}
 }

@@ -10,6 +10,7 @@ import (
 // These budgets are separate from request memory, because a scan waits for that while its result is reserved.
 const (
 	pageMemoryBytes     = 32 << 20
+	searchMemoryBytes   = 20 << 20
 	downloadMemoryBytes = 4 * downloadBytesMax
 )
 

@@ -12,6 +12,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/engine"
+	"ringlog/internal/admission"
 	"ringlog/internal/base/seek"
 	"ringlog/internal/security"
 	"ringlog/meta"
@@ -19,7 +20,7 @@ import (
 )
 
 const (
-	// scansMax is how many scans a broker runs at a time.
+	// scansMax is how many scans a broker runs at a time. It runs as many searches besides.
 	scansMax = 2
 	// scanBytesMax and tailBytesMax bound what one request reads from all partitions, beyond a batch from each.
 	scanBytesMax = 32 << 20
@@ -155,6 +156,10 @@ func (c *Console) scan(r *request, topic *meta.Topic, whole scanRequest) ([]scan
 		if err := r.Reserve(security.FetchRate, 0); err != nil {
 			return nil, err
 		}
+		if whole.Search != nil && r.results.memory == c.pageMemory {
+			r.results.release()
+			r.results.memory = c.searchMemory
+		}
 		if err := r.results.reserve(r.ctx, &whole); err != nil {
 			return nil, err
 		}
@@ -205,20 +210,23 @@ func (c *Console) scan(r *request, topic *meta.Topic, whole scanRequest) ([]scan
 func (c *Console) serveScan(ctx context.Context, q scanRequest) ([]scanResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout*3/4)
 	defer cancel()
-	select {
-	case c.scanSlots <- struct{}{}:
-		defer func() { <-c.scanSlots }()
-	case <-ctx.Done():
+	shared := scanner{scanRequest: &q, memory: scanMemory{ctx: ctx}}
+	if g := c.Gateway(); g != nil {
+		shared.memory.memory = g.Memory
+	}
+	slots, count := c.scanSlots, int64(1)
+	if q.Search != nil {
+		slots, count = c.searchSlots, shared.memory.slotsPerSearch()
+	}
+	var held admission.Holding
+	if slots.Take(ctx, &held, count) != nil {
 		return nil, errors.New("too many record scans are running; try again")
 	}
+	defer slots.Give(&held)
 	b := c.Broker()
 	topic, err := b.TopicByID(q.Topic)
 	if err != nil {
 		return nil, err
-	}
-	shared := scanner{scanRequest: &q, memory: scanMemory{ctx: ctx}}
-	if g := c.Gateway(); g != nil {
-		shared.memory.memory = g.Memory
 	}
 	if q.Search != nil {
 		if shared.examiner, err = c.compile(ctx, *q.Search, previewBytesMax, false); err != nil {

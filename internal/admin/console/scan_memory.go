@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"math"
+	"time"
 
 	"ringlog/internal/admission"
+	"ringlog/internal/base/pacing"
 	"ringlog/record"
 )
 
@@ -14,9 +16,11 @@ const (
 	freeRecordBytes = 1 << 20
 	// windowFactor covers the reader's window while it grows, and the excerpts.
 	windowFactor = 3
-	// searchBytes covers the decoded key and value of one record, and an expression's values. A search takes no more
-	// than one part in searchShare of the request memory, so that it cannot block producers.
-	searchBytes, searchShare = 16 << 20, 8
+	// searchBytes covers the decoded key and value of one record, and an expression's values.
+	searchBytes = 16 << 20
+	// Searches run one at a time if together they would take more than one part in searchShare of the request memory.
+	searchShare = 4
+	searchRetry = 10 * time.Millisecond
 )
 
 var errScanMemory = errors.New("there is no request memory for a search or a large record; try again")
@@ -49,13 +53,26 @@ func (m *scanMemory) grow(recordBytes int) error {
 	return nil
 }
 
-// beginSearch waits for the working memory of a search.
+// beginSearch waits for the working memory of a search. It stays out of the queue, where producers would wait behind it.
 func (m *scanMemory) beginSearch() error {
 	if m.memory == nil {
 		return nil
 	}
-	m.searchBytes = max(1, min(searchBytes, m.memory.Usage().LimitBytes/searchShare))
-	return m.grow(0)
+	m.searchBytes = min(searchBytes, m.memory.Usage().LimitBytes)
+	for !m.memory.Grow(&m.holding, m.searchBytes) {
+		if pacing.Sleep(m.ctx, searchRetry); m.ctx.Err() != nil {
+			return errScanMemory
+		}
+	}
+	return nil
+}
+
+// slotsPerSearch returns how many of the scansMax slots for searches one of them takes.
+func (m *scanMemory) slotsPerSearch() int64 {
+	if m.memory != nil && scansMax*searchBytes > m.memory.Usage().LimitBytes/searchShare {
+		return scansMax
+	}
+	return 1
 }
 
 func (m *scanMemory) release() {

@@ -16,26 +16,29 @@ import (
 	"ringlog/extension"
 	"ringlog/internal/admin/clusterview"
 	"ringlog/internal/admin/search"
+	"ringlog/internal/admission"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/record"
 )
 
 type leaderFunc = func(*Console, context.Context, scanRequest) ([]scanResult, error)
 
+func replaceLeader(c *Console, serve leaderFunc) {
+	c.View = clusterview.New()
+	c.scanQuery = clusterview.Register(c.View, rpc.ConsoleScan, c.serveScan)
+	c.searchQuery = clusterview.Register(c.View, rpc.ConsoleSearch, func(ctx context.Context, q scanRequest) ([]scanResult, error) { return serve(c, ctx, q) })
+}
+
 // withLeader returns a client of a console whose searches go to serve. A response is its status, body and read error.
 func withLeader(t *testing.T, serve leaderFunc, records ...extension.Record) func(path string, want ...string) {
-	c, web := startConsole(t, func(c *Console) {
-		c.View = clusterview.New()
-		c.scanQuery = clusterview.Register(c.View, rpc.ConsoleScan, c.serveScan)
-		c.searchQuery = clusterview.Register(c.View, rpc.ConsoleSearch, func(ctx context.Context, q scanRequest) ([]scanResult, error) { return serve(c, ctx, q) })
-	}, records...)
+	c, web := startConsole(t, func(c *Console) { replaceLeader(c, serve) }, records...)
 	routes := http.NewServeMux()
 	for _, route := range c.Routes(web) {
 		routes.Handle(route.Pattern, route.Handler)
 	}
 	server := httptest.NewServer(routes)
 	t.Cleanup(func() {
-		if server.Close(); c.downloadMemory.Usage().InUseBytes+c.Gateway().Memory.Usage().InUseBytes != 0 {
+		if server.Close(); c.downloadMemory.Usage().InUseBytes+c.searchMemory.Usage().InUseBytes+c.Gateway().Memory.Usage().InUseBytes != 0 {
 			t.Error("memory was not released")
 		}
 	})
@@ -96,8 +99,34 @@ func TestInterruptedExportFails(t *testing.T) {
 	}
 }
 
+func TestSearchLeavesMemoryToProducers(t *testing.T) {
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	small := scanMemory{ctx: ended, memory: admission.New(32 << 20)}
+	if err := small.beginSearch(); err != nil || small.holding.Bytes() != searchBytes || small.slotsPerSearch() != scansMax {
+		t.Errorf("a search holds %d bytes and %d slots: %v", small.holding.Bytes(), small.slotsPerSearch(), err)
+	}
+	small.release()
+	small.memory.Grow(new(admission.Holding), 20<<20)
+	if err := small.beginSearch(); err == nil || small.memory.Usage().Waits != 0 {
+		t.Errorf("without memory: %v, %+v", err, small.memory.Usage())
+	}
+}
+
+func TestPagesDoNotWaitForSearches(t *testing.T) {
+	expect := withLeader(t, func(c *Console, ctx context.Context, q scanRequest) ([]scanResult, error) {
+		if held := c.pageMemory.Usage().InUseBytes; held != 0 {
+			t.Errorf("a search holds %d bytes of other pages", held)
+		}
+		c.scanSlots.Grow(new(admission.Holding), scansMax)
+		return c.serveScan(ctx, q)
+	}, extension.Record{Value: []byte("paid")})
+	expect(apiPrefix+"records?q=paid", `"text":"paid"`)
+}
+
 func TestFormulasStayText(t *testing.T) {
-	for text, want := range map[string]string{"=1": "'=1", "+A1": "'+A1", "-1+A1": "'-1+A1", "@a": "'@a", " \n=1": "' \n=1", "\tx": "'\tx", "＝1": "'＝1", "-1.5": "-1.5", `a";=1`: `a"";=1`} {
+	for text, want := range map[string]string{"=1": "'=1", "+A1": "'+A1", "-1+A1": "'-1+A1", "@a": "'@a", " \n=1": " \n'=1", "\t=x": "\t'=x", "＝1": "'＝1", "-1.5": "-1.5",
+		`a";=1`: `a"";'=1`, `a;"=1`: `a;""'=1`, "a\n@b": "a\n'@b", "a=-b": "a=-b", "[\n -1,\n \"@a\"]": "[\n -1,\n \"\"@a\"\"]"} {
 		var got strings.Builder
 		w := bufio.NewWriter(&got)
 		if writeCell(w, []byte(text)); w.Flush() != nil || got.String() != `,"`+want+`"` {

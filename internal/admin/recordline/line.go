@@ -1,4 +1,4 @@
-// Package recordline has the JSON line in which consume, dump and salvage exports print a record.
+// Package recordline has the JSON line in which consume, dump and exports print a record.
 package recordline
 
 import (
@@ -70,11 +70,7 @@ func Stored(topic string, partition int32, batch record.Batch, r *record.Record)
 	if batch.Control() {
 		line.Says = ControlText(batch)
 	}
-	if timestamp := time.UnixMilli(r.Timestamp).UTC(); 0 <= timestamp.Year() && timestamp.Year() <= 9999 {
-		line.Timestamp = &timestamp
-	} else { // producers choose it, and RFC 3339 cannot express it
-		line.Says = strings.TrimPrefix(fmt.Sprint(line.Says, "; timestamp ", r.Timestamp), "; ")
-	}
+	line.SetTimestamp(r.Timestamp)
 	line.Key, line.KeyBase64 = SplitText(r.Key)
 	line.Value, line.ValueBase64 = SplitText(r.Value)
 	headers := r.Headers()
@@ -82,6 +78,15 @@ func Stored(topic string, partition int32, batch record.Batch, r *record.Record)
 		line.Headers = append(line.Headers, NewHeader(header.Key, header.Value))
 	}
 	return line
+}
+
+// SetTimestamp takes Unix milliseconds.
+func (l *Line) SetTimestamp(millis int64) {
+	if timestamp := time.UnixMilli(millis).UTC(); 0 <= timestamp.Year() && timestamp.Year() <= 9999 {
+		l.Timestamp = &timestamp
+	} else { // producers choose it, and RFC 3339 cannot express it
+		l.Says = strings.TrimPrefix(fmt.Sprint(l.Says, "; timestamp ", millis), "; ")
+	}
 }
 
 // ControlText describes a control batch.
