@@ -9,8 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"ringlog/buffer"
 	"ringlog/frontend"
 	"ringlog/internal/cluster/rpc"
@@ -88,8 +86,9 @@ func (g *Gateway) runUntilDrained(ctx context.Context, timeout time.Duration, wo
 // onlyDescribes reports whether a read-only caller may send a frame. Without ACLs the frontend checks few requests.
 func onlyDescribes(frame []byte) bool {
 	const keyAt = 4
-	allowed := []kmsg.Key{kmsg.ApiVersions, kmsg.Metadata, kmsg.DescribeCluster, kmsg.DescribeConfigs, kmsg.DescribeLogDirs, kmsg.DescribeQuorum, kmsg.ListPartitionReassignments}
-	return len(frame) >= keyAt+2 && slices.Contains(allowed, kmsg.Key(binary.BigEndian.Uint16(frame[keyAt:])))
+	const metadata, apiVersions, describeConfigs, describeLogDirs, listReassignments, describeQuorum, describeCluster = 3, 18, 32, 35, 46, 55, 60
+	allowed := []uint16{metadata, apiVersions, describeConfigs, describeLogDirs, listReassignments, describeQuorum, describeCluster}
+	return len(frame) >= keyAt+2 && slices.Contains(allowed, binary.BigEndian.Uint16(frame[keyAt:]))
 }
 
 func (g *Gateway) serveRelay(ctx context.Context, request relayRequest) (response rpc.Raw, err error) {

@@ -6,7 +6,7 @@ import (
 )
 
 // consoleRejections has the status of permitted requests that name something invalid or absent.
-var consoleRejections = map[string]int{}
+var consoleRejections = map[string]int{"GET schema": http.StatusNotFound}
 
 // The maintenance routes are used here without effect. Package consoletest makes their changes.
 func init() {

@@ -109,7 +109,7 @@ func (l *recordList) parse(r *request) (scan scanRequest, err error) {
 		return scan, err
 	}
 	l.firstSetOnly = r.text("partition")+r.text("q")+r.text("filter") == ""
-	cursor, since, badCursor := l.openCursors(r.text("cursor"), r.text("since"))
+	cursor, since, badCursor := l.openCursors(cutTime(r.text("cursor"), &scan.From), r.text("since"))
 	if err := cmp.Or(badCursor, l.Totals.parse(r)); err != nil {
 		return scan, err
 	}

@@ -6,13 +6,18 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
+
+	"ringlog/internal/base/seek"
 )
 
 // A scan finishes one set of up to browsedPartitionsMax partitions before it begins the next. Its cursor has an offset
 // for each partition of the set. After the first set, the set's first partition precedes them: 64~17_0_230.
+// While partitions have yet to be placed by time, that time follows, because one such as 15m would move: 64~@1767225600000.
 const (
 	cursorSeparator = "_"
 	setSeparator    = "~"
+	timeSeparator   = "@"
 )
 
 // partitionRange includes both ends.
@@ -45,6 +50,17 @@ func (l *recordList) Later() string {
 }
 
 var errOtherPartitions = invalid("the cursor is for other partitions; search again")
+
+// cutTime moves the time at the end of a cursor into from.
+func cutTime(cursor string, from *seek.Position) string {
+	rest, text, _ := strings.Cut(cursor, timeSeparator)
+	millis, err := strconv.ParseInt(text, 10, 64)
+	if err != nil {
+		return cursor
+	}
+	from.At = time.UnixMilli(millis)
+	return rest
+}
 
 // openCursors sets the partitions to read, and returns their offsets.
 func (l *recordList) openCursors(cursorText, sinceText string) (cursor, since []int64, err error) {
@@ -114,6 +130,9 @@ func (l *recordList) finish(scan *scanRequest, results []scanResult, tailing boo
 		l.Cursor, l.Stalled = l.setPrefix()+strings.Join(cursor, cursorSeparator), remaining == 0
 	case l.Last < l.Selected.Last:
 		l.Cursor, more = fmt.Sprint(l.Last+1, setSeparator), !l.firstSetOnly || l.First > 0
+	}
+	if l.Cursor != "" && scan.From.Kind == seek.Time && (l.Last < l.Selected.Last || len(l.Errors) > 0) {
+		l.Cursor += timeSeparator + strconv.FormatInt(scan.From.At.UnixMilli(), 10)
 	}
 	if more {
 		l.ScriptCursor = l.Cursor

@@ -16,6 +16,7 @@ import (
 	"ringlog/internal/admin/salvageadmin"
 	"ringlog/internal/admission"
 	"ringlog/internal/base/features"
+	"ringlog/internal/base/httpguard"
 	"ringlog/meta"
 )
 
@@ -123,6 +124,7 @@ func (c *Console) exportSalvage(w http.ResponseWriter, raw *http.Request) {
 		rejectJSON(w, raw, err)
 		return
 	}
+	finish := httpguard.BeginStream(w, raw)
 	ctx, cancel := context.WithTimeout(raw.Context(), salvageExportMax)
 	defer cancel()
 	download, control := &salvageDownload{w: w, topic: selection.topic}, http.NewResponseController(w)
@@ -148,4 +150,5 @@ func (c *Console) exportSalvage(w http.ResponseWriter, raw *http.Request) {
 	default:
 		rejectJSON(w, raw, fmt.Errorf("%w; ringlog salvage export prints the records that can be read", err))
 	}
+	finish()
 }
