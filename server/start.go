@@ -423,6 +423,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("server: starting broker %d: %w", s.config.nodeID, err)
 	}
+	uncompared := s.markUncompared()
 	s.acceptDiskLosses()
 	s.adoptMedia()
 	image := s.controller.Image()
@@ -442,6 +443,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 	s.keepTime()
 	s.startMirrors()
 	s.servePeers()
+	s.vouchForLogs(uncompared)
 	return nil
 }
 

@@ -85,16 +85,17 @@ type Node struct {
 	calls     peerCalls
 	began     time.Time
 
-	self      atomic.Pointer[peer.Identity]
-	quorum    atomic.Pointer[raftctl.Controller]
-	services  atomic.Pointer[Services]
-	returning atomic.Bool  // preferred elections are in progress
-	epoch     atomic.Int64 // broker epoch, 0 before Register
-	lease     atomic.Int64 // time since began at which it expires
-	denied    atomic.Int64 // until when a response without a lease shows that there is a controller
-	beat      signal       // asks for a heartbeat now
-	reach     signal       // wakes watchReachability
-	settings  signal       // wakes shareSettings
+	self        atomic.Pointer[peer.Identity]
+	quorum      atomic.Pointer[raftctl.Controller]
+	services    atomic.Pointer[Services]
+	logsChecked atomic.Bool  // see VouchForLogs
+	returning   atomic.Bool  // preferred elections are in progress
+	epoch       atomic.Int64 // broker epoch, 0 before Register
+	lease       atomic.Int64 // time since began at which it expires
+	denied      atomic.Int64 // until when a response without a lease shows that there is a controller
+	beat        signal       // asks for a heartbeat now
+	reach       signal       // wakes watchReachability
+	settings    signal       // wakes shareSettings
 
 	mu        sync.Mutex
 	links     map[int32]*link
@@ -171,6 +172,7 @@ func (n *Node) now() time.Duration      { return time.Since(n.began) }
 func (n *Node) greeting() peer.Identity {
 	quorum := n.quorum.Load() // first: Attach completes the identity before it sets this
 	self := n.identity()
+	self.UncheckedLogs = !n.logsChecked.Load()
 	self.HasQuorum = quorum != nil && n.inTouch(quorum.Status())
 	return self
 }

@@ -34,27 +34,39 @@ func (n *Node) checkOtherCopies(ctx context.Context, node peer.Identity) error {
 			addresses = append(addresses, at.Address)
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, rivalTimeout)
+	bounded, cancel := context.WithTimeout(ctx, rivalTimeout)
 	defer cancel()
-	seen, _ := n.survey(ctx, addresses...)
-	return view{n.identity(), image, seen}.checkOtherCopies(node.NodeID)
+	seen, _ := n.survey(bounded, addresses...)
+	self := n.greeting()
+	if _, err := n.attempt(ctx, meta.DeleteTopics{}); err != nil { // brokers that have just started may have reported lost logs
+		return err
+	}
+	return view{self, n.image(), seen}.checkOtherCopies(node.NodeID)
 }
+
+// VouchForLogs says that this broker has started, and that the metadata knows what its replicas lack.
+func (n *Node) VouchForLogs() { n.logsChecked.Store(true) }
 
 // checkOtherCopies returns meta.ErrLastCopy only if waiting cannot help. Partitions that the metadata itself shows to
 // have no other copy are left to meta.JoinCluster.
 func (v view) checkOtherCopies(node int32) error {
 	present, empty := map[int32]bool{v.self.NodeID: true}, map[int32]bool{}
+	checked := map[int32]bool{v.self.NodeID: !v.self.UncheckedLogs}
 	for _, s := range v.seen {
 		m, _ := v.image.Member(s.NodeID)
 		present[s.NodeID] = present[s.NodeID] || s.DirectoryID == m.DirectoryID
+		checked[s.NodeID] = checked[s.NodeID] || s.DirectoryID == m.DirectoryID && !s.UncheckedLogs
 		empty[s.NodeID] = s.ClusterID == ""
 	}
 	for topic, p := range v.image.Partitions() {
 		others := slices.DeleteFunc(slices.Concat(p.ISR, p.ELR), func(id int32) bool { return id == node })
-		if !slices.Contains(p.Replicas, node) || len(others) == 0 || slices.ContainsFunc(others, func(id int32) bool { return present[id] }) {
+		if !slices.Contains(p.Replicas, node) || len(others) == 0 || slices.ContainsFunc(others, func(id int32) bool { return checked[id] }) {
 			continue
 		}
 		cause := fmt.Sprintf("the previous data directory of node %d may have the last copy of %s-%d, because nodes %v", node, topic.Name, p.ID, others)
+		if slices.ContainsFunc(others, func(id int32) bool { return present[id] }) {
+			return fmt.Errorf("%s are starting, absent or have a restored disk; check the mount, or set ringlog.discard.last.copies=true if the disk is lost for good", cause)
+		}
 		if slices.ContainsFunc(others, func(id int32) bool { return !empty[id] }) {
 			return fmt.Errorf("%s do not respond with theirs; check the mount and start them, or set ringlog.discard.last.copies=true if the disk is lost for good", cause)
 		}

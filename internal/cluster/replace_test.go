@@ -20,6 +20,8 @@ func TestEmptyDirectoryReplacesAMemberOnlyWhileAnotherCopyResponds(t *testing.T)
 			t.Fatal(err)
 		}
 	}
+	unchecked := see(2, "")
+	unchecked.UncheckedLogs = true
 	controller := peer.Identity{NodeID: 101}
 	for name, c := range map[string]struct {
 		self  peer.Identity
@@ -29,6 +31,9 @@ func TestEmptyDirectoryReplacesAMemberOnlyWhileAnotherCopyResponds(t *testing.T)
 	}{
 		"one copy responds":      {controller, []sighting{see(2, "empty"), see(3, "")}, "", false},
 		"this node has one":      {member(2), nil, "", false},
+		"the copy is unchecked":  {controller, []sighting{unchecked}, "restored disk", false},
+		"its own is unchecked":   {unchecked.Identity, nil, "restored disk", false},
+		"another is checked":     {unchecked.Identity, []sighting{see(3, "")}, "", false},
 		"the others are down":    {controller, []sighting{see(2, "empty")}, "do not respond", false},
 		"no node has its disk":   {controller, []sighting{see(2, "empty"), see(3, "empty")}, "started without", true},
 		"one has a retired disk": {controller, []sighting{see(2, "retired")}, "do not respond", false},

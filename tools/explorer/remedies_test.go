@@ -32,3 +32,18 @@ func TestRecoveryFromBrokersThatEachLostADisk(t *testing.T) {
 		Steps: []Step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, {Action: Write, What: acksAll},
 			{Action: Kill, Nodes: []int32{1, 2, 101}}, {Action: Wipe, Nodes: controller}, {Action: Wipe, Nodes: brokers, Disk: "b"}}})
 }
+
+// Only the unmounted disks of broker 2 have the last records. Broker 1 restarts, which must not make its copy count.
+func TestRestoredReplicaDoesNotRetireAnUnmountedDirectory(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	one, two, both := []int32{1}, []int32{2}, []int32{1, 2}
+	findings, report := execute(t, Plan{Deployment: Deployment{Brokers: 2, Controllers: 1, Disks: 2, Shards: 1}, Topics: []Topic{{Name: "topic1", Partitions: 2, Factor: 2}},
+		Steps: []Step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, {Action: Write, What: acksAll},
+			{Action: Snapshot, Nodes: one, Disk: "b", What: "old"}, {Action: Write, What: acksAll}, {Action: Kill, Nodes: []int32{101, 1, 2}},
+			{Action: Restore, Nodes: one, Disk: "b", What: "old"}, {Action: Unmount, Nodes: two, Disk: "a"}, {Action: Unmount, Nodes: two, Disk: "b"},
+			{Action: Start, Nodes: []int32{101, 1}}, {Action: Settle}, {Action: Stop, Nodes: one}, {Action: Start, Nodes: both}, {Action: Settle}}})
+	if len(findings) > 0 || strings.Contains(report, "decommissioned or replaced") {
+		t.Error(report)
+	}
+}

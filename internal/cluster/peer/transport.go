@@ -43,6 +43,8 @@ type Identity struct {
 	HasQuorum bool `json:",omitempty"`
 	// NoMetadata is set while a member cannot read its metadata. Older releases omit it.
 	NoMetadata bool `json:",omitempty"`
+	// UncheckedLogs is set while the node's replicas may lack records that the metadata expects there. Older releases omit it.
+	UncheckedLogs bool `json:",omitempty"`
 }
 
 // hello is the first frame in each direction.
