@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"os"
 	"path/filepath"
@@ -23,7 +24,7 @@ func (r *run) destroy(nodes []*node, fault func(*node) error) (err error) {
 		err = errors.Join(err, fault(n))
 	}
 	after := r.copies(r.members())
-	if !slices.ContainsFunc(r.members(), func(n *node) bool { return len(glob(n.dir, "*", "ringlog.properties")) > 0 }) {
+	if !slices.ContainsFunc(r.members(), (*node).knowsCluster) {
 		before.addTree(r.dir, remoteDir) // the next cluster has another id, and so another part of the store
 	}
 	r.ledger.destroyed(before, after)
@@ -33,6 +34,14 @@ func (r *run) destroy(nodes []*node, fault func(*node) error) (err error) {
 		})
 	})
 	return err
+}
+
+// knowsCluster is false for a node that has only begun to join.
+func (n *node) knowsCluster() bool {
+	return slices.ContainsFunc(glob(n.dir, "*", "ringlog.properties"), func(path string) bool {
+		text, _ := os.ReadFile(path)
+		return !bytes.Contains(text, []byte("state=formatting")) || bytes.Contains(text, []byte("reset="))
+	})
 }
 
 // changeDisks kills the nodes that still run, and applies a fault to the disk, or to all of them.
