@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -23,11 +24,12 @@ func TestChecksAfterAnIncompleteView(t *testing.T) {
 	defer client.Close()
 	ctx, admin := t.Context(), kadm.NewClient(client)
 
-	err = errors.Join(setPassword(ctx, admin, "alice", "old", kadm.ScramSha256), setPassword(ctx, admin, "alice", "old", kadm.ScramSha512),
-		deleteOtherCredentials(ctx, admin, "alice", map[kadm.ScramMechanism]int32{kadm.ScramSha256: scramIterations}))
-	users, _ := admin.DescribeUserSCRAMs(ctx, "alice")
-	if left := users["alice"].CredInfos; err != nil || len(left) != 1 || left[0].Mechanism != kadm.ScramSha256 {
-		t.Errorf("credentials %v, error %v", left, err)
+	for password, want := range map[string][]kadm.CredInfo{"new": {{Mechanism: kadm.ScramSha512, Iterations: scramIterations}}, "": nil} {
+		_, err := admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: "alice", Mechanism: kadm.ScramSha512, Iterations: 5000, Password: "old"}})
+		err = errors.Join(err, changeOtherCredentials(ctx, admin, "alice", password, nil))
+		if users, _ := admin.DescribeUserSCRAMs(ctx, "alice"); err != nil || !slices.Equal(users["alice"].CredInfos, want) {
+			t.Errorf("password %q: %v, error %v", password, users, err)
+		}
 	}
 
 	if _, err := admin.CreateACLs(ctx, kadm.NewACLs().Deny("User:*").DenyHosts("*").Topics("hidden").Operations(kadm.OpAll).ResourcePatternType(kadm.ACLPatternLiteral)); err != nil {

@@ -87,18 +87,22 @@ func setPassword(ctx context.Context, admin *kadm.Client, user, password string,
 	if err = cmp.Or(err, results.Error()); err != nil {
 		return err
 	}
-	return deleteOtherCredentials(ctx, admin, user, iterations)
+	return changeOtherCredentials(ctx, admin, user, password, iterations)
 }
 
-// deleteOtherCredentials follows a change, since the description before it may have come from a broker that is behind.
-func deleteOtherCredentials(ctx context.Context, admin *kadm.Client, user string, kept map[kadm.ScramMechanism]int32) error {
+// changeOtherCredentials follows a change, since the description before it may have come from a broker that is behind.
+// Only a deletion shows for certain whether a credential exists. With a password, it is then set again.
+func changeOtherCredentials(ctx context.Context, admin *kadm.Client, user, password string, changed map[kadm.ScramMechanism]int32) error {
 	for _, mechanism := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
-		if kept[mechanism] != 0 {
+		if changed[mechanism] != 0 {
 			continue
 		}
 		results, err := admin.AlterUserSCRAMs(ctx, []kadm.DeleteSCRAM{{User: user, Mechanism: mechanism}}, nil)
+		if cmp.Or(err, results.Error()) == nil && password != "" {
+			results, err = admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: user, Mechanism: mechanism, Iterations: scramIterations, Password: password}})
+		}
 		if err = cmp.Or(err, results.Error()); err != nil && !errors.Is(err, kerr.ResourceNotFound) {
-			return err
+			return fmt.Errorf("the change was made, but is not confirmed for %s: %w", mechanism, err)
 		}
 	}
 	return nil
@@ -129,7 +133,7 @@ func (app *application) deleteUser(ctx context.Context, client *kgo.Client, name
 		err = cmp.Or(err, requestErr, results.Error())
 	}
 	if err == nil {
-		err = deleteOtherCredentials(ctx, admin, name, nil)
+		err = changeOtherCredentials(ctx, admin, name, "", nil)
 	}
 	if err != nil {
 		return err

@@ -41,8 +41,10 @@ func (c *Cluster) Await(ctx context.Context, plan *Plan, progress func(remaining
 	if err := c.await(ctx, *plan, progress); err != nil {
 		return err
 	}
-	_, err := c.partition(ctx, plan.Moves[0].Topic, plan.Moves[0].Partition) // await also ends when the topic is deleted or hidden
-	return err
+	if _, err := c.partition(ctx, plan.Moves[0].Topic, plan.Moves[0].Partition); err != nil { // that also ends await
+		return fmt.Errorf("the move is not confirmed; its topic may be deleted or hidden: %w", err)
+	}
+	return nil
 }
 
 // CheckVisible fails if a topic of the plan is hidden from the user, which ends the wait for its moves early.
