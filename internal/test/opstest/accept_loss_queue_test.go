@@ -2,6 +2,7 @@ package opstest
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -102,6 +103,8 @@ func TestQueueSkipsNothingAfterItsStateWasLost(t *testing.T) {
 			s.run("consume t --until end --queue unrecorded", "job-1")
 			long := time.Now().AddDate(0, 0, -8)
 			must(t, errors.Join(n.Stop(), os.Chtimes(filepath.Join(disk, "ringlog.accepted"), long, long), s.Start(t.Context())))
+			s.run("consume t --until end --queue late", "job-1")
+			s.run(fmt.Sprint("config set broker all ringlog.queue.losses.checked.at.ms=", time.Now().UnixMilli()), "")
 			s.run("consume t --until end --queue "+queue, "job-1")
 			if output := s.run("consume t --until end --queue later", ""); strings.Contains(output, "job-1") {
 				t.Error("a new queue ignores latest")
