@@ -103,6 +103,7 @@ type Server struct {
 
 	background sync.WaitGroup
 	stopping   chan struct{} // closed when Shutdown begins
+	uncompared bool          // at startup; see uncomparedName
 	failed     chan error    // capacity 1: the first part that ended by itself
 	shutdown   sync.Once
 	result     error // of Shutdown

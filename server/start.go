@@ -423,7 +423,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("server: starting broker %d: %w", s.config.nodeID, err)
 	}
-	uncompared := s.markUncompared()
+	s.noteIncompleteLogs()
 	s.acceptDiskLosses()
 	s.adoptMedia()
 	image := s.controller.Image()
@@ -443,7 +443,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 	s.keepTime()
 	s.startMirrors()
 	s.servePeers()
-	s.vouchForLogs(uncompared)
+	s.vouchForLogs()
 	return nil
 }
 

@@ -6,36 +6,38 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 )
 
-// uncomparedName is an empty file. It says that this broker has started from a disk that may be an older copy, and has
+// uncomparedName is an empty file. It says that this broker has started with a copied, missing or damaged disk, and has
 // not run beside all other brokers since. The directory of an absent one may have the records that it lacks.
 const uncomparedName = "uncompared-logs"
 
 const uncomparedInterval = time.Second
 
-// markUncompared reports whether that holds. It precedes acceptDiskLosses, which erases the evidence.
-func (s *Server) markUncompared() bool {
-	if s.cluster == nil {
-		return false
-	}
-	if _, err := os.Stat(filepath.Join(s.config.DataDir, uncomparedName)); !errors.Is(err, fs.ErrNotExist) {
-		return true
-	}
-	if s.disks == nil || !s.disks.unprovenMetadata && !slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.restored || d.ahead }) {
-		return false
+// markUncompared must precede each step of startup that erases the evidence of a restore or a loss.
+func (s *Server) markUncompared() {
+	if s.uncompared = s.cluster != nil; !s.uncompared {
+		return
 	}
 	if err := s.writeMetadataFile(func(dir string) error { return replaceFile(dir, uncomparedName, "") }); err != nil {
 		s.config.Logger.Warn("cannot record that the logs may be older than those of other brokers", "error", err)
 	}
-	return true
+}
+
+// noteIncompleteLogs runs when the logs are open. The metadata learns of their faults only after startup.
+func (s *Server) noteIncompleteLogs() {
+	_, err := os.Stat(filepath.Join(s.config.DataDir, uncomparedName))
+	logs := s.engine.Metrics()
+	if s.uncompared || !errors.Is(err, fs.ErrNotExist) || readMedium(s.config.DataDir).copied ||
+		s.diskLost() || len(s.offlineDisks()) > 0 || logs.PoisonedLogs > 0 || logs.DamagedRanges > 0 {
+		s.markUncompared()
+	}
 }
 
 // vouchForLogs lets this broker's replicas justify the replacement of another node's directory, once they are compared.
-func (s *Server) vouchForLogs(uncompared bool) {
-	if !uncompared {
+func (s *Server) vouchForLogs() {
+	if !s.uncompared {
 		if s.cluster != nil {
 			s.cluster.VouchForLogs()
 		}

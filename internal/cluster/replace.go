@@ -60,12 +60,16 @@ func (v view) checkOtherCopies(node int32) error {
 	}
 	for topic, p := range v.image.Partitions() {
 		others := slices.DeleteFunc(slices.Concat(p.ISR, p.ELR), func(id int32) bool { return id == node })
-		if !slices.Contains(p.Replicas, node) || len(others) == 0 || slices.ContainsFunc(others, func(id int32) bool { return checked[id] }) {
+		covers := func(id int32) bool {
+			return checked[id] && !v.image.OnOfflineDisk(p, id) || present[id] && !mayBeComplete(p, node)
+		}
+		if !slices.Contains(p.Replicas, node) || len(others) == 0 || slices.ContainsFunc(others, covers) {
 			continue
 		}
 		cause := fmt.Sprintf("the previous data directory of node %d may have the last copy of %s-%d, because nodes %v", node, topic.Name, p.ID, others)
 		if slices.ContainsFunc(others, func(id int32) bool { return present[id] }) {
-			return fmt.Errorf("%s are starting, absent or have a restored disk; check the mount, or set ringlog.discard.last.copies=true if the disk is lost for good", cause)
+			return fmt.Errorf("%s are absent or starting, or have a failed or restored disk; check the mount and wait until they run; "+
+				"if this persists and the disk is lost for good, set ringlog.discard.last.copies=true", cause)
 		}
 		if slices.ContainsFunc(others, func(id int32) bool { return !empty[id] }) {
 			return fmt.Errorf("%s do not respond with theirs; check the mount and start them, or set ringlog.discard.last.copies=true if the disk is lost for good", cause)
@@ -73,4 +77,10 @@ func (v view) checkOtherCopies(node int32) error {
 		return fmt.Errorf("%w: %s have started without theirs", meta.ErrLastCopy, cause)
 	}
 	return nil
+}
+
+// mayBeComplete reports whether a replica has all committed records, or has missed the comparison that would show it.
+func mayBeComplete(p *meta.Partition, node int32) bool {
+	review, _ := p.Review(node)
+	return slices.Contains(slices.Concat(p.ISR, p.ELR, p.Uncompared), node) || review.Winner != meta.Winner{} && !review.Accepted
 }

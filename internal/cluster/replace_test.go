@@ -12,7 +12,7 @@ func TestEmptyDirectoryReplacesAMemberOnlyWhileAnotherCopyResponds(t *testing.T)
 	image := threeVoters(t)
 	var commands []meta.Command
 	for id := int32(1); id <= 3; id++ {
-		commands = append(commands, meta.StartBroker{ID: id, DirectoryID: member(id).DirectoryID})
+		commands = append(commands, meta.StartBroker{ID: id, MinISR: 3, DirectoryID: member(id).DirectoryID})
 	}
 	for _, command := range append(commands, meta.CreateTopics{Topics: []meta.NewTopic{{Name: "a", ID: meta.TopicID{1}, LogIDs: []meta.LogID{{1}}, ReplicationFactor: 3}}}) {
 		var err error
@@ -43,4 +43,15 @@ func TestEmptyDirectoryReplacesAMemberOnlyWhileAnotherCopyResponds(t *testing.T)
 			t.Errorf("%s: final is not %t", name, c.final)
 		}
 	}
+
+	topic, _ := image.Topic("a")
+	log, _ := topic.Partitions[0].Log(2)
+	broker, _ := image.Broker(2)
+	for _, command := range []meta.Command{meta.RaiseLevel{Level: meta.LevelMax}, meta.ReportOfflineLogs{Broker: 2, BrokerEpoch: broker.Epoch, Logs: []meta.LogID{log.ID}}} {
+		var err error
+		if image, _, _, err = meta.Apply(image, image.Index+1, command); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect(t, "the copy is on an offline disk", view{member(2), image, nil}.checkOtherCopies(1), "failed or restored disk")
 }
