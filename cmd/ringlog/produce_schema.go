@@ -79,7 +79,7 @@ func (s *produceSchemas) encode(record *kgo.Record) (err error) {
 				header = h.Value
 			}
 		}
-		if *data, err = p.encoder.Encode(*data, header); err != nil {
+		if *data, err = p.encoder.Encode(context.Background(), *data, header); err != nil { // the only caller, so it never waits
 			return fmt.Errorf("the %s does not fit its schema: %w", p.name, err)
 		}
 	}

@@ -131,3 +131,9 @@ func (a *readAudit) isNew(read auditedRead, now time.Time) bool {
 	a.seen[read] = struct{}{}
 	return !seen
 }
+
+// AuditStop records that the caller interrupted an operation of the console. It may block.
+func (c *Caller) AuditStop(operation string) {
+	c.session.audit(eventChanged, "stop operation "+operation)
+	c.session.auditQueue().Flush(auditWait)
+}

@@ -24,11 +24,11 @@ func init() {
 		previewed = "rebalance move-replicas drain-disk "
 		salvage   = "replay-salvage drop-salvage "
 	)
-	add("GET", malformed+absent+salvage+"operations", noACLsRole, 0)
+	add("GET", malformed+absent+salvage+"operations stop-operation", noACLsRole, 0)
 	add("GET", "reassignments disks", describeRole, 0)
 	add("GET", previewed+"disk", describeRole, http.StatusNotFound)
 	add("GET", "operation salvage-entry export-salvage", noACLsRole, http.StatusNotFound)
 	add("POST", malformed, superRole, http.StatusBadRequest)
 	add("POST", absent+previewed, superRole, http.StatusNotFound)
-	add("POST", salvage, noACLsRole, http.StatusNotFound)
+	add("POST", salvage+"stop-operation", noACLsRole, http.StatusNotFound)
 }

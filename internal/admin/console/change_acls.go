@@ -63,7 +63,30 @@ func (r *request) newACLs() aclForm {
 	default:
 		f.grants = []grant{r.grant(r.text("resource_name"))}
 	}
+	f.err = cmp.Or(f.err, checkPrincipal(r.text("principal")), f.checkWildcards())
 	return f
+}
+
+// checkPrincipal rejects a mistyped "User:", which would become part of the user's name.
+func checkPrincipal(text string) error {
+	kind, name, typed := strings.Cut(text, ":")
+	if meant := "User:" + strings.TrimSpace(name); typed && strings.EqualFold(strings.TrimSpace(kind), "User") && text != meant {
+		return invalid("the principal %.80q would not match that user; write %.80q", text, meant)
+	}
+	return nil
+}
+
+// checkWildcards rejects a * that would not act as a wildcard.
+func (f aclForm) checkWildcards() error {
+	for _, g := range f.grants {
+		switch {
+		case g.name == "*" && f.common.Prefixed:
+			return invalid("the prefix * is not a wildcard; to match every name, use * without the prefix option")
+		case g.name != "*" && g.resource == meta.ACLTopic && strings.Contains(g.name, "*"):
+			return invalid("no topic can match %.80q; use * alone for all topics, or the prefix option and a name without *", g.name)
+		}
+	}
+	return nil
 }
 
 // existingACL takes the fields of an aclRow unchanged.

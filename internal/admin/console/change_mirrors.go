@@ -42,6 +42,8 @@ func (r *request) MirrorSource() string {
 func (m mirrorChange) command(r *request) commandLine {
 	line, flags := cli("mirror", string(m.op)), []string{"topics"}
 	switch {
+	case m.op == mirror.OpResync && r.text("topics") == "":
+		return ""
 	case m.configures():
 		line, flags = line.option("--source", r.MirrorSource()), append(flags, "groups", "throttle", "interval", "replication-factor")
 	case m.op == mirror.OpPromote:
@@ -67,6 +69,8 @@ func (m mirrorChange) request(r *request) (q mirror.Request, err error) {
 		q.AcceptGaps, q.ExcludeGroups = r.flag("accept-gaps"), r.text("exclude-groups")
 	}
 	switch {
+	case m.op == mirror.OpResync && q.Select == "":
+		err = invalid("topics is required, so that a resync deletes only the topics that you chose")
 	case q.Discard:
 		err = r.confirmLoss(q.Name, "this deletes mirrored records, which may be their only copy")
 	case q.AcceptGaps || m.op == mirror.OpFailover:

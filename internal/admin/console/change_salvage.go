@@ -26,6 +26,9 @@ func replaySalvageCommand(r *request) commandLine {
 
 func replaySalvage(c *Console, r *request) (*task, error) {
 	selection, err := c.readableSalvage(r, meta.OpRead, meta.OpWrite)
+	if to := r.text("to"); err == nil && to != "" {
+		err = r.precheck(meta.OpWrite, meta.ACLTopic, to)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -80,20 +83,31 @@ func runReplay(ctx context.Context, t *taskRun, replay *salvageadmin.Replay, ent
 }
 
 func dropSalvageCommand(r *request) commandLine {
-	return cli("salvage", "drop", "--execute").selectingSalvage(r)
+	if r.text("id") == "" {
+		return ""
+	}
+	return cli("salvage", "drop", "--execute", "--id", r.text("id"))
 }
 
 func dropSalvage(c *Console, r *request) (*task, error) {
+	if r.text("id") == "" {
+		return nil, invalid("the entry's id is required, because a topic can have entries that you have not seen")
+	}
 	selection, err := c.selectSalvage(r)
+	if err != nil {
+		return nil, err
+	}
+	entries := selection.ToDrop(selection.ids)
+	if _, absent := c.findTopic(selection.topic); absent != nil { // a held log is not marked as an orphan
+		err = r.precheckCluster(meta.OpAlter)
+	} else {
+		err = r.precheckOrphans(entries)
+	}
 	if err == nil && !r.Allows(meta.OpAlter, meta.ACLCluster, meta.ClusterResourceName) {
 		err = r.precheck(meta.OpDelete, meta.ACLTopic, selection.topic)
 	}
 	if err != nil {
 		return nil, err
-	}
-	entries := selection.ToDrop(selection.ids)
-	if len(selection.Held) > 0 {
-		return nil, conflict("%s; select each entry or held log by its id", selection.Held[0])
 	}
 	return &task{run: func(ctx context.Context, t *taskRun) (string, error) {
 		t.Columns = []string{"Partition", "Entry", "Broker"}

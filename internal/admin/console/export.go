@@ -21,7 +21,6 @@ import (
 
 const (
 	exportsMax = 2
-	// exportTime also bounds how long an export outlives its login.
 	exportTime = 15 * time.Minute
 	// exportScanRecords are read at a time.
 	exportScanRecords = 5000
@@ -177,6 +176,9 @@ func (e *exporter) copyPartition(ctx context.Context, partition int32) error {
 // read authorizes each scan anew, and finds the current leader.
 func (e *exporter) read(ctx context.Context, part scanPart) (*scanResult, error) {
 	r := e.request
+	if err := r.CheckLogin(); err != nil {
+		return nil, &failure{http.StatusUnauthorized, err.Error()}
+	}
 	var cancel context.CancelFunc
 	r.ctx, cancel = context.WithTimeout(ctx, requestTimeout)
 	defer cancel()

@@ -100,11 +100,14 @@ func (c *Console) startOperation(r *request, p *page, t *task) (*outcome, error)
 	if o.subject = cmp.Or(t.subject, string(o.Command)); len(o.Command) > operationCommandBytesMax {
 		return nil, invalid("the parameters are too long")
 	}
+	ctx, stop := context.WithCancel(context.Background())
+	o.stop = stop
 	if err := c.operations.add(o); err != nil {
+		stop()
 		return nil, err
 	}
 	operator, ended := c.operator(r), make(chan error, 1)
-	go func() { ended <- c.runOperation(operator, o, t) }()
+	go func() { ended <- c.runOperation(ctx, operator, o, t) }()
 	select {
 	case err := <-ended:
 		if err != nil {
@@ -117,10 +120,11 @@ func (c *Console) startOperation(r *request, p *page, t *task) (*outcome, error)
 	return result, nil
 }
 
-func (c *Console) runOperation(operator *gateway.Operator, o *operation, t *task) error {
+func (c *Console) runOperation(ctx context.Context, operator *gateway.Operator, o *operation, t *task) error {
+	defer o.stop()
 	run := &taskRun{progress: func(summary string) { c.operations.locked(func() { o.Summary = summary }) }}
 	summary, state := "", operationDone
-	err := c.withClient(context.Background(), operator, func(ctx context.Context, client *kgo.Client) (err error) {
+	err := c.withClient(ctx, operator, func(ctx context.Context, client *kgo.Client) (err error) {
 		defer func() {
 			if cause := recover(); cause != nil { // as in an HTTP handler, it must not end the broker
 				err = fmt.Errorf("internal error, so the result is unknown: %v", cause)
@@ -130,7 +134,10 @@ func (c *Console) runOperation(operator *gateway.Operator, o *operation, t *task
 		summary, err = t.run(ctx, run)
 		return err
 	})
-	if err != nil {
+	if err != nil && ctx.Err() != nil {
+		run.warn(sentence(err)) // it can say how far the task got
+		summary, state, err = stoppedSummary, operationStopped, conflict("%s", stoppedSummary)
+	} else if err != nil {
 		summary, state = sentence(err), operationFailed
 	}
 	c.operations.locked(func() { o.State, o.Summary, o.operationDetails = state, summary, run.operationDetails })

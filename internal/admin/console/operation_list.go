@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"net/http"
 	"slices"
 	"sync"
@@ -19,6 +20,7 @@ const (
 	operationRunning operationState = "running"
 	operationDone    operationState = "done"
 	operationFailed  operationState = "failed"
+	operationStopped operationState = "stopped"
 )
 
 // operation is the state of a change that runs in the background.
@@ -34,6 +36,7 @@ type operation struct {
 
 	principal, subject string
 	cancels            bool
+	stop               context.CancelFunc
 }
 
 // operations are those that were started on this broker, newest first.

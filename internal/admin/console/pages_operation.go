@@ -18,6 +18,7 @@ var operationPages = []*page{
 	{Name: "salvage-entry", Section: maintenance, Title: "Salvage entry", scans: true, load: loads((*Console).salvageEntry)},
 	{Name: "operations", Section: maintenance, Title: "Operations", Live: true, load: loads((*Console).listOperations)},
 	{Name: "operation", Section: maintenance, Title: "Operation", Live: true, load: loads((*Console).showOperation)},
+	{Name: "stop-operation", Section: maintenance, Title: "Stop an operation", change: (*Console).stopOperation, done: "The operation was asked to stop."},
 
 	operates(&page{Name: "move-partition", Title: "Move a partition", command: movePartitionCommand}, altersCluster(movePartition)),
 	operates(&page{Name: "rebalance", Title: "Rebalance", scans: true, load: loads((*Console).previewRebalance), command: rebalanceCommand}, altersCluster(executeRebalance)),

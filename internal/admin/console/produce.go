@@ -42,8 +42,11 @@ func (r *request) draft() (*draft, error) {
 func (c *Console) produce(r *request) (*outcome, error) {
 	name, badName := r.topicName()
 	d, badRecord := r.draft()
-	partition, badPartition := r.integer("partition", int64(extension.AnyPartition), 0, math.MaxInt32)
-	if err := cmp.Or(badName, badRecord, badPartition); err != nil {
+	if err := cmp.Or(badName, badRecord); err != nil {
+		return nil, err
+	}
+	partition, err := r.integer(r.partitionParameter(d), int64(extension.AnyPartition), 0, math.MaxInt32)
+	if err != nil {
 		return nil, err
 	}
 	key, badKey := c.encodePart(r, name, d.key, d.headers)
@@ -82,8 +85,10 @@ func (c *Console) encodePart(r *request, topic string, p draftPart, headers []re
 	if err != nil {
 		return nil, registryFailure(err)
 	}
-	data, err := encoder.Encode(p.data, schemaHeader(headers, p.name))
-	if err != nil {
+	data, err := encoder.Encode(r.ctx, p.data, schemaHeader(headers, p.name))
+	if r.ctx.Err() != nil {
+		return nil, fmt.Errorf("encoding the %s: %w", p.name, r.ctx.Err())
+	} else if err != nil {
 		return nil, invalid("the %s does not fit its schema: %v", p.name, err)
 	}
 	return data, nil
@@ -95,7 +100,7 @@ func produceCommand(r *request) commandLine {
 	if err != nil {
 		return ""
 	}
-	command, line := cli("produce", "--input", "json").option("--partition", r.text("partition")), inputObject{}
+	command, line := cli("produce", "--input", "json").option("--partition", r.text(r.partitionParameter(d))), inputObject{}
 	if d.key.schema != (schemas.Choice{}) || d.value.schema != (schemas.Choice{}) {
 		command += ` --schema-registry "$SCHEMA_REGISTRY_URL"`
 	}

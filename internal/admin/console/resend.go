@@ -76,7 +76,9 @@ func (c *Console) resendFields(r *request) (url.Values, error) {
 	if err != nil {
 		return nil, err
 	}
-	fields := url.Values{"topic": {topic.Name}, "partition": {left}, "source": {topic.Name + ", partition " + left + ", offset " + right}}
+	fields := url.Values{"topic": {topic.Name}, "source": {topic.Name + ", partition " + left + ", offset " + right}}
+	fields.Set("source-partition", left)
+	fields.Set("source-digest", placementDigest(topic.Name, found.Key))
 	c.fillPart(r, fields, "key", found.Key, schemaHeader(found.Headers, "key"))
 	c.fillPart(r, fields, "value", found.Value, schemaHeader(found.Headers, "value"))
 	if found.Key != nil && len(found.Key) == 0 {
@@ -92,6 +94,20 @@ func (c *Console) resendFields(r *request) (url.Values, error) {
 	}
 	fields.Set("headers", headers)
 	return fields, nil
+}
+
+// placementDigest covers what decides a record's partition. A null key differs from an empty one.
+func placementDigest(topic string, key []byte) string {
+	return editDigest(topic+" "+strconv.FormatBool(key == nil), key)
+}
+
+// partitionParameter names the parameter that has the draft's partition. Unless the user chose one, a resent record
+// keeps its partition while its topic and key are unchanged.
+func (r *request) partitionParameter(d *draft) string {
+	if r.text("partition") == "" && d.key.schema == (schemas.Choice{}) && r.text("source-digest") == placementDigest(r.text("topic"), d.key.data) {
+		return "source-partition"
+	}
+	return "partition"
 }
 
 // reserve waits for memory that a page without a scan holds until its response is written.

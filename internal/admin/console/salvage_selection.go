@@ -64,14 +64,22 @@ func (c *Console) readableSalvage(r *request, needs ...meta.Operation) (*salvage
 	if len(s.Evicted)+len(s.Held) > 0 {
 		return nil, conflict("some selected records are evicted or held, and cannot be read; select other entries by id")
 	}
-	if slices.ContainsFunc(s.Entries, func(e salvageadmin.Entry) bool { return !e.Orphan }) { // the broker requires Alter on the cluster for an orphan
+	if slices.ContainsFunc(s.Entries, func(e salvageadmin.Entry) bool { return !e.Orphan }) {
 		for _, op := range needs {
 			if err := r.require(op, meta.ACLTopic, s.topic); err != nil {
 				return nil, err
 			}
 		}
 	}
-	return s, nil
+	return s, r.precheckOrphans(s.Entries)
+}
+
+// precheckOrphans requires Alter on the cluster for the entries of a deleted topic. Their broker may have no authorizer.
+func (r *request) precheckOrphans(entries []salvageadmin.Entry) error {
+	if slices.ContainsFunc(entries, func(e salvageadmin.Entry) bool { return e.Orphan }) {
+		return r.precheckCluster(meta.OpAlter)
+	}
+	return nil
 }
 
 // salvageActions are what a user may do with an entry.

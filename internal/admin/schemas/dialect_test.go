@@ -66,14 +66,14 @@ func TestRecordsOfConfluentSerializers(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := encoder.Encode(text, r.Header); got == nil || !bytes.Equal(got, bytes.ReplaceAll(r.Data, []byte(`: 9007199254740993, "street": `), []byte(`:9007199254740993,"street":`))) {
+		if got, err := encoder.Encode(t.Context(), text, r.Header); got == nil || !bytes.Equal(got, bytes.ReplaceAll(r.Data, []byte(`: 9007199254740993, "street": `), []byte(`:9007199254740993,"street":`))) {
 			t.Errorf("%s: encoded as %x, want %x: %v", text, got, r.Data, err)
 		}
-		if _, err := encoder.Encode(text, bytes.Repeat([]byte{1}, guidFrameBytes)); err == nil {
+		if _, err := encoder.Encode(t.Context(), text, bytes.Repeat([]byte{1}, guidFrameBytes)); err == nil {
 			t.Errorf("%s was encoded under another schema's header", text)
 		}
 		sample, _ := encoder.Sample()
-		if _, err := encoder.Encode(sample, r.Header); err != nil {
+		if _, err := encoder.Encode(t.Context(), sample, r.Header); err != nil {
 			t.Errorf("sample %s: %v", sample, err)
 		}
 	}

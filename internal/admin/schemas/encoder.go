@@ -81,9 +81,13 @@ func (r *Registry) resolve(ctx context.Context, choice Choice) (schemaKey, error
 
 // Encode converts JSON as Decode returns it. header is the record's KeyHeader or ValueHeader, or nil.
 // Deserializers prefer it to a prefix, so it must name the same schema, and the result then has no prefix.
-func (e *Encoder) Encode(text, header []byte) ([]byte, error) {
-	e.registry.encoding.Lock()
-	defer e.registry.encoding.Unlock()
+func (e *Encoder) Encode(ctx context.Context, text, header []byte) ([]byte, error) {
+	select {
+	case e.registry.encoding <- struct{}{}:
+		defer func() { <-e.registry.encoding }()
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 	value, err := parseJSON(text, outputBytesMax)
 	if err != nil {
 		return nil, err
@@ -134,8 +138,12 @@ func (r *Registry) Editable(ctx context.Context, data []byte) ([]byte, Choice, e
 		return nil, choice, err
 	}
 	e := decoder.lookup(ctx, key)
-	r.encoding.Lock()
-	defer r.encoding.Unlock()
+	select {
+	case r.encoding <- struct{}{}:
+		defer func() { <-r.encoding }()
+	case <-ctx.Done():
+		return nil, choice, ctx.Err()
+	}
 	switch err = e.err; {
 	case e.protobuf != nil:
 		choice.Message, err = e.protobuf.editable(payload)

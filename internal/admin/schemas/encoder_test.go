@@ -1,6 +1,7 @@
 package schemas
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -23,7 +24,7 @@ func checkEncoding(t *testing.T, registry *Registry, cases map[string]string) {
 			sample, _ := encoder.Sample()
 			input = string(sample)
 		}
-		data, err := encoder.Encode([]byte(input), nil)
+		data, err := encoder.Encode(t.Context(), []byte(input), nil)
 		got := fmt.Sprint(err)
 		if err == nil {
 			got = decoded(t, registry, data)
@@ -136,5 +137,21 @@ func TestEditableLosesNothing(t *testing.T) {
 		if text, _, err := registry.Editable(t.Context(), framed(1, c.data)); errors.Is(err, errLossy) != (c.want == "") || c.want != "" && string(text) != c.want {
 			t.Errorf("%s %q: got %s, %v", c.schema, c.data, text, err)
 		}
+	}
+}
+
+func TestWaitForEncodingEndsWithItsContext(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	r := &Registry{encoding: make(chan struct{}, 1), cache: map[schemaKey]*entry{{id: 1}: {decode: func(data []byte) ([]byte, error) {
+		cancel()
+		return data, nil
+	}}}}
+	r.encoding <- struct{}{}
+	if _, _, err := r.Editable(ctx, []byte{0, 0, 0, 0, 1, '7'}); !errors.Is(err, context.Canceled) {
+		t.Errorf("Editable: %v", err)
+	}
+	if _, err := (&Encoder{registry: r}).Encode(ctx, nil, nil); !errors.Is(err, context.Canceled) {
+		t.Errorf("Encode: %v", err)
 	}
 }

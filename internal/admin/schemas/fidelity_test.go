@@ -24,7 +24,7 @@ func checkResend(t *testing.T, registry *Registry, payload, want string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got, err := encoder.Encode(text, nil); !bytes.Equal(got, data) {
+	if got, err := encoder.Encode(t.Context(), text, nil); !bytes.Equal(got, data) {
 		t.Errorf("%s: encoded as %q, want %q: %v", text, got, data, err)
 	}
 }
@@ -79,7 +79,7 @@ func TestAvroBranchesAndDefaults(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got, err := encoder.Encode([]byte(c.input), nil); !bytes.Equal(got, framed(1, c.want)) {
+		if got, err := encoder.Encode(t.Context(), []byte(c.input), nil); !bytes.Equal(got, framed(1, c.want)) {
 			t.Errorf("%s %s: got %q, %v", c.field, c.input, got, err)
 		}
 	}

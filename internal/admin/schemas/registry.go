@@ -51,7 +51,7 @@ type Registry struct {
 	// decoding is held while a Protobuf message is in memory.
 	decoding sync.Mutex
 	// encoding is held while JSON input is in memory, which expands as much.
-	encoding sync.Mutex
+	encoding chan struct{}
 
 	base   string
 	user   *url.Userinfo
@@ -86,7 +86,7 @@ func New(address string) (*Registry, error) {
 	}
 	user := at.User
 	at.User = nil
-	return &Registry{base: strings.TrimSuffix(at.String(), "/"), user: user, compiling: make(chan struct{}, 1), cache: map[schemaKey]*entry{}, client: &http.Client{
+	return &Registry{base: strings.TrimSuffix(at.String(), "/"), user: user, compiling: make(chan struct{}, 1), encoding: make(chan struct{}, 1), cache: map[schemaKey]*entry{}, client: &http.Client{
 		Transport:     &http.Transport{DisableKeepAlives: true},
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}}, nil

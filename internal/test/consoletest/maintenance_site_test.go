@@ -35,6 +35,7 @@ type maintained struct {
 	directory string
 	disks     [2]string
 	entry     string // of orders
+	orphan    string // of large
 	// byCommand makes submit run the displayed command instead of the form.
 	byCommand bool
 }
@@ -72,7 +73,7 @@ func startMaintained(t *testing.T, secure bool) *maintained {
 	m.Nodes[1].Kill()
 	m.entry = m.setAside(orders, salvagedMarkup, "shipped")
 	m.corrupt(m.setAside(damaged, strings.Repeat("x", 100_000), "flipped"), "flipped")
-	m.setAside(kadm.TopicDetail{Topic: "large", ID: kadm.TopicID{1}}, strings.Repeat("x", 2<<20))
+	m.orphan = m.setAside(kadm.TopicDetail{Topic: "large", ID: kadm.TopicID{1}}, strings.Repeat("x", 2<<20))
 	must(t, m.Nodes[1].Start(t.Context()))
 	must(t, m.AwaitInSync(t.Context()))
 	return m
@@ -129,14 +130,20 @@ func (m *maintained) eventually(part string, text func() string) {
 	}))
 }
 
+// firstID returns the first field "id" of a JSON text.
+func firstID(text string) string {
+	_, rest, _ := strings.Cut(text, `"id":"`)
+	return strings.Split(rest, `"`)[0]
+}
+
 // outcome posts a change, and returns its error or its final state.
 func (m *maintained) outcome(user, path string) string {
 	m.t.Helper()
 	text := m.request(user, "POST", path)
 	m.eventually("false", func() string {
 		const running = `"state":"running"`
-		if _, rest, _ := strings.Cut(text, `"id":"`); strings.Contains(text, running) {
-			text = m.request(user, "GET", "operation?id="+strings.Split(rest, `"`)[0])
+		if strings.Contains(text, running) {
+			text = m.request(user, "GET", "operation?id="+firstID(text))
 		}
 		return fmt.Sprint(strings.Contains(text, running))
 	})

@@ -38,7 +38,7 @@ func TestEveryMaintenanceForm(t *testing.T) {
 			m.look()
 			m.Nodes[1].Kill()
 			m.visit(m.ui("disks"), "Broker 2 is not included", m.Nodes[0].DataDir)
-			m.rejected("drop-salvage?topic=orders&confirm=orders", "may be missing from broker 2")
+			m.rejected("replay-salvage?topic=orders", "may be missing from broker 2")
 		})
 	}
 }

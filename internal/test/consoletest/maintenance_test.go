@@ -42,9 +42,27 @@ func TestMaintenance(t *testing.T) {
 	m.open(m.ui("create-mirror?mirror=east&topics=copied&interval=100ms&replication-factor=1&source=" + source.Address))
 	m.submit(source.Address, "The change was made")
 	m.awaitPage("operator", "mirrors", `"name":"copied"`)
+	m.shell("ringlog mirror pause east")
+	m.testStop("promote-mirror?mirror=east&give-up-after=1h", "Waiting: ", func(id string) {
+		m.open(m.ui("operation?id=" + id))
+		m.click("Stop")
+	})
+	m.shell("ringlog mirror resume east")
 	m.contains(m.outcome("operator", "promote-mirror?mirror=east"), "Promoted 1 topic")
 	source.shell("echo late | ringlog produce copied")
 	m.rejected("promote-mirror?mirror=east&topics=copied", "may be incomplete: copied-0 lacks the source's offsets 1 to 1")
+}
+
+// testStop starts a change, and stops it once it reports some progress.
+func (m *maintained) testStop(change, progress string, stop func(id string)) {
+	responded := make(chan string, 1)
+	go func() { responded <- m.request("operator", "POST", change) }()
+	m.awaitPage("operator", "operations?limit=1", progress)
+	id := firstID(m.request("operator", "GET", "operations?limit=1"))
+	stop(id)
+	m.awaitPage("operator", "operation?id="+id, `"state":"stopped"`)
+	m.rejected("stop-operation?id="+id, "already ended")
+	<-responded
 }
 
 func (m *maintained) testRejections() {
@@ -59,6 +77,8 @@ func (m *maintained) testRejections() {
 	m.rejected("replay-salvage?topic=large&to=orders", "more memory than a broker allows")
 	m.rejected("replay-salvage?execute=true&allow-overwrite=true&id="+m.entry, "to confirm")
 	m.rejected("replay-salvage?topic=damaged&id="+m.entry, "belongs to topic")
+	m.rejected("drop-salvage?topic=orders&confirm=orders", "id is required")
+	m.rejected("resync-mirror?mirror=east&confirm=east", "topics is required")
 	m.rejected("drop-salvage?confirm=damaged&id="+m.entry, "to confirm")
 	m.contains(m.outcome("operator", "replay-salvage?id="+m.entry), "would append 2 records")
 }
@@ -67,14 +87,13 @@ func (m *maintained) testExport() {
 	m.awaitPage("operator", "export-salvage?id="+m.entry, m.shell("ringlog salvage export orders"))
 	m.awaitPage("operator", "export-salvage?topic=large", "more memory than a broker allows")
 	m.awaitPage("operator", "export-salvage?topic=damaged", "unexpected EOF")
-	m.eventually("}\nINCOMPLETE EXPORT", func() string {
+	m.eventually("connection reset", func() string {
 		conn, err := net.Dial("tcp", m.Nodes[0].Admin)
 		must(m.t, err)
 		defer conn.Close()
 		fmt.Fprintf(conn, "GET /v1/console/export-salvage?topic=damaged HTTP/1.0\r\nHost: %s\r\n\r\n", m.Nodes[0].Admin)
-		response, err := io.ReadAll(conn)
-		must(m.t, err)
-		return string(response)
+		_, err = io.ReadAll(conn)
+		return fmt.Sprint(err)
 	})
 }
 
@@ -104,10 +123,13 @@ func TestMaintenanceRunsAsItsUser(t *testing.T) {
 	m.contains(m.outcome("operator", "drop-salvage?confirm=orders&id="+m.entry), "were dropped")
 	m.expectAudit("drop salvage entry " + m.entry)
 	m.awaitPage("viewer", "operations", `"total":0,`)
-	// Only broker 2 checks the target.
-	m.rejectedAs("viewer", "replay-salvage?topic=damaged&to=orders&execute=true", "TOPIC_AUTHORIZATION_FAILED")
 
 	m.stallMoves()
+	m.testStop("move-partition?topic=orders&partition=0&to=2", "1 partition to move", func(id string) {
+		m.contains(m.request("viewer", "POST", "stop-operation?id="+id), "404 Not Found")
+		m.request("operator", "POST", "stop-operation?id="+id)
+		m.eventually("stop operation "+id, func() string { return m.shell("grep User:operator '" + m.directory + "/audit-1'") })
+	})
 	for _, c := range []struct{ revocation, reason string }{
 		{"ringlog user delete operator; echo " + testPassword + " | ringlog user create operator --password-stdin", "password was changed or deleted"},
 		{"ringlog acl create --deny-principal operator --operation all --topic orders", "deleted or hidden"},
@@ -118,6 +140,19 @@ func TestMaintenanceRunsAsItsUser(t *testing.T) {
 		m.shell(c.revocation)
 		m.awaitPage("operator", "operations?limit=1", c.reason)
 		<-responded
+	}
+	m.testSalvageWithoutRemoteAuthorizer()
+}
+
+func (m *maintained) testSalvageWithoutRemoteAuthorizer() {
+	holder := m.Nodes[1]
+	holder.Kill()
+	holder.Argv = append(holder.Argv, "--set", "authorizer.class.name=", "--set", "super.users=")
+	must(m.t, holder.Start(m.t.Context()))
+	m.rejectedAs("viewer", "replay-salvage?topic=damaged&to=orders&execute=true", "lacks the ACL for Write on topic")
+	m.awaitPage("viewer", "export-salvage?id="+m.orphan, "lacks the ACL for Alter on cluster")
+	for _, change := range []string{"replay-salvage?to=damaged", "drop-salvage?confirm=large"} {
+		m.rejectedAs("viewer", change+"&id="+m.orphan, "lacks the ACL for Alter on cluster")
 	}
 }
 
