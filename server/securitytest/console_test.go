@@ -203,7 +203,8 @@ func TestExposedConsoleWithoutLoginHasNoRecordsOrChanges(t *testing.T) {
 			method, path, _ := strings.Cut(route, " ")
 			for _, prefix := range []string{"/ui/", "/v1/console/"} {
 				status, text := f.console(client, "", method, "http://"+broker.AdminAddress+prefix+path, page.parameters)
-				off := !allowed && (method == "POST" || page.role == readRole) && prefix+path != "/ui/record-data" && prefix+path != "/ui/records-export"
+				readsSalvage := path == "salvage-entry" || prefix+path == "/v1/console/export-salvage"
+				off := !allowed && (method == "POST" || page.role == readRole || readsSalvage) && prefix+path != "/ui/record-data" && prefix+path != "/ui/records-export"
 				if (status == http.StatusForbidden) != off || off && !strings.Contains(text, "admin-allow-anyone") {
 					t.Errorf("allowed=%v, %s %s%s: %d %.300s", allowed, method, prefix, path, status, text)
 				}

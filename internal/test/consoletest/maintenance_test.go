@@ -132,7 +132,7 @@ func TestMaintenanceRunsAsItsUser(t *testing.T) {
 	})
 	for _, c := range []struct{ revocation, reason string }{
 		{"ringlog user delete operator; echo " + testPassword + " | ringlog user create operator --password-stdin", "password was changed or deleted"},
-		{"ringlog acl create --deny-principal operator --operation all --topic orders", "deleted or hidden"},
+		{"ringlog acl create --deny-principal operator --operation all --topic orders", "UNKNOWN_TOPIC_OR_PARTITION"},
 	} {
 		responded := make(chan string, 1)
 		go func() { responded <- m.request("operator", "POST", "move-partition?topic=orders&partition=0&to=2") }()
