@@ -58,10 +58,10 @@ const (
 	partition
 	offset
 	// These describe the source of an exported record, and are ignored.
-	appendTime
-	says
-	tsType
-	broker
+	_ // append_time
+	_ // says
+	_ // tstype
+	_ // broker
 	// These are only checked for edits.
 	keyDecoded
 	keyDecodedCRC
