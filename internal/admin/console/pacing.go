@@ -45,3 +45,24 @@ func (p *scanPacer) paced(ctx context.Context, read batchReader) batchReader {
 		return err
 	}
 }
+
+// yieldBytes take a search about 0.1 ms.
+const yieldBytes = 16 << 10
+
+// yielder lets other threads run on the core of a scan. A shard that wakes there would otherwise wait for the rest of
+// the scan's time slice. A nil yielder does nothing.
+type yielder struct {
+	bytes  int
+	waited time.Duration
+}
+
+func (y *yielder) after(bytes int) {
+	if y == nil || y.waited >= scanPauseMax { // on a saturated machine the scan must still advance
+		return
+	}
+	if y.bytes += bytes; y.bytes >= yieldBytes {
+		began := time.Now()
+		yieldCore()
+		y.bytes, y.waited = 0, y.waited+time.Since(began)
+	}
+}

@@ -210,7 +210,7 @@ func (c *Console) scan(r *request, topic *meta.Topic, whole scanRequest) ([]scan
 func (c *Console) serveScan(ctx context.Context, q scanRequest) ([]scanResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout*3/4)
 	defer cancel()
-	shared := scanner{scanRequest: &q, memory: scanMemory{ctx: ctx}}
+	shared := scanner{scanRequest: &q, memory: scanMemory{ctx: ctx}, yielder: new(yielder)}
 	if g := c.Gateway(); g != nil {
 		shared.memory.memory = g.Memory
 	}

@@ -15,12 +15,13 @@ type scanner struct {
 	*scanRequest
 	result *scanResult
 	// read visits at least one batch: that with offset, or after compaction a later one.
-	read   func(offset int64, visit batchVisitor) error
-	budget int
-	until  time.Time
-	reader record.Reader
-	kept   int // bytes of the records to return
-	memory scanMemory
+	read    func(offset int64, visit batchVisitor) error
+	budget  int
+	until   time.Time
+	reader  record.Reader
+	kept    int // bytes of the records to return
+	memory  scanMemory
+	yielder *yielder
 	// stopped ends the scan at stoppedAt, a record for which there was no memory or no time.
 	stopped   error
 	stoppedAt int64
@@ -200,6 +201,7 @@ func (s *scanner) walk(batch record.Batch, hidden bool, from, to int64, visit fu
 		if !more {
 			break
 		}
+		s.yielder.after(size)
 		r := s.reader.Record()
 		if plain += size; r.Offset >= to {
 			return

@@ -74,7 +74,10 @@ func TestScreenshots(t *testing.T) {
 	must(t, devcluster.Sleep(context.Background(), *warmUp))
 	b := startBrowser(t)
 	for _, page := range []string{"overview", "topics", "topic?topic=orders", "topic-config?topic=orders", "hot-keys?topic=orders", "groups", "group?group=fraud-check",
-		"records?topic=orders", "record?topic=orders&offset=40", "latency", "planner", "produce?topic=orders", "reset-offsets?group=nightly-export&to=10s", "transactions", "mirrors", "queues", "queue?group=mailer", "redrive?group=mailer"} {
+		"records?topic=orders&q=eur&columns=total", "record?topic=orders&offset=40", "latency", "planner", "produce?topic=orders", "reset-offsets?group=nightly-export&to=10s", "transactions", "mirrors", "queues", "queue?group=mailer", "redrive?group=mailer",
+		"broker?node=1", "create-topic", "alter-topic?topic=orders", "delete-topic?topic=orders", "schemas", "users", "acls", "quotas", "broker-config",
+		"create-acl", "set-user", "set-quota", "delete-group?group=nightly-export", "reassignments", "disks", "salvage", "operations",
+		"move-partition?topic=orders&partition=0", "rebalance", "create-mirror"} {
 		if !regexp.MustCompile(*screens).MatchString(page) {
 			continue
 		}
@@ -83,7 +86,7 @@ func TestScreenshots(t *testing.T) {
 		for _, look := range []struct {
 			theme string
 			width int
-		}{{"light", 1440}, {"dark", 1440}, {"light", 800}} {
+		}{{"light", 1440}, {"dark", 1440}, {"light", 390}} {
 			b.do("Emulation.setEmulatedMedia", object{"features": []object{{"name": "prefers-color-scheme", "value": look.theme}}})
 			b.resize(look.width, 600)
 			height, _ := strconv.Atoi(b.value("document.documentElement.scrollHeight"))

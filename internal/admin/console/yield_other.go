@@ -1,0 +1,7 @@
+//go:build !linux
+
+package console
+
+import "runtime"
+
+func yieldCore() { runtime.Gosched() }
