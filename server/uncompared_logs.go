@@ -7,17 +7,20 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"ringlog/meta"
 )
 
 // uncomparedName is an empty file. It says that this broker has started with a copied, missing or damaged disk, and has
-// not run beside all other brokers since. The directory of an absent one may have the records that it lacks.
+// not been in sync with all other replicas since. The directory of an absent one may have the records that it lacks.
 const uncomparedName = "uncompared-logs"
 
 const uncomparedInterval = time.Second
 
 // markUncompared must precede each step of startup that erases the evidence of a restore or a loss.
-func (s *Server) markUncompared() {
-	if s.uncompared = s.cluster != nil; !s.uncompared {
+// Below the level of the file, the mark lasts only until shutdown.
+func (s *Server) markUncompared(level meta.FeatureLevel) {
+	if s.uncompared = s.cluster != nil; !s.uncompared || !level.Has(meta.FeatureReviewedReplicas) {
 		return
 	}
 	if err := s.writeMetadataFile(func(dir string) error { return replaceFile(dir, uncomparedName, "") }); err != nil {
@@ -28,11 +31,15 @@ func (s *Server) markUncompared() {
 // noteIncompleteLogs runs when the logs are open. The metadata learns of their faults only after startup.
 func (s *Server) noteIncompleteLogs() {
 	_, err := os.Stat(filepath.Join(s.config.DataDir, uncomparedName))
-	logs := s.engine.Metrics()
 	if s.uncompared || !errors.Is(err, fs.ErrNotExist) || readMedium(s.config.DataDir).copied ||
-		s.diskLost() || len(s.offlineDisks()) > 0 || logs.PoisonedLogs > 0 || logs.DamagedRanges > 0 {
-		s.markUncompared()
+		s.diskLost() || len(s.offlineDisks()) > 0 || s.hasCorruptLogs() {
+		s.markUncompared(s.controller.Image().Level())
 	}
+}
+
+func (s *Server) hasCorruptLogs() bool {
+	logs := s.engine.Metrics()
+	return logs.PoisonedLogs > 0 || logs.DamagedRanges > 0
 }
 
 // vouchForLogs lets this broker's replicas justify the replacement of another node's directory, once they are compared.
@@ -46,7 +53,7 @@ func (s *Server) vouchForLogs() {
 	ctx, cancel := context.WithCancel(context.Background())
 	s.background.Go(func() { <-s.stopping; cancel() })
 	s.background.Go(func() {
-		for !s.allBrokersRun(ctx) {
+		for s.hasCorruptLogs() || !s.cluster.ReplicasCompared(ctx) {
 			select {
 			case <-ctx.Done():
 				return
@@ -56,17 +63,4 @@ func (s *Server) vouchForLogs() {
 		_ = s.writeMetadataFile(func(dir string) error { return removeDurably(dir, uncomparedName) }) // otherwise the next run checks again
 		s.cluster.VouchForLogs()
 	})
-}
-
-func (s *Server) allBrokersRun(ctx context.Context) bool {
-	image := s.controller.Image()
-	var others []int32
-	for _, b := range image.Brokers() {
-		if b.Fenced {
-			return false
-		} else if b.ID != s.config.nodeID {
-			others = append(others, b.ID)
-		}
-	}
-	return len(s.cluster.Unconfirmed(ctx, image.Index, others, len(others))) == 0
 }

@@ -126,6 +126,10 @@ func chooseMembers(self peer.Identity, clusterID string, seen []sighting) (membe
 			members, clusterID = append(members, s), s.ClusterID
 		}
 	}
+	current := func(s sighting) bool { return meta.FeatureLevel(s.Level).Has(meta.FeatureReviewedReplicas) }
+	if slices.ContainsFunc(members, func(s sighting) bool { return current(s) && s.HasQuorum }) {
+		members = slices.DeleteFunc(members, func(s sighting) bool { return !current(s) }) // they would admit what checkOtherCopies rejects
+	}
 	return members, nil
 }
 

@@ -47,8 +47,36 @@ func (n *Node) checkOtherCopies(ctx context.Context, node peer.Identity) error {
 // VouchForLogs says that this broker has started, and that the metadata knows what its replicas lack.
 func (n *Node) VouchForLogs() { n.logsChecked.Store(true) }
 
+// ReplicasCompared reports whether no other broker can have committed records that the leaders of this broker's
+// partitions lack.
+func (n *Node) ReplicasCompared(ctx context.Context) bool {
+	image := n.image()
+	others, inSync := otherReplicas(image, n.id())
+	return inSync && len(n.Unconfirmed(ctx, image.Index, others, len(others))) == 0 // a dead broker stays in the ISR until it is fenced
+}
+
+// otherReplicas returns the brokers that share a partition with node, if all of them are in sync with a leader.
+func otherReplicas(image *meta.Image, node int32) (others []int32, inSync bool) {
+	for _, p := range image.Partitions() {
+		if !slices.Contains(p.Replicas, node) {
+			continue
+		}
+		for _, id := range p.Replicas {
+			switch {
+			case id == node:
+			case p.Leader == meta.NoLeader || !slices.Contains(p.ISR, id):
+				return nil, false
+			case !slices.Contains(others, id):
+				others = append(others, id)
+			}
+		}
+	}
+	return others, true
+}
+
 // checkOtherCopies returns meta.ErrLastCopy only if waiting cannot help. Partitions that the metadata itself shows to
-// have no other copy are left to meta.JoinCluster.
+// have no other copy are left to meta.JoinCluster. After a recovery that left them no eligible replica, they stay offline
+// until an operator accepts the loss.
 func (v view) checkOtherCopies(node int32) error {
 	present, empty := map[int32]bool{v.self.NodeID: true}, map[int32]bool{}
 	checked := map[int32]bool{v.self.NodeID: !v.self.UncheckedLogs}

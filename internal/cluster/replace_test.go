@@ -44,6 +44,10 @@ func TestEmptyDirectoryReplacesAMemberOnlyWhileAnotherCopyResponds(t *testing.T)
 		}
 	}
 
+	if others, inSync := otherReplicas(image, 1); !inSync || len(others) != 2 {
+		t.Errorf("the other replicas are %v, in sync: %t", others, inSync)
+	}
+
 	topic, _ := image.Topic("a")
 	log, _ := topic.Partitions[0].Log(2)
 	broker, _ := image.Broker(2)
@@ -54,4 +58,10 @@ func TestEmptyDirectoryReplacesAMemberOnlyWhileAnotherCopyResponds(t *testing.T)
 		}
 	}
 	expect(t, "the copy is on an offline disk", view{member(2), image, nil}.checkOtherCopies(1), "failed or restored disk")
+	if _, inSync := otherReplicas(image, 1); inSync {
+		t.Error("a replica on the offline disk of a running broker counts as compared")
+	}
+	if _, inSync := otherReplicas(image, 4); !inSync {
+		t.Error("a broker waits for partitions that it does not host")
+	}
 }

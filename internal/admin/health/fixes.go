@@ -105,7 +105,7 @@ func brokerDownFixes(s subject) []fix {
 		lossless("its disks are lost", manual("give it empty data directories").On(id), do(features.ActionStart, id)),
 		lossless("it is gone for good", run("cluster", "decommission", fmt.Sprint(id))),
 		lossy("its disks are lost, and it reports that they may have a last copy", "the records that only those disks had",
-			manual("start once with --set ringlog.discard.last.copies=true").On(id)),
+			manual("start once with --set "+discardLastCopies).On(id)),
 	}
 }
 

@@ -13,6 +13,8 @@ import (
 // StartupWaiting is the kind of nodes that do not serve because their startup waits for other nodes, or for an approval.
 const StartupWaiting Kind = "startup-waiting"
 
+const discardLastCopies = "ringlog.discard.last.copies=true"
+
 var startupWaitingRule = Rule{Kind: StartupWaiting, Severity: Critical, Unhealthy: true, Gathered: true, problems: func(f *Facts) []Problem {
 	reports := slices.Clone(f.Waits)
 	for _, b := range f.Brokers {
@@ -116,8 +118,12 @@ func (w waits) problem(hasController bool) (p Problem) {
 		add(lossless("the absent nodes can return", manual(start)), start)
 	}
 	switch {
+	case !slices.ContainsFunc(w.reports, func(r features.StartupWait) bool { return !strings.Contains(r.Reason, discardLastCopies) }):
+		const mount, discard = "check the mounts of the waiting nodes, and start the other replicas", "start each waiting node once with --set " + discardLastCopies
+		add(lossless("their disks or the other replicas can return", manual(mount)), mount)
+		add(lossy("their disks are lost for good", "the records that only those disks had", manual(discard)), discard+"; that loses what only those disks had")
 	case hasController || len(w.with(features.HoldsQuorum)) > 0:
-		const follow = "do what the reason in each waiting node's log says"
+		const follow = "do what the reason in each waiting node's log says, without discarding anything"
 		add(lossless("a quorum is running and does not admit them", manual(follow)), follow)
 	case len(w.with(features.HoldsMetadata)) > 0:
 		add(w.recovery(), "stop all nodes, run `ringlog cluster recover --dry-run --data-dir "+features.DataDirs+"` on each broker and controller, repeat it without `--dry-run` on the one with the highest term and index "+

@@ -20,11 +20,12 @@ func TestWaitingNodesGetTheLeastDestructiveFix(t *testing.T) {
 	}{
 		"all lost": {[]Broker{node(1, lost, 0, others{2: empty, 9: lost})},
 			"stop node 9; on node 1, `ringlog cluster metadata reset --data-dir /d --peers p:1 --yes`; on node 9, `ringlog cluster metadata reset --data-dir DATA_DIR --peers p:1 --yes`; start node 1", true},
-		"a broker is intact":     {[]Broker{node(1, lost, 0, others{9: lost}), node(2, intact, 1, others{9: lost})}, "on node 2, `ringlog cluster recover --data-dir /d`", true},
-		"a controller is intact": {[]Broker{node(1, lost, 0, others{9: intact})}, "on node 9, `ringlog cluster recover --data-dir DATA_DIR`", true},
-		"the later term":         {[]Broker{node(1, intact, 1, nil, "c:1"), node(2, intact, 2, nil, "c:1")}, "on node 2, `ringlog cluster recover --data-dir /d`", true},
-		"a quorum runs":          {[]Broker{node(1, lost, 0, others{2: lost, 9: features.HoldsQuorum})}, "reason", false},
-		"a founder is absent":    {[]Broker{node(1, empty, 0, others{2: empty}, "c:1")}, "correct the peers", false},
+		"a broker is intact":      {[]Broker{node(1, lost, 0, others{9: lost}), node(2, intact, 1, others{9: lost})}, "on node 2, `ringlog cluster recover --data-dir /d`", true},
+		"a controller is intact":  {[]Broker{node(1, lost, 0, others{9: intact})}, "on node 9, `ringlog cluster recover --data-dir DATA_DIR`", true},
+		"the later term":          {[]Broker{node(1, intact, 1, nil, "c:1"), node(2, intact, 2, nil, "c:1")}, "on node 2, `ringlog cluster recover --data-dir /d`", true},
+		"a quorum runs":           {[]Broker{node(1, lost, 0, others{2: lost, 9: features.HoldsQuorum})}, "reason", false},
+		"it may have a last copy": {[]Broker{{Waiting: &features.StartupWait{Reason: "or set " + discardLastCopies, Others: others{9: features.HoldsQuorum}}}}, discardLastCopies, true},
+		"a founder is absent":     {[]Broker{node(1, empty, 0, others{2: empty}, "c:1")}, "correct the peers", false},
 	} {
 		p := startupWaitingRule.find(&Facts{Brokers: c.brokers})[0]
 		last := p.Fixes[len(p.Fixes)-1]
