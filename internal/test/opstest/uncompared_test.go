@@ -12,12 +12,13 @@ import (
 
 func TestIncompleteLogsAreMarkedUntilTheOtherReplicasAreInSync(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, "ringlog.disk.free.min.bytes=0", "min.insync.replicas=2")
+	s := newSite(t, "ringlog.disk.free.min.bytes=0")
 	n, other := s.Nodes[0], s.spare
 	disk, mark := n.DataDir+"b", filepath.Join(n.DataDir, "uncompared-logs")
 	setDisks(n, n.DataDir, disk)
 	must(t, errors.Join(s.Start(t.Context()), other.Start(t.Context())))
 	s.createOn("orders", n.ID, other.ID)
+	s.run("config set topic orders min.insync.replicas=2", "")
 	s.produceBatches(s.client(), "orders", 3, 10)
 	must(t, other.Stop())
 
