@@ -10,17 +10,12 @@ import (
 	"ringlog/meta"
 )
 
-// originsOf returns a topic and, if it has copies in dead letters, their sources.
-func originsOf(image *meta.Image, topic string) []string {
-	return append([]string{topic}, image.CopySources(topic)...)
-}
-
 // checkCopy returns an error if a reader of target may not read all records of source.
 func (b *Broker) checkCopy(source, target string) error {
 	if b.options.CheckCopy == nil {
 		return nil
 	}
-	for _, origin := range originsOf(b.Image(), source) {
+	for _, origin := range append([]string{source}, b.Image().CopySources(source)...) {
 		if err := b.options.CheckCopy(origin, target); err != nil {
 			return err
 		}
@@ -50,9 +45,9 @@ func (b *Broker) recordsCopySources() bool {
 // missingCopySources returns those of sources, and of their own sources, that the metadata does not list for target.
 func (b *Broker) missingCopySources(target *meta.Topic, sources []string) []string {
 	image, missing := b.Image(), map[string]bool{}
-	known := image.CopySources(target.Name)
+	known := image.RecordedCopySources(target.Name)
 	for _, source := range sources {
-		for _, origin := range originsOf(image, source) {
+		for _, origin := range append([]string{source}, image.RecordedCopySources(source)...) {
 			if _, recorded := slices.BinarySearch(known, origin); !recorded {
 				missing[origin] = true
 			}

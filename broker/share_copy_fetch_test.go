@@ -24,6 +24,7 @@ func (q queueRig) guardOrders() {
 func (q queueRig) storeLetter(topic, source string, offset int, more ...record.Header) {
 	var b record.Builder
 	b.Reset(record.BuilderOptions{})
+	more = append([]record.Header{{Key: []byte(share.HeaderCopied), Value: []byte("true")}}, more...)
 	b.Append(time.Now().UnixMilli(), nil, []byte("secret"), append(letterHeaders(source, offset, ""), more...)...)
 	batch, _ := b.Build()
 	n := q.nodes[q.nodes[1].topic(topic).Partitions[0].Leader]
@@ -113,7 +114,7 @@ func TestFetchTracesChainedLetters(t *testing.T) {
 		q.expectBatches(n.fetch(0))
 		q.nodes[3].calls.open()
 		q.expectBatches(n.fetch(0), 0, 1, 2)
-		q.expectSources("orders", "dlq.a dlq.b jobs orders")
+		q.expectSources("orders", "dlq.a dlq.b jobs orders untraced:dlq.b untraced:orders")
 		q.nodes[3].calls.shut()
 		q.expectBatches(n.fetch(0), 0, 1, 2)
 	})
@@ -209,4 +210,44 @@ func TestLetterFromAFormerDeadLetterTopicNamesItsOrigin(t *testing.T) {
 			q.Error("clients may write unauthorized origins")
 		}
 	})
+}
+
+func TestBrokenChainIsRecordedAsUntraced(t *testing.T) {
+	const expired, other, intact = 0, 1, 2
+	for name, c := range map[string]struct {
+		source        string
+		offset        int
+		headers, want string
+	}{
+		"intact":                     {"dlq.a", intact, "path=dlq.a", "dlq.a jobs"},
+		"expired":                    {"dlq.a", expired, "path=dlq.a", "dlq.a untraced:dlq.a"},
+		"offset reused":              {"dlq.a", other, "path=dlq.a", "dlq.a untraced:dlq.a"},
+		"topic deleted":              {"gone", 0, "path=gone", "gone untraced:orders"},
+		"topic deleted, no path":     {"dlq.gone", 0, "", "dlq.gone untraced:orders"},
+		"no checksum or topic id":    {"dlq.a", intact, "copied=false", "dlq.a jobs untraced:orders"},
+		"origin named":               {"dlq.a", expired, "path=dlq.a origin=jobs", "dlq.a jobs"},
+		"origin has letters":         {"dlq.a", expired, "path=dlq.a origin=dlq.b", "dlq.a dlq.b untraced:dlq.a"},
+		"first reveals nothing":      {"dlq.a", expired, "path=dlq.a checksum=7", "dlq.a"},
+		"new letter of an old chain": {"dlq.a", expired, "path=b,dlq.a checksum=7", "b dlq.a untraced:dlq.a"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withQueue(t, nil, func(q queueRig) {
+				q.createDeadLetterTopic("dlq.a")
+				q.storeLetter("dlq.a", "payroll", 0)
+				q.storeLetter("dlq.a", "public", 0, record.Header{Key: []byte("other")})
+				q.storeLetter("dlq.a", "jobs", 0)
+				_, err := q.nodes[3].DeleteRecords(q.Context(), q.nodes[3].topic("dlq.a"), 0, expired+1)
+				q.check(err)
+				var headers []record.Header
+				for header := range strings.FieldsSeq(c.headers) {
+					key, value, _ := strings.Cut(header, "=")
+					headers = append(headers, record.Header{Key: []byte("ringlog.dlq." + key), Value: []byte(value)})
+				}
+				q.storeLetter("orders", c.source, c.offset, headers...)
+				q.guardOrders()
+				q.expectBatches(q.nodes[1].fetch(0), 0)
+				q.expectSources("orders", c.want)
+			})
+		})
+	}
 }

@@ -169,12 +169,12 @@ type sourceSet struct {
 	names  map[string]bool
 	// With traces, earlier collects the source records that may be dead letters themselves.
 	traces  bool
-	earlier []sharePosition
+	earlier []earlierLetter
 }
 
 func (b *Broker) knownSources(topic *meta.Topic) *sourceSet {
 	s := &sourceSet{broker: b, topic: topic, names: map[string]bool{}}
-	for _, name := range b.Image().CopySources(topic.Name) {
+	for _, name := range b.Image().RecordedCopySources(topic.Name) {
 		s.names[name] = true
 	}
 	return s
@@ -195,12 +195,13 @@ func (s *sourceSet) addLetter(r *deadletter.Record) {
 	for name := range names {
 		s.addName(name)
 	}
-	// The name decides, because mirrors and adoption keep the offsets under another topic id.
-	topic, exists := s.broker.Image().Topic(source.Topic)
-	if s.traces && exists && (r.Chained() || topic.TakesDeadLetters()) && int(source.Partition) < len(topic.Partitions) {
-		s.earlier = append(s.earlier, sharePosition{topic.ID, source.Partition, source.Offset})
+	if s.traces && source.Topic != "" && !s.namesAllSources(r) {
+		s.addEarlier(source)
 	}
 }
+
+// addUntraced notes that a copy may come from any topic.
+func (s *sourceSet) addUntraced() { s.names[meta.UntracedSourcePrefix+s.topic.Name] = true }
 
 func (s *sourceSet) addName(name string) {
 	if name == "" || s.names[name] || meta.CheckTopicName(name) != nil {
@@ -209,6 +210,7 @@ func (s *sourceSet) addName(name string) {
 	if _, exists := s.broker.Image().Topic(name); exists || len(s.names) < absentSourcesMax {
 		s.names[name] = true
 	} else {
+		s.addUntraced()
 		s.broker.limitedLogger.Warn("dead letters name too many unknown topics; reading them does not require Read on this one", "topic", s.topic.Name, "source", name)
 	}
 }

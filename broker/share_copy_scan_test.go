@@ -35,7 +35,7 @@ func (q queueRig) lettersFrom(value []byte, message string, sources ...string) r
 func (q queueRig) expectSources(topic, want string) {
 	q.Helper()
 	pass(30 * time.Second)
-	if got := strings.Join(q.nodes[1].Image().CopySources(topic), " "); got != want {
+	if got := strings.Join(q.nodes[1].Image().RecordedCopySources(topic), " "); got != want {
 		q.Errorf("sources of %s: %q, want %q", topic, got, want)
 	}
 }
@@ -76,8 +76,8 @@ func TestClientsAddOnlyBoundedSources(t *testing.T) {
 		q.createTopic(n, "real", 1)
 		q.check(n.send(q.lettersFrom(content, "", append(invented, "real")...)).result())
 		pass(5 * time.Second)
-		if got := n.Image().CopySources("orders"); len(got) != 1001 || !slices.Contains(got, "real") {
-			q.Errorf("%d sources, want 1000 and the topic that exists", len(got))
+		if got := n.Image().RecordedCopySources("orders"); len(got) != 1002 || !slices.Contains(got, "untraced:orders") || !slices.Contains(got, "real") {
+			q.Errorf("%d sources, want 1000, the topic that exists and one for the rest", len(got))
 		}
 	})
 }

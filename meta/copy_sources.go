@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 )
 
 // copySourcesMax bounds the sources of all topics together.
@@ -19,9 +20,38 @@ type copySources struct {
 	names []string
 }
 
-// CopySources returns the sorted names of the topics whose records brokers have copied into a topic. They are names
-// because ACLs are, and they outlive the source. The caller must not change the result.
+// UntracedSourcePrefix, before the name of a dead-letter topic, stands for the unknown sources of its copies.
+// No topic can have such a name.
+const UntracedSourcePrefix = "untraced:"
+
+// CopySources returns the names on which a reader of a topic also needs Read. These are its RecordedCopySources. An
+// untraced source can be any topic, so until an ACL grants it, one name follows for each class of topics that the ACLs
+// can tell apart. The caller must not change the result.
 func (i *Image) CopySources(topic string) []string {
+	const anyName = "<any topic>"
+	recorded, access := i.RecordedCopySources(topic), i.Access()
+	grantsRead := func(a ACL) bool { return !a.Deny && (a.Operation == OpRead || a.Operation == OpAll) }
+	if !slices.ContainsFunc(recorded, func(name string) bool {
+		return strings.HasPrefix(name, UntracedSourcePrefix) && !slices.ContainsFunc(access.byPattern[ACLPattern{ACLTopic, name, false}], grantsRead)
+	}) {
+		return recorded
+	}
+	names := append(slices.Clone(recorded), anyName)
+	for _, acl := range access.ACLs {
+		switch {
+		case acl.Resource != ACLTopic:
+		case acl.Prefixed:
+			names = append(names, acl.Name+anyName)
+		default:
+			names = append(names, acl.Name)
+		}
+	}
+	return slices.Compact(names)
+}
+
+// RecordedCopySources returns the sorted names of the topics whose records brokers have copied into a topic. They are
+// names because ACLs are, and they outlive the source. The caller must not change the result.
+func (i *Image) RecordedCopySources(topic string) []string {
 	sources, found := i.copySources[topic]
 	if !found {
 		return nil
@@ -47,7 +77,7 @@ func (command RecordCopySources) apply(c *change) (Result, error) {
 	if !ok {
 		return nil, fmt.Errorf("%w: no topic has id %s", ErrUnknownTopic, command.Topic)
 	}
-	sources := slices.Concat(c.next.CopySources(topic.Name), command.Sources)
+	sources := slices.Concat(c.next.RecordedCopySources(topic.Name), command.Sources)
 	slices.Sort(sources)
 	all, count := map[string]copySources{}, 0
 	maps.Copy(all, c.next.copySources)

@@ -261,3 +261,36 @@ func TestCopiedLettersFollowTheACLsOfTheirSource(t *testing.T) {
 		offset++
 	}
 }
+
+func TestUntracedCopyNeedsReadOnEveryTopic(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	q := f.guardedQueue("jobs")
+	q.alice.Close()
+	letter := &kgo.Record{Topic: q.letters, Value: []byte("secret")}
+	for name, value := range map[string]string{share.HeaderTopic: "gone", share.HeaderPath: "gone", share.HeaderPartition: "0", share.HeaderOffset: "0", share.HeaderGroup: "g"} {
+		letter.Headers = append(letter.Headers, kgo.RecordHeader{Key: name, Value: []byte(value)})
+	}
+	check(f.admin.ProduceSync(f.ctx, letter).FirstErr())
+	expectRead := func(user, when string, want error) {
+		reader := f.client(f.sasl, f.as(user), kgo.ConsumeTopics(q.letters))
+		defer reader.Close()
+		if err := reader.PollFetches(f.ctx).Err(); !errors.Is(err, want) {
+			t.Errorf("%s: %v, want %v", when, err, want)
+		}
+	}
+	f.addUser("bob")
+	q.addACL(kadm.NewACLs().Allow("User:alice").Topics("gone").Operations(kadm.OpRead))
+	expectRead("alice", "with Read on the dead-letter topics", kerr.TopicAuthorizationFailed)
+	q.addACL(kadm.NewACLs().Allow("User:alice", "User:bob").Topics("*").Operations(kadm.OpRead))
+	expectRead("alice", "with Read on every topic", nil)
+	q.deny(kadm.OpRead, "payroll")
+	expectRead("alice", "with a later Deny", kerr.TopicAuthorizationFailed)
+	prefix := kadm.NewACLs().Deny("User:bob").Topics("hr.").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternPrefixed)
+	check(must(kadm.NewClient(f.admin).CreateACLs(f.ctx, prefix))[0].Err)
+	q.deny(kadm.OpWrite, "untraced:"+q.letters) // is no grant
+	expectRead("bob", "with a denied prefix", kerr.TopicAuthorizationFailed)
+	expectRead("admin", "as a super user", nil)
+	q.addACL(kadm.NewACLs().Allow("User:alice").Topics("untraced:" + q.letters).Operations(kadm.OpRead))
+	expectRead("alice", "with a grant on the untraced source", nil)
+}
