@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"strings"
+
 	"ringlog/internal/admission"
 	"ringlog/internal/deadletter"
 	"ringlog/meta"
@@ -13,12 +15,18 @@ type LetterAuthorizer interface {
 
 // GuardsLetters reports whether the letters that clients write to a topic need authorization.
 func (b *Broker) GuardsLetters(topic *meta.Topic) bool {
-	return b.recordsCopySources() && b.holdsLetters(topic)
+	return b.recordsCopySources() && b.mayHoldLetters(topic.Name)
+}
+
+// mayHoldLetters includes a topic that has been deleted, or that may get the setting later.
+func (b *Broker) mayHoldLetters(name string) bool {
+	topic, exists := b.Image().Topic(name)
+	return exists && b.holdsLetters(topic) || strings.HasPrefix(name, "dlq.")
 }
 
 // holdsLetters includes a topic with copies whose setting was turned off.
 func (b *Broker) holdsLetters(topic *meta.Topic) bool {
-	return topic.TakesDeadLetters() || len(b.Image().CopySources(topic.Name)) > 0
+	return topic.TakesDeadLetters() || len(b.Image().RecordedCopySources(topic.Name)) > 0
 }
 
 // authorizeLetters reads a validated batch again. It may wait for a decompressor.

@@ -209,6 +209,9 @@ func TestLetterFromAFormerDeadLetterTopicNamesItsOrigin(t *testing.T) {
 		if n := q.nodes[1]; !n.GuardsLetters(n.topic("orders").Topic) {
 			q.Error("clients may write unauthorized origins")
 		}
+		if q.createTopic(q.nodes[1], "dlq.later", 1); !q.nodes[1].GuardsLetters(q.nodes[1].topic("dlq.later").Topic) {
+			q.Error("clients may write unauthorized letters before the topic has the setting")
+		}
 	})
 }
 
@@ -224,7 +227,7 @@ func TestBrokenChainIsRecordedAsUntraced(t *testing.T) {
 		"offset reused":              {"dlq.a", other, "path=dlq.a", "dlq.a untraced:dlq.a"},
 		"topic deleted":              {"gone", 0, "path=gone", "gone untraced:orders"},
 		"topic deleted, no path":     {"dlq.gone", 0, "", "dlq.gone untraced:orders"},
-		"no checksum or topic id":    {"dlq.a", intact, "copied=false", "dlq.a jobs untraced:orders"},
+		"no checksum":                {"dlq.a", intact, "copied=false", "dlq.a jobs untraced:orders"},
 		"origin named":               {"dlq.a", expired, "path=dlq.a origin=jobs", "dlq.a jobs"},
 		"origin has letters":         {"dlq.a", expired, "path=dlq.a origin=dlq.b", "dlq.a dlq.b untraced:dlq.a"},
 		"first reveals nothing":      {"dlq.a", expired, "path=dlq.a checksum=7", "dlq.a"},

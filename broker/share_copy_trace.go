@@ -52,23 +52,16 @@ type earlierLetter struct {
 func (s *sourceSet) namesAllSources(r *deadletter.Record) bool {
 	source, revealed := r.Revealed()
 	if !r.Chained() {
-		return !s.mayHoldLetters(source.Topic)
+		return !s.broker.mayHoldLetters(source.Topic)
 	}
 	names := slices.Collect(revealed) // the source, the path and the origin
 	path, origin := names[1:len(names)-1], names[len(names)-1]
 	if origin != "" {
-		return !s.mayHoldLetters(origin)
+		return !s.broker.mayHoldLetters(origin)
 	}
 	// A broker that writes checksums omits the origin of a second letter only if the first reveals nothing.
 	// Without that header, the checksum is 0 or derived from the letter itself.
 	return len(path) == 1 && source.Checksum != 0 && r.Checksum(source.Checksum) != source.Checksum
-}
-
-func (s *sourceSet) mayHoldLetters(name string) bool {
-	if topic, exists := s.broker.Image().Topic(name); exists && s.broker.holdsLetters(topic) {
-		return true
-	}
-	return strings.HasPrefix(name, "dlq.") // it may have been deleted or lost the setting
 }
 
 // addEarlier finds the topic by name, because mirrors and adoption keep the offsets under another id.
@@ -78,7 +71,7 @@ func (s *sourceSet) addEarlier(source share.Source) {
 		s.addUntraced()
 		return
 	}
-	if source.Checksum == 0 && source.TopicID != topic.ID.String() { // the topic may have been created again
+	if source.Checksum == 0 { // the offset may have been used again
 		s.addUntraced()
 	}
 	s.earlier = append(s.earlier, earlierLetter{sharePosition{topic.ID, source.Partition, source.Offset}, source.Checksum})

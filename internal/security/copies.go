@@ -26,7 +26,9 @@ func (s *Session) deniedSource(image *meta.Image, op meta.Operation, resource me
 		return ""
 	}
 	for _, source := range image.CopySources(name) {
-		if !s.allowedByAll(image.Access(), op, resource, source) {
+		// An untraced source can be a topic that only the ACLs of newer metadata name.
+		unknown := strings.HasPrefix(source, meta.UntracedSourcePrefix) && s.listener.authority.withdrawn.Load() != nil
+		if unknown || !s.allowedByAll(image.Access(), op, resource, source) {
 			return source
 		}
 	}

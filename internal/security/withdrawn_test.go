@@ -146,3 +146,23 @@ func TestOversizedOrCorruptWithdrawalSparesOnlySuperUsers(t *testing.T) {
 		}
 	}
 }
+
+func TestWithdrawalClosesUntracedCopies(t *testing.T) {
+	s := aliceWith(t, meta.AlterAccess{AddACLs: []meta.ACL{readACL("*", "alice", false)}})
+	image := s.listener.authority.Image()
+	for _, command := range []meta.Command{
+		meta.StartBroker{ID: 1},
+		meta.CreateTopics{Topics: []meta.NewTopic{{Name: "dlq.a", ID: meta.TopicID{1}, LogIDs: []meta.LogID{{1}}, ReplicationFactor: 1}}},
+		meta.RecordCopySources{Topic: meta.TopicID{1}, Sources: []string{"untraced:dlq.a"}},
+	} {
+		var err error
+		if image, _, _, err = meta.Apply(image, image.Index+1, command); err != nil {
+			t.Fatal(err)
+		}
+	}
+	before := s.deniedSource(image, meta.OpRead, meta.ACLTopic, "dlq.a")
+	withdraw(t, s, meta.AlterAccess{AddACLs: []meta.ACL{readACL("secret", "alice", true)}})
+	if after := s.deniedSource(image, meta.OpRead, meta.ACLTopic, "dlq.a"); before != "" || after == "" {
+		t.Errorf("denied source: %q before the withdrawal, %q after it", before, after)
+	}
+}

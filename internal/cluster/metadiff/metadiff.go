@@ -127,7 +127,7 @@ var mirrorPhases = map[meta.MirrorPhase]string{meta.MirrorCopying: "read-only co
 
 func (found items) addTopic(image *meta.Image, topic *meta.Topic, partitions int) {
 	found.addSettings("topic "+topic.Name, topic.Configs)
-	for _, source := range image.CopySources(topic.Name) {
+	for _, source := range image.RecordedCopySources(topic.Name) {
 		found[item{DenyACL, fmt.Sprintf("Read on Topic %q, which has copies from %q, for those who may not read that", topic.Name, source)}] = state{text: "denied"}
 	}
 	if m := topic.Mirror; m != nil {
