@@ -110,7 +110,7 @@ func BenchmarkLoad(b *testing.B) {
 }
 
 // startOnDisk starts a broker on a directory. stop gives everything back.
-func startOnDisk(b *testing.B, directory string, controller *brokertest.Controller) (on *broker.Broker, stop func()) {
+func startOnDisk(b testing.TB, directory string, controller *brokertest.Controller) (on *broker.Broker, stop func()) {
 	b.Helper()
 	tail, cold := buffer.NewPool("tail", 64<<20), buffer.NewPool("cold", 16<<20)
 	store, err := engine.New(engine.Options{

@@ -84,7 +84,7 @@ func (l coordinatorLog) Load(ctx context.Context, partition, epoch int32, visit 
 		for reader.Next() {
 			r := reader.Record()
 			loss.seeRecord(batch.LeaderEpoch(), r)
-			if err := visit(coord.Record{Key: r.Key, Value: r.Value, TimestampMillis: r.Timestamp}); err != nil {
+			if err := visit(coord.Record{Key: r.Key, Value: r.Value, TimestampMillis: r.Timestamp, LeaderEpoch: batch.LeaderEpoch()}); err != nil {
 				return false, fmt.Errorf("offset %d of %s: %w", r.Offset, log.Label(), err)
 			}
 		}

@@ -70,7 +70,7 @@ func (b *Broker) peekShare(ctx context.Context, s group.ShareState) (*share.Part
 		return nil, err
 	}
 	state.RestoreMarks(s.Marks)
-	err = shareLog{b, topic, s.Partition, LeaderEpochAny, log}.rejoin(ctx, state)
+	err = shareLog{b, topic, s.Partition, LeaderEpochAny, log}.rejoin(ctx, state, s.Written)
 	return state, err
 }
 

@@ -200,14 +200,14 @@ func (b *Broker) shareStatus(ctx context.Context, groupID string, s group.ShareS
 		}
 		if next, _ := state.Position(); next > ends.Start { // a position in tiered storage would cost a download
 			state.RestoreMarks(s.Marks)
-			if err := (shareLog{b, topic, s.Partition, LeaderEpochAny, log}).rejoin(ctx, state); err != nil {
+			if err := (shareLog{b, topic, s.Partition, LeaderEpochAny, log}).rejoin(ctx, state, s.Written); err != nil {
 				return row, err
 			}
 		}
 		state.Unused = unusedOffsets(topic, s.Partition)
 		state.Trim(start)
-		if status = state.Status(b.Now(), row.End); status.DeadPending > 0 {
-			_, _ = b.shares.partition(groupID, id) // loading resumes the dead letters; the next description tries again
+		if status = state.Status(b.Now(), row.End); status.DeadPending > 0 || s.Written != nil {
+			_, _ = b.shares.partition(groupID, id) // loading resumes the dead letters and adds the epoch; the next description tries again
 		}
 	}
 	row.Start, row.Lag, row.Dead, row.Lost = status.Start, status.Lag(), status.Dead, status.Lost
@@ -275,6 +275,9 @@ func (b *Broker) RedriveWith(ctx context.Context, groupID string, id SharePartit
 	if _, err := b.shareStates(ctx, groupID); err != nil {
 		return share.Redriven{}, err
 	}
+	if len(redrive.Offsets) == 0 && !dryRunIsHarmless(b.Image(), topic.Topic) {
+		return share.Redriven{}, nil // as a leader without dry runs responds
+	}
 	request := redriveRequest{[]byte(groupID), id.Topic, id.Partition, redrive, b.Image().Index}
 	response, err := b.calls.redrive.Call(ctx, partition.Leader, request)
 	switch {
@@ -284,6 +287,12 @@ func (b *Broker) RedriveWith(ctx context.Context, groupID string, id SharePartit
 		return share.Redriven{}, fmt.Errorf("%w: %q has no position in %s-%d", group.ErrGroupNotFound, groupID, topic.Name, id.Partition)
 	}
 	return response.Redriven, nil
+}
+
+// dryRunIsHarmless is false for a mirrored topic that release 6d14751 may lead. That release ignores the offsets of a dry
+// run but loads the share-partition, which then stops following the mirror's source.
+func dryRunIsHarmless(image *meta.Image, source *meta.Topic) bool {
+	return source.Mirror == nil || !image.Clustered() || image.Finalized(meta.FeatureRedriveMarks)
 }
 
 func (b *Broker) serveRedrive(ctx context.Context, r redriveRequest) (response redriveResponse, err error) {

@@ -27,7 +27,7 @@ func (l shareLog) start() int64 {
 }
 
 // rejoin moves a stored state back to where the log may differ from the one that it has read.
-func (l shareLog) rejoin(ctx context.Context, state *share.Partition) error {
+func (l shareLog) rejoin(ctx context.Context, state *share.Partition, written *share.Written) error {
 	next, storedEpoch := state.Position()
 	if l.broker.mayRegain(l.topic, l.partition, next, l.local.Frontiers().Start) {
 		return errRemoteUnchecked
@@ -44,12 +44,21 @@ func (l shareLog) rejoin(ctx context.Context, state *share.Partition) error {
 		end = start
 	}
 	if storedEpoch < 0 && l.relaxed() && l.start() < min(end, next) {
-		if end, err = l.firstEpochEnd(ctx, min(end, next)); err != nil {
+		if end, err = l.endOfEpochs(ctx, 0, min(end, next)); err != nil {
 			return err
 		} else if end < next {
 			l.broker.limitedLogger.Warn("a queue position without a leader epoch goes back because a relaxed topic may have lost records",
 				"topic", l.topic.Name, "partition", l.partition, "offset", next, "to", end,
 				"remedy", "to start elsewhere, stop the workers, upgrade all brokers and run ringlog queue reset")
+		}
+	}
+	if limit := min(end, next); written != nil && !l.topic.ReadOnly() && l.start() < limit {
+		if end, err = l.endWhenWritten(ctx, *written, limit); err != nil {
+			return err
+		} else if end < limit {
+			l.broker.limitedLogger.Warn("a queue position without a leader epoch goes back to records that may be newer than it",
+				"topic", l.topic.Name, "partition", l.partition, "offset", next, "to", end,
+				"remedy", "to start elsewhere, stop the workers and run ringlog queue reset")
 		}
 	}
 	if err = state.Rejoin(end, func(offset int64) (int32, error) { return l.epochBefore(ctx, offset) }); err == nil {
@@ -59,18 +68,18 @@ func (l shareLog) rejoin(ctx context.Context, state *share.Partition) error {
 }
 
 // mayHaveLostEnd reports whether the log may ever have used offsets twice. A position without an epoch cannot show that
-// it is later than that: a reset erases the epoch of its leader, and each load renews that and the record's timestamp.
+// it is later than that: a reset erases the epoch of its leader, and each load by release 6d14751 renews the record.
 func (l shareLog) mayHaveLostEnd() bool {
 	return l.topic.Partitions[l.partition].UncleanEpoch > 0 || l.broker.restoredMillis() > 0
 }
 
 func (l shareLog) relaxed() bool { return l.topic.Config.FlushMessages > 1 }
 
-// firstEpochEnd returns the lowest offset, up to limit, that a power loss may have given to another record. Such a loss
-// leaves no trace but a new leader epoch.
-func (l shareLog) firstEpochEnd(ctx context.Context, limit int64) (int64, error) {
-	found, end, err := l.epochEnd(ctx, 0, limit)
-	if found != 0 {
+// endOfEpochs returns the lowest offset, up to limit, that a power loss in epoch last or later may have given to another
+// record. Such a loss leaves no trace but a new leader epoch.
+func (l shareLog) endOfEpochs(ctx context.Context, last int32, limit int64) (int64, error) {
+	found, end, err := l.epochEnd(ctx, last, limit)
+	if found < 0 || found > last {
 		return l.start(), err
 	}
 	return max(min(end, limit), l.start()), err

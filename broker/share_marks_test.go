@@ -105,3 +105,28 @@ func TestLetterDoesNotRedriveAnotherRecordAtItsOffset(t *testing.T) {
 		}
 	})
 }
+
+func TestDryRunLeavesMirroredQueuesAloneDuringAnUpgrade(t *testing.T) {
+	withQueue(t, nil, func(q queueRig) {
+		n := q.nodes[2]
+		q.commit(meta.PutMirror{Mirror: meta.Mirror{Name: "m", SourceClusterID: "other"}})
+		m, _ := n.Image().Mirror("m")
+		topic, err := n.PrepareTopic(broker.TopicSpec{Name: "copy", Partitions: 1, ReplicationFactor: 3})
+		q.check(err)
+		q.commit(meta.AddMirrorTopics{Mirror: "m", MirrorID: m.ID, Create: meta.CreateTopics{Topics: []meta.NewTopic{topic}}, SourceIDs: []meta.TopicID{{1}}})
+		q.join("other", "copy")
+		expectHandled := func(id meta.TopicID, request share.Redrive, want int) {
+			q.Helper()
+			done, err := n.RedriveWith(q.Context(), queueID, broker.SharePartition{Topic: id}, request)
+			if q.check(err); done.Handled != want {
+				q.Errorf("%+v, want %d handled", done, want)
+			}
+		}
+		dryRun := share.Redrive{Check: []int64{0}}
+		expectHandled(topic.ID, dryRun, 0)
+		expectHandled(q.orders.Topic, dryRun, 1)
+		expectHandled(topic.ID, share.Redrive{Offsets: []int64{0}}, 1)
+		q.commit(meta.RaiseLevel{Level: meta.LevelMax})
+		expectHandled(topic.ID, dryRun, 1)
+	})
+}

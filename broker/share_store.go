@@ -41,7 +41,8 @@ type shareLoadRequest struct {
 type shareLoadResponse struct {
 	Token    uint64
 	Snapshot []byte
-	Marks    []byte `json:",omitempty"`
+	Marks    []byte         `json:",omitempty"`
+	Written  *share.Written `json:",omitempty"`
 	Added    bool
 	// MaybeLost says that the group may have had a position. Added is then set too, for a leader of an older release.
 	MaybeLost bool `json:",omitempty"`
@@ -69,7 +70,7 @@ func (b *Broker) serveShareLoad(ctx context.Context, r shareLoadRequest) (shareL
 	case loaded.Err == nil && len(loaded.Snapshot) == 0 && !loaded.Added && b.queueStarts.mayBeLost(request.GroupID, request.Topic, r.Partition):
 		return shareLoadResponse{Token: request.Token, Added: true, MaybeLost: true}, nil
 	}
-	return shareLoadResponse{Token: request.Token, Snapshot: loaded.Snapshot, Marks: loaded.Marks, Added: loaded.Added}, loaded.Err
+	return shareLoadResponse{Token: request.Token, Snapshot: loaded.Snapshot, Marks: loaded.Marks, Written: loaded.Written, Added: loaded.Added}, loaded.Err
 }
 
 var errShareDeposed = fmt.Errorf("%w: a later leader has loaded the state of the share group", ErrNotLeader)
@@ -134,7 +135,7 @@ func (p *sharePartition) restore() (state *share.Partition, token uint64, err er
 	}
 	state.RestoreMarks(loaded.Marks)
 	state.Unused = unusedOffsets(topic, p.id.Partition)
-	return state, loaded.Token, history.rejoin(p.ctx, state) // a restore, an unclean election or a relaxed topic may have lost records
+	return state, loaded.Token, history.rejoin(p.ctx, state, loaded.Written) // a restore, an unclean election or a relaxed topic may have lost records
 }
 
 // initialState applies share.auto.offset.reset. The result is stored before the first delivery.

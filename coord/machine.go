@@ -8,6 +8,8 @@ type Record struct {
 	// Value nil is a tombstone.
 	Value           []byte
 	TimestampMillis int64
+	// LeaderEpoch is that of the record's batch. It is set only for Replay.
+	LeaderEpoch int32
 }
 
 // Request is one question to a machine, or, with token 0, a notice that nobody waits for.

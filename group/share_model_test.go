@@ -86,6 +86,8 @@ type shareModel struct {
 	flying []modelStore
 	// storedToken and storedSequence are what the coordinator must have.
 	storedToken, storedSequence uint64
+	// loggedToken and loggedSequence are what it must have after a restart.
+	loggedToken, loggedSequence uint64
 	violations                  map[string]string
 }
 
@@ -148,6 +150,7 @@ func (m *shareModel) step() {
 		m.load()
 	case n < 192:
 		m.restart()
+		m.storedToken, m.storedSequence = m.loggedToken, m.loggedSequence
 	default:
 		m.disturb(o)
 	}
@@ -193,7 +196,7 @@ func (m *shareModel) reset() {
 	if err := m.ask(request).(*ShareOffsetsChanged).Err; err != nil {
 		m.Fatal(err)
 	}
-	m.storedToken, m.initial = 0, m.start
+	m.storedToken, m.loggedToken, m.initial = 0, 0, m.start
 	for _, o := range m.owners {
 		m.send(o)
 		m.deliver(m.flying[len(m.flying)-1], false)
@@ -229,6 +232,9 @@ func (m *shareModel) load() {
 	o.Truncate(int64(len(m.records)))
 	o.Configure(m.now, m.settings)
 	m.owners, m.storedToken, m.storedSequence = append(m.owners, o), o.token, 0
+	if !share.LacksEpoch(loaded.Snapshot) {
+		m.loggedToken, m.loggedSequence = o.token, 0
+	}
 }
 
 func (m *shareModel) send(o *modelOwner) {
@@ -252,7 +258,7 @@ func (m *shareModel) deliver(s modelStore, answered bool) {
 	if s.Token != m.storedToken || s.Sequence < m.storedSequence {
 		m.require(bytes.Equal(before, m.stored()), staleStore, "store %d of epoch %d has changed the state", s.Sequence, s.from.epoch)
 	} else {
-		m.storedSequence = s.Sequence
+		m.storedSequence, m.loggedToken, m.loggedSequence = s.Sequence, s.Token, s.Sequence
 	}
 	if answered && !fenced {
 		s.from.Commit(s.Sequence)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 
 	"ringlog/internal/base/planted"
@@ -24,6 +25,8 @@ type ShareState struct {
 	Snapshot []byte
 	// Marks are the re-drive marks of package share. A release that does not know them drops them with its next store.
 	Marks []byte `json:",omitempty"`
+	// Written is set by the coordinator if the position lacks a leader epoch and does not follow a mirror.
+	Written *share.Written `json:",omitempty"`
 }
 
 // variableBytes is the memory that the state holds beyond shareStateHeldBytes.
@@ -42,6 +45,12 @@ type shareState struct {
 }
 
 func (s *shareState) variableBytes() int { return s.ShareState.variableBytes() + len(s.inherited) }
+
+func (s *shareState) setWritten(millis int64, coordinatorEpoch int32) {
+	if s.Written = nil; s.isLocal() && share.LacksEpoch(s.Snapshot) {
+		s.Written = &share.Written{Millis: millis, CoordinatorEpoch: coordinatorEpoch}
+	}
+}
 
 const shareStateHeldBytes = 128
 
@@ -64,6 +73,7 @@ func (g *shareGroup) putState(s shareState) {
 
 func (g *shareGroup) storeState(c call, s shareState) {
 	before := len(g.states)
+	s.setWritten(c.nowMillis, math.MaxInt32)
 	g.putState(s)
 	c.store(shareStateKey(g.group.id, s.Topic, s.Partition), s.encode())
 	if len(g.states) > before {
@@ -132,11 +142,13 @@ type ShareLoaded struct {
 	Marks    []byte
 	// Added says that the partition was created after the group began to use its topic.
 	Added bool
+	// Written is as in ShareState.
+	Written *share.Written
 }
 
 func (r *LoadShare) step(m *Machine, c call) {
 	s, err := m.loadShare(c, r)
-	c.answer(&ShareLoaded{Err: err, Snapshot: s.Snapshot, Marks: s.Marks, Added: err == nil && s.Partition >= s.firstPartitions})
+	c.answer(&ShareLoaded{Err: err, Snapshot: s.Snapshot, Marks: s.Marks, Written: s.Written, Added: err == nil && s.Partition >= s.firstPartitions})
 }
 
 func (m *Machine) loadShare(c call, r *LoadShare) (shareState, error) {
@@ -159,7 +171,13 @@ func (m *Machine) loadShare(c call, r *LoadShare) (shareState, error) {
 	}
 	s.inherit(m.image)
 	s.Token, s.Sequence, s.leaderEpoch = r.Token, 0, r.LeaderEpoch
-	g.storeState(c, s)
+	if s.Written != nil {
+		// A new record would erase when the position was stored. The claim becomes durable with the leader's first
+		// store. If the coordinator changes before that, the store is fenced and the leader loads again.
+		g.putState(s)
+	} else {
+		g.storeState(c, s)
+	}
 	return s, nil
 }
 

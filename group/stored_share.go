@@ -137,6 +137,7 @@ func (m *Machine) replayShare(version int16, record coord.Record) error {
 		}
 	})
 	if version == keyShareState {
+		s.setWritten(record.TimestampMillis, record.LeaderEpoch)
 		g.putState(s)
 	}
 	if value.failed {

@@ -62,10 +62,3 @@ func TestUserChangeReportsACredentialThatItMissed(t *testing.T) {
 		t.Errorf("the repeated deletion left a credential or failed: %v", err)
 	}
 }
-
-func TestListingLeavesMirroredQueuesAloneDuringAnUpgrade(t *testing.T) {
-	var unfinalized meta.Image
-	if plain, mirrored := dryRunIsHarmless(&unfinalized, &meta.Topic{}), dryRunIsHarmless(&unfinalized, &meta.Topic{Mirror: new(meta.TopicMirror)}); !plain || mirrored {
-		t.Errorf("a dry run in a plain topic: %t; in a mirrored one: %t", plain, mirrored)
-	}
-}

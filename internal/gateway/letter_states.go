@@ -19,9 +19,6 @@ func (o *Operator) LetterStates(ctx context.Context, groupID string, topic *brok
 			continue
 		}
 		if source, err := o.g.findTopic(l.Source.Topic); err == nil {
-			if !dryRunIsHarmless(o.g.Broker.Image(), source.Topic) {
-				continue
-			}
 			c.sources[source.Name] = source
 		}
 		job.Ranges[l.Partition], permitted = redrive.Range{}, append(permitted, l)
@@ -30,10 +27,4 @@ func (o *Operator) LetterStates(ctx context.Context, groupID string, topic *brok
 		return nil
 	}
 	return o.do(ctx, func(ctx context.Context) error { return redrive.FillStates(ctx, c, permitted) })
-}
-
-// dryRunIsHarmless is false for a mirrored topic that release 6d14751 may lead. That release ignores the offsets of a dry
-// run but loads the share-partition, which then stops following the mirror's source.
-func dryRunIsHarmless(image *meta.Image, source *meta.Topic) bool {
-	return source.Mirror == nil || image.Finalized(meta.FeatureRedriveMarks)
 }

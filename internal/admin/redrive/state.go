@@ -25,7 +25,7 @@ const (
 	Expired State = "expired"
 )
 
-var errNoDryRun = errors.New("the leader of a source partition is too slow or runs an older release")
+var errNoDryRun = errors.New("the leader of a source partition is too slow or may run an older release")
 
 // Listed is a letter with its place in the dead-letter topic.
 type Listed struct {

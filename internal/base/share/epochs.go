@@ -16,6 +16,22 @@ type epochStart struct {
 	offset int64
 }
 
+// Written says when a snapshot was stored. It stands in for the leader epoch of a position that has none.
+type Written struct {
+	Millis int64
+	// CoordinatorEpoch is the leader epoch in the offsets topic, or math.MaxInt32 for the current one.
+	CoordinatorEpoch int32
+}
+
+// LacksEpoch reports whether a snapshot has a position above 0 without a leader epoch.
+func LacksEpoch(snapshot []byte) bool {
+	if len(snapshot) == 0 || snapshot[0] != snapshotVersion {
+		return false
+	}
+	r := snapshotReader{rest: snapshot[1:]}
+	return r.number(0, math.MaxInt64) > 0 && r.number(-1, math.MaxInt32) < 0
+}
+
 // history returns the remembered epochs. If no list was stored, the position is all that is known.
 func (p *Partition) history() []epochStart {
 	if len(p.epochs) == 0 && p.epoch >= 0 && p.next > 0 {
