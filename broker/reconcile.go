@@ -103,7 +103,6 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	r.retry.Go(b.recordReached)
 	r.retry.Go(b.queueStarts.run)
 	r.retry.Go(b.resumeLetters)
-	r.retry.Go(b.addQueueEpochs)
 	if b.options.CheckCopy != nil {
 		r.retry.Go(b.scanCopies)
 	}

@@ -206,8 +206,8 @@ func (b *Broker) shareStatus(ctx context.Context, groupID string, s group.ShareS
 		}
 		state.Unused = unusedOffsets(topic, s.Partition)
 		state.Trim(start)
-		if status = state.Status(b.Now(), row.End); status.DeadPending > 0 || s.Written != nil {
-			_, _ = b.shares.partition(groupID, id) // loading resumes the dead letters and adds the epoch; the next description tries again
+		if status = state.Status(b.Now(), row.End); status.DeadPending > 0 {
+			_, _ = b.shares.partition(groupID, id) // loading resumes the dead letters; the next description tries again
 		}
 	}
 	row.Start, row.Lag, row.Dead, row.Lost = status.Start, status.Lag(), status.Dead, status.Lost

@@ -43,22 +43,13 @@ func (l shareLog) rejoin(ctx context.Context, state *share.Partition, written *s
 			"topic", l.topic.Name, "partition", l.partition, "offset", next, "remedy", "to start elsewhere, stop the workers and run ringlog queue reset")
 		end = start
 	}
-	if storedEpoch < 0 && l.relaxed() && l.start() < min(end, next) {
-		if end, err = l.endOfEpochs(ctx, 0, min(end, next)); err != nil {
-			return err
-		} else if end < next {
-			l.broker.limitedLogger.Warn("a queue position without a leader epoch goes back because a relaxed topic may have lost records",
-				"topic", l.topic.Name, "partition", l.partition, "offset", next, "to", end,
-				"remedy", "to start elsewhere, stop the workers, upgrade all brokers and run ringlog queue reset")
-		}
-	}
-	if limit := min(end, next); written != nil && !l.topic.ReadOnly() && l.start() < limit {
-		if end, err = l.endWhenWritten(ctx, *written, limit); err != nil {
+	if limit := min(end, next); storedEpoch < 0 && (l.relaxed() || !l.topic.ReadOnly()) && l.start() < limit {
+		if end, err = l.endOfEpochs(ctx, l.lastKnownEpoch(written), limit); err != nil {
 			return err
 		} else if end < limit {
 			l.broker.limitedLogger.Warn("a queue position without a leader epoch goes back to records that may be newer than it",
 				"topic", l.topic.Name, "partition", l.partition, "offset", next, "to", end,
-				"remedy", "to start elsewhere, stop the workers and run ringlog queue reset")
+				"remedy", "to start elsewhere, stop the workers, upgrade all brokers and run ringlog queue reset")
 		}
 	}
 	if err = state.Rejoin(end, func(offset int64) (int32, error) { return l.epochBefore(ctx, offset) }); err == nil {
@@ -78,6 +69,9 @@ func (l shareLog) relaxed() bool { return l.topic.Config.FlushMessages > 1 }
 // endOfEpochs returns the lowest offset, up to limit, that a power loss in epoch last or later may have given to another
 // record. Such a loss leaves no trace but a new leader epoch.
 func (l shareLog) endOfEpochs(ctx context.Context, last int32, limit int64) (int64, error) {
+	if last >= l.topic.Partitions[l.partition].LeaderEpoch {
+		return limit, nil
+	}
 	found, end, err := l.epochEnd(ctx, last, limit)
 	if found < 0 || found > last {
 		return l.start(), err
@@ -93,7 +87,7 @@ func (l shareLog) epochBefore(ctx context.Context, offset int64) (int32, error) 
 	}
 	start := l.start()
 	epoch, err := l.epochAt(ctx, min(max(offset-1, start), l.local.Frontiers().HighWatermark-1))
-	if epoch < 0 && err == nil && (offset <= start || l.relaxed() || l.mayHaveLostEnd()) { // without an epoch, rejoin would undo a reset
+	if epoch < 0 && err == nil { // without an epoch, rejoin would undo a reset
 		epoch = l.topic.Partitions[l.partition].LeaderEpoch
 	}
 	return epoch, err

@@ -164,12 +164,10 @@ func (q *queueStarts) run() {
 	}
 }
 
-func listQueues() any { return &group.List{Types: []string{group.TypeShare}} }
-
 func (q *queueStarts) sweep() (complete bool) {
 	ctx, cancel := context.WithTimeout(q.broker.closing, queueSweepRetry)
 	defer cancel()
-	pages, err := AskAllGroups[*group.Listed](ctx, q.broker, listQueues)
+	pages, err := AskAllGroups[*group.Listed](ctx, q.broker, func() any { return &group.List{Types: []string{group.TypeShare}} })
 	for _, page := range pages {
 		for _, listed := range page.Groups {
 			if q.update(listed.GroupID, replicationProposalTimeout) != nil {

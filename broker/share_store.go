@@ -42,7 +42,7 @@ type shareLoadResponse struct {
 	Token    uint64
 	Snapshot []byte
 	Marks    []byte         `json:",omitempty"`
-	Written  *share.Written `json:",omitempty"`
+	Written  *share.Written `json:"-"`
 	Added    bool
 	// MaybeLost says that the group may have had a position. Added is then set too, for a leader of an older release.
 	MaybeLost bool `json:",omitempty"`

@@ -1,42 +1,23 @@
 package broker
 
 import (
-	"context"
-	"errors"
-	"slices"
-
-	"ringlog/group"
 	"ringlog/internal/base/share"
 	"ringlog/meta"
 )
 
-// Nothing records that a durable topic was once relaxed and lost its end. So a queue position without a leader epoch is
-// compared with the log by age: records below it that were appended after it was stored have reused their offsets.
-
-var errPositionUncommitted = errors.New("broker: the records below the position of the queue are not committed yet")
-
-// endWhenWritten returns the start of the first leader epoch that may have begun after a position was stored, up to limit.
-func (l shareLog) endWhenWritten(ctx context.Context, written share.Written, limit int64) (int64, error) {
-	var first int32 // no loss precedes the first epoch of local writes
+// lastKnownEpoch returns the last leader epoch that is known to have begun before a position without an epoch was
+// stored. A later one may have reused offsets: nothing records that a topic was once relaxed and lost its end.
+func (l shareLog) lastKnownEpoch(written *share.Written) (last int32) {
+	if l.relaxed() {
+		return 0
+	}
 	if l.topic.Mirror != nil {
-		first = l.topic.Mirror.PromotionEpoch
+		last = l.topic.Mirror.PromotionEpoch // no loss precedes the first epoch of local writes
 	}
-	if image := l.broker.Image(); !image.Clustered() {
-		last := max(startupEpoch(image, written.CoordinatorEpoch), first)
-		if last >= l.topic.Partitions[l.partition].LeaderEpoch {
-			return limit, nil
-		}
-		return l.endOfEpochs(ctx, last, limit)
+	if image := l.broker.Image(); written != nil && !image.Clustered() { // in a cluster the epochs of partitions are unrelated
+		last = max(last, startupEpoch(image, written.CoordinatorEpoch))
 	}
-	// In a cluster the epochs of different partitions are unrelated, which leaves the timestamps.
-	if l.local.Frontiers().HighWatermark < limit {
-		return 0, errPositionUncommitted
-	}
-	newer, err := l.broker.ListOffset(ctx, l.topic, l.partition, l.leaderEpoch, written.Millis+1)
-	if err != nil || newer.Offset < 0 || newer.Offset >= limit {
-		return limit, err
-	}
-	return l.endOfEpochs(ctx, max(newer.LeaderEpoch-1, first), limit)
+	return last
 }
 
 // startupEpoch returns at most the epoch of the run in which a standalone broker's offsets topic had coordinatorEpoch.
@@ -54,21 +35,4 @@ func startupEpoch(image *meta.Image, coordinatorEpoch int32) int32 {
 		}
 	}
 	return max(min(total, offsets.Partitions[0].LeaderEpoch)-since, 0)
-}
-
-// addQueueEpochs has the leaders load such positions of the groups coordinated here, so that an idle queue has an epoch
-// before the next loss.
-func (b *Broker) addQueueEpochs() {
-	for sleep(b.closing, queueSweepRetry); b.closing.Err() == nil; sleep(b.closing, queueSweepInterval) {
-		ctx, cancel := context.WithTimeout(b.closing, queueSweepRetry)
-		pages, _ := AskAllGroups[*group.Listed](ctx, b, listQueues) // the next round covers partitions that are loading
-		cancel()
-		for _, page := range pages {
-			for _, g := range page.Groups {
-				if stored, err := b.shareStates(b.closing, g.GroupID); err == nil {
-					b.describeStates(b.closing, g.GroupID, slices.DeleteFunc(stored.States, func(s group.ShareState) bool { return s.Written == nil }))
-				}
-			}
-		}
-	}
 }

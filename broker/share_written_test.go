@@ -8,7 +8,6 @@ import (
 	"ringlog/broker"
 	"ringlog/broker/brokertest"
 	"ringlog/group"
-	"ringlog/internal/base/share"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -74,29 +73,13 @@ func TestStandalonePositionWithoutAnEpoch(t *testing.T) {
 
 func TestPositionWithoutAnEpochGoesBackToNewerRecords(t *testing.T) {
 	withQueue(t, nil, func(q queueRig) {
-		q.elect("orders", 3)
-		q.check(q.nodes[3].send(keyed("a", "b")).result())
+		q.produce("a", "b")
 		q.resetWithoutEpoch(5)
-		pass(time.Second)
+		q.elect("orders", 3)
 		q.elect("orders", 1)
 		q.check(q.nodes[1].send(backdated()).result())
-		q.produce("c", "d")
+		q.check(q.nodes[1].send(backdated()).result())
 		q.elect(meta.OffsetsTopic, 3)
 		q.worker(1).expect(time.Second, "2-5#1")
-	})
-}
-
-func TestIdlePositionGetsAnEpoch(t *testing.T) {
-	withQueue(t, nil, func(q queueRig) {
-		q.produce("a", "b")
-		q.resetWithoutEpoch(2)
-		pass(2 * time.Minute)
-		stored, err := broker.AskGroup[*group.ShareStates](q.Context(), q.nodes[2].Broker, queueID, &group.ListShareStates{GroupID: queueID})
-		q.check(err)
-		state, err := share.Restore(stored.States[0].Snapshot)
-		q.check(err)
-		if next, epoch := state.Position(); next != 2 || epoch < 0 {
-			q.Errorf("position %d in epoch %d", next, epoch)
-		}
 	})
 }

@@ -25,8 +25,8 @@ type ShareState struct {
 	Snapshot []byte
 	// Marks are the re-drive marks of package share. A release that does not know them drops them with its next store.
 	Marks []byte `json:",omitempty"`
-	// Written is set by the coordinator if the position lacks a leader epoch and does not follow a mirror.
-	Written *share.Written `json:",omitempty"`
+	// Written is set if the position lacks a leader epoch and does not follow a mirror. Only a standalone broker uses it.
+	Written *share.Written `json:"-"`
 }
 
 // variableBytes is the memory that the state holds beyond shareStateHeldBytes.
@@ -46,9 +46,9 @@ type shareState struct {
 
 func (s *shareState) variableBytes() int { return s.ShareState.variableBytes() + len(s.inherited) }
 
-func (s *shareState) setWritten(millis int64, coordinatorEpoch int32) {
+func (s *shareState) setWritten(coordinatorEpoch int32) {
 	if s.Written = nil; s.isLocal() && share.LacksEpoch(s.Snapshot) {
-		s.Written = &share.Written{Millis: millis, CoordinatorEpoch: coordinatorEpoch}
+		s.Written = &share.Written{CoordinatorEpoch: coordinatorEpoch}
 	}
 }
 
@@ -73,7 +73,7 @@ func (g *shareGroup) putState(s shareState) {
 
 func (g *shareGroup) storeState(c call, s shareState) {
 	before := len(g.states)
-	s.setWritten(c.nowMillis, math.MaxInt32)
+	s.setWritten(math.MaxInt32)
 	g.putState(s)
 	c.store(shareStateKey(g.group.id, s.Topic, s.Partition), s.encode())
 	if len(g.states) > before {
@@ -171,7 +171,7 @@ func (m *Machine) loadShare(c call, r *LoadShare) (shareState, error) {
 	}
 	s.inherit(m.image)
 	s.Token, s.Sequence, s.leaderEpoch = r.Token, 0, r.LeaderEpoch
-	if s.Written != nil {
+	if s.Written != nil && !m.image.Clustered() {
 		// A new record would erase when the position was stored. The claim becomes durable with the leader's first
 		// store. If the coordinator changes before that, the store is fenced and the leader loads again.
 		g.putState(s)

@@ -137,7 +137,7 @@ func (m *Machine) replayShare(version int16, record coord.Record) error {
 		}
 	})
 	if version == keyShareState {
-		s.setWritten(record.TimestampMillis, record.LeaderEpoch)
+		s.setWritten(record.LeaderEpoch)
 		g.putState(s)
 	}
 	if value.failed {

@@ -18,7 +18,6 @@ type epochStart struct {
 
 // Written says when a snapshot was stored. It stands in for the leader epoch of a position that has none.
 type Written struct {
-	Millis int64
 	// CoordinatorEpoch is the leader epoch in the offsets topic, or math.MaxInt32 for the current one.
 	CoordinatorEpoch int32
 }
