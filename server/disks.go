@@ -74,7 +74,7 @@ func (s *Server) openDisks(context.Context) error {
 	}
 	if slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.restored || d.ahead }) || s.disks.unprovenMetadata {
 		s.lock.interrupted = true // the mark of a clean shutdown says nothing about that copy
-		s.markUncompared(s.identity.level)
+		s.markUncompared()
 		if err := s.lock.mark(markServing); err != nil {
 			return fmt.Errorf("server: updating %s: %w", lockName, err)
 		}

@@ -7,8 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"time"
-
-	"ringlog/meta"
 )
 
 // uncomparedName is an empty file. It says that this broker has started with a copied, missing or damaged disk, and has
@@ -18,9 +16,9 @@ const uncomparedName = "uncompared-logs"
 const uncomparedInterval = time.Second
 
 // markUncompared must precede each step of startup that erases the evidence of a restore or a loss.
-// Below the level of the file, the mark lasts only until shutdown.
-func (s *Server) markUncompared(level meta.FeatureLevel) {
-	if s.uncompared = s.cluster != nil; !s.uncompared || !level.Has(meta.FeatureReviewedReplicas) {
+// The file needs no feature level: older releases ignore it, and the restored metadata may not know the level.
+func (s *Server) markUncompared() {
+	if s.uncompared = s.cluster != nil; !s.uncompared {
 		return
 	}
 	if err := s.writeMetadataFile(func(dir string) error { return replaceFile(dir, uncomparedName, "") }); err != nil {
@@ -33,7 +31,7 @@ func (s *Server) noteIncompleteLogs() {
 	_, err := os.Stat(filepath.Join(s.config.DataDir, uncomparedName))
 	if s.uncompared || !errors.Is(err, fs.ErrNotExist) || readMedium(s.config.DataDir).copied ||
 		s.diskLost() || len(s.offlineDisks()) > 0 || s.hasCorruptLogs() {
-		s.markUncompared(s.controller.Image().Level())
+		s.markUncompared()
 	}
 }
 
