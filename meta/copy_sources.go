@@ -25,15 +25,12 @@ type copySources struct {
 const UntracedSourcePrefix = "untraced:"
 
 // CopySources returns the names on which a reader of a topic also needs Read. These are its RecordedCopySources. An
-// untraced source can be any topic, so until an ACL grants it, one name follows for each class of topics that the ACLs
+// untraced source can be any topic, so one name follows for each class of topics that the ACLs
 // can tell apart. The caller must not change the result.
 func (i *Image) CopySources(topic string) []string {
 	const anyName = "<any topic>"
 	recorded, access := i.RecordedCopySources(topic), i.Access()
-	grantsRead := func(a ACL) bool { return !a.Deny && (a.Operation == OpRead || a.Operation == OpAll) }
-	if !slices.ContainsFunc(recorded, func(name string) bool {
-		return strings.HasPrefix(name, UntracedSourcePrefix) && !slices.ContainsFunc(access.byPattern[ACLPattern{ACLTopic, name, false}], grantsRead)
-	}) {
+	if !slices.ContainsFunc(recorded, func(name string) bool { return strings.HasPrefix(name, UntracedSourcePrefix) }) {
 		return recorded
 	}
 	names := append(slices.Clone(recorded), anyName)

@@ -25,14 +25,26 @@ func (s *Session) deniedSource(image *meta.Image, op meta.Operation, resource me
 	if op != meta.OpRead || resource != meta.ACLTopic {
 		return ""
 	}
-	for _, source := range image.CopySources(name) {
-		// An untraced source can be a topic that only the ACLs of newer metadata name.
-		unknown := strings.HasPrefix(source, meta.UntracedSourcePrefix) && s.listener.authority.withdrawn.Load() != nil
-		if unknown || !s.allowedByAll(image.Access(), op, resource, source) {
+	denied := func(source string) bool { return !s.allowedByAll(image.Access(), op, resource, source) }
+	for _, source := range image.RecordedCopySources(name) {
+		switch {
+		case denied(source):
+			return source
+		case !strings.HasPrefix(source, meta.UntracedSourcePrefix):
+		case s.listener.authority.withdrawn.Load() != nil: // it can be a topic that only the ACLs of newer metadata name
+			return source
+		case !s.readsByName(image.Access(), source) && slices.ContainsFunc(image.CopySources(name), denied):
 			return source
 		}
 	}
 	return ""
+}
+
+// readsByName reports whether an ACL grants the session Read on exactly that topic name.
+func (s *Session) readsByName(access *meta.Access, name string) bool {
+	return slices.ContainsFunc(access.ACLs, func(a meta.ACL) bool {
+		return a.ACLPattern == meta.ACLPattern{Resource: meta.ACLTopic, Name: name} && !a.Deny && s.applies(&a, meta.OpRead)
+	})
 }
 
 // CheckLetter authorizes a record that poses as a dead letter, since a re-drive would act on it. The error is always

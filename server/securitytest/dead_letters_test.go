@@ -293,4 +293,5 @@ func TestUntracedCopyNeedsReadOnEveryTopic(t *testing.T) {
 	expectRead("admin", "as a super user", nil)
 	q.addACL(kadm.NewACLs().Allow("User:alice").Topics("untraced:" + q.letters).Operations(kadm.OpRead))
 	expectRead("alice", "with a grant on the untraced source", nil)
+	expectRead("bob", "with a grant for another user", kerr.TopicAuthorizationFailed)
 }
