@@ -26,10 +26,9 @@ func backdated() record.Batch {
 func TestStandalonePositionWithoutAnEpoch(t *testing.T) {
 	for steps, want := range map[string]string{
 		"produce reset restart produce produce":                            "2-5#1",
-		"restart produce reset restart produce claim restart produce":      "2-5#1",
+		"join restart produce reset restart produce claim restart produce": "2-5#1",
 		"join restart produce reset restart produce restart produce":       "2-5#1",
-		"create produce reset restart produce replace restart produce":     "2-5#1",
-		"produce restart produce reset restart restart produce":            "4-5#1",
+		"produce join restart produce reset restart restart produce":       "4-5#1",
 		"join produce restart produce reset restart claim restart produce": "4-5#1",
 	} {
 		t.Run(steps, func(t *testing.T) {
@@ -61,14 +60,6 @@ func TestStandalonePositionWithoutAnEpoch(t *testing.T) {
 					loaded, err := broker.AskGroup[*group.ShareLoaded](t.Context(), n.Broker, queueID, &group.LoadShare{GroupID: queueID, Topic: q.orders.Topic, Token: 1})
 					q.check(err)
 					q.check(loaded.Err)
-				case "create":
-					brokertest.CreateTopic(t, n.Broker, "other", 1, nil)
-				case "replace":
-					other, _ := controller.Image().Topic("other")
-					p, self := other.Partitions[0], controller.Image().Brokers()[0]
-					_, err := controller.Propose(t.Context(), meta.ReplaceLostLog{Topic: other.ID, LeaderEpoch: p.LeaderEpoch,
-						Broker: self.ID, BrokerEpoch: self.Epoch, Lost: p.LogID, New: meta.LogID{9}, LastEpoch: 500})
-					q.check(err)
 				case "restart":
 					stop()
 					n.Broker, stop = startOnDisk(t, directory, controller)

@@ -55,7 +55,7 @@ func (command ReplaceLostLog) apply(c *change) (Result, error) {
 	if !c.next.Clustered() {
 		p.lead(command.Broker)
 		p.Unused = command.unusedAfter(old.Unused)
-		p.LogID, p.PartitionEpoch = command.New, max(p.PartitionEpoch, 1) // the log exists; above 1, queues read it as a count of startups
+		p.LogID, p.PartitionEpoch = command.New, p.PartitionEpoch+1
 		changed, topics := *topic, c.editTopics()
 		changed.Partitions = slices.Clone(topic.Partitions)
 		changed.Partitions[p.ID] = p
