@@ -40,6 +40,9 @@ const (
 	FeatureControllerSettings
 	FeatureQueueStarts
 	FeatureCopySources
+	FeatureStreamsGroups
+	FeatureClientMetrics
+	FeatureDelegationTokens
 	featureCount
 )
 
@@ -95,6 +98,10 @@ var featureTable = [featureCount]struct {
 	FeatureControllerSettings: {"controller-settings", 3, whenFinalized, "Brokers inherit topic defaults that are set on dedicated controllers"},
 	FeatureQueueStarts:        {"queue-starts", 3, whenFinalized, "A queue whose position was lost is not taken for a new one"},
 	FeatureCopySources:        {"copy-sources", 3, whenFinalized, "Reading a dead-letter topic requires Read on the sources of its copies"},
+
+	FeatureStreamsGroups:    {"streams-groups", 3, whenFinalized, "Kafka Streams applications can use group.protocol=streams"},
+	FeatureClientMetrics:    {"client-metrics", 3, onDemand, "Subscriptions to the metrics of clients"},
+	FeatureDelegationTokens: {"delegation-tokens", 3, onDemand, "Delegation tokens"},
 }
 
 // Features returns all features in the order of their levels.
