@@ -15,3 +15,9 @@ func (b *Broker) AlterAccess(ctx context.Context, command meta.AlterAccess) erro
 	_, err := b.proposeChange(ctx, command)
 	return err
 }
+
+// AlterTokens changes delegation tokens, and returns once this broker enforces the change.
+func (b *Broker) AlterTokens(ctx context.Context, command meta.TokenCommand) error {
+	_, err := b.proposeChange(ctx, command)
+	return err
+}

@@ -56,6 +56,8 @@ type Access struct {
 	Quotas      []Quota
 	// DecoyKey derives the salts of unknown users. It is empty until the first user is created or the bootstrap user is disabled.
 	DecoyKey Secret
+	// Tokens are the delegation tokens, by id.
+	Tokens []*Token
 
 	byPattern     map[ACLPattern][]ACL
 	prefixLengths []int
@@ -94,7 +96,8 @@ type AlterAccess struct {
 }
 
 func (command AlterAccess) apply(c *change) (Result, error) {
-	next := *c.next.Access()
+	before := c.next.Access()
+	next := *before
 	if command.Bootstrap && next.DecoyKey != "" {
 		return Applied{Index: c.next.Index}, nil
 	}
@@ -111,6 +114,7 @@ func (command AlterAccess) apply(c *change) (Result, error) {
 	}
 	next.DecoyKey = cmp.Or(next.DecoyKey, command.DecoyKey)
 	c.next.access = &next
+	c.next.removeTokensOfDeletedUsers(before)
 	return Applied{Index: c.next.Index}, nil
 }
 

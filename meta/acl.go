@@ -17,8 +17,8 @@ const (
 	ACLGroup
 	ACLCluster
 	ACLTransactionalID
-	aclDelegationToken
-	aclUser
+	ACLDelegationToken
+	ACLUser
 )
 
 // String returns Kafka's name of a valid type.
@@ -42,6 +42,8 @@ const (
 	OpDescribeConfigs
 	OpAlterConfigs
 	OpIdempotentWrite
+	OpCreateTokens
+	OpDescribeTokens
 	opLast Operation = 15
 )
 
@@ -82,7 +84,7 @@ func (a ACL) Check() error {
 	kind, name, _ := strings.Cut(a.Principal, ":")
 	var problem string
 	switch {
-	case a.Resource < ACLTopic || a.Resource > aclUser || a.Operation < OpAll || a.Operation > opLast:
+	case a.Resource < ACLTopic || a.Resource > ACLUser || a.Operation < OpAll || a.Operation > opLast:
 		problem = "a specific resource type and operation"
 	case a.Name == "" || max(len(a.Name), len(a.Principal), len(a.Host)) > accessNameBytesMax:
 		problem = "names of 1 to 4096 bytes"
@@ -141,7 +143,7 @@ func (a *Access) VisitACLs(resource ACLResource, name string, visit func([]ACL))
 }
 
 // ParseACLResource returns the resource type with a Kafka name, or 0.
-func ParseACLResource(name string) ACLResource { return parseEnum(name, ACLTopic, aclUser) }
+func ParseACLResource(name string) ACLResource { return parseEnum(name, ACLTopic, ACLUser) }
 
 // ParseOperation returns the operation with a Kafka name, or 0.
 func ParseOperation(name string) Operation { return parseEnum(name, OpAll, opLast) }

@@ -51,7 +51,7 @@ func (e *encoder) acl(a ACL) {
 }
 
 func (d *decoder) acl() ACL {
-	pattern := ACLPattern{ACLResource(d.enum("resource type", uint64(aclUser))), d.text(), d.boolean()}
+	pattern := ACLPattern{ACLResource(d.enum("resource type", uint64(ACLUser))), d.text(), d.boolean()}
 	return ACL{pattern, d.text(), d.text(), Operation(d.enum("operation", uint64(opLast))), d.boolean()}
 }
 

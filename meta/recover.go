@@ -180,6 +180,7 @@ func (h *SurvivorHistory) Recover(r Recovery) (*Image, error) {
 	next.incarnations = uint32(r.Advance(uint64(next.incarnations), 1))
 	next.generation = r.Generation
 	next.include(FeatureRecovery)
+	next.removeTokens(func(*Token) bool { return true }) // the lost metadata may have revoked any of them
 	next.members = slices.Clone(next.members)
 	for n := range next.members {
 		m := &next.members[n]

@@ -19,6 +19,8 @@ type Withdrawal struct {
 	// AllACLs and AllCredentials replace a list that is too large.
 	AllACLs        bool `json:"all_acls,omitempty"`
 	AllCredentials bool `json:"all_credentials,omitempty"`
+	// Tokens are the ids of the delegation tokens that were removed or expire earlier.
+	Tokens []string `json:"tokens,omitempty"`
 }
 
 // NewWithdrawal describes the changes from base to newer.
@@ -34,6 +36,11 @@ func NewWithdrawal(base, newer *Access) (w Withdrawal) {
 	}
 	if !slices.Equal(base.ACLs, newer.ACLs) {
 		w.ACLs, w.AllACLs = encodeWithdrawn(AlterAccess{AddACLs: aclsWithout(newer.ACLs, base.ACLs), RemoveACLs: aclsWithout(base.ACLs, newer.ACLs)})
+	}
+	for _, t := range base.Tokens {
+		if now := newer.Token(t.ID); now == nil || now.ExpiresMillis < t.ExpiresMillis {
+			w.Tokens = append(w.Tokens, t.ID)
+		}
 	}
 	return w
 }

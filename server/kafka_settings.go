@@ -57,7 +57,6 @@ var securitySwitches = map[string]string{
 	"allow.everyone.if.no.acl.found": "true",
 	"alter.config.policy.class.name": "",
 	"create.topic.policy.class.name": "",
-	"delegation.token.secret.key":    "",
 	"principal.builder.class":        "org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder",
 	"super.users":                    "",
 	"ssl.engine.factory.class":       "",

@@ -48,7 +48,7 @@ func findReplaced(nodeID int32, own, snapshot *meta.Image) *MetadataConflict {
 func decidesAccessOrRetention(d MetadataDifference) bool {
 	name, _, _ := strings.Cut(d.Name, " ")
 	guards := func(word string) bool { return strings.Contains(name, word) }
-	return d.Kind == metadiff.ACL || d.Kind == metadiff.DenyACL || d.Kind == metadiff.User ||
+	return d.Kind == metadiff.ACL || d.Kind == metadiff.DenyACL || d.Kind == metadiff.User || d.Kind == metadiff.Token ||
 		d.Kind == metadiff.Setting && slices.ContainsFunc([]string{"retention", "cleanup", "compaction", "remote.", "max.connections"}, guards)
 }
 

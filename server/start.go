@@ -441,6 +441,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 	}
 	s.follow = s.controller.Subscribe(image, s.applyMetadata)
 	s.keepTime()
+	s.serveTokens()
 	s.startMirrors()
 	s.servePeers()
 	s.vouchForLogs()

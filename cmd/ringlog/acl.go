@@ -61,7 +61,7 @@ func (app *application) printACLs(acls []aclReport) error {
 
 func createACL(ctx context.Context, client *kgo.Client, f aclFilter) ([]aclReport, error) {
 	if f.Principal == nil || f.ResourceName == nil || f.Operation == kmsg.ACLOperationAny {
-		return nil, usageErrorf("an ACL needs --allow-principal or --deny-principal, --operation, and --topic, --group, --transactional-id or --cluster")
+		return nil, usageErrorf("an ACL needs --allow-principal or --deny-principal, --operation, and --topic, --group, --transactional-id, --user-principal, --delegation-token or --cluster")
 	}
 	a := aclReport{*f.Principal, *cmp.Or(f.Host, new("*")), f.PermissionType, f.Operation, f.ResourceType, f.ResourcePatternType, *f.ResourceName}
 	response, err := (&kmsg.CreateACLsRequest{Creations: []kmsg.CreateACLsRequestCreation{{

@@ -14,6 +14,7 @@ type aclFilter = kmsg.DeleteACLsRequestFilter
 
 type aclFlags struct {
 	allow, deny, hosts, operations, topics, groups, transactions []string
+	users, tokens                                                []string
 	cluster                                                      bool
 	pattern                                                      string
 }
@@ -25,6 +26,8 @@ func (f *aclFlags) add(flags *pflag.FlagSet) {
 	flags.StringSliceVar(&f.topics, "topic", nil, "topic `names`, or *")
 	flags.StringArrayVar(&f.groups, "group", nil, "group `name`, or *")
 	flags.StringArrayVar(&f.transactions, "transactional-id", nil, "transactional `id`, or *")
+	flags.StringArrayVar(&f.users, "user-principal", nil, "`owner` of delegation tokens, such as alice or User:alice, or *")
+	flags.StringArrayVar(&f.tokens, "delegation-token", nil, "delegation token `id`, or *")
 	flags.BoolVar(&f.cluster, "cluster", false, "the cluster resource")
 	flags.StringSliceVar(&f.hosts, "host", nil, "client IP `addresses` or CIDR ranges")
 	flags.StringVar(&f.pattern, "resource-pattern-type", "", "`type` of the names: literal or prefixed; in filters also any or match")
@@ -45,7 +48,7 @@ func (f *aclFlags) filters(defaultPattern string) ([]aclFilter, error) {
 	for _, name := range f.operations {
 		op, err := kmsg.ParseACLOperation(name)
 		if err != nil {
-			return nil, usageErrorf("--operation %q is not all, read, write, create, delete, alter, describe, describe-configs, alter-configs or idempotent-write", name)
+			return nil, usageErrorf("--operation %q is not all, read, write, create, delete, alter, describe, describe-configs, alter-configs, create-tokens, describe-tokens or idempotent-write", name)
 		}
 		operations = append(operations, func(a *aclFilter) { a.Operation = op })
 	}
@@ -80,7 +83,13 @@ func (f *aclFlags) principals() (choices []func(*aclFilter)) {
 }
 
 func (f *aclFlags) resources() (choices []func(*aclFilter)) {
-	byType := [][]string{meta.ACLTopic: f.topics, meta.ACLGroup: f.groups, meta.ACLTransactionalID: f.transactions}
+	byType := [][]string{meta.ACLTopic: f.topics, meta.ACLGroup: f.groups, meta.ACLTransactionalID: f.transactions, meta.ACLDelegationToken: f.tokens, meta.ACLUser: nil}
+	for _, name := range f.users {
+		if name != "*" && name != "" { // as a prefix, "User:" would match everyone
+			name = "User:" + strings.TrimPrefix(name, "User:")
+		}
+		byType[meta.ACLUser] = append(byType[meta.ACLUser], name)
+	}
 	if f.cluster {
 		byType[meta.ACLCluster] = []string{meta.ClusterResourceName}
 	}

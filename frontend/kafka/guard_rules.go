@@ -28,6 +28,12 @@ var rules = map[kmsg.Key]rule{
 	kmsg.AddRaftVoter:                 onCluster(meta.OpAlter),
 	kmsg.RemoveRaftVoter:              onCluster(meta.OpAlter),
 
+	// Authorized by package security.
+	kmsg.CreateDelegationToken:   unrestricted,
+	kmsg.RenewDelegationToken:    unrestricted,
+	kmsg.ExpireDelegationToken:   unrestricted,
+	kmsg.DescribeDelegationToken: unrestricted,
+
 	kmsg.Metadata:                  typed(guardMetadata),
 	kmsg.DescribeTopicPartitions:   typed(guardDescribeTopicPartitions),
 	kmsg.CreateTopics:              typed(guardCreateTopics),

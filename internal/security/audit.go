@@ -77,6 +77,9 @@ func (s *Session) audit(event, detail string) {
 		log = queue.KeptLogger()
 	}
 	if dropped, ok := a.admit(event); ok {
+		if token := s.who().token; token != "" {
+			log = log.With("token", token)
+		}
 		log.Info("audit", "event", event, "principal", s.principal(), "address", s.address.String(), "listener", s.listener.name,
 			"detail", detail[:min(len(detail), detailBytesMax)], "dropped", dropped)
 	}

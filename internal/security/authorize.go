@@ -18,6 +18,7 @@ var (
 
 var denials = [...]error{
 	meta.ACLTopic: ErrTopicDenied, meta.ACLGroup: ErrGroupDenied, meta.ACLCluster: ErrClusterDenied, meta.ACLTransactionalID: ErrTransactionalDenied,
+	meta.ACLDelegationToken: ErrTokenDenied, meta.ACLUser: ErrTokenDenied,
 }
 
 const everyUser = userPrefix + "*"
@@ -76,7 +77,12 @@ func (s *Session) allowedBy(access *meta.Access, op meta.Operation, resource met
 			}
 		}
 	})
-	return s.principal() != "" && !denied && (allowed || !found && s.listener.authority.allowByDefault)
+	return s.principal() != "" && !denied && (allowed || !found && s.listener.authority.opensByDefault(resource))
+}
+
+// opensByDefault excludes the token resources, unlike Kafka: anyone could otherwise get a token of a super user.
+func (a *Authority) opensByDefault(resource meta.ACLResource) bool {
+	return a.allowByDefault && resource != meta.ACLUser && resource != meta.ACLDelegationToken
 }
 
 func (s *Session) applies(a *meta.ACL, op meta.Operation) bool {

@@ -29,7 +29,7 @@ func (s Settings) NewAuthority() (*Authority, error) {
 		a.mapsSubjects = a.mapsSubjects || strings.HasSuffix(key, mappingRules) && strings.Contains(value, "RULE:")
 	}
 	_, err := s.BootstrapUser()
-	return a, err
+	return a, errors.Join(err, a.issuer.configure(s))
 }
 
 // NewListener configures a port for one of Kafka's security protocols. names are the listener's own

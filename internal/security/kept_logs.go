@@ -48,8 +48,11 @@ func HasOwnACLs(access *meta.Access) bool {
 // ProtectKeptLogs returns the change that the metadata needs before it receives kept logs, or nil if it is ready. An error
 // says what the operator must do first. reviewed is the accessDigest of the users and ACLs that the operator has approved.
 func (s Settings) ProtectKeptLogs(access *meta.Access, reviewed string) (*meta.AlterAccess, error) {
-	if accessDigest(access) != reviewed && (len(access.Credentials) > 0 || HasOwnACLs(access)) {
+	if accessDigest(access) != reviewed && (len(access.Credentials)+len(access.Tokens) > 0 || HasOwnACLs(access)) {
 		approve := "check ringlog user list and ringlog acl list, and restart this node with --set " + Approval(access)
+		if len(access.Tokens) > 0 {
+			approve = "check ringlog token list, " + approve
+		}
 		for _, c := range access.Credentials {
 			if s.hasBootstrapPassword(access, c) {
 				return nil, fmt.Errorf("user %q has the password from %s: give it a new one with ringlog user create. Only if that password was never revoked, %s",
@@ -76,6 +79,9 @@ func accessDigest(access *meta.Access) string {
 		password := hmac.New(sha256.New, []byte(access.DecoyKey))
 		password.Write([]byte(c.StoredKey))
 		fmt.Fprintf(digest, "%q %d %x\n", c.User, c.Mechanism, password.Sum(nil))
+	}
+	for _, t := range access.Tokens {
+		fmt.Fprintf(digest, "token %q\n", t.ID)
 	}
 	for _, a := range access.ACLs {
 		if a != keptLogsACL {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"ringlog/meta"
 )
 
 const (
@@ -31,6 +33,7 @@ type step struct {
 	done        bool
 	expires     time.Time
 	stored      storedCredential
+	token       *meta.Token
 }
 
 type exchange func(ctx context.Context, message string) (step, error)
@@ -97,6 +100,7 @@ func (s *Session) reject(began time.Time, user string, reason error) error {
 
 func (s *Session) establish(result step) (lifetime time.Duration, err error) {
 	id := &identity{principal: userPrefix + result.user, expires: result.expires, stored: result.stored}
+	id.setToken(result.token)
 	if result.actAs != "" && result.actAs != result.user || s.principal() != "" && s.principal() != id.principal {
 		return 0, errImpersonate
 	}

@@ -118,18 +118,19 @@ func (s *Session) checkPassword(user, password string) (step, error) {
 	return result, failure
 }
 
-func (s *Session) scram(mechanism int8) exchange {
+// scramConversation returns the server side of one exchange. find returns the verifier for a name.
+func scramConversation(mechanism int8, find func(name string) meta.Credential) func(message string) (step, error) {
 	server, _ := scramMechanisms[mechanism].hash.NewServer(func(user string) (scram.StoredCredentials, error) { // cannot fail
-		c := credential(s.access(), user, mechanism)
+		c := find(user)
 		return scram.StoredCredentials{
 			KeyFactors: scram.KeyFactors{Salt: string(c.Salt), Iters: int(c.Iterations)}, StoredKey: []byte(c.StoredKey), ServerKey: []byte(c.ServerKey),
 		}, nil
 	})
 	conversation := server.NewConversation()
 	var clientFirst, serverFirst string
-	next := func(message string) (step, error) {
+	return func(message string) (step, error) {
 		if repeatsNonce(clientFirst, serverFirst, message) {
-			return verifyRepeatedNonce(credential(s.access(), conversation.Username(), mechanism), clientFirst, serverFirst, message)
+			return verifyRepeatedNonce(find(conversation.Username()), clientFirst, serverFirst, message)
 		}
 		response, err := conversation.Step(message)
 		clientFirst, serverFirst = message, response
@@ -140,6 +141,10 @@ func (s *Session) scram(mechanism int8) exchange {
 		}
 		return step{response: response, user: conversation.Username(), actAs: conversation.AuthzID(), done: conversation.Valid()}, err
 	}
+}
+
+func (s *Session) scramWithPassword(mechanism int8) exchange {
+	next := scramConversation(mechanism, func(user string) meta.Credential { return credential(s.access(), user, mechanism) })
 	return func(_ context.Context, message string) (step, error) {
 		result, err := next(message)
 		if result.stored = (storedCredential{result.user, mechanism}); err == nil && result.done && s.listener.authority.isWithdrawn(result.stored) {

@@ -47,6 +47,7 @@ type Authority struct {
 	superUsers                []string
 	withdrawn                 atomic.Pointer[withdrawn]
 	buckets                   buckets
+	issuer                    tokenIssuer
 	tlsFiles                  []*TLSFiles // fixed once the ports are configured
 }
 
@@ -82,6 +83,7 @@ type identity struct {
 	principal string
 	expires   time.Time // zero: never
 	stored    storedCredential
+	token     string // id of the delegation token of the login
 
 	// A certificate's subject has several spellings; see identityOf.
 	alias    string   // counts like principal, unless it is empty
@@ -178,6 +180,8 @@ func (s *Session) checkIdentity(handshake bool) error {
 		return s.rejected
 	case s.failed.Load(), id != nil && s.listener.authority.isWithdrawn(id.stored):
 		return ErrAuthentication
+	case id != nil && !handshake && s.listener.authority.lostToken(id):
+		return fmt.Errorf("%w: the delegation token is no longer valid", ErrUnauthenticated)
 	case id != nil && (handshake || id.expires.IsZero() || time.Now().Before(id.expires)):
 		return nil
 	case id != nil:

@@ -62,6 +62,7 @@ var primary = []Definition{
 	{superUsers, "", "Principals that bypass ACLs, separated by semicolons.", ""},
 	{allowEveryone, "false", "Allow access to resources that have no ACL.", "true,false"},
 	{bootstrapUser, "", "NAME:PASSWORD of a SCRAM user to create if the cluster never had one.", ""},
+	{tokenSecretKey, "", "Turns delegation tokens on. It must be random, secret and the same on every broker.", ""},
 	{AuditFile, "", "File for the audit log as JSON lines, instead of the broker's log.", ""},
 	{InterBrokerProtocol, "", "SSL secures the peer port with mutual TLS.", "PLAINTEXT,SSL,SASL_PLAINTEXT,SASL_SSL"},
 	{InterBrokerListener, "", "Listener whose protocol and TLS settings the peer port uses.", ""},
@@ -101,6 +102,9 @@ var auxiliary = []Definition{
 	{truststoreFilename, "", "Trust store there.", ""},
 	{truststoreCredentials, "", "File there with the password of the trust store.", ""},
 	{hostCheck, "https", "If empty, brokers do not check the host name in each other's certificates.", ""},
+	{tokenMaxLifetime, "604800000", "Age beyond which a delegation token cannot be renewed.", ""},
+	{tokenExpiryTime, "86400000", "How long a delegation token is valid after its creation or renewal.", ""},
+	{tokenCheckPeriod, "3600000", "How often expired delegation tokens are removed.", ""},
 	{oauthAnyIssuer, "false", "Accept tokens of any issuer if none is expected.", ""},
 	{oauthAnyAudience, "false", "Accept tokens for any audience if none is expected.", ""},
 	{oauthValidator, "", "Kafka's DefaultJwtValidator or BrokerJwtValidator, by its full class name. Both mean the built-in checks.",
@@ -122,7 +126,7 @@ func IsPassword(name string) bool {
 // IsSecret reports whether the value of a setting is or contains a password or a private key.
 func IsSecret(name string) bool {
 	d, _ := Find(name)
-	return IsPassword(name) || slices.Contains([]string{bootstrapUser, jaasConfig, pemstore.Key, pemstore.Chain}, d.Name) // one PEM text may hold chain and key
+	return IsPassword(name) || slices.Contains([]string{bootstrapUser, tokenSecretKey, jaasConfig, pemstore.Key, pemstore.Chain}, d.Name) // one PEM text may hold chain and key
 }
 
 // MayBeEmpty reports whether an empty value differs from the default.

@@ -22,6 +22,7 @@ type withdrawn struct {
 	reports        []meta.Withdrawal
 	credentials    map[storedCredential]bool
 	allCredentials bool
+	tokens         map[string]bool
 
 	building sync.Mutex
 	acls     atomic.Pointer[changedACLs]
@@ -39,8 +40,11 @@ func (a *Authority) Withdraw(reports []meta.Withdrawal) {
 		a.withdrawn.Store(nil)
 		return
 	}
-	w := &withdrawn{reports: reports, credentials: map[storedCredential]bool{}}
+	w := &withdrawn{reports: reports, credentials: map[storedCredential]bool{}, tokens: map[string]bool{}}
 	for _, report := range reports {
+		for _, id := range report.Tokens {
+			w.tokens[id] = true
+		}
 		credentials, all := report.WithdrawnCredentials()
 		w.allCredentials = w.allCredentials || all
 		for _, c := range credentials {

@@ -128,6 +128,7 @@ func TestEveryKafkaAPI(t *testing.T) {
 	check(kadm.NewClient(f.admin).CommitAllOffsets(f.ctx, name, kadm.Offsets{name: {0: {Topic: name}}}))
 	apis := must(ringlogtest.Exchange[*kmsg.ApiVersionsResponse](alice, new(kmsg.ApiVersionsRequest))).ApiKeys
 	covered := []kmsg.Key{kmsg.ApiVersions, kmsg.SASLHandshake, kmsg.SASLAuthenticate}
+	covered = append(covered, kmsg.CreateDelegationToken, kmsg.RenewDelegationToken, kmsg.ExpireDelegationToken, kmsg.DescribeDelegationToken) // see blackbox/referee_tokens_test.go
 	for _, row := range required {
 		covered = append(covered, row.keys...)
 		f.eachGrant(row.rights, func(granted rights, wantDenied bool) {

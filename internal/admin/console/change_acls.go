@@ -128,7 +128,10 @@ func (f aclForm) command(verb string) commandLine {
 	var lines []string
 	for _, g := range f.grants {
 		resource := map[meta.ACLResource][]string{meta.ACLTopic: {"--topic", listItem(g.name)}, meta.ACLGroup: {"--group", g.name},
-			meta.ACLTransactionalID: {"--transactional-id", g.name}, meta.ACLCluster: {"--cluster"}}[g.resource]
+			meta.ACLTransactionalID: {"--transactional-id", g.name}, meta.ACLCluster: {"--cluster"}, meta.ACLDelegationToken: {"--delegation-token", g.name}}[g.resource]
+		if g.resource == meta.ACLUser && (g.name == "*" || strings.HasPrefix(g.name, "User:")) {
+			resource = []string{"--user-principal", g.name}
+		}
 		if resource == nil {
 			return unsupported
 		}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"ringlog/meta"
 )
@@ -25,6 +26,7 @@ const (
 	RemoteLog Kind = "remote-log"
 	Replicas  Kind = "replicas"
 	Setting   Kind = "setting"
+	Token     Kind = "delegation-token"
 	Topic     Kind = "topic"
 	User      Kind = "user"
 )
@@ -159,6 +161,9 @@ func (found items) addAccess(access *meta.Access) {
 	}
 	for _, c := range access.Credentials {
 		found[item{User, fmt.Sprintf("%s (SCRAM-SHA-%d)", c.User, 256*int(c.Mechanism))}] = state{"has a password", string(c.Salt + c.StoredKey)}
+	}
+	for _, t := range access.Tokens {
+		found[item{Token, fmt.Sprintf("%s of %q", t.ID, t.Owner)}] = state{text: "expires " + time.UnixMilli(t.ExpiresMillis).UTC().Format(time.RFC3339Nano)}
 	}
 	for _, q := range access.Quotas {
 		name := q.Key

@@ -58,6 +58,12 @@ func TestEveryKindOfChangeIsListed(t *testing.T) {
 		}
 	}
 	base = apply(t, base, meta.RaiseLevel{Level: 3})
+	token := meta.Token{ID: strings.Repeat("t", meta.TokenIDBytes), Digest: "hunter"}
+	issued := apply(t, base, meta.CreateToken{Token: token})
+	revoked := apply(t, issued, meta.SetTokenExpiry{ID: token.ID, PeriodMillis: -1})
+	if got := fmt.Sprint(Compare(revoked, issued)); !strings.Contains(got, "delegation-token "+token.ID) || strings.Contains(got, "hunter") || !issued.LacksChangesOf(revoked) {
+		t.Errorf("a lost revocation is no revision, or is listed as %s", got)
+	}
 	copied := apply(t, base, meta.RecordCopySources{Topic: id, Sources: []string{"jobs"}})
 	if got := fmt.Sprint(Compare(copied, base)); !strings.Contains(got, `deny-acl Read on Topic "a", which has copies from "jobs"`) || copied.Revision() == base.Revision() {
 		t.Errorf("a lost source of copies is no revision, or is listed as %s", got)

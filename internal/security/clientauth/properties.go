@@ -27,11 +27,12 @@ const (
 	passwordKey  = "sasl.password"
 	tokenKey     = "sasl.oauthbearer.token"
 	jaasKey      = "sasl.jaas.config"
+	tokenAuthKey = "sasl.tokenauth"
 	hostCheckKey = "ssl.endpoint.identification.algorithm"
 )
 
 var keys = []string{protocolKey, mechanismKey, userKey, passwordKey, tokenKey, jaasKey, hostCheckKey,
-	pemstore.Keystore, pemstore.KeyFile, pemstore.Key, pemstore.Chain, pemstore.Truststore, pemstore.Certificates}
+	tokenAuthKey, pemstore.Keystore, pemstore.KeyFile, pemstore.Key, pemstore.Chain, pemstore.Truststore, pemstore.Certificates}
 
 // storeKeys do not turn TLS on. The types are accepted and not needed.
 var storeKeys = []string{pemstore.KeystorePassword, pemstore.KeyPassword, pemstore.TruststorePassword, "ssl.keystore.type", "ssl.truststore.type"}
@@ -87,7 +88,7 @@ func set(values map[string]string, name, value string) (known bool) {
 	}
 	if values[name] = value; name == jaasKey {
 		login := jaas.Options(value)
-		values[userKey], values[passwordKey] = login["username"], login["password"]
+		values[userKey], values[passwordKey], values[tokenAuthKey] = login["username"], login["password"], login["tokenauth"]
 	}
 	return slices.Contains(keys, name) || slices.Contains(storeKeys, name)
 }
@@ -132,6 +133,8 @@ func (c *Config) setMechanism(values map[string]string) error {
 		return errors.New("OAUTHBEARER needs a token in " + tokenKey)
 	case c.user == "" || c.password == "":
 		return errors.New("SASL needs sasl.username and sasl.password, or sasl.jaas.config")
+	case strings.EqualFold(values[tokenAuthKey], "true"):
+		return c.useDelegationToken(name)
 	case name == "PLAIN":
 		c.SASL = plain.Auth{User: c.user, Pass: c.password}.AsMechanism()
 	case name == "" || name == "SCRAM-SHA-256":
