@@ -30,10 +30,14 @@ type secureCluster struct {
 }
 
 func startSecureCluster(t *testing.T, settings ...string) secureCluster {
+	return startWithControllers(t, 0, settings...)
+}
+
+func startWithControllers(t *testing.T, dedicated int, settings ...string) secureCluster {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
 	c := secureCluster{fixture: &fixture{TB: t, ctx: ctx}, Cluster: must(devcluster.New(devcluster.Options{
-		Binary: ringlogtest.Binary(t), Dir: ringlogtest.KeptOnFailure(t), Nodes: 3, BasePort: ringlogtest.ClusterPorts(t), Secure: true,
+		Binary: ringlogtest.Binary(t), Dir: ringlogtest.KeptOnFailure(t), Nodes: 3, Controllers: dedicated, BasePort: ringlogtest.ClusterPorts(t), Secure: true,
 		Settings: append(settings, "ringlog.journal.bytes=4MiB", "auto.leader.rebalance.enable=false"),
 		OnExit:   func(_ *devcluster.Node, err error) { t.Error(err) },
 	}))}

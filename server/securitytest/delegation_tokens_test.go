@@ -26,6 +26,7 @@ import (
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/security/clientauth"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 	"ringlog/server"
 )
@@ -58,7 +59,7 @@ func expectNoSecrets(t *testing.T, token kadm.DelegationToken, dir string, texts
 
 func TestDelegationTokenOfCertificateUser(t *testing.T) {
 	t.Parallel()
-	f := start(t, enableTokens, "delegation.token.expiry.check.interval.ms=10", "ringlog.journal.bytes=4MiB", "ssl.client.auth=requested")
+	f := start(t, enableTokens, "delegation.token.expiry.check.interval.ms=10", "ringlog.journal.bytes=4MiB", "ssl.client.auth=requested", "profiling=true")
 	if _, err := kadm.NewClient(f.client(f.mutual, clientauth.Config{TLS: f.tls()})).CreateDelegationToken(f.ctx, kadm.CreateDelegationToken{}); !errors.Is(err, kerr.DelegationTokenRequestNotAllowed) {
 		t.Errorf("without a certificate: %v", err)
 	}
@@ -142,5 +143,58 @@ func TestDelegationTokensInCluster(t *testing.T) {
 		for _, node := range c.Nodes {
 			expectNoSecrets(t, token, t.TempDir(), map[string]string{"the log": node.LogTail(10_000)})
 		}
+	}
+}
+
+// awaitLogin waits until a login has the outcome want.
+func (c secureCluster) awaitLogin(node *devcluster.Node, token kadm.DelegationToken, want error) {
+	check(devcluster.Await(c.ctx, "the outcome of a token login", func(context.Context) error {
+		if _, err := c.dial(node.Kafka, withToken(c.asAlice, token)); !errors.Is(err, want) {
+			return fmt.Errorf("got %v, want %v", err, want)
+		}
+		return nil
+	}))
+}
+
+func TestDelegationTokenLoginWaitsForDedicatedController(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	c := startWithControllers(t, 1, enableTokens)
+	admin := kadm.NewClient(c.admin)
+	token := must(admin.CreateDelegationToken(c.ctx, kadm.CreateDelegationToken{}))
+	for _, node := range c.Nodes {
+		must(c.dial(node.Kafka, withToken(c.asAlice, token)))
+	}
+	c.Controllers[0].Pause()
+	c.awaitLogin(c.Nodes[0], token, io.EOF)
+	c.Controllers[0].Resume()
+	c.awaitLogin(c.Nodes[0], token, nil)
+}
+
+func TestDelegationTokenStaysRevokedUnderRestoredQuorum(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	c := startSecureCluster(t, enableTokens)
+	admin, backups := kadm.NewClient(c.admin), []string{t.TempDir(), t.TempDir()}
+	kept := must(admin.CreateDelegationToken(c.ctx, kadm.CreateDelegationToken{}))
+	revoked := must(admin.CreateDelegationToken(c.ctx, kadm.CreateDelegationToken{}))
+	c.Kill()
+	for i, backup := range backups {
+		check(os.CopyFS(backup, os.DirFS(c.Nodes[i].DataDir)))
+	}
+	check(c.Start(c.ctx))
+	must(kadm.NewClient(c.client(c.Nodes[2].Kafka, c.asAdmin)).ExpireDelegationToken(c.ctx, revoked.HMAC, -time.Millisecond))
+	c.awaitLogin(c.Nodes[2], revoked, kerr.SaslAuthenticationFailed)
+	c.Kill()
+	for i, backup := range backups {
+		check(os.RemoveAll(c.Nodes[i].DataDir))
+		check(os.CopyFS(c.Nodes[i].DataDir, os.DirFS(backup)))
+		check(c.Nodes[i].Launch())
+	}
+	c.awaitLogin(c.Nodes[0], revoked, nil) // no running node knows of the revocation
+	check(c.Nodes[2].Launch())
+	for _, node := range c.Nodes[:2] {
+		c.awaitLogin(node, revoked, kerr.SaslAuthenticationFailed)
+		c.awaitLogin(node, kept, nil)
 	}
 }
