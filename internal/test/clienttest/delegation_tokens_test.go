@@ -36,7 +36,7 @@ func TestJavaUsesDelegationTokens(t *testing.T) {
 	withToken := connect(fmt.Sprintf(` required username=%q password=%q tokenauth="true";`, token[1], token[2]))
 	runTools(t, []tool{{"TopicCommand", "--create --topic jobs", 0, []string{"Created topic jobs"}}}, withToken...)
 	runTools(t, []tool{
-		{command, "--describe", 0, []string{token[1], token[2], "[User:bob]"}},
+		{command, "--describe --owner-principal User:alice", 0, []string{token[1], token[2], "[User:bob]"}},
 		{command, "--renew --renew-time-period -1 --hmac " + token[2], 0, []string{"Completed renew"}},
 		{command, "--expire --expiry-time-period -1 --hmac " + token[2], 0, []string{"Completed expire"}},
 	}, connect(javaLogin)...)
