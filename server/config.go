@@ -17,6 +17,7 @@ import (
 	"ringlog/internal/base/kafkaconf"
 	"ringlog/internal/security"
 	"ringlog/internal/security/jaas"
+	"ringlog/internal/security/kerberos"
 	"ringlog/meta"
 )
 
@@ -143,6 +144,7 @@ type Config struct {
 	security security.Settings
 	// loginFile is the JAAS file that the environment names.
 	loginFile jaas.File
+	kerberos  kerberos.Environment
 	// providers resolve placeholders in Set. Sources.Load makes them from providerSettings.
 	providers        *kafkaconf.Providers
 	providerSettings []kafkaconf.Property

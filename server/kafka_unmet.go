@@ -51,7 +51,7 @@ var unmetSettings = []unmetSetting{
 	{names: "queued.max.request.bytes=-1",
 		consequence: "queued requests may take a quarter of the memory setting", remedy: "set memory instead"},
 	{names: "sasl.server.max.receive.size=524288|65536",
-		consequence: "a request before authentication is limited to 64 KiB", remedy: removeSetting},
+		consequence: "a request before authentication is limited to 64 KiB, or 128 KiB with GSSAPI", remedy: removeSetting},
 	{names: "transaction.partition.verification.enable=true",
 		consequence: "a transactional write to a partition outside its transaction is always rejected", remedy: removeSetting},
 	{names: "transaction.two.phase.commit.enable=false",

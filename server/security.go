@@ -83,6 +83,7 @@ func (r *resolved) isSecure() bool {
 // resolveSecurity configures every port. REQUIRES: the rest is resolved without a fault.
 func (r *resolved) resolveSecurity() (err error) {
 	r.authority, err = r.security.NewAuthority()
+	r.authority.Kerberos = r.kerberos
 	faults := []error{err}
 	r.protocols = map[string]string{}
 	configure := func(loopback bool, protocol string, names ...string) *security.Listener {

@@ -10,6 +10,7 @@ import (
 
 	"ringlog/internal/base/kafkaconf"
 	"ringlog/internal/security/jaas"
+	"ringlog/internal/security/kerberos"
 )
 
 // Sources are the inputs of a configuration, in increasing order of precedence.
@@ -32,6 +33,7 @@ func (s Sources) Load() (Config, error) {
 	}
 	variables := readVariables(s.Environment)
 	file := Config{providers: s.findProviders(text, variables), clockFile: clockFileOf(s.Environment)}
+	file.kerberos = kerberos.EnvironmentOf(s.Environment)
 	file.loginFile, file.notes.loginFileErr = jaas.ReadFile(s.Environment)
 	if fileErr == nil {
 		fileErr = file.applyFile(s.File, text)

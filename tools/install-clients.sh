@@ -61,5 +61,7 @@ if [ "${2:-}" != java ]; then
   go_clients
   if need "kafka-python, confluent-kafka and aiokafka" "python3 python3-venv" "python3 -c 'import ensurepip'"; then python_clients; fi
   if need "kafkajs" "nodejs npm" "node --version && npm --version"; then javascript_clients; fi
+  kerberos="krb5-kdc krb5-admin-server krb5-user libsasl2-modules-gssapi-mit kcat"
+  need "Kerberos logins" "$kerberos" "dpkg -s $kerberos" || true
 fi
 if need "Kafka's own clients and tools, and Kafka Streams" "default-jdk-headless maven" "javac -version && mvn --version"; then java_clients; fi

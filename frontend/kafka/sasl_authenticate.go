@@ -3,10 +3,12 @@ package kafka
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/frontend"
+	"ringlog/internal/security"
 )
 
 // allowedBeforeAuthentication reports whether an API is part of connection setup.
@@ -16,7 +18,7 @@ func allowedBeforeAuthentication(key kmsg.Key) bool {
 
 func saslAuthenticate(ctx context.Context, c *call, request *kmsg.SASLAuthenticateRequest, response *kmsg.SASLAuthenticateResponse) {
 	token, lifetime, err := c.session.security.Step(ctx, request.SASLAuthBytes)
-	if err != nil && c.session.protocol.closeOnFailedLogin {
+	if err != nil && c.session.protocol.closeOnFailedLogin || errors.Is(err, security.ErrRetryLogin) {
 		c.session.conn.Close(err)
 	}
 	response.SASLAuthBytes, response.SessionLifetimeMillis = token, lifetime.Milliseconds()
@@ -26,6 +28,10 @@ func saslAuthenticate(ctx context.Context, c *call, request *kmsg.SASLAuthentica
 // receiveToken handles the frames without a header that follow SaslHandshake version 0.
 func (s *session) receiveToken(token []byte) error {
 	if err := s.security.Admit(true); err != nil {
+		return err
+	}
+	if taken, err := s.security.TryLastToken(s.ctx, token); taken {
+		s.bareTokens.Store(false)
 		return err
 	}
 	turn := s.conn.Turn(nil)

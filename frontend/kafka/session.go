@@ -93,7 +93,7 @@ type software struct{ name, version string }
 // FrameBytes implements frontend.Session.
 func (s *session) FrameBytes(prefix []byte) (int, error) {
 	size := int32(binary.BigEndian.Uint32(prefix))
-	if size > security.FrameBytesMax && s.security.NeedsSASL() {
+	if size > security.FrameBytesMax && s.security.NeedsSASL() && int(size) > s.security.LoginBytesMax() {
 		return 0, fmt.Errorf("%w: %d bytes before authentication%s", frontend.ErrFrameTooLarge, size, otherProtocol(prefix))
 	}
 	if size < 0 || size < requestHeaderBytesMin && !s.bareTokens.Load() {

@@ -78,7 +78,7 @@ func (s *session) FrameBytes(prefix []byte) (int, error) {
 	limit := wire.ControlBytesMax
 	switch {
 	case err == nil && (h.Kind == wire.KindAuthenticate || s.greeted && s.security.NeedsSASL()):
-		limit = security.FrameBytesMax
+		limit = s.security.LoginBytesMax()
 	case !s.greeted && h.Kind != wire.KindHello:
 		return 0, s.reject(errors.New("connection does not start with the native handshake"))
 	case err != nil:

@@ -38,6 +38,9 @@ func (f clientFile) load() (auth clientauth.Config, err error) {
 	if auth, err = clientauth.Load(f.path, nil, os.Environ()...); err != nil {
 		return auth, invalidFile(f.path)
 	}
+	if auth.Ambient {
+		return clientauth.Config{}, fmt.Errorf("%w: %s must name its own Kerberos keytab, password or ticketCache", errCredentials, f.path)
+	}
 	return auth, nil
 }
 

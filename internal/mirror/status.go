@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ringlog/internal/security/clientauth"
 	"ringlog/meta"
 )
 
@@ -159,7 +160,7 @@ var errorStates = []struct {
 	{StateDeleted, []error{errDeleted}},
 	{StateUnsupported, []error{errUnsupported}},
 	{StateDenied, []error{
-		errCredentials, kerr.SaslAuthenticationFailed, kerr.UnsupportedSaslMechanism, kerr.IllegalSaslState, kerr.TopicAuthorizationFailed, kerr.ClusterAuthorizationFailed,
+		errCredentials, clientauth.ErrNoTicket, kerr.SaslAuthenticationFailed, kerr.UnsupportedSaslMechanism, kerr.IllegalSaslState, kerr.TopicAuthorizationFailed, kerr.ClusterAuthorizationFailed,
 	}},
 	{StateUnreachable, []error{errUnreachable}},
 }

@@ -10,9 +10,10 @@ import (
 	"time"
 
 	"ringlog/internal/security/jaas"
+	"ringlog/internal/security/kerberos"
 )
 
-var allMechanisms = []string{mechanismPlain, "SCRAM-SHA-256", "SCRAM-SHA-512", mechanismOAuth}
+var allMechanisms = []string{mechanismPlain, "SCRAM-SHA-256", "SCRAM-SHA-512", mechanismOAuth, kerberos.Mechanism}
 
 // NewAuthority returns the authority that the settings describe, also with an error.
 func (s Settings) NewAuthority() (*Authority, error) {
@@ -82,6 +83,11 @@ func (l *Listener) configureSASL(s scope, log *slog.Logger) (err error) {
 			if !placeholder.MatchString(password) { // see PlaceholderPasswords
 				l.passwords[user] = password
 			}
+		}
+	}
+	if slices.Contains(l.mechanisms, kerberos.Mechanism) {
+		if err := l.configureKerberos(s.forMechanism(kerberos.Mechanism), log); err != nil {
+			return err
 		}
 	}
 	if slices.Contains(l.mechanisms, mechanismOAuth) {

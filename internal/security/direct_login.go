@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"slices"
 	"time"
 )
 
@@ -51,7 +50,7 @@ func (s *Session) Login(ctx context.Context, user, password, token string) (err 
 	switch {
 	case token != "" && s.listener.tokens != nil:
 		result, err = s.listener.tokens.verify(ctx, token)
-	case token == "" && !slices.Equal(s.listener.mechanisms, []string{mechanismOAuth}):
+	case token == "" && s.listener.acceptsPasswords():
 		result, err = s.checkPassword(user, password)
 	default:
 		err = ErrMechanism

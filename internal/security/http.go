@@ -69,7 +69,7 @@ func (s *Session) authenticateHTTP(r *http.Request) (err error) {
 	token, bearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	result := step{user: user}
 	switch {
-	case basic && !slices.Equal(s.listener.mechanisms, []string{mechanismOAuth}):
+	case basic && s.listener.acceptsPasswords():
 		result, err = s.checkPassword(user, password)
 	case bearer && s.listener.tokens != nil:
 		result, err = s.listener.tokens.verify(r.Context(), token)

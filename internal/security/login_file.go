@@ -6,10 +6,11 @@ import (
 	"strings"
 
 	"ringlog/internal/security/jaas"
+	"ringlog/internal/security/kerberos"
 )
 
 // loginModules are the modules whose options a listener reads, by mechanism.
-var loginModules = map[string]string{mechanismPlain: jaas.PlainModule, mechanismOAuth: jaas.OAuthModule}
+var loginModules = map[string]string{mechanismPlain: jaas.PlainModule, mechanismOAuth: jaas.OAuthModule, kerberos.Mechanism: jaas.KerberosModule}
 
 func loginSetting(listener, mechanism string) string {
 	return normalize(listenerPrefix + listener + "." + mechanism + "." + jaasConfig)

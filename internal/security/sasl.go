@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"ringlog/internal/security/kerberos"
 )
 
 const (
@@ -50,6 +52,8 @@ func (s *Session) Begin(mechanism string) error {
 		return ErrMechanism
 	case mechanism == mechanismPlain:
 		s.exchange = s.plain
+	case mechanism == kerberos.Mechanism:
+		s.exchange = s.gssapi()
 	case mechanism == mechanismOAuth:
 		s.exchange = s.listener.tokens.exchange
 	case mechanism == scramMechanisms[scramSHA256].name:
@@ -92,6 +96,9 @@ func (s *Session) Step(ctx context.Context, message []byte) (response []byte, li
 func (s *Session) reject(began time.Time, user string, reason error) error {
 	s.auditFailure(user, reason)
 	time.Sleep(s.listener.FailureDelay - time.Since(began))
+	if errors.Is(reason, kerberos.ErrTransient) {
+		return ErrRetryLogin
+	}
 	return ErrAuthentication
 }
 

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ringlog/frontend"
+	"ringlog/internal/security/kerberos"
 	"ringlog/meta"
 )
 
@@ -41,12 +42,15 @@ type Authority struct {
 	// Audit is nil if nothing is audited.
 	Audit   *Audit
 	Metrics Metrics
+	// Kerberos locates krb5.conf. It must be set before the listeners are configured.
+	Kerberos kerberos.Environment
 
 	enforcing, allowByDefault bool
 	mapsSubjects              bool // a port has a RULE in ssl.principal.mapping.rules
 	superUsers                []string
 	withdrawn                 atomic.Pointer[withdrawn]
 	buckets                   buckets
+	replays                   kerberos.ReplayCache
 	tlsFiles                  []*TLSFiles // fixed once the ports are configured
 }
 
@@ -75,6 +79,7 @@ type Listener struct {
 	rules      []mappingRule
 	passwords  map[string]string // from sasl.jaas.config
 	tokens     *tokenVerifier
+	kerberos   *kerberos.Acceptor
 	lifetime   time.Duration
 }
 
@@ -112,6 +117,8 @@ type Session struct {
 	mu       sync.Mutex // guards the SASL exchange
 	exchange exchange
 	failed   atomic.Bool
+
+	awaitsLastToken bool // see TryLastToken; guarded by mu
 }
 
 // NewSession returns nil for a nil Listener. REQUIRES: conn is a frontend.SecureConn.

@@ -88,14 +88,17 @@ func NewWeb(options WebOptions) *Web {
 	if !port.authority.enforcing && !slices.ContainsFunc(all, (*Listener).Authenticates) {
 		return w
 	}
-	if at := slices.IndexFunc(all, func(l *Listener) bool { return len(l.mechanisms) > 0 }); at >= 0 {
+	verifies := func(l *Listener) bool { // a client listener with only GSSAPI has nothing for a login form
+		return len(l.mechanisms) > 0 && (l == port || l.tokens != nil || l.acceptsPasswords())
+	}
+	if at := slices.IndexFunc(all, verifies); at >= 0 {
 		w.verifier = all[at]
 	}
 	w.methods = LoginMethods{
 		Token:       w.verifier.tokens != nil && !(options.Exposed && w.verifier.AcceptsUnsigned()),
 		Certificate: len(port.mechanisms) == 0 && port.clientAuth != tls.NoClientCert,
 	}
-	w.methods.Password = !w.methods.Token || len(w.verifier.mechanisms) > 1
+	w.methods.Password = !w.methods.Token || w.verifier.acceptsPasswords()
 	return w
 }
 
@@ -200,7 +203,7 @@ func (w *Web) verify(ctx context.Context, s *Session, with Credentials) (err err
 	switch {
 	case with.Token != "" && w.methods.Token:
 		result, err = w.verifier.tokens.verify(ctx, with.Token)
-	case with.Token == "" && w.methods.Password:
+	case with.Token == "" && w.methods.Password && w.verifier.acceptsPasswords():
 		result, err = (&Session{listener: w.verifier}).checkPassword(with.User, with.Password)
 	default:
 		err = ErrMechanism

@@ -26,6 +26,8 @@ var errResponse = errors.New("invalid SASL response; check the address and secur
 type Config struct {
 	TLS  *tls.Config
 	SASL sasl.Mechanism
+	// Ambient says that Kerberos credentials come from the process: its default ticket cache or its JAAS file.
+	Ambient bool
 
 	user, password string // for HTTP
 }
@@ -82,6 +84,9 @@ func (c Config) authenticate(ctx context.Context, conn net.Conn, address string,
 		if token, err = send(conn, mechanism, token); err == nil {
 			done, token, err = session.Challenge(token)
 		}
+	}
+	if err == nil && len(token) > 0 { // GSSAPI ends with a message from the client
+		_, err = send(conn, "", token)
 	}
 	return err
 }

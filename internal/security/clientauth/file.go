@@ -7,11 +7,12 @@ import (
 
 	"ringlog/internal/base/kafkaconf"
 	"ringlog/internal/security/jaas"
+	"ringlog/internal/security/kerberos"
 )
 
 // Names that only one of the two kinds of client reads. They decide the syntax of a file.
 var (
-	librdkafkaNames = []string{userKey, passwordKey, "sasl.mechanisms", "ssl.ca.location", "ssl.certificate.location", "ssl.key.location"}
+	librdkafkaNames = []string{userKey, passwordKey, principalKey, keytabKey, "sasl.mechanisms", "ssl.ca.location", "ssl.certificate.location", "ssl.key.location"}
 	javaPrefixes    = []string{jaasKey, "ssl.truststore.", "ssl.keystore.type", kafkaconf.ProvidersSetting}
 )
 
@@ -68,10 +69,11 @@ func addLoginFile(values map[string]string, environment []string) error {
 		return fmt.Errorf("the JAAS file in KAFKA_OPTS: %w", err)
 	}
 	for _, entry := range file.ClientSection() {
-		if entry.Options["username"] != "" {
+		if entry.Options["username"] != "" && !strings.EqualFold(values[mechanismKey], kerberos.Mechanism) {
 			set(values, jaasKey, entry.Text())
 			break
 		}
 	}
+	addKerberosLogin(values, file)
 	return nil
 }

@@ -61,13 +61,16 @@ func Load(path string, overrides []string, environment ...string) (Config, error
 	}
 	for _, override := range overrides {
 		if name, value, found := strings.Cut(override, "="); !found || !set(values, name, value) {
-			return Config{}, fmt.Errorf("-X takes name=value with one of: %s", strings.Join(slices.Concat(slices.Sorted(maps.Keys(aliases)), keys, storeKeys), ", "))
+			return Config{}, fmt.Errorf("-X takes name=value with one of: %s", strings.Join(slices.Concat(slices.Sorted(maps.Keys(aliases)), keys, storeKeys, kerberosKeys), ", "))
 		}
 	}
+	ownLogin := values[jaasKey]
 	if err := addLoginFile(values, environment); err != nil {
 		return Config{}, err
 	}
-	return configOf(values)
+	c, err := configOf(values, environment)
+	c.Ambient = c.Ambient || usesKerberos(values) && values[jaasKey] != ownLogin
+	return c, err
 }
 
 // quotesProtocol reports whether the security.protocol that applies is a quoted value of the file.
@@ -89,7 +92,7 @@ func set(values map[string]string, name, value string) (known bool) {
 		login := jaas.Options(value)
 		values[userKey], values[passwordKey] = login["username"], login["password"]
 	}
-	return slices.Contains(keys, name) || slices.Contains(storeKeys, name)
+	return slices.Contains(keys, name) || slices.Contains(storeKeys, name) || slices.Contains(kerberosKeys, name)
 }
 
 // Explain adds a likely cause to the error of a failed login.
@@ -100,7 +103,7 @@ func (c Config) Explain(err error) error {
 	return err
 }
 
-func configOf(values map[string]string) (c Config, err error) {
+func configOf(values map[string]string, environment []string) (c Config, err error) {
 	protocol := strings.ToUpper(values[protocolKey])
 	if !slices.Contains([]string{"", "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, protocol) {
 		return c, fmt.Errorf("%s %q is not PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", protocolKey, protocol)
@@ -117,7 +120,9 @@ func configOf(values map[string]string) (c Config, err error) {
 			c.TLS = tlsconn.VerifyLikeKafka(c.TLS, false)
 		}
 	}
-	if uses("SASL") {
+	if uses("SASL") && usesKerberos(values) {
+		err = c.setKerberos(values, environment)
+	} else if uses("SASL") {
 		err = c.setMechanism(values)
 	}
 	return c, err
@@ -139,7 +144,7 @@ func (c *Config) setMechanism(values map[string]string) error {
 	case name == "SCRAM-SHA-512":
 		c.SASL = scram.Auth{User: c.user, Pass: c.password}.AsSha512Mechanism()
 	default:
-		return fmt.Errorf("%s %q is not PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER", mechanismKey, name)
+		return fmt.Errorf("%s %q is not PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or GSSAPI", mechanismKey, name)
 	}
 	return nil
 }

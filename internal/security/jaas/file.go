@@ -25,8 +25,8 @@ var (
 // File is the sections of a JAAS file by name.
 type File map[string][]Entry
 
-// systemProperties returns the -Dname=value options in an environment in the form of os.Environ.
-func systemProperties(environment []string) map[string]string {
+// SystemProperties returns the -Dname=value options in an environment in the form of os.Environ.
+func SystemProperties(environment []string) map[string]string {
 	variables := kafkaconf.Variables(environment)
 	properties := map[string]string{"/": "/", "file.separator": "/"}
 	if home := variables["HOME"]; home != "" {
@@ -42,7 +42,7 @@ func systemProperties(environment []string) map[string]string {
 
 // ReadFile reads the JAAS file that the JVM options in environment name. Without one it returns nil.
 func ReadFile(environment []string) (File, error) {
-	properties := systemProperties(environment)
+	properties := SystemProperties(environment)
 	path := strings.TrimLeft(properties[FileProperty], `="'`) // "==" tells Java to read no other file
 	if path == "" {
 		return nil, nil

@@ -95,7 +95,7 @@ var arrows = []arrow{
 
 // innards may be imported by everybody: checks that are free in production, names of fields, and the way to
 // log what peers provoke.
-var innards = []string{"internal/base/...", "internal/admission", "internal/cluster/rpc", "internal/deadletter", "internal/layout", "internal/lostlogs", "internal/nativewire", "internal/salvage", "internal/txn", "internal/security", "internal/security/clientauth", "internal/security/jaas", "internal/security/tlsconn"}
+var innards = []string{"internal/base/...", "internal/admission", "internal/cluster/rpc", "internal/deadletter", "internal/layout", "internal/lostlogs", "internal/nativewire", "internal/salvage", "internal/txn", "internal/security", "internal/security/clientauth", "internal/security/jaas", "internal/security/kerberos", "internal/security/tlsconn"}
 
 // scenery may be imported by everybody's tests.
 var scenery = []string{"internal/testkit/...", "internal/drill/devcluster", "internal/security/devcert"}

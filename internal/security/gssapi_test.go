@@ -1,0 +1,45 @@
+package security
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+
+	"ringlog/internal/security/jaas"
+	"ringlog/internal/security/kerberos"
+	kit "ringlog/internal/testkit/kerberostest"
+	"ringlog/meta"
+)
+
+func TestKerberosSettings(t *testing.T) {
+	login := fmt.Sprintf(`%s required useKeyTab=true keyTab=%q principal=%q serviceName=kafka;`, jaas.KerberosModule, kit.WriteFile(t, kit.Keytab(t, 1)), kit.Service)
+	a := &Authority{Kerberos: kerberos.EnvironmentOf([]string{"KRB5_CONFIG=" + kit.WriteFile(t, kit.Config)})}
+	for _, row := range []struct{ name, value, want string }{
+		{kerberosService, "kafka", "<nil>"},
+		{kerberosService, "other", "serviceName differs"},
+		{jaasConfig, "", "without a keytab"},
+		{jaasConfig, strings.Replace(login, "=true", "=false", 1), "without a keytab"},
+		{loginSetting("a", "gssapi"), strings.Replace(login, "kafka/", "other/", 1), "no permitted AES key for other/localhost@" + kit.Realm},
+		{"listener.name.a." + kerberosRules, "RULE", "expected DEFAULT"},
+		{"listener.name.b." + kerberosRules, "RULE", "<nil>"},
+	} {
+		settings := Settings{saslMechanisms: "GSSAPI", jaasConfig: login}
+		settings[row.name] = row.value
+		if _, err := settings.NewListener(a, slog.Default(), "SASL_PLAINTEXT", "A"); !strings.Contains(fmt.Sprint(err), row.want) {
+			t.Errorf("%s=%s: %v", row.name, row.value, err)
+		}
+	}
+	if unused := (Settings{saslMechanisms: "GSSAPI", kerberosService: "kafka", kerberosRules: "x"}).Unused(map[string]string{"A": "PLAINTEXT"}); unused != nil {
+		t.Errorf("%v would stop a broker without SASL", unused)
+	}
+}
+
+func TestKerberosListenerRejectsPasswords(t *testing.T) {
+	for mechanisms, want := range map[string]error{"GSSAPI": ErrAuthentication, "GSSAPI,OAUTHBEARER": ErrAuthentication, "GSSAPI,PLAIN": nil} {
+		l := &Listener{authority: &Authority{Image: func() *meta.Image { return new(meta.Image) }}, mechanisms: split(mechanisms, ","), passwords: map[string]string{"alice": "secret"}}
+		if err := l.sessionFrom("127.0.0.1:1").Login(t.Context(), "alice", "secret", ""); err != want {
+			t.Errorf("%s: %v", mechanisms, err)
+		}
+	}
+}
