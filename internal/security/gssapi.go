@@ -20,7 +20,7 @@ const (
 	kerberosFrameBytesMax = 128 << 10
 )
 
-// ErrRetryLogin is an ErrAuthentication after which Kafka closes the connection without a response, so that clients retry.
+// ErrRetryLogin is an ErrAuthentication caused by the broker. Close the connection without a response, so that clients retry.
 var ErrRetryLogin = fmt.Errorf("%w", ErrAuthentication)
 
 var errNoKeytab = fmt.Errorf("%s: GSSAPI is not supported without a keytab; remove it, or give %s the options useKeyTab=true, keyTab and principal in %s",

@@ -3,6 +3,7 @@ package security
 import (
 	"fmt"
 	"log/slog"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -40,6 +41,11 @@ func TestKerberosListenerRejectsPasswords(t *testing.T) {
 		l := &Listener{authority: &Authority{Image: func() *meta.Image { return new(meta.Image) }}, mechanisms: split(mechanisms, ","), passwords: map[string]string{"alice": "secret"}}
 		if err := l.sessionFrom("127.0.0.1:1").Login(t.Context(), "alice", "secret", ""); err != want {
 			t.Errorf("%s: %v", mechanisms, err)
+		}
+		request := httptest.NewRequest("GET", "/", nil)
+		request.SetBasicAuth("alice", "secret")
+		if err := l.sessionFrom("127.0.0.1:1").authenticateHTTP(request); (err == nil) != (want == nil) {
+			t.Errorf("%s over HTTP: %v", mechanisms, err)
 		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/oiweiwei/gokrb5.fork/v9/gssapi"
@@ -20,8 +19,8 @@ import (
 var ErrTransient = errors.New("the client may retry")
 
 var (
-	errReplay      = fmt.Errorf("the authenticator was replayed; %w", ErrTransient)
-	errNotYetValid = fmt.Errorf("the ticket is not yet valid; %w", ErrTransient)
+	errReplay      = errors.New("the authenticator was replayed")
+	errNotYetValid = errors.New("the ticket is not yet valid")
 	errExpired     = errors.New("the ticket has expired")
 	errSkew        = errors.New("the client's clock differs by more than clockskew")
 	errOtherClient = errors.New("the authenticator and the ticket name different clients")
@@ -141,10 +140,8 @@ func (e *Exchange) accept(request *messages.APReq, message []byte, now time.Time
 }
 
 // decrypt tries every key version, because keytabs for Active Directory often have wrong version numbers.
+// As in Kafka, the key alone identifies the service: the name is not encrypted, and an account may have several.
 func (a *Acceptor) decrypt(ticket *messages.Ticket) error {
-	if named := (principal{ticket.SName.NameString, ticket.Realm}).String(); !strings.EqualFold(named, a.service.String()) {
-		return fmt.Errorf("the ticket is for %.256q, not for %s", named, a.service)
-	}
 	if err := a.config.permit(ticket.EncPart.EType); err != nil {
 		return err
 	}
@@ -157,7 +154,8 @@ func (a *Acceptor) decrypt(ticket *messages.Ticket) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("no key in the keytab decrypts the ticket (key version %d, encryption type %d)", ticket.EncPart.KVNO, ticket.EncPart.EType)
+	return fmt.Errorf("no key of %s decrypts the ticket for %.256q (key version %d, encryption type %d)",
+		a.service, principal{ticket.SName.NameString, ticket.Realm}, ticket.EncPart.KVNO, ticket.EncPart.EType)
 }
 
 // proveIdentity returns the AP-REP. Its fresh key makes a recording of this login useless, also after a restart.

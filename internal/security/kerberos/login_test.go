@@ -44,7 +44,7 @@ func (a *Acceptor) outcome(messages [][]byte) string {
 
 func TestLoginsMatchKafka(t *testing.T) {
 	a := newTestAcceptor(t)
-	kit.Script(t, a.keytab, a.outcome)
+	kit.Script(t, a.keytab, kit.Rejected, a.outcome)
 }
 
 func TestAlteredReplayIsRejected(t *testing.T) {
@@ -56,7 +56,7 @@ func TestAlteredReplayIsRejected(t *testing.T) {
 		altered := slices.Clone(recorded[0])
 		altered[i] ^= 0x20
 		for _, first := range [][]byte{altered, recorded[0][:i]} {
-			if got := a.outcome([][]byte{first, recorded[1]}); got != kit.Rejected && got != kit.Closed {
+			if got := a.outcome([][]byte{first, recorded[1]}); got != kit.Rejected {
 				t.Errorf("byte %d: logged in as %q", i, got)
 			}
 		}

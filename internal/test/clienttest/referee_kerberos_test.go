@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -23,7 +24,7 @@ import (
 // kerberosBroker has a GSSAPI listener at address. Site uses a plaintext listener as a super user.
 type kerberosBroker struct {
 	*mirrortest.Site
-	address, keytab string
+	product, address, keytab string
 }
 
 func keytabLogin(principal, keytab string) string {
@@ -39,7 +40,7 @@ func useKerberosConfig(t *testing.T, text string) {
 // startKerberosBroker gives Kafka and Ringlog the same settings.
 func startKerberosBroker(t *testing.T, product string) *kerberosBroker {
 	ports := porttest.Take(t, 3)
-	b := &kerberosBroker{mirrortest.NewSite(t, ringlogtest.Binary(t), fmt.Sprint("127.0.0.1:", ports[0])), fmt.Sprint("localhost:", ports[2]), kit.WriteFile(t, kit.Keytab(t, 1))}
+	b := &kerberosBroker{mirrortest.NewSite(t, ringlogtest.Binary(t), fmt.Sprint("127.0.0.1:", ports[0])), product, fmt.Sprint("localhost:", ports[2]), kit.WriteFile(t, kit.Keytab(t, 1))}
 	listeners := "PLAINTEXT://" + b.Brokers + ",SASL_PLAINTEXT://" + b.address
 	settings := []string{
 		"sasl.enabled.mechanisms=GSSAPI", "sasl.kerberos.service.name=kafka", "sasl.kerberos.principal.to.local.rules=" + kit.Rules,
@@ -124,13 +125,17 @@ func (b *kerberosBroker) checkMintedTickets(t *testing.T) {
 		}
 		return nil
 	})
-	kit.Script(t, b.keytab, func(messages [][]byte) string { return kerberosLogIn(b.dial(t), messages) })
+	unmapped, premature := kit.Rejected, kit.Closed
+	if b.product == "kafka" {
+		unmapped, premature = kit.Closed, "" // a response without topics
+	}
+	kit.Script(t, b.keytab, unmapped, func(messages [][]byte) string { return kerberosLogIn(b.dial(t), messages) })
 	const alice = "alice@" + kit.Realm
 	first, second := b.dial(t), b.dial(t)
 	for _, row := range [][3]string{
 		{"handshake v0", kerberosLogInV0(b.dial(t), as(alice)), "alice"},
 		{"handshake v0 without a rule", kerberosLogInV0(b.dial(t), as("alice@OTHER")), kit.Closed},
-		{"request before the last message", kerberosLogIn(b.dial(t), as(alice)[:1]), kit.Closed},
+		{"request before the last message", kerberosLogIn(b.dial(t), as(alice)[:1]), premature},
 		{"re-authentication", kerberosLogIn(first, as(alice)) + kerberosLogIn(first, as(alice)), "alicealice"},
 		{"re-authentication as another user", kerberosLogIn(second, as(alice)) + kerberosLogIn(second, as("Bob@AD.TEST")), "alice" + kit.Rejected},
 	} {
@@ -143,5 +148,10 @@ func (b *kerberosBroker) checkMintedTickets(t *testing.T) {
 // TestKerberosWithKDC runs the same logins against Kafka.
 func TestKerberosWithMintedTickets(t *testing.T) {
 	useKerberosConfig(t, kit.Config)
-	startKerberosBroker(t, "ringlog").checkMintedTickets(t)
+	b := startKerberosBroker(t, "ringlog")
+	b.checkMintedTickets(t)
+	check(t, os.Truncate(b.keytab, 0))
+	if got := kerberosLogIn(b.dial(t), kit.NewLogin(t, "alice@"+kit.Realm).Messages(t)); got != kit.Closed {
+		t.Errorf("while the keytab is being replaced: %s", got)
+	}
 }

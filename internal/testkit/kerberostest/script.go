@@ -34,18 +34,19 @@ var changes = []struct {
 }{
 	{"expired", Rejected, func(l *Login) { l.Ticket.EndTime = fromNow(-10) }},
 	{"expired within the clock skew", "alice", func(l *Login) { l.Ticket.EndTime = fromNow(-1) }},
-	{"postdated", Closed, func(l *Login) { l.Ticket.StartTime = fromNow(10) }},
-	{"marked invalid", Closed, func(l *Login) { types.SetFlag(&l.Ticket.Flags, flags.Invalid) }},
+	{"postdated", Rejected, func(l *Login) { l.Ticket.StartTime = fromNow(10) }},
+	{"marked invalid", Rejected, func(l *Login) { types.SetFlag(&l.Ticket.Flags, flags.Invalid) }},
 	{"slow clock", Rejected, func(l *Login) { l.Authenticator.CTime = fromNow(-10) }},
 	{"fast clock", Rejected, func(l *Login) { l.Authenticator.CTime = fromNow(10) }},
 	{"other service in the keytab", Rejected, func(l *Login) { l.Service, l.ServiceKey = "HTTP/localhost", httpKey }},
 	{"other service's ticket renamed", Rejected, func(l *Login) { l.ServiceKey = httpKey }},
-	{"other service with the same key", Rejected, func(l *Login) { l.Service = "HTTP/localhost" }},
+	{"other service with the same key", "alice", func(l *Login) { l.Service = "HTTP/localhost" }},
 	{"wrong key version", "alice", func(l *Login) { l.KeyVersion = 9 }},
 	{"RC4 ticket", Rejected, func(l *Login) { l.ServiceKey = weakKey }},
 	{"RC4 session key", Rejected, func(l *Login) { l.Ticket.Key, l.LayerKey = weakKey, weakKey }},
 	{"other name in the authenticator", Rejected, func(l *Login) { l.Authenticator.CName.NameString = []string{"Alice"} }},
 	{"other realm in the authenticator", Rejected, func(l *Login) { l.Ticket.CRealm = "AD.TEST" }},
+	{"authenticator for another protocol", Rejected, func(l *Login) { l.Authenticator.Cksum.Checksum = []byte{1} }},
 	{"subkey", "alice", func(l *Login) { l.Authenticator.SubKey, l.LayerKey = Key(7), Key(7) }},
 	{"last message with a wrong key", Rejected, func(l *Login) { l.LayerKey = Key(7) }},
 	{"last message rotated", "alice", func(l *Login) { l.Rotated = true }},
@@ -57,13 +58,17 @@ var changes = []struct {
 }
 
 // Script checks the outcomes that logIn returns. The server has Rules, and Keytab(t, 1) in the file keytab.
-func Script(t *testing.T, keytab string, logIn func(messages [][]byte) string) {
+// unmapped is the outcome for a principal without a user name: Kafka closes the connection, Ringlog rejects the login.
+func Script(t *testing.T, keytab, unmapped string, logIn func(messages [][]byte) string) {
 	expect := func(name, want string, messages [][]byte) {
 		if got := logIn(messages); got != want {
 			t.Errorf("%s: got %s, want %s", name, got, want)
 		}
 	}
 	for principal, want := range Users {
+		if want == Rejected {
+			want = unmapped
+		}
 		expect(principal, want, NewLogin(t, principal).Messages(t))
 	}
 	for _, change := range changes {
@@ -78,7 +83,7 @@ func Script(t *testing.T, keytab string, logIn func(messages [][]byte) string) {
 	}
 	recorded := withKey(1)
 	expect("first use", "alice", recorded)
-	expect("replay", Closed, recorded)
+	expect("replay", Rejected, recorded)
 	expect("not Kerberos", Rejected, [][]byte{[]byte("text")})
 	expect("new key before rotation", Rejected, withKey(2))
 	check(t, os.WriteFile(keytab, []byte(Keytab(t, 1, 2)), 0o600))
