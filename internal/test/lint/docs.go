@@ -131,7 +131,8 @@ func checkLinks(t *Tree) (findings []Finding) {
 			continue
 		}
 		number := 0
-		for line := range strings.Lines(string(f.Source)) {
+		prose := codeFence.ReplaceAllStringFunc(string(f.Source), func(code string) string { return strings.Repeat("\n", strings.Count(code, "\n")) })
+		for line := range strings.Lines(prose) {
 			number++
 			for _, link := range pageLink.FindAllStringSubmatch(line, -1) {
 				if breach := t.follow(f, link[1]); breach != "" {
