@@ -20,6 +20,7 @@ import (
 
 	"ringlog/internal/admin/clusterstatus"
 	"ringlog/internal/base/hostport"
+	"ringlog/internal/security/clientauth"
 	"ringlog/meta"
 )
 
@@ -79,6 +80,9 @@ func (app *application) connect(ctx context.Context, options ...kgo.Opt) (*kgo.C
 
 // unreachable is the failure to reach any broker of --brokers.
 func (app *application) unreachable(err error) error {
+	if errors.Is(err, clientauth.ErrNoTicket) {
+		return fmt.Errorf("connecting to %s: %w", app.brokers, err)
+	}
 	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted || errors.Is(err, io.EOF) {
 		return &failure{exitUnreachable, fmt.Errorf("no broker answers at %s: %w", app.brokers, err), securityHint + "\n" + unreachableHint}
 	}

@@ -42,6 +42,10 @@ func TestKerberosListenerRejectsPasswords(t *testing.T) {
 		if err := l.sessionFrom("127.0.0.1:1").Login(t.Context(), "alice", "secret", ""); err != want {
 			t.Errorf("%s: %v", mechanisms, err)
 		}
+		console := NewWeb(WebOptions{Port: l})
+		if err := console.verify(t.Context(), l.sessionFrom("127.0.0.1:1"), Credentials{User: "alice", Password: "secret"}); err != want {
+			t.Errorf("%s in the console: %v", mechanisms, err)
+		}
 		request := httptest.NewRequest("GET", "/", nil)
 		request.SetBasicAuth("alice", "secret")
 		if err := l.sessionFrom("127.0.0.1:1").authenticateHTTP(request); (err == nil) != (want == nil) {

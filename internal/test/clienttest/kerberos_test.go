@@ -62,7 +62,8 @@ func startKDC(t *testing.T) {
 	kdc := exec.CommandContext(t.Context(), "krb5kdc", "-n", "-r", kit.Realm, "-r", trustedRealm)
 	check(t, kdc.Start())
 	t.Cleanup(func() { _ = kdc.Wait() })
-	for deadline := time.Now().Add(patience); time.Now().Before(deadline); time.Sleep(20 * time.Millisecond) {
+	poll := time.Tick(20 * time.Millisecond)
+	for deadline := time.Now().Add(patience); time.Now().Before(deadline); <-poll {
 		if conn, err := net.Dial("tcp", address); err == nil {
 			conn.Close()
 			return
@@ -100,7 +101,7 @@ func (b *kerberosBroker) checkClients(t *testing.T, keytab string) {
 		expectProgram(t, succeeds, want, "kcat", append([]string{"-F", file, "-b", b.address, "-t", "secured"}, arguments...)...)
 	}
 	expectProgram(t, true, "", "kdestroy")
-	cli(false, "run kinit", "")
+	cli(false, "connecting to "+b.address+": cannot get a Kerberos ticket", "")
 	expectProgram(t, true, "", "kinit", "-kt", keytab, "carol")
 	kcat(true, "", "-P", kit.WriteFile(t, "hello"))
 	kcat(false, "SASL authentication error", "-L", "-X", "sasl.kerberos.service.name=HTTP")
