@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"ringlog/frontend"
+	"ringlog/internal/security/kerberos"
 	"ringlog/meta"
 )
 
@@ -41,6 +42,8 @@ type Authority struct {
 	// Audit is nil if nothing is audited.
 	Audit   *Audit
 	Metrics Metrics
+	// Kerberos locates krb5.conf. It must be set before the listeners are configured.
+	Kerberos kerberos.Environment
 
 	enforcing, allowByDefault bool
 	mapsSubjects              bool // a port has a RULE in ssl.principal.mapping.rules
@@ -48,6 +51,7 @@ type Authority struct {
 	withdrawn                 atomic.Pointer[withdrawn]
 	buckets                   buckets
 	issuer                    tokenIssuer
+	replays                   kerberos.ReplayCache
 	tlsFiles                  []*TLSFiles // fixed once the ports are configured
 }
 
@@ -76,6 +80,7 @@ type Listener struct {
 	rules      []mappingRule
 	passwords  map[string]string // from sasl.jaas.config
 	tokens     *tokenVerifier
+	kerberos   *kerberos.Acceptor
 	lifetime   time.Duration
 }
 
@@ -114,6 +119,8 @@ type Session struct {
 	mu       sync.Mutex // guards the SASL exchange
 	exchange exchange
 	failed   atomic.Bool
+
+	awaitsLastToken bool // see TryLastToken; guarded by mu
 }
 
 // NewSession returns nil for a nil Listener. REQUIRES: conn is a frontend.SecureConn.
