@@ -87,6 +87,8 @@ func (c *change) revises(before *Image, command Command) bool {
 	switch command.(type) {
 	case AlterConfigs, CreatePartitions, ReassignPartitions, GrowReplicas, ChangeRemoteLog, PutMirror, GrowMirrorTopics, ChangeMirror, RecordCopySources:
 		return true
+	case RemoveExpiredTokens:
+		return false
 	case RaiseLevel:
 		return !before.HasRevisions() // stands for the changes that were not recorded
 	}

@@ -25,7 +25,7 @@ var (
 	ErrTokenNotFound  = errors.New("meta: the delegation token does not exist")
 	ErrTokenExpired   = errors.New("meta: the delegation token has expired")
 	ErrTokenLimit     = errors.New("meta: too many delegation tokens")
-	ErrTokenRequester = errors.New("meta: the user of this connection was deleted")
+	ErrTokenRequester = errors.New("meta: the user of this connection was deleted or has a new password")
 )
 
 // Token is a delegation token without its HMAC. Principals are written as in an ACL, and times are Unix milliseconds.
@@ -79,7 +79,7 @@ func (i *Image) setTokens(tokens []*Token) {
 	i.access = &next
 }
 
-// removeTokens keeps the Access if nothing matches, so that no revision is recorded.
+// removeTokens keeps the Access if nothing matches, so that what is cached for it stays valid.
 func (i *Image) removeTokens(matches func(*Token) bool) {
 	if tokens := i.Access().Tokens; slices.ContainsFunc(tokens, matches) {
 		i.setTokens(slices.DeleteFunc(slices.Clone(tokens), matches))

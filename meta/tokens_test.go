@@ -86,3 +86,14 @@ func TestRecoveryRevokesTokens(t *testing.T) {
 		t.Error("a token survived")
 	}
 }
+
+func TestRemovalOfExpiredTokensIsNoRevision(t *testing.T) {
+	token := testToken(1, "User:o")
+	backup := applyAll(t, revisedCluster(t), CreateToken{Token: token})
+	if swept := applyAll(t, backup, RemoveExpiredTokens{token.ExpiresMillis}); hasTokens(swept) || backup.LacksChangesOf(swept) {
+		t.Error("the periodic removal conflicts with a backup")
+	}
+	if !backup.LacksChangesOf(applyAll(t, backup, SetTokenExpiry{token.ID, 10, -1})) {
+		t.Error("a revocation does not conflict with a backup")
+	}
+}
