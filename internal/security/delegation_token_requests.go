@@ -6,7 +6,9 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -38,12 +40,24 @@ func (s *Session) tokenIssuer() (*tokenIssuer, error) {
 	switch {
 	case id == nobody || id == anonymous || id.token != "" || len(s.listener.mechanisms) == 0 && s.listener.TLS == nil:
 		return nil, s.denyTokenRequest(ErrTokenConnection)
-	case id.stored.user != "" && !s.access().HasUser(id.principal):
-		return nil, s.denyTokenRequest(meta.ErrTokenRequester)
+	case s.lostPassword(id):
+		return nil, s.closeOutdatedLogin()
 	case !issuer.enabled():
 		return nil, ErrTokensDisabled
 	}
 	return issuer, nil
+}
+
+// lostPassword reports whether the stored credential of a login was changed or deleted. A token would outlast that.
+func (s *Session) lostPassword(id *identity) bool {
+	c, exists := s.access().Credential(id.stored.user, id.stored.mechanism)
+	return id.stored.user != "" && (!exists || c.StoredKey != id.verifier)
+}
+
+// closeOutdatedLogin makes the client log in again, which succeeds if only the salt has changed.
+func (s *Session) closeOutdatedLogin() error {
+	s.conn.Close(meta.ErrTokenRequester)
+	return s.denyTokenRequest(meta.ErrTokenRequester)
 }
 
 // currentTokenIssuer is tokenIssuer after this broker has caught up with the metadata.
@@ -83,6 +97,18 @@ func newTokenID() string {
 	return base64.RawURLEncoding.EncodeToString(id[:])
 }
 
+var (
+	subjectStart = regexp.MustCompile(`^User:([A-Z]+|[\d.]+)=[^=]`)
+	// directoryAttribute matches types that oneSpelling lacks, but that every spelling names alike.
+	directoryAttribute = regexp.MustCompile(`([:,])(DC|UID)=`)
+)
+
+// hasOtherSpellings reports whether a principal is a subject that a Deny ACL may name differently. Only the
+// certificate gives those names.
+func hasOtherSpellings(principal string) bool {
+	return subjectStart.MatchString(principal) && !oneSpelling.MatchString(directoryAttribute.ReplaceAllString(principal, "${1}CN="))
+}
+
 // CreateToken issues a token. An owner other than the client requires CreateTokens on that user.
 func (s *Session) CreateToken(ctx context.Context, owner string, renewers []string, lifetimeMillis int64) (SignedToken, error) {
 	issuer, err := s.currentTokenIssuer(ctx)
@@ -95,6 +121,8 @@ func (s *Session) CreateToken(ctx context.Context, owner string, renewers []stri
 		t.Owner, t.OwnerAlias, t.OwnerDeniedAs = id.principal, id.alias, id.deniedAs
 	} else if err := s.decide(meta.OpCreateTokens, meta.ACLUser, owner); err != nil {
 		return SignedToken{}, err
+	} else if hasOtherSpellings(owner) {
+		return SignedToken{}, s.denyTokenRequest(fmt.Errorf("%w: the subject %.256q has several spellings, so it must create its own tokens", ErrTokenDenied, owner))
 	}
 	if otherType := func(p string) bool { return !strings.HasPrefix(p, userPrefix) }; otherType(owner) || slices.ContainsFunc(renewers, otherType) {
 		return SignedToken{}, ErrPrincipalType
@@ -114,6 +142,9 @@ func (s *Session) CreateToken(ctx context.Context, owner string, renewers []stri
 		return SignedToken{}, err
 	}
 	s.auditTokenChange(fmt.Sprintf("create delegation token %s of %q with renewers %q", t.ID, t.Owner, t.Renewers))
+	if s.lostPassword(id) { // during the commit; nobody has the HMAC yet
+		return SignedToken{}, s.closeOutdatedLogin()
+	}
 	return SignedToken{t, meta.Secret(mac)}, nil
 }
 
@@ -167,10 +198,19 @@ func (s *Session) DescribeTokens(ctx context.Context, wanted func(principal stri
 	if err != nil {
 		return nil, err
 	}
+	otherOwners := map[string]bool{}
 	for _, t := range s.access().Tokens {
 		if involves(t, wanted) && (involves(t, s.who().is) ||
 			s.Allows(meta.OpDescribe, meta.ACLDelegationToken, t.ID) || s.Allows(meta.OpDescribeTokens, meta.ACLUser, t.Owner)) {
 			tokens = append(tokens, SignedToken{*t, meta.Secret(issuer.hmacOf(t))})
+			if !s.who().is(t.Owner) {
+				otherOwners[t.Owner] = true
+			}
+		}
+	}
+	if len(otherOwners) > 0 { // the client can now log in as them
+		if err := s.auditAuthorized(meta.OpDescribeTokens, meta.ACLUser, strings.Join(slices.Sorted(maps.Keys(otherOwners)), ";")); err != nil {
+			return nil, err
 		}
 	}
 	return tokens, nil

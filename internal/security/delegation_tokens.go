@@ -45,6 +45,9 @@ type tokenIssuer struct {
 }
 
 func (i *tokenIssuer) configure(s Settings) error {
+	if s[tokenSecretKey] == "" {
+		s = nil // earlier releases start with any value of the other settings
+	}
 	var faults []error
 	millis := func(setting string) int64 {
 		n, err := strconv.ParseInt(scope{settings: s}.get(setting), 10, 64)

@@ -44,8 +44,8 @@ func openIssuingPort(t *testing.T) *issuingPort {
 	p.FailureDelay = 0
 	p.authority.ServeTokens(p)
 	p.addUser("alice", "salt", iterationsMin)
-	p.alice, _ = p.connect()
-	p.alice.identity.Store(&identity{principal: "User:alice", deniedAs: []string{"User:ALICE"}, stored: storedCredential{"alice", scramSHA256}})
+	p.alice = p.expectLogin(scram.Auth{User: "alice", Pass: secret}, "User:alice")
+	p.alice.who().deniedAs = []string{"User:ALICE"}
 	var err error
 	if p.token, err = p.alice.CreateToken(t.Context(), "User:alice", nil, -1); err != nil {
 		t.Fatal(err)
@@ -233,7 +233,7 @@ func TestDelegationTokenRequestsAreRestricted(t *testing.T) {
 
 func TestDelegationTokenSettings(t *testing.T) {
 	for name, value := range map[string]string{tokenSecretKey: "${env:KEY}", tokenExpiryTime: "0", tokenMaxLifetime: "-1", tokenCheckPeriod: "soon"} {
-		if _, err := (Settings{name: value}).NewAuthority(); !strings.Contains(fmt.Sprint(err), name) {
+		if _, err := (Settings{tokenSecretKey: "key", name: value}).NewAuthority(); !strings.Contains(fmt.Sprint(err), name) {
 			t.Errorf("%s=%s: %v", name, value, err)
 		}
 	}

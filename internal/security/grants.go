@@ -11,10 +11,11 @@ type grant struct {
 	op    meta.Operation
 }
 
-// grants caches what a session may do under one metadata image. Its principal and address never change.
+// grants caches what a session may do under one metadata image and one login. Its address never changes.
 // A grant whose slot is taken is looked up in the ACLs each time.
 type grants struct {
 	index     uint64
+	login     *identity
 	withdrawn *withdrawn
 	slots     [256]atomic.Pointer[grant]
 }
@@ -24,9 +25,13 @@ func (s *Session) CheckTopic(op meta.Operation, id meta.TopicID, name string) er
 	if !s.Enforcing() {
 		return nil
 	}
+	login := s.who()
+	if s.listener.authority.lostToken(login) { // a waiting fetch was admitted earlier
+		return ErrTopicDenied
+	}
 	cache, withdrawn := s.grants.Load(), s.listener.authority.withdrawn.Load()
-	if index := s.listener.authority.Image().Index; cache == nil || cache.index != index || cache.withdrawn != withdrawn {
-		cache = &grants{index: index, withdrawn: withdrawn}
+	if index := s.listener.authority.Image().Index; cache == nil || cache.index != index || cache.withdrawn != withdrawn || cache.login != login {
+		cache = &grants{index: index, login: login, withdrawn: withdrawn}
 		s.grants.Store(cache)
 	}
 	slot := &cache.slots[id[len(id)-1]+byte(op)] // topic ids are random

@@ -33,6 +33,7 @@ type step struct {
 	done        bool
 	expires     time.Time
 	stored      storedCredential
+	verifier    meta.Secret
 	token       *meta.Token
 }
 
@@ -99,7 +100,7 @@ func (s *Session) reject(began time.Time, user string, reason error) error {
 }
 
 func (s *Session) establish(result step) (lifetime time.Duration, err error) {
-	id := &identity{principal: userPrefix + result.user, expires: result.expires, stored: result.stored}
+	id := &identity{principal: userPrefix + result.user, expires: result.expires, stored: result.stored, verifier: result.verifier}
 	id.setToken(result.token)
 	if result.actAs != "" && result.actAs != result.user || s.principal() != "" && s.principal() != id.principal {
 		return 0, errImpersonate

@@ -111,6 +111,7 @@ func (s *Session) checkPassword(user, password string) (step, error) {
 			continue
 		}
 		if result.stored = (storedCredential{user, mechanism}); !s.listener.authority.isWithdrawn(result.stored) {
+			result.verifier = want.StoredKey
 			return result, nil
 		}
 		failure = errWithdrawn
@@ -144,9 +145,14 @@ func scramConversation(mechanism int8, find func(name string) meta.Credential) f
 }
 
 func (s *Session) scramWithPassword(mechanism int8) exchange {
-	next := scramConversation(mechanism, func(user string) meta.Credential { return credential(s.access(), user, mechanism) })
+	var used meta.Credential
+	next := scramConversation(mechanism, func(user string) meta.Credential {
+		used = credential(s.access(), user, mechanism)
+		return used
+	})
 	return func(_ context.Context, message string) (step, error) {
 		result, err := next(message)
+		result.verifier = used.StoredKey
 		if result.stored = (storedCredential{result.user, mechanism}); err == nil && result.done && s.listener.authority.isWithdrawn(result.stored) {
 			err = errWithdrawn
 		}

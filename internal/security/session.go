@@ -83,7 +83,8 @@ type identity struct {
 	principal string
 	expires   time.Time // zero: never
 	stored    storedCredential
-	token     string // id of the delegation token of the login
+	verifier  meta.Secret // the StoredKey of stored at the login, for token requests
+	token     string      // id of the delegation token of the login
 
 	// A certificate's subject has several spellings; see identityOf.
 	alias    string   // counts like principal, unless it is empty
