@@ -64,31 +64,24 @@ func (r *ConsumerHeartbeat) step(m *Machine, c call) {
 	c.answer(answer)
 }
 
+func (r *ConsumerHeartbeat) sender() sender {
+	return sender{r.GroupID, r.MemberID, r.Epoch, r.InstanceID, r.RackID}
+}
+
 // check finds what is wrong with a request whatever the group.
 func (r *ConsumerHeartbeat) check(config *Config) error {
-	invalid := func(reason string) error { return fmt.Errorf("%w: %s", ErrInvalidRequest, reason) }
-	isEmpty := func(text *string) bool { return text != nil && strings.TrimSpace(*text) == "" }
+	if err := r.sender().check(StaticLeaveEpoch); err != nil {
+		return err
+	}
 	switch {
-	case r.GroupID == "":
-		return invalid("GroupId can't be empty")
-	case isEmpty(r.InstanceID):
-		return invalid("InstanceId can't be empty")
-	case isEmpty(r.RackID):
-		return invalid("RackId can't be empty")
-	case r.MemberID == "":
-		return invalid("MemberId can't be empty")
-	case len(r.GroupID) > storedTextBytesMax, len(r.MemberID) > storedTextBytesMax:
-		return invalid(fmt.Sprintf("GroupId or MemberId is longer than %d bytes", storedTextBytesMax))
-	case r.Epoch < StaticLeaveEpoch:
-		return invalid("MemberEpoch is invalid")
 	case r.Epoch == JoinEpoch && r.RebalanceTimeoutMillis < 0:
-		return invalid("RebalanceTimeoutMs must be provided in first request")
+		return invalidRequest("RebalanceTimeoutMs must be provided in first request")
 	case r.Epoch == JoinEpoch && (!r.OwnedGiven || len(r.Owned) > 0):
-		return invalid("TopicPartitions must be empty when (re-)joining")
+		return invalidRequest("TopicPartitions must be empty when (re-)joining")
 	case r.Epoch == JoinEpoch && r.Names == nil && r.Regex == nil:
-		return invalid("either SubscribedTopicNames or SubscribedTopicRegex must be given when (re-)joining")
+		return invalidRequest("either SubscribedTopicNames or SubscribedTopicRegex must be given when (re-)joining")
 	case r.subscriptionBytes() > subscriptionBytesMax:
-		return invalid(fmt.Sprintf("the subscription is larger than %d bytes", subscriptionBytesMax))
+		return invalidRequest(fmt.Sprintf("the subscription is larger than %d bytes", subscriptionBytesMax))
 	case r.Assignor != nil && !slices.Contains(config.Consumer.Assignors, *r.Assignor):
 		return fmt.Errorf("%w: %q; there are %s", ErrUnsupportedAssignor, *r.Assignor, strings.Join(config.Consumer.Assignors, ", "))
 	}
@@ -231,15 +224,10 @@ func (m *Machine) consumerLeave(c call, r *ConsumerHeartbeat) (*ConsumerHeartbea
 	if err != nil {
 		return nil, err
 	}
-	member := g.members[r.MemberID]
-	if r.InstanceID != nil {
-		if member = g.instances[*r.InstanceID]; member != nil && member.id != r.MemberID {
-			return nil, fmt.Errorf("%w: %q now belongs to member %s", ErrFencedInstance, *r.InstanceID, member.id)
-		}
-	}
+	member, _, err := g.find(r.sender())
 	switch {
-	case member == nil:
-		return nil, fmt.Errorf("%w: %s", ErrUnknownMember, r.MemberID)
+	case err != nil:
+		return nil, err
 	case r.Epoch == StaticLeaveEpoch && member.instance == "":
 		return nil, fmt.Errorf("%w: only a static member can leave temporarily", ErrInvalidRequest)
 	}

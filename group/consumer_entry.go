@@ -11,51 +11,25 @@ func (g *consumerGroup) enter(c call, r *ConsumerHeartbeat) (*consumerMember, er
 	if err := g.checkRoom(r.MemberID, instanceOf(r.InstanceID)); err != nil {
 		return nil, err
 	}
-	if r.InstanceID != nil {
-		return g.enterStatic(c, r)
-	}
-	member := g.members[r.MemberID]
+	member, takeover, err := g.find(r.sender())
 	switch {
-	case member != nil:
-		return member, member.checkEpoch(r.Epoch, r.owned())
-	case r.Epoch != JoinEpoch:
-		return nil, fmt.Errorf("%w: %s", ErrUnknownMember, r.MemberID)
+	case err != nil:
+		return nil, err
+	case member == nil:
+		return g.add(r.MemberID), nil
+	case takeover:
+		return g.replace(c, member, r.MemberID), nil
 	}
-	return g.add(r.MemberID), nil
+	return member, member.checkEpoch(r.Epoch, r.owned())
 }
 
 // checkRoom says whether there is room for a member. Those that are in have it already, as has who comes in a static
 // member's place (Kafka refuses that one, and with it a rolling restart of a full group).
 func (g *consumerGroup) checkRoom(id, instance string) error {
-	if limit := g.machine.config.Consumer.MembersMax; len(g.order) >= limit && g.members[id] == nil && g.instances[instance] == nil {
+	if limit := g.machine.config.Consumer.MembersMax; len(g.order) >= limit && !g.has(id, instance) {
 		return fmt.Errorf("%w: group.consumer.max.size is %d", ErrGroupFull, limit)
 	}
 	return nil
-}
-
-// enterStatic is enter for a static member. Its place in the group is its instance's, and outlives its member id.
-func (g *consumerGroup) enterStatic(c call, r *ConsumerHeartbeat) (*consumerMember, error) {
-	holder := g.instances[*r.InstanceID]
-	switch {
-	case r.Epoch == JoinEpoch && holder == nil:
-		if member := g.members[r.MemberID]; member != nil {
-			return member, nil // it joins again under the same id and has a name from now on
-		}
-		return g.add(r.MemberID), nil
-	case r.Epoch == JoinEpoch && holder.id == r.MemberID && holder.position.epoch != StaticLeaveEpoch && holder.classic == nil:
-		return holder, nil // it was fenced, or lost the answer to its join, and joins again
-	case r.Epoch == JoinEpoch && holder.position.epoch != StaticLeaveEpoch && holder.classic == nil:
-		return nil, fmt.Errorf("%w: %q belongs to member %s", ErrUnreleasedInstance, *r.InstanceID, holder.id)
-	case r.Epoch == JoinEpoch && holder.id != r.MemberID && g.members[r.MemberID] != nil:
-		return nil, fmt.Errorf("%w: member id %s does not belong to instance %q", ErrInvalidRequest, r.MemberID, *r.InstanceID)
-	case r.Epoch == JoinEpoch:
-		return g.replace(c, holder, r.MemberID), nil
-	case holder == nil:
-		return nil, fmt.Errorf("%w: instance %q", ErrUnknownMember, *r.InstanceID)
-	case holder.id != r.MemberID:
-		return nil, fmt.Errorf("%w: %q now belongs to member %s", ErrFencedInstance, *r.InstanceID, holder.id)
-	}
-	return holder, holder.checkEpoch(r.Epoch, r.owned())
 }
 
 // replace puts a member in the place of a static one that is away, with its subscription, its target and its

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"ringlog/coord"
 	"ringlog/group/assign"
@@ -47,10 +46,7 @@ type consumerGroup struct {
 	// assignor is what the target was last computed with, or "" when that is not known (after a load).
 	assignor string
 
-	members map[string]*consumerMember
-	order   []*consumerMember // the same, by id
-	// instances has the static members, by instance id.
-	instances map[string]*consumerMember
+	roster[*consumerMember]
 	// subscriptions are the different ones that members have, and what they come to.
 	subscriptions subscriptions
 	// subscriptionBytes is about what they say, each member's counted.
@@ -71,7 +67,7 @@ type consumerGroup struct {
 }
 
 func newConsumerGroup(m *Machine, g *group) *consumerGroup {
-	consumer := &consumerGroup{machine: m, group: g, members: map[string]*consumerMember{}, instances: map[string]*consumerMember{},
+	consumer := &consumerGroup{machine: m, group: g, roster: newRoster[*consumerMember](),
 		owners: map[meta.TopicID][]*consumerMember{}, votes: map[string]int{}}
 	consumer.target.fire = consumer.assignLater
 	return consumer
@@ -118,21 +114,10 @@ func (g *consumerGroup) add(id string) *consumerMember {
 	return member
 }
 
-func (g *consumerGroup) remember(member *consumerMember) {
-	g.members[member.id] = member
-	at, _ := slices.BinarySearchFunc(g.order, member.id, compareMemberID)
-	g.order = slices.Insert(g.order, at, member)
-}
-
 func (g *consumerGroup) forget(member *consumerMember) {
 	g.machine.touch(g.group)
-	delete(g.members, member.id)
-	if at, found := slices.BinarySearchFunc(g.order, member.id, compareMemberID); found {
-		g.order = slices.Delete(g.order, at, at+1)
-	}
+	g.unlist(member)
 }
-
-func compareMemberID(member *consumerMember, id string) int { return strings.Compare(member.id, id) }
 
 // drop takes a member out of the group, its partitions and its subscription with it.
 func (g *consumerGroup) drop(member *consumerMember) {
@@ -145,12 +130,7 @@ func (g *consumerGroup) drop(member *consumerMember) {
 
 // setSubscription changes what a member said about itself, and all that follows from it.
 func (g *consumerGroup) setSubscription(member *consumerMember, to subscription) {
-	if held := g.instances[member.instance]; held == member {
-		delete(g.instances, member.instance)
-	}
-	if to.instance != "" {
-		g.instances[to.instance] = member
-	}
+	g.moveInstance(member, member.instance, to.instance)
 	g.subscriptions.set(member, &to)
 	g.subscriptionBytes += to.bytes() - member.subscription.bytes()
 	g.vote(member.subscription.assignor, -1)

@@ -102,6 +102,12 @@ type consumerMember struct {
 	joinedMillis int64
 }
 
+func (m *consumerMember) memberID() string { return m.id }
+
+func (m *consumerMember) isReplaceable() bool {
+	return m.position.epoch == StaticLeaveEpoch || m.classic != nil
+}
+
 // mayHaveOverrun says whether it has been in the group for as long as it may be busy. One that leaves earlier has another reason: its
 // application unsubscribes.
 func (m *consumerMember) mayHaveOverrun(nowMillis int64) bool {

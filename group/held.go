@@ -67,7 +67,7 @@ func (g *group) hasMember(id, instance string) bool {
 	case g != nil && g.classic != nil:
 		return g.classic.byID[id] != nil || g.classic.static[instance] != nil
 	case g != nil && g.consumer != nil:
-		return g.consumer.members[id] != nil || g.consumer.instances[instance] != nil
+		return g.consumer.has(id, instance)
 	}
 	return false
 }

@@ -194,11 +194,7 @@ func (g *shareGroup) sessionTimeoutMillis() int64 {
 }
 
 func (g *shareGroup) heartbeatIntervalMillis() int64 {
-	interval := g.machine.groupSetting(g.group.id, meta.ShareHeartbeatInterval, g.machine.config.Share.HeartbeatIntervalMillis)
-	if session := g.sessionTimeoutMillis(); interval >= session { // the broker's defaults are not checked against each other
-		return max(session/3, 1)
-	}
-	return interval
+	return g.machine.intervalWithin(g.sessionTimeoutMillis(), g.group.id, meta.ShareHeartbeatInterval, g.machine.config.Share.HeartbeatIntervalMillis)
 }
 
 func (g *shareGroup) state() string {

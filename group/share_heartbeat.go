@@ -54,25 +54,17 @@ func (r *ShareHeartbeat) subscription(m *Machine) []string {
 }
 
 func (r *ShareHeartbeat) check(m *Machine) error {
-	invalid := func(format string, values ...any) error {
-		return fmt.Errorf("%w: %s", ErrInvalidRequest, fmt.Sprintf(format, values...))
+	if err := (sender{group: r.GroupID, member: r.MemberID, epoch: r.Epoch, rack: r.RackID}).checkStrictly(LeaveEpoch); err != nil {
+		return err
 	}
 	deadLetters := strings.TrimSpace(m.image.GroupConfigs(r.GroupID)[meta.ShareDeadLetterTopic.Name])
 	switch {
-	case strings.TrimSpace(r.GroupID) == "" || strings.TrimSpace(r.MemberID) == "":
-		return invalid("the group id and the member id must not be empty")
-	case max(len(r.GroupID), len(r.MemberID)) > storedTextBytesMax:
-		return invalid("the group id or the member id is longer than %d bytes", storedTextBytesMax)
-	case r.RackID != nil && strings.TrimSpace(*r.RackID) == "":
-		return invalid("the rack must not be empty")
-	case r.Epoch < LeaveEpoch:
-		return invalid("the member epoch is %d", r.Epoch)
 	case r.Epoch == JoinEpoch && len(r.Names) == 0:
-		return invalid("a member must subscribe to a topic when it joins")
+		return invalidRequest("a member must subscribe to a topic when it joins")
 	case r.applyTo(&shareMember{}).bytes() > subscriptionBytesMax:
-		return invalid("the subscription is larger than %d bytes", subscriptionBytesMax)
+		return fmt.Errorf("%w: the subscription is larger than %d bytes", ErrInvalidRequest, subscriptionBytesMax)
 	case r.Epoch != LeaveEpoch && deadLetters != "" && slices.Contains(r.subscription(m), deadLetters):
-		return invalid("group %q cannot subscribe to its own dead-letter topic %s; use another group", r.GroupID, deadLetters)
+		return fmt.Errorf("%w: group %q cannot subscribe to its own dead-letter topic %s; use another group", ErrInvalidRequest, r.GroupID, deadLetters)
 	}
 	return nil
 }

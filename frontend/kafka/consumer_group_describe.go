@@ -24,32 +24,18 @@ const (
 )
 
 func consumerGroupDescribe(ctx context.Context, c *call, asked *kmsg.ConsumerGroupDescribeRequest, answer *kmsg.ConsumerGroupDescribeResponse) {
-	var ids []string
-	var pending []broker.GroupAnswer
-	seen := make(map[string]bool, len(asked.Groups))
-	for _, id := range asked.Groups {
-		if seen[id] {
-			continue
-		}
-		seen[id] = true
-		ids = append(ids, id)
-		pending = append(pending, c.session.protocol.broker.StartAskGroup(id, &group.DescribeConsumerGroup{GroupID: id}))
-	}
-	for i, id := range ids {
-		described, err := broker.AwaitGroup[*group.ConsumerGroupDescription](ctx, pending[i])
-		if err == nil {
-			err = described.Err
-		}
-		one := kmsg.NewConsumerGroupDescribeResponseGroup()
-		one.Group = id
-		if one.ErrorCode, one.ErrorMessage = c.answerTo(err); err == nil {
+	describer[*group.ConsumerGroupDescription]{
+		operations: asked.IncludeAuthorizedOperations, errorOf: errorOfDescription,
+		ask: func(b *broker.Broker, id string) broker.GroupAnswer {
+			return b.StartAskGroup(id, &group.DescribeConsumerGroup{GroupID: id})
+		},
+	}.each(ctx, c, asked.Groups, func(r groupResult, described *group.ConsumerGroupDescription) {
+		one := kmsg.ConsumerGroupDescribeResponseGroup{Group: r.id, ErrorCode: r.code, ErrorMessage: r.message, AuthorizedOperations: r.operations}
+		if described != nil {
 			describeConsumerGroup(&one, described)
-			if asked.IncludeAuthorizedOperations {
-				one.AuthorizedOperations = groupOperations
-			}
 		}
 		answer.Groups = append(answer.Groups, one)
-	}
+	})
 }
 
 // describeConsumerGroup fills in a group that is there.

@@ -11,7 +11,6 @@ package kafka
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -22,7 +21,7 @@ import (
 
 func consumerGroupHeartbeat(ctx context.Context, c *call, asked *kmsg.ConsumerGroupHeartbeatRequest, answer *kmsg.ConsumerGroupHeartbeatResponse) {
 	if !c.session.protocol.consumerProtocol {
-		answer.ErrorCode, answer.ErrorMessage = c.answerTo(fmt.Errorf("%w: group.coordinator.rebalance.protocols does not contain consumer", errUnsupportedVersion))
+		answer.ErrorCode, answer.ErrorMessage = c.answerTo(errProtocolDisabled("consumer"))
 		return
 	}
 	request := &group.ConsumerHeartbeat{
@@ -47,14 +46,7 @@ func consumerGroupHeartbeat(ctx context.Context, c *call, asked *kmsg.ConsumerGr
 		return
 	}
 	answer.MemberID, answer.MemberEpoch, answer.HeartbeatIntervalMillis = &beat.MemberID, beat.Epoch, beat.HeartbeatIntervalMillis
-	if !beat.HasAssignment {
-		return
+	if beat.HasAssignment {
+		answer.Assignment = &kmsg.ConsumerGroupHeartbeatResponseAssignment{Topics: assignedTopics[kmsg.ConsumerGroupHeartbeatResponseAssignmentTopic](beat.Assignment)}
 	}
-	assignment := kmsg.NewConsumerGroupHeartbeatResponseAssignment()
-	for _, of := range beat.Assignment {
-		topic := kmsg.NewConsumerGroupHeartbeatResponseAssignmentTopic()
-		topic.TopicID, topic.Partitions = of.Topic, of.Partitions
-		assignment.Topics = append(assignment.Topics, topic)
-	}
-	answer.Assignment = &assignment
 }

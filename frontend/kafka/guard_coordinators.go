@@ -65,14 +65,13 @@ func guardConsumerGroupHeartbeat(g guard, q *kmsg.ConsumerGroupHeartbeatRequest,
 }
 
 func guardConsumerGroupDescribe(g guard, q *kmsg.ConsumerGroupDescribeRequest, r *kmsg.ConsumerGroupDescribeResponse) {
-	each(g, &q.Groups, &r.Groups, func(id string) error { return g.group(meta.OpDescribe, id) })
-	hiddenName := func(name string) bool { return g.hidden(meta.ACLTopic, name) }
-	hidden := func(t kmsg.AssignmentTopicPartition) bool { return hiddenName(t.Topic) }
+	each(g, &q.Groups, &r.Groups, g.describeGroup)
+	hidden := func(t kmsg.AssignmentTopicPartition) bool { return g.hidesTopic(t.Topic) }
 	for i := range r.Groups {
 		group := &r.Groups[i]
 		g.restrict(&group.AuthorizedOperations, meta.ACLGroup, group.Group)
 		if slices.ContainsFunc(group.Members, func(m kmsg.ConsumerGroupDescribeResponseGroupMember) bool {
-			return slices.ContainsFunc(m.SubscribedTopics, hiddenName) ||
+			return g.hidesTopic(m.SubscribedTopics...) ||
 				slices.ContainsFunc(m.Assignment.TopicPartitions, hidden) || slices.ContainsFunc(m.TargetAssignment.TopicPartitions, hidden)
 		}) {
 			group.Members, group.ErrorCode = nil, g.failed(security.ErrTopicDenied)

@@ -28,35 +28,24 @@ func shareGroupHeartbeat(ctx context.Context, c *call, asked *kmsg.ShareGroupHea
 	}
 	answer.MemberID, answer.MemberEpoch, answer.HeartbeatIntervalMillis = &beat.MemberID, beat.Epoch, beat.HeartbeatIntervalMillis
 	if beat.HasAssignment {
-		answer.Assignment = new(kmsg.ShareGroupHeartbeatResponseAssignment)
-	}
-	for _, of := range beat.Assignment {
-		answer.Assignment.TopicPartitions = append(answer.Assignment.TopicPartitions,
-			kmsg.ShareGroupHeartbeatResponseAssignmentTopicPartition{TopicID: of.Topic, Partitions: of.Partitions})
+		answer.Assignment = &kmsg.ShareGroupHeartbeatResponseAssignment{TopicPartitions: assignedTopics[kmsg.ShareGroupHeartbeatResponseAssignmentTopicPartition](beat.Assignment)}
 	}
 }
 
 func shareGroupDescribe(ctx context.Context, c *call, asked *kmsg.ShareGroupDescribeRequest, answer *kmsg.ShareGroupDescribeResponse) {
-	seen := map[string]bool{}
-	for _, id := range asked.GroupIDs {
-		if seen[id] {
-			continue
-		}
-		seen[id] = true
-		described, err := broker.AskShareGroup[*group.ConsumerGroupDescription](ctx, c.session.protocol.broker, id, &group.DescribeShareGroup{GroupID: id})
-		if err == nil {
-			err = described.Err
-		}
-		one := kmsg.NewShareGroupDescribeResponseGroup()
-		one.GroupID = id
-		if one.ErrorCode, one.ErrorMessage = c.answerTo(err); err == nil {
+	describer[*group.ConsumerGroupDescription]{
+		unavailable: c.session.protocol.broker.Image().RequireFeature(meta.FeatureQueues),
+		operations:  asked.IncludeAuthorizedOperations, errorOf: errorOfDescription,
+		ask: func(b *broker.Broker, id string) broker.GroupAnswer {
+			return b.StartAskGroup(id, &group.DescribeShareGroup{GroupID: id})
+		},
+	}.each(ctx, c, asked.GroupIDs, func(r groupResult, described *group.ConsumerGroupDescription) {
+		one := kmsg.ShareGroupDescribeResponseGroup{GroupID: r.id, ErrorCode: r.code, ErrorMessage: r.message, AuthorizedOperations: r.operations}
+		if described != nil {
 			describeShareGroup(&one, described)
-			if asked.IncludeAuthorizedOperations {
-				one.AuthorizedOperations = groupOperations
-			}
 		}
 		answer.Groups = append(answer.Groups, one)
-	}
+	})
 }
 
 func describeShareGroup(one *kmsg.ShareGroupDescribeResponseGroup, described *group.ConsumerGroupDescription) {
@@ -73,12 +62,12 @@ func describeShareGroup(one *kmsg.ShareGroupDescribeResponseGroup, described *gr
 }
 
 func guardShareGroupDescribe(g guard, q *kmsg.ShareGroupDescribeRequest, r *kmsg.ShareGroupDescribeResponse) {
-	each(g, &q.GroupIDs, &r.Groups, func(id string) error { return g.group(meta.OpDescribe, id) })
+	each(g, &q.GroupIDs, &r.Groups, g.describeGroup)
 	for i := range r.Groups {
 		one := &r.Groups[i]
 		g.restrict(&one.AuthorizedOperations, meta.ACLGroup, one.GroupID)
 		if slices.ContainsFunc(one.Members, func(m kmsg.ShareGroupDescribeResponseGroupMember) bool {
-			return slices.ContainsFunc(m.SubscribedTopicNames, func(name string) bool { return g.hidden(meta.ACLTopic, name) })
+			return g.hidesTopic(m.SubscribedTopicNames...)
 		}) {
 			one.Members, one.ErrorCode = nil, g.failed(security.ErrTopicDenied)
 		}
