@@ -23,7 +23,7 @@ type Assignment struct{ Active, Standby Tasks }
 // Assign returns the target assignment of each member, in the order of members. Nothing is assigned unless r is ready.
 //
 // The members' active task counts differ by at most one, and each member gets its share, rounded down, of every
-// subtopology. Within those rules a task goes to its previous owner, or else to a process that has its state.
+// subtopology. Within those rules a task prefers its previous owner, then a process that has its state.
 // A task with a changelog gets up to standbys more copies, never two copies in one process.
 // For a given number of standbys, the cost is O((tasks + members) log members).
 func Assign(r Resolved, members []Member, standbys int) []Assignment {
@@ -148,17 +148,17 @@ func placeActive(r Resolved, tasks []*placement, pool *pool) {
 	q := newQuotas(r, pool)
 	// Stateful tasks choose first, because moving them is expensive.
 	tasks = slices.Concat(withState(tasks, true), withState(tasks, false))
-	// An owner that must give up tasks keeps some of each subtopology.
-	for _, t := range tasks {
-		for _, w := range t.wasActive {
-			if sub := &q.subs[t.sub]; sub.held[w] <= sub.share {
-				q.offer(t, w)
+	// Owners reach the lower quota before any takes a spare task, and first keep some of each subtopology.
+	for _, quota := range []int{q.perWorker, q.perWorker + 1} {
+		for _, evenly := range []bool{true, false} {
+			for _, t := range tasks {
+				for _, w := range t.wasActive {
+					excess := q.subs[t.sub].held[w] - q.subs[t.sub].share
+					if t.owner == none && (excess < 0 || pool.workers[w].load < quota && (excess == 0 || !evenly)) {
+						q.offer(t, w)
+					}
+				}
 			}
-		}
-	}
-	for _, t := range tasks {
-		for _, w := range t.wasActive {
-			q.offer(t, w)
 		}
 	}
 	for _, t := range tasks {
@@ -189,11 +189,15 @@ func placeStandbys(tasks []*placement, pool *pool, count int) {
 	}
 	tasks = interleaveOwners(withState(tasks, true), len(pool.workers))
 	for _, t := range tasks {
-		for _, w := range slices.Concat(t.wasStandby, t.wasActive) {
-			if len(t.standbys) < count && outside(pool.excluded(t.owner, t.standbys), w) {
-				t.standbys = append(t.standbys, w)
-				pool.add(w, 1)
+		previous := slices.Concat(t.wasStandby, t.wasActive)
+		for len(t.standbys) < count {
+			excluded := pool.excluded(t.owner, t.standbys)
+			i := slices.IndexFunc(previous, func(w int) bool { return outside(excluded, w) })
+			if i < 0 {
+				break
 			}
+			t.standbys = append(t.standbys, previous[i])
+			pool.add(previous[i], 1)
 		}
 	}
 	// Ties rotate, so that the standbys of one owner are spread out and can all be promoted when it fails.

@@ -11,7 +11,7 @@ import (
 
 // purePackages decide and do nothing else: Step(now, event) → effects. That is
 // what lets a whole cluster be replayed from one seed.
-var purePackages = []string{"meta/...", "replica/...", "engine/plan/...", "engine/bridge/...", "engine/compact/...", "engine/journal/...", "engine/model/...", "internal/cluster/controller", "internal/cluster/raftnode", "internal/cluster/restart", "frontend/kafka/fetchsession/...", "group/...", "internal/txn", "internal/base/share", "internal/admin/health", "internal/admin/lagverdict", "doctor", "lag"}
+var purePackages = []string{"meta/...", "replica/...", "engine/plan/...", "engine/bridge/...", "engine/compact/...", "engine/journal/...", "engine/model/...", "internal/cluster/controller", "internal/cluster/raftnode", "internal/cluster/restart", "frontend/kafka/fetchsession/...", "group/...", "internal/txn", "internal/base/share", "internal/base/streams", "internal/admin/health", "internal/admin/lagverdict", "doctor", "lag"}
 
 // impureImports bring in clocks, threads, chance or the outside world.
 var impureImports = map[string]string{
