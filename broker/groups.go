@@ -54,6 +54,7 @@ func groupConfig(d *meta.Defaults) *group.Config {
 		MembersMax:                  int(configInteger(d, "group.max.size")),
 
 		Consumer: consumerGroupConfig(d),
+		Streams:  group.NewStreamsConfig(d, int(configInteger(d, "group.streams.max.size"))),
 		Share: group.ShareConfig{
 			SessionTimeoutMillis:    boundedSetting(d, "group.share.", "session.timeout.ms"),
 			HeartbeatIntervalMillis: boundedSetting(d, "group.share.", "heartbeat.interval.ms"),

@@ -73,6 +73,11 @@ func (g *group) describeActivity(nowMillis int64) Activity {
 		if described.Members > 0 {
 			described.PollIntervalMillis = g.classic.rebalanceTimeoutMillis()
 		}
+	case g.streams != nil:
+		described.Members, described.Generation = len(g.streams.order), g.streams.epoch
+		for _, member := range g.streams.order {
+			described.PollIntervalMillis = max(described.PollIntervalMillis, int64(member.RebalanceTimeoutMillis))
+		}
 	case g.consumer != nil:
 		described.Members, described.Generation = len(g.consumer.order), g.consumer.epoch
 		longest := int32(0)

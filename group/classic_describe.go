@@ -33,7 +33,7 @@ type MemberDescription struct {
 func (r *Describe) step(m *Machine, c call) {
 	g := m.group(r.GroupID)
 	switch {
-	case g == nil || g.consumer != nil || g.share != nil:
+	case g == nil || g.consumer != nil || g.share != nil || g.streams != nil:
 		c.answer(&Description{Err: ErrGroupNotFound, State: StateDead})
 	case g.classic == nil:
 		c.answer(&Description{State: StateEmpty})

@@ -162,6 +162,8 @@ func (r *Rebalances) step(m *Machine, c call) {
 		c.answer(&RebalanceHistory{Err: ErrGroupNotFound})
 	case g.classic != nil:
 		c.answer(&RebalanceHistory{Rebalances: slices.Clone(g.classic.history.rebalances)})
+	case g.streams != nil:
+		c.answer(&RebalanceHistory{Rebalances: slices.Clone(g.streams.history.rebalances)})
 	case g.consumer != nil:
 		c.answer(&RebalanceHistory{Rebalances: slices.Clone(g.consumer.history.rebalances)})
 	default:

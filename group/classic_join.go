@@ -94,6 +94,9 @@ func (m *Machine) join(c call, r *Join) error {
 	if g != nil && g.share != nil {
 		return fmt.Errorf("%w: %q is a share group", ErrInconsistentProtocol, r.GroupID)
 	}
+	if g.hasStreamsMembers() {
+		return fmt.Errorf("%w: %q is a streams group with members", ErrInconsistentProtocol, r.GroupID)
+	}
 	if g != nil {
 		g.noteReturn(c, r)
 	}
@@ -116,10 +119,7 @@ func (m *Machine) join(c call, r *Join) error {
 // id that was given out and a group without offsets survive a restart in the same way.
 func (m *Machine) makeClassic(c call, id string) *group {
 	g := m.makeGroup(id)
-	if g.consumer != nil { // without members: it may become another kind of group (KIP-848)
-		g.consumer.appendTombstones(m, c)
-		g.consumer = nil
-	}
+	m.dropMembership(c, g)
 	g.classic = newClassicGroup(m, g, c.nowMillis)
 	c.effects.Append(coord.Record{Key: groupMetadataKey(id), Value: g.classic.stored(), TimestampMillis: c.nowMillis})
 	return g

@@ -78,7 +78,7 @@ func (m *Machine) classicOf(id string) (*classicGroup, *consumerGroup, error) {
 		return nil, nil, ErrInvalidGroupID
 	}
 	g := m.group(id)
-	if g == nil || g.membership() == nil || g.share != nil {
+	if g == nil || g.membership() == nil || g.share != nil || g.streams != nil {
 		return nil, nil, ErrUnknownMember
 	}
 	return g.classic, g.consumer, nil

@@ -19,6 +19,10 @@ func (m *Machine) ClockSet(nowMillis, jumpMillis int64) {
 				member.joinedMillis += jumpMillis
 			}
 		}
+		if g.streams != nil {
+			move(&g.streams.epochMillis)
+			move(&g.streams.startedMillis)
+		}
 		if g.consumer != nil {
 			move(&g.consumer.epochMillis)
 			for _, member := range g.consumer.order {

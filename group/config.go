@@ -26,6 +26,8 @@ type Config struct {
 	Consumer ConsumerConfig
 	// Share is what concerns share groups alone.
 	Share ShareConfig
+	// Streams is what concerns streams groups alone.
+	Streams StreamsConfig
 }
 
 // ConfigChanged is the notice that machines go on with another configuration.

@@ -66,8 +66,7 @@ func (g *consumerGroup) leaveForAWhile(c call, member *consumerMember) {
 
 // lose takes a member out of the group that did not say it goes.
 func (g *consumerGroup) lose(c call, member *consumerMember, why Cause) {
-	c.effects.Event("group lost a member", "group", g.group.id, "member", member.id, "client_id", member.clientID, "cause", why.String())
-	g.group.activity.lost(why, LostMember{c.nowMillis, member.id, member.clientID, int64(member.rebalanceTimeoutMillis)})
+	g.group.noteLoss(c, why, LostMember{c.nowMillis, member.id, member.clientID, int64(member.rebalanceTimeoutMillis)})
 	g.trigger = member.triggers(why)
 	g.removeMembers(c, []*consumerMember{member})
 }

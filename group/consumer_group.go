@@ -82,16 +82,13 @@ func (m *Machine) consumerGroupOf(c call, id string, join bool) (*consumerGroup,
 		return g.consumer, nil
 	case !join && g == nil:
 		return nil, fmt.Errorf("%w: %q", ErrGroupNotFound, id)
-	case !join || g != nil && g.share != nil:
+	case !join || g != nil && (g.share != nil || g.streams != nil):
 		return nil, fmt.Errorf("%w: %q is not a consumer group", ErrGroupNotFound, id)
 	case g != nil && g.classic != nil && !g.classic.isEmpty():
 		return m.upgrade(c, g)
 	}
 	g = m.makeGroup(id)
-	if g.classic != nil { // without members: it may become another kind of group
-		g.classic.appendTombstones(m, c)
-		g.classic = nil
-	}
+	m.dropMembership(c, g)
 	g.consumer = newConsumerGroup(m, g)
 	return g.consumer, nil
 }
@@ -278,7 +275,7 @@ func (g *consumerGroup) checkCommit(_ *Machine, _ call, commit *OffsetCommit) er
 	case !commit.MemberEpochs:
 		return fmt.Errorf("%w: a member of the consumer protocol commits by OffsetCommit version 9 or above", ErrUnsupportedVersion)
 	case commit.Generation != member.position.epoch:
-		return fmt.Errorf("%w: %d, the member has %d", ErrStaleMemberEpoch, commit.Generation, member.position.epoch)
+		return errStaleEpoch(commit.Generation, member.position.epoch)
 	}
 	return nil
 }
@@ -308,7 +305,7 @@ func (g *consumerGroup) checkFetch(fetch *OffsetFetchGroup) error {
 	case member.classic != nil:
 		return ErrIllegalGeneration
 	}
-	return fmt.Errorf("%w: %d, the member has %d", ErrStaleMemberEpoch, fetch.MemberEpoch, member.position.epoch)
+	return errStaleEpoch(fetch.MemberEpoch, member.position.epoch)
 }
 
 // checkOffsetDelete implements membership.

@@ -63,10 +63,7 @@ func (g *consumerGroup) forgetDeletedTopics() {
 func (g *consumerGroup) raiseEpoch(c call, metadataHash int64) {
 	g.epoch++
 	g.epochMillis = c.nowMillis
-	why := g.trigger
-	why.Cause = g.group.activity.rebalanced(why.Cause, len(g.order), c.nowMillis)
-	why.StartedMillis, why.EndedMillis, why.Generation, why.Members = c.nowMillis, c.nowMillis, g.epoch, len(g.order)
-	g.history.add(why)
+	g.history.add(g.group.noteEpoch(c, g.trigger, g.epoch, len(g.order)))
 	g.trigger = Rebalance{}
 	g.metadataHash = metadataHash
 	g.append(c, consumerMetadataRecord(g.group.id, g.epoch, g.metadataHash))

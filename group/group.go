@@ -9,6 +9,7 @@ type group struct {
 	classic  *classicGroup
 	consumer *consumerGroup
 	share    *shareGroup
+	streams  *streamsGroup
 	activity activity
 	// pending counts its offsets in open transactions.
 	pending int
@@ -51,6 +52,8 @@ func (g *group) membership() membership {
 		return g.consumer
 	case g.share != nil:
 		return g.share
+	case g.streams != nil:
+		return g.streams
 	}
 	return nil
 }
@@ -76,9 +79,14 @@ func (g *group) loaded(m *Machine, c call) {
 // deleteGroup removes an empty group with its offsets and leaves tombstones of all its records.
 func (m *Machine) deleteGroup(c call, g *group) {
 	m.deleteAllOffsets(c, g)
+	m.dropMembership(c, g)
+	m.maybeRemove(g)
+}
+
+// dropMembership leaves an empty group with only its offsets, so that it can become a group of another type.
+func (m *Machine) dropMembership(c call, g *group) {
 	if members := g.membership(); members != nil {
 		members.appendTombstones(m, c)
-		g.classic, g.consumer, g.share = nil, nil, nil
+		g.classic, g.consumer, g.share, g.streams = nil, nil, nil, nil
 	}
-	m.maybeRemove(g)
 }

@@ -2,7 +2,6 @@ package group
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"ringlog/meta"
@@ -55,73 +54,19 @@ func (m *Machine) intervalWithin(sessionMillis int64, id string, key *meta.Confi
 	return max(sessionMillis/3, 1)
 }
 
-type rosterMember interface {
-	comparable
-	memberID() string
-	// isReplaceable reports whether another member may take over the instance id.
-	isReplaceable() bool
+func errStaleEpoch(sent, current int32) error {
+	return fmt.Errorf("%w: %d, the member has %d", ErrStaleMemberEpoch, sent, current)
 }
 
-// roster indexes the members of a consumer or streams group.
-type roster[M rosterMember] struct {
-	members   map[string]M
-	order     []M          // by id
-	instances map[string]M // the static members
+// noteLoss logs and counts a member that timed out.
+func (g *group) noteLoss(c call, why Cause, member LostMember) {
+	c.effects.Event("group lost a member", "group", g.id, "member", member.MemberID, "client_id", member.ClientID, "cause", why.String())
+	g.activity.lost(why, member)
 }
 
-func newRoster[M rosterMember]() roster[M] {
-	return roster[M]{members: map[string]M{}, instances: map[string]M{}}
-}
-
-func (r *roster[M]) index(member M) (int, bool) {
-	return slices.BinarySearchFunc(r.order, member, func(a, b M) int { return strings.Compare(a.memberID(), b.memberID()) })
-}
-
-func (r *roster[M]) remember(member M) {
-	r.members[member.memberID()] = member
-	at, _ := r.index(member)
-	r.order = slices.Insert(r.order, at, member)
-}
-
-func (r *roster[M]) unlist(member M) {
-	delete(r.members, member.memberID())
-	if at, found := r.index(member); found {
-		r.order = slices.Delete(r.order, at, at+1)
-	}
-}
-
-func (r *roster[M]) moveInstance(member M, from, to string) {
-	if r.instances[from] == member {
-		delete(r.instances, from)
-	}
-	if to != "" {
-		r.instances[to] = member
-	}
-}
-
-func (r *roster[M]) has(id, instance string) bool {
-	var none M
-	return r.members[id] != none || r.instances[instance] != none
-}
-
-// find returns the member that sent a heartbeat, or nil if a new one joins. With takeover, the member is the static one
-// that the sender replaces.
-func (r *roster[M]) find(s sender) (member M, takeover bool, err error) {
-	var none M
-	member, holder, joins := r.members[s.member], r.instances[instanceOf(s.instance)], s.epoch == JoinEpoch
-	switch {
-	case joins && holder == none, s.instance == nil && member != none:
-		return member, false, nil
-	case holder == none:
-		return none, false, fmt.Errorf("%w: %s", ErrUnknownMember, s.member)
-	case holder == member:
-		return holder, joins && holder.isReplaceable(), nil
-	case !joins:
-		return none, false, fmt.Errorf("%w: %q now belongs to member %s", ErrFencedInstance, *s.instance, holder.memberID())
-	case !holder.isReplaceable():
-		return none, false, fmt.Errorf("%w: %q belongs to member %s", ErrUnreleasedInstance, *s.instance, holder.memberID())
-	case member != none:
-		return none, false, fmt.Errorf("%w: member id %s does not belong to instance %q", ErrInvalidRequest, s.member, *s.instance)
-	}
-	return holder, true, nil
+// noteEpoch counts a new group epoch and completes its history entry.
+func (g *group) noteEpoch(c call, why Rebalance, epoch int32, members int) Rebalance {
+	why.Cause = g.activity.rebalanced(why.Cause, members, c.nowMillis)
+	why.StartedMillis, why.EndedMillis, why.Generation, why.Members = c.nowMillis, c.nowMillis, epoch, members
+	return why
 }

@@ -49,6 +49,9 @@ func (g *group) bytes() int {
 	if g.consumer != nil {
 		bytes += g.consumer.subscriptionBytes + memberHeldBytes*len(g.consumer.order)
 	}
+	if g.streams != nil {
+		bytes += g.streams.bytes()
+	}
 	if g.share != nil {
 		bytes += g.share.heldBytes
 	}

@@ -50,6 +50,8 @@ func (g *group) listed() ListedGroup {
 	switch {
 	case g.classic != nil:
 		one.ProtocolType, one.State = g.classic.protocolType, g.classic.state
+	case g.streams != nil:
+		one.ProtocolType, one.State, one.Type = TypeStreams, g.streams.state(), TypeStreams
 	case g.consumer != nil:
 		one.ProtocolType, one.State, one.Type = protocolTypeConsumer, g.consumer.state(), TypeConsumer
 	case g.share != nil:

@@ -90,6 +90,8 @@ func (m *Machine) Replay(record coord.Record) error {
 		return m.replayTransaction(version, record)
 	case keyShareGroup <= version && version <= keyShareTopic:
 		return m.replayShare(version, record)
+	case keyStreamsGroup <= version && version <= keyStreamsMember:
+		return m.replayStreams(version, record)
 	case isConsumerKey(version):
 		return m.replayConsumer(version, record)
 	}

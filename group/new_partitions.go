@@ -147,6 +147,8 @@ func (g *group) reads(topic *meta.Topic) bool {
 	switch {
 	case g.classic != nil:
 		return g.classic.hasSubscriber(topic.Name)
+	case g.streams != nil:
+		return g.streams.subscribes(topic.Name)
 	case g.consumer != nil:
 		return g.consumer.subscribes(topic.Name)
 	}

@@ -109,7 +109,7 @@ func (m *Machine) groupOfCommit(c call, r *OffsetCommit) (*group, error) {
 			return nil, ErrIllegalGeneration
 		}
 	}
-	if r.Transaction != nil && g.share == nil && (r.Generation == -1 || r.Generation < 0 && g.consumer == nil) && r.MemberID == "" && instanceOf(r.InstanceID) == "" {
+	if r.Transaction != nil && g.share == nil && (r.Generation == -1 || r.Generation < 0 && g.consumer == nil && g.streams == nil) && r.MemberID == "" && instanceOf(r.InstanceID) == "" {
 		return g, nil // a producer that does not know the member (before KIP-447)
 	}
 	if members := g.membership(); members != nil {

@@ -101,6 +101,8 @@ func (g *group) subscribedTopics() (names []string) {
 	switch {
 	case g.classic != nil:
 		names = slices.Sorted(maps.Keys(g.classic.topics))
+	case g.hasStreamsMembers():
+		names = slices.Sorted(maps.Keys(g.streams.readers))
 	case g.consumer != nil:
 		for _, set := range g.consumer.subscriptions.sets {
 			names = append(names, set.names...)

@@ -13,8 +13,8 @@ var accessConfigs = []*ConfigKey{
 		Documentation: "Limits that replace max.connections.per.ip for some addresses or host names, such as 10.0.0.7:200,build1:0. Names are looked up when the setting is applied."},
 	{Name: "connection.failed.authentication.delay.ms", Type: ConfigInt, Default: "100", check: between(0, 5000), decider: DecidedByEachNode,
 		Documentation: "How long a failed SASL login takes, in milliseconds."},
-	{Name: "group.coordinator.rebalance.protocols", Type: ConfigList, Default: "classic,consumer", check: rebalanceProtocols,
-		Documentation: "Without consumer in this list, KIP-848 consumers are rejected. Share groups do not depend on it, and streams groups are not supported."},
+	{Name: "group.coordinator.rebalance.protocols", Type: ConfigList, Default: "classic,consumer,streams", check: rebalanceProtocols,
+		Documentation: "Without consumer or streams in this list, members of that protocol are rejected. Share groups do not depend on it."},
 	{Name: "log.cleaner.enable", Type: ConfigBoolean, Default: "true",
 		Documentation: "Whether compacted topics are compacted."},
 }

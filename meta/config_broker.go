@@ -6,7 +6,7 @@ import "slices"
 // are defaults of topic configurations are made from these, so
 // that one check serves both.
 var brokerConfigs = newConfigTable(slices.Concat(identityConfigs, networkConfigs, accessConfigs, topicDefaultConfigs, offsetsTopicConfigs, transactionConfigs, offsetConfigs, classicGroupConfigs,
-	consumerGroupConfigs, shareBrokerConfigs(), clusterConfigs, brokerReplicationConfigs, brokerTierConfigs, brokerMirrorConfigs, salvageConfigs, synonymConfigs()))
+	consumerGroupConfigs, shareBrokerConfigs(), streamsBrokerConfigs(), clusterConfigs, brokerReplicationConfigs, brokerTierConfigs, brokerMirrorConfigs, salvageConfigs, synonymConfigs()))
 
 var identityConfigs = []*ConfigKey{
 	{Name: "node.id", Type: ConfigInt, Default: "1", check: between(0, 1<<31-1), decider: DecidedByEachNode,

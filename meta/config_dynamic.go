@@ -13,7 +13,7 @@ var inertConfigs = newConfigTable(slices.Concat(
 		"remote.fetch.max.wait.ms", "remote.log.reader.threads", "remote.log.manager.copier.thread.pool.size",
 		"remote.log.manager.expiration.thread.pool.size", "remote.log.manager.follower.thread.pool.size"),
 	inert(ConfigInt, atLeast(0), "log.cleaner.threads", "log.cleaner.io.buffer.size",
-		"group.share.assignment.interval.ms", "group.streams.assignment.interval.ms"),
+		"group.share.assignment.interval.ms"),
 	inert(ConfigLong, atLeast(1), "remote.list.offsets.request.timeout.ms", "remote.log.index.file.cache.total.size.bytes"),
 	inert(ConfigLong, atLeast(-1), "log.remote.copy.lag.ms", "log.remote.copy.lag.bytes"),
 	inert(ConfigDouble, ratio, "log.cleaner.io.buffer.load.factor"),

@@ -33,7 +33,7 @@ var (
 )
 
 // groupConfigs has every configuration of groups.
-var groupConfigs = newConfigTable(dynamic(slices.Concat(consumerConfigsOfGroup, shareGroupConfigs)))
+var groupConfigs = newConfigTable(dynamic(slices.Concat(consumerConfigsOfGroup, shareGroupConfigs, streamsGroupConfigs)))
 
 var consumerConfigsOfGroup = []*ConfigKey{GroupSessionTimeout, GroupHeartbeatInterval, GroupAssignmentInterval}
 
@@ -120,6 +120,9 @@ func (d *Defaults) CheckGroupLimits(image *Image, a *ConfigAlteration) error {
 		if reason := between(d.brokerNumber(limits.min), d.brokerNumber(limits.max))(change.Value); reason != "" {
 			return &ConfigError{Name: change.Name, Value: change.Value, Reason: reason + " (" + limits.min + ", " + limits.max + ")"}
 		}
+	}
+	if err := d.checkStreamsGroup(image, a); err != nil {
+		return err
 	}
 	if err := d.checkShareGroup(image, a); err != nil {
 		return err

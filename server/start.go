@@ -471,6 +471,7 @@ func (s *Server) openListener(ctx context.Context) error {
 		RequestMemoryBytes:    s.config.budget.requestBytes(),
 		Logger:                s.config.Logger,
 
+		StreamsProtocolDisabled:  !strings.Contains(strings.ToLower(s.config.value("group.coordinator.rebalance.protocols")), "streams"),
 		ConsumerProtocolDisabled: !strings.Contains(strings.ToLower(s.config.value("group.coordinator.rebalance.protocols")), "consumer"),
 	})
 	s.openGateway()

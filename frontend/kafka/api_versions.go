@@ -10,7 +10,7 @@ package kafka
 // The response header is v0 in every version. A version above 5 is answered in
 // the layout of version 0 with UNSUPPORTED_VERSION and the list of keys, from
 // which the client takes the version to ask again with. Clients choose their protocol by features:
-// group.version 1 (KIP-848), transaction.version 2 (KIP-890) and share.version 2 (KIP-932, KIP-1191).
+// group.version 1 (KIP-848), transaction.version 2 (KIP-890), streams.version 1 (KIP-1071) and share.version 2 (KIP-932, KIP-1191).
 
 import (
 	"context"
@@ -57,6 +57,9 @@ func apiVersions(_ context.Context, c *call, asked *kmsg.ApiVersionsRequest, ans
 		if c.session.protocol.broker.Image().Allows(meta.FeatureQueues) {
 			nameFeature(c, "share.version", shareVersionMax, answer)
 		}
+		if c.session.protocol.broker.Image().Allows(meta.FeatureStreamsGroups) {
+			nameFeature(c, "streams.version", streamsVersionMax, answer)
+		}
 		nameLevel(c, answer)
 	}
 }
@@ -65,6 +68,7 @@ func apiVersions(_ context.Context, c *call, asked *kmsg.ApiVersionsRequest, ans
 const (
 	groupVersionMax       = 1
 	transactionVersionMax = 2
+	streamsVersionMax     = 1
 	shareVersionMax       = 2
 )
 

@@ -75,6 +75,7 @@ var codes = []struct {
 	{group.ErrUnsupportedVersion, kerr.UnsupportedVersion},
 	{group.ErrOffsetMetadataTooLarge, kerr.OffsetMetadataTooLarge},
 	{group.ErrCommitTooLarge, kerr.InvalidCommitOffsetSize},
+	{group.ErrInvalidTopology, kerr.StreamsInvalidTopology},
 	{group.ErrOffsetsFull, kerr.InvalidCommitOffsetSize},
 	{group.ErrUnknownTopic, kerr.UnknownTopicOrPartition},
 

@@ -42,7 +42,9 @@ type groupResult struct {
 }
 
 // describer describes groups of one type; D is the coordinator's response.
-type describer[D interface{ *group.ConsumerGroupDescription }] struct {
+type describer[D interface {
+	*group.ConsumerGroupDescription | *group.StreamsGroupDescription
+}] struct {
 	// unavailable, if not nil, is the error of every group.
 	unavailable error
 	operations  bool

@@ -45,6 +45,11 @@ var rules = map[kmsg.Key]rule{
 
 	kmsg.ShareGroupDescribe:        typed(guardShareGroupDescribe),
 	kmsg.DescribeShareGroupOffsets: typed(guardDescribeShareGroupOffsets),
+	kmsg.StreamsGroupHeartbeat:     typed(guardStreamsGroupHeartbeat),
+	kmsg.StreamsGroupDescribe:      typed(guardStreamsGroupDescribe),
+	kmsg.StreamsGroupTopologyDescriptionUpdate: typed(func(g guard, q *kmsg.StreamsGroupTopologyDescriptionUpdateRequest, r *kmsg.StreamsGroupTopologyDescriptionUpdateResponse) {
+		g.whole(&r.ErrorCode, g.group(meta.OpRead, q.Group))
+	}),
 	kmsg.ShareGroupHeartbeat: typed(func(g guard, q *kmsg.ShareGroupHeartbeatRequest, r *kmsg.ShareGroupHeartbeatResponse) {
 		g.whole(&r.ErrorCode, g.CheckSubscription(q.GroupID, q.SubscribedTopicNames))
 	}),

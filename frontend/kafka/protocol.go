@@ -36,6 +36,8 @@ type Options struct {
 	AutoCreateTopics bool
 	// TopicDeletionDisabled is delete.topic.enable=false.
 	TopicDeletionDisabled bool
+	// StreamsProtocolDisabled is group.coordinator.rebalance.protocols without streams.
+	StreamsProtocolDisabled bool
 	// ConsumerProtocolDisabled is group.coordinator.rebalance.protocols without consumer.
 	ConsumerProtocolDisabled bool
 	// FetchSessionsMax is max.incremental.fetch.session.cache.slots; FetchSessionsOff makes
@@ -75,6 +77,7 @@ type Protocol struct {
 	controlBytesMax    int
 	autoCreateTopics   bool
 	deleteTopics       bool
+	streamsProtocol    bool
 	consumerProtocol   bool
 	mirrors            Mirrors
 	unlistedLogs       UnlistedLogs
@@ -117,6 +120,7 @@ func New(o Options) *Protocol {
 		controlBytesMax:    cmp.Or(o.ControlBytesMax, controlBytesMaxDefault),
 		autoCreateTopics:   o.AutoCreateTopics,
 		deleteTopics:       !o.TopicDeletionDisabled,
+		streamsProtocol:    !o.StreamsProtocolDisabled,
 		consumerProtocol:   !o.ConsumerProtocolDisabled,
 		mirrors:            o.Mirrors,
 		unlistedLogs:       o.UnlistedLogs,

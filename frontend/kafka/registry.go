@@ -104,6 +104,9 @@ func init() {
 		control(kmsg.ShareGroupDescribe, 1, 1, shareGroupDescribe),
 		control(kmsg.ShareFetch, 1, 2, shareFetch),
 		control(kmsg.ShareAcknowledge, 1, 2, shareAcknowledge),
+		control(kmsg.StreamsGroupHeartbeat, 0, 1, streamsGroupHeartbeat),
+		control(kmsg.StreamsGroupDescribe, 0, 1, streamsGroupDescribe),
+		control(kmsg.StreamsGroupTopologyDescriptionUpdate, 0, 0, streamsTopologyDescriptionUpdate),
 		control(kmsg.DescribeShareGroupOffsets, 0, 1, describeShareGroupOffsets),
 		control(kmsg.AlterShareGroupOffsets, 0, 0, alterShareGroupOffsets),
 		control(kmsg.DeleteShareGroupOffsets, 0, 0, deleteShareGroupOffsets),
@@ -118,7 +121,7 @@ func init() {
 		row.answerBytes = answerBytes[row.key]
 		row.waitsForOthers = row.key == kmsg.JoinGroup || row.key == kmsg.SyncGroup || row.key == kmsg.ShareFetch
 		row.farewell = row.key == kmsg.OffsetCommit || row.key == kmsg.LeaveGroup || row.key == kmsg.ConsumerGroupHeartbeat ||
-			row.key == kmsg.ShareGroupHeartbeat || row.key == kmsg.ShareAcknowledge
+			row.key == kmsg.ShareGroupHeartbeat || row.key == kmsg.ShareAcknowledge || row.key == kmsg.StreamsGroupHeartbeat
 		registry[row.key] = &row
 	}
 }

@@ -18,7 +18,8 @@ import (
 	"ringlog/meta"
 )
 
-var fixedFeatures = map[string]int16{"group.version": groupVersionMax, "transaction.version": transactionVersionMax, "share.version": shareVersionMax}
+var fixedFeatures = map[string]int16{"group.version": groupVersionMax, "transaction.version": transactionVersionMax, "share.version": shareVersionMax,
+	"streams.version": streamsVersionMax}
 
 func updateFeatures(ctx context.Context, c *call, request *kmsg.UpdateFeaturesRequest, response *kmsg.UpdateFeaturesResponse) {
 	ctx, cancel := within(ctx, request.TimeoutMillis)
