@@ -8,7 +8,8 @@
 //
 // A [group] has committed offsets (offsets.go) and, while it has or had members, one kind of
 // membership: classic (classic.go), where the clients decide and the coordinator only keeps the
-// barrier, or consumer (consumer.go, KIP-848), where the coordinator assigns.
+// barrier, or consumer (consumer.go, KIP-848), where the coordinator assigns. Share groups are in share.go and
+// streams groups in streams_group.go.
 //
 // Records have the formats of Kafka's own __consumer_offsets (stored.go), so that the tools
 // that read that topic elsewhere read it here.

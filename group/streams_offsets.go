@@ -11,6 +11,9 @@ import (
 
 // checkCommit accepts an older epoch for tasks that the member has held since then. Heartbeats run concurrently with
 // commits, and every rebalance would otherwise abort transactions on tasks that did not move.
+//
+// A transaction needs its tasks at the current epoch too: a client can start a task after reporting that it lacks it,
+// and the task may have moved on by then.
 func (g *streamsGroup) checkCommit(_ *Machine, _ call, commit *OffsetCommit) error {
 	switch member := g.members[commit.MemberID]; {
 	case commit.Generation < 0 && g.isEmpty():
@@ -19,7 +22,7 @@ func (g *streamsGroup) checkCommit(_ *Machine, _ call, commit *OffsetCommit) err
 		return fmt.Errorf("%w: %q", ErrUnknownMember, commit.MemberID)
 	case !commit.MemberEpochs:
 		return fmt.Errorf("%w: a member of a streams group needs OffsetCommit version 9 or later", ErrUnsupportedVersion)
-	case commit.Generation > member.epoch, commit.Generation < member.epoch && !g.heldThroughout(member, commit):
+	case commit.Generation > member.epoch, (commit.Generation < member.epoch || commit.Transaction != nil) && !g.heldThroughout(member, commit):
 		return errStaleEpoch(commit.Generation, member.epoch)
 	}
 	return nil

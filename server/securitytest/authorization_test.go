@@ -38,9 +38,9 @@ var required = []struct {
 	{rights{topic: meta.OpAlter}, []kmsg.Key{kmsg.CreatePartitions}},
 	{rights{topic: meta.OpDescribeConfigs}, []kmsg.Key{kmsg.DescribeConfigs}},
 	{rights{topic: meta.OpAlterConfigs}, []kmsg.Key{kmsg.AlterConfigs, kmsg.IncrementalAlterConfigs}},
-	{rights{group: meta.OpDescribe}, []kmsg.Key{kmsg.FindCoordinator, kmsg.DescribeGroups, kmsg.ConsumerGroupDescribe, kmsg.ShareGroupDescribe}},
-	{rights{group: meta.OpRead}, []kmsg.Key{kmsg.JoinGroup, kmsg.SyncGroup, kmsg.Heartbeat, kmsg.LeaveGroup}},
-	{rights{group: meta.OpRead, topic: meta.OpDescribe}, []kmsg.Key{kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat}},
+	{rights{group: meta.OpDescribe}, []kmsg.Key{kmsg.FindCoordinator, kmsg.DescribeGroups, kmsg.ConsumerGroupDescribe, kmsg.ShareGroupDescribe, kmsg.StreamsGroupDescribe}},
+	{rights{group: meta.OpRead}, []kmsg.Key{kmsg.JoinGroup, kmsg.SyncGroup, kmsg.Heartbeat, kmsg.LeaveGroup, kmsg.StreamsGroupTopologyDescriptionUpdate}},
+	{rights{group: meta.OpRead, topic: meta.OpDescribe}, []kmsg.Key{kmsg.ConsumerGroupHeartbeat, kmsg.ShareGroupHeartbeat, kmsg.StreamsGroupHeartbeat}},
 	{rights{group: meta.OpDescribe, topic: meta.OpDescribe}, []kmsg.Key{kmsg.OffsetFetch, kmsg.DescribeShareGroupOffsets}},
 	{rights{group: meta.OpRead, topic: meta.OpRead}, []kmsg.Key{kmsg.OffsetCommit, kmsg.AlterShareGroupOffsets}},
 	{rights{group: meta.OpRead}, []kmsg.Key{kmsg.ShareFetch, kmsg.ShareAcknowledge}}, // topics are checked within a session: see share_test.go

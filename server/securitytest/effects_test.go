@@ -122,6 +122,7 @@ func batchOf(producer *wire.Producer) []byte {
 func TestOnlyAllowedKafkaRequestsHaveAnEffect(t *testing.T) {
 	e := startEffects(t)
 	e.changeTransactions()
+	e.changeStreamsGroups()
 	e.changeShareGroups()
 	e.changeGroups()
 	e.changeAccess()

@@ -24,7 +24,8 @@ var refereeScripts = map[string]func(*referee){
 	"sequences": firstSequences, "timeouts": timedOutTransactions, "endings": transactionEndings, "verification": verifyOnly,
 	"empty-ids": emptyIDs, "members": unknownMembers, "producers": describedProducers, "replicas": replicaIDs,
 	"quotas": quotaValues, "credentials": credentialChanges, "duplicates": duplicateEntries, "directories": logDirectories,
-	"limits": reportedLimits,
+	"limits":         reportedLimits,
+	"streams-errors": streamsErrors, "streams-members": streamsMembers, "streams-topics": streamsTopics,
 }
 
 // referee collects the responses of one script.
