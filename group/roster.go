@@ -63,6 +63,8 @@ func (r *roster[M]) find(s sender) (member M, takeover bool, err error) {
 	switch {
 	case joins && holder == none, s.instance == nil && member != none:
 		return member, false, nil
+	case holder == none && s.instance != nil:
+		return none, false, fmt.Errorf("%w: instance %q", ErrUnknownMember, *s.instance)
 	case holder == none:
 		return none, false, fmt.Errorf("%w: %s", ErrUnknownMember, s.member)
 	case holder == member:

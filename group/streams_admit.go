@@ -49,6 +49,14 @@ func (m *Machine) checkTopology(topology *streams.Topology) error {
 	} else if err != nil {
 		return fmt.Errorf("%w: %w", ErrInvalidTopology, err)
 	}
+	// Two readers of a partition would share one committed offset. This also bounds the lists of input partitions.
+	inputs := 0
+	for _, sub := range topology.Subtopologies {
+		inputs += len(sortedNames(sub.Inputs()))
+	}
+	if inputs > len(topology.Inputs()) {
+		return fmt.Errorf("%w: several subtopologies read the same topic", ErrInvalidTopology)
+	}
 	for _, name := range topology.Topics() {
 		if meta.InternalTopicName(name) || meta.CheckTopicName(name) != nil {
 			return fmt.Errorf("%w: topic name %q is invalid or reserved", ErrInvalidTopology, name)

@@ -35,11 +35,13 @@ type streamsGroup struct {
 	topology      *streams.Topology // nil if its record is missing
 	topologyBytes int
 	topics        []string
-	readers       map[string][]string // subtopology ids by input topic
+	readers       map[string]string // the subtopology id by input topic
 	// resolved and topicsHash are valid for the image with imageIndex; 0 is none.
 	resolved               streams.Resolved
 	topicsHash, imageIndex uint64
 	taskCount              int
+	// reservedTasks is the task count of the last assignment. It is 0 while the group is empty or not ready.
+	reservedTasks int
 
 	// Sums over the members, maintained by count. A compacted log can give a task two holders during replay.
 	active                     map[streams.Task]int
@@ -61,7 +63,7 @@ const (
 )
 
 func (g *streamsGroup) bytes() int {
-	return g.memberBytes + topologyHeldFactor*g.topologyBytes + taskHeldBytes*max(len(g.copies), g.taskCount*min(len(g.order), 1))
+	return g.memberBytes + topologyHeldFactor*g.topologyBytes + taskHeldBytes*max(len(g.copies), g.reservedTasks)
 }
 
 func (g *group) hasStreamsMembers() bool { return g != nil && g.streams != nil && !g.streams.isEmpty() }
@@ -174,6 +176,7 @@ func (g *streamsGroup) loaded(m *Machine, c call) {
 			g.remove(c, member)
 			continue
 		}
+		g.reservedTasks += member.target.count()
 		m.timers.arm(&member.session, c.nowMillis+g.setting(meta.StreamsSessionTimeout))
 		g.watchRevocation(c, member)
 	}

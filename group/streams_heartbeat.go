@@ -165,15 +165,15 @@ func (g *streamsGroup) takeOffsets(c call, kept *[]StreamsTaskOffset, reported [
 	*kept = offsets
 }
 
-func (g *streamsGroup) statuses(member *streamsMember, delay *meta.ConfigKey) (list []streams.Status) {
+func (g *streamsGroup) statuses(member *streamsMember, delay string) (list []streams.Status) {
 	add := func(code streams.StatusCode, detail string) {
 		list = append(list, streams.Status{Code: code, Detail: detail})
 	}
 	if member.TopologyEpoch < g.topology.Epoch {
 		add(streams.StaleTopology, fmt.Sprintf("the member has topology epoch %d and the group has %d", member.TopologyEpoch, g.topology.Epoch))
 	}
-	if delay != nil {
-		add(streams.AssignmentDelayed, "the assignment waits for "+delay.Name)
+	if delay != "" {
+		add(streams.AssignmentDelayed, "the assignment waits for "+delay)
 	}
 	if !g.resolved.Ready() {
 		list = append(list, *g.resolved.Status)

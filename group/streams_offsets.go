@@ -4,7 +4,6 @@ package group
 
 import (
 	"fmt"
-	"slices"
 
 	"ringlog/internal/base/streams"
 )
@@ -31,10 +30,9 @@ func (g *streamsGroup) checkCommit(_ *Machine, _ call, commit *OffsetCommit) err
 func (g *streamsGroup) heldThroughout(member *streamsMember, commit *OffsetCommit) bool {
 	for _, topic := range commit.Topics {
 		for _, p := range topic.Partitions {
-			if p.Err == nil && !slices.ContainsFunc(g.readers[topic.Topic], func(id string) bool {
-				since, held := member.since[streams.Task{Subtopology: id, Partition: p.Partition}]
-				return held && since <= commit.Generation
-			}) {
+			id, read := g.readers[topic.Topic]
+			since, held := member.since[streams.Task{Subtopology: id, Partition: p.Partition}]
+			if p.Err == nil && (!read || !held || since > commit.Generation) {
 				return false
 			}
 		}
@@ -55,7 +53,10 @@ func (g *streamsGroup) checkFetch(fetch *OffsetFetchGroup) error {
 
 func (g *streamsGroup) checkOffsetDelete() error { return nil }
 
-func (g *streamsGroup) subscribes(topic string) bool { return !g.isEmpty() && g.readers[topic] != nil }
+func (g *streamsGroup) subscribes(topic string) bool {
+	_, read := g.readers[topic]
+	return read && !g.isEmpty()
+}
 
 func (g *streamsGroup) paceOf(memberID string) (*pace, string) {
 	if member := g.members[memberID]; member != nil {

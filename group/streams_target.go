@@ -14,10 +14,10 @@ func (m *Machine) partitionCount(name string) int32 {
 
 func (g *streamsGroup) setTopology(topology *streams.Topology) {
 	g.topology, g.topologyBytes, g.topics = topology, topology.Size(), topology.Topics()
-	g.readers, g.imageIndex = map[string][]string{}, 0
+	g.readers, g.imageIndex = map[string]string{}, 0
 	for _, sub := range topology.Subtopologies {
-		for _, topic := range sortedNames(sub.Inputs()) {
-			g.readers[topic] = append(g.readers[topic], sub.ID)
+		for _, topic := range sub.Inputs() {
+			g.readers[topic] = sub.ID
 		}
 	}
 }
@@ -62,22 +62,28 @@ func (g *streamsGroup) refresh(c call, member *streamsMember, why Cause) {
 		trigger.MemberID, trigger.InstanceID, trigger.ClientID = member.id, member.InstanceID, member.ClientID
 	}
 	g.history.add(g.group.noteEpoch(c, trigger, g.epoch, len(g.order)))
+	if g.isEmpty() {
+		g.reservedTasks = 0
+	}
 	g.store(c)
 }
 
-// maybeAssign computes the target if it is outdated, or returns the setting that delays it.
-func (g *streamsGroup) maybeAssign(c call) (delay *meta.ConfigKey) {
+// maybeAssign computes the target if it is outdated, or returns what delays it.
+func (g *streamsGroup) maybeAssign(c call) (delay string) {
 	within := func(sinceMillis int64, key *meta.ConfigKey) bool {
 		return sinceMillis <= c.nowMillis && c.nowMillis < sinceMillis+g.setting(key)
 	}
 	switch {
 	case g.epoch == g.assignmentEpoch:
-		return nil
+		return ""
 	case within(g.startedMillis, meta.StreamsInitialDelay):
-		return meta.StreamsInitialDelay
+		return meta.StreamsInitialDelay.Name
 	case within(g.assignedMillis, meta.StreamsAssignmentInterval):
-		return meta.StreamsAssignmentInterval
+		return meta.StreamsAssignmentInterval.Name
+	case c.full && g.reservedTasks == 0: // a running application keeps rebalancing
+		return "memory: ringlog.groups.bytes is used up"
 	}
+	g.reservedTasks = 0
 	members, tags := make([]streams.Member, len(g.order)), g.rackTags()
 	for i, member := range g.order {
 		var local []streams.Task // state on disk, also from before a restart
@@ -91,6 +97,7 @@ func (g *streamsGroup) maybeAssign(c call) (delay *meta.ConfigKey) {
 		members[i].Zone, _ = member.zone(tags)
 	}
 	for i, assignment := range streams.Assign(g.resolved, members, int(g.setting(meta.StreamsStandbyReplicas))) {
+		g.reservedTasks += StreamsTasks(assignment).count()
 		if member, target := g.order[i], StreamsTasks(assignment); !member.target.equal(target) {
 			member.target = target
 			g.storeMember(c, member)
@@ -98,5 +105,5 @@ func (g *streamsGroup) maybeAssign(c call) (delay *meta.ConfigKey) {
 	}
 	g.assignmentEpoch, g.assignedMillis = g.epoch, c.nowMillis
 	g.store(c) // last, so that a partly stored target is computed again
-	return nil
+	return ""
 }

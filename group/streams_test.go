@@ -153,10 +153,31 @@ func TestStreamsLimits(t *testing.T) {
 	wantError(t, "large member", r.send(beat).Err, ErrInvalidRequest)
 	beat.Tags, beat.ProcessID = nil, new("other")
 	wantError(t, "other process", r.send(beat).Err, ErrFencedMemberEpoch)
+	twice := streamsJoin("b")
+	twice.Topology.Subtopologies[1].SourceTopics = []string{"in"}
+	wantError(t, "two readers", r.send(twice).Err, ErrInvalidTopology)
 	for i := range 7 {
 		r.send(streamsJoin(fmt.Sprint(i)))
 	}
 	wantError(t, "ninth member", r.send(streamsJoin("b")).Err, ErrGroupFull)
+}
+
+func TestStreamsMemoryLimitDelaysOnlyTheFirstTasks(t *testing.T) {
+	r := newStreamsRig(t, "initial.rebalance.delay.ms=1")
+	epoch := r.send(streamsJoin("a")).Epoch
+	r.send(streamsJoin("b"))
+	r.pass(1)
+	if r.full = true; !hasStatus(r.send(streamsBeat("a", epoch, nil)), streams.AssignmentDelayed) {
+		t.Fatal("tasks were assigned without memory")
+	}
+	r.full = false
+	r.send(streamsBeat("a", epoch, nil))
+	r.restart()
+	r.full = true
+	r.send(streamsBeat("a", LeaveEpoch, nil))
+	if got := r.send(streamsBeat("b", epoch, nil)).Assignment; got == nil || got.count() != 8 {
+		t.Fatalf("the remaining member has %v", got)
+	}
 }
 
 func TestStreamsFixture(t *testing.T) {
@@ -210,6 +231,9 @@ func TestStreamsFencesOldEpochs(t *testing.T) {
 	first := r.send(streamsJoin("a"))
 	r.send(streamsJoin("b"))
 	kept := r.send(streamsBeat("a", first.Epoch, nil)).Assignment
+	if again := r.send(streamsBeat("a", first.Epoch, first.Assignment)).Assignment; again == nil || !again.equal(*kept) {
+		t.Fatalf("after a lost response the assignment is %v, want %v", again, kept)
+	}
 	second := r.send(streamsBeat("a", first.Epoch, kept))
 	wantError(t, "old epoch with revoked tasks", r.send(streamsBeat("a", first.Epoch, first.Assignment)).Err, ErrFencedMemberEpoch)
 	r.send(streamsBeat("b", LeaveEpoch, nil))
