@@ -12,7 +12,7 @@ import (
 
 func streamsJoin(changelogs ...kmsg.TopicInfo) fields {
 	none := []kmsg.TaskIDs{}
-	return fields{"ActiveTasks": none, "StandbyTasks": none, "WarmupTasks": none, "Subtopologies": []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{
+	return fields{"RebalanceTimeoutMillis": fiveMinutes, "ActiveTasks": none, "StandbyTasks": none, "WarmupTasks": none, "Subtopologies": []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{
 		{SubtopologyID: "0", SourceTopics: []string{name}, StateChangelogTopics: changelogs}}}
 }
 
