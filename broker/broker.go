@@ -12,6 +12,7 @@ import (
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/base/stages"
 	"ringlog/internal/base/stalls"
+	"ringlog/internal/clientmetrics"
 	"ringlog/internal/replication"
 	"ringlog/internal/tier"
 	"ringlog/meta"
@@ -141,6 +142,7 @@ type Broker struct {
 	produceStages  stages.Recorder
 	uploads        stages.Activity
 	stalls         *stalls.Monitor
+	clients        clientmetrics.Registry
 
 	closing context.Context
 	close   context.CancelCauseFunc

@@ -55,6 +55,7 @@ var commandTypes = map[commandKind]commandType{
 	kindChangeQueueStarts:   {FeatureQueueStarts, FeatureQueueStarts.Level().frameVersion(), decodeChangeQueueStarts},
 	kindRecordCopySources:   {FeatureCopySources, FeatureCopySources.Level().frameVersion(), decodeRecordCopySources},
 	kindRecordGaps:          {FeatureRangeRepair, FeatureRangeRepair.Level().frameVersion(), decodeRecordGaps},
+	kindAlterSubscription:   {FeatureClientMetrics, FeatureClientMetrics.Level().frameVersion(), decodeAlterSubscription},
 	kindRecordGapOutcomes:   {FeatureRangeRepair, FeatureRangeRepair.Level().frameVersion(), decodeRecordGapOutcomes},
 	kindWitnessDiskMove:     {FeatureWitnessedMoves, FeatureWitnessedMoves.Level().frameVersion(), decodeWitnessDiskMove},
 	kindReportUnreachable:   {FeatureStepDown, FeatureStepDown.Level().frameVersion(), decodeReportUnreachable},

@@ -38,6 +38,8 @@ var networkConfigs = []*ConfigKey{
 		Documentation: "How long a connection may take to send its first request, continue a request or read a response while the broker is short of connections or request memory. Otherwise connections.max.idle.ms applies."},
 	{Name: "ringlog.request.control.max.bytes", Type: ConfigInt, Default: "33554432", check: atLeast(1024),
 		Documentation: "The largest request other than Produce and Fetch."},
+	{Name: "telemetry.max.bytes", Type: ConfigInt, Default: "1048576", check: atLeast(1),
+		Documentation: "Maximum size of the metrics that a client pushes, before and after decompression. Values above 1900000 count as 1900000."},
 	{Name: "fetch.max.bytes", Type: ConfigInt, Default: "57671680", check: atLeast(1024),
 		Documentation: "Maximum bytes in a fetch response, regardless of the consumer's limit."},
 	{Name: "max.incremental.fetch.session.cache.slots", Type: ConfigInt, Default: "1000", check: atLeast(0),

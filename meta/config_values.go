@@ -19,6 +19,7 @@ const (
 	ConfigSourceBrokerDynamic                         // set dynamically on this broker
 	ConfigSourceTopic                                 // the topic
 	ConfigSourceGroup                                 // the group
+	ConfigSourceSubscription                          // a client metrics subscription
 )
 
 // ConfigValue is what holds for one configuration, as DescribeConfigs shows it.

@@ -43,6 +43,7 @@ var sections = []section{
 	{61, FeatureControllerSettings, hasNodeSettings, encodeNodeSettings, decodeNodeSettings},
 	{73, FeatureQueueStarts, hasQueueStarts, encodeQueueStarts, decodeQueueStarts},
 	{74, FeatureCopySources, hasCopySources, encodeCopySources, decodeCopySources},
+	{81, FeatureClientMetrics, hasSubscriptions, encodeSubscriptions, decodeSubscriptions},
 }
 
 // selfApplying is implemented by the commands from frameVersionSections on.

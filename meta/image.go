@@ -17,29 +17,32 @@ type Image struct {
 	// no part of the log: raftctl sets it from what its quorum says.
 	ControllerID int32
 
-	topics         []*Topic // in name order
-	topicsByName   *index[*Topic]
-	topicsByID     *index[*Topic]
-	collisions     *index[string]   // topic name by its name with '.' replaced by '_'
-	brokers        []*Broker        // in id order
-	tombstones     []*Tombstone     // in log id order
-	deletedTopics  []TopicID        // see DeletedTopics
-	brokerConfigs  []*BrokerConfigs // in id order, EveryBroker first
-	nodeSettings   []*BrokerConfigs // in id order; see RecordNodeSettings
-	groupConfigs   []*GroupConfigs  // in the order of the groups' ids
-	growths        []*Growth        // in the order of topic ids
-	remoteLogs     []*RemoteLog     // by topic id and partition
-	remoteStore    *RemoteStore     // nil until a store is claimed
-	mirrors        []*Mirror        // in name order
-	partitions     int              // of all topics
-	replicas       map[int32]int    // how many each broker holds; copied when changed
-	placements     uint64           // partitions ever placed; where the next one starts
-	nextProducerID int64            // the first one that no block holds
-	members        []Member         // in id order; none on a standalone broker
-	controllers    []*Controller    // in id order
-	access         *Access          // nil until an ACL, user or quota is stored
-	incarnations   uint32           // the last one given to a member
-	level          FeatureLevel     // 0 until the first RaiseLevel
+	topics        []*Topic // in name order
+	topicsByName  *index[*Topic]
+	topicsByID    *index[*Topic]
+	collisions    *index[string]   // topic name by its name with '.' replaced by '_'
+	brokers       []*Broker        // in id order
+	tombstones    []*Tombstone     // in log id order
+	deletedTopics []TopicID        // see DeletedTopics
+	brokerConfigs []*BrokerConfigs // in id order, EveryBroker first
+	nodeSettings  []*BrokerConfigs // in id order; see RecordNodeSettings
+	groupConfigs  []*GroupConfigs  // in the order of the groups' ids
+
+	subscriptions []*MetricsSubscription // in name order
+
+	growths        []*Growth     // in the order of topic ids
+	remoteLogs     []*RemoteLog  // by topic id and partition
+	remoteStore    *RemoteStore  // nil until a store is claimed
+	mirrors        []*Mirror     // in name order
+	partitions     int           // of all topics
+	replicas       map[int32]int // how many each broker holds; copied when changed
+	placements     uint64        // partitions ever placed; where the next one starts
+	nextProducerID int64         // the first one that no block holds
+	members        []Member      // in id order; none on a standalone broker
+	controllers    []*Controller // in id order
+	access         *Access       // nil until an ACL, user or quota is stored
+	incarnations   uint32        // the last one given to a member
+	level          FeatureLevel  // 0 until the first RaiseLevel
 	generation     [16]byte
 	recoveredIDs   int64            // see ProducerIDFloor
 	revisions      []Revision       // oldest first

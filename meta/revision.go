@@ -85,7 +85,7 @@ func (i *Image) HasChangesOf(other *Image) bool {
 // revises reports whether the applied command is a revision.
 func (c *change) revises(before *Image, command Command) bool {
 	switch command.(type) {
-	case AlterConfigs, CreatePartitions, ReassignPartitions, GrowReplicas, ChangeRemoteLog, PutMirror, GrowMirrorTopics, ChangeMirror, RecordCopySources:
+	case AlterConfigs, AlterMetricsSubscription, CreatePartitions, ReassignPartitions, GrowReplicas, ChangeRemoteLog, PutMirror, GrowMirrorTopics, ChangeMirror, RecordCopySources:
 		return true
 	case RaiseLevel:
 		return !before.HasRevisions() // stands for the changes that were not recorded

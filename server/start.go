@@ -465,6 +465,7 @@ func (s *Server) openListener(ctx context.Context) error {
 		ResumeExpiry:          expiryResumer{s},
 		FrameBytesMax:         s.config.frameBytes,
 		ControlBytesMax:       int(s.config.integer("ringlog.request.control.max.bytes")),
+		TelemetryBytesMax:     int(s.config.integer("telemetry.max.bytes")),
 		AutoCreateTopics:      s.config.boolean("auto.create.topics.enable"),
 		TopicDeletionDisabled: !s.config.boolean("delete.topic.enable"),
 		FetchSessionsMax:      s.fetchSessionsMax(),

@@ -41,7 +41,7 @@ func (app *application) newKafkaClient(options ...kgo.Opt) (*kgo.Client, error) 
 	if app.auth.SASL != nil {
 		options = append(options, kgo.SASL(app.auth.SASL))
 	}
-	return kgo.NewClient(options...)
+	return kgo.NewClient(append(options, kgo.DisableClientMetrics())...) // a last push could delay the exit by a second
 }
 
 // dialerFor returns a plaintext dialer if config is nil.

@@ -204,7 +204,9 @@ func (app *application) completeGroups(command *cobra.Command, arguments []strin
 func (app *application) completeTarget(command *cobra.Command, arguments []string, begun string) ([]cobra.Completion, cobra.ShellCompDirective) {
 	switch {
 	case len(arguments) == 0:
-		return completionsOf([]string{"topic", "broker", "group"}, begun, "")
+		return completionsOf([]string{"topic", "broker", "group", "client-metrics"}, begun, "")
+	case len(arguments) == 1 && arguments[0] == "client-metrics":
+		return completionsOf(nil, begun, "")
 	case len(arguments) == 1 && arguments[0] == "group":
 		return app.completeGroups(command, nil, begun)
 	case len(arguments) == 1 && arguments[0] == "topic":
@@ -246,7 +248,7 @@ func (app *application) configNames(ctx context.Context, arguments []string) (na
 	if err != nil {
 		return nil
 	}
-	if target.kind == kmsg.ConfigResourceTypeGroupConfig {
+	if target.outsideKadm() {
 		app.ask(ctx, func(ctx context.Context, _ *kadm.Client) { names = app.groupConfigNames(ctx, target) })
 		return names
 	}

@@ -25,7 +25,8 @@ func newConfig(app *application) *cobra.Command {
 		Use:   "config",
 		Short: "Show and change the configuration of topics, brokers and groups",
 		Long: `Show and change the configuration of topics, brokers and groups. The target is
-topic NAME, group NAME, broker ID, or broker all for the cluster-wide defaults.`,
+topic NAME, group NAME, broker ID, broker all for the cluster-wide defaults,
+or client-metrics NAME for a subscription.`,
 		Example: `  ringlog config list topic orders
   ringlog config get broker 1 log.retention.ms
   ringlog config set broker all log.retention.ms=86400000`,
@@ -52,6 +53,8 @@ func parseTarget(kind, name string) (configTarget, error) {
 		return configTarget{kmsg.ConfigResourceTypeTopic, name}, nil
 	case "group":
 		return configTarget{kmsg.ConfigResourceTypeGroupConfig, name}, nil
+	case "client-metrics":
+		return configTarget{kmsg.ConfigResourceTypeClientMetrics, name}, nil
 	case "broker":
 		if name == everyBroker {
 			return configTarget{kind: kmsg.ConfigResourceTypeBroker}, nil
@@ -62,14 +65,14 @@ func parseTarget(kind, name string) (configTarget, error) {
 		return configTarget{kmsg.ConfigResourceTypeBroker, name}, nil
 	}
 	return configTarget{}, &failure{exitUsage, fmt.Errorf("%q is not topic, broker or group", kind),
-		"start with the target: topic NAME, group NAME, broker ID, or broker " + everyBroker}
+		"start with the target: topic NAME, group NAME, client-metrics NAME, broker ID, or broker " + everyBroker}
 }
 
 // targetFirst demands that the arguments begin with what they are about, before it asks for others: who leaves that out has given a name,
 // and would be told that one is missing.
 func targetFirst(others cobra.PositionalArgs) cobra.PositionalArgs {
 	return func(command *cobra.Command, arguments []string) error {
-		if len(arguments) > 0 && arguments[0] != "topic" && arguments[0] != "broker" && arguments[0] != "group" {
+		if len(arguments) > 0 && arguments[0] != "topic" && arguments[0] != "broker" && arguments[0] != "group" && arguments[0] != "client-metrics" {
 			_, err := parseTarget(arguments[0], "")
 			return err
 		}
@@ -83,6 +86,8 @@ func (t configTarget) String() string {
 		return fmt.Sprintf("topic %q", t.name)
 	case t.kind == kmsg.ConfigResourceTypeGroupConfig:
 		return fmt.Sprintf("group %q", t.name)
+	case t.kind == kmsg.ConfigResourceTypeClientMetrics:
+		return fmt.Sprintf("subscription %q", t.name)
 	case t.name == "":
 		return "all brokers"
 	}
@@ -96,6 +101,9 @@ func (t configTarget) words() string {
 	}
 	if t.kind == kmsg.ConfigResourceTypeGroupConfig {
 		return "group " + printable(t.name)
+	}
+	if t.kind == kmsg.ConfigResourceTypeClientMetrics {
+		return "client-metrics " + printable(t.name)
 	}
 	return "broker " + cmp.Or(t.name, everyBroker)
 }
@@ -465,8 +473,18 @@ cluster metadata, and override the broker's flags, environment and file.`,
 }
 
 func (app *application) setConfigs(ctx context.Context, target configTarget, alterations []kadm.AlterConfig, dryRun bool) error {
-	return app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) (err error) {
-		if target.kind == kmsg.ConfigResourceTypeGroupConfig {
+	outcome, err := app.alterConfigs(ctx, target, alterations, dryRun)
+	if err != nil {
+		return err
+	}
+	return app.print(outcome, func() {
+		fmt.Fprintf(app.output, "%s %s: %s\n", outcome.Outcome, outcome.Target, strings.Join(outcome.Configs, " "))
+	})
+}
+
+func (app *application) alterConfigs(ctx context.Context, target configTarget, alterations []kadm.AlterConfig, dryRun bool) (outcome configOutcome, err error) {
+	err = app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) (err error) {
+		if target.outsideKadm() {
 			err = checkUnsetAmong(app.groupConfigNames(ctx, target), target, alterations)
 		} else {
 			err = checkUnset(ctx, admin, target, alterations)
@@ -487,23 +505,22 @@ func (app *application) setConfigs(ctx context.Context, target configTarget, alt
 			}
 			return target.refused(alterations, brokerError(response.Err, response.ErrMessage))
 		}
-		outcome := configOutcome{Target: target.String(), Outcome: "altered"}
+		outcome = configOutcome{Target: target.String(), Outcome: "altered"}
 		if dryRun {
 			outcome.Outcome = "would alter"
 		}
 		for _, change := range alterations {
 			outcome.Configs = append(outcome.Configs, configChangeText(change))
 		}
-		return app.print(outcome, func() {
-			fmt.Fprintf(app.output, "%s %s: %s\n", outcome.Outcome, outcome.Target, strings.Join(outcome.Configs, " "))
-		})
+		return nil
 	})
+	return outcome, err
 }
 
 // alterTarget has the broker make changes, or check them.
 func alterTarget(ctx context.Context, client *kgo.Client, admin *kadm.Client, target configTarget, alterations []kadm.AlterConfig, dryRun bool) (kadm.AlterConfigsResponses, error) {
-	if target.kind == kmsg.ConfigResourceTypeGroupConfig {
-		return alterGroup(ctx, client, target.name, alterations, dryRun)
+	if target.outsideKadm() {
+		return alterResource(ctx, client, target, alterations, dryRun)
 	}
 	if target.kind == kmsg.ConfigResourceTypeTopic {
 		if dryRun {

@@ -14,9 +14,13 @@ var configOps = map[kadm.IncrementalOp]kmsg.IncrementalAlterConfigOp{
 	kadm.AppendConfig: kmsg.IncrementalAlterConfigOpAppend, kadm.SubtractConfig: kmsg.IncrementalAlterConfigOpSubtract,
 }
 
-// alterGroup is alterTarget for a group, which kadm does not cover.
-func alterGroup(ctx context.Context, client *kgo.Client, group string, alterations []kadm.AlterConfig, dryRun bool) (altered kadm.AlterConfigsResponses, _ error) {
-	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: group}
+func (t configTarget) outsideKadm() bool {
+	return t.kind == kmsg.ConfigResourceTypeGroupConfig || t.kind == kmsg.ConfigResourceTypeClientMetrics
+}
+
+// alterResource is alterTarget for the targets that kadm does not cover.
+func alterResource(ctx context.Context, client *kgo.Client, target configTarget, alterations []kadm.AlterConfig, dryRun bool) (altered kadm.AlterConfigsResponses, _ error) {
+	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: target.kind, ResourceName: target.name}
 	for _, change := range alterations {
 		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: change.Name, Op: configOps[change.Op], Value: change.Value})
 	}
@@ -26,7 +30,7 @@ func alterGroup(ctx context.Context, client *kgo.Client, group string, alteratio
 		return nil, err
 	}
 	for _, r := range response.Resources {
-		altered = append(altered, kadm.AlterConfigsResponse{Name: group, Err: kerr.ErrorForCode(r.ErrorCode), ErrMessage: textOf(r.ErrorMessage)})
+		altered = append(altered, kadm.AlterConfigsResponse{Name: target.name, Err: kerr.ErrorForCode(r.ErrorCode), ErrMessage: textOf(r.ErrorMessage)})
 	}
 	return altered, nil
 }

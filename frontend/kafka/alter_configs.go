@@ -137,6 +137,8 @@ func (a *alteration) resolve(key resourceKey, change *meta.ConfigAlteration) err
 		}
 		change.Broker = int32(id)
 		return nil
+	case kmsg.ConfigResourceTypeClientMetrics:
+		return nil
 	case kmsg.ConfigResourceTypeGroupConfig:
 		if a.call.session.protocol.controllerEndpoint {
 			return errGroupOnController
@@ -161,6 +163,9 @@ func (a *alteration) run(ctx context.Context, validateOnly bool) []error {
 			answers[i] = fmt.Errorf("%w: each resource must appear at most once", errInvalidRequest)
 		case resource.err != nil:
 			answers[i] = resource.err
+		case resource.key.kind == kmsg.ConfigResourceTypeClientMetrics:
+			command := meta.AlterMetricsSubscription{Name: resource.key.name, Replace: resource.change.Replace, Changes: resource.change.Changes}
+			answers[i] = a.broker.AlterMetricsSubscription(ctx, command, validateOnly)
 		default:
 			if answers[i] = a.call.authorizeCopies(ctx, &resource.change); answers[i] == nil {
 				changes, at = append(changes, resource.change), append(at, i)

@@ -6,7 +6,7 @@ package kafka
 //	3    types and documentation (KIP-569)
 //	4    flexible
 //
-// Topics, groups (KIP-848) and this broker are described; a broker's name is its node id. The
+// Topics, groups (KIP-848), subscriptions (KIP-714) and this broker are described; a broker's name is its node id. The
 // empty name has what is set dynamically on all brokers. Values are
 // never null but where there is none; secrets always are.
 
@@ -90,6 +90,11 @@ func (c *call) describeResource(asked *kmsg.DescribeConfigsRequestResource) ([]m
 			}
 		}
 		values = append(values, slices.DeleteFunc(b.Defaults().DescribeInert(), func(v meta.ConfigValue) bool { return !wanted(v.Key.Name) })...)
+	case kmsg.ConfigResourceTypeClientMetrics:
+		if asked.ResourceName == "" {
+			return nil, fmt.Errorf("%w: subscription name must not be empty", errInvalidRequest)
+		}
+		values = slices.DeleteFunc(b.Image().MetricsSubscription(asked.ResourceName).Describe(), func(v meta.ConfigValue) bool { return !wanted(v.Key.Name) })
 	case kmsg.ConfigResourceTypeGroupConfig:
 		if asked.ResourceName == "" {
 			return nil, fmt.Errorf("%w: group name must not be empty", errInvalidRequest)
@@ -142,6 +147,8 @@ func configSource(source meta.ConfigSource) kmsg.ConfigSource {
 		return kmsg.ConfigSourceDynamicTopicConfig
 	case meta.ConfigSourceGroup:
 		return kmsg.ConfigSourceGroupConfig
+	case meta.ConfigSourceSubscription:
+		return kmsg.ConfigSourceClientMetricsConfig
 	case meta.ConfigSourceBrokerDynamic:
 		return kmsg.ConfigSourceDynamicBrokerConfig
 	case meta.ConfigSourceEveryBroker:

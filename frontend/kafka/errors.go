@@ -12,6 +12,7 @@ import (
 	"ringlog/frontend/kafka/fetchsession"
 	"ringlog/group"
 	"ringlog/internal/base/share"
+	"ringlog/internal/clientmetrics"
 	"ringlog/internal/gateway/mutation"
 	"ringlog/internal/salvage"
 	"ringlog/internal/security"
@@ -209,6 +210,12 @@ var codes = []struct {
 	{security.ErrClusterDenied, kerr.ClusterAuthorizationFailed},
 	{security.ErrTransactionalDenied, kerr.TransactionalIDAuthorizationFailed},
 	{security.ErrQuota, kerr.ThrottlingQuotaExceeded},
+	{clientmetrics.ErrThrottled, kerr.ThrottlingQuotaExceeded},
+	{clientmetrics.ErrInstance, kerr.InvalidRequest},
+	{clientmetrics.ErrSubscription, kerr.UnknownSubscriptionID},
+	{clientmetrics.ErrCompression, kerr.UnsupportedCompressionType},
+	{clientmetrics.ErrTooLarge, kerr.TelemetryTooLarge},
+	{clientmetrics.ErrPayload, kerr.InvalidRecord},
 	{security.ErrCredential, kerr.UnacceptableCredential},
 	{errNoCredential, kerr.ResourceNotFound},
 	{errDuplicateUser, kerr.DuplicateResource},

@@ -39,6 +39,7 @@ import (
 	"ringlog/frontend"
 	"ringlog/frontend/kafka/fetchsession"
 	"ringlog/internal/admission"
+	"ringlog/internal/clientmetrics"
 	"ringlog/record"
 )
 
@@ -360,6 +361,7 @@ func (c *fetchCall) answer() {
 		c.topics = c.topics[:0]
 	}
 	out := s.protocol.newReply(int16(kmsg.Fetch), c.correlationID, c.flexible, c.receivedAt)
+	out.traffic, out.sample = &s.client.Traffic, clientmetrics.Sample{Fetch: true}
 	c.encode(out)
 	if c.pause > 0 && !c.hasNews() {
 		turn, pause := c.turn, c.pause

@@ -16,6 +16,9 @@ var rules = map[kmsg.Key]rule{
 	kmsg.SASLHandshake:    unrestricted,
 	kmsg.SASLAuthenticate: unrestricted,
 
+	kmsg.GetTelemetrySubscriptions: unrestricted,
+	kmsg.PushTelemetry:             unrestricted,
+
 	kmsg.DescribeACLs:                 onCluster(meta.OpDescribe),
 	kmsg.DescribeLogDirs:              onCluster(meta.OpDescribe),
 	kmsg.DescribeQuorum:               onCluster(meta.OpDescribe),

@@ -4,6 +4,8 @@ import (
 	"math/bits"
 	"sync/atomic"
 	"time"
+
+	"ringlog/internal/clientmetrics"
 )
 
 // Latencies are counted in classes, two to each doubling: a percentile is known to within a third, and the 45
@@ -63,8 +65,5 @@ func (l *latencies) addTo(total *Latencies) {
 	total.Sum += time.Duration(l.sum.Load())
 }
 
-// clockBegan is what instants are reckoned from: time.Since of it reads the monotonic clock alone.
-var clockBegan = time.Now()
-
 // instant is the monotonic time.
-func instant() time.Duration { return time.Since(clockBegan) }
+func instant() time.Duration { return clientmetrics.Now() }

@@ -2,10 +2,10 @@ package kafka
 
 // ListConfigResources (key 74): versions 0 to 1.
 //
-//	0    client metrics resources (KIP-1000): there are none
+//	0    client metrics resources (KIP-1000)
 //	1    resources of any type (KIP-1142)
 //
-// Listed are topics, brokers, and the groups on which something is set. Loggers and client metrics have no
+// Listed are topics, brokers, subscriptions, and the groups on which something is set. Loggers have no
 // configurations here; a type that Kafka does not list either is UNSUPPORTED_VERSION, as there.
 
 import (
@@ -16,13 +16,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-func listConfigResources(_ context.Context, c *call, asked *kmsg.ListConfigResourcesRequest, answer *kmsg.ListConfigResourcesResponse) {
+func listConfigResources(ctx context.Context, c *call, asked *kmsg.ListConfigResourcesRequest, answer *kmsg.ListConfigResourcesResponse) {
+	serveClientsTag(ctx, c, asked, &answer.UnknownTags)
 	wanted := asked.ResourceTypes
 	switch {
 	case asked.Version == 0:
 		wanted = []int8{int8(kmsg.ConfigResourceTypeClientMetrics)}
 	case len(wanted) == 0:
-		wanted = []int8{int8(kmsg.ConfigResourceTypeTopic), int8(kmsg.ConfigResourceTypeBroker), int8(kmsg.ConfigResourceTypeGroupConfig)}
+		wanted = []int8{int8(kmsg.ConfigResourceTypeTopic), int8(kmsg.ConfigResourceTypeBroker), int8(kmsg.ConfigResourceTypeGroupConfig), int8(kmsg.ConfigResourceTypeClientMetrics)}
 	}
 	add := func(kind kmsg.ConfigResourceType, name string) {
 		resource := kmsg.NewListConfigResourcesResponseConfigResource()
@@ -49,7 +50,11 @@ func listConfigResources(_ context.Context, c *call, asked *kmsg.ListConfigResou
 			for _, g := range image.GroupsWithConfigs() {
 				add(kind, g.Group)
 			}
-		case kmsg.ConfigResourceTypeBrokerLogger, kmsg.ConfigResourceTypeClientMetrics:
+		case kmsg.ConfigResourceTypeClientMetrics:
+			for _, s := range image.MetricsSubscriptions() {
+				add(kind, s.Name)
+			}
+		case kmsg.ConfigResourceTypeBrokerLogger:
 		default:
 			answer.ConfigResources = nil
 			answer.ErrorCode = c.failed(fmt.Errorf("%w: resource type %d", errUnsupportedVersion, kind))

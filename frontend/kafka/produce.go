@@ -37,6 +37,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/frontend"
 	"ringlog/internal/base/stages"
+	"ringlog/internal/clientmetrics"
 	"ringlog/internal/txn"
 	"ringlog/meta"
 	"ringlog/record"
@@ -63,6 +64,7 @@ type produceCall struct {
 	clientID      string
 	receivedAt    time.Duration
 	origin        stages.Origin
+	sample        clientmetrics.Sample
 
 	consumed func() // the method values, bound once
 	done     func(*broker.Produce)
@@ -171,6 +173,7 @@ func (c *produceCall) decodeTopic(b *wire, refused error, elements int) {
 		part.Topic, part.TopicName, part.Err = topic, span.name, err
 		part.Partition = b.Int32()
 		part.Records = b.nullableBytes()
+		c.sample.BatchBytes += int32(len(part.Records))
 		b.tags()
 	}
 	b.tags()
@@ -219,7 +222,10 @@ func (c *produceCall) answer(p *broker.Produce) {
 	defer c.session.contain(int16(kmsg.Produce), c.version)
 	failed := c.countErrors(p)
 	c.noticeSkew(p)
+	c.sample.Batches, c.sample.Failed = int32(len(p.Parts)), failed != nil
 	if p.Acks == broker.AcksNone {
+		c.sample.Unacknowledged = true
+		c.session.client.Count(c.receivedAt, 0, c.sample)
 		if failed != nil {
 			m := &c.session.protocol.metrics
 			m.UnacknowledgedFailures.Add(1)
@@ -231,6 +237,8 @@ func (c *produceCall) answer(p *broker.Produce) {
 	out := c.session.protocol.newReply(int16(kmsg.Produce), c.correlationID, c.flexible, c.receivedAt)
 	out.buf, out.timing = c.appendResponse(out.buf), p.Timing()
 	out.timing.SetOrigin(c.origin)
+	c.sample.Waited = out.timing.Arrival.Memory + out.timing.Arrival.Earlier
+	out.traffic, out.sample = &c.session.client.Traffic, c.sample
 	out.send(c.turn, nil)
 	c.release()
 }
@@ -289,7 +297,8 @@ func (c *produceCall) appendResponse(dst []byte) []byte {
 		dst = appendNoTags(dst, c.flexible)
 	}
 	if c.version >= 1 {
-		dst = kbin.AppendInt32(dst, c.session.throttleMillis())
+		throttle := c.session.throttleMillis()
+		dst, c.sample.Throttled = kbin.AppendInt32(dst, throttle), throttle > 0
 	}
 	if !c.flexible {
 		return dst

@@ -32,6 +32,8 @@ type Options struct {
 	FrameBytesMax int
 	// ControlBytesMax bounds requests other than Produce and Fetch. The default is 32 MiB.
 	ControlBytesMax int
+	// TelemetryBytesMax is telemetry.max.bytes. The default is 1 MiB.
+	TelemetryBytesMax int
 	// AutoCreateTopics is auto.create.topics.enable: Metadata may create topics.
 	AutoCreateTopics bool
 	// TopicDeletionDisabled is delete.topic.enable=false.
@@ -73,6 +75,7 @@ type Protocol struct {
 	broker             *broker.Broker
 	frameBytesMax      int
 	controlBytesMax    int
+	telemetryBytesMax  int
 	autoCreateTopics   bool
 	deleteTopics       bool
 	consumerProtocol   bool
@@ -115,6 +118,7 @@ func New(o Options) *Protocol {
 		shares:             new(shareSessions),
 		frameBytesMax:      o.FrameBytesMax,
 		controlBytesMax:    cmp.Or(o.ControlBytesMax, controlBytesMaxDefault),
+		telemetryBytesMax:  cmp.Or(o.TelemetryBytesMax, telemetryBytesDefault),
 		autoCreateTopics:   o.AutoCreateTopics,
 		deleteTopics:       !o.TopicDeletionDisabled,
 		consumerProtocol:   !o.ConsumerProtocolDisabled,
@@ -151,5 +155,8 @@ func (p *Protocol) NewSession(conn frontend.Conn) frontend.Session {
 	s.waiting.copies = p.copies.NewPart()
 	s.ctx, s.cancel = context.WithCancelCause(context.Background())
 	p.metrics.Sessions.Add(1)
+	if !p.statusOnly {
+		p.broker.Clients().Open(&s.client, s, instant())
+	}
 	return s
 }

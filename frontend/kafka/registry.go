@@ -96,6 +96,8 @@ func init() {
 		control(kmsg.DescribeProducers, 0, 0, describeProducers),
 		control(kmsg.DescribeTransactions, 0, 0, describeTransactions),
 		control(kmsg.ListTransactions, 0, 2, listTransactions),
+		control(kmsg.GetTelemetrySubscriptions, 0, 0, getTelemetrySubscriptions),
+		control(kmsg.PushTelemetry, 0, 0, pushTelemetry),
 		control(kmsg.ListConfigResources, 0, 1, listConfigResources),
 		control(kmsg.ConsumerGroupHeartbeat, 0, 1, consumerGroupHeartbeat),
 		control(kmsg.ConsumerGroupDescribe, 0, 1, consumerGroupDescribe),

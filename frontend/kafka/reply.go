@@ -9,6 +9,7 @@ import (
 
 	"ringlog/frontend"
 	"ringlog/internal/base/stages"
+	"ringlog/internal/clientmetrics"
 )
 
 // replyBytesPooledMax is the largest encode buffer that is kept for reuse: a
@@ -40,6 +41,9 @@ type reply struct {
 	key        int16         // of its API
 	receivedAt time.Duration // when its request had come, as instant tells it
 	timing     stages.Sample // of a produce
+
+	traffic *clientmetrics.Traffic // counts sample, unless it is nil
+	sample  clientmetrics.Sample
 }
 
 // cut says that slice stands at position at of the encode buffer.
@@ -121,7 +125,11 @@ func (r *reply) addPart(part []byte, cut int) {
 
 // done is called when the connection needs the reply no more: it is written, or never will be.
 func (r *reply) done() {
-	r.metrics.countLatency(r.key, instant()-r.receivedAt)
+	now := instant()
+	r.metrics.countLatency(r.key, now-r.receivedAt)
+	if r.traffic != nil {
+		r.traffic.Count(now, now-r.receivedAt, r.sample)
+	}
 	r.timing.Finish()
 	if r.loan.abandon() {
 		return // what is being restored gives it back
@@ -133,6 +141,7 @@ func (r *reply) done() {
 func (r *reply) put() {
 	after := r.after
 	r.loan.reset()
+	r.traffic = nil
 	clear(r.cuts)
 	clear(r.parts)
 	r.cuts, r.parts, r.size, r.after = r.cuts[:0], r.parts[:0], 0, nil

@@ -16,6 +16,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/frontend"
 	"ringlog/internal/base/stages"
+	"ringlog/internal/clientmetrics"
 	"ringlog/internal/security"
 )
 
@@ -73,6 +74,10 @@ type session struct {
 	clientID string
 	// software is what ApiVersions v3+ said of the client; nil before.
 	software atomic.Pointer[software]
+	// firstClientID points to publishedID once other goroutines may read that.
+	firstClientID atomic.Pointer[string]
+	publishedID   string
+	client        clientmetrics.Conn
 
 	// produces keeps produces in order, also when some of them take longer to check.
 	produces broker.Sequence
@@ -156,6 +161,7 @@ func (s *session) Receive(frame *buffer.Buffer, data []byte) (err error) {
 		return fmt.Errorf("%w: API key %d", ErrUnsupported, r.key)
 	}
 	s.protocol.metrics.countRequest(int16(r.key))
+	s.publishClientID(r.api.key)
 	if r.version < r.api.min || r.version > r.api.max {
 		return s.receiveUnsupported(r)
 	}
@@ -222,6 +228,7 @@ func (s *session) Closed(reason error) {
 		}()
 	}
 	s.fetching.close()
+	s.client.Close()
 	s.security.Closed(reason)
 	s.protocol.metrics.Sessions.Add(-1)
 }

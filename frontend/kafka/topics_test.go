@@ -293,7 +293,7 @@ func TestDescribeConfigsShowsSourcesAndSynonyms(t *testing.T) {
 	if got := describe(kmsg.ConfigResourceTypeBroker, "2"); got.ErrorCode != 42 || !strings.Contains(*got.ErrorMessage, "expected 1") {
 		t.Errorf("broker 2: code %d, message %v", got.ErrorCode, got.ErrorMessage)
 	}
-	if got := describe(kmsg.ConfigResourceTypeClientMetrics, "x"); got.ErrorCode != 42 {
+	if got := describe(kmsg.ConfigResourceTypeClientMetrics, ""); got.ErrorCode != 42 {
 		t.Errorf("client metrics: code %d", got.ErrorCode)
 	}
 }

@@ -52,6 +52,7 @@ var required = []struct {
 	{rights{txn: meta.OpWrite, group: meta.OpRead, topic: meta.OpRead}, []kmsg.Key{kmsg.TxnOffsetCommit}},
 	{rights{cluster: meta.OpDescribe}, []kmsg.Key{kmsg.DescribeACLs, kmsg.DescribeLogDirs, kmsg.DescribeQuorum, kmsg.ListPartitionReassignments, kmsg.DescribeUserSCRAMCredentials}},
 	{rights{cluster: meta.OpDescribeConfigs}, []kmsg.Key{kmsg.DescribeClientQuotas, kmsg.ListConfigResources}},
+	{nil, []kmsg.Key{kmsg.GetTelemetrySubscriptions, kmsg.PushTelemetry}},
 	{rights{cluster: meta.OpAlterConfigs}, []kmsg.Key{kmsg.AlterClientQuotas}},
 	{rights{cluster: meta.OpAlter}, []kmsg.Key{kmsg.CreateACLs, kmsg.DeleteACLs, kmsg.ElectLeaders, kmsg.AlterPartitionAssignments, kmsg.UnregisterBroker,
 		kmsg.AddRaftVoter, kmsg.RemoveRaftVoter, kmsg.UpdateFeatures, kmsg.AlterUserSCRAMCredentials, kmsg.WriteTxnMarkers, kmsg.AlterReplicaLogDirs}},

@@ -24,6 +24,7 @@ import (
 	"ringlog/internal/admin/schemas"
 	"ringlog/internal/admission"
 	"ringlog/internal/base/features"
+	"ringlog/internal/clientmetrics"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/gateway"
 	"ringlog/internal/mirror"
@@ -73,6 +74,7 @@ type Console struct {
 	groupsQuery       *clusterview.Query[[]string, []listedGroup]
 	groupQuery        *clusterview.Query[[]byte, describedGroup]
 	salvageQuery      *clusterview.Query[struct{}, features.SalvageListing]
+	clientsQuery      *clusterview.Query[string, clientmetrics.Listing]
 	transactionsQuery *clusterview.Query[struct{}, []openTransaction]
 }
 
@@ -85,6 +87,7 @@ func New(options Options) *Console {
 	c.groupsQuery = clusterview.Register(c.View, rpc.ConsoleGroups, c.serveGroups)
 	c.groupQuery = clusterview.Register(c.View, rpc.ConsoleGroup, c.serveGroup)
 	c.salvageQuery = clusterview.Register(c.View, rpc.ConsoleSalvage, c.serveSalvage)
+	c.clientsQuery = clusterview.Register(c.View, rpc.ConsoleClients, c.serveClients)
 	c.transactionsQuery = clusterview.Register(c.View, rpc.ConsoleTransactions, c.serveTransactions)
 	return c
 }
@@ -151,6 +154,7 @@ var basicPages = []*page{
 	{Name: "records", Section: "records", Title: "Records", scans: true, load: loads((*Console).records)},
 	{Name: "record", Section: "records", Title: "Record", scans: true, load: loads((*Console).record)},
 	{Name: "latency", Section: "latency", Title: "Latency", Live: true, load: loads((*Console).latency)},
+	{Name: "clients", Section: "latency", Title: "Clients", Live: true, load: loads((*Console).clients)},
 	{Name: "planner", Section: "planner", Title: "Planner", load: loads((*Console).planner)},
 	{Name: "create-topic", Section: "changes", Title: "Create topic", change: (*Console).createTopic, command: createTopicCommand, done: "The topic was created."},
 	{Name: "alter-topic", Section: "changes", Title: "Alter topic", change: (*Console).alterTopic, command: alterTopicCommand, done: "The topic was changed."},

@@ -5,15 +5,15 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"sync"
+	"maps"
+	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/admin/fanout"
 	"ringlog/internal/base/features"
 	"ringlog/internal/base/stalls"
 )
@@ -26,38 +26,14 @@ type Result struct {
 }
 
 // Missing is a broker without a report.
-type Missing struct {
-	Broker int32  `json:"broker"`
-	Error  string `json:"error"`
-}
+type Missing = fanout.Missing
 
 // Gather asks all brokers at once, each for at most timeout. A stalled broker is likely to be missing, so that is an
 // error only if all are.
 func Gather(ctx context.Context, client *kgo.Client, q stalls.Query, timeout time.Duration) (Result, error) {
-	brokers, err := kadm.NewClient(client).ListBrokers(ctx)
-	if err != nil {
-		return Result{}, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	ids := brokers.NodeIDs()
-	reports, failures := make([]stalls.Report, len(ids)), make([]error, len(ids))
-	var calls sync.WaitGroup
-	for i, id := range ids {
-		calls.Go(func() { reports[i], failures[i] = ask(ctx, client.Broker(int(id)), q) })
-	}
-	calls.Wait()
-	result := Result{Report: stalls.Merge(q.Limit, reports...), Missing: []Missing{}}
-	result.Remedies = result.Report.Remedies()
-	for i, failure := range failures {
-		if failure != nil {
-			result.Missing = append(result.Missing, Missing{ids[i], failure.Error()})
-		}
-	}
-	if len(ids) > 0 && len(result.Missing) == len(ids) {
-		return result, fmt.Errorf("broker %d: %w", ids[0], failures[0])
-	}
-	return result, nil
+	byBroker, missing, err := fanout.Ask(ctx, client, timeout, func(ctx context.Context, broker *kgo.Broker) (stalls.Report, error) { return ask(ctx, broker, q) })
+	report := stalls.Merge(q.Limit, slices.Collect(maps.Values(byBroker))...)
+	return Result{report, report.Remedies(), missing}, err
 }
 
 func ask(ctx context.Context, broker *kgo.Broker, q stalls.Query) (report stalls.Report, err error) {

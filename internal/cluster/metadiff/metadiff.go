@@ -107,6 +107,9 @@ func describe(image, other *meta.Image) items {
 	for _, configs := range image.GroupsWithConfigs() {
 		found.addSettings("group "+configs.Group, configs.Configs)
 	}
+	for _, s := range image.MetricsSubscriptions() {
+		found.addSettings("client-metrics "+s.Name, s.Configs)
+	}
 	for _, m := range image.Mirrors() {
 		found[item{Mirror, m.Name}] = state{
 			text:   fmt.Sprintf("copies %q from %s, paused: %t, promoted: %t", m.TopicPattern, strings.Join(m.Source, ","), m.Paused, m.Stopped),

@@ -117,6 +117,7 @@ var (
 	ConsoleGroup        = define("view.console.group", meta.LevelRecovery, 0, readOnly)
 	ConsoleTransactions = define("view.console.transactions", meta.LevelRecovery, 0, readOnly)
 	ConsoleSalvage      = define("view.console.salvage", meta.LevelMax, 0, readOnly)
+	ConsoleClients      = define("view.console.clients", meta.FeatureClientMetrics.Level(), 0, readOnly)
 	ConsoleProduce      = define("view.console.produce", meta.LevelRecovery, 0, 0)
 	ConsoleCommit       = define("view.console.commit", meta.LevelRecovery, 0, 0)
 )

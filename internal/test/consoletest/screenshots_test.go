@@ -74,7 +74,7 @@ func TestScreenshots(t *testing.T) {
 	must(t, devcluster.Sleep(context.Background(), *warmUp))
 	b := startBrowser(t)
 	for _, page := range []string{"overview", "topics", "topic?topic=orders", "topic-config?topic=orders", "hot-keys?topic=orders", "groups", "group?group=fraud-check",
-		"records?topic=orders&q=eur&columns=total", "record?topic=orders&offset=40", "latency", "planner", "produce?topic=orders", "reset-offsets?group=nightly-export&to=10s", "transactions", "mirrors", "queues", "queue?group=mailer", "redrive?group=mailer",
+		"records?topic=orders&q=eur&columns=total", "record?topic=orders&offset=40", "latency", "clients", "planner", "produce?topic=orders", "reset-offsets?group=nightly-export&to=10s", "transactions", "mirrors", "queues", "queue?group=mailer", "redrive?group=mailer",
 		"broker?node=1", "create-topic", "alter-topic?topic=orders", "delete-topic?topic=orders", "schemas", "users", "acls", "quotas", "broker-config",
 		"create-acl", "set-user", "set-quota", "delete-group?group=nightly-export", "reassignments", "disks", "salvage", "operations",
 		"move-partition?topic=orders&partition=0", "rebalance", "create-mirror"} {

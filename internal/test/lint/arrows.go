@@ -47,6 +47,7 @@ var arrows = []arrow{
 	{"lag/...", nil, "lag reckons with what it is given: who looks is the broker, or the command line from outside"},
 	{"dump/...", []string{"engine/bridge", "engine/segment", "engine/journal", "engine/plan", "replica", "record", "meta", "raftctl"}, "what is stored is read with the decoders of its owners, and no engine runs"},
 	{"internal/admission", []string{"record"}, "request memory is accounted without knowing a protocol"},
+	{"internal/clientmetrics", []string{"record", "meta"}, "client metrics know no wire protocol and no broker"},
 	{"internal/layout", nil, "layout describes fields and knows no format"},
 	{"internal/nativewire", nil, "the wire format is shared by the broker and the client, and knows neither"},
 	{"internal/base/zerocopy", []string{"buffer"}, "it moves the pool's pages and knows no protocol"},
@@ -95,7 +96,7 @@ var arrows = []arrow{
 
 // innards may be imported by everybody: checks that are free in production, names of fields, and the way to
 // log what peers provoke.
-var innards = []string{"internal/base/...", "internal/admission", "internal/cluster/rpc", "internal/deadletter", "internal/layout", "internal/lostlogs", "internal/nativewire", "internal/salvage", "internal/txn", "internal/security", "internal/security/clientauth", "internal/security/jaas", "internal/security/tlsconn"}
+var innards = []string{"internal/base/...", "internal/admission", "internal/clientmetrics", "internal/cluster/rpc", "internal/deadletter", "internal/layout", "internal/lostlogs", "internal/nativewire", "internal/salvage", "internal/txn", "internal/security", "internal/security/clientauth", "internal/security/jaas", "internal/security/tlsconn"}
 
 // scenery may be imported by everybody's tests.
 var scenery = []string{"internal/testkit/...", "internal/drill/devcluster", "internal/security/devcert"}

@@ -1,0 +1,115 @@
+package clienttest
+
+import (
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sys/unix"
+
+	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/record"
+)
+
+const (
+	fleetSize = 10_000
+	// pushInterval is the default of `ringlog clients subscribe`.
+	pushInterval = time.Minute
+)
+
+// fleet is a broker process with one connection for each simulated client.
+type fleet struct {
+	*testing.B
+	broker *ringlogtest.Broker
+	conns  []net.Conn
+}
+
+func (f *fleet) check(err error) {
+	if err != nil {
+		f.Helper()
+		f.Fatal(err)
+	}
+}
+
+// call sends a request of a flexible version.
+func (f *fleet) call(client int, request kmsg.Request) kmsg.Response {
+	conn, response := f.conns[client], request.ResponseKind()
+	_, err := conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(fmt.Sprint("producer-", client))).AppendRequest(nil, request, 1))
+	f.check(err)
+	var header struct{ Length, CorrelationID uint32 }
+	f.check(binary.Read(conn, binary.BigEndian, &header))
+	body := make([]byte, header.Length-4)
+	_, err = io.ReadFull(conn, body)
+	f.check(err)
+	if request.Key() != kmsg.ApiVersions.Int16() {
+		body = body[1:]
+	}
+	f.check(response.ReadFrom(body))
+	return response
+}
+
+func (f *fleet) residentMB() float64 {
+	statm, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", f.broker.PID()))
+	f.check(err)
+	var size, resident int
+	_, err = fmt.Fscan(strings.NewReader(string(statm)), &size, &resident)
+	f.check(err)
+	return float64(resident*os.Getpagesize()) / 1e6
+}
+
+// corePercent returns the broker's user and system time during work.
+func (f *fleet) corePercent(work func()) float64 {
+	clock := int32(^f.broker.PID()<<3 | 2) // as clock_getcpuclockid(3) computes it
+	var before, after unix.Timespec
+	began := time.Now()
+	f.check(unix.ClockGettime(clock, &before))
+	work()
+	f.check(unix.ClockGettime(clock, &after))
+	return 100 * float64(after.Nano()-before.Nano()) / float64(time.Since(began))
+}
+
+// BenchmarkTenThousandClients replays a Java producer's push from every client, evenly spread over one interval. The
+// target for metrics is under 50 MB and 2 % of a core. Run it with -benchtime 1x.
+func BenchmarkTenThousandClients(b *testing.B) {
+	f := &fleet{B: b, broker: ringlogtest.Start(b, ringlogtest.Options{Flags: []string{"--set", "max.connections=12000"}})}
+	payload, err := os.ReadFile("../../clientmetrics/testdata/java-producer.otlp.zst")
+	f.check(err)
+	ringlogOutput(b, f.broker.Address, "clients subscribe")
+	empty := f.residentMB()
+	for client := range fleetSize {
+		conn, err := net.Dial("tcp", f.broker.Address)
+		f.check(err)
+		defer conn.Close()
+		f.check(conn.SetDeadline(time.Now().Add(patience)))
+		f.conns = append(f.conns, conn)
+		f.call(client, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "apache-kafka-java", ClientSoftwareVersion: "4.4.0"})
+		f.call(client, &kmsg.MetadataRequest{Version: 12})
+	}
+	<-time.After(3 * time.Second) // lets a running garbage collection end
+	idle := f.corePercent(func() { <-time.After(10 * time.Second) })
+	connected, pushes := f.residentMB(), make([]kmsg.PushTelemetryRequest, fleetSize)
+	for client := range pushes {
+		s := f.call(client, &kmsg.GetTelemetrySubscriptionsRequest{}).(*kmsg.GetTelemetrySubscriptionsResponse)
+		pushes[client] = kmsg.PushTelemetryRequest{ClientInstanceID: s.ClientInstanceID, SubscriptionID: s.SubscriptionID, CompressionType: int8(record.CodecZstd), Metrics: payload}
+	}
+	busy := f.corePercent(func() {
+		began := time.Now()
+		for client := range pushes {
+			<-time.After(time.Until(began.Add(pushInterval / fleetSize * time.Duration(client))))
+			f.call(client, &pushes[client])
+		}
+	})
+	b.ReportMetric(connected-empty, "connections-MB")
+	b.ReportMetric(idle, "idle-%core")
+	b.ReportMetric(f.residentMB()-connected, "metrics-MB")
+	b.ReportMetric(busy-idle, "metrics-%core")
+	if listed := len(pushingClients(b, f.broker.Address)); listed != fleetSize {
+		b.Errorf("%d clients are listed with metrics", listed)
+	}
+}
