@@ -15,7 +15,6 @@ func subscribeAll(name string) AlterMetricsSubscription {
 func TestSubscriptionFixture(t *testing.T) {
 	c, command := newCluster(t, 1), subscribeAll("all")
 	c.must(RaiseLevel{Level: LevelMax})
-	before := c.image
 	c.must(command)
 	var section encoder
 	encodeSubscriptions(&section, c.image)
@@ -28,9 +27,6 @@ func TestSubscriptionFixture(t *testing.T) {
 	}
 	if stored, err := DecodeImage(AppendImage(nil, c.image)); err != nil || !reflect.DeepEqual(stored.subscriptions, c.image.subscriptions) {
 		t.Errorf("the snapshot lost the subscription: %v", err)
-	}
-	if !before.LacksChangesOf(c.image) {
-		t.Error("a restored quorum would not notice the lost subscription")
 	}
 }
 

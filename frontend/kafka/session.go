@@ -191,7 +191,7 @@ func (s *session) receiveControl(r *request) error {
 		r.frame.Release()
 		return err
 	}
-	if r.api.key == kmsg.OffsetCommit && s.commitDirectly(r) {
+	if r.api.key == kmsg.OffsetCommit && s.commitDirectly(r) || r.api.key == kmsg.PushTelemetry && s.pushDirectly(r) {
 		return nil
 	}
 	if len(r.body)*decodedFactor > smallRequestBytes || s.conn.Pending() > 0 {

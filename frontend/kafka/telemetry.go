@@ -28,12 +28,12 @@ func (p *Protocol) telemetryLimit() int {
 	return min(p.telemetryBytesMax, telemetryBytesLimit, p.controlBytesMax-telemetryEnvelopeBytes)
 }
 
-func (c *call) telemetryRequest(instance [16]byte) clientmetrics.Request {
-	return clientmetrics.Request{Now: instant(), Instance: instance, Subscriptions: c.session.protocol.broker.Image().MetricsSubscriptions()}
+func (s *session) telemetryRequest(instance [16]byte) clientmetrics.Request {
+	return clientmetrics.Request{Now: instant(), Instance: instance, Subscriptions: s.protocol.broker.Image().MetricsSubscriptions()}
 }
 
 func getTelemetrySubscriptions(_ context.Context, c *call, request *kmsg.GetTelemetrySubscriptionsRequest, response *kmsg.GetTelemetrySubscriptionsResponse) {
-	a, err := c.session.client.Subscribe(c.telemetryRequest(request.ClientInstanceID))
+	a, err := c.session.client.Subscribe(c.session.telemetryRequest(request.ClientInstanceID))
 	if response.ErrorCode = c.failed(err); err != nil {
 		return
 	}
@@ -44,10 +44,35 @@ func getTelemetrySubscriptions(_ context.Context, c *call, request *kmsg.GetTele
 }
 
 func pushTelemetry(_ context.Context, c *call, request *kmsg.PushTelemetryRequest, response *kmsg.PushTelemetryResponse) {
-	response.ErrorCode = c.failed(c.session.client.Push(clientmetrics.Push{
-		Request: c.telemetryRequest(request.ClientInstanceID), SubscriptionID: request.SubscriptionID, Terminating: request.Terminating,
-		Codec: record.Codec(request.CompressionType), Payload: request.Metrics, BytesMax: c.session.protocol.telemetryLimit(),
-	}))
+	response.ErrorCode = c.failed(c.session.client.Push(c.session.pushOf(request)))
+}
+
+func (s *session) pushOf(request *kmsg.PushTelemetryRequest) clientmetrics.Push {
+	return clientmetrics.Push{
+		Request: s.telemetryRequest(request.ClientInstanceID), SubscriptionID: request.SubscriptionID, Terminating: request.Terminating,
+		Codec: record.Codec(request.CompressionType), Payload: request.Metrics, BytesMax: s.protocol.telemetryLimit(),
+	}
+}
+
+// directPushBytesMax bounds the requests that pushDirectly considers.
+const directPushBytesMax = 4 << 10
+
+// pushDirectly serves a regular push inside Receive and takes over its frame, because waking a goroutine costs more
+// than the push. It returns false for one that needs pushTelemetry.
+func (s *session) pushDirectly(r *request) bool {
+	var request kmsg.PushTelemetryRequest
+	if len(r.body) > directPushBytesMax || request.ReadFrom(r.body) != nil || !s.client.TryPush(s.pushOf(&request)) {
+		return false
+	}
+	r.frame.Release()
+	if s.security.HasQuotas() {
+		s.security.ChargeTime(s.clientID, instant()-r.receivedAt)
+	}
+	response := kmsg.PushTelemetryResponse{ThrottleMillis: s.throttleMillis()}
+	out := s.protocol.newReply(r.key, r.correlationID, true, r.receivedAt)
+	out.buf = response.AppendTo(out.buf)
+	out.send(s.conn.Turn(nil), nil)
+	return true
 }
 
 // clientsListingBytes is the request memory that a listing of clients takes for each connection.

@@ -3,8 +3,6 @@ package clientmetrics
 import (
 	"crypto/rand"
 	"errors"
-	"runtime"
-	"sync"
 	"time"
 
 	"ringlog/meta"
@@ -115,6 +113,7 @@ func (c *Conn) Push(p Push) error {
 	if !wanted {
 		return err
 	}
+	decoders <- struct{}{}
 	decoded, err := c.decode(p, in.source)
 	if err != nil {
 		return err
@@ -134,6 +133,7 @@ func (in *instance) accept(p Push) error {
 		return ErrThrottled
 	}
 	in.nextSubscribe, in.nextPush = p.Now+in.interval, p.Now+in.interval
+	in.terminated = p.Terminating
 	switch {
 	case p.SubscriptionID != in.subscriptionID:
 		in.nextSubscribe = 0
@@ -144,33 +144,5 @@ func (in *instance) accept(p Push) error {
 	case len(p.Payload) > p.BytesMax:
 		return ErrTooLarge
 	}
-	in.terminated = p.Terminating
 	return nil
-}
-
-var (
-	// decoders bounds the memory and the cores that payloads take at a time.
-	decoders = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/4))
-	buffers  = sync.Pool{New: func() any { return new([]byte) }}
-)
-
-func (c *Conn) decode(p Push, source *budget) (values, error) {
-	decoders <- struct{}{}
-	defer func() { <-decoders }()
-	if source.exhausted(p.Now) { // by the pushes that were queued before this one
-		return values{}, ErrThrottled
-	}
-	buffer := buffers.Get().(*[]byte)
-	defer buffers.Put(buffer)
-	plain, err := record.Decompress((*buffer)[:0], p.Codec, p.Payload, int64(p.BytesMax))
-	if err != nil {
-		c.charge(source, p.Now, p.BytesMax) // it may have failed at the very end
-		if errors.Is(err, record.ErrDecompressedTooLarge) {
-			return values{}, ErrTooLarge
-		}
-		return values{}, ErrPayload
-	}
-	*buffer = plain
-	c.charge(source, p.Now, max(len(plain), len(p.Payload)))
-	return decodeOTLP(plain)
 }

@@ -76,6 +76,32 @@ func TestPushInterval(t *testing.T) {
 	expect(t, "on time", c.Push(pushOf(1, time.Second, nil)), nil)
 }
 
+func TestTryPushLeavesIrregularPushesToPush(t *testing.T) {
+	r, regular := new(Registry), pushOf(1, 0, nil)
+	c := open(r, "a", "a")
+	regular.Codec, regular.Payload = record.CodecNone, gauge(queueTime, 1000)
+	_, err := c.Subscribe(regular.Request)
+	expect(t, "subscribe", err, nil)
+	for name, change := range map[string]func(*Push){
+		"large":          func(p *Push) { p.Payload = nest(make([]byte, quickBytesMax), 9) },
+		"malformed":      func(p *Push) { p.Payload = p.Payload[:9] },
+		"snappy":         func(p *Push) { *p = pushOf(1, 0, p.Payload) },
+		"other instance": func(p *Push) { p.Instance[0]++ },
+		"unsubscribed":   func(p *Push) { p.Subscriptions = nil },
+	} {
+		p := regular
+		if change(&p); c.TryPush(p) {
+			t.Errorf("%s: accepted", name)
+		}
+	}
+	if !c.TryPush(regular) || report(0, "", r).Clients[0].Reported.Delay() != 1 {
+		t.Error("the regular push was not stored")
+	}
+	if c.TryPush(regular) {
+		t.Error("an early push was accepted")
+	}
+}
+
 func TestBadPayloads(t *testing.T) {
 	push := func(payload []byte) error { return open(new(Registry), "a", "a").Push(pushOf(1, 0, payload)) }
 	expect(t, "large once decompressed", push(nest(make([]byte, 1<<20), 9)), ErrTooLarge)

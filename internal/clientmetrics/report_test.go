@@ -13,14 +13,15 @@ import (
 func TestVerdicts(t *testing.T) {
 	const now, ms = 10 * time.Minute, time.Millisecond
 	for name, c := range map[string]struct {
-		queue, request float64
-		took, earlier  time.Duration
-		more           int
-		sample         Sample
-		incomplete     bool
-		want           Place
+		batch, queue, request float64
+		took, earlier         time.Duration
+		more                  int
+		sample                Sample
+		incomplete            bool
+		want                  Place
 	}{
 		"fast":                    {queue: 5, request: 3, took: ms, want: Nowhere},
+		"batching is unknown":     {batch: -1, request: 3, took: ms, want: NotInRequests},
 		"linger":                  {queue: 500, request: 30, took: ms, want: InClient},
 		"distant":                 {queue: 5, request: 80, took: ms, want: InNetwork},
 		"queued behind the link":  {queue: 900, request: 80, took: ms, more: 1000, want: InNetwork},
@@ -34,7 +35,7 @@ func TestVerdicts(t *testing.T) {
 		"long polls are not slow": {took: 500 * ms, sample: Sample{Fetch: true}, want: Unknown},
 	} {
 		first, second := new(Registry), new(Registry)
-		expect(t, name, open(first, "a", "a").Push(pushOf(1, now, slices.Concat(gauge(queueTime, c.queue), gauge(requestLatency, c.request)))), nil)
+		expect(t, name, open(first, "a", "a").Push(pushOf(1, now, slices.Concat(gauge(batchSize, c.batch), gauge(queueTime, c.queue), gauge(requestLatency, c.request)))), nil)
 		conn := open(second, "a", "a")
 		conn.Count(now-slotCount*slotLength, time.Hour, Sample{})     // overwritten
 		conn.Count(now-(slotCount+1)*slotLength, time.Hour, Sample{}) // expired

@@ -18,14 +18,15 @@ type Place string
 
 // The places.
 const (
-	Unknown   Place = "unknown" // no produce requests, or no recent push
-	Nowhere   Place = "ok"
-	InClient  Place = "client"
-	InNetwork Place = "network"
-	InBroker  Place = "broker"
-	InQuota   Place = "quota"
-	Failing   Place = "errors"
-	Unclear   Place = "unclear"
+	Unknown       Place = "unknown" // no produce requests, or no recent push
+	Nowhere       Place = "ok"
+	NotInRequests Place = "requests-ok" // the client does not report how long it batches
+	InClient      Place = "client"
+	InNetwork     Place = "network"
+	InBroker      Place = "broker"
+	InQuota       Place = "quota"
+	Failing       Place = "errors"
+	Unclear       Place = "unclear"
 )
 
 // Verdict has a Reason if there is a problem.
@@ -38,7 +39,7 @@ func (v Verdict) rank() int {
 	switch v.Place {
 	case Unknown:
 		return 0
-	case Nowhere:
+	case Nowhere, NotInRequests:
 		return 1
 	}
 	return 2
@@ -64,6 +65,8 @@ func judge(c *Client, t Totals, complete bool) Verdict {
 	// Records also queue behind slow requests, but then one is in flight most of the time (Little's law).
 	inFlight := t.PeakRate * request
 	switch {
+	case queue+request < slowSeconds && r.BatchBytes == nil: // librdkafka's queue time starts when the batch is complete
+		return Verdict{Place: NotInRequests}
 	case queue+request < slowSeconds:
 		return Verdict{Place: Nowhere}
 	case queue > request && inFlight < 0.5 && complete:

@@ -58,6 +58,10 @@ func TestEveryKindOfChangeIsListed(t *testing.T) {
 		}
 	}
 	base = apply(t, base, meta.RaiseLevel{Level: 3})
+	subscribed := apply(t, base, meta.AlterMetricsSubscription{Name: "all", Changes: []meta.ConfigChange{{Name: "metrics", Value: "*"}}})
+	if got := fmt.Sprint(Compare(subscribed, base)); !strings.Contains(got, "metrics of client-metrics all") || subscribed.Revision() == base.Revision() {
+		t.Errorf("a lost subscription is no revision, or is listed as %s", got)
+	}
 	copied := apply(t, base, meta.RecordCopySources{Topic: id, Sources: []string{"jobs"}})
 	if got := fmt.Sprint(Compare(copied, base)); !strings.Contains(got, `deny-acl Read on Topic "a", which has copies from "jobs"`) || copied.Revision() == base.Revision() {
 		t.Errorf("a lost source of copies is no revision, or is listed as %s", got)

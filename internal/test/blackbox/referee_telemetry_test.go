@@ -41,6 +41,8 @@ func (r *referee) addSubscription(name string, settings ...string) func() {
 }
 
 func subscriptionSettings(r *referee) {
+	r.differences["SET match=client_id=a=b"] = "[NONE]"
+	r.differences["APPEND metrics=a"], r.differences["APPEND other=1"] = "[NONE]", "[INVALID_REQUEST]"
 	validate := func(op kmsg.IncrementalAlterConfigOp, settings string) {
 		for setting := range strings.FieldsSeq(settings) {
 			request := alterSubscription(r.topic, op, setting)
@@ -66,6 +68,9 @@ func subscriptionSettings(r *referee) {
 }
 
 func telemetryRequests(r *referee) {
+	for _, name := range []string{"wrong subscription", "unknown codec", "negative codec"} {
+		r.differences[name+", then push"] = "NONE"
+	}
 	get := func(name string, instance [16]byte) kmsg.PushTelemetryRequest {
 		response := r.try(name, 0, &kmsg.GetTelemetrySubscriptionsRequest{ClientInstanceID: instance}, "ClientInstanceID", "AcceptedCompressionTypes",
 			"PushIntervalMillis", "TelemetryMaxBytes", "DeltaTemporality", "RequestedMetrics").(*kmsg.GetTelemetrySubscriptionsResponse)

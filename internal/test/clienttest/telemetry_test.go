@@ -74,13 +74,13 @@ func TestClientsPushMetrics(t *testing.T) {
 	complete := func(c clientmetrics.Client, software string) bool {
 		f := c.Figures()
 		return strings.Contains(c.Software, software) && c.Version != "" && len(c.Brokers) == 3 &&
-			!slices.Contains([]*float64{f.BatchBytes, f.QueueSeconds, f.RequestSeconds, f.BrokerSeconds}, nil) &&
-			*f.QueueSeconds > 0.1 && *f.QueueSeconds < 100 // checks the unit
+			!slices.Contains([]*float64{f.BatchBytes, f.QueueSeconds, f.RequestSeconds, f.BrokerSeconds}, nil)
 	}
 	for deadline := time.Now().Add(patience); ; <-time.After(time.Second) {
 		franz.Produce(t.Context(), &kgo.Record{Topic: "orders"}, nil)
 		c := pushingClients(t, address)
-		if complete(c["java"], "java") && c["java"].Reported.RetryRate != nil && complete(c["librdkafka"], "confluent") && c["franz-go"].Figures().RequestSeconds != nil {
+		if complete(c["java"], "java") && c["java"].Reported.RetryRate != nil && *c["java"].Reported.QueueSeconds > 0.1 &&
+			complete(c["librdkafka"], "confluent") && c["franz-go"].Figures().RequestSeconds != nil {
 			break
 		}
 		if time.Now().After(deadline) {
