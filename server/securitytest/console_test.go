@@ -37,7 +37,7 @@ var consolePages = map[string]struct {
 	parameters string
 	role       consoleRole
 }{
-	"GET broker": {"", describeRole}, "GET mirrors": {"", describeRole}, "GET overview": {"", describeRole}, "GET latency": {"", describeRole}, "GET users": {"", describeRole}, "GET acls": {"", describeRole}, "GET quotas": {"", superRole},
+	"GET broker": {"", describeRole}, "GET mirrors": {"", describeRole}, "GET overview": {"", describeRole}, "GET latency": {"", describeRole}, "GET users": {"", describeRole}, "GET acls": {"", describeRole}, "GET quotas": {"", superRole}, "GET clients": {"", superRole},
 	"GET topics": {"", noACLsRole}, "GET groups": {"", noACLsRole}, "GET transactions": {"", noACLsRole}, "GET planner": {"", noACLsRole}, "GET salvage": {"", noACLsRole},
 	"GET topic": {"topic=payroll", describeRole}, "GET topic-config": {"topic=payroll", superRole}, "GET group": {"group=payroll", describeRole},
 	"GET hot-keys": {"topic=payroll", readRole}, "GET records": {"topic=payroll", readRole}, "GET record": {"topic=payroll&offset=0", readRole},

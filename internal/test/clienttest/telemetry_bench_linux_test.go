@@ -66,6 +66,9 @@ func (f *fleet) residentMB() float64 {
 // corePercent returns the broker's user and system time during work.
 func (f *fleet) corePercent(work func()) float64 {
 	clock := int32(^f.broker.PID()<<3 | 2) // as clock_getcpuclockid(3) computes it
+	const collections = "go_gc_duration_seconds_count"
+	collected := f.broker.Metric(collections)
+	defer func() { f.Logf("garbage collections in this phase: %.0f", f.broker.Metric(collections)-collected) }()
 	var before, after unix.Timespec
 	began := time.Now()
 	f.check(unix.ClockGettime(clock, &before))
@@ -74,8 +77,8 @@ func (f *fleet) corePercent(work func()) float64 {
 	return 100 * float64(after.Nano()-before.Nano()) / float64(time.Since(began))
 }
 
-// BenchmarkTenThousandClients replays a Java producer's push from every client, evenly spread over one interval. The
-// target for metrics is under 50 MB and 2 % of a core. Run it with -benchtime 1x.
+// BenchmarkTenThousandClients replays a Java producer's push from every client. Evenly spread pushes each wake the idle
+// broker; bursts show the cost to one that is awake. The target is under 50 MB and 2 % of a core. Run it with -benchtime 1x.
 func BenchmarkTenThousandClients(b *testing.B) {
 	f := &fleet{B: b, broker: ringlogtest.Start(b, ringlogtest.Options{Flags: []string{"--set", "max.connections=12000"}})}
 	payload, err := os.ReadFile("../../clientmetrics/testdata/java-producer.otlp.zst")
@@ -98,17 +101,24 @@ func BenchmarkTenThousandClients(b *testing.B) {
 		s := f.call(client, &kmsg.GetTelemetrySubscriptionsRequest{}).(*kmsg.GetTelemetrySubscriptionsResponse)
 		pushes[client] = kmsg.PushTelemetryRequest{ClientInstanceID: s.ClientInstanceID, SubscriptionID: s.SubscriptionID, CompressionType: int8(record.CodecZstd), Metrics: payload}
 	}
-	busy := f.corePercent(func() {
-		began := time.Now()
-		for client := range pushes {
-			<-time.After(time.Until(began.Add(pushInterval / fleetSize * time.Duration(client))))
-			f.call(client, &pushes[client])
-		}
-	})
+	// cost is that of the whole fleet, measured while some of its clients have their turn.
+	cost := func(from, to int, interval time.Duration, burst int) float64 {
+		return f.corePercent(func() {
+			began := time.Now()
+			for client := from; client < to; client++ {
+				f.call(client, &pushes[client])
+				if sent := client - from + 1; sent%burst == 0 {
+					<-time.After(time.Until(began.Add(interval / fleetSize * time.Duration(sent))))
+				}
+			}
+		}) - idle
+	}
+	b.ReportMetric(cost(0, 5000, pushInterval, 1), "1m-%core")
+	b.ReportMetric(cost(5000, 9500, pushInterval, 100), "1m-bursts-%core")
+	b.ReportMetric(cost(9500, fleetSize, 5*time.Minute, 1), "5m-%core")
 	b.ReportMetric(connected-empty, "connections-MB")
 	b.ReportMetric(idle, "idle-%core")
 	b.ReportMetric(f.residentMB()-connected, "metrics-MB")
-	b.ReportMetric(busy-idle, "metrics-%core")
 	if listed := len(pushingClients(b, f.broker.Address)); listed != fleetSize {
 		b.Errorf("%d clients are listed with metrics", listed)
 	}
