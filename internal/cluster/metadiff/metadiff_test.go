@@ -64,6 +64,10 @@ func TestEveryKindOfChangeIsListed(t *testing.T) {
 	if got := fmt.Sprint(Compare(revoked, issued)); !strings.Contains(got, "delegation-token "+token.ID) || strings.Contains(got, "hunter") || !issued.LacksChangesOf(revoked) {
 		t.Errorf("a lost revocation is no revision, or is listed as %s", got)
 	}
+	subscribed := apply(t, base, meta.AlterMetricsSubscription{Name: "all", Changes: []meta.ConfigChange{{Name: "metrics", Value: "*"}}})
+	if got := fmt.Sprint(Compare(subscribed, base)); !strings.Contains(got, "metrics of client-metrics all") || subscribed.Revision() == base.Revision() {
+		t.Errorf("a lost subscription is no revision, or is listed as %s", got)
+	}
 	copied := apply(t, base, meta.RecordCopySources{Topic: id, Sources: []string{"jobs"}})
 	if got := fmt.Sprint(Compare(copied, base)); !strings.Contains(got, `deny-acl Read on Topic "a", which has copies from "jobs"`) || copied.Revision() == base.Revision() {
 		t.Errorf("a lost source of copies is no revision, or is listed as %s", got)
