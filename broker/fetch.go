@@ -66,6 +66,8 @@ type Fetch struct {
 	SkipRemoved bool
 	// ReadCommitted stops at the last stable offset and lists aborted transactions.
 	ReadCommitted bool
+	// AnyReplica reads the committed records of this broker's replica, even if it is a follower or out of sync.
+	AnyReplica bool
 	// Done is called once, on a shard's thread, in the goroutine of Start or in another one; it must
 	// not block.
 	Done func(*Fetch)
@@ -131,7 +133,7 @@ func (f *Fetch) Release() {
 	}
 	f.BytesMax, f.BytesMin, f.Wait, f.SkipRemoved, f.ReadCommitted = 0, 0, 0, false, false
 	f.Done, f.broker, f.rack = nil, nil, f.rack[:0]
-	f.guarded, f.internal = false, false
+	f.AnyReplica, f.guarded, f.internal = false, false, false
 	f.read.Parts, f.read.Done = f.read.Parts[:0], nil
 	fetches.Put(f)
 }

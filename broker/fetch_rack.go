@@ -29,6 +29,9 @@ func (f *Fetch) inRack(image *meta.Image, broker int32) bool {
 // source returns the log to read a part from. A leader redirects the consumer to an in-sync replica in its rack.
 func (f *Fetch) source(part *FetchPart) (*engine.Log, error) {
 	b := f.broker
+	if f.AnyReplica {
+		return b.replicaLog(part.Topic, part.Partition, part.LeaderEpoch)
+	}
 	log, err := b.leaderLog(part.Topic, part.Partition, part.LeaderEpoch)
 	if len(f.rack) == 0 || !b.followerReads || err != nil && !errors.Is(err, ErrNotLeader) {
 		return log, err

@@ -41,26 +41,6 @@ var noOffset = ListedOffset{Offset: -1, Timestamp: -1, LeaderEpoch: -1}
 // timestamp is at least the one given, exactly, also inside a compressed batch.
 // Nothing at or above the high watermark is found.
 func (b *Broker) ListOffset(ctx context.Context, topic *Topic, partition, leaderEpoch int32, timestamp int64) (ListedOffset, error) {
-	if topic.Config.Tier.Enabled {
-		return b.listTieredOffset(ctx, topic, partition, leaderEpoch, timestamp)
-	}
-	return b.listLocalOffset(ctx, topic, partition, leaderEpoch, timestamp)
-}
-
-// listLocalOffset searches again when retention or DeleteRecords removes the records that it is reading.
-func (b *Broker) listLocalOffset(ctx context.Context, topic *Topic, partition, leaderEpoch int32, timestamp int64) (ListedOffset, error) {
-	for {
-		listed, err := b.searchLocalLog(ctx, topic, partition, leaderEpoch, timestamp)
-		if !errors.Is(err, ErrOffsetOutOfRange) {
-			return listed, err
-		}
-		if ctx.Err() != nil {
-			return noOffset, ctx.Err()
-		}
-	}
-}
-
-func (b *Broker) searchLocalLog(ctx context.Context, topic *Topic, partition, leaderEpoch int32, timestamp int64) (ListedOffset, error) {
 	log, err := b.leaderLog(topic, partition, leaderEpoch)
 	if err != nil {
 		return noOffset, err
@@ -70,6 +50,30 @@ func (b *Broker) searchLocalLog(ctx context.Context, topic *Topic, partition, le
 			return noOffset, err
 		}
 	}
+	return b.listOffsetIn(ctx, log, topic, partition, timestamp)
+}
+
+func (b *Broker) listOffsetIn(ctx context.Context, log *engine.Log, topic *Topic, partition int32, timestamp int64) (ListedOffset, error) {
+	if topic.Config.Tier.Enabled {
+		return b.listTieredOffset(ctx, log, topic, partition, timestamp)
+	}
+	return b.listLocalOffset(ctx, log, topic, partition, timestamp)
+}
+
+// listLocalOffset searches again when retention or DeleteRecords removes the records that it is reading.
+func (b *Broker) listLocalOffset(ctx context.Context, log *engine.Log, topic *Topic, partition int32, timestamp int64) (ListedOffset, error) {
+	for {
+		listed, err := b.searchLocalLog(ctx, log, topic, partition, timestamp)
+		if !errors.Is(err, ErrOffsetOutOfRange) {
+			return listed, err
+		}
+		if ctx.Err() != nil {
+			return noOffset, ctx.Err()
+		}
+	}
+}
+
+func (b *Broker) searchLocalLog(ctx context.Context, log *engine.Log, topic *Topic, partition int32, timestamp int64) (ListedOffset, error) {
 	id := b.logID(&topic.Partitions[partition])
 	switch {
 	case timestamp == TimestampLatest:

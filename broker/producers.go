@@ -16,6 +16,10 @@ func (b *Broker) Producers(ctx context.Context, topic *Topic, partition int32) (
 	if _, err := b.leaderLog(topic, partition, LeaderEpochAny); err != nil {
 		return nil, err
 	}
+	return b.localProducers(ctx, topic, partition)
+}
+
+func (b *Broker) localProducers(ctx context.Context, topic *Topic, partition int32) ([]ActiveProducer, error) {
 	snapshot, err := b.engine.ReplicaSnapshot(ctx, b.logID(&topic.Partitions[partition]))
 	if err != nil {
 		return nil, err

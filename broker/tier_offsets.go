@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"ringlog/engine"
 	"ringlog/internal/tier"
 	"ringlog/record"
 )
@@ -13,12 +14,12 @@ import (
 const remoteLookupTimeout = 30 * time.Second
 
 // listTieredOffset is ListOffset across both tiers. It searches the local log first, so that a concurrent local deletion hides nothing.
-func (b *Broker) listTieredOffset(ctx context.Context, topic *Topic, partition, leaderEpoch int32, timestamp int64) (ListedOffset, error) {
-	local, err := b.listLocalOffset(ctx, topic, partition, leaderEpoch, timestamp)
+func (b *Broker) listTieredOffset(ctx context.Context, log *engine.Log, topic *Topic, partition int32, timestamp int64) (ListedOffset, error) {
+	local, err := b.listLocalOffset(ctx, log, topic, partition, timestamp)
 	if err != nil {
 		return noOffset, err
 	}
-	localStart := topic.localLog(partition).Frontiers().Start
+	localStart := log.Frontiers().Start
 	unchecked := b.mayRegain(topic, partition, 0, localStart)
 	switch remote := b.remoteLog(topic, partition); {
 	case unchecked && (timestamp >= 0 || timestamp == TimestampMax || timestamp == TimestampEarliest && remote.Empty()):

@@ -125,7 +125,12 @@ func (b *Broker) leaderLog(topic *Topic, id, epoch int32) (*engine.Log, error) {
 	if partition.Leader != b.options.NodeID {
 		return nil, ErrNotLeader
 	}
-	at := topic.logs[id]
+	return topic.onlineLog(id)
+}
+
+// onlineLog returns this broker's log of an existing partition, unless it is offline or not open yet.
+func (t *Topic) onlineLog(id int32) (*engine.Log, error) {
+	at := t.logs[id]
 	if at.err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrLogOffline, at.err)
 	}

@@ -2,7 +2,7 @@ package kafka
 
 // DescribeProducers (key 61): version 0 (KIP-664).
 //
-// What a partition remembers of idempotent producers. The coordinator epoch is the serial number of
+// What this broker's replica remembers of idempotent producers. The coordinator epoch is the serial number of
 // the last marker, or -1. A producer that is remembered past its
 // time (producer.id.expiration.ms) is shown until the partition is written to again.
 
@@ -44,7 +44,7 @@ func (c *call) describeProducersOf(ctx context.Context, name broker.PartitionNam
 	}
 	var producers []broker.ActiveProducer
 	if err == nil {
-		producers, err = b.Producers(ctx, topic, name.Partition)
+		producers, err = b.ReplicaProducers(ctx, topic, name.Partition)
 	}
 	described.ErrorCode, described.ErrorMessage = c.answerTo(err)
 	for i := range producers {

@@ -135,6 +135,7 @@ func (c *fetchCall) decode(body []byte) error {
 	if err := b.finish("Fetch"); err != nil {
 		return err
 	}
+	c.fetch.AnyReplica = c.replicaID == debuggingReplicaID
 	if c.replicaID >= 0 {
 		c.rejectReplica()
 	}

@@ -6,6 +6,9 @@ import (
 	"ringlog/meta"
 )
 
+// debuggingReplicaID in Fetch or ListOffsets addresses the replica on this broker, whether or not it leads.
+const debuggingReplicaID = -2
+
 // rejectReplica fails every partition of a fetch that has a replica id. Followers have links of their own, so the
 // sender gets Kafka's response to a broker that is not a follower.
 func (c *fetchCall) rejectReplica() {

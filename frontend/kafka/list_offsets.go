@@ -66,14 +66,14 @@ func listOffsets(ctx context.Context, c *call, asked *kmsg.ListOffsetsRequest, a
 				err = fmt.Errorf("%w: duplicate partition", errInvalidRequest)
 			}
 			delete(named, name)
-			answered.Partitions = append(answered.Partitions, c.listOffset(ctx, asked.Version, asked.IsolationLevel, topic, partition, err))
+			answered.Partitions = append(answered.Partitions, c.listOffset(ctx, asked, topic, partition, err))
 		}
 		answer.Topics = append(answer.Topics, answered)
 	}
 }
 
-func (c *call) listOffset(ctx context.Context, version int16, isolation int8, topic *broker.Topic, asked *kmsg.ListOffsetsRequestTopicPartition, err error) kmsg.ListOffsetsResponseTopicPartition {
-	epoch := asked.CurrentLeaderEpoch
+func (c *call) listOffset(ctx context.Context, request *kmsg.ListOffsetsRequest, topic *broker.Topic, asked *kmsg.ListOffsetsRequestTopicPartition, err error) kmsg.ListOffsetsResponseTopicPartition {
+	version, epoch := request.Version, asked.CurrentLeaderEpoch
 	if version < 4 {
 		epoch = broker.LeaderEpochAny
 	}
@@ -81,7 +81,9 @@ func (c *call) listOffset(ctx context.Context, version int16, isolation int8, to
 		err = fmt.Errorf("%w: timestamp %d, use version %d", errUnsupportedVersion, asked.Timestamp, from)
 	}
 	found := broker.ListedOffset{Offset: -1, Timestamp: -1, LeaderEpoch: -1}
-	if err == nil && isolation == isolationReadCommitted {
+	if err == nil && request.ReplicaID == debuggingReplicaID {
+		found, err = c.session.protocol.broker.ListReplicaOffset(ctx, topic, asked.Partition, epoch, asked.Timestamp)
+	} else if err == nil && request.IsolationLevel == isolationReadCommitted {
 		found, err = c.session.protocol.broker.ListStableOffset(ctx, topic, asked.Partition, epoch, asked.Timestamp)
 	} else if err == nil {
 		found, err = c.session.protocol.broker.ListOffset(ctx, topic, asked.Partition, epoch, asked.Timestamp)
