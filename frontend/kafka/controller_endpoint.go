@@ -16,7 +16,7 @@ import (
 
 // controllerAPIs need nothing that broker.NewMetadataOnly lacks.
 var controllerAPIs = []kmsg.Key{
-	kmsg.DescribeCluster, kmsg.DescribeQuorum, kmsg.AddRaftVoter, kmsg.RemoveRaftVoter, kmsg.UnregisterBroker, kmsg.UpdateFeatures,
+	kmsg.DescribeCluster, kmsg.DescribeQuorum, kmsg.AddRaftVoter, kmsg.RemoveRaftVoter, kmsg.UnregisterBroker, kmsg.UnregisterController, kmsg.UpdateFeatures,
 	kmsg.DescribeConfigs, kmsg.AlterConfigs, kmsg.IncrementalAlterConfigs,
 	kmsg.DescribeACLs, kmsg.CreateACLs, kmsg.DeleteACLs, kmsg.DescribeClientQuotas, kmsg.AlterClientQuotas,
 	kmsg.DescribeUserSCRAMCredentials, kmsg.AlterUserSCRAMCredentials,

@@ -188,6 +188,7 @@ var codes = []struct {
 	{mutation.ErrDeletionDisabled, kerr.TopicDeletionDisabled},
 	{broker.ErrUnknownBroker, kerr.InvalidRequest},
 	{meta.ErrUnknownBroker, kerr.BrokerIDNotRegistered},
+	{errUnknownController, kerr.ControllerIDNotRegistered},
 	{meta.ErrNotClustered, kerr.InvalidRequest},
 	{meta.ErrDuplicateNode, kerr.DuplicateBrokerRegistration},
 	{meta.ErrStalePartition, kerr.InvalidUpdateVersion},

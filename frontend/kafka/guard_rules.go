@@ -25,6 +25,7 @@ var rules = map[kmsg.Key]rule{
 	kmsg.AlterPartitionAssignments:    onCluster(meta.OpAlter),
 	kmsg.UpdateFeatures:               onCluster(meta.OpAlter),
 	kmsg.UnregisterBroker:             onCluster(meta.OpAlter),
+	kmsg.UnregisterController:         onCluster(meta.OpAlter),
 	kmsg.AddRaftVoter:                 onCluster(meta.OpAlter),
 	kmsg.RemoveRaftVoter:              onCluster(meta.OpAlter),
 

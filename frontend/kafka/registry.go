@@ -81,6 +81,7 @@ func init() {
 		control(kmsg.DeleteGroups, 0, 3, deleteGroups),
 		control(kmsg.ElectLeaders, 0, 2, electLeaders),
 		control(kmsg.UnregisterBroker, 0, 0, unregisterBroker),
+		control(kmsg.UnregisterController, 0, 0, unregisterController),
 		control(kmsg.AddRaftVoter, 0, 1, addRaftVoter),
 		control(kmsg.RemoveRaftVoter, 0, 0, removeRaftVoter),
 		control(kmsg.AlterPartitionAssignments, 0, 1, alterPartitionReassignments),

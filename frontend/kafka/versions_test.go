@@ -250,6 +250,7 @@ func TestEveryAdvertisedVersionIsAnsweredInItsOwnLayout(t *testing.T) {
 		},
 		kmsg.ListPartitionReassignments: func(int16) kmsg.Request { return kmsg.NewPtrListPartitionReassignmentsRequest() },
 		kmsg.UnregisterBroker:           func(int16) kmsg.Request { return kmsg.NewPtrUnregisterBrokerRequest() },
+		kmsg.UnregisterController:       func(int16) kmsg.Request { return kmsg.NewPtrUnregisterControllerRequest() },
 		kmsg.AddRaftVoter:               func(int16) kmsg.Request { return kmsg.NewPtrAddRaftVoterRequest() },
 		kmsg.UpdateFeatures:             func(int16) kmsg.Request { return kmsg.NewPtrUpdateFeaturesRequest() },
 		kmsg.RemoveRaftVoter:            func(int16) kmsg.Request { return kmsg.NewPtrRemoveRaftVoterRequest() },

@@ -54,7 +54,7 @@ var required = []struct {
 	{rights{cluster: meta.OpDescribeConfigs}, []kmsg.Key{kmsg.DescribeClientQuotas, kmsg.ListConfigResources}},
 	{rights{cluster: meta.OpAlterConfigs}, []kmsg.Key{kmsg.AlterClientQuotas}},
 	{rights{cluster: meta.OpAlter}, []kmsg.Key{kmsg.CreateACLs, kmsg.DeleteACLs, kmsg.ElectLeaders, kmsg.AlterPartitionAssignments, kmsg.UnregisterBroker,
-		kmsg.AddRaftVoter, kmsg.RemoveRaftVoter, kmsg.UpdateFeatures, kmsg.AlterUserSCRAMCredentials, kmsg.WriteTxnMarkers, kmsg.AlterReplicaLogDirs}},
+		kmsg.AddRaftVoter, kmsg.RemoveRaftVoter, kmsg.UnregisterController, kmsg.UpdateFeatures, kmsg.AlterUserSCRAMCredentials, kmsg.WriteTxnMarkers, kmsg.AlterReplicaLogDirs}},
 	{nil, []kmsg.Key{kmsg.ListGroups, kmsg.ListTransactions, kmsg.DescribeCluster}},
 	{rights{topic: meta.OpDelete}, []kmsg.Key{kmsg.DeleteRecords, kmsg.DeleteTopics}},
 }

@@ -21,6 +21,7 @@ var kafkaAddress = flag.String("kafka", "", "record the responses of the single 
 
 // refereeScripts send the same requests to Kafka and to Ringlog. testdata/kafka/NAME.txt has Kafka 4.4's responses.
 var refereeScripts = map[string]func(*referee){
+	"apis": offeredAPIs, "controllers": unregisteredControllers,
 	"sequences": firstSequences, "timeouts": timedOutTransactions, "endings": transactionEndings, "verification": verifyOnly,
 	"empty-ids": emptyIDs, "members": unknownMembers, "producers": describedProducers, "replicas": replicaIDs,
 	"quotas": quotaValues, "credentials": credentialChanges, "duplicates": duplicateEntries, "directories": logDirectories,
