@@ -49,6 +49,9 @@ func (g *group) bytes() int {
 	if g.consumer != nil {
 		bytes += g.consumer.subscriptionBytes + memberHeldBytes*len(g.consumer.order)
 	}
+	if g.streams != nil {
+		bytes += g.streams.bytes()
+	}
 	if g.share != nil {
 		bytes += g.share.heldBytes
 	}
@@ -67,7 +70,7 @@ func (g *group) hasMember(id, instance string) bool {
 	case g != nil && g.classic != nil:
 		return g.classic.byID[id] != nil || g.classic.static[instance] != nil
 	case g != nil && g.consumer != nil:
-		return g.consumer.members[id] != nil || g.consumer.instances[instance] != nil
+		return g.consumer.has(id, instance)
 	}
 	return false
 }
