@@ -21,6 +21,9 @@ func offeredAPIs(r *referee) {
 		}
 		r.note(kmsg.NameForKey(key), versions)
 	}
+	r.differences["OffsetCommit"] = "1-10" // for old clients
+	// Kafka lists these, with the same versions, only if it has a metrics plugin.
+	r.differences["GetTelemetrySubscriptions"], r.differences["PushTelemetry"] = "0-0", "0-0"
 	// Kafka's brokers send these to their share coordinator.
 	for key := kmsg.InitializeShareGroupState; key <= kmsg.ReadShareGroupStateSummary; key++ {
 		r.differences[key.Name()] = "absent"

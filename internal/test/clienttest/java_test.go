@@ -48,14 +48,17 @@ func runTools(t *testing.T, tools []tool, connection ...string) {
 	for _, c := range tools {
 		arguments := append(strings.Fields(c.arguments), connection...)
 		ended := run(t, java("java", "org.apache.kafka.tools."+c.class), arguments...)
-		said := ended.output + ended.errors
-		if ended.code != c.code {
-			t.Errorf("%s %s: exit code %d, want %d\n%s", c.class, c.arguments, ended.code, c.code, said)
-		}
-		for _, part := range c.says {
-			if !strings.Contains(said, part) {
-				t.Errorf("%s %s does not say %q:\n%s", c.class, c.arguments, part, said)
-			}
+		c.check(t, ended.code, ended.output+ended.errors)
+	}
+}
+
+func (c tool) check(t *testing.T, code int, said string) {
+	if code != c.code {
+		t.Errorf("%s %s: exit code %d, want %d\n%s", c.class, c.arguments, code, c.code, said)
+	}
+	for _, part := range c.says {
+		if !strings.Contains(said, part) {
+			t.Errorf("%s %s does not say %q:\n%s", c.class, c.arguments, part, said)
 		}
 	}
 }
