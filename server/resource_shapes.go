@@ -79,6 +79,6 @@ type groupsShape struct {
 type groupShape struct {
 	ID           string `json:"id" about:"group id"`
 	State        string `json:"state" about:"as Kafka calls it: Stable, Empty, PreparingRebalance…"`
-	Type         string `json:"type" about:"classic or consumer (KIP-848)"`
+	Type         string `json:"type" about:"classic, consumer (KIP-848), share or streams"`
 	ProtocolType string `json:"protocol_type" about:"consumer for consumers, empty for a group that only commits"`
 }

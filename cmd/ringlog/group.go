@@ -42,8 +42,8 @@ type groupListing struct {
 
 // groupStates and groupTypes are those of Ringlog's groups. Other brokers have more.
 var (
-	groupStates = []string{"Stable", "Empty", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling", "Dead"}
-	groupTypes  = []string{"classic", "consumer", "share"}
+	groupStates = []string{"Stable", "Empty", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling", "NotReady", "Dead"}
+	groupTypes  = []string{"classic", "consumer", "share", "streams"}
 )
 
 // knownWords refuses a word that is not one of those known, in whatever case. Nothing is found by it, which looks like an answer.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/admin/groupadmin"
 	"ringlog/internal/admin/lagverdict"
 	"ringlog/lag"
 )
@@ -23,9 +25,9 @@ type groupReport struct {
 	// Protocol is the assignor that is in use.
 	Protocol string `json:"protocol,omitempty"`
 	// Epoch is the group's, where the broker assigns; the classic protocol does not tell its generation.
-	Epoch      *int32           `json:"epoch,omitempty"`
-	Members    []memberReport   `json:"members"`
-	Partitions []progressReport `json:"partitions"`
+	Epoch      *int32              `json:"epoch,omitempty"`
+	Members    []groupadmin.Member `json:"members"`
+	Partitions []progressReport    `json:"partitions"`
 	// Lag is how many records are not committed yet of all partitions whose lag is known, null where none is. Lost is how many it
 	// can never read any more.
 	Lag  *int64 `json:"lag"`
@@ -33,22 +35,13 @@ type groupReport struct {
 	// Uncommitted is how many records are in partitions without a commit, and not in Lag: whether the group will read them
 	// is for auto.offset.reset of its members to say, which no broker knows.
 	Uncommitted int64 `json:"uncommitted,omitempty"`
+	// NotReady says why a streams group gets no tasks.
+	NotReady string `json:"not_ready,omitempty"`
 	// Verdict is absent for a group without partitions.
 	Verdict lagverdict.Verdict `json:"verdict,omitzero"`
 	// Watched is what only the broker knows, if it was asked. It is as old as its seen_at says, and all else is of now.
 	Watched    *lag.GroupStanding      `json:"watched,omitempty"`
 	Rebalances []clusterview.Rebalance `json:"rebalances,omitempty"`
-}
-
-// memberReport is one member of a group.
-type memberReport struct {
-	Member     string `json:"member"`
-	Instance   string `json:"instance,omitempty"`
-	Client     string `json:"client"`
-	Host       string `json:"host"`
-	Partitions int    `json:"partitions"`
-	// Idle: it has nothing to read, because there are more members than partitions.
-	Idle bool `json:"idle,omitempty"`
 }
 
 // progressReport is how far a group has come in one partition. What is not known is null.
@@ -72,7 +65,8 @@ func newGroupDescribe(app *application) *cobra.Command {
 		Short: "Show members, committed offsets and lag of consumer groups",
 		Long: `Show members, committed offsets and lag of the given consumer groups, or of all.
 LAG is the number of records after the committed offset. LOST is the number that
-retention deleted before the group read them.
+retention deleted before the group read them. Members of a streams group are
+listed with their active and standby tasks.
 
 Every partition of the group's topics is listed. Without a committed offset, LAG
 is "-" unless the partition is empty, because auto.offset.reset decides where
@@ -115,7 +109,7 @@ func (app *application) describeGroups(ctx context.Context, sampler *lagSampler)
 	if err != nil {
 		return nil, err
 	}
-	memberships := describeMembers(ctx, sampler.admin, listed)
+	memberships := groupadmin.Describe(ctx, sampler.client, listed)
 	sample, err := sampler.sampleOf(ctx, listed, memberships)
 	if err != nil {
 		return nil, err
@@ -132,13 +126,13 @@ func (app *application) describeGroups(ctx context.Context, sampler *lagSampler)
 	reports := make([]groupReport, len(listed))
 	for i, g := range listed {
 		r, total, m := &reports[i], totals[g.Group], memberships[g.Group]
-		if m.err != nil {
-			return nil, groupFailure(g.Group, m.err)
+		if m.Err != nil {
+			return nil, groupFailure(g.Group, m.Err)
 		}
-		*r = groupReport{groupListing: groupListing{g.Group, g.GroupType, m.state, g.ProtocolType, g.Coordinator}, Protocol: m.protocol, Epoch: m.epoch, Members: m.members,
+		*r = groupReport{groupListing: groupListing{g.Group, g.GroupType, m.State, g.ProtocolType, g.Coordinator}, Protocol: m.Protocol, Epoch: m.Epoch, Members: m.Members, NotReady: m.NotReady,
 			Partitions: []progressReport{}, Lag: total.Lag, Uncommitted: total.Uncommitted, Verdict: total.Status, Watched: watched.byID[g.Group]}
 		for _, row := range byGroup[g.Group] {
-			owner := m.owners[row.Topic][row.Partition]
+			owner := m.Owners[row.Topic][row.Partition]
 			p := progressReport{row.Topic, row.Partition, row.Committed, row.Start, row.End, row.Lag, lagverdict.Lost(&row.Standing), owner.Member, owner.Client, row.Error}
 			r.Partitions, r.Lost = append(r.Partitions, p), r.Lost+p.Lost
 		}
@@ -162,17 +156,16 @@ func (app *application) printGroup(r *groupReport) {
 		fmt.Fprintf(app.output, ", %d lost to retention", r.Lost)
 	}
 	fmt.Fprintln(app.output)
+	if r.NotReady != "" {
+		fmt.Fprintln(app.output, "no tasks are assigned:", printable(r.NotReady))
+	}
 	app.printVerdict(r.Group, r.Verdict)
 	now := time.Now()
 	for _, note := range groupNotes(caughtUp(r.Watched, r.Rebalances, now), now) {
 		fmt.Fprintln(app.output, printable(note))
 	}
 	if len(r.Members) > 0 {
-		rows := [][]string{{"MEMBER", "CLIENT", "HOST", "PARTITIONS"}}
-		for _, m := range r.Members {
-			rows = append(rows, []string{m.Member, m.Client, m.Host, strconv.Itoa(m.Partitions)})
-		}
-		table(app.output, rows)
+		table(app.output, groupMemberRows(r.Members))
 	}
 	if len(r.Partitions) > 0 {
 		rows := [][]string{{"TOPIC", "PARTITION", "COMMITTED", "START", "END", "LAG", "LOST", "MEMBER", "CLIENT"}}
@@ -194,6 +187,21 @@ func (app *application) printGroup(r *groupReport) {
 			fmt.Fprintf(app.output, "member %s (%s, %s) is idle: the group has more members than partitions to read\n", printable(m.Member), printable(m.Client), printable(m.Host))
 		}
 	}
+}
+
+func groupMemberRows(members []groupadmin.Member) [][]string {
+	rows := [][]string{{"MEMBER", "CLIENT", "HOST", "PARTITIONS"}}
+	if members[0].Streams != nil {
+		rows[0] = append(rows[0], "ACTIVE", "STANDBY")
+	}
+	for _, m := range members {
+		row := []string{m.Member, m.Client, m.Host, strconv.Itoa(m.Partitions)}
+		if thread := m.Streams; thread != nil {
+			row = append(row, cmp.Or(strings.Join(thread.Active, ","), "-"), cmp.Or(strings.Join(thread.Standby, ","), "-"))
+		}
+		rows = append(rows, row)
+	}
+	return rows
 }
 
 // lagInWords is the lag of the whole group, and says so if that is not all of it.

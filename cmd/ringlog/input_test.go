@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ringlog/internal/admin/groupadmin"
 	"ringlog/internal/testkit/ringlogtest"
 )
 
@@ -91,7 +92,7 @@ func TestClientIDsCannotControlTheTerminal(t *testing.T) {
 	for _, asJSON := range []bool{false, true} {
 		var output strings.Builder
 		app := &application{environment: environment{output: &output, errorOutput: &output}, json: asJSON}
-		report := &groupReport{groupListing: groupListing{Group: id}, Protocol: id, Members: []memberReport{{Member: id, Client: id, Host: id, Idle: true}}}
+		report := &groupReport{groupListing: groupListing{Group: id}, Protocol: id, Members: []groupadmin.Member{{Member: id, Client: id, Host: id, Idle: true}}}
 		if err := app.print(report, func() { app.printGroup(report) }); err != nil {
 			t.Fatal(err)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
+	"ringlog/internal/admin/groupadmin"
 	"ringlog/internal/base/retentiontag"
 	"ringlog/lag"
 )
@@ -64,7 +65,7 @@ func (s *lagSampler) sample(ctx context.Context) (lagSample, error) {
 	return s.sampleOf(ctx, listed, s.activeMembers(ctx, listed))
 }
 
-func (s *lagSampler) sampleOf(ctx context.Context, listed []kadm.ListedGroup, members map[string]*membership) (lagSample, error) {
+func (s *lagSampler) sampleOf(ctx context.Context, listed []kadm.ListedGroup, members map[string]*groupadmin.Membership) (lagSample, error) {
 	var names []string
 	isEmpty := map[string]bool{}
 	for _, group := range listed {
@@ -107,15 +108,15 @@ func (s *lagSampler) sampleOf(ctx context.Context, listed []kadm.ListedGroup, me
 }
 
 // activeMembers describes the consumer groups that have members. Who may not ask that still has what is committed.
-func (s *lagSampler) activeMembers(ctx context.Context, listed []kadm.ListedGroup) map[string]*membership {
-	return describeMembers(ctx, s.admin, slices.DeleteFunc(slices.Clone(listed), func(g kadm.ListedGroup) bool { return !hasMembers(g.State) || isQueue(g) }))
+func (s *lagSampler) activeMembers(ctx context.Context, listed []kadm.ListedGroup) map[string]*groupadmin.Membership {
+	return groupadmin.Describe(ctx, s.client, slices.DeleteFunc(slices.Clone(listed), func(g kadm.ListedGroup) bool { return !hasMembers(g.State) || isQueue(g) }))
 }
 
 // subscribedTopics are the topics that the members of groups read, whether anything is committed there or not: partition 0 of
 // each stands for it.
-func subscribedTopics(members map[string]*membership) (read []lag.Place) {
+func subscribedTopics(members map[string]*groupadmin.Membership) (read []lag.Place) {
 	for group, m := range members {
-		for topic := range m.owners {
+		for topic := range m.Owners {
 			read = append(read, lag.Place{Group: group, Topic: topic})
 		}
 	}

@@ -156,9 +156,9 @@ topic has records.`,
 	command.Flags().BoolVar(&ifExists, "if-exists", false, "succeed if a topic does not exist")
 	command.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) error {
-		return app.withAdmin(ctx, func(admin *kadm.Client) error {
+		return app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) error {
 			if app.interactive && !yes {
-				if err := app.confirmDeletion(ctx, admin, topics); err != nil {
+				if err := app.confirmDeletion(ctx, client, admin, topics); err != nil {
 					return err
 				}
 			}
@@ -183,7 +183,7 @@ topic has records.`,
 
 // confirmDeletion says what goes with the topics, and asks whoever sits at the terminal. Nobody is asked about empty topics, and
 // what is not there is left to the broker to refuse. Scripts go on as they do with Kafka's own tools.
-func (app *application) confirmDeletion(ctx context.Context, admin *kadm.Client, topics []string) error {
+func (app *application) confirmDeletion(ctx context.Context, client *kgo.Client, admin *kadm.Client, topics []string) error {
 	starts, err := admin.ListStartOffsets(ctx, topics...)
 	if err != nil {
 		return fmt.Errorf("listing start offsets: %w", err)
@@ -201,7 +201,7 @@ func (app *application) confirmDeletion(ctx context.Context, admin *kadm.Client,
 	if len(offsets) == 0 {
 		return nil
 	}
-	readers, err := readersOfTopics(ctx, admin)
+	readers, err := readersOfTopics(ctx, client)
 	if err != nil {
 		return err
 	}

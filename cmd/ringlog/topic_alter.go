@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -64,17 +65,19 @@ confirmation; scripts must pass --yes.`,
 		if alteration.partitions < 0 {
 			return usageErrorf("--partitions %d is not a valid partition count", alteration.partitions)
 		}
-		return app.withAdmin(ctx, func(admin *kadm.Client) error { return app.alterTopics(ctx, admin, topics, &alteration) })
+		return app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) error {
+			return app.alterTopics(ctx, client, admin, topics, &alteration)
+		})
 	})
 	return command
 }
 
-func (app *application) alterTopics(ctx context.Context, admin *kadm.Client, topics []string, alteration *topicAlteration) error {
+func (app *application) alterTopics(ctx context.Context, client *kgo.Client, admin *kadm.Client, topics []string, alteration *topicAlteration) error {
 	growths, err := growthsOf(ctx, admin, topics, alteration.partitions)
 	if err != nil {
 		return err
 	}
-	if err := takeReaders(ctx, admin, growths); err != nil {
+	if err := takeReaders(ctx, client, growths); err != nil {
 		return err
 	}
 	if alteration.partitions > 0 {

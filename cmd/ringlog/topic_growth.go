@@ -10,6 +10,10 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/admin/groupadmin"
 )
 
 // growth is what more partitions do to one topic.
@@ -76,12 +80,12 @@ func keysMoved(from, to int) float64 {
 }
 
 // takeReaders looks up which groups read the topics that grow.
-func takeReaders(ctx context.Context, admin *kadm.Client, growths []growth) error {
+func takeReaders(ctx context.Context, client *kgo.Client, growths []growth) error {
 	grows := func(g growth) bool { return g.To > g.From }
 	if !slices.ContainsFunc(growths, grows) {
 		return nil
 	}
-	readers, err := readersOfTopics(ctx, admin)
+	readers, err := readersOfTopics(ctx, client)
 	if err != nil {
 		return err
 	}
@@ -93,20 +97,17 @@ func takeReaders(ctx context.Context, admin *kadm.Client, growths []growth) erro
 
 // readersOfTopics returns which groups read each topic: those that have committed offsets for it, and those with
 // members that are subscribed to it. Both lists are sorted.
-func readersOfTopics(ctx context.Context, admin *kadm.Client) (map[string][]string, error) {
+func readersOfTopics(ctx context.Context, client *kgo.Client) (map[string][]string, error) {
+	admin := kadm.NewClient(client)
 	listed, err := listedConsumerGroups(ctx, admin, nil)
 	if err != nil || len(listed) == 0 {
 		return nil, err
 	}
-	var all, classic, consumer []string
+	var all []string
+	var active []kadm.ListedGroup
 	for _, group := range listed {
-		all = append(all, group.Group)
-		switch {
-		case group.State == "Empty" || group.State == "Dead":
-		case group.GroupType == "consumer":
-			consumer = append(consumer, group.Group)
-		default:
-			classic = append(classic, group.Group)
+		if all = append(all, group.Group); hasMembers(group.State) {
+			active = append(active, group)
 		}
 	}
 	readers := map[string][]string{}
@@ -125,57 +126,18 @@ func readersOfTopics(ctx context.Context, admin *kadm.Client) (map[string][]stri
 			}
 		})
 	}
-	if err := addClassicMembers(ctx, admin, classic, add); err != nil {
-		return nil, err
-	}
-	if err := addConsumerMembers(ctx, admin, consumer, add); err != nil {
-		return nil, err
+	for group, members := range groupadmin.Describe(ctx, client, active) {
+		if members.Err != nil && !errors.Is(members.Err, kerr.GroupIDNotFound) {
+			return nil, groupFailure(group, members.Err)
+		}
+		for topic := range members.Owners {
+			add(group, topic)
+		}
 	}
 	for _, groups := range readers {
 		slices.Sort(groups)
 	}
 	return readers, nil
-}
-
-func addClassicMembers(ctx context.Context, admin *kadm.Client, groups []string, add func(group, topic string)) error {
-	if len(groups) == 0 {
-		return nil
-	}
-	described, err := admin.DescribeGroups(ctx, groups...)
-	if err != nil {
-		return fmt.Errorf("describing groups: %w", err)
-	}
-	for _, group := range described {
-		for _, member := range group.Members {
-			if joined, ok := member.Join.AsConsumer(); ok {
-				for _, topic := range joined.Topics {
-					add(group.Group, topic)
-				}
-			}
-		}
-	}
-	return nil
-}
-
-func addConsumerMembers(ctx context.Context, admin *kadm.Client, groups []string, add func(group, topic string)) error {
-	if len(groups) == 0 {
-		return nil
-	}
-	described, err := admin.DescribeConsumerGroups(ctx, groups...)
-	if err != nil {
-		return fmt.Errorf("describing groups: %w", err)
-	}
-	for _, group := range described {
-		for _, member := range group.Members {
-			for _, topic := range member.SubscribedTopics {
-				add(group.Group, topic)
-			}
-			for topic := range member.Assignment { // what a regular expression has matched
-				add(group.Group, topic)
-			}
-		}
-	}
-	return nil
 }
 
 // takeUnprotected finds the groups that have no offset in a new partition. Who may not ask for offsets is told

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/admin/txnadmin"
 )
@@ -39,8 +40,8 @@ read_committed.`,
 	app.clientFlags(command)
 	all := command.Flags().Bool("all", false, "include transactional ids without an open transaction")
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
-		return app.withAdmin(ctx, func(admin *kadm.Client) error {
-			list, err := txnadmin.List(ctx, admin, *all)
+		return app.withClientAndAdmin(ctx, func(client *kgo.Client, _ *kadm.Client) error {
+			list, err := txnadmin.List(ctx, client, *all)
 			if err != nil {
 				return err
 			}
@@ -59,8 +60,8 @@ func newTxnDescribe(app *application) *cobra.Command {
 	}
 	app.clientFlags(command)
 	command.RunE = app.runs(func(ctx context.Context, ids []string) error {
-		return app.withAdmin(ctx, func(admin *kadm.Client) error {
-			list, err := txnadmin.Describe(ctx, admin, ids)
+		return app.withClientAndAdmin(ctx, func(client *kgo.Client, _ *kadm.Client) error {
+			list, err := txnadmin.Describe(ctx, client, ids)
 			if err != nil {
 				return err
 			}

@@ -26,6 +26,7 @@ const membersMax = 500
 type groupDetail struct {
 	Summary     groupRow                 `json:"summary"`
 	Remedy      string                   `json:"remedy,omitempty"`
+	NotReady    string                   `json:"not_ready,omitempty"`
 	Coordinator int32                    `json:"coordinator"`
 	Type        string                   `json:"type"`
 	Assignor    string                   `json:"assignor"`
@@ -43,6 +44,9 @@ type member struct {
 	Client   string       `json:"client"`
 	Host     string       `json:"host"`
 	Assigned []assignment `json:"assigned"`
+	// Active and Standby are the tasks of a member of a streams group.
+	Active  []string `json:"active_tasks,omitempty"`
+	Standby []string `json:"standby_tasks,omitempty"`
 }
 
 type assignment struct {
@@ -104,6 +108,7 @@ func (c *Console) group(r *request) (*groupDetail, error) {
 	for i := range d.Members {
 		d.Members[i].Assigned = slices.DeleteFunc(d.Members[i].Assigned, func(a assignment) bool { return !r.seesTopic(a.Topic) })
 	}
+	d.showTopology(described.Topology, r.seesTopic)
 	d.Partitions, d.Listing, err = paginate(r, rows, "partition", standingOrders)
 	return d, err
 }
@@ -131,6 +136,7 @@ type describedGroup struct {
 	State, Type, Assignor string
 	Members               []member
 	Offsets               []groupOffset
+	Topology              *topologyStatus `json:",omitempty"`
 
 	coordinator int32
 }
@@ -167,6 +173,9 @@ func (c *Console) serveGroup(ctx context.Context, rawID []byte) (d describedGrou
 	id := string(rawID)
 	if d, err = c.describeClassic(ctx, id); errors.Is(err, group.ErrGroupNotFound) {
 		d, err = c.describeConsumer(ctx, id)
+	}
+	if errors.Is(err, group.ErrGroupNotFound) {
+		d, err = c.describeStreams(ctx, id)
 	}
 	if errors.Is(err, group.ErrGroupNotFound) {
 		return describedGroup{}, nil

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/admin/groupadmin"
 	"ringlog/internal/txn"
 )
 
@@ -43,24 +44,24 @@ type Partition struct {
 }
 
 // List describes the open transactions, or all ids.
-func List(ctx context.Context, admin *kadm.Client, all bool) ([]Transaction, error) {
+func List(ctx context.Context, client *kgo.Client, all bool) ([]Transaction, error) {
 	states := openStates
 	if all {
 		states = nil
 	}
-	listed, err := admin.ListTransactions(ctx, nil, states)
+	listed, err := kadm.NewClient(client).ListTransactions(ctx, nil, states)
 	if err != nil {
 		return nil, fmt.Errorf("listing transactions: %w", err)
 	}
-	return Describe(ctx, admin, listed.TransactionalIDs())
+	return Describe(ctx, client, listed.TransactionalIDs())
 }
 
 // Describe describes ids, the oldest transaction first.
-func Describe(ctx context.Context, admin *kadm.Client, ids []string) ([]Transaction, error) {
+func Describe(ctx context.Context, client *kgo.Client, ids []string) ([]Transaction, error) {
 	var all []kadm.DescribedTransaction
 	topics := kadm.TopicsSet{}
 	for chunk := range slices.Chunk(ids, describedAtOnce) {
-		described, err := admin.DescribeTransactions(ctx, chunk...)
+		described, err := kadm.NewClient(client).DescribeTransactions(ctx, chunk...)
 		if err != nil {
 			return nil, fmt.Errorf("describing transactions: %w", err)
 		}
@@ -73,7 +74,7 @@ func Describe(ctx context.Context, admin *kadm.Client, ids []string) ([]Transact
 		}
 	}
 	slices.SortStableFunc(all, func(a, b kadm.DescribedTransaction) int { return cmp.Compare(a.StartTimestamp, b.StartTimestamp) })
-	usage, list := lookUpUsage(ctx, admin, topics), []Transaction{}
+	usage, list := lookUpUsage(ctx, client, topics), []Transaction{}
 	for _, d := range all {
 		t := Transaction{d.TxnID, d.State, d.Coordinator, d.ProducerID, d.ProducerEpoch, nil, d.TimeoutMillis, usage.partitions(d)}
 		if slices.Contains(openStates, d.State) {
@@ -91,23 +92,26 @@ type usage struct {
 }
 
 // lookUpUsage is best effort: stuck transactions and unavailable partitions often come together.
-func lookUpUsage(ctx context.Context, admin *kadm.Client, topics kadm.TopicsSet) (u usage) {
+func lookUpUsage(ctx context.Context, client *kgo.Client, topics kadm.TopicsSet) (u usage) {
 	if len(topics) == 0 {
 		return u
 	}
+	admin := kadm.NewClient(client)
 	u.producers, _ = admin.DescribeProducers(ctx, topics)
 	listed, _ := admin.ListGroups(ctx)
 	if len(listed) == 0 {
 		return u
 	}
-	classic, _ := admin.DescribeGroups(ctx, listed.Groups()...)
-	consumer, _ := admin.DescribeConsumerGroups(ctx, listed.Groups()...)
+	members := groupadmin.Describe(ctx, client, listed.Sorted())
 	u.readers = map[string]kadm.TopicsSet{}
 	for group, offsets := range admin.FetchManyOffsets(ctx, listed.Groups()...) {
-		read, asClassic, asConsumer := kadm.TopicsSet{}, classic[group], consumer[group]
+		read := kadm.TopicsSet{}
 		read.Merge(offsets.CommittedPartitions())
-		read.Merge(asClassic.AssignedPartitions())
-		read.Merge(asConsumer.AssignedPartitions())
+		for topic, owners := range members[group].Owners {
+			for partition := range owners {
+				read.Add(topic, partition)
+			}
+		}
 		u.readers[group] = read
 	}
 	return u
@@ -154,7 +158,7 @@ func Abort(ctx context.Context, client *kgo.Client, id string) (Transaction, err
 	if err != nil && !errors.Is(err, kerr.ConcurrentTransactions) { // decided, with markers still to be written
 		return Transaction{}, fmt.Errorf("aborting the transaction of %q: %w", id, err)
 	}
-	list, err := Describe(ctx, admin, []string{id})
+	list, err := Describe(ctx, client, []string{id})
 	if len(list) == 0 {
 		return Transaction{ID: id}, err
 	}

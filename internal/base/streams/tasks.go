@@ -54,6 +54,15 @@ func (s Tasks) Minus(other Tasks) Tasks { return s.Filter(func(t Task) bool { re
 // Union returns the tasks that are in either set.
 func (s Tasks) Union(other Tasks) Tasks { return NewTasks(slices.Concat(s, other)...) }
 
+// Strings returns the task ids. The result is never nil.
+func (s Tasks) Strings() []string {
+	ids := make([]string, len(s))
+	for i, task := range s {
+		ids[i] = task.String()
+	}
+	return ids
+}
+
 // BySubtopology yields each subtopology with its partitions, which is the form that the protocol uses.
 func (s Tasks) BySubtopology() iter.Seq2[string, []int32] {
 	return func(yield func(string, []int32) bool) {

@@ -11,7 +11,7 @@ import (
 var consoleReads = strings.Fields(`
 	AwaitIndex BackgroundPace CopySourcesIndex Defaults DescribeQueue Image ListOffset ListStableOffset ListTransactions LogStart NewFetch NodeID Quorum Salvage ShareConfirmation
 	StartFetchOffsets Status TierStatus Topic TopicByID Version
-	Describe DescribeConsumerGroup List OffsetFetchGroup`)
+	Describe DescribeConsumerGroup DescribeStreamsGroup List OffsetFetchGroup`)
 
 // checkConsole keeps the console from changing anything except through the gateway.
 func checkConsole(t *Tree) (findings []Finding) {

@@ -1,0 +1,28 @@
+package mirrortest
+
+import (
+	"testing"
+
+	"ringlog/internal/testkit/ringlogtest"
+)
+
+func TestStreamsGroupMovesWithItsOffsets(t *testing.T) {
+	t.Parallel()
+	_, east := standalone(t)
+	_, west := standalone(t)
+	east.CreateTopic("orders", 1)
+	write(east, east.Client(), "orders", "a", "b")
+	east.Check(east.Admin.CommitAllOffsets(east.Ctx, "app", OffsetOf("orders", 1)))
+	member := ringlogtest.JoinStreams(t, east.Client().Broker(1), "app", "thread", "orders", "missing")
+	west.Copy(east)
+	west.AwaitEnd("orders", 2)
+	west.Rejects("group app still has members at the source (NotReady)", "promote", "--give-up-after", "0")
+
+	member.Leave()
+	east.Check(east.Admin.CommitAllOffsets(east.Ctx, "app", OffsetOf("orders", 2)))
+	west.Mirror("promote")
+	ringlogtest.JoinStreams(t, west.Client().Broker(1), "app", "thread", "orders")
+	if got, err := west.Admin.FetchOffsets(west.Ctx, "app"); err != nil || got["orders"][0].At != 2 {
+		t.Errorf("the group has %+v: %v", got, err)
+	}
+}
