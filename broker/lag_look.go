@@ -113,6 +113,7 @@ func lagActivity(from *group.Activity) lag.Activity {
 	a := lag.Activity{
 		Members: from.Members, Generation: from.Generation, PollInterval: time.Duration(from.PollIntervalMillis) * time.Millisecond,
 		Commits: from.Commits, Rebalances: from.Rebalances, OverrunClient: from.Overrun.ClientID, PerRecord: time.Duration(from.RecordNanos),
+		NotReady: from.NotReady,
 	}
 	for _, c := range from.RebalancesLastHour {
 		a.RebalancesLastHour = append(a.RebalancesLastHour, lag.CauseCount{Cause: c.Cause.String(), Count: c.Count})

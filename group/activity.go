@@ -37,6 +37,8 @@ type LostMember struct {
 type Activity struct {
 	Members    int
 	Generation int32 // or epoch
+	// NotReady says that a streams group has members but cannot assign tasks.
+	NotReady bool
 	// PollIntervalMillis is the longest time that a member may be busy with what it has fetched: clients send
 	// max.poll.interval.ms as their rebalance timeout. Without members it is that of Overrun.
 	PollIntervalMillis int64
@@ -75,6 +77,7 @@ func (g *group) describeActivity(nowMillis int64) Activity {
 		}
 	case g.streams != nil:
 		described.Members, described.Generation = len(g.streams.order), g.streams.epoch
+		described.NotReady = g.streams.state() == StateNotReady
 		for _, member := range g.streams.order {
 			described.PollIntervalMillis = max(described.PollIntervalMillis, int64(member.RebalanceTimeoutMillis))
 		}

@@ -21,6 +21,8 @@ type Activity struct {
 	// PerRecord is how long that client takes for a record, or else the slowest that is known: measured from commit to commit. 0 is
 	// not known.
 	PerRecord time.Duration
+	// NotReady says that a streams group has members but cannot assign tasks.
+	NotReady bool
 }
 
 // CauseCount is how many rebalances had a cause.

@@ -22,6 +22,7 @@ type GroupStanding struct {
 	RebalancesLastHour []CauseCount `json:"rebalances_last_hour" about:"rebalances in the last hour, by cause"`
 	Overruns           int          `json:"overruns_last_hour" about:"members removed in the last hour for exceeding max.poll.interval.ms"`
 	Storm              bool         `json:"storm" about:"poll timeouts are causing repeated rebalances"`
+	NotReady           bool         `json:"not_ready,omitempty" about:"a streams group cannot assign tasks"`
 	PollInterval       float64      `json:"poll_interval_seconds" about:"largest max.poll.interval.ms among the members"`
 	SecondsPerRecord   *float64     `json:"seconds_per_record" about:"processing time per record of the client that timed out, or else the slowest, measured between commits"`
 	RecordsPerPollMax  *int64       `json:"safe_max_poll_records" about:"max.poll.records that takes half of the poll interval at that speed"`
@@ -65,7 +66,7 @@ func (g *watchedGroup) standing() GroupStanding {
 	a := &g.activity.last
 	s := GroupStanding{
 		Group: g.id, SeenAt: g.activity.at.UTC(), Members: a.Members, Generation: a.Generation, Rebalances: a.Rebalances, RebalancesLastHour: append([]CauseCount{}, a.RebalancesLastHour...),
-		Overruns: a.Overruns, Storm: a.isStorm(), PollInterval: a.PollInterval.Seconds(), Topics: make([]TopicStanding, len(g.topics)),
+		Overruns: a.Overruns, Storm: a.isStorm(), NotReady: a.NotReady, PollInterval: a.PollInterval.Seconds(), Topics: make([]TopicStanding, len(g.topics)),
 	}
 	if a.PerRecord > 0 {
 		s.SecondsPerRecord = inSeconds(&a.PerRecord)

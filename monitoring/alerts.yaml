@@ -567,6 +567,15 @@ groups:
           why: "Its lag leaves those records out, and no alert warns before retention deletes them."
           action: "`ringlog lag` lists the partitions. Add members or look for a stuck one. Silence this for a group that keeps its offsets elsewhere."
 
+      - alert: RinglogStreamsGroupNotReady
+        expr: ringlog_group_verdict{kind="streams-not-ready"} == 1
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Streams group {{ $labels.group }} runs no tasks"
+          why: "Topics of its topology are missing or have the wrong partition counts."
+          action: "The group's page in the console and the application's log name the topics."
+
       - alert: RinglogGroupLagIncomplete
         expr: ringlog_group_verdict{kind="lag-incomplete"} == 1
         for: 30m

@@ -116,7 +116,7 @@ func (app *application) describeGroups(ctx context.Context, sampler *lagSampler)
 	}
 	watched, rows, byGroup := app.fetchWatchedGroups(ctx, sampler.admin), sample.reports(), map[string][]lagReport{}
 	app.warnOfMissing(&watched)
-	totals := judgeLag(rows, &watched)
+	totals := judgeLag(rows, listed, &watched)
 	slices.SortFunc(rows, func(a, b lagReport) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})

@@ -161,7 +161,7 @@ func (app *application) reportLag(sampler *lagSampler, reports []lagReport, watc
 	for _, g := range sampler.listed {
 		states[g.Group] = g.State
 	}
-	verdicts := judgeLag(reports, watched)
+	verdicts := judgeLag(reports, sampler.listed, watched)
 	for i := range reports {
 		reports[i].GroupState, reports[i].Verdict = states[reports[i].Group], verdicts[reports[i].Group].Status
 	}
@@ -244,15 +244,21 @@ func sortLagReports(reports []lagReport) {
 }
 
 // judgeLag adds what the brokers know to the reports, and gives the verdict on each group.
-func judgeLag(reports []lagReport, watched *watchedGroups) map[string]lagverdict.Report {
+func judgeLag(reports []lagReport, listed []kadm.ListedGroup, watched *watchedGroups) map[string]lagverdict.Report {
 	groups, verdicts := map[string][]lag.Standing{}, map[string]lagverdict.Report{}
 	for i := range reports {
 		r := &reports[i]
 		r.add(watched)
 		groups[r.Group] = append(groups[r.Group], r.Standing)
 	}
+	notReady := map[string]bool{}
+	for _, g := range listed {
+		notReady[g.Group] = g.State == "NotReady"
+	}
 	for id, partitions := range groups {
-		verdicts[id] = lagverdict.JudgePartitions(partitions, watched.byID[id])
+		sampled := *cmp.Or(watched.byID[id], &lag.GroupStanding{})
+		sampled.NotReady = notReady[id]
+		verdicts[id] = lagverdict.JudgePartitions(partitions, &sampled)
 	}
 	return verdicts
 }

@@ -89,7 +89,7 @@ func (c *Console) group(r *request) (*groupDetail, error) {
 		return nil, err
 	}
 	sampled := *cmp.Or(standing, &lag.GroupStanding{Group: id})
-	sampled.Members = len(described.Members)
+	sampled.Members, sampled.NotReady = len(described.Members), described.State == group.StateNotReady
 	d.Summary, d.SafePoll = newGroupRow(&sampled, r.seesTopic), sampled.RecordsPerPollMax
 	if d.Summary.State = described.State; standing == nil {
 		d.Summary.Status = lagverdict.NotSampled

@@ -52,9 +52,9 @@ func (m *Membership) addThreads(ctx context.Context, admin *kadm.Client, members
 		return err
 	}
 	if m.State == "NotReady" {
-		m.NotReady = "partition counts do not fit the topology; the application's log names the topics"
+		m.NotReady = "partition counts do not fit the topology"
 		if missing := slices.DeleteFunc(names, topics.Has); len(missing) > 0 {
-			m.NotReady = "missing topics: " + strings.Join(missing, ", ") + "; the application's log has details"
+			m.NotReady = "missing topics: " + strings.Join(missing, ", ")
 		}
 	}
 	inputs := map[string][]string{}

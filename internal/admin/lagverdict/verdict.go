@@ -62,6 +62,7 @@ type Report struct {
 	Unobserved int `json:"unobserved_partitions"`
 
 	notCommitting int
+	notReady      bool
 }
 
 // Rule gives one verdict. A rule without a summary has nothing to explain.
@@ -81,6 +82,11 @@ var Rules = []Rule{
 		func(g *Report) string { return fmt.Sprintf("lost %d unread record(s) to retention", g.Lost) },
 		"Replay them from their source if they matter. " + retentionRemedy},
 	{"loss-imminent", health.Critical, func(g *Report) bool { return lag.LevelOf(g.Share) == lag.LevelCritical }, retentionSummary, retentionRemedy},
+	{"streams-not-ready", health.Warning, func(g *Report) bool { return g.notReady },
+		func(*Report) string {
+			return "runs no tasks because topics are missing or have the wrong partition counts"
+		},
+		"The application's log names the topics."},
 	{"rebalance-storm", health.Warning, func(g *Report) bool { return g.Storm },
 		func(*Report) string { return "keeps rebalancing because members exceed their poll interval" },
 		"Lower `max.poll.records` or raise `max.poll.interval.ms`."},
@@ -128,7 +134,7 @@ func Judge(standing *lag.GroupStanding, include func(topic string) bool) Report 
 			total.Merge(t)
 		}
 	}
-	g := Report{Group: standing.Group, Members: standing.Members, Storm: standing.Storm, Topics: topics,
+	g := Report{Group: standing.Group, Members: standing.Members, Storm: standing.Storm, notReady: standing.NotReady, Topics: topics,
 		Lag: total.Lag, Uncommitted: total.Uncommitted, Seconds: total.Seconds, Change: total.Change,
 		Drain: total.Drain, NeverDrains: total.NeverDrains, Measuring: total.Measuring,
 		Share: total.Share, LossAt: total.LossAt, Lost: total.Lost, Unobserved: total.Unobserved, notCommitting: total.NotCommitting}
@@ -168,7 +174,7 @@ func JudgePartitions(partitions []lag.Standing, sampled *lag.GroupStanding) Repo
 		total.Merge(&lag.TopicStanding{Seconds: known.Seconds, Share: known.Share})
 	}
 	total.Lost = max(total.Lost, known.Lost)
-	return Judge(&lag.GroupStanding{Members: members, Storm: known.Storm, Topics: []lag.TopicStanding{total}}, nil)
+	return Judge(&lag.GroupStanding{Members: members, Storm: known.Storm, NotReady: known.notReady, Topics: []lag.TopicStanding{total}}, nil)
 }
 
 // Lost counts the records that retention has deleted after the committed offset.

@@ -24,6 +24,7 @@ type streamsSite struct {
 func startStreamsSite(t *testing.T) *streamsSite {
 	s := &streamsSite{single: startSecured(t, "group.streams.initial.rebalance.delay.ms=0", "group.streams.assignment.interval.ms=0",
 		"group.streams.num.standby.replicas=1", "ringlog.lag.interval.ms=100")}
+	s.environment = append(s.environment, "RINGLOG_ADMIN="+s.AdminAddress)
 	s.shell("ringlog topic create orders -p 4")
 	must(t, s.kafka.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}, &kgo.Record{Topic: "orders"}).FirstErr())
 	s.shell("ringlog group reset app --topic orders --to start --execute")
@@ -78,6 +79,8 @@ func TestStreamsGroupInCommandsAndConsole(t *testing.T) {
 	s.await(s.command("ringlog group list --type streams --state NotReady"), `app +streams`)
 	s.await(s.command("ringlog group describe app"), `no tasks are assigned: missing topics: .*users`)
 	s.await(s.page("admin", detail), `missing source topics: users`)
+	s.await(s.command("ringlog lag app --interval 10ms --json"), `streams-not-ready`)
+	s.await(s.page("admin", "/metrics"), `kind="streams-not-ready"\} 1`)
 	expectHidden()
 
 	s.shell("ringlog topic create users -p 1")
