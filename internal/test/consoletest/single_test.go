@@ -48,7 +48,7 @@ func startSingle(t testing.TB, settings []string, options ...kgo.Opt) *single {
 	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(broker.Address), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(50*time.Millisecond))...)
 	must(t, err)
 	t.Cleanup(client.Close)
-	return &single{broker, t, client, kadm.NewClient(client), []string{"RINGLOG_BROKERS=" + broker.Address}}
+	return &single{broker, t, client, kadm.NewClient(client), []string{"RINGLOG_BROKERS=" + broker.Address, "RINGLOG_ADMIN=" + broker.AdminAddress}}
 }
 
 func (s *single) ui(page string) string { return "http://" + s.AdminAddress + "/ui/" + page }

@@ -24,7 +24,6 @@ type streamsSite struct {
 func startStreamsSite(t *testing.T) *streamsSite {
 	s := &streamsSite{single: startSecured(t, "group.streams.initial.rebalance.delay.ms=0", "group.streams.assignment.interval.ms=0",
 		"group.streams.num.standby.replicas=1", "ringlog.lag.interval.ms=100")}
-	s.environment = append(s.environment, "RINGLOG_ADMIN="+s.AdminAddress)
 	s.shell("ringlog topic create orders -p 4")
 	must(t, s.kafka.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}, &kgo.Record{Topic: "orders"}).FirstErr())
 	s.shell("ringlog group reset app --topic orders --to start --execute")
