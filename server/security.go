@@ -11,8 +11,10 @@ import (
 	"maps"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"ringlog/internal/base/logqueue"
 	"ringlog/internal/base/ratelog"
@@ -26,6 +28,8 @@ const (
 	adminListener = "ADMIN"
 	peerListener  = "PEER"
 )
+
+const kerberosReplayName = "kerberos.replay"
 
 var errUnsignedTokens = errors.New("unsigned tokens are accepted only on a loopback address")
 
@@ -192,7 +196,7 @@ func (r *resolved) peerLoginListeners() []string {
 	return names
 }
 
-// openSecurity opens the audit log and fetches token keys, before any port is open.
+// openSecurity opens the audit log and the replay cache and fetches token keys, before any port is open.
 func (s *Server) openSecurity(ctx context.Context) (err error) {
 	c := s.config
 	c.authority.Image = func() *meta.Image {
@@ -213,6 +217,11 @@ func (s *Server) openSecurity(ctx context.Context) (err error) {
 		c.authority.Audit = &security.Audit{Logger: c.auditQueue.Logger(), BrokerLogger: brokerLogger}
 	} else if c.isSecure() {
 		c.authority.Audit = &security.Audit{Logger: c.Logger, BrokerLogger: brokerLogger}
+	}
+	if replays := c.authority.Replays; replays != nil {
+		if err := cmp.Or(replays.Open(filepath.Join(c.DataDir, kerberosReplayName), time.Now()), syncDirectory(c.DataDir)); err != nil {
+			return inSetting("opening the Kerberos replay cache", err)
+		}
 	}
 	for _, e := range append(c.clientEndpoints(), &endpoint{guard: c.adminSecurity}) {
 		if e.guard != nil && err == nil {

@@ -205,6 +205,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		s.result = s.stopInTime(ctx)
 		s.config.auditQueue.Close()
 		_ = s.config.auditFile.Close() // may be nil
+		if a := s.config.authority; a != nil {
+			a.Replays.Close()
+		}
 		s.state.Store(int32(stateStopped))
 	})
 	return s.result

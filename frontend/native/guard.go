@@ -3,6 +3,7 @@ package native
 import (
 	"bytes"
 	"context"
+	"errors"
 
 	"ringlog/broker"
 	wire "ringlog/internal/nativewire"
@@ -21,6 +22,9 @@ func (c *call) authenticate(ctx context.Context) (_ wire.Message, err error) {
 		return nil, err
 	}
 	token, _, err := c.security.Step(ctx, request.Token)
+	if errors.Is(err, security.ErrRetryLogin) {
+		c.conn.Close(err)
+	}
 	return &wire.Authenticate{Token: token}, err
 }
 

@@ -15,6 +15,7 @@ import (
 const (
 	kerberosService = "sasl.kerberos.service.name"
 	kerberosRules   = "sasl.kerberos.principal.to.local.rules"
+	kerberosMutual  = "ringlog.kerberos.mutual.only"
 
 	// kerberosFrameBytesMax has room for Active Directory's largest token, of 64 KiB.
 	kerberosFrameBytesMax = 128 << 10
@@ -41,9 +42,13 @@ func (l *Listener) configureKerberos(s scope, log *slog.Logger) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", kerberosRules, err)
 	}
-	if l.kerberos, err = kerberos.NewAcceptor(l.authority.Kerberos, login.Principal, login.Keytab, rules, &l.authority.replays); err != nil {
+	if l.authority.Replays == nil {
+		l.authority.Replays = new(kerberos.ReplayCache)
+	}
+	if l.kerberos, err = kerberos.NewAcceptor(l.authority.Kerberos, login.Principal, login.Keytab, rules, l.authority.Replays); err != nil {
 		return fmt.Errorf("GSSAPI: %w", err)
 	}
+	l.kerberos.RequireMutual = s.get(kerberosMutual) == "true"
 	if login.Service != "" && !strings.HasPrefix(login.Principal, login.Service+"/") {
 		log.Warn("the Kerberos service name differs from the principal; clients must use the principal's", "listener", l.name, "service", login.Service, "principal", login.Principal)
 	}

@@ -44,13 +44,14 @@ type Authority struct {
 	Metrics Metrics
 	// Kerberos locates krb5.conf. It must be set before the listeners are configured.
 	Kerberos kerberos.Environment
+	// Replays is nil unless a listener has GSSAPI. It must be opened before the first session starts.
+	Replays *kerberos.ReplayCache
 
 	enforcing, allowByDefault bool
 	mapsSubjects              bool // a port has a RULE in ssl.principal.mapping.rules
 	superUsers                []string
 	withdrawn                 atomic.Pointer[withdrawn]
 	buckets                   buckets
-	replays                   kerberos.ReplayCache
 	tlsFiles                  []*TLSFiles // fixed once the ports are configured
 }
 

@@ -103,6 +103,7 @@ var auxiliary = []Definition{
 	{hostCheck, "https", "If empty, brokers do not check the host name in each other's certificates.", ""},
 	{kerberosService, "", "Service name that Kerberos clients use: the first part of the broker's principal.", ""},
 	{kerberosRules, "DEFAULT", "Rules that map a Kerberos principal to a user name.", ""},
+	{kerberosMutual, "false", "Reject Kerberos logins without mutual authentication.", "true,false"},
 	{oauthAnyIssuer, "false", "Accept tokens of any issuer if none is expected.", ""},
 	{oauthAnyAudience, "false", "Accept tokens for any audience if none is expected.", ""},
 	{oauthValidator, "", "Kafka's DefaultJwtValidator or BrokerJwtValidator, by its full class name. Both mean the built-in checks.",

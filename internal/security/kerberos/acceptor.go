@@ -24,11 +24,15 @@ var (
 	errExpired     = errors.New("the ticket has expired")
 	errSkew        = errors.New("the client's clock differs by more than clockskew")
 	errOtherClient = errors.New("the authenticator and the ticket name different clients")
+	errNotMutual   = errors.New("the client did not ask for mutual authentication; in Java, set javax.security.sasl.server.authentication=true")
 	errCipher      = errors.New("the encryption type is not permitted")
 )
 
 // Acceptor verifies tickets for one service principal. It never contacts a KDC, and reads the keytab for every login.
 type Acceptor struct {
+	// RequireMutual rejects the logins that could be replays from another broker with the same key.
+	RequireMutual bool
+
 	config  *config
 	service principal
 	keytab  string
@@ -90,13 +94,18 @@ func (e *Exchange) Step(message []byte, now time.Time) (response []byte, err err
 		if err := e.accept(&request, message, now); err != nil {
 			return nil, err
 		}
-		if binary.LittleEndian.Uint32(request.Authenticator.Cksum.Checksum[checksumFlagsOffset:])&gssapi.ContextFlagMutual != 0 {
+		if isMutual(&request.Authenticator) {
 			e.stage = awaitingAcknowledgement
 			return e.proveIdentity(&request)
 		}
 	}
 	e.stage = awaitingLayer
 	return e.negotiation.message()
+}
+
+// isMutual reads the encrypted flag. Anyone can change the one in the request's options.
+func isMutual(authenticator *types.Authenticator) bool {
+	return binary.LittleEndian.Uint32(authenticator.Cksum.Checksum[checksumFlagsOffset:])&gssapi.ContextFlagMutual != 0
 }
 
 // accept decodes message into request and checks it (RFC 4120, section 3.2.3).
@@ -133,10 +142,12 @@ func (e *Exchange) accept(request *messages.APReq, message []byte, now time.Time
 		return errNotYetValid
 	case ticket.EndTime.Before(earliest):
 		return errExpired
-	case !a.replays.add(e.Principal, request.EncryptedAuthenticator.Cipher, created, earliest):
-		return errReplay
+	case isMutual(authenticator):
+		return nil // see proveIdentity
+	case a.RequireMutual:
+		return errNotMutual
 	}
-	return nil
+	return a.replays.admit(e.Principal, request.EncryptedAuthenticator.Cipher, created, earliest)
 }
 
 // decrypt tries every key version, because keytabs for Active Directory often have wrong version numbers.

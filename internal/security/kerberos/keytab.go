@@ -60,8 +60,13 @@ func (c *config) readKeys(path string, owner principal) ([]keytab.Entry, error) 
 	if err := readCredentialFile("keytab", path, table.Unmarshal); err != nil {
 		return nil, err
 	}
+	nameOf := func(e keytab.Entry) principal { return principal{e.Principal.Components, e.Principal.Realm} }
+	matches := func(e keytab.Entry) bool { return owner.equal(nameOf(e)) }
+	if !slices.ContainsFunc(table.Entries, matches) { // Active Directory ignores case
+		matches = func(e keytab.Entry) bool { return strings.EqualFold(owner.String(), nameOf(e).String()) }
+	}
 	entries := slices.DeleteFunc(table.Entries, func(e keytab.Entry) bool {
-		return !owner.equal(principal{e.Principal.Components, e.Principal.Realm}) || c.permit(e.Key.KeyType) != nil
+		return !matches(e) || c.permit(e.Key.KeyType) != nil
 	})
 	if len(entries) == 0 {
 		return nil, fmt.Errorf("%s has no permitted AES key for %s; list its keys with klist -ke", path, owner)

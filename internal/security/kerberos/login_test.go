@@ -25,7 +25,8 @@ func check(t *testing.T, err error) {
 func newTestAcceptor(t *testing.T) *Acceptor {
 	rules, err := ParseRules(kit.Rules)
 	check(t, err)
-	a, err := NewAcceptor(Environment{files: kit.WriteFile(t, kit.Config)}, kit.Service, kit.WriteFile(t, kit.Keytab(t, 1)), rules, new(ReplayCache))
+	replays := openReplayCache(t, kit.WriteFile(t, testSalt), time.Now().Add(-time.Hour))
+	a, err := NewAcceptor(Environment{files: kit.WriteFile(t, kit.Config)}, kit.Service, kit.WriteFile(t, kit.Keytab(t, 1)), rules, replays)
 	check(t, err)
 	return a
 }
@@ -113,25 +114,25 @@ func TestMutualAuthentication(t *testing.T) {
 func TestFullReplayCache(t *testing.T) {
 	var c ReplayCache
 	now := time.Now()
-	flood := func(n int) bool {
+	flood := func(n int) error {
 		return c.add("busy", fmt.Append(nil, n), now.Add(time.Duration(n)*time.Microsecond), now)
 	}
 	for n := range replayEntriesMax + 10 {
-		if !flood(n) {
+		if flood(n) != nil {
 			t.Fatalf("login %d was rejected", n)
 		}
 	}
-	if flood(0) || flood(100) || len(c.seen) > replayEntriesMax {
+	if !errors.Is(flood(0), ErrTransient) || flood(100) != errReplay || len(c.seen) > replayEntriesMax {
 		t.Errorf("a replay was accepted, or %d entries are too many", len(c.seen))
 	}
 	other := "other"
 	for c.floors[maphash.String(c.seed, other)%replayFloorsMax] != 0 {
 		other += "x"
 	}
-	if !c.add(other, []byte("a"), now, now) {
+	if c.add(other, []byte("a"), now, now) != nil {
 		t.Error("another client is locked out")
 	}
-	if later := now.Add(time.Hour); !c.add(other, []byte("b"), later, later) || len(c.seen) != 1 {
+	if later := now.Add(time.Hour); c.add(other, []byte("b"), later, later) != nil || len(c.seen) != 1 {
 		t.Errorf("%d entries after expiry", len(c.seen))
 	}
 }
@@ -152,4 +153,17 @@ func TestTicketRenewal(t *testing.T) {
 			t.Errorf("step %d: %v after %d fetches", n, got.err, fetches)
 		}
 	}
+}
+
+func TestKeytabPrincipalInAnotherCase(t *testing.T) {
+	a := newTestAcceptor(t)
+	other := strings.ReplaceAll(kit.Keytab(t, 1), "localhost", "LOCALHOST")
+	check(t, os.WriteFile(a.keytab, []byte(other), 0o600))
+	a.expect(t, "PC1$", loginAt(t, "PC1$", time.Now()))
+	check(t, os.WriteFile(a.keytab, []byte(other+kit.Keytab(t, 2)[2:]), 0o600)) // the exact name wins
+	a.expect(t, kit.Rejected, loginAt(t, "PC1$", time.Now()))
+}
+
+func TestAnonymousTicketIsRejected(t *testing.T) {
+	newTestAcceptor(t).expect(t, kit.Rejected, loginAt(t, "WELLKNOWN/ANONYMOUS", time.Now()))
 }

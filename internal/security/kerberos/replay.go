@@ -2,7 +2,9 @@ package kerberos
 
 import (
 	"crypto/sha256"
+	"fmt"
 	"hash/maphash"
+	"os"
 	"sync"
 	"time"
 )
@@ -12,11 +14,15 @@ const (
 	replayFloorsMax  = 1 << 16
 )
 
-// ReplayCache remembers accepted authenticators. The listeners of a broker share one. The zero value is ready.
+var errForgotten = fmt.Errorf("possible replay: the authenticator is older than the replay cache; %w", ErrTransient)
+
+// ReplayCache remembers accepted authenticators. The listeners of a broker share one. Call Open before the first login.
 //
 // When it is full, it forgets the oldest entry and from then on requires later timestamps from that entry's
 // client. A flood of logins therefore neither permits a replay nor locks out the other clients.
 type ReplayCache struct {
+	marks *marks
+
 	mu     sync.Mutex
 	seed   maphash.Seed
 	seen   map[digest]bool
@@ -32,8 +38,38 @@ type replayEntry struct {
 	micros int64
 }
 
-// add reports whether an encrypted authenticator is new. REQUIRES: the caller rejects those created before oldest.
-func (c *ReplayCache) add(client string, authenticator []byte, created, oldest time.Time) bool {
+// Open loads or creates the file that prevents replays after a restart. The caller syncs its directory.
+func (c *ReplayCache) Open(path string, now time.Time) error {
+	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	if c.marks, err = loadMarks(file, now); err != nil {
+		file.Close()
+	}
+	return err
+}
+
+// Close closes the file, if it is open. c may be nil.
+func (c *ReplayCache) Close() {
+	if c != nil && c.marks != nil {
+		c.marks.file.Close()
+	}
+}
+
+// admit checks a login without mutual authentication. No message of such a client depends on the broker's.
+func (c *ReplayCache) admit(client string, authenticator []byte, created, oldest time.Time) error {
+	if err := c.add(client, authenticator, created, oldest); err != nil {
+		return err
+	}
+	if err := c.marks.advance(client, created); err != nil {
+		return fmt.Errorf("%w; %w", err, ErrTransient)
+	}
+	return nil
+}
+
+// add fails unless an encrypted authenticator is new. REQUIRES: the caller rejects those created before oldest.
+func (c *ReplayCache) add(client string, authenticator []byte, created, oldest time.Time) error {
 	sum := sha256.Sum256(authenticator)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -41,8 +77,11 @@ func (c *ReplayCache) add(client string, authenticator []byte, created, oldest t
 		c.seed, c.seen, c.floors = maphash.MakeSeed(), map[digest]bool{}, map[uint64]int64{}
 	}
 	entry := replayEntry{digest(sum[:]), maphash.String(c.seed, client) % replayFloorsMax, created.UnixMicro()}
-	if c.seen[entry.digest] || entry.micros <= c.floors[entry.client] {
-		return false
+	if c.seen[entry.digest] {
+		return errReplay
+	}
+	if entry.micros <= c.floors[entry.client] {
+		return errForgotten
 	}
 	for len(c.queue) >= replayEntriesMax || len(c.queue) > 0 && c.queue[0].micros < oldest.UnixMicro() {
 		first := c.queue[0]
@@ -50,5 +89,5 @@ func (c *ReplayCache) add(client string, authenticator []byte, created, oldest t
 		delete(c.seen, first.digest)
 	}
 	c.queue, c.seen[entry.digest] = append(c.queue, entry), true
-	return true
+	return nil
 }

@@ -86,6 +86,9 @@ func (rules Rules) user(p principal, defaultRealm string) (string, error) {
 	if len(parts) < 2 || len(parts) > 3 || slices.ContainsFunc(parts, func(part string) bool { return !isSimple(part) }) {
 		return "", errNoUser
 	}
+	if slices.Equal(p.components, []string{"WELLKNOWN", "ANONYMOUS"}) { // RFC 8062: the ticket identifies nobody
+		return "", errNoUser
+	}
 	for _, r := range rules {
 		if name, matches := r.apply(parts, defaultRealm); matches && isSimple(name) {
 			return name, nil

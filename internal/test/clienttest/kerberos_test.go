@@ -21,6 +21,7 @@ const (
 	trustedRealm = "AD.TEST"
 	realmConfig  = "%s = {\nkdc = %s\nkdc_listen = %[2]s\nkdc_tcp_listen = %[2]s\ndatabase_name = %s/db\nkey_stash_file = %[3]s/stash\n}\n"
 	gssapiClient = "security.protocol=SASL_PLAINTEXT\nsasl.mechanism=GSSAPI\nsasl.kerberos.service.name=kafka\n"
+	kcatClient   = gssapiClient + "sasl.kerberos.min.time.before.relogin=0\nbroker.address.family=v4\n"
 )
 
 // expectProgram checks the success and the output of a program of the system.
@@ -89,6 +90,23 @@ func TestKerberosWithKDC(t *testing.T) {
 	}
 }
 
+func TestKerberosRequiringMutualAuthentication(t *testing.T) {
+	startKDC(t)
+	b := startKerberosBroker(t, "ringlog", "ringlog.kerberos.mutual.only=true")
+	check(t, os.Remove(b.keytab))
+	kadmin(t, kit.Realm, "ktadd -k "+b.keytab+" "+kit.Service+" carol")
+	b.CreateTopic("secured", 1)
+	expectProgram(t, true, "", "kinit", "-kt", b.keytab, "carol")
+	expectProgram(t, true, "secured", "kcat", "-L", "-b", b.address, "-F", kit.WriteFile(t, kcatClient))
+	for mutual, want := range map[string]tool{
+		"": {"TopicCommand", "--list", 1, []string{"authentication failed"}},
+		"javax.security.sasl.server.authentication=true": {"TopicCommand", "--list", 0, []string{"secured"}},
+	} {
+		file := kit.WriteFile(t, gssapiClient+"sasl.jaas.config="+keytabLogin("carol", b.keytab)+";\n"+mutual)
+		runTools(t, []tool{want}, "--bootstrap-server", b.address, "--command-config", file)
+	}
+}
+
 func (b *kerberosBroker) checkClients(t *testing.T, keytab string) {
 	javaLogin := "sasl.jaas.config=" + keytabLogin("carol", keytab) + ";"
 	cli := func(succeeds bool, want, settings string) {
@@ -97,7 +115,7 @@ func (b *kerberosBroker) checkClients(t *testing.T, keytab string) {
 	}
 	kcat := func(succeeds bool, want string, arguments ...string) {
 		t.Helper()
-		file := kit.WriteFile(t, gssapiClient+"sasl.kerberos.min.time.before.relogin=0\nbroker.address.family=v4\n")
+		file := kit.WriteFile(t, kcatClient)
 		expectProgram(t, succeeds, want, "kcat", append([]string{"-F", file, "-b", b.address, "-t", "secured"}, arguments...)...)
 	}
 	expectProgram(t, true, "", "kdestroy")

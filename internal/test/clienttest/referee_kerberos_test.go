@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	wire "ringlog/internal/nativewire"
 	"ringlog/internal/security/jaas"
 	"ringlog/internal/test/mirrortest"
 	kit "ringlog/internal/testkit/kerberostest"
@@ -25,6 +26,7 @@ import (
 type kerberosBroker struct {
 	*mirrortest.Site
 	product, address, keytab string
+	process                  *ringlogtest.Broker // nil for Kafka
 }
 
 func keytabLogin(principal, keytab string) string {
@@ -38,9 +40,9 @@ func useKerberosConfig(t *testing.T, text string) {
 }
 
 // startKerberosBroker gives Kafka and Ringlog the same settings.
-func startKerberosBroker(t *testing.T, product string) *kerberosBroker {
+func startKerberosBroker(t *testing.T, product string, extra ...string) *kerberosBroker {
 	ports := porttest.Take(t, 3)
-	b := &kerberosBroker{mirrortest.NewSite(t, ringlogtest.Binary(t), fmt.Sprint("127.0.0.1:", ports[0])), product, fmt.Sprint("localhost:", ports[2]), kit.WriteFile(t, kit.Keytab(t, 1))}
+	b := &kerberosBroker{mirrortest.NewSite(t, ringlogtest.Binary(t), fmt.Sprint("127.0.0.1:", ports[0])), product, fmt.Sprint("localhost:", ports[2]), kit.WriteFile(t, kit.Keytab(t, 1)), nil}
 	listeners := "PLAINTEXT://" + b.Brokers + ",SASL_PLAINTEXT://" + b.address
 	settings := []string{
 		"sasl.enabled.mechanisms=GSSAPI", "sasl.kerberos.service.name=kafka", "sasl.kerberos.principal.to.local.rules=" + kit.Rules,
@@ -50,10 +52,10 @@ func startKerberosBroker(t *testing.T, product string) *kerberosBroker {
 	}
 	if product == "ringlog" {
 		flags := []string{"--kafka-addr", listeners}
-		for _, setting := range settings {
+		for _, setting := range append(settings, extra...) {
 			flags = append(flags, "--set", setting)
 		}
-		ringlogtest.Start(t, ringlogtest.Options{Flags: flags})
+		b.process = ringlogtest.Start(t, ringlogtest.Options{Flags: flags})
 		return b
 	}
 	config := kit.WriteFile(t, fmt.Sprintf(kafkaProperties, ports[0], ports[1], t.TempDir())+strings.ReplaceAll(strings.Join(settings, "\n"), `\`, `\\`)+
@@ -148,10 +150,27 @@ func (b *kerberosBroker) checkMintedTickets(t *testing.T) {
 // TestKerberosWithKDC runs the same logins against Kafka.
 func TestKerberosWithMintedTickets(t *testing.T) {
 	useKerberosConfig(t, kit.Config)
-	b := startKerberosBroker(t, "ringlog")
+	native := fmt.Sprint("127.0.0.1:", porttest.Take(t, 1)[0])
+	b := startKerberosBroker(t, "ringlog", "native-addr="+native)
 	b.checkMintedTickets(t)
+	ahead := kit.NewLogin(t, "Bob@AD.TEST")
+	ahead.Authenticator.CTime = ahead.Authenticator.CTime.Add(4 * time.Minute)
+	recorded := ahead.Messages(t)
+	first := kerberosLogIn(b.dial(t), recorded)
+	b.process.Kill()
+	b.process.Launch()
+	b.process.WaitReady()
+	if second := kerberosLogIn(b.dial(t), recorded); first != "bob" || second != kit.Closed {
+		t.Errorf("login: %s; its replay after a crash: %s", first, second)
+	}
 	check(t, os.Truncate(b.keytab, 0))
 	if got := kerberosLogIn(b.dial(t), kit.NewLogin(t, "alice@"+kit.Realm).Messages(t)); got != kit.Closed {
 		t.Errorf("while the keytab is being replaced: %s", got)
+	}
+	b.address = native
+	conn := b.dial(t)
+	must(conn.Write(new(wire.Codec).AppendFrame(nil, wire.Header{Kind: wire.KindAuthenticate}, &wire.Authenticate{Mechanism: "GSSAPI", Token: recorded[0]})))
+	if response := must(io.ReadAll(conn)); len(response) > 0 {
+		t.Errorf("the native protocol reports a temporary failure as %q", response)
 	}
 }

@@ -1,0 +1,84 @@
+package kerberos
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/oiweiwei/gokrb5.fork/v9/gssapi"
+
+	kit "ringlog/internal/testkit/kerberostest"
+)
+
+const testSalt = "0123456789abcdef"
+
+func openReplayCache(t *testing.T, path string, now time.Time) *ReplayCache {
+	c := new(ReplayCache)
+	check(t, c.Open(path, now))
+	t.Cleanup(c.Close)
+	return c
+}
+
+func loginAt(t *testing.T, user string, at time.Time) [][]byte {
+	l := kit.NewLogin(t, user+"@"+kit.Realm)
+	l.Authenticator.CTime, l.Authenticator.Cusec = at.UTC(), 0
+	return l.Messages(t)
+}
+
+func (a *Acceptor) expect(t *testing.T, want string, messages [][]byte) {
+	t.Helper()
+	if got := a.outcome(messages); got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestReplayAfterRestart(t *testing.T) {
+	a, now := newTestAcceptor(t), time.Now()
+	clocks := map[string]time.Time{"slow": now.Add(-2 * time.Minute), "exact": now, "fast": now.Add(4 * time.Minute)}
+	recorded := map[string][][]byte{}
+	for user, at := range clocks {
+		recorded[user] = loginAt(t, user, at)
+		a.expect(t, user, recorded[user])
+		a.expect(t, user, loginAt(t, user, at.Add(-time.Minute))) // must not lower the mark
+	}
+	for _, start := range []time.Time{now.Add(-time.Hour), now} {
+		a.replays = openReplayCache(t, a.replays.marks.file.Name(), start)
+		for _, messages := range recorded {
+			a.expect(t, kit.Closed, messages)
+		}
+	}
+	for user, at := range clocks {
+		a.expect(t, user, loginAt(t, user, at.Add(2*markLead)))
+	}
+}
+
+func TestReplayWithDamagedFile(t *testing.T) {
+	a, now := newTestAcceptor(t), time.Now()
+	for _, content := range []string{"", "short", strings.Repeat("\x00", markFileBytes), strings.Repeat("\x7f", markFileBytes)} {
+		a.replays = openReplayCache(t, kit.WriteFile(t, content), now)
+		a.expect(t, kit.Closed, loginAt(t, "alice", now))
+		a.expect(t, "alice", loginAt(t, "alice", now.Add(time.Second)))
+	}
+}
+
+func TestReplayFileFormat(t *testing.T) {
+	path := kit.WriteFile(t, testSalt+strings.Repeat("\x00", 452064)+"\x00\x03\x8d\x7e\xa4\xc6\x80\x00\x93\xf0\x70\x8d\x78\xc9\x48\xb3")
+	m, mark := openReplayCache(t, path, time.Now()).marks, time.Unix(1_000_000_000, 0)
+	if m.advance("alice@A", mark) == nil {
+		t.Error("the stored mark was ignored")
+	}
+	check(t, m.advance("alice@A", mark.Add(time.Microsecond)))
+}
+
+func TestOnlyMutualLoginsWorkWithoutMarks(t *testing.T) {
+	a := newTestAcceptor(t)
+	a.replays.Close()
+	for _, want := range []string{kit.Closed, kit.Closed, kit.Rejected} {
+		a.RequireMutual = want == kit.Rejected
+		l := kit.NewLogin(t, "alice@"+kit.Realm)
+		a.expect(t, want, l.Messages(t))
+		l.Authenticator.Cksum.Checksum[checksumFlagsOffset] |= gssapi.ContextFlagMutual
+		_, err := a.Begin().Step(l.Messages(t)[0], time.Now())
+		check(t, err)
+	}
+}
