@@ -3,6 +3,7 @@ package streams
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -84,9 +85,11 @@ func Resolve(t Topology, partitions func(topic string) int32) (Resolved, error) 
 	if len(missing) > 0 {
 		return Resolved{Status: &Status{MissingSourceTopics, "missing source topics: " + summarize(missing)}}, nil
 	}
+	sources := maps.Clone(counts)
 	if err := counts.deriveRepartitions(subs); err != nil {
 		return mispartitioned(err), err
 	}
+	counts.keepExisting(subs, sources, partitions)
 	for _, s := range subs {
 		for _, g := range s.CopartitionGroups {
 			if err := counts.copartition(s, g); err != nil {
@@ -106,7 +109,9 @@ func Resolve(t Topology, partitions func(topic string) int32) (Resolved, error) 
 	}
 	for _, s := range r.Subtopologies {
 		for _, topic := range s.StateChangelogTopics {
-			counts[topic.Name] = max(counts[topic.Name], s.Tasks)
+			if sources[topic.Name] == 0 { // an optimized table uses its source as its changelog
+				counts[topic.Name] = max(counts[topic.Name], s.Tasks)
+			}
 		}
 	}
 	return r.withInternalTopics(counts, partitions), nil
@@ -199,6 +204,28 @@ func (c partitionCounts) deriveRepartitions(subs []Subtopology) error {
 		}
 	}
 	return nil
+}
+
+// keepExisting lowers a derived count to the one in use, if another input has that count. Kafka's result depends on
+// the order in which it visits subtopologies, and an application that moves here brings its internal topics.
+func (c partitionCounts) keepExisting(subs []Subtopology, sources partitionCounts, partitions func(string) int32) {
+	derivable := map[int32]bool{}
+	for _, count := range c {
+		derivable[count] = true
+	}
+	for _, s := range subs {
+		var changelog int32 // stands in for a missing repartition topic
+		for _, topic := range s.StateChangelogTopics {
+			if sources[topic.Name] == 0 {
+				changelog = max(changelog, partitions(topic.Name))
+			}
+		}
+		for _, topic := range s.RepartitionSourceTopics {
+			if used := cmp.Or(partitions(topic.Name), changelog); topic.Partitions == 0 && used > 0 && derivable[used] {
+				c[topic.Name] = min(c[topic.Name], used)
+			}
+		}
+	}
 }
 
 // copartition gives the topics of g one count. As in Kafka, a changed count does not propagate downstream.

@@ -83,3 +83,30 @@ func TestTopologyEquality(t *testing.T) {
 		t.Error("a changed replication factor went unnoticed")
 	}
 }
+
+// For an aggregation after a foreign-key join, Kafka 4.4's coordinator derives 3 partitions and Resolve derives 4.
+func TestResolveKeepsCountsDerivedByKafka(t *testing.T) {
+	joined := []CopartitionGroup{{SourceTopics: []int16{0}, RepartitionSourceTopics: []int16{0}}}
+	topology := Topology{Subtopologies: []Subtopology{
+		{ID: "0", SourceTopics: []string{"left"}, RepartitionSourceTopics: []TopicInfo{{Name: "response"}},
+			RepartitionSinkTopics: []string{"subscription", "grouped"}, CopartitionGroups: joined},
+		{ID: "1", SourceTopics: []string{"right"}, RepartitionSourceTopics: []TopicInfo{{Name: "subscription"}},
+			RepartitionSinkTopics: []string{"response"}, CopartitionGroups: joined},
+		{ID: "2", RepartitionSourceTopics: []TopicInfo{{Name: "grouped"}}, StateChangelogTopics: []TopicInfo{{Name: "store"}}},
+	}}
+	for _, c := range []struct{ grouped, store, tasks int32 }{{3, 3, 3}, {4, 4, 4}, {0, 3, 3}, {3, 0, 3}, {0, 0, 4}, {2, 2, 0}, {3, 4, 0}, {4, 3, 0}} {
+		existing := map[string]int32{"left": 3, "right": 4, "response": 3, "subscription": 4, "grouped": c.grouped, "store": c.store}
+		r, _ := Resolve(topology, func(topic string) int32 { return existing[topic] })
+		if sub, _ := r.Find("2"); sub.Tasks != c.tasks {
+			t.Errorf("%+v: %d tasks, status %v", c, sub.Tasks, r.Status)
+		}
+	}
+}
+
+// With topology.optimization, a table's source is its changelog, and may have fewer partitions than other inputs.
+func TestResolveSourceAsChangelog(t *testing.T) {
+	topology := Topology{Subtopologies: []Subtopology{{SourceTopics: []string{"table", "stream"}, StateChangelogTopics: []TopicInfo{{Name: "table"}}}}}
+	if r, _ := Resolve(topology, func(topic string) int32 { return map[string]int32{"table": 2, "stream": 4}[topic] }); !r.Ready() {
+		t.Fatal(r.Status)
+	}
+}
