@@ -88,6 +88,7 @@ func errShareGroup(id string) error {
 func (m *Machine) makeShareGroup(id string) *shareGroup {
 	g := m.makeGroup(id)
 	if g.share == nil {
+		g.streams = nil // a salvaged log may lack its tombstone
 		g.share = &shareGroup{machine: m, group: g, members: map[string]*shareMember{}, known: map[string]shareTopic{}}
 	}
 	return g.share

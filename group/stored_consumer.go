@@ -163,7 +163,7 @@ func (m *Machine) replayConsumer(version int16, record coord.Record) error {
 	}
 	g := m.makeGroup(id)
 	if g.consumer == nil {
-		g.consumer = newConsumerGroup(m, g)
+		g.consumer, g.streams = newConsumerGroup(m, g), nil
 	}
 	// A later version of a value has more tagged fields and nothing else that is new: Kafka evolves these so.
 	value := reader{rest: record.Value}

@@ -100,7 +100,7 @@ func (m *Machine) replayClassic(record coord.Record) error {
 		return fmt.Errorf("%w: the metadata of group %q has version %d of its layout, known are up to %d", ErrRecord, key.Group, value.Version, valueGroupMetadataMax)
 	}
 	g := m.makeGroup(key.Group)
-	g.classic, g.consumer = m.restoreClassic(g, &value), nil
+	g.classic, g.consumer, g.streams = m.restoreClassic(g, &value), nil, nil
 	return nil
 }
 

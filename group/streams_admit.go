@@ -52,10 +52,10 @@ func (m *Machine) checkTopology(topology *streams.Topology) error {
 	// Two readers of a partition would share one committed offset. This also bounds the lists of input partitions.
 	inputs := 0
 	for _, sub := range topology.Subtopologies {
-		inputs += len(sortedNames(sub.Inputs()))
+		inputs += len(sub.Inputs())
 	}
 	if inputs > len(topology.Inputs()) {
-		return fmt.Errorf("%w: several subtopologies read the same topic", ErrInvalidTopology)
+		return fmt.Errorf("%w: an input topic is listed more than once", ErrInvalidTopology)
 	}
 	for _, name := range topology.Topics() {
 		if meta.InternalTopicName(name) || meta.CheckTopicName(name) != nil {
@@ -110,11 +110,12 @@ func (r *StreamsHeartbeat) admit(m *Machine, c call) (*streamsMember, error) {
 }
 
 func (g *streamsGroup) isNewTopology(topology *streams.Topology) bool {
-	return g.topology == nil || topology.Epoch >= g.topology.Epoch && !topology.Equal(*g.topology)
+	return g.topology == nil || (g.isEmpty() || topology.Epoch >= g.topology.Epoch) && !topology.Equal(*g.topology)
 }
 
 func (g *streamsGroup) checkMember(member *streamsMember, r *StreamsHeartbeat) error {
-	missedResponse := r.Epoch == member.previous && r.Epoch < member.epoch && r.Owned != nil && r.Owned.minus(member.assigned).count() == 0
+	missedResponse := r.Epoch == member.previous && r.Epoch < member.epoch && r.Owned != nil &&
+		len(r.Owned.Active.Minus(member.assigned.Active)) == 0 && r.Owned.Standby.Filter(member.assigned.has).Equal(r.Owned.Standby)
 	if r.Epoch != member.epoch && !missedResponse {
 		return fmt.Errorf("%w: it has epoch %d and sent %d", ErrFencedMemberEpoch, member.epoch, r.Epoch)
 	}
@@ -122,8 +123,8 @@ func (g *streamsGroup) checkMember(member *streamsMember, r *StreamsHeartbeat) e
 		return fmt.Errorf("%w: its process id has changed", ErrFencedMemberEpoch)
 	}
 	if g.resolve(); r.Owned != nil && g.resolved.Ready() {
-		for _, task := range r.Owned.minus(member.held()).all() {
-			if !g.resolved.Has(task) {
+		for _, task := range r.Owned.all() {
+			if !member.assigned.has(task) && !member.revoking.has(task) && !g.resolved.Has(task) {
 				return invalidRequest(fmt.Sprintf("task %.260q is not in the topology", task))
 			}
 		}

@@ -34,5 +34,5 @@ func (g *streamsGroup) rackTags() []string {
 	if !set {
 		list = g.machine.config.Streams.rackTags
 	}
-	return meta.ParseConfigList(list)
+	return sortedNames(meta.ParseConfigList(list))
 }

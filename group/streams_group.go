@@ -71,6 +71,7 @@ func (g *group) hasStreamsMembers() bool { return g != nil && g.streams != nil &
 func (m *Machine) makeStreamsGroup(id string) *streamsGroup {
 	g := m.makeGroup(id)
 	if g.streams == nil {
+		g.classic, g.consumer, g.share = nil, nil, nil // a salvaged log may lack their tombstones
 		g.streams = &streamsGroup{machine: m, group: g, epoch: firstEpoch, assignmentEpoch: firstEpoch}
 		g.streams.resetIndexes()
 	}
@@ -147,6 +148,10 @@ func (g *streamsGroup) lose(c call, member *streamsMember, why Cause) {
 }
 
 func (g *streamsGroup) remove(c call, member *streamsMember) {
+	if len(g.order) == 1 { // offsets expire by the time of this record, so it precedes the tombstone
+		g.epochMillis = c.nowMillis
+		g.store(c)
+	}
 	c.store(streamsMemberKey(g.group.id, member.id), nil)
 	g.drop(member)
 }

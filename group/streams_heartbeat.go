@@ -138,15 +138,36 @@ func (g *streamsGroup) heartbeat(c call, member *streamsMember, r *StreamsHeartb
 
 	answer := &StreamsHeartbeatAnswer{Epoch: member.epoch, EndpointsEpoch: g.endpointsEpoch(),
 		HeartbeatIntervalMillis: int32(g.heartbeatIntervalMillis()), TaskOffsetIntervalMillis: int32(g.setting(meta.StreamsTaskOffsetInterval)),
-		RecoveryLag: g.setting(meta.StreamsRecoveryLag), Statuses: g.statuses(member, delay), Create: g.resolved.Create}
+		RecoveryLag: g.setting(meta.StreamsRecoveryLag), Statuses: g.statuses(member, delay)}
 	// A client reports its tasks again after a failed request, which reveals an assignment that it missed.
 	if r.Epoch == JoinEpoch || !before.assigned.equal(member.assigned) || r.Owned != nil && !r.Owned.equal(member.assigned) {
 		answer.Assignment = new(member.assigned)
 	}
+	if g.isStale(member) {
+		return answer
+	}
+	answer.Create = g.topicsToCreate()
 	if r.EndpointsEpoch != answer.EndpointsEpoch {
 		answer.Endpoints = g.endpoints()
 	}
 	return answer
+}
+
+// isStale reports whether a member joined with an older topology. It was authorized for that one only, so it must
+// neither see nor create the group's topics.
+func (g *streamsGroup) isStale(member *streamsMember) bool {
+	return member.TopologyEpoch < g.topology.Epoch
+}
+
+// topicsToCreate returns as many missing topics as one request can create, and at least one.
+func (g *streamsGroup) topicsToCreate() []streams.TopicInfo {
+	partitions := 0
+	for i, topic := range g.resolved.Create {
+		if partitions += int(topic.Partitions); i > 0 && partitions > meta.PartitionsPerRequestMax {
+			return g.resolved.Create[:i]
+		}
+	}
+	return g.resolved.Create
 }
 
 // takeOffsets keeps the reported offsets of tasks that exist. They are hints, and are dropped when memory is short.
@@ -169,13 +190,13 @@ func (g *streamsGroup) statuses(member *streamsMember, delay string) (list []str
 	add := func(code streams.StatusCode, detail string) {
 		list = append(list, streams.Status{Code: code, Detail: detail})
 	}
-	if member.TopologyEpoch < g.topology.Epoch {
+	if g.isStale(member) {
 		add(streams.StaleTopology, fmt.Sprintf("the member has topology epoch %d and the group has %d", member.TopologyEpoch, g.topology.Epoch))
 	}
 	if delay != "" {
 		add(streams.AssignmentDelayed, "the assignment waits for "+delay)
 	}
-	if !g.resolved.Ready() {
+	if !g.resolved.Ready() && !g.isStale(member) {
 		list = append(list, *g.resolved.Status)
 	}
 	if g.shutdownBy != "" {

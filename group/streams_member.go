@@ -15,6 +15,8 @@ type StreamsTasks struct{ Active, Standby streams.Tasks }
 func (t StreamsTasks) all() []streams.Task { return slices.Concat(t.Active, t.Standby) }
 func (t StreamsTasks) count() int          { return len(t.Active) + len(t.Standby) }
 
+func (t StreamsTasks) has(task streams.Task) bool { return t.Active.Has(task) || t.Standby.Has(task) }
+
 func (t StreamsTasks) equal(other StreamsTasks) bool {
 	return t.Active.Equal(other.Active) && t.Standby.Equal(other.Standby)
 }

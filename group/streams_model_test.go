@@ -53,7 +53,8 @@ func (th *modelThread) heartbeat(r streamsRig) {
 	th.epoch, th.endpointsEpoch, th.mustReport = a.Epoch, a.EndpointsEpoch, a.Assignment != nil
 	if a.Assignment != nil {
 		th.told = *a.Assignment
-		th.running = StreamsTasks{th.running.Active.Union(th.told.Active), th.running.Standby.Union(th.told.Standby)}
+		active := th.running.Active.Union(th.told.Active)
+		th.running = StreamsTasks{active, th.running.Standby.Union(th.told.Standby).Minus(active)}
 	}
 	if a.Endpoints != nil {
 		th.endpoints = a.Endpoints

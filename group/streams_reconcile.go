@@ -2,6 +2,7 @@ package group
 
 import (
 	"cmp"
+	"slices"
 
 	"ringlog/internal/base/streams"
 )
@@ -10,22 +11,34 @@ func (g *streamsGroup) isReconciled(member *streamsMember) bool {
 	return member.state == memberStable && member.epoch == g.assignmentEpoch
 }
 
-// mayOwn reports whether a member may still run one of the tasks. A nil report says nothing.
-func mayOwn(report *StreamsTasks, tasks StreamsTasks) bool {
-	return tasks.count() > 0 && (report == nil || tasks.minus(*report).count() < tasks.count())
+// mayOwn reports whether a member may still run a revoked task, other than as a standby that it keeps. A nil report says
+// nothing. A report can have a task in its previous role.
+func mayOwn(report *StreamsTasks, revoked, kept StreamsTasks) bool {
+	return slices.ContainsFunc(revoked.all(), func(task streams.Task) bool {
+		return report == nil || report.Active.Has(task) || report.Standby.Has(task) && !kept.Standby.Has(task)
+	})
+}
+
+// retained returns the assigned tasks that are in the target in either role. Those that change roles are standbys in
+// between: a client closes a task that is absent from one assignment, and would have to restore its in-memory stores.
+func (s *streamsMemberState) retained() StreamsTasks {
+	active := s.assigned.Active.Filter(s.target.Active.Has)
+	return StreamsTasks{active, s.assigned.Active.Minus(active).Union(s.assigned.Standby).Filter(s.target.has)}
 }
 
 // reconcile moves a member towards its target. It first revokes, at its old epoch, and then gets the tasks that are free.
 func (g *streamsGroup) reconcile(c call, member *streamsMember, owned *StreamsTasks) {
-	if g.isReconciled(member) || mayOwn(owned, member.revoking) {
+	if g.isReconciled(member) || mayOwn(owned, member.revoking, member.assigned) {
 		return
 	}
-	to := member.streamsMemberState
-	if surplus := member.assigned.minus(member.target); mayOwn(owned, surplus) {
-		to.state, to.assigned, to.revoking = memberUnrevoked, member.assigned.minus(surplus), surplus
+	to, kept := member.streamsMemberState, member.retained()
+	if surplus := member.assigned.minus(kept); mayOwn(owned, surplus, kept) {
+		to.state, to.assigned, to.revoking = memberUnrevoked, kept, surplus
+		g.machine.timers.disarm(&member.revocation) // the previous revocation is complete
 	} else {
 		to.epoch, to.state, to.assigned, to.revoking = g.assignmentEpoch, memberStable, g.available(member), StreamsTasks{}
-		if to.assigned.count() < to.target.count() {
+		to.assigned.Standby = to.assigned.Standby.Union(kept.Standby.Minus(to.assigned.Active))
+		if !to.assigned.equal(to.target) {
 			to.state = memberUnreleased
 		}
 	}
@@ -46,7 +59,7 @@ func (g *streamsGroup) reconcile(c call, member *streamsMember, owned *StreamsTa
 func (g *streamsGroup) available(member *streamsMember) StreamsTasks {
 	held := member.held()
 	freeInProcess := func(task streams.Task) bool {
-		return g.copies[taskCopy{member.ProcessID, task}] == 0 || held.Active.Has(task) || held.Standby.Has(task)
+		return g.copies[taskCopy{member.ProcessID, task}] == 0 || held.has(task)
 	}
 	return StreamsTasks{
 		Active: member.target.Active.Filter(func(task streams.Task) bool {

@@ -56,6 +56,9 @@ func (g *streamsGroup) refresh(c call, member *streamsMember, why Cause) {
 	if hash == g.inputsHash {
 		return
 	}
+	if len(g.resolved.Create) > 0 && len(g.active) > 0 {
+		c.effects.Event("internal topic of a running streams group was deleted and will be recreated empty", "group", g.group.id, "topic", g.resolved.Create[0].Name)
+	}
 	g.epoch, g.inputsHash, g.epochMillis = g.epoch+1, hash, c.nowMillis
 	trigger := Rebalance{Cause: why}
 	if why != CauseMetadataChanged {

@@ -189,6 +189,7 @@ func TestStreamsFixture(t *testing.T) {
 	r.send(join)
 	r.send(streamsBeat("a", a.Epoch, nil))
 	want := r.describe()
+	want.Members[0].Assigned.Standby = nil // in the fixture, a has no standbys yet
 	text, err := os.ReadFile("testdata/streams-v0.hex")
 	wantError(t, "read", err, nil)
 	r.log = nil
@@ -245,5 +246,85 @@ func TestStreamsFencesOldEpochs(t *testing.T) {
 		if err := r.committed(commit); (err == nil) != kept.Active.Has(task) {
 			t.Errorf("commit for %s at the first epoch: %v; the member kept %v", task, err, kept)
 		}
+	}
+}
+
+func TestStreamsPartlyStoredLeaveKeepsOffsets(t *testing.T) {
+	for lost := range 2 {
+		r := newStreamsRig(t, "session.timeout.ms=2000000000")
+		r.must(r.commit("app", "in", 7))
+		r.send(streamsJoin("a"))
+		r.pass(8 * day)
+		r.send(streamsBeat("a", LeaveEpoch, nil))
+		r.log = latestRecords(r.log[:len(r.log)-lost])
+		r.restart()
+		r.pass(day)
+		r.wants("app", "in", 7)
+	}
+}
+
+// Salvaging a damaged log can lose the tombstones of a conversion.
+func TestStreamsConversionWithLostTombstones(t *testing.T) {
+	r := newStreamsRig(t, "session.timeout.ms=2000000000")
+	salvage := func() {
+		r.log = slices.DeleteFunc(r.log, func(record coord.Record) bool { return record.Value == nil })
+		r.restart()
+	}
+	r.must(r.commit("app", "in", 7))
+	member, _ := r.joined("app", "consumer", "in")
+	r.leave("app", member)
+	r.send(streamsJoin("a"))
+	salvage()
+	r.pass(8 * day)
+	r.wants("app", "in", 7)
+	r.send(streamsBeat("a", LeaveEpoch, nil))
+	r.joined("app", "consumer", "in")
+	salvage()
+	wantError(t, "join beside a classic member", r.send(streamsJoin("b")).Err, ErrGroupNotFound)
+}
+
+func TestStreamsStaleMemberIsLimitedToItsOwnTopology(t *testing.T) {
+	r := newStreamsRig(t)
+	newer := streamsJoin("a")
+	newer.Topology.Epoch, newer.Topology.Subtopologies[1].StateChangelogTopics[0].Name = 1, "secret"
+	newer.Endpoint = &StreamsEndpoint{Host: "a"}
+	r.send(newer)
+	if got := r.send(streamsJoin("b")); strings.Contains(fmt.Sprint(got), "secret") || got.Endpoints != nil {
+		t.Errorf("the stale member got %+v", got)
+	}
+	r.send(streamsBeat("a", LeaveEpoch, nil))
+	r.send(streamsBeat("b", LeaveEpoch, nil))
+	if got := r.send(streamsJoin("b")); len(got.Statuses) > 0 {
+		t.Errorf("rollback in an empty group: %+v", got.Statuses)
+	}
+}
+
+func TestStreamsInternalTopicsFitOneRequest(t *testing.T) {
+	join := streamsJoin("a")
+	sub := &join.Topology.Subtopologies[1]
+	sub.RepartitionSourceTopics = []streams.TopicInfo{{Name: "wide", Partitions: meta.PartitionsPerRequestMax / 2}}
+	sub.StateChangelogTopics = []streams.TopicInfo{{Name: "first"}, {Name: "second"}}
+	if create := newStreamsRig(t).send(join).Create; len(create) != 2 {
+		t.Fatalf("topics to create: %v", create)
+	}
+}
+
+func TestStreamsRepeatedNamesAddNoWork(t *testing.T) {
+	r, join := newStreamsRig(t, "rack.aware.assignment.tags=zone,zone"), streamsJoin("a")
+	if statuses := r.send(join).Statuses; strings.Count(fmt.Sprint(statuses), "zone") != 1 {
+		t.Errorf("statuses: %v", statuses)
+	}
+	join = streamsJoin("b")
+	join.GroupID, join.Topology.Subtopologies[0].SourceTopics = "other", []string{"in", "in"}
+	wantError(t, "repeated source", r.send(join).Err, ErrInvalidTopology)
+}
+
+func TestStreamsReportsDeletedChangelog(t *testing.T) {
+	r := newStreamsRig(t)
+	epoch := r.send(streamsJoin("a")).Epoch
+	r.deleteTopic("changelog")
+	r.notify(&ImageChanged{Image: r.image})
+	if r.send(streamsBeat("a", epoch, nil)); !strings.Contains(fmt.Sprint(r.events), "recreated empty") {
+		t.Fatalf("events: %v", r.events)
 	}
 }
