@@ -210,7 +210,7 @@ func (c partitionCounts) deriveRepartitions(subs []Subtopology) error {
 // the order in which it visits subtopologies, and an application that moves here brings its internal topics.
 func (c partitionCounts) keepExisting(subs []Subtopology, sources partitionCounts, partitions func(string) int32) {
 	derivable := map[int32]bool{}
-	for _, count := range c {
+	for _, count := range c { // any order gives the same set
 		derivable[count] = true
 	}
 	for _, s := range subs {
