@@ -196,6 +196,10 @@ func (r *resolved) peerLoginListeners() []string {
 	return names
 }
 
+func (r *resolved) exposesKerberosLogins() bool {
+	return slices.ContainsFunc(r.clientEndpoints(), func(e *endpoint) bool { return e.guard.ExposesKerberosLogins() })
+}
+
 // openSecurity opens the audit log and the replay cache and fetches token keys, before any port is open.
 func (s *Server) openSecurity(ctx context.Context) (err error) {
 	c := s.config
@@ -219,6 +223,7 @@ func (s *Server) openSecurity(ctx context.Context) (err error) {
 		c.authority.Audit = &security.Audit{Logger: c.Logger, BrokerLogger: brokerLogger}
 	}
 	if replays := c.authority.Replays; replays != nil {
+		replays.Strict = c.exposesKerberosLogins()
 		if err := cmp.Or(replays.Open(filepath.Join(c.DataDir, kerberosReplayName), time.Now()), syncDirectory(c.DataDir)); err != nil {
 			return inSetting("opening the Kerberos replay cache", err)
 		}

@@ -47,6 +47,16 @@ func (r *resolved) warnings(ctx context.Context) []SettingWarning {
 		all = append(all, SettingWarning{clientAuthSetting, "as in Kafka, SASL_SSL listeners ignore this setting without a listener prefix",
 			"it makes no client present a certificate", "set " + listenerPrefix + "NAME." + clientAuthSetting + " instead, or remove the setting", true})
 	}
+	if r.exposesKerberosLogins() {
+		all = append(all, SettingWarning{Setting: "ringlog.kerberos.mutual.only", Problem: "a listener without TLS accepts Kerberos logins without mutual authentication",
+			Consequence: "an eavesdropper can replay such a login at another broker that has the same key",
+			Remedy:      "use SASL_SSL, or set this to true after giving Java clients javax.security.sasl.server.authentication=true"})
+	}
+	if r.security.HasWeakTokenKey() {
+		all = append(all, SettingWarning{Setting: "delegation.token.secret.key", Problem: "the key is shorter than 32 bytes or repetitive",
+			Consequence: "the holder of a token can guess the key offline, and then needs only the id of another token to log in with it",
+			Remedy:      "use the output of openssl rand -base64 32, and create the tokens again"})
+	}
 	if r.pinned && r.isController() {
 		all = append(all, SettingWarning{Setting: affinitySetting, Problem: "a dedicated controller has no shards or event loops",
 			Consequence: "no thread is pinned", Remedy: "remove the setting; taskset or a cpuset confines the whole process"})

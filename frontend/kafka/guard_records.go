@@ -50,7 +50,7 @@ func (c *fetchCall) guard() {
 	if limit := s.FetchBytesMax(c.clientID, c.fetch.BytesMax); limit < c.fetch.BytesMax {
 		c.fetch.BytesMax, c.fetch.BytesMin = limit, min(c.fetch.BytesMin, limit)
 	}
-	if !s.Enforcing() {
+	if !s.Revocable() {
 		return
 	}
 	for i := range c.topics {

@@ -79,7 +79,7 @@ func (c *call) shareLeader(moved *leadersNamed, id broker.SharePartition, code i
 
 // checkShareTopic authorizes reading a topic.
 func (c *call) checkShareTopic(id meta.TopicID) error {
-	if s := c.session.security; s.Enforcing() {
+	if s := c.session.security; s.Revocable() {
 		topic, ok := c.session.protocol.broker.Image().TopicByID(id)
 		if !ok {
 			return broker.ErrUnknownTopicID // it must not become readable unchecked in the meantime

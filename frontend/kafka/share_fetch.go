@@ -62,7 +62,7 @@ func shareFetch(ctx context.Context, c *call, asked *kmsg.ShareFetchRequest, ans
 		BatchSize: int(asked.BatchSize), Exact: asked.ShareAcquireMode == shareAcquireExact, Wait: wait, BlocksAcks: true, AuthorizedIndex: index,
 	})
 	s.AwaitAcknowledged(c.session.ctx, fetched.acks.parts)
-	for i := 0; access.Enforcing() && i < len(fetched.records.Parts); i++ { // access may have been revoked during the wait
+	for i := 0; access.Revocable() && i < len(fetched.records.Parts); i++ { // access may have been revoked during the wait
 		part := &fetched.records.Parts[i]
 		if err := cmp.Or(c.checkShareTopic(part.Topic), access.Check(meta.OpRead, meta.ACLGroup, s.key.group)); err != nil {
 			*part = broker.SharePart{SharePartition: part.SharePartition, Err: err}

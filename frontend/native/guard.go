@@ -105,7 +105,7 @@ func (s *session) writableTopic(request *wire.Produce) (*broker.Topic, error) {
 
 // dropRevoked withholds records if access was revoked while the fetch waited.
 func (s *session) dropRevoked(f *broker.Fetch) {
-	for i := 0; s.security.Enforcing() && i < len(f.Parts); i++ {
+	for i := 0; s.security.Revocable() && i < len(f.Parts); i++ {
 		if part := &f.Parts[i]; part.Bytes > 0 && s.security.CheckTopic(meta.OpRead, part.Topic.ID, part.Topic.Name) != nil {
 			part.Batches, part.Bytes, part.HighWatermark, part.Err = nil, 0, -1, security.ErrTopicDenied
 		}

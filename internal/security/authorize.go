@@ -68,6 +68,7 @@ func (s *Session) allowedBy(access *meta.Access, op meta.Operation, resource met
 	principals = append(principals, id.deniedAs...)
 	access.VisitACLs(resource, name, func(acls []meta.ACL) {
 		found = found || len(acls) > 0
+		denied = denied || id.nameOnly && s.deniesPossibleSpelling(access, acls, op)
 		for _, principal := range principals {
 			i, _ := slices.BinarySearchFunc(acls, principal, func(a meta.ACL, p string) int { return strings.Compare(a.Principal, p) })
 			for ; i < len(acls) && acls[i].Principal == principal; i++ {

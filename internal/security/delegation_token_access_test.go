@@ -3,8 +3,11 @@ package security
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
@@ -113,5 +116,71 @@ func TestDelegationTokenPeriodsAreUnusedWithoutKey(t *testing.T) {
 	a, err := Settings{tokenMaxLifetime: "-1", tokenCheckPeriod: "0"}.NewAuthority()
 	if err != nil || a.ServeTokens(nil) <= 0 {
 		t.Errorf("settings that earlier releases accept give %v", err)
+	}
+}
+
+func TestDelegationTokenForOtherOwnerObeysPossibleDenials(t *testing.T) {
+	for _, row := range []struct {
+		requester, owner, denied string
+		mapped, want             bool
+	}{
+		{"admin", "CN=7", "CN=#120137", false, false}, {"admin", "CN=a", `CN=\00a`, false, false}, {"admin", "pump", "7", true, false},
+		{"admin", "CN=7", "CN=8", false, true}, {"admin", "pump", "CN=#120137", false, true}, {"admin", "alice", "7", true, true}, {"pump", "pump", "7", true, true},
+	} {
+		p := openIssuingPort(t)
+		p.authority.superUsers, p.authority.mapsSubjects = []string{"User:admin"}, row.mapped
+		requester, _ := p.connectAs(row.requester)
+		p.token, _ = requester.CreateToken(t.Context(), userPrefix+row.owner, nil, -1)
+		s := p.expectLogin(p.auth(), userPrefix+row.owner)
+		p.alter(meta.AlterAccess{AddACLs: []meta.ACL{forUser("*", allow(meta.OpAll, meta.ACLTopic, "t")), forUser(row.denied, deny(meta.OpRead, meta.ACLTopic, "t"))}})
+		if reads, writes := s.Allows(meta.OpRead, meta.ACLTopic, "t"), s.Allows(meta.OpWrite, meta.ACLTopic, "t"); reads != row.want || !writes {
+			t.Errorf("%+v: reads %t, writes %t", row, reads, writes)
+		}
+	}
+}
+
+func TestDelegationTokenRequestRate(t *testing.T) {
+	p := openIssuingPort(t)
+	p.authority.superUsers = []string{"User:admin"}
+	synctest.Test(t, func(t *testing.T) {
+		request := func(user string) error {
+			s := p.sessionFrom("192.0.2.1:1")
+			s.identity.Store(&identity{principal: userPrefix + user})
+			_, err := s.DescribeTokens(t.Context(), everyOwner)
+			return err
+		}
+		var eve, admin error
+		for range 61 * tokenRequestsPerSecond {
+			eve, admin = request("eve"), request("admin")
+		}
+		bob := request("bob")
+		advance(time.Second)
+		if later := request("eve"); eve != ErrQuota || errors.Join(admin, bob, later) != nil {
+			t.Errorf("eve: %v, later %v; admin: %v; bob: %v", eve, later, admin, bob)
+		}
+	})
+}
+
+func TestDelegationTokenSlotsAreReserved(t *testing.T) {
+	for total, admitted := range map[int][]string{tokensCrowded - 1: {"eve", "bob", "admin"}, tokensCrowded: {"bob", "admin"}, tokensUnreserved: {"admin"}} {
+		p := openIssuingPort(t)
+		p.authority.superUsers = []string{"User:admin"}
+		ofEve := p.token.Token
+		ofEve.Owner = "User:eve"
+		p.image.Access().Tokens = append(slices.Repeat([]*meta.Token{&ofEve}, 10), slices.Repeat(p.image.Access().Tokens, total-10)...)
+		for _, user := range []string{"eve", "bob", "admin"} {
+			s, _ := p.connectAs(user)
+			if _, err := s.CreateToken(t.Context(), userPrefix+user, nil, -1); (err == nil) != slices.Contains(admitted, user) {
+				t.Errorf("%s at %d tokens: %v", user, total, err)
+			}
+		}
+	}
+}
+
+func TestDelegationTokenKeyStrength(t *testing.T) {
+	for key, want := range map[string]bool{"": false, secret: true, strings.Repeat("ab", 20): true, "9f86d081884c7d659a2feaa0c55ad015": false} {
+		if got := (Settings{tokenSecretKey: key}).HasWeakTokenKey(); got != want {
+			t.Errorf("%q: weak is %t", key, got)
+		}
 	}
 }

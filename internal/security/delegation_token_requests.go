@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"ringlog/meta"
 )
@@ -23,6 +24,8 @@ var (
 	ErrTokenOwner      = errors.New("security: the principal may not renew or expire this delegation token")
 	ErrPrincipalType   = errors.New("security: owners and renewers must be of type User")
 )
+
+var errTicketExpired = fmt.Errorf("%w: the Kerberos ticket of this connection has expired", ErrTokenDenied)
 
 // SignedToken is a token with its HMAC, which is empty if the token was issued under another key.
 type SignedToken struct {
@@ -41,7 +44,9 @@ func (s *Session) tokenIssuer() (*tokenIssuer, error) {
 	case id == nobody || id == anonymous || id.token != "" || len(s.listener.mechanisms) == 0 && s.listener.TLS == nil:
 		return nil, s.denyTokenRequest(ErrTokenConnection)
 	case s.lostPassword(id):
-		return nil, s.closeOutdatedLogin()
+		return nil, s.closeOutdatedLogin(meta.ErrTokenRequester)
+	case !id.ticketExpires.IsZero() && time.Now().After(id.ticketExpires): // the KDC may have disabled the user
+		return nil, s.closeOutdatedLogin(errTicketExpired)
 	case !issuer.enabled():
 		return nil, ErrTokensDisabled
 	}
@@ -54,16 +59,19 @@ func (s *Session) lostPassword(id *identity) bool {
 	return id.stored.user != "" && (!exists || c.StoredKey != id.verifier)
 }
 
-// closeOutdatedLogin makes the client log in again, which succeeds if only the salt has changed.
-func (s *Session) closeOutdatedLogin() error {
-	s.conn.Close(meta.ErrTokenRequester)
-	return s.denyTokenRequest(meta.ErrTokenRequester)
+// closeOutdatedLogin makes the client log in again, which succeeds if only the salt or the ticket has changed.
+func (s *Session) closeOutdatedLogin(reason error) error {
+	s.conn.Close(reason)
+	return s.denyTokenRequest(reason)
 }
 
 // currentTokenIssuer is tokenIssuer after this broker has caught up with the metadata.
 func (s *Session) currentTokenIssuer(ctx context.Context) (*tokenIssuer, error) {
 	issuer, err := s.tokenIssuer()
 	if err != nil {
+		return nil, err
+	}
+	if err := s.chargeTokenRequest(); err != nil {
 		return nil, err
 	}
 	if err := issuer.store().Confirm(ctx); err != nil {
@@ -134,16 +142,16 @@ func (s *Session) CreateToken(ctx context.Context, owner string, renewers []stri
 	t.Digest, t.MaxMillis = tokenDigest(mac), t.ExpiryAfter(t.IssuedMillis, limitPeriod(lifetimeMillis, issuer.lifetimeMillis))
 	t.ExpiresMillis = t.ExpiryAfter(t.IssuedMillis, issuer.expiryMillis)
 	command := meta.CreateToken{Token: t, ByStoredUser: id.stored.user != ""}
-	err = issuer.store().AlterTokens(ctx, command)
+	err = s.storeToken(ctx, command)
 	if errors.Is(err, meta.ErrTokenLimit) && s.listener.authority.RemoveExpiredTokens(ctx) == nil {
-		err = issuer.store().AlterTokens(ctx, command)
+		err = s.storeToken(ctx, command)
 	}
 	if err != nil {
 		return SignedToken{}, err
 	}
 	s.auditTokenChange(fmt.Sprintf("create delegation token %s of %q with renewers %q", t.ID, t.Owner, t.Renewers))
 	if s.lostPassword(id) { // during the commit; nobody has the HMAC yet
-		return SignedToken{}, s.closeOutdatedLogin()
+		return SignedToken{}, s.closeOutdatedLogin(meta.ErrTokenRequester)
 	}
 	return SignedToken{t, meta.Secret(mac)}, nil
 }

@@ -42,6 +42,7 @@ type tokenIssuer struct {
 	key                                       meta.Secret
 	lifetimeMillis, expiryMillis, checkMillis int64
 	attached                                  atomic.Pointer[TokenStore] // nil on a dedicated controller
+	creating                                  atomic.Int32               // tokens that are being committed
 }
 
 func (i *tokenIssuer) configure(s Settings) error {
@@ -61,6 +62,14 @@ func (i *tokenIssuer) configure(s Settings) error {
 		faults = append(faults, errors.New(tokenSecretKey+": the key has a placeholder that no config providers resolve"))
 	}
 	return errors.Join(faults...)
+}
+
+// HasWeakTokenKey reports whether the key is set, but too short or too repetitive to be random.
+func (s Settings) HasWeakTokenKey() bool {
+	const bytesMin, distinctMin = 32, 8
+	key := []byte(s[tokenSecretKey])
+	slices.Sort(key)
+	return len(key) > 0 && (len(key) < bytesMin || len(slices.Compact(key)) < distinctMin)
 }
 
 func (i *tokenIssuer) enabled() bool { return i.key != "" && i.attached.Load() != nil }

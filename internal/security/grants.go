@@ -20,9 +20,12 @@ type grants struct {
 	slots     [256]atomic.Pointer[grant]
 }
 
+// Revocable reports whether the session can lose access while a fetch waits.
+func (s *Session) Revocable() bool { return s.Enforcing() || s != nil && s.who().token != "" }
+
 // CheckTopic is Check for reading, writing or describing an existing topic. It caches grants.
 func (s *Session) CheckTopic(op meta.Operation, id meta.TopicID, name string) error {
-	if !s.Enforcing() {
+	if !s.Revocable() {
 		return nil
 	}
 	login := s.who()

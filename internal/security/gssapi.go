@@ -55,6 +55,11 @@ func (l *Listener) configureKerberos(s scope, log *slog.Logger) error {
 	return nil
 }
 
+// ExposesKerberosLogins reports whether an eavesdropper could record a login that can be replayed. l may be nil.
+func (l *Listener) ExposesKerberosLogins() bool {
+	return l != nil && l.kerberos != nil && l.TLS == nil && !l.kerberos.RequireMutual
+}
+
 // acceptsPasswords is false if the listener has only mechanisms without passwords.
 func (l *Listener) acceptsPasswords() bool {
 	return len(l.mechanisms) == 0 || slices.ContainsFunc(l.mechanisms, func(m string) bool { return m != mechanismOAuth && m != kerberos.Mechanism })
@@ -76,7 +81,7 @@ func (s *Session) gssapi() exchange {
 		if s.awaitsLastToken = err == nil && e.AwaitsLast(); err != nil {
 			return step{user: e.Principal}, err
 		}
-		return step{response: string(response), user: e.User, done: e.User != ""}, nil
+		return step{response: string(response), user: e.User, done: e.User != "", ticketExpires: e.Expires}, nil
 	}
 }
 

@@ -1,11 +1,14 @@
 package security
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"ringlog/internal/security/jaas"
 	"ringlog/internal/security/kerberos"
@@ -32,7 +35,7 @@ func TestKerberosSettings(t *testing.T) {
 		}
 	}
 	strict := Settings{saslMechanisms: "GSSAPI", jaasConfig: login, kerberosMutual: "true"}
-	if l, err := strict.NewListener(a, slog.Default(), "SASL_PLAINTEXT", "A"); err != nil || !l.kerberos.RequireMutual {
+	if l, err := strict.NewListener(a, slog.Default(), "SASL_PLAINTEXT", "A"); err != nil || !l.kerberos.RequireMutual || l.ExposesKerberosLogins() {
 		t.Errorf("%s has no effect: %v", kerberosMutual, err)
 	}
 	if unused := (Settings{saslMechanisms: "GSSAPI", kerberosService: "kafka", kerberosRules: "x"}).Unused(map[string]string{"A": "PLAINTEXT"}); unused != nil {
@@ -56,4 +59,30 @@ func TestKerberosListenerRejectsPasswords(t *testing.T) {
 			t.Errorf("%s over HTTP: %v", mechanisms, err)
 		}
 	}
+}
+
+func TestDelegationTokenNeedsUnexpiredTicket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := openIssuingPort(t)
+		p.mechanisms = append(p.mechanisms, kerberos.Mechanism)
+		p.authority.Kerberos = kerberos.EnvironmentOf([]string{"KRB5_CONFIG=" + kit.WriteFile(t, kit.Config)})
+		login := fmt.Sprintf(`%s required useKeyTab=true keyTab=%q principal=%q;`, jaas.KerberosModule, kit.WriteFile(t, kit.Keytab(t, 1)), kit.Service)
+		if err := p.configureKerberos(scope{settings: Settings{jaasConfig: login}}, slog.Default()); err != nil {
+			t.Fatal(err)
+		}
+		openErr := p.authority.Replays.Open(kit.WriteFile(t, ""), time.Now().Add(-time.Minute))
+		defer p.authority.Replays.Close()
+		s, conn := p.connect()
+		messages := kit.NewLogin(t, "bob@"+kit.Realm).Messages(t)
+		_, firstErr := p.login(s, kerberos.Mechanism, string(messages[0]))
+		_, _, lastErr := s.Step(t.Context(), messages[1])
+		_, err := s.CreateToken(t.Context(), "User:bob", nil, -1)
+		if err := errors.Join(openErr, firstErr, lastErr, err); err != nil {
+			t.Fatal(err)
+		}
+		advance(2 * time.Hour)
+		if _, err := s.CreateToken(t.Context(), "User:bob", nil, -1); err == nil || conn.closed == nil {
+			t.Errorf("after the ticket expired: %v, closed by %v", err, conn.closed)
+		}
+	})
 }

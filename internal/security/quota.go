@@ -25,6 +25,7 @@ const (
 // bursts is how much unused time a client can save up.
 var bursts = map[string]time.Duration{
 	ProduceRate: time.Second / 4, FetchRate: time.Second / 4, RequestPercent: time.Second, MutationRate: 11 * time.Second, ConnectionRate: time.Second,
+	tokenRequestRate: time.Minute,
 }
 
 const (

@@ -36,6 +36,8 @@ type step struct {
 	stored      storedCredential
 	verifier    meta.Secret
 	token       *meta.Token
+
+	ticketExpires time.Time
 }
 
 type exchange func(ctx context.Context, message string) (step, error)
@@ -106,7 +108,7 @@ func (s *Session) reject(began time.Time, user string, reason error) error {
 }
 
 func (s *Session) establish(result step) (lifetime time.Duration, err error) {
-	id := &identity{principal: userPrefix + result.user, expires: result.expires, stored: result.stored, verifier: result.verifier}
+	id := &identity{principal: userPrefix + result.user, expires: result.expires, stored: result.stored, verifier: result.verifier, ticketExpires: result.ticketExpires}
 	id.setToken(result.token)
 	if result.actAs != "" && result.actAs != result.user || s.principal() != "" && s.principal() != id.principal {
 		return 0, errImpersonate

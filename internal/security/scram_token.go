@@ -120,5 +120,20 @@ func (a *Authority) lostToken(id *identity) bool {
 func (id *identity) setToken(t *meta.Token) {
 	if t != nil {
 		id.token, id.alias, id.deniedAs = t.ID, t.OwnerAlias, t.OwnerDeniedAs
+		id.nameOnly = t.Requester != t.Owner
 	}
+}
+
+// deniesPossibleSpelling reports whether one of the ACLs denies a name that the certificate of a token's owner might have.
+// A stored user is exempt, because its own logins have only one name.
+func (s *Session) deniesPossibleSpelling(access *meta.Access, acls []meta.ACL, op meta.Operation) bool {
+	owner, mapped := s.principal(), s.listener.authority.mapsSubjects
+	if access.HasUser(owner) || !mapped && !subjectStart.MatchString(owner) {
+		return false
+	}
+	return slices.ContainsFunc(acls, func(a meta.ACL) bool {
+		name := a.Principal
+		a.Principal = owner
+		return a.Deny && s.applies(&a, op) && (mapped || hasOtherSpellings(name))
+	})
 }

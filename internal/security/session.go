@@ -95,6 +95,9 @@ type identity struct {
 	// A certificate's subject has several spellings; see identityOf.
 	alias    string   // counts like principal, unless it is empty
 	deniedAs []string // count for Deny ACLs only
+	nameOnly bool     // another user requested the token, so those spellings are unknown
+
+	ticketExpires time.Time // of a Kerberos login, for token requests
 }
 
 func (id *identity) is(principal string) bool {

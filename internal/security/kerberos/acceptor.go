@@ -67,6 +67,8 @@ const (
 type Exchange struct {
 	// Principal is set once the ticket is decrypted, for the audit log. User is set once the login is complete.
 	Principal, User string
+	// Expires is when the ticket stops being accepted.
+	Expires time.Time
 
 	acceptor    *Acceptor
 	stage       stage
@@ -111,6 +113,7 @@ func isMutual(authenticator *types.Authenticator) bool {
 // accept decodes message into request and checks it (RFC 4120, section 3.2.3).
 func (e *Exchange) accept(request *messages.APReq, message []byte, now time.Time) error {
 	a, ticket, authenticator := e.acceptor, &request.Ticket.DecryptedEncPart, &request.Authenticator
+	started := a.replays.startedAt(now)
 	if request.Unmarshal(unframe(requestToken, message)) != nil {
 		return errMalformed
 	}
@@ -118,7 +121,7 @@ func (e *Exchange) accept(request *messages.APReq, message []byte, now time.Time
 		return err
 	}
 	e.client = principal{ticket.CName.NameString, ticket.CRealm}
-	e.Principal = e.client.String()
+	e.Principal, e.Expires = e.client.String(), ticket.EndTime.Add(a.config.skew)
 	if request.DecryptAuthenticator(ticket.Key) != nil {
 		return errIntegrity
 	}
@@ -147,7 +150,7 @@ func (e *Exchange) accept(request *messages.APReq, message []byte, now time.Time
 	case a.RequireMutual:
 		return errNotMutual
 	}
-	return a.replays.admit(e.Principal, request.EncryptedAuthenticator.Cipher, created, earliest)
+	return a.replays.admit(e.Principal, request.EncryptedAuthenticator.Cipher, created, earliest, started)
 }
 
 // decrypt tries every key version, because keytabs for Active Directory often have wrong version numbers.

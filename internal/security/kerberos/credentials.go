@@ -81,11 +81,13 @@ func (c *config) logIn(from Credentials) (ticket, error) {
 	}
 	library, name := c.forLibrary(), who.name().PrincipalNameString()
 	kdc := client.NewWithPassword(name, who.realm, from.Password, library, kdcOptions()...)
+	secret := from.Password
 	if from.Keytab != "" {
 		entries, err := c.readKeys(from.Keytab, who)
 		if err != nil {
 			return ticket{}, err
 		}
+		secret = string(entries[0].Key.KeyValue)
 		library.LibDefaults.DefaultTktEnctypeIDs = []int32{entries[0].Key.KeyType}
 		kdc = client.NewWithEncryptionKey(name, who.realm, entries[0].Key, library, kdcOptions()...)
 	}
@@ -93,7 +95,11 @@ func (c *config) logIn(from Credentials) (ticket, error) {
 	if err != nil {
 		return ticket{}, err
 	}
-	reply, err := kdc.ASExchange(who.realm, request, 0)
+	var reply messages.ASRep
+	err = backoffFor(who, secret, c.profile[relation{"realms", who.realm, "kdc"}]).try(time.Now(), func() (err error) {
+		reply, err = kdc.ASExchange(who.realm, request, 0)
+		return err
+	})
 	return ticketOf(reply.KDCRepFields), err
 }
 

@@ -11,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -22,21 +23,27 @@ const (
 
 	// markLead limits a client to one write per second, and delays it by at most that after a restart.
 	markLead = time.Second
+
+	// markWaitersMax bounds the logins that wait for a hung disk.
+	markWaitersMax = 1024
 )
+
+var errMarksBusy = errors.New("too many logins are waiting for the metadata disk")
 
 // marks prevent replays after a restart. A client's mark is a durable upper bound of its accepted timestamps.
 // It follows that client's clock, so a wrong clock does not delay the others.
 type marks struct {
-	file  *os.File
-	salt  []byte // keeps users from choosing a name that shares another's slot
-	slots [slotCount]struct {
+	file    *os.File
+	waiters atomic.Int32
+	salt    []byte // keeps users from choosing a name that shares another's slot
+	slots   [slotCount]struct {
 		mu               sync.Mutex
-		atStart, durable int64 // Unix microseconds
+		atStart, durable int64 // Unix microseconds; atStart is 0 if the slot was unused or damaged
 	}
 }
 
-// loadMarks uses now for a slot that is unused or damaged. It fills a new file, so that later writes need no space.
-func loadMarks(file *os.File, now time.Time) (*marks, error) {
+// loadMarks fills a new file, so that later writes need no space.
+func loadMarks(file *os.File) (*marks, error) {
 	data := make([]byte, markFileBytes)
 	n, err := file.ReadAt(data, 0)
 	if errors.Is(err, io.EOF) {
@@ -49,7 +56,6 @@ func loadMarks(file *os.File, now time.Time) (*marks, error) {
 	m := &marks{file: file, salt: bytes.Clone(data[:slotBytes])}
 	for i := range m.slots {
 		stored := data[(1+i)*slotBytes:][:slotBytes]
-		m.slots[i].atStart = now.UnixMicro()
 		if mark := int64(binary.BigEndian.Uint64(stored)); bytes.Equal(stored, m.encode(mark)) {
 			m.slots[i].atStart = mark
 		}
@@ -68,13 +74,22 @@ func (m *marks) encode(mark int64) []byte {
 }
 
 // advance fails if an earlier process may have accepted the timestamp. It may wait for the disk.
-func (m *marks) advance(client string, created time.Time) error {
+// started replaces a missing mark, and if strict also an earlier one.
+func (m *marks) advance(client string, created, started time.Time, strict bool) error {
+	defer m.waiters.Add(-1)
+	if m.waiters.Add(1) > markWaitersMax {
+		return errMarksBusy
+	}
 	i := m.hash([]byte(client)) % slotCount
 	slot := &m.slots[i]
 	slot.mu.Lock()
 	defer slot.mu.Unlock()
-	if created.UnixMicro() <= slot.atStart {
-		return fmt.Errorf("possible replay from before the restart: the client's clock must be past %s", time.UnixMicro(slot.atStart).UTC().Format(time.RFC3339Nano))
+	floor := slot.atStart
+	if floor == 0 || strict {
+		floor = max(floor, started.UnixMicro())
+	}
+	if created.UnixMicro() <= floor {
+		return fmt.Errorf("possible replay from before the restart: the client's clock must be past %s", time.UnixMicro(floor).UTC().Format(time.RFC3339Nano))
 	}
 	if created.UnixMicro() <= slot.durable {
 		return nil

@@ -21,7 +21,11 @@ var errForgotten = fmt.Errorf("possible replay: the authenticator is older than 
 // When it is full, it forgets the oldest entry and from then on requires later timestamps from that entry's
 // client. A flood of logins therefore neither permits a replay nor locks out the other clients.
 type ReplayCache struct {
-	marks *marks
+	// Strict rejects every timestamp from before startup, in case the file is an older copy. That delays slow clocks.
+	Strict bool
+
+	marks  *marks
+	opened time.Time
 
 	mu     sync.Mutex
 	seed   maphash.Seed
@@ -44,7 +48,8 @@ func (c *ReplayCache) Open(path string, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	if c.marks, err = loadMarks(file, now); err != nil {
+	c.opened = now
+	if c.marks, err = loadMarks(file); err != nil {
 		file.Close()
 	}
 	return err
@@ -57,12 +62,15 @@ func (c *ReplayCache) Close() {
 	}
 }
 
+// startedAt returns the time of Open by the present clock, which may have been corrected since.
+func (c *ReplayCache) startedAt(now time.Time) time.Time { return now.Add(-time.Since(c.opened)) }
+
 // admit checks a login without mutual authentication. No message of such a client depends on the broker's.
-func (c *ReplayCache) admit(client string, authenticator []byte, created, oldest time.Time) error {
+func (c *ReplayCache) admit(client string, authenticator []byte, created, oldest, started time.Time) error {
 	if err := c.add(client, authenticator, created, oldest); err != nil {
 		return err
 	}
-	if err := c.marks.advance(client, created); err != nil {
+	if err := c.marks.advance(client, created, started, c.Strict); err != nil {
 		return fmt.Errorf("%w; %w", err, ErrTransient)
 	}
 	return nil

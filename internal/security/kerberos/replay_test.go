@@ -64,10 +64,10 @@ func TestReplayWithDamagedFile(t *testing.T) {
 func TestReplayFileFormat(t *testing.T) {
 	path := kit.WriteFile(t, testSalt+strings.Repeat("\x00", 452064)+"\x00\x03\x8d\x7e\xa4\xc6\x80\x00\x93\xf0\x70\x8d\x78\xc9\x48\xb3")
 	m, mark := openReplayCache(t, path, time.Now()).marks, time.Unix(1_000_000_000, 0)
-	if m.advance("alice@A", mark) == nil {
+	if m.advance("alice@A", mark, time.Now(), false) == nil {
 		t.Error("the stored mark was ignored")
 	}
-	check(t, m.advance("alice@A", mark.Add(time.Microsecond)))
+	check(t, m.advance("alice@A", mark.Add(time.Microsecond), time.Now(), false))
 }
 
 func TestOnlyMutualLoginsWorkWithoutMarks(t *testing.T) {
@@ -81,4 +81,28 @@ func TestOnlyMutualLoginsWorkWithoutMarks(t *testing.T) {
 		_, err := a.Begin().Step(l.Messages(t)[0], time.Now())
 		check(t, err)
 	}
+}
+
+func TestReplayWithRestoredFile(t *testing.T) {
+	a, now := newTestAcceptor(t), time.Now()
+	a.expect(t, "alice", loginAt(t, "alice", now.Add(-time.Minute)))
+	a.replays = openReplayCache(t, a.replays.marks.file.Name(), now)
+	a.replays.Strict = true
+	a.expect(t, kit.Closed, loginAt(t, "alice", now.Add(-30*time.Second)))
+	a.expect(t, "alice", loginAt(t, "alice", now.Add(time.Second)))
+}
+
+func TestLoginAfterClockWasAheadAtStartup(t *testing.T) {
+	corrected, l := time.Now().UTC().Add(-24*time.Hour), kit.NewLogin(t, "alice@"+kit.Realm)
+	l.Ticket.StartTime, l.Authenticator.CTime = corrected, corrected
+	_, err := newTestAcceptor(t).Begin().Step(l.Messages(t)[0], corrected)
+	check(t, err)
+}
+
+func TestLoginsWaitingForDiskAreBounded(t *testing.T) {
+	a := newTestAcceptor(t)
+	a.replays.marks.waiters.Store(markWaitersMax)
+	a.expect(t, kit.Closed, loginAt(t, "alice", time.Now()))
+	a.replays.marks.waiters.Add(-1)
+	a.expect(t, "alice", loginAt(t, "alice", time.Now()))
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ringlog/internal/security/jaas"
+	"ringlog/internal/security/kerberos"
 	"ringlog/internal/test/mirrortest"
 	kit "ringlog/internal/testkit/kerberostest"
 	"ringlog/internal/testkit/porttest"
@@ -87,6 +88,18 @@ func TestKerberosWithKDC(t *testing.T) {
 			b.checkClients(t, keytab)
 			b.checkMirror(t, keytab)
 		})
+	}
+}
+
+func TestKerberosWrongPasswordDoesNotLockAccount(t *testing.T) {
+	startKDC(t)
+	kadmin(t, kit.Realm, "addpol -maxfailure 3 lockout")
+	kadmin(t, kit.Realm, "modprinc -policy lockout carol")
+	for _, password := range []string{"wrong", "wrong", "wrong", "wrong", "secret"} {
+		client := must(kerberos.NewMechanism(kerberos.EnvironmentOf(os.Environ()), kerberos.Credentials{Principal: "carol", Password: password}, "kafka"))
+		if _, _, err := client.Authenticate(t.Context(), "localhost:0"); (err == nil) != (password == "secret") {
+			t.Errorf("%s: %v", password, err)
+		}
 	}
 }
 

@@ -47,6 +47,11 @@ var changes = []struct {
 	{"other name in the authenticator", Rejected, func(l *Login) { l.Authenticator.CName.NameString = []string{"Alice"} }},
 	{"other realm in the authenticator", Rejected, func(l *Login) { l.Ticket.CRealm = "AD.TEST" }},
 	{"authenticator for another protocol", Rejected, func(l *Login) { l.Authenticator.Cksum.Checksum = []byte{1} }},
+	{"ticket for another address", "alice", func(l *Login) { l.Ticket.CAddr = types.HostAddresses{{AddrType: 2, Address: []byte{192, 0, 2, 1}}} }},
+	{"trust path that the KDC did not check", "alice", func(l *Login) {
+		l.Ticket.CRealm, l.Authenticator.CRealm = "AD.TEST", "AD.TEST"
+		l.Ticket.Transited.TRType, l.Ticket.Transited.Contents = 1, []byte("OTHER")
+	}},
 	{"subkey", "alice", func(l *Login) { l.Authenticator.SubKey, l.LayerKey = Key(7), Key(7) }},
 	{"last message with a wrong key", Rejected, func(l *Login) { l.LayerKey = Key(7) }},
 	{"last message rotated", "alice", func(l *Login) { l.Rotated = true }},

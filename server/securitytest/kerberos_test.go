@@ -1,0 +1,102 @@
+package securitytest
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/security/clientauth"
+	"ringlog/internal/security/jaas"
+	kit "ringlog/internal/testkit/kerberostest"
+	"ringlog/internal/testkit/porttest"
+	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/server"
+)
+
+// startKerberos starts a broker in dir with GSSAPI and tokens, and without TLS or an authorizer.
+func startKerberos(t *testing.T, dir string, settings ...string) *fixture {
+	ports := porttest.Take(t, 2)
+	f := &fixture{TB: t, ctx: t.Context(), dir: dir, sasl: fmt.Sprint("127.0.0.1:", ports[0]), open: fmt.Sprint("127.0.0.1:", ports[1])}
+	f.config = must(server.Sources{Environment: []string{"KRB5_CONFIG=" + kit.WriteFile(t, kit.Config)}, Overrides: append([]string{
+		"log.dirs=" + f.path("data"), "memory=256MiB", "admin-addr=off", "listeners=SASL_PLAINTEXT://" + f.sasl + ",PLAINTEXT://" + f.open,
+		enableTokens, "sasl.enabled.mechanisms=GSSAPI,SCRAM-SHA-512",
+		fmt.Sprintf("listener.name.sasl_plaintext.gssapi.sasl.jaas.config=%s required useKeyTab=true keyTab=%q principal=%q;", jaas.KerberosModule, kit.WriteFile(t, kit.Keytab(t, 1)), kit.Service),
+	}, settings...)}.Load())
+	f.config.Logger = slog.New(slog.DiscardHandler)
+	f.server = must(server.Start(f.ctx, f.config))
+	t.Cleanup(func() { check(f.server.Shutdown(context.Background())) })
+	return f
+}
+
+// kerberosLogIn returns nil if the login fails.
+func (f *fixture) kerberosLogIn(messages [][]byte) net.Conn {
+	conn := must(f.dial(f.sasl, clientauth.Config{}))
+	must(ringlogtest.Exchange[kmsg.Response](conn, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "GSSAPI"}))
+	for _, message := range messages {
+		if r, err := ringlogtest.Exchange[*kmsg.SASLAuthenticateResponse](conn, &kmsg.SASLAuthenticateRequest{SASLAuthBytes: message}); err != nil || r.ErrorCode != 0 {
+			return nil
+		}
+	}
+	return conn
+}
+
+func TestDelegationTokenOfKerberosUser(t *testing.T) {
+	t.Parallel()
+	f := startKerberos(t, t.TempDir())
+	for _, setting := range []string{"ringlog.kerberos.mutual.only", "delegation.token.secret.key"} {
+		if !slices.ContainsFunc(f.config.Warnings(f.ctx), func(w server.SettingWarning) bool { return w.Setting == setting }) {
+			t.Errorf("no warning about %s", setting)
+		}
+	}
+	producer := f.client(f.open, clientauth.Config{})
+	must(kadm.NewClient(producer).CreateTopic(f.ctx, 1, 1, nil, name))
+	check(producer.ProduceSync(f.ctx, kgo.StringRecord("while valid")).FirstErr())
+	alice := f.kerberosLogIn(kit.NewLogin(t, "alice/host@"+kit.Realm).Messages(t))
+	token := must(ringlogtest.Exchange[*kmsg.CreateDelegationTokenResponse](alice, &kmsg.CreateDelegationTokenRequest{Version: 1}))
+	if token.ErrorCode != 0 || token.PrincipalName != "alice" {
+		t.Fatalf("error %d, owner %q", token.ErrorCode, token.PrincipalName)
+	}
+	worker := must(f.dial(f.sasl, withToken(clientauth.Config{}, kadm.DelegationToken{TokenID: token.TokenID, HMAC: token.HMAC})))
+	fetch := func(offset int64, meanwhile func()) string {
+		must(worker.Write(kmsg.NewRequestFormatter().AppendRequest(nil, &kmsg.FetchRequest{Version: 4, ReplicaID: -1, MinBytes: 1, MaxBytes: 1024, MaxWaitMillis: fiveMinutes,
+			Topics: []kmsg.FetchRequestTopic{{Topic: name, Partitions: []kmsg.FetchRequestTopicPartition{{FetchOffset: offset, PartitionMaxBytes: 1024}}}}}, 1)))
+		meanwhile()
+		var size int32
+		_ = binary.Read(worker, binary.BigEndian, &size) // the connection closes if the revocation came first
+		return string(must(io.ReadAll(io.LimitReader(worker, int64(size)))))
+	}
+	before := fetch(0, func() {})
+	after := fetch(1, func() {
+		must(ringlogtest.Exchange[kmsg.Response](alice, &kmsg.ExpireDelegationTokenRequest{Version: 1, HMAC: token.HMAC, ExpiryPeriodMillis: -1}))
+		check(producer.ProduceSync(f.ctx, kgo.StringRecord("once revoked")).FirstErr())
+	})
+	if !strings.Contains(before, "while valid") || strings.Contains(after, "once revoked") {
+		t.Errorf("fetched %q before the revocation and %q after it", before, after)
+	}
+}
+
+func TestKerberosReplayAfterMetadataMove(t *testing.T) {
+	t.Parallel()
+	f, ahead := startKerberos(t, t.TempDir()), kit.NewLogin(t, "alice@"+kit.Realm)
+	ahead.Authenticator.CTime = ahead.Authenticator.CTime.Add(4 * time.Minute)
+	recorded := ahead.Messages(t)
+	first := f.kerberosLogIn(recorded)
+	check(f.server.Shutdown(f.ctx))
+	f = startKerberos(t, f.dir, "metadata.log.dir="+f.path("moved"))
+	must(os.Stat(f.path("moved/metadata.db")))
+	if second := f.kerberosLogIn(recorded); first == nil || second != nil {
+		t.Errorf("login accepted: %t; replay accepted: %t", first != nil, second != nil)
+	}
+}
