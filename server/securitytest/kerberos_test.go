@@ -100,3 +100,14 @@ func TestKerberosReplayAfterMetadataMove(t *testing.T) {
 		t.Errorf("login accepted: %t; replay accepted: %t", first != nil, second != nil)
 	}
 }
+
+// A new node that cannot find its cluster removes its identity and leaves this file.
+func TestKerberosReplayFileAloneIsNoData(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	check(os.Mkdir(dir+"/data", 0o700))
+	check(os.WriteFile(dir+"/data/kerberos.replay", nil, 0o600))
+	if startKerberos(t, dir).kerberosLogIn(kit.NewLogin(t, "alice@"+kit.Realm).Messages(t)) == nil {
+		t.Error("the login failed")
+	}
+}
