@@ -37,6 +37,11 @@ type instance struct {
 	values   values
 }
 
+// nextAfter allows a request 2 % early, because clients' clocks drift and Java's counts whole milliseconds.
+func (in *instance) nextAfter(now time.Duration) time.Duration {
+	return now + in.interval - in.interval/50
+}
+
 // Request has what both APIs need.
 type Request struct {
 	Now           time.Duration
@@ -94,7 +99,7 @@ func (c *Conn) Subscribe(r Request) (Assignment, error) {
 		return Assignment{}, ErrThrottled
 	}
 	a := c.assign(r)
-	in.nextSubscribe, in.nextPush = r.Now+in.interval, 0 // clients jitter their first push
+	in.nextSubscribe, in.nextPush = in.nextAfter(r.Now), 0 // clients jitter their first push
 	return a, nil
 }
 
@@ -132,7 +137,7 @@ func (in *instance) accept(p Push) error {
 	case p.Now < in.nextPush && !p.Terminating:
 		return ErrThrottled
 	}
-	in.nextSubscribe, in.nextPush = p.Now+in.interval, p.Now+in.interval
+	in.nextSubscribe, in.nextPush = in.nextAfter(p.Now), in.nextAfter(p.Now)
 	in.terminated = p.Terminating
 	switch {
 	case p.SubscriptionID != in.subscriptionID:

@@ -72,8 +72,31 @@ func report(now time.Duration, filter string, brokers ...*Registry) Report {
 func TestPushInterval(t *testing.T) {
 	c := open(new(Registry), "a", "a")
 	expect(t, "first", c.Push(pushOf(1, 0, nil)), nil)
-	expect(t, "early", c.Push(pushOf(1, time.Second-1, nil)), ErrThrottled)
+	expect(t, "early", c.Push(pushOf(1, 900*time.Millisecond, nil)), ErrThrottled)
 	expect(t, "on time", c.Push(pushOf(1, time.Second, nil)), nil)
+	expect(t, "on time by a clock in whole milliseconds", c.Push(pushOf(1, 1999*time.Millisecond, nil)), nil)
+}
+
+func TestFastClockIsNotThrottledWithoutSubscription(t *testing.T) {
+	c := open(new(Registry), "a", "a")
+	for _, now := range []time.Duration{0, 5*time.Minute - 30*time.Millisecond} {
+		_, err := c.Subscribe(Request{Now: now, Instance: [16]byte{1}})
+		expect(t, now.String(), err, nil)
+	}
+}
+
+func TestLibrdkafkaGetsOnePrefixThatMatches(t *testing.T) {
+	some := new(Registry).parse([]*meta.MetricsSubscription{{Name: "a", Configs: map[string]string{"metrics": "a,b", "match": "client_id=app"}}})
+	for id, want := range map[Identity]string{
+		{ClientID: "app", Software: "apache-kafka-java"}: "a,b",
+		{ClientID: "app", Software: "librdkafka"}:        "org.apache.kafka.",
+		{ClientID: "app", Software: "some-binding"}:      "org.apache.kafka.",
+		{ClientID: "other", Software: "librdkafka"}:      "",
+	} {
+		if got := strings.Join(some.assign([16]byte{1}, id, "1").Metrics, ","); got != want {
+			t.Errorf("%+v is asked for %q, want %q", id, got, want)
+		}
+	}
 }
 
 func TestTryPushLeavesIrregularPushesToPush(t *testing.T) {

@@ -26,6 +26,8 @@ func TestVerdicts(t *testing.T) {
 		"distant":                 {queue: 5, request: 80, took: ms, want: InNetwork},
 		"queued behind the link":  {queue: 900, request: 80, took: ms, more: 1000, want: InNetwork},
 		"queued behind the disk":  {queue: 900, request: 80, took: 70 * ms, more: 1000, want: InBroker},
+		"saturated, fast link":    {queue: 900, request: 3, took: ms, more: 20000, want: Unclear},
+		"saturated, fast disk":    {queue: 900, request: 1, took: ms, more: 20000, want: Unclear},
 		"slow since the push":     {queue: 1, request: 2, took: 70 * ms, want: InBroker},
 		"waiting for memory":      {request: 80, took: ms, sample: Sample{Waited: 70 * ms}, want: InBroker},
 		"broker has recovered":    {request: 80, took: ms, earlier: 70 * ms, want: Unclear},

@@ -59,11 +59,22 @@ func (all *subscriptions) assign(instance [16]byte, id Identity, port string) As
 	slices.Sort(a.Metrics)
 	if a.Metrics = slices.Compact(a.Metrics); slices.Contains(a.Metrics, "*") {
 		a.Metrics = []string{"*"}
+	} else if len(a.Metrics) > 0 && mayBeLibrdkafka(id.Software) {
+		a.Metrics = []string{standardPrefix}
 	}
 	sum := crc32.NewIEEE()
 	fmt.Fprint(sum, values["client_instance_id"], a.Metrics, a.IntervalMillis)
 	a.ID = int32(sum.Sum32())
 	return a
+}
+
+// standardPrefix replaces the list of prefixes for librdkafka. Version 2.5.0 aborts its process if no metric matches,
+// and versions up to 2.10 can misread all prefixes but the last.
+const standardPrefix = "org.apache.kafka."
+
+// mayBeLibrdkafka excludes what is known not to be, because bindings and applications choose their own software names.
+func mayBeLibrdkafka(software string) bool {
+	return software != "" && software != "apache-kafka-java" && software != "kgo"
 }
 
 func (s subscription) matches(values map[string]string) bool {

@@ -9,6 +9,8 @@ import (
 const (
 	// slowSeconds is the mean time from send to acknowledgement from which a producer counts as slow.
 	slowSeconds = 0.025
+	// fastSeconds is the request time below which neither the network nor a broker is blamed.
+	fastSeconds = 0.005
 	// comparableSeconds is the age up to which the slots of Traffic cover the minute before a push.
 	comparableSeconds = 90
 )
@@ -71,6 +73,9 @@ func judge(c *Client, t Totals, complete bool) Verdict {
 		return Verdict{Place: Nowhere}
 	case queue > request && inFlight < 0.5 && complete:
 		return Verdict{InClient, fmt.Sprintf("Records wait %s in the producer, and requests take %s. Check `linger.ms` and the client's CPU.", millis(queue), millis(request))}
+	case request < fastSeconds && complete:
+		return Verdict{Unclear, fmt.Sprintf("Records wait %s behind requests that take only %s. Raise `batch.size`, then check the client's CPU and the bandwidth.",
+			millis(queue), millis(request))}
 	case inBroker >= request/2 && (complete || inBroker >= slowSeconds):
 		return slowBroker(c)
 	case !complete:
