@@ -3,6 +3,7 @@ package clientmetrics
 import (
 	"crypto/rand"
 	"errors"
+	"strings"
 	"time"
 
 	"ringlog/meta"
@@ -87,9 +88,16 @@ func (c *Conn) assign(r Request) Assignment {
 	return a
 }
 
-// Subscribe serves GetTelemetrySubscriptions. A client without an instance id gets one.
+// logsInstanceID recognizes librdkafka, which writes a new id to standard error and needs none until it pushes.
+func (c *Conn) logsInstanceID() bool {
+	id, _ := c.peer.Identity()
+	return strings.HasPrefix(id.Software, "confluent-kafka-") || strings.Contains(id.Software+" "+id.Version, "rdkafka")
+}
+
+// Subscribe serves GetTelemetrySubscriptions. A client without an instance id gets one; librdkafka only once a
+// subscription exists.
 func (c *Conn) Subscribe(r Request) (Assignment, error) {
-	if r.Instance == [16]byte{} {
+	if r.Instance == [16]byte{} && (len(r.Subscriptions) > 0 || !c.logsInstanceID()) {
 		rand.Read(r.Instance[:])
 	}
 	c.mu.Lock()

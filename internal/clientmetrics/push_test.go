@@ -85,6 +85,19 @@ func TestFastClockIsNotThrottledWithoutSubscription(t *testing.T) {
 	}
 }
 
+func TestLibrdkafkaGetsNoInstanceIDWithoutSubscription(t *testing.T) {
+	for software, want := range map[string]bool{"apache-kafka-java": true, "librdkafka": false, "confluent-kafka-go": false} {
+		c := new(Conn)
+		new(Registry).Open(c, peer{Software: software}, 0)
+		if a, err := c.Subscribe(Request{}); err != nil || (a.Instance != [16]byte{}) != want {
+			t.Errorf("%s without a subscription: %+v, %v", software, a, err)
+		}
+		if a, err := c.Subscribe(Request{Subscriptions: everything}); err != nil || a.Instance == [16]byte{} {
+			t.Errorf("%s with a subscription: %+v, %v", software, a, err)
+		}
+	}
+}
+
 func TestLibrdkafkaGetsOnePrefixThatMatches(t *testing.T) {
 	some := new(Registry).parse([]*meta.MetricsSubscription{{Name: "a", Configs: map[string]string{"metrics": "a,b", "match": "client_id=app"}}})
 	for id, want := range map[Identity]string{
