@@ -14,7 +14,8 @@ type vector = buffer.Vector
 
 func startEngine(options Options) (engine, error) {
 	if options.Host != nil || len(options.CPUs) > 0 {
-		return startLoops(options.LoopCount, options.Host, options.CPUs)
+		storage, _ := options.Protocol.(storageUser)
+		return startLoops(options.LoopCount, options.Host, storage, options.CPUs)
 	}
 	return startGnet(options.LoopCount, options.Logger, newGnetBell)
 }
