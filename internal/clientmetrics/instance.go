@@ -3,6 +3,7 @@ package clientmetrics
 import (
 	"crypto/rand"
 	"errors"
+	"strings"
 	"time"
 
 	"ringlog/meta"
@@ -35,6 +36,11 @@ type instance struct {
 	pushed   bool
 	pushedAt time.Duration
 	values   values
+}
+
+// nextAfter allows a request 2 % early, because clients' clocks drift and Java's counts whole milliseconds.
+func (in *instance) nextAfter(now time.Duration) time.Duration {
+	return now + in.interval - in.interval/50
 }
 
 // Request has what both APIs need.
@@ -82,9 +88,16 @@ func (c *Conn) assign(r Request) Assignment {
 	return a
 }
 
-// Subscribe serves GetTelemetrySubscriptions. A client without an instance id gets one.
+// logsInstanceID recognizes librdkafka, which writes a new id to standard error and needs none until it pushes.
+func (c *Conn) logsInstanceID() bool {
+	id, _ := c.peer.Identity()
+	return strings.HasPrefix(id.Software, "confluent-kafka-") || strings.Contains(id.Software+" "+id.Version, "rdkafka")
+}
+
+// Subscribe serves GetTelemetrySubscriptions. A client without an instance id gets one; librdkafka only once a
+// subscription exists.
 func (c *Conn) Subscribe(r Request) (Assignment, error) {
-	if r.Instance == [16]byte{} {
+	if r.Instance == [16]byte{} && (len(r.Subscriptions) > 0 || !c.logsInstanceID()) {
 		rand.Read(r.Instance[:])
 	}
 	c.mu.Lock()
@@ -94,7 +107,7 @@ func (c *Conn) Subscribe(r Request) (Assignment, error) {
 		return Assignment{}, ErrThrottled
 	}
 	a := c.assign(r)
-	in.nextSubscribe, in.nextPush = r.Now+in.interval, 0 // clients jitter their first push
+	in.nextSubscribe, in.nextPush = in.nextAfter(r.Now), 0 // clients jitter their first push
 	return a, nil
 }
 
@@ -132,7 +145,7 @@ func (in *instance) accept(p Push) error {
 	case p.Now < in.nextPush && !p.Terminating:
 		return ErrThrottled
 	}
-	in.nextSubscribe, in.nextPush = p.Now+in.interval, p.Now+in.interval
+	in.nextSubscribe, in.nextPush = in.nextAfter(p.Now), in.nextAfter(p.Now)
 	in.terminated = p.Terminating
 	switch {
 	case p.SubscriptionID != in.subscriptionID:
