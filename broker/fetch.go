@@ -66,7 +66,7 @@ type Fetch struct {
 	SkipRemoved bool
 	// ReadCommitted stops at the last stable offset and lists aborted transactions.
 	ReadCommitted bool
-	// AnyReplica reads the committed records of this broker's replica, even if it is a follower or out of sync.
+	// AnyReplica reads the committed records of this broker's replica, even if it is a follower that lags.
 	AnyReplica bool
 	// Done is called once, on a shard's thread, in the goroutine of Start or in another one; it must
 	// not block.

@@ -30,7 +30,7 @@ func (f *Fetch) inRack(image *meta.Image, broker int32) bool {
 func (f *Fetch) source(part *FetchPart) (*engine.Log, error) {
 	b := f.broker
 	if f.AnyReplica {
-		return b.replicaLog(part.Topic, part.Partition, part.LeaderEpoch)
+		return b.readableReplicaLog(part.Topic, part.Partition, part.LeaderEpoch)
 	}
 	log, err := b.leaderLog(part.Topic, part.Partition, part.LeaderEpoch)
 	if len(f.rack) == 0 || !b.followerReads || err != nil && !errors.Is(err, ErrNotLeader) {

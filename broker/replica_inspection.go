@@ -22,6 +22,20 @@ func (b *Broker) replicaLog(topic *Topic, partition, leaderEpoch int32) (*engine
 	return log, err
 }
 
+// readableReplicaLog is replicaLog for reading records. A follower that has not matched its log with the current leader's
+// may hold records that an unclean election has dropped. One without a lease may have missed that election, or an ACL change.
+func (b *Broker) readableReplicaLog(topic *Topic, partition, leaderEpoch int32) (*engine.Log, error) {
+	log, err := b.replicaLog(topic, partition, leaderEpoch)
+	if err != nil || topic.Partitions[partition].Leader == b.options.NodeID {
+		return log, err
+	}
+	role, cluster := log.State().Role, b.options.Cluster
+	if !role.Matched || role.Epoch != topic.Partitions[partition].LeaderEpoch || cluster == nil || !cluster.LeaseValid() {
+		return nil, ErrNotLeader
+	}
+	return log, nil
+}
+
 // ListReplicaOffset is ListOffset on this broker's replica, which may be a follower. TimestampLatest gives the log end offset.
 func (b *Broker) ListReplicaOffset(ctx context.Context, topic *Topic, partition, leaderEpoch int32, timestamp int64) (ListedOffset, error) {
 	log, err := b.replicaLog(topic, partition, leaderEpoch)

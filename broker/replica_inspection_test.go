@@ -57,3 +57,24 @@ func TestDebuggingClientReadsAnyReplica(t *testing.T) {
 		c.heal()
 	})
 }
+
+func TestDebuggingFetchNeedsLeaseAndMatchedLog(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		follower, anyReplica := c.nodes[3], func(f *broker.Fetch) { f.AnyReplica = true }
+		c.check(c.nodes[1].send(plainRecord()).result())
+		follower.leaseLost.Store(true)
+		if follower.fetch(0, anyReplica).Err == nil {
+			c.Error("a follower without a lease served the fetch")
+		}
+		follower.leaseLost.Store(false)
+		follower.frames.shut()
+		c.fence(1)
+		settle()
+		if follower.fetch(0, anyReplica).Err == nil {
+			c.Error("a follower served the fetch before it matched the new leader's log")
+		}
+		c.heal()
+		c.check(c.nodes[2].send(plainRecord()).result())
+		c.check(follower.fetch(0, anyReplica).Err)
+	})
+}
