@@ -201,7 +201,7 @@ func (app *application) confirmDeletion(ctx context.Context, client *kgo.Client,
 	if len(offsets) == 0 {
 		return nil
 	}
-	readers, err := readersOfTopics(ctx, client)
+	readers, stateful, err := readersOfTopics(ctx, client)
 	if err != nil {
 		return err
 	}
@@ -209,6 +209,9 @@ func (app *application) confirmDeletion(ctx context.Context, client *kgo.Client,
 		fmt.Fprintf(app.errorOutput, "%s has up to %s", topic, count(int(offsets[topic]), "record"))
 		if groups := readers[topic]; len(groups) > 0 {
 			fmt.Fprintf(app.errorOutput, ", read by %s: %s", count(len(groups), "group"), joinGroups(groups))
+		}
+		if groups := stateful[topic]; len(groups) > 0 {
+			fmt.Fprintf(app.errorOutput, ", needed by %s: %s", count(len(groups), "stateful streams group"), joinGroups(groups))
 		}
 		fmt.Fprintln(app.errorOutput, ".")
 	}

@@ -25,6 +25,8 @@ type growth struct {
 	KeysMoved float64 `json:"keys_moved"`
 	// Groups read the topic: they have committed offsets for it, or members that are subscribed to it.
 	Groups []string `json:"groups"`
+	// StatefulGroups are streams groups that use the topic and whose changelogs may no longer fit it.
+	StatefulGroups []string `json:"stateful_streams_groups,omitempty"`
 	// WithoutOffset are those of Groups that have no offset in the new partitions once these are there. Ringlog leaves none.
 	WithoutOffset []string `json:"groups_without_offset,omitempty"`
 	compacted     bool
@@ -85,32 +87,33 @@ func takeReaders(ctx context.Context, client *kgo.Client, growths []growth) erro
 	if !slices.ContainsFunc(growths, grows) {
 		return nil
 	}
-	readers, err := readersOfTopics(ctx, client)
+	readers, stateful, err := readersOfTopics(ctx, client)
 	if err != nil {
 		return err
 	}
 	for i := range growths {
 		growths[i].Groups = append(growths[i].Groups, readers[growths[i].Topic]...)
+		growths[i].StatefulGroups = stateful[growths[i].Topic]
 	}
 	return nil
 }
 
 // readersOfTopics returns which groups read each topic: those that have committed offsets for it, and those with
-// members that are subscribed to it. Both lists are sorted.
-func readersOfTopics(ctx context.Context, client *kgo.Client) (map[string][]string, error) {
+// members that are subscribed to it. stateful has the streams groups whose state depends on it. The lists are sorted.
+func readersOfTopics(ctx context.Context, client *kgo.Client) (readers, stateful map[string][]string, err error) {
 	admin := kadm.NewClient(client)
 	listed, err := listedConsumerGroups(ctx, admin, nil)
 	if err != nil || len(listed) == 0 {
-		return nil, err
+		return nil, nil, err
 	}
 	var all []string
-	var active []kadm.ListedGroup
+	var detailed []kadm.ListedGroup
 	for _, group := range listed {
-		if all = append(all, group.Group); hasMembers(group.State) {
-			active = append(active, group)
+		if all = append(all, group.Group); hasMembers(group.State) || group.GroupType == "streams" {
+			detailed = append(detailed, group)
 		}
 	}
-	readers := map[string][]string{}
+	readers, stateful = map[string][]string{}, map[string][]string{}
 	add := func(group, topic string) {
 		if !slices.Contains(readers[topic], group) {
 			readers[topic] = append(readers[topic], group)
@@ -118,7 +121,7 @@ func readersOfTopics(ctx context.Context, client *kgo.Client) (map[string][]stri
 	}
 	for group, response := range admin.FetchManyOffsets(ctx, all...) {
 		if response.Err != nil {
-			return nil, groupFailure(group, response.Err)
+			return nil, nil, groupFailure(group, response.Err)
 		}
 		response.Fetched.Each(func(commit kadm.OffsetResponse) {
 			if commit.At >= 0 {
@@ -126,9 +129,14 @@ func readersOfTopics(ctx context.Context, client *kgo.Client) (map[string][]stri
 			}
 		})
 	}
-	for group, members := range groupadmin.Describe(ctx, client, active) {
-		if members.Err != nil && !errors.Is(members.Err, kerr.GroupIDNotFound) {
-			return nil, groupFailure(group, members.Err)
+	described := groupadmin.Describe(ctx, client, detailed)
+	for _, listing := range detailed {
+		group, members := listing.Group, described[listing.Group]
+		if members.Err != nil && hasMembers(listing.State) && !errors.Is(members.Err, kerr.GroupIDNotFound) {
+			return nil, nil, groupFailure(group, members.Err)
+		}
+		for _, topic := range members.StatefulTopics {
+			stateful[topic] = append(stateful[topic], group)
 		}
 		for topic := range members.Owners {
 			add(group, topic)
@@ -137,7 +145,7 @@ func readersOfTopics(ctx context.Context, client *kgo.Client) (map[string][]stri
 	for _, groups := range readers {
 		slices.Sort(groups)
 	}
-	return readers, nil
+	return readers, stateful, nil
 }
 
 // takeUnprotected finds the groups that have no offset in a new partition. Who may not ask for offsets is told
@@ -193,6 +201,9 @@ func (app *application) confirmGrowth(ctx context.Context, growths []growth, alt
 		fmt.Fprintf(app.errorOutput, "%s, from %d to %d partitions: %.0f%% of its keys will go to another partition than before.\n", g.Topic, g.From, g.To, 100*g.KeysMoved)
 		if len(g.Groups) > 0 {
 			fmt.Fprintf(app.errorOutput, "Read by %s: %s.\n", count(len(g.Groups), "group"), joinGroups(g.Groups))
+		}
+		if len(g.StatefulGroups) > 0 {
+			fmt.Fprintf(app.errorOutput, "Stateful streams groups may stop until they are reset: %s.\n", joinGroups(g.StatefulGroups))
 		}
 	}
 	if !grows || alteration.yes || alteration.dryRun {

@@ -31,6 +31,8 @@ type Membership struct {
 	Members         []Member
 	// Owners has the topics that members subscribe to or are assigned, and the member of each assigned partition.
 	Owners map[string]map[int32]Member
+	// StatefulTopics has the inputs and changelogs of a streams group that has changelogs, even if it is empty.
+	StatefulTopics []string
 	// NotReady says why a streams group gets no tasks.
 	NotReady string
 	Err      error
@@ -51,6 +53,18 @@ func (m *Membership) add(member Member, instance *string, subscribed []string, a
 	}
 	member.Idle = m.State == "Stable" && member.Partitions == 0 && (member.Streams == nil || len(member.Streams.Active)+len(member.Streams.Standby) == 0)
 	m.Members = append(m.Members, member)
+}
+
+// DescribeNamed is Describe for those of the groups that exist.
+func DescribeNamed(ctx context.Context, client *kgo.Client, ids []string) (map[string]*Membership, error) {
+	listed, err := kadm.NewClient(client).ListGroups(ctx)
+	var named []kadm.ListedGroup
+	for _, id := range ids {
+		if g, exists := listed[id]; exists {
+			named = append(named, g)
+		}
+	}
+	return Describe(ctx, client, named), err
 }
 
 // Describe describes each consumer group by the API that its type has.

@@ -39,8 +39,12 @@ func describeStreams(ctx context.Context, client *kgo.Client, coordinator int32,
 			continue
 		}
 		m.State, m.Protocol, m.Epoch, m.Err = g.State, *cmp.Or(g.AssignorName, new("")), &g.Epoch, kerr.ErrorForCode(g.ErrorCode)
+		topology := topologyOf(g.Topology)
+		if slices.ContainsFunc(topology.Subtopologies, func(s streams.Subtopology) bool { return len(s.StateChangelogTopics) > 0 }) {
+			m.StatefulTopics = topology.Topics()
+		}
 		if m.Err == nil && len(g.Members) > 0 {
-			m.Err = m.addThreads(ctx, kadm.NewClient(client), g.Members, topologyOf(g.Topology))
+			m.Err = m.addThreads(ctx, kadm.NewClient(client), g.Members, topology)
 		}
 	}
 }
