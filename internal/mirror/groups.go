@@ -123,10 +123,8 @@ func (s *source) readGroups(ctx context.Context, listed groupList, filter groupF
 			at.queues[id] = queue
 		}
 	}
-	for _, id := range slices.Concat(consumers, queues) { // old brokers report no state
-		if state := listed[id].GroupState; final && at.partitionsOf(id) > 0 && state != "" && state != "Empty" && state != "Dead" {
-			f.problemf("group %s still has members at the source (%s)", id, state)
-		}
+	if final {
+		s.findMembers(ctx, listed, filter, at, wanted, f)
 	}
 	return at
 }

@@ -58,7 +58,7 @@ var arrows = []arrow{
 	{"internal/deadletter", []string{"record"}, "dead letters are built from the batches and settings that are handed in"},
 	{"internal/repair", []string{"engine", "engine/segment", "record"}, "a repair is planned from what the broker has gathered"},
 	{"internal/replication", append([]string{"engine", "replica"}, leaves...), "replication drives the engine from images and frames; the broker supplies both"},
-	{"internal/mirror", append([]string{"broker", "group"}, leaves...), "a mirror reads its source as a client and reaches local logs through package broker"},
+	{"internal/mirror", append([]string{"broker", "group", "internal/admin/groupadmin"}, leaves...), "a mirror reads its source as a client and reaches local logs through package broker"},
 	{"internal/gateway/mutation", []string{"broker", "meta"}, "topic changes are authorized and charged without knowing a protocol"},
 	{"internal/gateway", append([]string{"internal/gateway/mutation", "internal/admin/offsetreset", "internal/admin/redrive", "broker", "extension", "frontend", "group", "net/stream"}, leaves...), "the gateway authorizes operations and passes them to package broker; it knows no protocol"},
 	{"internal/txn", []string{"coord", "record"}, "a coordinator reaches its log through coord"},

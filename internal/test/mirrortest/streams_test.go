@@ -12,8 +12,8 @@ func TestStreamsGroupMovesWithItsOffsets(t *testing.T) {
 	_, west := standalone(t)
 	east.CreateTopic("orders", 1)
 	write(east, east.Client(), "orders", "a", "b")
-	east.Check(east.Admin.CommitAllOffsets(east.Ctx, "app", OffsetOf("orders", 1)))
-	member := ringlogtest.JoinStreams(t, east.Client().Broker(1), "app", "thread", "orders", "missing")
+	ringlogtest.JoinStreams(t, east.Client().Broker(1), "unrelated", "thread", "missing")
+	member := ringlogtest.JoinStreams(t, east.Client().Broker(1), "app", "thread", "orders", "missing") // it has no offsets yet
 	west.Copy(east)
 	west.AwaitEnd("orders", 2)
 	west.Rejects("group app still has members at the source (NotReady)", "promote", "--give-up-after", "0")

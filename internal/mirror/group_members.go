@@ -1,0 +1,52 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"ringlog/internal/admin/groupadmin"
+	"ringlog/meta"
+)
+
+// findMembers adds a problem for each followed group that has members and reads a wanted topic. That includes a group
+// that has yet to commit: it would start here without offsets, and auto.offset.reset could skip records.
+func (s *source) findMembers(ctx context.Context, listed groupList, filter groupFilter, at positions, wanted map[string]*meta.Topic, f *findings) {
+	consumers, queues := listed.split(func(id string) bool {
+		state := listed[id].GroupState // old brokers report none
+		return filter.follows(id) && state != "" && state != "Empty" && state != "Dead"
+	})
+	hasPosition := func(id string) bool { return at.partitionsOf(id) > 0 }
+	subscribed := s.subscribers(ctx, slices.DeleteFunc(slices.Clone(consumers), hasPosition), wanted, f)
+	for _, id := range slices.Concat(consumers, queues) {
+		if hasPosition(id) || subscribed[id] {
+			f.problemf("group %s still has members at the source (%s)", id, listed[id].GroupState)
+		}
+	}
+}
+
+// subscribers reports which of the groups subscribe to a wanted topic.
+func (s *source) subscribers(ctx context.Context, ids []string, wanted map[string]*meta.Topic, f *findings) map[string]bool {
+	if len(ids) == 0 {
+		return nil
+	}
+	described, err := groupadmin.DescribeNamed(ctx, s.Client, ids)
+	if err != nil {
+		f.problemf("cannot list groups: %v", err)
+	}
+	subscribed := map[string]bool{}
+	for _, id := range slices.Sorted(maps.Keys(described)) {
+		if err := described[id].Err; isDenied(err) {
+			f.notef("cannot check what the members of group %s read: %v", id, err)
+		} else if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+			f.problemf("cannot check what the members of group %s read: %v", id, err)
+		}
+		for topic := range described[id].Owners {
+			subscribed[id] = subscribed[id] || wanted[topic] != nil
+		}
+	}
+	return subscribed
+}
