@@ -3,8 +3,6 @@ package kafka
 import (
 	"strconv"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"ringlog/frontend"
 	"ringlog/internal/security"
 	"ringlog/meta"
@@ -36,20 +34,6 @@ func (p *listenerProtocol) NewSession(conn frontend.Conn) frontend.Session {
 	s.listener = &p.listener
 	s.security = p.listener.Security.NewSession(conn)
 	return s
-}
-
-// StorageRequests counts the requests of producers and consumers on all listeners. Package net/loop moves a loop to a
-// shard's thread only while the count grows.
-func (p *listenerProtocol) StorageRequests() (total int64) {
-	for _, key := range [...]kmsg.Key{kmsg.Produce, kmsg.Fetch, kmsg.OffsetCommit, kmsg.EndTxn, kmsg.ShareFetch, kmsg.ShareAcknowledge} {
-		total += p.metrics.Requests[key].Load()
-		if p.metrics.striped(key.Int16()) {
-			for part := range p.metrics.stripes.All {
-				total += part.byAPI[key].requests.Load()
-			}
-		}
-	}
-	return total
 }
 
 // address returns the address at which this session's client reaches b.

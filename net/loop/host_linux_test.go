@@ -65,37 +65,3 @@ func TestConnectionsSurviveHostingAndLossOfTheHost(t *testing.T) {
 		return l.Metrics().ConnectionsOpen.Load() == 1 && l.Metrics().ConnectionsLight.Load() == 1
 	})
 }
-
-type countingLines struct {
-	frontendtest.Lines
-	requests, reads atomic.Int64
-}
-
-func (p *countingLines) StorageRequests() int64 {
-	p.reads.Add(1)
-	return p.requests.Load()
-}
-
-func TestIdleLoopServesAndIsHostedOnceStorageIsUsed(t *testing.T) {
-	protocol, host := new(countingLines), new(pollingHost)
-	protocol.OnLine = func(conn frontend.Conn, frame *buffer.Buffer, _ []byte) error {
-		frame.Release()
-		go frontendtest.AnswerLine(conn.Turn(nil))
-		return nil
-	}
-	defer host.running.Wait()
-	l, err := loop.Listen(t.Context(), "127.0.0.1:0", loop.Options{
-		LoopCount: 1, Host: host, Options: stream.Options{Protocol: protocol, Pool: buffer.NewPool(t.Name(), 16<<20)},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	roundTrip := frontendtest.RoundTripper(t, dial(t, l), 4)
-	frontendtest.Await(t, "some windows have passed", func() bool { roundTrip(); return protocol.reads.Load() > 3 })
-	if host.iterations.Load() > 0 {
-		t.Error("the idle loop was hosted")
-	}
-	protocol.requests.Add(1)
-	frontendtest.Await(t, "the host runs the loop", func() bool { roundTrip(); return host.iterations.Load() > 0 })
-}

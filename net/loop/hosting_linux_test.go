@@ -49,25 +49,3 @@ func TestHostIsRefusedWithoutWaitingForAnIteration(t *testing.T) {
 		t.Error("the watch continues")
 	}
 }
-
-func TestOnlyLoopsThatUseStorageAreHosted(t *testing.T) {
-	var h hosting
-	for _, step := range []struct {
-		name     string
-		requests int64
-		elapsed  time.Duration
-		want     bool
-	}{
-		{"none yet", 0, hostingWindow, false},
-		{"the first", 1, hostingWindow, true},
-		{"a slow producer", 1, hostingLinger / 2, true},
-		{"it has stopped", 1, hostingLinger / 2, false},
-		{"it resumes", 2, hostingLinger, true},
-	} {
-		h.own = 10_000
-		h.noteStorageRequests(step.requests, step.elapsed)
-		if h.endWindow(step.elapsed, 0); h.allowed() != step.want {
-			t.Errorf("%s: %+v", step.name, h)
-		}
-	}
-}

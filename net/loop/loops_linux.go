@@ -23,7 +23,7 @@ type loops struct {
 }
 
 // startLoops starts count loops.
-func startLoops(count int, host Host, storage storageUser, cpus []int) (*loops, error) {
+func startLoops(count int, host Host, cpus []int) (*loops, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	l := &loops{cancel: cancel}
 	for i := range count {
@@ -35,7 +35,7 @@ func startLoops(count int, host Host, storage storageUser, cpus []int) (*loops, 
 		l.all = append(l.all, one)
 		err = l.spawn(i, cpus, func() {
 			defer logqueue.FlushOnPanic()
-			(&runner{loop: one, host: host, storage: storage}).run(ctx.Done())
+			(&runner{loop: one, host: host}).run(ctx.Done())
 		})
 		if err != nil {
 			l.stop()

@@ -14,8 +14,7 @@ type vector = buffer.Vector
 
 func startEngine(options Options) (engine, error) {
 	if options.Host != nil || len(options.CPUs) > 0 {
-		storage, _ := options.Protocol.(storageUser)
-		return startLoops(options.LoopCount, options.Host, storage, options.CPUs)
+		return startLoops(options.LoopCount, options.Host, options.CPUs)
 	}
 	return startGnet(options.LoopCount, options.Logger, newGnetBell)
 }

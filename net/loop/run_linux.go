@@ -19,9 +19,8 @@ const (
 
 // runner iterates a loop, on its own goroutine or on the host's thread.
 type runner struct {
-	loop    *loop
-	host    Host        // may be nil
-	storage storageUser // may be nil
+	loop *loop
+	host Host // may be nil
 
 	watched atomic.Bool // Watch was called and the host has not been refused since
 	allowed atomic.Bool // hosting.allowed, so that a host is refused without waiting for mu
@@ -108,9 +107,6 @@ func (r *runner) wait(events []unix.EpollEvent, timeoutMillis int) []unix.EpollE
 func (r *runner) endWindow(elapsed, cpu time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.storage != nil {
-		r.hosting.noteStorageRequests(r.storage.StorageRequests(), elapsed)
-	}
 	r.hosting.endWindow(elapsed, cpu)
 	r.allowed.Store(r.hosting.allowed())
 	r.resume.Reset(hostingWindow)
