@@ -12,8 +12,8 @@ import (
 	"ringlog/meta"
 )
 
-// findMembers adds a problem for each followed group that has members and reads a wanted topic. That includes a group
-// that has yet to commit: it would start here without offsets, and auto.offset.reset could skip records.
+// findMembers adds a problem for each followed group that has members and offsets in a wanted topic. One that only
+// subscribes gets a note, because some consumers never commit.
 func (s *source) findMembers(ctx context.Context, listed groupList, filter groupFilter, at positions, wanted map[string]*meta.Topic, f *findings) {
 	consumers, queues := listed.split(func(id string) bool {
 		state := listed[id].GroupState // old brokers report none
@@ -22,8 +22,10 @@ func (s *source) findMembers(ctx context.Context, listed groupList, filter group
 	hasPosition := func(id string) bool { return at.partitionsOf(id) > 0 }
 	subscribed := s.subscribers(ctx, slices.DeleteFunc(slices.Clone(consumers), hasPosition), wanted, f)
 	for _, id := range slices.Concat(consumers, queues) {
-		if hasPosition(id) || subscribed[id] {
+		if hasPosition(id) {
 			f.problemf("group %s still has members at the source (%s)", id, listed[id].GroupState)
+		} else if subscribed[id] {
+			f.notef("group %s has members at the source but no offsets; here it starts where auto.offset.reset says", id)
 		}
 	}
 }
@@ -35,14 +37,12 @@ func (s *source) subscribers(ctx context.Context, ids []string, wanted map[strin
 	}
 	described, err := groupadmin.DescribeNamed(ctx, s.Client, ids)
 	if err != nil {
-		f.problemf("cannot list groups: %v", err)
+		f.notef("cannot list groups: %v", err)
 	}
 	subscribed := map[string]bool{}
 	for _, id := range slices.Sorted(maps.Keys(described)) {
-		if err := described[id].Err; isDenied(err) {
+		if err := described[id].Err; err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
 			f.notef("cannot check what the members of group %s read: %v", id, err)
-		} else if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-			f.problemf("cannot check what the members of group %s read: %v", id, err)
 		}
 		for topic := range described[id].Owners {
 			subscribed[id] = subscribed[id] || wanted[topic] != nil

@@ -1,6 +1,7 @@
 package mirrortest
 
 import (
+	"strings"
 	"testing"
 
 	"ringlog/internal/testkit/ringlogtest"
@@ -13,14 +14,18 @@ func TestStreamsGroupMovesWithItsOffsets(t *testing.T) {
 	east.CreateTopic("orders", 1)
 	write(east, east.Client(), "orders", "a", "b")
 	ringlogtest.JoinStreams(t, east.Client().Broker(1), "unrelated", "thread", "missing")
-	member := ringlogtest.JoinStreams(t, east.Client().Broker(1), "app", "thread", "orders", "missing") // it has no offsets yet
+	ringlogtest.JoinStreams(t, east.Client().Broker(1), "fresh", "thread", "orders")
+	east.Check(east.Admin.CommitAllOffsets(east.Ctx, "app", OffsetOf("orders", 1)))
+	member := ringlogtest.JoinStreams(t, east.Client().Broker(1), "app", "thread", "orders", "missing")
 	west.Copy(east)
 	west.AwaitEnd("orders", 2)
 	west.Rejects("group app still has members at the source (NotReady)", "promote", "--give-up-after", "0")
 
 	member.Leave()
 	east.Check(east.Admin.CommitAllOffsets(east.Ctx, "app", OffsetOf("orders", 2)))
-	west.Mirror("promote")
+	if notes := strings.Join(west.Mirror("promote").Notes, "\n"); !strings.Contains(notes, "group fresh has members") || strings.Contains(notes, "unrelated") {
+		t.Errorf("warnings: %s", notes)
+	}
 	ringlogtest.JoinStreams(t, west.Client().Broker(1), "app", "thread", "orders")
 	if got, err := west.Admin.FetchOffsets(west.Ctx, "app"); err != nil || got["orders"][0].At != 2 {
 		t.Errorf("the group has %+v: %v", got, err)
