@@ -60,7 +60,7 @@ func TestShellsCompleteWithoutABroker(t *testing.T) {
 			t.Errorf("%q is completed by %q, want %q", c.typed, got, c.wanted)
 		}
 	}
-	if got := completions(t, s, "to"); len(got) != 1 || !strings.HasPrefix(got[0], "topic\t") {
+	if got := completions(t, s, "top"); len(got) != 1 || !strings.HasPrefix(got[0], "topic\t") {
 		t.Errorf("commands are completed by %q", got)
 	}
 }

@@ -132,7 +132,8 @@ func readersOfTopics(ctx context.Context, client *kgo.Client) (readers, stateful
 	described := groupadmin.Describe(ctx, client, detailed)
 	for _, listing := range detailed {
 		group, members := listing.Group, described[listing.Group]
-		if members.Err != nil && hasMembers(listing.State) && !errors.Is(members.Err, kerr.GroupIDNotFound) {
+		hidden := errors.Is(members.Err, kerr.TopicAuthorizationFailed) // the group also uses topics of others
+		if members.Err != nil && hasMembers(listing.State) && !hidden && !errors.Is(members.Err, kerr.GroupIDNotFound) {
 			return nil, nil, groupFailure(group, members.Err)
 		}
 		for _, topic := range members.StatefulTopics {
