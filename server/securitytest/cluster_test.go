@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
@@ -142,4 +143,27 @@ func TestOnlyAllowedRequestsChangeTheCluster(t *testing.T) {
 			return nil
 		}))
 	}
+}
+
+func unregisterController(t *testing.T) (covered kmsg.Key) {
+	c := startWithControllers(t, 2)
+	admin, alice, gone := must(c.dial(c.Nodes[0].Kafka, c.asAdmin)), must(c.dial(c.Nodes[0].Kafka, c.asAlice)), c.Controllers[1]
+	check(devcluster.Await(c.ctx, "the removal of the voter", func(context.Context) error {
+		if text := responseText(admin, &kmsg.RemoveRaftVoterRequest{VoterID: gone.ID}); !strings.Contains(c.layout(admin), "voters 1") {
+			return errors.New(text)
+		}
+		return nil
+	}))
+	check(gone.Stop())
+	request := &kmsg.UnregisterControllerRequest{ControllerID: gone.ID}
+	if text := responseText(alice, request); !strings.Contains(text, `"ErrorCode":31`) {
+		t.Errorf("denied UnregisterController: %s", text)
+	}
+	check(devcluster.Await(c.ctx, "the removal of the controller, which succeeds only once", func(context.Context) error {
+		return kerr.ErrorForCode(must(ringlogtest.Exchange[*kmsg.UnregisterControllerResponse](admin, request)).ErrorCode)
+	}))
+	if text := responseText(admin, request); strings.Contains(text, `"ErrorCode":0`) {
+		t.Errorf("the controller is still registered: %s", text)
+	}
+	return kmsg.UnregisterController
 }

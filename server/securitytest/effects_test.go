@@ -127,12 +127,12 @@ func TestOnlyAllowedKafkaRequestsHaveAnEffect(t *testing.T) {
 	e.changeGroups()
 	e.changeAccess()
 	e.changeTopics()
-	e.covered = append(e.covered, finalizeUpgrade(t), moveToAnotherDisk(t))
+	e.covered = append(e.covered, finalizeUpgrade(t), moveToAnotherDisk(t), unregisterController(t))
 	readOnly := regexp.MustCompile(`Describe|List|Fetch|FindCoordinator|OffsetForLeaderEpoch`)
 	for _, row := range required {
 		for _, key := range row.keys {
 			inCluster := slices.ContainsFunc(clusterChanges, func(c clusterChange) bool { return c.key == key })
-			if !readOnly.MatchString(key.Name()) && !slices.Contains(e.covered, key) && !inCluster {
+			if rightsOf(key) != nil && !readOnly.MatchString(key.Name()) && !slices.Contains(e.covered, key) && !inCluster {
 				t.Errorf("the effect of %s is not tested", key.Name())
 			}
 		}

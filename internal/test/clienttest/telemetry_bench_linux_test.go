@@ -2,6 +2,7 @@ package clienttest
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -10,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sys/unix"
 
@@ -78,7 +80,7 @@ func (f *fleet) corePercent(work func()) float64 {
 }
 
 // BenchmarkTenThousandClients replays a Java producer's push from every client. Evenly spread pushes each wake the idle
-// broker; bursts show the cost to one that is awake. The target is under 50 MB and 2 % of a core. Run it with -benchtime 1x.
+// broker; bursts and a producer show the cost to one that is awake. The target is under 50 MB and 2 % of a core. Run it with -benchtime 1x.
 func BenchmarkTenThousandClients(b *testing.B) {
 	f := &fleet{B: b, broker: ringlogtest.Start(b, ringlogtest.Options{Flags: []string{"--set", "max.connections=12000"}})}
 	payload, err := os.ReadFile("../../clientmetrics/testdata/java-producer.otlp.zst")
@@ -113,13 +115,43 @@ func BenchmarkTenThousandClients(b *testing.B) {
 			}
 		}) - idle
 	}
-	b.ReportMetric(cost(0, 5000, pushInterval, 1), "1m-%core")
-	b.ReportMetric(cost(5000, 9500, pushInterval, 100), "1m-bursts-%core")
-	b.ReportMetric(cost(9500, fleetSize, 5*time.Minute, 1), "5m-%core")
+	b.ReportMetric(cost(0, 2500, pushInterval, 1), "1m-%core")
+	b.ReportMetric(cost(2500, 4500, pushInterval, 100), "1m-bursts-%core")
+	b.ReportMetric(cost(4500, 5000, 5*time.Minute, 1), "5m-%core")
+	stop, added := f.startProducer(), 0.0
+	const rounds, each = 10, 500
+	for from := 5000; from < fleetSize; from += each {
+		alone := f.corePercent(func() { <-time.After(pushInterval / fleetSize * each) }) - idle
+		added += cost(from, from+each, pushInterval, 1) - alone
+	}
+	stop()
+	b.ReportMetric(added/rounds, "1m-with-producer-%core")
 	b.ReportMetric(connected-empty, "connections-MB")
 	b.ReportMetric(idle, "idle-%core")
 	b.ReportMetric(f.residentMB()-connected, "metrics-MB")
 	if listed := len(pushingClients(b, f.broker.Address)); listed != fleetSize {
 		b.Errorf("%d clients are listed with metrics", listed)
+	}
+}
+
+// startProducer writes 500 small records a second.
+func (f *fleet) startProducer() (stop func()) {
+	ringlogOutput(f.B, f.broker.Address, "topic create load")
+	client, err := kgo.NewClient(kgo.SeedBrokers(f.broker.Address), kgo.DefaultProduceTopic("load"), kgo.ProducerLinger(0), kgo.DisableClientMetrics())
+	f.check(err)
+	done := make(chan error)
+	go func() {
+		var err error
+		for tick := time.Tick(2 * time.Millisecond); err == nil; <-tick {
+			err = client.ProduceSync(f.Context(), kgo.StringRecord("load")).FirstErr()
+		}
+		done <- err
+	}()
+	<-time.After(3 * time.Second)
+	return func() {
+		client.Close()
+		if err := <-done; !errors.Is(err, kgo.ErrClientClosed) {
+			f.Error(err)
+		}
 	}
 }
