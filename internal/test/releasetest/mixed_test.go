@@ -249,7 +249,12 @@ func (m *mixedCluster) readPages() {
 			m.awaitBody(node.Admin + consoleAPI + page)
 		}
 		if node.Argv[0] == m.binary {
-			m.awaitBody(node.Admin+consoleAPI+"clients", "older release")
+			await(m.t, "the brokers that list no clients", func(context.Context) error {
+				if _, body := m.request("GET", node.Admin+consoleAPI+"clients", ""); !strings.Contains(body, `"reason":"older release"`) {
+					return errors.New(body)
+				}
+				return nil
+			})
 			await(m.t, "the rejection of maintenance", func(context.Context) error {
 				if _, body := m.request("GET", node.Admin+consoleAPI+"rebalance", ""); !strings.Contains(body, "runs an older release") {
 					return errors.New(body)

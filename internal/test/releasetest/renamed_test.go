@@ -4,6 +4,7 @@ package releasetest
 // fields. Add a line when the fields of a type move to a type of another name.
 var formerTypeNames = map[string]string{
 	"lagverdict.Report":     "groupRow",
+	"groupadmin.Member":     "memberReport",
 	"health.Problem":        "problem",
 	"httpapi.errorDetail":   "errorBody",
 	"offsetreset.Plan":      "resetReport",
