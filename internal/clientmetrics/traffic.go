@@ -34,7 +34,7 @@ type Sample struct {
 // Count adds a request that the broker has finished.
 func (t *Traffic) Count(now, took time.Duration, r Sample) {
 	number := int32(now / slotLength)
-	s := &t.slots[number%slotCount]
+	s := &t.slots[uint32(number)%slotCount] // a simulated clock can be negative
 	if before := s.number.Load(); before < number && s.number.CompareAndSwap(before, number) {
 		s.reset()
 	}
