@@ -5,12 +5,13 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 // What one element of an answer takes while the answer is made: kmsg's structs and the bytes
 // that they become. A test holds them against what is allocated.
 const (
-	partitionAnswerBytes = 320      // of Metadata
-	topicAnswerBytes     = 512      // of Metadata, its name included
-	logDirAnswerBytes    = 896      // a partition of DescribeLogDirs
-	resourceAnswerBytes  = 640      // of ListConfigResources
-	configsAnswerBytes   = 64 << 10 // a resource of DescribeConfigs, with synonyms and documentation
-	createdAnswerBytes   = 12 << 10 // a topic of CreateTopics, with its configurations
+	partitionAnswerBytes = 320       // of Metadata
+	topicAnswerBytes     = 512       // of Metadata, its name included
+	logDirAnswerBytes    = 896       // a partition of DescribeLogDirs
+	resourceAnswerBytes  = 640       // of ListConfigResources
+	configsAnswerBytes   = 64 << 10  // a resource of DescribeConfigs, with synonyms and documentation
+	brokerAnswerBytes    = 256 << 10 // the same for a broker, which has more settings
+	createdAnswerBytes   = 12 << 10  // a topic of CreateTopics, with its configurations
 )
 
 // answerBytes are the APIs whose answers are out of proportion to their requests, with what an
@@ -38,8 +39,15 @@ var answerBytes = map[kmsg.Key]func(c *call) int64{
 	kmsg.ListTransactions: func(c *call) int64 {
 		return c.session.protocol.broker.TransactionMetrics().HeldBytes.Load()
 	},
-	kmsg.DescribeConfigs: func(c *call) int64 {
-		return int64(len(c.body.(*kmsg.DescribeConfigsRequest).Resources)) * configsAnswerBytes
+	kmsg.DescribeConfigs: func(c *call) (total int64) {
+		for _, resource := range c.body.(*kmsg.DescribeConfigsRequest).Resources {
+			if resource.ResourceType == kmsg.ConfigResourceTypeBroker {
+				total += brokerAnswerBytes
+			} else {
+				total += configsAnswerBytes
+			}
+		}
+		return total
 	},
 	kmsg.CreateTopics: func(c *call) int64 {
 		return int64(len(c.body.(*kmsg.CreateTopicsRequest).Topics)) * createdAnswerBytes
