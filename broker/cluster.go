@@ -32,6 +32,9 @@ type Cluster struct {
 	// IsForeignDeletion, which is optional, reports whether the deletion with a meta.Tombstone.DeletionID may precede records
 	// on this broker, because it has run under other metadata. Its logs then become unlisted and their salvage stays.
 	IsForeignDeletion func(meta.LogID) bool
+	// RetiredLogs, which is optional, describes the replicas that this directory had before it was replaced and rejoined.
+	// Each has its Origin. Those that are unlisted are compared with their leaders and removed.
+	RetiredLogs []*meta.Tombstone
 }
 
 // ReplicationMetrics describes the replication of one broker.

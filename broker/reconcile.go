@@ -94,6 +94,7 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	for _, worker := range r.remover.workers() {
 		r.retry.Go(worker.run)
 	}
+	r.retry.Go(r.remover.removeRetiredLogs)
 	r.retry.Go(b.salvage.run)
 	r.retry.Go(b.runTier)
 	r.retry.Go(b.reportOfflineDisks)

@@ -74,7 +74,7 @@ func (s *Server) doubtStoredLogs(stored *meta.Image) error {
 	return addIDs(s.config.DataDir, doubtedName, logs)
 }
 
-// loadDoubts runs when the metadata is current. It forgets the logs that it does not list, which are never compared.
+// loadDoubts runs when the metadata is current. It forgets the logs that are never compared.
 func (s *Server) loadDoubts(context.Context) (err error) {
 	d := &s.doubted
 	if s.cluster == nil {
@@ -85,7 +85,7 @@ func (s *Server) loadDoubts(context.Context) (err error) {
 	}
 	if d.changed = make(chan struct{}, 1); len(d.logs) > 0 {
 		listed := s.controller.Image().ListedLogs()
-		maps.DeleteFunc(d.logs, func(id meta.LogID, _ bool) bool { return !listed[id] })
+		maps.DeleteFunc(d.logs, func(id meta.LogID, _ bool) bool { return !listed[id] && s.retiredLogs[id] == nil })
 		d.changed <- struct{}{}
 	}
 	s.background.Go(s.saveDoubts)

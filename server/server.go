@@ -54,19 +54,22 @@ type Server struct {
 	expiry expiryState
 
 	// The parts, in the order in which they were started.
-	lock       *directoryLock
-	disks      *diskSet // nil if the data directory is the only one
-	pools      pools
-	placement  *placement // nil without CPU affinity
-	zeroCopy   zeroCopy
-	cluster    *cluster.Node     // nil on a standalone broker
-	empty      bool              // the data directory had no metadata at startup
-	joined     *raftctl.Snapshot // what an empty directory received from the cluster
-	stored     *meta.Image       // the metadata on disk at startup, until the broker has it
-	keptFrom   string            // the cluster of the other disks, if the metadata directory is a replacement
-	rejoining  bool              // the stored metadata is replaced by joined
-	forked     bool              // raft has found that the stored metadata is not merely behind
-	doubted    doubtedLogs
+	lock      *directoryLock
+	disks     *diskSet // nil if the data directory is the only one
+	pools     pools
+	placement *placement // nil without CPU affinity
+	zeroCopy  zeroCopy
+	cluster   *cluster.Node     // nil on a standalone broker
+	empty     bool              // the data directory had no metadata at startup
+	joined    *raftctl.Snapshot // what an empty directory received from the cluster
+	stored    *meta.Image       // the metadata on disk at startup, until the broker has it
+	keptFrom  string            // the cluster of the other disks, if the metadata directory is a replacement
+	rejoining bool              // the stored metadata is replaced by joined
+	forked    bool              // raft has found that the stored metadata is not merely behind
+	doubted   doubtedLogs
+
+	retiredLogs map[meta.LogID]*meta.Tombstone // see findRetiredLogs
+
 	foreign    foreignSet
 	hold       hold
 	wait       startupWait

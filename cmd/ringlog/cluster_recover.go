@@ -38,7 +38,7 @@ If several nodes kept their data, recover the one with the highest term and inde
 	flags.BoolVar(&options.DryRun, "dry-run", false, "show the last metadata term and index and the partitions, but change nothing")
 	flags.BoolVar(&options.Copy, "copy", false, "the directory is a copy for a rehearsal: never contact the original cluster")
 	flags.BoolVar(&options.TakeStore, "take-store", false, "write to and delete from the remote store of tiered storage (default true, or false with --copy)")
-	join := flags.Bool("join", false, "on another survivor: take the recovered metadata at the next startup, and keep its logs")
+	join := flags.Bool("join", false, "on another survivor or a replaced directory: take the cluster's metadata at the next startup, and keep its logs")
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
 		switch {
 		case *dir == "":
@@ -72,7 +72,7 @@ func (app *application) joinRecovered(dir string) error {
 		return explainRecover(err)
 	}
 	return app.print(joinReport{owner.ClusterID, owner.NodeID, true}, func() {
-		fmt.Fprintf(app.output, "At its next startup node %d fetches the recovered cluster's metadata. It keeps its logs, and waits for you if it has changes that the cluster lacks.\n", owner.NodeID)
+		fmt.Fprintf(app.output, "At its next startup node %d fetches the cluster's metadata. It keeps its logs, and waits for you if it has changes that the cluster lacks.\n", owner.NodeID)
 	})
 }
 

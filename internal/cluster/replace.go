@@ -16,9 +16,8 @@ func (retiredError) Unwrap() error { return ErrRetired }
 
 func (retiredError) Error() string {
 	return "this node was decommissioned or replaced; its data directory may have the only copy of some records, so do not delete it; " +
-		"if the node last ran without this disk, its current data is under the mount point; " +
-		"if other nodes were restored or lost since the directory was last used, export its records with ringlog dump TOPIC --records --json --data-dir DIRECTORY; " +
-		`if ringlog cluster status shows no offline partition, move the directory aside and start the node with a new one; otherwise see "Replaced directories" in docs/recovery.md`
+		"run ringlog cluster recover --join --data-dir DIRECTORY and start the node again, which makes it a member and keeps the records that the cluster lacks; " +
+		`if the node last ran without this disk, it has a newer directory under the mount point: see "Replaced directories" in docs/recovery.md`
 }
 
 // checkOtherCopies keeps an empty directory from retiring a member's while the other copies are only known from the

@@ -340,7 +340,6 @@ func (o *operator) lastResort(s status) (bool, error) {
 		if !noQuorum && o.may(1, "empty the disks of node %d", n.ID) {
 			o.emptied++
 			o.forgetRestarts()
-			o.exportRetired(n)
 			return true, o.emptyNode(n)
 		}
 	}

@@ -70,22 +70,6 @@ func (o *operator) moveDiskAside(n *node, words string) bool {
 	return true
 }
 
-// exportRetired dumps the topics of a retired directory, if the node's error advises it.
-func (o *operator) exportRetired(n *node) {
-	if !strings.Contains(n.lastWords(), "export its records with ringlog dump TOPIC --records --json --data-dir DIRECTORY") {
-		return
-	}
-	elsewhere := o.copies(o.filter(func(other *node) bool { return other != n }))
-	var brokers []int32
-	for _, b := range o.filter((*node).isBroker) {
-		brokers = append(brokers, b.ID)
-	}
-	for _, t := range o.plan.Topics {
-		dumped := o.query(remedyTimeout, "dump", t.Name, "--records", "--json", "--data-dir", n.dataDirs())
-		o.ledger.noteRetired(brokers, exportedMarks(dumped.output), elsewhere)
-	}
-}
-
 // relocateLostMetadata serves a node whose metadata disk is gone, and whose path has another of its disks now.
 func (o *operator) relocateLostMetadata(n *node, words string) bool {
 	paths := n.paths("")

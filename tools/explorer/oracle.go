@@ -209,19 +209,6 @@ func (l *ledger) acceptEnds(onDisk func(partition) bool) {
 	}
 }
 
-// noteRetired counts the last copies in a node's retired directory as salvage, if storage faults on all
-// brokers explain why no replica has them. Otherwise the directory should not have been retired.
-func (l *ledger) noteRetired(brokers []int32, exported, elsewhere marks) {
-	if slices.ContainsFunc(brokers, func(id int32) bool { return !l.damaged[id] }) {
-		return
-	}
-	for m := range exported {
-		if e := &l.entries[m]; !elsewhere[m] && e.replicas > 1 {
-			e.salvaged, l.reported[e.partition] = true, true
-		}
-	}
-}
-
 // ending is what clients and the explorer see at the end of a history.
 type ending struct {
 	healthy bool

@@ -313,27 +313,3 @@ func (s *scene) acceptEnd(replicas int, onDisk bool) *entry {
 }
 
 func everyReplica(partition) bool { return true }
-
-func TestRetiredDirectoryCountsAsSalvageOnlyAfterFaultsOnAllReplicas(t *testing.T) {
-	for name, c := range map[string]struct {
-		replicas        int
-		damaged         []int32
-		elsewhere, want bool
-	}{
-		"all replicas restored": {3, []int32{1, 2, 3}, false, true},
-		"one replica intact":    {3, []int32{1, 2}, false, false},
-		"the node was intact":   {3, []int32{2, 3, 4}, false, false},
-		"single replica":        {1, []int32{1, 2, 3}, false, false},
-		"another copy exists":   {3, []int32{1, 2, 3}, true, false},
-	} {
-		l := newLedger()
-		m := l.send(entry{replicas: c.replicas})
-		for _, id := range c.damaged {
-			l.damaged[id] = true
-		}
-		l.noteRetired([]int32{1, 2, 3}, marks{m: true}, marks{m: c.elsewhere})
-		if e := l.entries[m]; e.salvaged != c.want || l.reported[e.partition] != c.want {
-			t.Errorf("%s: salvaged %v, reported %v, want %v", name, e.salvaged, l.reported[e.partition], c.want)
-		}
-	}
-}

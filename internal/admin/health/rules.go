@@ -67,7 +67,8 @@ var Rules = []Rule{
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.UnlistedLogs > 0, "has %d log(s) that no metadata lists", b.UnlistedLogs)
 		},
-		remedy: "Its metadata is older than its logs, or a restored disk has replicas that were moved or replaced since. They are kept but not served, and may hold records that the other replicas lack. " + unlistedRemedy},
+		remedy: "Its metadata is older than its logs, or a restored disk has replicas that were moved or replaced since. They are kept but not served, and may hold records that the other replicas lack. " +
+			"If it has just rejoined with a replaced directory, wait until it is in sync: it then compares those logs and removes them. " + unlistedRemedy},
 	{Kind: "disk-full", Severity: Critical, summary: "is full, and it rejects appends", disk: func(d Disk) bool { return d.State == features.DiskFull }, remedy: spaceRemedy},
 	{Kind: "disk-stalled", Severity: Critical,
 		broker: func(_ *Facts, b *Broker) string {

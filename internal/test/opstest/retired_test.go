@@ -1,0 +1,51 @@
+package opstest
+
+import "testing"
+
+// The other replicas are rolled back in place while the third node starts without its mount, so only its retired
+// directory has the second write.
+func TestRetiredDirectoryBringsBackItsRecords(t *testing.T) {
+	s := startRestoreSite(t)
+	third := s.Nodes[2]
+	restores := []func(){s.snapshot(s.Nodes[0]), s.snapshot(s.Nodes[1])}
+	s.write()
+	s.Kill()
+	for i, restore := range restores {
+		restore()
+		hideCopy(t, s.Nodes[i].DataDir)
+	}
+	mount := s.unmount(third)
+	must(t, s.Start(t.Context()))
+	s.expect(s.written[:3])
+	s.write()
+
+	must(t, third.Stop())
+	mount()
+	s.fails(third.Argv, "run ringlog cluster recover --join")
+	s.recover(third, "--join")
+	must(t, third.Start(t.Context()))
+	s.fails(s.argv("cluster status"), "")
+	s.eventually("cluster logs list --json", `"logs": []`)
+	s.awaitRemedy("records-salvaged", "salvage replay")
+	s.run("salvage replay --all --execute", "")
+	s.expect(s.written)
+}
+
+func TestRetiredDirectoryWithoutExtraRecordsLeavesNothing(t *testing.T) {
+	s := startRestoreSite(t)
+	third := s.Nodes[2]
+	third.Kill()
+	mount := s.unmount(third)
+	must(t, third.Start(t.Context()))
+	s.write()
+	s.expect(s.written)
+	must(t, third.Stop())
+	mount()
+	s.recover(third, "--join")
+	must(t, third.Start(t.Context()))
+	third.Kill() // the comparison outlasts a restart
+	must(t, third.Start(t.Context()))
+	s.expect(s.written)
+	s.run("cluster logs list --json", `"logs": []`)
+	s.run("salvage list --json", `"entries": []`)
+}

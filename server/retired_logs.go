@@ -1,0 +1,66 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"ringlog/engine"
+	"ringlog/meta"
+	"ringlog/raftctl"
+)
+
+// findRetiredLogs looks for the former replicas of a directory that has rejoined after it was replaced or
+// decommissioned. It runs when the metadata is current and no log is open. The metadata that the rejoin has kept
+// identifies them; without it they stay unlisted.
+func (s *Server) findRetiredLogs(context.Context) error {
+	current := s.controller.Image()
+	listed := current.ListedLogs()
+	if s.cluster == nil || !slices.ContainsFunc(s.engine.Unknown(), func(id engine.LogID) bool { return !listed[meta.LogID(id)] }) {
+		return nil
+	}
+	files, err := os.ReadDir(s.config.DataDir)
+	if err != nil {
+		return fmt.Errorf("server: %w", err)
+	}
+	var earlier []*meta.Image
+	for _, file := range files {
+		if path := filepath.Join(s.config.DataDir, file.Name()); strings.HasPrefix(path, raftctl.DiscardedPath(s.config.DataDir)) {
+			if kept, err := raftctl.Inspect(path); err == nil {
+				earlier = append(earlier, kept.Image)
+			}
+		}
+	}
+	s.retiredLogs = retiredLogs(s.config.nodeID, earlier, current)
+	return nil
+}
+
+// retiredLogs returns a tombstone for each log that a retired incarnation of the node had. It leaves out the logs that
+// have been part of another history than current, because equal leader epochs then do not mean equal records.
+func retiredLogs(node int32, earlier []*meta.Image, current *meta.Image) map[meta.LogID]*meta.Tombstone {
+	logs, foreign := map[meta.LogID]*meta.Tombstone{}, []meta.LogID{{}}
+	for _, image := range earlier {
+		self, _ := image.Member(node)
+		ancestor := current.HasChangesOf(image) && !current.LacksRegistrationsOf(image)
+		for topic, p := range image.Partitions() {
+			switch log, hosted := p.Log(node); {
+			case !hosted:
+			case !ancestor:
+				foreign = append(foreign, log.ID, log.Previous)
+			case current.Retired(node, self.Incarnation):
+				for _, id := range []meta.LogID{log.ID, log.Previous} {
+					t := &meta.Tombstone{LogID: id, Label: fmt.Sprintf("%s-%d", topic.Name, p.ID), Brokers: []int32{node}}
+					t.Origin, _ = image.OriginOf(t)
+					t.Origin.Standing, logs[id] = meta.StandingDisputed, t // nothing shows that its extra records were uncommitted
+				}
+			}
+		}
+	}
+	for _, id := range foreign {
+		delete(logs, id)
+	}
+	return logs
+}
