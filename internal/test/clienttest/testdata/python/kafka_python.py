@@ -1,12 +1,46 @@
 """kafka-python; see story.py."""
 
 import contextlib
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
 
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition, errors
 from kafka.admin import ConfigResource, ConfigResourceType, NewPartitions, NewTopic
 from kafka.structs import OffsetAndMetadata
 
 import story
+
+
+class PollingMember:
+    """Polls a consumer on its own thread.
+
+    kafka-python discards a join that completes between two polls, and joins again. If one thread polls two
+    members in turn, the leader can miss every join, and each of its attempts starts another rebalance.
+    """
+
+    def __init__(self, consumer: KafkaConsumer) -> None:
+        self._partitions = 0
+        self._closing = threading.Event()
+        self._polling = ThreadPoolExecutor(1).submit(self._poll, consumer)
+
+    def _poll(self, consumer: KafkaConsumer) -> None:
+        while not self._closing.is_set():
+            # Raised when a broker leaves the metadata between planning a fetch and sending it.
+            with contextlib.suppress(errors.UnknownBrokerIdError):
+                consumer.poll(timeout_ms=100)
+            self._partitions = len(consumer.assignment())
+        consumer.close()
+
+    def partitions(self) -> int:
+        """Returns the size of the assignment, or raises the error that ended the polling."""
+        if self._polling.done():
+            self._polling.result()
+        return self._partitions
+
+    def close(self) -> None:
+        self._closing.set()
+        self._polling.result()
 
 
 class KafkaPython:
@@ -34,21 +68,16 @@ class KafkaPython:
         consumer.close(autocommit=False)
 
     def share(self, address, topic, group):
-        first = self.member(address, topic, group)
+        def assigned(*members):
+            time.sleep(0.05)
+            return [member.partitions() for member in members]
 
-        def poll(*members):
-            for member in members:
-                # Raised when a broker leaves the metadata between planning a fetch and sending it.
-                with contextlib.suppress(errors.UnknownBrokerIdError):
-                    member.poll(timeout_ms=100)
-            return [len(member.assignment()) for member in members]
-
-        story.until("the first has all", lambda: poll(first) == [4])
-        second = self.member(address, topic, group)
-        story.until("both have half", lambda: poll(first, second) == [2, 2])
-        first.close()
-        story.until("the second has all", lambda: poll(second) == [4])
-        second.close()
+        with contextlib.closing(PollingMember(self.member(address, topic, group))) as first:
+            story.until("the first has all", lambda: assigned(first) == [4])
+            with contextlib.closing(PollingMember(self.member(address, topic, group))) as second:
+                story.until("both have half", lambda: assigned(first, second) == [2, 2])
+                first.close()
+                story.until("the second has all", lambda: assigned(second) == [4])
 
     def admin(self, address, topic):
         admin = KafkaAdminClient(bootstrap_servers=address)
