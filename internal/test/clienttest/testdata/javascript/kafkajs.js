@@ -22,7 +22,8 @@ const patienceMilliseconds = 60_000;
 
 /**
  * Repeats work that creates its own producer. kafkajs does not retry EndTxn when the coordinator moves, and its
- * producer is unusable afterwards.
+ * producer is unusable afterwards. It also sends each FindCoordinator to a random cached broker and does not refresh
+ * the cache if that broker is stopped, so every retry can pick the same one. A new producer has a new cache.
  * @param {(repeated: boolean) => Promise<void>} work
  */
 async function retrying(work) {
@@ -30,7 +31,7 @@ async function retrying(work) {
     try {
       return await work(repeated);
     } catch (error) {
-      if (!error.retriable) throw error;
+      if (!error.retriable && error.cause?.code !== "ECONNREFUSED") throw error;
       console.error(error.message);
     }
   }
