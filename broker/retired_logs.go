@@ -6,13 +6,22 @@ import (
 	"time"
 
 	"ringlog/engine"
+	"ringlog/internal/salvage"
 	"ringlog/meta"
 )
 
-// removeRetiredLogs treats Cluster.RetiredLogs as removed replicas: it sets aside what the leaders lack and deletes the
+var errRetiredNeeded = errors.New("its partition has had an unclean election or an accepted gap")
+
+// retiredRemover treats Cluster.RetiredLogs as removed replicas: it sets aside what the leaders lack and deletes the
 // rest. Until then they are unlisted logs, which the operator may also adopt or drop.
+type retiredRemover struct {
+	*remover
+	seen     *meta.Image
+	unlisted map[engine.LogID]bool // in seen
+}
+
 func (m *remover) removeRetiredLogs() {
-	b := m.broker
+	b, r := m.broker, retiredRemover{remover: m}
 	if b.options.Cluster == nil {
 		return
 	}
@@ -23,41 +32,87 @@ func (m *remover) removeRetiredLogs() {
 			return
 		case <-time.After(pause):
 		}
-		unlisted := b.orphans(b.Image())
-		pending = slices.DeleteFunc(pending, func(t *meta.Tombstone) bool { return !unlisted[engine.LogID(t.LogID)] })
-		for _, t := range pending {
-			if err := m.removeRetiredLog(t); err != nil && !errors.Is(err, errNotCompared) && b.closing.Err() == nil {
-				b.limitedLogger.Warn("cannot compare a log of a replaced directory; it stays unlisted", "log", t.Label, "id", t.LogID, "error", err)
+		r.seen = nil // a disk may have returned
+		pending = slices.DeleteFunc(pending, func(t *meta.Tombstone) bool {
+			err := r.remove(t)
+			retry := errors.Is(err, errNotCompared) || errors.Is(err, engine.ErrDiskOffline)
+			if err != nil && !retry && b.closing.Err() == nil {
+				b.limitedLogger.Warn("a log of a replaced directory stays unlisted", "log", t.Label, "id", t.LogID, "error", err)
 			}
-		}
+			return !retry
+		})
 	}
 }
 
-func (m *remover) removeRetiredLog(t *meta.Tombstone) error {
-	b, image, id := m.broker, m.broker.Image(), engine.LogID(t.LogID)
-	topic, exists := image.TopicByID(t.Origin.Topic)
-	if !exists || b.closing.Err() != nil {
+// partitionOf returns the current partition of a log, or nil if that is gone or the log is not unlisted.
+func (r *retiredRemover) partitionOf(t *meta.Tombstone) *meta.Partition {
+	if image := r.broker.Image(); image != r.seen {
+		r.seen, r.unlisted = image, r.broker.orphans(image)
+	}
+	topic, exists := r.seen.TopicByID(t.Origin.Topic)
+	if !exists || !r.unlisted[engine.LogID(t.LogID)] {
 		return nil
 	}
 	_, number := t.Partition()
-	if p, ok := topic.Partition(number); !ok || !mayRemoveRetired(p) {
+	p, _ := topic.Partition(number)
+	return p
+}
+
+func (r *retiredRemover) remove(t *meta.Tombstone) error {
+	b, p := r.broker, r.partitionOf(t)
+	if p == nil || b.closing.Err() != nil {
 		return nil
 	}
-	if err := m.guard.setAside(b.closing, image, m.guard.suspects(image, []*meta.Tombstone{t})[0]); err != nil {
+	if err := checkRetiredRemoval(p, p); err != nil {
 		return err
 	}
-	if !b.orphans(b.Image())[id] { // it was adopted or dropped meanwhile
+	s := r.guard.suspects(r.seen, []*meta.Tombstone{t})[0]
+	if err := b.checkComparable(s); err != nil {
+		return err
+	}
+	if err := r.guard.setAside(b.closing, r.seen, s); err != nil {
+		return err
+	}
+	now := r.partitionOf(t)
+	if now == nil {
 		return nil
 	}
-	if err := b.engine.Remove(b.closing, id); err != nil {
+	if err := checkRetiredRemoval(p, now); err != nil {
+		return err
+	}
+	if err := b.engine.Remove(b.closing, engine.LogID(t.LogID)); err != nil {
 		return err
 	}
 	b.log.Info("compared a log of a replaced directory with its leader and removed it", "log", t.Label, "id", t.LogID)
 	return nil
 }
 
-// mayRemoveRetired reports whether a partition can do without the log of a retired directory. After an accepted loss
-// that log may be the only intact copy of much more than its end, and salvage can be evicted.
-func mayRemoveRetired(p *meta.Partition) bool {
-	return p.Leader != meta.NoLeader && len(p.ISR) == len(p.Replicas) && p.UncleanEpoch <= 0 && len(p.Gaps) == 0
+// checkRetiredRemoval takes a partition before and after a comparison. After an accepted loss the retired log may be
+// the only copy of much more than its end, and salvage can be evicted.
+func checkRetiredRemoval(before, now *meta.Partition) error {
+	switch {
+	case now.UncleanEpoch > 0 || len(now.Gaps) > 0:
+		return errRetiredNeeded
+	case now.Leader == meta.NoLeader || len(now.ISR) < len(now.Replicas) || now.LeaderEpoch != before.LeaderEpoch:
+		return errNotCompared
+	}
+	return nil
+}
+
+// checkComparable fails if a comparison with the leader would miss some records of a log.
+func (b *Broker) checkComparable(s *suspect) error {
+	if s.leader == nil || s.leader.Unreadable > 0 {
+		return errNotCompared
+	}
+	copies, err := b.copiesOf(s)
+	for _, c := range copies {
+		source, err := salvage.NewSource(c.path, nil)
+		if err == nil {
+			err = source.CheckComparable(b.closing, s.history())
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return err
 }

@@ -51,6 +51,11 @@ type suspect struct {
 	moves func() (map[meta.LogID][]logCopy, error)
 }
 
+// history requires a leader.
+func (s *suspect) history() salvage.History {
+	return salvage.History{Epochs: s.leader.Epochs, Start: s.leader.Start, End: s.leader.End, ReusedFrom: s.origin.Since}
+}
+
 // logCopy is a directory of a log.
 type logCopy struct {
 	disk int
@@ -225,7 +230,7 @@ func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspe
 
 // setAsideSuffix handles the end of a log that has other epochs than the leader's, and returns where that begins.
 func (b *Broker) setAsideSuffix(ctx context.Context, image *meta.Image, s *suspect, disk int, source *salvage.Source, open *salvage.OpenLog) (from int64, err error) {
-	d, diverges, err := source.Diverges(ctx, salvage.History{Epochs: s.leader.Epochs, Start: s.leader.Start, End: s.leader.End, ReusedFrom: s.origin.Since})
+	d, diverges, err := source.Diverges(ctx, s.history())
 	if err != nil || !diverges {
 		return s.leader.End, err
 	}
@@ -281,11 +286,11 @@ func (b *Broker) copiesOf(s *suspect) (copies []logCopy, err error) {
 			copies = append(copies, logCopy{disk.Index, path})
 		}
 	}
-	if len(copies) > 0 || len(b.disks()) == 1 {
+	if open && len(copies) > 0 || len(b.disks()) == 1 { // opening a log settles its interrupted moves
 		return copies, nil
 	}
 	moves, err := s.moves()
-	return moves[s.log], err
+	return append(copies, moves[s.log]...), err
 }
 
 // interruptedMoves returns the whole logs that moves between disks have left on the online disks.

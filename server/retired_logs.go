@@ -54,6 +54,9 @@ func retiredLogs(node int32, earlier []*meta.Image, current *meta.Image) map[met
 				for _, id := range []meta.LogID{log.ID, log.Previous} {
 					t := &meta.Tombstone{LogID: id, Label: fmt.Sprintf("%s-%d", topic.Name, p.ID), Brokers: []int32{node}}
 					t.Origin, _ = image.OriginOf(t)
+					if t.Origin.Since == 0 { // the log's disk may be newer than this metadata, and from another history
+						t.Origin.Since = p.LeaderEpoch + 1
+					}
 					t.Origin.Standing, logs[id] = meta.StandingDisputed, t // nothing shows that its extra records were uncommitted
 				}
 			}

@@ -17,7 +17,7 @@ func TestOnlyRetiredLogsOfTheSameHistoryAreCompared(t *testing.T) {
 	replaced := apply(own, meta.FenceBroker{ID: 3, Epoch: b.Epoch}, meta.JoinCluster{ID: 3, DirectoryID: [16]byte{1}, PeerAddress: "a"})
 
 	got := retiredLogs(3, []*meta.Image{own}, replaced)
-	if want := (meta.LogOrigin{Topic: id, Standing: meta.StandingDisputed}); len(got) != 1 || got[log.ID].Origin != want || got[log.ID].Label != "a-0" {
+	if want := (meta.LogOrigin{Topic: id, Standing: meta.StandingDisputed, Since: 1}); len(got) != 1 || got[log.ID].Origin != want || got[log.ID].Label != "a-0" {
 		t.Errorf("retired logs: %v", got)
 	}
 	for name, c := range map[string]struct {

@@ -1,0 +1,34 @@
+package salvage
+
+import (
+	"os"
+	"testing"
+
+	"ringlog/engine"
+)
+
+func TestCheckComparable(t *testing.T) {
+	r := newRig(t)
+	epochs := engine.Epochs{{Epoch: 1, Start: 0}, {Epoch: 3, Start: 4}}
+	whole, trimmed := History{Epochs: epochs, End: 9}, History{Epochs: epochs[1:], Start: 5, End: 9}
+	check := func(name string, l *testLog, history History, want error) {
+		if err := l.source().CheckComparable(t.Context(), history); err != want {
+			t.Errorf("%s: %v, want %v", name, err, want)
+		}
+	}
+	check("diverges in the leader's range", r.newLog(1, "22 22"), whole, nil)
+	check("agrees above the leader's start", r.newLog(2, "11 11 33"), trimmed, nil)
+	check("diverges below the leader's start", r.newLog(3, "11 22 22"), trimmed, errNoOverlap)
+	check("ends below the leader's start", r.newLog(4, "11 11"), trimmed, errNoOverlap)
+
+	corrupt := r.newLog(5, "1111")
+	corrupt.corrupt(corrupt.directory, 0, 2, inRecords)
+	check("corrupt", corrupt, whole, errIncomplete)
+	short := r.newLog(6, "11 11 33")
+	r.check(os.Truncate(segmentPath(short.directory, 2), 0))
+	r.check(os.Truncate(segmentPath(short.directory, 4), 0))
+	check("with empty last segments", short, whole, errIncomplete)
+	last := r.newLog(7, "11 11 33")
+	r.check(os.Remove(segmentPath(last.directory, 4)))
+	check("without its active segment", last, whole, errIncomplete)
+}
