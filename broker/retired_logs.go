@@ -116,3 +116,21 @@ func (b *Broker) checkComparable(s *suspect) error {
 	}
 	return err
 }
+
+// ReturnedLogs counts the partitions without an eligible replica whose former log is on this broker, as when a replaced
+// directory has rejoined. AcceptLoss would use that log, and an unclean election would not. It does no I/O.
+func (b *Broker) ReturnedLogs() (count int) {
+	unopened := make(map[meta.LogID]bool)
+	for _, id := range b.engine.Unknown() {
+		unopened[meta.LogID(id)] = true
+	}
+	if len(unopened) == 0 {
+		return 0
+	}
+	for _, p := range b.Image().Partitions() {
+		if replica, _ := p.Log(b.options.NodeID); len(p.ISR)+len(p.ELR) == 0 && unopened[replica.Previous] && replica.PreviousSince == 0 {
+			count++
+		}
+	}
+	return count
+}

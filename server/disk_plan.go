@@ -139,7 +139,7 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 	}
 	switch {
 	case p.identity && !metadata:
-		return fmt.Errorf("%w: %s has a %s of its own, and may hold that node's records; remove it from log.dirs, or mount the right disk", ErrWrongNode, p.path, propertiesName)
+		return fmt.Errorf("%w: %s has a %s of its own, and may hold that node's records; mount the right disk, or remove it from log.dirs, which gives up any disk that belongs at that path", ErrWrongNode, p.path, propertiesName)
 	case p.label == nil:
 		m.open[i] = true
 		return nil
@@ -147,7 +147,7 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 		return fmt.Errorf("%w: %s is a disk of node %d, whose metadata was in %s; the %s there now is from a startup without its disks: "+
 			"mount the real directory, or, if it is lost, %s", ErrWrongNode, p.path, p.label.nodeID, p.label.metadataDir, propertiesName, replaceInPlace(m.metadataDir))
 	case p.label.owner != m.owner.directoryID:
-		return fmt.Errorf("%w: %s is a disk of node %d of cluster %s, with directory.id %x, and may hold its records; remove it from log.dirs, or mount the right disk, or, to do without its logs, %s",
+		return fmt.Errorf("%w: %s is a disk of node %d of cluster %s, with directory.id %x, and may hold its records; mount the right disk, or remove it from log.dirs, which gives up any disk that belongs at that path, or, to do without its logs, %s",
 			ErrWrongNode, p.path, p.label.nodeID, p.label.clusterID, p.label.owner, replaceInPlace(p.path))
 	}
 	for j, other := range m.plan.disks[:i] {

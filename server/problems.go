@@ -41,6 +41,7 @@ func (s *Server) healthFacts() *health.Broker {
 	facts.FindsHanging, facts.HangingCount, facts.Hanging = complete, len(hanging), hanging[:min(len(hanging), features.HangingMax)]
 	lost, salvaged := s.broker.LostLogs(), s.broker.Salvage()
 	facts.LostLogs, facts.Lost = len(lost), lost[:min(len(lost), health.LostLogsMax)]
+	facts.ReturnedLogs = s.broker.ReturnedLogs()
 	if logs.PoisonedLogs > 0 {
 		facts.GivenUpLogs = s.broker.GivenUpLogs()
 	}

@@ -161,7 +161,7 @@ func explainOtherDirectory(err error) error {
 	if !errors.Is(err, errEmptyDirectory) || !errors.As(err, &rejection) {
 		return err
 	}
-	return fmt.Errorf("the quorum knows this node by another data directory; start it with that one, or set ringlog.discard.last.copies=true "+
+	return fmt.Errorf("the quorum knows this node by another data directory; start it with that one, and move those partitions to other brokers if this directory is to replace it, or set ringlog.discard.last.copies=true "+
 		"if that is lost for good, which keeps this directory's logs as unlisted logs: %w", rejection)
 }
 

@@ -47,3 +47,17 @@ func TestRestoredReplicaDoesNotRetireAnUnmountedDirectory(t *testing.T) {
 		t.Error(report)
 	}
 }
+
+func TestRetiredDirectoryRejoins(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	two := []int32{2}
+	findings, report := execute(t, Plan{Deployment: Deployment{Brokers: 3, Disks: 2, Shards: 1},
+		Topics: []Topic{{Name: "topic1", Partitions: 2, Factor: 3, Compacted: true}, {Name: "topic2", Partitions: 3, Factor: 1}},
+		Steps: []Step{{Action: CreateTopic, Topic: "topic1"}, {Action: Settle}, {Action: Write, What: acksAll}, {Action: Snapshot, Nodes: two, What: "old"},
+			{Action: Kill, Nodes: two}, {Action: Wipe, Nodes: two}, {Action: Start, Nodes: two}, {Action: Settle},
+			{Action: CreateTopic, Topic: "topic2"}, {Action: Settle}, {Action: Write, What: acksAll}, {Action: Kill, Nodes: two}, {Action: Restore, Nodes: two, What: "old"}}})
+	if len(findings) > 0 || !strings.Contains(report, "make node 2 join") {
+		t.Error(report)
+	}
+}

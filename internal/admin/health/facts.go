@@ -80,6 +80,8 @@ type Broker struct {
 	Lost     []features.LostLog `json:"lost,omitempty"`
 	// GivenUpLogs counts the failed logs that are corrupt, and whose replacements wait for a copy from a leader.
 	GivenUpLogs int `json:"given_up_logs,omitempty"`
+	// ReturnedLogs counts the offline partitions whose former log this broker has, but does not use.
+	ReturnedLogs int `json:"returned_logs,omitempty"`
 	// FindsHanging says that the broker can tell which are hanging transactions. HangingCount counts them, and Hanging has the first.
 	FindsHanging bool               `json:"finds_hanging,omitempty"`
 	HangingCount int                `json:"hanging_count,omitempty"`

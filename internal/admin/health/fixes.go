@@ -127,7 +127,8 @@ func restartFixes(note string) func(subject) []fix {
 
 func offlineFixes(s subject) []fix {
 	condition := "no such replica can return"
-	if slices.ContainsFunc(s.Brokers, func(b Broker) bool { return b.LostLogs > 0 }) { // an election may choose an empty log, and use its offsets again
+	returned := slices.IndexFunc(s.Brokers, func(b Broker) bool { return b.ReturnedLogs > 0 })
+	if returned >= 0 || slices.ContainsFunc(s.Brokers, func(b Broker) bool { return b.LostLogs > 0 }) { // an election may choose an empty log, and use its offsets again
 		condition += ", and `ringlog cluster accept-loss` has not brought them back"
 	}
 	elect := runOn(s.topics, "cluster", "elect", "--unclean")
@@ -136,9 +137,13 @@ func offlineFixes(s subject) []fix {
 		lossy(condition, fmt.Sprintf("in %d partition(s), the committed records that the elected replica lacks; the command prints their first offsets, "+
 			"and a replica that returns sets them aside as salvage", len(s.partitions)), elect),
 	}
+	if returned >= 0 {
+		fixes = slices.Insert(fixes, 1, lossy(fmt.Sprintf("no such replica can return, and the former logs on broker %d are the best copies", s.Brokers[returned].ID),
+			"the records that those logs lack; --dry-run lists their offsets", runOn(s.topics, "cluster", "accept-loss", "--yes")))
+	}
 	for _, p := range s.partitions {
 		if len(p.Brokers) > 0 && !slices.ContainsFunc(s.Brokers, func(b Broker) bool { return b.Down == "" && slices.Contains(p.Brokers, b.ID) }) {
-			replace := manual("start once with new data directories and --set ringlog.discard.last.copies=true; keep any old ones, which cannot rejoin")
+			replace := manual("start once with new data directories and --set ringlog.discard.last.copies=true; keep any old ones")
 			return append(fixes, lossy(fmt.Sprintf("brokers %v are gone for good, and no replica of another offline partition can return", p.Brokers),
 				"all records that only those brokers have and, in other offline partitions, those that the elected replica lacks",
 				replace.On(p.Brokers[0]), wait("the broker joins"), elect))

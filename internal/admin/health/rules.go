@@ -68,7 +68,7 @@ var Rules = []Rule{
 			return when(b.UnlistedLogs > 0, "has %d log(s) that no metadata lists", b.UnlistedLogs)
 		},
 		remedy: "Its metadata is older than its logs, or a restored disk has replicas that were moved or replaced since. They are kept but not served, and may hold records that the other replicas lack. " +
-			"If it has just rejoined with a replaced directory, wait until it is in sync: it then compares those logs and removes them. " + unlistedRemedy},
+			"If it has just rejoined with a replaced directory, first wait until it is in sync: it removes the logs that it can compare. " + unlistedRemedy},
 	{Kind: "disk-full", Severity: Critical, summary: "is full, and it rejects appends", disk: func(d Disk) bool { return d.State == features.DiskFull }, remedy: spaceRemedy},
 	{Kind: "disk-stalled", Severity: Critical,
 		broker: func(_ *Facts, b *Broker) string {

@@ -49,3 +49,22 @@ func TestRetiredDirectoryWithoutExtraRecordsLeavesNothing(t *testing.T) {
 	s.run("cluster logs list --json", `"logs": []`)
 	s.run("salvage list --json", `"entries": []`)
 }
+
+func TestRetiredDirectoryBringsBackAnOfflinePartition(t *testing.T) {
+	s := startRestoreSite(t)
+	third := s.Nodes[2]
+	s.createOn("single", third.ID)
+	s.fill("single", 3, 1)
+	must(t, third.Stop())
+	mount := s.unmount(third)
+	third.Argv = append(third.Argv, "--set", "ringlog.discard.last.copies=true")
+	must(t, third.Start(t.Context()))
+	must(t, third.Stop())
+	mount()
+	s.recover(third, "--join")
+	must(t, third.Start(t.Context()))
+	s.eventually("cluster status", "the former logs on broker 3")
+	s.run("cluster accept-loss --yes", "")
+	s.expect(s.written)
+	s.expectRecords("single", 3)
+}
