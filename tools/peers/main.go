@@ -74,7 +74,7 @@ func parseFlags() *options {
 	flag.IntVar(&o.port, "base-port", 19000, "first loopback port; each cluster takes 100")
 	flag.StringVar(&o.out, "out", "bin/peers", "`directory` for results.json, report.html and server logs")
 	flag.BoolVar(&o.javaCheck, "cross-check", false, "also send each produce-only row with Kafka's ProducerPerformance")
-	flag.BoolVar(&o.publish, "publish", false, "without -rows: write BENCHMARKS.md and its plots from the saved results; with -sections, keep the other sections")
+	flag.BoolVar(&o.publish, "publish", false, "without -rows: write BENCHMARKS.md, its plots and docs/internals/measurements.md from the saved results; with -sections, keep the other sections")
 	flag.BoolVar(&o.prepareOnly, "prepare", false, "build and install what the rows need, and measure nothing")
 	flag.BoolVar(&o.dryRun, "dry-run", false, "print the rows, their systems and the duration, and measure nothing")
 	flag.Parse()

@@ -44,3 +44,6 @@ func (o *options) length() time.Duration {
 func (o *options) warmUp() time.Duration {
 	return pick(o.profile, 300*time.Millisecond, 2*time.Second, 6*time.Second)
 }
+
+// usualRuns is the number of runs that the pages state once, instead of with each figure.
+func (p profile) usualRuns() int { return pick(p, 1, 3, 5) }

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -13,7 +14,11 @@ import (
 	"ringlog/internal/bench/lab"
 )
 
-const plotDirectory = "docs/plots"
+const (
+	plotDirectory = "docs/plots"
+	resultsPage   = "BENCHMARKS.md"
+	detailsPage   = "docs/internals/measurements.md"
+)
 
 func comparisonSection(runs lab.Runs) chart.Section {
 	section := chart.Section{Title: "Comparisons"}
@@ -77,55 +82,50 @@ func list(title string, items []string) string {
 }
 
 // markdown has the figures of the outcomes and how each was measured.
-func (all outcomes) markdown() (text string) {
-	runs, figures := all.report().Runs, chart.Table{Header: []string{"measure", "runs", "result"}}
-	var methods, rounds, causes, omitted, ratios, warnings []string
+func (all outcomes) markdown() string { return all.summary().whole() }
+
+func (all outcomes) summary() summary {
+	runs := all.report().Runs
+	s := summary{overview: runs.Overview(), losses: losses(runs), stalls: runs.LongestStalls()}
 	for _, row := range runs.ByWorkload() {
 		w := slices.MaxFunc(row, func(a, b lab.Result) int { return cmp.Compare(a.Workload.WarmUp.Duration, b.Workload.WarmUp.Duration) }).Workload
 		method := w.Name + ": " + w.Caption()
 		if w.Scanners > 0 {
 			method += fmt.Sprintf(". %d consumers read the same %d MB repeatedly", w.Scanners*w.Consumers, w.PrefillBytes/1e6)
 		}
-		methods = appendNew(methods, method)
+		s.methods = appendNew(s.methods, method)
 		for _, system := range row.ByLabel() {
 			if w.Replicas > 1 && w.Rate > 0 {
-				rounds = append(rounds, fmt.Sprintf("%s, %s: %s", w.Title(), system[0].Label, p99ByRound(system)))
+				s.rounds = append(s.rounds, fmt.Sprintf("%s, %s: %s", w.Title(), system[0].Label, p99ByRound(system)))
 			}
 		}
 	}
 	for _, o := range all {
 		for _, f := range o.Figures {
-			figures.Rows = append(figures.Rows, []string{f.Name, fmt.Sprint(len(f.Values)), lab.Spread(f.Values)})
+			s.measures = append(s.measures, measureLine{f.Name, lab.Spread(f.Values), len(f.Values)})
 		}
 		for _, name := range slices.Sorted(maps.Keys(o.SlowTime)) {
-			causes = append(causes, fmt.Sprintf("%s: %s", name, o.SlowTime[name]))
+			s.stalls = append(s.stalls, fmt.Sprintf("%s: %s", name, o.SlowTime[name]))
 		}
 		for _, reason := range o.Omitted {
-			omitted = append(omitted, o.Row+": "+reason)
+			s.omitted = append(s.omitted, o.Row+": "+reason)
 		}
-		ratios = append(ratios, o.ratios()...)
+		s.ratios = append(s.ratios, o.ratios()...)
 		if o.Table != "" {
-			text += "\n" + o.Table + "\n"
+			s.tables += "\n" + o.Table + "\n"
 		}
 		if o.Method != "" {
-			methods = append(methods, o.Row+": "+o.Method)
+			s.methods = append(s.methods, o.Row+": "+o.Method)
 		}
 		for _, warning := range o.Warnings {
-			warnings = append(warnings, o.Row+": "+warning)
+			s.warnings = append(s.warnings, o.Row+": "+warning)
 		}
 		if !o.Complete {
-			warnings = append(warnings, o.Row+" did not complete")
+			s.warnings = append(s.warnings, o.Row+" did not complete")
 		}
 	}
-	if len(runs) > 0 {
-		text += "\n" + runs.Overview().Markdown()
-	}
-	if len(figures.Rows) > 0 {
-		text += "\n" + figures.Markdown()
-	}
-	return text + list("Not measured:", omitted) + list("Ratios:", ratios) +
-		list("p99 of each round, in ms:", rounds) + list("From the brokers' record of stalls:", append(runs.LongestStalls(), causes...)) + list("Where Ringlog is behind:", losses(runs)) +
-		list("Warnings:", append(warnings, runs.Warnings()...)) + list("Workloads:", methods)
+	s.warnings = append(s.warnings, runs.Warnings()...)
+	return s
 }
 
 func p99ByRound(runs lab.Runs) string {
@@ -148,23 +148,36 @@ func plots(runs lab.Runs) map[string]chart.Chart {
 	return map[string]chart.Chart{"peers-throughput.svg": batched, "peers-latency.svg": latency}
 }
 
-const pageIntroduction = `# Benchmarks
+const resultsIntroduction = `# Benchmarks
 
-Every figure was measured at commit %s by ` + "`make benchmarks`" + ` with the %s profile, which also generates this page.
-A section that names a commit was measured again at that commit.
-[Benchmarking](docs/benchmarking.md#published-results) describes the systems, the method and its limits.
-Results are the median [minimum..maximum] of interleaved runs. Clients and brokers share the cores and the disk,
-so compare figures within a workload; absolute rates do not transfer. Ratios between systems are of these medians.
-The lists of where Ringlog is behind cover throughput, latency and CPU in the tables with a *system* column. They omit memory and the bare server.
+` + "`make benchmarks`" + ` generates this page. It measured at commit %s with the %s profile, unless a section names another.
+Results are the median [minimum..maximum] of %d interleaved runs, unless stated otherwise. Clients and brokers share the cores and the disk,
+so compare figures within a workload; absolute rates do not transfer. The lists of where Ringlog is behind give ratios of medians
+for the tables with a *system* column, without memory and the bare server.
+
+[Measurement details](docs/internals/measurements.md) has each section's commands, workloads and further figures.
+[Benchmarking](docs/benchmarking.md#published-results) describes the systems and the method's limits.
 `
 
-// writePage writes BENCHMARKS.md and its plots under root.
+const detailsIntroduction = `# Measurement details
+
+` + "`make benchmarks`" + ` generates this page together with [BENCHMARKS.md](../../BENCHMARKS.md), which has the main figures and the warnings.
+It measured at commit %s with the %s profile, unless a section names another.
+Results are the median [minimum..maximum] of %d runs, unless stated otherwise. Ratios are of the medians.
+`
+
+// writePage writes both pages and the plots under root.
 func (o *options) writePage(root, commit string, all outcomes) error {
 	report := all.report()
-	page := fmt.Sprintf(pageIntroduction, commit, o.profile) + list("Measured on "+report.Machine(), report.Notes)
-	dir := filepath.Join(root, plotDirectory)
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return err
+	machine := list("Measured on "+report.Machine(), report.Notes)
+	pages := map[string]string{
+		resultsPage: fmt.Sprintf(resultsIntroduction, commit, o.profile, o.profile.usualRuns()) + machine,
+		detailsPage: fmt.Sprintf(detailsIntroduction, commit, o.profile, o.profile.usualRuns()) + machine,
+	}
+	for _, dir := range []string{plotDirectory, filepath.Dir(detailsPage)} {
+		if err := os.MkdirAll(filepath.Join(root, dir), 0o755); err != nil {
+			return err
+		}
 	}
 	charts := plots(report.Runs)
 	for _, name := range slices.Sorted(maps.Keys(charts)) {
@@ -172,20 +185,40 @@ func (o *options) writePage(root, commit string, all outcomes) error {
 		if err := os.WriteFile(filepath.Join(root, path), charts[name].SVG(), 0o644); err != nil {
 			return err
 		}
-		page += fmt.Sprintf("\n![%s](%s)\n", charts[name].Title, path)
+		pages[resultsPage] += fmt.Sprintf("\n![%s](%s)\n", charts[name].Title, path)
 	}
 	for _, s := range sections {
-		if text, _ := o.sectionText(s, all); text != "" {
-			page += s.heading() + text
+		texts, _ := o.sectionText(s, all)
+		for name, text := range texts {
+			if text != "" {
+				pages[name] += s.heading() + text
+			}
 		}
 	}
-	return os.WriteFile(filepath.Join(root, "BENCHMARKS.md"), []byte(page), 0o644)
+	return savePages(root, pages)
 }
 
-func (s section) heading() string { return "\n## " + s.title + "\n\n" }
+func savePages(root string, pages map[string]string) (err error) {
+	for name, text := range pages {
+		err = errors.Join(err, os.WriteFile(filepath.Join(root, name), []byte(text), 0o644))
+	}
+	return err
+}
 
-// sectionText returns what follows a section's heading, and whether all its rows were measured.
-func (o *options) sectionText(s section, all outcomes) (text string, whole bool) {
+func (s section) heading() string { return "\n## " + s.title + "\n" }
+
+// layout returns what follows the section's heading, by page.
+func (s section) layout(content summary, p profile) map[string]string {
+	results, details := content.divide(p.usualRuns())
+	results = "\n" + s.text + "\n" + results
+	if slices.Contains(detailSections, s.name) {
+		return map[string]string{detailsPage: results + details}
+	}
+	return map[string]string{resultsPage: results, detailsPage: details}
+}
+
+// sectionText returns the layout of a section, and whether all its rows were measured.
+func (o *options) sectionText(s section, all outcomes) (texts map[string]string, whole bool) {
 	own := slices.DeleteFunc(slices.Clone(all), func(o outcome) bool { return !s.has(o.Row) })
 	var missing []string
 	for _, d := range s.rows {
@@ -194,35 +227,38 @@ func (o *options) sectionText(s section, all outcomes) (text string, whole bool)
 		}
 	}
 	if len(own) == 0 && missing == nil {
-		return "", false
+		return nil, false
 	}
-	if text = s.text + "\n" + own.markdown(); missing != nil {
-		text += "\nNot measured: " + strings.Join(missing, ", ") + ".\n"
-	}
-	return text, missing == nil
+	content := own.summary()
+	content.omitted = append(content.omitted, missing...)
+	return s.layout(content, o.profile), missing == nil
 }
 
-// updatePage replaces the sections of an existing BENCHMARKS.md whose rows were all measured, and keeps the rest.
+// updatePage replaces the sections of both existing pages whose rows were all measured, and keeps the rest.
 func (o *options) updatePage(root, commit string, all outcomes) error {
-	path := filepath.Join(root, "BENCHMARKS.md")
-	old, err := os.ReadFile(path)
-	if err != nil {
-		return err
+	pages := map[string]string{}
+	for _, name := range []string{resultsPage, detailsPage} {
+		old, err := os.ReadFile(filepath.Join(root, name))
+		if err != nil {
+			return err
+		}
+		pages[name] = string(old)
 	}
-	page := string(old)
+	origin := fmt.Sprintf("\nMeasured at commit %s with the %s profile (n=%d).\n", commit, o.profile, o.profile.usualRuns())
 	for _, s := range sections {
-		text, whole := o.sectionText(s, all)
+		texts, whole := o.sectionText(s, all)
 		if !whole {
 			continue
 		}
-		before, after, _ := strings.Cut(page, s.heading())
-		page = before + s.heading() + fmt.Sprintf("Measured at commit %s with the %s profile. ", commit, o.profile) + text
-		page += environmentIfChanged(before, all)
-		if next := strings.Index(after, "\n## "); next >= 0 {
-			page += after[next:]
+		for name, text := range texts {
+			before, after, _ := strings.Cut(pages[name], s.heading())
+			pages[name] = before + s.heading() + origin + text + environmentIfChanged(before, all)
+			if next := strings.Index(after, "\n## "); next >= 0 {
+				pages[name] += after[next:]
+			}
 		}
 	}
-	return os.WriteFile(path, []byte(page), 0o644)
+	return savePages(root, pages)
 }
 
 // environmentIfChanged describes the machine and the systems of a section, unless the page's introduction does.

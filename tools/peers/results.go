@@ -80,7 +80,7 @@ func (o *options) regenerate(ctx context.Context) error {
 			write = o.updatePage
 		}
 	}
-	defer log.Printf("raw results are in %s, the page is %s", dir, filepath.Join(root, "BENCHMARKS.md"))
+	defer log.Printf("raw results are in %s, the page is %s", dir, filepath.Join(root, resultsPage))
 	return errors.Join(failures, o.show(saved), write(root, commit, saved))
 }
 

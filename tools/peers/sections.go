@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// section is a part of BENCHMARKS.md.
+// section is a part of BENCHMARKS.md, and of the page of details under the same title.
 type section struct {
 	name, title, text string
 	rows              []definition
@@ -38,8 +38,14 @@ const (
 	newBlocksFull = "warm_up=2s duration=15s"
 )
 
+// detailSections appear only on the page of details, to which their links are relative.
+var detailSections = []string{"control-plane"}
+
 var sections = []section{
-	{"data-path", "Data path", "Of the brokers, only `ringlog`, `ringlog-fresh` (started for each run), `ringlog-portable` (without io_uring) and `baseline` fsync before acknowledging. Kafka has its default settings, except for prompt retention checks and deletion. With 1,000-byte records,\nMB/s is also thousands of records per second. Latency includes the generator's lateness.", []definition{
+	{"data-path", "Data path", "Kafka and `ringlog-written` acknowledge without fsync; the others fsync first. `ringlog-fresh` is started for each run, `ringlog-portable` lacks io_uring, and `bare` is a minimal server.\n" +
+		"Kafka has its default settings, except for prompt retention checks and deletion.\n\n" +
+		"The [workloads](docs/internals/measurements.md#data-path) use 1,000-byte records and acks=all. `bulk-new` writes new disk blocks, and `bulk` recycled ones. `read` rereads recent data,\n" +
+		"`fanout` has four groups, `connections` has 200 producers, and `ping` sends one request at a time. Latency includes the generator's lateness.", []definition{
 		{name: "bulk-new", workload: "bulk", set: newBlocks, short: brief, full: newBlocksFull, systems: "ringlog ringlog-portable ringlog-written baseline kafka bare-new"},
 		{name: "bulk", set: recycledBlocks, short: "warm_up=5s duration=10s", systems: "ringlog bare", fullSystems: "baseline kafka"},
 		{name: "million", set: recycledBlocks, short: "warm_up=5s duration=10s", full: "warm_up=15s", systems: "ringlog", fullSystems: "bare", fullOnly: true},
@@ -54,17 +60,16 @@ var sections = []section{
 		{name: "million-tmpfs", task: inMemory(millionInMemory)},
 		{name: "engine-shards", task: &task{run: engineShards}, fullOnly: true},
 	}},
-	{"shards", "Shard scaling", "With fewer cores than shards, a [sweep](docs/benchmarking.md#sweep-shard-counts) shows what shards cost, but not their speed-up.\nA serial stage with 3.1 % of the CPU time saturates at 32 cores.", []definition{
+	{"shards", "Shard scaling", "With fewer cores than shards, a [sweep](docs/benchmarking.md#sweep-shard-counts) shows what shards cost, but not their speed-up.\nA [serial stage](docs/internals/measurements.md#shard-scaling) with 3.1 % of the CPU time saturates at 32 cores.", []definition{
 		{name: "scale", task: shardSweep(1)},
 		{name: "scale-replicated", task: shardSweep(3)},
 		{name: "tailing-calls", task: &task{needs("perf kcat"), tailingCalls}},
 	}},
-	{"tail-latency", "Latency under faults and load", "Durable 1,000-byte records with acks=all. The fresh broker is on tmpfs, where fsync costs nothing. Percentages are shares of the time of [slow requests](docs/stalls.md), over all runs.", []definition{
+	{"tail-latency", "Latency under faults and load", "Durable 1,000-byte records with acks=all. The fresh broker is offered a million records a second on tmpfs, where fsync costs nothing.", []definition{
 		{name: "slow-nodes", task: goBenchmarks(slowNodes), rounds: 2},
 		{name: "replication-cost", task: &task{run: replicationLatency}},
 		{name: "system-calls", task: &task{needs("perf"), systemCalls}},
 		{name: "cold-scan", task: &task{run: coldScan}},
-		{name: "console", task: goBenchmarks(console)},
 		{name: "fresh", task: inMemory(freshBroker)},
 		{name: "deletion", task: &task{run: afterDeletion}, rounds: 2},
 	}},
@@ -76,10 +81,10 @@ var sections = []section{
 		{name: "replicated", short: brief + " retention_bytes=0", systems: "ringlog kafka"},
 		{name: "failover", task: goBenchmarks(failover)},
 	}},
-	{"many-partitions", "Many partitions", "Three brokers, RF 3. CPU seconds and memory are the mean of the brokers. [Performance](docs/performance.md#many-partitions) describes the steps.", []definition{
+	{"many-partitions", "Many partitions", "Three brokers at RF 3, with two runs in the short profile. CPU seconds and memory are the mean of the brokers. [Benchmark methods](docs/internals/benchmarks.md#many-partitions) describes the steps.", []definition{
 		{name: "many-partitions", task: &task{buildTool("scalebench"), manyPartitions}, rounds: 2},
 	}},
-	{"control-plane", "Control plane", "One run of a [simulation](docs/performance.md#control-plane). Only the CPU times depend on the machine.", []definition{
+	{"control-plane", "Control plane", "One run of a [simulation](benchmarks.md#control-plane). Only the CPU times depend on the machine.", []definition{
 		{name: "control-plane", task: &task{simulation.build, controlPlane}},
 	}},
 	{"readers", "Producers with concurrent readers", "Durable producer latency, alone and with readers.", []definition{
@@ -119,15 +124,15 @@ var sections = []section{
 	{"queues", "Queues", "Kafka's `ShareConsumerPerformance` with 100-byte records. Ringlog fsyncs acknowledgements and Kafka does not.", []definition{
 		{name: "queues", task: &task{needs("java", withKafka, shareGroups.build), queues}},
 	}},
-	{"console-pages", "Web console", "Three brokers with 10,000 partitions and 10,000 groups.", []definition{
+	{"console-pages", "Web console", "The bulk load is durable. The slowest page is measured on three brokers with 10,000 partitions and 10,000 groups.", []definition{
+		{name: "console", task: goBenchmarks(console)},
 		{name: "console-pages", task: goBenchmarks(consolePages, "-partitions", "100", "-groups", "100")},
 	}},
 	{"mirrors", "Mirrors", "A backlog of 1 KiB records is copied from Kafka to Ringlog. MirrorMaker 2 is warmed by the first half of the backlog,\nwithout a check that its throughput is flat.", []definition{
 		{name: "mirrors", task: &task{needs("java", withKafka, withMirrorMaker, buildTool("mirrorbench")), mirrors}},
 	}},
 	{"niclab", "1 against 10 Gbps", "Durable 1,000-byte records on [shaped links](docs/sizing.md#the-nic-lab), against the prediction of `ringlog plan` and its range.\n" +
-		"Groups read from memory. A link is the observed limit when it carries 95 % of what iperf3 achieves. The lab cannot\n" +
-		"tell the limit when neither a link, the cores nor the disk was busy: the cause is then not known.", []definition{
+		"Groups read from memory. A link is the observed limit when it carries 95 % of what iperf3 achieves.", []definition{
 		{name: "niclab", task: &task{needs("iperf3 ip tc ss nstat nsenter", buildTool("niclab")), nicLab}},
 	}},
 }
