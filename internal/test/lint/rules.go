@@ -28,6 +28,7 @@ var Rules = []Rule{
 	{"unfinished", checkUnfinished},
 	{"dependencies", checkDependencies},
 	{"links", checkLinks},
+	{"manual-length", checkManualLength},
 	{"logs", checkLogs},
 	{"references", checkReferences},
 }
