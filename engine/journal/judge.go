@@ -49,7 +49,7 @@ type Verdict struct {
 }
 
 // Judge decides which of the frames found in a ring a restart takes
-// (architecture.md, rules 5 and 9).
+// (docs/internals/engine.md, rules 5 and 9).
 //
 // Only frames of the run judged count. The journal begins at the highest From of
 // the checkpoint and of any of them; what lies below is of older laps, may be

@@ -19,7 +19,7 @@ type Clean struct {
 const (
 	// cleanRest is for how many times as long as a read or a write took compaction leaves the device to others after it: it has a
 	// fifth of the device's time, and not a number of bytes. The same device is four times slower an hour later, and then each
-	// byte costs those who append as much more. (Measured 2026-12, docs/performance.md.)
+	// byte costs those who append as much more. (Measured 2026-12, docs/internals/performance.md.)
 	cleanRest = 4
 	// cleanStepBeside is how much of it those who append may stand behind at a time.
 	cleanStepBeside = PieceBytes / 2

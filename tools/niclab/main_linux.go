@@ -1,5 +1,5 @@
 // Command niclab checks the predictions of ringlog plan against brokers on
-// shaped links. docs/sizing.md describes the method.
+// shaped links. docs/internals/benchmarks.md describes the method.
 package main
 
 import (

@@ -1,5 +1,5 @@
 // Package scale runs one workload on temporary brokers with different shard counts, and finds the
-// stage that limits throughput. It backs ringlog perf scale; docs/benchmarking.md describes the method.
+// stage that limits throughput. It backs ringlog perf scale; docs/internals/benchmarks.md describes the method.
 package scale
 
 import (
