@@ -25,7 +25,7 @@ var errNotBroker = errors.New("this node is a dedicated controller")
 func (s *Server) startController(ctx context.Context) (*Server, error) {
 	for _, step := range []func(context.Context) error{
 		blame("data-dir", s.openDirectory), s.openSecurity, s.checkPeerCertificate, blame("admin-addr", s.openControllerAdmin),
-		s.findCluster, s.openController, s.protectKeptLogs, s.loadForeignDeletions, s.registerController, s.openControllerEndpoint,
+		s.findCluster, s.openController, s.protectKeptLogs, s.loadForeignDeletions, s.checkRestoredTokens, s.registerController, s.openControllerEndpoint,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, s.abandonStart(ctx, err)
@@ -52,6 +52,7 @@ func (s *Server) openControllerAdmin(ctx context.Context) error {
 }
 
 func (s *Server) registerController(ctx context.Context) error {
+	s.changeMedium(s.config.DataDir, s.lock, setMedium(mediumServing))
 	s.follow = s.controller.Subscribe(s.controller.Image(), func(_ meta.Delta, image *meta.Image) { s.followLevel(image) })
 	s.cluster.Serve(cluster.Services{
 		Call:       func(context.Context, int32, string, []byte) ([]byte, error) { return nil, errNotBroker },

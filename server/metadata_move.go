@@ -169,6 +169,7 @@ func (m *metadataRelocation) commit(p *metadataPlan, locks map[*metadataSite]*di
 			})
 		},
 		func() error { return stageLocations(staging, source.path, target.path) },
+		func() error { return stageRestored(staging, source.path) },
 		func() error { return id.write(staging) },
 		func() error { return errors.Join(locks[target].mark(mark), syncDirectory(target.path)) },
 		func() error { return replaceFile(source.path, movedName, record.text()) },

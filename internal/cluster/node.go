@@ -49,6 +49,8 @@ type Options struct {
 	Settings map[string]string
 	// KeptLogs is set if the data directory is new and the node's other disks are not.
 	KeptLogs bool
+	// Restored is set if the stored metadata is a copy, until AcceptTokens.
+	Restored bool
 	// Voters is meta.JoinCluster.Voters.
 	Voters            int32
 	Controller        controller.Config
@@ -106,6 +108,9 @@ type Node struct {
 	verified []sighting                 // set by Verify
 	vouched  atomic.Bool                // see view.vouched
 	surveyed atomic.Pointer[[]sighting] // the result of the last survey
+
+	confirmed      atomic.Pointer[time.Time] // see SinceConfirmed
+	tokensAccepted atomic.Bool
 
 	foundingLevel meta.FeatureLevel // set by Discover
 

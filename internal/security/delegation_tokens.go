@@ -33,6 +33,8 @@ type TokenStore interface {
 	AlterTokens(context.Context, meta.TokenCommand) error
 	// MayLag reports whether Authority.Image may lack committed changes. It does not block.
 	MayLag() bool
+	// TrustedFor returns how much longer open sessions may rely on Authority.Image. It takes no lock.
+	TrustedFor() time.Duration
 	// Confirm returns nil once Authority.Image has every change that was committed before the call.
 	Confirm(context.Context) error
 }

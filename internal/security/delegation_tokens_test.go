@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/sasl/scram"
@@ -23,12 +25,20 @@ type issuingPort struct {
 	token             SignedToken
 	nowMillis         int64
 	unagreed, lagging bool
+	cutOff            atomic.Bool
 	confirm           func() error
 }
 
 func (p *issuingPort) ExpiryTime() (int64, bool)     { return p.nowMillis, !p.unagreed }
 func (p *issuingPort) MayLag() bool                  { return p.lagging }
 func (p *issuingPort) Confirm(context.Context) error { return p.confirm() }
+
+func (p *issuingPort) TrustedFor() time.Duration {
+	if p.cutOff.Load() {
+		return 0
+	}
+	return time.Second
+}
 
 func (p *issuingPort) AlterTokens(_ context.Context, command meta.TokenCommand) error {
 	image, _, _, err := meta.Apply(p.image, p.image.Index+1, command)
@@ -243,5 +253,22 @@ func TestDelegationTokensNeedReviewBeforeKeptLogs(t *testing.T) {
 	access := &meta.Access{Tokens: []*meta.Token{{ID: "t"}}}
 	if _, err := (Settings{}).ProtectKeptLogs(access, accessDigest(&meta.Access{})); !strings.Contains(fmt.Sprint(err), "token list") {
 		t.Errorf("an approval from before the token gives %v", err)
+	}
+}
+
+func TestDelegationTokenSessionClosesWithoutQuorum(t *testing.T) {
+	for name, serves := range map[string]func(*Session) bool{
+		"request": func(s *Session) bool { return s.Admit(false) == nil },
+		"fetch":   func(s *Session) bool { return s.CheckTopic(meta.OpRead, meta.TopicID{}, "t") == nil },
+		"idle":    func(s *Session) bool { advance(time.Minute); return s.conn.(*testConn).closed == nil },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			p := openIssuingPort(t)
+			s := p.expectLogin(p.auth(), "User:alice")
+			before := serves(s)
+			if p.cutOff.Store(true); !before || serves(s) || !errors.Is(s.conn.(*testConn).closed, errTokenUnconfirmed) || !serves(p.alice) {
+				t.Errorf("%s: only the token's connection must close, and only without a quorum", name)
+			}
+		})
 	}
 }

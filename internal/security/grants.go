@@ -29,7 +29,7 @@ func (s *Session) CheckTopic(op meta.Operation, id meta.TopicID, name string) er
 		return nil
 	}
 	login := s.who()
-	if s.listener.authority.lostToken(login) { // a waiting fetch was admitted earlier
+	if s.closeIfUnconfirmed(login) || s.listener.authority.lostToken(login) { // a waiting fetch was admitted earlier
 		return ErrTopicDenied
 	}
 	cache, withdrawn := s.grants.Load(), s.listener.authority.withdrawn.Load()

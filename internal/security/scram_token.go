@@ -14,6 +14,8 @@ import (
 
 var errTokenKey = errors.New("the delegation token was issued under another " + tokenSecretKey + " than this broker's")
 
+var errTokenUnconfirmed = errors.New("security: this broker cannot confirm with the quorum that the delegation token is still valid")
+
 // scram lets the client's first message choose between users and tokens, so that their names cannot be confused.
 func (s *Session) scram(mechanism int8) exchange {
 	var chosen exchange
@@ -81,6 +83,7 @@ func (s *Session) admitToken(ctx context.Context, proof step) (step, error) {
 	case proof.actAs != "" && proof.actAs != t.ID:
 		return proof, errImpersonate
 	}
+	s.tokenWatch.Do(s.watchToken)
 	expires := time.Now().Add(boundedDuration(t.ExpiresMillis - a.issuer.now()))
 	return step{response: proof.response, done: true, user: strings.TrimPrefix(t.Owner, userPrefix), expires: expires, token: t}, nil
 }
@@ -106,6 +109,23 @@ func (a *Authority) isTokenWithdrawn(t *meta.Token) bool {
 	}
 	w := a.withdrawn.Load()
 	return w != nil && (w.tokens[t.ID] || user(t.Owner) || user(t.Requester))
+}
+
+// closeIfUnconfirmed closes a token's connection if this broker may have missed a revocation. Clients retry after a
+// disconnect, but not after a denial.
+func (s *Session) closeIfUnconfirmed(id *identity) bool {
+	if id.token == "" || s.listener.authority.issuer.store().TrustedFor() > 0 {
+		return false
+	}
+	s.conn.Close(errTokenUnconfirmed)
+	return true
+}
+
+// watchToken covers a connection that only waits for records.
+func (s *Session) watchToken() {
+	if !s.closed.Load() && !s.closeIfUnconfirmed(s.who()) {
+		time.AfterFunc(time.Second, s.watchToken)
+	}
 }
 
 // lostToken reports whether a login used a token that is no longer valid.

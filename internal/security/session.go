@@ -120,6 +120,8 @@ type Session struct {
 	identity   atomic.Pointer[identity]
 	mutedUntil atomic.Pointer[time.Time]
 	grants     atomic.Pointer[grants]
+	tokenWatch sync.Once
+	closed     atomic.Bool
 
 	mu       sync.Mutex // guards the SASL exchange
 	exchange exchange
@@ -152,6 +154,7 @@ func (s *Session) Closed(reason error) {
 	if s == nil {
 		return
 	}
+	s.closed.Store(true)
 	if s.deadline != nil {
 		s.deadline.Stop()
 	}
@@ -192,6 +195,8 @@ func (s *Session) checkIdentity(handshake bool) error {
 		return s.rejected
 	case s.failed.Load(), id != nil && s.listener.authority.isWithdrawn(id.stored):
 		return ErrAuthentication
+	case id != nil && s.closeIfUnconfirmed(id):
+		return errTokenUnconfirmed
 	case id != nil && !handshake && s.listener.authority.lostToken(id):
 		return fmt.Errorf("%w: the delegation token is no longer valid", ErrUnauthenticated)
 	case id != nil && (handshake || id.expires.IsZero() || time.Now().Before(id.expires)):

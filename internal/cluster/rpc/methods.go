@@ -39,6 +39,7 @@ var (
 	Notices   = define("cluster.notices", meta.FeatureRevisions.Level(), time.Second, anyNode)
 	Approval  = define("cluster.approval", meta.FeatureAdoption.Level(), time.Second, anyNode|readOnly)
 	Settings  = define("cluster.settings", meta.FeatureControllerSettings.Level(), time.Second, anyNode|readOnly)
+	Tokens    = define("cluster.tokens", meta.FeatureDelegationTokens.Level(), time.Second, anyNode|readOnly)
 	Ping      = define("cluster.ping", meta.FeatureEarlyFencing.Level(), 0, anyNode|readOnly)
 	Silence   = define("cluster.silence", meta.FeatureEarlyFencing.Level(), time.Second, anyNode|readOnly)
 

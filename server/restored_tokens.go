@@ -1,0 +1,63 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+
+	"ringlog/meta"
+)
+
+// restoredName is an empty file. It says that the metadata was moved out of a copied directory, whose ringlog.medium stays behind.
+const restoredName = "metadata.restored"
+
+func hasRestoredMetadata(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, restoredName))
+	return !errors.Is(err, fs.ErrNotExist) || readMedium(dir).copied
+}
+
+func stageRestored(staging, source string) error {
+	if !readMedium(source).copied {
+		return nil
+	}
+	return replaceFile(staging, restoredName, "")
+}
+
+// checkRestoredTokens revokes all delegation tokens if a restore may have brought back revoked ones. It precedes the
+// adoption of the directory, so that it is repeated after a crash. It also precedes cluster.Node.Serve, without which this
+// node confirms no other broker's token login.
+func (s *Server) checkRestoredTokens(ctx context.Context) (err error) {
+	if !hasRestoredMetadata(s.config.DataDir) {
+		return nil
+	}
+	count := len(s.controller.Image().Access().Tokens)
+	verified := count == 0
+	if !verified && s.cluster != nil {
+		if verified, err = s.cluster.VerifyTokens(ctx); err != nil {
+			return err
+		}
+	}
+	if !verified {
+		if err := s.revokeAllTokens(ctx); err != nil {
+			return fmt.Errorf("server: revoking the delegation tokens of restored metadata: %w", err)
+		}
+		s.config.Logger.Warn("all delegation tokens revoked, because the metadata is a copy that may lack revocations", "tokens", count, "remedy", "create new tokens")
+	}
+	if s.cluster != nil {
+		s.cluster.AcceptTokens()
+	}
+	return s.writeMetadataFile(func(dir string) error { return removeDurably(dir, restoredName) })
+}
+
+func (s *Server) revokeAllTokens(ctx context.Context) error {
+	command := meta.RemoveExpiredTokens{NowMillis: math.MaxInt64}
+	if s.cluster != nil {
+		return s.cluster.Insist(ctx, command)
+	}
+	_, err := s.controller.Propose(ctx, command)
+	return err
+}
