@@ -139,6 +139,7 @@ func (s *Server) listenPeers(ctx context.Context) error {
 		Listener: listener, TLS: c.peerTLS, Seeds: p.seeds, Founding: p.founding, Voters: p.voters, Fatal: s.leaveCluster, Logger: c.Logger,
 		Stored: s.stored, Access: s.sharePeerPort(listener.Addr()),
 		Conflicts: conflicts, ConflictsChanged: s.applyConflictReports, Waiting: s.noteWait,
+		VoteOnLogin:       s.voteOnLogin,
 		Role:              c.clusterRole(),
 		Settings:          c.sharedSettings(),
 		Controller:        controller.Config{SessionTimeout: session, SilenceTimeout: c.leaderSilence()},

@@ -28,7 +28,7 @@ const (
 // isMetadataFile reports whether a file moves with the metadata. The identity, and the files that disks also have, do not count.
 func isMetadataFile(name string) bool {
 	return strings.HasPrefix(name, "metadata.") || strings.HasPrefix(name, endsPrefix) ||
-		slices.Contains([]string{rejoinName, expiryName, leftOverName, uncomparedName, doubtedName, foreignDeletionsName, movesName, kerberosReplayName}, name)
+		slices.Contains([]string{rejoinName, expiryName, leftOverName, uncomparedName, doubtedName, foreignDeletionsName, movesName, kerberosReplayName, kerberosStateName}, name)
 }
 
 // moveID names the last move of a node's metadata. It is zero if there was none.

@@ -11,10 +11,8 @@ import (
 	"maps"
 	"net/http"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"ringlog/internal/base/logqueue"
 	"ringlog/internal/base/ratelog"
@@ -28,8 +26,6 @@ const (
 	adminListener = "ADMIN"
 	peerListener  = "PEER"
 )
-
-const kerberosReplayName = "kerberos.replay"
 
 var errUnsignedTokens = errors.New("unsigned tokens are accepted only on a loopback address")
 
@@ -222,11 +218,8 @@ func (s *Server) openSecurity(ctx context.Context) (err error) {
 	} else if c.isSecure() {
 		c.authority.Audit = &security.Audit{Logger: c.Logger, BrokerLogger: brokerLogger}
 	}
-	if replays := c.authority.Replays; replays != nil {
-		replays.Strict = c.exposesKerberosLogins()
-		if err := cmp.Or(replays.Open(filepath.Join(c.DataDir, kerberosReplayName), time.Now()), syncDirectory(c.DataDir)); err != nil {
-			return inSetting("opening the Kerberos replay cache", err)
-		}
+	if err := s.openReplays(); err != nil {
+		return inSetting("opening the Kerberos replay cache", err)
 	}
 	for _, e := range append(c.clientEndpoints(), &endpoint{guard: c.adminSecurity}) {
 		if e.guard != nil && err == nil {

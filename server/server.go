@@ -24,6 +24,7 @@ import (
 	"ringlog/internal/gateway"
 	"ringlog/internal/mirror"
 	"ringlog/internal/security"
+	"ringlog/internal/security/kerberos"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -95,6 +96,9 @@ type Server struct {
 	addressLimits atomic.Pointer[addressLimits] // set before the listeners start
 	descriptors   descriptorBudget
 	storage       storageSettings
+
+	replays      *kerberos.ReplayCache        // nil on a standalone broker without GSSAPI
+	loginCluster atomic.Pointer[cluster.Node] // cluster, for logins that arrive during startup
 
 	// recordedLevel is the format version in ringlog.properties.
 	recordedLevel meta.FeatureLevel
@@ -208,9 +212,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		s.result = s.stopInTime(ctx)
 		s.config.auditQueue.Close()
 		_ = s.config.auditFile.Close() // may be nil
-		if a := s.config.authority; a != nil {
-			a.Replays.Close()
-		}
+		s.replays.Close()
 		s.state.Store(int32(stateStopped))
 	})
 	return s.result

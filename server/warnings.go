@@ -49,7 +49,7 @@ func (r *resolved) warnings(ctx context.Context) []SettingWarning {
 	}
 	if r.exposesKerberosLogins() {
 		all = append(all, SettingWarning{Setting: "ringlog.kerberos.mutual.only", Problem: "a listener without TLS accepts Kerberos logins without mutual authentication",
-			Consequence: "an eavesdropper can replay such a login at another broker that has the same key",
+			Consequence: "an eavesdropper can use such a login before it arrives, or replay it in another cluster that has the same key",
 			Remedy:      "use SASL_SSL, or set this to true after giving Java clients javax.security.sasl.server.authentication=true"})
 	}
 	if r.security.HasWeakTokenKey() {

@@ -24,6 +24,7 @@ type peerCalls struct {
 	notices   rpc.Stub[struct{}, notices]
 	approval  rpc.Stub[struct{}, string]
 	settings  rpc.Stub[struct{}, map[string]string]
+	login     rpc.Stub[loginRequest, bool]
 }
 
 func (c *peerCalls) init(n *Node) {
@@ -44,6 +45,7 @@ func (c *peerCalls) init(n *Node) {
 	c.notices = rpc.Handle(e, rpc.Notices, n.serveNotices)
 	c.approval = rpc.Handle(e, rpc.Approval, n.serveApproval)
 	c.settings = rpc.Handle(e, rpc.Settings, func(context.Context, struct{}) (map[string]string, error) { return n.options.Settings, nil })
+	c.login = rpc.Handle(e, rpc.Login, n.serveLogin)
 	rpc.Handle(e, rpc.History, n.serveHistory)
 }
 

@@ -18,6 +18,7 @@ import (
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/cluster/controller"
 	"ringlog/internal/cluster/peer"
+	"ringlog/internal/security/kerberos"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -58,6 +59,8 @@ type Options struct {
 	ConflictsChanged func([]ConflictReport) error
 	// Waiting, if set, is called repeatedly while the startup waits for other nodes, and with nil when that has ended.
 	Waiting func(*features.StartupWait)
+	// VoteOnLogin is kerberos.ReplayCache.Vote.
+	VoteOnLogin func(kerberos.Login) (isNew bool, err error)
 	// Fatal is called when this process must stop because it was replaced or removed, or its metadata store failed.
 	Fatal  func(error)
 	Logger *slog.Logger
@@ -116,6 +119,7 @@ type Node struct {
 	strangers strangers
 	conflicts conflicts
 	approvals approvals
+	logins    logins
 	retiring  sync.Once
 	admitting sync.Mutex // raft takes one membership change at a time
 
@@ -203,6 +207,7 @@ func (n *Node) follow() {
 	leader, alive := int32(-1), false
 	unsubscribe := n.quorum.Load().Subscribe(meta.NewImage(), func(_ meta.Delta, image *meta.Image) {
 		n.updateLinks(image)
+		n.logins.noteVoters(n.image)
 		if leader != image.ControllerID && image.ControllerID >= 0 {
 			n.log.Info("controller elected", "node", image.ControllerID)
 		}

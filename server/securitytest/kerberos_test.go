@@ -3,6 +3,7 @@ package securitytest
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -10,6 +11,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -17,6 +19,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/base/fsinfo"
+	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/security/clientauth"
 	"ringlog/internal/security/jaas"
 	kit "ringlog/internal/testkit/kerberostest"
@@ -109,5 +113,79 @@ func TestKerberosReplayFileAloneIsNoData(t *testing.T) {
 	check(os.WriteFile(dir+"/data/kerberos.replay", nil, 0o600))
 	if startKerberos(t, dir).kerberosLogIn(kit.NewLogin(t, "alice@"+kit.Realm).Messages(t)) == nil {
 		t.Error("the login failed")
+	}
+}
+
+// loginAhead returns a login of a client whose clock is fast, so that no time of startup rules it out.
+func loginAhead(t *testing.T) [][]byte {
+	login := kit.NewLogin(t, "alice@"+kit.Realm)
+	login.Authenticator.CTime = login.Authenticator.CTime.Add(2 * time.Minute)
+	return login.Messages(t)
+}
+
+func TestKerberosReplayAfterRestore(t *testing.T) {
+	t.Parallel()
+	f, restored, recorded := startKerberos(t, t.TempDir(), "journal-bytes=4MiB"), t.TempDir(), loginAhead(t)
+	if fsinfo.MediumOf(restored) == "" {
+		t.Skip("the file system cannot tell a copy")
+	}
+	first := f.kerberosLogIn(recorded)
+	check(f.server.Shutdown(f.ctx))
+	check(errors.Join(os.Remove(f.path("data/kerberos.replay")), os.Remove(f.path("data/kerberos.replay.state")))) // the backup predates Kerberos
+	check(os.CopyFS(restored, os.DirFS(f.dir)))
+	if second := startKerberos(t, restored, "journal-bytes=4MiB").kerberosLogIn(recorded); first == nil || second != nil {
+		t.Errorf("login accepted: %t; replay accepted: %t", first != nil, second != nil)
+	}
+}
+
+// Nodes 1 and 2 have the same key. Node 3 is a dedicated controller without Kerberos settings. All three vote.
+func TestKerberosReplayInCluster(t *testing.T) {
+	t.Parallel()
+	ports := porttest.Take(t, 3)
+	settings := func(id int, roles string) []string {
+		return []string{fmt.Sprint("node.id=", id), "process.roles=" + roles, fmt.Sprint("peer-addr=127.0.0.1:", ports[id-1]), "broker.session.timeout.ms=3000",
+			fmt.Sprintf("peers=127.0.0.1:%d,127.0.0.1:%d,127.0.0.1:%d", ports[0], ports[1], ports[2])}
+	}
+	startBroker := func(id int) *fixture {
+		return startKerberos(t, t.TempDir(), append(settings(id, "broker,controller"), "journal-bytes=4MiB")...)
+	}
+	config := must(server.Sources{Overrides: append(settings(3, "controller"), "log.dirs="+t.TempDir(), "admin-addr=off")}.Load())
+	config.Logger = slog.New(slog.DiscardHandler)
+	var a, b *fixture
+	var starting sync.WaitGroup
+	starting.Go(func() { a = startBroker(1) })
+	starting.Go(func() { b = startBroker(2) })
+	controller := must(server.Start(t.Context(), config))
+	starting.Wait()
+	stop := func(s *server.Server) {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second) // without a quorum there is no handover
+		defer cancel()
+		check(s.Shutdown(ctx))
+	}
+	defer func() { stop(a.server); stop(b.server); stop(controller) }()
+	logIn := func(f *fixture) (recorded [][]byte) {
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		check(devcluster.Await(ctx, "a login", func(context.Context) error {
+			if recorded = loginAhead(t); f.kerberosLogIn(recorded) == nil {
+				return errors.New("rejected")
+			}
+			return nil
+		}))
+		return recorded
+	}
+	if b.kerberosLogIn(logIn(a)) != nil {
+		t.Error("another broker accepted a replay")
+	}
+	stop(b.server)
+	recorded := logIn(a)
+	b = startBroker(2) // with an empty directory
+	if b.kerberosLogIn(recorded) != nil {
+		t.Error("a replacement accepted a replay")
+	}
+	logIn(b)
+	stop(controller)
+	if a.kerberosLogIn(loginAhead(t)) != nil || b.kerberosLogIn(loginAhead(t)) != nil {
+		t.Error("the vote of a replacement counted")
 	}
 }

@@ -30,7 +30,7 @@ var (
 
 // Acceptor verifies tickets for one service principal. It never contacts a KDC, and reads the keytab for every login.
 type Acceptor struct {
-	// RequireMutual rejects the logins that could be replays from another broker with the same key.
+	// RequireMutual rejects the logins that could be replays from another cluster with the same key.
 	RequireMutual bool
 
 	config  *config
@@ -150,7 +150,8 @@ func (e *Exchange) accept(request *messages.APReq, message []byte, now time.Time
 	case a.RequireMutual:
 		return errNotMutual
 	}
-	return a.replays.admit(e.Principal, request.EncryptedAuthenticator.Cipher, created, earliest, started)
+	return a.replays.admit(Login{Client: e.Principal, Digest: digestOf(request.EncryptedAuthenticator.Cipher), Created: created,
+		Received: now, Skew: a.config.skew, Strict: a.replays.Strict}, started)
 }
 
 // decrypt tries every key version, because keytabs for Active Directory often have wrong version numbers.

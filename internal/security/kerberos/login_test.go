@@ -115,7 +115,7 @@ func TestFullReplayCache(t *testing.T) {
 	var c ReplayCache
 	now := time.Now()
 	flood := func(n int) error {
-		return c.add("busy", fmt.Append(nil, n), now.Add(time.Duration(n)*time.Microsecond), now)
+		return c.add("busy", digestOf(fmt.Append(nil, n)), now.Add(time.Duration(n)*time.Microsecond), now)
 	}
 	for n := range replayEntriesMax + 10 {
 		if flood(n) != nil {
@@ -129,10 +129,10 @@ func TestFullReplayCache(t *testing.T) {
 	for c.floors[maphash.String(c.seed, other)%replayFloorsMax] != 0 {
 		other += "x"
 	}
-	if c.add(other, []byte("a"), now, now) != nil {
+	if c.add(other, digest{1}, now, now) != nil {
 		t.Error("another client is locked out")
 	}
-	if later := now.Add(time.Hour); c.add(other, []byte("b"), later, later) != nil || len(c.seen) != 1 {
+	if later := now.Add(time.Hour); c.add(other, digest{2}, later, later) != nil || len(c.seen) != 1 {
 		t.Errorf("%d entries after expiry", len(c.seen))
 	}
 }

@@ -11,7 +11,6 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -33,34 +32,38 @@ var errMarksBusy = errors.New("too many logins are waiting for the metadata disk
 // marks prevent replays after a restart. A client's mark is a durable upper bound of its accepted timestamps.
 // It follows that client's clock, so a wrong clock does not delay the others.
 type marks struct {
-	file    *os.File
-	waiters atomic.Int32
-	salt    []byte // keeps users from choosing a name that shares another's slot
-	slots   [slotCount]struct {
+	file  *os.File
+	salt  []byte // keeps users from choosing a name that shares another's slot
+	slots [slotCount]struct {
 		mu               sync.Mutex
 		atStart, durable int64 // Unix microseconds; atStart is 0 if the slot was unused or damaged
 	}
 }
 
-// loadMarks fills a new file, so that later writes need no space.
-func loadMarks(file *os.File) (*marks, error) {
+// loadMarks fills a new file, so that later writes need no space, and resets damaged slots.
+// It calls found before that erases the evidence. used says whether the file has any mark.
+func loadMarks(file *os.File, found func(damaged, used bool) error) (*marks, error) {
 	data := make([]byte, markFileBytes)
 	n, err := file.ReadAt(data, 0)
-	if errors.Is(err, io.EOF) {
-		rand.Read(data[n:])
-		_, err = file.WriteAt(data[n:], int64(n))
-	}
-	if err = errors.Join(err, file.Sync()); err != nil {
+	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, err
 	}
+	rand.Read(data[n:])
 	m := &marks{file: file, salt: bytes.Clone(data[:slotBytes])}
+	unused, damaged, used := m.encode(0), false, false
 	for i := range m.slots {
 		stored := data[(1+i)*slotBytes:][:slotBytes]
 		if mark := int64(binary.BigEndian.Uint64(stored)); bytes.Equal(stored, m.encode(mark)) {
-			m.slots[i].atStart = mark
+			m.slots[i].atStart, used = mark, used || mark != 0
+		} else {
+			damaged = true
+			copy(stored, unused)
 		}
 	}
-	return m, nil
+	if err = found(damaged, used); err == nil && damaged {
+		_, err = file.WriteAt(data, 0)
+	}
+	return m, errors.Join(err, file.Sync())
 }
 
 func (m *marks) hash(data []byte) uint64 {
@@ -76,10 +79,6 @@ func (m *marks) encode(mark int64) []byte {
 // advance fails if an earlier process may have accepted the timestamp. It may wait for the disk.
 // started replaces a missing mark, and if strict also an earlier one.
 func (m *marks) advance(client string, created, started time.Time, strict bool) error {
-	defer m.waiters.Add(-1)
-	if m.waiters.Add(1) > markWaitersMax {
-		return errMarksBusy
-	}
 	i := m.hash([]byte(client)) % slotCount
 	slot := &m.slots[i]
 	slot.mu.Lock()

@@ -2,10 +2,11 @@ package kerberos
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"hash/maphash"
-	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,6 +17,20 @@ const (
 
 var errForgotten = fmt.Errorf("possible replay: the authenticator is older than the replay cache; %w", ErrTransient)
 
+var errLost = fmt.Errorf("possible replay: the replay file was lost, damaged or copied less than clockskew before the login's timestamp; %w", ErrTransient)
+
+// Login identifies a login without mutual authentication. It is a peer message.
+type Login struct {
+	Client  string
+	Digest  digest // of the encrypted authenticator
+	Created time.Time
+
+	// The clock and settings of the broker that received it.
+	Received time.Time
+	Skew     time.Duration
+	Strict   bool
+}
+
 // ReplayCache remembers accepted authenticators. The listeners of a broker share one. Call Open before the first login.
 //
 // When it is full, it forgets the oldest entry and from then on requires later timestamps from that entry's
@@ -23,9 +38,16 @@ var errForgotten = fmt.Errorf("possible replay: the authenticator is older than 
 type ReplayCache struct {
 	// Strict rejects every timestamp from before startup, in case the file is an older copy. That delays slow clocks.
 	Strict bool
+	// Confirm fails unless the cluster finds the login new. isNew is this node's vote. It is nil on a standalone broker.
+	Confirm func(login Login, isNew bool) error
 
-	marks  *marks
-	opened time.Time
+	path    string
+	opened  time.Time
+	waiters atomic.Int32
+
+	files sync.Mutex
+	marks *marks
+	lost  time.Time // the last startup that found records missing
 
 	mu     sync.Mutex
 	seed   maphash.Seed
@@ -36,55 +58,71 @@ type ReplayCache struct {
 
 type digest [16]byte
 
+func digestOf(authenticator []byte) digest {
+	sum := sha256.Sum256(authenticator)
+	return digest(sum[:])
+}
+
 type replayEntry struct {
 	digest digest
 	client uint64
 	micros int64
 }
 
-// Open loads or creates the file that prevents replays after a restart. The caller syncs its directory.
-func (c *ReplayCache) Open(path string, now time.Time) error {
-	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return err
-	}
-	c.opened = now
-	if c.marks, err = loadMarks(file); err != nil {
-		file.Close()
-	}
-	return err
-}
-
-// Close closes the file, if it is open. c may be nil.
-func (c *ReplayCache) Close() {
-	if c != nil && c.marks != nil {
-		c.marks.file.Close()
-	}
-}
-
 // startedAt returns the time of Open by the present clock, which may have been corrected since.
 func (c *ReplayCache) startedAt(now time.Time) time.Time { return now.Add(-time.Since(c.opened)) }
 
 // admit checks a login without mutual authentication. No message of such a client depends on the broker's.
-func (c *ReplayCache) admit(client string, authenticator []byte, created, oldest, started time.Time) error {
-	if err := c.add(client, authenticator, created, oldest); err != nil {
+func (c *ReplayCache) admit(login Login, started time.Time) error {
+	err := c.record(login, started)
+	if c.Confirm == nil || err != nil && !errors.Is(err, errLost) {
 		return err
 	}
-	if err := c.marks.advance(client, created, started, c.Strict); err != nil {
-		return fmt.Errorf("%w; %w", err, ErrTransient)
+	return transient(c.Confirm(login, err == nil))
+}
+
+// Vote records a login that another broker received. An error means that this node cannot tell whether it is new.
+func (c *ReplayCache) Vote(login Login) (isNew bool, err error) {
+	if err = c.record(login, c.startedAt(login.Received)); errors.Is(err, errReplay) {
+		return false, nil
 	}
-	return nil
+	return err == nil, err
+}
+
+// record succeeds at most once for a login. It may wait for the disk.
+func (c *ReplayCache) record(login Login, started time.Time) error {
+	if err := c.add(login.Client, login.Digest, login.Created, login.Received.Add(-login.Skew)); err != nil {
+		return err
+	}
+	defer c.waiters.Add(-1)
+	if c.waiters.Add(1) > markWaitersMax {
+		return transient(errMarksBusy)
+	}
+	lost, err := c.load()
+	if err == nil {
+		err = c.marks.advance(login.Client, login.Created, started, c.Strict || login.Strict)
+	}
+	if sinceLoss := max(c.opened.Sub(lost), 0); err == nil && !login.Created.After(started.Add(login.Skew-sinceLoss)) {
+		return errLost
+	}
+	return transient(err)
+}
+
+func transient(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("%w; %w", err, ErrTransient)
 }
 
 // add fails unless an encrypted authenticator is new. REQUIRES: the caller rejects those created before oldest.
-func (c *ReplayCache) add(client string, authenticator []byte, created, oldest time.Time) error {
-	sum := sha256.Sum256(authenticator)
+func (c *ReplayCache) add(client string, authenticator digest, created, oldest time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.seen == nil {
 		c.seed, c.seen, c.floors = maphash.MakeSeed(), map[digest]bool{}, map[uint64]int64{}
 	}
-	entry := replayEntry{digest(sum[:]), maphash.String(c.seed, client) % replayFloorsMax, created.UnixMicro()}
+	entry := replayEntry{authenticator, maphash.String(c.seed, client) % replayFloorsMax, created.UnixMicro()}
 	if c.seen[entry.digest] {
 		return errReplay
 	}

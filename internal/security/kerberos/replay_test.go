@@ -1,12 +1,16 @@
 package kerberos
 
 import (
+	"errors"
+	"fmt"
+	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/oiweiwei/gokrb5.fork/v9/gssapi"
 
+	"ringlog/internal/base/fsinfo"
 	kit "ringlog/internal/testkit/kerberostest"
 )
 
@@ -101,8 +105,48 @@ func TestLoginAfterClockWasAheadAtStartup(t *testing.T) {
 
 func TestLoginsWaitingForDiskAreBounded(t *testing.T) {
 	a := newTestAcceptor(t)
-	a.replays.marks.waiters.Store(markWaitersMax)
+	a.replays.waiters.Store(markWaitersMax)
 	a.expect(t, kit.Closed, loginAt(t, "alice", time.Now()))
-	a.replays.marks.waiters.Add(-1)
+	a.replays.waiters.Add(-1)
 	a.expect(t, "alice", loginAt(t, "alice", time.Now()))
+}
+
+func TestReplayAfterLossWithFastClock(t *testing.T) {
+	for name, lose := range map[string]func(path string, older []byte) error{
+		"deleted":   func(path string, _ []byte) error { return os.Remove(path) },
+		"truncated": func(path string, _ []byte) error { return os.Truncate(path, slotBytes) },
+		"zeroed":    func(path string, _ []byte) error { return os.WriteFile(path, make([]byte, markFileBytes), 0o600) },
+		"copied": func(path string, older []byte) error {
+			return errors.Join(os.WriteFile(path+".old", older, 0o600), os.Rename(path+".old", path))
+		},
+		"older without state": func(path string, older []byte) error {
+			return errors.Join(os.WriteFile(path, older, 0o600), os.Remove(path+StateSuffix))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, now := newTestAcceptor(t), time.Now()
+			path, recorded := a.replays.path, loginAt(t, "alice", now.Add(3*time.Minute))
+			if name == "copied" && fsinfo.MediumOf(path) == "" {
+				t.Skip("the file system cannot tell a copy")
+			}
+			a.expect(t, "bob", loginAt(t, "bob", now))
+			older, err := os.ReadFile(path)
+			a.expect(t, "alice", recorded)
+			check(t, errors.Join(err, lose(path, older)))
+			openReplayCache(t, path, now.Add(-time.Minute))
+			a.replays = openReplayCache(t, path, now) // a restart neither ends nor extends the wait
+			a.expect(t, kit.Closed, recorded)
+			a.expect(t, "alice", loginAt(t, "alice", now.Add(270*time.Second)))
+		})
+	}
+}
+
+func TestReplayStateFormat(t *testing.T) {
+	for created, want := range map[bool]int64{false: 1, true: 9} {
+		path := kit.WriteFile(t, "")
+		check(t, os.WriteFile(path+StateSuffix, fmt.Appendf(nil, "lost 1000000 created %t medium \"a=1 b=2\"\nrest", created), 0o600))
+		if got := openReplayCache(t, path, time.Unix(9, 0)).lost.Unix(); got != want {
+			t.Errorf("created %t: lost at %d, want %d", created, got, want)
+		}
+	}
 }

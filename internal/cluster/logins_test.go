@@ -1,0 +1,88 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"ringlog/internal/security/kerberos"
+	"ringlog/meta"
+)
+
+func TestLoginFixture(t *testing.T) {
+	const want = `{"Client":"a@A","Digest":[1,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0],"Created":"1970-01-01T00:00:02.000001Z",` +
+		`"Received":"1970-01-01T00:00:03Z","Skew":4,"Strict":true,"Voters":[5]}`
+	got, err := json.Marshal(loginRequest{kerberos.Login{Client: "a@A", Digest: [16]byte{1}, Created: time.Unix(2, 1000).UTC(),
+		Received: time.Unix(3, 0).UTC(), Skew: 4, Strict: true}, []int32{5}})
+	if err != nil || string(got) != want {
+		t.Errorf("got %s, want %s: %v", got, want, err)
+	}
+}
+
+func TestLoginTally(t *testing.T) {
+	for name, test := range map[string]struct {
+		awaited []int32
+		votes   []loginVote
+		want    error
+	}{
+		"frozen voter": {nil, []loginVote{{1, true, nil}, {2, true, nil}}, nil},
+		"seen":         {nil, []loginVote{{1, true, nil}, {2, false, nil}}, errLoginSeen},
+		"former voter": {[]int32{4}, []loginVote{{1, true, nil}, {2, true, nil}, {4, false, nil}}, errLoginSeen},
+		"abstentions":  {nil, []loginVote{{1, true, nil}, {4, true, nil}, {2, false, errStarting}, {3, false, errStarting}}, errNoMajority},
+	} {
+		tally := loginTally{voters: []int32{1, 2, 3}, awaited: test.awaited, pending: 4}
+		for i, vote := range test.votes {
+			if tally.add(vote); tally.decided() != (i == len(test.votes)-1) {
+				t.Errorf("%s: decided after vote %d: %t", name, i, tally.decided())
+			}
+		}
+		if err := tally.result(); !errors.Is(err, test.want) {
+			t.Errorf("%s: %v, want %v", name, err, test.want)
+		}
+	}
+}
+
+func TestLoginVoteAfterVoterChange(t *testing.T) {
+	r, now := newLevelRig(t), time.Now()
+	r.options.VoteOnLogin = func(kerberos.Login) (bool, error) { return true, nil }
+	expect := func(want error, ahead time.Duration, voters ...int32) {
+		t.Helper()
+		if _, err := r.serveLogin(t.Context(), loginRequest{kerberos.Login{Created: now.Add(ahead), Received: now}, voters}); !errors.Is(err, want) {
+			t.Errorf("%v, want %v", err, want)
+		}
+	}
+	expect(errStarting, 0, 1)
+	r.Serve(Services{})
+	expect(nil, -time.Hour, 1)
+	expect(errVotersChanged, 0, 1, 2)
+	r.logins.mu.Lock()
+	r.logins.voters = []int32{1, 2}
+	r.logins.mu.Unlock()
+	expect(errVotersChanged, -time.Hour, 1)
+	expect(nil, time.Second, 1)
+	if err := r.ConfirmLogin(kerberos.Login{}, true); !errors.Is(err, meta.ErrNotFinalized) {
+		t.Errorf("below the feature level: %v", err)
+	}
+}
+
+func TestLoginCallsToFrozenNodeAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &Node{ctx: t.Context()}
+		n.calls.init(n)
+		n.calls.endpoint.Send = func(ctx context.Context, _ int32, _ string, _ []byte) ([]byte, error) {
+			<-ctx.Done()
+			return nil, ctx.Err()
+		}
+		for range loginCallsMax {
+			go n.requestLoginVote(2, loginRequest{})
+		}
+		synctest.Wait()
+		full, other := n.requestLoginVote(2, loginRequest{}), n.requestLoginVote(3, loginRequest{})
+		if full.err != errLoginsBusy || other.err != context.DeadlineExceeded {
+			t.Errorf("frozen node: %v; other node: %v", full.err, other.err)
+		}
+	})
+}

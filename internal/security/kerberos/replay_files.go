@@ -1,0 +1,105 @@
+package kerberos
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"time"
+
+	"ringlog/internal/base/fsinfo"
+)
+
+// StateSuffix names a second file, which reveals a lost or copied replay file. See docs/format/metadata.md.
+const StateSuffix = ".state"
+
+const stateFormat = "lost %d created %t medium %q\n"
+
+// Open loads or creates the files that prevent replays after a restart.
+func (c *ReplayCache) Open(path string, now time.Time) error {
+	c.OpenOnDemand(path, now)
+	_, err := c.load()
+	return err
+}
+
+// OpenOnDemand is Open for a node that only votes. The first Vote loads or creates the files.
+func (c *ReplayCache) OpenOnDemand(path string, now time.Time) { c.path, c.opened = path, now }
+
+// Close closes the file, unless the disk hangs. c may be nil.
+func (c *ReplayCache) Close() {
+	if c == nil || !c.files.TryLock() {
+		return
+	}
+	defer c.files.Unlock()
+	if c.marks != nil {
+		c.marks.file.Close()
+	}
+}
+
+// MarkLost declares that records from before startup may be missing. After an error, that holds only until a restart.
+func (c *ReplayCache) MarkLost() error {
+	c.files.Lock()
+	defer c.files.Unlock()
+	c.lost = c.opened
+	return c.writeState()
+}
+
+// load sets c.marks, if necessary, and returns c.lost.
+func (c *ReplayCache) load() (time.Time, error) {
+	c.files.Lock()
+	defer c.files.Unlock()
+	if c.marks != nil {
+		return c.lost, nil
+	}
+	file, err := os.OpenFile(c.path, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return c.lost, err
+	}
+	marks, err := loadMarks(file, c.detectLoss)
+	if err == nil {
+		err = c.writeState()
+	}
+	if err != nil {
+		file.Close()
+		return c.lost, err
+	}
+	c.marks = marks
+	return c.lost, nil
+}
+
+func (c *ReplayCache) detectLoss(damaged, used bool) error {
+	text, err := os.ReadFile(c.path + StateSuffix)
+	if errors.Is(err, fs.ErrNotExist) && !used {
+		return nil // the first use of Kerberos
+	}
+	var lost int64
+	var created bool
+	var medium fsinfo.Medium
+	_, err = fmt.Sscanf(string(text), stateFormat, &lost, &created, &medium)
+	if _, copied := medium.Compare(fsinfo.MediumOf(c.path)); err != nil || created && damaged || copied {
+		c.lost = c.opened
+		return c.writeState()
+	}
+	if c.lost.IsZero() {
+		c.lost = time.UnixMicro(lost)
+	}
+	return nil
+}
+
+// writeState overwrites in place, which works on a full disk.
+func (c *ReplayCache) writeState() error {
+	dir, err := os.Open(filepath.Dir(c.path))
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	file, err := os.OpenFile(c.path+StateSuffix, os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = os.Stat(c.path)
+	created := !errors.Is(err, fs.ErrNotExist)
+	_, err = fmt.Fprintf(file, stateFormat, max(c.lost.UnixMicro(), 0), created, fsinfo.MediumOf(c.path))
+	return errors.Join(err, file.Sync(), file.Close(), dir.Sync())
+}

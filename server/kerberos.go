@@ -1,0 +1,60 @@
+package server
+
+import (
+	"context"
+	"path/filepath"
+	"time"
+
+	"ringlog/internal/security/kerberos"
+)
+
+const (
+	kerberosReplayName = "kerberos.replay"
+	kerberosStateName  = kerberosReplayName + kerberos.StateSuffix
+)
+
+// openReplays also gives a cache to a node without GSSAPI, which votes on the logins of other brokers.
+func (s *Server) openReplays() error {
+	c, path := s.config, filepath.Join(s.config.DataDir, kerberosReplayName)
+	if s.replays = c.authority.Replays; s.replays != nil {
+		s.replays.Strict = c.exposesKerberosLogins()
+		if c.peering != nil {
+			s.replays.Confirm = func(login kerberos.Login, isNew bool) error { return s.loginCluster.Load().ConfirmLogin(login, isNew) }
+		}
+		if err := s.replays.Open(path, time.Now()); err != nil {
+			return err
+		}
+	} else if c.peering != nil {
+		s.replays = new(kerberos.ReplayCache)
+		s.replays.OpenOnDemand(path, time.Now())
+	}
+	if readMedium(c.DataDir).copied || s.identity.replacement != "" && !s.identity.formatted {
+		s.markReplaysLost()
+	}
+	return nil
+}
+
+// shareReplays must run before the node registers, after which a replacement looks like any other node.
+func (s *Server) shareReplays(context.Context) error {
+	if _, known := s.controller.Image().Node(s.config.nodeID); s.cluster != nil && (s.empty && known || s.rejoining) {
+		s.markReplaysLost()
+	}
+	s.loginCluster.Store(s.cluster)
+	return nil
+}
+
+func (s *Server) markReplaysLost() {
+	if s.replays == nil {
+		return
+	}
+	if err := s.replays.MarkLost(); err != nil {
+		s.config.Logger.Warn("cannot record that the Kerberos replay cache may be incomplete", "error", err)
+	}
+}
+
+func (s *Server) voteOnLogin(login kerberos.Login) (isNew bool, err error) {
+	if s.metadataGone() { // an empty mount point would pass for the first use of Kerberos
+		return false, ErrDirectoryGone
+	}
+	return s.replays.Vote(login)
+}
