@@ -25,7 +25,7 @@ var errNotBroker = errors.New("this node is a dedicated controller")
 func (s *Server) startController(ctx context.Context) (*Server, error) {
 	for _, step := range []func(context.Context) error{
 		blame("data-dir", s.openDirectory), s.openSecurity, s.checkPeerCertificate, blame("admin-addr", s.openControllerAdmin),
-		s.findCluster, s.openController, s.shareReplays, s.protectKeptLogs, s.loadForeignDeletions, s.registerController, s.openControllerEndpoint,
+		s.findCluster, s.shareReplays, s.openController, s.protectKeptLogs, s.loadForeignDeletions, s.registerController, s.openControllerEndpoint,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, s.abandonStart(ctx, err)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ringlog/internal/security/kerberos"
+	"ringlog/meta"
 )
 
 const (
@@ -34,10 +35,16 @@ func (s *Server) openReplays() error {
 	return nil
 }
 
-// shareReplays must run before the node registers, after which a replacement looks like any other node.
+// shareReplays must run before the metadata is stored, after which a replacement looks like any other node.
 func (s *Server) shareReplays(context.Context) error {
-	if _, known := s.controller.Image().Node(s.config.nodeID); s.cluster != nil && (s.empty && known || s.rejoining) {
-		s.markReplaysLost()
+	if s.joined != nil {
+		image, err := meta.DecodeImage(s.joined.Image)
+		if err != nil {
+			return err
+		}
+		if _, known := image.Node(s.config.nodeID); known {
+			s.markReplaysLost()
+		}
 	}
 	s.loginCluster.Store(s.cluster)
 	return nil

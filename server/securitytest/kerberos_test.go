@@ -127,7 +127,8 @@ func TestKerberosReplayAfterRestore(t *testing.T) {
 	t.Parallel()
 	f, restored, recorded := startKerberos(t, t.TempDir(), "journal-bytes=4MiB"), t.TempDir(), loginAhead(t)
 	if fsinfo.MediumOf(restored) == "" {
-		t.Skip("the file system cannot tell a copy")
+		const noFileIdentity = "this file system cannot tell a copy; the test runs on Linux with ext4, XFS or tmpfs"
+		t.Skip(noFileIdentity)
 	}
 	first := f.kerberosLogIn(recorded)
 	check(f.server.Shutdown(f.ctx))

@@ -127,7 +127,8 @@ func TestReplayAfterLossWithFastClock(t *testing.T) {
 			a, now := newTestAcceptor(t), time.Now()
 			path, recorded := a.replays.path, loginAt(t, "alice", now.Add(3*time.Minute))
 			if name == "copied" && fsinfo.MediumOf(path) == "" {
-				t.Skip("the file system cannot tell a copy")
+				const noFileIdentity = "this file system cannot tell a copy; the test runs on Linux with ext4, XFS or tmpfs"
+				t.Skip(noFileIdentity)
 			}
 			a.expect(t, "bob", loginAt(t, "bob", now))
 			older, err := os.ReadFile(path)
