@@ -25,6 +25,7 @@ type peerCalls struct {
 	approval  rpc.Stub[struct{}, string]
 	settings  rpc.Stub[struct{}, map[string]string]
 	tokens    rpc.Stub[tokenQuestion, bool]
+	login     rpc.Stub[loginRequest, bool]
 }
 
 func (c *peerCalls) init(n *Node) {
@@ -46,6 +47,7 @@ func (c *peerCalls) init(n *Node) {
 	c.approval = rpc.Handle(e, rpc.Approval, n.serveApproval)
 	c.settings = rpc.Handle(e, rpc.Settings, func(context.Context, struct{}) (map[string]string, error) { return n.options.Settings, nil })
 	c.tokens = rpc.Handle(e, rpc.Tokens, n.serveTokens)
+	c.login = rpc.Handle(e, rpc.Login, n.serveLogin)
 	rpc.Handle(e, rpc.History, n.serveHistory)
 }
 
