@@ -1,8 +1,10 @@
 package securitytest
 
 import (
+	"context"
 	"errors"
 	"io"
+	"net"
 	"os"
 	"strings"
 	"testing"
@@ -48,11 +50,17 @@ func TestDelegationTokensOfRestoredBroker(t *testing.T) {
 		}
 	}
 	restart("restore", kerr.SaslAuthenticationFailed, func() { replaceWithCopy(t, f.path("data")) })
-	restart("restore that moves the metadata", kerr.SaslAuthenticationFailed, func() {
+	restart("restore that moves the metadata and fails to start", kerr.SaslAuthenticationFailed, func() {
 		replaceWithCopy(t, f.path("data"))
 		f.config.MetadataDir = f.path("metadata")
+		taken, config := must(net.Listen("tcp", "127.0.0.1:0")), f.config
+		defer taken.Close()
+		config.AdminAddr = taken.Addr().String()
+		if _, err := server.Start(f.ctx, config); err == nil {
+			t.Fatal("started on a port that is in use")
+		}
+		must(os.Stat(f.path("metadata/metadata.restored")))
 	})
-	must(os.Stat(f.path("metadata/metadata.db")))
 	restart("restart", nil, func() {})
 }
 
@@ -96,6 +104,51 @@ func (c secureCluster) expectRevocationByRestore(t *testing.T, voters []*devclus
 	t.Error("the revocation is not logged")
 }
 
+func TestDelegationTokensAfterRollingMoveAndInterruptedRestore(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	c := startSecureCluster(t, enableTokens)
+	token := c.newToken()
+	for _, node := range c.Nodes {
+		check(node.Stop())
+		replaceWithCopy(t, node.DataDir)
+		check(node.Start(c.ctx))
+		must(c.dial(node.Kafka, withToken(c.asAlice, token)))
+	}
+	c.Kill()
+	for _, node := range c.Nodes { // each crashes while it waits for a quorum
+		replaceWithCopy(t, node.DataDir)
+		before := strings.Count(node.LogTail(10_000), "commit journal")
+		check(node.Launch())
+		check(devcluster.Await(c.ctx, "the open engine", func(context.Context) error {
+			if strings.Count(node.LogTail(10_000), "commit journal") == before {
+				return errors.New("not logged")
+			}
+			return nil
+		}))
+		node.Kill()
+	}
+	check(c.Start(c.ctx))
+	if _, err := c.dial(c.Nodes[0].Kafka, withToken(c.asAlice, token)); !errors.Is(err, kerr.SaslAuthenticationFailed) {
+		t.Errorf("login after an interrupted restore: %v", err)
+	}
+}
+
+func TestDelegationTokenWaitingFetchNeedsQuorum(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	c := startSecureCluster(t, enableTokens)
+	id := must(kadm.NewClient(c.admin).ListTopics(c.ctx, name))[name].Partitions[0].Leader
+	conn := must(c.dial(c.Nodes[id-1].Kafka, withToken(c.asAlice, c.newToken())))
+	c.Nodes[id%3].Pause()
+	c.Nodes[(id+1)%3].Pause()
+	fetch := &kmsg.FetchRequest{Version: 4, ReplicaID: -1, MaxWaitMillis: 60_000, MinBytes: 1 << 20, MaxBytes: 1 << 20,
+		Topics: []kmsg.FetchRequestTopic{{Topic: name, Partitions: []kmsg.FetchRequestTopicPartition{{PartitionMaxBytes: 1 << 20}}}}}
+	if response, err := ringlogtest.Exchange[*kmsg.FetchResponse](conn, fetch); !errors.Is(err, io.EOF) {
+		t.Errorf("waiting fetch: %+v, %v; want a disconnect", response, err)
+	}
+}
+
 func TestDelegationTokenSessionsNeedQuorum(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()
@@ -117,5 +170,28 @@ func TestDelegationTokenSessionsNeedQuorum(t *testing.T) {
 	controller.Resume()
 	if _, err := ringlogtest.Exchange[kmsg.Response](frozen, new(kmsg.MetadataRequest)); err == nil {
 		t.Error("a broker that was frozen serves a token session")
+	}
+}
+
+func TestDelegationTokensOfRestoredStaleAndEmptyVoters(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	c := startSecureCluster(t, enableTokens)
+	token, backup := c.newToken(), t.TempDir()
+	restored, empty := c.Nodes[0], c.Nodes[1]
+	c.awaitLogin(c.Nodes[2], token, nil)
+	c.Kill()
+	check(os.CopyFS(backup, os.DirFS(restored.DataDir)))
+	check(empty.Launch())
+	check(restored.Start(c.ctx))
+	c.awaitLogin(empty, token, nil)
+	expire := &kmsg.ExpireDelegationTokenRequest{Version: 1, HMAC: token.HMAC, ExpiryPeriodMillis: -1}
+	check(kerr.ErrorForCode(must(ringlogtest.Exchange[*kmsg.ExpireDelegationTokenResponse](must(c.dial(restored.Kafka, c.asAdmin)), expire)).ErrorCode))
+	c.Kill()
+	check(errors.Join(os.RemoveAll(empty.DataDir), os.RemoveAll(restored.DataDir), os.CopyFS(restored.DataDir, os.DirFS(backup))))
+	replaceWithCopy(t, restored.DataDir)
+	check(errors.Join(restored.Launch(), c.Nodes[2].Launch(), empty.Start(c.ctx)))
+	if _, err := c.dial(empty.Kafka, withToken(c.asAlice, token)); !errors.Is(err, kerr.SaslAuthenticationFailed) {
+		t.Errorf("login with a revoked token: %v", err)
 	}
 }
