@@ -86,3 +86,17 @@ func TestLoginCallsToFrozenNodeAreBounded(t *testing.T) {
 		}
 	})
 }
+
+func TestLoginAtSoleVoterAfterVoterChange(t *testing.T) {
+	n, now := registeredNode(t), time.Now()
+	n.Serve(Services{AwaitIndex: func(context.Context, uint64) error { return nil }})
+	if err := n.Finalize(t.Context(), meta.LevelMax, false); err != nil {
+		t.Fatal(err)
+	}
+	n.logins.voters = []int32{1, 2}
+	for ahead, want := range map[time.Duration]error{-time.Hour: errVotersChanged, time.Second: nil} {
+		if err := n.ConfirmLogin(kerberos.Login{Created: now.Add(ahead), Received: now}, true); !errors.Is(err, want) {
+			t.Errorf("timestamp %v from now: %v, want %v", ahead, err, want)
+		}
+	}
+}

@@ -74,10 +74,12 @@ func (c *ReplayCache) startedAt(now time.Time) time.Time { return now.Add(-time.
 
 // admit checks a login without mutual authentication. No message of such a client depends on the broker's.
 func (c *ReplayCache) admit(login Login, started time.Time) error {
+	login.Client = string([]rune(login.Client)) // replaces invalid UTF-8 as JSON does, so that Vote finds the same mark
 	err := c.record(login, started)
 	if c.Confirm == nil || err != nil && !errors.Is(err, errLost) {
 		return err
 	}
+	login.Received = started.Add(time.Since(c.opened)) // voters take it as the present, and the disk may have been slow
 	return transient(c.Confirm(login, err == nil))
 }
 

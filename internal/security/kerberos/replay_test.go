@@ -1,6 +1,7 @@
 package kerberos
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -149,5 +150,47 @@ func TestReplayStateFormat(t *testing.T) {
 		if got := openReplayCache(t, path, time.Unix(9, 0)).lost.Unix(); got != want {
 			t.Errorf("created %t: lost at %d, want %d", created, got, want)
 		}
+	}
+}
+
+// confirmWith makes voter the only other node of c's cluster.
+func (c *ReplayCache) confirmWith(t *testing.T, voter *ReplayCache) {
+	c.Confirm = func(login Login, _ bool) error {
+		var received Login
+		message, err := json.Marshal(login)
+		check(t, errors.Join(err, json.Unmarshal(message, &received)))
+		if isNew, err := voter.Vote(received); !isNew {
+			return errors.Join(errReplay, err)
+		}
+		return nil
+	}
+}
+
+func TestVoterFollowsStrictBroker(t *testing.T) {
+	a, voter, now := newTestAcceptor(t), newTestAcceptor(t), time.Now()
+	voter.expect(t, "alice", loginAt(t, "alice", now.Add(-2*time.Minute)))
+	a.replays.confirmWith(t, openReplayCache(t, voter.replays.path, now))
+	a.expect(t, "alice", loginAt(t, "alice", now.Add(-time.Minute)))
+	a.replays.Strict = true
+	a.expect(t, kit.Closed, loginAt(t, "alice", now.Add(-time.Minute)))
+	a.expect(t, "alice", loginAt(t, "alice", now.Add(time.Minute)))
+}
+
+func TestVoteOnLatin1NameAfterRestart(t *testing.T) {
+	first, second, now := newTestAcceptor(t).replays, newTestAcceptor(t).replays, time.Now()
+	login := Login{Client: "gr\xfc\xdfe@A", Created: now.Add(time.Minute), Received: now, Skew: 5 * time.Minute}
+	check(t, first.admit(login, first.opened))
+	second.confirmWith(t, openReplayCache(t, first.path, now))
+	if err := second.admit(login, second.opened); !errors.Is(err, errReplay) {
+		t.Errorf("replay at another broker: %v", err)
+	}
+}
+
+func TestVoteOnLoginDelayedByDisk(t *testing.T) {
+	c, now := newTestAcceptor(t).replays, time.Now()
+	c.confirmWith(t, openReplayCache(t, kit.WriteFile(t, ""), now.Add(-time.Minute)))
+	received := now.Add(-2 * time.Minute)
+	if err := c.admit(Login{Created: received, Received: received, Skew: 5 * time.Minute}, c.opened); !errors.Is(err, errReplay) {
+		t.Errorf("login from before the voter's startup: %v", err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/security/jaas"
 	"ringlog/internal/security/kerberos"
 	"ringlog/internal/test/mirrortest"
@@ -88,6 +89,32 @@ func TestKerberosWithKDC(t *testing.T) {
 			b.checkClients(t, keytab)
 			b.checkMirror(t, keytab)
 		})
+	}
+}
+
+// By default Java does not ask for mutual authentication, so its logins need a majority of the voters.
+func TestKerberosInClusterWithStoppedNode(t *testing.T) {
+	startKDC(t)
+	keytab, ports := t.TempDir()+"/keytab", porttest.Take(t, 3)
+	kadmin(t, kit.Realm, "ktadd -k "+keytab+" "+kit.Service+" carol")
+	cluster := must(devcluster.New(devcluster.Options{
+		Binary: ringlogtest.Binary(t), Dir: ringlogtest.KeptOnFailure(t), Nodes: 3, BasePort: ringlogtest.ClusterPorts(t),
+		Settings: []string{"ringlog.journal.bytes=4MiB", "sasl.enabled.mechanisms=GSSAPI", "sasl.kerberos.service.name=kafka",
+			"listener.name.sasl_plaintext.gssapi.sasl.jaas.config=" + keytabLogin(kit.Service, keytab) + ";"},
+	}))
+	t.Cleanup(cluster.Kill)
+	for i, node := range cluster.Nodes {
+		node.Argv = append(node.Argv, "--kafka-addr", fmt.Sprintf("PLAINTEXT://%s,SASL_PLAINTEXT://localhost:%d", node.Kafka, ports[i]))
+	}
+	check(t, cluster.Start(t.Context()))
+	check(t, cluster.AwaitInSync(t.Context()))
+	check(t, cluster.Nodes[0].Stop())
+	file := kit.WriteFile(t, gssapiClient+"sasl.jaas.config="+keytabLogin("carol", keytab)+";")
+	for i, step := range []tool{
+		{"TopicCommand", "--create --topic secured --replication-factor 2", 0, []string{"Created"}},
+		{"TopicCommand", "--list", 0, []string{"secured"}},
+	} {
+		runTools(t, []tool{step}, "--bootstrap-server", fmt.Sprint("localhost:", ports[1+i]), "--command-config", file)
 	}
 }
 
