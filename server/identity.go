@@ -117,7 +117,8 @@ func formatIdentity(dir string, nodeID int32, random io.Reader) (identity, error
 // and what an unfinished write of the properties left. datadir.Read omits the file system's own entries.
 func harmless(name string) bool {
 	return name == lockName || name == propertiesName+".new" || name == replaceName || name == expiryName || name == expiryName+".new" ||
-		name == mediumName || name == kerberosReplayName || name == kerberosStateName || name == movedName || name == movedName+".new" || strings.HasPrefix(name, incomingName+"-")
+		name == mediumName || name == kerberosReplayName || name == kerberosStateName || name == movedName || name == movedName+".new" ||
+		name == moveBackupName || strings.HasPrefix(name, incomingName+"-")
 }
 
 // finish records that the metadata log is there.

@@ -23,7 +23,7 @@ import (
 //  2. The source gets movedName. This commits the move: no startup or tool uses the source again.
 //  3. The copy is renamed into the target, the identity last.
 //  4. The disks' labels get the move, so that they expose a source that is restored from a backup.
-//  5. The source's files are deleted, and then incomingName.
+//  5. The source's files go to moveBackupName. Its identity is deleted, and then incomingName.
 //
 // The next startup drops a move that was interrupted before step 2, and finishes any other.
 
@@ -237,8 +237,12 @@ func (m *metadataRelocation) finish(p *metadataPlan, locks map[*metadataSite]*di
 			if sealed(source.path) { // else an offline disk would keep the logs of the others offline
 				new(locationTable).seal(target.path)
 			}
+			if err := m.keepBackup(source.path, target.path); err != nil {
+				return err
+			}
 			return m.retire(source, locks[source], "")
 		},
+		func() error { return removeMoveBackup(target.path) },
 		func() error { return removeDurably(target.path, movedName) },
 		func() error { return errors.Join(datadir.RemoveAll(staging), syncDirectory(target.path)) },
 	)

@@ -22,7 +22,9 @@ const (
 	movedVersion = 1
 	// outdatedName, with a number, is the metadata.db of a copy from before a move that has turned up again. It is never read.
 	outdatedName = "ringlog.outdated"
-	moveProperty = "metadata.move"
+	// moveBackupName is the directory, in the source, with the metadata as of the move. Only an operator restores it.
+	moveBackupName = "ringlog.before-move"
+	moveProperty   = "metadata.move"
 )
 
 // isMetadataFile reports whether a file moves with the metadata. The identity, and the files that disks also have, do not count.

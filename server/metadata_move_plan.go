@@ -283,7 +283,7 @@ func (p *metadataPlan) checkLastUsed(disks diskPlan) error {
 // checkReplaced keeps a node whose moved metadata is missing from starting as a new one, or with an old copy, unless
 // the operator has marked a replacement since.
 func (p *metadataPlan) checkReplaced() error {
-	where, since, useCopy := p.movedTo, int64(0), ""
+	where, since, useCopy := p.movedTo, int64(0), p.backupAdvice()
 	for _, s := range p.sites {
 		for _, path := range []string{filepath.Join(s.path, movedName), filepath.Join(s.path, incomingName, movedName)} {
 			if s.moved != nil || s.incoming != nil {
@@ -307,7 +307,7 @@ func (p *metadataPlan) checkReplaced() error {
 	if first.label != nil || first.id != nil {
 		replace = "set " + metadataDirSetting + " to an empty directory and run ringlog disk replace on that"
 	}
-	return fmt.Errorf("%w: the node's metadata was in %s and no directory has it; copies from before it moved cannot be used. Mount that directory and list it in log.dirs or %s, "+
+	return fmt.Errorf("%w: the node's metadata was in %s and no directory has it; your own backups from before it moved cannot be used. Mount that directory and list it in log.dirs or %s, "+
 		"or, if it is lost, %s, which keeps the logs on the other disks%s", ErrNotOurs, where, metadataDirSetting, replace, useCopy)
 }
 

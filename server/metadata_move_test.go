@@ -172,9 +172,36 @@ func TestMetadataMoveIsInterruptedAtEachStep(t *testing.T) {
 					if s := n.expectIn(dir, settings); !s.lock.interrupted {
 						t.Error("the move hides that the last run was killed")
 					}
+					for _, name := range []string{"metadata.db", propertiesName, mediumName} {
+						if _, err := os.Stat(filepath.Join("a", moveBackupName, name)); (err == nil) != (dir != "a") {
+							t.Errorf("the metadata is in %s, and the backup's %s: %v", dir, name, err)
+						}
+					}
 				})
 			}
 		}
+	}
+}
+
+func TestMetadataOutlivesTheTargetOfItsMove(t *testing.T) {
+	const moved, backup = "log.dirs=a metadata.log.dir=m", "a/" + moveBackupName
+	n := newMovingNode(t, "log.dirs=a")
+	n.expectIn("m", moved)
+	mustSucceed(t, os.RemoveAll("m"))
+	n.expectFailure(moved, "copy the files in "+absolute(backup))
+	mustSucceed(t, os.CopyFS("m", os.DirFS(backup)))
+	if !hasRestoredMetadata("m") {
+		t.Error("the backup does not count as restored, so revoked tokens would work again")
+	}
+	if s, err := Start(t.Context(), disksConfig(t, moved)); err == nil {
+		stop(t, s)
+		t.Fatal("the older users and ACLs apply without consent")
+	}
+	mustSucceed(t, AcceptDiskCopies("a"))
+	n.expectIn("m", moved)
+	n.expectIn("a", "log.dirs=a")
+	if _, err := os.Stat(backup); err == nil {
+		t.Error("the backup stays after the metadata has returned")
 	}
 }
 

@@ -1,0 +1,61 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"ringlog/internal/base/datadir"
+)
+
+// keepBackup turns the source's metadata files into a backup of the target as of the move. Nothing shows whether the
+// target will last: an emptyDir looks like a disk. It can be repeated, because the target is not used while the source
+// has its identity.
+func (m *metadataRelocation) keepBackup(source, target string) error {
+	backup := filepath.Join(source, moveBackupName)
+	copyFrom := func(dir, name string) func() error {
+		return func() error {
+			text, err := os.ReadFile(filepath.Join(dir, name))
+			if errors.Is(err, fs.ErrNotExist) {
+				return nil
+			} else if err != nil {
+				return err
+			}
+			return replaceFile(backup, name, string(text))
+		}
+	}
+	return m.steps(
+		func() error { return makeDirectory(backup) },
+		func() error {
+			return m.eachFile(source, isMetadataFile, func(name string) error {
+				return os.Rename(filepath.Join(source, name), filepath.Join(backup, name))
+			})
+		},
+		copyFrom(source, mediumName), // so that a startup recognizes the backup as a copy
+		copyFrom(source, historyName),
+		copyFrom(target, locationsName),
+		copyFrom(target, propertiesName),
+	)
+}
+
+// removeMoveBackup deletes the backup in a directory that has the metadata again.
+func removeMoveBackup(dir string) error {
+	return errors.Join(datadir.RemoveAll(filepath.Join(dir, moveBackupName)), syncDirectory(dir))
+}
+
+// backupAdvice says how to use the backup of the last move, if a directory has it.
+func (p *metadataPlan) backupAdvice() string {
+	for _, s := range p.sites {
+		if s.moved == nil || s.moved.move != p.latest {
+			continue
+		}
+		backup := filepath.Join(s.path, moveBackupName)
+		if id, err := readIdentity(backup); err == nil && id.move == p.latest {
+			return fmt.Sprintf(". If it is lost and no other node has the metadata, copy the files in %s to an empty %s instead, "+
+				"which restores topics, users and ACLs as of the move", backup, metadataDirSetting)
+		}
+	}
+	return ""
+}
