@@ -236,6 +236,14 @@ func TestKafkasToolsUnregisterAController(t *testing.T) {
 	s.must(cluster.Start(t.Context()))
 	s.must(cluster.AwaitInSync(t.Context()))
 	connection, id := " --bootstrap-server "+cluster.Nodes[0].Kafka, fmt.Sprint(cluster.Controllers[2].ID)
+	page, err := os.ReadFile("../../../docs/controllers.md")
+	s.must(err)
+	_, arguments, _ := strings.Cut(string(page), "```sh\nkafka-metadata-quorum.sh")
+	arguments, _, _ = strings.Cut(arguments, "\n```")
+	if !strings.Contains(arguments, "c1:9093") || strings.Contains(arguments, "\n") {
+		t.Fatalf("docs/controllers.md: want one command for c1:9093, got %q", arguments)
+	}
+	s.expect(0, "MetadataQuorumCommand"+strings.ReplaceAll(arguments, "c1:9093", cluster.Controllers[0].Peer), "CurrentVoters")
 	unregister := "ClusterTool unregister-controller" + connection + " --id "
 	s.expect(1, unregister+"1", "no controller has this id")
 	s.expect(1, "ClusterTool unregister-controller --bootstrap-controller "+cluster.Controllers[0].Peer+" --id "+id, "is a voter")

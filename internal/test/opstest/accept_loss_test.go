@@ -71,7 +71,7 @@ func (s *site) produceToEach(topic string, partitions int32, value string) {
 	}
 }
 
-func TestOneCommandAcceptsTheLossOfAStandaloneDisk(t *testing.T) {
+func TestRunbookOneCommandAcceptsTheLossOfAStandaloneDisk(t *testing.T) {
 	t.Parallel()
 	const partitions, groups = 4, 12
 	s, n, dirs := newBrokerWithDisks(t, 2, false)
@@ -93,7 +93,7 @@ func TestOneCommandAcceptsTheLossOfAStandaloneDisk(t *testing.T) {
 	must(t, s.Start(t.Context()))
 	s.run("cluster accept-loss --yes", "No partition has lost") // the disk may only be unmounted
 	must(t, n.Stop())
-	s.onHost("disk", "replace", dirs[1])
+	s.block("disks.md#add-replace-and-remove", n).run("")
 	must(t, s.Start(t.Context()))
 
 	fix := s.awaitLossyFix("logs-lost")

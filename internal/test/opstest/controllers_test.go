@@ -101,16 +101,20 @@ func TestDedicatedControllers(t *testing.T) {
 	s.activeController()
 }
 
-func TestRecoveryFromADedicatedController(t *testing.T) {
+func TestRunbookRecoveryFromADedicatedController(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()
 	s := newDedicatedSite(t, 2)
+	s.block("controllers.md#dedicated-controllers", s.Nodes[0]).serve(s.Controllers...).serve(s.Nodes...)
 	must(t, s.Start(t.Context()))
 	survivor := s.activeController()
 	s.run("topic create orders -p 2", "") // with the default of two replicas
 	s.fill("orders", 6, 1)
 	s.loseDisks(slices.DeleteFunc(slices.Clone(s.Controllers), func(n *devcluster.Node) bool { return n == survivor })...)
 	s.Kill()
+	for _, n := range append(slices.Clone(s.Nodes), survivor) {
+		s.block("controllers.md#lost-controllers", n).run("term")
+	}
 	if output := s.recover(survivor); !strings.Contains(output, "--join on every broker") || strings.Contains(output, "--unclean") {
 		t.Fatal(output)
 	}

@@ -11,7 +11,7 @@ import (
 	"ringlog/internal/base/fsinfo"
 )
 
-func TestOlderCopyOfADiskNeedsAcceptance(t *testing.T) {
+func TestRunbookOlderCopyOfADiskNeedsAcceptance(t *testing.T) {
 	t.Parallel()
 	for name, cluster := range map[string]bool{"standalone": false, "cluster": true} {
 		t.Run(name, func(t *testing.T) {
@@ -35,8 +35,7 @@ func TestOlderCopyOfADiskNeedsAcceptance(t *testing.T) {
 
 			swap(".right", ".older")
 			s.awaitRemedy("logs-withheld", "`ringlog disk accept "+disk+"`")
-			_, err := s.exec(append(s.argv("")[:1], "disk", "accept", disk))
-			must(t, err)
+			s.block("disks.md#restored-disks", n, "/mnt/disk1", disk).run("")
 			for range 2 { // the acceptance lasts
 				must(t, errors.Join(n.Stop(), n.Start(t.Context())))
 				s.eventually("cluster status", "is healthy")

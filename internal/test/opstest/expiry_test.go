@@ -207,7 +207,7 @@ func TestStandaloneBrokerWaitsAfterAGap(t *testing.T) {
 	s.expectGroups()
 }
 
-func TestOperatorEndsAPauseWithoutAMajority(t *testing.T) {
+func TestRunbookOperatorEndsAPauseWithoutAMajority(t *testing.T) {
 	t.Parallel()
 	s := startClockSite(t, 1, 1)
 	s.store("orders", nil)
@@ -218,9 +218,10 @@ func TestOperatorEndsAPauseWithoutAMajority(t *testing.T) {
 	s.store("brief", map[string]*string{"retention.ms": new("1")})
 	s.fails(s.argv("cluster expiry resume --execute"), "the clock of node 101 is 8.0 days ahead of that time")
 	s.Controllers[0].Kill()
+	s.block("expiry.md#clocks-and-expiry", s.Nodes[0]).run("paused")
 	s.run("cluster expiry resume", "paused")
 	s.expectRecords("brief")
-	s.run("cluster expiry resume --execute", "running (confirmed)")
+	s.block("expiry.md#agreed-time", s.Nodes[0]).run("running (confirmed)")
 	s.awaitExpiry("brief")
 	s.expectRecords("orders")
 }

@@ -16,7 +16,7 @@ import (
 	"ringlog/internal/testkit/testenv"
 )
 
-func TestTransactionsWhoseStateIsLostAreFoundAndAborted(t *testing.T) {
+func TestRunbookTransactionsWhoseStateIsLostAreFoundAndAborted(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()
 	s, n, _ := newBrokerWithDisks(t, 1, false)
@@ -45,7 +45,8 @@ func TestTransactionsWhoseStateIsLostAreFoundAndAborted(t *testing.T) {
 	must(t, n.Stop())
 	must(t, os.RemoveAll(filepath.Dir(segmentFiles(t, "__transaction_state", n.DataDir)[0])))
 	must(t, s.Start(t.Context()))
-	s.run("cluster accept-loss --yes", "ringlog txn hanging")
+	s.awaitLossyFix("logs-lost")
+	s.block("recovery.md#a-lost-last-log", n).run("__transaction_state").run("ringlog txn hanging")
 	slow := begin("slow")
 
 	s.awaitRemedy("transactions-hanging", "2 transaction(s)")

@@ -34,7 +34,7 @@ func (s *site) replaceMetadataDisk(n *devcluster.Node) (mount func()) {
 	n.Kill()
 	must(s.t, errors.Join(os.Rename(n.DataDir, n.DataDir+".lost"), os.Mkdir(n.DataDir, 0o700)))
 	s.fails(n.Argv, "run ringlog disk replace "+n.DataDir)
-	s.onHost("disk", "replace", n.DataDir)
+	s.block("disks.md#the-metadata-disk", n).run("")
 	return func() { must(s.t, errors.Join(os.RemoveAll(n.DataDir), os.Rename(n.DataDir+".lost", n.DataDir))) }
 }
 
@@ -49,7 +49,7 @@ func (s *site) giveUpCluster(n *devcluster.Node) {
 	n.Argv = argvWith(n, setting)
 }
 
-func TestLogsOutliveTheOnlyMetadata(t *testing.T) {
+func TestRunbookLogsOutliveTheOnlyMetadata(t *testing.T) {
 	for name, cluster := range map[string]bool{"standalone": false, "cluster": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

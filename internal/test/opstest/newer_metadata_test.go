@@ -71,7 +71,7 @@ func (s *restoreSite) restoreControllers(change func()) {
 	}
 }
 
-func TestControllersReturnFromSnapshots(t *testing.T) {
+func TestRunbookControllersReturnFromSnapshots(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()
 	s := &restoreSite{site: newDedicatedSite(t, 2, "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true")}
@@ -114,12 +114,15 @@ func TestControllersReturnFromSnapshots(t *testing.T) {
 		s.run("topic create later -p 2", "")
 		s.fill("later", 4, 1)
 	})
-	commands = s.awaitConflict(s.Nodes...)
+	s.awaitConflict(s.Nodes...)
 	if output, err := s.local("cluster metadata discard --data-dir " + s.Nodes[0].DataDir); err == nil || !strings.Contains(output, "later") {
 		t.Fatalf("without confirmation: %v\n%s", err, output)
 	}
+	s.block("recovery.md#newer-metadata", s.Nodes[0]).run("later")
+	s.block("controllers.md#restored-controllers", s.Nodes[1]).run("later")
 	s.Nodes[0].Kill() // the consent is durable
-	s.remedy(commands, "cluster metadata discard")
+	s.block("recovery.md#newer-metadata/2", s.Nodes[0]).run("")
+	s.block("controllers.md#restored-controllers/2", s.Nodes[1]).run("")
 	must(t, s.Start(t.Context()))
 	s.expect(s.written)
 	s.run("cluster status", "broker 2 has 2 left-over log(s)")

@@ -65,7 +65,7 @@ func TestReplaceDiskAndHost(t *testing.T) {
 	verify()
 }
 
-func TestUpgradeReleasedDirectory(t *testing.T) {
+func TestRunbookUpgradeReleasedDirectory(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, "log.retention.ms=-1", "offsets.retention.minutes=50000000")
 	first := s.Nodes[0]
@@ -79,7 +79,7 @@ func TestUpgradeReleasedDirectory(t *testing.T) {
 		must(t, n.Launch())
 	}
 	s.eventually("cluster voters", "Voters: 1, 2, 3")
-	s.run("cluster balance --replication-factor 3 --execute", "Done")
+	s.block("cluster.md#turn-a-single-broker-into-a-cluster", first).run("Done")
 	must(t, first.Stop())
 	verify()
 	s.run("consume orders -p 0 --until end --json", records)

@@ -76,7 +76,7 @@ func (s *site) transactionalProducerID() (id int64) {
 	return id
 }
 
-func TestRecoverAfterTwoDisksAreLost(t *testing.T) {
+func TestRunbookRecoverAfterTwoDisksAreLost(t *testing.T) {
 	t.Parallel()
 	s := startSite(t, "transaction.state.log.num.partitions=1")
 	idBefore := s.transactionalProducerID()
@@ -98,7 +98,7 @@ func TestRecoverAfterTwoDisksAreLost(t *testing.T) {
 	if report.LastTerm == 0 || report.LastIndex == 0 || report.Refusal != "" {
 		t.Fatalf("dry run: %+v", report)
 	}
-	if output := s.recover(survivor); strings.Contains(output, "--unclean") {
+	if output := s.block("recovery.md#recover-from-the-loss-of-a-majority", survivor).run("").output; strings.Contains(output, "--unclean") {
 		t.Fatalf("no partition needs an unclean election:\n%s", output)
 	}
 	s.fails(s.recoverArgv(survivor), "already recovered")
@@ -134,7 +134,7 @@ func TestRecoverNamesPartitionsThatNeedAnUncleanElection(t *testing.T) {
 }
 
 // The copy starts at other addresses, and the original's are watched.
-func TestRecoveredCopyNeverDialsTheOriginal(t *testing.T) {
+func TestRunbookRecoveredCopyNeverDialsTheOriginal(t *testing.T) {
 	t.Parallel()
 	original, rehearsal := startSite(t), newSite(t)
 	original.seedOrders()
@@ -157,7 +157,7 @@ func TestRecoveredCopyNeverDialsTheOriginal(t *testing.T) {
 	}
 	rehearsal.fails(rehearsal.recoverArgv(survivor), "accepts connections")
 	dialed.Store(0)
-	rehearsal.recover(survivor, "--copy")
+	rehearsal.block("cluster.md#copies-and-new-addresses", survivor, "./backup", survivor.DataDir).run("")
 	must(t, survivor.Start(t.Context()))
 	rehearsal.eventually("cluster status", "fenced")
 	must(t, rehearsal.Start(t.Context()))
@@ -209,7 +209,7 @@ func TestRecoverASecuredCluster(t *testing.T) {
 }
 
 // Node 1 is recovered although node 2 has more: a later record, and the only replica of a topic.
-func TestSecondSurvivorJoinsWithItsLogs(t *testing.T) {
+func TestRunbookSecondSurvivorJoinsWithItsLogs(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()
 	s := startSite(t)
@@ -227,7 +227,7 @@ func TestSecondSurvivorJoinsWithItsLogs(t *testing.T) {
 	must(t, first.Start(t.Context()))
 	s.fails(s.recoverArgv(second), "already recovered from another node")
 	s.fails(second.Argv, "recover --join")
-	s.recover(second, "--join")
+	s.block("recovery.md#several-survivors", second).run("")
 	must(t, second.Start(t.Context()))
 	must(t, s.Nodes[2].Start(t.Context()))
 	s.run("cluster elect --unclean local", "broker 2 leads")

@@ -4,7 +4,7 @@ import "testing"
 
 // The other replicas are rolled back in place while the third node starts without its mount, so only its retired
 // directory has the second write.
-func TestRetiredDirectoryBringsBackItsRecords(t *testing.T) {
+func TestRunbookRetiredDirectoryBringsBackItsRecords(t *testing.T) {
 	s := startRestoreSite(t)
 	third := s.Nodes[2]
 	restores := []func(){s.snapshot(s.Nodes[0]), s.snapshot(s.Nodes[1])}
@@ -22,7 +22,7 @@ func TestRetiredDirectoryBringsBackItsRecords(t *testing.T) {
 	must(t, third.Stop())
 	mount()
 	s.fails(third.Argv, "run ringlog cluster recover --join")
-	s.recover(third, "--join")
+	s.block("recovery.md#replaced-directories", third).run("")
 	must(t, third.Start(t.Context()))
 	s.fails(s.argv("cluster status"), "")
 	s.eventually("cluster logs list --json", `"logs": []`)

@@ -6,17 +6,16 @@ import (
 	"ringlog/internal/testkit/testenv"
 )
 
-func TestRollingRestartRunbook(t *testing.T) {
+func TestRunbookRollingRestart(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()
 	s := startSite(t)
 	s.run("topic create orders -p 3", "")
 	verify := s.load("orders")
 	for _, n := range s.Nodes {
-		must(t, n.Stop())
-		must(t, n.Start(t.Context()))
-		s.eventually("cluster status", "is healthy")
+		s.block("cluster.md#rolling-restart", n).run("safe to stop").restartService()
 	}
+	s.eventually("cluster status", "is healthy")
 	s.eventually("cluster elect", "No election is needed")
 	verify()
 }

@@ -23,7 +23,7 @@ func (s *site) pollOrders(t *testing.T, from kgo.Offset) kgo.Fetches {
 }
 
 // KIP-320: a consumer that has read lost records is told so, even after their offsets were reused.
-func TestConsumerDetectsAnUncleanElection(t *testing.T) {
+func TestRunbookConsumerDetectsAnUncleanElection(t *testing.T) {
 	t.Parallel()
 	s := startSite(t)
 	must(t, s.spare.Start(t.Context()))
@@ -37,7 +37,7 @@ func TestConsumerDetectsAnUncleanElection(t *testing.T) {
 	must(t, last.Err())
 	must(t, s.spare.Stop())
 	must(t, s.Nodes[2].Start(t.Context()))
-	s.run("cluster elect orders --unclean", "may be lost")
+	s.block("cluster.md#recover-an-offline-partition", s.Nodes[0]).run("may be lost")
 	s.fill("orders", 10, 1)
 	err := s.pollOrders(t, kgo.NewOffset().At(10).WithEpoch(last.Records()[0].LeaderEpoch)).Err()
 	if loss, ok := errors.AsType[*kgo.ErrDataLoss](err); !ok || loss.ResetTo != 5 {

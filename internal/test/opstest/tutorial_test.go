@@ -29,6 +29,9 @@ func TestTutorial(t *testing.T) {
 	if len(steps) == 0 {
 		t.Fatal("the tutorial has no commands")
 	}
+	if rest := tutorialStep.ReplaceAllString(string(page), ""); strings.Contains(rest, "```") {
+		t.Fatal("the tutorial has a block that is neither sh nor the text directly after one")
+	}
 	for _, step := range steps {
 		script += step[1] + "echo " + separator
 	}
