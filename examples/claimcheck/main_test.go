@@ -7,10 +7,7 @@ import (
 	"testing"
 
 	"ringlog/examples/internal/demotest"
-	"ringlog/internal/testkit/ringlogtest"
 )
-
-func TestMain(m *testing.M) { ringlogtest.Main(m) }
 
 func TestOnlyLargePayloadsGoToTheStore(t *testing.T) {
 	c, store := demotest.Start(t), t.TempDir()

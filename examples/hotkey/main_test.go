@@ -6,10 +6,7 @@ import (
 	"testing"
 
 	"ringlog/examples/internal/demotest"
-	"ringlog/internal/testkit/ringlogtest"
 )
-
-func TestMain(m *testing.M) { ringlogtest.Main(m) }
 
 func TestHotKeyIsSpreadAndCountedOnce(t *testing.T) {
 	views, load, err := count(t.Context(), demotest.Start(t), 1000)

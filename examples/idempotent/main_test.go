@@ -6,10 +6,7 @@ import (
 	"ringlog/client"
 	"ringlog/examples/internal/example"
 	"ringlog/examples/internal/exampletest"
-	"ringlog/internal/testkit/ringlogtest"
 )
-
-func TestMain(m *testing.M) { ringlogtest.Main(m) }
 
 func TestRedeliveredAndRepublishedEventsApplyOnce(t *testing.T) {
 	db, c := exampletest.Start(t, schema)

@@ -4,25 +4,17 @@ import (
 	"bufio"
 	"context"
 	"io"
-	"log/slog"
 	"net"
 	"strings"
 	"testing"
 	"time"
 
 	"ringlog/extension"
-	"ringlog/server"
+	"ringlog/server/servertest"
 )
 
 func TestSession(t *testing.T) {
-	broker, err := server.Start(t.Context(), server.Config{
-		DataDir: t.TempDir(), KafkaAddr: "127.0.0.1:0", AdminAddr: server.AdminOff, MemoryBytes: 64 << 20,
-		Frontends: []extension.Frontend{lines("127.0.0.1:0")}, Logger: slog.New(slog.DiscardHandler),
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer broker.Shutdown(context.Background())
+	broker := servertest.Start(t, servertest.Options{Frontends: []extension.Frontend{lines("127.0.0.1:0")}}).Server(1)
 	send := func(commands string) *net.TCPConn {
 		conn, err := net.DialTCP("tcp", nil, broker.FrontendAddr("LINES").(*net.TCPAddr))
 		if err != nil {

@@ -4,31 +4,45 @@ import (
 	"bufio"
 	"context"
 	"io"
-	"os/exec"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
-	"ringlog/internal/testkit/ringlogtest"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/extension"
+	"ringlog/server/servertest"
 )
 
-func TestMain(m *testing.M) { ringlogtest.Main(m) }
+// startAtEarliest makes the queue deliver the records that are older than its first worker.
+func startAtEarliest(t *testing.T, brokers []string) {
+	admin, err := kgo.NewClient(kgo.SeedBrokers(brokers...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer admin.Close()
+	request := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "resizer",
+		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: new("earliest")}},
+	}}}
+	if response, err := request.RequestWith(t.Context(), admin); err != nil || response.Resources[0].ErrorCode != 0 {
+		t.Fatalf("configuring the queue: %+v, %v", response, err)
+	}
+}
 
-func TestDocumentedSession(t *testing.T) {
-	t.Chdir("../..") // the broker is built in its own module
-	broker, address := ringlogtest.StartNative(t, ringlogtest.Options{})
-	for _, line := range []string{"topic create images", "queue reset resizer --topic images --to start --execute", "produce images"} {
-		command := exec.Command(ringlogtest.Binary(t), append(strings.Fields(line), "--brokers", broker.Address)...)
-		command.Stdin = strings.NewReader("640\nbusy\nhuge\n")
-		if output, err := command.CombinedOutput(); err != nil {
-			t.Fatalf("%s: %v\n%s", line, err, output)
+func TestJobsAreAcceptedRetriedAndRejected(t *testing.T) {
+	broker := servertest.Start(t, servertest.Options{})
+	startAtEarliest(t, broker.KafkaAddrs())
+	for _, job := range []string{"640", "busy", "huge"} {
+		if _, err := broker.Server(1).Log().Append(t.Context(), "images", 0, extension.Record{Value: []byte(job)}); err != nil {
+			t.Fatal(err)
 		}
 	}
 	ctx, stop := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer stop()
 	reader, writer := io.Pipe()
-	go func() { writer.CloseWithError(work(ctx, []string{address}, writer)) }()
+	go func() { writer.CloseWithError(work(ctx, broker.NativeAddrs(), writer)) }()
 	want := []string{"640, attempt 1: <nil>", "busy, attempt 1: the image store is busy", "busy, attempt 2: <nil>", "huge, attempt 1: the width is not a number"}
 	var got []string
 	lines := bufio.NewScanner(reader)

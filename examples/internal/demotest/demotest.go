@@ -5,14 +5,13 @@ import (
 	"testing"
 
 	"ringlog/client"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/server/servertest"
 )
 
 // Start returns a client of a new broker.
 func Start(t *testing.T) *client.Client {
-	t.Chdir("../..") // the broker is built in its own module
-	_, address := ringlogtest.StartNative(t, ringlogtest.Options{})
-	c, err := client.Dial(t.Context(), client.Config{Brokers: []string{address}})
+	broker := servertest.Start(t, servertest.Options{})
+	c, err := client.Dial(t.Context(), client.Config{Brokers: broker.NativeAddrs()})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,7 +9,7 @@ import (
 
 	"ringlog/client"
 	"ringlog/examples/internal/example"
-	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/server/servertest"
 )
 
 // Start returns an empty database and a client of a new broker.
@@ -17,12 +17,11 @@ func Start(t *testing.T, schema string) (*sql.DB, *client.Client) {
 	if !slices.Contains(sql.Drivers(), "sqlite") {
 		t.Skip("built without SQLite, which is slow to compile: run `make examples`")
 	}
-	t.Chdir("../..") // the broker is built in its own module
-	_, address := ringlogtest.StartNative(t, ringlogtest.Options{})
+	broker := servertest.Start(t, servertest.Options{})
 	db, err := example.Open(filepath.Join(t.TempDir(), "test.db"), schema)
 	Check(t, err)
 	t.Cleanup(func() { db.Close() })
-	c, err := example.Connect(t.Context(), address)
+	c, err := example.Connect(t.Context(), broker.NativeAddrs()[0])
 	Check(t, err)
 	t.Cleanup(c.Close)
 	return db, c

@@ -20,7 +20,7 @@ const portMin, portMax = 10_000, 32_000
 // over: a port is free while its broker is dead, but it is not to be had.
 func Take(t testing.TB, count int) []int {
 	t.Helper()
-	directory := filepath.Join(os.TempDir(), "ringlog-porttest")
+	directory := filepath.Join(os.TempDir(), fmt.Sprint("ringlog-porttest-", os.Getuid())) // another user's would not be writable
 	if err := os.MkdirAll(directory, 0o777); err != nil {
 		t.Fatal(err)
 	}
