@@ -47,6 +47,7 @@ func (app *application) complete(root *cobra.Command) {
 	}
 	flags := map[string]cobra.CompletionFunc{
 		"topic create --config":   completeNames(topicConfigNames, "="),
+		"topic create --set":      completeNames(topicConfigNames, "="),
 		"topic alter --set":       completeNames(topicConfigNames, "="),
 		"topic alter --append":    completeNames(topicConfigNames, "="),
 		"topic alter --subtract":  completeNames(topicConfigNames, "="),
@@ -83,7 +84,7 @@ func (app *application) complete(root *cobra.Command) {
 		"doctor --network-engine": oneOf(server.NetworkLoop, server.NetworkStream),
 	}
 	everyCommand(root, func(command *cobra.Command) {
-		path := strings.TrimPrefix(strings.TrimPrefix(command.CommandPath(), root.Name()), " ")
+		path := subcommandPath(command)
 		if function, ok := arguments[path]; ok {
 			command.ValidArgsFunction = function
 		} else if command.ValidArgsFunction == nil && !command.HasSubCommands() {

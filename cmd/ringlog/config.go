@@ -217,13 +217,13 @@ func newConfigList(app *application) *cobra.Command {
 	var all bool
 	command := &cobra.Command{
 		Use:   "list topic|broker|group NAME",
-		Short: "List configuration overrides, or all values with --all",
+		Short: "List configuration overrides, or all values with --all-configs",
 		Example: `  ringlog config list topic orders
-  ringlog config list broker 1 --all --json`,
+  ringlog config list broker 1 --all-configs --json`,
 		Args: targetFirst(exactly("topic|broker|group", "NAME")),
 	}
 	app.clientFlags(command)
-	command.Flags().BoolVar(&all, "all", false, "list defaults too")
+	command.Flags().BoolVar(&all, "all-configs", false, "list defaults too")
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
 		target, err := parseTarget(arguments[0], arguments[1])
 		if err != nil {
@@ -238,7 +238,7 @@ func newConfigList(app *application) *cobra.Command {
 		}
 		return app.print(reports, func() {
 			if len(reports) == 0 {
-				fmt.Fprintf(app.errorOutput, "No overrides on %s. To show the defaults: --all\n", target)
+				fmt.Fprintf(app.errorOutput, "No overrides on %s. To show the defaults: --all-configs\n", target)
 				return
 			}
 			rows := [][]string{{"NAME", "VALUE", "SOURCE"}}
@@ -278,7 +278,7 @@ func newConfigGet(app *application) *cobra.Command {
 		for _, name := range names {
 			if !slices.ContainsFunc(reports, func(r configReport) bool { return r.Name == name }) {
 				return &failure{exitNotFound, fmt.Errorf("%s has no configuration %s", target, name),
-					fmt.Sprintf("list the names: ringlog config list %s %s --all", arguments[0], arguments[1])}
+					fmt.Sprintf("list the names: ringlog config list %s %s --all-configs", arguments[0], arguments[1])}
 			}
 		}
 		return app.print(reports, func() {
@@ -402,7 +402,7 @@ func checkUnsetAmong(names []string, target configTarget, changes []kadm.AlterCo
 		if change.Op != kadm.DeleteConfig || names == nil || slices.Contains(names, change.Name) {
 			continue
 		}
-		hint := "list the names: ringlog config list " + target.words() + " --all"
+		hint := "list the names: ringlog config list " + target.words() + " --all-configs"
 		if similar, ok := meta.Nearest(change.Name, names); ok {
 			hint = "did you mean: --unset " + similar + "\n" + hint
 		}

@@ -68,7 +68,7 @@ so log tails and the journal are then not verified.`,
 	flags.StringVar(&d.dataDir, "data-dir", "./data", "the broker's data `directory`; of several, any one or a comma-separated list")
 	flags.BoolVar(&d.records, "records", false, "show records instead of batches; with --verify, decode every record")
 	flags.Int64Var(&d.from, "from", 0, "first `offset` to show")
-	flags.Int64Var(&d.to, "to", -1, "`offset` to stop before; -1 is the end")
+	flags.Int64Var(&d.to, "until", -1, "`offset` to stop before; -1 is the end")
 	flags.Int64Var(&d.limit, "limit", 0, "maximum number of batches, records or frames; 0 is no limit")
 	flags.BoolVar(&d.hex, "hex", false, "show every byte, with the name of its field")
 	flags.BoolVar(&d.verify, "verify", false, "check the whole data directory")

@@ -81,7 +81,7 @@ With --rate, latency is measured from each request's scheduled time (open loop).
 	flags.StringVar(&options.Topic, "topic", "", "`topic` to send to (default perf-DURABILITY-PARTITIONS)")
 	protocol.addProtocolFlags(command)
 	loadFlags(command, &options.Load)
-	flags.Int16Var(&options.ReplicationFactor, "replicas", 0, replicasUsage)
+	flags.Int16Var(&options.ReplicationFactor, "replication-factor", 0, replicasUsage)
 	flags.BoolVar(&options.Stamp, "stamp", false, "embed the scheduled send time in each batch, for perf consume --end-to-end")
 	flags.StringVar(&acks, "acks", "all", "required `acks`: all, leader or none")
 	flags.IntVar(&options.ServerPID, "server-pid", 0, "process `id` of a broker on this machine, to report its CPU too")
@@ -146,7 +146,7 @@ partitions had at startup.`,
 	flags.IntVar(&options.Connections, "connections", options.Connections, "`number` of connections, at most one for each partition")
 	flags.IntVar(&options.Depth, "depth", options.Depth, "`number` of fetches in flight on each connection, each for different partitions")
 	flags.IntVar(&options.FetchBytesMax, "fetch-bytes", options.FetchBytesMax, "maximum response size, in `bytes`")
-	flags.Int64Var(&options.FromOffset, "from-offset", options.FromOffset, "`offset` where each partition starts; -2 is its earliest, -1 its end")
+	flags.Int64Var(&options.FromOffset, "from", options.FromOffset, "`offset` where each partition starts; -2 is its earliest, -1 its end")
 	flags.BoolVar(&options.Repeat, "repeat", false, "read the existing records repeatedly, until --duration or --count")
 	flags.DurationVar(&options.Duration, "duration", 0, "how long to measure")
 	flags.Int64Var(&options.Count, "count", 0, "stop after this many `records`")
@@ -225,7 +225,7 @@ var perfRemedies = []struct {
 }{
 	{perf.ErrDurability, exitRefused, "choose another --topic, or the --durability that the topic has"},
 	{perf.ErrReplies, exitRefused, "the broker rejected requests during the run: check its log"},
-	{kerr.InvalidReplicationFactor, exitRefused, "set --replicas to at most the number of brokers"},
+	{kerr.InvalidReplicationFactor, exitRefused, "set --replication-factor to at most the number of brokers"},
 	{perf.ErrVersion, exitRefused, "the broker is too old, or does not support the Kafka protocol"},
 	{perf.ErrFiles, exitFailed, "raise the limit (ulimit -n), here and for the broker"},
 	{syscall.EADDRNOTAVAIL, exitFailed, "no local ports are available: widen net.ipv4.ip_local_port_range, or open fewer connections"},

@@ -48,7 +48,7 @@ idle connection is the growth in RSS while the first round opens them.`,
 	for _, name := range []string{"count", "interval"} {
 		_ = flags.MarkHidden(name) // fails only for a flag that is not there
 	}
-	flags.Int16Var(&options.Producer.ReplicationFactor, "replicas", 0, replicasUsage)
+	flags.Int16Var(&options.Producer.ReplicationFactor, "replication-factor", 0, replicasUsage)
 	flags.StringVar(&acks, "acks", acks, "required `acks`: all, leader or none")
 	flags.IntVar(&options.Producer.ServerPID, "server-pid", 0, "process `id` of a broker on this machine, to report its memory and CPU too")
 	command.RunE = app.runs(func(ctx context.Context, _ []string) (err error) {

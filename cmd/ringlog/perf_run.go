@@ -34,7 +34,7 @@ func newPerfRun(app *application) *cobra.Command {
 built-in name (see --list). Each run creates its own topic and deletes it afterwards.
 Flags override the workload's keys; --dry-run prints all keys as a workload file.`,
 		Example: `  ringlog perf run bulk --html report.html
-  ringlog perf run latency --rate 20k,50k,100k --replicas 3
+  ringlog perf run latency --rate 20k,50k,100k --replication-factor 3
   ringlog perf run orders --dry-run > mine.toml
   ringlog perf run mine.toml --rounds 5 --out before.json`,
 	}
@@ -79,7 +79,7 @@ func workloadFlags(flags *pflag.FlagSet, overrides *[]string) {
 	override("record-bytes", "record_bytes=%s", "size of a record's value, in `bytes`")
 	override("batch-bytes", "batch_bytes=%s", "largest batch before compression, in `bytes`")
 	override("partitions", "partitions=%s", "`number` of partitions")
-	override("replicas", "replicas=%s", "replication `factor`")
+	override("replication-factor", "replicas=%s", "replication `factor`")
 	override("groups", "groups=%s", "`number` of consumer groups")
 	override("durability", "durability=%s", durabilityUsage)
 	override("set", "%s", "override any workload key, as `key=value` (repeatable)")

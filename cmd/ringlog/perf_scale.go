@@ -36,7 +36,7 @@ and the largest stage that cannot run in parallel. ringlog plan --measured reads
 
 Each shard count takes about 30 s per round: two runs of 10 s, each after a warm-up of 5 s. Needs Linux.`,
 		Example: `  ringlog perf scale --data-dir /mnt/nvme --html scale.html
-  ringlog perf scale --shards 1,8 --replicas 3 --batch-bytes 16KiB --out scale.json`,
+  ringlog perf scale --shards 1,8 --replication-factor 3 --batch-bytes 16KiB --out scale.json`,
 		Args: atMost("WORKLOAD"),
 		RunE: app.runs(s.execute),
 	}

@@ -49,7 +49,7 @@ GB is 10^9 bytes, GiB is 2^30 bytes, and Gbps counts bits.`,
 		if field.Unit == sizing.Switch {
 			flags.Bool(field.Flag(), field.Default == "true", field.Help)
 		} else {
-			flags.String(field.Flag(), field.Default, field.Help)
+			flags.String(currentFlagName("plan", field.Flag()), field.Default, field.Help)
 		}
 	}
 	app.clientFlags(command)
@@ -113,8 +113,8 @@ func (p *planCommand) readInputs(paths []string) (base, explicit []sizing.Assign
 		explicit = append(explicit, file...)
 	}
 	for _, field := range sizing.Fields {
-		if flag := p.flags.Lookup(field.Flag()); flag.Changed {
-			explicit = append(explicit, sizing.Assignment{Name: flag.Name, Text: flag.Value.String(), Source: "--" + flag.Name})
+		if flag := p.flags.Lookup(currentFlagName("plan", field.Flag())); flag.Changed {
+			explicit = append(explicit, sizing.Assignment{Name: field.Flag(), Text: flag.Value.String(), Source: "--" + flag.Name})
 		}
 	}
 	measured, err := calibrate.FromReports(p.measured)
@@ -126,7 +126,7 @@ func (p *planCommand) observe(ctx context.Context) ([]sizing.Assignment, error) 
 	case !p.flags.Changed("brokers"):
 		return nil, nil
 	case strings.Trim(p.brokers, "0123456789") == "":
-		return nil, usageErrorf("--brokers takes a cluster's address; give a number of brokers with --broker-count")
+		return nil, usageErrorf("--brokers takes a cluster's address; give a number of brokers with --nodes")
 	case p.window <= 0:
 		return nil, usageErrorf("--window must be positive")
 	}

@@ -121,8 +121,10 @@ errors, 130 interrupted.`,
 			shell.Example = "  " + shell.CommandPath()
 		}
 	}
-	app.complete(root)
 	acceptUnits(root)
+	acceptAliases(root) // after acceptUnits, so that both names share one parser
+	acceptYes(root)
+	app.complete(root)
 	fitHelp(root)
 	return root
 }

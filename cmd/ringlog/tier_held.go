@@ -74,8 +74,8 @@ directory. It goes on after a corrupt segment, and then fails.`,
 		Example: "  ringlog tier export orders | ringlog produce orders --input json --keep-partitions",
 	}
 	flags := command.Flags()
-	url := flags.String("url", "", "`location` of the store, if it differs from the broker's ringlog.remote.url")
-	credentials := flags.String("credentials", "env", "`source` of the S3 credentials: env, file or iam")
+	url := flags.String("remote-url", "", "`location` of the store, if it differs from the broker's ringlog.remote.url")
+	credentials := flags.String("remote-credentials", "env", "`source` of the S3 credentials: env, file or iam")
 	partition := flags.Int32("partition", -1, "export only this `partition`")
 	from := flags.Int64("from", 0, "skip records below this `offset`")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) error {

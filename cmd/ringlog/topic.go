@@ -90,22 +90,22 @@ func newTopicCreate(app *application) *cobra.Command {
 defaults. Many topics are sent in batches of about 500 partitions; --timeout
 applies to each 500, and progress is shown on standard error.`,
 		Example: `  ringlog topic create orders --partitions 3
-  ringlog topic create audit --config retention.ms=-1 --config max.message.bytes=4000000
-  ringlog topic create clicks --config flush.messages=1000 --config flush.ms=200`,
+  ringlog topic create audit --set retention.ms=-1 --set max.message.bytes=4000000
+  ringlog topic create clicks --set flush.messages=1000 --set flush.ms=200`,
 		Args: atLeastOne("TOPIC"),
 	}
 	app.clientFlags(command)
 	flags := command.Flags()
 	flags.Int32VarP(&partitions, "partitions", "p", -1, "`number` of partitions; -1 is the broker's default")
 	flags.Int16Var(&replication, "replication-factor", -1, "`number` of replicas of each partition; -1 is the broker's default")
-	flags.StringArrayVarP(&configs, "config", "c", nil, "topic configuration as `name=value`; may be repeated")
+	flags.StringArrayVar(&configs, "set", nil, "topic configuration as `name=value`; may be repeated")
 	flags.BoolVar(&ifNotExists, "if-not-exists", false, "succeed if a topic already exists, even with other settings")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) error {
 		values := map[string]*string{}
 		for _, config := range configs {
 			name, value, found := strings.Cut(config, "=")
 			if !found || name == "" {
-				return usageErrorf("--config %q is not name=value", config)
+				return usageErrorf("--set %q is not name=value", config)
 			}
 			value, err := units.Setting(name, value)
 			if err != nil {

@@ -44,14 +44,14 @@ func newTopicAcceptGap(app *application) *cobra.Command {
 	flags.Int32VarP(&request.Partition, "partition", "p", 0, "`number` of the partition (required)")
 	flags.StringVar(&offsets, "offsets", "", "fail if anything outside this `list` is lost, such as 100-199,250")
 	flags.BoolVar(&request.DryRun, "dry-run", false, "show what is lost without giving it up")
-	flags.DurationVar(&wait, "max-duration", 10*time.Minute, "how long the leader may take; it reads a log that has transactions")
+	flags.DurationVar(&wait, "give-up-after", 10*time.Minute, "how long the leader may take; it reads a log that has transactions")
 	flags.BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) (err error) {
 		if !flags.Changed("partition") {
 			return usageErrorf("--partition is required; ringlog cluster status names the partitions with lost records")
 		}
 		if wait <= 0 {
-			return usageErrorf("--max-duration %s must be positive", wait)
+			return usageErrorf("--give-up-after %s must be positive", wait)
 		}
 		if request.Topic = arguments[0]; flags.Changed("offsets") {
 			if request.Within, err = features.ParseSpans(offsets); err != nil {

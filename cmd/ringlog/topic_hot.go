@@ -23,11 +23,11 @@ func newTopicHot(app *application) *cobra.Command {
 	app.clientFlags(command)
 	flags := command.Flags()
 	window := flags.Duration("window", 0, "count the records produced during this time instead of all retained ones")
-	top := flags.Int("top", 5, "`number` of partitions to show, at most 100")
+	top := flags.Int("limit", 5, "`number` of partitions to show, at most 100")
 	sample := flags.Int64("sample", 5000, "`number` of newest records to read from each, at most 100000")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) error {
 		if *window < 0 || *top < 1 || *top > 100 || *sample < 1 || *sample > 100_000 {
-			return usageErrorf("--top must be 1 to 100, --sample 1 to 100000, and --window not negative")
+			return usageErrorf("--limit must be 1 to 100, --sample 1 to 100000, and --window not negative")
 		}
 		client, err := app.connect(ctx, kgo.KeepControlRecords())
 		if err != nil {

@@ -156,7 +156,7 @@ func (p *planner) Needs(plan *sizing.Plan) (needs []need) {
 
 // flagsToFields rewrites the model's warnings, which name flags of the command line.
 var flagsToFields = strings.NewReplacer("give --disk-size", "enter a disk size", "give --measured", "enter the CPU costs under More inputs",
-	"--broker-count", "The broker count", "give --compression", "enter")
+	"--nodes", "The broker count", "give --compression", "enter")
 
 // Warnings returns those of all plans, each once.
 func (p *planner) Warnings() (texts []string) {

@@ -75,7 +75,7 @@ func (o *Options) validate(w lab.Workload) error {
 	case o.DiskBytes < 64<<20:
 		return errors.New("--disk-bytes must be at least 64MiB")
 	case w.Replicas > devcluster.NodesMax:
-		return fmt.Errorf("--replicas must be at most %d", devcluster.NodesMax)
+		return fmt.Errorf("--replication-factor must be at most %d", devcluster.NodesMax)
 	case w.Producers == 0 || len(w.Rates) > 1:
 		return fmt.Errorf("workload %s must have producers and at most one rate", w.Name)
 	}

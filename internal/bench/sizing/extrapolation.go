@@ -20,7 +20,7 @@ func extrapolations(v map[string]float64) (notes []string) {
 		beyond("The rate at saturation", atSaturation)
 	}
 	if v["replicas"] > v["measured_replicas"] || v["groups"] > v["measured_groups"] {
-		notes = append(notes, fmt.Sprintf("The serial cost extrapolates from perf scale --replicas %g --groups %g; measure with --replicas %g --groups %g.",
+		notes = append(notes, fmt.Sprintf("The serial cost extrapolates from perf scale --replication-factor %g --groups %g; measure with --replication-factor %g --groups %g.",
 			v["measured_replicas"], v["measured_groups"], v["replicas"], ceil(v["groups"])))
 	}
 	return notes

@@ -21,7 +21,7 @@ func TestPlanSaysWhenItExtrapolates(t *testing.T) {
 		"":                                     "assumes that throughput grows",
 		"measured_cores=1":                     "This plan extrapolates to 2 busy",
 		"measured_cores=4":                     "saturation extrapolates to 8 busy",
-		"measured_cores=9 measured_replicas=1": "measure with --replicas 3",
+		"measured_cores=9 measured_replicas=1": "measure with --replication-factor 3",
 		"measured_cores=9 groups=2":            "--groups 2",
 		"measured_cores=9":                     "",
 		"cpu_produce=0s":                       "",

@@ -156,7 +156,7 @@ func warnings(v map[string]float64) []string {
 	}{
 		{v["compression"] < 1, fmt.Sprintf("A compression of %g makes records larger. If it is Kafka's compression-rate, which is compressed size divided by uncompressed size, give --compression %.3g.",
 			v["compression"], 1/v["compression"])},
-		{v["brokers"] < v["minimum"], "--broker-count is below the minimum for this workload."},
+		{v["brokers"] < v["minimum"], "--nodes is below the minimum for this workload."},
 		{v["disk_size"] == 0, "Disk capacity is not a limit in this plan: give --disk-size."},
 		{v["busy_cores"] == 0, "CPU is not a limit in this plan: give --measured."},
 		{v["busy_cores"] > 0 && v["disk_spread"] == 0 && v["cpu_spread"] == 0, "This plan has no range: give --measured at least three runs."},
