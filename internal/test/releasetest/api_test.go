@@ -32,7 +32,7 @@ func expectCompatibleAPI(t *testing.T, module []*types.Package) {
 		must(t, os.WriteFile(baseline(*record, apiBaseline), packed.Bytes(), 0o644))
 	}
 	for _, release := range guarded() {
-		for _, message := range incompatible(releasedAPI(t, release), current) {
+		for _, message := range incompatible(releasedAPI(t, release, modulePath(current)), current) {
 			t.Errorf("since %s: %s", release, message)
 		}
 	}
@@ -41,18 +41,37 @@ func expectCompatibleAPI(t *testing.T, module []*types.Package) {
 	}
 }
 
-func releasedAPI(t *testing.T, release string) []*types.Package {
+// modulePath derives the path from a package that every release has.
+func modulePath(packages []*types.Package) string {
+	i := slices.IndexFunc(packages, func(p *types.Package) bool { return p.Name() == "server" })
+	return strings.TrimSuffix(packages[i].Path(), "/server")
+}
+
+// releasedAPI moves a release's packages to the given module path, because apidiff compares types by their full path.
+func releasedAPI(t *testing.T, release, module string) []*types.Package {
+	original, moved := map[string]*types.Package{}, map[string]*types.Package{}
+	prefix := modulePath(readAPI(t, release, original)) + "/"
+	for path, p := range original {
+		if directory, ok := strings.CutPrefix(path, prefix); ok {
+			moved[path] = types.NewPackage(module+"/"+directory, p.Name())
+		}
+	}
+	return readAPI(t, release, moved)
+}
+
+func readAPI(t *testing.T, release string, imports map[string]*types.Package) []*types.Package {
 	packed, err := os.ReadFile(baseline(release, apiBaseline))
 	must(t, err)
 	r, err := gzip.NewReader(bytes.NewReader(packed))
 	must(t, err)
-	released, err := gcexportdata.ReadBundle(r, token.NewFileSet(), map[string]*types.Package{})
+	released, err := gcexportdata.ReadBundle(r, token.NewFileSet(), imports)
 	must(t, err)
 	return released
 }
 
 func incompatible(released, current []*types.Package) (messages []string) {
-	report := apidiff.ModuleChanges(&apidiff.Module{Path: "ringlog", Packages: released}, &apidiff.Module{Path: "ringlog", Packages: current})
+	module := modulePath(current)
+	report := apidiff.ModuleChanges(&apidiff.Module{Path: module, Packages: released}, &apidiff.Module{Path: module, Packages: current})
 	for _, change := range report.Changes {
 		allowed := change.Compatible
 		for _, prefix := range allowedChanges {
