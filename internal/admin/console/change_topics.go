@@ -92,7 +92,7 @@ func (l commandLine) withSettings(r *request, set, unset string) commandLine {
 
 func createTopicCommand(r *request) commandLine {
 	return cli("topic", "create").option("--partitions", r.text("partitions")).option("--replication-factor", r.text("replicas")).
-		withSettings(r, "--config", "").operands(cmp.Or(r.text("topic"), "TOPIC"))
+		withSettings(r, "--set", "").operands(cmp.Or(r.text("topic"), "TOPIC"))
 }
 
 func alterTopicCommand(r *request) commandLine {
