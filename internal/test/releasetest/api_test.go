@@ -49,24 +49,29 @@ func modulePath(packages []*types.Package) string {
 
 // releasedAPI moves a release's packages to the given module path, because apidiff compares types by their full path.
 func releasedAPI(t *testing.T, release, module string) []*types.Package {
-	original, moved := map[string]*types.Package{}, map[string]*types.Package{}
-	prefix := modulePath(readAPI(t, release, original)) + "/"
-	for path, p := range original {
-		if directory, ok := strings.CutPrefix(path, prefix); ok {
-			moved[path] = types.NewPackage(module+"/"+directory, p.Name())
-		}
-	}
-	return readAPI(t, release, moved)
-}
-
-func readAPI(t *testing.T, release string, imports map[string]*types.Package) []*types.Package {
 	packed, err := os.ReadFile(baseline(release, apiBaseline))
 	must(t, err)
 	r, err := gzip.NewReader(bytes.NewReader(packed))
 	must(t, err)
+	imports := map[string]*types.Package{}
 	released, err := gcexportdata.ReadBundle(r, token.NewFileSet(), imports)
 	must(t, err)
+	prefix := modulePath(released) + "/"
+	for path, p := range imports {
+		if directory, ok := strings.CutPrefix(path, prefix); ok {
+			setPackagePath(p, module+"/"+directory)
+		}
+	}
 	return released
+}
+
+// setPackagePath overwrites p, because its objects point to it.
+func setPackagePath(p *types.Package, path string) {
+	moved := types.NewPackage(path, p.Name())
+	for _, name := range p.Scope().Names() {
+		moved.Scope().Insert(p.Scope().Lookup(name))
+	}
+	*p = *moved
 }
 
 func incompatible(released, current []*types.Package) (messages []string) {
