@@ -54,6 +54,9 @@ var stories = []story{
 	{"a container of Docker", func(f *Facts) {
 		f.System.Container, f.Ring = "docker", Ring{Refusal: "io_uring is forbidden", Backend: "portable", Seccomp: 2}
 	}, "io", Warning, []string{"--security-opt seccomp=", "durability is the same"}},
+	{"Podman denies vmsplice", func(f *Facts) {
+		f.ZeroCopy = ZeroCopy{Available: No, Error: "vmsplice: operation not permitted", Denied: true}
+	}, "zero-copy", Warning, []string{"allow vmsplice", "seccomp.json"}},
 	{"an operator who disabled io_uring", func(f *Facts) {
 		f.Ring = Ring{Refusal: "io_uring is forbidden", Backend: "portable", Disabled: 2}
 	}, "io", Warning, []string{"kernel.io_uring_disabled is 2"}},

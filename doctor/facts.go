@@ -14,6 +14,8 @@ type Facts struct {
 	Network   Network   `json:"network"`
 	Broker    Broker    `json:"broker"`
 
+	ZeroCopy ZeroCopy `json:"zero_copy,omitzero"`
+
 	Settings []SettingProblem `json:"settings,omitempty"`
 
 	// Placement is nil where the topology is unknown.
@@ -68,6 +70,15 @@ type Ring struct {
 	Backend   string `json:"backend,omitempty"`
 	Reason    string `json:"reason,omitempty"`
 	OpenError string `json:"open_error,omitempty"`
+}
+
+// ZeroCopy is whether cached records can be sent without a copy.
+type ZeroCopy struct {
+	Available Answer `json:"available,omitempty"`
+	// Error is why they cannot.
+	Error string `json:"error,omitempty"`
+	// Denied means that the system rejects vmsplice itself.
+	Denied bool `json:"denied,omitempty"`
 }
 
 // Unlimited is a limit that there is not.
@@ -156,6 +167,8 @@ type Config struct {
 	// DeniedBy is the system's user who owns the configuration's file, when this one may not read it.
 	DeniedBy string `json:"denied_by,omitempty"`
 	IO       string `json:"io,omitempty"` // auto, uring, portable, giouring
+	// DisableZeroCopy means that a setting turns zero-copy sends off.
+	DisableZeroCopy bool `json:"disable_zero_copy,omitempty"`
 	// MemoryBytes is the budget of data in memory; the Go heap comes on top.
 	MemoryBytes int64 `json:"memory_bytes,omitempty"`
 	// JournalBytes is what all commit journals together will take of the disk.

@@ -75,6 +75,23 @@ func examineRing(f *Facts, l *list) {
 	}
 }
 
+const inSeccompProfile = " in the seccomp profile: run the container with --security-opt seccomp=tools/packaging/seccomp.json (docs/install.md says what that exposes)"
+
+func examineZeroCopy(f *Facts, l *list) {
+	const check = "zero-copy"
+	switch z := &f.ZeroCopy; {
+	case f.Config.Fault != "" || z.Available == Unknown:
+	case f.Config.DisableZeroCopy:
+		l.ok(check, "off: ringlog.network.zero.copy is false")
+	case z.Available == Yes:
+		l.ok(check, "on")
+	case z.Denied:
+		l.warn(check, "off: "+z.Error, "cached records are copied into sockets, which uses more CPU", "allow vmsplice"+inSeccompProfile)
+	default:
+		l.ok(check, "off: %s", z.Error)
+	}
+}
+
 // ringRemedy says how a ring is to be had.
 func ringRemedy(f *Facts) string {
 	r := &f.Ring
@@ -87,7 +104,7 @@ func ringRemedy(f *Facts) string {
 	case r.Disabled > 0:
 		return fmt.Sprintf("kernel.io_uring_disabled is %d: set it to 0 (sysctl -w kernel.io_uring_disabled=0, and in /etc/sysctl.d), on the host when this is a container", r.Disabled)
 	case r.Seccomp == 2 || f.System.Container != "":
-		return "allow io_uring_setup, io_uring_enter and io_uring_register in the container's seccomp profile (docker run --security-opt seccomp=PROFILE.json; Docker's own profile forbids them since 25.0)"
+		return "allow io_uring_setup, io_uring_enter and io_uring_register" + inSeccompProfile
 	case strings.Contains(r.Refusal, "locked memory"):
 		return "raise the limit of locked memory: ulimit -l, LimitMEMLOCK of a systemd unit, --ulimit memlock of a container"
 	case strings.Contains(r.Refusal, "descriptor"):

@@ -85,7 +85,7 @@ func (app *application) examine(ctx context.Context, flags *serveFlags, named bo
 		var needs server.Needs
 		if needs, err = config.Needs(); err == nil {
 			options.LogsDir = server.LogsDirectory(options.DataDir)
-			options.Config = doctor.Config{IO: config.IO, MemoryBytes: needs.MemoryBytes, JournalBytes: needs.JournalBytes,
+			options.Config = doctor.Config{IO: config.IO, DisableZeroCopy: config.DisableZeroCopy, MemoryBytes: needs.MemoryBytes, JournalBytes: needs.JournalBytes,
 				Files: needs.Files, FilesMin: needs.FilesMin, Threads: needs.Threads, Shards: needs.Shards, Listen: needs.Listen, Advertised: needs.Advertised,
 				PeerCertificateFault: needs.PeerCertificateFault, PeerCertificateRisk: needs.PeerCertificateRisk}
 		}

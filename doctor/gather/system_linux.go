@@ -1,6 +1,7 @@
 package gather
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -10,6 +11,7 @@ import (
 
 	"ringlog/doctor"
 	"ringlog/internal/base/procfs"
+	"ringlog/internal/base/zerocopy"
 )
 
 func gatherSystem(f *doctor.Facts) {
@@ -20,6 +22,7 @@ func gatherSystem(f *doctor.Facts) {
 	f.System.Container = container()
 	f.Ring.Disabled = readNumber("/proc/sys/kernel/io_uring_disabled")
 	f.Ring.Seccomp = seccompMode(readText("/proc/self/status"))
+	f.ZeroCopy = probeZeroCopy()
 	f.Processor.Quota = groupProcessors(procfs.ControlGroups(readText("/proc/self/cgroup")))
 	f.Clock.Source = readText("/sys/devices/system/clocksource/clocksource0/current_clocksource")
 	f.Network.Congestion, f.Network.Qdisc = readText("/proc/sys/net/ipv4/tcp_congestion_control"), readText("/proc/sys/net/core/default_qdisc")
@@ -27,6 +30,16 @@ func gatherSystem(f *doctor.Facts) {
 	if _, err := unix.Adjtimex(&clock); err == nil {
 		f.Clock.Synchronised = doctor.AnswerOf(clock.Status&unix.STA_UNSYNC == 0)
 	}
+}
+
+func probeZeroCopy() doctor.ZeroCopy {
+	splicer, err := zerocopy.New(nil, 0)
+	if err != nil {
+		call, failed := errors.AsType[*os.SyscallError](err)
+		return doctor.ZeroCopy{Available: doctor.No, Error: err.Error(), Denied: failed && call.Syscall == "vmsplice"}
+	}
+	splicer.Close()
+	return doctor.ZeroCopy{Available: doctor.Yes}
 }
 
 func gatherMemory(m *doctor.Memory) {
