@@ -5,9 +5,12 @@ RUN go mod download
 COPY . .
 RUN CGO_ENABLED=0 go build -trimpath -o /out/ringlog ./cmd/ringlog && mkdir /out/data
 
+# tools/packaging/ociimage writes the same image for `make dist`; `make deploy-test` compares the two.
 FROM scratch
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 COPY --from=build /out/ringlog /usr/bin/ringlog
+# Create /var/lib first: --chown also applies to missing parents.
+COPY --from=build /out/data /var/lib
 COPY --from=build --chown=10001:10001 /out/data /var/lib/ringlog
 COPY tools/packaging/container.toml /etc/ringlog/ringlog.toml
 USER 10001:10001

@@ -75,7 +75,7 @@ $(filter-out race-quick,$(CHECKS)) lint test-binary check-programs: export GOFLA
 # The race detector needs its own copy of every package, and finds the same races without inlining.
 race-quick: export GOFLAGS := $(QUICK_FLAGS) '-gcflags=all=$(QUICK_COMPILE) -l'
 
-.PHONY: census cross giouring-quick examples-quick test-binary check-programs tier niclab examples build run install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos explore accept clients check tools bench benchmarks soak clean
+.PHONY: deploy-test census cross giouring-quick examples-quick test-binary check-programs tier niclab examples build run install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos explore accept clients check tools bench benchmarks soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
@@ -92,7 +92,7 @@ install: ## the binary and shell completions, under PREFIX
 	bin/ringlog completion fish >"$(INSTALLED)/share/fish/vendor_completions.d/ringlog.fish"
 install: INSTALLED = $(DESTDIR)$(patsubst ~/%,$(HOME)/%,$(PREFIX))
 
-dist: ## archives, Debian packages and checksums in dist/
+dist: ## archives, Debian packages, container images and checksums in dist/
 	GO=$(GO) tools/packaging/dist.sh
 
 test-binary: # the one that internal/testkit/ringlogtest shares between packages
@@ -182,6 +182,11 @@ tier: ## tiered storage against SeaweedFS on loopback, which micromamba installs
 	test -f bin/clients/java/classes/ReadCommitted.class || tools/install-clients.sh bin/clients java
 	$(GO) test ./internal/test/tiertest -count=1 -v -timeout=$(TEST_TIMEOUT) $(TIER) -weed="$(CURDIR)/bin/seaweedfs/bin/weed" -java="$(CURDIR)/bin/clients/java"
 
+deploy-test: ## the image, the compose file, the Debian package and the chart under Podman; needs root on Debian
+	GO=$(GO) tools/install-deploy-tools.sh
+	GO=$(GO) tools/install-chart-tools.sh
+	RINGLOG_DEPLOY=1 $(GO) test -p 1 -count=1 -v -timeout=$(TEST_TIMEOUT) ./internal/test/deploytest ./internal/test/charttest
+
 tools: ## installs by package name what the tests drive the broker with
 	tools/install-test-tools.sh
 
@@ -204,7 +209,7 @@ niclab: build ## throughput on shaped links against `ringlog plan`; needs root; 
 	$(GO) run ./tools/niclab $(NICLAB)
 
 soak: export RAPID_SEED = 0
-soak: tools build cross examples planted race giouring fuzz clients tier cut explore ## hours; as root it includes power cuts on ext4 and xfs
+soak: tools build cross examples planted race giouring fuzz clients tier deploy-test cut explore ## hours; as root it includes power cuts on ext4 and xfs
 	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h ./...
 	for round in $$(seq $(ROUNDS)); do \
 	  RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -run 'TestKill|TestCut' -timeout=60m -args -kills=$(KILLS) -cuts=$(CUTS) -seed=0 || exit 1; \

@@ -1,4 +1,4 @@
-# dist.sh sets VERSION, ARCH and STAGE.
+# dist.sh sets VERSION, ARCH, STAGE and MANUAL.
 name: ringlog
 version: ${VERSION}
 version_schema: none
@@ -14,8 +14,7 @@ contents:
   - {src: "${STAGE}/completions/ringlog.bash", dst: /usr/share/bash-completion/completions/ringlog, expand: true}
   - {src: "${STAGE}/completions/ringlog.zsh", dst: /usr/share/zsh/vendor-completions/_ringlog, expand: true}
   - {src: "${STAGE}/completions/ringlog.fish", dst: /usr/share/fish/vendor_completions.d/ringlog.fish, expand: true}
-  - {src: "${STAGE}/*.md", dst: /usr/share/doc/ringlog/, expand: true}
-  - {src: "${STAGE}/docs", dst: /usr/share/doc/ringlog/docs, type: tree, expand: true}
+  - {src: "${MANUAL}", dst: /usr/share/doc/ringlog, type: tree, expand: true}
 scripts:
   postinstall: tools/packaging/postinst
   preremove: tools/packaging/prerm
