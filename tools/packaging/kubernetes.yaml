@@ -1,9 +1,29 @@
-# Three brokers for Kubernetes 1.28 or later; see docs/install.md. This file has not been run on a cluster.
+# Three brokers for Kubernetes 1.28 or later; see docs/kubernetes.md. Replace the image with your registry's copy.
 # Clients in the same namespace use ringlog:9092. No port is encrypted or authenticated.
+# Generated from helm/ringlog by: go test ./internal/test/charttest -run Generated -rewrite
+# Checksum: 81eae65dc1fd827680f69351273f0b15dc2217d8a7cfcbec73fcd61296a1a021
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: ringlog
+  labels:
+    app.kubernetes.io/instance: ringlog
+    app.kubernetes.io/name: ringlog
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app: ringlog}
+---
 apiVersion: v1
 kind: Service
 metadata:
   name: ringlog
+  labels:
+    app.kubernetes.io/instance: ringlog
+    app.kubernetes.io/name: ringlog
+  annotations:
+    ringlog/security: PLAINTEXT
 spec:
   clusterIP: None
   # Pods become ready only after they have found each other.
@@ -14,48 +34,51 @@ spec:
     - {name: peer, port: 9093}
     - {name: admin, port: 9644}
 ---
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: ringlog
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: {app: ringlog}
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: ringlog
+  labels:
+    app.kubernetes.io/instance: ringlog
+    app.kubernetes.io/name: ringlog
+  annotations:
+    ringlog/volume-size: 50Gi
 spec:
   serviceName: ringlog
   replicas: 3
   # No pod becomes ready alone, so starting them in order would never end.
   podManagementPolicy: Parallel
+  updateStrategy:
+    type: RollingUpdate
   selector:
-    matchLabels: {app: ringlog}
+    matchLabels:
+      app: ringlog
   template:
     metadata:
-      labels: {app: ringlog}
+      labels:
+        app: ringlog
+        app.kubernetes.io/instance: ringlog
+        app.kubernetes.io/name: ringlog
     spec:
       terminationGracePeriodSeconds: 60
       enableServiceLinks: false
       automountServiceAccountToken: false
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 10001
-        runAsGroup: 10001
-        fsGroup: 10001
-        fsGroupChangePolicy: OnRootMismatch
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {app: ringlog}
+          - labelSelector:
+              matchLabels:
+                app: ringlog
+            topologyKey: kubernetes.io/hostname
+      securityContext:
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
       containers:
         - name: ringlog
-          image: ringlog # replace with your registry's copy of the image from the Dockerfile
+          image: ringlog
           args:
             - serve
             - --node-id=$(POD_INDEX)
@@ -64,7 +87,6 @@ spec:
             - --advertised-addr=$(POD_NAME).ringlog.$(POD_NAMESPACE).svc:9092
             - --peer-addr=0.0.0.0:9093
             - --peer-advertise=$(POD_NAME).ringlog.$(POD_NAMESPACE).svc:9093
-            # Each founding pod by id and name, never the service. Keep this list when you add pods.
             - --peers=0@ringlog-0.ringlog.$(POD_NAMESPACE).svc:9093,1@ringlog-1.ringlog.$(POD_NAMESPACE).svc:9093,2@ringlog-2.ringlog.$(POD_NAMESPACE).svc:9093
             - --admin-addr=0.0.0.0:9644
             - --admin-allow-remote
@@ -83,23 +105,29 @@ spec:
           # Passes during recovery and without a quorum, so no startup probe is needed.
           livenessProbe:
             httpGet: {path: /livez, port: admin}
+            failureThreshold: 6
             periodSeconds: 10
             timeoutSeconds: 5
-            failureThreshold: 6
           # Rollouts and evictions wait until this pod's replicas are in sync. Another pod's failure does not affect it.
           readinessProbe:
             httpGet: {path: /insyncz, port: admin}
+            failureThreshold: 2
             periodSeconds: 5
             timeoutSeconds: 5
-            failureThreshold: 2
           resources:
-            requests: {cpu: "1", memory: 2Gi}
-            limits: {memory: 2Gi}
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: "1"
+              memory: 2Gi
           securityContext:
             allowPrivilegeEscalation: false
-            capabilities: {drop: [ALL]}
+            capabilities:
+              drop:
+              - ALL
           volumeMounts:
-            - {name: data, mountPath: /var/lib/ringlog}
+            - mountPath: /var/lib/ringlog
+              name: data
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -1,0 +1,115 @@
+package charttest
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+)
+
+func TestManifestKeepsReleasedNodes(t *testing.T) {
+	identity := func(path string) container {
+		c := objectsOf(t, read(t, path), "StatefulSet")[0].Spec.Template.Spec.Containers[0]
+		c.Rest = nil
+		return c
+	}
+	if got, want := identity(manifestPath), identity(releasedPath); !reflect.DeepEqual(got, want) {
+		t.Errorf("got  %v\nwant %v", got, want)
+	}
+}
+
+func TestLintAndSchemas(t *testing.T) {
+	useTools(t)
+	conform := func(manifest string) error {
+		_, err := run(t, manifest, "kubeconform", "-strict", "-schema-location", tools+"schemas/{{.ResourceKind}}.json")
+		return err
+	}
+	all := read(t, manifestPath)
+	wantError(t, conform(strings.ReplaceAll(all, "fsGroup:", "fsGrup:")), "fsGrup")
+	for _, values := range []string{profile("default"), profile("full"), profile("sasl"), profile("certificates"), "--values=testdata/scheduling.yaml"} {
+		_, err := run(t, "", "helm", "lint", "--strict", "--kube-version=1.35.0", chart, values)
+		must(t, err)
+		all += render(t, values)
+	}
+	must(t, conform(all))
+}
+
+func TestAlertsComeFromMonitoring(t *testing.T) {
+	useTools(t)
+	var want struct{ Groups []alertGroup }
+	must(t, yaml.Unmarshal([]byte(read(t, root+"monitoring/alerts.yaml")), &want))
+	rules := want.Groups[0].Rules
+	want.Groups[0].Rules = rules[1:]
+	manifest := render(t, profile("full"), "--set=metrics.prometheusRule.disabled={"+rules[0].Alert+"}")
+	if got := objectsOf(t, manifest, "PrometheusRule")[0].Spec.Groups; !reflect.DeepEqual(got, want.Groups) {
+		t.Errorf("the alerts differ: %v", got)
+	}
+}
+
+func TestRenderedValues(t *testing.T) {
+	useTools(t)
+	manifest := render(t, profile("full"), "--values=testdata/scheduling.yaml")
+	for _, want := range []string{
+		"log.retention.ms=1209600000", "auto.create.topics.enable=false", "subPathExpr: $(ZONE_LABEL)",
+		"whenUnsatisfiable: DoNotSchedule", `storageClassName: ""`, "image: registry.test/ringlog:1.10", "priorityClassName: high",
+	} {
+		if !strings.Contains(manifest, want) {
+			t.Errorf("the output lacks %s", want)
+		}
+	}
+}
+
+func TestMistakesAreRejected(t *testing.T) {
+	useTools(t)
+	const (
+		sasl     = "sasl: {enabled: true, existingSecret: s}\n"
+		external = sasl + "externalAccess: {enabled: true, "
+	)
+	for _, c := range [][2]string{
+		{"replicas: 5", "replicas"},
+		{"sasl: {enable: true}", "enable"},
+		{"tls: {enabled: 'false'}", "boolean"},
+		{"image: {tag: 1.10}", "string"},
+		{"broker: {persistence: {size: 50GB}}", "size"},
+		{"broker: {replicaCount: null}", "replicaCount"},
+		{"controller: {replicaCount: 2}", "replicaCount"},
+		{"fullnameOverride: a.b", "DNS label"},
+		{"sasl: {existingSecret: s}", "both sasl.enabled"},
+		{"tls: {enabled: true}", "both tls.enabled"},
+		{"tls: {requireClientCertificate: true}", "needs tls.enabled"},
+		{"sasl: {superUsers: ['User:a']}", "needs sasl.enabled"},
+		{"sasl: {mechanisms: [PLAIN]}", "must include"},
+		{"sasl: {enabled: true, existingSecret: s, mechanisms: [PLAIN, SCRAM-SHA-512]}", "other than SCRAM"},
+		{sasl + "metrics: {serviceMonitor: {enabled: true}}", "needs a login"},
+		{"metrics: {prometheusRule: {enabled: true, disabled: [Down]}}", "unknown alerts"},
+		{"networkPolicy: {kafkaFrom: [podSelector: {}]}", "networkPolicy.enabled"},
+		{"externalAccess: {enabled: true, domain: d}", "admit anybody"},
+		{external + "}", "either"},
+		{external + "hosts: [a]}", "each broker"},
+		{external + "hosts: [a, b, a]}", "same address"},
+		{external + "type: NodePort, loadBalancerSourceRanges: [10.0.0.0/8]}", "type LoadBalancer"},
+		{"rack: {enabled: true}", "topology.kubernetes.io/zone"},
+		{"broker: {decommissioned: [2]}", "still includes"},
+		{"broker: {persistence: {disks: 2, drained: [1]}}", "still includes"},
+		{"extraEnvVars: [{name: KAFKA_LISTENERS, value: x}]", "reserved"},
+		{"extraVolumeMounts: [{name: x, mountPath: /var/lib/ringlog/logs}]", "hide stored data"},
+		{"config: {num.partitons: 3}", "not a name"},
+		{"config: {LOG_DIRS: /tmp}", "not a name"},
+		{"config: {log.retention.ms: 9223372036854775807}", "log.retention.ms"},
+		{"broker: {config: {log.dirs: /tmp}}", "use broker.persistence"},
+		{"controller: {config: {num.partitions: 3}}", "needs dedicated"},
+		{sasl + "config: {listener.security.protocol.map: 'PEER:PLAINTEXT'}", "set by the chart"},
+		{sasl + "config: {authorizer.class.name: ''}", "use sasl"},
+		{sasl + "config: {listener.name.admin.sasl.enabled.mechanisms: PLAIN}", "only the listeners"},
+		{"config: {sasl.oauthbearer.expected.issuer: x}", "needs sasl.enabled"},
+		{sasl + "config: {listener.name.internal.plain.sasl.jaas.config: x}", "use secretConfig"},
+		{"config: {schema-registry: 'https://a:b@registry.test'}", "use secretConfig"},
+		{"config: {io: auto}\nsecretConfig: {io: {name: a, key: b}}", "also in"},
+	} {
+		_, err := template(t, c[0], "--kube-version=1.34.0")
+		if err == nil || !strings.Contains(err.Error(), c[1]) {
+			t.Errorf("%s: want an error with %q, got %v", c[0], c[1], err)
+		}
+	}
+}

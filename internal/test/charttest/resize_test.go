@@ -1,0 +1,59 @@
+package charttest
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// testResize follows the table of changes in docs/kubernetes.md.
+func testResize(t *testing.T) {
+	k := newKubelet(t)
+	load := func(args ...string) []pod { return k.load(render(t, append(args, image+"new")...)) }
+	start := func(pods ...pod) {
+		for _, p := range pods {
+			k.start(p)
+		}
+		for _, p := range pods {
+			k.awaitProbe(p, p.Readiness, 200)
+		}
+	}
+	three := load() // so that the first pod can resolve the later ones
+	start(load("--set=broker.replicaCount=1")...)
+	mustCLI(t, "", "topic create orders --partitions 4")
+	var records strings.Builder
+	for i := range 100 {
+		fmt.Fprintf(&records, "%d:record\n", i)
+	}
+	mustCLI(t, records.String(), "produce orders --key-delimiter :")
+	start(three[1:]...)
+
+	k.stop(three[0])
+	four := load("--set=broker.replicaCount=4,broker.persistence.disks=2")
+	start(four[0])
+	for _, p := range four[1:3] {
+		k.stop(p)
+		start(p)
+	}
+	start(four[3])
+	mustCLI(t, "", "cluster balance --execute")
+	mustCLI(t, "", "cluster decommission 3")
+	for _, p := range three {
+		mustCLI(t, "", fmt.Sprint("disk drain /var/lib/ringlog-1 --broker ", p.index))
+	}
+	for _, p := range three {
+		k.stop(p)
+	}
+
+	// Without Helm's checks, nothing prevents this mistake. The remaining pod must not become a cluster of its own.
+	alone := load("--set=broker.replicaCount=1")[0]
+	k.start(alone)
+	k.awaitProbe(alone, alone.Readiness, 503)
+	k.stop(alone)
+
+	start(load(profile("sasl"), "--set=tls.enabled=true,tls.existingSecret=ringlog-tls,tls.requireClientCertificate=true")...)
+	await(t, func() error { _, err := cli("", "cluster status"); return err })
+	if got := strings.Count(mustCLI(t, "", "consume orders --until end"), "record\n"); got != 100 {
+		t.Errorf("read %d of 100 records", got)
+	}
+}

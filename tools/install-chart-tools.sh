@@ -1,0 +1,40 @@
+#!/usr/bin/env bash
+# Installs what internal/test/charttest needs into bin/chart. Helm and Kubernetes come from PATH, or else from conda-forge.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+to=$PWD/bin/chart go=${GO:-go}
+mkdir -p "$to"
+
+for tool in helm kubectl kube-apiserver etcd; do
+  [ -x "$to/$tool" ] && continue
+  if ! found=$(PATH=$PATH:$to/conda/bin command -v $tool); then
+    command -v micromamba >/dev/null || { echo "The chart's tests need $tool, or micromamba to install it." >&2 && exit 1; }
+    micromamba create -qy -p "$to/conda" -c conda-forge kubernetes-helm=4 kubernetes-{client,server}=1.34 etcd
+    found=$to/conda/bin/$tool
+  fi
+  ln -sf "$found" "$to/$tool"
+done
+[ -x "$to/kubeconform" ] || GOBIN=$to "$go" install github.com/yannh/kubeconform/cmd/kubeconform@v0.7.0
+
+# Offline schemas for kubeconform, which reject unknown fields.
+[ -d "$to/schemas" ] && exit
+command -v jq >/dev/null || { apt-get update -qq && apt-get install -qq -y jq; }
+module() { (cd / && "$go" mod download -json "$1") | jq -er .Dir; }
+kubernetes=$(module k8s.io/kubernetes@v1.35.0)
+operator=$(module github.com/prometheus-operator/prometheus-operator@v0.85.0)
+strict='walk(if type != "object" then .
+  elif .format == "int-or-string" then {type: ["string", "integer"]}
+  elif .type == "object" and .properties then .additionalProperties = false
+  else . end)'
+mkdir -p "$to/partial"
+cd "$to/partial"
+jq -c "{definitions} | $strict" "$kubernetes/api/openapi-spec/swagger.json" >definitions.json
+for type in core.v1.{Service,ConfigMap} apps.v1.StatefulSet policy.v1.PodDisruptionBudget networking.v1.NetworkPolicy; do
+  kind=${type##*.}
+  jq -c ". + .definitions[\"io.k8s.api.$type\"]" definitions.json >"${kind,,}.json"
+done
+for kind in servicemonitor prometheusrule; do
+  jq -c ".spec.versions[0].schema.openAPIV3Schema | $strict" "$operator/jsonnet/prometheus-operator/${kind}s-crd.json" >$kind.json
+  cat "$operator/jsonnet/prometheus-operator/${kind}s-crd.json"
+done >crds.json
+mv "$to/partial" "$to/schemas"

@@ -1,0 +1,8 @@
+apiVersion: v2
+name: ringlog
+description: A partitioned, append-only log for Kafka clients
+type: application
+version: 0.1.0
+# Node ids come from the label apps.kubernetes.io/pod-index.
+kubeVersion: ">=1.28.0-0"
+keywords: [kafka, streaming]

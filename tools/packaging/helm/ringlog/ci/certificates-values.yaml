@@ -1,0 +1,5 @@
+broker: {replicaCount: 1, podAntiAffinityPreset: soft}
+controller: {replicaCount: 1}
+tls: {enabled: true, existingSecret: ringlog-tls, requireClientCertificate: true}
+metrics:
+  serviceMonitor: {enabled: true, existingSecret: scraper}

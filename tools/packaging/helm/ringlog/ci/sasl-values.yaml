@@ -1,0 +1,2 @@
+sasl: {enabled: true, existingSecret: ringlog-sasl}
+externalAccess: {enabled: true, type: NodePort}
