@@ -81,6 +81,34 @@ func (q *coldQueue) pop() *Read {
 	return read
 }
 
+// queueCold queues a read for a worker. While workers wait for memory, a read that has data is completed from the tail
+// instead. It may hold the memory that they need, here or on another shard, and would then never get a worker.
+func (r *readers) queueCold(read *Read) {
+	c := &read.state.cold
+	if c.empty || len(r.cold.hungry) == 0 {
+		r.cold.push(read)
+		return
+	}
+	for i := c.part; i < len(read.Parts); i++ {
+		if p := &read.Parts[i]; r.shard.owns(p.Log) && !p.gatherTail(&c.left, &c.empty) && p.mayHaveFillers() {
+			p.release() // only a worker can drop fillers
+			p.Bytes = 0
+		}
+	}
+	r.done(read)
+}
+
+// requeueCold applies queueCold to the reads that were queued before a worker began to wait for memory.
+func (r *readers) requeueCold() {
+	read := r.cold.head
+	r.cold.head, r.cold.tail = nil, nil
+	for read != nil {
+		next := read.state.cold.next
+		r.queueCold(read)
+		read = next
+	}
+}
+
 // startCold gives waiting reads, and after them streams, to workers.
 func (r *readers) startCold() {
 	q := &r.cold
@@ -204,7 +232,7 @@ func (w *coldWorker) serve() {
 		c.part++
 		if fromDisk && c.part < len(read.Parts) && r.cold.head != nil {
 			w.read = nil
-			r.cold.push(read)
+			r.queueCold(read)
 			return
 		}
 	}
@@ -292,7 +320,9 @@ func (w *coldWorker) allocate(c *coldRead, want int64) (*buffer.Buffer, error) {
 		if !waited {
 			r.shard.counters.coldWaits.Add(1)
 		}
-		q.hungry = append(q.hungry, w.job)
+		if q.hungry = append(q.hungry, w.job); len(q.hungry) == 1 {
+			r.requeueCold()
+		}
 		if err := w.job.park(); err != nil {
 			return nil, err
 		}

@@ -300,7 +300,7 @@ func (r *readers) gather(read *Read) {
 		if p.gatherTail(&left, &empty) || p.mayHaveFillers() {
 			p.release()
 			p.Bytes, read.state.cold = 0, before
-			r.cold.push(read)
+			r.queueCold(read)
 			return
 		}
 	}
