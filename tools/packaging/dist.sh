@@ -27,7 +27,7 @@ authorities=(/usr/share/ca-certificates/mozilla/*.crt)
 cat "${authorities[@]}" >"$stage/ca.crt" || { echo "Set CA_BUNDLE to the PEM file that the image should trust." >&2; exit 1; }
 
 # The manual keeps the layout of the source tree, and includes the files that it links to.
-tar -cf - ./*.md docs monitoring/{alerts.yaml,dashboard.json} tools/packaging/{helm,kubernetes.yaml,seccomp.json} |
+tar -chf - ./*.md docs monitoring/{alerts.yaml,dashboard.json} tools/packaging/{helm,kubernetes.yaml,seccomp.json} |
   tar -xf - -C "$stage/manual" --no-same-owner --no-same-permissions
 grep -rHoE --include='*.md' '\]\([^)#: ]+' ./*.md docs | sed 's|[^/]*:](||' | sort -u | while read -r target; do
   if [ -e "$target" ] && [ ! -e "$stage/manual/$target" ]; then

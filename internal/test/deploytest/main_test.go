@@ -65,7 +65,7 @@ func shell(t *testing.T, script string, args ...string) string {
 // ringlog runs a client command outside the containers.
 func ringlog(t *testing.T, broker, command string) string {
 	t.Helper()
-	return shell(t, `"$1/ringlog" $2 --brokers "$3" --wait "$4" --timeout "$4"`, unpacked, command, broker, timeout.String())
+	return shell(t, `timeout 5m "$1/ringlog" $2 --brokers "$3" --wait "$4" --timeout "$4"`, unpacked, command, broker, timeout.String())
 }
 
 // startBroker runs the container "broker" on the volume "data" and waits until it responds.
@@ -89,7 +89,8 @@ func stopCleanly(t *testing.T, container string) {
 
 func await(t *testing.T, what string, done func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(timeout); !done(); time.Sleep(100 * time.Millisecond) {
+	tick := time.Tick(100 * time.Millisecond)
+	for deadline := time.Now().Add(timeout); !done(); <-tick {
 		if time.Now().After(deadline) {
 			t.Fatal("timed out waiting for", what)
 		}

@@ -22,6 +22,9 @@ func TestBulkLoadWithinMemoryLimit(t *testing.T) {
 				"$1/ringlog" perf produce $load --partitions 12 --connections 16 --batch-bytes 1000000 --metrics off
 				wait $!`, unpacked, address))
 			t.Log(ringlog(t, address, "perf consume bulk --connections 12"))
+			// These consumers together request more than the memory for disk reads.
+			ringlog(t, address, "perf produce wide --partitions 400 --batch-bytes 1000000 --count 800000 --duration 3m --metrics off")
+			ringlog(t, address, "perf consume wide --connections 200")
 
 			var limit, peak, kills, residentKiB, stored int64
 			_, err := fmt.Sscan(shell(t, `if cd "/sys/fs/cgroup/memory$1" 2>/dev/null; then

@@ -36,9 +36,10 @@ func startWorkload(t *testing.T, brokers ...string) *workload {
 	w.stop = sync.OnceFunc(func() { cancel(); running.Wait(); client.Close() })
 	t.Cleanup(w.stop)
 	running.Go(func() {
+		tick := time.Tick(200 * time.Microsecond)
 		for n := 0; ctx.Err() == nil; n++ {
 			client.Produce(ctx, kgo.StringRecord(fmt.Sprintf("%0100d", n)), w.record)
-			time.Sleep(200 * time.Microsecond)
+			<-tick
 		}
 	})
 	w.awaitProgress(t)
