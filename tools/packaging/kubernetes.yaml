@@ -1,7 +1,7 @@
 # Three brokers for Kubernetes 1.28 or later; see docs/kubernetes.md. Replace the image with your registry's copy.
 # Clients in the same namespace use ringlog:9092. No port is encrypted or authenticated.
 # Generated from helm/ringlog by: go test ./internal/test/charttest -run Generated -rewrite
-# Checksum: 81eae65dc1fd827680f69351273f0b15dc2217d8a7cfcbec73fcd61296a1a021
+# Checksum: 6192105cf602bcc88ae93636c7e458f5f601898bfeaf08688e31507ab808d744
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"ringlog/internal/testkit/podman"
 )
 
 // testResize follows the table of changes in docs/kubernetes.md.
@@ -38,6 +40,7 @@ func testResize(t *testing.T) {
 	start(four[3])
 	mustCLI(t, "", "cluster balance --execute")
 	mustCLI(t, "", "cluster decommission 3")
+	podman.Run(t, "pod", "rm", "--force", four[3].name)
 	for _, p := range three {
 		mustCLI(t, "", fmt.Sprint("disk drain /var/lib/ringlog-1 --broker ", p.index))
 	}
@@ -45,11 +48,11 @@ func testResize(t *testing.T) {
 		k.stop(p)
 	}
 
-	// Without Helm's checks, nothing prevents this mistake. The remaining pod must not become a cluster of its own.
+	// Without Helm's checks, nothing prevents this mistake. Restoring the count must undo it.
 	alone := load("--set=broker.replicaCount=1")[0]
 	k.start(alone)
 	k.awaitProbe(alone, alone.Readiness, 503)
-	k.stop(alone)
+	podman.Run(t, "pod", "rm", "--force", alone.name)
 
 	start(load(profile("sasl"), "--set=tls.enabled=true,tls.existingSecret=ringlog-tls,tls.requireClientCertificate=true")...)
 	await(t, func() error { _, err := cli("", "cluster status"); return err })

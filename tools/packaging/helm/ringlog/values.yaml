@@ -71,7 +71,7 @@ tls:
   enabled: false
   # A Secret with tls.crt, tls.key and ca.crt.
   existingSecret: ""
-  # Kafka clients need a certificate from that CA.
+  # Requires a certificate from that CA of Kafka clients, and turns on ACLs.
   requireClientCertificate: false
 
 # Requires a login on every port, and turns on ACLs.
@@ -81,8 +81,9 @@ sasl:
   existingSecret: ""
   # Must include SCRAM-SHA-512, which commands in the pods use.
   mechanisms: [SCRAM-SHA-256, SCRAM-SHA-512]
-  # In addition to User:admin.
-  superUsers: []
+
+# SASL adds User:admin. With client certificates alone, list the nodes' subject, such as User:CN=ringlog, for commands in the pods.
+superUsers: []
 
 # A second listener, with a Service for each broker.
 externalAccess:

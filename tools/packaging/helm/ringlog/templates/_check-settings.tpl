@@ -8,11 +8,9 @@
   "rack" "broker.rack"
   "externalAccess, tls and sasl" "(kafka|advertised|peer|admin)-addr|peer-advertise|(advertised.)?listeners|listener.security.*|controller.listener.names|.*inter.broker.*|admin-(allow-remote|strict)"
   "tls" "ssl.client.auth|ssl.key.location|ssl.(key|trust)store.*"
-  "sasl" "sasl.enabled.mechanisms|ringlog.bootstrap.user"
+  "sasl" "sasl.enabled.mechanisms|ringlog.bootstrap.user|authorizer.class.name"
+  "superUsers" "super.users"
 -}}
-{{- if .Values.sasl.enabled -}}
-  {{- $_ := set $owners "sasl" (print $owners.sasl "|authorizer.class.name|super.users|admin-allow-anyone") -}}
-{{- end -}}
 
 {{- range $section, $settings := dict "config" .Values.config "broker.config" .Values.broker.config "controller.config" .Values.controller.config "secretConfig" .Values.secretConfig -}}
 {{- range $name, $value := $settings -}}

@@ -14,8 +14,10 @@
 {{- if and $tls.requireClientCertificate (not $tls.enabled) -}}
   {{- fail "tls.requireClientCertificate needs tls.enabled" -}}
 {{- end -}}
-{{- if and $sasl.superUsers (not $sasl.enabled) -}}
-  {{- fail "sasl.superUsers needs sasl.enabled" -}}
+{{- if and .Values.superUsers (not $authenticated) -}}
+  {{- fail "superUsers needs sasl.enabled or tls.requireClientCertificate" -}}
+{{- else if and $authenticated (not (or $sasl.enabled .Values.superUsers)) -}}
+  {{- fail "nobody could create ACLs: list a certificate's subject in superUsers" -}}
 {{- end -}}
 {{- if not (has "SCRAM-SHA-512" $sasl.mechanisms) -}}
   {{- fail "sasl.mechanisms must include SCRAM-SHA-512, which commands in the pods use" -}}

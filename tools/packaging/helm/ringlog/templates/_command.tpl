@@ -51,7 +51,7 @@ The kubelet expands $(NAME). The broker resolves ${env:NAME}, which keeps secret
   {{- if and $broker $external }}
 - --set=listener.name.external.ssl.client.auth=required
   {{- end }}
-  {{- if not $values.sasl.enabled }}{{/* Probes have no certificate. admin-strict requires one for all other routes. */}}
+  {{- if not $values.sasl.enabled }}{{/* Probes have no certificate. ACLs require one for all other routes. */}}
 - --set=listener.name.admin.ssl.client.auth=requested
   {{- end }}
 {{- end }}
@@ -59,8 +59,10 @@ The kubelet expands $(NAME). The broker resolves ${env:NAME}, which keeps secret
 - --set=sasl.enabled.mechanisms={{ join "," $values.sasl.mechanisms }}
 - --set=listener.name.peer.scram-sha-512.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username="ringlog-peer" password="${env:PEER_PASSWORD}";
 - --set=ringlog.bootstrap.user=admin:${env:ADMIN_PASSWORD}
+{{- end }}
+{{- if or $values.sasl.enabled $values.tls.requireClientCertificate }}
 - --set=authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
-- {{ prepend $values.sasl.superUsers "--set=super.users=User:admin" | join ";" | quote }}
+- {{ $values.sasl.enabled | ternary (prepend $values.superUsers "User:admin") $values.superUsers | join ";" | print "--set=super.users=" | quote }}
 {{- end }}
 {{- range $name, $value := mergeOverwrite (deepCopy $values.config) $pool.config }}
 {{- /* toJson prints a large number without an exponent. */}}
