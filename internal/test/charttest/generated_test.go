@@ -7,11 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
-
-	"ringlog/server"
 )
 
 const regenerate = "go test ./internal/test/charttest -run Generated -rewrite"
@@ -20,22 +17,7 @@ const manifestHeader = `# Three brokers for Kubernetes 1.28 or later; see docs/k
 # Clients in the same namespace use ringlog:9092. No port is encrypted or authenticated.
 # Generated from helm/ringlog by: ` + regenerate + "\n"
 
-var rewrite = flag.Bool("rewrite", false, "rewrite the generated files")
-
-func TestGeneratedSettings(t *testing.T) {
-	var names []string
-	for _, setting := range server.Settings() {
-		names = append(names, strings.Fields(setting.Name+" "+setting.Kafka)...)
-	}
-	slices.Sort(names)
-	path, want := chart+"files/settings.txt", strings.Join(slices.Compact(names), "\n")+"\n"
-	if *rewrite {
-		must(t, os.WriteFile(path, []byte(want), 0o644))
-	}
-	if read(t, path) != want {
-		t.Errorf("%s is out of date; run: go test ./internal/test/charttest -run GeneratedSettings -rewrite", path)
-	}
-}
+var rewrite = flag.Bool("rewrite", false, "rewrite kubernetes.yaml")
 
 // renderManifest leaves out the namespace and Helm's labels.
 func renderManifest(t *testing.T) string {

@@ -1,10 +1,13 @@
 package opstest
 
 import (
+	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strconv"
@@ -152,4 +155,32 @@ func TestKubernetesManifest(t *testing.T) {
 	must(t, checkProbe(s.Nodes[2], ready, 503, "starting"))
 	startAll()
 	awaitProbe(t, s.Nodes[0], "/restartz", 200, "safe to stop one node\n")
+}
+
+var rewriteChart = flag.Bool("rewrite-chart", false, "rewrite the chart's list of settings")
+
+func TestChartListsEverySetting(t *testing.T) {
+	t.Parallel()
+	const path = "../../../tools/packaging/helm/ringlog/files/settings.txt"
+	output, err := exec.Command(ringlogtest.Binary(t), "settings", "--json").Output()
+	must(t, err)
+	var settings []struct {
+		Name  string
+		Kafka string `json:"kafka_name"`
+	}
+	must(t, json.Unmarshal(output, &settings))
+	var names []string
+	for _, setting := range settings {
+		names = append(names, strings.Fields(setting.Name+" "+setting.Kafka)...)
+	}
+	slices.Sort(names)
+	want := strings.Join(slices.Compact(names), "\n") + "\n"
+	if *rewriteChart {
+		must(t, os.WriteFile(path, []byte(want), 0o644))
+	}
+	got, err := os.ReadFile(path)
+	must(t, err)
+	if string(got) != want {
+		t.Errorf("%s is out of date; run: go test ./internal/test/opstest -run ChartLists -rewrite-chart", path)
+	}
 }
