@@ -6,15 +6,39 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"ringlog/internal/base/datadir"
+	"ringlog/raftctl"
 )
 
 // keepBackup turns the source's metadata files into a backup of the target as of the move. Nothing shows whether the
 // target will last: an emptyDir looks like a disk. It can be repeated, because the target is not used while the source
-// has its identity.
+// has its identity. A full source gets no backup, because the node cannot start until the move is finished.
 func (m *metadataRelocation) keepBackup(source, target string) error {
-	backup := filepath.Join(source, moveBackupName)
+	backup, database := filepath.Join(source, moveBackupName), filepath.Base(raftctl.Path(source))
+	_, inSource := os.Stat(raftctl.Path(source))
+	_, inBackup := os.Stat(raftctl.Path(backup))
+	if !errors.Is(inSource, fs.ErrNotExist) || !errors.Is(inBackup, fs.ErrNotExist) {
+		if err := m.writeBackup(backup, source, target); !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
+			return err
+		}
+	}
+	m.config.Logger.Warn("no room for a backup of the moved metadata; check that the target is a persistent disk, and back it up", "from", source, "to", target)
+	return m.steps( // the database goes first, so that a repetition does not make a backup of some of the files
+		func() error { return removeDurably(source, database) },
+		func() error {
+			if err := removeDurably(backup, database); !errors.Is(err, fs.ErrNotExist) {
+				return err
+			}
+			return nil
+		},
+		func() error { return removeMoveBackup(source) },
+	)
+}
+
+// writeBackup writes the identity last, which marks the backup as complete.
+func (m *metadataRelocation) writeBackup(backup, source, target string) error {
 	copyFrom := func(dir, name string) func() error {
 		return func() error {
 			text, err := os.ReadFile(filepath.Join(dir, name))
@@ -33,14 +57,16 @@ func (m *metadataRelocation) keepBackup(source, target string) error {
 				return os.Rename(filepath.Join(source, name), filepath.Join(backup, name))
 			})
 		},
-		copyFrom(source, mediumName), // so that a startup recognizes the backup as a copy
+		// These two make a startup recognize the backup as a copy. The medium does not show that on every file system.
+		func() error { return replaceFile(backup, restoredName, "") },
+		copyFrom(source, mediumName),
 		copyFrom(source, historyName),
 		copyFrom(target, locationsName),
 		copyFrom(target, propertiesName),
 	)
 }
 
-// removeMoveBackup deletes the backup in a directory that has the metadata again.
+// removeMoveBackup deletes the backup in dir, if there is one.
 func removeMoveBackup(dir string) error {
 	return errors.Join(datadir.RemoveAll(filepath.Join(dir, moveBackupName)), syncDirectory(dir))
 }

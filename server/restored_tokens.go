@@ -12,7 +12,8 @@ import (
 	"ringlog/meta"
 )
 
-// restoredName is an empty file. It says that the metadata was moved out of a copied directory, whose ringlog.medium stays behind.
+// restoredName is an empty file. It says that the metadata was moved out of a copied directory, whose ringlog.medium stays behind,
+// or that it comes from the backup of a move.
 const restoredName = "metadata.restored"
 
 func hasRestoredMetadata(dir string) bool {
