@@ -57,6 +57,13 @@ func (p pools) byName() [][]*buffer.Pool { return [][]*buffer.Pool{{p.frames}, p
 
 func (p pools) all() []*buffer.Pool { return slices.Concat(p.byName()...) }
 
+// trim returns the free memory to the system.
+func (p pools) trim() {
+	for _, pool := range p.all() {
+		pool.Trim()
+	}
+}
+
 func sumPools(pools []*buffer.Pool, bytes func(*buffer.Pool) int64) (sum int64) {
 	for _, pool := range pools {
 		sum += bytes(pool)

@@ -81,9 +81,7 @@ func (s *Server) trim() {
 		m := s.engine.Metrics() // also sees replication and the other frontends
 		requests := s.listener.Metrics().Requests.Load() + m.Commits + m.RelaxedAppends + m.TailReads + m.ColdReads
 		if requests == last {
-			for _, pool := range s.pools.all() {
-				pool.Trim()
-			}
+			s.pools.trim()
 		}
 		last = requests
 	}
