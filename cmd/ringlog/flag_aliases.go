@@ -44,6 +44,14 @@ func currentFlagName(command, name string) string {
 	return name
 }
 
+// usedFlagName returns the name under which the command line has set a flag.
+func usedFlagName(flag *pflag.Flag) string {
+	if spelling, ok := flag.Value.(flagSpelling); ok {
+		return spelling.usedName
+	}
+	return flag.Name
+}
+
 // acceptAliases adds the flags of flagAliases. Commands need to check only the current name.
 func acceptAliases(root *cobra.Command) {
 	everyCommand(root, func(command *cobra.Command) {

@@ -72,8 +72,9 @@ func TestFlagAliasesSetTheFlagAndExcludeIt(t *testing.T) {
 		}
 	}
 	plan := func(flags string) string { return succeed(t, script{}, "", strings.Fields("plan --json "+flags)...) }
-	if got := plan("--replicas 2 --broker-count 9"); got != plan("--replication-factor 2 --nodes 9") || got == plan("--nodes 9") {
-		t.Error("plan does not apply its aliases")
+	sources := strings.NewReplacer(`"--replication-factor"`, `"--replicas"`, `"--nodes"`, `"--broker-count"`)
+	if got := plan("--replicas 2 --broker-count 9"); got != sources.Replace(plan("--replication-factor 2 --nodes 9")) || got == plan("--nodes 9") {
+		t.Error("plan does not apply its aliases, or reports another name as the source")
 	}
 }
 

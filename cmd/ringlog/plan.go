@@ -114,7 +114,7 @@ func (p *planCommand) readInputs(paths []string) (base, explicit []sizing.Assign
 	}
 	for _, field := range sizing.Fields {
 		if flag := p.flags.Lookup(currentFlagName("plan", field.Flag())); flag.Changed {
-			explicit = append(explicit, sizing.Assignment{Name: field.Flag(), Text: flag.Value.String(), Source: "--" + flag.Name})
+			explicit = append(explicit, sizing.Assignment{Name: field.Flag(), Text: flag.Value.String(), Source: "--" + usedFlagName(flag)})
 		}
 	}
 	measured, err := calibrate.FromReports(p.measured)
