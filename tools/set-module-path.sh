@@ -18,6 +18,7 @@ perl -e 'exit($ENV{NEW} !~ m{\A[a-z0-9][a-z0-9-]*(\.[a-z0-9-]+)+(/[\w~-]+(\.[\w~
 perl -e 'exit($ENV{NEW} =~ m{[/.]v\d+\z|/(internal|vendor)(/|\z)} ? 1 : 0)' ||
   fail "the path must not end in a major version or have an element named internal or vendor"
 cd "$(dirname "$0")/.."
+git ls-files --error-unmatch go.mod >/dev/null 2>&1 || fail "run this in a git checkout that tracks go.mod"
 git diff --quiet HEAD -- || fail "run this in a git checkout without uncommitted changes"
 
 OLD=$(sed -n 's/^module //p' go.mod)

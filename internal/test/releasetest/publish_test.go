@@ -86,6 +86,17 @@ func TestPublishUnderAnotherModulePath(t *testing.T) {
 	})
 }
 
+func TestSetModulePathRejectsAnUntrackedCopy(t *testing.T) {
+	repository := t.TempDir()
+	output(t, "", "sh", "-ec", `mkdir "$1/tools"; cp "$0/tools/set-module-path.sh" "$1/tools"; cp "$0/go.mod" "$1"; cd "$1"
+		export GIT_CONFIG_GLOBAL=/dev/null; git init; git -c user.name=Test -c user.email=test@example.test commit --allow-empty -m Other`,
+		sourceDir(t), repository)
+	text, err := exec.Command(filepath.Join(repository, "tools/set-module-path.sh"), publishedModule).CombinedOutput()
+	if err == nil || !strings.Contains(string(text), "tracks go.mod") {
+		t.Errorf("got %v, %s", err, text)
+	}
+}
+
 // installPublished uses an empty module cache, for which the user's cache is the proxy.
 func installPublished(t *testing.T, repository string) {
 	output(t, "", "go", "-C", repository, "list", "-deps", "./cmd/ringlog") // downloads what the user's cache lacks
