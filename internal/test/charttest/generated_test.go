@@ -17,7 +17,7 @@ const manifestHeader = `# Three brokers for Kubernetes 1.28 or later; see docs/k
 # Clients in the same namespace use ringlog:9092. No port is encrypted or authenticated.
 # Generated from helm/ringlog by: ` + regenerate + "\n"
 
-var rewrite = flag.Bool("rewrite", false, "rewrite kubernetes.yaml")
+var rewrite = flag.Bool("rewrite", false, "rewrite kubernetes.yaml and the chart's monitoring files")
 
 // renderManifest leaves out the namespace and Helm's labels.
 func renderManifest(t *testing.T) string {
@@ -33,6 +33,29 @@ func withHeader(t *testing.T, manifest string) string {
 		all += read(t, path)
 	}
 	return fmt.Sprintf("%s# Checksum: %x\n%s", manifestHeader, sha256.Sum256([]byte(all)), manifest)
+}
+
+// The chart has copies because Helm cannot load it with links that lead nowhere, as they do outside the repository.
+func TestGeneratedMonitoringFiles(t *testing.T) {
+	for _, name := range []string{"alerts.yaml", "dashboard.json"} {
+		path, want := chart+"files/"+name, read(t, root+"monitoring/"+name)
+		if *rewrite {
+			must(t, os.WriteFile(path, []byte(want), 0o644))
+		}
+		if read(t, path) != want {
+			t.Errorf("%s is out of date; run: go test ./internal/test/charttest -run GeneratedMonitoring -rewrite", path)
+		}
+	}
+}
+
+func TestCopiedChartCanBePackaged(t *testing.T) {
+	useTools(t)
+	dir := t.TempDir()
+	must(t, os.CopyFS(dir+"/ringlog", os.DirFS(chart)))
+	_, err := run(t, "", "helm", "package", dir+"/ringlog", "--version=1.0.0", "--destination="+dir)
+	must(t, err)
+	_, err = run(t, "", "helm", "template", dir+"/ringlog-1.0.0.tgz", "--kube-version=1.35.0", profile("full"))
+	must(t, err)
 }
 
 func TestGeneratedManifest(t *testing.T) {
