@@ -1,7 +1,7 @@
 # Three brokers for Kubernetes 1.28 or later; see docs/kubernetes.md. Replace the image with your registry's copy.
 # Clients in the same namespace use ringlog:9092. No port is encrypted or authenticated.
 # Generated from helm/ringlog by: go test ./internal/test/charttest -run Generated -rewrite
-# Checksum: 6192105cf602bcc88ae93636c7e458f5f601898bfeaf08688e31507ab808d744
+# Checksum: bebecc9be37dfee2353abc61aa42cc43b79076de30cce7619de6e746cbbfe83b
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -125,6 +125,7 @@ spec:
             capabilities:
               drop:
               - ALL
+            readOnlyRootFilesystem: true
           volumeMounts:
             - mountPath: /var/lib/ringlog
               name: data

@@ -49,6 +49,7 @@ func TestAlertsComeFromMonitoring(t *testing.T) {
 
 func TestRenderedValues(t *testing.T) {
 	useTools(t)
+	render(t, `--set=config.ringlog\.discard\.last\.copies=true,updateStrategy.type=OnDelete`)
 	manifest := render(t, profile("full"), "--values=testdata/scheduling.yaml")
 	for _, want := range []string{
 		"log.retention.ms=1209600000", "auto.create.topics.enable=false", "subPathExpr: $(ZONE_LABEL)",
@@ -80,6 +81,9 @@ func TestMistakesAreRejected(t *testing.T) {
 		{"tls: {requireClientCertificate: true}", "needs tls.enabled"},
 		{"superUsers: ['User:a']", "needs sasl.enabled"},
 		{"tls: {enabled: true, existingSecret: s, requireClientCertificate: true}", "nobody could"},
+		{sasl + "removeSecurity: [sasl]", "which is enabled"},
+		{sasl + "tls: {enabled: true, existingSecret: s, requireClientCertificate: true}", "networkPolicy.adminFrom"},
+		{"config: {ringlog.discard.last.copies: true}", "one startup"},
 		{"sasl: {mechanisms: [PLAIN]}", "must include"},
 		{"sasl: {enabled: true, existingSecret: s, mechanisms: [PLAIN, SCRAM-SHA-512]}", "other than SCRAM"},
 		{sasl + "metrics: {serviceMonitor: {enabled: true}}", "needs a login"},

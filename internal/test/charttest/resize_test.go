@@ -44,6 +44,9 @@ func testResize(t *testing.T) {
 	for _, p := range three {
 		mustCLI(t, "", fmt.Sprint("disk drain /var/lib/ringlog-1 --broker ", p.index))
 	}
+	// A cluster that has a user does not create admin when SASL is turned on.
+	mustCLI(t, "password", "user create app --password-stdin")
+	mustCLI(t, adminPassword, "user create admin --mechanism SCRAM-SHA-512 --password-stdin")
 	for _, p := range three {
 		k.stop(p)
 	}
@@ -54,7 +57,8 @@ func testResize(t *testing.T) {
 	k.awaitProbe(alone, alone.Readiness, 503)
 	podman.Run(t, "pod", "rm", "--force", alone.name)
 
-	start(load(profile("sasl"), "--set=tls.enabled=true,tls.existingSecret=ringlog-tls,tls.requireClientCertificate=true")...)
+	start(load(profile("sasl"), "--set=tls.enabled=true,tls.existingSecret=ringlog-tls,tls.requireClientCertificate=true",
+		"--set=networkPolicy.enabled=true,networkPolicy.adminFrom[0].ipBlock.cidr=10.88.0.1/32")...)
 	await(t, func() error { _, err := cli("", "cluster status"); return err })
 	if got := strings.Count(mustCLI(t, "", "consume orders --until end"), "record\n"); got != 100 {
 		t.Errorf("read %d of 100 records", got)

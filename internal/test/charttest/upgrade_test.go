@@ -114,6 +114,18 @@ func TestUpgrades(t *testing.T) {
 		must(t, n.kubectl("", "delete statefulset ringlog"))
 		wantError(t, n.upgrade(), "from SASL_PLAINTEXT to PLAINTEXT")
 	})
+	scenario("secured", func(t *testing.T, n namespace) {
+		must(t, n.upgrade(profile("sasl"), "--set=externalAccess.enabled=false,tls.enabled=true,tls.existingSecret=s"))
+		wantError(t, n.helm("upgrade", "ringlog", chart, "--set=updateStrategy.type=OnDelete"), "turn off sasl")
+		must(t, n.helm("upgrade", "--install", "other", chart))
+		must(t, n.helm("uninstall", "ringlog"))
+		must(t, n.upgrade("--dry-run=server")) // there is no data to protect
+		n.claim("data-ringlog-0")
+		wantError(t, n.upgrade(), "turn off sasl")
+		wantError(t, n.upgrade("--set=removeSecurity={sasl}"), "turn off tls")
+		must(t, n.upgrade("--set=removeSecurity={sasl,tls}"))
+		must(t, n.upgrade())
+	})
 	scenario("dedicated", func(t *testing.T, n namespace) {
 		must(t, n.kubectl("", "create -f "+tools+"schemas/crds.json"))
 		await(t, func() error { return n.kubectl("", "get servicemonitors,prometheusrules") })

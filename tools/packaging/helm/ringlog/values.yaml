@@ -72,6 +72,7 @@ tls:
   # A Secret with tls.crt, tls.key and ca.crt.
   existingSecret: ""
   # Requires a certificate from that CA of Kafka clients, and turns on ACLs.
+  # With SASL, the admin port takes a password alone, so networkPolicy.adminFrom must restrict it.
   requireClientCertificate: false
 
 # Requires a login on every port, and turns on ACLs.
@@ -84,6 +85,9 @@ sasl:
 
 # SASL adds User:admin. With client certificates alone, list the nodes' subject, such as User:CN=ringlog, for commands in the pods.
 superUsers: []
+
+# Approves turning off any of sasl, tls and requireClientCertificate for existing data.
+removeSecurity: []
 
 # A second listener, with a Service for each broker.
 externalAccess:
@@ -131,6 +135,7 @@ podDisruptionBudget:
   enabled: true
 
 # Closes the peer port to other pods. An empty list of sources admits everybody.
+# The external listener stays open to all sources, including pods.
 networkPolicy:
   enabled: false
   kafkaFrom: []
@@ -143,6 +148,7 @@ livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
 readinessProbe: {periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 2}
 
 serviceAccountName: ""
+# The Pod Security level "restricted" also needs seccompProfile. {type: RuntimeDefault} usually disables io_uring; see docs/install.md.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: 10001
@@ -151,6 +157,7 @@ podSecurityContext:
   fsGroupChangePolicy: OnRootMismatch
 containerSecurityContext:
   allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
   capabilities: {drop: [ALL]}
 
 extraEnvVars: []

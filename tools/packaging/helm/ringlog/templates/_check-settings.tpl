@@ -29,6 +29,9 @@
   {{- range $prefix, $switch := dict "ssl." "tls" "sasl." "sasl" -}}
     {{- if and (hasPrefix $prefix $base) (not (get $.Values $switch).enabled) }}{{ fail (print $at " needs " $switch ".enabled") }}{{ end -}}
   {{- end -}}
+  {{- if and (has $base (list "ringlog.discard.last.copies" "ringlog.lost.cluster.id")) (ne (toString $value) "false") (ne $.Values.updateStrategy.type "OnDelete") -}}
+    {{- fail (print $at " gives up data and is meant for one startup: set updateStrategy.type=OnDelete, delete the affected pod, and then remove both") -}}
+  {{- end -}}
   {{- if ne $section "secretConfig" -}}
     {{- if or (regexMatch "\\.(password|key|jaas.config)$" $base) (regexMatch "://[^/]*@|\\$\\(\\w*(PASSWORD|SECRET)" (toString $value)) -}}
       {{- fail (print $at " would put a secret in the pod's arguments; use secretConfig") -}}

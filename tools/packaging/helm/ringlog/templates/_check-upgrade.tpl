@@ -47,6 +47,16 @@ lookup finds nothing in `helm template`.
   {{- end -}}
 {{- end -}}
 
+{{- /* Helm drops all earlier values if an upgrade has only --set, and so does a reinstallation. */ -}}
+{{- if or $brokers $controllers -}}
+  {{- $allowed := include "ringlog.protections" . | fromJsonArray | concat .Values.removeSecurity -}}
+  {{- range lookup "v1" "ConfigMap" .Release.Namespace (print $name "-security") | dig "data" "enabled" "[]" | fromJsonArray -}}
+    {{- if not (has . $allowed) -}}
+      {{- fail (printf "these values would turn off %s for the existing data: pass all of the release's values, or add %s to removeSecurity" . .) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
+
 {{- /* The Service stays while the StatefulSet is replaced for a change of disks. */ -}}
 {{- with lookup "v1" "Service" .Release.Namespace $name -}}
   {{- $old := dig "annotations" "ringlog/security" "PLAINTEXT" .metadata -}}

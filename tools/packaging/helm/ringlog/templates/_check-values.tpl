@@ -32,6 +32,10 @@
 {{- end -}}
 {{- with .Values.networkPolicy -}}
   {{- if and (or .kafkaFrom .adminFrom) (not .enabled) }}{{ fail "kafkaFrom and adminFrom need networkPolicy.enabled" }}{{ end -}}
+  {{- /* Probes have no certificate, so that port cannot require one. */ -}}
+  {{- if and $sasl.enabled $tls.requireClientCertificate (not .adminFrom) -}}
+    {{- fail "with SASL, the admin port and its console accept a password without a client certificate: list who may reach them in networkPolicy.adminFrom" -}}
+  {{- end -}}
 {{- end -}}
 
 {{- with .Values.externalAccess }}{{ if .enabled -}}
@@ -53,6 +57,9 @@
 {{- end -}}
 
 {{- /* A stale entry would approve a later mistake. */ -}}
+{{- range include "ringlog.protections" . | fromJsonArray -}}
+  {{- if has . $.Values.removeSecurity }}{{ fail (printf "removeSecurity lists %s, which is enabled" .) }}{{ end -}}
+{{- end -}}
 {{- range $broker.decommissioned -}}
   {{- if lt (int .) (int $broker.replicaCount) }}{{ fail (printf "broker.decommissioned lists %v, which broker.replicaCount still includes" .) }}{{ end -}}
 {{- end -}}

@@ -53,6 +53,12 @@ The selector is immutable and differs between the layouts, so Kubernetes rejects
 {{- include "ringlog.protocol" . }}{{ if .Values.tls.requireClientCertificate }} with client certificates{{ end -}}
 {{- end -}}
 
+{{/* The enabled protections, by their names in removeSecurity. */}}
+{{- define "ringlog.protections" -}}
+{{- $tls := .Values.tls -}}
+{{- list (and .Values.sasl.enabled "sasl") (and $tls.enabled "tls") (and $tls.requireClientCertificate "requireClientCertificate") | compact | toJson -}}
+{{- end -}}
+
 {{/* Each founding pod by id and name, never the service. */}}
 {{- define "ringlog.peers" -}}
 {{- $pool := include "ringlog.pools" . | fromJsonArray | first -}}

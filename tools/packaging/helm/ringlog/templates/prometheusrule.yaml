@@ -1,6 +1,6 @@
 {{- $options := .Values.metrics.prometheusRule }}
 {{- if $options.enabled }}
-{{- $groups := (.Files.Get "files/alerts.yaml" | fromYaml).groups | required "files/alerts.yaml must link to monitoring/alerts.yaml" }}
+{{- $groups := (.Files.Get "files/alerts.yaml" | fromYaml).groups }}
 {{- $unknown := $options.disabled }}
 {{- range $group := $groups }}
   {{- $kept := list }}
