@@ -1,6 +1,11 @@
 package engine
 
-import "testing"
+import (
+	"bytes"
+	"testing"
+
+	"ringlog/record"
+)
 
 // Reads that queue again after their first part hold all cold memory, while every worker waits for some.
 func TestQueuedColdReadsDoNotDeadlock(t *testing.T) {
@@ -48,5 +53,51 @@ func TestReadWithDataDoesNotQueueBehindMemoryWaits(t *testing.T) {
 	for i := 0; i < len(held); i++ {
 		held[i].Release()
 		r.settle()
+	}
+}
+
+// Responses whose first slice has left the tail cache hold all cold memory in their later slices.
+func TestRestoresDoNotDeadlock(t *testing.T) {
+	r, d := crashRig(t, LogConfig{}, nil)
+	old := r.fill(4, 500<<10)
+	r.again(d, 3)
+	tail := ReadPart{Log: r.log, BytesMax: coldBytesMax, Offset: r.log.Frontiers().Next}
+	recent := r.fill(1, 500<<10)
+	reads := make([]Read, r.cold.LimitBytes()/coldBytesMax)
+	for i := range reads {
+		reads[i] = Read{Aside: true, BytesMax: 1 << 30, Parts: []ReadPart{tail, {Log: r.log, BytesMax: coldBytesMax}},
+			Done: func(read *Read) { read.Return(0, 0) }}
+		r.step.Read(&reads[i])
+		r.settle()
+	}
+	r.fill(40, 500<<10)
+	for part, want := range [][]record.Batch{recent, old[:2]} {
+		done := 0
+		for i := range reads {
+			read := &reads[i]
+			var send func(slice int)
+			send = func(slice int) {
+				for ; slice < len(read.Parts[part].Batches); slice++ {
+					if read.Return(part, slice); !read.Lend(part, slice) {
+						r.step.Restore(read, part, slice, func(err error) {
+							if err != nil || !read.Lend(part, slice) || !bytes.HasPrefix(read.Parts[part].Batches[slice], want[slice]) {
+								t.Errorf("slice %d of part %d was not restored: %v", slice, part, err)
+							}
+							send(slice + 1)
+						})
+						return
+					}
+				}
+				read.Return(part+1, 0)
+				done++
+			}
+			send(0)
+		}
+		if r.settle(); done != len(reads) {
+			t.Fatalf("%d of %d responses sent part %d", done, len(reads), part)
+		}
+	}
+	if held := r.coldHeld(); held != 0 {
+		t.Errorf("%d bytes are held", held)
 	}
 }

@@ -126,10 +126,13 @@ func (p *ReadPart) release() {
 }
 
 // giveUp gives back the memory that Return left. REQUIRES: the lock of its spareList.
-func (r *Read) giveUp() {
-	for i := range r.Parts {
-		pieces := r.Parts[i].pieces
-		for k := range pieces {
+func (r *Read) giveUp() { r.giveUpFrom(0, 0) }
+
+// giveUpFrom releases the cold memory of a slice and of all later ones.
+func (r *Read) giveUpFrom(part, slice int) {
+	for ; part < len(r.Parts); part, slice = part+1, 0 {
+		pieces := r.Parts[part].pieces
+		for k := slice; k < len(pieces); k++ {
 			if x := &pieces[k]; x.cold && x.memory != nil {
 				x.memory.Release()
 				x.memory, x.weak = nil, buffer.Weak{}
@@ -154,6 +157,8 @@ const restoreTries = 4
 
 // Restore implements API.
 func (e *Engine) Restore(read *Read, part, slice int, done func(error)) {
+	// Restoring may wait for cold memory, so the read must hold none. Lend has taken it off the spare list.
+	read.giveUpFrom(part, slice)
 	again := read.state.again
 	if again == nil {
 		again = &restore{engine: e}
