@@ -21,6 +21,8 @@ type lentWrite struct {
 	since  int   // bytes written since the peer was last seen to make progress
 	err    error // why it cannot be finished
 
+	restoring bool // the last Lend returned nothing
+
 	try   func(descriptor uintptr) bool // the method value of attempt, bound once
 	ready func()                        // that of connection.wakeWriter
 	vector
@@ -37,6 +39,7 @@ func (l *lentWrite) write(w *writer, t *turn) error {
 		l.writer, l.try, l.ready = w, l.attempt, c.wakeWriter
 	}
 	l.reply, l.part, l.skip, l.end, l.since, l.err = &t.reply, 0, 0, len(t.reply.Parts), 0, nil
+	l.restoring = false
 	l.advance(w.sentBytes)
 	defer func() { l.reply = nil }()
 	c.progress.writes.Add(1) // odd: a batch is under way
@@ -72,10 +75,12 @@ func (l *lentWrite) lend() bool {
 	if l.part < l.end {
 		return true
 	}
-	l.reply.Loan.Return(l.part)
+	if !l.restoring { // Return would race with the restore, or drop its result while memory is short
+		l.reply.Loan.Return(l.part)
+	}
 	var count int
 	count, l.err = l.reply.Loan.Lend(l.part, batchBytesMax, l.ready)
-	l.end = l.part + count
+	l.end, l.restoring = l.part+count, count == 0
 	return l.err == nil && count > 0
 }
 

@@ -30,6 +30,9 @@ type library struct {
 	lends   int
 	broken  error // what Lend answers
 
+	fetching     bool // the last Lend returned nothing
+	earlyReturns int  // calls of Return in that state
+
 	returned atomic.Int64 // times
 	released chan struct{}
 }
@@ -56,6 +59,9 @@ func (b *library) Return(int) {
 	for _, part := range b.parts {
 		clear(part)
 	}
+	if b.fetching {
+		b.earlyReturns++
+	}
 	b.held = 0
 	b.returned.Add(1)
 }
@@ -79,6 +85,7 @@ func (b *library) Lend(first, bytesMax int, ready func()) (int, error) {
 		bytes += len(b.parts[i])
 		count++
 	}
+	b.fetching = count == 0
 	b.held += bytes
 	b.heldMax = max(b.heldMax, b.held)
 	return count, nil
@@ -124,6 +131,9 @@ func TestReplyHoldsNoMemoryWhileThePeerDoesNotRead(t *testing.T) {
 	<-b.released
 	if b.heldMax > 1<<20+b.partSize {
 		t.Errorf("%d bytes were lent at once", b.heldMax)
+	}
+	if b.earlyReturns > 0 {
+		t.Errorf("Return was called %d times while a part was being fetched", b.earlyReturns)
 	}
 	t.Logf("lent %d times, at most %d bytes at once", b.lends, b.heldMax)
 }
