@@ -40,10 +40,17 @@ type rig struct {
 	holdCompaction bool
 	faults         faults
 	logs           *slog.Logger
+
+	realDisks []disk.Disk
 }
 
 func newRig(t testing.TB) *rig {
 	r := &rig{TB: t, root: t.TempDir(), millis: 1_700_000_000_000}
+	t.Cleanup(func() { // a disk's workers may still be creating files when the directory is removed
+		for _, d := range r.realDisks {
+			_ = d.Close() // the test may have closed it
+		}
+	})
 	r.id = LogID{0xab, 1}
 	r.tail = buffer.NewPool("tail", 16<<20)
 	r.cold = buffer.NewPool("cold", 16<<20)
@@ -64,7 +71,11 @@ func (r *rig) tryStart() error {
 			if r.opened != nil {
 				return r.opened()
 			}
-			return portable.New(r.root, portable.Options{Workers: 4})
+			d, err := portable.New(r.root, portable.Options{Workers: 4})
+			if err == nil {
+				r.realDisks = append(r.realDisks, d)
+			}
+			return d, err
 		},
 		Tail: r.tail, Cold: r.cold,
 		NowMillis: func() int64 { return r.millis },
