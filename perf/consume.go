@@ -249,6 +249,9 @@ func (c *consumer) send(correlation int) error {
 
 // receive reads one reply, moves the group's cursors and returns the number of new records.
 func (c *consumer) receive(correlation uint32, group []*cursor) (records int64, err error) {
+	if timeout := c.options.Timeout; timeout > 0 {
+		_ = c.socket.SetReadDeadline(time.Now().Add(fetchWait).Add(timeout)) // the read reports a closed socket
+	}
 	var prefix [replyPrefixBytes]byte
 	if _, err := io.ReadFull(c.socket, prefix[:]); err != nil {
 		return 0, fmt.Errorf("perf: fetch reply: %w", err)

@@ -41,6 +41,9 @@ type fakeBroker struct {
 	}
 }
 
+// Fetches of silentTopic get no response.
+const silentTopic = "silent"
+
 type fakeTopic struct {
 	flushMessages string
 	partitions    [][]record.Batch
@@ -190,6 +193,9 @@ func (b *fakeBroker) handle(request kmsg.Request) kmsg.Response {
 			return nil
 		}
 	case *kmsg.FetchRequest:
+		if request.Topics[0].Topic == silentTopic {
+			return nil
+		}
 		b.fetch(request, response.(*kmsg.FetchResponse))
 		if request.MaxWaitMillis > 60_000 && len(response.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches) == 0 {
 			return nil // the wait is longer than any test

@@ -282,6 +282,15 @@ func TestConsumeStartsOver(t *testing.T) {
 	}
 }
 
+func TestConsumeTimesOut(t *testing.T) {
+	b := startFakeBroker(t)
+	b.addTopic(silentTopic, "1", 1)
+	options := perf.ConsumeOptions{Brokers: []string{b.address()}, Topic: silentTopic, Count: 1, Timeout: time.Millisecond}
+	if _, err := perf.Consume(t.Context(), options); !errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("got %v, want a timeout", err)
+	}
+}
+
 func bareOptions(t *testing.T) perf.BareOptions {
 	self, err := os.Executable()
 	if err != nil {

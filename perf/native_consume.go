@@ -4,7 +4,10 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +21,10 @@ type nativeConsumer struct {
 	consumer
 	client  *client.Consumer
 	cursors map[client.TopicPartition]cursor
+
+	initialEnds []int64 // by partition
+	offsets     map[client.TopicPartition]int64
+	progressed  time.Time
 }
 
 // ConsumeNative is Consume through package client. options.Brokers are native addresses.
@@ -68,6 +75,7 @@ func newNativeConsumers(ctx context.Context, c *client.Client, o *ConsumeOptions
 	if err != nil {
 		return nil, err
 	}
+	initialEnds := slices.Clone(ends)
 	from, special := map[int64]client.Position{FromEarliest: client.Earliest(), FromEnd: client.Latest()}[o.FromOffset]
 	if !special {
 		from = client.AtOffset(o.FromOffset)
@@ -77,7 +85,7 @@ func newNativeConsumers(ctx context.Context, c *client.Client, o *ConsumeOptions
 		for partition := i; partition < len(ends); partition += o.Connections {
 			config.Partitions[client.TopicPartition{Topic: o.Topic, Partition: int32(partition)}] = from
 		}
-		r := &nativeConsumer{consumer: consumer{options: o, latency: NewHistogram()}, cursors: map[client.TopicPartition]cursor{}}
+		r := &nativeConsumer{consumer: consumer{options: o, latency: NewHistogram()}, cursors: map[client.TopicPartition]cursor{}, initialEnds: initialEnds}
 		if r.client, err = c.NewConsumer(ctx, config); err != nil {
 			return nil, err
 		}
@@ -104,13 +112,32 @@ func (r *nativeConsumer) read(ctx context.Context, count func(records int)) erro
 		}
 		r.measure(records)
 		count(len(records))
-		for at, offset := range r.client.Offsets() {
+		offsets := r.client.Offsets()
+		if err := r.checkProgress(time.Now(), offsets, len(records)); err != nil {
+			return err
+		}
+		for at, offset := range offsets {
 			if c, active := r.cursors[at]; !active || offset < c.end {
 				continue
 			} else if !r.options.Repeat {
 				delete(r.cursors, at)
 			} else if err := r.client.Seek(ctx, at, client.AtOffset(c.first)); err != nil {
 				return err
+			}
+		}
+	}
+	return nil
+}
+
+// checkProgress applies the timeout to the result of a poll. Waiting for new records is not an error.
+func (r *nativeConsumer) checkProgress(now time.Time, offsets map[client.TopicPartition]int64, records int) error {
+	if records > 0 || !maps.Equal(offsets, r.offsets) {
+		r.offsets, r.progressed = offsets, now
+	}
+	if timeout := r.options.Timeout; timeout > 0 && now.Sub(r.progressed) > timeout {
+		for at, offset := range offsets {
+			if offset < r.initialEnds[at.Partition] {
+				return fmt.Errorf("perf: waiting for offset %d of partition %d: %w", offset, at.Partition, context.DeadlineExceeded)
 			}
 		}
 	}

@@ -196,6 +196,9 @@ type ConsumeOptions struct {
 	// Dial and Observer are optional.
 	Dial     Dialer   `json:"-"`
 	Observer Observer `json:"-"`
+	// Timeout fails the run if a fetch response is overdue by that long; 0 is no limit. The native protocol has
+	// no fetches, so there it bounds the wait for the next of the records that existed at the start.
+	Timeout time.Duration `json:"-"`
 }
 
 // EnsureDefaults fills in what is zero.

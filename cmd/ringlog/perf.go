@@ -156,7 +156,7 @@ partitions had at startup.`,
 		if err := topicGiven(command, topics, &options.Topic); err != nil {
 			return err
 		}
-		options.Brokers = app.brokerList()
+		options.Brokers, options.Timeout = app.brokerList(), app.timeout
 		if err := options.Validate(); err != nil {
 			return usageErrorf("%w", err)
 		}
