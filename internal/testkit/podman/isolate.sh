@@ -27,6 +27,8 @@ http_proxy = false
 runtime = "runc"
 cgroup_manager = "cgroupfs"
 events_logger = "file"
+events_logfile_path = "/var/lib/containers/events.log"
+events_logfile_max_size = "0"
 pull_policy = "never"
 [network]
 network_backend = "netavark"

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -50,6 +51,8 @@ func runIsolated() error {
 		return err
 	}
 	defer os.RemoveAll(state)
+	defer removeCgroups(filepath.Join(state, "events.log"))
+	signal.Notify(make(chan os.Signal, 1), os.Interrupt) // Ctrl-C also reaches the child; stay to clean up
 	command := exec.Command("unshare", "--net", "--mount", "--pid", "--mount-proc", "--kill-child", "bash", "-c", isolateScript, "isolate", state)
 	command.Args = append(command.Args, os.Args...)
 	command.Env = append(os.Environ(), isolatedVariable+"="+host)
