@@ -4,6 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 umask 022
+export COPYFILE_DISABLE=1 # tar on macOS would add ._ files
 
 go=${GO:-go}
 dist=${DIST:-dist}

@@ -32,10 +32,12 @@ func TestBulkLoadWithinMemoryLimit(t *testing.T) {
 				else
 					cd "/sys/fs/cgroup$1"; cat memory.max memory.peak; sed -n 's/^oom_kill //p' memory.events
 				fi
+				grep -qx "$2" cgroup.procs # the limit applies to the broker
 				awk '/^VmHWM/ {print $2}' "/proc/$2/status"
 				du -sb "/proc/$2/root/var/lib/ringlog" | cut -f1`, inspect(t, "broker", ".State.CgroupPath"), inspect(t, "broker", ".State.Pid")),
 				&limit, &peak, &kills, &residentKiB, &stored)
 			must(t, err)
+			// Resident memory can exceed the cgroup's: the binary's pages are charged to the process that loaded the image.
 			t.Logf("stored %d MiB; peak of the cgroup %d MiB, peak resident %d MiB, OOM kills %d", stored>>20, peak>>20, residentKiB>>10, kills)
 			expect(t, "limit", limit, 1<<30)
 			expect(t, "OOM kills", kills, 0)
