@@ -356,7 +356,7 @@ func (s *Server) stop(ctx context.Context) error {
 	if s.lock != nil {
 		step("the lock of the data directory", s.lock.release)
 	}
-	if s.engine != nil { // the process may go on, and the garbage collector does not free the pools
+	if s.engine != nil && s.pools.frames != nil { // the process may go on, and the garbage collector does not free the pools
 		step("the memory pools", func() error { s.pools.trim(); return nil })
 	}
 	return errors.Join(errs...)
