@@ -358,7 +358,7 @@ type API interface {
 	// Restore reads slice number slice of read.Parts[part].Batches from disk again, after Read.Lend has said
 	// that its memory was given up, and calls done once, on a shard's thread; it must not
 	// block. Then Lend finds it, or the error says why it never will. Read is not
-	// released before done is called. Later slices may lose their memory, so call Lend for them afterwards.
+	// released before done is called. Later slices that are not lent may lose their memory.
 	Restore(read *Read, part, slice int, done func(error))
 
 	// Log returns an open log.

@@ -101,3 +101,23 @@ func TestRestoresDoNotDeadlock(t *testing.T) {
 		t.Errorf("%d bytes are held", held)
 	}
 }
+
+func TestRestoreKeepsLentSlices(t *testing.T) {
+	r, d := crashRig(t, LogConfig{}, nil)
+	r.fill(4, 500<<10)
+	r.again(d, 3)
+	tail := ReadPart{Log: r.log, BytesMax: coldBytesMax, Offset: r.log.Frontiers().Next}
+	r.fill(1, 500<<10)
+	read := &Read{Aside: true, BytesMax: 1 << 30, Parts: []ReadPart{tail, {Log: r.log, BytesMax: coldBytesMax}}, Done: func(read *Read) { read.Return(0, 0) }}
+	r.step.Read(read)
+	r.settle()
+	r.fill(40, 500<<10)
+	if read.Lend(0, 0) || !read.Lend(1, 0) {
+		t.Fatal("only the first slice should be evicted")
+	}
+	r.step.Restore(read, 0, 0, func(error) {})
+	if r.settle(); read.Parts[1].pieces[0].memory == nil {
+		t.Error("a lent slice lost its memory")
+	}
+	read.Release()
+}

@@ -24,6 +24,7 @@ type piece struct {
 	weak     buffer.Weak    // finds memory again, if it is still there
 	from, to int32          // in memory.Bytes()
 	cold     bool           // memory of Options.Cold, that is nobody else's
+	lent     bool           // since the last Return, so the caller may be reading it
 	file     *segmentFile   // where it is stored, leased
 	position int64          // in file
 	offset   int64          // of its first batch
@@ -68,7 +69,7 @@ func (r *Read) Return(part, slice int) {
 		pieces := r.Parts[i].pieces
 		for k := range pieces {
 			x := &pieces[k]
-			switch {
+			switch x.lent = false; {
 			case i < part || i == part && k < slice:
 				x.end()
 			case x.memory == nil:
@@ -101,6 +102,7 @@ func (r *Read) Lend(part, slice int) bool {
 		}
 		p.Batches[slice] = x.bytes()
 	}
+	x.lent = true
 	return true
 }
 
@@ -128,12 +130,12 @@ func (p *ReadPart) release() {
 // giveUp gives back the memory that Return left. REQUIRES: the lock of its spareList.
 func (r *Read) giveUp() { r.giveUpFrom(0, 0) }
 
-// giveUpFrom releases the cold memory of a slice and of all later ones.
+// giveUpFrom releases the cold memory of a slice and of all later ones, except those that are lent.
 func (r *Read) giveUpFrom(part, slice int) {
 	for ; part < len(r.Parts); part, slice = part+1, 0 {
 		pieces := r.Parts[part].pieces
 		for k := slice; k < len(pieces); k++ {
-			if x := &pieces[k]; x.cold && x.memory != nil {
+			if x := &pieces[k]; x.cold && x.memory != nil && !x.lent {
 				x.memory.Release()
 				x.memory, x.weak = nil, buffer.Weak{}
 			}
