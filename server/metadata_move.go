@@ -172,7 +172,7 @@ func (m *metadataRelocation) commit(p *metadataPlan, locks map[*metadataSite]*di
 		func() error { return stageRestored(staging, source.path) },
 		func() error { return id.write(staging) },
 		func() error { return errors.Join(locks[target].mark(mark), syncDirectory(target.path)) },
-		func() error { return removeMoveBackup(source.path) }, // an earlier move's files must not mix with this one's
+		func() error { return prepareMoveBackup(source.path) },
 		func() error { return replaceFile(source.path, movedName, record.text()) },
 	)
 }

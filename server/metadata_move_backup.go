@@ -6,39 +6,35 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
+	"strings"
 
 	"ringlog/internal/base/datadir"
-	"ringlog/raftctl"
 )
+
+// The file that holds space for the backup's small files from before the commit of a move.
+const backupReserveName, backupReserveBytes = "reserve", 256 << 10
+
+// prepareMoveBackup precedes the commit, after which the node cannot start until the backup is written.
+func prepareMoveBackup(source string) error {
+	backup := filepath.Join(source, moveBackupName)
+	if err := removeMoveBackup(source); err != nil { // an earlier move's files must not mix with this one's
+		return err
+	}
+	err := makeDirectory(backup)
+	if err == nil {
+		err = writeFile(filepath.Join(backup, backupReserveName), strings.Repeat("\n", backupReserveBytes))
+	}
+	if err != nil {
+		return errors.Join(fmt.Errorf("the backup needs 1 MiB of free space in %s: %w", source, err), removeMoveBackup(source))
+	}
+	return nil
+}
 
 // keepBackup turns the source's metadata files into a backup of the target as of the move. Nothing shows whether the
 // target will last: an emptyDir looks like a disk. It can be repeated, because the target is not used while the source
-// has its identity. A full source gets no backup, because the node cannot start until the move is finished.
+// has its identity. The identity is written last, and marks the backup as complete.
 func (m *metadataRelocation) keepBackup(source, target string) error {
-	backup, database := filepath.Join(source, moveBackupName), filepath.Base(raftctl.Path(source))
-	_, inSource := os.Stat(raftctl.Path(source))
-	_, inBackup := os.Stat(raftctl.Path(backup))
-	if !errors.Is(inSource, fs.ErrNotExist) || !errors.Is(inBackup, fs.ErrNotExist) {
-		if err := m.writeBackup(backup, source, target); !errors.Is(err, syscall.ENOSPC) && !errors.Is(err, syscall.EDQUOT) {
-			return err
-		}
-	}
-	m.config.Logger.Warn("no room for a backup of the moved metadata; check that the target is a persistent disk, and back it up", "from", source, "to", target)
-	return m.steps( // the database goes first, so that a repetition does not make a backup of some of the files
-		func() error { return removeDurably(source, database) },
-		func() error {
-			if err := removeDurably(backup, database); !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
-			return nil
-		},
-		func() error { return removeMoveBackup(source) },
-	)
-}
-
-// writeBackup writes the identity last, which marks the backup as complete.
-func (m *metadataRelocation) writeBackup(backup, source, target string) error {
+	backup := filepath.Join(source, moveBackupName)
 	copyFrom := func(dir, name string) func() error {
 		return func() error {
 			text, err := os.ReadFile(filepath.Join(dir, name))
@@ -52,6 +48,7 @@ func (m *metadataRelocation) writeBackup(backup, source, target string) error {
 	}
 	return m.steps(
 		func() error { return makeDirectory(backup) },
+		func() error { return removeDurably(backup, backupReserveName) },
 		func() error {
 			return m.eachFile(source, isMetadataFile, func(name string) error {
 				return os.Rename(filepath.Join(source, name), filepath.Join(backup, name))

@@ -7,36 +7,26 @@ import (
 	"testing"
 )
 
-func TestMoveFinishesWithoutRoomForTheBackup(t *testing.T) {
+func TestFullSourceKeepsItsBackup(t *testing.T) {
 	const moved, backup = "log.dirs=a metadata.log.dir=m", "a/" + moveBackupName
-	killed := errors.New("killed")
-	for name, c := range map[string]struct {
-		fullAfter string
-		results   []error // of the steps from then on
-	}{
-		"before its directory":     {"a/" + labelName, []error{nil, syscall.ENOSPC, nil}},
-		"before the renames":       {backup, []error{syscall.ENOSPC, nil}},
-		"after the renames":        {backup + "/" + mediumName, []error{syscall.EDQUOT, nil}},
-		"killed while deleting it": {backup + "/" + mediumName, []error{syscall.ENOSPC, nil, nil, killed}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			n := newMovingNode(t, "log.dirs=a")
-			config, want := disksConfig(t, moved), c.results[len(c.results)-1]
-			config.EnsureDefaults()
-			_, err := (&metadataRelocation{config: &config, nodeID: 1, interrupt: func() (result error) {
-				if _, err := os.Stat(c.fullAfter); err == nil && len(c.results) > 0 {
-					result, c.results = c.results[0], c.results[1:]
-				}
-				return result
-			}}).run()
-			if !errors.Is(err, want) {
-				t.Fatalf("got %v, want %v", err, want)
+	exists := func(path string) bool { _, err := os.Stat(path); return err == nil }
+	for _, fullAfter := range []string{"a/" + movedName, backup + "/" + mediumName, backup + "/" + propertiesName} {
+		n := newMovingNode(t, "log.dirs=a")
+		config, reserved := disksConfig(t, moved), false
+		config.EnsureDefaults()
+		_, err := (&metadataRelocation{config: &config, nodeID: 1, interrupt: func() error {
+			if reserved = reserved || exists(backup+"/"+backupReserveName) && !exists("a/"+movedName); exists(fullAfter) {
+				return syscall.ENOSPC
 			}
-			n.expectIn("m", moved)
-			if _, err := os.Stat(backup); err == nil {
-				t.Error("an incomplete backup stays")
-			}
-		})
+			return nil
+		}}).run()
+		if !errors.Is(err, syscall.ENOSPC) || !reserved {
+			t.Fatalf("full after %s: %v, reserved before the commit: %t", fullAfter, err, reserved)
+		}
+		n.expectIn("m", moved)
+		if !exists(backup+"/metadata.db") || !exists(backup+"/"+propertiesName) || exists(backup+"/"+backupReserveName) {
+			t.Errorf("full after %s: the backup is unfinished", fullAfter)
+		}
 	}
 }
 
