@@ -139,6 +139,11 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 	}
 	switch {
 	case p.identity && !metadata:
+		for j, other := range m.listed {
+			if j != i && other.identity && p.labelled() && other.labelled() && other.label.id == p.label.id {
+				return fmt.Errorf("%w, or is a backup that was restored to the wrong disk: %w", ErrWrongNode, sameDisk(other, p))
+			}
+		}
 		return fmt.Errorf("%w: %s has a %s of its own, and may hold that node's records; mount the right disk, or remove it from log.dirs, which gives up any disk that belongs at that path", ErrWrongNode, p.path, propertiesName)
 	case p.label == nil:
 		m.open[i] = true
@@ -193,7 +198,7 @@ func sameDisk(a, b probe) error {
 	remedy := "list only one of them in log.dirs"
 	if a.labelled() && b.labelled() && a.label.run != b.label.run {
 		older := slices.MinFunc([]probe{a, b}, func(x, y probe) int { return cmp.Compare(x.label.run, y.label.run) })
-		if !older.identity {
+		if !older.identity || a.identity && b.identity { // the node must keep its metadata
 			remedy += ", or mount the right disk in the place of the older copy, or, if that disk is lost, " + replaceInPlace(older.path)
 		}
 	}
