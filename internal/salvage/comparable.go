@@ -5,6 +5,11 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
+
+	"ringlog/engine/segment"
+	"ringlog/meta"
+	"ringlog/record"
 )
 
 var (
@@ -27,6 +32,9 @@ func (s *Source) CheckComparable(ctx context.Context, current History) error {
 	if len(remains.Gaps) > 0 || remains.End < remains.KnownEnd {
 		return errIncomplete
 	}
+	if err := s.checkEnd(remains.End); err != nil {
+		return err
+	}
 	if remains.Start == remains.End || remains.Start >= current.Start {
 		return nil
 	}
@@ -35,4 +43,71 @@ func (s *Source) CheckComparable(ctx context.Context, current History) error {
 		return errNoOverlap
 	}
 	return err
+}
+
+// checkEnd fails if the log may have had batches from end on.
+func (s *Source) checkEnd(end int64) error {
+	if end >= s.limit {
+		return nil
+	}
+	if err := s.checkCheckpoints(end); err != nil || len(s.segments) == 0 {
+		return err
+	}
+	return s.checkTrailingBytes(end) // a checkpoint can be seconds old
+}
+
+func (s *Source) checkCheckpoints(end int64) error {
+	root, name := filepath.Split(s.directory)
+	files, err := os.ReadDir(root)
+	if err != nil {
+		return err
+	}
+	longer := func(l segment.CheckpointLog) bool {
+		return (l.Durable > end || l.Unproven) && l.Gen >= s.generation && meta.LogID(l.LogID).String() == name
+	}
+	for _, file := range files {
+		if filepath.Ext(file.Name()) != "."+segment.CheckpointKind {
+			continue
+		}
+		content, err := os.ReadFile(filepath.Join(root, file.Name()))
+		if err != nil {
+			return err
+		}
+		if checkpoint, err := segment.DecodeCheckpoint(content); err != nil || slices.ContainsFunc(checkpoint.Logs, longer) {
+			return errIncomplete
+		}
+	}
+	return nil
+}
+
+// checkTrailingBytes fails if the last intact batch is followed by one with the next offset, or by one whose
+// offset alone is corrupt. A recycled file may have batches of an earlier segment there.
+func (s *Source) checkTrailingBytes(end int64) error {
+	last := s.segments[len(s.segments)-1]
+	path, after := filepath.Join(s.directory, last.name), int64(0)
+	err := scanFile(path, place{Offset: last.base}, end, func(batch record.Batch, position int64) error {
+		after = position + int64(len(batch))
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	rest := scanner{file: file, size: info.Size()}
+	header := rest.view(after, record.HeaderBytes)
+	if !slices.ContainsFunc(header, func(b byte) bool { return b != 0 }) {
+		return rest.err
+	}
+	if base := record.Batch(header).BaseOffset(); base == end || (base >= last.base || base < 0) && rest.batchAt(after) != nil {
+		return errIncomplete
+	}
+	return rest.err
 }

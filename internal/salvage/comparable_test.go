@@ -2,9 +2,11 @@ package salvage
 
 import (
 	"os"
+	"path/filepath"
 	"testing"
 
 	"ringlog/engine"
+	"ringlog/engine/segment"
 )
 
 func TestCheckComparable(t *testing.T) {
@@ -31,4 +33,21 @@ func TestCheckComparable(t *testing.T) {
 	last := r.newLog(7, "11 11 33")
 	r.check(os.Remove(segmentPath(last.directory, 4)))
 	check("without its active segment", last, whole, errIncomplete)
+
+	for _, at := range []int{inBaseOffset, inLength, inRecords} {
+		l := r.newLog(8, "11 11")
+		l.corrupt(l.directory, 2, 3, at)
+		check("with a corrupt last batch", l, whole, errIncomplete)
+	}
+	l, root := r.newLog(9, "11 11"), t.TempDir()
+	r.check(os.Rename(l.directory, filepath.Join(root, l.id.String())))
+	l.directory = filepath.Join(root, l.id.String())
+	checkpointed := func(name string, entry segment.CheckpointLog, want error) {
+		r.check(os.WriteFile(filepath.Join(root, segment.CheckpointName(1)), (&segment.Checkpoint{Logs: []segment.CheckpointLog{entry}}).Encode(), 0o644))
+		check(name, l, whole, want)
+	}
+	checkpointed("ends at its checkpoint", segment.CheckpointLog{LogID: l.id, Durable: 4}, nil)
+	checkpointed("beside a longer log", segment.CheckpointLog{Durable: 5}, nil)
+	checkpointed("ends below its checkpoint", segment.CheckpointLog{LogID: l.id, Durable: 5}, errIncomplete)
+	checkpointed("with an unproven end", segment.CheckpointLog{LogID: l.id, Durable: 4, Unproven: true}, errIncomplete)
 }

@@ -24,10 +24,11 @@ type OpenLog struct {
 // Source reads a log that nothing is appended to. It reads the segment files itself where the engine cannot, so it also
 // finds the records after corruption or a missing segment, and those of a log without a manifest or a directory.
 type Source struct {
-	directory string
-	open      *OpenLog
-	segments  []sourceSegment
-	spilled   []record.Batch
+	directory  string
+	open       *OpenLog
+	segments   []sourceSegment
+	spilled    []record.Batch
+	generation uint64
 	// Offsets below start were deleted, and those from limit on do not belong to the log. It had all those below end.
 	start, end, limit int64
 }
@@ -44,9 +45,9 @@ type sourceSegment struct {
 func NewSource(directory string, open *OpenLog) (*Source, error) {
 	s := &Source{directory: directory, open: open, limit: math.MaxInt64}
 	if directory != "" {
-		generation, err := s.findSegments()
-		if err == nil {
-			s.spilled, err = readSpill(directory+spillSuffix, generation)
+		var err error
+		if s.generation, err = s.findSegments(); err == nil {
+			s.spilled, err = readSpill(directory+spillSuffix, s.generation)
 		}
 		if err != nil {
 			return nil, err
