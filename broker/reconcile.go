@@ -96,6 +96,7 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	}
 	r.retry.Go(r.remover.removeRetiredLogs)
 	r.retry.Go(b.salvage.run)
+	r.retry.Go(b.salvage.keepRecorded)
 	r.retry.Go(b.runTier)
 	r.retry.Go(b.reportOfflineDisks)
 	r.retry.Go(b.watchDamage)

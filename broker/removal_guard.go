@@ -29,7 +29,7 @@ func (b *Broker) checkNoSalvage(ctx context.Context, id int32) error {
 		image, pending := b.Image(), int64(0)
 		if !slices.Contains(unfenced(image), id) {
 			if _, isBroker := image.Broker(id); isBroker {
-				b.log.Warn("removing a broker that is down: salvage and held logs on its disks are no longer reported", "node", id)
+				b.log.Warn("removing a broker that is down: its salvage counts as missing, and its held logs are no longer reported", "node", id)
 			}
 			return nil
 		}

@@ -39,6 +39,9 @@ func (m *remover) removeRetiredLogs() {
 			if err != nil && !retry && b.closing.Err() == nil {
 				b.limitedLogger.Warn("a log of a replaced directory stays unlisted", "log", t.Label, "id", t.LogID, "error", err)
 			}
+			if !retry && r.unlisted[engine.LogID(t.LogID)] {
+				b.salvage.comparing.Delete(t.LogID)
+			}
 			return !retry
 		})
 	}
@@ -83,6 +86,7 @@ func (r *retiredRemover) remove(t *meta.Tombstone) error {
 	if err := b.engine.Remove(b.closing, engine.LogID(t.LogID)); err != nil {
 		return err
 	}
+	delete(r.unlisted, engine.LogID(t.LogID))
 	b.log.Info("compared a log of a replaced directory with its leader and removed it", "log", t.Label, "id", t.LogID)
 	return nil
 }

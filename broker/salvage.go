@@ -27,10 +27,16 @@ type salvager struct {
 	store  *salvage.Store
 	// running counts the goroutines that replication has started.
 	running sync.WaitGroup
+	// comparing has the meta.LogID of each of Cluster.RetiredLogs, unless it has to stay unlisted.
+	comparing sync.Map
 }
 
 func (s *salvager) init(b *Broker) {
-	s.broker = b
+	if s.broker = b; b.options.Cluster != nil {
+		for _, t := range b.options.Cluster.RetiredLogs {
+			s.comparing.Store(t.LogID, true)
+		}
+	}
 	s.store = salvage.NewStore(salvage.Options{
 		Broker: b.options.NodeID, Disks: s.disks, Now: b.Now, AgreedTime: b.ExpiryTime, Logger: b.log,
 		Limits: func() salvage.Limits {
@@ -171,6 +177,7 @@ func (b *Broker) openForSalvage(log *engine.Log) *salvage.OpenLog {
 // Salvage lists what this broker has set aside, evicted, or failed to set aside. It waits for no disk.
 func (b *Broker) Salvage() salvage.Report {
 	report, image := b.salvage.store.Report(), b.Image()
+	report.AddMissing(b.options.NodeID, b.salvage.missing(image))
 	report.Held = append(b.reconciler.remover.guard.listHeld(), b.deletions.listHeld()...)
 	// A new topic of the same name must not show what is still to be dropped, or is on an offline disk.
 	report.Entries = slices.DeleteFunc(report.Entries, func(e salvage.Entry) bool { return b.topicDeleted(e.TopicID) })
@@ -204,7 +211,7 @@ func (b *Broker) MarkSalvageReplayed(id string, confirm bool) error {
 func (b *Broker) DropSalvage(id string) error {
 	held, err := b.reconciler.remover.guard.dropHeld(id)
 	if !held && !b.deletions.dropHeld(id) {
-		err = b.salvage.store.Drop(id)
+		err = b.salvage.drop(id)
 	}
 	if err != nil {
 		return err

@@ -175,6 +175,7 @@ func (c *change) deleteTopics(command DeleteTopics) (Result, error) {
 	c.forgetGrowths()
 	c.keepQueueStartsByName()
 	c.forgetCopySources()
+	c.forgetSalvageOfDeletedTopics()
 	c.next.tombstones = withAll(c.next.tombstones, tombstones, compareTombstones)
 	slices.SortFunc(c.delta.TopicsDeleted, compareTopics)
 	return DeleteTopicsResult{Topics: results}, nil

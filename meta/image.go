@@ -48,6 +48,7 @@ type Image struct {
 	revisions      []Revision       // oldest first
 	restarts       []Restart        // oldest first
 	diskMoves      map[int32]uint64 // see LastDiskMove; copied when changed
+	salvageRecords []SalvageRecord  // in key order
 	sessionMillis  int64            // see SessionTimeoutMillis
 	queueStarts    queueStarts
 	copySources    map[string]copySources // by topic name; copied when changed

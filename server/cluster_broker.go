@@ -22,7 +22,7 @@ func (s *Server) withCluster(options broker.Options) broker.Options {
 		options.StoredMetadata, s.stored = s.stored, nil
 		options.Cluster = &broker.Cluster{
 			Call: s.cluster.Call, LeaseValid: s.cluster.LeaseValid, LeaseGeneration: s.cluster.LeaseGeneration, Doubted: s.doubted.list(), DoubtChanged: s.doubted.set,
-			IsForeignDeletion: s.foreign.contains, RetiredLogs: slices.Collect(maps.Values(s.retiredLogs)),
+			IsForeignDeletion: s.foreign.contains, IsLeftOver: s.leftOver.has, RetiredLogs: slices.Collect(maps.Values(s.retiredLogs)),
 			Dial: func(ctx context.Context, node int32) (net.Conn, error) {
 				return s.cluster.Dial(ctx, node, replicationChannel)
 			},

@@ -96,7 +96,7 @@ func newClusterDecommission(app *application) *cobra.Command {
 			return err
 		} else if down {
 			fmt.Fprintf(app.errorOutput, "warning: broker %d is down, so it cannot be checked for salvage, held logs, or records that only its replicas have. "+
-				"After its removal the cluster no longer reports them. To check, start it and run ringlog salvage list first; otherwise keep its disks.\n", ids[0])
+				"After its removal the cluster reports known salvage as missing, and nothing else. To check, start it and run ringlog salvage list first; otherwise keep its disks.\n", ids[0])
 		}
 		if *dryRun {
 			return app.reportMoves(plan, false, "Dry run: nothing was changed.")

@@ -83,6 +83,9 @@ func (r Report) Counts() features.SalvageCounts {
 		}
 	}
 	for _, e := range r.Evictions {
+		if e.Cause == CauseMissing {
+			c.Missing.Add(e.Records)
+		}
 		if e.unresolved() {
 			c.Lost.Add(e.Records)
 		} else {

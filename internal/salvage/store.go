@@ -57,6 +57,7 @@ type Store struct {
 	disks    []*storeDisk
 	evicted  atomic.Int64
 	failures *ratelog.Logger
+	changed  chan struct{}
 	// The disks that are busy with torn tails, and with evictions and drops.
 	settling, evicting []atomic.Bool
 	// See claimRoom.
@@ -65,6 +66,7 @@ type Store struct {
 	mu       sync.Mutex // never held during I/O
 	entries  map[string]*header
 	sequence int64
+	removed  []string // see Inventory.Removed
 }
 
 type storeDisk struct {
@@ -90,7 +92,7 @@ type storeDisk struct {
 
 // NewStore lists the entries on the online disks and removes what a crash has left. It logs what it cannot read.
 func NewStore(options Options) *Store {
-	s := &Store{options: options, failures: ratelog.New(options.Logger, ratelog.Interval), entries: make(map[string]*header)}
+	s := &Store{options: options, failures: ratelog.New(options.Logger, ratelog.Interval), entries: make(map[string]*header), changed: make(chan struct{}, 1)}
 	for i, disk := range options.Disks() {
 		d := &storeDisk{directory: disk.Directory, slots: make(chan struct{}, stagingMax)}
 		if s.disks = append(s.disks, d); !disk.Offline {
@@ -207,6 +209,7 @@ func (s *Store) unlist(id string) {
 		s.disks[h.disk].release()
 	}
 	delete(s.entries, id)
+	s.signalChange()
 }
 
 func (d *storeDisk) release() {
@@ -282,6 +285,7 @@ func (s *Store) remove(h *header) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.unlist(h.ID)
+	s.noteRemoved(h.ID)
 	return nil
 }
 

@@ -8,6 +8,7 @@ type salvageList struct{ Entries, Evicted []salvageEntry }
 type salvageEntry struct {
 	ID, Topic, Reason string
 	Partition         int32
+	EvictedFor        string `json:"evicted_for"`
 	From, To          int64
 }
 
@@ -19,7 +20,7 @@ func (e salvageEntry) excuses() bool { return e.Reason != "unreplicated" && e.Re
 // salvaged, or "" if none do.
 func (l *ledger) noteListed(list salvageList) (selection string) {
 	for _, e := range list.Evicted {
-		if p := (partition{e.Topic, e.Partition}); e.excuses() {
+		if p := (partition{e.Topic, e.Partition}); e.excuses() && e.EvictedFor != "missing" { // that would excuse a bug that deletes entries
 			l.reported[p] = true
 			l.stated(p, e.From, e.To)
 		}

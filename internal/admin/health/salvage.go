@@ -14,12 +14,8 @@ var (
 			return countSalvage(b.Salvage.Unresolved, "has set aside %d record(s) in %d range(s) as salvage")
 		},
 		remedy: "They may have been acknowledged, and consumers cannot read them. `ringlog salvage list` shows them. Append them to their partitions with `ringlog salvage replay --all --execute`, or save them with `ringlog salvage export --all` and then run `ringlog salvage drop --all --execute`."}
-	salvageHeld = Rule{Kind: "salvage-held", Severity: Critical, Unhealthy: true, findings: heldLogs}
-	salvageLost = Rule{Kind: "salvage-lost", Severity: Critical, Unhealthy: true, fixes: evictedFixes,
-		broker: func(_ *Facts, b *Broker) string {
-			return countSalvage(b.Salvage.Lost, "has evicted %d record(s) in %d salvaged range(s) that nobody had replayed or given up")
-		},
-		remedy: "They may have been acknowledged, and exceeded ringlog.salvage.max.bytes, ringlog.salvage.retention.ms or the free space. `ringlog salvage list` shows their offsets, and any copy on another broker. Acknowledge each loss with `ringlog salvage drop --execute --id ID`."}
+	salvageHeld        = Rule{Kind: "salvage-held", Severity: Critical, Unhealthy: true, findings: heldLogs}
+	salvageLost        = Rule{Kind: "salvage-lost", Severity: Critical, Unhealthy: true, findings: lostSalvage}
 	salvageUnconfirmed = Rule{Kind: "salvage-unconfirmed", Severity: Warning,
 		broker: func(_ *Facts, b *Broker) string {
 			return countSalvage(b.Salvage.Unconfirmed, "keeps %d record(s) in %d salvaged range(s) whose replay is not confirmed")
@@ -76,12 +72,24 @@ func salvagedFixes(s subject) []fix {
 	}
 }
 
-// evictedFixes only acknowledges a loss that has happened.
-func evictedFixes(s subject) []fix {
-	ids, records := s.broker.SalvageLostIDs, s.broker.Salvage.Lost.Records
-	if len(ids) == 0 {
-		return []fix{lossless("", manual("run ringlog salvage drop --execute with the --id of each evicted range"))}
+// lostSalvage has one finding, because one command acknowledges evicted and missing entries.
+func lostSalvage(b *Broker) []finding {
+	const acknowledge = "`ringlog salvage list` shows their offsets, and any copy on another broker. Acknowledge each loss with `ringlog salvage drop --execute --id ID`."
+	lost, missing := b.Salvage.Lost, b.Salvage.Missing
+	drop := run("salvage", "drop", "--execute", "--id", strings.Join(b.SalvageLostIDs, ","))
+	switch {
+	case lost.Entries == 0:
+		return nil
+	case missing.Entries > 0:
+		what := fmt.Sprintf("%d salvaged range(s) or sets of unlisted logs, with at least %d record(s)", lost.Entries, lost.Records)
+		return []finding{{"cannot find " + what + " that nobody had replayed or given up",
+			"They may have been acknowledged. Their disk is unmounted, replaced or restored, or their broker was removed. If you still have that disk, start its node with it. " + acknowledge,
+			[]fix{lossless("you still have the disk", manual("start its node with that disk, and follow the error if startup fails")), lossy("it is lost for good", what, drop)}}}
 	}
-	return []fix{counted(lossy("no other broker has a copy", fmt.Sprintf("%d record(s) that were evicted already", records),
-		run("salvage", "drop", "--execute", "--id", strings.Join(ids, ","))), records)}
+	evicted := counted(lossy("no other broker has a copy", fmt.Sprintf("%d record(s) that were evicted already", lost.Records), drop), lost.Records)
+	if len(b.SalvageLostIDs) == 0 {
+		evicted = lossless("", manual("run ringlog salvage drop --execute with the --id of each evicted range"))
+	}
+	return []finding{{countSalvage(lost, "has evicted %d record(s) in %d salvaged range(s) that nobody had replayed or given up"),
+		"They may have been acknowledged, and exceeded ringlog.salvage.max.bytes, ringlog.salvage.retention.ms or the free space. " + acknowledge, []fix{evicted}}}
 }

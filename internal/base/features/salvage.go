@@ -140,7 +140,7 @@ type SalvageEntry struct {
 	DiskOffline bool           `json:"disk_offline,omitempty"`
 	// Orphan marks an entry whose topic id is not in the metadata. Its name may belong to another topic.
 	Orphan bool `json:"orphan,omitempty"`
-	// EvictedFor is the limit that an evicted entry exceeded.
+	// EvictedFor is the limit that an evicted entry exceeded, or "missing" if it left with a disk or a broker.
 	EvictedFor string `json:"evicted_for,omitempty"`
 }
 
@@ -187,6 +187,8 @@ type SalvageCounts struct {
 	// Lost counts the evictions of unresolved entries, and Evicted the others.
 	Lost    SalvageCount `json:"lost,omitzero"`
 	Evicted SalvageCount `json:"evicted,omitzero"`
+	// Missing is the part of Lost that left with a disk or a broker.
+	Missing SalvageCount `json:"missing,omitzero"`
 	// Held counts the logs that could not be set aside.
 	Held int `json:"held,omitempty"`
 	// Of those, Uncompared wait for their partition's leader, and LeaderDamaged for the repair of its corrupt records.

@@ -1,11 +1,15 @@
 package opstest
 
-import "testing"
+import (
+	"testing"
+
+	"ringlog/internal/testkit/testenv"
+)
 
 // The other replicas are rolled back in place while the third node starts without its mount, so only its retired
 // directory has the second write.
-func TestRunbookRetiredDirectoryBringsBackItsRecords(t *testing.T) {
-	s := startRestoreSite(t)
+func salvageAndLoseTheMount(t *testing.T) (s *restoreSite, mount func()) {
+	s = startRestoreSite(t)
 	third := s.Nodes[2]
 	restores := []func(){s.snapshot(s.Nodes[0]), s.snapshot(s.Nodes[1])}
 	s.write()
@@ -14,7 +18,7 @@ func TestRunbookRetiredDirectoryBringsBackItsRecords(t *testing.T) {
 		restore()
 		hideCopy(t, s.Nodes[i].DataDir)
 	}
-	mount := s.unmount(third)
+	mount = s.unmount(third)
 	must(t, s.Start(t.Context()))
 	s.expect(s.written[:3])
 	s.write()
@@ -27,6 +31,30 @@ func TestRunbookRetiredDirectoryBringsBackItsRecords(t *testing.T) {
 	s.fails(s.argv("cluster status"), "")
 	s.eventually("cluster logs list --json", `"logs": []`)
 	s.awaitRemedy("records-salvaged", "salvage replay")
+
+	must(t, third.Stop()) // the mount goes missing again, now with the only copy of the salvage
+	mount = s.unmount(third)
+	must(t, third.Start(t.Context()))
+	s.awaitRemedy("salvage-lost", "start its node with it")
+	s.run("salvage list", "evicted (missing)")
+	return s, mount
+}
+
+func TestMissingSalvageCanBeGivenUp(t *testing.T) {
+	testenv.SoakOnly(t)
+	s, _ := salvageAndLoseTheMount(t)
+	s.fails(s.argv("salvage replay --all --execute"), "evicted")
+	s.run("salvage drop --all --execute", "")
+	s.eventually("cluster status", "is healthy")
+}
+
+func TestRunbookRetiredDirectoryBringsBackItsRecords(t *testing.T) {
+	s, mount := salvageAndLoseTheMount(t)
+	third := s.Nodes[2]
+	must(t, third.Stop())
+	mount()
+	s.recover(third, "--join")
+	must(t, third.Start(t.Context()))
 	s.run("salvage replay --all --execute", "")
 	s.expect(s.written)
 }

@@ -88,7 +88,7 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.instance }} has evicted records that nobody had replayed or given up"
+          summary: "{{ $labels.instance }} has evicted or cannot find records that nobody had replayed or given up"
           why: "They may have been acknowledged, and are lost unless another broker has a copy."
           action: "`ringlog salvage list` shows the offsets. Acknowledge them with `ringlog salvage drop`."
 
