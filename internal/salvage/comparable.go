@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"ringlog/engine/segment"
 	"ringlog/meta"
@@ -25,6 +26,9 @@ func (s *Source) CheckComparable(ctx context.Context, current History) error {
 			return errIncomplete
 		}
 	}
+	if err := s.checkNoKeptTail(); err != nil {
+		return err
+	}
 	remains, err := s.Inspect(ctx, 0, false, func(int) {})
 	if err != nil {
 		return err
@@ -41,6 +45,19 @@ func (s *Source) CheckComparable(ctx context.Context, current History) error {
 	d, _, err := s.Diverges(ctx, current)
 	if err == nil && d.From <= current.Start {
 		return errNoOverlap
+	}
+	return err
+}
+
+// checkNoKeptTail fails if recovery has moved intact batches out of the log. They would be deleted with it.
+func (s *Source) checkNoKeptTail() error {
+	root, name := filepath.Split(s.directory)
+	tails, err := os.ReadDir(filepath.Join(root, tailsName))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if slices.ContainsFunc(tails, func(tail os.DirEntry) bool { return strings.HasPrefix(tail.Name(), name+"-") }) {
+		return errIncomplete
 	}
 	return err
 }

@@ -48,6 +48,14 @@ func TestCheckComparable(t *testing.T) {
 	}
 	checkpointed("ends at its checkpoint", segment.CheckpointLog{LogID: l.id, Durable: 4}, nil)
 	checkpointed("beside a longer log", segment.CheckpointLog{Durable: 5}, nil)
+	torn := r.newLog(10, "11 11 11")
+	tail := engine.TornTail{Log: engine.LogID(torn.id), Directory: l.directory, Offset: 4, Batches: torn.batches[5:]}
+	r.check(KeepTail(tail))
+	check("beside the torn tail of another log", l, whole, nil)
+	tail.Log = engine.LogID(l.id)
+	r.check(KeepTail(tail))
+	check("with a torn tail that recovery has moved", l, whole, errIncomplete)
+	r.check(os.RemoveAll(filepath.Join(root, tailsName)))
 	checkpointed("ends below its checkpoint", segment.CheckpointLog{LogID: l.id, Durable: 5}, errIncomplete)
 	checkpointed("with an unproven end", segment.CheckpointLog{LogID: l.id, Durable: 4, Unproven: true}, errIncomplete)
 }
