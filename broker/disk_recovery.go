@@ -90,6 +90,7 @@ func (b *Broker) AdmitDisk(ctx context.Context, index int, restart meta.RestartL
 		return err
 	}
 	store, r := b.engine.(*engine.Engine), &b.reconciler
+	b.salvage.forgetSeen(index)
 	b.salvage.store.ListDisk(index)
 	r.lockInTurn()
 	defer r.mu.Unlock()

@@ -29,6 +29,8 @@ type salvager struct {
 	running sync.WaitGroup
 	// comparing has the meta.LogID of each of Cluster.RetiredLogs, unless it has to stay unlisted.
 	comparing sync.Map
+	// seen has the disk of each log that was found unopened, by its id as text. Such a log leaves only on purpose.
+	seen sync.Map
 }
 
 func (s *salvager) init(b *Broker) {
@@ -36,6 +38,7 @@ func (s *salvager) init(b *Broker) {
 		for _, t := range b.options.Cluster.RetiredLogs {
 			s.comparing.Store(t.LogID, true)
 		}
+		s.noteSeen(b.disks(), slices.Values(b.engine.Unknown()))
 	}
 	s.store = salvage.NewStore(salvage.Options{
 		Broker: b.options.NodeID, Disks: s.disks, Now: b.Now, AgreedTime: b.ExpiryTime, Logger: b.log,

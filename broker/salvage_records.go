@@ -2,8 +2,11 @@ package broker
 
 import (
 	"context"
+	"iter"
+	"maps"
 	"time"
 
+	"ringlog/engine"
 	"ringlog/internal/salvage"
 	"ringlog/meta"
 )
@@ -17,15 +20,40 @@ func (s *salvager) inventory(image *meta.Image) salvage.Inventory {
 	if cluster == nil {
 		return v
 	}
-	for orphan := range s.broker.orphans(image) {
+	disks, orphans := s.broker.disks(), s.broker.orphans(image)
+	s.noteSeen(disks, maps.Keys(orphans))
+	v.Unlisted, v.Seen = make(map[string]int), make(map[string]bool)
+	for _, r := range image.SalvageRecords() {
+		if r.Broker == v.Broker && r.Topic == (meta.TopicID{}) {
+			_, v.Seen[r.ID] = s.seen.Load(r.ID)
+		}
+	}
+	for orphan := range orphans {
 		id := meta.LogID(orphan)
-		if _, comparing := s.comparing.Load(id); comparing || cluster.IsLeftOver != nil && cluster.IsLeftOver(id) {
+		_, recorded := v.Seen[id.String()] // it stays so during a comparison, in case the disk leaves again
+		if _, comparing := s.comparing.Load(id); comparing && !recorded || cluster.IsLeftOver != nil && cluster.IsLeftOver(id) {
 			v.Other = append(v.Other, id.String())
 		} else {
-			v.Unlisted = append(v.Unlisted, id.String())
+			v.Unlisted[id.String()] = s.broker.diskOf(orphan)
 		}
 	}
 	return v
+}
+
+// noteSeen skips offline disks, whose logs the engine only remembers. Read disks before logs.
+func (s *salvager) noteSeen(disks []engine.DiskStatus, logs iter.Seq[engine.LogID]) {
+	for id := range logs {
+		if disk := s.broker.diskOf(id); disks[disk].Err == nil {
+			s.seen.Store(meta.LogID(id).String(), disk)
+		}
+	}
+}
+
+// forgetSeen is for a disk that is about to come online, and may be a replacement.
+func (s *salvager) forgetSeen(disk int) {
+	for id := range s.seen.Range {
+		s.seen.CompareAndDelete(id, disk)
+	}
 }
 
 // keepRecorded tells the metadata what awaits an operator's decision on this broker, until the broker closes.
@@ -71,7 +99,7 @@ func (s *salvager) missing(image *meta.Image) []meta.SalvageRecord {
 // drop acknowledges a missing entry, or else deletes a stored one.
 func (s *salvager) drop(id string) error {
 	for _, r := range s.missing(s.broker.Image()) {
-		if r.ID == id {
+		if salvage.ListedID(r) == id {
 			return s.propose(meta.RecordSalvage{Remove: []meta.SalvageKey{r.SalvageKey}})
 		}
 	}

@@ -148,13 +148,17 @@ func (app *application) printSalvage(entries []salvageadmin.Entry) {
 		case len(e.Corrupt) > 0:
 			state += ", partly corrupt"
 		}
+		if e.IsUnlistedLogs() {
+			rows = append(rows, []string{e.ID, fmt.Sprint(e.Broker), e.Label(), "-", "-", "-", e.Reason, "-", state})
+			continue
+		}
 		rows = append(rows, append(salvageColumns(e), fmt.Sprint(e.Records), fmt.Sprint(e.Bytes), e.Reason, e.Time.UTC().Format(time.RFC3339), state))
 	}
 	table(app.output, rows)
 }
 
 func salvageColumns(e salvageadmin.Entry) []string {
-	return []string{e.ID, fmt.Sprint(e.Broker), fmt.Sprintf("%s-%d", e.Topic, e.Partition), e.Offsets().String()}
+	return []string{e.ID, fmt.Sprint(e.Broker), e.Label(), e.Offsets().String()}
 }
 
 // salvageProgress shows how much of some passes over the entries is done.
@@ -180,11 +184,16 @@ func heldFailure(held []features.SalvageHeld) error {
 		"remove the cause and repeat the command, or delete the log for good: ringlog salvage drop --execute --id " + held[0].ID}
 }
 
-// unreadableSalvage reports the selected records that are evicted or not set aside yet, or is nil.
+// unreadableSalvage reports the selected records that are missing, evicted or not set aside yet, or is nil.
 func unreadableSalvage(l salvageadmin.Listing) error {
 	evicted := l.Evicted
 	if len(evicted) == 0 || len(l.Held) > 0 {
 		return heldFailure(l.Held)
+	}
+	if at := slices.IndexFunc(evicted, salvageadmin.Entry.IsMissing); at >= 0 {
+		e := evicted[at]
+		return &failure{exitNotFound, fmt.Errorf("cannot read %d of the selected entries: entry %s (%s) is missing, because its disk is unmounted, replaced or restored, or its broker was removed", len(evicted), e.ID, e.Label()),
+			"if you still have that disk, start its node with it and follow ringlog cluster status\nif it is lost for good, acknowledge the loss: ringlog salvage drop --execute --id " + e.ID}
 	}
 	e := evicted[0]
 	return &failure{exitNotFound, fmt.Errorf("the records of %d of the selected entries were evicted, such as %s-%d offsets %s on broker %d", len(evicted), e.Topic, e.Partition, e.Offsets(), e.Broker),
@@ -212,7 +221,7 @@ given. A held log, which the broker could not set aside, is deleted only by --id
 		for _, e := range l.ToDrop(selection.ids) {
 			if *execute {
 				if err := salvageadmin.Drop(ctx, client, e); err != nil {
-					failures = append(failures, fmt.Errorf("dropping entry %s of %s-%d: %w", e.ID, e.Topic, e.Partition, err))
+					failures = append(failures, fmt.Errorf("dropping entry %s of %s: %w", e.ID, e.Label(), err))
 					continue
 				}
 			}

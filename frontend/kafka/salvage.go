@@ -18,6 +18,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -112,7 +113,11 @@ func (c *call) serveSalvage(q features.SalvageRequest, r *features.SalvageRespon
 		err = fmt.Errorf("%w: unknown salvage operation %.32q", errInvalidRequest, q.Op)
 	}
 	if err == nil && q.Op.Changes() {
-		s.AuditSalvage(fmt.Sprintf("%s salvage entry %s of %s-%d, offsets %d..%d", q.Op, entry.ID, entry.Topic, entry.Partition, entry.From, entry.To-1))
+		detail := fmt.Sprintf("%s salvage entry %s", q.Op, entry.ID)
+		if !strings.HasPrefix(entry.ID, features.UnlistedLogsPrefix) {
+			detail += fmt.Sprintf(" of %s-%d, offsets %d..%d", entry.Topic, entry.Partition, entry.From, entry.To-1)
+		}
+		s.AuditSalvage(detail)
 	}
 	return batches, err
 }

@@ -1,16 +1,18 @@
 package salvage
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 
+	"ringlog/internal/base/features"
 	"ringlog/meta"
 )
 
 const (
 	// CauseMissing marks an entry that only the metadata still knows. It is never stored.
-	CauseMissing Cause = "missing"
+	CauseMissing Cause = features.SalvageMissing
 	// changesMax bounds each list of one meta.RecordSalvage.
 	changesMax = 1000
 )
@@ -21,8 +23,11 @@ type Inventory struct {
 	// Entries includes evicted ones, by id. Removed has the ids that this process has deleted on purpose.
 	Entries map[string]Entry
 	Removed map[string]bool
-	// Unlisted has the ids of the unlisted logs that await an operator, and Other those of the rest.
-	Unlisted, Other []string
+	// Unlisted has the disk of each unlisted log that awaits an operator, by id. Other has the ids of the rest.
+	Unlisted map[string]int
+	Other    []string
+	// Seen has the recorded logs that this process has found on a disk that it still has.
+	Seen map[string]bool
 	// Partial says that a disk could not be listed.
 	Partial bool
 }
@@ -66,8 +71,15 @@ func (v Inventory) wanted(image *meta.Image) map[string]meta.SalvageRecord {
 				From: e.From, To: e.To, Records: e.Records, Millis: e.Millis}
 		}
 	}
-	if self, member := image.Member(v.Broker); member && len(v.Unlisted) > 0 {
-		id := slices.Min(v.Unlisted)
+	self, member := image.Member(v.Broker)
+	if !member {
+		return wanted
+	}
+	lowest := make(map[int]string) // one log stands for all of its disk
+	for id, disk := range v.Unlisted {
+		lowest[disk] = min(id, cmp.Or(lowest[disk], id))
+	}
+	for _, id := range lowest {
 		wanted[id] = meta.SalvageRecord{SalvageKey: meta.SalvageKey{Broker: v.Broker, ID: id}, Incarnation: self.Incarnation}
 	}
 	return wanted
@@ -77,7 +89,8 @@ func (v Inventory) wanted(image *meta.Image) map[string]meta.SalvageRecord {
 func (v Inventory) accountsFor(image *meta.Image, r meta.SalvageRecord) bool {
 	if r.Topic == (meta.TopicID{}) {
 		self, _ := image.Member(v.Broker)
-		return r.Incarnation == self.Incarnation && !v.Partial || slices.Contains(v.Unlisted, r.ID) || slices.Contains(v.Other, r.ID)
+		_, unlisted := v.Unlisted[r.ID]
+		return r.Incarnation == self.Incarnation && v.Seen[r.ID] || unlisted || slices.Contains(v.Other, r.ID)
 	}
 	_, present := v.Entries[r.ID]
 	return present || v.Removed[r.ID]
@@ -115,6 +128,15 @@ func (v Inventory) Missing(image *meta.Image) (missing []meta.SalvageRecord) {
 	return missing
 }
 
+// ListedID returns the id under which a missing record is listed. It is never a log's id: replicas share that, and a
+// drop would delete one that is held.
+func ListedID(r meta.SalvageRecord) string {
+	if r.Topic == (meta.TopicID{}) {
+		return fmt.Sprintf("%s%d-%s", features.UnlistedLogsPrefix, r.Broker, r.ID)
+	}
+	return r.ID
+}
+
 // AddMissing lists missing records as evictions of the broker that reports them.
 func (r *Report) AddMissing(broker int32, missing []meta.SalvageRecord) {
 	for _, m := range missing {
@@ -122,7 +144,7 @@ func (r *Report) AddMissing(broker int32, missing []meta.SalvageRecord) {
 		if m.Topic == (meta.TopicID{}) {
 			kind = "unlisted-logs"
 		}
-		r.Evictions = append(r.Evictions, Eviction{Cause: CauseMissing, Entry: Entry{ID: m.ID, Broker: broker, TopicID: m.Topic, Partition: m.Partition,
+		r.Evictions = append(r.Evictions, Eviction{Cause: CauseMissing, Entry: Entry{ID: ListedID(m), Broker: broker, TopicID: m.Topic, Partition: m.Partition,
 			From: m.From, To: m.To, Records: m.Records, Millis: m.Millis, Reason: Reason(fmt.Sprintf("%s-of-broker-%d", kind, m.Broker))}})
 	}
 }

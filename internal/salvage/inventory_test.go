@@ -11,7 +11,8 @@ import (
 type recordedRig struct {
 	*rig
 	image    *meta.Image
-	unlisted []string
+	unlisted map[string]int
+	seen     map[string]bool
 }
 
 func newRecordedRig(t *testing.T) *recordedRig {
@@ -46,7 +47,7 @@ func (r *recordedRig) setAside(log byte, accepted bool) string {
 func (r *recordedRig) expect(when string, recorded, missing int) {
 	r.Helper()
 	v := r.Inventory()
-	v.Unlisted = r.unlisted
+	v.Unlisted, v.Seen = r.unlisted, r.seen
 	r.equal(when+": missing", len(v.Missing(r.image)), missing)
 	command, _ := v.Update(r.image)
 	r.apply(command)
@@ -90,7 +91,10 @@ func TestUnlistedLogsOfAReplacedDirectoryAreMissing(t *testing.T) {
 	r := newRecordedRig(t)
 	join := func(directory byte, unlisted ...string) {
 		command := meta.JoinCluster{ID: 1, PeerAddress: "a:1"}
-		command.DirectoryID[0], r.unlisted = directory, unlisted
+		command.DirectoryID[0], r.unlisted = directory, map[string]int{}
+		for _, id := range unlisted {
+			r.unlisted[id] = 0
+		}
 		r.apply(command)
 	}
 	join(0, "b", "c")
@@ -103,7 +107,20 @@ func TestUnlistedLogsOfAReplacedDirectoryAreMissing(t *testing.T) {
 	r.restart()
 	r.expect("offline", 1, 0)
 	r.ListDisk(1)
+	r.seen = map[string]bool{"a": true}
 	r.expect("adopted", 0, 0)
+}
+
+func TestUnlistedLogsOfOneReplacedDiskAreMissing(t *testing.T) {
+	r := newRecordedRig(t)
+	r.unlisted = map[string]int{"a": 0, "b": 1, "c": 1}
+	r.expect("found", 2, 0)
+	r.unlisted = map[string]int{"a": 0}
+	r.expect("replaced", 2, 1)
+
+	var report Report
+	report.AddMissing(1, Inventory{Broker: 1, Unlisted: r.unlisted}.Missing(r.image))
+	r.equal("an id that names no held log", report.LostIDs(), []string{"logs-1-b"})
 }
 
 func TestOneBrokerReportsTheSalvageOfARemovedOne(t *testing.T) {

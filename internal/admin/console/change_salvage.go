@@ -115,8 +115,8 @@ func dropSalvage(c *Console, r *request) (*task, error) {
 			if err := salvageadmin.Drop(ctx, t.client, e); err != nil {
 				return "", fmt.Errorf("dropped %d of %d entries; entry %s failed: %w", i, len(entries), e.ID, err)
 			}
-			t.row(fmt.Sprintf("%s-%d", e.Topic, e.Partition), e.ID, fmt.Sprint(e.Broker))
+			t.row(e.Label(), e.ID, fmt.Sprint(e.Broker))
 		}
 		return "These entries were dropped.", nil
-	}}, r.confirmLoss(selection.topic, "this deletes the records for good")
+	}}, r.confirmLoss(cmp.Or(selection.topic, r.text("id")), "this deletes the records for good")
 }

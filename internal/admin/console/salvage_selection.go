@@ -61,6 +61,9 @@ func (c *Console) readableSalvage(r *request, needs ...meta.Operation) (*salvage
 	if err != nil {
 		return nil, err
 	}
+	if slices.ContainsFunc(s.Evicted, salvageadmin.Entry.IsMissing) {
+		return nil, conflict("some selected records are missing; if you still have their disk, start its node with it, or else select other entries by id")
+	}
 	if len(s.Evicted)+len(s.Held) > 0 {
 		return nil, conflict("some selected records are evicted or held, and cannot be read; select other entries by id")
 	}

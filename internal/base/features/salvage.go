@@ -1,8 +1,10 @@
 package features
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -142,6 +144,27 @@ type SalvageEntry struct {
 	Orphan bool `json:"orphan,omitempty"`
 	// EvictedFor is the limit that an evicted entry exceeded, or "missing" if it left with a disk or a broker.
 	EvictedFor string `json:"evicted_for,omitempty"`
+}
+
+const (
+	// SalvageMissing is the EvictedFor of an entry that left with a disk or a broker.
+	SalvageMissing = "missing"
+	// UnlistedLogsPrefix starts the id of an entry that stands for the missing unlisted logs of one disk.
+	UnlistedLogsPrefix = "logs-"
+)
+
+// IsMissing reports whether the entry would return with its disk.
+func (e SalvageEntry) IsMissing() bool { return e.EvictedFor == SalvageMissing }
+
+// IsUnlistedLogs reports whether the entry stands for whole logs. It then has no partition, offsets, counts or time.
+func (e SalvageEntry) IsUnlistedLogs() bool { return strings.HasPrefix(e.ID, UnlistedLogsPrefix) }
+
+// Label names the entry's partition, or says why it has none.
+func (e SalvageEntry) Label() string {
+	if e.IsUnlistedLogs() {
+		return "unlisted logs"
+	}
+	return fmt.Sprintf("%s-%d", cmp.Or(e.Topic, "(unknown topic)"), e.Partition)
 }
 
 // Offsets returns From and To.

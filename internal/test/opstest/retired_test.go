@@ -43,7 +43,7 @@ func salvageAndLoseTheMount(t *testing.T) (s *restoreSite, mount func()) {
 func TestMissingSalvageCanBeGivenUp(t *testing.T) {
 	testenv.SoakOnly(t)
 	s, _ := salvageAndLoseTheMount(t)
-	s.fails(s.argv("salvage replay --all --execute"), "evicted")
+	s.fails(s.argv("salvage replay --all --execute"), "start its node with it")
 	s.run("salvage drop --all --execute", "")
 	s.eventually("cluster status", "is healthy")
 }
