@@ -33,9 +33,6 @@ func stageRestored(staging, source string) error {
 // node confirms no other broker's token login.
 func (s *Server) checkRestoredTokens(ctx context.Context) (err error) {
 	if !hasRestoredMetadata(s.config.DataDir) {
-		if s.cluster != nil {
-			return s.cluster.AwaitRestoredVoters(ctx)
-		}
 		return nil
 	}
 	count := len(s.controller.Image().Access().Tokens)

@@ -150,6 +150,10 @@ func (n *Node) control() {
 			n.returnLeaderships(elections)
 			continue
 		}
+		if _, ok := decision.Command.(meta.ChangeMember); ok && n.checkTokensVerified(n.ctx) != nil {
+			sleep(n.ctx, retryInterval)
+			continue
+		}
 		if err := n.attemptInTerm(term, decision.Command); err != nil {
 			sleep(n.ctx, retryInterval)
 			continue

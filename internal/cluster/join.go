@@ -194,15 +194,18 @@ func (n *Node) admit(ctx context.Context, node peer.Identity, request joinReques
 	if err != nil {
 		return raftctl.Snapshot{}, fmt.Errorf("the advertised peer address %s is unreachable from node %d: %w", node.Address, n.id(), err)
 	}
+	if _, err := n.attempt(ctx, meta.DeleteTopics{}); err != nil { // this node may be behind
+		return raftctl.Snapshot{}, err
+	}
 	if request.Preview {
-		if _, err := n.attempt(ctx, meta.DeleteTopics{}); err != nil { // this node may be behind
-			return raftctl.Snapshot{}, err
-		}
 		return n.quorum.Load().Snapshot(ctx)
 	}
 	n.admitting.Lock()
 	defer n.admitting.Unlock()
 	if err := request.Role.check(n.image(), node.NodeID); err != nil { // first: joining gives up the replicas of the previous directory
+		return raftctl.Snapshot{}, err
+	}
+	if err := n.checkTokensVerified(ctx); err != nil {
 		return raftctl.Snapshot{}, err
 	}
 	if err := n.checkOtherCopies(ctx, node); err != nil && !request.DiscardLastCopies {

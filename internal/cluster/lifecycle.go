@@ -29,7 +29,6 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	if err := n.checkHistory(ctx, quorum); err != nil {
 		return err
 	}
-	n.attachedAt.Store(int64(n.now()))
 	n.quorum.Store(quorum)
 	n.learnFromSeeds(view{self, n.options.Stored, n.verified})
 	n.running.Go(n.follow)

@@ -114,7 +114,6 @@ type Node struct {
 
 	confirmed      atomic.Pointer[time.Time] // see SinceConfirmed
 	tokensAccepted atomic.Bool
-	attachedAt     atomic.Int64 // the value of now in Attach
 
 	foundingLevel meta.FeatureLevel // set by Discover
 

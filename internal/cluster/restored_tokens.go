@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -14,16 +15,14 @@ import (
 // tokenWitnessWait is how long a restored node waits for nodes that start at the same time.
 const tokenWitnessWait = 3 * time.Second
 
+var errTokensUnverified = errors.New("no majority of the voters confirms the delegation tokens")
+
 // tokenQuestion asks whether a node has the same delegation tokens, and not from a restored copy.
 type tokenQuestion struct {
 	Digest string
 	// Confirmed also requires that a serving quorum has confirmed the metadata of the process. A node that has just
 	// started may have its tokens from the one that asks.
 	Confirmed bool
-	// Uptime is that of the node that asks. A node that has joined with an empty directory since then is no witness.
-	Uptime time.Duration
-	// Pending asks instead whether the node is a copy that has yet to verify or revoke its tokens.
-	Pending bool
 }
 
 func tokensDigest(image *meta.Image) string {
@@ -36,30 +35,34 @@ func tokensDigest(image *meta.Image) string {
 
 func (n *Node) serveTokens(_ context.Context, q tokenQuestion) (bool, error) {
 	trusted := !n.options.Restored || n.tokensAccepted.Load()
-	if q.Pending {
-		return !trusted, nil
-	}
-	if !n.options.Stored.Clustered() && n.now()-time.Duration(n.attachedAt.Load()) < q.Uptime {
-		return false, nil
-	}
 	return trusted && (!q.Confirmed || n.confirmed.Load() != nil) && q.Digest == tokensDigest(n.image()), nil
 }
 
 // AcceptTokens says that the tokens of a restored node have been verified or revoked.
 func (n *Node) AcceptTokens() { n.tokensAccepted.Store(true) }
 
-// AwaitRestoredVoters keeps a node that has joined empty from completing a majority that confirms unverified tokens.
-func (n *Node) AwaitRestoredVoters(ctx context.Context) error {
-	pending := func(ctx context.Context, node int32) bool {
-		is, err := n.calls.tokens.Call(ctx, node, tokenQuestion{Pending: true})
-		return err == nil && is
+// checkTokensVerified must pass before a node is given the metadata and before the voters change. Either could otherwise
+// turn the tokens of an unverified copy into those of a majority. It needs no more voters than the change itself, and
+// VerifyTokens needs no such change, so waiting cannot deadlock. The image must be current.
+func (n *Node) checkTokensVerified(ctx context.Context) error {
+	voters, _ := n.image().Voters()
+	if missing := n.missingWitnesses(ctx, voters, len(voters)/2+1, false); len(missing) > 0 {
+		return fmt.Errorf("%w: voters %v are unreachable, behind, or checking restored metadata", errTokensUnverified, missing)
 	}
-	for ; !n.options.Stored.Clustered() && len(n.image().Access().Tokens) > 0; sleep(ctx, retryInterval) {
-		if voters, _ := n.image().Voters(); len(n.askUntilEnough(ctx, voters, 1, pending)) > 0 {
-			break
-		}
+	return nil
+}
+
+// missingWitnesses returns nil if there are no tokens or enough nodes have the same, and otherwise the other nodes.
+func (n *Node) missingWitnesses(ctx context.Context, nodes []int32, enough int, confirmed bool) []int32 {
+	image := n.image()
+	if len(image.Access().Tokens) == 0 {
+		return nil
 	}
-	return ctx.Err()
+	question := tokenQuestion{Digest: tokensDigest(image), Confirmed: confirmed}
+	return n.askUntilEnough(ctx, nodes, enough, func(ctx context.Context, node int32) bool {
+		same, err := n.calls.tokens.Call(ctx, node, question)
+		return err == nil && same
+	})
 }
 
 // VerifyTokens reports whether other nodes show that no restore has undone a revocation. That takes half of the voters,
@@ -75,13 +78,7 @@ func (n *Node) VerifyTokens(ctx context.Context) (bool, error) {
 		}
 		witnesses = slices.Compact(slices.Sorted(slices.Values(witnesses)))
 	}
-	agrees := func(ctx context.Context, node int32) bool {
-		same, err := n.calls.tokens.Call(ctx, node, tokenQuestion{Digest: tokensDigest(n.image()), Confirmed: sole, Uptime: n.now()})
-		return err == nil && same
-	}
-	verified := func() bool {
-		return len(n.image().Access().Tokens) == 0 || len(n.askUntilEnough(ctx, witnesses, enough, agrees)) == 0
-	}
+	verified := func() bool { return len(n.missingWitnesses(ctx, witnesses, enough, sole)) == 0 }
 	for deadline := n.now() + tokenWitnessWait; n.now() < deadline && ctx.Err() == nil; sleep(ctx, retryInterval/4) {
 		if verified() {
 			return true, nil

@@ -1,0 +1,162 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"ringlog/internal/cluster/controller"
+	"ringlog/internal/cluster/peer"
+	"ringlog/internal/cluster/rpc"
+	"ringlog/meta"
+	"ringlog/raftctl"
+)
+
+// tokenCluster has voters and one learner, the last node, on loopback. Node 0 is a copy that a test can make unverified.
+type tokenCluster struct {
+	*testing.T
+	ctx         context.Context
+	nodes       []*Node
+	directories byte
+	checks      atomic.Int32 // how often a voter has asked itself about the tokens
+	lagging     atomic.Int32 // the node that gets no raft messages, if positive
+}
+
+type laggingTransport struct {
+	*Node
+	lagging *atomic.Int32
+}
+
+func (l laggingTransport) Send(messages []raftctl.Message) {
+	l.Node.Send(slices.DeleteFunc(slices.Clone(messages), func(m raftctl.Message) bool { return m.To > 0 && m.To == l.lagging.Load() }))
+}
+
+func startTokenCluster(t *testing.T, voters int32) *tokenCluster {
+	t.Parallel()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	t.Cleanup(cancel)
+	c := &tokenCluster{T: t, ctx: ctx}
+	for id := range voters + 1 {
+		n := c.emptyNode(id, voters)
+		options := raftctl.Options{NodeID: id, ClusterID: "AAAAAAAAAAAAAAAAAAAAAQ", Transport: laggingTransport{n, &c.lagging}}
+		if id == 0 {
+			options.Create, options.Level = true, meta.LevelMax
+		} else {
+			c.await("the join", func() bool {
+				options.Join, _ = n.join(ctx, c.nodes[0].identity().Address, false)
+				return options.Join != nil
+			})
+		}
+		quorum, err := raftctl.Open(ctx, t.TempDir(), options)
+		c.check(err)
+		t.Cleanup(func() { n.Close(); _ = quorum.Close() })
+		c.check(n.Attach(ctx, quorum))
+		c.check(n.Register(ctx, meta.StartBroker{ID: id, DirectoryID: n.identity().DirectoryID}))
+		c.nodes = append(c.nodes, n)
+	}
+	c.await("the voters", func() bool { return c.voters() == int(voters) })
+	return c
+}
+
+func (c *tokenCluster) emptyNode(id, voters int32) *Node {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	c.check(err)
+	c.directories++
+	n := New(Options{Self: peer.Identity{NodeID: id, DirectoryID: [16]byte{c.directories}, Address: listener.Addr().String()},
+		Listener: listener, Voters: voters, Restored: id == 0, Controller: controller.Config{SessionTimeout: time.Minute},
+		HeartbeatInterval: retryInterval, Fatal: func(error) {}, Logger: slog.New(slog.DiscardHandler)})
+	c.Cleanup(n.Close)
+	n.AcceptTokens()
+	n.calls.tokens = rpc.Handle(&rpc.Endpoint{NodeID: id, Send: n.Call}, rpc.Tokens, func(ctx context.Context, q tokenQuestion) (bool, error) {
+		c.checks.Add(1)
+		return n.serveTokens(ctx, q)
+	})
+	return n
+}
+
+func (c *tokenCluster) check(err error) {
+	if c.Helper(); err != nil {
+		c.Fatal(err)
+	}
+}
+
+func (c *tokenCluster) await(what string, done func() bool) {
+	for !done() {
+		if !sleep(c.ctx, retryInterval/10) {
+			c.Fatalf("timed out waiting for %s", what)
+		}
+	}
+}
+
+func (c *tokenCluster) voters() int {
+	voters, _ := c.nodes[0].image().Voters()
+	return len(voters)
+}
+
+// restore leaves a token, an unverified copy, and only as many running voters as a quorum needs.
+func (c *tokenCluster) restore() {
+	first := c.nodes[0]
+	c.check(first.Insist(c.ctx, meta.CreateToken{Token: meta.Token{ID: strings.Repeat("a", meta.TokenIDBytes), ExpiresMillis: 1, MaxMillis: 1}}))
+	first.tokensAccepted.Store(false)
+	for _, n := range c.nodes[c.voters()/2+1 : c.voters()] {
+		n.Close()
+		c.check(first.Insist(c.ctx, meta.FenceBroker{ID: n.id(), Epoch: n.epoch.Load(), Stopped: true}))
+	}
+}
+
+func TestUnverifiedTokensDelayJoin(t *testing.T) {
+	for _, voters := range []int32{3, 5} {
+		t.Run(fmt.Sprint(voters), func(t *testing.T) {
+			c := startTokenCluster(t, voters)
+			c.restore()
+			admit := func(n *Node) error {
+				_, err := c.nodes[1].admit(c.ctx, n.identity(), joinRequest{})
+				return err
+			}
+			replaced, added := c.emptyNode(voters-1, voters), c.emptyNode(9, voters)
+			for _, n := range []*Node{replaced, added} {
+				c.await("the rejection", func() bool {
+					err := admit(n)
+					if err == nil {
+						t.Fatalf("node %d joined", n.id())
+					}
+					return errors.Is(err, errTokensUnverified)
+				})
+			}
+			c.nodes[0].AcceptTokens()
+			c.await("the replacement", func() bool { return admit(replaced) == nil })
+			c.nodes[0].tokensAccepted.Store(false)
+			c.check(c.nodes[0].Insist(c.ctx, meta.RemoveExpiredTokens{NowMillis: 2}))
+			c.await("a join without tokens", func() bool { return admit(added) == nil })
+		})
+	}
+}
+
+func TestUnverifiedTokensDelayJoinThroughLaggingNode(t *testing.T) {
+	c := startTokenCluster(t, 3)
+	c.lagging.Store(3)
+	c.restore()
+	_, err := c.nodes[3].admit(c.ctx, c.emptyNode(9, 3).identity(), joinRequest{})
+	if _, joined := c.nodes[0].image().Member(9); joined || err == nil {
+		t.Errorf("joined: %t, error: %v", joined, err)
+	}
+}
+
+func TestUnverifiedTokensDelayPromotion(t *testing.T) {
+	c := startTokenCluster(t, 3)
+	c.restore()
+	c.check(c.nodes[0].Insist(c.ctx, meta.NominateVoters{IDs: []int32{0, 1, 2, 3}}))
+	c.await("the controller's attempts", func() bool { return c.checks.Load() > 2 || c.voters() > 3 })
+	if c.voters() > 3 {
+		t.Fatal("the learner was promoted")
+	}
+	c.nodes[0].AcceptTokens()
+	c.await("the promotion", func() bool { return c.voters() == 4 })
+}
