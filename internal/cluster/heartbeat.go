@@ -150,9 +150,12 @@ func (n *Node) control() {
 			n.returnLeaderships(elections)
 			continue
 		}
-		if _, ok := decision.Command.(meta.ChangeMember); ok && n.checkTokensVerified(n.ctx) != nil {
-			sleep(n.ctx, retryInterval)
-			continue
+		if change, ok := decision.Command.(meta.ChangeMember); ok {
+			if err := n.checkTokensVerified(n.ctx); err != nil {
+				n.warn.Warn("waiting to change the voters", "node", change.ID, "error", err)
+				sleep(n.ctx, retryInterval)
+				continue
+			}
 		}
 		if err := n.attemptInTerm(term, decision.Command); err != nil {
 			sleep(n.ctx, retryInterval)

@@ -39,6 +39,9 @@ func (n *Node) Propose(ctx context.Context, command meta.Command) (meta.Result, 
 	case meta.CreatePartitionsResult:
 		n.awaitLogs(ctx, result.Topics)
 	}
+	if err := n.confirmRevocation(ctx, command); err != nil {
+		return nil, err
+	}
 	n.Propagate(ctx)
 	return result, nil
 }

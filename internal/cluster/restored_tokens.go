@@ -6,23 +6,29 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"ringlog/meta"
 )
 
-// tokenWitnessWait is how long a restored node waits for nodes that start at the same time.
-const tokenWitnessWait = 3 * time.Second
+const (
+	// tokenWitnessWait is how long a restored node waits for nodes that start at the same time.
+	tokenWitnessWait = 3 * time.Second
+	// tokenComparisons is how often a voter is asked in one check. Nodes differ for a moment after every renewal.
+	tokenComparisons = 10
+)
 
-var errTokensUnverified = errors.New("no majority of the voters confirms the delegation tokens")
+var (
+	errTokensUnverified      = errors.New("no majority of the voters confirms the delegation tokens")
+	errRevocationUnconfirmed = errors.New("the change is committed, but no majority of the voters has applied it yet")
+)
 
-// tokenQuestion asks whether a node has the same delegation tokens, and not from a restored copy.
+// tokenQuestion asks whether a node has the same delegation tokens and voters, and not from a restored copy.
 type tokenQuestion struct {
 	Digest string
-	// Confirmed also requires that a serving quorum has confirmed the metadata of the process. A node that has just
-	// started may have its tokens from the one that asks.
-	Confirmed bool
+	Voters map[int32]uint32 // incarnations by node id
 }
 
 func tokensDigest(image *meta.Image) string {
@@ -33,9 +39,20 @@ func tokensDigest(image *meta.Image) string {
 	return hex.EncodeToString(hash.Sum(nil))
 }
 
+func voterIncarnations(image *meta.Image) map[int32]uint32 {
+	voters := map[int32]uint32{}
+	for _, m := range image.Members() {
+		if m.Voter {
+			voters[m.ID] = m.Incarnation
+		}
+	}
+	return voters
+}
+
 func (n *Node) serveTokens(_ context.Context, q tokenQuestion) (bool, error) {
 	trusted := !n.options.Restored || n.tokensAccepted.Load()
-	return trusted && (!q.Confirmed || n.confirmed.Load() != nil) && q.Digest == tokensDigest(n.image()), nil
+	image := n.image()
+	return trusted && maps.Equal(q.Voters, voterIncarnations(image)) && q.Digest == tokensDigest(image), nil
 }
 
 // AcceptTokens says that the tokens of a restored node have been verified or revoked.
@@ -45,40 +62,66 @@ func (n *Node) AcceptTokens() { n.tokensAccepted.Store(true) }
 // turn the tokens of an unverified copy into those of a majority. It needs no more voters than the change itself, and
 // VerifyTokens needs no such change, so waiting cannot deadlock. The image must be current.
 func (n *Node) checkTokensVerified(ctx context.Context) error {
-	voters, _ := n.image().Voters()
-	if missing := n.missingWitnesses(ctx, voters, len(voters)/2+1, false); len(missing) > 0 {
+	if len(n.image().Access().Tokens) == 0 {
+		return nil
+	}
+	voters := voterIncarnations(n.image())
+	agrees := func(ctx context.Context, node int32) bool {
+		for range tokenComparisons {
+			same, err := n.calls.tokens.Call(ctx, node, tokenQuestion{tokensDigest(n.image()), voters})
+			if err != nil || same || !sleep(ctx, retryInterval/tokenComparisons) {
+				return err == nil && same
+			}
+		}
+		return false
+	}
+	if missing := n.askUntilEnough(ctx, slices.Sorted(maps.Keys(voters)), len(voters)/2+1, agrees); len(missing) > 0 {
 		return fmt.Errorf("%w: voters %v are unreachable, behind, or checking restored metadata", errTokensUnverified, missing)
 	}
 	return nil
 }
 
-// missingWitnesses returns nil if there are no tokens or enough nodes have the same, and otherwise the other nodes.
-func (n *Node) missingWitnesses(ctx context.Context, nodes []int32, enough int, confirmed bool) []int32 {
-	image := n.image()
-	if len(image.Access().Tokens) == 0 {
-		return nil
+// mayRevokeTokens does not look at the tokens, because this node may not have applied the newest ones.
+// RemoveExpiredTokens does not count: a restore does not make those tokens valid.
+func mayRevokeTokens(command meta.Command) bool {
+	switch command := command.(type) {
+	case meta.SetTokenExpiry:
+		return true
+	case meta.AlterAccess:
+		return slices.ContainsFunc(command.Credentials, func(c meta.Credential) bool { return c.Iterations == 0 })
 	}
-	question := tokenQuestion{Digest: tokensDigest(image), Confirmed: confirmed}
-	return n.askUntilEnough(ctx, nodes, enough, func(ctx context.Context, node int32) bool {
-		same, err := n.calls.tokens.Call(ctx, node, question)
-		return err == nil && same
-	})
+	return false
 }
 
-// VerifyTokens reports whether other nodes show that no restore has undone a revocation. That takes half of the voters,
-// which includes one of every majority. A sole voter relies on any broker that has kept running.
-func (n *Node) VerifyTokens(ctx context.Context) (bool, error) {
-	witnesses, nominated := n.image().Voters()
-	enough := (max(len(witnesses), len(nominated)) + 1) / 2 // a voter that has lost its disk is only nominated
-	sole := slices.Equal(witnesses, []int32{n.id()})
-	if sole {
-		enough = 1
-		for _, b := range n.image().Brokers() {
-			witnesses = append(witnesses, b.ID)
-		}
-		witnesses = slices.Compact(slices.Sorted(slices.Values(witnesses)))
+// confirmRevocation waits until a majority of the voters has applied a committed command that may revoke tokens.
+// A restored quorum silently overwrites an entry that a voter has only stored.
+func (n *Node) confirmRevocation(ctx context.Context, command meta.Command) error {
+	if !mayRevokeTokens(command) || !n.image().Finalized(meta.FeatureDelegationTokens) {
+		return nil
 	}
-	verified := func() bool { return len(n.missingWitnesses(ctx, witnesses, enough, sole)) == 0 }
+	ctx, cancel := context.WithTimeout(ctx, proposalTimeout)
+	defer cancel()
+	index := n.image().Index
+	applied := func(ctx context.Context, node int32) bool { // unlike serves, also true for a voter that is starting
+		status, err := n.calls.progress.Call(ctx, node, struct{}{})
+		return err == nil && status.Applied >= index
+	}
+	for {
+		voters, _ := n.image().Voters()
+		silent := n.askUntilEnough(ctx, voters, len(voters)/2+1, applied)
+		if len(silent) == 0 {
+			return nil
+		}
+		if !sleep(ctx, retryInterval/4) {
+			return fmt.Errorf("%w: voters %v are unreachable or behind: %w", errRevocationUnconfirmed, silent, ctx.Err())
+		}
+	}
+}
+
+// VerifyTokens reports whether the other voters show that no restore has undone a revocation.
+// docs/internals/restores.md explains why that takes a majority.
+func (n *Node) VerifyTokens(ctx context.Context) (bool, error) {
+	verified := func() bool { return n.checkTokensVerified(ctx) == nil }
 	for deadline := n.now() + tokenWitnessWait; n.now() < deadline && ctx.Err() == nil; sleep(ctx, retryInterval/4) {
 		if verified() {
 			return true, nil

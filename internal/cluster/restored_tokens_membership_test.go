@@ -25,8 +25,9 @@ type tokenCluster struct {
 	ctx         context.Context
 	nodes       []*Node
 	directories byte
-	checks      atomic.Int32 // how often a voter has asked itself about the tokens
-	lagging     atomic.Int32 // the node that gets no raft messages, if positive
+	checks      atomic.Int32           // how often a voter has asked itself about the tokens
+	lagging     atomic.Int32           // the node that gets no raft messages, if positive
+	behind      atomic.Pointer[func()] // if set, a node that asks itself for its progress calls it and finds nothing applied
 }
 
 type laggingTransport struct {
@@ -78,6 +79,14 @@ func (c *tokenCluster) emptyNode(id, voters int32) *Node {
 		c.checks.Add(1)
 		return n.serveTokens(ctx, q)
 	})
+	n.calls.progress = rpc.Handle(&rpc.Endpoint{NodeID: id, Send: n.Call}, rpc.Progress, func(context.Context, struct{}) (raftctl.Status, error) {
+		status := n.quorum.Load().Status()
+		if behind := c.behind.Load(); behind != nil {
+			(*behind)()
+			status.Applied = 0
+		}
+		return status, nil
+	})
 	return n
 }
 
@@ -100,10 +109,16 @@ func (c *tokenCluster) voters() int {
 	return len(voters)
 }
 
+func (c *tokenCluster) createToken() string {
+	id := strings.Repeat("a", meta.TokenIDBytes)
+	c.check(c.nodes[0].Insist(c.ctx, meta.CreateToken{Token: meta.Token{ID: id, ExpiresMillis: 1, MaxMillis: 1 << 40}}))
+	return id
+}
+
 // restore leaves a token, an unverified copy, and only as many running voters as a quorum needs.
 func (c *tokenCluster) restore() {
 	first := c.nodes[0]
-	c.check(first.Insist(c.ctx, meta.CreateToken{Token: meta.Token{ID: strings.Repeat("a", meta.TokenIDBytes), ExpiresMillis: 1, MaxMillis: 1}}))
+	c.createToken()
 	first.tokensAccepted.Store(false)
 	for _, n := range c.nodes[c.voters()/2+1 : c.voters()] {
 		n.Close()
@@ -153,10 +168,84 @@ func TestUnverifiedTokensDelayPromotion(t *testing.T) {
 	c := startTokenCluster(t, 3)
 	c.restore()
 	c.check(c.nodes[0].Insist(c.ctx, meta.NominateVoters{IDs: []int32{0, 1, 2, 3}}))
-	c.await("the controller's attempts", func() bool { return c.checks.Load() > 2 || c.voters() > 3 })
+	c.await("the controller's attempts", func() bool { return c.checks.Load() > 2*tokenComparisons || c.voters() > 3 })
 	if c.voters() > 3 {
 		t.Fatal("the learner was promoted")
 	}
 	c.nodes[0].AcceptTokens()
 	c.await("the promotion", func() bool { return c.voters() == 4 })
+}
+
+func TestTokenWitnessesKnowOtherVoters(t *testing.T) {
+	c := startTokenCluster(t, 3)
+	c.createToken()
+	outdated := c.nodes[2]
+	c.check(outdated.catchUp(c.ctx))
+	c.lagging.Store(2)
+	c.check(c.nodes[0].Insist(c.ctx, meta.NominateVoters{IDs: []int32{0, 1, 2, 3}}))
+	c.await("the promotion", func() bool { return c.voters() == 4 })
+	c.check(c.nodes[1].catchUp(c.ctx))
+	if err := outdated.checkTokensVerified(c.ctx); !errors.Is(err, errTokensUnverified) {
+		t.Errorf("check against the former voters: %v", err)
+	}
+}
+
+func TestRestoredTokensNeedMajority(t *testing.T) {
+	for _, voters := range [][]int32{{0}, {0, 1}, {0, 1, 2}} {
+		t.Run(fmt.Sprint(len(voters)), func(t *testing.T) {
+			c := startTokenCluster(t, 3)
+			c.createToken()
+			c.check(c.nodes[0].Insist(c.ctx, meta.NominateVoters{IDs: voters}))
+			c.await("the demotions", func() bool { return c.voters() == len(voters) })
+			c.nodes[0].tokensAccepted.Store(false)
+			if verified, err := c.nodes[0].VerifyTokens(c.ctx); err != nil || verified != (len(voters) == 3) {
+				t.Errorf("verified: %t, error: %v", verified, err)
+			}
+		})
+	}
+}
+
+func TestTokenCheckPassesDuringRenewals(t *testing.T) {
+	c := startTokenCluster(t, 3)
+	id := c.createToken()
+	ctx, stop := context.WithCancel(c.ctx)
+	defer stop()
+	c.nodes[1].running.Go(func() {
+		for period := int64(2); ctx.Err() == nil; period++ {
+			_, _ = c.nodes[1].Propose(ctx, meta.SetTokenExpiry{ID: id, PeriodMillis: period})
+		}
+	})
+	c.nodes[0].tokensAccepted.Store(false)
+	c.await("the renewals", func() bool {
+		if verified, err := c.nodes[0].VerifyTokens(c.ctx); !verified {
+			t.Fatalf("not verified: %v", err)
+		}
+		return c.nodes[0].image().Access().Token(id).ExpiresMillis > 20
+	})
+}
+
+func TestTokenRevocationWaitsForMajority(t *testing.T) {
+	for name, command := range map[string]meta.Command{
+		"expiry":        meta.SetTokenExpiry{ID: strings.Repeat("a", meta.TokenIDBytes), PeriodMillis: -1},
+		"user deletion": meta.AlterAccess{Credentials: []meta.Credential{{User: "alice", Mechanism: 1}}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := startTokenCluster(t, 3)
+			c.restore()
+			ctx, cancel := context.WithCancel(c.ctx)
+			defer cancel()
+			var questions atomic.Int32
+			behind := func() {
+				if questions.Add(1) > 2 {
+					cancel()
+				}
+			}
+			c.behind.Store(&behind)
+			if _, err := c.nodes[0].Propose(ctx, command); !errors.Is(err, errRevocationUnconfirmed) {
+				t.Errorf("applied by one voter of three: %v", err)
+			}
+			c.behind.Store(nil)
+			c.check(c.nodes[0].confirmRevocation(c.ctx, command))
+		})
+	}
 }

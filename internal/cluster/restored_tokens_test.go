@@ -7,7 +7,7 @@ import (
 
 func TestTokenQuestionFixture(t *testing.T) {
 	var got tokenQuestion
-	if err := json.Unmarshal([]byte(`{"Digest":"e3b0","Confirmed":true}`), &got); err != nil || got != (tokenQuestion{"e3b0", true}) {
+	if err := json.Unmarshal([]byte(`{"Digest":"e3b0","Voters":{"1":2}}`), &got); err != nil || got.Digest != "e3b0" || got.Voters[1] != 2 {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
@@ -19,10 +19,10 @@ func TestTokenWitness(t *testing.T) {
 			t.Errorf("%s: %t", state, got)
 		}
 	}
-	same := tokenQuestion{Digest: tokensDigest(n.image())}
+	same := tokenQuestion{tokensDigest(n.image()), voterIncarnations(n.image())}
 	expect("original", same, true)
-	expect("other tokens", tokenQuestion{}, false)
-	expect("just started", tokenQuestion{Digest: same.Digest, Confirmed: true}, false)
+	expect("other tokens", tokenQuestion{Voters: same.Voters}, false)
+	expect("replaced voter", tokenQuestion{same.Digest, map[int32]uint32{n.id(): same.Voters[n.id()] + 1}}, false)
 	n.options.Restored = true
 	expect("copy", same, false)
 	n.AcceptTokens()

@@ -192,10 +192,6 @@ func (s *Session) ExpireToken(ctx context.Context, hmacOrID []byte, periodMillis
 	}
 	expiresMillis = t.ExpiryAfter(nowMillis, max(periodMillis, 0))
 	s.auditTokenChange(fmt.Sprintf("expire delegation token %s of %q in %d ms", t.ID, t.Owner, max(expiresMillis-nowMillis, 0)))
-	// A restored quorum silently overwrites an entry that a voter has stored but not applied.
-	if err := issuer.store().Confirm(ctx); err != nil {
-		return 0, err
-	}
 	return expiresMillis, nil
 }
 

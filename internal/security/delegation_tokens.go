@@ -35,7 +35,7 @@ type TokenStore interface {
 	MayLag() bool
 	// TrustedFor returns how much longer open sessions may rely on Authority.Image. It takes no lock.
 	TrustedFor() time.Duration
-	// Confirm returns nil once Authority.Image and a majority of the voters have applied every change that was committed before the call.
+	// Confirm returns nil once Authority.Image has every change that was committed before the call.
 	Confirm(context.Context) error
 }
 

@@ -272,16 +272,3 @@ func TestDelegationTokenSessionClosesWithoutQuorum(t *testing.T) {
 		})
 	}
 }
-
-func TestDelegationTokenRevocationNeedsConfirmation(t *testing.T) {
-	p := openIssuingPort(t)
-	p.confirm = func() error {
-		if p.image.Access().Token(p.token.ID) == nil {
-			return context.DeadlineExceeded
-		}
-		return nil
-	}
-	if _, err := p.alice.ExpireToken(t.Context(), []byte(p.token.HMAC), -1); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("a revocation that no majority has applied: %v", err)
-	}
-}

@@ -79,11 +79,14 @@ func TestDelegationTokensOfRestoredController(t *testing.T) {
 
 // expectRevocationByRestore restores one voter of the running cluster, and then all voters of the stopped one.
 func (c secureCluster) expectRevocationByRestore(t *testing.T, voters []*devcluster.Node) {
-	login := withToken(c.asAlice, c.newToken())
+	token := c.newToken()
+	login := withToken(c.asAlice, token)
 	check(voters[0].Stop())
 	replaceWithCopy(t, voters[0].DataDir)
 	check(voters[0].Start(c.ctx))
-	if _, err := c.dial(c.Nodes[0].Kafka, login); err != nil {
+	if len(voters) == 1 {
+		c.awaitLogin(c.Nodes[0], token, kerr.SaslAuthenticationFailed)
+	} else if _, err := c.dial(c.Nodes[0].Kafka, login); err != nil {
 		t.Errorf("login after one node was restored: %v", err)
 	}
 	c.Kill()
