@@ -73,6 +73,8 @@ type Options struct {
 	// StoredMetadata, if set, is what the metadata log held at startup, including uncommitted entries. It helps
 	// elections to recognize a restored disk.
 	StoredMetadata *meta.Image
+	// IsLeftOver, which is optional, reports whether an unlisted log needs no decision of an operator.
+	IsLeftOver func(meta.LogID) bool
 	// Version is the release that admin tools show.
 	Version string
 	// TopicReadyTimeout bounds how long a topic create waits for its logs after the

@@ -35,8 +35,6 @@ type Cluster struct {
 	// RetiredLogs, which is optional, describes the replicas that this directory had before it was replaced and rejoined.
 	// Each has its Origin. Those that are unlisted are compared with their leaders and removed.
 	RetiredLogs []*meta.Tombstone
-	// IsLeftOver, which is optional, reports whether an unlisted log needs no decision of an operator.
-	IsLeftOver func(meta.LogID) bool
 }
 
 // ReplicationMetrics describes the replication of one broker.

@@ -39,9 +39,6 @@ func (m *remover) removeRetiredLogs() {
 			if err != nil && !retry && b.closing.Err() == nil {
 				b.limitedLogger.Warn("a log of a replaced directory stays unlisted", "log", t.Label, "id", t.LogID, "error", err)
 			}
-			if !retry && r.unlisted[engine.LogID(t.LogID)] {
-				b.salvage.comparing.Delete(t.LogID)
-			}
 			return !retry
 		})
 	}
@@ -76,6 +73,7 @@ func (r *retiredRemover) remove(t *meta.Tombstone) error {
 	if err := r.guard.setAside(b.closing, r.seen, s); err != nil {
 		return err
 	}
+	defer b.salvage.release(t.LogID)()
 	now := r.partitionOf(t)
 	if now == nil {
 		return nil
@@ -86,7 +84,6 @@ func (r *retiredRemover) remove(t *meta.Tombstone) error {
 	if err := b.engine.Remove(b.closing, engine.LogID(t.LogID)); err != nil {
 		return err
 	}
-	delete(r.unlisted, engine.LogID(t.LogID))
 	b.log.Info("compared a log of a replaced directory with its leader and removed it", "log", t.Label, "id", t.LogID)
 	return nil
 }

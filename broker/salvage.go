@@ -27,19 +27,16 @@ type salvager struct {
 	store  *salvage.Store
 	// running counts the goroutines that replication has started.
 	running sync.WaitGroup
-	// comparing has the meta.LogID of each of Cluster.RetiredLogs, unless it has to stay unlisted.
-	comparing sync.Map
+	// recording is the lock of record. leaving has the meta.LogID of each unlisted log that is being deleted.
+	recording chan struct{}
+	leaving   sync.Map
 	// seen has the disk of each log that was found unopened, by its id as text. Such a log leaves only on purpose.
 	seen sync.Map
 }
 
 func (s *salvager) init(b *Broker) {
-	if s.broker = b; b.options.Cluster != nil {
-		for _, t := range b.options.Cluster.RetiredLogs {
-			s.comparing.Store(t.LogID, true)
-		}
-		s.noteSeen(b.disks(), slices.Values(b.engine.Unknown()))
-	}
+	s.broker, s.recording = b, make(chan struct{}, 1)
+	s.noteSeen(b.disks(), slices.Values(b.engine.Unknown()))
 	s.store = salvage.NewStore(salvage.Options{
 		Broker: b.options.NodeID, Disks: s.disks, Now: b.Now, AgreedTime: b.ExpiryTime, Logger: b.log,
 		Limits: func() salvage.Limits {

@@ -16,13 +16,10 @@ const salvageRecordTimeout = 3 * time.Second
 
 func (s *salvager) inventory(image *meta.Image) salvage.Inventory {
 	v := s.store.Inventory()
-	cluster := s.broker.options.Cluster
-	if cluster == nil {
-		return v
-	}
+	isLeftOver := s.broker.options.IsLeftOver
 	disks, orphans := s.broker.disks(), s.broker.orphans(image)
 	s.noteSeen(disks, maps.Keys(orphans))
-	v.Unlisted, v.Seen = make(map[string]int), make(map[string]bool)
+	v.Unlisted, v.Seen = make(map[string]bool), make(map[string]bool)
 	for _, r := range image.SalvageRecords() {
 		if r.Broker == v.Broker && r.Topic == (meta.TopicID{}) {
 			_, v.Seen[r.ID] = s.seen.Load(r.ID)
@@ -30,14 +27,23 @@ func (s *salvager) inventory(image *meta.Image) salvage.Inventory {
 	}
 	for orphan := range orphans {
 		id := meta.LogID(orphan)
-		_, recorded := v.Seen[id.String()] // it stays so during a comparison, in case the disk leaves again
-		if _, comparing := s.comparing.Load(id); comparing && !recorded || cluster.IsLeftOver != nil && cluster.IsLeftOver(id) {
-			v.Other = append(v.Other, id.String())
-		} else {
-			v.Unlisted[id.String()] = s.broker.diskOf(orphan)
-		}
+		_, leaving := s.leaving.Load(id)
+		v.Unlisted[id.String()] = !leaving && (isLeftOver == nil || !isLeftOver(id))
 	}
 	return v
+}
+
+// release takes unlisted logs out of the metadata before their deletion, so that a crash does not leave them missing.
+func (s *salvager) release(logs ...meta.LogID) (done func()) {
+	for _, id := range logs {
+		s.leaving.Store(id, true)
+	}
+	s.record()
+	return func() {
+		for _, id := range logs {
+			s.leaving.Delete(id)
+		}
+	}
 }
 
 // noteSeen skips offline disks, whose logs the engine only remembers. Read disks before logs.
@@ -69,15 +75,25 @@ func (s *salvager) keepRecorded() {
 	}
 }
 
-// record makes one attempt. Concurrent ones may undo each other until the next, which never hides a missing entry.
+// record brings the metadata up to date, and stops at the first failure.
 func (s *salvager) record() {
-	b, image := s.broker, s.broker.Image()
-	if !image.Finalized(meta.FeatureSalvage) {
+	b := s.broker
+	select {
+	case s.recording <- struct{}{}:
+		defer func() { <-s.recording }()
+	case <-time.After(salvageRecordTimeout):
 		return
 	}
-	if command, needed := s.inventory(image).Update(image); needed {
-		if err := s.propose(command); err != nil && b.closing.Err() == nil {
-			b.limitedLogger.Warn("cannot record salvage in the metadata; retrying", "error", err)
+	for image := b.Image(); image.Finalized(meta.FeatureSalvage); image = b.Image() {
+		command, needed := s.inventory(image).Update(image)
+		if !needed {
+			return
+		}
+		if err := s.propose(command); err != nil {
+			if b.closing.Err() == nil {
+				b.limitedLogger.Warn("cannot record salvage in the metadata; retrying", "error", err)
+			}
+			return
 		}
 	}
 }

@@ -21,7 +21,7 @@ func (b *Broker) UnlistedLogs() (ids []meta.LogID) {
 
 // RemoveUnlistedLogs deletes those of the logs that are unlisted, and returns them.
 func (b *Broker) RemoveUnlistedLogs(ctx context.Context, ids []meta.LogID) (removed []meta.LogID, err error) {
-	defer b.salvage.record()
+	defer b.salvage.release(ids...)()
 	unlisted := b.orphans(b.Image())
 	for _, id := range ids {
 		if !unlisted[engine.LogID(id)] {

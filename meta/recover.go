@@ -114,8 +114,9 @@ func (h *SurvivorHistory) Append(index uint64, command Command) {
 	}
 	h.Image, _, _, _ = Apply(before, index, command)
 	_, cleansUp := command.(RemoveTombstones)
+	_, records := command.(RecordSalvage)
 	switch fence, fences := command.(FenceBroker); {
-	case cleansUp: // the survivor's remover runs until its process ends
+	case cleansUp || records: // the survivor's remover runs until its process ends
 	case !fences:
 		h.beforeShutdown = nil
 	case fence.Stopped && before.Alive(h.survivor) && !h.Image.Alive(h.survivor):

@@ -20,10 +20,9 @@ type SalvageKey struct {
 // the broker's disks and its membership, so that their loss is reported.
 type SalvageRecord struct {
 	SalvageKey
-	// Topic is zero for the unlisted logs of one Incarnation of the broker. ID then names one of those logs.
-	Topic       TopicID
-	Incarnation uint32
-	Partition   int32
+	// Topic is zero for an unlisted log, which ID then names.
+	Topic     TopicID
+	Partition int32
 	// The offsets are [From, To). Millis is when they were set aside.
 	From, To, Records, Millis int64
 }
@@ -85,13 +84,13 @@ func (d *decoder) salvageKey() SalvageKey { return SalvageKey{d.int32(), d.text(
 func (e *encoder) salvageRecord(r SalvageRecord) {
 	e.salvageKey(r.SalvageKey)
 	e.id(r.Topic)
-	for _, n := range []int64{int64(int32(r.Incarnation)), int64(r.Partition), r.From, r.To, r.Records, r.Millis} {
+	for _, n := range []int64{int64(r.Partition), r.From, r.To, r.Records, r.Millis} {
 		e.signed(n)
 	}
 }
 
 func (d *decoder) salvageRecord() SalvageRecord {
-	return SalvageRecord{d.salvageKey(), d.id(), uint32(d.int32()), d.int32(), d.signed(), d.signed(), d.signed(), d.signed()}
+	return SalvageRecord{d.salvageKey(), d.id(), d.int32(), d.signed(), d.signed(), d.signed(), d.signed()}
 }
 
 func (command RecordSalvage) encode(e *encoder) {

@@ -8,8 +8,8 @@ import (
 )
 
 func TestSalvageRecordsFixture(t *testing.T) {
-	entry := SalvageRecord{SalvageKey{2, "a"}, TopicID{1}, 0, 3, 10, 20, 9, 1000}
-	logs, dropped := SalvageRecord{SalvageKey: SalvageKey{1, "b"}, Incarnation: 4}, SalvageKey{1, "a"}
+	entry := SalvageRecord{SalvageKey{2, "a"}, TopicID{1}, 3, 10, 20, 9, 1000}
+	logs, dropped := SalvageRecord{SalvageKey: SalvageKey{1, "b"}, Millis: 4}, SalvageKey{1, "a"}
 	command := RecordSalvage{Remove: []SalvageKey{dropped}, Put: []SalvageRecord{entry, logs}}
 	image := applyAll(t, revisedCluster(t), RecordSalvage{Put: []SalvageRecord{{SalvageKey: dropped}, {SalvageKey: logs.SalvageKey}}}, command)
 	var section encoder

@@ -16,13 +16,14 @@ const replicationChannel = "replication"
 
 // withCluster connects a broker to its peers.
 func (s *Server) withCluster(options broker.Options) broker.Options {
+	options.IsLeftOver = s.leftOver.has
 	if s.cluster != nil {
 		options.Controller, options.Finalize = s.cluster, s.cluster.Finalize
 		options.ReplicationFactorDerived = s.config.Broker["default.replication.factor"] == ""
 		options.StoredMetadata, s.stored = s.stored, nil
 		options.Cluster = &broker.Cluster{
 			Call: s.cluster.Call, LeaseValid: s.cluster.LeaseValid, LeaseGeneration: s.cluster.LeaseGeneration, Doubted: s.doubted.list(), DoubtChanged: s.doubted.set,
-			IsForeignDeletion: s.foreign.contains, IsLeftOver: s.leftOver.has, RetiredLogs: slices.Collect(maps.Values(s.retiredLogs)),
+			IsForeignDeletion: s.foreign.contains, RetiredLogs: slices.Collect(maps.Values(s.retiredLogs)),
 			Dial: func(ctx context.Context, node int32) (net.Conn, error) {
 				return s.cluster.Dial(ctx, node, replicationChannel)
 			},

@@ -148,7 +148,7 @@ func (app *application) printSalvage(entries []salvageadmin.Entry) {
 		case len(e.Corrupt) > 0:
 			state += ", partly corrupt"
 		}
-		if e.IsUnlistedLogs() {
+		if e.IsUnlistedLog() {
 			rows = append(rows, []string{e.ID, fmt.Sprint(e.Broker), e.Label(), "-", "-", "-", e.Reason, "-", state})
 			continue
 		}

@@ -114,7 +114,7 @@ func (c *call) serveSalvage(q features.SalvageRequest, r *features.SalvageRespon
 	}
 	if err == nil && q.Op.Changes() {
 		detail := fmt.Sprintf("%s salvage entry %s", q.Op, entry.ID)
-		if !strings.HasPrefix(entry.ID, features.UnlistedLogsPrefix) {
+		if !strings.HasPrefix(entry.ID, features.UnlistedLogPrefix) {
 			detail += fmt.Sprintf(" of %s-%d, offsets %d..%d", entry.Topic, entry.Partition, entry.From, entry.To-1)
 		}
 		s.AuditSalvage(detail)

@@ -51,7 +51,7 @@ func isBackground(command meta.Command) bool {
 	switch command.(type) {
 	case meta.AlterPartitions, meta.ReportLogs, meta.AllocateProducerIDs, meta.RemoveTombstones, meta.EndGrowths, meta.ReportDisputes,
 		meta.ApplySurvey, meta.ApplyReviews, meta.ChangeRemoteLog, meta.GrowReplicas, meta.RecordDeletion, meta.RecordCompaction,
-		meta.StepDown:
+		meta.StepDown, meta.RecordSalvage:
 		return true
 	}
 	return false

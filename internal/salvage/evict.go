@@ -100,6 +100,8 @@ func (s *Store) Expire() {
 		}
 		old := agreed && h.AgedFrom != 0 && now-h.AgedFrom > limits.AgeMillis
 		switch {
+		case h.evicted() && evictions > entriesMax && h.unresolved():
+			work.add(h.disk, func() { s.logFailure(s.change(h.ID, func(h *header) error { return s.removeAs(h, false) })) })
 		case h.evicted() && (evictions > entriesMax || old && !h.unresolved() && now-h.AgedFrom > evictionMillisMin):
 			work.add(h.disk, func() { s.logFailure(s.Drop(h.ID)) })
 		case old && !h.evicted() && !(limits.KeepPresumed && (h.Reason == ReasonUncommitted || h.Reason == ReasonUnreplicated)):

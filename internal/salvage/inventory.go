@@ -1,7 +1,6 @@
 package salvage
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -23,9 +22,8 @@ type Inventory struct {
 	// Entries includes evicted ones, by id. Removed has the ids that this process has deleted on purpose.
 	Entries map[string]Entry
 	Removed map[string]bool
-	// Unlisted has the disk of each unlisted log that awaits an operator, by id. Other has the ids of the rest.
-	Unlisted map[string]int
-	Other    []string
+	// Unlisted says for each unlisted log, by id, whether it may have records that are still needed.
+	Unlisted map[string]bool
 	// Seen has the recorded logs that this process has found on a disk that it still has.
 	Seen map[string]bool
 	// Partial says that a disk could not be listed.
@@ -63,48 +61,38 @@ func (s *Store) signalChange() {
 }
 
 // wanted returns the records that the metadata should have for what is present.
-func (v Inventory) wanted(image *meta.Image) map[string]meta.SalvageRecord {
+func (v Inventory) wanted() map[string]meta.SalvageRecord {
 	wanted := make(map[string]meta.SalvageRecord)
 	for id, e := range v.Entries {
-		if e.unresolved() {
+		if !e.Accepted && !e.dispensable() {
 			wanted[id] = meta.SalvageRecord{SalvageKey: meta.SalvageKey{Broker: v.Broker, ID: id}, Topic: e.TopicID, Partition: e.Partition,
 				From: e.From, To: e.To, Records: e.Records, Millis: e.Millis}
 		}
 	}
-	self, member := image.Member(v.Broker)
-	if !member {
-		return wanted
-	}
-	lowest := make(map[int]string) // one log stands for all of its disk
-	for id, disk := range v.Unlisted {
-		lowest[disk] = min(id, cmp.Or(lowest[disk], id))
-	}
-	for _, id := range lowest {
-		wanted[id] = meta.SalvageRecord{SalvageKey: meta.SalvageKey{Broker: v.Broker, ID: id}, Incarnation: self.Incarnation}
+	for id, needed := range v.Unlisted {
+		if needed {
+			wanted[id] = meta.SalvageRecord{SalvageKey: meta.SalvageKey{Broker: v.Broker, ID: id}}
+		}
 	}
 	return wanted
 }
 
 // accountsFor reports whether the broker has what one of its records describes, or has given it up on purpose.
-func (v Inventory) accountsFor(image *meta.Image, r meta.SalvageRecord) bool {
-	if r.Topic == (meta.TopicID{}) {
-		self, _ := image.Member(v.Broker)
-		_, unlisted := v.Unlisted[r.ID]
-		return r.Incarnation == self.Incarnation && v.Seen[r.ID] || unlisted || slices.Contains(v.Other, r.ID)
-	}
-	_, present := v.Entries[r.ID]
-	return present || v.Removed[r.ID]
+func (v Inventory) accountsFor(id string) bool {
+	_, stored := v.Entries[id]
+	_, unlisted := v.Unlisted[id]
+	return stored || v.Removed[id] || unlisted || v.Seen[id]
 }
 
 // Update returns the next change that brings the metadata up to date, if it needs one.
 func (v Inventory) Update(image *meta.Image) (command meta.RecordSalvage, needed bool) {
-	wanted, records := v.wanted(image), image.SalvageRecords()
+	wanted, records := v.wanted(), image.SalvageRecords()
 	for _, r := range records {
 		switch want, keep := wanted[r.ID]; {
 		case r.Broker != v.Broker:
 		case want == r:
 			delete(wanted, r.ID)
-		case !keep && v.accountsFor(image, r) && len(command.Remove) < changesMax:
+		case !keep && v.accountsFor(r.ID) && len(command.Remove) < changesMax:
 			command.Remove = append(command.Remove, r.SalvageKey)
 		}
 	}
@@ -121,7 +109,7 @@ func (v Inventory) Missing(image *meta.Image) (missing []meta.SalvageRecord) {
 	first := !slices.ContainsFunc(image.Brokers(), func(b *meta.Broker) bool { return image.Clustered() && b.ID < v.Broker && !b.Fenced })
 	for _, r := range image.SalvageRecords() {
 		_, isBroker := image.Broker(r.Broker)
-		if r.Broker == v.Broker && !v.Partial && !v.accountsFor(image, r) || r.Broker != v.Broker && !isBroker && first {
+		if r.Broker == v.Broker && !v.Partial && !v.accountsFor(r.ID) || r.Broker != v.Broker && !isBroker && first {
 			missing = append(missing, r)
 		}
 	}
@@ -132,7 +120,7 @@ func (v Inventory) Missing(image *meta.Image) (missing []meta.SalvageRecord) {
 // drop would delete one that is held.
 func ListedID(r meta.SalvageRecord) string {
 	if r.Topic == (meta.TopicID{}) {
-		return fmt.Sprintf("%s%d-%s", features.UnlistedLogsPrefix, r.Broker, r.ID)
+		return fmt.Sprintf("%s%d-%s", features.UnlistedLogPrefix, r.Broker, r.ID)
 	}
 	return r.ID
 }
@@ -142,7 +130,7 @@ func (r *Report) AddMissing(broker int32, missing []meta.SalvageRecord) {
 	for _, m := range missing {
 		kind := "salvage"
 		if m.Topic == (meta.TopicID{}) {
-			kind = "unlisted-logs"
+			kind = "log"
 		}
 		r.Evictions = append(r.Evictions, Eviction{Cause: CauseMissing, Entry: Entry{ID: ListedID(m), Broker: broker, TopicID: m.Topic, Partition: m.Partition,
 			From: m.From, To: m.To, Records: m.Records, Millis: m.Millis, Reason: Reason(fmt.Sprintf("%s-of-broker-%d", kind, m.Broker))}})

@@ -1,8 +1,10 @@
 package salvage
 
 import (
+	"fmt"
 	"os"
 	"testing"
+	"testing/synctest"
 
 	"ringlog/meta"
 )
@@ -11,7 +13,7 @@ import (
 type recordedRig struct {
 	*rig
 	image    *meta.Image
-	unlisted map[string]int
+	unlisted map[string]bool
 	seen     map[string]bool
 }
 
@@ -62,6 +64,7 @@ func TestEntriesThatLeaveWithTheirDiskAreMissing(t *testing.T) {
 	r.expect("set aside", 3, 0)
 	r.check(r.Drop(dropped))
 	r.check(r.MarkReplayed(replayed, true))
+	r.check(r.MarkReplayed(kept, false))
 	r.expect("resolved", 1, 0)
 
 	disk := r.disks[0]
@@ -87,36 +90,23 @@ func TestEntriesThatLeaveWithTheirDiskAreMissing(t *testing.T) {
 	r.expect("topic deleted", 0, 0)
 }
 
-func TestUnlistedLogsOfAReplacedDirectoryAreMissing(t *testing.T) {
+func TestEvictionsBeyondTheLimitStayRecorded(t *testing.T) {
 	r := newRecordedRig(t)
-	join := func(directory byte, unlisted ...string) {
-		command := meta.JoinCluster{ID: 1, PeerAddress: "a:1"}
-		command.DirectoryID[0], r.unlisted = directory, map[string]int{}
-		for _, id := range unlisted {
-			r.unlisted[id] = 0
-		}
-		r.apply(command)
+	r.check(r.evict(r.setAside(1, false), CauseSize))
+	r.expect("evicted", 1, 0)
+	for n := range entriesMax {
+		r.put(&header{Eviction: Eviction{Entry: Entry{ID: fmt.Sprint(n), Accepted: true}, Cause: CauseSize}, Sequence: 2, AgedFrom: day})
 	}
-	join(0, "b", "c")
-	r.expect("found", 1, 0)
-	join(1)
-	r.expect("replaced", 1, 1)
-	join(2, "a", "b", "c")
-	r.expect("returned", 1, 0)
-	r.unlisted, r.disks[1].Offline = nil, true
-	r.restart()
-	r.expect("offline", 1, 0)
-	r.ListDisk(1)
-	r.seen = map[string]bool{"a": true}
-	r.expect("adopted", 0, 0)
+	synctest.Test(t, func(*testing.T) { r.Expire() })
+	r.expect("displaced", 1, 1)
 }
 
-func TestUnlistedLogsOfOneReplacedDiskAreMissing(t *testing.T) {
+func TestUnlistedLogsThatLeaveUnseenAreMissing(t *testing.T) {
 	r := newRecordedRig(t)
-	r.unlisted = map[string]int{"a": 0, "b": 1, "c": 1}
-	r.expect("found", 2, 0)
-	r.unlisted = map[string]int{"a": 0}
-	r.expect("replaced", 2, 1)
+	r.unlisted = map[string]bool{"a": true, "b": true, "adopted": true, "compared": true, "left over": false}
+	r.expect("found", 4, 0)
+	r.unlisted, r.seen = map[string]bool{"a": true, "compared": false}, map[string]bool{"adopted": true}
+	r.expect("restored", 2, 1)
 
 	var report Report
 	report.AddMissing(1, Inventory{Broker: 1, Unlisted: r.unlisted}.Missing(r.image))

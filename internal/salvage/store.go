@@ -278,14 +278,18 @@ func (s *Store) Report() Report {
 func (s *Store) Drop(id string) error { return s.change(id, s.remove) }
 
 // remove requires the lock of the entry's disk.
-func (s *Store) remove(h *header) error {
+func (s *Store) remove(h *header) error { return s.removeAs(h, true) }
+
+// removeAs leaves the entry's record in the metadata unless it is resolved.
+func (s *Store) removeAs(h *header, resolved bool) error {
 	if err := discard(h.Directory); err != nil {
 		return fmt.Errorf("salvage: drop entry %s: %w", h.ID, err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.unlist(h.ID)
-	s.noteRemoved(h.ID)
+	if s.unlist(h.ID); resolved {
+		s.noteRemoved(h.ID)
+	}
 	return nil
 }
 

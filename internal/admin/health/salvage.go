@@ -81,7 +81,7 @@ func lostSalvage(b *Broker) []finding {
 	case lost.Entries == 0:
 		return nil
 	case missing.Entries > 0:
-		what := fmt.Sprintf("%d salvaged range(s) or sets of unlisted logs, with at least %d record(s)", lost.Entries, lost.Records)
+		what := fmt.Sprintf("%d salvaged range(s) or unlisted log(s), with at least %d record(s)", lost.Entries, lost.Records)
 		return []finding{{"cannot find " + what + " that nobody had replayed or given up",
 			"They may have been acknowledged. Their disk is unmounted, replaced or restored, or their broker was removed. If you still have that disk, start its node with it. " + acknowledge,
 			[]fix{lossless("you still have the disk", manual("start its node with that disk, and follow the error if startup fails")), lossy("it is lost for good", what, drop)}}}

@@ -149,20 +149,20 @@ type SalvageEntry struct {
 const (
 	// SalvageMissing is the EvictedFor of an entry that left with a disk or a broker.
 	SalvageMissing = "missing"
-	// UnlistedLogsPrefix starts the id of an entry that stands for the missing unlisted logs of one disk.
-	UnlistedLogsPrefix = "logs-"
+	// UnlistedLogPrefix starts the id of an entry that stands for a missing unlisted log.
+	UnlistedLogPrefix = "logs-"
 )
 
 // IsMissing reports whether the entry would return with its disk.
 func (e SalvageEntry) IsMissing() bool { return e.EvictedFor == SalvageMissing }
 
-// IsUnlistedLogs reports whether the entry stands for whole logs. It then has no partition, offsets, counts or time.
-func (e SalvageEntry) IsUnlistedLogs() bool { return strings.HasPrefix(e.ID, UnlistedLogsPrefix) }
+// IsUnlistedLog reports whether the entry stands for a whole log. It then has no partition, offsets, counts or time.
+func (e SalvageEntry) IsUnlistedLog() bool { return strings.HasPrefix(e.ID, UnlistedLogPrefix) }
 
 // Label names the entry's partition, or says why it has none.
 func (e SalvageEntry) Label() string {
-	if e.IsUnlistedLogs() {
-		return "unlisted logs"
+	if e.IsUnlistedLog() {
+		return "unlisted log"
 	}
 	return fmt.Sprintf("%s-%d", cmp.Or(e.Topic, "(unknown topic)"), e.Partition)
 }

@@ -57,8 +57,8 @@ func TestUnlistedLogsOfAReplacedDirectoryAreReported(t *testing.T) {
 	s.unmount(n)
 	must(t, n.Start(t.Context()))
 	s.awaitRemedy("salvage-lost", "start its node with it")
-	s.run("salvage list", "unlisted logs  -")
-	s.fails(s.argv("salvage export --all"), "(unlisted logs) is missing")
+	s.run("salvage list", "unlisted log  -")
+	s.fails(s.argv("salvage export --all"), "(unlisted log) is missing")
 	s.fails(s.argv("salvage replay --all"), "start its node with it")
 
 	text := func(response *http.Response, err error) string {
@@ -69,7 +69,7 @@ func TestUnlistedLogsOfAReplacedDirectoryAreReported(t *testing.T) {
 		return string(body)
 	}
 	console, id := "http://"+s.Nodes[0].Admin, runJSON[salvageadmin.Listing](s, "salvage list").Evicted[0].ID
-	if page := text(http.Get(console + "/ui/salvage")); !strings.Contains(page, ">unlisted logs<") || !strings.Contains(page, ">Drop<") || strings.Contains(page, "0..-1") {
+	if page := text(http.Get(console + "/ui/salvage")); !strings.Contains(page, ">unlisted log<") || !strings.Contains(page, ">Drop<") || strings.Contains(page, "0..-1") {
 		t.Errorf("the console shows:\n%s", page)
 	}
 	for _, step := range []struct{ confirm, want string }{{"", "to confirm"}, {id, `"operation"`}} {
