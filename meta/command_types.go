@@ -60,6 +60,7 @@ var commandTypes = map[commandKind]commandType{
 	kindCreateToken:         {FeatureDelegationTokens, FeatureDelegationTokens.Level().frameVersion(), decodeCreateToken},
 	kindSetTokenExpiry:      {FeatureDelegationTokens, FeatureDelegationTokens.Level().frameVersion(), decodeSetTokenExpiry},
 	kindRemoveExpiredTokens: {FeatureDelegationTokens, FeatureDelegationTokens.Level().frameVersion(), decodeRemoveExpiredTokens},
+	kindAssignLoginVoters:   {FeatureKerberosReplays, FeatureKerberosReplays.Level().frameVersion(), decodeAssignLoginVoters},
 	kindRecordSalvage:       {FeatureSalvage, FeatureSalvage.Level().frameVersion(), decodeRecordSalvage},
 	kindWitnessDiskMove:     {FeatureWitnessedMoves, FeatureWitnessedMoves.Level().frameVersion(), decodeWitnessDiskMove},
 	kindReportUnreachable:   {FeatureStepDown, FeatureStepDown.Level().frameVersion(), decodeReportUnreachable},

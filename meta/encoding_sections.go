@@ -45,6 +45,7 @@ var sections = []section{
 	{74, FeatureCopySources, hasCopySources, encodeCopySources, decodeCopySources},
 	{81, FeatureClientMetrics, hasSubscriptions, encodeSubscriptions, decodeSubscriptions},
 	{82, FeatureDelegationTokens, hasTokens, encodeTokens, decodeTokens},
+	{87, FeatureKerberosReplays, hasLoginVoters, encodeLoginVoters, decodeLoginVoters},
 	{91, FeatureSalvage, hasSalvageRecords, encodeSalvageRecords, decodeSalvageRecords},
 }
 

@@ -50,6 +50,7 @@ type Image struct {
 	diskMoves      map[int32]uint64 // see LastDiskMove; copied when changed
 	salvageRecords []SalvageRecord  // in key order
 	sessionMillis  int64            // see SessionTimeoutMillis
+	loginMinutes   []loginMinute    // oldest first
 	queueStarts    queueStarts
 	copySources    map[string]copySources // by topic name; copied when changed
 

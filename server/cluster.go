@@ -140,6 +140,7 @@ func (s *Server) listenPeers(ctx context.Context) error {
 		Stored: s.stored, Access: s.sharePeerPort(listener.Addr()),
 		Conflicts: conflicts, ConflictsChanged: s.applyConflictReports, Waiting: s.noteWait,
 		VoteOnLogin:       s.voteOnLogin,
+		LatestLogin:       s.replays.LatestBeforeStartup(),
 		Role:              c.clusterRole(),
 		Settings:          c.sharedSettings(),
 		Controller:        controller.Config{SessionTimeout: session, SilenceTimeout: c.leaderSilence()},

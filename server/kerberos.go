@@ -37,16 +37,27 @@ func (s *Server) openReplays() error {
 
 // shareReplays must run before the metadata is stored, after which a replacement looks like any other node.
 func (s *Server) shareReplays(context.Context) error {
-	if s.joined != nil {
+	if s.joined != nil && s.replays != nil {
 		image, err := meta.DecodeImage(s.joined.Image)
 		if err != nil {
 			return err
 		}
+		s.replays.MarkJoined(time.Now())
 		if _, known := image.Node(s.config.nodeID); known {
 			s.markReplaysLost()
 		}
 	}
 	s.loginCluster.Store(s.cluster)
+	return nil
+}
+
+func (s *Server) warnOfKerberosLevel(context.Context) error {
+	if s.cluster == nil || s.config.authority.Replays == nil {
+		return nil
+	}
+	if err := s.broker.Image().RequireFeature(meta.FeatureKerberosReplays); err != nil {
+		s.config.Logger.Warn("rejecting Kerberos logins without mutual authentication (Java's default) until the upgrade is finalized", "error", err)
+	}
 	return nil
 }
 

@@ -2,12 +2,18 @@ package server
 
 import (
 	"errors"
+	"fmt"
+	"log/slog"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
 	"ringlog/internal/security"
 	"ringlog/internal/security/kerberos"
+	"ringlog/internal/testkit/porttest"
+	"ringlog/meta"
+	"ringlog/raftctl"
 )
 
 func TestKerberosVoteDependsOnDirectory(t *testing.T) {
@@ -43,5 +49,29 @@ func TestKerberosVoteDependsOnDirectory(t *testing.T) {
 				t.Errorf("new: %t, %v, want %v", isNew, err, test.want)
 			}
 		})
+	}
+}
+
+func TestKerberosVoteOnLoginBeforeJoin(t *testing.T) {
+	s := &Server{config: new(resolved), replays: new(kerberos.ReplayCache), joined: &raftctl.Snapshot{Image: meta.AppendImage(nil, meta.NewImage())}}
+	s.replays.OpenOnDemand(t.TempDir()+"/replay", time.Now().Add(-time.Hour))
+	defer s.replays.Close()
+	mustSucceed(t, s.shareReplays(t.Context()))
+	if isNew, err := s.replays.Vote(kerberos.Login{Created: time.Now().Add(-time.Minute)}); !errors.Is(err, kerberos.ErrTransient) {
+		t.Errorf("new: %t, %v", isNew, err)
+	}
+}
+
+func TestKerberosLevelWarning(t *testing.T) {
+	for level, want := range map[meta.FeatureLevel]bool{2: true, 3: false} {
+		dir := directoryAtLevel(t, level)
+		stop(t, start(t, testConfig(t, dir)))
+		s := start(t, disksConfig(t, fmt.Sprintf("node.id=1 log.dirs=%s peer-addr=127.0.0.1:%d peers=1@127.0.0.1:%[2]d", dir, porttest.Take(t, 1)[0])))
+		var log strings.Builder
+		config := &resolved{Config: Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, secured: secured{authority: &security.Authority{Replays: s.replays}}}
+		mustSucceed(t, (&Server{cluster: s.cluster, broker: s.broker, config: config}).warnOfKerberosLevel(t.Context()))
+		if stop(t, s); strings.Contains(log.String(), "needs feature level 3") != want {
+			t.Errorf("level %d: %q", level, log.String())
+		}
 	}
 }

@@ -208,6 +208,9 @@ func (n *Node) admit(ctx context.Context, node peer.Identity, request joinReques
 	if err := n.checkTokensVerified(ctx); err != nil {
 		return raftctl.Snapshot{}, err
 	}
+	if err := n.checkStandaloneLogins(); err != nil {
+		return raftctl.Snapshot{}, err
+	}
 	if err := n.checkOtherCopies(ctx, node); err != nil && !request.DiscardLastCopies {
 		return raftctl.Snapshot{}, err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -12,23 +11,19 @@ import (
 	"ringlog/meta"
 )
 
-const (
-	// loginGrace is how long a login waits for live nodes beyond the majority, if the voters may have changed.
-	loginGrace = 500 * time.Millisecond
-	// loginCallsMax bounds the calls that wait for one node.
-	loginCallsMax = 256
-)
+// loginCallsMax bounds the calls that wait for one node.
+const loginCallsMax = 256
 
 var (
 	errLoginSeen     = errors.New("the authenticator was replayed")
 	errNoMajority    = errors.New("no majority of the voters confirms that the login is not a replay")
-	errVotersChanged = errors.New("the voters have changed since the login's timestamp")
+	errVoterReplaced = errors.New("the voter has been replaced")
 	errLoginsBusy    = errors.New("too many logins are waiting")
 )
 
 type loginRequest struct {
 	kerberos.Login
-	Voters []int32
+	Incarnation uint32 // of the voter
 }
 
 type loginVote struct {
@@ -39,21 +34,30 @@ type loginVote struct {
 
 // logins is the state of the replay check for Kerberos. See docs/internals/authentication.md.
 type logins struct {
-	mu      sync.Mutex
-	voters  []int32
-	changed time.Time // zero if the voters are the same as at startup
-	calls   map[int32]chan struct{}
+	mu        sync.Mutex
+	calls     map[int32]chan struct{}
+	assigning map[int64]func() error // by minute
 }
 
-// noteVoters takes the current voters and returns how long they are known to be unchanged.
-func (l *logins) noteVoters(current func() *meta.Image) (voters []int32, age time.Duration) {
+// assign lets the concurrent logins of a minute share one proposal.
+func (l *logins) assign(minute int64, propose func() error) error {
 	l.mu.Lock()
-	defer l.mu.Unlock()
-	if voters, _ = current().Voters(); l.voters != nil && !slices.Equal(l.voters, voters) {
-		l.changed = time.Now()
+	if l.assigning == nil {
+		l.assigning = map[int64]func() error{}
 	}
-	l.voters = voters
-	return voters, time.Since(l.changed)
+	shared := l.assigning[minute]
+	if shared == nil {
+		shared = sync.OnceValue(func() error {
+			err := propose()
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			delete(l.assigning, minute)
+			return err
+		})
+		l.assigning[minute] = shared
+	}
+	l.mu.Unlock()
+	return shared()
 }
 
 func (l *logins) callsTo(node int32) chan struct{} {
@@ -68,10 +72,22 @@ func (l *logins) callsTo(node int32) chan struct{} {
 	return l.calls[node]
 }
 
-// checkVoters fails if other voters than the present ones may have admitted the login.
-func (r loginRequest) checkVoters(voters []int32, age time.Duration) error {
-	if !slices.Equal(r.Voters, voters) || r.Received.Sub(r.Created) >= age {
-		return errVotersChanged
+// loginVoters returns the same voters for a login on every node and at any time, or none.
+func (n *Node) loginVoters(login kerberos.Login) (voters []meta.LoginVoter, err error) {
+	minute := login.Created.Unix() / 60
+	if n.image().LoginVoters(minute) == nil {
+		err = n.logins.assign(minute, func() error {
+			_, err := n.propose(n.ctx, meta.AssignLoginVoters{Minute: minute})
+			return err
+		})
+	}
+	return n.image().LoginVoters(minute), err
+}
+
+// checkStandaloneLogins delays the second member until it would abstain for all that this node admitted as a standalone broker.
+func (n *Node) checkStandaloneLogins() error {
+	if latest := n.options.LatestLogin; len(n.image().Members()) <= 1 && time.Now().Before(latest) {
+		return fmt.Errorf("no node can join before %s, because it could accept a replay of a recent Kerberos login", latest.UTC().Format(time.RFC3339))
 	}
 	return nil
 }
@@ -80,11 +96,10 @@ func (n *Node) serveLogin(_ context.Context, request loginRequest) (isNew bool, 
 	if n.services.Load() == nil { // the node may yet find that it has lost records
 		return false, errStarting
 	}
-	changed := request.checkVoters(n.logins.noteVoters(n.image))
-	if isNew, err = n.options.VoteOnLogin(request.Login); isNew {
-		err = changed
+	if request.Incarnation != n.identity().Incarnation {
+		return false, errVoterReplaced
 	}
-	return isNew, err
+	return n.options.VoteOnLogin(request.Login)
 }
 
 // ConfirmLogin implements kerberos.ReplayCache.Confirm. n may be nil during startup.
@@ -92,45 +107,24 @@ func (n *Node) ConfirmLogin(login kerberos.Login, isNew bool) error {
 	if n == nil || n.services.Load() == nil {
 		return errStarting
 	}
-	image := n.image()
-	if err := image.RequireFeature(meta.FeatureKerberosReplays); err != nil {
+	if err := n.image().RequireFeature(meta.FeatureKerberosReplays); err != nil {
 		return err
 	}
-	voters, age := n.logins.noteVoters(n.image)
-	request := loginRequest{login, voters}
-	if err := request.checkVoters(voters, age); err != nil {
+	voters, err := n.loginVoters(login)
+	if err != nil {
 		return err
 	}
-	tally := loginTally{voters: voters}
-	if isNew && slices.Contains(voters, n.id()) {
-		tally.confirmed++
-	}
-	unsettled := min(age, n.now()) <= 2*login.Skew // a login is valid that long, so former voters may know it
-	var asked []int32
-	for _, member := range image.Members() {
-		if member.ID == n.id() {
-			continue
-		}
-		awaited := unsettled && image.Alive(member.ID)
-		if awaited {
-			tally.awaited = append(tally.awaited, member.ID)
-		}
-		if awaited || slices.Contains(voters, member.ID) {
-			asked = append(asked, member.ID)
+	tally, votes := loginTally{voters: len(voters)}, make(chan loginVote, len(voters))
+	for _, voter := range voters {
+		if voter.ID != n.id() {
+			tally.pending++
+			go func() { votes <- n.requestLoginVote(voter.ID, loginRequest{login, voter.Incarnation}) }()
+		} else if isNew && voter.Incarnation == n.identity().Incarnation {
+			tally.confirmed++
 		}
 	}
-	votes := make(chan loginVote, len(asked))
-	for _, node := range asked {
-		go func() { votes <- n.requestLoginVote(node, request) }()
-	}
-	grace := time.After(loginGrace)
-	for tally.pending = len(asked); !tally.decided(); {
-		select {
-		case vote := <-votes:
-			tally.add(vote)
-		case <-grace:
-			tally.awaited = nil
-		}
+	for !tally.decided() {
+		tally.add(<-votes)
 	}
 	return tally.result()
 }
@@ -147,21 +141,18 @@ func (n *Node) requestLoginVote(node int32, request loginRequest) loginVote {
 	}
 }
 
-// loginTally counts the votes on one login. Any node can reject it, but only voters confirm it.
+// loginTally counts the votes on one login.
 type loginTally struct {
-	voters, awaited    []int32
-	pending, confirmed int
-	seen               error
-	abstentions        string
+	voters, pending, confirmed int
+	seen                       error
+	abstentions                string
 }
 
 func (t *loginTally) add(vote loginVote) {
 	t.pending--
-	t.awaited = slices.DeleteFunc(t.awaited, func(id int32) bool { return id == vote.node })
 	switch {
 	case vote.err == nil && !vote.isNew:
 		t.seen = fmt.Errorf("%w: node %d has seen it", errLoginSeen, vote.node)
-	case !slices.Contains(t.voters, vote.node):
 	case vote.err != nil:
 		t.abstentions += fmt.Sprintf("; node %d: %v", vote.node, vote.err)
 	default:
@@ -169,10 +160,10 @@ func (t *loginTally) add(vote loginVote) {
 	}
 }
 
-func (t *loginTally) hasMajority() bool { return t.confirmed > len(t.voters)/2 }
+func (t *loginTally) hasMajority() bool { return t.confirmed > t.voters/2 }
 
 func (t *loginTally) decided() bool {
-	return t.pending == 0 || t.seen != nil || t.hasMajority() && len(t.awaited) == 0
+	return t.pending == 0 || t.seen != nil || t.hasMajority()
 }
 
 func (t *loginTally) result() error {

@@ -14,9 +14,9 @@ import (
 
 func TestLoginFixture(t *testing.T) {
 	const want = `{"Client":"a@A","Digest":[1,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0],"Created":"1970-01-01T00:00:02.000001Z",` +
-		`"Received":"1970-01-01T00:00:03Z","Skew":4,"Strict":true,"Voters":[5]}`
+		`"Skew":4,"Strict":true,"Incarnation":5}`
 	got, err := json.Marshal(loginRequest{kerberos.Login{Client: "a@A", Digest: [16]byte{1}, Created: time.Unix(2, 1000).UTC(),
-		Received: time.Unix(3, 0).UTC(), Skew: 4, Strict: true}, []int32{5}})
+		Received: time.Unix(3, 0).UTC(), Skew: 4, Strict: true}, 5})
 	if err != nil || string(got) != want {
 		t.Errorf("got %s, want %s: %v", got, want, err)
 	}
@@ -24,16 +24,14 @@ func TestLoginFixture(t *testing.T) {
 
 func TestLoginTally(t *testing.T) {
 	for name, test := range map[string]struct {
-		awaited []int32
-		votes   []loginVote
-		want    error
+		votes []loginVote
+		want  error
 	}{
-		"frozen voter": {nil, []loginVote{{1, true, nil}, {2, true, nil}}, nil},
-		"seen":         {nil, []loginVote{{1, true, nil}, {2, false, nil}}, errLoginSeen},
-		"former voter": {[]int32{4}, []loginVote{{1, true, nil}, {2, true, nil}, {4, false, nil}}, errLoginSeen},
-		"abstentions":  {nil, []loginVote{{1, true, nil}, {4, true, nil}, {2, false, errStarting}, {3, false, errStarting}}, errNoMajority},
+		"frozen voter": {[]loginVote{{1, true, nil}, {2, true, nil}}, nil},
+		"seen":         {[]loginVote{{1, true, nil}, {2, false, nil}}, errLoginSeen},
+		"abstentions":  {[]loginVote{{1, true, nil}, {2, false, errStarting}, {3, false, errStarting}}, errNoMajority},
 	} {
-		tally := loginTally{voters: []int32{1, 2, 3}, awaited: test.awaited, pending: 4}
+		tally := loginTally{voters: 3, pending: 3}
 		for i, vote := range test.votes {
 			if tally.add(vote); tally.decided() != (i == len(test.votes)-1) {
 				t.Errorf("%s: decided after vote %d: %t", name, i, tally.decided())
@@ -45,24 +43,19 @@ func TestLoginTally(t *testing.T) {
 	}
 }
 
-func TestLoginVoteAfterVoterChange(t *testing.T) {
-	r, now := newLevelRig(t), time.Now()
+func TestLoginVoteOfOtherIncarnation(t *testing.T) {
+	r := newLevelRig(t)
 	r.options.VoteOnLogin = func(kerberos.Login) (bool, error) { return true, nil }
-	expect := func(want error, ahead time.Duration, voters ...int32) {
+	expect := func(want error, incarnation uint32) {
 		t.Helper()
-		if _, err := r.serveLogin(t.Context(), loginRequest{kerberos.Login{Created: now.Add(ahead), Received: now}, voters}); !errors.Is(err, want) {
+		if _, err := r.serveLogin(t.Context(), loginRequest{Incarnation: incarnation}); !errors.Is(err, want) {
 			t.Errorf("%v, want %v", err, want)
 		}
 	}
-	expect(errStarting, 0, 1)
+	expect(errStarting, 0)
 	r.Serve(Services{})
-	expect(nil, -time.Hour, 1)
-	expect(errVotersChanged, 0, 1, 2)
-	r.logins.mu.Lock()
-	r.logins.voters = []int32{1, 2}
-	r.logins.mu.Unlock()
-	expect(errVotersChanged, -time.Hour, 1)
-	expect(nil, time.Second, 1)
+	expect(nil, 0)
+	expect(errVoterReplaced, 1)
 	if err := r.ConfirmLogin(kerberos.Login{}, true); !errors.Is(err, meta.ErrNotFinalized) {
 		t.Errorf("below the feature level: %v", err)
 	}
@@ -87,16 +80,20 @@ func TestLoginCallsToFrozenNodeAreBounded(t *testing.T) {
 	})
 }
 
-func TestLoginAtSoleVoterAfterVoterChange(t *testing.T) {
+func TestLoginAtReplacedVoter(t *testing.T) {
 	n, now := registeredNode(t), time.Now()
+	n.self.Store(&n.options.Self)
 	n.Serve(Services{AwaitIndex: func(context.Context, uint64) error { return nil }})
 	if err := n.Finalize(t.Context(), meta.LevelMax, false); err != nil {
 		t.Fatal(err)
 	}
-	n.logins.voters = []int32{1, 2}
-	for ahead, want := range map[time.Duration]error{-time.Hour: errVotersChanged, time.Second: nil} {
-		if err := n.ConfirmLogin(kerberos.Login{Created: now.Add(ahead), Received: now}, true); !errors.Is(err, want) {
-			t.Errorf("timestamp %v from now: %v, want %v", ahead, err, want)
-		}
+	if err := n.ConfirmLogin(kerberos.Login{Created: now}, true); err != nil {
+		t.Fatal(err)
+	}
+	replacement := n.identity()
+	replacement.Incarnation++
+	n.self.Store(&replacement)
+	if err := n.ConfirmLogin(kerberos.Login{Created: now}, true); !errors.Is(err, errNoMajority) {
+		t.Errorf("replay: %v", err)
 	}
 }

@@ -63,6 +63,8 @@ type Options struct {
 	Waiting func(*features.StartupWait)
 	// VoteOnLogin is kerberos.ReplayCache.Vote.
 	VoteOnLogin func(kerberos.Login) (isNew bool, err error)
+	// LatestLogin is kerberos.ReplayCache.LatestBeforeStartup.
+	LatestLogin time.Time
 	// Fatal is called when this process must stop because it was replaced or removed, or its metadata store failed.
 	Fatal  func(error)
 	Logger *slog.Logger
@@ -212,7 +214,6 @@ func (n *Node) follow() {
 	leader, alive := int32(-1), false
 	unsubscribe := n.quorum.Load().Subscribe(meta.NewImage(), func(_ meta.Delta, image *meta.Image) {
 		n.updateLinks(image)
-		n.logins.noteVoters(n.image)
 		if leader != image.ControllerID && image.ControllerID >= 0 {
 			n.log.Info("controller elected", "node", image.ControllerID)
 		}

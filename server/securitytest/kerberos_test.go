@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -188,5 +189,80 @@ func TestKerberosReplayInCluster(t *testing.T) {
 	stop(controller)
 	if a.kerberosLogIn(loginAhead(t)) != nil || b.kerberosLogIn(loginAhead(t)) != nil {
 		t.Error("the vote of a replacement counted")
+	}
+}
+
+func TestKerberosReplayAfterTwoVoterChanges(t *testing.T) {
+	t.Parallel()
+	ports := porttest.Take(t, 3)
+	var nodes [3]*fixture
+	var starting sync.WaitGroup
+	for i := range nodes {
+		starting.Go(func() {
+			nodes[i] = startKerberos(t, t.TempDir(), fmt.Sprint("node.id=", i+1), fmt.Sprint("peer-addr=127.0.0.1:", ports[i]), "journal-bytes=4MiB",
+				fmt.Sprintf("peers=127.0.0.1:%d,127.0.0.1:%d,127.0.0.1:%d", ports[0], ports[1], ports[2]))
+		})
+	}
+	starting.Wait()
+	a, b, c := nodes[0], nodes[1], nodes[2]
+	admin := must(a.dial(a.open, clientauth.Config{}))
+	await := func(what string, try func() error) {
+		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+		defer cancel()
+		check(devcluster.Await(ctx, what, func(context.Context) error { return try() }))
+	}
+	logIn := func(f *fixture, ahead time.Duration) (recorded [][]byte) {
+		await("a login", func() error {
+			login := kit.NewLogin(t, "alice@"+kit.Realm)
+			login.Authenticator.CTime = login.Authenticator.CTime.Add(ahead)
+			if recorded = login.Messages(t); f.kerberosLogIn(recorded) == nil {
+				return errors.New("rejected")
+			}
+			return nil
+		})
+		return recorded
+	}
+	for _, id := range []int32{2, 3} {
+		await("a demotion", func() error {
+			return kerr.ErrorForCode(must(ringlogtest.Exchange[*kmsg.RemoveRaftVoterResponse](admin, &kmsg.RemoveRaftVoterRequest{VoterID: id})).ErrorCode)
+		})
+	}
+	check(errors.Join(b.server.Shutdown(b.ctx), c.server.Shutdown(c.ctx)))
+	recorded := logIn(a, 4*time.Minute)
+	for _, f := range nodes[1:] {
+		f.server = must(server.Start(f.ctx, f.config))
+	}
+	for _, id := range []int32{2, 3} {
+		await("a promotion", func() error {
+			return kerr.ErrorForCode(must(ringlogtest.Exchange[*kmsg.AddRaftVoterResponse](admin, &kmsg.AddRaftVoterRequest{VoterID: id, TimeoutMillis: fiveMinutes})).ErrorCode)
+		})
+	}
+	check(a.server.Shutdown(a.ctx))
+	logIn(b, time.Minute)
+	if b.kerberosLogIn(recorded) != nil {
+		t.Error("the new voters accepted a replay")
+	}
+}
+
+func TestKerberosLoginAtStandaloneBrokerDelaysJoin(t *testing.T) {
+	t.Parallel()
+	f, ports := startKerberos(t, t.TempDir(), "node.id=1", "journal-bytes=4MiB"), porttest.Take(t, 2)
+	if f.kerberosLogIn(loginAhead(t)) == nil {
+		t.Fatal("the login failed")
+	}
+	check(f.server.Shutdown(f.ctx))
+	settings := func(id int) []string {
+		return []string{fmt.Sprint("node.id=", id), fmt.Sprint("peer-addr=127.0.0.1:", ports[id-1]), fmt.Sprint("peers=1@127.0.0.1:", ports[0])}
+	}
+	startKerberos(t, f.dir, append(settings(1), "journal-bytes=4MiB")...)
+	config := must(server.Sources{Overrides: append(settings(2), "process.roles=controller", "log.dirs="+t.TempDir(), "admin-addr=off",
+		"initial.broker.registration.timeout.ms=1000")}.Load())
+	config.Logger = slog.New(slog.DiscardHandler)
+	second, err := server.Start(f.ctx, config)
+	if err == nil {
+		check(second.Shutdown(f.ctx))
+	}
+	if !strings.Contains(fmt.Sprint(err), "recent Kerberos login") {
+		t.Errorf("joining: %v", err)
 	}
 }

@@ -13,11 +13,17 @@ import (
 const (
 	replayEntriesMax = 1 << 17
 	replayFloorsMax  = 1 << 16
+
+	// leadMax is how far a recorded timestamp can be ahead of this node's clock. It is not a setting, because a node
+	// that has lost its records relies on it.
+	leadMax = 5 * time.Minute
 )
 
 var errForgotten = fmt.Errorf("possible replay: the authenticator is older than the replay cache; %w", ErrTransient)
 
-var errLost = fmt.Errorf("possible replay: the replay file was lost, damaged or copied less than clockskew before the login's timestamp; %w", ErrTransient)
+var errAhead = errors.New("the timestamp of a login without mutual authentication is more than 5 minutes ahead")
+
+var errLost = fmt.Errorf("possible replay: the replay file was lost, damaged or copied less than 5 minutes before the login's timestamp; %w", ErrTransient)
 
 // Login identifies a login without mutual authentication. It is a peer message.
 type Login struct {
@@ -25,10 +31,11 @@ type Login struct {
 	Digest  digest // of the encrypted authenticator
 	Created time.Time
 
-	// The clock and settings of the broker that received it.
-	Received time.Time
-	Skew     time.Duration
-	Strict   bool
+	Received time.Time `json:"-"` // by this node's clock
+
+	// The settings of the broker that received it.
+	Skew   time.Duration
+	Strict bool
 }
 
 // ReplayCache remembers accepted authenticators. The listeners of a broker share one. Call Open before the first login.
@@ -79,12 +86,12 @@ func (c *ReplayCache) admit(login Login, started time.Time) error {
 	if c.Confirm == nil || err != nil && !errors.Is(err, errLost) {
 		return err
 	}
-	login.Received = started.Add(time.Since(c.opened)) // voters take it as the present, and the disk may have been slow
 	return transient(c.Confirm(login, err == nil))
 }
 
 // Vote records a login that another broker received. An error means that this node cannot tell whether it is new.
 func (c *ReplayCache) Vote(login Login) (isNew bool, err error) {
+	login.Received = time.Now()
 	if err = c.record(login, c.startedAt(login.Received)); errors.Is(err, errReplay) {
 		return false, nil
 	}
@@ -93,6 +100,9 @@ func (c *ReplayCache) Vote(login Login) (isNew bool, err error) {
 
 // record succeeds at most once for a login. It may wait for the disk.
 func (c *ReplayCache) record(login Login, started time.Time) error {
+	if login.Created.After(login.Received.Add(leadMax)) {
+		return errAhead
+	}
 	if err := c.add(login.Client, login.Digest, login.Created, login.Received.Add(-login.Skew)); err != nil {
 		return err
 	}
@@ -104,7 +114,7 @@ func (c *ReplayCache) record(login Login, started time.Time) error {
 	if err == nil {
 		err = c.marks.advance(login.Client, login.Created, started, c.Strict || login.Strict)
 	}
-	if sinceLoss := max(c.opened.Sub(lost), 0); err == nil && !login.Created.After(started.Add(login.Skew-sinceLoss)) {
+	if sinceLoss := max(c.opened.Sub(lost), 0); err == nil && !login.Created.After(started.Add(leadMax-sinceLoss)) {
 		return errLost
 	}
 	return transient(err)
@@ -117,7 +127,7 @@ func transient(err error) error {
 	return fmt.Errorf("%w; %w", err, ErrTransient)
 }
 
-// add fails unless an encrypted authenticator is new. REQUIRES: the caller rejects those created before oldest.
+// add fails unless an encrypted authenticator is new. Entries created before oldest give way to floors.
 func (c *ReplayCache) add(client string, authenticator digest, created, oldest time.Time) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

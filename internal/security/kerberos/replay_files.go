@@ -14,7 +14,8 @@ import (
 // StateSuffix names a second file, which reveals a lost or copied replay file. See docs/format/metadata.md.
 const StateSuffix = ".state"
 
-const stateFormat = "lost %d created %t medium %q\n"
+// Any other version counts as a loss of records.
+const stateFormat = "version 1 lost %d created %t medium %q\n"
 
 // Open loads or creates the files that prevent replays after a restart.
 func (c *ReplayCache) Open(path string, now time.Time) error {
@@ -43,6 +44,21 @@ func (c *ReplayCache) MarkLost() error {
 	defer c.files.Unlock()
 	c.lost = c.opened
 	return c.writeState()
+}
+
+// MarkJoined moves the time of startup to the end of a wait for the cluster. Call it before the first login or Vote.
+func (c *ReplayCache) MarkJoined(now time.Time) { c.opened = now }
+
+// LatestBeforeStartup bounds the timestamps that earlier processes have left in the file. Call it before the first Vote.
+func (c *ReplayCache) LatestBeforeStartup() time.Time {
+	if c == nil || c.marks == nil {
+		return time.Time{}
+	}
+	var latest int64
+	for i := range c.marks.slots {
+		latest = max(latest, c.marks.slots[i].atStart)
+	}
+	return time.UnixMicro(min(latest, c.opened.Add(leadMax).UnixMicro()))
 }
 
 // load sets c.marks, if necessary, and returns c.lost.

@@ -3,7 +3,6 @@ package kerberos
 import (
 	"encoding/json"
 	"errors"
-	"fmt"
 	"os"
 	"strings"
 	"testing"
@@ -144,11 +143,18 @@ func TestReplayAfterLossWithFastClock(t *testing.T) {
 }
 
 func TestReplayStateFormat(t *testing.T) {
-	for created, want := range map[bool]int64{false: 1, true: 9} {
+	fixture, err := os.ReadFile("testdata/replay-1.state")
+	check(t, err)
+	state := string(fixture)
+	for text, want := range map[string]int64{
+		state + "rest": 1,
+		strings.Replace(state, "false", "true", 1):          9,
+		strings.Replace(state, "version 1", "version 2", 1): 9,
+	} {
 		path := kit.WriteFile(t, "")
-		check(t, os.WriteFile(path+StateSuffix, fmt.Appendf(nil, "lost 1000000 created %t medium \"a=1 b=2\"\nrest", created), 0o600))
+		check(t, os.WriteFile(path+StateSuffix, []byte(text), 0o600))
 		if got := openReplayCache(t, path, time.Unix(9, 0)).lost.Unix(); got != want {
-			t.Errorf("created %t: lost at %d, want %d", created, got, want)
+			t.Errorf("%q: lost at %d, want %d", text, got, want)
 		}
 	}
 }
@@ -192,5 +198,38 @@ func TestVoteOnLoginDelayedByDisk(t *testing.T) {
 	received := now.Add(-2 * time.Minute)
 	if err := c.admit(Login{Created: received, Received: received, Skew: 5 * time.Minute}, c.opened); !errors.Is(err, errReplay) {
 		t.Errorf("login from before the voter's startup: %v", err)
+	}
+}
+
+func TestVoteAfterLossIgnoresBrokerSettings(t *testing.T) {
+	now := time.Now()
+	voter := openReplayCache(t, kit.WriteFile(t, ""), now.Add(-3*time.Minute))
+	check(t, voter.MarkLost())
+	for name, test := range map[string]struct {
+		ahead, brokerAhead, skew time.Duration
+		want                     error
+	}{
+		"small clockskew": {0, 0, time.Minute, errLost},
+		"slow broker":     {0, -4 * time.Minute, leadMax, errLost},
+		"large clockskew": {6 * time.Minute, 0, time.Hour, errAhead},
+		"fast broker":     {6 * time.Minute, 4 * time.Minute, leadMax, errAhead},
+		"after the wait":  {3 * time.Minute, 0, time.Hour, nil},
+	} {
+		login := Login{Client: name, Digest: digestOf([]byte(name)), Created: now.Add(test.ahead), Received: now.Add(test.brokerAhead), Skew: test.skew}
+		if isNew, err := voter.Vote(login); isNew != (test.want == nil) || !errors.Is(err, test.want) {
+			t.Errorf("%s: new: %t, %v, want %v", name, isNew, err, test.want)
+		}
+	}
+}
+
+func TestVoteOnDigestDroppedForSmallerClockskew(t *testing.T) {
+	voter, now := newTestAcceptor(t).replays, time.Now()
+	old := Login{Created: now.Add(-10 * time.Minute), Skew: time.Hour}
+	for _, login := range []Login{old, {Digest: digest{1}, Created: now, Skew: time.Second}} {
+		_, err := voter.Vote(login)
+		check(t, err)
+	}
+	if _, err := voter.Vote(old); !errors.Is(err, errForgotten) {
+		t.Errorf("replay: %v", err)
 	}
 }

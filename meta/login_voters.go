@@ -1,0 +1,83 @@
+package meta
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+)
+
+const kindAssignLoginVoters commandKind = 199
+
+// loginMinutesMax far exceeds any clock skew, so that clocks that were ahead for hours do not displace the present.
+const loginMinutesMax = 4096
+
+// AssignLoginVoters makes the current voters decide on the Kerberos logins with a timestamp in one minute of Unix time.
+// A minute is assigned at most once. The result is an Applied.
+type AssignLoginVoters struct {
+	Minute int64
+}
+
+// LoginVoter is one incarnation of a member.
+type LoginVoter struct {
+	ID          int32
+	Incarnation uint32
+}
+
+type loginMinute struct {
+	minute int64
+	voters []LoginVoter
+}
+
+func compareLoginMinute(m loginMinute, minute int64) int { return cmp.Compare(m.minute, minute) }
+
+// LoginVoters returns the voters assigned to a minute, or nil. The slice must not be changed.
+func (i *Image) LoginVoters(minute int64) []LoginVoter {
+	if at, found := slices.BinarySearchFunc(i.loginMinutes, minute, compareLoginMinute); found {
+		return i.loginMinutes[at].voters
+	}
+	return nil
+}
+
+func (AssignLoginVoters) kind() commandKind { return kindAssignLoginVoters }
+
+func (command AssignLoginVoters) apply(c *change) (Result, error) {
+	if c.next.LoginVoters(command.Minute) != nil {
+		return c.applied(), nil
+	}
+	minutes := c.next.loginMinutes
+	if len(minutes) >= loginMinutesMax {
+		if command.Minute < minutes[0].minute {
+			return nil, fmt.Errorf("%w: the login is older than the last %d minutes with logins", ErrInvalidRequest, loginMinutesMax)
+		}
+		minutes = minutes[1:]
+	}
+	assigned := loginMinute{minute: command.Minute}
+	for _, m := range c.next.members {
+		if m.Voter {
+			assigned.voters = append(assigned.voters, LoginVoter{m.ID, m.Incarnation})
+		}
+	}
+	c.next.loginMinutes = with(minutes, command.Minute, compareLoginMinute, assigned)
+	return c.applied(), nil
+}
+
+func (command AssignLoginVoters) encode(e *encoder) { e.signed(command.Minute) }
+
+func decodeAssignLoginVoters(d *decoder) Command { return AssignLoginVoters{Minute: d.signed()} }
+
+func hasLoginVoters(image *Image) bool { return len(image.loginMinutes) > 0 }
+
+func encodeLoginVoters(e *encoder, image *Image) {
+	encodeList(e, image.loginMinutes, func(m loginMinute) {
+		e.signed(m.minute)
+		encodeList(e, m.voters, func(v LoginVoter) {
+			e.signed(int64(v.ID))
+			e.unsigned(uint64(v.Incarnation))
+		})
+	})
+}
+
+func decodeLoginVoters(d *decoder, image *Image) {
+	voter := func() LoginVoter { return LoginVoter{d.int32(), uint32(d.unsigned())} }
+	image.loginMinutes = decodeList(d, func() loginMinute { return loginMinute{d.signed(), decodeList(d, voter)} })
+}

@@ -1,0 +1,43 @@
+package meta
+
+import (
+	"fmt"
+	"os"
+	"reflect"
+	"slices"
+	"testing"
+)
+
+func TestLoginVotersAreAssignedOnce(t *testing.T) {
+	s := newRoleScene(t)
+	s.rejects(ErrNotFinalized, AssignLoginVoters{1})
+	s.accepts(RaiseLevel{Level: LevelMax}, AssignLoginVoters{1})
+	first := s.image.LoginVoters(1)
+	added, _ := s.image.Member(7)
+	s.accepts(NominateVoters{IDs: []int32{7}}, ChangeMember{ID: 7, Incarnation: added.Incarnation, Op: MemberPromote}, AssignLoginVoters{1}, AssignLoginVoters{0})
+	if again, other := s.image.LoginVoters(1), s.image.LoginVoters(0); !slices.Equal(again, first) || len(other) != len(first)+1 {
+		t.Errorf("voters %v became %v; another minute has %v", first, again, other)
+	}
+	for minute := int64(2); minute < loginMinutesMax; minute++ {
+		s.image.loginMinutes = append(s.image.loginMinutes, loginMinute{minute, first})
+	}
+	s.accepts(AssignLoginVoters{loginMinutesMax})
+	s.rejects(ErrInvalidRequest, AssignLoginVoters{0})
+}
+
+func TestLoginVotersFixture(t *testing.T) {
+	s, command := newRoleScene(t), AssignLoginVoters{Minute: 30_000_000}
+	s.accepts(RaiseLevel{Level: LevelMax}, command)
+	var section encoder
+	encodeLoginVoters(&section, s.image)
+	frame := AppendCommand(nil, command)
+	if want, _ := os.ReadFile("testdata/login-voters-8.hex"); fmt.Sprintf("%x\n%x\n", frame, section.dst) != string(want) {
+		t.Errorf("the stored format changed:\n%x\n%x", frame, section.dst)
+	}
+	if decoded, err := DecodeCommand(frame); err != nil || decoded != command {
+		t.Errorf("the command is read as %v: %v", decoded, err)
+	}
+	if image, err := DecodeImage(AppendImage(nil, s.image)); err != nil || !reflect.DeepEqual(image.loginMinutes, s.image.loginMinutes) {
+		t.Errorf("the snapshot is read differently: %v", err)
+	}
+}
