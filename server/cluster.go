@@ -138,9 +138,13 @@ func (s *Server) listenPeers(ctx context.Context) error {
 		Self:     peer.Identity{NodeID: c.nodeID, DirectoryID: s.identity.directoryID, Address: p.advertise(p.listen).String()},
 		Listener: listener, TLS: c.peerTLS, Seeds: p.seeds, Founding: p.founding, Voters: p.voters, Fatal: s.leaveCluster, Logger: c.Logger,
 		Stored: s.stored, Access: s.sharePeerPort(listener.Addr()),
-		Conflicts: conflicts, ConflictsChanged: s.applyConflictReports, Waiting: s.noteWait,
+		Conflicts: conflicts, Waiting: s.noteWait,
+		ConflictsChanged: func(reports []cluster.ConflictReport) error {
+			s.markReplaysLostOnConflict(conflicts, reports)
+			return s.applyConflictReports(reports)
+		},
 		VoteOnLogin:       s.voteOnLogin,
-		LatestLogin:       s.replays.LatestBeforeStartup(),
+		LoginHistory:      s.replays.History,
 		Role:              c.clusterRole(),
 		Settings:          c.sharedSettings(),
 		Controller:        controller.Config{SessionTimeout: session, SilenceTimeout: c.leaderSilence()},

@@ -43,6 +43,8 @@ type diskPlan struct {
 	givenUp, drained []diskRecord
 	// olderMetadata says that the disk with the metadata is an older copy, which the operator has not accepted.
 	olderMetadata bool
+	// restoredMetadata is olderMetadata, whether accepted or not.
+	restoredMetadata bool
 	// acceptMetadataOn is the disk on which to accept it: its own, or another if it has no label. It may be empty.
 	acceptMetadataOn string
 	// olderRelease says that an older release has written the label that shows it.

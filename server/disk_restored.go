@@ -56,7 +56,8 @@ func (m *diskMatch) findOlderMetadata(mayBeOlder bool) {
 	if target >= 0 {
 		m.plan.acceptMetadataOn, accepted = m.listed[target].path, accepted || m.listed[target].accepted
 	}
-	m.plan.olderMetadata = (proven || mayBeOlder) && !accepted
+	m.plan.restoredMetadata = proven || mayBeOlder
+	m.plan.olderMetadata = m.plan.restoredMetadata && !accepted
 }
 
 // soleLogs returns the logs of this broker that may have committed records which no other replica has.

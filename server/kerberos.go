@@ -3,8 +3,10 @@ package server
 import (
 	"context"
 	"path/filepath"
+	"slices"
 	"time"
 
+	"ringlog/internal/cluster"
 	"ringlog/internal/security/kerberos"
 	"ringlog/meta"
 )
@@ -29,7 +31,7 @@ func (s *Server) openReplays() error {
 		s.replays = new(kerberos.ReplayCache)
 		s.replays.OpenOnDemand(path, time.Now())
 	}
-	if readMedium(c.DataDir).copied || s.identity.replacement != "" && !s.identity.formatted {
+	if hasRestoredMetadata(c.DataDir) || s.disks != nil && s.disks.restoredMetadata || s.identity.replacement != "" && !s.identity.formatted {
 		s.markReplaysLost()
 	}
 	return nil
@@ -47,8 +49,30 @@ func (s *Server) shareReplays(context.Context) error {
 			s.markReplaysLost()
 		}
 	}
+	if s.startsAfterRecovery() {
+		s.markReplaysLost()
+	}
 	s.loginCluster.Store(s.cluster)
 	return nil
+}
+
+// startsAfterRecovery relies on a recovery erasing the peer addresses.
+func (s *Server) startsAfterRecovery() bool {
+	if s.stored == nil {
+		return false
+	}
+	self, known := s.stored.Member(s.config.nodeID)
+	return known && self.PeerAddress == ""
+}
+
+// markReplaysLostOnConflict handles a rollback that only another node can see. Reports from before startup were handled then.
+func (s *Server) markReplaysLostOnConflict(atStartup, reports []cluster.ConflictReport) {
+	for _, report := range reports {
+		if report.Summary != "" && !slices.ContainsFunc(atStartup, func(r cluster.ConflictReport) bool { return r.NodeID == report.NodeID }) {
+			s.markReplaysLost()
+			return
+		}
+	}
 }
 
 func (s *Server) warnOfKerberosLevel(context.Context) error {

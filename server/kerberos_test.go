@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"ringlog/internal/cluster"
 	"ringlog/internal/security"
 	"ringlog/internal/security/kerberos"
 	"ringlog/internal/testkit/porttest"
@@ -17,14 +19,21 @@ import (
 )
 
 func TestKerberosVoteDependsOnDirectory(t *testing.T) {
+	conflict := make([]cluster.ConflictReport, 1)
+	conflict[0].Summary = "1 topic"
 	for name, test := range map[string]struct {
-		identity identity
-		vanishes bool
-		want     error
+		identity        identity
+		vanishes        bool
+		disks           *diskSet
+		stored, reports []cluster.ConflictReport
+		want            error
 	}{
 		"new":                 {},
 		"replacement":         {identity: identity{replacement: "01"}, want: kerberos.ErrTransient},
 		"earlier replacement": {identity: identity{replacement: "01", formatted: true}},
+		"older metadata disk": {disks: &diskSet{diskPlan: diskPlan{restoredMetadata: true}}, want: kerberos.ErrTransient},
+		"conflict":            {reports: conflict, want: kerberos.ErrTransient},
+		"earlier conflict":    {stored: conflict, reports: conflict},
 		"empty mount point":   {vanishes: true, want: ErrDirectoryGone},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -34,7 +43,7 @@ func TestKerberosVoteDependsOnDirectory(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer lock.release()
-			s := &Server{lock: lock, identity: test.identity,
+			s := &Server{lock: lock, identity: test.identity, disks: test.disks,
 				config: &resolved{Config: Config{DataDir: dir}, secured: secured{authority: new(security.Authority)}, peering: new(peering)}}
 			if err = s.openReplays(); test.vanishes {
 				err = errors.Join(err, os.RemoveAll(dir), os.Mkdir(dir, 0o700))
@@ -43,6 +52,7 @@ func TestKerberosVoteDependsOnDirectory(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer s.replays.Close()
+			s.markReplaysLostOnConflict(test.stored, test.reports)
 			now := time.Now()
 			isNew, err := s.voteOnLogin(kerberos.Login{Created: now.Add(time.Minute), Received: now, Skew: time.Hour})
 			if isNew != (test.want == nil) || !errors.Is(err, test.want) {
@@ -73,5 +83,22 @@ func TestKerberosLevelWarning(t *testing.T) {
 		if stop(t, s); strings.Contains(log.String(), "needs feature level 3") != want {
 			t.Errorf("level %d: %q", level, log.String())
 		}
+	}
+}
+
+func TestKerberosJoinDelayOutlastsTimeout(t *testing.T) {
+	dir, ports := directoryAtLevel(t, 2), porttest.Take(t, 2)
+	stop(t, start(t, testConfig(t, dir)))
+	var earlier kerberos.ReplayCache
+	mustSucceed(t, earlier.Open(filepath.Join(dir, kerberosReplayName), time.Now()))
+	login := kerberos.Login{Created: time.Now().Add(2 * time.Second)}
+	_, err := earlier.Vote(login)
+	earlier.Close()
+	mustSucceed(t, err)
+	const settings = "node.id=%d log.dirs=%s peer-addr=127.0.0.1:%d peers=1@127.0.0.1:%d initial.broker.registration.timeout.ms=200"
+	start(t, disksConfig(t, fmt.Sprintf(settings, 1, dir, ports[0], ports[0])))
+	second := start(t, disksConfig(t, fmt.Sprintf(settings, 2, t.TempDir(), ports[1], ports[0])))
+	if isNew, _ := second.voteOnLogin(login); isNew {
+		t.Error("the new node confirmed a replay")
 	}
 }

@@ -67,6 +67,9 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	if err := n.recordRole(ctx); err != nil {
 		return err
 	}
+	if err := n.assignLostLogins(ctx); err != nil {
+		return err
+	}
 	return n.shareSettings(ctx)
 }
 

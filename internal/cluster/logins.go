@@ -14,7 +14,11 @@ import (
 // loginCallsMax bounds the calls that wait for one node.
 const loginCallsMax = 256
 
+// loginLookback is how far a new voter's clock may be behind. It abstains for timestamps from before it joined.
+const loginLookback = 5 * time.Minute
+
 var (
+	errJoinDelayed   = errors.New("a new node could accept a replay of a recent Kerberos login")
 	errLoginSeen     = errors.New("the authenticator was replayed")
 	errNoMajority    = errors.New("no majority of the voters confirms that the login is not a replay")
 	errVoterReplaced = errors.New("the voter has been replaced")
@@ -84,12 +88,49 @@ func (n *Node) loginVoters(login kerberos.Login) (voters []meta.LoginVoter, err 
 	return n.image().LoginVoters(minute), err
 }
 
-// checkStandaloneLogins delays the second member until it would abstain for all that this node admitted as a standalone broker.
-func (n *Node) checkStandaloneLogins() error {
-	if latest := n.options.LatestLogin; len(n.image().Members()) <= 1 && time.Now().Before(latest) {
-		return fmt.Errorf("no node can join before %s, because it could accept a replay of a recent Kerberos login", latest.UTC().Format(time.RFC3339))
+func (n *Node) loginHistory(now time.Time) kerberos.History {
+	if n.options.LoginHistory == nil {
+		return kerberos.History{}
+	}
+	return n.options.LoginHistory(now)
+}
+
+// assignEarlierLogins keeps future voters from deciding on minutes that may have had logins but have no assignment,
+// because this node was standalone, recovered or restored. If the feature level prevents that, it returns errJoinDelayed.
+func (n *Node) assignEarlierLogins(ctx context.Context, propose func(context.Context, meta.Command) (meta.Result, error)) error {
+	now, alone := time.Now(), len(n.image().Members()) <= 1
+	history := n.loginHistory(now)
+	latest := history.Lost
+	if alone && history.Recorded.After(latest) {
+		latest = history.Recorded
+	}
+	if n.image().RequireFeature(meta.FeatureKerberosReplays) != nil {
+		if alone && history.Used && now.Before(latest) {
+			return fmt.Errorf("%w until %s", errJoinDelayed, latest.UTC().Format(time.RFC3339))
+		}
+		return nil
+	}
+	for minute := now.Add(-loginLookback).Unix() / 60; minute <= latest.Unix()/60; minute++ {
+		if n.image().LoginVoters(minute) != nil {
+			continue
+		}
+		switch _, err := propose(ctx, meta.AssignLoginVoters{Minute: minute}); {
+		case errors.Is(err, meta.ErrInvalidRequest): // too old to be assigned to anyone
+		case err != nil:
+			return err
+		case !n.image().Clustered(): // no voters yet
+			return errStarting
+		}
 	}
 	return nil
+}
+
+// assignLostLogins runs at startup, because existing members can become voters without a join through this node.
+func (n *Node) assignLostLogins(ctx context.Context) error {
+	if len(n.image().Members()) <= 1 || !n.loginHistory(time.Now()).Used {
+		return nil
+	}
+	return n.assignEarlierLogins(ctx, n.insist)
 }
 
 func (n *Node) serveLogin(_ context.Context, request loginRequest) (isNew bool, err error) {

@@ -97,3 +97,24 @@ func TestLoginAtReplacedVoter(t *testing.T) {
 		t.Errorf("replay: %v", err)
 	}
 }
+
+func TestLostLoginsAreAssignedAtStartup(t *testing.T) {
+	n, lost := registeredNode(t), time.Now().Add(5*time.Minute)
+	n.self.Store(&n.options.Self)
+	n.Serve(Services{AwaitIndex: func(context.Context, uint64) error { return nil }})
+	if err := n.Finalize(t.Context(), meta.LevelMax, false); err != nil {
+		t.Fatal(err)
+	}
+	mustPropose(t, n, meta.JoinCluster{ID: 2, DirectoryID: [16]byte{2}, PeerAddress: "b"})
+	for _, used := range []bool{false, true} {
+		n.options.LoginHistory = func(time.Time) kerberos.History { return kerberos.History{Used: used, Lost: lost} }
+		if err := n.assignLostLogins(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		for offset, want := range map[int64]bool{-11: false, -8: used, 0: used, 1: false} {
+			if got := n.image().LoginVoters(lost.Unix()/60+offset) != nil; got != want {
+				t.Errorf("used %t, minute %+d: assigned: %t", used, offset, got)
+			}
+		}
+	}
+}

@@ -63,8 +63,8 @@ type Options struct {
 	Waiting func(*features.StartupWait)
 	// VoteOnLogin is kerberos.ReplayCache.Vote.
 	VoteOnLogin func(kerberos.Login) (isNew bool, err error)
-	// LatestLogin is kerberos.ReplayCache.LatestBeforeStartup.
-	LatestLogin time.Time
+	// LoginHistory is kerberos.ReplayCache.History. It may be nil.
+	LoginHistory func(now time.Time) kerberos.History
 	// Fatal is called when this process must stop because it was replaced or removed, or its metadata store failed.
 	Fatal  func(error)
 	Logger *slog.Logger

@@ -244,25 +244,56 @@ func TestKerberosReplayAfterTwoVoterChanges(t *testing.T) {
 	}
 }
 
-func TestKerberosLoginAtStandaloneBrokerDelaysJoin(t *testing.T) {
+func TestKerberosReplayAtNewVoters(t *testing.T) {
 	t.Parallel()
-	f, ports := startKerberos(t, t.TempDir(), "node.id=1", "journal-bytes=4MiB"), porttest.Take(t, 2)
-	if f.kerberosLogIn(loginAhead(t)) == nil {
-		t.Fatal("the login failed")
-	}
-	check(f.server.Shutdown(f.ctx))
-	settings := func(id int) []string {
-		return []string{fmt.Sprint("node.id=", id), fmt.Sprint("peer-addr=127.0.0.1:", ports[id-1]), fmt.Sprint("peers=1@127.0.0.1:", ports[0])}
-	}
-	startKerberos(t, f.dir, append(settings(1), "journal-bytes=4MiB")...)
-	config := must(server.Sources{Overrides: append(settings(2), "process.roles=controller", "log.dirs="+t.TempDir(), "admin-addr=off",
-		"initial.broker.registration.timeout.ms=1000")}.Load())
-	config.Logger = slog.New(slog.DiscardHandler)
-	second, err := server.Start(f.ctx, config)
-	if err == nil {
-		check(second.Shutdown(f.ctx))
-	}
-	if !strings.Contains(fmt.Sprint(err), "recent Kerberos login") {
-		t.Errorf("joining: %v", err)
+	for _, history := range []string{"standalone", "lost records", "recovered"} {
+		t.Run(history, func(t *testing.T) {
+			ports, dir := porttest.Take(t, 3), t.TempDir()
+			settings := func(id int) []string {
+				return []string{fmt.Sprint("node.id=", id), "journal-bytes=4MiB", fmt.Sprint("peer-addr=127.0.0.1:", ports[id-1]), fmt.Sprint("peers=1@127.0.0.1:", ports[0])}
+			}
+			stop := func(f *fixture) {
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second) // without a quorum there is no handover
+				defer cancel()
+				check(f.server.Shutdown(ctx))
+			}
+			recorded := loginAhead(t)
+			if history == "recovered" { // the survivor knows nothing of the login
+				stop(startKerberos(t, dir, settings(1)...))
+				must(server.RecoverCluster(t.Context(), dir+"/data", server.RecoverOptions{Copy: true}))
+			} else {
+				f := startKerberos(t, dir, settings(1)[:2]...)
+				if f.kerberosLogIn(recorded) == nil {
+					t.Fatal("the login failed")
+				}
+				stop(f)
+			}
+			if history == "lost records" {
+				check(os.Remove(dir + "/data/kerberos.replay"))
+			}
+			first := startKerberos(t, dir, settings(1)...)
+			defer stop(first)
+			admin := must(first.dial(first.open, clientauth.Config{}))
+			var last *fixture
+			for _, id := range []int32{2, 3} {
+				last = startKerberos(t, t.TempDir(), settings(int(id))...)
+				defer stop(last)
+				ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+				defer cancel()
+				check(devcluster.Await(ctx, "a promotion", func(context.Context) error {
+					response := must(ringlogtest.Exchange[*kmsg.AddRaftVoterResponse](admin, &kmsg.AddRaftVoterRequest{VoterID: id, TimeoutMillis: fiveMinutes}))
+					if response.ErrorCode == kerr.DuplicateVoter.Code {
+						return nil
+					}
+					return kerr.ErrorForCode(response.ErrorCode)
+				}))
+			}
+			if last.kerberosLogIn(recorded) != nil {
+				t.Error("the new voters accepted a replay")
+			}
+			if history == "standalone" && last.kerberosLogIn(kit.NewLogin(t, "bob@"+kit.Realm).Messages(t)) == nil {
+				t.Error("another user's login failed")
+			}
+		})
 	}
 }

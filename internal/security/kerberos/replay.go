@@ -114,7 +114,7 @@ func (c *ReplayCache) record(login Login, started time.Time) error {
 	if err == nil {
 		err = c.marks.advance(login.Client, login.Created, started, c.Strict || login.Strict)
 	}
-	if sinceLoss := max(c.opened.Sub(lost), 0); err == nil && !login.Created.After(started.Add(leadMax-sinceLoss)) {
+	if err == nil && !login.Created.After(c.lostUntil(lost, started)) {
 		return errLost
 	}
 	return transient(err)

@@ -1,6 +1,7 @@
 package kerberos
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -49,16 +50,40 @@ func (c *ReplayCache) MarkLost() error {
 // MarkJoined moves the time of startup to the end of a wait for the cluster. Call it before the first login or Vote.
 func (c *ReplayCache) MarkJoined(now time.Time) { c.opened = now }
 
-// LatestBeforeStartup bounds the timestamps that earlier processes have left in the file. Call it before the first Vote.
-func (c *ReplayCache) LatestBeforeStartup() time.Time {
-	if c == nil || c.marks == nil {
-		return time.Time{}
+// History bounds the timestamps of logins from before startup. Without such logins, a bound is long past.
+type History struct {
+	Used     bool      // the node has, or once had, a replay file
+	Recorded time.Time // for the logins in that file
+	Lost     time.Time // for the logins whose records may be missing
+}
+
+// History reads the files even if GSSAPI has been disabled since. c may be nil.
+func (c *ReplayCache) History(now time.Time) (h History) {
+	if c == nil {
+		return h
 	}
-	var latest int64
-	for i := range c.marks.slots {
-		latest = max(latest, c.marks.slots[i].atStart)
+	limit := c.startedAt(now).Add(leadMax)
+	c.files.Lock()
+	state, _ := c.readState() // load handles a damaged state
+	lost := cmp.Or(c.lost, time.UnixMicro(state.lost))
+	c.files.Unlock()
+	if _, err := os.Stat(c.path); state.created || !errors.Is(err, fs.ErrNotExist) {
+		if lost, err = c.load(); err != nil {
+			return History{Used: true, Lost: limit}
+		}
+		var latest int64
+		for i := range c.marks.slots {
+			latest = max(latest, c.marks.slots[i].atStart)
+		}
+		h = History{Used: true, Recorded: time.UnixMicro(min(latest, limit.UnixMicro()))}
 	}
-	return time.UnixMicro(min(latest, c.opened.Add(leadMax).UnixMicro()))
+	h.Lost = c.lostUntil(lost, c.startedAt(now))
+	return h
+}
+
+// lostUntil returns the latest timestamp that a loss can have affected.
+func (c *ReplayCache) lostUntil(lost, started time.Time) time.Time {
+	return started.Add(leadMax - max(c.opened.Sub(lost), 0))
 }
 
 // load sets c.marks, if necessary, and returns c.lost.
@@ -66,6 +91,10 @@ func (c *ReplayCache) load() (time.Time, error) {
 	c.files.Lock()
 	defer c.files.Unlock()
 	if c.marks != nil {
+		if c.lost.After(c.opened) && time.Since(c.opened) > leadMax { // the clock was ahead; do not wait again at each restart
+			c.lost = c.opened
+			return c.lost, c.writeState()
+		}
 		return c.lost, nil
 	}
 	file, err := os.OpenFile(c.path, os.O_RDWR|os.O_CREATE, 0o600)
@@ -84,21 +113,31 @@ func (c *ReplayCache) load() (time.Time, error) {
 	return c.lost, nil
 }
 
-func (c *ReplayCache) detectLoss(damaged, used bool) error {
+type replayState struct {
+	lost    int64
+	created bool
+	medium  fsinfo.Medium
+}
+
+func (c *ReplayCache) readState() (state replayState, err error) {
 	text, err := os.ReadFile(c.path + StateSuffix)
+	if err == nil {
+		_, err = fmt.Sscanf(string(text), stateFormat, &state.lost, &state.created, &state.medium)
+	}
+	return state, err
+}
+
+func (c *ReplayCache) detectLoss(damaged, used bool) error {
+	state, err := c.readState()
 	if errors.Is(err, fs.ErrNotExist) && !used {
 		return nil // the first use of Kerberos
 	}
-	var lost int64
-	var created bool
-	var medium fsinfo.Medium
-	_, err = fmt.Sscanf(string(text), stateFormat, &lost, &created, &medium)
-	if _, copied := medium.Compare(fsinfo.MediumOf(c.path)); err != nil || created && damaged || copied {
+	if _, copied := state.medium.Compare(fsinfo.MediumOf(c.path)); err != nil || state.created && damaged || copied {
 		c.lost = c.opened
 		return c.writeState()
 	}
 	if c.lost.IsZero() {
-		c.lost = time.UnixMicro(lost)
+		c.lost = time.UnixMicro(state.lost)
 	}
 	return nil
 }

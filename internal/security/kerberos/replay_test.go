@@ -233,3 +233,37 @@ func TestVoteOnDigestDroppedForSmallerClockskew(t *testing.T) {
 		t.Errorf("replay: %v", err)
 	}
 }
+
+func TestLossWhileClockWasAheadDelaysOnlyOnce(t *testing.T) {
+	path, now := kit.WriteFile(t, ""), time.Now()
+	check(t, openReplayCache(t, path, now.Add(24*time.Hour)).MarkLost())
+	for i, run := range []struct {
+		uptime time.Duration
+		want   error
+	}{{time.Minute, errLost}, {2 * leadMax, nil}, {0, nil}} {
+		login := Login{Created: now.Add(time.Duration(i) * time.Minute)}
+		if _, err := openReplayCache(t, path, now.Add(-run.uptime)).Vote(login); !errors.Is(err, run.want) {
+			t.Errorf("run %d: %v, want %v", i, err, run.want)
+		}
+	}
+}
+
+func TestHistoryWithoutGSSAPI(t *testing.T) {
+	path, now := t.TempDir()+"/replay", time.Now()
+	ahead := now.Add(4 * time.Minute)
+	expect := func(used, recorded, lost bool) {
+		t.Helper()
+		var c ReplayCache
+		c.OpenOnDemand(path, now)
+		defer c.Close()
+		if h := c.History(time.Now()); h.Used != used || h.Recorded.After(ahead) != recorded || h.Lost.After(ahead) != lost {
+			t.Errorf("%+v", h)
+		}
+	}
+	expect(false, false, false)
+	_, err := openReplayCache(t, path, now).Vote(Login{Created: ahead})
+	check(t, err)
+	expect(true, true, false)
+	check(t, os.Remove(path))
+	expect(true, false, true)
+}
