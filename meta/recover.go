@@ -113,10 +113,11 @@ func (h *SurvivorHistory) Append(index uint64, command Command) {
 		return
 	}
 	h.Image, _, _, _ = Apply(before, index, command)
-	_, cleansUp := command.(RemoveTombstones)
-	_, records := command.(RecordSalvage)
+	switch command.(type) {
+	case RemoveTombstones, RecordSalvage, AssignLoginVoters: // the survivor proposes these until its process ends
+		return
+	}
 	switch fence, fences := command.(FenceBroker); {
-	case cleansUp || records: // the survivor's remover runs until its process ends
 	case !fences:
 		h.beforeShutdown = nil
 	case fence.Stopped && before.Alive(h.survivor) && !h.Image.Alive(h.survivor):
