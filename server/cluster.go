@@ -150,7 +150,7 @@ func (s *Server) listenPeers(ctx context.Context) error {
 		Controller:        controller.Config{SessionTimeout: session, SilenceTimeout: c.leaderSilence()},
 		HeartbeatInterval: min(c.millis("broker.heartbeat.interval.ms"), session/4),
 		DiscardLastCopies: c.boolean("ringlog.discard.last.copies"),
-		Restored:          hasRestoredMetadata(c.DataDir),
+		Restored:          s.startsOnRestoredMetadata(),
 		KeptLogs:          s.empty && s.keptFrom != "",
 	}
 	if c.boolean("auto.leader.rebalance.enable") {

@@ -79,6 +79,9 @@ func (s *Server) openDisks(context.Context) error {
 			return fmt.Errorf("server: updating %s: %w", lockName, err)
 		}
 	}
+	if err := s.markRestoredMetadata(); err != nil {
+		return err
+	}
 	if err := s.labelDisks(); err != nil {
 		return err
 	}

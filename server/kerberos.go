@@ -31,7 +31,7 @@ func (s *Server) openReplays() error {
 		s.replays = new(kerberos.ReplayCache)
 		s.replays.OpenOnDemand(path, time.Now())
 	}
-	if hasRestoredMetadata(c.DataDir) || s.disks != nil && s.disks.restoredMetadata || s.identity.replacement != "" && !s.identity.formatted {
+	if s.startsOnRestoredMetadata() || s.identity.replacement != "" && !s.identity.formatted {
 		s.markReplaysLost()
 	}
 	return nil

@@ -8,17 +8,34 @@ import (
 	"math"
 	"os"
 	"path/filepath"
+	"syscall"
 
 	"ringlog/meta"
 )
 
 // restoredName is an empty file. It says that the metadata was moved out of a copied directory, whose ringlog.medium stays behind,
-// or that it comes from the backup of a move.
+// or that it comes from the backup of a move or from an older disk.
 const restoredName = "metadata.restored"
 
 func hasRestoredMetadata(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, restoredName))
 	return !errors.Is(err, fs.ErrNotExist) || readMedium(dir).copied
+}
+
+func (s *Server) startsOnRestoredMetadata() bool {
+	return hasRestoredMetadata(s.config.DataDir) || s.disks != nil && s.disks.restoredMetadata
+}
+
+// markRestoredMetadata keeps the evidence of an older metadata disk, which new labels erase.
+func (s *Server) markRestoredMetadata() error {
+	if !s.disks.restoredMetadata {
+		return nil
+	}
+	err := s.writeMetadataFile(func(dir string) error { return replaceFile(dir, restoredName, "") })
+	if errors.Is(err, syscall.ENOSPC) { // this run still checks the tokens
+		return nil
+	}
+	return err
 }
 
 func stageRestored(staging, source string) error {
@@ -32,7 +49,7 @@ func stageRestored(staging, source string) error {
 // adoption of the directory, so that it is repeated after a crash. It also precedes cluster.Node.Serve, without which this
 // node confirms no other broker's token login.
 func (s *Server) checkRestoredTokens(ctx context.Context) (err error) {
-	if !hasRestoredMetadata(s.config.DataDir) {
+	if !s.startsOnRestoredMetadata() {
 		return nil
 	}
 	count := len(s.controller.Image().Access().Tokens)
