@@ -22,8 +22,14 @@ const (
 
 var (
 	errTokensUnverified      = errors.New("no majority of the voters confirms the delegation tokens")
-	errRevocationUnconfirmed = errors.New("the change is committed, but no majority of the voters has applied it yet")
+	errRevocationUnconfirmed = committedError("the change is committed, but no majority of the voters has applied it yet")
 )
+
+// committedError is a failure after the commit. See security.Committed.
+type committedError string
+
+func (e committedError) Error() string { return string(e) }
+func (committedError) Committed() bool { return true }
 
 // tokenQuestion asks whether a node has the same delegation tokens and voters, and not from a restored copy.
 type tokenQuestion struct {

@@ -187,11 +187,15 @@ func (s *Session) ExpireToken(ctx context.Context, hmacOrID []byte, periodMillis
 		return 0, err
 	}
 	nowMillis := issuer.now()
-	if err := issuer.store().AlterTokens(ctx, meta.SetTokenExpiry{ID: t.ID, NowMillis: nowMillis, PeriodMillis: periodMillis}); err != nil {
+	err = issuer.store().AlterTokens(ctx, meta.SetTokenExpiry{ID: t.ID, NowMillis: nowMillis, PeriodMillis: periodMillis})
+	if !Committed(err) {
 		return 0, err
 	}
 	expiresMillis = t.ExpiryAfter(nowMillis, max(periodMillis, 0))
 	s.auditTokenChange(fmt.Sprintf("expire delegation token %s of %q in %d ms", t.ID, t.Owner, max(expiresMillis-nowMillis, 0)))
+	if err != nil {
+		return 0, err
+	}
 	return expiresMillis, nil
 }
 

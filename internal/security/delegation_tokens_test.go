@@ -27,6 +27,7 @@ type issuingPort struct {
 	unagreed, lagging bool
 	cutOff            atomic.Bool
 	confirm           func() error
+	alterErr          error
 }
 
 func (p *issuingPort) ExpiryTime() (int64, bool)     { return p.nowMillis, !p.unagreed }
@@ -43,7 +44,7 @@ func (p *issuingPort) TrustedFor() time.Duration {
 func (p *issuingPort) AlterTokens(_ context.Context, command meta.TokenCommand) error {
 	image, _, _, err := meta.Apply(p.image, p.image.Index+1, command)
 	if err == nil {
-		p.image = image
+		p.image, err = image, p.alterErr
 	}
 	return err
 }
@@ -270,5 +271,20 @@ func TestDelegationTokenSessionClosesWithoutQuorum(t *testing.T) {
 				t.Errorf("%s: only the token's connection must close, and only without a quorum", name)
 			}
 		})
+	}
+}
+
+type unconfirmedError struct{ error }
+
+func (unconfirmedError) Committed() bool { return true }
+
+func TestUnconfirmedTokenRevocationIsAudited(t *testing.T) {
+	for failure, want := range map[error]bool{context.Canceled: false, unconfirmedError{context.Canceled}: true} {
+		p := openIssuingPort(t)
+		p.alterErr = fmt.Errorf("wrapped: %w", failure)
+		_, err := p.alice.ExpireToken(t.Context(), []byte(p.token.HMAC), -1)
+		if got := strings.Contains(p.audited(), "expire delegation token"); got != want || !errors.Is(err, failure) {
+			t.Errorf("audited: %t, want %t: %v", got, want, err)
+		}
 	}
 }

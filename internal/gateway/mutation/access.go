@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"ringlog/internal/security"
 	"ringlog/meta"
 )
 
@@ -24,7 +25,7 @@ func (c Client) AlterAccess(ctx context.Context, command meta.AlterAccess) error
 		return nil
 	}
 	err := c.Broker.AlterAccess(ctx, command)
-	if err == nil {
+	if security.Committed(err) {
 		c.Security.AuditChange(command)
 	}
 	return err
