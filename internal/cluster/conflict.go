@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -144,7 +145,7 @@ func (n *Node) watchConflicts() {
 		if !failed && reflect.DeepEqual(current, known) {
 			continue
 		}
-		err := n.options.ConflictsChanged(current)
+		err := errors.Join(n.options.ConflictsChanged(current), n.assignLostLogins(n.ctx, n.attempt))
 		if known, failed = current, err != nil; failed {
 			n.warn.Warn("cannot record the metadata conflicts of other nodes", "error", err)
 		}

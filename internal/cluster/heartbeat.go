@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ringlog/internal/base/logqueue"
@@ -77,7 +78,8 @@ func (n *Node) heartbeat() bool {
 
 // leading is the state of the controller. Heartbeats reach it without passing through the raft loop and its fsyncs.
 type leading struct {
-	wake signal
+	wake           signal
+	changingVoters atomic.Bool
 
 	sync.Mutex
 	controller *controller.Controller
@@ -131,7 +133,7 @@ func (n *Node) control() {
 		var successor int32
 		var term uint64
 		_ = n.asController(func(c *controller.Controller) {
-			term = n.leading.term
+			term, c.ChangingVoters = n.leading.term, n.leading.changingVoters.Load()
 			if decision, decided = c.Step(n.now(), n.image()); !decided {
 				for _, inquiry := range c.Inquire(n.now(), n.image(), term) {
 					n.inquire(inquiry)
@@ -151,11 +153,8 @@ func (n *Node) control() {
 			continue
 		}
 		if change, ok := decision.Command.(meta.ChangeMember); ok {
-			if err := n.checkTokensVerified(n.ctx); err != nil {
-				n.warn.Warn("waiting to change the voters", "node", change.ID, "error", err)
-				sleep(n.ctx, retryInterval)
-				continue
-			}
+			n.startVoterChange(term, change, decision.Reason)
+			continue
 		}
 		if err := n.attemptInTerm(term, decision.Command); err != nil {
 			sleep(n.ctx, retryInterval)
@@ -168,8 +167,6 @@ func (n *Node) control() {
 			n.log.Warn("removing a silent broker from the ISRs that have another responsive replica", "leader", command.Broker, "partitions", len(command.Changes))
 		case meta.UnfenceBroker:
 			n.log.Info("broker unfenced", "node", command.ID, "reason", decision.Reason)
-		case meta.ChangeMember:
-			n.log.Info("metadata quorum changed", "node", command.ID, "reason", decision.Reason)
 		case meta.NominateVoters:
 			n.log.Info("a broker gives up its vote", "voters", fmt.Sprint(command.IDs))
 		}

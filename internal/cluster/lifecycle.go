@@ -67,7 +67,7 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	if err := n.recordRole(ctx); err != nil {
 		return err
 	}
-	if err := n.assignLostLogins(ctx); err != nil {
+	if err := n.assignLostLogins(ctx, n.insist); err != nil {
 		return err
 	}
 	return n.shareSettings(ctx)

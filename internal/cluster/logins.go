@@ -125,12 +125,13 @@ func (n *Node) assignEarlierLogins(ctx context.Context, propose func(context.Con
 	return nil
 }
 
-// assignLostLogins runs at startup, because existing members can become voters without a join through this node.
-func (n *Node) assignLostLogins(ctx context.Context) error {
+// assignLostLogins runs at startup, after a conflict report and before the voters change, because existing members
+// can become voters without a join through this node.
+func (n *Node) assignLostLogins(ctx context.Context, propose func(context.Context, meta.Command) (meta.Result, error)) error {
 	if len(n.image().Members()) <= 1 || !n.loginHistory(time.Now()).Used {
 		return nil
 	}
-	return n.assignEarlierLogins(ctx, n.insist)
+	return n.assignEarlierLogins(ctx, propose)
 }
 
 func (n *Node) serveLogin(_ context.Context, request loginRequest) (isNew bool, err error) {

@@ -108,7 +108,7 @@ func TestLostLoginsAreAssignedAtStartup(t *testing.T) {
 	mustPropose(t, n, meta.JoinCluster{ID: 2, DirectoryID: [16]byte{2}, PeerAddress: "b"})
 	for _, used := range []bool{false, true} {
 		n.options.LoginHistory = func(time.Time) kerberos.History { return kerberos.History{Used: used, Lost: lost} }
-		if err := n.assignLostLogins(t.Context()); err != nil {
+		if err := n.assignLostLogins(t.Context(), n.insist); err != nil {
 			t.Fatal(err)
 		}
 		for offset, want := range map[int64]bool{-11: false, -8: used, 0: used, 1: false} {

@@ -15,6 +15,7 @@ import (
 	"ringlog/internal/cluster/controller"
 	"ringlog/internal/cluster/peer"
 	"ringlog/internal/cluster/rpc"
+	"ringlog/internal/security/kerberos"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -25,6 +26,8 @@ type tokenCluster struct {
 	ctx         context.Context
 	nodes       []*Node
 	directories byte
+	frozen      atomic.Bool            // blocks a voter that asks itself about the tokens
+	lostLogins  atomic.Int64           // Unix time
 	checks      atomic.Int32           // how often a voter has asked itself about the tokens
 	lagging     atomic.Int32           // the node that gets no raft messages, if positive
 	behind      atomic.Pointer[func()] // if set, a node that asks itself for its progress calls it and finds nothing applied
@@ -72,11 +75,17 @@ func (c *tokenCluster) emptyNode(id, voters int32) *Node {
 	c.directories++
 	n := New(Options{Self: peer.Identity{NodeID: id, DirectoryID: [16]byte{c.directories}, Address: listener.Addr().String()},
 		Listener: listener, Voters: voters, Restored: id == 0, Controller: controller.Config{SessionTimeout: time.Minute},
+		LoginHistory: func(time.Time) kerberos.History {
+			return kerberos.History{Used: true, Lost: time.Unix(c.lostLogins.Load(), 0)}
+		},
+		ConflictsChanged:  func([]ConflictReport) error { return nil },
 		HeartbeatInterval: retryInterval, Fatal: func(error) {}, Logger: slog.New(slog.DiscardHandler)})
 	c.Cleanup(n.Close)
 	n.AcceptTokens()
 	n.calls.tokens = rpc.Handle(&rpc.Endpoint{NodeID: id, Send: n.Call}, rpc.Tokens, func(ctx context.Context, q tokenQuestion) (bool, error) {
 		c.checks.Add(1)
+		for c.frozen.Load() && sleep(c.ctx, retryInterval/10) {
+		}
 		return n.serveTokens(ctx, q)
 	})
 	n.calls.progress = rpc.Handle(&rpc.Endpoint{NodeID: id, Send: n.Call}, rpc.Progress, func(context.Context, struct{}) (raftctl.Status, error) {

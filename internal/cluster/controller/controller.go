@@ -66,6 +66,9 @@ type fencing struct {
 
 // Controller lives for one term of leadership.
 type Controller struct {
+	// ChangingVoters makes Step skip decisions about voters while an earlier one is in progress.
+	ChangingVoters bool
+
 	config             Config
 	sessions           map[int32]*session
 	stepped, rebalance time.Duration
@@ -158,10 +161,10 @@ func (c *Controller) Step(now time.Duration, image *meta.Image) (Decision, bool)
 	if decision, ok := c.recordTimeout(now, image); ok {
 		return decision, true
 	}
-	if decision, ok := changeVoters(image); ok {
+	if decision, ok := changeVoters(image); ok && !c.ChangingVoters {
 		return decision, true
 	}
-	if decision, ok := relieveBroker(image); ok {
+	if decision, ok := relieveBroker(image); ok && !c.ChangingVoters {
 		return decision, true
 	}
 	if c.config.RebalanceInterval == 0 || now < c.rebalance {

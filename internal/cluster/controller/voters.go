@@ -43,6 +43,12 @@ func changeVoters(image *meta.Image) (Decision, bool) {
 	return Decision{}, false
 }
 
+// IsNextVoterChange reports whether an earlier decision still holds.
+func IsNextVoterChange(image *meta.Image, change meta.ChangeMember) bool {
+	decision, ok := changeVoters(image)
+	return ok && decision.Command == change
+}
+
 // relieveBroker withdraws the nomination of a member that has been restarted with process.roles=broker. A dedicated
 // controller takes its place. Without a spare one, the quorum shrinks only towards dedicated controllers: see mayShrink.
 func relieveBroker(image *meta.Image) (Decision, bool) {

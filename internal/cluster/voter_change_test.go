@@ -1,0 +1,52 @@
+package cluster
+
+import (
+	"encoding/json"
+	"testing"
+	"time"
+
+	"ringlog/internal/base/features"
+	"ringlog/meta"
+)
+
+func TestFencingDuringTokenCheck(t *testing.T) {
+	c := startTokenCluster(t, 3)
+	c.restore()
+	c.frozen.Store(true)
+	c.check(c.nodes[0].Insist(c.ctx, meta.NominateVoters{IDs: []int32{0, 1, 2, 3}}))
+	c.await("the check", func() bool { return c.checks.Load() > 0 })
+	c.nodes[3].Close()
+	c.await("the fencing", func() bool { return !c.nodes[0].image().Alive(3) })
+	c.nodes[0].AcceptTokens()
+	c.frozen.Store(false)
+	learner, _ := c.nodes[0].image().Member(3)
+	if c.nodes[0].mayChangeVoters(meta.ChangeMember{ID: 3, Incarnation: learner.Incarnation, Op: meta.MemberPromote}) {
+		t.Error("a fenced learner may be promoted")
+	}
+}
+
+func TestLostLoginsAreAssignedBeforePromotion(t *testing.T) {
+	c := startTokenCluster(t, 3)
+	c.lostLogins.Store(time.Now().Unix())
+	c.check(c.nodes[0].Insist(c.ctx, meta.NominateVoters{IDs: []int32{0, 1, 2, 3}}))
+	c.await("the promotion", func() bool { return c.voters() == 4 })
+	if voters := c.nodes[0].image().LoginVoters(c.lostLogins.Load() / 60); len(voters) != 3 {
+		t.Errorf("assigned to %v, want the former voters", voters)
+	}
+}
+
+func TestLostLoginsAreAssignedAfterConflict(t *testing.T) {
+	c := startTokenCluster(t, 3)
+	c.lostLogins.Store(time.Now().Unix())
+	c.nodes[1].noteConflict(9, features.MetadataConflict{Summary: "1 topic"}, meta.Withdrawal{})
+	c.await("the assignment", func() bool { return c.nodes[0].image().LoginVoters(c.lostLogins.Load()/60) != nil })
+}
+
+// Older releases ignore Delayed and retry because of Rejection.
+func TestDelayedJoinFixture(t *testing.T) {
+	const want = `{"Snapshot":{"ClusterID":"","Term":0,"Image":null},"Rejection":"wait",` +
+		`"Duplicate":false,"LastCopy":false,"WrongRole":false,"Delayed":true}`
+	if got, err := json.Marshal(joinResponse{Rejection: "wait", Delayed: true}); err != nil || string(got) != want {
+		t.Errorf("got %s, want %s: %v", got, want, err)
+	}
+}
