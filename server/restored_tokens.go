@@ -8,7 +8,6 @@ import (
 	"math"
 	"os"
 	"path/filepath"
-	"syscall"
 
 	"ringlog/meta"
 )
@@ -32,10 +31,10 @@ func (s *Server) markRestoredMetadata() error {
 		return nil
 	}
 	err := s.writeMetadataFile(func(dir string) error { return replaceFile(dir, restoredName, "") })
-	if errors.Is(err, syscall.ENOSPC) { // this run still checks the tokens
-		return nil
+	if err != nil {
+		return fmt.Errorf("server: cannot record that the metadata disk is an older copy; free space on it if it is full: %w", err)
 	}
-	return err
+	return nil
 }
 
 func stageRestored(staging, source string) error {

@@ -2,6 +2,8 @@ package server
 
 import (
 	"math"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -23,5 +25,16 @@ func TestOlderMetadataDiskRevokesTokens(t *testing.T) {
 	}
 	if hasRestoredMetadata("a") {
 		t.Error("the next startup would revoke new tokens")
+	}
+}
+
+func TestOlderMetadataDiskNeedsItsMarker(t *testing.T) {
+	const dirs = "log.dirs=a,b"
+	newMovingNode(t, dirs)
+	advanceAsOlderRelease(t, "b")
+	mustSucceed(t, AcceptDiskCopies("a"))
+	mustSucceed(t, os.MkdirAll(filepath.Join("a", restoredName, "obstacle"), 0o755))
+	if _, err := Start(t.Context(), disksConfig(t, dirs)); err == nil || !strings.Contains(err.Error(), "cannot record that the metadata disk") {
+		t.Fatalf("startup without a durable marker: %v", err)
 	}
 }

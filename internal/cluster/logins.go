@@ -128,7 +128,7 @@ func (n *Node) assignEarlierLogins(ctx context.Context, propose func(context.Con
 // assignLostLogins runs at startup, after a conflict report and before the voters change, because existing members
 // can become voters without a join through this node.
 func (n *Node) assignLostLogins(ctx context.Context, propose func(context.Context, meta.Command) (meta.Result, error)) error {
-	if len(n.image().Members()) <= 1 || !n.loginHistory(time.Now()).Used {
+	if len(n.image().Members()) <= 1 {
 		return nil
 	}
 	return n.assignEarlierLogins(ctx, propose)

@@ -111,7 +111,7 @@ func TestLostLoginsAreAssignedAtStartup(t *testing.T) {
 		if err := n.assignLostLogins(t.Context(), n.insist); err != nil {
 			t.Fatal(err)
 		}
-		for offset, want := range map[int64]bool{-11: false, -8: used, 0: used, 1: false} {
+		for offset, want := range map[int64]bool{-11: false, -8: true, 0: true, 1: false} {
 			if got := n.image().LoginVoters(lost.Unix()/60+offset) != nil; got != want {
 				t.Errorf("used %t, minute %+d: assigned: %t", used, offset, got)
 			}
