@@ -31,7 +31,11 @@ func (c *Config) setExpanded(name, value string) error {
 	if _, err := os.Stat(value); err == nil && canonicalName(name) == "data-dir" { // an earlier release stored data under that name
 		expanded, unresolved = value, nil
 	}
-	if tolerated, err := security.CheckExpandedLogin(name, value, expanded); tolerated {
+	expand := func(text string) string {
+		text, _ = c.providers.Expand(text)
+		return text
+	}
+	if tolerated, err := security.CheckExpandedLogin(name, value, expanded, expand); tolerated {
 		expanded, unresolved = value, err
 	} else if err != nil {
 		return inSetting(name, err)

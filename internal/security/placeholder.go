@@ -1,6 +1,7 @@
 package security
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -39,15 +40,35 @@ func (s Settings) PlaceholderPasswords() map[string]string {
 }
 
 // CheckExpandedLogin returns an error if config providers turn a value of sasl.jaas.config into one that
-// Kafka rejects. Read loosely, it could have a password that ends early at a quote. tolerated says that
+// Kafka rejects, or in which a password ends early at a quote. tolerated says that
 // release 50a6603, which had no providers, started with the value.
-func CheckExpandedLogin(name, value, expanded string) (tolerated bool, err error) {
+func CheckExpandedLogin(name, value, expanded string, expand func(string) string) (tolerated bool, err error) {
 	if d, _ := Find(name); d.Name != jaasConfig || expanded == value || strings.TrimSpace(expanded) == "" {
 		return false, nil
 	}
-	if _, err := jaas.Parse(expanded); err != nil {
+	if _, err = jaas.Parse(expanded); err == nil && leavesQuotes(value, expand) {
+		err = errors.New("a value ends the quotes around its placeholder")
+	}
+	if err != nil {
 		return !hasUser(jaas.Options(value), isPlaceholder),
 			fmt.Errorf("the entry is malformed with the values of its providers, in which quotes need a backslash: %w", err)
 	}
 	return false, nil
+}
+
+// leavesQuotes puts a mark on each side of the placeholders, and reports whether an option loses one by their expansion.
+func leavesQuotes(template string, expand func(string) string) bool {
+	const mark = "\ue000"
+	marked := placeholder.ReplaceAllString(template, mark+"${0}"+mark)
+	before, err := jaas.Parse(marked)
+	if err != nil { // a placeholder outside quotes is meant to supply syntax
+		return false
+	}
+	after, _ := jaas.Parse(expand(marked))
+	for name, value := range before.Options {
+		if strings.Count(after.Options[expand(name)], mark) < strings.Count(value, mark) {
+			return true
+		}
+	}
+	return false
 }
