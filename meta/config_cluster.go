@@ -21,6 +21,8 @@ var clusterConfigs = []*ConfigKey{
 		Documentation: "Id of a cluster that has lost all its metadata. A node with its disks may then found or join a new cluster. Set it for one startup."},
 	{Name: ReviewedAccessConfig, Type: ConfigString, Default: "", decider: DecidedByEachNode,
 		Documentation: "Approves a cluster's users and ACLs for logs whose metadata is lost. A node that waits for this logs the value."},
+	{Name: KeepSecurityConfig, Type: ConfigList, Default: "", check: listOf("sasl", "tls", "certificates"), decider: DecidedByEachNode,
+		Documentation: "Any of sasl, tls and certificates. The node does not start if its client, admin or peer ports lack one of these that a member with this setting last had. It needs feature level 3."},
 	{Name: "auto.leader.rebalance.enable", Type: ConfigBoolean, Default: "true", decider: DecidedByController,
 		Documentation: "Whether the controller returns leadership to each partition's first replica once that is in sync."},
 	{Name: "leader.imbalance.check.interval.seconds", Type: ConfigLong, Default: "300", check: between(1, 1<<31-1), decider: DecidedByController,

@@ -114,7 +114,8 @@ func InheritableSettings(static map[string]string) map[string]string {
 	return settings
 }
 
-// LacksNodeSettings reports whether a member must propose a RecordNodeSettings. None does without a dedicated controller.
+// LacksNodeSettings reports whether a member must propose a RecordNodeSettings. Without a dedicated controller, only
+// one with a ProtectionsSetting does.
 func (i *Image) LacksNodeSettings(node int32, settings map[string]string) bool {
 	if !i.Finalized(FeatureControllerSettings) {
 		return false
@@ -123,7 +124,7 @@ func (i *Image) LacksNodeSettings(node int32, settings map[string]string) bool {
 	if stored, recorded := i.settingsOf(node); recorded || m.Role == RoleController {
 		return !maps.Equal(stored, settings)
 	}
-	return len(i.MembersWith(RoleController)) > 0
+	return len(i.MembersWith(RoleController)) > 0 || settings[ProtectionsSetting] != ""
 }
 
 // staticMinISR is the min.insync.replicas that a broker has registered with or, once it is known to set none, inherits.

@@ -135,9 +135,13 @@ func TestControllersKnowOfSecuredBrokers(t *testing.T) {
 }
 
 func TestSecuredSettingFixture(t *testing.T) {
-	command := nodeSetting(4, SecuredSetting, "true")
+	checkNodeSettingFixture(t, "testdata/node-secured-8.hex", nodeSetting(4, SecuredSetting, "true"))
+	checkNodeSettingFixture(t, "testdata/node-protections-8.hex", nodeSetting(4, ProtectionsSetting, "clients.sasl,peer.tls"))
+}
+
+func checkNodeSettingFixture(t *testing.T, path string, command Command) {
 	frame := AppendCommand(nil, command)
-	if want, err := os.ReadFile("testdata/node-secured-8.hex"); fmt.Sprintf("%x\n", frame) != string(want) {
+	if want, err := os.ReadFile(path); fmt.Sprintf("%x\n", frame) != string(want) {
 		t.Errorf("the stored format changed (%v):\n%x", err, frame)
 	}
 	if decoded, err := DecodeCommand(frame); err != nil || !reflect.DeepEqual(decoded, command) {

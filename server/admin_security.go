@@ -13,6 +13,7 @@ import (
 const (
 	adminHostsSetting  = "admin-hosts"
 	adminStrictSetting = "admin-strict"
+	adminCertSetting   = "admin-require-certificate"
 	adminProxySetting  = "admin-tls-proxy"
 	adminAnyoneSetting = "admin-allow-anyone"
 )
@@ -56,7 +57,8 @@ func (r *resolved) adminIsRemote() bool {
 func (r *resolved) newWeb(clusterID string, ready func() bool) *security.Web {
 	options := security.WebOptions{
 		Port: r.adminSecurity, Ready: ready, Exposed: r.adminIsExposed(), TLSProxy: r.AdminTLSProxy, AllowAnyone: r.AdminAllowAnyone,
-		CookieName: fmt.Sprintf("ringlog-%08x-%d", crc32.ChecksumIEEE([]byte(clusterID)), r.nodeID),
+		RequireCertificate: r.AdminRequireCertificate,
+		CookieName:         fmt.Sprintf("ringlog-%08x-%d", crc32.ChecksumIEEE([]byte(clusterID)), r.nodeID),
 	}
 	for _, e := range slices.Insert(r.clientEndpoints(), 0, r.firstSecure()) {
 		if e.guard != nil { // a dedicated controller has no client listener
@@ -78,6 +80,13 @@ func (r *resolved) checkControllerLogin() error {
 	if r.controllerLacksLogin() && r.AdminStrict && r.adminIsExposed() {
 		return fmt.Errorf("%s: the admin port would need no login, because a dedicated controller does not use the client listeners' authentication: %s",
 			adminStrictSetting, controllerLoginRemedy)
+	}
+	return nil
+}
+
+func (r *resolved) checkAdminCertificate() error {
+	if r.AdminRequireCertificate && r.AdminAddr != AdminOff && (!r.AdminStrict || !r.adminSecurity.RequestsCertificate()) {
+		return fmt.Errorf("%s needs %s, TLS on ADMIN and listener.name.admin.%s=requested", adminCertSetting, adminStrictSetting, clientAuthSetting)
 	}
 	return nil
 }

@@ -119,6 +119,9 @@ func (s *Server) listenPeers(ctx context.Context) error {
 			s.stored, s.storedCommitted, s.wait.storedTerm = stored.Image, stored.Committed, stored.LastTerm
 		}
 	}
+	if err := c.checkKeptSecurity(cmp.Or(s.stored, meta.NewImage())); err != nil {
+		return err
+	}
 	conflicts, err := s.loadConflictReports()
 	if err != nil {
 		return err
@@ -147,6 +150,7 @@ func (s *Server) listenPeers(ctx context.Context) error {
 		LoginHistory:      s.replays.History,
 		Role:              c.clusterRole(),
 		Settings:          c.sharedSettings(),
+		CheckSettings:     c.checkCurrentSecurity,
 		Controller:        controller.Config{SessionTimeout: session, SilenceTimeout: c.leaderSilence()},
 		HeartbeatInterval: min(c.millis("broker.heartbeat.interval.ms"), session/4),
 		DiscardLastCopies: c.boolean("ringlog.discard.last.copies"),

@@ -66,6 +66,8 @@ type Config struct {
 	AdminPublicURL string
 	// AdminStrict applies the console's rules for host names, login and encryption to every client of the admin port.
 	AdminStrict bool
+	// AdminRequireCertificate requires a client certificate for everything on the admin port but the status of probes.
+	AdminRequireCertificate bool
 	// AdminTLSProxy declares that a proxy in front of the admin port terminates TLS.
 	AdminTLSProxy bool
 	// AdminAllowAnyone enables records and changes on a non-loopback admin port that has no login.

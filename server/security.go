@@ -122,7 +122,7 @@ func (r *resolved) resolveSecurity() (err error) {
 		return err
 	}
 	r.toolGuard, r.toolsOff = r.resolveControllerEndpoint()
-	return r.checkControllerLogin()
+	return errors.Join(r.checkControllerLogin(), r.checkAdminCertificate(), r.checkKeepSecuritySetting())
 }
 
 // resolvePeerSecurity takes the PEER entry, or else what Kafka's controller and inter-broker settings ask for.

@@ -46,8 +46,10 @@ type Options struct {
 	// DiscardLastCopies is the opposite of meta.JoinCluster.KeepLastCopies.
 	DiscardLastCopies bool
 	Role              Role
-	// Settings are the meta.InheritableSettings of this node, and meta.SecuredSetting.
+	// Settings are the meta.InheritableSettings of this node, meta.SecuredSetting and meta.ProtectionsSetting.
 	Settings map[string]string
+	// CheckSettings, if set, can stop the startup before they are recorded. It gets the current metadata.
+	CheckSettings func(*meta.Image) error
 	// KeptLogs is set if the data directory is new and the node's other disks are not.
 	KeptLogs bool
 	// Restored is set if the stored metadata is a copy, until AcceptTokens.

@@ -16,6 +16,7 @@ var (
 	ErrLoginRequired   = errors.New("security: login is required")
 	ErrTooManyFailures = errors.New("security: too many failed logins: try again in a minute")
 	ErrStarting        = errors.New("security: the broker is starting")
+	ErrNoCertificate   = errors.New("security: this port requires a client certificate")
 	ErrInsecure        = errors.New("security: login from another machine needs HTTPS: add ADMIN:SSL to listener.security.protocol.map, " +
 		"or set admin-tls-proxy behind a proxy that terminates TLS")
 	ErrReadOnly = errors.New("security: records and changes are off because other machines can reach this port without login: " +
@@ -30,7 +31,7 @@ func HTTPStatus(err error) int {
 	switch {
 	case is(ErrLoginRequired, ErrAuthentication):
 		return http.StatusUnauthorized
-	case is(ErrInsecure, ErrReadOnly, ErrTopicDenied, ErrGroupDenied, ErrClusterDenied, ErrTransactionalDenied):
+	case is(ErrInsecure, ErrNoCertificate, ErrReadOnly, ErrTopicDenied, ErrGroupDenied, ErrClusterDenied, ErrTransactionalDenied):
 		return http.StatusForbidden
 	case is(ErrTooManyFailures, ErrQuota):
 		return http.StatusTooManyRequests
@@ -55,6 +56,8 @@ type WebOptions struct {
 	TLSProxy bool
 	// AllowAnyone enables records and changes on an exposed port without login.
 	AllowAnyone bool
+	// RequireCertificate rejects all requests without a trusted client certificate, except for the status of probes.
+	RequireCertificate bool
 	// CookieName must differ between brokers, because cookies ignore ports.
 	CookieName string
 }
@@ -77,15 +80,21 @@ type Web struct {
 
 // Authenticates reports whether every client of the listener must present credentials.
 func (l *Listener) Authenticates() bool {
-	return len(l.mechanisms) > 0 || l.clientAuth == tls.RequireAndVerifyClientCert
+	return len(l.mechanisms) > 0 || l.RequiresCertificate()
 }
+
+// RequiresCertificate reports whether the handshake fails without a client certificate.
+func (l *Listener) RequiresCertificate() bool { return l.clientAuth == tls.RequireAndVerifyClientCert }
+
+// RequestsCertificate reports whether the handshake asks for a client certificate.
+func (l *Listener) RequestsCertificate() bool { return l.clientAuth != tls.NoClientCert }
 
 // NewWeb returns a Web without sessions.
 func NewWeb(options WebOptions) *Web {
 	port := options.Port
 	w := &Web{options: options, verifier: port}
 	all := append([]*Listener{port}, options.Clients...)
-	if !port.authority.enforcing && !slices.ContainsFunc(all, (*Listener).Authenticates) {
+	if !port.authority.enforcing && !options.RequireCertificate && !slices.ContainsFunc(all, (*Listener).Authenticates) {
 		return w
 	}
 	verifies := func(l *Listener) bool { // a client listener with only GSSAPI has nothing for a login form
@@ -109,13 +118,15 @@ func (w *Web) needsLogin() bool { return w.methods != LoginMethods{} }
 
 func (w *Web) encrypted(r *http.Request) bool { return r.TLS != nil || w.options.TLSProxy }
 
-// Available returns nil if the sender of r may be asked for credentials, and else ErrStarting or ErrInsecure.
+// Available returns nil if the sender of r may be asked for credentials, and else ErrStarting, ErrInsecure or ErrNoCertificate.
 func (w *Web) Available(r *http.Request) error {
 	switch {
 	case !w.options.Ready():
 		return ErrStarting
 	case w.needsLogin() && !w.encrypted(r) && !w.options.Port.sessionFrom(r.RemoteAddr).address.IsLoopback():
 		return ErrInsecure
+	case w.options.RequireCertificate && (r.TLS == nil || len(r.TLS.VerifiedChains) == 0):
+		return ErrNoCertificate
 	}
 	return nil
 }

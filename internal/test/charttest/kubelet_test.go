@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -158,14 +159,30 @@ func (k *kubelet) stop(p pod) {
 	podman.Run(k.t, "pod", "rm", "--force", p.name)
 }
 
-// get checks the status of a route on the admin port. With login, it presents a password or else a certificate.
-func (k *kubelet) get(p pod, path string, login bool, want int) error {
+// expectFailure starts a pod that must exit with that message.
+func (k *kubelet) expectFailure(p pod, want string) {
+	k.t.Helper()
+	k.start(p)
+	await(k.t, func() error {
+		if log, _ := exec.Command("podman", "logs", p.name+"-ringlog").CombinedOutput(); !strings.Contains(string(log), want) || strings.Contains(string(log), "msg=ready") {
+			return fmt.Errorf("%s did not fail with %q:\n%s", p.name, want, log)
+		}
+		return nil
+	})
+	podman.Run(k.t, "pod", "rm", "--force", p.name)
+}
+
+type credentials struct{ password, certificate bool }
+
+// get checks the status of a route on the admin port.
+func (k *kubelet) get(p pod, path string, with credentials, want int) error {
 	request, err := http.NewRequest(http.MethodGet, cmp.Or(p.Liveness.Get.Scheme, "http")+"://"+p.ip+":9644"+path, nil)
 	must(k.t, err)
 	config := k.trust.Clone()
-	if login && slices.ContainsFunc(p.Env, func(v variable) bool { return v.Name == "ADMIN_PASSWORD" }) {
+	if with.password {
 		request.SetBasicAuth("scraper", "scraper-password")
-	} else if login {
+	}
+	if with.certificate {
 		config.Certificates = []tls.Certificate{k.client}
 	}
 	client := http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{TLSClientConfig: config, DisableKeepAlives: true}}
@@ -182,5 +199,5 @@ func (k *kubelet) get(p pod, path string, login bool, want int) error {
 
 func (k *kubelet) awaitProbe(p pod, check *probe, want int) {
 	k.t.Helper()
-	await(k.t, func() error { return k.get(p, check.Get.Path, false, want) })
+	await(k.t, func() error { return k.get(p, check.Get.Path, credentials{}, want) })
 }

@@ -165,7 +165,9 @@ func (d deployment) checkSettings(t *testing.T, admin *kadm.Client) {
 }
 
 func (d deployment) checkAccess(t *testing.T, k *kubelet, pods []pod) {
+	rejection := 403
 	if d.sasl {
+		rejection = 401
 		mustCLI(t, "scraper-password", "user create scraper --password-stdin")
 		mustCLI(t, "", "acl create --allow-principal scraper --operation describe --cluster --topic * --group *")
 	}
@@ -173,8 +175,8 @@ func (d deployment) checkAccess(t *testing.T, k *kubelet, pods []pod) {
 		t.Error("a client needs no login")
 	}
 	for _, p := range pods {
-		must(t, k.get(p, "/metrics", false, 401))
-		await(t, func() error { return k.get(p, "/metrics", true, 200) })
+		must(t, k.get(p, "/metrics", credentials{}, rejection))
+		await(t, func() error { return k.get(p, "/metrics", credentials{password: d.sasl, certificate: !d.sasl}, 200) })
 		log, err := exec.Command("podman", "logs", p.name+"-ringlog").CombinedOutput()
 		must(t, err)
 		k.checkNoSecret(string(log))

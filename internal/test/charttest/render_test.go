@@ -82,7 +82,7 @@ func TestMistakesAreRejected(t *testing.T) {
 		{"superUsers: ['User:a']", "needs sasl.enabled"},
 		{"tls: {enabled: true, existingSecret: s, requireClientCertificate: true}", "nobody could"},
 		{sasl + "removeSecurity: [sasl]", "which is enabled"},
-		{sasl + "tls: {enabled: true, existingSecret: s, requireClientCertificate: true}", "networkPolicy.adminFrom"},
+		{"config: {ringlog.keep.security: tls}", "use removeSecurity"},
 		{"config: {ringlog.discard.last.copies: true}", "one startup"},
 		{"sasl: {mechanisms: [PLAIN]}", "must include"},
 		{"sasl: {enabled: true, existingSecret: s, mechanisms: [PLAIN, SCRAM-SHA-512]}", "other than SCRAM"},

@@ -57,8 +57,24 @@ func testResize(t *testing.T) {
 	k.awaitProbe(alone, alone.Readiness, 503)
 	podman.Run(t, "pod", "rm", "--force", alone.name)
 
-	start(load(profile("sasl"), "--set=tls.enabled=true,tls.existingSecret=ringlog-tls,tls.requireClientCertificate=true",
-		"--set=networkPolicy.enabled=true,networkPolicy.adminFrom[0].ipBlock.cidr=10.88.0.1/32")...)
+	const encrypted = "--set=tls.enabled=true,tls.existingSecret=ringlog-tls"
+	secure := func() []pod { return load(profile("sasl"), encrypted+",tls.requireClientCertificate=true") }
+	start(secure()...)
+	mustCLI(t, "scraper-password", "user create scraper --password-stdin")
+	mustCLI(t, "", "acl create --allow-principal scraper --operation describe --cluster --topic * --group *")
+	must(t, k.get(secure()[0], "/metrics", credentials{password: true}, 403))
+	must(t, k.get(secure()[0], "/metrics", credentials{certificate: true}, 401))
+	must(t, k.get(secure()[0], "/metrics", credentials{password: true, certificate: true}, 200))
+
+	// A rollback applies earlier manifests without any check.
+	k.stop(three[2])
+	k.expectFailure(load()[2], "clients.sasl")
+	k.expectFailure(load(profile("sasl"), encrypted)[2], "(admin.certificates, clients.certificates)")
+	k.stop(three[1])
+	k.stop(three[0])
+	k.sources["ringlog-sasl"]["peer-password"] = `a";//rest`
+	k.expectFailure(secure()[0], "ends the quotes")
+	start(load("--set=removeSecurity={sasl,tls,requireClientCertificate}")...)
 	await(t, func() error { _, err := cli("", "cluster status"); return err })
 	if got := strings.Count(mustCLI(t, "", "consume orders --until end"), "record\n"); got != 100 {
 		t.Errorf("read %d of 100 records", got)

@@ -71,8 +71,7 @@ tls:
   enabled: false
   # A Secret with tls.crt, tls.key and ca.crt.
   existingSecret: ""
-  # Requires a certificate from that CA of Kafka clients, and turns on ACLs.
-  # With SASL, the admin port takes a password alone, so networkPolicy.adminFrom must restrict it.
+  # Requires a certificate from that CA on every port, except for probes, and turns on ACLs.
   requireClientCertificate: false
 
 # Requires a login on every port, and turns on ACLs.
@@ -86,7 +85,7 @@ sasl:
 # SASL adds User:admin. With client certificates alone, list the nodes' subject, such as User:CN=ringlog, for commands in the pods.
 superUsers: []
 
-# Approves turning off any of sasl, tls and requireClientCertificate for existing data.
+# Approves turning off any of sasl, tls and requireClientCertificate for existing data. Empty it afterwards.
 removeSecurity: []
 
 # A second listener, with a Service for each broker.
@@ -118,7 +117,7 @@ metrics:
     enabled: false
     labels: {}
     interval: 30s
-    # The scraper's credentials: username and password with SASL, or else tls.crt and tls.key if clients need certificates.
+    # The scraper's credentials: username and password with SASL, and tls.crt and tls.key if clients need certificates.
     existingSecret: ""
   prometheusRule:
     enabled: false

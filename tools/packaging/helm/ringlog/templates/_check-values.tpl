@@ -32,10 +32,6 @@
 {{- end -}}
 {{- with .Values.networkPolicy -}}
   {{- if and (or .kafkaFrom .adminFrom) (not .enabled) }}{{ fail "kafkaFrom and adminFrom need networkPolicy.enabled" }}{{ end -}}
-  {{- /* Probes have no certificate, so that port cannot require one. */ -}}
-  {{- if and $sasl.enabled $tls.requireClientCertificate (not .adminFrom) -}}
-    {{- fail "with SASL, the admin port and its console accept a password without a client certificate: list who may reach them in networkPolicy.adminFrom" -}}
-  {{- end -}}
 {{- end -}}
 
 {{- with .Values.externalAccess }}{{ if .enabled -}}

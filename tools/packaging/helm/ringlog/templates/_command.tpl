@@ -22,6 +22,12 @@ The kubelet expands $(NAME). The broker resolves ${env:NAME}, which keeps secret
 - --peers={{ include "ringlog.peers" $root }}
 - --admin-addr=0.0.0.0:9644
 - --admin-allow-remote
+{{- /* Also without security, because a rollback to these values skips the chart's checks. */}}
+{{- $kept := list "sasl" "tls" "requireClientCertificate" }}
+{{- range $values.removeSecurity }}{{ $kept = without $kept . }}{{ end }}
+{{- if $kept }}
+- --set=ringlog.keep.security={{ join "," $kept | replace "requireClientCertificate" "certificates" }}
+{{- end }}
 {{- if $values.controller.replicaCount }}
 - --set=process.roles={{ $pool.role }}
 {{- end }}
@@ -40,7 +46,7 @@ The kubelet expands $(NAME). The broker resolves ${env:NAME}, which keeps secret
 - --set=ssl.keystore.location=/etc/ringlog/tls/tls.crt
 - --set=ssl.key.location=/etc/ringlog/tls/tls.key
 - --set=ssl.truststore.location=/etc/ringlog/tls/ca.crt
-  {{- if not $values.sasl.enabled }}
+  {{- if or (not $values.sasl.enabled) $values.tls.requireClientCertificate }}
 - --set=listener.name.peer.ssl.client.auth=required
   {{- end }}
 {{- end }}
@@ -51,9 +57,9 @@ The kubelet expands $(NAME). The broker resolves ${env:NAME}, which keeps secret
   {{- if and $broker $external }}
 - --set=listener.name.external.ssl.client.auth=required
   {{- end }}
-  {{- if not $values.sasl.enabled }}{{/* Probes have no certificate. ACLs require one for all other routes. */}}
+  {{- /* Probes have no certificate, so the handshake cannot require one. */}}
 - --set=listener.name.admin.ssl.client.auth=requested
-  {{- end }}
+- --admin-require-certificate
 {{- end }}
 {{- if $values.sasl.enabled }}
 - --set=sasl.enabled.mechanisms={{ join "," $values.sasl.mechanisms }}

@@ -26,7 +26,7 @@ spec:
         # All nodes have the same certificate.
         serverName: {{ $name }}-0.{{ $name }}.{{ .Release.Namespace }}.svc
         ca: {secret: {name: {{ quote .Values.tls.existingSecret }}, key: ca.crt}}
-        {{- if and .Values.tls.requireClientCertificate (not .Values.sasl.enabled) }}
+        {{- if .Values.tls.requireClientCertificate }}
         cert: {secret: {name: {{ $secret }}, key: tls.crt}}
         keySecret: {name: {{ $secret }}, key: tls.key}
         {{- end }}
