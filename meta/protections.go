@@ -1,9 +1,6 @@
 package meta
 
-import (
-	"slices"
-	"strings"
-)
+import "strings"
 
 const (
 	// KeepSecurityConfig names the kinds of security that a node must not turn off.
@@ -12,13 +9,8 @@ const (
 	ProtectionsSetting = "protections"
 )
 
-// RecordedProtections returns the elements of all members' ProtectionsSetting, sorted.
-func (i *Image) RecordedProtections() (all []string) {
-	for _, m := range i.members {
-		if settings, _ := i.settingsOf(m.ID); settings[ProtectionsSetting] != "" {
-			all = append(all, strings.Split(settings[ProtectionsSetting], ",")...)
-		}
-	}
-	slices.Sort(all)
-	return slices.Compact(all)
+// RecordedProtections returns the elements of a member's ProtectionsSetting.
+func (i *Image) RecordedProtections(node int32) []string {
+	settings, _ := i.settingsOf(node)
+	return strings.FieldsFunc(settings[ProtectionsSetting], func(r rune) bool { return r == ',' })
 }

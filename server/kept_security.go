@@ -9,14 +9,15 @@ import (
 	"ringlog/meta"
 )
 
-var errSecurityRemoved = errors.New("this configuration would turn off security that the cluster has")
+var errSecurityRemoved = errors.New("this configuration would turn off security")
 
 // keptProtections says whether this node has each protection that ringlog.keep.security names, by PORT.PROTECTION.
+// An unset one names all, because it is likely to go missing together with the security settings.
 // Ports that the node does not open are absent, and "clients" stands for all client listeners together.
 func (r *resolved) keptProtections() map[string]bool {
 	kept, has := splitList(strings.ToLower(r.value(meta.KeepSecurityConfig))), map[string]bool{}
 	note := func(port, protection string, on bool) {
-		if name := port + "." + protection; slices.Contains(kept, protection) {
+		if name := port + "." + protection; len(kept) == 0 || slices.Contains(kept, protection) {
 			others, seen := has[name]
 			has[name] = on && (others || !seen)
 		}
@@ -35,6 +36,9 @@ func (r *resolved) keptProtections() map[string]bool {
 	}
 	note("peer", "sasl", r.peerAccess.Key != nil)
 	note("peer", "tls", r.peerTLS != nil)
+	if r.peerAccess.Key != nil && r.peerFiles != nil { // without SASL, TLS between nodes always requires them
+		note("peer", "certificates", r.peerFiles.RequiresCertificate())
+	}
 	return has
 }
 
@@ -42,7 +46,7 @@ func (r *resolved) keptProtections() map[string]bool {
 func (r *resolved) recordedProtections() string {
 	var names []string
 	for name, on := range r.keptProtections() {
-		if on {
+		if on && r.value(meta.KeepSecurityConfig) != "" {
 			names = append(names, name)
 		}
 	}
@@ -53,15 +57,17 @@ func (r *resolved) recordedProtections() string {
 // checkKeptSecurity fails if any member has recorded a protection that this node is to keep but lacks.
 func (r *resolved) checkKeptSecurity(image *meta.Image) error {
 	has := r.keptProtections()
-	lacking := slices.DeleteFunc(image.RecordedProtections(), func(name string) bool {
-		on, kept := has[name]
-		return on || !kept
-	})
-	if len(lacking) == 0 {
-		return nil
+	for _, m := range image.Members() {
+		lacking := slices.DeleteFunc(image.RecordedProtections(m.ID), func(name string) bool {
+			on, kept := has[name]
+			return on || !kept
+		})
+		if len(lacking) > 0 {
+			return fmt.Errorf("%w that node %d last had (%s); restore the settings, or if you intend this, set %s to what stays or to none (with Helm, set removeSecurity)",
+				errSecurityRemoved, m.ID, strings.Join(lacking, ", "), meta.KeepSecurityConfig)
+		}
 	}
-	return fmt.Errorf("%w (%s); restore the settings, or if you intend this, take it out of %s (with Helm, add it to removeSecurity)",
-		errSecurityRemoved, strings.Join(lacking, ", "), meta.KeepSecurityConfig)
+	return nil
 }
 
 // checkCurrentSecurity covers a node whose stored metadata was empty or outdated.

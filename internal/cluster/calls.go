@@ -45,7 +45,9 @@ func (c *peerCalls) init(n *Node) {
 	c.revision = rpc.Handle(e, rpc.Revision, n.serveRevision)
 	c.notices = rpc.Handle(e, rpc.Notices, n.serveNotices)
 	c.approval = rpc.Handle(e, rpc.Approval, n.serveApproval)
-	c.settings = rpc.Handle(e, rpc.Settings, func(context.Context, struct{}) (map[string]string, error) { return n.options.Settings, nil })
+	c.settings = rpc.Handle(e, rpc.Settings, func(context.Context, struct{}) (map[string]string, error) {
+		return meta.InheritableSettings(n.options.Settings), nil
+	})
 	c.tokens = rpc.Handle(e, rpc.Tokens, n.serveTokens)
 	c.login = rpc.Handle(e, rpc.Login, n.serveLogin)
 	rpc.Handle(e, rpc.History, n.serveHistory)

@@ -64,6 +64,11 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 			return err
 		}
 	}
+	if check := n.options.CheckSettings; check != nil {
+		if err := check(n.image()); err != nil {
+			return err
+		}
+	}
 	if err := n.recordRole(ctx); err != nil {
 		return err
 	}

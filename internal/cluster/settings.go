@@ -9,13 +9,8 @@ import (
 // shareSettings records Options.Settings in the metadata if they are needed there: before this node registers, and
 // later when an upgrade is finalized or a controller brings the first setting to inherit.
 func (n *Node) shareSettings(ctx context.Context) error {
-	if check := n.options.CheckSettings; check != nil {
-		if err := check(n.image()); err != nil {
-			return err
-		}
-	}
-	if image := n.image(); n.options.Role.Wanted == meta.RoleController && len(n.options.Settings) > 0 && !image.Finalized(meta.FeatureControllerSettings) {
-		n.log.Warn("brokers inherit this controller's settings once the upgrade is finalized", "settings", n.options.Settings,
+	if image := n.image(); n.options.Role.Wanted == meta.RoleController && len(meta.InheritableSettings(n.options.Settings)) > 0 && !image.Finalized(meta.FeatureControllerSettings) {
+		n.log.Warn("brokers inherit this controller's settings once the upgrade is finalized", "settings", meta.InheritableSettings(n.options.Settings),
 			"reason", image.Explain(meta.FeatureControllerSettings))
 	}
 	if err := n.recordSettings(ctx, n.insist); err != nil {

@@ -88,6 +88,11 @@ func peerFiles(loader *tlsLoader, host string) *TLSFiles {
 	return files
 }
 
+// RequiresCertificate reports whether the handshake fails without a client certificate.
+func (f *TLSFiles) RequiresCertificate() bool {
+	return f.current.Load().ClientAuth == tls.RequireAndVerifyClientCert
+}
+
 // SharedConfig is Config for a peer port that also serves clients. Its handshake accepts any trusted certificate, so the
 // acceptor must call checkNode, unless it is nil, before it treats the caller as a node.
 func (f *TLSFiles) SharedConfig() (config *tls.Config, checkNode func(tls.ConnectionState) error) {

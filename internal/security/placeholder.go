@@ -46,8 +46,8 @@ func CheckExpandedLogin(name, value, expanded string, expand func(string) string
 	if d, _ := Find(name); d.Name != jaasConfig || expanded == value || strings.TrimSpace(expanded) == "" {
 		return false, nil
 	}
-	if _, err = jaas.Parse(expanded); err == nil && leavesQuotes(value, expand) {
-		err = errors.New("a value ends the quotes around its placeholder")
+	if _, err = jaas.Parse(expanded); err == nil && leavesOption(value, expand) {
+		err = errors.New("a value would be cut short")
 	}
 	if err != nil {
 		return !hasUser(jaas.Options(value), isPlaceholder),
@@ -56,18 +56,26 @@ func CheckExpandedLogin(name, value, expanded string, expand func(string) string
 	return false, nil
 }
 
-// leavesQuotes puts a mark on each side of the placeholders, and reports whether an option loses one by their expansion.
-func leavesQuotes(template string, expand func(string) string) bool {
+// leavesOption reports whether the text for a placeholder in an option's value does not stay within that value.
+// Placeholders elsewhere are meant to supply syntax.
+func leavesOption(template string, expand func(string) string) bool {
 	const mark = "\ue000"
-	marked := placeholder.ReplaceAllString(template, mark+"${0}"+mark)
-	before, err := jaas.Parse(marked)
-	if err != nil { // a placeholder outside quotes is meant to supply syntax
-		return false
-	}
-	after, _ := jaas.Parse(expand(marked))
-	for name, value := range before.Options {
-		if strings.Count(after.Options[expand(name)], mark) < strings.Count(value, mark) {
-			return true
+	for _, at := range placeholder.FindAllStringIndex(template, -1) {
+		before, text, after := expand(template[:at[0]]), expand(template[at[0]:at[1]]), expand(template[at[1]:])
+		options := func(middle string) map[string]string {
+			entry, _ := jaas.Parse(before + middle + after)
+			return entry.Options
+		}
+		for name, value := range options(";" + mark) { // parses only inside quotes
+			if strings.Contains(value, mark) && strings.Count(options(mark + text + mark)[name], mark) < 2 {
+				return true
+			}
+		}
+		word := strings.TrimSpace(text)
+		for name, value := range options(`"` + mark + `"`) {
+			if value == mark && strings.IndexAny(word, `"'`) != 0 && options(text)[name] != word {
+				return true
+			}
 		}
 	}
 	return false

@@ -20,10 +20,14 @@ func TestProviderValueMustNotEndItsQuotes(t *testing.T) {
 		{quoted, `long" password="a`, false},
 		{`Module required password='${env:P}';`, `a';//rest`, false},
 		{`Module required password='${env:P}';`, `a"b`, true},
+		{`Module required username=${env:U} password="${env:P}";`, `a";//rest`, false},
+		{`Module required password=${env:P};`, `a;/rest`, false},
+		{`Module required password=${env:P};`, "word\n", true},
+		{`Module required password=${env:P};`, `"a b"`, true},
 		{`${env:P}`, `Module required password="whole";`, true},
 		{`Module required ${env:P};`, `user_a="a" user_b="b"`, true},
 	} {
-		expand := strings.NewReplacer("${env:P}", c.secret).Replace
+		expand := strings.NewReplacer("${env:P}", c.secret, "${env:U}", "node").Replace
 		if _, err := CheckExpandedLogin(jaasConfig, c.template, expand(c.template), expand); (err == nil) != c.valid {
 			t.Errorf("%s with %q: %v", c.template, c.secret, err)
 		}

@@ -55,12 +55,13 @@ func TestKeptSecurityCannotBeTurnedOffByMistake(t *testing.T) {
 		}
 		return func() { check(s.Shutdown(context.Background())) }
 	}
+	serve(0, "SASL_PLAINTEXT", "")() // nothing is recorded without the setting
 	serve(0, "PLAINTEXT", "", keep)()
 	stop := serve(0, "SASL_PLAINTEXT", "", keep)
 	serve(1, "PLAINTEXT", "(clients.sasl)", keep) // empty, so only the quorum knows
 	stop()
 	serve(1, "PLAINTEXT", "(clients.sasl)", keep) // without a quorum
-	serve(0, "PLAINTEXT", "(clients.sasl)", keep)
-	serve(0, "PLAINTEXT", "", "ringlog.keep.security=tls")()
+	serve(0, "PLAINTEXT", "node 1 last had (clients.sasl)")
+	serve(0, "PLAINTEXT", "", "ringlog.keep.security=none")()
 	serve(0, "PLAINTEXT", "", keep)()
 }

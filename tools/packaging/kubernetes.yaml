@@ -1,7 +1,7 @@
 # Three brokers for Kubernetes 1.28 or later; see docs/kubernetes.md. Replace the image with your registry's copy.
 # Clients in the same namespace use ringlog:9092. No port is encrypted or authenticated.
 # Generated from helm/ringlog by: go test ./internal/test/charttest -run Generated -rewrite
-# Checksum: bebecc9be37dfee2353abc61aa42cc43b79076de30cce7619de6e746cbbfe83b
+# Checksum: af48255cb11d43d270b58abbd94f54da8ef2efabc4df89ea3055a9da138795aa
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -69,11 +69,11 @@ func testResize(t *testing.T) {
 	// A rollback applies earlier manifests without any check.
 	k.stop(three[2])
 	k.expectFailure(load()[2], "clients.sasl")
-	k.expectFailure(load(profile("sasl"), encrypted)[2], "(admin.certificates, clients.certificates)")
+	k.expectFailure(load(profile("sasl"), encrypted)[2], "(admin.certificates, clients.certificates, peer.certificates)")
 	k.stop(three[1])
 	k.stop(three[0])
 	k.sources["ringlog-sasl"]["peer-password"] = `a";//rest`
-	k.expectFailure(secure()[0], "ends the quotes")
+	k.expectFailure(secure()[0], "cut short")
 	start(load("--set=removeSecurity={sasl,tls,requireClientCertificate}")...)
 	await(t, func() error { _, err := cli("", "cluster status"); return err })
 	if got := strings.Count(mustCLI(t, "", "consume orders --until end"), "record\n"); got != 100 {

@@ -22,11 +22,11 @@ The kubelet expands $(NAME). The broker resolves ${env:NAME}, which keeps secret
 - --peers={{ include "ringlog.peers" $root }}
 - --admin-addr=0.0.0.0:9644
 - --admin-allow-remote
-{{- /* Also without security, because a rollback to these values skips the chart's checks. */}}
+{{- /* The nodes check this themselves, because a rollback skips the chart's checks. */}}
 {{- $kept := list "sasl" "tls" "requireClientCertificate" }}
 {{- range $values.removeSecurity }}{{ $kept = without $kept . }}{{ end }}
-{{- if $kept }}
-- --set=ringlog.keep.security={{ join "," $kept | replace "requireClientCertificate" "certificates" }}
+{{- if or $values.tls.enabled $values.sasl.enabled $values.removeSecurity }}
+- --set=ringlog.keep.security={{ join "," $kept | replace "requireClientCertificate" "certificates" | default "none" }}
 {{- end }}
 {{- if $values.controller.replicaCount }}
 - --set=process.roles={{ $pool.role }}
