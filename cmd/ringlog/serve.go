@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"os"
 	"os/signal"
 	"path/filepath"
 	"regexp"
@@ -175,7 +176,7 @@ func settingHint(err error, config server.Config) string {
 	case setting == "ringlog.cpu.affinity":
 		return "to run without pinning, use --cpu-affinity off"
 	case !address && gather.DeniedBy(err) != "":
-		return fmt.Sprintf("%s\nor choose a directory of this user's own with --data-dir", deniedHint(err))
+		return fmt.Sprintf("%s\nor choose a directory of this user's own with --data-dir\nin a container, make the volume writable for user id %d", deniedHint(err), os.Geteuid())
 	case !address && (errors.Is(err, syscall.EACCES) || errors.Is(err, syscall.EPERM)):
 		return fmt.Sprintf("look at the owner of %s, or choose another directory with --data-dir", directoryAtFault(err, config))
 	case setting == "data-dir" && path:

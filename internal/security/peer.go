@@ -142,7 +142,7 @@ func (s Settings) PeerKey(file jaas.File, listeners ...string) ([]byte, error) {
 	case user == "":
 		return nil, fmt.Errorf("SASL between nodes needs a username and password in %s", loginSetting(listeners[0], mechanismPlain))
 	case isPlaceholder(password) || placeholder.MatchString(password) || templatePassword.MatchString(password):
-		return nil, errors.New("the password of the nodes' login is an unresolved placeholder")
+		return nil, errors.New("the password of the nodes' login is an unresolved placeholder: its provider has no value, or one with an unescaped quote or line break")
 	}
 	return pbkdf2.Key(sha256.New, password, []byte("ringlog peer login "+user), peerKeyIterations, sha256.Size)
 }

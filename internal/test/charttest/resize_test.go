@@ -73,7 +73,7 @@ func testResize(t *testing.T) {
 	k.stop(three[1])
 	k.stop(three[0])
 	k.sources["ringlog-sasl"]["peer-password"] = `a";//rest`
-	k.expectFailure(secure()[0], "cut short")
+	k.expectFailure(secure()[0], "unescaped quote")
 	start(load("--set=removeSecurity={sasl,tls,requireClientCertificate}")...)
 	await(t, func() error { _, err := cli("", "cluster status"); return err })
 	if got := strings.Count(mustCLI(t, "", "consume orders --until end"), "record\n"); got != 100 {
