@@ -13,7 +13,7 @@ import (
 const (
 	adminHostsSetting  = "admin-hosts"
 	adminStrictSetting = "admin-strict"
-	adminCertSetting   = "admin-require-certificate"
+	adminCertSetting   = "admin-require-cert"
 	adminProxySetting  = "admin-tls-proxy"
 	adminAnyoneSetting = "admin-allow-anyone"
 )

@@ -101,7 +101,7 @@ var ownSettings = append([]Setting{
 		Documentation: "Apply the console's rules for host names, login and encryption to every client of admin-addr, including scrapers.",
 		set:           func(c *Config, value string) error { return setBoolean(&c.AdminStrict, value) }},
 	{Name: adminCertSetting, Default: "false",
-		Documentation: "Require a client certificate on admin-addr, except for the status of health checks. It needs admin-strict and listener.name.admin.ssl.client.auth=requested.",
+		Documentation: "Require a client certificate on admin-addr, except for the status of health checks. It needs admin-strict, and ssl.client.auth=requested on the ADMIN listener.",
 		set:           func(c *Config, value string) error { return setBoolean(&c.AdminRequireCertificate, value) }},
 	{Name: adminProxySetting, Default: "false",
 		Documentation: "Declare that a proxy in front of admin-addr terminates TLS, which allows remote logins over plain HTTP.",

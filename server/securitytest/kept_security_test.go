@@ -14,7 +14,7 @@ import (
 
 func TestAdminPortRequiresACertificateBesideThePassword(t *testing.T) {
 	t.Parallel()
-	f := start(t, "admin-strict=true", "admin-require-certificate=true", "listener.name.admin.ssl.client.auth=requested")
+	f := start(t, "admin-strict=true", "admin-require-cert=true", "listener.name.admin.ssl.client.auth=requested")
 	base := "https://" + f.server.AdminAddr().String()
 	without, with := consoleClient(t, f.tls()), consoleClient(t, f.tls(f.issue("admin", tomorrow, f.ca)))
 	expect := func(client *http.Client, user, path string, want int) {
@@ -32,7 +32,7 @@ func TestAdminPortRequiresACertificateBesideThePassword(t *testing.T) {
 
 	lax := f.config
 	lax.AdminStrict = false
-	if _, err := server.Start(f.ctx, lax); err == nil || !strings.Contains(err.Error(), "admin-require-certificate needs") {
+	if _, err := server.Start(f.ctx, lax); err == nil || !strings.Contains(err.Error(), "admin-require-cert needs") {
 		t.Errorf("without admin-strict: %v", err)
 	}
 }

@@ -1,7 +1,7 @@
 # Three brokers for Kubernetes 1.28 or later; see docs/kubernetes.md. Replace the image with your registry's copy.
 # Clients in the same namespace use ringlog:9092. No port is encrypted or authenticated.
 # Generated from helm/ringlog by: go test ./internal/test/charttest -run Generated -rewrite
-# Checksum: af48255cb11d43d270b58abbd94f54da8ef2efabc4df89ea3055a9da138795aa
+# Checksum: fb6c83b6ca643e469186491e75c02ef32116e534f66e2c462a323a60b31d9bbd
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -6,7 +6,7 @@
   "broker.memory" "memory"
   "replicaCount" "(node|broker).id|process.roles|peers|controller.quorum.*"
   "rack" "broker.rack"
-  "externalAccess, tls and sasl" "(kafka|advertised|peer|admin)-addr|peer-advertise|(advertised.)?listeners|listener.security.*|controller.listener.names|.*inter.broker.*|admin-(allow-remote|strict|require-certificate)"
+  "externalAccess, tls and sasl" "(kafka|advertised|peer|admin)-addr|peer-advertise|(advertised.)?listeners|listener.security.*|controller.listener.names|.*inter.broker.*|admin-(allow-remote|strict|require-cert)"
   "tls" "ssl.client.auth|ssl.key.location|ssl.(key|trust)store.*"
   "sasl" "sasl.enabled.mechanisms|ringlog.bootstrap.user|authorizer.class.name"
   "removeSecurity" "ringlog.keep.security"

@@ -59,7 +59,7 @@ The kubelet expands $(NAME). The broker resolves ${env:NAME}, which keeps secret
   {{- end }}
   {{- /* Probes have no certificate, so the handshake cannot require one. */}}
 - --set=listener.name.admin.ssl.client.auth=requested
-- --admin-require-certificate
+- --admin-require-cert
 {{- end }}
 {{- if $values.sasl.enabled }}
 - --set=sasl.enabled.mechanisms={{ join "," $values.sasl.mechanisms }}
