@@ -63,7 +63,7 @@ func (r *resolved) checkKeptSecurity(image *meta.Image) error {
 			return on || !kept
 		})
 		if len(lacking) > 0 {
-			return fmt.Errorf("%w that node %d last had (%s); restore the settings, or if you intend this, set %s to what stays or to none (with Helm, set removeSecurity)",
+			return fmt.Errorf("%w that node %d last had (%s); restore the settings, or if you intend this, set %s to what stays or to off (with Helm, set removeSecurity)",
 				errSecurityRemoved, m.ID, strings.Join(lacking, ", "), meta.KeepSecurityConfig)
 		}
 	}

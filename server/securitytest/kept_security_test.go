@@ -62,6 +62,6 @@ func TestKeptSecurityCannotBeTurnedOffByMistake(t *testing.T) {
 	stop()
 	serve(1, "PLAINTEXT", "(clients.sasl)", keep) // without a quorum
 	serve(0, "PLAINTEXT", "node 1 last had (clients.sasl)")
-	serve(0, "PLAINTEXT", "", "ringlog.keep.security=none")()
+	serve(0, "PLAINTEXT", "", "ringlog.keep.security=off")()
 	serve(0, "PLAINTEXT", "", keep)()
 }

@@ -1,7 +1,7 @@
 # Three brokers for Kubernetes 1.28 or later; see docs/kubernetes.md. Replace the image with your registry's copy.
 # Clients in the same namespace use ringlog:9092. No port is encrypted or authenticated.
 # Generated from helm/ringlog by: go test ./internal/test/charttest -run Generated -rewrite
-# Checksum: fb6c83b6ca643e469186491e75c02ef32116e534f66e2c462a323a60b31d9bbd
+# Checksum: 3f9d327936fd577ede595abc2fa343a68c3800a642082b23fc1b455f9c97bfd6
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

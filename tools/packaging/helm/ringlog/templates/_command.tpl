@@ -26,7 +26,7 @@ The kubelet expands $(NAME). The broker resolves ${env:NAME}, which keeps secret
 {{- $kept := list "sasl" "tls" "requireClientCertificate" }}
 {{- range $values.removeSecurity }}{{ $kept = without $kept . }}{{ end }}
 {{- if or $values.tls.enabled $values.sasl.enabled $values.removeSecurity }}
-- --set=ringlog.keep.security={{ join "," $kept | replace "requireClientCertificate" "certificates" | default "none" }}
+- --set=ringlog.keep.security={{ join "," $kept | replace "requireClientCertificate" "certificates" | default "off" }}
 {{- end }}
 {{- if $values.controller.replicaCount }}
 - --set=process.roles={{ $pool.role }}
