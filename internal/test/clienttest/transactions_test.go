@@ -58,7 +58,8 @@ func TestExactlyOnceWhileKilling(t *testing.T) {
 		expectExactSequence(t, 20_000, func(brokers string) []string { // it stops at the log end that it finds at startup
 			return append(java("java", "org.apache.kafka.tools.TransactionalMessageCopier"), strings.Fields("--broker-list "+brokers+
 				" --input-topic in --input-partition 0 --output-topic out --consumer-group copier --transactional-id copier"+
-				" --transaction-size 10 --enable-random-aborts")...)
+				" --transaction-size 10 --enable-random-aborts"+
+				" --transaction-timeout 30000")...) // at startup it waits only 60 s for the pending offsets of its predecessor
 		})
 	})
 }
