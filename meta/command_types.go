@@ -61,6 +61,7 @@ var commandTypes = map[commandKind]commandType{
 	kindSetTokenExpiry:      {FeatureDelegationTokens, FeatureDelegationTokens.Level().frameVersion(), decodeSetTokenExpiry},
 	kindRemoveExpiredTokens: {FeatureDelegationTokens, FeatureDelegationTokens.Level().frameVersion(), decodeRemoveExpiredTokens},
 	kindAssignLoginVoters:   {FeatureKerberosReplays, FeatureKerberosReplays.Level().frameVersion(), decodeAssignLoginVoters},
+	kindWithdrawLoginVoter:  {FeatureKerberosReplays, FeatureKerberosReplays.Level().frameVersion(), decodeWithdrawLoginVoter},
 	kindRecordSalvage:       {FeatureSalvage, FeatureSalvage.Level().frameVersion(), decodeRecordSalvage},
 	kindWitnessDiskMove:     {FeatureWitnessedMoves, FeatureWitnessedMoves.Level().frameVersion(), decodeWitnessDiskMove},
 	kindReportUnreachable:   {FeatureStepDown, FeatureStepDown.Level().frameVersion(), decodeReportUnreachable},

@@ -6,7 +6,13 @@ import (
 	"slices"
 )
 
-const kindAssignLoginVoters commandKind = 199
+const (
+	kindAssignLoginVoters  commandKind = 199
+	kindWithdrawLoginVoter commandKind = 200
+)
+
+// WithdrawnLoginVoter is the ID of a LoginVoter that has no vote, but still counts for the size of a majority.
+const WithdrawnLoginVoter = -1
 
 // loginMinutesMax far exceeds any clock skew, so that clocks that were ahead for hours do not displace the present.
 const loginMinutesMax = 4096
@@ -15,6 +21,11 @@ const loginMinutesMax = 4096
 // A minute is assigned at most once. The result is an Applied.
 type AssignLoginVoters struct {
 	Minute int64
+}
+
+// WithdrawLoginVoter takes a node's vote on all minutes assigned so far, because it has lost records. The result is an Applied.
+type WithdrawLoginVoter struct {
+	ID int32
 }
 
 // LoginVoter is one incarnation of a member.
@@ -64,6 +75,24 @@ func (command AssignLoginVoters) apply(c *change) (Result, error) {
 func (command AssignLoginVoters) encode(e *encoder) { e.signed(command.Minute) }
 
 func decodeAssignLoginVoters(d *decoder) Command { return AssignLoginVoters{Minute: d.signed()} }
+
+func (WithdrawLoginVoter) kind() commandKind { return kindWithdrawLoginVoter }
+
+func (command WithdrawLoginVoter) apply(c *change) (Result, error) {
+	minutes := slices.Clone(c.next.loginMinutes)
+	for i, m := range minutes {
+		if at := slices.IndexFunc(m.voters, func(v LoginVoter) bool { return v.ID == command.ID }); at >= 0 {
+			minutes[i].voters = slices.Clone(m.voters)
+			minutes[i].voters[at] = LoginVoter{ID: WithdrawnLoginVoter}
+		}
+	}
+	c.next.loginMinutes = minutes
+	return c.applied(), nil
+}
+
+func (command WithdrawLoginVoter) encode(e *encoder) { e.signed(int64(command.ID)) }
+
+func decodeWithdrawLoginVoter(d *decoder) Command { return WithdrawLoginVoter{ID: d.int32()} }
 
 func hasLoginVoters(image *Image) bool { return len(image.loginMinutes) > 0 }
 

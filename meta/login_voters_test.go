@@ -41,3 +41,21 @@ func TestLoginVotersFixture(t *testing.T) {
 		t.Errorf("the snapshot is read differently: %v", err)
 	}
 }
+
+func TestWithdrawLoginVoter(t *testing.T) {
+	s := newRoleScene(t)
+	s.rejects(ErrNotFinalized, WithdrawLoginVoter{})
+	s.accepts(RaiseLevel{Level: LevelMax}, AssignLoginVoters{1})
+	before := s.image.LoginVoters(1)
+	s.accepts(WithdrawLoginVoter{before[0].ID}, AssignLoginVoters{1}, AssignLoginVoters{2})
+	want := append([]LoginVoter{{ID: WithdrawnLoginVoter}}, before[1:]...)
+	if earlier, later := s.image.LoginVoters(1), s.image.LoginVoters(2); !slices.Equal(earlier, want) || !slices.Equal(later, before) {
+		t.Errorf("voters %v became %v; a later minute has %v", before, earlier, later)
+	}
+	command := WithdrawLoginVoter{ID: 7}
+	frame := AppendCommand(nil, command)
+	fixture, _ := os.ReadFile("testdata/withdraw-login-voter-8.hex")
+	if decoded, err := DecodeCommand(frame); err != nil || decoded != command || fmt.Sprintf("%x\n", frame) != string(fixture) {
+		t.Errorf("the command is stored as %x and read as %v: %v", frame, decoded, err)
+	}
+}

@@ -33,6 +33,7 @@ func (s *Server) startController(ctx context.Context) (*Server, error) {
 	}
 	go s.watchDirectory()
 	go s.watchCertificates()
+	go s.watchReplays()
 	logqueue.Of(s.config.Logger).Flush(time.Second)
 	s.started.Store(true)
 	s.state.Store(int32(stateReady))

@@ -20,7 +20,7 @@ const (
 func (s *Server) openReplays() error {
 	c, path := s.config, filepath.Join(s.config.DataDir, kerberosReplayName)
 	if s.replays = c.authority.Replays; s.replays != nil {
-		s.replays.Strict = c.exposesKerberosLogins()
+		s.replays.Strict, s.replays.LastRun = c.exposesKerberosLogins(), s.lastRun()
 		if c.peering != nil {
 			s.replays.Confirm = func(login kerberos.Login, isNew bool) error { return s.loginCluster.Load().ConfirmLogin(login, isNew) }
 		}
@@ -28,13 +28,38 @@ func (s *Server) openReplays() error {
 			return err
 		}
 	} else if c.peering != nil {
-		s.replays = new(kerberos.ReplayCache)
+		s.replays = &kerberos.ReplayCache{LastRun: s.lastRun()}
 		s.replays.OpenOnDemand(path, time.Now())
 	}
 	if s.startsOnRestoredMetadata() || s.identity.replacement != "" && !s.identity.formatted {
 		s.markReplaysLost()
 	}
 	return nil
+}
+
+// lastRun returns kerberos.ReplayCache.LastRun. A dedicated controller records no time.
+func (s *Server) lastRun() time.Time {
+	if record := s.expiry.record.Load(); record != nil {
+		return time.UnixMilli(record.Millis).Add(recordInterval)
+	}
+	return time.Time{}
+}
+
+// watchReplays runs from the end of startup until shutdown.
+func (s *Server) watchReplays() {
+	for s.replays != nil {
+		if err := s.replays.History(time.Now()).CheckClock(time.Now()); err != nil {
+			s.config.Logger.Warn("this node may not confirm Kerberos logins without mutual authentication", "error", err)
+		}
+		select {
+		case <-s.stopping:
+			return
+		case <-time.After(kerberos.LossWait):
+		}
+		if err := s.writeMetadataFile(func(string) error { return s.replays.EndWait(time.Now()) }); err != nil {
+			s.config.Logger.Warn("cannot update the state of the Kerberos replay cache", "error", err)
+		}
+	}
 }
 
 // shareReplays must run before the metadata is stored, after which a replacement looks like any other node.
@@ -44,7 +69,9 @@ func (s *Server) shareReplays(context.Context) error {
 		if err != nil {
 			return err
 		}
-		s.replays.MarkJoined(time.Now())
+		if err := s.replays.MarkJoined(time.Now(), s.cluster.InheritedLogins()); err != nil {
+			return err
+		}
 		if _, known := image.Node(s.config.nodeID); known {
 			s.markReplaysLost()
 		}

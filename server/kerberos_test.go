@@ -8,9 +8,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ringlog/internal/cluster"
+	"ringlog/internal/cluster/expiry"
 	"ringlog/internal/security"
 	"ringlog/internal/security/kerberos"
 	"ringlog/internal/testkit/porttest"
@@ -63,7 +65,7 @@ func TestKerberosVoteDependsOnDirectory(t *testing.T) {
 }
 
 func TestKerberosVoteOnLoginBeforeJoin(t *testing.T) {
-	s := &Server{config: new(resolved), replays: new(kerberos.ReplayCache), joined: &raftctl.Snapshot{Image: meta.AppendImage(nil, meta.NewImage())}}
+	s := &Server{config: new(resolved), cluster: new(cluster.Node), replays: new(kerberos.ReplayCache), joined: &raftctl.Snapshot{Image: meta.AppendImage(nil, meta.NewImage())}}
 	s.replays.OpenOnDemand(t.TempDir()+"/replay", time.Now().Add(-time.Hour))
 	defer s.replays.Close()
 	mustSucceed(t, s.shareReplays(t.Context()))
@@ -86,19 +88,42 @@ func TestKerberosLevelWarning(t *testing.T) {
 	}
 }
 
-func TestKerberosJoinDelayOutlastsTimeout(t *testing.T) {
+func TestKerberosLoginsAreInheritedBelowFeatureLevel(t *testing.T) {
 	dir, ports := directoryAtLevel(t, 2), porttest.Take(t, 2)
 	stop(t, start(t, testConfig(t, dir)))
 	var earlier kerberos.ReplayCache
 	mustSucceed(t, earlier.Open(filepath.Join(dir, kerberosReplayName), time.Now()))
-	login := kerberos.Login{Created: time.Now().Add(2 * time.Second)}
+	login := kerberos.Login{Created: time.Now().Add(4 * time.Minute)}
 	_, err := earlier.Vote(login)
 	earlier.Close()
 	mustSucceed(t, err)
-	const settings = "node.id=%d log.dirs=%s peer-addr=127.0.0.1:%d peers=1@127.0.0.1:%d initial.broker.registration.timeout.ms=200"
+	const settings = "node.id=%d log.dirs=%s peer-addr=127.0.0.1:%d peers=1@127.0.0.1:%d"
 	start(t, disksConfig(t, fmt.Sprintf(settings, 1, dir, ports[0], ports[0])))
 	second := start(t, disksConfig(t, fmt.Sprintf(settings, 2, t.TempDir(), ports[1], ports[0])))
 	if isNew, _ := second.voteOnLogin(login); isNew {
 		t.Error("the new node confirmed a replay")
 	}
+}
+
+func TestKerberosLossWithClockBehindLastRun(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		s := &Server{identity: identity{replacement: "01"}, stopping: make(chan struct{}), config: &resolved{
+			Config: Config{DataDir: t.TempDir(), Logger: slog.New(slog.NewTextHandler(&log, nil))}, secured: secured{authority: &security.Authority{Replays: new(kerberos.ReplayCache)}}}}
+		s.expiry.record.Store(&expiry.Record{Millis: time.Now().Add(time.Hour).UnixMilli()})
+		mustSucceed(t, s.openReplays())
+		defer s.replays.Close()
+		go s.watchReplays()
+		time.Sleep(time.Hour + kerberos.LossWait + recordInterval)
+		close(s.stopping)
+		synctest.Wait()
+		if s.replays.History(time.Now()).Waiting || !strings.Contains(log.String(), "clock is behind") {
+			t.Errorf("the wait has not ended, or there is no warning: %s", &log)
+		}
+		for i, want := range []bool{false, true} {
+			if isNew, err := s.voteOnLogin(kerberos.Login{Digest: [16]byte{byte(i)}, Created: time.Now().Add(time.Duration(i) * time.Second)}); isNew != want {
+				t.Errorf("login %d is new: %t, %v", i, isNew, err)
+			}
+		}
+	})
 }

@@ -104,6 +104,7 @@ func startOnce(ctx context.Context, config Config, diverged error) (*Server, err
 	go s.watchDirectory() // a directory that does not answer holds up no stop
 	s.watchDisks()
 	go s.watchCertificates()
+	go s.watchReplays()
 	if s.cluster != nil {
 		s.background.Go(func() { s.broker.AlignInternalTopics(s.stopping) })
 	}

@@ -12,6 +12,7 @@ import (
 
 	"ringlog/internal/base/features"
 	"ringlog/internal/cluster/peer"
+	"ringlog/internal/security/kerberos"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -32,8 +33,8 @@ type joinResponse struct {
 	Duplicate bool // retrying will not help
 	LastCopy  bool // nor here
 	WrongRole bool // nor here
-	// Delayed marks a rejection that ends by itself within minutes. Older releases ignore it.
-	Delayed bool `json:",omitempty"`
+	// Logins is sent at any feature level, because a standalone broker accepts Kerberos logins at any.
+	Logins kerberos.Inheritance `json:",omitzero"`
 }
 
 var errEmptyDirectory = errors.New("the data directory is empty; check its mount and the node id, " +
@@ -51,7 +52,6 @@ func final(err error) bool {
 func (n *Node) Discover(ctx context.Context, clusterID string, timeout time.Duration, expired error) (*raftctl.Snapshot, error) {
 	defer n.endWait()
 	var founding candidacy
-	configured := timeout
 	for cause := error(nil); ; {
 		limited, cancel := context.WithTimeout(ctx, max(timeout-n.now(), 2*attemptTimeout))
 		snapshot, err := n.discover(limited, clusterID, &founding)
@@ -67,9 +67,7 @@ func (n *Node) Discover(ctx context.Context, clusterID string, timeout time.Dura
 		if founding.reached != nil {
 			timeout = max(timeout, foundingTimeMin)
 		}
-		if errors.Is(err, errJoinDelayed) {
-			timeout = n.now() + configured
-		} else if n.now() >= timeout {
+		if n.now() >= timeout {
 			return nil, fmt.Errorf("%w: %w", expired, cause)
 		}
 		if n.now() > attemptTimeout && !errors.Is(err, errListening) {
@@ -158,11 +156,12 @@ func (n *Node) join(ctx context.Context, address string, preview bool) (*raftctl
 		return nil, fmt.Errorf("%w: %w", errEmptyDirectory, response.Rejection)
 	case response.WrongRole:
 		return nil, fmt.Errorf("%w%s", meta.ErrRole, strings.TrimPrefix(string(response.Rejection), meta.ErrRole.Error()))
-	case response.Delayed:
-		return nil, fmt.Errorf("%w%s", errJoinDelayed, strings.TrimPrefix(string(response.Rejection), errJoinDelayed.Error()))
 	case response.Rejection != "":
 		return nil, fmt.Errorf("joining through %s: %w", address, response.Rejection)
 	default:
+		if !preview {
+			n.logins.inherited = response.Logins
+		}
 		return &response.Snapshot, nil
 	}
 }
@@ -188,7 +187,8 @@ func (n *Node) serveJoin(ctx context.Context, from peer.Identity, conn net.Conn)
 	}
 	if response.Snapshot, err = n.admit(ctx, from, request); err != nil {
 		response.Rejection, response.LastCopy, response.WrongRole = peer.Rejection(err.Error()), errors.Is(err, meta.ErrLastCopy), errors.Is(err, meta.ErrRole)
-		response.Delayed = errors.Is(err, errJoinDelayed)
+	} else {
+		response.Logins = n.loginHistory(time.Now()).Inheritance
 	}
 	return peer.WriteJSON(conn, response)
 }
@@ -216,7 +216,7 @@ func (n *Node) admit(ctx context.Context, node peer.Identity, request joinReques
 	if err := n.checkTokensVerified(ctx); err != nil {
 		return raftctl.Snapshot{}, err
 	}
-	if err := n.assignEarlierLogins(ctx, n.attempt); err != nil {
+	if err := n.prepareLoginsForJoin(ctx, meta.FeatureLevel(node.Level)); err != nil {
 		return raftctl.Snapshot{}, err
 	}
 	if err := n.checkOtherCopies(ctx, node); err != nil && !request.DiscardLastCopies {

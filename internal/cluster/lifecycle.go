@@ -72,7 +72,7 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	if err := n.recordRole(ctx); err != nil {
 		return err
 	}
-	if err := n.assignLostLogins(ctx, n.insist); err != nil {
+	if err := n.withdrawLostLogins(ctx); err != nil {
 		return err
 	}
 	return n.shareSettings(ctx)

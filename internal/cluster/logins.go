@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,14 +15,14 @@ import (
 // loginCallsMax bounds the calls that wait for one node.
 const loginCallsMax = 256
 
-// loginLookback is how far a new voter's clock may be behind. It abstains for timestamps from before it joined.
+// loginLookback is how far back a node assigns the minutes whose logins the metadata may not know of.
 const loginLookback = 5 * time.Minute
 
 var (
-	errJoinDelayed   = errors.New("a new node could accept a replay of a recent Kerberos login")
+	errOlderJoiner   = errors.New("an older release cannot learn which Kerberos logins have been used; upgrade the joining node")
 	errLoginSeen     = errors.New("the authenticator was replayed")
 	errNoMajority    = errors.New("no majority of the voters confirms that the login is not a replay")
-	errVoterReplaced = errors.New("the voter has been replaced")
+	errVoterReplaced = errors.New("the voter has been replaced or has lost records")
 	errLoginsBusy    = errors.New("too many logins are waiting")
 )
 
@@ -41,6 +42,7 @@ type logins struct {
 	mu        sync.Mutex
 	calls     map[int32]chan struct{}
 	assigning map[int64]func() error // by minute
+	inherited kerberos.Inheritance   // set while joining, during startup
 }
 
 // assign lets the concurrent logins of a minute share one proposal.
@@ -96,7 +98,7 @@ func (n *Node) loginHistory(now time.Time) kerberos.History {
 }
 
 // assignEarlierLogins keeps future voters from deciding on minutes that may have had logins but have no assignment,
-// because this node was standalone, recovered or restored. If the feature level prevents that, it returns errJoinDelayed.
+// because this node was standalone, recovered or restored.
 func (n *Node) assignEarlierLogins(ctx context.Context, propose func(context.Context, meta.Command) (meta.Result, error)) error {
 	now, alone := time.Now(), len(n.image().Members()) <= 1
 	history := n.loginHistory(now)
@@ -105,9 +107,6 @@ func (n *Node) assignEarlierLogins(ctx context.Context, propose func(context.Con
 		latest = history.Recorded
 	}
 	if n.image().RequireFeature(meta.FeatureKerberosReplays) != nil {
-		if alone && history.Used && now.Before(latest) {
-			return fmt.Errorf("%w until %s", errJoinDelayed, latest.UTC().Format(time.RFC3339))
-		}
 		return nil
 	}
 	for minute := now.Add(-loginLookback).Unix() / 60; minute <= latest.Unix()/60; minute++ {
@@ -134,11 +133,38 @@ func (n *Node) assignLostLogins(ctx context.Context, propose func(context.Contex
 	return n.assignEarlierLogins(ctx, propose)
 }
 
+// withdrawLostLogins runs at startup. It needs no clock, because every login that a cluster has accepted is in an assigned minute.
+func (n *Node) withdrawLostLogins(ctx context.Context) error {
+	if n.loginHistory(time.Now()).Waiting && n.image().Finalized(meta.FeatureKerberosReplays) {
+		if err := n.Insist(ctx, meta.WithdrawLoginVoter{ID: n.id()}); err != nil {
+			return err
+		}
+	}
+	return n.assignLostLogins(ctx, n.insist)
+}
+
+// prepareLoginsForJoin runs before a node that supports the given level is admitted.
+func (n *Node) prepareLoginsForJoin(ctx context.Context, supported meta.FeatureLevel) error {
+	history := n.loginHistory(time.Now())
+	if err := history.CheckClock(time.Now()); err != nil { // the node would inherit the problem; another member may admit it
+		return err
+	}
+	if history.Used && history.Floor > 0 && !supported.Has(meta.FeatureKerberosReplays) {
+		return errOlderJoiner
+	}
+	return n.assignEarlierLogins(ctx, n.attempt)
+}
+
+// InheritedLogins returns what the member that admitted this process knew.
+func (n *Node) InheritedLogins() kerberos.Inheritance { return n.logins.inherited }
+
 func (n *Node) serveLogin(_ context.Context, request loginRequest) (isNew bool, err error) {
 	if n.services.Load() == nil { // the node may yet find that it has lost records
 		return false, errStarting
 	}
-	if request.Incarnation != n.identity().Incarnation {
+	self := meta.LoginVoter{ID: n.id(), Incarnation: n.identity().Incarnation}
+	voters := n.image().LoginVoters(request.Created.Unix() / 60) // the broker may not know of a withdrawal yet
+	if request.Incarnation != self.Incarnation || voters != nil && !slices.Contains(voters, self) {
 		return false, errVoterReplaced
 	}
 	return n.options.VoteOnLogin(request.Login)
@@ -158,7 +184,9 @@ func (n *Node) ConfirmLogin(login kerberos.Login, isNew bool) error {
 	}
 	tally, votes := loginTally{voters: len(voters)}, make(chan loginVote, len(voters))
 	for _, voter := range voters {
-		if voter.ID != n.id() {
+		if voter.ID == meta.WithdrawnLoginVoter {
+			tally.abstentions += "; a voter has lost records"
+		} else if voter.ID != n.id() {
 			tally.pending++
 			go func() { votes <- n.requestLoginVote(voter.ID, loginRequest{login, voter.Incarnation}) }()
 		} else if isNew && voter.Incarnation == n.identity().Incarnation {

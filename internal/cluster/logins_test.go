@@ -118,3 +118,59 @@ func TestLostLoginsAreAssignedAtStartup(t *testing.T) {
 		}
 	}
 }
+
+func TestInheritedLoginsFixture(t *testing.T) {
+	const want = `{"Snapshot":{"ClusterID":"","Term":0,"Image":null},"Rejection":"",` +
+		`"Duplicate":false,"LastCopy":false,"WrongRole":false,"Logins":{"Floor":7,"Waiting":true}}`
+	if got, err := json.Marshal(joinResponse{Logins: kerberos.Inheritance{Floor: 7, Waiting: true}}); err != nil || string(got) != want {
+		t.Errorf("got %s, want %s: %v", got, want, err)
+	}
+}
+
+// The node's cache calls every login new, as it does after a loss of records with a clock that was set back.
+func TestLoginVoteAfterLossWithWrongClock(t *testing.T) {
+	n, login := registeredNode(t), kerberos.Login{Created: time.Now().Add(time.Hour)}
+	n.self.Store(&n.options.Self)
+	n.Serve(Services{AwaitIndex: func(context.Context, uint64) error { return nil }})
+	n.options.VoteOnLogin = func(kerberos.Login) (bool, error) { return true, nil }
+	if err := errors.Join(n.Finalize(t.Context(), meta.LevelMax, false), n.ConfirmLogin(login, true)); err != nil {
+		t.Fatal(err)
+	}
+	for _, lost := range []bool{false, true} {
+		n.options.LoginHistory = func(time.Time) kerberos.History {
+			return kerberos.History{Inheritance: kerberos.Inheritance{Waiting: lost}}
+		}
+		if err := n.withdrawLostLogins(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		votes, _ := n.serveLogin(t.Context(), loginRequest{Login: login})
+		if err := n.ConfirmLogin(login, true); votes == lost || errors.Is(err, errNoMajority) != lost {
+			t.Errorf("lost records: %t; votes for other brokers: %t; own login: %v", lost, votes, err)
+		}
+	}
+	if err := n.ConfirmLogin(kerberos.Login{Created: time.Now()}, true); err != nil {
+		t.Errorf("login in another minute: %v", err)
+	}
+}
+
+func TestJoinThatCannotInheritLogins(t *testing.T) {
+	n := registeredNode(t)
+	for name, test := range map[string]struct {
+		used     bool
+		ahead    time.Duration
+		level    meta.FeatureLevel
+		admitted bool
+	}{
+		"after a loss":     {true, 6 * time.Minute, meta.LevelMax, true},
+		"wrong clock":      {true, time.Hour, meta.LevelMax, false},
+		"older release":    {true, -time.Hour, 2, false},
+		"without Kerberos": {false, time.Hour, 2, true},
+	} {
+		n.options.LoginHistory = func(now time.Time) kerberos.History {
+			return kerberos.History{Used: test.used, Inheritance: kerberos.Inheritance{Floor: now.Add(test.ahead).UnixMicro()}}
+		}
+		if err := n.prepareLoginsForJoin(t.Context(), test.level); (err == nil) != test.admitted {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}

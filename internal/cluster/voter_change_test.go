@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"encoding/json"
 	"testing"
 	"time"
 
@@ -40,13 +39,4 @@ func TestLostLoginsAreAssignedAfterConflict(t *testing.T) {
 	c.lostLogins.Store(time.Now().Unix())
 	c.nodes[1].noteConflict(9, features.MetadataConflict{Summary: "1 topic"}, meta.Withdrawal{})
 	c.await("the assignment", func() bool { return c.nodes[0].image().LoginVoters(c.lostLogins.Load()/60) != nil })
-}
-
-// Older releases ignore Delayed and retry because of Rejection.
-func TestDelayedJoinFixture(t *testing.T) {
-	const want = `{"Snapshot":{"ClusterID":"","Term":0,"Image":null},"Rejection":"wait",` +
-		`"Duplicate":false,"LastCopy":false,"WrongRole":false,"Delayed":true}`
-	if got, err := json.Marshal(joinResponse{Rejection: "wait", Delayed: true}); err != nil || string(got) != want {
-		t.Errorf("got %s, want %s: %v", got, want, err)
-	}
 }

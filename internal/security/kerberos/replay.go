@@ -23,7 +23,7 @@ var errForgotten = fmt.Errorf("possible replay: the authenticator is older than 
 
 var errAhead = errors.New("the timestamp of a login without mutual authentication is more than 5 minutes ahead")
 
-var errLost = fmt.Errorf("possible replay: the replay file was lost, damaged or copied less than 5 minutes before the login's timestamp; %w", ErrTransient)
+var errLost = errors.New("possible replay: this node may lack the records of logins")
 
 // Login identifies a login without mutual authentication. It is a peer message.
 type Login struct {
@@ -47,14 +47,19 @@ type ReplayCache struct {
 	Strict bool
 	// Confirm fails unless the cluster finds the login new. isNew is this node's vote. It is nil on a standalone broker.
 	Confirm func(login Login, isNew bool) error
+	// LastRun is how late the clock may have been in the previous run, if known. It reveals a clock that was set back.
+	LastRun time.Time
 
 	path    string
 	opened  time.Time
 	waiters atomic.Int32
 
-	files sync.Mutex
-	marks *marks
-	lost  time.Time // the last startup that found records missing
+	files       sync.Mutex
+	marks       *marks
+	state       replayState
+	hadState    bool // the state file existed at startup
+	used        bool // see History
+	lostAtStart bool // records may be missing up to the startup of this process
 
 	mu     sync.Mutex
 	seed   maphash.Seed
@@ -110,12 +115,12 @@ func (c *ReplayCache) record(login Login, started time.Time) error {
 	if c.waiters.Add(1) > markWaitersMax {
 		return transient(errMarksBusy)
 	}
-	lost, err := c.load()
+	err := c.load()
 	if err == nil {
 		err = c.marks.advance(login.Client, login.Created, started, c.Strict || login.Strict)
 	}
-	if err == nil && !login.Created.After(c.lostUntil(lost, started)) {
-		return errLost
+	if err == nil {
+		err = c.checkNotLost(login.Created, started)
 	}
 	return transient(err)
 }

@@ -1,7 +1,6 @@
 package kerberos
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -16,17 +15,35 @@ import (
 const StateSuffix = ".state"
 
 // Any other version counts as a loss of records.
-const stateFormat = "version 1 lost %d created %t medium %q\n"
+const stateFormat = "version 1 lost %d waiting %t floor %d created %t medium %q\n"
+
+// replayState is the content of that file. Times are Unix microseconds, or 0, and never decrease.
+type replayState struct {
+	lost    int64 // when records were last found missing
+	waiting bool  // no process has run for LossWait since
+	floor   int64 // see Inheritance
+	created bool
+	medium  fsinfo.Medium
+}
 
 // Open loads or creates the files that prevent replays after a restart.
 func (c *ReplayCache) Open(path string, now time.Time) error {
 	c.OpenOnDemand(path, now)
-	_, err := c.load()
-	return err
+	return c.load()
 }
 
-// OpenOnDemand is Open for a node that only votes. The first Vote loads or creates the files.
-func (c *ReplayCache) OpenOnDemand(path string, now time.Time) { c.path, c.opened = path, now }
+// OpenOnDemand is Open for a node that only votes. The first Vote creates the files, or reports why they are unusable.
+func (c *ReplayCache) OpenOnDemand(path string, now time.Time) {
+	c.path, c.opened = path, now
+	err := c.readState()
+	if c.hadState = !errors.Is(err, fs.ErrNotExist); c.hadState && (err != nil || c.state.waiting) {
+		c.noteLoss()
+	}
+	_, err = os.Stat(path)
+	if c.used = c.state.created || !errors.Is(err, fs.ErrNotExist); c.used && c.load() != nil {
+		c.noteLoss()
+	}
+}
 
 // Close closes the file, unless the disk hangs. c may be nil.
 func (c *ReplayCache) Close() {
@@ -39,107 +56,44 @@ func (c *ReplayCache) Close() {
 	}
 }
 
-// MarkLost declares that records from before startup may be missing. After an error, that holds only until a restart.
-func (c *ReplayCache) MarkLost() error {
-	c.files.Lock()
-	defer c.files.Unlock()
-	c.lost = c.opened
-	return c.writeState()
-}
-
-// MarkJoined moves the time of startup to the end of a wait for the cluster. Call it before the first login or Vote.
-func (c *ReplayCache) MarkJoined(now time.Time) { c.opened = now }
-
-// History bounds the timestamps of logins from before startup. Without such logins, a bound is long past.
-type History struct {
-	Used     bool      // the node has, or once had, a replay file
-	Recorded time.Time // for the logins in that file
-	Lost     time.Time // for the logins whose records may be missing
-}
-
-// History reads the files even if GSSAPI has been disabled since. c may be nil.
-func (c *ReplayCache) History(now time.Time) (h History) {
-	if c == nil {
-		return h
-	}
-	limit := c.startedAt(now).Add(leadMax)
-	c.files.Lock()
-	state, _ := c.readState() // load handles a damaged state
-	lost := cmp.Or(c.lost, time.UnixMicro(state.lost))
-	c.files.Unlock()
-	if _, err := os.Stat(c.path); state.created || !errors.Is(err, fs.ErrNotExist) {
-		if lost, err = c.load(); err != nil {
-			return History{Used: true, Lost: limit}
-		}
-		var latest int64
-		for i := range c.marks.slots {
-			latest = max(latest, c.marks.slots[i].atStart)
-		}
-		h = History{Used: true, Recorded: time.UnixMicro(min(latest, limit.UnixMicro()))}
-	}
-	h.Lost = c.lostUntil(lost, c.startedAt(now))
-	return h
-}
-
-// lostUntil returns the latest timestamp that a loss can have affected.
-func (c *ReplayCache) lostUntil(lost, started time.Time) time.Time {
-	return started.Add(leadMax - max(c.opened.Sub(lost), 0))
-}
-
-// load sets c.marks, if necessary, and returns c.lost.
-func (c *ReplayCache) load() (time.Time, error) {
+// load sets c.marks, if necessary.
+func (c *ReplayCache) load() error {
 	c.files.Lock()
 	defer c.files.Unlock()
 	if c.marks != nil {
-		if c.lost.After(c.opened) && time.Since(c.opened) > leadMax { // the clock was ahead; do not wait again at each restart
-			c.lost = c.opened
-			return c.lost, c.writeState()
-		}
-		return c.lost, nil
+		return nil
 	}
 	file, err := os.OpenFile(c.path, os.O_RDWR|os.O_CREATE, 0o600)
 	if err != nil {
-		return c.lost, err
+		return err
 	}
 	marks, err := loadMarks(file, c.detectLoss)
 	if err == nil {
+		c.state.created, c.state.medium = true, fsinfo.MediumOf(c.path)
 		err = c.writeState()
 	}
 	if err != nil {
 		file.Close()
-		return c.lost, err
+		return err
 	}
-	c.marks = marks
-	return c.lost, nil
-}
-
-type replayState struct {
-	lost    int64
-	created bool
-	medium  fsinfo.Medium
-}
-
-func (c *ReplayCache) readState() (state replayState, err error) {
-	text, err := os.ReadFile(c.path + StateSuffix)
-	if err == nil {
-		_, err = fmt.Sscanf(string(text), stateFormat, &state.lost, &state.created, &state.medium)
-	}
-	return state, err
+	c.marks, c.used = marks, true
+	return nil
 }
 
 func (c *ReplayCache) detectLoss(damaged, used bool) error {
-	state, err := c.readState()
-	if errors.Is(err, fs.ErrNotExist) && !used {
-		return nil // the first use of Kerberos
-	}
-	if _, copied := state.medium.Compare(fsinfo.MediumOf(c.path)); err != nil || state.created && damaged || copied {
-		c.lost = c.opened
+	if _, copied := c.state.medium.Compare(fsinfo.MediumOf(c.path)); copied || c.state.created && damaged || used && !c.hadState {
+		c.noteLoss()
 		return c.writeState()
 	}
-	if c.lost.IsZero() {
-		c.lost = time.UnixMicro(state.lost)
-	}
 	return nil
+}
+
+func (c *ReplayCache) readState() error {
+	text, err := os.ReadFile(c.path + StateSuffix)
+	if s := &c.state; err == nil {
+		_, err = fmt.Sscanf(string(text), stateFormat, &s.lost, &s.waiting, &s.floor, &s.created, &s.medium)
+	}
+	return err
 }
 
 // writeState overwrites in place, which works on a full disk.
@@ -153,8 +107,7 @@ func (c *ReplayCache) writeState() error {
 	if err != nil {
 		return err
 	}
-	_, err = os.Stat(c.path)
-	created := !errors.Is(err, fs.ErrNotExist)
-	_, err = fmt.Fprintf(file, stateFormat, max(c.lost.UnixMicro(), 0), created, fsinfo.MediumOf(c.path))
+	s := c.state
+	_, err = fmt.Fprintf(file, stateFormat, s.lost, s.waiting, s.floor, s.created, s.medium)
 	return errors.Join(err, file.Sync(), file.Close(), dir.Sync())
 }

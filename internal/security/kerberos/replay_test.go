@@ -135,7 +135,7 @@ func TestReplayAfterLossWithFastClock(t *testing.T) {
 			a.expect(t, "alice", recorded)
 			check(t, errors.Join(err, lose(path, older)))
 			openReplayCache(t, path, now.Add(-time.Minute))
-			a.replays = openReplayCache(t, path, now) // a restart neither ends nor extends the wait
+			a.replays = openReplayCache(t, path, now.Add(-time.Minute)) // a restart does not end the wait
 			a.expect(t, kit.Closed, recorded)
 			a.expect(t, "alice", loginAt(t, "alice", now.Add(270*time.Second)))
 		})
@@ -148,12 +148,13 @@ func TestReplayStateFormat(t *testing.T) {
 	state := string(fixture)
 	for text, want := range map[string]int64{
 		state + "rest": 1,
-		strings.Replace(state, "false", "true", 1):          9,
-		strings.Replace(state, "version 1", "version 2", 1): 9,
+		strings.Replace(state, "waiting false", "waiting true", 1): 9,
+		strings.Replace(state, "created false", "created true", 1): 9,
+		strings.Replace(state, "version 1", "version 2", 1):        9,
 	} {
 		path := kit.WriteFile(t, "")
 		check(t, os.WriteFile(path+StateSuffix, []byte(text), 0o600))
-		if got := openReplayCache(t, path, time.Unix(9, 0)).lost.Unix(); got != want {
+		if got := openReplayCache(t, path, time.Unix(9, 0)).state.lost / 1e6; got != want {
 			t.Errorf("%q: lost at %d, want %d", text, got, want)
 		}
 	}
@@ -231,20 +232,6 @@ func TestVoteOnDigestDroppedForSmallerClockskew(t *testing.T) {
 	}
 	if _, err := voter.Vote(old); !errors.Is(err, errForgotten) {
 		t.Errorf("replay: %v", err)
-	}
-}
-
-func TestLossWhileClockWasAheadDelaysOnlyOnce(t *testing.T) {
-	path, now := kit.WriteFile(t, ""), time.Now()
-	check(t, openReplayCache(t, path, now.Add(24*time.Hour)).MarkLost())
-	for i, run := range []struct {
-		uptime time.Duration
-		want   error
-	}{{time.Minute, errLost}, {2 * leadMax, nil}, {0, nil}} {
-		login := Login{Created: now.Add(time.Duration(i) * time.Minute)}
-		if _, err := openReplayCache(t, path, now.Add(-run.uptime)).Vote(login); !errors.Is(err, run.want) {
-			t.Errorf("run %d: %v, want %v", i, err, run.want)
-		}
 	}
 }
 
