@@ -127,3 +127,74 @@ func TestKerberosLossWithClockBehindLastRun(t *testing.T) {
 		}
 	})
 }
+
+func TestKerberosStartupAfterLossWithWrongClock(t *testing.T) {
+	for _, role := range []string{"", "process.roles=controller"} {
+		t.Run(role, func(t *testing.T) {
+			t.Parallel()
+			const settings = "node.id=%d log.dirs=%s peer-addr=127.0.0.1:%d peers=1@127.0.0.1:%d %s"
+			dir, ports, ahead := t.TempDir(), porttest.Take(t, 2), time.Now().Add(time.Hour)
+			config := disksConfig(t, fmt.Sprintf(settings, 1, dir, ports[0], ports[0], role))
+			s := start(t, config)
+			mustSucceed(t, s.cluster.Insist(t.Context(), meta.AssignLoginVoters{Minute: 1}))
+			stop(t, s)
+			var earlier kerberos.ReplayCache
+			mustSucceed(t, earlier.Open(filepath.Join(dir, kerberosReplayName), ahead))
+			earlier.Close()
+			if role == "" {
+				mustSucceed(t, replaceFile(dir, expiryName, fmt.Sprintf(`{"version":1,"millis":%d}`, ahead.UnixMilli())))
+				mustSucceed(t, os.Remove(filepath.Join(dir, kerberosReplayName)))
+			} else {
+				mustSucceed(t, earlier.MarkLost())
+			}
+
+			var log journal
+			config.Logger = log.logger()
+			if voters := start(t, config).controller.Image().LoginVoters(1); voters[0].ID != meta.WithdrawnLoginVoter {
+				t.Fatalf("the node kept its vote: %v", voters)
+			}
+			waitUntil(t, "the warning", func() bool { return strings.Contains(log.String(), "#wrong-clocks") })
+			second, err := Start(t.Context(), disksConfig(t, fmt.Sprintf(settings, 2, t.TempDir(), ports[1], ports[0], "initial.broker.registration.timeout.ms=200")))
+			if err == nil {
+				stop(t, second)
+			}
+			if err == nil || !strings.Contains(err.Error(), "#wrong-clocks") {
+				t.Errorf("join: %v", err)
+			}
+		})
+	}
+}
+
+func TestKerberosJoinFailsUnlessFloorIsStored(t *testing.T) {
+	const settings = "node.id=%d log.dirs=%s peer-addr=127.0.0.1:%d peers=1@127.0.0.1:%d"
+	dir, ports := t.TempDir(), porttest.Take(t, 2)
+	start(t, disksConfig(t, fmt.Sprintf(settings, 1, t.TempDir(), ports[0], ports[0]))).markReplaysLost()
+	mustSucceed(t, os.Mkdir(filepath.Join(dir, kerberosStateName), 0o700))
+	second, err := Start(t.Context(), disksConfig(t, fmt.Sprintf(settings, 2, dir, ports[1], ports[0])))
+	if err == nil {
+		stop(t, second)
+	}
+	if err == nil || !strings.Contains(err.Error(), kerberosStateName) {
+		t.Errorf("join: %v", err)
+	}
+}
+
+func TestKerberosWaitLeavesEmptyMountPointAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		lock, err := lockDirectory(dir)
+		mustSucceed(t, err)
+		defer lock.release()
+		s := &Server{lock: lock, replays: new(kerberos.ReplayCache), stopping: make(chan struct{}), config: &resolved{Config: Config{Logger: slog.New(slog.DiscardHandler)}}}
+		defer close(s.stopping)
+		s.replays.OpenOnDemand(filepath.Join(dir, kerberosReplayName), time.Now())
+		mustSucceed(t, s.replays.MarkLost())
+		go s.watchReplays()
+		time.Sleep(kerberos.LossWait - time.Second)
+		mustSucceed(t, errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)))
+		time.Sleep(time.Minute)
+		if !s.replays.History(time.Now()).Waiting {
+			t.Error("the wait ended early, or its end was written to the mount point")
+		}
+	})
+}

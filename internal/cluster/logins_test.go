@@ -107,8 +107,10 @@ func TestLostLoginsAreAssignedAtStartup(t *testing.T) {
 	}
 	mustPropose(t, n, meta.JoinCluster{ID: 2, DirectoryID: [16]byte{2}, PeerAddress: "b"})
 	for _, used := range []bool{false, true} {
-		n.options.LoginHistory = func(time.Time) kerberos.History { return kerberos.History{Used: used, Lost: lost} }
-		if err := n.assignLostLogins(t.Context(), n.insist); err != nil {
+		n.options.LoginHistory = func(time.Time) kerberos.History {
+			return kerberos.History{Inheritance: kerberos.Inheritance{Used: used}, Lost: lost}
+		}
+		if err := n.withdrawLostLogins(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		for offset, want := range map[int64]bool{-11: false, -8: true, 0: true, 1: false} {
@@ -121,8 +123,8 @@ func TestLostLoginsAreAssignedAtStartup(t *testing.T) {
 
 func TestInheritedLoginsFixture(t *testing.T) {
 	const want = `{"Snapshot":{"ClusterID":"","Term":0,"Image":null},"Rejection":"",` +
-		`"Duplicate":false,"LastCopy":false,"WrongRole":false,"Logins":{"Floor":7,"Waiting":true}}`
-	if got, err := json.Marshal(joinResponse{Logins: kerberos.Inheritance{Floor: 7, Waiting: true}}); err != nil || string(got) != want {
+		`"Duplicate":false,"LastCopy":false,"WrongRole":false,"Logins":{"Floor":7,"Waiting":true,"Used":true}}`
+	if got, err := json.Marshal(joinResponse{Logins: kerberos.Inheritance{Floor: 7, Waiting: true, Used: true}}); err != nil || string(got) != want {
 		t.Errorf("got %s, want %s: %v", got, want, err)
 	}
 }
@@ -167,10 +169,30 @@ func TestJoinThatCannotInheritLogins(t *testing.T) {
 		"without Kerberos": {false, time.Hour, 2, true},
 	} {
 		n.options.LoginHistory = func(now time.Time) kerberos.History {
-			return kerberos.History{Used: test.used, Inheritance: kerberos.Inheritance{Floor: now.Add(test.ahead).UnixMicro()}}
+			return kerberos.History{Inheritance: kerberos.Inheritance{Used: test.used, Floor: now.Add(test.ahead).UnixMicro()}}
 		}
 		if err := n.prepareLoginsForJoin(t.Context(), test.level); (err == nil) != test.admitted {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestOlderReleaseNeedNotInheritLoginsWithoutFloor(t *testing.T) {
+	n := registeredNode(t)
+	n.options.LoginHistory = func(time.Time) kerberos.History {
+		return kerberos.History{Inheritance: kerberos.Inheritance{Used: true}}
+	}
+	if err := n.prepareLoginsForJoin(t.Context(), 2); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestLossAtStartupBelowFeatureLevel(t *testing.T) {
+	n := registeredNode(t)
+	n.options.LoginHistory = func(time.Time) kerberos.History {
+		return kerberos.History{Inheritance: kerberos.Inheritance{Waiting: true}}
+	}
+	if err := n.withdrawLostLogins(t.Context()); err != nil {
+		t.Error(err)
 	}
 }

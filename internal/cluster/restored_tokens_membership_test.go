@@ -76,7 +76,7 @@ func (c *tokenCluster) emptyNode(id, voters int32) *Node {
 	n := New(Options{Self: peer.Identity{NodeID: id, DirectoryID: [16]byte{c.directories}, Address: listener.Addr().String()},
 		Listener: listener, Voters: voters, Restored: id == 0, Controller: controller.Config{SessionTimeout: time.Minute},
 		LoginHistory: func(time.Time) kerberos.History {
-			return kerberos.History{Used: true, Lost: time.Unix(c.lostLogins.Load(), 0)}
+			return kerberos.History{Lost: time.Unix(c.lostLogins.Load(), 0)}
 		},
 		ConflictsChanged:  func([]ConflictReport) error { return nil },
 		HeartbeatInterval: retryInterval, Fatal: func(error) {}, Logger: slog.New(slog.DiscardHandler)})

@@ -41,8 +41,8 @@ type marks struct {
 }
 
 // loadMarks fills a new file, so that later writes need no space, and resets damaged slots.
-// It calls found before that erases the evidence. used says whether the file has any mark.
-func loadMarks(file *os.File, found func(damaged, used bool) error) (*marks, error) {
+// It calls found before that erases the evidence. filled says whether the file had its full size; latest is its highest mark, or 0.
+func loadMarks(file *os.File, found func(damaged, filled bool, latest int64) error) (*marks, error) {
 	data := make([]byte, markFileBytes)
 	n, err := file.ReadAt(data, 0)
 	if err != nil && !errors.Is(err, io.EOF) {
@@ -50,17 +50,17 @@ func loadMarks(file *os.File, found func(damaged, used bool) error) (*marks, err
 	}
 	rand.Read(data[n:])
 	m := &marks{file: file, salt: bytes.Clone(data[:slotBytes])}
-	unused, damaged, used := m.encode(0), false, false
+	unused, damaged, latest := m.encode(0), false, int64(0)
 	for i := range m.slots {
 		stored := data[(1+i)*slotBytes:][:slotBytes]
 		if mark := int64(binary.BigEndian.Uint64(stored)); bytes.Equal(stored, m.encode(mark)) {
-			m.slots[i].atStart, used = mark, used || mark != 0
+			m.slots[i].atStart, latest = mark, max(latest, mark)
 		} else {
 			damaged = true
 			copy(stored, unused)
 		}
 	}
-	if err = found(damaged, used); err == nil && damaged {
+	if err = found(damaged, n == markFileBytes, latest); err == nil && damaged {
 		_, err = file.WriteAt(data, 0)
 	}
 	return m, errors.Join(err, file.Sync())

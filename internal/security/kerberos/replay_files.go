@@ -80,8 +80,10 @@ func (c *ReplayCache) load() error {
 	return nil
 }
 
-func (c *ReplayCache) detectLoss(damaged, used bool) error {
-	if _, copied := c.state.medium.Compare(fsinfo.MediumOf(c.path)); copied || c.state.created && damaged || used && !c.hadState {
+func (c *ReplayCache) detectLoss(damaged, filled bool, latest int64) error {
+	c.recorded = latest
+	stateMissing := !c.hadState && (filled || latest > 0)
+	if _, copied := c.state.medium.Compare(fsinfo.MediumOf(c.path)); copied || c.state.created && damaged || stateMissing || c.lostAtStart {
 		c.noteLoss()
 		return c.writeState()
 	}

@@ -17,12 +17,12 @@ const (
 type Inheritance struct {
 	Floor   int64 // Unix microseconds; logins up to this timestamp may be unknown to the metadata
 	Waiting bool  // the sender has recently lost records, so Floor is only as good as its clock
+	Used    bool  // the sender has, or once had, a replay file
 }
 
 // History bounds the timestamps of logins from before startup. Without such logins, a bound is long past.
 type History struct {
 	Inheritance
-	Used     bool      // the node has, or once had, a replay file
 	Recorded time.Time // for the logins in that file
 	Lost     time.Time // for the logins whose records may be missing
 }
@@ -44,20 +44,14 @@ func (c *ReplayCache) History(now time.Time) History {
 	started := c.startedAt(now)
 	c.files.Lock()
 	defer c.files.Unlock()
-	var recorded int64
-	if c.marks != nil {
-		for i := range c.marks.slots {
-			recorded = max(recorded, c.marks.slots[i].atStart)
-		}
-	}
 	limit := started.Add(boundLeadMax).UnixMicro()
-	lost := c.lostUntil(started)
+	lost, floor := min(c.lostUntil(started), limit), max(c.abstainsUntil(started), c.recorded)
 	if !c.used { // CheckClock does not keep this node from passing on a wrong time
-		lost = min(lost, limit)
+		floor = max(c.state.floor, lost)
 	}
 	return History{
-		Inheritance: Inheritance{Floor: max(c.state.floor, recorded, lost), Waiting: c.state.waiting},
-		Used:        c.used, Recorded: time.UnixMicro(min(recorded, limit)), Lost: time.UnixMicro(min(lost, limit)),
+		Inheritance: Inheritance{Floor: floor, Waiting: c.state.waiting, Used: c.used},
+		Recorded:    time.UnixMicro(min(c.recorded, limit)), Lost: time.UnixMicro(lost),
 	}
 }
 
@@ -65,19 +59,27 @@ func (c *ReplayCache) History(now time.Time) History {
 func (c *ReplayCache) MarkLost() error {
 	c.files.Lock()
 	defer c.files.Unlock()
-	c.noteLoss()
+	if c.noteLoss(); c.served {
+		return c.endWait(time.Now())
+	}
 	return c.writeState()
 }
 
 func (c *ReplayCache) noteLoss() {
-	c.state.lost, c.state.waiting, c.lostAtStart = max(c.state.lost, c.opened.UnixMicro(), c.LastRun.UnixMicro()), true, true
+	c.state.lost = max(c.state.lost, c.opened.UnixMicro(), c.LastRun.UnixMicro(), c.recorded-leadMax.Microseconds())
+	c.state.waiting, c.lostAtStart = true, true
 }
 
 // MarkJoined moves the time of startup to the end of a wait for the cluster. Call it before the first login or Vote.
 func (c *ReplayCache) MarkJoined(now time.Time, from Inheritance) error {
+	if from.Used && from.Floor > 0 { // the file makes this node, too, check the nodes that join through it
+		if err := c.load(); err != nil {
+			return err
+		}
+	}
 	c.files.Lock()
 	defer c.files.Unlock()
-	if c.opened = now; from == (Inheritance{}) {
+	if c.opened = now; from.Floor == 0 {
 		return nil
 	}
 	if c.state.floor = max(c.state.floor, from.Floor); from.Waiting {
@@ -88,13 +90,16 @@ func (c *ReplayCache) MarkJoined(now time.Time, from Inheritance) error {
 
 // EndWait spares the next process the wait after a loss. Call it once this one has served for LossWait.
 func (c *ReplayCache) EndWait(now time.Time) error {
-	started := c.startedAt(now)
 	c.files.Lock()
 	defer c.files.Unlock()
-	if !c.state.waiting {
+	if c.served = true; !c.state.waiting {
 		return nil
 	}
-	c.state.lost, c.state.waiting = max(c.state.lost, started.UnixMicro()), false
+	return c.endWait(now)
+}
+
+func (c *ReplayCache) endWait(now time.Time) error {
+	c.state.lost, c.state.waiting = max(c.state.lost, c.startedAt(now).UnixMicro()), false
 	err := c.writeState()
 	c.state.waiting = err != nil
 	return err
@@ -103,14 +108,18 @@ func (c *ReplayCache) EndWait(now time.Time) error {
 func (c *ReplayCache) checkNotLost(created, started time.Time) error {
 	c.files.Lock()
 	defer c.files.Unlock()
+	if bound := c.abstainsUntil(started); created.UnixMicro() <= bound {
+		return fmt.Errorf("%w up to %s", errLost, time.UnixMicro(bound).UTC().Format(time.RFC3339))
+	}
+	return nil
+}
+
+func (c *ReplayCache) abstainsUntil(started time.Time) int64 {
 	bound := max(c.state.floor, c.lostUntil(started))
 	if c.state.lost > 0 { // the clock may have been behind throughout the wait
 		bound = max(bound, started.UnixMicro())
 	}
-	if created.UnixMicro() <= bound {
-		return fmt.Errorf("%w up to %s", errLost, time.UnixMicro(bound).UTC().Format(time.RFC3339))
-	}
-	return nil
+	return bound
 }
 
 // lostUntil returns the latest timestamp that a loss can have affected, or 0. Of two clock readings it believes the later.

@@ -65,3 +65,111 @@ func TestEndOfWaitKeepsEvidenceOfAnotherLoss(t *testing.T) {
 		t.Error("the deletion of the file went unnoticed")
 	}
 }
+
+func TestLossOfStateWithoutReadableMarks(t *testing.T) {
+	for _, zeroed := range []bool{false, true} {
+		path := t.TempDir() + "/replay"
+		check(t, errors.Join(openReplayCache(t, path, time.Now()).MarkLost(), os.Remove(path+StateSuffix)))
+		if zeroed {
+			check(t, os.WriteFile(path, make([]byte, markFileBytes), 0o600))
+		}
+		if _, err := openReplayCache(t, path, time.Now()).Vote(Login{Created: time.Now().Add(time.Minute)}); !errors.Is(err, errLost) {
+			t.Errorf("zeroed %t: %v", zeroed, err)
+		}
+	}
+}
+
+// Another node's conflict report reaches every voter, so a rolling restart would otherwise stop all logins.
+func TestLossReportedAfterLongRunNeedsNoWait(t *testing.T) {
+	path := t.TempDir() + "/replay"
+	c := openReplayCache(t, path, time.Now().Add(-time.Hour))
+	check(t, errors.Join(c.EndWait(time.Now()), c.MarkLost()))
+	_, err := openReplayCache(t, path, time.Now()).Vote(Login{Created: time.Now().Add(time.Minute)})
+	check(t, err)
+}
+
+func openOnDemand(t *testing.T, path string, now time.Time) *ReplayCache {
+	c := new(ReplayCache)
+	c.OpenOnDemand(path, now)
+	t.Cleanup(c.Close)
+	return c
+}
+
+func TestJoinAfterLossWithClockCorrectedByRestart(t *testing.T) {
+	path, now := t.TempDir()+"/replay", time.Now()
+	member, slow := openReplayCache(t, path, now.Add(-time.Hour)), now.Add(-2*time.Minute)
+	check(t, errors.Join(member.MarkLost(), member.EndWait(now)))
+	joiner := openOnDemand(t, t.TempDir()+"/replay", slow)
+	check(t, joiner.MarkJoined(slow, openReplayCache(t, path, now).History(time.Now()).Inheritance))
+	if _, err := joiner.Vote(Login{Created: now.Add(-time.Minute)}); !errors.Is(err, errLost) {
+		t.Errorf("login from before the member's startup: %v", err)
+	}
+}
+
+// Only a node with History.Used rejects older releases, which would drop the floor.
+func TestJoinPassesOnUseOfKerberos(t *testing.T) {
+	for used, open := range map[bool]func(*testing.T, string, time.Time) *ReplayCache{false: openOnDemand, true: openReplayCache} {
+		path, now := t.TempDir()+"/replay", time.Now()
+		member := open(t, t.TempDir()+"/replay", now)
+		member.LastRun = now.Add(time.Hour)
+		check(t, member.MarkLost())
+		check(t, openOnDemand(t, path, now).MarkJoined(now, member.History(now).Inheritance))
+		h := openOnDemand(t, path, now).History(now)
+		if h.Used != used || !h.Waiting || (h.Floor > member.LastRun.UnixMicro()) != used {
+			t.Errorf("used %t: %+v", used, h)
+		}
+	}
+}
+
+func TestLossWithUnusableFiles(t *testing.T) {
+	for _, suffix := range []string{"", StateSuffix} {
+		path := t.TempDir() + "/replay"
+		openReplayCache(t, path, time.Now())
+		check(t, errors.Join(os.Remove(path+suffix), os.Mkdir(path+suffix, 0o700)))
+		c := openOnDemand(t, path, time.Now())
+		if suffix != "" && c.EndWait(time.Now()) == nil || !c.History(time.Now()).Waiting {
+			t.Errorf("replay%s is unusable, but the node does not wait", suffix)
+		}
+	}
+}
+
+// A node proposes one command for each minute up to these times.
+func TestHistoryIsBoundedAfterWrongClock(t *testing.T) {
+	path, ahead := t.TempDir()+"/replay", time.Now().Add(time.Hour)
+	c := openReplayCache(t, path, ahead)
+	check(t, errors.Join(c.MarkLost(), c.marks.advance("", ahead, time.Time{}, false)))
+	h := openReplayCache(t, path, time.Now()).History(time.Now())
+	if time.Until(h.Lost) > boundLeadMax || time.Until(h.Recorded) > boundLeadMax || h.Floor < ahead.Add(leadMax).UnixMicro() {
+		t.Errorf("%+v", h)
+	}
+}
+
+// LastRun is unknown on a dedicated controller, and follows the wrong clock on a standalone broker.
+func TestLossWithClockBehindSurvivingMarks(t *testing.T) {
+	path, actual := t.TempDir()+"/replay", time.Now().Add(time.Hour)
+	check(t, openReplayCache(t, path, actual).marks.advance("bob", actual, time.Time{}, false))
+	check(t, os.Truncate(path+StateSuffix, 0))
+	login := Login{Client: "alice", Created: actual.Add(-time.Minute), Received: actual}
+	if err := openReplayCache(t, path, time.Now()).record(login, time.Now()); !errors.Is(err, errLost) {
+		t.Errorf("login from before the latest mark: %v", err)
+	}
+}
+
+func TestLossAndFloorNeverDecrease(t *testing.T) {
+	now, ahead := time.Now(), time.Now().Add(time.Hour)
+	c := openOnDemand(t, t.TempDir()+"/replay", now)
+	c.LastRun = ahead
+	check(t, errors.Join(c.MarkJoined(now, Inheritance{Floor: ahead.UnixMicro()}), c.MarkJoined(now, Inheritance{Floor: 1}), c.MarkLost(), c.EndWait(now)))
+	if h := c.History(now); h.Floor != ahead.UnixMicro() || c.state.lost != ahead.UnixMicro() {
+		t.Errorf("%+v, %+v", h, c.state)
+	}
+}
+
+func TestLossOfStateAndEndOfFileIsFoundAtStartup(t *testing.T) {
+	path, now := t.TempDir()+"/replay", time.Now()
+	m := &marks{salt: []byte(testSalt)}
+	check(t, os.WriteFile(path, append([]byte(testSalt), m.encode(now.UnixMicro())...), 0o600))
+	if !openOnDemand(t, path, now).History(now).Waiting {
+		t.Error("the node would not withdraw")
+	}
+}

@@ -58,7 +58,7 @@ func TestReplayAfterRestart(t *testing.T) {
 
 func TestReplayWithDamagedFile(t *testing.T) {
 	a, now := newTestAcceptor(t), time.Now()
-	for _, content := range []string{"", "short", strings.Repeat("\x00", markFileBytes), strings.Repeat("\x7f", markFileBytes)} {
+	for _, content := range []string{"", "short", strings.Repeat("\x00", markFileBytes-1), strings.Repeat("\x7f", markFileBytes-1)} {
 		a.replays = openReplayCache(t, kit.WriteFile(t, content), now)
 		a.expect(t, kit.Closed, loginAt(t, "alice", now))
 		a.expect(t, "alice", loginAt(t, "alice", now.Add(time.Second)))
