@@ -114,7 +114,7 @@ func TestKerberosLossWithClockBehindLastRun(t *testing.T) {
 		mustSucceed(t, s.openReplays())
 		defer s.replays.Close()
 		go s.watchReplays()
-		time.Sleep(time.Hour + kerberos.LossWait + recordInterval)
+		<-time.After(time.Hour + kerberos.LossWait + recordInterval)
 		close(s.stopping)
 		synctest.Wait()
 		if s.replays.History(time.Now()).Waiting || !strings.Contains(log.String(), "clock is behind") {
@@ -190,9 +190,9 @@ func TestKerberosWaitLeavesEmptyMountPointAlone(t *testing.T) {
 		s.replays.OpenOnDemand(filepath.Join(dir, kerberosReplayName), time.Now())
 		mustSucceed(t, s.replays.MarkLost())
 		go s.watchReplays()
-		time.Sleep(kerberos.LossWait - time.Second)
+		<-time.After(kerberos.LossWait - time.Second)
 		mustSucceed(t, errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)))
-		time.Sleep(time.Minute)
+		<-time.After(time.Minute)
 		if !s.replays.History(time.Now()).Waiting {
 			t.Error("the wait ended early, or its end was written to the mount point")
 		}
