@@ -137,13 +137,14 @@ func (s *Server) listenPeers(ctx context.Context) error {
 		c.Logger.Warn("the peer port is open to other machines, without encryption or authentication", "address", listener.Addr().String())
 	}
 	session := c.millis("broker.session.timeout.ms")
+	noteRollback := s.rollbackWatcher(conflicts)
 	options := cluster.Options{
 		Self:     peer.Identity{NodeID: c.nodeID, DirectoryID: s.identity.directoryID, Address: p.advertise(p.listen).String()},
 		Listener: listener, TLS: c.peerTLS, Seeds: p.seeds, Founding: p.founding, Voters: p.voters, Fatal: s.leaveCluster, Logger: c.Logger,
 		Stored: s.stored, Access: s.sharePeerPort(listener.Addr()),
 		Conflicts: conflicts, Waiting: s.noteWait,
 		ConflictsChanged: func(reports []cluster.ConflictReport) error {
-			s.markReplaysLostOnConflict(conflicts, reports)
+			noteRollback(reports)
 			return s.applyConflictReports(reports)
 		},
 		VoteOnLogin:       s.voteOnLogin,

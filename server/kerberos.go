@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"ringlog/internal/cluster"
@@ -92,12 +91,22 @@ func (s *Server) startsAfterRecovery() bool {
 	return known && self.PeerAddress == ""
 }
 
-// markReplaysLostOnConflict handles a rollback that only another node can see. Reports from before startup were handled then.
-func (s *Server) markReplaysLostOnConflict(atStartup, reports []cluster.ConflictReport) {
-	for _, report := range reports {
-		if report.Summary != "" && !slices.ContainsFunc(atStartup, func(r cluster.ConflictReport) bool { return r.NodeID == report.NodeID }) {
-			s.markReplaysLost()
-			return
+// rollbackWatcher returns a handler for conflict reports, which reveal a rollback that only another node can see. Each
+// registration of a node counts once, so that repeated reports do not keep logins paused.
+func (s *Server) rollbackWatcher(atStartup []cluster.ConflictReport) func([]cluster.ConflictReport) {
+	handled := map[int32]int64{}
+	hasNew := func(reports []cluster.ConflictReport) (found bool) {
+		for _, report := range reports {
+			if epoch, known := handled[report.NodeID]; report.Summary != "" && (!known || epoch != report.Epoch) {
+				handled[report.NodeID], found = report.Epoch, true
+			}
+		}
+		return found
+	}
+	hasNew(atStartup)
+	return func(reports []cluster.ConflictReport) {
+		if hasNew(reports) && s.replays != nil {
+			s.warnOfUnrecordedLoss(s.replays.MarkRolledBack(time.Now()))
 		}
 	}
 }
@@ -113,10 +122,13 @@ func (s *Server) warnOfKerberosLevel(context.Context) error {
 }
 
 func (s *Server) markReplaysLost() {
-	if s.replays == nil {
-		return
+	if s.replays != nil {
+		s.warnOfUnrecordedLoss(s.replays.MarkLost())
 	}
-	if err := s.replays.MarkLost(); err != nil {
+}
+
+func (s *Server) warnOfUnrecordedLoss(err error) {
+	if err != nil {
 		s.config.Logger.Warn("cannot record that the Kerberos replay cache may be incomplete", "error", err)
 	}
 }

@@ -36,6 +36,7 @@ func TestKerberosVoteDependsOnDirectory(t *testing.T) {
 		"older metadata disk": {disks: &diskSet{diskPlan: diskPlan{restoredMetadata: true}}, want: kerberos.ErrTransient},
 		"conflict":            {reports: conflict, want: kerberos.ErrTransient},
 		"earlier conflict":    {stored: conflict, reports: conflict},
+		"second conflict":     {stored: conflict, reports: []cluster.ConflictReport{{MetadataConflict: conflict[0].MetadataConflict, Epoch: 1}}, want: kerberos.ErrTransient},
 		"empty mount point":   {vanishes: true, want: ErrDirectoryGone},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -54,7 +55,7 @@ func TestKerberosVoteDependsOnDirectory(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer s.replays.Close()
-			s.markReplaysLostOnConflict(test.stored, test.reports)
+			s.rollbackWatcher(test.stored)(test.reports)
 			now := time.Now()
 			isNew, err := s.voteOnLogin(kerberos.Login{Created: now.Add(time.Minute), Received: now, Skew: time.Hour})
 			if isNew != (test.want == nil) || !errors.Is(err, test.want) {
@@ -117,7 +118,7 @@ func TestKerberosLossWithClockBehindLastRun(t *testing.T) {
 		<-time.After(time.Hour + kerberos.LossWait + recordInterval)
 		close(s.stopping)
 		synctest.Wait()
-		if s.replays.History(time.Now()).Waiting || !strings.Contains(log.String(), "clock is behind") {
+		if s.replays.History(time.Now()).Waiting || !strings.Contains(log.String(), "#wrong-clocks") {
 			t.Errorf("the wait has not ended, or there is no warning: %s", &log)
 		}
 		for i, want := range []bool{false, true} {

@@ -21,6 +21,8 @@ type joinRequest struct {
 	Voters            int32
 	DiscardLastCopies bool
 	Role              Role
+	// ClockMillis is the Unix time on the node. Older releases omit it.
+	ClockMillis int64 `json:",omitempty"`
 	// Preview asks for the metadata without joining. Releases before feature level 3 admit the node all the same.
 	Preview bool `json:",omitempty"`
 	// Conflict makes the request a report, which is followed by a meta.Withdrawal and gets no response.
@@ -144,7 +146,8 @@ func (n *Node) join(ctx context.Context, address string, preview bool) (*raftctl
 		return nil, err
 	}
 	peer.CloseWith(ctx, conn)
-	if err := peer.WriteJSON(conn, joinRequest{Voters: n.options.Voters, DiscardLastCopies: n.options.DiscardLastCopies, Role: n.options.Role, Preview: preview}); err != nil {
+	if err := peer.WriteJSON(conn, joinRequest{Voters: n.options.Voters, DiscardLastCopies: n.options.DiscardLastCopies, Role: n.options.Role, Preview: preview,
+		ClockMillis: time.Now().UnixMilli()}); err != nil {
 		return nil, err
 	}
 	switch response, err := peer.ReadJSON[joinResponse](conn, peer.FrameBytesMax); {
@@ -216,7 +219,7 @@ func (n *Node) admit(ctx context.Context, node peer.Identity, request joinReques
 	if err := n.checkTokensVerified(ctx); err != nil {
 		return raftctl.Snapshot{}, err
 	}
-	if err := n.prepareLoginsForJoin(ctx, meta.FeatureLevel(node.Level)); err != nil {
+	if err := n.prepareLoginsForJoin(ctx, supportedLevel(node), time.UnixMilli(request.ClockMillis)); err != nil {
 		return raftctl.Snapshot{}, err
 	}
 	if err := n.checkOtherCopies(ctx, node); err != nil && !request.DiscardLastCopies {

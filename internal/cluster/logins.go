@@ -143,14 +143,14 @@ func (n *Node) withdrawLostLogins(ctx context.Context) error {
 	return n.assignLostLogins(ctx, n.insist)
 }
 
-// prepareLoginsForJoin runs before a node that supports the given level is admitted.
-func (n *Node) prepareLoginsForJoin(ctx context.Context, supported meta.FeatureLevel) error {
+// prepareLoginsForJoin runs before a node is admitted. It gets that node's highest level and clock.
+func (n *Node) prepareLoginsForJoin(ctx context.Context, supported meta.FeatureLevel, clock time.Time) error {
 	history := n.loginHistory(time.Now())
-	if err := history.CheckClock(time.Now()); err != nil { // the node would inherit the problem; another member may admit it
-		return err
-	}
 	if history.Used && history.Floor > 0 && !supported.Has(meta.FeatureKerberosReplays) {
 		return errOlderJoiner
+	}
+	if err := history.CheckClock(clock); err != nil { // the node would abstain for long; another member may admit it
+		return err
 	}
 	return n.assignEarlierLogins(ctx, n.attempt)
 }

@@ -169,9 +169,9 @@ func TestJoinThatCannotInheritLogins(t *testing.T) {
 		"without Kerberos": {false, time.Hour, 2, true},
 	} {
 		n.options.LoginHistory = func(now time.Time) kerberos.History {
-			return kerberos.History{Inheritance: kerberos.Inheritance{Used: test.used, Floor: now.Add(test.ahead).UnixMicro()}}
+			return kerberos.History{Inheritance: kerberos.Inheritance{Used: test.used, Floor: now.UnixMicro()}}
 		}
-		if err := n.prepareLoginsForJoin(t.Context(), test.level); (err == nil) != test.admitted {
+		if err := n.prepareLoginsForJoin(t.Context(), test.level, time.Now().Add(-test.ahead)); (err == nil) != test.admitted {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -182,7 +182,7 @@ func TestOlderReleaseNeedNotInheritLoginsWithoutFloor(t *testing.T) {
 	n.options.LoginHistory = func(time.Time) kerberos.History {
 		return kerberos.History{Inheritance: kerberos.Inheritance{Used: true}}
 	}
-	if err := n.prepareLoginsForJoin(t.Context(), 2); err != nil {
+	if err := n.prepareLoginsForJoin(t.Context(), 2, time.UnixMilli(0)); err != nil {
 		t.Error(err)
 	}
 }

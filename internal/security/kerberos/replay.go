@@ -57,11 +57,11 @@ type ReplayCache struct {
 	files       sync.Mutex
 	marks       *marks
 	state       replayState
-	recorded    int64 // the highest mark at startup
-	served      bool  // this process has served for LossWait
-	hadState    bool  // the state file existed at startup
-	used        bool  // see History
-	lostAtStart bool  // records may be missing up to the startup of this process
+	recorded    int64     // the highest mark at startup
+	rolledBack  time.Time // of the last MarkRolledBack
+	hadState    bool      // the state file existed at startup
+	used        bool      // see History
+	lostAtStart bool      // records may be missing up to the startup of this process
 
 	mu     sync.Mutex
 	seed   maphash.Seed

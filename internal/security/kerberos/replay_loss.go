@@ -9,7 +9,7 @@ const (
 	// LossWait is how long one process must run after a loss of records. The wall clock cannot be trusted with that.
 	LossWait = leadMax
 
-	// boundLeadMax is how far ahead of startup a bound can be while the clocks are right.
+	// boundLeadMax is how far ahead a bound can be while the clocks are right.
 	boundLeadMax = leadMax + 2*time.Minute
 )
 
@@ -30,7 +30,7 @@ type History struct {
 // CheckClock fails if the node rejects timestamps that are further ahead than correct clocks explain.
 func (h History) CheckClock(now time.Time) error {
 	if floor := time.UnixMicro(h.Floor); h.Used && floor.After(now.Add(boundLeadMax)) {
-		return fmt.Errorf("the Kerberos replay cache reaches to %s, so the node's clock is behind or a clock was ahead; see docs/kerberos.md#wrong-clocks",
+		return fmt.Errorf("the Kerberos replay cache reaches to %s, so a clock is or was wrong; see docs/kerberos.md#wrong-clocks",
 			floor.UTC().Format(time.RFC3339))
 	}
 	return nil
@@ -44,14 +44,10 @@ func (c *ReplayCache) History(now time.Time) History {
 	started := c.startedAt(now)
 	c.files.Lock()
 	defer c.files.Unlock()
-	limit := started.Add(boundLeadMax).UnixMicro()
-	lost, floor := min(c.lostUntil(started), limit), max(c.abstainsUntil(started), c.recorded)
-	if !c.used { // CheckClock does not keep this node from passing on a wrong time
-		floor = max(c.state.floor, lost)
-	}
+	limit := now.Add(boundLeadMax).UnixMicro()
 	return History{
-		Inheritance: Inheritance{Floor: floor, Waiting: c.state.waiting, Used: c.used},
-		Recorded:    time.UnixMicro(min(c.recorded, limit)), Lost: time.UnixMicro(lost),
+		Inheritance: Inheritance{Floor: max(c.abstainsUntil(started), c.recorded), Waiting: c.state.waiting, Used: c.used},
+		Recorded:    time.UnixMicro(min(c.recorded, limit)), Lost: time.UnixMicro(min(c.lostUntil(started), limit)),
 	}
 }
 
@@ -59,9 +55,16 @@ func (c *ReplayCache) History(now time.Time) History {
 func (c *ReplayCache) MarkLost() error {
 	c.files.Lock()
 	defer c.files.Unlock()
-	if c.noteLoss(); c.served {
-		return c.endWait(time.Now())
-	}
+	c.noteLoss()
+	return c.writeState()
+}
+
+// MarkRolledBack is MarkLost for records up to now, because a snapshot may have included this process.
+func (c *ReplayCache) MarkRolledBack(now time.Time) error {
+	c.files.Lock()
+	defer c.files.Unlock()
+	c.rolledBack, c.state.lost = now, max(c.state.lost, now.UnixMicro())
+	c.noteLoss()
 	return c.writeState()
 }
 
@@ -82,6 +85,9 @@ func (c *ReplayCache) MarkJoined(now time.Time, from Inheritance) error {
 	if c.opened = now; from.Floor == 0 {
 		return nil
 	}
+	if !from.Used { // CheckClock has not kept the sender from passing on a wrong time
+		from.Floor = min(from.Floor, now.Add(boundLeadMax).UnixMicro())
+	}
 	if c.state.floor = max(c.state.floor, from.Floor); from.Waiting {
 		c.noteLoss()
 	}
@@ -92,14 +98,10 @@ func (c *ReplayCache) MarkJoined(now time.Time, from Inheritance) error {
 func (c *ReplayCache) EndWait(now time.Time) error {
 	c.files.Lock()
 	defer c.files.Unlock()
-	if c.served = true; !c.state.waiting {
+	if !c.state.waiting || now.Sub(c.rolledBack) < LossWait {
 		return nil
 	}
-	return c.endWait(now)
-}
-
-func (c *ReplayCache) endWait(now time.Time) error {
-	c.state.lost, c.state.waiting = max(c.state.lost, c.startedAt(now).UnixMicro()), false
+	c.state.lost, c.state.waiting = c.lostAt(c.startedAt(now)), false
 	err := c.writeState()
 	c.state.waiting = err != nil
 	return err
@@ -122,14 +124,18 @@ func (c *ReplayCache) abstainsUntil(started time.Time) int64 {
 	return bound
 }
 
-// lostUntil returns the latest timestamp that a loss can have affected, or 0. Of two clock readings it believes the later.
+// lostAt returns the time of the last loss, or 0. Of the clock then and the present clock, it believes the later.
+func (c *ReplayCache) lostAt(started time.Time) int64 {
+	if !c.lostAtStart {
+		return c.state.lost
+	}
+	return max(c.state.lost, started.Add(max(c.rolledBack.Sub(c.opened), 0)).UnixMicro())
+}
+
+// lostUntil returns the latest timestamp that a loss can have affected, or 0.
 func (c *ReplayCache) lostUntil(started time.Time) int64 {
-	lost := c.state.lost
-	if c.lostAtStart {
-		lost = max(lost, started.UnixMicro())
+	if lost := c.lostAt(started); lost != 0 {
+		return lost + leadMax.Microseconds()
 	}
-	if lost == 0 {
-		return 0
-	}
-	return lost + leadMax.Microseconds()
+	return 0
 }

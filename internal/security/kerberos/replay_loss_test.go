@@ -26,7 +26,7 @@ func TestLossWithWrongClock(t *testing.T) {
 		"corrected during the wait, then set back": {now, func(c *ReplayCache) error {
 			return errors.Join(c.MarkLost(), c.EndWait(time.Now().Add(time.Hour)))
 		}, time.Hour + leadMax},
-		"behind the member that admitted it": {now, func(c *ReplayCache) error { return c.MarkJoined(now, Inheritance{Floor: ahead.UnixMicro()}) }, time.Hour},
+		"behind the member that admitted it": {now, func(c *ReplayCache) error { return c.MarkJoined(now, Inheritance{Floor: ahead.UnixMicro(), Used: true}) }, time.Hour},
 		"ahead of the member that admitted it": {now, func(c *ReplayCache) error {
 			return c.MarkJoined(now, Inheritance{Floor: behind.UnixMicro(), Waiting: true})
 		}, leadMax},
@@ -79,13 +79,22 @@ func TestLossOfStateWithoutReadableMarks(t *testing.T) {
 	}
 }
 
-// Another node's conflict report reaches every voter, so a rolling restart would otherwise stop all logins.
-func TestLossReportedAfterLongRunNeedsNoWait(t *testing.T) {
-	path := t.TempDir() + "/replay"
-	c := openReplayCache(t, path, time.Now().Add(-time.Hour))
-	check(t, errors.Join(c.EndWait(time.Now()), c.MarkLost()))
-	_, err := openReplayCache(t, path, time.Now()).Vote(Login{Created: time.Now().Add(time.Minute)})
-	check(t, err)
+func TestRollbackOfRunningProcess(t *testing.T) {
+	now := time.Now()
+	c := openReplayCache(t, t.TempDir()+"/replay", now.Add(-time.Hour))
+	check(t, errors.Join(c.MarkRolledBack(now), c.EndWait(now)))
+	for i, correction := range []time.Duration{-time.Hour, 0, time.Hour} {
+		at := now.Add(max(correction, 0) + time.Minute)
+		if err := c.record(Login{Digest: digest{byte(i)}, Created: at, Received: at}, c.opened.Add(correction)); !errors.Is(err, errLost) {
+			t.Errorf("clock changed by %v: %v", correction, err)
+		}
+	}
+	if h := c.History(now); !h.Waiting || h.Lost.Before(now) {
+		t.Errorf("just after the report: %+v", h)
+	}
+	if check(t, c.EndWait(now.Add(LossWait))); c.History(now).Waiting {
+		t.Error("the wait did not end")
+	}
 }
 
 func openOnDemand(t *testing.T, path string, now time.Time) *ReplayCache {
@@ -159,8 +168,8 @@ func TestLossAndFloorNeverDecrease(t *testing.T) {
 	now, ahead := time.Now(), time.Now().Add(time.Hour)
 	c := openOnDemand(t, t.TempDir()+"/replay", now)
 	c.LastRun = ahead
-	check(t, errors.Join(c.MarkJoined(now, Inheritance{Floor: ahead.UnixMicro()}), c.MarkJoined(now, Inheritance{Floor: 1}), c.MarkLost(), c.EndWait(now)))
-	if h := c.History(now); h.Floor != ahead.UnixMicro() || c.state.lost != ahead.UnixMicro() {
+	check(t, errors.Join(c.MarkJoined(now, Inheritance{Floor: ahead.UnixMicro(), Used: true}), c.MarkJoined(now, Inheritance{Floor: 1}), c.MarkLost(), c.EndWait(now)))
+	if h := c.History(now); c.state.floor != ahead.UnixMicro() || c.state.lost != ahead.UnixMicro() {
 		t.Errorf("%+v, %+v", h, c.state)
 	}
 }

@@ -27,6 +27,7 @@ type kerberosBroker struct {
 	*mirrortest.Site
 	product, address, keytab string
 	process                  *ringlogtest.Broker // nil for Kafka
+	restart                  func()
 }
 
 func keytabLogin(principal, keytab string) string {
@@ -42,7 +43,7 @@ func useKerberosConfig(t *testing.T, text string) {
 // startKerberosBroker gives Kafka and Ringlog the same settings.
 func startKerberosBroker(t *testing.T, product string, extra ...string) *kerberosBroker {
 	ports := porttest.Take(t, 3)
-	b := &kerberosBroker{mirrortest.NewSite(t, ringlogtest.Binary(t), fmt.Sprint("127.0.0.1:", ports[0])), product, fmt.Sprint("localhost:", ports[2]), kit.WriteFile(t, kit.Keytab(t, 1)), nil}
+	b := &kerberosBroker{mirrortest.NewSite(t, ringlogtest.Binary(t), fmt.Sprint("127.0.0.1:", ports[0])), product, fmt.Sprint("localhost:", ports[2]), kit.WriteFile(t, kit.Keytab(t, 1)), nil, nil}
 	listeners := "PLAINTEXT://" + b.Brokers + ",SASL_PLAINTEXT://" + b.address
 	settings := []string{
 		"sasl.enabled.mechanisms=GSSAPI", "sasl.kerberos.service.name=kafka", "sasl.kerberos.principal.to.local.rules=" + kit.Rules,
@@ -56,14 +57,24 @@ func startKerberosBroker(t *testing.T, product string, extra ...string) *kerbero
 			flags = append(flags, "--set", setting)
 		}
 		b.process = ringlogtest.Start(t, ringlogtest.Options{Flags: flags})
+		b.restart = func() {
+			b.process.Kill()
+			b.process.Launch()
+			b.process.WaitReady()
+		}
 		return b
 	}
 	config := kit.WriteFile(t, fmt.Sprintf(kafkaProperties, ports[0], ports[1], t.TempDir())+strings.ReplaceAll(strings.Join(settings, "\n"), `\`, `\\`)+
 		fmt.Sprintf("\nlisteners=%s,CONTROLLER://127.0.0.1:%d\n", listeners, ports[1])+
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT\n")
 	succeed(t, java("java", "kafka.tools.StorageTool"), "format", "--cluster-id", "cmluZ2xvZy1taXJyb3ItMQ", "--config", config)
-	launch(t, append(java("java", "kafka.Kafka"), config))
-	b.Until("Kafka", func() error { _, err := b.Admin.ListGroups(b.Ctx); return err })
+	kill := func() {}
+	b.restart = func() {
+		kill()
+		kill = launch(t, append(java("java", "kafka.Kafka"), config))
+		b.Until("Kafka", func() error { _, err := b.Admin.ListGroups(b.Ctx); return err })
+	}
+	b.restart()
 	return b
 }
 
@@ -127,9 +138,10 @@ func (b *kerberosBroker) checkMintedTickets(t *testing.T) {
 		}
 		return nil
 	})
-	unmapped, premature := kit.Rejected, kit.Closed
+	unmapped, premature, replayed := kit.Rejected, kit.Closed, kit.Closed
 	if b.product == "kafka" {
 		unmapped, premature = kit.Closed, "" // a response without topics
+		replayed = "bob"                     // its replay cache is in memory
 	}
 	kit.Script(t, b.keytab, unmapped, func(messages [][]byte) string { return kerberosLogIn(b.dial(t), messages) })
 	const alice = "alice@" + kit.Realm
@@ -145,6 +157,14 @@ func (b *kerberosBroker) checkMintedTickets(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", row[0], row[1], row[2])
 		}
 	}
+	ahead := kit.NewLogin(t, "Bob@AD.TEST")
+	ahead.Authenticator.CTime = ahead.Authenticator.CTime.Add(4 * time.Minute)
+	recorded := ahead.Messages(t)
+	before := kerberosLogIn(b.dial(t), recorded)
+	b.restart()
+	if after := kerberosLogIn(b.dial(t), recorded); before != "bob" || after != replayed {
+		t.Errorf("login: %s; its replay after a crash: %s, want %s", before, after, replayed)
+	}
 }
 
 // TestKerberosWithKDC runs the same logins against Kafka.
@@ -153,23 +173,13 @@ func TestKerberosWithMintedTickets(t *testing.T) {
 	native := fmt.Sprint("127.0.0.1:", porttest.Take(t, 1)[0])
 	b := startKerberosBroker(t, "ringlog", "native-addr="+native)
 	b.checkMintedTickets(t)
-	ahead := kit.NewLogin(t, "Bob@AD.TEST")
-	ahead.Authenticator.CTime = ahead.Authenticator.CTime.Add(4 * time.Minute)
-	recorded := ahead.Messages(t)
-	first := kerberosLogIn(b.dial(t), recorded)
-	b.process.Kill()
-	b.process.Launch()
-	b.process.WaitReady()
-	if second := kerberosLogIn(b.dial(t), recorded); first != "bob" || second != kit.Closed {
-		t.Errorf("login: %s; its replay after a crash: %s", first, second)
-	}
 	check(t, os.Truncate(b.keytab, 0))
 	if got := kerberosLogIn(b.dial(t), kit.NewLogin(t, "alice@"+kit.Realm).Messages(t)); got != kit.Closed {
 		t.Errorf("while the keytab is being replaced: %s", got)
 	}
 	b.address = native
 	conn := b.dial(t)
-	must(conn.Write(new(wire.Codec).AppendFrame(nil, wire.Header{Kind: wire.KindAuthenticate}, &wire.Authenticate{Mechanism: "GSSAPI", Token: recorded[0]})))
+	must(conn.Write(new(wire.Codec).AppendFrame(nil, wire.Header{Kind: wire.KindAuthenticate}, &wire.Authenticate{Mechanism: "GSSAPI", Token: kit.NewLogin(t, "Bob@AD.TEST").Messages(t)[0]})))
 	if response := must(io.ReadAll(conn)); len(response) > 0 {
 		t.Errorf("the native protocol reports a temporary failure as %q", response)
 	}
