@@ -26,7 +26,9 @@ func TestLossWithWrongClock(t *testing.T) {
 		"corrected during the wait, then set back": {now, func(c *ReplayCache) error {
 			return errors.Join(c.MarkLost(), c.EndWait(time.Now().Add(time.Hour)))
 		}, time.Hour + leadMax},
-		"behind the member that admitted it": {now, func(c *ReplayCache) error { return c.MarkJoined(now, Inheritance{Floor: ahead.UnixMicro(), Used: true}) }, time.Hour},
+		"behind the member that admitted it": {now, func(c *ReplayCache) error {
+			return c.MarkJoined(now, Inheritance{Floor: ahead.UnixMicro(), Used: true})
+		}, time.Hour},
 		"ahead of the member that admitted it": {now, func(c *ReplayCache) error {
 			return c.MarkJoined(now, Inheritance{Floor: behind.UnixMicro(), Waiting: true})
 		}, leadMax},
