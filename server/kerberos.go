@@ -30,7 +30,7 @@ func (s *Server) openReplays() error {
 		s.replays = &kerberos.ReplayCache{LastRun: s.lastRun()}
 		s.replays.OpenOnDemand(path, time.Now())
 	}
-	if s.startsOnRestoredMetadata() || s.identity.replacement != "" && !s.identity.formatted {
+	if s.rejoining || s.startsOnRestoredMetadata() || s.identity.replacement != "" && !s.identity.formatted {
 		s.markReplaysLost()
 	}
 	return nil
@@ -92,13 +92,18 @@ func (s *Server) startsAfterRecovery() bool {
 }
 
 // rollbackWatcher returns a handler for conflict reports, which reveal a rollback that only another node can see. Each
-// registration of a node counts once, so that repeated reports do not keep logins paused.
+// state of a node's metadata counts once, so that repeated reports do not keep logins paused. Replaced metadata does not
+// count: it is from a feature level at which a cluster accepts no such logins, and its node may only have been away.
 func (s *Server) rollbackWatcher(atStartup []cluster.ConflictReport) func([]cluster.ConflictReport) {
-	handled := map[int32]int64{}
+	type evidence struct {
+		node  int32
+		index uint64
+	}
+	handled := map[evidence]bool{}
 	hasNew := func(reports []cluster.ConflictReport) (found bool) {
 		for _, report := range reports {
-			if epoch, known := handled[report.NodeID]; report.Summary != "" && (!known || epoch != report.Epoch) {
-				handled[report.NodeID], found = report.Epoch, true
+			if key := (evidence{report.NodeID, report.Index}); !report.Replaced && !handled[key] {
+				handled[key], found = true, true
 			}
 		}
 		return found

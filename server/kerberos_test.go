@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ringlog/internal/base/features"
 	"ringlog/internal/cluster"
 	"ringlog/internal/cluster/expiry"
 	"ringlog/internal/security"
@@ -21,11 +22,14 @@ import (
 )
 
 func TestKerberosVoteDependsOnDirectory(t *testing.T) {
-	conflict := make([]cluster.ConflictReport, 1)
-	conflict[0].Summary = "1 topic"
+	report := func(index uint64, epoch int64, replaced bool) []cluster.ConflictReport {
+		return []cluster.ConflictReport{{MetadataConflict: features.MetadataConflict{Summary: "1 quota", Index: index, Replaced: replaced}, Epoch: epoch}}
+	}
+	conflict, replaced := report(7, 1, false), report(0, 1, true)
 	for name, test := range map[string]struct {
 		identity        identity
 		vanishes        bool
+		rejoining       bool
 		disks           *diskSet
 		stored, reports []cluster.ConflictReport
 		want            error
@@ -36,7 +40,12 @@ func TestKerberosVoteDependsOnDirectory(t *testing.T) {
 		"older metadata disk": {disks: &diskSet{diskPlan: diskPlan{restoredMetadata: true}}, want: kerberos.ErrTransient},
 		"conflict":            {reports: conflict, want: kerberos.ErrTransient},
 		"earlier conflict":    {stored: conflict, reports: conflict},
-		"second conflict":     {stored: conflict, reports: []cluster.ConflictReport{{MetadataConflict: conflict[0].MetadataConflict, Epoch: 1}}, want: kerberos.ErrTransient},
+		"second conflict":     {stored: conflict, reports: report(9, 1, false), want: kerberos.ErrTransient},
+		"same backup again":   {stored: conflict, reports: report(7, 2, false)},
+		"reporter removed":    {stored: conflict, reports: report(7, 0, false)},
+		"node was away":       {reports: replaced},
+		"away, then conflict": {stored: replaced, reports: conflict, want: kerberos.ErrTransient},
+		"unfinished rejoin":   {rejoining: true, want: kerberos.ErrTransient},
 		"empty mount point":   {vanishes: true, want: ErrDirectoryGone},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -46,7 +55,7 @@ func TestKerberosVoteDependsOnDirectory(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer lock.release()
-			s := &Server{lock: lock, identity: test.identity, disks: test.disks,
+			s := &Server{lock: lock, identity: test.identity, disks: test.disks, rejoining: test.rejoining,
 				config: &resolved{Config: Config{DataDir: dir}, secured: secured{authority: new(security.Authority)}, peering: new(peering)}}
 			if err = s.openReplays(); test.vanishes {
 				err = errors.Join(err, os.RemoveAll(dir), os.Mkdir(dir, 0o700))
@@ -63,6 +72,22 @@ func TestKerberosVoteDependsOnDirectory(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestKerberosPauseStartsAtFirstReport(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &Server{replays: new(kerberos.ReplayCache)}
+		s.replays.OpenOnDemand(t.TempDir()+"/replay", time.Now())
+		defer s.replays.Close()
+		noteRollback := s.rollbackWatcher(nil)
+		for i, want := range []bool{false, true} {
+			<-time.After(time.Hour)
+			noteRollback([]cluster.ConflictReport{{MetadataConflict: features.MetadataConflict{Summary: "1 topic"}}})
+			if isNew, err := s.voteOnLogin(kerberos.Login{Digest: [16]byte{byte(i)}, Created: time.Now()}); isNew != want {
+				t.Errorf("login after report %d is new: %t, %v", i, isNew, err)
+			}
+		}
+	})
 }
 
 func TestKerberosVoteOnLoginBeforeJoin(t *testing.T) {
