@@ -191,6 +191,17 @@ func TestKerberosStartupAfterLossWithWrongClock(t *testing.T) {
 	}
 }
 
+func TestKerberosLossIsReportedByPeer(t *testing.T) {
+	const settings = "node.id=%d log.dirs=%s peer-addr=127.0.0.1:%d peers=1@127.0.0.1:%d"
+	ports := porttest.Take(t, 2)
+	first := start(t, disksConfig(t, fmt.Sprintf(settings, 1, t.TempDir(), ports[0], ports[0])))
+	second := start(t, disksConfig(t, fmt.Sprintf(settings, 2, t.TempDir(), ports[1], ports[0])))
+	waitUntil(t, "the loss", func() bool {
+		second.cluster.ReportConflict(t.Context(), second.controller.Image(), features.MetadataConflict{Summary: "1 topic"}, meta.Withdrawal{})
+		return first.replays.History(time.Now()).Waiting
+	})
+}
+
 func TestKerberosJoinFailsUnlessFloorIsStored(t *testing.T) {
 	const settings = "node.id=%d log.dirs=%s peer-addr=127.0.0.1:%d peers=1@127.0.0.1:%d"
 	dir, ports := t.TempDir(), porttest.Take(t, 2)

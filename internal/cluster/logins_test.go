@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -174,6 +175,17 @@ func TestJoinThatCannotInheritLogins(t *testing.T) {
 		if err := n.prepareLoginsForJoin(t.Context(), test.level, time.Now().Add(-test.ahead)); (err == nil) != test.admitted {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestJoinUsesClockOfJoiningNode(t *testing.T) {
+	c := startTokenCluster(t, 1)
+	c.loginFloor.Store(time.Now().UnixMicro())
+	request := joinRequest{ClockMillis: time.Now().Add(-time.Hour).UnixMilli()}
+	joiner, err := c.nodes[0].probe(c.ctx, c.emptyNode(2, 1).identity().Address)
+	c.check(err)
+	if _, err := c.nodes[0].admit(c.ctx, joiner, request); err == nil || !strings.Contains(err.Error(), "#wrong-clocks") {
+		t.Errorf("join: %v", err)
 	}
 }
 

@@ -26,7 +26,13 @@ func TestLossWithWrongClock(t *testing.T) {
 		"corrected during the wait, then set back": {now, func(c *ReplayCache) error {
 			return errors.Join(c.MarkLost(), c.EndWait(time.Now().Add(time.Hour)))
 		}, time.Hour + leadMax},
-		"behind the member that admitted it": {now, func(c *ReplayCache) error { return c.MarkJoined(now, Inheritance{Floor: ahead.UnixMicro(), Used: true}) }, time.Hour},
+		"set back before a report": {now, func(c *ReplayCache) error { return errors.Join(c.MarkRolledBack(ahead), c.MarkRolledBack(now)) }, time.Hour + leadMax},
+		"corrected after a report, then set back": {behind, func(c *ReplayCache) error {
+			return errors.Join(c.MarkRolledBack(now), c.EndWait(time.Now().Add(time.Hour)))
+		}, time.Hour + leadMax},
+		"behind the member that admitted it": {now, func(c *ReplayCache) error {
+			return c.MarkJoined(now, Inheritance{Floor: ahead.UnixMicro(), Used: true})
+		}, time.Hour},
 		"ahead of the member that admitted it": {now, func(c *ReplayCache) error {
 			return c.MarkJoined(now, Inheritance{Floor: behind.UnixMicro(), Waiting: true})
 		}, leadMax},
