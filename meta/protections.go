@@ -3,9 +3,11 @@ package meta
 import "strings"
 
 const (
-	// KeepSecurityConfig names the kinds of security that a node must not turn off.
+	// KeepSecurityConfig makes a node record its security, which it then must not turn off.
 	KeepSecurityConfig = "ringlog.keep.security"
-	// ProtectionsSetting is among the Settings of a RecordNodeSettings if the node has some of those. It lists them, with commas.
+	// RemoveSecurityConfig approves turning off recorded security.
+	RemoveSecurityConfig = "ringlog.remove.security"
+	// ProtectionsSetting is among the Settings of a RecordNodeSettings if the node records its security. It is a list with commas.
 	ProtectionsSetting = "protections"
 )
 

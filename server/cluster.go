@@ -19,11 +19,24 @@ import (
 
 var errNeedsPeers = errors.New("server: the data directory belongs to a cluster: start the broker with its peers and peer-addr settings")
 
+// readStoredMetadata finds out what metadata the directory has. openController reports errors.
+func (s *Server) readStoredMetadata(context.Context) error {
+	c := s.config
+	_, err := os.Stat(raftctl.Path(c.DataDir))
+	if s.empty = !s.identity.formatted && errors.Is(err, fs.ErrNotExist); s.empty || c.peering == nil {
+		return nil
+	}
+	stored, err := raftctl.ReadSurvivor(c.DataDir, c.nodeID, s.identity.clusterID)
+	if s.storedLost = unreadable(err); err == nil {
+		s.stored, s.storedCommitted, s.wait.storedTerm = stored.Image, stored.Committed, stored.LastTerm
+	}
+	return nil
+}
+
 // findCluster settles which cluster the data directory belongs to, before anything else is written to it.
 func (s *Server) findCluster(ctx context.Context) error {
 	dir := s.config.DataDir
-	_, err := os.Stat(raftctl.Path(dir))
-	if s.empty = !s.identity.formatted && errors.Is(err, fs.ErrNotExist); !s.empty {
+	if !s.empty {
 		return s.explainOtherCluster(s.verifyCluster(ctx))
 	}
 	if s.identity.resetFrom != 0 {
@@ -112,16 +125,6 @@ func (s *Server) discoverCluster(ctx context.Context) (err error) {
 
 func (s *Server) listenPeers(ctx context.Context) error {
 	c, p := s.config, s.config.peering
-	var lost bool
-	if !s.empty {
-		stored, err := raftctl.ReadSurvivor(c.DataDir, c.nodeID, s.identity.clusterID)
-		if lost = unreadable(err); err == nil { // openController reports errors
-			s.stored, s.storedCommitted, s.wait.storedTerm = stored.Image, stored.Committed, stored.LastTerm
-		}
-	}
-	if err := c.checkKeptSecurity(cmp.Or(s.stored, meta.NewImage())); err != nil {
-		return err
-	}
 	conflicts, err := s.loadConflictReports()
 	if err != nil {
 		return err
@@ -150,7 +153,7 @@ func (s *Server) listenPeers(ctx context.Context) error {
 		LoginHistory:      s.replays.History,
 		Role:              c.clusterRole(),
 		Settings:          c.sharedSettings(),
-		CheckSettings:     c.checkCurrentSecurity,
+		Security:          s.guard,
 		Controller:        controller.Config{SessionTimeout: session, SilenceTimeout: c.leaderSilence()},
 		HeartbeatInterval: min(c.millis("broker.heartbeat.interval.ms"), session/4),
 		DiscardLastCopies: c.boolean("ringlog.discard.last.copies"),
@@ -161,7 +164,7 @@ func (s *Server) listenPeers(ctx context.Context) error {
 		options.Controller.RebalanceInterval = 1000 * c.millis("leader.imbalance.check.interval.seconds")
 	}
 	if !s.empty {
-		options.Self.ClusterID, options.Self.NoMetadata = s.identity.clusterID, lost
+		options.Self.ClusterID, options.Self.NoMetadata = s.identity.clusterID, s.storedLost
 	}
 	s.cluster = cluster.New(options)
 	return nil
@@ -198,6 +201,9 @@ func (s *Server) awaitQuorum(ctx context.Context) error {
 	err := s.controller.Ready(ctx)
 	if s.controller.Image().Clustered() {
 		return errNeedsPeers
+	}
+	if err == nil {
+		_, err = s.guard.Settle(s.controller.Image())
 	}
 	return err
 }

@@ -52,9 +52,6 @@ func (r *resolved) sharedSettings() map[string]string {
 	if r.isSecure() && !r.isController() {
 		settings[meta.SecuredSetting] = "true"
 	}
-	if protections := r.recordedProtections(); protections != "" {
-		settings[meta.ProtectionsSetting] = protections
-	}
 	return settings
 }
 

@@ -24,7 +24,7 @@ var errNotBroker = errors.New("this node is a dedicated controller")
 // startController is the rest of startOnce for a dedicated controller.
 func (s *Server) startController(ctx context.Context) (*Server, error) {
 	for _, step := range []func(context.Context) error{
-		blame("data-dir", s.openDirectory), s.openSecurity, s.checkPeerCertificate, blame("admin-addr", s.openControllerAdmin),
+		blame("data-dir", s.openDirectory), s.readStoredMetadata, s.checkStoredSecurity, s.openSecurity, s.checkPeerCertificate, blame("admin-addr", s.openControllerAdmin),
 		s.findCluster, s.shareReplays, s.openController, s.protectKeptLogs, s.loadForeignDeletions, s.checkRestoredTokens, s.registerController, s.openControllerEndpoint,
 	} {
 		if err := step(ctx); err != nil {

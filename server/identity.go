@@ -118,7 +118,7 @@ func formatIdentity(dir string, nodeID int32, random io.Reader) (identity, error
 func harmless(name string) bool {
 	return name == lockName || name == propertiesName+".new" || name == replaceName || name == expiryName || name == expiryName+".new" ||
 		name == mediumName || name == kerberosReplayName || name == kerberosStateName || name == movedName || name == movedName+".new" ||
-		name == moveBackupName || strings.HasPrefix(name, incomingName+"-")
+		name == securityName || name == securityName+".new" || name == moveBackupName || strings.HasPrefix(name, incomingName+"-")
 }
 
 // finish records that the metadata log is there.

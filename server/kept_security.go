@@ -1,26 +1,26 @@
 package server
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"sync"
 
+	"ringlog/internal/cluster"
 	"ringlog/meta"
 )
 
-var errSecurityRemoved = errors.New("this configuration would turn off security")
-
-// keptProtections says whether this node has each protection that ringlog.keep.security names, by PORT.PROTECTION.
-// An unset one names all, because it is likely to go missing together with the security settings.
+// protections says whether this node has each protection.
 // Ports that the node does not open are absent, and "clients" stands for all client listeners together.
-func (r *resolved) keptProtections() map[string]bool {
-	kept, has := splitList(strings.ToLower(r.value(meta.KeepSecurityConfig))), map[string]bool{}
-	note := func(port, protection string, on bool) {
-		if name := port + "." + protection; len(kept) == 0 || slices.Contains(kept, protection) {
-			others, seen := has[name]
-			has[name] = on && (others || !seen)
-		}
+func (r *resolved) protections() map[string]bool {
+	has := map[string]bool{}
+	note := func(port, kind string, on bool) {
+		others, seen := has[port+"."+kind]
+		has[port+"."+kind] = on && (others || !seen)
 	}
 	noteProtocol := func(port, protocol string) {
 		note(port, "sasl", strings.HasPrefix(protocol, "SASL"))
@@ -34,6 +34,9 @@ func (r *resolved) keptProtections() map[string]bool {
 		noteProtocol("admin", r.protocols[adminListener])
 		note("admin", "certificates", r.AdminRequireCertificate || r.adminSecurity.RequiresCertificate())
 	}
+	if r.peering == nil {
+		return has
+	}
 	note("peer", "sasl", r.peerAccess.Key != nil)
 	note("peer", "tls", r.peerTLS != nil)
 	if r.peerAccess.Key != nil && r.peerFiles != nil { // without SASL, TLS between nodes always requires them
@@ -42,45 +45,99 @@ func (r *resolved) keptProtections() map[string]bool {
 	return has
 }
 
-// recordedProtections returns the value of meta.ProtectionsSetting.
-func (r *resolved) recordedProtections() string {
-	var names []string
-	for name, on := range r.keptProtections() {
-		if on && r.value(meta.KeepSecurityConfig) != "" {
-			names = append(names, name)
-		}
-	}
-	slices.Sort(names)
-	return strings.Join(names, ",")
+func (r *resolved) checkSecurityApprovals() error {
+	_, err := parseApprovals(r.value(meta.RemoveSecurityConfig))
+	return err
 }
 
-// checkKeptSecurity fails if any member has recorded a protection that this node is to keep but lacks.
-func (r *resolved) checkKeptSecurity(image *meta.Image) error {
-	has := r.keptProtections()
+// securityGuard applies a securityPolicy to the records on the disks, in the metadata and in handshakes.
+type securityGuard struct {
+	node   int32
+	policy securityPolicy
+	save   func(record string)
+
+	mu        sync.Mutex
+	own       securityRecord
+	announced securityRecord // by peers
+}
+
+// records returns this node's record and those of the others.
+func (g *securityGuard) records(image *meta.Image) (own securityRecord, others []securityRecord) {
 	for _, m := range image.Members() {
-		lacking := slices.DeleteFunc(image.RecordedProtections(m.ID), func(name string) bool {
-			on, kept := has[name]
-			return on || !kept
-		})
-		if len(lacking) > 0 {
-			return fmt.Errorf("%w that node %d last had (%s); restore the settings, or if you intend this, set %s to what stays or to off (with Helm, set removeSecurity)",
-				errSecurityRemoved, m.ID, strings.Join(lacking, ", "), meta.KeepSecurityConfig)
+		if m.ID != g.node {
+			others = append(others, parseSecurityRecord(image.RecordedProtections(m.ID)))
 		}
 	}
-	return nil
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return latestOf(g.own, parseSecurityRecord(image.RecordedProtections(g.node))), others
 }
 
-// checkCurrentSecurity covers a node whose stored metadata was empty or outdated.
-func (r *resolved) checkCurrentSecurity(image *meta.Image) error {
-	if r.recordedProtections() != "" && !image.Finalized(meta.FeatureControllerSettings) {
-		r.Logger.Warn("ringlog.keep.security has no effect until the upgrade is finalized", "reason", image.Explain(meta.FeatureControllerSettings))
-	}
-	return r.checkKeptSecurity(image)
+// Required implements cluster.SecurityGuard. It omits what peers have announced, which would outlive a removal.
+func (g *securityGuard) Required(image *meta.Image) string {
+	own, others := g.records(image)
+	return requiredBy(append(others, own)...).String()
 }
 
-func (r *resolved) checkKeepSecuritySetting() error {
-	if r.peering == nil && r.value(meta.KeepSecurityConfig) != "" {
-		return fmt.Errorf("%s would have no effect: it needs a cluster, which may have one node; set peer-addr", meta.KeepSecurityConfig)
+// CheckPeer implements cluster.SecurityGuard.
+func (g *securityGuard) CheckPeer(required string) error {
+	record := parseSecurityRecord(splitList(required))
+	maps.DeleteFunc(record, func(name string, _ protectionState) bool { _, open := g.policy.has[name]; return !open })
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.announced = requiredBy(g.announced, record)
+	return g.policy.check(g.own, []securityRecord{record})
+}
+
+// Settle implements cluster.SecurityGuard.
+func (g *securityGuard) Settle(image *meta.Image) (string, error) {
+	own, others := g.records(image)
+	if err := g.policy.check(own, others); err != nil {
+		return "", err
 	}
-	return nil
+	g.mu.Lock()
+	g.own = g.policy.advance(own, append(others, g.announced))
+	record := g.own.String()
+	g.mu.Unlock()
+	if record != "" {
+		g.save(record)
+	}
+	return record, nil
+}
+
+// load reads and checks what the node has stored. Any intact copy of its record stands in for damaged ones.
+func (g *securityGuard) load(dirs []string, stored *meta.Image) error {
+	own, others := g.records(stored)
+	var damage error
+	for _, dir := range dirs {
+		record, err := readSecurityFile(dir)
+		own, damage = latestOf(own, record), errors.Join(damage, err)
+	}
+	if damage != nil && len(own) == 0 {
+		if slices.Contains(slices.Collect(maps.Values(g.policy.has)), false) {
+			return fmt.Errorf("cannot tell whether %w: %w; restore the file, or check the SASL, TLS and client certificate settings and delete it", cluster.ErrSecurityRemoved, damage)
+		}
+		g.policy.keep = true
+	}
+	g.own = own
+	return g.policy.check(own, others)
+}
+
+// checkStoredSecurity runs before any port is served.
+func (s *Server) checkStoredSecurity(context.Context) error {
+	c := s.config
+	approvals, err := parseApprovals(c.value(meta.RemoveSecurityConfig))
+	if err != nil {
+		return err
+	}
+	s.guard = &securityGuard{node: c.nodeID, policy: securityPolicy{c.boolean(meta.KeepSecurityConfig), c.protections(), approvals}, save: s.keepSecurityFiles}
+	dirs := []string{c.DataDir}
+	if s.disks != nil {
+		for _, d := range s.disks.disks {
+			if d.err == nil && !d.metadata {
+				dirs = append(dirs, d.path)
+			}
+		}
+	}
+	return s.guard.load(dirs, cmp.Or(s.stored, meta.NewImage()))
 }

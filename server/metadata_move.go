@@ -159,7 +159,9 @@ func (m *metadataRelocation) commit(p *metadataPlan, locks map[*metadataSite]*di
 	if locks[source].interrupted {
 		mark = markServing
 	}
-	moves := func(name string) bool { return isMetadataFile(name) || name == historyName && target.label == nil }
+	moves := func(name string) bool {
+		return isMetadataFile(name) || (name == historyName || name == securityName) && target.label == nil
+	}
 	return m.steps(
 		func() error { return makeDirectory(staging) },
 		func() error { return replaceFile(staging, movedName, record.text()) },
@@ -296,7 +298,7 @@ func (m *metadataRelocation) becomesDisk(s *metadataSite) bool {
 func (m *metadataRelocation) retire(s *metadataSite, lock *directoryLock, keepAs string) error {
 	isDisk := s.label != nil || m.becomesDisk(s)
 	goes := func(name string) bool {
-		return isMetadataFile(name) || name == sealName || !isDisk && (name == locationsName || name == historyName || name == mediumName)
+		return isMetadataFile(name) || name == sealName || !isDisk && (name == locationsName || name == historyName || name == mediumName || name == securityName)
 	}
 	return m.steps(
 		func() error { return lock.mark(markServing) },

@@ -58,6 +58,7 @@ func (m *metadataRelocation) keepBackup(source, target string) error {
 		func() error { return replaceFile(backup, restoredName, "") },
 		copyFrom(source, mediumName),
 		copyFrom(source, historyName),
+		copyFrom(source, securityName),
 		copyFrom(target, locationsName),
 		copyFrom(target, propertiesName),
 	)

@@ -79,6 +79,8 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 				return err
 			}
 			conflict = findConflict(s.config.nodeID, stored, quorum, forked)
+		} else if errors.Is(err, cluster.ErrSecurityRemoved) {
+			return err
 		} else if !held { // otherwise the last comparison stands while the quorum is down
 			if conflict != nil && quorum != nil {
 				s.reportDiscarded(ctx, stored, quorum, conflict)

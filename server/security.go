@@ -122,7 +122,7 @@ func (r *resolved) resolveSecurity() (err error) {
 		return err
 	}
 	r.toolGuard, r.toolsOff = r.resolveControllerEndpoint()
-	return errors.Join(r.checkControllerLogin(), r.checkAdminCertificate(), r.checkKeepSecuritySetting())
+	return errors.Join(r.checkControllerLogin(), r.checkAdminCertificate(), r.checkSecurityApprovals())
 }
 
 // resolvePeerSecurity takes the PEER entry, or else what Kafka's controller and inter-broker settings ask for.

@@ -68,6 +68,7 @@ type Server struct {
 	rejoining bool              // the stored metadata is replaced by joined
 	forked    bool              // raft has found that the stored metadata is not merely behind
 	doubted   doubtedLogs
+	guard     *securityGuard
 
 	retiredLogs map[meta.LogID]*meta.Tombstone // see findRetiredLogs
 
@@ -116,6 +117,7 @@ type Server struct {
 	result     error // of Shutdown
 
 	storedCommitted *meta.Image // the part of stored that is known to be committed, until the metadata is current
+	storedLost      bool        // the metadata on disk was unreadable at startup
 	unverified      bool        // a snapshot has replaced stored, and nothing shows that it has all of its changes
 
 	// offlineReasons has, by a disk's index, the error that keeps it offline.

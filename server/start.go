@@ -87,7 +87,7 @@ func startOnce(ctx context.Context, config Config, diverged error) (*Server, err
 	}
 	for _, step := range []func(context.Context) error{
 		blame(affinitySetting, s.planAffinity),
-		blame("memory", s.probeMemory), first, second, s.openSecurity, s.checkPeerCertificate, s.checkMirrorFiles, blame("admin-addr", s.openAdmin), blame(nativeAddrSetting, s.probeNativePort),
+		blame("memory", s.probeMemory), first, second, s.readStoredMetadata, s.checkStoredSecurity, s.openSecurity, s.checkPeerCertificate, s.checkMirrorFiles, blame("admin-addr", s.openAdmin), blame(nativeAddrSetting, s.probeNativePort),
 		s.probeAddedPorts,
 		s.findCluster, blame("data-dir", s.openDisks), s.openEngine, s.shareReplays, s.openController, s.protectKeptLogs, s.loadForeignDeletions, s.findLeftOverLogs, s.findRetiredLogs, s.loadDoubts, s.checkRestoredTokens, s.openBroker, s.bootstrapUser, blame("kafka-addr", s.openListener), s.openControllerEndpoint, s.settleInCluster, s.warnOfKerberosLevel,
 	} {

@@ -22,6 +22,8 @@ type joinRequest struct {
 	Role              Role
 	// Preview asks for the metadata without joining. Releases before feature level 3 admit the node all the same.
 	Preview bool `json:",omitempty"`
+	// Protections repeats those of the handshake, which the node has checked. Older releases omit it.
+	Protections *string `json:",omitempty"`
 	// Conflict makes the request a report, which is followed by a meta.Withdrawal and gets no response.
 	Conflict *features.MetadataConflict `json:",omitempty"`
 }
@@ -42,7 +44,7 @@ var errEmptyDirectory = errors.New("the data directory is empty; check its mount
 // final reports whether the outcome of an attempt to join is one that another attempt would not change.
 func final(err error) bool {
 	return err == nil || errors.Is(err, meta.ErrDuplicateNode) || errors.Is(err, raftctl.ErrWrongCluster) || errors.Is(err, errEmptyDirectory) ||
-		errors.Is(err, errSharedAddress) || errors.Is(err, meta.ErrRole)
+		errors.Is(err, errSharedAddress) || errors.Is(err, meta.ErrRole) || errors.Is(err, ErrSecurityRemoved)
 }
 
 // Discover finds the cluster for an empty data directory and returns the metadata to start from. It returns nil if
@@ -91,7 +93,7 @@ func (n *Node) discover(ctx context.Context, clusterID string, founding *candida
 		founding.metOther = founding.metOther || !sameProcess(s.Identity, self)
 	}
 	members, conflict := chooseMembers(self, clusterID, seen)
-	if conflict = cmp.Or(conflict, n.options.Role.checkPeers(seen)); conflict != nil {
+	if conflict = cmp.Or(conflict, n.options.Role.checkPeers(seen), n.checkProtections(seen...)); conflict != nil {
 		return nil, conflict
 	}
 	for _, member := range members {
@@ -141,12 +143,16 @@ func chooseMembers(self peer.Identity, clusterID string, seen []sighting) (membe
 func (n *Node) join(ctx context.Context, address string, preview bool) (*raftctl.Snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, proposalTimeout)
 	defer cancel()
-	conn, _, err := n.transport.Connect(ctx, address, channelJoin)
+	conn, member, err := n.transport.Connect(ctx, address, channelJoin)
 	if err != nil {
 		return nil, err
 	}
 	peer.CloseWith(ctx, conn)
-	if err := peer.WriteJSON(conn, joinRequest{Voters: n.options.Voters, DiscardLastCopies: n.options.DiscardLastCopies, Role: n.options.Role, Preview: preview}); err != nil {
+	if err := n.checkProtections(sighting{Identity: member}); err != nil {
+		return nil, err
+	}
+	request := joinRequest{Voters: n.options.Voters, DiscardLastCopies: n.options.DiscardLastCopies, Role: n.options.Role, Preview: preview, Protections: &member.Protections}
+	if err := peer.WriteJSON(conn, request); err != nil {
 		return nil, err
 	}
 	switch response, err := peer.ReadJSON[joinResponse](conn, peer.FrameBytesMax); {
@@ -204,6 +210,9 @@ func (n *Node) admit(ctx context.Context, node peer.Identity, request joinReques
 	}
 	if _, err := n.attempt(ctx, meta.DeleteTopics{}); err != nil { // this node may be behind
 		return raftctl.Snapshot{}, err
+	}
+	if request.Protections != nil && *request.Protections != n.requiredProtections() {
+		return raftctl.Snapshot{}, errProtectionsChanged
 	}
 	if request.Preview {
 		return n.quorum.Load().Snapshot(ctx)

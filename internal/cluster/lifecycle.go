@@ -51,6 +51,9 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	if err := n.options.Role.check(n.image(), self.NodeID); err != nil {
 		return err
 	}
+	if err := n.settleProtections(); err != nil {
+		return err
+	}
 	if member, _ = n.image().Member(self.NodeID); member.PeerAddress != self.Address {
 		if err := n.fenceLeftBehind(ctx); err != nil {
 			return err
@@ -61,11 +64,6 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	}
 	if b, ok := n.image().Node(self.NodeID); ok && !b.Fenced { // others lead while the logs are recovered
 		if err := n.Insist(ctx, meta.FenceBroker{ID: b.ID, Epoch: b.Epoch, Stopped: true}); err != nil {
-			return err
-		}
-	}
-	if check := n.options.CheckSettings; check != nil {
-		if err := check(n.image()); err != nil {
 			return err
 		}
 	}

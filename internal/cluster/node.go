@@ -48,8 +48,8 @@ type Options struct {
 	Role              Role
 	// Settings are the meta.InheritableSettings of this node, meta.SecuredSetting and meta.ProtectionsSetting.
 	Settings map[string]string
-	// CheckSettings, if set, can stop the startup before they are recorded. It gets the current metadata.
-	CheckSettings func(*meta.Image) error
+	// Security may be nil.
+	Security SecurityGuard
 	// KeptLogs is set if the data directory is new and the node's other disks are not.
 	KeptLogs bool
 	// Restored is set if the stored metadata is a copy, until AcceptTokens.
@@ -135,6 +135,8 @@ type Node struct {
 	ctx     context.Context
 	cancel  context.CancelCauseFunc
 	running sync.WaitGroup
+
+	protections atomic.Pointer[string] // the result of SecurityGuard.Settle
 }
 
 // New starts to answer on the peer listener, which it takes over.
@@ -185,6 +187,7 @@ func (n *Node) now() time.Duration      { return time.Since(n.began) }
 func (n *Node) greeting() peer.Identity {
 	quorum := n.quorum.Load() // first: Attach completes the identity before it sets this
 	self := n.identity()
+	self.Protections = n.requiredProtections()
 	self.UncheckedLogs = !n.logsChecked.Load()
 	self.HasQuorum = quorum != nil && n.inTouch(quorum.Status())
 	return self
@@ -226,7 +229,7 @@ func (n *Node) follow() {
 		n.leading.wake.notify()
 		n.conflicts.wake.notify()
 		n.reach.notify()
-		if image.LacksNodeSettings(n.id(), n.options.Settings) {
+		if image.LacksNodeSettings(n.id(), n.sharedSettings()) {
 			n.settings.notify()
 		}
 		if b, ok := image.Node(n.id()); ok && n.epoch.Load() > 0 && b.Epoch > n.epoch.Load() {

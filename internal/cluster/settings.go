@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"maps"
 
 	"ringlog/meta"
 )
@@ -32,11 +33,21 @@ func (n *Node) shareSettings(ctx context.Context) error {
 	return nil
 }
 
+func (n *Node) sharedSettings() map[string]string {
+	record := n.protections.Load()
+	if record == nil || *record == "" {
+		return n.options.Settings
+	}
+	settings := map[string]string{meta.ProtectionsSetting: *record}
+	maps.Copy(settings, n.options.Settings)
+	return settings
+}
+
 func (n *Node) recordSettings(ctx context.Context, propose func(context.Context, meta.Command) (meta.Result, error)) error {
-	if !n.image().LacksNodeSettings(n.id(), n.options.Settings) {
+	if !n.image().LacksNodeSettings(n.id(), n.sharedSettings()) {
 		return nil
 	}
-	_, err := propose(ctx, meta.RecordNodeSettings{ID: n.id(), DirectoryID: n.identity().DirectoryID, Settings: n.options.Settings})
+	_, err := propose(ctx, meta.RecordNodeSettings{ID: n.id(), DirectoryID: n.identity().DirectoryID, Settings: n.sharedSettings()})
 	return err
 }
 

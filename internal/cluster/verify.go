@@ -101,7 +101,7 @@ func (n *Node) Verify(ctx context.Context) error {
 		return err
 	}
 	n.verified = seen
-	return cmp.Or(view{self, stored, seen}.check(), n.options.Role.checkStored(stored, n.id()))
+	return cmp.Or(view{self, stored, seen}.check(), n.options.Role.checkStored(stored, n.id()), n.checkProtections(view{self, stored, seen}.members()...))
 }
 
 // view is what a starting node knows: its own metadata, and the nodes that respond.
@@ -228,7 +228,7 @@ func (n *Node) resurvey(ctx context.Context) error {
 	image := n.image()
 	seen, unreachable := n.survey(ctx, n.recordedAddresses(image)...)
 	v := view{n.identity(), image, seen}
-	if err := v.check(); err != nil {
+	if err := cmp.Or(v.check(), n.checkProtections(v.members()...)); err != nil {
 		n.fail(err)
 		return err
 	}

@@ -4,11 +4,15 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/http"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"ringlog/internal/testkit/porttest"
+	"ringlog/raftctl"
 	"ringlog/server"
 )
 
@@ -37,31 +41,67 @@ func TestAdminPortRequiresACertificateBesideThePassword(t *testing.T) {
 	}
 }
 
-func TestKeptSecurityCannotBeTurnedOffByMistake(t *testing.T) {
+const keepSecurity = "ringlog.keep.security=true"
+
+// startKept returns a function that stops the node, unless an error is expected.
+func startKept(t *testing.T, wantError string, settings ...string) (stop func()) {
+	t.Helper()
+	config := must(server.Sources{Overrides: append([]string{"memory=256MiB", "ringlog.journal.bytes=4MiB", "admin-addr=off"}, settings...)}.Load())
+	config.Logger = slog.New(slog.DiscardHandler)
+	s, err := server.Start(t.Context(), config)
+	stop = func() { check(s.Shutdown(context.Background())) }
+	if err == nil {
+		t.Cleanup(stop)
+	}
+	if (err == nil) != (wantError == "") || !strings.Contains(fmt.Sprint(err), wantError) {
+		t.Fatalf("%q: %v, want %q", settings, err, wantError)
+	}
+	return stop
+}
+
+func TestKeptSecurityStopsEmptyAndOutdatedNodes(t *testing.T) {
 	t.Parallel()
 	ports := porttest.Take(t, 4)
-	dirs := []string{t.TempDir(), t.TempDir()}
-	const keep = "ringlog.keep.security=sasl,tls,certificates"
-	serve := func(node int, protocol, wantError string, settings ...string) (stop func()) {
+	serve := func(node int, dir, protocol, wantError string, settings ...string) (stop func()) {
 		t.Helper()
-		config := must(server.Sources{Overrides: append([]string{
-			"data-dir=" + dirs[node], fmt.Sprint("node-id=", node+1), "memory=256MiB", "ringlog.journal.bytes=4MiB", "admin-addr=off",
-			fmt.Sprint("listeners=", protocol, "://127.0.0.1:", ports[2+node]), fmt.Sprint("peer-addr=127.0.0.1:", ports[node]), fmt.Sprint("peers=1@127.0.0.1:", ports[0]),
-		}, settings...)}.Load())
-		config.Logger = slog.New(slog.DiscardHandler)
-		s, err := server.Start(t.Context(), config)
-		if (err == nil) != (wantError == "") || !strings.Contains(fmt.Sprint(err), wantError) {
-			t.Fatalf("node %d with %s and %q: %v, want %q", node+1, protocol, settings, err, wantError)
-		}
-		return func() { check(s.Shutdown(context.Background())) }
+		return startKept(t, wantError, append(settings, "data-dir="+dir, fmt.Sprint("node-id=", node),
+			fmt.Sprint("listeners=", protocol, "://127.0.0.1:", ports[2+node]), fmt.Sprint("peer-addr=127.0.0.1:", ports[node]), fmt.Sprint("peers=0@127.0.0.1:", ports[0]))...)
 	}
-	serve(0, "SASL_PLAINTEXT", "")() // nothing is recorded without the setting
-	serve(0, "PLAINTEXT", "", keep)()
-	stop := serve(0, "SASL_PLAINTEXT", "", keep)
-	serve(1, "PLAINTEXT", "(clients.sasl)", keep) // empty, so only the quorum knows
+	first, second, empty := t.TempDir(), t.TempDir(), t.TempDir()
+	stop := serve(0, first, "PLAINTEXT", "")
+	serve(1, second, "PLAINTEXT", "")()
 	stop()
-	serve(1, "PLAINTEXT", "(clients.sasl)", keep) // without a quorum
-	serve(0, "PLAINTEXT", "node 1 last had (clients.sasl)")
-	serve(0, "PLAINTEXT", "", "ringlog.keep.security=off")()
-	serve(0, "PLAINTEXT", "", keep)()
+	stop = serve(0, first, "SASL_PLAINTEXT", "", keepSecurity)
+	for _, dir := range []string{empty, second} {
+		before, _ := os.ReadFile(raftctl.Path(dir))
+		serve(1, dir, "PLAINTEXT", "(clients.sasl)")
+		if after, _ := os.ReadFile(raftctl.Path(dir)); string(before) != string(after) {
+			t.Errorf("%s has received metadata", dir)
+		}
+	}
+	serve(1, second, "SASL_PLAINTEXT", "")() // the empty node has not replaced it
+	stop()
+	serve(1, second, "PLAINTEXT", "(clients.sasl)") // only its metadata knows
+}
+
+func TestKeptSecurityOutlivesTheMetadata(t *testing.T) {
+	t.Parallel()
+	const open, secured, approval = "listeners=PLAINTEXT://127.0.0.1:0", "listeners=SASL_PLAINTEXT://127.0.0.1:0", "ringlog.remove.security=sasl:1"
+	metadata, logs := t.TempDir(), t.TempDir()
+	serve := func(wantError string, settings ...string) (stop func()) {
+		t.Helper()
+		return startKept(t, wantError, append(settings, "data-dir="+logs, "metadata.log.dir="+metadata)...)
+	}
+	serve("", open, approval)()
+	check(os.Remove(filepath.Join(metadata, "ringlog.security")))
+	check(os.Mkdir(filepath.Join(metadata, "ringlog.security.new"), 0o700)) // the write fails there
+	serve("", secured)()
+
+	check(os.RemoveAll(metadata))
+	check(os.Mkdir(metadata, 0o700))
+	check(os.WriteFile(filepath.Join(metadata, "ringlog.replace"), nil, 0o600))
+	taken := must(net.Listen("tcp", "127.0.0.1:0")) // opening the admin port first would be another error
+	defer taken.Close()
+	serve("security=sasl:2", open, approval, "admin-addr="+taken.Addr().String())
+	serve("", open, "ringlog.remove.security=sasl:2")
 }

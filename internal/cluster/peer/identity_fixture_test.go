@@ -13,3 +13,10 @@ func TestUncheckedLogsFixture(t *testing.T) {
 		}
 	}
 }
+
+func TestProtectionsFixture(t *testing.T) {
+	var got hello
+	if err := json.Unmarshal([]byte(`{"Version":1,"Protections":"clients.sasl:2"}`), &got); err != nil || got.Protections != "clients.sasl:2" {
+		t.Errorf("%+v, %v", got, err)
+	}
+}

@@ -50,8 +50,9 @@ func TestAlertsComeFromMonitoring(t *testing.T) {
 func TestRenderedValues(t *testing.T) {
 	useTools(t)
 	render(t, `--set=config.ringlog\.discard\.last\.copies=true,updateStrategy.type=OnDelete`)
-	manifest := render(t, profile("full"), "--values=testdata/scheduling.yaml")
+	manifest := render(t, profile("full"), "--values=testdata/scheduling.yaml", `--set-json=removeSecurity={"tls":20270101,"sasl":2}`)
 	for _, want := range []string{
+		"ringlog.keep.security=true", "ringlog.remove.security=sasl:2,tls:20270101",
 		"log.retention.ms=1209600000", "auto.create.topics.enable=false", "subPathExpr: $(ZONE_LABEL)",
 		"whenUnsatisfiable: DoNotSchedule", `storageClassName: ""`, "image: registry.test/ringlog:1.10", "priorityClassName: high",
 	} {
@@ -81,8 +82,10 @@ func TestMistakesAreRejected(t *testing.T) {
 		{"tls: {requireClientCertificate: true}", "needs tls.enabled"},
 		{"superUsers: ['User:a']", "needs sasl.enabled"},
 		{"tls: {enabled: true, existingSecret: s, requireClientCertificate: true}", "nobody could"},
-		{sasl + "removeSecurity: [sasl]", "which is enabled"},
-		{"config: {ringlog.keep.security: tls}", "use removeSecurity"},
+		{"removeSecurity: {sasl: 0}", "removeSecurity"},
+		{"removeSecurity: {ssl: 1}", "ssl"},
+		{"config: {ringlog.remove.security: 'tls:1'}", "use removeSecurity"},
+		{"config: {ringlog.keep.security: false}", "use removeSecurity"},
 		{"config: {ringlog.discard.last.copies: true}", "one startup"},
 		{"sasl: {mechanisms: [PLAIN]}", "must include"},
 		{"sasl: {enabled: true, existingSecret: s, mechanisms: [PLAIN, SCRAM-SHA-512]}", "other than SCRAM"},

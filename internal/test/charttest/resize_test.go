@@ -21,7 +21,7 @@ func testResize(t *testing.T) {
 		}
 	}
 	three := load() // so that the first pod can resolve the later ones
-	start(load("--set=broker.replicaCount=1")...)
+	start(load("--set=broker.replicaCount=1,removeSecurity.sasl=1")...)
 	mustCLI(t, "", "topic create orders --partitions 4")
 	var records strings.Builder
 	for i := range 100 {
@@ -74,7 +74,9 @@ func testResize(t *testing.T) {
 	k.stop(three[0])
 	k.sources["ringlog-sasl"]["peer-password"] = `a";//rest`
 	k.expectFailure(secure()[0], "unescaped quote")
-	start(load("--set=removeSecurity={sasl,tls,requireClientCertificate}")...)
+	const removal = "--set=removeSecurity.tls=1,removeSecurity.certificates=1,removeSecurity.sasl="
+	k.expectFailure(load(removal + "1")[0], "sasl:2") // the first revision has used up that number
+	start(load(removal + "2")...)
 	await(t, func() error { _, err := cli("", "cluster status"); return err })
 	if got := strings.Count(mustCLI(t, "", "consume orders --until end"), "record\n"); got != 100 {
 		t.Errorf("read %d of 100 records", got)

@@ -122,8 +122,8 @@ func TestUpgrades(t *testing.T) {
 		must(t, n.upgrade("--dry-run=server")) // there is no data to protect
 		n.claim("data-ringlog-0")
 		wantError(t, n.upgrade(), "turn off sasl")
-		wantError(t, n.upgrade("--set=removeSecurity={sasl}"), "turn off tls")
-		must(t, n.upgrade("--set=removeSecurity={sasl,tls}"))
+		wantError(t, n.upgrade("--set=removeSecurity.sasl=1"), "turn off tls")
+		must(t, n.upgrade("--set=removeSecurity.sasl=1,removeSecurity.tls=1"))
 		must(t, n.upgrade())
 	})
 	scenario("dedicated", func(t *testing.T, n namespace) {

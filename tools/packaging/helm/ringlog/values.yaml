@@ -85,8 +85,9 @@ sasl:
 # SASL adds User:admin. With client certificates alone, list the nodes' subject, such as User:CN=ringlog, for commands in the pods.
 superUsers: []
 
-# Approves turning off any of sasl, tls and requireClientCertificate for existing data. Empty it afterwards.
-removeSecurity: []
+# Approves turning off sasl, tls or certificates (tls.requireClientCertificate) for existing data, as in {sasl: 1}.
+# A number expires when that protection is on again, so use a higher one each time.
+removeSecurity: {}
 
 # A second listener, with a Service for each broker.
 externalAccess:

@@ -49,10 +49,10 @@ lookup finds nothing in `helm template`.
 
 {{- /* Helm drops all earlier values if an upgrade has only --set, and so does a reinstallation. */ -}}
 {{- if or $brokers $controllers -}}
-  {{- $allowed := include "ringlog.protections" . | fromJsonArray | concat .Values.removeSecurity -}}
+  {{- $allowed := include "ringlog.protections" . | fromJsonArray | concat (keys .Values.removeSecurity) -}}
   {{- range lookup "v1" "ConfigMap" .Release.Namespace (print $name "-security") | dig "data" "enabled" "[]" | fromJsonArray -}}
     {{- if not (has . $allowed) -}}
-      {{- fail (printf "these values would turn off %s for the existing data: pass all of the release's values, or add %s to removeSecurity" . .) -}}
+      {{- fail (printf "these values would turn off %s for the existing data: pass all of the release's values, or set removeSecurity.%s to a number above any that it had before" . .) -}}
     {{- end -}}
   {{- end -}}
 {{- end -}}

@@ -53,9 +53,6 @@
 {{- end -}}
 
 {{- /* A stale entry would approve a later mistake. */ -}}
-{{- range include "ringlog.protections" . | fromJsonArray -}}
-  {{- if has . $.Values.removeSecurity }}{{ fail (printf "removeSecurity lists %s, which is enabled" .) }}{{ end -}}
-{{- end -}}
 {{- range $broker.decommissioned -}}
   {{- if lt (int .) (int $broker.replicaCount) }}{{ fail (printf "broker.decommissioned lists %v, which broker.replicaCount still includes" .) }}{{ end -}}
 {{- end -}}

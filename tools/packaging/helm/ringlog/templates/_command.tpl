@@ -23,10 +23,13 @@ The kubelet expands $(NAME). The broker resolves ${env:NAME}, which keeps secret
 - --admin-addr=0.0.0.0:9644
 - --admin-allow-remote
 {{- /* The nodes check this themselves, because a rollback skips the chart's checks. */}}
-{{- $kept := list "sasl" "tls" "requireClientCertificate" }}
-{{- range $values.removeSecurity }}{{ $kept = without $kept . }}{{ end }}
-{{- if or $values.tls.enabled $values.sasl.enabled $values.removeSecurity }}
-- --set=ringlog.keep.security={{ join "," $kept | replace "requireClientCertificate" "certificates" | default "off" }}
+{{- if or $values.tls.enabled $values.sasl.enabled }}
+- --set=ringlog.keep.security=true
+{{- end }}
+{{- $approvals := list }}
+{{- range $kind, $number := $values.removeSecurity }}{{ $approvals = append $approvals (printf "%s:%d" $kind (int64 $number)) }}{{ end }}
+{{- with $approvals }}
+- --set=ringlog.remove.security={{ join "," . }}
 {{- end }}
 {{- if $values.controller.replicaCount }}
 - --set=process.roles={{ $pool.role }}

@@ -56,7 +56,7 @@ The selector is immutable and differs between the layouts, so Kubernetes rejects
 {{/* The enabled protections, by their names in removeSecurity. */}}
 {{- define "ringlog.protections" -}}
 {{- $tls := .Values.tls -}}
-{{- list (and .Values.sasl.enabled "sasl") (and $tls.enabled "tls") (and $tls.requireClientCertificate "requireClientCertificate") | compact | toJson -}}
+{{- list (and .Values.sasl.enabled "sasl") (and $tls.enabled "tls") (and $tls.requireClientCertificate "certificates") | compact | toJson -}}
 {{- end -}}
 
 {{/* Each founding pod by id and name, never the service. */}}

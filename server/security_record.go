@@ -1,0 +1,146 @@
+package server
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"ringlog/internal/cluster"
+	"ringlog/meta"
+)
+
+// This file has the decisions of ringlog.keep.security. A protection is named PORT.KIND.
+
+var (
+	protectedPorts  = []string{"admin", "clients", "peer"}
+	protectionKinds = []string{"certificates", "sasl", "tls"}
+)
+
+// protectionState says whether a node last had a protection. If so, only a higher number approves its removal.
+// Otherwise number is the highest approval that the node has run with.
+type protectionState struct {
+	number uint64
+	on     bool
+}
+
+// securityRecord has one node's states. Each only advances, from N off to N on to N+1 off, so copies of any age can be merged.
+type securityRecord map[string]protectionState
+
+// parseSecurityRecord takes elements of the form NAME[:NUMBER[:off]].
+func parseSecurityRecord(elements []string) securityRecord {
+	record := securityRecord{}
+	for _, element := range elements {
+		element, off := strings.CutSuffix(element, ":off")
+		name, digits, _ := strings.Cut(element, ":")
+		number, _ := strconv.ParseUint(digits, 10, 63)
+		record[name] = protectionState{number, !off}
+	}
+	return record
+}
+
+func (r securityRecord) String() string {
+	elements := slices.Sorted(maps.Keys(r))
+	for i, name := range elements {
+		if state := r[name]; !state.on {
+			elements[i] += fmt.Sprintf(":%d:off", state.number)
+		} else if state.number > 0 {
+			elements[i] += fmt.Sprintf(":%d", state.number)
+		}
+	}
+	return strings.Join(elements, ",")
+}
+
+// latestOf returns the most advanced state of each protection.
+func latestOf(records ...securityRecord) securityRecord {
+	latest := securityRecord{}
+	for _, record := range records {
+		for name, state := range record {
+			if old := latest[name]; state.number > old.number || state.number == old.number && state.on {
+				latest[name] = state
+			}
+		}
+	}
+	return latest
+}
+
+// requiredBy returns the protections that any of the nodes last had.
+func requiredBy(records ...securityRecord) securityRecord {
+	required := securityRecord{}
+	for _, record := range records {
+		for name, state := range record {
+			if state.on && state.number >= required[name].number {
+				required[name] = state
+			}
+		}
+	}
+	return required
+}
+
+// parseApprovals returns the numbers in ringlog.remove.security by kind.
+func parseApprovals(value string) (map[string]uint64, error) {
+	approvals := map[string]uint64{}
+	for _, element := range splitList(strings.ToLower(value)) {
+		kind, digits, _ := strings.Cut(element, ":")
+		number, err := strconv.ParseUint(digits, 10, 63)
+		if err != nil || number == 0 || approvals[kind] != 0 || !slices.Contains(protectionKinds, kind) {
+			return nil, fmt.Errorf("%s: invalid element %q: list sasl, tls or certificates, each at most once and with a positive number, as in sasl:1,tls:1", meta.RemoveSecurityConfig, element)
+		}
+		approvals[kind] = number
+	}
+	return approvals, nil
+}
+
+// securityPolicy is what a node's configuration says.
+type securityPolicy struct {
+	keep      bool
+	has       map[string]bool // without the ports that the node does not open
+	approvals map[string]uint64
+}
+
+// check fails if the node lacks a protection that it or another node last had, without an approval.
+func (p securityPolicy) check(own securityRecord, others []securityRecord) error {
+	var lacking []string
+	needed := map[string]uint64{}
+	maps.Copy(needed, p.approvals)
+	for name, state := range requiredBy(own, requiredBy(others...)) {
+		_, kind, _ := strings.Cut(name, ".")
+		// The own number is an earlier approval, which holds against nodes that have yet to follow.
+		if on, open := p.has[name]; open && !on && max(p.approvals[kind], own[name].number) <= state.number {
+			lacking, needed[kind] = append(lacking, name), max(needed[kind], state.number+1)
+		}
+	}
+	if len(lacking) == 0 {
+		return nil
+	}
+	slices.Sort(lacking)
+	approval := slices.Sorted(maps.Keys(needed))
+	for i, kind := range approval {
+		approval[i] = fmt.Sprint(kind, ":", needed[kind])
+	}
+	return fmt.Errorf("%w that this node or its cluster last had (%s); restore the settings, or if you intend this, set %s=%s (with Helm, put these numbers in removeSecurity)",
+		cluster.ErrSecurityRemoved, strings.Join(lacking, ", "), meta.RemoveSecurityConfig, strings.Join(approval, ","))
+}
+
+// advance returns the record of a node that has passed check. An existing record is maintained even without the
+// settings, because they are likely to go missing together with the security.
+func (p securityPolicy) advance(own securityRecord, others []securityRecord) securityRecord {
+	if !p.keep && len(p.approvals) == 0 && len(own) == 0 {
+		return nil
+	}
+	next, required, seen := securityRecord{}, requiredBy(others...), latestOf(others...)
+	for _, port := range protectedPorts {
+		for _, kind := range protectionKinds {
+			name := port + "." + kind
+			state := protectionState{max(own[name].number, p.approvals[kind]), p.has[name]}
+			if state.on && own[name].on { // a restart with the old settings must not end a removal that is under way
+				state.number = max(state.number, required[name].number)
+			} else if state.on {
+				state.number = max(state.number, seen[name].number)
+			}
+			next[name] = state
+		}
+	}
+	return latestOf(own, next)
+}
