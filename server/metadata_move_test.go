@@ -465,7 +465,7 @@ func TestEveryDocumentedFileMovesWithTheMetadata(t *testing.T) {
 	page, err := os.ReadFile("../docs/format/metadata.md")
 	mustSucceed(t, err)
 	listing := strings.Split(string(page), "```")[1]
-	others := []string{lockName, mediumName, propertiesName, historyName, logsName + "/", movedName, incomingName + "/", replaceName}
+	others := []string{lockName, mediumName, propertiesName, historyName, securityName, logsName + "/", movedName, incomingName + "/", replaceName}
 	for _, match := range regexp.MustCompile(`(?m)^  (\S+)`).FindAllStringSubmatch(listing, -1) {
 		if name := match[1]; !isMetadataFile(name) && !slices.Contains(others, name) {
 			t.Errorf("%s would stay behind", name)

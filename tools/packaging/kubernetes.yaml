@@ -1,7 +1,7 @@
 # Three brokers for Kubernetes 1.28 or later; see docs/kubernetes.md. Replace the image with your registry's copy.
 # Clients in the same namespace use ringlog:9092. No port is encrypted or authenticated.
 # Generated from helm/ringlog by: go test ./internal/test/charttest -run Generated -rewrite
-# Checksum: 3f9d327936fd577ede595abc2fa343a68c3800a642082b23fc1b455f9c97bfd6
+# Checksum: f72aa391930266785350de0400a20e0102c8ff1a5e87d45310f8032c5c5674b3
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
