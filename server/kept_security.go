@@ -54,11 +54,12 @@ func (r *resolved) checkSecurityApprovals() error {
 type securityGuard struct {
 	node   int32
 	policy securityPolicy
-	save   func(record string)
+	save   func() // writes fileRecord
 
 	mu        sync.Mutex
 	own       securityRecord
 	announced securityRecord // by peers
+	settled   bool
 }
 
 // records returns this node's record and those of the others.
@@ -73,34 +74,64 @@ func (g *securityGuard) records(image *meta.Image) (own securityRecord, others [
 	return latestOf(g.own, parseSecurityRecord(image.RecordedProtections(g.node))), others
 }
 
-// Required implements cluster.SecurityGuard. It omits what peers have announced, which would outlive a removal.
-func (g *securityGuard) Required(image *meta.Image) string {
-	own, others := g.records(image)
-	return requiredBy(append(others, own)...).String()
+// relayed returns the brokers' states that a dedicated controller keeps for empty brokers. The caller holds g.mu.
+func (g *securityGuard) relayed() securityRecord {
+	return g.announced.filter(g.policy.relays)
+}
+
+func (g *securityGuard) fileRecord() string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return latestOf(g.own, g.relayed()).String()
+}
+
+// Announce implements cluster.SecurityGuard. It includes removals, so that a new node knows which numbers are used.
+func (g *securityGuard) Announce(image *meta.Image) string {
+	own, records := g.records(image)
+	if records = append(records, own); !image.Finalized(meta.FeatureControllerSettings) {
+		g.mu.Lock()
+		records = append(records, g.relayed())
+		g.mu.Unlock()
+	}
+	all := latestOf(records...)
+	maps.Copy(all, requiredBy(records...))
+	return all.String()
+}
+
+// NotePeer implements cluster.SecurityGuard.
+func (g *securityGuard) NotePeer(announced string) {
+	g.mu.Lock()
+	before := g.relayed()
+	g.announced = latestOf(g.announced, parseSecurityRecord(splitList(announced)).filter(isProtection))
+	changed := g.settled && !maps.Equal(before, g.relayed())
+	g.mu.Unlock()
+	if changed {
+		g.save()
+	}
 }
 
 // CheckPeer implements cluster.SecurityGuard.
-func (g *securityGuard) CheckPeer(required string) error {
-	record := parseSecurityRecord(splitList(required))
-	maps.DeleteFunc(record, func(name string, _ protectionState) bool { _, open := g.policy.has[name]; return !open })
+func (g *securityGuard) CheckPeer(announced string) error {
+	g.NotePeer(announced)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.announced = requiredBy(g.announced, record)
-	return g.policy.check(g.own, []securityRecord{record})
+	return g.policy.check(g.own, []securityRecord{parseSecurityRecord(splitList(announced))})
 }
 
 // Settle implements cluster.SecurityGuard.
 func (g *securityGuard) Settle(image *meta.Image) (string, error) {
 	own, others := g.records(image)
+	g.mu.Lock()
+	others = append(others, g.announced)
 	if err := g.policy.check(own, others); err != nil {
+		g.mu.Unlock()
 		return "", err
 	}
-	g.mu.Lock()
-	g.own = g.policy.advance(own, append(others, g.announced))
+	g.own, g.settled = g.policy.advance(own, others), true
 	record := g.own.String()
 	g.mu.Unlock()
-	if record != "" {
-		g.save(record)
+	if g.fileRecord() != "" {
+		g.save()
 	}
 	return record, nil
 }
@@ -119,7 +150,7 @@ func (g *securityGuard) load(dirs []string, stored *meta.Image) error {
 		}
 		g.policy.keep = true
 	}
-	g.own = own
+	g.own, g.announced = own.filter(g.policy.owns), own.filter(g.policy.relays)
 	return g.policy.check(own, others)
 }
 
@@ -130,7 +161,7 @@ func (s *Server) checkStoredSecurity(context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.guard = &securityGuard{node: c.nodeID, policy: securityPolicy{c.boolean(meta.KeepSecurityConfig), c.protections(), approvals}, save: s.keepSecurityFiles}
+	s.guard = &securityGuard{node: c.nodeID, policy: securityPolicy{c.boolean(meta.KeepSecurityConfig), c.protections(), approvals}, save: s.securitySaver()}
 	dirs := []string{c.DataDir}
 	if s.disks != nil {
 		for _, d := range s.disks.disks {

@@ -18,6 +18,11 @@ var (
 	protectionKinds = []string{"certificates", "sasl", "tls"}
 )
 
+func isProtection(name string) bool {
+	port, kind, _ := strings.Cut(name, ".")
+	return slices.Contains(protectedPorts, port) && slices.Contains(protectionKinds, kind)
+}
+
 // protectionState says whether a node last had a protection. If so, only a higher number approves its removal.
 // Otherwise number is the highest approval that the node has run with.
 type protectionState struct {
@@ -50,6 +55,12 @@ func (r securityRecord) String() string {
 		}
 	}
 	return strings.Join(elements, ",")
+}
+
+func (r securityRecord) filter(keep func(name string) bool) securityRecord {
+	kept := maps.Clone(r)
+	maps.DeleteFunc(kept, func(name string, _ protectionState) bool { return !keep(name) })
+	return kept
 }
 
 // latestOf returns the most advanced state of each protection.
@@ -99,6 +110,14 @@ type securityPolicy struct {
 	approvals map[string]uint64
 }
 
+// relays reports whether a protection is one of client listeners, and this node has none.
+func (p securityPolicy) relays(name string) bool {
+	_, broker := p.has["clients.sasl"]
+	return !broker && strings.HasPrefix(name, "clients.")
+}
+
+func (p securityPolicy) owns(name string) bool { return !p.relays(name) }
+
 // check fails if the node lacks a protection that it or another node last had, without an approval.
 func (p securityPolicy) check(own securityRecord, others []securityRecord) error {
 	var lacking []string
@@ -142,5 +161,5 @@ func (p securityPolicy) advance(own securityRecord, others []securityRecord) sec
 			next[name] = state
 		}
 	}
-	return latestOf(own, next)
+	return latestOf(own, next).filter(p.owns)
 }

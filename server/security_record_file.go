@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	"ringlog/internal/base/ratelog"
@@ -60,45 +61,58 @@ func writeSecurityFile(dir, record string) error {
 	return errors.Join(err, file.Sync(), file.Close())
 }
 
-// keepSecurityFiles writes the record to every directory, now or once that is possible.
-func (s *Server) keepSecurityFiles(record string) {
-	logger := ratelog.New(s.config.Logger, time.Minute)
-	s.keepSecurityFile(s.config.DataDir, record, logger, func() *directoryLock { return s.lock })
-	if s.disks == nil {
-		return
-	}
-	for i := range s.disks.disks {
-		if d := &s.disks.disks[i]; !d.metadata {
-			s.keepSecurityFile(d.path, record, logger, s.disks.locks[i].Load)
+// securitySaver returns a function that writes the guard's record to every directory, now or once that is possible.
+func (s *Server) securitySaver() func() {
+	writers := sync.OnceValue(func() []func() {
+		logger := ratelog.New(s.config.Logger, time.Minute)
+		all := []func(){s.keepSecurityFile(s.config.DataDir, logger, func() *directoryLock { return s.lock })}
+		if s.disks == nil {
+			return all
+		}
+		for i := range s.disks.disks {
+			if d := &s.disks.disks[i]; !d.metadata {
+				all = append(all, s.keepSecurityFile(d.path, logger, s.disks.locks[i].Load))
+			}
+		}
+		return all
+	})
+	return func() {
+		for _, flush := range writers() {
+			flush()
 		}
 	}
 }
 
-func (s *Server) keepSecurityFile(dir, record string, logger *ratelog.Logger, lockOf func() *directoryLock) {
-	attempted := make(chan struct{}, 1)
+// keepSecurityFile starts the writer of one directory. flush waits for one complete attempt.
+func (s *Server) keepSecurityFile(dir string, logger *ratelog.Logger, lockOf func() *directoryLock) (flush func()) {
+	wake := make(chan struct{})
 	go func() { // not in s.background: a frozen disk must not delay a shutdown
-		var written *directoryLock // a disk that returns or is replaced has another lock
+		var writtenTo *directoryLock // a disk that returns or is replaced has another lock
+		var written string
 		for {
-			if lock := lockOf(); lock != nil && lock != written && lock.stands() {
-				if err := writeSecurityFile(dir, record); err != nil {
-					logger.Warn("cannot record this node's security on a disk; retrying", "directory", dir, "error", err)
-				} else {
-					written = lock
-				}
-			}
-			select {
-			case attempted <- struct{}{}:
-			default:
-			}
 			select {
 			case <-s.stopping:
 				return
+			case <-wake:
 			case <-time.After(securityRetryInterval):
+			}
+			if lock, record := lockOf(), s.guard.fileRecord(); lock != nil && (lock != writtenTo || record != written) && lock.stands() {
+				if err := writeSecurityFile(dir, record); err != nil {
+					logger.Warn("cannot record this node's security on a disk; retrying", "directory", dir, "error", err)
+				} else {
+					writtenTo, written = lock, record
+				}
 			}
 		}
 	}()
-	select {
-	case <-attempted:
-	case <-time.After(probeTimeout):
+	return func() {
+		for range 2 { // the writer takes the second signal when it has handled the first
+			select {
+			case wake <- struct{}{}:
+			case <-s.stopping:
+			case <-time.After(probeTimeout):
+				return
+			}
+		}
 	}
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -69,6 +70,70 @@ func TestSecurityRecordNeedsTheSettingOnlyOnce(t *testing.T) {
 		if got := policy.advance(parseSecurityRecord(splitList(own)), nil).String(); got != want {
 			t.Errorf("%q became %q, want %q", own, got, want)
 		}
+	}
+}
+
+// loadGuard returns the guard of a node whose metadata has no records, as below feature level 3.
+func loadGuard(t *testing.T, dir string, policy securityPolicy) *securityGuard {
+	g := &securityGuard{policy: policy}
+	lock, err := lockDirectory(t.TempDir())
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &Server{config: &resolved{}, guard: g, lock: lock, stopping: make(chan struct{})}
+	s.config.DataDir, s.config.Logger, g.save = dir, slog.New(slog.DiscardHandler), s.securitySaver()
+	t.Cleanup(func() { close(s.stopping); lock.release() })
+	if err := g.load([]string{dir}, meta.NewImage()); err != nil {
+		t.Fatal(err)
+	}
+	return g
+}
+
+func TestSecurityRecordIsRelayedByControllers(t *testing.T) {
+	dir, image := t.TempDir(), meta.NewImage()
+	policy := securityPolicy{has: map[string]bool{"peer.tls": true}}
+	for _, step := range [][2]string{
+		{"admin.tls,clients.other,clients.sasl", "clients.sasl"},
+		{"clients.sasl:1:off", "clients.sasl:1:off"},
+		{"clients.sasl", "clients.sasl:1:off"},
+		{"clients.sasl:1", "clients.sasl:1"},
+	} {
+		g := loadGuard(t, dir, policy)
+		if own, err := g.Settle(image); own != "" || err != nil {
+			t.Fatalf("the controller's own record: %q, %v", own, err)
+		}
+		g.NotePeer(step[0])
+		if got := loadGuard(t, dir, policy).Announce(image); got != step[1] {
+			t.Errorf("after %q: %q, want %q", step[0], got, step[1])
+		}
+	}
+	for i, command := range []meta.Command{meta.FormatCluster{ClusterID: "c"}, meta.JoinCluster{ID: 1, PeerAddress: "a"}, meta.RaiseLevel{Level: meta.LevelMax}} {
+		image, _, _, _ = meta.Apply(image, uint64(i+1), command)
+	}
+	if got := loadGuard(t, dir, policy).Announce(image); got != "" {
+		t.Errorf("%q is relayed although the metadata has the records", got)
+	}
+	policy.approvals = map[string]uint64{"sasl": 2}
+	if own := policy.advance(nil, nil).String(); strings.Contains(own, "clients") {
+		t.Errorf("a controller's approval changes the brokers' record: %s", own)
+	}
+}
+
+func TestSecurityRecordsInHandshakes(t *testing.T) {
+	image, open := meta.NewImage(), securityPolicy{has: map[string]bool{"clients.sasl": false}, approvals: map[string]uint64{"sasl": 1}}
+	dir := t.TempDir()
+	old, added := loadGuard(t, dir, open), loadGuard(t, t.TempDir(), securityPolicy{keep: true, has: map[string]bool{"clients.sasl": true}})
+	if _, err := old.Settle(image); err != nil {
+		t.Fatal(err)
+	}
+	added.NotePeer(old.Announce(image))
+	if record, err := added.Settle(image); record != "clients.sasl:1" {
+		t.Errorf("a new node does not expire the approval: %q, %v", record, err)
+	}
+	old = loadGuard(t, dir, open)
+	old.NotePeer(added.Announce(image))
+	if _, err := old.Settle(image); !errors.Is(err, cluster.ErrSecurityRemoved) {
+		t.Errorf("a node that started before its peers: %v", err)
 	}
 }
 

@@ -93,8 +93,15 @@ func (n *Node) discover(ctx context.Context, clusterID string, founding *candida
 		founding.metOther = founding.metOther || !sameProcess(s.Identity, self)
 	}
 	members, conflict := chooseMembers(self, clusterID, seen)
-	if conflict = cmp.Or(conflict, n.options.Role.checkPeers(seen), n.checkProtections(seen...)); conflict != nil {
+	if conflict = cmp.Or(conflict, n.options.Role.checkPeers(seen)); conflict != nil {
 		return nil, conflict
+	}
+	cluster := members
+	if len(members) == 0 { // founders may have kept their records through a loss of the metadata
+		cluster = seen
+	}
+	if err := n.checkProtections(cluster...); err != nil {
+		return nil, err
 	}
 	for _, member := range members {
 		var snapshot *raftctl.Snapshot
@@ -211,7 +218,7 @@ func (n *Node) admit(ctx context.Context, node peer.Identity, request joinReques
 	if _, err := n.attempt(ctx, meta.DeleteTopics{}); err != nil { // this node may be behind
 		return raftctl.Snapshot{}, err
 	}
-	if request.Protections != nil && *request.Protections != n.requiredProtections() {
+	if request.Protections != nil && *request.Protections != n.announcedProtections() {
 		return raftctl.Snapshot{}, errProtectionsChanged
 	}
 	if request.Preview {

@@ -51,7 +51,7 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	if err := n.options.Role.check(n.image(), self.NodeID); err != nil {
 		return err
 	}
-	if err := n.settleProtections(); err != nil {
+	if err := n.settleProtections(ctx); err != nil {
 		return err
 	}
 	if member, _ = n.image().Member(self.NodeID); member.PeerAddress != self.Address {

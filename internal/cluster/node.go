@@ -187,7 +187,7 @@ func (n *Node) now() time.Duration      { return time.Since(n.began) }
 func (n *Node) greeting() peer.Identity {
 	quorum := n.quorum.Load() // first: Attach completes the identity before it sets this
 	self := n.identity()
-	self.Protections = n.requiredProtections()
+	self.Protections = n.announcedProtections()
 	self.UncheckedLogs = !n.logsChecked.Load()
 	self.HasQuorum = quorum != nil && n.inTouch(quorum.Status())
 	return self

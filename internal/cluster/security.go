@@ -1,8 +1,11 @@
 package cluster
 
 import (
+	"context"
 	"errors"
+	"sync"
 
+	"ringlog/internal/cluster/peer"
 	"ringlog/meta"
 )
 
@@ -13,22 +16,24 @@ var errProtectionsChanged = errors.New("the cluster's recorded security has chan
 
 // SecurityGuard stops the startup of a node that lacks security which its cluster has.
 type SecurityGuard interface {
-	// Required returns the protections to announce in handshakes.
-	Required(*meta.Image) string
-	// CheckPeer takes what another node has announced.
-	CheckPeer(required string) error
+	// Announce returns the protections to send in handshakes.
+	Announce(*meta.Image) string
+	// NotePeer takes what a member has announced.
+	NotePeer(announced string)
+	// CheckPeer is NotePeer, and fails if this node lacks any of it.
+	CheckPeer(announced string) error
 	// Settle is the last check, with current metadata. It returns this node's meta.ProtectionsSetting.
 	Settle(*meta.Image) (string, error)
 }
 
-func (n *Node) requiredProtections() string {
+func (n *Node) announcedProtections() string {
 	switch {
 	case n.options.Security == nil:
 		return ""
 	case n.quorum.Load() == nil:
-		return n.options.Security.Required(n.options.Stored)
+		return n.options.Security.Announce(n.options.Stored)
 	}
-	return n.options.Security.Required(n.image())
+	return n.options.Security.Announce(n.image())
 }
 
 // checkProtections stops a node with empty or outdated storage before it gets the metadata or changes it.
@@ -44,13 +49,42 @@ func (n *Node) checkProtections(peers ...sighting) error {
 	return nil
 }
 
-func (n *Node) settleProtections() error {
+// noteProtections takes the handshake of a member. The leader has made one before this node settles.
+func (n *Node) noteProtections(from peer.Identity) {
+	if n.options.Security != nil {
+		n.options.Security.NotePeer(from.Protections)
+	}
+}
+
+func (n *Node) settleProtections(ctx context.Context) error {
 	if n.options.Security == nil {
 		return nil
 	}
-	record, err := n.options.Security.Settle(n.image())
-	if err == nil {
-		n.protections.Store(&record)
+	image := n.image()
+	record, err := n.options.Security.Settle(image)
+	if err != nil {
+		return err
 	}
-	return err
+	n.protections.Store(&record)
+	if record != "" && !image.Finalized(meta.FeatureControllerSettings) {
+		n.greetControllers(ctx, image)
+	}
+	return nil
+}
+
+// greetControllers gives this node's record to the dedicated controllers. One that is down gets it in a later handshake.
+func (n *Node) greetControllers(ctx context.Context, image *meta.Image) {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	var dials sync.WaitGroup
+	for _, m := range image.Members() {
+		if m.Role == meta.RoleController && m.ID != n.id() {
+			dials.Go(func() {
+				if conn, err := n.Dial(ctx, m.ID, channelCall); err == nil {
+					_ = conn.Close()
+				}
+			})
+		}
+	}
+	dials.Wait()
 }

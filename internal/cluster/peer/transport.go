@@ -45,7 +45,7 @@ type Identity struct {
 	NoMetadata bool `json:",omitempty"`
 	// UncheckedLogs is set while the node's replicas may lack records that the metadata expects there. Older releases omit it.
 	UncheckedLogs bool `json:",omitempty"`
-	// Protections lists the security that the node knows its cluster to keep. Older releases omit it.
+	// Protections lists the security that the node knows its cluster to keep or to have removed. Older releases omit it.
 	Protections string `json:",omitempty"`
 }
 
