@@ -137,6 +137,20 @@ func TestSecurityRecordsInHandshakes(t *testing.T) {
 	}
 }
 
+func TestSecurityIsAnnouncedUntilEveryNodeHasRemovedIt(t *testing.T) {
+	image := meta.NewImage()
+	for i, command := range []meta.Command{
+		meta.FormatCluster{ClusterID: "c"}, meta.JoinCluster{ID: 1, PeerAddress: "a"}, meta.RaiseLevel{Level: meta.LevelMax},
+		meta.RecordNodeSettings{ID: 1, Settings: map[string]string{meta.ProtectionsSetting: "clients.sasl"}},
+	} {
+		image, _, _, _ = meta.Apply(image, uint64(i+1), command)
+	}
+	g := &securityGuard{own: securityRecord{"clients.sasl": {number: 1}}}
+	if got := g.Announce(image); got != "clients.sasl" {
+		t.Errorf("announced %q", got)
+	}
+}
+
 func TestSecurityFile(t *testing.T) {
 	const fixture, record = "testdata/security-1", "clients.sasl,clients.tls:2,peer.tls:2:off"
 	if got, err := readSecurityFile(fixture); err != nil || got.String() != record {
