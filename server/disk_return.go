@@ -50,6 +50,11 @@ func (s *Server) identifyReturnedDisk(index int) error {
 	if err != nil {
 		return err
 	}
+	if p.label != nil && p.label.owner == s.identity.directoryID {
+		if err := s.checkReturnedSecurity(d.path); err != nil {
+			return err
+		}
+	}
 	return d.recognize(p, diskLabel{owner: s.identity.directoryID, replacement: s.identity.replacement, move: s.identity.move, run: s.disks.attempted[index]})
 }
 
@@ -94,14 +99,15 @@ func (s *Server) lockReturnedDisk(index int) error {
 	if err != nil {
 		return err
 	}
+	if err := s.identifyReturnedDisk(index); err != nil { // first: a stored lock lets keepSecurityFile write
+		_ = lock.release()
+		return err
+	}
 	if s.disks.locks[index].Store(lock); ended(s.stopping) {
 		if lock := s.disks.locks[index].Swap(nil); lock != nil { // closeDisks may not have waited
 			_ = lock.release()
 		}
 		return engine.ErrClosed
-	}
-	if err := s.identifyReturnedDisk(index); err != nil {
-		return err
 	}
 	return s.checkReturnedHistory(index)
 }

@@ -6,13 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"ringlog/internal/cluster"
 	"ringlog/meta"
 )
+
+// relayTimeout bounds how long a peer's handshake waits for this node's disk.
+const relayTimeout = 250 * time.Millisecond
 
 // protections says whether this node has each protection.
 // Ports that the node does not open are absent, and "clients" stands for all client listeners together.
@@ -42,6 +45,9 @@ func (r *resolved) protections() map[string]bool {
 	if r.peerAccess.Key != nil && r.peerFiles != nil { // without SASL, TLS between nodes always requires them
 		note("peer", "certificates", r.peerFiles.RequiresCertificate())
 	}
+	if r.peerAccess.Key == nil && r.toolGuard != nil { // tools may log in on the peer port although nodes do not
+		note("controller", "sasl", r.toolsLogIn())
+	}
 	return has
 }
 
@@ -52,14 +58,16 @@ func (r *resolved) checkSecurityApprovals() error {
 
 // securityGuard applies a securityPolicy to the records on the disks, in the metadata and in handshakes.
 type securityGuard struct {
-	node   int32
-	policy securityPolicy
-	save   func() // writes fileRecord
+	node      int32
+	clustered bool
+	policy    securityPolicy
+	save      func() error // writes fileRecord, and fails if no directory has it
 
 	mu        sync.Mutex
 	own       securityRecord
 	announced securityRecord // by peers
 	settled   bool
+	found     bool // startup has found an intact record
 }
 
 // records returns this node's record and those of the others.
@@ -105,8 +113,8 @@ func (g *securityGuard) NotePeer(announced string) {
 	g.announced = latestOf(g.announced, parseSecurityRecord(splitList(announced)).filter(isProtection))
 	changed := g.settled && !maps.Equal(before, g.relayed())
 	g.mu.Unlock()
-	if changed {
-		g.save()
+	if changed { // the writer logs a failure and retries
+		_, _ = within(relayTimeout, func() (struct{}, error) { return struct{}{}, g.save() })
 	}
 }
 
@@ -130,28 +138,58 @@ func (g *securityGuard) Settle(image *meta.Image) (string, error) {
 	g.own, g.settled = g.policy.advance(own, others), true
 	record := g.own.String()
 	g.mu.Unlock()
-	if g.fileRecord() != "" {
-		g.save()
+	if g.fileRecord() == "" {
+		return "", nil
+	}
+	inMetadata := g.clustered && image.Finalized(meta.FeatureControllerSettings) // committed before the node serves
+	if err := g.save(); err != nil && record != own.String() && !inMetadata {
+		return "", fmt.Errorf("cannot record this node's changed security in any directory; free some space or repair the disk: %w", err)
 	}
 	return record, nil
 }
 
-// load reads and checks what the node has stored. Any intact copy of its record stands in for damaged ones.
-func (g *securityGuard) load(dirs []string, stored *meta.Image) error {
+func unknownSecurity(damage error) error {
+	return fmt.Errorf("cannot tell whether %w: %w; restore the file, or check the SASL, TLS and client certificate settings and delete it", cluster.ErrSecurityRemoved, damage)
+}
+
+// load checks what the node has stored. Any intact copy of its record stands in for damaged ones.
+func (g *securityGuard) load(files securityRecord, damage error, stored *meta.Image) error {
 	own, others := g.records(stored)
-	var damage error
-	for _, dir := range dirs {
-		record, err := readSecurityFile(dir)
-		own, damage = latestOf(own, record), errors.Join(damage, err)
-	}
-	if damage != nil && len(own) == 0 {
-		if slices.Contains(slices.Collect(maps.Values(g.policy.has)), false) {
-			return fmt.Errorf("cannot tell whether %w: %w; restore the file, or check the SASL, TLS and client certificate settings and delete it", cluster.ErrSecurityRemoved, damage)
-		}
-		g.policy.keep = true
+	own = latestOf(own, files)
+	if g.found = len(own) > 0; damage != nil && !g.found {
+		return unknownSecurity(damage)
 	}
 	g.own, g.announced = own.filter(g.policy.owns), own.filter(g.policy.relays)
 	return g.policy.check(own, others)
+}
+
+// merge checks and adopts a copy of the node's record that startup has not read.
+func (g *securityGuard) merge(record securityRecord) (changed bool, err error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	own := latestOf(g.own, record)
+	if err := g.policy.check(own, nil); err != nil || maps.Equal(own, g.own) {
+		return false, err
+	}
+	g.own = g.policy.advance(own, nil)
+	return true, nil
+}
+
+// checkReturnedSecurity stops the node if it lacks what a returned disk records, as a startup with that disk would.
+func (s *Server) checkReturnedSecurity(dir string) error {
+	record, err := readSecurityFile(dir)
+	if errors.Is(err, errSecurityLookup) {
+		return err
+	} else if err != nil && !s.guard.found {
+		return unknownSecurity(err)
+	}
+	changed, err := s.guard.merge(record)
+	if err != nil {
+		s.leaveCluster(fmt.Errorf("the disk %s has returned: %w", dir, err))
+	} else if changed {
+		_ = s.guard.save() // the writers log a failure and retry
+	}
+	return err
 }
 
 // checkStoredSecurity runs before any port is served.
@@ -161,14 +199,8 @@ func (s *Server) checkStoredSecurity(context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.guard = &securityGuard{node: c.nodeID, policy: securityPolicy{c.boolean(meta.KeepSecurityConfig), c.protections(), approvals}, save: s.securitySaver()}
-	dirs := []string{c.DataDir}
-	if s.disks != nil {
-		for _, d := range s.disks.disks {
-			if d.err == nil && !d.metadata {
-				dirs = append(dirs, d.path)
-			}
-		}
-	}
-	return s.guard.load(dirs, cmp.Or(s.stored, meta.NewImage()))
+	policy := securityPolicy{c.boolean(meta.KeepSecurityConfig), c.protections(), approvals}
+	s.guard = &securityGuard{node: c.nodeID, clustered: c.peering != nil, policy: policy, save: s.securitySaver()}
+	files, damage := s.readSecurityFiles()
+	return s.guard.load(files, damage, cmp.Or(s.stored, meta.NewImage()))
 }

@@ -159,9 +159,7 @@ func (m *metadataRelocation) commit(p *metadataPlan, locks map[*metadataSite]*di
 	if locks[source].interrupted {
 		mark = markServing
 	}
-	moves := func(name string) bool {
-		return isMetadataFile(name) || (name == historyName || name == securityName) && target.label == nil
-	}
+	moves := func(name string) bool { return isMetadataFile(name) || name == historyName && target.label == nil }
 	return m.steps(
 		func() error { return makeDirectory(staging) },
 		func() error { return replaceFile(staging, movedName, record.text()) },
@@ -171,6 +169,7 @@ func (m *metadataRelocation) commit(p *metadataPlan, locks map[*metadataSite]*di
 			})
 		},
 		func() error { return stageLocations(staging, source.path, target.path) },
+		func() error { return stageSecurity(staging, source.path, target.path) },
 		func() error { return stageRestored(staging, source.path) },
 		func() error { return id.write(staging) },
 		func() error { return errors.Join(locks[target].mark(mark), syncDirectory(target.path)) },

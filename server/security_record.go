@@ -14,7 +14,7 @@ import (
 // This file has the decisions of ringlog.keep.security. A protection is named PORT.KIND.
 
 var (
-	protectedPorts  = []string{"admin", "clients", "peer"}
+	protectedPorts  = []string{"admin", "clients", "controller", "peer"}
 	protectionKinds = []string{"certificates", "sasl", "tls"}
 )
 

@@ -1,16 +1,22 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"ringlog/internal/cluster"
+	"ringlog/internal/testkit/porttest"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
+	"ringlog/raftctl"
 )
 
 func TestSecurityDecisions(t *testing.T) {
@@ -83,7 +89,8 @@ func loadGuard(t *testing.T, dir string, policy securityPolicy) *securityGuard {
 	s := &Server{config: &resolved{}, guard: g, lock: lock, stopping: make(chan struct{})}
 	s.config.DataDir, s.config.Logger, g.save = dir, slog.New(slog.DiscardHandler), s.securitySaver()
 	t.Cleanup(func() { close(s.stopping); lock.release() })
-	if err := g.load([]string{dir}, meta.NewImage()); err != nil {
+	files, damage := s.readSecurityFiles()
+	if err := g.load(files, damage, meta.NewImage()); err != nil {
 		t.Fatal(err)
 	}
 	return g
@@ -103,9 +110,7 @@ func TestSecurityRecordIsRelayedByControllers(t *testing.T) {
 			t.Fatalf("the controller's own record: %q, %v", own, err)
 		}
 		g.NotePeer(step[0])
-		if got := loadGuard(t, dir, policy).Announce(image); got != step[1] {
-			t.Errorf("after %q: %q, want %q", step[0], got, step[1])
-		}
+		waitUntil(t, step[1], func() bool { return loadGuard(t, dir, policy).Announce(image) == step[1] })
 	}
 	for i, command := range []meta.Command{meta.FormatCluster{ClusterID: "c"}, meta.JoinCluster{ID: 1, PeerAddress: "a"}, meta.RaiseLevel{Level: meta.LevelMax}} {
 		image, _, _, _ = meta.Apply(image, uint64(i+1), command)
@@ -158,26 +163,175 @@ func TestSecurityFile(t *testing.T) {
 	}
 	dir, text := t.TempDir(), securityFileText(record)
 	path := filepath.Join(dir, securityName)
-	load := func(has map[string]bool, dirs ...string) error {
-		return (&securityGuard{policy: securityPolicy{has: has}}).load(dirs, meta.NewImage())
+	load := func(dir string, disks diskPlan) error {
+		s := &Server{config: &resolved{}, disks: &diskSet{diskPlan: disks}}
+		s.config.DataDir = dir
+		files, damage := s.readSecurityFiles()
+		return (&securityGuard{policy: securityPolicy{has: map[string]bool{"clients.sasl": true}}}).load(files, damage, meta.NewImage())
 	}
-	partial := map[string]bool{"clients.sasl": true, "peer.tls": false}
+	disk := func(path string, err error) diskPlan {
+		return diskPlan{disks: []plannedDisk{{diskRecord: diskRecord{path: path}, err: err}}}
+	}
 	for _, damaged := range []string{"", text[:30], strings.Replace(text, "sasl", "sask", 1), strings.Replace(text, " 1", " 2", 1)} {
 		if err := writeFile(path, damaged); err != nil {
 			t.Fatal(err)
 		}
-		if err := load(partial, dir); !errors.Is(err, cluster.ErrSecurityRemoved) || !strings.Contains(err.Error(), path) {
+		if err := load(dir, diskPlan{}); !errors.Is(err, cluster.ErrSecurityRemoved) || !strings.Contains(err.Error(), path) {
 			t.Errorf("%q: %v", damaged, err)
 		}
-		if err := errors.Join(load(partial, dir, fixture), load(map[string]bool{"clients.sasl": true}, dir)); err != nil {
-			t.Errorf("%q stops a secured node: %v", damaged, err)
+		for _, other := range []diskPlan{disk(fixture, nil), disk(fixture, errUnlisted), disk(fixture, needsAccept(errRejected, fixture)), {drained: []diskRecord{{path: fixture}}}} {
+			if err := load(dir, other); err != nil {
+				t.Errorf("%q stops a node that has another copy: %v", damaged, err)
+			}
 		}
 	}
-	if err := load(partial, path); err != nil {
-		t.Errorf("a directory that cannot be read: %v", err)
+	if err := load(path, diskPlan{}); !errors.Is(err, errSecurityLookup) {
+		t.Errorf("a metadata directory that cannot be read: %v", err)
+	}
+	if failing := disk(path, nil); load(t.TempDir(), failing) != nil || failing.disks[0].err == nil {
+		t.Error("a disk that cannot be read must go offline, and the node must start")
 	}
 	err := errors.Join(os.Mkdir(path+".new", 0o700), writeSecurityFile(dir, "peer.tls"))
 	if got, _ := readSecurityFile(dir); err != nil || got.String() != "peer.tls" {
 		t.Errorf("a file that cannot be replaced: %v, %v", got, err)
+	}
+}
+
+func TestSecurityRecordMustBeStoredIfChanged(t *testing.T) {
+	old, finalized := meta.NewImage(), meta.NewImage()
+	for i, command := range []meta.Command{meta.FormatCluster{ClusterID: "c"}, meta.JoinCluster{ID: 1, PeerAddress: "a"}, meta.RaiseLevel{Level: meta.LevelMax}} {
+		finalized, _, _, _ = meta.Apply(finalized, uint64(i+1), command)
+	}
+	for name, c := range map[string]struct {
+		own               string
+		image             *meta.Image
+		clustered, starts bool
+	}{
+		"first record":    {"", finalized, false, false},
+		"on again":        {"clients.sasl:1:off", old, true, false},
+		"unchanged":       {"clients.sasl", old, true, true},
+		"in the metadata": {"", finalized, true, true},
+	} {
+		g := loadGuard(t, filepath.Join(t.TempDir(), "missing"), securityPolicy{keep: true, has: map[string]bool{"clients.sasl": true}})
+		g.own, g.clustered = parseSecurityRecord(splitList(c.own)), c.clustered
+		if _, err := g.Settle(c.image); (err == nil) != c.starts {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestSecurityRelayDoesNotWaitForAHungDisk(t *testing.T) {
+	t.Parallel()
+	g := &securityGuard{settled: true, save: func() error { <-t.Context().Done(); return nil }}
+	g.NotePeer("clients.sasl")
+	if got := g.Announce(meta.NewImage()); got != "clients.sasl" {
+		t.Errorf("announced %q", got)
+	}
+}
+
+func TestSecurityRecordOfAReturnedDisk(t *testing.T) {
+	for name, c := range map[string]struct {
+		file, want                 string
+		sasl, found, served, stops bool
+	}{
+		"never recorded":    {served: true},
+		"lacking":           {file: securityFileText("clients.sasl"), stops: true},
+		"used number":       {file: securityFileText("clients.sasl:4:off"), sasl: true, served: true, want: "clients.sasl:4"},
+		"only copy corrupt": {file: "x"},
+		"one copy corrupt":  {file: "x", found: true, served: true},
+	} {
+		metadata, dir := t.TempDir(), t.TempDir()
+		label := diskLabel{id: [16]byte{1}, owner: [16]byte{2}, run: 1, clusterID: "AAAAAAAAAAAAAAAAAAAAAQ", metadataDir: metadata}
+		mustSucceed(t, errors.Join(replaceFile(dir, labelName, label.text()), os.Mkdir(LogsDirectory(dir), 0o700)))
+		if c.file != "" {
+			mustSucceed(t, replaceFile(dir, securityName, c.file))
+		}
+		s := &Server{failed: make(chan error, 1), guard: loadGuard(t, metadata, securityPolicy{has: map[string]bool{"clients.sasl": c.sasl}})}
+		s.disks = &diskSet{locks: make([]atomic.Pointer[directoryLock], 1), attempted: []uint64{0}}
+		s.disks.disks = []plannedDisk{{diskRecord: diskRecord{id: label.id, path: dir, run: 1}}}
+		s.identity.directoryID, s.guard.found = label.owner, c.found
+		err := s.lockReturnedDisk(0)
+		lock := s.diskLock(0)
+		if got, _ := readSecurityFile(metadata); (err == nil) != c.served || (lock != nil) != c.served || (len(s.failed) > 0) != c.stops || got.String() != c.want {
+			t.Errorf("%s: error %v, lock %v, %d failures, record %q", name, err, lock, len(s.failed), got)
+		}
+		if lock != nil {
+			mustSucceed(t, lock.release())
+		}
+		if s.checkReturnedSecurity(filepath.Join(dir, labelName)) == nil {
+			t.Errorf("%s: a directory that cannot be read has passed", name)
+		}
+	}
+}
+
+func TestSecurityRecordMovesWithTheMetadata(t *testing.T) {
+	t.Chdir(t.TempDir())
+	stop(t, start(t, disksConfig(t, "log.dirs=a metadata.log.dir=m")))
+	mustSucceed(t, errors.Join(writeSecurityFile("m", "clients.sasl"), writeSecurityFile("a", "clients.tls")))
+	expect := func(dir, want string) {
+		t.Helper()
+		if _, err := Start(t.Context(), disksConfig(t, "log.dirs=a metadata.log.dir="+dir)); !strings.Contains(fmt.Sprint(err), want) {
+			t.Fatalf("after a move to %s: %v, want %q", dir, err, want)
+		}
+	}
+	expect("a", "(clients.sasl, clients.tls)")
+	mustSucceed(t, replaceFile("a", securityName, "x"))
+	expect("n", "n/"+securityName+" is corrupt")
+	if err := stageSecurity(t.TempDir(), "a/"+labelName, "n"); !errors.Is(err, errSecurityLookup) {
+		t.Errorf("a source that cannot be read: %v", err)
+	}
+}
+
+func TestSecurityOfTheControllerListenerIsKept(t *testing.T) {
+	policy := func(protocol string) securityPolicy {
+		config := disksConfig(t, "log.dirs="+t.TempDir()+" peer-addr=127.0.0.1:1 peers=1@127.0.0.1:1 controller.listener.names=CONTROLLER listener.security.protocol.map=PEER:PLAINTEXT,CONTROLLER:"+protocol)
+		config.EnsureDefaults()
+		r, err := config.resolve()
+		mustSucceed(t, err)
+		return securityPolicy{keep: true, has: r.protections()}
+	}
+	if err := policy("PLAINTEXT").check(policy("SASL_PLAINTEXT").advance(nil, nil), nil); !strings.Contains(fmt.Sprint(err), "(controller.sasl)") {
+		t.Error(err)
+	}
+}
+
+func TestSecurityOfALateDiskStopsTheNode(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Chdir(t.TempDir())
+	stop(t, start(t, disksConfig(t, "log.dirs=a,b")))
+	mustSucceed(t, writeSecurityFile("b", "clients.sasl:1"))
+	mount := unmount(t, "b")
+	s := start(t, disksConfig(t, "log.dirs=a,b ringlog.remove.security=sasl:1"))
+	mount()
+	waitUntil(t, "the disk's return", func() bool { return len(s.failed) > 0 || len(s.offlineDisks()) == 0 })
+	if got, _ := readSecurityFile("b"); len(s.offlineDisks()) == 0 || got.String() != "clients.sasl:1" || !errors.Is(<-s.Failed(), cluster.ErrSecurityRemoved) {
+		t.Errorf("offline disks %v, record %q", s.offlineDisks(), got)
+	}
+}
+
+func TestSecurityEndsTheWaitOfAMetadataConflict(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Chdir(t.TempDir())
+	ports := porttest.Take(t, 4)
+	config := func(node int, protocol string) Config {
+		c := disksConfig(t, fmt.Sprintf("log.dirs=%d node-id=%[1]d listeners=%s://127.0.0.1:%d peer-addr=127.0.0.1:%d peers=0@127.0.0.1:%d ringlog.keep.security=true",
+			node, protocol, ports[2+node], ports[node], ports[0]))
+		c.EnsureDefaults()
+		return c
+	}
+	first := start(t, config(0, "PLAINTEXT"))
+	stop(t, start(t, config(1, "PLAINTEXT")))
+	stop(t, first)
+	start(t, config(0, "SASL_PLAINTEXT"))
+	stored, err := raftctl.ReadSurvivor("1", 1, first.identity.clusterID)
+	mustSucceed(t, err)
+	mustSucceed(t, (&MetadataConflict{State: stateOf(stored.Image)}).write("1"))
+	if standingConflict("1", stored.Image) == nil {
+		t.Fatal("the node has no conflict")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+	defer cancel()
+	if _, err := startOnce(ctx, config(1, "PLAINTEXT"), raftctl.ErrDiverged); !errors.Is(err, cluster.ErrSecurityRemoved) {
+		t.Error(err)
 	}
 }

@@ -60,6 +60,9 @@ func (n *Node) settleProtections(ctx context.Context) error {
 	if n.options.Security == nil {
 		return nil
 	}
+	if err := n.checkProtections(n.probeMembers(ctx)...); err != nil {
+		return err
+	}
 	image := n.image()
 	record, err := n.options.Security.Settle(image)
 	if err != nil {
@@ -70,6 +73,27 @@ func (n *Node) settleProtections(ctx context.Context) error {
 		n.greetControllers(ctx, image)
 	}
 	return nil
+}
+
+// probeMembers returns the running members whose records the metadata may lack, because of its level or because the voters were restored.
+func (n *Node) probeMembers(ctx context.Context) []sighting {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	image := n.image()
+	seen := make([]sighting, len(image.Members()))
+	var probes sync.WaitGroup
+	for i, m := range image.Members() {
+		if m.ID != n.id() && (!m.Voter || !image.Finalized(meta.FeatureControllerSettings)) {
+			probes.Go(func() {
+				known, _ := n.lookup(m.ID)
+				if found, err := n.probe(ctx, known.Address); err == nil {
+					seen[i].Identity = found
+				}
+			})
+		}
+	}
+	probes.Wait()
+	return view{n.identity(), image, seen}.members()
 }
 
 // greetControllers gives this node's record to the dedicated controllers. One that is down gets it in a later handshake.
