@@ -169,6 +169,7 @@ func (m *metadataRelocation) commit(p *metadataPlan, locks map[*metadataSite]*di
 			})
 		},
 		func() error { return stageLocations(staging, source.path, target.path) },
+		func() error { return stageSecurity(staging, source.path, target.path) },
 		func() error { return stageRestored(staging, source.path) },
 		func() error { return id.write(staging) },
 		func() error { return errors.Join(locks[target].mark(mark), syncDirectory(target.path)) },
@@ -296,7 +297,7 @@ func (m *metadataRelocation) becomesDisk(s *metadataSite) bool {
 func (m *metadataRelocation) retire(s *metadataSite, lock *directoryLock, keepAs string) error {
 	isDisk := s.label != nil || m.becomesDisk(s)
 	goes := func(name string) bool {
-		return isMetadataFile(name) || name == sealName || !isDisk && (name == locationsName || name == historyName || name == mediumName)
+		return isMetadataFile(name) || name == sealName || !isDisk && (name == locationsName || name == historyName || name == mediumName || name == securityName)
 	}
 	return m.steps(
 		func() error { return lock.mark(markServing) },

@@ -25,6 +25,8 @@ type joinRequest struct {
 	ClockMillis int64 `json:",omitempty"`
 	// Preview asks for the metadata without joining. Releases before feature level 3 admit the node all the same.
 	Preview bool `json:",omitempty"`
+	// Protections repeats those of the handshake, which the node has checked. Older releases omit it.
+	Protections *string `json:",omitempty"`
 	// Conflict makes the request a report, which is followed by a meta.Withdrawal and gets no response.
 	Conflict *features.MetadataConflict `json:",omitempty"`
 }
@@ -45,7 +47,7 @@ var errEmptyDirectory = errors.New("the data directory is empty; check its mount
 // final reports whether the outcome of an attempt to join is one that another attempt would not change.
 func final(err error) bool {
 	return err == nil || errors.Is(err, meta.ErrDuplicateNode) || errors.Is(err, raftctl.ErrWrongCluster) || errors.Is(err, errEmptyDirectory) ||
-		errors.Is(err, errSharedAddress) || errors.Is(err, meta.ErrRole)
+		errors.Is(err, errSharedAddress) || errors.Is(err, meta.ErrRole) || errors.Is(err, ErrSecurityRemoved)
 }
 
 // Discover finds the cluster for an empty data directory and returns the metadata to start from. It returns nil if
@@ -94,6 +96,13 @@ func (n *Node) discover(ctx context.Context, clusterID string, founding *candida
 	if conflict = cmp.Or(conflict, n.options.Role.checkPeers(seen)); conflict != nil {
 		return nil, conflict
 	}
+	cluster := members
+	if len(members) == 0 { // founders may have kept their records through a loss of the metadata
+		cluster = seen
+	}
+	if err := n.checkProtections(cluster...); err != nil {
+		return nil, err
+	}
 	for _, member := range members {
 		var snapshot *raftctl.Snapshot
 		if snapshot, err = n.join(ctx, member.dialed, false); final(err) {
@@ -141,13 +150,17 @@ func chooseMembers(self peer.Identity, clusterID string, seen []sighting) (membe
 func (n *Node) join(ctx context.Context, address string, preview bool) (*raftctl.Snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, proposalTimeout)
 	defer cancel()
-	conn, _, err := n.transport.Connect(ctx, address, channelJoin)
+	conn, member, err := n.transport.Connect(ctx, address, channelJoin)
 	if err != nil {
 		return nil, err
 	}
 	peer.CloseWith(ctx, conn)
-	if err := peer.WriteJSON(conn, joinRequest{Voters: n.options.Voters, DiscardLastCopies: n.options.DiscardLastCopies, Role: n.options.Role, Preview: preview,
-		ClockMillis: time.Now().UnixMilli()}); err != nil {
+	if err := n.checkProtections(sighting{Identity: member}); err != nil {
+		return nil, err
+	}
+	request := joinRequest{Voters: n.options.Voters, DiscardLastCopies: n.options.DiscardLastCopies, Role: n.options.Role, Preview: preview,
+		Protections: &member.Protections, ClockMillis: time.Now().UnixMilli()}
+	if err := peer.WriteJSON(conn, request); err != nil {
 		return nil, err
 	}
 	switch response, err := peer.ReadJSON[joinResponse](conn, peer.FrameBytesMax); {
@@ -207,6 +220,9 @@ func (n *Node) admit(ctx context.Context, node peer.Identity, request joinReques
 	}
 	if _, err := n.attempt(ctx, meta.DeleteTopics{}); err != nil { // this node may be behind
 		return raftctl.Snapshot{}, err
+	}
+	if request.Protections != nil && *request.Protections != n.announcedProtections() {
+		return raftctl.Snapshot{}, errProtectionsChanged
 	}
 	if request.Preview {
 		return n.quorum.Load().Snapshot(ctx)
