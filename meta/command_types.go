@@ -62,6 +62,7 @@ var commandTypes = map[commandKind]commandType{
 	kindRemoveExpiredTokens: {FeatureDelegationTokens, FeatureDelegationTokens.Level().frameVersion(), decodeRemoveExpiredTokens},
 	kindAssignLoginVoters:   {FeatureKerberosReplays, FeatureKerberosReplays.Level().frameVersion(), decodeAssignLoginVoters},
 	kindWithdrawLoginVoter:  {FeatureKerberosReplays, FeatureKerberosReplays.Level().frameVersion(), decodeWithdrawLoginVoter},
+	kindCloseLoginMinutes:   {FeatureKerberosReplays, FeatureKerberosReplays.Level().frameVersion(), decodeCloseLoginMinutes},
 	kindRecordSalvage:       {FeatureSalvage, FeatureSalvage.Level().frameVersion(), decodeRecordSalvage},
 	kindWitnessDiskMove:     {FeatureWitnessedMoves, FeatureWitnessedMoves.Level().frameVersion(), decodeWitnessDiskMove},
 	kindReportUnreachable:   {FeatureStepDown, FeatureStepDown.Level().frameVersion(), decodeReportUnreachable},

@@ -103,7 +103,7 @@ var featureTable = [featureCount]struct {
 	FeatureStreamsGroups:    {"streams-groups", 3, whenFinalized, "Kafka Streams applications can use group.protocol=streams"},
 	FeatureClientMetrics:    {"client-metrics", 3, onDemand, "Subscriptions to the metrics of clients"},
 	FeatureDelegationTokens: {"delegation-tokens", 3, onDemand, "Delegation tokens"},
-	FeatureKerberosReplays:  {"kerberos-replays", 3, whenFinalized, "A cluster accepts Kerberos logins without mutual authentication, each only once"},
+	FeatureKerberosReplays:  {"kerberos-replays", 3, whenFinalized, "Brokers accept Kerberos logins without mutual authentication, each only once"},
 }
 
 // Features returns all features in the order of their levels.

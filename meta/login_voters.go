@@ -9,6 +9,7 @@ import (
 const (
 	kindAssignLoginVoters  commandKind = 199
 	kindWithdrawLoginVoter commandKind = 200
+	kindCloseLoginMinutes  commandKind = 202
 )
 
 // WithdrawnLoginVoter is the ID of a LoginVoter that has no vote, but still counts for the size of a majority.
@@ -26,6 +27,11 @@ type AssignLoginVoters struct {
 // WithdrawLoginVoter takes a node's vote on all minutes assigned so far, because it has lost records. The result is an Applied.
 type WithdrawLoginVoter struct {
 	ID int32
+}
+
+// CloseLoginMinutes rejects all further logins with a timestamp in these minutes. The result is an Applied.
+type CloseLoginMinutes struct {
+	Minutes []int64
 }
 
 // LoginVoter is one incarnation of a member.
@@ -47,6 +53,15 @@ func (i *Image) LoginVoters(minute int64) []LoginVoter {
 		return i.loginMinutes[at].voters
 	}
 	return nil
+}
+
+// LatestLoginMinutes returns the highest assigned minutes, as many as fit into a join request.
+func (i *Image) LatestLoginMinutes() (minutes []int64) {
+	const count = 128
+	for _, m := range i.loginMinutes[max(len(i.loginMinutes)-count, 0):] {
+		minutes = append(minutes, m.minute)
+	}
+	return minutes
 }
 
 func (AssignLoginVoters) kind() commandKind { return kindAssignLoginVoters }
@@ -93,6 +108,23 @@ func (command WithdrawLoginVoter) apply(c *change) (Result, error) {
 func (command WithdrawLoginVoter) encode(e *encoder) { e.signed(int64(command.ID)) }
 
 func decodeWithdrawLoginVoter(d *decoder) Command { return WithdrawLoginVoter{ID: d.int32()} }
+
+func (CloseLoginMinutes) kind() commandKind { return kindCloseLoginMinutes }
+
+func (command CloseLoginMinutes) apply(c *change) (Result, error) {
+	minutes := c.next.loginMinutes
+	for _, minute := range command.Minutes {
+		minutes = with(minutes, minute, compareLoginMinute, loginMinute{minute, []LoginVoter{{ID: WithdrawnLoginVoter}}})
+	}
+	c.next.loginMinutes = minutes[max(len(minutes)-loginMinutesMax, 0):]
+	return c.applied(), nil
+}
+
+func (command CloseLoginMinutes) encode(e *encoder) { encodeList(e, command.Minutes, e.signed) }
+
+func decodeCloseLoginMinutes(d *decoder) Command {
+	return CloseLoginMinutes{Minutes: decodeList(d, d.signed)}
+}
 
 func hasLoginVoters(image *Image) bool { return len(image.loginMinutes) > 0 }
 

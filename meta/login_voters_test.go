@@ -52,10 +52,25 @@ func TestWithdrawLoginVoter(t *testing.T) {
 	if earlier, later := s.image.LoginVoters(1), s.image.LoginVoters(2); !slices.Equal(earlier, want) || !slices.Equal(later, before) {
 		t.Errorf("voters %v became %v; a later minute has %v", before, earlier, later)
 	}
-	command := WithdrawLoginVoter{ID: 7}
-	frame := AppendCommand(nil, command)
-	fixture, _ := os.ReadFile("testdata/withdraw-login-voter-8.hex")
-	if decoded, err := DecodeCommand(frame); err != nil || decoded != command || fmt.Sprintf("%x\n", frame) != string(fixture) {
-		t.Errorf("the command is stored as %x and read as %v: %v", frame, decoded, err)
+}
+
+func TestCloseLoginMinutes(t *testing.T) {
+	s := newRoleScene(t)
+	s.rejects(ErrNotFinalized, CloseLoginMinutes{})
+	s.accepts(RaiseLevel{Level: LevelMax}, AssignLoginVoters{1}, AssignLoginVoters{2}, CloseLoginMinutes{[]int64{2, 3}}, AssignLoginVoters{3})
+	for minute, closed := range map[int64]bool{1: false, 2: true, 3: true} {
+		if voters := s.image.LoginVoters(minute); slices.Equal(voters, []LoginVoter{{ID: WithdrawnLoginVoter}}) != closed {
+			t.Errorf("minute %d has the voters %v", minute, voters)
+		}
+	}
+}
+
+func TestLostLoginsFixtures(t *testing.T) {
+	for name, command := range map[string]Command{"withdraw-login-voter": WithdrawLoginVoter{ID: 7}, "close-login-minutes": CloseLoginMinutes{[]int64{1, 30_000_000}}} {
+		frame := AppendCommand(nil, command)
+		fixture, _ := os.ReadFile("testdata/" + name + "-8.hex")
+		if decoded, err := DecodeCommand(frame); err != nil || !reflect.DeepEqual(decoded, command) || fmt.Sprintf("%x\n", frame) != string(fixture) {
+			t.Errorf("%s is stored as %x and read as %v: %v", name, frame, decoded, err)
+		}
 	}
 }

@@ -22,6 +22,8 @@ func (s *Server) openReplays() error {
 		s.replays.Strict, s.replays.LastRun = c.exposesKerberosLogins(), s.lastRun()
 		if c.peering != nil {
 			s.replays.Confirm = func(login kerberos.Login, isNew bool) error { return s.loginCluster.Load().ConfirmLogin(login, isNew) }
+		} else { // an older release would not pass the records on to nodes that join
+			s.replays.Ready = func() error { return s.controller.Image().RequireFeature(meta.FeatureKerberosReplays) }
 		}
 		if err := s.replays.Open(path, time.Now()); err != nil {
 			return err
@@ -31,7 +33,7 @@ func (s *Server) openReplays() error {
 		s.replays.OpenOnDemand(path, time.Now())
 	}
 	if s.rejoining || s.startsOnRestoredMetadata() || s.identity.replacement != "" && !s.identity.formatted {
-		s.markReplaysLost()
+		return s.markReplaysLost()
 	}
 	return nil
 }
@@ -63,6 +65,7 @@ func (s *Server) watchReplays() {
 
 // shareReplays must run before the metadata is stored, after which a replacement looks like any other node.
 func (s *Server) shareReplays(context.Context) error {
+	s.loginCluster.Store(s.cluster)
 	if s.joined != nil && s.replays != nil {
 		image, err := meta.DecodeImage(s.joined.Image)
 		if err != nil {
@@ -72,13 +75,12 @@ func (s *Server) shareReplays(context.Context) error {
 			return err
 		}
 		if _, known := image.Node(s.config.nodeID); known {
-			s.markReplaysLost()
+			return s.markReplaysLost()
 		}
 	}
 	if s.startsAfterRecovery() {
-		s.markReplaysLost()
+		return s.markReplaysLost()
 	}
-	s.loginCluster.Store(s.cluster)
 	return nil
 }
 
@@ -111,13 +113,15 @@ func (s *Server) rollbackWatcher(atStartup []cluster.ConflictReport) func([]clus
 	hasNew(atStartup)
 	return func(reports []cluster.ConflictReport) {
 		if hasNew(reports) && s.replays != nil {
-			s.warnOfUnrecordedLoss(s.replays.MarkRolledBack(time.Now()))
+			if err := s.replays.MarkRolledBack(time.Now()); err != nil { // watchReplays tries again
+				s.config.Logger.Warn("cannot record that the Kerberos replay cache may be incomplete", "error", err)
+			}
 		}
 	}
 }
 
 func (s *Server) warnOfKerberosLevel(context.Context) error {
-	if s.cluster == nil || s.config.authority.Replays == nil {
+	if s.config.authority.Replays == nil {
 		return nil
 	}
 	if err := s.broker.Image().RequireFeature(meta.FeatureKerberosReplays); err != nil {
@@ -126,16 +130,12 @@ func (s *Server) warnOfKerberosLevel(context.Context) error {
 	return nil
 }
 
-func (s *Server) markReplaysLost() {
-	if s.replays != nil {
-		s.warnOfUnrecordedLoss(s.replays.MarkLost())
+// markReplaysLost stops startup on failure, because the next startup would have no evidence of the loss.
+func (s *Server) markReplaysLost() error {
+	if s.replays == nil {
+		return nil
 	}
-}
-
-func (s *Server) warnOfUnrecordedLoss(err error) {
-	if err != nil {
-		s.config.Logger.Warn("cannot record that the Kerberos replay cache may be incomplete", "error", err)
-	}
+	return s.replays.MarkLost()
 }
 
 func (s *Server) voteOnLogin(login kerberos.Login) (isNew bool, err error) {

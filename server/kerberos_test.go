@@ -16,6 +16,7 @@ import (
 	"ringlog/internal/cluster/expiry"
 	"ringlog/internal/security"
 	"ringlog/internal/security/kerberos"
+	"ringlog/internal/testkit/kerberostest"
 	"ringlog/internal/testkit/porttest"
 	"ringlog/meta"
 	"ringlog/raftctl"
@@ -205,7 +206,7 @@ func TestKerberosLossIsReportedByPeer(t *testing.T) {
 func TestKerberosJoinFailsUnlessFloorIsStored(t *testing.T) {
 	const settings = "node.id=%d log.dirs=%s peer-addr=127.0.0.1:%d peers=1@127.0.0.1:%d"
 	dir, ports := t.TempDir(), porttest.Take(t, 2)
-	start(t, disksConfig(t, fmt.Sprintf(settings, 1, t.TempDir(), ports[0], ports[0]))).markReplaysLost()
+	mustSucceed(t, start(t, disksConfig(t, fmt.Sprintf(settings, 1, t.TempDir(), ports[0], ports[0]))).markReplaysLost())
 	mustSucceed(t, os.Mkdir(filepath.Join(dir, kerberosStateName), 0o700))
 	second, err := Start(t.Context(), disksConfig(t, fmt.Sprintf(settings, 2, dir, ports[1], ports[0])))
 	if err == nil {
@@ -234,4 +235,50 @@ func TestKerberosWaitLeavesEmptyMountPointAlone(t *testing.T) {
 			t.Error("the wait ended early, or its end was written to the mount point")
 		}
 	})
+}
+
+func TestKerberosStartupFailsUnlessLossIsStored(t *testing.T) {
+	s := &Server{rejoining: true, config: &resolved{Config: Config{DataDir: t.TempDir()}, secured: secured{authority: new(security.Authority)}, peering: new(peering)}}
+	mustSucceed(t, os.Mkdir(filepath.Join(s.config.DataDir, kerberosStateName), 0o700))
+	if err := s.openReplays(); err == nil || !strings.Contains(err.Error(), kerberosStateName) {
+		t.Errorf("startup: %v", err)
+	}
+}
+
+func TestKerberosOnStandaloneBrokerNeedsFeatureLevel(t *testing.T) {
+	for level, want := range map[meta.FeatureLevel]error{2: meta.ErrNotFinalized, 3: nil} {
+		s := &Server{controller: start(t, testConfig(t, directoryAtLevel(t, level))).controller,
+			config: &resolved{Config: Config{DataDir: t.TempDir()}, secured: secured{authority: &security.Authority{Replays: new(kerberos.ReplayCache)}}}}
+		mustSucceed(t, s.openReplays())
+		defer s.replays.Close()
+		acceptor, err := kerberos.NewAcceptor(kerberos.EnvironmentOf([]string{"KRB5_CONFIG=" + kerberostest.WriteFile(t, kerberostest.Config)}),
+			kerberostest.Service, kerberostest.WriteFile(t, kerberostest.Keytab(t, 1)), nil, s.replays)
+		mustSucceed(t, err)
+		if _, err := acceptor.Begin().Step(kerberostest.NewLogin(t, "alice@"+kerberostest.Realm).Messages(t)[0], time.Now()); !errors.Is(err, want) {
+			t.Errorf("level %d: %v, want %v", level, err, want)
+		}
+	}
+}
+
+// The sole voter's metadata goes back in place, and has lost nothing that would be a conflict.
+func TestKerberosMinuteThatOnlyAnotherNodeRemembers(t *testing.T) {
+	t.Parallel()
+	const settings = "node.id=%d log.dirs=%s peer-addr=127.0.0.1:%d peers=1@127.0.0.1:%d %s"
+	dir, ports := t.TempDir(), porttest.Take(t, 2)
+	voterConfig := disksConfig(t, fmt.Sprintf(settings, 1, dir, ports[0], ports[0], "process.roles=controller"))
+	otherConfig := disksConfig(t, fmt.Sprintf(settings, 2, t.TempDir(), ports[1], ports[0], "process.roles=broker"))
+	voter := start(t, voterConfig)
+	stop(t, start(t, otherConfig))
+	stop(t, voter)
+	snapshot, err := os.ReadFile(raftctl.Path(dir))
+	mustSucceed(t, err)
+	voter, other := start(t, voterConfig), start(t, otherConfig)
+	mustSucceed(t, other.cluster.Insist(t.Context(), meta.AssignLoginVoters{Minute: 1}))
+	stop(t, other)
+	stop(t, voter)
+	mustSucceed(t, os.WriteFile(raftctl.Path(dir), snapshot, 0o600))
+	start(t, voterConfig)
+	if voters := start(t, otherConfig).controller.Image().LoginVoters(1); len(voters) != 1 || voters[0].ID != meta.WithdrawnLoginVoter {
+		t.Errorf("the minute is open to logins: %v", voters)
+	}
 }

@@ -73,7 +73,11 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 		if !held { // from here on the node reports what else keeps it from joining
 			s.hold.release()
 		}
-		snapshot, err := s.fetchMetadata(ctx, cluster.RejoinOptions{Preview: preview}, held)
+		options := cluster.RejoinOptions{Preview: preview}
+		if !preview && (forked || quorum.Index < stored.Committed.Index || quorum.Generation() != stored.Image.Generation()) {
+			options.LostLoginMinutes = stored.Image.LatestLoginMinutes()
+		}
+		snapshot, err := s.fetchMetadata(ctx, options, held)
 		if err == nil {
 			if quorum, err = meta.DecodeImage(snapshot.Image); err != nil {
 				return err

@@ -23,6 +23,8 @@ type joinRequest struct {
 	Role              Role
 	// ClockMillis is the Unix time on the node. Older releases omit it.
 	ClockMillis int64 `json:",omitempty"`
+	// LostLoginMinutes is described in RejoinOptions.
+	LostLoginMinutes []int64 `json:",omitempty"`
 	// Preview asks for the metadata without joining. Releases before feature level 3 admit the node all the same.
 	Preview bool `json:",omitempty"`
 	// Protections repeats those of the handshake, which the node has checked. Older releases omit it.
@@ -37,7 +39,7 @@ type joinResponse struct {
 	Duplicate bool // retrying will not help
 	LastCopy  bool // nor here
 	WrongRole bool // nor here
-	// Logins is sent at any feature level, because a standalone broker accepts Kerberos logins at any.
+	// Logins is sent at any feature level, because a restore can lower the level.
 	Logins kerberos.Inheritance `json:",omitzero"`
 }
 
@@ -105,7 +107,7 @@ func (n *Node) discover(ctx context.Context, clusterID string, founding *candida
 	}
 	for _, member := range members {
 		var snapshot *raftctl.Snapshot
-		if snapshot, err = n.join(ctx, member.dialed, false); final(err) {
+		if snapshot, err = n.join(ctx, member.dialed, RejoinOptions{}); final(err) {
 			return snapshot, err
 		}
 	}
@@ -147,7 +149,7 @@ func chooseMembers(self peer.Identity, clusterID string, seen []sighting) (membe
 	return members, nil
 }
 
-func (n *Node) join(ctx context.Context, address string, preview bool) (*raftctl.Snapshot, error) {
+func (n *Node) join(ctx context.Context, address string, options RejoinOptions) (*raftctl.Snapshot, error) {
 	ctx, cancel := context.WithTimeout(ctx, proposalTimeout)
 	defer cancel()
 	conn, member, err := n.transport.Connect(ctx, address, channelJoin)
@@ -158,8 +160,8 @@ func (n *Node) join(ctx context.Context, address string, preview bool) (*raftctl
 	if err := n.checkProtections(sighting{Identity: member}); err != nil {
 		return nil, err
 	}
-	request := joinRequest{Voters: n.options.Voters, DiscardLastCopies: n.options.DiscardLastCopies, Role: n.options.Role, Preview: preview,
-		Protections: &member.Protections, ClockMillis: time.Now().UnixMilli()}
+	request := joinRequest{Voters: n.options.Voters, DiscardLastCopies: n.options.DiscardLastCopies, Role: n.options.Role, Preview: options.Preview,
+		Protections: &member.Protections, ClockMillis: time.Now().UnixMilli(), LostLoginMinutes: options.LostLoginMinutes}
 	if err := peer.WriteJSON(conn, request); err != nil {
 		return nil, err
 	}
@@ -175,7 +177,7 @@ func (n *Node) join(ctx context.Context, address string, preview bool) (*raftctl
 	case response.Rejection != "":
 		return nil, fmt.Errorf("joining through %s: %w", address, response.Rejection)
 	default:
-		if !preview {
+		if !options.Preview {
 			n.logins.inherited = response.Logins
 		}
 		return &response.Snapshot, nil
@@ -233,6 +235,9 @@ func (n *Node) admit(ctx context.Context, node peer.Identity, request joinReques
 		return raftctl.Snapshot{}, err
 	}
 	if err := n.checkTokensVerified(ctx); err != nil {
+		return raftctl.Snapshot{}, err
+	}
+	if err := n.closeLostLogins(ctx, request.LostLoginMinutes); err != nil {
 		return raftctl.Snapshot{}, err
 	}
 	if err := n.prepareLoginsForJoin(ctx, supportedLevel(node), time.UnixMilli(request.ClockMillis)); err != nil {

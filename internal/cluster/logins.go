@@ -155,6 +155,14 @@ func (n *Node) prepareLoginsForJoin(ctx context.Context, supported meta.FeatureL
 	return n.assignEarlierLogins(ctx, n.attempt)
 }
 
+// closeLostLogins runs before a node discards the only evidence of logins that the voters may have forgotten.
+func (n *Node) closeLostLogins(ctx context.Context, minutes []int64) (err error) {
+	if len(minutes) > 0 && n.image().Finalized(meta.FeatureKerberosReplays) {
+		_, err = n.attempt(ctx, meta.CloseLoginMinutes{Minutes: minutes})
+	}
+	return err
+}
+
 // InheritedLogins returns what the member that admitted this process knew.
 func (n *Node) InheritedLogins() kerberos.Inheritance { return n.logins.inherited }
 

@@ -122,6 +122,14 @@ func TestLostLoginsAreAssignedAtStartup(t *testing.T) {
 	}
 }
 
+func TestJoinRequestLoginsFixture(t *testing.T) {
+	var request joinRequest
+	err := json.Unmarshal([]byte(`{"ClockMillis":5,"LostLoginMinutes":[7]}`), &request)
+	if err != nil || request.ClockMillis != 5 || len(request.LostLoginMinutes) != 1 {
+		t.Errorf("%+v: %v", request, err)
+	}
+}
+
 func TestInheritedLoginsFixture(t *testing.T) {
 	const want = `{"Snapshot":{"ClusterID":"","Term":0,"Image":null},"Rejection":"",` +
 		`"Duplicate":false,"LastCopy":false,"WrongRole":false,"Logins":{"Floor":7,"Waiting":true,"Used":true}}`

@@ -38,7 +38,7 @@ func (n *Node) compareWith(ctx context.Context, member peer.Identity) (done bool
 		return true, nil
 	}
 	own := n.image() // first, so that the preview cannot be older
-	snapshot, err := n.join(ctx, member.Address, true)
+	snapshot, err := n.join(ctx, member.Address, RejoinOptions{Preview: true})
 	if err != nil {
 		return final(err), nil
 	}

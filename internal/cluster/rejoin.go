@@ -106,6 +106,8 @@ type RejoinOptions struct {
 	AnyGeneration bool
 	// Preview only fetches the metadata, for a comparison. It must not be installed.
 	Preview bool
+	// LostLoginMinutes had Kerberos logins in a history that the quorum lacks.
+	LostLoginMinutes []int64
 }
 
 // Rejoin returns current metadata for a member that discards its own and keeps its logs. It never founds a cluster.
@@ -136,7 +138,7 @@ func (n *Node) Rejoin(ctx context.Context, options RejoinOptions) (*raftctl.Snap
 			return nil, err
 		}
 		for _, member := range members {
-			snapshot, err := n.join(ctx, member.dialed, options.Preview)
+			snapshot, err := n.join(ctx, member.dialed, options)
 			if final(err) {
 				n.verified = members
 				return snapshot, explainOtherDirectory(err)

@@ -55,7 +55,7 @@ func startTokenCluster(t *testing.T, voters int32) *tokenCluster {
 			options.Create, options.Level = true, meta.LevelMax
 		} else {
 			c.await("the join", func() bool {
-				options.Join, _ = n.join(ctx, c.nodes[0].identity().Address, false)
+				options.Join, _ = n.join(ctx, c.nodes[0].identity().Address, RejoinOptions{})
 				return options.Join != nil
 			})
 		}

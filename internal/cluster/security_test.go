@@ -71,7 +71,7 @@ func TestOnlyMembersPassOnSecurityRecords(t *testing.T) {
 	if _, err := founder.discover(c.ctx, "", &candidacy{}); !errors.Is(err, ErrSecurityRemoved) {
 		t.Errorf("founding with a node that has a record: %v", err)
 	}
-	if _, err := founder.join(c.ctx, broker.identity().Address, true); !errors.Is(err, ErrSecurityRemoved) {
+	if _, err := founder.join(c.ctx, broker.identity().Address, RejoinOptions{Preview: true}); !errors.Is(err, ErrSecurityRemoved) {
 		t.Errorf("joining through a node that has a record: %v", err)
 	}
 	guard.mu.Lock()

@@ -47,6 +47,8 @@ type ReplayCache struct {
 	Strict bool
 	// Confirm fails unless the cluster finds the login new. isNew is this node's vote. It is nil on a standalone broker.
 	Confirm func(login Login, isNew bool) error
+	// Ready, if set, fails while no such login may be accepted.
+	Ready func() error
 	// LastRun is how late the clock may have been in the previous run, if known. It reveals a clock that was set back.
 	LastRun time.Time
 
@@ -88,6 +90,11 @@ func (c *ReplayCache) startedAt(now time.Time) time.Time { return now.Add(-time.
 
 // admit checks a login without mutual authentication. No message of such a client depends on the broker's.
 func (c *ReplayCache) admit(login Login, started time.Time) error {
+	if c.Ready != nil {
+		if err := c.Ready(); err != nil {
+			return transient(err)
+		}
+	}
 	login.Client = string([]rune(login.Client)) // replaces invalid UTF-8 as JSON does, so that Vote finds the same mark
 	err := c.record(login, started)
 	if c.Confirm == nil || err != nil && !errors.Is(err, errLost) {

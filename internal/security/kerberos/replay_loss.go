@@ -2,6 +2,7 @@ package kerberos
 
 import (
 	"fmt"
+	"os"
 	"time"
 )
 
@@ -56,7 +57,11 @@ func (c *ReplayCache) MarkLost() error {
 	c.files.Lock()
 	defer c.files.Unlock()
 	c.noteLoss()
-	return c.writeState()
+	err := c.writeState()
+	if info, statErr := os.Stat(c.path + StateSuffix); statErr == nil && info.Mode().IsRegular() && info.Size() == 0 {
+		return nil // on a full disk; the next startup takes the empty file for a loss
+	}
+	return err
 }
 
 // MarkRolledBack is MarkLost for records up to now, because a snapshot may have included this process.
