@@ -65,6 +65,19 @@ func TestCloseLoginMinutes(t *testing.T) {
 	}
 }
 
+func TestClosedLoginMinutesAreBounded(t *testing.T) {
+	s := newRoleScene(t)
+	s.accepts(RaiseLevel{Level: LevelMax}, AssignLoginVoters{0})
+	for minute := int64(1); minute < loginMinutesMax; minute++ {
+		s.image.loginMinutes = append(s.image.loginMinutes, loginMinute{minute, s.image.LoginVoters(0)})
+	}
+	s.accepts(CloseLoginMinutes{[]int64{loginMinutesMax}})
+	s.rejects(ErrInvalidRequest, AssignLoginVoters{0})
+	if latest := s.image.LatestLoginMinutes(); len(latest) != 128 || latest[127] != loginMinutesMax {
+		t.Errorf("a join request would have the minutes %v", latest)
+	}
+}
+
 func TestLostLoginsFixtures(t *testing.T) {
 	for name, command := range map[string]Command{"withdraw-login-voter": WithdrawLoginVoter{ID: 7}, "close-login-minutes": CloseLoginMinutes{[]int64{1, 30_000_000}}} {
 		frame := AppendCommand(nil, command)

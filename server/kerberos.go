@@ -93,6 +93,11 @@ func (s *Server) startsAfterRecovery() bool {
 	return known && self.PeerAddress == ""
 }
 
+// mayLackLogins reports whether the quorum is behind a node's committed metadata, or was recovered without it.
+func mayLackLogins(quorum, committed *meta.Image) bool {
+	return quorum.Index < committed.Index || quorum.Generation() != committed.Generation()
+}
+
 // rollbackWatcher returns a handler for conflict reports, which reveal a rollback that only another node can see. Each
 // state of a node's metadata counts once, so that repeated reports do not keep logins paused. Replaced metadata does not
 // count: it is from a feature level at which a cluster accepts no such logins, and its node may only have been away.

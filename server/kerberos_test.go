@@ -108,7 +108,7 @@ func TestKerberosLevelWarning(t *testing.T) {
 		s := start(t, disksConfig(t, fmt.Sprintf("node.id=1 log.dirs=%s peer-addr=127.0.0.1:%d peers=1@127.0.0.1:%[2]d", dir, porttest.Take(t, 1)[0])))
 		var log strings.Builder
 		config := &resolved{Config: Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}, secured: secured{authority: &security.Authority{Replays: s.replays}}}
-		mustSucceed(t, (&Server{cluster: s.cluster, broker: s.broker, config: config}).warnOfKerberosLevel(t.Context()))
+		mustSucceed(t, (&Server{broker: s.broker, config: config}).warnOfKerberosLevel(t.Context()))
 		if stop(t, s); strings.Contains(log.String(), "needs feature level 3") != want {
 			t.Errorf("level %d: %q", level, log.String())
 		}
@@ -263,6 +263,12 @@ func TestKerberosOnStandaloneBrokerNeedsFeatureLevel(t *testing.T) {
 // The sole voter's metadata goes back in place, and has lost nothing that would be a conflict.
 func TestKerberosMinuteThatOnlyAnotherNodeRemembers(t *testing.T) {
 	t.Parallel()
+	t.Run("automatic rejoin", func(t *testing.T) { testForgottenMinute(t, false) })
+	t.Run("manual rejoin", func(t *testing.T) { testForgottenMinute(t, true) })
+}
+
+func testForgottenMinute(t *testing.T, manual bool) {
+	t.Parallel()
 	const settings = "node.id=%d log.dirs=%s peer-addr=127.0.0.1:%d peers=1@127.0.0.1:%d %s"
 	dir, ports := t.TempDir(), porttest.Take(t, 2)
 	voterConfig := disksConfig(t, fmt.Sprintf(settings, 1, dir, ports[0], ports[0], "process.roles=controller"))
@@ -277,8 +283,38 @@ func TestKerberosMinuteThatOnlyAnotherNodeRemembers(t *testing.T) {
 	stop(t, other)
 	stop(t, voter)
 	mustSucceed(t, os.WriteFile(raftctl.Path(dir), snapshot, 0o600))
-	start(t, voterConfig)
+	voter = start(t, voterConfig)
+	for range 50 { // so that the length of the log is no evidence
+		mustSucceed(t, voter.cluster.Insist(t.Context(), meta.DeleteTopics{}))
+	}
+	if manual {
+		mustSucceed(t, MarkForRejoin(other.config.DataDir))
+	}
 	if voters := start(t, otherConfig).controller.Image().LoginVoters(1); len(voters) != 1 || voters[0].ID != meta.WithdrawnLoginVoter {
 		t.Errorf("the minute is open to logins: %v", voters)
+	}
+}
+
+func TestKerberosLossShownByMetadata(t *testing.T) {
+	dir := t.TempDir()
+	node := start(t, disksConfig(t, fmt.Sprintf("node.id=1 log.dirs=%s peer-addr=127.0.0.1:%d peers=1@127.0.0.1:%[2]d", dir, porttest.Take(t, 1)[0])))
+	older := node.controller.Image()
+	mustSucceed(t, node.cluster.Insist(t.Context(), meta.AssignLoginVoters{Minute: 1}))
+	stop(t, node)
+	stored, err := raftctl.ReadSurvivor(dir, 1, node.identity.clusterID)
+	mustSucceed(t, err)
+	recovered, err := stored.SurvivorHistory.Recover(meta.Recovery{DirectoryID: node.identity.directoryID, Generation: [16]byte{1}})
+	mustSucceed(t, err)
+	for quorum, want := range map[*meta.Image]bool{older: true, stored.Image: false, recovered: true} {
+		if got := mayLackLogins(quorum, stored.Image); got != want {
+			t.Errorf("the quorum at index %d may lack logins: %t", quorum.Index, got)
+		}
+	}
+	for name, s := range map[string]*Server{"recovery": {stored: recovered}, "replacement": {joined: &raftctl.Snapshot{Image: meta.AppendImage(nil, older)}}} {
+		s.config, s.cluster, s.replays = node.config, new(cluster.Node), new(kerberos.ReplayCache)
+		s.replays.OpenOnDemand(dir+"/missing/replay", time.Now())
+		if err := s.shareReplays(t.Context()); !errors.Is(err, os.ErrNotExist) {
+			t.Errorf("a %s whose loss cannot be stored: %v", name, err)
+		}
 	}
 }

@@ -74,7 +74,7 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 			s.hold.release()
 		}
 		options := cluster.RejoinOptions{Preview: preview}
-		if !preview && (forked || quorum.Index < stored.Committed.Index || quorum.Generation() != stored.Image.Generation()) {
+		if !preview && (forked || markedForRejoin(dir) || mayLackLogins(quorum, stored.Committed)) { // a marked node has not compared Raft logs
 			options.LostLoginMinutes = stored.Image.LatestLoginMinutes()
 		}
 		snapshot, err := s.fetchMetadata(ctx, options, held)

@@ -122,6 +122,13 @@ func TestLostLoginsAreAssignedAtStartup(t *testing.T) {
 	}
 }
 
+func TestLostLoginsDoNotBlockJoinBelowFeatureLevel(t *testing.T) {
+	n := registeredNode(t)
+	if err := n.closeLostLogins(t.Context(), []int64{1}); err != nil || n.image().LoginVoters(1) != nil {
+		t.Errorf("voters %v: %v", n.image().LoginVoters(1), err)
+	}
+}
+
 func TestJoinRequestLoginsFixture(t *testing.T) {
 	var request joinRequest
 	err := json.Unmarshal([]byte(`{"ClockMillis":5,"LostLoginMinutes":[7]}`), &request)
