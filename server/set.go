@@ -6,6 +6,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 
 	"ringlog/internal/base/units"
 	"ringlog/meta"
@@ -19,17 +20,29 @@ func variableName(name string) string {
 
 var underscores = strings.NewReplacer(".", "_", "-", "_")
 
+// settingsByVariable has the first setting with each variableName.
+var settingsByVariable = sync.OnceValue(func() map[string]Setting {
+	index := map[string]Setting{}
+	for _, setting := range slices.Backward(Settings()) {
+		index[variableName(setting.Name)] = setting
+		if setting.Kafka != "" {
+			index[variableName(setting.Kafka)] = setting
+		}
+	}
+	return index
+})
+
 // findSetting looks a setting up by its name, its flag or Kafka's name.
 func findSetting(name string) (Setting, error) {
 	wanted := variableName(name)
 	if wanted == "LOG_DIR" {
 		wanted = "LOG_DIRS"
 	}
+	if setting, found := settingsByVariable()[wanted]; found {
+		return setting, nil
+	}
 	var names []string
 	for _, setting := range Settings() {
-		if variableName(setting.Name) == wanted || setting.Kafka != "" && variableName(setting.Kafka) == wanted {
-			return setting, nil
-		}
 		names = append(names, setting.Name, setting.Kafka)
 	}
 	if end := strings.IndexAny(name, separators); end >= 0 { // a value after the wrong separator
