@@ -99,7 +99,7 @@ test-binary: # the one that internal/testkit/ringlogtest shares between packages
 	$(GO) build -ldflags=-w -o bin/test/ringlog ./cmd/ringlog
 
 check-programs: # in one command, which keeps every core busy and compiles each package once
-	$(GO) build -ldflags=-w -o bin/test/ ./cmd/ringlog ./tools/testreport $(STATICCHECK)
+	$(ROOMY) $(GO) build -ldflags=-w -o bin/test/ ./cmd/ringlog ./tools/testreport $(STATICCHECK)
 
 test: test-binary ## unit and end-to-end tests; those with kcat need `make tools` once
 	$(GOTEST) -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT) $(LONGEST) ./...
@@ -114,7 +114,7 @@ race: ## everything in which goroutines meet
 	$(GO) test -race -timeout=$(TEST_TIMEOUT) ./internal/test/killtest -skip='^($(NO_RACE_STORIES))$$'
 
 vet: # `go tool staticcheck` would ignore GOFLAGS and compile the standard library again
-	$(GO) vet ./...
+	$(ROOMY) $(GO) vet ./...
 	$(GO) build -ldflags=-w -o bin/test/ $(STATICCHECK)
 	$(BACKGROUND) $(ROOMY) bin/test/staticcheck ./...
 	$(if $(shell command -v tsc),tsc --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2022 internal/admin/console/assets/*.js,@echo "tsc is not installed; the console's scripts are not checked")
@@ -193,7 +193,7 @@ tools: ## installs by package name what the tests drive the broker with
 check: ## ends with the skipped tests and their reasons, and with the failures
 	@$(MAKE) --no-print-directory -j2 tools check-programs
 	@rm -f "$(SKIPS)"; $(MAKE) --no-print-directory -j2 --keep-going --old-file=test-binary $(CHECKS) \
-	  GOTEST='"$(CURDIR)/bin/test/testreport" "$(SKIPS)" $(GO) test'; \
+	  GOTEST='$(ROOMY) "$(CURDIR)/bin/test/testreport" "$(SKIPS)" $(GO) test -exec "env -u GOGC -u GOMEMLIMIT"'; \
 	  status=$$?; bin/test/testreport "$(SKIPS)"; exit $$status
 
 census: ## counts process-wide locks by call site under several loads; CENSUS holds flags, see docs/internals/testing.md

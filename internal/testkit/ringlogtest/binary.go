@@ -92,7 +92,7 @@ func buildShared(dir, target string) error {
 }
 
 func compile(target string) error {
-	return run("go", "build", "-ldflags=-w", fmt.Sprint("-race=", raceDetector), "-o", target, "ringlog/cmd/ringlog")
+	return run("env", "GOGC=400", "go", "build", "-ldflags=-w", fmt.Sprint("-race=", raceDetector), "-o", target, "ringlog/cmd/ringlog")
 }
 
 func run(name string, arguments ...string) error {
