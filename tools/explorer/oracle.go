@@ -303,7 +303,7 @@ func (l *ledger) inEffect(m mark, end ending) bool {
 func (l *ledger) isExcused(m mark, end ending) bool {
 	e := l.entries[m]
 	switch {
-	case e.excused || l.replaced(m) || l.compactedAsAborted(m):
+	case e.excused || l.replaced(m):
 		return true
 	case e.partition == metadataLog:
 		return false

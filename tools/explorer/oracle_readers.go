@@ -26,26 +26,6 @@ func (l *ledger) undecided(e entry) bool {
 	return e.outcomeLost || e.transactional && (l.reported[e.partition] || l.reported[transactionLog])
 }
 
-// compactedAsAborted reports whether compaction may remove a record because every copy of its commit marker was destroyed.
-// The evidence is that another record got the marker's offset.
-func (l *ledger) compactedAsAborted(m mark) bool {
-	e := l.entries[m]
-	if !e.outcomeLost || e.key == "" {
-		return false
-	}
-	marker := e.offset + 1
-	for _, later := range l.entries[m+1:] {
-		if later.partition != e.partition || later.offset != marker {
-			continue
-		}
-		if !later.transactional {
-			return true
-		}
-		marker++
-	}
-	return false
-}
-
 // isolation adds what is wrong with the view of read-committed consumers.
 func (l *ledger) isolation(end ending, details map[Class][]string) {
 	for at, m := range l.exposed {

@@ -313,26 +313,3 @@ func (s *scene) acceptEnd(replicas int, onDisk bool) *entry {
 }
 
 func everyReplica(partition) bool { return true }
-
-func TestCompactionOfATransactionWithoutItsMarker(t *testing.T) {
-	for name, test := range map[string]struct {
-		key         string
-		outcomeLost bool
-		next        int64
-		want        bool
-	}{
-		"marker replaced":   {"key", true, 2, true},
-		"marker kept":       {"key", true, 3, false},
-		"not compacted":     {"", true, 2, false},
-		"nothing destroyed": {"key", false, 2, false},
-	} {
-		l := ledger{entries: []entry{
-			{partition: orders, offset: 0, transactional: true, key: test.key, outcomeLost: test.outcomeLost},
-			{partition: orders, offset: 1, transactional: true},
-			{partition: orders, offset: test.next},
-		}}
-		if got := l.compactedAsAborted(0); got != test.want {
-			t.Errorf("%s: excused: %t", name, got)
-		}
-	}
-}
