@@ -45,6 +45,8 @@ type clusterRig struct {
 	recordingGaps atomic.Pointer[func(meta.Command) (meta.Result, error)]
 	// responding, if set, replaces the responses to peer calls.
 	responding atomic.Pointer[func(method string, response []byte) ([]byte, error)]
+	// dropsMarkers acknowledges markers from other brokers without writing them.
+	dropsMarkers atomic.Bool
 }
 
 type rigNode struct {
@@ -226,6 +228,9 @@ func (n *rigNode) call(ctx context.Context, id int32, method string, body []byte
 	}
 	if strings.HasPrefix(method, "lag.observe") {
 		other.observed.Add(1)
+	}
+	if method == "txn.markers" && n.rig.dropsMarkers.Load() {
+		body = []byte("{}")
 	}
 	response, err := other.ServePeerCall(ctx, n.NodeID(), method, body)
 	if responding := n.rig.responding.Load(); responding != nil && err == nil {

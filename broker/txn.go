@@ -26,6 +26,7 @@ type transactions struct {
 	// senders is the number of partitions whose sendMarkers is running. It belongs to the reconciler.
 	senders int32
 	running sync.WaitGroup
+	lost    lostMarkers
 }
 
 func (b *Broker) startTransactions(image *meta.Image) {
@@ -73,6 +74,7 @@ func (t *transactions) stop() {
 	if t.runtime != nil {
 		t.runtime.Close()
 	}
+	t.lost.stop()
 	t.running.Wait()
 }
 

@@ -134,7 +134,7 @@ func (w *hangingWatch) askCoordinators(ctx context.Context, open []txn.Open) (ma
 			return nil, fmt.Errorf("%w: %v", ErrCoordinatorUnavailable, err)
 		}
 		for _, claim := range claims {
-			claimed[claim] = true
+			claimed[claim] = !w.broker.txns.lost.failed(claim)
 		}
 	}
 	return claimed, nil
@@ -194,7 +194,7 @@ func (b *Broker) AbortHanging(ctx context.Context, p txn.Partition, producer txn
 	}
 	if p.Topic == meta.OffsetsTopic { // a later transaction has a higher serial number, and stays
 		_, err = AwaitGroup[*group.TransactionEnded](ctx, b.groups.ask(p.Number, &group.EndTransaction{Transaction: group.Transaction{ProducerID: producer.ID, Epoch: producer.Epoch, Serial: o.Serial}}))
-	} else {
+	} else if err = b.setHangingAside(ctx, o); err == nil {
 		_, err = AwaitGroup[*group.TransactionEnded](ctx, b.appendMarker(p, txn.Marker{Producer: producer, Serial: o.Serial}, engine.Append{Verified: true, IdleSince: end}))
 	}
 	if err != nil {

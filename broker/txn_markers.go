@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/txn"
 	"ringlog/meta"
+	"ringlog/replica"
 )
 
 // Bounds of the pause between attempts to complete a transaction.
@@ -47,9 +49,10 @@ func (b *Broker) takeDecisions(partition int32) {
 	for result := b.txns.ask(ctx, partition, &txn.Take{Again: true}); result.Err == nil; result = b.txns.ask(ctx, partition, &txn.Take{}) {
 		for _, d := range result.Decisions {
 			b.txns.running.Go(func() {
+				remaining := d.Partitions
 				retryUntil(ctx, func() bool {
-					d.Partitions = b.deliverMarker(ctx, d.Marker, d.Partitions)
-					return len(d.Partitions) == 0 && b.txns.ask(ctx, partition, &txn.Written{ID: d.ID, Marker: d.Marker}).Err == nil
+					remaining = b.deliverMarker(ctx, d, remaining)
+					return len(remaining) == 0 && b.txns.ask(ctx, partition, &txn.Written{ID: d.ID, Marker: d.Marker}).Err == nil
 				})
 			})
 		}
@@ -60,10 +63,13 @@ type markersRequest struct {
 	Marker     txn.Marker
 	Partitions []txn.Partition
 	ImageIndex uint64
+	// Epoch and Priors are as in txn.Decision. They are nil without meta.FeatureLostMarkers.
+	Epoch  *int16      `json:",omitempty"`
+	Priors []txn.Prior `json:",omitempty"`
 }
 
 // deliverMarker sends a marker to the leaders of partitions and returns the partitions that still need it. Deleted and mirrored ones do not.
-func (b *Broker) deliverMarker(ctx context.Context, marker txn.Marker, partitions []txn.Partition) (remaining []txn.Partition) {
+func (b *Broker) deliverMarker(ctx context.Context, d txn.Decision, partitions []txn.Partition) (remaining []txn.Partition) {
 	image, byLeader := b.Image(), map[int32][]txn.Partition{}
 	for _, name := range partitions {
 		if topic, ok := image.Topic(name.Topic); ok && !topic.ReadOnly() {
@@ -76,7 +82,11 @@ func (b *Broker) deliverMarker(ctx context.Context, marker txn.Marker, partition
 	var calls sync.WaitGroup
 	for leader, led := range byLeader {
 		calls.Go(func() {
-			failed, err := b.calls.markers.Call(ctx, leader, markersRequest{marker, led, image.Index})
+			request := markersRequest{Marker: d.Marker, Partitions: led, ImageIndex: image.Index}
+			if image.Finalized(meta.FeatureLostMarkers) {
+				request.Epoch, request.Priors = &d.Epoch, d.PriorsOf(led)
+			}
+			failed, err := b.calls.markers.Call(ctx, leader, request)
 			if err != nil {
 				failed = led
 			}
@@ -99,6 +109,8 @@ func (b *Broker) serveMarkers(ctx context.Context, r markersRequest) (failed []t
 		if m := r.Marker; p.Topic == meta.OffsetsTopic {
 			id := group.Transaction{ProducerID: m.Producer.ID, Epoch: m.Producer.Epoch, Serial: m.Serial}
 			results[i] = b.groups.ask(p.Number, &group.EndTransaction{Transaction: id, Commit: m.Commit})
+		} else if r.Epoch != nil {
+			results[i] = b.appendMarker(p, m, engine.Append{History: txnHistory(*r.Epoch, r.Priors, i)})
 		} else {
 			results[i] = b.appendMarker(p, m, engine.Append{})
 		}
@@ -106,6 +118,9 @@ func (b *Broker) serveMarkers(ctx context.Context, r markersRequest) (failed []t
 	for i, result := range results {
 		if _, err := awaitAnswer[*group.TransactionEnded](ctx, result); err != nil {
 			failed = append(failed, r.Partitions[i])
+			if lost, ok := errors.AsType[*replica.LostMarkerError](err); ok {
+				b.replaceLostMarker(txn.Claim{Partition: r.Partitions[i], ProducerID: r.Marker.Producer.ID}, lost)
+			}
 		}
 	}
 	return failed, nil

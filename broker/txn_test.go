@@ -45,7 +45,12 @@ func endTransaction(t *testing.T, b *broker.Broker, p txn.Producer, commit bool)
 
 // withProducer runs a test in which broker 2 coordinates a transactional producer.
 func withProducer(t *testing.T, test func(c *clusterRig, leader, coordinator *rigNode, p txn.Producer)) {
-	withCluster(t, func(c *clusterRig) {
+	withConfiguredProducer(t, nil, test)
+}
+
+func withConfiguredProducer(t *testing.T, configs map[int32]map[string]string, test func(c *clusterRig, leader, coordinator *rigNode, p txn.Producer)) {
+	withConfiguredCluster(t, configs, func(c *clusterRig) {
+		c.commit(meta.RaiseLevel{Level: meta.LevelMax})
 		_, err := c.nodes[2].FindTransactionCoordinator(c.Context(), transactionalID)
 		c.check(err)
 		settle()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"ringlog/engine"
 	"ringlog/internal/base/stages"
 	"ringlog/internal/txn"
 	"ringlog/meta"
@@ -23,6 +24,8 @@ type verifyResponse struct {
 	Rejected txn.Error
 	// Verified are the partitions that belong to the transaction although others were rejected.
 	Verified []txn.Partition `json:",omitempty"`
+	// Priors is as in txn.Result. It is nil without meta.FeatureLostMarkers.
+	Priors []txn.Prior `json:",omitempty"`
 }
 
 // verify sends add to its coordinator and returns the response. ErrUnverified is temporary.
@@ -55,24 +58,43 @@ func (b *Broker) serveVerify(ctx context.Context, r verifyRequest) (verifyRespon
 	}
 	r.Add.ID = string(r.ID)
 	result := b.askTransaction(ctx, r.Add.ID, &r.Add)
-	if rejected, ok := result.Err.(txn.Error); ok && rejected != txn.ErrConcurrent {
-		return verifyResponse{Rejected: rejected, Serial: result.Serial, Verified: result.Verified}, nil
+	if !b.Image().Finalized(meta.FeatureLostMarkers) {
+		result.Priors = nil
 	}
-	return verifyResponse{Serial: result.Serial}, result.Err
+	if rejected, ok := result.Err.(txn.Error); ok && rejected != txn.ErrConcurrent {
+		return verifyResponse{Rejected: rejected, Serial: result.Serial, Verified: result.Verified, Priors: result.Priors}, nil
+	}
+	return verifyResponse{Serial: result.Serial, Priors: result.Priors}, result.Err
 }
 
 func producerOf(batch record.Batch) txn.Producer {
 	return txn.Producer{ID: batch.ProducerID(), Epoch: batch.ProducerEpoch()}
 }
 
-// opensTransaction returns the producer of a checked batch that would open a transaction in its log, if there is one.
-func (p *Produce) opensTransaction() (txn.Producer, bool) {
-	for i := 0; len(p.TransactionalID) > 0 && i < len(p.group.Appends); i++ {
-		if a := &p.group.Appends[i]; a.Batch.Transactional() && !a.Log.InTransaction(a.Batch.ProducerID(), a.Batch.ProducerEpoch()) {
-			return producerOf(a.Batch), true
+// unverified is the read-only history of batches that their coordinator has not seen.
+var unverified engine.TxnHistory
+
+// opensTransaction returns the producer of a checked batch that would open a transaction in its log, or continue an
+// inherited one, if there is one. It also asks the shards to check the latter, because the logs' views can lag.
+func (p *Produce) opensTransaction() (producer txn.Producer, opens bool) {
+	if len(p.TransactionalID) == 0 {
+		return txn.NoProducer, false
+	}
+	checked := p.broker.Image().Finalized(meta.FeatureLostMarkers)
+	for i := range p.group.Appends {
+		a := &p.group.Appends[i]
+		if !a.Batch.Transactional() {
+			continue
+		}
+		if checked {
+			a.History = &unverified
+		}
+		if !opens {
+			producer = producerOf(a.Batch)
+			opens = !a.Log.InTransaction(producer.ID, producer.Epoch) || checked && a.Log.InheritedTransaction(producer.ID)
 		}
 	}
-	return txn.NoProducer, false
+	return producer, opens
 }
 
 // launchVerified launches p in the background after asking the coordinator. Later produces of its connection wait.
@@ -112,9 +134,13 @@ func (p *Produce) verify(producer txn.Producer) {
 		return // the shard rejects the batches, and keeps later ones from overtaking their retries
 	}
 	verified := txn.SetOf(response.Verified)
-	appends, partOf := p.group.Appends[:0], p.partOf[:0]
+	appends, partOf, asked := p.group.Appends[:0], p.partOf[:0], 0
 	for i, at := range p.partOf {
 		a := p.group.Appends[i]
+		if a.History != nil && belongs(a.Batch) {
+			a.History = txnHistory(producer.Epoch, response.Priors, asked)
+			asked++
+		}
 		if a.Verified, a.Serial = belongs(a.Batch), response.Serial; a.Verified && err != nil && !verified[p.txnPartition(at)] {
 			p.Parts[at].Err, p.Parts[at].AppendMillis = err, -1
 			continue

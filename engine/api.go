@@ -215,6 +215,9 @@ type Append struct {
 	Serial   int32
 	// IdleSince, unless 0, rejects a marker if its producer has a batch at or above that offset.
 	IdleSince int64
+	// History, unless nil, keeps a transactional batch or a marker apart from an earlier transaction whose marker was
+	// lost. The content is ignored for a batch that is not Verified.
+	History *TxnHistory
 
 	// BaseOffset, MaxTimestamp, StartOffset and Err are the answer, set before AppendOwner.Answered.
 	BaseOffset   int64

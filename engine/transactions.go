@@ -22,6 +22,21 @@ type TransactionView interface {
 	InTransaction(producerID int64, epoch int16) bool
 }
 
+// InheritedTransactions is an optional interface of a TransactionView.
+type InheritedTransactions interface {
+	// Inherited reports whether the producer has an open transaction that the present leader has not verified.
+	Inherited(producerID int64) bool
+}
+
+// TxnHistory is what a coordinator knows about the place of a transaction in one log.
+type TxnHistory struct {
+	// Epoch is the producer epoch of the transaction's batches.
+	Epoch int16
+	// Prior is the serial number of the previous transaction of that epoch in the log, or 0. Unsure makes it an upper bound.
+	Prior  int32
+	Unsure bool
+}
+
 // TransactionIndex is implemented by a Replica that tracks transactions.
 type TransactionIndex interface {
 	// Transactions returns the view that the engine publishes with each EffectUnstable.
@@ -44,6 +59,17 @@ func (l *Log) Aborted(dst []AbortedTxn, from, to int64) []AbortedTxn {
 func (l *Log) InTransaction(producerID int64, epoch int16) bool {
 	view := l.published.transactions.Load()
 	return view != nil && (*view).InTransaction(producerID, epoch)
+}
+
+// InheritedTransaction reports whether the producer's next batch with a History must be Verified although its transaction
+// is open. Any goroutine may call it.
+func (l *Log) InheritedTransaction(producerID int64) bool {
+	view := l.published.transactions.Load()
+	if view == nil {
+		return false
+	}
+	open, ok := (*view).(InheritedTransactions)
+	return ok && open.Inherited(producerID)
 }
 
 // transactionRules returns what compaction needs to resolve transactions, or nil if the replica tracks none.

@@ -176,10 +176,15 @@ func (r *EndTransaction) step(m *Machine, c call) {
 		return
 	}
 	t := m.makeTxn(r.ProducerID)
+	// Offsets of an earlier transaction have lost their outcome. If it was an abort, committing them would skip records.
+	earlier := len(t.pending) > 0 && t.Serial != 0 && t.Serial != r.Serial
+	if earlier {
+		c.effects.Event("offsets of a transaction whose outcome was lost are discarded; their records are consumed again", "producer_id", r.ProducerID)
+	}
 	for _, name := range slices.SortedFunc(maps.Keys(t.pending), compareOffsetNames) {
 		p := t.pending[name]
 		topic, exists := m.image.Topic(name.topic)
-		if r.Commit && (m.image.Index < p.imageIndex || exists && topic.ID == p.topicID) {
+		if r.Commit && !earlier && (m.image.Index < p.imageIndex || exists && topic.ID == p.topicID) {
 			m.setOffset(m.makeGroup(name.group), name.topic, p.topicID, p.committed)
 			c.effects.Append(offsetRecord(name.group, name.topic, p.topicID, &p.committed))
 			m.supersede(c, name, t)

@@ -44,6 +44,7 @@ const (
 	FeatureClientMetrics
 	FeatureDelegationTokens
 	FeatureKerberosReplays
+	FeatureLostMarkers
 	featureCount
 )
 
@@ -104,6 +105,7 @@ var featureTable = [featureCount]struct {
 	FeatureClientMetrics:    {"client-metrics", 3, onDemand, "Subscriptions to the metrics of clients"},
 	FeatureDelegationTokens: {"delegation-tokens", 3, onDemand, "Delegation tokens"},
 	FeatureKerberosReplays:  {"kerberos-replays", 3, whenFinalized, "Brokers accept Kerberos logins without mutual authentication, each only once"},
+	FeatureLostMarkers:      {"lost-markers", 3, whenFinalized, "A transaction whose marker was lost is set aside before it is aborted"},
 }
 
 // Features returns all features in the order of their levels.

@@ -186,15 +186,23 @@ func (p *Partition) produce(nowMillis int64, request *engine.Append, effects []e
 	if request.Mirrored || p.mirrored(p.epoch) {
 		return p.produceMirrored(nowMillis, request, effects)
 	}
+	var identity txnIdentity
 	if request.Batch.Control() {
 		if request.IdleSince > 0 && p.producers.appendedSince(request.Batch.ProducerID(), request.IdleSince) {
 			return append(effects, refusal(request, ErrInvalidTxnState))
 		}
-		if p.txns.obsolete(request) { // succeeds once the original is committed
+		if p.txns.obsolete(request) || p.txns.overtaken(request) { // succeeds once the original is committed
 			return p.retry(parked{append: request, baseOffset: -1, end: p.frontiers.Next}, effects)
 		}
+		if err := p.checkMarker(request); err != nil {
+			return append(effects, refusal(request, err))
+		}
 	} else if isSequenced(request.Batch) {
-		if err := p.txns.admit(request, p.producers.producersMax); err != nil {
+		err := p.txns.admit(request, p.producers.producersMax)
+		if err == nil {
+			identity, err = p.txns.identify(request)
+		}
+		if err != nil {
 			if err == ErrUnverified {
 				p.expectRetry(nowMillis, request)
 			}
@@ -220,6 +228,9 @@ func (p *Partition) produce(nowMillis int64, request *engine.Append, effects []e
 		queue = &p.leaderOnly
 	}
 	p.apply(request.Batch, baseOffset, nowMillis)
+	if identity.verified {
+		p.txns.remember(request.Batch.ProducerID(), identity)
+	}
 	queue.push(parked{
 		append:       request,
 		baseOffset:   baseOffset,

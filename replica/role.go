@@ -13,6 +13,7 @@ func (p *Partition) assume(nowMillis int64, role *engine.Role, effects []engine.
 	leading := role.Kind != engine.RoleFollower && !role.Isolated
 	if p.leading && (!leading || role.Epoch != p.epoch) {
 		effects = p.reject(effects, notLeader(role), func(parked) bool { return true })
+		p.txns.forgetIdentities()
 	}
 	if role.BelowMinISR && !p.role.BelowMinISR {
 		effects = p.reject(effects, ErrNotEnoughReplicasAfterAppend, func(w parked) bool { return !w.append.LeaderOnly })

@@ -198,6 +198,8 @@ type ProducerState struct {
 	TransactionStart int64
 	// MarkerSerial is the serial number of its last marker, or 0.
 	MarkerSerial int32
+	// TransactionEnd is the offset after the open transaction's last batch, or 0 if that is unknown.
+	TransactionEnd int64 `json:",omitempty"`
 }
 
 // ReadProducers returns the producers of a snapshot that AppendSnapshot made, the one that

@@ -21,8 +21,9 @@ var (
 
 // openTxn is a transaction that has records in the log and no marker.
 type openTxn struct {
-	first int64
-	epoch int16
+	first    int64
+	epoch    int16
+	identity txnIdentity // not in snapshots
 }
 
 // endedTxn is a transaction whose marker may not be committed yet.

@@ -119,6 +119,9 @@ func (t *txnState) describe(states []ProducerState, table *producerTable) []Prod
 		open, isOpen := t.open[s.ID]
 		last := t.markers[s.ID]
 		s.InTransaction, s.TransactionStart, s.MarkerSerial = isOpen, open.first, last.serial
+		if isOpen && table.endOf(s.ID) > open.first {
+			s.TransactionEnd = table.endOf(s.ID)
+		}
 		if last.epoch > s.Epoch {
 			s.Epoch, s.LastSequence = last.epoch, -1
 		}

@@ -153,7 +153,7 @@ func (s *Store) publish(h *header, staged string) (id string, err error) {
 // at another offset for a new leader.
 func (h *header) contains(other *header) bool {
 	return h.Log == other.Log && h.To == other.To && h.LastEpoch == other.LastEpoch && h.LastCRC == other.LastCRC &&
-		h.From <= other.From && len(h.Gaps) == 0 && !h.evicted()
+		h.From <= other.From && len(h.Gaps) == 0 && !h.evicted() && h.Reason != ReasonTransaction
 }
 
 // weakerThan reports whether h cannot replace other although it has its records: an accepted entry fails no status,

@@ -1,12 +1,28 @@
 package txn
 
-import "ringlog/coord"
+import (
+	"slices"
+
+	"ringlog/coord"
+)
 
 // Decision is a transaction whose markers have to be written.
 type Decision struct {
 	ID         string
 	Marker     Marker
 	Partitions []Partition // read-only
+	// Epoch is that of the transaction's batches. Priors has an element for each partition, or is nil.
+	Epoch  int16
+	Priors []Prior
+}
+
+// PriorsOf returns the Priors of some of the decision's partitions.
+func (d Decision) PriorsOf(partitions []Partition) (priors []Prior) {
+	for i := 0; d.Priors != nil && i < len(partitions); i++ {
+		at, _ := slices.BinarySearchFunc(d.Partitions, partitions[i], comparePartitions)
+		priors = append(priors, d.Priors[at])
+	}
+	return priors
 }
 
 // forceAbort aborts the open transaction and fences its producer. Only previous may then recover with Init.
@@ -32,11 +48,15 @@ func (m *Machine) decide(c call, e *entry, commit bool) {
 }
 
 func (e *entry) decision() Decision {
+	return Decision{ID: e.ID, Marker: e.marker(), Partitions: e.Partitions, Epoch: e.writer().Epoch, Priors: e.history.priors(e.Partitions)}
+}
+
+func (e *entry) marker() Marker {
 	marker := Marker{Producer: e.Producer, Serial: e.serial, Commit: e.State == PrepareCommit}
 	if e.previous != NoProducer && e.previous.ID != e.Producer.ID { // this transaction used the last epoch
 		marker.Producer = Producer{ID: e.previous.ID, Epoch: epochFinal}
 	}
-	return Decision{ID: e.ID, Marker: marker, Partitions: e.Partitions}
+	return marker
 }
 
 // requeue offers every incomplete decision again.
@@ -77,7 +97,7 @@ type Written struct {
 func (r *Written) step(m *Machine, c call) {
 	c.respond(Result{})
 	e := m.entries[r.ID]
-	if e == nil || !e.State.prepared() || e.decision().Marker != r.Marker {
+	if e == nil || !e.State.prepared() || e.marker() != r.Marker {
 		return
 	}
 	waiters := e.waiters

@@ -50,6 +50,7 @@ type entry struct {
 
 	heldBytes int64
 	waiters   []call
+	history   history
 }
 
 // Machine coordinates the transactional ids of one partition.
@@ -58,6 +59,8 @@ type Machine struct {
 	entries   map[string]*entry
 	open      map[string]*entry
 	heldBytes int64
+	// historyBytes is not part of heldBytes, so that it rejects no request.
+	historyBytes int64
 
 	decisions []Decision // not taken yet
 	taker     uint64     // token of the waiting Take, or 0
@@ -87,6 +90,7 @@ type Result struct {
 	Producer  Producer    // Init, End: what the client continues with
 	Serial    int32       // Add: of the open transaction
 	Verified  []Partition // Add with VerifyOnly and ErrInvalidState: the partitions that do belong to the transaction
+	Priors    []Prior     // Add: for each partition of the request, or nil
 	Decisions []Decision  // Take
 	Statuses  []Status    // Describe, List
 }
@@ -196,18 +200,26 @@ func (m *Machine) save(c call, e *entry) {
 }
 
 func (m *Machine) put(e *entry) {
+	if old := m.entries[e.ID]; old != nil {
+		e.history = old.history
+	}
 	m.remove(e.ID)
+	e.history = e.history.advance(e)
 	e.heldBytes = int64(entryBytes + len(e.ID) + partitionBytes*len(e.Partitions) + storedBytes(e.Partitions))
 	m.heldBytes += e.heldBytes
 	m.entries[e.ID] = e
 	if e.State.Open() {
 		m.open[e.ID] = e
 	}
+	if m.historyBytes += e.history.bytes; m.historyBytes > historyBytesMax {
+		m.forgetHistories()
+	}
 }
 
 func (m *Machine) remove(id string) {
 	if e := m.entries[id]; e != nil {
 		m.heldBytes -= e.heldBytes
+		m.historyBytes -= e.history.bytes
 		delete(m.entries, id)
 		delete(m.open, id)
 	}

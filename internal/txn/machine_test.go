@@ -72,7 +72,9 @@ func (r *rig) expect(request Request, want Result) {
 
 func (r *rig) complete(marker Marker) {
 	r.Helper()
-	r.expect(&Take{}, Result{Decisions: []Decision{{"a", marker, orders}}})
+	if d := r.send(&Take{}).Decisions; len(d) != 1 || d[0].ID != "a" || d[0].Marker != marker || !reflect.DeepEqual(d[0].Partitions, orders) {
+		r.Fatalf("decisions %+v, want the marker %+v", d, marker)
+	}
 	r.expect(&Written{"a", marker}, Result{})
 }
 

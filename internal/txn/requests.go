@@ -122,11 +122,11 @@ func (r *Add) step(m *Machine, c call) {
 	case err != nil:
 		c.reject(err)
 	case !slices.ContainsFunc(r.Partitions, missing):
-		c.respond(Result{Serial: e.serial})
+		c.respond(Result{Serial: e.serial, Priors: e.history.priors(r.Partitions)})
 	case r.VerifyOnly && !slices.ContainsFunc(r.Partitions, func(p Partition) bool { return !missing(p) }):
 		c.reject(ErrInvalidState)
 	case r.VerifyOnly:
-		c.respond(Result{Err: ErrInvalidState, Serial: e.serial, Verified: slices.DeleteFunc(slices.Clone(r.Partitions), missing)})
+		c.respond(Result{Err: ErrInvalidState, Serial: e.serial, Priors: e.history.priors(r.Partitions), Verified: slices.DeleteFunc(slices.Clone(r.Partitions), missing)})
 	case e.State.prepared():
 		e.wait(c)
 	default:
@@ -151,7 +151,7 @@ func (r *Add) extend(m *Machine, c call, e *entry) {
 	}
 	e.Partitions = slices.Clone(partitions) // without the capacity of duplicates
 	m.save(c, e)
-	c.respond(Result{Serial: e.serial})
+	c.respond(Result{Serial: e.serial, Priors: e.history.priors(r.Partitions)})
 }
 
 // End commits or aborts the open transaction. The response means that the decision is durable; markers follow.

@@ -57,8 +57,8 @@ func TestLateReportCompletesNoOtherTransaction(t *testing.T) {
 	first := Marker{p, 1, true}
 	r.expect(&End{"a", p, true, false, nil}, Result{Producer: p})
 	r.complete(first)
-	r.expect(&Add{"a", p, orders, false}, Result{Serial: 2})
-	r.expect(&Add{"a", p, orders, true}, Result{Serial: 2})
+	r.expect(&Add{"a", p, orders, false}, Result{Serial: 2, Priors: []Prior{{Serial: 1}}})
+	r.expect(&Add{"a", p, orders, true}, Result{Serial: 2, Priors: []Prior{{Serial: 1}}})
 	r.expect(&Written{"a", Marker{p, 2, false}}, Result{})
 	r.expect(&Written{"unknown", first}, Result{})
 	r.expectState(Ongoing)
@@ -165,7 +165,7 @@ func TestLimitsRejectWithoutChangingTheTransaction(t *testing.T) {
 	r.expect(&Add{"a", p, orders, false}, Result{Err: ErrConcurrent})
 	r.complete(Marker{p, 1, true})
 	r.full = false
-	r.expect(&Add{"a", p, partitions(partitionsWhenFull, 1), false}, Result{Serial: 2})
+	r.expect(&Add{"a", p, partitions(partitionsWhenFull, 1), false}, Result{Serial: 2, Priors: make([]Prior, partitionsWhenFull)})
 }
 
 func TestUnreadableRecordsStopTheLoad(t *testing.T) {

@@ -25,7 +25,7 @@ var (
 		broker: func(_ *Facts, b *Broker) string {
 			return countSalvage(b.Salvage.Accepted, "keeps %d record(s) that were given up or are presumed uncommitted, in %d salvaged range(s)")
 		},
-		remedy: "This broker acknowledged them with acks=1 and the next leader lacks them, an unclean election or a trim gave them up, a repair replaced them with a compacted copy, their leader deleted them for a reason that this broker could not confirm, or a crash interrupted their write before they were known to be committed. If disks were restored from snapshots, they may have been acknowledged. `ringlog salvage list` shows them. Until they are evicted you can run `ringlog salvage replay` or `ringlog salvage export`; `ringlog salvage drop` deletes them."}
+		remedy: "This broker acknowledged them with acks=1 and the next leader lacks them, an unclean election or a trim gave them up, their transaction was aborted without a known outcome, a repair replaced them with a compacted copy, their leader deleted them for a reason that this broker could not confirm, or a crash interrupted their write before they were known to be committed. If disks were restored from snapshots, they may have been acknowledged. `ringlog salvage list` shows them. Until they are evicted you can run `ringlog salvage replay` or `ringlog salvage export`; `ringlog salvage drop` deletes them."}
 	salvageEvicted = Rule{Kind: "salvage-evicted", Severity: Warning,
 		broker: func(_ *Facts, b *Broker) string {
 			return countSalvage(b.Salvage.Evicted, "has evicted %d record(s) in %d salvaged range(s)")

@@ -1,0 +1,161 @@
+package broker
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/group"
+	"ringlog/internal/salvage"
+	"ringlog/internal/txn"
+	"ringlog/meta"
+	"ringlog/replica"
+)
+
+// lostMarkerPause is the time between attempts to set aside one transaction.
+const lostMarkerPause = 10 * time.Second
+
+// lostMarkers aborts the transactions whose lost markers block their producers, after setting their records aside.
+type lostMarkers struct {
+	mu sync.Mutex
+	// running has the transactions in progress, and says whether an attempt has failed.
+	running map[txn.Claim]bool
+	stopped bool
+}
+
+// stop lets no further work begin.
+func (l *lostMarkers) stop() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.stopped = true
+}
+
+// failed reports whether a claim's marker cannot be written, so that the transaction is hanging.
+func (l *lostMarkers) failed(claim txn.Claim) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.running[claim]
+}
+
+// txnHistory converts element i of a coordinator's priors, which may be nil.
+func txnHistory(epoch int16, priors []txn.Prior, i int) *engine.TxnHistory {
+	h := &engine.TxnHistory{Epoch: epoch}
+	if i < len(priors) {
+		h.Prior, h.Unsure = priors[i].Serial, priors[i].Unsure
+	}
+	return h
+}
+
+// replaceLostMarker works in the background, because the copy can outlast a request. The coordinator retries its marker meanwhile.
+func (b *Broker) replaceLostMarker(claim txn.Claim, lost *replica.LostMarkerError) {
+	l := &b.txns.lost
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if _, running := l.running[claim]; running || l.stopped {
+		return
+	}
+	if l.running == nil {
+		l.running = map[txn.Claim]bool{}
+	}
+	l.running[claim] = false
+	b.txns.running.Go(func() {
+		for ; b.closing.Err() == nil; sleep(b.closing, lostMarkerPause) {
+			err := b.abortLost(b.closing, claim, lost)
+			if err == nil {
+				break
+			}
+			b.log.Error("cannot set aside a transaction that has lost its marker; its producer waits", "topic", claim.Topic, "partition", claim.Number,
+				"producer_id", claim.ProducerID, "error", err, "remedy", "free disk space, raise ringlog.salvage.max.bytes, or run ringlog txn hanging --abort")
+			l.mu.Lock()
+			l.running[claim] = true
+			l.mu.Unlock()
+		}
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		delete(l.running, claim)
+	})
+}
+
+// abortLost fails only if the records cannot be set aside. After any other failure, the coordinator's next marker starts over.
+func (b *Broker) abortLost(ctx context.Context, claim txn.Claim, lost *replica.LostMarkerError) error {
+	t, err := b.findOpenTransaction(ctx, claim, lost.First)
+	if err != nil {
+		return nil
+	}
+	// An unclean election has accepted the loss of the markers of earlier leaders.
+	p := &t.topic.Partitions[claim.Number]
+	accepted := lost.Unsure || p.AcceptedLossOf(epochAt(t.log.State().Epochs, lost.First))
+	if err := b.setTransactionAside(ctx, t, accepted); err != nil {
+		return err
+	}
+	marker := txn.Marker{Producer: txn.Producer{ID: t.ID, Epoch: lost.ProducerEpoch}, Serial: t.MarkerSerial}
+	unchanged := engine.Append{Verified: true, IdleSince: t.TransactionEnd, CheckEpoch: true, Epoch: lost.LeaderEpoch}
+	if _, err := AwaitGroup[*group.TransactionEnded](ctx, b.appendMarker(claim.Partition, marker, unchanged)); err == nil {
+		b.log.Warn("a transaction whose marker may be lost was set aside and aborted", "topic", claim.Topic, "partition", claim.Number, "producer_id", t.ID, "from", lost.First)
+	}
+	return nil
+}
+
+func epochAt(epochs engine.Epochs, offset int64) int32 {
+	for _, e := range slices.Backward(epochs) {
+		if e.Start <= offset {
+			return e.Epoch
+		}
+	}
+	return 0
+}
+
+// openTransaction is one in a log that this broker leads.
+type openTransaction struct {
+	ActiveProducer
+	topic     *Topic
+	partition int32
+	log       *engine.Log
+}
+
+func (b *Broker) findOpenTransaction(ctx context.Context, claim txn.Claim, first int64) (t openTransaction, err error) {
+	if t.topic, err = b.Topic([]byte(claim.Topic)); err != nil {
+		return t, err
+	}
+	if t.log, err = b.leaderLog(t.topic, claim.Number, LeaderEpochAny); err != nil {
+		return t, err
+	}
+	producers, err := b.localProducers(ctx, t.topic, claim.Number)
+	at := slices.IndexFunc(producers, func(p ActiveProducer) bool {
+		return p.ID == claim.ProducerID && p.InTransaction && p.TransactionStart == first
+	})
+	end := t.log.Frontiers().Next
+	if err != nil || at < 0 || producers[at].TransactionEnd > end { // its last batch is not readable yet
+		return t, cmp.Or(err, errNotHanging)
+	}
+	t.ActiveProducer, t.partition = producers[at], claim.Number
+	t.TransactionEnd = cmp.Or(t.TransactionEnd, end)
+	return t, nil
+}
+
+// setTransactionAside copies the records to salvage, because compaction deletes them after an abort.
+func (b *Broker) setTransactionAside(ctx context.Context, t openTransaction, accepted bool) error {
+	disk, open := t.log.Disk(), b.openForSalvage(t.log)
+	open.State.Frontiers = t.log.Frontiers()
+	source, err := salvage.NewSource(b.logDirectory(disk, t.log.ID().String()), open)
+	if err != nil {
+		return err
+	}
+	request := salvage.Request{Topic: t.topic.Name, TopicID: t.topic.ID, Partition: t.partition, Log: meta.LogID(t.log.ID()), From: t.TransactionStart, Accepted: accepted}
+	return b.salvage.store.AddTransaction(ctx, disk, request, t.TransactionEnd, t.ID, source)
+}
+
+// setHangingAside precedes an operator's abort.
+func (b *Broker) setHangingAside(ctx context.Context, o txn.Open) error {
+	if !b.Image().Finalized(meta.FeatureLostMarkers) {
+		return nil
+	}
+	t, err := b.findOpenTransaction(ctx, o.Claim(), o.FirstOffset)
+	if err != nil {
+		return err
+	}
+	return b.setTransactionAside(ctx, t, true)
+}

@@ -1,0 +1,65 @@
+package replica
+
+import (
+	"errors"
+	"reflect"
+	"testing"
+
+	"ringlog/engine"
+)
+
+func TestNoBatchOrMarkerJoinsAnEarlierTransaction(t *testing.T) {
+	with := func(a engine.Append, epoch int16, prior int32) engine.Append {
+		a.History = &engine.TxnHistory{Epoch: epoch, Prior: max(prior, -prior), Unsure: prior < 0}
+		return a
+	}
+	ignored := errors.New("succeeded without being appended")
+	lost, unsure := &LostMarkerError{First: 2, ProducerEpoch: 2}, &LostMarkerError{First: 2, ProducerEpoch: 2, Unsure: true}
+	// Transaction 3 has ended and 5 is open, in epoch 2. A negative prior is unsure.
+	for name, c := range map[string]struct {
+		inherited bool
+		appends   []engine.Append
+		want      error
+	}{
+		"unverified batch":          {false, []engine.Append{with(data(7, 2, 2, 0), 0, 0)}, nil},
+		"batch of another serial":   {false, []engine.Append{with(data(7, 2, 2, 6), 2, 3)}, ErrInvalidTxnState},
+		"own abort after a loss":    {false, []engine.Append{with(abort(7, 2, 5), 2, 4)}, nil},
+		"commit of a later serial":  {false, []engine.Append{with(endMarker(7, 2, 6, true), 2, 3)}, lost},
+		"abort of an older serial":  {false, []engine.Append{with(abort(7, 2, 4), 2, 3)}, ignored},
+		"inherited, unverified":     {true, []engine.Append{with(data(7, 2, 2, 0), 0, 0)}, ErrUnverified},
+		"inherited, verified once":  {true, []engine.Append{with(data(7, 2, 2, 5), 2, 3), with(data(7, 2, 3, 0), 0, 0)}, nil},
+		"inherited, later batch":    {true, []engine.Append{with(data(7, 2, 2, 6), 2, 5)}, ErrInvalidTxnState},
+		"inherited, own abort":      {true, []engine.Append{with(abort(7, 3, 5), 2, 3)}, nil},
+		"inherited, low bound":      {true, []engine.Append{with(abort(7, 2, 5), 2, -2)}, nil},
+		"inherited, later abort":    {true, []engine.Append{with(abort(7, 2, 6), 2, 5)}, lost},
+		"inherited, likely commit":  {true, []engine.Append{with(endMarker(7, 2, 5, true), 2, 4)}, nil},
+		"inherited, later epoch":    {true, []engine.Append{with(endMarker(7, 3, 6, true), 3, 0)}, lost},
+		"inherited, older epoch":    {true, []engine.Append{with(abort(7, 2, 4), 1, 0)}, ignored},
+		"inherited, unsure history": {true, []engine.Append{with(data(7, 2, 2, 6), 2, -5), with(abort(7, 2, 6), 2, -5)}, unsure},
+	} {
+		t.Run(name, func(t *testing.T) {
+			for _, restart := range []bool{false, true} {
+				l := newReplicatedLog(t, Options{})
+				l.write(data(7, 2, 0, 3), abort(7, 2, 3), with(data(7, 2, 1, 5), 2, 3))
+				if next := l.role; c.inherited && restart {
+					l.restart()
+				} else if c.inherited {
+					next.Epoch++
+					l.assume(next)
+				}
+				l.write(c.appends[:len(c.appends)-1]...)
+				end := l.frontiers.Next
+				a := l.produce(c.appends[len(c.appends)-1])
+				l.commit()
+				got, appended := l.outcomes[a], l.frontiers.Next > end
+				if got == nil && !appended {
+					got = ignored
+				}
+				lost.LeaderEpoch, unsure.LeaderEpoch = l.role.Epoch, l.role.Epoch
+				if !reflect.DeepEqual(got, c.want) || got != nil && appended {
+					t.Errorf("restarted %t: %#v (appended %t), want %#v", restart, got, appended, c.want)
+				}
+			}
+		})
+	}
+}
