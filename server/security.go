@@ -38,6 +38,7 @@ type secured struct {
 	peerAccess    peer.Access
 	toolGuard     *security.Listener // of the controller endpoint; nil if it is off
 	toolsOff      error              // why
+	toolsMutual   bool               // toolGuard requires mutual authentication because the operator has not chosen
 	protocols     map[string]string  // by listener name
 	auditFile     *os.File
 	auditQueue    *logqueue.Queue // in front of auditFile
@@ -122,7 +123,7 @@ func (r *resolved) resolveSecurity() (err error) {
 		return err
 	}
 	r.toolGuard, r.toolsOff = r.resolveControllerEndpoint()
-	return errors.Join(r.checkControllerLogin(), r.checkAdminCertificate(), r.checkSecurityApprovals())
+	return errors.Join(r.resolveMutualKerberos(), r.checkControllerLogin(), r.checkAdminCertificate(), r.checkSecurityApprovals())
 }
 
 // resolvePeerSecurity takes the PEER entry, or else what Kafka's controller and inter-broker settings ask for.
@@ -190,10 +191,6 @@ func (r *resolved) peerLoginListeners() []string {
 		names = append(names, protocol)
 	}
 	return names
-}
-
-func (r *resolved) exposesKerberosLogins() bool {
-	return slices.ContainsFunc(r.clientEndpoints(), func(e *endpoint) bool { return e.guard.ExposesKerberosLogins() })
 }
 
 // openSecurity opens the audit log and the replay cache and fetches token keys, before any port is open.

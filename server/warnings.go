@@ -47,11 +47,7 @@ func (r *resolved) warnings(ctx context.Context) []SettingWarning {
 		all = append(all, SettingWarning{clientAuthSetting, "as in Kafka, SASL_SSL listeners ignore this setting without a listener prefix",
 			"it makes no client present a certificate", "set " + listenerPrefix + "NAME." + clientAuthSetting + " instead, or remove the setting", true})
 	}
-	if r.exposesKerberosLogins() {
-		all = append(all, SettingWarning{Setting: "ringlog.kerberos.mutual.only", Problem: "a listener without TLS accepts Kerberos logins without mutual authentication",
-			Consequence: "an eavesdropper can use such a login before it arrives, or replay it in another cluster that has the same key",
-			Remedy:      "use SASL_SSL, or set this to true after giving Java clients javax.security.sasl.server.authentication=true"})
-	}
+	all = append(all, r.kerberosWarnings()...)
 	if r.security.HasWeakTokenKey() {
 		all = append(all, SettingWarning{Setting: "delegation.token.secret.key", Problem: "the key is shorter than 32 bytes or repetitive",
 			Consequence: "the holder of a token can guess the key offline, and then needs only the id of another token to log in with it",

@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"math"
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -11,6 +13,7 @@ import (
 
 	"ringlog/internal/security/kerberos"
 	"ringlog/meta"
+	"ringlog/raftctl"
 )
 
 func TestLoginFixture(t *testing.T) {
@@ -201,6 +204,25 @@ func TestJoinUsesClockOfJoiningNode(t *testing.T) {
 	c.check(err)
 	if _, err := c.nodes[0].admit(c.ctx, joiner, request); err == nil || !strings.Contains(err.Error(), "#wrong-clocks") {
 		t.Errorf("join: %v", err)
+	}
+}
+
+func TestJoinFailsUnlessLostLoginsAreClosed(t *testing.T) {
+	c := startTokenCluster(t, 1)
+	n := c.nodes[0]
+	joiner, err := n.probe(c.ctx, c.emptyNode(2, 1).identity().Address)
+	c.check(err)
+	tooMany := slices.Repeat([]int64{math.MaxInt64}, raftctl.CommandBytesMax/8) // fails this proposal and no other
+	_, err = n.admit(c.ctx, joiner, joinRequest{ClockMillis: time.Now().UnixMilli(), LostLoginMinutes: tooMany})
+	if _, joined := n.image().Member(2); joined || !errors.Is(err, raftctl.ErrTooLarge) {
+		t.Fatalf("joined: %t, %v", joined, err)
+	}
+	c.await("the join", func() bool {
+		_, err := n.admit(c.ctx, joiner, joinRequest{ClockMillis: time.Now().UnixMilli(), LostLoginMinutes: []int64{7}})
+		return err == nil
+	})
+	if voters := n.image().LoginVoters(7); !slices.Equal(voters, []meta.LoginVoter{{ID: meta.WithdrawnLoginVoter}}) {
+		t.Errorf("voters of the closed minute: %v", voters)
 	}
 }
 

@@ -15,7 +15,6 @@ import (
 const (
 	kerberosService = "sasl.kerberos.service.name"
 	kerberosRules   = "sasl.kerberos.principal.to.local.rules"
-	kerberosMutual  = "ringlog.kerberos.mutual.only"
 
 	// kerberosFrameBytesMax has room for Active Directory's largest token, of 64 KiB.
 	kerberosFrameBytesMax = 128 << 10
@@ -48,7 +47,7 @@ func (l *Listener) configureKerberos(s scope, log *slog.Logger) error {
 	if l.kerberos, err = kerberos.NewAcceptor(l.authority.Kerberos, login.Principal, login.Keytab, rules, l.authority.Replays); err != nil {
 		return fmt.Errorf("GSSAPI: %w", err)
 	}
-	l.kerberos.RequireMutual = s.get(kerberosMutual) == "true"
+	l.kerberos.RequireMutual = s.get(KerberosMutual) == "true"
 	if login.Service != "" && !strings.HasPrefix(login.Principal, login.Service+"/") {
 		log.Warn("the Kerberos service name differs from the principal; clients must use the principal's", "listener", l.name, "service", login.Service, "principal", login.Principal)
 	}
@@ -59,6 +58,9 @@ func (l *Listener) configureKerberos(s scope, log *slog.Logger) error {
 func (l *Listener) ExposesKerberosLogins() bool {
 	return l != nil && l.kerberos != nil && l.TLS == nil && !l.kerberos.RequireMutual
 }
+
+// RequireMutualKerberos must be called before the first session starts. REQUIRES: the listener has GSSAPI.
+func (l *Listener) RequireMutualKerberos() { l.kerberos.RequireMutual = true }
 
 // acceptsPasswords is false if the listener has only mechanisms without passwords.
 func (l *Listener) acceptsPasswords() bool {

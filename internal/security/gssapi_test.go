@@ -34,9 +34,9 @@ func TestKerberosSettings(t *testing.T) {
 			t.Errorf("%s=%s: %v", row.name, row.value, err)
 		}
 	}
-	strict := Settings{saslMechanisms: "GSSAPI", jaasConfig: login, kerberosMutual: "true"}
+	strict := Settings{saslMechanisms: "GSSAPI", jaasConfig: login, KerberosMutual: "true"}
 	if l, err := strict.NewListener(a, slog.Default(), "SASL_PLAINTEXT", "A"); err != nil || !l.kerberos.RequireMutual || l.ExposesKerberosLogins() {
-		t.Errorf("%s has no effect: %v", kerberosMutual, err)
+		t.Errorf("%s has no effect: %v", KerberosMutual, err)
 	}
 	if unused := (Settings{saslMechanisms: "GSSAPI", kerberosService: "kafka", kerberosRules: "x"}).Unused(map[string]string{"A": "PLAINTEXT"}); unused != nil {
 		t.Errorf("%v would stop a broker without SASL", unused)

@@ -97,12 +97,15 @@ func (s *Session) Step(ctx context.Context, message []byte) (response []byte, li
 	return []byte(result.response), lifetime, nil
 }
 
-// reject gives every failure the same error and the same delay.
+// reject gives every failure the same delay, and all invalid credentials the same error.
 func (s *Session) reject(began time.Time, user string, reason error) error {
 	s.auditFailure(user, reason)
 	time.Sleep(s.listener.FailureDelay - time.Since(began))
 	if errors.Is(reason, kerberos.ErrTransient) {
 		return ErrRetryLogin
+	}
+	if errors.Is(reason, kerberos.ErrNotMutual) {
+		return fmt.Errorf("%w: %w", ErrAuthentication, kerberos.ErrNotMutual)
 	}
 	return ErrAuthentication
 }

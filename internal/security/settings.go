@@ -16,6 +16,7 @@ const (
 	AuditFile           = "ringlog.audit.log.file"
 	InterBrokerProtocol = "security.inter.broker.protocol"
 	InterBrokerListener = "inter.broker.listener.name"
+	KerberosMutual      = "ringlog.kerberos.mutual.only"
 )
 
 const (
@@ -107,7 +108,7 @@ var auxiliary = []Definition{
 	{tokenCheckPeriod, "3600000", "How often expired delegation tokens are removed.", ""},
 	{kerberosService, "", "Service name that Kerberos clients use: the first part of the broker's principal.", ""},
 	{kerberosRules, "DEFAULT", "Rules that map a Kerberos principal to a user name.", ""},
-	{kerberosMutual, "false", "Reject Kerberos logins without mutual authentication.", "true,false"},
+	{KerberosMutual, "", "Whether to reject Kerberos logins without mutual authentication: true or false. Required for GSSAPI without TLS, except on loopback.", "true,false"},
 	{oauthAnyIssuer, "false", "Accept tokens of any issuer if none is expected.", ""},
 	{oauthAnyAudience, "false", "Accept tokens for any audience if none is expected.", ""},
 	{oauthValidator, "", "Kafka's DefaultJwtValidator or BrokerJwtValidator, by its full class name. Both mean the built-in checks.",
@@ -150,7 +151,8 @@ func normalize(name string) string {
 func Find(name string) (Definition, bool) {
 	name = normalize(name)
 	for _, d := range Definitions {
-		perListener := strings.HasPrefix(d.Name, "ssl.") || strings.HasPrefix(d.Name, "sasl.") || d.Name == reauthMillis
+		perListener := strings.HasPrefix(d.Name, "ssl.") || strings.HasPrefix(d.Name, "sasl.") || d.Name == reauthMillis ||
+			d.Name == KerberosMutual // so that Set rejects the prefix
 		if name == d.Name || perListener && strings.HasPrefix(name, listenerPrefix) && strings.HasSuffix(name, "."+d.Name) {
 			return d, true
 		}
@@ -161,6 +163,9 @@ func Find(name string) (Definition, bool) {
 // Set checks and stores a value. REQUIRES: Find knows the name.
 func (s Settings) Set(name, value string) error {
 	d, _ := Find(name)
+	if d.Name == KerberosMutual && normalize(name) != d.Name {
+		return fmt.Errorf("this setting cannot be limited to a listener; set %s instead", d.Name)
+	}
 	if choices := split(d.choices, ","); len(choices) > 0 && value != "" {
 		at := slices.IndexFunc(choices, func(choice string) bool { return strings.EqualFold(choice, value) })
 		if at < 0 {

@@ -60,10 +60,8 @@ func (f *fixture) kerberosLogIn(messages [][]byte) net.Conn {
 func TestDelegationTokenOfKerberosUser(t *testing.T) {
 	t.Parallel()
 	f := startKerberos(t, t.TempDir())
-	for _, setting := range []string{"ringlog.kerberos.mutual.only", "delegation.token.secret.key"} {
-		if !slices.ContainsFunc(f.config.Warnings(f.ctx), func(w server.SettingWarning) bool { return w.Setting == setting }) {
-			t.Errorf("no warning about %s", setting)
-		}
+	if !slices.ContainsFunc(f.config.Warnings(f.ctx), func(w server.SettingWarning) bool { return w.Setting == "delegation.token.secret.key" }) {
+		t.Error("no warning about the weak key")
 	}
 	producer := f.client(f.open, clientauth.Config{})
 	must(kadm.NewClient(producer).CreateTopic(f.ctx, 1, 1, nil, name))
@@ -89,6 +87,22 @@ func TestDelegationTokenOfKerberosUser(t *testing.T) {
 	})
 	if !strings.Contains(before, "while valid") || strings.Contains(after, "once revoked") {
 		t.Errorf("fetched %q before the revocation and %q after it", before, after)
+	}
+}
+
+func TestKerberosMutualHintNeedsValidLogin(t *testing.T) {
+	t.Parallel()
+	f := startKerberos(t, t.TempDir(), "ringlog.kerberos.mutual.only=true")
+	stale := kit.NewLogin(t, "alice@"+kit.Realm)
+	stale.Authenticator.CTime = stale.Authenticator.CTime.Add(-time.Hour)
+	for kind, message := range map[string][]byte{"valid": loginAhead(t)[0], "stale": stale.Messages(t)[0], "malformed": {1}} {
+		r := must(ringlogtest.Exchange[*kmsg.SASLAuthenticateResponse](f.kerberosLogIn(nil), &kmsg.SASLAuthenticateRequest{SASLAuthBytes: message}))
+		if r.ErrorCode != kerr.SaslAuthenticationFailed.Code {
+			t.Fatalf("%s login: error %d", kind, r.ErrorCode)
+		}
+		if strings.Contains(*r.ErrorMessage, "javax.security.sasl.server.authentication=true") != (kind == "valid") {
+			t.Errorf("%s login: %s", kind, *r.ErrorMessage)
+		}
 	}
 }
 

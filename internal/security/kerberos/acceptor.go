@@ -18,13 +18,15 @@ import (
 // ErrTransient marks a failed login that may succeed if the client tries again.
 var ErrTransient = errors.New("the client may retry")
 
+// ErrNotMutual may be shown to the client: it is returned only for a valid ticket with a current authenticator.
+var ErrNotMutual = errors.New("the broker requires mutual authentication; in Java, set the client property javax.security.sasl.server.authentication=true")
+
 var (
 	errReplay      = errors.New("the authenticator was replayed")
 	errNotYetValid = errors.New("the ticket is not yet valid")
 	errExpired     = errors.New("the ticket has expired")
 	errSkew        = errors.New("the client's clock differs by more than clockskew")
 	errOtherClient = errors.New("the authenticator and the ticket name different clients")
-	errNotMutual   = errors.New("the client did not ask for mutual authentication; in Java, set javax.security.sasl.server.authentication=true")
 	errCipher      = errors.New("the encryption type is not permitted")
 )
 
@@ -148,7 +150,7 @@ func (e *Exchange) accept(request *messages.APReq, message []byte, now time.Time
 	case isMutual(authenticator):
 		return nil // see proveIdentity
 	case a.RequireMutual:
-		return errNotMutual
+		return ErrNotMutual
 	}
 	return a.replays.admit(Login{Client: e.Principal, Digest: digestOf(request.EncryptedAuthenticator.Cipher), Created: created,
 		Received: now, Skew: a.config.skew, Strict: a.replays.Strict}, started)

@@ -139,7 +139,7 @@ func TestKerberosRequiringMutualAuthentication(t *testing.T) {
 	expectProgram(t, true, "", "kinit", "-kt", b.keytab, "carol")
 	expectProgram(t, true, "secured", "kcat", "-L", "-b", b.address, "-F", kit.WriteFile(t, kcatClient))
 	for mutual, want := range map[string]tool{
-		"": {"TopicCommand", "--list", 1, []string{"authentication failed"}},
+		"": {"TopicCommand", "--list", 1, []string{"authentication failed", "javax.security.sasl.server.authentication=true"}},
 		"javax.security.sasl.server.authentication=true": {"TopicCommand", "--list", 0, []string{"secured"}},
 	} {
 		file := kit.WriteFile(t, gssapiClient+"sasl.jaas.config="+keytabLogin("carol", b.keytab)+";\n"+mutual)
