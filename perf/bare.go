@@ -64,6 +64,7 @@ func Bare(ctx context.Context, options BareOptions) (report Report, err error) {
 	if err := errors.Join(options.Validate(), options.Server.Validate()); err != nil {
 		return report, err
 	}
+	setDefault(&options.Timeout, drainTimeout)
 	server, err := startBareServer(ctx, &options)
 	if err != nil {
 		return report, err

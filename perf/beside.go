@@ -223,7 +223,7 @@ func (r *besideRun) read(ctx context.Context, count int, from int64, running *sy
 	for range count {
 		prepared, err := newReading(ctx, ConsumeOptions{
 			Brokers: r.options.Producer.Brokers, Topic: r.options.Producer.Topic, Connections: 1, FromOffset: from, Repeat: from != FromEnd,
-			Duration: readersDurationMax, EndToEnd: from == FromEnd, Dial: r.options.Producer.Dial,
+			Duration: readersDurationMax, EndToEnd: from == FromEnd, Dial: r.options.Producer.Dial, Timeout: r.options.Producer.Timeout,
 		})
 		if err != nil {
 			for _, other := range all {

@@ -29,7 +29,7 @@ const (
 	// openLoopPatience is how long after its end an open loop still sends what was due in it. A
 	// stall at the end would else take with it the requests that it delayed.
 	openLoopPatience = 10 * time.Second
-	// drainTimeout is how long replies may take after the last send.
+	// drainTimeout is how long replies may take after the last send, without Load.Timeout.
 	drainTimeout = 60 * time.Second
 )
 
@@ -41,6 +41,7 @@ type producer struct {
 	records   int64              // per request
 	depth     int
 	acks      int16
+	timeout   time.Duration
 	budget    *budget
 	pace      *pace                   // nil: closed loop
 	observer  Observer                // optional
@@ -134,6 +135,7 @@ func newProducer(ctx context.Context, address string, templates []*produceTempla
 		records:    int64(records),
 		depth:      load.Depth,
 		acks:       load.Acks,
+		timeout:    load.Timeout,
 		observer:   load.Observer,
 		slots:      make([]slot, load.Depth),
 		writerWake: make(chan struct{}, 1),
@@ -225,7 +227,15 @@ func (p *producer) finish() {
 		_ = p.socket.Close() // the reader, if any, waits for nothing
 		return
 	}
-	_ = p.socket.SetReadDeadline(time.Now().Add(drainTimeout)) // fails only when it is closed
+	if p.timeout <= 0 {
+		_ = p.socket.SetReadDeadline(time.Now().Add(drainTimeout)) // fails only when it is closed
+	}
+}
+
+// progress is a watchdog.Progress. A request counts as sent while its write blocks.
+func (p *producer) progress() (completed int64, waiting bool) {
+	completed = p.received.Load()
+	return completed, completed < p.sent.Load()
 }
 
 // room waits until the window is open and returns by how much.

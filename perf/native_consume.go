@@ -14,11 +14,13 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ringlog/client"
+	"ringlog/internal/bench/watchdog"
 )
 
 // nativeConsumer uses the counters of a raw consumer.
 type nativeConsumer struct {
 	consumer
+	cluster *client.Client
 	client  *client.Consumer
 	cursors map[client.TopicPartition]cursor
 
@@ -85,7 +87,7 @@ func newNativeConsumers(ctx context.Context, c *client.Client, o *ConsumeOptions
 		for partition := i; partition < len(ends); partition += o.Connections {
 			config.Partitions[client.TopicPartition{Topic: o.Topic, Partition: int32(partition)}] = from
 		}
-		r := &nativeConsumer{consumer: consumer{options: o, latency: NewHistogram()}, cursors: map[client.TopicPartition]cursor{}, initialEnds: initialEnds}
+		r := &nativeConsumer{consumer: consumer{options: o, latency: NewHistogram()}, cursors: map[client.TopicPartition]cursor{}, initialEnds: initialEnds, cluster: c}
 		if r.client, err = c.NewConsumer(ctx, config); err != nil {
 			return nil, err
 		}
@@ -116,6 +118,11 @@ func (r *nativeConsumer) read(ctx context.Context, count func(records int)) erro
 		if err := r.checkProgress(time.Now(), offsets, len(records)); err != nil {
 			return err
 		}
+		if len(records) == 0 {
+			if err := r.checkLeaders(ctx); err != nil {
+				return err
+			}
+		}
 		for at, offset := range offsets {
 			if c, active := r.cursors[at]; !active || offset < c.end {
 				continue
@@ -137,11 +144,31 @@ func (r *nativeConsumer) checkProgress(now time.Time, offsets map[client.TopicPa
 	if timeout := r.options.Timeout; timeout > 0 && now.Sub(r.progressed) > timeout {
 		for at, offset := range offsets {
 			if offset < r.initialEnds[at.Partition] {
-				return fmt.Errorf("perf: waiting for offset %d of partition %d: %w", offset, at.Partition, context.DeadlineExceeded)
+				return fmt.Errorf("perf: waiting for offset %d of partition %d: %w", offset, at.Partition, watchdog.TimedOut(timeout))
 			}
 		}
 	}
 	return nil
+}
+
+// checkLeaders tells an idle topic from a frozen broker, which look the same to Poll.
+func (r *nativeConsumer) checkLeaders(ctx context.Context) error {
+	timeout := r.options.Timeout
+	if timeout <= 0 || time.Since(r.progressed) <= timeout {
+		return nil
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, watchdog.TimedOut(timeout))
+	defer cancel()
+	for {
+		_, err := r.cluster.Offsets(ctx, r.options.Topic, client.Latest())
+		if ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if !errors.Is(err, client.ErrTimeout) { // the client's own limit may be shorter
+			r.progressed = time.Now()
+			return err
+		}
+	}
 }
 
 func (r *nativeConsumer) measure(records []client.Record) {

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ringlog/client"
+	"ringlog/internal/bench/watchdog"
 	"ringlog/record"
 )
 
@@ -88,15 +89,32 @@ func generateNative(ctx context.Context, c *client.Client, o *ProduceOptions, re
 	report.Started = time.Now()
 	schedule(producers, &o.Load, 1, report.Started)
 	windows := startWindows(&o.Load, producers, o.ServerPID, report.Started)
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
 	group, ctx := errgroup.WithContext(ctx)
+	var flows []watchdog.Progress
 	for i := range senders {
-		group.Go(func() error { return errors.Join(senders[i].send(ctx), senders[i].client.Close(ctx)) })
+		flows = append(flows, senders[i].progress)
+		group.Go(func() error {
+			defer senders[i].finished.Store(true)
+			return errors.Join(senders[i].send(ctx), senders[i].client.Close(ctx))
+		})
 	}
+	defer watchdog.Start(o.Timeout, fail, flows...)()
 	err = group.Wait()
 	report.CPU = meter.Stop()
 	windows.finish()
 	gather(report, producers, report.Started)
+	if cause := context.Cause(ctx); errors.Is(cause, watchdog.ErrTimeout) {
+		return cause
+	}
 	return errors.Join(err, report.failure())
+}
+
+// progress is a watchdog.Progress. It uses the schedule, which saves counting each record that is sent.
+func (p *nativeProducer) progress() (completed int64, waiting bool) {
+	completed = p.received.Load()
+	return completed, !p.finished.Load() && (p.pace == nil || time.Now().After(p.pace.due(completed)))
 }
 
 func (p *nativeProducer) open(ctx context.Context, c *client.Client, o *ProduceOptions) error {
@@ -111,7 +129,7 @@ func (p *nativeProducer) open(ctx context.Context, c *client.Client, o *ProduceO
 	}
 	p.options, p.records, p.latency, p.lateness, p.errors = o, 1, NewHistogram(), NewHistogram(), map[string]int64{}
 	p.client, err = c.NewProducer(ctx, client.ProducerConfig{Acks: NativeAcks(o.Acks), Compression: o.Codec, BatchBytes: o.BatchBytes,
-		BufferBytes: o.Depth * max(o.BatchBytes, o.RecordBytes+record.HeaderBytes), MaxBlock: math.MaxInt64, DeliveryTimeout: drainTimeout})
+		BufferBytes: o.Depth * max(o.BatchBytes, o.RecordBytes+record.HeaderBytes), MaxBlock: math.MaxInt64, DeliveryTimeout: max(drainTimeout, 2*o.Timeout)})
 	return errors.Join(err, reader.Err())
 }
 

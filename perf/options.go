@@ -78,6 +78,9 @@ type Load struct {
 	// Dial and Observer are optional.
 	Dial     Dialer   `json:"-"`
 	Observer Observer `json:"-"`
+	// Timeout fails the run if a connection waits that long for its next response or, with acks=0, to send.
+	// 0 is no limit, or a minute in Bare.
+	Timeout time.Duration `json:"-"`
 }
 
 // NewLoad returns the defaults. (The zero Load asks for acks=0, which is
@@ -197,7 +200,8 @@ type ConsumeOptions struct {
 	Dial     Dialer   `json:"-"`
 	Observer Observer `json:"-"`
 	// Timeout fails the run if a fetch response is overdue by that long; 0 is no limit. The native protocol has
-	// no fetches, so there it bounds the wait for the next of the records that existed at the start.
+	// no fetches, so there it bounds the wait for the next of the records that existed at the start,
+	// and for the offsets that an idle consumer requests at that interval.
 	Timeout time.Duration `json:"-"`
 }
 

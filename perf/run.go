@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"ringlog/internal/bench/watchdog"
 )
 
 // target is a broker and the partitions that it leads.
@@ -46,8 +48,12 @@ func generate(ctx context.Context, report *Report, load *Load, targets []target,
 	start := time.Now()
 	schedule(producers, load, records, start)
 	windows := startWindows(load, producers, serverPID, start)
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
 	group, groupContext := errgroup.WithContext(ctx)
+	var flows []watchdog.Progress
 	for _, p := range producers {
+		flows = append(flows, p.progress)
 		group.Go(func() error { return p.write(groupContext) })
 		if load.Acks != 0 {
 			group.Go(p.read)
@@ -57,6 +63,7 @@ func generate(ctx context.Context, report *Report, load *Load, targets []target,
 		stop := context.AfterFunc(groupContext, func() { _ = p.socket.Close() })
 		defer stop()
 	}
+	defer watchdog.Start(load.Timeout, fail, flows...)()
 	err = group.Wait()
 	report.CPU = meter.Stop()
 	windows.finish()

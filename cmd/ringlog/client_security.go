@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/base/hostport"
+	"ringlog/internal/bench/watchdog"
 	"ringlog/internal/security/clientauth"
 	"ringlog/internal/security/tlsconn"
 	"ringlog/perf"
@@ -56,10 +57,20 @@ func dialerFor(config *tls.Config, timeout time.Duration) clientauth.Dialer {
 }
 
 func (app *application) perfDialer(kafka bool) perf.Dialer {
+	secure := app.auth.Native
 	if kafka {
-		return app.auth.Kafka(perf.Dialer(nil).DialContext)
+		secure = app.auth.Kafka
 	}
-	return app.auth.Native(perf.Dialer(nil).DialContext)
+	dial := secure(perf.Dialer(nil).DialContext)
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		ctx, cancel := context.WithTimeoutCause(ctx, app.timeout, watchdog.TimedOut(app.timeout)) // covers the handshake and the login
+		defer cancel()
+		conn, err := dial(ctx, network, address)
+		if err != nil && ctx.Err() != nil {
+			err = fmt.Errorf("connecting to %s: %w", address, context.Cause(ctx))
+		}
+		return conn, err
+	}
 }
 
 // parseAddresses reads the values of a flag that lists brokers.

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ringlog/internal/bench/watchdog"
 	"ringlog/perf"
 )
 
@@ -94,7 +95,7 @@ With --rate, latency is measured from each request's scheduled time (open loop).
 			return err
 		}
 		produce := perf.Produce
-		options.Dial = app.perfDialer(protocol.useKafka())
+		options.Dial, options.Timeout = app.perfDialer(protocol.useKafka()), app.timeout
 		if protocol.useKafka() {
 			options.Brokers, err = app.brokerList(), app.reachable(ctx)
 		} else {
@@ -223,6 +224,7 @@ var perfRemedies = []struct {
 	code   exitCode
 	remedy string
 }{
+	{watchdog.ErrTimeout, exitUnreachable, "the server may be hung or overloaded; to wait longer for a broker: --timeout"},
 	{perf.ErrDurability, exitRefused, "choose another --topic, or the --durability that the topic has"},
 	{perf.ErrReplies, exitRefused, "the broker rejected requests during the run: check its log"},
 	{kerr.InvalidReplicationFactor, exitRefused, "set --replication-factor to at most the number of brokers"},

@@ -48,6 +48,8 @@ type Target struct {
 	NativeDial perf.Dialer
 	// NativeBrokers are the addresses for the native protocol.
 	NativeBrokers []string
+	// Timeout fails a run that waits that long for its next response; 0 is no limit.
+	Timeout time.Duration
 	// PIDs are local broker processes whose resource use is sampled.
 	PIDs []int
 	// DataDir holds the files of local brokers. If it is set, runs report whether they wrote new or recycled blocks.
@@ -81,6 +83,17 @@ func (j *Job) Started(serverPID int) {
 	case j.started <- serverPID:
 	default:
 	}
+}
+
+// closingContext ends Timeout after ctx, which bounds how long a consumer takes to leave its group.
+func (j *Job) closingContext(ctx context.Context) context.Context {
+	closing := context.WithoutCancel(ctx)
+	if j.Timeout <= 0 {
+		return closing
+	}
+	closing, cancel := context.WithCancel(closing)
+	context.AfterFunc(ctx, func() { time.AfterFunc(j.Timeout, cancel) })
+	return closing
 }
 
 // Late records how late a waiting sender woke up.

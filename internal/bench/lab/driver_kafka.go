@@ -108,7 +108,7 @@ func scannerOptions(job *Job, member, members int) []kgo.Opt {
 
 // poll runs one consumer. A scanner rewinds each partition when it reaches ends.
 func poll(ctx context.Context, job *Job, ends map[int32]int64, options []kgo.Opt) error {
-	client, err := job.kafkaClient(append(options, kgo.WithHooks(batchHook{job.flow}), kgo.FetchMaxWait(500*time.Millisecond))...)
+	client, err := job.kafkaClient(append(options, kgo.WithHooks(batchHook{job.flow}), kgo.FetchMaxWait(fetchWait), kgo.WithContext(job.closingContext(ctx)))...)
 	if err != nil {
 		return err
 	}

@@ -31,6 +31,8 @@ func (nativeDriver) Produce(ctx context.Context, job Job) error {
 	if _, err := c.Offsets(ctx, job.Topic, client.Latest()); err != nil { // waits for the leaders
 		return err
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	var senders []Sender
 	for range job.Producers {
 		producer, err := c.NewProducer(ctx, client.ProducerConfig{Acks: perf.NativeAcks(job.Acks.Code), Compression: job.Compression, BatchBytes: job.BatchBytes,
@@ -45,7 +47,10 @@ func (nativeDriver) Produce(ctx context.Context, job Job) error {
 			}
 		})
 	}
-	return job.Generate(ctx, senders)
+	if err = job.Generate(ctx, senders); err != nil && !errors.Is(err, ErrOverloaded) {
+		cancel() // Close would wait for the outstanding records
+	}
+	return err
 }
 
 func (nativeDriver) Consume(ctx context.Context, job Job) error {
@@ -67,7 +72,7 @@ func (nativeDriver) Consume(ctx context.Context, job Job) error {
 			if err != nil {
 				return err
 			}
-			defer consumer.Close(context.WithoutCancel(ctx))
+			defer consumer.Close(job.closingContext(ctx))
 			if err := awaitAssignment(ctx, consumer); err != nil {
 				return err
 			}

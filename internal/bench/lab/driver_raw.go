@@ -18,7 +18,7 @@ func rawLoad(job *Job) perf.Load {
 	return perf.Load{
 		RecordBytes: job.RecordBytes, BatchBytes: job.BatchBytes, Codec: job.Compression, Fill: newPayloads(job.Workload, 0).fill,
 		Connections: job.Producers, Depth: job.Depth, Partitions: job.Partitions, Acks: job.Acks.Code, Durability: job.Durability,
-		Rate: job.Rate, Duration: job.Length, Count: job.Count, Dial: job.Dial, Observer: job,
+		Rate: job.Rate, Duration: job.Length, Count: job.Count, Dial: job.Dial, Observer: job, Timeout: job.Timeout,
 		Stamp: job.Groups > 0 && job.Compression == "none" && job.RecordBytes >= 16,
 	}
 }
@@ -37,7 +37,7 @@ func (rawDriver) Produce(ctx context.Context, job Job) error {
 
 func (rawDriver) Consume(ctx context.Context, job Job) error {
 	options := perf.ConsumeOptions{Brokers: job.Brokers, Topic: job.Topic, Connections: job.Consumers,
-		FromOffset: perf.FromEnd, Count: 1 << 62, Dial: job.Dial, Observer: &job}
+		FromOffset: perf.FromEnd, Count: 1 << 62, Dial: job.Dial, Observer: &job, Timeout: job.Timeout}
 	if job.Scan {
 		options.FromOffset, options.Repeat = perf.FromEarliest, true
 	}

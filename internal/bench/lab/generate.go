@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ringlog/internal/bench/pacer"
+	"ringlog/internal/bench/watchdog"
 )
 
 const (
@@ -34,6 +35,12 @@ func (j *Job) Generate(ctx context.Context, senders []Sender) error {
 	}
 	j.Started(0)
 	start := time.Now()
+	if j.Timeout > 0 {
+		defer watchdog.Start(j.Timeout+j.Linger.Duration, fail, func() (completed int64, waiting bool) {
+			completed = j.flow.records()
+			return completed, j.Rate == 0 || float64(completed) < j.Rate*time.Since(start).Seconds()
+		})()
+	}
 	var running sync.WaitGroup
 	for _, p := range producers {
 		running.Go(func() {

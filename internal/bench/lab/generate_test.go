@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ringlog/internal/bench/watchdog"
 	"ringlog/record"
 )
 
@@ -39,6 +40,45 @@ func TestRunMeasuresKnownLoadAndCleansUp(t *testing.T) {
 		driver = &delayDriver{err: errors.New("rejected")}
 		if r, err = Run(t.Context(), w, Target{Driver: driver}, func(string) {}); !errors.Is(err, driver.err) || r.Error == "" || !driver.deleted {
 			t.Errorf("failed run: %v, topic deleted: %v", err, driver.deleted)
+		}
+	})
+}
+
+// frozenDriver connects and then gets no response.
+type frozenDriver struct{ Bare }
+
+func (frozenDriver) Produce(ctx context.Context, job Job) error {
+	if job.Scanners > 0 { // the prefill
+		return nil
+	}
+	return job.Generate(ctx, []Sender{func(_, _ []byte, _ func(error)) {}})
+}
+
+func (frozenDriver) Consume(ctx context.Context, job Job) error {
+	job.Started(0)
+	<-ctx.Done()
+	return ctx.Err()
+}
+
+func TestRunTimesOutOnlyWithoutResponses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, test := range []struct {
+			driver    Driver
+			overrides []string
+			want      error
+		}{
+			{new(delayDriver), nil, nil},
+			{frozenDriver{}, nil, watchdog.ErrTimeout},
+			{frozenDriver{}, []string{"rate=1"}, watchdog.ErrTimeout},
+			{frozenDriver{}, []string{"producers=0", "scanners=1", "prefill_bytes=1000"}, watchdog.ErrTimeout},
+		} {
+			w, err := Load("ping", append(test.overrides, "warm_up=2s", "duration=3s")...)
+			if err == nil {
+				_, err = Run(t.Context(), w, Target{Driver: test.driver, Timeout: 100 * time.Millisecond}, func(string) {})
+			}
+			if !errors.Is(err, test.want) {
+				t.Errorf("%T, %v: %v, want %v", test.driver, test.overrides, err, test.want)
+			}
 		}
 	})
 }

@@ -16,6 +16,7 @@ type meter struct {
 	mutex            sync.Mutex
 	from, to         time.Time
 	total, interval  Totals
+	discarded        int64 // records before the measured period
 	latency, current *hdrhistogram.Histogram
 }
 
@@ -38,9 +39,17 @@ func (m *meter) add(since, now time.Time, moved Totals) {
 func (m *meter) open(from, to time.Time) {
 	m.mutex.Lock()
 	defer m.mutex.Unlock()
+	m.discarded += m.total.Records + m.interval.Records
 	m.from, m.to, m.total, m.interval = from, to, Totals{}, Totals{}
 	m.current.Reset()
 	m.latency.Reset()
+}
+
+// records counts all records, including those of the warm-up.
+func (m *meter) records() int64 {
+	m.mutex.Lock()
+	defer m.mutex.Unlock()
+	return m.discarded + m.total.Records + m.interval.Records
 }
 
 // sample ends an interval.

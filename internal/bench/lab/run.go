@@ -12,6 +12,7 @@ import (
 
 	"ringlog/internal/bench/chart"
 	"ringlog/internal/bench/pacer"
+	"ringlog/internal/bench/watchdog"
 	"ringlog/perf"
 )
 
@@ -19,6 +20,8 @@ const (
 	pollInterval = 100 * time.Millisecond
 	// timeout bounds each wait for the system under test.
 	timeout = 2 * time.Minute
+	// fetchWait is how long a broker may hold a fetch at the log end.
+	fetchWait = 500 * time.Millisecond
 	// coolDown keeps the load on while the last sample is taken, and then lets consumers finish.
 	coolDown = 100 * time.Millisecond
 )
@@ -100,6 +103,9 @@ func (r *run) execute(ctx context.Context) error {
 	defer r.fail(nil)
 	r.prefill(ctx)
 	r.startConsumers(ctx)
+	if r.job.Scanners > 0 && r.job.Timeout > 0 { // client libraries retry fetches forever, and there may be no producer to notice
+		defer watchdog.Start(r.job.Timeout+fetchWait, r.fail, func() (int64, bool) { return r.scan.records(), true })()
+	}
 	finish := r.startProducers(ctx)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)

@@ -110,7 +110,7 @@ func withLogTails(err error, nodes []*devcluster.Node) error {
 }
 
 func (t *Trial) measure(ctx context.Context, w lab.Workload, cluster *devcluster.Cluster, dir string, progress func(string)) (err error) {
-	target := lab.Target{Label: label(t.Shards), Brokers: cluster.Brokers(), DataDir: dir}
+	target := lab.Target{Label: label(t.Shards), Brokers: cluster.Brokers(), DataDir: dir, Timeout: 2 * time.Minute}
 	for _, node := range cluster.Nodes {
 		target.PIDs, target.NativeBrokers = append(target.PIDs, node.PID), append(target.NativeBrokers, node.Native)
 	}

@@ -41,7 +41,7 @@ var arrows = []arrow{
 	{"client/...", []string{"record", "buffer"}, "the client is a library of its own: it shares the batch format and nothing else"},
 	{"examples/...", []string{"client", "extension", "server", "server/servertest"}, "examples use the public API"},
 	{"perf/commit/...", []string{"perf", "engine/...", "replica", "record", "buffer"}, "the storage engine is measured with the replica that a broker gives it, and nothing above"},
-	{"perf/...", []string{"internal/bench/pacer", "client", "record", "buffer", "engine/disk/..."}, "a load generator sees what a client and a disk see"},
+	{"perf/...", []string{"internal/bench/pacer", "internal/bench/watchdog", "client", "record", "buffer", "engine/disk/..."}, "a load generator sees what a client and a disk see"},
 	{"doctor/gather/...", []string{"doctor", "engine/disk/...", "engine/segment"}, "facts are gathered from the system and the disk seam; what a configuration or a broker says is handed in"},
 	{"doctor/...", nil, "doctor judges facts that it is given"},
 	{"lag/...", nil, "lag reckons with what it is given: who looks is the broker, or the command line from outside"},

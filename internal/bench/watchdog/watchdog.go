@@ -1,0 +1,71 @@
+// Package watchdog ends a benchmark whose server has stopped responding. It polls counters that the load generator
+// keeps anyway, so that requests need no timer or deadline.
+package watchdog
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// pollsPerTimeout sets how late a timeout may be reported.
+const pollsPerTimeout = 10
+
+// ErrTimeout is wrapped by the error of a run that timed out.
+var ErrTimeout = errors.New("the run timed out")
+
+// TimedOut returns an ErrTimeout.
+func TimedOut(timeout time.Duration) error {
+	return fmt.Errorf("%w: no response within %v", ErrTimeout, timeout)
+}
+
+// Progress returns a count that changes with every response, and whether one is awaited.
+type Progress func() (completed int64, waiting bool)
+
+// Start calls fail once a flow has waited for timeout without a response. A timeout of 0 is no limit.
+// It counts polls instead of reading the clock, so that suspending the generator does not fail the run.
+func Start(timeout time.Duration, fail func(error), flows ...Progress) (stop func()) {
+	if timeout <= 0 {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() {
+		waits := make([]wait, len(flows))
+		for ticks := time.Tick(max(timeout/pollsPerTimeout, time.Millisecond)); ; {
+			select {
+			case <-ctx.Done():
+				return
+			case <-ticks:
+			}
+			for i, progress := range flows {
+				if waits[i].expired(progress()) {
+					fail(TimedOut(timeout))
+					return
+				}
+			}
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+// wait counts the consecutive polls that found a flow waiting for the same response.
+type wait struct {
+	completed int64
+	polls     int
+}
+
+func (w *wait) expired(completed int64, waiting bool) bool {
+	if !waiting || completed != w.completed {
+		*w = wait{completed: completed}
+	}
+	if waiting {
+		w.polls++
+	}
+	return w.polls > pollsPerTimeout
+}
