@@ -63,7 +63,7 @@ func (app *application) perfDialer(kafka bool) perf.Dialer {
 	}
 	dial := secure(perf.Dialer(nil).DialContext)
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeoutCause(ctx, app.timeout, watchdog.TimedOut(app.timeout)) // covers the handshake and the login
+		ctx, cancel := context.WithTimeoutCause(ctx, app.stallTimeout(), watchdog.TimedOut(app.stallTimeout())) // covers the handshake and the login
 		defer cancel()
 		conn, err := dial(ctx, network, address)
 		if err != nil && ctx.Err() != nil {

@@ -95,7 +95,7 @@ With --rate, latency is measured from each request's scheduled time (open loop).
 			return err
 		}
 		produce := perf.Produce
-		options.Dial, options.Timeout = app.perfDialer(protocol.useKafka()), app.timeout
+		options.Dial, options.Timeout = app.perfDialer(protocol.useKafka()), app.stallTimeout()
 		if protocol.useKafka() {
 			options.Brokers, err = app.brokerList(), app.reachable(ctx)
 		} else {
@@ -277,4 +277,12 @@ func (app *application) topicThere(ctx context.Context, topic string) error {
 		}
 		return err
 	})
+}
+
+// stallTimeout defaults to Kafka's delivery.timeout.ms, so that a run can measure a stall or a failover.
+func (app *application) stallTimeout() time.Duration {
+	if app.timeoutGiven {
+		return app.timeout
+	}
+	return 2 * time.Minute
 }

@@ -56,7 +56,7 @@ idle connection is the growth in RSS while the first round opens them.`,
 			return err
 		}
 		options.Producer.Brokers = app.brokerList()
-		options.Producer.Dial, options.Producer.Timeout = app.perfDialer(true), app.timeout
+		options.Producer.Dial, options.Producer.Timeout = app.perfDialer(true), app.stallTimeout()
 		options.EnsureDefaults()
 		if err := options.Validate(); err != nil {
 			return usageErrorf("%w", err)

@@ -109,7 +109,7 @@ func (r *perfRun) execute(ctx context.Context, names []string) error {
 			return err
 		}
 	}
-	r.target.Dial, r.target.NativeDial, r.target.Timeout = r.perfDialer(true), r.perfDialer(false), r.timeout
+	r.target.Dial, r.target.NativeDial, r.target.Timeout = r.perfDialer(true), r.perfDialer(false), r.stallTimeout()
 	r.target.Brokers, r.target.Label = r.brokerList(), cmp.Or(r.target.Label, r.brokers)
 	report := lab.NewReport()
 	report.Runs, err = r.runRounds(ctx, workloads)

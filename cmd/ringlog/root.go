@@ -29,6 +29,8 @@ type application struct {
 	admin     string
 	timeout   time.Duration
 	wait      time.Duration // for a broker to answer for the first time
+
+	timeoutGiven bool
 }
 
 // run executes one command line and returns the exit code.
@@ -133,6 +135,7 @@ errors, 130 interrupted.`,
 // an exit code.
 func (app *application) runs(function func(ctx context.Context, arguments []string) error) func(*cobra.Command, []string) error {
 	return func(command *cobra.Command, arguments []string) error {
+		app.timeoutGiven = command.Flags().Changed("timeout")
 		if err := function(command.Context(), arguments); err != nil {
 			return app.explain(err)
 		}

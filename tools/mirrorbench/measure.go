@@ -12,7 +12,7 @@ import (
 
 const (
 	megabytesPerRecord = 1024 / 1e6
-	produce            = "perf produce --timeout 2m --metrics off --partitions %d --topic %s "
+	produce            = "perf produce --metrics off --partitions %d --topic %s "
 	steadyRate         = 48_828 // records a second: 50 MB/s
 )
 

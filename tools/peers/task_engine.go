@@ -77,7 +77,7 @@ func readers(ctx context.Context, t *taskRun) error {
 			{fmt.Sprint(idle, " long polls"), fmt.Sprint("--idle ", idle)},
 		} {
 			report, err := runPerf[perf.BesideReport](ctx, t, fmt.Sprintf(
-				"beside --timeout 2m %s --tails 1 --brokers %s --topic readers --partitions 4 --record-bytes 1000 --depth 32 --rate %d --history-bytes %d --rounds %d --duration %v --settle %v",
+				"beside %s --tails 1 --brokers %s --topic readers --partitions 4 --record-bytes 1000 --depth 32 --rate %d --history-bytes %d --rounds %d --duration %v --settle %v",
 				kind[1], c.address(0), rate, history*1e6, t.rounds, t.length(), 100*time.Millisecond))
 			if err != nil {
 				return err

@@ -55,7 +55,7 @@ func (t *taskRun) alternate(ctx context.Context, layouts []layout, use func(layo
 }
 
 func (c *cluster) produceArguments(flags string) string {
-	return fmt.Sprintf("produce %s --record-bytes 1000 --replicas %d --timeout 2m --metrics off --brokers %s", flags, c.nodes, c.target.Brokers[0])
+	return fmt.Sprintf("produce %s --record-bytes 1000 --replicas %d --metrics off --brokers %s", flags, c.nodes, c.target.Brokers[0])
 }
 
 // produce sends durable records at rate per second, or in a closed loop if that is 0. The smoke profile shrinks the load.
@@ -215,7 +215,7 @@ func coldScan(ctx context.Context, t *taskRun) error {
 		}
 		return t.withCauses(ctx, c, "With and without a cold scan", func() error {
 			report, err := runPerf[perf.BesideReport](ctx, t, fmt.Sprintf(
-				"beside --timeout 2m --scans 1 --tails 1 --brokers %s%s --record-bytes 1000 --depth 32 --rate %d --history-bytes %d --rounds %d --duration %v",
+				"beside --scans 1 --tails 1 --brokers %s%s --record-bytes 1000 --depth 32 --rate %d --history-bytes %d --rounds %d --duration %v",
 				c.address(0), topic, rate, records*1000, t.rounds, length))
 			for _, round := range report.Rounds {
 				if round.Alone.AckLatency == nil || round.Beside.AckLatency == nil {

@@ -23,7 +23,7 @@ func TestBulkLoadWithinMemoryLimit(t *testing.T) {
 				wait $!`, unpacked, address))
 			t.Log(ringlog(t, address, "perf consume bulk --connections 12"))
 			// These consumers together request more than the memory for disk reads.
-			ringlog(t, address, "perf produce wide --partitions 400 --batch-bytes 1000000 --count 800000 --timeout 2m --duration 3m --metrics off")
+			ringlog(t, address, "perf produce wide --partitions 400 --batch-bytes 1000000 --count 800000 --duration 3m --metrics off")
 			ringlog(t, address, "perf consume wide --connections 200")
 
 			var limit, peak, kills, residentKiB, stored int64
