@@ -22,7 +22,7 @@ var clusterConfigs = []*ConfigKey{
 	{Name: ReviewedAccessConfig, Type: ConfigString, Default: "", decider: DecidedByEachNode,
 		Documentation: "Approves a cluster's users and ACLs for logs whose metadata is lost. A node that waits for this logs the value."},
 	{Name: KeepSecurityConfig, Type: ConfigBoolean, Default: "false", decider: DecidedByEachNode,
-		Documentation: "Whether the node starts to record which of SASL, TLS and client certificates its ports have. From then on, a node that lacks one does not start, even without this setting."},
+		Documentation: "Whether the node starts to record which of SASL, TLS and client certificates its ports have. From then on, a node that lacks one does not start, even without this setting. Needs feature level 3."},
 	{Name: RemoveSecurityConfig, Type: ConfigList, Default: "", decider: DecidedByEachNode,
 		Documentation: "Approves turning off recorded security: any of sasl, tls and certificates, each with a number, as in sasl:1. A node that needs this prints the value. A number expires when the protection is on again. Implies ringlog.keep.security."},
 	{Name: "auto.leader.rebalance.enable", Type: ConfigBoolean, Default: "true", decider: DecidedByController,

@@ -44,6 +44,7 @@ const (
 	FeatureClientMetrics
 	FeatureDelegationTokens
 	FeatureKerberosReplays
+	FeatureKeptSecurity
 	featureCount
 )
 
@@ -104,6 +105,7 @@ var featureTable = [featureCount]struct {
 	FeatureClientMetrics:    {"client-metrics", 3, onDemand, "Subscriptions to the metrics of clients"},
 	FeatureDelegationTokens: {"delegation-tokens", 3, onDemand, "Delegation tokens"},
 	FeatureKerberosReplays:  {"kerberos-replays", 3, whenFinalized, "Brokers accept Kerberos logins without mutual authentication, each only once"},
+	FeatureKeptSecurity:     {"kept-security", 3, whenFinalized, "Nodes can record their security, and then do not start without it"},
 }
 
 // Features returns all features in the order of their levels.

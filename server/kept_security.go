@@ -8,14 +8,11 @@ import (
 	"maps"
 	"strings"
 	"sync"
-	"time"
 
 	"ringlog/internal/cluster"
+	"ringlog/internal/cluster/peer"
 	"ringlog/meta"
 )
-
-// relayTimeout bounds how long a peer's handshake waits for this node's disk.
-const relayTimeout = 250 * time.Millisecond
 
 // protections says whether this node has each protection.
 // Ports that the node does not open are absent, and "clients" stands for all client listeners together.
@@ -42,8 +39,8 @@ func (r *resolved) protections() map[string]bool {
 	}
 	note("peer", "sasl", r.peerAccess.Key != nil)
 	note("peer", "tls", r.peerTLS != nil)
-	if r.peerAccess.Key != nil && r.peerFiles != nil { // without SASL, TLS between nodes always requires them
-		note("peer", "certificates", r.peerFiles.RequiresCertificate())
+	if r.peerFiles != nil { // without SASL, TLS between nodes always requires them
+		note("peer", "certificates", r.peerAccess.Key == nil || r.peerFiles.RequiresCertificate())
 	}
 	if r.peerAccess.Key == nil && r.toolGuard != nil { // tools may log in on the peer port although nodes do not
 		note("controller", "sasl", r.toolsLogIn())
@@ -58,17 +55,25 @@ func (r *resolved) checkSecurityApprovals() error {
 
 // securityGuard applies a securityPolicy to the records on the disks, in the metadata and in handshakes.
 type securityGuard struct {
-	node      int32
-	clustered bool
-	policy    securityPolicy
-	save      func() error // writes fileRecord, and fails if no directory has it
+	node   int32
+	policy securityPolicy
+	found  bool         // startup has found an intact file
+	save   func() error // writes fileRecord, and fails unless it is durable in the metadata directory
 
 	mu        sync.Mutex
 	own       securityRecord
 	announced securityRecord // by peers
-	settled   bool
-	found     bool // startup has found an intact record
+	phase     guardPhase
 }
+
+// guardPhase leaves guardStarting once, in Settle.
+type guardPhase uint8
+
+const (
+	guardStarting guardPhase = iota
+	guardRecording
+	guardBelowLevel
+)
 
 // records returns this node's record and those of the others.
 func (g *securityGuard) records(image *meta.Image) (own securityRecord, others []securityRecord) {
@@ -82,97 +87,99 @@ func (g *securityGuard) records(image *meta.Image) (own securityRecord, others [
 	return latestOf(g.own, parseSecurityRecord(image.RecordedProtections(g.node))), others
 }
 
-// relayed returns the brokers' states that a dedicated controller keeps for empty brokers. The caller holds g.mu.
-func (g *securityGuard) relayed() securityRecord {
-	return g.announced.filter(g.policy.relays)
-}
-
 func (g *securityGuard) fileRecord() string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return latestOf(g.own, g.relayed()).String()
+	return g.own.String()
 }
 
 // Announce implements cluster.SecurityGuard. It includes removals, so that a new node knows which numbers are used.
 func (g *securityGuard) Announce(image *meta.Image) string {
 	own, records := g.records(image)
-	if records = append(records, own); !image.Finalized(meta.FeatureControllerSettings) {
-		g.mu.Lock()
-		records = append(records, g.relayed())
-		g.mu.Unlock()
-	}
+	records = append(records, own)
 	all := latestOf(records...)
 	maps.Copy(all, requiredBy(records...))
 	return all.String()
 }
 
-// NotePeer implements cluster.SecurityGuard.
-func (g *securityGuard) NotePeer(announced string) {
-	g.mu.Lock()
-	before := g.relayed()
-	g.announced = latestOf(g.announced, parseSecurityRecord(splitList(announced)).filter(isProtection))
-	changed := g.settled && !maps.Equal(before, g.relayed())
-	g.mu.Unlock()
-	if changed { // the writer logs a failure and retries
-		_, _ = within(relayTimeout, func() (struct{}, error) { return struct{}{}, g.save() })
-	}
-}
-
 // CheckPeer implements cluster.SecurityGuard.
 func (g *securityGuard) CheckPeer(announced string) error {
-	g.NotePeer(announced)
+	record := parsePeerRecord(announced)
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.policy.check(g.own, []securityRecord{parseSecurityRecord(splitList(announced))})
+	g.announced = latestOf(g.announced, record)
+	return g.policy.check(g.own, []securityRecord{record})
+}
+
+// NeedsFeature implements cluster.SecurityGuard.
+func (g *securityGuard) NeedsFeature() error {
+	const finalize = "run ringlog cluster upgrade finalize, and restart with them"
+	switch {
+	case g.found:
+		return fmt.Errorf("%w, and this node has a record although the metadata is below that level; restore newer metadata, or %s; then %s", cluster.ErrSecurityLevel, resetSecurityRemedy, finalize)
+	case g.policy.records():
+		return fmt.Errorf("%w; start without %s, %s", cluster.ErrSecurityLevel, keepSecuritySettings, finalize)
+	}
+	return nil
 }
 
 // Settle implements cluster.SecurityGuard.
 func (g *securityGuard) Settle(image *meta.Image) (string, error) {
-	own, others := g.records(image)
-	g.mu.Lock()
-	others = append(others, g.announced)
-	if err := g.policy.check(own, others); err != nil {
-		g.mu.Unlock()
+	record, err := g.decide(image)
+	if record == "" {
 		return "", err
 	}
-	g.own, g.settled = g.policy.advance(own, others), true
-	record := g.own.String()
-	g.mu.Unlock()
-	if g.fileRecord() == "" {
-		return "", nil
-	}
-	inMetadata := g.clustered && image.Finalized(meta.FeatureControllerSettings) // committed before the node serves
-	if err := g.save(); err != nil && record != own.String() && !inMetadata {
-		return "", fmt.Errorf("cannot record this node's changed security in any directory; free some space or repair the disk: %w", err)
+	if err := g.save(); err != nil {
+		return "", fmt.Errorf("cannot record this node's security in the metadata directory; free some space or repair the disk: %w", err)
 	}
 	return record, nil
 }
 
-func unknownSecurity(damage error) error {
-	return fmt.Errorf("cannot tell whether %w: %w; restore the file, or check the SASL, TLS and client certificate settings and delete it", cluster.ErrSecurityRemoved, damage)
+func (g *securityGuard) decide(image *meta.Image) (string, error) {
+	own, others := g.records(image)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	own, others = latestOf(own, g.own), append(others, g.announced) // a handshake may have added to g.own
+	if err := g.policy.check(own, others); err != nil {
+		return "", err
+	}
+	if !image.Finalized(meta.FeatureKeptSecurity) {
+		g.phase = guardBelowLevel
+		return "", g.NeedsFeature()
+	}
+	g.own, g.phase = g.policy.advance(own, others), guardRecording
+	return g.own.String(), nil
 }
 
-// load checks what the node has stored. Any intact copy of its record stands in for damaged ones.
-func (g *securityGuard) load(files securityRecord, damage error, stored *meta.Image) error {
-	own, others := g.records(stored)
-	own = latestOf(own, files)
-	if g.found = len(own) > 0; damage != nil && !g.found {
-		return unknownSecurity(damage)
+// load checks what the node has stored.
+func (g *securityGuard) load(copies securityCopies, stored *meta.Image) (err error) {
+	if g.own, err = copies.newest(g.policy); err != nil {
+		return err
 	}
-	g.own, g.announced = own.filter(g.policy.owns), own.filter(g.policy.relays)
+	own, others := g.records(stored)
+	g.found, g.own = len(g.own) > 0, own
 	return g.policy.check(own, others)
 }
 
-// merge checks and adopts a copy of the node's record that startup has not read.
-func (g *securityGuard) merge(record securityRecord) (changed bool, err error) {
+// CheckOwn implements cluster.SecurityGuard.
+func (g *securityGuard) CheckOwn(record string) error { return g.merge(parsePeerRecord(record)) }
+
+// merge adopts another copy of the node's record. One that stops the node is stored too, so that a restart does not forget it.
+func (g *securityGuard) merge(record securityRecord) error {
 	g.mu.Lock()
-	defer g.mu.Unlock()
-	own := latestOf(g.own, record)
-	if err := g.policy.check(own, nil); err != nil || maps.Equal(own, g.own) {
-		return false, err
+	own, phase := latestOf(g.own, record), g.phase
+	changed, err := !maps.Equal(own, g.own), g.policy.check(own, nil)
+	if g.own = own; changed && err == nil && phase == guardRecording {
+		g.own = g.policy.advance(own, nil)
 	}
-	g.own = g.policy.advance(own, nil)
-	return true, nil
+	g.mu.Unlock()
+	if err != nil || changed && phase == guardRecording { // the writers log a failure and retry
+		_, _ = within(lookupTimeout, func() (struct{}, error) { return struct{}{}, g.save() })
+	}
+	if phase == guardStarting { // Settle fails
+		return nil
+	}
+	return err
 }
 
 // checkReturnedSecurity stops the node if it lacks what a returned disk records, as a startup with that disk would.
@@ -183,24 +190,28 @@ func (s *Server) checkReturnedSecurity(dir string) error {
 	} else if err != nil && !s.guard.found {
 		return unknownSecurity(err)
 	}
-	changed, err := s.guard.merge(record)
-	if err != nil {
+	if err = s.guard.merge(record); err != nil {
 		s.leaveCluster(fmt.Errorf("the disk %s has returned: %w", dir, err))
-	} else if changed {
-		_ = s.guard.save() // the writers log a failure and retry
 	}
 	return err
 }
 
 // checkStoredSecurity runs before any port is served.
-func (s *Server) checkStoredSecurity(context.Context) error {
+func (s *Server) checkStoredSecurity(ctx context.Context) error {
 	c := s.config
 	approvals, err := parseApprovals(c.value(meta.RemoveSecurityConfig))
 	if err != nil {
 		return err
 	}
 	policy := securityPolicy{c.boolean(meta.KeepSecurityConfig), c.protections(), approvals}
-	s.guard = &securityGuard{node: c.nodeID, clustered: c.peering != nil, policy: policy, save: s.securitySaver()}
-	files, damage := s.readSecurityFiles()
-	return s.guard.load(files, damage, cmp.Or(s.stored, meta.NewImage()))
+	s.guard = &securityGuard{node: c.nodeID, policy: policy, save: s.securitySaver()}
+	copies, err := s.readSecurityFiles()
+	if err == nil {
+		err = s.guard.load(copies, cmp.Or(s.stored, meta.NewImage()))
+	}
+	if err != nil && s.stored != nil {
+		self := peer.Identity{ClusterID: s.identity.clusterID, NodeID: c.nodeID, DirectoryID: s.identity.directoryID}
+		cluster.SendSecurityRecords(ctx, cluster.Options{Self: self, Stored: s.stored, TLS: c.peerTLS, Access: c.peerAccess})
+	}
+	return err
 }

@@ -83,7 +83,7 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 				return err
 			}
 			conflict = findConflict(s.config.nodeID, stored, quorum, forked)
-		} else if errors.Is(err, cluster.ErrSecurityRemoved) {
+		} else if errors.Is(err, cluster.ErrSecurityRemoved) || errors.Is(err, cluster.ErrSecurityLevel) {
 			return err
 		} else if !held { // otherwise the last comparison stands while the quorum is down
 			if conflict != nil && quorum != nil {

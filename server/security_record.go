@@ -40,7 +40,7 @@ func parseSecurityRecord(elements []string) securityRecord {
 		element, off := strings.CutSuffix(element, ":off")
 		name, digits, _ := strings.Cut(element, ":")
 		number, _ := strconv.ParseUint(digits, 10, 63)
-		record[name] = protectionState{number, !off}
+		record.raise(name, protectionState{number, !off})
 	}
 	return record
 }
@@ -57,10 +57,17 @@ func (r securityRecord) String() string {
 	return strings.Join(elements, ",")
 }
 
-func (r securityRecord) filter(keep func(name string) bool) securityRecord {
-	kept := maps.Clone(r)
-	maps.DeleteFunc(kept, func(name string, _ protectionState) bool { return !keep(name) })
-	return kept
+// parsePeerRecord drops unknown names, which bounds what peers can add to a record.
+func parsePeerRecord(text string) securityRecord {
+	record := parseSecurityRecord(splitList(text))
+	maps.DeleteFunc(record, func(name string, _ protectionState) bool { return !isProtection(name) })
+	return record
+}
+
+func (r securityRecord) raise(name string, state protectionState) {
+	if old := r[name]; state.number > old.number || state.number == old.number && state.on {
+		r[name] = state
+	}
 }
 
 // latestOf returns the most advanced state of each protection.
@@ -68,9 +75,7 @@ func latestOf(records ...securityRecord) securityRecord {
 	latest := securityRecord{}
 	for _, record := range records {
 		for name, state := range record {
-			if old := latest[name]; state.number > old.number || state.number == old.number && state.on {
-				latest[name] = state
-			}
+			latest.raise(name, state)
 		}
 	}
 	return latest
@@ -110,13 +115,8 @@ type securityPolicy struct {
 	approvals map[string]uint64
 }
 
-// relays reports whether a protection is one of client listeners, and this node has none.
-func (p securityPolicy) relays(name string) bool {
-	_, broker := p.has["clients.sasl"]
-	return !broker && strings.HasPrefix(name, "clients.")
-}
-
-func (p securityPolicy) owns(name string) bool { return !p.relays(name) }
+// records reports whether the settings ask for a record.
+func (p securityPolicy) records() bool { return p.keep || len(p.approvals) > 0 }
 
 // check fails if the node lacks a protection that it or another node last had, without an approval.
 func (p securityPolicy) check(own securityRecord, others []securityRecord) error {
@@ -145,7 +145,7 @@ func (p securityPolicy) check(own securityRecord, others []securityRecord) error
 // advance returns the record of a node that has passed check. An existing record is maintained even without the
 // settings, because they are likely to go missing together with the security.
 func (p securityPolicy) advance(own securityRecord, others []securityRecord) securityRecord {
-	if !p.keep && len(p.approvals) == 0 && len(own) == 0 {
+	if !p.records() && len(own) == 0 {
 		return nil
 	}
 	next, required, seen := securityRecord{}, requiredBy(others...), latestOf(others...)
@@ -161,5 +161,39 @@ func (p securityPolicy) advance(own securityRecord, others []securityRecord) sec
 			next[name] = state
 		}
 	}
-	return latestOf(own, next).filter(p.owns)
+	return latestOf(own, next)
+}
+
+// securityCopies is what startup finds in a node's directories.
+type securityCopies struct {
+	// primary is the copy in the metadata directory. The node serves only once that is current.
+	primary securityRecord
+	// witnesses merges the intact copies on the other disks. corrupt and offline describe the rest.
+	witnesses        securityRecord
+	corrupt, offline error
+	// restored says that the metadata directory is new or may be an older copy.
+	restored bool
+}
+
+// resetSecurityRemedy is for a node that cannot use its record.
+const resetSecurityRemedy = "check the SASL, TLS and client certificate settings, delete " + securityName + " from this node's directories, and start once without " + keepSecuritySettings
+
+const keepSecuritySettings = meta.KeepSecurityConfig + " and " + meta.RemoveSecurityConfig + " (with Helm, keepSecurity=false)"
+
+func unknownSecurity(damage error) error {
+	return fmt.Errorf("cannot tell whether %w: %w; check the SASL, TLS and client certificate settings, then delete that file", cluster.ErrSecurityRemoved, damage)
+}
+
+// newest fails if a copy that cannot be read may be newer than the others.
+func (c securityCopies) newest(p securityPolicy) (securityRecord, error) {
+	merged := latestOf(c.primary, c.witnesses)
+	outdated := c.restored || !maps.Equal(merged, c.primary)
+	switch {
+	case c.corrupt != nil && (outdated || len(c.primary) == 0):
+		return nil, unknownSecurity(c.corrupt)
+	case c.offline != nil && outdated && (len(merged) > 0 || p.records()):
+		return nil, fmt.Errorf("cannot tell whether %w, because the record in the metadata directory is missing or may be outdated, and %w. To start without that disk, %s",
+			cluster.ErrSecurityRemoved, c.offline, resetSecurityRemedy)
+	}
+	return merged, nil
 }

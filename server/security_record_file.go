@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -51,26 +50,37 @@ func readSecurityFile(dir string) (securityRecord, error) {
 	return parseSecurityRecord(splitList(record)), nil
 }
 
-// readSecurityFiles merges the intact copies. It takes a failing disk offline, so the disk is checked when it returns.
-func (s *Server) readSecurityFiles() (merged securityRecord, damage error) {
-	merged, damage = readSecurityFile(s.config.DataDir)
-	if s.disks == nil {
-		return merged, damage
+// readSecurityFiles takes a failing disk offline, so the disk is checked when it returns.
+func (s *Server) readSecurityFiles() (c securityCopies, err error) {
+	if c.primary, err = readSecurityFile(s.config.DataDir); err != nil {
+		return c, unknownSecurity(err)
 	}
+	if s.disks == nil {
+		return c, nil
+	}
+	c.restored = s.empty || s.startsOnRestoredMetadata()
 	for i := range s.disks.disks {
-		if d := &s.disks.disks[i]; !d.metadata && (d.err == nil || errors.Is(d.err, errUnlisted) || errors.Is(d.err, errRejected)) {
+		d := &s.disks.disks[i]
+		if d.metadata {
+			continue
+		}
+		readable := d.err == nil || errors.Is(d.err, errUnlisted) || errors.Is(d.err, errRejected)
+		if readable {
 			record, err := readSecurityFile(d.path)
 			if errors.Is(err, errSecurityLookup) {
-				err = d.settle(cmp.Or(d.err, err))
+				readable, err = false, d.settle(cmp.Or(d.err, err))
 			}
-			merged, damage = latestOf(merged, record), errors.Join(damage, err)
+			c.witnesses, c.corrupt = latestOf(c.witnesses, record), errors.Join(c.corrupt, err)
+		}
+		if !readable && d.err != nil {
+			c.offline = fmt.Errorf("the disk %s is offline: %w", d.path, d.err)
 		}
 	}
 	for _, d := range s.disks.drained {
 		record, err := readSecurityFile(d.path)
-		merged, damage = latestOf(merged, record), errors.Join(damage, err)
+		c.witnesses, c.corrupt = latestOf(c.witnesses, record), errors.Join(c.corrupt, err)
 	}
-	return merged, damage
+	return c, nil
 }
 
 // stageSecurity merges the copies that a move of the metadata deletes and replaces.
@@ -78,33 +88,39 @@ func stageSecurity(staging, source, target string) error {
 	from, fromErr := readSecurityFile(source)
 	to, toErr := readSecurityFile(target)
 	switch merged, damage := latestOf(from, to), errors.Join(fromErr, toErr); {
-	case errors.Is(damage, errSecurityLookup):
-		return damage
+	case damage != nil:
+		return unknownSecurity(damage)
 	case len(merged) > 0:
 		return writeFile(filepath.Join(staging, securityName), securityFileText(merged.String()))
-	case damage != nil: // it stays corrupt, and startup looks for another copy
-		return writeFile(filepath.Join(staging, securityName), "")
 	}
 	return nil
 }
 
 // writeSecurityFile overwrites the file if it cannot replace it, as on a full disk. It never leaves an empty one.
+// It syncs even a file that has the record, which an interrupted attempt may have left unsynced.
 func writeSecurityFile(dir, record string) error {
-	path, text := filepath.Join(dir, securityName), securityFileText(record)
-	cause := replaceFile(dir, securityName, text) // even if it has this text, which an interrupted attempt may not have synced
-	if cause == nil {
+	text := securityFileText(record)
+	err := replaceFile(dir, securityName, text)
+	if err != nil && overwriteSecurityFile(dir, text, (*os.File).Sync) == nil {
 		return nil
 	}
+	return err
+}
+
+func overwriteSecurityFile(dir, text string, fsync func(*os.File) error) error {
+	path := filepath.Join(dir, securityName)
 	file, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
-		return cause
+		return err
 	}
-	_, err = file.WriteString(text)
-	return errors.Join(err, file.Sync(), file.Close(), syncDirectory(dir))
+	if old, _ := readProperties(path); !strings.HasPrefix(old, text) { // a copy-on-write file system needs space for any write
+		_, err = file.WriteString(text)
+	}
+	return errors.Join(err, fsync(file), file.Close(), syncDirectory(dir))
 }
 
 // securitySaver returns a function that writes the guard's record to every directory, now or once that is possible.
-// The function fails if no directory has the record yet.
+// The function fails unless the metadata directory has the record.
 func (s *Server) securitySaver() func() error {
 	writers := sync.OnceValue(func() []func() error {
 		logger := ratelog.New(s.config.Logger, time.Minute)
@@ -120,14 +136,13 @@ func (s *Server) securitySaver() func() error {
 		return all
 	})
 	return func() error {
-		var errs []error
-		for _, flush := range writers() {
-			errs = append(errs, flush())
+		if err := writers()[0](); err != nil {
+			return err
 		}
-		if slices.Contains(errs, nil) {
-			return nil
+		for _, write := range writers()[1:] {
+			_, _ = within(probeTimeout, func() (struct{}, error) { return struct{}{}, write() })
 		}
-		return errors.Join(errs...)
+		return nil
 	}
 }
 
@@ -163,8 +178,5 @@ func (s *Server) keepSecurityFile(dir string, logger *ratelog.Logger, lockOf fun
 			}
 		}
 	}()
-	return func() error {
-		_, err := within(probeTimeout, func() (struct{}, error) { return struct{}{}, write() })
-		return err
-	}
+	return write
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ringlog/internal/cluster"
+	"ringlog/internal/security/devcert"
 	"ringlog/internal/testkit/porttest"
 	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
@@ -79,7 +80,13 @@ func TestSecurityRecordNeedsTheSettingOnlyOnce(t *testing.T) {
 	}
 }
 
-// loadGuard returns the guard of a node whose metadata has no records, as below feature level 3.
+func finalizedImage() *meta.Image {
+	image, _, _, _ := meta.Apply(meta.NewImage(), 1, meta.FormatCluster{ClusterID: "c"})
+	image, _, _, _ = meta.Apply(image, 2, meta.RaiseLevel{Level: meta.LevelMax})
+	return image
+}
+
+// loadGuard returns the guard of a node whose metadata has no records.
 func loadGuard(t *testing.T, dir string, policy securityPolicy) *securityGuard {
 	g := &securityGuard{policy: policy}
 	lock, err := lockDirectory(t.TempDir())
@@ -89,56 +96,70 @@ func loadGuard(t *testing.T, dir string, policy securityPolicy) *securityGuard {
 	s := &Server{config: &resolved{}, guard: g, lock: lock, stopping: make(chan struct{})}
 	s.config.DataDir, s.config.Logger, g.save = dir, slog.New(slog.DiscardHandler), s.securitySaver()
 	t.Cleanup(func() { close(s.stopping); lock.release() })
-	files, damage := s.readSecurityFiles()
-	if err := g.load(files, damage, meta.NewImage()); err != nil {
+	copies, err := s.readSecurityFiles()
+	if err := errors.Join(err, g.load(copies, meta.NewImage())); err != nil {
 		t.Fatal(err)
 	}
 	return g
 }
 
-func TestSecurityRecordIsRelayedByControllers(t *testing.T) {
-	dir, image := t.TempDir(), meta.NewImage()
-	policy := securityPolicy{has: map[string]bool{"peer.tls": true}}
-	for _, step := range [][2]string{
-		{"admin.tls,clients.other,clients.sasl", "clients.sasl"},
-		{"clients.sasl:1:off", "clients.sasl:1:off"},
-		{"clients.sasl", "clients.sasl:1:off"},
-		{"clients.sasl:1", "clients.sasl:1"},
+func TestSecurityRecordNeedsItsFeatureLevel(t *testing.T) {
+	for name, c := range map[string]struct {
+		policy securityPolicy
+		file   string
+		want   error
+	}{
+		"unused":        {},
+		"setting":       {securityPolicy{keep: true}, "", cluster.ErrSecurityLevel},
+		"approval":      {securityPolicy{approvals: map[string]uint64{"tls": 1}}, "", cluster.ErrSecurityLevel},
+		"level lowered": {securityPolicy{}, "admin.tls", cluster.ErrSecurityLevel},
 	} {
-		g := loadGuard(t, dir, policy)
-		if own, err := g.Settle(image); own != "" || err != nil {
-			t.Fatalf("the controller's own record: %q, %v", own, err)
+		dir := t.TempDir()
+		if c.policy.has = map[string]bool{"clients.sasl": true}; c.file != "" {
+			mustSucceed(t, writeSecurityFile(dir, c.file))
 		}
-		g.NotePeer(step[0])
-		waitUntil(t, step[1], func() bool { return loadGuard(t, dir, policy).Announce(image) == step[1] })
+		g := loadGuard(t, dir, c.policy)
+		_, err := g.Settle(meta.NewImage())
+		mustSucceed(t, g.CheckOwn("clients.sasl"))
+		if got, _ := readSecurityFile(dir); !errors.Is(err, c.want) || got.String() != c.file {
+			t.Errorf("%s: %v, with the record %q", name, err, got)
+		}
 	}
-	for i, command := range []meta.Command{meta.FormatCluster{ClusterID: "c"}, meta.JoinCluster{ID: 1, PeerAddress: "a"}, meta.RaiseLevel{Level: meta.LevelMax}} {
-		image, _, _, _ = meta.Apply(image, uint64(i+1), command)
-	}
-	if got := loadGuard(t, dir, policy).Announce(image); got != "" {
-		t.Errorf("%q is relayed although the metadata has the records", got)
-	}
-	policy.approvals = map[string]uint64{"sasl": 2}
-	if own := policy.advance(nil, nil).String(); strings.Contains(own, "clients") {
-		t.Errorf("a controller's approval changes the brokers' record: %s", own)
+}
+
+func TestSecurityRecordFromAWitnessIsStored(t *testing.T) {
+	for _, running := range []bool{false, true} {
+		dir := t.TempDir()
+		g := loadGuard(t, dir, securityPolicy{has: map[string]bool{"clients.sasl": false}, approvals: map[string]uint64{"sasl": 1}})
+		if running {
+			_, err := g.Settle(finalizedImage())
+			mustSucceed(t, err)
+		}
+		mustSucceed(t, g.CheckOwn("clients.sasl")) // from before the approval
+		err := g.CheckOwn("clients.other,clients.sasl:1,clients.sasl:1:off")
+		if !running {
+			_, err = g.Settle(finalizedImage())
+		}
+		if got, _ := readSecurityFile(dir); !errors.Is(err, cluster.ErrSecurityRemoved) || !got["clients.sasl"].on || got["clients.other"].on {
+			t.Errorf("running %v: %v, with the record %q", running, err, got)
+		}
 	}
 }
 
 func TestSecurityRecordsInHandshakes(t *testing.T) {
-	image, open := meta.NewImage(), securityPolicy{has: map[string]bool{"clients.sasl": false}, approvals: map[string]uint64{"sasl": 1}}
+	image, open := finalizedImage(), securityPolicy{has: map[string]bool{"clients.sasl": false}, approvals: map[string]uint64{"sasl": 1}}
 	dir := t.TempDir()
 	old, added := loadGuard(t, dir, open), loadGuard(t, t.TempDir(), securityPolicy{keep: true, has: map[string]bool{"clients.sasl": true}})
 	if _, err := old.Settle(image); err != nil {
 		t.Fatal(err)
 	}
-	added.NotePeer(old.Announce(image))
+	mustSucceed(t, added.CheckPeer(old.Announce(image)))
 	if record, err := added.Settle(image); record != "clients.sasl:1" {
 		t.Errorf("a new node does not expire the approval: %q, %v", record, err)
 	}
 	old = loadGuard(t, dir, open)
-	old.NotePeer(added.Announce(image))
-	if _, err := old.Settle(image); !errors.Is(err, cluster.ErrSecurityRemoved) {
-		t.Errorf("a node that started before its peers: %v", err)
+	if err := old.CheckPeer(added.Announce(image)); !errors.Is(err, cluster.ErrSecurityRemoved) {
+		t.Errorf("the expired approval: %v", err)
 	}
 }
 
@@ -163,33 +184,11 @@ func TestSecurityFile(t *testing.T) {
 	}
 	dir, text := t.TempDir(), securityFileText(record)
 	path := filepath.Join(dir, securityName)
-	load := func(dir string, disks diskPlan) error {
-		s := &Server{config: &resolved{}, disks: &diskSet{diskPlan: disks}}
-		s.config.DataDir = dir
-		files, damage := s.readSecurityFiles()
-		return (&securityGuard{policy: securityPolicy{has: map[string]bool{"clients.sasl": true}}}).load(files, damage, meta.NewImage())
-	}
-	disk := func(path string, err error) diskPlan {
-		return diskPlan{disks: []plannedDisk{{diskRecord: diskRecord{path: path}, err: err}}}
-	}
 	for _, damaged := range []string{"", text[:30], strings.Replace(text, "sasl", "sask", 1), strings.Replace(text, " 1", " 2", 1)} {
-		if err := writeFile(path, damaged); err != nil {
-			t.Fatal(err)
-		}
-		if err := load(dir, diskPlan{}); !errors.Is(err, cluster.ErrSecurityRemoved) || !strings.Contains(err.Error(), path) {
+		mustSucceed(t, writeFile(path, damaged))
+		if _, err := readSecurityFile(dir); !strings.Contains(fmt.Sprint(err), path) {
 			t.Errorf("%q: %v", damaged, err)
 		}
-		for _, other := range []diskPlan{disk(fixture, nil), disk(fixture, errUnlisted), disk(fixture, needsAccept(errRejected, fixture)), {drained: []diskRecord{{path: fixture}}}} {
-			if err := load(dir, other); err != nil {
-				t.Errorf("%q stops a node that has another copy: %v", damaged, err)
-			}
-		}
-	}
-	if err := load(path, diskPlan{}); !errors.Is(err, errSecurityLookup) {
-		t.Errorf("a metadata directory that cannot be read: %v", err)
-	}
-	if failing := disk(path, nil); load(t.TempDir(), failing) != nil || failing.disks[0].err == nil {
-		t.Error("a disk that cannot be read must go offline, and the node must start")
 	}
 	err := errors.Join(os.Mkdir(path+".new", 0o700), writeSecurityFile(dir, "peer.tls"))
 	if got, _ := readSecurityFile(dir); err != nil || got.String() != "peer.tls" {
@@ -197,36 +196,73 @@ func TestSecurityFile(t *testing.T) {
 	}
 }
 
-func TestSecurityRecordMustBeStoredIfChanged(t *testing.T) {
-	old, finalized := meta.NewImage(), meta.NewImage()
-	for i, command := range []meta.Command{meta.FormatCluster{ClusterID: "c"}, meta.JoinCluster{ID: 1, PeerAddress: "a"}, meta.RaiseLevel{Level: meta.LevelMax}} {
-		finalized, _, _, _ = meta.Apply(finalized, uint64(i+1), command)
+func TestSecurityFileIsSyncedOnARetry(t *testing.T) {
+	dir, text, failure := t.TempDir(), securityFileText("peer.tls"), errors.New("fsync failed")
+	path := filepath.Join(dir, securityName)
+	mustSucceed(t, os.WriteFile(path, []byte(text), 0o600))
+	if err := overwriteSecurityFile(dir, text, func(*os.File) error { return failure }); !errors.Is(err, failure) {
+		t.Errorf("in place: %v", err)
 	}
-	for name, c := range map[string]struct {
-		own               string
-		image             *meta.Image
-		clustered, starts bool
-	}{
-		"first record":    {"", finalized, false, false},
-		"on again":        {"clients.sasl:1:off", old, true, false},
-		"unchanged":       {"clients.sasl", old, true, true},
-		"in the metadata": {"", finalized, true, true},
+	unsynced, err := os.Stat(path)
+	mustSucceed(t, errors.Join(err, writeSecurityFile(dir, "peer.tls")))
+	if now, err := os.Stat(path); err != nil || os.SameFile(unsynced, now) {
+		t.Errorf("the unsynced file was not replaced: %v", err)
+	}
+}
+
+func TestSecurityCopiesThatCannotBeRead(t *testing.T) {
+	dirs := map[string]string{"intact": "testdata/security-1", "none": t.TempDir(), "corrupt": t.TempDir(), "failing": "testdata/security-1/" + securityName}
+	dirs["unlisted"], dirs["rejected"] = dirs["corrupt"], dirs["corrupt"]
+	mustSucceed(t, os.WriteFile(filepath.Join(dirs["corrupt"], securityName), nil, 0o600))
+	diskErrors := map[string]error{"offline": errNotMounted, "unlisted": errUnlisted, "rejected": errRejected}
+	// The first word is the copy in the metadata directory.
+	for scenario, starts := range map[string]bool{
+		"intact corrupt offline failing": true, "intact restored intact": true, "none new intact": true, "none offline keep": true, "none restored offline": true,
+		"corrupt intact": false, "failing intact": false, "none corrupt": false, "none unlisted": false, "none rejected": false, "none drained": false,
+		"intact restored corrupt": false, "intact restored offline": false, "intact restored failing": false,
+		"none intact offline": false, "none intact corrupt": false, "none new offline keep": false,
 	} {
-		g := loadGuard(t, filepath.Join(t.TempDir(), "missing"), securityPolicy{keep: true, has: map[string]bool{"clients.sasl": true}})
-		g.own, g.clustered = parseSecurityRecord(splitList(c.own)), c.clustered
-		if _, err := g.Settle(c.image); (err == nil) != c.starts {
-			t.Errorf("%s: %v", name, err)
+		words, s, g := strings.Fields(scenario), &Server{config: &resolved{}, disks: &diskSet{}}, &securityGuard{}
+		s.config.DataDir = dirs[words[0]]
+		for _, word := range words[1:] {
+			switch word {
+			case "restored":
+				s.disks.restoredMetadata = true
+			case "new":
+				s.empty = true
+			case "keep":
+				g.policy.keep = true
+			case "drained":
+				s.disks.drained = []diskRecord{{path: dirs["corrupt"]}}
+			default:
+				s.disks.disks = append(s.disks.disks, plannedDisk{diskRecord: diskRecord{path: dirs[word]}, err: diskErrors[word]})
+			}
+		}
+		copies, err := s.readSecurityFiles()
+		if err = errors.Join(err, g.load(copies, meta.NewImage())); (err == nil) != starts {
+			t.Errorf("%s: %v", scenario, err)
 		}
 	}
 }
 
-func TestSecurityRelayDoesNotWaitForAHungDisk(t *testing.T) {
-	t.Parallel()
-	g := &securityGuard{settled: true, save: func() error { <-t.Context().Done(); return nil }}
-	g.NotePeer("clients.sasl")
-	if got := g.Announce(meta.NewImage()); got != "clients.sasl" {
-		t.Errorf("announced %q", got)
+func TestSecurityOfAnOfflineDiskBlocksARestore(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Chdir(t.TempDir())
+	const disks = "log.dirs=a,b,c"
+	config := disksConfig(t, disks+" ringlog.remove.security=sasl:1")
+	stop(t, start(t, config))
+	mustSucceed(t, os.CopyFS("backup", os.DirFS("a")))
+	unmount(t, "c")
+	stop(t, start(t, config))
+	mustSucceed(t, errors.Join(os.RemoveAll("a"), os.Rename("backup", "a"), replaceFile("a", "ringlog.accept", "")))
+	for range 2 {
+		if _, err := Start(t.Context(), config); !strings.Contains(fmt.Sprint(err), resetSecurityRemedy) {
+			t.Fatal(err)
+		}
 	}
+	mustSucceed(t, errors.Join(os.Remove("a/"+securityName), os.Remove("b/"+securityName)))
+	stop(t, start(t, disksConfig(t, disks)))
+	stop(t, start(t, config))
 }
 
 func TestSecurityRecordOfAReturnedDisk(t *testing.T) {
@@ -235,7 +271,7 @@ func TestSecurityRecordOfAReturnedDisk(t *testing.T) {
 		sasl, found, served, stops bool
 	}{
 		"never recorded":    {served: true},
-		"lacking":           {file: securityFileText("clients.sasl"), stops: true},
+		"lacking":           {file: securityFileText("clients.sasl"), stops: true, want: "clients.sasl"},
 		"used number":       {file: securityFileText("clients.sasl:4:off"), sasl: true, served: true, want: "clients.sasl:4"},
 		"only copy corrupt": {file: "x"},
 		"one copy corrupt":  {file: "x", found: true, served: true},
@@ -249,7 +285,7 @@ func TestSecurityRecordOfAReturnedDisk(t *testing.T) {
 		s := &Server{failed: make(chan error, 1), guard: loadGuard(t, metadata, securityPolicy{has: map[string]bool{"clients.sasl": c.sasl}})}
 		s.disks = &diskSet{locks: make([]atomic.Pointer[directoryLock], 1), attempted: []uint64{0}}
 		s.disks.disks = []plannedDisk{{diskRecord: diskRecord{id: label.id, path: dir, run: 1}}}
-		s.identity.directoryID, s.guard.found = label.owner, c.found
+		s.identity.directoryID, s.guard.found, s.guard.phase = label.owner, c.found, guardRecording
 		err := s.lockReturnedDisk(0)
 		lock := s.diskLock(0)
 		if got, _ := readSecurityFile(metadata); (err == nil) != c.served || (lock != nil) != c.served || (len(s.failed) > 0) != c.stops || got.String() != c.want {
@@ -276,7 +312,9 @@ func TestSecurityRecordMovesWithTheMetadata(t *testing.T) {
 	}
 	expect("a", "(clients.sasl, clients.tls)")
 	mustSucceed(t, replaceFile("a", securityName, "x"))
-	expect("n", "n/"+securityName+" is corrupt")
+	expect("n", "a/"+securityName+" is corrupt")
+	mustSucceed(t, writeSecurityFile("a", "clients.tls"))
+	expect("n", "(clients.tls)")
 	if err := stageSecurity(t.TempDir(), "a/"+labelName, "n"); !errors.Is(err, errSecurityLookup) {
 		t.Errorf("a source that cannot be read: %v", err)
 	}
@@ -295,6 +333,30 @@ func TestSecurityOfTheControllerListenerIsKept(t *testing.T) {
 	}
 }
 
+func TestSecurityKeepsPeerCertificatesWhenSASLIsAdded(t *testing.T) {
+	t.Chdir(t.TempDir())
+	expires := time.Now().Add(time.Hour)
+	ca, err := devcert.Issue("ca.pem", "ca", expires, nil)
+	mustSucceed(t, err)
+	_, err = devcert.Issue("node.pem", "node", expires, ca)
+	mustSucceed(t, err)
+	policy := func(protocol string) securityPolicy {
+		config := disksConfig(t, "log.dirs=a peer-addr=127.0.0.1:1 peers=1@127.0.0.1:1 ssl.keystore.location=node.pem ssl.truststore.location=ca.pem listener.security.protocol.map=PEER:"+protocol)
+		if strings.HasPrefix(protocol, "SASL") {
+			mustSucceed(t, config.Set("listener.name.peer.scram-sha-512.sasl.jaas.config", `org.apache.kafka.common.security.scram.ScramLoginModule required username="peer" password="0123456789abcdef0123";`))
+		}
+		config.EnsureDefaults()
+		r, err := config.resolve()
+		mustSucceed(t, err)
+		return securityPolicy{keep: true, has: r.protections()}
+	}
+	record := policy("SSL listener.name.peer.ssl.client.auth=required").advance(nil, nil)
+	if err := policy("SASL_SSL").check(record, nil); !strings.Contains(fmt.Sprint(err), "(peer.certificates)") {
+		t.Error(err)
+	}
+	mustSucceed(t, policy("SASL_SSL listener.name.peer.ssl.client.auth=required").check(record, nil))
+}
+
 func TestSecurityOfALateDiskStopsTheNode(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Chdir(t.TempDir())
@@ -309,16 +371,21 @@ func TestSecurityOfALateDiskStopsTheNode(t *testing.T) {
 	}
 }
 
-func TestSecurityEndsTheWaitOfAMetadataConflict(t *testing.T) {
-	testenv.SoakOnly(t)
-	t.Chdir(t.TempDir())
+// keptSecurityPair configures the voter 0 and the member 1, in directories with those names.
+func keptSecurityPair(t *testing.T) func(node int, protocol string) Config {
 	ports := porttest.Take(t, 4)
-	config := func(node int, protocol string) Config {
+	return func(node int, protocol string) Config {
 		c := disksConfig(t, fmt.Sprintf("log.dirs=%d node-id=%[1]d listeners=%s://127.0.0.1:%d peer-addr=127.0.0.1:%d peers=0@127.0.0.1:%d ringlog.keep.security=true",
 			node, protocol, ports[2+node], ports[node], ports[0]))
 		c.EnsureDefaults()
 		return c
 	}
+}
+
+func TestSecurityEndsTheWaitOfAMetadataConflict(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Chdir(t.TempDir())
+	config := keptSecurityPair(t)
 	first := start(t, config(0, "PLAINTEXT"))
 	stop(t, start(t, config(1, "PLAINTEXT")))
 	stop(t, first)
@@ -333,5 +400,38 @@ func TestSecurityEndsTheWaitOfAMetadataConflict(t *testing.T) {
 	defer cancel()
 	if _, err := startOnce(ctx, config(1, "PLAINTEXT"), raftctl.ErrDiverged); !errors.Is(err, cluster.ErrSecurityRemoved) {
 		t.Error(err)
+	}
+}
+
+func TestSecurityOfALateMemberStopsARestoredVoter(t *testing.T) {
+	testenv.SoakOnly(t)
+	const open, secured = "PLAINTEXT", "SASL_PLAINTEXT"
+	for _, late := range []string{open, secured} {
+		t.Chdir(t.TempDir())
+		config := keptSecurityPair(t)
+		voter := start(t, config(0, open))
+		member := start(t, config(1, open))
+		stop(t, voter)
+		mustSucceed(t, os.CopyFS("backup", os.DirFS("0")))
+		voter = start(t, config(0, secured))
+		waitUntil(t, "the voter's record", func() bool { return len(member.controller.Image().RecordedProtections(0)) > 0 })
+		if len(member.failed) > 0 {
+			t.Fatalf("turning security on has stopped a running node: %v", <-member.failed)
+		}
+		stop(t, member)
+		stop(t, voter)
+		mustSucceed(t, errors.Join(os.RemoveAll("0"), os.Rename("backup", "0")))
+
+		voter = start(t, config(0, open))
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		_, err := Start(ctx, config(1, late))
+		if cancel(); len(voter.failed) == 0 || !errors.Is(<-voter.Failed(), cluster.ErrSecurityRemoved) {
+			t.Fatalf("the voter still runs after a member with %s has started: %v", late, err)
+		}
+		stop(t, voter)
+		if _, err := Start(t.Context(), config(0, open)); !errors.Is(err, cluster.ErrSecurityRemoved) {
+			t.Fatalf("a restart has forgotten the record: %v", err)
+		}
+		stop(t, start(t, config(0, secured)))
 	}
 }

@@ -29,6 +29,8 @@ type joinRequest struct {
 	Preview bool `json:",omitempty"`
 	// Protections repeats those of the handshake, which the node has checked. Older releases omit it.
 	Protections *string `json:",omitempty"`
+	// KeepsSecurity is set if the node needs meta.FeatureKeptSecurity.
+	KeepsSecurity bool `json:",omitempty"`
 	// Conflict makes the request a report, which is followed by a meta.Withdrawal and gets no response.
 	Conflict *features.MetadataConflict `json:",omitempty"`
 }
@@ -39,6 +41,8 @@ type joinResponse struct {
 	Duplicate bool // retrying will not help
 	LastCopy  bool // nor here
 	WrongRole bool // nor here
+	// NotFinalized rejects joinRequest.KeepsSecurity.
+	NotFinalized bool `json:",omitempty"`
 	// Logins is sent at any feature level, because a restore can lower the level.
 	Logins kerberos.Inheritance `json:",omitzero"`
 }
@@ -49,7 +53,7 @@ var errEmptyDirectory = errors.New("the data directory is empty; check its mount
 // final reports whether the outcome of an attempt to join is one that another attempt would not change.
 func final(err error) bool {
 	return err == nil || errors.Is(err, meta.ErrDuplicateNode) || errors.Is(err, raftctl.ErrWrongCluster) || errors.Is(err, errEmptyDirectory) ||
-		errors.Is(err, errSharedAddress) || errors.Is(err, meta.ErrRole) || errors.Is(err, ErrSecurityRemoved)
+		errors.Is(err, errSharedAddress) || errors.Is(err, meta.ErrRole) || errors.Is(err, ErrSecurityRemoved) || errors.Is(err, ErrSecurityLevel)
 }
 
 // Discover finds the cluster for an empty data directory and returns the metadata to start from. It returns nil if
@@ -119,7 +123,10 @@ func (n *Node) discover(ctx context.Context, clusterID string, founding *candida
 	case err != nil && !n.options.Founding.Alone:
 		return nil, err
 	}
-	return nil, n.mayFound(ctx, seen, founding)
+	if err = n.mayFound(ctx, seen, founding); err == nil && !n.foundingLevel.Has(meta.FeatureKeptSecurity) {
+		err = n.needsKeptSecurity()
+	}
+	return nil, err
 }
 
 // chooseMembers returns the nodes to join through. A generation that has a quorum takes precedence over the others.
@@ -160,8 +167,12 @@ func (n *Node) join(ctx context.Context, address string, options RejoinOptions) 
 	if err := n.checkProtections(sighting{Identity: member}); err != nil {
 		return nil, err
 	}
+	levelErr := n.needsKeptSecurity()
+	if levelErr != nil && !supportedLevel(member).Has(meta.FeatureKeptSecurity) {
+		return nil, levelErr
+	}
 	request := joinRequest{Voters: n.options.Voters, DiscardLastCopies: n.options.DiscardLastCopies, Role: n.options.Role, Preview: options.Preview,
-		Protections: &member.Protections, ClockMillis: time.Now().UnixMilli(), LostLoginMinutes: options.LostLoginMinutes}
+		Protections: &member.Protections, KeepsSecurity: levelErr != nil, ClockMillis: time.Now().UnixMilli(), LostLoginMinutes: options.LostLoginMinutes}
 	if err := peer.WriteJSON(conn, request); err != nil {
 		return nil, err
 	}
@@ -172,6 +183,8 @@ func (n *Node) join(ctx context.Context, address string, options RejoinOptions) 
 		return nil, fmt.Errorf("%w: %w", meta.ErrDuplicateNode, response.Rejection)
 	case response.LastCopy:
 		return nil, fmt.Errorf("%w: %w", errEmptyDirectory, response.Rejection)
+	case response.NotFinalized && levelErr != nil:
+		return nil, levelErr
 	case response.WrongRole:
 		return nil, fmt.Errorf("%w%s", meta.ErrRole, strings.TrimPrefix(string(response.Rejection), meta.ErrRole.Error()))
 	case response.Rejection != "":
@@ -205,6 +218,7 @@ func (n *Node) serveJoin(ctx context.Context, from peer.Identity, conn net.Conn)
 	}
 	if response.Snapshot, err = n.admit(ctx, from, request); err != nil {
 		response.Rejection, response.LastCopy, response.WrongRole = peer.Rejection(err.Error()), errors.Is(err, meta.ErrLastCopy), errors.Is(err, meta.ErrRole)
+		response.NotFinalized = errors.Is(err, ErrSecurityLevel)
 	} else {
 		response.Logins = n.loginHistory(time.Now()).Inheritance
 	}
@@ -225,6 +239,9 @@ func (n *Node) admit(ctx context.Context, node peer.Identity, request joinReques
 	}
 	if request.Protections != nil && *request.Protections != n.announcedProtections() {
 		return raftctl.Snapshot{}, errProtectionsChanged
+	}
+	if request.KeepsSecurity && !n.image().Finalized(meta.FeatureKeptSecurity) {
+		return raftctl.Snapshot{}, ErrSecurityLevel
 	}
 	if request.Preview {
 		return n.quorum.Load().Snapshot(ctx)

@@ -161,7 +161,7 @@ func New(options Options) *Node {
 	n.self.Store(&options.Self)
 	n.ctx, n.cancel = context.WithCancelCause(context.Background())
 	n.transport = peer.New(peer.Options{Self: n.greeting, Route: n.route, Seeking: n.voterAt, Sought: n.noteSought, Found: n.noteFound,
-		Observed: n.noteObserved, TLS: options.TLS, Access: options.Access, Logger: n.warn})
+		Observed: n.noteObserved, Witness: securityWitness{n}, TLS: options.TLS, Access: options.Access, Logger: n.warn})
 	n.caller = peer.NewCaller(func(ctx context.Context, node int32) (net.Conn, error) { return n.Dial(ctx, node, channelCall) })
 	n.running.Go(func() { n.transport.Serve(n.ctx, options.Listener) })
 	n.running.Go(n.watchRevision)

@@ -53,7 +53,6 @@ func (n *Node) route(from peer.Identity, channel string) (peer.Handler, error) {
 		n.warn.Warn("rejected a copy of a running node", "node", from.NodeID, "address", from.Address, "original", original.Address)
 		return nil, errCopy
 	}
-	n.noteProtections(from)
 	switch channel {
 	case channelRaft:
 		n.learn(from)

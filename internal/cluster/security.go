@@ -3,14 +3,17 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 
-	"ringlog/internal/cluster/peer"
 	"ringlog/meta"
 )
 
 // ErrSecurityRemoved is wrapped by the errors of a SecurityGuard.
 var ErrSecurityRemoved = errors.New("this configuration would turn off security")
+
+// ErrSecurityLevel is for a node that keeps its security, in a cluster that older releases could join.
+var ErrSecurityLevel = fmt.Errorf("%s needs feature level %d", meta.KeepSecurityConfig, meta.FeatureKeptSecurity.Level())
 
 var errProtectionsChanged = errors.New("the cluster's recorded security has changed since the handshake")
 
@@ -18,10 +21,12 @@ var errProtectionsChanged = errors.New("the cluster's recorded security has chan
 type SecurityGuard interface {
 	// Announce returns the protections to send in handshakes.
 	Announce(*meta.Image) string
-	// NotePeer takes what a member has announced.
-	NotePeer(announced string)
-	// CheckPeer is NotePeer, and fails if this node lacks any of it.
+	// CheckPeer fails if this node lacks anything that a member has announced.
 	CheckPeer(announced string) error
+	// CheckOwn takes a member's copy of this node's record. It fails if the node has settled without some of that.
+	CheckOwn(record string) error
+	// NeedsFeature returns the ErrSecurityLevel for a cluster without meta.FeatureKeptSecurity, or nil if the node can run there.
+	NeedsFeature() error
 	// Settle is the last check, with current metadata. It returns this node's meta.ProtectionsSetting.
 	Settle(*meta.Image) (string, error)
 }
@@ -49,11 +54,11 @@ func (n *Node) checkProtections(peers ...sighting) error {
 	return nil
 }
 
-// noteProtections takes the handshake of a member. The leader has made one before this node settles.
-func (n *Node) noteProtections(from peer.Identity) {
-	if n.options.Security != nil {
-		n.options.Security.NotePeer(from.Protections)
+func (n *Node) needsKeptSecurity() error {
+	if n.options.Security == nil {
+		return nil
 	}
+	return n.options.Security.NeedsFeature()
 }
 
 func (n *Node) settleProtections(ctx context.Context) error {
@@ -63,19 +68,15 @@ func (n *Node) settleProtections(ctx context.Context) error {
 	if err := n.checkProtections(n.probeMembers(ctx)...); err != nil {
 		return err
 	}
-	image := n.image()
-	record, err := n.options.Security.Settle(image)
+	record, err := n.options.Security.Settle(n.image())
 	if err != nil {
 		return err
 	}
 	n.protections.Store(&record)
-	if record != "" && !image.Finalized(meta.FeatureControllerSettings) {
-		n.greetControllers(ctx, image)
-	}
 	return nil
 }
 
-// probeMembers returns the running members whose records the metadata may lack, because of its level or because the voters were restored.
+// probeMembers returns the running members whose records the metadata may lack because the voters were restored.
 func (n *Node) probeMembers(ctx context.Context) []sighting {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
@@ -83,7 +84,7 @@ func (n *Node) probeMembers(ctx context.Context) []sighting {
 	seen := make([]sighting, len(image.Members()))
 	var probes sync.WaitGroup
 	for i, m := range image.Members() {
-		if m.ID != n.id() && (!m.Voter || !image.Finalized(meta.FeatureControllerSettings)) {
+		if m.ID != n.id() && !m.Voter {
 			probes.Go(func() {
 				known, _ := n.lookup(m.ID)
 				if found, err := n.probe(ctx, known.Address); err == nil {
@@ -94,21 +95,4 @@ func (n *Node) probeMembers(ctx context.Context) []sighting {
 	}
 	probes.Wait()
 	return view{n.identity(), image, seen}.members()
-}
-
-// greetControllers gives this node's record to the dedicated controllers. One that is down gets it in a later handshake.
-func (n *Node) greetControllers(ctx context.Context, image *meta.Image) {
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
-	defer cancel()
-	var dials sync.WaitGroup
-	for _, m := range image.Members() {
-		if m.Role == meta.RoleController && m.ID != n.id() {
-			dials.Go(func() {
-				if conn, err := n.Dial(ctx, m.ID, channelCall); err == nil {
-					_ = conn.Close()
-				}
-			})
-		}
-	}
-	dials.Wait()
 }

@@ -1,46 +1,31 @@
 package cluster
 
 import (
+	"context"
 	"errors"
-	"slices"
-	"sync"
 	"testing"
 
+	"ringlog/internal/cluster/peer"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
 
-// fakeGuard announces its record once it has settled, and rejects every peer that announces one.
+// fakeGuard lacks every protection that it hears of.
 type fakeGuard struct {
-	mu                sync.Mutex
-	record, announced string
-	noted             []string
+	announced string
+	levelErr  error
 }
 
-func (g *fakeGuard) Announce(*meta.Image) string {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return g.announced
-}
-
-func (g *fakeGuard) NotePeer(announced string) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.noted = append(g.noted, announced)
-}
+func (g *fakeGuard) Announce(*meta.Image) string        { return g.announced }
+func (g *fakeGuard) CheckOwn(record string) error       { return g.CheckPeer(record) }
+func (g *fakeGuard) NeedsFeature() error                { return g.levelErr }
+func (g *fakeGuard) Settle(*meta.Image) (string, error) { return "", nil }
 
 func (g *fakeGuard) CheckPeer(announced string) error {
 	if announced != "" {
 		return ErrSecurityRemoved
 	}
 	return nil
-}
-
-func (g *fakeGuard) Settle(*meta.Image) (string, error) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.announced = g.record
-	return g.record, nil
 }
 
 func (c *tokenCluster) attachQuorum(n *Node, options raftctl.Options) {
@@ -51,33 +36,86 @@ func (c *tokenCluster) attachQuorum(n *Node, options raftctl.Options) {
 	c.check(n.Attach(c.ctx, quorum))
 }
 
-func TestOnlyMembersPassOnSecurityRecords(t *testing.T) {
+func TestSecurityIsCheckedBeforeJoiningOrFounding(t *testing.T) {
 	t.Parallel()
 	c := &tokenCluster{T: t, ctx: t.Context()}
-	controller, broker, stranger, guard := c.emptyNode(1, 1), c.emptyNode(2, 1), c.emptyNode(3, 1), &fakeGuard{}
-	controller.options.Security, controller.options.Role.Wanted = guard, meta.RoleController
-	broker.options.Security, stranger.options.Security = &fakeGuard{record: "clients.sasl"}, &fakeGuard{announced: "clients.tls"}
-	broker.options.Seeds = []string{controller.identity().Address, stranger.identity().Address}
-	c.attachQuorum(controller, raftctl.Options{Create: true, Level: meta.FeatureControllerSettings.Level() - 1})
-	for _, channel := range []string{channelProbe, channelJoin, channelCall} {
-		_, _ = controller.route(stranger.greeting(), channel)
+	added, voter, secured, old := c.emptyNode(1, 1), c.emptyNode(2, 1), c.emptyNode(3, 1), c.emptyNode(4, 1)
+	added.options.Security, secured.options.Security = &fakeGuard{levelErr: ErrSecurityLevel}, &fakeGuard{announced: "clients.tls"}
+	below := meta.FeatureKeptSecurity.Level() - 1
+	c.attachQuorum(voter, raftctl.Options{Create: true, Level: below})
+	self := old.identity()
+	self.Level = int16(below)
+	old.self.Store(&self)
+	added.options.Founding.Named = true
+	for seed, want := range map[*Node]error{voter: ErrSecurityLevel, secured: ErrSecurityRemoved, old: ErrSecurityLevel} {
+		added.options.Seeds = []string{added.identity().Address, seed.identity().Address}
+		if _, err := added.discover(c.ctx, "", &candidacy{}); !errors.Is(err, want) || !final(err) {
+			t.Errorf("with node %d: %v, want %v", seed.id(), err, want)
+		}
 	}
-	snapshot, err := broker.discover(c.ctx, "", &candidacy{})
-	c.check(err)
-	c.attachQuorum(broker, raftctl.Options{Join: snapshot})
-
-	founder := c.emptyNode(4, 1)
-	founder.options.Security, founder.options.Seeds = &fakeGuard{}, []string{stranger.identity().Address}
-	if _, err := founder.discover(c.ctx, "", &candidacy{}); !errors.Is(err, ErrSecurityRemoved) {
-		t.Errorf("founding with a node that has a record: %v", err)
+	if _, joined := voter.image().Member(added.id()); joined {
+		t.Error("the node has joined")
 	}
-	if _, err := founder.join(c.ctx, broker.identity().Address, RejoinOptions{Preview: true}); !errors.Is(err, ErrSecurityRemoved) {
+	c.attachQuorum(secured, raftctl.Options{Create: true, Level: meta.LevelMax})
+	if _, err := added.join(c.ctx, secured.identity().Address, RejoinOptions{Preview: true}); !errors.Is(err, ErrSecurityRemoved) {
 		t.Errorf("joining through a node that has a record: %v", err)
 	}
-	guard.mu.Lock()
-	defer guard.mu.Unlock()
-	if !slices.Contains(guard.noted, "clients.sasl") || slices.Contains(guard.noted, "clients.tls") {
-		t.Errorf("the controller has noted %q", guard.noted)
+}
+
+func TestSecurityWitnessStopsOnlyTheRecordedNode(t *testing.T) {
+	t.Parallel()
+	c := &tokenCluster{T: t, ctx: t.Context()}
+	for name, stops := range map[string]bool{"dials": true, "is dialed": true, "exits": true, "moved": true, "other directory": false, "other cluster": false, "own record": false} {
+		node, witness := c.emptyNode(1, 1), c.emptyNode(2, 1)
+		self, other := node.identity(), witness.identity()
+		recorded := self
+		switch name {
+		case "moved":
+			recorded.Address = "elsewhere"
+		case "other directory":
+			recorded.DirectoryID[1]++
+		case "other cluster":
+			other.ClusterID = "another"
+		case "own record":
+			recorded = other
+		}
+		image := meta.NewImage()
+		for i, command := range []meta.Command{
+			meta.FormatCluster{ClusterID: "c"}, meta.RaiseLevel{Level: meta.LevelMax},
+			meta.JoinCluster{ID: recorded.NodeID, DirectoryID: recorded.DirectoryID, PeerAddress: recorded.Address},
+			meta.RecordNodeSettings{ID: recorded.NodeID, DirectoryID: recorded.DirectoryID, Settings: map[string]string{meta.ProtectionsSetting: "clients.sasl"}},
+		} {
+			image, _, _, _ = meta.Apply(image, uint64(i+1), command)
+		}
+		node.options.Security, witness.options.Security, witness.options.Stored = &fakeGuard{}, &fakeGuard{announced: "clients.sasl"}, image
+		node.self.Store(&self)
+		witness.self.Store(&other)
+		switch name {
+		case "is dialed":
+			_, _ = node.probe(c.ctx, other.Address)
+		case "exits":
+			SendSecurityRecords(c.ctx, Options{Self: other, Stored: image})
+		default:
+			_, _ = witness.survey(c.ctx, self.Address)
+			_, _ = witness.probe(c.ctx, self.Address)
+		}
+		if err := context.Cause(node.ctx); errors.Is(err, ErrSecurityRemoved) != stops {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestSecurityOfACopyDoesNotStopTheOriginal(t *testing.T) {
+	original, recovered := peer.Identity{}, peer.Identity{Generation: [16]byte{1}, Recovered: true}
+	rehearsal := peer.Identity{Generation: meta.CopyGeneration([16]byte{2}), Recovered: true}
+	for i, c := range []struct {
+		witness, node peer.Identity
+		want          bool
+	}{{original, recovered, true}, {rehearsal, rehearsal, true}, {recovered, original, false}, {rehearsal, recovered, false}, {original, rehearsal, false}} {
+		twin := knowsPastOf(c.witness, c.node)
+		if c.witness.DirectoryID[0]++; twin || knowsPastOf(c.witness, c.node) != c.want {
+			t.Errorf("case %d: want %v; with the same directory id, got %v", i, c.want, twin)
+		}
 	}
 }
 

@@ -95,6 +95,8 @@ func TestKeptSecurityOutlivesTheMetadata(t *testing.T) {
 	serve("", open, approval)()
 	check(os.Remove(filepath.Join(metadata, "ringlog.security")))
 	check(os.Mkdir(filepath.Join(metadata, "ringlog.security.new"), 0o700)) // the write fails there
+	serve("cannot record", secured)
+	check(os.RemoveAll(filepath.Join(metadata, "ringlog.security.new")))
 	serve("", secured)()
 
 	check(os.RemoveAll(metadata))

@@ -20,3 +20,11 @@ func TestProtectionsFixture(t *testing.T) {
 		t.Errorf("%+v, %v", got, err)
 	}
 }
+
+func TestRecordedFixture(t *testing.T) {
+	const text = `{"Version":1,"Recorded":{"DirectoryID":[7,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0],"Protections":"peer.tls:2"}}`
+	var got hello
+	if err := json.Unmarshal([]byte(text), &got); err != nil || got.Recorded != (Recorded{[16]byte{7}, "peer.tls:2"}) {
+		t.Errorf("%+v, %v", got, err)
+	}
+}

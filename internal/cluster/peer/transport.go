@@ -59,6 +59,24 @@ type hello struct {
 	Voter *int32 `json:",omitempty"`
 	// Passive marks a dialer that only compares identities. Older releases ignore it.
 	Passive bool `json:",omitempty"`
+	// Recorded is about the receiver. Older releases omit it.
+	Recorded Recorded `json:",omitzero"`
+}
+
+// Recorded is the security that one node's metadata records for another node's data directory.
+type Recorded struct {
+	DirectoryID [16]byte
+	Protections string
+}
+
+// Witness exchanges Recorded values in every handshake, even a rejected one.
+type Witness interface {
+	// RecordedAt is for the node that is expected at an address.
+	RecordedAt(address string) Recorded
+	// RecordedFor is for a node that has connected.
+	RecordedFor(node Identity) Recorded
+	// CheckRecorded takes what the other side has sent.
+	CheckRecorded(from Identity, recorded Recorded)
 }
 
 // Rejection is the reason for which a peer rejected a connection or a call.
@@ -83,6 +101,8 @@ type Options struct {
 	Found func(node Identity, voter int32)
 	// Observed, if set, gets the callers of Observe instead of Route.
 	Observed func(from Identity)
+	// Witness may be nil.
+	Witness Witness
 	// TLS, if set, secures connections in both directions.
 	TLS    *tls.Config
 	Access Access
@@ -152,6 +172,10 @@ func (t *Transport) serveNode(ctx context.Context, conn net.Conn, request hello)
 		t.options.Sought(request.Identity, *request.Voter)
 	}
 	response := hello{Version: protocolVersion, Identity: t.options.Self()}
+	if w := t.options.Witness; w != nil {
+		w.CheckRecorded(request.Identity, request.Recorded)
+		response.Recorded = w.RecordedFor(request.Identity)
+	}
 	var handler Handler
 	if request.Version != protocolVersion {
 		response.Rejection = Rejection(fmt.Sprintf("peer protocol version %d is unsupported, want %d", request.Version, protocolVersion))
@@ -208,6 +232,9 @@ func (t *Transport) connect(ctx context.Context, address string, request hello) 
 	if t.options.Seeking != nil && !request.Passive {
 		request.Voter = t.options.Seeking(address)
 	}
+	if w := t.options.Witness; w != nil {
+		request.Recorded = w.RecordedAt(address)
+	}
 	var response hello
 	if key := t.options.Access.Key; key != nil {
 		if key, err = bindKey(conn, key); err == nil {
@@ -222,6 +249,9 @@ func (t *Transport) connect(ctx context.Context, address string, request hello) 
 	}
 	if err == nil && request.Voter != nil && t.options.Found != nil {
 		t.options.Found(response.Identity, *request.Voter)
+	}
+	if w := t.options.Witness; err == nil && w != nil {
+		w.CheckRecorded(response.Identity, response.Recorded)
 	}
 	switch {
 	case !keep():

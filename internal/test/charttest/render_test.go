@@ -62,6 +62,16 @@ func TestRenderedValues(t *testing.T) {
 	}
 }
 
+func TestSecurityBeforeFinalization(t *testing.T) {
+	useTools(t)
+	manifest := render(t, profile("sasl"), "--set=tls.enabled=true,tls.existingSecret=s,keepSecurity=false,removeSecurity.certificates=1")
+	for text, want := range map[string]bool{"ringlog.keep.security": false, "ringlog.remove.security": false, "peer.ssl.client.auth=required": true} {
+		if strings.Contains(manifest, text) != want {
+			t.Errorf("the output has %s: %v, want %v", text, !want, want)
+		}
+	}
+}
+
 func TestMistakesAreRejected(t *testing.T) {
 	useTools(t)
 	const (
@@ -85,7 +95,7 @@ func TestMistakesAreRejected(t *testing.T) {
 		{"removeSecurity: {sasl: 0}", "removeSecurity"},
 		{"removeSecurity: {ssl: 1}", "ssl"},
 		{"config: {ringlog.remove.security: 'tls:1'}", "use removeSecurity"},
-		{"config: {ringlog.keep.security: false}", "use removeSecurity"},
+		{"config: {ringlog.keep.security: false}", "use keepSecurity"},
 		{"config: {ringlog.discard.last.copies: true}", "one startup"},
 		{"sasl: {mechanisms: [PLAIN]}", "must include"},
 		{"sasl: {enabled: true, existingSecret: s, mechanisms: [PLAIN, SCRAM-SHA-512]}", "other than SCRAM"},

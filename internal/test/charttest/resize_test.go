@@ -69,7 +69,7 @@ func testResize(t *testing.T) {
 	// A rollback applies earlier manifests without any check.
 	k.stop(three[2])
 	k.expectFailure(load()[2], "clients.sasl")
-	k.expectFailure(load(profile("sasl"), encrypted)[2], "(admin.certificates, clients.certificates, peer.certificates)")
+	k.expectFailure(load(profile("sasl"), encrypted)[2], "(admin.certificates, clients.certificates)")
 	k.stop(three[1])
 	k.stop(three[0])
 	k.sources["ringlog-sasl"]["peer-password"] = `a";//rest`

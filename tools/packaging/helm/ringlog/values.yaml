@@ -85,6 +85,9 @@ sasl:
 # SASL adds User:admin. With client certificates alone, list the nodes' subject, such as User:CN=ringlog, for commands in the pods.
 superUsers: []
 
+# Pods record their security, and exit if a rollback would turn it off. Set it to false until the cluster is at feature level 3.
+# With false, pods still enforce an existing record, and do not get removeSecurity.
+keepSecurity: true
 # Approves turning off sasl, tls or certificates (tls.requireClientCertificate) for existing data, as in {sasl: 1}.
 # A number expires when that protection is on again, so use a higher one each time.
 removeSecurity: {}

@@ -9,7 +9,8 @@
   "externalAccess, tls and sasl" "(kafka|advertised|peer|admin)-addr|peer-advertise|(advertised.)?listeners|listener.security.*|controller.listener.names|.*inter.broker.*|admin-(allow-remote|strict|require-cert)"
   "tls" "ssl.client.auth|ssl.key.location|ssl.(key|trust)store.*"
   "sasl" "sasl.enabled.mechanisms|ringlog.bootstrap.user|authorizer.class.name"
-  "removeSecurity" "ringlog.(keep|remove).security"
+  "keepSecurity" "ringlog.keep.security"
+  "removeSecurity" "ringlog.remove.security"
   "superUsers" "super.users"
 -}}
 

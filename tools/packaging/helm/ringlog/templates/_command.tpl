@@ -23,12 +23,12 @@ The kubelet expands $(NAME). The broker resolves ${env:NAME}, which keeps secret
 - --admin-addr=0.0.0.0:9644
 - --admin-allow-remote
 {{- /* The nodes check this themselves, because a rollback skips the chart's checks. */}}
-{{- if or $values.tls.enabled $values.sasl.enabled }}
+{{- if and $values.keepSecurity (or $values.tls.enabled $values.sasl.enabled) }}
 - --set=ringlog.keep.security=true
 {{- end }}
 {{- $approvals := list }}
 {{- range $kind, $number := $values.removeSecurity }}{{ $approvals = append $approvals (printf "%s:%d" $kind (int64 $number)) }}{{ end }}
-{{- with $approvals }}
+{{- with and $values.keepSecurity $approvals }}
 - --set=ringlog.remove.security={{ join "," . }}
 {{- end }}
 {{- if $values.controller.replicaCount }}
@@ -49,9 +49,7 @@ The kubelet expands $(NAME). The broker resolves ${env:NAME}, which keeps secret
 - --set=ssl.keystore.location=/etc/ringlog/tls/tls.crt
 - --set=ssl.key.location=/etc/ringlog/tls/tls.key
 - --set=ssl.truststore.location=/etc/ringlog/tls/ca.crt
-  {{- if or (not $values.sasl.enabled) $values.tls.requireClientCertificate }}
 - --set=listener.name.peer.ssl.client.auth=required
-  {{- end }}
 {{- end }}
 {{- if $values.tls.requireClientCertificate }}
   {{- if $broker }}
