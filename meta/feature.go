@@ -45,6 +45,7 @@ const (
 	FeatureDelegationTokens
 	FeatureKerberosReplays
 	FeatureLostMarkers
+	FeatureKeptSecurity
 	featureCount
 )
 
@@ -106,6 +107,7 @@ var featureTable = [featureCount]struct {
 	FeatureDelegationTokens: {"delegation-tokens", 3, onDemand, "Delegation tokens"},
 	FeatureKerberosReplays:  {"kerberos-replays", 3, whenFinalized, "Brokers accept Kerberos logins without mutual authentication, each only once"},
 	FeatureLostMarkers:      {"lost-markers", 3, whenFinalized, "A transaction whose marker was lost is set aside before it is aborted"},
+	FeatureKeptSecurity:     {"kept-security", 3, whenFinalized, "Nodes can record their security, and then do not start without it"},
 }
 
 // Features returns all features in the order of their levels.
