@@ -47,6 +47,8 @@ type clusterRig struct {
 	responding atomic.Pointer[func(method string, response []byte) ([]byte, error)]
 	// dropsMarkers acknowledges markers from other brokers without writing them.
 	dropsMarkers atomic.Bool
+	// lastMarkers is the body of the last such request.
+	lastMarkers atomic.Pointer[string]
 }
 
 type rigNode struct {
@@ -229,8 +231,10 @@ func (n *rigNode) call(ctx context.Context, id int32, method string, body []byte
 	if strings.HasPrefix(method, "lag.observe") {
 		other.observed.Add(1)
 	}
-	if method == "txn.markers" && n.rig.dropsMarkers.Load() {
-		body = []byte("{}")
+	if method == "txn.markers" {
+		if n.rig.lastMarkers.Store(new(string(body))); n.rig.dropsMarkers.Load() {
+			body = []byte("{}")
+		}
 	}
 	response, err := other.ServePeerCall(ctx, n.NodeID(), method, body)
 	if responding := n.rig.responding.Load(); responding != nil && err == nil {

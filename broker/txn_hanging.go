@@ -134,7 +134,12 @@ func (w *hangingWatch) askCoordinators(ctx context.Context, open []txn.Open) (ma
 			return nil, fmt.Errorf("%w: %v", ErrCoordinatorUnavailable, err)
 		}
 		for _, claim := range claims {
-			claimed[claim] = !w.broker.txns.lost.failed(claim)
+			claimed[claim] = true
+		}
+	}
+	for _, o := range open {
+		if w.broker.txns.lost.failed(o) {
+			delete(claimed, o.Claim())
 		}
 	}
 	return claimed, nil

@@ -22,8 +22,14 @@ const lostMarkerPause = 10 * time.Second
 type lostMarkers struct {
 	mu sync.Mutex
 	// running has the transactions in progress, and says whether an attempt has failed.
-	running map[txn.Claim]bool
+	running map[lostTransaction]bool
 	stopped bool
+}
+
+// lostTransaction has the first offset, so that a failure says nothing about the producer's next transaction.
+type lostTransaction struct {
+	txn.Claim
+	first int64
 }
 
 // stop lets no further work begin.
@@ -33,11 +39,11 @@ func (l *lostMarkers) stop() {
 	l.stopped = true
 }
 
-// failed reports whether a claim's marker cannot be written, so that the transaction is hanging.
-func (l *lostMarkers) failed(claim txn.Claim) bool {
+// failed reports whether a transaction cannot be set aside, so that it hangs although a coordinator claims it.
+func (l *lostMarkers) failed(o txn.Open) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.running[claim]
+	return l.running[lostTransaction{o.Claim(), o.FirstOffset}]
 }
 
 // txnHistory converts element i of a coordinator's priors, which may be nil.
@@ -51,44 +57,44 @@ func txnHistory(epoch int16, priors []txn.Prior, i int) *engine.TxnHistory {
 
 // replaceLostMarker works in the background, because the copy can outlast a request. The coordinator retries its marker meanwhile.
 func (b *Broker) replaceLostMarker(claim txn.Claim, lost *replica.LostMarkerError) {
-	l := &b.txns.lost
+	l, key := &b.txns.lost, lostTransaction{claim, lost.First}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if _, running := l.running[claim]; running || l.stopped {
+	if _, running := l.running[key]; running || l.stopped {
 		return
 	}
 	if l.running == nil {
-		l.running = map[txn.Claim]bool{}
+		l.running = map[lostTransaction]bool{}
 	}
-	l.running[claim] = false
+	l.running[key] = false
 	b.txns.running.Go(func() {
 		for ; b.closing.Err() == nil; sleep(b.closing, lostMarkerPause) {
 			err := b.abortLost(b.closing, claim, lost)
-			if err == nil {
+			if err == nil || b.closing.Err() != nil {
 				break
 			}
 			b.log.Error("cannot set aside a transaction that has lost its marker; its producer waits", "topic", claim.Topic, "partition", claim.Number,
-				"producer_id", claim.ProducerID, "error", err, "remedy", "free disk space, raise ringlog.salvage.max.bytes, or run ringlog txn hanging --abort")
+				"producer_id", claim.ProducerID, "error", err, "remedy", "repair corrupt ranges, free disk space, raise ringlog.salvage.max.bytes, or run ringlog txn hanging --abort")
 			l.mu.Lock()
-			l.running[claim] = true
+			l.running[key] = true
 			l.mu.Unlock()
 		}
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		delete(l.running, claim)
+		delete(l.running, key)
 	})
 }
 
 // abortLost fails only if the records cannot be set aside. After any other failure, the coordinator's next marker starts over.
 func (b *Broker) abortLost(ctx context.Context, claim txn.Claim, lost *replica.LostMarkerError) error {
 	t, err := b.findOpenTransaction(ctx, claim, lost.First)
-	if err != nil {
+	if err != nil || b.confirmLeader(ctx, t.topic.Topic, claim.Number) != nil { // a deposed leader lacks its successor's markers
 		return nil
 	}
 	// An unclean election has accepted the loss of the markers of earlier leaders.
 	p := &t.topic.Partitions[claim.Number]
-	accepted := lost.Unsure || p.AcceptedLossOf(epochAt(t.log.State().Epochs, lost.First))
-	if err := b.setTransactionAside(ctx, t, accepted); err != nil {
+	accepted := p.AcceptedLossOf(epochAt(t.log.State().Epochs, lost.First))
+	if err := b.setTransactionAside(ctx, t, salvage.Request{Accepted: accepted || lost.Unsure, CanWait: !accepted}); err != nil {
 		return err
 	}
 	marker := txn.Marker{Producer: txn.Producer{ID: t.ID, Epoch: lost.ProducerEpoch}, Serial: t.MarkerSerial}
@@ -136,15 +142,17 @@ func (b *Broker) findOpenTransaction(ctx context.Context, claim txn.Claim, first
 	return t, nil
 }
 
-// setTransactionAside copies the records to salvage, because compaction deletes them after an abort.
-func (b *Broker) setTransactionAside(ctx context.Context, t openTransaction, accepted bool) error {
+// setTransactionAside copies the records to salvage, because compaction deletes them after an abort. It adds their
+// place to request.
+func (b *Broker) setTransactionAside(ctx context.Context, t openTransaction, request salvage.Request) error {
 	disk, open := t.log.Disk(), b.openForSalvage(t.log)
 	open.State.Frontiers = t.log.Frontiers()
 	source, err := salvage.NewSource(b.logDirectory(disk, t.log.ID().String()), open)
 	if err != nil {
 		return err
 	}
-	request := salvage.Request{Topic: t.topic.Name, TopicID: t.topic.ID, Partition: t.partition, Log: meta.LogID(t.log.ID()), From: t.TransactionStart, Accepted: accepted}
+	request.Topic, request.TopicID, request.Partition = t.topic.Name, t.topic.ID, t.partition
+	request.Log, request.From = meta.LogID(t.log.ID()), t.TransactionStart
 	return b.salvage.store.AddTransaction(ctx, disk, request, t.TransactionEnd, t.ID, source)
 }
 
@@ -157,5 +165,5 @@ func (b *Broker) setHangingAside(ctx context.Context, o txn.Open) error {
 	if err != nil {
 		return err
 	}
-	return b.setTransactionAside(ctx, t, true)
+	return b.setTransactionAside(ctx, t, salvage.Request{Accepted: true})
 }

@@ -1,12 +1,19 @@
 package broker_test
 
 import (
+	"fmt"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"ringlog/broker/brokertest"
 	"ringlog/engine"
 	"ringlog/internal/salvage"
 	"ringlog/internal/txn"
+	"ringlog/meta"
 )
 
 // endWithoutMarkers completes a transaction whose markers reach no other broker.
@@ -96,6 +103,12 @@ func TestTransactionThatCannotBeSetAsideHangs(t *testing.T) {
 		if evicted := leader.Salvage().Evictions; len(evicted) != 1 || evicted[0].Records != 2 {
 			c.Fatalf("evictions: %+v", evicted)
 		}
+		for range 8 {
+			pass(time.Second)
+			if leader.AbortHanging(c.Context(), ordersPartition, p) == nil {
+				c.Fatal("the producer's next transaction was aborted as hanging")
+			}
+		}
 	})
 }
 
@@ -128,5 +141,136 @@ func TestLaterMarkerCommitsNoOffsetsOfAnEarlierTransaction(t *testing.T) {
 		c.check(commit(2)) // the response rejects the partition
 		c.check(endTransaction(c.T, coordinator.Broker, p, true))
 		c.expectOffset(groups, 1)
+	})
+}
+
+func TestPriorsAreSentOnlyOnceFinalized(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		p, coordinator := c.startProducer(), c.nodes[2]
+		var verified atomic.Pointer[string]
+		c.responding.Store(new(func(method string, response []byte) ([]byte, error) {
+			if method == "txn.verify" {
+				verified.Store(new(string(response)))
+			}
+			return response, nil
+		}))
+		expect := func(response, markersEnd string) {
+			c.Helper()
+			markersEnd = fmt.Sprint(`"ImageIndex":`, coordinator.Image().Index, markersEnd)
+			if v, m := *verified.Load(), *c.lastMarkers.Load(); v != response || !strings.HasSuffix(m, markersEnd) {
+				c.Fatalf("got %s and %s, want %s and %s", v, m, response, markersEnd)
+			}
+		}
+		for sequence := range int32(2) {
+			c.check(c.nodes[1].send(transactionalRecord(p, sequence), inTransaction).result())
+			c.check(endTransaction(c.T, coordinator.Broker, p, true))
+		}
+		expect(`{"Serial":2,"Rejected":""}`, `}`)
+
+		c.check(c.nodes[1].send(transactionalRecord(p, 2), inTransaction).result())
+		c.elect("orders", 3)
+		verified.Store(nil)
+		if c.check(c.nodes[3].send(transactionalRecord(p, 3), inTransaction).result()); verified.Load() != nil {
+			c.Fatal("an inherited transaction was verified without priors")
+		}
+		c.commit(meta.RaiseLevel{Level: meta.LevelMax})
+		c.check(c.nodes[3].send(transactionalRecord(p, 4), inTransaction).result())
+		c.check(endTransaction(c.T, coordinator.Broker, p, false))
+		expect(`{"Serial":3,"Rejected":"","Priors":[{"Serial":2}]}`, `,"Epoch":0,"Priors":[{"Serial":2}]}`)
+		c.expectState(coordinator, txn.CompleteAbort)
+		c.expectNothingSetAside(c.nodes[3])
+	})
+}
+
+func (c *clusterRig) expectNothingSetAside(n *rigNode) {
+	c.Helper()
+	if report := n.Salvage(); len(report.Entries)+len(report.Evictions) > 0 {
+		c.Fatalf("salvage: %+v", report)
+	}
+}
+
+func TestHangingTransactionIsNotSetAsideBeforeFinalizing(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		p, leader := c.startProducer(), c.nodes[1]
+		c.check(leader.send(transactionalRecord(p, 0), inTransaction).result())
+		c.endWithoutMarkers(c.nodes[2], p, true)
+		c.awaitHanging(leader)
+		c.check(leader.AbortHanging(c.Context(), ordersPartition, p))
+		c.expectNothingSetAside(leader)
+	})
+}
+
+// secondMarker is a coordinator's request to abort transaction 2, after transaction 1 in the same partition.
+func secondMarker(p txn.Producer, unsure bool) []byte {
+	return fmt.Appendf(nil, `{"Marker":{"Producer":{"ID":%d,"Epoch":0},"Serial":2},"Partitions":[{"Topic":"orders","Number":0}],`+
+		`"Epoch":0,"Priors":[{"Serial":1,"Unsure":%t}]}`, p.ID, unsure)
+}
+
+func (c *clusterRig) deliverMarker(to *rigNode, request []byte) {
+	c.Helper()
+	_, err := to.ServePeerCall(c.Context(), 2, "txn.markers", request)
+	c.check(err)
+	settle()
+}
+
+func TestDeposedLeaderSetsNoTransactionAside(t *testing.T) {
+	withProducer(t, func(c *clusterRig, old, coordinator *rigNode, p txn.Producer) {
+		c.check(old.send(transactionalRecord(p, 0), inTransaction).result())
+		c.depose(old)
+		c.check(endTransaction(c.T, coordinator.Broker, p, true))
+		c.deliverMarker(old, secondMarker(p, false))
+		pass(10 * time.Second)
+		c.expectNothingSetAside(old)
+	})
+}
+
+func TestUnsureLossIsAcceptedButNeedsItsCopy(t *testing.T) {
+	withLostOutcome(t, "1000000", func(c *clusterRig, leader, _ *rigNode, p txn.Producer) {
+		c.deliverMarker(leader, secondMarker(p, true))
+		c.expectTransactionSetAside(leader, p, true)
+	})
+	withLostOutcome(t, "100", func(c *clusterRig, leader, _ *rigNode, p txn.Producer) {
+		c.deliverMarker(leader, secondMarker(p, true))
+		c.expectNothingSetAside(leader)
+		c.expectBatches(leader.fetch(0, readCommitted))
+	})
+}
+
+func TestMarkerWithAReusedSerialCommitsNoOffsets(t *testing.T) {
+	withProducer(t, func(c *clusterRig, _, coordinator *rigNode, p txn.Producer) {
+		groups := c.coordinateGroups(3)
+		for _, offset := range []int64{1, 9} {
+			_, err := groups.CommitInTransaction(c.Context(), txn.Add{ID: transactionalID, Producer: p}, groups.offsetCommit(offset))
+			c.check(err)
+			c.dropsMarkers.Store(offset == 9)
+			c.check(endTransaction(c.T, coordinator.Broker, p, true))
+		}
+		c.deliverMarker(groups, []byte(strings.ReplaceAll(*c.lastMarkers.Load(), `"Epoch":0`, `"Epoch":1`)))
+		c.expectOffset(groups, 1)
+	})
+}
+
+func TestStandaloneBrokerAbortsOnlyWhatItHasSetAside(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, c := delayedReads{simulatedEngine(t), make(chan func(), 1)}, &clusterRig{T: t}
+		b, _ := brokertest.Start(t, store, brokertest.Options{Configs: map[string]string{"transaction.state.log.num.partitions": "1"}})
+		brokertest.CreateTopic(t, b, "orders", 1, nil)
+		_, err := b.FindTransactionCoordinator(t.Context(), transactionalID)
+		c.check(err)
+		p, node := initProducer(t, b), &rigNode{Broker: b}
+		c.check(startProduce(b, transactionalRecord(p, 0), inTransaction).result())
+		copying := make(chan struct{})
+		store.meanwhile <- func() { <-copying }
+		c.deliverMarker(node, secondMarker(p, false))
+		c.check(startProduce(b, transactionalRecord(p, 1), inTransaction).result())
+		close(copying)
+		settle()
+		c.expectBatches(fetchFrom(b, 0, readCommitted))
+
+		c.deliverMarker(node, secondMarker(p, false))
+		c.expectBatches(fetchFrom(b, 0, readCommitted), 0, 1, 2)
+		if entries := b.Salvage().Entries; len(entries) == 0 || entries[len(entries)-1].Records != 2 {
+			t.Fatalf("salvage: %+v", entries)
+		}
 	})
 }

@@ -108,7 +108,7 @@ func (b *Broker) serveMarkers(ctx context.Context, r markersRequest) (failed []t
 	for i, p := range r.Partitions {
 		if m := r.Marker; p.Topic == meta.OffsetsTopic {
 			id := group.Transaction{ProducerID: m.Producer.ID, Epoch: m.Producer.Epoch, Serial: m.Serial}
-			results[i] = b.groups.ask(p.Number, &group.EndTransaction{Transaction: id, Commit: m.Commit})
+			results[i] = b.groups.ask(p.Number, &group.EndTransaction{Transaction: id, Commit: m.Commit, WriterEpoch: r.Epoch})
 		} else if r.Epoch != nil {
 			results[i] = b.appendMarker(p, m, engine.Append{History: txnHistory(*r.Epoch, r.Priors, i)})
 		} else {

@@ -51,12 +51,16 @@ func withProducer(t *testing.T, test func(c *clusterRig, leader, coordinator *ri
 func withConfiguredProducer(t *testing.T, configs map[int32]map[string]string, test func(c *clusterRig, leader, coordinator *rigNode, p txn.Producer)) {
 	withConfiguredCluster(t, configs, func(c *clusterRig) {
 		c.commit(meta.RaiseLevel{Level: meta.LevelMax})
-		_, err := c.nodes[2].FindTransactionCoordinator(c.Context(), transactionalID)
-		c.check(err)
-		settle()
-		c.elect(meta.TransactionsTopic, 2)
-		test(c, c.nodes[1], c.nodes[2], initProducer(c.T, c.nodes[2].Broker))
+		test(c, c.nodes[1], c.nodes[2], c.startProducer())
 	})
+}
+
+func (c *clusterRig) startProducer() txn.Producer {
+	_, err := c.nodes[2].FindTransactionCoordinator(c.Context(), transactionalID)
+	c.check(err)
+	settle()
+	c.elect(meta.TransactionsTopic, 2)
+	return initProducer(c.T, c.nodes[2].Broker)
 }
 
 func (c *clusterRig) expectState(coordinator *rigNode, want txn.State) {

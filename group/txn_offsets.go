@@ -61,6 +61,8 @@ type pendingOffset struct {
 	committed
 	topicID    meta.TopicID
 	imageIndex uint64
+	// orphaned says that the log has lost the end of its transaction.
+	orphaned bool
 }
 
 func txnKey(kind uint16, producerID int64) []byte {
@@ -157,7 +159,7 @@ func (m *Machine) stage(c call, r *OffsetCommit, topic *OffsetCommitTopic, at co
 	if header := (txnHeader{Transaction: *r.Transaction}); t.txnHeader != header {
 		t.save(c, header)
 	}
-	m.setPending(t, offsetName{r.GroupID, topic.Topic, at.partition}, &pendingOffset{at, topic.ID, r.ImageIndex})
+	m.setPending(t, offsetName{r.GroupID, topic.Topic, at.partition}, &pendingOffset{committed: at, topicID: topic.ID, imageIndex: r.ImageIndex})
 	c.effects.Append(pendingRecord(t.ProducerID, offsetRecord(r.GroupID, topic.Topic, topic.ID, &at)))
 }
 
@@ -165,6 +167,8 @@ func (m *Machine) stage(c call, r *OffsetCommit, topic *OffsetCommitTopic, at co
 type EndTransaction struct {
 	Transaction
 	Commit bool
+	// WriterEpoch, unless nil, is the epoch under which the offsets were sent. A rolled-back coordinator reuses serial numbers.
+	WriterEpoch *int16
 }
 
 // TransactionEnded is the response to EndTransaction.
@@ -177,19 +181,21 @@ func (r *EndTransaction) step(m *Machine, c call) {
 	}
 	t := m.makeTxn(r.ProducerID)
 	// Offsets of an earlier transaction have lost their outcome. If it was an abort, committing them would skip records.
-	earlier := len(t.pending) > 0 && t.Serial != 0 && t.Serial != r.Serial
-	if earlier {
-		c.effects.Event("offsets of a transaction whose outcome was lost are discarded; their records are consumed again", "producer_id", r.ProducerID)
-	}
+	earlier, discarded := t.Serial != r.Serial || r.WriterEpoch != nil && *r.WriterEpoch != t.Epoch, false
 	for _, name := range slices.SortedFunc(maps.Keys(t.pending), compareOffsetNames) {
 		p := t.pending[name]
 		topic, exists := m.image.Topic(name.topic)
-		if r.Commit && !earlier && (m.image.Index < p.imageIndex || exists && topic.ID == p.topicID) {
+		if earlier || p.orphaned {
+			discarded = true
+		} else if r.Commit && (m.image.Index < p.imageIndex || exists && topic.ID == p.topicID) {
 			m.setOffset(m.makeGroup(name.group), name.topic, p.topicID, p.committed)
 			c.effects.Append(offsetRecord(name.group, name.topic, p.topicID, &p.committed))
 			m.supersede(c, name, t)
 		}
 		m.dropPending(c, t, name)
+	}
+	if discarded {
+		c.effects.Event("offsets of a transaction whose outcome was lost are discarded; their records are consumed again", "producer_id", r.ProducerID)
 	}
 	t.pending = map[offsetName]pendingOffset{} // an emptied map would keep its memory
 	t.save(c, txnHeader{r.Transaction, max(c.nowMillis, 1)})
@@ -243,6 +249,11 @@ func (m *Machine) replayTransaction(kind int16, r coord.Record) error {
 	case r.Value == nil:
 		m.removeTxn(id)
 	default:
+		// A header is written only while nothing is pending.
+		for name, p := range t.pending { // in any order: entries are independent
+			p.orphaned = true
+			t.pending[name] = p
+		}
 		if _, err := binary.Decode(r.Value, binary.BigEndian, &t.txnHeader); err != nil {
 			return fmt.Errorf("%w: the transaction of producer %d: %w", ErrRecord, id, err)
 		}

@@ -43,7 +43,7 @@ func TestPendingOffsetsTakeEffectOnlyOnCommit(t *testing.T) {
 		r.pass(2 * endedRetentionMillis)
 		r.wants("g", "t", 5)
 		r.wantsUnstable(true)
-		r.ask(&EndTransaction{id, commit})
+		r.ask(&EndTransaction{Transaction: id, Commit: commit})
 		r.wantsUnstable(false)
 		r.wants("g", "t", want)
 	}
@@ -52,7 +52,7 @@ func TestPendingOffsetsTakeEffectOnlyOnCommit(t *testing.T) {
 func TestLateMessagesDoNotAffectAnotherTransaction(t *testing.T) {
 	r, ended := newOffsetsRig(t, "t"), Transaction{7, 2, 5}
 	r.must(r.commit("g", "t", 1))
-	r.ask(&EndTransaction{ended, false}) // the marker overtakes the commit
+	r.ask(&EndTransaction{Transaction: ended, Commit: false}) // the marker overtakes the commit
 	r.pass(endedRetentionMillis / 2)
 	r.restart()
 	for _, late := range []Transaction{ended, {7, 2, 4}, {7, 1, 9}} {
@@ -62,9 +62,9 @@ func TestLateMessagesDoNotAffectAnotherTransaction(t *testing.T) {
 		r.commitIn(open, int64(10+i), nil)
 		r.commitIn(Transaction{7, 4, 2}, 2, ErrTransactionEnded) // it must not inherit the pending offsets
 		r.restart()
-		r.ask(&EndTransaction{ended, false})
+		r.ask(&EndTransaction{Transaction: ended, Commit: false})
 		r.wantsUnstable(true)
-		r.ask(&EndTransaction{open, true})
+		r.ask(&EndTransaction{Transaction: open, Commit: true})
 		r.wants("g", "t", int64(10+i))
 	}
 	r.pass(2 * endedRetentionMillis)
@@ -82,11 +82,11 @@ func TestLaterWriteWinsOverAPendingOffset(t *testing.T) {
 		"commit": {func(r *offsetsRig) { r.must(r.commit("g", "t", 3)) }, 3},
 		"committed transaction": {func(r *offsetsRig) {
 			r.commitIn(second, 3, nil)
-			r.ask(&EndTransaction{second, true})
+			r.ask(&EndTransaction{Transaction: second, Commit: true})
 		}, 3},
 		"aborted transaction": {func(r *offsetsRig) {
 			r.commitIn(second, 3, nil)
-			r.ask(&EndTransaction{second, false})
+			r.ask(&EndTransaction{Transaction: second, Commit: false})
 		}, 2},
 		"group deleted": {func(r *offsetsRig) { r.ask(&Delete{"g"}) }, NoOffset},
 		"other group deleted": {func(r *offsetsRig) {
@@ -103,7 +103,7 @@ func TestLaterWriteWinsOverAPendingOffset(t *testing.T) {
 			r.commitIn(first, 2, nil)
 			c.meanwhile(r)
 			r.restart()
-			r.ask(&EndTransaction{first, true})
+			r.ask(&EndTransaction{Transaction: first, Commit: true})
 			r.wants("g", "t", c.want)
 		})
 	}
@@ -113,9 +113,9 @@ func TestEarlierTransactionDoesNotDiscardALaterOffset(t *testing.T) {
 	r, first, second := newOffsetsRig(t, "t"), Transaction{7, 0, 1}, Transaction{8, 0, 1}
 	r.commitIn(first, 1, nil)
 	r.commitIn(second, 2, nil)
-	r.ask(&EndTransaction{first, true})
+	r.ask(&EndTransaction{Transaction: first, Commit: true})
 	r.wantsUnstable(true)
-	r.ask(&EndTransaction{second, true})
+	r.ask(&EndTransaction{Transaction: second, Commit: true})
 	r.wants("g", "t", 2)
 }
 
@@ -134,7 +134,7 @@ func TestPendingOffsetBelongsToOneIncarnationOfItsTopic(t *testing.T) {
 		r.commitIn(id, 1, nil)
 		r.image = image
 		r.notify(&ImageChanged{Image: image})
-		if r.ask(&EndTransaction{id, true}); r.offset("g", "t") != NoOffset {
+		if r.ask(&EndTransaction{Transaction: id, Commit: true}); r.offset("g", "t") != NoOffset {
 			t.Errorf("topic %s: the offset was committed", name)
 		}
 	}
@@ -142,7 +142,7 @@ func TestPendingOffsetBelongsToOneIncarnationOfItsTopic(t *testing.T) {
 	r := newOffsetsRig(t) // the coordinator has not heard of the topic yet
 	r.image = imageOf(t, "t")
 	r.commitIn(id, 1, nil)
-	r.ask(&EndTransaction{id, true})
+	r.ask(&EndTransaction{Transaction: id, Commit: true})
 	r.wants("g", "t", 1)
 }
 
@@ -198,5 +198,39 @@ func TestTransactionalCommitNeedsTheCurrentMemberEpoch(t *testing.T) {
 		if err := r.committed(commit); !errors.Is(err, c.want) {
 			t.Errorf("%+v: %v", c, err)
 		}
+	}
+}
+
+func TestCommitSkipsOffsetsWhoseOutcomeWasLost(t *testing.T) {
+	lost, next := Transaction{7, 0, 1}, Transaction{7, 0, 2}
+	for name, c := range map[string]struct {
+		meanwhile func(*offsetsRig)
+		end       EndTransaction
+		want      int64
+	}{
+		"no loss":       {nil, EndTransaction{Transaction{7, 1, 1}, true, new(int16(0))}, 9},
+		"later serial":  {nil, EndTransaction{next, true, nil}, NoOffset},
+		"reused serial": {nil, EndTransaction{Transaction{7, 1, 1}, true, new(int16(1))}, NoOffset},
+		"lost header":   {func(r *offsetsRig) { r.log = r.log[1:] }, EndTransaction{next, true, nil}, NoOffset},
+		"gap in the log": {func(r *offsetsRig) {
+			kept := len(r.log)
+			r.ask(&EndTransaction{Transaction: lost})
+			r.log = r.log[:kept]
+			commit := r.commit("other", "t", 1)
+			commit.Transaction = &next
+			r.must(commit)
+		}, EndTransaction{next, true, nil}, NoOffset},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newOffsetsRig(t, "t")
+			if r.commitIn(lost, 9, nil); c.meanwhile != nil {
+				c.meanwhile(r)
+			}
+			r.restart()
+			r.ask(&c.end)
+			if r.wants("g", "t", c.want); (len(r.events) > 0) != (c.want == NoOffset) {
+				t.Errorf("events: %q", r.events)
+			}
+		})
 	}
 }

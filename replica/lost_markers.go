@@ -72,7 +72,7 @@ func (t *transactions) identify(request *engine.Append) (txnIdentity, error) {
 		return known, nil
 	case !request.Verified:
 		return known, ErrUnverified
-	case lacking && !request.History.Unsure:
+	case lacking && !request.History.Unsure && !open.lateStart:
 		return known, ErrInvalidTxnState // the producer aborts, and checkMarker takes over
 	}
 	return txnIdentity{serial: request.Serial, verified: true, unsure: lacking}, nil
@@ -85,12 +85,22 @@ func (t *transactions) remember(producerID int64, identity txnIdentity) {
 	}
 }
 
-// overtaken reports whether a marker is older than the open transaction, even if the log has no marker that shows it.
+// overtaken reports whether a marker is older than the open transaction, where obsolete cannot tell.
 func (t *txnState) overtaken(request *engine.Append) bool {
 	open, isOpen := t.open[request.Batch.ProducerID()]
 	_, serial, _ := request.Batch.Marker()
 	h := request.History
-	return h != nil && isOpen && (h.Epoch < open.epoch || h.Epoch == open.epoch && open.identity.verified && open.identity.serial-serial > 0)
+	switch {
+	case h == nil || !isOpen:
+		return false
+	case h.Epoch != open.epoch:
+		return h.Epoch < open.epoch
+	case open.identity.verified:
+		return open.identity.serial-serial > 0
+	}
+	// A rolled-back coordinator times out a transaction that has ended, and that marker has a new epoch.
+	last, marked := t.markers[request.Batch.ProducerID()]
+	return marked && !last.precedes(h.Epoch, serial)
 }
 
 // checkMarker returns a *LostMarkerError unless a coordinator's marker may end the open transaction.
@@ -108,8 +118,7 @@ func (p *Partition) checkMarker(request *engine.Append) error {
 	case kind == record.ControlCommit:
 		return nil // the prior marker may have been lost before this transaction began, and an abort would break its commit
 	default:
-		_, marked := p.txns.markers[id]
-		unsure = h.Unsure || !marked && p.frontiers.Start > 0
+		unsure = h.Unsure || open.lateStart
 	}
 	return &LostMarkerError{First: open.first, LeaderEpoch: p.epoch, ProducerEpoch: open.epoch, Unsure: unsure}
 }

@@ -1,21 +1,26 @@
 package replica
 
 import (
+	"bytes"
 	"errors"
+	"os"
 	"reflect"
 	"testing"
 
 	"ringlog/engine"
 )
 
+// withHistory takes a negative prior for an unsure one.
+func withHistory(a engine.Append, epoch int16, prior int32) engine.Append {
+	a.History = &engine.TxnHistory{Epoch: epoch, Prior: max(prior, -prior), Unsure: prior < 0}
+	return a
+}
+
 func TestNoBatchOrMarkerJoinsAnEarlierTransaction(t *testing.T) {
-	with := func(a engine.Append, epoch int16, prior int32) engine.Append {
-		a.History = &engine.TxnHistory{Epoch: epoch, Prior: max(prior, -prior), Unsure: prior < 0}
-		return a
-	}
+	with := withHistory
 	ignored := errors.New("succeeded without being appended")
 	lost, unsure := &LostMarkerError{First: 2, ProducerEpoch: 2}, &LostMarkerError{First: 2, ProducerEpoch: 2, Unsure: true}
-	// Transaction 3 has ended and 5 is open, in epoch 2. A negative prior is unsure.
+	// Transaction 3 has ended and 5 is open, in epoch 2.
 	for name, c := range map[string]struct {
 		inherited bool
 		appends   []engine.Append
@@ -34,6 +39,7 @@ func TestNoBatchOrMarkerJoinsAnEarlierTransaction(t *testing.T) {
 		"inherited, later abort":    {true, []engine.Append{with(abort(7, 2, 6), 2, 5)}, lost},
 		"inherited, likely commit":  {true, []engine.Append{with(endMarker(7, 2, 5, true), 2, 4)}, nil},
 		"inherited, later epoch":    {true, []engine.Append{with(endMarker(7, 3, 6, true), 3, 0)}, lost},
+		"inherited, second outcome": {true, []engine.Append{with(abort(7, 3, 3), 2, 0)}, ignored},
 		"inherited, older epoch":    {true, []engine.Append{with(abort(7, 2, 4), 1, 0)}, ignored},
 		"inherited, unsure history": {true, []engine.Append{with(data(7, 2, 2, 6), 2, -5), with(abort(7, 2, 6), 2, -5)}, unsure},
 	} {
@@ -62,4 +68,36 @@ func TestNoBatchOrMarkerJoinsAnEarlierTransaction(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestForgottenMarkerIsNotTakenForALostOne(t *testing.T) {
+	fixture, err := os.ReadFile("testdata/snapshot-2-late-start")
+	for _, forgotten := range []bool{false, true} {
+		l, sequence, want := newReplicatedLog(t, Options{}), int32(0), ErrInvalidTxnState
+		if forgotten {
+			sequence, want = 4, nil
+		}
+		l.write(data(8, 0, 0, 1), data(7, 2, sequence, 5))
+		if forgotten && !bytes.Equal(l.p.AppendSnapshot(nil), fixture) {
+			t.Errorf("the snapshot differs from the fixture (%v)", err)
+		}
+		l.frontiers.Start = 1
+		l.restart()
+		batch := l.produce(withHistory(data(7, 2, sequence+1, 5), 2, 3))
+		l.commit()
+		l.expect(want, batch)
+		got := l.outcomes[l.produce(withHistory(abort(7, 2, 5), 2, 3))]
+		if lost, ok := errors.AsType[*LostMarkerError](got); !ok || lost.Unsure != forgotten {
+			t.Errorf("forgotten %t: the abort got %#v", forgotten, got)
+		}
+	}
+}
+
+func TestInheritedFirstTransactionOfAnEpochLacksNoMarker(t *testing.T) {
+	l := newReplicatedLog(t, Options{})
+	l.write(data(7, 2, 0, 3))
+	l.restart()
+	l.write(withHistory(abort(7, 2, 3), 2, 0), data(7, 3, 0, 4))
+	l.restart()
+	l.write(withHistory(abort(7, 3, 4), 3, -3)) // the upper bound lies in the previous epoch
 }

@@ -21,9 +21,12 @@ var (
 
 // openTxn is a transaction that has records in the log and no marker.
 type openTxn struct {
-	first    int64
-	epoch    int16
-	identity txnIdentity // not in snapshots
+	first int64
+	epoch int16
+	// lateStart says that its producer had written to the partition before, but the replica knew no marker of it.
+	// Retention, compaction, the bound on markers and the deletion of a topic cause that without a loss.
+	lateStart bool
+	identity  txnIdentity // not in snapshots
 }
 
 // endedTxn is a transaction whose marker may not be committed yet.
@@ -143,7 +146,8 @@ func (t *transactions) apply(batch record.Batch, offset int64, markersMax int) {
 		t.open, t.markers = map[int64]openTxn{}, map[int64]marker{}
 	}
 	if !isMarker {
-		t.open[id] = openTxn{first: offset, epoch: batch.ProducerEpoch()}
+		_, marked := t.markers[id]
+		t.open[id] = openTxn{first: offset, epoch: batch.ProducerEpoch(), lateStart: !marked && batch.BaseSequence() > 0}
 		return
 	}
 	if t.markers[id] = (marker{offset, min(max(batch.MaxTimestamp(), 0), markerMillisMax), serial, batch.ProducerEpoch()}); len(t.markers) > markersMax {

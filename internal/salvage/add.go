@@ -41,6 +41,9 @@ func (s *Store) Add(ctx context.Context, disk int, request Request, source *Sour
 	}
 	publish := func(w *staging, summary *summary) (err error) {
 		h.ID = summary.finish(source.end)
+		if request.Reason == ReasonTransaction && len(h.Gaps) > 0 {
+			return fmt.Errorf("%w, from offset %d", errIncomplete, h.Gaps[0].From)
+		}
 		if request.CanWait {
 			release, err := s.claimRoom(h)
 			if err != nil {
@@ -68,7 +71,7 @@ func (s *Store) Add(ctx context.Context, disk int, request Request, source *Sour
 	// Whoever elects an empty log accepts a loss of unknown size, so a whole log is kept until they have seen it.
 	whole := request.Final && from == source.start
 	presumed := request.Reason == ReasonRetention || request.Reason == ReasonUncommitted || request.Reason == ReasonSuperseded
-	if request.Accepted && !whole && !presumed && errors.Is(err, ErrNoRoom) {
+	if request.Accepted && !whole && !presumed && !request.CanWait && errors.Is(err, ErrNoRoom) {
 		if h.Cause, h.EvictedMillis = CauseSpace, h.Millis; errors.Is(err, errTooLarge) {
 			h.Cause = CauseSize
 		}

@@ -31,8 +31,8 @@ type Source struct {
 	generation uint64
 	// Offsets below start were deleted, and those from limit on do not belong to the log. It had all those below end.
 	start, end, limit int64
-	// replace, unless nil, returns the batch to visit instead. It has the same offsets.
-	replace func(record.Batch) (record.Batch, error)
+	// producerID, unless nil, replaces the batches of other producers with empty ones.
+	producerID *int64
 }
 
 type sourceSegment struct {
@@ -108,16 +108,14 @@ func listSegments(directory string) (segments []sourceSegment, err error) {
 // each visits the intact batches that overlap the offsets [from, to), in order.
 func (s *Source) each(ctx context.Context, from, to int64, visit func(record.Batch) error) error {
 	next, to := max(from, s.start), min(to, s.limit)
-	take := func(batch record.Batch) (err error) {
+	if s.producerID != nil {
+		visit = onlyProducer(*s.producerID, to, visit)
+	}
+	take := func(batch record.Batch) error {
 		if batch.LastOffset() < next || batch.BaseOffset() >= to {
 			return context.Cause(ctx)
 		}
 		next = batch.LastOffset() + 1
-		if s.replace != nil {
-			if batch, err = s.replace(batch); err != nil {
-				return err
-			}
-		}
 		if err := visit(batch); err != nil {
 			return err
 		}

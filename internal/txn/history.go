@@ -3,6 +3,9 @@ package txn
 // historyBytesMax bounds the histories of one machine. When it is reached, they all start over.
 const historyBytesMax = 2 << 20
 
+// emptyMapBytes is the approximate memory of the smallest history.last.
+const emptyMapBytes = 256
+
 // Prior names the previous transaction of the same producer epoch that included a partition. A partition that lacks its
 // marker has lost it. The zero value means that there was none.
 type Prior struct {
@@ -52,7 +55,7 @@ func (h history) advance(e *entry) history {
 	case !contiguous || h.decided == nil:
 		return history{producer: e.Producer, unknown: e.serial, through: e.serial}
 	case h.last == nil:
-		h.last = map[Partition]int32{}
+		h.last, h.bytes = map[Partition]int32{}, emptyMapBytes
 	}
 	for _, p := range h.decided {
 		if _, known := h.last[p]; !known {

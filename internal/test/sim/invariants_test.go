@@ -25,6 +25,7 @@ const (
 	tornTransaction  invariant = "torn-transaction"
 	lostWrite        invariant = "lost-write"
 	stuckTransaction invariant = "stuck-transaction"
+	falseLoss        invariant = "false-loss"
 )
 
 // violate ends the run after the current event.

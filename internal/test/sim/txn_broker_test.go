@@ -1,12 +1,14 @@
 package sim
 
 import (
+	"errors"
 	"slices"
 
 	"ringlog/coord"
 	"ringlog/engine"
 	"ringlog/internal/txn"
 	"ringlog/record"
+	"ringlog/replica"
 )
 
 // This file stands in for the broker's part in transactions: verifying batches and delivering markers.
@@ -25,9 +27,21 @@ func (s *txnScenario) takeDecisions(c *coordinator) {
 	})
 }
 
+// historyOf takes the priors of one partition.
+func (s *txnScenario) historyOf(epoch int16, priors []txn.Prior) *engine.TxnHistory {
+	switch {
+	case s.now < s.historyFrom:
+		return nil
+	case priors == nil:
+		return &engine.TxnHistory{Epoch: epoch}
+	}
+	return &engine.TxnHistory{Epoch: epoch, Prior: priors[0].Serial, Unsure: priors[0].Unsure}
+}
+
 func (s *txnScenario) writeMarkers(c *coordinator, d txn.Decision) {
 	marker, err := d.Marker.Batch(s.millis())
 	s.must(err)
+	s.decided[d.Marker.Producer.ID] = max(s.decided[d.Marker.Producer.ID], d.Marker.Serial)
 	missing := len(d.Partitions)
 	stored := func() {
 		if missing--; missing == 0 {
@@ -41,7 +55,12 @@ func (s *txnScenario) writeMarkers(c *coordinator, d txn.Decision) {
 		}
 		s.insist(h, func() bool { return c.running() && c.active() }, func(p *process, respond func(*txn.Result)) {
 			s.reach(marking, d.Marker.Commit)
-			p.submit(h, nil, engine.Append{Batch: marker}, func(a *engine.Append) {
+			priors := d.PriorsOf([]txn.Partition{{Topic: h.name}})
+			p.submit(h, nil, engine.Append{Batch: marker, History: s.historyOf(d.Epoch, priors)}, func(a *engine.Append) {
+				// This scenario loses no marker. A deposed leader lacks some, but cannot confirm its leadership.
+				if lost, ok := errors.AsType[*replica.LostMarkerError](a.Err); ok && lost.LeaderEpoch == h.in(s.image).LeaderEpoch {
+					s.violate(falseLoss, "%s rejects the marker %+v: %v", h.name, d.Marker, lost)
+				}
 				if a.Err == nil {
 					s.reach(marked, d.Marker.Commit)
 					respond(nil)
@@ -51,7 +70,7 @@ func (s *txnScenario) writeMarkers(c *coordinator, d txn.Decision) {
 	}
 }
 
-// appendVerified asks the coordinator before it appends a batch that would open a transaction.
+// appendVerified asks the coordinator before it appends a batch that would open a transaction, or continue an inherited one.
 func (s *txnScenario) appendVerified(p *process, h *history, batch record.Batch, add *txn.Add, done func(error)) {
 	submit := func(a engine.Append) {
 		s.reach(writing, true)
@@ -60,18 +79,22 @@ func (s *txnScenario) appendVerified(p *process, h *history, batch record.Batch,
 				s.reach(written, true)
 				h.checkAcknowledged(batch, a.BaseOffset)
 			}
+			if errors.Is(a.Err, replica.ErrInvalidTxnState) && a.Serial > s.decided[batch.ProducerID()] && h.in(s.image).Leader == p.id {
+				s.violate(falseLoss, "%s rejects a batch of the open transaction %d of %v", h.name, a.Serial, add.Producer)
+			}
 			done(a.Err)
 		})
 	}
-	if p.logs[h].InTransaction(batch.ProducerID(), batch.ProducerEpoch()) {
-		submit(engine.Append{Batch: batch})
+	log, unverified := p.logs[h], s.historyOf(0, nil)
+	if log.InTransaction(batch.ProducerID(), batch.ProducerEpoch()) && (unverified == nil || !log.InheritedTransaction(batch.ProducerID())) {
+		submit(engine.Append{Batch: batch, History: unverified})
 		return
 	}
 	p.send(s.state.in(p.view).Leader, func(peer *process) {
 		s.add(peer, add, func(r *txn.Result) {
 			peer.send(p.id, func(receiver *process) {
 				if receiver == p && r.Err == nil {
-					submit(engine.Append{Batch: batch, Verified: true, Serial: r.Serial})
+					submit(engine.Append{Batch: batch, Verified: true, Serial: r.Serial, History: s.historyOf(add.Producer.Epoch, r.Priors)})
 				} else if receiver == p {
 					done(r.Err)
 				}
