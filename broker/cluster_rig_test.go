@@ -186,7 +186,7 @@ func (c *clusterRig) startOn(id int32, store *engine.Engine, defaults *meta.Defa
 			if opening := c.opening.Load(); opening != nil {
 				(*opening)(n, label)
 			}
-			return replica.New(replica.Options{})
+			return replica.New(replica.Options{ExpirationMillis: n.ProducerExpirationMillis})
 		},
 		Cluster: &broker.Cluster{Dial: n.dial, Call: n.call, Doubted: doubted, IsForeignDeletion: func(id meta.LogID) bool { return c.foreignDeletions[id] }, LeaseGeneration: n.leaseResumed.Load, LeaseValid: func() bool { return !n.leaseLost.Load() }},
 	})

@@ -2,6 +2,8 @@ package broker_test
 
 import (
 	"fmt"
+	"io"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -9,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ringlog/broker"
 	"ringlog/broker/brokertest"
 	"ringlog/engine"
 	"ringlog/internal/salvage"
@@ -144,8 +147,12 @@ func TestLaterMarkerCommitsNoOffsetsOfAnEarlierTransaction(t *testing.T) {
 	})
 }
 
+func salvageOn(id int32) map[int32]map[string]string {
+	return map[int32]map[string]string{id: {"ringlog.salvage.max.bytes": "1000000"}}
+}
+
 func TestPriorsAreSentOnlyOnceFinalized(t *testing.T) {
-	withCluster(t, func(c *clusterRig) {
+	withConfiguredCluster(t, salvageOn(3), func(c *clusterRig) {
 		p, coordinator := c.startProducer(), c.nodes[2]
 		var verified atomic.Pointer[string]
 		c.responding.Store(new(func(method string, response []byte) ([]byte, error) {
@@ -190,7 +197,7 @@ func (c *clusterRig) expectNothingSetAside(n *rigNode) {
 }
 
 func TestHangingTransactionIsNotSetAsideBeforeFinalizing(t *testing.T) {
-	withCluster(t, func(c *clusterRig) {
+	withConfiguredCluster(t, salvageOn(1), func(c *clusterRig) {
 		p, leader := c.startProducer(), c.nodes[1]
 		c.check(leader.send(transactionalRecord(p, 0), inTransaction).result())
 		c.endWithoutMarkers(c.nodes[2], p, true)
@@ -214,7 +221,7 @@ func (c *clusterRig) deliverMarker(to *rigNode, request []byte) {
 }
 
 func TestDeposedLeaderSetsNoTransactionAside(t *testing.T) {
-	withProducer(t, func(c *clusterRig, old, coordinator *rigNode, p txn.Producer) {
+	withConfiguredProducer(t, salvageOn(1), func(c *clusterRig, old, coordinator *rigNode, p txn.Producer) {
 		c.check(old.send(transactionalRecord(p, 0), inTransaction).result())
 		c.depose(old)
 		c.check(endTransaction(c.T, coordinator.Broker, p, true))
@@ -252,18 +259,22 @@ func TestMarkerWithAReusedSerialCommitsNoOffsets(t *testing.T) {
 
 func TestStandaloneBrokerAbortsOnlyWhatItHasSetAside(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		store, c := delayedReads{simulatedEngine(t), make(chan func(), 1)}, &clusterRig{T: t}
-		b, _ := brokertest.Start(t, store, brokertest.Options{Configs: map[string]string{"transaction.state.log.num.partitions": "1"}})
+		store, c, resume := simulatedEngineIn(t, t.TempDir()), &clusterRig{T: t}, make(chan struct{})
+		pauseAfterCopy := slog.New(slog.NewTextHandler(io.Discard, &slog.HandlerOptions{ReplaceAttr: func(_ []string, a slog.Attr) slog.Attr {
+			if a.Value.String() == string(salvage.ReasonTransaction) {
+				<-resume
+			}
+			return a
+		}}))
+		b, _ := brokertest.Start(t, store, brokertest.Options{Logger: pauseAfterCopy, Configs: map[string]string{"transaction.state.log.num.partitions": "1"}})
 		brokertest.CreateTopic(t, b, "orders", 1, nil)
 		_, err := b.FindTransactionCoordinator(t.Context(), transactionalID)
 		c.check(err)
 		p, node := initProducer(t, b), &rigNode{Broker: b}
 		c.check(startProduce(b, transactionalRecord(p, 0), inTransaction).result())
-		copying := make(chan struct{})
-		store.meanwhile <- func() { <-copying }
 		c.deliverMarker(node, secondMarker(p, false))
 		c.check(startProduce(b, transactionalRecord(p, 1), inTransaction).result())
-		close(copying)
+		close(resume)
 		settle()
 		c.expectBatches(fetchFrom(b, 0, readCommitted))
 
@@ -272,5 +283,70 @@ func TestStandaloneBrokerAbortsOnlyWhatItHasSetAside(t *testing.T) {
 		if entries := b.Salvage().Entries; len(entries) == 0 || entries[len(entries)-1].Records != 2 {
 			t.Fatalf("salvage: %+v", entries)
 		}
+	})
+}
+
+func TestEachPartitionOfAProduceGetsItsOwnPrior(t *testing.T) {
+	withProducer(t, func(c *clusterRig, first, coordinator *rigNode, p txn.Producer) {
+		c.createTopic(first, "other", 1, 2, 3)
+		sendToBoth := func(leader *rigNode, sequence int32) {
+			produce := leader.send(transactionalRecord(p, sequence+1), inTransaction, func(request *broker.Produce) {
+				part := request.Add()
+				part.Topic, part.Records = leader.topic("other"), transactionalRecord(p, sequence)
+			})
+			c.check(produce.result())
+			c.check(produce.Parts[1].Err)
+		}
+		c.check(first.send(transactionalRecord(p, 0), inTransaction).result())
+		c.check(endTransaction(c.T, coordinator.Broker, p, true))
+		sendToBoth(first, 0)
+		c.elect("orders", 3)
+		c.elect("other", 3)
+		sendToBoth(c.nodes[3], 1)
+	})
+}
+
+func TestUncleanElectionAcceptsALostMarker(t *testing.T) {
+	withLostOutcome(t, "1000000", func(c *clusterRig, leader, _ *rigNode, p txn.Producer) {
+		leader.frames.shut()
+		for id := int32(3); id > 0; id-- {
+			c.fence(id)
+		}
+		unfence := func(id int32) {
+			b, _ := leader.Image().Broker(id)
+			c.commit(meta.UnfenceBroker{ID: id, Epoch: b.Epoch})
+		}
+		unfence(3)
+		c.commit(meta.ElectLeaders{Elections: []meta.Election{{Topic: leader.topic("orders").ID, Leader: 3, Unclean: true}}})
+		unfence(2)
+		c.heal()
+		pass(2 * time.Second)
+		c.deliverMarker(leader, secondMarker(p, false))
+		c.expectTransactionSetAside(leader, p, true)
+	})
+}
+
+func TestTransactionOfAnExpiredProducerIsSetAside(t *testing.T) {
+	configs := salvageOn(1)
+	configs[1]["producer.id.expiration.ms"] = "1000"
+	withConfiguredProducer(t, configs, func(c *clusterRig, leader, _ *rigNode, p txn.Producer) {
+		c.check(leader.send(transactionalRecord(p, 0), inTransaction).result())
+		pass(2 * time.Second)
+		c.check(leader.send(plainRecord()).result())
+		c.deliverMarker(leader, secondMarker(p, false))
+		if entries := leader.Salvage().Entries; len(entries) != 1 || entries[0].Records != 1 || entries[0].To != 2 {
+			c.Fatalf("salvage: %+v", entries)
+		}
+	})
+}
+
+func TestRetryDoesNotSetTheNextTransactionAside(t *testing.T) {
+	// Salvage has room for the next transaction only.
+	withLostOutcome(t, "100", func(c *clusterRig, leader, _ *rigNode, p txn.Producer) {
+		c.deliverMarker(leader, secondMarker(p, false))
+		c.check(leader.ForceMarker(c.Context(), ordersPartition, txn.Marker{Producer: p}))
+		c.check(leader.send(transactionalRecord(p, 2), inTransaction).result())
+		pass(11 * time.Second)
+		c.expectNothingSetAside(leader)
 	})
 }

@@ -2,12 +2,14 @@ package salvage
 
 import (
 	"errors"
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"ringlog/meta"
+	"ringlog/record"
 )
 
 // addTransaction sets aside all batches of the producer p.
@@ -66,4 +68,21 @@ func TestTransactionThatCanWaitIsNotEvicted(t *testing.T) {
 	if err := r.newLog(1, "pp").addTransaction(Request{Accepted: true, CanWait: true}); !errors.Is(err, ErrNoRoom) || r.state() != "" {
 		t.Errorf("%v, entries %q", err, r.state())
 	}
+}
+
+func TestTransactionSpansMoreOffsetsThanOneBatchCan(t *testing.T) {
+	r, ends := newRig(t), []int64(nil)
+	visit := onlyProducer(1, 2*math.MaxInt32, func(batch record.Batch) error {
+		ends = append(ends, batch.LastOffset()+1)
+		return nil
+	})
+	for _, base := range []int64{0, math.MaxInt32} {
+		var b record.Builder
+		b.Reset(record.BuilderOptions{BaseOffset: base})
+		b.SetLastOffsetDelta(math.MaxInt32 - 1)
+		batch, err := b.Build()
+		r.check(err)
+		r.check(visit(batch))
+	}
+	r.equal("ends", ends, []int64{math.MaxInt32, 2 * math.MaxInt32})
 }

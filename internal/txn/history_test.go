@@ -49,7 +49,10 @@ func TestPriorsMatchAModel(t *testing.T) {
 				disturb()
 				check(writer, added[0], r.send(&Add{"a", p, append(added, Partition{Topic: "other"})[:1+random.IntN(2)], true}).Priors)
 			}
-			if forced {
+			if forced && random.IntN(2) == 0 {
+				p = NoProducer // a new instance fences it
+				r.send(&Init{"a", 5000, p, fresh, false})
+			} else if forced {
 				r.advance(6000)
 			} else {
 				p = r.send(&End{"a", p, random.IntN(2) == 0, random.IntN(6) == 0, fresh}).Producer
@@ -64,8 +67,11 @@ func TestPriorsMatchAModel(t *testing.T) {
 				last[written{writer, partition}] = d.Marker.Serial
 			}
 			r.send(&Written{"a", d.Marker})
+			if got, want := r.machine.historyBytes, r.machine.entries["a"].history.bytes; got != want {
+				t.Fatalf("seed %d: %d bytes are counted, want %d", seed, got, want)
+			}
 			if disturb(); forced || random.IntN(8) == 0 {
-				p = r.send(&Init{"a", 5000, p, fresh, false}).Producer
+				p = r.send(&Init{"a", 5000, []Producer{p, NoProducer}[random.IntN(2)], fresh, false}).Producer
 			}
 		}
 	}
