@@ -47,6 +47,8 @@ type clusterRig struct {
 	responding atomic.Pointer[func(method string, response []byte) ([]byte, error)]
 	// dropsMarkers acknowledges markers from other brokers without writing them.
 	dropsMarkers atomic.Bool
+	// lastMarkers is the body of the last such request.
+	lastMarkers atomic.Pointer[string]
 }
 
 type rigNode struct {
@@ -184,7 +186,7 @@ func (c *clusterRig) startOn(id int32, store *engine.Engine, defaults *meta.Defa
 			if opening := c.opening.Load(); opening != nil {
 				(*opening)(n, label)
 			}
-			return replica.New(replica.Options{})
+			return replica.New(replica.Options{ExpirationMillis: n.ProducerExpirationMillis})
 		},
 		Cluster: &broker.Cluster{Dial: n.dial, Call: n.call, Doubted: doubted, IsForeignDeletion: func(id meta.LogID) bool { return c.foreignDeletions[id] }, LeaseGeneration: n.leaseResumed.Load, LeaseValid: func() bool { return !n.leaseLost.Load() }},
 	})
@@ -229,8 +231,10 @@ func (n *rigNode) call(ctx context.Context, id int32, method string, body []byte
 	if strings.HasPrefix(method, "lag.observe") {
 		other.observed.Add(1)
 	}
-	if method == "txn.markers" && n.rig.dropsMarkers.Load() {
-		body = []byte("{}")
+	if method == "txn.markers" {
+		if n.rig.lastMarkers.Store(new(string(body))); n.rig.dropsMarkers.Load() {
+			body = []byte("{}")
+		}
 	}
 	response, err := other.ServePeerCall(ctx, n.NodeID(), method, body)
 	if responding := n.rig.responding.Load(); responding != nil && err == nil {
