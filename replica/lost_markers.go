@@ -51,6 +51,19 @@ func (t *transactions) forgetIdentities() {
 	}
 }
 
+// deriveLateStarts completes a snapshot. It assumes a late start if the table no longer has the transaction's first batch.
+func (t *txnState) deriveLateStarts(producers *producerTable) {
+	for id, open := range t.open { // in any order: entries are independent
+		_, marked := t.markers[id]
+		open.lateStart = !marked
+		if slot, known := producers.slots[id]; known {
+			oldest := producers.table[slot].batches[0]
+			open.lateStart = !marked && (oldest.baseOffset != open.first || oldest.baseSequence > 0)
+		}
+		t.open[id] = open
+	}
+}
+
 // lacksPrior reports whether the log has no marker of h.Prior.
 func (t *txnState) lacksPrior(producerID int64, h *engine.TxnHistory) bool {
 	last, marked := t.markers[producerID]

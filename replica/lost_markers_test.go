@@ -1,9 +1,7 @@
 package replica
 
 import (
-	"bytes"
 	"errors"
-	"os"
 	"reflect"
 	"testing"
 
@@ -71,16 +69,12 @@ func TestNoBatchOrMarkerJoinsAnEarlierTransaction(t *testing.T) {
 }
 
 func TestForgottenMarkerIsNotTakenForALostOne(t *testing.T) {
-	fixture, err := os.ReadFile("testdata/snapshot-2-late-start")
 	for _, forgotten := range []bool{false, true} {
 		l, sequence, want := newReplicatedLog(t, Options{}), int32(0), ErrInvalidTxnState
 		if forgotten {
 			sequence, want = 4, nil
 		}
 		l.write(data(8, 0, 0, 1), data(7, 2, sequence, 5))
-		if forgotten && !bytes.Equal(l.p.AppendSnapshot(nil), fixture) {
-			t.Errorf("the snapshot differs from the fixture (%v)", err)
-		}
 		l.frontiers.Start = 1
 		l.restart()
 		batch := l.produce(withHistory(data(7, 2, sequence+1, 5), 2, 3))

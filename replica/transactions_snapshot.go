@@ -45,11 +45,7 @@ func (t *txnState) appendSnapshot(dst []byte) []byte {
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(t.open)) {
-		open, lateStart := t.open[id], int64(0)
-		if open.lateStart {
-			lateStart = 1
-		}
-		row(rowOpen, id, open.first, int64(open.epoch), lateStart)
+		row(rowOpen, id, t.open[id].first, int64(t.open[id].epoch), 0)
 	}
 	for _, id := range slices.Sorted(maps.Keys(t.markers)) {
 		m := t.markers[id]
@@ -79,7 +75,7 @@ func restoreSnapshot(snapshot []byte, producers *producerTable) (t txnState, err
 		field := func(i int) int64 { return int64(binary.LittleEndian.Uint64(row[8*i:])) }
 		switch id, offset := field(1), field(2); field(0) {
 		case rowOpen:
-			t.open[id] = openTxn{first: offset, epoch: int16(field(3)), lateStart: field(4) == 1}
+			t.open[id] = openTxn{first: offset, epoch: int16(field(3))}
 		case rowMarker:
 			t.markers[id] = marker{offset: offset, millis: max(field(3)>>markerEpochBits, 0), epoch: int16(field(3)), serial: int32(field(4))}
 		case rowEnded:
@@ -90,7 +86,10 @@ func restoreSnapshot(snapshot []byte, producers *producerTable) (t txnState, err
 			return t, errors.New("unknown kind of transaction row")
 		}
 	}
-	return t, producers.restore(snapshot[end:])
+	if err = producers.restore(snapshot[end:]); err == nil {
+		t.deriveLateStarts(producers)
+	}
+	return t, err
 }
 
 // ReadTransactions returns, from a snapshot that AppendSnapshot made, the first offset of each producer's open transaction,
