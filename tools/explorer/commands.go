@@ -138,7 +138,7 @@ func (r *run) electUnclean(s Step) {
 	c := r.repeated(s, "cluster", "elect", "--unclean", s.Topic, "--json")
 	if !c.decode(&elections) && !bytes.Contains(c.errors, []byte("no broker answers")) || s.Duration > 0 {
 		r.trimmed(s.Topic, -1, math.MaxInt64) // the statement was not seen
-		r.ledger.loseOutcomes(func(e entry) bool { return e.topic == s.Topic })
+		r.ledger.stateOutcomes(func(e entry) bool { return e.topic == s.Topic })
 	}
 	for _, e := range elections {
 		if match := statedOffset.FindStringSubmatch(e.Message); match != nil || !e.Elected && !strings.Contains(e.Message, "no replica") {
@@ -210,7 +210,7 @@ func (r *run) recoverCluster(s Step, survivor *node) {
 	r.ledger.excuse(func(m mark, e entry) bool {
 		return !held[m] && (e.partition == metadataLog || r.plan.Deployment.Controllers == 0)
 	})
-	r.ledger.loseOutcomes(func(entry) bool { return r.plan.Deployment.Controllers == 0 && len(r.ledger.damaged) > 0 })
+	r.ledger.stateOutcomes(func(entry) bool { return r.plan.Deployment.Controllers == 0 && len(r.ledger.damaged) > 0 })
 	r.excuseOrphans(func(m mark, _ entry) bool { return !held[m] })
 	for _, n := range r.members() {
 		if n != survivor {

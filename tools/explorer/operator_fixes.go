@@ -34,7 +34,7 @@ func (o *operator) followFix(s status, late bool) bool {
 	for _, followed := range followedFixes {
 		for _, p := range s.Findings {
 			for _, fix := range p.Fixes {
-				if p.Unhealthy && followed.late == late && leadsTo(fix, followed.command) && o.isSensible(s, followed.command) && o.may(2, "%v", fix) {
+				if p.Unhealthy && followed.late == late && leadsTo(fix, followed.command) && o.isSensible(s, followed.command) && !o.replaysAborted(fix) && o.may(2, "%v", fix) {
 					o.follow(s, fix)
 					return true
 				}
@@ -69,6 +69,18 @@ func (o *operator) isSensible(s status, command string) bool {
 	return true
 }
 
+// replaysAborted stands for the application's knowledge of which open transactions it has committed.
+func (o *operator) replaysAborted(fix features.Fix) bool {
+	if slices.Contains(fix.Steps[0].Command, "--open-transactions") {
+		for m := range o.exportSalvage("--all") {
+			if o.ledger.entries[m].aborted {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // follow leaves the nodes that it has stopped to its caller, which starts all.
 func (o *operator) follow(s status, fix features.Fix) {
 	for _, step := range fix.Steps {
@@ -96,8 +108,10 @@ func (o *operator) runLossy(s status, arguments []string) {
 		o.acceptLoss(arguments)
 		return
 	case "txn hanging":
-		o.abortHanging(arguments)
-		return
+		if o.abortsWithoutCopy(s) {
+			o.abortHanging(arguments)
+			return
+		}
 	case "tier release":
 		o.exportHeld()
 	case "cluster elect":

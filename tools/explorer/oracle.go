@@ -78,6 +78,8 @@ type entry struct {
 	transactional bool
 	aborted       bool // its producer never asked for a commit
 	outcomeLost   bool
+	outcomeStated bool // a command stated a loss that may include its outcome
+	setAside      bool // in a salvage entry of a lost outcome
 	accepted      bool // as a job
 	passed        bool // written before a reset of the queue
 	atSource      bool // written to the source of a mirror
@@ -196,7 +198,8 @@ func (l *ledger) forgetCompacted(after marks, hitAll func(partition) bool) {
 
 // stated excuses offsets from first to last. Commits have no known offsets, so a loss in their topic excuses all.
 func (l *ledger) stated(p partition, first, last int64) {
-	l.loseOutcomes(func(e entry) bool { return e.partition == p || p == transactionLog })
+	l.loseOutcomes(func(e entry) bool { return e.partition == p })
+	l.stateOutcomes(func(e entry) bool { return e.partition == p && e.offset <= last || p == transactionLog })
 	l.excuse(func(_ mark, e entry) bool {
 		return e.topic == p.topic && (e.partition == offsetsLog || e.index == p.index && e.offset >= first && e.offset <= last)
 	})
@@ -212,8 +215,11 @@ func (l *ledger) acceptEnds(onDisk func(partition) bool) {
 // ending is what clients and the explorer see at the end of a history.
 type ending struct {
 	healthy bool
-	served  map[position]mark
-	starts  map[partition]int64
+	// abortsWithoutCopy says that a part of the history ran below feature level 3.
+	abortsWithoutCopy bool
+
+	served map[position]mark
+	starts map[partition]int64
 	// visible is what a read-committed consumer gets, in the partitions that it has read up to their stable offset.
 	visible map[position]bool
 	stable  map[partition]int64
@@ -242,6 +248,7 @@ func (l *ledger) judge(end ending) (findings []Finding) {
 		switch {
 		case !e.acknowledged || !e.committed && !e.handedOver || l.isExcused(m, end) || l.inEffect(m, end):
 		case e.salvaged && !l.mustBeServed(m):
+		case e.setAside && e.key != "" && l.undecided(e): // compacted after its abort
 		case end.stored[m] && (end.hidden[e.partition] || !e.salvaged && !end.healthy):
 		case e.partition == metadataLog:
 			class := Lost

@@ -21,6 +21,19 @@ func (l *ledger) loseOutcomes(match func(entry) bool) {
 	}
 }
 
+// stateOutcomes is loseOutcomes for a loss that a command has stated.
+func (l *ledger) stateOutcomes(match func(entry) bool) {
+	l.loseOutcomes(match)
+	for m, e := range l.entries {
+		l.entries[m].outcomeStated = e.outcomeStated || match(e)
+	}
+}
+
+// mayBeHidden reports whether read-committed consumers may miss a record of a committed transaction.
+func (l *ledger) mayBeHidden(e entry, end ending) bool {
+	return l.undecided(e) && (e.setAside || e.salvaged || e.outcomeStated || end.abortsWithoutCopy)
+}
+
 // undecided reports whether the transaction of a record may end either way.
 func (l *ledger) undecided(e entry) bool {
 	return e.outcomeLost || e.transactional && (l.reported[e.partition] || l.reported[transactionLog])
@@ -40,7 +53,7 @@ func (l *ledger) isolation(end ending, details map[Class][]string) {
 		case !read || end.visible[at]:
 		case at.offset >= stable:
 			blocked[at.partition] = true
-		case e.acknowledged && !l.undecided(e):
+		case e.acknowledged && !l.mayBeHidden(e, end):
 			details[Lost] = append(details[Lost], fmt.Sprintf("%v hides offset %d from read-committed consumers", at.partition, at.offset))
 		}
 	}

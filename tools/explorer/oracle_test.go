@@ -57,6 +57,24 @@ func (s *scene) damage(nodes ...int32) {
 	s.destroyed(nil, nil)
 }
 
+// loseMarker hides a committed record after faults on all its replicas.
+func (s *scene) loseMarker() *entry {
+	s.inTransaction(true, false, 2)
+	s.damage(1, 2, 3)
+	return &s.entries[0]
+}
+
+func (s *scene) compact() {
+	s.entries[0].key = "key"
+	clear(s.end.served)
+}
+
+func (s *scene) evictOutcome(offset int64) {
+	list := salvageList{Evicted: []salvageEntry{{Topic: orders.topic, Reason: lostOutcome, From: offset, To: offset}}}
+	s.noteListed(list)
+	s.noteLostOutcomes(list)
+}
+
 func (s *scene) job() mark {
 	m := s.write(0, true)
 	s.serve(m)
@@ -254,6 +272,19 @@ func TestOracle(t *testing.T) {
 		"hanging":                     {[]Class{FalseHealth}, func(s *scene) { s.inTransaction(true, false, 0) }},
 		"hanging after a stated loss": {[]Class{FalseHealth}, func(s *scene) { s.inTransaction(true, false, 0); s.stated(transactionLog, 0, 9) }},
 		"hanging after a report":      {[]Class{FalseHealth}, func(s *scene) { s.inTransaction(true, false, 0); s.reported[orders] = true }},
+
+		"marker lost":                      {lost, func(s *scene) { s.loseMarker() }},
+		"marker lost below level 3":        {fine, func(s *scene) { s.loseMarker(); s.end.abortsWithoutCopy = true }},
+		"marker lost, set aside":           {fine, func(s *scene) { s.loseMarker().setAside = true }},
+		"marker lost, stated":              {fine, func(s *scene) { s.loseMarker(); s.stated(orders, 1, 1) }},
+		"marker lost, divergence reported": {lost, func(s *scene) { s.loseMarker(); s.reported[orders] = true }},
+		"marker lost, compacted":           {lost, func(s *scene) { s.loseMarker(); s.compact() }},
+		"marker lost, copy evicted":        {fine, func(s *scene) { s.loseMarker(); s.evictOutcome(0) }},
+		"marker lost, other copy evicted":  {lost, func(s *scene) { s.loseMarker(); s.evictOutcome(5) }},
+		"set aside and compacted":          {fine, func(s *scene) { s.loseMarker().setAside = true; s.compact() }},
+		"set aside and gone":               {lost, func(s *scene) { s.loseMarker().setAside = true; clear(s.end.served) }},
+		"set aside without a fault":        {lost, func(s *scene) { s.inTransaction(true, false, 2); s.entries[0].setAside = true }},
+		"plain record in an evicted copy":  {lost, func(s *scene) { s.keyed(0, false); s.evictOutcome(0) }},
 
 		"job accepted":       {fine, func(s *scene) { m := s.job(); s.deliver(m, 0, true); s.deliver(m, 0, false) }},
 		"job before a reset": {fine, func(s *scene) { s.job(); s.passJobs(orders.topic) }},

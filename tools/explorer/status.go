@@ -13,6 +13,7 @@ import (
 // status is the output of `ringlog cluster status --json`. Older releases have no findings.
 type status struct {
 	Healthy  bool
+	Level    int `json:"feature_level"`
 	Problems []string
 	Brokers  []struct {
 		ID    int32
@@ -54,6 +55,9 @@ func (r *run) status() (s status) {
 	return s
 }
 
+// abortsWithoutCopy reports whether brokers may have aborted a transaction with a lost outcome without setting it aside.
+func (r *run) abortsWithoutCopy(s status) bool { return s.Level < 3 || mixedRelease(r.plan.Deployment) }
+
 // acceptDisputes excuses the offsets that status says an unclean election will discard.
 func (r *run) acceptDisputes(s status) {
 	for _, p := range slices.Concat(s.Offline, s.UnderReplicated) {
@@ -79,13 +83,19 @@ func (r *run) noteSalvage(s status) {
 	}
 	var list salvageList
 	r.query(remedyTimeout, "salvage", "list", "--json").decode(&list)
-	selection := r.ledger.noteListed(list)
-	if selection == "" {
-		return
-	}
-	for m := range exportedMarks(r.query(remedyTimeout, "salvage", "export", selection).output) {
+	for m := range r.exportSalvage(r.ledger.noteListed(list)) {
 		r.ledger.entries[m].salvaged = true
 	}
+	for m := range r.exportSalvage(r.ledger.noteLostOutcomes(list)) {
+		r.ledger.entries[m].setAside = true
+	}
+}
+
+func (r *run) exportSalvage(selection string) marks {
+	if selection == "" {
+		return nil
+	}
+	return exportedMarks(r.query(remedyTimeout, "salvage", "export", selection).output)
 }
 
 // exportedMarks returns the marks in the JSON lines of an export.
