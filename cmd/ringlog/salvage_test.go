@@ -526,7 +526,7 @@ func testSalvageReplay(s *salvageSite, ids map[string]string) {
 	s.expect("salvage replay --execute --allow-duplicates --id "+ids["orders"], exitOK)
 	s.expectValues("consume orders --until end", "a b c c a b c c")
 
-	s.expect("salvage replay transactions --execute", exitFailed, "--open-transactions", "ringlog txn list")
+	s.expect("salvage replay transactions --execute", exitFailed, "--open-transactions", "ringlog txn hanging")
 	s.expectValues("consume transactions --until end", "committed plain")
 	s.expect("salvage list transactions", exitOK, "unresolved")
 	s.expect("salvage replay transactions --execute --open-transactions replay", exitOK)

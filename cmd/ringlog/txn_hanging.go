@@ -6,7 +6,9 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/admin/salvageadmin"
 	"ringlog/internal/admin/txnadmin"
 )
 
@@ -40,6 +42,7 @@ func newTxnHanging(app *application) *cobra.Command {
 			return err
 		}
 		err = errors.Join(err, txnadmin.AbortHanging(command.Context(), client, list))
+		defer app.reportCopies(command.Context(), client, list)
 		return errors.Join(app.print(list, func() {
 			if err == nil {
 				fmt.Fprintf(app.output, "Aborted %s.\n", count(len(list), "transaction"))
@@ -47,6 +50,27 @@ func newTxnHanging(app *application) *cobra.Command {
 		}), err)
 	})
 	return command
+}
+
+// reportCopies says which aborted transactions can be replayed, because an abort also succeeds without a copy.
+func (app *application) reportCopies(ctx context.Context, client *kgo.Client, list []txnadmin.Hanging) {
+	ctx, cancel := context.WithTimeout(ctx, app.timeout)
+	defer cancel()
+	salvaged, _ := salvageadmin.List(ctx, client) // after a failure, each transaction gets the warning
+	copied := 0
+	for _, h := range list {
+		switch {
+		case !h.Aborted || h.FirstOffset < 0: // pending offsets have no records
+		case salvaged.HasTransaction(h.Topic, h.Partition, h.FirstOffset):
+			copied++
+		default:
+			fmt.Fprintf(app.errorOutput, "warning: found no copy in salvage of the transaction at offset %d of %s-%d: save it with ringlog consume before compaction or retention removes it\n",
+				h.FirstOffset, printable(h.Topic), h.Partition)
+		}
+	}
+	if copied > 0 && !app.json {
+		fmt.Fprintf(app.output, "Salvage has the records of %s: see ringlog salvage list.\n", count(copied, "transaction"))
+	}
 }
 
 func (app *application) printHanging(list []txnadmin.Hanging) {

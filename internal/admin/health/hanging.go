@@ -9,7 +9,8 @@ var transactionsHanging = Rule{Kind: "transactions-hanging", Severity: Critical,
 	broker: func(_ *Facts, b *Broker) string {
 		return when(b.HangingCount > 0, "has %d transaction(s) that no coordinator will end", b.HangingCount)
 	},
-	remedy: "Their marker or their coordinator's state was lost, and they block read_committed consumers. `ringlog txn hanging` lists them, and `ringlog txn hanging --abort` ends them.",
+	remedy: "Their marker or their coordinator's state was lost, and they block read_committed consumers. `ringlog txn hanging` lists them, and `ringlog txn hanging --abort` ends them. " +
+		"From feature level 3 on, it copies their records to salvage, but only if they fit. If the broker logs that it cannot set aside a transaction, free disk space or raise ringlog.salvage.max.bytes instead.",
 	fixes: func(s subject) []fix {
 		var named []string
 		for _, h := range s.broker.Hanging[:min(len(s.broker.Hanging), lostNamedMax)] {
@@ -17,5 +18,8 @@ var transactionsHanging = Rule{Kind: "transactions-hanging", Severity: Critical,
 		}
 		loss := fmt.Sprintf("for read_committed consumers, the records of all hanging transactions, which may have been committed: %d on broker %d, in %s",
 			s.broker.HangingCount, s.broker.ID, strings.Join(named, ", "))
-		return []fix{lossy("", loss, run("txn", "hanging", "--abort", "--yes"))}
+		return []fix{
+			lossless("the broker logs that it cannot set aside a transaction", manual("free disk space, or raise ringlog.salvage.max.bytes").On(s.broker.ID)),
+			lossy("salvage has room, or you do not need the records", loss, run("txn", "hanging", "--abort", "--yes")),
+		}
 	}}

@@ -13,7 +13,7 @@ var (
 		broker: func(_ *Facts, b *Broker) string {
 			return countSalvage(b.Salvage.Unresolved, "has set aside %d record(s) in %d range(s) as salvage")
 		},
-		remedy: "They may have been acknowledged, and consumers cannot read them. `ringlog salvage list` shows them. Append them to their partitions with `ringlog salvage replay --all --execute`, or save them with `ringlog salvage export --all` and then run `ringlog salvage drop --all --execute`."}
+		remedy: "They may have been acknowledged, and consumers cannot read them. `ringlog salvage list` shows them. Append them to their partitions with `ringlog salvage replay --all --execute`, or save them with `ringlog salvage export --all` and then run `ringlog salvage drop --all --execute`. An entry with the reason lost-outcome may have been aborted: if it was committed, replay it with --open-transactions replay."}
 	salvageHeld        = Rule{Kind: "salvage-held", Severity: Critical, Unhealthy: true, findings: heldLogs}
 	salvageLost        = Rule{Kind: "salvage-lost", Severity: Critical, Unhealthy: true, findings: lostSalvage}
 	salvageUnconfirmed = Rule{Kind: "salvage-unconfirmed", Severity: Warning,
@@ -65,6 +65,7 @@ func heldLogs(b *Broker) (found []finding) {
 func salvagedFixes(s subject) []fix {
 	return []fix{
 		lossless("none is of a compacted topic, where they would overwrite newer values", run("salvage", "replay", "--all", "--execute")),
+		lossless("that leaves out open transactions, and you know that they were committed", run("salvage", "replay", "--all", "--execute", "--open-transactions", "replay")),
 		// It has no count, because the entries of different brokers may overlap.
 		lossy("they cannot be replayed, or you have exported them",
 			fmt.Sprintf("all salvage of the cluster, with %d unresolved record(s) on broker %d", s.broker.Salvage.Unresolved.Records, s.broker.ID),

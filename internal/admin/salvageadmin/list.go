@@ -116,6 +116,13 @@ func (l *Listing) Select(topics, ids []string) (unknown []string) {
 	return unknown
 }
 
+// HasTransaction reports whether an entry has the transaction that began at offset first and lost its outcome.
+func (l *Listing) HasTransaction(topic string, partition int32, first int64) bool {
+	return slices.ContainsFunc(l.Entries, func(e Entry) bool {
+		return e.Reason == "lost-outcome" && e.Topic == topic && e.Partition == partition && e.From == first
+	})
+}
+
 // ToReplay returns the entries that have no confirmed replay, and those that ids name.
 func (l *Listing) ToReplay(ids []string) []Entry {
 	return slices.DeleteFunc(slices.Clone(l.Entries), func(e Entry) bool { return e.Replayed && !e.Unconfirmed && !slices.Contains(ids, e.ID) })

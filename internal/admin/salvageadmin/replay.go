@@ -223,6 +223,6 @@ func (r *Replay) warnAbout(e Entry, v *survey, to *target) {
 	warn(!to.AppendTime && to.RecordAgeMaxMillis > 0 && v.oldestMillis < time.Now().UnixMilli()-to.RecordAgeMaxMillis,
 		fmt.Sprintf("some records are older than the retention.ms of topic %s, and may expire at once: raise it, or export them", to.Topic))
 	warn(to.partition != e.Partition, fmt.Sprintf("topic %s has fewer partitions than %s: keys may not be in the partition that producers choose", to.Topic, e.Topic))
-	warn(v.otherOffsets && !v.transactional && !to.Compacted, fmt.Sprintf("topic %s has lost transaction markers, which cannot be replayed: check for hanging transactions with ringlog txn list", e.Topic))
-	warn(v.transactional, fmt.Sprintf("topic %s has lost records of transactions, which are replayed outside any transaction: check for hanging ones with ringlog txn list", e.Topic))
+	warn(v.otherOffsets && !v.transactional && !to.Compacted, fmt.Sprintf("topic %s has lost transaction markers, which cannot be replayed: check for hanging transactions with ringlog txn hanging", e.Topic))
+	warn(v.transactional, fmt.Sprintf("topic %s has lost records of transactions, which are replayed outside any transaction: check for hanging ones with ringlog txn hanging", e.Topic))
 }

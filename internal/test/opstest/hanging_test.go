@@ -54,7 +54,7 @@ func TestRunbookTransactionsWhoseStateIsLostAreFoundAndAborted(t *testing.T) {
 		t.Fatalf("hanging: %+v", listed)
 	}
 	s.fails(s.argv("txn hanging --abort"), "nothing was aborted")
-	s.run(strings.Join(s.awaitLossyFix("transactions-hanging").Steps[0].Command[1:], " "), "Aborted 2 transactions")
+	s.run(strings.Join(s.awaitLossyFix("transactions-hanging").Steps[0].Command[1:], " "), "Aborted 2 transactions.\nSalvage has the records of 1 transaction")
 	s.eventually("cluster status", "is healthy")
 	must(t, slow.EndTransaction(t.Context(), kgo.TryCommit))
 	s.produceToEach("t", 1, "last")
