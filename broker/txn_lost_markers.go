@@ -91,10 +91,8 @@ func (b *Broker) abortLost(ctx context.Context, claim txn.Claim, lost *replica.L
 	if err != nil || b.confirmLeader(ctx, t.topic.Topic, claim.Number) != nil { // a deposed leader lacks its successor's markers
 		return nil
 	}
-	// An unclean election has accepted the loss of the markers of earlier leaders.
-	p := &t.topic.Partitions[claim.Number]
-	accepted := p.AcceptedLossOf(epochAt(t.log.State().Epochs, lost.First))
-	if err := b.setTransactionAside(ctx, t, salvage.Request{Accepted: accepted || lost.Unsure, CanWait: !accepted}); err != nil {
+	// An unclean election accepts the loss of later offsets only, not of these records.
+	if err := b.setTransactionAside(ctx, t, salvage.Request{Accepted: lost.Unsure, CanWait: true}); err != nil {
 		return err
 	}
 	marker := txn.Marker{Producer: txn.Producer{ID: t.ID, Epoch: lost.ProducerEpoch}, Serial: t.MarkerSerial}
@@ -103,15 +101,6 @@ func (b *Broker) abortLost(ctx context.Context, claim txn.Claim, lost *replica.L
 		b.log.Warn("a transaction whose marker may be lost was set aside and aborted", "topic", claim.Topic, "partition", claim.Number, "producer_id", t.ID, "from", lost.First)
 	}
 	return nil
-}
-
-func epochAt(epochs engine.Epochs, offset int64) int32 {
-	for _, e := range slices.Backward(epochs) {
-		if e.Start <= offset {
-			return e.Epoch
-		}
-	}
-	return 0
 }
 
 // openTransaction is one in a log that this broker leads.

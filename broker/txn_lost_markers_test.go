@@ -306,7 +306,7 @@ func TestEachPartitionOfAProduceGetsItsOwnPrior(t *testing.T) {
 	})
 }
 
-func TestUncleanElectionAcceptsALostMarker(t *testing.T) {
+func TestUncleanElectionDoesNotAcceptALostOutcome(t *testing.T) {
 	withLostOutcome(t, "1000000", func(c *clusterRig, leader, _ *rigNode, p txn.Producer) {
 		leader.frames.shut()
 		for id := int32(3); id > 0; id-- {
@@ -322,7 +322,7 @@ func TestUncleanElectionAcceptsALostMarker(t *testing.T) {
 		c.heal()
 		pass(2 * time.Second)
 		c.deliverMarker(leader, secondMarker(p, false))
-		c.expectTransactionSetAside(leader, p, true)
+		c.expectTransactionSetAside(leader, p, false)
 	})
 }
 

@@ -105,6 +105,7 @@ func TestBatchesAndMarkersMustMatchTheProducersTransaction(t *testing.T) {
 		"plain batch of a fenced epoch":        {fenced, engine.Append{Batch: from(7, 2, 1, 1).at(0)}, ErrInvalidProducerEpoch},
 		"batch of an older epoch while open":   {open, data(7, 1, 0, 4), ErrInvalidProducerEpoch},
 		"batch of a newer epoch while open":    {open, data(7, 3, 0, 6), ErrInvalidTxnState},
+		"unverified batch of a newer epoch":    {open, data(7, 3, 0, 0), ErrUnverified},
 		"plain batch while open":               {open, engine.Append{Batch: from(7, 2, 1, 1).at(0)}, ErrInvalidTxnState},
 
 		"marker of the open transaction":      {reopened, abort(7, 2, 6), nil},

@@ -114,6 +114,8 @@ func (t *transactions) admit(request *engine.Append, openMax int) error {
 	case planted.SkipVerification.On():
 	case marked && epoch < last.epoch, isOpen && epoch < open.epoch:
 		return ErrInvalidProducerEpoch
+	case isOpen && epoch > open.epoch && request.Batch.Transactional() && !request.Verified:
+		return ErrUnverified // the previous marker may be on its way
 	case isOpen && (epoch != open.epoch || !request.Batch.Transactional()), request.Verified && marked && !last.precedes(epoch, request.Serial):
 		return ErrInvalidTxnState
 	case !isOpen && request.Batch.Transactional() && (!request.Verified || len(t.open) >= openMax):
