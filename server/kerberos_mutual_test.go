@@ -44,6 +44,7 @@ func TestKerberosWithoutTLSNeedsChoice(t *testing.T) {
 	}{
 		{settings: "", exposed: true},
 		{settings: "http-addr=192.0.2.1:8080", exposed: true},
+		{settings: "listeners=SASL_PLAINTEXT://localhost:9092", exposed: true},
 		{settings: remote, fault: unset},
 		{settings: "advertised.listeners=SASL_PLAINTEXT://192.0.2.1:9092", fault: unset},
 		{settings: "listeners=SASL_PLAINTEXT://:9092 advertised.listeners=SASL_PLAINTEXT://localhost:9092", fault: unset},

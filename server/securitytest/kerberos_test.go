@@ -27,6 +27,7 @@ import (
 	kit "ringlog/internal/testkit/kerberostest"
 	"ringlog/internal/testkit/porttest"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/server"
 )
 
@@ -102,6 +103,24 @@ func TestKerberosMutualHintNeedsValidLogin(t *testing.T) {
 		}
 		if strings.Contains(*r.ErrorMessage, "javax.security.sasl.server.authentication=true") != (kind == "valid") {
 			t.Errorf("%s login: %s", kind, *r.ErrorMessage)
+		}
+	}
+}
+
+func TestKerberosOnRemoteControllerListenerIsMutual(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Parallel()
+	for choice, accepted := range map[string]bool{"": false, "false": true} {
+		port := porttest.Take(t, 1)[0]
+		at := fmt.Sprint("127.0.0.1:", port)
+		f := startKerberos(t, t.TempDir(), "ringlog.kerberos.mutual.only="+choice, "journal-bytes=4MiB", "node.id=1", "peers=1@"+at,
+			fmt.Sprint("peer-addr=0.0.0.0:", port), "peer-advertise="+at, "controller.listener.names=C", "listener.security.protocol.map=C:SASL_PLAINTEXT,PEER:PLAINTEXT",
+			fmt.Sprintf("listener.name.c.gssapi.sasl.jaas.config=%s required useKeyTab=true keyTab=%q principal=%q;", jaas.KerberosModule, kit.WriteFile(t, kit.Keytab(t, 1)), kit.Service))
+		if f.kerberosLogIn(loginAhead(t)) == nil {
+			t.Errorf("%q: the loopback listener rejected the login", choice)
+		}
+		if f.sasl = at; (f.kerberosLogIn(loginAhead(t)) != nil) != accepted {
+			t.Errorf("%q: the controller listener accepted the login: %t", choice, !accepted)
 		}
 	}
 }
