@@ -435,3 +435,32 @@ func TestSecurityOfALateMemberStopsARestoredVoter(t *testing.T) {
 		stop(t, start(t, config(0, secured)))
 	}
 }
+
+func TestSecurityReachesAVoterRestoredWithAnOpenPeerPort(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Chdir(t.TempDir())
+	config := keptSecurityPair(t)
+	secured := func(node int) Config {
+		c := config(node, "PLAINTEXT")
+		mustSucceed(t, errors.Join(c.Set(protocolMapSetting, "PEER:SASL_PLAINTEXT"),
+			c.Set("listener.name.peer.plain.sasl.jaas.config", `org.apache.kafka.common.security.plain.PlainLoginModule required username="peer" password="0123456789abcdef0123";`)))
+		return c
+	}
+	stop(t, start(t, config(0, "PLAINTEXT")))
+	mustSucceed(t, os.CopyFS("backup", os.DirFS("0")))
+	voter := start(t, secured(0))
+	start(t, secured(1))
+	stop(t, voter)
+	mustSucceed(t, errors.Join(os.RemoveAll("0"), os.Rename("backup", "0")))
+	voter, err := Start(t.Context(), config(0, "PLAINTEXT"))
+	if err == nil {
+		defer stop(t, voter)
+		select {
+		case err = <-voter.Failed():
+		case <-time.After(time.Minute):
+		}
+	}
+	if !errors.Is(err, cluster.ErrSecurityRemoved) {
+		t.Errorf("the restored voter: %v", err)
+	}
+}

@@ -169,6 +169,9 @@ func (n *Node) join(ctx context.Context, address string, options RejoinOptions) 
 	}
 	levelErr := n.needsKeptSecurity()
 	if levelErr != nil && !supportedLevel(member).Has(meta.FeatureKeptSecurity) {
+		if !member.HasQuorum { // it may be a stale node of a cluster that has since been finalized
+			return nil, fmt.Errorf("peer %s runs an older release and reports no quorum; %v", address, ErrSecurityLevel)
+		}
 		return nil, levelErr
 	}
 	request := joinRequest{Voters: n.options.Voters, DiscardLastCopies: n.options.DiscardLastCopies, Role: n.options.Role, Preview: options.Preview,

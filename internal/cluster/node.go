@@ -165,6 +165,9 @@ func New(options Options) *Node {
 	n.caller = peer.NewCaller(func(ctx context.Context, node int32) (net.Conn, error) { return n.Dial(ctx, node, channelCall) })
 	n.running.Go(func() { n.transport.Serve(n.ctx, options.Listener) })
 	n.running.Go(n.watchRevision)
+	if options.TLS != nil || options.Access.Key != nil {
+		n.running.Go(n.watchRestoredPeers)
+	}
 	return n
 }
 

@@ -2,7 +2,9 @@ package cluster
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
+	"net"
 	"testing"
 
 	"ringlog/internal/cluster/peer"
@@ -62,16 +64,57 @@ func TestSecurityIsCheckedBeforeJoiningOrFounding(t *testing.T) {
 	}
 }
 
+func TestSecurityLevelOfAStaleNodeDoesNotEndAJoin(t *testing.T) {
+	t.Parallel()
+	c := &tokenCluster{T: t, ctx: t.Context()}
+	added := c.emptyNode(1, 1)
+	added.options.Security = &fakeGuard{levelErr: ErrSecurityLevel}
+	for _, hasQuorum := range []bool{false, true} {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		c.check(err)
+		go peer.New(peer.Options{
+			Self:  func() peer.Identity { return peer.Identity{Level: 2, HasQuorum: hasQuorum} },
+			Route: func(peer.Identity, string) (peer.Handler, error) { return nil, nil },
+		}).Serve(c.ctx, listener)
+		if _, err := added.join(c.ctx, listener.Addr().String(), RejoinOptions{}); err == nil || final(err) != hasQuorum {
+			t.Errorf("quorum %v: %v", hasQuorum, err)
+		}
+	}
+}
+
+func imageWithRecord(recorded peer.Identity, record string) *meta.Image {
+	image := meta.NewImage()
+	for i, command := range []meta.Command{
+		meta.FormatCluster{ClusterID: "c"}, meta.RaiseLevel{Level: meta.LevelMax},
+		meta.JoinCluster{ID: recorded.NodeID, DirectoryID: recorded.DirectoryID, PeerAddress: recorded.Address},
+		meta.RecordNodeSettings{ID: recorded.NodeID, DirectoryID: recorded.DirectoryID, Settings: map[string]string{meta.ProtectionsSetting: record}},
+	} {
+		image, _, _, _ = meta.Apply(image, uint64(i+1), command)
+	}
+	return image
+}
+
 func TestSecurityWitnessStopsOnlyTheRecordedNode(t *testing.T) {
 	t.Parallel()
 	c := &tokenCluster{T: t, ctx: t.Context()}
-	for name, stops := range map[string]bool{"dials": true, "is dialed": true, "exits": true, "moved": true, "other directory": false, "other cluster": false, "own record": false} {
+	for name, stops := range map[string]bool{"dials": true, "is dialed": true, "exits": true, "moved": true,
+		"moved twice": true, "restored": true, "has TLS": true, "has a login": true, "has both": true, "unauthenticated response": false,
+		"clone": false, "new node of a clone": false, "other directory": false, "other cluster": false, "own record": false} {
 		node, witness := c.emptyNode(1, 1), c.emptyNode(2, 1)
 		self, other := node.identity(), witness.identity()
 		recorded := self
 		switch name {
 		case "moved":
 			recorded.Address = "elsewhere"
+			node.options.Stored = imageWithRecord(recorded, "")
+		case "moved twice":
+			recorded.Address, node.options.Stored = "elsewhere", imageWithRecord(other, "")
+		case "clone":
+			recorded.Address, node.options.Stored = "elsewhere", imageWithRecord(peer.Identity{NodeID: 2, Address: "original"}, "")
+		case "restored", "new node of a clone":
+			recorded.Address, node.options.Restored = "elsewhere", name == "restored"
+		case "unauthenticated response":
+			node.options.TLS, node.options.Stored = &tls.Config{}, imageWithRecord(other, "peer.tls")
 		case "other directory":
 			recorded.DirectoryID[1]++
 		case "other cluster":
@@ -79,14 +122,7 @@ func TestSecurityWitnessStopsOnlyTheRecordedNode(t *testing.T) {
 		case "own record":
 			recorded = other
 		}
-		image := meta.NewImage()
-		for i, command := range []meta.Command{
-			meta.FormatCluster{ClusterID: "c"}, meta.RaiseLevel{Level: meta.LevelMax},
-			meta.JoinCluster{ID: recorded.NodeID, DirectoryID: recorded.DirectoryID, PeerAddress: recorded.Address},
-			meta.RecordNodeSettings{ID: recorded.NodeID, DirectoryID: recorded.DirectoryID, Settings: map[string]string{meta.ProtectionsSetting: "clients.sasl"}},
-		} {
-			image, _, _, _ = meta.Apply(image, uint64(i+1), command)
-		}
+		image := imageWithRecord(recorded, "clients.sasl")
 		node.options.Security, witness.options.Security, witness.options.Stored = &fakeGuard{}, &fakeGuard{announced: "clients.sasl"}, image
 		node.self.Store(&self)
 		witness.self.Store(&other)
@@ -95,6 +131,14 @@ func TestSecurityWitnessStopsOnlyTheRecordedNode(t *testing.T) {
 			_, _ = node.probe(c.ctx, other.Address)
 		case "exits":
 			SendSecurityRecords(c.ctx, Options{Self: other, Stored: image})
+		case "has TLS":
+			SendSecurityRecords(c.ctx, Options{Self: other, Stored: image, TLS: &tls.Config{}})
+		case "has a login":
+			SendSecurityRecords(c.ctx, Options{Self: other, Stored: image, Access: peer.Access{Key: []byte{1}}})
+		case "has both":
+			SendSecurityRecords(c.ctx, Options{Self: other, Stored: image, TLS: &tls.Config{}, Access: peer.Access{Key: []byte{1}}})
+		case "unauthenticated response":
+			node.sendSecurityRecords(c.ctx)
 		default:
 			_, _ = witness.survey(c.ctx, self.Address)
 			_, _ = witness.probe(c.ctx, self.Address)

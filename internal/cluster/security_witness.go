@@ -43,22 +43,27 @@ func (w securityWitness) RecordedAt(address string) peer.Recorded {
 // RecordedFor implements peer.Witness.
 func (w securityWitness) RecordedFor(node peer.Identity) peer.Recorded {
 	var elements []string
+	var address string
 	for _, image := range w.images() {
-		if m, _ := image.Member(node.NodeID); m.DirectoryID == node.DirectoryID {
-			elements = append(elements, image.RecordedProtections(node.NodeID)...)
+		record := image.RecordedProtections(node.NodeID)
+		if m, _ := image.Member(node.NodeID); m.DirectoryID == node.DirectoryID && len(record) > 0 {
+			elements, address = append(elements, record...), m.PeerAddress
 		}
 	}
 	if len(elements) == 0 {
 		return peer.Recorded{}
 	}
 	slices.Sort(elements)
-	return peer.Recorded{DirectoryID: node.DirectoryID, Protections: strings.Join(slices.Compact(elements), ",")}
+	return peer.Recorded{DirectoryID: node.DirectoryID, Address: address, Protections: strings.Join(slices.Compact(elements), ",")}
 }
 
 // CheckRecorded implements peer.Witness.
 func (w securityWitness) CheckRecorded(from peer.Identity, recorded peer.Recorded) {
 	guard, self := w.node.options.Security, w.node.identity()
 	if guard == nil || recorded.DirectoryID != self.DirectoryID || !knowsPastOf(from, self) {
+		return
+	}
+	if !w.node.options.Restored && ranElsewhere(w.node.options.Stored, from, self, recorded.Address) {
 		return
 	}
 	if err := guard.CheckOwn(recorded.Protections); err != nil {
@@ -77,20 +82,64 @@ func knowsPastOf(witness, node peer.Identity) bool {
 	return !meta.IsCopyGeneration(witness.Generation) && !meta.IsCopyGeneration(node.Generation) && (node.Recovered || !witness.Recovered)
 }
 
+// ranElsewhere recognizes a cluster on cloned disks, which has the same ids and generation: neither the witness nor the
+// writer of its record has the address that this node knows.
+func ranElsewhere(stored *meta.Image, witness, node peer.Identity, writerAddress string) bool {
+	own, _ := stored.Member(node.NodeID)
+	other, known := stored.Member(witness.NodeID)
+	return writerAddress != node.Address && writerAddress != own.PeerAddress && (!known || other.PeerAddress != witness.Address)
+}
+
 // SendSecurityRecords is for a node that exits before New because it lacks its security. Restored members may be
 // running with the same settings. It opens no port, and needs only Self, Stored, TLS and Access.
 func SendSecurityRecords(ctx context.Context, options Options) {
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
-	defer cancel()
 	options.Self.Generation, options.Self.Recovered = options.Stored.Generation(), options.Stored.ProducerIDFloor() > 0
 	n := &Node{options: options}
 	n.self.Store(&options.Self)
-	transport := peer.New(peer.Options{Self: n.identity, Witness: securityWitness{n}, TLS: options.TLS, Access: options.Access})
-	var dials sync.WaitGroup
-	for _, m := range options.Stored.Members() {
-		if m.ID != n.id() && len(options.Stored.RecordedProtections(m.ID)) > 0 {
-			dials.Go(func() { _, _ = transport.Observe(ctx, m.PeerAddress, channelProbe) })
+	n.sendSecurityRecords(ctx)
+}
+
+// watchRestoredPeers covers a quorum that this node cannot reach because it was restored with a less secure peer port.
+func (n *Node) watchRestoredPeers() {
+	for sleep(n.ctx, warnInterval) {
+		if !n.greeting().HasQuorum {
+			n.sendSecurityRecords(n.ctx)
 		}
+	}
+}
+
+// sendOnlyWitness ignores responses, which may be unauthenticated.
+type sendOnlyWitness struct{ securityWitness }
+
+// CheckRecorded implements peer.Witness.
+func (sendOnlyWitness) CheckRecorded(peer.Identity, peer.Recorded) {}
+
+// sendSecurityRecords retries a failed handshake without the login, and then also without TLS. It never drops TLS alone,
+// which would let an eavesdropper guess the password offline.
+func (n *Node) sendSecurityRecords(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
+	defer cancel()
+	attempts := []peer.Options{{TLS: n.options.TLS, Access: n.options.Access}}
+	if n.options.Access.Key != nil {
+		attempts = append(attempts, peer.Options{TLS: n.options.TLS})
+	}
+	if n.options.TLS != nil {
+		attempts = append(attempts, peer.Options{})
+	}
+	witness := sendOnlyWitness{securityWitness{n}}
+	var dials sync.WaitGroup
+	for _, m := range witness.images()[0].Members() {
+		if m.ID == n.id() || witness.RecordedAt(m.PeerAddress).Protections == "" {
+			continue
+		}
+		dials.Go(func() {
+			for _, options := range attempts {
+				options.Self, options.Witness = n.identity, witness
+				if _, err := peer.New(options).Observe(ctx, m.PeerAddress, channelProbe); err == nil {
+					return
+				}
+			}
+		})
 	}
 	dials.Wait()
 }

@@ -45,6 +45,9 @@ func (a Access) readHello(conn net.Conn, opening []byte) (hello, error) {
 	if err := a.CheckCertificate(conn); err != nil {
 		return hello{}, fmt.Errorf("%w: %w", errNotNode, err)
 	}
+	if bytes.HasPrefix(opening, []byte{0x16, 0x03}) { // a TLS handshake record
+		return hello{}, fmt.Errorf("%w: the caller uses TLS, but this peer port does not; all nodes need the same security protocol for it", ErrMalformed)
+	}
 	whole := struct {
 		io.Reader
 		io.Writer

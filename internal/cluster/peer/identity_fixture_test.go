@@ -22,9 +22,9 @@ func TestProtectionsFixture(t *testing.T) {
 }
 
 func TestRecordedFixture(t *testing.T) {
-	const text = `{"Version":1,"Recorded":{"DirectoryID":[7,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0],"Protections":"peer.tls:2"}}`
+	const text = `{"Version":1,"Recorded":{"DirectoryID":[7,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0],"Protections":"peer.tls:2","Address":"a:1"}}`
 	var got hello
-	if err := json.Unmarshal([]byte(text), &got); err != nil || got.Recorded != (Recorded{[16]byte{7}, "peer.tls:2"}) {
+	if err := json.Unmarshal([]byte(text), &got); err != nil || got.Recorded != (Recorded{[16]byte{7}, "peer.tls:2", "a:1"}) {
 		t.Errorf("%+v, %v", got, err)
 	}
 }

@@ -67,6 +67,7 @@ type hello struct {
 type Recorded struct {
 	DirectoryID [16]byte
 	Protections string
+	Address     string // the other node's peer address in that metadata
 }
 
 // Witness exchanges Recorded values in every handshake, even a rejected one.

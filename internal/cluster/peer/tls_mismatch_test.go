@@ -1,0 +1,17 @@
+package peer
+
+import (
+	"errors"
+	"net"
+	"strings"
+	"testing"
+)
+
+func TestTLSOnPlaintextPortIsNamed(t *testing.T) {
+	conn, _ := net.Pipe()
+	_ = conn.Close()
+	_, err := Access{}.readHello(conn, []byte{0x16, 3, 1, 5, 0, 1, 0, 5, 0, 3})
+	if !errors.Is(err, ErrMalformed) || !strings.Contains(err.Error(), "uses TLS") {
+		t.Error(err)
+	}
+}
