@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"ringlog/engine"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -42,7 +43,7 @@ func (s *Store) Add(ctx context.Context, disk int, request Request, source *Sour
 	publish := func(w *staging, summary *summary) (err error) {
 		h.ID = summary.finish(source.end)
 		if request.Reason == ReasonTransaction && len(h.Gaps) > 0 {
-			return fmt.Errorf("%w, from offset %d", errIncomplete, h.Gaps[0].From)
+			return fmt.Errorf("%w: offset %d is unreadable", engine.ErrCorrupt, h.Gaps[0].From)
 		}
 		if request.CanWait {
 			release, err := s.claimRoom(h)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"ringlog/engine"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -49,7 +50,7 @@ func TestTransactionWithUnreadableOffsetsIsNotSetAside(t *testing.T) {
 		r := newRig(t)
 		l := r.newLog(1, "p1p1p 1")
 		l.corrupt(l.directory, 0, offset, inRecords)
-		if err := l.addTransaction(Request{Accepted: true}); !errors.Is(err, errIncomplete) || r.state() != "" {
+		if err := l.addTransaction(Request{Accepted: true}); !errors.Is(err, engine.ErrCorrupt) || r.state() != "" {
 			t.Errorf("offset %d is corrupt: %v, entries %q", offset, err, r.state())
 		}
 	}

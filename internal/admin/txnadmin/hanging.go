@@ -86,5 +86,9 @@ func markerError(r *kmsg.WriteTxnMarkersResponse) error {
 	if len(r.Markers) != 1 || len(r.Markers[0].Topics) != 1 || len(r.Markers[0].Topics[0].Partitions) != 1 {
 		return errors.New("the response lacks the partition")
 	}
-	return kerr.ErrorForCode(r.Markers[0].Topics[0].Partitions[0].ErrorCode)
+	err := kerr.ErrorForCode(r.Markers[0].Topics[0].Partitions[0].ErrorCode)
+	if errors.Is(err, kerr.CorruptMessage) {
+		return errors.New("the transaction spans unreadable offsets: wait for their repair, or run ringlog topic accept-gap, then repeat the command")
+	}
+	return err
 }
