@@ -1,6 +1,7 @@
 package broker_test
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"log/slog"
@@ -14,9 +15,11 @@ import (
 	"ringlog/broker"
 	"ringlog/broker/brokertest"
 	"ringlog/engine"
+	"ringlog/internal/base/features"
 	"ringlog/internal/salvage"
 	"ringlog/internal/txn"
 	"ringlog/meta"
+	"ringlog/replica"
 )
 
 // endWithoutMarkers completes a transaction whose markers reach no other broker.
@@ -349,4 +352,77 @@ func TestRetryDoesNotSetTheNextTransactionAside(t *testing.T) {
 		pass(11 * time.Second)
 		c.expectNothingSetAside(leader)
 	})
+}
+
+func TestLossFoundInAnEarlierLeaderEpochAbortsNothing(t *testing.T) {
+	withLostOutcome(t, "1000000", func(c *clusterRig, leader, _ *rigNode, p txn.Producer) {
+		claim, epoch := txn.Claim{Partition: ordersPartition, ProducerID: p.ID}, leader.topic("orders").Partitions[0].LeaderEpoch
+		c.check(leader.AbortLost(claim, &replica.LostMarkerError{LeaderEpoch: epoch - 1}))
+		c.expectBatches(leader.fetch(0, readCommitted))
+		c.check(leader.AbortLost(claim, &replica.LostMarkerError{LeaderEpoch: epoch}))
+		c.expectTransactionSetAside(leader, p, false)
+	})
+}
+
+func TestStoppingBrokerSetsNoTransactionAside(t *testing.T) {
+	withLostOutcome(t, "1000000", func(c *clusterRig, leader, _ *rigNode, p txn.Producer) {
+		leader.StopLostMarkers()
+		c.deliverMarker(leader, secondMarker(p, false))
+		c.expectNothingSetAside(leader)
+	})
+}
+
+// fixedSnapshot is an engine whose replica state can be ahead of its published frontiers.
+type fixedSnapshot struct {
+	*engine.Engine
+	snapshot []byte
+}
+
+func (e fixedSnapshot) ReplicaSnapshot(context.Context, engine.LogID) ([]byte, error) {
+	return e.snapshot, nil
+}
+
+func TestTransactionIsNotCopiedBeforeItsLastBatchIsReadable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, state, claim := &clusterRig{T: t}, replica.New(replica.Options{}), txn.Claim{Partition: ordersPartition, ProducerID: 7}
+		state.Replay(transactionalRecord(txn.Producer{ID: claim.ProducerID}, 0))
+		b, _ := brokertest.Start(t, fixedSnapshot{simulatedEngine(t), state.AppendSnapshot(nil)}, brokertest.Options{})
+		brokertest.CreateTopic(t, b, "orders", 1, nil)
+		c.expectError(b.FindOpenTransaction(claim, 0), txn.ErrInvalidState)
+		c.check(startProduce(b, plainRecord()).result())
+		c.check(b.FindOpenTransaction(claim, 0))
+	})
+}
+
+func TestHangingTransactionIsAbortedOnceItsGapIsAccepted(t *testing.T) {
+	for offset, records := range []int64{1, 2, 1} {
+		t.Run(fmt.Sprint("offset ", offset), func(t *testing.T) {
+			withLostOutcome(t, "1000000", func(c *clusterRig, leader, _ *rigNode, p txn.Producer) {
+				c.awaitHanging(leader)
+				c.lose(int64(offset), 1, 2, 3)
+				c.expectError(leader.AbortHanging(c.Context(), ordersPartition, p), broker.ErrCorruptLog)
+				_, err := leader.acceptGap(features.GapRequest{})
+				c.check(err)
+				pass(2 * time.Second)
+				c.awaitHanging(leader)
+				c.check(leader.AbortHanging(c.Context(), ordersPartition, p))
+				if entries := leader.Salvage().Entries; len(entries) != 1 || entries[0].Records != records {
+					c.Fatalf("salvage: %+v", entries)
+				}
+			})
+		})
+	}
+}
+
+func TestHangingTransactionIsAbortedAfterRetention(t *testing.T) {
+	for start, entries := range map[int64]int{1: 1, 4: 0} {
+		withLostOutcome(t, "1000000", func(c *clusterRig, leader, _ *rigNode, p txn.Producer) {
+			c.check(leader.store.AdvanceStart(c.Context(), leader.ordersLog().ID(), start))
+			c.awaitHanging(leader)
+			c.check(leader.AbortHanging(c.Context(), ordersPartition, p))
+			if got := leader.Salvage().Entries; len(got) != entries {
+				c.Fatalf("start %d: salvage has %+v", start, got)
+			}
+		})
+	}
 }

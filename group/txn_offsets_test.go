@@ -1,7 +1,9 @@
 package group
 
 import (
+	"bytes"
 	"errors"
+	"slices"
 	"testing"
 
 	"ringlog/coord"
@@ -232,5 +234,35 @@ func TestCommitSkipsOffsetsWhoseOutcomeWasLost(t *testing.T) {
 				t.Errorf("events: %q", r.events)
 			}
 		})
+	}
+}
+
+func TestCommitSurvivesAPartialWriteAndCompaction(t *testing.T) {
+	r := newOffsetsRig(t, "t", "u")
+	var end EndTransaction
+	var staged int
+	for epoch := range int16(2) {
+		id := Transaction{7, epoch, int32(epoch) + 1}
+		for _, topic := range []string{"t", "u"} {
+			commit := r.commit("g", topic, int64(id.Serial))
+			commit.Transaction = &id
+			r.must(commit)
+		}
+		staged, end = len(r.log), EndTransaction{Transaction{7, epoch + 1, id.Serial}, true, &epoch}
+		r.ask(&end)
+	}
+	for log := r.log; len(log) >= staged; log = log[:len(log)-1] {
+		for loaded := range len(log) { // compaction overtakes the load at this record
+			r.log = nil
+			for i, record := range log {
+				if i < loaded || !slices.ContainsFunc(log[i+1:], func(later coord.Record) bool { return bytes.Equal(later.Key, record.Key) }) {
+					r.log = append(r.log, record)
+				}
+			}
+			r.restart()
+			if r.ask(&end); r.offset("g", "t") != 2 || r.offset("g", "u") != 2 || len(r.events) > 0 {
+				t.Fatalf("%d records, compacted from %d: offsets %d and %d, events %q", len(log), loaded, r.offset("g", "t"), r.offset("g", "u"), r.events)
+			}
+		}
 	}
 }

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"math"
 	"reflect"
 	"testing"
 
@@ -94,4 +95,42 @@ func TestInheritedFirstTransactionOfAnEpochLacksNoMarker(t *testing.T) {
 	l.write(withHistory(abort(7, 2, 3), 2, 0), data(7, 3, 0, 4))
 	l.restart()
 	l.write(withHistory(abort(7, 3, 4), 3, -3)) // the upper bound lies in the previous epoch
+}
+
+func TestLostMarkerIsFoundAfterSerialNumbersWrap(t *testing.T) {
+	l := newReplicatedLog(t, Options{})
+	l.write(data(7, 0, 0, math.MinInt32))
+	l.restart()
+	next := data(7, 0, 1, math.MinInt32+1)
+	next.History = &engine.TxnHistory{Prior: math.MinInt32}
+	batch := l.produce(next)
+	l.commit()
+	l.expect(ErrInvalidTxnState, batch)
+}
+
+func TestLateStartIsDerivedFromASnapshot(t *testing.T) {
+	for name, c := range map[string]struct {
+		appends       []engine.Append
+		expired, want bool
+	}{
+		"first batch":              {[]engine.Append{data(7, 2, 0, 5)}, false, false},
+		"later batch":              {[]engine.Append{data(7, 2, 4, 5)}, false, true},
+		"known marker":             {[]engine.Append{abort(7, 2, 3), data(7, 2, 4, 5)}, false, false},
+		"forgotten marker":         {[]engine.Append{data(7, 2, 0, 3), abort(7, 2, 3), abort(8, 0, 1), abort(9, 0, 1), data(7, 2, 1, 5)}, false, true},
+		"expired":                  {[]engine.Append{data(7, 2, 4, 5)}, true, true},
+		"expired, with its marker": {[]engine.Append{abort(7, 2, 3), data(7, 2, 4, 5)}, true, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newReplicatedLog(t, Options{ProducersMax: 2})
+			l.write(data(8, 0, 0, 1))
+			if l.write(c.appends...); c.expired {
+				l.p.producers.forget(l.p.producers.slots[7])
+			}
+			before := l.p.txns.open[7].lateStart
+			l.restart()
+			if after := l.p.txns.open[7].lateStart; before != c.want || after != c.want {
+				t.Errorf("late start %t, and %t after a restart; want %t", before, after, c.want)
+			}
+		})
+	}
 }

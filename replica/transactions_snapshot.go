@@ -122,7 +122,7 @@ func (t *txnState) describe(states []ProducerState, table *producerTable) []Prod
 		open, isOpen := t.open[s.ID]
 		last := t.markers[s.ID]
 		s.InTransaction, s.TransactionStart, s.MarkerSerial = isOpen, open.first, last.serial
-		if isOpen && table.endOf(s.ID) > open.first {
+		if isOpen {
 			s.TransactionEnd = table.endOf(s.ID)
 		}
 		if last.epoch > s.Epoch {
