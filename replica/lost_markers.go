@@ -51,14 +51,15 @@ func (t *transactions) forgetIdentities() {
 	}
 }
 
-// deriveLateStarts completes a snapshot. It assumes a late start if the table no longer has the transaction's first batch.
+// deriveLateStarts completes a snapshot. The table may no longer have the transaction's first batch, so a start is
+// late if the earlier sequences do not fit into its offsets. Missing one costs an abort, but commits no foreign records.
 func (t *txnState) deriveLateStarts(producers *producerTable) {
 	for id, open := range t.open { // in any order: entries are independent
 		_, marked := t.markers[id]
 		open.lateStart = !marked
 		if slot, known := producers.slots[id]; known {
 			oldest := producers.table[slot].batches[0]
-			open.lateStart = !marked && (oldest.baseOffset != open.first || oldest.baseSequence > 0)
+			open.lateStart = !marked && int64(oldest.baseSequence) > oldest.baseOffset-open.first
 		}
 		t.open[id] = open
 	}

@@ -115,6 +115,7 @@ func TestLateStartIsDerivedFromASnapshot(t *testing.T) {
 	}{
 		"first batch":              {[]engine.Append{data(7, 2, 0, 5)}, false, false},
 		"later batch":              {[]engine.Append{data(7, 2, 4, 5)}, false, true},
+		"long transaction":         {[]engine.Append{data(7, 2, 0, 5), data(7, 2, 1, 5), data(7, 2, 2, 5), data(7, 2, 3, 5), data(7, 2, 4, 5), data(7, 2, 5, 5)}, false, false},
 		"known marker":             {[]engine.Append{abort(7, 2, 3), data(7, 2, 4, 5)}, false, false},
 		"forgotten marker":         {[]engine.Append{data(7, 2, 0, 3), abort(7, 2, 3), abort(8, 0, 1), abort(9, 0, 1), data(7, 2, 1, 5)}, false, true},
 		"expired":                  {[]engine.Append{data(7, 2, 4, 5)}, true, true},
