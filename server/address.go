@@ -69,8 +69,21 @@ func (a address) everywhere() bool {
 	return err == nil && ip.IsUnspecified()
 }
 
-// loopback says that only this machine can connect to the address.
+// resolveListenAddress picks the same IP address as net.Listen. Tests replace it.
+var resolveListenAddress = net.ResolveTCPAddr
+
+// loopback reports whether only this machine can connect to a listener at the address.
+// The hosts file or DNS can give localhost a routable one.
 func (a address) loopback() bool {
+	if !a.namesLoopback() {
+		return false
+	}
+	at, err := resolveListenAddress("tcp", a.String())
+	return err == nil && at.IP.IsLoopback()
+}
+
+// namesLoopback reports whether the address means the machine of whoever dials it. For access, use loopback.
+func (a address) namesLoopback() bool {
 	if a.host == "localhost" {
 		return true
 	}

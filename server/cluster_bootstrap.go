@@ -42,11 +42,11 @@ func (r *resolved) resolveBootstrap() (*resolved, error) {
 
 // isBootstrapServer tells this node from its neighbors on other loopback addresses, which namesOnlySelf does not.
 func (r *resolved) isBootstrapServer(server address) bool {
-	return !server.loopback() || server.clashes(r.controllerListener)
+	return !server.namesLoopback() || server.clashes(r.controllerListener)
 }
 
 // isLoopbackNeighbor reports whether a loopback server and this node can be two nodes of a cluster on one machine.
 func (r *resolved) isLoopbackNeighbor(server address) bool {
 	isIPv6 := func(a address) bool { return strings.Contains(a.listens(), ":") }
-	return r.controllerListener.loopback() && isIPv6(server) == isIPv6(r.controllerListener)
+	return r.controllerListener.namesLoopback() && isIPv6(server) == isIPv6(r.controllerListener)
 }

@@ -101,7 +101,7 @@ func (r *resolved) namesOnlySelf(entries []peerEntry) bool {
 	if only.id >= 0 {
 		return only.id == r.nodeID
 	}
-	return only.port == cmp.Or(r.controllerListener.port, defaultPeerPort) && (only.loopback() ||
+	return only.port == cmp.Or(r.controllerListener.port, defaultPeerPort) && (only.namesLoopback() ||
 		slices.ContainsFunc(r.listeners, func(e *endpoint) bool { return e.advertise(e.listen).host == only.host }))
 }
 

@@ -3,7 +3,6 @@ package server
 import (
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 
 	"ringlog/internal/security"
@@ -29,14 +28,8 @@ func (r *resolved) exposesKerberosLogins() bool { return len(r.exposedKerberosPo
 // remoteKerberosPorts returns the exposed ports whose logins may cross a network.
 func (r *resolved) remoteKerberosPorts() []*endpoint {
 	return slices.DeleteFunc(r.exposedKerberosPorts(), func(e *endpoint) bool {
-		return e.listen.loopback() && e.advertise(e.listen).loopback() && resolvesToLoopback(e.listen)
+		return e.listen.loopback() && e.advertise(e.listen).namesLoopback()
 	})
-}
-
-// resolvesToLoopback checks the IP address that a listener would bind: the hosts file or DNS can give localhost another one.
-func resolvesToLoopback(a address) bool {
-	at, err := net.ResolveTCPAddr("tcp", a.String())
-	return err == nil && at.IP.IsLoopback()
 }
 
 // resolveMutualKerberos allows remoteKerberosPorts only if the operator has asked for them.

@@ -21,7 +21,7 @@ import (
 func (r *resolved) deriveBrokerPeerAddress(peers []peerEntry) {
 	p := r.peering
 	p.anyPort, p.listen = true, address{"127.0.0.1", peers[0].port}
-	if slices.ContainsFunc(peers, func(e peerEntry) bool { return !e.loopback() }) && !r.joinedOnLoopback() {
+	if slices.ContainsFunc(peers, func(e peerEntry) bool { return !e.namesLoopback() }) && !r.joinedOnLoopback() {
 		model := r.endpoint
 		for _, e := range r.listeners {
 			if strings.EqualFold(e.name, r.security[security.InterBrokerListener]) {
@@ -59,7 +59,7 @@ func controllerHost(peers []peerEntry, port uint16, hostname string) string {
 	}
 	for _, e := range peers {
 		ip, err := netip.ParseAddr(e.host)
-		if e.port == port && (e.loopback() || err == nil && isLocalAddress(ip) || err != nil && label(e.host) == label(hostname)) {
+		if e.port == port && (e.namesLoopback() || err == nil && isLocalAddress(ip) || err != nil && label(e.host) == label(hostname)) {
 			return e.host
 		}
 	}
