@@ -40,7 +40,7 @@ func (r *resolved) protections() map[string]bool {
 	note("peer", "sasl", r.peerAccess.Key != nil)
 	note("peer", "tls", r.peerTLS != nil)
 	if r.peerFiles != nil { // without SASL, TLS between nodes always requires them
-		note("peer", "certificates", r.peerAccess.Key == nil || r.peerFiles.RequiresCertificate())
+		note("peer", "certificates", r.peerFiles.RequiresCertificate())
 	}
 	if r.peerAccess.Key == nil && r.toolGuard != nil { // tools may log in on the peer port although nodes do not
 		note("controller", "sasl", r.toolsLogIn())
@@ -210,8 +210,9 @@ func (s *Server) checkStoredSecurity(ctx context.Context) error {
 		err = s.guard.load(copies, cmp.Or(s.stored, meta.NewImage()))
 	}
 	if err != nil && s.stored != nil {
-		self := peer.Identity{ClusterID: s.identity.clusterID, NodeID: c.nodeID, DirectoryID: s.identity.directoryID}
-		cluster.SendSecurityRecords(ctx, cluster.Options{Self: self, Stored: s.stored, TLS: c.peerTLS, Access: c.peerAccess})
+		member, _ := s.stored.Member(c.nodeID)
+		self := peer.Identity{ClusterID: s.identity.clusterID, NodeID: c.nodeID, Address: member.PeerAddress}
+		cluster.SendSecurityRecords(ctx, cluster.Options{Self: self, Stored: s.stored, TLS: c.peerTLS, Access: c.peerAccess, Logger: c.Logger})
 	}
 	return err
 }

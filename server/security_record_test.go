@@ -138,11 +138,19 @@ func TestSecurityRecordFromAWitnessIsStored(t *testing.T) {
 		mustSucceed(t, g.CheckOwn("clients.sasl")) // from before the approval
 		err := g.CheckOwn("clients.other,clients.sasl:1,clients.sasl:1:off")
 		if !running {
+			mustSucceed(t, err)
 			_, err = g.Settle(finalizedImage())
 		}
 		if got, _ := readSecurityFile(dir); !errors.Is(err, cluster.ErrSecurityRemoved) || !got["clients.sasl"].on || got["clients.other"].on {
 			t.Errorf("running %v: %v, with the record %q", running, err, got)
 		}
+	}
+}
+
+func TestSecurityRecordMustBeWrittenBeforeServing(t *testing.T) {
+	g := loadGuard(t, filepath.Join(t.TempDir(), "missing"), securityPolicy{keep: true, has: map[string]bool{"clients.sasl": true}})
+	if _, err := g.Settle(finalizedImage()); !errors.Is(err, os.ErrNotExist) {
+		t.Error(err)
 	}
 }
 

@@ -130,6 +130,7 @@ type Node struct {
 	approvals approvals
 	logins    logins
 	retiring  sync.Once
+	weakPeer  sync.Once  // the warning of sendSecurityRecord
 	admitting sync.Mutex // raft takes one membership change at a time
 
 	ctx     context.Context

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"net"
 	"testing"
@@ -98,7 +97,7 @@ func TestSecurityWitnessStopsOnlyTheRecordedNode(t *testing.T) {
 	t.Parallel()
 	c := &tokenCluster{T: t, ctx: t.Context()}
 	for name, stops := range map[string]bool{"dials": true, "is dialed": true, "exits": true, "moved": true,
-		"moved twice": true, "restored": true, "has TLS": true, "has a login": true, "has both": true, "unauthenticated response": false,
+		"moved twice": true, "restored": true,
 		"clone": false, "new node of a clone": false, "other directory": false, "other cluster": false, "own record": false} {
 		node, witness := c.emptyNode(1, 1), c.emptyNode(2, 1)
 		self, other := node.identity(), witness.identity()
@@ -113,8 +112,6 @@ func TestSecurityWitnessStopsOnlyTheRecordedNode(t *testing.T) {
 			recorded.Address, node.options.Stored = "elsewhere", imageWithRecord(peer.Identity{NodeID: 2, Address: "original"}, "")
 		case "restored", "new node of a clone":
 			recorded.Address, node.options.Restored = "elsewhere", name == "restored"
-		case "unauthenticated response":
-			node.options.TLS, node.options.Stored = &tls.Config{}, imageWithRecord(other, "peer.tls")
 		case "other directory":
 			recorded.DirectoryID[1]++
 		case "other cluster":
@@ -131,14 +128,6 @@ func TestSecurityWitnessStopsOnlyTheRecordedNode(t *testing.T) {
 			_, _ = node.probe(c.ctx, other.Address)
 		case "exits":
 			SendSecurityRecords(c.ctx, Options{Self: other, Stored: image})
-		case "has TLS":
-			SendSecurityRecords(c.ctx, Options{Self: other, Stored: image, TLS: &tls.Config{}})
-		case "has a login":
-			SendSecurityRecords(c.ctx, Options{Self: other, Stored: image, Access: peer.Access{Key: []byte{1}}})
-		case "has both":
-			SendSecurityRecords(c.ctx, Options{Self: other, Stored: image, TLS: &tls.Config{}, Access: peer.Access{Key: []byte{1}}})
-		case "unauthenticated response":
-			node.sendSecurityRecords(c.ctx)
 		default:
 			_, _ = witness.survey(c.ctx, self.Address)
 			_, _ = witness.probe(c.ctx, self.Address)

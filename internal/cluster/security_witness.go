@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -47,7 +49,7 @@ func (w securityWitness) RecordedFor(node peer.Identity) peer.Recorded {
 	for _, image := range w.images() {
 		record := image.RecordedProtections(node.NodeID)
 		if m, _ := image.Member(node.NodeID); m.DirectoryID == node.DirectoryID && len(record) > 0 {
-			elements, address = append(elements, record...), m.PeerAddress
+			elements, address = append(elements, record...), cmp.Or(address, m.PeerAddress) // a clone has stored the original's address
 		}
 	}
 	if len(elements) == 0 {
@@ -67,7 +69,7 @@ func (w securityWitness) CheckRecorded(from peer.Identity, recorded peer.Recorde
 		return
 	}
 	if err := guard.CheckOwn(recorded.Protections); err != nil {
-		w.node.fail(fmt.Errorf("node %d has a newer record of this node's security: %w", from.NodeID, err))
+		w.node.fail(fmt.Errorf("node %d at %q has a newer record of this node's security (if it runs on a copy of this cluster, stop it first): %w", from.NodeID, from.Address, err))
 	}
 }
 
@@ -86,15 +88,15 @@ func knowsPastOf(witness, node peer.Identity) bool {
 // writer of its record has the address that this node knows.
 func ranElsewhere(stored *meta.Image, witness, node peer.Identity, writerAddress string) bool {
 	own, _ := stored.Member(node.NodeID)
-	other, known := stored.Member(witness.NodeID)
-	return writerAddress != node.Address && writerAddress != own.PeerAddress && (!known || other.PeerAddress != witness.Address)
+	other, _ := stored.Member(witness.NodeID)
+	return writerAddress != node.Address && writerAddress != own.PeerAddress && other.PeerAddress != witness.Address
 }
 
 // SendSecurityRecords is for a node that exits before New because it lacks its security. Restored members may be
-// running with the same settings. It opens no port, and needs only Self, Stored, TLS and Access.
+// running with the same settings. It opens no port, and needs only Self, Stored, TLS, Access and Logger.
 func SendSecurityRecords(ctx context.Context, options Options) {
 	options.Self.Generation, options.Self.Recovered = options.Stored.Generation(), options.Stored.ProducerIDFloor() > 0
-	n := &Node{options: options}
+	n := &Node{options: options, log: options.Logger}
 	n.self.Store(&options.Self)
 	n.sendSecurityRecords(ctx)
 }
@@ -114,32 +116,38 @@ type sendOnlyWitness struct{ securityWitness }
 // CheckRecorded implements peer.Witness.
 func (sendOnlyWitness) CheckRecorded(peer.Identity, peer.Recorded) {}
 
-// sendSecurityRecords retries a failed handshake without the login, and then also without TLS. It never drops TLS alone,
-// which would let an eavesdropper guess the password offline.
+// witnessIdentity has only what the receiver's CheckRecorded needs, because anyone may get to read it.
+func (n *Node) witnessIdentity() peer.Identity {
+	self := n.identity()
+	return peer.Identity{ClusterID: self.ClusterID, NodeID: self.NodeID, Address: self.Address, Generation: self.Generation, Recovered: self.Recovered}
+}
+
 func (n *Node) sendSecurityRecords(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
 	defer cancel()
-	attempts := []peer.Options{{TLS: n.options.TLS, Access: n.options.Access}}
-	if n.options.Access.Key != nil {
-		attempts = append(attempts, peer.Options{TLS: n.options.TLS})
-	}
-	if n.options.TLS != nil {
-		attempts = append(attempts, peer.Options{})
-	}
-	witness := sendOnlyWitness{securityWitness{n}}
+	witness := securityWitness{n}
 	var dials sync.WaitGroup
 	for _, m := range witness.images()[0].Members() {
-		if m.ID == n.id() || witness.RecordedAt(m.PeerAddress).Protections == "" {
-			continue
+		if m.ID != n.id() && witness.RecordedAt(m.PeerAddress).Protections != "" {
+			dials.Go(func() { n.sendSecurityRecord(ctx, m.PeerAddress) })
 		}
-		dials.Go(func() {
-			for _, options := range attempts {
-				options.Self, options.Witness = n.identity, witness
-				if _, err := peer.New(options).Observe(ctx, m.PeerAddress, channelProbe); err == nil {
-					return
-				}
-			}
-		})
 	}
 	dials.Wait()
+}
+
+// sendSecurityRecord retries without what the peer port reports that it lacks. It never drops TLS alone,
+// which would let an eavesdropper guess the password offline.
+func (n *Node) sendSecurityRecord(ctx context.Context, address string) {
+	options := peer.Options{Self: n.witnessIdentity, Witness: sendOnlyWitness{securityWitness{n}}, TLS: n.options.TLS, Access: n.options.Access}
+	_, err := peer.New(options).Observe(ctx, address, channelProbe)
+	if errors.Is(err, peer.ErrNoTLS) {
+		options.TLS = nil
+	} else if !errors.Is(err, peer.ErrNoLogin) {
+		return
+	}
+	options.Access = peer.Access{}
+	n.weakPeer.Do(func() {
+		n.log.Warn("a member's peer port has less security than this node's; sending its security record without a login", "address", address, "tls", options.TLS != nil)
+	})
+	_, _ = peer.New(options).Observe(ctx, address, channelProbe)
 }

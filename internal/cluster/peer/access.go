@@ -3,6 +3,7 @@ package peer
 import (
 	"bytes"
 	"crypto/tls"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -23,6 +24,22 @@ type Access struct {
 }
 
 var errNotNode = errors.New("the caller is not a node of this cluster")
+
+// ErrNoTLS is returned when a peer port responds to a TLS handshake that it has neither TLS nor a login.
+var ErrNoTLS = errors.New("that peer port does not use TLS; all nodes need the same security protocol for it")
+
+// reportNoTLS responds with an empty frame, because a closed connection could also be a crash or a proxy.
+// It first reads the rest of the TLS record, so that closing does not reset the connection.
+func reportNoTLS(conn net.Conn, opening []byte) {
+	_, _ = io.CopyN(io.Discard, conn, int64(binary.BigEndian.Uint16(opening[3:]))-int64(len(opening[5:])))
+	_ = WriteFrame(conn)
+}
+
+// isNoTLS recognizes the response of reportNoTLS. crypto/tls sets Conn only for the first record.
+func isNoTLS(err error) bool {
+	var record tls.RecordHeaderError
+	return errors.As(err, &record) && record.Conn != nil && record.RecordHeader == [5]byte{}
+}
 
 // openingBytes tell the protocols apart. No first frame of either is shorter.
 const openingBytes = headerBytes + 2
@@ -46,6 +63,9 @@ func (a Access) readHello(conn net.Conn, opening []byte) (hello, error) {
 		return hello{}, fmt.Errorf("%w: %w", errNotNode, err)
 	}
 	if bytes.HasPrefix(opening, []byte{0x16, 0x03}) { // a TLS handshake record
+		if a.Key == nil {
+			reportNoTLS(conn, opening)
+		}
 		return hello{}, fmt.Errorf("%w: the caller uses TLS, but this peer port does not; all nodes need the same security protocol for it", ErrMalformed)
 	}
 	whole := struct {

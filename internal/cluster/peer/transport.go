@@ -257,6 +257,8 @@ func (t *Transport) connect(ctx context.Context, address string, request hello) 
 	switch {
 	case !keep():
 		err = fmt.Errorf("no handshake from %s: %w", address, ctx.Err())
+	case isNoTLS(err):
+		err = fmt.Errorf("%s: %w", address, ErrNoTLS)
 	case errors.Is(err, ErrLogin):
 		err = fmt.Errorf("%s: %w", address, err)
 	case err != nil:

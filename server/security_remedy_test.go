@@ -1,0 +1,56 @@
+package server
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"ringlog/internal/cluster"
+	"ringlog/internal/cluster/peer"
+	"ringlog/internal/testkit/porttest"
+	"ringlog/internal/testkit/testenv"
+	"ringlog/meta"
+)
+
+func TestSecurityRemedyAfterAWrongRecord(t *testing.T) {
+	testenv.SoakOnly(t)
+	for _, level := range []meta.FeatureLevel{2, 3} {
+		dir, finalized := directoryAtLevel(t, level), level.Has(meta.FeatureKeptSecurity)
+		base := fmt.Sprintf("log.dirs=%s peer-addr=127.0.0.1:%d peers=1@127.0.0.1:%[2]d ", dir, porttest.Take(t, 1)[0])
+		plain := func(settings string) Config { return disksConfig(t, base+settings) }
+		s := start(t, plain(""))
+		clone := s.controller.Image()
+		for _, command := range []meta.Command{meta.RaiseLevel{Level: meta.LevelMax},
+			meta.RecordNodeSettings{ID: 1, DirectoryID: s.identity.directoryID, Settings: map[string]string{meta.ProtectionsSetting: "clients.sasl"}}} {
+			clone, _, _, _ = meta.Apply(clone, clone.Index+1, command)
+		}
+		send := func() {
+			cluster.SendSecurityRecords(t.Context(), cluster.Options{Self: peer.Identity{ClusterID: s.identity.clusterID, NodeID: 7, Address: "clone:1"}, Stored: clone})
+		}
+		send()
+		waitUntil(t, "the node's failure", func() bool { return len(s.failed) > 0 })
+		failure := (<-s.Failed()).Error()
+		stop(t, s)
+		if _, err := Start(t.Context(), plain("")); !errors.Is(err, cluster.ErrSecurityRemoved) || !strings.Contains(failure, "clone:1") {
+			t.Fatalf("after %q: %v", failure, err)
+		}
+		approved := plain(regexp.MustCompile(meta.RemoveSecurityConfig + `=\S+`).FindString(failure))
+		if finalized {
+			s = start(t, approved)
+			if send(); len(s.failed) > 0 {
+				t.Errorf("despite the approval: %v", <-s.failed)
+			}
+			stop(t, s)
+		} else {
+			if _, err := Start(t.Context(), approved); !strings.Contains(fmt.Sprint(err), resetSecurityRemedy) {
+				t.Fatal(err)
+			}
+			mustSucceed(t, os.Remove(filepath.Join(dir, securityName)))
+		}
+		stop(t, start(t, plain("")))
+	}
+}
