@@ -25,22 +25,23 @@ LONGEST = $(addprefix ./internal/test/,opstest releasetest killtest consoletest)
   ./server/internal/extensiontest ./tools/chaos ./tools/explorer $(addprefix ./internal/test/,tiertest blackbox) ./server ./net/...
 # Property tests use a fixed seed; `make soak` sets 0, which draws one.
 export RAPID_SEED ?= 1
-# `make check` runs the race detector on the tests of RACE_WHOLE that do not match RACE_SKIP, and on those of RACE_PART
-# that match RACE_TESTS.
-RACE_SKIP = Queue|Share|Delet|BackedOff
-RACE_WHOLE = ./broker/... ./coord ./internal/cluster/peer ./internal/security/tlsconn
-RACE_PART = ./buffer ./engine ./net/... ./frontend/kafka ./internal/replication
-RACE_TESTS = \
+# `make check` runs the race detector on the tests of RACE_WHOLE, and on those of RACE_PART that match RACE_TESTS.
+RACE_WHOLE = ./coord ./internal/cluster/peer ./internal/security/tlsconn
+RACE_PART = ./broker ./buffer ./engine ./net/... ./internal/replication
+RACE_FILES = $(patsubst %,broker/%_test.go,cluster falls_lock handover produce produce_lease reconcile replication_workers txn)
+RACE_TESTS = $(shell sed -n 's/^func Test\([[:alnum:]_]*\).*/\1/p' $(RACE_FILES)) \
   ShardsOnThreads ShardsEndUnderReads MovesUnderLoad JoinedRead CompactionBesideTheShards \
   NoTwoOwnersShareMemory CancelledWaitsLoseNothing WeakRetainAgainst \
   ConnectionsSurviveHosting WhatWaitsMoves PeerThatHangsUp RequestDuringDirectWrite NoDirectWriteAfterClose ReplyThatCannotBeFinished \
-  ConsumerAtTheEnd CancelReaches ManyPartitionsInOne AConsumerRunsThrough \
   AcksAllWaits ISRShrinks DeposedLeaderConfirms
 # `make check` sets this to collect the skipped tests.
 GOTEST = $(GO) test
 SKIPS = $(CURDIR)/bin/test/skipped
-# Analysis and compilation spend much of their time collecting garbage. Tests keep Go's defaults.
+# Analysis, compilation and short-lived brokers spend much of their time collecting garbage.
 ROOMY = GOGC=400 GOMEMLIMIT=3GiB
+# Lets Linux delay the timers of this shell and its children by 1 ms. The Go runtime's monitor thread otherwise polls
+# every 20 microseconds, which takes a fifth of a test cluster's CPU time.
+COARSE_TIMERS = { echo 1000000 >/proc/self/timerslack_ns; } 2>/dev/null
 # The parts of `make check`, in the order in which they start. Two run at a time, so that one compiles while the tests
 # of another wait. `vet` starts late, because it reuses what `test` has compiled.
 CHECKS = test race-quick vet examples-quick giouring-quick
@@ -57,21 +58,22 @@ NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDi
 # packages are all but those named. A second argument holds build flags.
 packages = $$($(GO) list $(2) ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 space := $(subst ,, )
+comma := ,
 
 # With empty caches, most of `make check` is compilation. Its parts compile without debug information, on one thread
 # for each package, with few garbage collections, and at a lower priority than the tests. GOFLAGS also reaches the go
 # commands that staticcheck and the tests run, so all of them share one set of compiled packages.
 QUICK_COMPILE = -dwarf=false -c=1
 BACKGROUND = nice -n 10 env
-TOOLEXEC = $(BACKGROUND) GOMAXPROCS=1 GOGC=1000 GOMEMLIMIT=1GiB
+TOOLEXEC = $(BACKGROUND) GOMAXPROCS=1 GOGC=1000 GOMEMLIMIT=1GiB "$(CURDIR)/tools/toolexec.sh"
 # Large packages off the data path are also compiled without inlining.
 NOT_INLINED = $(addprefix ringlog/,cmd doctor dump server tools) go.yaml.in cel.dev google.golang.org/genproto \
-  $(addprefix ringlog/internal/,admin bench drill mirror test/...test test/blackbox) \
+  $(addprefix ringlog/internal/,admin bench drill mirror test/*test test/blackbox) \
   $(addprefix github.com/,antlr4-go bufbuild fxamacker go-jose hanwen johannesboyne minio/minio-go nats-io pelletier prometheus/procfs spf13 tinylib) \
   $(addprefix github.com/twmb/franz-go/pkg/,kadm kgo)
 QUICK_FLAGS := $(shell $(GO) env GOFLAGS) '-toolexec=$(TOOLEXEC)'
 $(filter-out race-quick,$(CHECKS)) lint test-binary check-programs: export GOFLAGS := $(QUICK_FLAGS) \
-  '-gcflags=all=$(QUICK_COMPILE)' $(foreach tree,$(NOT_INLINED),'-gcflags=$(tree)/...=$(QUICK_COMPILE) -l')
+  '-gcflags=all=$(QUICK_COMPILE) -env=NOT_INLINED=$(subst $(space),$(comma),$(strip $(NOT_INLINED)))'
 # The race detector needs its own copy of every package, and finds the same races without inlining.
 race-quick: export GOFLAGS := $(QUICK_FLAGS) '-gcflags=all=$(QUICK_COMPILE) -l'
 
@@ -104,9 +106,9 @@ check-programs: # in one command, which keeps every core busy and compiles each 
 test: test-binary ## unit and end-to-end tests; those with kcat need `make tools` once
 	$(GOTEST) -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT) $(LONGEST) ./...
 
-race-quick: # the server and the client are left to `race`, which saves compiling a hundred packages again
+race-quick: $(RACE_FILES) # the server, frontends and client are left to `race`, which saves compiling hundreds of packages again
 	@for name in $(RACE_TESTS); do grep -rq --include='*_test.go' "^func Test$$name" $(RACE_PART:/...=) || { echo "RACE_TESTS: no test $$name"; exit 1; }; done
-	$(GOTEST) -p $(JOBS) -vet=off -race -timeout=$(TEST_TIMEOUT) -skip '$(RACE_SKIP)' $(RACE_WHOLE)
+	$(GOTEST) -p $(JOBS) -vet=off -race -timeout=$(TEST_TIMEOUT) $(RACE_WHOLE)
 	$(GOTEST) -p $(JOBS) -vet=off -race -timeout=$(TEST_TIMEOUT) -run '^Test($(subst $(space),|,$(strip $(RACE_TESTS))))' $(RACE_PART)
 
 race: ## everything in which goroutines meet
@@ -192,8 +194,8 @@ tools: ## installs by package name what the tests drive the broker with
 
 check: ## ends with the skipped tests and their reasons, and with the failures
 	@$(MAKE) --no-print-directory -j2 tools check-programs
-	@rm -f "$(SKIPS)"; $(MAKE) --no-print-directory -j2 --keep-going --old-file=test-binary $(CHECKS) \
-	  GOTEST='$(ROOMY) "$(CURDIR)/bin/test/testreport" "$(SKIPS)" $(GO) test -exec "env -u GOGC -u GOMEMLIMIT"'; \
+	@rm -f "$(SKIPS)"; $(COARSE_TIMERS); $(MAKE) --no-print-directory -j2 --keep-going --old-file=test-binary $(CHECKS) \
+	  GOTEST='$(ROOMY) "$(CURDIR)/bin/test/testreport" "$(SKIPS)" $(GO) test'; \
 	  status=$$?; bin/test/testreport "$(SKIPS)"; exit $$status
 
 census: ## counts process-wide locks by call site under several loads; CENSUS holds flags, see docs/internals/testing.md

@@ -24,6 +24,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
+	os.Unsetenv("GOGC") // the bounds on the brokers' memory assume Go's default
 	ringlogtest.Main(m)
 }
 

@@ -48,6 +48,7 @@ func (p *producerProgress) update(records int64, done bool) {
 }
 
 func TestStalledConsumersReceiveIntactBatchesInBoundedMemory(t *testing.T) {
+	t.Setenv("GOGC", "100") // the bound on the broker's memory assumes Go's default
 	const consumers, recordBytes = 200, 256 << 10
 	memory, wraps := int64(160<<20), int64(3)
 	if testenv.Soak() {

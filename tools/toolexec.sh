@@ -1,0 +1,19 @@
+#!/bin/sh
+# Runs a Go tool for `make check`. The compiler flag -env=NOT_INLINED=GLOB,... turns off inlining in the packages whose
+# import paths start with one of the globs. Being a flag, the list is part of the build cache's keys.
+#
+# Package patterns in -gcflags do the same, but the go command compiles each one again for every dependency of every
+# test package.
+set -euf
+tool=$1
+shift
+IFS=,
+for argument; do
+  case $argument in -env=NOT_INLINED=*)
+    for glob in ${argument#-env=NOT_INLINED=}; do
+      case ${TOOLEXEC_IMPORTPATH%% *} in $glob*) exec "$tool" -l "$@" ;; esac
+    done
+    ;;
+  esac
+done
+exec "$tool" "$@"
