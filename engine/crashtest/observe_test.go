@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"ringlog/engine/internal/rule"
+	"ringlog/internal/testkit/testenv"
 )
 
 // quietPlan: random scripts of which no crash is tried but those in the scripts
@@ -16,6 +17,7 @@ var quietPlan = plan{"quiet", func(seed uint64) Config {
 // notices a frontier that runs ahead of the disk, without a crash that would have
 // had to come at the right moment.
 func TestAnObserverNoticesWithoutACrash(t *testing.T) {
+	testenv.SoakOnly(t)
 	if raceEnabled || testing.Short() {
 		t.Skip(tooLong)
 	}

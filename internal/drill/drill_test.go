@@ -54,6 +54,7 @@ func TestRandomFaults(t *testing.T) {
 }
 
 func TestRollingRestartFailsNoProduce(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	options := testOptions(t)
 	options.Compact = true

@@ -18,11 +18,11 @@ import (
 )
 
 var (
-	faultsFlag       = flag.Int("faults", testenv.Volume(14, 500), "number of faults")
+	faultsFlag       = flag.Int("faults", 500, "number of faults")
 	durationFlag     = flag.Duration("duration", 0, "add faults until the run has lasted this long")
 	seedFlag         = flag.Uint64("seed", testenv.Seed(), "seed of the schedule")
 	nodesFlag        = flag.Int("nodes", 4, "number of brokers")
-	kindsFlag        = flag.String("kinds", testenv.Volume("", "process,slow,restore,unmount,clone,store,")+"flip,network,power,wipe,reassign", "kinds of fault: process, slow, network, power, wipe, flip, reassign, restore, unmount, clone, store")
+	kindsFlag        = flag.String("kinds", "process,slow,restore,unmount,clone,store,flip,network,power,wipe,reassign", "kinds of fault: process, slow, network, power, wipe, flip, reassign, restore, unmount, clone, store")
 	transactionsFlag = flag.Bool("transactions", true, "add a transactional producer")
 	settingsFlag     = flag.String("set", "", "more broker settings as name=value, separated by spaces")
 	compactFlag      = flag.Bool("compact", false, "use a compacted topic")
@@ -50,6 +50,7 @@ type lab struct {
 }
 
 func TestChaos(t *testing.T) {
+	testenv.SoakOnly(t)
 	l := &lab{network: newNetwork(t, *nodesFlag), binary: ringlogtest.Binary(t), disks: map[int32]*loopfs.FileSystem{}}
 	for id := range l.network.Enter {
 		l.disks[id] = loopfs.New(t, []loopfs.Kind{loopfs.XFS, loopfs.Ext4}[id%2], 4<<30)

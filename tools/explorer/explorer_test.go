@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 func TestMain(m *testing.M) { ringlogtest.Main(m) }
@@ -21,7 +22,7 @@ func execute(t *testing.T, plan Plan) (findings []Finding, report string) {
 
 // `make explore` runs many more.
 func TestFixedSeeds(t *testing.T) {
-	for _, seed := range []uint64{5, 232, 924} {
+	for _, seed := range testenv.Volume([]uint64{5}, []uint64{5, 232, 924}) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			findings, report := execute(t, Generate(seed, false))
@@ -103,6 +104,7 @@ func TestStandaloneBrokerRunsWithoutPeers(t *testing.T) {
 
 // The recovered node is the only voter of its generation, so both sides have a quorum.
 func TestSplitClusterIsReportedAndJoinedAgain(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	majority, write := []int32{1, 2}, Step{Action: Write, What: acksAll}
 	ledgerOf(t, Plan{Deployment: Deployment{Brokers: 3, Disks: 1, Shards: 1}, Topics: []Topic{{Name: "topic1", Partitions: 3, Factor: 3}},

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/testkit/testenv"
 )
 
 // accessRig is a browser on a standalone broker.
@@ -71,7 +73,7 @@ func TestAccessAdministration(t *testing.T) {
 	b := startBrowser(t)
 	b.resize(390, 800)
 	b.tolerated = "status of 4"
-	for _, secured := range []bool{false, true} {
+	for _, secured := range testenv.Volume([]bool{true}, []bool{false, true}) {
 		audit := filepath.Join(t.TempDir(), "audit")
 		a, setting := accessRig{browser: b}, "ringlog.audit.log.file="+audit
 		if secured {

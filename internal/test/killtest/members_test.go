@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 const (
@@ -50,6 +51,7 @@ type crewMember struct {
 // word, and their topics get more partitions: no committed offset falls back or is lost, and when it is quiet each
 // group settles with whoever is there and has consumed everything. Scenario 49 of docs/internals/testing.md.
 func TestKillWithMembers(t *testing.T) {
+	testenv.SoakOnly(t)
 	t.Parallel()
 	seed := *seedFlag
 	if seed == 0 {

@@ -17,6 +17,7 @@ import (
 	"ringlog/internal/drill"
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 )
 
@@ -124,9 +125,11 @@ func testRollingUpgrade(t *testing.T, from upgrade) {
 		u.expectLevel(from.level, false)
 		u.roll(old, current, mixed)
 		u.expectLevel(from.level, true)
-		u.roll(current, old, mixed)
-		for _, node := range r.Nodes {
-			u.restart(node, current)
+		if testenv.Soak() {
+			u.roll(current, old, mixed)
+			for _, node := range r.Nodes {
+				u.restart(node, current)
+			}
 		}
 		u.finalize()
 		u.expectLevel(levelMax, false)

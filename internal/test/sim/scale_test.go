@@ -39,7 +39,8 @@ func (w *world) timeUntilAll(meets func(*meta.Image) bool) time.Duration {
 }
 
 func TestLargeClusterFailsOver(t *testing.T) {
-	for seed := range testenv.Volume[uint64](1, 10) {
+	testenv.SoakOnly(t)
+	for seed := range uint64(10) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newLargeCluster(t, seed)
 			size := len(meta.AppendImage(nil, w.image))
