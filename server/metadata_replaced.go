@@ -35,9 +35,13 @@ type replaced struct {
 	report     atomic.Pointer[features.MetadataConflict]
 }
 
+func possibleLosses(own, snapshot *meta.Image) []MetadataDifference {
+	return slices.DeleteFunc(metadiff.Compare(own, snapshot), func(d MetadataDifference) bool { return !d.MayBeLoss() })
+}
+
 // findReplaced returns what a snapshot changes of metadata without revisions, or nil if the operator need not know.
 func findReplaced(nodeID int32, own, snapshot *meta.Image) *MetadataConflict {
-	differences := slices.DeleteFunc(metadiff.Compare(own, snapshot), func(d MetadataDifference) bool { return !d.MayBeLoss() })
+	differences := possibleLosses(own, snapshot)
 	if !slices.ContainsFunc(differences, func(d MetadataDifference) bool { return d.Kind != metadiff.Topic }) { // a lost topic leaves unlisted logs
 		return nil
 	}
@@ -75,13 +79,13 @@ func (s *Server) prepareForSnapshot(own, snapshot *meta.Image, keep func() (stri
 
 // recordReplaced precedes the replacement of metadata without revisions.
 func (s *Server) recordReplaced(own, snapshot *meta.Image, keep func() (string, error)) error {
+	s.logDifferences("metadata changed while this node was away; if the quorum was restored meanwhile, the earlier state may be the newer one", possibleLosses(own, snapshot))
 	c, dir := findReplaced(s.config.nodeID, own, snapshot), s.config.DataDir
 	if c == nil {
 		return nil
 	}
 	s.replaced.Lock()
 	defer s.replaced.Unlock()
-	s.logDifferences("metadata changed while this node was away; if the quorum was restored meanwhile, the earlier state may be the newer one", c.Differences)
 	earlier, err := readConflict(dir, replacedName)
 	if err == nil {
 		c.include(earlier)
