@@ -131,10 +131,14 @@ func (n *Node) discover(ctx context.Context, clusterID string, founding *candida
 
 // chooseMembers returns the nodes to join through. A generation that has a quorum takes precedence over the others.
 func chooseMembers(self peer.Identity, clusterID string, seen []sighting) (members []sighting, err error) {
+	hasID := clusterID != ""
 	serving := slices.IndexFunc(seen, func(s sighting) bool { return s.HasQuorum && !sameProcess(s.Identity, self) })
 	for _, s := range seen {
 		switch {
 		case sameProcess(s.Identity, self):
+		case s.ClusterID != "" && !hasID && len(members) > 0 && s.ClusterID != clusterID:
+			return nil, fmt.Errorf("%w: peer %s has cluster id %s, but peer %s has %s; check peers and the mounts of both, and stop the one that is not in this node's cluster",
+				raftctl.ErrWrongCluster, members[0].dialed, clusterID, s.dialed, s.ClusterID)
 		case s.ClusterID != "" && clusterID != "" && s.ClusterID != clusterID:
 			return nil, wrongCluster(s, clusterID)
 		case serving >= 0 && s.ClusterID == seen[serving].ClusterID && s.Generation != seen[serving].Generation:

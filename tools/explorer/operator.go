@@ -327,8 +327,15 @@ func (o *operator) lastResort(s status) (bool, error) {
 		words := n.lastWords()
 		return !n.Running() && strings.Contains(words, "this node has cluster id") && strings.Contains(words, "move the directory aside")
 	})
+	if len(foreign) == 0 { // nodes that see each other wait instead of exiting
+		foreign = o.filter(func(n *node) bool {
+			return n.isBroker() && n.Running() && strings.Contains(string(n.log()[n.logStart:]), "#a-cluster-that-was-founded-again")
+		})
+		foreign = foreign[:min(len(foreign), 1)]
+	}
 	if len(s.Brokers) == 0 && len(foreign) > 0 && o.may(1, "give up one of two clusters that no status reports") { // no broker can give advice
-		return true, o.keepOneCluster(foreign)
+		id := foreign[0].clusterID()
+		return true, o.keepOneCluster(o.filter(func(n *node) bool { return slices.Contains(foreign, n) || id != "" && n.clusterID() == id }))
 	}
 	noQuorum := len(s.Brokers) == 0 || slices.Contains(s.Problems, "no controller")
 	if noQuorum && o.may(1, "recover the cluster, with %d nodes emptied", o.emptied) {

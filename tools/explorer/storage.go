@@ -44,6 +44,18 @@ func (n *node) knowsCluster() bool {
 	})
 }
 
+// clusterID returns the one on the node's disks, or "".
+func (n *node) clusterID() string {
+	for _, path := range glob(n.dir, "*", "ringlog.properties") {
+		text, _ := os.ReadFile(path)
+		if _, rest, found := bytes.Cut(text, []byte("cluster.id=")); found {
+			id, _, _ := bytes.Cut(rest, []byte("\n"))
+			return string(id)
+		}
+	}
+	return ""
+}
+
 // changeDisks kills the nodes that still run, and applies a fault to the disk, or to all of them.
 func (r *run) changeDisks(nodes []*node, disk string, fault func(n *node, path string) error) error {
 	r.halt(nodes, (*node).kill)
