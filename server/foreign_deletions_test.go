@@ -57,7 +57,7 @@ func TestSnapshotWithoutRevisionsKeepsTheLogsOfItsDeletions(t *testing.T) {
 	snapshot := apply(own, meta.DeleteTopics{IDs: []meta.TopicID{{1}}})
 	deletion, dir, logger := snapshot.Tombstones()[0].DeletionID(), t.TempDir(), slog.New(slog.DiscardHandler)
 	s := &Server{config: new(resolved)}
-	s.config.DataDir, s.config.nodeID = dir, 1
+	s.config.DataDir, s.config.nodeID, s.config.Logger = dir, 1, logger
 	mustSucceed(t, s.prepareForSnapshot(own, snapshot, nil))
 	if !s.foreign.contains(deletion) {
 		t.Error("the running broker would delete the log")
