@@ -217,7 +217,9 @@ func (b *boot) read(j *job, c *bootCheckpoint) error {
 // shard is gone, may be in several.
 func (b *boot) merge() {
 	b.places = make(map[LogID]int)
+	var runs []uint64 // of the entries in merged
 	for i := range b.checkpoints {
+		run := b.checkpoints[i].content.Run
 		for _, entry := range b.checkpoints[i].content.Logs {
 			at, known := b.places[entry.LogID]
 			if entry.Recent != nil {
@@ -229,12 +231,13 @@ func (b *boot) merge() {
 			switch {
 			case !known:
 				b.places[entry.LogID] = len(b.merged)
-				b.merged = append(b.merged, entry)
+				b.merged, runs = append(b.merged, entry), append(runs, run)
 			case supersedes(&entry, &b.merged[at]):
-				b.merged[at] = entry
+				b.merged[at], runs[at] = entry, run
 			}
 		}
 	}
+	b.keepUnproven(runs)
 }
 
 // supersedes says whether a was written after b: of one generation the durable end
@@ -357,23 +360,26 @@ func (b *boot) distribute(j *job) error {
 	return nil
 }
 
-// arriving returns the entries that the last checkpoint of their shard did not have.
+// arriving returns the entries that could be lost if only some checkpoints are replaced: their shard's last one lacks
+// them, another one may have a newer entry, or they are newly unproven, perhaps because of another shard's journal.
 func (b *boot) arriving() (arriving []segment.CheckpointLog) {
 	if len(b.volume.shards) == 1 {
 		return nil
 	}
-	stay := make(map[LogID]bool, len(b.merged))
+	stay := make(map[LogID]*segment.CheckpointLog, len(b.merged))
 	for i := range b.checkpoints {
 		c := &b.checkpoints[i]
 		for k := range c.content.Logs {
 			id := LogID(c.content.Logs[k].LogID)
-			if shard, _ := b.volume.placement.of(id); shard == c.shard {
-				stay[id] = true
+			shard, _ := b.volume.placement.of(id)
+			_, listed := stay[id]
+			if stay[id] = nil; shard == c.shard && !listed {
+				stay[id] = &c.content.Logs[k]
 			}
 		}
 	}
 	for _, entry := range b.merged {
-		if !stay[entry.LogID] {
+		if last := stay[entry.LogID]; last == nil || entry.Unproven && !last.Unproven {
 			arriving = append(arriving, entry)
 		}
 	}
