@@ -114,6 +114,31 @@ func TestAHoleThatAPowerCutLeftIsTheEnd(t *testing.T) {
 	}
 }
 
+// The next batch is still intact if the unwritten sector has only the leading zeros of its offset.
+func TestUnwrittenLastSectorOfABatchEndsTheLog(t *testing.T) {
+	tested := 0
+	for size := 1000; size < 1000+disk.SectorBytes; size++ {
+		batch := batchOf(1, 1, size, 1_700_000_000_000)
+		shared := -len(batch) & (disk.SectorBytes - 1)
+		if shared > 9 {
+			continue
+		}
+		tested++
+		r, d := crashRig(t, LogConfig{}, withoutJournal)
+		r.produce(batch)
+		r.fill(2, 1000)
+		end := len(batch) + shared
+		r.killed(d, func(content []byte) { clear(content[end-disk.SectorBytes : end]) })
+		if q := r.log.Quarantined(); len(q) > 0 || r.log.next.offset != 0 {
+			t.Errorf("%d bytes of the next batch in the sector: end %d, quarantined %v", shared, r.log.next.offset, q)
+		}
+		r.close()
+	}
+	if tested != 10 {
+		t.Errorf("%d alignments were tested", tested)
+	}
+}
+
 // Records may hold copies of batches. When the batch around one is torn or damaged, the copy is whole, with unused space behind, and still nothing that was
 // appended.
 func TestACopyInABatchThatIsNotWholeIsNoPartOfTheLog(t *testing.T) {

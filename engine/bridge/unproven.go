@@ -171,13 +171,13 @@ func (s *Search) neverFreed() bool {
 	return m.Segments[0].BaseOffset == 0 && m.Cleaned == 0 && !slices.ContainsFunc(m.Segments, func(f segment.Summary) bool { return f.Pass > 0 })
 }
 
-// hole says whether a sector that begins in [from, to), or goes on there, was never written. The one that to lies in is not looked at: what begins
-// there was written. Behind limit nothing was.
+// hole says whether a sector that begins in [from, to), or goes on there, was never written. The one that to lies in counts as written,
+// unless it has no more of the next batch than the offset, whose leading bytes are zero anyway. Behind limit nothing was.
 func (s *Search) hole(from, to, limit int64) (bool, error) {
 	r := s.Open()
 	for at := from; at < to; {
 		end := at - at%disk.SectorBytes + disk.SectorBytes
-		if end > to {
+		if end > to+lengthAt || end > max(to, limit) {
 			break
 		}
 		if end > limit {
