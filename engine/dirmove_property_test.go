@@ -35,6 +35,7 @@ func TestFailedSwitchKeepsTheLog(t *testing.T) {
 			w.restart(0)
 			w.heal()
 			w.step.Abandon()
+			_, _ = w.tail.Close(), w.cold.Close() // thousands of pools exhaust the memory; an abandoned engine may still hold buffers
 		})
 	}
 }

@@ -389,6 +389,11 @@ func TestDiskMovesUnderLoad(t *testing.T) {
 	ways(t, func(t *testing.T, journalBytes int64) {
 		disks := []DiskOptions{{Open: temporaryDisk(t), Shards: 2}, {Open: temporaryDisk(t)}}
 		e, logs := threadedWith(t, Options{Disks: disks, JournalBytes: journalBytes}, 5)
+		for _, l := range logs { // each move leaves a preallocated segment, which is removed at a limited rate
+			if err := e.Configure(t.Context(), l.id, LogConfig{SegmentBytes: 1 << 20}); err != nil {
+				t.Fatal(err)
+			}
+		}
 		var work sync.WaitGroup
 		underLoad(t, &work, e, logs, 2, testenv.Volume(150, 5000))
 		var loaded atomic.Bool

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"weak"
 
 	"ringlog/buffer"
 	"ringlog/engine/disk"
@@ -82,9 +83,12 @@ func newEngine(options Options) (*Engine, error) {
 
 // notified asks to be told when memory comes back: whoever was refused some tries again.
 func (e *Engine) notified() {
+	engine := weak.Make(e) // a pool can outlive many engines
 	notify := func() {
-		for _, s := range e.shards {
-			s.inbox.send(message{})
+		if e := engine.Value(); e != nil {
+			for _, s := range e.shards {
+				s.inbox.send(message{})
+			}
 		}
 	}
 	pools := []*buffer.Pool{e.options.Cold}
