@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -8,12 +9,14 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"ringlog/internal/cluster"
 	"ringlog/internal/cluster/peer"
 	"ringlog/internal/testkit/porttest"
 	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
+	"ringlog/raftctl"
 )
 
 func TestSecurityRemedyAfterAWrongRecord(t *testing.T) {
@@ -52,5 +55,31 @@ func TestSecurityRemedyAfterAWrongRecord(t *testing.T) {
 			mustSucceed(t, os.Remove(filepath.Join(dir, securityName)))
 		}
 		stop(t, start(t, plain("")))
+	}
+}
+
+func TestSecurityLevelEndsTheWaitOfAMetadataConflict(t *testing.T) {
+	testenv.SoakOnly(t)
+	t.Chdir(t.TempDir())
+	id, err := openIdentity(t.TempDir(), 0, randomness)
+	mustSucceed(t, errors.Join(err, os.Mkdir("0", 0o700), id.write("0")))
+	store, err := raftctl.Open(t.Context(), "0", raftctl.Options{ClusterID: id.clusterID, DirectoryID: id.directoryID, Create: true, Level: meta.FeatureKeptSecurity.Level() - 1})
+	mustSucceed(t, err)
+	mustSucceed(t, store.Close())
+	keeping := keptSecurityPair(t)
+	plain := func(node int) Config {
+		c := keeping(node, "PLAINTEXT")
+		mustSucceed(t, c.Set(meta.KeepSecurityConfig, "false"))
+		return c
+	}
+	start(t, plain(0))
+	stop(t, start(t, plain(1)))
+	stored, err := raftctl.ReadSurvivor("1", 1, id.clusterID)
+	mustSucceed(t, err)
+	mustSucceed(t, (&MetadataConflict{State: stateOf(stored.Image)}).write("1"))
+	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+	defer cancel()
+	if _, err := startOnce(ctx, keeping(1, "PLAINTEXT"), raftctl.ErrDiverged); !errors.Is(err, cluster.ErrSecurityLevel) {
+		t.Error(err)
 	}
 }
