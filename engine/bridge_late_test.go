@@ -287,3 +287,25 @@ func TestDamageBeforeWhatTheJournalHasCostsNoMoreThanItself(t *testing.T) {
 		}
 	}
 }
+
+// The leading zeros of an offset at the end of a sector are no sign of a torn write.
+func TestAdjacentCorruptBatchesAtASectorEndDoNotEndTheLog(t *testing.T) {
+	for size := 1000; size < 1000+disk.SectorBytes; size++ {
+		batch := batchOf(1, 1, size, 1_700_000_000_000)
+		shared := -len(batch) & (disk.SectorBytes - 1)
+		if shared > 9 {
+			continue
+		}
+		for field, at := range map[string]int{"records": 300, "magic": 16} {
+			r, d := crashRig(t, LogConfig{}, withoutJournal)
+			r.produce(batch)
+			r.fill(3, 1000)
+			end := r.log.next.offset
+			r.killed(d, func(content []byte) { content[300] ^= 3; content[len(batch)+at] ^= 3 })
+			if q := r.log.Quarantined(); len(q) != 1 || r.log.next.offset != end {
+				t.Errorf("%s, %d bytes in the sector: end %d of %d, quarantined %v", field, shared, r.log.next.offset, end, q)
+			}
+			r.close()
+		}
+	}
+}

@@ -19,7 +19,7 @@ import (
 // In a reused file a sector that was not written has older bytes and looks like damage. Where the file may be one the log ends, as it does at a
 // hole, unless a single bit has changed (flipped).
 func (s *Search) unproven(read []byte) (to Place, ok bool, err error) {
-	if len(read) < record.HeaderBytes || s.neverWritten(read, s.From.Position) {
+	if len(read) < record.HeaderBytes || neverWritten(read, s.From.Position, s.From) {
 		return to, false, nil // as most logs end: this costs no read
 	}
 	s.known = Place{Position: s.Bytes, Offset: math.MaxInt64}
@@ -58,7 +58,7 @@ func (s *Search) behindNamed() (to Place, ok, search bool, err error) {
 			return at, false, false, err
 		}
 		s.Cut = end
-		torn, err := s.hole(at.Position, next.Position, s.known.Position)
+		torn, err := s.hole(at, next.Position, s.known.Position)
 		if err != nil || torn {
 			return at, false, false, err
 		}
@@ -98,7 +98,7 @@ func (s *Search) searchWritten(from Place) (to Place, ok bool, err error) {
 		if err != nil {
 			return to, false, err
 		}
-		if len(view) < disk.SectorBytes || (at == from.Position || at%disk.SectorBytes == 0) && s.neverWritten(view, at) {
+		if len(view) < disk.SectorBytes || (at == from.Position || at%disk.SectorBytes == 0) && neverWritten(view, at, from) {
 			return to, false, nil
 		}
 		header := record.Batch(view)
@@ -127,7 +127,7 @@ func (s *Search) searchWritten(from Place) (to Place, ok bool, err error) {
 // upToEnd takes everything up to the end of a complete segment for damaged, if all of it was written.
 func (s *Search) upToEnd() (to Place, ok bool, err error) {
 	// What lies behind the end in its sector was written with it, as zeros.
-	if torn, err := s.hole(s.From.Position, sectorEnd(s.end.Position), s.known.Position); err != nil || torn {
+	if torn, err := s.hole(s.From, sectorEnd(s.end.Position), s.known.Position); err != nil || torn {
 		return to, false, err
 	}
 	ok, err = s.endsUnused(s.end)
@@ -152,7 +152,7 @@ func (s *Search) endsUnused(at Place) (bool, error) {
 		// The rest of the last block was written with it, as zeros, whatever was there before.
 		start := plan.RoundUp(at.Position)
 		end := max(plan.RoundUp(next.Position), start) + disk.BlockBytes
-		unused, err := s.hole(start, min(end, s.Bytes), s.Bytes)
+		unused, err := s.hole(Place{Position: start}, min(end, s.Bytes), s.Bytes)
 		if err == nil && !unused && end > s.Bytes {
 			return true, nil // there is none left to tell
 		}
@@ -173,9 +173,9 @@ func (s *Search) neverFreed() bool {
 
 // hole says whether a sector that begins in [from, to), or goes on there, was never written. The one that to lies in counts as written,
 // unless it has no more of the next batch than the offset, whose leading bytes are zero anyway. Behind limit nothing was.
-func (s *Search) hole(from, to, limit int64) (bool, error) {
+func (s *Search) hole(from Place, to, limit int64) (bool, error) {
 	r := s.Open()
-	for at := from; at < to; {
+	for at := from.Position; at < to; {
 		end := at - at%disk.SectorBytes + disk.SectorBytes
 		if end > to+lengthAt || end > max(to, limit) {
 			break
@@ -187,7 +187,7 @@ func (s *Search) hole(from, to, limit int64) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		if int64(len(view)) < end-at || s.neverWritten(view, at) {
+		if int64(len(view)) < end-at || neverWritten(view, at, from) {
 			return true, nil
 		}
 		at = end
@@ -196,16 +196,16 @@ func (s *Search) hole(from, to, limit int64) (bool, error) {
 	return false, nil
 }
 
-// neverWritten says whether the rest of the sector that position lies in reads as zeros, view being what was read from there on. Where the
-// scan has ended that may also be the begin of an offset.
-func (s *Search) neverWritten(view []byte, position int64) bool {
+// neverWritten says whether the rest of the sector that position lies in reads as zeros, view being what was read from there on. At the
+// start of batch, the leading zeros of its offset do not count.
+func neverWritten(view []byte, position int64, batch Place) bool {
 	rest := view[:min(int64(len(view)), disk.SectorBytes-position%disk.SectorBytes)]
 	if !IsZero(rest) {
 		return false
 	}
 	var offset [8]byte
-	binary.BigEndian.PutUint64(offset[:], uint64(s.From.Offset))
-	return position != s.From.Position || len(rest) > len(offset) || string(rest) != string(offset[:len(rest)])
+	binary.BigEndian.PutUint64(offset[:], uint64(batch.Offset))
+	return position != batch.Position || len(rest) > len(offset) || string(rest) != string(offset[:len(rest)])
 }
 
 // IsZero says whether all bytes are.
