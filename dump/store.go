@@ -183,23 +183,17 @@ func (s *Store) ReadPlacement() (*segment.Placement, error) {
 	return segment.DecodePlacement(content)
 }
 
-// checkpoints returns the last word of all checkpoints on each log. Of one
-// generation the durable end only rises; of two with the same end the one that allows more is
-// the safe one. A damaged checkpoint says nothing.
+// checkpoints returns the entry that startup would use for each log. Corrupt checkpoints are skipped.
 func (s *Store) checkpoints() map[meta.LogID]segment.CheckpointLog {
-	last := make(map[meta.LogID]segment.CheckpointLog)
+	var all []*segment.Checkpoint
 	for _, shard := range s.Checkpoints {
-		p, err := s.Checkpoint(shard)
-		if err != nil {
-			continue
+		if p, err := s.Checkpoint(shard); err == nil {
+			all = append(all, p)
 		}
-		for _, entry := range p.Logs {
-			before, known := last[entry.LogID]
-			if !known || entry.Gen > before.Gen || entry.Gen == before.Gen &&
-				(entry.Durable > before.Durable || entry.Durable == before.Durable && entry.Limit > before.Limit) {
-				last[entry.LogID] = entry
-			}
-		}
+	}
+	last := make(map[meta.LogID]segment.CheckpointLog)
+	for _, entry := range segment.MergeCheckpoints(all) {
+		last[entry.LogID] = entry
 	}
 	return last
 }

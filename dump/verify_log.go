@@ -68,8 +68,9 @@ func (v *verifier) log(ctx context.Context, id meta.LogID) error {
 		return nil
 	}
 	c := logCheck{verifier: v, log: l, label: l.Manifest.Label, epoch: -1, found: make(map[int64]foundBatch)}
-	c.checkpoint, c.hasCheck = v.last[id]
-	c.hasCheck = c.hasCheck && c.checkpoint.Gen == l.Manifest.Gen
+	if entry, listed := v.last[id]; listed {
+		c.checkpoint, c.hasCheck = entry.ForManifest(l.Manifest)
+	}
 	c.epochs, _ = c.checkpoint.EpochHistory(l.Manifest)
 	if l.Manifest.LogID != id {
 		v.report.damage(Damage{Severity: Lost, File: name, Log: c.label, What: fmt.Sprintf("it is the manifest of log %x: the file was replaced", l.Manifest.LogID), Do: doRestore})

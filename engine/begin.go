@@ -114,7 +114,8 @@ func (s *shard) begin(j *job, b *boot) error {
 	if err := s.journal.openRing(j); err != nil {
 		return err
 	}
-	if s.journal.enabled() { // only a checkpoint can show that the journal was removed
+	// Only a checkpoint can show that the journal was removed. Copies of other shards' entries must not outlive their logs.
+	if s.journal.enabled() || b.stored[s.slot].more {
 		if err := s.keeper.checkpointNow(j); isShortage(err) {
 			s.keeper.dirty = true
 		} else if err != nil {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"slices"
 	"strings"
 
@@ -27,7 +28,6 @@ type boot struct {
 	deleted     []LogID          // whose directories are to be removed
 	moves       []segment.MoveName
 	merged      []segment.CheckpointLog
-	places      map[LogID]int // in merged
 	rings       []int         // shards whose journals were found, in order
 	stages      []int         // shards whose staging files were found
 	spills      []LogID       // logs with entries that were put aside
@@ -216,40 +216,15 @@ func (b *boot) read(j *job, c *bootCheckpoint) error {
 // merge takes the last word of all checkpoints on each log. A log that was moved, or whose
 // shard is gone, may be in several.
 func (b *boot) merge() {
-	b.places = make(map[LogID]int)
-	var runs []uint64 // of the entries in merged
+	var all []*segment.Checkpoint
 	for i := range b.checkpoints {
-		run := b.checkpoints[i].content.Run
-		for _, entry := range b.checkpoints[i].content.Logs {
-			at, known := b.places[entry.LogID]
-			if entry.Recent != nil {
-				b.engine.EnableEpochCheckpoints()
-			}
-			if known && conflictingEpochs(&entry, &b.merged[at]) {
-				entry.Recent, b.merged[at].Recent = nil, nil
-			}
-			switch {
-			case !known:
-				b.places[entry.LogID] = len(b.merged)
-				b.merged, runs = append(b.merged, entry), append(runs, run)
-			case supersedes(&entry, &b.merged[at]):
-				b.merged[at], runs[at] = entry, run
-			}
+		c := &b.checkpoints[i].content
+		all = append(all, c)
+		if slices.ContainsFunc(c.Logs, func(l segment.CheckpointLog) bool { return l.Recent != nil }) {
+			b.engine.EnableEpochCheckpoints()
 		}
 	}
-	b.keepUnproven(runs)
-}
-
-// supersedes says whether a was written after b: of one generation the durable end
-// only rises. Of two with the same end the one that allows more is the safe one.
-func supersedes(a, b *segment.CheckpointLog) bool {
-	switch {
-	case a.Gen != b.Gen:
-		return a.Gen > b.Gen
-	case a.Durable != b.Durable:
-		return a.Durable > b.Durable
-	}
-	return a.Limit > b.Limit
+	b.merged = segment.MergeCheckpoints(all)
 }
 
 // place reads the placement table and gives a shard to every log that it does not
@@ -343,6 +318,9 @@ func (b *boot) distribute(j *job) error {
 		content := p.Encode()
 		file := pair{directory: ".", name: name, there: b.hasCheckpoint(n)}
 		err := j.shard.reserve.replace(j, &file, content)
+		for isFull(err) && b.releaseReserve(j) {
+			err = file.replace(j, content)
+		}
 		if isFull(err) {
 			return fmt.Errorf("engine: write %s: the disk is full: free %d bytes in the data directory: %w", name, roundUp(int64(len(content))), err)
 		}
@@ -358,6 +336,17 @@ func (b *boot) distribute(j *job) error {
 		b.stored[i].file.synced(nil)
 	}
 	return nil
+}
+
+// releaseReserve removes the reserve of one other shard, which recreates it when there is space.
+func (b *boot) releaseReserve(j *job) bool {
+	for _, n := range slices.Sorted(maps.Keys(b.reserves)) {
+		if n != j.shard.slot && j.simple(disk.Unlink, segment.ReserveName(n)) == nil {
+			delete(b.reserves, n)
+			return true
+		}
+	}
+	return false
 }
 
 // arriving returns the entries that could be lost if only some checkpoints are replaced: their shard's last one lacks
@@ -390,13 +379,18 @@ func (b *boot) arriving() (arriving []segment.CheckpointLog) {
 // nobody asked for. REQUIRES: distribute.
 func (b *boot) removeGone(j *job) error {
 	var names []string
+	for _, n := range b.stages {
+		names = append(names, segment.StageName(n))
+	}
+	// Durably before its journal: without that, a gap in a staging file looks like lost records.
+	if err := b.removeFiles(j, names); err != nil {
+		return err
+	}
+	names = names[:0]
 	for _, n := range b.rings {
 		if n >= len(b.shares) || b.engine.options.JournalBytes == 0 {
 			names = append(names, segment.JournalName(n))
 		}
-	}
-	for _, n := range b.stages {
-		names = append(names, segment.StageName(n))
 	}
 	// Durably before its checkpoint: without that, all that lies in a ring counts, and what was overwritten in it looks like damage.
 	if err := b.removeFiles(j, names); err != nil {

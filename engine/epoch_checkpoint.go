@@ -63,12 +63,6 @@ func (r *recovery) keepEpochHistory() {
 	}
 }
 
-// conflictingEpochs reports whether two shards' entries of a moved log differ in their epochs, and either may be the newer one.
-func conflictingEpochs(a, b *segment.CheckpointLog) bool {
-	return a.Gen == b.Gen && a.Durable == b.Durable &&
-		(a.Recent == nil || b.Recent == nil || a.EpochsBelow != b.EpochsBelow || !slices.Equal(a.Recent.Epochs, b.Recent.Epochs))
-}
-
 // dropOutdatedEpochs makes recovery read epochs from the batch headers if a checkpoint is lost or was replaced by an
 // older one. The remaining entries may then be older than the segments, because logs move between shards.
 func (m *merging) dropOutdatedEpochs() {

@@ -112,7 +112,7 @@ func (k *keeper) checkpointOf(l *Log, m *segment.Manifest) (segment.CheckpointLo
 	if !ok {
 		return segment.CheckpointLog{}, false
 	}
-	return k.loaded[i], k.loaded[i].Gen == m.Gen
+	return k.loaded[i].ForManifest(m)
 }
 
 // setLoaded takes the entries that the last run left.

@@ -125,7 +125,7 @@ func (g *merge) runLog(j *job, l *Log, manifest *segment.Manifest) error {
 		if !r.hasCheckpoint {
 			g.result = segment.CheckpointLog{LogID: l.id, Gen: l.gen, Limit: noLimit}
 		}
-		g.result.Unproven = g.result.Unproven || g.problem != nil && r.missing == nil
+		g.result.Unproven = g.suspect() && manifest.State != segment.Cutting
 		if g.problem == nil && r.missing != nil {
 			g.problem = r.missing // spills the entries until the segment is back
 		}

@@ -83,7 +83,7 @@ func (e *Engine) Move(ctx context.Context, id LogID, number int) error {
 	return e.call(ctx, from, func(*job) error {
 		if _, back := from.names[id]; !back {
 			from.keeper.forget(id)
-			if e.epochCheckpoints.Load() { // see conflictingEpochs
+			if e.epochCheckpoints.Load() { // see segment.MergeCheckpoints
 				from.keeper.wantCheckpoint(from)
 			}
 		}

@@ -43,18 +43,6 @@ func (m *merging) condemnWithoutJournal() {
 	}
 }
 
-// keepUnproven takes over the flags that an interrupted startup has set, because it may have removed their evidence.
-// An older entry with the same end can have won the merge. runs has the run of each merged entry.
-func (b *boot) keepUnproven(runs []uint64) {
-	for _, c := range b.checkpoints {
-		for _, l := range c.content.Logs {
-			if at := b.places[l.LogID]; l.Unproven && c.content.Run > runs[at] {
-				b.merged[at].Unproven = true
-			}
-		}
-	}
-}
-
 // acceptEnds acts on AcceptEndsName. Damage that this startup finds is not covered.
 func (b *boot) acceptEnds(j *job) error {
 	if !b.accepting {
