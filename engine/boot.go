@@ -90,7 +90,7 @@ func (b *boot) run(j *job) error {
 	if err := b.place(j); err != nil {
 		return err
 	}
-	if err := b.distribute(j); err != nil {
+	if err := b.distribute(j, &m); err != nil {
 		return err
 	}
 	b.volume.unproven.Store(slices.ContainsFunc(b.merged, func(l segment.CheckpointLog) bool { return l.Unproven }))
@@ -295,7 +295,7 @@ func (b *boot) readPlacement(j *job) (map[LogID]int, error) {
 // distribute gives each shard what the checkpoints and journals say of its logs, and
 // writes that down with the run that begins now: from then on no frame in a ring
 // counts (rule 5), and those of shards that are gone may go.
-func (b *boot) distribute(j *job) error {
+func (b *boot) distribute(j *job, m *merging) error {
 	b.shares = make([][]segment.CheckpointLog, len(b.volume.shards))
 	for _, entry := range b.merged {
 		shard, known := b.volume.placement.of(entry.LogID)
@@ -304,15 +304,30 @@ func (b *boot) distribute(j *job) error {
 		}
 		b.shares[shard] = append(b.shares[shard], entry)
 	}
-	arriving := b.arriving()
-	for n, share := range b.shares {
-		// Until all are written, one that an older checkpoint is the only one to know must not be missing in what takes its place.
-		logs := share[:len(share):len(share)]
-		for _, entry := range arriving {
-			if shard, _ := b.volume.placement.of(entry.LogID); shard != n {
-				logs = append(logs, entry)
-			}
+	// An unreliable checkpoint is the evidence that entries of the others may be outdated, so it must outlive them.
+	copies, unreliable := m.copies(), m.unreliableCheckpoints()
+	var first, last []int
+	for n := range b.shares {
+		if unreliable[n] {
+			last = append(last, n)
+		} else {
+			first = append(first, n)
 		}
+	}
+	b.stored = make([]storedCheckpoint, len(b.shares))
+	if err := b.replaceCheckpoints(j, first, copies); err != nil {
+		return err
+	}
+	return b.replaceCheckpoints(j, last, copies)
+}
+
+// replaceCheckpoints durably writes the shares and copies of some shards.
+func (b *boot) replaceCheckpoints(j *job, shards []int, copies [][]segment.CheckpointLog) error {
+	if len(shards) == 0 {
+		return nil
+	}
+	for _, n := range shards {
+		logs := slices.Concat(b.shares[n], copies[n])
 		p := segment.Checkpoint{Store: b.store, Run: b.runNow, From: b.sequence, Flushed: b.sequence - 1, Logs: logs}
 		name := segment.CheckpointName(n)
 		content := p.Encode()
@@ -327,13 +342,13 @@ func (b *boot) distribute(j *job) error {
 		if err != nil {
 			return fmt.Errorf("engine: write %s: %w", name, err)
 		}
-		b.stored = append(b.stored, storedCheckpoint{file: file, bytes: int64(len(content)), more: len(logs) > len(share)})
+		b.stored[n] = storedCheckpoint{file: file, bytes: int64(len(content)), more: len(copies[n]) > 0}
 	}
 	if err := j.simple(disk.SyncDirectory, "."); err != nil {
 		return fmt.Errorf("engine: sync the data directory: %w", err)
 	}
-	for i := range b.stored {
-		b.stored[i].file.synced(nil)
+	for _, n := range shards {
+		b.stored[n].file.synced(nil)
 	}
 	return nil
 }
@@ -347,32 +362,6 @@ func (b *boot) releaseReserve(j *job) bool {
 		}
 	}
 	return false
-}
-
-// arriving returns the entries that could be lost if only some checkpoints are replaced: their shard's last one lacks
-// them, another one may have a newer entry, or they are newly unproven, perhaps because of another shard's journal.
-func (b *boot) arriving() (arriving []segment.CheckpointLog) {
-	if len(b.volume.shards) == 1 {
-		return nil
-	}
-	stay := make(map[LogID]*segment.CheckpointLog, len(b.merged))
-	for i := range b.checkpoints {
-		c := &b.checkpoints[i]
-		for k := range c.content.Logs {
-			id := LogID(c.content.Logs[k].LogID)
-			shard, _ := b.volume.placement.of(id)
-			_, listed := stay[id]
-			if stay[id] = nil; shard == c.shard && !listed {
-				stay[id] = &c.content.Logs[k]
-			}
-		}
-	}
-	for _, entry := range b.merged {
-		if last := stay[entry.LogID]; last == nil || entry.Unproven && !last.Unproven {
-			arriving = append(arriving, entry)
-		}
-	}
-	return arriving
 }
 
 // removeGone removes the files of shards that there are no more, staging files, and rings that

@@ -11,7 +11,6 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
-	"ringlog/engine/segment"
 	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
@@ -104,20 +103,6 @@ func (r *reshardRig) expectLogs(seed uint64, unproven bool) {
 		}
 		if !unproven {
 			r.expect(want, r.readAll(0))
-		}
-	}
-}
-
-func TestNewlyUnprovenLogIsWrittenToEveryCheckpoint(t *testing.T) {
-	r := &reshardRig{rig: newRig(t)}
-	r.configure(crash.New(crash.Options{Seed: 1}), 2)
-	r.start()
-	defer r.close()
-	for known, want := range map[bool]int{false: 1, true: 0} {
-		last := segment.Checkpoint{Logs: []segment.CheckpointLog{{Unproven: known}}}
-		b := boot{volume: r.step.volumes[0], checkpoints: []bootCheckpoint{{content: last}}, merged: []segment.CheckpointLog{{Unproven: true}}}
-		if got := len(b.arriving()); got != want {
-			t.Errorf("already unproven %t: %d entries go to other checkpoints, want %d", known, got, want)
 		}
 	}
 }

@@ -66,9 +66,7 @@ func (r *recovery) keepEpochHistory() {
 // dropOutdatedEpochs makes recovery read epochs from the batch headers if a checkpoint is lost or was replaced by an
 // older one. The remaining entries may then be older than the segments, because logs move between shards.
 func (m *merging) dropOutdatedEpochs() {
-	if slices.ContainsFunc(m.boot.checkpoints, func(c bootCheckpoint) bool { return c.damaged }) ||
-		slices.ContainsFunc(m.boot.volume.shards, func(s *shard) bool { return !m.boot.hasCheckpoint(s.slot) }) ||
-		slices.ContainsFunc(m.rings, func(r *ring) bool { return !r.known || len(r.verdict.Ahead) > 0 }) {
+	if len(m.unreliableCheckpoints()) > 0 {
 		for i := range m.shard.keeper.loaded {
 			m.shard.keeper.loaded[i].Recent = nil
 		}
