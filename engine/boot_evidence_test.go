@@ -38,10 +38,10 @@ func TestRestoredSegmentDoesNotHideALostJournal(t *testing.T) {
 	}
 }
 
-// Startup copies a newly unproven entry to the checkpoints of other shards.
+// Startup copies the entry of a log that changes its shard to the other checkpoints.
 func TestCopiedEntryDoesNotQuarantineARecreatedLog(t *testing.T) {
 	r := &reshardRig{rig: newRig(t)}
-	d := r.withJournals(r.crashAfterAppends(2), "missing")
+	d := r.withJournals(r.crashAfterAppends(1), "missing")
 	r.tune = func(o *Options) { o.Shards, o.JournalBytes = 2, 0 }
 	r.startAfter(d)
 	r.id = numbered(1)
@@ -91,7 +91,7 @@ func TestInterruptedJournalRemovalDoesNotQuarantineAStagedLog(t *testing.T) {
 	}
 }
 
-// Entries that two checkpoints list are written to all, which takes more than one shard's reserve.
+// Entries that change their shard are written to all, which takes more than one shard's reserve.
 func TestStartupOnAFullDiskUsesEveryReserve(t *testing.T) {
 	const shards, capacity = 4, 8 << 20
 	r, d := newRig(t), crash.New(crash.Options{Seed: 1, BytesMax: capacity})
@@ -104,7 +104,7 @@ func TestStartupOnAFullDiskUsesEveryReserve(t *testing.T) {
 	for n := range 500 {
 		c.Logs = append(c.Logs, segment.CheckpointLog{LogID: numbered(n)})
 	}
-	err := errors.Join(d.WriteFile(segment.CheckpointName(0), c.Encode()), d.WriteFile(segment.CheckpointName(1), c.Encode()))
+	err := d.WriteFile(segment.CheckpointName(1), c.Encode())
 	if err := errors.Join(err, d.WriteFile("others", make([]byte, capacity-d.BytesUsed()))); err != nil {
 		t.Fatal(err)
 	}
@@ -167,4 +167,35 @@ func TestInterruptedTruncationNeedsNoJournal(t *testing.T) {
 		r.expect(all[:1], r.readAll(0))
 		d = d.Kill(1)
 	}
+}
+
+// Startup flags the log because it cannot read the manifest. Older releases did so even if they could.
+func TestFinishedTruncationLeavesNoUnprovenFlag(t *testing.T) {
+	r, d := journalRig(t, storyRing, LogConfig{})
+	all := r.fill(2, 100)
+	r.checkpointWithoutEpochs()
+	err := r.step.onLog(t.Context(), r.id, func(j *job, l *Log) error {
+		err := l.waitFlushed(j, l.next.offset)
+		l.cut = cutting{active: true, recorded: true, offset: 2}
+		return errors.Join(err, l.writeManifest(j))
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	d = d.Kill(1)
+	r.renameOn(d, segment.JournalName(0), "lost")
+	r.renameOn(d, r.path(segment.ManifestName), "away")
+	r.startAfter(d)
+	r.renameOn(d, "away", r.path(segment.ManifestName))
+	d.AddFault(crash.Fault{Kind: disk.Write, Path: "*.checkpoint.new", Err: syscall.ENOSPC})
+	if err := r.tryOpen(); !isFull(err) {
+		t.Errorf("open while the flag cannot be cleared: %v", err)
+	}
+	d.ClearFaults()
+	r.open()
+	want := append(all[:1], r.fill(1, 100)...)
+	if r.again(d, 1); r.log.failed != nil {
+		t.Fatal(r.log.failed)
+	}
+	r.expect(want, r.readAll(0))
 }

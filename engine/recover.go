@@ -48,6 +48,9 @@ func (l *Log) recover(j *job, m *segment.Manifest, entries []disk.Entry) error {
 	}
 	l.takeEpochs(r.epochs, max(l.next.offset, l.cut.offset)) // the scan ends at damage below a cut, which does not
 	if l.cut.active {
+		if err := r.clearUnproven(j); err != nil {
+			return err
+		}
 		if err := l.finishCut(j); err != nil {
 			return err
 		}

@@ -57,6 +57,23 @@ func (b *boot) acceptEnds(j *job) error {
 	return b.removeFiles(j, []string{AcceptEndsName})
 }
 
+// clearUnproven durably clears the flag of a log whose truncation was interrupted: its segments had every batch when
+// that began. Once it is finished, the manifest no longer shows this.
+func (r *recovery) clearUnproven(j *job) error {
+	if !r.hasCheckpoint || !r.checkpoint.Unproven {
+		return nil
+	}
+	k := &r.log.shard.keeper
+	cleared := r.checkpoint
+	cleared.Unproven = false
+	k.put(cleared)
+	err := k.checkpointNow(j)
+	if err != nil {
+		k.put(r.checkpoint) // so that the next attempt repeats it
+	}
+	return err
+}
+
 // UnprovenDisks returns the indexes of the disks on which startup found logs that AcceptEndsName applies to. It is safe for
 // concurrent use.
 func (e *Engine) UnprovenDisks() (indexes []int) {
