@@ -29,7 +29,10 @@ func (m *merging) copies() [][]segment.CheckpointLog {
 			}
 		}
 	}
+	// Only the entry of a later run shows that a missing journal was replayed: see condemnWithoutJournal.
+	lacksJournal := make(map[int]bool)
 	for _, c := range b.checkpoints {
+		lacksJournal[c.shard] = b.lacksJournal(c)
 		for i := range c.content.Logs {
 			sources[source{c.content.Logs[i].LogID, c.shard}] = &c.content.Logs[i]
 		}
@@ -38,7 +41,7 @@ func (m *merging) copies() [][]segment.CheckpointLog {
 	for i, entry := range b.merged {
 		home, _ := b.volume.placement.of(entry.LogID)
 		last := sources[source{entry.LogID, home}]
-		if reflect.DeepEqual(last, &b.merged[i]) {
+		if reflect.DeepEqual(last, &b.merged[i]) && !lacksJournal[home] {
 			continue
 		}
 		for n := range copies {

@@ -18,18 +18,22 @@ import (
 // Startup replaces one checkpoint for each shard. Whichever of them survive a power loss, an intact log opens whole,
 // and one that has lost batches with its journal stays unproven.
 func TestInterruptedStartupsWithOtherShardCounts(t *testing.T) {
-	for _, journals := range []string{"intact", "missing", "corrupt"} {
+	for _, journals := range []string{"intact", "empty", "missing", "corrupt"} {
 		for shards := 1; shards <= 3; shards++ {
 			t.Run(fmt.Sprint(journals, " journals of ", shards), func(t *testing.T) {
 				r := &reshardRig{rig: newRig(t)}
 				before := r.withJournals(r.crashAfterAppends(shards), journals)
+				if journals == "empty" { // later startups do not change the logs' entries
+					r.configure(before, shards)
+					r.expectLogs(0, false)
+				}
 				for seed := range testenv.Volume[uint64](150, 3000) {
 					d, random := before.Crash(seed), rand.New(rand.NewPCG(seed, 0))
 					for range 2 {
 						d = r.interruptStartup(d, random)
 					}
 					r.configure(d, 1+random.IntN(3))
-					r.expectLogs(seed, journals != "intact")
+					r.expectLogs(seed, journals == "missing" || journals == "corrupt")
 				}
 			})
 		}

@@ -24,7 +24,7 @@ func (m *merging) markDeleted() {
 // missing handles a log without log.meta. It returns nil if the log may be forgotten.
 func (g *merge) missing(s *shard) error {
 	_, known := s.keeper.find(g.id)
-	if g.deleted || !known && !g.spilled && len(g.entries) == 0 {
+	if g.deleted || !known && !g.spilled && len(g.entries) == 0 && !g.suspect() {
 		g.gone = true
 		return nil
 	}

@@ -13,9 +13,7 @@ const AcceptEndsName = "accept-log-ends"
 // condemnWithoutJournal marks the logs whose last batches may have been in a journal that is gone.
 func (m *merging) condemnWithoutJournal() {
 	b := m.boot
-	lost := slices.DeleteFunc(slices.Clone(b.checkpoints), func(c bootCheckpoint) bool {
-		return !c.content.NeedsJournal() || slices.Contains(b.rings, c.shard)
-	})
+	lost := slices.DeleteFunc(slices.Clone(b.checkpoints), func(c bootCheckpoint) bool { return !b.lacksJournal(c) })
 	if len(lost) == 0 {
 		return
 	}
@@ -41,6 +39,10 @@ func (m *merging) condemnWithoutJournal() {
 			}
 		}
 	}
+}
+
+func (b *boot) lacksJournal(c bootCheckpoint) bool {
+	return c.content.NeedsJournal() && !slices.Contains(b.rings, c.shard)
 }
 
 // acceptEnds acts on AcceptEndsName. Damage that this startup finds is not covered.

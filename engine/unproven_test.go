@@ -89,3 +89,20 @@ func TestCheckpointOfARemovedShardCondemnsNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestMissingJournalOfANewLogIsRememberedWithoutItsManifest(t *testing.T) {
+	r := journaledRig(t)
+	r.produce(batchOf(1, 1, 100, r.millis))
+	r.crash()
+	r.removeJournal()
+	manifest, aside := filepath.Join(r.root, r.path(segment.ManifestName)), filepath.Join(t.TempDir(), "manifest")
+	if err := os.Rename(manifest, aside); err != nil {
+		t.Fatal(err)
+	}
+	r.start()
+	r.close()
+	if err := os.Rename(aside, manifest); err != nil {
+		t.Fatal(err)
+	}
+	r.expectUnproven(true)
+}
