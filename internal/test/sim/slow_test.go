@@ -40,7 +40,7 @@ func TestSlowFollowerDoesNotStopProducers(t *testing.T) {
 		if isr := a.in(w.image).ISR; len(isr) != len(replicas)-1 || slices.Contains(isr, slow.id) || leader.process.nodeOf(a).Metrics().StallRemovals != 1 {
 			w.violate(liveness, "the ISR is %v after broker %d has stalled", isr, slow.id)
 		}
-		w.requireProgress(acked, 2*time.Second)
+		w.requireProgress(acked, 2500*ms) // the producer alone can take 2.4 s to send four batches
 		w.pass(outage)
 		w.heal(acked)
 		w.checkReplicas()
