@@ -49,7 +49,7 @@ func (m *heldMetadata) facts() health.Broker {
 // describe is the problem and its remedy in one text.
 func (m *heldMetadata) describe() string {
 	p := health.Judge(health.Facts{Brokers: []health.Broker{m.facts()}})[0]
-	return p.Summary + ". " + p.Remedy
+	return p.Summary + ". " + p.Advice()
 }
 
 // MarshalJSON responds to features.HealthTag.

@@ -45,6 +45,7 @@ func (s *Server) healthFacts() *health.Broker {
 	if logs.PoisonedLogs > 0 {
 		facts.GivenUpLogs = s.broker.GivenUpLogs()
 	}
+	facts.SalvageCauses = health.CausesOf(salvaged.Listing(s.broker.NodeID(), s.broker.Image()))
 	facts.Salvage, facts.SalvageLostIDs, facts.KeptFiles = salvaged.Counts(), salvaged.LostIDs(), s.broker.KeptFiles()
 	disks, _ := s.describeDisks()
 	unproven, status := s.engine.UnprovenDisks(), s.engine.Disks()

@@ -25,6 +25,7 @@ func newClusterStatus(app *application) *cobra.Command {
   ringlog cluster status --json | jq .under_replicated_partitions`,
 		Args: exactly(),
 	}
+	allFixes := command.Flags().Bool("fixes", false, "list every way to fix each problem, with its steps and what it loses")
 	app.clientFlags(command)
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
 		var status clusterstatus.Status
@@ -39,7 +40,7 @@ func newClusterStatus(app *application) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := app.print(status, func() { app.printClusterStatus(status) }); err != nil || status.Healthy {
+		if err := app.print(status, func() { app.printClusterStatus(status, *allFixes) }); err != nil || status.Healthy {
 			return err
 		}
 		return &failure{code: exitFailed, cause: errors.New("the cluster is unhealthy: " + strings.Join(status.Problems, "; "))}
@@ -47,12 +48,10 @@ func newClusterStatus(app *application) *cobra.Command {
 	return command
 }
 
-func (app *application) printClusterStatus(s clusterstatus.Status) {
+func (app *application) printClusterStatus(s clusterstatus.Status, allFixes bool) {
 	if len(s.Brokers) == 0 && len(s.Findings) > 0 {
 		fmt.Fprintln(app.output, "The cluster is unhealthy: none of the given brokers serves clients")
-		for _, p := range s.Findings {
-			app.printFinding(p)
-		}
+		app.printFindings(s.Findings, allFixes)
 		return
 	}
 	verdict := "healthy"
@@ -66,9 +65,7 @@ func (app *application) printClusterStatus(s clusterstatus.Status) {
 	if s.AvailableLevel > 1 {
 		fmt.Fprintf(app.output, "Feature level: %d\n", s.FeatureLevel)
 	}
-	for _, p := range s.Findings {
-		app.printFinding(p)
-	}
+	app.printFindings(s.Findings, allFixes)
 	fmt.Fprintln(app.output)
 	rows := [][]string{{"BROKER", "ADDRESS", "RACK", "STATE", "QUORUM", "LEADERS", "REPLICAS", "VERSION"}}
 	for _, b := range s.Brokers {
@@ -82,18 +79,39 @@ func (app *application) printClusterStatus(s clusterstatus.Status) {
 	app.printDisputes(slices.Concat(s.Offline, s.UnderReplicated))
 }
 
-func (app *application) printFinding(p health.Problem) {
-	app.printProblem(p.Severity, p.Summary, p.Remedy)
-	for _, fix := range p.Fixes {
-		if fix.LosesData && p.Unhealthy {
-			fmt.Fprintf(app.output, "  Loses data: %s\n    Lost: %s\n", printable(fix.String()), printable(fix.Loss))
+func (app *application) printFindings(problems []health.Problem, allFixes bool) {
+	for _, g := range health.Grouped(problems) {
+		var summaries []string
+		for _, line := range g.Lines {
+			summaries = append(summaries, line.String())
+		}
+		app.printProblem(g.Severity, g.Remedy, summaries...)
+		for _, loss := range g.Losses {
+			fmt.Fprintf(app.output, "  That command loses: %s\n", printable(loss))
+		}
+		fmt.Fprintf(app.output, "  See %s\n", g.Doc)
+		if allFixes {
+			app.printFixes(g.Fixes)
 		}
 	}
 }
 
-func (app *application) printProblem(severity health.Severity, summary, remedy string) {
+func (app *application) printFixes(fixes []features.Fix) {
+	for _, fix := range fixes {
+		if fix.LosesData {
+			fmt.Fprintf(app.output, "  Loses data: %s\n    Lost: %s\n", printable(fix.String()), printable(fix.Loss))
+		} else {
+			fmt.Fprintf(app.output, "  Loses nothing: %s\n", printable(fix.String()))
+		}
+	}
+}
+
+func (app *application) printProblem(severity health.Severity, remedy string, summaries ...string) {
 	label := cmp.Or(map[health.Severity]string{health.Critical: "Critical", health.Warning: "Warning"}[severity], "Note")
-	fmt.Fprintf(app.output, "%s: %s\n  %s\n", label, printable(summary), printable(remedy))
+	for _, summary := range summaries {
+		fmt.Fprintf(app.output, "%s: %s\n", label, printable(summary))
+	}
+	fmt.Fprintf(app.output, "  %s\n", printable(remedy))
 }
 
 func (app *application) printUnhealthyDisks(brokers []*clusterstatus.Broker) {

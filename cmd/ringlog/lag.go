@@ -265,7 +265,7 @@ func judgeLag(reports []lagReport, listed []kadm.ListedGroup, watched *watchedGr
 
 func (app *application) printVerdict(group string, v lagverdict.Verdict) {
 	if v.Summary != "" {
-		app.printProblem(v.Severity, "group "+printable(group)+" "+v.Summary, v.Remedy)
+		app.printProblem(v.Severity, v.Remedy, "group "+printable(group)+" "+v.Summary)
 	}
 }
 

@@ -137,7 +137,7 @@ func (o *operator) resolveConflict(s status) bool {
 		}
 		for _, n := range o.selected([]int32{*p.Broker}) {
 			if p.Kind == "metadata-conflict" && !o.plan.Discard && o.may(1, "keep the newer metadata") {
-				named := o.filter(func(n *node) bool { return strings.Contains(p.Remedy, "recover --data-dir "+n.dir+"/") })
+				named := o.filter(func(n *node) bool { return strings.Contains(p.Fixes[0].String(), "recover --data-dir "+n.dir+"/") })
 				o.recoverCluster(Step{}, append(named, n)[0])
 				return true
 			}

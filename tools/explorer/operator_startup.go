@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
@@ -166,7 +167,7 @@ func (o *operator) dropRemovedPeers() {
 func (o *operator) removeAbsent(s status) bool {
 	for _, p := range s.Findings {
 		gone := p.Broker != nil && slices.ContainsFunc(o.nodes, func(n *node) bool { return n.removed && n.ID == *p.Broker })
-		for _, match := range printedCommand.FindAllStringSubmatch(p.Remedy, -1) {
+		for _, match := range printedCommand.FindAllStringSubmatch(fmt.Sprint(p.Fixes), -1) {
 			if gone && strings.HasPrefix(match[1], "cluster decommission") && o.may(2, "%s", match[1]) {
 				o.command(remedyTimeout, strings.Fields(match[1])...)
 				return true

@@ -16,7 +16,7 @@ import (
 const unknown = "–"
 
 var functions = template.FuncMap{
-	"link": link, "name": printable, "join": strings.Join, "split": strings.Split, "ids": formatIDs, "clock": formatTime, "plural": plural[int],
+	"notices": problemNotices, "link": link, "name": printable, "join": strings.Join, "split": strings.Split, "ids": formatIDs, "clock": formatTime, "plural": plural[int],
 	"asset":    func(name string) string { return uiPrefix + "assets/" + name + "?" + assetsVersion() },
 	"offset":   func(offset int64) int64 { return offset }, // dereferences
 	"odd":      func(n int) bool { return n%2 == 1 },

@@ -40,7 +40,7 @@ func findProblems(facts health.Facts, groups []groupRow) []problem {
 		case strings.HasPrefix(string(p.Kind), "partitions-"):
 			where = link("topics", "sort", "status", "internal", true)
 		}
-		if p.Summary = strings.ToUpper(p.Summary[:1]) + p.Summary[1:]; p.Example != "" {
+		if p.Summary = upperFirst(p.Summary); p.Example != "" {
 			p.Summary += ", including " + p.Example
 		}
 		found = append(found, problem{p, where})
@@ -48,6 +48,31 @@ func findProblems(facts health.Facts, groups []groupRow) []problem {
 	found = append(found, groupProblems(groups)...)
 	slices.SortStableFunc(found, func(a, b problem) int { return cmp.Compare(a.Severity, b.Severity) })
 	return found
+}
+
+func upperFirst(text string) string { return strings.ToUpper(text[:1]) + text[1:] }
+
+// problemNotice shows the problems that have the same remedy.
+type problemNotice struct {
+	health.Group
+	Headings []problemHeading
+}
+
+type problemHeading struct{ Text, Link string }
+
+func problemNotices(problems []problem) (notices []problemNotice) {
+	plain := make([]health.Problem, len(problems))
+	for i, p := range problems {
+		plain[i] = p.Problem
+	}
+	for _, g := range health.Grouped(plain) {
+		notice := problemNotice{Group: g}
+		for _, line := range g.Lines {
+			notice.Headings = append(notice.Headings, problemHeading{upperFirst(line.String()), problems[line.First].Link})
+		}
+		notices = append(notices, notice)
+	}
+	return notices
 }
 
 // groupProblems names one group for each verdict, and counts the others.

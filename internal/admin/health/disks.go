@@ -16,7 +16,7 @@ func offlineDisks(f *Facts) (problems []Problem) {
 			}
 			repair := manual("repair the device and mount it").On(b.ID)
 			fixes := []fix{lossless("", repair, do(features.ActionRestart, b.ID))}
-			remedy := "Check the device and its mount. The broker then needs a restart. `ringlog disk list` has the reason, and `ringlog doctor` on its host says what it finds there."
+			remedy := "Repair the device or mount that `ringlog disk list` reports, after which the broker needs a restart."
 			if d.Older {
 				remedy, fixes = olderDiskRemedy(b.ID, d)
 			} else if d.OtherContents {
@@ -27,13 +27,10 @@ func offlineDisks(f *Facts) (problems []Problem) {
 					lossless("it cannot be repaired while the broker runs", do(features.ActionStop, b.ID),
 						manual("repair the file system, or copy all its files except ringlog.medium to another disk and mount that in its place").On(b.ID), do(features.ActionStart, b.ID)),
 				}
-				remedy = "Repair the device and mount it: the broker reopens it without a restart. `ringlog disk list` says what it waits for."
-			}
-			if d.Error != "" {
-				remedy += " The broker reports: " + d.Error + "."
+				remedy = "Repair and mount the device, and `ringlog disk list` shows it online again without a restart."
 			}
 			problems = append(problems, Problem{
-				Summary: fmt.Sprintf("disk %s of broker %d is offline", d.Path, b.ID), Remedy: remedy, Broker: &b.ID,
+				Summary: fmt.Sprintf("disk %s of broker %d is offline%s", d.Path, b.ID, d.offlineCause()), Remedy: remedy, Broker: &b.ID,
 				Fixes: append(fixes,
 					lossy("the disk is lost", "the records of the partitions that have no other replica, once you accept that; the others are copied again",
 						do(features.ActionStop, b.ID), manual("mount an empty disk in its place").On(b.ID), run("disk", "replace", d.dataDir()).On(b.ID), do(features.ActionStart, b.ID)),
@@ -44,34 +41,44 @@ func offlineDisks(f *Facts) (problems []Problem) {
 	return problems
 }
 
+// offlineCause follows "is offline".
+func (d Disk) offlineCause() (cause string) {
+	switch {
+	case d.Diverged:
+		cause = ", because an older copy of it was in use and each copy may lack records"
+	case d.Older && d.MayBeComplete:
+		cause = ", because it is a copy that may be older than the disk"
+	case d.Older:
+		cause = ", because it is an older copy"
+	case d.OtherContents:
+		cause = ", because something else is mounted in its place"
+	}
+	return cause + when(d.Error != "", " (%s)", d.Error)
+}
+
 func otherContentsRemedy(broker int32, d Disk) (string, []fix) {
-	return fmt.Sprintf("Something else is in its place. Mount the right disk, or restart the broker if its mount points have changed. "+
-			"If the disk is lost, stop the broker, move the directory's contents aside and run %s.", run("disk", "replace", d.dataDir())), []fix{
-			lossless("", manual("mount the right disk").On(broker), wait("the broker reopens the disk")),
-			lossless("the broker's disks have changed their mount points", do(features.ActionRestart, broker)),
-		}
+	return fmt.Sprintf("Mount the right disk or, if it is lost, stop the broker, move the directory's contents aside and run %s.", run("disk", "replace", d.dataDir())), []fix{
+		lossless("", manual("mount the right disk").On(broker), wait("the broker reopens the disk")),
+		lossless("the broker's disks have changed their mount points", do(features.ActionRestart, broker)),
+	}
 }
 
 func olderDiskRemedy(broker int32, d Disk) (string, []fix) {
 	const loss = "the acknowledged records that this copy lacks and no other replica has"
-	how, steps := "restart the broker", []features.Step{do(features.ActionRestart, broker)}
+	how, steps := "check `ringlog disk list` and restart the broker", []features.Step{do(features.ActionRestart, broker)}
 	mount := manual("mount the right disk").On(broker)
 	swap := lossless("", do(features.ActionStop, broker), mount, do(features.ActionStart, broker)) // it has the metadata
 	if d.NeedsAccept {
 		swap = lossless("", mount, wait("the broker reopens the disk"))
 		accept := run("disk", "accept", d.dataDir())
-		how, steps = fmt.Sprintf("run %s on its host and %s", accept, how), slices.Insert(steps, 0, accept.On(broker))
+		how, steps = fmt.Sprintf("run %s on its host and restart the broker", accept), slices.Insert(steps, 0, accept.On(broker))
 	}
 	if d.Diverged {
 		const eitherLoss = "the acknowledged records that only the other copy has"
-		return fmt.Sprintf("An older copy of it was in use, so each copy may lack records. Mount the one to keep, then %s, which loses %s.", how, eitherLoss),
+		return fmt.Sprintf("Mount the copy to keep, then %s, which loses %s.", how, eitherLoss),
 			[]fix{lossy("", eitherLoss, slices.Insert(steps, 0, manual("mount the copy to keep").On(broker))...)}
 	}
-	what := "an older copy"
-	if d.MayBeComplete {
-		what = "a copy that may be older than the disk"
-	}
-	return fmt.Sprintf("It is %s. Mount the right disk. If that is lost, %s, which loses %s.", what, how, loss), []fix{
+	return fmt.Sprintf("Mount the right disk or, if that is lost, %s, which loses what only that disk has.", how), []fix{
 		swap,
 		lossy("only this copy is left", loss, steps...),
 	}
@@ -98,9 +105,9 @@ func failedLogsRemedy(b *Broker) (string, []fix) {
 	repair := manual("find the first error in its log, and repair the disk").On(b.ID)
 	restart := do(features.ActionRestart, b.ID)
 	if !slices.ContainsFunc(b.Disks, func(d Disk) bool { return d.Reopens }) {
-		return "A write, fsync or open failed. Find the first error in its log, check the disk, then restart the broker.", []fix{lossless("", repair, restart)}
+		return "Find the first error in its log, check the disk with `ringlog doctor` on its host, and restart the broker.", []fix{lossless("", repair, restart)}
 	}
-	return "A write or fsync failed. Find the first error in its log and repair the disk: once that takes writes, the broker recovers it without a restart.", []fix{
+	return "Repair the disk that failed a write, and watch `ringlog disk list` while the broker recovers it without a restart.", []fix{
 		lossless("", repair, wait("the broker reopens the disk")),
 		lossless("the file system must be unmounted for the repair", do(features.ActionStop, b.ID), repair, do(features.ActionStart, b.ID)),
 	}

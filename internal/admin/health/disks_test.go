@@ -35,7 +35,7 @@ func TestUsingAnOlderDiskLosesData(t *testing.T) {
 }
 
 func TestUnprovenCopyIsNotCalledOlder(t *testing.T) {
-	if remedy, _ := olderDiskRemedy(1, Disk{Path: "/a/logs", Older: true, MayBeComplete: true}); !strings.Contains(remedy, "may be older") {
-		t.Error(remedy)
+	if cause := (Disk{Older: true, MayBeComplete: true}).offlineCause(); !strings.Contains(cause, "may be older") {
+		t.Error(cause)
 	}
 }

@@ -9,18 +9,18 @@ import (
 )
 
 var (
-	clockSkewRule = Rule{Kind: "clock-skew", Severity: Warning, cluster: wrongClocks,
-		remedy: "Records are stamped and expired by the time of the majority meanwhile. Correct the clock on that host and check its time service; no restart is needed. `ringlog cluster expiry` shows each broker's view."}
-	expiryPausedRule = Rule{Kind: "expiry-paused", Severity: Warning,
+	clockSkewRule = Rule{Kind: "clock-skew", Severity: Warning, doc: "expiry.md#agreed-time", cluster: wrongClocks,
+		remedy: "Correct the clock and the time service on that host, and check the result with `ringlog cluster expiry`."}
+	expiryPausedRule = Rule{Kind: "expiry-paused", Severity: Warning, doc: "expiry.md#agreed-time",
 		broker: func(_ *Facts, b *Broker) string {
 			if b.Expiry == nil || !b.Expiry.Alarming() || b.Expiry.Paused == features.PauseMetadataConflict { // the conflict has the remedy
 				return ""
 			}
 			return "has paused expiry: " + b.Expiry.Detail
 		},
-		remedy: "It deletes nothing by age, so its disks fill. Correct wrong clocks, start the missing nodes, or finish the upgrade. If `ringlog cluster expiry` shows the correct time, `ringlog cluster expiry resume --execute` ends the pause."}
-	retentionHeldRule = Rule{Kind: "retention-held", Severity: Warning, broker: heldSettings,
-		remedy: "The value that keeps data longest applies on all brokers, even while its broker is down. The log of this broker names the settings. Set the same value on all, or one for the cluster with `ringlog config set broker all` where the setting is dynamic."}
+		remedy: "Correct that cause before its disks fill or, if its time is right, end the pause with `ringlog cluster expiry resume --execute`."}
+	retentionHeldRule = Rule{Kind: "retention-held", Severity: Warning, doc: "expiry.md#retention-settings", broker: heldSettings,
+		remedy: "Give the settings that its log names one value, in every broker's file or with `ringlog config set broker all NAME=VALUE`."}
 )
 
 // wrongClocks names each node once, also a dedicated controller, which only its peers report.

@@ -83,9 +83,10 @@ type Broker struct {
 	// ReturnedLogs counts the offline partitions whose former log this broker has, but does not use.
 	ReturnedLogs int `json:"returned_logs,omitempty"`
 	// FindsHanging says that the broker can tell which are hanging transactions. HangingCount counts them, and Hanging has the first.
-	FindsHanging bool               `json:"finds_hanging,omitempty"`
-	HangingCount int                `json:"hanging_count,omitempty"`
-	Hanging      []features.Hanging `json:"hanging,omitempty"`
+	FindsHanging  bool               `json:"finds_hanging,omitempty"`
+	HangingCount  int                `json:"hanging_count,omitempty"`
+	Hanging       []features.Hanging `json:"hanging,omitempty"`
+	SalvageCauses SalvageCauses      `json:"salvage_causes,omitzero"`
 	// SalvageLostIDs names some of the entries that Salvage.Lost counts.
 	SalvageLostIDs []string `json:"salvage_lost_ids,omitempty"`
 

@@ -193,7 +193,5 @@ func heldFixes(s subject) []fix {
 	return supersededFixes(s)
 }
 
-const takeBeforeRelease = " If the store does not match the metadata, run `ringlog tier take` first."
-
 var releaseHeld = lossy("no other copy of the cluster needs the store, and you have exported what you need", "the records in the held objects; `ringlog tier held` has their offsets",
 	run("tier", "release", "--execute"))

@@ -5,12 +5,11 @@ import (
 	"strings"
 )
 
-var transactionsHanging = Rule{Kind: "transactions-hanging", Severity: Critical, Unhealthy: true,
+var transactionsHanging = Rule{Kind: "transactions-hanging", Severity: Critical, Unhealthy: true, doc: "transactions.md#lost-outcomes",
 	broker: func(_ *Facts, b *Broker) string {
 		return when(b.HangingCount > 0, "has %d transaction(s) that no coordinator will end", b.HangingCount)
 	},
-	remedy: "Their marker or their coordinator's state was lost, and they block read_committed consumers. `ringlog txn hanging` lists them, and `ringlog txn hanging --abort` ends them. " +
-		"From feature level 3 on, it copies their records to salvage, but only if they fit. If the broker logs that it cannot set aside a transaction, free disk space or raise ringlog.salvage.max.bytes instead.",
+	remedy: "End them with `ringlog txn hanging --abort`, unless the broker logs that it cannot set them aside: then free disk space or raise ringlog.salvage.max.bytes.",
 	fixes: func(s subject) []fix {
 		var named []string
 		for _, h := range s.broker.Hanging[:min(len(s.broker.Hanging), lostNamedMax)] {

@@ -2,6 +2,7 @@
 // Kafka protocol, the console through clusterview, and the metrics from their own broker.
 //
 // A new kind of problem is a row of Rules, the fact that the row reads, and a row in docs/troubleshooting.md.
+// Its summary names the cause that is known, its remedy has one command, and everything else belongs in its doc section.
 package health
 
 import (
@@ -31,14 +32,19 @@ type Problem struct {
 	// Unhealthy makes `cluster status` fail.
 	Unhealthy bool   `json:"unhealthy"`
 	Summary   string `json:"summary"`
-	// Remedy marks commands with backquotes.
+	// Remedy is one sentence with one command, in backquotes.
 	Remedy string `json:"remedy"`
+	// Doc is the section of the manual that explains the problem, as a path in the source tree.
+	Doc string `json:"doc,omitempty"`
 	// Fixes has the ways out, in the order of preference. Every problem that fails the status has some.
 	Fixes []features.Fix `json:"fixes,omitempty"`
 	// Broker is set if the problem is that of one broker, and Example if it counts partitions of which one is visible.
 	Broker  *int32 `json:"broker,omitempty"`
 	Example string `json:"example,omitempty"`
 }
+
+// Advice is the remedy and the link in one line, for logs and errors.
+func (p Problem) Advice() string { return p.Remedy + " See " + p.Doc }
 
 // Rule finds one kind of problem. It has at least one of the functions, of which an empty text means no problem.
 type Rule struct {
@@ -50,8 +56,8 @@ type Rule struct {
 	// Condition is what a partition with this problem is called in lists.
 	Condition string
 	// summary follows the subject for a disk, and is a format for the count and the total for partitions.
-	// remedy may have {broker} and {topics}.
-	summary, remedy string
+	// remedy may have {topics}, or {topic} for the first of them. doc is a section of a page in docs.
+	summary, remedy, doc string
 	// fixes is for the problems that bring none of their own.
 	fixes func(subject) []fix
 
@@ -74,8 +80,11 @@ func Judge(f Facts) []Problem {
 }
 
 func (r *Rule) find(f *Facts) (found []Problem) {
-	add := func(summary, placeholder, value string, about subject) *Problem {
-		p := Problem{Kind: r.Kind, Severity: r.Severity, Unhealthy: r.Unhealthy, Summary: summary, Remedy: strings.ReplaceAll(r.remedy, placeholder, value)}
+	add := func(summary string, about subject) *Problem {
+		p := Problem{Kind: r.Kind, Severity: r.Severity, Unhealthy: r.Unhealthy, Summary: summary, Remedy: r.remedy, Doc: "docs/" + r.doc}
+		if len(about.topics) > 0 {
+			p.Remedy = strings.NewReplacer("{topics}", features.Operands(about.topics...), "{topic}", features.Operands(about.topics[0])).Replace(r.remedy)
+		}
 		if about.Facts = f; r.fixes != nil {
 			p.Fixes = r.fixes(about)
 		}
@@ -84,30 +93,30 @@ func (r *Rule) find(f *Facts) (found []Problem) {
 	}
 	if r.problems != nil {
 		for _, p := range r.problems(f) {
-			p.Kind, p.Severity, p.Unhealthy = r.Kind, r.Severity, r.Unhealthy
+			p.Kind, p.Severity, p.Unhealthy, p.Doc = r.Kind, r.Severity, r.Unhealthy, "docs/"+r.doc
 			found = append(found, p)
 		}
 	}
 	if r.cluster != nil {
 		for _, summary := range r.cluster(f) {
 			if summary != "" {
-				add(summary, "", "", subject{})
+				add(summary, subject{})
 			}
 		}
 	}
 	for _, b := range f.Brokers {
 		if r.broker != nil && r.broker(f, &b) != "" {
-			add(fmt.Sprintf("broker %d %s", b.ID, r.broker(f, &b)), "{broker}", fmt.Sprint(b.ID), subject{broker: &b}).Broker = &b.ID
+			add(fmt.Sprintf("broker %d %s", b.ID, r.broker(f, &b)), subject{broker: &b}).Broker = &b.ID
 		}
 		if r.findings != nil {
 			for _, x := range r.findings(&b) {
-				p := add(fmt.Sprintf("broker %d %s", b.ID, x.predicate), "", "", subject{broker: &b})
+				p := add(fmt.Sprintf("broker %d %s", b.ID, x.predicate), subject{broker: &b})
 				p.Broker, p.Remedy, p.Fixes = &b.ID, x.remedy, x.fixes
 			}
 		}
 		for _, d := range b.Disks {
 			if r.disk != nil && r.disk(d) {
-				add(fmt.Sprintf("disk %s of broker %d %s", d.Path, b.ID, r.summary), "", "", subject{broker: &b}).Broker = &b.ID
+				add(fmt.Sprintf("disk %s of broker %d %s", d.Path, b.ID, r.summary), subject{broker: &b}).Broker = &b.ID
 			}
 		}
 	}
@@ -126,7 +135,7 @@ func (r *Rule) find(f *Facts) (found []Problem) {
 		topics = []string{"TOPIC"}
 	}
 	if len(partitions) > 0 {
-		add(fmt.Sprintf(r.summary, len(partitions), f.PartitionCount), "{topics}", features.Operands(topics...), subject{partitions: partitions, topics: topics}).Example = example
+		add(fmt.Sprintf(r.summary, len(partitions), f.PartitionCount), subject{partitions: partitions, topics: topics}).Example = example
 	}
 	return found
 }

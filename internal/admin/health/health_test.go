@@ -43,7 +43,7 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{broker(Broker{DiskWaitSeconds: 5}), "disk-stalled: broker 2 has waited 5 s for a disk"},
 		{broker(Broker{FailedLogs: 2, Withheld: []Withheld{{Path: "/a", Logs: 2}}}), "logs-withheld: broker 2 keeps 2 log(s) on /a offline, because they may be outdated copies"},
 		{broker(Broker{Damage: []features.Damage{{Topic: "t", To: 9, State: features.DamageLost}, {State: features.DamageRepaired}}}),
-			"records-unreadable: broker 2 cannot read offsets 0 to 9 of t-0"},
+			"records-unreadable: broker 2 cannot read offsets 0 to 9 of t-0, and no replica is intact"},
 		{broker(Broker{TierUnreadable: []features.RemoteFault{{Topic: "t", To: 9}}}), "tier-records-unreadable: broker 2 cannot read offsets 0 to 8 of t-0 from tiered storage"},
 		{broker(Broker{CorruptRanges: 1}), "corrupt-records: broker 2 has 1 corrupt range(s)"},
 		{broker(Broker{TransactionSeconds: 901}), "transaction-stuck: broker 2 has a transaction that has blocked read-committed consumers for 901 s"},
@@ -60,7 +60,7 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{broker(Broker{Salvage: features.SalvageCounts{Unconfirmed: features.SalvageCount{Entries: 1, Records: 5}}}),
 			"salvage-unconfirmed: broker 2 keeps 5 record(s) in 1 salvaged range(s) whose replay is not confirmed"},
 		{broker(Broker{Salvage: features.SalvageCounts{Accepted: features.SalvageCount{Entries: 1, Records: 5}, Evicted: features.SalvageCount{Entries: 2, Records: 7}}}),
-			"salvage-accepted: broker 2 keeps 5 record(s) that were given up or are presumed uncommitted, in 1 salvaged range(s); salvage-evicted: broker 2 has evicted 7 record(s) in 2 salvaged range(s)"},
+			"salvage-accepted: broker 2 keeps 5 record(s) in 1 salvaged range(s); salvage-evicted: broker 2 has evicted 7 record(s) in 2 salvaged range(s)"},
 		{broker(Broker{TierMismatch: true}), "tier-store-mismatch: broker 2 has a tiered store that does not match the metadata"},
 		{broker(Broker{Strangers: []features.Stranger{{NodeID: 3, Split: true}}}), "cluster-split: nodes [3] serve another generation of this cluster, with a quorum of their own"},
 		{broker(Broker{TierUnchecked: true}), "tier-store-unchecked: broker 2 has not finished comparing its tiered store with the metadata since it started"},
@@ -95,15 +95,13 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{broker(Broker{Expiry: &features.Expiry{Paused: features.PauseUnreachable, PausedSeconds: 15, Detail: "why"}}), "expiry-paused: broker 2 has paused expiry: why"},
 		{broker(Broker{Expiry: &features.Expiry{HeldBy: []int32{1}}}),
 			"retention-held: broker 2 keeps data longer than its own settings say, because of those of brokers [1]"},
-		{Facts{PendingLevel: 3}, "upgrade-pending: finalization of level 3 is pending: upgrade every node, then run ringlog cluster upgrade finalize"},
+		{Facts{PendingLevel: 3}, "upgrade-pending: finalization of level 3 is pending"},
 		{broker(Broker{Partial: true}), "health-unknown: broker 2 reports only part of its health"},
 	} {
 		var got []string
 		for _, p := range Judge(c.facts) {
 			got, covered[p.Kind] = append(got, fmt.Sprintf("%s: %s", p.Kind, p.Summary)), true
-			if p.Remedy == "" || strings.Contains(p.Remedy, "{") {
-				t.Errorf("%s has the remedy %q", p.Kind, p.Remedy)
-			}
+			checkShape(t, p)
 			if p.Unhealthy && len(p.Fixes) == 0 {
 				t.Errorf("%s fails the status and has no fix", p.Kind)
 			}

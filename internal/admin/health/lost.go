@@ -15,7 +15,7 @@ const lostNamedMax = 8
 // LostLogsMax bounds Broker.Lost.
 const LostLogsMax = 100
 
-var logsLost = Rule{Kind: "logs-lost", Severity: Critical, Unhealthy: true, problems: func(f *Facts) (found []Problem) {
+var logsLost = Rule{Kind: "logs-lost", Severity: Critical, Unhealthy: true, doc: "recovery.md#a-lost-last-log", problems: func(f *Facts) (found []Problem) {
 	for i := range f.Brokers {
 		if b := &f.Brokers[i]; b.LostLogs > 0 {
 			found = append(found, lostLogs(f, b))
@@ -45,9 +45,8 @@ func lostLogs(f *Facts, b *Broker) Problem {
 	return Problem{
 		Broker:  &b.ID,
 		Summary: fmt.Sprintf("broker %d has %d missing or corrupt log(s) that no other replica can replace", b.ID, b.LostLogs),
-		Remedy: "Their partitions are offline. Start any other broker that holds them, or bring the files back and restart: a missing log may be on a disk that was given up or that a mount hides. " +
-			"Otherwise go on with the records that are left: " + runOn(topics, "cluster", "accept-loss").String() + ".",
-		Fixes: []fix{lossless("", manual("bring back the disk or restore the files").On(b.ID), do(features.ActionRestart, b.ID)), giveUp},
+		Remedy:  "Start another replica or bring back the files (check whether a mount hides them), or else go on without them with " + runOn(topics, "cluster", "accept-loss").String() + ".",
+		Fixes:   []fix{lossless("", manual("bring back the disk or restore the files").On(b.ID), do(features.ActionRestart, b.ID)), giveUp},
 	}
 }
 

@@ -11,21 +11,18 @@ import (
 // MetadataConflict is the kind of a node that stays out of its cluster to keep metadata changes that the quorum lacks.
 const MetadataConflict Kind = "metadata-conflict"
 
-const unlistedRemedy = "`ringlog cluster logs list` shows them. Serve them again with `ringlog cluster logs adopt TOPIC` (add `--as NAME` if the topic exists), or delete them with `ringlog cluster logs drop TOPIC`."
+const unlistedRemedy = "Once the broker is in sync, list them with `ringlog cluster logs list`, then adopt or drop them."
 
 var (
-	metadataReplacedRule = Rule{Kind: "metadata-replaced", Severity: Critical, Unhealthy: true, problems: func(f *Facts) []Problem { return replacedMetadata(f, false) }}
-	metadataChangedRule  = Rule{Kind: "metadata-changed", Severity: Warning, problems: func(f *Facts) []Problem { return replacedMetadata(f, true) }}
+	metadataReplacedRule = Rule{Kind: "metadata-replaced", Severity: Critical, Unhealthy: true, doc: "recovery.md#replaced-metadata", problems: func(f *Facts) []Problem { return replacedMetadata(f, false) }}
+	metadataChangedRule  = Rule{Kind: "metadata-changed", Severity: Warning, doc: "recovery.md#replaced-metadata", problems: func(f *Facts) []Problem { return replacedMetadata(f, true) }}
 
-	splitRule = Rule{Kind: "cluster-split", Severity: Critical, Unhealthy: true, cluster: split, fixes: splitFixes,
-		remedy: "One side was recovered, and the other has returned or was restored. Both accept writes, at the same offsets. Decide which side to keep. " +
-			"Stop all nodes of the other and back up their directories, run `ringlog cluster recover --data-dir DIRECTORY --join` on each, and start them. They keep their logs, and set aside the records that differ as salvage, which is bounded: replay it soon."}
-	unregisteredRule = Rule{Kind: "node-unregistered", Severity: Warning, cluster: unregistered,
-		remedy: "Their logs say what they wait for. Until they start, `ringlog cluster logs list` lacks their logs. Remove one that is gone for good with `ringlog cluster decommission ID`."}
-	refoundedRule = Rule{Kind: "cluster-refounded", Severity: Critical, Unhealthy: true, cluster: refounded, fixes: refoundedFixes,
-		remedy: "Voters that started without their disks have probably founded one of the two clusters. If `ringlog topic list` shows that this one has your data, stop those nodes and move their data directories aside. " +
-			"If not, stop all nodes, and mount the disks if they exist. Otherwise move this cluster's data directories aside, run `ringlog cluster recover --data-dir DIRECTORY` on one of those nodes " +
-			"and the same with `--join` on the others, and start all nodes with the recovered one in their peers."}
+	splitRule = Rule{Kind: "cluster-split", Severity: Critical, Unhealthy: true, doc: "recovery.md#what-recover-changes", cluster: split, fixes: splitFixes,
+		remedy: "Stop and back up all nodes of the side that you give up, run `ringlog cluster recover --data-dir DATA_DIR --join` on each, and start them."}
+	unregisteredRule = Rule{Kind: "node-unregistered", Severity: Warning, doc: "internals/problems.md#nodes", cluster: unregistered,
+		remedy: "Read in their logs what they wait for, or remove one that is gone for good with `ringlog cluster decommission ID`."}
+	refoundedRule = Rule{Kind: "cluster-refounded", Severity: Critical, Unhealthy: true, doc: "recovery.md#a-cluster-that-was-founded-again", cluster: refounded, fixes: refoundedFixes,
+		remedy: "Check with `ringlog topic list` whether this cluster has your data, then follow the runbook to keep one of the two."}
 )
 
 // strangers returns the nodes of another generation, or those of another cluster.
@@ -113,9 +110,8 @@ func replacedMetadata(f *Facts, minor bool) (found []Problem) {
 		found = append(found, Problem{
 			Broker:  &c.NodeID,
 			Summary: fmt.Sprintf("node %d was away while the metadata changed (%s), and cannot tell which side is newer", c.NodeID, c.Summary),
-			Remedy: fmt.Sprintf("The quorum's side applies. On the node's host, `ringlog cluster metadata show --data-dir %[1]s` lists both. If the quorum was restored, repeat the lost changes. "+
-				"Then acknowledge with `ringlog cluster metadata discard --data-dir %[1]s --yes`.", shellWord(c.Directory)),
-			Fixes: []fix{discardMetadata(c, "you have repeated any change that the quorum lacks")},
+			Remedy:  fmt.Sprintf("If the quorum was restored, repeat the changes that `ringlog cluster metadata discard --data-dir %s` lists on the node's host before you confirm it.", shellWord(c.Directory)),
+			Fixes:   []fix{discardMetadata(c, "you have repeated any change that the quorum lacks")},
 		})
 	}
 	return found
@@ -148,10 +144,8 @@ func metadataConflicts(f *Facts) (found []Problem) {
 		found = append(found, Problem{
 			Broker:  &c.NodeID,
 			Summary: fmt.Sprintf("node %d holds metadata changes that the quorum lacks (%s), and serves nothing", c.NodeID, c.Summary),
-			Remedy: fmt.Sprintf("The quorum was probably restored, and lacks these changes; its brokers pause expiry and deny the access that the changes took away. On the node's host, `ringlog cluster metadata show --data-dir %[1]s` lists them. "+
-				"To keep them, stop all nodes, run `ringlog cluster recover --data-dir %[3]s` on node %[2]d and `ringlog cluster recover --join --data-dir DIRECTORY` on every other node, and start all nodes. "+
-				"To give them up, run `ringlog cluster metadata discard --data-dir %[1]s --yes`, and start the node if it is stopped.", shellWord(c.Directory), newest.NodeID, shellWord(newest.Directory)),
-			Fixes: []fix{keep, discard},
+			Remedy:  fmt.Sprintf("List the changes with `ringlog cluster metadata show --data-dir %s` on node %d, then recover from that node to keep them, or discard them.", shellWord(newest.Directory), newest.NodeID),
+			Fixes:   []fix{keep, discard},
 		})
 	}
 	return found
@@ -171,7 +165,7 @@ func discardedConflict(c features.MetadataConflict) Problem {
 	return Problem{
 		Broker:  &c.NodeID,
 		Summary: fmt.Sprintf("node %d could not rejoin after its metadata changes were discarded (%s)", c.NodeID, c.Summary),
-		Remedy:  "Fix the error at the end of its log, and start it. Until it rejoins or is removed, the brokers pause expiry and deny the access that the changes took away.",
+		Remedy:  "Fix the error at the end of its log, check its host with `ringlog doctor`, and start it.",
 		Fixes:   []fix{lossless("", steps...)},
 	}
 }

@@ -47,10 +47,33 @@ func (b *Broker) HideTopics(visible func(topic string) bool) {
 func unreadableRecords(b *Broker) (found []finding) {
 	for i := range b.Damage {
 		if d := &b.Damage[i]; d.State != features.DamageRepaired && len(found) < damagesNamedMax {
-			found = append(found, finding{fmt.Sprintf("cannot read %s of %s-%d", d.Offsets(), d.Topic, d.Partition), d.Remedy(), d.Fixes()})
+			cause, remedy := explainDamage(d)
+			found = append(found, finding{fmt.Sprintf("cannot read %s of %s-%d%s", d.Offsets(), d.Topic, d.Partition, cause), remedy, d.Fixes()})
 		}
 	}
 	return found
+}
+
+// explainDamage returns the end of the summary, and the remedy.
+func explainDamage(d *features.Damage) (cause, remedy string) {
+	describe := runOn([]string{d.Topic}, "topic", "describe")
+	switch {
+	case d.GivenUp:
+		return ", which were given up, and cannot set them aside (" + d.Error + ")", "Correct that error, and check the free space with `ringlog disk list`."
+	case len(d.Successors) > 0:
+		return ", and waits to hand over to a replica that may have older values", fmt.Sprintf("Check the disks, network and logs of brokers %v until %s shows one in sync.", d.Successors, describe)
+	case d.State == features.DamageWaiting && len(d.Absent) == 0:
+		return ", and tiered storage, which has them, does not respond", storeAccessRemedy
+	case d.State == features.DamageWaiting:
+		return fmt.Sprintf(", and brokers %v, which may have them, do not respond", d.Absent),
+			fmt.Sprintf("Start each, or upgrade it if it runs an older release, and trim nothing until %s shows it in sync.", describe)
+	case d.State == features.DamageLost && len(d.Lost) > 0:
+		return ", and no copy can supply them all", fmt.Sprintf("Put removed segment files back, or give the lost offsets up with %s.", d.Fixes()[0].Steps[0])
+	case d.State == features.DamageLost:
+		export := when(d.TrimDeletes || d.TrimDeletesRemote, "export the intact records below offset %d and ", d.TrimTo)
+		return ", and no replica is intact", fmt.Sprintf("Put removed segment files back and restart, or %srun %s.", export, d.Fixes()[0].Steps[0])
+	}
+	return when(d.Error != "", ", and the last repair failed (%s)", d.Error), "Check the disk with `ringlog doctor` on its host while the broker tries to repair them from other copies."
 }
 
 // Withheld describes the logs on one disk that stay offline because a newer copy may be on another.
@@ -86,7 +109,7 @@ func withheldLogs(b *Broker) (found []finding) {
 	for _, w := range b.Withheld {
 		if w.RenameTo != "" {
 			found = append(found, finding{fmt.Sprintf("has %s from an interrupted move, and no metadata lists that log", w.Path),
-				fmt.Sprintf("Restart the broker with all its disks. If one is lost, stop the broker and rename that directory to %s, which makes it an unlisted log.", w.RenameTo), []fix{
+				fmt.Sprintf("Restart the broker with all its disks or, if `ringlog disk list` lacks one for good, stop it and rename that directory to %s.", w.RenameTo), []fix{
 					lossless("", manual("mount all its disks").On(b.ID), restart),
 					lossless("a disk is lost", stop, manual(fmt.Sprintf("rename %s to %s", w.Path, w.RenameTo)).On(b.ID), start)}})
 			continue
@@ -101,20 +124,19 @@ func withheldLogs(b *Broker) (found []finding) {
 			found = append(found, restoredDisk(b.ID, w))
 			continue
 		}
-		remedy := fmt.Sprintf("They last lived on a disk that was given up. List that disk again and restart. To serve these copies without the newer records, "+
-			"run `ringlog disk accept %s` on the broker's host and restart.", shellWord(w.Path))
+		remedy := fmt.Sprintf("List the disk that was given up in log.dirs again or, if it is lost, run `ringlog disk accept %s` on the broker's host, and restart.", shellWord(w.Path))
 		accept, loss := run("disk", "accept", w.Path).On(b.ID), fmt.Sprintf("the records that only the other disk has, in %d log(s)", w.Logs)
 		fixes := []fix{lossless("", manual("list the disk that was given up in log.dirs").On(b.ID), restart), lossy("that disk is lost", loss, accept, restart)}
 		if w.Missing != "" {
-			last, then := restart, " and restart the broker"
+			last, then := restart, ", and restart the broker"
 			if w.Reopens {
 				last, then = wait("the broker reopens the disk"), ": the broker needs no restart"
 			}
 			fixes = []fix{lossless("", manual("mount "+w.Missing).On(b.ID), last), lossy("that disk is lost", loss, manual("remove "+w.Missing+" from log.dirs").On(b.ID), restart)}
-			remedy = fmt.Sprintf("Mount %s%s. If it is lost for good, remove it from log.dirs and restart; records that only it has are then lost.", w.Missing, then)
+			remedy = fmt.Sprintf("Mount %s, which `ringlog disk list` shows as offline%s.", w.Missing, then)
 			if w.Doubted {
 				fixes = append(fixes, lossy(w.Path+" was not restored from a backup or snapshot", "nothing if that is so, and otherwise "+loss, accept, restart))
-				remedy += fmt.Sprintf(" If %s was not restored from a backup or snapshot, run `ringlog disk accept %s` and restart to serve its logs meanwhile.", w.Path, shellWord(w.Path))
+				remedy = fmt.Sprintf("Mount %s%s (or, if nothing was restored, run `ringlog disk accept %s` and restart to serve these logs meanwhile).", w.Missing, then, shellWord(w.Path))
 			}
 		}
 		found = append(found, finding{fmt.Sprintf("keeps %d log(s) on %s offline, because they may be outdated copies", w.Logs, w.Path), remedy, fixes})
@@ -129,8 +151,7 @@ func restoredDisk(broker int32, w Withheld) finding {
 		what = "a copy that may be older than the disk, whose last use did not end with a clean shutdown"
 	}
 	return finding{fmt.Sprintf("keeps %d log(s) on %s offline, because it is %s", w.Logs, w.Path, what),
-		fmt.Sprintf("Stop the broker, mount the right disk and start it. If that disk is lost, run `ringlog disk accept %s` on the broker's host and restart. "+
-			"That loses %s and uses their offsets again, so consumers that have read them may skip new records.", shellWord(w.Path), loss), []fix{
+		fmt.Sprintf("Stop the broker and mount the right disk or, if that is lost, run `ringlog disk accept %s` on its host, then start it.", shellWord(w.Path)), []fix{
 			lossless("", do(features.ActionStop, broker), manual("mount the right disk at "+w.Path).On(broker), do(features.ActionStart, broker)),
 			lossy("that disk is lost", loss, run("disk", "accept", w.Path).On(broker), do(features.ActionRestart, broker))}}
 }
@@ -141,7 +162,7 @@ func duplicateLog(broker int32, copies []string) finding {
 		which = "the outdated ones of " + strings.Join(copies, " and ")
 	}
 	return finding{"keeps log " + path.Base(copies[0]) + " offline, because it is on several disks",
-		"Stop the broker, move " + which + " out of the logs directory, and start it. Keep what you move: it may have records that the remaining copy lacks.", []fix{
+		"Stop the broker, move " + which + " out of the logs directory, start it, and check what you moved with `ringlog dump`.", []fix{
 			lossy("", "the records that only the moved copy has, unless you export them from it",
 				do(features.ActionStop, broker), manual("move "+which+" out of the logs directory").On(broker), do(features.ActionStart, broker))}}
 }

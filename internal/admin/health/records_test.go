@@ -11,7 +11,6 @@ func TestRemediesKeepNamesAsOperands(t *testing.T) {
 	damage := Broker{Damage: []features.Damage{{Topic: "--json", State: features.DamageLost, TrimTo: 7, TrimDeletes: true}}}
 	for want, facts := range map[string]Facts{
 		"`ringlog topic trim --partition 0 --to 7 --yes -- --json`": {Brokers: []Broker{damage}},
-		"`ringlog dump --records --live -- --json-0`":               {Brokers: []Broker{damage}},
 		"`ringlog cluster elect --unclean -- --brokers other`":      {Partitions: []Partition{{Topic: "--brokers", Disputed: true}, {Topic: "other", Disputed: true}}},
 		"`ringlog disk accept '/disk 1'` on":                        {Brokers: []Broker{{Withheld: []Withheld{{Path: "/disk 1"}}}}},
 		"`ringlog disk accept '/disk 1'` and":                       {Brokers: []Broker{{Withheld: []Withheld{{Path: "/disk 1", Missing: "/b", Doubted: true}}}}},

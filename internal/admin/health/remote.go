@@ -7,9 +7,10 @@ import (
 	"ringlog/internal/base/features"
 )
 
-var remoteUnreadable = Rule{Kind: "tier-records-unreadable", Severity: Critical, Unhealthy: true, findings: func(b *Broker) (found []finding) {
+var remoteUnreadable = Rule{Kind: "tier-records-unreadable", Severity: Critical, Unhealthy: true, doc: "tiering.md#unreadable-records", findings: func(b *Broker) (found []finding) {
 	for _, f := range b.TierUnreadable {
-		found = append(found, finding{fmt.Sprintf("cannot read offsets %d to %d of %s-%d from tiered storage", f.From, f.To-1, f.Topic, f.Partition), remoteRemedy(f), remoteFixes(f)})
+		cause, remedy := explainRemoteFault(f)
+		found = append(found, finding{fmt.Sprintf("cannot read offsets %d to %d of %s-%d from tiered storage%s", f.From, f.To-1, f.Topic, f.Partition, when(cause != "", ": %s", cause)), remedy, remoteFixes(f)})
 	}
 	return found
 }}
@@ -17,14 +18,14 @@ var remoteUnreadable = Rule{Kind: "tier-records-unreadable", Severity: Critical,
 // TierStoreUnchecked is a problem that every startup with a tiered store has briefly.
 const TierStoreUnchecked Kind = "tier-store-unchecked"
 
-var remoteUnchecked = Rule{Kind: TierStoreUnchecked, Severity: Warning, Unhealthy: true,
+var remoteUnchecked = Rule{Kind: TierStoreUnchecked, Severity: Warning, Unhealthy: true, doc: "internals/problems.md#tiered-storage",
 	broker: func(_ *Facts, b *Broker) string {
 		return when(b.TierUnchecked, "has not finished comparing its tiered store with the metadata since it started")
 	},
 	fixes:  always(lossless("", wait("the broker has compared them")), lossless("its log says that tiered storage is unavailable", manual("restore access to the store"))),
-	remedy: "The store may have records that no topic serves. Wait. If this lasts, check the store, the network and the credentials: the broker's log has the error."}
+	remedy: "Wait, and if this lasts check access to the store with `ringlog tier status`."}
 
-var remoteIDChanged = Rule{Kind: "tier-cluster-id-changed", Severity: Warning, findings: func(b *Broker) []finding {
+var remoteIDChanged = Rule{Kind: "tier-cluster-id-changed", Severity: Warning, doc: "internals/problems.md#tiered-storage", findings: func(b *Broker) []finding {
 	if b.TierNewIDFile == "" {
 		return nil
 	}
@@ -33,8 +34,7 @@ var remoteIDChanged = Rule{Kind: "tier-cluster-id-changed", Severity: Warning, f
 	const setID = "set --cluster-id to the former id, which is the name of the broker's earlier directory in the store"
 	const loss = "the users, ACLs, settings and group offsets since the last reset, and access to what was uploaded under the new id"
 	reset := features.ResetStep(dir, "")
-	remedy := fmt.Sprintf("If it had tiered topics, stop it, %s, run %s, %s, and start it. That loses %s. Never use the id of another cluster that shares the store. "+
-		"If it had none, %s and restart.", aside, reset, setID, loss, dismiss)
+	remedy := fmt.Sprintf("If it had no tiered topic, %s and restart, and otherwise follow the steps in `ringlog cluster status --fixes`.", dismiss)
 	reset.Command = append(reset.Command, "--yes")
 	return []finding{{"lost its cluster id, and does not see what it uploaded to tiered storage before that", remedy, []fix{
 		lossless("it had no tiered topic", manual(dismiss).On(b.ID), do(features.ActionRestart, b.ID)),
@@ -42,20 +42,20 @@ var remoteIDChanged = Rule{Kind: "tier-cluster-id-changed", Severity: Warning, f
 	}}}
 }}
 
-func remoteRemedy(f features.RemoteFault) string {
-	const acceptLoss = "`ringlog tier take --accept-loss`, which drops what the store lacks."
+const storeAccessRemedy = "Check the store, the network and the credentials with `ringlog tier status`."
+
+func explainRemoteFault(f features.RemoteFault) (cause, remedy string) {
 	switch f.Cause {
 	case features.RemoteOutdated:
-		return "The store has a later state of the partition than the metadata, as after a restore. If no other copy of the cluster uses it, run `ringlog tier take`."
+		return "the store has a later state of the partition than the metadata", "If no other copy of the cluster uses the store, run `ringlog tier take`."
 	case features.RemoteMissing:
-		return fmt.Sprintf("The store lacks %s. Check the mount and ringlog.remote.url, or restore the object. If it is lost and no other copy of the cluster uses the store, run %s", f.Detail, acceptLoss)
+		return "the store lacks " + f.Detail, "Mount the store or restore the object or, if it is lost and no other copy of the cluster uses the store, run `ringlog tier take --accept-loss`."
 	case features.RemoteCorrupt:
-		return fmt.Sprintf("The object %s is corrupt or truncated. Restore it. Otherwise move it out of the store and run %s", f.Detail, acceptLoss)
+		return "the object " + f.Detail + " is corrupt or truncated", "Restore the object, or move it out of the store and run `ringlog tier take --accept-loss`."
 	case features.RemoteGap:
-		return fmt.Sprintf("They are in neither tier. If `ringlog tier held` lists them, the leader is copying them back. Otherwise consumers skip them after the next upload, which a new record starts unless remote.log.copy.disable is set. "+
-			"Or delete all records before the local ones with `ringlog topic trim %s --partition %d --to %d`.", f.Topic, f.Partition, f.To)
+		return "they are in neither tier", "Check whether `ringlog tier held` lists them, in which case the leader is copying them back."
 	}
-	return fmt.Sprintf("Check the store, the network and the credentials: %s", f.Detail)
+	return f.Detail, storeAccessRemedy
 }
 
 func remoteFixes(f features.RemoteFault) []fix {

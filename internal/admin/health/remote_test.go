@@ -9,17 +9,17 @@ import (
 
 func TestUnreadableRemoteRecordsHaveARemedyForEachCause(t *testing.T) {
 	for cause, want := range map[features.RemoteCause]string{
-		features.RemoteUnavailable: "credentials: detail",
+		features.RemoteUnavailable: "storage: detail",
 		features.RemoteOutdated:    "`ringlog tier take`",
 		features.RemoteMissing:     "`ringlog tier take --accept-loss`",
 		features.RemoteCorrupt:     "move it out of the store",
-		features.RemoteGap:         "`ringlog topic trim TOPIC --partition 1 --to 8`",
+		features.RemoteGap:         "TOPIC-1 from tiered storage: they are in neither tier",
 	} {
 		b := Broker{TierUnreadable: []features.RemoteFault{{Topic: "secret", Partition: 1, To: 8, Cause: cause, Detail: "detail"}}}
 		hidden := b
 		hidden.HideTopics(func(string) bool { return false })
 		p := Judge(Facts{Brokers: []Broker{hidden}})[0]
-		if !p.Unhealthy || !strings.Contains(p.Remedy, want) || b.TierUnreadable[0].Topic != "secret" {
+		if checkShape(t, p); !p.Unhealthy || !strings.Contains(p.Summary+p.Remedy, want) || b.TierUnreadable[0].Topic != "secret" {
 			t.Errorf("%s: %+v", cause, p)
 		}
 	}

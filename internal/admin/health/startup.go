@@ -15,7 +15,7 @@ const StartupWaiting Kind = "startup-waiting"
 
 const discardLastCopies = "ringlog.discard.last.copies=true"
 
-var startupWaitingRule = Rule{Kind: StartupWaiting, Severity: Critical, Unhealthy: true, Gathered: true, problems: func(f *Facts) []Problem {
+var startupWaitingRule = Rule{Kind: StartupWaiting, Severity: Critical, Unhealthy: true, doc: "recovery.md#nodes-that-wait-at-startup", Gathered: true, problems: func(f *Facts) []Problem {
 	reports := slices.Clone(f.Waits)
 	for _, b := range f.Brokers {
 		if b.Waiting != nil {
@@ -30,7 +30,7 @@ var startupWaitingRule = Rule{Kind: StartupWaiting, Severity: Critical, Unhealth
 
 // WaitRemedy is what one waiting node can advise from its own report.
 func WaitRemedy(report features.StartupWait) string {
-	return waitProblems([]features.StartupWait{report}, false)[0].Remedy
+	return startupWaitingRule.find(&Facts{Brokers: []Broker{{Waiting: &report}}})[0].Advice()
 }
 
 // waitProblems returns a problem for each node that needs an approval, and one for all others. hasController is set if
@@ -56,10 +56,9 @@ func approvalProblem(r features.StartupWait) Problem {
 		manual("if the node's log says that a user has the bootstrap password, change it unless it was never revoked").On(r.NodeID),
 		manual("check that no revoked password or permission is back; after a change, get the new setting from ringlog cluster status"),
 		manual("set "+r.Approval).On(r.NodeID), features.Step{Action: features.ActionRestart}.On(r.NodeID))
-	reason := cmp.Or(r.Reason, "the cluster has users or ACLs of its own: read the reason in its log, check ringlog user list and ringlog acl list, and restart it with --set "+r.Approval)
 	return Problem{Broker: &r.NodeID, Fixes: []features.Fix{fix},
-		Summary: fmt.Sprintf("node %d waits at startup for a review of the users and ACLs", r.NodeID),
-		Remedy:  "The node has lost its metadata and the cluster does not know its logs. It waits because " + reason + "."}
+		Summary: fmt.Sprintf("node %d waits at startup for a review of the users and ACLs, because it has lost its metadata and the cluster does not know its logs", r.NodeID),
+		Remedy:  "Read the reason in its log, check the ACLs and `ringlog user list` for revoked access, and restart it with --set " + r.Approval + "."}
 }
 
 // waits is what the reports of waiting nodes say together.
@@ -109,35 +108,32 @@ func (w waits) problem(hasController bool) (p Problem) {
 	}
 	p.Summary += fmt.Sprintf(" (node %d: %s)", ids[0], strings.ReplaceAll(w.reports[0].Reason, "\n", "; "))
 
-	var remedies []string
+	lead := "If "
 	add := func(fix features.Fix, remedy string) {
-		p.Fixes, remedies = append(p.Fixes, fix), append(remedies, "If "+fix.When+", "+remedy+".")
+		p.Fixes, p.Remedy = append(p.Fixes, fix), lead+fix.When+", "+remedy+"."
 	}
 	if len(w.silent) > 0 {
-		start := "start the nodes at " + strings.Join(w.silent, ", ") + ", and check their mounts and the network"
-		add(lossless("the absent nodes can return", manual(start)), start)
+		nodes := "the nodes at " + strings.Join(w.silent, ", ")
+		p.Fixes = []fix{lossless("the absent nodes can return", manual("start "+nodes+", and check their mounts and the network"))}
+		lead = "Start " + nodes + " or, if "
 	}
 	switch {
 	case !slices.ContainsFunc(w.reports, func(r features.StartupWait) bool { return !strings.Contains(r.Reason, discardLastCopies) }):
 		const mount, discard = "check the mounts of the waiting nodes, and start the other replicas", "start each waiting node once with --set " + discardLastCopies
-		add(lossless("their disks or the other replicas can return", manual(mount)), mount)
-		add(lossy("their disks are lost for good", "the records that only those disks had", manual(discard)), discard+"; that loses what only those disks had")
+		p.Fixes = append(p.Fixes, lossless("their disks or the other replicas can return", manual(mount)))
+		lead = "Check their mounts and start the other replicas or, if "
+		add(lossy("their disks are lost for good", "the records that only those disks had", manual(discard)), "give up what only those disks had with `ringlog serve --set "+discardLastCopies+"`, once")
 	case hasController || len(w.with(features.HoldsQuorum)) > 0:
 		const follow = "do what the reason in each waiting node's log says, without discarding anything"
-		add(lossless("a quorum is running and does not admit them", manual(follow)), follow)
+		add(lossless("a quorum is running and does not admit them", manual(follow)), "do what their logs and `ringlog doctor` say, without discarding anything")
 	case len(w.with(features.HoldsMetadata)) > 0:
-		add(w.recovery(), "stop all nodes, run `ringlog cluster recover --dry-run --data-dir "+features.DataDirs+"` on each broker and controller, repeat it without `--dry-run` on the one with the highest term and index "+
-			"and with `--join` on the others that have data, and start all nodes with the recovered one in their peers; that loses what the recovered node lacks")
+		add(w.recovery(), "stop all nodes and choose the one to recover with `ringlog cluster recover --dry-run --data-dir "+features.DataDirs+"`")
 	case len(w.with(features.HoldsUnreadable)) > 0:
-		const prefer = "If any broker or controller has intact metadata, stop all nodes, run `ringlog cluster recover --data-dir " + features.DataDirs + "` on it, and start all nodes with it in their peers."
-		remedies = append(remedies, prefer)
-		add(w.reset(), "stop all nodes, run "+features.ResetStep(w.reports[0].Directory, w.reports[0].Peers).String()+" on each that has data, with its own directory, and start all nodes; "+
-			"that keeps the logs and loses users, ACLs, settings and group offsets")
+		add(w.reset(), "stop all nodes and run "+features.ResetStep(w.reports[0].Directory, w.reports[0].Peers).String()+" on each, which loses users, ACLs, settings and group offsets")
 	default:
 		const correct = "correct the peers of every node, which must list exactly the founding nodes, and restart them"
-		add(lossless("a node in peers is gone for good, or has another address", manual(correct)), correct)
+		add(lossless("a node in peers is gone for good, or has another address", manual(correct)), "restart every node with exactly the founding nodes in `ringlog serve --peers PEERS`")
 	}
-	p.Remedy = strings.Join(remedies, " ")
 	return p
 }
 

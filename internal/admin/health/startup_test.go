@@ -28,6 +28,7 @@ func TestWaitingNodesGetTheLeastDestructiveFix(t *testing.T) {
 		"a founder is absent":     {[]Broker{node(1, empty, 0, others{2: empty}, "c:1")}, "correct the peers", false},
 	} {
 		p := startupWaitingRule.find(&Facts{Brokers: c.brokers})[0]
+		checkShape(t, p)
 		last := p.Fixes[len(p.Fixes)-1]
 		if !strings.Contains(last.String(), c.want) || last.LosesData != c.loses {
 			t.Errorf("%s: %v, loses data: %t", name, last, last.LosesData)
@@ -54,7 +55,7 @@ func TestWaitsInARunningClusterHaveLosslessFixes(t *testing.T) {
 			t.Errorf("loses data: %v", fix)
 		}
 	}
-	if remedy := WaitRemedy(review); strings.Contains(remedy, "recover") {
+	if remedy := WaitRemedy(review); strings.Contains(remedy, "cluster recover") {
 		t.Errorf("the node logs: %s", remedy)
 	}
 }

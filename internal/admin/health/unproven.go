@@ -6,23 +6,21 @@ import (
 	"ringlog/internal/base/features"
 )
 
-var filesKept = Rule{Kind: "batches-kept", Severity: Warning,
+var filesKept = Rule{Kind: "batches-kept", Severity: Warning, doc: "recovery.md#kept-files",
 	broker: func(_ *Facts, b *Broker) string {
 		if len(b.KeptFiles) == 0 {
 			return ""
 		}
 		return fmt.Sprintf("keeps batches that recovery could not give to a log in %d file(s), such as %s", len(b.KeptFiles), b.KeptFiles[0])
 	},
-	remedy: "A crash interrupted their write, or a journal was corrupt or missing; in that case they may have been acknowledged. " +
-		"On the broker's host, `ringlog dump --live --records FILE` shows a file named kept-*.spill. Delete the files when you no longer need them."}
+	remedy: "Read each file with `ringlog dump --live --records FILE` on the broker's host, and delete it when you no longer need it."}
 
 func unprovenLogs(b *Broker) (found []finding) {
 	for _, d := range b.Disks {
 		if d.Unproven && b.FailedLogs > withheldCount(b) {
 			found = append(found, finding{
 				fmt.Sprintf("has logs on %s that may lack their last records, because a commit journal was missing or damaged", d.Path),
-				fmt.Sprintf("Start all other brokers: a log with an intact replica is copied again. Otherwise restore a complete copy of the directory, or run "+
-					"`ringlog disk accept --log-ends %s` on the broker's host and restart. Acknowledged records may then be lost, and their offsets used again.",
+				fmt.Sprintf("Start all other brokers or, without a replica or a complete backup, run `ringlog disk accept --log-ends %s` on the broker's host and restart.",
 					shellWord(d.dataDir())),
 				[]fix{lossless("another broker has a replica", manual("start all other brokers"), wait("the logs are copied again")),
 					lossy("there is no other replica and no complete backup", "the records that only the journal had, whose number is unknown",

@@ -10,9 +10,8 @@ import (
 // unreachableNamedMax bounds the brokers whose reports a summary lists.
 const unreachableNamedMax = 10
 
-var unreachableRule = Rule{Kind: "brokers-unreachable", Severity: Critical, Unhealthy: true, cluster: unreachableBrokers, fixes: unreachableFixes,
-	remedy: "They run and reach the controller, but cannot replicate from each other. Check firewalls, routes, certificates and the advertised peer addresses. " +
-		"Meanwhile leaders give way to in-sync replicas that enough others can reach. If partitions stay below min.insync.replicas, stop the broker that is cut off."}
+var unreachableRule = Rule{Kind: "brokers-unreachable", Severity: Critical, Unhealthy: true, doc: "recovery.md#a-broker-is-cut-off", cluster: unreachableBrokers, fixes: unreachableFixes,
+	remedy: "Check the firewalls, routes, certificates and peer addresses between them, starting with `ringlog doctor` on their hosts."}
 
 func unreachableBrokers(f *Facts) []string {
 	var reports []string

@@ -279,7 +279,8 @@ func TestGapSetsAsideWhatAReplicaCannotSupply(t *testing.T) {
 	_, _ = s.exec(append(s.argv("consume orders --until end"), "--timeout", "1s"))
 
 	const holder = "Broker 1 may have records there that cannot be used safely"
-	if remedy := s.awaitRemedy("records-unreadable", "accept-gap"); !strings.Contains(remedy, holder) {
+	s.awaitRemedy("records-unreadable", "accept-gap")
+	if remedy, _ := s.exec(s.argv("cluster status")); !strings.Contains(remedy, holder) {
 		t.Errorf("the remedy: %s", remedy)
 	}
 	if output, _ := s.exec(s.argv("cluster status --json")); strings.Contains(strings.ToLower(output), "no copy has offsets 2") {

@@ -280,8 +280,8 @@ func TestAcceptedLossOfEveryReplicaSetsTheirOtherRecordsAside(t *testing.T) {
 	s.eventually("cluster accept-loss t --yes", "Brought back 1 partition")
 	s.eventually("cluster accept-loss single --yes", "Brought back 1 partition")
 	must(t, s.AwaitInSync(t.Context()))
-	s.eventually("cluster status", "broker 2 keeps")
-	s.eventually("cluster status", "broker 3 keeps")
+	s.eventually("cluster status --json", "broker 2 keeps")
+	s.eventually("cluster status --json", "broker 3 keeps")
 	s.fails(s.argv("salvage replay --all --execute"), "corrupt records were left out") // each entry lacks a segment
 	s.eventually("cluster status", "is healthy")
 	s.produceToEach("t", 1, "last")
@@ -311,7 +311,7 @@ func TestReplicaThatMissedAPartialAcceptanceSetsItsRecordsAside(t *testing.T) {
 	s.eventually("cluster accept-loss t --yes --partial", "Brought back 1 partition")
 	must(t, s.Start(t.Context()))
 	must(t, s.AwaitInSync(t.Context()))
-	s.eventually("cluster status", "broker 3 keeps")
+	s.eventually("cluster status --json", "broker 3 keeps")
 	s.run("salvage replay --all --execute", "")
 	s.produceToEach("t", 1, "last")
 	if got := len(s.valuesFrom("t", map[int32]kgo.Offset{0: kgo.NewOffset().At(0)})); got != fourSegments+1 {
@@ -365,7 +365,7 @@ func TestAcceptedLossUsesLogsThatWereGivenUp(t *testing.T) {
 				t.Errorf("read %d records, and %d are intact on some replica", got, intact)
 			}
 			if partial {
-				s.eventually("cluster status", "broker 3 keeps")
+				s.eventually("cluster status --json", "broker 3 keeps")
 			}
 		})
 	}

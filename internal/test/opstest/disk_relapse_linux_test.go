@@ -145,9 +145,8 @@ func TestStatusSaysWhyARecoveryFails(t *testing.T) {
 	if s.sendOnce("orders") == nil {
 		t.Fatal("a record was acknowledged without a write")
 	}
-	if remedy := s.awaitRemedy("disk-offline", "cannot reopen it"); !strings.Contains(remedy, ".checkpoint") {
-		t.Errorf("the remedy does not name the file: %s", remedy)
-	}
+	s.awaitRemedy("disk-offline", "cannot reopen it")
+	s.awaitRemedy("disk-offline", ".checkpoint")
 	faulty.Heal()
 	s.eventually("cluster status", "is healthy")
 	must(t, s.sendOnce("orders"))

@@ -167,7 +167,7 @@ func TestDiskReturnsAfterItsMountPointWasUsed(t *testing.T) {
 	must(t, os.Rename(stale[0], first+".stale"))
 	setDisks(n, first, second, second+".hidden")
 	must(t, n.Start(t.Context()))
-	s.awaitRemedy("logs-unlisted", "cluster logs adopt")
+	s.awaitRemedy("logs-unlisted", "cluster logs list")
 	s.run("cluster logs adopt later", "")
 	s.eventually("cluster status", "is healthy")
 	for topic, records := range map[string]int{"orders": 20, "later": 10, "hidden": 5} {

@@ -30,7 +30,7 @@ func (s *site) expectDisputesEverywhere(count int) {
 					return fmt.Errorf("it lacks %q", part)
 				}
 			}
-			if strings.Contains(string(text), "Replicas catch up") {
+			if strings.Contains(string(text), "shows as out of sync") {
 				return fmt.Errorf("it says that replicas catch up")
 			}
 			return err

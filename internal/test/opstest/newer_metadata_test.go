@@ -29,11 +29,15 @@ func (s *site) local(line string) (string, error) {
 func (s *site) awaitConflict(nodes ...*devcluster.Node) (commands []string) {
 	s.t.Helper()
 	for _, n := range nodes {
-		s.eventually("cluster status", "discard --data-dir "+n.DataDir)
+		s.eventually("cluster status --fixes", "discard --data-dir "+n.DataDir)
 	}
-	output, err := s.exec(s.argv("cluster status"))
+	output, err := s.exec(s.argv("cluster status --fixes"))
 	if err == nil || !strings.Contains(output, heldSummary) {
 		s.t.Fatalf("status: %v\n%s", err, output)
+	}
+	plain, _ := s.exec(s.argv("cluster status"))
+	if s.t.Log(plain); strings.Count(plain, "See docs/recovery.md#newer-metadata") > 1 {
+		s.t.Error("the conflicts are not grouped")
 	}
 	for _, match := range regexp.MustCompile("`ringlog ([^`]*)`").FindAllStringSubmatch(output, -1) {
 		commands = append(commands, match[1])
@@ -125,7 +129,7 @@ func TestRunbookControllersReturnFromSnapshots(t *testing.T) {
 	s.block("controllers.md#restored-controllers/2", s.Nodes[1]).run("")
 	must(t, s.Start(t.Context()))
 	s.expect(s.written)
-	s.run("cluster status", "broker 2 has 2 left-over log(s)")
+	s.run("cluster status --json", "broker 2 has 2 left-over log(s)")
 	if kept, _ := filepath.Glob(raftctl.Path(s.Nodes[0].DataDir) + ".discarded-*"); len(kept) != 1 {
 		t.Errorf("copies of the discarded metadata: %v", kept)
 	}
@@ -257,7 +261,7 @@ func TestOneRestoredNodeRepairsItselfAndReportsLeftOverLogs(t *testing.T) {
 		prepare()
 		must(t, node.Start(t.Context()))
 		s.expect(s.written)
-		s.run("cluster status", "broker 3 has 1 left-over log(s)")
+		s.run("cluster status --json", "broker 3 has 1 left-over log(s)")
 	}
 }
 

@@ -91,7 +91,7 @@ func TestRetiredDirectoryBringsBackAnOfflinePartition(t *testing.T) {
 	mount()
 	s.recover(third, "--join")
 	must(t, third.Start(t.Context()))
-	s.eventually("cluster status", "the former logs on broker 3")
+	s.eventually("cluster status --fixes", "the former logs on broker 3")
 	s.run("cluster accept-loss --yes", "")
 	s.expect(s.written)
 	s.expectRecords("single", 3)

@@ -36,7 +36,7 @@ func TestDeletionReachesANodeThatWasDownOrRestored(t *testing.T) {
 	must(t, node.Start(t.Context()))
 	s.expect(s.written)
 	awaitProbe(t, node, "/metrics", 200, "ringlog_metadata_tombstones 0")
-	s.run("cluster status", "broker 3 has 1 left-over log(s)") // that of first, whose tombstone is gone
+	s.run("cluster status --json", "broker 3 has 1 left-over log(s)") // that of first, whose tombstone is gone
 }
 
 // Only its disk shows that node 1 has served the topic after the deletion.

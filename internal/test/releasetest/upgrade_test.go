@@ -184,7 +184,7 @@ func testFinalization(t *testing.T, u upgrade) {
 	if status := o.expectLevel(u.level, true); status.Brokers[0].SupportedLevel != levelMax || status.Brokers[0].Version == "" || status.Brokers[3].SupportedLevel != u.level || status.Brokers[3].Quorum != "observer" {
 		t.Errorf("node 1: %+v, node 4: %+v", status.Brokers[0], status.Brokers[3])
 	}
-	o.awaitOutput("cluster status", true, "is pending: upgrade every node, then run ringlog cluster upgrade finalize")
+	o.awaitOutput("cluster status", true, "is pending")
 
 	const finalize = "cluster upgrade finalize"
 	older := fmt.Sprintf("runs an older version (feature level %d);", u.level)
