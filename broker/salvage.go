@@ -79,7 +79,7 @@ func (s *salvager) Reclaim(disk int, freeBytes int64) {
 	})
 }
 
-// run maintains the store until the broker closes. Moves have their own goroutine, because they can take long.
+// run maintains the store until the broker closes. Moves and searches have their own goroutines, because they can take long.
 func (s *salvager) run() {
 	b := s.broker
 	if store, isEngine := b.engine.(*engine.Engine); isEngine && len(b.disks()) > 1 {
@@ -89,12 +89,28 @@ func (s *salvager) run() {
 			}
 		})
 	}
+	b.reconciler.retry.Go(func() {
+		search := salvage.ResendSearch{Store: s.store, Replica: s.replicaOf}
+		for ; b.closing.Err() == nil; sleep(b.closing, salvageInterval) {
+			search.Advance(b.closing)
+		}
+	})
 	for ; b.closing.Err() == nil; sleep(b.closing, salvageInterval) {
 		s.store.SettleTails(b.closing, s.judgeTail)
 		s.store.DropTopics(b.topicDeleted)
 		s.store.Expire()
 		b.deletions.prune()
 	}
+}
+
+// replicaOf implements salvage.ResendSearch.Replica.
+func (s *salvager) replicaOf(e salvage.Entry) *salvage.OpenLog {
+	topic, err := s.broker.Topic([]byte(e.Topic))
+	log := topic.localLog(e.Partition)
+	if err != nil || log == nil || topic.ID != e.TopicID {
+		return nil
+	}
+	return s.broker.openForSalvage(log)
 }
 
 // KeptFiles returns the paths of the files in which recovery has left batches to the operator. It does no I/O.
