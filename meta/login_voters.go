@@ -6,6 +6,7 @@ import (
 	"slices"
 )
 
+// Only release 952a6aa proposes these commands. Later releases apply them, and keep the state for its brokers.
 const (
 	kindAssignLoginVoters  commandKind = 199
 	kindWithdrawLoginVoter commandKind = 200

@@ -13,6 +13,7 @@ import (
 	"ringlog/internal/cluster"
 	"ringlog/internal/cluster/controller"
 	"ringlog/internal/cluster/peer"
+	"ringlog/internal/security/kerberos"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -140,18 +141,13 @@ func (s *Server) listenPeers(ctx context.Context) error {
 		c.Logger.Warn("the peer port is open to other machines, without encryption or authentication", "address", listener.Addr().String())
 	}
 	session := c.millis("broker.session.timeout.ms")
-	noteRollback := s.rollbackWatcher(conflicts)
 	options := cluster.Options{
 		Self:     peer.Identity{NodeID: c.nodeID, DirectoryID: s.identity.directoryID, Address: p.advertise(p.listen).String()},
 		Listener: listener, TLS: c.peerTLS, Seeds: p.seeds, Founding: p.founding, Voters: p.voters, Fatal: s.leaveCluster, Logger: c.Logger,
 		Stored: s.stored, Access: s.sharePeerPort(listener.Addr()),
 		Conflicts: conflicts, Waiting: s.noteWait,
-		ConflictsChanged: func(reports []cluster.ConflictReport) error {
-			noteRollback(reports)
-			return s.applyConflictReports(reports)
-		},
-		VoteOnLogin:       s.voteOnLogin,
-		LoginHistory:      s.replays.History,
+		ConflictsChanged:  s.applyConflictReports,
+		Replays:           cmp.Or(c.authority.Replays, kerberos.NewReplayCache()),
 		Role:              c.clusterRole(),
 		Settings:          c.sharedSettings(),
 		Security:          s.guard,

@@ -25,7 +25,7 @@ var errNotBroker = errors.New("this node is a dedicated controller")
 func (s *Server) startController(ctx context.Context) (*Server, error) {
 	for _, step := range []func(context.Context) error{
 		blame("data-dir", s.openDirectory), s.readStoredMetadata, s.checkStoredSecurity, s.openSecurity, s.checkPeerCertificate, blame("admin-addr", s.openControllerAdmin),
-		s.findCluster, s.shareReplays, s.openController, s.protectKeptLogs, s.loadForeignDeletions, s.checkRestoredTokens, s.registerController, s.openControllerEndpoint,
+		s.findCluster, s.openController, s.protectKeptLogs, s.loadForeignDeletions, s.checkRestoredTokens, s.registerController, s.openControllerEndpoint,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, s.abandonStart(ctx, err)
@@ -33,7 +33,6 @@ func (s *Server) startController(ctx context.Context) (*Server, error) {
 	}
 	go s.watchDirectory()
 	go s.watchCertificates()
-	go s.watchReplays()
 	logqueue.Of(s.config.Logger).Flush(time.Second)
 	s.started.Store(true)
 	s.state.Store(int32(stateReady))

@@ -113,6 +113,12 @@ func formatIdentity(dir string, nodeID int32, random io.Reader) (identity, error
 	return id, id.write(dir)
 }
 
+// Release 952a6aa kept its Kerberos replay cache in these files. They are left for a rollback, and never read.
+const (
+	kerberosReplayName = "kerberos.replay"
+	kerberosStateName  = "kerberos.replay.state"
+)
+
 // harmless names what may lie in a directory that nobody has formatted: our lock,
 // and what an unfinished write of the properties left. datadir.Read omits the file system's own entries.
 func harmless(name string) bool {

@@ -10,7 +10,6 @@ import (
 	"sync"
 
 	"ringlog/internal/cluster"
-	"ringlog/internal/cluster/peer"
 	"ringlog/meta"
 )
 
@@ -197,7 +196,7 @@ func (s *Server) checkReturnedSecurity(dir string) error {
 }
 
 // checkStoredSecurity runs before any port is served.
-func (s *Server) checkStoredSecurity(ctx context.Context) error {
+func (s *Server) checkStoredSecurity(context.Context) error {
 	c := s.config
 	approvals, err := parseApprovals(c.value(meta.RemoveSecurityConfig))
 	if err != nil {
@@ -206,13 +205,8 @@ func (s *Server) checkStoredSecurity(ctx context.Context) error {
 	policy := securityPolicy{c.boolean(meta.KeepSecurityConfig), c.protections(), approvals}
 	s.guard = &securityGuard{node: c.nodeID, policy: policy, save: s.securitySaver()}
 	copies, err := s.readSecurityFiles()
-	if err == nil {
-		err = s.guard.load(copies, cmp.Or(s.stored, meta.NewImage()))
+	if err != nil {
+		return err
 	}
-	if err != nil && s.stored != nil {
-		member, _ := s.stored.Member(c.nodeID)
-		self := peer.Identity{ClusterID: s.identity.clusterID, NodeID: c.nodeID, Address: member.PeerAddress}
-		cluster.SendSecurityRecords(ctx, cluster.Options{Self: self, Stored: s.stored, TLS: c.peerTLS, Access: c.peerAccess, Logger: c.Logger})
-	}
-	return err
+	return s.guard.load(copies, cmp.Or(s.stored, meta.NewImage()))
 }

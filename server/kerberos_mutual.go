@@ -23,8 +23,6 @@ func (r *resolved) exposedKerberosPorts() []*endpoint {
 	return slices.DeleteFunc(ports, func(e *endpoint) bool { return e == nil || !e.guard.ExposesKerberosLogins() })
 }
 
-func (r *resolved) exposesKerberosLogins() bool { return len(r.exposedKerberosPorts()) > 0 }
-
 // remoteKerberosPorts returns the exposed ports whose logins may cross a network.
 func (r *resolved) remoteKerberosPorts() []*endpoint {
 	return slices.DeleteFunc(r.exposedKerberosPorts(), func(e *endpoint) bool {
@@ -58,7 +56,7 @@ func (r *resolved) kerberosWarnings() (all []SettingWarning) {
 	}
 	for _, e := range r.remoteKerberosPorts() {
 		all = append(all, SettingWarning{Setting: security.KerberosMutual, Problem: "listener " + e.name + " has no TLS and accepts Kerberos logins without mutual authentication",
-			Consequence: "an eavesdropper can use such a login before it arrives, in another cluster with the same key, or after an undetected loss of replay records",
+			Consequence: "an eavesdropper can use such a login before it arrives, at another broker with the same key, or after a restart if the client's clock is ahead",
 			Remedy:      remedy})
 	}
 	return all

@@ -70,8 +70,8 @@ func TestKerberosWithoutTLSNeedsChoice(t *testing.T) {
 			continue
 		}
 		warnings := fmt.Sprint(r.warnings(t.Context()))
-		if r.exposesKerberosLogins() != test.exposed || !strings.Contains(warnings, test.warning) || strings.Contains(warnings, security.KerberosMutual) != (test.warning != "") {
-			t.Errorf("%s: exposed: %t; warnings: %s", test.settings, r.exposesKerberosLogins(), warnings)
+		if exposed := len(r.exposedKerberosPorts()) > 0; exposed != test.exposed || !strings.Contains(warnings, test.warning) || strings.Contains(warnings, security.KerberosMutual) != (test.warning != "") {
+			t.Errorf("%s: exposed: %t; warnings: %s", test.settings, exposed, warnings)
 		}
 	}
 }

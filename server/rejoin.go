@@ -73,11 +73,7 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 		if !held { // from here on the node reports what else keeps it from joining
 			s.hold.release()
 		}
-		options := cluster.RejoinOptions{Preview: preview}
-		if !preview && (forked || markedForRejoin(dir) || mayLackLogins(quorum, stored.Committed)) { // a marked node has not compared Raft logs
-			options.LostLoginMinutes = stored.Image.LatestLoginMinutes()
-		}
-		snapshot, err := s.fetchMetadata(ctx, options, held)
+		snapshot, err := s.fetchMetadata(ctx, cluster.RejoinOptions{Preview: preview}, held)
 		if err == nil {
 			if quorum, err = meta.DecodeImage(snapshot.Image); err != nil {
 				return err

@@ -215,9 +215,6 @@ func (s *Server) openSecurity(ctx context.Context) (err error) {
 	} else if c.isSecure() {
 		c.authority.Audit = &security.Audit{Logger: c.Logger, BrokerLogger: brokerLogger}
 	}
-	if err := s.openReplays(); err != nil {
-		return inSetting("opening the Kerberos replay cache", err)
-	}
 	for _, e := range append(c.clientEndpoints(), &endpoint{guard: c.adminSecurity}) {
 		if e.guard != nil && err == nil {
 			err = e.guard.LoadKeys(ctx)

@@ -414,61 +414,30 @@ func TestSecurityEndsTheWaitOfAMetadataConflict(t *testing.T) {
 func TestSecurityOfALateMemberStopsARestoredVoter(t *testing.T) {
 	testenv.SoakOnly(t)
 	const open, secured = "PLAINTEXT", "SASL_PLAINTEXT"
-	for _, late := range []string{open, secured} {
-		t.Chdir(t.TempDir())
-		config := keptSecurityPair(t)
-		voter := start(t, config(0, open))
-		member := start(t, config(1, open))
-		stop(t, voter)
-		mustSucceed(t, os.CopyFS("backup", os.DirFS("0")))
-		voter = start(t, config(0, secured))
-		waitUntil(t, "the voter's record", func() bool { return len(member.controller.Image().RecordedProtections(0)) > 0 })
-		if len(member.failed) > 0 {
-			t.Fatalf("turning security on has stopped a running node: %v", <-member.failed)
-		}
-		stop(t, member)
-		stop(t, voter)
-		mustSucceed(t, errors.Join(os.RemoveAll("0"), os.Rename("backup", "0")))
-
-		voter = start(t, config(0, open))
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		_, err := Start(ctx, config(1, late))
-		if cancel(); len(voter.failed) == 0 || !errors.Is(<-voter.Failed(), cluster.ErrSecurityRemoved) {
-			t.Fatalf("the voter still runs after a member with %s has started: %v", late, err)
-		}
-		stop(t, voter)
-		if _, err := Start(t.Context(), config(0, open)); !errors.Is(err, cluster.ErrSecurityRemoved) {
-			t.Fatalf("a restart has forgotten the record: %v", err)
-		}
-		stop(t, start(t, config(0, secured)))
-	}
-}
-
-func TestSecurityReachesAVoterRestoredWithAnOpenPeerPort(t *testing.T) {
-	testenv.SoakOnly(t)
 	t.Chdir(t.TempDir())
 	config := keptSecurityPair(t)
-	secured := func(node int) Config {
-		c := config(node, "PLAINTEXT")
-		mustSucceed(t, errors.Join(c.Set(protocolMapSetting, "PEER:SASL_PLAINTEXT"),
-			c.Set("listener.name.peer.plain.sasl.jaas.config", `org.apache.kafka.common.security.plain.PlainLoginModule required username="peer" password="0123456789abcdef0123";`)))
-		return c
-	}
-	stop(t, start(t, config(0, "PLAINTEXT")))
+	voter := start(t, config(0, open))
+	member := start(t, config(1, open))
+	stop(t, voter)
 	mustSucceed(t, os.CopyFS("backup", os.DirFS("0")))
-	voter := start(t, secured(0))
-	start(t, secured(1))
+	voter = start(t, config(0, secured))
+	waitUntil(t, "the voter's record", func() bool { return len(member.controller.Image().RecordedProtections(0)) > 0 })
+	if len(member.failed) > 0 {
+		t.Fatalf("turning security on has stopped a running node: %v", <-member.failed)
+	}
+	stop(t, member)
 	stop(t, voter)
 	mustSucceed(t, errors.Join(os.RemoveAll("0"), os.Rename("backup", "0")))
-	voter, err := Start(t.Context(), config(0, "PLAINTEXT"))
-	if err == nil {
-		defer stop(t, voter)
-		select {
-		case err = <-voter.Failed():
-		case <-time.After(time.Minute):
-		}
+
+	voter = start(t, config(0, open))
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	_, err := Start(ctx, config(1, secured))
+	if cancel(); len(voter.failed) == 0 || !errors.Is(<-voter.Failed(), cluster.ErrSecurityRemoved) {
+		t.Fatalf("the voter still runs after the member has started: %v", err)
 	}
-	if !errors.Is(err, cluster.ErrSecurityRemoved) {
-		t.Errorf("the restored voter: %v", err)
+	stop(t, voter)
+	if _, err := Start(t.Context(), config(0, open)); !errors.Is(err, cluster.ErrSecurityRemoved) {
+		t.Fatalf("a restart has forgotten the record: %v", err)
 	}
+	stop(t, start(t, config(0, secured)))
 }

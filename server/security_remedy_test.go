@@ -19,6 +19,13 @@ import (
 	"ringlog/raftctl"
 )
 
+// fixedWitness has the same record for every node.
+type fixedWitness peer.Recorded
+
+func (w fixedWitness) RecordedAt(string) peer.Recorded          { return peer.Recorded(w) }
+func (w fixedWitness) RecordedFor(peer.Identity) peer.Recorded  { return peer.Recorded(w) }
+func (fixedWitness) CheckRecorded(peer.Identity, peer.Recorded) {}
+
 func TestSecurityRemedyAfterAWrongRecord(t *testing.T) {
 	testenv.SoakOnly(t)
 	for _, level := range []meta.FeatureLevel{2, 3} {
@@ -26,14 +33,14 @@ func TestSecurityRemedyAfterAWrongRecord(t *testing.T) {
 		base := fmt.Sprintf("log.dirs=%s peer-addr=127.0.0.1:%d peers=1@127.0.0.1:%[2]d ", dir, porttest.Take(t, 1)[0])
 		plain := func(settings string) Config { return disksConfig(t, base+settings) }
 		s := start(t, plain(""))
-		clone := s.controller.Image()
-		for _, command := range []meta.Command{meta.RaiseLevel{Level: meta.LevelMax},
-			meta.RecordNodeSettings{ID: 1, DirectoryID: s.identity.directoryID, Settings: map[string]string{meta.ProtectionsSetting: "clients.sasl"}}} {
-			clone, _, _, _ = meta.Apply(clone, clone.Index+1, command)
-		}
-		send := func() {
-			cluster.SendSecurityRecords(t.Context(), cluster.Options{Self: peer.Identity{ClusterID: s.identity.clusterID, NodeID: 7, Address: "clone:1"}, Stored: clone})
-		}
+		member, _ := s.controller.Image().Member(1)
+		clone := peer.New(peer.Options{
+			Self: func() peer.Identity {
+				return peer.Identity{ClusterID: s.identity.clusterID, NodeID: 7, Address: "clone:1", Generation: s.controller.Image().Generation()}
+			},
+			Witness: fixedWitness{DirectoryID: member.DirectoryID, Address: member.PeerAddress, Protections: "clients.sasl"},
+		})
+		send := func() { _, _ = clone.Observe(t.Context(), member.PeerAddress, "probe") }
 		send()
 		waitUntil(t, "the node's failure", func() bool { return len(s.failed) > 0 })
 		failure := (<-s.Failed()).Error()

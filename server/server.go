@@ -24,7 +24,6 @@ import (
 	"ringlog/internal/gateway"
 	"ringlog/internal/mirror"
 	"ringlog/internal/security"
-	"ringlog/internal/security/kerberos"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -97,9 +96,6 @@ type Server struct {
 	addressLimits atomic.Pointer[addressLimits] // set before the listeners start
 	descriptors   descriptorBudget
 	storage       storageSettings
-
-	replays      *kerberos.ReplayCache        // nil on a standalone broker without GSSAPI
-	loginCluster atomic.Pointer[cluster.Node] // cluster, for logins that arrive during startup
 
 	// recordedLevel is the format version in ringlog.properties.
 	recordedLevel meta.FeatureLevel
@@ -214,7 +210,6 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		s.result = s.stopInTime(ctx)
 		s.config.auditQueue.Close()
 		_ = s.config.auditFile.Close() // may be nil
-		s.replays.Close()
 		s.state.Store(int32(stateStopped))
 	})
 	return s.result

@@ -89,7 +89,7 @@ func startOnce(ctx context.Context, config Config, diverged error) (*Server, err
 		blame(affinitySetting, s.planAffinity),
 		blame("memory", s.probeMemory), first, second, s.readStoredMetadata, s.checkStoredSecurity, s.openSecurity, s.checkPeerCertificate, s.checkMirrorFiles, blame("admin-addr", s.openAdmin), blame(nativeAddrSetting, s.probeNativePort),
 		s.probeAddedPorts,
-		s.findCluster, blame("data-dir", s.openDisks), s.openEngine, s.shareReplays, s.openController, s.protectKeptLogs, s.loadForeignDeletions, s.findLeftOverLogs, s.findRetiredLogs, s.loadDoubts, s.checkRestoredTokens, s.openBroker, s.bootstrapUser, blame("kafka-addr", s.openListener), s.openControllerEndpoint, s.settleInCluster, s.warnOfKerberosLevel,
+		s.findCluster, blame("data-dir", s.openDisks), s.openEngine, s.openController, s.protectKeptLogs, s.loadForeignDeletions, s.findLeftOverLogs, s.findRetiredLogs, s.loadDoubts, s.checkRestoredTokens, s.openBroker, s.bootstrapUser, blame("kafka-addr", s.openListener), s.openControllerEndpoint, s.settleInCluster,
 	} {
 		if err := step(ctx); err != nil {
 			return nil, s.abandonStart(ctx, err)
@@ -104,7 +104,6 @@ func startOnce(ctx context.Context, config Config, diverged error) (*Server, err
 	go s.watchDirectory() // a directory that does not answer holds up no stop
 	s.watchDisks()
 	go s.watchCertificates()
-	go s.watchReplays()
 	if s.cluster != nil {
 		s.background.Go(func() { s.broker.AlignInternalTopics(s.stopping) })
 	}

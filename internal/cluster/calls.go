@@ -25,7 +25,6 @@ type peerCalls struct {
 	approval  rpc.Stub[struct{}, string]
 	settings  rpc.Stub[struct{}, map[string]string]
 	tokens    rpc.Stub[tokenQuestion, bool]
-	login     rpc.Stub[loginRequest, bool]
 }
 
 func (c *peerCalls) init(n *Node) {
@@ -49,7 +48,7 @@ func (c *peerCalls) init(n *Node) {
 		return meta.InheritableSettings(n.options.Settings), nil
 	})
 	c.tokens = rpc.Handle(e, rpc.Tokens, n.serveTokens)
-	c.login = rpc.Handle(e, rpc.Login, n.serveLogin)
+	rpc.Handle(e, rpc.Login, n.serveLogin)
 	rpc.Handle(e, rpc.History, n.serveHistory)
 }
 

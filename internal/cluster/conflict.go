@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -145,7 +144,7 @@ func (n *Node) watchConflicts() {
 		if !failed && reflect.DeepEqual(current, known) {
 			continue
 		}
-		err := errors.Join(n.options.ConflictsChanged(current), n.assignLostLogins(n.ctx, n.attempt))
+		err := n.options.ConflictsChanged(current)
 		if known, failed = current, err != nil; failed {
 			n.warn.Warn("cannot record the metadata conflicts of other nodes", "error", err)
 		}

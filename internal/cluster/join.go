@@ -12,7 +12,6 @@ import (
 
 	"ringlog/internal/base/features"
 	"ringlog/internal/cluster/peer"
-	"ringlog/internal/security/kerberos"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -21,10 +20,8 @@ type joinRequest struct {
 	Voters            int32
 	DiscardLastCopies bool
 	Role              Role
-	// ClockMillis is the Unix time on the node. Older releases omit it.
+	// ClockMillis is the Unix time on the node. Only release 952a6aa reads it, and needs it once it has had Kerberos logins.
 	ClockMillis int64 `json:",omitempty"`
-	// LostLoginMinutes is described in RejoinOptions.
-	LostLoginMinutes []int64 `json:",omitempty"`
 	// Preview asks for the metadata without joining. Releases before feature level 3 admit the node all the same.
 	Preview bool `json:",omitempty"`
 	// Protections repeats those of the handshake, which the node has checked. Older releases omit it.
@@ -43,8 +40,6 @@ type joinResponse struct {
 	WrongRole bool // nor here
 	// NotFinalized rejects joinRequest.KeepsSecurity.
 	NotFinalized bool `json:",omitempty"`
-	// Logins is sent at any feature level, because a restore can lower the level.
-	Logins kerberos.Inheritance `json:",omitzero"`
 }
 
 var errEmptyDirectory = errors.New("the data directory is empty; check its mount and the node id, " +
@@ -179,7 +174,7 @@ func (n *Node) join(ctx context.Context, address string, options RejoinOptions) 
 		return nil, levelErr
 	}
 	request := joinRequest{Voters: n.options.Voters, DiscardLastCopies: n.options.DiscardLastCopies, Role: n.options.Role, Preview: options.Preview,
-		Protections: &member.Protections, KeepsSecurity: levelErr != nil, ClockMillis: time.Now().UnixMilli(), LostLoginMinutes: options.LostLoginMinutes}
+		Protections: &member.Protections, KeepsSecurity: levelErr != nil, ClockMillis: time.Now().UnixMilli()}
 	if err := peer.WriteJSON(conn, request); err != nil {
 		return nil, err
 	}
@@ -197,9 +192,6 @@ func (n *Node) join(ctx context.Context, address string, options RejoinOptions) 
 	case response.Rejection != "":
 		return nil, fmt.Errorf("joining through %s: %w", address, response.Rejection)
 	default:
-		if !options.Preview {
-			n.logins.inherited = response.Logins
-		}
 		return &response.Snapshot, nil
 	}
 }
@@ -226,8 +218,6 @@ func (n *Node) serveJoin(ctx context.Context, from peer.Identity, conn net.Conn)
 	if response.Snapshot, err = n.admit(ctx, from, request); err != nil {
 		response.Rejection, response.LastCopy, response.WrongRole = peer.Rejection(err.Error()), errors.Is(err, meta.ErrLastCopy), errors.Is(err, meta.ErrRole)
 		response.NotFinalized = errors.Is(err, ErrSecurityLevel)
-	} else {
-		response.Logins = n.loginHistory(time.Now()).Inheritance
 	}
 	return peer.WriteJSON(conn, response)
 }
@@ -259,12 +249,6 @@ func (n *Node) admit(ctx context.Context, node peer.Identity, request joinReques
 		return raftctl.Snapshot{}, err
 	}
 	if err := n.checkTokensVerified(ctx); err != nil {
-		return raftctl.Snapshot{}, err
-	}
-	if err := n.closeLostLogins(ctx, request.LostLoginMinutes); err != nil {
-		return raftctl.Snapshot{}, err
-	}
-	if err := n.prepareLoginsForJoin(ctx, supportedLevel(node), time.UnixMilli(request.ClockMillis)); err != nil {
 		return raftctl.Snapshot{}, err
 	}
 	if err := n.checkOtherCopies(ctx, node); err != nil && !request.DiscardLastCopies {

@@ -70,9 +70,6 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	if err := n.recordRole(ctx); err != nil {
 		return err
 	}
-	if err := n.withdrawLostLogins(ctx); err != nil {
-		return err
-	}
 	return n.shareSettings(ctx)
 }
 

@@ -63,10 +63,8 @@ type Options struct {
 	ConflictsChanged func([]ConflictReport) error
 	// Waiting, if set, is called repeatedly while the startup waits for other nodes, and with nil when that has ended.
 	Waiting func(*features.StartupWait)
-	// VoteOnLogin is kerberos.ReplayCache.Vote.
-	VoteOnLogin func(kerberos.Login) (isNew bool, err error)
-	// LoginHistory is kerberos.ReplayCache.History. It may be nil.
-	LoginHistory func(now time.Time) kerberos.History
+	// Replays records the Kerberos logins that older brokers report.
+	Replays *kerberos.ReplayCache
 	// Fatal is called when this process must stop because it was replaced or removed, or its metadata store failed.
 	Fatal  func(error)
 	Logger *slog.Logger
@@ -128,9 +126,7 @@ type Node struct {
 	strangers strangers
 	conflicts conflicts
 	approvals approvals
-	logins    logins
 	retiring  sync.Once
-	weakPeer  sync.Once  // the warning of sendSecurityRecord
 	admitting sync.Mutex // raft takes one membership change at a time
 
 	ctx     context.Context
@@ -166,9 +162,6 @@ func New(options Options) *Node {
 	n.caller = peer.NewCaller(func(ctx context.Context, node int32) (net.Conn, error) { return n.Dial(ctx, node, channelCall) })
 	n.running.Go(func() { n.transport.Serve(n.ctx, options.Listener) })
 	n.running.Go(n.watchRevision)
-	if options.TLS != nil || options.Access.Key != nil {
-		n.running.Go(n.watchRestoredPeers)
-	}
 	return n
 }
 

@@ -106,8 +106,6 @@ type RejoinOptions struct {
 	AnyGeneration bool
 	// Preview only fetches the metadata, for a comparison. It must not be installed.
 	Preview bool
-	// LostLoginMinutes had Kerberos logins in a history that the quorum lacks.
-	LostLoginMinutes []int64
 }
 
 // Rejoin returns current metadata for a member that discards its own and keeps its logs. It never founds a cluster.

@@ -15,7 +15,6 @@ import (
 	"ringlog/internal/cluster/controller"
 	"ringlog/internal/cluster/peer"
 	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/security/kerberos"
 	"ringlog/meta"
 	"ringlog/raftctl"
 )
@@ -27,8 +26,6 @@ type tokenCluster struct {
 	nodes       []*Node
 	directories byte
 	frozen      atomic.Bool            // blocks a voter that asks itself about the tokens
-	lostLogins  atomic.Int64           // Unix time
-	loginFloor  atomic.Int64           // Unix microseconds
 	checks      atomic.Int32           // how often a voter has asked itself about the tokens
 	lagging     atomic.Int32           // the node that gets no raft messages, if positive
 	behind      atomic.Pointer[func()] // if set, a node that asks itself for its progress calls it and finds nothing applied
@@ -76,10 +73,6 @@ func (c *tokenCluster) emptyNode(id, voters int32) *Node {
 	c.directories++
 	n := New(Options{Self: peer.Identity{NodeID: id, DirectoryID: [16]byte{c.directories}, Address: listener.Addr().String()},
 		Listener: listener, Voters: voters, Restored: id == 0, Controller: controller.Config{SessionTimeout: time.Minute},
-		LoginHistory: func(time.Time) kerberos.History {
-			return kerberos.History{Lost: time.Unix(c.lostLogins.Load(), 0), Inheritance: kerberos.Inheritance{Used: true, Floor: c.loginFloor.Load()}}
-		},
-		ConflictsChanged:  func([]ConflictReport) error { return nil },
 		HeartbeatInterval: retryInterval, Fatal: func(error) {}, Logger: slog.New(slog.DiscardHandler)})
 	c.Cleanup(n.Close)
 	n.AcceptTokens()

@@ -96,7 +96,7 @@ func imageWithRecord(recorded peer.Identity, record string) *meta.Image {
 func TestSecurityWitnessStopsOnlyTheRecordedNode(t *testing.T) {
 	t.Parallel()
 	c := &tokenCluster{T: t, ctx: t.Context()}
-	for name, stops := range map[string]bool{"dials": true, "is dialed": true, "exits": true, "moved": true,
+	for name, stops := range map[string]bool{"dials": true, "is dialed": true, "moved": true,
 		"moved twice": true, "restored": true,
 		"clone": false, "new node of a clone": false, "other directory": false, "other cluster": false, "own record": false} {
 		node, witness := c.emptyNode(1, 1), c.emptyNode(2, 1)
@@ -126,8 +126,6 @@ func TestSecurityWitnessStopsOnlyTheRecordedNode(t *testing.T) {
 		switch name {
 		case "is dialed":
 			_, _ = node.probe(c.ctx, other.Address)
-		case "exits":
-			SendSecurityRecords(c.ctx, Options{Self: other, Stored: image})
 		default:
 			_, _ = witness.survey(c.ctx, self.Address)
 			_, _ = witness.probe(c.ctx, self.Address)

@@ -2,12 +2,9 @@ package cluster
 
 import (
 	"cmp"
-	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 
 	"ringlog/internal/cluster/peer"
 	"ringlog/meta"
@@ -90,64 +87,4 @@ func ranElsewhere(stored *meta.Image, witness, node peer.Identity, writerAddress
 	own, _ := stored.Member(node.NodeID)
 	other, _ := stored.Member(witness.NodeID)
 	return writerAddress != node.Address && writerAddress != own.PeerAddress && other.PeerAddress != witness.Address
-}
-
-// SendSecurityRecords is for a node that exits before New because it lacks its security. Restored members may be
-// running with the same settings. It opens no port, and needs only Self, Stored, TLS, Access and Logger.
-func SendSecurityRecords(ctx context.Context, options Options) {
-	options.Self.Generation, options.Self.Recovered = options.Stored.Generation(), options.Stored.ProducerIDFloor() > 0
-	n := &Node{options: options, log: options.Logger}
-	n.self.Store(&options.Self)
-	n.sendSecurityRecords(ctx)
-}
-
-// watchRestoredPeers covers a quorum that this node cannot reach because it was restored with a less secure peer port.
-func (n *Node) watchRestoredPeers() {
-	for sleep(n.ctx, warnInterval) {
-		if !n.greeting().HasQuorum {
-			n.sendSecurityRecords(n.ctx)
-		}
-	}
-}
-
-// sendOnlyWitness ignores responses, which may be unauthenticated.
-type sendOnlyWitness struct{ securityWitness }
-
-// CheckRecorded implements peer.Witness.
-func (sendOnlyWitness) CheckRecorded(peer.Identity, peer.Recorded) {}
-
-// witnessIdentity has only what the receiver's CheckRecorded needs, because anyone may get to read it.
-func (n *Node) witnessIdentity() peer.Identity {
-	self := n.identity()
-	return peer.Identity{ClusterID: self.ClusterID, NodeID: self.NodeID, Address: self.Address, Generation: self.Generation, Recovered: self.Recovered}
-}
-
-func (n *Node) sendSecurityRecords(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, attemptTimeout)
-	defer cancel()
-	witness := securityWitness{n}
-	var dials sync.WaitGroup
-	for _, m := range witness.images()[0].Members() {
-		if m.ID != n.id() && witness.RecordedAt(m.PeerAddress).Protections != "" {
-			dials.Go(func() { n.sendSecurityRecord(ctx, m.PeerAddress) })
-		}
-	}
-	dials.Wait()
-}
-
-// sendSecurityRecord retries without what the peer port reports that it lacks. It never drops TLS alone,
-// which would let an eavesdropper guess the password offline.
-func (n *Node) sendSecurityRecord(ctx context.Context, address string) {
-	options := peer.Options{Self: n.witnessIdentity, Witness: sendOnlyWitness{securityWitness{n}}, TLS: n.options.TLS, Access: n.options.Access}
-	_, err := peer.New(options).Observe(ctx, address, channelProbe)
-	if errors.Is(err, peer.ErrNoTLS) {
-		options.TLS = nil
-	} else if !errors.Is(err, peer.ErrNoLogin) {
-		return
-	}
-	options.Access = peer.Access{}
-	n.weakPeer.Do(func() {
-		n.log.Warn("a member's peer port has less security than this node's; sending its security record without a login", "address", address, "tls", options.TLS != nil)
-	})
-	_, _ = peer.New(options).Observe(ctx, address, channelProbe)
 }

@@ -25,11 +25,7 @@ func (n *Node) startVoterChange(term uint64, change meta.ChangeMember, reason st
 
 func (n *Node) mayChangeVoters(change meta.ChangeMember) bool {
 	voters := voterIncarnations(n.image())
-	err := n.checkTokensVerified(n.ctx)
-	if err == nil {
-		err = n.assignLostLogins(n.ctx, n.attempt)
-	}
-	if err != nil {
+	if err := n.checkTokensVerified(n.ctx); err != nil {
 		n.warn.Warn("waiting to change the voters", "node", change.ID, "error", err)
 		return false
 	}

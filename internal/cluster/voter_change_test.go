@@ -2,9 +2,7 @@ package cluster
 
 import (
 	"testing"
-	"time"
 
-	"ringlog/internal/base/features"
 	"ringlog/meta"
 )
 
@@ -22,21 +20,4 @@ func TestFencingDuringTokenCheck(t *testing.T) {
 	if c.nodes[0].mayChangeVoters(meta.ChangeMember{ID: 3, Incarnation: learner.Incarnation, Op: meta.MemberPromote}) {
 		t.Error("a fenced learner may be promoted")
 	}
-}
-
-func TestLostLoginsAreAssignedBeforePromotion(t *testing.T) {
-	c := startTokenCluster(t, 3)
-	c.lostLogins.Store(time.Now().Unix())
-	c.check(c.nodes[0].Insist(c.ctx, meta.NominateVoters{IDs: []int32{0, 1, 2, 3}}))
-	c.await("the promotion", func() bool { return c.voters() == 4 })
-	if voters := c.nodes[0].image().LoginVoters(c.lostLogins.Load() / 60); len(voters) != 3 {
-		t.Errorf("assigned to %v, want the former voters", voters)
-	}
-}
-
-func TestLostLoginsAreAssignedAfterConflict(t *testing.T) {
-	c := startTokenCluster(t, 3)
-	c.lostLogins.Store(time.Now().Unix())
-	c.nodes[1].noteConflict(9, features.MetadataConflict{Summary: "1 topic"}, meta.Withdrawal{})
-	c.await("the assignment", func() bool { return c.nodes[0].image().LoginVoters(c.lostLogins.Load()/60) != nil })
 }

@@ -42,7 +42,7 @@ func (l *Listener) configureKerberos(s scope, log *slog.Logger) error {
 		return fmt.Errorf("%s: %w", kerberosRules, err)
 	}
 	if l.authority.Replays == nil {
-		l.authority.Replays = new(kerberos.ReplayCache)
+		l.authority.Replays = kerberos.NewReplayCache()
 	}
 	if l.kerberos, err = kerberos.NewAcceptor(l.authority.Kerberos, login.Principal, login.Keytab, rules, l.authority.Replays); err != nil {
 		return fmt.Errorf("GSSAPI: %w", err)

@@ -70,14 +70,12 @@ func TestDelegationTokenNeedsUnexpiredTicket(t *testing.T) {
 		if err := p.configureKerberos(scope{settings: Settings{jaasConfig: login}}, slog.Default()); err != nil {
 			t.Fatal(err)
 		}
-		openErr := p.authority.Replays.Open(kit.WriteFile(t, ""), time.Now().Add(-time.Minute))
-		defer p.authority.Replays.Close()
 		s, conn := p.connect()
 		messages := kit.NewLogin(t, "bob@"+kit.Realm).Messages(t)
 		_, firstErr := p.login(s, kerberos.Mechanism, string(messages[0]))
 		_, _, lastErr := s.Step(t.Context(), messages[1])
 		_, err := s.CreateToken(t.Context(), "User:bob", nil, -1)
-		if err := errors.Join(openErr, firstErr, lastErr, err); err != nil {
+		if err := errors.Join(firstErr, lastErr, err); err != nil {
 			t.Fatal(err)
 		}
 		advance(2 * time.Hour)

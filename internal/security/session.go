@@ -44,7 +44,7 @@ type Authority struct {
 	Metrics Metrics
 	// Kerberos locates krb5.conf. It must be set before the listeners are configured.
 	Kerberos kerberos.Environment
-	// Replays is nil unless a listener has GSSAPI. It must be opened before the first session starts.
+	// Replays is nil unless a listener has GSSAPI.
 	Replays *kerberos.ReplayCache
 
 	enforcing, allowByDefault bool

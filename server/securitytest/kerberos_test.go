@@ -3,7 +3,6 @@ package securitytest
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -11,7 +10,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -20,8 +18,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"ringlog/internal/base/fsinfo"
-	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/security/clientauth"
 	"ringlog/internal/security/jaas"
 	kit "ringlog/internal/testkit/kerberostest"
@@ -125,26 +121,13 @@ func TestKerberosOnRemoteControllerListenerIsMutual(t *testing.T) {
 	}
 }
 
-func TestKerberosReplayAfterMetadataMove(t *testing.T) {
-	t.Parallel()
-	f, ahead := startKerberos(t, t.TempDir()), kit.NewLogin(t, "alice@"+kit.Realm)
-	ahead.Authenticator.CTime = ahead.Authenticator.CTime.Add(4 * time.Minute)
-	recorded := ahead.Messages(t)
-	first := f.kerberosLogIn(recorded)
-	check(f.server.Shutdown(f.ctx))
-	f = startKerberos(t, f.dir, "metadata.log.dir="+f.path("moved"))
-	must(os.Stat(f.path("moved/metadata.db")))
-	if second := f.kerberosLogIn(recorded); first == nil || second != nil {
-		t.Errorf("login accepted: %t; replay accepted: %t", first != nil, second != nil)
-	}
-}
-
-// A new node that cannot find its cluster removes its identity and leaves this file.
+// A new node of release 952a6aa that cannot find its cluster removes its identity and leaves these files.
 func TestKerberosReplayFileAloneIsNoData(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	check(os.Mkdir(dir+"/data", 0o700))
 	check(os.WriteFile(dir+"/data/kerberos.replay", nil, 0o600))
+	check(os.WriteFile(dir+"/data/kerberos.replay.state", nil, 0o600))
 	if startKerberos(t, dir).kerberosLogIn(kit.NewLogin(t, "alice@"+kit.Realm).Messages(t)) == nil {
 		t.Error("the login failed")
 	}
@@ -157,176 +140,17 @@ func loginAhead(t *testing.T) [][]byte {
 	return login.Messages(t)
 }
 
-func TestKerberosReplayAfterRestore(t *testing.T) {
+func TestKerberosLoginOnCopiedDirectory(t *testing.T) {
 	t.Parallel()
-	f, restored, recorded := startKerberos(t, t.TempDir(), "journal-bytes=4MiB"), t.TempDir(), loginAhead(t)
-	if fsinfo.MediumOf(restored) == "" {
-		const noFileIdentity = "this file system cannot tell a copy; the test runs on Linux with ext4, XFS or tmpfs"
-		t.Skip(noFileIdentity)
-	}
-	first := f.kerberosLogIn(recorded)
-	check(f.server.Shutdown(f.ctx))
-	check(errors.Join(os.Remove(f.path("data/kerberos.replay")), os.Remove(f.path("data/kerberos.replay.state")))) // the backup predates Kerberos
-	check(os.CopyFS(restored, os.DirFS(f.dir)))
-	if second := startKerberos(t, restored, "journal-bytes=4MiB").kerberosLogIn(recorded); first == nil || second != nil {
+	f, copied := startKerberos(t, t.TempDir(), "journal-bytes=4MiB"), t.TempDir()
+	recorded := kit.NewLogin(t, "alice@"+kit.Realm).Messages(t)
+	if first, second := f.kerberosLogIn(recorded), f.kerberosLogIn(recorded); first == nil || second != nil {
 		t.Errorf("login accepted: %t; replay accepted: %t", first != nil, second != nil)
 	}
-}
-
-// Nodes 1 and 2 have the same key. Node 3 is a dedicated controller without Kerberos settings. All three vote.
-func TestKerberosReplayInCluster(t *testing.T) {
-	t.Parallel()
-	ports := porttest.Take(t, 3)
-	settings := func(id int, roles string) []string {
-		return []string{fmt.Sprint("node.id=", id), "process.roles=" + roles, fmt.Sprint("peer-addr=127.0.0.1:", ports[id-1]), "broker.session.timeout.ms=3000",
-			fmt.Sprintf("peers=127.0.0.1:%d,127.0.0.1:%d,127.0.0.1:%d", ports[0], ports[1], ports[2])}
-	}
-	startBroker := func(id int) *fixture {
-		return startKerberos(t, t.TempDir(), append(settings(id, "broker,controller"), "journal-bytes=4MiB")...)
-	}
-	config := must(server.Sources{Overrides: append(settings(3, "controller"), "log.dirs="+t.TempDir(), "admin-addr=off")}.Load())
-	config.Logger = slog.New(slog.DiscardHandler)
-	var a, b *fixture
-	var starting sync.WaitGroup
-	starting.Go(func() { a = startBroker(1) })
-	starting.Go(func() { b = startBroker(2) })
-	controller := must(server.Start(t.Context(), config))
-	starting.Wait()
-	stop := func(s *server.Server) {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second) // without a quorum there is no handover
-		defer cancel()
-		check(s.Shutdown(ctx))
-	}
-	defer func() { stop(a.server); stop(b.server); stop(controller) }()
-	logIn := func(f *fixture) (recorded [][]byte) {
-		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-		defer cancel()
-		check(devcluster.Await(ctx, "a login", func(context.Context) error {
-			if recorded = loginAhead(t); f.kerberosLogIn(recorded) == nil {
-				return errors.New("rejected")
-			}
-			return nil
-		}))
-		return recorded
-	}
-	if b.kerberosLogIn(logIn(a)) != nil {
-		t.Error("another broker accepted a replay")
-	}
-	stop(b.server)
-	recorded := logIn(a)
-	b = startBroker(2) // with an empty directory
-	if b.kerberosLogIn(recorded) != nil {
-		t.Error("a replacement accepted a replay")
-	}
-	logIn(b)
-	stop(controller)
-	if a.kerberosLogIn(loginAhead(t)) != nil || b.kerberosLogIn(loginAhead(t)) != nil {
-		t.Error("the vote of a replacement counted")
-	}
-}
-
-func TestKerberosReplayAfterTwoVoterChanges(t *testing.T) {
-	t.Parallel()
-	ports := porttest.Take(t, 3)
-	var nodes [3]*fixture
-	var starting sync.WaitGroup
-	for i := range nodes {
-		starting.Go(func() {
-			nodes[i] = startKerberos(t, t.TempDir(), fmt.Sprint("node.id=", i+1), fmt.Sprint("peer-addr=127.0.0.1:", ports[i]), "journal-bytes=4MiB",
-				fmt.Sprintf("peers=127.0.0.1:%d,127.0.0.1:%d,127.0.0.1:%d", ports[0], ports[1], ports[2]))
-		})
-	}
-	starting.Wait()
-	a, b, c := nodes[0], nodes[1], nodes[2]
-	admin := must(a.dial(a.open, clientauth.Config{}))
-	await := func(what string, try func() error) {
-		ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-		defer cancel()
-		check(devcluster.Await(ctx, what, func(context.Context) error { return try() }))
-	}
-	logIn := func(f *fixture, ahead time.Duration) (recorded [][]byte) {
-		await("a login", func() error {
-			login := kit.NewLogin(t, "alice@"+kit.Realm)
-			login.Authenticator.CTime = login.Authenticator.CTime.Add(ahead)
-			if recorded = login.Messages(t); f.kerberosLogIn(recorded) == nil {
-				return errors.New("rejected")
-			}
-			return nil
-		})
-		return recorded
-	}
-	for _, id := range []int32{2, 3} {
-		await("a demotion", func() error {
-			return kerr.ErrorForCode(must(ringlogtest.Exchange[*kmsg.RemoveRaftVoterResponse](admin, &kmsg.RemoveRaftVoterRequest{VoterID: id})).ErrorCode)
-		})
-	}
-	check(errors.Join(b.server.Shutdown(b.ctx), c.server.Shutdown(c.ctx)))
-	recorded := logIn(a, 4*time.Minute)
-	for _, f := range nodes[1:] {
-		f.server = must(server.Start(f.ctx, f.config))
-	}
-	for _, id := range []int32{2, 3} {
-		await("a promotion", func() error {
-			return kerr.ErrorForCode(must(ringlogtest.Exchange[*kmsg.AddRaftVoterResponse](admin, &kmsg.AddRaftVoterRequest{VoterID: id, TimeoutMillis: fiveMinutes})).ErrorCode)
-		})
-	}
-	check(a.server.Shutdown(a.ctx))
-	logIn(b, time.Minute)
-	if b.kerberosLogIn(recorded) != nil {
-		t.Error("the new voters accepted a replay")
-	}
-}
-
-func TestKerberosReplayAtNewVoters(t *testing.T) {
-	t.Parallel()
-	for _, history := range []string{"standalone", "lost records", "recovered"} {
-		t.Run(history, func(t *testing.T) {
-			ports, dir := porttest.Take(t, 3), t.TempDir()
-			settings := func(id int) []string {
-				return []string{fmt.Sprint("node.id=", id), "journal-bytes=4MiB", fmt.Sprint("peer-addr=127.0.0.1:", ports[id-1]), fmt.Sprint("peers=1@127.0.0.1:", ports[0])}
-			}
-			stop := func(f *fixture) {
-				ctx, cancel := context.WithTimeout(t.Context(), time.Second) // without a quorum there is no handover
-				defer cancel()
-				check(f.server.Shutdown(ctx))
-			}
-			recorded := loginAhead(t)
-			if history == "recovered" { // the survivor knows nothing of the login
-				stop(startKerberos(t, dir, settings(1)...))
-				must(server.RecoverCluster(t.Context(), dir+"/data", server.RecoverOptions{Copy: true}))
-			} else {
-				f := startKerberos(t, dir, settings(1)[:2]...)
-				if f.kerberosLogIn(recorded) == nil {
-					t.Fatal("the login failed")
-				}
-				stop(f)
-			}
-			if history == "lost records" {
-				check(os.Remove(dir + "/data/kerberos.replay"))
-			}
-			first := startKerberos(t, dir, settings(1)...)
-			defer stop(first)
-			admin := must(first.dial(first.open, clientauth.Config{}))
-			var last *fixture
-			for _, id := range []int32{2, 3} {
-				last = startKerberos(t, t.TempDir(), settings(int(id))...)
-				defer stop(last)
-				ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-				defer cancel()
-				check(devcluster.Await(ctx, "a promotion", func(context.Context) error {
-					response := must(ringlogtest.Exchange[*kmsg.AddRaftVoterResponse](admin, &kmsg.AddRaftVoterRequest{VoterID: id, TimeoutMillis: fiveMinutes}))
-					if response.ErrorCode == kerr.DuplicateVoter.Code {
-						return nil
-					}
-					return kerr.ErrorForCode(response.ErrorCode)
-				}))
-			}
-			if last.kerberosLogIn(recorded) != nil {
-				t.Error("the new voters accepted a replay")
-			}
-			if history == "standalone" && last.kerberosLogIn(kit.NewLogin(t, "bob@"+kit.Realm).Messages(t)) == nil {
-				t.Error("another user's login failed")
-			}
-		})
+	check(f.server.Shutdown(f.ctx))
+	check(os.CopyFS(copied, os.DirFS(f.dir)))
+	f = startKerberos(t, copied, "journal-bytes=4MiB")
+	if fresh, replay := f.kerberosLogIn(kit.NewLogin(t, "alice@"+kit.Realm).Messages(t)), f.kerberosLogIn(recorded); fresh == nil || replay != nil {
+		t.Errorf("on the copy, login accepted: %t; replay accepted: %t", fresh != nil, replay != nil)
 	}
 }

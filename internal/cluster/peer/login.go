@@ -22,9 +22,6 @@ const loginFailureDelay = 100 * time.Millisecond
 // ErrLogin is returned when the other side does not prove that it has the key.
 var ErrLogin = errors.New("peer login failed: all nodes need the same security protocol, username and password for the peer port, and no proxy may terminate TLS between them")
 
-// ErrNoLogin is the ErrLogin for a peer port that has responded without asking for a login.
-var ErrNoLogin = fmt.Errorf("%w", ErrLogin)
-
 type loginFrame struct {
 	Nonce [32]byte `json:",omitzero"`
 	Proof []byte   `json:",omitempty"`
@@ -79,7 +76,7 @@ func logIn(conn io.ReadWriter, key []byte) error {
 		return err
 	}
 	if other.Nonce == [32]byte{} { // the rejection of a node without a key
-		return ErrNoLogin
+		return ErrLogin
 	}
 	proof, want := proofs(key, own, other)
 	if other, err = exchange(conn, loginFrame{Proof: proof}); err == nil && !hmac.Equal(other.Proof, want) {

@@ -32,7 +32,7 @@ var (
 
 // Acceptor verifies tickets for one service principal. It never contacts a KDC, and reads the keytab for every login.
 type Acceptor struct {
-	// RequireMutual rejects the logins that could be replays from another cluster with the same key.
+	// RequireMutual rejects the logins that could be replays from another process with the same key.
 	RequireMutual bool
 
 	config  *config
@@ -152,8 +152,8 @@ func (e *Exchange) accept(request *messages.APReq, message []byte, now time.Time
 	case a.RequireMutual:
 		return ErrNotMutual
 	}
-	return a.replays.admit(Login{Client: e.Principal, Digest: digestOf(request.EncryptedAuthenticator.Cipher), Created: created,
-		Received: now, Skew: a.config.skew, Strict: a.replays.Strict}, started)
+	login := Login{Client: e.Principal, Digest: digestOf(request.EncryptedAuthenticator.Cipher), Created: created, Skew: a.config.skew}
+	return a.replays.record(login, started, now)
 }
 
 // decrypt tries every key version, because keytabs for Active Directory often have wrong version numbers.

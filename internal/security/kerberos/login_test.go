@@ -25,7 +25,7 @@ func check(t *testing.T, err error) {
 func newTestAcceptor(t *testing.T) *Acceptor {
 	rules, err := ParseRules(kit.Rules)
 	check(t, err)
-	replays := openReplayCache(t, kit.WriteFile(t, testSalt), time.Now().Add(-time.Hour))
+	replays := &ReplayCache{started: time.Now().Add(-time.Hour)}
 	a, err := NewAcceptor(Environment{files: kit.WriteFile(t, kit.Config)}, kit.Service, kit.WriteFile(t, kit.Keytab(t, 1)), rules, replays)
 	check(t, err)
 	return a

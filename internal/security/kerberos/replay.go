@@ -6,64 +6,31 @@ import (
 	"fmt"
 	"hash/maphash"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
 const (
 	replayEntriesMax = 1 << 17
 	replayFloorsMax  = 1 << 16
-
-	// leadMax is how far a recorded timestamp can be ahead of this node's clock. It is not a setting, because a node
-	// that has lost its records relies on it.
-	leadMax = 5 * time.Minute
 )
 
 var errForgotten = fmt.Errorf("possible replay: the authenticator is older than the replay cache; %w", ErrTransient)
-
-var errAhead = errors.New("the timestamp of a login without mutual authentication is more than 5 minutes ahead")
-
-var errLost = errors.New("possible replay: this node may lack the records of logins")
 
 // Login identifies a login without mutual authentication. It is a peer message.
 type Login struct {
 	Client  string
 	Digest  digest // of the encrypted authenticator
 	Created time.Time
-
-	Received time.Time `json:"-"` // by this node's clock
-
-	// The settings of the broker that received it.
-	Skew   time.Duration
-	Strict bool
+	Skew    time.Duration // the clockskew of the broker that received it
 }
 
-// ReplayCache remembers accepted authenticators. The listeners of a broker share one. Call Open before the first login.
+// ReplayCache remembers accepted authenticators in memory, and rejects timestamps from before its creation.
+// The listeners of a broker share one.
 //
 // When it is full, it forgets the oldest entry and from then on requires later timestamps from that entry's
 // client. A flood of logins therefore neither permits a replay nor locks out the other clients.
 type ReplayCache struct {
-	// Strict rejects every timestamp from before startup, in case the file is an older copy. That delays slow clocks.
-	Strict bool
-	// Confirm fails unless the cluster finds the login new. isNew is this node's vote. It is nil on a standalone broker.
-	Confirm func(login Login, isNew bool) error
-	// Ready, if set, fails while no such login may be accepted.
-	Ready func() error
-	// LastRun is how late the clock may have been in the previous run, if known. It reveals a clock that was set back.
-	LastRun time.Time
-
-	path    string
-	opened  time.Time
-	waiters atomic.Int32
-
-	files       sync.Mutex
-	marks       *marks
-	state       replayState
-	recorded    int64     // the highest mark at startup
-	rolledBack  time.Time // of the last MarkRolledBack
-	hadState    bool      // the state file existed at startup
-	used        bool      // see History
-	lostAtStart bool      // records may be missing up to the startup of this process
+	started time.Time
 
 	mu     sync.Mutex
 	seed   maphash.Seed
@@ -85,60 +52,27 @@ type replayEntry struct {
 	micros int64
 }
 
-// startedAt returns the time of Open by the present clock, which may have been corrected since.
-func (c *ReplayCache) startedAt(now time.Time) time.Time { return now.Add(-time.Since(c.opened)) }
+// NewReplayCache returns an empty cache.
+func NewReplayCache() *ReplayCache { return &ReplayCache{started: time.Now()} }
 
-// admit checks a login without mutual authentication. No message of such a client depends on the broker's.
-func (c *ReplayCache) admit(login Login, started time.Time) error {
-	if c.Ready != nil {
-		if err := c.Ready(); err != nil {
-			return transient(err)
-		}
-	}
-	login.Client = string([]rune(login.Client)) // replaces invalid UTF-8 as JSON does, so that Vote finds the same mark
-	err := c.record(login, started)
-	if c.Confirm == nil || err != nil && !errors.Is(err, errLost) {
-		return err
-	}
-	return transient(c.Confirm(login, err == nil))
-}
+// startedAt returns the time of the cache's creation by the present clock, which may have been corrected since.
+func (c *ReplayCache) startedAt(now time.Time) time.Time { return now.Add(-time.Since(c.started)) }
 
 // Vote records a login that another broker received. An error means that this node cannot tell whether it is new.
 func (c *ReplayCache) Vote(login Login) (isNew bool, err error) {
-	login.Received = time.Now()
-	if err = c.record(login, c.startedAt(login.Received)); errors.Is(err, errReplay) {
+	now := time.Now()
+	if err = c.record(login, c.startedAt(now), now); errors.Is(err, errReplay) {
 		return false, nil
 	}
 	return err == nil, err
 }
 
-// record succeeds at most once for a login. It may wait for the disk.
-func (c *ReplayCache) record(login Login, started time.Time) error {
-	if login.Created.After(login.Received.Add(leadMax)) {
-		return errAhead
+// record succeeds at most once for a login.
+func (c *ReplayCache) record(login Login, started, now time.Time) error {
+	if login.Created.Before(started) {
+		return fmt.Errorf("possible replay from before the restart: the client's clock must be past %s; %w", started.UTC().Format(time.RFC3339Nano), ErrTransient)
 	}
-	if err := c.add(login.Client, login.Digest, login.Created, login.Received.Add(-login.Skew)); err != nil {
-		return err
-	}
-	defer c.waiters.Add(-1)
-	if c.waiters.Add(1) > markWaitersMax {
-		return transient(errMarksBusy)
-	}
-	err := c.load()
-	if err == nil {
-		err = c.marks.advance(login.Client, login.Created, started, c.Strict || login.Strict)
-	}
-	if err == nil {
-		err = c.checkNotLost(login.Created, started)
-	}
-	return transient(err)
-}
-
-func transient(err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%w; %w", err, ErrTransient)
+	return c.add(login.Client, login.Digest, login.Created, now.Add(-login.Skew))
 }
 
 // add fails unless an encrypted authenticator is new. Entries created before oldest give way to floors.
