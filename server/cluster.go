@@ -155,6 +155,7 @@ func (s *Server) listenPeers(ctx context.Context) error {
 		HeartbeatInterval: min(c.millis("broker.heartbeat.interval.ms"), session/4),
 		DiscardLastCopies: c.boolean("ringlog.discard.last.copies"),
 		Restored:          s.startsOnRestoredMetadata(),
+		Outdated:          s.startsOnOutdatedMetadata(),
 		KeptLogs:          s.empty && s.keptFrom != "",
 	}
 	if c.boolean("auto.leader.rebalance.enable") {

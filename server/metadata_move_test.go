@@ -190,7 +190,7 @@ func TestMetadataOutlivesTheTargetOfItsMove(t *testing.T) {
 	mustSucceed(t, os.RemoveAll("m"))
 	n.expectFailure(moved, "copy the files in "+absolute(backup))
 	mustSucceed(t, os.CopyFS("m", os.DirFS(backup)))
-	if !hasRestoredMetadata("m") {
+	if !hasOutdatedMetadata("m") {
 		t.Error("the backup does not count as restored, so revoked tokens would work again")
 	}
 	if s, err := Start(t.Context(), disksConfig(t, moved)); err == nil {

@@ -12,9 +12,12 @@ import (
 	"ringlog/meta"
 )
 
-// restoredName is an empty file. It says that the metadata was moved out of a copied directory, whose ringlog.medium stays behind,
-// or that it comes from the backup of a move or from an older disk.
-const restoredName = "metadata.restored"
+const (
+	// restoredName, if empty, says that the metadata comes from the backup of a move or from an older disk.
+	restoredName = "metadata.restored"
+	// restoredCopy is its content if the metadata was only moved out of a copied directory, whose ringlog.medium stays behind.
+	restoredCopy = "copy\n"
+)
 
 func hasRestoredMetadata(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, restoredName))
@@ -23,6 +26,16 @@ func hasRestoredMetadata(dir string) bool {
 
 func (s *Server) startsOnRestoredMetadata() bool {
 	return hasRestoredMetadata(s.config.DataDir) || s.disks != nil && s.disks.restoredMetadata
+}
+
+func hasOutdatedMetadata(dir string) bool {
+	text, err := os.ReadFile(filepath.Join(dir, restoredName))
+	return !errors.Is(err, fs.ErrNotExist) && string(text) != restoredCopy
+}
+
+// startsOnOutdatedMetadata is false for a copy that nothing on this node contradicts, as after a move to a larger volume.
+func (s *Server) startsOnOutdatedMetadata() bool {
+	return hasOutdatedMetadata(s.config.DataDir) || s.disks != nil && s.disks.restoredMetadata
 }
 
 // markRestoredMetadata keeps the evidence of an older metadata disk, which new labels erase.
@@ -38,13 +51,13 @@ func (s *Server) markRestoredMetadata() error {
 }
 
 func stageRestored(staging, source string) error {
-	if !readMedium(source).copied {
+	if !readMedium(source).copied || hasOutdatedMetadata(source) { // an existing marker has moved with the metadata
 		return nil
 	}
-	return replaceFile(staging, restoredName, "")
+	return replaceFile(staging, restoredName, restoredCopy)
 }
 
-// checkRestoredTokens revokes all delegation tokens if a restore may have brought back revoked ones. It precedes the
+// checkRestoredTokens revokes all delegation tokens if a partial restore may have brought back revoked ones. It precedes the
 // adoption of the directory, so that it is repeated after a crash. It also precedes cluster.Node.Serve, without which this
 // node confirms no other broker's token login.
 func (s *Server) checkRestoredTokens(ctx context.Context) (err error) {
@@ -52,8 +65,8 @@ func (s *Server) checkRestoredTokens(ctx context.Context) (err error) {
 		return nil
 	}
 	count := len(s.controller.Image().Access().Tokens)
-	verified := count == 0
-	if !verified && s.cluster != nil {
+	verified := count == 0 || !s.startsOnOutdatedMetadata()
+	if count > 0 && s.cluster != nil {
 		if verified, err = s.cluster.VerifyTokens(ctx); err != nil {
 			return err
 		}
@@ -63,6 +76,8 @@ func (s *Server) checkRestoredTokens(ctx context.Context) (err error) {
 			return fmt.Errorf("server: revoking the delegation tokens of restored metadata: %w", err)
 		}
 		s.config.Logger.Warn("all delegation tokens revoked, because the metadata is a copy that may lack revocations", "tokens", count, "remedy", "create new tokens")
+	} else if count > 0 {
+		s.config.Logger.Info("delegation tokens of copied metadata kept; after a complete restore from a backup, change delegation.token.secret.key", "tokens", count)
 	}
 	if s.cluster != nil {
 		s.cluster.AcceptTokens()

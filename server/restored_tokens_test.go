@@ -38,3 +38,17 @@ func TestOlderMetadataDiskNeedsItsMarker(t *testing.T) {
 		t.Fatalf("startup without a durable marker: %v", err)
 	}
 }
+
+func TestMoveOfCopiedMetadataKeepsEvidenceThatItIsOutdated(t *testing.T) {
+	const dirs = "log.dirs=a"
+	newMovingNode(t, dirs)
+	s := start(t, disksConfig(t, dirs))
+	token := meta.Token{ID: strings.Repeat("a", meta.TokenIDBytes), ExpiresMillis: math.MaxInt64 / 2, MaxMillis: math.MaxInt64 / 2}
+	mustSucceed(t, s.broker.AlterTokens(t.Context(), meta.CreateToken{Token: token}))
+	stop(t, s)
+	mustSucceed(t, os.CopyFS("copy", os.DirFS("a")))
+	mustSucceed(t, replaceFile("copy", restoredName, ""))
+	if start(t, disksConfig(t, "log.dirs=copy metadata.log.dir=m")).broker.Image().Access().Token(token.ID) != nil {
+		t.Error("the token is still valid")
+	}
+}

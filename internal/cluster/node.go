@@ -54,6 +54,8 @@ type Options struct {
 	KeptLogs bool
 	// Restored is set if the stored metadata is a copy, until AcceptTokens.
 	Restored bool
+	// Outdated is set if the node also has evidence that it ran on after that copy was taken.
+	Outdated bool
 	// Voters is meta.JoinCluster.Voters.
 	Voters            int32
 	Controller        controller.Config

@@ -14,8 +14,9 @@ import (
 )
 
 const (
-	// tokenWitnessWait is how long a restored node waits for nodes that start at the same time.
-	tokenWitnessWait = 3 * time.Second
+	// A restored node waits three session timeouts, within these bounds, for voters that start at about the same time.
+	tokenWitnessWaitMin = 3 * time.Second
+	tokenWitnessWaitMax = 30 * time.Second
 	// tokenComparisons is how often a voter is asked in one check. Nodes differ for a moment after every renewal.
 	tokenComparisons = 10
 )
@@ -35,6 +36,8 @@ func (committedError) Committed() bool { return true }
 type tokenQuestion struct {
 	Digest string
 	Voters map[int32]uint32 // incarnations by node id
+	// Unanimous says that every voter must agree, in which case copies count too. Release 952a6aa ignores it.
+	Unanimous bool `json:",omitempty"`
 }
 
 func tokensDigest(image *meta.Image) string {
@@ -56,7 +59,7 @@ func voterIncarnations(image *meta.Image) map[int32]uint32 {
 }
 
 func (n *Node) serveTokens(_ context.Context, q tokenQuestion) (bool, error) {
-	trusted := !n.options.Restored || n.tokensAccepted.Load()
+	trusted := !n.options.Restored || n.tokensAccepted.Load() || q.Unanimous && !n.options.Outdated
 	image := n.image()
 	return trusted && maps.Equal(q.Voters, voterIncarnations(image)) && q.Digest == tokensDigest(image), nil
 }
@@ -68,23 +71,32 @@ func (n *Node) AcceptTokens() { n.tokensAccepted.Store(true) }
 // turn the tokens of an unverified copy into those of a majority. It needs no more voters than the change itself, and
 // VerifyTokens needs no such change, so waiting cannot deadlock. The image must be current.
 func (n *Node) checkTokensVerified(ctx context.Context) error {
+	if missing := n.missingTokenWitnesses(ctx, false); len(missing) > 0 {
+		return fmt.Errorf("%w: voters %v are unreachable, behind, or checking restored metadata", errTokensUnverified, missing)
+	}
+	return nil
+}
+
+// missingTokenWitnesses returns nil if enough voters confirm this node's tokens, and otherwise those that do not.
+func (n *Node) missingTokenWitnesses(ctx context.Context, unanimous bool) []int32 {
 	if len(n.image().Access().Tokens) == 0 {
 		return nil
 	}
 	voters := voterIncarnations(n.image())
 	agrees := func(ctx context.Context, node int32) bool {
 		for range tokenComparisons {
-			same, err := n.calls.tokens.Call(ctx, node, tokenQuestion{tokensDigest(n.image()), voters})
+			same, err := n.calls.tokens.Call(ctx, node, tokenQuestion{tokensDigest(n.image()), voters, unanimous})
 			if err != nil || same || !sleep(ctx, retryInterval/tokenComparisons) {
 				return err == nil && same
 			}
 		}
 		return false
 	}
-	if missing := n.askUntilEnough(ctx, slices.Sorted(maps.Keys(voters)), len(voters)/2+1, agrees); len(missing) > 0 {
-		return fmt.Errorf("%w: voters %v are unreachable, behind, or checking restored metadata", errTokensUnverified, missing)
+	enough := len(voters)/2 + 1
+	if unanimous {
+		enough = len(voters)
 	}
-	return nil
+	return n.askUntilEnough(ctx, slices.Sorted(maps.Keys(voters)), enough, agrees)
 }
 
 // mayRevokeTokens does not look at the tokens, because this node may not have applied the newest ones.
@@ -124,11 +136,26 @@ func (n *Node) confirmRevocation(ctx context.Context, command meta.Command) erro
 	}
 }
 
-// VerifyTokens reports whether the other voters show that no restore has undone a revocation.
-// docs/internals/restores.md explains why that takes a majority.
+// VerifyTokens reports whether a restored node may keep its tokens: either a majority of the voters shows that no
+// revocation was undone, or no voter knows of one. See docs/internals/restores.md.
 func (n *Node) VerifyTokens(ctx context.Context) (bool, error) {
-	verified := func() bool { return n.checkTokensVerified(ctx) == nil }
-	for deadline := n.now() + tokenWitnessWait; n.now() < deadline && ctx.Err() == nil; sleep(ctx, retryInterval/4) {
+	defer n.endWait()
+	began, wait := n.now(), tokenWitnessWaitMin
+	if !n.options.Outdated {
+		wait = min(max(wait, 3*n.options.Controller.SessionTimeout), tokenWitnessWaitMax)
+	}
+	verified := func() bool {
+		if n.checkTokensVerified(ctx) == nil {
+			return true
+		}
+		missing := n.missingTokenWitnesses(ctx, true)
+		if len(missing) > 0 && n.now() > began+tokenWitnessWaitMin {
+			n.reportWait("waiting for the voters to confirm the delegation tokens of copied metadata",
+				fmt.Errorf("voters %v are unreachable or do not confirm them", missing), "timeout", wait)
+		}
+		return len(missing) == 0
+	}
+	for ; n.now() < began+wait && ctx.Err() == nil; sleep(ctx, retryInterval/4) {
 		if verified() {
 			return true, nil
 		}

@@ -19,7 +19,7 @@ import (
 	"ringlog/raftctl"
 )
 
-// tokenCluster has voters and one learner, the last node, on loopback. Node 0 is a copy that a test can make unverified.
+// tokenCluster has voters and one learner, the last node, on loopback. Node 0 is an outdated copy that a test can make unverified.
 type tokenCluster struct {
 	*testing.T
 	ctx         context.Context
@@ -72,7 +72,7 @@ func (c *tokenCluster) emptyNode(id, voters int32) *Node {
 	c.check(err)
 	c.directories++
 	n := New(Options{Self: peer.Identity{NodeID: id, DirectoryID: [16]byte{c.directories}, Address: listener.Addr().String()},
-		Listener: listener, Voters: voters, Restored: id == 0, Controller: controller.Config{SessionTimeout: time.Minute},
+		Listener: listener, Voters: voters, Restored: id == 0, Outdated: id == 0, Controller: controller.Config{SessionTimeout: time.Minute},
 		HeartbeatInterval: retryInterval, Fatal: func(error) {}, Logger: slog.New(slog.DiscardHandler)})
 	c.Cleanup(n.Close)
 	n.AcceptTokens()

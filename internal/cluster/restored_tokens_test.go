@@ -19,12 +19,17 @@ func TestTokenWitness(t *testing.T) {
 			t.Errorf("%s: %t", state, got)
 		}
 	}
-	same := tokenQuestion{tokensDigest(n.image()), voterIncarnations(n.image())}
+	same := tokenQuestion{Digest: tokensDigest(n.image()), Voters: voterIncarnations(n.image())}
 	expect("original", same, true)
 	expect("other tokens", tokenQuestion{Voters: same.Voters}, false)
-	expect("replaced voter", tokenQuestion{same.Digest, map[int32]uint32{n.id(): same.Voters[n.id()] + 1}}, false)
+	expect("replaced voter", tokenQuestion{Digest: same.Digest, Voters: map[int32]uint32{n.id(): same.Voters[n.id()] + 1}}, false)
 	n.options.Restored = true
 	expect("copy", same, false)
+	unanimous := tokenQuestion{Digest: same.Digest, Voters: same.Voters, Unanimous: true}
+	expect("copy, asked with all voters", unanimous, true)
+	expect("copy with other tokens", tokenQuestion{Voters: same.Voters, Unanimous: true}, false)
+	n.options.Outdated = true
+	expect("outdated copy", unanimous, false)
 	n.AcceptTokens()
 	expect("verified copy", same, true)
 }

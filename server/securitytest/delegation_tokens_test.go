@@ -23,6 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"ringlog/client"
+	"ringlog/internal/base/fsinfo"
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/security/clientauth"
 	"ringlog/internal/testkit/ringlogtest"
@@ -172,8 +173,10 @@ func TestDelegationTokenLoginWaitsForDedicatedController(t *testing.T) {
 }
 
 func TestDelegationTokenStaysRevokedUnderRestoredQuorum(t *testing.T) {
-	testenv.SoakOnly(t)
 	t.Parallel()
+	if fsinfo.MediumOf(t.TempDir()) == "" {
+		t.Skip(needsFileIdentity)
+	}
 	c := startSecureCluster(t, enableTokens)
 	admin, backups := kadm.NewClient(c.admin), []string{t.TempDir(), t.TempDir()}
 	other := must(admin.CreateDelegationToken(c.ctx, kadm.CreateDelegationToken{}))
@@ -189,10 +192,12 @@ func TestDelegationTokenStaysRevokedUnderRestoredQuorum(t *testing.T) {
 	for i, backup := range backups {
 		check(os.RemoveAll(c.Nodes[i].DataDir))
 		check(os.CopyFS(c.Nodes[i].DataDir, os.DirFS(backup)))
+		c.Nodes[i].Argv = append(c.Nodes[i].Argv, "--set", "broker.session.timeout.ms=2000") // shortens the wait for the third voter
 		check(c.Nodes[i].Launch())
 	}
 	for _, node := range c.Nodes[:2] {
 		c.awaitLogin(node, revoked, kerr.SaslAuthenticationFailed)
 		c.awaitLogin(node, other, kerr.SaslAuthenticationFailed)
 	}
+	c.awaitLog(c.Nodes, "all delegation tokens revoked")
 }

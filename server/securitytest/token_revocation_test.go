@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -36,21 +37,21 @@ func (f *fixture) newToken() kadm.DelegationToken {
 	return must(kadm.NewClient(f.admin).CreateDelegationToken(f.ctx, kadm.CreateDelegationToken{}))
 }
 
-func TestDelegationTokensOfRestoredBroker(t *testing.T) {
+func TestDelegationTokensOfCopiedBroker(t *testing.T) {
 	t.Parallel()
 	f := start(t, enableTokens, "ringlog.journal.bytes=4MiB")
-	restart := func(event string, want error, change func()) {
+	restart := func(event string, change func()) {
 		f.admin = f.client(f.sasl, f.as("admin"))
 		token := f.newToken()
 		check(f.server.Shutdown(f.ctx))
 		change()
 		f.server = must(server.Start(f.ctx, f.config))
-		if _, err := f.dial(f.sasl, withToken(f.as(""), token)); !errors.Is(err, want) {
-			t.Errorf("login after a %s: %v, want %v", event, err, want)
+		if _, err := f.dial(f.sasl, withToken(f.as(""), token)); err != nil {
+			t.Errorf("login after a %s: %v", event, err)
 		}
 	}
-	restart("restore", kerr.SaslAuthenticationFailed, func() { replaceWithCopy(t, f.path("data")) })
-	restart("restore that moves the metadata and fails to start", kerr.SaslAuthenticationFailed, func() {
+	restart("copy", func() { replaceWithCopy(t, f.path("data")) })
+	restart("copy that moves the metadata and fails to start", func() {
 		replaceWithCopy(t, f.path("data"))
 		f.config.MetadataDir = f.path("metadata")
 		taken, config := must(net.Listen("tcp", "127.0.0.1:0")), f.config
@@ -61,50 +62,55 @@ func TestDelegationTokensOfRestoredBroker(t *testing.T) {
 		}
 		must(os.Stat(f.path("metadata/metadata.restored")))
 	})
-	restart("restart", nil, func() {})
+	restart("restart", func() {})
 }
 
-func TestDelegationTokensOfRestoredCluster(t *testing.T) {
+func TestDelegationTokensOfCopiedCluster(t *testing.T) {
 	t.Parallel()
 	c := startSecureCluster(t, enableTokens)
-	c.expectRevocationByRestore(t, c.Nodes)
+	c.expectTokensToSurviveCopies(t, c.Nodes)
 }
 
-func TestDelegationTokensOfRestoredController(t *testing.T) {
+func TestDelegationTokensOfCopiedController(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()
 	c := startWithControllers(t, 1, enableTokens)
-	c.expectRevocationByRestore(t, c.Controllers)
+	c.expectTokensToSurviveCopies(t, c.Controllers)
 }
 
-// expectRevocationByRestore restores one voter of the running cluster, and then all voters of the stopped one.
-func (c secureCluster) expectRevocationByRestore(t *testing.T, voters []*devcluster.Node) {
+// expectTokensToSurviveCopies moves one voter of the running cluster to a copy, and then all nodes of the stopped one.
+func (c secureCluster) expectTokensToSurviveCopies(t *testing.T, voters []*devcluster.Node) {
 	token := c.newToken()
-	login := withToken(c.asAlice, token)
 	check(voters[0].Stop())
 	replaceWithCopy(t, voters[0].DataDir)
 	check(voters[0].Start(c.ctx))
-	if len(voters) == 1 {
-		c.awaitLogin(c.Nodes[0], token, kerr.SaslAuthenticationFailed)
-	} else if _, err := c.dial(c.Nodes[0].Kafka, login); err != nil {
-		t.Errorf("login after one node was restored: %v", err)
-	}
-	c.Kill()
-	for _, node := range voters {
+	c.awaitLogin(c.Nodes[0], token, nil)
+
+	check(c.Stop())
+	nodes := slices.Concat(c.Controllers, c.Nodes)
+	for _, node := range nodes {
 		replaceWithCopy(t, node.DataDir)
 	}
-	check(c.Start(c.ctx))
+	last := nodes[len(nodes)-1]
+	for _, node := range nodes[:len(nodes)-1] {
+		check(node.Launch())
+	}
+	if slices.Contains(voters, last) {
+		c.awaitLog(nodes[:1], "waiting for the voters to confirm the delegation tokens")
+	}
+	check(last.Start(c.ctx))
 	for _, node := range c.Nodes {
-		if _, err := c.dial(node.Kafka, login); !errors.Is(err, kerr.SaslAuthenticationFailed) {
-			t.Errorf("login at node %d after all voters were restored: %v", node.ID, err)
-		}
+		c.awaitLogin(node, token, nil)
 	}
-	for _, node := range voters {
-		if strings.Contains(node.LogTail(1000), "all delegation tokens revoked") {
-			return
+}
+
+func (c secureCluster) awaitLog(nodes []*devcluster.Node, message string) {
+	check(devcluster.Await(c.ctx, message, func(context.Context) error {
+		if !slices.ContainsFunc(nodes, func(n *devcluster.Node) bool { return strings.Contains(n.LogTail(1000), message) }) {
+			return errors.New("not logged")
 		}
-	}
-	t.Error("the revocation is not logged")
+		return nil
+	}))
 }
 
 func TestDelegationTokensAfterRollingMoveAndInterruptedRestore(t *testing.T) {
@@ -131,7 +137,7 @@ func TestDelegationTokensAfterRollingMoveAndInterruptedRestore(t *testing.T) {
 		}))
 		node.Kill()
 	}
-	check(c.Start(c.ctx))
+	check((&devcluster.Cluster{Nodes: c.Nodes[:2]}).Start(c.ctx)) // the third may know of a revocation
 	if _, err := c.dial(c.Nodes[0].Kafka, withToken(c.asAlice, token)); !errors.Is(err, kerr.SaslAuthenticationFailed) {
 		t.Errorf("login after an interrupted restore: %v", err)
 	}
