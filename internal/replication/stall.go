@@ -19,8 +19,14 @@ const (
 	// A removed follower returns after a probation, which also lasts until probationMin after its last stall. One that
 	// begins within probationMemory of a stall is twice as long as the one before.
 	probationMin    = 2 * time.Second
-	probationMax    = 16 * time.Second // rolling restarts wait for it; status states this value
+	probationMax    = 16 * time.Second // rolling restarts wait for it
 	probationMemory = 5 * time.Minute
+
+	// Returning takes more than staying, or a follower whose pauses vary around the limit would join and leave all the
+	// time. Pauses of 1/slowDivisor of Settings.StallMax keep it out, but only until slowHoldMax after its last stall,
+	// because they can be normal for a distant follower.
+	slowDivisor = 4
+	slowHoldMax = time.Minute
 )
 
 // stallWatch is what a leader knows of one follower's pauses. Its times are on Node.running.
@@ -32,7 +38,8 @@ type stallWatch struct {
 	quietSince time.Duration
 	stalled    bool
 	stalledAt  time.Duration
-	removed    bool // from the ISR, because of a stall
+	slowUntil  time.Duration // see slowDivisor
+	removed    bool          // from the ISR, because of a stall
 	times      commitTimes
 }
 
@@ -134,12 +141,26 @@ func (l *leader) stallMax(r *remote) time.Duration {
 	if !r.inISR { // a short delay of the others must not readmit a follower that is still slower
 		factor = 1
 	}
+	return max(limit, factor*l.commitTimeAhead(r.end))
+}
+
+// commitTimeAhead returns the longest recent delay of the in-sync followers that have more than end.
+func (l *leader) commitTimeAhead(end int64) (longest time.Duration) {
 	for _, other := range l.remotes {
-		if other.inISR && other.end > r.end {
-			limit = max(limit, factor*other.stall.times.worst(l.p.node.running))
+		if other.inISR && other.end > end {
+			longest = max(longest, other.stall.times.worst(l.p.node.running))
 		}
 	}
-	return limit
+	return longest
+}
+
+// watchSlowness notes a pause of a removed follower that is short of a stall. It must run before progress ends the pause.
+func (l *leader) watchSlowness(w *stallWatch) {
+	n := l.p.node
+	pause := n.running - w.quietSince
+	if pause >= max(n.settings.StallMax/slowDivisor, stallFactor*l.commitTimeAhead(w.end)) {
+		w.slowUntil = min(n.running+probationMin, w.stalledAt+slowHoldMax)
+	}
 }
 
 // dependable reports whether r is in the ISR, and nothing shows that it is about to leave.
@@ -201,6 +222,9 @@ func (l *leader) watchStalls() {
 	for _, r := range l.remotes {
 		w := &r.stall
 		owed, wasUnsent, progressed := w.owes, w.unsent, r.end > w.end
+		if owed && !wasUnsent && l.suspended(r) {
+			l.watchSlowness(w)
+		}
 		w.unsent = r.feed != nil && r.feed.next <= r.end
 		if r.end >= 0 {
 			w.end, w.reported = r.end, true
@@ -238,14 +262,16 @@ func (l *leader) lostSpareReplica() bool {
 // heldBack reports whether r has to wait with its return to the ISR. It does not if the others need it.
 func (l *leader) heldBack(r *remote) bool {
 	n := l.p.node
-	if !r.stall.removed || n.settings.StallMax == 0 || !n.onProbation(r.broker) || len(l.p.meta.ISR) < l.isrFloor() || r.otherRack && !l.spansRacks() {
+	if !r.stall.removed || n.settings.StallMax == 0 || len(l.p.meta.ISR) < l.isrFloor() || r.otherRack && !l.spansRacks() {
 		return false
 	}
-	stallFree := probationMax
+	_, notRestarted := n.probationOf(r.broker)
+	stallFree, slow := probationMax, notRestarted && n.running < r.stall.slowUntil
 	if l.lostSpareReplica() {
-		stallFree = probationMin // not 0, or one that is still slow would join and leave all the time
+		stallFree, slow = probationMin, false // not 0, or one that is still slow would join and leave all the time
 	}
-	if n.running-r.stall.stalledAt >= stallFree { // the logs that still stall may be on another disk
+	onProbation := n.onProbation(r.broker) && n.running-r.stall.stalledAt < stallFree // the logs that still stall may be on another disk
+	if !onProbation && !slow {
 		return false
 	}
 	return r.stall.stalled || !l.completesReassignment(r) && !slices.ContainsFunc(l.remotes, func(other *remote) bool {

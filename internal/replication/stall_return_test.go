@@ -269,3 +269,25 @@ func TestProbationIsShortAfterTheLossOfASpareReplica(t *testing.T) {
 		t.Error("broker 3 may return to an ISR above its minimum")
 	}
 }
+
+// A node that is short of CPU pauses all the time, but only sometimes for long enough to be removed.
+func TestStarvedFollowerStaysOutUntilItKeepsUp(t *testing.T) {
+	r := newStallRig(t, nil)
+	for range 5 {
+		r.produceFor(time.Second, time.Hour, 3)
+		r.produceFor(5*time.Second, 200*time.Millisecond, 3)
+	}
+	if shrinks := r.leader().node.metrics.ISRShrinks; shrinks != 1 {
+		t.Errorf("%d ISR shrinks, want 1", shrinks)
+	}
+	r.produceFor(probationMax, 0)
+	r.expectISR(1, 2, 3)
+}
+
+// A distant follower is always slower than the others.
+func TestFollowerWithOnlyShortPausesReturnsEventually(t *testing.T) {
+	r := newStallRig(t, nil)
+	r.produceFor(time.Second, time.Hour, 3)
+	r.produceFor(slowHoldMax+probationMin, 200*time.Millisecond, 3)
+	r.expectISR(1, 2, 3)
+}
