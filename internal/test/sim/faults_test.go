@@ -74,6 +74,11 @@ func (p *process) replaceDisk() {
 		return
 	}
 	w.trace("%d loses its disk", p.id)
+	for _, h := range w.histories {
+		if m := h.in(w.image); len(m.ISR) == 0 && slices.Equal(m.ELR, []int32{p.id}) {
+			w.lostLastCopy = p.host
+		}
+	}
 	p.restart(true)
 	p.directory[0]++
 	p.store, p.disk = nil, crash.New(crash.Options{Seed: w.random.Uint64()})

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"slices"
@@ -68,7 +69,30 @@ func (w *world) awaitSync() {
 	if !w.until(func() bool {
 		return !slices.ContainsFunc(w.histories, (*history).lagging) && !slices.ContainsFunc(w.hosts, w.absent)
 	}) {
+		if w.detectedLossOfLastCopy() {
+			w.violate(needsOperator, "node %d has lost the last copy of a partition", w.lostLastCopy.id)
+		}
 		w.violate(liveness, "the cluster does not return to full health")
+	}
+}
+
+// needsOperator ends a run without failing it: rule 5 of docs/fault-model.md promises detection, not recovery.
+const needsOperator invariant = "unattended recovery"
+
+func (w *world) failed() bool { return w.violated != "" && w.violated != needsOperator }
+
+func (w *world) detectedLossOfLastCopy() bool {
+	if w.lostLastCopy == nil {
+		return false
+	}
+	_, _, _, err := meta.Apply(w.image, w.image.Index+1, w.lostLastCopy.joining(3))
+	return errors.Is(err, meta.ErrLastCopy)
+}
+
+// After all three replicas have crashed, the disk of the most complete one hangs and is replaced.
+func TestDetectedLossOfTheLastCopyIsWithinTheFaultModel(t *testing.T) {
+	if w := runTransactions(t, 3316997369483879169, ""); w.failed() {
+		t.Error(w.violation)
 	}
 }
 
@@ -111,7 +135,7 @@ func runSeeds(t *testing.T, run scenario, count uint64) {
 	for i := range count {
 		seed := *firstSeed + i
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			if w := run(t, seed, ""); w.violated != "" {
+			if w := run(t, seed, ""); w.failed() {
 				t.Errorf("%s\nreplay: go test ./internal/test/sim -run %s -args -sim.first=%d -sim.seeds=1 -sim.trace", w.violation, name, seed)
 			}
 		})

@@ -34,6 +34,7 @@ type world struct {
 	meter        *meter  // nil unless the control plane is being measured
 	faulty       bool    // faults are being injected
 	quiet        bool    // clients start nothing new
+	lostLastCopy *host   // its disk was replaced while a partition could elect no other replica
 	lagMax       time.Duration
 	stallMax     time.Duration
 	blocked      map[route]time.Duration // until when
