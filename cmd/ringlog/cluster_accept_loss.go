@@ -57,6 +57,9 @@ func newClusterAcceptLoss(app *application) *cobra.Command {
 		for _, p := range plan.Partitions {
 			if result.Partitions = append(result.Partitions, lostPartition{Partition: p}); p.Error == "" {
 				request.Accept = append(request.Accept, p.Token)
+				if !slices.Contains(request.Topics, p.Topic) { // for the audit log, if no topic was named
+					request.Topics = append(request.Topics, p.Topic)
+				}
 			}
 		}
 		if !app.json {

@@ -33,7 +33,7 @@ func (c *call) acceptGap(ctx context.Context, body []byte) (features.Gaps, error
 	if json.Unmarshal(body, &q) != nil {
 		return features.Gaps{}, fmt.Errorf("%w: malformed request to accept a gap", errInvalidRequest)
 	}
-	if err := c.session.security.Check(meta.OpDelete, meta.ACLTopic, q.Topic); err != nil {
+	if err := c.access().Check(meta.OpDelete, meta.ACLTopic, q.Topic); err != nil {
 		return features.Gaps{}, err
 	}
 	b := c.session.protocol.broker

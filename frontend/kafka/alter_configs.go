@@ -178,7 +178,7 @@ func (a *alteration) run(ctx context.Context, validateOnly bool) []error {
 			answers[i] = ofScope(changes[n].Scope, altered[n])
 		}
 		if answers[i] == nil && !validateOnly && changes[n].Scope == meta.ConfigOfBroker {
-			a.call.session.security.AuditBrokerConfig(changes[n])
+			a.call.access().AuditBrokerConfig(changes[n])
 		}
 	}
 	return answers

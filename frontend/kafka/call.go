@@ -13,6 +13,7 @@ import (
 	"ringlog/broker"
 	"ringlog/frontend"
 	"ringlog/internal/admission"
+	"ringlog/internal/security"
 )
 
 // errPanicked closes a connection whose request hit a fault of ours.
@@ -50,6 +51,8 @@ type call struct {
 	refused error
 	// fetched is set by a ShareFetch that sends its own response.
 	fetched *shareFetched
+	// audited is set while a guard supervises the request; see access.
+	audited *security.Session
 
 	turn frontend.Turn
 	gate gate

@@ -21,7 +21,7 @@ func splitPrincipal(principal string) (kind, name string) {
 }
 
 func createDelegationToken(ctx context.Context, c *call, request *kmsg.CreateDelegationTokenRequest, response *kmsg.CreateDelegationTokenResponse) {
-	requester := cmp.Or(c.session.security.Principal(), "User:ANONYMOUS")
+	requester := cmp.Or(c.access().Principal(), "User:ANONYMOUS")
 	owner := requester
 	if name := orEmpty(request.OwnerPrincipalName); name != "" {
 		owner = joinPrincipal(orEmpty(request.OwnerPrincipalType), name)
@@ -30,7 +30,7 @@ func createDelegationToken(ctx context.Context, c *call, request *kmsg.CreateDel
 	for _, r := range request.Renewers {
 		renewers = append(renewers, joinPrincipal(r.PrincipalType, r.PrincipalName))
 	}
-	t, err := c.session.security.CreateToken(ctx, owner, renewers, request.MaxLifetimeMillis)
+	t, err := c.access().CreateToken(ctx, owner, renewers, request.MaxLifetimeMillis)
 	if response.ErrorCode = c.failed(err); err != nil {
 		t.Owner, t.IssuedMillis, t.ExpiresMillis, t.MaxMillis = owner, -1, -1, -1
 	}
@@ -41,12 +41,12 @@ func createDelegationToken(ctx context.Context, c *call, request *kmsg.CreateDel
 }
 
 func renewDelegationToken(ctx context.Context, c *call, request *kmsg.RenewDelegationTokenRequest, response *kmsg.RenewDelegationTokenResponse) {
-	expires, err := c.session.security.RenewToken(ctx, request.HMAC, request.RenewTimeMillis)
+	expires, err := c.access().RenewToken(ctx, request.HMAC, request.RenewTimeMillis)
 	response.ExpiryTimestamp, response.ErrorCode = expires, c.failed(err)
 }
 
 func expireDelegationToken(ctx context.Context, c *call, request *kmsg.ExpireDelegationTokenRequest, response *kmsg.ExpireDelegationTokenResponse) {
-	expires, err := c.session.security.ExpireToken(ctx, request.HMAC, request.ExpiryPeriodMillis)
+	expires, err := c.access().ExpireToken(ctx, request.HMAC, request.ExpiryPeriodMillis)
 	response.ExpiryTimestamp, response.ErrorCode = expires, c.failed(err)
 }
 
@@ -55,7 +55,7 @@ func describeDelegationToken(ctx context.Context, c *call, request *kmsg.Describ
 	for _, owner := range request.Owners {
 		wanted[joinPrincipal(owner.PrincipalType, owner.PrincipalName)] = true
 	}
-	tokens, err := c.session.security.DescribeTokens(ctx, func(principal string) bool { return request.Owners == nil || wanted[principal] })
+	tokens, err := c.access().DescribeTokens(ctx, func(principal string) bool { return request.Owners == nil || wanted[principal] })
 	response.ErrorCode = c.failed(err)
 	for _, t := range tokens {
 		detail := kmsg.DescribeDelegationTokenResponseTokenDetail{

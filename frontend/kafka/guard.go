@@ -38,7 +38,8 @@ func (c *call) guarded(response kmsg.Response, serve func()) {
 		return
 	}
 	began := instant()
-	c.api.rule(guard{c, s, serve}, response)
+	c.audited = s.For(describeRequest(c.body))
+	c.api.rule(guard{c, c.audited, serve}, response)
 	s.ChargeTime(c.clientID, min(instant()-began, controlTimeMax))
 	if throttled, ok := response.(kmsg.SetThrottleResponse); ok {
 		throttled.SetThrottle(c.session.throttleMillis())

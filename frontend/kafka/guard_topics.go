@@ -41,7 +41,7 @@ func (c *call) mutations(strictFrom int16) mutation.Client {
 	if c.version < strictFrom {
 		throttling = mutation.Mute
 	}
-	return mutation.Client{Broker: p.broker, Security: c.session.security, ID: c.clientID, Throttling: throttling, AutoCreation: p.autoCreateTopics, Deletion: p.deleteTopics}
+	return mutation.Client{Broker: p.broker, Security: c.access(), ID: c.clientID, Throttling: throttling, AutoCreation: p.autoCreateTopics, Deletion: p.deleteTopics}
 }
 
 // wellFormed converts the topics of a request. One that is malformed or repeated is rejected once, with the denial if

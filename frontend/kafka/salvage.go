@@ -70,7 +70,7 @@ func serveSalvageTag(c *call, request, response *kmsg.Tags, mayChange bool) {
 }
 
 func (c *call) serveSalvage(q features.SalvageRequest, r *features.SalvageResponse) (batches []byte, err error) {
-	b, s := c.session.protocol.broker, c.session.security
+	b, s := c.session.protocol.broker, c.access()
 	report, image := b.Salvage(), b.Image()
 	if q.Op == features.SalvageList {
 		r.SalvageListing = report.Listing(b.NodeID(), image).Visible(func(topic string) bool { return s.Allows(meta.OpDescribe, meta.ACLTopic, topic) },
@@ -123,7 +123,7 @@ func (c *call) serveSalvage(q features.SalvageRequest, r *features.SalvageRespon
 }
 
 func (c *call) readSalvage(q features.SalvageRequest, described *features.SalvagePage) ([]byte, error) {
-	s := c.session.security
+	s := c.access()
 	page, err := c.session.protocol.broker.ReadSalvage(q.ID, q.Offset, s.FetchBytesMax(c.clientID, salvagePageBytes))
 	if err != nil {
 		return nil, err
@@ -139,7 +139,7 @@ func (c *call) readSalvage(q features.SalvageRequest, described *features.Salvag
 func (c *call) replayTarget(original *broker.Topic, to string) (none features.SalvageTarget, err error) {
 	topic := original
 	if to != "" {
-		if err := c.session.security.Check(meta.OpWrite, meta.ACLTopic, to); err != nil {
+		if err := c.access().Check(meta.OpWrite, meta.ACLTopic, to); err != nil {
 			return none, err
 		}
 		if topic, err = c.session.protocol.broker.Topic([]byte(to)); err != nil {

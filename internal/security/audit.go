@@ -58,7 +58,10 @@ func (a *Audit) admit(event string) (dropped int, ok bool) {
 	return dropped, true
 }
 
-func (s *Session) audit(event, detail string) {
+func (s *Session) audit(event, detail string) { s.auditResource(event, detail, "") }
+
+// auditResource writes an entry with the request's targets within one resource.
+func (s *Session) auditResource(event, detail, resource string) {
 	if s == nil {
 		return
 	}
@@ -80,8 +83,13 @@ func (s *Session) audit(event, detail string) {
 		if token := s.who().token; token != "" {
 			log = log.With("token", token)
 		}
+		operation, targets := "", []string{}
+		if s.request != nil {
+			operation, targets = s.request.Operation, s.request.targetsOf(resource)
+		}
 		log.Info("audit", "event", event, "principal", s.principal(), "address", s.address.String(), "listener", s.listener.name,
-			"detail", detail[:min(len(detail), detailBytesMax)], "dropped", dropped)
+			"detail", detail[:min(len(detail), detailBytesMax)], "dropped", dropped,
+			"operation", operation[:min(len(operation), detailBytesMax)], "targets", targets)
 	}
 }
 
@@ -116,7 +124,7 @@ func (s *Session) auditFailure(user string, reason error) {
 }
 
 func (s *Session) auditDecision(event string, op meta.Operation, resource meta.ACLResource, name string) {
-	s.audit(event, op.String()+" "+resource.String()+":"+name)
+	s.auditResource(event, op.String()+" "+resource.String()+":"+name, name)
 }
 
 // AuditChange records a committed change of ACLs, users or quotas. It may block.

@@ -104,7 +104,7 @@ func (a *Authority) compareReaders(access *meta.Access, source, target string) e
 			}
 		})
 	}
-	client, others := &Session{listener: &Listener{authority: a}}, slices.Sorted(maps.Keys(otherNames))
+	client, others := (&Listener{authority: a}).sessionFrom(""), slices.Sorted(maps.Keys(otherNames))
 	for _, principal := range slices.Sorted(maps.Keys(addresses)) { // everyUser stands for those that no ACL names
 		if principal != everyUser && slices.Contains(a.superUsers, principal) {
 			continue

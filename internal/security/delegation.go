@@ -57,7 +57,7 @@ func (a *Authority) Delegated(d Delegation, conn frontend.SecureConn) *Session {
 	for _, name := range d.DeniedAs {
 		id.deniedAs = append(id.deniedAs, string(name))
 	}
-	s := &Session{listener: &Listener{authority: a, name: d.Listener}, conn: conn, address: d.Address, readOnly: d.ReadOnly}
+	s := &Session{sessionState: &sessionState{listener: &Listener{authority: a, name: d.Listener}, conn: conn, address: d.Address, readOnly: d.ReadOnly}}
 	s.identity.Store(id)
 	return s
 }

@@ -111,6 +111,12 @@ var (
 
 // Session is safe for concurrent use. A nil Session allows everything.
 type Session struct {
+	*sessionState
+	request *Request // see For
+}
+
+// sessionState is shared by all requests of a client.
+type sessionState struct {
 	listener   *Listener
 	conn       frontend.SecureConn // nil for HTTP
 	address    netip.Addr
@@ -146,7 +152,7 @@ func (l *Listener) NewSession(conn frontend.Conn) *Session {
 
 func (l *Listener) sessionFrom(remote string) *Session {
 	at, _ := netip.ParseAddrPort(remote)
-	return &Session{listener: l, address: at.Addr().Unmap().WithZone("")}
+	return &Session{sessionState: &sessionState{listener: l, address: at.Addr().Unmap().WithZone("")}}
 }
 
 // Closed is called when the connection has ended.

@@ -141,6 +141,7 @@ func (w *Web) Require(next http.Handler, reject func(http.ResponseWriter, *http.
 			return
 		}
 		caller.auditRead("HTTP " + r.Method + " " + r.URL.Path)
+		caller.session = caller.session.For(&Request{Operation: r.Method + " " + r.URL.Path})
 		next.ServeHTTP(rw, r.WithContext(context.WithValue(r.Context(), callerKey{}, caller)))
 	})
 }
@@ -215,7 +216,7 @@ func (w *Web) verify(ctx context.Context, s *Session, with Credentials) (err err
 	case with.Token != "" && w.methods.Token:
 		result, err = w.verifier.tokens.verify(ctx, with.Token)
 	case with.Token == "" && w.methods.Password && w.verifier.acceptsPasswords():
-		result, err = (&Session{listener: w.verifier}).checkPassword(with.User, with.Password)
+		result, err = w.verifier.sessionFrom("").checkPassword(with.User, with.Password)
 	default:
 		err = ErrMechanism
 	}
