@@ -35,7 +35,8 @@ func newConsume(app *application) *cobra.Command {
 		Short: "Print records to standard output",
 		Long: `Print records, one per line, until --until or --count is reached or the command
 is interrupted. An interrupt exits with 0, or with 130 if --until or --count was
-not reached. --until names the first record that is not printed.
+not reached. --until names the first record that is not printed. If a leader
+cannot confirm its end, consume prints what is readable and then fails.
 
 ` + positionHelp + `
 
@@ -121,7 +122,7 @@ func (app *application) consume(ctx context.Context, topics []string, f consumeF
 	default:
 		err = explainNative(c.runNative(ctx, topics, from, until))
 	}
-	return cmp.Or(err, c.searchFailure())
+	return cmp.Or(err, c.searchFailure(), c.incompleteOutput(from))
 }
 
 // formatWriter is recordWriter with support for --format.

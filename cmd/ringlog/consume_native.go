@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -23,6 +24,8 @@ type nativeConsume struct {
 	topics   []string
 	cluster  *client.Client
 	consumer *client.Consumer
+	// endsAskedAt is when confirmEnds last ran.
+	endsAskedAt time.Time
 }
 
 func (c *consumeRun) runNative(ctx context.Context, topics []string, from, until seek.Position) (err error) {
@@ -46,6 +49,7 @@ func (c *consumeRun) runNative(ctx context.Context, topics []string, from, until
 	defer n.consumer.Close(context.WithoutCancel(ctx))
 	for err == nil && ctx.Err() == nil && !c.finished() {
 		err = n.step(ctx)
+		n.confirmEnds(ctx)
 	}
 	if ctx.Err() != nil && !c.hasEnd {
 		return nil
@@ -65,6 +69,13 @@ func (n *nativeConsume) addSpans(ctx context.Context, topic string, from, until 
 	spans, err := placeSpans(topic, partitions, n.partitions, from, until, func(_ []int32, p seek.Position) (map[int32]int64, error) {
 		at := map[seek.Kind]client.Position{seek.Beginning: client.Earliest(), seek.End: client.Latest(), seek.Time: client.AtTime(p.At)}
 		offsets, err := n.cluster.Offsets(ctx, topic, at[p.Kind])
+		canReadWithoutEnd := isFixed(from) && (isFixed(until) || until.Kind == seek.End)
+		if p.Kind == seek.End && errors.Is(err, client.ErrTimeout) && canReadWithoutEnd {
+			if until.Kind == seek.End {
+				n.incomplete = fmt.Errorf("topic %q may have more records: cannot confirm its end: %w", topic, err)
+			}
+			offsets, err = slices.Repeat([]int64{math.MaxInt64}, len(partitions)), nil
+		}
 		byPartition := map[int32]int64{}
 		for i, offset := range offsets {
 			byPartition[int32(i)] = offset
@@ -177,7 +188,7 @@ func (n *nativeConsume) idle(ctx context.Context) error {
 		if errors.Is(err, client.ErrTimeout) && !n.hasEnd {
 			return n.warn(err)
 		} else if err != nil {
-			return err
+			return cmp.Or(n.incomplete, err)
 		}
 	}
 	return n.checkProgress(ctx)

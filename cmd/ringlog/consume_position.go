@@ -42,17 +42,21 @@ func resolveSpans(ctx context.Context, admin *kadm.Client, topic string, only []
 		return nil, err
 	}
 	return placeSpans(topic, partitions, only, from, until, func(partitions []int32, p seek.Position) (map[int32]int64, error) {
-		switch p.Kind {
-		case seek.Beginning:
-			return listed(partitions, topic)(admin.ListStartOffsets(ctx, topic))
-		case seek.End:
-			if isolation == readCommitted {
-				return listed(partitions, topic)(admin.ListCommittedOffsets(ctx, topic))
-			}
-			return listed(partitions, topic)(admin.ListEndOffsets(ctx, topic))
-		}
-		return listed(partitions, topic)(admin.ListOffsetsAfterMilli(ctx, max(p.At.UnixMilli(), 0), topic))
+		return listed(partitions, topic)(listOffsets(ctx, admin, topic, p, isolation))
 	})
+}
+
+// listOffsets looks up the beginning, the end or a time.
+func listOffsets(ctx context.Context, admin *kadm.Client, topic string, p seek.Position, isolation string) (kadm.ListedOffsets, error) {
+	switch {
+	case p.Kind == seek.Beginning:
+		return admin.ListStartOffsets(ctx, topic)
+	case p.Kind == seek.End && isolation == readCommitted:
+		return admin.ListCommittedOffsets(ctx, topic)
+	case p.Kind == seek.End:
+		return admin.ListEndOffsets(ctx, topic)
+	}
+	return admin.ListOffsetsAfterMilli(ctx, max(p.At.UnixMilli(), 0), topic)
 }
 
 // offsetLister looks up the beginning, the end or a time in partitions of one topic.

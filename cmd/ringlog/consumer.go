@@ -27,6 +27,8 @@ type consumeRun struct {
 	write   func(*kgo.Record) error
 	spans   map[topicPartition]*span // what remains to be printed
 	printed int64
+	// incomplete is set if a span depends on an unconfirmed end.
+	incomplete error
 }
 
 // run prints the records of topics between two positions.
@@ -38,7 +40,7 @@ func (c *consumeRun) run(ctx context.Context, topics []string, from, until seek.
 	defer c.client.Close()
 	c.spans = make(map[topicPartition]*span)
 	for _, topic := range topics {
-		spans, err := resolveSpans(ctx, kadm.NewClient(c.client), topic, c.partitions, from, until, c.isolation)
+		spans, err := c.readableSpans(ctx, topic, from, until)
 		if err != nil {
 			return err
 		}

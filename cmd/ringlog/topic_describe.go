@@ -11,7 +11,11 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/admin/readable"
 )
 
 // topicDescription is all that a broker tells of a topic.
@@ -36,6 +40,8 @@ type partitionDescription struct {
 	StartOffset   int64   `json:"start_offset"`   // first offset that can be read
 	HighWatermark int64   `json:"high_watermark"` // one past the last that can be read
 	Error         string  `json:"error,omitempty"`
+	// Unconfirmed is set, with Error, if the offsets are readable but another leader may have committed more.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
 	// LocalStartOffset is set on tiered topics: older records are in tiered storage only.
 	LocalStartOffset *int64 `json:"local_start_offset,omitempty"`
 }
@@ -64,7 +70,7 @@ ringlog.retention.strict=true.`,
 	app.clientFlags(command)
 	command.Flags().BoolVar(&allConfigs, "all-configs", false, "show defaults too")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) error {
-		return app.withAdmin(ctx, func(admin *kadm.Client) error {
+		return app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) error {
 			if len(topics) == 0 {
 				listed, err := admin.ListTopics(ctx)
 				if err != nil {
@@ -74,7 +80,7 @@ ringlog.retention.strict=true.`,
 					return app.print([]topicDescription{}, func() { fmt.Fprintln(app.errorOutput, noTopics) })
 				}
 			}
-			descriptions, err := describeTopics(ctx, admin, topics, allConfigs)
+			descriptions, err := describeTopics(ctx, client, admin, topics, allConfigs)
 			if err != nil {
 				return err
 			}
@@ -91,7 +97,7 @@ ringlog.retention.strict=true.`,
 	return command
 }
 
-func describeTopics(ctx context.Context, admin *kadm.Client, topics []string, allConfigs bool) ([]topicDescription, error) {
+func describeTopics(ctx context.Context, client *kgo.Client, admin *kadm.Client, topics []string, allConfigs bool) ([]topicDescription, error) {
 	details, err := admin.ListTopicsWithInternal(ctx, topics...)
 	if err != nil {
 		return nil, fmt.Errorf("listing topics: %w", err)
@@ -111,8 +117,13 @@ func describeTopics(ctx context.Context, admin *kadm.Client, topics []string, al
 	for _, topic := range topics {
 		detail := details[topic]
 		description := topicDescription{Topic: topic, ID: topicID(detail.ID), Internal: detail.IsInternal}
+		unconfirmed := readable.Fill(ctx, client, ends, readable.Query{Topic: topic, Timestamp: readable.End})
 		for _, p := range detail.Partitions.Sorted() {
-			description.Partitions = append(description.Partitions, describePartition(p, starts, ends))
+			partition := describePartition(p, starts, ends)
+			if partition.Error == "" && slices.Contains(unconfirmed, p.Partition) {
+				partition.Unconfirmed, partition.Error = true, inWords(kerr.OffsetNotAvailable)
+			}
+			description.Partitions = append(description.Partitions, partition)
 		}
 		description.Configs, err = describeConfigs(configs, topic, allConfigs)
 		if err != nil {
@@ -205,7 +216,9 @@ func (app *application) printTopic(topic topicDescription) {
 			leader = "none"
 		}
 		row := []string{strconv.Itoa(int(p.Partition)), leader, strconv.Itoa(int(p.LeaderEpoch)), joinNumbers(p.Replicas), joinNumbers(p.InSync)}
-		if p.Error != "" {
+		if p.Unconfirmed {
+			row = append(row, strconv.FormatInt(p.StartOffset, 10), fmt.Sprint(p.HighWatermark, " (unconfirmed)"))
+		} else if p.Error != "" {
 			row = append(row, p.Error)
 		} else {
 			row = append(row, strconv.FormatInt(p.StartOffset, 10), strconv.FormatInt(p.HighWatermark, 10))

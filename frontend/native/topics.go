@@ -106,6 +106,10 @@ func (c *call) listOffset(ctx context.Context, p wire.Partition, timestamp int64
 	if isolation == wire.ReadCommitted {
 		list = c.broker.ListStableOffset
 	}
+	if timestamp == broker.TimestampEarliest { // unlike the end, the start needs no confirmation from the followers
+		start, err := c.broker.ListOffset(ctx, topic, p.Number, broker.LeaderEpochAny, timestamp)
+		return start.Offset, err
+	}
 	end, err := list(ctx, topic, p.Number, broker.LeaderEpochAny, broker.TimestampLatest)
 	if err != nil || timestamp == broker.TimestampLatest {
 		return end.Offset, err

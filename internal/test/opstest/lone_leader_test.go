@@ -1,0 +1,44 @@
+package opstest
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+func TestCommandsPrintWhatALoneLeaderServes(t *testing.T) {
+	t.Parallel()
+	s := startSite(t)
+	s.createOn("t", 1, 2, 3)
+	producer := s.client(kgo.DefaultProduceTopic("t"))
+	must(t, producer.ProduceSync(t.Context(), kgo.StringRecord("a"), kgo.StringRecord("b"), kgo.StringRecord("c")).FirstErr())
+	s.Nodes[1].Kill()
+	s.Nodes[2].Kill()
+	s.Nodes = s.Nodes[:1]
+	producer.Produce(t.Context(), kgo.StringRecord("uncommitted"), nil)
+	s.eventually("topic describe t", "3 (unconfirmed)")
+
+	const incomplete = "ringlog: topic \"t\" may have more records"
+	for flags, c := range map[string]struct {
+		want  string
+		fails bool
+	}{
+		"--until end": {"a\nb\nc\n" + incomplete, true},
+		"--from -1 --until end --isolation read_committed": {"c\n" + incomplete, true},
+		"--from 1h --until 2100-01-01":                     {"a\nb\nc\n" + incomplete, true},
+		"--from 7":                                         {incomplete, true},
+		"--until 2":                                        {"a\nb\n", false},
+		"--count 1 --until end":                            {"a\n", false},
+		fmt.Sprint("--until end --timeout 5s --protocol native --native-addr ", s.Nodes[0].Native): {"a\nb\nc\nringlog: ", true},
+	} {
+		t.Run("", func(t *testing.T) {
+			t.Parallel()
+			if output, err := s.exec(append(s.argv("consume t"), strings.Fields(flags)...)); !strings.HasPrefix(output, c.want) || (err != nil) != c.fails {
+				t.Errorf("consume %s: %v:\n%s", flags, err, output)
+			}
+		})
+	}
+	s.fails(s.argv("topic trim t --to end --yes"), "OFFSET_NOT_AVAILABLE")
+}
