@@ -60,7 +60,7 @@ const (
 	whenFinalized standaloneUse = false
 )
 
-// featureTable assigns each feature its level. A released level is closed: a new feature takes LevelMax.
+// featureTable assigns each feature its level. A released level is closed: raise LevelMax for the first feature after it.
 var featureTable = [featureCount]struct {
 	name        string
 	level       FeatureLevel

@@ -21,6 +21,10 @@ var released = map[FeatureLevel]struct{ features, commands, sections string }{
 	1: {"[base]", "[1 2 3 4 5 6 7 8 9 10 11 12 13 14 15 16 17 18 25 32 40]", "[1 2 5 8]"},
 	2: {"[compared-elections recovery store-claims roles queues mirrors disks staging large-batches dynamic-settings forwarding]",
 		"[41 42 43 50 52 53 54 55 56 59 60 62 63]", "[10 11 12 14 15 17 23]"},
+	3: {"[redrive-marks revisions adoption salvage reviewed-replicas replica-growth witnessed-moves recorded-deletions lost-logs step-down " +
+		"range-repair disk-recovery metadata-moves early-fencing epoch-checkpoints parallel-replication queue-topics controller-settings " +
+		"queue-starts copy-sources streams-groups client-metrics delegation-tokens kerberos-replays lost-markers kept-security]",
+		"[102 108 111 114 115 116 117 118 120 125 126 130 141 142 143 171 183 184 192 195 196 197 199 200 201 202]", "[24 26 30 32 33 41 42 44 45 46 61 73 74 81 82 87 91]"},
 }
 
 func TestNothingIsAddedToAReleasedLevel(t *testing.T) {
@@ -34,7 +38,7 @@ func TestNothingIsAddedToAReleasedLevel(t *testing.T) {
 			}
 		}
 		if got, want := fmt.Sprint(features, commands, tags), want.features+" "+want.commands+" "+want.sections; got != want {
-			t.Errorf("level %d is released; name a feature of level %d instead\nhas  %s\nwant %s", level, LevelMax, got, want)
+			t.Errorf("level %d is released; name a feature of a higher level instead\nhas  %s\nwant %s", level, got, want)
 		}
 	}
 }

@@ -26,7 +26,7 @@ const (
 	readOnly
 )
 
-// The method table. A new method has the number of the level that is not yet released. Bodies are exchanged between
+// The method table. A new method names an unreleased level, never meta.LevelMax, which changes. Bodies are exchanged between
 // releases: add optional fields, and change none.
 var (
 	Heartbeat = define("cluster.heartbeat", meta.LevelInitial, 0, anyNode)
@@ -53,17 +53,17 @@ var (
 	ReplaceLostLogs  = define("logs.replace", meta.FeatureLostLogs.Level(), 0, 0)
 
 	Drain       = define("drain", meta.LevelRecovery, 500*time.Millisecond, 0) // an unreachable peer delays a shutdown this long
-	Handover    = define("broker.handover", meta.LevelMax, 8*time.Second, 0)
+	Handover    = define("broker.handover", 3, 8*time.Second, 0)
 	Survivors   = define("broker.survey", meta.LevelInitial, 3*time.Second, readOnly)
 	LogSurvey   = define("broker.logs", meta.LevelRecovery, 3*time.Second, readOnly)
-	Readable    = define("broker.readable", meta.LevelMax, 3*time.Second, readOnly)
+	Readable    = define("broker.readable", 3, 3*time.Second, readOnly)
 	Trimmed     = define("broker.trimmed", meta.FeatureSalvage.Level(), 0, 0)
 	Range       = define("broker.range", meta.FeatureRangeRepair.Level(), 10*time.Second, readOnly)
 	Outcomes    = define("broker.outcomes", meta.FeatureRangeRepair.Level(), 10*time.Second, readOnly)
-	Salvage     = define("broker.salvage", meta.LevelMax, 3*time.Second, readOnly)
+	Salvage     = define("broker.salvage", 3, 3*time.Second, readOnly)
 	TxnVerify   = define("txn.verify", meta.LevelInitial, 3*time.Second, 0)
 	TxnMarkers  = define("txn.markers", meta.LevelInitial, 3*time.Second, 0)
-	TxnClaims   = define("txn.claims", meta.LevelMax, 3*time.Second, readOnly)
+	TxnClaims   = define("txn.claims", 3, 3*time.Second, readOnly)
 	TierStatus  = define("tier-status", meta.LevelInitial, 2*time.Second, readOnly)
 	TierConfirm = define("tier-confirm", meta.LevelRecovery, 20*time.Second, 0)
 
@@ -71,7 +71,7 @@ var (
 	ShareStore   = define("share.store", meta.LevelRecovery, 3*time.Second, 0)
 	ShareStates  = define("share.states", meta.LevelRecovery, 3*time.Second, readOnly)
 	ShareStatus  = define("share.status", meta.LevelRecovery, 3*time.Second, readOnly)
-	ShareEpochs  = define("share.epochs", meta.LevelMax, 10*time.Second, readOnly)
+	ShareEpochs  = define("share.epochs", 3, 10*time.Second, readOnly)
 	ShareTrace   = define("share.trace", meta.FeatureCopySources.Level(), 10*time.Second, readOnly)
 	ShareRedrive = define("share.redrive", meta.LevelRecovery, 3*time.Second, 0)
 	ShareLetters = define("share.letters", meta.LevelRecovery, 3*time.Second, 0)
@@ -106,8 +106,8 @@ var (
 	ViewReplicas     = define("view.view/replicas", meta.LevelRecovery, 0, readOnly)
 	ViewHistory      = define("view.view/history", meta.LevelRecovery, 0, readOnly)
 	ViewStages       = define("view.view/stages", meta.LevelRecovery, 0, readOnly)
-	ViewStalls       = define("view.view/stalls", meta.LevelMax, 0, readOnly)
-	ViewSamples      = define("view.view/samples", meta.LevelMax, 0, readOnly)
+	ViewStalls       = define("view.view/stalls", 3, 0, readOnly)
+	ViewSamples      = define("view.view/samples", 3, 0, readOnly)
 	ViewTopicHistory = define("view.view/topic-history", meta.LevelRecovery, 0, readOnly)
 	ViewGroupHistory = define("view.view/group-history", meta.LevelRecovery, 0, readOnly)
 	ViewLag          = define("view.view/lag", meta.LevelRecovery, 0, readOnly)
@@ -118,7 +118,7 @@ var (
 	ConsoleGroups       = define("view.console.groups", meta.LevelRecovery, 0, readOnly)
 	ConsoleGroup        = define("view.console.group", meta.LevelRecovery, 0, readOnly)
 	ConsoleTransactions = define("view.console.transactions", meta.LevelRecovery, 0, readOnly)
-	ConsoleSalvage      = define("view.console.salvage", meta.LevelMax, 0, readOnly)
+	ConsoleSalvage      = define("view.console.salvage", 3, 0, readOnly)
 	ConsoleClients      = define("view.console.clients", meta.FeatureClientMetrics.Level(), 0, readOnly)
 	ConsoleProduce      = define("view.console.produce", meta.LevelRecovery, 0, 0)
 	ConsoleCommit       = define("view.console.commit", meta.LevelRecovery, 0, 0)

@@ -9,5 +9,6 @@
 // The transcripts of the native protocol are written, not recorded; that command checks them against the release.
 //
 // The upgrade tests build a release from the git history and keep it in the user's cache directory. The quick tier
-// upgrades from the previous release, and the long tier from each one that has clusters.
+// upgrades from the previous release, and the long tier from each one that has clusters. A test that needs what only
+// an older release does names that release, and so runs in the long tier.
 package releasetest

@@ -20,7 +20,7 @@ import (
 func restoreReleasedVoters(t *testing.T) (cluster, restored *devcluster.Cluster, o operator) {
 	testenv.SoakOnly(t)
 	t.Parallel()
-	old, current := releasedBinary(t, previous), ringlogtest.Binary(t)
+	old, current := releasedBinary(t, lastAtLevel2), ringlogtest.Binary(t)
 	cluster = layOut(t, old, old, current)
 	restored, o = &devcluster.Cluster{Nodes: cluster.Nodes[:2]}, operate(t, current, cluster.Nodes[2])
 	must(t, cluster.Start(t.Context()))

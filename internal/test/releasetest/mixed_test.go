@@ -33,6 +33,7 @@ func mixedSettings(basePort int) []string {
 // topic, coordinates one name of every kind, and receives every request.
 type mixedCluster struct {
 	operator // uses this tree's command line
+	from     upgrade
 	basePort int
 	source   installation // of the mirrors
 	round    int
@@ -41,8 +42,8 @@ type mixedCluster struct {
 	nodes   []*devcluster.Node
 }
 
-func newMixedCluster(t *testing.T, current string, basePort int) *mixedCluster {
-	return &mixedCluster{operator: operator{t: t, binary: current}, basePort: basePort, source: installAt(t, current, "")}
+func newMixedCluster(t *testing.T, from upgrade, basePort int) *mixedCluster {
+	return &mixedCluster{operator: operator{t: t, binary: from.current}, from: from, basePort: basePort, source: installAt(t, from.current, "")}
 }
 
 // callPeers pairs the node with node 1.
@@ -248,7 +249,10 @@ func (m *mixedCluster) readPages() {
 			"record?topic=archive&partition=0&offset=0", fmt.Sprint("broker?node=", m.nodes[0].ID), fmt.Sprint("broker?node=", m.nodes[1].ID)} {
 			m.awaitBody(node.Admin + consoleAPI + page)
 		}
-		if node.Argv[0] == m.binary {
+		if since(firstAtLevel3, m.from.release) {
+			m.awaitBody(node.Admin + consoleAPI + "clients")
+			m.awaitBody(node.Admin + consoleAPI + "salvage")
+		} else if node.Argv[0] == m.binary {
 			await(m.t, "the brokers that list no clients", func(context.Context) error {
 				if _, body := m.request("GET", node.Admin+consoleAPI+"clients", ""); !strings.Contains(body, `"reason":"older release"`) {
 					return errors.New(body)

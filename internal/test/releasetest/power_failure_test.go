@@ -18,7 +18,7 @@ import (
 // Node 1 compares the logs.
 func TestLateReplicaAfterAPowerFailureNeedsNoOperator(t *testing.T) {
 	testenv.SoakOnly(t)
-	old, current := releasedBinary(t, previous), ringlogtest.Binary(t)
+	old, current := releasedBinary(t, lastAtLevel2), ringlogtest.Binary(t)
 	for name, binaries := range map[string][]string{
 		"old replica": {current, current, old},
 		"old elector": {old, current, current},

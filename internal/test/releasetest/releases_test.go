@@ -19,15 +19,19 @@ const (
 	firstClustered = "50a6603"
 	// firstWithQueues also adds the HTTP frontend, the console, mirrors, several disks, staging and dedicated controllers.
 	firstWithQueues = "6d14751"
+	// lastAtLevel2 is for tests that need a release without salvage, holds or metadata revisions.
+	lastAtLevel2 = firstWithQueues
+	// firstAtLevel3 is the first release that has them.
+	firstAtLevel3 = "952a6aa"
 	// previous is the release that clusters upgrade from.
-	previous = firstWithQueues
+	previous = firstAtLevel3
 )
 
 // releases are in the order of their publication.
-var releases = []string{"616ddf1", firstClustered, firstWithQueues}
+var releases = []string{"616ddf1", firstClustered, firstWithQueues, firstAtLevel3}
 
 // levels are the highest feature levels of the releases that have clusters.
-var levels = map[string]int16{firstClustered: 1, firstWithQueues: 2}
+var levels = map[string]int16{firstClustered: 1, firstWithQueues: 2, firstAtLevel3: 3}
 
 var record = flag.String("record", "", "commit of a release to record the baselines from")
 

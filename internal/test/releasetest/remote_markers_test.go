@@ -11,14 +11,14 @@ import (
 )
 
 // The fixtures have every kind of object that a later release leaves next to the claim.
-func TestPreviousReleaseIgnoresHoldsAndMarkers(t *testing.T) {
+func TestLevel2ReleaseIgnoresHoldsAndMarkers(t *testing.T) {
 	t.Parallel()
 	store := t.TempDir()
 	var flags []string
 	for _, setting := range tiering(store) {
 		flags = append(flags, "--set", setting)
 	}
-	old := installAt(t, releasedBinary(t, previous), "", flags...)
+	old := installAt(t, releasedBinary(t, lastAtLevel2), "", flags...)
 	old.Restart()
 	admin := kadm.NewClient(old.connect())
 	cluster, err := admin.BrokerMetadata(t.Context())

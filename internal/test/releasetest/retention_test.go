@@ -16,7 +16,7 @@ import (
 // Node 1 runs the previous release with a static retention that keeps nothing, and leads every topic.
 func TestOlderLeaderCannotEraseTheOtherCopies(t *testing.T) {
 	testenv.SoakOnly(t)
-	old, current := releasedBinary(t, previous), ringlogtest.Binary(t)
+	old, current := releasedBinary(t, lastAtLevel2), ringlogtest.Binary(t)
 	cluster := layOut(t, old, current, current)
 	cluster.Nodes[0].Argv = append(cluster.Nodes[0].Argv, "--set", "log.retention.ms=1000", "--set", "log.retention.check.interval.ms=50")
 	must(t, cluster.Start(t.Context()))

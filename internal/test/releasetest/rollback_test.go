@@ -37,6 +37,9 @@ func testStandaloneRollback(t *testing.T, u upgrade) {
 		}
 		in.Kill()
 	}
+	if !u.raisesLevel() {
+		return
+	}
 	after.Restart()
 	after.finalize()
 	after.Stop()

@@ -20,7 +20,7 @@ import (
 )
 
 func TestTornTailSurvivesRollbacks(t *testing.T) {
-	before := installAt(t, releasedBinary(t, previous), "")
+	before := installAt(t, releasedBinary(t, lastAtLevel2), "")
 	after := installAt(t, ringlogtest.Binary(t), before.DataDirectory)
 	before.Restart()
 	before.client("", "topic create orders -p 1")
@@ -54,22 +54,22 @@ func TestTornTailSurvivesRollbacks(t *testing.T) {
 		before.Restart()
 		before.client("more\n", "produce orders")
 		if got := before.client("", "consume orders --until end"); !strings.HasPrefix(got, "first\nmore\n") {
-			t.Fatalf("the previous release serves %q", got)
+			t.Fatalf("the older release serves %q", got)
 		}
 		before.Stop()
 		if kept, _ := filepath.Glob(filepath.Join(logs, stored, "*.log")); len(kept) != 1 {
-			t.Fatalf("the previous release has left %v of %s", kept, stored)
+			t.Fatalf("the older release has left %v of %s", kept, stored)
 		}
 		after.Restart()
 		after.awaitOutput("cluster status --json", true, "salvage-accepted")
 		after.awaitOutput("salvage export orders", true, `"intact"`)
-		after.expectLevel(levels[previous], false)
+		after.expectLevel(levels[lastAtLevel2], false)
 		after.Stop()
 	}
 }
 
 func TestTrimKeepsIntactRecordsBeforeTheUpgradeIsFinalized(t *testing.T) {
-	before := installAt(t, releasedBinary(t, previous), "")
+	before := installAt(t, releasedBinary(t, lastAtLevel2), "")
 	after := installAt(t, ringlogtest.Binary(t), before.DataDirectory)
 	before.Restart()
 	before.client("", "topic create orders -p 1 --config segment.bytes=1048576")
@@ -86,13 +86,13 @@ func TestTrimKeepsIntactRecordsBeforeTheUpgradeIsFinalized(t *testing.T) {
 	if listed := after.client("", "salvage list"); !strings.Contains(listed, "trim") {
 		t.Errorf("after the trim: %s", listed)
 	}
-	after.expectLevel(levels[previous], false)
+	after.expectLevel(levels[lastAtLevel2], false)
 }
 
 func TestTrimWaitsForAReleasedReplica(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()
-	old, current := releasedBinary(t, previous), ringlogtest.Binary(t)
+	old, current := releasedBinary(t, lastAtLevel2), ringlogtest.Binary(t)
 	cluster := layOut(t, current, current, old)
 	o := operate(t, current, cluster.Nodes[0])
 	must(t, cluster.Start(t.Context()))
@@ -125,7 +125,7 @@ func TestTrimWaitsForAReleasedReplica(t *testing.T) {
 	replace(t, cluster.Nodes[2], current)
 	o.awaitOutput(trim, true, "NEW-START")
 	o.awaitOutput("salvage list", true, "trim")
-	o.expectLevel(levels[previous], true)
+	o.expectLevel(levels[lastAtLevel2], true)
 
 	o.awaitOutput("topic delete orders", true, "orders")
 	if !eventually(func() bool { return len(stored("*.salvage")) == 0 }) {

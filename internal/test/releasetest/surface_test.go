@@ -28,7 +28,8 @@ var (
 	samplePattern     = regexp.MustCompile(`(?m)^(ringlog_\w+)\{(.*)\}`)
 	metricRowPattern  = regexp.MustCompile(`(?m)^\| .(ringlog_\w+). \| (counter|gauge|histogram) \|([^|]*)`)
 	labelPattern      = regexp.MustCompile(`(\w+)="`)
-	slowPattern       = regexp.MustCompile(`^field .*\.(partitions|topics)\.(never_drains|stuck)$`) // absent for the first 35 s
+	slowPattern       = regexp.MustCompile(`^field .*\.(partitions|topics)\.(never_drains|stuck)$`)            // absent for the first 35 s
+	troublePattern    = regexp.MustCompile(`^field .*\.data\.(stalls\.(background|causes|stalls)|problems)\.`) // absent on an idle, healthy broker
 	tagPattern        = regexp.MustCompile(`(?m)^type (\w+)|^func |json:"(\w+)`)
 )
 
@@ -94,7 +95,7 @@ func recordNames(t *testing.T, file string, present nameSource) {
 	<-time.After(time.Minute)
 	late := present(all)
 	writeBaseline(t, baseline(*record, file), slices.DeleteFunc(early, func(name string) bool {
-		return slices.Contains(known, name) || !slices.Contains(late, name) || slowPattern.MatchString(name)
+		return slices.Contains(known, name) || !slices.Contains(late, name) || slowPattern.MatchString(name) || troublePattern.MatchString(name)
 	}))
 }
 

@@ -32,10 +32,23 @@ type upgrade struct {
 	old, current string // the binaries
 }
 
+// raisesLevel reports whether there is anything to finalize.
+func (u upgrade) raisesLevel() bool { return u.level < levelMax }
+
 // forEachUpgrade runs the test for each release that has clusters.
-func forEachUpgrade(t *testing.T, test func(*testing.T, upgrade)) {
+func forEachUpgrade(t *testing.T, test func(*testing.T, upgrade)) { upgradeUpTo(t, levelMax, test) }
+
+// forEachLowerLevel leaves out the releases that have this tree's feature level.
+func forEachLowerLevel(t *testing.T, test func(*testing.T, upgrade)) {
+	upgradeUpTo(t, levelMax-1, test)
+}
+
+func upgradeUpTo(t *testing.T, level int16, test func(*testing.T, upgrade)) {
 	t.Parallel()
 	for _, release := range releases[slices.Index(releases, firstClustered):] {
+		if levels[release] > level {
+			break
+		}
 		t.Run(release, func(t *testing.T) {
 			test(t, upgrade{release, levels[release], releasedBinary(t, release), ringlogtest.Binary(t)})
 		})
@@ -106,7 +119,7 @@ func testRollingUpgrade(t *testing.T, from upgrade) {
 	var callPeers func(*drill.Run, *devcluster.Node)
 	if since(firstWithQueues, from.release) {
 		settings = append(settings, mixedSettings(basePort)...)
-		callPeers = newMixedCluster(t, current, basePort).callPeers
+		callPeers = newMixedCluster(t, from, basePort).callPeers
 	}
 	options := drill.Options{Partitions: 3, Transactions: true, Interval: 100 * time.Millisecond, Log: func(event string) { t.Log(event) },
 		Cluster: devcluster.Options{Binary: installed, Dir: dir, Nodes: 3, BasePort: basePort, Settings: settings}}
@@ -124,7 +137,7 @@ func testRollingUpgrade(t *testing.T, from upgrade) {
 		u.client("", createArchive+" -c local.retention.bytes=0")
 		u.expectLevel(from.level, false)
 		u.roll(old, current, mixed)
-		u.expectLevel(from.level, true)
+		u.expectLevel(from.level, from.raisesLevel())
 		if testenv.Soak() {
 			u.roll(current, old, mixed)
 			for _, node := range r.Nodes {
@@ -137,7 +150,11 @@ func testRollingUpgrade(t *testing.T, from upgrade) {
 		u.awaitOutput("consume archive --until end", true, strings.Join(u.archived, "\n"))
 		last := r.Nodes[2]
 		must(t, last.Stop())
-		from.expectRefusedDirectory(t, last.Argv[1:], last.DataDir)
+		if from.raisesLevel() {
+			from.expectRefusedDirectory(t, last.Argv[1:], last.DataDir)
+		} else {
+			last.Argv[0] = old // a rollback stays possible
+		}
 		return errors.Join(last.Start(t.Context()), r.AwaitWrites(), os.Remove(installed), os.Symlink(current, installed))
 	})
 	must(t, err)
@@ -151,15 +168,20 @@ func layOut(t *testing.T, binaries ...string) *devcluster.Cluster {
 	cluster, err := devcluster.New(devcluster.Options{Dir: ringlogtest.KeptOnFailure(t), Nodes: len(binaries), BasePort: ringlogtest.ClusterPorts(t), Settings: small})
 	must(t, err)
 	t.Cleanup(cluster.Kill)
-	var founders []string
-	for _, node := range cluster.Nodes[:min(3, len(binaries))] {
-		founders = append(founders, node.Peer)
-	}
 	for i, node := range cluster.Nodes {
-		node.Argv = append(node.Argv, "--peers", strings.Join(founders, ","))
+		node.Argv = append(node.Argv, "--peers", founders(cluster))
 		node.Argv[0] = binaries[i]
 	}
 	return cluster
+}
+
+// founders returns the peer addresses of the first three nodes.
+func founders(cluster *devcluster.Cluster) string {
+	var peers []string
+	for _, node := range cluster.Nodes[:min(3, len(cluster.Nodes))] {
+		peers = append(peers, node.Peer)
+	}
+	return strings.Join(peers, ",")
 }
 
 func replace(t *testing.T, node *devcluster.Node, binary string) {
@@ -168,7 +190,7 @@ func replace(t *testing.T, node *devcluster.Node, binary string) {
 	must(t, node.Start(t.Context()))
 }
 
-func TestFinalizationWaitsForEveryMember(t *testing.T) { forEachUpgrade(t, testFinalization) }
+func TestFinalizationWaitsForEveryMember(t *testing.T) { forEachLowerLevel(t, testFinalization) }
 
 func testFinalization(t *testing.T, u upgrade) {
 	old, current := u.old, u.current
@@ -234,7 +256,7 @@ func expectRefusedController(t *testing.T, current string, through *devcluster.N
 }
 
 func TestReleaseRefusesANewControllersDirectory(t *testing.T) {
-	forEachUpgrade(t, testControllersDirectory)
+	forEachLowerLevel(t, testControllersDirectory)
 }
 
 func testControllersDirectory(t *testing.T, u upgrade) {
@@ -302,13 +324,13 @@ func testOldFounder(t *testing.T, u upgrade) {
 	must(t, (&devcluster.Cluster{Nodes: cluster.Nodes[:3]}).Start(t.Context()))
 	must(t, joiner.Start(t.Context()))
 	o := operate(t, u.current, cluster.Nodes[0])
-	o.expectLevel(u.level, true)
+	o.expectLevel(u.level, u.raisesLevel())
 	o.client("", "topic create orders --replication-factor 4")
 	o.client("kept\n", "produce orders")
 	replace(t, founder, u.old)
 	replace(t, joiner, u.old)
 	must(t, cluster.AwaitInSync(t.Context()))
-	o.expectLevel(u.level, true)
+	o.expectLevel(u.level, u.raisesLevel())
 }
 
 func TestNewInstallationsNeedNoFinalization(t *testing.T) {
