@@ -42,6 +42,7 @@ func (s *Server) servePeers() {
 		Channels:   map[string]func(int32, net.Conn){replicationChannel: s.serveFollower},
 		Call:       s.broker.ServePeerCall,
 		AwaitIndex: s.broker.AwaitIndex,
+		Evacuated:  s.brokerIsEvacuated,
 		Stalled:    func() bool { return s.stalledFor() >= stalledAfter },
 	})
 }

@@ -57,6 +57,7 @@ func (s *Server) registerController(ctx context.Context) error {
 	s.cluster.Serve(cluster.Services{
 		Call:       func(context.Context, int32, string, []byte) ([]byte, error) { return nil, errNotBroker },
 		AwaitIndex: s.awaitMetadata,
+		Evacuated:  s.controllerIsEvacuated,
 		Stalled:    func() bool { return false }, // a stalled metadata store stops the index that heartbeats report
 	})
 	if err := s.skipProducerIDs(ctx); err != nil {

@@ -82,6 +82,8 @@ type Services struct {
 	AwaitIndex func(ctx context.Context, index uint64) error
 	// Stalled reports whether the disk has stopped responding.
 	Stalled func() bool
+	// Evacuated, which is optional, reports whether the disks hold no records that may still be needed.
+	Evacuated func() bool
 }
 
 // Node is this process's membership. It starts in the order New, Discover or Verify, Attach, Register, Serve.
@@ -234,7 +236,7 @@ func (n *Node) follow() {
 		if b, ok := image.Node(n.id()); ok && n.epoch.Load() > 0 && b.Epoch > n.epoch.Load() {
 			n.fail(errors.New("duplicate node id: another process has registered with a copy of this data directory; " + rehearsalHint))
 		} else if image.Retired(n.id(), n.identity().Incarnation) {
-			n.fail(retiredError{})
+			n.fail(retirement(n.id(), image, n.services.Load()))
 		}
 	})
 	select {

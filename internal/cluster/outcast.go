@@ -24,7 +24,7 @@ func (n *Node) checkOutcast(quorum *raftctl.Controller) error {
 	seen, _ := n.survey(n.ctx, n.knownAddresses()...) // the quorum may have compacted the entries that would differ
 	for _, member := range (view{n.identity(), n.image(), seen}).members() {
 		if member.HasQuorum {
-			_, err := n.compareWith(n.ctx, member.Identity)
+			_, _, err := n.compareWith(n.ctx, member.Identity)
 			return err
 		}
 	}
@@ -32,21 +32,21 @@ func (n *Node) checkOutcast(quorum *raftctl.Controller) error {
 }
 
 // compareWith returns raftctl.ErrDiverged if the quorum of a member lacks changes that this node has applied. done is
-// false if another attempt may find out more.
-func (n *Node) compareWith(ctx context.Context, member peer.Identity) (done bool, err error) {
+// false if another attempt may find out more. quorum is nil if the member has not sent its metadata.
+func (n *Node) compareWith(ctx context.Context, member peer.Identity) (quorum *meta.Image, done bool, err error) {
 	if !supportedLevel(member).Has(meta.FeatureRevisions) { // an older release would admit this node instead of sending a preview
-		return true, nil
+		return nil, true, nil
 	}
 	own := n.image() // first, so that the preview cannot be older
 	snapshot, err := n.join(ctx, member.Address, RejoinOptions{Preview: true})
 	if err != nil {
-		return final(err), nil
+		return nil, final(err), nil
 	}
-	quorum, err := meta.DecodeImage(snapshot.Image)
+	quorum, err = meta.DecodeImage(snapshot.Image)
 	if err == nil && quorum.LacksChangesOf(own) && !replacedIn(quorum, n.identity()) {
-		return true, fmt.Errorf("%w: the quorum of node %d lacks changes that this node has", raftctl.ErrDiverged, member.NodeID)
+		return quorum, true, fmt.Errorf("%w: the quorum of node %d lacks changes that this node has", raftctl.ErrDiverged, member.NodeID)
 	}
-	return true, nil
+	return quorum, true, nil
 }
 
 // replacedIn reports whether a directory that joined after the histories parted has taken this node's id.
@@ -60,12 +60,12 @@ func (n *Node) explainRetirement(member peer.Identity) error {
 	ctx, cancel := context.WithTimeout(n.ctx, proposalTimeout)
 	defer cancel()
 	for {
-		done, err := n.compareWith(ctx, member)
+		quorum, done, err := n.compareWith(ctx, member)
 		if errors.Is(err, raftctl.ErrDiverged) {
 			return err
 		}
 		if done || !sleep(ctx, retryInterval) {
-			return retiredError{}
+			return retirement(n.id(), quorum, n.services.Load())
 		}
 	}
 }

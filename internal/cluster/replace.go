@@ -20,6 +20,24 @@ func (retiredError) Error() string {
 		`if the node last ran without this disk, it has a newer directory under the mount point: see "Replaced directories" in docs/recovery.md`
 }
 
+// decommissionedError is ErrRetired for a node that has nothing left to lose.
+type decommissionedError struct{ retiredError }
+
+func (decommissionedError) Error() string {
+	return "this node was decommissioned and has handed over all its records; disable its service, and then its data directories can be deleted"
+}
+
+// retirement returns the error that stops a retired node. quorum is nil if it is unknown, and services during startup.
+func retirement(node int32, quorum *meta.Image, services *Services) error {
+	if quorum == nil || services == nil || services.Evacuated == nil {
+		return retiredError{}
+	}
+	if _, replaced := quorum.Member(node); replaced || !services.Evacuated() {
+		return retiredError{}
+	}
+	return decommissionedError{}
+}
+
 // checkOtherCopies keeps an empty directory from retiring a member's while the other copies are only known from the
 // metadata. They may be missing too, as when several hosts start without their mounts.
 func (n *Node) checkOtherCopies(ctx context.Context, node peer.Identity) error {

@@ -98,7 +98,9 @@ func TestDedicatedControllers(t *testing.T) {
 	s.run("cluster voters", "(tolerates 0 failures)") // no broker has inherited the vote
 	must(t, os.RemoveAll(active.DataDir))
 	must(t, active.Start(t.Context()))
-	s.activeController()
+	active = s.activeController()
+	s.eventually(fmt.Sprint("cluster decommission ", active.ID), "was removed")
+	s.expectAdviceOnExit(active, deletable)
 }
 
 func TestRunbookRecoveryFromADedicatedController(t *testing.T) {

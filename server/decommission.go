@@ -1,0 +1,23 @@
+package server
+
+// A node that is removed while it runs says whether its directories can be deleted. It decides by what they hold, because
+// a decommission does not check a node that is cut off, and ignores unlisted logs.
+
+import "os"
+
+// brokerIsEvacuated implements cluster.Services.Evacuated. It waits for no disk.
+func (s *Server) brokerIsEvacuated() bool {
+	for _, disk := range s.engine.Disks() {
+		if disk.Err != nil || len(s.engine.LogsOn(disk.Index)) > 0 {
+			return false
+		}
+	}
+	salvaged := s.broker.Salvage().Counts()
+	return salvaged.Unresolved.Entries+salvaged.UnreadDisks+len(s.broker.KeptFiles()) == 0
+}
+
+// controllerIsEvacuated is false for a former broker, whose logs a dedicated controller does not inspect.
+func (s *Server) controllerIsEvacuated() bool {
+	entries, err := os.ReadDir(LogsDirectory(s.config.DataDir))
+	return err == nil && len(entries) == 0
+}
