@@ -13,8 +13,9 @@ import (
 )
 
 // leftOverName is the file with the ids of the left-over logs. Those are unlisted logs that this node's earlier metadata
-// listed, so that it is known why they left: the quorum deleted their topic while the disk was a backup, or the operator
-// discarded that metadata or accepted their loss. Any other unlisted log may hold records that nobody has given up.
+// listed, so that it is known why they left: the quorum deleted their topic while the disk was a backup or the node was away,
+// or the operator discarded that metadata or accepted their loss.
+// Any other unlisted log may hold records that nobody has given up.
 const leftOverName = "left-over-logs"
 
 type leftOverLogs struct {
@@ -45,8 +46,42 @@ func (s *Server) saveLeftOver(lines string) {
 	}
 }
 
+// add durably records logs. It may precede findLeftOverLogs.
+func (l *leftOverLogs) add(dir string, logs []meta.LogID) error {
+	if len(logs) == 0 {
+		return nil
+	}
+	l.writing.Lock()
+	defer l.writing.Unlock()
+	for _, id := range logs {
+		l.ids.Store(id, true)
+	}
+	return addIDs(dir, leftOverName, logs)
+}
+
+// missedDeletions returns the node's logs whose topic a snapshot has deleted. A tombstone stays until its broker has seen
+// it, so a log whose topic is gone without one is unexplained: one side was restored.
+func missedDeletions(node int32, own, snapshot *meta.Image) (logs []meta.LogID, unexplained bool) {
+	for topic, p := range own.Partitions() {
+		log, hosted := p.Log(node)
+		if _, exists := snapshot.TopicByID(topic.ID); exists || !hosted {
+			continue
+		}
+		found := len(logs)
+		for _, id := range []meta.LogID{log.ID, log.Previous} {
+			if snapshot.Tombstoned(id) {
+				logs = append(logs, id)
+			}
+		}
+		unexplained = unexplained || len(logs) == found
+	}
+	return logs, unexplained
+}
+
 // findLeftOverLogs runs when the metadata is current and no log is open.
 func (s *Server) findLeftOverLogs(context.Context) error {
+	s.leftOver.writing.Lock()
+	defer s.leftOver.writing.Unlock()
 	text, _ := os.ReadFile(filepath.Join(s.config.DataDir, leftOverName)) // without it, the logs are reported more urgently
 	s.leftOver.ids.Clear()
 	for id := range strings.FieldsSeq(string(text)) {
@@ -59,7 +94,9 @@ func (s *Server) findLeftOverLogs(context.Context) error {
 	before, now, added := explainedLogs(s.config.nodeID, s.stored, current, s.foreign.contains), current.ListedLogs(), false
 	var lines strings.Builder
 	for _, found := range s.engine.Unknown() {
-		if id := meta.LogID(found); !now[id] && (before[id] || s.leftOver.has(id)) {
+		id := meta.LogID(found)
+		stays := s.leftOver.has(id) && (!now[id] || current.Tombstoned(id))
+		if stays || before[id] && !now[id] {
 			_, known := s.leftOver.ids.Swap(id, true)
 			added = added || !known
 			lines.WriteString(id.String() + "\n")

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"errors"
+	"log/slog"
 	"testing"
 
 	"ringlog/meta"
@@ -34,4 +36,37 @@ func TestReplicaIsNotLeftOverWhileItsTopicExists(t *testing.T) {
 
 func among(ids map[meta.LogID]bool) func(meta.LogID) bool {
 	return func(id meta.LogID) bool { return ids[id] }
+}
+
+func TestMissedDeletionBeforeFinalizationIsOnlyAWarning(t *testing.T) {
+	two, apply := levelTwo(t)
+	create := func(id byte) meta.Command {
+		return meta.CreateTopics{Topics: []meta.NewTopic{{Name: "a", ID: meta.TopicID{id}, LogIDs: []meta.LogID{{id, 1}}, Replicas: [][]int32{{1}}}}}
+	}
+	own := apply(two, create(1))
+	deleted := apply(own, meta.DeleteTopics{IDs: []meta.TopicID{{1}}}, createUser("u"))
+	log := deleted.Tombstones()[0].LogID
+	for name, c := range map[string]struct {
+		snapshot        *meta.Image
+		leftOver, minor bool
+	}{
+		"deleted":                 {deleted, true, true},
+		"created again":           {apply(deleted, create(2)), true, true},
+		"only another change":     {apply(own, createUser("u")), false, true},
+		"gone without a deletion": {apply(two, createUser("u")), false, false},
+	} {
+		s := &Server{config: new(resolved)}
+		s.config.DataDir, s.config.nodeID, s.config.Logger = t.TempDir(), 1, slog.New(slog.DiscardHandler)
+		mustSucceed(t, s.prepareForSnapshot(own, c.snapshot, func() (string, error) { return "copy", nil }))
+		restarted := &Server{config: s.config}
+		mustSucceed(t, errors.Join(restarted.findLeftOverLogs(t.Context()), restarted.loadReplaced()))
+		for _, s := range []*Server{s, restarted} {
+			if leftOver, minor := s.leftOver.has(log), s.replaced.report.Load().Minor; leftOver != c.leftOver || minor != c.minor {
+				t.Errorf("%s: left over %t, minor %t", name, leftOver, minor)
+			}
+		}
+		if c.leftOver && !s.foreign.contains(log) {
+			t.Errorf("%s: the broker would delete the log", name)
+		}
+	}
 }

@@ -159,9 +159,9 @@ func TestReplacementsAddUpUntilTheyAreAcknowledged(t *testing.T) {
 	first, apply := levelTwo(t)
 	second, copies := apply(first, createUser("a")), 0
 	keep := func() (string, error) { copies++; return fmt.Sprint("copy", copies), nil }
-	mustSucceed(t, errors.Join(start().recordReplaced(first, second, keep), start().recordReplaced(first, second, keep)))
+	mustSucceed(t, errors.Join(start().recordReplaced(first, second, false, keep), start().recordReplaced(first, second, false, keep)))
 	shown, err := ReadMetadataConflict(dir)
-	mustSucceed(t, errors.Join(err, start().recordReplaced(second, apply(second, createUser("b")), keep)))
+	mustSucceed(t, errors.Join(err, start().recordReplaced(second, apply(second, createUser("b")), false, keep)))
 	s := start()
 	if shown.Discard(dir) == nil || s.replacedIsAcknowledged() || s.replaced.report.Load().Summary != "user: 2" {
 		t.Fatalf("report: %+v", s.replaced.report.Load())

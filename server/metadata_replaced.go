@@ -67,23 +67,29 @@ func (c *MetadataConflict) include(earlier MetadataConflict) {
 	c.Differences, c.Copies, c.Minor = append(earlier.Differences, added...), earlier.Copies, c.Minor && earlier.Minor
 }
 
-// prepareForSnapshot is raftctl.Options.Replacing. Nothing shows that the snapshot continues own.
+// prepareForSnapshot is raftctl.Options.Replacing. Nothing shows that the snapshot continues own, so its deletions
+// remove no log. Catching up is routine, however, and status only warns unless there is evidence of a restore.
 func (s *Server) prepareForSnapshot(own, snapshot *meta.Image, keep func() (string, error)) error {
 	return s.writeMetadataFile(func(dir string) error {
-		if err := s.foreign.add(dir, snapshot, foreignDeletions(own, snapshot, false)); err != nil {
+		deleted, unexplained := missedDeletions(s.config.nodeID, own, snapshot)
+		if err := s.foreign.add(dir, snapshot, append(foreignDeletions(own, snapshot, false), deleted...)); err != nil {
 			return err
 		}
-		return s.recordReplaced(own, snapshot, keep)
+		if err := s.leftOver.add(dir, deleted); err != nil {
+			return err
+		}
+		return s.recordReplaced(own, snapshot, !unexplained, keep)
 	})
 }
 
-// recordReplaced precedes the replacement of metadata without revisions.
-func (s *Server) recordReplaced(own, snapshot *meta.Image, keep func() (string, error)) error {
+// recordReplaced precedes the replacement of metadata without revisions. routine says that nothing points to a restore.
+func (s *Server) recordReplaced(own, snapshot *meta.Image, routine bool, keep func() (string, error)) error {
 	s.logDifferences("metadata changed while this node was away; if the quorum was restored meanwhile, the earlier state may be the newer one", possibleLosses(own, snapshot))
 	c, dir := findReplaced(s.config.nodeID, own, snapshot), s.config.DataDir
 	if c == nil {
 		return nil
 	}
+	c.Minor = c.Minor || routine
 	s.replaced.Lock()
 	defer s.replaced.Unlock()
 	earlier, err := readConflict(dir, replacedName)

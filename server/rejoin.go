@@ -101,7 +101,7 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 				}
 			}
 			if conflict == nil && markedForRejoin(dir) && !stored.Committed.HasRevisions() { // nothing shows which side is newer
-				return s.recordReplaced(stored.Image, quorum, func() (string, error) { return keepState(dir, stateOf(stored.Image)) })
+				return s.recordReplaced(stored.Image, quorum, false, func() (string, error) { return keepState(dir, stateOf(stored.Image)) })
 			}
 			return s.keepDiscarded(conflict)
 		}

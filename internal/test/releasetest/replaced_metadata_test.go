@@ -27,7 +27,7 @@ func TestMetadataThatARestoredQuorumReplacesBeforeFinalizationIsReported(t *test
 func testReplacedMetadata(t *testing.T, changesPerClient int, join bool) {
 	t.Parallel()
 	current := ringlogtest.Binary(t)
-	cluster := layOut(t, releasedBinary(t, previous), current, current)
+	cluster := layOut(t, releasedBinary(t, lastAtLevel2), current, current)
 	must(t, cluster.Start(t.Context()))
 	restored, late, o := &devcluster.Cluster{Nodes: cluster.Nodes[:2]}, cluster.Nodes[2], operate(t, current, cluster.Nodes[1])
 	o.client("", "topic create orders")
@@ -51,7 +51,11 @@ func testReplacedMetadata(t *testing.T, changesPerClient int, join bool) {
 	for range 2 { // the report outlasts a restart
 		late.Kill()
 		must(t, late.Start(t.Context()))
-		o.awaitOutput("cluster status", false, "cluster metadata discard --data-dir "+late.DataDir)
+		if join {
+			o.awaitOutput("cluster status --json", false, `"metadata-replaced"`)
+		} else { // this looks like a node that was only away
+			o.awaitOutput("cluster status --json", true, `"metadata-changed"`)
+		}
 	}
 	if _, err := os.Stat(raftctl.DiscardedPath(late.DataDir)); err != nil {
 		t.Error(err)
@@ -79,18 +83,26 @@ func changeSettings(t *testing.T, o operator, changesPerClient int) {
 
 // Without revisions, the snapshot may be from a history in which the topic was deleted before this node's last writes.
 func TestSnapshotBeforeFinalizationKeepsTheLogsOfADeletedTopic(t *testing.T) {
-	testenv.SoakOnly(t)
 	t.Parallel()
 	current := ringlogtest.Binary(t)
-	cluster := layOut(t, releasedBinary(t, previous), current, current)
+	cluster := layOut(t, current, current, current)
+	founder := cluster.Nodes[0] // its directory keeps the cluster at level 2
+	extract(t, baseline(lastAtLevel2, "stopped.tar.gz"), founder.DataDir)
+	founder.Argv = append(founder.Argv, "--data-dir", twoDisks(founder.DataDir), "--peers", founder.Peer)
+	must(t, founder.Start(t.Context()))
 	must(t, cluster.Start(t.Context()))
 	late, o := cluster.Nodes[2], operate(t, current, cluster.Nodes[1])
-	o.client("", "topic create orders -p 1 --replication-factor 3")
-	o.client("kept\n", "produce orders")
-	o.awaitOutput("cluster status", true, "is healthy")
+	o.client("", "topic create missed -p 1 --replication-factor 3")
+	o.client("kept\n", "produce missed")
+	o.expectLevel(levels[lastAtLevel2], true)
 	must(t, late.Stop())
-	o.client("", "topic delete orders --yes")
+	o.client("", "topic delete missed --yes")
 	changeSettings(t, o, 55)
-	must(t, late.Start(t.Context()))
-	operate(t, current, late).awaitOutput("cluster status", false, "broker 3 has 1 log(s) that no metadata lists")
+	for range 2 { // the warning outlasts a restart
+		late.Kill()
+		must(t, late.Start(t.Context()))
+		o.awaitOutput("cluster status --json", true, `"logs-left-over"`)
+		o.awaitOutput("cluster logs list", true, "missed")
+	}
+	o.client("", "cluster logs drop missed --yes")
 }
