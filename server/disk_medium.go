@@ -67,6 +67,15 @@ func writeMedium(dir string, state mediumState) error {
 	return errors.Join(err, file.Sync(), file.Close(), syncDirectory(dir))
 }
 
+// inheritMedium makes the target of a metadata move an original if the source is one, so that a missing disk withholds
+// no more logs than without the move. A target with its own record keeps it. After a failure, startup is only more careful.
+func inheritMedium(target, source string) {
+	from := readMedium(source)
+	if from.original && readMedium(target).state == "" && writeMedium(target, mediumServing) == nil {
+		_ = writeMedium(target, from.state)
+	}
+}
+
 // renewMedium follows a directory in use to other devices, as after pvmove. It leaves the state alone, which a shutdown
 // may be writing. The next call repeats a write that fails.
 func renewMedium(dir string, lock *directoryLock) {

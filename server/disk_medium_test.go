@@ -274,3 +274,33 @@ func TestOriginalIsOlderOnceItsCopyWasAccepted(t *testing.T) {
 		expectNoStartup(t, dirs, "the other disks were used with newer metadata")
 	})
 }
+
+func TestRebootWithADeadDiskWithholdsOnlyTheLogsOfACopy(t *testing.T) {
+	sealOfAnotherBoot, err := os.ReadFile("testdata/disks/a/" + sealName)
+	mustSucceed(t, err)
+	requireMedia(t)
+	for copied, want := range map[bool]string{false: "1 offline", true: "offline offline"} {
+		t.Chdir(t.TempDir())
+		config := disksConfig(t, "log.dirs=a,b")
+		s := start(t, config)
+		fillTopic(t, s, "t", 2, 1)
+		stop(t, s)
+		mustSucceed(t, os.WriteFile("a/"+sealName, sealOfAnotherBoot, 0o600))
+		if unmount(t, "b"); copied {
+			mountCopy(t, "a")
+		}
+		for range 2 { // the first startup makes a copy the original
+			s = start(t, config)
+			expectEnds(t, s, "t", want)
+			stop(t, s)
+		}
+	}
+}
+
+func TestMetadataMoveDoesNotMakeACopiedDiskAnOriginal(t *testing.T) {
+	newCrashedNode(t, "log.dirs=a,b")
+	mountCopy(t, "b")
+	if inheritMedium("b", "a"); !readMedium("b").copied {
+		t.Errorf("the target has %+v", readMedium("b"))
+	}
+}

@@ -206,10 +206,8 @@ func (s *Server) settleReturnedDisk(index int) error {
 			return err
 		} else if err != nil {
 			s.config.Logger.Warn("cannot record the locations of logs", "directory", dir, "error", err)
-			t.incomplete = t.incomplete || dir == s.config.DataDir
 		}
 	}
-	s.sealLocations()
 	t.setReturning(index, true)
 	return nil
 }

@@ -29,13 +29,6 @@ func (s *Server) writeMetadataFile(write func(dir string) error) error {
 
 func (s *Server) metadataGone() bool { return s.lock != nil && !s.lock.stands() }
 
-// sealLocations REQUIRES the lock of the location table.
-func (s *Server) sealLocations() {
-	if !s.metadataGone() {
-		s.disks.locations.seal(s.config.DataDir)
-	}
-}
-
 // mountedMoveStore is the moveStore of a server's metadata directory.
 type mountedMoveStore struct {
 	moveStore

@@ -58,7 +58,6 @@ func TestMetadataFilesAreNotWrittenToAnEmptyMountPoint(t *testing.T) {
 	if s.replacedIsAcknowledged() {
 		t.Error("the missing report counts as acknowledged")
 	}
-	s.sealLocations()
 	s.saveLeftOver("")
 	s.expiry.record.Store(new(expiry.Record))
 	s.storeExpiryRecord(true)

@@ -20,7 +20,7 @@ import (
 // The files that say where logs live. See docs/format/disks.md.
 const (
 	locationsName = "ringlog.locations"
-	// sealName has the fileIdentity of the metadata directory's ringlog.locations.
+	// sealName is a file that release 952a6aa wrote. It is never read.
 	sealName = "ringlog.seal"
 	// acceptName is an empty file by which the operator accepts the outdated copies on a disk.
 	acceptName = "ringlog.accept"
@@ -32,8 +32,6 @@ const (
 type locationTable struct {
 	mu  sync.Mutex
 	all locations
-	// incomplete says that the metadata directory's file lacks an entry, so that it must not be sealed.
-	incomplete bool
 	// unwitnessed is foundLog.unwitnessed at startup.
 	unwitnessed bool
 
@@ -131,10 +129,8 @@ func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
 	for i, dir := range dirs {
 		if _, err := within(probeTimeout, func() (struct{}, error) { return struct{}{}, rewriteLocations(dir, text, stored[i]) }); err != nil {
 			s.config.Logger.Warn("cannot record the locations of logs", "directory", dir, "error", err) // a full disk must not prevent the startup
-			t.incomplete = t.incomplete || i == 0
 		}
 	}
-	t.seal(dirs[0])
 	return nil
 }
 
@@ -276,20 +272,6 @@ func rewriteLocations(dir, text, stored string) error {
 	return nil
 }
 
-// sealed reports whether the directory's ringlog.locations is the very file that a broker last wrote, and not a restored one.
-func sealed(dir string) bool {
-	seal, _ := os.ReadFile(filepath.Join(dir, sealName))
-	return len(seal) > 0 && string(seal) == fileIdentity(filepath.Join(dir, locationsName))
-}
-
-// seal needs no fsync, because a seal is void after a reboot. Without one, a startup is only more careful.
-func (t *locationTable) seal(dir string) {
-	path := filepath.Join(dir, sealName)
-	if t.incomplete || os.WriteFile(path, []byte(fileIdentity(filepath.Join(dir, locationsName))), 0o600) != nil {
-		_ = os.Remove(path)
-	}
-}
-
 // recordDisk implements engine.Options.RecordDisk. Only the disk that the log leaves may fail to record it: it may be
 // full or failing, and a restore of it loses the entry anyway.
 func (s *Server) recordDisk(id engine.LogID, from, to int) error {
@@ -308,11 +290,10 @@ func (s *Server) recordDisk(id engine.LogID, from, to int) error {
 	var errs []error
 	for i, dir := range s.witnesses() {
 		err := s.writeIfMounted(dir, func() error { return appendLocation(dir, now.line(id)+witnessLine(witnessed)) })
-		if t.incomplete = t.incomplete || i == 0 && err != nil; err != nil && dir != source.path && (i > 0 || !source.metadata) {
+		if err != nil && dir != source.path && (i > 0 || !source.metadata) {
 			errs = append(errs, fmt.Errorf("server: recording the move in %s: %w", dir, err))
 		}
 	}
-	s.sealLocations()
 	return errors.Join(errs...)
 }
 

@@ -14,7 +14,7 @@ import (
 )
 
 // A directory that was restored has lost its own record of later moves, so another party must vouch for it: the offline
-// disks themselves, the kernel (see sealed), or the metadata quorum. Another online directory cannot: it may have been restored too.
+// disks themselves, the file system (see disk_medium.go), or the metadata quorum. Another online directory cannot: it may have been restored too.
 
 // witnessTimeout bounds the wait for the quorum to record a move.
 const witnessTimeout = 10 * time.Second
@@ -67,7 +67,7 @@ func (s *Server) mayHaveMissedMoves(image *meta.Image, witnessed uint64, unread 
 	case last > 0 && s.hasOtherVoter(image):
 		return false
 	}
-	return unread > 0 && !sealed(s.config.DataDir)
+	return unread > 0 && !readMedium(s.config.DataDir).original
 }
 
 func unverifiedLine(id engine.DiskID) string { return fmt.Sprintf("\nunverified %x", id[:]) }

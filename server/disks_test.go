@@ -146,12 +146,9 @@ func TestSingleDirectoryBecomesTheFirstDisk(t *testing.T) {
 	}
 }
 
-const noFileIdentity = "this system cannot prove that the remaining disk was not restored; the test runs on Linux 6.8 or later, except on ZFS"
-
 func TestUnmountedDiskIsNotEmpty(t *testing.T) {
-	if t.Chdir(t.TempDir()); fileIdentity(".") == "" {
-		t.Skip(noFileIdentity)
-	}
+	requireMedia(t)
+	t.Chdir(t.TempDir())
 	config := disksConfig(t, "log.dirs=a,b")
 	s := start(t, config)
 	fillTopic(t, s, "kept", 4, 1)
@@ -167,9 +164,6 @@ func TestUnmountedDiskIsNotEmpty(t *testing.T) {
 	// The metadata does not know yet that these logs were created.
 	if _, err := Start(t.Context(), disksConfig(t, "log.dirs=a,b peer-addr=127.0.0.1:0")); !errors.Is(err, errConvertWithoutDisk) {
 		t.Fatalf("as a cluster: %v", err)
-	}
-	if fileIdentity("a") == "" { // this kernel cannot rule out a restore
-		mustSucceed(t, AcceptDiskCopies("a"))
 	}
 	s = start(t, config)
 	expectEnds(t, s, "kept", "1 1 offline offline")

@@ -236,9 +236,7 @@ func (m *metadataRelocation) finish(p *metadataPlan, locks map[*metadataSite]*di
 			if source == nil {
 				return nil
 			}
-			if sealed(source.path) { // else an offline disk would keep the logs of the others offline
-				new(locationTable).seal(target.path)
-			}
+			inheritMedium(target.path, source.path)
 			if err := m.keepBackup(source.path, target.path); err != nil {
 				return err
 			}

@@ -398,9 +398,7 @@ func TestDiskThatMissedAMoveReturnsWithoutARestart(t *testing.T) {
 func TestMoveWithAnOfflineDiskWithholdsOnlyRestoredLogs(t *testing.T) {
 	for restored, want := range map[bool]int{false: 0, true: 1} {
 		n := newMovingNode(t, "log.dirs=a,b")
-		if fileIdentity(".") == "" {
-			t.Skip(noFileIdentity)
-		}
+		requireMedia(t)
 		if restored {
 			n.backUp("a")()
 		}

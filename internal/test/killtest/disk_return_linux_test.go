@@ -5,7 +5,6 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net/http"
-	"os"
 	"strings"
 	"testing"
 
@@ -70,11 +69,10 @@ func (s *diskSite) mountLate() {
 	s.node.Kill()
 	s.victim.Remount()
 	s.victim.Detach()
-	s.must(os.RemoveAll(s.first.Path + "/ringlog.seal"))
 	s.must(s.node.Start(s.t.Context()))
 	s.awaitDisk(features.DiskOffline)
-	if withheld := strings.Contains(s.run(1, "cluster", "status", "--json"), "logs-withheld"); withheld != (len(s.Nodes) == 1) {
-		s.t.Errorf("logs are withheld: %v", withheld)
+	if status := s.run(1, "cluster", "status", "--json"); strings.Contains(status, "logs-withheld") {
+		s.t.Errorf("logs are withheld: %s", status)
 	}
 	s.victim.Remount()
 }

@@ -152,11 +152,6 @@ func (s *diskSite) loseDisk(fault func()) {
 	s.node.Kill()
 	s.victim.Remount()
 	s.victim.Detach()
-	if seal, _ := os.ReadFile(s.first.Path + "/ringlog.seal"); len(seal) == 0 && len(s.Nodes) == 1 { // this kernel cannot rule out a restore
-		for _, dir := range strings.Split(s.node.DataDir, ",")[:2] {
-			s.must(os.WriteFile(dir+"/ringlog.accept", nil, 0o600))
-		}
-	}
 	s.must(s.node.Start(s.t.Context()))
 	s.awaitDegraded()
 	s.must(s.node.Stop())

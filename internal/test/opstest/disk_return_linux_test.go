@@ -232,7 +232,7 @@ func TestLateDiskReleasesWithheldLogs(t *testing.T) {
 	must(t, n.Stop())
 	must(t, os.CopyFS(dirs[1]+".backup", os.DirFS(dirs[1])))
 	mount := unmount(t, dirs[1])
-	forgetMount(t, dirs[0])
+	forgetMedium(t, dirs[0])
 	must(t, n.Start(t.Context()))
 	if remedy := s.awaitRemedy("logs-withheld", "Mount "+dirs[1]); !strings.Contains(remedy, "needs no restart") {
 		t.Errorf("the remedy is %q", remedy)

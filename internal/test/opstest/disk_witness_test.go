@@ -18,10 +18,10 @@ func unmount(t testing.TB, dir string) (mount func()) {
 	return func() { must(t, errors.Join(os.Remove(dir), os.Rename(dir+".unmounted", dir))) }
 }
 
-// forgetMount does to a metadata directory what a reboot does.
-func forgetMount(t testing.TB, dir string) {
+// forgetMedium removes the proof that a directory is not a restored copy.
+func forgetMedium(t testing.TB, dir string) {
 	t.Helper()
-	must(t, os.RemoveAll(filepath.Join(dir, "ringlog.seal")))
+	must(t, os.Remove(filepath.Join(dir, "ringlog.medium")))
 }
 
 func TestQuorumTellsAFailedDiskFromARestoredOne(t *testing.T) {
@@ -38,7 +38,7 @@ func TestQuorumTellsAFailedDiskFromARestoredOne(t *testing.T) {
 
 	n.Kill()
 	mount := unmount(t, dirs[1])
-	forgetMount(t, dirs[0])
+	forgetMedium(t, dirs[0])
 	must(t, n.Start(t.Context()))
 	s.expectRecords("orders", 10)
 
@@ -110,13 +110,13 @@ func TestStandaloneBrokerServesWithoutItsSecondDisk(t *testing.T) {
 
 	// The disk is offline, but its record of moves can be read.
 	must(t, n.Stop())
-	forgetMount(t, dirs[0])
+	forgetMedium(t, dirs[0])
 	must(t, os.RemoveAll(filepath.Join(dirs[1], "logs")))
 	must(t, n.Start(t.Context()))
 	s.expectRecords("orders", 10)
 
 	must(t, n.Stop())
-	forgetMount(t, dirs[0])
+	forgetMedium(t, dirs[0])
 	unmount(t, dirs[1])
 	setDisks(n, dirs[0], dirs[1], dirs[0]+"c") // a new disk vouches for nothing
 	must(t, n.Start(t.Context()))
