@@ -124,6 +124,7 @@ func (s *Server) stepExpiry(ctx context.Context) {
 	round.SpaceShort = s.expiry.status.Load().Paused != "" && s.spaceShort()
 	round.MetadataIndex = s.controller.Image().Index
 	round.WallMillis, round.At = s.wall.Read()
+	round.Synchronized = s.expiry.keeper.FindsGap(round) && s.wall.Synchronized() // after Read, because setting the clock clears it
 	s.expiry.keeper.Step(round)
 	s.publishExpiry(round.SpaceShort)
 }

@@ -17,6 +17,9 @@ import (
 // A missing or empty file is no offset.
 const Variable = "RINGLOG_TEST_CLOCK_FILE"
 
+// synchronizedSuffix follows the duration in the file of a clock that counts as synchronized.
+const synchronizedSuffix = " synchronized"
+
 // pollInterval is how often Follow reads the offset file.
 const pollInterval = 50 * time.Millisecond
 
@@ -26,6 +29,8 @@ type Clock struct {
 	path   string
 	log    *slog.Logger
 	offset atomic.Int64 // a time.Duration
+	// synchronized says that the file has synchronizedSuffix.
+	synchronized atomic.Bool
 }
 
 // Open returns a clock with the offset in the file at path, or the system's clock if path is empty.
@@ -42,6 +47,14 @@ func Open(path string, log *slog.Logger) (*Clock, error) {
 func (c *Clock) Read() (wallMillis, monotonicMillis int64) {
 	now := time.Now()
 	return now.UnixMilli() + time.Duration(c.offset.Load()).Milliseconds(), now.Sub(c.opened).Milliseconds()
+}
+
+// Synchronized reports whether a time service keeps the clock correct. With an offset file, only that file decides.
+func (c *Clock) Synchronized() bool {
+	if c.path == "" {
+		return kernelSynchronized()
+	}
+	return c.synchronized.Load()
 }
 
 // Follow applies changes of the offset file until stop is closed. Without a file it returns at once.
@@ -67,20 +80,31 @@ func (c *Clock) read() error {
 		return fmt.Errorf("%s: %w", Variable, err)
 	}
 	var offset time.Duration
-	if text := strings.TrimSpace(string(content)); text != "" {
+	text, synchronized := strings.CutSuffix(strings.TrimSpace(string(content)), synchronizedSuffix)
+	if text != "" {
 		if offset, err = time.ParseDuration(text); err != nil {
 			return fmt.Errorf("%s: %s: %w", Variable, c.path, err)
 		}
 	}
-	if c.offset.Swap(int64(offset)) != int64(offset) {
+	if c.offset.Load() != int64(offset) {
+		c.synchronized.Store(false) // first, as the kernel does when the clock is set
+		c.offset.Store(int64(offset))
 		c.log.Warn("this node's clock is offset for a test", "offset", offset, "file", c.path)
 	}
+	c.synchronized.Store(synchronized)
 	return nil
 }
 
-// WriteOffset replaces the offset file atomically.
-func WriteOffset(path string, offset time.Duration) error {
-	if err := os.WriteFile(path+".new", []byte(offset.String()), 0o600); err != nil {
+// WriteOffset replaces the offset file atomically. The clock then counts as not synchronized.
+func WriteOffset(path string, offset time.Duration) error { return replace(path, offset.String()) }
+
+// WriteSynchronizedOffset is WriteOffset for time that has really passed.
+func WriteSynchronizedOffset(path string, offset time.Duration) error {
+	return replace(path, offset.String()+synchronizedSuffix)
+}
+
+func replace(path, text string) error {
+	if err := os.WriteFile(path+".new", []byte(text), 0o600); err != nil {
 		return err
 	}
 	return os.Rename(path+".new", path)

@@ -44,6 +44,8 @@ type Round struct {
 	Readings map[int32]Reading
 	// SpaceShort says that a disk is about to reject appends.
 	SpaceShort bool
+	// Synchronized says that a time service keeps the wall clock correct. It matters only if FindsGap is true.
+	Synchronized bool
 	// Held are the nodes that have metadata changes which the quorum lacks, such as a longer retention.
 	Held []int32
 }
@@ -173,11 +175,16 @@ func (k *Keeper) decide() {
 	}
 }
 
-// stepAlone cannot tell a clock that jumped from downtime. It gives the operator time to correct the clock.
+// FindsGap reports whether the round is that of a node without peers whose clock is far from the time that it last knew.
+func (k *Keeper) FindsGap(r Round) bool {
+	return len(r.Members) <= 1 && !near(r.WallMillis-r.At, k.time.origin, gapMillis)
+}
+
+// stepAlone cannot tell an unsynchronized clock that jumped from downtime. It gives the operator time to correct the clock.
 func (k *Keeper) stepAlone(elapsed int64) {
 	waiting := k.time.basis == sole
 	k.time.basis, k.confirmed = sole, false
-	if !near(k.ownOrigin(), k.time.origin, gapMillis) {
+	if k.FindsGap(k.round) && !k.round.Synchronized {
 		if waiting {
 			k.waited += elapsed
 		}

@@ -148,6 +148,7 @@ func TestNodeWithoutPeersWaitsAfterAGap(t *testing.T) {
 	for name, end := range map[string]func(*rig){
 		"the wait is over": func(r *rig) { r.pass(4 * hour) },
 		"space is short":   func(r *rig) { r.spaceShort = true; r.pass(second) },
+		"it is in sync":    func(r *rig) { r.Step(Round{WallMillis: r.wall(), At: r.at, Synchronized: true}) },
 		"it is confirmed":  func(r *rig) { _ = r.Confirm(r.wall()) },
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -35,7 +35,7 @@ func (k *Keeper) explainPause() (features.PauseCause, string) {
 		return features.PauseMetadataConflict, fmt.Sprintf("nodes %v hold metadata changes that may keep data longer; resolve that first", k.round.Held)
 	}
 	if k.time.basis == sole {
-		return features.PauseClockGap, fmt.Sprintf("its clock is %s the time that it last knew, so it waits another %s",
+		return features.PauseClockGap, fmt.Sprintf("its clock is %s the time that it last knew and is not synchronized, so it waits another %s",
 			features.DescribeOffset(k.ownOrigin()-k.time.origin), features.DescribeMillis(k.waitLeft()))
 	}
 	if k.behind {

@@ -2,7 +2,8 @@
 //
 // Each broker reads the clocks of all members about once a second. The agreed time is the median of a majority whose
 // clocks are close. Between rounds it advances with the monotonic clock, so a wall clock that jumps changes nothing. A
-// node without peers compares its clock with the last time that it recorded, and waits after a large gap.
+// node without peers compares its clock with the last time that it recorded, and waits after a large gap
+// unless the clock is synchronized.
 //
 // All times are milliseconds. An origin is a clock's Unix time at the moment when this process's monotonic clock was 0.
 package expiry

@@ -207,6 +207,37 @@ func TestStandaloneBrokerWaitsAfterAGap(t *testing.T) {
 	s.expectGroups()
 }
 
+func TestSynchronizedClockEndsTheWaitAfterAGap(t *testing.T) {
+	t.Parallel()
+	s := startClockSite(t, 1, 0)
+	node := s.Nodes[0]
+	synchronize := func(offset time.Duration) { must(t, wallclock.WriteSynchronizedOffset(node.DataDir+".clock", offset)) }
+	awaitExpiry := func(topic string) {
+		must(t, devcluster.Await(t.Context(), "the expiry of "+topic, func(ctx context.Context) error {
+			if starts, err := s.admin.ListStartOffsets(ctx, topic); err != nil || starts[topic][0].Offset != 10 {
+				return fmt.Errorf("%v, %v", starts, err)
+			}
+			return nil
+		}))
+	}
+	for topic, retention := range map[string]time.Duration{"short": day, "long": 5 * day} {
+		s.store(topic, map[string]*string{"retention.ms": new(fmt.Sprint(retention.Milliseconds())), "ringlog.retention.strict": new("true")})
+	}
+	must(t, node.Stop())
+	synchronize(3 * day)
+	must(t, node.Start(t.Context()))
+	s.run("cluster expiry", "running")
+	awaitExpiry("short")
+
+	must(t, node.Stop())
+	s.setClock(6*day, node)
+	must(t, node.Start(t.Context()))
+	s.run("cluster status", "is not synchronized")
+	s.expectRecords("long")
+	synchronize(6 * day)
+	awaitExpiry("long")
+}
+
 func TestRunbookOperatorEndsAPauseWithoutAMajority(t *testing.T) {
 	t.Parallel()
 	s := startClockSite(t, 1, 1)

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package wallclock
+
+func kernelSynchronized() bool { return false }
