@@ -70,6 +70,9 @@ func (b *Broker) openTier(image *meta.Image) error {
 		HostName: hostName, Machine: machine,
 		Image: b.Image, Commit: b.commitRemote, NowMillis: b.Now, ExpiryTime: b.ExpiryTime, Logger: b.log,
 		CommitStore: b.commitStore, Await: b.awaitFor, ConfirmOnFollowers: b.confirmOnFollowers,
+		StartRetention: tier.RetentionAt(image, d.WithDynamic(image, b.options.NodeID).Topic),
+		DefaultConfig:  func() meta.TopicConfig { return b.Defaults().Topic(new(meta.Topic)) },
+
 		NewReplica:   newReplica,
 		Activity:     &b.uploads,
 		Pace:         uploadPace,

@@ -59,6 +59,7 @@ func (s *Server) healthFacts() *health.Broker {
 		facts.TierUnchecked, facts.TierNewIDFile = !remote.Checked(), s.drawnIDFile
 		facts.TierMismatch, facts.TierFailing = remote.Mismatch() != nil, remote.Metrics().FailingPartitions
 		facts.TierHeld, facts.TierSetAside = remote.Holding()
+		facts.TierDelayMillis, facts.TierKeptMillis = remote.Delays()
 		facts.TierUnreadable, facts.TierSuperseded = remote.Unreadable(), remote.Superseded()
 		facts.TierUnclaimed = !image.Allows(meta.FeatureStoreClaims) && image.UsesRemoteStore()
 	}

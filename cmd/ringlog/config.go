@@ -492,6 +492,7 @@ func (app *application) alterConfigs(ctx context.Context, target configTarget, a
 		if err != nil {
 			return err
 		}
+		notice := configHoldNotice(ctx, client, target, alterations)
 		altered, err := alterTarget(ctx, client, admin, target, alterations, dryRun)
 		if err != nil {
 			return target.unanswered(ctx, admin, fmt.Errorf("altering %s: %w", target, err))
@@ -505,6 +506,7 @@ func (app *application) alterConfigs(ctx context.Context, target configTarget, a
 			}
 			return target.refused(alterations, brokerError(response.Err, response.ErrMessage))
 		}
+		fmt.Fprint(app.errorOutput, notice)
 		outcome = configOutcome{Target: target.String(), Outcome: "altered"}
 		if dryRun {
 			outcome.Outcome = "would alter"

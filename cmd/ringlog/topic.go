@@ -162,9 +162,13 @@ topic has records.`,
 					return err
 				}
 			}
+			notice := holdNotice(ctx, client, topics...)
 			deleted, err := admin.DeleteTopics(ctx, topics...)
 			if err != nil {
 				return fmt.Errorf("deleting topics: %w", err)
+			}
+			if slices.ContainsFunc(topics, func(topic string) bool { return deleted[topic].Err == nil }) {
+				fmt.Fprint(app.errorOutput, notice)
 			}
 			return app.reportTopics(ctx, admin, topics, func(topic string) (topicOutcome, error) {
 				response := deleted[topic]

@@ -88,6 +88,7 @@ func (app *application) alterTopics(ctx context.Context, client *kgo.Client, adm
 	var (
 		outcomes []alterationOutcome
 		first    error
+		notice   string
 	)
 	for i, topic := range topics {
 		outcome := alterationOutcome{topicOutcome: topicOutcome{Topic: topic, Outcome: "altered"}}
@@ -103,6 +104,9 @@ func (app *application) alterTopics(ctx context.Context, client *kgo.Client, adm
 				outcome.Warning = withoutEnoughReplicas(*config.Value, growths[i].replicas)
 			}
 		}
+		if notice == "" {
+			notice = configHoldNotice(ctx, client, configTarget{kmsg.ConfigResourceTypeTopic, topic}, alteration.configs)
+		}
 		if err := alterTopic(ctx, admin, topic, alteration); err != nil {
 			outcome.topicOutcome = topicOutcome{Topic: topic, Outcome: "failed", Error: err.Error()}
 			if first == nil {
@@ -113,6 +117,7 @@ func (app *application) alterTopics(ctx context.Context, client *kgo.Client, adm
 		}
 		outcomes = append(outcomes, outcome)
 	}
+	fmt.Fprint(app.errorOutput, notice)
 	err = app.print(outcomes, func() {
 		for _, outcome := range outcomes {
 			if outcome.Error == "" {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/base/seek"
 )
@@ -58,12 +59,14 @@ func newTopicTrim(app *application) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return app.withAdmin(ctx, func(admin *kadm.Client) error { return app.trim(ctx, admin, arguments[0], to, f) })
+		return app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) error {
+			return app.trim(ctx, client, admin, arguments[0], to, f)
+		})
 	})
 	return command
 }
 
-func (app *application) trim(ctx context.Context, admin *kadm.Client, topic string, to seek.Position, f trimFlags) error {
+func (app *application) trim(ctx context.Context, client *kgo.Client, admin *kadm.Client, topic string, to seek.Position, f trimFlags) error {
 	spans, err := resolveSpans(ctx, admin, topic, f.partitions, seek.Position{Kind: seek.Beginning}, to, readUncommitted)
 	if err != nil {
 		return err
@@ -92,6 +95,7 @@ func (app *application) trim(ctx context.Context, admin *kadm.Client, topic stri
 	if err = report.execute(ctx, admin); !report.Executed {
 		return err
 	}
+	fmt.Fprint(app.errorOutput, holdNotice(ctx, client, topic))
 	return errors.Join(err, app.printTrim(report))
 }
 

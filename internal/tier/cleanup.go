@@ -38,7 +38,7 @@ func (t *Tier) unreferenced(ctx context.Context, log meta.RemoteLog, segments ca
 	for _, s := range segments {
 		used[t.segmentKey(log, s)] = true
 	}
-	objects, err = t.withoutHeld(ctx, slices.DeleteFunc(objects, func(object objstore.Object) bool { return used[object.Key] && object.Upload == "" }))
+	objects, err = t.deletable(ctx, slices.DeleteFunc(objects, func(object objstore.Object) bool { return used[object.Key] && object.Upload == "" }))
 	for _, object := range objects {
 		key := object.Key
 		if segmentKey, _, ok := parseNote(object); ok && !used[segmentKey] { // a note goes with its segment

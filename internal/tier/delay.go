@@ -17,7 +17,8 @@ import (
 
 // Nothing tells a block-level clone of a stopped cluster from the cluster itself after a reboot, or a copy from an
 // original whose release leaves no markers. So after such a start, the segments in use are kept for a while even if
-// retention or a user deletes their records. An original that returns in that time reports a mismatch, and its
+// a user deletes their records or shortens their retention.
+// An original that returns in that time reports a mismatch, and its
 // takeover sets aside the segments that it can no longer serve. It also stores a delay without an end, so that the
 // clone's deletions wait for the operator.
 //
@@ -34,7 +35,8 @@ const (
 type delay struct {
 	object      objstore.Object
 	untilMillis int64
-	nonces      []uint64 // sorted
+	nonces      []uint64    // sorted
+	retention   []retention // see delay_retention.go
 }
 
 func (d delay) covers(id objectID) bool {
@@ -57,14 +59,27 @@ func (h *holds) delayedUntilMillis() (last int64) {
 
 func (d delay) isEndless() bool { return d.untilMillis == endless }
 
+func (o *owner) needsDelay() bool {
+	return !o.place.settled && o.options.Mount != 0 && !o.place.stayed()
+}
+
+// expectsDelay reports whether protectOriginal will store a delay when this broker claims the store.
+func (o *owner) expectsDelay(image *meta.Image) bool {
+	return o.needsDelay() && hasUsedStore(image) && !holdsClaim(image, o.options.NodeID) && !o.place.moved() && !o.place.elsewhere
+}
+
 // delayDeletions stores a delay, unless this directory is known to be the one that last used the store. It leaves out
 // what only an earlier delay keeps, so frequent restarts keep nothing for ever.
 func (o *owner) delayDeletions(ctx context.Context) error {
-	if o.place.settled || o.options.Mount == 0 || o.place.stayed() {
+	if !o.needsDelay() {
 		o.place.settled = true
 		return nil
 	}
 	served, err := o.servedSegments(ctx, o.options.Image())
+	if err != nil {
+		return err
+	}
+	ordinary, err := o.ordinaryRetention(ctx)
 	if err != nil {
 		return err
 	}
@@ -75,7 +90,7 @@ func (o *owner) delayDeletions(ctx context.Context) error {
 	if o.place.elsewhere { // at level 1, where a hold of catalogues would hide that the original is outdated
 		err = o.addEndlessDelay(ctx, nonces)
 	} else {
-		err = o.addDelay(ctx, nonces)
+		err = o.addDelay(ctx, nonces, ordinary...)
 	}
 	o.place.settled = err == nil
 	return err
@@ -142,9 +157,9 @@ func (t *Tier) addEndlessDelay(ctx context.Context, nonces []uint64) error {
 	return err
 }
 
-func (t *Tier) putDelay(ctx context.Context, untilMillis int64, reason holdReason, nonces []uint64) error {
+func (t *Tier) putDelay(ctx context.Context, untilMillis int64, reason holdReason, nonces []uint64, ordinary ...retention) error {
 	name := func(bytes int) string { return fmt.Sprintf(delayName, untilMillis, rand.Uint64(), bytes) }
-	return t.putHold(ctx, name, hold{reasons: []holdReason{reason}, nonces: sortedSet(nonces, nil)})
+	return t.putHold(ctx, name, hold{reasons: []holdReason{reason}, nonces: sortedSet(nonces, nil)}, ordinary...)
 }
 
 func noncesOf(segments []objectID) (nonces []uint64) {
@@ -177,12 +192,12 @@ func (t *Tier) delayUnknownCommits(ctx context.Context, objects []objstore.Objec
 	return t.addDelay(ctx, noncesOf(slices.DeleteFunc(segments, func(id objectID) bool { return !unknown[partitionKey{id.Topic, id.Partition}] })))
 }
 
-func (t *Tier) addDelay(ctx context.Context, nonces []uint64) error {
+func (t *Tier) addDelay(ctx context.Context, nonces []uint64, ordinary ...retention) error {
 	if len(nonces) == 0 {
 		return nil
 	}
 	until := time.UnixMilli(t.options.NowMillis()).Add(deletionDelay)
-	if err := t.putDelay(ctx, until.UnixMilli(), heldForRestart, nonces); err != nil {
+	if err := t.putDelay(ctx, until.UnixMilli(), heldForRestart, nonces, ordinary...); err != nil {
 		return err
 	}
 	t.options.Logger.Info("delaying the deletion of segments in tiered storage, in case this cluster is a copy; see ringlog tier held", "until", until.UTC())

@@ -184,11 +184,16 @@ func (t *Tier) readHolds(ctx context.Context, listing []objstore.Object) (*holds
 	}
 	for i, object := range found.objects {
 		r := t.downloadFrame(ctx, object.Key, 0, min(max(entries[i].size, frameBytes), holdBytesMax))
-		switch h := (hold{readList[holdReason](r), readList[uint64](r), readList[setAside](r)}); {
+		h := hold{readList[holdReason](r), readList[uint64](r), readList[setAside](r)}
+		var ordinary []retention
+		if len(r.rest) > 0 {
+			ordinary = readList[retention](r)
+		}
+		switch {
 		case r.err == nil && slices.Contains(found.lasting, object):
 			found.hold = found.with(h)
 		case r.err == nil:
-			found.delays = append(found.delays, delay{object, entries[i].untilMillis, h.nonces})
+			found.delays = append(found.delays, delay{object, entries[i].untilMillis, h.nonces, ordinary})
 		case isDamage(r.err) || errors.Is(r.err, engine.ErrNewerFormat): // or it has just been replaced
 			found.damage, found.corrupt = r.err, unchanged
 		default:
@@ -211,9 +216,16 @@ func (t *Tier) withoutHeld(ctx context.Context, objects []objstore.Object) ([]ob
 	return slices.DeleteFunc(objects, h.exempts), nil
 }
 
-// deleteUnlessHeld is how catalogues and segments are deleted.
+// deletable is withoutHeld for objects that no partition uses.
+func (t *Tier) deletable(ctx context.Context, unused []objstore.Object) ([]objstore.Object, error) {
+	objects, err := t.withoutHeld(ctx, slices.Clone(unused))
+	t.noteKept(t.holds.Load(), unused...)
+	return objects, err
+}
+
+// deleteUnlessHeld is how catalogues and segments are deleted, except by deleteExpired.
 func (t *Tier) deleteUnlessHeld(ctx context.Context, objects ...objstore.Object) error {
-	objects, err := t.withoutHeld(ctx, objects)
+	objects, err := t.deletable(ctx, objects)
 	if err != nil {
 		return err
 	}
@@ -221,8 +233,11 @@ func (t *Tier) deleteUnlessHeld(ctx context.Context, objects ...objstore.Object)
 }
 
 // putHold stores a hold or delay under a name that gives its size.
-func (t *Tier) putHold(ctx context.Context, name func(bytes int) string, h hold) error {
+func (t *Tier) putHold(ctx context.Context, name func(bytes int) string, h hold, ordinary ...retention) error {
 	frame := appendList(appendList(appendList(newFrame(), h.reasons), h.nonces), h.segments)
+	if len(ordinary) > 0 {
+		frame = appendList(frame, ordinary)
+	}
 	key := t.claimPrefix() + name(len(frame)+crc32.Size)
 	if err := t.options.Store.Put(ctx, key, bytes.NewReader(sealFrame(key, frame))); err != nil {
 		return fmt.Errorf("storing a hold: %w", err)

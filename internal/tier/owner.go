@@ -35,6 +35,8 @@ type owner struct {
 	unused        unusedCheck
 	// supersededSince is zero unless a later state or another copy of the cluster has used the store.
 	supersededSince time.Time
+	// searchedKept says that findKeptOfDeletedTopics has listed the store.
+	searchedKept bool
 }
 
 // periodOf returns the time between two renewals of the claim.
@@ -103,6 +105,9 @@ func (o *owner) step(ctx context.Context, now time.Time) {
 		if err := o.markPlace(ctx); err != nil && ctx.Err() == nil {
 			o.log.Warn("cannot record this broker's place in tiered storage", "error", err)
 		}
+		if err := o.findKeptOfDeletedTopics(ctx); err != nil && ctx.Err() == nil {
+			o.log.Error("tiered storage is unavailable", "error", err)
+		}
 		if err := o.endDelays(ctx); err != nil && ctx.Err() == nil {
 			o.failures.Add(1)
 			o.log.Error("cannot delete the segments whose delay is over", "error", err)
@@ -119,6 +124,7 @@ func (o *owner) survey(ctx context.Context, now time.Time) (*meta.Image, []meta.
 	}
 	o.notePlaces(image, listing)
 	_, holdsErr := o.readHolds(ctx, listing)
+	o.delayDue.Store(o.expectsDelay(image))
 	if err = cmp.Or(err, holdsErr); err == nil {
 		err = o.checkUnknownSegments(ctx, image, now)
 	}
@@ -203,7 +209,7 @@ func (o *owner) putClaim(ctx context.Context, s meta.RemoteStore, found []meta.S
 		o.claim = claim
 	}
 	key := o.claimKey(o.claim)
-	return o.options.Store.Put(ctx, key, bytes.NewReader(sealFrame(key, newFrame())))
+	return o.options.Store.Put(ctx, key, bytes.NewReader(o.claimFrame(key)))
 }
 
 // confirmClaim makes the pending claim current, if it is among those found, and deletes the earlier ones.

@@ -43,10 +43,7 @@ func retain(config *meta.TopicConfig, status *engine.LogStatus, remote meta.Remo
 		NowMillis: nowMillis, HighWatermark: math.MaxInt64, Delete: true, ByRecord: config.RetentionByRecord,
 		RetentionMillis: config.Tier.LocalMillis, RetentionBytes: config.Tier.LocalBytes,
 	}
-	var lastMillis int64 // no segment was appended to later
-	if n := len(status.Segments); n > 0 {
-		lastMillis = status.Segments[n-1].AppendedMillis
-	}
+	lastMillis := lastAppendMillis(status)
 	inBoth := segments.from(status.Frontiers.Start)
 	rule.LogBytes = inBoth.bytes() + sealed.bytes() + otherBytes
 	localStart = expiredBelow(rule, inBoth, lastMillis)
@@ -59,6 +56,14 @@ func retain(config *meta.TopicConfig, status *engine.LogStatus, remote meta.Remo
 	}
 	start = max(remote.Start, expiredBelow(rule, segments, lastMillis))
 	return start, max(start, localStart)
+}
+
+// lastAppendMillis returns a time after which no segment was appended to.
+func lastAppendMillis(status *engine.LogStatus) int64 {
+	if n := len(status.Segments); n > 0 {
+		return status.Segments[n-1].AppendedMillis
+	}
+	return 0
 }
 
 // expiredBelow returns the end of the expired prefix of segments, or 0.

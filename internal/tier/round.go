@@ -295,9 +295,5 @@ func (r *round) expire(ctx context.Context) error {
 	if err := r.deleteLocal(ctx, localStart); err != nil {
 		return err
 	}
-	objects := make([]objstore.Object, len(expired))
-	for i, s := range expired {
-		objects[i].Key = r.segmentKey(r.remote, s)
-	}
-	return r.deleteUnlessHeld(ctx, objects...)
+	return r.deleteExpired(ctx, expired)
 }

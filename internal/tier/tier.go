@@ -49,6 +49,9 @@ type Options struct {
 	Place, Mount uint64
 	// HostName and Machine are what fsinfo.Host returns.
 	HostName, Machine string
+	StartRetention    StartRetention
+	// DefaultConfig returns the current settings of a topic that has none of its own.
+	DefaultConfig func() meta.TopicConfig
 	// Image returns the current metadata.
 	Image func() *meta.Image
 	// Commit returns when Image includes the change.
@@ -93,6 +96,7 @@ type Tier struct {
 	confirming chan struct{}                  // bounds the checks of followers
 	missing    atomic.Pointer[meta.RemoteLog] // one whose catalogue was not found
 	holds      atomic.Pointer[holds]          // as of the last listing
+	delayDue   atomic.Bool                    // the next claim will probably store a delay
 
 	mu            sync.Mutex // guards the rest
 	tasks         map[taskKey]*task
@@ -103,6 +107,8 @@ type Tier struct {
 	checked       atomic.Bool
 	storeErr      error // of the last comparison of claims
 	missingErr    error // of the last check of missing
+	// keptUntilMillis is the end of the last delay that has prevented a deletion.
+	keptUntilMillis int64
 }
 
 // New returns a Tier whose downloads end with ctx.

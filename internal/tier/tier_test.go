@@ -41,6 +41,7 @@ type rig struct {
 	now                       time.Time
 	store                     *swappableStore
 	followersErr              error
+	defaults                  meta.TopicConfig
 }
 
 // countingReplica has one byte of state for each batch.
@@ -92,6 +93,8 @@ func (r *rig) launch() {
 		Await:              func(_ context.Context, _ time.Duration, done func(*meta.Image) bool) bool { return done(r.image) },
 		ConfirmOnFollowers: func(context.Context, meta.RemoteLog, int64, int64) error { return r.followersErr },
 		NewReplica:         func() engine.Replica { return new(countingReplica) },
+		StartRetention:     RetentionAt(r.image, r.configOf),
+		DefaultConfig:      func() meta.TopicConfig { return r.defaults },
 		ExpiryTime:         func() (int64, bool) { return 1000, true },
 		UploadRate:         unlimited, DownloadRate: unlimited, NowMillis: func() int64 { return 1000 }, Logger: slog.New(slog.DiscardHandler),
 	})

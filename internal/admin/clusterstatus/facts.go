@@ -21,8 +21,14 @@ func readTag[T any](tags *kmsg.Tags, wanted uint32, value *T) (ok bool) {
 	return ok
 }
 
+// AnyBrokerFacts returns what one broker knows of itself, or no facts if it sends none.
+func AnyBrokerFacts(ctx context.Context, client *kgo.Client) (facts health.Broker) {
+	askFacts(ctx, client, &facts)
+	return facts
+}
+
 // askFacts reports whether a broker has sent its facts.
-func askFacts(ctx context.Context, broker *kgo.Broker, facts *health.Broker) bool {
+func askFacts(ctx context.Context, broker kmsg.Requestor, facts *health.Broker) bool {
 	request := kmsg.NewPtrListPartitionReassignmentsRequest()
 	request.Topics = []kmsg.ListPartitionReassignmentsRequestTopic{}
 	request.UnknownTags.Set(features.HealthTag, []byte{1})

@@ -106,6 +106,10 @@ type Broker struct {
 	Unreachable []int32 `json:"unreachable,omitempty"`
 	// StalledFollowers are the brokers that it keeps out of ISRs, because they have stalled commits.
 	StalledFollowers []int32 `json:"stalled_followers,omitempty"`
+
+	// TierDelayMillis is when the hold after a reboot or upgrade ends. TierKeptMillis is the same once it keeps deleted records.
+	TierDelayMillis int64 `json:"tier_delay_until_millis,omitempty"`
+	TierKeptMillis  int64 `json:"tier_kept_until_millis,omitempty"`
 }
 
 // Disk is one data directory.

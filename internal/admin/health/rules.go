@@ -135,6 +135,7 @@ var Rules = []Rule{
 		remedy: "List them with `ringlog tier held` and export what you need before you release them, because they may be the only copy."},
 	{Kind: "tier-objects-held", Severity: Warning, doc: "tiering.md#held-objects", fixes: heldFixes, cluster: tierHeld,
 		remedy: "If no other copy of the cluster needs the store, preview their deletion with `ringlog tier release`."},
+	tierDelayRule,
 	{Kind: "tier-store-unclaimed", Severity: Warning, doc: "internals/problems.md#tiered-storage",
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.TierUnclaimed, "cannot claim its tiered store until the upgrade is finalized")
