@@ -196,7 +196,7 @@ func startOffset(ctx context.Context, client *kgo.Client, v view, p partition) (
 	return listed.Offset, kerr.ErrorForCode(listed.ErrorCode)
 }
 
-// subjectsOf returns the names of the topics, users and ACLs that a broker has.
+// subjectsOf returns the names of the topics, settings, users and ACLs that a broker has.
 func subjectsOf(ctx context.Context, broker kmsg.Requestor) (map[string]bool, error) {
 	v, err := viewOf(ctx, broker)
 	if err != nil {
@@ -223,5 +223,5 @@ func subjectsOf(ctx context.Context, broker kmsg.Requestor) (map[string]bool, er
 	for _, resource := range acls.Resources {
 		subjects[resource.ResourceName] = true
 	}
-	return subjects, errors.Join(kerr.ErrorForCode(users.ErrorCode), kerr.ErrorForCode(acls.ErrorCode))
+	return subjects, errors.Join(kerr.ErrorForCode(users.ErrorCode), kerr.ErrorForCode(acls.ErrorCode), addSettings(ctx, broker, v, subjects))
 }

@@ -90,7 +90,9 @@ func (r *run) operate(s Step) error {
 		r.repeated(s, "cluster", "upgrade", "finalize")
 	case Trim:
 		r.trimmed(s.Topic, -1, int64(s.Pick))
-		r.repeated(s, "topic", "trim", s.Topic, "--to", fmt.Sprint(s.Pick), "--yes")
+		if r.repeated(s, "topic", "trim", s.Topic, "--to", fmt.Sprint(s.Pick), "--yes").ok {
+			r.ledger.noteTrimmed(s.Topic, int64(s.Pick))
+		}
 	case Mirror:
 		r.repeated(s, "mirror", "create", s.Topic, "--source", r.source.Kafka, "--topics", s.Topic, "--interval", "1s")
 	case Promote:
@@ -100,7 +102,9 @@ func (r *run) operate(s Step) error {
 	case Drain:
 		r.drain(nodes[0], s)
 	case Decommission:
-		if r.repeated(s, "cluster", "decommission", fmt.Sprint(nodes[0].ID)).ok {
+		if r.plan.Routine {
+			r.scaleDown(nodes[0])
+		} else if r.repeated(s, "cluster", "decommission", fmt.Sprint(nodes[0].ID)).ok {
 			r.retire(nodes[0])
 		}
 	case Recover:

@@ -61,6 +61,9 @@ func (r *run) conclude() error {
 		case s.Healthy:
 			end := r.inspect(s)
 			findings := r.ledger.judge(end)
+			if r.plan.Routine {
+				findings = append(findings, r.judgeRoutine(s, end)...)
+			}
 			if len(findings) == 0 {
 				return r.ctx.Err()
 			}
@@ -70,7 +73,7 @@ func (r *run) conclude() error {
 			}
 			suspected = findings
 			if repeated < defectRounds {
-				findings = slices.DeleteFunc(slices.Clone(findings), func(f Finding) bool { return f.Class == FalseHealth || f.Class == Skipped })
+				findings = slices.DeleteFunc(slices.Clone(findings), func(f Finding) bool { return slices.Contains([]Class{FalseHealth, Skipped, Warned, Retained}, f.Class) })
 			}
 			patience := lossRounds
 			if s.reports("tier-store-mismatch") { // status fails only once that has lasted
@@ -127,7 +130,7 @@ func (r *run) heal() (err error) {
 	for _, n := range r.members() {
 		n.thaw()
 		err = errors.Join(err, os.RemoveAll(n.clockFile()))
-		if len(n.settings) > 0 || n.previous {
+		if len(n.settings) > 0 && !r.plan.Routine || n.previous {
 			n.stop()
 			n.settings, n.previous = nil, false
 		}
@@ -141,7 +144,9 @@ func (r *run) heal() (err error) {
 
 // inspect reads everything as a client. If status succeeds it also writes everywhere.
 func (r *run) inspect(s status) ending {
-	r.noteSalvage(s)
+	if !r.plan.Routine { // there, salvage and holds excuse no loss
+		r.noteSalvage(s)
+	}
 	end := ending{healthy: s.Healthy, served: map[position]mark{}, starts: map[partition]int64{}, state: map[string]mark{}, hidden: map[partition]bool{},
 		visible: map[position]bool{}, stable: map[partition]int64{}, abortsWithoutCopy: r.abortsWithoutCopy(s)}
 	defect := func(p partition, what string, err error) {
@@ -189,7 +194,7 @@ func (r *run) inspect(s status) ending {
 	return end
 }
 
-// agreedSubjects returns the topics, users and ACLs, if all brokers have the same.
+// agreedSubjects returns the topics, settings, users and ACLs, if all brokers have the same.
 func agreedSubjects(ctx context.Context, client *kgo.Client) (agreed map[string]bool, err error) {
 	for _, broker := range client.SeedBrokers() {
 		subjects, err := subjectsOf(ctx, broker)
@@ -197,7 +202,7 @@ func agreedSubjects(ctx context.Context, client *kgo.Client) (agreed map[string]
 			return nil, err
 		}
 		if agreed != nil && !maps.Equal(agreed, subjects) {
-			return nil, errors.New("the brokers have different topics, users or ACLs")
+			return nil, errors.New("the brokers have different topics, settings, users or ACLs")
 		}
 		agreed = subjects
 	}

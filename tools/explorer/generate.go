@@ -83,9 +83,15 @@ type generator struct {
 }
 
 // Generate composes the history of a seed. It is pure. With mixed, some histories have nodes of the previous release.
-func Generate(seed uint64, mixed bool) Plan {
-	g := &generator{Rand: rand.New(rand.NewPCG(seed, 0)), plan: Plan{Seed: seed}}
-	g.deploy(mixed)
+func Generate(seed uint64, mixed bool) Plan { return generate(Plan{Seed: seed}, grammar, mixed) }
+
+func generate(plan Plan, grammar []production, mixed bool) Plan {
+	g := &generator{Rand: rand.New(rand.NewPCG(plan.Seed, 0)), plan: plan}
+	deploy, extend := g.deploy, g.extend
+	if plan.Routine {
+		deploy, extend = g.deployRoutine, g.extendRoutine
+	}
+	deploy(mixed)
 	g.suspect, g.suspectDisk = oneOf(g, g.plan.Deployment.brokers()...), g.IntN(2)
 	g.wide, g.hasty, g.lingering, g.interrupted = oneOf(g, 5, 30, 70), oneOf(g, 10, 50), oneOf(g, 20, 50, 80), oneOf(g, 0, 50)
 	g.outages = oneOf(g, 0, 30, 90)
@@ -96,7 +102,7 @@ func Generate(seed uint64, mixed bool) Plan {
 	}
 	g.work()
 	g.work()
-	enabled := g.swarm()
+	enabled := g.swarm(grammar)
 	for range eventsMin + g.IntN(eventsMax-eventsMin+1) {
 		oneOf(g, enabled...).expand(g)
 		g.interlude()
@@ -109,7 +115,7 @@ func Generate(seed uint64, mixed bool) Plan {
 		g.relieve()
 		g.interlude()
 	}
-	g.extend()
+	extend()
 	return g.plan
 }
 
@@ -155,7 +161,7 @@ func (g *generator) deploy(mixed bool) {
 }
 
 // swarm enables a few kinds of event. A history with few kinds repeats and combines them.
-func (g *generator) swarm() (enabled []production) {
+func (g *generator) swarm(grammar []production) (enabled []production) {
 	var urn []int
 	for i, p := range grammar {
 		if p.applies(g.plan.Deployment) {
@@ -219,7 +225,7 @@ func (g *generator) createTopic(partitions int32) {
 	if g.plan.Deployment.Brokers > 1 && g.chance(15) {
 		t.Factor = oneOf[int16](g, 1, 2, 3)
 	}
-	if t.Compacted = g.chance(20); !t.Compacted && g.chance(10) {
+	if t.Compacted = g.chance(20); !t.Compacted && (g.chance(10) || g.plan.Routine && g.chance(15)) {
 		t.Tiered, t.Rolling = true, true
 	}
 	g.plan.Topics = append(g.plan.Topics, t)
@@ -297,6 +303,13 @@ func (g *generator) halt(how Action, nodes []int32) {
 func (g *generator) start(nodes []int32) {
 	g.add(Step{Action: Start, Nodes: nodes})
 	g.down = without(g.down, nodes)
+}
+
+func (g *generator) startAll() {
+	if len(g.down) > 0 {
+		g.start(slices.Clone(g.down))
+	}
+	g.add(Step{Action: Settle})
 }
 
 func without(ids, excluded []int32) []int32 {
@@ -393,8 +406,7 @@ func (g *generator) cut() {
 // command usually waits for the nodes, because few commands get far without them.
 func (g *generator) command(s Step) {
 	if len(g.down) > 0 && s.Action != Recover && s.Action != ElectUnclean && s.Action != Decommission && g.chance(70) {
-		g.start(slices.Clone(g.down))
-		g.add(Step{Action: Settle})
+		g.startAll()
 	}
 	if g.chance(g.interrupted) {
 		s.Duration = time.Duration(10+g.IntN(90)) * time.Millisecond

@@ -2,6 +2,7 @@
 // processes on loopback, and checks one oracle. docs/internals/testing.md describes the grammar and the oracle.
 //
 //	explorer -binary bin/ringlog -histories 2000 -duration 2h
+//	explorer -binary bin/ringlog -routine -histories 300
 //	explorer -binary bin/ringlog -seed 17 -histories 1 -shrink 10m
 //	explorer -binary bin/ringlog -replay bin/explorer/17/shrunk.json
 package main
@@ -33,11 +34,16 @@ func main() {
 	count := flag.Int("histories", 2000, "number of histories")
 	replay := flag.String("replay", "", "run the steps in this JSON `file` once")
 	show := flag.Bool("print", false, "print the histories and run nothing")
+	routine := flag.Bool("routine", false, "draw only routine events, after which the cluster must be healthy without an operator")
 	flag.Parse()
 	if *first == 0 {
 		*first = uint64(time.Now().Unix())
 	}
-	plans, err := plansOf(*first, *count, c.Binaries.Previous != "", *replay, flag.Args())
+	generate := Generate
+	if *routine {
+		generate = GenerateRoutine
+	}
+	plans, err := plansOf(generate, *first, *count, c.Binaries.Previous != "", *replay, flag.Args())
 	if err == nil && *show {
 		for _, plan := range plans {
 			fmt.Printf("%v\n\n", plan)
@@ -54,7 +60,7 @@ func main() {
 }
 
 // plansOf returns the plan in a file, the plans of the listed seeds, or those of a range of seeds.
-func plansOf(first uint64, count int, mixed bool, file string, listed []string) (plans []Plan, err error) {
+func plansOf(generate func(uint64, bool) Plan, first uint64, count int, mixed bool, file string, listed []string) (plans []Plan, err error) {
 	if file != "" {
 		plans = make([]Plan, 1)
 		text, err := os.ReadFile(file)
@@ -68,10 +74,10 @@ func plansOf(first uint64, count int, mixed bool, file string, listed []string) 
 		if _, err := fmt.Sscan(text, &seed); err != nil {
 			return nil, fmt.Errorf("seed %q: %w", text, err)
 		}
-		plans = append(plans, Generate(seed, mixed))
+		plans = append(plans, generate(seed, mixed))
 	}
 	for i := 0; i < count && len(listed) == 0; i++ {
-		plans = append(plans, Generate(first+uint64(i), mixed))
+		plans = append(plans, generate(first+uint64(i), mixed))
 	}
 	return plans, nil
 }

@@ -27,6 +27,8 @@ type node struct {
 	proxy    peerproxy.Network
 	endProxy func()
 
+	launcher []string // see reboot
+	launched bool     // and not halted since
 	settings []string
 	previous bool // runs the previous release
 	early    bool // see Plan.fencesEarly
@@ -58,7 +60,7 @@ func (n *node) launch(binary string) error {
 	if n.Running() || n.removed {
 		return nil
 	}
-	n.Argv = append([]string{binary}, n.argv[1:]...)
+	n.Argv = slices.Concat(n.launcher, []string{binary}, n.argv[1:])
 	for _, setting := range n.settings {
 		n.Argv = append(n.Argv, "--set", setting)
 	}
@@ -68,7 +70,7 @@ func (n *node) launch(binary string) error {
 			n.Argv = append(n.Argv, "--set", "ringlog.leader.silence.ms=1500", "--set", "broker.session.timeout.ms=2250")
 		}
 	}
-	n.frozen, n.logStart = false, len(n.log())
+	n.launched, n.frozen, n.logStart = true, false, len(n.log())
 	if n.PeerAdvertised != "" && n.endProxy == nil {
 		ctx, cancel := context.WithCancel(context.Background())
 		n.endProxy = cancel
@@ -108,6 +110,7 @@ func (n *node) panicLine() string {
 func (n *node) kill() {
 	n.stopSlowing()
 	n.Kill()
+	n.launched = false
 	if n.endProxy != nil {
 		n.endProxy()
 		n.proxy.Wait()

@@ -34,6 +34,9 @@ func (o *operator) may(attempts int, format string, arguments ...any) bool {
 
 // act applies one remedy, if it is time for one. unchanged is the number of rounds since the last sign of progress.
 func (o *operator) act(s status, unchanged int) (acted bool, err error) {
+	if o.plan.Routine {
+		return false, nil
+	}
 	for _, n := range o.filter(func(n *node) bool { return !n.Running() }) {
 		if o.revive(n) {
 			return true, o.start([]*node{n})

@@ -149,17 +149,12 @@ func (o *operator) resetCluster(fix features.Fix) {
 }
 
 func (o *operator) dropRemovedPeers() {
-	removed := func(peer string) bool {
-		_, address, _ := strings.Cut(peer, "@")
-		return slices.ContainsFunc(o.nodes, func(n *node) bool {
-			return n.removed && slices.ContainsFunc([]string{n.Peer, n.PeerAdvertised}, func(own string) bool { return own != "" && (own == peer || own == address) })
-		})
-	}
 	o.halt(o.members(), (*node).stop)
 	o.forgetRestarts()
-	for _, n := range o.members() {
-		peers := &n.argv[slices.Index(n.argv, "--peers")+1]
-		*peers = strings.Join(slices.DeleteFunc(strings.Split(*peers, ","), removed), ",")
+	for _, n := range o.nodes {
+		if n.removed {
+			o.unlist(n)
+		}
 	}
 }
 

@@ -23,6 +23,8 @@ const (
 	Crashed      Class = "crashed"       // a node panicked
 	Stalled      Class = "stalled"       // one broker is cut off, and a partition with three replicas rejects acks=all
 	Stuck        Class = "stuck"         // status fails, and no remedy helps
+	Warned       Class = "warned"        // a routine history ends with a warning that the fault model does not list
+	Retained     Class = "retained"      // a routine history ends with deleted records
 	Inconclusive Class = "inconclusive"  // the explorer could not finish the history
 )
 
@@ -68,6 +70,7 @@ type entry struct {
 	compacted    bool // a tombstone that was gone from all brokers, and so were the older records of its key
 	replicas     int
 	excused      bool // the explorer destroyed every copy, or a command stated the loss
+	trimmed      bool // by a command that succeeded
 	salvaged     bool // `ringlog salvage` exported it, or status reported the remote object that holds it, or it was adopted
 	adopted      bool // under another name
 	nameless     bool // adopted from a log whose manifest and metadata were both destroyed
@@ -139,6 +142,12 @@ func (l *ledger) commit(m mark, offset int64) {
 func (l *ledger) excuse(match func(mark, entry) bool) {
 	for m, e := range l.entries {
 		l.entries[m].excused = e.excused || match(mark(m), e)
+	}
+}
+
+func (l *ledger) noteTrimmed(topic string, offset int64) {
+	for m, e := range l.entries {
+		l.entries[m].trimmed = e.trimmed || e.topic == topic && e.committed && e.offset < offset
 	}
 }
 
@@ -237,7 +246,7 @@ type ending struct {
 const detailsMax = 12
 
 // judge returns at most one finding of each class.
-func (l *ledger) judge(end ending) (findings []Finding) {
+func (l *ledger) judge(end ending) []Finding {
 	for at, m := range end.served {
 		l.commit(m, at.offset)
 	}
@@ -276,6 +285,10 @@ func (l *ledger) judge(end ending) (findings []Finding) {
 		details[Skipped] = append(l.unfinished(end), l.understated...)
 	}
 	l.isolation(end, details)
+	return summarize(details)
+}
+
+func summarize(details map[Class][]string) (findings []Finding) {
 	for _, class := range slices.Sorted(maps.Keys(details)) {
 		if len(details[class]) > 0 {
 			slices.Sort(details[class])

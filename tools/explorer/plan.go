@@ -17,6 +17,8 @@ type Plan struct {
 	Steps      []Step     `json:"steps"`
 	// Discard is the operator's choice when status offers to keep or discard newer metadata.
 	Discard bool `json:"discard,omitempty"`
+	// Routine histories have no faults and no operator. See routine.go.
+	Routine bool `json:"routine,omitempty"`
 }
 
 // fencesEarly reports whether the nodes of the current release replace silent leaders before their session times out.
@@ -58,6 +60,7 @@ type Action string
 const (
 	CreateTopic Action = "create-topic"
 	DeleteTopic Action = "delete-topic"
+	Configure   Action = "configure" // change a dynamic setting
 	Write       Action = "write"
 	Read        Action = "read"
 	Commit      Action = "commit-offsets"
@@ -76,6 +79,9 @@ const (
 	Kill         Action = "kill"
 	Stop         Action = "stop"
 	Start        Action = "start"
+	Reboot       Action = "reboot"
+	ColdCopy     Action = "cold-copy" // replace the disks of a stopped node with copies
+	Readdress    Action = "new-address"
 	Freeze       Action = "freeze"
 	Slow         Action = "slow"
 	Thaw         Action = "thaw"
@@ -246,7 +252,7 @@ func (s Step) String() string {
 }
 
 func (p Plan) String() string {
-	lines := phrase{fmt.Sprintf("seed %d: %v", p.Seed, p.Deployment)}
+	lines := phrase{fmt.Sprintf("seed %d: %v", p.Seed, p.Deployment)}.with(p.Routine, "     routine")
 	for _, t := range p.Topics {
 		lines = append(lines, "     "+t.String())
 	}

@@ -122,6 +122,7 @@ func (r *run) execute() error {
 		if err := errors.Join(r.step(s), r.ctx.Err()); err != nil {
 			return fmt.Errorf("step %d (%v): %w", i+1, s, err)
 		}
+		r.noteExits()
 	}
 	return r.conclude()
 }
@@ -168,6 +169,9 @@ func (r *run) deploy(basePort int) (err error) {
 		if n.argv = n.Argv; n.disks[0] == "m" {
 			n.argv = append(n.argv, "--set", "metadata.log.dir="+n.paths("m")[0])
 		}
+	}
+	for _, n := range r.selected(d.Late) { // they join a cluster that the others found
+		r.unlist(n)
 	}
 	first := r.selected(without(d.nodes(), d.Late))
 	err = r.start(first)
@@ -233,6 +237,8 @@ func (r *run) step(s Step) error {
 				return err
 			}
 		}
+	case Reboot, ColdCopy, Readdress:
+		return r.maintain(nodes, s)
 	case Snapshot:
 		return r.snapshot(nodes, s)
 	case Restore:
@@ -271,7 +277,7 @@ func (r *run) step(s Step) error {
 		return devcluster.Sleep(r.ctx, s.Duration)
 	case Settle:
 		r.settle()
-	case CreateTopic, DeleteTopic, Grant, Revoke, Deny, Write, Read, Commit, TakeJobs, ResetQueue, Reassign:
+	case CreateTopic, DeleteTopic, Configure, Grant, Revoke, Deny, Write, Read, Commit, TakeJobs, ResetQueue, Reassign:
 		r.work(s)
 	default:
 		return r.operate(s)
@@ -291,7 +297,9 @@ func (r *run) alter(n *node, s Step) error {
 	case Upgrade:
 		n.previous = !n.previous && s.What != forwardOnly && r.binaries.Previous != ""
 	case Setting:
-		n.settings, r.ledger.faulty[n.ID] = append(n.settings, s.What), true
+		if n.settings = append(n.settings, s.What); !r.plan.Routine {
+			r.ledger.faulty[n.ID] = true
+		}
 		if strings.HasPrefix(s.What, "log.retention.") {
 			r.ledger.shortRetention[n.ID] = true
 		}

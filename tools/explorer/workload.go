@@ -201,6 +201,8 @@ func (r *run) apply(ctx context.Context, admin *kadm.Client, s Step) error {
 		return err
 	case s.Action == Promote: // only the mark is left to write
 		return nil
+	case s.Action == Configure:
+		return configure(ctx, admin, s)
 	case s.Action == DeleteTopic:
 		_, err := admin.DeleteTopic(ctx, s.Topic)
 		return err
