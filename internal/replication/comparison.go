@@ -118,8 +118,9 @@ func (c comparison) knownEpoch(other, s *LogSummary) int32 {
 	return other.KnownEpoch
 }
 
-// uncommitted reports whether two replicas that a commit had to wait for lack the records of s from offset on. That is
-// no proof, because both may have been restored, so it only decides whether their salvage is a failure or a warning.
+// uncommitted reports whether two replicas that a commit had to wait for lack the records of s from offset on, or s
+// wrote them alone. That is no proof, because two replicas may have been restored, so it only decides whether their
+// salvage is a failure or a warning.
 func (c comparison) uncommitted(s *LogSummary, offset int64) bool {
 	if review, _ := c.p.Review(s.Broker); review.Doubtful {
 		return false
@@ -130,7 +131,15 @@ func (c comparison) uncommitted(s *LogSummary, offset int64) bool {
 			witnesses++
 		}
 	}
-	return witnesses >= witnessesMin && s.HighWatermark <= offset && !c.foreign(s) && (!c.reviewing() || c.disputedFrom(s) == s.End)
+	presumed := witnesses >= witnessesMin || c.wroteAlone(s, offset)
+	return presumed && s.HighWatermark <= offset && !c.foreign(s) && (!c.reviewing() || c.disputedFrom(s) == s.End)
+}
+
+// wroteAlone reports whether s wrote its records from offset on while the ISR was too small to commit them. It is false
+// if another log has older records there, because s may then have led from a restored disk.
+func (c comparison) wroteAlone(s *LogSummary, offset int64) bool {
+	hasOlder := func(log *LogSummary) bool { return log.startOf(s.AloneSince) > offset }
+	return s.AloneSince > 0 && !slices.ContainsFunc(c.responses, hasOlder) // they include s
 }
 
 // contested reports whether a replica that missed an election is back and may still win.

@@ -38,6 +38,49 @@ func TestLateTailThatTwoPeersLackRaisesNoAlarm(t *testing.T) {
 	}
 }
 
+func TestWritesToALoneLeaderRaiseNoAlarm(t *testing.T) {
+	for _, sawItsFencing := range []bool{false, true} {
+		r := newReviewRig(t, "2")
+		r.produce(plain("a", "1"))
+		r.converge()
+		r.cut(3, 2, 1)
+		r.startUntil(hasLeader, 1)
+		r.produceLeaderOnly("acks", "1")
+		r.storeImage(1)
+		if r.cut(1); sawItsFencing {
+			r.storeImage(1)
+		}
+		r.startUntil(twoInSync, 2, 3)
+		r.produce(plain("c", "3"))
+		r.startUntil(allInSync, 1)
+		r.expect("a=1", "c=3")
+		r.expectSalvage("1: acks=1 accepted as uncommitted")
+	}
+}
+
+// Broker 2 helps to commit b before it stores that it is in sync. The leader is then restored.
+func TestFollowerOfALoneLeaderMayHaveCommitted(t *testing.T) {
+	r := newReviewRig(t, "2")
+	r.produce(plain("a", "1"))
+	r.converge()
+	snapshot := r.hosts[1].disk.Crash(1)
+	r.cut(3, 2, 1)
+	r.startUntil(hasLeader, 1)
+	r.start(2)
+	r.electUntil("the end of the review", func(p *meta.Partition) bool { _, reviewed := p.Review(2); return !reviewed })
+	if r.storeImage(2); r.partition().UncommittedEpoch == 0 {
+		t.Fatal("broker 2 is already in sync")
+	}
+	r.startUntil(twoInSync)
+	r.produce(plain("b", "2"))
+	r.cut(2, 1)
+	r.hosts[1].disk = snapshot
+	r.startUntil(twoInSync, 1, 3)
+	r.produce(plain("c", "3"))
+	r.startUntil(allInSync, 2)
+	r.expectSalvage("2: b=2")
+}
+
 // Two restored replicas vouch against the acknowledged record b, which the checkpoint of the third does not cover.
 func TestUncheckpointedRecordsAreKeptBeforeTheFinalization(t *testing.T) {
 	dismissed := func(p *meta.Partition) bool { return len(p.Uncompared) == 0 }

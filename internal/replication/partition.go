@@ -49,6 +49,7 @@ type partition struct {
 	closed *engine.LogState
 	// activeUnder is the partition as it was when this log could last receive records, or nil if that is unknown.
 	activeUnder *meta.Partition
+	aloneSince  int32 // see LogSummary.AloneSince
 
 	rewinding  bool // a truncation or reset is running; the replica neither leads nor copies
 	advancing  bool // the start offset is being raised
@@ -112,6 +113,7 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 	}
 	p.meta, p.replica, p.relaxed, p.throttled, p.openErr = m, replica, topic.Relaxed, throttled, err
 	p.compact = topic.Compact
+	p.trackAlone(m)
 	if slices.Contains(m.ISR, n.options.NodeID) {
 		p.activeUnder = m
 		if m.Leader != n.options.NodeID || len(m.ISR) == len(m.Replicas) {

@@ -38,6 +38,9 @@ type LogSummary struct {
 	Insists bool `json:",omitempty"`
 	// EpochUnconfirmed is that of engine.LogState. It needs meta.FeatureReviewedReplicas.
 	EpochUnconfirmed bool `json:",omitempty"`
+	// AloneSince, unless 0, is the partition's UncommittedEpoch at a time since which this replica has followed no leader.
+	// It has therefore helped to commit no batch of that or a later epoch. Older releases ignore it.
+	AloneSince int32 `json:",omitempty"`
 }
 
 // Survey summarizes the local logs. It omits those that are not yet at the requested epoch or, in a leaderless
@@ -65,6 +68,7 @@ func (n *Node) Survey(items []SurveyItem) (summaries []LogSummary) {
 			p.shown = p.shown || p.meta.Leader == meta.NoLeader || asked || reviewed
 			summary.Epochs, summary.Start, summary.HighWatermark, summary.End = s.Epochs, s.Start, s.HighWatermark, s.Next
 			summary.KnownEpoch, summary.Led, summary.Unreadable = p.knownEpoch, p.ledEpoch, s.Unreadable
+			summary.AloneSince = p.aloneSince
 			summary.EpochUnconfirmed = s.EpochUnconfirmed && n.image.Finalized(meta.FeatureReviewedReplicas)
 			if summary.Peers, summary.Insists = p.peers(), true; p.meta.UncommittedEpoch == 0 {
 				summary.KnownEpoch = max(p.knownEpoch, s.Epochs.Last())
@@ -104,9 +108,23 @@ func (p *partition) recall(stored *meta.Image) {
 		if p.health.found && p.log != nil && p.log.State().Epochs.Last() > m.LeaderEpoch { // the metadata was restored, and the log was not
 			p.node.setDoubt(log.ID, true)
 		}
+		p.trackAlone(m)
 		if p.knownEpoch = m.LeaderEpoch; slices.Contains(m.ISR, p.node.options.NodeID) {
 			p.activeUnder = m
 		}
+	}
+}
+
+// trackAlone updates LogSummary.AloneSince. A follower can help to commit before it learns that the ISR has grown,
+// unless it is under review.
+func (p *partition) trackAlone(m *meta.Partition) {
+	self := p.node.options.NodeID
+	switch _, reviewed := m.Review(self); {
+	case reviewed:
+	case m.Leader == self || m.Leader == meta.NoLeader:
+		p.aloneSince = m.UncommittedEpoch
+	default:
+		p.aloneSince = 0
 	}
 }
 
