@@ -77,7 +77,7 @@ $(filter-out race-quick,$(CHECKS)) lint test-binary check-programs: export GOFLA
 # The race detector needs its own copy of every package, and finds the same races without inlining.
 race-quick: export GOFLAGS := $(QUICK_FLAGS) '-gcflags=all=$(QUICK_COMPILE) -l'
 
-.PHONY: deploy-test census cross giouring-quick examples-quick test-binary check-programs tier niclab examples build run install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos explore accept clients check tools bench benchmarks soak clean
+.PHONY: deploy-test census cross giouring-quick examples-quick test-binary check-programs tier niclab examples build run install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos explore explore-routine accept clients check tools bench benchmarks soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
@@ -172,6 +172,9 @@ chaos: tools build ## brokers in network namespaces under process, network and d
 explore: build ## random histories of operator events on real clusters; EXPLORE holds flags, see docs/internals/testing.md
 	$(GO) run ./tools/explorer -binary bin/ringlog -seed 0 -duration 20m $(EXPLORE)
 
+explore-routine: build ## the same with only routine events, and no operator
+	$(GO) run ./tools/explorer -binary bin/ringlog -routine -keep bin/explorer/routine -seed 0 -duration 10m $(EXPLORE)
+
 accept: tools ## what clients and operators see: kcat, the command line, what broke others, stops and kills
 	$(GO) test -count=1 ./cmd/ringlog ./internal/test/blackbox ./internal/test/killtest
 
@@ -211,7 +214,7 @@ niclab: build ## throughput on shaped links against `ringlog plan`; needs root; 
 	$(GO) run ./tools/niclab $(NICLAB)
 
 soak: export RAPID_SEED = 0
-soak: tools build cross examples planted race giouring fuzz clients tier deploy-test cut explore ## hours; as root it includes power cuts on ext4 and xfs
+soak: tools build cross examples planted race giouring fuzz clients tier deploy-test cut explore explore-routine ## hours; as root it includes power cuts on ext4 and xfs
 	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h ./...
 	for round in $$(seq $(ROUNDS)); do \
 	  RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -run 'TestKill|TestCut' -timeout=60m -args -kills=$(KILLS) -cuts=$(CUTS) -seed=0 || exit 1; \

@@ -69,6 +69,7 @@ type entry struct {
 	handedOver   bool // an in-sync replica had it when its leader shut down and chose a successor without it
 	compacted    bool // a tombstone that was gone from all brokers, and so were the older records of its key
 	replicas     int
+	inSync       int  // replicas when it was sent, or 0 if unknown
 	excused      bool // the explorer destroyed every copy, or a command stated the loss
 	trimmed      bool // by a command that succeeded
 	salvaged     bool // `ringlog salvage` exported it, or status reported the remote object that holds it, or it was adopted

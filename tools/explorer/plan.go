@@ -61,6 +61,7 @@ const (
 	CreateTopic Action = "create-topic"
 	DeleteTopic Action = "delete-topic"
 	Configure   Action = "configure" // change a dynamic setting
+	Churn       Action = "churn"     // change the metadata until an absent node needs a snapshot
 	Write       Action = "write"
 	Read        Action = "read"
 	Commit      Action = "commit-offsets"

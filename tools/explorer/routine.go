@@ -71,6 +71,9 @@ func (g *generator) missedChanges() {
 				What: oneOf(g, "retention.ms=3600000", "retention.bytes=1000000000", "min.insync.replicas=1", fmt.Sprint(partitionCount, "=4"))}))
 	}
 	g.change()
+	if g.chance(15) && !g.plan.has(Churn) {
+		g.add(Step{Action: Churn})
+	}
 }
 
 // deletion trims a topic, or deletes one other than the first.

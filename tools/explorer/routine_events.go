@@ -14,7 +14,9 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
 )
 
 const bootIDPath = "/proc/sys/kernel/random/boot_id"
@@ -117,6 +119,23 @@ func configure(ctx context.Context, admin *kadm.Client, s Step) (err error) {
 		err = errors.Join(err, response.Err)
 	}
 	return err
+}
+
+// churn makes more changes than the metadata log keeps.
+func (r *run) churn() error {
+	const clients, changes = 100, 22
+	var running errgroup.Group
+	for c := range clients {
+		running.Go(func() error {
+			return r.withClient(remedyTimeout, func(ctx context.Context, client *kgo.Client) (err error) {
+				for i := 0; i < changes && err == nil; i++ {
+					err = configure(ctx, kadm.NewClient(client), Step{What: fmt.Sprint("log.index.interval.bytes=", 4096+c*changes+i)})
+				}
+				return err
+			})
+		})
+	}
+	return running.Wait()
 }
 
 // addSettings adds what Configure can change to a broker's subjects, under the keys that the ledger has for it.

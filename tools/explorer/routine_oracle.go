@@ -19,16 +19,44 @@ const (
 
 // exception is a row of the table of warnings and holds in docs/fault-model.md.
 type exception struct {
-	after func(Plan) bool // whether a history has the events that the row names
+	after func(*run) bool // whether a history has the events that the row names
 	holds place           // where deleted records may remain while status shows the warning
+	fails bool            // status fails
 }
-
-func upgrades(p Plan) bool { return mixedRelease(p.Deployment) }
 
 // exceptions has the warnings that a routine history may end with, by their kind in `cluster status`.
 var exceptions = map[string]exception{
-	"tier-objects-held": {func(p Plan) bool { return p.has(Reboot) || p.has(ColdCopy) || upgrades(p) }, inRemoteStore},
-	"upgrade-pending":   {after: upgrades},
+	"tier-deletion-delayed": {after: func(r *run) bool { return r.plan.has(Reboot) || r.upgrades() }, holds: inRemoteStore},
+	"tier-objects-held":     {after: func(r *run) bool { return r.plan.has(ColdCopy) || r.plan.has(Readdress) }, holds: inRemoteStore},
+	"logs-left-over":        {after: (*run).upgradesBySnapshot, holds: onDisks},
+	"metadata-changed":      {after: (*run).upgradesBySnapshot},
+	"upgrade-pending":       {after: (*run).upgrades},
+	"salvage-accepted":      {after: func(r *run) bool { return slices.ContainsFunc(r.ledger.entries, entry.dropped) }},
+	"records-salvaged": {after: func(r *run) bool {
+		return slices.ContainsFunc(r.ledger.entries, func(e entry) bool { return e.dropped() && e.inSync < 3 })
+	}, fails: true},
+	"expiry-paused":   {after: never}, // no history lasts an hour
+	"startup-waiting": {after: never}, // all voters run in the end
+}
+
+func never(*run) bool { return false }
+
+func (r *run) upgrades() bool { return mixedRelease(r.plan.Deployment) }
+
+func (r *run) upgradesBySnapshot() bool { return r.upgrades() && r.plan.has(Churn) }
+
+// dropped reports whether a write was neither acknowledged with acks=all nor served.
+func (e entry) dropped() bool { return !e.committed && e.partition != metadataLog }
+
+func (r *run) excepts(p problem) bool {
+	e, listed := exceptions[p.Kind]
+	return r.plan.Routine && listed && e.fails == p.Unhealthy && e.after(r)
+}
+
+// failsOnlyByException reports whether a failed status counts as a successful one.
+func (r *run) failsOnlyByException(s status) bool {
+	failures := slices.DeleteFunc(slices.Clone(s.Findings), func(p problem) bool { return !p.Unhealthy })
+	return len(failures) > 0 && len(slices.DeleteFunc(failures, r.excepts)) == 0
 }
 
 // noteExits reports the nodes of a routine history that have exited by themselves, before a step starts them again.
@@ -43,8 +71,9 @@ func (r *run) noteExits() {
 func (r *run) judgeRoutine(s status, end ending) []Finding {
 	details, held := map[Class][]string{}, map[place]bool{}
 	for _, p := range s.Findings {
-		if e, listed := exceptions[p.Kind]; listed && e.after(r.plan) {
-			held[e.holds] = true
+		if r.excepts(p) {
+			held[exceptions[p.Kind].holds] = true
+			r.logf("listed in the fault model: %s", p.Kind)
 		} else {
 			details[Warned] = append(details[Warned], p.Kind+": "+oneLine(p.Summary))
 		}
@@ -54,19 +83,24 @@ func (r *run) judgeRoutine(s status, end ending) []Finding {
 			details[Retained] = append(details[Retained], fmt.Sprintf("%v serves the trimmed offset %d", at.partition, at.offset))
 		}
 	}
-	deleted := func(e entry) bool {
-		return end.exists != nil && r.plan.topic(e.topic).Name != "" && !end.exists[e.topic]
+	ofDeletedTopic := func(found []entry) bool {
+		return end.exists != nil && slices.ContainsFunc(found, func(e entry) bool { return r.plan.topic(e.topic).Name != "" && !end.exists[e.topic] })
+	}
+	// The segment with a partition's first offset stays. Only a mark at that offset tells it from the earlier ones.
+	mayStay := func(e entry) bool {
+		first, marked := end.served[position{e.partition, end.starts[e.partition]}]
+		return !e.trimmed || !marked || r.ledger.entries[first].trimmed
 	}
 	var paths []string
 	for _, n := range r.members() {
-		if paths = append(paths, trimmedSegments(n, end)...); !held[onDisks] {
-			paths = append(paths, r.filesWithOnly(n.dir, deleted)...)
+		paths = append(paths, trimmedSegments(n, end)...)
+		if !held[onDisks] {
+			paths = append(paths, r.filesWith(n.dir, ofDeletedTopic)...)
 		}
 	}
 	if !held[inRemoteStore] {
-		paths = append(paths, r.filesWithOnly(filepath.Join(r.dir, remoteDir), func(e entry) bool {
-			first, marked := end.served[position{e.partition, end.starts[e.partition]}] // otherwise its segment cannot be recognized
-			return deleted(e) || e.trimmed && marked && !r.ledger.entries[first].trimmed
+		paths = append(paths, r.filesWith(filepath.Join(r.dir, remoteDir), func(found []entry) bool {
+			return ofDeletedTopic(found) || !slices.ContainsFunc(found, mayStay)
 		})...)
 	}
 	for _, path := range paths {
@@ -75,16 +109,16 @@ func (r *run) judgeRoutine(s status, end ending) []Finding {
 	return summarize(details)
 }
 
-// filesWithOnly returns the files that have marks, all of which match. It leaves out a shard's journal and staging
+// filesWith returns the files that have marks, if their entries match. It leaves out a shard's journal and staging
 // file, which are rings that keep stale bytes until they are overwritten.
-func (r *run) filesWithOnly(dir string, match func(entry) bool) (paths []string) {
+func (r *run) filesWith(dir string, match func([]entry) bool) (paths []string) {
 	_ = filepath.WalkDir(dir, func(path string, file fs.DirEntry, err error) error {
 		if err != nil || file.IsDir() || strings.HasPrefix(file.Name(), "shard-") && slices.Contains([]string{".journal", ".stage"}, filepath.Ext(path)) {
 			return nil // a running broker may have removed it
 		}
-		found := map[bool]bool{}
-		eachMark(usedPart(path), func(m mark, _ int) { found[match(r.ledger.entries[m])] = true })
-		if found[true] && !found[false] {
+		var found []entry
+		eachMark(usedPart(path), func(m mark, _ int) { found = append(found, r.ledger.entries[m]) })
+		if len(found) > 0 && match(found) {
 			paths = append(paths, path)
 		}
 		return nil

@@ -277,7 +277,7 @@ func (r *run) step(s Step) error {
 		return devcluster.Sleep(r.ctx, s.Duration)
 	case Settle:
 		r.settle()
-	case CreateTopic, DeleteTopic, Configure, Grant, Revoke, Deny, Write, Read, Commit, TakeJobs, ResetQueue, Reassign:
+	case CreateTopic, DeleteTopic, Configure, Churn, Grant, Revoke, Deny, Write, Read, Commit, TakeJobs, ResetQueue, Reassign:
 		r.work(s)
 	default:
 		return r.operate(s)

@@ -52,6 +52,7 @@ func (r *run) status() (s status) {
 			r.ledger.reported[partition{p.Topic, p.Partition}] = true
 		}
 	}
+	s.Healthy = s.Healthy || r.failsOnlyByException(s)
 	return s
 }
 

@@ -42,6 +42,8 @@ func (r *run) work(s Step) {
 		err = r.withClient(2*workTimeout, r.resetQueue)
 	case Commit:
 		err = r.withClient(workTimeout, r.commitOffsets)
+	case Churn:
+		err = r.churn()
 	case Reassign:
 		err = r.withClient(workTimeout, func(ctx context.Context, client *kgo.Client) error { return r.reassign(ctx, client, s) })
 	default:
@@ -80,6 +82,7 @@ func (r *run) write(mode string) error {
 		for _, p := range r.used(v) {
 			for i := 0; i < recordsPerWrite && v.partitions[p].Leader >= 0 && r.writable(p); i++ {
 				record, m := r.newRecord(p, len(v.partitions[p].Replicas), mode)
+				r.ledger.entries[m].inSync = len(v.partitions[p].ISR)
 				records, sent[record] = append(records, record), m
 			}
 		}
