@@ -35,6 +35,7 @@ var exceptions = map[string]exception{
 	"records-salvaged": {after: func(r *run) bool {
 		return slices.ContainsFunc(r.ledger.entries, func(e entry) bool { return e.dropped() && e.inSync < 3 })
 	}, fails: true},
+	"batches-kept":    {after: never}, // no history cuts the power
 	"expiry-paused":   {after: never}, // no history lasts an hour
 	"startup-waiting": {after: never}, // all voters run in the end
 }
