@@ -87,9 +87,9 @@ func Generate(seed uint64, mixed bool) Plan { return generate(Plan{Seed: seed}, 
 
 func generate(plan Plan, grammar []production, mixed bool) Plan {
 	g := &generator{Rand: rand.New(rand.NewPCG(plan.Seed, 0)), plan: plan}
-	deploy, extend := g.deploy, g.extend
+	deploy, extend, most := g.deploy, g.extend, eventsMax
 	if plan.Routine {
-		deploy, extend = g.deployRoutine, g.extendRoutine
+		deploy, extend, most = g.deployRoutine, g.extendRoutine, routineEventsMax
 	}
 	deploy(mixed)
 	g.suspect, g.suspectDisk = oneOf(g, g.plan.Deployment.brokers()...), g.IntN(2)
@@ -103,7 +103,7 @@ func generate(plan Plan, grammar []production, mixed bool) Plan {
 	g.work()
 	g.work()
 	enabled := g.swarm(grammar)
-	for range eventsMin + g.IntN(eventsMax-eventsMin+1) {
+	for range eventsMin + g.IntN(most-eventsMin+1) {
 		oneOf(g, enabled...).expand(g)
 		g.interlude()
 		for len(g.down)+len(g.undo) > 0 && !g.chance(g.lingering) {

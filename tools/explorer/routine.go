@@ -8,6 +8,9 @@ import (
 // A routine history has only the events that docs/fault-model.md promises to survive without an operator. This file has
 // its grammar, routine_events.go the steps that only it uses, and routine_oracle.go its additional checks.
 
+// routineEventsMax is below eventsMax, because routine events expand to more steps.
+const routineEventsMax = 5
+
 var routineGrammar = []production{
 	{8, anywhere, func(g *generator) { g.halt(Kill, g.targets()) }},
 	{5, anywhere, func(g *generator) { g.halt(Stop, g.targets()) }},
@@ -37,6 +40,7 @@ func (g *generator) deployRoutine(mixed bool) {
 		d.Late = d.brokers()[3:]
 	}
 	if g.chance(30) && mixed {
+		d.Late = without(d.Late, sequence(1, 3)) // below feature level 3, a topic keeps the factor that it was created with
 		d.Previous = without(d.nodes(), d.Late)
 	}
 	g.down = slices.Clone(d.Late)
