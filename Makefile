@@ -167,6 +167,7 @@ cut: ## the power of ext4 and xfs, cut under the engine and the real binary; as 
 	RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -v -timeout=$(TEST_TIMEOUT) -run TestSeveralDisks
 
 chaos: tools build ## brokers in network namespaces under process, network and disk faults; needs root
+	tools/install-clients.sh bin/clients python
 	RINGLOG_SOAK=1 $(GO) test ./tools/chaos -count=1 -v -timeout=0 -args $(if $(FAULTS),-faults=$(FAULTS)) $(if $(DURATION),-duration=$(DURATION)) $(if $(SEED),-seed=$(SEED))
 
 explore: build ## random histories of operator events on real clusters; EXPLORE holds flags, see docs/internals/testing.md

@@ -128,6 +128,7 @@ type Broker struct {
 	reconciler     reconciler
 	recompressors  recompressors
 	producers      producerIDs
+	successors     successors
 	checkers       checkers
 	creating       creations
 	groups         groups

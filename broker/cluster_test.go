@@ -35,7 +35,7 @@ func TestProduceBelowMinISR(t *testing.T) {
 		c.fence(2)
 		c.fence(3)
 		c.expectError(leader.send(sequencedRecord(0)).result(), broker.ErrNotEnoughReplicas)
-		c.expectError(leader.send(sequencedRecord(1), acks(broker.AcksLeader)).result(), broker.ErrOutOfOrderSequence)
+		c.expectError(leader.send(sequencedRecord(1), acks(broker.AcksLeader)).result(), broker.ErrAwaitingPredecessor)
 		c.check(leader.send(plainRecord(), acks(broker.AcksLeader)).result())
 		c.expectBatches(leader.fetch(0))
 		leader.leaseLost.Store(true)
@@ -48,7 +48,7 @@ func TestBatchRejectedByAFollowerIsNotOvertakenAfterItsElection(t *testing.T) {
 		next := c.nodes[2]
 		c.expectError(next.send(sequencedRecord(0)).result(), broker.ErrReplicaNotLeader)
 		c.elect("orders", 2)
-		c.expectError(next.send(sequencedRecord(1)).result(), broker.ErrOutOfOrderSequence)
+		c.expectError(next.send(sequencedRecord(1)).result(), broker.ErrAwaitingPredecessor)
 		c.check(next.send(sequencedRecord(0)).result())
 		c.check(next.send(sequencedRecord(1)).result())
 		c.fence(3)

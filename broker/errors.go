@@ -35,6 +35,9 @@ var (
 	// ErrNotEnoughReplicas is returned for acks=all when fewer replicas are in
 	// sync than min.insync.replicas.
 	ErrNotEnoughReplicas = errors.New("broker: not enough in-sync replicas")
+	// ErrAwaitingPredecessor is returned for a batch that was not stored because an earlier batch of its producer may
+	// still arrive. The producer should retry both.
+	ErrAwaitingPredecessor = errors.New("broker: an earlier batch of this producer may be outstanding; retry in order")
 	// ErrInternalTopic is returned when a client produces to a topic that the broker writes itself, creates it or changes its partitions.
 	ErrInternalTopic = errors.New("broker: topic is written by the broker alone")
 	// ErrNoRoomForOffsets is returned when partitions are to be added and the offsets that groups get in them (see growths) would take

@@ -37,21 +37,46 @@ const anyTopic = 0
 
 var topicSeed = maphash.MakeSeed()
 
-// boundsOf returns the start of a part's batch and of the batch that follows it. The batch may be unchecked.
-func boundsOf(part *ProducePart) (start, next batchStart, ok bool) {
-	batch, _, err := record.Next(part.Records)
-	if err != nil || !batch.HasProducerID() {
-		return start, next, false
+// batchSpan is the range of sequences in a batch.
+type batchSpan struct {
+	producerID     int64
+	sequence, next int32
+	epoch          int16
+	sequenced      bool // the batch has a producer id
+}
+
+func spanOf(batch record.Batch) batchSpan {
+	next := (batch.BaseSequence() + batch.LastOffsetDelta() + 1) & math.MaxInt32
+	return batchSpan{batch.ProducerID(), batch.BaseSequence(), next, batch.ProducerEpoch(), batch.HasProducerID()}
+}
+
+// uncheckedSpan is spanOf for bytes that may be malformed.
+func uncheckedSpan(records []byte) batchSpan {
+	batch, _, err := record.Next(records)
+	if err != nil {
+		return batchSpan{}
 	}
-	start = batchStart{anyTopic, batch.ProducerID(), part.Partition, batch.BaseSequence(), batch.ProducerEpoch()}
+	return spanOf(batch)
+}
+
+// boundsOf returns the bounds of a part's batch, which may be unchecked.
+func boundsOf(part *ProducePart) (start, next batchStart, ok bool) {
+	span := uncheckedSpan(part.Records)
+	start, next = span.bounds(part)
+	return start, next, span.sequenced
+}
+
+// bounds returns the start of the batch, and of the one that follows it, in part's partition.
+func (s batchSpan) bounds(part *ProducePart) (start, next batchStart) {
+	start = batchStart{anyTopic, s.producerID, part.Partition, s.sequence, s.epoch}
 	if part.Topic != nil {
 		start.topic = maphash.String(topicSeed, part.Topic.Name)
 	} else if part.TopicName != "" {
 		start.topic = maphash.String(topicSeed, part.TopicName)
 	}
 	next = start
-	next.sequence = (start.sequence + batch.LastOffsetDelta() + 1) & math.MaxInt32
-	return start, next, true
+	next.sequence = s.next
+	return start, next
 }
 
 // rejected notes a part that does not go to its log.

@@ -76,7 +76,8 @@ type Produce struct {
 
 	broker *Broker
 	group  engine.AppendGroup
-	partOf []int // of each append of group, its place in Parts
+	partOf []int       // of each append of group, its place in Parts
+	spans  []batchSpan // of each append of group, from the launch on
 	timing stages.Sample
 
 	leaseGeneration uint64 // at Start
@@ -122,10 +123,10 @@ const partsPooledMax = 4096
 func (p *Produce) Release() {
 	clear(p.Parts)
 	clear(p.group.Appends)
-	p.Parts, p.partOf = p.Parts[:0], p.partOf[:0]
+	p.Parts, p.partOf, p.spans = p.Parts[:0], p.partOf[:0], p.spans[:0]
 	p.group.Appends = p.group.Appends[:0]
 	if cap(p.Parts) > partsPooledMax {
-		p.Parts, p.partOf, p.group.Appends = nil, nil, nil
+		p.Parts, p.partOf, p.spans, p.group.Appends = nil, nil, nil, nil
 	}
 	p.Acks, p.Checked, p.ZstdRefused, p.Sequence = 0, false, false, nil
 	p.Consumed, p.Done, p.broker, p.Timeout = nil, nil, nil, 0
@@ -362,6 +363,7 @@ func (p *Produce) abandon(err error) {
 // launch hands what passed to the engine, or answers at once.
 func (p *Produce) launch() {
 	p.guardOrder()
+	p.noteBatches()
 	if len(p.group.Appends) == 0 {
 		p.timing = stages.Sample{}
 		p.consumed()

@@ -215,7 +215,7 @@ func TestBatchThatCouldNotBeVerifiedIsNotOvertaken(t *testing.T) {
 		coordinator.calls.shut()
 		c.expectError(leader.send(transactionalRecord(p, 0), inTransaction).result(), broker.ErrUnverified)
 		c.heal()
-		c.expectError(leader.send(transactionalRecord(p, 1), inTransaction).result(), broker.ErrOutOfOrderSequence)
+		c.expectError(leader.send(transactionalRecord(p, 1), inTransaction).result(), broker.ErrAwaitingPredecessor)
 		c.check(leader.send(transactionalRecord(p, 0), inTransaction).result())
 	})
 }

@@ -235,6 +235,7 @@ type Append struct {
 
 	shard int32 // that it goes to; set by Engine.Append
 	size  int32 // bytes of it in shard.unanswered
+	index int32 // in group.Appends
 	group *AppendGroup
 	next  *Append // in the log's queue of appends that wait for room
 }
@@ -267,6 +268,13 @@ type AppendOwner interface {
 	Consumed(group *AppendGroup)
 	// Answered is called once, after Consumed, when every Append has its answer.
 	Answered(group *AppendGroup)
+}
+
+// RejectionHandler is an optional interface of an AppendOwner.
+type RejectionHandler interface {
+	// Rejected is called as soon as a shard fails the group's append at index, and returns the error for Append.Err,
+	// which must not be nil. Several shards may call it at once, also after Consumed. It must not block.
+	Rejected(index int, err error) error
 }
 
 // ReadPart asks one log for batches.

@@ -142,6 +142,9 @@ func (l *Log) answer(a *Append) {
 	if group == nil {
 		panic(fmt.Sprintf("engine: an append to %s was answered twice", l.label))
 	}
+	if a.Err != nil {
+		a.Err = group.rejected(a.index, a.Err)
+	}
 	if a.Err != nil && group.Series != nil && group.Series.broken == nil {
 		group.Series.broken = a.Err
 	}

@@ -22,6 +22,7 @@ func (s *shard) takeGroup(group *AppendGroup) {
 			continue
 		}
 		a.group, a.next, a.size, a.BaseOffset, a.StartOffset, a.Err = group, nil, 0, -1, -1, nil
+		a.index = int32(i)
 		if group.Timed {
 			s.noteTaken(a)
 		}
@@ -43,12 +44,20 @@ func (s *shard) takeGroup(group *AppendGroup) {
 func (g *AppendGroup) refuse(shard int, err error) {
 	for i := range g.Appends {
 		if a := &g.Appends[i]; int(a.shard) == shard {
-			a.BaseOffset, a.StartOffset, a.Err = -1, -1, err
+			a.BaseOffset, a.StartOffset, a.Err = -1, -1, g.rejected(int32(i), err)
 			g.consumed()
 			g.answered()
 		}
 	}
 	g.consumed()
+}
+
+// rejected tells the owner that an append has failed, and returns the append's error.
+func (g *AppendGroup) rejected(index int32, err error) error {
+	if handler, ok := g.Owner.(RejectionHandler); ok {
+		return handler.Rejected(int(index), err)
+	}
+	return err
 }
 
 // consumed counts that one more batch, or shard, is done with the group's memory.

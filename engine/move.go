@@ -367,7 +367,7 @@ func (s *shard) adopt(m *moving) {
 // refuse answers an append that no log has seen.
 func (a *Append) refuse(err error) {
 	group := a.group
-	a.group, a.Err = nil, err
+	a.group, a.Err = nil, group.rejected(a.index, err)
 	group.answered()
 	group.consumed()
 }

@@ -78,6 +78,6 @@
 //     batch for which there was no space: that one comes again. (In Kafka a lack of space
 //     ends the whole log directory.)
 //
-// An unknown producer must start at sequence 0 if the log never had records, or if the
-// append says so (engine.Append.StrictSequence).
+// An unknown producer must start at sequence 0 if the append says so (engine.Append.StrictSequence).
+// A log that never had records accepts another start only when it is retried; see ErrLateStart.
 package replica

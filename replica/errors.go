@@ -1,6 +1,9 @@
 package replica
 
-import "errors"
+import (
+	"errors"
+	"fmt"
+)
 
 // Errors that a produce is answered with.
 var (
@@ -10,6 +13,9 @@ var (
 	// producer's last one: records between the two are missing, or an epoch starts
 	// with a sequence other than 0.
 	ErrOutOfOrderSequence = errors.New("replica: out of order sequence number")
+	// ErrLateStart is the ErrOutOfOrderSequence of an unknown producer's batch that may have overtaken another.
+	// The log accepts the batch's retry, unless an earlier batch of the producer arrives first.
+	ErrLateStart = fmt.Errorf("%w: an unknown producer does not start at 0", ErrOutOfOrderSequence)
 	// ErrDuplicateSequence is returned for a retry of a batch that is in the log
 	// but older than the last five of its producer, so that its offset is no
 	// longer known.

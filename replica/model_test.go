@@ -50,8 +50,11 @@ func (m *model) judge(b madeBatch) string {
 	case len(run) == 0 && m.followsEarly(b):
 		return ErrOutOfOrderSequence.Error()
 	case len(m.log) == 0 && b.baseSequence != 0:
+		if first := m.early[b.producerID]; first.epoch == b.epoch && first.baseSequence == b.baseSequence {
+			return "append"
+		}
 		m.early[b.producerID] = b
-		return ErrOutOfOrderSequence.Error()
+		return ErrLateStart.Error()
 	case len(run) == 0:
 		return "append"
 	case b.epoch < run[0].epoch:

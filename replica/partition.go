@@ -209,10 +209,9 @@ func (p *Partition) produce(nowMillis int64, request *engine.Append, effects []e
 			return append(effects, refusal(request, err))
 		}
 		b := sequencedOf(request.Batch)
-		// A log that never had records cannot have forgotten a producer.
-		if (request.StrictSequence || p.frontiers.Next == 0) && p.producers.startsLate(b) {
+		if err := p.checkStart(request, b); err != nil {
 			p.expectRetry(nowMillis, request) // the next batch may find that the log has records
-			return append(effects, refusal(request, ErrOutOfOrderSequence))
+			return append(effects, refusal(request, err))
 		}
 		switch verdict, original := p.producers.judge(b); {
 		case verdict == verdictRetry:
@@ -238,6 +237,24 @@ func (p *Partition) produce(nowMillis int64, request *engine.Append, effects []e
 		end:          baseOffset + int64(request.Batch.LastOffsetDelta()) + 1,
 	})
 	return append(effects, engine.Effect{Kind: engine.EffectAppend, Append: request, Epoch: p.epoch})
+}
+
+// checkStart rejects an unknown producer's batch that may have overtaken another.
+//
+// A log that never had records cannot have forgotten a producer, so the earlier batches are still outstanding or went
+// to a deleted topic of the same name. A retry tells which, because producers retry their oldest batch first.
+// A transaction must not continue, since it could commit without its earlier records.
+func (p *Partition) checkStart(request *engine.Append, b sequenced) error {
+	if suspect := request.StrictSequence || p.frontiers.Next == 0; !suspect || !p.producers.startsLate(b) {
+		return nil
+	}
+	switch first, awaited := p.producers.awaited[b.producerID]; {
+	case request.Batch.Transactional(), b.baseSequence < 0, awaited && first.isBefore(b):
+		return ErrOutOfOrderSequence
+	case !request.StrictSequence && first == awaitedBatch{b.baseSequence, b.epoch}:
+		return nil
+	}
+	return ErrLateStart
 }
 
 // expectRetry notes a batch that was rejected with a retriable error, so that its producer's later batches cannot overtake it.

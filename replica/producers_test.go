@@ -378,7 +378,7 @@ func newEmptiedLog(t *testing.T) *testLog {
 }
 
 func TestUnknownProducerStartsAtZero(t *testing.T) {
-	outOfOrder := "answer 0: " + ErrOutOfOrderSequence.Error()
+	outOfOrder := "answer 0: " + ErrLateStart.Error()
 	l := newTestLog(t, Options{})
 	l.expect(l.produce(from(1, 0, 1, 1)), outOfOrder)
 	l.expect(l.produce(from(1, 0, 0, 1)), "append 1 at 0 epoch 7")

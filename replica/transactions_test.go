@@ -105,3 +105,12 @@ func TestTransactionsIgnoreLateMessagesAndAreRebuilt(t *testing.T) {
 	l.step(engine.EventTruncated, nil)
 	l.expect(0)
 }
+
+func TestTransactionDoesNotContinueInAnEmptyLog(t *testing.T) {
+	l := &txnLog{T: t, p: New(Options{})}
+	l.step(engine.EventOpened, nil)
+	l.step(engine.EventLead, nil)
+	for range 2 {
+		l.write(7, 5, 1, ErrOutOfOrderSequence)
+	}
+}

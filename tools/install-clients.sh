@@ -2,7 +2,7 @@
 # Installs the Kafka clients that internal/test/clienttest runs, in the versions that are pinned
 # here and in its testdata, into the directory that is named. Uses the package managers as
 # they are set up. A client whose language is not there is left out, and named.
-# With "java" after the directory, only the Java clients are installed.
+# With "java" or "python" after the directory, only that language's clients are installed.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 mkdir -p "$1"
@@ -58,8 +58,9 @@ java_clients() {
 }
 
 if [ "${2:-}" != java ]; then
-  go_clients
   if need "kafka-python, confluent-kafka and aiokafka" "python3 python3-venv" "python3 -c 'import ensurepip'"; then python_clients; fi
+  if [ "${2:-}" = python ]; then exit; fi
+  go_clients
   if need "kafkajs" "nodejs npm" "node --version && npm --version"; then javascript_clients; fi
   kerberos="krb5-kdc krb5-admin-server krb5-user libsasl2-modules-gssapi-mit kcat"
   need "Kerberos logins" "$kerberos" "dpkg -s $kerberos" || true

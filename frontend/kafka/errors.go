@@ -139,6 +139,7 @@ var codes = []struct {
 	{broker.ErrInternalTopic, kerr.InvalidTopicException},
 	{broker.ErrCheckFailed, kerr.UnknownServerError},
 	{broker.ErrTransactional, kerr.TransactionalIDAuthorizationFailed}, // as in Kafka
+	{broker.ErrAwaitingPredecessor, kerr.NotEnoughReplicas},            // every producer retries it with the same sequence
 	{broker.ErrOutOfOrderSequence, kerr.OutOfOrderSequenceNumber},
 	{broker.ErrDuplicateSequence, kerr.DuplicateSequenceNumber},
 	{broker.ErrInvalidProducerEpoch, kerr.InvalidProducerEpoch},

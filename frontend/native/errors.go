@@ -59,7 +59,7 @@ var codes = []struct {
 	{wire.CodeAuthentication, []error{security.ErrAuthentication, security.ErrUnauthenticated, security.ErrMechanism, security.ErrState}},
 	{wire.CodeUnavailable, []error{security.ErrQuota}},
 	{wire.CodeTimedOut, []error{broker.ErrReplicationTimedOut, context.DeadlineExceeded, context.Canceled}},
-	{wire.CodeUnavailable, []error{broker.ErrOffsetNotAvailable, broker.ErrControlPlane, broker.ErrNoProducerIDs, broker.ErrUnverified, txn.ErrConcurrent, group.ErrUnstableOffset}},
+	{wire.CodeUnavailable, []error{broker.ErrOffsetNotAvailable, broker.ErrControlPlane, broker.ErrNoProducerIDs, broker.ErrUnverified, broker.ErrAwaitingPredecessor, txn.ErrConcurrent, group.ErrUnstableOffset}},
 }
 
 func codeOf(err error) wire.Code {

@@ -38,7 +38,7 @@ func (r *Run) startNative() error {
 	if err != nil {
 		return err
 	}
-	r.startProducer("native", func(partition int32, key, value []byte, done func(int64, error)) {
+	r.StartProducer("native", func(partition int32, key, value []byte, done func(int64, error)) {
 		record := client.Record{Topic: Topic, Partition: partition, Key: key, Value: value}
 		if err := producer.ProduceAsync(r.ctx, record, func(result client.Result, err error) { done(result.Offset, err) }); err != nil {
 			done(-1, err)

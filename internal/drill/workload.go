@@ -57,11 +57,11 @@ func (r *Run) newClient(ctx context.Context, options ...kgo.Opt) (*kgo.Client, e
 	}, options...)...)
 }
 
-// sendFunc sends one record and calls done with the outcome.
-type sendFunc func(partition int32, key, value []byte, done func(offset int64, err error))
+// SendFunc sends one record and calls done with the outcome.
+type SendFunc func(partition int32, key, value []byte, done func(offset int64, err error))
 
-// startProducer sends to all partitions in turn until the load stops.
-func (r *Run) startProducer(name string, send sendFunc) {
+// StartProducer sends to all partitions in turn until the load stops.
+func (r *Run) StartProducer(name string, send SendFunc) {
 	r.producers = append(r.producers, name)
 	r.writers.Go(func() {
 		var partition int32
@@ -109,7 +109,7 @@ func (r *Run) startKafkaProducer(name string, codec kgo.CompressionCodec) error 
 		return err
 	}
 	r.onClose(client.Close)
-	r.startProducer(name, func(partition int32, key, value []byte, done func(int64, error)) {
+	r.StartProducer(name, func(partition int32, key, value []byte, done func(int64, error)) {
 		client.Produce(r.ctx, &kgo.Record{Partition: partition, Key: key, Value: value}, func(record *kgo.Record, err error) { done(record.Offset, err) })
 	})
 	return nil

@@ -37,7 +37,7 @@ var codes = []struct {
 	{extension.ErrUnavailable, []error{
 		broker.ErrNotLeader, broker.ErrReplicaNotLeader, broker.ErrLogClosed, broker.ErrUnknownLog, broker.ErrTruncated, broker.ErrClosed,
 		broker.ErrUnknownTopicID, broker.ErrUnknownPartition, group.ErrUnknownTopic, broker.ErrOffsetNotAvailable,
-		broker.ErrNotEnoughReplicas, broker.ErrNotEnoughReplicasAfterAppend, broker.ErrReplicationTimedOut,
+		broker.ErrNotEnoughReplicas, broker.ErrNotEnoughReplicasAfterAppend, broker.ErrReplicationTimedOut, broker.ErrAwaitingPredecessor,
 		broker.ErrNotCoordinator, broker.ErrCoordinatorLoading, broker.ErrCoordinatorUnavailable, broker.ErrControlPlane, broker.ErrNoProducerIDs,
 		context.DeadlineExceeded, context.Canceled,
 	}},

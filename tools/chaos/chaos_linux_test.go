@@ -78,7 +78,10 @@ func TestChaos(t *testing.T) {
 	options.Cluster.Settings = append(options.Cluster.Settings, strings.Fields(*settingsFlag)...)
 	options.Cluster.Settings = append(options.Cluster.Settings, ringlogtest.ShardSettings()...)
 	faults := *faultsFlag
-	report, err := drill.Execute(t.Context(), options, func(_ context.Context, r *drill.Run) error {
+	report, err := drill.Execute(t.Context(), options, func(ctx context.Context, r *drill.Run) error {
+		if err := startLibrdkafka(ctx, t, r); err != nil {
+			return err
+		}
 		began := time.Now()
 		err := r.Schedule(*seedFlag, faults, steps)
 		for ; err == nil && time.Since(began) < *durationFlag; faults += len(steps) {

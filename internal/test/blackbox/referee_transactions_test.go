@@ -92,7 +92,7 @@ func firstSequences(r *referee) {
 	for i, sequence := range []int32{1, 0, 1} {
 		name := fmt.Sprintf("empty partition, batch %d has sequence %d", i, sequence)
 		r.try(name, 9, overtaken.batch(2, sequence), "BaseOffset")
-		r.differences[name] = []string{"[[OUT_OF_ORDER_SEQUENCE_NUMBER BaseOffset=-1]]", "[[NONE BaseOffset=0]]", "[[NONE BaseOffset=1]]"}[i]
+		r.differences[name] = []string{"[[NOT_ENOUGH_REPLICAS BaseOffset=-1]]", "[[NONE BaseOffset=0]]", "[[NONE BaseOffset=1]]"}[i]
 	}
 	r.call(2, &kmsg.DeleteRecordsRequest{TimeoutMillis: 60_000, Topics: []kmsg.DeleteRecordsRequestTopic{
 		{Topic: r.topic, Partitions: []kmsg.DeleteRecordsRequestTopicPartition{{Partition: 2, Offset: -1}}}}})
@@ -107,7 +107,7 @@ func firstSequences(r *referee) {
 	for i, sequence := range []int32{1, 2, 0, 1, 2} {
 		name := fmt.Sprintf("after a rejection, batch %d has sequence %d", i, sequence)
 		r.try(name, 9, early.batch(4, sequence), "BaseOffset")
-		if r.differences[name] = "[[OUT_OF_ORDER_SEQUENCE_NUMBER BaseOffset=-1]]"; i >= 2 {
+		if r.differences[name] = "[[NOT_ENOUGH_REPLICAS BaseOffset=-1]]"; i >= 2 {
 			r.differences[name] = fmt.Sprintf("[[NONE BaseOffset=%d]]", i-1)
 		}
 	}

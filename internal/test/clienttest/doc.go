@@ -4,6 +4,7 @@
 // Each client is a small program in testdata, which knows the same commands as all others:
 //
 //	write ADDRESS TOPIC               ten records in each codec that the client has
+//	pipe ADDRESS TOPIC                one idempotent producer sends each input line's words, then prints "done" (not kafka-go)
 //	read ADDRESS TOPIC GROUP COUNT    as a member of a group; each is printed and committed
 //	share ADDRESS TOPIC GROUP         two members share four partitions, then one leaves
 //	admin ADDRESS TOPIC               create, grow, describe, configure and delete a topic

@@ -4,6 +4,7 @@ import java.util.Collections;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Scanner;
 import java.util.concurrent.Callable;
 import java.util.concurrent.Future;
 import org.apache.kafka.clients.admin.AdminClient;
@@ -66,6 +67,18 @@ public class Client {
                     sent.add(producer.send(record));
                 }
                 for (Future<RecordMetadata> one : sent) one.get();
+            }
+        }
+    }
+
+    static void pipe(String address, String topic) throws Exception {
+        Map<String, Object> settings = settings(address, "enable.idempotence", "true", "batch.size", "1");
+        try (KafkaProducer<String, String> producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
+            for (Scanner input = new Scanner(System.in); input.hasNextLine(); ) {
+                List<Future<RecordMetadata>> sent = new ArrayList<>();
+                for (String value : input.nextLine().split(" ")) sent.add(producer.send(new ProducerRecord<>(topic, value)));
+                for (Future<RecordMetadata> one : sent) one.get();
+                System.out.println("done");
             }
         }
     }
@@ -168,6 +181,7 @@ public class Client {
         String address = arguments[1], topic = arguments[2];
         switch (arguments[0]) {
             case "write": write(address, topic); break;
+            case "pipe": pipe(address, topic); break;
             case "read": read(address, topic, arguments[3], Integer.parseInt(arguments[4])); break;
             case "share":
                 share(address, topic, arguments[3]);

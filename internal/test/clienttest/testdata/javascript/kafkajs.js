@@ -1,4 +1,5 @@
 // kafkajs; see ../doc.go for the commands, ../python/story.py for the records.
+import { createInterface } from "node:readline";
 import { decompress as zstd } from "fzstd";
 import kafkajs from "kafkajs";
 import snappy from "kafkajs-snappy";
@@ -118,6 +119,16 @@ const commands = {
       await producer.send({ topic, compression, messages: records(name) });
       await producer.disconnect();
     }
+  },
+
+  async pipe(kafka, topic) {
+    const producer = kafka.producer({ idempotent: true });
+    await producer.connect();
+    for await (const line of createInterface({ input: process.stdin })) {
+      for (const value of line.split(" ")) await producer.send({ topic, messages: [{ value }] });
+      console.log("done");
+    }
+    await producer.disconnect();
   },
 
   async read(kafka, topic, group, count) {

@@ -32,6 +32,11 @@ class AIOKafka:
             await asyncio.gather(*sent)
             await producer.stop()
 
+    async def pipe(self, address, topic):
+        async with AIOKafkaProducer(bootstrap_servers=address, enable_idempotence=True) as producer:
+            for values in story.lines():
+                await asyncio.gather(*[await producer.send(topic, value) for value in values])
+
     async def member(self, address, topic, group):
         consumer = AIOKafkaConsumer(topic, bootstrap_servers=address, group_id=group, auto_offset_reset="earliest", enable_auto_commit=False)
         await consumer.start()

@@ -17,6 +17,13 @@ class Confluent:
             story.expect("records in flight", producer.flush(story.PATIENCE_SECONDS), 0)
             story.expect("failed deliveries", failed, [])
 
+    def pipe(self, address, topic):
+        producer = Producer({"bootstrap.servers": address, "enable.idempotence": True, "batch.num.messages": 1})
+        for values in story.lines():
+            for value in values:
+                producer.produce(topic, value, on_delivery=lambda error, _: story.expect("delivery error", error, None))
+            story.expect("records in flight", producer.flush(story.PATIENCE_SECONDS), 0)
+
     protocol = {}
 
     def member(self, address, topic, group):

@@ -53,6 +53,12 @@ class KafkaPython:
                 future.get(timeout=story.PATIENCE_SECONDS)
             producer.close()
 
+    def pipe(self, address, topic):
+        producer = KafkaProducer(bootstrap_servers=address, enable_idempotence=True, batch_size=1)
+        for values in story.lines():
+            for future in [producer.send(topic, value) for value in values]:
+                future.get(timeout=story.PATIENCE_SECONDS)
+
     def member(self, address, topic, group):
         return KafkaConsumer(topic, bootstrap_servers=address, group_id=group, auto_offset_reset="earliest", enable_auto_commit=False, **story.SETTINGS)
 

@@ -33,6 +33,13 @@ def show(key, value, headers):
           ",".join(f"{name}:{content.decode()}" for name, content in headers or ()), sep="\t", flush=True)
 
 
+def lines():
+    """Yields the words of each input line, and reports when the caller has sent them."""
+    for line in sys.stdin.buffer:
+        yield line.split()
+        print("done", flush=True)
+
+
 def until(what, happened):
     """Calls happened, which takes its time, until it is true."""
     deadline = time.monotonic() + PATIENCE_SECONDS

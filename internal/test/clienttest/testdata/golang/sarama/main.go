@@ -2,11 +2,13 @@
 package main
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -55,6 +57,24 @@ func (client) Write(address, topic string) error {
 		}
 	}
 	return nil
+}
+
+func (client) Pipe(address, topic string) error {
+	producer, err := sarama.NewSyncProducer(story.Brokers(address), config())
+	if err != nil {
+		return err
+	}
+	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
+		var messages []*sarama.ProducerMessage
+		for _, value := range strings.Fields(input.Text()) {
+			messages = append(messages, &sarama.ProducerMessage{Topic: topic, Value: sarama.StringEncoder(value)})
+		}
+		if err := producer.SendMessages(messages); err != nil {
+			return err
+		}
+		fmt.Println("done")
+	}
+	return producer.Close()
 }
 
 // member is one of a consumer group.

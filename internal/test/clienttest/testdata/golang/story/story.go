@@ -82,6 +82,11 @@ type Client interface {
 	Count(address, topic, group string) error
 }
 
+// Idempotent is a Client that has an idempotent producer.
+type Idempotent interface {
+	Pipe(address, topic string) error
+}
+
 // Tell runs the command of the program's arguments.
 func Tell(client Client) {
 	log.SetFlags(0)
@@ -89,6 +94,8 @@ func Tell(client Client) {
 	switch address, topic := os.Args[2], os.Args[3]; os.Args[1] {
 	case "write":
 		err = client.Write(address, topic)
+	case "pipe":
+		err = client.(Idempotent).Pipe(address, topic)
 	case "read":
 		var count int
 		if _, err = fmt.Sscan(os.Args[5], &count); err == nil {
