@@ -13,7 +13,7 @@ import (
 	"ringlog/internal/testkit/testenv"
 )
 
-// Node 1 runs the previous release with a static retention that keeps nothing, and leads every topic.
+// Node 1 runs a level 2 release with a static retention that keeps nothing, and leads every topic.
 func TestOlderLeaderCannotEraseTheOtherCopies(t *testing.T) {
 	testenv.SoakOnly(t)
 	old, current := releasedBinary(t, lastAtLevel2), ringlogtest.Binary(t)
