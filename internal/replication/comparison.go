@@ -138,8 +138,10 @@ func (c comparison) uncommitted(s *LogSummary, offset int64) bool {
 // wroteAlone reports whether s wrote its records from offset on while the ISR was too small to commit them. It is false
 // if another log has older records there, because s may then have led from a restored disk.
 func (c comparison) wroteAlone(s *LogSummary, offset int64) bool {
-	hasOlder := func(log *LogSummary) bool { return log.startOf(s.AloneSince) > offset }
-	return s.AloneSince > 0 && !slices.ContainsFunc(c.responses, hasOlder) // they include s
+	hasOlder := func(other *LogSummary) bool {
+		return other.Broker != s.Broker && (other.startOf(s.Epochs.Last()+1) > offset || c.foreign(other))
+	}
+	return s.AloneSince > 0 && s.startOf(s.AloneSince) <= offset && !slices.ContainsFunc(c.responses, hasOlder)
 }
 
 // contested reports whether a replica that missed an election is back and may still win.
