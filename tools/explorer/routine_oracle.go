@@ -26,7 +26,7 @@ type exception struct {
 
 // exceptions has the warnings that a routine history may end with, by their kind in `cluster status`.
 var exceptions = map[string]exception{
-	"tier-deletion-delayed": {after: func(r *run) bool { return r.plan.has(Reboot) || r.upgrades() }, holds: inRemoteStore},
+	"tier-deletion-delayed": {after: (*run).resemblesClone, holds: inRemoteStore},
 	"tier-objects-held":     {after: func(r *run) bool { return r.plan.has(ColdCopy) || r.plan.has(Readdress) }, holds: inRemoteStore},
 	"logs-left-over":        {after: (*run).upgradesBySnapshot, holds: onDisks},
 	"metadata-changed":      {after: (*run).upgradesBySnapshot},
@@ -45,6 +45,18 @@ func never(*run) bool { return false }
 func (r *run) upgrades() bool { return mixedRelease(r.plan.Deployment) }
 
 func (r *run) upgradesBySnapshot() bool { return r.upgrades() && r.plan.has(Churn) }
+
+func (r *run) resemblesClone() bool {
+	return r.plan.has(Reboot) || r.plan.has(Readdress) || r.upgrades() || r.unknownToStore
+}
+
+// noteUnknownToStore precedes a startup. Only its marker in a claimed store shows that a broker is no clone.
+func (r *run) noteUnknownToStore(n *node) {
+	stored := func(name string) bool { return len(glob(r.dir, remoteDir, "*", "owner", name)) > 0 }
+	if n.isBroker() && !n.Running() && stored("*") && !stored(fmt.Sprintf("mount-%d-*", n.ID)) {
+		r.unknownToStore = true
+	}
+}
 
 // dropped reports whether a write was neither acknowledged with acks=all nor served.
 func (e entry) dropped() bool { return !e.committed && e.partition != metadataLog }

@@ -64,6 +64,8 @@ type run struct {
 	nameless []string
 	// uploaded is what the remote store had at each snapshot.
 	uploaded map[string]marks
+	// unknownToStore is set once a broker has started that had not used the remote store.
+	unknownToStore bool
 	// commands counts the launches of the CLI.
 	commands   int
 	commandCPU time.Duration
@@ -208,6 +210,7 @@ func (r *run) binaryOf(n *node) string {
 
 func (r *run) start(nodes []*node) (err error) {
 	for _, n := range nodes {
+		r.noteUnknownToStore(n)
 		err = errors.Join(err, n.launch(r.binaryOf(n)))
 	}
 	return err
