@@ -31,7 +31,9 @@ var exceptions = map[string]exception{
 	"logs-left-over":        {after: (*run).upgradesBySnapshot, holds: onDisks},
 	"metadata-changed":      {after: (*run).upgradesBySnapshot},
 	"upgrade-pending":       {after: (*run).upgrades},
-	"salvage-accepted":      {after: func(r *run) bool { return slices.ContainsFunc(r.ledger.entries, entry.dropped) }},
+	"salvage-accepted": {after: func(r *run) bool {
+		return slices.ContainsFunc(r.ledger.entries, entry.dropped) || r.beganBelowLevel3 && r.plan.has(Trim)
+	}},
 	"records-salvaged": {after: func(r *run) bool {
 		return slices.ContainsFunc(r.ledger.entries, func(e entry) bool { return e.dropped() && e.inSync < 3 })
 	}, fails: true},
@@ -44,7 +46,7 @@ func never(*run) bool { return false }
 
 func (r *run) upgrades() bool { return mixedRelease(r.plan.Deployment) }
 
-func (r *run) upgradesBySnapshot() bool { return r.upgrades() && r.plan.has(Churn) }
+func (r *run) upgradesBySnapshot() bool { return r.beganBelowLevel3 && r.plan.has(Churn) }
 
 func (r *run) resemblesClone() bool {
 	return r.plan.has(Reboot) || r.plan.has(Readdress) || r.upgrades() || r.unknownToStore
