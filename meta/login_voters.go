@@ -56,7 +56,7 @@ func (i *Image) LoginVoters(minute int64) []LoginVoter {
 	return nil
 }
 
-// LatestLoginMinutes returns the highest assigned minutes, as many as fit into a join request.
+// LatestLoginMinutes returns the highest assigned minutes, at most 128. Only release 952a6aa assigns any.
 func (i *Image) LatestLoginMinutes() (minutes []int64) {
 	const count = 128
 	for _, m := range i.loginMinutes[max(len(i.loginMinutes)-count, 0):] {

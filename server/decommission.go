@@ -3,7 +3,11 @@ package server
 // A node that is removed while it runs says whether its directories can be deleted. It decides by what they hold, because
 // a decommission does not check a node that is cut off, and ignores unlisted logs.
 
-import "os"
+import (
+	"os"
+
+	"ringlog/internal/base/features"
+)
 
 // brokerIsEvacuated implements cluster.Services.Evacuated. It waits for no disk.
 func (s *Server) brokerIsEvacuated() bool {
@@ -12,12 +16,16 @@ func (s *Server) brokerIsEvacuated() bool {
 			return false
 		}
 	}
-	salvaged := s.broker.Salvage().Counts()
-	return salvaged.Unresolved.Entries+salvaged.UnreadDisks+len(s.broker.KeptFiles()) == 0
+	return !mayHoldOnlyCopy(s.broker.Salvage().Counts()) && len(s.broker.KeptFiles()) == 0
+}
+
+// mayHoldOnlyCopy is true for any salvage that is not known to be replayed.
+func mayHoldOnlyCopy(c features.SalvageCounts) bool {
+	return c.Unresolved.Entries+c.Accepted.Entries+c.Unconfirmed.Entries+c.UnreadDisks > 0
 }
 
 // controllerIsEvacuated is false for a former broker, whose logs a dedicated controller does not inspect.
 func (s *Server) controllerIsEvacuated() bool {
 	entries, err := os.ReadDir(LogsDirectory(s.config.DataDir))
-	return err == nil && len(entries) == 0
+	return err == nil && len(entries) == 0 && s.identity.disks == ""
 }

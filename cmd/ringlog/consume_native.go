@@ -26,6 +26,7 @@ type nativeConsume struct {
 	consumer *client.Consumer
 	// endsAskedAt is when confirmEnds last ran.
 	endsAskedAt time.Time
+	endAttempts int
 }
 
 func (c *consumeRun) runNative(ctx context.Context, topics []string, from, until seek.Position) (err error) {
@@ -48,8 +49,9 @@ func (c *consumeRun) runNative(ctx context.Context, topics []string, from, until
 	}
 	defer n.consumer.Close(context.WithoutCancel(ctx))
 	for err == nil && ctx.Err() == nil && !c.finished() {
-		err = n.step(ctx)
-		n.confirmEnds(ctx)
+		if err = n.step(ctx); err == nil && !c.finished() {
+			err = n.confirmEnds(ctx)
+		}
 	}
 	if ctx.Err() != nil && !c.hasEnd {
 		return nil

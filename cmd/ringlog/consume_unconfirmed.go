@@ -44,6 +44,9 @@ func (c *consumeRun) readableSpans(ctx context.Context, topic string, from, unti
 	})
 	if len(unconfirmed) > 0 {
 		c.incomplete = unconfirmedEnd(topic, unconfirmed)
+		if until.Kind == seek.Never {
+			fmt.Fprintf(c.app.errorOutput, "warning: the end of topic %q is unconfirmed, so the output may start earlier than --from says\n", topic)
+		}
 	}
 	return spans, err
 }
@@ -68,18 +71,24 @@ func unconfirmedEnd(topic string, partitions []int32) error {
 
 // incompleteOutput is the failure of a finished run whose output could have been different with confirmed ends.
 func (c *consumeRun) incompleteOutput(from seek.Position) error {
-	reachedCount := c.count > 0 && c.printed == c.count && isFixed(from)
+	reachedCount := c.count > 0 && c.printed == c.count && from.Kind != seek.Last
 	if !c.hasEnd || reachedCount {
 		return nil
 	}
 	return c.incomplete
 }
 
-// confirmEnds asks again for the ends of a native run, which reads without them until it is idle. Once the leaders have
-// recovered, producers could keep it busy for ever.
-func (n *nativeConsume) confirmEnds(ctx context.Context) {
+// endAttemptsMax is how many times --timeout a native run reads without its ends.
+const endAttemptsMax = 6
+
+// confirmEnds asks again for the ends of a native run, which reads without them until it is idle. Producers could keep it
+// busy for ever, so it fails after endAttemptsMax.
+func (n *nativeConsume) confirmEnds(ctx context.Context) error {
 	if n.incomplete == nil || time.Since(n.endsAskedAt) < n.app.timeout {
-		return
+		return nil
+	}
+	if n.endAttempts++; n.endAttempts > endAttemptsMax {
+		return n.incomplete
 	}
 	n.endsAskedAt = time.Now()
 	ctx, cancel := context.WithTimeout(ctx, nativeIdleCheck)
@@ -87,7 +96,7 @@ func (n *nativeConsume) confirmEnds(ctx context.Context) {
 	for _, topic := range n.topics {
 		ends, err := n.cluster.Offsets(ctx, topic, client.Latest())
 		if err != nil {
-			return
+			return nil
 		}
 		for partition, end := range ends {
 			if s := n.spans[topicPartition{topic, int32(partition)}]; s != nil {
@@ -97,4 +106,5 @@ func (n *nativeConsume) confirmEnds(ctx context.Context) {
 	}
 	n.incomplete = nil
 	n.dropFinished()
+	return nil
 }

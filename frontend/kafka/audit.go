@@ -156,6 +156,7 @@ var (
 // taggedCommand has the fields of all commands that identify an operation or a target.
 type taggedCommand struct {
 	Op, Name, Select, Topic, As, ID, To string
+	TopicPattern                        string `json:"topic_pattern"`
 	IDs, Source                         []string
 	Partition                           int32
 	DryRun                              bool `json:"dry_run"`
@@ -212,7 +213,7 @@ func (r *auditedRequest) addCommandTargets(tag uint32, c *taggedCommand) {
 	}
 	add("mirror", c.Name)
 	add("source", c.Source...)
-	add("topics matching", c.Select)
+	add("topics matching", c.Select, c.TopicPattern)
 	add("topic", append(c.Loss.Topics, c.Topic)...)
 	add("to topic", c.As, c.To)
 	add("entry", c.ID)

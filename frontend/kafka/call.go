@@ -51,7 +51,7 @@ type call struct {
 	refused error
 	// fetched is set by a ShareFetch that sends its own response.
 	fetched *shareFetched
-	// audited is set while a guard supervises the request; see access.
+	// audited is set if a guard supervises the request; see access.
 	audited *security.Session
 
 	turn frontend.Turn

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/internal/base/features"
 	"ringlog/meta"
 )
 
@@ -150,7 +151,7 @@ func (n *Node) VerifyTokens(ctx context.Context) (bool, error) {
 		}
 		missing := n.missingTokenWitnesses(ctx, true)
 		if len(missing) > 0 && n.now() > began+tokenWitnessWaitMin {
-			n.reportWait("waiting for the voters to confirm the delegation tokens of copied metadata",
+			n.reportWait(features.AwaitsTokenVoters,
 				fmt.Errorf("voters %v are unreachable or do not confirm them", missing), "timeout", wait)
 		}
 		return len(missing) == 0

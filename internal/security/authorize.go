@@ -147,6 +147,9 @@ func (s *Session) CheckCluster(op meta.Operation) error {
 
 // CheckCreate requires Create on the cluster or on the topic.
 func (s *Session) CheckCreate(topic string) error {
+	if s != nil && s.request == nil { // the only administrative request of the native and custom frontends
+		s = s.For(&Request{Operation: "CreateTopics"})
+	}
 	if s.Allows(meta.OpCreate, meta.ACLCluster, meta.ClusterResourceName) {
 		return s.auditAuthorized(meta.OpCreate, meta.ACLTopic, topic)
 	}

@@ -123,13 +123,16 @@ func (w waits) problem(hasController bool) (p Problem) {
 		p.Fixes = append(p.Fixes, lossless("their disks or the other replicas can return", manual(mount)))
 		lead = "Check their mounts and start the other replicas or, if "
 		add(lossy("their disks are lost for good", "the records that only those disks had", manual(discard)), "give up what only those disks had with `ringlog serve --set "+discardLastCopies+"`, once")
+	case slices.ContainsFunc(w.reports, func(r features.StartupWait) bool { return strings.HasPrefix(r.Reason, features.AwaitsTokenVoters) }):
+		p.Fixes = []fix{lossless("the absent voters can return", manual("start all voters"))}
+		p.Remedy = "Start all voters with `ringlog serve`, or all delegation tokens are revoked within 30 seconds."
 	case hasController || len(w.with(features.HoldsQuorum)) > 0:
 		const follow = "do what the reason in each waiting node's log says, without discarding anything"
 		add(lossless("a quorum is running and does not admit them", manual(follow)), "do what their logs and `ringlog doctor` say, without discarding anything")
 	case len(w.with(features.HoldsMetadata)) > 0:
 		add(w.recovery(), "stop all nodes and choose the one to recover with `ringlog cluster recover --dry-run --data-dir "+features.DataDirs+"`")
 	case len(w.with(features.HoldsUnreadable)) > 0:
-		add(w.reset(), "stop all nodes and run "+features.ResetStep(w.reports[0].Directory, w.reports[0].Peers).String()+" on each, which loses users, ACLs, settings and group offsets")
+		add(w.reset(), "stop all nodes and run "+features.ResetStep(w.reports[0].Directory, w.reports[0].Peers).String()+" on each that has data, with its own directory, which loses users, ACLs, settings and group offsets")
 	default:
 		const correct = "correct the peers of every node, which must list exactly the founding nodes, and restart them"
 		add(lossless("a node in peers is gone for good, or has another address", manual(correct)), "restart every node with exactly the founding nodes in `ringlog serve --peers PEERS`")

@@ -27,6 +27,9 @@ const (
 	HoldsQuorum     Holding = "quorum" // it is in touch with a controller
 )
 
+// AwaitsTokenVoters starts the StartupWait.Reason of a wait that ends by itself, and needs no recovery.
+const AwaitsTokenVoters = "waiting for the voters to confirm the delegation tokens of copied metadata"
+
 // StartupWait is the report of a node whose startup waits for other nodes, or for an approval.
 type StartupWait struct {
 	NodeID int32 `json:"node_id"`
