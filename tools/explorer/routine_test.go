@@ -101,7 +101,7 @@ func TestRoutineEventsReachTheBroker(t *testing.T) {
 			testenv.SoakOnly(t)
 			t.Parallel()
 			if err := (&node{dir: t.TempDir()}).reboot(); err != nil {
-				t.Skip(err)
+				t.Skip(needsMountNamespace, err)
 			}
 			one, write, upload := []int32{1}, Step{Action: Write, What: acksAll}, Step{Action: Wait, Duration: 5 * time.Second}
 			findings, report := execute(t, Plan{Routine: true, Deployment: Deployment{Standalone: true, Brokers: 1, Disks: 1, Shards: 1},
@@ -115,10 +115,12 @@ func TestRoutineEventsReachTheBroker(t *testing.T) {
 	}
 }
 
+const needsMountNamespace = "a simulated reboot needs a mount namespace; this test runs as root on Linux:"
+
 func TestRoutineHistory(t *testing.T) {
 	t.Parallel()
 	if err := (&node{dir: t.TempDir()}).reboot(); err != nil {
-		t.Skip(err)
+		t.Skip(needsMountNamespace, err)
 	}
 	two, write := []int32{2}, Step{Action: Write, What: idempotent}
 	ledgerOf(t, Plan{Routine: true, Deployment: Deployment{Brokers: 3, Disks: 1, Shards: 1},
