@@ -46,6 +46,7 @@ const (
 	FeatureKerberosReplays
 	FeatureLostMarkers
 	FeatureKeptSecurity
+	FeatureHoldRetention
 	featureCount
 )
 
@@ -108,6 +109,8 @@ var featureTable = [featureCount]struct {
 	FeatureKerberosReplays:  {"kerberos-replays", 3, whenFinalized, "Brokers of release 952a6aa accept Kerberos logins without mutual authentication"},
 	FeatureLostMarkers:      {"lost-markers", 3, whenFinalized, "A transaction whose marker was lost is set aside before it is aborted"},
 	FeatureKeptSecurity:     {"kept-security", 3, whenFinalized, "Nodes can record their security, and then do not start without it"},
+
+	FeatureHoldRetention: {"hold-retention", 4, whenFinalized, "Tiered segments expire during the hold after a reboot, also on a broker that starts later"},
 }
 
 // Features returns all features in the order of their levels.

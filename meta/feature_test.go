@@ -107,7 +107,7 @@ func TestAllowedIsNotFinalized(t *testing.T) {
 
 // A release reports a frame above its highest format as newer, and a level that it does not know as corruption.
 func TestEachLevelHasItsOwnFormat(t *testing.T) {
-	for level, format := range map[FeatureLevel]byte{2: 7, 3: 8} {
+	for level, format := range map[FeatureLevel]byte{2: 7, 3: 8, 4: 9} {
 		command := RaiseLevel{Level: level}
 		entry, snapshot := AppendCommand(nil, command), AppendImage(nil, applyAll(t, NewImage(), FormatCluster{ClusterID: "c"}, command))
 		if entry[2] != format || snapshot[2] != format {
@@ -121,17 +121,20 @@ func TestEachLevelHasItsOwnFormat(t *testing.T) {
 	}
 }
 
-func TestLevel3Fixture(t *testing.T) {
-	command := RaiseLevel{Level: 3, Generation: [16]byte{7}}
+func TestLevel3Fixture(t *testing.T) { testLevelFixture(t, 3, "testdata/level-8.hex") }
+func TestLevel4Fixture(t *testing.T) { testLevelFixture(t, 4, "testdata/level-9.hex") }
+
+func testLevelFixture(t *testing.T, level FeatureLevel, fixture string) {
+	command := RaiseLevel{Level: level, Generation: [16]byte{7}}
 	snapshot, frame := AppendImage(nil, applyAll(t, NewImage(), FormatCluster{ClusterID: "c"}, command)), AppendCommand(nil, command)
 	got := fmt.Sprintf("%x\n%x\n", snapshot, frame)
-	if want, err := os.ReadFile("testdata/level-8.hex"); err != nil || got != string(want) {
+	if want, err := os.ReadFile(fixture); err != nil || got != string(want) {
 		t.Errorf("the stored format changed (%v):\n%s", err, got)
 	}
 	if decoded, err := DecodeCommand(frame); err != nil || decoded != command {
 		t.Errorf("the command is read as %+v: %v", decoded, err)
 	}
-	if decoded, err := DecodeImage(snapshot); err != nil || decoded.Level() != 3 || decoded.Generation() != command.Generation {
+	if decoded, err := DecodeImage(snapshot); err != nil || decoded.Level() != level || decoded.Generation() != command.Generation {
 		t.Errorf("the snapshot is read differently: %v", err)
 	}
 }

@@ -32,15 +32,17 @@ func expectFormat(t *testing.T, after, dir string, want meta.FeatureLevel) {
 	}
 }
 
-func TestNewDirectoryHasFormat3(t *testing.T) {
+func TestNewDirectoryHasFormat4(t *testing.T) {
 	dir := t.TempDir()
 	stop(t, start(t, testConfig(t, dir)))
-	expectFormat(t, "formatting", dir, 3)
+	expectFormat(t, "formatting", dir, 4)
 
-	text, err := readProperties("testdata/format-3/" + propertiesName)
-	id, parseErr := parseIdentity(text)
-	if mustSucceed(t, errors.Join(err, parseErr)); id.level != 3 || id.text() != text {
-		t.Errorf("level %d, written again:\n%s", id.level, id.text())
+	for level, fixture := range map[meta.FeatureLevel]string{3: "testdata/format-3/", 4: "testdata/format-4/"} {
+		text, err := readProperties(fixture + propertiesName)
+		id, parseErr := parseIdentity(text)
+		if mustSucceed(t, errors.Join(err, parseErr)); id.level != level || id.text() != text {
+			t.Errorf("level %d, written again:\n%s", id.level, id.text())
+		}
 	}
 }
 

@@ -159,7 +159,7 @@ func (t *Tier) addEndlessDelay(ctx context.Context, nonces []uint64) error {
 
 func (t *Tier) putDelay(ctx context.Context, untilMillis int64, reason holdReason, nonces []uint64, ordinary ...retention) error {
 	name := func(bytes int) string { return fmt.Sprintf(delayName, untilMillis, rand.Uint64(), bytes) }
-	return t.putHold(ctx, name, hold{reasons: []holdReason{reason}, nonces: sortedSet(nonces, nil)}, ordinary...)
+	return t.putHold(ctx, name, t.claimAndDelayVersion(), hold{reasons: []holdReason{reason}, nonces: sortedSet(nonces, nil)}, ordinary...)
 }
 
 func noncesOf(segments []objectID) (nonces []uint64) {

@@ -16,6 +16,9 @@ import (
 //
 // A clone may have started with another configuration file. So each claim records the default retention, and a broker
 // that starts with a shorter one lists nothing.
+//
+// Until meta.FeatureHoldRetention is finalized, neither list is stored. A leader then uses the retention with which it
+// started itself, unless the delay is older than that start: a user may have shortened the retention in between.
 
 // retention is a stored rule. A negative limit is none. Topic is zero for the default.
 type retention struct {
@@ -56,8 +59,24 @@ func RetentionAt(image *meta.Image, config func(*meta.Topic) meta.TopicConfig) S
 	return start
 }
 
+// placedSinceStart reports whether a delay with that end is known to be no older than Options.StartRetention.
+func (t *Tier) placedSinceStart(untilMillis int64) bool {
+	return untilMillis != endless && untilMillis-deletionDelay.Milliseconds() >= t.startMillis
+}
+
+// claimAndDelayVersion returns the format in which those objects are written.
+func (t *Tier) claimAndDelayVersion() uint32 {
+	if t.options.Image().Finalized(meta.FeatureHoldRetention) {
+		return retentionVersion
+	}
+	return formatVersion
+}
+
 func (t *Tier) claimFrame(key string) []byte {
-	return sealFrame(key, appendList(newFrame(), []retention{retentionOf(meta.TopicID{}, t.options.DefaultConfig())}))
+	if t.claimAndDelayVersion() == formatVersion {
+		return sealFrame(key, newFrame())
+	}
+	return sealFrame(key, appendList(newFrameOf(retentionVersion), []retention{retentionOf(meta.TopicID{}, t.options.DefaultConfig())}))
 }
 
 // ordinaryRetention returns the list for a new delay. REQUIRES: the store still has the claim from before the start.
@@ -68,7 +87,7 @@ func (t *Tier) ordinaryRetention(ctx context.Context) ([]retention, error) {
 	}
 	r := t.downloadFrame(ctx, t.claimKey(s.Claim), 0, int64(frameBytes+countBytes+binary.Size(retention{})))
 	before := readList[retention](r)
-	if r.err != nil && !isDamage(r.err) { // the claim of an older release is too short
+	if r.err != nil && !isDamage(r.err) { // a claim of version 1 is too short
 		return nil, r.err
 	}
 	if slices.ContainsFunc(before, start.defaults.shorterThan) {

@@ -11,6 +11,14 @@ import (
 	"ringlog/meta"
 )
 
+func newRetentionRig(t *testing.T) *rig {
+	r := newUnstartedRig(t)
+	r.check(r.apply(meta.RaiseLevel{Level: meta.FeatureHoldRetention.Level()}))
+	r.launch()
+	r.pass(time.Minute)
+	return r
+}
+
 func (r *rig) configOf(topic *meta.Topic) meta.TopicConfig {
 	if topic.ID == (meta.TopicID{}) {
 		return r.defaults
@@ -54,34 +62,81 @@ func TestDelayKeepsAndReportsWhatAUserDeletes(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t).withRemoteSegment()
-			r.config.RetentionMillis = time.Hour.Milliseconds()
-			r = r.cloneAt(2, 0)
-			act(r)
-			r.expectKept(1, true)
-			r = r.cloneAt(2, 0)
-			r.expectKept(1, true)
-			r.check(r.Release(t.Context()))
-			r.expectKept(0, false)
+			for _, start := range []func(*testing.T) *rig{newRig, newRetentionRig} {
+				r := start(t).withRemoteSegment()
+				r.config.RetentionMillis = time.Hour.Milliseconds()
+				r = r.cloneAt(2, 0)
+				act(r)
+				r.expectKept(1, true)
+				r = r.cloneAt(2, time.Second)
+				r.expectKept(1, true)
+				r.check(r.Release(t.Context()))
+				r.expectKept(0, false)
+			}
 		})
 	}
 }
 
 func TestSecondRebootDoesNotMakeAShorterRetentionOrdinary(t *testing.T) {
-	r := newRig(t).withRemoteSegment().cloneAt(2, 0)
-	r.config.RetentionMillis = 1
-	r.cloneAt(3, 0).expectKept(1, true)
+	atEachLevel(t, func(r *rig) {
+		r = r.cloneAt(2, 0)
+		r.config.RetentionMillis = 1
+		r.cloneAt(3, time.Second).expectKept(1, true)
+	})
+}
+
+func TestExpiryAfterALaterRestartNeedsTheStoredRetention(t *testing.T) {
+	atEachLevel(t, func(r *rig) {
+		r.config.RetentionMillis = time.Hour.Milliseconds()
+		r = r.cloneAt(2, 0).cloneAt(2, 2*time.Hour)
+		if r.image.Finalized(meta.FeatureHoldRetention) {
+			r.expectKept(0, false)
+		} else {
+			r.expectKept(1, true)
+		}
+	})
+}
+
+func TestEndlessDelayLetsNothingExpire(t *testing.T) {
+	atEachLevel(t, func(r *rig) {
+		r.config.RetentionMillis = time.Hour.Milliseconds()
+		r = r.cloneAt(2, 0)
+		r.check(r.addEndlessDelay(t.Context(), []uint64{r.segments()[0].Nonce}))
+		if r.mountedAt(2, 2*time.Hour).upkeep(); len(r.segments()) != 0 || r.storedSegments() != 1 {
+			r.t.Errorf("segments %v, objects %v", r.segments(), r.objects())
+		}
+	})
+}
+
+func TestLevel3WritesTheReleasedClaimAndDelay(t *testing.T) {
+	r := newRig(t).withRemoteSegment()
+	r.check(r.apply(meta.RaiseLevel{Level: 3}))
+	r.config.RetentionMillis = time.Hour.Milliseconds()
+	r = r.cloneAt(2, 0)
+	const header = "RLrm\x01\x00\x00\x00"
+	d := must(r.loadHolds(t.Context())).delays[0]
+	for key, want := range map[string][]byte{
+		r.claimKey(r.image.RemoteStore().Claim): []byte(header),
+		d.object.Key:                            appendList(appendList(appendList([]byte(header), []holdReason{heldForRestart}), d.nonces), []setAside{}),
+	} {
+		if got := must(os.ReadFile(filepath.Join(r.store.dir, key))); !bytes.Equal(got, sealFrame(key, want)) {
+			t.Errorf("%s is %x, want %x and a checksum", key, got, want)
+		}
+	}
+	if r.mountedAt(2, 2*time.Hour).expectKept(0, false); r.image.Level() != 3 {
+		t.Errorf("the level is %d", r.image.Level())
+	}
 }
 
 func TestShorterDefaultRetentionAtTheStartIsNotOrdinary(t *testing.T) {
-	r := newRig(t).withRemoteSegment()
+	r := newRetentionRig(t).withRemoteSegment()
 	r.config.RetentionMillis = 1
 	r.defaults = r.config
 	r.cloneAt(2, 0).expectKept(1, true)
 }
 
 func TestOrdinaryExpiryGoesOnAfterTheClaimOfAnOlderRelease(t *testing.T) {
-	r := newRig(t).withRemoteSegment()
+	r := newRetentionRig(t).withRemoteSegment()
 	key := r.claimKey(r.image.RemoteStore().Claim)
 	r.check(os.WriteFile(filepath.Join(r.store.dir, key), sealFrame(key, newFrame()), 0o600))
 	r.config.RetentionMillis = 1
@@ -99,8 +154,8 @@ func TestDelayIsAnnouncedBeforeItIsStored(t *testing.T) {
 }
 
 func TestRetentionFormatsAreStable(t *testing.T) {
-	const fixture = "testdata/retention-1"
-	r, want := newRig(t), retention{topicID, 2, 3, true}
+	const fixture = "testdata/retention-2"
+	r, want := newRetentionRig(t), retention{topicID, 2, 3, true}
 	r.store.mount(must(filepath.Abs(fixture)))
 	key := r.claimKey(meta.StoreClaim{Sequence: 1, Nonce: 1})
 	if *rewrite {

@@ -21,6 +21,7 @@ func (r *rig) mountedAt(mount uint64, now time.Duration) *rig {
 // cloneAt starts the stopped broker, or a block-level clone of it, on another mount.
 func (r *rig) cloneAt(mount uint64, now time.Duration) *rig {
 	c := r.backUp()
+	c.startMillis += now.Milliseconds()
 	if !c.image.Clustered() {
 		c.register(1)
 	}

@@ -19,6 +19,8 @@ const (
 	formatVersion = 1
 	frameBytes    = 12 // magic, version and checksum
 	countBytes    = 4
+	// retentionVersion adds a list to claims and delays. It needs meta.FeatureHoldRetention.
+	retentionVersion = 2
 	// blockBytes is the unit of downloads, checksums and caching. Only a single batch makes a larger block.
 	blockBytes = 1 << 20
 )
@@ -98,7 +100,11 @@ func frameChecksum(key string, frame []byte) uint32 {
 	return crc32.Update(crc32.Checksum([]byte(key), castagnoli), castagnoli, frame)
 }
 
-func newFrame() []byte { return binary.LittleEndian.AppendUint32([]byte(frameMagic), formatVersion) }
+func newFrame() []byte { return newFrameOf(formatVersion) }
+
+func newFrameOf(version uint32) []byte {
+	return binary.LittleEndian.AppendUint32([]byte(frameMagic), version)
+}
 
 func sealFrame(key string, frame []byte) []byte {
 	return binary.LittleEndian.AppendUint32(frame, frameChecksum(key, frame))
@@ -114,9 +120,10 @@ func appendList[T any](frame []byte, list []T) []byte {
 
 // frameReader decodes the lists of a frame and keeps the first error.
 type frameReader struct {
-	key  string
-	rest []byte
-	err  error
+	key     string
+	version uint32
+	rest    []byte
+	err     error
 }
 
 func openFrame(key string, frame []byte) *frameReader {
@@ -124,10 +131,10 @@ func openFrame(key string, frame []byte) *frameReader {
 	switch {
 	case len(frame) < frameBytes || string(frame[:4]) != frameMagic || binary.LittleEndian.Uint32(frame[end:]) != frameChecksum(key, frame[:end]):
 		r.err = fmt.Errorf("%w: object %s: metadata checksum mismatch", engine.ErrCorrupt, key)
-	case binary.LittleEndian.Uint32(frame[4:]) != formatVersion:
+	case binary.LittleEndian.Uint32(frame[4:]) > retentionVersion:
 		r.err = fmt.Errorf("%w: object %s", engine.ErrNewerFormat, key)
 	default:
-		r.rest = frame[8:end]
+		r.version, r.rest = binary.LittleEndian.Uint32(frame[4:]), frame[8:end]
 	}
 	return r
 }

@@ -274,7 +274,7 @@ func TestTaskEndsWithItsConfigurationOrLog(t *testing.T) {
 }
 
 func TestMalformedFramesAreRejected(t *testing.T) {
-	newer := binary.LittleEndian.AppendUint32([]byte(frameMagic), formatVersion+1)
+	newer := binary.LittleEndian.AppendUint32([]byte(frameMagic), retentionVersion+1)
 	for _, c := range []struct {
 		frame []byte
 		want  error

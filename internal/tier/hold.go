@@ -186,8 +186,10 @@ func (t *Tier) readHolds(ctx context.Context, listing []objstore.Object) (*holds
 		r := t.downloadFrame(ctx, object.Key, 0, min(max(entries[i].size, frameBytes), holdBytesMax))
 		h := hold{readList[holdReason](r), readList[uint64](r), readList[setAside](r)}
 		var ordinary []retention
-		if len(r.rest) > 0 {
+		if r.version == retentionVersion {
 			ordinary = readList[retention](r)
+		} else if t.placedSinceStart(entries[i].untilMillis) {
+			ordinary = t.options.StartRetention.topics
 		}
 		switch {
 		case r.err == nil && slices.Contains(found.lasting, object):
@@ -233,9 +235,9 @@ func (t *Tier) deleteUnlessHeld(ctx context.Context, objects ...objstore.Object)
 }
 
 // putHold stores a hold or delay under a name that gives its size.
-func (t *Tier) putHold(ctx context.Context, name func(bytes int) string, h hold, ordinary ...retention) error {
-	frame := appendList(appendList(appendList(newFrame(), h.reasons), h.nonces), h.segments)
-	if len(ordinary) > 0 {
+func (t *Tier) putHold(ctx context.Context, name func(bytes int) string, version uint32, h hold, ordinary ...retention) error {
+	frame := appendList(appendList(appendList(newFrameOf(version), h.reasons), h.nonces), h.segments)
+	if version == retentionVersion {
 		frame = appendList(frame, ordinary)
 	}
 	key := t.claimPrefix() + name(len(frame)+crc32.Size)
@@ -261,7 +263,7 @@ func (t *Tier) addHold(ctx context.Context, more hold) error {
 	if len(h.nonces) == len(old.nonces) && slices.Equal(h.segments, old.segments) {
 		return nil
 	}
-	if err := t.putHold(ctx, func(bytes int) string { return fmt.Sprintf(holdName, old.sequence+1, rand.Uint64(), bytes) }, h); err != nil {
+	if err := t.putHold(ctx, func(bytes int) string { return fmt.Sprintf(holdName, old.sequence+1, rand.Uint64(), bytes) }, formatVersion, h); err != nil {
 		return err
 	}
 	if len(more.reasons) > 0 {

@@ -54,7 +54,7 @@ func newInitialRig(t *testing.T) *rig {
 
 // atEachLevel runs a test on a leader that has uploaded and deleted its first segment.
 func atEachLevel(t *testing.T, test func(*rig)) {
-	for name, start := range map[string]func(*testing.T) *rig{"level 1": newInitialRig, "level 2": newRig} {
+	for name, start := range map[string]func(*testing.T) *rig{"level 1": newInitialRig, "level 2": newRig, "level 4": newRetentionRig} {
 		t.Run(name, func(t *testing.T) { test(start(t).withRemoteSegment()) })
 	}
 }

@@ -78,6 +78,8 @@ type Options struct {
 
 // Tier is one broker's access to tiered storage. It is safe for concurrent use.
 type Tier struct {
+	startMillis int64 // when New was called
+
 	options Options
 	log     *ratelog.Logger
 	closing context.Context
@@ -115,6 +117,7 @@ type Tier struct {
 func New(ctx context.Context, o Options) *Tier {
 	t := &Tier{options: o, log: ratelog.New(o.Logger, ratelog.Interval), closing: ctx, tasks: map[taskKey]*task{}, storeErr: ErrWaiting}
 	t.confirming, t.confirmations = make(chan struct{}, roundsParallel), map[partitionKey]*confirmation{}
+	t.startMillis = o.NowMillis()
 	t.suspects = map[objectID]int64{}
 	t.holds.Store(new(holds))
 	t.uploads.rate, t.downloads.rate = o.UploadRate, o.DownloadRate
