@@ -3,7 +3,6 @@ package clusterstatus
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -30,7 +29,7 @@ func effectiveSettings(configs []kmsg.DescribeConfigsResponseResourceConfig) map
 		if config.Value == nil {
 			continue
 		}
-		if byName[config.Name] = config; slices.Contains(health.SharedSettings, config.Name) {
+		if byName[config.Name] = config; health.IsShared(config.Name, config.Source == kmsg.ConfigSourceDefaultConfig) {
 			settings[config.Name] = strings.TrimSpace(*config.Value)
 		}
 	}

@@ -188,6 +188,12 @@ var SharedSettings = []string{
 	"transaction.state.log.min.isr", "transaction.state.log.replication.factor",
 }
 
+// IsShared reports whether a broker setting is compared. An unset default.replication.factor is not: it shows as 1,
+// but follows the number of brokers.
+func IsShared(name string, unset bool) bool {
+	return slices.Contains(SharedSettings, name) && !(unset && name == "default.replication.factor")
+}
+
 // Settings returns a broker's values of the settings that should be equal on all brokers.
 func Settings(defaults *meta.Defaults) map[string]string {
 	settings := map[string]string{}
@@ -195,7 +201,7 @@ func Settings(defaults *meta.Defaults) map[string]string {
 		settings[key.Name] = defaults.DescribeTopic(&meta.Topic{}, key).Value
 	}
 	for _, name := range SharedSettings {
-		if key, known := meta.BrokerConfigKey(name); known {
+		if key, known := meta.BrokerConfigKey(name); known && IsShared(name, defaults.DescribeBroker(key).Source == meta.ConfigSourceDefault) {
 			settings[name] = strings.TrimSpace(defaults.DescribeBroker(key).Value)
 		}
 	}
