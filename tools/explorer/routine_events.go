@@ -45,7 +45,7 @@ func (r *run) maintain(nodes []*node, s Step) (err error) {
 		case Reboot:
 			err = errors.Join(err, n.reboot())
 		case ColdCopy:
-			for _, path := range n.paths(s.Disk) {
+			for _, path := range r.coldCopyPaths(n, s.Disk) {
 				err = errors.Join(err, copyTree(path, snapshotPath(path, "copy")), restore(path, "copy"))
 			}
 		case Readdress:
@@ -159,4 +159,14 @@ func addSettings(ctx context.Context, broker kmsg.Requestor, v view, subjects ma
 		}
 	}
 	return nil
+}
+
+// coldCopyPaths returns all disks of a node that has not shut down cleanly since a crash. A copy of only one of them
+// equals a snapshot from just before the crash, which is rule 6 of the fault model.
+func (r *run) coldCopyPaths(n *node, disk string) []string {
+	medium, _ := os.ReadFile(filepath.Join(n.paths("")[0], "ringlog.medium"))
+	if r.plan.has(Kill) && strings.Contains(string(medium), "\nserving\n") {
+		return n.paths("")
+	}
+	return n.paths(disk)
 }
