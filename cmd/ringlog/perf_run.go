@@ -12,17 +12,16 @@ import (
 	"github.com/spf13/pflag"
 
 	"ringlog/internal/base/hostport"
-	"ringlog/internal/bench/chart"
 	"ringlog/internal/bench/lab"
 )
 
 type perfRun struct {
 	*application
-	target             lab.Target
-	overrides          []string
-	rounds             int
-	jsonPath, htmlPath string
-	list, dryRun       bool
+	target       lab.Target
+	overrides    []string
+	rounds       int
+	out          runOutput
+	list, dryRun bool
 }
 
 func newPerfRun(app *application) *cobra.Command {
@@ -53,7 +52,7 @@ func (r *perfRun) addFlags(command *cobra.Command) {
 	flags.IntVar(&r.rounds, "rounds", 1, "`number` of runs of each workload; perf compare needs 3")
 	flags.StringVar(&r.target.Label, "label", "", "`name` of the system in reports (default: the broker addresses)")
 	flags.IntSliceVar(&r.target.PIDs, "server-pid", nil, "process `ids` of local brokers, to report their CPU, memory, disk and network use")
-	reportFlags(flags, &r.jsonPath, &r.htmlPath)
+	r.out.addFlags(flags)
 	flags.BoolVar(&r.list, "list", false, "list the built-in workloads")
 	flags.BoolVar(&r.dryRun, "dry-run", false, "validate and print the workloads without running them")
 }
@@ -98,7 +97,7 @@ func (r *perfRun) execute(ctx context.Context, names []string) error {
 	case r.list || r.dryRun:
 		return r.print(workloads, func() { r.printWorkloads(workloads) })
 	}
-	if err := checkReportPaths(names, r.jsonPath, r.htmlPath); err != nil {
+	if err := checkReportPaths(names, r.out.jsonPath, r.out.htmlPath); err != nil {
 		return err
 	}
 	if err := r.reachable(ctx); err != nil {
@@ -116,12 +115,7 @@ func (r *perfRun) execute(ctx context.Context, names []string) error {
 	if report.Runs[0].Seconds == 0 {
 		return explainPerf(err)
 	}
-	return errors.Join(explainPerf(err), lab.Save(r.jsonPath, report.WriteJSON), lab.Save(r.htmlPath, report.Page().WriteHTML),
-		r.print(report, func() {
-			for _, runs := range report.Runs.ByWorkload() {
-				r.printResults(runs.Details(), runs.Remarks())
-			}
-		}))
+	return errors.Join(explainPerf(err), r.out.publish(r.application, report))
 }
 
 func (r *perfRun) load(names []string) (workloads []lab.Workload, err error) {
@@ -166,25 +160,4 @@ func (r *perfRun) printWorkloads(workloads []lab.Workload) {
 			fmt.Fprintln(r.output, w.TOML())
 		}
 	}
-}
-
-func (app *application) printResults(results chart.Table, notes []string) {
-	table(app.output, append([][]string{results.Header}, results.Rows...))
-	for _, note := range notes {
-		fmt.Fprintf(app.output, "note: %s\n", printable(note))
-	}
-	fmt.Fprintln(app.output)
-}
-
-// checkReportPaths rejects outputs that cannot be written or would replace an input or each other.
-func checkReportPaths(inputs []string, outputs ...string) error {
-	for i, path := range outputs {
-		if path != "" && slices.ContainsFunc(slices.Concat(inputs, outputs[:i]), func(other string) bool { return lab.SameFile(path, other) }) {
-			return usageErrorf("cannot write a report to %q: the command already uses that file", path)
-		}
-		if err := lab.CheckWritable(path); err != nil {
-			return err
-		}
-	}
-	return nil
 }

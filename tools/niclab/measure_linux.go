@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"math"
 	"os"
 	"syscall"
 	"time"
@@ -146,38 +145,13 @@ func (e experiment) search(ctx context.Context, l load) (lab.Result, []tcpStats,
 		return err
 	}
 	byStart := map[time.Time][]tcpStats{}
-	best, err := saturate(func(rate float64) (lab.Result, error) {
+	best, err := lab.Saturate(func(rate float64) (lab.Result, error) {
 		l.rate = rate
 		run, err := e.run(ctx, l)
 		byStart[run.Started] = latest
 		return run, err
 	})
 	return best, byStart[best.Started], err
-}
-
-// saturate searches for the highest rate at which consumers keep up; it never sees the prediction. Unthrottled
-// producers outrun the consumers and push them out of the cache, where they may get a tenth of that rate. The search
-// therefore first offers a little more than they achieved, and then bisects up to the producers' rate.
-func saturate(run func(rate float64) (lab.Result, error)) (lab.Result, error) {
-	const firstStep, precision, keepsUp = 1.15, 1.05, 0.97
-	best, err := run(0)
-	low, high := max(1, sustained(best)), best.Produce.RecordsPerSecond
-	for offered := min(high, firstStep*low); err == nil && high > precision*low; offered = math.Sqrt(low * high) {
-		var next lab.Result
-		next, err = run(offered)
-		if sustained(next) > sustained(best) {
-			best = next
-		}
-		switch {
-		case sustained(next) >= keepsUp*offered:
-			low = offered
-		case sustained(next) >= keepsUp*low && offered <= firstStep*low:
-			return best, err // a plateau: more load neither helps nor hurts
-		default:
-			low, high = max(low, sustained(next)), offered
-		}
-	}
-	return best, err
 }
 
 // load is the traffic of one run. A rate of 0 is unlimited.

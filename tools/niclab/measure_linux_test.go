@@ -9,7 +9,7 @@ import (
 
 // The simulated broker stores 400 records/s. Its consumers read 75 from the cache, but only 50 once far behind.
 func TestSaturateFindsTheConsumersRate(t *testing.T) {
-	best, err := saturate(func(rate float64) (run lab.Result, _ error) {
+	best, err := lab.Saturate(func(rate float64) (run lab.Result, _ error) {
 		run.Workload.Groups, run.Produce.RecordsPerSecond, run.Consume.RecordsPerSecond = 1, rate, min(rate, 75)
 		if rate == 0 {
 			run.Produce.RecordsPerSecond, run.Consume.RecordsPerSecond = 400, 50
@@ -23,7 +23,7 @@ func TestSaturateFindsTheConsumersRate(t *testing.T) {
 
 func TestSaturateRecoversFromConsumersThatLeftTheCache(t *testing.T) {
 	for _, limit := range []float64{44, 100, 390, 540} {
-		best, err := saturate(func(rate float64) (run lab.Result, _ error) {
+		best, err := lab.Saturate(func(rate float64) (run lab.Result, _ error) {
 			run.Workload.Groups, run.Produce.RecordsPerSecond, run.Consume.RecordsPerSecond = 1, cmp.Or(rate, 550), rate
 			if rate == 0 || rate > limit {
 				run.Consume.RecordsPerSecond = 42

@@ -1,0 +1,50 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/pflag"
+
+	"ringlog/internal/bench/chart"
+	"ringlog/internal/bench/lab"
+)
+
+// runOutput is where the report of a set of runs goes.
+type runOutput struct {
+	jsonPath, htmlPath string
+}
+
+func (o *runOutput) addFlags(flags *pflag.FlagSet) { reportFlags(flags, &o.jsonPath, &o.htmlPath) }
+
+// publish saves and prints a report.
+func (o *runOutput) publish(app *application, report lab.Report) error {
+	return errors.Join(lab.Save(o.jsonPath, report.WriteJSON), lab.Save(o.htmlPath, report.Page().WriteHTML),
+		app.print(report, func() {
+			for _, runs := range report.Runs.ByWorkload() {
+				app.printResults(runs.Details(), runs.Remarks())
+			}
+		}))
+}
+
+func (app *application) printResults(results chart.Table, notes []string) {
+	table(app.output, append([][]string{results.Header}, results.Rows...))
+	for _, note := range notes {
+		fmt.Fprintf(app.output, "note: %s\n", printable(note))
+	}
+	fmt.Fprintln(app.output)
+}
+
+// checkReportPaths rejects outputs that cannot be written or would replace an input or each other.
+func checkReportPaths(inputs []string, outputs ...string) error {
+	for i, path := range outputs {
+		if path != "" && slices.ContainsFunc(slices.Concat(inputs, outputs[:i]), func(other string) bool { return lab.SameFile(path, other) }) {
+			return usageErrorf("cannot write a report to %q: the command already uses that file", path)
+		}
+		if err := lab.CheckWritable(path); err != nil {
+			return err
+		}
+	}
+	return nil
+}
