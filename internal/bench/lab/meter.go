@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"math"
 	"sync"
 	"time"
 
@@ -12,7 +13,14 @@ import (
 // meter aggregates one flow over all its connections. Throughput counts what completes
 // between open and the last sample. Latency counts what was scheduled in the measured
 // period, however late it completes, so a stall at the end is not lost.
+//
+// A flow that ends the warm-up behind its schedule can complete more than the measured period
+// offers. Its rates exclude that excess, but not every record of the warm-up: an overloaded
+// system may complete nothing else.
 type meter struct {
+	// offered, if set, returns the records per second that entered the flow during the measured seconds.
+	offered func(seconds float64) float64
+
 	mutex            sync.Mutex
 	from, to         time.Time
 	total, interval  Totals
@@ -68,10 +76,35 @@ func (m *meter) result(seconds float64) Flow {
 	defer m.mutex.Unlock()
 	flow := newFlow(m.total, m.latency, seconds)
 	if flow.Latency != nil {
-		encoded, _ := m.latency.Encode(hdrhistogram.V2CompressedEncodingCookieBase) // writes to memory
-		flow.Histogram = string(encoded)
+		flow.Histogram = encodeHistogram(m.latency)
+	}
+	if m.offered != nil {
+		flow.excludeCatchUp(m.offered(seconds))
 	}
 	return flow
+}
+
+func encodeHistogram(h *hdrhistogram.Histogram) string {
+	encoded, _ := h.Encode(hdrhistogram.V2CompressedEncodingCookieBase) // writes to memory
+	return string(encoded)
+}
+
+func (f *Flow) excludeCatchUp(offered float64) {
+	if f.RecordsPerSecond > offered {
+		share := offered / f.RecordsPerSecond
+		f.CatchUpRecords = int64(math.Round((1 - share) * float64(f.Records)))
+		f.RecordsPerSecond, f.MBPerSecond = offered, share*f.MBPerSecond
+	}
+}
+
+// setOffers tells the meters their input: the schedule for producers, and what those sent for groups.
+func (r *run) setOffers() {
+	if r.job.Rate > 0 {
+		r.produce.offered = func(float64) float64 { return r.job.Rate }
+	}
+	r.consume.offered = func(seconds float64) float64 {
+		return float64(r.job.Groups) * r.produce.result(seconds).RecordsPerSecond
+	}
 }
 
 func newFlow(moved Totals, latency *hdrhistogram.Histogram, seconds float64) Flow {

@@ -78,6 +78,8 @@ type Flow struct {
 	Latency          *perf.Latency `json:"latency_us,omitempty"`
 	// Histogram holds the latencies in HdrHistogram's compressed V2 encoding.
 	Histogram string `json:"histogram,omitempty"`
+	// CatchUpRecords exceeded what the period offered. The rates exclude them. The totals, which resource use is divided by, do not.
+	CatchUpRecords int64 `json:"catch_up_records,omitempty"`
 }
 
 // Totals counts records, the bytes of their values, and the bytes of their encoded, compressed batches.

@@ -66,6 +66,7 @@ func Run(ctx context.Context, w Workload, target Target, progress func(string)) 
 	if err == nil {
 		err = WithTopic(ctx, w, target, func(job Job) error {
 			r.job = job
+			r.setOffers()
 			return r.execute(ctx)
 		})
 	}
