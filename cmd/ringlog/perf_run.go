@@ -28,9 +28,10 @@ func newPerfRun(app *application) *cobra.Command {
 	run := perfRun{application: app}
 	command := &cobra.Command{
 		Use:   "run WORKLOAD...",
-		Short: "Run built-in or TOML workloads against any Kafka-compatible cluster",
-		Long: `Run workloads and report throughput, latency and resource use. WORKLOAD is a TOML file or a
-built-in name (see --list). Each run creates its own topic and deletes it afterwards.
+		Short: "Run built-in, TOML or OpenMessaging workloads against any Kafka-compatible cluster",
+		Long: `Run workloads and report throughput, latency and resource use. WORKLOAD is a TOML file, an
+OpenMessaging Benchmark YAML file or a built-in name (see --list).
+Each run creates its own topic and deletes it afterwards.
 Flags override the workload's keys; --dry-run prints all keys as a workload file.`,
 		Example: `  ringlog perf run bulk --html report.html
   ringlog perf run latency --rate 20k,50k,100k --replication-factor 3
@@ -130,6 +131,7 @@ func (r *perfRun) load(names []string) (workloads []lab.Workload, err error) {
 		if slices.ContainsFunc(workloads, func(other lab.Workload) bool { return other.Name == w.Name }) {
 			return nil, fmt.Errorf("two workloads are named %q: set a distinct name in each file, or repeat one with --rounds", w.Name)
 		}
+		r.warnOfCaveats(w)
 		workloads = append(workloads, w)
 	}
 	return workloads, nil
@@ -150,6 +152,12 @@ func (r *perfRun) runRounds(ctx context.Context, workloads []lab.Workload) (runs
 		}
 	}
 	return runs, firstErr
+}
+
+func (app *application) warnOfCaveats(w lab.Workload) {
+	for _, caveat := range w.Caveats {
+		fmt.Fprintf(app.errorOutput, "warning: %s\n", printable(caveat))
+	}
 }
 
 func (r *perfRun) printWorkloads(workloads []lab.Workload) {

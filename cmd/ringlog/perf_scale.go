@@ -60,6 +60,7 @@ func (s *perfScale) execute(ctx context.Context, names []string) error {
 	if err := s.options.Prepare(append(names, "bulk")[0], s.overrides); err != nil {
 		return usageErrorf("%w", err)
 	}
+	s.warnOfCaveats(s.options.Workload)
 	if err := cmp.Or(checkSweepSettings(s.options.Settings, s.options.Workload.Replicas), checkNodeSettings(s.options.Settings)); err != nil {
 		return usageErrorf("%w", err)
 	}

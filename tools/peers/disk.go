@@ -36,7 +36,7 @@ func spaceNeeded(w lab.Workload) float64 {
 	}
 	const bytesPerSecondMax = 2e9 // of all replicas, which share the disk
 	rate := cmp.Or(w.Rate*float64(w.RecordBytes*w.Replicas), bytesPerSecondMax*float64(min(w.Producers, 1)))
-	return rate*(w.WarmUp.Seconds()+w.Duration.Seconds()) + float64(w.PrefillBytes)*float64(w.Replicas)
+	return rate*(w.WarmUp.Seconds()+w.Duration.Seconds()) + float64(w.PrefillBytes+w.BacklogBytes)*float64(w.Replicas)
 }
 
 // inMemory runs a task with its brokers' data on tmpfs. If retention falls behind, the task fails before memory runs out.

@@ -179,7 +179,7 @@ func (e *experiment) runOnce(ctx context.Context, s system, w lab.Workload, titl
 	})
 	err = cmp.Or(context.Cause(c.alive), err)
 	e.record(title, result, err)
-	if err == nil && e.javaCheck && c.target.Driver == nil && c.target.Dial == nil && produceOnly(w) {
+	if err == nil && e.javaCheck && c.target.Driver == nil && c.target.Dial == nil && produceOnly(w) && w.Topics <= 1 && w.PayloadFile == "" {
 		checked, err := e.alone(ctx, func() (lab.Result, error) { return e.crossCheck(ctx, result, c.target) })
 		e.record(title+", ProducerPerformance", checked, err)
 	}

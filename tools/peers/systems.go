@@ -87,7 +87,8 @@ func (s system) supports(w lab.Workload) bool {
 	case "bare", "bare-new":
 		return produceOnly(w) && w.Replicas == 1 && w.Protocol == "raw"
 	case "jetstream", "jetstream-fsync":
-		return w.Compression == "none" && w.Acks.Code != 0
+		plainConsumers := w.BacklogBytes == 0 && w.ConsumerCost.Duration == 0
+		return w.Compression == "none" && w.Acks.Code != 0 && w.Topics <= 1 && plainConsumers
 	case "ringlog-tls", "baseline-tls", "kafka-tls":
 		return w.Replicas == 1 && (w.Protocol == "raw" || w.Protocol == "kafka")
 	case "kafka":

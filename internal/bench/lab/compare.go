@@ -69,6 +69,7 @@ func Compare(baseline, candidate Runs) (c Comparison) {
 }
 
 func changedKeys(before, after Workload) (notes []string) {
+	before.Topics, after.Topics, before.Caveats, after.Caveats = before.topicCount(), after.topicCount(), nil, nil
 	for field, value := range reflect.ValueOf(before).Fields() {
 		if a, b := fmt.Sprint(value), fmt.Sprint(reflect.ValueOf(after).FieldByIndex(field.Index)); a != b {
 			notes = append(notes, fmt.Sprintf("%s: %s differs (%s, %s)", before.Title(), field.Tag.Get("toml"), a, b))

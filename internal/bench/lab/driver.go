@@ -12,14 +12,14 @@ import (
 // Driver runs a workload over one protocol. Produce and Consume call job.Started
 // once they are connected, and report what they move to the job.
 type Driver interface {
-	// CreateTopic and DeleteTopic manage job.Topic.
+	// CreateTopic and DeleteTopic manage job.Topic, and the further topics of the workload.
 	CreateTopic(ctx context.Context, job Job) error
 	DeleteTopic(ctx context.Context, job Job) error
 	// Produce runs all producers and waits for their acknowledgements.
 	// Drivers for client libraries use Job.Generate.
 	Produce(ctx context.Context, job Job) error
 	// Consume reads the topic with job.Consumers consumers until ctx ends: from the
-	// log end, or, if job.Scan is set, the existing records repeatedly.
+	// log end (or the start of a backlog), or, if job.Scan is set, the existing records repeatedly.
 	Consume(ctx context.Context, job Job) error
 }
 
@@ -74,6 +74,8 @@ type Job struct {
 
 	flow, lateness *meter
 	started        chan<- int
+	// backlog is nil without BacklogBytes.
+	backlog *backlog
 }
 
 // Started reports that the job's clients are connected. serverPID is a process
@@ -87,13 +89,17 @@ func (j *Job) Started(serverPID int) {
 
 // closingContext ends Timeout after ctx, which bounds how long a consumer takes to leave its group.
 func (j *Job) closingContext(ctx context.Context) context.Context {
-	closing := context.WithoutCancel(ctx)
 	if j.Timeout <= 0 {
-		return closing
+		return context.WithoutCancel(ctx)
 	}
-	closing, cancel := context.WithCancel(closing)
-	context.AfterFunc(ctx, func() { time.AfterFunc(j.Timeout, cancel) })
-	return closing
+	return outlive(ctx, j.Timeout)
+}
+
+// outlive returns a context that ends some time after ctx.
+func outlive(ctx context.Context, by time.Duration) context.Context {
+	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	context.AfterFunc(ctx, func() { time.AfterFunc(by, cancel) })
+	return longer
 }
 
 // Late records how late a waiting sender woke up.

@@ -3,9 +3,11 @@ package lab
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
@@ -33,7 +35,7 @@ func (h batchHook) OnFetchBatchRead(_ kgo.BrokerMetadata, _ string, _ int32, m k
 func producerOptions(job *Job) []kgo.Opt {
 	codecs := map[string]kgo.CompressionCodec{"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(),
 		"snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression()}
-	options := []kgo.Opt{kgo.DefaultProduceTopic(job.Topic), kgo.WithHooks(batchHook{job.flow}),
+	options := []kgo.Opt{kgo.WithHooks(batchHook{job.flow}),
 		kgo.ProducerBatchCompression(codecs[job.Compression]), kgo.ProducerLinger(job.Linger.Duration),
 		kgo.ProducerBatchMaxBytes(int32(job.largestBatch())), kgo.MaxBufferedRecords(2 * job.Window())}
 	if job.Acks.Code >= 0 {
@@ -48,14 +50,16 @@ func (kafkaDriver) Produce(ctx context.Context, job Job) error {
 		return err
 	}
 	var senders []Sender
-	for range job.Producers {
+	for index := range job.Producers {
 		client, err := job.kafkaClient(producerOptions(&job)...)
 		if err != nil {
 			return err
 		}
 		defer client.Close()
+		topics, turn := job.topicsOf(index, job.Producers), 0
 		senders = append(senders, func(key, value []byte, done func(error)) {
-			client.Produce(ctx, &kgo.Record{Key: key, Value: value}, func(_ *kgo.Record, err error) { done(err) })
+			turn = (turn + 1) % len(topics)
+			client.Produce(ctx, &kgo.Record{Topic: topics[turn], Key: key, Value: value}, func(_ *kgo.Record, err error) { done(err) })
 		})
 	}
 	return job.Generate(ctx, senders)
@@ -67,7 +71,7 @@ func (kafkaDriver) Consume(ctx context.Context, job Job) error {
 		return err
 	}
 	group, ctx := errgroup.WithContext(ctx)
-	members := min(job.Consumers, job.Partitions)
+	members := min(job.Consumers, job.TotalPartitions())
 	var joined atomic.Int64
 	for member := range members {
 		var ready atomic.Bool
@@ -76,7 +80,7 @@ func (kafkaDriver) Consume(ctx context.Context, job Job) error {
 				job.Started(0)
 			}
 		}
-		options := memberOptions(&job, ends, onReady)
+		options := memberOptions(&job, job.topicsOf(member, members), ends, onReady)
 		if job.Scan {
 			options = scannerOptions(&job, member, members)
 			onReady()
@@ -86,47 +90,65 @@ func (kafkaDriver) Consume(ctx context.Context, job Job) error {
 	return group.Wait()
 }
 
-// memberOptions configures a group member that starts at ends, and calls ready when it owns partitions.
-func memberOptions(job *Job, ends map[int32]int64, ready func()) []kgo.Opt {
-	return []kgo.Opt{kgo.ConsumerGroup(job.Group), kgo.ConsumeTopics(job.Topic), kgo.HeartbeatInterval(500 * time.Millisecond),
+// memberOptions configures a group member that starts at ends or with the backlog, and calls ready when it
+// owns partitions. Members with different topics join different Kafka groups, as separate applications would.
+func memberOptions(job *Job, topics []string, ends kadm.ListedOffsets, ready func()) []kgo.Opt {
+	group := job.Group + strings.TrimPrefix(topics[0], job.Topic)
+	return []kgo.Opt{kgo.ConsumerGroup(group), kgo.ConsumeTopics(topics...), kgo.HeartbeatInterval(500 * time.Millisecond),
 		kgo.AdjustFetchOffsetsFn(func(_ context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
-			for partition, offset := range offsets[job.Topic] {
-				offsets[job.Topic][partition] = kgo.NewOffset().At(max(offset.EpochOffset().Offset, ends[partition]))
-				ready()
+			for topic, partitions := range offsets {
+				for partition, offset := range partitions {
+					if job.backlog == nil {
+						partitions[partition] = kgo.NewOffset().At(max(offset.EpochOffset().Offset, ends[topic][partition].Offset))
+					}
+					ready()
+				}
 			}
 			return offsets, nil
 		})}
 }
 
 func scannerOptions(job *Job, member, members int) []kgo.Opt {
-	offsets := map[int32]kgo.Offset{}
-	for partition := member; partition < job.Partitions; partition += members {
-		offsets[int32(partition)] = kgo.NewOffset().AtStart()
+	topics, offsets := job.topics(), map[string]map[int32]kgo.Offset{}
+	for i := member; i < job.TotalPartitions(); i += members {
+		setPartition(offsets, topics[i/job.Partitions], int32(i%job.Partitions), kgo.NewOffset().AtStart())
 	}
-	return []kgo.Opt{kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{job.Topic: offsets})}
+	return []kgo.Opt{kgo.ConsumePartitions(offsets)}
+}
+
+func setPartition[T kgo.Offset | kgo.EpochOffset](offsets map[string]map[int32]T, topic string, partition int32, offset T) {
+	if offsets[topic] == nil {
+		offsets[topic] = map[int32]T{}
+	}
+	offsets[topic][partition] = offset
 }
 
 // poll runs one consumer. A scanner rewinds each partition when it reaches ends.
-func poll(ctx context.Context, job *Job, ends map[int32]int64, options []kgo.Opt) error {
+func poll(ctx context.Context, job *Job, ends kadm.ListedOffsets, options []kgo.Opt) error {
 	client, err := job.kafkaClient(append(options, kgo.WithHooks(batchHook{job.flow}), kgo.FetchMaxWait(fetchWait), kgo.WithContext(job.closingContext(ctx)))...)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
+	handler := newHandler(job)
+	defer handler.close()
+	job.backlog.awaitRelease(ctx)
 	for {
 		fetches := client.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
 			return fmt.Errorf("fetch: %w", err)
 		}
-		now, rewind := time.Now(), map[int32]kgo.EpochOffset{}
+		now, rewind := time.Now(), map[string]map[int32]kgo.EpochOffset{}
 		for r := range fetches.RecordsAll() {
-			job.Received(r.Value, now)
-			if job.Scan && r.Offset+1 == ends[r.Partition] {
-				rewind[r.Partition] = kgo.EpochOffset{Epoch: -1}
+			if err := handler.handle(ctx, r.Value, now); err != nil {
+				return err
+			}
+			if job.Scan && r.Offset+1 == ends[r.Topic][r.Partition].Offset {
+				setPartition(rewind, r.Topic, r.Partition, kgo.EpochOffset{Epoch: -1})
 			}
 		}
 		if len(rewind) > 0 {
-			client.SetOffsets(map[string]map[int32]kgo.EpochOffset{job.Topic: rewind})
+			client.SetOffsets(rewind)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"golang.org/x/sync/errgroup"
 
 	"ringlog/client"
@@ -85,14 +86,14 @@ func (nativeDriver) Consume(ctx context.Context, job Job) error {
 	return group.Wait()
 }
 
-func nativeConsumerConfig(job *Job, ends map[int32]int64, member, members int) client.ConsumerConfig {
+func nativeConsumerConfig(job *Job, ends kadm.ListedOffsets, member, members int) client.ConsumerConfig {
 	config := client.ConsumerConfig{Partitions: map[client.TopicPartition]client.Position{}}
 	if !job.Scan {
 		config.Group, config.Topics = job.Group, []string{job.Topic}
 	}
-	for partition, end := range ends {
+	for partition, end := range ends[job.Topic] {
 		if at := (client.TopicPartition{Topic: job.Topic, Partition: partition}); !job.Scan {
-			config.Partitions[at] = client.AtOffset(end)
+			config.Partitions[at] = client.AtOffset(end.Offset)
 		} else if int(partition)%members == member {
 			config.Partitions[at] = client.Earliest()
 		}
@@ -112,13 +113,16 @@ func awaitAssignment(ctx context.Context, consumer *client.Consumer) error {
 	return ctx.Err()
 }
 
-func pollNative(ctx context.Context, job *Job, ends map[int32]int64, consumer *client.Consumer) error {
+func pollNative(ctx context.Context, job *Job, ends kadm.ListedOffsets, consumer *client.Consumer) error {
+	handler := newHandler(job)
+	defer handler.close()
 	for {
 		records, err := consumer.Poll(ctx)
 		now := time.Now()
 		for i := 0; i < len(records) && err == nil; i++ {
 			r := &records[i]
-			if job.Received(r.Value, now); job.Scan && r.Offset+1 == ends[r.Partition] {
+			err = handler.handle(ctx, r.Value, now)
+			if err == nil && job.Scan && r.Offset+1 == ends[r.Topic][r.Partition].Offset {
 				err = consumer.Seek(ctx, client.TopicPartition{Topic: r.Topic, Partition: r.Partition}, client.Earliest())
 			}
 		}

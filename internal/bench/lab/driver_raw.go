@@ -41,6 +41,11 @@ func (rawDriver) Consume(ctx context.Context, job Job) error {
 	if job.Scan {
 		options.FromOffset, options.Repeat = perf.FromEarliest, true
 	}
+	if job.backlog != nil {
+		options.FromOffset = perf.FromEarliest
+		job.Started(0)
+		job.backlog.awaitRelease(ctx)
+	}
 	_, err := perf.Consume(ctx, options)
 	return err
 }

@@ -22,16 +22,35 @@ type Sender func(key, value []byte, done func(error))
 
 // Window is the number of unacknowledged records per producer: Depth full batches.
 func (w Workload) Window() int {
-	return min(w.Depth*max(1, w.BatchBytes/(w.RecordBytes+10)), 1<<20)
+	size := w.RecordBytes
+	if w.PayloadFile != "" { // one short line must not multiply the window
+		size = (size + max(size, w.RecordBytesMax)) / 2
+	}
+	return min(w.Depth*max(1, w.BatchBytes/(size+10)), 1<<20)
+}
+
+// burstGap is the time between bursts, which the producers send in turns. Each gets two turns
+// per linger: rarer and larger bursts would fill batches that an even flow of records does not.
+func (w Workload) burstGap() time.Duration {
+	if w.Linger.Duration == 0 {
+		return gapMin
+	}
+	return min(gapMin, w.Linger.Duration/time.Duration(2*w.Producers))
 }
 
 // Generate calls Started, runs one producer per sender and waits for all acknowledgements.
 func (j *Job) Generate(ctx context.Context, senders []Sender) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
+	samples, err := j.readPayloads()
+	if err != nil {
+		return err
+	}
 	var producers []*producer
 	for index, send := range senders {
-		producers = append(producers, newProducer(j, index, send, fail))
+		p := newProducer(j, index, send, fail)
+		p.payloads.samples = samples
+		producers = append(producers, p)
 	}
 	j.Started(0)
 	start := time.Now()
@@ -73,7 +92,7 @@ type slot struct {
 func newProducer(job *Job, index int, send Sender, fail func(error)) *producer {
 	p := &producer{Job: job, index: index, send: send, payloads: newPayloads(job.Workload, index), free: make(chan *slot, job.Window())}
 	if job.Rate > 0 {
-		p.burst = max(1, int64(job.Rate*gapMin.Seconds()))
+		p.burst = max(1, int64(job.Rate*job.burstGap().Seconds()))
 		p.pacer = pacer.New(time.Duration(float64(p.burst) / job.Rate * 1e9))
 	}
 	for range cap(p.free) {

@@ -25,7 +25,9 @@ func canonicalKey(key string) string {
 func (w *Workload) set(key string, value flattoml.Entry) error {
 	var keys []string
 	for field, target := range reflect.ValueOf(w).Elem().Fields() {
-		if name := field.Tag.Get("toml"); name != key {
+		if name := field.Tag.Get("toml"); name == "-" {
+			continue
+		} else if name != key {
 			keys = append(keys, name)
 		} else if err := setField(key, target, value); err != nil {
 			return fmt.Errorf("%s: %w", key, err)

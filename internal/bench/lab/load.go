@@ -27,7 +27,7 @@ func Builtins() (names []string) {
 	return names
 }
 
-// Load reads a built-in workload or a TOML file and applies "key=value" overrides.
+// Load reads a built-in workload, a TOML file or an OpenMessaging Benchmark YAML file, and applies "key=value" overrides.
 func Load(name string, overrides ...string) (Workload, error) {
 	text, err := builtins.ReadFile("workloads/" + name + ".toml")
 	if err != nil {
@@ -42,9 +42,19 @@ func Load(name string, overrides ...string) (Workload, error) {
 	return parse(name, text, overrides)
 }
 
+// commandLine is the origin of an override.
+const commandLine = "command line"
+
 func parse(path string, text []byte, overrides []string) (Workload, error) {
 	w := defaultWorkload(strings.TrimSuffix(filepath.Base(path), ".toml"))
-	origins, err := w.decode(path, text)
+	var origins map[string]string
+	var caveats []caveat
+	var err error
+	if isYAML(path, text) {
+		origins, caveats, err = w.decodeOpenMessaging(path, text)
+	} else {
+		origins, err = w.decode(path, text)
+	}
 	if err != nil {
 		return w, err
 	}
@@ -54,14 +64,22 @@ func parse(path string, text []byte, overrides []string) (Workload, error) {
 			return w, fmt.Errorf("%q is not key=value", override)
 		}
 		if key = canonicalKey(key); key == "rate" || key == "rates" {
-			w.Rate, w.Rates = 0, nil
+			w.Rate, w.Rates, origins["rate"] = 0, nil, commandLine
 		}
-		origins[key] = "command line"
+		origins[key] = commandLine
 		if err := w.set(key, overrideValue(value)); err != nil {
 			return w, fmt.Errorf("%s: %w", origins[key], err)
 		}
 	}
-	if w.needsLibrary() {
+	for _, c := range caveats {
+		if origins[c.key] != commandLine {
+			w.Caveats = append(w.Caveats, c.text)
+		}
+	}
+	if err := w.adoptPayloadSizes(origins); err != nil {
+		return w, err
+	}
+	if w.unsupportedKeys("raw") != nil {
 		w.Protocol = cmp.Or(w.Protocol, "kafka")
 	}
 	w.Protocol = cmp.Or(w.Protocol, "raw")
@@ -95,6 +113,9 @@ func (w *Workload) decode(path string, text []byte) (origins map[string]string, 
 	}
 	if len(origins) == 0 {
 		return nil, fmt.Errorf("%s sets no keys", path)
+	}
+	if w.PayloadFile != "" && !filepath.IsAbs(w.PayloadFile) {
+		w.PayloadFile = filepath.Join(filepath.Dir(path), w.PayloadFile)
 	}
 	return origins, nil
 }

@@ -82,6 +82,8 @@ var (
 		{"consumed MB/s", neutral, func(r Result) float64 { return measured(r.Consume.MBPerSecond) }},
 		{"end-to-end p50 ms", lower, func(r Result) float64 { return millis(r.Consume.Latency).p50 }},
 		endToEnd,
+		{"backlog drain MB/s", higher, func(r Result) float64 { return measured(r.Drain.MBPerSecond) }},
+		{"backlog drain seconds", lower, func(r Result) float64 { return measured(r.Drain.completedSeconds()) }},
 		{"scanned MB/s", neutral, func(r Result) float64 { return measured(r.Scan.MBPerSecond) }},
 		efficiency, deliveryCost, brokerCPU, brokerRSS,
 		{"writes to recycled blocks, %", neutral, func(r Result) float64 { return measured(100 * r.RecycledShare) }},

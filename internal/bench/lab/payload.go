@@ -16,11 +16,13 @@ type payloads struct {
 	Workload
 	source *rand.PCG
 	random *rand.Rand
+	// samples are the values of the payload file, shared by all producers.
+	samples [][]byte
 }
 
 func newPayloads(w Workload, producer int) *payloads {
 	source := rand.NewPCG(1, uint64(producer))
-	return &payloads{w, source, rand.New(source)}
+	return &payloads{Workload: w, source: source, random: rand.New(source)}
 }
 
 // fill writes random bytes followed by the compressible share of repeated text.
@@ -37,6 +39,9 @@ func (p *payloads) fill(value []byte) {
 // value returns a value of random size, reusing the contents of buffer: filling
 // every record would make the generator the bottleneck.
 func (p *payloads) value(buffer []byte) []byte {
+	if p.samples != nil {
+		return append(buffer[:0], p.samples[p.random.IntN(len(p.samples))]...)
+	}
 	size := p.RecordBytes + p.random.IntN(max(p.RecordBytesMax-p.RecordBytes, 0)+1)
 	if len(buffer) != size {
 		buffer = append(buffer[:0], make([]byte, size)...)

@@ -26,6 +26,8 @@ type Result struct {
 	Lateness *perf.Latency `json:"generator_lateness_us,omitempty"`
 	// LongestStall is from the brokers' record of slow produce requests, if they keep one.
 	LongestStall *stalls.Stall `json:"longest_stall,omitempty"`
+	// Drain is set for a workload with a backlog.
+	Drain Drain `json:"drain,omitzero"`
 	// DeletedRecords were removed by retention, during the warm-up too.
 	DeletedRecords int64 `json:"deleted_records,omitempty"`
 	// DirtyBytes is what the machine's page cache had yet to write when the measurement ended.

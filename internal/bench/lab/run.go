@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -112,14 +113,18 @@ func (r *run) execute(ctx context.Context) error {
 	r.measure(ctx, "warm-up", r.job.WarmUp.Duration)
 	var observer sync.WaitGroup
 	observer.Go(func() { r.observe(ctx) })
+	var drain Drain
+	observer.Go(func() { drain = r.drainBacklog(ctx) })
 	r.measure(ctx, "measuring", r.job.Duration.Duration)
 	observer.Wait()
+	r.result.Drain = drain
 	finish()
 	if r.job.Groups > 0 {
 		_ = pacer.Sleep(ctx, coolDown) // the cause is returned below
 	}
 	r.summarise()
 	r.checkRetention(ctx)
+	r.result.Notes = slices.Concat(r.job.Caveats, r.result.Notes, r.result.drainNotes())
 	r.findLongestStall(ctx)
 	r.classifyBlocks()
 	return context.Cause(ctx)

@@ -51,15 +51,24 @@ func await[T comparable](ctx context.Context, r *run, what string, events <-chan
 
 func (r *run) prefill(ctx context.Context) {
 	job := r.job
-	if job.PrefillBytes == 0 {
+	bytes := job.PrefillBytes + job.BacklogBytes
+	if bytes == 0 {
+		return
+	}
+	size, err := job.meanRecordBytes()
+	if err != nil {
+		r.fail(err)
 		return
 	}
 	job.Rate, job.Acks, job.Producers, job.Depth, job.BatchBytes = 0, Acks{-1}, 4, 16, 64<<10
-	job.Count = max(1, 2*job.PrefillBytes/int64(job.RecordBytes+max(job.RecordBytes, job.RecordBytesMax)))
+	job.Count = max(1, int64(float64(bytes)/size))
 	_, done := r.start(ctx, job.Driver.Produce, job)
 	for sent := int64(0); ; {
 		select {
 		case <-done:
+			if job.BacklogBytes > 0 {
+				r.job.backlog = &backlog{records: job.Count, recordBytes: size, released: make(chan struct{})}
+			}
 			return
 		case <-time.After(time.Second):
 			sent += job.flow.sample(1).Records

@@ -62,10 +62,10 @@ func (w Workload) Caption() string {
 		size += fmt.Sprint(" to ", w.RecordBytesMax)
 	}
 	retention := "off"
-	if w.RetentionBytes > 0 && w.Scanners == 0 {
+	if w.PartitionRetention() > 0 {
 		retention = fmt.Sprint(w.RetentionBytes>>20, " MiB")
 	}
-	topic := strings.Join(append([]string{"retention " + retention}, w.TopicConfig...), ", ")
+	topic := w.traits() + strings.Join(append([]string{"retention " + retention}, w.TopicConfig...), ", ")
 	return fmt.Sprintf("records %s B, batches %d B, partitions %d, replicas %d, producers %d x %d, groups %d, acks %s, %s, %v after %v warm-up",
 		size, w.BatchBytes, w.Partitions, w.Replicas, w.Producers, w.Depth, w.Groups, ackNames[w.Acks.Code+1], topic, w.Duration, w.WarmUp)
 }

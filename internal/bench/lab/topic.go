@@ -3,19 +3,46 @@ package lab
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/perf"
 )
 
-// kafkaTopics manages a run's topic through the Kafka admin API. Drivers embed it.
+// kafkaTopics manages a run's topics through the Kafka admin API. Drivers embed it.
 type kafkaTopics struct{}
+
+// partitionsPerRequest keeps the creation and deletion of many topics within a controller's limits.
+const partitionsPerRequest = 500
+
+// topicInfix and a number follow Job.Topic in the names of further topics.
+const topicInfix = "-t"
+
+// topics returns Topic and the names derived from it.
+func (j *Job) topics() []string { return j.topicsOf(0, 1) }
+
+// topicsOf deals the topics to clients. Clients share a topic only if they outnumber the topics.
+func (j *Job) topicsOf(client, clients int) (names []string) {
+	for i := client % j.topicCount(); i < j.topicCount(); i += clients {
+		if i == 0 {
+			names = append(names, j.Topic)
+		} else {
+			names = append(names, fmt.Sprint(j.Topic, topicInfix, i))
+		}
+	}
+	return names
+}
+
+func (j *Job) topicsPerRequest() int { return max(1, partitionsPerRequest/j.Partitions) }
 
 func (t Target) kafkaClient(options ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(t.Brokers...), kgo.Dialer(t.Dial.DialContext),
@@ -49,17 +76,40 @@ func (w Workload) topicConfigs() map[string]*string {
 	return configs
 }
 
-func (kafkaTopics) CreateTopic(ctx context.Context, job Job) error {
+// CreateTopic creates job.Topic first and alone, so that only one of several callers goes on to the rest.
+func (k kafkaTopics) CreateTopic(ctx context.Context, job Job) error {
 	client, err := job.kafkaClient()
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	response, err := kadm.NewClient(client).CreateTopic(ctx, int32(job.Partitions), int16(job.Replicas), job.topicConfigs(), job.Topic)
-	if err != nil && response.ErrMessage != "" {
-		return fmt.Errorf("%s: %w", response.ErrMessage, err)
+	admin, names := kadm.NewClient(client), job.topics()
+	if err := job.create(ctx, admin, names[:1]); err != nil {
+		return err
 	}
-	return err
+	for chunk := range slices.Chunk(names[1:], job.topicsPerRequest()) {
+		if err := job.create(ctx, admin, chunk); err != nil {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
+			err = errors.Join(err, k.DeleteTopic(ctx, job))
+			cancel()
+			return err
+		}
+	}
+	return nil
+}
+
+// create waits briefly for the response after an interrupt, because a deletion could overtake an abandoned request.
+func (j *Job) create(ctx context.Context, admin *kadm.Client, names []string) error {
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	responses, err := admin.CreateTopics(outlive(ctx, 5*time.Second), int32(j.Partitions), int16(j.Replicas), j.topicConfigs(), names...)
+	for _, response := range responses.Sorted() {
+		if response.Err != nil && response.ErrMessage != "" {
+			return fmt.Errorf("%s: %w", response.ErrMessage, response.Err)
+		}
+	}
+	return cmp.Or(err, responses.Error())
 }
 
 func (kafkaTopics) DeleteTopic(ctx context.Context, job Job) error {
@@ -68,7 +118,17 @@ func (kafkaTopics) DeleteTopic(ctx context.Context, job Job) error {
 		return err
 	}
 	defer client.Close()
-	_, err = kadm.NewClient(client).DeleteTopic(ctx, job.Topic)
+	for chunk := range slices.Chunk(job.topics(), job.topicsPerRequest()) {
+		responses, failed := kadm.NewClient(client).DeleteTopics(ctx, chunk...)
+		if failed != nil {
+			return failed
+		}
+		for _, response := range responses {
+			if !errors.Is(response.Err, kerr.UnknownTopicOrPartition) { // creation may have stopped early
+				err = cmp.Or(err, response.Err)
+			}
+		}
+	}
 	return err
 }
 
@@ -78,26 +138,21 @@ func (kafkaTopics) DeletedRecords(ctx context.Context, job Job) (deleted int64, 
 		return 0, err
 	}
 	defer client.Close()
-	starts, err := kadm.NewClient(client).ListStartOffsets(ctx, job.Topic)
+	starts, err := kadm.NewClient(client).ListStartOffsets(ctx, job.topics()...)
 	starts.Each(func(o kadm.ListedOffset) { deleted += o.Offset })
 	return deleted, cmp.Or(err, starts.Error())
 }
 
 // endOffsets waits until every partition is served and returns its log end offset.
-func (j *Job) endOffsets(ctx context.Context) (map[int32]int64, error) {
+func (j *Job) endOffsets(ctx context.Context) (ends kadm.ListedOffsets, _ error) {
 	client, err := j.kafkaClient()
 	if err != nil {
 		return nil, err
 	}
 	defer client.Close()
-	ends := map[int32]int64{}
-	return ends, Retry(ctx, func(ctx context.Context) error {
-		listed, err := kadm.NewClient(client).ListEndOffsets(ctx, j.Topic)
-		if err != nil {
-			return err
-		}
-		clear(ends)
-		listed.Each(func(o kadm.ListedOffset) { ends[o.Partition] = o.Offset })
-		return listed.Error()
+	err = Retry(ctx, func(ctx context.Context) (err error) {
+		ends, err = kadm.NewClient(client).ListEndOffsets(ctx, j.topics()...)
+		return cmp.Or(err, ends.Error())
 	})
+	return ends, err
 }

@@ -58,5 +58,5 @@ func (r Result) CarriedRate() float64 {
 
 // KeptUp reports whether a paced run sustained its offered rate.
 func (r Result) KeptUp() bool {
-	return r.Error == "" && r.CarriedRate() >= keepsUpShare*r.Workload.Rate
+	return r.Error == "" && !r.backlogRemains() && r.CarriedRate() >= keepsUpShare*r.Workload.Rate
 }

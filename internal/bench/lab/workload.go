@@ -4,6 +4,7 @@ package lab
 
 import (
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -21,6 +22,7 @@ type Workload struct {
 	WarmUp      Duration `toml:"warm_up" json:"warm_up"`
 	Duration    Duration `toml:"duration" json:"duration"`
 
+	Topics         int             `toml:"topics" json:"topics,omitempty"`
 	Partitions     int             `toml:"partitions" json:"partitions"`
 	Replicas       int             `toml:"replicas" json:"replicas"`
 	Durability     perf.Durability `toml:"durability" json:"durability"`
@@ -41,11 +43,18 @@ type Workload struct {
 	Compressibility float64 `toml:"compressibility" json:"compressibility"`
 	Keys            int     `toml:"keys" json:"keys"`
 	KeySkew         float64 `toml:"key_skew" json:"key_skew"`
+	PayloadFile     string  `toml:"payload_file" json:"payload_file,omitempty"`
+	PayloadWhole    bool    `toml:"payload_whole" json:"payload_whole,omitempty"`
 
-	Groups       int   `toml:"groups" json:"groups"`
-	Consumers    int   `toml:"consumers" json:"consumers"`
-	Scanners     int   `toml:"scanners" json:"scanners"`
-	PrefillBytes int64 `toml:"prefill_bytes" json:"prefill_bytes"`
+	Groups       int      `toml:"groups" json:"groups"`
+	Consumers    int      `toml:"consumers" json:"consumers"`
+	Scanners     int      `toml:"scanners" json:"scanners"`
+	PrefillBytes int64    `toml:"prefill_bytes" json:"prefill_bytes"`
+	BacklogBytes int64    `toml:"backlog_bytes" json:"backlog_bytes,omitempty"`
+	ConsumerCost Duration `toml:"consumer_cost" json:"consumer_cost,omitzero"`
+
+	// Caveats name the keys of an imported file that a run does not honor.
+	Caveats []string `toml:"-" json:"caveats,omitempty"`
 }
 
 // publishedDuration is the default length of a run, and the shortest that is fit to publish.
@@ -54,7 +63,7 @@ const publishedDuration = 30 * time.Second
 func defaultWorkload(name string) Workload {
 	return Workload{
 		Name: name, WarmUp: Duration{5 * time.Second}, Duration: Duration{publishedDuration},
-		Partitions: 4, Replicas: 1, Durability: perf.Durable, RetentionBytes: 4 << 30,
+		Topics: 1, Partitions: 4, Replicas: 1, Durability: perf.Durable, RetentionBytes: 4 << 30,
 		Producers: 4, Acks: Acks{-1}, Depth: 5, BatchBytes: 64 << 10, Compression: "none",
 		RecordBytes: 1000, Compressibility: 0.5, Consumers: 1,
 	}
@@ -103,17 +112,60 @@ func (w Workload) Steps() []Workload {
 	return steps
 }
 
-// needsLibrary reports whether the raw generator, which resends one batch, cannot run w.
-func (w Workload) needsLibrary() bool {
-	return w.Keys > 0 || w.RecordBytesMax > w.RecordBytes || w.Linger.Duration > 0
+// optionalKey is a key that only some drivers honor.
+type optionalKey struct {
+	name      string
+	used      bool
+	protocols []string
+}
+
+// unsupportedKeys returns the keys that w uses and the protocol's driver cannot honor.
+func (w Workload) unsupportedKeys(protocol string) (names []string) {
+	libraries := []string{"kafka", "native"} // raw resends one batch and decodes no records
+	for _, key := range []optionalKey{
+		{"keys", w.Keys > 0, libraries},
+		{"record_bytes_max", w.RecordBytesMax > w.RecordBytes && w.PayloadFile == "", libraries},
+		{"payload_file", w.PayloadFile != "", libraries},
+		{"consumer_cost", w.ConsumerCost.Duration > 0, libraries},
+		{"linger", w.Linger.Duration > 0, []string{"kafka"}},
+		{"topics", w.Topics > 1, []string{"kafka"}},
+		{"backlog_bytes", w.BacklogBytes > 0, []string{"kafka", "raw"}},
+	} {
+		if key.used && !slices.Contains(key.protocols, protocol) {
+			names = append(names, key.name)
+		}
+	}
+	return names
+}
+
+// topicCount is Topics, which the reports of older releases lack.
+func (w Workload) topicCount() int { return max(1, w.Topics) }
+
+// TotalPartitions counts the partitions of all topics.
+func (w Workload) TotalPartitions() int { return w.topicCount() * w.Partitions }
+
+// traits describes the optional keys in use, each followed by a comma, for the Caption.
+func (w Workload) traits() (text string) {
+	add := func(used bool, trait string) {
+		if used {
+			text += trait + ", "
+		}
+	}
+	add(w.Topics > 1, fmt.Sprint("topics ", w.Topics))
+	add(w.Keys > 0, fmt.Sprint("keys ", w.Keys))
+	add(w.Linger.Duration > 0, fmt.Sprint("linger ", w.Linger))
+	add(w.PayloadFile != "", "payload "+filepath.Base(w.PayloadFile))
+	add(w.BacklogBytes > 0, fmt.Sprint("backlog ", w.BacklogBytes, " B"))
+	add(w.ConsumerCost.Duration > 0, fmt.Sprint("consumers ", w.Consumers, " at ", w.ConsumerCost, " per record"))
+	return text
 }
 
 // PartitionRetention returns the bytes each partition retains, or -1 for all of them.
 func (w Workload) PartitionRetention() int64 {
-	if w.RetentionBytes == 0 || w.Scanners > 0 {
+	if w.RetentionBytes == 0 || w.Scanners > 0 || w.BacklogBytes > 0 {
 		return -1
 	}
-	return max(1, w.RetentionBytes/int64(w.Partitions))
+	return max(1, w.RetentionBytes/int64(w.TotalPartitions()))
 }
 
 // rule is one constraint on a key.
@@ -131,14 +183,16 @@ func (w Workload) rules() []rule {
 	const week, recordMax = 7 * 24 * time.Hour, 64 << 20
 	_, knownCodec := record.ParseCodec(w.Compression)
 	badRate := func(rate float64) bool { return !(rate == 0 || 1 <= rate && rate <= 1e9) }
+	unsupported := w.unsupportedKeys(w.Protocol)
 	return []rule{
 		{"name", w.Name != "", "must not be empty"},
 		{"protocol", drivers[w.Protocol] != nil, "must be one of " + strings.Join(Protocols(), ", ")},
-		{"protocol", w.Protocol != "native" || w.Linger.Duration == 0, "native needs linger = 0"},
-		{"protocol", w.Protocol != "raw" || !w.needsLibrary(), "raw does not support keys, record_bytes_max or linger; use kafka"},
+		{"protocol", drivers[w.Protocol] == nil || unsupported == nil, w.Protocol + " does not support " + strings.Join(unsupported, ", ") + "; use kafka"},
 		between("warm_up", w.WarmUp.Duration, 0, week),
 		between("duration", w.Duration.Duration, 10*time.Millisecond, week),
 		between("partitions", w.Partitions, 1, 1_000_000),
+		between("topics", w.Topics, 1, 1_000_000),
+		{"topics", w.Topics <= 1 || w.TotalPartitions() <= 1_000_000, "must not have more than 1000000 partitions in total"},
 		between("replicas", w.Replicas, 1, 1000),
 		{"durability", w.Durability == perf.Durable || w.Durability == perf.Written, "must be durable or written"},
 		{"retention_bytes", w.RetentionBytes >= 0, "must not be negative"},
@@ -163,5 +217,10 @@ func (w Workload) rules() []rule {
 		between("scanners", w.Scanners, 0, 10_000),
 		{"scanners", w.Scanners <= 0 || w.PrefillBytes > 0, "requires prefill_bytes"},
 		between("prefill_bytes", w.PrefillBytes, 0, 1<<50),
+		between("backlog_bytes", w.BacklogBytes, 0, 1<<50),
+		{"backlog_bytes", w.BacklogBytes <= 0 || w.Groups > 0, "requires groups"},
+		{"backlog_bytes", w.BacklogBytes <= 0 || w.PrefillBytes == 0, "cannot be combined with prefill_bytes"},
+		between("consumer_cost", w.ConsumerCost.Duration, 0, 10*time.Second),
+		{"consumer_cost", w.ConsumerCost.Duration <= 0 || w.Groups > 0, "requires groups"},
 	}
 }

@@ -1,0 +1,39 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"ringlog/internal/bench/lab"
+	"ringlog/internal/testkit/ringlogtest"
+)
+
+func TestPerfRunDrainsAnOpenMessagingBacklog(t *testing.T) {
+	t.Parallel()
+	broker := ringlogtest.Start(t, ringlogtest.Options{})
+	s := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
+	workload, out := filepath.Join(t.TempDir(), "w.yaml"), filepath.Join(t.TempDir(), "report.json")
+	text := "ramp: 1\ntopics: 3\npartitionsPerTopic: 2\nmessageSize: 1000\nproducersPerTopic: 1\nproducerRate: 100\nsubscriptionsPerTopic: 1\n" +
+		"consumerPerSubscription: 1\nconsumerBacklogSizeGB: 0.001\nwarmupDurationMinutes: 0\ntestDurationMinutes: 1\n"
+	if err := os.WriteFile(workload, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	drained := func(duration string) bool {
+		output, complaint, code := s.execute(t, strings.NewReader(""), "perf", "run", workload, "--duration", duration, "--out", out)
+		report, err := lab.ReadReport(out)
+		if code != exitOK || err != nil {
+			t.Fatalf("exit code %d, %v\n%s", code, err, complaint)
+		}
+		requireAll(t, complaint, `w.yaml:1: "ramp" is not honored`)
+		requireAll(t, output, `w.yaml:1: "ramp" is not honored`, "topics 3")
+		return report.Runs[0].Drain.CaughtUp && report.Runs[0].Drain.BacklogRecords > 1000
+	}
+	if !drained("1s") && !drained("20s") { // the second is for a busy machine
+		t.Error("the backlog was not drained")
+	}
+	if topics, _, _ := s.execute(t, strings.NewReader(""), "topic", "list"); strings.Contains(topics, "perf-") {
+		t.Errorf("topics were left behind:\n%s", topics)
+	}
+}

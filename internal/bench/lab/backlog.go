@@ -1,0 +1,100 @@
+package lab
+
+// A backlog is written before the run. The groups wait at its start during the warm-up, and
+// read from the beginning of the measured period while the producers continue. Their lag is
+// the difference between the records produced and those that the average group has consumed.
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"ringlog/internal/bench/chart"
+	"ringlog/internal/bench/pacer"
+)
+
+const (
+	// caughtUpLag is the lag, in time of production, at which a backlog counts as drained.
+	caughtUpLag       = 500 * time.Millisecond
+	drainPollInterval = 10 * time.Millisecond
+)
+
+// Drain is how the average group read a backlog, until it caught up or the measured period ended.
+type Drain struct {
+	CaughtUp bool `json:"caught_up"`
+	// BacklogRecords and RemainingRecords are the lag at the start and after Seconds.
+	BacklogRecords   int64   `json:"backlog_records"`
+	RemainingRecords int64   `json:"remaining_records"`
+	Seconds          float64 `json:"seconds"`
+	// The rates include the records that were produced meanwhile.
+	RecordsPerSecond float64 `json:"records_per_s"`
+	MBPerSecond      float64 `json:"mb_per_s"`
+}
+
+// advance takes the records produced and consumed since the drain began.
+func (d *Drain) advance(seconds float64, produced, consumed int64, recordBytes float64) {
+	d.Seconds, d.RemainingRecords = seconds, max(0, d.BacklogRecords+produced-consumed)
+	d.RecordsPerSecond = float64(consumed) / seconds
+	d.MBPerSecond = d.RecordsPerSecond * recordBytes / 1e6
+	d.CaughtUp = consumed >= d.BacklogRecords && float64(d.RemainingRecords) <= float64(produced)/seconds*caughtUpLag.Seconds()
+}
+
+// completedSeconds is 0 unless the groups caught up.
+func (d Drain) completedSeconds() float64 {
+	if !d.CaughtUp {
+		return 0
+	}
+	return d.Seconds
+}
+
+type backlog struct {
+	records     int64
+	recordBytes float64
+	released    chan struct{}
+}
+
+// awaitRelease holds a consumer back until the drain begins, if there is a backlog.
+func (b *backlog) awaitRelease(ctx context.Context) {
+	if b == nil {
+		return
+	}
+	select {
+	case <-b.released:
+	case <-ctx.Done():
+	}
+}
+
+// drainBacklog releases the groups and follows their lag during the measured period.
+func (r *run) drainBacklog(ctx context.Context) (drain Drain) {
+	b := r.job.backlog
+	if b == nil {
+		return drain
+	}
+	start, warmUp := time.Now(), r.produce.records()
+	drain.BacklogRecords = b.records + warmUp
+	close(b.released)
+	for !drain.CaughtUp && time.Since(start) < r.job.Duration.Duration && pacer.Sleep(ctx, drainPollInterval) == nil {
+		drain.advance(time.Since(start).Seconds(), r.produce.records()-warmUp, r.consume.records()/int64(r.job.Groups), b.recordBytes)
+	}
+	return drain
+}
+
+// backlogRemains reports whether the groups had a backlog and did not catch up.
+func (r Result) backlogRemains() bool { return r.Workload.BacklogBytes > 0 && !r.Drain.CaughtUp }
+
+// drainNotes says why a drain's figures may not be what the reader takes them for.
+func (r Result) drainNotes() []string {
+	read, known := r.BrokerTotal().DiskReadBytes, len(r.Brokers) > 0
+	if r.Device != nil {
+		read, known = r.Device.ReadBytes, true
+	}
+	storedShare := float64(r.Produce.BatchBytes) / float64(r.Produce.Bytes)
+	switch {
+	case r.backlogRemains():
+		return []string{fmt.Sprintf("the backlog was not drained: it went from %s to %s records; raise duration or consumers",
+			chart.Number(float64(r.Drain.BacklogRecords)), chart.Number(float64(r.Drain.RemainingRecords)))}
+	case known && float64(read) < storedShare*float64(r.Workload.BacklogBytes)/2:
+		return []string{"the brokers read most of the backlog from memory; raise backlog_bytes to measure their disks"}
+	}
+	return nil
+}
