@@ -23,6 +23,7 @@ type planCommand struct {
 	measured            []string
 	window              time.Duration
 	derive, sensitivity bool
+	details             bool
 }
 
 func newPlan(app *application) *cobra.Command {
@@ -33,6 +34,7 @@ func newPlan(app *application) *cobra.Command {
 --preset, --measured, the cluster at --brokers, a TOML file with the flags' names as keys, and flags.
 GB is 10^9 bytes, GiB is 2^30 bytes, and Gbps counts bits.`,
 		Example: `  ringlog plan --rate 200k --groups 3 --nic 1Gbps,10Gbps
+  ringlog plan --producers 50 --partitions 120 --disk-throughput 125MB/s --disk-iops 3000
   ringlog plan --preset tiered --explain
   ringlog plan fleet.toml --measured run.json --html plan.html
   ringlog plan --brokers 127.0.0.1:9092 --peak 3`,
@@ -42,6 +44,7 @@ GB is 10^9 bytes, GiB is 2^30 bytes, and Gbps counts bits.`,
 	flags.StringVar(&p.preset, "preset", "", "start from the inputs of an `example`: 1gbps, 25gbps or tiered")
 	flags.StringArrayVar(&p.measured, "measured", nil, "take disk, CPU and protocol costs from JSON `files` of ringlog perf")
 	flags.DurationVar(&p.window, "window", 5*time.Second, "how long to observe the cluster given with --brokers")
+	flags.BoolVar(&p.details, "details", false, "show every input, note and figure")
 	flags.BoolVar(&p.derive, "explain", false, "show the inputs, formula and unit of each figure")
 	flags.BoolVar(&p.sensitivity, "sensitivity", false, "divide and multiply each input by ten")
 	flags.StringVar(&p.htmlPath, "html", "", "write a self-contained page with plots to `file`")
@@ -83,9 +86,16 @@ func (p *planCommand) execute(ctx context.Context, paths []string) error {
 		return err
 	}
 	return p.print(map[string]sizing.Plans{"plans": plans}, func() {
-		for _, section := range page.Sections {
-			if len(section.Text) > 0 {
-				fmt.Fprintf(p.output, "%s\n\n", strings.Join(section.Text, "\n"))
+		sections := plans.Summary()
+		if p.details || p.derive {
+			sections = page.Sections
+		}
+		for i, section := range sections {
+			for _, line := range section.Text {
+				fmt.Fprintln(p.output, printable(line))
+			}
+			if len(section.Text) > 0 && i < len(sections)-1 {
+				fmt.Fprintln(p.output)
 			}
 			for _, figures := range section.Tables {
 				p.printResults(figures, nil)

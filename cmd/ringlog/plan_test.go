@@ -27,6 +27,13 @@ func TestPlanPrecedenceAndOutputs(t *testing.T) {
 	}
 }
 
+func TestPlanIsShortUnlessAskedForDetails(t *testing.T) {
+	if short := succeed(t, script{}, "", "plan", "--nic=1Gbps,10Gbps"); strings.Count(short, "\n") > 24 {
+		t.Errorf("more than one screen:\n%s", short)
+	}
+	requireAll(t, succeed(t, script{}, "", "plan", "--details"), "BASIS", "Records at saturation")
+}
+
 func TestHotKeysAndObservedWorkload(t *testing.T) {
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	s := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}

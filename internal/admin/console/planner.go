@@ -36,14 +36,14 @@ type planner struct {
 // planner evaluates the sizing model. Parameters override the observed traffic, which overrides the defaults.
 func (c *Console) planner(r *request) (p *planner, err error) {
 	p = &planner{Observed: c.observeWorkload(r)}
-	inputs := []sizing.Assignment{{Name: "nic", Text: defaultLinks, Source: "default"}}
+	inputs := []sizing.Assignment{{Name: "nic", Text: defaultLinks, Source: "default", Origin: sizing.Origin{Basis: sizing.Assumed}}}
 	for _, field := range sizing.Fields {
 		if text := r.text(field.Name); len(text) > 100 || field.Name == "nic" && strings.Count(text, ",") >= linksMax {
 			return nil, invalid("%s: too long; at most %d link speeds can be compared", field.Name, linksMax)
 		} else if text != "" {
 			inputs = append(inputs, sizing.Assignment{Name: field.Name, Text: text, Source: "entered"})
 		} else if observed := p.Observed[field.Name]; observed != "" {
-			inputs = append(inputs, sizing.Assignment{Name: field.Name, Text: observed, Source: "observed"})
+			inputs = append(inputs, sizing.Assignment{Name: field.Name, Text: observed, Source: "observed", Origin: sizing.Origin{Basis: sizing.Measured}})
 		}
 	}
 	if p.Plans, err = sizing.Evaluate(inputs...); err != nil {
@@ -145,7 +145,7 @@ type need struct {
 
 // Needs compares the resources of one plan.
 func (p *planner) Needs(plan *sizing.Plan) (needs []need) {
-	labels := map[string]string{"for_network": "Network", "for_disk": "Disk writes", "for_storage": "Storage", "for_serial": "Serial stage", "for_cpu": "CPU"}
+	labels := map[string]string{"for_network": "Network", "for_disk": "Disk writes", "for_iops": "Disk operations", "for_storage": "Storage", "for_serial": "Serial stage", "for_cpu": "CPU"}
 	for _, f := range plan.Sections[0].Figures {
 		if labels[f.Name] != "" && orElse(f.Value, 0) > 0 {
 			needs = append(needs, need{labels[f.Name], *f.Value / plan.Brokers})
@@ -156,6 +156,7 @@ func (p *planner) Needs(plan *sizing.Plan) (needs []need) {
 
 // flagsToFields rewrites the model's warnings, which name flags of the command line.
 var flagsToFields = strings.NewReplacer("give --disk-size", "enter a disk size", "give --measured", "enter the CPU costs under More inputs",
+	"give --producers and --partitions", "enter producers and partitions under More inputs", "give --partitions", "enter partitions",
 	"--nodes", "The broker count", "give --compression", "enter")
 
 // Warnings returns those of all plans, each once.

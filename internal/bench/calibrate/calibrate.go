@@ -18,9 +18,8 @@ import (
 
 // FromReports calibrates from the JSON reports of ringlog perf run, scale, produce, device and bare.
 func FromReports(paths []string) ([]sizing.Assignment, error) {
-	var runs, costOnly lab.Runs
-	var speeds []diskRun
-	var source string
+	var runs lab.Runs
+	var disk diskEvidence
 	var sweeps sweeps
 	for _, path := range paths {
 		text, err := textfile.Read(path, 1<<30)
@@ -42,29 +41,22 @@ func FromReports(paths []string) ([]sizing.Assignment, error) {
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", path, err)
 			}
-			if fastest.Limit.IsDisk() {
-				runs = append(runs, fastest.Runs()...)
-			} else {
-				costOnly = append(costOnly, fastest.Runs()...)
-			}
+			runs = append(runs, judgedRuns(fastest)...)
 		case report.Kind == "produce":
 			runs = append(runs, report.Parameters.result(report.Report))
-		case report.Kind == "device", report.Kind == "bare":
-			speeds, source = append(speeds, diskRun{written: report.MBPerSecond * 1e6}), path
+		case report.Kind == "device" && report.MBPerSecond > 0:
+			disk.device, disk.devicePath = append(disk.device, diskRun{written: report.MBPerSecond * 1e6}), path
+		case report.Kind == "bare" && report.MBPerSecond > 0:
+			disk.add(report.Parameters.result(report.Report))
 		default:
 			return nil, fmt.Errorf("%s has no result of ringlog perf run, scale, produce, device or bare", path)
 		}
 	}
-	var device []sizing.Assignment
-	if len(speeds) > 0 {
-		speed, _, spread := fitDisk(speeds)
-		device = sizing.Assign(source, map[string]float64{"disk_throughput": speed, "disk_spread": spread})
+	if len(runs) == 0 {
+		return disk.inputs(), nil
 	}
-	if len(runs)+len(costOnly) == 0 {
-		return device, nil
-	}
-	measured, err := fromRuns(runs, costOnly)
-	return slices.Concat(measured, sweeps.inputs(), device), err
+	measured, err := fromRuns(runs, disk)
+	return append(measured, sweeps.inputs()...), err
 }
 
 type produceParameters struct {
@@ -77,7 +69,7 @@ type produceParameters struct {
 // result converts a report of perf produce, which observes at most one broker.
 func (p produceParameters) result(report perf.Report) (run lab.Result) {
 	run.Workload = lab.Workload{Name: report.Kind, Rate: p.Rate, Compression: p.Codec, Replicas: max(1, p.Replicas)}
-	run.Seconds = report.Seconds
+	run.Seconds, run.Produce.RecordsPerSecond = report.Seconds, report.RecordsPerSecond
 	run.Produce.Totals = lab.Totals{Records: report.Records, Bytes: report.Records * p.RecordBytes, BatchBytes: report.Bytes}
 	var broker lab.Usage
 	if cpu := report.CPU.Server; cpu != nil {
@@ -94,16 +86,13 @@ func (p produceParameters) result(report perf.Report) (run lab.Result) {
 
 // FromRuns derives record overhead, compression, write amplification, disk throughput and
 // CPU cost from runs, the last two with their spread. Inputs that the runs do not determine keep their defaults.
-func FromRuns(runs lab.Runs) ([]sizing.Assignment, error) { return fromRuns(runs, nil) }
+func FromRuns(runs lab.Runs) ([]sizing.Assignment, error) { return fromRuns(runs, diskEvidence{}) }
 
-// fromRuns takes the disk's speed from diskRuns only, and the other inputs from all runs.
-func fromRuns(diskRuns, costOnly lab.Runs) ([]sizing.Assignment, error) {
-	runs := slices.Concat(diskRuns, costOnly)
+func fromRuns(runs lab.Runs, disk diskEvidence) ([]sizing.Assignment, error) {
 	var records, payload, batches, stored, written float64
 	var costs []flows
-	var speeds []diskRun
-	values := map[string]float64{}
-	for i, run := range runs {
+	values, assumed := map[string]float64{}, map[string]float64{}
+	for _, run := range runs {
 		produced := float64(run.Produce.BatchBytes)
 		if run.Error != "" || produced <= 0 || run.Seconds <= 0 {
 			continue
@@ -112,23 +101,17 @@ func fromRuns(diskRuns, costOnly lab.Runs) ([]sizing.Assignment, error) {
 			return nil, errors.New("the measured runs use different codecs: give only those that match the workload")
 		}
 		records, payload, batches = records+float64(run.Produce.Records), payload+float64(run.Produce.Bytes), batches+produced
-		var cpu, disk float64
-		for _, broker := range run.Brokers {
-			cpu, disk = cpu+broker.CPUSeconds, disk+float64(broker.DiskWriteBytes)
-		}
 		if n := len(run.Brokers); n > 0 && n < run.Workload.Replicas {
 			return nil, fmt.Errorf("run %q covers %d of at least %d brokers: give every --server-pid", run.Workload.Name, n, run.Workload.Replicas)
 		}
 		copies := float64(run.Workload.Replicas)
-		if disk > 0 {
-			stored, written = stored+produced*copies, written+disk
+		if use := diskUseOf(run); use.written > 0 {
+			stored, written = stored+use.stored, written+use.written
 			values["write_amplification"] = max(1, written/stored)
 		}
 		consumed := float64(run.Consume.BatchBytes + run.Scan.BatchBytes)
-		if i < len(diskRuns) && run.Workload.Rate == 0 && run.Seconds >= 1 { // a throttled or very short run does not show the disk's speed
-			speeds = append(speeds, diskRun{max(disk, produced) / run.Seconds, consumed / run.Seconds})
-		}
-		if cpu > 0 {
+		disk.add(run)
+		if cpu := run.BrokerTotal().CPUSeconds; cpu > 0 {
 			costs = append(costs, flows{produced / 1e9 / cpu, produced * (copies - 1) / 1e9 / cpu, consumed / 1e9 / cpu})
 		}
 	}
@@ -139,13 +122,16 @@ func fromRuns(diskRuns, costOnly lab.Runs) ([]sizing.Assignment, error) {
 	values["record_overhead"] = max(0, batches-payload) / records
 	if len(costs) > 0 {
 		cost := fit(costs)
-		values["cpu_produce"], values["cpu_replicate"], values["cpu_consume"] = cost[0], cost[1], cost[2]
+		for i, name := range []string{"cpu_produce", "cpu_replicate", "cpu_consume"} {
+			if slices.ContainsFunc(costs, func(run flows) bool { return run[i] > 0 }) {
+				values[name] = cost[i]
+			} else {
+				assumed[name] = cost[i]
+			}
+		}
 		values["cpu_spread"] = costSpread(costs, cost)
 	}
-	if len(speeds) > 0 {
-		values["disk_throughput"], values["read_interference"], values["disk_spread"] = fitDisk(speeds)
-	}
-	return sizing.Assign("measured", values), nil
+	return slices.Concat(sizing.Assign("measured", values), sizing.Origin{Basis: sizing.Assumed}.Assign("measured", assumed), disk.inputs()), nil
 }
 
 // flows has one value each for producing, replicating and consuming.

@@ -22,7 +22,7 @@ func spreadOf(errors []float64, fitted int) float64 {
 	return min(sizing.SpreadMax, 2*math.Sqrt(squares/float64(len(errors)-fitted)))
 }
 
-// diskRun has the bytes per second of an unthrottled run.
+// diskRun has the bytes per second of a saturated run.
 type diskRun struct{ written, consumed float64 }
 
 // fitDisk explains the runs as written = speed - interference * consumed. Consumers slow writes even when they read

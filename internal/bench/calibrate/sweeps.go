@@ -35,6 +35,20 @@ func (s *sweeps) add(text []byte) (fastest scale.Point, _ error) {
 	return fastest, nil
 }
 
+// judgedRuns gives a point's runs the limit that the sweep found, which has compared all shard counts.
+func judgedRuns(point scale.Point) lab.Runs {
+	runs := point.Runs()
+	for i, run := range runs {
+		switch {
+		case !point.Limit.IsDisk():
+			runs[i].Verdict = &lab.RunVerdict{Limit: limitOfSweep}
+		case limitOf(run) != lab.LimitDiskOperations:
+			runs[i].Verdict = &lab.RunVerdict{Limit: lab.LimitDiskBytes}
+		}
+	}
+	return runs
+}
+
 func (s *sweeps) inputs() []sizing.Assignment {
 	if *s == (sweeps{}) {
 		return nil

@@ -12,8 +12,11 @@ import (
 //go:embed presets/*.toml
 var presets embed.FS
 
-// Assignment is the unparsed value of a field and its source.
-type Assignment struct{ Name, Text, Source string }
+// Assignment is the unparsed value of a field and its source. Without a Basis it counts as given.
+type Assignment struct {
+	Name, Text, Source string
+	Origin
+}
 
 // Preset returns the inputs of a built-in example.
 func Preset(name string) ([]Assignment, error) {
@@ -21,7 +24,11 @@ func Preset(name string) ([]Assignment, error) {
 	if err != nil {
 		return nil, fmt.Errorf("unknown preset %q: use 1gbps, 25gbps or tiered", name)
 	}
-	return parseTOML("preset "+name, text)
+	inputs, err := parseTOML("preset "+name, text)
+	for i := range inputs {
+		inputs[i].Basis = Assumed
+	}
+	return inputs, err
 }
 
 // ReadFile reads inputs from TOML. Tables such as [hardware] only group keys.
@@ -44,7 +51,7 @@ func parseTOML(source string, text []byte) (found []Assignment, err error) {
 			continue
 		}
 		name := strings.ReplaceAll(strings.ToLower(entry.Key[len(entry.Key)-1]), "-", "_")
-		a := Assignment{name, strings.Join(entry.Values, ", "), fmt.Sprintf("%s:%d", source, entry.Line)}
+		a := Assignment{Name: name, Text: strings.Join(entry.Values, ", "), Source: fmt.Sprintf("%s:%d", source, entry.Line)}
 		switch {
 		case entry.Err != nil:
 			return nil, fmt.Errorf("%s: %s: %w", a.Source, name, entry.Err)

@@ -24,11 +24,14 @@ const roundingSlack = 1e-12
 func ceil(x float64) float64 { return math.Ceil(x * (1 - roundingSlack)) }
 
 var functions = map[string]func([]float64) float64{
-	"min":     slices.Min[[]float64],
-	"max":     slices.Max[[]float64],
-	"ceil":    func(x []float64) float64 { return ceil(x[0]) },
-	"roundup": func(x []float64) float64 { return ceil(x[0]/x[1]) * x[1] },
-	"pow2":    func(x []float64) float64 { return math.Exp2(ceil(math.Log2(x[0]))) },
+	"min":        slices.Min[[]float64],
+	"max":        slices.Max[[]float64],
+	"ceil":       func(x []float64) float64 { return ceil(x[0]) },
+	"roundup":    func(x []float64) float64 { return ceil(x[0]/x[1]) * x[1] },
+	"pow2":       func(x []float64) float64 { return math.Exp2(ceil(math.Log2(x[0]))) },
+	"writeback":  writeBackBytes,
+	"amplify":    diskBytesPerByte,
+	"operations": operationsPerByte,
 	"when": func(x []float64) float64 {
 		if x[0] != 0 {
 			return x[1]

@@ -1,6 +1,7 @@
 package sizing
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -51,6 +52,10 @@ var Fields = []Field{
 	{"groups", Number, "1", 0, 1e6, "consumer groups that read every record"},
 	{"retention", Seconds, "7d", 1e-3, 1e11, "how long records are kept"},
 	{"partitions", Count, "0", 0, 1e9, "partitions in the cluster; 0 derives them"},
+	{"producers", Count, "0", 0, 1e9, "producers that spread keyed records over all partitions; 0 assumes full batches"},
+	{"linger", Seconds, "5ms", 0, 1e4, "linger.ms of the keyed producers"},
+	{"batch_bytes", Bytes, "0", 0, 1 << 31, "the producers' batch.size; 0 is 16KiB with --producers or --disk-iops, and otherwise large"},
+	{"in_flight_bytes", Bytes, "0", 0, huge, "unacknowledged bytes of all producers in overload; 0 is five batches per keyed producer and partition"},
 	{"tiered", Switch, "false", 0, 1, "keep only the local retention on the brokers"},
 	{"local_retention", Seconds, "12h", 1e-3, 1e11, "local retention with tiered storage"},
 	{"peak_uploads", Switch, "true", 0, 1, "uploads to object storage continue at the average rate during the peak"},
@@ -63,6 +68,8 @@ var Fields = []Field{
 	{"disks", Count, "1", 1, 1e4, "disks per broker"},
 	{"disk_size", Bytes, "0", 0, huge, "capacity of a disk; 0 reports the capacity needed"},
 	{"disk_throughput", ByteRate, "1GB/s", 1e3, huge, "sequential write throughput of a disk"},
+	{"disk_iops", PerSecond, "0", 0, 1e12, "write operations per second of a disk; 0 is unknown"},
+	{"disk_latency", Seconds, "1ms", 0, 1e3, "time of a write with its fsync"},
 	{"memory", Bytes, "4GiB", 1e6, huge, "memory setting of a broker"},
 	{"cache_share", Fraction, "50%", 0.01, 1, "share of memory that holds recent records"},
 	{"cores", Number, "8", 0.01, 1e5, "CPU cores per broker"},
@@ -74,11 +81,13 @@ var Fields = []Field{
 
 	{"record_overhead", Bytes, "0", 0, 1e9, "record and batch framing per record"},
 	{"write_amplification", Number, "1", 1, 1e4, "disk bytes written per log byte; about 2 through the journal"},
+	{"disk_write_bytes", Bytes, "0", 0, 1e12, "average size of a disk write; 0 derives it from the batches"},
 	{"read_interference", Fraction, "0", 0, 1, "disk write throughput lost per byte that consumers read"},
 	{"cpu_produce", Seconds, "0", 0, 1e6, "broker CPU time per GB produced"},
 	{"cpu_replicate", Seconds, "0", 0, 1e6, "broker CPU time per GB copied to a follower"},
 	{"cpu_consume", Seconds, "0", 0, 1e6, "broker CPU time per GB consumed"},
 	{"cpu_serial", Seconds, "0", 0, 1e6, "CPU time of the largest serial stage per GB that a broker stores"},
+	{"measured_writes", ByteRate, "0", 0, huge, "fastest disk writes in any measured run; 0 is not measured"},
 	{"measured_cores", Number, "0", 0, 1e5, "most cores that a broker kept busy in perf scale; 0 is not measured"},
 	{"measured_replicas", Count, "0", 0, 100, "replication factor in perf scale"},
 	{"measured_groups", Number, "0", 0, 1e6, "consumer groups in perf scale"},
@@ -119,6 +128,7 @@ type Input struct {
 	Value  float64 `json:"value"`
 	Unit   Unit    `json:"unit"`
 	Source string  `json:"source"`
+	Origin
 }
 
 // Inputs holds a valid value for every field, by name.
@@ -127,7 +137,7 @@ type Inputs map[string]Input
 func defaults() Inputs {
 	in := Inputs{}
 	for _, field := range Fields {
-		if err := in.set(field.Name, field.Default, "default"); err != nil {
+		if err := in.set(Assignment{field.Name, field.Default, "default", Origin{Basis: Assumed}}); err != nil {
 			panic(err)
 		}
 	}
@@ -146,12 +156,13 @@ func (in Inputs) field(name string) (Field, error) {
 }
 
 // set sets a field from text with a unit. The error names the field.
-func (in Inputs) set(name, text, source string) error {
+func (in Inputs) set(a Assignment) error {
+	name := a.Name
 	field, err := in.field(name)
 	if err != nil {
 		return err
 	}
-	value, err := field.parse(text)
+	value, err := field.parse(a.Text)
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
@@ -165,16 +176,22 @@ func (in Inputs) set(name, text, source string) error {
 	case value > 0 && value < 1/huge:
 		return fmt.Errorf("%s: %g is too close to zero", name, value)
 	}
-	in[field.Name] = Input{value, field.Unit, source}
+	a.Basis = cmp.Or(a.Basis, Given)
+	in[field.Name] = Input{value, field.Unit, a.Source, a.Origin}
 	return nil
 }
 
-// Assign converts values in their fields' base units to assignments.
-func Assign(source string, values map[string]float64) (assignments []Assignment) {
+// Assign converts measured values in their fields' base units to assignments.
+func Assign(source string, values map[string]float64) []Assignment {
+	return Origin{Basis: Measured}.Assign(source, values)
+}
+
+// Assign converts values of this origin, in their fields' base units, to assignments.
+func (o Origin) Assign(source string, values map[string]float64) (assignments []Assignment) {
 	suffixes := map[Unit]string{ByteRate: "B/s", BitRate: "bps", Seconds: "s"}
 	for _, field := range Fields {
 		if value, ok := values[field.Name]; ok {
-			assignments = append(assignments, Assignment{field.Name, strconv.FormatFloat(value, 'e', -1, 64) + suffixes[field.Unit], source})
+			assignments = append(assignments, Assignment{field.Name, strconv.FormatFloat(value, 'e', -1, 64) + suffixes[field.Unit], source, o})
 		}
 	}
 	return assignments
@@ -183,6 +200,6 @@ func Assign(source string, values map[string]float64) (assignments []Assignment)
 // with returns a copy with one value replaced.
 func (in Inputs) with(name string, value float64) Inputs {
 	changed := maps.Clone(in)
-	changed[name] = Input{value, in[name].Unit, in[name].Source}
+	changed[name] = Input{value, in[name].Unit, in[name].Source, in[name].Origin}
 	return changed
 }

@@ -25,19 +25,26 @@ const (
 	tiering
 	cost
 	alternatives
+	writes
 )
 
 var sectionTitles = [...]string{"Brokers", "Storage", "Network at peak", "Cross-zone traffic at peak", "Cache",
-	"Partitions and consumers", "Recovery", "Duplicates", "Loss per acks setting", "Tiered variant", "Cost", "Alternatives"}
+	"Partitions and consumers", "Recovery", "Duplicates", "Loss per acks setting", "Tiered variant", "Cost", "Alternatives", "Batches and disk writes"}
 
 // resources are the limits on the broker count, each with the figure that
 // holds the count it needs. The first of equals binds.
 var resources = []struct{ name, figure string }{
 	{"network", "for_network"}, {"storage", "for_storage"}, {"disk throughput", "for_disk"}, {"CPU", "for_cpu"}, {"serial stage", "for_serial"},
+	{"disk operations", "for_iops"},
 }
 
 var model = []definition{
-	{storage, "log_record", "Record in the log", Bytes, "record_bytes / compression + record_overhead"},
+	// Without an input that describes the batches, batch_limit and the figures that follow from it are unknown.
+	{writes, "batch_limit", "Largest batch", Bytes, "when(batch_bytes, batch_bytes, when(producers + in_flight_bytes + when(disk_write_bytes, 0, disk_iops), 16384, 0))"},
+	{writes, "full_records", "Records in a full batch", Number, "when(batch_limit, max(1, batch_limit / (record_bytes / compression + record_overhead)), 0)"},
+	{writes, "batch_records", "Records per batch at peak", Number, "when(producers, min(full_records, 1 + rate * peak * linger / producers / max(1, partitions)), full_records)"},
+	// A batch has a header of 61 bytes, and a record about 9 bytes of framing.
+	{storage, "log_record", "Record in the log", Bytes, "record_bytes / compression + max(record_overhead, when(batch_records, 9 + 61 / batch_records, 0))"},
 	{storage, "ingest", "Average ingest", ByteRate, "rate * log_record"},
 	{storage, "per_day", "Per day, one copy", Bytes, "ingest * 86400"},
 	{storage, "retained", "Retained, one copy", Bytes, "ingest * retention"},
@@ -56,9 +63,12 @@ var model = []definition{
 	{network, "link_load", "Load against the link budget", ByteRate, "when(full_duplex, max(ingress, egress), ingress + egress)"},
 	{network, "link", "Payload capacity of a link", ByteRate, "nic / 8 * nic_efficiency"},
 	{network, "link_usable", "Planned use of a link", ByteRate, "link * utilization"},
-	{storage, "disk_writes", "Disk writes at peak", ByteRate, "ingress * write_amplification"},
+	{writes, "batch", "Batch at peak", Bytes, "batch_records * log_record"},
+	{writes, "commit_bytes", "Pending per partition and commit", Bytes, "when(batch, max(batch, when(partitions, produce_in / partitions * disk_latency, 0)), 0)"},
+	{writes, "amplification", "Disk bytes per log byte", Number, "max(write_amplification, amplify(commit_bytes))"},
+	{storage, "disk_writes", "Disk writes at peak", ByteRate, "ingress * amplification"},
 	{storage, "disk_load", "The same, with what reads displace", ByteRate, "disk_writes + consume_out * read_interference"},
-	{storage, "disk_usable", "Usable per broker (0: not given)", Bytes, "disks * disk_size * disk_fill"},
+	{storage, "disk_usable", "Usable per broker", Bytes, "disks * disk_size * disk_fill"},
 
 	{fleet, "busy_cores", "Busy cores at peak", Number, "(produce_in * cpu_produce + replication * cpu_replicate + consume_out * cpu_consume) / 1e9"},
 	{fleet, "for_network", "Needed for network, with headroom", Number, "link_load / link_usable * (1 + headroom)"},
@@ -66,15 +76,27 @@ var model = []definition{
 	{fleet, "for_cpu", "Needed for CPU, with headroom", Number, "busy_cores / (cores * utilization) * (1 + headroom)"},
 	{fleet, "for_serial", "Needed for serial work, with headroom", Number, "ingress * cpu_serial / 1e9 / utilization * (1 + headroom)"},
 	{fleet, "for_storage", "Needed for storage", Number, "when(disk_usable, stored / disk_usable, 0)"},
-	{fleet, "minimum", "Minimum, without headroom", Count, "ceil(max(max(for_network, for_disk, for_cpu, for_serial) / (1 + headroom), for_storage, replicas))"},
-	{fleet, "recommended", "Recommended", Count, "roundup(max(for_network, for_disk, for_cpu, for_serial, for_storage, replicas), zones)"},
+	// The broker count depends on this figure, so it uses the count that the other resources need. More brokers have fewer logs each.
+	{writes, "broker_logs", "Logs that share a broker's journals", Number, "when(batch, max(1, partitions * replicas / when(broker_count, broker_count, ceil(max(for_network, for_disk, for_cpu, for_serial, for_storage, replicas)))), 0)"},
+	{writes, "journal", "Journals of a broker", Bytes, "min(memory / 8, ceil(cores / 4) * 512 * 1024 * 1024)"},
+	{writes, "back_bytes", "Write-back from the journal, per write", Bytes, "when(batch, max(batch, writeback(journal, broker_logs, produce_in / max(1, partitions))), 0)"},
+	{writes, "disk_operations", "Disk operations at peak", PerSecond, "max(when(disk_write_bytes, disk_writes / disk_write_bytes, 0), ingress * operations(commit_bytes, back_bytes))"},
+	{fleet, "for_iops", "Needed for disk operations, with headroom", Number, "when(disk_iops, disk_operations / (disks * disk_iops * utilization) * (1 + headroom), 0)"},
+	{fleet, "minimum", "Minimum, without headroom", Count, "ceil(max(max(for_network, for_disk, for_cpu, for_serial, for_iops) / (1 + headroom), for_storage, replicas))"},
+	{fleet, "recommended", "Recommended", Count, "roundup(max(for_network, for_disk, for_cpu, for_serial, for_iops, for_storage, replicas), zones)"},
 	{fleet, "brokers", "Used for the figures below", Count, "when(broker_count, broker_count, recommended)"},
 	{fleet, "per_zone", "Per zone", Number, "brokers / zones"},
 	{fleet, "link_use", "Link use at peak", Fraction, "link_load / brokers / link"},
 	{fleet, "disk_use", "Disk throughput use at peak", Fraction, "disk_load / brokers / (disks * disk_throughput)"},
+	{fleet, "iops_use", "Disk operations use at peak", Fraction, "when(disk_iops, disk_operations / brokers / (disks * disk_iops), 0)"},
 	{fleet, "cpu_use", "CPU use at peak", Fraction, "busy_cores / brokers / cores"},
 	{fleet, "serial_use", "Serial stage's use of one core at peak", Fraction, "ingress * cpu_serial / 1e9 / brokers"},
-	{fleet, "max_rate", "Records at saturation", PerSecond, "peak_rate / max(link_use, disk_use, cpu_use, serial_use)"},
+	{fleet, "max_rate", "Records at saturation", PerSecond, "peak_rate / max(link_use, disk_use, iops_use, cpu_use, serial_use)"},
+
+	// In overload the batches are full. Half of what is in flight is being committed, and the other half is pending.
+	{writes, "overload_flight", "Overload: in flight per partition", Bytes, "when(in_flight_bytes, in_flight_bytes / max(1, partitions), producers * 5 * batch_limit)"},
+	{writes, "overload_commit", "Overload: pending per partition and commit", Bytes, "when(overload_flight, max(full_records * log_record, overload_flight / 2), 0)"},
+	{writes, "overload_ingest", "Overload: ingest that the disks allow", ByteRate, "when(overload_commit, brokers * disks / replicas / max(amplify(overload_commit) / disk_throughput, when(disk_iops, operations(overload_commit, back_bytes) / disk_iops, 0)), 0)"},
 
 	{storage, "broker_stored", "Stored per broker", Bytes, "stored / brokers"},
 	{storage, "broker_capacity", "Disk capacity needed per broker", Bytes, "broker_stored / disk_fill"},
@@ -134,7 +156,7 @@ var model = []definition{
 
 	{tiering, "tiered_egress", "Out: total, with uploads", ByteRate, "replication + consume_out + peak_uploads * ingest"},
 	{tiering, "tiered_network", "Brokers needed for network", Number, "when(full_duplex, max(ingress, tiered_egress), ingress + tiered_egress) / link_usable * (1 + headroom)"},
-	{tiering, "tiered_brokers", "Brokers", Count, "roundup(max(tiered_network, for_disk, for_cpu, for_serial, when(disk_usable, tiered_local / disk_usable, 0), replicas), zones)"},
+	{tiering, "tiered_brokers", "Brokers", Count, "roundup(max(tiered_network, for_disk, for_cpu, for_serial, for_iops, when(disk_usable, tiered_local / disk_usable, 0), replicas), zones)"},
 	{tiering, "tiered_broker_stored", "Stored per broker", Bytes, "tiered_local / tiered_brokers"},
 
 	{cost, "cost_brokers", "Brokers per year", Dollars, "brokers * broker_price * 24 * 365"},

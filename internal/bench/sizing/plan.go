@@ -5,6 +5,7 @@ package sizing
 import (
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 
 	"ringlog/internal/base/units"
@@ -77,13 +78,18 @@ func Evaluate(assignments ...Assignment) (plans Plans, err error) {
 			}
 			nics = nil
 		}
-		for _, text := range texts {
-			if err := in.set(a.Name, text, a.Source); err != nil {
+		for _, a.Text = range texts {
+			if err := in.set(a); err != nil {
 				return nil, fmt.Errorf("%w (%s)", err, a.Source)
 			}
 			if a.Name == "nic" {
 				nics = append(nics, in["nic"])
 			}
+		}
+	}
+	for _, name := range []string{"producers", "in_flight_bytes"} {
+		if in[name].Value > 0 && in["partitions"].Value == 0 {
+			return nil, fmt.Errorf("%s: also give partitions, because the size of a write depends on both (%s)", name, in[name].Source)
 		}
 	}
 	for _, nic := range nics {
@@ -102,17 +108,20 @@ func (in Inputs) plan() (*Plan, error) {
 		return nil, fmt.Errorf("broker-count: %g brokers cannot hold %g replicas", values["brokers"], values["replicas"])
 	}
 	plan := &Plan{NIC: BitRate.Format(values["nic"]), Brokers: values["recommended"], Binding: binding(values),
-		Next: nextLimit(values), Range: in.outcomes(), Warnings: warnings(values), Inputs: in, values: values}
+		Next: nextLimit(values), Range: in.outcomes(), Warnings: slices.Insert(warnings(values), 0, in.caveats(values)...), Inputs: in, values: values}
 	for _, title := range sectionTitles {
 		plan.Sections = append(plan.Sections, Section{Title: title})
 	}
 	texts := map[string]string{}
-	for name, input := range in {
-		texts[name] = input.Unit.Format(input.Value)
+	for name := range in {
+		texts[name] = in.text(name)
 	}
 	for i, d := range model {
 		value := values[d.name]
 		texts[d.name] = d.unit.Format(value)
+		if value == 0 && slices.ContainsFunc(formulas()[i].operands, func(name string) bool { return texts[name] == unknown }) {
+			texts[d.name] = unknown
+		}
 		figure := Figure{Name: d.name, Label: d.label, Unit: d.unit, Text: texts[d.name], Formula: d.formula}
 		if !math.IsInf(value, 0) {
 			figure.Value = &value
@@ -157,6 +166,9 @@ func warnings(v map[string]float64) []string {
 		{v["compression"] < 1, fmt.Sprintf("A compression of %g makes records larger. If it is Kafka's compression-rate, which is compressed size divided by uncompressed size, give --compression %.3g.",
 			v["compression"], 1/v["compression"])},
 		{v["brokers"] < v["minimum"], "--nodes is below the minimum for this workload."},
+		{v["batch"] > 0 && !goesDirect(v["commit_bytes"]), fmt.Sprintf("Batches of %s go through the journal, so the plan counts %s disk bytes per byte. Batches of %s or more are written once.",
+			Bytes.Format(math.Round(v["batch"])), Number.Format(v["amplification"]), directSize)},
+		{v["overload_ingest"] > 0 && v["overload_ingest"] < v["produce_in"], "Once producers have a backlog, the disks carry less than the peak rate, so they may not catch up."},
 		{v["disk_size"] == 0, "Disk capacity is not a limit in this plan: give --disk-size."},
 		{v["busy_cores"] == 0, "CPU is not a limit in this plan: give --measured."},
 		{v["busy_cores"] > 0 && v["disk_spread"] == 0 && v["cpu_spread"] == 0, "This plan has no range: give --measured at least three runs."},

@@ -9,41 +9,52 @@ import (
 	"ringlog/internal/bench/chart"
 )
 
-// Report presents plans side by side: the answer, then one table per section.
+// Report presents plans side by side: the answer, the inputs, then one table per section.
 // With explain, each section also derives its figures.
 func (plans Plans) Report(explain bool) chart.Page {
-	sections := []chart.Section{{Text: plans.answer(), Charts: plans.charts()}}
-	if explain {
-		sections = append(sections, chart.Section{Tables: []chart.Table{plans.inputs()}})
-	}
+	sections := []chart.Section{{Text: append(plans.answer(), plans.notes()...), Charts: plans.charts()}, {Tables: []chart.Table{plans.inputs()}}}
 	for i := range sectionTitles {
 		sections = append(sections, chart.Section{Tables: []chart.Table{plans.figures(i)}})
 		if explain {
 			sections = append(sections, chart.Section{Text: plans.derivations(i)})
 		}
 	}
+	return chart.Page{Title: "Ringlog sizing plan", Sections: append(sections, plans.sensitivities()...)}
+}
+
+func (plans Plans) sensitivities() (sections []chart.Section) {
 	for _, p := range plans {
 		if p.Sensitivity != nil {
 			sections = append(sections, p.sensitivityReport()...)
 		}
 	}
-	return chart.Page{Title: "Ringlog sizing plan", Sections: sections}
+	return sections
+}
+
+func (p *Plan) headline() string {
+	count, resource := Count.Format(p.Brokers)+" brokers", p.Binding
+	if p.Brokers == 1 {
+		count = "1 broker"
+	}
+	if resource == "disk throughput" && p.Inputs["disk_throughput"].LowerBound {
+		resource = "the measured rate"
+	}
+	return fmt.Sprintf("%s at %s, bound by %s (%s without headroom)", count, p.NIC, resource, Count.Format(p.values["minimum"]))
 }
 
 func (plans Plans) answer() (lines []string) {
 	for _, p := range plans {
-		noun := "brokers"
-		if p.Brokers == 1 {
-			noun = "broker"
-		}
-		lines = append(lines, fmt.Sprintf("%s %s at %s, bound by %s (%s without headroom)",
-			Count.Format(p.Brokers), noun, p.NIC, p.Binding, Count.Format(p.values["minimum"])))
+		lines = append(lines, p.headline())
 		lines = append(lines, fmt.Sprintf("  next limit: %s, which alone needs %s", p.Next.Resource, Count.Format(ceil(p.Next.Brokers))))
 		if r := p.Range; r != nil && (r.RateLow != r.RateHigh || r.BrokersLow != r.BrokersHigh) {
 			lines = append(lines, fmt.Sprintf("  range from the spread: %s to %s brokers; %s saturate at %s to %s", Count.Format(r.BrokersLow),
 				Count.Format(r.BrokersHigh), Count.Format(p.values["brokers"]), PerSecond.Format(r.RateLow), PerSecond.Format(r.RateHigh)))
 		}
 	}
+	return lines
+}
+
+func (plans Plans) notes() (lines []string) {
 	for _, p := range plans {
 		for _, warning := range p.Warnings {
 			note := "note: " + warning
@@ -77,10 +88,10 @@ func (plans Plans) figures(section int) chart.Table {
 }
 
 func (plans Plans) inputs() chart.Table {
-	table := chart.Table{Header: append(plans.row("INPUTS", nicOf), "SOURCE")}
+	table := chart.Table{Header: append(plans.row("INPUTS", nicOf), "BASIS", "SOURCE")}
 	for _, field := range Fields {
-		row := plans.row(field.Name, func(p *Plan) string { return field.Unit.Format(p.values[field.Name]) })
-		table.Rows = append(table.Rows, append(row, plans[0].Inputs[field.Name].Source))
+		row := plans.row(field.Name, func(p *Plan) string { return p.Inputs.text(field.Name) })
+		table.Rows = append(table.Rows, append(row, string(plans[0].Inputs[field.Name].Basis), plans[0].Inputs[field.Name].Source))
 	}
 	return table
 }
@@ -115,14 +126,17 @@ func (p *Plan) sensitivityReport() []chart.Section {
 
 func (plans Plans) charts() []chart.Chart {
 	needs := chart.Chart{Title: "Brokers needed for each resource", YLabel: "brokers", Bars: true}
+	var known []string
 	for _, r := range resources {
-		needs.Categories = append(needs.Categories, r.name)
+		if plans[0].values[r.figure] > 0 {
+			needs.Categories, known = append(needs.Categories, r.name), append(known, r.figure)
+		}
 	}
 	growth := chart.Chart{Title: "Brokers as the load changes", XLabel: "records/s", YLabel: "brokers", LogX: true, LogY: true}
 	for _, p := range plans {
 		bars, line := chart.Series{Name: p.NIC}, chart.Series{Name: p.NIC}
-		for i, r := range resources {
-			bars.Points = append(bars.Points, chart.Point{X: float64(i), Y: p.values[r.figure]})
+		for i, figure := range known {
+			bars.Points = append(bars.Points, chart.Point{X: float64(i), Y: p.values[figure]})
 		}
 		for step := -10.0; step <= 10; step++ {
 			rate := p.values["rate"] * math.Pow(10, step/10)

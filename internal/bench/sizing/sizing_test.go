@@ -19,7 +19,7 @@ func planOf(t *testing.T, words string, assignments ...Assignment) *Plan {
 			continue
 		}
 		name, text, _ := strings.Cut(word, "=")
-		assignments = append(assignments, Assignment{name, text, "test"})
+		assignments = append(assignments, Assignment{Name: name, Text: text, Source: "test"})
 	}
 	plans, err := Evaluate(assignments...)
 	if err != nil {
@@ -87,7 +87,7 @@ func TestGoldenFigures(t *testing.T) {
 
 func TestMoreLoadNeverNeedsFewerBrokers(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 1))
-	for range 200 {
+	for range 400 {
 		in := defaults()
 		for _, f := range Fields {
 			if f.Name != "broker_count" && random.IntN(3) == 0 {
@@ -100,6 +100,9 @@ func TestMoreLoadNeverNeedsFewerBrokers(t *testing.T) {
 		}
 		if err != nil {
 			t.Fatal(err, in)
+		}
+		if plan.values["batch"] > 0 {
+			continue // more load makes larger batches, which are cheaper to write
 		}
 		for name := range strings.FieldsSeq("rate record_bytes peak replicas groups retention local_retention headroom write_amplification") {
 			if more := in.with(name, in[name].Value*(1+random.Float64())).solve()["recommended"]; more < plan.Brokers {
@@ -125,10 +128,10 @@ func TestEquivalentUnitsGiveEqualPlans(t *testing.T) {
 
 func TestInvalidInputNamesTheField(t *testing.T) {
 	for word := range strings.FieldsSeq(`rate=0 rate=-1 rate=NaN rate=1e999 rate=1,5 rate=5MB/s nic=10 nic=10GB nic=1Gbps, memory=8Gb
-		retention=7 replicas=2.5 headroom=20 utilization=0 tiered=maybe broker-count=2 replcas=3
+		retention=7 replicas=2.5 headroom=20 utilization=0 tiered=maybe broker-count=2 replcas=3 producers=8 disk-iops=-1
 		headroom=5 disk-throughput=500mb/s disk-size=8 memory=64`) {
 		name, text, _ := strings.Cut(word, "=")
-		if _, err := Evaluate(Assignment{name, text, "test"}); err == nil || !strings.Contains(err.Error(), name) {
+		if _, err := Evaluate(Assignment{Name: name, Text: text, Source: "test"}); err == nil || !strings.Contains(err.Error(), name) {
 			t.Errorf("%s: %v", word, err)
 		}
 	}

@@ -19,7 +19,7 @@ func (in Inputs) outcomes() *Range {
 	}
 	fleet := in.with("broker_count", in.solve()["brokers"])
 	at := func(sign float64) map[string]float64 {
-		varied := fleet.with("disk_throughput", in["disk_throughput"].Value*(1+sign*disk))
+		varied := fleet.with("disk_throughput", in["disk_throughput"].Value*(1+sign*disk)).with("disk_iops", in["disk_iops"].Value*(1+sign*disk))
 		for _, name := range []string{"cpu_produce", "cpu_replicate", "cpu_consume", "cpu_serial"} {
 			varied = varied.with(name, in[name].Value*(1-sign*cpu))
 		}

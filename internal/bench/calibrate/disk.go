@@ -1,0 +1,137 @@
+package calibrate
+
+// What runs show about a disk. A run gives the disk's capacity only if the disk limited it. A run that saturated
+// without exhausting a known resource gives a lower bound, which the plan does not exceed. Any other run leaves the
+// capacity assumed, and the plan says how far it goes beyond the run.
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+
+	"ringlog/internal/bench/lab"
+	"ringlog/internal/bench/sizing"
+)
+
+// Limits that no verdict has.
+const (
+	limitTooShort lab.Limit = "too-short"
+	limitOfSweep  lab.Limit = "sweep"
+)
+
+// otherLimits describes the runs that something other than the disk's throughput held back.
+var otherLimits = map[lab.Limit]string{
+	lab.LimitOfferedRate:    "A run sustained its offered rate",
+	lab.LimitDiskOperations: "Disk operations limited a run",
+	lab.LimitLink:           "The link limited a run",
+	lab.LimitBrokerCPU:      "Broker CPU limited a run",
+	lab.LimitGenerator:      "The load generator limited a run",
+	limitTooShort:           "A run lasted less than a second",
+	limitOfSweep:            "A sweep found no disk limit",
+}
+
+// sameLimitShare: a run with a known limit explains runs without one if it reached this share of their rate.
+const sameLimitShare = 0.9
+
+// limitOf also judges the runs of older releases and of perf produce, which have no verdict.
+func limitOf(run lab.Result) lab.Limit {
+	switch {
+	case run.Seconds < 1:
+		return limitTooShort
+	case run.Workload.Rate > 0 && run.Verdict == nil && run.KeptUp(), run.Verdict != nil && run.Verdict.Outcome == lab.Sustained:
+		return lab.LimitOfferedRate
+	case run.Verdict == nil, run.Verdict.Limit == lab.LimitDiskOperations && diskUseOf(run).operations <= 0:
+		return lab.LimitUnknown
+	}
+	return run.Verdict.Limit
+}
+
+// diskUse has the totals of a run for the observed disks. stored is the part of the log that they hold.
+type diskUse struct{ disks, stored, written, operations float64 }
+
+func diskUseOf(run lab.Result) diskUse {
+	produced, copies := float64(run.Produce.BatchBytes), max(1, run.Workload.Replicas)
+	if d := run.Device; d != nil && d.Brokers > 0 && d.WriteBytes > 0 {
+		return diskUse{float64(d.Brokers), produced * float64(min(copies, d.Brokers)), float64(d.WriteBytes), float64(d.WriteOperations)}
+	}
+	// Brokers that were observed as processes are on one machine, and are taken to share its disk.
+	return diskUse{disks: 1, stored: produced * float64(copies), written: float64(run.BrokerTotal().DiskWriteBytes)}
+}
+
+// diskEvidence sorts runs by what limited them. All rates are per disk.
+type diskEvidence struct {
+	device      []diskRun // from perf device
+	devicePath  string
+	byBytes     []diskRun
+	unexplained []diskRun
+	// operations and writeBytes have a value for each run that disk operations limited.
+	operations, writeBytes []float64
+	// others has the fastest writes for each of otherLimits.
+	others map[lab.Limit]float64
+}
+
+func (e *diskEvidence) add(run lab.Result) {
+	if run.Seconds <= 0 || run.Produce.BatchBytes <= 0 {
+		return
+	}
+	use, limit := diskUseOf(run), limitOf(run)
+	diskSeconds := use.disks * run.Seconds
+	rates := diskRun{max(use.written, float64(run.Produce.BatchBytes)) / diskSeconds, float64(run.Consume.BatchBytes+run.Scan.BatchBytes) / diskSeconds}
+	switch {
+	case limit == lab.LimitDiskBytes:
+		rates.written = cmp.Or(use.written/diskSeconds, rates.written) // without what a cache absorbed
+		e.byBytes = append(e.byBytes, rates)
+	case otherLimits[limit] == "":
+		e.unexplained = append(e.unexplained, rates)
+	case e.others == nil:
+		e.others = map[lab.Limit]float64{limit: rates.written}
+	default:
+		e.others[limit] = max(e.others[limit], rates.written)
+	}
+	if limit == lab.LimitDiskOperations {
+		e.operations, e.writeBytes = append(e.operations, use.operations/diskSeconds), append(e.writeBytes, use.written/use.operations)
+	}
+}
+
+func (e *diskEvidence) inputs() []sizing.Assignment {
+	inputs := e.throughput()
+	if len(e.device) > 0 {
+		speed, _, spread := fitDisk(e.device)
+		inputs = append(inputs, sizing.Assign(e.devicePath, map[string]float64{"disk_throughput": speed, "disk_spread": spread})...)
+	}
+	if len(e.operations) > 0 {
+		inputs = append(inputs, sizing.Assign("measured", map[string]float64{"disk_iops": lab.Median(e.operations), "disk_write_bytes": lab.Median(e.writeBytes)})...)
+	}
+	return inputs
+}
+
+func (e *diskEvidence) throughput() []sizing.Assignment {
+	origin := sizing.Origin{Basis: sizing.Measured}
+	var speed, interference, spread float64
+	switch {
+	case len(e.byBytes) > 0:
+		speed, interference, spread = fitDisk(e.byBytes)
+		origin.Finding = fmt.Sprintf("The disk limited a run, so %s is its throughput.", sizing.ByteRate.Format(speed))
+	case e.hasUnexplainedLimit():
+		speed, interference, spread = fitDisk(e.unexplained)
+		speed = max(speed, e.others[lab.LimitOfferedRate])
+		origin.LowerBound = true
+		origin.Finding = fmt.Sprintf("A run saturated at %s of writes, and its report names no exhausted resource. The plan allows each disk that much; "+
+			"fewer brokers may do if the limit was the link or the client.", sizing.ByteRate.Format(speed))
+	case len(e.others) > 0 && len(e.device) == 0:
+		limit := slices.MaxFunc(slices.Sorted(maps.Keys(e.others)), func(a, b lab.Limit) int { return cmp.Compare(e.others[a], e.others[b]) })
+		origin.Finding = fmt.Sprintf("%s at %s of writes, so disk throughput was not measured.", otherLimits[limit], sizing.ByteRate.Format(e.others[limit]))
+		return origin.Assign("measured", map[string]float64{"measured_writes": e.others[limit]})
+	default:
+		return nil
+	}
+	return append(origin.Assign("measured", map[string]float64{"disk_throughput": speed}),
+		sizing.Assign("measured", map[string]float64{"read_interference": interference, "disk_spread": spread})...)
+}
+
+// hasUnexplainedLimit is false for a rate search in which only the trials near the limit failed to name it.
+func (e *diskEvidence) hasUnexplainedLimit() bool {
+	explained := max(e.others[lab.LimitLink], e.others[lab.LimitBrokerCPU], e.others[lab.LimitGenerator], e.others[lab.LimitDiskOperations])
+	return slices.ContainsFunc(e.unexplained, func(run diskRun) bool { return explained < sameLimitShare*run.written })
+}

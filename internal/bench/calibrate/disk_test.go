@@ -1,0 +1,78 @@
+package calibrate
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"ringlog/internal/bench/lab"
+	"ringlog/internal/bench/sizing"
+)
+
+// runAt is ten seconds of 1,000-byte records. Without a limit it is the report of an older release.
+func runAt(reached, offered int64, limit lab.Limit) (r lab.Result) {
+	r.Seconds, r.Workload.Replicas, r.Workload.Rate = 10, 1, float64(offered)
+	r.Produce = lab.Flow{RecordsPerSecond: float64(reached), Totals: lab.Totals{Records: reached * 10, Bytes: reached * 10_000, BatchBytes: reached * 10_100}}
+	if limit != "" {
+		r.Verdict = &lab.RunVerdict{Outcome: lab.NotSustained, Limit: limit}
+	}
+	return r
+}
+
+func TestRunGivesOnlyTheCapacityThatLimitedIt(t *testing.T) {
+	link, cluster, volume := runAt(11_800, 0, lab.LimitLink), runAt(60_000, 0, lab.LimitDiskBytes), runAt(40_000, 0, lab.LimitDiskOperations)
+	cluster.Workload.Replicas, cluster.Device = 3, &lab.DeviceUse{Brokers: 3, WriteBytes: 3 * 1250e6, WriteOperations: 9000}
+	volume.Device = &lab.DeviceUse{Brokers: 1, WriteBytes: 500e6, WriteOperations: 30_000}
+	for name, c := range map[string]struct {
+		runs     lab.Runs
+		settings string
+		disk     sizing.Basis
+		answer   string
+		says     string
+	}{
+		"link, for 1 Gbps":        {lab.Runs{link}, "rate=100k nic=1Gbps", sizing.Assumed, "6 brokers at 1 Gbps, bound by network", "The link limited"},
+		"link, for 10 Gbps":       {lab.Runs{link}, "rate=100k", sizing.Assumed, "3 brokers", "assumes disks of 1 GB/s"},
+		"search on a link":        {lab.Runs{link, runAt(11_900, 12_500, lab.LimitUnknown)}, "rate=100k", sizing.Assumed, "3 brokers", "The link limited"},
+		"paced, disk":             {lab.Runs{runAt(244_000, 1e6, lab.LimitDiskBytes)}, "", sizing.Measured, "25 brokers at 10 Gbps, bound by disk throughput", "The disk limited"},
+		"paced, unknown":          {lab.Runs{link, runAt(244_000, 1e6, lab.LimitUnknown)}, "", sizing.Measured, "25 brokers at 10 Gbps, bound by the measured rate", "at least 246.44 MB/s"},
+		"paced, older":            {lab.Runs{runAt(244_000, 1e6, "")}, "", sizing.Measured, "25 brokers", "names no exhausted resource"},
+		"paced, in flight":        {lab.Runs{runAt(244_000, 1e6, lab.LimitInFlight)}, "", sizing.Measured, "25 brokers", "at least"},
+		"paced, generator":        {lab.Runs{runAt(244_000, 1e6, lab.LimitGenerator)}, "", sizing.Assumed, "7 brokers", "it needs 25 brokers"},
+		"sustained, older":        {lab.Runs{runAt(244_000, 244_000, "")}, "", sizing.Assumed, "7 brokers", "sustained its offered rate"},
+		"given disk":              {lab.Runs{runAt(244_000, 0, "")}, "disk_throughput=500MB/s", sizing.Given, "13 brokers at 10 Gbps, bound by disk throughput", "disk-throughput 500 MB/s"},
+		"three disks":             {lab.Runs{cluster}, "", sizing.Measured, "100 brokers", "125 MB/s is its throughput"},
+		"operations":              {lab.Runs{volume}, "", sizing.Assumed, "150 brokers at 10 Gbps, bound by disk operations", "disk-iops 3,000/s"},
+		"operations, not counted": {lab.Runs{runAt(40_000, 0, lab.LimitDiskOperations)}, "", sizing.Measured, "150 brokers", "at least"},
+	} {
+		measured, err := FromRuns(c.runs)
+		if err != nil {
+			t.Fatal(err)
+		}
+		plan := planOf(t, measured, c.settings)
+		text := strings.Join(sizing.Plans{plan}.Summary()[0].Text, "\n")
+		if plan.Inputs["disk_throughput"].Basis != c.disk || !strings.HasPrefix(text, c.answer) || !strings.Contains(strings.Join(strings.Fields(text), " "), c.says) {
+			t.Errorf("%s: want %q, %q and a disk that is %s:\n%s", name, c.answer, c.says, c.disk, text)
+		}
+	}
+}
+
+func fromText(t *testing.T, report string) ([]sizing.Assignment, error) {
+	path := filepath.Join(t.TempDir(), "report.json")
+	if err := os.WriteFile(path, []byte(report), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return FromReports([]string{path})
+}
+
+func TestReportWithoutVerdictIsALowerBoundIfItSaturated(t *testing.T) {
+	for _, kind := range []string{"produce", "bare"} {
+		for rate, want := range map[string]float64{"0": 244e6, "1000000": 244e6, "244000": 1e9} {
+			measured, err := fromText(t, `{"kind": "`+kind+`", "parameters": {"record_bytes": 1000, "rate": `+rate+`},
+				"seconds": 1, "records": 244000, "bytes": 244000000, "records_per_s": 244000, "mb_per_s": 244}`)
+			if got := planOf(t, measured, "").Inputs["disk_throughput"]; err != nil || got.Value != want || got.LowerBound != (want < 1e9) {
+				t.Errorf("%s at rate %s: %+v, %v", kind, rate, got, err)
+			}
+		}
+	}
+}

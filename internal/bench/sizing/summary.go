@@ -1,0 +1,103 @@
+package sizing
+
+// The plan on one screen: the answer, the inputs that decide it by their basis, and as many notes as fit.
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"ringlog/internal/bench/chart"
+)
+
+const (
+	screenLines   = 24
+	screenColumns = 80
+	// answerLinesMax leaves room for the inputs and the first notes when many link speeds are compared.
+	answerLinesMax = 6
+)
+
+// Summary presents the plans on one screen, followed by their sensitivity if they have one.
+func (plans Plans) Summary() []chart.Section {
+	var lines []string
+	for _, line := range plans.answer() {
+		text := strings.TrimLeft(line, " ")
+		lines = append(lines, wrap(strings.TrimSuffix(line, text), strings.Fields(text))...)
+	}
+	if len(lines) > answerLinesMax {
+		lines = plans.row("", (*Plan).headline)[1:]
+	}
+	lines = slices.Concat(lines, []string{""}, plans.inputsByBasis(), []string{""})
+	last := "--details shows every input and figure."
+	notes := plans.notes()
+	for i, note := range notes {
+		label, text, _ := strings.Cut(note, " ")
+		wrapped := wrap(label+" ", strings.Fields(text))
+		if len(lines)+len(wrapped) >= screenLines {
+			last = fmt.Sprintf("--details shows every input and figure, and all notes (%d more).", len(notes)-i)
+			break
+		}
+		lines = append(lines, wrapped...)
+	}
+	return append([]chart.Section{{Text: append(lines, last)}}, plans.sensitivities()...)
+}
+
+// decides reports whether an input matters enough to the broker count to be in the summary.
+func (p *Plan) decides(name string) bool {
+	switch name {
+	case "rate", "record_bytes", "peak", "compression", "replicas", "groups", "retention", "nic", "disks", "disk_size",
+		"disk_throughput", "disk_iops", "utilization", "headroom", "cpu_produce":
+		return true
+	case "write_amplification":
+		return p.values[name] == p.values["amplification"]
+	case "partitions", "producers", "batch_bytes", "broker_count", "tiered", "cpu_replicate", "cpu_consume", "cpu_serial":
+		return p.values[name] > 0
+	case "linger":
+		return p.values["producers"] > 0
+	case "cores":
+		return p.values["busy_cores"] > 0
+	case "disk_fill":
+		return p.values["disk_size"] > 0
+	case "local_retention":
+		return p.values["tiered"] > 0
+	case "zones", "full_duplex":
+		return p.values[name] != 1
+	}
+	return false
+}
+
+func (plans Plans) inputsByBasis() (lines []string) {
+	items := map[Basis][]string{}
+	for _, field := range Fields {
+		texts := slices.Compact(plans.row("", func(p *Plan) string { return p.Inputs.text(field.Name) })[1:])
+		switch basis := plans[0].Inputs[field.Name].Basis; {
+		case !plans[0].decides(field.Name):
+		case texts[0] == unknown:
+			items[unknown] = append(items[unknown], field.Flag()+",")
+		case len(texts) > 1:
+			items[basis] = append(items[basis], field.Flag()+" as above,")
+		default:
+			items[basis] = append(items[basis], field.Flag()+" "+texts[0]+",")
+		}
+	}
+	for _, basis := range []Basis{Measured, Given, Assumed, unknown} {
+		if list := items[basis]; len(list) > 0 {
+			list[len(list)-1] = strings.TrimSuffix(list[len(list)-1], ",")
+			lines = append(lines, wrap(fmt.Sprintf("%-10s", basis+":"), list)...)
+		}
+	}
+	return lines
+}
+
+// wrap fills lines with items, which it does not split, and indents them to the end of the label.
+func wrap(label string, items []string) (lines []string) {
+	line := label + items[0]
+	for _, item := range items[1:] {
+		if len(line)+1+len(item) > screenColumns {
+			lines, line = append(lines, line), strings.Repeat(" ", len(label))+item
+		} else {
+			line += " " + item
+		}
+	}
+	return append(lines, line)
+}

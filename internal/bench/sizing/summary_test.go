@@ -1,0 +1,46 @@
+package sizing
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestSummaryFitsOneScreen(t *testing.T) {
+	crowded := planOf(t, "tiered producers=50 disk_iops=3000 cpu_produce=2s cpu_serial=1s disk_spread=20% broker_count=3 compression=0.5")
+	for _, plans := range []Plans{{planOf(t, "")}, {crowded, crowded}, {crowded, crowded, crowded, crowded, crowded, crowded}} {
+		lines := plans.Summary()[0].Text
+		text := strings.Join(lines, "\n")
+		omitsNotes := strings.Count(text, "note:") < len(plans.notes())
+		if len(lines) > 24 || strings.Count(text, "bound by") != len(plans) || omitsNotes != strings.Contains(text, "more).") {
+			t.Errorf("%d lines:\n%s", len(lines), text)
+		}
+		for _, line := range lines {
+			if len(line) > 80 {
+				t.Errorf("too wide: %s", line)
+			}
+		}
+	}
+}
+
+func TestSummaryMarksInputs(t *testing.T) {
+	text := strings.Join(Plans{planOf(t, "groups=0", Assign("run", map[string]float64{"record_bytes": 100, "groups": 2})...)}.Summary()[0].Text, "\n")
+	for _, want := range []string{"measured: record-bytes 100 B\n", "given:    groups 0\n", "assumed:  rate 1,000,000/s,", "unknown:  disk-size, disk-iops, cpu-produce\n"} {
+		if !strings.Contains(text, want) {
+			t.Errorf("no %q in:\n%s", want, text)
+		}
+	}
+}
+
+func TestOnlyRealZerosAreShownAsZero(t *testing.T) {
+	var zeros []string
+	for _, section := range planOf(t, "").Sections {
+		for _, f := range section.Figures {
+			if f.Text == f.Unit.Format(0) {
+				zeros = append(zeros, f.Name)
+			}
+		}
+	}
+	if got := strings.Join(zeros, " "); got != "upload_out zone_produce zone_replication zone_consume loss_acks_all cost_zones" {
+		t.Errorf("shown as 0: %s", got)
+	}
+}

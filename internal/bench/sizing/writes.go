@@ -1,0 +1,55 @@
+package sizing
+
+// The formulas' view of the engine's write path (docs/internals/journal.md). What a partition has pending at a commit
+// either goes through the journal and is written back later, or goes directly to its segment. The sizes that decide
+// this are the engine's own. A pending size of 0 is unknown and gives 0.
+
+import (
+	"fmt"
+	"math"
+
+	engineplan "ringlog/engine/plan"
+)
+
+// directExtraWrites are the small writes of a direct commit: the block that the previous commit began, the partial
+// last block, and the file system's metadata. Together they add directExtraBytes to the records.
+const (
+	directExtraWrites = 3
+	directExtraBytes  = 2 * engineplan.BlockBytes
+)
+
+var directSize = fmt.Sprintf("%d KiB", engineplan.DirectBytes>>10)
+
+func goesDirect(pending float64) bool { return pending >= engineplan.DirectBytes }
+
+// diskBytesPerByte is amplify(pending).
+func diskBytesPerByte(x []float64) float64 {
+	switch pending := x[0]; {
+	case pending == 0:
+		return 0
+	case goesDirect(pending):
+		return 1 + directExtraBytes/pending
+	}
+	return 2
+}
+
+// operationsPerByte is operations(pending, write-back size). Journal frames count as full pieces: an idle disk gets
+// more and smaller ones, but they grow as soon as it is short of operations.
+func operationsPerByte(x []float64) float64 {
+	pending, back := x[0], x[1]
+	switch {
+	case pending == 0:
+		return 0
+	case goesDirect(pending):
+		return (math.Ceil(pending/engineplan.PieceBytes) + directExtraWrites) / pending
+	}
+	return 1.0/engineplan.PieceBytes + 1/back
+}
+
+// writeBackBytes is writeback(journal size, logs, bytes per second of a log). A trim takes a log's bytes before they
+// make a whole piece if the journal is half full or they are old.
+func writeBackBytes(x []float64) float64 {
+	journal, logs, logRate := x[0], max(1, x[1]), x[2]
+	piece := engineplan.BackBytes(int64(journal), int(min(logs, math.MaxInt32)))
+	return min(float64(piece), journal/2/logs, logRate*engineplan.TrimAge.Seconds())
+}
