@@ -3,7 +3,6 @@
 package calibrate
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -31,13 +30,20 @@ func FromReports(paths []string) ([]sizing.Assignment, error) {
 			Parameters produceParameters `json:"parameters"`
 			Runs       lab.Runs          `json:"runs"`
 		}
-		switch err := json.Unmarshal(text, &report); {
+		switch err := lab.DecodeReport(path, text, &report); {
 		case err != nil:
-			return nil, fmt.Errorf("%s is not a JSON report of ringlog perf: %w", path, err)
+			return nil, err
 		case report.Kind == "run" && len(report.Runs) > 0:
+			if err := report.Runs.Check(path, text); err != nil {
+				return nil, err
+			}
 			runs = append(runs, report.Runs...)
 		case report.Kind == scale.Kind:
-			fastest, err := sweeps.add(text)
+			var sweep scale.Report
+			if err := lab.DecodeReport(path, text, &sweep); err != nil {
+				return nil, err
+			}
+			fastest, err := sweeps.add(sweep)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", path, err)
 			}
@@ -45,7 +51,7 @@ func FromReports(paths []string) ([]sizing.Assignment, error) {
 		case report.Kind == "produce":
 			runs = append(runs, report.Parameters.result(report.Report))
 		case report.Kind == "device" && report.MBPerSecond > 0:
-			disk.device, disk.devicePath = append(disk.device, diskRun{written: report.MBPerSecond * 1e6}), path
+			disk.addDevice(path, report.MBPerSecond*1e6, report.Parameters.ChunkBytes)
 		case report.Kind == "bare" && report.MBPerSecond > 0:
 			disk.add(report.Parameters.result(report.Report))
 		default:
@@ -64,6 +70,7 @@ type produceParameters struct {
 	Rate        float64 `json:"rate"`
 	Codec       string  `json:"codec"`
 	Replicas    int     `json:"replication_factor"`
+	ChunkBytes  int     `json:"chunk_bytes"` // of perf device
 }
 
 // result converts a report of perf produce, which observes at most one broker.

@@ -94,6 +94,17 @@ func (e *diskEvidence) add(run lab.Result) {
 	}
 }
 
+// largeWriteBytes is the size of a busy log's writes. With smaller ones, perf device may be limited by their number.
+const largeWriteBytes = 256 << 10
+
+func (e *diskEvidence) addDevice(path string, bytesPerSecond float64, writeBytes int) {
+	if run := (diskRun{written: bytesPerSecond}); writeBytes < largeWriteBytes {
+		e.unexplained = append(e.unexplained, run)
+	} else {
+		e.device, e.devicePath = append(e.device, run), path
+	}
+}
+
 func (e *diskEvidence) inputs() []sizing.Assignment {
 	inputs := e.throughput()
 	if len(e.device) > 0 {
@@ -118,7 +129,7 @@ func (e *diskEvidence) throughput() []sizing.Assignment {
 		speed = max(speed, e.others[lab.LimitOfferedRate])
 		origin.LowerBound = true
 		origin.Finding = fmt.Sprintf("A run saturated at %s of writes, and its report names no exhausted resource. The plan allows each disk that much; "+
-			"fewer brokers may do if the limit was the link or the client.", sizing.ByteRate.Format(speed))
+			"fewer brokers may do if the limit was elsewhere, such as the link.", sizing.ByteRate.Format(speed))
 	case len(e.others) > 0 && len(e.device) == 0:
 		limit := slices.MaxFunc(slices.Sorted(maps.Keys(e.others)), func(a, b lab.Limit) int { return cmp.Compare(e.others[a], e.others[b]) })
 		origin.Finding = fmt.Sprintf("%s at %s of writes, so disk throughput was not measured.", otherLimits[limit], sizing.ByteRate.Format(e.others[limit]))

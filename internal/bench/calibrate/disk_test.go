@@ -76,3 +76,24 @@ func TestReportWithoutVerdictIsALowerBoundIfItSaturated(t *testing.T) {
 		}
 	}
 }
+
+func TestSmallDeviceWritesAreALowerBound(t *testing.T) {
+	for size, want := range map[string]bool{"4096": true, "262144": false} {
+		measured, err := fromText(t, `{"kind": "device", "mb_per_s": 12, "parameters": {"chunk_bytes": `+size+`}}`)
+		if got := planOf(t, measured, "").Inputs["disk_throughput"]; err != nil || got.Value != 12e6 || got.LowerBound != want {
+			t.Errorf("writes of %s bytes: %+v, %v", size, got, err)
+		}
+	}
+}
+
+func TestBadReportNamesKeyAndLine(t *testing.T) {
+	for rest, key := range map[string]string{
+		`"run", "runs": [{"seconds": -1}]}`:      "runs[0].seconds",
+		`"produce", "parameters": {"rate": ""}}`: "parameters.rate",
+		`"scale", "points": 3}`:                  "points",
+	} {
+		if _, err := fromText(t, "{\n\"kind\": "+rest); err == nil || !strings.Contains(err.Error(), "report.json:2") || !strings.Contains(err.Error(), key) {
+			t.Errorf("%s: %v", rest, err)
+		}
+	}
+}

@@ -2,7 +2,6 @@ package calibrate
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -15,11 +14,8 @@ import (
 type sweeps struct{ serial, cores, replicas, groups float64 }
 
 // add reads a report and returns its fastest shard count.
-func (s *sweeps) add(text []byte) (fastest scale.Point, _ error) {
-	var report scale.Report
-	switch err := json.Unmarshal(text, &report); {
-	case err != nil:
-		return fastest, err
+func (s *sweeps) add(report scale.Report) (fastest scale.Point, _ error) {
+	switch {
 	case report.Error != "":
 		return fastest, fmt.Errorf("the sweep is incomplete: %s", report.Error)
 	case report.Serial == nil || len(report.Points) == 0:

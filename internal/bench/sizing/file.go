@@ -1,6 +1,7 @@
 package sizing
 
 import (
+	"cmp"
 	"embed"
 	"fmt"
 	"strings"
@@ -40,6 +41,9 @@ func ReadFile(path string) ([]Assignment, error) {
 	return parseTOML(path, text)
 }
 
+// fieldOfFlag has the flags that are not named after their fields.
+var fieldOfFlag = map[string]string{"nodes": "broker_count", "replication_factor": "replicas"}
+
 func parseTOML(source string, text []byte) (found []Assignment, err error) {
 	entries, syntax := flattoml.Parse(text)
 	if syntax != nil {
@@ -51,6 +55,7 @@ func parseTOML(source string, text []byte) (found []Assignment, err error) {
 			continue
 		}
 		name := strings.ReplaceAll(strings.ToLower(entry.Key[len(entry.Key)-1]), "-", "_")
+		name = cmp.Or(fieldOfFlag[name], name)
 		a := Assignment{Name: name, Text: strings.Join(entry.Values, ", "), Source: fmt.Sprintf("%s:%d", source, entry.Line)}
 		switch {
 		case entry.Err != nil:

@@ -33,6 +33,14 @@ func TestFileTakesCommonSpellings(t *testing.T) {
 	}
 }
 
+func TestFileTakesTheFlagsNames(t *testing.T) {
+	plan, err := planOfFile("nodes = 4\nreplication-factor = 2\ndisk-iops = '3,000 IOPS'")
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect(t, plan, "brokers=4 replicas=2 disk_iops=3000")
+}
+
 func TestAmbiguousInputNamesTheCause(t *testing.T) {
 	for line, cause := range map[string]string{
 		`rate = "300.000"`: "thousands", `rate = 300.000`: "thousands", `record_bytes = "2.048"`: "thousands", `partitions = "1.000"`: "thousands",

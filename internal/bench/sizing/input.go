@@ -24,7 +24,7 @@ type Field struct {
 // Flag returns the field's name on the command line.
 func (f Field) Flag() string { return strings.ReplaceAll(f.Name, "_", "-") }
 
-// parse also accepts the units that only one field has: "10ms" per record, and "500m" cores as in Kubernetes.
+// parse also accepts the units that only one field has: "10ms" per record, "3000 IOPS", and "500m" cores as in Kubernetes.
 func (f Field) parse(text string) (float64, error) {
 	if seconds, err := units.Seconds(text); err == nil && f.Name == "ms_per_record" {
 		return seconds * 1000, nil
@@ -32,6 +32,9 @@ func (f Field) parse(text string) (float64, error) {
 	if thousandths, ok := strings.CutSuffix(text, "m"); ok && f.Name == "cores" {
 		value, err := Count.Parse(thousandths)
 		return value / 1000, err
+	}
+	if f.Name == "disk_iops" {
+		text = strings.TrimSuffix(strings.TrimSuffix(text, "IOPS"), "iops")
 	}
 	return f.Unit.Parse(text)
 }

@@ -50,8 +50,10 @@ func (p *Plan) decides(name string) bool {
 		return true
 	case "write_amplification":
 		return p.values[name] == p.values["amplification"]
-	case "partitions", "producers", "batch_bytes", "broker_count", "tiered", "cpu_replicate", "cpu_consume", "cpu_serial":
+	case "partitions", "producers", "broker_count", "tiered", "cpu_replicate", "cpu_consume", "cpu_serial":
 		return p.values[name] > 0
+	case "batch_bytes":
+		return p.values["batch_limit"] > 0
 	case "linger":
 		return p.values["producers"] > 0
 	case "cores":
@@ -72,8 +74,12 @@ func (plans Plans) inputsByBasis() (lines []string) {
 		texts := slices.Compact(plans.row("", func(p *Plan) string { return p.Inputs.text(field.Name) })[1:])
 		switch basis := plans[0].Inputs[field.Name].Basis; {
 		case !plans[0].decides(field.Name):
+		case field.Name == "batch_bytes":
+			items[basis] = append(items[basis], field.Flag()+" "+Bytes.Format(plans[0].values["batch_limit"])+",")
 		case texts[0] == unknown:
 			items[unknown] = append(items[unknown], field.Flag()+",")
+		case strings.HasPrefix(field.Name, "cpu_"):
+			items[basis] = append(items[basis], field.Flag()+" "+texts[0]+"/GB,")
 		case len(texts) > 1:
 			items[basis] = append(items[basis], field.Flag()+" as above,")
 		default:

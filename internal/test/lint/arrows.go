@@ -81,6 +81,7 @@ var arrows = []arrow{
 	{"internal/admin/salvageadmin", []string{"record", "internal/admin/recordline"}, "admin tools reach a cluster through the Kafka protocol, as any client would"},
 	{"internal/admin/skew", nil, "skew is judged from the figures and keys that it is given"},
 	{"internal/admin/...", []string{"meta"}, "admin tools reach a cluster through the Kafka protocol, as any client would"},
+	{"internal/bench/sizing", []string{"internal/bench/chart", "engine/plan", "meta"}, "the planner computes with the engine's rules and runs nothing"},
 	{"internal/bench/...", []string{"internal/admin/stalladmin", "internal/drill/devcluster", "perf", "client", "record", "meta"}, "benchmarks use a broker as a client does"},
 	{"internal/drill/...", []string{"client", "internal/cluster/peer", "internal/security/devcert"}, "drills reach a cluster through its clients only"},
 	{"internal/testkit/simengine", append([]string{"engine/..."}, leaves...), "it sets up an engine; the layers above belong to its callers"},
