@@ -85,35 +85,16 @@ errors, 130 interrupted.`,
 	root.CompletionOptions.HiddenDefaultCmd = false
 	root.PersistentFlags().BoolVar(&app.json, "json", false, "print JSON instead of text")
 	root.PersistentFlags().SortFlags = false
-	root.AddCommand(
-		newServe(app),
-		newCluster(app),
-		newDisk(app),
-		newDrill(app),
-		newSettings(app),
-		newTopic(app),
-		newConfig(app),
-		newProduce(app),
-		newConsume(app),
-		newGroup(app),
-		newQueue(app),
-		newTxn(app),
-		newUser(app),
-		newToken(app),
-		newACL(app),
-		newQuota(app),
-		newLag(app),
-		newStalls(app),
-		newClients(app),
-		newTier(app),
-		newSalvage(app),
-		newMirror(app),
-		newDoctor(app),
-		newDump(app),
-		newPerf(app),
-		newPlan(app),
-		newVersion(app),
-	)
+	addGroup(root, "Run a broker or cluster", newServe(app), newCluster(app), newConfig(app), newSettings(app))
+	addGroup(root, "Benchmark, size and test", newPerf(app), newPlan(app), newDrill(app))
+	addGroup(root, "Topics and records", newTopic(app), newProduce(app), newConsume(app), newGroup(app), newQueue(app), newTxn(app))
+	addGroup(root, "Diagnose", newDoctor(app), newLag(app), newStalls(app), newClients(app))
+	addGroup(root, "Store, copy and recover data", newDisk(app), newTier(app), newMirror(app), newSalvage(app), newDump(app))
+	addGroup(root, "Control access", newUser(app), newToken(app), newACL(app), newQuota(app))
+	const other = "Other commands"
+	addGroup(root, other, newVersion(app))
+	root.SetHelpCommandGroupID(other)
+	root.SetCompletionCommandGroupID(other)
 	root.InitDefaultCompletionCmd()
 	if completion, _, err := root.Find([]string{"completion"}); err == nil { // cobra's: for a shell that there is not it shows its help
 		completion.Args = cobra.NoArgs
@@ -129,6 +110,15 @@ errors, 130 interrupted.`,
 	app.complete(root)
 	fitHelp(root)
 	return root
+}
+
+// addGroup adds commands under a heading of the help, which is also the group's id.
+func addGroup(parent *cobra.Command, heading string, commands ...*cobra.Command) {
+	parent.AddGroup(&cobra.Group{ID: heading, Title: heading + ":"})
+	for _, command := range commands {
+		command.GroupID = heading
+	}
+	parent.AddCommand(commands...)
 }
 
 // runs adapts a command's function: whatever it returns becomes a failure with
