@@ -1,6 +1,10 @@
 package stalls
 
-import "ringlog/internal/base/stages"
+import (
+	"slices"
+
+	"ringlog/internal/base/stages"
+)
 
 // Description says what a cause is and what to do about it. Commands and settings are in backquotes.
 type Description struct{ Name, Meaning, Remedy string }
@@ -10,7 +14,7 @@ var Descriptions = [stages.Causes]Description{
 	stages.Unattributed: {"unattributed", "No measurement explains it",
 		"Short waits for a CPU outside the shards, and time that a hypervisor takes, end up here. Check the load and the steal time of the host."},
 	stages.Device: {"device", "The disk was writing or syncing",
-		"Check what else uses the disk, including the background work listed here, and the limits of a cloud volume. `ringlog doctor` measures its fsync."},
+		"Check what else uses the disk, including the background work listed here, and the limits of a cloud volume. `ringlog perf device` measures writes and fsyncs, at full load."},
 	stages.JournalFull: {"journal-full", "The commit journal was full until a trim freed it",
 		"The disk writes segments more slowly than producers fill the journal. Raise `ringlog.journal.bytes` for bursts, or add a disk."},
 	stages.SegmentSpace: {"segment-space", "A segment file was being created, opened or extended",
@@ -75,10 +79,12 @@ func (r Report) Remedies() []Remedy {
 	for _, share := range r.Causes {
 		shares[share.Cause] += share.Share
 	}
+	causes := r.Causes
 	if len(r.Stalls) > 0 && len(r.Stalls[0].Causes) > 0 {
 		shares[r.Stalls[0].Causes[0].Cause] = 1
+		causes = slices.Concat(causes, r.Stalls[0].Causes[:1]) // a pause is not in r.Causes
 	}
-	for _, share := range r.Causes {
+	for _, share := range causes {
 		if d := Describe(share.Cause); shares[d.Name] >= remedyShareMin && d.Remedy != "" {
 			remedies, shares[d.Name] = append(remedies, Remedy{d.Name, d.Meaning, d.Remedy}), 0
 		}

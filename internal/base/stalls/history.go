@@ -27,6 +27,7 @@ type explained struct {
 	partition int32
 	client    string
 	disk      string
+	pause     bool // of the process, instead of a request
 }
 
 func (e *explained) took() time.Duration { return e.to - e.from }
@@ -205,7 +206,7 @@ func (s *stall) describe(node int32, now time.Duration) Stall {
 	r := own.report(node)
 	rank(r.Causes, r.SlowSeconds)
 	described := Stall{At: e.at, AgeSeconds: (now - e.from).Seconds(), Broker: node, Seconds: e.took().Seconds(), Requests: int64(s.requests + 0.5), Topic: e.topic, Partition: e.partition,
-		Client: e.client, Disk: e.disk, Causes: r.Causes, Background: []string{}}
+		Client: e.client, Disk: e.disk, Causes: r.Causes, Background: []string{}, Pause: e.pause}
 	for _, share := range r.Background {
 		described.Background = append(described.Background, share.Work)
 	}

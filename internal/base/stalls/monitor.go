@@ -86,6 +86,9 @@ func (m *Monitor) tick(due, now time.Duration) {
 	if m.waiting.Count > 0 || now-m.throttle.readAt >= throttleInterval {
 		m.throttle.update(now)
 	}
+	if now-due >= thresholdMax {
+		m.addPause(due, now)
+	}
 	if m.waiting.Count > 0 {
 		m.explain(&m.waiting)
 	}
@@ -93,6 +96,19 @@ func (m *Monitor) tick(due, now time.Duration) {
 	if now-m.adjustedAt >= thresholdInterval {
 		m.adjust(now)
 	}
+}
+
+// addPause lists a period in which the process did not run. Requests that arrive meanwhile wait in socket buffers, where
+// nothing times them, so under light load no request shows it. Their number is unknown, so it adds nothing to the sums.
+func (m *Monitor) addPause(from, to time.Duration) {
+	now, wall := stages.Now(), time.Now()
+	m.collector.update(now, wall)
+	a := attribution{at: from, end: to, evidence: &evidence{
+		collected: m.collector.pauses.Between(nil, from, to), throttled: m.throttle.periods.Between(nil, from, to)}}
+	a.advance(to, offShard, stages.CPU)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.history.add(now, &explained{from: from, to: to, at: wall.Add(from - now).UTC(), split: a.split, partition: -1, pause: true}, 0, 0)
 }
 
 func (m *Monitor) explain(slow *stages.Slow) {

@@ -63,6 +63,7 @@ type Stall struct {
 	Disk       string    `json:"disk" about:"data directory"`
 	Causes     []Share   `json:"causes"`
 	Background []string  `json:"background" about:"background work at that time"`
+	Pause      bool      `json:"pause,omitempty" about:"this describes a period in which the broker did not run, instead of a request"`
 }
 
 // Merge combines the reports of several brokers, and keeps the longest stalls up to a limit.

@@ -119,7 +119,7 @@ func TestStallsNameFaultsOfTheDisk(t *testing.T) {
 		t.Errorf("the stall is %+v", stall)
 	}
 	s.run("stalls", `"slow\x1b[0m"`)
-	s.run("stalls", "ringlog doctor")
+	s.run("stalls", "ringlog perf device")
 	s.awaitAdminPage(n, "/ui/latency", "device (")
 	if seconds := s.scrape()[`ringlog_stall_seconds_total{instance="1",job="ringlog",cause="device",follower=""}`]; seconds < stall.Causes[0].Seconds {
 		t.Errorf("the metric has %g s, and one stall %g s", seconds, stall.Causes[0].Seconds)
@@ -178,6 +178,19 @@ func TestStallsNameTheClientAndTheProcess(t *testing.T) {
 			s.exchange(conn, frame)
 		}
 	})
+}
+
+func TestStallsListAPauseBetweenRequests(t *testing.T) {
+	t.Parallel()
+	s, n, _ := newBrokerWithDisks(t, 1, false)
+	s.run("topic create t -p 1", "")
+	send := s.producer("t", 1, 10)
+	s.expectStall("cpu", injected*3/4, func() {
+		send()
+		n.Pause()
+		s.during(n.Resume)
+	})
+	s.awaitAdminPage(n, "/ui/latency", "cpu (")
 }
 
 func TestStallsNameTheFollower(t *testing.T) {
