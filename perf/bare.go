@@ -74,8 +74,10 @@ func Bare(ctx context.Context, options BareOptions) (report Report, err error) {
 	for i := range partitions {
 		partitions[i] = int32(i)
 	}
-	targets := []target{{server.ready.Address, partitions}}
+	targets := []target{{address: server.ready.Address, partitions: partitions}}
+	report.Setup = options.setup(bareDriver)
 	err = generate(ctx, &report, &options.Load, targets, bareVersion, bareTopic, server.ready.PID)
+	report.noteWrapping(options.Server.History, options.Server.FileBytes)
 	return report, err
 }
 

@@ -127,7 +127,9 @@ func (c *bareConnection) answer() {
 	}
 	c.replies.Lock()
 	for _, r := range c.order[:count] {
-		c.replies.bytes = c.layout.appendReply(c.replies.bytes, r.correlation, r.partition, r.base)
+		if c.layout.acks != 0 {
+			c.replies.bytes = c.layout.appendReply(c.replies.bytes, r.correlation, r.partition, r.base)
+		}
 	}
 	c.replies.Unlock()
 	for _, r := range c.order[:count] {

@@ -17,6 +17,7 @@ type bareLayout struct {
 	// replyPartition is the position of the partition, an i32, in the reply.
 	replyPartition int
 	partitions     int
+	acks           int16
 }
 
 func newBareLayout(acks int16, partitions int) *bareLayout {
@@ -27,6 +28,7 @@ func newBareLayout(acks int16, partitions int) *bareLayout {
 		partition:  frameHeaderBytes + firstDifference(first.before, other.before),
 		reply:      first.reply,
 		partitions: partitions,
+		acks:       acks,
 	}
 	l.records = l.partition + 4
 	l.prefix = append(append([]byte(nil), first.header[4:correlationOffset]...), first.before[:l.partition-frameHeaderBytes]...)

@@ -31,8 +31,7 @@ type BareServerOptions struct {
 	Partitions int `json:"partitions"`
 	// Durability is the rule for acknowledgements. Default Durable.
 	Durability Durability `json:"durability"`
-	// Acks as the requests will ask: it decides nothing but is part of how they
-	// are encoded.
+	// Acks as the requests will ask. With 0 the server sends no responses.
 	Acks int16 `json:"acks"`
 	// Connections and Depth bound the frames that are inside the server at a time.
 	Connections int `json:"connections"`

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 // besideRun is one call of Beside.
 type besideRun struct {
 	options *BesideOptions
+	report  *BesideReport
 	cluster *cluster
 	version int16 // of Fetch
 	targets []target
@@ -28,7 +30,7 @@ func Beside(ctx context.Context, options BesideOptions) (BesideReport, error) {
 	if err := options.Validate(); err != nil {
 		return report, err
 	}
-	run := &besideRun{options: &options}
+	run := &besideRun{options: &options, report: &report}
 	var err error
 	if run.cluster, err = newCluster(options.Producer.Brokers, options.Producer.Dial); err != nil {
 		return report, err
@@ -196,6 +198,14 @@ func (r *besideRun) phase(ctx context.Context, tails, scans int) (phase BesidePh
 	scanning.stop()
 	running.Wait()
 	phase.ResidentBytesMax = peak()
+	if err == nil {
+		r.report.Setup = report.Setup
+	}
+	for _, note := range report.Notes {
+		if !slices.Contains(r.report.Notes, note) {
+			r.report.Notes = append(r.report.Notes, note)
+		}
+	}
 	phase.MBPerSecond, phase.AckLatency, phase.Errors, phase.CPU = report.MBPerSecond, report.AckLatency, report.Errors, report.CPU
 	var tailErr, scanErr error
 	phase.TailMBPerSecond, phase.EndToEnd, tailErr = tailing.result(report.Seconds)

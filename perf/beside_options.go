@@ -84,6 +84,7 @@ type BesideReport struct {
 	// Kind is "beside", Parameters are the options with their defaults filled in.
 	Kind        string        `json:"kind"`
 	Parameters  BesideOptions `json:"parameters"`
+	Setup       Setup         `json:"setup,omitzero"`
 	Started     time.Time     `json:"started"`
 	Rounds      []BesideRound `json:"rounds"`
 	Environment Environment   `json:"environment"`

@@ -86,7 +86,7 @@ func (c *cluster) targets(ctx context.Context, topic string) ([]target, error) {
 	var targets []target
 	for _, id := range order {
 		if partitions := led[id]; len(partitions) > 0 {
-			targets = append(targets, target{addresses[id], partitions})
+			targets = append(targets, target{addresses[id], partitions, len(reply.Topics[0].Partitions[0].Replicas)})
 		}
 	}
 	return targets, nil

@@ -173,7 +173,7 @@ func (p *producer) write(ctx context.Context) error {
 			return err
 		}
 		if count = p.budget.take(count, time.Now()); count == 0 {
-			if p.pace != nil && !p.budget.counted {
+			if p.pace != nil {
 				p.unsent = p.pace.count - p.sent.Load()
 			}
 			return nil

@@ -69,6 +69,8 @@ func newReading(ctx context.Context, options ConsumeOptions) (*reading, error) {
 	if r.consumers, err = newConsumers(ctx, c, &r.options, targets, version); err != nil {
 		r.close()
 	}
+	r.report.Setup = Setup{Driver: rawDriver, Connections: len(r.consumers)}
+	r.report.Setup.addTargets(targets)
 	return r, err
 }
 
@@ -108,7 +110,7 @@ func (r *reading) run(ctx context.Context, latency *hdrhistogram.Histogram) (Rep
 	}
 	err := group.Wait()
 	report.CPU = meter.Stop()
-	gatherConsumers(report, r.consumers, latency, time.Since(start))
+	gatherConsumers(report, &r.options, r.consumers, latency, start)
 	if ctx.Err() != nil {
 		return *report, context.Cause(ctx)
 	}
@@ -138,6 +140,9 @@ type consumer struct {
 	requests, records, bytes int64
 	errors                   map[string]int64
 	latency                  *hdrhistogram.Histogram
+	lastRecord               time.Time
+	codec                    string // as in Setup
+	unstamped                bool   // a latency was taken from a record's timestamp
 }
 
 // newConsumers opens the connections of each target, at most one per partition.
@@ -329,6 +334,11 @@ func (c *consumer) walk(cursor *cursor, b []byte) (records int64, err error) {
 		if next <= cursor.offset {
 			continue
 		}
+		if batch.Control() { // a transaction marker is not a record
+			cursor.offset = next
+			continue
+		}
+		c.lastRecord, c.codec = now, mergeCodecs(c.codec, batch.Codec().String())
 		skipped := max(0, cursor.offset-batch.BaseOffset())
 		count := max(0, int64(batch.RecordCount())-skipped)
 		records += count
@@ -341,7 +351,7 @@ func (c *consumer) walk(cursor *cursor, b []byte) (records int64, err error) {
 		if c.options.EndToEnd {
 			since, stamped := stampOf(batch)
 			if !stamped {
-				since = time.UnixMilli(batch.MaxTimestamp())
+				since, c.unstamped = time.UnixMilli(batch.MaxTimestamp()), true
 			}
 			RecordLatency(c.latency, now.Sub(since), 1)
 		}
@@ -350,8 +360,11 @@ func (c *consumer) walk(cursor *cursor, b []byte) (records int64, err error) {
 }
 
 // gatherConsumers adds up what the consumers did.
-func gatherConsumers(report *Report, consumers []*consumer, latency *hdrhistogram.Histogram, elapsed time.Duration) {
+func gatherConsumers(report *Report, o *ConsumeOptions, consumers []*consumer, latency *hdrhistogram.Histogram, start time.Time) {
+	elapsed, lastRecord, unstamped := time.Since(start), time.Duration(0), false
 	for _, c := range consumers {
+		lastRecord, unstamped = max(lastRecord, c.lastRecord.Sub(start)), unstamped || c.unstamped
+		report.Setup.Codec = mergeCodecs(report.Setup.Codec, c.codec)
 		report.Requests += c.requests
 		report.Records += c.records
 		report.Bytes += c.bytes
@@ -364,7 +377,8 @@ func gatherConsumers(report *Report, consumers []*consumer, latency *hdrhistogra
 		}
 	}
 	report.AckLatency = Summarise(latency)
-	report.setRates(elapsed)
+	report.finishConsuming(o, lastRecord, elapsed)
+	report.noteIf(unstamped, "some latencies are from record timestamps, which perf produce sets to the start of its run: give it --stamp")
 }
 
 // cursors asks the leader of its partitions where they begin and end.

@@ -50,6 +50,7 @@ type cpuTimes struct {
 	at           time.Time
 	user, system time.Duration // this process
 	server       [2]time.Duration
+	serverKnown  bool
 	machine      time.Duration // all processes, interrupts included
 	stolen       time.Duration
 }
@@ -75,7 +76,7 @@ func (m *CPUMeter) read() cpuTimes {
 	}
 	if m.serverPID != 0 {
 		if stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", m.serverPID)); err == nil {
-			t.server = parseProcessStat(string(stat))
+			t.server, t.serverKnown = parseProcessStat(string(stat)), true
 		}
 	}
 	if stat, err := os.ReadFile("/proc/stat"); err == nil {
@@ -94,7 +95,7 @@ func (m *CPUMeter) Stop() CPU {
 	percent := func(used time.Duration) float64 { return 100 * float64(used) / float64(elapsed) }
 	c := CPU{User: percent(end.user - m.start.user), System: percent(end.system - m.start.system)}
 	others := percent(end.machine-m.start.machine) - c.User - c.System
-	if m.serverPID != 0 {
+	if m.start.serverKnown && end.serverKnown {
 		c.Server = &ProcessCPU{User: percent(end.server[0] - m.start.server[0]), System: percent(end.server[1] - m.start.server[1])}
 		others -= c.Server.User + c.Server.System
 	}

@@ -183,6 +183,9 @@ func runDevice(ctx context.Context, o *DeviceOptions, report *Report) (err error
 	report.Bytes = run.done * int64(o.ChunkBytes)
 	report.AckLatency = Summarise(run.latency)
 	report.setRates(time.Since(start))
+	report.noteWrapping(o.History, run.fileBytes*int64(o.Files))
+	report.noteIf(o.Flush == FlushEach && o.Files < o.Depth,
+		fmt.Sprintf("the depth was %d instead of %d, because --flush each allows one write per file; raise --files", o.Files, o.Depth))
 	return err
 }
 

@@ -161,6 +161,7 @@ func buildBatch(load *Load, nowMillis int64) (batch []byte, records int, err err
 	}
 	random := rand.New(rand.NewPCG(1, 2))
 	value := make([]byte, load.RecordBytes)
+	recordsMax := load.batchRecordsMax()
 	var builder record.Builder
 	builder.Reset(record.BuilderOptions{Codec: codec})
 	for {
@@ -181,7 +182,7 @@ func buildBatch(load *Load, nowMillis int64) (batch []byte, records int, err err
 		before := builder.PlainBytes()
 		builder.Append(nowMillis, nil, value)
 		size := builder.PlainBytes()
-		if records++; size+(size-before) > load.BatchBytes {
+		if records++; size+(size-before) > load.BatchBytes || records == recordsMax {
 			break
 		}
 	}

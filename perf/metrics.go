@@ -59,8 +59,8 @@ func (r *metricsReader) begin(ctx context.Context) error {
 }
 
 // end looks again and adds what happened since begin to the report: nothing when nobody answered, or
-// somebody who has not got the bytes that the run sent.
-func (r *metricsReader) end(ctx context.Context, report *Report) error {
+// somebody who has not got the bytes that the run sent. allStored says that the broker must have appended report.Bytes by now.
+func (r *metricsReader) end(ctx context.Context, report *Report, allStored bool) error {
 	if r.before == nil {
 		return nil
 	}
@@ -75,7 +75,7 @@ func (r *metricsReader) end(ctx context.Context, report *Report) error {
 		return err
 	}
 	engine := after.Since(r.before, report.Seconds)
-	if engine.AppendBytes < report.Bytes {
+	if engine.AppendBytes < report.Bytes && (allStored || engine.AppendBytes == 0) {
 		if r.guessed {
 			return nil
 		}

@@ -27,12 +27,16 @@ type nativeConsumer struct {
 	initialEnds []int64 // by partition
 	offsets     map[client.TopicPartition]int64
 	progressed  time.Time
+	stamps      map[int32]batchStamp // the latest of each partition
 }
+
+// batchStamp also applies to the following records with the same timestamp: Produce stamps only the first record of a batch.
+type batchStamp struct{ timestamp, due time.Time }
 
 // ConsumeNative is Consume through package client. options.Brokers are native addresses.
 func ConsumeNative(ctx context.Context, options ConsumeOptions) (Report, error) {
 	options.EnsureDefaults()
-	report := Report{Kind: "consume", Parameters: options, Environment: CurrentEnvironment(), Notes: []string{nativeNote}}
+	report := Report{Kind: "consume", Parameters: options, Environment: CurrentEnvironment(), Setup: Setup{Driver: nativeDriver}, Notes: []string{nativeNote}}
 	if err := options.Validate(); err != nil {
 		return report, err
 	}
@@ -68,7 +72,7 @@ func ConsumeNative(ctx context.Context, options ConsumeOptions) (Report, error) 
 		err = context.Cause(ctx)
 	}
 	report.CPU = meter.Stop()
-	gatherConsumers(&report, counters, NewHistogram(), time.Since(report.Started))
+	gatherConsumers(&report, &options, counters, NewHistogram(), report.Started)
 	return report, err
 }
 
@@ -87,7 +91,8 @@ func newNativeConsumers(ctx context.Context, c *client.Client, o *ConsumeOptions
 		for partition := i; partition < len(ends); partition += o.Connections {
 			config.Partitions[client.TopicPartition{Topic: o.Topic, Partition: int32(partition)}] = from
 		}
-		r := &nativeConsumer{consumer: consumer{options: o, latency: NewHistogram()}, cursors: map[client.TopicPartition]cursor{}, initialEnds: initialEnds, cluster: c}
+		r := &nativeConsumer{consumer: consumer{options: o, latency: NewHistogram()}, cursors: map[client.TopicPartition]cursor{}, initialEnds: initialEnds, cluster: c,
+			stamps: map[int32]batchStamp{}}
 		if r.client, err = c.NewConsumer(ctx, config); err != nil {
 			return nil, err
 		}
@@ -175,13 +180,22 @@ func (r *nativeConsumer) measure(records []client.Record) {
 	r.requests++
 	r.records += int64(len(records))
 	now := time.Now()
+	if len(records) > 0 {
+		r.lastRecord = now
+	}
 	for i := range records {
 		value, since := records[i].Value, records[i].Timestamp
 		if r.bytes += int64(len(value)); !r.options.EndToEnd {
 			continue
 		}
+		at := records[i].Partition
 		if len(value) >= stampBytes && string(value[:len(stampMark)]) == stampMark {
 			since = time.UnixMicro(int64(binary.BigEndian.Uint64(value[len(stampMark):])))
+			r.stamps[at] = batchStamp{records[i].Timestamp, since}
+		} else if last := r.stamps[at]; last.timestamp.Equal(since) {
+			since = last.due
+		} else {
+			r.unstamped = true
 		}
 		RecordLatency(r.latency, now.Sub(since), 1)
 	}

@@ -51,20 +51,24 @@ func ProduceNative(ctx context.Context, options ProduceOptions) (Report, error) 
 	if err := generateNative(ctx, c, &options, &report); err != nil {
 		return report, err
 	}
-	err = metrics.end(ctx, &report)
+	err = metrics.end(ctx, &report, options.Acks != 0 && options.Codec == "none")
 	return report, err
 }
 
 func prepareNativeTopic(ctx context.Context, c *client.Client, o *ProduceOptions, report *Report) error {
+	report.Setup = o.setup(nativeDriver)
 	_, err := c.DescribeTopic(ctx, o.Topic)
 	if err == nil {
+		report.Setup.Durability = ""
 		report.Notes = append(report.Notes, "the topic exists, so its own flush.messages decides the durability")
 	} else if errors.Is(err, client.ErrUnknownTopic) && !o.NoCreate {
 		err = c.CreateTopic(ctx, o.Topic, client.TopicConfig{Partitions: int32(o.Partitions), ReplicationFactor: o.ReplicationFactor,
 			Configs: map[string]string{"flush.messages": o.Durability.flushMessages()}})
 	}
 	if err == nil {
-		_, err = c.Offsets(ctx, o.Topic, client.Latest()) // waits for the leaders
+		var ends []int64
+		ends, err = c.Offsets(ctx, o.Topic, client.Latest()) // waits for the leaders
+		report.Setup.Partitions = len(ends)
 	}
 	return err
 }
@@ -91,20 +95,24 @@ func generateNative(ctx context.Context, c *client.Client, o *ProduceOptions, re
 	windows := startWindows(&o.Load, producers, o.ServerPID, report.Started)
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
-	group, ctx := errgroup.WithContext(ctx)
+	group, sending := errgroup.WithContext(ctx)
 	var flows []watchdog.Progress
 	for i := range senders {
 		flows = append(flows, senders[i].progress)
 		group.Go(func() error {
 			defer senders[i].finished.Store(true)
-			return errors.Join(senders[i].send(ctx), senders[i].client.Close(ctx))
+			return errors.Join(senders[i].send(sending), senders[i].client.Close(sending))
 		})
 	}
 	defer watchdog.Start(o.Timeout, fail, flows...)()
-	err = group.Wait()
+	if err = group.Wait(); err != nil {
+		fail(err)
+	}
+	scheduled := o.awaitSchedule(ctx, report.Started, 1)
 	report.CPU = meter.Stop()
 	windows.finish()
 	gather(report, producers, report.Started)
+	report.finishProducing(&o.Load, scheduled)
 	if cause := context.Cause(ctx); errors.Is(cause, watchdog.ErrTimeout) {
 		return cause
 	}
@@ -118,7 +126,9 @@ func (p *nativeProducer) progress() (completed int64, waiting bool) {
 }
 
 func (p *nativeProducer) open(ctx context.Context, c *client.Client, o *ProduceOptions) error {
-	batch, _, err := buildBatch(&o.Load, 0)
+	unpaced := o.Load
+	unpaced.Rate = 0 // a full batch of different values, because the client does its own batching
+	batch, _, err := buildBatch(&unpaced, 0)
 	if err != nil {
 		return err
 	}
@@ -140,7 +150,7 @@ func (p *nativeProducer) send(ctx context.Context) error {
 	for n := int64(0); p.pace == nil || n < p.pace.count; n++ {
 		since := time.Now()
 		if p.budget.take(1, since) == 0 {
-			if p.pace != nil && !p.budget.counted {
+			if p.pace != nil {
 				p.unsent = p.pace.count - n
 			}
 			break

@@ -60,7 +60,7 @@ type Load struct {
 	// Codec is none, gzip, snappy, lz4 or zstd. Default none.
 	Codec string `json:"codec"`
 	// Rate is records per second, all connections together; 0 is a closed loop
-	// at the maximum.
+	// at the maximum. A batch holds at most the records that are due in 10 ms.
 	Rate float64 `json:"rate,omitempty"`
 	// Stamp puts into each batch when it was due, for EndToEnd of Consume. It
 	// needs records of 16 bytes and no codec.

@@ -29,6 +29,10 @@ func Produce(ctx context.Context, options ProduceOptions) (Report, error) {
 			return report, err
 		}
 	}
+	report.Setup = options.setup(rawDriver)
+	if unproven := options.NoCreate || len(report.Notes) > 0; unproven {
+		report.Setup.Durability = ""
+	}
 	targets, err := c.settledTargets(ctx, options.Topic)
 	if err != nil {
 		return report, err
@@ -40,6 +44,6 @@ func Produce(ctx context.Context, options ProduceOptions) (Report, error) {
 	if err := generate(ctx, &report, &options.Load, targets, version, options.Topic, options.ServerPID); err != nil {
 		return report, err
 	}
-	err = metrics.end(ctx, &report)
+	err = metrics.end(ctx, &report, options.Acks != 0)
 	return report, err
 }

@@ -19,9 +19,10 @@ type Report struct {
 	// options of the run with their defaults filled in.
 	Kind       string `json:"kind"`
 	Parameters any    `json:"parameters"`
+	Setup      Setup  `json:"setup,omitzero"`
 
 	Started time.Time `json:"started"`
-	// Seconds is the time from the first send to the last reply.
+	// Seconds is the time from the first send to the last reply, or to the end of an open loop's schedule if that is later.
 	Seconds  float64 `json:"seconds"`
 	Requests int64   `json:"requests"`
 	Records  int64   `json:"records"`

@@ -14,6 +14,7 @@ import (
 type target struct {
 	address    string
 	partitions []int32
+	replicas   int // of the topic; 0 if unknown
 }
 
 // generate runs a load against targets and fills in the report's figures.
@@ -40,6 +41,8 @@ func generate(ctx context.Context, report *Report, load *Load, targets []target,
 	if err != nil {
 		return err
 	}
+	report.Setup.addTargets(targets)
+	report.Setup.Connections, report.Setup.BatchRecords = len(producers), records
 	report.Started = time.Now()
 	meter := StartCPUMeter(serverPID)
 	if load.Observer != nil {
@@ -64,15 +67,16 @@ func generate(ctx context.Context, report *Report, load *Load, targets []target,
 		defer stop()
 	}
 	defer watchdog.Start(load.Timeout, fail, flows...)()
-	err = group.Wait()
+	if err = group.Wait(); err != nil {
+		fail(err)
+	}
+	scheduled := load.awaitSchedule(ctx, start, records)
 	report.CPU = meter.Stop()
 	windows.finish()
 	gather(report, producers, start)
+	report.finishProducing(load, scheduled)
 	if err != nil {
-		if ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		return err
+		return context.Cause(ctx)
 	}
 	return report.failure()
 }
@@ -115,9 +119,9 @@ func schedule(producers []*producer, load *Load, records int, start time.Time) {
 			b.deadline = b.deadline.Add(openLoopPatience)
 		}
 	}
-	if load.Count > 0 {
+	if load.Count > 0 && load.Rate == 0 {
 		b.counted = true
-		b.remaining.Store((load.Count + int64(records) - 1) / int64(records))
+		b.remaining.Store(load.countedRequests(records))
 	}
 	for i, p := range producers {
 		p.budget = b
@@ -125,6 +129,14 @@ func schedule(producers []*producer, load *Load, records int, start time.Time) {
 			perConnection := load.Rate / float64(len(producers)) / float64(records)
 			interval := time.Duration(min(max(float64(time.Second)/perConnection, 1), float64(24*time.Hour)))
 			p.pace = newPace(start, interval, i, len(producers), load.Duration)
+			if load.Count > 0 { // the connections take turns
+				requests, connections := load.countedRequests(records), int64(len(producers))
+				share := requests / connections
+				if int64(i) < requests%connections {
+					share++
+				}
+				p.pace.count = min(p.pace.count, share)
+			}
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,15 +50,15 @@ func loadFlags(command *cobra.Command, load *perf.Load) {
 	flags.SortFlags = false
 	flags.IntVar(&load.RecordBytes, "record-bytes", load.RecordBytes, "size of a record's value, in `bytes`")
 	flags.IntVar(&load.BatchBytes, "batch-bytes", load.BatchBytes, "largest batch before compression, in `bytes`")
-	flags.IntVar(&load.Connections, "connections", load.Connections, "`number` of connections")
+	flags.IntVar(&load.Connections, "connections", load.Connections, "`number` of connections, at least one for each leader")
 	flags.IntVar(&load.Partitions, "partitions", load.Partitions, "`number` of partitions if the topic is created")
 	flags.IntVar(&load.Depth, "depth", load.Depth, "`number` of requests in flight on each connection")
 	flags.StringVar((*string)(&load.Durability), "durability", string(load.Durability), durabilityUsage)
 	flags.StringVar(&load.Codec, "codec", load.Codec, "`compression`: none, gzip, snappy, lz4 or zstd")
-	flags.Float64Var(&load.Rate, "rate", 0, "`records` per second over all connections (open loop); 0 is unlimited")
+	flags.Float64Var(&load.Rate, "rate", 0, "`records` per second over all connections (open loop), in batches of at most 10 ms of records; 0 is unlimited")
 	flags.DurationVar(&load.Duration, "duration", load.Duration, "how long to measure")
 	flags.DurationVar(&load.Interval, "interval", 0, "print a line every `interval`; with --json, the output is JSON Lines")
-	flags.Int64Var(&load.Count, "count", 0, "stop after this many `records`, rounded up to whole batches, or after --duration")
+	flags.Int64Var(&load.Count, "count", 0, "stop after this many `records`, rounded up to whole batches, or after --duration unless that is 0")
 }
 
 func newPerfProduce(app *application) *cobra.Command {
@@ -71,7 +72,10 @@ func newPerfProduce(app *application) *cobra.Command {
 		Short: "Measure produce throughput and latency",
 		Long: `Produce to the leaders of a topic and measure throughput and latency. The topic is created if it
 does not exist. Without --rate, each connection keeps --depth requests in flight (closed loop).
-With --rate, latency is measured from each request's scheduled time (open loop).`,
+With --rate, latency is measured from each request's scheduled time (open loop).
+
+Bytes are those of batches after compression. With the native protocol they are record values, and
+--connections counts producers, which each buffer --depth batches.`,
 		Example: `  ringlog perf produce --connections 16 --partitions 12 --duration 30s
   ringlog perf produce --rate 50000 --record-bytes 200
   ringlog perf produce --durability written`,
@@ -79,6 +83,7 @@ With --rate, latency is measured from each request's scheduled time (open loop).
 	}
 	app.clientFlags(command)
 	flags := command.Flags()
+	flags.Lookup("timeout").Usage = stallTimeoutUsage
 	flags.StringVar(&options.Topic, "topic", "", "`topic` to send to (default perf-DURABILITY-PARTITIONS)")
 	protocol.addProtocolFlags(command)
 	loadFlags(command, &options.Load)
@@ -86,9 +91,9 @@ With --rate, latency is measured from each request's scheduled time (open loop).
 	flags.BoolVar(&options.Stamp, "stamp", false, "embed the scheduled send time in each batch, for perf consume --end-to-end")
 	flags.StringVar(&acks, "acks", "all", "required `acks`: all, leader or none")
 	flags.IntVar(&options.ServerPID, "server-pid", 0, "process `id` of a broker on this machine, to report its CPU too")
-	flags.StringVar(&options.MetricsURL, "metrics", "", "`URL` of the broker's metrics, for the causes of stalls and storage engine statistics, or off (default: the default admin address of a local broker; the statistics then need --json)")
+	flags.StringVar(&options.MetricsURL, "metrics", "", "`URL` of the broker's metrics, for the causes of stalls and storage engine statistics, or off (default: the default admin address of a local broker on port 9092; the statistics then need --json)")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) (err error) {
-		if err := topicGiven(command, topics, &options.Topic); err != nil {
+		if err := cmp.Or(topicGiven(command, topics, &options.Topic), checkLoadFlags(command, &options.Load), checkServerProcess(options.ServerPID)); err != nil {
 			return err
 		}
 		if options.Acks, err = acksNamed(acks); err != nil {
@@ -134,9 +139,9 @@ func newPerfConsume(app *application) *cobra.Command {
 		Use:   "consume [TOPIC]",
 		Short: "Measure consume throughput",
 		Long: `Consume a topic at maximum speed. Without --duration or --count, stop at the end offsets that the
-partitions had at startup.`,
+partitions had at startup. With either, wait for new records.`,
 		Example: `  ringlog perf consume perf-durable-1
-  ringlog perf consume orders --connections 3 --end-to-end --duration 10s`,
+  ringlog perf consume orders --from -1 --end-to-end --duration 10s`,
 		Args: atMost("TOPIC"),
 	}
 	app.clientFlags(command)
@@ -144,17 +149,17 @@ partitions had at startup.`,
 	flags := command.Flags()
 	flags.StringVar(&options.Topic, "topic", options.Topic, "`topic` to read")
 	protocol.addProtocolFlags(command)
-	flags.IntVar(&options.Connections, "connections", options.Connections, "`number` of connections, at most one for each partition")
+	flags.IntVar(&options.Connections, "connections", options.Connections, "`number` of connections, divided evenly among the leaders, at most one for each partition")
 	flags.IntVar(&options.Depth, "depth", options.Depth, "`number` of fetches in flight on each connection, each for different partitions")
 	flags.IntVar(&options.FetchBytesMax, "fetch-bytes", options.FetchBytesMax, "maximum response size, in `bytes`")
 	flags.Int64Var(&options.FromOffset, "from", options.FromOffset, "`offset` where each partition starts; -2 is its earliest, -1 its end")
 	flags.BoolVar(&options.Repeat, "repeat", false, "read the existing records repeatedly, until --duration or --count")
 	flags.DurationVar(&options.Duration, "duration", 0, "how long to measure")
-	flags.Int64Var(&options.Count, "count", 0, "stop after this many `records`")
+	flags.Int64Var(&options.Count, "count", 0, "stop after this many `records`, rounded up to whole responses")
 	flags.BoolVar(&options.EndToEnd, "end-to-end", false, "measure latency from each batch's scheduled time (perf produce --stamp) or maximum timestamp; needs a running producer")
 	flags.IntVar(&options.ServerPID, "server-pid", 0, "process `id` of a broker on this machine, to report its CPU too")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) error {
-		if err := topicGiven(command, topics, &options.Topic); err != nil {
+		if err := cmp.Or(topicGiven(command, topics, &options.Topic), checkServerProcess(options.ServerPID)); err != nil {
 			return err
 		}
 		options.Brokers, options.Timeout = app.brokerList(), app.timeout

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ringlog/internal/bench/lab"
 	"ringlog/perf"
 )
 
@@ -36,6 +38,7 @@ idle connection is the growth in RSS while the first round opens them.`,
 	}
 	app.clientFlags(command)
 	flags := command.Flags()
+	flags.Lookup("timeout").Usage = stallTimeoutUsage
 	flags.IntVar(&options.Idle, "idle", 0, "`number` of idle connections")
 	flags.IntVar(&options.Tails, "tails", 0, "`number` of consumers at the end")
 	flags.IntVar(&options.Scans, "scans", 0, "`number` of consumers that read everything")
@@ -45,6 +48,7 @@ idle connection is the growth in RSS while the first round opens them.`,
 	flags.IntVar(&options.Rounds, "rounds", 1, "`number` of times that both phases are measured; the medians are printed")
 	flags.StringVar(&options.Producer.Topic, "topic", "", "`topic` to send to and to read (default perf-DURABILITY-PARTITIONS)")
 	loadFlags(command, &options.Producer.Load)
+	flags.Lookup("duration").Usage = "how long to measure each phase"
 	for _, name := range []string{"count", "interval"} {
 		_ = flags.MarkHidden(name) // fails only for a flag that is not there
 	}
@@ -54,6 +58,13 @@ idle connection is the growth in RSS while the first round opens them.`,
 	command.RunE = app.runs(func(ctx context.Context, _ []string) (err error) {
 		if options.Producer.Acks, err = acksNamed(acks); err != nil {
 			return err
+		}
+		if err := cmp.Or(rejectZero(command, "rounds", "duration"), checkLoadFlags(command, &options.Producer.Load), checkServerProcess(options.Producer.ServerPID)); err != nil {
+			return err
+		}
+		options.Settle = keepZero(options.Settle)
+		if flags.Changed("history-bytes") {
+			options.HistoryBytes = cmp.Or(options.HistoryBytes, 1) // 0 would select the default
 		}
 		options.Producer.Brokers = app.brokerList()
 		options.Producer.Dial, options.Producer.Timeout = app.perfDialer(true), app.stallTimeout()
@@ -73,6 +84,9 @@ idle connection is the growth in RSS while the first round opens them.`,
 		}
 		report, err := perf.Beside(ctx, options)
 		done()
+		if flags.Changed("interval") {
+			report.Notes = append(report.Notes, "--interval has no effect on this command")
+		}
 		if len(report.Rounds) > 0 || err == nil {
 			if printErr := app.print(report, func() { printBeside(app.output, report) }); err == nil {
 				err = printErr
@@ -88,7 +102,8 @@ func printBeside(output io.Writer, report perf.BesideReport) {
 	o := report.Parameters
 	fmt.Fprintf(output, "beside: %d rounds of %v alone and %v beside %d idle, %d tails, %d scans, %d stuck\n",
 		len(report.Rounds), o.Producer.Duration, o.Producer.Duration, o.Idle, o.Tails, o.Scans, o.Stuck)
-	rows := [][]string{{"", "MB/s", "p50", "p99", "p99.9", "tails MB/s", "end to end p50", "p99", "scans MB/s", "server CPU", "RSS MB", "peak"}}
+	fmt.Fprintf(output, "setup: %s\n", describeSetup(report.Setup))
+	rows := [][]string{{"", "MB/s", "p50", "p99", "p99.9", "tails MB/s", "end to end p50", "p99", "scans MB/s", "server CPU %", "RSS MB", "peak"}}
 	for _, phase := range []struct {
 		name string
 		of   func(perf.BesideRound) perf.BesidePhase
@@ -103,10 +118,10 @@ func printBeside(output io.Writer, report perf.BesideReport) {
 		rows = append(rows, besideRow(phase.name, phases))
 	}
 	table(output, rows)
-	for _, round := range report.Rounds {
+	for i, round := range report.Rounds {
 		if idle := round.Idle; idle != nil {
 			fmt.Fprintf(output, "idle: %s connections opened in %.1f s", grouped(float64(idle.Connections)), idle.OpenSeconds)
-			if idle.ResidentBytesBefore > 0 {
+			if i == 0 && idle.ResidentBytesBefore > 0 { // later rounds reuse that memory
 				fmt.Fprintf(output, ", %s bytes of the server's memory each (%s to %s)", grouped(idle.BytesPerConnection),
 					grouped(float64(idle.ResidentBytesBefore)), grouped(float64(idle.ResidentBytesAfter)))
 			}
@@ -136,12 +151,11 @@ func besideRow(name string, phases []perf.BesidePhase) []string {
 		for _, phase := range phases {
 			all = append(all, figure(phase))
 		}
-		slices.Sort(all)
-		return all[len(all)/2]
+		return lab.Median(all)
 	}
 	number := func(figure func(perf.BesidePhase) float64) string {
 		if m := median(figure); m > 0 {
-			return fmt.Sprintf("%.1f", m)
+			return tenths(m)
 		}
 		return "-"
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/spf13/cobra"
@@ -27,6 +28,8 @@ in a separate process and uses temporary files in --data-dir.`,
 	}
 	loadFlags(command, &options.Load)
 	flags := command.Flags()
+	flags.Lookup("partitions").Usage = "`number` of partitions, each a file"
+	flags.Lookup("connections").Usage = "`number` of connections"
 	flags.StringVar(&acks, "acks", "all", "required `acks`: all, leader or none")
 	flags.StringVar(&options.Server.DataDir, "data-dir", "./data", "`directory` on the disk to measure")
 	flags.StringVar(&options.Server.Disk, "io", "auto", "I/O `backend`: auto, uring, portable or, if built with that tag, giouring")
@@ -39,6 +42,9 @@ in a separate process and uses temporary files in --data-dir.`,
 			return perf.ServeBare(ctx, app.input, app.output)
 		}
 		if options.Acks, err = acksNamed(acks); err != nil {
+			return err
+		}
+		if err := cmp.Or(checkLoadFlags(command, &options.Load), rejectZero(command, "file-bytes")); err != nil {
 			return err
 		}
 		options.Server.History = perf.History(history)

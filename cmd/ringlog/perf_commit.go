@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -59,13 +60,16 @@ Latency is from submission to acknowledgement.`,
 	flags.BoolVar(&options.Prewrite, "prewrite", false, "zero-fill preallocated space")
 	flags.BoolVar(&overlap, "overlap", true, "let a baseline write the next commit during an fsync")
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
-		options.Serial = !overlap
+		if err := rejectZero(command, "partitions", "record-bytes", "depth", "groups", "in-flight-bytes", "duration", "journal-bytes", "file-bytes"); err != nil {
+			return err
+		}
+		options.Serial, options.WarmUp = !overlap, keepZero(options.WarmUp)
 		options.EnsureDefaults()
 		if err := options.Validate(); err != nil {
 			return usageErrorf("%w", err)
 		}
 		if !app.json {
-			fmt.Fprintf(app.errorOutput, "initialising files and journal, then running for %s\n", options.WarmUp+options.Duration)
+			fmt.Fprintf(app.errorOutput, "initialising files and journal, then running for %s\n", (options.WarmUp + options.Duration).Round(time.Microsecond))
 		}
 		done := app.progress("commit", options.WarmUp+options.Duration)
 		report, err := commit.Run(ctx, options)
@@ -73,17 +77,46 @@ Latency is from submission to acknowledgement.`,
 		if err != nil {
 			return err
 		}
+		for _, name := range unusedCommitFlags(options) {
+			if flags.Changed(name) {
+				report.Notes = append(report.Notes, fmt.Sprintf("--%s has no effect on %s", name, commitDriver(options)))
+			}
+		}
 		return app.print(report, func() { printCommit(app.output, report) })
 	})
 	return command
+}
+
+// unusedCommitFlags lists the flags that do not apply to the measured system.
+func unusedCommitFlags(o commit.Options) (names []string) {
+	if o.System != commit.Engine {
+		names = append(names, "shards", "segment-bytes", "tail-bytes", "prewrite")
+	}
+	if o.System == commit.Engine || o.System == commit.Direct {
+		names = append(names, "overlap")
+	}
+	if o.System != commit.Journal && o.Way != commit.Auto {
+		names = append(names, "journal-bytes")
+	}
+	return names
+}
+
+func commitDriver(o commit.Options) string {
+	if o.System == commit.Engine {
+		return fmt.Sprintf("engine (way %s)", o.Way)
+	}
+	return fmt.Sprintf("%s (baseline)", o.System)
 }
 
 // printCommit writes a report for people.
 func printCommit(output io.Writer, r commit.Report) {
 	fmt.Fprintf(output, "commit, %s: %.1f s, %s partitions, %s appends of %s bytes in flight\n", r.Parameters.System, r.Seconds,
 		grouped(float64(r.Parameters.Partitions)), grouped(float64(r.AppendsInFlight)), grouped(float64(r.BatchBytes)))
+	fmt.Fprintf(output, "  setup       driver %s, %s, codec none\n", commitDriver(r.Parameters), durabilityLabels[r.Parameters.Durability])
 	fmt.Fprintf(output, "  throughput  %s appends/s, %.1f MB/s\n", grouped(r.AppendsPerSecond), r.MBPerSecond)
-	fmt.Fprintf(output, "  first third %s appends/s, last third %s\n", grouped(r.FirstThird), grouped(r.LastThird))
+	if r.LastThird > 0 { // or the run ended early
+		fmt.Fprintf(output, "  first third %s appends/s, last third %s\n", grouped(r.FirstThird), grouped(r.LastThird))
+	}
 	if r.Commits > 0 {
 		fmt.Fprintf(output, "  commits     %s/s, of %s appends and %s bytes\n", grouped(r.CommitsPerSecond), grouped(r.AppendsPerCommit), grouped(r.BytesPerCommit))
 	}
@@ -94,7 +127,11 @@ func printCommit(output io.Writer, r commit.Report) {
 	if r.EngineRun != nil {
 		printEngine(output, r.EngineRun)
 	}
-	fmt.Fprintf(output, "  written     %.2f bytes for each byte appended, %.2f by the kernel's count\n", r.Amplification, r.ProcessAmplification)
+	fmt.Fprintf(output, "  written     %.2f bytes for each byte appended", r.Amplification)
+	if r.ProcessWriteBytes > 0 { // not every file system counts
+		fmt.Fprintf(output, ", %.2f by the kernel's count", r.ProcessAmplification)
+	}
+	fmt.Fprintln(output)
 	fmt.Fprintf(output, "  memory      %s bytes resident at most, tails %s\n", grouped(float64(r.ResidentBytesMax)), grouped(float64(r.TailBytesUsed)))
 	fmt.Fprintf(output, "  CPU         %.0f %%, others %.0f %% (of one core; there are %d)\n",
 		r.CPU.User+r.CPU.System, r.CPU.Foreign, r.Environment.Cores)

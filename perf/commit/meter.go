@@ -55,7 +55,7 @@ func (m *meter) answered(at, since time.Time, appends int) {
 	case m.ended:
 		return
 	case m.from.IsZero():
-		if !at.Before(m.warm) { // this answer is where counting begins
+		if halfFull := m.total*m.batchBytes >= m.bytesMax/2; halfFull || !at.Before(m.warm) { // this answer is where counting begins
 			m.from, m.start, m.cpu = at, m.snapshot(), perf.StartCPUMeter(0)
 		}
 		return
@@ -96,6 +96,9 @@ func (m *meter) fill(r *Report) {
 	r.ProcessAmplification = per(r.ProcessWriteBytes, float64(r.Bytes))
 	r.CPU = m.used
 	r.ResidentBytesMax = perf.ProcessFigure("/proc/self/status", "VmHWM:") << 10
+	if m.from.Before(m.warm) {
+		r.Notes = append(r.Notes, "the warm-up was cut short: it used half of the space for files")
+	}
 	if m.cut {
 		r.Notes = append(r.Notes, "ended early: the space for files was used up")
 	}
