@@ -132,7 +132,9 @@ func (p *producer) run(ctx context.Context, start time.Time) error {
 			return ErrOverloaded
 		}
 		s.key, s.value = p.payloads.key(s.key), p.payloads.value(s.value)
-		stamp(s.value, s.since)
+		if p.PayloadFile == "" || p.Groups > 0 {
+			stamp(s.value, s.since)
+		}
 		if s.since.After(now) {
 			if err := p.pacer.Wait(ctx, s.since); err != nil {
 				return err

@@ -37,13 +37,13 @@ func TestOpenMessagingTranslation(t *testing.T) {
 	if again, err := parse("copy.toml", []byte(got.TOML()), nil); err != nil || changedKeys(got, again) != nil {
 		t.Error(err, changedKeys(got, again))
 	}
-	if w, err := parse("pipe", []byte(ombBase+"useRandomizedPayloads: true\nrandomBytesRatio: 0.25"), nil); err != nil || w.Compressibility != 0.75 {
+	if w, err := parse("pipe", []byte(ombBase+"useRandomizedPayloads: true\nrandomBytesRatio:\u00a00.25\n```"), nil); err != nil || w.Compressibility != 0.75 {
 		t.Error(err, w.Compressibility)
 	}
 }
 
 func TestOpenMessagingErrorsNameKeyAndLine(t *testing.T) {
-	for _, line := range []string{"topics: 1", "producerRate: fast", "producerRate: -1", "producerRate: [1]", "producerRate: 0.1", "subscriptionsPerTopic: 1.5",
+	for _, line := range []string{"topics: 1", "producerRate: fast", "producerRate:", "producerRate: -1", "producerRate: [1]", "producerRate: 0.1", "subscriptionsPerTopic: 1.5",
 		"keyDistributor: ZIPF", "useRandomizedPayloads: maybe", "payloadFile: absent", "consumerBacklogSizeGB: 1"} {
 		key, _, _ := strings.Cut(line, ":")
 		if _, err := parse("w.yml", []byte(ombBase+line), nil); err == nil || !strings.HasPrefix(err.Error(), "w.yml:6: ") || !strings.Contains(err.Error(), key) {

@@ -16,7 +16,10 @@ import (
 	"ringlog/meta"
 )
 
-var ombLine = regexp.MustCompile(`(?m)^partitionsPerTopic *:`)
+var (
+	ombLine   = regexp.MustCompile(`(?m)^partitionsPerTopic *:`)
+	codeFence = regexp.MustCompile("(?m)^```.*")
+)
 
 // isYAML also looks at the text, because a pipe has no extension.
 func isYAML(path string, text []byte) bool {
@@ -46,6 +49,7 @@ type yamlEntry struct {
 
 func parseYAML(path string, text []byte) (*yamlFile, error) {
 	f := &yamlFile{path: path, entries: map[string]yamlEntry{}, used: map[string]bool{}, origins: map[string]string{}}
+	text = codeFence.ReplaceAll(bytes.ReplaceAll(text, []byte("\u00a0"), []byte(" ")), nil) // as pasted from a web page
 	for decoder := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		var document yaml.Node
 		if err := decoder.Decode(&document); errors.Is(err, io.EOF) {
@@ -130,7 +134,7 @@ func (f *yamlFile) text(name, key string) string {
 
 func (f *yamlFile) number(name, key string, absent, high float64) float64 {
 	text := f.text(name, key)
-	if text == "" {
+	if _, found := f.entries[name]; !found {
 		return absent
 	}
 	value, err := units.Number(text)

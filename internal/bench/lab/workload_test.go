@@ -31,12 +31,12 @@ func TestPayloadFile(t *testing.T) {
 	load := func(content, more string) (Workload, error) {
 		return parse(filepath.Join(writePayload(t, content), "w.toml"), []byte("payload_file = 'values'\n"+more), nil)
 	}
-	w, err := load("\uFEFFab\r\n\r\ncdef\r\n", "")
+	w, err := load("\uFEFFab\r\n\r\ncdefghijk\r\n", "")
 	job, sent := Job{Workload: w, Count: 400, flow: newMeter()}, map[string]bool{}
 	if err == nil {
 		err = job.Generate(t.Context(), []Sender{func(_, value []byte, done func(error)) { sent[string(value)] = true; done(nil) }})
 	}
-	if err != nil || fmt.Sprint(sent) != "map[ab:true cdef:true]" || w.RecordBytes != 2 || w.RecordBytesMax != 4 {
+	if err != nil || fmt.Sprint(sent) != "map[ab:true cdefghijk:true]" || w.RecordBytes != 2 || w.RecordBytesMax != 9 {
 		t.Error(err, sent, w)
 	}
 	for content, want := range map[string]string{"": ":1: payload_file", "\n": "lines of text", "a\x00b": "payload_whole", "ab": ":2: record_bytes"} {
