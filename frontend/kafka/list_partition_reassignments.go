@@ -31,6 +31,7 @@ func listPartitionReassignments(ctx context.Context, c *call, request *kmsg.List
 		return
 	}
 	if !c.session.protocol.controllerEndpoint {
+		serveResourcesTag(c, &request.UnknownTags, &response.UnknownTags)
 		serveStallsTag(c, &request.UnknownTags, &response.UnknownTags)
 	}
 	wanted := make(map[broker.PartitionName]bool)

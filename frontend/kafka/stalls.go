@@ -25,3 +25,15 @@ func serveStallsTag(c *call, request, response *kmsg.Tags) {
 		}
 	})
 }
+
+// serveResourcesTag serves the verdict of `ringlog perf run`, with the same authorization.
+func serveResourcesTag(c *call, request, response *kmsg.Tags) {
+	request.Each(func(tag uint32, _ []byte) {
+		if tag != features.ResourcesTag {
+			return
+		}
+		if encoded, err := json.Marshal(c.session.protocol.broker.Resources()); err == nil {
+			response.Set(tag, encoded)
+		}
+	})
+}

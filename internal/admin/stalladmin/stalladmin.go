@@ -1,4 +1,4 @@
-// Package stalladmin gathers the slow produce requests of all brokers over the Kafka protocol.
+// Package stalladmin gathers the slow produce requests and the resource use of all brokers over the Kafka protocol.
 package stalladmin
 
 import (
@@ -15,6 +15,7 @@ import (
 
 	"ringlog/internal/admin/fanout"
 	"ringlog/internal/base/features"
+	"ringlog/internal/base/resources"
 	"ringlog/internal/base/stalls"
 )
 
@@ -31,16 +32,18 @@ type Missing = fanout.Missing
 // Gather asks all brokers at once, each for at most timeout. A stalled broker is likely to be missing, so that is an
 // error only if all are.
 func Gather(ctx context.Context, client *kgo.Client, q stalls.Query, timeout time.Duration) (Result, error) {
-	byBroker, missing, err := fanout.Ask(ctx, client, timeout, func(ctx context.Context, broker *kgo.Broker) (stalls.Report, error) { return ask(ctx, broker, q) })
+	body, _ := json.Marshal(q) // numbers cannot fail
+	byBroker, missing, err := fanout.Ask(ctx, client, timeout, func(ctx context.Context, broker *kgo.Broker) (stalls.Report, error) {
+		return ask[stalls.Report](ctx, broker, features.StallsTag, body, "stalls")
+	})
 	report := stalls.Merge(q.Limit, slices.Collect(maps.Values(byBroker))...)
 	return Result{report, report.Remedies(), missing}, err
 }
 
-func ask(ctx context.Context, broker *kgo.Broker, q stalls.Query) (report stalls.Report, err error) {
-	body, _ := json.Marshal(q) // numbers cannot fail
+func ask[R stalls.Report | resources.Reading](ctx context.Context, broker *kgo.Broker, wanted uint32, body []byte, what string) (report R, err error) {
 	request := kmsg.NewPtrListPartitionReassignmentsRequest()
 	request.Topics = []kmsg.ListPartitionReassignmentsRequestTopic{}
-	request.UnknownTags.Set(features.StallsTag, body)
+	request.UnknownTags.Set(wanted, body)
 	response, err := request.RequestWith(ctx, broker)
 	if err == nil {
 		err = kerr.ErrorForCode(response.ErrorCode)
@@ -48,9 +51,9 @@ func ask(ctx context.Context, broker *kgo.Broker, q stalls.Query) (report stalls
 	if err != nil {
 		return report, err
 	}
-	err = errors.New("it keeps no record of stalls: it runs an older release, or is not Ringlog")
+	err = errors.New("it keeps no record of " + what + ": it runs an older release, or is not Ringlog")
 	response.UnknownTags.Each(func(tag uint32, value []byte) {
-		if tag == features.StallsTag {
+		if tag == wanted {
 			err = json.Unmarshal(value, &report)
 		}
 	})

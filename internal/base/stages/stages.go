@@ -5,6 +5,7 @@ package stages
 
 import (
 	"math/rand/v2"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -58,6 +59,10 @@ type Recorder struct {
 		counts [classes]atomic.Int64
 		sum    atomic.Int64
 	}
+
+	draining        sync.Mutex
+	drainedRequests int64
+	drainedSeconds  [Count]float64
 }
 
 // Sample is the timing of one request. The zero value is a request that is not timed, and ignores every call.
@@ -165,7 +170,25 @@ func (r *Recorder) Drain() *Histograms {
 	if samples := r.samples.Swap(0); samples < samplesMax/4 {
 		r.skip.Store(max((r.skip.Load()+1)*samples/(samplesMax/2), 1) - 1)
 	}
-	return r.read(func(counter *atomic.Int64) int64 { return counter.Swap(0) })
+	r.draining.Lock()
+	defer r.draining.Unlock()
+	recent := r.read(func(counter *atomic.Int64) int64 { return counter.Swap(0) })
+	r.drainedRequests, r.drainedSeconds = r.totalsWith(recent)
+	return recent
+}
+
+// Totals estimates the number of requests since startup, and their time in each stage.
+func (r *Recorder) Totals() (requests int64, seconds [Count]float64) {
+	r.draining.Lock()
+	defer r.draining.Unlock()
+	return r.totalsWith(r.Peek())
+}
+
+func (r *Recorder) totalsWith(recent *Histograms) (requests int64, seconds [Count]float64) {
+	for stage := range recent {
+		seconds[stage] = r.drainedSeconds[stage] + recent[stage].Seconds
+	}
+	return r.drainedRequests + recent[Total].Requests(), seconds
 }
 
 func (r *Recorder) read(take func(*atomic.Int64) int64) *Histograms {

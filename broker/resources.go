@@ -1,0 +1,23 @@
+package broker
+
+import (
+	"cmp"
+
+	"ringlog/internal/base/resources"
+	"ringlog/internal/base/stages"
+)
+
+// Resources returns the counters from which `ringlog perf run` tells what limited a run.
+func (b *Broker) Resources() resources.Reading {
+	var directories []string
+	for _, disk := range b.disks() {
+		if disk.Err == nil {
+			directories = append(directories, cmp.Or(disk.Directory, b.options.LogDir))
+		}
+	}
+	reading := resources.Read(directories...)
+	requests, seconds := b.produceStages.Totals()
+	reading.Produce = resources.Produce{Requests: float64(requests), Seconds: seconds[stages.Total],
+		StorageSeconds: seconds[stages.Queue] + seconds[stages.Fsync], ReplicationSeconds: seconds[stages.Replication]}
+	return reading
+}

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package resources
+
+func shapedRates() map[string]float64 { return nil }

@@ -1,0 +1,5 @@
+//go:build !linux
+
+package lab
+
+func readSocket(int) socketState { return socketState{} }

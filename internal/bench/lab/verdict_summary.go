@@ -1,0 +1,85 @@
+package lab
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"ringlog/internal/bench/chart"
+)
+
+var limitPhrases = map[Limit]string{
+	LimitOfferedRate: "the offered rate", LimitDiskBytes: "disk bytes", LimitDiskOperations: "disk operations", LimitLink: "the link",
+	LimitBrokerCPU: "broker CPU", LimitGenerator: "the generator", LimitInFlight: "too little in flight", LimitUnknown: "cannot tell",
+}
+
+// Phrase is the limit in words.
+func (l Limit) Phrase() string { return cmp.Or(limitPhrases[l], string(l)) }
+
+// judged also covers the reports of older releases.
+func (r Result) judged() RunVerdict {
+	if r.Verdict != nil {
+		return *r.Verdict
+	}
+	return Judge(r)
+}
+
+// Missed returns the runs that failed or did not sustain their offered rate.
+func (runs Runs) Missed() Runs {
+	return runs.Filter(func(r Result) bool { return r.judged().Outcome == NotSustained })
+}
+
+// Verdicts has one entry for each workload, rate and system. Of several rounds it shows the worst.
+func (runs Runs) Verdicts() (verdicts []chart.Callout) {
+	for _, workload := range runs.ByWorkload() {
+		for _, rounds := range workload.ByLabel() {
+			candidates, which := rounds, fmt.Sprintf("the slowest of %d is shown", len(rounds))
+			if missed := rounds.Missed(); len(missed) > 0 {
+				candidates, which = missed, fmt.Sprintf("%d of %d missed; the slowest is shown", len(missed), len(rounds))
+			}
+			verdict := slices.MinFunc(candidates, func(a, b Result) int { return cmp.Compare(a.judged().RecordsPerSecond, b.judged().RecordsPerSecond) }).callout()
+			if len(rounds) > 1 {
+				verdict.Add("rounds", which)
+			}
+			verdicts = append(verdicts, verdict)
+		}
+	}
+	return verdicts
+}
+
+func (r Result) callout() chart.Callout {
+	v, w := r.judged(), r.Workload
+	rate := chart.Number(v.RecordsPerSecond)
+	if w.Paced() {
+		rate += " of " + chart.Number(w.Rate)
+	}
+	if rate += " records/s"; v.P99Micros > 0 {
+		rate += ", produce p99 " + asMillis(float64(v.P99Micros)/1e6)
+	}
+	c := chart.Callout{Title: "NOT SUSTAINED: " + rate, Tone: chart.Bad}
+	switch {
+	case r.Error != "":
+		c.Title = "FAILED"
+	case v.Outcome == Sustained:
+		c = chart.Callout{Title: "SUSTAINED: " + rate, Tone: chart.Good}
+	case v.Outcome == Unpaced:
+		c = chart.Callout{Title: "UNPACED: " + rate}
+	}
+	c.Add("run", fmt.Sprintf("%s on %s, %v", w.Name, r.Label, w.Duration), w.Terms())
+	c.Add("limit", v.Limit.Phrase())
+	c.Add("evidence", v.Evidence...)
+	c.Add("next", v.Next)
+	return c
+}
+
+// Terms states what an acknowledgement meant and what was sent. topic_config can override the durability key.
+func (w Workload) Terms() string {
+	durability := "written (no fsync before acknowledgement)"
+	switch {
+	case w.Acks.Code == 0:
+		durability = "unacknowledged (records count when sent)"
+	case *w.topicConfigs()["flush.messages"] == "1":
+		durability = "durable (fsync before acknowledgement)"
+	}
+	return fmt.Sprintf("%s, acks %s, replicas %d, driver %s, codec %s", durability, ackNames[w.Acks.Code+1], w.Replicas, w.Protocol, w.Compression)
+}
