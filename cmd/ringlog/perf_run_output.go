@@ -14,18 +14,40 @@ import (
 // runOutput is where the report of a set of runs goes.
 type runOutput struct {
 	jsonPath, htmlPath string
+	requireSustained   bool
 }
 
-func (o *runOutput) addFlags(flags *pflag.FlagSet) { reportFlags(flags, &o.jsonPath, &o.htmlPath) }
+func (o *runOutput) addFlags(flags *pflag.FlagSet) {
+	reportFlags(flags, &o.jsonPath, &o.htmlPath)
+	flags.BoolVar(&o.requireSustained, "require-sustained", false, "exit with status 1 unless every run sustains its offered rate")
+}
 
 // publish saves and prints a report.
 func (o *runOutput) publish(app *application, report lab.Report) error {
 	return errors.Join(lab.Save(o.jsonPath, report.WriteJSON), lab.Save(o.htmlPath, report.Page().WriteHTML),
 		app.print(report, func() {
+			app.printVerdicts(report.Runs.Verdicts())
 			for _, runs := range report.Runs.ByWorkload() {
 				app.printResults(runs.Details(), runs.Remarks())
 			}
-		}))
+		}), o.checkSustained(report))
+}
+
+func (o *runOutput) checkSustained(report lab.Report) error {
+	if !o.requireSustained {
+		return nil
+	}
+	return report.RequireSustained()
+}
+
+func (app *application) printVerdicts(verdicts []chart.Callout) {
+	for _, verdict := range verdicts {
+		fmt.Fprintln(app.output, printable(verdict.Title))
+		for _, line := range verdict.Lines {
+			fmt.Fprintf(app.output, "  %-10s%s\n", line.Label, printable(line.Text))
+		}
+		fmt.Fprintln(app.output)
+	}
 }
 
 func (app *application) printResults(results chart.Table, notes []string) {

@@ -19,12 +19,13 @@ type Page struct {
 	Sections []Section
 }
 
-// Section shows its paragraphs, then its tables, then its charts.
+// Section shows its callouts, paragraphs, tables and charts, in that order.
 type Section struct {
-	Title  string
-	Text   []string
-	Tables []Table
-	Charts []Chart
+	Title    string
+	Callouts []Callout
+	Text     []string
+	Tables   []Table
+	Charts   []Chart
 }
 
 // dataset is a line in the form that Chart.js takes.

@@ -49,6 +49,16 @@ func (s Sample) ofBrokers(v float64) float64 {
 	return v
 }
 
+// deviceMetric is measured if the brokers reported their devices.
+func deviceMetric(name string, value func(Result) float64) metric {
+	return metric{name, neutral, func(r Result) float64 {
+		if r.Device == nil {
+			return math.NaN()
+		}
+		return value(r)
+	}}
+}
+
 // networkBytes is the generator's traffic in both directions. Loopback reports each byte twice.
 func (s Sample) networkBytes() (sum int64) {
 	for _, traffic := range s.Generator.Network {
@@ -79,7 +89,7 @@ var (
 		{"records/s", neutral, func(r Result) float64 { return r.Primary(r.Workload).RecordsPerSecond }},
 		p50, p99,
 		{"p99.9 ms", neutral, func(r Result) float64 { return millis(r.Produce.Latency).p999 }},
-		{"consumed MB/s", neutral, func(r Result) float64 { return measured(r.Consume.MBPerSecond) }},
+		{"consumed MB/s, all groups", neutral, func(r Result) float64 { return measured(r.Consume.MBPerSecond) }},
 		{"end-to-end p50 ms", lower, func(r Result) float64 { return millis(r.Consume.Latency).p50 }},
 		endToEnd,
 		{"backlog drain MB/s", higher, func(r Result) float64 { return measured(r.Drain.MBPerSecond) }},
@@ -87,11 +97,17 @@ var (
 		{"scanned MB/s", neutral, func(r Result) float64 { return measured(r.Scan.MBPerSecond) }},
 		efficiency, deliveryCost, brokerCPU, brokerRSS,
 		{"writes to recycled blocks, %", neutral, func(r Result) float64 { return measured(100 * r.RecycledShare) }},
-		{"disk write MB/s", neutral, func(r Result) float64 { return r.ofBrokers(r.megabytesPerSecond(r.BrokerTotal().DiskWriteBytes)) }},
-		{"disk read MB/s", neutral, func(r Result) float64 { return r.ofBrokers(r.megabytesPerSecond(r.BrokerTotal().DiskReadBytes)) }},
+		{"broker process write MB/s", neutral, func(r Result) float64 { return r.ofBrokers(r.megabytesPerSecond(r.BrokerTotal().DiskWriteBytes)) }},
+		{"broker process read MB/s", neutral, func(r Result) float64 { return r.ofBrokers(r.megabytesPerSecond(r.BrokerTotal().DiskReadBytes)) }},
+		deviceMetric("device write MB/s", func(r Result) float64 { return r.megabytesPerSecond(r.Device.WriteBytes) }),
+		deviceMetric("device writes/s", func(r Result) float64 { return float64(r.Device.WriteOperations) / r.Seconds }),
+		deviceMetric("device bytes written per record byte", func(r Result) float64 { return float64(r.Device.WriteBytes) / float64(r.Produce.Bytes) }),
+		deviceMetric("device writes per record MB", func(r Result) float64 { return 1e6 * float64(r.Device.WriteOperations) / float64(r.Produce.Bytes) }),
+		deviceMetric("device read MB/s", func(r Result) float64 { return measured(r.megabytesPerSecond(r.Device.ReadBytes)) }),
+		deviceMetric("device reads/s", func(r Result) float64 { return measured(float64(r.Device.ReadOperations) / r.Seconds) }),
 		{"dirty page cache at the end, MB", neutral, func(r Result) float64 { return r.ofBrokers(measured(float64(r.DirtyBytes) / 1e6)) }},
-		{"records deleted by retention", neutral, func(r Result) float64 { return measured(float64(r.DeletedRecords)) }},
-		{"network MB/s", neutral, func(r Result) float64 { return measured(r.megabytesPerSecond(r.networkBytes())) }},
+		{"records deleted by retention, with warm-up", neutral, func(r Result) float64 { return measured(float64(r.DeletedRecords)) }},
+		{"generator host network MB/s, in + out", neutral, func(r Result) float64 { return measured(r.megabytesPerSecond(r.networkBytes())) }},
 		{"generator CPU cores", neutral, func(r Result) float64 { return measured(r.Generator.CPUSeconds / r.Seconds) }},
 		{"generator lateness p50 ms", neutral, func(r Result) float64 { return millis(r.Lateness).p50 }},
 		lateness,

@@ -20,9 +20,10 @@ func (r Report) Machine() string {
 // Page lays the report out for HTML, with extra sections after the overview.
 func (r Report) Page(extra ...chart.Section) chart.Page {
 	overview := chart.Section{Title: "Overview", Tables: []chart.Table{r.Runs.Overview()},
-		Text:   []string{"Figures are the median [minimum..maximum] over runs."},
+		Text:   []string{"Figures are the median [minimum..maximum] over runs. " + legend},
 		Charts: nonEmpty(r.Runs.ThroughputPlot(), r.Runs.bars("Produce latency, log scale", p99, true), r.Runs.LoadPlot())}
-	page := chart.Page{Title: "Ringlog benchmark report", Sections: append([]chart.Section{overview}, extra...)}
+	verdict := chart.Section{Title: "Verdict", Callouts: r.Runs.Verdicts()}
+	page := chart.Page{Title: "Ringlog benchmark report", Sections: append([]chart.Section{verdict, overview}, extra...)}
 	for _, runs := range r.Runs.ByWorkload() {
 		w := runs[0].Workload
 		page.Sections = append(page.Sections, chart.Section{Title: w.Title(),
@@ -30,7 +31,7 @@ func (r Report) Page(extra ...chart.Section) chart.Page {
 			Charts: nonEmpty(runs.timeline("Throughput", throughput), runs.PercentilePlot(), runs.timeline("Produce latency", p99),
 				runs.percentiles("End-to-end latency", func(r Result) Flow { return r.Consume }), runs.timeline("Broker CPU", brokerCPU))})
 	}
-	page.Sections = append(page.Sections, chart.Section{Title: "Environment", Text: append([]string{r.Machine()}, r.Notes...)})
+	page.Sections = append(page.Sections, chart.Section{Title: "Environment", Text: append([]string{"Generator: " + r.Machine()}, r.Notes...)})
 	return page
 }
 

@@ -16,7 +16,10 @@ type Result struct {
 	Started  time.Time   `json:"started"`
 	Sample
 	// Device is nil if the brokers' disks could not be observed.
-	Device *DeviceUse `json:"device,omitempty"`
+	Device   *DeviceUse `json:"device,omitempty"`
+	Evidence Evidence   `json:"evidence,omitzero"`
+	// CustomDriver is set if the system has a driver of its own, which replaces the workload's protocol.
+	CustomDriver bool `json:"custom_driver,omitempty"`
 	// Congestion is the TCP congestion control of the generator's connections.
 	Congestion string `json:"tcp_congestion_control,omitempty"`
 	// Blocks is empty if the broker's files are not known. RecycledShare is the fraction it was derived from.

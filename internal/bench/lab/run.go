@@ -66,6 +66,7 @@ func Run(ctx context.Context, w Workload, target Target, progress func(string)) 
 	err := checkProcesses(target.PIDs)
 	if err == nil {
 		err = WithTopic(ctx, w, target, func(job Job) error {
+			job.Dial, job.NativeDial = r.sockets.track(job.Dial), r.sockets.track(job.NativeDial)
 			r.job = job
 			r.setOffers()
 			return r.execute(ctx)
@@ -74,6 +75,7 @@ func Run(ctx context.Context, w Workload, target Target, progress func(string)) 
 	if err != nil {
 		r.result.Error = err.Error()
 	}
+	r.result.Conclude()
 	return r.result, err
 }
 
@@ -92,6 +94,7 @@ type run struct {
 	produce, consume, scan *meter
 	result                 Result
 	allocation             *allocation
+	sockets                sockets
 
 	workers sync.WaitGroup
 	fail    context.CancelCauseFunc
@@ -112,6 +115,7 @@ func (r *run) execute(ctx context.Context) error {
 	}
 	r.measure(ctx, "warm-up", r.job.WarmUp.Duration)
 	var observer sync.WaitGroup
+	observer.Go(func() { r.collectEvidence(ctx) })
 	observer.Go(func() { r.observe(ctx) })
 	var drain Drain
 	observer.Go(func() { drain = r.drainBacklog(ctx) })

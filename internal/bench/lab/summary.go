@@ -66,7 +66,7 @@ func (w Workload) Caption() string {
 		retention = fmt.Sprint(w.RetentionBytes>>20, " MiB")
 	}
 	topic := w.traits() + strings.Join(append([]string{"retention " + retention}, w.TopicConfig...), ", ")
-	return fmt.Sprintf("records %s B, batches %d B, partitions %d, replicas %d, producers %d x %d, groups %d, acks %s, %s, %v after %v warm-up",
+	return fmt.Sprintf("records %s B, batches up to %d B, partitions %d, replicas %d, producers %d x %d in flight, groups %d, acks %s, %s, %v after %v warm-up",
 		size, w.BatchBytes, w.Partitions, w.Replicas, w.Producers, w.Depth, w.Groups, ackNames[w.Acks.Code+1], topic, w.Duration, w.WarmUp)
 }
 
@@ -197,7 +197,10 @@ func (runs Runs) Warnings() (lines []string) {
 	return lines
 }
 
+// legend explains the labels that are too short to explain themselves.
+const legend = "Unless labelled otherwise, MB/s counts uncompressed values, and percentiles are produce latency."
+
 // Remarks returns the text that goes with the Details of one workload's runs.
 func (runs Runs) Remarks() []string {
-	return slices.Concat([]string{runs[0].Workload.Caption()}, runs.LongestStalls(), runs.Warnings())
+	return slices.Concat([]string{runs[0].Workload.Caption(), legend}, runs.LongestStalls(), runs.Warnings())
 }

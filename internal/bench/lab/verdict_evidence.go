@@ -70,6 +70,8 @@ func (r *run) collectEvidence(ctx context.Context) {
 	defer asking.Wait()
 	if watcher, ok := r.job.Driver.(brokerWatcher); ok {
 		asking.Go(func() { e.Brokers, e.Gaps = watcher.watchBrokers(ctx, r.job, end) })
+	} else {
+		r.result.CustomDriver = true
 	}
 	first := resources.Read()
 	queues := r.sockets.watch(ctx, end)

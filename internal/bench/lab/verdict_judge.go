@@ -182,7 +182,9 @@ func (e Evidence) crowdedCores() *finding {
 	return &finding{LimitUnknown, append([]string{first}, e.describeBusiest()...), "Give the generator and the brokers their own cores or hosts, and stop other processes."}
 }
 
-func (r Result) consumersBehind() bool { return r.CarriedRate() < keepsUpShare*r.Produce.RecordsPerSecond }
+func (r Result) consumersBehind() bool {
+	return r.CarriedRate() < keepsUpShare*r.Produce.RecordsPerSecond
+}
 
 // slowReaders ends the search if the producers were not the slow side, because the later rules are about them.
 func (r Result) slowReaders() *finding {

@@ -2,6 +2,7 @@ package lab
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -27,6 +28,17 @@ func (r Result) judged() RunVerdict {
 // Missed returns the runs that failed or did not sustain their offered rate.
 func (runs Runs) Missed() Runs {
 	return runs.Filter(func(r Result) bool { return r.judged().Outcome == NotSustained })
+}
+
+// RequireSustained fails if a run missed its rate, or if none had a rate to sustain.
+func (r Report) RequireSustained() error {
+	if missed := r.Runs.Missed(); len(missed) > 0 {
+		return fmt.Errorf("%w in %d of %d run(s)", ErrOverloaded, len(missed), len(r.Runs))
+	}
+	if !slices.ContainsFunc(r.Runs, func(run Result) bool { return run.Workload.Paced() }) {
+		return errors.New("no run had a rate to sustain: set one with --rate")
+	}
+	return nil
 }
 
 // Verdicts has one entry for each workload, rate and system. Of several rounds it shows the worst.
@@ -64,6 +76,9 @@ func (r Result) callout() chart.Callout {
 		c = chart.Callout{Title: "SUSTAINED: " + rate, Tone: chart.Good}
 	case v.Outcome == Unpaced:
 		c = chart.Callout{Title: "UNPACED: " + rate}
+	}
+	if r.CustomDriver {
+		w.Protocol = "custom"
 	}
 	c.Add("run", fmt.Sprintf("%s on %s, %v", w.Name, r.Label, w.Duration), w.Terms())
 	c.Add("limit", v.Limit.Phrase())
