@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/signal"
 	"runtime"
-	"syscall"
 
 	"github.com/spf13/cobra"
 
@@ -94,18 +92,10 @@ func (s *perfScale) sweep(ctx context.Context) (report scale.Report, err error) 
 	if runtime.GOOS != "linux" {
 		return report, errors.New("perf scale needs Linux: it reads CPU and disk use from /proc")
 	}
-	// SIGPIPE would end the process before the cleanup. Sockets raise it too, so the failed write cancels, not the signal.
-	brokenPipe := make(chan os.Signal, 1)
-	signal.Notify(brokenPipe, syscall.SIGPIPE)
-	defer signal.Stop(brokenPipe)
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
+	ctx, progress, stop := s.progressUntilBrokenPipe(ctx)
+	defer stop()
 	options := s.options
-	options.Progress = func(status string) {
-		if _, err := fmt.Fprintln(s.errorOutput, status); errors.Is(err, syscall.EPIPE) {
-			cancel(err)
-		}
-	}
+	options.Progress = progress
 	if options.Binary, err = os.Executable(); err != nil {
 		return report, err
 	}

@@ -11,8 +11,8 @@ import (
 
 	"ringlog/internal/drill"
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/drill/netns"
 	"ringlog/internal/testkit/loopfs"
-	"ringlog/internal/testkit/netns"
 	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/internal/testkit/testenv"
 )

@@ -20,7 +20,7 @@ import (
 
 	"ringlog/internal/drill"
 	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/testkit/netns"
+	"ringlog/internal/drill/netns"
 )
 
 func (l *lab) steps() map[string][]drill.Step {

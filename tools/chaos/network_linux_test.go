@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"ringlog/internal/testkit/netns"
+	"ringlog/internal/drill/netns"
 )
 
 const noNamespaces = "chaos needs root, network namespaces, and the programs that `make tools` installs: %v"

@@ -20,7 +20,7 @@ import (
 
 	"ringlog/internal/drill"
 	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/testkit/netns"
+	"ringlog/internal/drill/netns"
 )
 
 // archiveTopic is tiered, and keeps a second of records locally.

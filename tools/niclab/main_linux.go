@@ -1,22 +1,26 @@
-// Command niclab checks the predictions of ringlog plan against brokers on
-// shaped links. docs/internals/benchmarks.md describes the method.
+// Command niclab runs the lab of ringlog perf nic on a larger matrix, with iperf3
+// and TCP statistics. docs/internals/benchmarks.md describes the method.
 package main
 
 import (
-	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
-	"os/exec"
 	"os/signal"
+	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
 	"github.com/spf13/pflag"
 
-	"ringlog/internal/testkit/netns"
+	"ringlog/internal/bench/lab"
+	"ringlog/internal/bench/niclab"
+	"ringlog/perf"
 )
 
 var (
@@ -26,7 +30,7 @@ var (
 	replicas = pflag.IntSlice("replicas", []int{1, 3}, "replication factors, each run on as many brokers")
 	groups   = pflag.IntSlice("groups", []int{0, 1, 4, 16}, "numbers of consumer groups")
 	codecs   = pflag.StringSlice("codecs", []string{"none", "lz4"}, "compression codecs")
-	controls = pflag.StringSlice("congestion", defaultCongestions(), "TCP congestion control algorithms; bbr/reno is BBR on the brokers and Reno on the clients")
+	controls = pflag.StringSlice("congestion", slices.Compact([]string{perf.CurrentEnvironment().Congestion, "reno"}), "TCP congestion control algorithms; bbr/reno is BBR on the brokers and Reno on the clients")
 	duration = pflag.Duration("duration", 10*time.Second, "measured time of a run; the warm-up is half as long")
 	rounds   = pflag.Int("rounds", 3, "repetitions of the calibration and of every row")
 )
@@ -40,51 +44,30 @@ func main() {
 }
 
 func run() error {
-	if err := prerequisites(); err != nil {
+	options := niclab.Options{Binary: *binary, Dir: *out, Gbps: *speeds, Replicas: *replicas, Groups: *groups, Codecs: *codecs,
+		Congestion: *controls, Duration: *duration, Rounds: *rounds, Diagnose: true,
+		Progress: func(status string) { fmt.Fprintln(os.Stderr, status) }}
+	if err := options.Prepare(); err != nil {
 		return err
 	}
-	if err := netns.Isolate("tc qdisc add dev v0 root tbf rate 1gbit burst 1mb latency 1ms"); err != nil {
-		return fmt.Errorf("network namespaces, bridge, veth and tbf are required: %w", err)
+	if err := options.Isolate(); err != nil {
+		return err
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := os.MkdirAll(*out, 0o755); err != nil {
 		return err
 	}
-	var all results
-	for _, count := range *replicas {
-		for _, control := range *controls {
-			measured, err := measureCluster(ctx, count, congestion(control))
-			if all = append(all, measured...); err != nil {
-				return errors.Join(err, all.save())
-			}
-		}
+	report, err := niclab.Run(ctx, options)
+	if len(report.Rows) == 0 {
+		return err
 	}
-	fmt.Printf("%s\n%s\n%s\n", all.table().Markdown(), all.tcpTable().Markdown(), generatorNote)
-	return all.save()
-}
-
-func prerequisites() (missing error) {
-	if slices.Min(*speeds) <= 0 || slices.Min(*replicas) < 1 || slices.Min(*groups) < 0 || *rounds < 1 {
-		return errors.New("--gbps, --replicas and --rounds must be positive, and --groups not negative")
+	tables := report.Details()
+	for _, table := range tables {
+		fmt.Println(table.Markdown())
 	}
-	if len(*controls) == 0 {
-		return errors.New("--congestion needs an algorithm")
-	}
-	for _, control := range *controls {
-		brokers, clients := congestion(control).sides()
-		if err := cmp.Or(netns.CheckCongestion(brokers), netns.CheckCongestion(clients)); err != nil {
-			return err
-		}
-	}
-	if os.Geteuid() != 0 {
-		missing = errors.New("root is required to create network namespaces")
-	}
-	for tool, source := range map[string]string{"ip": "package iproute2", "tc": "package iproute2", "iperf3": "package iperf3",
-		"ss": "package iproute2", "nstat": "package iproute2", "unshare": "package util-linux", "nsenter": "package util-linux", *binary: "make build"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			missing = errors.Join(missing, fmt.Errorf("%s is missing (%s)", tool, source))
-		}
-	}
-	return missing
+	fmt.Println(strings.Join(report.Notes, "\n"))
+	return errors.Join(err, lab.Save(filepath.Join(*out, "report.html"), report.Page().WriteHTML),
+		os.WriteFile(filepath.Join(*out, "report.md"), []byte(tables[0].Markdown()), 0o644),
+		lab.Save(filepath.Join(*out, "results.json"), func(w io.Writer) error { return json.NewEncoder(w).Encode(report.Rows) }))
 }

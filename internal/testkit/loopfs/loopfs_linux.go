@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"ringlog/internal/drill/loopdev"
 )
 
 // FileSystem is a file system on a loop device of its own, mounted at Path.
@@ -54,7 +56,7 @@ func New(t testing.TB, kind Kind, bytes int64) *FileSystem {
 		t.Fatal(err)
 	}
 	defer image.Close() // the device holds it
-	loop, err := attach(image)
+	loop, err := loopdev.Attach(image)
 	if err != nil {
 		t.Skipf("%v; %s", err, remedy)
 	}
@@ -94,35 +96,6 @@ func newImage(t testing.TB, bytes int64) (*os.File, error) {
 		return nil, fmt.Errorf("loopfs: make an image: %w", err)
 	}
 	return image, nil
-}
-
-// attach puts image behind a free loop device, which frees itself when it and
-// its last mount are closed.
-func attach(image *os.File) (*os.File, error) {
-	control, err := os.OpenFile("/dev/loop-control", os.O_RDWR, 0)
-	if err != nil {
-		return nil, fmt.Errorf("loopfs: %w", err)
-	}
-	defer control.Close()
-	for range 100 {
-		number, err := unix.IoctlRetInt(int(control.Fd()), unix.LOOP_CTL_GET_FREE)
-		if err != nil {
-			return nil, fmt.Errorf("loopfs: find a free loop device: %w", err)
-		}
-		loop, err := os.OpenFile(fmt.Sprintf("/dev/loop%d", number), os.O_RDWR, 0)
-		if err != nil {
-			return nil, fmt.Errorf("loopfs: %w", err)
-		}
-		config := unix.LoopConfig{Fd: uint32(image.Fd()), Info: unix.LoopInfo64{Flags: unix.LO_FLAGS_AUTOCLEAR}}
-		if err = unix.IoctlLoopConfigure(int(loop.Fd()), &config); err == nil {
-			return loop, nil
-		}
-		loop.Close()
-		if !errors.Is(err, unix.EBUSY) { // EBUSY: somebody else was quicker
-			return nil, fmt.Errorf("loopfs: configure %s: %w", loop.Name(), err)
-		}
-	}
-	return nil, errors.New("loopfs: others took every loop device that was free")
 }
 
 // Cut cuts the power: whatever is asked of the file system from its return on

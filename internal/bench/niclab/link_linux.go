@@ -1,4 +1,4 @@
-package main
+package niclab
 
 import (
 	"bufio"
@@ -12,13 +12,16 @@ import (
 	"syscall"
 	"time"
 
-	"ringlog/internal/testkit/netns"
+	"ringlog/internal/drill/netns"
 )
 
-// shape limits both directions of every broker's link.
+// shape limits both directions of every broker's link. A speed of 0 removes the limit.
 func shape(network *netns.Network, gbps float64) (err error) {
 	// The bucket holds 10 ms, so that a late timer on a virtual machine does not idle the link.
 	rule := fmt.Sprintf("root tbf rate %.0fbit burst %.0f latency 50ms\n", gbps*1e9, max(128<<10, gbps*1e9/8/100))
+	if gbps == 0 {
+		rule = "root noqueue\n"
+	}
 	for id, enter := range network.Enter {
 		err = errors.Join(err,
 			netns.Feed("qdisc replace dev "+netns.Port(id)+" "+rule, "tc", "-batch", "-"),

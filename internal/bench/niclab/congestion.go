@@ -1,18 +1,9 @@
-package main
+package niclab
 
-import (
-	"slices"
-	"strings"
-
-	"ringlog/perf"
-)
+import "strings"
 
 // congestion is a TCP congestion control algorithm, or two as BROKERS/CLIENTS.
 type congestion string
-
-func defaultCongestions() []string {
-	return slices.Compact([]string{perf.CurrentEnvironment().Congestion, "reno"})
-}
 
 func (c congestion) sides() (brokers, clients string) {
 	brokers, clients, mixed := strings.Cut(string(c), "/")

@@ -1,4 +1,4 @@
-package main
+package niclab
 
 import (
 	"context"
@@ -47,13 +47,13 @@ type namespace struct {
 }
 
 // observeTCP returns the statistics of the clients, then those of each broker.
-func (e experiment) observeTCP(ctx context.Context, period time.Duration) ([]tcpStats, error) {
-	brokers, clients := e.congestion.sides()
-	all := make([]tcpStats, 1+len(e.network.Enter))
+func observeTCP(ctx context.Context, hosts map[int32][]string, control congestion, period time.Duration) ([]tcpStats, error) {
+	brokers, clients := control.sides()
+	all := make([]tcpStats, 1+len(hosts))
 	group, ctx := errgroup.WithContext(ctx)
 	all[0].Host = "clients"
 	group.Go(func() error { return namespace{nil, clients}.observe(ctx, period, &all[0]) })
-	for id, enter := range e.network.Enter {
+	for id, enter := range hosts {
 		all[id].Host = fmt.Sprint("broker ", id)
 		group.Go(func() error { return namespace{enter, brokers}.observe(ctx, period, &all[id]) })
 	}

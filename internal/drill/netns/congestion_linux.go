@@ -13,7 +13,7 @@ const (
 	congestionPath = "/proc/sys/net/ipv4/tcp_congestion_control"
 )
 
-var errNotIsolated = errors.New("the congestion control can be set only in a private network namespace")
+var errNotIsolated = errors.New("the network can be changed only in a private network namespace")
 
 // isolated reports whether the process has left the namespace in which it called Isolate.
 func isolated() bool {

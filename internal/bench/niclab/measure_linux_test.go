@@ -1,4 +1,4 @@
-package main
+package niclab
 
 import (
 	"cmp"
@@ -36,16 +36,14 @@ func TestSaturateRecoversFromConsumersThatLeftTheCache(t *testing.T) {
 	}
 }
 
-func TestObservedLimit(t *testing.T) {
-	for want, broker := range map[string]lab.Usage{
-		"network":         {Network: map[string]lab.Traffic{"eth0": {TxBytes: 97}}, DiskWriteBytes: 100},
-		"CPU":             {CPUSeconds: 1e6},
-		"disk throughput": {DiskWriteBytes: 90},
-		"cannot tell":     {Network: map[string]lab.Traffic{"eth0": {TxBytes: 77}}, DiskWriteBytes: 60},
-	} {
-		r := result{Rounds: []round{{IperfBits: 800, Run: lab.Result{Sample: lab.Sample{Seconds: 1, Brokers: []lab.Usage{broker}}}}}}
-		if got := r.limit(100); got != want {
-			t.Errorf("limit %q, want %q", got, want)
+func TestLimitComesFromTheLowestMiss(t *testing.T) {
+	run := func(rate float64, limit lab.Limit) lab.Result {
+		return lab.Result{Workload: lab.Workload{Rate: rate}, Verdict: &lab.RunVerdict{Limit: limit}}
+	}
+	runs := lab.Runs{run(0, lab.LimitDiskBytes), run(50, lab.LimitOfferedRate), run(60, lab.LimitLink), run(90, lab.LimitBrokerCPU)}
+	for best, want := range []lab.Limit{lab.LimitDiskBytes, lab.LimitLink} {
+		if got := limiting(runs[best], runs).Limit; got != want {
+			t.Errorf("best run %d: limit %s, want %s", best, got, want)
 		}
 	}
 }

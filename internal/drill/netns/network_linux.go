@@ -22,21 +22,28 @@ func Host(id int32) string { return fmt.Sprint("198.18.0.", id) }
 // Port returns the bridge's end of a host's link. The host's end is eth0.
 func Port(id int32) string { return fmt.Sprint("v", id) }
 
-// Isolate replaces the process with one in an empty network namespace. It first runs the shell
+// Isolate replaces the process with one in an empty network namespace, with private mounts. It first runs the shell
 // command probe in a scratch namespace that has the link v0, to check for missing support.
 func Isolate(probe string) error {
-	if os.Getenv(isolatedVariable) != "" {
+	if isolated() {
 		return nil
 	}
-	check := exec.Command("unshare", "--net", "sh", "-c", "ip link add br0 type bridge && ip link add v0 type veth && "+probe)
+	check := exec.Command("unshare", "--net", "--mount", "sh", "-c", "ip link add br0 type bridge && ip link add v0 type veth && "+probe)
 	if output, err := check.CombinedOutput(); err != nil {
-		return fmt.Errorf("%w: %s", err, output)
+		return fmt.Errorf("%w: %s", err, strings.TrimSpace(string(output)))
 	}
 	host, err := os.Readlink(namespacePath)
 	if err != nil {
 		return err
 	}
-	return syscall.Exec(check.Path, append([]string{"unshare", "--net"}, os.Args...), append(os.Environ(), isolatedVariable+"="+host))
+	self, err := os.Executable()
+	if err != nil {
+		return err
+	}
+	if err := os.Setenv(isolatedVariable, host); err != nil {
+		return err
+	}
+	return syscall.Exec(check.Path, append([]string{"unshare", "--net", "--mount", self}, os.Args[1:]...), os.Environ())
 }
 
 // Network is a bridge with hosts numbered from 1.
@@ -48,6 +55,9 @@ type Network struct {
 
 // New builds a network. Call Isolate first.
 func New(hosts int) (*Network, error) {
+	if !isolated() {
+		return new(Network), errNotIsolated
+	}
 	n := &Network{Enter: map[int32][]string{}}
 	err := ip(nil, "link set lo up\nlink add br0 up address 02:00:00:00:00:01 type bridge\naddress add "+Clients+"/24 dev br0\n")
 	for id := int32(1); err == nil && int(id) <= hosts; id++ {
@@ -58,7 +68,7 @@ func New(hosts int) (*Network, error) {
 
 func (n *Network) add(id int32) error {
 	holder := exec.Command("cat") // keeps the namespace until its input closes
-	holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
+	holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Setpgid: true}
 	if _, err := holder.StdinPipe(); err != nil {
 		return err
 	}
@@ -75,6 +85,9 @@ func (n *Network) add(id int32) error {
 
 // Close removes the hosts and the bridge.
 func (n *Network) Close() {
+	if !isolated() {
+		return
+	}
 	for i, holder := range n.holders {
 		_ = ip(nil, "link delete "+Port(int32(i+1))+"\n")
 		_ = holder.Process.Kill()

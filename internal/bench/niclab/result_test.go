@@ -1,0 +1,29 @@
+package niclab
+
+import (
+	"math"
+	"testing"
+
+	"ringlog/internal/bench/lab"
+	"ringlog/internal/drill/loopdev"
+)
+
+// The calibration wrote 1,000-byte records once, in writes of 100 kB.
+func TestPredictionUsesTheLimits(t *testing.T) {
+	run := lab.Result{Workload: lab.Workload{Replicas: 1}, Device: &lab.DeviceUse{Brokers: 1, WriteBytes: 1e9, WriteOperations: 1e4},
+		Sample: lab.Sample{Seconds: 1, Produce: lab.Flow{Totals: lab.Totals{Records: 1e6, Bytes: 1e9, BatchBytes: 1e9}}, Brokers: []lab.Usage{{CPUSeconds: 0.1}}}}
+	for _, c := range []struct {
+		volume loopdev.Spec
+		rate   float64
+		limit  lab.Limit
+	}{
+		{loopdev.Spec{}, 119_500, lab.LimitLink},
+		{loopdev.Spec{BytesPerSecond: 50e6, OperationsPerSecond: 3000}, 50_000, lab.LimitDiskBytes},
+		{loopdev.Spec{OperationsPerSecond: 200}, 20_000, lab.LimitDiskOperations},
+	} {
+		r := result{Gbps: 1, Volume: c.volume, Rounds: []round{{Run: run}}}
+		if err := r.predict(lab.Runs{run}); err != nil || math.Abs(r.Predicted/c.rate-1) > 0.01 || r.Binding != limitName(c.limit) {
+			t.Errorf("%+v: %g records/s, bound by %s: %v", c, r.Predicted, r.Binding, err)
+		}
+	}
+}
