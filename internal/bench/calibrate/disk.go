@@ -47,16 +47,24 @@ func limitOf(run lab.Result) lab.Limit {
 	return run.Verdict.Limit
 }
 
-// diskUse has the totals of a run for the observed disks. stored is the part of the log that they hold.
+// diskUse has the totals of a run for the observed disks. stored is the size of the batches on all replicas.
 type diskUse struct{ disks, stored, written, operations float64 }
 
 func diskUseOf(run lab.Result) diskUse {
 	produced, copies := float64(run.Produce.BatchBytes), max(1, run.Workload.Replicas)
-	if d := run.Device; d != nil && d.Brokers > 0 && d.WriteBytes > 0 {
-		return diskUse{float64(d.Brokers), produced * float64(min(copies, d.Brokers)), float64(d.WriteBytes), float64(d.WriteOperations)}
+	// Brokers that were observed only as processes are on one machine, and are taken to share its disk.
+	use := diskUse{disks: 1, stored: produced * float64(copies), written: float64(run.BrokerTotal().DiskWriteBytes)}
+	d := run.Device
+	if d == nil || d.Brokers <= 0 || d.WriteBytes <= 0 {
+		return use
 	}
-	// Brokers that were observed as processes are on one machine, and are taken to share its disk.
-	return diskUse{disks: 1, stored: produced * float64(copies), written: float64(run.BrokerTotal().DiskWriteBytes)}
+	use.disks, use.operations = float64(max(1, cmp.Or(d.Devices, d.Brokers))), float64(d.WriteOperations)
+	// A device also counts the writes of other processes, which matter only if they helped to fill it.
+	wasFull := run.Verdict != nil && (run.Verdict.Limit == lab.LimitDiskBytes || run.Verdict.Limit == lab.LimitDiskOperations)
+	if wasFull || use.written == 0 || len(run.Brokers) < d.Brokers {
+		use.written = float64(d.WriteBytes)
+	}
+	return use
 }
 
 // diskEvidence sorts runs by what limited them. All rates are per disk.

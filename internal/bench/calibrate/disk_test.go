@@ -57,6 +57,21 @@ func TestRunGivesOnlyTheCapacityThatLimitedIt(t *testing.T) {
 	}
 }
 
+func TestDeviceCountsArePerDiskAndWithoutOtherWriters(t *testing.T) {
+	for limit, want := range map[lab.Limit]map[string]float64{
+		lab.LimitDiskBytes: {"disk_throughput": 101e6, "write_amplification": 4},
+		lab.LimitLink:      {"measured_writes": 50.5e6, "write_amplification": 2},
+	} {
+		run := runAt(100_000, 0, limit)
+		run.Brokers, run.Device = []lab.Usage{{DiskWriteBytes: 2020e6}}, &lab.DeviceUse{Brokers: 1, Devices: 4, WriteBytes: 4040e6}
+		measured, err := FromRuns(lab.Runs{run})
+		if err != nil {
+			t.Fatal(err)
+		}
+		expectInputs(t, planOf(t, measured, ""), want)
+	}
+}
+
 func fromText(t *testing.T, report string) ([]sizing.Assignment, error) {
 	path := filepath.Join(t.TempDir(), "report.json")
 	if err := os.WriteFile(path, []byte(report), 0o600); err != nil {

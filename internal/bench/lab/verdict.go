@@ -43,6 +43,8 @@ type DeviceUse struct {
 	WriteOperations int64 `json:"write_operations"`
 	ReadBytes       int64 `json:"read_bytes"`
 	ReadOperations  int64 `json:"read_operations"`
+	// Devices counts a device that brokers share once.
+	Devices int `json:"devices,omitempty"`
 }
 
 // keepsUpShare is the part of the offered rate that a sustained run reaches.

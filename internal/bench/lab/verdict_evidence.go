@@ -94,6 +94,7 @@ func (e Evidence) deviceUse(seconds float64) *DeviceUse {
 		for _, d := range b.Devices {
 			if scale := quotient(seconds, b.Seconds); !seen[b.Host+d.Name] {
 				seen[b.Host+d.Name] = true
+				sum.Devices++
 				sum.WriteBytes += int64(scale * d.WriteBytes)
 				sum.WriteOperations += int64(scale * d.WriteOperations)
 				sum.ReadBytes += int64(scale * d.ReadBytes)
