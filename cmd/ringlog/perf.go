@@ -34,7 +34,7 @@ With --json, reports include the parameters, machine, kernel, commit and CPU use
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error { return command.Help() },
 	}
-	command.AddCommand(newPerfRun(app), newPerfCompare(app), newPerfScale(app), newPerfNIC(app), newPerfProduce(app), newPerfConsume(app), newPerfBeside(app), newPerfBare(app), newPerfCommit(app), newPerfDevice(app))
+	command.AddCommand(newPerfRun(app), newPerfMerge(app), newPerfCompare(app), newPerfScale(app), newPerfNIC(app), newPerfProduce(app), newPerfConsume(app), newPerfBeside(app), newPerfBare(app), newPerfCommit(app), newPerfDevice(app))
 	return command
 }
 

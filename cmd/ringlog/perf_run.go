@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -22,6 +23,9 @@ type perfRun struct {
 	rounds       int
 	out          runOutput
 	list, dryRun bool
+	findMax      bool
+	maxP99       time.Duration
+	flags        *pflag.FlagSet
 }
 
 func newPerfRun(app *application) *cobra.Command {
@@ -35,6 +39,7 @@ Each run creates its own topic and deletes it afterwards.
 Flags override the workload's keys; --dry-run prints all keys as a workload file.`,
 		Example: `  ringlog perf run bulk --html report.html
   ringlog perf run latency --rate 20k,50k,100k --replication-factor 3
+  ringlog perf run million --rate max --max-p99 20ms --duration 10s
   ringlog perf run orders --dry-run > mine.toml
   ringlog perf run mine.toml --rounds 5 --out before.json`,
 	}
@@ -46,13 +51,23 @@ Flags override the workload's keys; --dry-run prints all keys as a workload file
 
 func (r *perfRun) addFlags(command *cobra.Command) {
 	flags := command.Flags()
+	r.flags = flags
 	overrideFlag(flags, &r.overrides, "protocol", "protocol=%s", "client `driver`: "+strings.Join(lab.Protocols(), ", "))
 	flags.StringSliceVar(&r.target.NativeBrokers, "native-addr", nil, nativeAddrUsage)
-	overrideFlag(flags, &r.overrides, "rate", "rates=%s", "offered `records` per second, or a comma-separated list; 0 is unlimited")
+	flags.Func("rate", "offered `records` per second, or a comma-separated list; 0 is unlimited, and max finds the highest sustained rate", func(value string) error {
+		if r.findMax = value == "max"; r.findMax {
+			value = "0"
+		}
+		r.overrides = append(r.overrides, "rates="+value)
+		return nil
+	})
+	flags.DurationVar(&r.maxP99, "max-p99", 0, "highest produce p99 that --rate max accepts")
 	workloadFlags(flags, &r.overrides)
 	flags.IntVar(&r.rounds, "rounds", 1, "`number` of runs of each workload; perf compare needs 3")
 	flags.StringVar(&r.target.Label, "label", "", "`name` of the system in reports (default: the broker addresses)")
 	flags.IntSliceVar(&r.target.PIDs, "server-pid", nil, "process `ids` of local brokers, to report their CPU, memory, disk and network use")
+	flags.BoolVar(&r.target.KeepTopic, "keep-topic", false, "do not delete the topics of a run")
+	r.addWorkerFlags(flags)
 	r.out.addFlags(flags)
 	flags.BoolVar(&r.list, "list", false, "list the built-in workloads")
 	flags.BoolVar(&r.dryRun, "dry-run", false, "validate and print the workloads without running them")
@@ -90,6 +105,9 @@ func (r *perfRun) execute(ctx context.Context, names []string) error {
 		names = lab.Builtins()
 	}
 	workloads, err := r.load(names)
+	if err == nil {
+		err = cmp.Or(r.checkSweep(workloads), r.takeShare(workloads))
+	}
 	switch {
 	case err != nil:
 		return usageErrorf("%w", err)
@@ -112,7 +130,11 @@ func (r *perfRun) execute(ctx context.Context, names []string) error {
 	r.target.Dial, r.target.NativeDial, r.target.Timeout = r.perfDialer(true), r.perfDialer(false), r.stallTimeout()
 	r.target.Brokers, r.target.Label = r.brokerList(), cmp.Or(r.target.Label, r.brokers)
 	report := lab.NewReport()
-	report.Runs, err = r.runRounds(ctx, workloads)
+	if r.findMax {
+		err = r.runSweeps(ctx, workloads, &report)
+	} else {
+		report.Runs, err = r.runRounds(ctx, workloads)
+	}
 	if report.Runs[0].Seconds == 0 {
 		return explainPerf(err)
 	}

@@ -26,8 +26,12 @@ func (o *runOutput) addFlags(flags *pflag.FlagSet) {
 func (o *runOutput) publish(app *application, report lab.Report) error {
 	return errors.Join(lab.Save(o.jsonPath, report.WriteJSON), lab.Save(o.htmlPath, report.Page().WriteHTML),
 		app.print(report, func() {
-			app.printVerdicts(report.Runs.Verdicts())
-			for _, runs := range report.Runs.ByWorkload() {
+			conclusions := report.Conclusions()
+			app.printVerdicts(conclusions.Callouts)
+			for _, steps := range conclusions.Tables {
+				app.printResults(steps, nil)
+			}
+			for _, runs := range report.Featured().ByWorkload() {
 				app.printResults(runs.Details(), runs.Remarks())
 			}
 		}), o.checkSustained(report))

@@ -54,6 +54,10 @@ type Target struct {
 	PIDs []int
 	// DataDir holds the files of local brokers. If it is set, runs report whether they wrote new or recycled blocks.
 	DataDir string
+	// Worker is set if several generators share the run. The workload is then its Share.
+	Worker Worker
+	// KeepTopic leaves a run's topics on the brokers.
+	KeepTopic bool
 	// Driver, if set, replaces the driver of the workload's protocol.
 	Driver Driver
 	// Observe, if set, is called when the measured period begins, with its length. The run waits for it, and fails with it.

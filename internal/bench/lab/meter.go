@@ -102,6 +102,9 @@ func (r *run) setOffers() {
 	if r.job.Rate > 0 {
 		r.produce.offered = func(float64) float64 { return r.job.Rate }
 	}
+	if r.job.BacklogBytes > 0 { // catching up is what the run measures
+		return
+	}
 	r.consume.offered = func(seconds float64) float64 {
 		return float64(r.job.Groups) * r.produce.result(seconds).RecordsPerSecond
 	}

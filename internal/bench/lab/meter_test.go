@@ -50,3 +50,13 @@ func TestRatesExcludeTheBacklogOfTheWarmUp(t *testing.T) {
 		})
 	}
 }
+
+func TestRatesIncludeADeliberateBacklog(t *testing.T) {
+	r := run{job: Job{Workload: Workload{Rate: 10, Groups: 1, BacklogBytes: 1}}, produce: newMeter(), consume: newMeter()}
+	r.setOffers()
+	r.consume.add(epoch, epoch, Totals{Records: 500})
+	r.consume.sample(1)
+	if f := r.consume.result(1); f.RecordsPerSecond != 500 {
+		t.Errorf("drained at %v", f)
+	}
+}

@@ -22,8 +22,7 @@ func (r Report) Page(extra ...chart.Section) chart.Page {
 	overview := chart.Section{Title: "Overview", Tables: []chart.Table{r.Runs.Overview()},
 		Text:   []string{"Figures are the median [minimum..maximum] over runs. " + legend},
 		Charts: nonEmpty(r.Runs.ThroughputPlot(), r.Runs.bars("Produce latency, log scale", p99, true), r.Runs.LoadPlot())}
-	verdict := chart.Section{Title: "Verdict", Callouts: r.Runs.Verdicts()}
-	page := chart.Page{Title: "Ringlog benchmark report", Sections: append([]chart.Section{verdict, overview}, extra...)}
+	page := chart.Page{Title: "Ringlog benchmark report", Sections: append([]chart.Section{r.Conclusions(), overview}, extra...)}
 	for _, runs := range r.Runs.ByWorkload() {
 		w := runs[0].Workload
 		page.Sections = append(page.Sections, chart.Section{Title: w.Title(),

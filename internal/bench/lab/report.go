@@ -14,7 +14,9 @@ import (
 
 // Report is the JSON document of a set of runs.
 type Report struct {
-	Kind        string           `json:"kind"`
+	Kind string `json:"kind"`
+	// MaxRates is set if the runs are the steps of sweeps.
+	MaxRates    []MaxRate        `json:"max_rates,omitempty"`
 	Environment perf.Environment `json:"environment"`
 	Notes       []string         `json:"notes,omitempty"`
 	Runs        Runs             `json:"runs"`
@@ -62,6 +64,8 @@ func notNegative[T int | int64 | float64](key string, value T) rule {
 func (r Result) rules() []rule {
 	return slices.Concat([]rule{
 		{"seconds", r.Seconds > 0 || r.Error != "", "must be positive"},
+		between("worker.count", r.Worker.Count, 0, WorkersMax),
+		between("worker.index", r.Worker.Index, 0, max(0, r.Worker.Count-1)),
 		notNegative("workload.rate", r.Workload.Rate),
 		notNegative("workload.groups", r.Workload.Groups),
 		notNegative("workload.record_bytes", r.Workload.RecordBytes),

@@ -31,6 +31,12 @@ type Result struct {
 	LongestStall *stalls.Stall `json:"longest_stall,omitempty"`
 	// Drain is set for a workload with a backlog.
 	Drain Drain `json:"drain,omitzero"`
+	// Worker is set in the report of a worker, and Workers in a merged one.
+	Worker  Worker `json:"worker,omitzero"`
+	Workers int    `json:"workers,omitempty"`
+	// AcknowledgedRecords includes those before and after the measured period.
+	AcknowledgedRecords int64    `json:"acknowledged_records,omitempty"`
+	KeptTopics          []string `json:"kept_topics,omitempty"`
 	// DeletedRecords were removed by retention, during the warm-up too.
 	DeletedRecords int64 `json:"deleted_records,omitempty"`
 	// DirtyBytes is what the machine's page cache had yet to write when the measurement ended.

@@ -40,7 +40,7 @@ func Retry(ctx context.Context, try func(context.Context) error) error {
 	}
 }
 
-// WithTopic calls use with a job for a new topic, and deletes the topic afterwards.
+// WithTopic calls use with a job for a new topic, and deletes the topic afterwards unless the target keeps it.
 func WithTopic(ctx context.Context, w Workload, target Target, use func(Job) error) error {
 	if target.Driver == nil {
 		target.Driver = drivers[w.Protocol]
@@ -50,6 +50,9 @@ func WithTopic(ctx context.Context, w Workload, target Target, use func(Job) err
 		return fmt.Errorf("create topic %s: %w", job.Topic, err)
 	}
 	err := use(job)
+	if target.KeepTopic {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
 	defer cancel()
 	if failed := job.Driver.DeleteTopic(ctx, job); failed != nil {
@@ -69,6 +72,7 @@ func Run(ctx context.Context, w Workload, target Target, progress func(string)) 
 			job.Dial, job.NativeDial = r.sockets.track(job.Dial), r.sockets.track(job.NativeDial)
 			r.job = job
 			r.setOffers()
+			r.noteKeptTopics()
 			return r.execute(ctx)
 		})
 	}
@@ -77,6 +81,26 @@ func Run(ctx context.Context, w Workload, target Target, progress func(string)) 
 	}
 	r.result.Conclude()
 	return r.result, err
+}
+
+func (r *run) noteKeptTopics() {
+	if r.job.KeepTopic {
+		r.result.KeptTopics = r.job.topics()
+		r.progress("topic " + r.job.Topic + " will be kept")
+	}
+}
+
+// keptTopics says what --keep-topic left on the brokers.
+func (runs Runs) keptTopics() (lines []string) {
+	const listedMax = 10
+	for _, r := range runs.Filter(func(r Result) bool { return len(r.KeptTopics) > 0 }) {
+		names := strings.Join(r.KeptTopics[:min(listedMax, len(r.KeptTopics))], ", ")
+		if more := len(r.KeptTopics) - listedMax; more > 0 {
+			names += fmt.Sprintf(" and %d more", more)
+		}
+		lines = append(lines, fmt.Sprintf("kept %s: %d records were acknowledged in all, including the warm-up", names, r.AcknowledgedRecords))
+	}
+	return lines
 }
 
 func checkProcesses(pids []int) error {
@@ -104,16 +128,18 @@ func (r *run) execute(ctx context.Context) error {
 	ctx, r.fail = context.WithCancelCause(ctx)
 	defer r.workers.Wait()
 	defer r.fail(nil)
+	r.join(ctx)
 	r.prefill(ctx)
 	r.startConsumers(ctx)
 	if r.job.Scanners > 0 && r.job.Timeout > 0 { // client libraries retry fetches forever, and there may be no producer to notice
 		defer watchdog.Start(r.job.Timeout+fetchWait, r.fail, func() (int64, bool) { return r.scan.records(), true })()
 	}
+	r.awaitStart(ctx)
 	finish := r.startProducers(ctx)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	r.measure(ctx, "warm-up", r.job.WarmUp.Duration)
+	r.measure(ctx, "warm-up", r.remainingWarmUp())
 	var observer sync.WaitGroup
 	observer.Go(func() { r.collectEvidence(ctx) })
 	observer.Go(func() { r.observe(ctx) })
@@ -127,6 +153,7 @@ func (r *run) execute(ctx context.Context) error {
 		_ = pacer.Sleep(ctx, coolDown) // the cause is returned below
 	}
 	r.summarise()
+	r.result.AcknowledgedRecords = r.job.flow.records() + r.produce.records() // the job's own meter counts the prefill
 	r.checkRetention(ctx)
 	r.result.Notes = slices.Concat(r.job.Caveats, r.result.Notes, r.result.drainNotes())
 	r.findLongestStall(ctx)

@@ -1,28 +1,84 @@
 package lab
 
-import "math"
+// The search for the highest sustained rate starts with an unpaced run. That is only an estimate:
+// unthrottled producers fill buffers, and push consumers out of the cache, where those may get
+// a tenth of their rate. Paced runs then move away from the estimate in growing strides until
+// one has passed and one has failed, and bisect between the two.
 
-// Saturate searches for the highest rate at which consumers keep up. Unthrottled
-// producers outrun the consumers and push them out of the cache, where they may get a tenth of that rate. The search
-// therefore first offers a little more than they achieved, and then bisects up to the producers' rate.
-func Saturate(run func(rate float64) (Result, error)) (Result, error) {
-	const firstStep, precision, keepsUp = 1.15, 1.05, 0.97
-	best, err := run(0)
-	low, high := max(1, best.CarriedRate()), best.Produce.RecordsPerSecond
-	for offered := min(high, firstStep*low); err == nil && high > precision*low; offered = math.Sqrt(low * high) {
-		var next Result
-		next, err = run(offered)
-		if next.CarriedRate() > best.CarriedRate() {
-			best = next
-		}
-		switch {
-		case next.CarriedRate() >= keepsUp*offered:
-			low = offered
-		case next.CarriedRate() >= keepsUp*low && offered <= firstStep*low:
-			return best, err // a plateau: more load neither helps nor hurts
-		default:
-			low, high = max(low, next.CarriedRate()), offered
-		}
+import (
+	"errors"
+	"math"
+	"slices"
+)
+
+const (
+	// searchStepsMax includes the unpaced run.
+	searchStepsMax = 13
+	// searchPrecision is the ratio of the lowest failed rate to the highest passed one that ends a search.
+	searchPrecision = 1.03
+	firstStride     = 1.06
+	strideMax       = 4
+	// closeShare leaves a margin for the noise in a measured rate.
+	closeShare = 0.99
+)
+
+// ErrNoSustainedRate means that every paced run of a search failed its conditions.
+var ErrNoSustainedRate = errors.New("no offered rate was sustained")
+
+// Saturate returns the paced run with the highest rate that producers and consumers sustained,
+// and that meets all conditions. run measures one offered rate, where 0 is unpaced.
+// If run fails, Saturate returns the best run until then.
+func Saturate(run func(rate float64) (Result, error), conditions ...func(Result) bool) (best Result, _ error) {
+	unpaced, err := run(0)
+	if err != nil {
+		return best, err
 	}
-	return best, err
+	b := bracket{stride: firstStride, floor: max(1, math.Floor(unpaced.CarriedRate()/1000))}
+	offered := max(1, math.Floor(closeShare*unpaced.CarriedRate()))
+	for step := 1; step < searchStepsMax && b.worthTrying(offered); step++ {
+		result, err := run(offered)
+		if err != nil {
+			return best, err
+		}
+		result.Workload.Rate = offered
+		if result.steady() && !slices.ContainsFunc(conditions, func(met func(Result) bool) bool { return !met(result) }) {
+			best, b.passed = result, offered
+		} else {
+			b.failed = offered
+		}
+		offered = max(b.floor, math.Round(b.next(result)))
+		b.stride = min(b.stride*b.stride, strideMax)
+	}
+	if b.passed == 0 {
+		return best, ErrNoSustainedRate
+	}
+	return best, nil
+}
+
+// bracket holds the highest rate that passed and the lowest that failed, each 0 until there is one.
+type bracket struct{ passed, failed, stride, floor float64 }
+
+func (b bracket) worthTrying(rate float64) bool {
+	return rate > b.passed && (b.failed == 0 || rate < b.failed && b.failed > searchPrecision*b.passed)
+}
+
+func (b bracket) next(last Result) float64 {
+	switch {
+	case b.failed == 0:
+		return math.Ceil(b.passed * b.stride)
+	case b.passed > 0:
+		return math.Sqrt(b.passed * b.failed)
+	case last.steady(): // latency falls slowly with the rate
+		return math.Floor(b.failed / max(b.stride, 1.5))
+	}
+	return math.Floor(max(b.failed/strideMax, min(b.failed/b.stride, closeShare*last.CarriedRate())))
+}
+
+// steady is stricter than KeptUp, whose tolerance a search would use up: it also rejects a small
+// shortfall that the median latency shows to be a growing queue, and not a pause at the end.
+func (r Result) steady() bool {
+	share := r.CarriedRate() / r.Workload.Rate
+	behindMillis := (1 - share) * r.Seconds * 1000
+	queued := millis(r.Produce.Latency).p50 > behindMillis/3 || millis(r.Consume.Latency).p50 > behindMillis/3
+	return r.KeptUp() && (share >= closeShare || !queued)
 }

@@ -202,5 +202,5 @@ const legend = "Unless labelled otherwise, MB/s counts uncompressed values, and 
 
 // Remarks returns the text that goes with the Details of one workload's runs.
 func (runs Runs) Remarks() []string {
-	return slices.Concat([]string{runs[0].Workload.Caption(), legend}, runs.LongestStalls(), runs.Warnings())
+	return slices.Concat([]string{runs[0].Workload.Caption(), legend}, runs.LongestStalls(), runs.keptTopics(), runs.Warnings())
 }

@@ -12,6 +12,7 @@ import (
 var limitPhrases = map[Limit]string{
 	LimitOfferedRate: "the offered rate", LimitDiskBytes: "disk bytes", LimitDiskOperations: "disk operations", LimitLink: "the link",
 	LimitBrokerCPU: "broker CPU", LimitGenerator: "the generator", LimitInFlight: "too little in flight", LimitUnknown: "cannot tell",
+	LimitP99Bound: "the p99 bound",
 }
 
 // Phrase is the limit in words.
@@ -32,6 +33,9 @@ func (runs Runs) Missed() Runs {
 
 // RequireSustained fails if a run missed its rate, or if none had a rate to sustain.
 func (r Report) RequireSustained() error {
+	if len(r.MaxRates) > 0 {
+		return r.requireMaxRates()
+	}
 	if missed := r.Runs.Missed(); len(missed) > 0 {
 		return fmt.Errorf("%w in %d of %d run(s)", ErrOverloaded, len(missed), len(r.Runs))
 	}

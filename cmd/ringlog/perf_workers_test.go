@@ -1,0 +1,77 @@
+package main
+
+import (
+	"fmt"
+	"math"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"ringlog/internal/bench/lab"
+	"ringlog/internal/testkit/ringlogtest"
+)
+
+func TestPerfWorkersCountWhatTheTopicsHold(t *testing.T) {
+	t.Parallel()
+	broker := ringlogtest.Start(t, ringlogtest.Options{})
+	s, directory := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}, t.TempDir()
+	path := func(index int) string { return filepath.Join(directory, fmt.Sprint(index)) }
+	work := func(index int, start time.Time) string {
+		line := fmt.Sprintf("perf run ping --rate 200 --warm-up 300ms --duration 200ms --keep-topic --workers 2 --worker-index %d --start-at %s --out", index, start.Format(time.RFC3339Nano))
+		_, complaint, _ := s.execute(t, strings.NewReader(""), append(strings.Fields(line), path(index))...)
+		return complaint
+	}
+	requireAll(t, work(0, time.Now().Add(-time.Minute)), "choose a later --start-at")
+	for lead := time.Second; ; lead *= 2 { // on a busy machine, workers are late
+		start := time.Now().Add(lead)
+		var workers sync.WaitGroup
+		for index := range 2 {
+			workers.Go(func() { t.Log(work(index, start)) })
+		}
+		workers.Wait()
+		if _, complaint, code := s.execute(t, strings.NewReader(""), "perf", "merge", path(1), path(0), "--out", path(2)); code == exitOK {
+			break
+		} else if lead > 20*time.Second {
+			t.Fatal(complaint)
+		}
+	}
+	read := func(index int) lab.Result {
+		report, err := lab.ReadReport(path(index))
+		if err != nil {
+			t.Fatal(err)
+		}
+		return report.Runs[0]
+	}
+	if k := read(0).Worker; math.Abs(k.Clock.Seconds) > k.Clock.UncertaintySeconds+1 || k.Cluster == "" {
+		t.Errorf("cluster %q, offset from the same clock %+v", k.Cluster, k.Clock)
+	}
+	r, stored := read(2), 0
+	for _, topic := range r.KeptTopics {
+		stored += strings.Count(succeed(t, s, "", "consume", topic, "--until", "end", "--json"), "\n")
+	}
+	if stored == 0 || r.AcknowledgedRecords != int64(stored) || r.Workload.Rate != 200 {
+		t.Errorf("%d records stored, %d acknowledged at %v/s", stored, r.AcknowledgedRecords, r.Workload.Rate)
+	}
+}
+
+func TestPerfRunRejectsContradictoryFlags(t *testing.T) {
+	const worker = "--start-at 1 --workers 2 --worker-index "
+	for flags, want := range map[string]string{
+		"--max-p99 5ms":                            "needs --rate max",
+		"--rate max --max-p99 0s":                  "at least 1us",
+		"--rate max --max-p99 5ms --set acks=none": "needs acknowledgements",
+		"--rate max --keep-topic":                  "--keep-topic",
+		"--workers 2":                              "together",
+		"--start-at 1800000000000":                 "Unix seconds",
+		worker + "2":                               "between 0 and 1",
+		worker + "1 --rate max":                    "single run",
+		worker + "1 --rate 10,20":                  "one rate",
+	} {
+		_, complaint, code := script{}.execute(t, strings.NewReader(""), strings.Fields("perf run ping --dry-run "+flags)...)
+		if code != exitUsage || !strings.Contains(complaint, want) {
+			t.Errorf("%s: exit code %d: %s", flags, code, complaint)
+		}
+	}
+}
