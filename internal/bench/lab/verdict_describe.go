@@ -27,6 +27,9 @@ func (r Result) survey() []string {
 }
 
 func (r Result) describeConsumers() []string {
+	if r.backlogRemains() {
+		return []string{fmt.Sprintf("the average group was still %s records behind at the end", chart.Number(float64(r.Drain.RemainingRecords)))}
+	}
 	if !r.consumersBehind() {
 		return nil
 	}
@@ -60,7 +63,7 @@ func describeCPUs(a, b Witness) (lines []string) {
 		lines = append(lines, line)
 	}
 	if a.sharesCores(b) {
-		lines = append(lines, fmt.Sprintf("%s shares cores with %s; %.2f of its %d were idle", a.Name, b.Name, a.rate(a.CPU.IdleSeconds), len(a.CPU.Allowed)))
+		lines = append(lines, fmt.Sprintf("%s and %s share cores: %.2f of %d idle", a.Name, b.Name, a.rate(a.CPU.IdleSeconds), len(a.CPU.Allowed)))
 	}
 	return lines
 }

@@ -178,7 +178,7 @@ func (e Evidence) crowdedCores() *finding {
 	if i < 0 {
 		return nil
 	}
-	first := fmt.Sprintf("%s had no CPU to spare, but neither side used most of it", all[i].Name)
+	first := fmt.Sprintf("%s competed with other processes for CPU, and none was spare", all[i].Name)
 	return &finding{LimitUnknown, append([]string{first}, e.describeBusiest()...), "Give the generator and the brokers their own cores or hosts, and stop other processes."}
 }
 
@@ -188,7 +188,7 @@ func (r Result) consumersBehind() bool {
 
 // slowReaders ends the search if the producers were not the slow side, because the later rules are about them.
 func (r Result) slowReaders() *finding {
-	if r.Workload.Producers > 0 && !r.consumersBehind() {
+	if r.Workload.Producers > 0 && !r.consumersBehind() && !r.backlogRemains() {
 		return nil
 	}
 	return &finding{LimitUnknown, r.survey(), "The consumers set the rate. Raise --set consumers=N, and check the link from the brokers."}
@@ -247,8 +247,8 @@ func (r Result) exhaustedWindow() *finding {
 	e := r.Evidence
 	var requests, seconds float64
 	for _, b := range e.Brokers {
-		loaded := b.rate(b.busiestDevice().BusySeconds) >= saturatedShare || b.requestSeconds() >= queuedSecondsMin
-		if loaded && b.rate(b.Produce.Seconds) >= queuedRequestsMin {
+		mayQueue := b.rate(b.busiestDevice().BusySeconds) >= saturatedShare && b.rate(b.Produce.Seconds) >= queuedRequestsMin
+		if mayQueue || b.requestSeconds() >= queuedSecondsMin {
 			return nil
 		}
 		requests, seconds = requests+b.Produce.Requests, seconds+b.Produce.Seconds
