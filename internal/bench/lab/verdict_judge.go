@@ -88,7 +88,7 @@ func (r Result) findLimit() *finding {
 		return &finding{LimitUnknown, []string{"resource use was observed for less than a second"}, "Raise --duration."}
 	}
 	e := r.Evidence
-	f := cmp.Or(e.reachedCap(), e.exhaustedCPU(), r.slowReaders(), e.linkQueue(), e.diskQueue(), e.crowdedCores(), r.exhaustedWindow())
+	f := cmp.Or(e.reachedCap(), e.exhaustedCPU(), r.slowReaders(), e.linkQueue(), e.diskQueue(), r.crowdedCores(), r.exhaustedWindow())
 	switch {
 	case f != nil:
 		return f
@@ -172,14 +172,14 @@ func (e Evidence) exhaustedCPU() *finding {
 	return f
 }
 
-func (e Evidence) crowdedCores() *finding {
-	all := e.witnesses()
+func (r Result) crowdedCores() *finding {
+	all := r.Evidence.witnesses()
 	i := slices.IndexFunc(all, Witness.crowded)
 	if i < 0 {
 		return nil
 	}
 	first := fmt.Sprintf("%s competed with other processes for CPU, and none was spare", all[i].Name)
-	return &finding{LimitUnknown, append([]string{first}, e.describeBusiest()...), "Give the generator and the brokers their own cores or hosts, and stop other processes."}
+	return &finding{LimitUnknown, append([]string{first}, r.survey()...), "Give the generator and the brokers their own cores or hosts, and stop other processes."}
 }
 
 func (r Result) consumersBehind() bool {
@@ -238,7 +238,7 @@ func (e Evidence) diskQueue() *finding {
 		f.next = "The disk was the limit, by either bytes or operations. Compare both rates with the volume's specification."
 		return f
 	}
-	f.evidence = append(f.evidence, "no published limit was reached; the size of the operations tells bytes from operations")
+	f.evidence = append(f.evidence, "no published limit was reached; bytes or operations is inferred from the operation size")
 	return f
 }
 
