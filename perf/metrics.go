@@ -82,6 +82,8 @@ func (r *metricsReader) end(ctx context.Context, report *Report, allStored bool)
 		return fmt.Errorf("perf: the broker at %s counted %d bytes of %d: it is another one, or not the only one", r.url, engine.AppendBytes, report.Bytes)
 	}
 	report.Engine, report.Stalls = engine, stallsAfter.since(r.stallsBefore)
+	report.noteIf(report.Stalls.misses(report.AckLatency),
+		"the broker's slow requests do not explain the longest latency; ringlog stalls also lists pauses of the broker")
 	return nil
 }
 

@@ -17,6 +17,12 @@ type StallReport struct {
 	Remedies   []stalls.Remedy    `json:"remedies"`
 }
 
+// misses reports whether the longest latency is well above all slow requests together.
+func (r *StallReport) misses(latency *Latency) bool {
+	const marginSeconds = 0.1
+	return r != nil && latency != nil && float64(latency.Max)/1e6 > r.SlowSeconds+marginSeconds
+}
+
 // stallCounts are the broker's metrics that begin with ringlog_stall_, by the rest of their names.
 type stallCounts map[string]float64
 

@@ -18,3 +18,9 @@ func TestStallReportCoversOnlyTheRun(t *testing.T) {
 		t.Errorf("across a restart of the broker: %+v", r)
 	}
 }
+
+func TestSlowRequestsDoNotExplainALongerLatency(t *testing.T) {
+	if r := (&StallReport{SlowSeconds: 0.08}); !r.misses(&Latency{Max: 990_000}) || r.misses(&Latency{Max: 90_000}) || r.misses(nil) {
+		t.Error("80 ms of slow requests should explain 90 ms, but not 990 ms")
+	}
+}
