@@ -42,7 +42,8 @@ func (r *Result) takeLongestStall(all stalladmin.Result, topic string, ageSecond
 		r.Notes = append(r.Notes, fmt.Sprintf("broker %d did not report its stalls", missing.Broker))
 	}
 	for _, s := range all.Stalls {
-		if offset := ageSeconds - s.AgeSeconds; (s.Topic == topic || strings.HasPrefix(s.Topic, topic+topicInfix)) && 0 <= offset && offset <= r.Seconds {
+		affectsRun := s.Pause || s.Topic == topic || strings.HasPrefix(s.Topic, topic+topicInfix)
+		if offset := ageSeconds - s.AgeSeconds; affectsRun && 0 <= offset && offset <= r.Seconds {
 			r.LongestStall = &s
 			return
 		}

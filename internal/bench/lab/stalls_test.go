@@ -33,3 +33,11 @@ func TestLongestStallIsFromTheMeasuredPeriod(t *testing.T) {
 		t.Errorf("%q", got)
 	}
 }
+
+func TestLongestStallCanBeAPause(t *testing.T) {
+	r := Result{Sample: Sample{Seconds: 10}}
+	r.takeLongestStall(stalladmin.Result{Report: stalls.Report{Stalls: []stalls.Stall{{Pause: true, AgeSeconds: 5}}}}, "t", 12)
+	if r.LongestStall == nil {
+		t.Error("a pause of the broker was left out")
+	}
+}

@@ -103,7 +103,7 @@ func (r Report) conditions() []string {
 	}
 	w := runs[0].Workload
 	lines := []string{"Figures are the median [minimum..maximum] of the rounds; CPU shares are of all rounds together.",
-		fmt.Sprintf("%s: %s, %s, TCP %s.", w.Title(), w.Caption(), w.Durability, r.Environment.Congestion), lab.Report{Environment: r.Environment}.Machine()}
+		fmt.Sprintf("%s: %s, TCP %s.", w.Title(), w.Caption(), r.Environment.Congestion), "Setup: " + w.Terms() + ".", lab.Report{Environment: r.Environment}.Machine()}
 	if shards := r.Points[len(r.Points)-1].Shards * w.Replicas; float64(shards) > r.Cores {
 		lines = append(lines, fmt.Sprintf("Up to %d shards shared %g cores, which shows their cost but not their speed-up.", shards, r.Cores))
 	}

@@ -45,6 +45,17 @@ func TestSerialStageFollowsFromHowWorkSpreads(t *testing.T) {
 	}
 }
 
+func TestConditionsStateDurabilityDriverAndCodec(t *testing.T) {
+	w, err := lab.Load("bulk", "durability=written", "compression=lz4")
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := strings.Join(Report{Points: []Point{{Trials: []Trial{{Run: lab.Result{Workload: w}}}}}}.conditions(), "\n")
+	if !strings.Contains(text, "no fsync") || !strings.Contains(text, "driver "+w.Protocol+", codec lz4") {
+		t.Error(text)
+	}
+}
+
 func TestTooLittleEvidenceGivesNoSerialShare(t *testing.T) {
 	few, enough := map[string]Samples{"a": {9, 9, 1}}, map[string]Samples{"a": {900, 900, 1}}
 	for _, trials := range [][]Trial{{trialOf(1, enough)}, {trialOf(1, enough), trialOf(8, few)}, {trialOf(1, few), trialOf(8, enough)}, {{Shards: 1}, {Shards: 8}}} {
