@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -93,9 +92,11 @@ Bytes are those of batches after compression. With the native protocol they are 
 	flags.IntVar(&options.ServerPID, "server-pid", 0, "process `id` of a broker on this machine, to report its CPU too")
 	flags.StringVar(&options.MetricsURL, "metrics", "", "`URL` of the broker's metrics, for the causes of stalls and storage engine statistics, or off (default: the default admin address of a local broker on port 9092; the statistics then need --json)")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) (err error) {
-		if err := cmp.Or(topicGiven(command, topics, &options.Topic), checkLoadFlags(command, &options.Load), checkServerProcess(options.ServerPID)); err != nil {
+		if err := topicGiven(command, topics, &options.Topic); err != nil {
 			return err
 		}
+		app.noteLoadZeros(command, &options.Load)
+		app.noteMissingServer(options.ServerPID)
 		if options.Acks, err = acksNamed(acks); err != nil {
 			return err
 		}
@@ -159,9 +160,10 @@ partitions had at startup. With either, wait for new records.`,
 	flags.BoolVar(&options.EndToEnd, "end-to-end", false, "measure latency from each batch's scheduled time (perf produce --stamp) or maximum timestamp; needs a running producer")
 	flags.IntVar(&options.ServerPID, "server-pid", 0, "process `id` of a broker on this machine, to report its CPU too")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) error {
-		if err := cmp.Or(topicGiven(command, topics, &options.Topic), checkServerProcess(options.ServerPID)); err != nil {
+		if err := topicGiven(command, topics, &options.Topic); err != nil {
 			return err
 		}
+		app.noteMissingServer(options.ServerPID)
 		options.Brokers, options.Timeout = app.brokerList(), app.timeout
 		if err := options.Validate(); err != nil {
 			return usageErrorf("%w", err)

@@ -59,9 +59,9 @@ idle connection is the growth in RSS while the first round opens them.`,
 		if options.Producer.Acks, err = acksNamed(acks); err != nil {
 			return err
 		}
-		if err := cmp.Or(rejectZero(command, "rounds", "duration"), checkLoadFlags(command, &options.Producer.Load), checkServerProcess(options.Producer.ServerPID)); err != nil {
-			return err
-		}
+		app.noteZeros(command, "rounds")
+		app.noteLoadZeros(command, &options.Producer.Load)
+		app.noteMissingServer(options.Producer.ServerPID)
 		options.Settle = keepZero(options.Settle)
 		if flags.Changed("history-bytes") {
 			options.HistoryBytes = cmp.Or(options.HistoryBytes, 1) // 0 would select the default

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/spf13/cobra"
@@ -44,9 +43,8 @@ in a separate process and uses temporary files in --data-dir.`,
 		if options.Acks, err = acksNamed(acks); err != nil {
 			return err
 		}
-		if err := cmp.Or(checkLoadFlags(command, &options.Load), rejectZero(command, "file-bytes")); err != nil {
-			return err
-		}
+		app.noteLoadZeros(command, &options.Load)
+		app.noteZeros(command, "file-bytes")
 		options.Server.History = perf.History(history)
 		options.EnsureDefaults()
 		if err := options.Validate(); err != nil {

@@ -60,9 +60,7 @@ Latency is from submission to acknowledgement.`,
 	flags.BoolVar(&options.Prewrite, "prewrite", false, "zero-fill preallocated space")
 	flags.BoolVar(&overlap, "overlap", true, "let a baseline write the next commit during an fsync")
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
-		if err := rejectZero(command, "partitions", "record-bytes", "depth", "groups", "in-flight-bytes", "duration", "journal-bytes", "file-bytes"); err != nil {
-			return err
-		}
+		app.noteZeros(command, "partitions", "record-bytes", "depth", "groups", "in-flight-bytes", "duration", "journal-bytes", "file-bytes")
 		options.Serial, options.WarmUp = !overlap, keepZero(options.WarmUp)
 		options.EnsureDefaults()
 		if err := options.Validate(); err != nil {

@@ -1,10 +1,11 @@
 package main
 
-// Package perf replaces a zero option with its default. These checks keep a flag from being replaced silently.
+// Package perf replaces a zero option with its default. These notes keep a flag from being replaced silently.
 
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"syscall"
 	"time"
 
@@ -15,31 +16,30 @@ import (
 
 const stallTimeoutUsage = "timeout for each request; unless it is given, the measured requests may take 2m"
 
-// rejectZero fails if one of the named flags is zero.
-func rejectZero(command *cobra.Command, names ...string) error {
+// noteZeros reports each of the named flags that is zero.
+func (app *application) noteZeros(command *cobra.Command, names ...string) {
 	for _, name := range names {
-		if value := command.Flags().Lookup(name).Value.String(); value == "0" || value == "0s" {
-			return usageErrorf("--%s must be above 0", name)
+		flag := command.Flags().Lookup(name)
+		if value := flag.Value.String(); value == "0" || value == "0s" {
+			fmt.Fprintf(app.errorOutput, "note: --%s 0 selects the default, %s\n", name, flag.DefValue)
 		}
 	}
-	return nil
 }
 
 // keepZero returns the shortest wait that is not replaced with a default.
 func keepZero(wait time.Duration) time.Duration { return cmp.Or(wait, time.Nanosecond) }
 
-// checkLoadFlags checks the flags of loadFlags.
-func checkLoadFlags(command *cobra.Command, load *perf.Load) error {
-	if load.Duration == 0 && load.Count == 0 {
-		return usageErrorf("--duration must be above 0, unless --count ends the run")
+// noteLoadZeros is noteZeros for the flags of loadFlags.
+func (app *application) noteLoadZeros(command *cobra.Command, load *perf.Load) {
+	if load.Count == 0 {
+		app.noteZeros(command, "duration")
 	}
-	return rejectZero(command, "record-bytes", "batch-bytes", "connections", "partitions", "depth")
+	app.noteZeros(command, "record-bytes", "batch-bytes", "connections", "partitions", "depth")
 }
 
-// checkServerProcess checks --server-pid, where 0 is none.
-func checkServerProcess(pid int) error {
+// noteMissingServer checks --server-pid, where 0 is none.
+func (app *application) noteMissingServer(pid int) {
 	if pid < 0 || pid > 0 && errors.Is(syscall.Kill(pid, 0), syscall.ESRCH) {
-		return usageErrorf("--server-pid %d is not a process on this machine", pid)
+		fmt.Fprintf(app.errorOutput, "note: --server-pid %d is not a process on this machine, so the server's CPU is not measured\n", pid)
 	}
-	return nil
 }

@@ -36,10 +36,11 @@ func TestPerfReportsWhatApplied(t *testing.T) {
 	run(exitOK, "commit DISK JOURNAL --warm-up 0 --shards 4", "--shards has no effect on journal")
 	run(exitOK, "commit DISK JOURNAL --warm-up 0", "running for 20ms")
 	run(exitOK, "commit DISK JOURNAL --warm-up 0 --durability written", "written (no fsync)")
-	for _, line := range []string{"produce --record-bytes 0", "produce --duration 0", "bare DISK --depth 0", "beside --rounds 0", "commit DISK --in-flight 0"} {
-		run(exitUsage, line, "must be above 0")
-	}
-	run(exitUsage, "consume w --server-pid 2147483647", "is not a process")
+	run(exitOK, "produce --count 1 --record-bytes 0", "--record-bytes 0 selects the default, 1024")
+	run(exitOK, "produce --count 1 --connections 0", "4 connections")
+	run(exitOK, "beside --idle 1 --settle 0 --rate 100 --duration 20ms --rounds 0", "--rounds 0 selects the default, 1")
+	run(exitOK, "commit DISK JOURNAL --warm-up 0 --in-flight 0", "--depth 0 selects the default, 1")
+	run(exitOK, "consume w --server-pid 2147483647", "is not a process")
 
 	var paced perf.Report
 	err := json.Unmarshal([]byte(run(exitOK, "produce --json --rate 10 --duration 200ms NATIVE", "")), &paced)
