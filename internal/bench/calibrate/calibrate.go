@@ -3,6 +3,7 @@
 package calibrate
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -75,12 +76,13 @@ type produceParameters struct {
 
 // result converts a report of perf produce, which observes at most one broker.
 func (p produceParameters) result(report perf.Report) (run lab.Result) {
+	p.Replicas = cmp.Or(report.Setup.Replicas, p.Replicas) // the topic overrules the flag
 	run.Workload = lab.Workload{Name: report.Kind, Rate: p.Rate, Compression: p.Codec, Replicas: max(1, p.Replicas)}
 	run.Seconds, run.Produce.RecordsPerSecond = report.Seconds, report.RecordsPerSecond
 	run.Produce.Totals = lab.Totals{Records: report.Records, Bytes: report.Records * p.RecordBytes, BatchBytes: report.Bytes}
 	var broker lab.Usage
 	if cpu := report.CPU.Server; cpu != nil {
-		broker.CPUSeconds = cpu.User + cpu.System
+		broker.CPUSeconds = (cpu.User + cpu.System) / 100 * report.Seconds
 	}
 	if report.Engine != nil { // journaled bytes are written twice
 		broker.DiskWriteBytes = int64(float64(report.Bytes) * (1 + report.Engine.JournalByteShare))
@@ -138,7 +140,12 @@ func fromRuns(runs lab.Runs, disk diskEvidence) ([]sizing.Assignment, error) {
 		}
 		values["cpu_spread"] = costSpread(costs, cost)
 	}
-	return slices.Concat(sizing.Assign("measured", values), sizing.Origin{Basis: sizing.Assumed}.Assign("measured", assumed), disk.inputs()), nil
+	unmeasured := sizing.Origin{Basis: sizing.Assumed}
+	if len(costs) == 0 && disk.others[lab.LimitBrokerCPU] > 0 {
+		assumed["cpu_produce"] = 0
+		unmeasured.Finding = "The count ignores broker CPU, which limited a run: measure again with --server-pid."
+	}
+	return slices.Concat(sizing.Assign("measured", values), unmeasured.Assign("measured", assumed), disk.inputs()), nil
 }
 
 // flows has one value each for producing, replicating and consuming.

@@ -77,6 +77,8 @@ type diskEvidence struct {
 	operations, writeBytes []float64
 	// others has the fastest writes for each of otherLimits.
 	others map[lab.Limit]float64
+	// missed is the fastest writes of a run that did not sustain its offered rate.
+	missed float64
 }
 
 func (e *diskEvidence) add(run lab.Result) {
@@ -96,6 +98,9 @@ func (e *diskEvidence) add(run lab.Result) {
 		e.others = map[lab.Limit]float64{limit: rates.written}
 	default:
 		e.others[limit] = max(e.others[limit], rates.written)
+	}
+	if run.Verdict != nil && run.Verdict.Outcome == lab.NotSustained {
+		e.missed = max(e.missed, rates.written)
 	}
 	if limit == lab.LimitDiskOperations {
 		e.operations, e.writeBytes = append(e.operations, use.operations/diskSeconds), append(e.writeBytes, use.written/use.operations)
@@ -136,17 +141,23 @@ func (e *diskEvidence) throughput() []sizing.Assignment {
 		speed, interference, spread = fitDisk(e.unexplained)
 		speed = max(speed, e.others[lab.LimitOfferedRate])
 		origin.LowerBound = true
-		origin.Finding = fmt.Sprintf("A run saturated at %s of writes, and its report names no exhausted resource. The plan allows each disk that much; "+
-			"fewer brokers may do if the limit was elsewhere, such as the link.", sizing.ByteRate.Format(speed))
+		origin.Finding = fmt.Sprintf("A run saturated at %s of writes, and its limit is unknown. The plan allows each disk only that much, at any link speed. "+
+			"If the limit was the link or the generator, fewer brokers may do: measure again with ringlog perf run or perf device.", sizing.ByteRate.Format(speed))
 	case len(e.others) > 0 && len(e.device) == 0:
 		limit := slices.MaxFunc(slices.Sorted(maps.Keys(e.others)), func(a, b lab.Limit) int { return cmp.Compare(e.others[a], e.others[b]) })
 		origin.Finding = fmt.Sprintf("%s at %s of writes, so disk throughput was not measured.", otherLimits[limit], sizing.ByteRate.Format(e.others[limit]))
+		if e.missed == e.others[limit] {
+			origin.Finding += " That run was not sustained."
+		}
 		return origin.Assign("measured", map[string]float64{"measured_writes": e.others[limit]})
 	default:
 		return nil
 	}
-	return append(origin.Assign("measured", map[string]float64{"disk_throughput": speed}),
-		sizing.Assign("measured", map[string]float64{"read_interference": interference, "disk_spread": spread})...)
+	fitted := map[string]float64{"disk_spread": spread}
+	if slices.ContainsFunc(slices.Concat(e.byBytes, e.unexplained), func(run diskRun) bool { return run.consumed > 0 }) {
+		fitted["read_interference"] = interference
+	}
+	return append(origin.Assign("measured", map[string]float64{"disk_throughput": speed}), sizing.Assign("measured", fitted)...)
 }
 
 // hasUnexplainedLimit is false for a rate search in which only the trials near the limit failed to name it.

@@ -1,6 +1,7 @@
 package calibrate
 
 import (
+	"math"
 	"os"
 	"path/filepath"
 	"strings"
@@ -35,8 +36,8 @@ func TestRunGivesOnlyTheCapacityThatLimitedIt(t *testing.T) {
 		"link, for 10 Gbps":       {lab.Runs{link}, "rate=100k", sizing.Assumed, "3 brokers", "assumes disks of 1 GB/s"},
 		"search on a link":        {lab.Runs{link, runAt(11_900, 12_500, lab.LimitUnknown)}, "rate=100k", sizing.Assumed, "3 brokers", "The link limited"},
 		"paced, disk":             {lab.Runs{runAt(244_000, 1e6, lab.LimitDiskBytes)}, "", sizing.Measured, "25 brokers at 10 Gbps, bound by disk throughput", "The disk limited"},
-		"paced, unknown":          {lab.Runs{link, runAt(244_000, 1e6, lab.LimitUnknown)}, "", sizing.Measured, "25 brokers at 10 Gbps, bound by the measured rate", "at least 246.44 MB/s"},
-		"paced, older":            {lab.Runs{runAt(244_000, 1e6, "")}, "", sizing.Measured, "25 brokers", "names no exhausted resource"},
+		"paced, unknown":          {lab.Runs{link, runAt(244_000, 1e6, lab.LimitUnknown)}, "", sizing.Measured, "25 brokers at 10 Gbps, bound by an unknown limit", "at least 246.44 MB/s"},
+		"paced, older":            {lab.Runs{runAt(244_000, 1e6, "")}, "", sizing.Measured, "25 brokers", "its limit is unknown"},
 		"paced, in flight":        {lab.Runs{runAt(244_000, 1e6, lab.LimitInFlight)}, "", sizing.Measured, "25 brokers", "at least"},
 		"paced, generator":        {lab.Runs{runAt(244_000, 1e6, lab.LimitGenerator)}, "", sizing.Assumed, "7 brokers", "it needs 25 brokers"},
 		"sustained, older":        {lab.Runs{runAt(244_000, 244_000, "")}, "", sizing.Assumed, "7 brokers", "sustained its offered rate"},
@@ -51,8 +52,43 @@ func TestRunGivesOnlyTheCapacityThatLimitedIt(t *testing.T) {
 		}
 		plan := planOf(t, measured, c.settings)
 		text := strings.Join(sizing.Plans{plan}.Summary()[0].Text, "\n")
+		if plan.Inputs["read_interference"].Basis == sizing.Measured {
+			t.Errorf("%s: read interference is measured without a consumer", name)
+		}
 		if plan.Inputs["disk_throughput"].Basis != c.disk || !strings.HasPrefix(text, c.answer) || !strings.Contains(strings.Join(strings.Fields(text), " "), c.says) {
 			t.Errorf("%s: want %q, %q and a disk that is %s:\n%s", name, c.answer, c.says, c.disk, text)
+		}
+	}
+}
+
+func TestUnsupportedAnswerSaysSoInItsFirstParagraph(t *testing.T) {
+	for limit, wants := range map[lab.Limit][]string{
+		lab.LimitGenerator: {"bound by assumed disk", "generator limited", "not sustained", "assumes disks of 1 GB/s", "needs 25 brokers"},
+		lab.LimitBrokerCPU: {"not sustained", "needs 25 brokers", "ignores broker CPU"},
+		"":                 {"limit is unknown", "at any link speed", "measure again"},
+	} {
+		measured, err := FromRuns(lab.Runs{runAt(244_000, 1e6, limit)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		lines := sizing.Plans{planOf(t, measured, ""), planOf(t, measured, "nic=25Gbps")}.Summary()[0].Text
+		text := strings.Join(lines, "\n")
+		first, rest, _ := strings.Cut(text, "\n\n")
+		for _, want := range wants {
+			if !strings.Contains(strings.Join(strings.Fields(first), " "), want) || strings.Contains(rest, want) || len(lines) > 24 {
+				t.Errorf("want one screen with %q in the first paragraph only:\n%s", want, text)
+			}
+		}
+	}
+}
+
+func TestProduceReportGivesCPUSecondsPerGB(t *testing.T) {
+	// Half a core for 10 s is 5 s for 2 GB. One broker of three does not show the cost.
+	for replicas, want := range map[string]float64{"1": 2.5, "3": 0} {
+		measured, err := fromText(t, `{"kind": "produce", "parameters": {"record_bytes": 1000, "replication_factor": -1}, "setup": {"replication_factor": `+replicas+`},
+			"seconds": 10, "records": 2000000, "bytes": 2000000000, "cpu": {"server": {"user": 30, "system": 20}}}`)
+		if got := planOf(t, measured, "").Inputs["cpu_produce"].Value; err != nil || math.Abs(got-want) > 1e-6 {
+			t.Errorf("%s replicas: %v s/GB, want %v; %v", replicas, got, want, err)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func TestSweepGivesOnlyWhatItMeasured(t *testing.T) {
 	for stage, want := range map[string]bool{"disk": true, "machine CPU": false, "cannot tell": false} {
 		limit.Stage = stage
 		measured, err := read(&scale.Serial{}, "")
-		for _, name := range []string{"disk_throughput", "disk_spread", "read_interference"} {
+		for _, name := range []string{"disk_throughput", "disk_spread"} {
 			if got := slices.ContainsFunc(measured, func(a sizing.Assignment) bool { return a.Name == name }); err != nil || got != want {
 				t.Errorf("limit %s: %s measured: %t, %v", stage, name, got, err)
 			}

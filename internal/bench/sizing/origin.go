@@ -54,17 +54,27 @@ func (in Inputs) text(name string) string {
 	return input.Unit.Format(input.Value)
 }
 
-// caveats returns the findings of the measurements, and the assumptions that can make the answer far too low.
-func (in Inputs) caveats(v map[string]float64) (notes []string) {
-	for _, field := range Fields {
-		if finding := in[field.Name].Finding; finding != "" {
-			notes = append(notes, finding)
+// doubts returns the warnings that belong beside the answer, because the measurements do not support it.
+func (in Inputs) doubts(v map[string]float64) (doubts []string) {
+	disk, reached := in["disk_throughput"], in["measured_writes"]
+	if disk.LowerBound && binding(v) == "disk throughput" {
+		doubts = append(doubts, disk.Finding)
+	}
+	if reached.Value > 0 && disk.Basis == Assumed {
+		if brokers := in.with("disk_throughput", reached.Value).solve()["recommended"]; brokers > v["recommended"] {
+			doubts = append(doubts, reached.Finding, fmt.Sprintf("The plan assumes disks of %s. If they are no faster than in that run, it needs %s brokers: measure with ringlog perf device.",
+				in.text("disk_throughput"), Count.Format(brokers)))
 		}
 	}
-	if reached := v["measured_writes"]; reached > 0 && in["disk_throughput"].Basis == Assumed {
-		if brokers := in.with("disk_throughput", reached).solve()["recommended"]; brokers > v["recommended"] {
-			notes = append(notes, fmt.Sprintf("The plan assumes disks of %s. If they are no faster than in that run, it needs %s brokers: measure with ringlog perf device.",
-				in.text("disk_throughput"), Count.Format(brokers)))
+	return slices.DeleteFunc(append(doubts, in["cpu_produce"].Finding), func(doubt string) bool { return doubt == "" })
+}
+
+// caveats returns the findings of the measurements, and the assumptions that can make the answer far too low.
+func (in Inputs) caveats(v map[string]float64) []string {
+	notes := in.doubts(v)
+	for _, field := range Fields {
+		if finding := in[field.Name].Finding; finding != "" && !slices.Contains(notes, finding) {
+			notes = append(notes, finding)
 		}
 	}
 	switch basis := in["write_amplification"].Basis; {

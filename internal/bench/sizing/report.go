@@ -12,7 +12,7 @@ import (
 // Report presents plans side by side: the answer, the inputs, then one table per section.
 // With explain, each section also derives its figures.
 func (plans Plans) Report(explain bool) chart.Page {
-	sections := []chart.Section{{Text: append(plans.answer(), plans.notes()...), Charts: plans.charts()}, {Tables: []chart.Table{plans.inputs()}}}
+	sections := []chart.Section{{Text: slices.Concat(plans.answer(), plans.caution(), plans.notes()), Charts: plans.charts()}, {Tables: []chart.Table{plans.inputs()}}}
 	for i := range sectionTitles {
 		sections = append(sections, chart.Section{Tables: []chart.Table{plans.figures(i)}})
 		if explain {
@@ -37,7 +37,9 @@ func (p *Plan) headline() string {
 		count = "1 broker"
 	}
 	if resource == "disk throughput" && p.Inputs["disk_throughput"].LowerBound {
-		resource = "the measured rate"
+		resource = "an unknown limit"
+	} else if resource == "disk throughput" && p.Inputs["disk_throughput"].Basis == Assumed && p.values["measured_writes"] > 0 {
+		resource = "assumed disk throughput"
 	}
 	return fmt.Sprintf("%s at %s, bound by %s (%s without headroom)", count, p.NIC, resource, Count.Format(p.values["minimum"]))
 }
@@ -54,9 +56,33 @@ func (plans Plans) answer() (lines []string) {
 	return lines
 }
 
+func (plans Plans) doubts() (doubts []string) {
+	for _, p := range plans {
+		for _, doubt := range p.Inputs.doubts(p.values) {
+			if !slices.Contains(doubts, doubt) {
+				doubts = append(doubts, doubt)
+			}
+		}
+	}
+	return doubts
+}
+
+// caution is the doubts as one paragraph, if there are any.
+func (plans Plans) caution() []string {
+	if doubts := plans.doubts(); len(doubts) > 0 {
+		return []string{"warning: " + strings.Join(doubts, " ")}
+	}
+	return nil
+}
+
+// notes returns the warnings that are not in the caution.
 func (plans Plans) notes() (lines []string) {
+	doubts := plans.doubts()
 	for _, p := range plans {
 		for _, warning := range p.Warnings {
+			if slices.Contains(doubts, warning) {
+				continue
+			}
 			note := "note: " + warning
 			if slices.ContainsFunc(plans, func(other *Plan) bool { return !slices.Contains(other.Warnings, warning) }) {
 				note = fmt.Sprintf("note (%s): %s", p.NIC, warning)

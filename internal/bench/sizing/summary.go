@@ -27,12 +27,14 @@ func (plans Plans) Summary() []chart.Section {
 	if len(lines) > answerLinesMax {
 		lines = plans.row("", (*Plan).headline)[1:]
 	}
+	for _, caution := range plans.caution() {
+		lines = append(lines, wrapLabelled(caution)...)
+	}
 	lines = slices.Concat(lines, []string{""}, plans.inputsByBasis(), []string{""})
 	last := "--details shows every input and figure."
 	notes := plans.notes()
 	for i, note := range notes {
-		label, text, _ := strings.Cut(note, " ")
-		wrapped := wrap(label+" ", strings.Fields(text))
+		wrapped := wrapLabelled(note)
 		if len(lines)+len(wrapped) >= screenLines {
 			last = fmt.Sprintf("--details shows every input and figure, and all notes (%d more).", len(notes)-i)
 			break
@@ -93,6 +95,12 @@ func (plans Plans) inputsByBasis() (lines []string) {
 		}
 	}
 	return lines
+}
+
+// wrapLabelled wraps a paragraph whose first word is its label.
+func wrapLabelled(paragraph string) []string {
+	label, text, _ := strings.Cut(paragraph, " ")
+	return wrap(label+" ", strings.Fields(text))
 }
 
 // wrap fills lines with items, which it does not split, and indents them to the end of the label.
