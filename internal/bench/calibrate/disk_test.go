@@ -148,3 +148,13 @@ func TestBadReportNamesKeyAndLine(t *testing.T) {
 		}
 	}
 }
+
+func TestConsumersGiveReadInterference(t *testing.T) {
+	alone, read := runAt(100_000, 0, lab.LimitDiskBytes), runAt(80_000, 0, lab.LimitDiskBytes)
+	read.Consume = read.Produce
+	measured, err := FromRuns(lab.Runs{alone, read})
+	if err != nil {
+		t.Fatal(err)
+	}
+	expectInputs(t, planOf(t, measured, ""), map[string]float64{"read_interference": 0.25})
+}
