@@ -98,8 +98,9 @@ func (m *MaxRate) conclude(runs Runs, bestRate float64) {
 		switch v := r.Verdict; {
 		case m.Next == nil || m.Limit != LimitUnknown:
 		case step.Outcome == OverP99Bound:
-			m.Limit = LimitP99Bound
-		case v != nil && v.Limit != LimitOfferedRate:
+			m.Limit, m.Evidence, m.Advice = LimitP99Bound, nil, ""
+		case v == nil || v.Limit == LimitOfferedRate:
+		case v.Limit != LimitUnknown || m.Evidence == nil:
 			m.Limit, m.Evidence, m.Advice = v.Limit, v.Evidence, v.Next
 		}
 	}
