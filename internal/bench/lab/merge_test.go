@@ -38,7 +38,7 @@ func TestMergeAddsClientsAndNotBrokers(t *testing.T) {
 	if r.Workload.Rate != 300 || r.Verdict.Outcome != Sustained || r.Verdict.RecordsPerSecond != 300 || r.AcknowledgedRecords != 3300 || r.Series[0].Produce.RecordsPerSecond != 300 {
 		t.Errorf("%+v, %+v", r.Verdict, r)
 	}
-	if r.BrokerTotal().CPUSeconds != 2 || *r.Device != (DeviceUse{Brokers: 1, WriteBytes: 5000}) {
+	if r.BrokerTotal().CPUSeconds != 2 || r.Device.Brokers != 1 || r.Device.WriteBytes != 5000 {
 		t.Errorf("brokers %+v, device %+v", r.Brokers, r.Device)
 	}
 }
