@@ -135,7 +135,7 @@ func (r *perfRun) execute(ctx context.Context, names []string) error {
 	} else {
 		report.Runs, err = r.runRounds(ctx, workloads)
 	}
-	if report.Runs[0].Seconds == 0 {
+	if report.Runs[0].Seconds == 0 && r.target.Worker.Count == 0 { // perf merge says why a worker failed
 		return explainPerf(err)
 	}
 	return errors.Join(explainPerf(err), r.out.publish(r.application, report))

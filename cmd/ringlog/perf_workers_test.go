@@ -24,6 +24,8 @@ func TestPerfWorkersCountWhatTheTopicsHold(t *testing.T) {
 		return complaint
 	}
 	requireAll(t, work(0, time.Now().Add(-time.Minute)), "choose a later --start-at")
+	_, complaint, _ := s.execute(t, strings.NewReader(""), "perf", "merge", path(0))
+	requireAll(t, complaint, "choose a later --start-at", "worker 1 is missing")
 	for lead := time.Second; ; lead *= 2 { // on a busy machine, workers are late
 		start := time.Now().Add(lead)
 		var workers sync.WaitGroup

@@ -65,7 +65,7 @@ func WithTopic(ctx context.Context, w Workload, target Target, use func(Job) err
 // line every second. With an error, the result holds what was measured until then.
 func Run(ctx context.Context, w Workload, target Target, progress func(string)) (Result, error) {
 	r := run{progress: progress, produce: newMeter(), consume: newMeter(), scan: newMeter(),
-		result: Result{Label: target.Label, Workload: w, Started: time.Now(), Congestion: perf.CurrentEnvironment().Congestion}}
+		result: Result{Label: target.Label, Workload: w, Worker: target.Worker, Started: time.Now(), Congestion: perf.CurrentEnvironment().Congestion}}
 	err := checkProcesses(target.PIDs)
 	if err == nil {
 		err = WithTopic(ctx, w, target, func(job Job) error {
