@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ringlog/doctor/gather"
 	"ringlog/internal/base/units"
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/bench/niclab"
@@ -84,7 +85,7 @@ func (n *perfNIC) execute(ctx context.Context, names []string) error {
 	if err := n.options.Prepare(); err != nil {
 		return usageErrorf("%w", err)
 	}
-	if err := checkReportPaths(names, n.jsonPath, n.htmlPath); err != nil {
+	if err := checkReportPaths(append(names, n.options.PayloadFile()), n.jsonPath, n.htmlPath); err != nil {
 		return err
 	}
 	report, err := n.measure(ctx)
@@ -102,6 +103,7 @@ func (n *perfNIC) measure(ctx context.Context) (report niclab.Report, err error)
 	if n.options.Binary, err = os.Executable(); err != nil {
 		return report, err
 	}
+	n.options.MemoryLimit = gather.Memory().GroupBytes
 	if err := n.options.Isolate(); err != nil {
 		return report, err
 	}

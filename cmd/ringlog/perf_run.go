@@ -116,7 +116,11 @@ func (r *perfRun) execute(ctx context.Context, names []string) error {
 	case r.list || r.dryRun:
 		return r.print(workloads, func() { r.printWorkloads(workloads) })
 	}
-	if err := checkReportPaths(names, r.out.jsonPath, r.out.htmlPath); err != nil {
+	inputs := slices.Clone(names)
+	for _, w := range workloads {
+		inputs = append(inputs, w.PayloadFile)
+	}
+	if err := checkReportPaths(inputs, r.out.jsonPath, r.out.htmlPath); err != nil {
 		return err
 	}
 	if err := r.reachable(ctx); err != nil {

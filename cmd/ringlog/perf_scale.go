@@ -62,7 +62,7 @@ func (s *perfScale) execute(ctx context.Context, names []string) error {
 	if err := cmp.Or(checkSweepSettings(s.options.Settings, s.options.Workload.Replicas), checkNodeSettings(s.options.Settings)); err != nil {
 		return usageErrorf("%w", err)
 	}
-	if err := checkReportPaths(names, s.jsonPath, s.htmlPath); err != nil {
+	if err := checkReportPaths(append(names, s.options.Workload.PayloadFile), s.jsonPath, s.htmlPath); err != nil {
 		return err
 	}
 	report, err := s.sweep(ctx)

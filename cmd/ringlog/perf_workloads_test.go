@@ -37,3 +37,17 @@ func TestPerfRunDrainsAnOpenMessagingBacklog(t *testing.T) {
 		t.Errorf("topics were left behind:\n%s", topics)
 	}
 }
+
+func TestPerfReportsDoNotReplaceThePayloadFile(t *testing.T) {
+	t.Parallel()
+	payload := filepath.Join(t.TempDir(), "events.json")
+	if err := os.WriteFile(payload, []byte(strings.Repeat("x", 100)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var s script
+	for _, command := range []string{"run", "nic", "scale"} {
+		// The unwritable --html keeps the command from running if --out is accepted.
+		_, complaint, _ := s.execute(t, strings.NewReader(""), "perf", command, "bulk", "--set", "payload_file="+payload, "--out", payload, "--html", t.TempDir())
+		requireAll(t, complaint, "already uses that file")
+	}
+}

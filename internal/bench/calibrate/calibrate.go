@@ -78,6 +78,10 @@ type produceParameters struct {
 func (p produceParameters) result(report perf.Report) (run lab.Result) {
 	p.Replicas = cmp.Or(report.Setup.Replicas, p.Replicas) // the topic overrules the flag
 	run.Workload = lab.Workload{Name: report.Kind, Rate: p.Rate, Compression: p.Codec, Replicas: max(1, p.Replicas)}
+	run.Workload.Protocol, run.Workload.Durability = report.Setup.Driver, report.Setup.Durability
+	if report.Setup.Acks != "none" {
+		run.Workload.Acks.Code = -1
+	}
 	run.Seconds, run.Produce.RecordsPerSecond = report.Seconds, report.RecordsPerSecond
 	run.Produce.Totals = lab.Totals{Records: report.Records, Bytes: report.Records * p.RecordBytes, BatchBytes: report.Bytes}
 	var broker lab.Usage
@@ -98,7 +102,9 @@ func (p produceParameters) result(report perf.Report) (run lab.Result) {
 func FromRuns(runs lab.Runs) ([]sizing.Assignment, error) { return fromRuns(runs, diskEvidence{}) }
 
 func fromRuns(runs lab.Runs, disk diskEvidence) ([]sizing.Assignment, error) {
-	var records, payload, batches, stored, written float64
+	var records, payload, stored, written float64
+	var encoded struct{ records, payload, batches float64 } // of the runs that know their batch sizes
+	var noFsync bool
 	var costs []flows
 	values, assumed := map[string]float64{}, map[string]float64{}
 	for _, run := range runs {
@@ -109,7 +115,13 @@ func fromRuns(runs lab.Runs, disk diskEvidence) ([]sizing.Assignment, error) {
 		if run.Workload.Compression != runs[0].Workload.Compression {
 			return nil, errors.New("the measured runs use different codecs: give only those that match the workload")
 		}
-		records, payload, batches = records+float64(run.Produce.Records), payload+float64(run.Produce.Bytes), batches+produced
+		records, payload = records+float64(run.Produce.Records), payload+float64(run.Produce.Bytes)
+		if countsOnlyValues := run.Workload.Protocol == "native" && run.Produce.BatchBytes == run.Produce.Bytes; !countsOnlyValues {
+			encoded.records += float64(run.Produce.Records)
+			encoded.payload += float64(run.Produce.Bytes)
+			encoded.batches += produced
+		}
+		noFsync = noFsync || !run.Workload.AwaitsFsync()
 		if n := len(run.Brokers); n > 0 && n < run.Workload.Replicas {
 			return nil, fmt.Errorf("run %q covers %d of at least %d brokers: give every --server-pid", run.Workload.Name, n, run.Workload.Replicas)
 		}
@@ -127,8 +139,11 @@ func fromRuns(runs lab.Runs, disk diskEvidence) ([]sizing.Assignment, error) {
 	if records == 0 {
 		return nil, errors.New("no measured run produced records")
 	}
-	values["record_bytes"], values["compression"] = payload/records, max(1, payload/batches)
-	values["record_overhead"] = max(0, batches-payload) / records
+	values["record_bytes"] = payload / records
+	if encoded.records > 0 {
+		values["compression"] = max(1, encoded.payload/encoded.batches)
+		values["record_overhead"] = max(0, encoded.batches-encoded.payload) / encoded.records
+	}
 	if len(costs) > 0 {
 		cost := fit(costs)
 		for i, name := range []string{"cpu_produce", "cpu_replicate", "cpu_consume"} {
@@ -145,7 +160,11 @@ func fromRuns(runs lab.Runs, disk diskEvidence) ([]sizing.Assignment, error) {
 		assumed["cpu_produce"] = 0
 		unmeasured.Finding = "The count ignores broker CPU, which limited a run: measure again with --server-pid."
 	}
-	return slices.Concat(sizing.Assign("measured", values), unmeasured.Assign("measured", assumed), disk.inputs()), nil
+	inputs := slices.Concat(sizing.Assign("measured", values), unmeasured.Assign("measured", assumed), disk.inputs())
+	for i := range inputs {
+		inputs[i].NoFsync = noFsync && inputs[i].Source == "measured"
+	}
+	return inputs, nil
 }
 
 // flows has one value each for producing, replicating and consuming.

@@ -7,6 +7,7 @@ import (
 
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/bench/sizing"
+	"ringlog/perf"
 )
 
 // planOf evaluates measured inputs and the name=value pairs in settings.
@@ -90,5 +91,29 @@ func TestConsumersDisplaceWrites(t *testing.T) {
 	}
 	if speed, interference, _ := fitDisk([]diskRun{{400, 0}, {420, 1260}}); speed != 410 || interference != 0 {
 		t.Errorf("a faster run with consumers gives speed %g and interference %g, want 410 and 0", speed, interference)
+	}
+}
+
+func TestPlanSaysWhatARunDidNotMeasure(t *testing.T) {
+	for _, c := range []struct {
+		setup    perf.Setup
+		noFsync  bool
+		encoding sizing.Basis
+	}{
+		{perf.Setup{Driver: "raw", Durability: perf.Written, Acks: "all"}, true, sizing.Measured},
+		{perf.Setup{Driver: "raw", Durability: perf.Durable, Acks: "none"}, true, sizing.Measured},
+		{perf.Setup{Driver: "native", Durability: perf.Durable, Acks: "all"}, false, sizing.Assumed},
+	} {
+		measured, err := FromRuns(lab.Runs{produceParameters{RecordBytes: 1000}.result(perf.Report{Setup: c.setup, Seconds: 10, Records: 1e6, Bytes: 1e9})})
+		if err != nil {
+			t.Fatal(err)
+		}
+		plan := planOf(t, measured, "record_bytes=500")
+		if strings.Contains(strings.Join(plan.Warnings, " "), "did not wait for fsync") != c.noFsync {
+			t.Errorf("%+v: %q", c, plan.Warnings)
+		}
+		if a, b := plan.Inputs["compression"].Basis, plan.Inputs["record_overhead"].Basis; a != c.encoding || b != c.encoding {
+			t.Errorf("%+v: compression is %s, overhead is %s", c, a, b)
+		}
 	}
 }

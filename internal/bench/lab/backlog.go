@@ -79,8 +79,20 @@ func (r *run) drainBacklog(ctx context.Context) (drain Drain) {
 	return drain
 }
 
-// backlogRemains reports whether the groups had a backlog and did not catch up.
-func (r Result) backlogRemains() bool { return r.Workload.BacklogBytes > 0 && !r.Drain.CaughtUp }
+// backlogRemains reports whether the groups had a backlog and did not catch up, or fell behind
+// again by more than a run without a backlog may.
+func (r Result) backlogRemains() bool {
+	allowed := r.Produce.RecordsPerSecond * (caughtUpLag.Seconds() + (1-keepsUpShare)*r.Seconds)
+	return r.Workload.BacklogBytes > 0 && (!r.Drain.CaughtUp || float64(r.finalLag()) > allowed)
+}
+
+// finalLag is the average group's lag at the end of the measured period. Drain ends when the group first catches up.
+func (r Result) finalLag() int64 {
+	if !r.Drain.CaughtUp {
+		return r.Drain.RemainingRecords
+	}
+	return r.Drain.BacklogRecords + r.Produce.Records - r.Consume.Records/int64(max(1, r.Workload.Groups))
+}
 
 // drainNotes says why a drain's figures may not be what the reader takes them for.
 func (r Result) drainNotes() []string {
@@ -90,6 +102,8 @@ func (r Result) drainNotes() []string {
 	}
 	storedShare := float64(r.Produce.BatchBytes) / float64(r.Produce.Bytes)
 	switch {
+	case r.backlogRemains() && r.Drain.CaughtUp:
+		return []string{"the groups drained the backlog, but then fell behind again"}
 	case r.backlogRemains():
 		return []string{fmt.Sprintf("the backlog was not drained: it went from %s to %s records; raise duration or consumers",
 			chart.Number(float64(r.Drain.BacklogRecords)), chart.Number(float64(r.Drain.RemainingRecords)))}

@@ -51,6 +51,7 @@ func (r *Result) addWorker(part Result) {
 	}
 	summary := part.Primary(part.Workload).String()
 	if part.Workload.Paced() && !part.KeptUp() {
+		r.MissedWorkers = append(r.MissedWorkers, part.Worker.Index)
 		summary += fmt.Sprintf("; its share of %s records/s was not sustained", chart.Number(part.Workload.Rate))
 	}
 	for _, note := range append([]string{summary}, part.Notes...) {

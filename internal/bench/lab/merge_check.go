@@ -51,6 +51,8 @@ func (p WorkerReport) check(first WorkerReport) error {
 	switch {
 	case r.Error != "":
 		return p.problem(fmt.Sprintf("failed: %q", r.Error))
+	case r.Workload.Partitions < 1:
+		return p.problem("is invalid: workload.partitions must be at least 1")
 	case k.Count != model.Worker.Count || !k.StartAt.Equal(model.Worker.StartAt):
 		return p.problem(fmt.Sprintf("belongs to another run than %s: %s, not %s", first.Path, k.runFlags(), model.Worker.runFlags()))
 	case k.Cluster != model.Worker.Cluster && model.Error == "":

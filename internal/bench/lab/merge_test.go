@@ -48,6 +48,7 @@ func TestMergeRejectsWhatIsNotOneRun(t *testing.T) {
 		"worker 1 is missing":               func(r *Result) { r.Worker.Index = 2 },
 		"(1.json) is a duplicate of 0.json": func(r *Result) { r.Worker.Index = 0 },
 		"not the report of a worker":        func(r *Result) { r.Worker = Worker{} },
+		"workload.partitions":               func(r *Result) { r.Workload.Partitions = 0 },
 		"failed":                            func(r *Result) { r.Error = "timeout" },
 		"--workers 4":                       func(r *Result) { r.Worker.Count = 4 },
 		"another run":                       func(r *Result) { r.Worker.StartAt = epoch.Add(time.Hour) },
@@ -63,5 +64,13 @@ func TestMergeRejectsWhatIsNotOneRun(t *testing.T) {
 		if _, err := Merge(parts); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %q", err, want)
 		}
+	}
+}
+
+func TestOneMissedWorkerIsAMiss(t *testing.T) {
+	parts := threeWorkers()
+	parts[2].Runs[0].Produce.RecordsPerSecond = 92
+	if report, err := Merge(parts); err != nil || report.RequireSustained() == nil {
+		t.Errorf("%+v, %v", report.Runs.Verdicts(), err)
 	}
 }

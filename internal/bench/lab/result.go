@@ -34,6 +34,8 @@ type Result struct {
 	// Worker is set in the report of a worker, and Workers in a merged one.
 	Worker  Worker `json:"worker,omitzero"`
 	Workers int    `json:"workers,omitempty"`
+	// MissedWorkers are the indexes of the workers that did not sustain their share.
+	MissedWorkers []int `json:"missed_workers,omitempty"`
 	// AcknowledgedRecords includes those before and after the measured period.
 	AcknowledgedRecords int64    `json:"acknowledged_records,omitempty"`
 	KeptTopics          []string `json:"kept_topics,omitempty"`

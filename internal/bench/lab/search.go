@@ -41,7 +41,7 @@ func Saturate(run func(rate float64) (Result, error), conditions ...func(Result)
 			return best, err
 		}
 		result.Workload.Rate = offered
-		if result.steady() && !slices.ContainsFunc(conditions, func(met func(Result) bool) bool { return !met(result) }) {
+		if result.KeptUp() && !slices.ContainsFunc(conditions, func(met func(Result) bool) bool { return !met(result) }) {
 			best, b.passed = result, offered
 		} else {
 			b.failed = offered
@@ -68,17 +68,8 @@ func (b bracket) next(last Result) float64 {
 		return math.Ceil(b.passed * b.stride)
 	case b.passed > 0:
 		return math.Sqrt(b.passed * b.failed)
-	case last.steady(): // latency falls slowly with the rate
+	case last.KeptUp(): // latency falls slowly with the rate
 		return math.Floor(b.failed / max(b.stride, 1.5))
 	}
 	return math.Floor(max(b.failed/strideMax, min(b.failed/b.stride, closeShare*last.CarriedRate())))
-}
-
-// steady is stricter than KeptUp, whose tolerance a search would use up: it also rejects a small
-// shortfall that the median latency shows to be a growing queue, and not a pause at the end.
-func (r Result) steady() bool {
-	share := r.CarriedRate() / r.Workload.Rate
-	behindMillis := (1 - share) * r.Seconds * 1000
-	queued := millis(r.Produce.Latency).p50 > behindMillis/3 || millis(r.Consume.Latency).p50 > behindMillis/3
-	return r.KeptUp() && (share >= closeShare || !queued)
 }

@@ -24,6 +24,8 @@ type MaxRate struct {
 	Best *SweepStep `json:"best"`
 	// Next is the lowest step above Best, if there is one. It failed.
 	Next *SweepStep `json:"next,omitempty"`
+	// MissedBelow is the lowest step below Best that was not sustained. If there is one, Best is not reliable.
+	MissedBelow *SweepStep `json:"missed_below,omitempty"`
 	// Limit, Evidence and Advice are from the lowest step above Best that ran into a known limit.
 	Limit        Limit    `json:"limit"`
 	Evidence     []string `json:"evidence,omitempty"`
@@ -92,6 +94,9 @@ func (m *MaxRate) conclude(runs Runs, bestRate float64) {
 		if load(r) == bestRate {
 			m.Best = &step
 		}
+		if load(r) < bestRate && step.Outcome == NotSustained {
+			m.MissedBelow = cmp.Or(m.MissedBelow, &step)
+		}
 		if step.Offered > bestRate && m.Next == nil {
 			m.Next = &step
 		}
@@ -117,7 +122,7 @@ func (m MaxRate) step(r Result) SweepStep {
 	switch {
 	case step.Offered == 0:
 		step.Outcome = Unpaced
-	case !r.steady():
+	case !r.KeptUp():
 		step.Outcome = NotSustained
 	case !m.withinBound(r):
 		step.Outcome = OverP99Bound
@@ -182,6 +187,10 @@ func (m MaxRate) callout(runs Runs) chart.Callout {
 	if m.Best != nil {
 		c.Title += ": " + m.Best.figures()
 	}
+	if m.Best != nil && m.MissedBelow != nil {
+		c = chart.Callout{Title: "UNSTABLE: " + m.describeInstability(), Tone: chart.Bad}
+		c.Add("note", "Capacity changed during the sweep. Look for burst credits or other load, and raise --duration.")
+	}
 	if m.Error != "" {
 		c = chart.Callout{Title: "SEARCH FAILED: " + m.Error, Tone: chart.Bad}
 	}
@@ -199,6 +208,10 @@ func (m MaxRate) callout(runs Runs) chart.Callout {
 		c.Add("next", m.Advice)
 	}
 	return c
+}
+
+func (m MaxRate) describeInstability() string {
+	return fmt.Sprintf("%s records/s passed, but a later run missed %s", chart.Number(m.Best.Offered), chart.Number(m.MissedBelow.Offered))
 }
 
 // Conclusions opens a report: the answers of its sweeps, or else the verdicts of its runs.
@@ -229,6 +242,9 @@ func (r Report) requireMaxRates() error {
 	for _, m := range r.MaxRates {
 		if m.Best == nil {
 			return fmt.Errorf("%q: %w", m.Workload, ErrNoSustainedRate)
+		}
+		if m.MissedBelow != nil {
+			return fmt.Errorf("%q: %w: %s", m.Workload, ErrOverloaded, m.describeInstability())
 		}
 	}
 	return nil

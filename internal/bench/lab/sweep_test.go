@@ -73,3 +73,17 @@ func TestMaxRateSaysWhenItHasNoAnswer(t *testing.T) {
 		t.Errorf("%s: %+v, %v", title, m, err)
 	}
 }
+
+func TestAMissBelowTheMaxRateFailsTheSweep(t *testing.T) {
+	m, runs, _ := FindMaxRate(defaultWorkload("w"), 0, func(step int, w Workload) (Result, error) {
+		r, err := simulatedLink(1)(step, w)
+		if step > 2 { // the burst credits are spent
+			r.Produce.RecordsPerSecond = min(w.Rate, 30_000)
+		}
+		return r, err
+	})
+	err := Report{MaxRates: []MaxRate{m}, Runs: runs}.RequireSustained()
+	if title := m.callout(runs).Title; !errors.Is(err, ErrOverloaded) || title != "UNSTABLE: 99,000 records/s passed, but a later run missed 49,500" {
+		t.Errorf("%s: %v", title, err)
+	}
+}

@@ -60,5 +60,14 @@ func (r Result) CarriedRate() float64 {
 
 // KeptUp reports whether a paced run sustained its offered rate.
 func (r Result) KeptUp() bool {
-	return r.Error == "" && !r.backlogRemains() && r.CarriedRate() >= keepsUpShare*r.Workload.Rate
+	return r.Error == "" && len(r.MissedWorkers) == 0 && !r.backlogRemains() && !r.queueGrows() &&
+		r.CarriedRate() >= keepsUpShare*r.Workload.Rate
+}
+
+// queueGrows reports a shortfall that the median latency shows to be a growing queue, and not a pause at the end.
+func (r Result) queueGrows() bool {
+	share := r.CarriedRate() / r.Workload.Rate
+	behindMillis := (1 - share) * r.Seconds * 1000
+	queued := millis(r.Produce.Latency).p50 > behindMillis/3 || millis(r.Consume.Latency).p50 > behindMillis/3
+	return share < closeShare && queued
 }

@@ -28,7 +28,7 @@ func (r Result) survey() []string {
 
 func (r Result) describeConsumers() []string {
 	if r.backlogRemains() {
-		return []string{fmt.Sprintf("the average group was still %s records behind at the end", chart.Number(float64(r.Drain.RemainingRecords)))}
+		return []string{fmt.Sprintf("the average group was still %s records behind at the end", chart.Number(float64(r.finalLag())))}
 	}
 	if !r.consumersBehind() {
 		return nil
@@ -101,4 +101,15 @@ func (w Witness) describeQueues() []string {
 
 func describeWindow(records, tripSeconds float64) string {
 	return fmt.Sprintf("%s record(s) in flight and a round trip of %s allow about %s records/s", chart.Number(records), asMillis(tripSeconds), chart.Number(records/tripSeconds))
+}
+
+// describeNarrowMiss explains the misses that the total rate does not show.
+func (r Result) describeNarrowMiss() (lines []string) {
+	if len(r.MissedWorkers) > 0 {
+		lines = append(lines, fmt.Sprintf("%d of %d workers did not sustain their share", len(r.MissedWorkers), r.Workers))
+	}
+	if r.queueGrows() && r.CarriedRate() >= keepsUpShare*r.Workload.Rate {
+		lines = append(lines, "the shortfall is small, but the median latency shows a growing queue")
+	}
+	return lines
 }

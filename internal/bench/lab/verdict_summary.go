@@ -91,13 +91,18 @@ func (r Result) callout() chart.Callout {
 	return c
 }
 
+// AwaitsFsync reports whether a record counts only once it is durable.
+func (w Workload) AwaitsFsync() bool {
+	return w.Acks.Code != 0 && *w.topicConfigs()["flush.messages"] == "1"
+}
+
 // Terms states what an acknowledgement meant and what was sent. topic_config can override the durability key.
 func (w Workload) Terms() string {
 	durability := "written (no fsync before acknowledgement)"
 	switch {
 	case w.Acks.Code == 0:
 		durability = "unacknowledged (records count when sent)"
-	case *w.topicConfigs()["flush.messages"] == "1":
+	case w.AwaitsFsync():
 		durability = "durable (fsync before acknowledgement)"
 	}
 	return fmt.Sprintf("%s, acks %s, replicas %d, driver %s, codec %s", durability, ackNames[w.Acks.Code+1], w.Replicas, w.Protocol, w.Compression)

@@ -7,6 +7,7 @@ import (
 
 	"ringlog/internal/base/affinity"
 	"ringlog/internal/base/resources"
+	"ringlog/perf"
 )
 
 // unexplainedMiss is ten seconds at half the offered rate, on two hosts with everything to spare.
@@ -131,5 +132,32 @@ func TestTermsStateTheEffectiveDurability(t *testing.T) {
 		if w, err := Load("bulk", override); err != nil || !strings.HasPrefix(w.Terms(), want) {
 			t.Errorf("%s: got %q, %v", override, w.Terms(), err)
 		}
+	}
+}
+
+func TestAGrowingQueueIsAMiss(t *testing.T) {
+	for median, want := range map[int64]Outcome{2000: Sustained, 750_000: NotSustained} {
+		r := unexplainedMiss()
+		r.Workload.Rate, r.Seconds, r.Produce = 1e6, 60, Flow{RecordsPerSecond: 975_000, Latency: &perf.Latency{P50: median}}
+		if v := Judge(r); v.Outcome != want {
+			t.Errorf("median of %d us: %+v", median, v)
+		}
+	}
+}
+
+func TestAStallAfterTheDrainIsAMiss(t *testing.T) {
+	for lag, want := range map[int64]Outcome{5000: Sustained, 50_000: NotSustained} {
+		r := unexplainedMiss()
+		r.Workload.Rate, r.Workload.Groups, r.Workload.BacklogBytes, r.Drain = 10_000, 2, 1, Drain{CaughtUp: true, BacklogRecords: 900_000}
+		r.Produce.Records, r.Consume = 100_000, newFlow(Totals{Records: 2 * (1e6 - lag)}, perf.NewHistogram(), r.Seconds)
+		if v := Judge(r); v.Outcome != want {
+			t.Errorf("lag of %d: %+v", lag, v)
+		}
+	}
+}
+
+func TestTermsNeedNoPartitions(t *testing.T) {
+	if terms := (Workload{RetentionBytes: 1, Acks: Acks{Code: -1}}).Terms(); !strings.HasPrefix(terms, "durable") {
+		t.Error(terms)
 	}
 }

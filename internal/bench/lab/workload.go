@@ -165,7 +165,7 @@ func (w Workload) PartitionRetention() int64 {
 	if w.RetentionBytes == 0 || w.Scanners > 0 || w.BacklogBytes > 0 {
 		return -1
 	}
-	return max(1, w.RetentionBytes/int64(w.TotalPartitions()))
+	return max(1, w.RetentionBytes/int64(max(1, w.TotalPartitions()))) // a report may lack the partitions
 }
 
 // rule is one constraint on a key.

@@ -64,6 +64,9 @@ func (o Options) checkCongestion() (err error) {
 
 func (o Options) checkMemory() error {
 	available := float64(perf.ProcessFigure("/proc/meminfo", "MemAvailable:") << 10)
+	if o.MemoryLimit > 0 {
+		available = min(available, float64(o.MemoryLimit))
+	}
 	for _, s := range o.schedules {
 		if needed := float64(s.brokers) * (float64(o.Volume.Bytes) + brokerMemory); o.Volume.Limited() && needed > available {
 			return fmt.Errorf("the brokers and their volumes need %.1f GiB of memory, but %.1f GiB is available: lower --disk-bytes", needed/(1<<30), available/(1<<30))

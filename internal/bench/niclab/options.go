@@ -32,6 +32,8 @@ type Options struct {
 	Rounds           int
 	// Volume is given to each broker if it has a limit.
 	Volume loopdev.Spec
+	// MemoryLimit is that of the lab's cgroup, in bytes, or 0.
+	MemoryLimit int64
 	// Diagnose checks the links with iperf3 and samples TCP statistics.
 	Diagnose bool
 	Progress func(string)
@@ -73,6 +75,9 @@ func (o *Options) Prepare() error {
 	}
 	return nil
 }
+
+// PayloadFile is the file that the prepared workload reads, if any.
+func (o Options) PayloadFile() string { return o.schedules[0].rows[0].workload.PayloadFile }
 
 func checkVolume(v loopdev.Spec) error {
 	switch {

@@ -58,6 +58,9 @@ func measureCluster(ctx context.Context, o Options, s schedule, control congesti
 		err = e.start(ctx, s.brokers, fail)
 	}
 	if err == nil {
+		if !o.Volume.Limited() {
+			go func() { fail(watchSpace(ctx, o.Dir, reserveBytes)) }()
+		}
 		all, err = e.sweep(ctx, s)
 	}
 	return all, cmp.Or(context.Cause(ctx), err)

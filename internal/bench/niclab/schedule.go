@@ -13,7 +13,7 @@ import (
 const (
 	// calibrationGbps keeps the shaper's CPU cost in the calibration runs without limiting them.
 	calibrationGbps = 100
-	// shortRun is the default length of the lab's own load, and of the calibration of any workload.
+	// shortRun is the default length of the lab's own load, and the longest calibration of any workload.
 	shortRun = 3 * time.Second
 	// The producers together keep windowBytes in flight, or what the link carries in windowSeconds if that is less.
 	producers     = 6
@@ -69,7 +69,9 @@ func (o Options) schedule(replicas []string) (s schedule, err error) {
 	o.Duration = cmp.Or(o.Duration, shortRun)
 	unlimited, err := o.loads([]float64{calibrationGbps}, calibrationGroups, append(replicas, "rate=0"))
 	for _, l := range unlimited {
-		s.calibration = append(s.calibration, l.workload)
+		w := l.workload
+		w.Duration.Duration, w.WarmUp.Duration = min(w.Duration.Duration, shortRun), min(w.WarmUp.Duration, shortRun/2)
+		s.calibration = append(s.calibration, w)
 	}
 	return s, err
 }

@@ -23,6 +23,8 @@ type Origin struct {
 	Basis Basis `json:"basis"`
 	// LowerBound marks a rate that a resource reached without being shown to be the limit.
 	LowerBound bool `json:"lower_bound,omitempty"`
+	// NoFsync marks a value from runs of which at least one did not wait for fsync.
+	NoFsync bool `json:"no_fsync,omitempty"`
 	// Finding is what was concluded from the measurement. It becomes one of the plan's warnings.
 	Finding string `json:"-"`
 }
@@ -65,6 +67,9 @@ func (in Inputs) doubts(v map[string]float64) (doubts []string) {
 			doubts = append(doubts, reached.Finding, fmt.Sprintf("The plan assumes disks of %s. If they are no faster than in that run, it needs %s brokers: measure with ringlog perf device.",
 				in.text("disk_throughput"), Count.Format(brokers)))
 		}
+	}
+	if slices.ContainsFunc(Fields, func(f Field) bool { return in[f.Name].NoFsync }) {
+		doubts = append(doubts, "A measured run did not wait for fsync. Durable topics may need more brokers.")
 	}
 	return slices.DeleteFunc(append(doubts, in["cpu_produce"].Finding), func(doubt string) bool { return doubt == "" })
 }
