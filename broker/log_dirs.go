@@ -30,6 +30,8 @@ type LogDir struct {
 	Held []engine.LogID
 	// Damage lists the replicas with corrupt or missing records. It is set only if all partitions are described.
 	Damage []features.Damage
+	// ReservedBytes is preallocated for future records.
+	ReservedBytes int64
 }
 
 // Entry returns the absolute path of the disk's entry in log.dirs. Path is its subdirectory for logs.
@@ -85,7 +87,7 @@ func (b *Broker) placedOn(id engine.LogID) (index int, placed bool) {
 // emptyLogDirs describes the disks without their logs.
 func (b *Broker) emptyLogDirs() (dirs []LogDir) {
 	for _, disk := range b.disks() {
-		dir := LogDir{Path: disk.Directory, TotalBytes: -1, UsableBytes: -1, Err: disk.Err, Full: disk.Full, Cordoned: disk.Cordoned}
+		dir := LogDir{Path: disk.Directory, TotalBytes: -1, UsableBytes: -1, Err: disk.Err, Full: disk.Full, Cordoned: disk.Cordoned, ReservedBytes: disk.ReservedBytes}
 		if disk.Err == nil && disk.TotalBytes > 0 {
 			dir.TotalBytes, dir.UsableBytes = disk.TotalBytes, disk.FreeBytes
 		}

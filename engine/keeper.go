@@ -83,6 +83,7 @@ func (checkpointTick) expire(s *shard) {
 	k.epochs.start(s)
 	s.reserve.keep()
 	s.files.shrink(s)
+	s.sweepReserved()
 }
 
 func (retentionTick) expire(s *shard) {

@@ -43,7 +43,13 @@ func (s *shard) reclaim(j *job, bytes int64) bool {
 		}
 		return nil
 	})
-	if err == nil && s.reserve.full { // no log gets space until it is back
+	return err == nil && s.noteFreed(j)
+}
+
+// noteFreed restores the emergency reserve and measures the free space again. It returns false if the shard has ended.
+func (s *shard) noteFreed(j *job) bool {
+	var err error
+	if s.reserve.full { // no log gets space until it is back
 		s.reserve.keep()
 		err = j.until(func() bool { return !s.reserve.making })
 	}

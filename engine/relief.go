@@ -42,16 +42,25 @@ func (s *shard) spaceRunsOut() bool {
 // onFileSystem runs f on this shard, and soon on the others that share its file system.
 func (s *shard) onFileSystem(f func(*shard)) {
 	f(s)
+	for other := range s.fileSystemShards {
+		if other != s {
+			other.post(func(j *job) error {
+				f(j.shard)
+				return nil
+			})
+		}
+	}
+}
+
+// fileSystemShards yields the shards of all online disks on this shard's file system.
+func (s *shard) fileSystemShards(yield func(*shard) bool) {
 	for _, v := range s.engine.volumes {
 		if v.fileSystem.Load() != s.volume.fileSystem.Load() || v.err() != nil {
 			continue
 		}
 		for _, other := range v.shards {
-			if other != s {
-				other.inbox.send(message{call: &call{ended: make(chan struct{}), run: func(j *job) error {
-					f(j.shard)
-					return nil
-				}}})
+			if !yield(other) {
+				return
 			}
 		}
 	}
@@ -97,6 +106,7 @@ func (r *relief) expire(s *shard) {
 		r.roundAt = s.now + reliefInterval
 		s.keeper.wakeRemovals(s)
 		s.releaseSpares()
+		s.sweepReserved()
 		for _, l := range s.logs {
 			l.startRetention()
 		}
@@ -139,7 +149,7 @@ func (s *shard) releaseSpares() {
 	}
 	enough := !s.space.known || free-plan.PrepareStepMin >= s.space.min
 	for _, l := range s.logs {
-		if len(l.spares) == 0 || l.usable() != nil || l.leaving || l.cut.active || l.space.preparing {
+		if len(l.spares) == 0 || l.usable() != nil || l.leaving || l.cut.active || l.space.preparing || l.space.resizing.held {
 			continue
 		}
 		if idle := l.space.full == nil && s.since(l.active.appendedAt) > reliefPeriod; enough || idle {

@@ -116,6 +116,7 @@ type shardRun struct {
 	cleaner  cleaner
 	reserve  reserve
 	space    watermark
+	budget   spaceBudget
 	relief   relief
 	scrubber scrubber
 	device   deviceWatch

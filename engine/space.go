@@ -20,7 +20,7 @@ const (
 	// operations would wait in the kernel for so long that the disk counted as not responding.
 	firstStepsMax = 128
 	// firstStepBytes is all that a nearly empty segment preallocates.
-	firstStepBytes = 32 << 10
+	firstStepBytes = plan.ReservedMin
 )
 
 // logSpace reserves room for a log's bytes ahead of them (rule 8): a batch is
@@ -36,6 +36,10 @@ type logSpace struct {
 	full      error // ErrNoSpace, wrapped, while the disk has no room; else nil
 	retry     timer
 	lookAt    int64 // below this position in the active segment there is nothing to reserve
+
+	resizing   jobLock // held while a file is extended or gives space back
+	writer     bool    // counted in plan.Budget.Writers
+	recalledAt int64   // next.total at the last recall for this log
 }
 
 // expire tries again after the disk was full.
@@ -177,7 +181,7 @@ func (l *Log) runPrepare(j *job) error {
 		}
 		defer s.firstSteps.release(s)
 	}
-	reclaimed := false
+	recalled, reclaimed := false, false
 	small := false // the step is to be as small as can be: a larger one found no space
 	for l.usable() == nil {
 		if l.needsDescriptor() {
@@ -200,6 +204,7 @@ func (l *Log) runPrepare(j *job) error {
 		if l.space.step = plan.PrepareStep(l.space.step, l.shard.since(l.space.stepAt)); small {
 			l.space.step = plan.PrepareStepMin
 		}
+		l.space.step = min(l.space.step, l.stepMax())
 		nearlyEmpty := active.prepared <= firstStepBytes && l.next.position+l.space.needBytes <= firstStepBytes*3/4
 		if nearlyEmpty && l.config.SegmentBytes > plan.PrepareStepMin {
 			l.space.step = max(firstStepBytes-active.prepared, firstStepBytes/2) // the next step starts at 3/4
@@ -225,13 +230,20 @@ func (l *Log) runPrepare(j *job) error {
 			}
 		}
 		if err != nil {
+			// Without new appends, logs would take the last free bytes from each other for ever.
+			inDemand := l.space.needBytes > 0 || l.next.total != l.space.recalledAt
+			if isFull(err) && !recalled && inDemand && l.shard.recallReserved(j) {
+				recalled, l.space.recalledAt = true, l.next.total
+				continue
+			}
 			if isFull(err) && !reclaimed && l.shard.reclaim(j, l.space.needBytes) {
 				reclaimed = true
 				continue
 			}
 			return err
 		}
-		l.space.needBytes, l.space.needsRoll, reclaimed = 0, false, false
+		l.space.needBytes, l.space.needsRoll = 0, false
+		recalled, reclaimed = false, false
 		l.retryWaiting()
 	}
 	return nil
@@ -314,6 +326,10 @@ const noLimit = 1<<63 - 1
 func extend(j *job, f *segmentFile, to int64) error {
 	f.pins++ // it stays open while it is asked how much is free
 	defer func() { f.pins-- }()
+	if err := f.log.space.resizing.lock(j); err != nil {
+		return err
+	}
+	defer f.log.space.resizing.unlock(j.shard)
 	if err := j.shard.files.open(j, f); err != nil {
 		return err
 	}
@@ -332,6 +348,9 @@ func extend(j *job, f *segmentFile, to int64) error {
 	}
 	if err == nil {
 		f.prepared = max(f.prepared, to)
+		if f == f.log.active { // the write limit of a recycled file ends at its size, so each step would wait for a checkpoint
+			f.recycled = false
+		}
 	}
 	return err
 }

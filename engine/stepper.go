@@ -103,6 +103,9 @@ func (s *Stepper) Doing(see func(what string)) {
 				see(j.name)
 			}
 		}
+		if shard.budget.shrinking.held {
+			see("giving back space")
+		}
 		q := &shard.journal
 		if q.writing > 0 {
 			see("writing frames")

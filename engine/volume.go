@@ -69,6 +69,8 @@ type DiskStatus struct {
 	NeedsRestart bool
 	// WriteFailed says that the last Engine.WriteFailure has found one.
 	WriteFailed bool
+	// ReservedBytes is preallocated for future records of its open logs. It is counted once per Options.CheckpointInterval.
+	ReservedBytes int64
 }
 
 // volume is one disk: a directory with its own shards, journals, checkpoints and placement table.
@@ -274,6 +276,7 @@ func (v *volume) status(now time.Duration) DiskStatus {
 	}
 	for _, s := range v.shards {
 		space := &s.counters.space
+		d.ReservedBytes += space.reserved.Load()
 		d.Full = d.Full || space.low.Load() != 0
 		if total, free := space.total.Load(), space.free.Load(); total > 0 && (d.TotalBytes == 0 || free < d.FreeBytes) {
 			d.TotalBytes, d.FreeBytes = total, free

@@ -47,7 +47,10 @@ type watermark struct {
 }
 
 // diskGauges is how the disk stands, as a shard saw it last.
-type diskGauges struct{ free, total, min, low atomic.Int64 }
+type diskGauges struct {
+	free, total, min, low atomic.Int64
+	reserved, writers     atomic.Int64 // of this shard alone: see spaceBudget
+}
 
 // enabled says whether anything is to be kept free.
 func (w *watermark) enabled() bool { return w.shard.options.FreeBytesMin != 0 }

@@ -129,17 +129,21 @@ func runningBrokers(ctx context.Context, client *kgo.Client, named []int32) (run
 }
 
 func (app *application) printDisks(found []disks.Disk, withReplicas bool) {
-	rows := [][]string{{"BROKER", "DISK", "STATE", "REPLICAS", "LOG BYTES", "FREE BYTES", "TOTAL BYTES"}}
+	rows := [][]string{{"BROKER", "DISK", "STATE", "REPLICAS", "LOG BYTES", "FREE BYTES", "TOTAL BYTES", "RESERVED BYTES"}}
 	replicas := [][]string{{"BROKER", "DISK", "PARTITION", "STATE", "BYTES", "OFFSET LAG"}}
 	var notes strings.Builder
 	for _, d := range found {
 		broker, path := fmt.Sprint(d.Broker), printable(d.Path)
 		if d.State == features.DiskOffline {
-			rows = append(rows, []string{broker, path, string(d.State), "-", "-", "-", "-"})
+			rows = append(rows, []string{broker, path, string(d.State), "-", "-", "-", "-", "-"})
 			fmt.Fprintf(&notes, "Broker %d: %s\n", d.Broker, printable(d.Error))
 			continue
 		}
-		rows = append(rows, []string{broker, path, printable(string(d.State)), fmt.Sprint(len(d.Replicas)), fmt.Sprint(d.LogBytes()), bytesIfKnown(d.UsableBytes), bytesIfKnown(d.TotalBytes)})
+		reserved := "-"
+		if d.ReservedBytes != nil {
+			reserved = fmt.Sprint(*d.ReservedBytes)
+		}
+		rows = append(rows, []string{broker, path, printable(string(d.State)), fmt.Sprint(len(d.Replicas)), fmt.Sprint(d.LogBytes()), bytesIfKnown(d.UsableBytes), bytesIfKnown(d.TotalBytes), reserved})
 		if d.Cordoned {
 			fmt.Fprintf(&notes, "%s on broker %d is cordoned: it takes no new replicas\n", path, d.Broker)
 		}

@@ -92,7 +92,8 @@ func TestEveryToolShowsAnOfflineDisk(t *testing.T) {
 	t.Parallel()
 	b := startThreeDisks(t)
 	lost, logs := fmt.Sprint("orders-", b.last[0].Partition), server.LogsDirectory(b.dirs[2])
-	b.expect(exitOK, "disk list 1 --replicas", lost, logs)
+	b.expect(exitOK, "disk list 1 --replicas", lost, logs, "RESERVED BYTES")
+	b.expect(exitOK, "disk list --json", `"reserved_bytes"`)
 	b.expect(exitNotFound, "disk list 7", "broker 7", "running brokers: 1")
 	b.expect(exitOK, "cluster status", "is healthy")
 	requireAll(t, b.get("/metrics"), fmt.Sprintf("ringlog_disk_offline{disk=%q} 0", logs), fmt.Sprintf("ringlog_disk_logs{disk=%q} 2", logs),

@@ -1,6 +1,7 @@
 package crashtest
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,6 +49,7 @@ type life struct {
 	faulty bool // the disk was told to fail: logs may be poisoned
 
 	flushFailures []*crash.Fault // the rules by which flushes fail
+	shortage      *crash.Fault   // of the last Squeeze
 
 	recovered bool   // every log is open and compared
 	op        OpKind // that is performed, in a script
@@ -307,12 +309,12 @@ func (l *life) turns(n int) error {
 }
 
 func (l *life) spec(g *logLife) engine.LogSpec {
-	return engine.LogSpec{ID: g.id, Label: g.label, Config: g.config(), Replica: l.x.config.NewReplica()}
+	return engine.LogSpec{ID: g.id, Label: g.label, Config: l.config(g), Replica: l.x.config.NewReplica()}
 }
 
-func (g *logLife) config() engine.LogConfig {
+func (l *life) config(g *logLife) engine.LogConfig {
 	c := engine.LogConfig{
-		SegmentBytes: segmentBytes, SegmentMillis: segmentMillis, IndexIntervalBytes: indexIntervalBytes,
+		SegmentBytes: cmp.Or(l.x.config.SegmentBytes, segmentBytes), SegmentMillis: segmentMillis, IndexIntervalBytes: indexIntervalBytes,
 		RetentionMillis: -1, RetentionBytes: -1, FileDeleteMillis: 1000, Delete: true,
 	}
 	if g.relaxed {

@@ -99,6 +99,8 @@ func (l *life) performOn(g *logLife, kind OpKind) error {
 		}
 		l.wall += segmentMillis * time.Millisecond
 		l.produce(g, l.dice.IntN(3), 1, 20)
+	case Squeeze:
+		return l.squeeze(g)
 	case Retry:
 		p := &g.producers[l.dice.IntN(len(g.producers))]
 		if n := len(p.sent); n > 0 {
@@ -121,6 +123,18 @@ func (l *life) performOn(g *logLife, kind OpKind) error {
 		return l.move(g)
 	}
 	return nil
+}
+
+// squeeze rolls a log while two reservations fail, which is as many as the engine tries before it recalls reserved space.
+func (l *life) squeeze(g *logLife) error {
+	if err := l.settle(); err != nil {
+		return err
+	}
+	l.clock += time.Second
+	if l.shortage == nil || l.shortage.Fired() == l.shortage.Times {
+		l.shortage = l.disk.AddFault(crash.Fault{Kind: disk.Preallocate, Path: "*/*.prepared", Err: syscall.ENOSPC, Times: 2})
+	}
+	return l.performOn(g, Roll)
 }
 
 // floodBytes is about what one Flood sends: with the blocks that frames fill up it is
@@ -281,7 +295,7 @@ func (l *life) advanceStart(g *logLife) error {
 
 // retain makes one segment enough for a while.
 func (l *life) retain(g *logLife) error {
-	config := g.config()
+	config := l.config(g)
 	config.RetentionBytes = segmentBytes
 	g.startMax = math.MaxInt64
 	if err := l.stepper.Configure(context.Background(), g.id, config); err != nil {
@@ -291,7 +305,7 @@ func (l *life) retain(g *logLife) error {
 	if err := l.turns(1 + l.dice.IntN(8)); err != nil {
 		return err
 	}
-	return l.tolerate("configure "+g.label, l.stepper.Configure(context.Background(), g.id, g.config()))
+	return l.tolerate("configure "+g.label, l.stepper.Configure(context.Background(), g.id, l.config(g)))
 }
 
 // readBack reads all that may be read and compares it with what is known.

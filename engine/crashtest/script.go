@@ -64,6 +64,8 @@ const (
 	Age
 	// Pass lets some time go by, less than that.
 	Pass
+	// Squeeze is a Roll that finds no space at first, so that all logs give back what they have reserved.
+	Squeeze
 
 	opKinds
 )
@@ -72,7 +74,7 @@ var opNames = [opKinds]string{
 	Append: "append", AppendBig: "append big", Roll: "roll", Flush: "flush", Truncate: "truncate", Retain: "retain",
 	AdvanceStart: "advance start", Checkpoint: "checkpoint", Create: "create", Delete: "delete", Restart: "restart",
 	Retry: "retry", Read: "read", Kill: "kill", Cut: "cut", Pester: "pester", Fail: "fail", Move: "move",
-	Flood: "flood", Age: "age", Pass: "pass",
+	Flood: "flood", Age: "age", Pass: "pass", Squeeze: "squeeze",
 }
 
 // String returns the operation as scripts show it; a dot says that it settles.

@@ -93,7 +93,7 @@ const (
 	// FreeSpace says in Length how many bytes of the root's file system this process may still
 	// take, and in TotalBytes how many there are.
 	FreeSpace
-	// Shrink truncates the file at Path, which is about to be unlinked, to at most Length bytes.
+	// Shrink truncates the file at Path to at most Length bytes. That is durable after a Flush.
 	// It fails for a file with other links. A Disk need not support it.
 	Shrink
 	// Map creates or empties the file at Path, allocates Length bytes and returns a shared mapping of it in Buffer.

@@ -56,6 +56,9 @@ func describeLogDirs(ctx context.Context, c *call, asked *kmsg.DescribeLogDirsRe
 				dir.Dir = disks[i].Path
 				state := features.DescribeDisk(disks[i].Err, disks[i].Full)
 				state.Damage = disks[i].Damage
+				if disks[i].Err == nil {
+					state.ReservedBytes = &disks[i].ReservedBytes
+				}
 				if held := disks[i].Held; len(held) > 0 {
 					state.Held, state.FirstHeld = len(held), held[0].String()
 				}

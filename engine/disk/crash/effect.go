@@ -12,6 +12,7 @@ const (
 	zeroed                      // a range was zeroed
 	sized                       // only the size grew
 	truncated                   // everything was dropped; no later effect survives without it
+	shrunk                      // everything from offset on was dropped
 )
 
 // effect is one completed change of a file that no Flush has made durable yet.
@@ -41,7 +42,7 @@ func (e *effect) sectors() int {
 // units is the number of independent decisions a power cut takes about the effect.
 func (e *effect) units() int {
 	units := e.sectors()
-	if e.size > 0 || e.kind == truncated {
+	if e.size > 0 || e.kind == truncated || e.kind == shrunk {
 		units++
 	}
 	return units
@@ -58,6 +59,9 @@ func (e *effect) apply(m *image) {
 		m.zero(e.offset, e.length)
 	case truncated:
 		*m = image{}
+	case shrunk:
+		m.size = min(m.size, e.offset)
+		m.cut()
 	}
 	m.size = max(m.size, e.size)
 }
@@ -129,6 +133,12 @@ func survive(durable *image, effects []effect, c chooser) image {
 				break
 			}
 			e.apply(&m)
+			continue
+		}
+		if e.kind == shrunk {
+			if c.flip() {
+				e.apply(&m)
+			}
 			continue
 		}
 		keep := c.sectors(e.sectors())

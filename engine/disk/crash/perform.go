@@ -75,6 +75,8 @@ func (w *world) perform(r *request, c chooser) (result, error) {
 		return result{}, w.exchange(r)
 	case disk.FreeSpace:
 		return result{free: w.free(), total: w.bytesMax}, nil
+	case disk.Shrink:
+		return result{}, w.shrink(r)
 	case disk.Unlink:
 		return result{}, w.unlink(r)
 	case disk.MakeDirectory:
@@ -266,6 +268,20 @@ func contains(directory, other *inode) bool {
 		}
 	}
 	return false
+}
+
+func (w *world) shrink(r *request) error {
+	file, err := w.find(r.path)
+	switch {
+	case err != nil:
+		return err
+	case file.directory || file.links != 1:
+		return syscall.EMLINK
+	case r.length >= file.live.size:
+		return nil
+	}
+	w.bytesUsed -= file.live.size - r.length
+	return w.add(file, effect{kind: shrunk, offset: r.length})
 }
 
 func (w *world) unlink(r *request) error {

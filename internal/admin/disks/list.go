@@ -30,6 +30,8 @@ type Disk struct {
 	// TotalBytes and UsableBytes are those of the file system, or -1 if unknown.
 	TotalBytes  int64 `json:"total_bytes"`
 	UsableBytes int64 `json:"usable_bytes"`
+	// ReservedBytes is preallocated for future records. It is nil for an offline disk, Kafka and older releases.
+	ReservedBytes *int64 `json:"reserved_bytes,omitempty"`
 	// Replicas are sorted. An offline disk reports none.
 	Replicas []Replica `json:"replicas,omitempty"`
 	// Cordoned marks a disk that takes no new replicas.
@@ -108,7 +110,7 @@ func fromResponse(broker int32, dirs []kmsg.DescribeLogDirsResponseDir) (disks [
 				_ = json.Unmarshal(value, &detail) // the error code has told the essentials
 			}
 		})
-		disks = append(disks, Disk{broker, dir.Dir, detail.State, detail.Error, dir.TotalBytes, dir.UsableBytes, replicasOf(dir), dir.IsCordoned, detail.Damage, detail.Held, detail.FirstHeld})
+		disks = append(disks, Disk{broker, dir.Dir, detail.State, detail.Error, dir.TotalBytes, dir.UsableBytes, detail.ReservedBytes, replicasOf(dir), dir.IsCordoned, detail.Damage, detail.Held, detail.FirstHeld})
 	}
 	for _, d := range disks {
 		slices.SortFunc(d.Replicas, func(a, b Replica) int {

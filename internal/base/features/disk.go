@@ -26,6 +26,8 @@ type Disk struct {
 	FirstHeld string `json:"first_held,omitempty"`
 	// Damage lists the replicas with corrupt or missing records.
 	Damage []Damage `json:"damage,omitempty"`
+	// ReservedBytes is preallocated for future records, or nil if unknown.
+	ReservedBytes *int64 `json:"reserved_bytes,omitempty"`
 }
 
 // DescribeDisk returns the state of a disk. offline is nil unless it has failed or is missing.
