@@ -75,14 +75,16 @@ func TestSpaceOfAnotherShardAndRunIsRecalled(t *testing.T) {
 	for _, freeMin := range []int64{0, budgetFreeMin} {
 		r, d, logs, room := budgetRig(t, 2, freeMin)
 		r.log = logs[0]
-		r.reserveTo(r.log, 18<<20)
+		r.reserveTo(r.log, 21<<20)
 		want := r.fill(3, 50<<10)
 		r.close()
 		r.on(d.Crash(1))
 		r.start()
-		if logs = r.openLogs(2); logs[0].shard == logs[1].shard || logs[0].active.prepared != 18<<20 {
+		if logs = r.openLogs(2); logs[0].shard == logs[1].shard || logs[0].active.prepared != 21<<20 {
 			t.Fatal("no other shard holds the space")
 		}
+		r.log = logs[1]
+		r.fill(1, 3<<20) // before any sweep
 		r.appendUntilRejected(logs[1])
 		r.expectFilled(logs, room)
 		r.log = logs[0]
