@@ -1,8 +1,10 @@
 package engine
 
 import (
+	"errors"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"ringlog/engine/disk"
@@ -21,7 +23,7 @@ const (
 // system, and truncates the files that hold too much. A periodic sweep does that slowly. A recall does it at once, on
 // all shards, before an append is rejected.
 //
-// A truncation ends above the last accepted batch, so it concerns no write, journal entry or reader. It needs no fsync:
+// A truncation ends above the last accepted batch, so it concerns no write, journal entry or fetch. It needs no fsync:
 // recovery takes a file's size from the directory, and either size is valid.
 type spaceBudget struct {
 	sweeping  bool
@@ -73,7 +75,9 @@ func (l *Log) lastAppended() *segmentFile {
 	return l.active
 }
 
-func (l *Log) isIdle() bool { return l.shard.since(l.lastAppended().appendedAt) > plan.IdleAfter }
+func (l *Log) isIdle() bool {
+	return l.shard.since(max(l.lastAppended().appendedAt, l.space.copiedAt)) > plan.IdleAfter
+}
 
 // reservingFiles yields the segments and the files for later ones.
 func (l *Log) reservingFiles(yield func(*segmentFile) bool) {
@@ -87,14 +91,19 @@ func (l *Log) reservingFiles(yield func(*segmentFile) bool) {
 }
 
 // unusedBytes is the space after the last accepted batch, whether or not that has been written.
-func (f *segmentFile) unusedBytes() int64 { return max(f.prepared-plan.RoundUp(f.Bytes), 0) }
+func (f *segmentFile) unusedBytes() int64 {
+	if f.absent || f.sealedAbsent() { // the file may have been put back, with records that f.Bytes does not count
+		return 0
+	}
+	return max(f.prepared-plan.RoundUp(f.Bytes), 0)
+}
 
 // excessBytes returns how much f has to give back. A damaged file stays as it is, because its end may be unknown.
 func (f *segmentFile) excessBytes(b plan.Budget) int64 {
 	l := f.log
 	r := plan.Reservation{Bytes: f.unusedBytes(), Idle: l.isIdle(), Growing: l.space.writer && !f.Sealed}
 	excess := r.Bytes - b.Keep(r)
-	if excess == 0 || f.absent || len(l.damagesOf(f)) > 0 {
+	if excess == 0 || l.shard.now < f.linkedUntil || len(l.damagesOf(f)) > 0 {
 		return 0
 	}
 	return excess
@@ -221,7 +230,7 @@ func (s *shard) shrink(j *job, f *segmentFile, b plan.Budget, bytesMax int64) in
 		}
 		defer lock.unlock(s)
 	}
-	if f.gone || !slices.Contains(l.allFiles(), f) {
+	if f.gone || f.excessBytes(b) == 0 || !slices.Contains(l.allFiles(), f) {
 		return 0
 	}
 	f.pins++ // it stays open, because a concurrent open would restore the old size in f.prepared
@@ -241,7 +250,11 @@ func (s *shard) shrink(j *job, f *segmentFile, b plan.Budget, bytesMax int64) in
 	if err == nil {
 		return bytes
 	}
-	if isShortage(err) && !isFull(err) { // no descriptor; after other errors the range may be gone
+	linked, noDescriptor := errors.Is(err, syscall.EMLINK), isShortage(err) && !isFull(err)
+	if linked {
+		f.linkedUntil = s.now + plan.IdleAfter
+	}
+	if linked || noDescriptor { // after other errors the range may be gone
 		f.prepared += bytes
 	}
 	return 0

@@ -192,3 +192,20 @@ func TestDamagedSegmentKeepsItsSize(t *testing.T) {
 	r.log.damages = nil
 	r.close()
 }
+
+func TestSegmentThatWasPutBackHasNoUnusedSpace(t *testing.T) {
+	f := segmentFile{prepared: 2 << 20}
+	if f.NextOffset = 10; f.unusedBytes() != 0 {
+		t.Error("its records count as reserved space")
+	}
+}
+
+func TestHardLinkedSegmentKeepsItsReservation(t *testing.T) {
+	r, d := crashRig(t, LogConfig{}, nil)
+	r.reserveTo(r.log, 2<<20)
+	linked := d.AddFault(crash.Fault{Kind: disk.Shrink, Err: syscall.EMLINK})
+	if r.turnFor(untilSwept + 20*time.Second); r.log.active.prepared != 2<<20 || linked.Fired() != 1 {
+		t.Errorf("%d bytes are reserved after %d attempts", r.log.active.prepared, linked.Fired())
+	}
+	r.close()
+}

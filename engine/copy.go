@@ -30,6 +30,7 @@ func (l *Log) appendCopy(a *Append) {
 	age := plan.CopiedAge(a.Age, a.Batch.MaxTimestamp(), l.shard.nowMillis)
 	l.active.AppendedMillis = max(l.active.AppendedMillis-age.Milliseconds(), 0)
 	l.active.appendedAt -= age
+	l.space.copiedAt = l.shard.now
 	l.answer(a)
 }
 

@@ -143,6 +143,8 @@ type segmentFile struct {
 	appendedAt time.Duration // on the shard's clock: the last append, if it was witnessed; else when the file became known
 	witnessed  bool          // by this life of the broker
 
+	linkedUntil time.Duration // it had other hard links, so it gives no space back until then
+
 	cuts          uint64         // truncations that ended in this file
 	writtenTo     int64          // position at which the highest completed write ends
 	writesDone    uint64         // writes that have completed

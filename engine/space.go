@@ -40,6 +40,8 @@ type logSpace struct {
 	resizing   jobLock // held while a file is extended or gives space back
 	writer     bool    // counted in plan.Budget.Writers
 	recalledAt int64   // next.total at the last recall for this log
+
+	copiedAt time.Duration // of the last batch from a leader; the segment's own time is backdated
 }
 
 // expire tries again after the disk was full.

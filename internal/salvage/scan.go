@@ -99,7 +99,10 @@ func (s *scanner) view(position int64, size int) []byte {
 
 // fill reads data. A block that the device fails to read twice reads as zeros, so it counts as corruption.
 func (s *scanner) fill(data []byte, position int64) error {
-	if _, err := s.file.ReadAt(data, position); !errors.Is(err, syscall.EIO) {
+	if n, err := s.file.ReadAt(data, position); err == io.EOF { // the engine has given back reserved space
+		clear(data[n:])
+		return nil
+	} else if !errors.Is(err, syscall.EIO) {
 		return err
 	}
 	for len(data) > 0 {
