@@ -62,7 +62,9 @@ func uncheckedSpan(records []byte) batchSpan {
 // boundsOf returns the bounds of a part's batch, which may be unchecked.
 func boundsOf(part *ProducePart) (start, next batchStart, ok bool) {
 	span := uncheckedSpan(part.Records)
-	start, next = span.bounds(part)
+	if span.sequenced {
+		start, next = span.bounds(part)
+	}
 	return start, next, span.sequenced
 }
 
