@@ -57,8 +57,8 @@ func newPerfMerge(app *application) *cobra.Command {
 		Short: "Join the reports of the workers that shared a run",
 		Long: `Add up the rates and latency histograms of the copies of perf run --workers, and print one report.
 Fails if a worker is missing, duplicated, late or from another run, or if the clocks were skewed.`,
-		Example: `  ringlog perf run million --workers 2 --worker-index 0 --start-at "$at" --out 0.json
-  ringlog perf run million --workers 2 --worker-index 1 --start-at "$at" --out 1.json
+		Example: `  ringlog perf run million --workers 2 --worker-index 0 --start-at 2030-01-31T12:00:00Z --out 0.json
+  ringlog perf run million --workers 2 --worker-index 1 --start-at 2030-01-31T12:00:00Z --out 1.json
   ringlog perf merge 0.json 1.json --html report.html`,
 	}
 	out.addFlags(command.Flags())
