@@ -103,7 +103,8 @@ func checkLabCleanup(t *testing.T, stop func(lab, broker int) error) {
 		t.Error("an incomplete experiment succeeded")
 	}
 	if broker == 0 && regexp.MustCompile("the lab needs|cannot make a limited volume|lower --disk-bytes").MatchString(log) {
-		t.Skip(log)
+		const needsPrivileges = "the lab needs namespaces, loop devices and an I/O cgroup; this test runs as root on Linux:"
+		t.Skip(needsPrivileges, log)
 	}
 	var report niclab.Report
 	if err := json.Unmarshal(output.Bytes(), &report); err != nil || len(report.Rows) != 1 || report.Error == "" {

@@ -132,7 +132,7 @@ var sections = []section{
 		{name: "mirrors", task: &task{needs("java", withKafka, withMirrorMaker, buildTool("mirrorbench")), mirrors}},
 	}},
 	{"niclab", "1 against 10 Gbps", "Durable 1,000-byte records on [shaped links](docs/sizing.md#the-nic-lab), against the prediction of `ringlog plan` and its range.\n" +
-		"Groups read from memory. The observed limit is the verdict of `ringlog perf run`.", []definition{
+		"Groups read from memory.", []definition{
 		{name: "niclab", task: &task{needs("iperf3 ip tc ss nstat nsenter", buildTool("niclab")), nicLab}},
 	}},
 }

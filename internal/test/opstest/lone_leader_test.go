@@ -3,6 +3,7 @@ package opstest
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -21,6 +22,7 @@ func TestCommandsPrintWhatALoneLeaderServes(t *testing.T) {
 	s.eventually("topic describe t", "3 (unconfirmed)")
 
 	const incomplete = "ringlog: topic \"t\" may have more records"
+	var consumers sync.WaitGroup
 	for flags, c := range map[string]struct {
 		want  string
 		fails bool
@@ -33,12 +35,12 @@ func TestCommandsPrintWhatALoneLeaderServes(t *testing.T) {
 		"--count 1 --until end":                            {"a\n", false},
 		fmt.Sprint("--until end --timeout 5s --protocol native --native-addr ", s.Nodes[0].Native): {"a\nb\nc\nringlog: ", true},
 	} {
-		t.Run("", func(t *testing.T) {
-			t.Parallel()
+		consumers.Go(func() {
 			if output, err := s.exec(append(s.argv("consume t"), strings.Fields(flags)...)); !strings.HasPrefix(output, c.want) || (err != nil) != c.fails {
 				t.Errorf("consume %s: %v:\n%s", flags, err, output)
 			}
 		})
 	}
+	consumers.Wait()
 	s.fails(s.argv("topic trim t --to end --yes"), "OFFSET_NOT_AVAILABLE")
 }

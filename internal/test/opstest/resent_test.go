@@ -28,12 +28,15 @@ func TestResentBatchesLeaveNoSalvageWarning(t *testing.T) {
 	followers, leader := &devcluster.Cluster{Nodes: s.Nodes[:2]}, s.Nodes[2]
 	commit := func() {
 		client := s.only(s.Nodes[0]).client()
+		ctx, cancel := context.WithTimeout(t.Context(), devcluster.Timeout)
+		defer cancel()
 		for _, topic := range topics {
-			must(t, client.ProduceSync(t.Context(), &kgo.Record{Topic: topic}).FirstErr())
+			must(t, client.ProduceSync(ctx, &kgo.Record{Topic: topic}).FirstErr())
 		}
 	}
 	for _, topic := range topics {
 		s.createOn(topic, 3, 1, 2)
+		s.run("config set topic "+topic+" min.insync.replicas=2", "") // with 1, the leader may be the only one that can be elected
 	}
 	commit()
 	direct := s.only(leader).client()
