@@ -20,12 +20,12 @@ func TestFailedLogIsNotTakenForADisk(t *testing.T) {
 		{Dir: "/c/logs", TotalBytes: -1, UsableBytes: -1, ErrorCode: kerr.KafkaStorageError.Code},
 		{Dir: "/a/logs/0f", ErrorCode: kerr.KafkaStorageError.Code, Topics: holds(kmsg.DescribeLogDirsResponseDirTopicPartition{Size: 5})},
 	}
-	dirs[1].UnknownTags.Set(features.DiskTag, []byte(`{"state":"full"}`))
+	dirs[1].UnknownTags.Set(features.DiskTag, []byte(`{"state":"full","reserved_bytes":9}`))
 	dirs[1].IsCordoned = true
 	want := []Disk{
-		{2, "/a/logs", features.DiskOnline, "", 100, 40, []Replica{{"orders", 0, 5, 0, false, true}, {"orders", 1, 7, 3, true, false}}, false, nil, 0, ""},
-		{2, "/b/logs", features.DiskFull, "", 100, 1, nil, true, nil, 0, ""},
-		{2, "/c/logs", features.DiskOffline, "disk /c/logs is offline: KAFKA_STORAGE_ERROR", -1, -1, nil, false, nil, 0, ""},
+		{2, "/a/logs", features.DiskOnline, "", 100, 40, nil, []Replica{{"orders", 0, 5, 0, false, true}, {"orders", 1, 7, 3, true, false}}, false, nil, 0, ""},
+		{2, "/b/logs", features.DiskFull, "", 100, 1, new(int64(9)), nil, true, nil, 0, ""},
+		{2, "/c/logs", features.DiskOffline, "disk /c/logs is offline: KAFKA_STORAGE_ERROR", -1, -1, nil, nil, false, nil, 0, ""},
 	}
 	if got := fromResponse(2, dirs); !reflect.DeepEqual(got, want) {
 		t.Errorf("got  %+v\nwant %+v", got, want)
