@@ -30,7 +30,7 @@ RACE_WHOLE = ./coord ./internal/cluster/peer ./internal/security/tlsconn
 RACE_PART = ./broker ./buffer ./engine ./net/... ./internal/replication
 RACE_FILES = $(patsubst %,broker/%_test.go,cluster falls_lock handover produce produce_lease reconcile replication_workers txn)
 RACE_TESTS = $(shell sed -n 's/^func Test\([[:alnum:]_]*\).*/\1/p' $(RACE_FILES)) \
-  ShardsOnThreads ShardsEndUnderReads MovesUnderLoad JoinedRead CompactionBesideTheShards \
+  ShardsOnThreads HostedShards ShardsEndUnderReads MovesUnderLoad JoinedRead CompactionBesideTheShards \
   NoTwoOwnersShareMemory CancelledWaitsLoseNothing WeakRetainAgainst \
   ConnectionsSurviveHosting WhatWaitsMoves PeerThatHangsUp RequestDuringDirectWrite NoDirectWriteAfterClose ReplyThatCannotBeFinished \
   AcksAllWaits ISRShrinks DeposedLeaderConfirms

@@ -89,14 +89,8 @@ func (p *cleanPass) sleep(d time.Duration) error {
 	s, w := p.job.shard, sleeper{job: p.job}
 	s.timers.set(&w.timer, s.now+d, &w)
 	defer s.timers.clear(&w.timer)
-	for !w.fired {
-		if err := p.stopped(); err != nil {
-			return err
-		}
-		s.watchers = append(s.watchers, p.job)
-		if err := p.job.park(); err != nil {
-			return err
-		}
+	if err := p.job.until(func() bool { return w.fired || p.stopped() != nil }); err != nil {
+		return err
 	}
 	return p.stopped()
 }

@@ -10,6 +10,7 @@
 // thread, or a test's own goroutine through a [Stepper]. Other goroutines send
 // messages through an inbox, read a Log's published frontiers, and hold counted
 // references to memory. There is no lock on the data path but the inbox's.
+// Under light load, a sleeping shard lends itself to the first shard of its disk (host.go).
 //
 // # Shards
 //

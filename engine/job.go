@@ -24,7 +24,9 @@ type job struct {
 	shard     *shard
 	name      string
 	work      stages.Work // what its operations count as; set before the first
-	next      func() (struct{}, bool)
+	run       func(j *job)
+	condition func() bool             // set during until
+	next      func() (struct{}, bool) // nil before the first step
 	stop      func()
 	yield     func(struct{}) bool
 	pending   int  // operations in flight
@@ -39,11 +41,7 @@ type job struct {
 
 // start runs f as a job, up to its first wait.
 func (s *shard) start(name string, f func(j *job)) *job {
-	j := &job{shard: s, name: name}
-	j.next, j.stop = iter.Pull(func(yield func(struct{}) bool) {
-		j.yield = yield
-		f(j)
-	})
+	j := &job{shard: s, name: name, run: f}
 	s.jobs = append(s.jobs, j)
 	s.wakeJob(j)
 	return j
@@ -72,6 +70,12 @@ func (s *shard) runJobs() {
 		j := s.readyJobs[i]
 		j.ready = false
 		s.jobsReady--
+		if j.next == nil { // a coroutine is tied to the thread that creates it, and start may run on the host's
+			j.next, j.stop = iter.Pull(func(yield func(struct{}) bool) {
+				j.yield = yield
+				j.run(j)
+			})
+		}
 		if _, running := j.next(); !running {
 			s.forgetJob(j)
 		}
@@ -93,8 +97,9 @@ func (s *shard) abandonJobs() {
 	for len(s.jobs) > 0 {
 		j := s.jobs[0]
 		s.jobs = s.jobs[1:]
-		j.abandoned = true
-		j.stop()
+		if j.abandoned = true; j.stop != nil {
+			j.stop()
+		}
 	}
 	s.readyJobs, s.jobsReady = s.readyJobs[:0], 0
 }
@@ -109,8 +114,10 @@ func (j *job) park() error {
 }
 
 // until waits until condition holds. It is looked at whenever the shard has
-// come to rest, so it must not depend on the clock.
+// come to rest, so it must not depend on the clock. A host calls it too, outside the job.
 func (j *job) until(condition func() bool) error {
+	j.condition = condition
+	defer func() { j.condition = nil }()
 	for !condition() {
 		j.shard.watchers = append(j.shard.watchers, j)
 		if err := j.park(); err != nil {

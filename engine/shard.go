@@ -31,7 +31,7 @@ const (
 //
 //	turn:  take messages ─▶ timers ─▶ jobs ─▶ writes, frames ─▶ flushes ─▶ disk.Wait ─▶ complete ─▶ report frontiers
 //
-// Everything below belongs to the goroutine that calls turn.
+// Everything below belongs to the goroutine that calls turn, or to its host during a visit (host.go).
 type shard struct {
 	pinnable bool // it has an affinity and a thread of its own
 
@@ -58,6 +58,7 @@ type shard struct {
 	timers   timers
 	joins    joins
 	info     disk.Info
+	hosting  shardHosting
 
 	// These explain slow appends: see timing.go.
 	thread    *stages.Thread // nil under a Stepper
@@ -198,19 +199,8 @@ func (s *shard) useDisk(d disk.Disk) {
 // do; 0 polls. The error is that the disk is broken or closed: the shard is over.
 func (s *shard) turn(wait time.Duration) error {
 	s.readClocks()
-	s.takeAndRelay()
-	for target := s.timers.expired(s.now); target != nil; target = s.timers.expired(s.now) {
-		target.expire(s)
-	}
-	s.settle()
-	s.relay()
-
-	timeout := s.sleepFor(wait)
-	var err error
-	s.noteSleep()
-	s.finished, err = s.disk.Wait(s.finished[:0], timeout)
-	s.now = s.options.Monotonic()
-	s.noteWake()
+	s.work()
+	err := s.wait(wait)
 	for i, op := range s.finished {
 		s.finished[i] = nil
 		s.complete(op)
@@ -222,15 +212,33 @@ func (s *shard) turn(wait time.Duration) error {
 		return fmt.Errorf("engine: shard %d: %w", s.number, err)
 	}
 	s.settle()
-	s.noteUnflushed()
-	s.journal.note()
-	s.device.note()
+	s.noteProgress()
+	if s.hosting.foreign > 0 {
+		return nil // neither disk may close under an operation that one runs for the other
+	}
 	if s.ending {
 		s.closeDisk()
 	} else if s.swap != nil {
 		s.trySwap()
 	}
 	return nil
+}
+
+// work is the part of a turn before the wait.
+func (s *shard) work() {
+	s.takeAndRelay()
+	for target := s.timers.expired(s.now); target != nil; target = s.timers.expired(s.now) {
+		target.expire(s)
+	}
+	s.settle()
+	s.relay()
+}
+
+// noteProgress publishes the gauges that a turn can change.
+func (s *shard) noteProgress() {
+	s.noteUnflushed()
+	s.journal.note()
+	s.device.note()
 }
 
 // hurry does first what somebody waits for: answers leave, and the device gets the
@@ -271,6 +279,9 @@ func (s *shard) closeDisk() {
 // settle carries out everything that can be done without waiting.
 func (s *shard) settle() {
 	for {
+		if s.hosting.visited && s.needsOwnThread(false) {
+			return
+		}
 		s.runJobs()
 		s.feedStarved()
 		s.writeLogs()
@@ -306,6 +317,9 @@ func (s *shard) watch() bool {
 	if n == 0 {
 		return false
 	}
+	if s.hosting.visited {
+		return s.needsOwnThread(true)
+	}
 	for _, j := range s.watchers {
 		s.wakeJob(j)
 	}
@@ -326,7 +340,11 @@ func (s *shard) sleepFor(wait time.Duration) time.Duration {
 	if at, ok := s.timers.next(); ok {
 		timeout = min(timeout, max(at-s.now, 0))
 	}
-	if timeout == 0 || !s.inbox.sleep() {
+	var wakeHost func()
+	if s.hosting.hosted {
+		wakeHost = s.hosting.wakeHost
+	}
+	if timeout == 0 || !s.inbox.sleep(wakeHost) {
 		return 0
 	}
 	return timeout
@@ -337,6 +355,7 @@ func (s *shard) takeMessages() {
 	if s.takenAt == len(s.taken) {
 		clear(s.taken)
 		s.taken, s.takenAt = s.inbox.take(s.taken), 0
+		s.hosting.meter.messages += len(s.taken)
 	}
 	looked := s.takenAt
 	for end := min(s.takenAt+messagesPerTurn, len(s.taken)); s.takenAt < end; {
@@ -393,11 +412,17 @@ func (s *shard) submit(op *disk.Operation) {
 	}
 	s.device.submitted(op)
 	s.noteSubmitted(op)
-	s.disk.Submit(op)
+	if op.Origin = uint8(s.slot); !s.queueForHost(op) {
+		s.disk.Submit(op)
+	}
 }
 
 // complete hands a finished operation to what submitted it.
 func (s *shard) complete(op *disk.Operation) {
+	if int(op.Origin) != s.slot {
+		s.hosting.host.giveBack(op)
+		return
+	}
 	s.completions++
 	s.device.completed(op)
 	s.noteCompleted(op)
@@ -484,6 +509,10 @@ func (s *shard) end() {
 		return
 	}
 	s.closed, s.closing = true, true
+	if s.isHost() {
+		s.hosting.host.available.Store(false)
+		s.hosting.host.wakeGuests()
+	}
 	for _, m := range append(s.taken[s.takenAt:], s.inbox.close()...) {
 		switch {
 		case m.group != nil:

@@ -2,19 +2,23 @@ package engine
 
 import "ringlog/engine/disk"
 
-// CanWatch reports whether Watch has an effect: the engine has one shard, and its disk is a disk.Watcher.
+// CanWatch reports whether Watch has an effect: one thread can run all shards, and its disk is a disk.Watcher. That is not
+// so with several disks, where one that blocks the thread would delay the others, or with several pinned shards.
 func (e *Engine) CanWatch() bool {
 	_, ok := e.shards[0].disk.(disk.Watcher)
-	return ok && len(e.shards) == 1
+	return ok && e.fitsOneThread()
 }
 
-// Watch calls ready on the shard's thread whenever descriptor is readable, until ready returns false. Requests that
-// ready submits reach the shard without a thread handoff. It must not block or wait for the engine.
+func (e *Engine) fitsOneThread() bool {
+	return len(e.shards) == 1 || !e.several() && e.shards[0].isHost()
+}
+
+// Watch calls ready on the first shard's thread whenever descriptor is readable, until ready returns false. Requests that
+// ready submits reach their shards without a thread handoff. It must not block or wait for the engine.
 //
-// Any goroutine may call Watch. It is best effort, as disk.Watcher is, and does nothing with several shards, where
-// most requests would be for another thread anyway.
+// Any goroutine may call Watch. It is best effort, as disk.Watcher is.
 func (e *Engine) Watch(descriptor int, ready func() (again bool)) {
-	if len(e.shards) > 1 {
+	if !e.fitsOneThread() {
 		return
 	}
 	e.shards[0].inbox.send(message{call: &call{ended: make(chan struct{}), run: func(j *job) error {
@@ -22,6 +26,7 @@ func (e *Engine) Watch(descriptor int, ready func() (again bool)) {
 			s := j.shard
 			watcher.Watch(descriptor, func() bool { // called inside the shard's wait
 				s.thread.Host(s.options.Monotonic())
+				s.hosting.meter.loops = true
 				defer s.noteSleep()
 				return ready()
 			})

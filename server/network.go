@@ -54,11 +54,11 @@ func (c *Config) chooseNetwork(usesTLS, shardCanHost bool) (engine, reason strin
 	case usesTLS:
 		return NetworkStream, "the listener uses TLS"
 	case shardCanHost:
-		return networkHosted, "a single shard on io_uring can run the event loops"
+		return networkHosted, "the shards are on one disk with io_uring"
 	case pinned:
 		return networkPinned, "selected by " + affinitySetting
-	case c.Shards > 1:
-		return networkGnet, "there are several shards"
+	case len(c.Directories()) > 1:
+		return networkGnet, "there are several disks"
 	}
 	return networkGnet, "the disk backend cannot run event loops"
 }

@@ -15,10 +15,12 @@ import (
 )
 
 func TestTheLoggedNetworkEngineServes(t *testing.T) {
+	root := t.TempDir() // a subtest's path may have a comma
 	for _, row := range []struct {
 		settings, logged, onStack string
 	}{
-		{"shards=2", `engine=gnet reason="there are several shards"`, "panjf2000/gnet"},
+		{"log.dirs=DIR/a,DIR/b", `engine=gnet reason="there are several disks"`, "panjf2000/gnet"},
+		{"shards=2 io=uring", "engine=hosted", "loop.(*member)"},
 		{"shards=1 io=portable", `engine=gnet reason="the disk backend cannot run event loops"`, "panjf2000/gnet"},
 		{"shards=1 io=uring", "engine=hosted", "loop.(*member)"},
 		{"ringlog.network.engine=stream", `engine=stream reason="selected by ringlog.network.engine"`, "stream.(*connection)"},
@@ -30,7 +32,7 @@ func TestTheLoggedNetworkEngineServes(t *testing.T) {
 			config := testConfig(t, t.TempDir())
 			for setting := range strings.FieldsSeq(row.settings) {
 				name, value, _ := strings.Cut(setting, "=")
-				if err := config.Set(name, value); err != nil {
+				if err := config.Set(name, strings.ReplaceAll(value, "DIR", root)); err != nil {
 					t.Fatal(err)
 				}
 			}

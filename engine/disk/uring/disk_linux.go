@@ -1,11 +1,14 @@
 package uring
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/bits"
 	"os"
 	"runtime"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -29,6 +32,7 @@ type Disk struct {
 	root    *os.Root // for the helper
 	rootFD  int      // the same directory, for openat2 and its kin
 	files   handle.Table[*openFile]
+	filesMu sync.Mutex // held to change files, and by a proxy to read it
 	info    disk.Info
 	started bool  // the owner's thread is locked, the ring enabled, the waker armed
 	broken  error // what made the ring unusable
@@ -36,11 +40,12 @@ type Disk struct {
 
 	slots    []slot            // never grows: the kernel holds addresses of its elements
 	free     []uint32          // slots not in use
-	backlog  []*disk.Operation // submitted, no slot yet; from head on
+	backlog  []queued          // submitted, no slot yet; from head on
 	head     int               // of backlog
 	ended    []*disk.Operation // finished or refused: the next Wait returns them
 	watches  []watch
 	inFlight int
+	rearmed  int                                 // entries for the waker and the watches, pushed since the last sleep
 	see      func(userData uint64, result int32) // onCompletion, bound once to spare an allocation
 }
 
@@ -50,7 +55,7 @@ type openFile struct {
 	fd   int
 	// mapped says that the file system has in memory where the file's blocks are, as far as can be told: the first read of a
 	// file finds out, and the thread that submits that read would wait for it.
-	mapped bool
+	mapped atomic.Bool
 }
 
 // mappedBytesMax is the size up to which a file needs no block of its own for its map: ext4 keeps four extents in the inode.
@@ -102,18 +107,22 @@ func openRoot(root *os.Root) (int, error) {
 }
 
 // Submit queues op for the next Wait.
-func (d *Disk) Submit(op *disk.Operation) {
+func (d *Disk) Submit(op *disk.Operation) { d.submit(queued{op: op}, nil) }
+
+// submit queues an operation, or fails it if invalid is set.
+func (d *Disk) submit(q queued, invalid error) {
+	op := q.op
 	op.Done, op.Err = 0, nil
 	d.inFlight++
 	if d.closed {
 		d.refuse(op, disk.ErrClosed)
 		return
 	}
-	if err := op.Check(); err != nil {
+	if err := cmp.Or(op.Check(), invalid); err != nil {
 		d.refuse(op, err)
 		return
 	}
-	d.backlog = append(d.backlog, op)
+	d.backlog = append(d.backlog, q)
 }
 
 // Wait hands what is queued to the kernel and returns finished operations.
@@ -126,12 +135,15 @@ func (d *Disk) Wait(finished []*disk.Operation, timeout time.Duration) ([]*disk.
 	}
 	before := len(finished)
 	var deadline time.Time
-	for expired := false; ; {
+	for expired, slept := false, false; ; slept = true {
 		d.reap()
 		d.fill()
 		finished = d.takeEnded(finished)
 		woken := d.waker.take()
 		if len(finished) > before || woken || timeout == 0 || expired {
+			if slept && d.ring.Unsubmitted() == d.rearmed {
+				return finished, nil // the next Wait submits those entries, which saves a system call
+			}
 			return d.leave(finished, len(finished) == before)
 		}
 		left := timeout
@@ -200,6 +212,7 @@ func (d *Disk) sleep(timeout time.Duration) (expired bool, err error) {
 		}
 	}
 	d.waker.wakeUp()
+	d.rearmed = 0
 	switch {
 	case err == nil, errors.Is(err, syscall.EINTR):
 		return false, nil
@@ -237,18 +250,19 @@ func (d *Disk) reap() {
 func (d *Disk) fill() {
 	d.startWatches()
 	for d.head < len(d.backlog) && len(d.free) > 0 {
-		op := d.backlog[d.head]
-		d.backlog[d.head] = nil
+		op, target := d.backlog[d.head].op, d.backlog[d.head].target
+		d.backlog[d.head] = queued{}
 		d.head++
-		var target *openFile
-		if op.Kind.UsesFile() {
+		if target == nil && op.Kind.UsesFile() {
 			var ok bool
 			if target, ok = d.files.Get(op.File); !ok {
 				d.refuse(op, syscall.EBADF)
 				continue
 			}
 			if op.Kind == disk.Close {
+				d.filesMu.Lock()
 				d.files.Remove(op.File) // from here on the number names nothing
+				d.filesMu.Unlock()
 			}
 		}
 		last := len(d.free) - 1
@@ -320,8 +334,8 @@ func (d *Disk) Close() error {
 	if d.closed {
 		return disk.ErrClosed
 	}
-	for _, op := range d.backlog[d.head:] {
-		d.refuse(op, disk.ErrClosed)
+	for _, q := range d.backlog[d.head:] {
+		d.refuse(q.op, disk.ErrClosed)
 	}
 	d.backlog, d.head = nil, 0
 	for i := range d.watches {

@@ -128,7 +128,7 @@ func (d *Disk) act(s *slot) {
 		e := Entry{Opcode: opWrite, Address: address(op.Buffer), Length: uint32(min(len(op.Buffer), transferBytesMax)), Offset: uint64(op.Offset)}
 		if op.Kind == disk.Read {
 			e.Opcode = opRead
-			if !s.target.mapped {
+			if !s.target.mapped.Load() {
 				e.EntryFlags = entryAsync
 			}
 		} else if op.Flags&disk.Durable != 0 {
@@ -222,7 +222,9 @@ func (d *Disk) onCompletion(userData uint64, result int32) {
 func (d *Disk) onSuccess(s *slot, result int) {
 	switch s.op.Kind {
 	case disk.Write, disk.Read:
-		s.target.mapped = s.target.mapped || s.op.Kind == disk.Read
+		if s.op.Kind == disk.Read {
+			s.target.mapped.Store(true)
+		}
 		d.finish(s.index, result, nil)
 	case disk.Open:
 		d.finish(s.index, 0, d.register(s.op, result))
@@ -292,7 +294,11 @@ func (d *Disk) register(op *disk.Operation, fd int) error {
 		err = syscall.EISDIR
 	}
 	if err == nil {
-		file, ok := d.files.Add(&openFile{path: op.Path, fd: fd, mapped: status.Size <= mappedBytesMax})
+		opened := &openFile{path: op.Path, fd: fd}
+		opened.mapped.Store(status.Size <= mappedBytesMax)
+		d.filesMu.Lock()
+		file, ok := d.files.Add(opened)
+		d.filesMu.Unlock()
 		if ok {
 			op.File, op.Length = file, status.Size
 			return nil

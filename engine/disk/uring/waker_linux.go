@@ -101,6 +101,7 @@ const wakerTag = 1 << 32
 // armWaker puts a read of the eventfd into the ring. It goes with the next enter;
 // a count that is there by then completes it at once.
 func (d *Disk) armWaker() {
+	d.rearmed++
 	d.ring.Push(Entry{
 		Opcode: opRead, FD: int32(d.waker.bell.fd), UserData: wakerTag,
 		Address: uint64(uintptr(unsafe.Pointer(d.waker.count))), Length: 8,

@@ -10,7 +10,7 @@ const (
 	// watchTag is the user data of the first watch.
 	watchTag = wakerTag + 1
 	// entriesPerWatch limits the share of the ring that watches take.
-	entriesPerWatch = 32
+	entriesPerWatch = 8
 )
 
 type watch struct {
@@ -39,6 +39,7 @@ func (d *Disk) startWatches() {
 
 // armWatch uses a one-shot poll, because a multishot poll is edge-triggered.
 func (d *Disk) armWatch(i int) {
+	d.rearmed++
 	d.ring.Push(Entry{Opcode: opPollAdd, FD: int32(d.watches[i].descriptor), Flags: unix.POLLIN, UserData: watchTag + uint64(i)})
 }
 

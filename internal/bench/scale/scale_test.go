@@ -45,6 +45,15 @@ func TestSerialStageFollowsFromHowWorkSpreads(t *testing.T) {
 	}
 }
 
+func TestShardsOnOneThreadAreSerialOnlyIfItIsSaturated(t *testing.T) {
+	for samples, want := range map[int]string{500: "", 950: shardStage} {
+		stages := map[string]Samples{shardStage: {samples, samples, 1}}
+		if r := newReport(machine{8, 8}, []Trial{trialOf(1, stages), trialOf(8, stages)}); r.Serial.Stage != want {
+			t.Errorf("%d samples: %+v", samples, r.Serial)
+		}
+	}
+}
+
 func TestConditionsStateDurabilityDriverAndCodec(t *testing.T) {
 	w, err := lab.Load("bulk", "durability=written", "compression=lz4")
 	if err != nil {

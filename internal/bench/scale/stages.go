@@ -81,10 +81,18 @@ func isSerial(name string, fewest, most Point) bool {
 	if name == loopStage || name == runtimeStage {
 		return false // their number follows the cores, which a sweep cannot vary
 	}
+	if name == shardStage && !slices.ContainsFunc(most.Trials, Trial.saturatesShard) {
+		return false // shards share a thread until the load needs more
+	}
 	before, after := findStage(fewest.Stages, name), findStage(most.Stages, name)
 	grew := after.Goroutines > before.Goroutines && after.width() >= 1.5*before.width()
 	// Connections are wide at every count. Two links to each of two peers are not.
 	return !grew && after.width() <= max(4, float64(most.Shards)/2)
+}
+
+func (t Trial) saturatesShard() bool {
+	stages, _ := t.busiest()
+	return stages[shardStage] >= cpuSaturated
 }
 
 // largestSerial returns nil if there are too few samples to tell.

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"ringlog/engine/disk/backend"
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/record"
@@ -21,7 +22,8 @@ var periodic = []string{
 	"engine.(*watermark).look", "engine/disk/internal/system.FreeSpace", "engine/disk/uring.(*helper).work", "engine/disk/uring.(*Disk).begin", // statfs
 	"broker.(*Broker).watchDamage", "broker.(*rangeRepairs).keep", "internal/base/stages.(*Activity).Between",
 	"internal/replication.(*bucket).refill", // each worker's tick
-	"runtime.",                              // timers that fire
+	"engine.(*shard).reportLoad",
+	"runtime.", // timers that fire
 }
 
 // perShard are the sites whose state belongs to a shard. With one shard, all lanes share it.
@@ -77,6 +79,24 @@ func TestBudgets(t *testing.T) {
 					return errors.Join(within("shard messages", c.messages(), b.messages), checkSharing(c, shards))
 				})
 			}
+			if shards > 1 && backend.Probe() == nil {
+				r.expectHostedBudgets()
+			}
+		})
+	}
+}
+
+// expectHostedBudgets checks that a request costs no more under light load, and wakes no shard but the first.
+func (r *rig) expectHostedBudgets() {
+	r.each((*tracer).hostShards)
+	r.each((*tracer).countAllocations)
+	for _, b := range budgets {
+		r.expect("hosted "+b.name, b.request, func(c census) error {
+			if c.sum(kindLock, "engine.(*host).visit").all == 0 {
+				return errors.New("the first shard runs no other")
+			}
+			return errors.Join(within("shard messages", c.messages(), b.messages), within("allocations", c.sum(kindAllocation, "").all, b.allocations),
+				within("turns on a hosted shard's own thread", c.sum(kindLock, "engine.(*shard).takeBack").all, 0))
 		})
 	}
 }

@@ -63,7 +63,8 @@ func (p *program) segment() []byte {
 	return segment
 }
 
-// instrument writes a copy of the binary that can handle breakpoints. It sets none.
+// instrument writes a copy of the binary that can handle breakpoints. It sets none. Shards and event loops keep their
+// own threads, as under heavy load.
 func (p *program) instrument(path string) error {
 	offset := uint64(len(p.image)+4095) &^ 4095
 	var header elf.Header64
@@ -97,8 +98,13 @@ func (p *program) instrument(path string) error {
 	write(header.Phoff, table)
 	write(offset, p.segment())
 	write(p.signalHandler-p.base, appendJump(nil, p.signalHandler, dispatchAt))
-	if p.currentStripe != 0 {
-		write(p.currentStripe-p.base, []byte{opMoveToAX, 0, 0, 0, 0, opReturn})
+	for _, function := range []uint64{p.currentStripe, p.fitsOneThread} {
+		if function != 0 {
+			write(function-p.base, []byte{opMoveToAX, 0, 0, 0, 0, opReturn})
+		}
+	}
+	if p.offerLoop != 0 {
+		write(p.offerLoop-p.base, []byte{opReturn})
 	}
 	return errors.Join(err, file.Truncate(int64(offset+segmentBytes)), file.Close())
 }

@@ -44,6 +44,8 @@ type program struct {
 	poolPut       uint64
 	runtimeLock   uint64
 	currentStripe uint64 // 0 in older releases
+	fitsOneThread uint64 // 0 in older releases
+	offerLoop     uint64 // 0 in older releases
 	signalHandler uint64
 
 	path        string                 // of the instrumented copy
@@ -83,8 +85,12 @@ func loadProgram(binaryPath string) (*program, error) {
 	if p.table, err = gosym.NewTable(nil, gosym.NewLineTable(lines, goStart)); err != nil {
 		return nil, err
 	}
-	if function := p.table.LookupFunc("ringlog/internal/base/stripe.Current"); function != nil {
-		p.currentStripe = function.Entry
+	for name, address := range map[string]*uint64{
+		"internal/base/stripe.Current": &p.currentStripe, "engine.(*loadWindow).fitsOneThread": &p.fitsOneThread, "net/loop.(*runner).endWindow": &p.offerLoop,
+	} {
+		if function := p.table.LookupFunc("ringlog/" + name); function != nil {
+			*address = function.Entry
+		}
 	}
 	for _, symbol := range symbols {
 		if elf.ST_TYPE(symbol.Info) == elf.STT_FUNC {

@@ -73,6 +73,14 @@ func (tr *tracer) setStripe(stripe int) {
 	}
 }
 
+// hostShards makes the first shard run the others and lets it run the event loops, as under light load. It ends disablePools.
+func (tr *tracer) hostShards() {
+	p := tr.program
+	tr.patch(1, p.fitsOneThread+1)
+	tr.patch(p.code(p.offerLoop)[0], p.offerLoop)
+	tr.patch(p.code(p.poolPut)[0], p.poolPut)
+}
+
 func (tr *tracer) reset() {
 	_, err := tr.memory.WriteAt(make([]byte, 8), hitCountAt)
 	must(tr.t, err)

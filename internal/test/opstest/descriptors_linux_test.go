@@ -105,8 +105,8 @@ func TestIdleClientsLeaveDescriptorsForStorage(t *testing.T) {
 		partitions int
 		settings   []string
 	}{
-		{"gnet", "kafka", 100, []string{"shards=2"}},
-		{"hosted", "kafka", 100, []string{"shards=1"}},
+		{"gnet", "kafka", 100, []string{"shards=2", "io=portable"}},
+		{"hosted", "kafka", 100, []string{"shards=2"}},
 		{"stream", "kafka", 100, []string{"ringlog.network.engine=stream"}},
 		{"more partitions than descriptors", "kafka", 1100, nil},
 		{"TLS", "tls", 100, nil},
@@ -114,7 +114,7 @@ func TestIdleClientsLeaveDescriptorsForStorage(t *testing.T) {
 		{"silent on every port", "all", 100, nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if c.name != "gnet" {
+			if c.name != "hosted" {
 				testenv.SoakOnly(t)
 			}
 			s, n, _ := newBrokerWithDisks(t, 1, c.port == "all")
