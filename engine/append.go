@@ -254,6 +254,7 @@ func (l *Log) place(batch record.Batch) {
 	l.writes.push(l.next)
 	l.noteDirty()
 	l.side.bytes += size
+	s.groups.appended(size)
 	if l.streamCount > 0 {
 		s.reads.cold.pace.appended(size, l.streamCount)
 	}

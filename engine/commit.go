@@ -6,6 +6,7 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
+	"ringlog/internal/writepolicy"
 )
 
 // blocksStep is how many blocks are allocated at a time. There are at most two for
@@ -28,7 +29,8 @@ type commit struct {
 
 	backLock jobLock // held by the job that uses back
 
-	unflushed int64 // direct bytes submitted since the last front round began
+	unflushed    int64 // direct bytes submitted since the last front round began
+	vectorWrites bool  // the disk supports disk.Operation.More
 
 	idleWrites *write   // for reuse
 	blocks     [][]byte // of 4 KiB, for reuse
@@ -114,8 +116,33 @@ func (l *Log) writingGroup() bool {
 // logs. Otherwise one fsync drains a full device cache, and all writes wait for it.
 const relaxedFlushBytes = 4 << 20
 
-func (l *Log) fillsDeviceCache() bool {
-	return l.shard.commit.unflushed >= relaxedFlushBytes && l.completed.total-l.flushed.total >= plan.PieceBytes
+// drainDeviceCache asks for the background fsync of the logs with the most unflushed bytes. It takes few enough to avoid
+// syncfs. Any fsync commits the metadata of all written files, so the interval grows with their number.
+func (c *commit) drainDeviceCache() {
+	const bytesPerLog, intervalMax = 1 << 20, 64 << 20
+	if c.unflushed < min(max(relaxedFlushBytes, int64(len(c.logs))*bytesPerLog), intervalMax) {
+		return
+	}
+	for range plan.FilesFlushMax {
+		var largest *Log
+		bytes := int64(plan.PieceBytes)
+		for _, l := range c.logs {
+			if l.config.relaxed() && !l.lazy.wanted && l.unflushedBytes() >= bytes {
+				largest, bytes = l, l.unflushedBytes()
+			}
+		}
+		if largest == nil {
+			return
+		}
+		largest.lazy.wanted, c.unflushed = true, 0
+	}
+}
+
+func (l *Log) unflushedBytes() int64 { return l.completed.total - l.flushed.total }
+
+// prefersJournal reports whether a direct log's writes have become small. It needs an fsync to return to the journal.
+func (l *Log) prefersJournal() bool {
+	return l.way == direct && writepolicy.Trickles(l.unflushedBytes(), int64(l.active.writesDone-l.active.writesFlushed))
 }
 
 // wantsFlush says whether a log's completed batches should be durable now.
@@ -134,7 +161,7 @@ func (l *Log) wantsFlush() bool {
 		FlushMessages: l.config.FlushMessages,
 		AgeMillis:     l.shard.since(l.lazy.since).Milliseconds(),
 		FlushMillis:   l.config.FlushMillis,
-		Wanted:        l.lazy.wanted || l.fillsDeviceCache(),
+		Wanted:        l.lazy.wanted || l.prefersJournal(),
 	}.Due()
 }
 
@@ -142,9 +169,10 @@ func (l *Log) wantsFlush() bool {
 func (s *shard) startFlush() {
 	c := &s.commit
 	r := &c.front
-	if r.pending > 0 || len(c.logs)+len(c.syncs) == 0 || s.err != nil {
+	if r.pending > 0 || len(c.logs)+len(c.syncs) == 0 || s.err != nil || s.groups.delaysFlush(s) {
 		return
 	}
+	c.drainDeviceCache()
 	choice := plan.Flush{FilesMax: s.options.FilesFlushMax, Logs: len(c.syncs), Files: len(c.syncs)}
 	for _, l := range c.logs {
 		if l.wantsFlush() {
@@ -235,10 +263,10 @@ func (s *shard) submitRound(r *round) {
 }
 
 // syncsEachFile reports whether a round over all logs avoids syncfs. Shutdown does not: it
-// relies on syncfs for side files.
+// relies on syncfs for side files. While logs are staged, syncfs would write the staging file too.
 func (s *shard) syncsEachFile(r *round) bool {
-	trim := r == &s.commit.back && !s.closing
-	return s.options.SyncEachFile || trim && max(len(r.files), 1) <= s.options.TrimFilesMax
+	avoid := (r == &s.commit.back || s.stage.frames.count > 0) && !s.closing
+	return s.options.SyncEachFile || avoid && max(len(r.files), 1) <= s.options.TrimFilesMax
 }
 
 // take makes room for n operations, which are pending from now on.
@@ -356,11 +384,14 @@ func (r *round) outcome(s *shard) error {
 	return first
 }
 
-// syncEverything makes all that has completed durable, in the back round.
+// syncEverything makes all that has completed durable, in the back round. Until shutdown it skips direct logs that
+// have no journal entries.
 func (s *shard) syncEverything(j *job) error {
 	return s.runBackRound(j, func(r *round) bool {
 		for _, l := range s.logs {
-			r.capture(l)
+			if l.way != direct || l.entries.count > 0 || s.closing {
+				r.capture(l)
+			}
 		}
 		return true
 	})
@@ -433,26 +464,28 @@ func (c *commit) newWrite() *write {
 	} else {
 		c.idleWrites = w.next
 	}
-	*w = write{}
+	w.next = nil
 	return w
 }
 
 func (c *commit) freeWrite(w *write) {
-	*w = write{next: c.idleWrites}
+	*w = write{next: c.idleWrites, memory: w.memory, parts: w.parts}
 	c.idleWrites = w
 }
 
 // releaseMemory gives back what w was written from.
 func (c *commit) releaseMemory(w *write) {
-	if w.memory != nil {
-		w.memory.Release()
-		w.memory = nil
+	for _, b := range w.memory {
+		b.Release()
 	}
+	clear(w.memory)
+	clear(w.parts)
+	w.memory, w.parts = w.memory[:0], w.parts[:0]
 	if w.private != nil {
 		c.blocks = append(c.blocks, w.private)
 		w.private = nil
 	}
-	w.op.Buffer = nil
+	w.op.Buffer, w.op.More = nil, nil
 }
 
 // takeBlock returns a block of memory; what it holds is arbitrary.

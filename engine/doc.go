@@ -66,5 +66,5 @@
 // writes and flushes are no jobs but a state machine that allocates nothing.
 //
 // How the files look is written in packages segment and journal, what decides in
-// package plan, how disks behave in package disk.
+// packages plan and writepolicy, how disks behave in package disk.
 package engine

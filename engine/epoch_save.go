@@ -31,8 +31,12 @@ func (e *epochSaver) start(s *shard) {
 }
 
 func (e *epochSaver) schedule(s *shard) {
+	pause := epochSavePause
+	if s.groups.load.Saturated() || s.stage.large() { // each save commits the metadata of all busy files, twice
+		pause *= 20
+	}
 	if len(e.queue) > 0 {
-		s.timers.set(&e.timer, s.now+epochSavePause, e)
+		s.timers.set(&e.timer, s.now+pause, e)
 	}
 }
 

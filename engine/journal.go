@@ -10,6 +10,7 @@ import (
 	"ringlog/engine/journal"
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
+	"ringlog/internal/writepolicy"
 )
 
 // way is how a log's appends are on their way to become durable. A log is in one
@@ -27,6 +28,7 @@ type logJournal struct {
 	way       way
 	directAll bool  // a direct group is being submitted: the whole dirty tail goes, its last block too
 	ready     bool  // in commitJournal.ready
+	grouped   bool  // in groupWriter.logs
 	counted   int64 // bytes of it in commitJournal.waiting
 
 	journaled mark             // everything below is in a frame, or flushed in the segments
@@ -174,8 +176,13 @@ func (l *Log) route() {
 		return
 	}
 	if l.way == direct {
-		l.directAll = l.directAll || !l.config.relaxed() && l.next.total-l.writes.submitted.total >= overlapBytes
-		l.submitWrites()
+		grouped := l.writesInGroups()
+		l.directAll = l.directAll || !l.config.relaxed() && l.unsubmitted() >= overlapBytes
+		if grouped && !l.directAll {
+			l.shard.groups.add(l)
+		} else {
+			l.submitWrites()
+		}
 		if l.writes.chunk == nil {
 			l.directAll = false // there is nothing that it could write
 		}
@@ -192,8 +199,20 @@ func (l *Log) route() {
 	pending := l.pending()
 	switch {
 	case pending == 0:
-	case !q.directly(pending):
-		q.offer(l, pending)
+	case l.writesInGroups():
+		l.shard.groups.add(l)
+	default:
+		l.send(l.prefersSegment(pending))
+	}
+}
+
+func (l *Log) unsubmitted() int64 { return l.next.total - l.writes.submitted.total }
+
+// send starts to write the log's pending bytes to its segment or the journal.
+func (l *Log) send(toSegment bool) {
+	switch q := &l.shard.journal; {
+	case !toSegment:
+		q.offer(l, l.pending())
 	case l.inFlight == 0 || l.shard.faults.directInFlight:
 		l.goDirect()
 	default:
@@ -203,9 +222,14 @@ func (l *Log) route() {
 	}
 }
 
-// directly says on which way pending bytes of one log go.
-func (q *commitJournal) directly(pending int64) bool {
-	return plan.Route{Bytes: pending, Unanswered: q.shard.unanswered, FrameBytes: q.frameBytes}.Direct()
+// prefersSegment reports whether pending bytes bypass the journal, unless a group has decided otherwise.
+func (l *Log) prefersSegment(pending int64) bool {
+	s := l.shard
+	if l.writesInGroups() {
+		return !writepolicy.Fits(pending, s.journal.frameBytes)
+	}
+	route := plan.Route{Bytes: pending, Unanswered: s.unanswered, FrameBytes: s.journal.frameBytes}
+	return writepolicy.Pending{Route: route, Batches: l.next.batches - l.journaled.batches, Staged: l.mayDelay()}.Direct()
 }
 
 // goDirect writes the log's whole dirty tail to its segments.
@@ -264,7 +288,7 @@ func (q *commitJournal) buildFrame() {
 	f := q.newFrame()
 	f.sequence, f.flushBy = q.sequence, q.shard.now+plan.RelaxedFlushAge
 	q.builder.Begin(f.buffer)
-	q.pace.pieceBytes = plan.BackBytes(q.size, len(q.shard.logs))
+	q.pace.pieceBytes = q.backBytes()
 	taken := 0
 	for _, l := range q.ready {
 		if !q.addEntry(f, l) {
@@ -293,7 +317,7 @@ func (q *commitJournal) addEntry(f *frame, l *Log) bool {
 	l.takeFlushed()
 	pending := l.pending()
 	usable := l.failed == nil && l.closed == nil && l.way != direct && pending > 0
-	if usable && q.directly(pending) {
+	if usable && l.prefersSegment(pending) {
 		usable = false // it has grown meanwhile
 		if l.inFlight == 0 {
 			l.wantWrites()
@@ -489,7 +513,7 @@ func (l *Log) entryDurable(e *framed) {
 // outOfJournal says that no list, frame or entry of the shard's journal knows the log.
 func (l *Log) outOfJournal() bool {
 	return l.inFlight == 0 && !l.ready && l.way != direct && l.entries.count == 0 &&
-		!l.back.queued && !l.back.listed && !l.back.waiting && !l.staged.delayed
+		!l.back.queued && !l.back.listed && !l.back.waiting && !l.staged.delayed && !l.grouped
 }
 
 // dropEntries forgets entries that the segments have made superfluous.

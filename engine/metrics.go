@@ -44,7 +44,7 @@ type counters struct {
 	recoveredBytes           atomic.Int64
 	recoveredNanos           atomic.Int64
 
-	stagedAppends                       atomic.Int64
+	stagedAppends, writeGroups          atomic.Int64
 	relaxedAppends                      atomic.Int64
 	journalAppends, journalAppendBytes  atomic.Int64 // that went into entries
 	commitTimes, flushTimes             durationCounters
@@ -166,6 +166,7 @@ type Metrics struct {
 	RecoveredBytes  int64         // total bytes read to open logs
 	RecoveryTime    time.Duration // total time that opening logs took
 	StagedAppends   int64         // total batches copied to the staging file
+	WriteGroups     int64         // total groups of writes, which only a saturated device gets
 	RelaxedAppends  int64         // total batches for logs that do not wait for a flush
 	DirtyBytes      int64         // in tails and in no segment yet
 	Spills          int64         // total files with journal entries of one log that were put aside
@@ -285,7 +286,7 @@ func (c *counters) metrics(now time.Duration) Metrics {
 		IndexesRebuilt: c.indexesRebuilt.Load(), Checkpoints: c.checkpoints.Load(),
 		SegmentsDeleted: c.segmentsDeleted.Load(), FilesRemoved: c.filesRemoved.Load(),
 		RecoveredBytes: c.recoveredBytes.Load(), RecoveryTime: time.Duration(c.recoveredNanos.Load()),
-		StagedAppends: c.stagedAppends.Load(), RelaxedAppends: c.relaxedAppends.Load(), DirtyBytes: c.dirtyBytes.Load(),
+		WriteGroups: c.writeGroups.Load(), StagedAppends: c.stagedAppends.Load(), RelaxedAppends: c.relaxedAppends.Load(), DirtyBytes: c.dirtyBytes.Load(),
 		Spills: c.spills.Load(), PoisonedShards: c.shardPoisoned.Load(), SpaceRefusals: c.spaceRefusals.Load(),
 		DiskBytes: c.space.total.Load(), DiskFreeBytes: c.space.free.Load(), DiskFreeMin: c.space.min.Load(), DiskLow: c.space.low.Load(),
 		BackBytes: c.backBytes.Load(), PreparedBytes: c.preparedBytes.Load(), OtherBytes: c.otherBytes.Load(),
@@ -384,6 +385,7 @@ func (m *Metrics) add(o *Metrics) {
 	m.FilesRemoved += o.FilesRemoved
 	m.RecoveredBytes += o.RecoveredBytes
 	m.RecoveryTime += o.RecoveryTime
+	m.WriteGroups += o.WriteGroups
 	m.StagedAppends += o.StagedAppends
 	m.RelaxedAppends += o.RelaxedAppends
 	m.DirtyBytes += o.DirtyBytes

@@ -47,11 +47,14 @@ func (r reliefRig) tryAppend() error {
 }
 
 func (r reliefRig) fillUp() {
-	for r.tryAppend() == nil {
+	for range 2 { // the first shortage may free reserved space
+		for r.tryAppend() == nil {
+		}
+		if r.pass(2500 * time.Millisecond); errors.Is(r.tryAppend(), ErrNoSpace) {
+			return
+		}
 	}
-	if r.pass(2500 * time.Millisecond); !errors.Is(r.tryAppend(), ErrNoSpace) {
-		r.Fatal("the disk is not full")
-	}
+	r.Fatal("the disk is not full")
 }
 
 // passSlowly is pass with steps as short as the pause between two files.

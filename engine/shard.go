@@ -110,6 +110,7 @@ type shardRun struct {
 	meter    commitMeter
 	journal  commitJournal
 	stage    stage
+	groups   groupWriter
 	reads    readers
 	files    fileCache
 	indexes  indexCache
@@ -188,6 +189,10 @@ func (s *shard) useDisk(d disk.Disk) {
 	s.disk, s.info = d, d.Info()
 	writer, ok := d.(disk.DurableWriter)
 	s.journal.durableWrites = ok && writer.DurableWrites()
+	vector, ok := d.(disk.VectorWriter)
+	s.commit.vectorWrites = ok && vector.VectorWrites()
+	packer, ok := d.(disk.MetadataPacker)
+	s.groups.packed = ok && packer.PacksMetadata()
 	s.inbox.mu.Lock()
 	s.inbox.wake = d.Wake
 	s.inbox.mu.Unlock()
@@ -226,6 +231,7 @@ func (s *shard) turn(wait time.Duration) error {
 
 // work is the part of a turn before the wait.
 func (s *shard) work() {
+	s.groups.measure(s)
 	s.takeAndRelay()
 	for target := s.timers.expired(s.now); target != nil; target = s.timers.expired(s.now) {
 		target.expire(s)
@@ -288,6 +294,7 @@ func (s *shard) settle() {
 		s.buildFrames()
 		s.startJournalFlush()
 		s.startFlush()
+		s.groups.start(s)
 		s.writeBack()
 		s.startTrim()
 		s.report()
@@ -424,8 +431,10 @@ func (s *shard) complete(op *disk.Operation) {
 		return
 	}
 	s.completions++
+	s.groups.measure(s)
 	s.device.completed(op)
 	s.noteCompleted(op)
+	s.groups.completed(op)
 	s.doubtFlush(op)
 	switch owner := op.Owner.(type) {
 	case *write:

@@ -24,8 +24,9 @@ type stage struct {
 	builder journal.Builder
 	added   []stagedRun // of the frame being built
 
-	delayed []*Log // their writes wait for more batches
-	timer   timer
+	delayed  []*Log // their writes wait for more batches
+	released int64  // position up to which no batch is delayed
+	timer    timer
 }
 
 type stagedFrame struct {
@@ -47,6 +48,7 @@ type logStage struct {
 	entries  deque[entryMark]
 	due      int64 // batches below are not delayed any longer
 	delayed  bool  // in stage.delayed
+	period   int   // the last one of stageDemand that counted the log
 }
 
 // EnableStaging lets relaxed logs acknowledge from the page cache. After a crash, releases that do not know
@@ -60,6 +62,7 @@ func (g *stage) take(logs []*Log) {
 		known := !l.writes.unrecorded || l.entries.count > 0 // otherwise replay would take a missing directory for a deleted log
 		if l.config.relaxed() && known && l.usable() == nil && l.staged.seen.total < l.next.total {
 			wanted = true
+			g.file.demand.add(l, l.next.total-l.staged.seen.total)
 		} else {
 			l.staged.seen = l.next
 		}
@@ -77,11 +80,15 @@ func (g *stage) take(logs []*Log) {
 
 func (g *stage) addFrame(logs []*Log) {
 	s := g.shard
-	g.ring.Bytes = int64(len(g.file.memory)) - segment.RingHeadBytes
-	position, room := g.ring.Next(s.unanswered)
-	if room == 0 {
+	if g.ring.Bytes != g.file.ringBytes && g.frames.count == 0 {
+		g.ring, g.released = plan.Stage{Bytes: g.file.ringBytes}, 0
+	}
+	position, room := g.ring.Next(g.backlog())
+	if room == 0 || g.ring.Bytes != g.file.ringBytes { // only an empty ring can be resized
+		g.release(g.ring.Head)
 		return
 	}
+	room = min(room, plan.StageBytes(s.journal.size)) // bounds the time of one copy
 	began := s.options.Monotonic()
 	bytes := g.build(g.file.memory[segment.RingHeadBytes+position%g.ring.Bytes:][:room], logs)
 	g.file.noteCopy(s.options.Monotonic() - began)
@@ -90,6 +97,18 @@ func (g *stage) addFrame(logs []*Log) {
 	}
 	clear(g.added)
 	g.added = g.added[:0]
+}
+
+// large reports whether many busy logs need the whole staging file.
+func (g *stage) large() bool { return g.shard.now < g.file.largeUntil }
+
+// backlog returns the unacknowledged bytes that count against staging. With many busy logs they never stop it: the small
+// writes of unstaged batches would keep the device saturated.
+func (g *stage) backlog() int64 {
+	if g.large() {
+		return min(g.shard.unanswered, plan.FrameBytesMax)
+	}
+	return g.shard.unanswered
 }
 
 // build copies what fits of logs into a frame and returns its size, or 0.
@@ -132,8 +151,8 @@ func (g *stage) commit(end int64) {
 		g.shard.counters.stagedAppends.Add(l.next.batches - l.staged.seen.batches)
 		l.advance()
 	}
-	if g.ring.Crowded() {
-		g.expire(g.shard)
+	if g.ring.Head-max(g.released, g.ring.Tail) > g.ring.Bytes/2 {
+		g.release(g.ring.Head - g.ring.Bytes/8)
 	}
 }
 
@@ -165,37 +184,52 @@ func (l *Log) unstage(offset int64) {
 	}
 }
 
-// delaysWrites says whether the log gathers more batches before it writes. Nobody waits for those writes, and each
-// one costs the shard more than a staged request does.
+// mayDelay reports whether nobody waits for the log's writes: its batches are staged, and no fsync is due.
+func (l *Log) mayDelay() bool {
+	x := &l.staged
+	if x.entries.count == 0 || x.written < l.next.offset || !l.config.relaxed() || l.shard.closing {
+		return false
+	}
+	flushDue := l.config.FlushMillis > 0 || l.next.offset-l.durable >= l.config.FlushMessages || l.settleTo > l.flushed.offset
+	return !flushDue && l.back.allowed == backNone
+}
+
+// delaysWrites says whether the log gathers more batches before it writes. Each write costs the shard more than a
+// staged request does, and only large ones can bypass the journal.
 func (l *Log) delaysWrites() bool {
-	x, s := &l.staged, l.shard
-	if x.entries.count == 0 || x.written < l.next.offset || !l.config.relaxed() {
+	if !l.mayDelay() {
 		return false
 	}
-	if l.config.FlushMillis > 0 || l.next.offset-l.durable >= l.config.FlushMessages ||
-		l.settleTo > l.flushed.offset || l.back.allowed != backNone || s.closing {
-		return false
-	}
-	if l.next.total-max(l.journaled.total, l.writes.submitted.total) >= plan.PieceBytes || s.stage.ring.Crowded() {
-		x.due = l.next.offset
-	}
-	if x.due > max(l.journaled.offset, l.writes.boundary.offset) {
-		return false
-	}
-	if !x.delayed {
-		if len(s.stage.delayed) == 0 {
-			s.timers.set(&s.stage.timer, s.now+plan.StageDelay, &s.stage)
+	x, g := &l.staged, &l.shard.stage
+	sent := max(l.journaled.offset, l.writes.boundary.offset)
+	if !x.delayed && max(sent, x.due) < l.next.offset {
+		if len(g.delayed) == 0 {
+			l.shard.timers.set(&g.timer, l.shard.now+g.file.demand.delay(), g)
 		}
-		x.delayed, s.stage.delayed = true, append(s.stage.delayed, l)
+		x.delayed, g.delayed = true, append(g.delayed, l)
 	}
-	return true
+	if min(l.pending(), l.unsubmitted()) >= plan.PieceBytes {
+		x.due = max(x.due, sent+1)
+	}
+	return x.due <= sent && !l.directAll
 }
 
 // expire sends the delayed logs to the device.
-func (g *stage) expire(s *shard) {
-	s.timers.clear(&g.timer)
+func (g *stage) expire(*shard) { g.release(g.ring.Head) }
+
+// release sends the batches that were staged up to a position to the device. Their logs add all later full blocks.
+func (g *stage) release(position int64) {
+	g.shard.timers.clear(&g.timer)
+	g.released = position
 	for _, l := range g.delayed {
-		l.staged.delayed, l.staged.due = false, l.next.offset
+		x := &l.staged
+		for i := x.entries.count - 1; i >= 0; i-- {
+			if e := x.entries.at(i); g.frames.at(int(e.sequence-g.freed-1)).end <= position {
+				x.due = max(x.due, e.end)
+				break
+			}
+		}
+		x.delayed = false
 		l.wantWrites()
 	}
 	clear(g.delayed)

@@ -11,6 +11,7 @@ import (
 	"ringlog/engine/journal"
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
+	"ringlog/internal/writepolicy"
 )
 
 // A write to the mapping faults after the kernel has written the page back, and the fault can wait for write-back
@@ -23,11 +24,16 @@ const (
 	stageStall = 20 * time.Millisecond
 	// stageIdle is how long the mapping is kept ready without relaxed appends, and how long a failure is remembered.
 	stageIdle = time.Minute
+	// stageLarge is how long the whole file stays in use after the load that needed it.
+	stageLarge = 5 * time.Second
 )
 
 // stageFile is the mapping of shard-N.stage. It is created at the first relaxed append.
 type stageFile struct {
 	memory     []byte
+	ringBytes  int64         // the part of memory that is in use, and prefaulted
+	largeUntil time.Duration // all of it is
+	demand     stageDemand
 	headed     bool // the head block is written
 	readyUntil time.Duration
 	wantedAt   time.Duration
@@ -35,6 +41,34 @@ type stageFile struct {
 	disabled   bool // until restart
 	keeping    bool // the job runs
 	inFlight   bool // it waits for the disk
+}
+
+// stageDemand counts relaxed appends from one prefault to the next.
+type stageDemand struct {
+	period    int
+	now, last writepolicy.Relaxed
+}
+
+func (d *stageDemand) delay() time.Duration { return max(d.now.Delay(), d.last.Delay()) }
+
+func (d *stageDemand) add(l *Log, bytes int64) {
+	d.now.Bytes += bytes
+	if l.staged.period != d.period {
+		l.staged.period = d.period
+		d.now.Logs++
+	}
+}
+
+// nextRingBytes returns how much of the file to use. The kernel writes that part back twice a minute, for nothing.
+func (f *stageFile) nextRingBytes(s *shard) int64 {
+	small := plan.StageBytes(s.journal.size)
+	if f.demand.now.Outgrows(small) {
+		f.largeUntil = s.now + stageLarge
+	}
+	if f.demand = (stageDemand{period: f.demand.period + 1, last: f.demand.now}); s.now < f.largeUntil {
+		return writepolicy.StageFileBytes(s.journal.size)
+	}
+	return small
 }
 
 // ready says whether the shard may write to memory now, and keeps it ready for later.
@@ -56,10 +90,16 @@ func (f *stageFile) noteCopy(took time.Duration) {
 	}
 }
 
+// wanted reports whether to keep the mapping ready. That costs a write of it after each syncfs, which a saturated device cannot spare.
+func (f *stageFile) wanted(s *shard) bool {
+	idle := s.since(f.wantedAt)
+	return idle < prefaultInterval || idle < stageIdle && !s.groups.load.Saturated()
+}
+
 func (f *stageFile) keep(j *job) {
 	s := j.shard
 	var err error
-	for err == nil && !s.closing && !f.disabled && s.since(f.wantedAt) < stageIdle {
+	for err == nil && !s.closing && !f.disabled && f.wanted(s) {
 		f.inFlight = true
 		err = f.prepare(j)
 		f.inFlight = false
@@ -77,7 +117,7 @@ func (f *stageFile) keep(j *job) {
 
 func (f *stageFile) prepare(j *job) error {
 	s := j.shard
-	ring := segment.Ring{Store: s.journal.store, Bytes: plan.StageBytes(s.journal.size)}
+	ring := segment.Ring{Store: s.journal.store, Bytes: writepolicy.StageFileBytes(s.journal.size)}
 	if f.memory == nil {
 		op := disk.Operation{Kind: disk.Map, Path: segment.StageName(s.slot), Length: segment.RingHeadBytes + ring.Bytes}
 		if err := s.space.take(j, op.Length); err != nil {
@@ -89,8 +129,12 @@ func (f *stageFile) prepare(j *job) error {
 		}
 		f.memory = op.Buffer
 	}
-	if err := j.do(&disk.Operation{Kind: disk.Prefault, Buffer: f.memory}); err != nil || f.headed {
+	bytes := f.nextRingBytes(s)
+	if err := j.do(&disk.Operation{Kind: disk.Prefault, Buffer: f.memory[:segment.RingHeadBytes+bytes]}); err != nil {
 		return err
+	}
+	if f.ringBytes = bytes; f.headed {
+		return nil
 	}
 	defer f.catchFault(s, debug.SetPanicOnFault(true))
 	f.headed = copy(f.memory, ring.Encode()) > 0

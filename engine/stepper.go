@@ -77,6 +77,13 @@ func (s *Stepper) Idle() bool {
 	return true
 }
 
+// GroupWrites makes the shards write in groups, as they do on a saturated device.
+func (s *Stepper) GroupWrites() {
+	for _, shard := range s.shards {
+		shard.groups.forced = true
+	}
+}
+
 // NextTimer returns when, on Options.Monotonic, a shard has something to do
 // by the clock alone; ok is false when none has.
 func (s *Stepper) NextTimer() (at time.Duration, ok bool) {

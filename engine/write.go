@@ -23,6 +23,7 @@ type logWrites struct {
 	chunk     *chunk
 	first     *write // in flight, oldest first
 	last      *write
+	open      *write // last, while submitWrites adds pieces to it
 	count     int
 	tailBlock bool // a write of the block that is not full is in flight: nothing else starts
 	limited   bool // the next one waits for a checkpoint with a higher limit
@@ -41,9 +42,12 @@ type write struct {
 	op       disk.Operation
 	log      *Log
 	segment  *segmentFile
-	memory   *buffer.Buffer // of the chunk that it is written from; nil for a tail block
-	private  []byte         // the copy of a tail block; nil otherwise
-	boundary mark           // the last batch end at or below its end
+	memory   []*buffer.Buffer // of the chunks that it is written from
+	parts    [][]byte         // op.Buffer and op.More
+	bytes    int64            // of parts
+	grouped  bool             // counted in groupWriter.writing
+	private  []byte           // the copy of a tail block; nil otherwise
+	boundary mark             // the last batch end at or below its end
 	done     bool
 	short    int   // times in a row that it moved less than a block
 	back     int64 // bytes that count as write-back
@@ -87,7 +91,10 @@ func (s *shard) writeLogs() {
 // whatever they make, and the block that is not full. ok is false for nothing at all.
 func (l *Log) mayWrite(idle bool) (full, tail, ok bool) {
 	switch {
+	case l.way == direct && l.mayDelay():
+		return true, l.staged.due > l.writes.boundary.offset, true // a partial block would be written again
 	case !l.shard.journal.enabled(), l.way == direct && l.config.relaxed():
+		idle = idle || l.directAll
 		return idle, idle, true // a relaxed log does not wait for a flush to go on
 	case l.way == direct:
 		return true, true, l.directAll
@@ -103,6 +110,7 @@ func (l *Log) submitWrites() {
 	w.limited = false
 	idle := w.count == 0
 	run := int64(0) // bytes submitted by this call
+	defer l.issueOpen()
 	for l.failed == nil && l.closed == nil && w.chunk != nil && w.count < plan.WritesMax && (!w.tailBlock || l.shard.faults.overlapTailBlock) {
 		full, tail, ok := l.mayWrite(idle)
 		if !ok {
@@ -140,7 +148,10 @@ func (l *Log) submitWrites() {
 			return
 		}
 		run += bytes
-		l.submitWrite(c, from, bytes, tailBlock)
+		l.addPiece(c, from, bytes, tailBlock)
+		if alone := piece.Begun && !c.segment.overwrites(); alone || !l.shard.commit.vectorWrites { // see plan.Piece.Next
+			l.issueOpen()
+		}
 		if tailBlock || l.back.allowed == backAll && w.boundary.offset >= l.back.due {
 			l.submittedAll()
 		}
@@ -158,10 +169,48 @@ func (l *Log) submittedAll() {
 	}
 }
 
-// submitWrite starts one write of [from, from+bytes) from chunk c.
-func (l *Log) submitWrite(c *chunk, from, bytes int64, tail bool) {
+// overwrites reports whether the file's blocks were written before, so that new writes change no file system metadata.
+func (f *segmentFile) overwrites() bool { return f.recycled || f.log.shard.options.Prewrite }
+
+// writePartsMax bounds the buffers of one write.
+const writePartsMax = 64
+
+// openWrite returns the write that takes the next piece: the open one if it has room, otherwise a new one.
+func (l *Log) openWrite(f *segmentFile, from, bytes int64) *write {
+	q := &l.writes
+	if w := q.open; w != nil && w.segment == f && w.private == nil && w.bytes+bytes <= plan.ChunkBytesMax && len(w.parts) < writePartsMax {
+		return w
+	}
+	l.issueOpen()
+	w := l.shard.commit.newWrite()
+	w.log, w.segment = l, f
+	w.op = disk.Operation{Kind: disk.Write, Offset: from, Owner: w}
+	if q.last == nil {
+		q.first = w
+	} else {
+		q.last.next = w
+	}
+	q.last, q.open = w, w
+	q.count++
+	f.pins++
+	return w
+}
+
+func (l *Log) issueOpen() {
+	if w := l.writes.open; w != nil {
+		l.writes.open = nil
+		w.op.Buffer, w.op.More = w.parts[0], w.parts[1:]
+		l.shard.counters.writes.Add(1)
+		l.shard.counters.writeBytes.Add(w.bytes)
+		l.shard.counters.backBytes.Add(w.back)
+		l.issue(w)
+	}
+}
+
+// addPiece adds [from, from+bytes) of chunk c to the log's writes.
+func (l *Log) addPiece(c *chunk, from, bytes int64, tail bool) {
 	s := l.shard
-	w := s.commit.newWrite()
+	w := l.openWrite(c.segment, from, bytes)
 	end := min(from+bytes, c.dataEnd)
 	for q := &l.writes.ends; q.count > 0 && q.front().segment == c.segment && q.front().position <= end; {
 		l.writes.boundary = q.pop()
@@ -171,39 +220,28 @@ func (l *Log) submitWrite(c *chunk, from, bytes int64, tail bool) {
 		l.writes.submitted.total -= b.position
 	}
 	if l.backs() {
-		w.back = bytes
+		w.back += bytes
+	} else {
+		s.commit.unflushed += bytes
 	}
-	w.log, w.segment, w.boundary = l, c.segment, l.writes.boundary
-	w.op = disk.Operation{Kind: disk.Write, Offset: from, Owner: w}
+	w.boundary = l.writes.boundary
+	w.bytes += bytes
 	if tail {
 		w.private = s.commit.takeBlock()
 		n := copy(w.private, c.at(from, end))
 		clear(w.private[n:])
-		w.op.Buffer = w.private
+		w.parts = append(w.parts, w.private)
 		l.writes.tailBlock = true
 	} else {
-		w.memory = c.buffer.Retain()
-		w.op.Buffer = c.at(from, from+bytes)
+		w.memory = append(w.memory, c.buffer.Retain())
+		w.parts = append(w.parts, c.at(from, from+bytes))
 	}
-	if l.writes.last == nil {
-		l.writes.first = w
-	} else {
-		l.writes.last.next = w
-	}
-	l.writes.last = w
-	l.writes.count++
-	c.segment.pins++
-	s.commit.unflushed += bytes - w.back
-	s.counters.writes.Add(1)
-	s.counters.writeBytes.Add(int64(len(w.op.Buffer)))
-	s.counters.backBytes.Add(w.back)
-	l.issue(w)
 }
 
 // wrote takes a write that the disk has finished.
 func (l *Log) wrote(w *write) {
 	s := l.shard
-	if w.op.Err == nil && w.op.Done < len(w.op.Buffer) && !s.faults.countShortWrites {
+	if w.op.Err == nil && w.op.Done < w.op.Bytes() && !s.faults.countShortWrites {
 		if l.rewrite(w) {
 			return
 		}
@@ -219,6 +257,7 @@ func (l *Log) wrote(w *write) {
 		w.segment.writtenTo = max(w.segment.writtenTo, w.op.Offset+int64(w.op.Done))
 	}
 	s.journal.pace.inFlight -= w.back
+	s.groups.wrote(w)
 	s.commit.releaseMemory(w)
 	if s.faults.releaseOutOfOrder && err == nil && w.boundary.offset > l.completed.offset {
 		l.completed = w.boundary
@@ -250,8 +289,12 @@ func (l *Log) rewrite(w *write) bool {
 		w.op.Err = fmt.Errorf("engine: write of %s at %d: %w", w.segment.path(), w.op.Offset, io.ErrShortWrite)
 		return false
 	}
-	w.op.Buffer = w.op.Buffer[done:]
 	w.op.Offset += int64(done)
+	for done >= len(w.op.Buffer) {
+		done -= len(w.op.Buffer)
+		w.op.Buffer, w.op.More = w.op.More[0], w.op.More[1:]
+	}
+	w.op.Buffer = w.op.Buffer[done:]
 	l.shard.counters.shortWrites.Add(1)
 	l.shard.submit(&w.op)
 	return true

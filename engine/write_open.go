@@ -22,6 +22,7 @@ func (l *Log) issue(w *write) {
 	if f := w.segment; f.isOpen {
 		s.files.touch(f)
 		w.op.File = f.file
+		s.groups.issued(w)
 		s.submit(&w.op)
 		return
 	}

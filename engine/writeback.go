@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ringlog/engine/plan"
+	"ringlog/internal/writepolicy"
 )
 
 // allowance says what write-back may write of a log.
@@ -52,6 +53,15 @@ type pacer struct {
 	rateBytes int64
 }
 
+// backBytes returns how much of a log gathers before it is written back.
+func (q *commitJournal) backBytes() int64 {
+	s := q.shard
+	if s.groups.load.Saturated() {
+		return writepolicy.BackBytes(q.size, len(s.logs))
+	}
+	return plan.BackBytes(q.size, len(s.logs))
+}
+
 // rateWindow is the time over which the journal's rate is measured.
 const rateWindow = 50 * time.Millisecond
 
@@ -97,7 +107,7 @@ func (s *shard) writeBack() {
 	p.idleTurns++
 	now := &p.now
 	*now = plan.Pace{Ring: q.ring(), JournalRate: p.measure(s), Trimming: len(p.due)+len(p.waiting) > 0, Hurry: p.hurry}
-	now.KeepUp = p.pieceBytes == plan.PieceBytes // waiting would not make the writes larger
+	now.KeepUp = p.pieceBytes >= plan.PieceBytes // waiting would not make the writes larger
 	p.refill(s)
 	p.serve(s, &p.waiting, func(l *Log) { l.back.waiting = false })
 	p.serve(s, &p.due, func(l *Log) { l.back.listed, l.back.allowed = false, backAll })
@@ -180,7 +190,7 @@ func (p *pacer) serve(s *shard, list *[]*Log, admit func(l *Log)) {
 // is called again when it may. run is what it has just submitted: a piece that spans several
 // chunks is finished at once, so that the block layer merges it into one request.
 func (p *pacer) allow(l *Log, bytes, run int64) bool {
-	if (run == 0 || run >= p.pieceBytes) && p.spent(l.shard) {
+	if (run == 0 || run >= 2*p.pieceBytes) && p.spent(l.shard) {
 		if !l.back.waiting {
 			l.back.waiting = true
 			p.waiting = append(p.waiting, l)

@@ -130,6 +130,9 @@ func (l *life) start() error {
 	if err != nil {
 		return fmt.Errorf("the engine does not start: %w", err)
 	}
+	if l.x.config.Seed%4 == 3 && l.x.config.Broken == 0 {
+		stepper.GroupWrites()
+	}
 	if l.x.config.EpochCheckpoints {
 		stepper.EnableEpochCheckpoints()
 	}
@@ -202,7 +205,7 @@ func (l *life) traceOperation(op *disk.Operation) {
 	} else if op.Kind == disk.Open {
 		name = fmt.Sprintf("%s as file %d", op.Path, op.File)
 	}
-	l.x.note(l, "    disk: %s %s %s at %d, %d bytes, err %v", op.Kind, name, op.NewPath, op.Offset, len(op.Buffer)+int(op.Length), op.Err)
+	l.x.note(l, "    disk: %s %s %s at %d, %d bytes, err %v", op.Kind, name, op.NewPath, op.Offset, op.Bytes()+int(op.Length), op.Err)
 }
 
 // end stops the engine where it stands. All memory must come back.

@@ -39,7 +39,7 @@ func (op *Operation) Check() error {
 		if op.Offset%BlockBytes != 0 || !Aligned(op.Buffer) {
 			return ErrUnaligned
 		}
-		return nil
+		return op.checkMore()
 	case Preallocate, ZeroRange:
 		if op.Offset < 0 || op.Length <= 0 || op.Offset+op.Length < 0 {
 			return syscall.EINVAL
@@ -58,6 +58,18 @@ func (op *Operation) Check() error {
 		return op.checkPaths(true)
 	}
 	return syscall.EINVAL
+}
+
+func (op *Operation) checkMore() error {
+	if len(op.More) > 0 && (op.Kind != Write || op.Flags&Durable != 0) {
+		return syscall.EINVAL
+	}
+	for _, b := range op.More {
+		if !Aligned(b) {
+			return ErrUnaligned
+		}
+	}
+	return nil
 }
 
 // checkPaths cleans the paths that the kind uses; only some kinds may name the root.

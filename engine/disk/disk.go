@@ -144,6 +144,18 @@ type DurableWriter interface {
 	DurableWrites() bool
 }
 
+// VectorWriter is a Disk whose Write takes Operation.More.
+type VectorWriter interface {
+	// VectorWrites reports whether it does.
+	VectorWrites() bool
+}
+
+// MetadataPacker is a Disk whose file system may log the metadata of many files in one write, as XFS does.
+type MetadataPacker interface {
+	// PacksMetadata reports whether it does.
+	PacksMetadata() bool
+}
+
 // Watcher is a Disk whose Wait can also serve other descriptors.
 type Watcher interface {
 	// Watch makes Wait call ready while descriptor is readable, until it returns false. Of the Disk's methods,
@@ -213,6 +225,27 @@ type Operation struct {
 	// Slot is the implementation's, meaningful only while the operation is in flight.
 	// (A caller may leave anything in it.)
 	Slot uint64
+
+	// More continues Buffer in a Write to a VectorWriter, under the same rules. It excludes the Durable flag.
+	More [][]byte
+}
+
+// Bytes returns the length of Buffer and More together.
+func (op *Operation) Bytes() int {
+	n := len(op.Buffer)
+	for _, b := range op.More {
+		n += len(b)
+	}
+	return n
+}
+
+// Joined returns the content of Buffer and More. It copies them unless More is empty.
+func (op *Operation) Joined() []byte {
+	all := op.Buffer[:len(op.Buffer):len(op.Buffer)]
+	for _, b := range op.More {
+		all = append(all, b...)
+	}
+	return all
 }
 
 // OperationError is the one error type that a Disk reports: what was done, to

@@ -181,7 +181,7 @@ func (o *Observer) fileChanged(op *disk.Operation, at handle) {
 	w := shadowWrite{offset: op.Offset}
 	switch op.Kind {
 	case disk.Write:
-		w.data = append([]byte{}, op.Buffer[:op.Done]...)
+		w.data = append([]byte{}, op.Joined()[:op.Done]...)
 	case disk.ZeroRange:
 		w.length = op.Length
 	case disk.Close:

@@ -223,7 +223,7 @@ func (d *Disk) newFlight(op *disk.Operation) *flight {
 	f := &flight{op: op, refused: op.Check()}
 	f.request = request{
 		kind: op.Kind, flags: op.Flags, path: op.Path, newPath: op.NewPath,
-		buffer: op.Buffer, offset: op.Offset, length: op.Length, sequence: d.world.sequence,
+		buffer: op.Joined(), offset: op.Offset, length: op.Length, sequence: d.world.sequence,
 	}
 	if op.Kind.UsesFile() {
 		d.attach(f)
@@ -233,7 +233,7 @@ func (d *Disk) newFlight(op *disk.Operation) *flight {
 	}
 	switch op.Kind {
 	case disk.Write:
-		f.sum = crc32.Checksum(op.Buffer, castagnoli)
+		f.sum = crc32.Checksum(f.buffer, castagnoli)
 	case disk.Read:
 		for rest := op.Buffer; len(rest) > 0; {
 			rest = rest[copy(rest, scribble[:]):]
@@ -257,6 +257,9 @@ func (d *Disk) newFlight(op *disk.Operation) *flight {
 	}
 	return f
 }
+
+// VectorWrites implements disk.VectorWriter.
+func (d *Disk) VectorWrites() bool { return true }
 
 // attach finds the file that the operation names.
 func (d *Disk) attach(f *flight) {
@@ -423,7 +426,7 @@ func (d *Disk) complete(f *flight) {
 		op.Fail(f.path, f.refused)
 		return
 	}
-	if f.kind == disk.Write && crc32.Checksum(op.Buffer, castagnoli) != f.sum {
+	if f.kind == disk.Write && crc32.Checksum(op.Joined(), castagnoli) != f.sum {
 		panic(fmt.Sprintf("crash: the buffer of a write to %q at %d changed while it was in flight", f.path, f.offset))
 	}
 	if f.target != nil {

@@ -40,6 +40,7 @@ var cases = []struct {
 	{"empty buffers move nothing", emptyBuffers},
 	{"two files do not share bytes", filesAreSeparate},
 	{"a durable write is read back", durableWriteIsReadBack},
+	{"a vector write is read back", vectorWriteIsReadBack},
 	{"flushes succeed", flushesSucceed},
 	{"preallocate extends with zeros and keeps what is there", preallocateExtends},
 	{"zero range wipes the range only", zeroRangeWipes},

@@ -35,6 +35,22 @@ func durableWriteIsReadBack(r *rig) {
 	r.expect(file, offset, op.Buffer)
 }
 
+func vectorWriteIsReadBack(r *rig) {
+	if w, ok := r.disk.(disk.VectorWriter); !ok || !w.VectorWrites() {
+		return
+	}
+	file, offset := r.open("log", disk.Create), int64(blocks(2))
+	more := [][]byte{pattern(blocks(3), 2), pattern(blocks(1), 3)}
+	op := r.must(&disk.Operation{Kind: disk.Write, File: file, Offset: offset, Buffer: pattern(blocks(2), 1), More: more})
+	if op.Done != blocks(6) {
+		r.Fatalf("wrote %d bytes", op.Done)
+	}
+	r.expect(file, offset, op.Joined())
+	if op.Flags = disk.Durable; r.do(op).Err == nil {
+		r.Errorf("a durable vector write was accepted")
+	}
+}
+
 func readsAreShortAtTheEnd(r *rig) {
 	file := r.open("log", disk.Create)
 	data := pattern(blocks(3), 1)

@@ -176,6 +176,12 @@ func (d *Disk) Info() disk.Info { return d.info }
 // DurableWrites implements disk.DurableWriter.
 func (d *Disk) DurableWrites() bool { return d.info.Direct && system.TakesDurableWrites(d.root) }
 
+// PacksMetadata implements disk.MetadataPacker.
+func (d *Disk) PacksMetadata() bool { return system.PacksMetadata(d.root) }
+
+// VectorWrites implements disk.VectorWriter.
+func (d *Disk) VectorWrites() bool { return true }
+
 // WakeDelay implements disk.Parker.
 func (d *Disk) WakeDelay() time.Duration {
 	if at := d.signalledAt.Load(); at != 0 {

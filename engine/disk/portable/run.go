@@ -27,6 +27,10 @@ func (d *Disk) run(j *job) {
 			op.Done, err = system.WriteDurably(j.descriptor(), op.Buffer, op.Offset)
 			break
 		}
+		if len(op.More) > 0 {
+			op.Done, err = system.WriteVector(j.descriptor(), append([][]byte{op.Buffer}, op.More...), op.Offset)
+			break
+		}
 		op.Done, err = system.Retry(func() (int, error) { return unix.Pwrite(j.descriptor(), op.Buffer, op.Offset) })
 	case disk.Read:
 		// One call and no loop: behind the end of a file whose length is no

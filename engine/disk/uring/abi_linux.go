@@ -55,6 +55,7 @@ const (
 // Opcodes: what a submission entry asks for.
 const (
 	opNop       = 0
+	opWritev    = 2
 	opFsync     = 3
 	opPollAdd   = 6
 	opFallocate = 17

@@ -269,7 +269,7 @@ func (d *Disk) fill() {
 		index := d.free[last]
 		d.free = d.free[:last]
 		s := &d.slots[index]
-		*s = slot{index: index, op: op, target: target, parent: -1, newParent: -1}
+		*s = slot{index: index, op: op, target: target, parent: -1, newParent: -1, vector: s.vector}
 		op.Slot = uint64(index)
 		d.begin(s)
 	}
@@ -301,7 +301,8 @@ func (d *Disk) finish(index uint32, done int, cause error) {
 		op.Fail(name, cause)
 	}
 	s.closeParents()
-	*s = slot{} // lets the collector have the buffer and the paths
+	clear(s.vector)
+	*s = slot{vector: s.vector[:0]} // lets the collector have the buffer and the paths
 	d.free = append(d.free, index)
 	d.ended = append(d.ended, op)
 }
@@ -327,6 +328,12 @@ func (d *Disk) Info() disk.Info { return d.info }
 func (d *Disk) DurableWrites() bool {
 	return d.info.Direct && system.TakesDurableWrites(d.root)
 }
+
+// PacksMetadata implements disk.MetadataPacker.
+func (d *Disk) PacksMetadata() bool { return system.PacksMetadata(d.root) }
+
+// VectorWrites implements disk.VectorWriter.
+func (d *Disk) VectorWrites() bool { return true }
 
 // Close waits for what the kernel and the helper have, ends the rest with
 // ErrClosed and gives everything back.

@@ -45,6 +45,13 @@ type slot struct {
 	path      []byte
 	newPath   []byte
 	how       unix.OpenHow
+	vector    []unix.Iovec // of a Write with More
+}
+
+func iovec(b []byte) unix.Iovec {
+	v := unix.Iovec{Base: unsafe.SliceData(b)}
+	v.SetLen(len(b))
+	return v
 }
 
 // closeParents gives back the directories of paths. Closing a directory that
@@ -134,6 +141,12 @@ func (d *Disk) act(s *slot) {
 		} else if op.Flags&disk.Durable != 0 {
 			// If the device finishes the write before its submission returns, the submitting thread does the fsync.
 			e.Flags, e.EntryFlags = unix.RWF_DSYNC, entryAsync
+		} else if len(op.More) > 0 {
+			s.vector = append(s.vector[:0], iovec(op.Buffer))
+			for _, b := range op.More {
+				s.vector = append(s.vector, iovec(b))
+			}
+			e.Opcode, e.Address, e.Length = opWritev, uint64(uintptr(unsafe.Pointer(&s.vector[0]))), uint32(len(s.vector))
 		}
 		d.push(s, s.target.fd, e)
 	case disk.Flush:

@@ -95,6 +95,12 @@ func (w *wire) DurableWrites() bool {
 	return ok && w.lie == 0 && writer.DurableWrites()
 }
 
+// VectorWrites implements disk.VectorWriter.
+func (w *wire) VectorWrites() bool {
+	writer, ok := w.Disk.(disk.VectorWriter)
+	return ok && writer.VectorWrites()
+}
+
 // InFlight implements disk.Disk.
 func (w *wire) InFlight() int { return w.Disk.InFlight() + len(w.liars) }
 

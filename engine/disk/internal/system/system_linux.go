@@ -36,13 +36,20 @@ func TakesDirect(root *os.Root) bool {
 // TakesDurableWrites reports whether RWF_DSYNC can be trusted below root. That is so only on ext4 and XFS, where the
 // kernel issues a FUA write or runs the fsync itself.
 func TakesDurableWrites(root *os.Root) bool {
+	return isOn(root, unix.EXT4_SUPER_MAGIC) || isOn(root, unix.XFS_SUPER_MAGIC)
+}
+
+// PacksMetadata reports whether root is on XFS.
+func PacksMetadata(root *os.Root) bool { return isOn(root, unix.XFS_SUPER_MAGIC) }
+
+func isOn(root *os.Root, fileSystem uint32) bool {
 	directory, err := root.Open(".")
 	if err != nil {
 		return false
 	}
 	defer directory.Close()
 	var status unix.Statfs_t
-	return unix.Fstatfs(int(directory.Fd()), &status) == nil && (status.Type == unix.EXT4_SUPER_MAGIC || status.Type == unix.XFS_SUPER_MAGIC)
+	return unix.Fstatfs(int(directory.Fd()), &status) == nil && uint32(status.Type) == fileSystem
 }
 
 // WriteDurably is pwrite with RWF_DSYNC. Where the kernel or a seccomp profile rejects that call, it writes and fsyncs.
@@ -52,6 +59,11 @@ func WriteDurably(descriptor int, data []byte, offset int64) (int, error) {
 		return writeAndFlush(descriptor, data, offset)
 	}
 	return n, err
+}
+
+// WriteVector is pwritev.
+func WriteVector(descriptor int, parts [][]byte, offset int64) (int, error) {
+	return Retry(func() (int, error) { return unix.Pwritev(descriptor, parts, offset) })
 }
 
 // Flush is fdatasync.

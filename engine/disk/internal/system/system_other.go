@@ -19,9 +19,23 @@ func TakesDirect(*os.Root) bool { return false }
 // TakesDurableWrites reports whether WriteDurably needs only one system call.
 func TakesDurableWrites(*os.Root) bool { return false }
 
+// PacksMetadata is false: only Linux has XFS.
+func PacksMetadata(*os.Root) bool { return false }
+
 // WriteDurably writes and fsyncs.
 func WriteDurably(descriptor int, data []byte, offset int64) (int, error) {
 	return writeAndFlush(descriptor, data, offset)
+}
+
+// WriteVector writes parts one after the other, up to the first short write.
+func WriteVector(descriptor int, parts [][]byte, offset int64) (done int, err error) {
+	for _, part := range parts {
+		n, err := Retry(func() (int, error) { return unix.Pwrite(descriptor, part, offset+int64(done)) })
+		if done += max(n, 0); err != nil || n < len(part) {
+			return done, err
+		}
+	}
+	return done, nil
 }
 
 // fullFlush is F_FULLFSYNC of macOS, where fsync leaves the device's cache alone.
