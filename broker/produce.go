@@ -74,6 +74,9 @@ type Produce struct {
 	Consumed func()
 	Done     func(*Produce)
 
+	// precise says that each stage ends with a reading of the clock. Without a connection, nothing else times the response.
+	precise bool
+
 	broker *Broker
 	group  engine.AppendGroup
 	partOf []int       // of each append of group, its place in Parts
@@ -138,12 +141,17 @@ func (p *Produce) Release() {
 // for the work that it does: checks that would take long are finished by a checker.
 // Produces started by one goroutine with the same Sequence, or with none, reach each
 // partition in that order.
-func (p *Produce) Start() {
+func (p *Produce) Start() { p.StartAt(stages.Now()) }
+
+// StartAt is Start for a caller that read the clock of package stages when the request arrived.
+func (p *Produce) StartAt(receivedAt time.Duration) {
 	for i := range p.Parts {
 		part := &p.Parts[i]
 		part.BaseOffset, part.AppendMillis, part.Start = -1, -1, -1
 	}
-	p.now, p.timing = p.broker.Now(), p.broker.produceStages.Begin()
+	p.now = p.broker.Now()
+	p.timing.BeginAt(&p.broker.produceStages, receivedAt)
+	p.precise = p.timing.Counted() || p.Sequence == nil
 	p.at, p.inPlace, p.entered, p.moved = 0, inPlaceBytesMax, false, false
 	p.leaseGeneration = p.broker.leaseGeneration()
 	s := p.Sequence
@@ -371,13 +379,15 @@ func (p *Produce) launch() {
 		p.Done(p)
 		return
 	}
-	p.timing.End(stages.Validation)
+	p.endValidation()
 	p.group.Timed, p.group.SentAt = true, p.timing.Ended[stages.Validation]
 	p.broker.engine.Append(&p.group)
 }
 
 func (p *Produce) consumed() {
-	p.timing.End(stages.Queue)
+	if p.precise {
+		p.timing.End(stages.Queue)
+	}
 	if p.recompressed > 0 {
 		p.broker.recompressors.give(p.recompressed)
 		p.recompressed = 0

@@ -33,6 +33,16 @@ func (b *Broker) BackgroundPace() pacing.Pace {
 // Timing returns the request's sample, for use in Done. The frontend finishes it when the response is written.
 func (p *Produce) Timing() stages.Sample { return p.timing }
 
+// quickCheckBytes is the largest uncompressed batch whose validation, a few microseconds, is not worth timing.
+const quickCheckBytes = 32 << 10
+
+func (p *Produce) endValidation() {
+	waited := p.timing.Check != stages.Unattributed || p.timing.QueuedUntil != 0
+	if p.precise || waited || len(p.Parts) > 1 || len(p.Parts[0].Records) > quickCheckBytes {
+		p.timing.End(stages.Validation)
+	}
+}
+
 // endStorageStages is called when the engine has answered every append.
 func (p *Produce) endStorageStages() {
 	last, storedAt := 0, time.Duration(0)
@@ -45,10 +55,14 @@ func (p *Produce) endStorageStages() {
 	}
 	part := &p.Parts[p.partOf[last]]
 	p.timing.Storage, p.timing.Topic, p.timing.Partition = p.group.Appends[last].Timing, part.Topic.Name, part.Partition
-	if len(part.Topic.Partitions[part.Partition].ISR) < 2 { // the shard names the last follower that it ever waited for
+	if p.timing.Storage.Replicated && len(part.Topic.Partitions[part.Partition].ISR) < 2 { // the shard names the last follower that it ever waited for
 		p.timing.Storage.Replicated = false
 	}
-	p.timing.End(stages.Replication)
+	if p.timing.Coarse = !p.precise; p.precise {
+		p.timing.End(stages.Replication)
+	} else {
+		p.timing.EndAt(stages.Replication, p.timing.Storage.AnsweredAt)
+	}
 	// Only a difference of the shard's marks is used: they are from the start of its turn, and may be on another clock.
 	p.timing.EndAt(stages.Fsync, p.timing.Ended[stages.Replication]-(p.timing.Storage.AnsweredAt-storedAt))
 }

@@ -36,6 +36,30 @@ func TestWaitingForAFollowerCountsAsReplication(t *testing.T) {
 	})
 }
 
+func TestRequestOutsideTheSampleKeepsItsWaits(t *testing.T) {
+	withCluster(t, func(c *clusterRig) {
+		leader := c.nodes[1]
+		for range 100_000 { // lengthens the sampling period
+			s := leader.ProduceStages().Begin()
+			s.Finish()
+		}
+		for range 20 {
+			c.nodes[3].frames.shut()
+			p := leader.send(plainRecord(), func(p *broker.Produce) { p.Sequence = new(broker.Sequence) })
+			pass(100 * time.Millisecond)
+			c.nodes[3].frames.open()
+			<-p.done
+			if timing := p.Timing(); !timing.Counted() {
+				if waited := timing.Ended[stages.Replication] - timing.Ended[stages.Fsync]; !timing.Coarse || waited < 90*time.Millisecond {
+					c.Errorf("the timing is %+v", timing.Request)
+				}
+				return
+			}
+		}
+		c.Error("every request was in the sample")
+	})
+}
+
 func TestSingleBrokerSpendsNoTimeOnReplication(t *testing.T) {
 	b, _ := brokertest.Start(t, simulatedEngine(t), brokertest.Options{})
 	brokertest.CreateTopic(t, b, "orders", 1, nil)

@@ -108,7 +108,7 @@ func receiveProduce(s *session, r *request) error {
 	c.produce.Sequence = &s.produces
 	c.produce.Consumed, c.produce.Done = c.consumed, c.done
 	c.guard(r.body)
-	c.produce.Start()
+	c.produce.StartAt(c.receivedAt)
 	return nil
 }
 
@@ -235,7 +235,8 @@ func (c *produceCall) answer(p *broker.Produce) {
 		return
 	}
 	out := c.session.protocol.newReply(int16(kmsg.Produce), c.correlationID, c.flexible, c.receivedAt)
-	out.buf, out.timing = c.appendResponse(out.buf), p.Timing()
+	out.buf = c.appendResponse(out.buf)
+	out.timing = p.Timing()
 	out.timing.SetOrigin(c.origin)
 	c.sample.Waited = out.timing.Arrival.Memory + out.timing.Arrival.Earlier
 	out.traffic, out.sample = &c.session.client.Traffic, c.sample

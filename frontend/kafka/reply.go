@@ -125,12 +125,12 @@ func (r *reply) addPart(part []byte, cut int) {
 
 // done is called when the connection needs the reply no more: it is written, or never will be.
 func (r *reply) done() {
-	now := instant()
+	now := r.timing.WrittenAt()
 	r.metrics.countLatency(r.key, now-r.receivedAt)
 	if r.traffic != nil {
 		r.traffic.Count(now, now-r.receivedAt, r.sample)
 	}
-	r.timing.Finish()
+	r.timing.FinishAt(now)
 	if r.loan.abandon() {
 		return // what is being restored gives it back
 	}

@@ -13,15 +13,15 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"ringlog/internal/base/stages"
 )
 
 // clientIDBytesMax truncates client ids in reports.
 const clientIDBytesMax = 255
 
-var started = time.Now()
-
 // Now is the clock of a running broker's registry.
-func Now() time.Duration { return time.Since(started) }
+func Now() time.Duration { return stages.Now() }
 
 // Identity is what the connections of one client have in common on all brokers.
 type Identity struct {

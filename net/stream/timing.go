@@ -56,7 +56,7 @@ func addSince(wait *time.Duration, began time.Duration) { *wait += stages.Now() 
 // Arrival implements stages.Conn.
 func (c *connection) Arrival() stages.Arrival {
 	a := c.reader.arrival.Arrival
-	a.OnLoop = !c.heavy.Load()
+	a.OnLoop = c.reader.attempt == nil // unlike heavy, it shares no cache line with the writer
 	return a
 }
 

@@ -12,6 +12,8 @@ type Request struct {
 	QueuedUntil time.Duration
 	// Check is what the rest of the Validation stage waited for, if anything.
 	Check Cause
+	// Coarse says that the Replication stage ends with the start of the shard's run that completed the response.
+	Coarse bool
 	// Storage, Topic and Partition describe the batch that was answered last.
 	Storage   Storage
 	Topic     string

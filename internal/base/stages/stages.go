@@ -73,15 +73,24 @@ type Sample struct {
 	weight   int64 // in the histograms; 0 if it is not in their sample
 }
 
-// Begin starts the first stage of a request.
-func (r *Recorder) Begin() Sample {
-	r.notify()
-	now, weight := Now(), r.skip.Load()+1
-	if weight > 1 && rand.Int64N(weight) != 0 {
-		weight = 0
-	}
-	return Sample{recorder: r, weight: weight, Request: Request{Began: now, Ended: [Total]time.Duration{now, now, now, now}}}
+// Begin starts the first stage of a request now.
+func (r *Recorder) Begin() (s Sample) {
+	s.BeginAt(r, Now())
+	return s
 }
+
+// BeginAt resets s and starts its first stage at a reading of Now.
+func (s *Sample) BeginAt(r *Recorder, at time.Duration) {
+	r.notify()
+	*s = Sample{}
+	s.recorder, s.Began, s.Ended = r, at, [Total]time.Duration{at, at, at, at}
+	if weight := r.skip.Load() + 1; weight == 1 || rand.Int64N(weight) == 0 {
+		s.weight = weight
+	}
+}
+
+// Counted reports whether the request is in the histograms' sample. Others need no precise end of a short stage.
+func (s *Sample) Counted() bool { return s.weight > 0 }
 
 // Timed reports whether the request is timed.
 func (s *Sample) Timed() bool { return s.recorder != nil }
@@ -114,13 +123,28 @@ func (s *Sample) End(stage Stage) {
 // EndAt ends a stage before Response at a reading of Now. Of several readings the latest counts.
 func (s *Sample) EndAt(stage Stage, at time.Duration) { s.Ended[stage] = max(s.Ended[stage], at) }
 
-// Finish ends the Response stage, records the sample and resets it. With a connection, it must be called inside Reply.Release.
+// Finish ends the Response stage, records the sample and stops timing. With a connection, it must be called inside Reply.Release.
 func (s *Sample) Finish() {
+	if s.Timed() {
+		s.FinishAt(s.WrittenAt())
+	}
+}
+
+// FinishAt is Finish for a caller that has read WrittenAt.
+func (s *Sample) FinishAt(now time.Duration) {
 	if !s.Timed() {
 		return
 	}
-	r, from, now := s.recorder, s.Began, s.writtenAt()
 	s.Ended[Response] = now
+	threshold := time.Duration(s.recorder.threshold.Load())
+	if slow := s.Took() >= threshold && threshold > 0; slow || s.Counted() {
+		s.record(now, slow)
+	}
+	s.recorder, s.conn = nil, nil
+}
+
+func (s *Sample) record(now time.Duration, slow bool) {
+	r, from := s.recorder, s.Began
 	for stage, at := range s.Ended {
 		from = min(max(at, from), now) // one partition may be stored before another is copied
 		s.Ended[stage] = from
@@ -128,16 +152,16 @@ func (s *Sample) Finish() {
 	if s.weight > 0 {
 		r.count(&s.Request, s.weight)
 	}
-	if took, threshold := s.Took(), time.Duration(r.threshold.Load()); took >= threshold && threshold > 0 {
+	if slow {
 		if s.conn != nil {
 			s.Delivery = s.conn.Delivery()
 		}
-		r.addSlow(&s.Request, took)
+		r.addSlow(&s.Request, s.Took())
 	}
-	*s = Sample{}
 }
 
-func (s *Sample) writtenAt() time.Duration {
+// WrittenAt returns when the response was written, also if the request is not timed. REQUIRES: as Finish.
+func (s *Sample) WrittenAt() time.Duration {
 	if s.conn == nil {
 		return Now()
 	}

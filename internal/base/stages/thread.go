@@ -14,7 +14,7 @@ const (
 	// Without a noticeable delay, the counters are read after this many runs and this much time, so that old waits for a
 	// CPU are not blamed for a new delay.
 	refreshRuns = 16
-	refreshTime = 4 * time.Millisecond
+	refreshTime = 10 * time.Millisecond
 )
 
 // Usage is the kernel's counters of a thread.
@@ -121,9 +121,22 @@ func (t *Thread) Sleep(now time.Duration, submits bool) {
 		}
 		run.From = now
 	}
-	if run.From < now || t.wanted || t.runs >= refreshRuns && now-t.sampledAt >= refreshTime {
+	stale := t.runs >= refreshRuns && now-t.sampledAt >= refreshTime
+	if run.From < now || stale || t.wanted && t.slept.To != 0 {
 		t.sample(run)
+	} else if t.wanted {
+		t.publishPending()
 	}
+}
+
+// publishPending explains a wait that had only short runs and short sleeps, to which the counters would add nothing.
+func (t *Thread) publishPending() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for _, span := range t.pending {
+		t.timeline.Add(span)
+	}
+	t.wanted, t.pending = false, t.pending[:0]
 }
 
 // sample explains a noticeable run, or an empty one, and what came before it.

@@ -58,6 +58,20 @@ func TestFastRunsRarelyReadTheKernelsCounters(t *testing.T) {
 	}
 }
 
+func TestWaitsBehindShortRunsNeedNoCounters(t *testing.T) {
+	reads := 0
+	thread := NewThread("", 0, func() (Usage, bool) { reads++; return Usage{}, true })
+	for now := ms / 2; now <= 5*ms; now += ms / 2 {
+		thread.Waited(0)
+		thread.Sleep(now, false)
+		thread.Wake(now)
+	}
+	var got Spans
+	if thread.Between(&got, 0, time.Hour); reads > 1 || len(got.Delays) == 0 || got.Delays[len(got.Delays)-1].To != 5*ms {
+		t.Errorf("%d reads, and the spans %v", reads, got.Delays)
+	}
+}
+
 func TestActivityFindsOverlappingWork(t *testing.T) {
 	var a Activity
 	for i := range time.Duration(100) {

@@ -87,7 +87,14 @@ func (a *attribution) deliver(r *stages.Request, connection shardUse) {
 	if r.Arrival.OnLoop { // a loop that was woken may be serving other connections
 		waking = stages.Unattributed
 	}
-	a.advance(d.ReadyAt, offShard, completing)
+	switch {
+	case !r.Coarse:
+		a.advance(d.ReadyAt, offShard, completing)
+	case d.Own:
+		a.advance(d.ReadyAt, onShard, completing)
+	default:
+		a.advance(d.ReadyAt, besideShard, completing)
+	}
 	a.advance(d.WritingAt, connection, waking)
 	if d.Full { // a full socket takes the connection off its loop
 		a.advance(a.end, offShard, stages.Socket)

@@ -53,6 +53,14 @@ func TestTimeGoesToTheCauseWithEvidence(t *testing.T) {
 		"a late completion": {change: func(r *stages.Request) {
 			r.Ended[stages.Response], r.Delivery = 99*ms, stages.Delivery{ReadyAt: 99 * ms, Own: true}
 		}, want: split{none: 19, device: 30, follower: 40}},
+		"a shard that blocks after the coarse end": {change: func(r *stages.Request) {
+			r.Ended[stages.Response], r.Coarse, r.Delivery = 99*ms, true, stages.Delivery{ReadyAt: 99 * ms, Own: true}
+		}, seen: evidence{shard: stages.Spans{Delays: spans(90, 99, stages.ShardBlocked)}},
+			want: split{none: 10, device: 30, follower: 40, stages.ShardBlocked: 9}},
+		"a shard that blocks before an earlier response": {change: func(r *stages.Request) {
+			r.Ended[stages.Response], r.Coarse, r.Delivery = 99*ms, true, stages.Delivery{ReadyAt: 99 * ms}
+		}, seen: evidence{shard: stages.Spans{Delays: spans(90, 96, stages.ShardBlocked)}},
+			want: split{none: 10, device: 30, follower: 40, stages.ShardBlocked: 6, stages.EarlierRequest: 3}},
 		"a slow reader": {change: func(r *stages.Request) { r.Arrival = stages.Arrival{Socket: 8 * ms, Reading: 5 * ms} },
 			want: split{none: 15, stages.Socket: 3, device: 30, follower: 40}},
 		"a blocked host": {change: func(r *stages.Request) { r.Arrival = stages.Arrival{Socket: 8 * ms, OnLoop: true} },
