@@ -46,13 +46,11 @@ const (
 )
 
 // chooseNetwork returns the engine for a listener and the reason for it.
-func (c *Config) chooseNetwork(usesTLS, shardCanHost bool) (engine, reason string) {
+func (c *Config) chooseNetwork(shardCanHost bool) (engine, reason string) {
 	pinned, _, _ := parseAffinity(c.CPUAffinity)
 	switch {
 	case c.NetworkEngine == NetworkStream:
 		return NetworkStream, "selected by " + networkEngineSetting
-	case usesTLS:
-		return NetworkStream, "the listener uses TLS"
 	case shardCanHost:
 		return networkHosted, "the shards are on one disk with io_uring"
 	case pinned:
@@ -65,7 +63,7 @@ func (c *Config) chooseNetwork(usesTLS, shardCanHost bool) (engine, reason strin
 
 // listen begins to serve clients at addr.
 func (s *Server) listen(ctx context.Context, addr string, options stream.Options) (l listener, err error) {
-	engine, reason := s.config.chooseNetwork(options.TLS != nil, s.engine.CanWatch())
+	engine, reason := s.config.chooseNetwork(s.engine.CanWatch())
 	var cpus []int
 	if s.placement != nil {
 		cpus = s.placement.Loops

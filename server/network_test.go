@@ -62,9 +62,3 @@ func TestTheLoggedNetworkEngineServes(t *testing.T) {
 		})
 	}
 }
-
-func TestTLSListenersUseGoroutines(t *testing.T) {
-	if engine, _ := (&Config{NetworkEngine: NetworkLoop, Shards: 1}).chooseNetwork(true, true); engine != NetworkStream {
-		t.Errorf("the engine is %s", engine)
-	}
-}

@@ -90,8 +90,9 @@ type connection struct {
 	// silent is the connection's place among those that never sent a whole frame.
 	silent silentPlace
 
-	tls        *tlsConn // nil without TLS; set before the first frame
-	mutedUntil atomic.Pointer[time.Time]
+	tls             *tlsConn // nil without TLS; set before the first frame
+	cancelHandshake atomic.Pointer[context.CancelFunc]
+	mutedUntil      atomic.Pointer[time.Time]
 }
 
 // heavyParts are what a connection with goroutines has and a light one does
@@ -149,7 +150,10 @@ func (c *connection) start(socket *net.TCPConn) {
 	if c.draining.Load() {
 		c.interruptReading() // drain may have come when there was nothing to interrupt
 	}
-	c.writer.mu.Lock()                            // also waits for a direct write to the loop's descriptor
+	c.writer.mu.Lock() // also waits for a direct write to the loop's descriptor
+	if c.tls != nil {
+		c.tls.Attach(socket)
+	}
 	if c.turns.first() != nil || c.writer.wrote { // after its first turn a session may push
 		c.startWriter()
 	}
@@ -322,6 +326,7 @@ func (c *connection) LocalAddr() net.Addr { return c.local }
 // A light connection is closed by its loop.
 func (c *connection) Close(reason error) {
 	first, heavy, descriptor := c.end(reason)
+	c.interruptHandshake()
 	switch {
 	case !first:
 	case heavy:
@@ -360,6 +365,7 @@ func (c *connection) reason() error {
 // drain makes the reader stop after the frame that it is at.
 func (c *connection) drain() {
 	c.draining.Store(true)
+	c.interruptHandshake()
 	c.closing.Lock()
 	heavy, descriptor := c.heavy.Load(), c.light.descriptor
 	c.closing.Unlock()

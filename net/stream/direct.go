@@ -21,7 +21,7 @@ type sharedDescriptor interface{ Fd() uintptr }
 
 // completeDirectly completes t and writes what the socket takes of its reply, or does nothing and returns false.
 func (c *connection) completeDirectly(t *turn) bool {
-	if t.state.Load() != turnAwaited || c.pending.Load() != 1 || c.listener.options.TLS != nil {
+	if t.state.Load() != turnAwaited || c.pending.Load() != 1 {
 		return false
 	}
 	size := 0
@@ -53,12 +53,18 @@ func (w *writer) writeDirectly(t *turn, size int) bool {
 	if c.closed.Load() || c.turns.first() != t || c.pushes.waiting.Load() {
 		return false
 	}
+	heavy := c.heavy.Load()
+	if heavy && c.tls != nil { // its writes block
+		return false
+	}
 	t.state.Store(turnDone)
 	w.delivery.writingAt, w.delivery.full = time.Duration(w.delivery.readyAt.Load()), false
-	heavy := c.heavy.Load()
 	if size > 0 {
 		if heavy {
 			_ = c.raw.Control(w.direct) // fails only when the connection is closed
+		} else if c.tls != nil {
+			w.sentBytes, _ = c.tls.TryWrite(t.reply.Parts, size) // the next write repeats any error
+			c.listener.options.Metrics.countSent(w.sentBytes, 0)
 		} else if shared, ok := c.light.descriptor.(sharedDescriptor); ok {
 			w.sendFirst(shared.Fd())
 		}

@@ -73,6 +73,8 @@ type Scratch struct {
 	parts [][]byte
 	// spare are turns for reuse: as many as were once in use at the same time.
 	spare *turn
+
+	decrypted decrypted
 }
 
 // errHeavy says that the connection has to move before its next frame can be received.
@@ -85,7 +87,7 @@ func (l *Light) Open(descriptor Descriptor) Verdict {
 	l.descriptor = descriptor
 	c.closing.Unlock()
 	c.listener.options.Metrics.ConnectionsLight.Add(1)
-	return l.verdict(false)
+	return l.verdict(!l.openTLS())
 }
 
 // Received is called when bytes have come. It takes all that the loop has read, and more if
@@ -93,7 +95,7 @@ func (l *Light) Open(descriptor Descriptor) Verdict {
 // ready with one system call.
 func (l *Light) Received(scratch *Scratch) Verdict {
 	l.borrow(scratch)
-	failure, heavy := l.receive()
+	failure, heavy := l.decryptAndReceive()
 	if !heavy { // else the writer goroutine writes, and the reader meets the failure
 		heavy = l.flush()
 		if failure != nil {
@@ -107,6 +109,9 @@ func (l *Light) Received(scratch *Scratch) Verdict {
 // Signalled is called after Descriptor.Signal: replies are ready, or the
 // connection is to end.
 func (l *Light) Signalled(scratch *Scratch) Verdict {
+	if t := l.connection.tls; t != nil && t.unpolled {
+		return l.Received(scratch)
+	}
 	l.borrow(scratch)
 	heavy := l.flush()
 	l.giveBack()
@@ -208,7 +213,7 @@ func (l *Light) receive() (failure error, heavy bool) {
 // frame that it begins or continues. It returns false when the pool has no memory.
 func (l *Light) makeRoom() bool {
 	r := &l.connection.reader
-	buffered := max(l.descriptor.Buffered(), 1)
+	buffered := max(l.source().Buffered(), 1)
 	have := r.end - r.start
 	if r.block != nil && len(r.block.Bytes())-r.end >= buffered && len(r.block.Bytes())-r.start >= r.frameBytes {
 		r.limit = len(r.block.Bytes())
@@ -230,8 +235,8 @@ func (l *Light) makeRoom() bool {
 // readEarly reads without pooled memory, to tell a hangup or a stale event from a request. A request's first bytes are
 // kept on the Go heap and the connection moves, so each connection keeps them at most once.
 func (l *Light) readEarly() (failure error, heavy bool) {
-	early := make([]byte, max(l.descriptor.Buffered(), 1))
-	switch n, err := l.descriptor.Read(early); {
+	early := make([]byte, max(l.source().Buffered(), 1))
+	switch n, err := l.source().Read(early); {
 	case n > 0:
 		l.connection.reader.early = early[:n]
 		return nil, true
@@ -251,7 +256,7 @@ func (l *Light) fill() error {
 	r.count = 0
 	var failure error
 	for r.end < r.limit {
-		n, err := l.descriptor.Read(r.block.Bytes()[r.end:r.limit])
+		n, err := l.source().Read(r.block.Bytes()[r.end:r.limit])
 		if err == syscall.EAGAIN {
 			break
 		}

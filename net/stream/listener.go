@@ -261,7 +261,7 @@ func (l *Listener) admit(socket *net.TCPConn, secured *tlsConn, read []byte) {
 	}
 	c.session = l.options.Protocol.NewSession(c)
 	c.splitter, _ = c.session.(frontend.Splitter)
-	if l.options.Loops == nil && delay == 0 {
+	if l.options.Loops == nil && delay == 0 && !c.needsHandshake() {
 		c.start(socket)
 		return
 	}
@@ -276,7 +276,10 @@ func (l *Listener) begin(c *connection, socket *net.TCPConn, delay time.Duration
 		l.options.Metrics.ConnectionsDelayed.Add(1)
 		l.sleep(delay)
 	}
-	if l.options.Loops != nil {
+	if c.needsHandshake() {
+		c.handshake(socket)
+	}
+	if l.options.Loops != nil && !c.closed.Load() {
 		l.carrying <- struct{}{}
 		socket = l.options.Loops.Carry(&c.light, socket)
 		<-l.carrying

@@ -87,7 +87,7 @@ type Options struct {
 	Loops Loops
 	// NewSender, if set, creates the Sender of a plaintext connection at its first large reply.
 	NewSender func(local, remote net.Addr) Sender
-	// TLS, if set, encrypts every connection. It excludes Loops.
+	// TLS, if set, encrypts every connection.
 	TLS *tls.Config
 
 	// Logger gets rare events only. Default slog.Default().
@@ -160,7 +160,6 @@ func (o *Options) Validate() error {
 		}
 	}
 	require(o.Protocol != nil, "Protocol is missing")
-	require(o.TLS == nil || o.Loops == nil, "event loops do not support TLS")
 	require(o.Pool != nil, "Pool is missing")
 	if o.Protocol != nil {
 		n := o.Protocol.PrefixBytes()

@@ -34,7 +34,7 @@ func (c *connection) Push(reply frontend.Reply) bool {
 // written reply or overtake an earlier push. REQUIRES: called by the writer.
 func (w *writer) admitPushes() {
 	c := w.connection
-	if !c.pushes.waiting.Load() || w.sentBytes > 0 {
+	if !c.pushes.waiting.Load() || w.sentBytes > 0 || c.tls != nil && c.tls.AwaitsRetry() {
 		return
 	}
 	if first := c.turns.first(); first != nil && first.state.Load() == turnDone && (first.pushed || w.pushedLast) {

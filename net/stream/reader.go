@@ -107,9 +107,6 @@ func (r *reader) init(c *connection) {
 // broke the protocol or is shut out yes, to one that is gone no.
 func (r *reader) run() (reason error, polite bool) {
 	r.attempt = r.readOnce
-	if err := r.connection.handshake(); err != nil {
-		return r.connection.ended(err), false
-	}
 	if r.ending != nil {
 		return r.connection.ended(r.ending), true
 	}

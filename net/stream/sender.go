@@ -21,6 +21,10 @@ func (w *writer) sender() Sender {
 
 // writev writes parts of the given total size to a loop's socket.
 func (l *Light) writev(parts [][]byte, bytes int) (sent, spliced int, err error) {
+	if t := l.connection.tls; t != nil {
+		sent, err = t.TryWrite(parts, lightEncryptBytesMax)
+		return sent, 0, err
+	}
 	if shared, ok := l.descriptor.(sharedDescriptor); ok && bytes >= senderBytesMin {
 		if sender := l.connection.writer.sender(); sender != nil {
 			return sender.Write(shared.Fd(), parts, 0)

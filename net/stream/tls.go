@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"time"
 
 	"ringlog/frontend"
@@ -18,6 +19,8 @@ const handshakeTimeout = 10 * time.Second
 type tlsConn struct {
 	*tlsconn.Conn
 	first [512]byte // receives the start of a frame, so that an idle connection holds no pool memory
+	// unpolled says that requests may have been read with the handshake, for which the loop gets no event.
+	unpolled bool
 }
 
 // PeerCertificate implements frontend.SecureConn.
@@ -30,22 +33,31 @@ func (c *connection) PeerCertificate() *x509.Certificate {
 	return nil
 }
 
-// handshake starts TLS if the listener has it.
-func (c *connection) handshake() error {
-	config := c.listener.options.TLS
-	if config == nil || c.tls != nil {
-		return nil
-	}
-	c.tls = &tlsConn{Conn: tlsconn.Server(c.socket, config)}
+func (c *connection) needsHandshake() bool { return c.listener.options.TLS != nil && c.tls == nil }
+
+// handshake starts TLS, or ends the connection. It runs before a loop or a reader has the socket.
+func (c *connection) handshake(socket *net.TCPConn) {
+	c.tls = &tlsConn{Conn: tlsconn.Server(socket, c.listener.options.TLS)}
 	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
 	defer cancel()
-	done := make(chan error)
-	go func() { done <- c.tls.HandshakeContext(ctx) }() // keeps the reader's stack small
-	err := <-done
-	if err == nil || errors.Is(err, io.EOF) {
-		return err
+	c.cancelHandshake.Store(&cancel)
+	defer c.cancelHandshake.Store(nil)
+	if c.closed.Load() || c.draining.Load() {
+		cancel()
 	}
-	return fmt.Errorf("%w: %w", frontend.ErrHandshake, err)
+	switch err := c.tls.HandshakeContext(ctx); {
+	case errors.Is(err, io.EOF):
+		c.end(c.ended(err))
+	case err != nil:
+		c.end(c.ended(fmt.Errorf("%w: %w", frontend.ErrHandshake, err)))
+	}
+}
+
+// interruptHandshake is called after closed or draining was set.
+func (c *connection) interruptHandshake() {
+	if cancel := c.cancelHandshake.Load(); cancel != nil {
+		(*cancel)()
+	}
 }
 
 // read waits for input and leaves the outcome where readOnce does.

@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"crypto/tls"
 	"io"
+	"math"
 	"net"
 	"sync"
 )
@@ -17,6 +18,8 @@ type Conn struct {
 	*tls.Conn
 	socket  socket
 	writing sync.Mutex
+	// encrypted is how many bytes at the start of the next write TryWrite has already encrypted.
+	encrypted int
 }
 
 func wrap(side func(net.Conn, *tls.Config) *tls.Conn, conn net.Conn, config *tls.Config) *Conn {
@@ -50,6 +53,12 @@ func (c *Conn) WriteParts(parts [][]byte, skip int) (total int64, err error) {
 	if err := c.Handshake(); err != nil { // its messages must not be held back
 		return 0, err
 	}
+	n, err := c.writeRange(parts, skip, math.MaxInt)
+	return int64(n), err
+}
+
+// writeRange writes at most limit bytes of the parts, after the first skip.
+func (c *Conn) writeRange(parts [][]byte, skip, limit int) (total int, err error) {
 	c.writing.Lock()
 	defer c.writing.Unlock()
 	w := recordWriters.Get().(*bufio.Writer)
@@ -58,8 +67,12 @@ func (c *Conn) WriteParts(parts [][]byte, skip int) (total int64, err error) {
 	w.Reset(c.Conn)
 	c.socket.cork()
 	for _, part := range parts {
-		n, _ := w.Write(part[skip:]) // Flush returns the error
-		total, skip = total+int64(n), 0
+		skipped := min(skip, len(part))
+		part, skip = part[skipped:], skip-skipped
+		part = part[:min(len(part), limit-total)]
+		retried := min(c.encrypted, len(part))
+		n, _ := w.Write(part[retried:]) // Flush returns the error
+		total, c.encrypted = total+retried+n, c.encrypted-retried
 	}
 	return total, cmp.Or(w.Flush(), c.socket.uncork())
 }

@@ -46,6 +46,7 @@ type socket struct {
 	mu       sync.Mutex // a reader writes too: alerts and key updates
 	out      *block     // set while corked
 	buffered int
+	backlog  []byte // what a non-blocking write has left
 	writeErr error
 }
 
@@ -108,17 +109,19 @@ func (s *socket) Write(p []byte) (int, error) {
 	case s.writeErr != nil:
 		return 0, s.writeErr
 	case s.out == nil:
-		return s.Conn.Write(p)
+		s.send(p)
+		return len(p), s.writeErr
 	}
 	s.buffered += copy(s.out[s.buffered:], p)
 	return len(p), nil
 }
 
 func (s *socket) flush() {
+	var records []byte
 	if s.buffered > 0 {
-		_, s.writeErr = s.Conn.Write(s.out[:s.buffered])
-		s.buffered = 0
+		records, s.buffered = s.out[:s.buffered], 0
 	}
+	s.send(records)
 }
 
 // cork holds writes back until a block is full or uncork is called.

@@ -1,0 +1,95 @@
+package stream
+
+// TLS on an event loop. The handshake is complete before the loop gets the connection. For each event the loop reads
+// once and decrypts every complete record into its Scratch, so no request can stay hidden in the TLS layer, where
+// polling would not see it. The frame reader takes the plaintext as it takes bytes that a loop has read ahead.
+
+import (
+	"io"
+	"slices"
+	"syscall"
+)
+
+const (
+	// ciphertextBytes is the size of a loop's read. With the end of an earlier record, its plaintext fits one block.
+	ciphertextBytes = readAheadBytesMax - smallFrameBytesMax
+	// lightEncryptBytesMax bounds what a loop encrypts for one write. More makes the connection heavy.
+	lightEncryptBytesMax = 256 << 10
+)
+
+// source is the read side of a Descriptor.
+type source interface {
+	Buffered() int
+	Read(p []byte) (n int, err error)
+}
+
+// decrypted is the source of a TLS connection during one event.
+type decrypted struct {
+	ciphertext, plaintext []byte
+	unread                []byte // of plaintext
+	err                   error  // follows unread
+}
+
+func (d *decrypted) Buffered() int { return len(d.unread) }
+
+func (d *decrypted) Read(p []byte) (int, error) {
+	if len(d.unread) == 0 {
+		return 0, syscall.EAGAIN
+	}
+	n := copy(p, d.unread)
+	d.unread = d.unread[n:]
+	return n, nil
+}
+
+func (d *decrypted) fill(t *tlsConn, from source) {
+	d.ciphertext = slices.Grow(d.ciphertext[:0], max(ciphertextBytes, from.Buffered()))
+	var readErr error
+	for readErr == nil && len(d.ciphertext) < cap(d.ciphertext) {
+		var n int
+		if n, readErr = from.Read(d.ciphertext[len(d.ciphertext):cap(d.ciphertext)]); n == 0 && readErr == nil {
+			readErr = io.EOF
+		}
+		d.ciphertext = d.ciphertext[:len(d.ciphertext)+n]
+	}
+	d.plaintext, d.err = t.Decrypt(d.plaintext[:0], d.ciphertext)
+	if d.unread = d.plaintext; d.err == nil && readErr != syscall.EAGAIN {
+		d.err = readErr
+	}
+}
+
+// source returns where the connection's frames come from.
+func (l *Light) source() source {
+	if l.connection.tls != nil {
+		return &l.scratch.decrypted
+	}
+	return l.descriptor
+}
+
+// openTLS hands the TLS layer, if any, to the loop. It returns false if that loop cannot carry it.
+func (l *Light) openTLS() bool {
+	t := l.connection.tls
+	if t == nil {
+		return true
+	}
+	if _, shared := l.descriptor.(sharedDescriptor); !shared {
+		return false
+	}
+	t.Detach(func(p []byte) (int, error) { return syscall.Write(int(l.descriptor.(sharedDescriptor).Fd()), p) })
+	t.unpolled = true
+	l.descriptor.Signal()
+	return true
+}
+
+// decryptAndReceive is receive with or without TLS.
+func (l *Light) decryptAndReceive() (failure error, heavy bool) {
+	t, d := l.connection.tls, &l.scratch.decrypted
+	if t == nil {
+		return l.receive()
+	}
+	t.unpolled = false
+	d.fill(t, l.descriptor)
+	if len(d.unread) > 0 {
+		_, heavy = l.receive() // its source does not fail
+	}
+	return d.err, heavy
+}
