@@ -74,14 +74,11 @@ type Produce struct {
 	Consumed func()
 	Done     func(*Produce)
 
-	// precise says that each stage ends with a reading of the clock. Without a connection, nothing else times the response.
-	precise bool
-
 	broker *Broker
 	group  engine.AppendGroup
 	partOf []int       // of each append of group, its place in Parts
 	spans  []batchSpan // of each append of group, from the launch on
-	timing stages.Sample
+	timing produceMarks
 
 	leaseGeneration uint64 // at Start
 
@@ -150,8 +147,7 @@ func (p *Produce) StartAt(receivedAt time.Duration) {
 		part.BaseOffset, part.AppendMillis, part.Start = -1, -1, -1
 	}
 	p.now = p.broker.Now()
-	p.timing.BeginAt(&p.broker.produceStages, receivedAt)
-	p.precise = p.timing.Counted() || p.Sequence == nil
+	p.beginTiming(receivedAt)
 	p.at, p.inPlace, p.entered, p.moved = 0, inPlaceBytesMax, false, false
 	p.leaseGeneration = p.broker.leaseGeneration()
 	s := p.Sequence
@@ -194,8 +190,8 @@ func (p *Produce) checkInPlace() (done bool) {
 
 // check goes on with the checks; in place it returns false when the rest would take long.
 func (p *Produce) check(inPlace bool) (done bool) {
-	if p.timing.QueuedUntil != 0 {
-		p.timing.QueuedUntil = stages.Now()
+	if p.timing.queuedUntil != 0 {
+		p.timing.queuedUntil = stages.Now()
 	}
 	for ; p.at < len(p.Parts); p.at++ {
 		part := &p.Parts[p.at]
@@ -279,7 +275,7 @@ func notEnoughReplicas(topic *Topic, inSync int, minimum int32) error {
 func (p *Produce) validate(part *ProducePart, inPlace bool) (done bool, err error) {
 	v, cost := &p.validator, record.CostOf(part.Records)
 	if cost != record.CostNothing {
-		p.timing.Check = stages.Decompression
+		p.timing.check = stages.Decompression
 	}
 	if !v.Busy() {
 		if inPlace && cost != record.CostNothing {
@@ -373,20 +369,19 @@ func (p *Produce) launch() {
 	p.guardOrder()
 	p.noteBatches()
 	if len(p.group.Appends) == 0 {
-		p.timing = stages.Sample{}
 		p.consumed()
 		p.countErrors()
 		p.Done(p)
 		return
 	}
 	p.endValidation()
-	p.group.Timed, p.group.SentAt = true, p.timing.Ended[stages.Validation]
+	p.group.Timed, p.group.SentAt = true, p.timing.validated
 	p.broker.engine.Append(&p.group)
 }
 
 func (p *Produce) consumed() {
-	if p.precise {
-		p.timing.End(stages.Queue)
+	if p.timing.weight > 0 {
+		p.timing.consumed = stages.Now()
 	}
 	if p.recompressed > 0 {
 		p.broker.recompressors.give(p.recompressed)
@@ -414,7 +409,9 @@ func (o produceOwner) Answered(*engine.AppendGroup) {
 
 // complete gives the parts the results of their appends.
 func (p *Produce) complete() {
-	p.endStorageStages()
+	if p.timing.precise {
+		p.timing.completed = stages.Now()
+	}
 	for i := range p.group.Appends {
 		answer, part := &p.group.Appends[i], &p.Parts[p.partOf[i]]
 		if answer.Err != nil {

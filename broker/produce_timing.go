@@ -30,22 +30,43 @@ func (b *Broker) BackgroundPace() pacing.Pace {
 	return pacing.Pace{}
 }
 
-// Timing returns the request's sample, for use in Done. The frontend finishes it when the response is written.
-func (p *Produce) Timing() stages.Sample { return p.timing }
+// produceMarks is all that every request pays for its timing. A stages.Sample spans several cache lines, which would move
+// between the connection's core and the shard's, so Timing builds one only on demand.
+type produceMarks struct {
+	began, queuedUntil, validated, consumed, completed time.Duration
+
+	weight int64
+	check  stages.Cause
+	// precise says that the stages end with their own readings of the clock.
+	precise bool
+}
+
+func (p *Produce) beginTiming(at time.Duration) {
+	weight, hasConnection := p.broker.produceStages.Draw(), p.Sequence != nil
+	p.timing = produceMarks{began: at, validated: at, consumed: at, weight: weight, precise: weight > 0 || !hasConnection}
+}
 
 // quickCheckBytes is the largest uncompressed batch whose validation, a few microseconds, is not worth timing.
 const quickCheckBytes = 32 << 10
 
 func (p *Produce) endValidation() {
-	waited := p.timing.Check != stages.Unattributed || p.timing.QueuedUntil != 0
-	if p.precise || waited || len(p.Parts) > 1 || len(p.Parts[0].Records) > quickCheckBytes {
-		p.timing.End(stages.Validation)
+	waited := p.timing.check != stages.Unattributed || p.timing.queuedUntil != 0
+	if p.timing.precise || waited || len(p.Parts) > 1 || len(p.Parts[0].Records) > quickCheckBytes {
+		p.timing.validated = stages.Now()
 	}
 }
 
-// endStorageStages is called when the engine has answered every append.
-func (p *Produce) endStorageStages() {
-	last, storedAt := 0, time.Duration(0)
+// NeedsTiming reports whether finishing Timing would record anything, for a request that took so long in all.
+func (p *Produce) NeedsTiming(took time.Duration) bool {
+	return p.timing.weight > 0 || p.broker.produceStages.IsSlow(took)
+}
+
+// Timing returns the request's sample, from Done until Release. The frontend finishes it when the response is written.
+func (p *Produce) Timing() stages.Sample {
+	if len(p.group.Appends) == 0 {
+		return stages.Sample{}
+	}
+	last, storedAt := 0, p.group.Appends[0].Timing.StoredAt
 	for i := range p.group.Appends {
 		t := &p.group.Appends[i].Timing
 		storedAt = max(storedAt, t.StoredAt)
@@ -53,16 +74,21 @@ func (p *Produce) endStorageStages() {
 			last = i
 		}
 	}
-	part := &p.Parts[p.partOf[last]]
-	p.timing.Storage, p.timing.Topic, p.timing.Partition = p.group.Appends[last].Timing, part.Topic.Name, part.Partition
-	if p.timing.Storage.Replicated && len(part.Topic.Partitions[part.Partition].ISR) < 2 { // the shard names the last follower that it ever waited for
-		p.timing.Storage.Replicated = false
+	marks, part := &p.timing, &p.Parts[p.partOf[last]]
+	s := p.broker.produceStages.NewSample(marks.began, marks.weight)
+	s.QueuedUntil, s.Check, s.Coarse = marks.queuedUntil, marks.check, !marks.precise
+	s.Storage, s.Topic, s.Partition = p.group.Appends[last].Timing, part.Topic.Name, part.Partition
+	if len(part.Topic.Partitions[part.Partition].ISR) < 2 { // the shard names the last follower that it ever waited for
+		s.Storage.Replicated = false
 	}
-	if p.timing.Coarse = !p.precise; p.precise {
-		p.timing.End(stages.Replication)
-	} else {
-		p.timing.EndAt(stages.Replication, p.timing.Storage.AnsweredAt)
+	completed := marks.completed
+	if s.Coarse {
+		completed = s.Storage.AnsweredAt
 	}
+	s.EndAt(stages.Validation, marks.validated)
+	s.EndAt(stages.Queue, marks.consumed)
 	// Only a difference of the shard's marks is used: they are from the start of its turn, and may be on another clock.
-	p.timing.EndAt(stages.Fsync, p.timing.Ended[stages.Replication]-(p.timing.Storage.AnsweredAt-storedAt))
+	s.EndAt(stages.Fsync, completed-(s.Storage.AnsweredAt-storedAt))
+	s.EndAt(stages.Replication, completed)
+	return s
 }

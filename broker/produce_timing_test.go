@@ -49,8 +49,8 @@ func TestRequestOutsideTheSampleKeepsItsWaits(t *testing.T) {
 			pass(100 * time.Millisecond)
 			c.nodes[3].frames.open()
 			<-p.done
-			if timing := p.Timing(); !timing.Counted() {
-				if waited := timing.Ended[stages.Replication] - timing.Ended[stages.Fsync]; !timing.Coarse || waited < 90*time.Millisecond {
+			if timing := p.Timing(); !p.NeedsTiming(0) {
+				if waited := timing.Ended[stages.Replication] - timing.Ended[stages.Fsync]; !timing.Coarse || !p.NeedsTiming(waited) || waited < 90*time.Millisecond {
 					c.Errorf("the timing is %+v", timing.Request)
 				}
 				return

@@ -33,7 +33,7 @@ func (s *Sequence) wait(p *Produce) bool {
 	if !s.mu.lent {
 		return false
 	}
-	p.timing.QueuedUntil = p.timing.Began // a checker sets the real time
+	p.timing.queuedUntil = p.timing.began // a checker sets the real time
 	s.pushLocked(p)
 	return true
 }

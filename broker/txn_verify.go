@@ -102,7 +102,7 @@ func (p *Produce) opensTransaction() (producer txn.Producer, opens bool) {
 func (p *Produce) launchVerified(producer txn.Producer) {
 	c, s := &p.broker.checkers, p.Sequence
 	c.countVerifying(1)
-	p.timing.Check = stages.Coordinator
+	p.timing.check = stages.Coordinator
 	go func() {
 		defer c.countVerifying(-1)
 		p.verify(producer)

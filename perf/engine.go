@@ -15,6 +15,8 @@ type EngineCounts struct {
 	DeviceJournal, DeviceSegment, DevicePrepared, DeviceOther, WriteBack int64 // bytes
 
 	JournalBytes, JournalUsedBytes, DirtyBytes, TailBytes int64 // now
+
+	residentBytes int64 // of the process
 }
 
 // TimeClass counts durations of up to Limit seconds that are in no earlier class.

@@ -84,7 +84,16 @@ func (r *metricsReader) end(ctx context.Context, report *Report, allStored bool)
 	report.Engine, report.Stalls = engine, stallsAfter.since(r.stallsBefore)
 	report.noteIf(report.Stalls.misses(report.AckLatency),
 		"the broker's slow requests do not explain the longest latency; ringlog stalls also lists pauses of the broker")
+	report.noteIf(report.Stalls != nil && faultedTailIn(r.before, after, report.Seconds),
+		"the broker's tail cache took new memory during the run, which costs CPU time; warm the broker up first, or set ringlog.tail.prefault and let it finish")
 	return nil
+}
+
+// faultedTailIn reports whether the tail cache grew into untouched memory so fast that the page faults can show in latencies.
+func faultedTailIn(before, after *EngineCounts, seconds float64) bool {
+	const bytesMin, bytesPerSecondMin = 256 << 20, 50e6
+	grown := min(after.TailBytes-before.TailBytes, after.residentBytes-before.residentBytes)
+	return grown >= bytesMin && float64(grown) >= bytesPerSecondMin*seconds
 }
 
 // readMetrics gets the counts of the engine behind url.
@@ -130,6 +139,10 @@ func parseMetrics(text io.Reader) (*EngineCounts, stallCounts, error) {
 		name, figure, ok := strings.Cut(lines.Text(), " ")
 		if series, is := strings.CutPrefix(name, "ringlog_stall_"); is {
 			stalled[series], _ = strconv.ParseFloat(figure, 64) // 0 leaves it out of the report
+		}
+		if name == "process_resident_memory_bytes" {
+			resident, _ := strconv.ParseFloat(figure, 64) // 0 gives no advice
+			c.residentBytes = int64(resident)
 		}
 		name, ours := strings.CutPrefix(name, "ringlog_engine_")
 		if !ok || !ours {

@@ -24,3 +24,22 @@ func TestSlowRequestsDoNotExplainALongerLatency(t *testing.T) {
 		t.Error("80 ms of slow requests should explain 90 ms, but not 990 ms")
 	}
 }
+
+func TestPrefaultIsAdvisedOnlyForFastGrowthIntoNewMemory(t *testing.T) {
+	for name, c := range map[string]struct {
+		tailMiB, residentMiB int64
+		seconds              float64
+		want                 bool
+	}{
+		"fresh":        {2000, 2100, 10, true},
+		"prefaulted":   {2000, 30, 10, false},
+		"other memory": {0, 1000, 10, false},
+		"slow growth":  {2000, 2100, 600, false},
+		"short run":    {100, 100, 1, false},
+	} {
+		after := &EngineCounts{TailBytes: c.tailMiB << 20, residentBytes: c.residentMiB << 20}
+		if got := faultedTailIn(new(EngineCounts), after, c.seconds); got != c.want {
+			t.Errorf("%s: advised is %v", name, got)
+		}
+	}
+}

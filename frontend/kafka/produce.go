@@ -50,7 +50,7 @@ const produceVersionMin = 3
 var ErrUnacknowledged = errors.New("kafka: a produce with acks=0 failed")
 
 // produceCall is one Produce request between its frame and its answer. Owner: the
-// connection's owner until Start, then the shard's callbacks.
+// connection's owner until Start, then the shard's callbacks, then possibly its reply.
 type produceCall struct {
 	session       *session
 	produce       *broker.Produce
@@ -98,6 +98,7 @@ func receiveProduce(s *session, r *request) error {
 	c.produce = s.protocol.broker.NewProduce()
 	c.frame, c.clientID, c.receivedAt = r.frame, s.clientID, r.receivedAt
 	c.origin = stages.NewOrigin(s.clientID, s.timed)
+	c.sample.Waited = c.origin.Arrival().Memory + c.origin.Arrival().Earlier
 	if err := c.decode(r.body); err != nil {
 		r.frame.Release()
 		c.release()
@@ -224,7 +225,7 @@ func (c *produceCall) answer(p *broker.Produce) {
 	c.noticeSkew(p)
 	c.sample.Batches, c.sample.Failed = int32(len(p.Parts)), failed != nil
 	if p.Acks == broker.AcksNone {
-		c.sample.Unacknowledged = true
+		c.sample.Unacknowledged, c.sample.Waited = true, 0
 		c.session.client.Count(c.receivedAt, 0, c.sample)
 		if failed != nil {
 			m := &c.session.protocol.metrics
@@ -236,12 +237,34 @@ func (c *produceCall) answer(p *broker.Produce) {
 	}
 	out := c.session.protocol.newReply(int16(kmsg.Produce), c.correlationID, c.flexible, c.receivedAt)
 	out.buf = c.appendResponse(out.buf)
-	out.timing = p.Timing()
-	out.timing.SetOrigin(c.origin)
-	c.sample.Waited = out.timing.Arrival.Memory + out.timing.Arrival.Earlier
 	out.traffic, out.sample = &c.session.client.Traffic, c.sample
+	if len(p.Parts) <= partsKeptMax {
+		out.produce = c
+		out.send(c.turn, nil)
+		return
+	}
+	c.timeReply(out)
 	out.send(c.turn, nil)
 	c.release()
+}
+
+// partsKeptMax is the most partitions of a call that lives until its response is written. Only then is it known whether
+// its timing is needed. A larger one would let a client that does not read hold too much memory.
+const partsKeptMax = 4
+
+func (c *produceCall) timeReply(out *reply) {
+	out.timing = c.produce.Timing()
+	out.timing.SetOrigin(c.origin)
+}
+
+// written ends a call that its reply has kept, and returns the time. REQUIRES: called inside Reply.Release.
+func (c *produceCall) written(out *reply) (now time.Duration) {
+	now = stages.WrittenAt(c.session.timed)
+	if c.produce.NeedsTiming(now - c.receivedAt + c.origin.Arrival().Took()) {
+		c.timeReply(out)
+	}
+	c.release()
+	return now
 }
 
 // countErrors counts failed partitions and returns one of their errors.

@@ -40,10 +40,12 @@ type reply struct {
 	metrics    *Metrics
 	key        int16         // of its API
 	receivedAt time.Duration // when its request had come, as instant tells it
-	timing     stages.Sample // of a produce
+	produce    *produceCall  // to release with it, or nil
 
 	traffic *clientmetrics.Traffic // counts sample, unless it is nil
 	sample  clientmetrics.Sample
+
+	timing stages.Sample // of a produce; last, because most replies do not write to it
 }
 
 // cut says that slice stands at position at of the encode buffer.
@@ -125,12 +127,17 @@ func (r *reply) addPart(part []byte, cut int) {
 
 // done is called when the connection needs the reply no more: it is written, or never will be.
 func (r *reply) done() {
-	now := r.timing.WrittenAt()
+	var now time.Duration
+	if r.produce != nil {
+		now, r.produce = r.produce.written(r), nil
+	} else {
+		now = instant()
+	}
 	r.metrics.countLatency(r.key, now-r.receivedAt)
 	if r.traffic != nil {
 		r.traffic.Count(now, now-r.receivedAt, r.sample)
 	}
-	r.timing.FinishAt(now)
+	r.timing.Finish()
 	if r.loan.abandon() {
 		return // what is being restored gives it back
 	}

@@ -23,10 +23,7 @@ type Request struct {
 }
 
 // Start returns when the broker first held the request up.
-func (r *Request) Start() time.Duration {
-	a := &r.Arrival
-	return r.Began - a.Socket - a.Memory - a.Quota - a.Earlier
-}
+func (r *Request) Start() time.Duration { return r.Began - r.Arrival.Took() }
 
 // Took returns the time from Start to the end of the response.
 func (r *Request) Took() time.Duration { return r.Ended[Response] - r.Start() }
@@ -41,6 +38,9 @@ type Arrival struct {
 	// OnLoop says that an event loop serves the connection, possibly on a shard's thread.
 	OnLoop bool
 }
+
+// Took returns the sum of the waits.
+func (a *Arrival) Took() time.Duration { return a.Socket + a.Memory + a.Quota + a.Earlier }
 
 // Storage is what a shard measured of one batch.
 type Storage struct {

@@ -74,23 +74,27 @@ type Sample struct {
 }
 
 // Begin starts the first stage of a request now.
-func (r *Recorder) Begin() (s Sample) {
-	s.BeginAt(r, Now())
-	return s
-}
+func (r *Recorder) Begin() Sample { return r.NewSample(Now(), r.Draw()) }
 
-// BeginAt resets s and starts its first stage at a reading of Now.
-func (s *Sample) BeginAt(r *Recorder, at time.Duration) {
+// Draw notes that a request begins, and returns its weight in the histograms: 0 if it is not in their sample.
+func (r *Recorder) Draw() (weight int64) {
 	r.notify()
-	*s = Sample{}
-	s.recorder, s.Began, s.Ended = r, at, [Total]time.Duration{at, at, at, at}
-	if weight := r.skip.Load() + 1; weight == 1 || rand.Int64N(weight) == 0 {
-		s.weight = weight
+	if weight = r.skip.Load() + 1; weight > 1 && rand.Int64N(weight) != 0 {
+		return 0
 	}
+	return weight
 }
 
-// Counted reports whether the request is in the histograms' sample. Others need no precise end of a short stage.
-func (s *Sample) Counted() bool { return s.weight > 0 }
+// NewSample returns the timing of a request that began at a reading of Now. One without weight needs it only if it IsSlow.
+func (r *Recorder) NewSample(began time.Duration, weight int64) Sample {
+	return Sample{recorder: r, weight: weight, Request: Request{Began: began, Ended: [Total]time.Duration{began, began, began, began}}}
+}
+
+// IsSlow reports whether a request that took so long is kept for its explanation.
+func (r *Recorder) IsSlow(took time.Duration) bool {
+	threshold := time.Duration(r.threshold.Load())
+	return took >= threshold && threshold > 0
+}
 
 // Timed reports whether the request is timed.
 func (s *Sample) Timed() bool { return s.recorder != nil }
@@ -110,41 +114,22 @@ func NewOrigin(client string, conn Conn) Origin {
 	return Origin{client, conn, conn.Arrival()}
 }
 
+// Arrival returns the waits of the connection.
+func (o *Origin) Arrival() *Arrival { return &o.arrival }
+
 // SetOrigin may be called at any time before Finish.
 func (s *Sample) SetOrigin(o Origin) { s.Client, s.conn, s.Arrival = o.client, o.conn, o.arrival }
-
-// End ends a stage before Response now. Only the histograms need the end of Queue.
-func (s *Sample) End(stage Stage) {
-	if s.Timed() && (stage != Queue || s.weight > 0) {
-		s.EndAt(stage, Now())
-	}
-}
 
 // EndAt ends a stage before Response at a reading of Now. Of several readings the latest counts.
 func (s *Sample) EndAt(stage Stage, at time.Duration) { s.Ended[stage] = max(s.Ended[stage], at) }
 
-// Finish ends the Response stage, records the sample and stops timing. With a connection, it must be called inside Reply.Release.
+// Finish ends the Response stage, records the sample and resets it. With a connection, it must be called inside Reply.Release.
 func (s *Sample) Finish() {
-	if s.Timed() {
-		s.FinishAt(s.WrittenAt())
-	}
-}
-
-// FinishAt is Finish for a caller that has read WrittenAt.
-func (s *Sample) FinishAt(now time.Duration) {
 	if !s.Timed() {
 		return
 	}
+	r, from, now := s.recorder, s.Began, WrittenAt(s.conn)
 	s.Ended[Response] = now
-	threshold := time.Duration(s.recorder.threshold.Load())
-	if slow := s.Took() >= threshold && threshold > 0; slow || s.Counted() {
-		s.record(now, slow)
-	}
-	s.recorder, s.conn = nil, nil
-}
-
-func (s *Sample) record(now time.Duration, slow bool) {
-	r, from := s.recorder, s.Began
 	for stage, at := range s.Ended {
 		from = min(max(at, from), now) // one partition may be stored before another is copied
 		s.Ended[stage] = from
@@ -152,20 +137,21 @@ func (s *Sample) record(now time.Duration, slow bool) {
 	if s.weight > 0 {
 		r.count(&s.Request, s.weight)
 	}
-	if slow {
+	if took := s.Took(); r.IsSlow(took) {
 		if s.conn != nil {
 			s.Delivery = s.conn.Delivery()
 		}
-		r.addSlow(&s.Request, s.Took())
+		r.addSlow(&s.Request, took)
 	}
+	*s = Sample{}
 }
 
-// WrittenAt returns when the response was written, also if the request is not timed. REQUIRES: as Finish.
-func (s *Sample) WrittenAt() time.Duration {
-	if s.conn == nil {
+// WrittenAt is conn.WrittenAt, or Now if conn is nil.
+func WrittenAt(conn Conn) time.Duration {
+	if conn == nil {
 		return Now()
 	}
-	return s.conn.WrittenAt()
+	return conn.WrittenAt()
 }
 
 func (r *Recorder) count(request *Request, weight int64) {

@@ -37,12 +37,12 @@ func TestStagesAddUpToTheTotal(t *testing.T) {
 		var r Recorder
 		s := r.Begin()
 		<-time.After(time.Second)
-		s.End(Validation)
+		s.EndAt(Validation, Now())
 		s.EndAt(Fsync, Now()+time.Second) // before the queue ends
 		<-time.After(2 * time.Second)
-		s.End(Queue)
+		s.EndAt(Queue, Now())
 		<-time.After(3 * time.Second)
-		s.End(Replication)
+		s.EndAt(Replication, Now())
 		<-time.After(4 * time.Second)
 		s.Finish()
 		s.Finish()
@@ -62,7 +62,7 @@ func TestSamplingFollowsTheLoad(t *testing.T) {
 	var r Recorder
 	request := func() {
 		s := r.Begin()
-		s.End(Validation)
+		s.EndAt(Validation, Now())
 		s.Finish()
 	}
 	const requests = 500_000
