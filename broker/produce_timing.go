@@ -42,8 +42,10 @@ type produceMarks struct {
 }
 
 func (p *Produce) beginTiming(at time.Duration) {
-	weight, hasConnection := p.broker.produceStages.Draw(), p.Sequence != nil
-	p.timing = produceMarks{began: at, validated: at, consumed: at, weight: weight, precise: weight > 0 || !hasConnection}
+	m, hasConnection := &p.timing, p.Sequence != nil
+	*m = produceMarks{}
+	m.began, m.validated, m.consumed, m.weight = at, at, at, p.broker.produceStages.Draw()
+	m.precise = m.weight > 0 || !hasConnection
 }
 
 // quickCheckBytes is the largest uncompressed batch whose validation, a few microseconds, is not worth timing.
