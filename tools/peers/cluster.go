@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
+	"time"
 
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/drill/devcluster"
@@ -24,11 +25,14 @@ type cluster struct {
 	port    int
 	dir     string
 	log     *os.File
+	// volumeDirs hold the data if the nodes are on limited volumes.
+	volumeDirs []string
 
 	target  lab.Target
 	version string
 	// rising is set if warming ended before the throughput was flat.
 	rising bool
+	warmed time.Duration
 	// command starts a single Ringlog broker.
 	command []string
 	// tlsSettings is nil without TLS.
@@ -102,7 +106,9 @@ func (c *cluster) stop() {
 	c.terminate(nil)
 	c.processes.Wait()
 	c.log.Close()
-	os.RemoveAll(c.dir)
+	for _, dir := range append(c.volumeDirs, c.dir) {
+		os.RemoveAll(dir)
+	}
 }
 
 // output runs a command to completion.

@@ -94,7 +94,14 @@ func startKafka(ctx context.Context, c *cluster) error {
 	}
 	configOf := func(node int) string { return filepath.Join(c.dir, fmt.Sprint(node, ".properties")) }
 	for node := range c.nodes {
-		config := fmt.Appendf(nil, kafkaProperties, node, c.listener(2*node), c.address(2*node+1), strings.Join(voters, ","), filepath.Join(c.dir, fmt.Sprint(node)), c.nodes)
+		dataDir := filepath.Join(c.dir, fmt.Sprint(node))
+		if err := c.placeOnVolume(node, dataDir); err != nil {
+			return err
+		}
+		config := fmt.Appendf(nil, kafkaProperties, node, c.listener(2*node), c.address(2*node+1), strings.Join(voters, ","), dataDir, c.nodes)
+		if c.volumeDirs != nil { // each step of warming has a new group
+			config = append(config, "\ngroup.initial.rebalance.delay.ms=0"...)
+		}
 		if c.tlsSettings != nil {
 			config = append(config, kafkaTLS+strings.Join(c.tlsSettings, "\n")...)
 		}
@@ -107,7 +114,11 @@ func startKafka(ctx context.Context, c *cluster) error {
 		}
 	}
 	for node := range c.nodes {
-		if err := c.spawn(c.log, "java", o.java("kafka.Kafka", configOf(node))...); err != nil {
+		arguments := o.java("kafka.Kafka", configOf(node))
+		if c.volumeDirs != nil { // keeps the heap out of a later limit on the page cache
+			arguments = slices.Insert(arguments, 0, "-XX:+AlwaysPreTouch")
+		}
+		if err := c.spawn(c.log, "java", arguments...); err != nil {
 			return err
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"ringlog/internal/bench/lab"
+	"ringlog/internal/drill/loopdev"
 )
 
 type options struct {
@@ -36,6 +37,10 @@ type options struct {
 	dataDir, out          string
 	javaCheck, publish    bool
 	prepareOnly, dryRun   bool
+	// runs is by the name of a row or section.
+	runs map[string]runLength
+	// volumes has one for each node while rows on limited volumes are measured.
+	volumes []*loopdev.Volume
 }
 
 // build is a Ringlog binary and its settings.
@@ -45,7 +50,7 @@ type build struct {
 }
 
 func parseFlags() *options {
-	o := &options{profile: short}
+	o := &options{profile: short, runs: map[string]runLength{}}
 	collect := func(list *[]string, name, prefix, usage string) {
 		flag.Func(name, usage, func(value string) error { *list = append(*list, prefix+value); return nil })
 	}
@@ -57,6 +62,7 @@ func parseFlags() *options {
 	flag.BoolVar(&o.touchMemory, "touch-memory", true, "touch the free memory first, because a virtual machine is slow to supply new pages")
 	flag.StringVar(&o.systems, "systems", "", "systems for rows that name none (default: those published for the row; with -baseline: ringlog,baseline).\nAvailable: "+strings.Join(systemNames(), ", "))
 	flag.IntVar(&o.rounds, "rounds", 0, "runs per row and system (default: the row's, usually 3)")
+	flag.Func("runs", "number and length of the runs of published rows or sections, as a `list` like volume=2x20s,stock-12=3x60s", o.setRuns)
 	collect(&o.overrides, "duration", "duration=", "measured `duration` of each run (default: the row's)")
 	collect(&o.overrides, "warm-up", "warm_up=", "unmeasured `duration` before each run (default: the row's)")
 	collect(&o.overrides, "set", "", "override a workload `key=value` (repeatable)")

@@ -39,8 +39,10 @@ func newExperiment(o *options, save func(outcome) error) *experiment {
 }
 
 func (o *options) measure(ctx context.Context, rows []row, save func(outcome) error) (err error) {
-	// Rows with the same number of nodes are adjacent, so that each cluster is started and warmed once.
-	slices.SortStableFunc(rows, func(a, b row) int { return a.order() - b.order() })
+	// Rows with the same disks and number of nodes are adjacent, so that each cluster is started and warmed once.
+	slices.SortStableFunc(rows, func(a, b row) int {
+		return cmp.Or(cmp.Compare(a.volume.FileSystem, b.volume.FileSystem), a.order()-b.order())
+	})
 	e := newExperiment(o, save)
 	if e.network = currentNetwork(); e.network == nil {
 		fmt.Fprintln(os.Stderr, schedule(rows))
@@ -110,14 +112,15 @@ func (e *experiment) unlessMissing(what string, err error) error {
 
 // measureRows continues after a failure, which costs only its own row.
 func (e *experiment) measureRows(ctx context.Context, rows []row) (failures error) {
-	defer e.stopUnused(nil)
+	defer func() { failures = errors.Join(failures, e.releaseDisks()) }()
 	for i, r := range rows {
 		if ctx.Err() != nil {
 			break
 		}
-		e.stopUnused(rows[i:])
+		next := sharingDisks(rows[i:])
+		e.stopUnused(next)
 		began := time.Now()
-		e.failures = e.network.setCongestion(r.congestion)
+		e.failures = errors.Join(e.network.setCongestion(r.congestion), e.mountVolumes(next))
 		switch e.begin(ctx, r); {
 		case e.failures != nil:
 		case r.task != nil:
@@ -130,6 +133,9 @@ func (e *experiment) measureRows(ctx context.Context, rows []row) (failures erro
 		e.current.Complete = e.failures == nil && ctx.Err() == nil
 		log.Printf("%s took %v", r.name, time.Since(began).Round(time.Second))
 		failures = errors.Join(failures, e.failures, e.save(e.current))
+		if len(next) == 1 {
+			failures = errors.Join(failures, e.releaseDisks())
+		}
 	}
 	return errors.Join(failures, context.Cause(ctx))
 }
@@ -140,10 +146,12 @@ func (e *experiment) measureStep(ctx context.Context, r row, w lab.Workload) {
 	for round := range r.rounds {
 		for i := range r.systems {
 			s := r.systems[(i+round)%len(r.systems)]
-			if ctx.Err() != nil || failed[s.name] == failuresMax {
+			runs := r.lengthFor(s)
+			if ctx.Err() != nil || failed[s.name] == failuresMax || round >= runs.rounds {
 				continue
 			}
-			if !e.runOnce(ctx, s, w, fmt.Sprintf("%s, round %d/%d, %s", w.Title(), round+1, r.rounds, s.name)) {
+			w.Duration.Duration = runs.duration
+			if !e.runOnce(ctx, r, s, w, fmt.Sprintf("%s, round %d/%d, %s", w.Title(), round+1, r.rounds, s.name)) {
 				failed[s.name]++
 				e.discardCluster(s.server)
 			} else if s.fresh() {
@@ -155,7 +163,7 @@ func (e *experiment) measureStep(ctx context.Context, r row, w lab.Workload) {
 }
 
 // runOnce records one run and reports whether the server is fit for another.
-func (e *experiment) runOnce(ctx context.Context, s system, w lab.Workload, title string) bool {
+func (e *experiment) runOnce(ctx context.Context, r row, s system, w lab.Workload, title string) bool {
 	w.Durability = s.durability
 	if s.server == "bare" || s.server == "bare-new" { // its files are in their final state from the start
 		w.WarmUp.Duration = min(w.WarmUp.Duration, time.Second)
@@ -172,6 +180,9 @@ func (e *experiment) runOnce(ctx context.Context, s system, w lab.Workload, titl
 	}
 	c.target.Label = s.name
 	result, err := e.alone(ctx, func() (lab.Result, error) {
+		if r.onVolume() {
+			return e.runOnVolumes(ctx, r.volume, s, w, c.target, title)
+		}
 		if err := checkSpace(e.dataDir, w); err != nil {
 			return lab.Result{Label: s.name, Workload: w}, err
 		}
@@ -179,7 +190,7 @@ func (e *experiment) runOnce(ctx context.Context, s system, w lab.Workload, titl
 	})
 	err = cmp.Or(context.Cause(c.alive), err)
 	e.record(title, result, err)
-	if err == nil && e.javaCheck && c.target.Driver == nil && c.target.Dial == nil && produceOnly(w) && w.Topics <= 1 && w.PayloadFile == "" {
+	if err == nil && e.javaCheck && !r.onVolume() && c.target.Driver == nil && c.target.Dial == nil && produceOnly(w) && w.Topics <= 1 && w.PayloadFile == "" {
 		checked, err := e.alone(ctx, func() (lab.Result, error) { return e.crossCheck(ctx, result, c.target) })
 		e.record(title+", ProducerPerformance", checked, err)
 	}
@@ -190,10 +201,10 @@ func (e *experiment) runOnce(ctx context.Context, s system, w lab.Workload, titl
 func (e *experiment) alone(ctx context.Context, run func() (lab.Result, error)) (lab.Result, error) {
 	if e.isolate {
 		syscall.Sync()
-		if !awaitIdleDevice(ctx, e.dataDir) {
+		if !awaitIdleDevice(ctx, e.diskDir()) {
 			e.note("The device was not idle before every run.")
 		}
-		defer awaitCleanup(ctx, e.dataDir, freeBytes(e.dataDir))
+		defer awaitCleanup(ctx, e.diskDir(), freeBytes(e.diskDir()))
 	}
 	return run()
 }

@@ -18,7 +18,7 @@ func (m medians) ratio() float64 { return lab.Median(m.Candidate) / lab.Median(m
 
 // behind reports whether the candidate is worse by more than 1 %.
 func (m medians) behind() bool {
-	if strings.HasPrefix(m.Metric, "MB") { // rates; the other compared metrics are times
+	if strings.Contains(m.Metric, "MB") { // rates; the other compared metrics are times
 		return m.ratio() < 0.99
 	}
 	return m.ratio() > 1.01

@@ -87,6 +87,9 @@ func (all outcomes) markdown() string { return all.summary().whole() }
 func (all outcomes) summary() summary {
 	runs := all.report().Runs
 	s := summary{overview: runs.Overview(), losses: losses(runs), stalls: runs.LongestStalls()}
+	if slices.ContainsFunc(runs, ranOnVolume) {
+		s.overview, s.ownLength = runs.DeviceOverview(), true
+	}
 	for _, row := range runs.ByWorkload() {
 		w := slices.MaxFunc(row, func(a, b lab.Result) int { return cmp.Compare(a.Workload.WarmUp.Duration, b.Workload.WarmUp.Duration) }).Workload
 		method := w.Name + ": " + w.Caption()
@@ -128,6 +131,11 @@ func (all outcomes) summary() summary {
 	return s
 }
 
+func ranOnVolume(r lab.Result) bool {
+	d, _ := definitionOf(r.Workload.Name)
+	return d.volume.Limited()
+}
+
 func p99ByRound(runs lab.Runs) string {
 	var values []string
 	for _, r := range runs {
@@ -141,7 +149,7 @@ func p99ByRound(runs lab.Runs) string {
 // plots returns the charts of a page by file name.
 func plots(runs lab.Runs) map[string]chart.Chart {
 	// Reads and single-record requests would not fit on the same scale.
-	batched := runs.Filter(func(r lab.Result) bool { return r.Workload.Producers > 0 && r.Workload.Depth > 1 }).ThroughputPlot()
+	batched := runs.Filter(func(r lab.Result) bool { return r.Workload.Producers > 0 && r.Workload.Depth > 1 && !ranOnVolume(r) }).ThroughputPlot()
 	batched.YLabel = "MB/s produced (ringlog, baseline, bare and *-fsync acknowledge after fsync)"
 	latency := medianRuns(runs.Filter(func(r lab.Result) bool { return r.Workload.Name == "latency" })).PercentilePlot()
 	latency.Title += " at 100 MB/s, median run (ringlog and bare fsync)"
@@ -217,9 +225,13 @@ func (s section) layout(content summary, p profile) map[string]string {
 	return map[string]string{resultsPage: results, detailsPage: details}
 }
 
+func (s section) own(all outcomes) outcomes {
+	return slices.DeleteFunc(slices.Clone(all), func(o outcome) bool { return !s.has(o.Row) })
+}
+
 // sectionText returns the layout of a section, and whether all its rows were measured.
 func (o *options) sectionText(s section, all outcomes) (texts map[string]string, whole bool) {
-	own := slices.DeleteFunc(slices.Clone(all), func(o outcome) bool { return !s.has(o.Row) })
+	own := s.own(all)
 	var missing []string
 	for _, d := range s.rows {
 		if o.inProfile(d) && !slices.ContainsFunc(own, func(o outcome) bool { return o.Row == d.name }) {
@@ -244,7 +256,7 @@ func (o *options) updatePage(root, commit string, all outcomes) error {
 		}
 		pages[name] = string(old)
 	}
-	origin := fmt.Sprintf("\nMeasured at commit %s with the %s profile (n=%d).\n", commit, o.profile, o.profile.usualRuns())
+	origin := fmt.Sprintf("\nMeasured at commit %s with the %s profile (n=%d unless stated).\n", commit, o.profile, o.profile.usualRuns())
 	for _, s := range sections {
 		texts, whole := o.sectionText(s, all)
 		if !whole {
@@ -252,7 +264,7 @@ func (o *options) updatePage(root, commit string, all outcomes) error {
 		}
 		for name, text := range texts {
 			before, after, _ := strings.Cut(pages[name], s.heading())
-			pages[name] = before + s.heading() + origin + text + environmentIfChanged(before, all)
+			pages[name] = before + s.heading() + origin + text + environmentIfChanged(before, s.own(all))
 			if next := strings.Index(after, "\n## "); next >= 0 {
 				pages[name] += after[next:]
 			}

@@ -128,8 +128,8 @@ func (o *options) missingRows(saved outcomes) (rows []row, _ error) {
 	split := func(list string) []string { return strings.FieldsFunc(list, func(r rune) bool { return r == ',' }) }
 	wanted, redo := split(o.sections), split(o.redo)
 	for _, name := range slices.Concat(wanted, redo) {
-		if _, isRow := definitionOf(name); !isRow && !slices.Contains(sectionNames(), name) {
-			return nil, fmt.Errorf("unknown section or row %q (sections: %s)", name, strings.Join(sectionNames(), ", "))
+		if err := checkPublished(name); err != nil {
+			return nil, err
 		}
 	}
 	for _, s := range sections {
@@ -149,6 +149,13 @@ func (o *options) missingRows(saved outcomes) (rows []row, _ error) {
 		}
 	}
 	return rows, nil
+}
+
+func checkPublished(name string) error {
+	if _, isRow := definitionOf(name); !isRow && !slices.Contains(sectionNames(), name) {
+		return fmt.Errorf("unknown section or row %q (sections: %s)", name, strings.Join(sectionNames(), ", "))
+	}
+	return nil
 }
 
 // saveAtomically keeps the earlier content if the disk is full.

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"ringlog/internal/bench/lab"
 	"ringlog/perf"
@@ -48,7 +49,21 @@ func (b build) start(ctx context.Context, c *cluster) (err error) {
 	if b.binary != c.options.ringlog.binary {
 		c.version = "the binary " + filepath.Base(b.binary)
 	}
-	flags := []string{"--data-dir", filepath.Join(c.dir, "data"), "--set", ringlogRetentionCheck}
+	dataDir := filepath.Join(c.dir, "data")
+	for node := range c.nodes {
+		dir := dataDir
+		if c.nodes > 1 {
+			dir = filepath.Join(dataDir, fmt.Sprint("node-", node+1))
+		}
+		if err := c.placeOnVolume(node, dir); err != nil {
+			return err
+		}
+	}
+	flags := []string{"--data-dir", dataDir, "--set", ringlogRetentionCheck}
+	setsMemory := slices.ContainsFunc(b.settings, func(s string) bool { return strings.HasPrefix(s, "memory=") })
+	if c.volumeDirs != nil && !setsMemory {
+		flags = append(flags, "--memory", volumeBrokerMemory)
+	}
 	for _, setting := range slices.Concat(b.settings, c.tlsSettings) {
 		flags = append(flags, "--set", setting)
 	}

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"ringlog/internal/bench/lab"
+	"ringlog/internal/drill/loopdev"
 )
 
 // row is a workload and the systems that run it, a task, or both.
@@ -21,6 +23,40 @@ type row struct {
 	unprepared error // from the task's prepare
 	rounds     int
 	congestion string // empty for the host's
+	volume     loopdev.Spec
+}
+
+// runLength is an entry of -runs.
+type runLength struct {
+	rounds   int
+	duration time.Duration
+}
+
+func (o *options) setRuns(list string) error {
+	for entry := range strings.SplitSeq(list, ",") {
+		name, value, _ := strings.Cut(entry, "=")
+		count, length, _ := strings.Cut(value, "x")
+		rounds, _ := strconv.Atoi(count)
+		duration, _ := time.ParseDuration(length)
+		if rounds < 1 || duration <= 0 {
+			return fmt.Errorf("%q is not of the form volume=2x20s", entry)
+		}
+		if err := checkPublished(name); err != nil {
+			return err
+		}
+		o.runs[name] = runLength{rounds, duration}
+	}
+	return nil
+}
+
+// runsOf prefers a row's entry in -runs to that of its section.
+func (o *options) runsOf(row string) runLength {
+	for _, s := range sections {
+		if s.has(row) {
+			return cmp.Or(o.runs[row], o.runs[s.name])
+		}
+	}
+	return runLength{}
 }
 
 // order is the number of nodes. Tasks start their own servers and come last.
@@ -53,7 +89,11 @@ func (o *options) selectedRows() (rows []row, _ error) {
 
 // newRow applies the profile and the flags to a definition. own are the systems after the row's colon.
 func (o *options) newRow(d definition, own string) (r row, err error) {
-	r = row{name: d.name, task: d.task, rounds: cmp.Or(o.rounds, pick(o.profile, 1, cmp.Or(d.rounds, 3), 5)), congestion: o.congestion}
+	runs := o.runsOf(d.name)
+	if runs.rounds > 0 && d.task != nil {
+		return r, errors.New("-runs cannot set its length: use -rounds")
+	}
+	r = row{name: d.name, task: d.task, volume: d.volume, rounds: cmp.Or(runs.rounds, o.rounds, pick(o.profile, 1, cmp.Or(d.rounds, 3), 5)), congestion: o.congestion}
 	if d.name != "" {
 		r.congestion = cmp.Or(o.congestion, d.congestion, "reno")
 	}
@@ -70,11 +110,24 @@ func (o *options) newRow(d definition, own string) (r row, err error) {
 		return r, err
 	}
 	if w := &r.workload; o.profile == smoke {
-		w.Rate, w.PrefillBytes = w.Rate/20, w.PrefillBytes/100
+		w.Rate, w.PrefillBytes, w.BacklogBytes = w.Rate/20, w.PrefillBytes/100, w.BacklogBytes/100
 	}
-	r.name = r.workload.Name
+	r.name, r.workload.Duration.Duration = r.workload.Name, cmp.Or(runs.duration, r.workload.Duration.Duration)
 	r.systems, err = o.systemsOf(r.workload, own, d)
+	if r.onVolume() && slices.ContainsFunc(r.systems, func(s system) bool {
+		return strings.HasPrefix(s.server, "bare") || strings.HasPrefix(s.server, "jetstream")
+	}) {
+		err = errors.New("only Ringlog and Kafka run on a limited volume")
+	}
 	return r, err
+}
+
+// lengthFor returns the runs that a system gets.
+func (r row) lengthFor(s system) runLength {
+	if r.onVolume() && s.name == "kafka-fsync" {
+		return runLength{1, min(r.workload.Duration.Duration, kafkaFsyncDuration)}
+	}
+	return runLength{r.rounds, r.workload.Duration.Duration}
 }
 
 // systemsOf prefers a row's own list to -systems, and that to the published systems.
@@ -102,7 +155,8 @@ func schedule(rows []row) (text string) {
 		text += r.name + ":"
 		for _, s := range r.systems {
 			text += " " + s.name
-			total += time.Duration(r.rounds*len(r.workload.Steps())) * (r.workload.WarmUp.Duration + r.workload.Duration.Duration)
+			runs := r.lengthFor(s)
+			total += time.Duration(runs.rounds*len(r.workload.Steps())) * (r.workload.WarmUp.Duration + runs.duration)
 		}
 		text += "\n"
 	}

@@ -3,6 +3,8 @@ package main
 import (
 	"slices"
 	"strings"
+
+	"ringlog/internal/drill/loopdev"
 )
 
 // section is a part of BENCHMARKS.md, and of the page of details under the same title.
@@ -25,6 +27,7 @@ type definition struct {
 	ratio                string // a metric whose ratios between the systems are published
 	task                 *task
 	fullOnly             bool
+	volume               loopdev.Spec // without its size; default: the machine's disk
 }
 
 const (
@@ -36,7 +39,34 @@ const (
 	brief          = "warm_up=1s duration=10s"
 	// At 1,300 MB/s a longer run would need too much disk space.
 	newBlocksFull = "warm_up=2s duration=15s"
+	// Each producer buffers 10,000 records, as franz-go does by default.
+	stock = "producers=8 keys=1000000 linger=5ms depth=625"
 )
+
+var (
+	ext4Volume  = loopdev.Spec{FileSystem: "ext4", BytesPerSecond: volumeBytesPerSecond, OperationsPerSecond: 3000}
+	xfsVolume   = loopdev.Spec{FileSystem: "xfs", BytesPerSecond: volumeBytesPerSecond, OperationsPerSecond: 3000}
+	bytesVolume = loopdev.Spec{FileSystem: "ext4", BytesPerSecond: volumeBytesPerSecond}
+)
+
+// volumeRows returns one variant of the rows on a limited volume. The saturated stock rows also run moreSystems.
+func volumeRows(suffix string, volume loopdev.Spec, set, moreSystems string) []definition {
+	const both = "ringlog ringlog-written baseline kafka "
+	rows := []definition{
+		{name: "stock-12", workload: "keyed", set: stock + " partitions=12 rate=0", systems: both + moreSystems, ratio: "MB/s"},
+		{name: "stock-120", workload: "keyed", set: stock + " partitions=120 rate=0", systems: both + moreSystems, ratio: "MB/s"},
+		{name: "offered-120", workload: "keyed", set: stock + " partitions=120 rate=70000", systems: both},
+		{name: "pipelined-12", workload: "partitions", set: "partitions=12", systems: "ringlog baseline", fullSystems: "kafka"},
+		{name: "pipelined-120", workload: "partitions", systems: "ringlog baseline", fullSystems: "kafka"},
+		{name: "relaxed-12", workload: "latency", systems: "ringlog-written kafka"},
+	}
+	for i := range rows {
+		d := &rows[i]
+		d.name, d.volume = d.name+suffix, volume
+		d.set += " warm_up=2s " + newBlocks + " " + set
+	}
+	return rows
+}
 
 // detailSections appear only on the page of details, to which their links are relative.
 var detailSections = []string{"control-plane"}
@@ -60,6 +90,23 @@ var sections = []section{
 		{name: "million-tmpfs", task: inMemory(millionInMemory)},
 		{name: "engine-shards", task: &task{run: engineShards}, fullOnly: true},
 	}},
+	{"volume", "Limited volume", "A [loop device in memory](docs/internals/benchmarks.md#limited-volumes) with ext4, limited to 125 MB/s and 3,000 writes a second like a cloud's default disk.\n" +
+		"Batches are at most 16 KiB, and a row's number is its partitions. `stock` is eight keyed franz-go producers at full speed, and `offered` the same at 70 MB/s.\n" +
+		"`pipelined` is 16 connections with five batches in flight, and `relaxed` is offered 100 MB/s. Only `ringlog` and `kafka-fsync` fsync before acknowledging.", volumeRows("", ext4Volume, "duration=60s", "kafka-fsync")},
+	{"volume-xfs", "Limited volume with XFS", "The same limits and workloads.", volumeRows("-xfs", xfsVolume, "duration=20s", "")},
+	{"volume-bytes", "Limited volume without an operation limit", "ext4 at 125 MB/s. The limit on operations counts requests before they merge, which is stricter than a cloud volume.", volumeRows("-bytes", bytesVolume, "duration=20s", "")},
+	{"volume-rf3", "Limited volumes at RF 3", "Three brokers with an ext4 volume each. They share the machine's cores, which can limit them before the volumes do. Device figures are the sum of the three.", volumeRows("-rf3", ext4Volume, "duration=15s replicas=3", "")},
+	{"volume-backlog", "Backlog on a limited volume", "One consumer drains 2 GiB while the stock producers send 60 MB/s. Ringlog has 512 MiB of memory, and Kafka has 512 MiB of page cache in addition to its heap.\n" +
+		"Reads have their own limit of 125 MB/s and 3,000 a second, whereas a cloud volume shares one limit with writes.", []definition{
+		{name: "drain-12", workload: "backlog", set: stock + " warm_up=2s duration=40s rate=60000 consumers=1 backlog_bytes=2147483648", systems: "ringlog-512m kafka", volume: ext4Volume},
+	}},
+	{"volume-retention", "Retention on a limited volume", "The stock producers send 90 MB/s to a topic that retains 1 GiB in segments of 64 MiB, with a tailing consumer.", []definition{
+		{name: "retention-12", workload: "retention", set: stock + " partitions=12 duration=10m rate=90000", systems: "ringlog", fullSystems: "kafka", rounds: 1, volume: ext4Volume},
+	}},
+	{"machine-disk", "The machine's disk", "New blocks, without a limit. `partitions` sends 16 KiB batches to 120 partitions. `bulk-bare` is the workload of `bulk-new`, against the minimal server.", []definition{
+		{name: "partitions", set: newBlocks, short: brief, full: newBlocksFull, systems: "ringlog ringlog-written kafka", ratio: "MB/s"},
+		{name: "bulk-bare", workload: "bulk", set: newBlocks, short: brief, full: newBlocksFull, systems: "ringlog baseline bare-new", ratio: "MB/s"},
+	}},
 	{"shards", "Shard scaling", "With fewer cores than shards, a [sweep](docs/benchmarking.md#sweep-shard-counts) shows what shards cost, but not their speed-up.\nA [serial stage](docs/internals/measurements.md#shard-scaling) with 3.1 % of the CPU time saturates at 32 cores.", []definition{
 		{name: "scale", task: shardSweep(1)},
 		{name: "scale-replicated", task: shardSweep(3)},
@@ -75,7 +122,6 @@ var sections = []section{
 	}},
 	{"peers", "Other workloads and systems", "`ringlog`, `ringlog-512m` and `*-fsync` fsync before acknowledging. `bulk-others` is the workload of `bulk-new`, measured at another time.\nJetStream acknowledges each record, through its Go client and without its batch APIs; the others get pre-encoded batches.", []definition{
 		{name: "bulk-others", workload: "bulk", set: newBlocks, short: brief, full: newBlocksFull, systems: "kafka-fsync jetstream ringlog-512m ringlog-tls", fullSystems: "jetstream-fsync kafka-tls"},
-		{name: "partitions", set: newBlocks, short: brief, full: newBlocksFull, systems: "ringlog ringlog-written kafka", ratio: "MB/s"},
 	}},
 	{"cluster", "Cluster", "Three brokers on one machine and disk. Kafka does not fsync.", []definition{
 		{name: "replicated", short: brief + " retention_bytes=0", systems: "ringlog kafka"},

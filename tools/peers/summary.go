@@ -14,6 +14,8 @@ type summary struct {
 	tables   string // Markdown from programs that summarise their own runs
 	overview chart.Table
 	measures []measureLine
+	// ownLength is set if runs may not have the length of the profile.
+	ownLength bool
 
 	omitted, losses, warnings       []string
 	ratios, rounds, stalls, methods []string
@@ -67,7 +69,7 @@ func (s summary) background() string {
 // The runs are always shown if a row has an unusual number of them.
 func (s summary) overviewText(details bool, usualRuns int) string {
 	shared, runs := []string{"workload", "system"}, slices.Index(s.overview.Header, "runs")
-	if slices.ContainsFunc(s.overview.Rows, func(row []string) bool { return !strings.HasPrefix(row[runs], strconv.Itoa(usualRuns)+" ") }) {
+	if s.ownLength || slices.ContainsFunc(s.overview.Rows, func(row []string) bool { return !strings.HasPrefix(row[runs], strconv.Itoa(usualRuns)+" ") }) {
 		shared = append(shared, "runs")
 	}
 	selected := func(row []string) (cells []string) {

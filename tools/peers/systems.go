@@ -42,7 +42,7 @@ var systems = []system{
 // default against default, fsync against fsync, and neither with fsync.
 var pairings = [][2]string{
 	{"ringlog", "kafka"}, {"ringlog", "kafka-fsync"}, {"ringlog-written", "kafka"}, {"ringlog-fresh", "kafka"}, {"ringlog-portable", "kafka"},
-	{"ringlog", "jetstream"}, {"ringlog", "jetstream-fsync"}, {"ringlog-written", "jetstream"},
+	{"ringlog-512m", "kafka"}, {"ringlog", "jetstream"}, {"ringlog", "jetstream-fsync"}, {"ringlog-written", "jetstream"},
 	{"ringlog", "bare"}, {"ringlog", "bare-new"}, {"ringlog-written", "ringlog"}, {"ringlog-portable", "ringlog"},
 	{"ringlog", "baseline"}, {"ringlog-written", "baseline-written"},
 	{"ringlog-tls", "kafka-tls"}, {"ringlog-tls", "baseline-tls"},

@@ -13,8 +13,14 @@ import (
 
 // warm produces and consumes small batches until the throughput stops rising.
 func (e *experiment) warm(ctx context.Context, s system, c *cluster) error {
-	w, err := lab.Load("bulk", "batch_bytes=4096", "partitions=6", "groups=1", "durability=written", "warm_up=0s",
-		fmt.Sprint("duration=", warmStep(s, c)), fmt.Sprint("replicas=", c.nodes))
+	set := fmt.Sprintf("batch_bytes=4096 partitions=6 groups=1 durability=written warm_up=0s duration=%v replicas=%d", warmStep(s, c), c.nodes)
+	if e.volumes != nil {
+		set += " retention_bytes=268435456"
+		if s.isKafka() { // the JVM must also compile what idempotent producers and groups use
+			set += " producers=8 keys=1000000 depth=64"
+		}
+	}
+	w, err := lab.Load("bulk", strings.Fields(set)...)
 	if err != nil || !s.supports(w) || s.fresh() {
 		return err
 	}
@@ -44,7 +50,7 @@ func (e *experiment) warmUntilFlat(s system, c *cluster, step func() (float64, e
 		if err != nil {
 			return fmt.Errorf("warm %s: %w", s.server, err)
 		}
-		rates = append(rates, rate)
+		rates, c.warmed = append(rates, rate), time.Since(start).Round(time.Second)
 		if c.rising = !warmup.Flat(rates); !c.rising && (!s.isKafka() || len(rates) >= jvmStepsMin) {
 			break
 		}
@@ -52,11 +58,15 @@ func (e *experiment) warmUntilFlat(s system, c *cluster, step func() (float64, e
 	return nil
 }
 
-// admits reports whether a warmed system is measured. A peer that is still getting faster would flatter Ringlog.
+// admits reports whether a warmed system is measured. A peer that is still getting faster would flatter Ringlog,
+// except on a volume, which limits it long before.
 func (e *experiment) admits(s system, c *cluster) bool {
+	if e.volumes != nil && s.isKafka() {
+		e.note("%s (nodes: %d) was warmed for %v.", s.server, c.nodes, c.warmed)
+	}
 	switch {
 	case !c.rising:
-	case strings.HasPrefix(s.server, "ringlog"):
+	case strings.HasPrefix(s.server, "ringlog") || e.volumes != nil:
 		e.note("%s (nodes: %d) was not warmed until its throughput was flat.", s.server, c.nodes)
 	default:
 		e.omit("%s is omitted, because its throughput was not flat after %v of warming", s.name, e.warmMax)

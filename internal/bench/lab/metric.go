@@ -82,7 +82,13 @@ var (
 	brokerRSS = metric{"broker RSS MB", neutral, func(r Result) float64 { return r.ofBrokers(float64(r.BrokerTotal().RSSBytes) / 1e6) }}
 	lateness  = metric{"generator lateness p99 ms", neutral, func(r Result) float64 { return millis(r.Lateness).p99 }}
 
-	headlineMetrics = []metric{throughput, p50, p99, endToEnd, lateness, efficiency, deliveryCost, brokerRSS}
+	drainRate     = metric{"backlog drain MB/s", higher, func(r Result) float64 { return measured(r.Drain.MBPerSecond) }}
+	drainTime     = metric{"backlog drain seconds", lower, func(r Result) float64 { return measured(r.Drain.completedSeconds()) }}
+	deviceWrites  = deviceMetric("device writes/s", func(r Result) float64 { return float64(r.Device.WriteOperations) / r.Seconds })
+	amplification = deviceMetric("device bytes written per record byte", func(r Result) float64 { return float64(r.Device.WriteBytes) / float64(r.Produce.Bytes) })
+
+	deviceHeadlineMetrics = []metric{throughput, p50, p99, amplification, deviceWrites, drainRate, drainTime}
+	headlineMetrics       = []metric{throughput, p50, p99, endToEnd, lateness, efficiency, deliveryCost, brokerRSS}
 
 	allMetrics = []metric{
 		throughput,
@@ -92,16 +98,14 @@ var (
 		{"consumed MB/s, all groups", neutral, func(r Result) float64 { return measured(r.Consume.MBPerSecond) }},
 		{"end-to-end p50 ms", lower, func(r Result) float64 { return millis(r.Consume.Latency).p50 }},
 		endToEnd,
-		{"backlog drain MB/s", higher, func(r Result) float64 { return measured(r.Drain.MBPerSecond) }},
-		{"backlog drain seconds", lower, func(r Result) float64 { return measured(r.Drain.completedSeconds()) }},
+		drainRate, drainTime,
 		{"scanned MB/s", neutral, func(r Result) float64 { return measured(r.Scan.MBPerSecond) }},
 		efficiency, deliveryCost, brokerCPU, brokerRSS,
 		{"writes to recycled blocks, %", neutral, func(r Result) float64 { return measured(100 * r.RecycledShare) }},
 		{"broker process write MB/s", neutral, func(r Result) float64 { return r.ofBrokers(r.megabytesPerSecond(r.BrokerTotal().DiskWriteBytes)) }},
 		{"broker process read MB/s", neutral, func(r Result) float64 { return r.ofBrokers(r.megabytesPerSecond(r.BrokerTotal().DiskReadBytes)) }},
 		deviceMetric("device write MB/s", func(r Result) float64 { return r.megabytesPerSecond(r.Device.WriteBytes) }),
-		deviceMetric("device writes/s", func(r Result) float64 { return float64(r.Device.WriteOperations) / r.Seconds }),
-		deviceMetric("device bytes written per record byte", func(r Result) float64 { return float64(r.Device.WriteBytes) / float64(r.Produce.Bytes) }),
+		deviceWrites, amplification,
 		deviceMetric("device writes per record MB", func(r Result) float64 { return 1e6 * float64(r.Device.WriteOperations) / float64(r.Produce.Bytes) }),
 		deviceMetric("device read MB/s", func(r Result) float64 { return measured(r.megabytesPerSecond(r.Device.ReadBytes)) }),
 		deviceMetric("device reads/s", func(r Result) float64 { return measured(float64(r.Device.ReadOperations) / r.Seconds) }),

@@ -135,9 +135,33 @@ func (r *run) execute(ctx context.Context) error {
 		defer watchdog.Start(r.job.Timeout+fetchWait, r.fail, func() (int64, bool) { return r.scan.records(), true })()
 	}
 	r.awaitStart(ctx)
+	measured := false
+	load := func() { measured = r.applyLoad(ctx) }
+	if r.job.AroundLoad == nil {
+		load()
+	} else if err := r.job.AroundLoad(load); err != nil {
+		r.fail(err)
+	}
+	if !measured {
+		return context.Cause(ctx)
+	}
+	if r.job.Groups > 0 {
+		_ = pacer.Sleep(ctx, coolDown) // the cause is returned below
+	}
+	r.summarise()
+	r.result.AcknowledgedRecords = r.job.flow.records() + r.produce.records() // the job's own meter counts the prefill
+	r.checkRetention(ctx)
+	r.result.Notes = slices.Concat(r.job.Caveats, r.result.Notes, r.result.drainNotes())
+	r.findLongestStall(ctx)
+	r.classifyBlocks()
+	return context.Cause(ctx)
+}
+
+// applyLoad runs the warm-up and the measured period. It reports false if the run failed before them.
+func (r *run) applyLoad(ctx context.Context) bool {
 	finish := r.startProducers(ctx)
 	if ctx.Err() != nil {
-		return context.Cause(ctx)
+		return false
 	}
 	r.measure(ctx, "warm-up", r.remainingWarmUp())
 	var observer sync.WaitGroup
@@ -149,16 +173,7 @@ func (r *run) execute(ctx context.Context) error {
 	observer.Wait()
 	r.result.Drain = drain
 	finish()
-	if r.job.Groups > 0 {
-		_ = pacer.Sleep(ctx, coolDown) // the cause is returned below
-	}
-	r.summarise()
-	r.result.AcknowledgedRecords = r.job.flow.records() + r.produce.records() // the job's own meter counts the prefill
-	r.checkRetention(ctx)
-	r.result.Notes = slices.Concat(r.job.Caveats, r.result.Notes, r.result.drainNotes())
-	r.findLongestStall(ctx)
-	r.classifyBlocks()
-	return context.Cause(ctx)
+	return true
 }
 
 func (r *run) observe(ctx context.Context) {

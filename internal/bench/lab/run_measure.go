@@ -56,7 +56,7 @@ func (r *run) sample(seconds float64, generator *process, brokers []*process) Sa
 func (r *run) summarise() {
 	result, seconds := &r.result, r.result.Seconds
 	result.Produce, result.Consume, result.Scan = r.produce.result(seconds), r.consume.result(seconds), r.scan.result(seconds)
-	result.Device = result.Evidence.deviceUse(seconds) // for the notes
+	result.Device = result.Evidence.DeviceUse(seconds) // for the notes
 	result.Lateness = r.job.lateness.result(seconds).Latency
 	if r.job.Producers > 0 && result.Produce.RecordsPerSecond < keepsUpShare*r.job.Rate {
 		result.Notes = append(result.Notes, ErrOverloaded.Error())

@@ -81,8 +81,8 @@ func (r *run) collectEvidence(ctx context.Context) {
 
 func (e Evidence) hasAllBrokers() bool { return len(e.Brokers) > 0 && len(e.Gaps) == 0 }
 
-// deviceUse scales each broker's period to seconds, and counts a shared device once. It is nil unless it is complete.
-func (e Evidence) deviceUse(seconds float64) *DeviceUse {
+// DeviceUse scales each broker's period to seconds, and counts a shared device once. It is nil unless it is complete.
+func (e Evidence) DeviceUse(seconds float64) *DeviceUse {
 	if !e.hasAllBrokers() {
 		return nil
 	}

@@ -50,7 +50,7 @@ type finding struct {
 
 // Conclude sets Device and Verdict from the rest of the result, which may be merged from several generators.
 func (r *Result) Conclude() {
-	r.Device, r.Verdict = r.Evidence.deviceUse(r.Seconds), new(Judge(*r))
+	r.Device, r.Verdict = r.Evidence.DeviceUse(r.Seconds), new(Judge(*r))
 }
 
 // Judge says whether a run carried its load, and what limited it. It is pure.

@@ -96,10 +96,10 @@ func TestDeviceUseCountsEachDeviceOnce(t *testing.T) {
 		return Witness{Use: resources.Use{Host: host, Seconds: 8, Devices: []resources.Device{{Name: "vdb", WriteBytes: 800, WriteOperations: 8}}}}
 	}
 	e := Evidence{Brokers: []Witness{on("a"), on("a"), on("b")}}
-	if got := e.deviceUse(10); got == nil || *got != (DeviceUse{Brokers: 3, Devices: 2, WriteBytes: 2000, WriteOperations: 20}) {
+	if got := e.DeviceUse(10); got == nil || *got != (DeviceUse{Brokers: 3, Devices: 2, WriteBytes: 2000, WriteOperations: 20}) {
 		t.Errorf("got %+v", got)
 	}
-	if e.Gaps = []string{"broker 4"}; e.deviceUse(10) != nil {
+	if e.Gaps = []string{"broker 4"}; e.DeviceUse(10) != nil {
 		t.Error("a partial sum was reported")
 	}
 }

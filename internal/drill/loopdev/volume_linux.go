@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 
 	"golang.org/x/sys/unix"
 )
@@ -26,6 +25,8 @@ type Volume struct {
 	controller controller
 	loop       *os.File
 	cgroup     string
+
+	deviceLimited bool
 }
 
 // Mount makes a volume at path, a directory that it creates.
@@ -77,23 +78,23 @@ func (v *Volume) setUp(path string) error {
 
 // Limit subjects a process to the volume's limits.
 func (v *Volume) Limit(pid int) error {
-	if err := v.setLimits(v.spec); err != nil {
+	if err := v.setLimits(v.cgroup, v.spec); err != nil {
 		return err
 	}
-	return os.WriteFile(filepath.Join(v.cgroup, "cgroup.procs"), []byte(strconv.Itoa(pid)), 0)
+	return writeNumber(filepath.Join(v.cgroup, "cgroup.procs"), int64(pid))
 }
 
 // Unlimit lifts the limits. A process cannot exit while its requests wait for them.
-func (v *Volume) Unlimit() error { return v.setLimits(Spec{}) }
+func (v *Volume) Unlimit() error { return v.setLimits(v.cgroup, Spec{}) }
 
-func (v *Volume) setLimits(spec Spec) error {
+func (v *Volume) setLimits(cgroup string, spec Spec) error {
 	var stat unix.Stat_t
 	if err := unix.Fstat(int(v.loop.Fd()), &stat); err != nil {
 		return err
 	}
 	device := fmt.Sprintf("%d:%d", unix.Major(uint64(stat.Rdev)), unix.Minor(uint64(stat.Rdev)))
 	for file, rule := range v.controller.rules(device, spec) {
-		if err := os.WriteFile(filepath.Join(v.cgroup, file), []byte(rule), 0); err != nil {
+		if err := os.WriteFile(filepath.Join(cgroup, file), []byte(rule), 0); err != nil {
 			return fmt.Errorf("set the limits of %s: %w", v.loop.Name(), err)
 		}
 	}
@@ -101,9 +102,10 @@ func (v *Volume) setLimits(spec Spec) error {
 }
 
 // Close removes the volume. The processes given to Limit must have exited.
-func (v *Volume) Close() (err error) {
+func (v *Volume) Close() error {
+	err := v.UnlimitDevice()
 	if v.cgroup != "" {
-		err = os.Remove(v.cgroup)
+		err = errors.Join(err, os.Remove(v.cgroup))
 	}
 	if v.Path != "" { // detached, because io_uring releases files some time after its process
 		err = errors.Join(err, os.NewSyscallError("umount", unix.Unmount(v.Path, unix.MNT_DETACH)))

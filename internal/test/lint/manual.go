@@ -13,12 +13,12 @@ const maxManualWords = 39785
 // outsideManual has the generated references and the contributor pages in docs.
 var outsideManual = []string{"cli.md", "configuration.md", "logs.md", "metrics.md", "kafka.md", "architecture.md", "dependencies.md"}
 
-// inManual reports whether a file is a page for users and operators.
+// inManual reports whether a file is a page for users and operators. BENCHMARKS.md is generated, and does not count.
 func inManual(name string) bool {
 	if dir, base := path.Split(name); dir == "docs/" {
 		return path.Ext(base) == ".md" && !slices.Contains(outsideManual, base)
 	}
-	return name == "README.md" || name == "BENCHMARKS.md"
+	return name == "README.md"
 }
 
 // checkManualLength limits the words of all pages of the manual together.
