@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -155,7 +156,7 @@ func (m *merging) putAside(j *job) error {
 			err = writeSpill(j, m.boot.store, g.id, whole)
 		}
 		if err != nil {
-			return fmt.Errorf("engine: spill the journal entries of log %s: %w", g.id, err)
+			return fmt.Errorf("engine: spill the journal entries of log %s, which were not replayed (%v): %w", g.id, cmp.Or(g.failed, g.problem), err)
 		}
 	}
 	return nil

@@ -8,6 +8,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"ringlog/engine/disk"
+
 	"ringlog/internal/base/fsinfo"
 )
 
@@ -102,8 +104,12 @@ func Preallocate(descriptor int, offset, length int64) error {
 	return unix.Ftruncate(descriptor, offset+length)
 }
 
-// ZeroRange zeroes the range, by writing zeros where there is no call for it.
+// ZeroRange zeroes the range, by writing zeros where there is no call for it. It avoids the call on a nearly full disk:
+// XFS frees the blocks and allocates them again, and either step can fail there.
 func ZeroRange(descriptor int, offset, length int64) error {
+	if isNearlyFull(descriptor) && zeroInPlace(descriptor, offset, offset+length) {
+		return nil
+	}
 	_, err := Retry(func() (int, error) {
 		return 0, unix.Fallocate(descriptor, unix.FALLOC_FL_ZERO_RANGE, offset, length)
 	})
@@ -111,6 +117,30 @@ func ZeroRange(descriptor int, offset, length int64) error {
 		return err
 	}
 	return writeZeros(descriptor, offset, length)
+}
+
+func isNearlyFull(descriptor int) bool {
+	const freeBytesMin = 64 << 20
+	var status unix.Statfs_t
+	return unix.Fstatfs(descriptor, &status) == nil && status.Bavail*uint64(status.Bsize) < freeBytesMin
+}
+
+// zeroInPlace overwrites the extents of [from, to) that have data, and reports whether the range then reads as zeros.
+func zeroInPlace(descriptor int, from, to int64) bool {
+	for from < to && !IsZero(descriptor, from, to-from) {
+		data, err := unix.Seek(descriptor, from, unix.SEEK_DATA)
+		if err != nil {
+			return false
+		}
+		hole, err := unix.Seek(descriptor, data, unix.SEEK_HOLE)
+		const mask = disk.BlockBytes - 1 // the file system's blocks may be smaller
+		start, end := max(from, data&^mask), min(to, (hole+mask)&^mask)
+		if err != nil || end <= start || writeZeros(descriptor, start, end-start) != nil {
+			return false
+		}
+		from = end
+	}
+	return true
 }
 
 // IsZero says whether the range lies within the file and has no byte that was ever written, as far as the file
