@@ -51,8 +51,8 @@ func sharingDisks(rows []row) []row {
 }
 
 // volumeBytes returns the size of a volume that holds any run of the rows.
-func volumeBytes(rows []row) int64 {
-	most := 2e9 // for warming
+func (o *options) volumeBytes(rows []row) int64 {
+	most := pick(o.profile, 0, 2e9, 2e9) // for warming
 	for _, r := range rows {
 		w := r.workload
 		rate := min(cmp.Or(w.Rate*float64(w.RecordBytes), volumeBytesPerSecond), volumeBytesPerSecond)
@@ -72,7 +72,7 @@ func (e *experiment) mountVolumes(rows []row) error {
 	}
 	const serverMemory = 2e9 // for each node
 	spec, nodes := rows[0].volume, rows[0].workload.Replicas
-	spec.Bytes = volumeBytes(rows)
+	spec.Bytes = e.volumeBytes(rows)
 	if needed, available := int64(nodes)*(spec.Bytes+serverMemory), memoryFigure("MemAvailable:"); 0 < available && available < needed {
 		return fmt.Errorf("the volumes and servers need %d MB of memory, and %d MB are available: shorten the runs with -runs", needed/1e6, available/1e6)
 	}

@@ -33,7 +33,7 @@ func TestRunsSetTheLengthAndTheVolumeSize(t *testing.T) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 	}
-	if size := volumeBytes(ext4); len(ext4) != len(rows)/2 || size < 11e9 || size > 13e9 {
+	if size := o.volumeBytes(ext4); len(ext4) != len(rows)/2 || size < 11e9 || size > 13e9 {
 		t.Errorf("%d rows share a volume of %d bytes for runs of 10 GB", len(ext4), size)
 	}
 }

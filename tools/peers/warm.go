@@ -25,7 +25,11 @@ func (e *experiment) warm(ctx context.Context, s system, c *cluster) error {
 		return err
 	}
 	return e.warmUntilFlat(s, c, func() (float64, error) {
-		result, err := lab.Run(ctx, w, c.target, func(string) {})
+		step := w
+		if e.pacesWarming(s, c) {
+			step.Rate = jvmPacedRate / float64(c.nodes)
+		}
+		result, err := lab.Run(ctx, step, c.target, func(string) {})
 		log.Printf("  warming %s: %v", s.server, result.Produce)
 		return result.Produce.RecordsPerSecond, err
 	})
@@ -39,6 +43,16 @@ func warmStep(s system, c *cluster) time.Duration {
 	return time.Second
 }
 
+// Under the full load of stock clients a JVM's compiler gets little CPU, so warming begins at a low rate.
+const (
+	jvmPacedTime = 35 * time.Second
+	jvmPacedRate = 1500 // records per second
+)
+
+func (e *experiment) pacesWarming(s system, c *cluster) bool {
+	return e.volumes != nil && s.isKafka() && c.warmed < jvmPacedTime
+}
+
 // jvmStepsMin keeps an early plateau from ending the warm-up of a JVM.
 const jvmStepsMin = 10
 
@@ -46,20 +60,21 @@ const jvmStepsMin = 10
 func (e *experiment) warmUntilFlat(s system, c *cluster, step func() (float64, error)) error {
 	var rates []float64
 	for start := time.Now(); time.Since(start) < e.warmMax; {
+		paced := e.pacesWarming(s, c)
 		rate, err := step()
 		if err != nil {
 			return fmt.Errorf("warm %s: %w", s.server, err)
 		}
 		rates, c.warmed = append(rates, rate), time.Since(start).Round(time.Second)
-		if c.rising = !warmup.Flat(rates); !c.rising && (!s.isKafka() || len(rates) >= jvmStepsMin) {
+		if c.rising = paced || !warmup.Flat(rates); !c.rising && (!s.isKafka() || len(rates) >= jvmStepsMin) {
 			break
 		}
 	}
 	return nil
 }
 
-// admits reports whether a warmed system is measured. A peer that is still getting faster would flatter Ringlog,
-// except on a volume, which limits it long before.
+// admits reports whether a warmed system is measured. A peer that is still getting faster would flatter Ringlog.
+// On a volume it gets a note instead, because the table shows whether it reached the limit.
 func (e *experiment) admits(s system, c *cluster) bool {
 	if e.volumes != nil && s.isKafka() {
 		e.note("%s (nodes: %d) was warmed for %v.", s.server, c.nodes, c.warmed)

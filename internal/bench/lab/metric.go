@@ -87,7 +87,7 @@ var (
 	deviceWrites  = deviceMetric("device writes/s", func(r Result) float64 { return float64(r.Device.WriteOperations) / r.Seconds })
 	amplification = deviceMetric("device bytes written per record byte", func(r Result) float64 { return float64(r.Device.WriteBytes) / float64(r.Produce.Bytes) })
 
-	deviceHeadlineMetrics = []metric{throughput, p50, p99, amplification, deviceWrites, drainRate, drainTime}
+	deviceHeadlineMetrics = []metric{throughput, p50, p99, amplification, deviceWrites, brokerCPU, drainRate, drainTime}
 	headlineMetrics       = []metric{throughput, p50, p99, endToEnd, lateness, efficiency, deliveryCost, brokerRSS}
 
 	allMetrics = []metric{
