@@ -93,8 +93,17 @@ func (c *commit) want(l *Log) {
 func (l *Log) flushInTime() {
 	if l.config.relaxed() && l.config.FlushMillis > 0 && l.lazy.timer.index == 0 {
 		l.lazy.log = l
-		l.shard.timers.set(&l.lazy.timer, l.lazy.since+time.Duration(l.config.FlushMillis)*time.Millisecond, &l.lazy)
+		l.shard.timers.set(&l.lazy.timer, l.lazy.since+time.Duration(l.flushMillis())*time.Millisecond, &l.lazy)
 	}
+}
+
+// flushMillis is flush.ms, less the time for which staging may have delayed a write.
+func (l *Log) flushMillis() int64 {
+	if l.staged.written == 0 {
+		return l.config.FlushMillis
+	}
+	millis, _ := writepolicy.FlushMillis(l.config.FlushMillis)
+	return millis
 }
 
 // flushesItself says whether the log's written bytes are flushed for its own sake:
@@ -123,6 +132,7 @@ func (c *commit) drainDeviceCache() {
 	if c.unflushed < min(max(relaxedFlushBytes, int64(len(c.logs))*bytesPerLog), intervalMax) {
 		return
 	}
+	c.unflushed = 0
 	for range plan.FilesFlushMax {
 		var largest *Log
 		bytes := int64(plan.PieceBytes)
@@ -134,15 +144,17 @@ func (c *commit) drainDeviceCache() {
 		if largest == nil {
 			return
 		}
-		largest.lazy.wanted, c.unflushed = true, 0
+		largest.lazy.wanted = true
 	}
 }
 
 func (l *Log) unflushedBytes() int64 { return l.completed.total - l.flushed.total }
 
-// prefersJournal reports whether a direct log's writes have become small. It needs an fsync to return to the journal.
+// prefersJournal reports whether a direct log's writes have become small or rare. It needs an fsync to return to the journal.
 func (l *Log) prefersJournal() bool {
-	return l.way == direct && writepolicy.Trickles(l.unflushedBytes(), int64(l.active.writesDone-l.active.writesFlushed))
+	s, bytes := l.shard, l.unflushedBytes()
+	quiet := s.since(l.lazy.since) >= plan.TrimAge && (bytes < plan.PieceBytes || s.since(l.active.appendedAt) >= plan.TrimAge)
+	return l.way == direct && (quiet || writepolicy.Trickles(bytes, int64(l.active.writesDone-l.active.writesFlushed)))
 }
 
 // wantsFlush says whether a log's completed batches should be durable now.
@@ -160,7 +172,7 @@ func (l *Log) wantsFlush() bool {
 		Records:       l.completed.offset - l.flushed.offset,
 		FlushMessages: l.config.FlushMessages,
 		AgeMillis:     l.shard.since(l.lazy.since).Milliseconds(),
-		FlushMillis:   l.config.FlushMillis,
+		FlushMillis:   l.flushMillis(),
 		Wanted:        l.lazy.wanted || l.prefersJournal(),
 	}.Due()
 }

@@ -177,7 +177,7 @@ func (l *Log) route() {
 	}
 	if l.way == direct {
 		grouped := l.writesInGroups()
-		l.directAll = l.directAll || !l.config.relaxed() && l.unsubmitted() >= overlapBytes
+		l.directAll = l.directAll || !grouped && !l.config.relaxed() && l.unsubmitted() >= overlapBytes
 		if grouped && !l.directAll {
 			l.shard.groups.add(l)
 		} else {

@@ -24,8 +24,11 @@ func (l *Log) roll() {
 	l.segments = append(l.segments, f)
 	l.active = f
 	l.next = mark{segment: f, offset: l.next.offset, total: l.next.total, batches: l.next.batches}
-	l.lazy.wanted = true // a relaxed log is flushed at each roll, so that segments get sealed
-	l.wantWrites()       // the old one's last block
+	l.lazy.wanted = true                       // a relaxed log is flushed at each roll, so that segments get sealed
+	if l.way == direct && l.config.relaxed() { // the segment's end may not be written yet
+		l.settleTo = l.next.offset
+	}
+	l.wantWrites() // the old one's last block
 	l.nameSegments()
 	l.shard.counters.rolls.Add(1)
 }

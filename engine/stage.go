@@ -6,6 +6,7 @@ import (
 	"ringlog/engine/journal"
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
+	"ringlog/internal/writepolicy"
 )
 
 // stage lets relaxed logs acknowledge without waiting for the device. New batches are copied, as journal frames,
@@ -60,7 +61,8 @@ func (g *stage) take(logs []*Log) {
 	wanted := false
 	for _, l := range logs {
 		known := !l.writes.unrecorded || l.entries.count > 0 // otherwise replay would take a missing directory for a deleted log
-		if l.config.relaxed() && known && l.usable() == nil && l.staged.seen.total < l.next.total {
+		late := l.writesInGroups() && l.flushIsNear()        // its group would delay the fsync of an acknowledged batch
+		if l.config.relaxed() && known && !late && l.usable() == nil && l.staged.seen.total < l.next.total {
 			wanted = true
 			g.file.demand.add(l, l.next.total-l.staged.seen.total)
 		} else {
@@ -190,8 +192,13 @@ func (l *Log) mayDelay() bool {
 	if x.entries.count == 0 || x.written < l.next.offset || !l.config.relaxed() || l.shard.closing {
 		return false
 	}
-	flushDue := l.config.FlushMillis > 0 || l.next.offset-l.durable >= l.config.FlushMessages || l.settleTo > l.flushed.offset
-	return !flushDue && l.back.allowed == backNone
+	return !l.flushIsNear() && l.settleTo <= l.flushed.offset && l.back.allowed == backNone
+}
+
+// flushIsNear reports whether flush.ms or flush.messages leaves no time to delay an acknowledged batch.
+func (l *Log) flushIsNear() bool {
+	_, delayable := writepolicy.FlushMillis(l.config.FlushMillis)
+	return !delayable || l.next.offset-l.durable >= l.config.FlushMessages
 }
 
 // delaysWrites says whether the log gathers more batches before it writes. Each write costs the shard more than a

@@ -449,6 +449,7 @@ func (l *Log) starve() error {
 	}
 	if !l.starving {
 		l.starving = true
+		l.shard.stage.expire(l.shard)
 		l.shard.starved = append(l.shard.starved, l)
 	}
 	return nil

@@ -3,6 +3,7 @@ package engine
 import (
 	"fmt"
 	"io"
+	"slices"
 
 	"ringlog/buffer"
 	"ringlog/engine/disk"
@@ -77,14 +78,14 @@ func (l *Log) wantWrites() {
 // writeLogs submits what the queued logs may write.
 func (s *shard) writeLogs() {
 	s.stage.take(s.writable)
-	for i, l := range s.writable {
-		s.writable[i] = nil
+	count := len(s.writable) // route may add logs, for the next call
+	for _, l := range s.writable {
 		l.writes.queued = false
 		if !l.delaysWrites() {
 			l.route()
 		}
 	}
-	s.writable = s.writable[:0]
+	s.writable = slices.Delete(s.writable, 0, count)
 }
 
 // mayWrite says what of a log may be written to its segments now: full blocks

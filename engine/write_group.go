@@ -134,6 +134,8 @@ func (g *groupWriter) start(s *shard) {
 	g.logs, g.bytes, g.starting = g.logs[:0], 0, false
 	s.counters.writeGroups.Add(1)
 	s.buildFrames()
+	s.startJournalFlush()
+	s.startFlush()
 }
 
 // operations returns the cost of a write to the log's segment.

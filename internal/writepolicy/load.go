@@ -156,9 +156,11 @@ func (l *Load) StartAt(g Group) time.Duration {
 	const largeBytes = 10 * OperationBytes // of each log
 	latest := g.Since + BlockedMax
 	switch {
+	case !l.Saturated():
+		return 0
 	case g.Blocked:
 		return latest
-	case !l.Saturated() || g.Bytes >= int64(g.Logs)*largeBytes:
+	case g.Bytes >= int64(g.Logs)*largeBytes:
 		return 0
 	}
 	hold := min(l.wait, holdMax)

@@ -51,6 +51,15 @@ func Trickles(bytes, writes int64) bool {
 // stageDelayMax is how long a busy shard gathers staged batches at most.
 const stageDelayMax = 250 * time.Millisecond
 
+// FlushMillis returns how long after its write a batch must be fsynced to keep flush.ms, where 0 is never, and whether
+// that leaves time to delay the write.
+func FlushMillis(setting int64) (millis int64, delayable bool) {
+	if setting < 1000 {
+		return setting, setting == 0
+	}
+	return setting - (stageDelayMax + holdMax).Milliseconds(), true
+}
+
 // StageFileBytes returns the size of the staging file's ring. Most loads use only plan.StageBytes of it.
 func StageFileBytes(journalBytes int64) int64 { return plan.RoundDown(min(journalBytes/2, 16<<20)) }
 
