@@ -63,7 +63,7 @@ func (w *writer) writeDirectly(t *turn, size int) bool {
 		if heavy {
 			_ = c.raw.Control(w.direct) // fails only when the connection is closed
 		} else if c.tls != nil {
-			w.sentBytes, _ = c.tls.TryWrite(t.reply.Parts, size) // the next write repeats any error
+			w.sentBytes, _ = c.tls.writeOnLoop(t.reply.Parts) // the next write repeats any error
 			c.listener.options.Metrics.countSent(w.sentBytes, 0)
 		} else if shared, ok := c.light.descriptor.(sharedDescriptor); ok {
 			w.sendFirst(shared.Fd())

@@ -22,7 +22,7 @@ func (w *writer) sender() Sender {
 // writev writes parts of the given total size to a loop's socket.
 func (l *Light) writev(parts [][]byte, bytes int) (sent, spliced int, err error) {
 	if t := l.connection.tls; t != nil {
-		sent, err = t.TryWrite(parts, lightEncryptBytesMax)
+		sent, err = t.writeOnLoop(parts)
 		return sent, 0, err
 	}
 	if shared, ok := l.descriptor.(sharedDescriptor); ok && bytes >= senderBytesMin {

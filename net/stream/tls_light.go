@@ -13,9 +13,18 @@ import (
 const (
 	// ciphertextBytes is the size of a loop's read. With the end of an earlier record, its plaintext fits one block.
 	ciphertextBytes = readAheadBytesMax - smallFrameBytesMax
-	// lightEncryptBytesMax bounds what a loop encrypts for one write. More makes the connection heavy.
-	lightEncryptBytesMax = 256 << 10
+	// A loop encrypts encryptBytes for one write, and catchUpBytes more for a consumer that has fallen behind. Smaller
+	// writes restore that reserve. Beyond it the connection becomes heavy, so bulk encryption gets its own goroutine.
+	encryptBytes = 128 << 10
+	catchUpBytes = 4 << 20
 )
+
+// writeOnLoop is Descriptor.Writev with TLS.
+func (t *tlsConn) writeOnLoop(parts [][]byte) (sent int, err error) {
+	sent, err = t.TryWrite(parts, encryptBytes+catchUpBytes-t.excess)
+	t.excess = max(t.excess+sent-encryptBytes, 0)
+	return sent, err
+}
 
 // source is the read side of a Descriptor.
 type source interface {

@@ -14,7 +14,7 @@ import (
 	"ringlog/internal/security/tlsconn"
 )
 
-func TestPushDoesNotOvertakeEncryptedReply(t *testing.T) {
+func detachedTLS(t *testing.T, write func([]byte) (int, error)) *connection {
 	certificate, err := devcert.Issue(filepath.Join(t.TempDir(), "pem"), "test", time.Now().Add(time.Hour), nil)
 	if err != nil {
 		t.Fatal(err)
@@ -27,7 +27,29 @@ func TestPushDoesNotOvertakeEncryptedReply(t *testing.T) {
 	if err := errors.Join(c.tls.Handshake(), <-done); err != nil {
 		t.Fatal(err)
 	}
-	c.tls.Detach(func([]byte) (int, error) { return -1, syscall.EAGAIN })
+	c.tls.Detach(write)
+	return c
+}
+
+func TestLoopEncryptsABurstButNoBulk(t *testing.T) {
+	c, data := detachedTLS(t, func(p []byte) (int, error) { return len(p), nil }), make([]byte, 3<<20)
+	takes := func(bytes int) bool {
+		n, err := c.tls.writeOnLoop([][]byte{data[:bytes]})
+		return n == bytes && err == nil
+	}
+	if !takes(len(data)) {
+		t.Fatal("the first burst was cut short")
+	}
+	for range 30 {
+		takes(10_000)
+	}
+	if second, third := takes(len(data)), takes(len(data)); !second || third {
+		t.Errorf("a burst after small replies was written: %v; one right after it: %v", second, third)
+	}
+}
+
+func TestPushDoesNotOvertakeEncryptedReply(t *testing.T) {
+	c := detachedTLS(t, func([]byte) (int, error) { return -1, syscall.EAGAIN })
 	if n, err := c.tls.TryWrite([][]byte{[]byte("reply")}, 5); n != 0 || err != nil {
 		t.Fatalf("a full socket took %d bytes: %v", n, err)
 	}
