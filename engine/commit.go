@@ -69,7 +69,7 @@ func (f *segmentFile) unflushed() bool { return f.writesDone > f.writesFlushed }
 // logLazy is what a relaxed log needs to be flushed in time.
 type logLazy struct {
 	log    *Log
-	since  time.Duration // when the oldest unflushed batch completed
+	since  time.Duration // when the oldest unflushed batch was staged or completed
 	wanted bool          // flush it whatever flush.messages says
 	listed bool          // in commit.logs
 	timer  timer
@@ -82,9 +82,8 @@ func (c *commit) want(l *Log) {
 	if l.lazy.listed || l.completed.offset <= l.flushed.offset || !l.flushesItself() {
 		return
 	}
-	s := l.shard
 	l.lazy.listed = true
-	l.lazy.since = s.now
+	l.lazy.since = l.stagedSince()
 	c.logs = append(c.logs, l)
 	l.flushInTime()
 }
@@ -93,17 +92,8 @@ func (c *commit) want(l *Log) {
 func (l *Log) flushInTime() {
 	if l.config.relaxed() && l.config.FlushMillis > 0 && l.lazy.timer.index == 0 {
 		l.lazy.log = l
-		l.shard.timers.set(&l.lazy.timer, l.lazy.since+time.Duration(l.flushMillis())*time.Millisecond, &l.lazy)
+		l.shard.timers.set(&l.lazy.timer, l.lazy.since+time.Duration(l.config.FlushMillis)*time.Millisecond, &l.lazy)
 	}
-}
-
-// flushMillis is flush.ms, less the time for which staging may have delayed a write.
-func (l *Log) flushMillis() int64 {
-	if l.staged.written == 0 {
-		return l.config.FlushMillis
-	}
-	millis, _ := writepolicy.FlushMillis(l.config.FlushMillis)
-	return millis
 }
 
 // flushesItself says whether the log's written bytes are flushed for its own sake:
@@ -152,9 +142,8 @@ func (l *Log) unflushedBytes() int64 { return l.completed.total - l.flushed.tota
 
 // prefersJournal reports whether a direct log's writes have become small or rare. It needs an fsync to return to the journal.
 func (l *Log) prefersJournal() bool {
-	s, bytes := l.shard, l.unflushedBytes()
-	quiet := s.since(l.lazy.since) >= plan.TrimAge && (bytes < plan.PieceBytes || s.since(l.active.appendedAt) >= plan.TrimAge)
-	return l.way == direct && (quiet || writepolicy.Trickles(bytes, int64(l.active.writesDone-l.active.writesFlushed)))
+	writes := int64(l.active.writesDone - l.active.writesFlushed)
+	return l.way == direct && writepolicy.Trickles(l.unflushedBytes(), writes, l.shard.since(l.lazy.since))
 }
 
 // wantsFlush says whether a log's completed batches should be durable now.
@@ -172,7 +161,7 @@ func (l *Log) wantsFlush() bool {
 		Records:       l.completed.offset - l.flushed.offset,
 		FlushMessages: l.config.FlushMessages,
 		AgeMillis:     l.shard.since(l.lazy.since).Milliseconds(),
-		FlushMillis:   l.flushMillis(),
+		FlushMillis:   l.config.FlushMillis,
 		Wanted:        l.lazy.wanted || l.prefersJournal(),
 	}.Due()
 }
@@ -237,8 +226,8 @@ func (r *round) capture(l *Log) {
 		return
 	}
 	r.captured = append(r.captured, capture{log: l, to: l.completed})
-	l.lazy.wanted = false
-	l.lazy.since = l.shard.now
+	l.lazy.wanted = l.lazy.wanted && l.completed.offset < l.active.BaseOffset // a roll needs the whole segment
+	l.lazy.since = l.stagedSince()
 }
 
 // add pins f for the time of the round.

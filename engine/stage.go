@@ -2,6 +2,7 @@ package engine
 
 import (
 	"runtime/debug"
+	"time"
 
 	"ringlog/engine/journal"
 	"ringlog/engine/plan"
@@ -31,6 +32,7 @@ type stage struct {
 }
 
 type stagedFrame struct {
+	at      time.Duration
 	end     int64 // position in the ring
 	entries int   // that the device does not have yet
 }
@@ -141,7 +143,7 @@ func (g *stage) nextSequence() uint64 { return g.freed + uint64(g.frames.count) 
 // commit counts the batches of a complete frame as written.
 func (g *stage) commit(end int64) {
 	sequence := g.nextSequence()
-	g.frames.push(stagedFrame{end: end, entries: len(g.added)})
+	g.frames.push(stagedFrame{end: end, at: g.shard.now, entries: len(g.added)})
 	g.ring.Head = end
 	for _, run := range g.added {
 		l := run.log
@@ -171,6 +173,16 @@ func (l *Log) withStaged(written int64) int64 {
 	return max(written, x.written)
 }
 
+func (g *stage) frame(sequence uint64) *stagedFrame { return g.frames.at(int(sequence - g.freed - 1)) }
+
+// stagedSince returns when the log's oldest staged batch was acknowledged, or the current time if there is none.
+func (l *Log) stagedSince() time.Duration {
+	if l.staged.entries.count == 0 {
+		return l.shard.now
+	}
+	return l.shard.stage.frame(l.staged.entries.front().sequence).at
+}
+
 // unstage frees the log's entries that end at or below offset.
 func (l *Log) unstage(offset int64) {
 	g, entries := &l.shard.stage, &l.staged.entries
@@ -178,7 +190,7 @@ func (l *Log) unstage(offset int64) {
 		offset = l.next.offset
 	}
 	for entries.count > 0 && entries.front().end <= offset {
-		g.frames.at(int(entries.pop().sequence-g.freed-1)).entries--
+		g.frame(entries.pop().sequence).entries--
 	}
 	for g.frames.count > 0 && g.frames.front().entries == 0 {
 		g.ring.Tail = g.frames.pop().end
@@ -197,8 +209,7 @@ func (l *Log) mayDelay() bool {
 
 // flushIsNear reports whether flush.ms or flush.messages leaves no time to delay an acknowledged batch.
 func (l *Log) flushIsNear() bool {
-	_, delayable := writepolicy.FlushMillis(l.config.FlushMillis)
-	return !delayable || l.next.offset-l.durable >= l.config.FlushMessages
+	return !writepolicy.Delayable(l.config.FlushMillis) || l.next.offset-l.durable >= l.config.FlushMessages
 }
 
 // delaysWrites says whether the log gathers more batches before it writes. Each write costs the shard more than a
@@ -231,7 +242,7 @@ func (g *stage) release(position int64) {
 	for _, l := range g.delayed {
 		x := &l.staged
 		for i := x.entries.count - 1; i >= 0; i-- {
-			if e := x.entries.at(i); g.frames.at(int(e.sequence-g.freed-1)).end <= position {
+			if e := x.entries.at(i); g.frame(e.sequence).end <= position {
 				x.due = max(x.due, e.end)
 				break
 			}

@@ -271,12 +271,12 @@ func (l *Log) wrote(w *write) {
 		l.tail.settle(l)
 		return
 	}
+	s.commit.want(l) // before advance forgets when the batches were staged
 	l.advance()
 	if l.config.relaxed() || s.journal.enabled() {
 		l.tail.cleaned(l)
 	}
 	l.leaveDirect()
-	s.commit.want(l)
 	l.wantWrites()
 }
 

@@ -42,22 +42,19 @@ func (p Pending) Direct() bool {
 // Fits reports whether the journal takes an entry of this size.
 func Fits(bytes, frameBytes int64) bool { return bytes < frameBytes/2 }
 
-// Trickles reports whether a relaxed log's direct writes have become so small that it should return to the journal.
-func Trickles(bytes, writes int64) bool {
-	const sample = 256
-	return writes >= sample && bytes/writes < OperationBytes/8
+// Trickles reports whether a relaxed log's direct writes since its last fsync are so small or so old that it should
+// return to the journal.
+func Trickles(bytes, writes int64, age time.Duration) bool {
+	const sample, ageMax = 256, 30 * time.Second
+	return age >= ageMax || writes >= sample && bytes/writes < OperationBytes/8
 }
 
 // stageDelayMax is how long a busy shard gathers staged batches at most.
 const stageDelayMax = 250 * time.Millisecond
 
-// FlushMillis returns how long after its write a batch must be fsynced to keep flush.ms, where 0 is never, and whether
-// that leaves time to delay the write.
-func FlushMillis(setting int64) (millis int64, delayable bool) {
-	if setting < 1000 {
-		return setting, setting == 0
-	}
-	return setting - (stageDelayMax + holdMax).Milliseconds(), true
+// Delayable reports whether a flush.ms, where 0 is never, leaves time to delay a write. A batch can meet two staging delays.
+func Delayable(flushMillis int64) bool {
+	return flushMillis == 0 || flushMillis >= (2*stageDelayMax+BlockedMax).Milliseconds()
 }
 
 // StageFileBytes returns the size of the staging file's ring. Most loads use only plan.StageBytes of it.
