@@ -30,6 +30,7 @@ var functions = map[string]func([]float64) float64{
 	"roundup":    func(x []float64) float64 { return ceil(x[0]/x[1]) * x[1] },
 	"pow2":       func(x []float64) float64 { return math.Exp2(ceil(math.Log2(x[0]))) },
 	"writeback":  writeBackBytes,
+	"saturated":  saturatedRate,
 	"amplify":    diskBytesPerByte,
 	"operations": operationsPerByte,
 	"when": func(x []float64) float64 {

@@ -93,10 +93,10 @@ var model = []definition{
 	{fleet, "serial_use", "Serial stage's use of one core at peak", Fraction, "ingress * cpu_serial / 1e9 / brokers"},
 	{fleet, "max_rate", "Records at saturation", PerSecond, "peak_rate / max(link_use, disk_use, iops_use, cpu_use, serial_use)"},
 
-	// In overload the batches are full. Half of what is in flight is being committed, and the other half is pending.
-	{writes, "overload_flight", "Overload: in flight per partition", Bytes, "when(in_flight_bytes, in_flight_bytes / max(1, partitions), producers * 5 * batch_limit)"},
-	{writes, "overload_commit", "Overload: pending per partition and commit", Bytes, "when(overload_flight, max(full_records * log_record, overload_flight / 2), 0)"},
-	{writes, "overload_ingest", "Overload: ingest that the disks allow", ByteRate, "when(overload_commit, brokers * disks / replicas / max(amplify(overload_commit) / disk_throughput, when(disk_iops, operations(overload_commit, back_bytes) / disk_iops, 0)), 0)"},
+	// In overload the batches are full. The engine writes all that is in flight as one group.
+	{writes, "overload_flight", "Overload: in flight per partition", Bytes, "when(in_flight_bytes, in_flight_bytes / max(1, partitions), producers * 5 * min(batch_limit, max(batch_limit, 1024 * 1024) * brokers / max(1, partitions)))"},
+	{writes, "overload_commit", "Overload: pending per partition and commit", Bytes, "when(overload_flight, max(full_records * log_record, overload_flight), 0)"},
+	{writes, "overload_ingest", "Overload: ingest that the disks allow", ByteRate, "when(overload_commit, brokers * disks / replicas * saturated(overload_commit, journal / max(1, broker_logs), disk_throughput, disk_iops), 0)"},
 
 	{storage, "broker_stored", "Stored per broker", Bytes, "stored / brokers"},
 	{storage, "broker_capacity", "Disk capacity needed per broker", Bytes, "broker_stored / disk_fill"},

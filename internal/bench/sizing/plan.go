@@ -168,6 +168,7 @@ func warnings(v map[string]float64) []string {
 		{v["brokers"] < v["minimum"], "--nodes is below the minimum for this workload."},
 		{v["batch"] > 0 && !goesDirect(v["commit_bytes"]), fmt.Sprintf("Batches of %s go through the journal, so the plan counts %s disk bytes per byte. Batches of %s or more are written once.",
 			Bytes.Format(math.Round(v["batch"])), Number.Format(v["amplification"]), directSize)},
+		{v["overload_ingest"] > 0, fmt.Sprintf("Saturated, the disks store %s, at a higher latency.", ByteRate.Format(v["overload_ingest"]))},
 		{v["overload_ingest"] > 0 && v["overload_ingest"] < v["produce_in"], "Once producers have a backlog, the disks carry less than the peak rate, so they may not catch up."},
 		{v["disk_size"] == 0, "Disk capacity is not a limit in this plan: give --disk-size."},
 		{v["busy_cores"] == 0, "CPU is not a limit in this plan: give --measured."},

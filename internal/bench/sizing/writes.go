@@ -9,10 +9,11 @@ import (
 	"math"
 
 	engineplan "ringlog/engine/plan"
+	"ringlog/internal/writepolicy"
 )
 
-// directExtraWrites are the small writes of a direct commit: the block that the previous commit began, the partial
-// last block, and the file system's metadata. Together they add directExtraBytes to the records.
+// directExtraWrites are the small writes of a direct commit: the block that the previous commit began,
+// and the file system's metadata. Together they add directExtraBytes to the records.
 const (
 	directExtraWrites = 3
 	directExtraBytes  = 2 * engineplan.BlockBytes
@@ -44,6 +45,26 @@ func operationsPerByte(x []float64) float64 {
 		return (math.Ceil(pending/engineplan.PieceBytes) + directExtraWrites) / pending
 	}
 	return 1.0/engineplan.PieceBytes + 1/back
+}
+
+// saturatedRate is saturated(pending, journal bytes per log, disk throughput, disk operations): the log bytes a second
+// that a saturated disk stores. It runs the engine's policy for durable logs on new ext4 blocks, the dearest case.
+func saturatedRate(x []float64) float64 {
+	const logs, bytesMax = 100, 1 << 40
+	pending, journal, throughput, operations := min(x[0], bytesMax), min(x[1], bytesMax), x[2], x[3]
+	if pending < 1 {
+		return 0
+	}
+	members := make([]writepolicy.Member, logs)
+	for i := range members {
+		members[i] = writepolicy.Member{Bytes: int64(pending), Operations: writepolicy.Target{Durable: true}.Operations()}
+	}
+	cost := writepolicy.Split(members, int64(max(journal, 1))*logs)
+	seconds := cost.Bytes / throughput
+	if operations > 0 {
+		seconds = max(seconds, max(cost.Operations, cost.Bytes/engineplan.PieceBytes)/operations)
+	}
+	return logs * pending / seconds
 }
 
 // writeBackBytes is writeback(journal size, logs, bytes per second of a log). A trim takes a log's bytes before they
