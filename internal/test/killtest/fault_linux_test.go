@@ -29,7 +29,7 @@ func TestFailingDisk(t *testing.T) {
 	for _, failure := range []struct {
 		operation faultfs.Operation
 		pattern   string
-	}{{faultfs.Write, "shard-0.journal"}, {faultfs.Flush, "shard-0.journal"}, {faultfs.Write, "*.log"}, {faultfs.Flush, "*.log"}} {
+	}{{faultfs.Write, "shard-*.journal"}, {faultfs.Flush, "shard-*.journal"}, {faultfs.Write, "*.log"}, {faultfs.Flush, "*.log"}} {
 		t.Run(string(failure.operation)+" of "+failure.pattern+" fails", func(t *testing.T) {
 			testFailingWrites(t, failure.operation, failure.pattern)
 		})
@@ -134,7 +134,7 @@ func testFailingMetadata(t *testing.T) {
 // testHangingDisk: who waits goes on waiting, the broker says why, and nothing is refused or lost when it is over.
 func testHangingDisk(t *testing.T) {
 	fs, broker, subjects := faultyBroker(t)
-	fs.Hang(faultfs.Flush, "shard-0.journal")
+	fs.Hang(faultfs.Flush, "shard-*.journal")
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	client := newClient(t, broker.Address, kgo.RecordPartitioner(kgo.ManualPartitioner()))
