@@ -153,6 +153,11 @@ func TestHostedShardsUseOneThread(t *testing.T) {
 		r.shards[1].inbox.send(message{})
 		return r.shards[0].hosting.host.active()
 	})
+	r.await("a guest's CPU time ends it", func() bool {
+		r.on(1, func(s *shard) { s.hosting.meter.cpu -= time.Hour })
+		r.on(0, func(s *shard) { s.hosting.meter.messages += 1e6 })
+		return !r.shards[0].hosting.host.active()
+	})
 	r.force(true)
 	r.await("the host takes and acknowledges a durable append", func() bool {
 		a := r.appendTo(1)
