@@ -123,7 +123,7 @@ func TestBothNetworkEnginesServe(t *testing.T) {
 			}
 			s := start(t, config)
 			c := client(t, s, kgo.AllowAutoTopicCreation(), kgo.ProducerBatchCompression(kgo.NoCompression()))
-			sizes := []int{1, 1000, 100_000}
+			sizes := []int{1, 1000, 200_000}
 			for _, size := range sizes {
 				if err := c.ProduceSync(t.Context(), &kgo.Record{Topic: "sizes", Value: bytes.Repeat([]byte("x"), size)}).FirstErr(); err != nil {
 					t.Fatal(err)

@@ -68,7 +68,7 @@ func testLoopsOutliveALackOfDescriptors(t *testing.T, e engine) {
 		frontendtest.ExpectLineReplies(t, before, 1)
 	}
 	// A connection that has to move now cannot.
-	frontendtest.SendLines(t, before, frontendtest.Line(64 << 10)[:100])
+	frontendtest.SendLines(t, before, frontendtest.Line(200 << 10)[:100])
 	frontendtest.ExpectEnd(t, before)
 	// One free descriptor is enough to be served: not by a loop, which needs more, but by goroutines.
 	_ = unix.Close(spent[0])

@@ -53,7 +53,7 @@ func TestConnectionsSurviveHostingAndLossOfTheHost(t *testing.T) {
 		}
 		roundTrip()
 		moving := dial(t, l)
-		frontendtest.SendLines(t, moving, append(frontendtest.Line(10), frontendtest.Line(40<<10)...))
+		frontendtest.SendLines(t, moving, append(frontendtest.Line(10), frontendtest.Line(200<<10)...))
 		frontendtest.ExpectLineReplies(t, moving, 2)
 		moving.Close()
 	}

@@ -39,6 +39,30 @@ func testSmallRequestsStayLight(t *testing.T, e engine) {
 	}
 }
 
+func TestRareLargeRequestsStayLight(t *testing.T) {
+	onEachEngine(t, func(t *testing.T, e engine) {
+		l := e.listen(t, &frontendtest.Lines{}, stream.Options{})
+		send := func(c *net.TCPConn, count, size int) {
+			for range count {
+				frontendtest.SendLines(t, c, frontendtest.Line(size))
+				frontendtest.ExpectLineReplies(t, c, 1)
+			}
+		}
+		for moved, last := range []struct{ count, size int }{{10, 40 << 10}, {1, 200 << 10}} {
+			c := dial(t, l)
+			for range 10 {
+				send(c, 1, 100<<10)
+				send(c, 20, 100)
+			}
+			if send(c, 200, 100); l.Metrics().ConnectionsMoved.Load() != int64(moved) {
+				t.Fatal("a rare large request has moved the connection")
+			}
+			send(c, last.count, last.size)
+			frontendtest.Await(t, "the connection moves", func() bool { return l.Metrics().ConnectionsMoved.Load() > int64(moved) })
+		}
+	})
+}
+
 // Whatever would have to wait moves its connection to goroutines, which go on where the
 // loop was.
 func TestWhatWaitsMoves(t *testing.T) { onEachEngine(t, testWhatWaitsMoves) }

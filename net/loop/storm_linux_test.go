@@ -93,7 +93,7 @@ func newPipeline(client *frontendtest.Client, source *rand.ChaCha8) *pipeline {
 		if int(id) == heavyAt {
 			switch kind {
 			case 0: // a frame that wants a block of its own
-				operation, payload = frontendtest.Later, make([]byte, 40<<10+random.IntN(200<<10))
+				operation, payload = frontendtest.Later, make([]byte, 100<<10+random.IntN(200<<10))
 			case 1: // a reply that no socket takes whole
 				operation, payload = frontendtest.AtTurn, make([]byte, 1<<20-20)
 			case 2: // both, and nothing but the beginning arrives at first

@@ -52,7 +52,7 @@ const (
 // read, the replies that are owed, and the Session, which notices nothing.
 // It becomes heavy with
 //
-//   - a frame of more than 32 KiB, which wants a block of its own,
+//   - a frame of more than 32 KiB, which wants a block of its own, unless it is a rare one (see burstDebt),
 //   - a reply that the socket does not take whole,
 //   - more requests or bytes in flight than one connection may have,
 //   - bytes for which the pool has no memory,
@@ -205,7 +205,7 @@ func (l *Light) receive() (failure error, heavy bool) {
 	}
 	r.notePartial()
 	// A large frame has begun, or has come.
-	heavy = heavy || r.frameBytes > smallFrameBytesMax || r.frameBytes == 0 && r.end-r.start > smallFrameBytesMax || r.trusted > 0
+	heavy = heavy || !r.burst.allows(r.frameBytes) || r.frameBytes == 0 && r.end-r.start > smallFrameBytesMax
 	return failure, heavy
 }
 

@@ -72,6 +72,8 @@ type reader struct {
 	trusted   int // size of the largest frame that came whole
 	due       int // how much of the large frame that has begun has to come next
 
+	burst burstDebt
+
 	// early are bytes that a loop has read and found no memory for. They come
 	// before those in the socket.
 	early []byte
@@ -146,6 +148,7 @@ func (r *reader) deliver() error {
 		data := frame.Bytes()[r.start : r.start+n : r.start+n]
 		r.start += n
 		r.frameBytes = 0
+		r.burst.note(n)
 		large := n > smallFrameBytesMax
 		if large {
 			r.trusted = max(r.trusted, n)
