@@ -163,9 +163,10 @@ func TestHostedShardsUseOneThread(t *testing.T) {
 		a := r.appendTo(1)
 		return <-a.answeredBy == host && a.consumedBy == host && a.Appends[0].Err == nil
 	})
+	r.on(2, func(s *shard) { s.options.CheckpointInterval = time.Hour })
 	r.await("the host ends a read at its deadline", func() bool {
 		thread := make(chan int, 1)
-		r.Read(&Read{Parts: []ReadPart{{Log: r.ofShard[2], BytesMax: 1}}, BytesMax: 1, BytesMin: 1, Wait: time.Millisecond,
+		r.Read(&Read{Parts: []ReadPart{{Log: r.ofShard[2], BytesMax: 1}}, BytesMax: 1, BytesMin: 1, Wait: lendMax / 4,
 			Done: func(*Read) { thread <- unix.Gettid() }})
 		return <-thread == host
 	})
