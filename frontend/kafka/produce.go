@@ -238,7 +238,7 @@ func (c *produceCall) answer(p *broker.Produce) {
 	out := c.session.protocol.newReply(int16(kmsg.Produce), c.correlationID, c.flexible, c.receivedAt)
 	out.buf = c.appendResponse(out.buf)
 	out.traffic, out.sample = &c.session.client.Traffic, c.sample
-	if len(p.Parts) <= partsKeptMax {
+	if c.smallEnoughToKeep() {
 		out.produce = c
 		out.send(c.turn, nil)
 		return
@@ -248,9 +248,17 @@ func (c *produceCall) answer(p *broker.Produce) {
 	c.release()
 }
 
-// partsKeptMax is the most partitions of a call that lives until its response is written. Only then is it known whether
+// partsKeptMax is the most topics or partitions of a call that lives until its response is written. Only then is it known whether
 // its timing is needed. A larger one would let a client that does not read hold too much memory.
 const partsKeptMax = 4
+
+// capacityKeptMax bounds the slices that such a call has inherited from larger ones through the pools.
+const capacityKeptMax = 32
+
+func (c *produceCall) smallEnoughToKeep() bool {
+	parts := c.produce.Parts
+	return max(len(parts), len(c.topics)) <= partsKeptMax && max(cap(parts), cap(c.topics)) <= capacityKeptMax
+}
 
 func (c *produceCall) timeReply(out *reply) {
 	out.timing = c.produce.Timing()
