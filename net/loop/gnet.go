@@ -136,6 +136,7 @@ func (l *gnetLoop) stop() {
 
 // OnOpen implements gnet.EventHandler. The bell is the only connection without a context.
 func (l *gnetLoop) OnOpen(conn gnet.Conn) ([]byte, gnet.Action) {
+	defer logqueue.FlushOnPanic()
 	if c, ok := conn.Context().(*gnetConnection); ok {
 		return nil, c.open(conn)
 	}

@@ -24,7 +24,12 @@ type gnetConnection struct {
 func (c *gnetConnection) open(conn gnet.Conn) gnet.Action {
 	c.conn, c.descriptor, c.vector = conn, conn.Fd(), &c.loop.vector
 	c.list, c.target = &c.loop.signalList, c
-	return c.act(c.light.Open(c))
+	verdict := c.light.Open(c)
+	if verdict == stream.Stay {
+		// Serve what came with a TLS handshake now: if the peer has hung up, gnet's next call is OnClose.
+		verdict = c.light.Signalled(&c.loop.scratch)
+	}
+	return c.act(verdict)
 }
 
 func (c *gnetConnection) received() gnet.Action {

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"ringlog/buffer"
 	"ringlog/frontend"
 	"ringlog/frontend/frontendtest"
@@ -198,5 +200,41 @@ func TestShutdownInterruptsHandshake(t *testing.T) {
 		if reason := <-s.closed; !errors.Is(reason, stream.ErrShutdown) {
 			t.Errorf("closed with %v", reason)
 		}
+	})
+}
+
+func TestTLSMovesWithTooManyRecords(t *testing.T) {
+	onEachTLSEngine(t, func(t *testing.T, s *tlsScene) {
+		s.expect(s.send(10))
+		for try := 0; !s.moved(); try++ { // TCP may split the records over several events
+			if try == 20 {
+				t.Fatal("the connection is still on its loop")
+			}
+			data := s.frames(3000)
+			for record := range slices.Chunk(data, 1) {
+				_, _ = s.client.Write(record)
+			}
+			s.expect(data)
+		}
+		s.expect(s.send(10))
+	})
+}
+
+func TestTLSServesRequestBetweenHandshakeAndHangup(t *testing.T) {
+	onEachTLSEngine(t, func(t *testing.T, s *tlsScene) {
+		frontendtest.SendLines(t, s.client, s.frames(0))
+		socket := s.wire.Conn.(*net.TCPConn)
+		raw, err := socket.SyscallConn()
+		if err != nil {
+			t.Fatal(err)
+		}
+		// The cork puts the end of the handshake, the request and FIN into one segment.
+		_ = raw.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_CORK, 1) })
+		s.wire.flush()
+		_ = socket.CloseWrite()
+		if reason := <-s.closed; len(s.turns) == 0 {
+			t.Fatalf("closed without serving the request: %v", reason)
+		}
+		(<-s.turns).Complete(frontend.Reply{})
 	})
 }

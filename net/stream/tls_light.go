@@ -3,11 +3,14 @@ package stream
 // TLS on an event loop. The handshake is complete before the loop gets the connection. For each event the loop reads
 // once and decrypts every complete record into its Scratch, so no request can stay hidden in the TLS layer, where
 // polling would not see it. The frame reader takes the plaintext as it takes bytes that a loop has read ahead.
+// A connection that exceeds the record budget of Decrypt moves to goroutines, which read the rest.
 
 import (
 	"io"
 	"slices"
 	"syscall"
+
+	"ringlog/internal/security/tlsconn"
 )
 
 const (
@@ -37,6 +40,8 @@ type decrypted struct {
 	ciphertext, plaintext []byte
 	unread                []byte // of plaintext
 	err                   error  // follows unread
+	// poolShort outlasts the event. It is set when the pool had no room for a connection's plaintext.
+	poolShort bool
 }
 
 func (d *decrypted) Buffered() int { return len(d.unread) }
@@ -50,12 +55,28 @@ func (d *decrypted) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-func (d *decrypted) fill(t *tlsConn, from source) {
-	d.ciphertext = slices.Grow(d.ciphertext[:0], max(ciphertextBytes, from.Buffered()))
+// readLimit is small from a failed allocation until the pool has room again, because plaintext that finds no room
+// waits on the Go heap. At other times it does not touch the pool.
+func (d *decrypted) readLimit(r *reader) int {
+	if d.poolShort {
+		pool := r.connection.listener.options.Pool
+		block := pool.TryGetSparing(min(r.end-r.start+readAheadBytesMax, pool.MaxBytes()), reserveBytes(pool))
+		if block == nil {
+			return readAheadBytesMin
+		}
+		block.Release()
+		d.poolShort = false
+	}
+	return ciphertextBytes
+}
+
+func (d *decrypted) fill(t *tlsConn, from source, limit int) {
+	limit = max(limit, from.Buffered())
+	d.ciphertext = slices.Grow(d.ciphertext[:0], limit)
 	var readErr error
-	for readErr == nil && len(d.ciphertext) < cap(d.ciphertext) {
+	for readErr == nil && len(d.ciphertext) < limit {
 		var n int
-		if n, readErr = from.Read(d.ciphertext[len(d.ciphertext):cap(d.ciphertext)]); n == 0 && readErr == nil {
+		if n, readErr = from.Read(d.ciphertext[len(d.ciphertext):limit]); n == 0 && readErr == nil {
 			readErr = io.EOF
 		}
 		d.ciphertext = d.ciphertext[:len(d.ciphertext)+n]
@@ -96,9 +117,15 @@ func (l *Light) decryptAndReceive() (failure error, heavy bool) {
 		return l.receive()
 	}
 	t.unpolled = false
-	d.fill(t, l.descriptor)
+	d.fill(t, l.descriptor, d.readLimit(&l.connection.reader))
 	if len(d.unread) > 0 {
 		_, heavy = l.receive() // its source does not fail
+	}
+	if len(l.connection.reader.early) > 0 {
+		d.poolShort = true
+	}
+	if d.err == tlsconn.ErrRecordBudget {
+		return nil, true
 	}
 	return d.err, heavy
 }

@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"bytes"
 	"crypto/tls"
 	"errors"
 	"net"
@@ -9,12 +10,18 @@ import (
 	"testing"
 	"time"
 
+	"ringlog/buffer"
 	"ringlog/frontend"
 	"ringlog/internal/security/devcert"
 	"ringlog/internal/security/tlsconn"
 )
 
 func detachedTLS(t *testing.T, write func([]byte) (int, error)) *connection {
+	c, _ := detachedTLSPair(t, write)
+	return c
+}
+
+func detachedTLSPair(t *testing.T, write func([]byte) (int, error)) (*connection, *tlsconn.Conn) {
 	certificate, err := devcert.Issue(filepath.Join(t.TempDir(), "pem"), "test", time.Now().Add(time.Hour), nil)
 	if err != nil {
 		t.Fatal(err)
@@ -23,12 +30,13 @@ func detachedTLS(t *testing.T, write func([]byte) (int, error)) *connection {
 	near, far := net.Pipe()
 	defer near.Close()
 	c, done := &connection{tls: &tlsConn{Conn: tlsconn.Server(near, config)}}, make(chan error)
-	go func() { done <- tls.Client(far, config).Handshake() }()
+	client := tlsconn.Client(far, config, "localhost:1")
+	go func() { done <- client.Handshake() }()
 	if err := errors.Join(c.tls.Handshake(), <-done); err != nil {
 		t.Fatal(err)
 	}
 	c.tls.Detach(write)
-	return c
+	return c, client
 }
 
 func TestLoopEncryptsABurstButNoBulk(t *testing.T) {
@@ -59,5 +67,51 @@ func TestPushDoesNotOvertakeEncryptedReply(t *testing.T) {
 	c.Push(frontend.Reply{Parts: [][]byte{[]byte("push")}})
 	if c.writer.gather() > 0 {
 		t.Error("the push would be written in place of the reply's retry")
+	}
+}
+
+// queuedInput is a socket that has received data.
+type queuedInput struct {
+	Descriptor
+	data bytes.Buffer
+}
+
+func (*queuedInput) Buffered() int                { return 0 }
+func (q *queuedInput) Read(p []byte) (int, error) { return q.data.Read(p) }
+
+// receiveRecords has a loop read from a new connection whose pool is exhausted.
+func receiveRecords(t *testing.T, scratch *Scratch, pool *buffer.Pool, data []byte) *reader {
+	c, client := detachedTLSPair(t, nil)
+	input := new(queuedInput)
+	client.Detach(input.data.Write)
+	if _, err := client.Write(data); err != nil {
+		t.Fatal(err)
+	}
+	c.listener = &Listener{options: Options{Pool: pool}}
+	c.light = Light{connection: c, descriptor: input, scratch: scratch}
+	c.reader.init(c)
+	if err, heavy := c.light.decryptAndReceive(); err != nil || !heavy {
+		t.Fatalf("heavy is %v: %v", heavy, err)
+	}
+	return &c.reader
+}
+
+func TestLoopReadsLittleWhileThePoolIsShort(t *testing.T) {
+	pool, scratch, data := buffer.NewPool(t.Name(), 1<<20), new(Scratch), make([]byte, ciphertextBytes)
+	var all []*buffer.Buffer
+	for b := pool.TryGet(4 << 10); b != nil; b = pool.TryGet(4 << 10) {
+		all = append(all, b)
+	}
+	first := receiveRecords(t, scratch, pool, data)
+	for range 2 {
+		if kept := len(receiveRecords(t, scratch, pool, data).early); kept > readAheadBytesMin {
+			t.Errorf("a waiting connection keeps %d bytes", kept)
+		}
+	}
+	for _, b := range all {
+		b.Release()
+	}
+	if limit := scratch.decrypted.readLimit(first); limit != ciphertextBytes {
+		t.Errorf("reads take %d bytes after the shortage", limit)
 	}
 }

@@ -16,7 +16,14 @@ const (
 	tryBytes = 4 * recordBytes
 	// backlogBytesMax leaves room for the records' overhead, and for replies to key updates.
 	backlogBytesMax = tryBytes + recordBytes
+	// recordBudget is how many records one Decrypt takes. One without plaintext counts as controlCost records,
+	// because a key update derives keys and may write.
+	recordBudget = 1024
+	controlCost  = 64
 )
+
+// ErrRecordBudget means that Decrypt has kept records, which Read returns after Attach.
+var ErrRecordBudget = errors.New("tls: too many records for an event loop")
 
 var errBacklog = errors.New("tls: peer requests key updates but does not read")
 
@@ -25,6 +32,17 @@ type detached struct {
 	net.Conn // for its addresses
 	socket   *socket
 	write    func([]byte) (int, error)
+	budget   int // what is left of recordBudget
+}
+
+// chargeRecord reports whether another record may be read. Decrypt corrects the charge if it has plaintext.
+func (s *socket) chargeRecord() bool {
+	d, ok := s.Conn.(*detached)
+	if !ok {
+		return true
+	}
+	d.budget -= controlCost
+	return d.budget >= 0
 }
 
 // Read returns a temporary error, after which crypto/tls keeps a partial record.
@@ -69,22 +87,28 @@ func (c *Conn) Detach(write func([]byte) (int, error)) {
 func (c *Conn) Attach(conn net.Conn) { c.socket.Conn = conn }
 
 // Decrypt appends the plaintext of all complete records to dst, including those that arrived with the handshake.
-// It does not keep ciphertext. Plaintext that precedes an error is valid. REQUIRES: c is detached.
+// The caller may reuse ciphertext. Plaintext that precedes an error is valid. REQUIRES: c is detached.
 func (c *Conn) Decrypt(dst, ciphertext []byte) ([]byte, error) {
-	s := &c.socket
+	s, d := &c.socket, c.socket.Conn.(*detached)
+	d.budget = recordBudget + controlCost - 1
 	if len(s.unread) > 0 {
 		ciphertext = slices.Concat(s.unread, ciphertext)
 	}
 	for s.unread = ciphertext; ; {
 		dst = slices.Grow(dst, recordBytes)
 		n, err := c.Read(dst[len(dst):cap(dst)])
-		if dst = dst[:len(dst)+n]; err == syscall.EAGAIN {
+		if dst = dst[:len(dst)+n]; d.budget < 0 {
+			s.unread = slices.Clone(s.unread)
+			return dst, ErrRecordBudget
+		}
+		if err == syscall.EAGAIN {
 			return dst, nil // at most a partial header is unread, and fill has copied that
 		}
 		if err != nil {
 			s.unread = nil
 			return dst, err
 		}
+		d.budget += controlCost - 1
 	}
 }
 

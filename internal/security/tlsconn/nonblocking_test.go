@@ -3,6 +3,7 @@ package tlsconn
 import (
 	"bytes"
 	"errors"
+	"io"
 	"math/rand/v2"
 	"slices"
 	"syscall"
@@ -64,5 +65,32 @@ func TestBacklogIsBounded(t *testing.T) {
 	}
 	if _, err := server.TryWrite([][]byte{{1}}, 1); !errors.Is(err, errBacklog) || server.socket.backlogged() {
 		t.Errorf("%d bytes are kept: %v", len(server.socket.backlog), err)
+	}
+}
+
+func TestDecryptKeepsRecordsBeyondItsBudget(t *testing.T) {
+	var ciphertext []byte
+	client, server := detachedPair(t, func(p []byte) (int, error) {
+		ciphertext = append(ciphertext, p...)
+		return len(p), nil
+	})
+	decrypt := func(records int) ([]byte, error) {
+		ciphertext = nil
+		for i := range records {
+			_, _ = server.Write([]byte{byte(i)})
+		}
+		defer clear(ciphertext)
+		return client.Decrypt(nil, ciphertext)
+	}
+	if got, err := decrypt(recordBudget); len(got) != recordBudget || err != nil {
+		t.Fatalf("within the budget: %d records, %v", len(got), err)
+	}
+	if got, err := decrypt(recordBudget + 3); len(got) != recordBudget || err != ErrRecordBudget {
+		t.Fatalf("beyond the budget: %d records, %v", len(got), err)
+	}
+	client.Attach(client.NetConn().(*detached).Conn)
+	var rest [3]byte
+	if _, err := io.ReadFull(client, rest[:]); err != nil || rest != [3]byte{0, 1, 2} {
+		t.Errorf("the rest is %v: %v", rest, err)
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"runtime"
 	"sync"
 	"sync/atomic"
+	"syscall"
 )
 
 const (
@@ -83,6 +84,9 @@ func (s *socket) nextRecord() error {
 		if err := s.fill(s.idle[:]); err != nil {
 			return err
 		}
+	}
+	if !s.chargeRecord() {
+		return syscall.EAGAIN
 	}
 	s.left = headerBytes + int(binary.BigEndian.Uint16(s.unread[3:]))
 	return nil
