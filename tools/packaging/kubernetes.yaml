@@ -1,7 +1,7 @@
 # Three brokers for Kubernetes 1.28 or later; see docs/kubernetes.md. Replace the image with your registry's copy.
 # Clients in the same namespace use ringlog:9092. No port is encrypted or authenticated.
 # Generated from helm/ringlog by: go test ./internal/test/charttest -run Generated -rewrite
-# Checksum: fcd8f8e05d34c9ee42f654c90f004dcbbdf3fb6e08bb455648f5c5b3874f0dab
+# Checksum: 9c3ac29573f8ee94f436fbffac3894c7c6711d396f20d9109ab3445e88e8b128
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -62,6 +62,37 @@ func TestRenderedValues(t *testing.T) {
 	}
 }
 
+func TestMemoryBudgetFitsTheLimit(t *testing.T) {
+	useTools(t)
+	for _, c := range []struct {
+		budget, resources string
+		fits              bool
+	}{
+		{"4GiB", "{}", false},
+		{"2Gi", "{}", false},
+		{"1920MiB", "{}", true},
+		{"1921 MiB", "{}", false},
+		{"1.9G", "{}", false},
+		{"2GB", "{}", true},
+		{"1TB", "{limits: {memory: 1Ti}}", true},
+		{"1GiB", "{limits: {memory: 512Mi}}", false},
+		{"1GiB", "{limits: {memory: 1.2G}}", false},
+		{"1GiB", "{limits: {memory: 1.2Gi}}", true},
+		{"1GiB", "{limits: {memory: 1073741824}}", false},
+		{"1GiB", "{limits: {memory: 2147483648}}", true},
+		{"1GiB", "{limits: {memory: '1e9'}}", false},
+		{"1GiB", "{limits: {memory: 1073741824000m}}", false},
+		{"64GiB", "{limits: {memory: null, cpu: 2}}", true},
+		{"64GiB", "{limits: null}", true},
+		{"64GiB", "null", true},
+	} {
+		_, err := template(t, "broker: {memory: "+c.budget+", resources: "+c.resources+"}")
+		if (err == nil) != c.fits || err != nil && !strings.Contains(err.Error(), "half of the limit") {
+			t.Errorf("budget %s, resources %s: got %v, want it to fit: %v", c.budget, c.resources, err, c.fits)
+		}
+	}
+}
+
 func TestSecurityBeforeFinalization(t *testing.T) {
 	useTools(t)
 	manifest := render(t, profile("sasl"), "--set=tls.enabled=true,tls.existingSecret=s,keepSecurity=false,removeSecurity.certificates=1")

@@ -22,7 +22,7 @@ broker:
   replicaCount: 3
   # Ids for which `ringlog cluster decommission` has succeeded. A lower replicaCount needs them.
   decommissioned: []
-  # The budget for requests and cached records. Keep it at about half of the memory limit.
+  # The budget for requests and cached records. Keep it at about half of the memory limit; at least 128Mi must remain.
   memory: 1GiB
   resources:
     requests: {cpu: "1", memory: 2Gi}

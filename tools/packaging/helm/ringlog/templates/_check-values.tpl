@@ -52,6 +52,16 @@
   {{- fail "rack.enabled needs the label topology.kubernetes.io/zone on pods, which Kubernetes sets from 1.35. If a feature gate or a webhook sets it, set rack.podsHaveZoneLabel" -}}
 {{- end -}}
 
+{{- /* The budget fills as records arrive, so the kernel would kill the broker long after a successful rollout. */ -}}
+{{- $limit := dig "resources" "limits" "memory" 0 $broker -}}
+{{- with include "ringlog.quantityBytes" $limit | float64 -}}
+  {{- /* Unlike Kubernetes, the broker reads G as GiB. */ -}}
+  {{- $budget := regexReplaceAll "([MGT])(iB)?$" (nospace $broker.memory) "${1}i" | trimSuffix "B" | include "ringlog.quantityBytes" -}}
+  {{- if gt (addf $budget (mul 128 1024 1024)) . -}}
+    {{- fail (printf "broker.memory (%s) leaves less than 128Mi of broker.resources.limits.memory (%s) for the rest of the process: set it to about half of the limit" $broker.memory (toJson $limit | trimAll "\"")) -}}
+  {{- end -}}
+{{- end -}}
+
 {{- /* A stale entry would approve a later mistake. */ -}}
 {{- range $broker.decommissioned -}}
   {{- if lt (int .) (int $broker.replicaCount) }}{{ fail (printf "broker.decommissioned lists %v, which broker.replicaCount still includes" .) }}{{ end -}}

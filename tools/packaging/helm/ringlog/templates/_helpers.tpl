@@ -44,6 +44,13 @@ The selector is immutable and differs between the layouts, so Kubernetes rejects
 {{- end -}}
 {{- end -}}
 
+{{/* The bytes of a Kubernetes quantity, such as 2Gi, 1.5G or 2e9. It is 0 for a malformed one, which Kubernetes rejects. */}}
+{{- define "ringlog.quantityBytes" -}}
+{{- $suffix := toString . | regexFind "[A-Za-z]*$" -}}
+{{- $factors := dict "" 1 "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "E" 1e18 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 "Ei" 0x1p60 -}}
+{{- toString . | trimSuffix $suffix | float64 | mulf (get $factors $suffix | default 0) -}}
+{{- end -}}
+
 {{/* All ports have the same protocol, so that none is left open. */}}
 {{- define "ringlog.protocol" -}}
 {{- if .Values.sasl.enabled }}SASL_{{ end }}{{ .Values.tls.enabled | ternary "SSL" "PLAINTEXT" -}}
