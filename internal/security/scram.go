@@ -105,13 +105,15 @@ func (s *Session) checkPassword(user, password string) (step, error) {
 	if want := s.listener.passwords[user]; want != "" && hmac.Equal([]byte(want), []byte(password)) {
 		return result, nil
 	}
+	check := s.listener.authority.hashes.begin(password)
 	for _, mechanism := range []int8{scramSHA256, scramSHA512} {
 		want := credential(s.access(), user, mechanism)
-		if got, err := withPassword(want, password); err != nil || !hmac.Equal([]byte(got.StoredKey), []byte(want.StoredKey)) {
+		if !check.matches(want) {
 			continue
 		}
 		if result.stored = (storedCredential{user, mechanism}); !s.listener.authority.isWithdrawn(result.stored) {
 			result.verifier = want.StoredKey
+			check.remember()
 			return result, nil
 		}
 		failure = errWithdrawn

@@ -53,6 +53,7 @@ type Authority struct {
 	withdrawn                 atomic.Pointer[withdrawn]
 	buckets                   buckets
 	issuer                    tokenIssuer
+	hashes                    hashCache
 	tlsFiles                  []*TLSFiles // fixed once the ports are configured
 }
 
