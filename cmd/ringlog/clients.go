@@ -23,9 +23,9 @@ func newClients(app *application) *cobra.Command {
 	)
 	command := &cobra.Command{
 		Use:   "clients",
-		Short: "List Kafka clients and show where producers are slow",
-		Long: `List the connected Kafka clients, and show whether a producer is slow in the client, the network or the broker. ` +
-			`QUEUE, RETRIES and REQUEST come from the clients and need a subscription. Needs DescribeConfigs on the cluster.`,
+		Short: "List clients and show where producers are slow",
+		Long: `List the connected Kafka and native clients, and show whether a producer is slow in the client, the network or the broker. ` +
+			`QUEUE, RETRIES and REQUEST come from Kafka clients and need a subscription. Needs DescribeConfigs on the cluster.`,
 		Example: "  ringlog clients subscribe\n  ringlog clients\n  ringlog clients --filter checkout --json",
 		Args:    cobra.NoArgs,
 	}

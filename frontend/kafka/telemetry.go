@@ -94,7 +94,7 @@ func serveClientsTag(ctx context.Context, c *call, request *kmsg.ListConfigResou
 		return
 	}
 	p := c.session.protocol
-	bytes := max(c.holding.Bytes(), p.metrics.Sessions.Load()*clientsListingBytes)
+	bytes := max(c.holding.Bytes(), int64(p.broker.Clients().Len())*clientsListingBytes)
 	if p.memory.Give(&c.holding); p.memory.Take(ctx, &c.holding, bytes) != nil {
 		return // the connection is gone
 	}

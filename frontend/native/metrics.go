@@ -6,6 +6,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/internal/base/apistats"
+	"ringlog/internal/clientmetrics"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -60,4 +61,5 @@ func (c *produceCall) count(part *broker.ProducePart) {
 func (t *stream) count() {
 	failed := slices.ContainsFunc(t.push.fetch.Parts, func(part broker.FetchPart) bool { return part.Err != nil })
 	t.session.protocol.options.Stats.Request(apistats.Fetch, t.began, failed)
+	t.session.client.Count(clientmetrics.Now(), time.Since(t.began), clientmetrics.Sample{Fetch: true})
 }

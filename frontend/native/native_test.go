@@ -23,7 +23,7 @@ import (
 
 func TestMain(m *testing.M) { ringlogtest.Main(m) }
 
-var hello = &wire.Hello{Magic: wire.Magic, VersionMin: 1, VersionMax: 9}
+var hello = &wire.Hello{Magic: wire.Magic, VersionMin: 1, VersionMax: 9, ClientID: "app"}
 
 func encode(kind wire.Kind, id uint32, m wire.Message) []byte {
 	return new(wire.Codec).AppendFrame(nil, wire.Header{Kind: kind, ID: id}, m)

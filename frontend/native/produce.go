@@ -10,6 +10,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/frontend"
 	"ringlog/internal/base/stages"
+	"ringlog/internal/clientmetrics"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -25,6 +26,7 @@ type produceCall struct {
 	timing   stages.Sample
 	origin   stages.Origin
 	began    time.Time
+	sample   clientmetrics.Sample
 
 	// Bound once, so that a request does not allocate.
 	consumed, release func()
@@ -41,6 +43,7 @@ func newProduceCall() *produceCall {
 	c.done = c.respond
 	c.consumed = func() { c.frame.Release() }
 	c.release = func() {
+		c.countTraffic()
 		c.timing.Finish()
 		c.session, c.frame, c.request.Batch, c.origin = nil, nil, nil, stages.Origin{}
 		produceCalls.Put(c)
@@ -88,6 +91,7 @@ func (c *produceCall) respond(p *broker.Produce) {
 		c.timing.SetOrigin(c.origin)
 	}
 	c.count(part)
+	c.describe(p)
 	p.Release()
 	c.session.slots.complete(reply)
 }

@@ -15,6 +15,7 @@ import (
 	"ringlog/internal/base/apistats"
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/base/stages"
+	"ringlog/internal/clientmetrics"
 	wire "ringlog/internal/nativewire"
 	"ringlog/internal/security"
 )
@@ -62,5 +63,6 @@ func (p *Protocol) NewSession(conn frontend.Conn) frontend.Session {
 	s.security = p.options.Security.NewSession(conn)
 	s.stream.init(s)
 	p.watchers.add(s)
+	s.broker.Clients().Open(&s.client, s, clientmetrics.Now())
 	return s
 }

@@ -13,6 +13,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/frontend"
 	"ringlog/internal/base/stages"
+	"ringlog/internal/clientmetrics"
 	wire "ringlog/internal/nativewire"
 	"ringlog/internal/security"
 )
@@ -35,6 +36,10 @@ type session struct {
 	greeted  bool
 	version  int16
 	clientID string
+
+	client clientmetrics.Conn
+	// listed is set by the first admitted request after the handshake. clientID is then fixed.
+	listed atomic.Bool
 
 	slots    slots
 	produces broker.Sequence
@@ -106,6 +111,9 @@ func (s *session) Receive(frame *buffer.Buffer, data []byte) (err error) {
 		}
 		return err
 	}
+	if !s.listed.Load() && s.greeted && h.Kind != wire.KindAuthenticate {
+		s.listed.Store(true)
+	}
 	if s.greeted && s.security.HasQuotas() {
 		defer s.chargeSince(time.Now())
 	}
@@ -163,6 +171,7 @@ func (s *session) contain() {
 func (s *session) Closed(reason error) {
 	s.security.Closed(reason)
 	s.cancel()
+	s.client.Close()
 	s.protocol.watchers.remove(s)
 	s.queue.close()
 	s.stream.replace(nil)

@@ -71,6 +71,13 @@ func (r *Registry) Open(c *Conn, peer Peer, now time.Duration) {
 	r.conns[c] = struct{}{}
 }
 
+// Len returns the number of open connections.
+func (r *Registry) Len() int {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.conns)
+}
+
 // Close may be called without Open.
 func (c *Conn) Close() {
 	if r := c.registry; r != nil {
