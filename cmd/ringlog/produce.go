@@ -48,7 +48,8 @@ JSON text. Binary data goes into "key_base64" and "value_base64". --input whole
 sends all of standard input as one record.
 
 With --schema-registry and --value-subject, each value is JSON and is encoded
-with that schema. --key-subject does the same for keys.
+with that schema. --key-subject does the same for keys. Blank lines are skipped,
+but with --empty-as-null an empty line is a null value.
 
 With --acks all, the default, records are reported once they are durable and are
 not duplicated by a broker restart. The topic must exist, regardless of

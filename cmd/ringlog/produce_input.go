@@ -57,8 +57,10 @@ func (r *recordReader) records(input io.Reader) iter.Seq2[*kgo.Record, error] {
 		scanner := bufio.NewScanner(textfile.NewReader(input))
 		bytesMax := int(r.batchBytes) + len(r.keyDelimiter)
 		if r.input == "json" {
-			scanner.Split(scanObjects)
 			bytesMax = bytesMax*len(`\u0000`) + 4096
+		}
+		if r.input == "json" || r.schemas.encodesValues() && r.keyDelimiter == "" {
+			scanner.Split(scanObjects)
 		}
 		scanner.Buffer(make([]byte, 64<<10), bytesMax)
 		line := 1
@@ -81,7 +83,15 @@ func (r *recordReader) records(input io.Reader) iter.Seq2[*kgo.Record, error] {
 
 // isBlank reports whether a line is only spacing. Among plain values, every line is a record.
 func (r *recordReader) isBlank(line []byte) bool {
-	return len(bytes.TrimSpace(line)) == 0 && (r.input == "json" || !bytes.Contains(line, []byte(r.keyDelimiter)))
+	switch {
+	case len(bytes.TrimSpace(line)) > 0:
+		return false
+	case r.input == "json" || !bytes.Contains(line, []byte(r.keyDelimiter)):
+		return true
+	case r.emptyAsNull && string(line) == r.keyDelimiter: // a null value
+		return false
+	}
+	return r.schemas.encodesValues() || r.schemas.encodesKeys() && r.keyDelimiter != ""
 }
 
 // scanObjects is bufio.ScanLines, but keeps together an object as rpk and jq indent it.

@@ -66,6 +66,9 @@ func (s *produceSchemas) load(ctx context.Context, timeout time.Duration) error 
 	return nil
 }
 
+func (s *produceSchemas) encodesKeys() bool   { return s.parts[0].encoder != nil }
+func (s *produceSchemas) encodesValues() bool { return s.parts[1].encoder != nil }
+
 // encode replaces the JSON in a record. A null key or value stays null.
 func (s *produceSchemas) encode(record *kgo.Record) (err error) {
 	for i, data := range [...]*[]byte{&record.Key, &record.Value} {
