@@ -32,9 +32,10 @@ func jsonLines(w *bufio.Writer, topic string) exportFormat {
 	}
 }
 
-// csvRows writes the heading at once. Its rows have decoded keys and values.
+// csvRows writes the heading at once. Its rows have decoded keys and values. Without the byte order mark, Excel reads
+// the file in a legacy code page.
 func csvRows(w *bufio.Writer, p *presenter) exportFormat {
-	w.WriteString("partition,offset,timestamp,key,value,headers,key_format,value_format")
+	w.WriteString("\uFEFFpartition,offset,timestamp,key,value,headers,key_format,value_format")
 	for _, column := range p.terms.Columns {
 		writeCell(w, []byte(column))
 	}
