@@ -122,6 +122,7 @@ func (app *application) consume(ctx context.Context, topics []string, f consumeF
 	default:
 		err = explainNative(c.runNative(ctx, topics, from, until))
 	}
+	c.reportTypeErrors()
 	return cmp.Or(err, c.searchFailure(), c.incompleteOutput(from))
 }
 

@@ -22,7 +22,8 @@ const searchHelp = `--search and --filter print only matching records, and --cou
 group also commits the records that did not match; a queue cannot be filtered.
 --schema-registry, --key-format and --value-format print decoded data, which
 --json adds as key_decoded and value_decoded. If a record cannot be examined or
-decoded, the exit code is 1, and a group or queue stops before that record.`
+decoded, the exit code is 1, and a group or queue stops before that record.
+A record on which --filter has a type error is no match, and gets a warning.`
 
 // registryVariable is not the flag's default, which --help would print with its password. It also configures a broker,
 // so it alone must not change the output of scripts in a broker's environment.
@@ -52,6 +53,9 @@ type searchState struct {
 	headers []record.Header
 	// unexamined records were left out, and undecoded ones printed as text or hex.
 	unexamined, undecoded int64
+	// typeErrors counts the records on which the filter failed, and firstTypeError describes one.
+	typeErrors     int64
+	firstTypeError string
 	// halted is why the run ends before a record, which must not be committed or acknowledged.
 	halted error
 }
@@ -105,10 +109,48 @@ func (c *consumeRun) searched(r *kgo.Record) search.Record {
 
 func (c *consumeRun) matches(ctx context.Context, r *kgo.Record) bool {
 	matched, err := c.matcher.Match(ctx, c.searched(r))
-	if err != nil {
+	if _, mistyped := errors.AsType[*search.TypeError](err); mistyped {
+		c.countTypeError(r, err)
+	} else if err != nil {
 		c.reportRecord(ctx, r, err, &c.unexamined)
 	}
 	return matched
+}
+
+func (c *consumeRun) countTypeError(r *kgo.Record, cause error) {
+	if c.typeErrors++; c.typeErrors > 1 {
+		return
+	}
+	c.firstTypeError = locate(r, cause).Error()
+	if c.until == "" { // the run may never end
+		c.warnOfTypeErrors()
+	}
+}
+
+// reportTypeErrors gives the final count, unless countTypeError has printed it already.
+func (c *consumeRun) reportTypeErrors() {
+	if c.typeErrors > 1 || c.typeErrors == 1 && c.until != "" {
+		c.warnOfTypeErrors()
+	}
+}
+
+// warnOfTypeErrors writes to standard error also with --json, because standard output holds only records.
+func (c *consumeRun) warnOfTypeErrors() {
+	warning := fmt.Sprintf("--filter had a type error on %s, so matches may be missing; the first is at %s", count(int(c.typeErrors), "record"), c.firstTypeError)
+	if !c.app.json {
+		fmt.Fprintf(c.app.errorOutput, "warning: %s\n", warning)
+		return
+	}
+	encoder := json.NewEncoder(c.app.errorOutput)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(struct { // there is nowhere to report a failure
+		Warning    string `json:"warning"`
+		TypeErrors int64  `json:"type_errors"`
+	}{warning, c.typeErrors})
+}
+
+func locate(r *kgo.Record, cause error) error {
+	return fmt.Errorf("offset %d of %s, partition %d: %s", r.Offset, r.Topic, r.Partition, escapeControls(cause.Error()))
 }
 
 // decodedRecord is a line of --json. The stored key and value stay in it.
@@ -158,7 +200,7 @@ func (c *consumeRun) render(ctx context.Context, r *kgo.Record, part search.Part
 
 // reportRecord halts a group or queue, which would never return to the record. Otherwise it warns and counts.
 func (c *consumeRun) reportRecord(ctx context.Context, r *kgo.Record, cause error, count *int64) {
-	err := fmt.Errorf("offset %d of %s, partition %d: %s", r.Offset, r.Topic, r.Partition, escapeControls(cause.Error()))
+	err := locate(r, cause)
 	if ctx.Err() != nil || c.group != "" || c.queue != "" {
 		c.halted = cmp.Or(ctx.Err(), err)
 	} else if *count++; *count <= undecodedWarningsMax {

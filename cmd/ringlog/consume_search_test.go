@@ -50,6 +50,45 @@ func TestConsumeSearch(t *testing.T) {
 		}
 	})
 
+	t.Run("type errors", func(t *testing.T) {
+		t.Parallel()
+		const good = `{"sum":30}` + "\n" + `{"sum":30.5}` + "\n"
+		run(t, exitOK, "", "topic create sums --partitions 1")
+		run(t, exitOK, `{"sum":"n/a"}`+"\n{}\n"+`{"sum":[1]}`+"\n"+good, "produce sums")
+		const first = ", so matches may be missing; the first is at offset 0 of sums, partition 0: cannot apply * to string and int"
+		const warning = "--filter had a type error on 2 records" + first
+		for _, c := range []struct{ flags, output, complaint string }{
+			{"-u end", good, "warning: " + warning + "\n"},
+			{"-n 2", good, "warning: --filter had a type error on 1 record" + first + "\nwarning: " + warning + "\n"},
+			{"-u 3 --json", "", `{"warning":"` + warning + `","type_errors":2}` + "\n"},
+			{"-u end -g sums", good, "warning: " + warning + "\n"},
+			{"-u end -g sums", "", ""},
+		} {
+			output, complaint, code := script{}.execute(t, nil, strings.Fields("consume sums --filter value.sum*2>50 --timeout 2m -b "+broker.Address+" "+c.flags)...)
+			if code != exitOK || output != c.output || complaint != c.complaint {
+				t.Errorf("%s: exit code %d, %q and %q", c.flags, code, output, complaint)
+			}
+		}
+	})
+
+	t.Run("blank lines with a schema", func(t *testing.T) {
+		t.Parallel()
+		run(t, exitOK, "", "topic create spaced --partitions 1")
+		for _, c := range [][2]string{
+			{"--value-schema-id 1", "\uFEFF\r\n{\"n\":1}\r\n \t\r\n\n{\n  \"n\": 2\n}\n\n"},
+			{`--value-schema-id 1 -k \t`, "\t\na\t{\"n\":3}\n\n"},
+			{`--key-schema-id 1 -k \t`, "\t\n{\"n\":4}\tplain\n"},
+			{"--value-schema-id 1 --key k --empty-as-null", " \n\n"},
+			{`--key-schema-id 1 --key {"n":5}`, "\n"},
+		} {
+			arguments := strings.Fields("produce spaced --timeout 2m --schema-registry " + registry.URL + " -b " + broker.Address + " " + c[0])
+			if _, complaint, code := (script{}).execute(t, strings.NewReader(c[1]), arguments...); code != exitOK {
+				t.Errorf("%s: %s", c[0], complaint)
+			}
+		}
+		expect(t, "records", run(t, exitOK, "", "consume spaced -u end --format <%k|%v> REGISTRY"), `<|{"n":1}><|{"n":2}><a|{"n":3}><{"n":4}|plain><k|><{"n":5}|>`)
+	})
+
 	const one, two, three, avro = "{\"n\":1}\n", "{\"n\":2}\n", "{\"n\":3}\n", "\x00\x00\x00\x00\x01\x04\n"
 	run(t, exitOK, "", "topic create mixed --partitions 1")
 	run(t, exitOK, one+avro+three, "produce mixed")

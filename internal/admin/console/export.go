@@ -25,18 +25,21 @@ const (
 	// exportScanRecords are read at a time.
 	exportScanRecords = 5000
 	exportBufferBytes = 64 << 10
+	// typeErrorsHeader counts the records on which the expression failed. It is a trailer once the body has begun.
+	typeErrorsHeader = "Ringlog-Type-Errors"
 )
 
 // exporter streams all matches of a search, one partition after another and oldest first.
 type exporter struct {
 	*Console
-	request  *request
-	topic    *meta.Topic
-	selected partitionRange
-	query    scanRequest
-	format   exportFormat
-	response attachment
-	output   *bufio.Writer
+	request    *request
+	topic      *meta.Topic
+	selected   partitionRange
+	query      scanRequest
+	format     exportFormat
+	response   attachment
+	output     *bufio.Writer
+	typeErrors int64
 }
 
 // attachment delays the header until the first bytes, so that an early failure still gets an error status.
@@ -140,6 +143,12 @@ func (e *exporter) run(ctx context.Context) error {
 			return fmt.Errorf("exporting partition %d: %w", partition, cmp.Or(context.Cause(ctx), err))
 		}
 	}
+	if name := typeErrorsHeader; e.typeErrors > 0 {
+		if e.response.started {
+			name = http.TrailerPrefix + name
+		}
+		e.response.writer.Header().Set(name, fmt.Sprint(e.typeErrors))
+	}
 	if _, err := e.response.Write(nil); err != nil { // an empty export is a file too
 		return err
 	}
@@ -167,6 +176,7 @@ func (e *exporter) copyPartition(ctx context.Context, partition int32) error {
 				return err
 			}
 		}
+		e.typeErrors += result.TypeErrors
 		e.request.results.release()
 		at = result.Next
 	}

@@ -41,6 +41,9 @@ type recordList struct {
 	// Unexamined counts the records of which it is unknown whether they match.
 	Unexamined       int64  `json:"unexamined"`
 	UnexaminedReason string `json:"unexamined_reason,omitempty"`
+	// TypeErrors counts the records on which the expression failed. They are no match.
+	TypeErrors      int64  `json:"type_errors"`
+	TypeErrorReason string `json:"type_error_reason,omitempty"`
 	// Undecoded are the partitions in which an older leader has searched only the stored bytes.
 	Undecoded []int32 `json:"undecoded_partitions,omitempty"`
 	// Progress is the share of the selected partitions that lies behind the cursor.
@@ -141,7 +144,7 @@ func merge(results []scanResult, backward bool, limit int, visit func(partition 
 	}
 	for i := range results {
 		if r := &results[i]; len(r.Records) > 0 {
-			r.Next, r.Unexamined = r.Records[0].Offset+int64(oneIf(backward)), r.Records[0].Unexamined
+			r.Next, r.misses = r.Records[0].Offset+int64(oneIf(backward)), r.Records[0].misses
 		}
 	}
 }

@@ -4,23 +4,27 @@ import "fmt"
 
 // searchTotals sum up the pages of a search. The link to the next page carries them, so the broker keeps no state.
 type searchTotals struct {
-	Matches, Bytes, Unexamined int
+	Matches, Bytes, Unexamined, TypeErrors int
 	// Undecoded says that some page had recordList.Undecoded.
 	Undecoded bool
 	// Midway says that the pages before some cursor are unknown.
 	Midway bool
 }
 
-const totalsFormat = "%d-%d-%d-%t-%t"
+const (
+	totalsFormat = "%d-%d-%d-%t-%t-%d"
+	// totalsRequired is the number of fields in the links of earlier releases.
+	totalsRequired = 5
+)
 
 func (t searchTotals) String() string {
-	return fmt.Sprintf(totalsFormat, t.Matches, t.Bytes, t.Unexamined, t.Undecoded, t.Midway)
+	return fmt.Sprintf(totalsFormat, t.Matches, t.Bytes, t.Unexamined, t.Undecoded, t.Midway, t.TypeErrors)
 }
 
 func (t *searchTotals) parse(r *request) error {
 	if r.text("totals") == "" {
 		t.Midway = r.text("cursor") != ""
-	} else if _, err := fmt.Sscanf(r.text("totals"), totalsFormat, &t.Matches, &t.Bytes, &t.Unexamined, &t.Undecoded, &t.Midway); err != nil {
+	} else if n, _ := fmt.Sscanf(r.text("totals"), totalsFormat, &t.Matches, &t.Bytes, &t.Unexamined, &t.Undecoded, &t.Midway, &t.TypeErrors); n < totalsRequired {
 		return invalid("the totals are malformed; search again")
 	}
 	return nil
@@ -42,6 +46,10 @@ func (l *recordList) account(r *scanResult) {
 		l.Unexamined, l.UnexaminedReason = l.Unexamined+r.Unexamined, r.Reason
 		l.Totals.Unexamined += int(r.Unexamined)
 	}
+	if r.TypeErrors > 0 {
+		l.TypeErrors, l.TypeErrorReason = l.TypeErrors+r.TypeErrors, r.TypeError
+		l.Totals.TypeErrors += int(r.TypeErrors)
+	}
 	if r.undecoded {
 		l.Undecoded, l.Totals.Undecoded = append(l.Undecoded, r.Partition), true
 	}
@@ -49,7 +57,7 @@ func (l *recordList) account(r *scanResult) {
 
 // HasGaps reports whether the search may have missed a match.
 func (l *recordList) HasGaps() bool {
-	return len(l.Errors) > 0 || l.Totals.Unexamined > 0 || l.Totals.Undecoded
+	return len(l.Errors) > 0 || l.Totals.Unexamined > 0 || l.Totals.TypeErrors > 0 || l.Totals.Undecoded
 }
 
 // State describes a search that is not running.

@@ -81,11 +81,27 @@ type scanResult struct {
 	Error    string
 	// SourcesIndex is the leader's CopySourcesIndex.
 	SourcesIndex uint64 `json:",omitempty"`
-	// Unexamined counts the records up to Next of which it is unknown whether they match, and Reason explains one.
-	Unexamined int64  `json:",omitempty"`
-	Reason     string `json:",omitempty"`
+	// misses are those up to Next. Reason explains an unexamined record, and TypeError a type error.
+	misses
+	Reason, TypeError string `json:",omitempty"`
 	// undecoded says that an older leader has searched only the stored bytes.
 	undecoded bool
+}
+
+// misses counts the records that a search left out although they may be wanted.
+type misses struct {
+	// Unexamined counts the records of which it is unknown whether they match.
+	Unexamined int64 `json:",omitempty"`
+	// TypeErrors counts the records on which the expression failed.
+	TypeErrors int64 `json:",omitempty"`
+}
+
+func (m misses) plus(o misses) misses {
+	return misses{m.Unexamined + o.Unexamined, m.TypeErrors + o.TypeErrors}
+}
+
+func (m misses) minus(o misses) misses {
+	return misses{m.Unexamined - o.Unexamined, m.TypeErrors - o.TypeErrors}
 }
 
 type scannedRecord struct {
@@ -97,8 +113,8 @@ type scannedRecord struct {
 	Batch             batchFacts
 	// Error says why the rest of a batch cannot be read. The record then stands for that rest.
 	Error string
-	// Unexamined is that of the result when the scan reached this record.
-	Unexamined int64 `json:",omitempty"`
+	// misses are those of the result when the scan reached this record.
+	misses
 	// Summary is present if a search has cut the key or the value.
 	Summary *recordSummary `json:",omitempty"`
 }

@@ -73,18 +73,24 @@ func (c *Console) askLeader(r *request, leader int32, q scanRequest) ([]scanResu
 	return results, err
 }
 
-func (p *presenter) examine(partition int32, r *record.Record) (matches bool, reason string, err error) {
-	matches, err = p.matcher.Match(p.ctx, search.Stored(partition, r))
-	switch {
+func (p *presenter) examine(partition int32, r *record.Record) (finding, error) {
+	matches, err := p.matcher.Match(p.ctx, search.Stored(partition, r))
+	switch _, mistyped := errors.AsType[*search.TypeError](err); {
 	case err != nil && p.ctx.Err() != nil:
-		return false, "", fmt.Errorf("examining offset %d: %w", r.Offset, err)
+		return finding{}, fmt.Errorf("examining offset %d: %w", r.Offset, err)
 	case p.terms.Registry && p.decoder.Registry == nil && (!matches || p.terms.Expression != "") &&
 		(needsSchema(r.Key, p.terms.KeyFormat) || needsSchema(r.Value, p.terms.ValueFormat)):
-		return false, fmt.Sprintf("the leader of partition %d lacks the schema-registry setting", partition), nil
+		return finding{unexamined: fmt.Sprintf("the leader of partition %d lacks the schema-registry setting", partition)}, nil
+	case mistyped:
+		return finding{typeError: reasonAt(partition, r.Offset, err)}, nil
 	case err != nil:
-		return false, fmt.Sprintf("partition %d, offset %d: %.*s", partition, r.Offset, reasonRunesMax, err), nil
+		return finding{unexamined: reasonAt(partition, r.Offset, err)}, nil
 	}
-	return matches, "", nil
+	return finding{matches: matches}, nil
+}
+
+func reasonAt(partition int32, offset int64, cause error) string {
+	return fmt.Sprintf("partition %d, offset %d: %.*s", partition, offset, reasonRunesMax, cause)
 }
 
 func needsSchema(data []byte, format search.Format) bool {

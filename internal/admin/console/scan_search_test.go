@@ -29,7 +29,7 @@ func replaceLeader(c *Console, serve leaderFunc) {
 	c.searchQuery = clusterview.Register(c.View, rpc.ConsoleSearch, func(ctx context.Context, q scanRequest) ([]scanResult, error) { return serve(c, ctx, q) })
 }
 
-// withLeader returns a client of a console whose searches go to serve. A response is its status, body and read error.
+// withLeader returns a client of a console whose searches go to serve. A response is its body, status, header, trailer and read error.
 func withLeader(t *testing.T, serve leaderFunc, records ...extension.Record) func(path string, want ...string) {
 	c, web := startConsole(t, func(c *Console) { replaceLeader(c, serve) }, records...)
 	routes := http.NewServeMux()
@@ -50,7 +50,7 @@ func withLeader(t *testing.T, serve leaderFunc, records ...extension.Record) fun
 		}
 		defer response.Body.Close()
 		body, err := io.ReadAll(response.Body)
-		got := fmt.Sprint(string(body), response.Status, err)
+		got := fmt.Sprint(string(body), response.Status, response.Header, response.Trailer, err)
 		if slices.ContainsFunc(want, func(text string) bool { return !strings.Contains(got, text) }) || strings.Contains(got, "No records") || strings.Contains(got, ">complete<") {
 			t.Errorf("%s: want %q and no claim of completeness, got %s", path, want, got[max(0, len(got)-2000):])
 		}
@@ -79,6 +79,24 @@ func TestLeaderWithoutRegistryIsReported(t *testing.T) {
 	}, extension.Record{Value: []byte("\x00\x00\x00\x00\x07abc")})
 	expect("/ui/records?q=refunded", "1 record could not be examined", "lacks the schema-registry setting")
 	expect(exportPath+"q=refunded", "409", "could not be examined")
+}
+
+func TestTypeErrorsAreReported(t *testing.T) {
+	expect := withLeader(t, (*Console).serveScan, extension.Record{Value: []byte(`{"n":"x"}`)}, extension.Record{Value: []byte(`{}`)},
+		extension.Record{Value: []byte(`{"n":1.5}`)}, extension.Record{Key: make([]byte, exportBufferBytes), Value: []byte(`{"n":0}`)})
+	const reason = "partition 0, offset 0: cannot apply * to string and int"
+	expect("/ui/records?filter=value.n*2>2", "1 found", "type error on 1 record,", reason, ">partial<")
+	expect("/ui/records?filter=value.n*2>2&totals=0-0-0-false-false-2", "type error on 3 records")
+	expect("/ui/records?filter=value.n*2>2&totals=4-0-0-false-false", "5 found", "type error on 1 record,")
+	expect(apiPrefix+"records?filter=value.n*2>2", `"unexamined":0`, `"type_errors":1`, reason)
+	expect(exportPath+"filter=value.n*2>2", "200 OK", "1.5", "Ringlog-Type-Errors:[1]")
+	expect(exportPath+"filter=value.n*2<2", "200 OK", "Ringlog-Type-Errors:[1]")
+}
+
+func TestCSVStartsWithByteOrderMark(t *testing.T) {
+	expect := withLeader(t, (*Console).serveScan, extension.Record{Value: []byte("Málaga")})
+	expect(exportPath+"as=csv", "\xEF\xBB\xBFpartition,offset,", `,"Málaga",`)
+	expect(exportPath+"as=csv&q=absent", "\xEF\xBB\xBFpartition,offset,")
 }
 
 func TestInterruptedExportFails(t *testing.T) {
@@ -138,7 +156,7 @@ func TestFormulasStayText(t *testing.T) {
 func TestSearchFixture(t *testing.T) {
 	const fixture = `{"Request":{"WholeHeaders":true,"Search":{"Text":"t","Expression":"e","Key":"aw==","Value":"aw==","HeaderName":"aw==","HeaderValue":"aw==",
 		"KeyFormat":"int","ValueFormat":"cbor","Columns":["c"],"Registry":true}},
-		"Result":{"Unexamined":2,"Reason":"r","Records":[{"Unexamined":1,"Summary":{"key":{"format":"null"},"value":{"text":"t","highlight":["","t",""]},"fields":["f"]}}]}}`
+		"Result":{"Unexamined":2,"Reason":"r","TypeErrors":4,"TypeError":"t","Records":[{"Unexamined":1,"TypeErrors":3,"Summary":{"key":{"format":"null"},"value":{"text":"t","highlight":["","t",""]},"fields":["f"]}}]}}`
 	var got, want struct {
 		Request scanRequest
 		Result  scanResult
@@ -146,7 +164,7 @@ func TestSearchFixture(t *testing.T) {
 	k := []byte("k")
 	want.Request = scanRequest{WholeHeaders: true, Search: &searchTerms{search.Query{Text: "t", Expression: "e", Key: k, Value: k, HeaderName: k, HeaderValue: k,
 		KeyFormat: search.Integer, ValueFormat: search.CBOR}, []string{"c"}, true}}
-	want.Result = scanResult{Unexamined: 2, Reason: "r", Records: []scannedRecord{{Unexamined: 1,
+	want.Result = scanResult{misses: misses{2, 4}, Reason: "r", TypeError: "t", Records: []scannedRecord{{misses: misses{1, 3},
 		Summary: &recordSummary{shown{Format: "null"}, shown{Text: "t", Pieces: []string{"", "t", ""}}, []string{"f"}}}}}
 	if err := json.Unmarshal([]byte(fixture), &got); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v, %v", got, err)

@@ -33,9 +33,16 @@ type scanner struct {
 
 // examiner applies a search to records.
 type examiner interface {
-	// examine returns a reason if it cannot tell whether the record matches. An error ends the scan.
-	examine(partition int32, r *record.Record) (matches bool, reason string, err error)
+	// examine returns an error to end the scan.
+	examine(partition int32, r *record.Record) (finding, error)
 	summarize(r *record.Record) *recordSummary
+}
+
+// finding is the outcome of a search for one record. At most one field is set.
+type finding struct {
+	matches bool
+	// unexamined says why it is unknown whether the record matches, and typeError why the expression failed.
+	unexamined, typeError string
 }
 
 // errOverdue interrupts a batch that takes too long to examine.
@@ -106,24 +113,24 @@ var errNoProgress = errors.New("the log returned no further batch")
 func (s *scanner) backward(floor int64) error {
 	r := s.result
 	for size, first := int64(1), r.Next; r.Next > floor && s.hungry(); {
-		before, unexamined := r.Bytes, r.Unexamined
+		before, missed := r.Bytes, r.misses
 		found, from, complete, err := s.window(max(floor, r.Next-size), floor)
 		// The end of a slow batch is tried again. This terminates, because one record is never overdue.
 		for grace := scanTime / time.Duration(max(len(s.Parts), 1)); errors.Is(err, errOverdue) && r.Next == first; {
 			floor = max(floor, r.Next-max(s.examined/2, 1))
-			s.stopped, s.examined, s.until, r.Unexamined = nil, 0, time.Now().Add(grace-scanTime), unexamined
+			s.stopped, s.examined, s.until, r.misses = nil, 0, time.Now().Add(grace-scanTime), missed
 			found, from, complete, err = s.window(floor, floor)
 		}
 		if err != nil || !complete {
-			if r.Unexamined = unexamined; errors.Is(err, errOverdue) {
+			if r.misses = missed; errors.Is(err, errOverdue) {
 				return nil
 			}
 			return err
 		}
 		for _, one := range slices.Backward(found) {
-			one.Unexamined = unexamined + r.Unexamined - one.Unexamined // the window was read forward
+			one.misses = missed.plus(r.misses).minus(one.misses) // the window was read forward
 			if s.keep(one); s.full() {
-				from, r.Unexamined = one.Offset, one.Unexamined
+				from, r.misses = one.Offset, one.misses
 				break
 			}
 		}
@@ -220,7 +227,7 @@ func (s *scanner) walk(batch record.Batch, hidden bool, from, to int64, visit fu
 		}
 	}
 	if err := s.reader.Err(); err != nil && next < to && next <= batch.LastOffset() {
-		visit(scannedRecord{Offset: next, Timestamp: batch.MaxTimestamp(), Key: excerpt{Size: -1}, Value: excerpt{Size: -1}, Batch: facts, Error: err.Error(), Unexamined: s.result.Unexamined})
+		visit(scannedRecord{Offset: next, Timestamp: batch.MaxTimestamp(), Key: excerpt{Size: -1}, Value: excerpt{Size: -1}, Batch: facts, Error: err.Error(), misses: s.result.misses})
 	}
 }
 
@@ -234,16 +241,18 @@ func (s *scanner) matches(r *record.Record) bool {
 		return false
 	}
 	s.examined++
-	matches, reason, err := s.examiner.examine(s.result.Partition, r)
-	if s.stopped, s.stoppedAt = err, r.Offset; reason != "" {
-		s.result.Unexamined, s.result.Reason = s.result.Unexamined+1, reason
+	found, err := s.examiner.examine(s.result.Partition, r)
+	if s.stopped, s.stoppedAt = err, r.Offset; found.unexamined != "" {
+		s.result.Unexamined, s.result.Reason = s.result.Unexamined+1, found.unexamined
+	} else if found.typeError != "" {
+		s.result.TypeErrors, s.result.TypeError = s.result.TypeErrors+1, found.typeError
 	}
-	return matches
+	return found.matches
 }
 
 func (s *scanner) copyOf(r *record.Record, facts batchFacts) scannedRecord {
 	one := scannedRecord{Offset: r.Offset, Timestamp: r.Timestamp, Key: excerptOf(r.Key, s.KeyBytes), KeyDigest: skew.Digest(r.Key), Value: excerptOf(r.Value, s.ValueBytes), HeaderCount: r.HeaderCount, Batch: facts}
-	one.Unexamined = s.result.Unexamined
+	one.misses = s.result.misses
 	if s.WholeHeaders {
 		one.Headers = wholeHeaders(r, s.KeyBytes+s.ValueBytes-len(one.Key.Data)-len(one.Value.Data))
 		return one

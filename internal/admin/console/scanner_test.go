@@ -52,16 +52,18 @@ func (l *fakeLog) read(offset int64, visit batchVisitor) error {
 	return nil
 }
 
-// everyThird cannot examine every third offset, and matches the others.
+// everyThird cannot examine every third offset, fails on every fifth of the rest, and matches the others.
 type everyThird struct{}
 
 func (everyThird) summarize(*record.Record) *recordSummary { return nil }
 
-func (everyThird) examine(_ int32, r *record.Record) (bool, string, error) {
+func (everyThird) examine(_ int32, r *record.Record) (finding, error) {
 	if r.Offset%3 == 0 {
-		return false, "unknown schema", nil
+		return finding{unexamined: "unknown schema"}, nil
+	} else if r.Offset%5 == 0 {
+		return finding{typeError: "wrong type"}, nil
 	}
-	return true, "", nil
+	return finding{matches: true}, nil
 }
 
 func TestPagingReturnsEveryMatchOnce(t *testing.T) {
@@ -74,7 +76,7 @@ func TestPagingReturnsEveryMatchOnce(t *testing.T) {
 		if rapid.Bool().Draw(t, "search") {
 			decoding, q.Search = everyThird{}, &searchTerms{Query: search.Query{Text: "any"}}
 		}
-		unexamined := int64(0)
+		var unexamined, typeErrors int64
 		results, got := make([]scanResult, 2), [2][]int64{}
 		for i, log := range logs {
 			start := rapid.Int64Range(0, log.end/2).Draw(t, "start")
@@ -84,7 +86,7 @@ func TestPagingReturnsEveryMatchOnce(t *testing.T) {
 		}
 		for pages, more := 0, true; more; pages++ {
 			for i, log := range logs {
-				results[i].Records, results[i].Bytes, results[i].Unexamined = nil, 0, 0
+				results[i].Records, results[i].Bytes, results[i].misses = nil, 0, misses{}
 				s := scanner{scanRequest: &q, result: &results[i], read: log.read, budget: budget, until: until, examiner: decoding}
 				if err := s.run(unplaced); err != nil || len(results[i].Records) > q.Limit || pages > 20_000 {
 					t.Fatalf("page %d has %d records: %v", pages, len(results[i].Records), err)
@@ -94,7 +96,7 @@ func TestPagingReturnsEveryMatchOnce(t *testing.T) {
 			list := recordList{}
 			q.Parts = make([]scanPart, 2)
 			list.finish(&q, results, false)
-			more, unexamined = list.Cursor != "", unexamined+list.Unexamined
+			more, unexamined, typeErrors = list.Cursor != "", unexamined+list.Unexamined, typeErrors+list.TypeErrors
 		}
 		for i, log := range logs {
 			var want []int64
@@ -102,6 +104,9 @@ func TestPagingReturnsEveryMatchOnce(t *testing.T) {
 				if value := log.values[offset]; value != nil && bytes.Contains(value, q.Filter.Value) {
 					if decoding != nil && offset%3 == 0 {
 						unexamined--
+						continue
+					} else if decoding != nil && offset%5 == 0 {
+						typeErrors--
 						continue
 					}
 					want = append(want, offset)
@@ -114,8 +119,8 @@ func TestPagingReturnsEveryMatchOnce(t *testing.T) {
 				t.Fatalf("partition %d: got %v, want %v", i, got[i], want)
 			}
 		}
-		if unexamined != 0 {
-			t.Fatalf("the count of unexamined records is off by %d", unexamined)
+		if unexamined != 0 || typeErrors != 0 {
+			t.Fatalf("the count of unexamined records is off by %d, and that of type errors by %d", unexamined, typeErrors)
 		}
 	})
 }

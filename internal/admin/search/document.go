@@ -224,7 +224,11 @@ func (d *document) raw(index int32) []byte { return d.text[d.tokens[index].start
 
 // content returns a string without quotes and escapes. It is valid until the next call.
 func (d *document) content(index int32) []byte {
-	text := d.text[d.tokens[index].start+1 : d.tokens[index].end-1]
+	return d.unescape(d.text[d.tokens[index].start+1 : d.tokens[index].end-1])
+}
+
+// unescape resolves the escapes in a part of the text. The result is valid until the next call.
+func (d *document) unescape(text []byte) []byte {
 	if !d.escapes || !hasEscape(text) {
 		return text
 	}

@@ -1,8 +1,10 @@
 package search
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -25,14 +27,14 @@ var loadEnvironment = sync.OnceValues(func() (*cel.Env, error) {
 		return cel.Function(name, cel.MemberOverload("string_"+name, []*cel.Type{cel.StringType}, cel.StringType,
 			cel.UnaryBinding(func(s ref.Val) ref.Val { return types.String(change(string(s.(types.String)))) })))
 	}
-	return cel.NewEnv(
+	return cel.NewEnv(append(mixedArithmetic(),
 		cel.Variable("key", cel.DynType), cel.Variable("value", cel.DynType),
 		cel.Variable("headers", cel.MapType(cel.StringType, cel.DynType)), cel.Variable("timestamp", cel.TimestampType),
 		cel.Variable("partition", cel.IntType), cel.Variable("offset", cel.IntType),
 		stringMethod("lower", strings.ToLower), stringMethod("upper", strings.ToUpper),
 		cel.CrossTypeNumericComparisons(true), cel.ParserRecursionLimit(expressionDepthMax),
 		cel.ASTValidators(cel.ValidateDurationLiterals(), cel.ValidateTimestampLiterals()),
-	)
+	)...)
 })
 
 // expression is a CEL program, and the activation that gives it the Matcher's current record.
@@ -47,6 +49,7 @@ type expression struct {
 	contents  [ValuePart + 1]ref.Val
 	headers   object
 	undecoded error
+	failure   *TypeError
 }
 
 func compileExpression(source string, m *Matcher) (_ *expression, err error) {
@@ -67,13 +70,16 @@ func compileExpression(source string, m *Matcher) (_ *expression, err error) {
 	if issues.Err() != nil {
 		return nil, explain(issues.Errors()[0])
 	}
+	if slices.Contains(arithmeticOperators, checked.NativeRep().Expr().AsCall().FunctionName()) {
+		return nil, errors.New(`invalid expression: it only calculates; write a condition such as value.total * 2 > 50`)
+	}
 	if result := checked.OutputType(); result.Kind() != types.BoolKind && result.Kind() != types.DynKind {
 		return nil, fmt.Errorf(`invalid expression: its result has type %s; write a condition such as value.state == "paid"`, result)
 	}
 	e := &expression{matcher: m}
 	e.headers.source = headerSource{e}
 	e.trees[KeyPart].budget, e.trees[ValuePart].budget = &e.budget, &e.budget
-	decorator, err := rewrite(checked.NativeRep(), &e.budget)
+	decorator, err := rewrite(checked.NativeRep(), e)
 	if err == nil {
 		e.program, err = env.Program(checked, cel.EvalOptions(cel.OptOptimize), cel.CustomDecoratorV2(decorator))
 	}
@@ -107,7 +113,7 @@ func explain(issue *cel.Error) error {
 	return fmt.Errorf("invalid expression: %s", message)
 }
 
-// match takes an error that CEL yields as a value, such as a missing field or a wrong type, for no match.
+// match takes a missing field or a null for no match, and returns a TypeError for any other error that CEL yields.
 func (e *expression) match() (bool, error) {
 	defer e.release()
 	e.budget = budget{ctx: e.matcher.ctx}
@@ -117,14 +123,19 @@ func (e *expression) match() (bool, error) {
 		return false, err
 	case types.Bool:
 		return bool(result), nil
-	case *types.Err, types.Null:
+	case types.Null:
+		return false, e.undecoded
+	case *types.Err:
+		if e.noteFailure(result); e.undecoded == nil && e.failure != nil {
+			return false, e.failure
+		}
 		return false, e.undecoded
 	}
 	return false, fmt.Errorf("the expression's result has type %s, not bool", result.Type().TypeName())
 }
 
 func (e *expression) release() {
-	e.headers.built, e.undecoded = nil, nil
+	e.headers.built, e.undecoded, e.failure = nil, nil, nil
 	for part := range e.trees {
 		e.contents[part] = nil
 		e.trees[part].release()
@@ -165,15 +176,16 @@ func (e *expression) content(part Part) ref.Val {
 }
 
 func (e *expression) decode(part Part) (ref.Val, error) {
-	switch c := e.matcher.content(part); {
+	c := e.matcher.content(part)
+	switch text := bytes.TrimPrefix(c.Data, []byte("\uFEFF")); {
 	case c.err != nil:
 		return nil, c.err
 	case c.Format == Hex:
 		return types.Bytes(c.Data), nil
 	case c.Format == Text:
 		return e.budget.newString(c.Data), nil
-	case c.IsJSON() && (c.Format != Auto || mayBeJSON(c.Data, e.matcher.formats[part])):
-		if err := e.trees[part].parse(c.Data); err == nil {
+	case c.IsJSON() && (c.Format != Auto || mayBeJSON(text, e.matcher.formats[part])):
+		if err := e.trees[part].parse(text); err == nil {
 			return e.trees[part].at(0), nil
 		} else if errors.Is(err, errTooLarge) {
 			return nil, part.wrap(err)

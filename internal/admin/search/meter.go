@@ -55,10 +55,7 @@ func (m *meter) visit(e ast.Expr) error {
 }
 
 func (m *meter) visitCall(call ast.CallExpr) error {
-	b, operands := m.budget, call.Args()
-	if call.IsMemberFunction() {
-		operands = append([]ast.Expr{call.Target()}, operands...)
-	}
+	b, operands := m.budget, operandsOf(call)
 	charge := b.read
 	switch name := call.FunctionName(); name {
 	case operators.LogicalAnd, operators.LogicalOr, operators.LogicalNot, operators.Conditional, operators.NotStrictlyFalse, overloads.TypeConvertDyn:
@@ -72,9 +69,6 @@ func (m *meter) visitCall(call ast.CallExpr) error {
 	case operators.Index:
 		operands, charge = operands[1:], b.compare
 	case operators.In:
-		if isSet(operands[1]) {
-			m.rewriter.wrap(operands[0], func(planned node) node { return hashable{planned} })
-		}
 		charge = func(v ref.Val) {
 			if _, lazy := v.(*object); !lazy { // which charges for its lookups
 				b.compare(v)

@@ -106,7 +106,7 @@ func TestExpressionsAgreeWithPlainCEL(t *testing.T) {
 	for _, source := range []string{
 		`value.a == "a"`, `!(value.a.a == "a")`, `value.a > 0`, `has(value.a.a)`, `!has(value.b)`, `value.a == value.b`, `size(value.a) == 2`,
 		`"a" in value.a`, `value.a.exists(x, x.a == "a" || x == null)`, `value.exists_one(k, value[k] == true)`, `value.a[1] != null`,
-		`(value.a + value.a).size() > 2`, `value.a.map(x, {"k": [x]}).filter(m, m.k[0] == "a") != []`, `value.a.matches("ü|🎁")`,
+		`(value.a + value.a).size() > 2`, `value.a.map(x, {"k": [x]}).filter(m, m.k[0] == "a") != []`, `type(value.a) == string && value.a.matches("ü|🎁")`,
 		`(has(value.b) ? value.b : value.a).a == "a"`, `value[value.a] == "a"`, `value.a in ["a", "b"]`, `!(value.b in ["a", "b"])`,
 	} {
 		checked, _ := env.Compile(source)
@@ -119,6 +119,9 @@ func TestExpressionsAgreeWithPlainCEL(t *testing.T) {
 			value := g.object(2)
 			want, _, _ := reference.Eval(map[string]any{"value": value})
 			got, err := m.Match(t.Context(), Record{Value: g.store(value)})
+			if _, mistyped := err.(*TypeError); mistyped && types.IsError(want) {
+				err = nil
+			}
 			if outcomes[got] = true; err != nil || got != (want == types.True) {
 				t.Errorf("%s on %v: %v, %v; want %v", source, value, got, err, want)
 				break

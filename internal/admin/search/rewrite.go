@@ -19,13 +19,16 @@ type node = interpreter.InterpretableV2
 type rewriter struct {
 	lastID   int64
 	wrappers map[int64]func(planned node) node
+	// operations replace the calls with these ids.
+	operations map[int64]*operation
 }
 
-// rewrite adds the meter and the shortcuts to a checked expression. Its program needs the returned decorator.
-func rewrite(checked *ast.AST, b *budget) (_ interpreter.InterpretableDecoratorV2, err error) {
-	r := &rewriter{lastID: ast.MaxID(checked), wrappers: map[int64]func(node) node{}}
-	m, shortcuts := &meter{budget: b, rewriter: r}, findShortcuts(checked.Expr())
+// rewrite adds the conversions, the meter and the shortcuts to a checked expression. Its program needs the returned decorator.
+func rewrite(checked *ast.AST, owner *expression) (_ interpreter.InterpretableDecoratorV2, err error) {
+	r := &rewriter{lastID: ast.MaxID(checked), wrappers: map[int64]func(node) node{}, operations: map[int64]*operation{}}
+	m, shortcuts := &meter{budget: &owner.budget, rewriter: r}, findShortcuts(checked.Expr())
 	ast.PostOrderVisit(checked.Expr(), ast.NewExprVisitor(func(e ast.Expr) {
+		owner.coerce(r, e)
 		err = cmp.Or(err, m.visit(e))
 		if s := shortcuts[e.ID()]; s != nil {
 			r.wrap(e, func(planned node) node { s.node = planned; return s })
@@ -43,6 +46,14 @@ func eraseLoopTypes(parsed *ast.AST) {
 			r.call(overloads.TypeConvertDyn, e.AsComprehension().IterRange())
 		}
 	}))
+}
+
+// operandsOf includes the target of a method.
+func operandsOf(call ast.CallExpr) []ast.Expr {
+	if call.IsMemberFunction() {
+		return append([]ast.Expr{call.Target()}, call.Args()...)
+	}
+	return call.Args()
 }
 
 func (r *rewriter) wrap(e ast.Expr, wrapper func(planned node) node) {
@@ -66,6 +77,9 @@ func (r *rewriter) decorate(planned node) (node, error) {
 		return r.wrappers[call.ID()](call.Args()[0]), nil
 	} else if ok && call.Function() == overloads.TypeConvertDyn { // which matters only to the checker
 		return call.Args()[0], nil
+	} else if o := r.operations[planned.ID()]; ok && o != nil {
+		o.node, o.operands = planned, call.Args()
+		return o, nil
 	}
 	return planned, nil
 }

@@ -119,8 +119,8 @@ func Compile(q Query, registry *schemas.Registry) (m *Matcher, err error) {
 	return m, nil
 }
 
-// Match reports whether a record meets the query. An error means that the record could not be examined and may match:
-// the caller must tell the user. If ctx has ended, the error is that of ctx.
+// Match reports whether a record meets the query. An error means that the record could not be examined and may match,
+// or is a TypeError: the caller must tell the user. If ctx has ended, the error is that of ctx.
 func (m *Matcher) Match(ctx context.Context, r Record) (bool, error) {
 	m.ctx, m.record = ctx, r
 	m.contents[KeyPart].stored, m.contents[ValuePart].stored = r.Key, r.Value
@@ -133,10 +133,11 @@ func (m *Matcher) Match(ctx context.Context, r Record) (bool, error) {
 	return matched, err
 }
 
-// matchAll returns no error if one condition rules the record out, whatever the others could not examine.
+// matchAll returns no error if one condition rules the record out, whatever the others could not examine. A TypeError
+// rules it out too.
 func (m *Matcher) matchAll() (matched bool, undecided error) {
 	possible := func(matched bool, err error) bool {
-		if undecided == nil {
+		if _, mistyped := err.(*TypeError); undecided == nil || mistyped {
 			undecided = err
 		}
 		return matched || err != nil

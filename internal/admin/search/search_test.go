@@ -133,7 +133,7 @@ func TestExpressions(t *testing.T) {
 			`key == null && partition == 2 && timestamp == timestamp("1970-01-01T00:00:01.5Z")`,
 			`[value.o].exists(value, value.a[0] == 1)`,
 		},
-		"false":    {`value.id == 9007199254740992`, `value.x != 1`, `value.s > 1`, `key.x == 1`, `headers.x != "a"`, `headers.h == "old"`, `headers.none == ""`, `headers.h.x == "new"`},
+		"false":    {`value.id == 9007199254740992`, `value.x != 1`, `key.x == 1`, `headers.x != "a"`, `headers.h == "old"`, `headers.none == ""`, `headers.h.x == "new"`},
 		"not bool": {`value.s`},
 	} {
 		for _, source := range sources {

@@ -26,8 +26,8 @@ func findShortcuts(root ast.Expr) map[int64]*shortcut {
 	ast.PostOrderVisit(root, ast.NewExprVisitor(func(e ast.Expr) {
 		id, s := e.ID(), &shortcut{}
 		if call := e.AsCall(); call.FunctionName() == operators.Equals {
-			if s.text, s.compares = call.Args()[1].AsLiteral().(types.String); s.compares {
-				e = call.Args()[0]
+			if text, ok := call.Args()[1].AsLiteral().(types.String); ok && equalsOnlyText(text) {
+				e, s.text, s.compares = call.Args()[0], text, true
 			}
 		}
 		for ; e.Kind() == ast.SelectKind && !e.AsSelect().IsTestOnly(); e = e.AsSelect().Operand() {

@@ -1,9 +1,7 @@
 package search
 
 import (
-	"bytes"
 	"reflect"
-	"strconv"
 
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
@@ -71,16 +69,13 @@ func (t *tree) decode(index int32) ref.Val {
 		return types.NullValue
 	}
 	t.budget.allocate(len(text))
-	if bytes.IndexByte(text, '.') < 0 {
-		if n, err := strconv.ParseInt(string(text), 10, 64); err == nil {
-			return types.Int(n)
-		}
-		if n, err := strconv.ParseUint(string(text), 10, 64); err == nil {
-			return types.Uint(n)
-		}
-	}
-	f, _ := strconv.ParseFloat(string(text), 64) // out of range is infinite
-	return types.Double(f)
+	return numberOf(string(text))
+}
+
+// asText returns the JSON of a value with its escapes resolved.
+func (t *tree) asText(index int32) ref.Val {
+	t.budget.work(len(t.raw(index)))
+	return t.budget.newString(t.unescape(t.raw(index)))
 }
 
 func (t *tree) lookUp(index int32, name string) ref.Val {

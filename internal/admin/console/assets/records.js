@@ -15,11 +15,11 @@
   const rowsOf = page => [...page.querySelectorAll("#rows > .record")];
 
   /**
-   * Keeps the reason for unexamined records, which only the step that met them has.
+   * Keeps the reasons for unexamined records and type errors, which only the step that met them has.
    * @param {Document} page
    */
   function showErrors(page) {
-    page.querySelector("#reason:empty")?.append(document.querySelector("#reason")?.textContent ?? "");
+    for (const id of ["#reason", "#type-error"]) page.querySelector(`${id}:empty`)?.append(document.querySelector(id)?.textContent ?? "");
     element("#errors").replaceChildren(...page.querySelectorAll("#errors > *, [role=alert]"));
   }
 
