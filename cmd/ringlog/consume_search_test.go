@@ -86,6 +86,12 @@ func TestConsumeSearch(t *testing.T) {
 				t.Errorf("%s: %s", c[0], complaint)
 			}
 		}
+		for input, cause := range map[string]error{"{\"n\":1}\r{\"n\":2}\r": errBareCR, "[\n{\"n\":1}\n]": errArrayInput} {
+			arguments := strings.Fields("produce spaced --timeout 2m --value-schema-id 1 --schema-registry " + registry.URL + " -b " + broker.Address)
+			if _, complaint, code := (script{}).execute(t, strings.NewReader(input), arguments...); code != exitFailed || !strings.Contains(complaint, cause.Error()) {
+				t.Errorf("%q: exit code %d, %s", input, code, complaint)
+			}
+		}
 		expect(t, "records", run(t, exitOK, "", "consume spaced -u end --format <%k|%v> REGISTRY"), `<|{"n":1}><|{"n":2}><a|{"n":3}><{"n":4}|plain><k|><{"n":5}|>`)
 	})
 

@@ -148,7 +148,15 @@ func (r *recordReader) parse(text []byte) (*kgo.Record, error) {
 			return nil, fmt.Errorf("there is no key delimiter %q", r.keyDelimiter)
 		}
 	}
-	return r.finish(record)
+	record, err := r.finish(record)
+	switch {
+	case err == nil || !r.schemas.encodesValues():
+	case bytes.Contains(text, []byte("}\r")):
+		err = fmt.Errorf("%w (%w)", err, errBareCR)
+	case string(bytes.TrimSpace(text)) == "[":
+		err = fmt.Errorf("%w (%w)", err, errArrayInput)
+	}
+	return record, err
 }
 
 // finish applies the flags to a record and checks it against the limits.

@@ -12,12 +12,17 @@ import (
 	"ringlog/internal/base/recordjson"
 )
 
+var (
+	errArrayInput = errors.New("expected one object per line, got an array; convert it with jq -c '.[]'")
+	errBareCR     = errors.New("lines must end in LF or CRLF, not CR alone")
+)
+
 // fromJSON parses one object into a record. Its topic and offset are ignored, and its partition is
 // used only on request, because the destination may have other partitions.
 func fromJSON(text []byte, keepPartition bool) (*kgo.Record, error) {
 	scanner := recordjson.NewScanner(bytes.Clone(text), recordjson.Limits{})
 	if scanner.Peek() == '[' {
-		return nil, errors.New("expected one object per line, got an array; convert it with jq -c '.[]'")
+		return nil, errArrayInput
 	}
 	line, err := scanner.Record()
 	switch {
@@ -25,7 +30,7 @@ func fromJSON(text []byte, keepPartition bool) (*kgo.Record, error) {
 		return nil, err
 	case scanner.AtEnd():
 	case bytes.Contains(text, []byte("}\r{")):
-		return nil, errors.New("lines must end in LF or CRLF, not CR alone")
+		return nil, errBareCR
 	default:
 		return nil, scanner.Expected("the end of the line")
 	}
