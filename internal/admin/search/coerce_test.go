@@ -85,6 +85,13 @@ func TestConversionsApplyToEveryFormat(t *testing.T) {
 	}
 }
 
+func TestFieldOfInvalidJSONIsTypeError(t *testing.T) {
+	for value, want := range map[string]string{`{"n":NaN}`: "not valid JSON", `{ "n":1,}`: "not valid JSON", "{main} n": "false", "n": "false"} {
+		expectOutcome(t, Query{Expression: "value.n > 0"}, nil, Record{Value: []byte(value)}, want)
+		expectOutcome(t, Query{Expression: `value.contains("absent")`}, nil, Record{Value: []byte(value)}, "false")
+	}
+}
+
 // A group stops before a record that cannot be examined, but not before one with a type error.
 func TestTypeErrorRulesOutAnUndecodedRecord(t *testing.T) {
 	r := Record{Key: []byte("text"), Value: []byte("\x00\x00\x00\x00\x01\x02")}

@@ -22,6 +22,8 @@ const expressionDepthMax = 32
 
 var errAmbiguousKey = errors.New("the data is a long or has an unknown schema; choose the key format int, registry or hex")
 
+var errInvalidObject = errors.New("the data starts like a JSON object but is not valid JSON")
+
 var loadEnvironment = sync.OnceValues(func() (*cel.Env, error) {
 	stringMethod := func(name string, change func(string) string) cel.EnvOption {
 		return cel.Function(name, cel.MemberOverload("string_"+name, []*cel.Type{cel.StringType}, cel.StringType,
@@ -189,6 +191,8 @@ func (e *expression) decode(part Part) (ref.Val, error) {
 			return e.trees[part].at(0), nil
 		} else if errors.Is(err, errTooLarge) {
 			return nil, part.wrap(err)
+		} else if startsLikeObject(text) { // its fields would pass for missing
+			e.failure = &TypeError{part.wrap(errInvalidObject)}
 		}
 	}
 	stored := e.matcher.contents[part].stored
@@ -196,6 +200,11 @@ func (e *expression) decode(part Part) (ref.Val, error) {
 		return nil, part.wrap(errAmbiguousKey)
 	}
 	return e.plain(stored), nil
+}
+
+func startsLikeObject(text []byte) bool {
+	at := skipSpace(text, 0)
+	return byteAt(text, at) == '{' && byteAt(text, skipSpace(text, at+1)) == '"'
 }
 
 // plain returns null, a string or bytes.
