@@ -14,6 +14,7 @@ import (
 
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/drill/devcluster"
+	"ringlog/perf"
 )
 
 const portsPerCluster = devcluster.Ports
@@ -33,10 +34,14 @@ type cluster struct {
 	// rising is set if warming ended before the throughput was flat.
 	rising bool
 	warmed time.Duration
+	// warmedWith has the loads that the server was warmed with.
+	warmedWith []string
 	// command starts a single Ringlog broker.
 	command []string
-	// tlsSettings is nil without TLS.
+	// tlsSettings is nil without TLS. tlsAddress and tlsDial are for a listener that uses it.
 	tlsSettings []string
+	tlsAddress  string
+	tlsDial     perf.Dialer
 
 	// alive ends when the cluster is stopped or one of its processes exits.
 	alive     context.Context

@@ -19,6 +19,9 @@ const (
 	// retentionCheck makes retention act within a run; Kafka's default is five minutes.
 	retentionCheck = "log.retention.check.interval.ms=1000"
 
+	// promptGroups saves the wait for more members in each run and each step of warming.
+	promptGroups = "group.initial.rebalance.delay.ms=0"
+
 	mavenProject    = `<project><modelVersion>4.0.0</modelVersion><groupId>ringlog</groupId><artifactId>peers</artifactId><version>1</version><dependencies>%s</dependencies></project>`
 	mavenDependency = `<dependency><groupId>org.apache.kafka</groupId><artifactId>%s</artifactId><version>%s</version></dependency>`
 
@@ -31,7 +34,7 @@ log.dirs=%s
 offsets.topic.replication.factor=%d
 log.initial.task.delay.ms=1000
 log.segment.delete.delay.ms=1000
-` + retentionCheck
+` + retentionCheck + "\n" + promptGroups
 )
 
 func (o *options) installKafka(ctx context.Context) (err error) {
@@ -98,10 +101,14 @@ func startKafka(ctx context.Context, c *cluster) error {
 		if err := c.placeOnVolume(node, dataDir); err != nil {
 			return err
 		}
-		config := fmt.Appendf(nil, kafkaProperties, node, c.listener(2*node), c.address(2*node+1), strings.Join(voters, ","), dataDir, c.nodes)
-		if c.volumeDirs != nil { // each step of warming has a new group
-			config = append(config, "\ngroup.initial.rebalance.delay.ms=0"...)
+		listeners := c.listener(2 * node)
+		if c.nodes == 1 { // one JVM serves the systems with and without TLS, so that it is started and warmed once
+			if err := c.prepareTLS(2); err != nil {
+				return err
+			}
+			listeners += "," + c.listener(2)
 		}
+		config := fmt.Appendf(nil, kafkaProperties, node, listeners, c.address(2*node+1), strings.Join(voters, ","), dataDir, c.nodes)
 		if c.tlsSettings != nil {
 			config = append(config, kafkaTLS+strings.Join(c.tlsSettings, "\n")...)
 		}

@@ -32,6 +32,8 @@ type experiment struct {
 	start    func(ctx context.Context, o *options, s system, nodes, port int) (*cluster, error)
 	isolate  bool // wait for the disk between runs
 	network  *network
+	// javaClient is nil until a run needs it.
+	javaClient *javaClient
 }
 
 func newExperiment(o *options, save func(outcome) error) *experiment {
@@ -113,12 +115,16 @@ func (e *experiment) unlessMissing(what string, err error) error {
 // measureRows continues after a failure, which costs only its own row.
 func (e *experiment) measureRows(ctx context.Context, rows []row) (failures error) {
 	defer func() { failures = errors.Join(failures, e.releaseDisks()) }()
+	defer e.stopJavaClient()
 	for i, r := range rows {
 		if ctx.Err() != nil {
 			break
 		}
 		next := sharingDisks(rows[i:])
 		e.stopUnused(next)
+		if !e.javaCheck && !slices.ContainsFunc(rows[i:], func(r row) bool { return r.java }) {
+			e.stopJavaClient()
+		}
 		began := time.Now()
 		e.failures = errors.Join(e.network.setCongestion(r.congestion), e.mountVolumes(next))
 		switch e.begin(ctx, r); {
@@ -143,6 +149,13 @@ func (e *experiment) measureRows(ctx context.Context, rows []row) (failures erro
 // measureStep rotates the order of the systems, so that each takes a different position in each round.
 func (e *experiment) measureStep(ctx context.Context, r row, w lab.Workload) {
 	failed := map[string]int{}
+	if r.java { // the client warms up with Kafka, before any system is measured with it
+		for _, s := range r.systems {
+			if s.isKafka() && e.ensureCluster(ctx, r, s, w) != nil {
+				e.discardCluster(s.server) // its first run tries again, and reports the failure
+			}
+		}
+	}
 	for round := range r.rounds {
 		for i := range r.systems {
 			s := r.systems[(i+round)%len(r.systems)]
@@ -168,7 +181,7 @@ func (e *experiment) runOnce(ctx context.Context, r row, s system, w lab.Workloa
 	if s.server == "bare" || s.server == "bare-new" { // its files are in their final state from the start
 		w.WarmUp.Duration = min(w.WarmUp.Duration, time.Second)
 	}
-	if err := e.ensureCluster(ctx, s, w.Replicas); err != nil {
+	if err := e.ensureCluster(ctx, r, s, w); err != nil {
 		if e.unlessMissing(s.name, err) != nil {
 			e.record(title, lab.Result{Label: s.name, Workload: w}, err)
 		}
@@ -178,23 +191,41 @@ func (e *experiment) runOnce(ctx context.Context, r row, s system, w lab.Workloa
 	if !e.admits(s, c) {
 		return true
 	}
-	c.target.Label = s.name
-	result, err := e.alone(ctx, func() (lab.Result, error) {
-		if r.onVolume() {
-			return e.runOnVolumes(ctx, r.volume, s, w, c.target, title)
-		}
-		if err := checkSpace(e.dataDir, w); err != nil {
-			return lab.Result{Label: s.name, Workload: w}, err
-		}
-		return lab.Run(ctx, w, c.target, progress(title))
-	})
+	run := func(w lab.Workload) (lab.Result, error) {
+		return e.alone(ctx, func() (lab.Result, error) { return e.runWorkload(ctx, r, s, w, title) })
+	}
+	var result lab.Result
+	var err error
+	if r.maxP99 > 0 {
+		result, err = highestRate(w, r.maxP99, s.name, run)
+	} else {
+		result, err = run(w)
+	}
 	err = cmp.Or(context.Cause(c.alive), err)
 	e.record(title, result, err)
-	if err == nil && e.javaCheck && !r.onVolume() && c.target.Driver == nil && c.target.Dial == nil && produceOnly(w) && w.Topics <= 1 && w.PayloadFile == "" {
-		checked, err := e.alone(ctx, func() (lab.Result, error) { return e.crossCheck(ctx, result, c.target) })
+	if err == nil && r.usage {
+		e.addUsage(result)
+	}
+	if err == nil && e.javaCheck && !r.java && !r.onVolume() && s.speaksKafka() && suitsJava(w) {
+		w.Name += " (ProducerPerformance)"
+		checked, err := e.alone(ctx, func() (lab.Result, error) { return e.runJava(ctx, s, c, w) })
 		e.record(title+", ProducerPerformance", checked, err)
 	}
 	return err == nil
+}
+
+func (e *experiment) runWorkload(ctx context.Context, r row, s system, w lab.Workload, title string) (lab.Result, error) {
+	c := e.clusters[s.server]
+	if r.onVolume() {
+		return e.runOnVolumes(ctx, r.volume, s, w, c.targetFor(s), title)
+	}
+	if err := checkSpace(e.dataDir, w); err != nil {
+		return lab.Result{Label: s.name, Workload: w}, err
+	}
+	if r.java {
+		return e.withFsyncs(ctx, s, c, func() (lab.Result, error) { return e.runJava(ctx, s, c, w) })
+	}
+	return lab.Run(ctx, w, c.targetFor(s), progress(title))
 }
 
 // alone keeps a run apart from the writeback and file deletions of other runs.
@@ -229,17 +260,21 @@ func progress(title string) func(string) {
 	}
 }
 
-func (e *experiment) ensureCluster(ctx context.Context, s system, nodes int) error {
-	if c := e.clusters[s.server]; c != nil {
-		e.noteVersion(s, c)
-		return nil
+// ensureCluster starts the system's server unless it is running, and warms it for the row.
+func (e *experiment) ensureCluster(ctx context.Context, r row, s system, w lab.Workload) (err error) {
+	if r.java {
+		if err := e.ensureJavaClient(ctx); err != nil {
+			return err
+		}
 	}
-	c, err := e.addCluster(ctx, s, nodes)
-	if err != nil {
-		return err
+	c := e.clusters[s.server]
+	if c == nil {
+		if c, err = e.addCluster(ctx, s, w.Replicas); err != nil {
+			return err
+		}
 	}
-	_, err = e.alone(ctx, func() (lab.Result, error) { return lab.Result{}, e.warm(ctx, s, c) })
-	return err
+	e.noteVersion(s, c)
+	return e.warm(ctx, r, s, c, w)
 }
 
 // addCluster starts a server, which runs until no further row needs it.

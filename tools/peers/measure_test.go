@@ -1,14 +1,17 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	"ringlog/internal/bench/lab"
+	"ringlog/perf"
 )
 
 func TestRowsSelectTheirSystems(t *testing.T) {
@@ -21,6 +24,8 @@ func TestRowsSelectTheirSystems(t *testing.T) {
 		{"read", "bare", "bare does not support"},
 		{"bulk:kafak", "", "unknown system"},
 		{"bulk,bulk:bare", "", "two rows"},
+		{"java-1:ringlog+bare", "", "does not support"},
+		{"java-1:ringlog+jetstream", "", "ProducerPerformance only"},
 	} {
 		rows, err := (&options{rows: test.rows, systems: test.systems, profile: short}).selectedRows()
 		if got := fmt.Sprint(schedule(rows), err); !strings.Contains(got, test.want) {
@@ -95,4 +100,42 @@ func TestHostCongestionControlIsNeverChanged(t *testing.T) {
 	if n := currentNetwork(); n != nil || n.setCongestion("no-such-algorithm") == nil {
 		t.Error("the host's namespace was taken for a private one")
 	}
+}
+
+func TestOneKafkaServesBothProtocols(t *testing.T) {
+	c := &cluster{dir: t.TempDir(), port: 100, target: lab.Target{Brokers: []string{"127.0.0.1:100"}}}
+	both, err := (&options{systems: "kafka,kafka-tls"}).selectedSystems()
+	if err := errors.Join(err, c.prepareTLS(2)); err != nil {
+		t.Fatal(err)
+	}
+	plain, secure := c.targetFor(both[0]), c.targetFor(both[1])
+	got := fmt.Sprintln(both[0].server == both[1].server, c.listener(0), plain.Brokers, plain.Dial != nil, c.listener(2), secure.Brokers, secure.Dial != nil)
+	if want := "true PLAINTEXT://127.0.0.1:100 [127.0.0.1:100] false SSL://127.0.0.1:102 [127.0.0.1:102] true\n"; got != want {
+		t.Errorf("got %s", got)
+	}
+}
+
+func TestHighestRateMeetsTheLatencyBound(t *testing.T) {
+	const capacity = 400_000
+	for _, knee := range []float64{capacity, 250_000, 90_000, 30_000, 0} {
+		runs := 0
+		best, err := highestRate(lab.Workload{Name: "search", Producers: 1}, 10*time.Millisecond, "system", func(w lab.Workload) (lab.Result, error) {
+			runs++
+			flow := lab.Flow{RecordsPerSecond: min(cmp.Or(w.Rate, capacity), capacity), Latency: &perf.Latency{P99: 10_000}}
+			if flow.RecordsPerSecond > knee {
+				flow.Latency.P99++
+			}
+			return lab.Result{Workload: w, Sample: lab.Sample{Seconds: 3, Produce: flow}}, nil
+		})
+		found := best.Produce.RecordsPerSecond
+		if err != nil || found > knee || found < knee/1.12 || runs > 10 || best.Workload.Title() != "search" || (knee == 0) != (best.Notes != nil) {
+			t.Errorf("knee at %g: %g as %q after %d runs, %v, %v", knee, found, best.Workload.Title(), runs, best.Notes, err)
+		}
+	}
+}
+
+func TestFsyncFigures(t *testing.T) {
+	e := &experiment{}
+	e.addFsyncs("run", fsyncCounts{10, 10, 10, 10}, fsyncCounts{requests: 4010, bytes: 64e6 + 10, fsyncs: 1010, seconds: 10.5})
+	wantAll(t, outcomes{e.current}.markdown(), "run, requests per fsync | 1 | 4 |", "mean fsync ms | 1 | 0.5 |", "five requests per fsync | 1 | 160 |")
 }

@@ -15,9 +15,11 @@ import (
 )
 
 const (
-	plotDirectory = "docs/plots"
-	resultsPage   = "BENCHMARKS.md"
-	detailsPage   = "docs/internals/measurements.md"
+	plotDirectory  = "docs/plots"
+	latencyPlot    = "peers-latency.svg"
+	throughputPlot = "peers-throughput.svg"
+	resultsPage    = "BENCHMARKS.md"
+	detailsPage    = "docs/internals/measurements.md"
 )
 
 func comparisonSection(runs lab.Runs) chart.Section {
@@ -43,7 +45,7 @@ func losses(runs lab.Runs) (lines []string) {
 		for _, pair := range pairings {
 			var metrics []string
 			for _, d := range lab.Compare(row.Labelled(pair[1]), row.Labelled(pair[0])).Differences {
-				if medians(d).behind() && !strings.HasPrefix(pair[1], "bare") && pair[1] != "ringlog" {
+				if medians(d).behind() && !strings.HasPrefix(pair[1], "bare") && !strings.HasPrefix(pair[1], "ringlog") {
 					metrics = append(metrics, medians(d).String())
 				}
 			}
@@ -146,14 +148,23 @@ func p99ByRound(runs lab.Runs) string {
 	return strings.Join(values, ", ")
 }
 
-// plots returns the charts of a page by file name.
-func plots(runs lab.Runs) map[string]chart.Chart {
+// savePlots writes those charts under root whose section is on the list.
+func savePlots(root string, runs lab.Runs, measured []section) error {
 	// Reads and single-record requests would not fit on the same scale.
-	batched := runs.Filter(func(r lab.Result) bool { return r.Workload.Producers > 0 && r.Workload.Depth > 1 && !ranOnVolume(r) }).ThroughputPlot()
-	batched.YLabel = "MB/s produced (ringlog, baseline, bare and *-fsync acknowledge after fsync)"
+	batched := runs.Filter(func(r lab.Result) bool {
+		d, _ := definitionOf(r.Workload.Name)
+		return r.Workload.Producers > 0 && r.Workload.Depth > 1 && !ranOnVolume(r) && d.maxP99 == 0 && !d.stockClient
+	}).ThroughputPlot()
+	batched.YLabel = "MB/s produced (ringlog, baseline, bare, *-durable and *-fsync acknowledge after fsync)"
 	latency := medianRuns(runs.Filter(func(r lab.Result) bool { return r.Workload.Name == "latency" })).PercentilePlot()
 	latency.Title += " at 100 MB/s, median run (ringlog and bare fsync)"
-	return map[string]chart.Chart{"peers-throughput.svg": batched, "peers-latency.svg": latency}
+	err := os.MkdirAll(filepath.Join(root, plotDirectory), 0o755)
+	for name, plot := range map[string]chart.Chart{throughputPlot: batched, latencyPlot: latency} {
+		if slices.ContainsFunc(measured, func(s section) bool { return strings.Contains(s.text, name) }) {
+			err = errors.Join(err, os.WriteFile(filepath.Join(root, plotDirectory, name), plot.SVG(), 0o644))
+		}
+	}
+	return err
 }
 
 const resultsIntroduction = `# Benchmarks
@@ -162,6 +173,7 @@ const resultsIntroduction = `# Benchmarks
 Results are the median [minimum..maximum] of %d interleaved runs, unless stated otherwise. Clients and brokers share the cores and the disk,
 so compare figures within a workload; absolute rates do not transfer. The lists of where Ringlog is behind give ratios of medians
 for the tables with a *system* column, without memory and the bare server.
+Ringlog has its default of one shard per four cores, so a single shard on two cores, unless a system or measure names another count.
 
 [Measurement details](docs/internals/measurements.md) has each section's commands, workloads and further figures.
 [Benchmarking](docs/benchmarking.md#published-results) describes the systems and the method's limits.
@@ -182,18 +194,8 @@ func (o *options) writePage(root, commit string, all outcomes) error {
 		resultsPage: fmt.Sprintf(resultsIntroduction, commit, o.profile, o.profile.usualRuns()) + machine,
 		detailsPage: fmt.Sprintf(detailsIntroduction, commit, o.profile, o.profile.usualRuns()) + machine,
 	}
-	for _, dir := range []string{plotDirectory, filepath.Dir(detailsPage)} {
-		if err := os.MkdirAll(filepath.Join(root, dir), 0o755); err != nil {
-			return err
-		}
-	}
-	charts := plots(report.Runs)
-	for _, name := range slices.Sorted(maps.Keys(charts)) {
-		path := plotDirectory + "/" + name
-		if err := os.WriteFile(filepath.Join(root, path), charts[name].SVG(), 0o644); err != nil {
-			return err
-		}
-		pages[resultsPage] += fmt.Sprintf("\n![%s](%s)\n", charts[name].Title, path)
+	if err := errors.Join(os.MkdirAll(filepath.Join(root, filepath.Dir(detailsPage)), 0o755), savePlots(root, report.Runs, sections)); err != nil {
+		return err
 	}
 	for _, s := range sections {
 		texts, _ := o.sectionText(s, all)
@@ -257,11 +259,13 @@ func (o *options) updatePage(root, commit string, all outcomes) error {
 		pages[name] = string(old)
 	}
 	origin := fmt.Sprintf("\nMeasured at commit %s with the %s profile (n=%d unless stated).\n", commit, o.profile, o.profile.usualRuns())
+	var measured []section
 	for _, s := range sections {
 		texts, whole := o.sectionText(s, all)
 		if !whole {
 			continue
 		}
+		measured = append(measured, s)
 		for name, text := range texts {
 			before, after, _ := strings.Cut(pages[name], s.heading())
 			pages[name] = before + s.heading() + origin + text + environmentIfChanged(before, s.own(all))
@@ -270,7 +274,7 @@ func (o *options) updatePage(root, commit string, all outcomes) error {
 			}
 		}
 	}
-	return savePages(root, pages)
+	return errors.Join(savePages(root, pages), savePlots(root, all.report().Runs, measured))
 }
 
 // environmentIfChanged describes the machine and the systems of a section, unless the page's introduction does.

@@ -34,7 +34,7 @@ func TestPublishedRunsAreLongEnoughAndFitTheDisk(t *testing.T) {
 		for _, s := range sections {
 			for _, d := range s.rows {
 				r, err := o.newRow(d, "")
-				if w := r.workload; err != nil || r.systems != nil && (w.Duration.Duration < 10*time.Second || !r.onVolume() && spaceNeeded(w) > 40e9) {
+				if w := r.workload; err != nil || r.systems != nil && (w.Duration.Duration < 10*time.Second && r.maxP99 == 0 || !r.onVolume() && spaceNeeded(w) > 40e9) {
 					t.Errorf("%s, %s: %v and %g bytes: %v", p, d.name, w.Duration, spaceNeeded(w), err)
 				}
 			}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -59,7 +60,7 @@ func (b build) start(ctx context.Context, c *cluster) (err error) {
 			return err
 		}
 	}
-	flags := []string{"--data-dir", dataDir, "--set", ringlogRetentionCheck}
+	flags := []string{"--data-dir", dataDir, "--set", ringlogRetentionCheck, "--set", promptGroups}
 	setsMemory := slices.ContainsFunc(b.settings, func(s string) bool { return strings.HasPrefix(s, "memory=") })
 	if c.volumeDirs != nil && !setsMemory {
 		flags = append(flags, "--memory", volumeBrokerMemory)
@@ -77,8 +78,17 @@ func (b build) start(ctx context.Context, c *cluster) (err error) {
 	if err != nil {
 		return err
 	}
-	return c.awaitReady(ctx)
+	if err := c.awaitReady(ctx); err != nil {
+		return err
+	}
+	text, err := os.ReadFile(c.log.Name())
+	if shards := loggedShards.Find(text); shards != nil {
+		c.version = strings.TrimPrefix(c.version+", "+string(shards), ", ")
+	}
+	return err
 }
+
+var loggedShards = regexp.MustCompile(`\bshards=\d+`)
 
 func (b build) startDevCluster(c *cluster, flags []string) error {
 	reader, writer, err := os.Pipe()

@@ -24,6 +24,7 @@ type row struct {
 	rounds     int
 	congestion string // empty for the host's
 	volume     loopdev.Spec
+	method
 }
 
 // runLength is an entry of -runs.
@@ -93,7 +94,7 @@ func (o *options) newRow(d definition, own string) (r row, err error) {
 	if runs.rounds > 0 && d.task != nil {
 		return r, errors.New("-runs cannot set its length: use -rounds")
 	}
-	r = row{name: d.name, task: d.task, volume: d.volume, rounds: cmp.Or(runs.rounds, o.rounds, pick(o.profile, 1, cmp.Or(d.rounds, 3), 5)), congestion: o.congestion}
+	r = row{name: d.name, task: d.task, volume: d.volume, method: d.method, rounds: cmp.Or(runs.rounds, o.rounds, pick(o.profile, 1, cmp.Or(d.rounds, 3), 5)), congestion: o.congestion}
 	if d.name != "" {
 		r.congestion = cmp.Or(o.congestion, d.congestion, "reno")
 	}
@@ -114,10 +115,12 @@ func (o *options) newRow(d definition, own string) (r row, err error) {
 	}
 	r.name, r.workload.Duration.Duration = r.workload.Name, cmp.Or(runs.duration, r.workload.Duration.Duration)
 	r.systems, err = o.systemsOf(r.workload, own, d)
-	if r.onVolume() && slices.ContainsFunc(r.systems, func(s system) bool {
-		return strings.HasPrefix(s.server, "bare") || strings.HasPrefix(s.server, "jetstream")
-	}) {
+	foreign := slices.ContainsFunc(r.systems, func(s system) bool { return !s.speaksKafka() })
+	if r.onVolume() && foreign {
 		err = errors.New("only Ringlog and Kafka run on a limited volume")
+	}
+	if r.java && (!suitsJava(r.workload) || r.workload.Keys > 0 || foreign) {
+		err = errors.New("ProducerPerformance only produces records without keys, to one topic of Ringlog or Kafka")
 	}
 	return r, err
 }
@@ -156,7 +159,11 @@ func schedule(rows []row) (text string) {
 		for _, s := range r.systems {
 			text += " " + s.name
 			runs := r.lengthFor(s)
-			total += time.Duration(runs.rounds*len(r.workload.Steps())) * (r.workload.WarmUp.Duration + runs.duration)
+			steps := len(r.workload.Steps())
+			if r.maxP99 > 0 {
+				steps = coarseSearch.StepsMax
+			}
+			total += time.Duration(runs.rounds*steps) * (r.workload.WarmUp.Duration + runs.duration)
 		}
 		text += "\n"
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"ringlog/internal/drill/loopdev"
 )
@@ -28,6 +29,19 @@ type definition struct {
 	task                 *task
 	fullOnly             bool
 	volume               loopdev.Spec // without its size; default: the machine's disk
+	method
+}
+
+// method is how a row with systems differs from plain runs of its workload.
+type method struct {
+	// java sends with Kafka's ProducerPerformance instead of the workload's driver.
+	java bool
+	// stockClient warms Kafka with the row's workload, as java does.
+	stockClient bool
+	// maxP99, if set, makes each run a search for the highest rate within that latency.
+	maxP99 time.Duration
+	// usage adds the brokers' CPU and page faults to the page.
+	usage bool
 }
 
 const (
@@ -41,6 +55,9 @@ const (
 	newBlocksFull = "warm_up=2s duration=15s"
 	// Each producer buffers 10,000 records, as franz-go does by default.
 	stock = "producers=8 keys=1000000 linger=5ms depth=625"
+	// The defaults of the Java producer, and of its topic.
+	javaDefaults = "batch_bytes=16384 linger=5ms " + newBlocks
+	javaSystems  = "ringlog ringlog-written kafka ringlog-tls-durable ringlog-tls kafka-tls"
 )
 
 var (
@@ -68,14 +85,40 @@ func volumeRows(suffix string, volume loopdev.Spec, set, moreSystems string) []d
 	return rows
 }
 
+// highestRateRow searches with the workload of the row latency.
+func highestRateRow(recordBytes string) definition {
+	return definition{name: "highest-" + recordBytes, workload: "latency", set: newBlocks + " rate=0 record_bytes=" + recordBytes, short: "warm_up=500ms duration=3s", full: "warm_up=1s duration=10s",
+		systems: "ringlog kafka", fullSystems: "kafka-fsync", ratio: "MB/s", method: method{maxP99: 10 * time.Millisecond}}
+}
+
 // detailSections appear only on the page of details, to which their links are relative.
 var detailSections = []string{"control-plane"}
 
 var sections = []section{
+	{"stock", "Stock clients", "`java-1` and `java-12` are Kafka's `ProducerPerformance` with its defaults and 1,000-byte records, on 1 and 12 partitions. Its JVM is warm, and its latency is mostly the wait in its full buffer.\n" +
+		"`tailing` is 20 keyed franz-go producers and a group of four consumers on 120 partitions.\n" +
+		"Kafka, `ringlog-written` and `ringlog-tls` acknowledge without fsync; the others fsync first.", []definition{
+		{name: "java-1", workload: "client", set: javaDefaults + " partitions=1", short: brief, full: newBlocksFull, systems: javaSystems, ratio: "MB/s", method: method{java: true, usage: true}},
+		{name: "java-12", workload: "client", set: javaDefaults + " partitions=12", short: brief, full: newBlocksFull, systems: javaSystems, ratio: "MB/s", method: method{java: true, usage: true}},
+		{name: "tailing", workload: "keyed", set: newBlocks + " partitions=120 rate=10000 groups=1 consumers=4", short: "warm_up=2s duration=10s",
+			systems: "ringlog-2shards kafka ringlog-2shards-tls-durable kafka-tls", ratio: "broker CPU seconds per delivered GB", method: method{stockClient: true, usage: true}},
+	}},
+	{"steady", "Latency at a steady rate", "In `latency`, eight connections send 16 KiB batches to 12 partitions. Latency includes the generator's lateness. `ringlog` and `bare`, a minimal server, fsync before acknowledging.\n" +
+		"The three brokers at RF 3 share one disk. The fresh broker is offered a million records a second on tmpfs, where fsync costs nothing.\n\n" +
+		"![Produce latency percentiles at 100 MB/s](" + plotDirectory + "/" + latencyPlot + ")", []definition{
+		{name: "latency", set: newBlocks, short: brief, systems: "ringlog ringlog-written kafka bare", ratio: "p50 ms", method: method{usage: true}},
+		{name: "latency-durable", workload: "latency", set: newBlocks, short: brief, systems: "ringlog bare", congestion: "bbr", fullOnly: true},
+		{name: "replicated-latency", set: "retention_bytes=0", short: brief, systems: "ringlog", fullOnly: true},
+		{name: "replication-cost", task: &task{run: replicationLatency}},
+		{name: "fresh", task: inMemory(freshBroker)},
+	}},
+	{"highest-rate", "Highest rate at a p99 of 10 ms", "The workload of `latency`, with records of 100 and 1,000 bytes. Each result is the best run of a [search](docs/internals/benchmarks.md#rate-search) that ends within 12 %.\n" +
+		"`ringlog` fsyncs before acknowledging, and `kafka` does not.", []definition{highestRateRow("100"), highestRateRow("1000")}},
 	{"data-path", "Data path", "Kafka and `ringlog-written` acknowledge without fsync; the others fsync first. `ringlog-fresh` is started for each run, `ringlog-portable` lacks io_uring, and `bare` is a minimal server.\n" +
-		"Kafka has its default settings, except for prompt retention checks and deletion.\n\n" +
+		"Kafka has its default settings, except for prompt retention checks, deletion and first rebalances.\n\n" +
 		"The [workloads](docs/internals/measurements.md#data-path) use 1,000-byte records and acks=all. `bulk-new` writes new disk blocks, and `bulk` recycled ones. `read` rereads recent data,\n" +
-		"`fanout` has four groups, `connections` has 200 producers, and `ping` sends one request at a time. Latency includes the generator's lateness.", []definition{
+		"`fanout` has four groups, `connections` has 200 producers, and `ping` sends one request at a time.\n\n" +
+		"![Throughput (median and range)](" + plotDirectory + "/" + throughputPlot + ")", []definition{
 		{name: "bulk-new", workload: "bulk", set: newBlocks, short: brief, full: newBlocksFull, systems: "ringlog ringlog-portable ringlog-written baseline kafka bare-new"},
 		{name: "bulk", set: recycledBlocks, short: "warm_up=5s duration=10s", systems: "ringlog bare", fullSystems: "baseline kafka"},
 		{name: "million", set: recycledBlocks, short: "warm_up=5s duration=10s", full: "warm_up=15s", systems: "ringlog", fullSystems: "bare", fullOnly: true},
@@ -84,9 +127,6 @@ var sections = []section{
 		{name: "fanout", workload: "tail", set: "partitions=1 producers=1 depth=16 batch_bytes=65536 groups=4 rate=200000", short: brief, systems: "ringlog baseline kafka", ratio: "broker CPU seconds per delivered GB"},
 		{name: "connections", set: newBlocks, short: brief, full: newBlocksFull, systems: "ringlog kafka"},
 		{name: "ping", set: newBlocks, short: brief, full: newBlocksFull, systems: "ringlog ringlog-portable ringlog-written kafka", fullSystems: "bare"},
-		{name: "latency", set: newBlocks, short: brief, systems: "ringlog ringlog-written kafka bare"},
-		{name: "latency-durable", workload: "latency", set: newBlocks, short: brief, systems: "ringlog bare", congestion: "bbr", fullOnly: true},
-		{name: "replicated-latency", set: "retention_bytes=0", short: brief, systems: "ringlog", fullOnly: true},
 		{name: "million-tmpfs", task: inMemory(millionInMemory)},
 		{name: "engine-shards", task: &task{run: engineShards}, fullOnly: true},
 	}},
@@ -107,17 +147,20 @@ var sections = []section{
 		{name: "partitions", set: newBlocks, short: brief, full: newBlocksFull, systems: "ringlog ringlog-written kafka", ratio: "MB/s"},
 		{name: "bulk-bare", workload: "bulk", set: newBlocks, short: brief, full: newBlocksFull, systems: "ringlog baseline bare-new", ratio: "MB/s"},
 	}},
-	{"shards", "Shard scaling", "With fewer cores than shards, a [sweep](docs/benchmarking.md#sweep-shard-counts) shows what shards cost, but not their speed-up.\nA [serial stage](docs/internals/measurements.md#shard-scaling) with 3.1 % of the CPU time saturates at 32 cores.", []definition{
+	{"shards", "Shard scaling", "With fewer cores than shards, a [sweep](docs/benchmarking.md#sweep-shard-counts) shows what shards cost, but not their speed-up.\nA [serial stage](docs/internals/measurements.md#shard-scaling) with 3.1 % of the CPU time saturates at 32 cores.\n" +
+		"`connections-shards` has 200 producers, and `ping-shards` sends one request at a time to a topic without fsync.", []definition{
+		{name: "connections-shards", workload: "connections", set: newBlocks, short: brief, full: newBlocksFull, systems: "ringlog ringlog-2shards", ratio: "MB/s"},
+		{name: "ping-shards", workload: "ping", set: newBlocks, short: brief, full: newBlocksFull, systems: "ringlog-written ringlog-2shards-written", ratio: "p50 ms"},
 		{name: "scale", task: shardSweep(1)},
+	}},
+	{"shards-fanout", "Shards with followers and consumers", "The same sweep with three brokers, and the cost of shards to consumers at the log end.", []definition{
 		{name: "scale-replicated", task: shardSweep(3)},
 		{name: "tailing-calls", task: &task{needs("perf kcat"), tailingCalls}},
 	}},
-	{"tail-latency", "Latency under faults and load", "Durable 1,000-byte records with acks=all. The fresh broker is offered a million records a second on tmpfs, where fsync costs nothing.", []definition{
+	{"tail-latency", "Latency under faults and load", "Durable 1,000-byte records with acks=all.", []definition{
 		{name: "slow-nodes", task: goBenchmarks(slowNodes), rounds: 2},
-		{name: "replication-cost", task: &task{run: replicationLatency}},
 		{name: "system-calls", task: &task{needs("perf"), systemCalls}},
 		{name: "cold-scan", task: &task{run: coldScan}},
-		{name: "fresh", task: inMemory(freshBroker)},
 		{name: "deletion", task: &task{run: afterDeletion}, rounds: 2},
 	}},
 	{"peers", "Other workloads and systems", "`ringlog`, `ringlog-512m` and `*-fsync` fsync before acknowledging. `bulk-others` is the workload of `bulk-new`, measured at another time.\nJetStream acknowledges each record, through its Go client and without its batch APIs; the others get pre-encoded batches.", []definition{

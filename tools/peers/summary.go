@@ -42,7 +42,7 @@ func (s summary) whole() string {
 	return s.tables + tableText(s.overview) + tableText(measures) + s.caveats() + s.background()
 }
 
-// divide returns the main figures with their caveats, and the rest.
+// divide returns the main figures with their ratios and caveats, and the rest.
 func (s summary) divide(usualRuns int) (results, details string) {
 	var headline, rest []measureLine
 	for _, m := range s.measures {
@@ -57,11 +57,11 @@ func (s summary) divide(usualRuns int) (results, details string) {
 }
 
 func (s summary) caveats() string {
-	return list("Not measured:", s.omitted) + list("Where Ringlog is behind:", s.losses) + list("Warnings:", s.warnings)
+	return list("Ratios:", s.ratios) + list("Not measured:", s.omitted) + list("Where Ringlog is behind:", s.losses) + list("Warnings:", s.warnings)
 }
 
 func (s summary) background() string {
-	return list("Ratios:", s.ratios) + list("p99 of each round, in ms:", s.rounds) +
+	return list("p99 of each round, in ms:", s.rounds) +
 		list("From the brokers' record of stalls, with shares of the time of slow requests:", s.stalls) + list("Workloads:", s.methods)
 }
 

@@ -25,13 +25,17 @@ var systems = []system{
 	{"ringlog-fresh", "ringlog-fresh", perf.Durable, startCandidate()},
 	{"ringlog-512m", "ringlog-512m", perf.Durable, startCandidate("memory=512MiB")},
 	{"ringlog-portable", "ringlog-portable", perf.Durable, startCandidate("io=portable")},
+	{"ringlog-2shards", "ringlog-2shards", perf.Durable, startCandidate("shards=2")},
+	{"ringlog-2shards-written", "ringlog-2shards", perf.Written, startCandidate("shards=2")},
 	{"baseline", "baseline", perf.Durable, startBaseline},
 	{"baseline-written", "baseline", perf.Written, startBaseline},
 	{"kafka", "kafka", perf.Written, startKafka},
 	{"kafka-fsync", "kafka", perf.Durable, startKafka},
 	{"ringlog-tls", "ringlog-tls", perf.Written, withTLS(startCandidate())},
+	{"ringlog-tls-durable", "ringlog-tls", perf.Durable, withTLS(startCandidate())},
+	{"ringlog-2shards-tls-durable", "ringlog-2shards-tls", perf.Durable, withTLS(startCandidate("shards=2"))},
 	{"baseline-tls", "baseline-tls", perf.Written, withTLS(startBaseline)},
-	{"kafka-tls", "kafka-tls", perf.Written, withTLS(startKafka)},
+	{"kafka-tls", "kafka", perf.Written, startKafka},
 	{"jetstream", "jetstream", perf.Written, startJetStream("")},
 	{"jetstream-fsync", "jetstream-fsync", perf.Durable, startJetStream("sync_interval: always")},
 	{"bare", "bare", perf.Durable, startBare(perf.Recycled)},
@@ -45,7 +49,8 @@ var pairings = [][2]string{
 	{"ringlog-512m", "kafka"}, {"ringlog", "jetstream"}, {"ringlog", "jetstream-fsync"}, {"ringlog-written", "jetstream"},
 	{"ringlog", "bare"}, {"ringlog", "bare-new"}, {"ringlog-written", "ringlog"}, {"ringlog-portable", "ringlog"},
 	{"ringlog", "baseline"}, {"ringlog-written", "baseline-written"},
-	{"ringlog-tls", "kafka-tls"}, {"ringlog-tls", "baseline-tls"},
+	{"ringlog-tls-durable", "kafka-tls"}, {"ringlog-tls", "kafka-tls"}, {"ringlog-tls", "baseline-tls"},
+	{"ringlog-2shards", "kafka"}, {"ringlog-2shards-tls-durable", "kafka-tls"}, {"ringlog-2shards", "ringlog"}, {"ringlog-2shards-written", "ringlog-written"},
 }
 
 func systemNames() (names []string) {
@@ -79,18 +84,25 @@ func (o *options) hasBaseline() bool { return o.baseline.binary != "" || o.basel
 
 func (s system) isKafka() bool { return strings.HasPrefix(s.server, "kafka") }
 
+func (s system) usesTLS() bool { return strings.Contains(s.name, "-tls") }
+
+func (s system) speaksKafka() bool {
+	return !strings.HasPrefix(s.server, "bare") && !strings.HasPrefix(s.server, "jetstream")
+}
+
 // fresh systems get a new server for each run, which is not warmed.
 func (s system) fresh() bool { return s.server == "ringlog-fresh" }
 
 func (s system) supports(w lab.Workload) bool {
+	if s.usesTLS() {
+		return w.Replicas == 1 && (w.Protocol == "raw" || w.Protocol == "kafka")
+	}
 	switch s.server {
 	case "bare", "bare-new":
 		return produceOnly(w) && w.Replicas == 1 && w.Protocol == "raw"
 	case "jetstream", "jetstream-fsync":
 		plainConsumers := w.BacklogBytes == 0 && w.ConsumerCost.Duration == 0
 		return w.Compression == "none" && w.Acks.Code != 0 && w.Topics <= 1 && plainConsumers
-	case "ringlog-tls", "baseline-tls", "kafka-tls":
-		return w.Replicas == 1 && (w.Protocol == "raw" || w.Protocol == "kafka")
 	case "kafka":
 		return w.Protocol == "raw" || w.Protocol == "kafka"
 	}

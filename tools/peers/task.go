@@ -45,7 +45,7 @@ func (o *options) prepare(ctx context.Context, rows []row) error {
 			failures = errors.Join(failures, rows[i].unprepared)
 		}
 		for _, s := range r.systems {
-			if o.javaCheck || s.isKafka() {
+			if o.javaCheck || r.java || s.isKafka() {
 				failures = errors.Join(failures, o.installKafka(ctx))
 			}
 			if strings.HasPrefix(s.server, "jetstream") {
@@ -119,14 +119,14 @@ func (t *taskRun) describe(format string, arguments ...any) {
 	t.current.Method = fmt.Sprintf(format, arguments...)
 }
 
-// warn prints warnings below the task's figures.
-func (t *taskRun) warn(warnings ...string) {
-	t.current.Warnings = appendNew(t.current.Warnings, warnings...)
+// warn prints warnings below the row's figures.
+func (e *experiment) warn(warnings ...string) {
+	e.current.Warnings = appendNew(e.current.Warnings, warnings...)
 }
 
 // add records values of a figure. It ignores those that are not finite.
-func (t *taskRun) add(name string, values ...float64) {
-	figures := &t.current.Figures
+func (e *experiment) add(name string, values ...float64) {
+	figures := &e.current.Figures
 	index := slices.IndexFunc(*figures, func(f figure) bool { return f.Name == name })
 	if index < 0 {
 		index, *figures = len(*figures), append(*figures, figure{Name: name})
@@ -189,5 +189,8 @@ func (t *taskRun) withBrokers(ctx context.Context, nodes int, settings string, u
 		return err
 	}
 	defer c.stop()
+	if settings == "" {
+		t.noteVersion(system{server: "ringlog"}, c)
+	}
 	return errors.Join(use(c), context.Cause(c.alive))
 }

@@ -23,24 +23,39 @@ import (
 	"ringlog/internal/bench/pacer"
 )
 
-// metric reads an unlabelled metric of a single Ringlog broker.
+// metric reads a series of a single Ringlog broker.
 func (c *cluster) metric(ctx context.Context, name string) (float64, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.address(1)+"/metrics", nil)
+	values, err := c.metrics(ctx, name)
 	if err != nil {
 		return 0, err
+	}
+	return values[0], nil
+}
+
+// metrics reads several series at once.
+func (c *cluster) metrics(ctx context.Context, names ...string) ([]float64, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.address(1)+"/metrics", nil)
+	if err != nil {
+		return nil, err
 	}
 	response, err := http.DefaultClient.Do(request)
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	defer response.Body.Close()
 	text, err := io.ReadAll(response.Body)
-	for line := range strings.Lines(string(text)) {
-		if value, found := strings.CutPrefix(line, "ringlog_"+name+" "); found {
-			return strconv.ParseFloat(strings.TrimSpace(value), 64)
+	if err != nil {
+		return nil, err
+	}
+	values := make([]float64, len(names))
+	for i, name := range names {
+		_, rest, found := strings.Cut(string(text), "\nringlog_"+name+" ")
+		value, _, _ := strings.Cut(rest, "\n")
+		if values[i], err = strconv.ParseFloat(value, 64); !found || err != nil {
+			return nil, fmt.Errorf("the broker has no metric ringlog_%s", name)
 		}
 	}
-	return 0, cmp.Or(err, fmt.Errorf("the broker has no metric ringlog_%s", name))
+	return values, nil
 }
 
 func (c *cluster) withAdmin(use func(*kadm.Client) error) error {

@@ -93,7 +93,7 @@ func (t *taskRun) commitCluster(ctx context.Context, s system, load commitLoad) 
 	if err != nil {
 		return nil, err
 	}
-	if c.target.Driver != nil || c.target.Dial != nil {
+	if c.target.Driver != nil || s.usesTLS() {
 		return nil, errors.New("the row needs the Kafka protocol without TLS")
 	}
 	if err := load.fill(ctx, c); err != nil {

@@ -157,10 +157,15 @@ func (c *cluster) causes(ctx context.Context) ([]stalls.Share, error) {
 
 func replicationLatency(ctx context.Context, t *taskRun) error {
 	t.describe("`ringlog perf produce %s` at 20 MB/s for 10s after 3s warm-up. All brokers share one disk", pacedFlags)
+	p50 := map[layout][]float64{}
+	defer func() { t.addRatios("20 MB/s, p50 at RF 3 over that of one broker", p50[threeBrokers], p50[oneBroker]) }()
 	return t.alternate(ctx, []layout{oneBroker, threeBrokers}, func(l layout, c *cluster) error {
-		_, err := t.produce(ctx, c, pacedFlags, 20_000, 3*time.Second)
+		if _, err := t.produce(ctx, c, pacedFlags, 20_000, 3*time.Second); err != nil {
+			return err
+		}
+		report, err := t.measureProduce(ctx, c, "20 MB/s, "+l.name, pacedFlags, 20_000, 10*time.Second)
 		if err == nil {
-			_, err = t.measureProduce(ctx, c, "20 MB/s, "+l.name, pacedFlags, 20_000, 10*time.Second)
+			p50[l] = append(p50[l], float64(report.AckLatency.P50))
 		}
 		return err
 	})
@@ -168,16 +173,40 @@ func replicationLatency(ctx context.Context, t *taskRun) error {
 
 func freshBroker(ctx context.Context, t *taskRun) error {
 	const flags = "--connections 16 --depth 16 --partitions 4"
-	t.describe("`ringlog perf produce %s` at a million records a second, from the startup of a broker on tmpfs with 1 GiB of retention. The producer restarts after 10s", flags)
+	t.describe("`ringlog perf produce %s` at a million records a second, from the startup of a broker on tmpfs with 1 GiB of retention. The producer restarts after 10s. "+
+		"With `ringlog.tail.prefault`, it starts when the broker's resident memory has stopped growing", flags)
 	later := pick(t.profile, t.length(), t.length(), 50*time.Second)
-	retaining := layout{"fresh broker", 1, "log.retention.bytes=268435456 log.segment.bytes=134217728 log.segment.delete.delay.ms=0"}
-	return t.alternate(ctx, []layout{retaining}, func(_ layout, c *cluster) error {
-		_, err := t.measureProduce(ctx, c, "Fresh broker, first 10 s", flags, 1_000_000, 10*time.Second)
+	const retention = "log.retention.bytes=268435456 log.segment.bytes=134217728 log.segment.delete.delay.ms=0"
+	plain := layout{"Fresh broker", 1, retention}
+	prefaulted := layout{"Fresh broker with prefault", 1, retention + " ringlog.tail.prefault=true" + pick(t.profile, " memory=256MiB", "", "")}
+	return t.alternate(ctx, []layout{plain, prefaulted}, func(l layout, c *cluster) error {
+		if l == prefaulted {
+			t.add(l.name+", s until its memory is resident", c.awaitResident(ctx).Seconds())
+		}
+		first, err := t.measureProduce(ctx, c, l.name+", first 10 s", flags, 1_000_000, 10*time.Second)
+		if err != nil {
+			return err
+		}
+		next, err := t.measureProduce(ctx, c, fmt.Sprintf("%s, next %g s", l.name, later.Seconds()), flags, 1_000_000, later)
 		if err == nil {
-			_, err = t.measureProduce(ctx, c, fmt.Sprintf("Fresh broker, next %g s", later.Seconds()), flags, 1_000_000, later)
+			t.add(l.name+", first p99 over the next", float64(first.AckLatency.P99)/float64(next.AckLatency.P99))
 		}
 		return err
 	})
+}
+
+// awaitResident returns how long a single broker's resident memory kept growing.
+func (c *cluster) awaitResident(ctx context.Context) (grew time.Duration) {
+	const step, growthMin = 500 * time.Millisecond, 4 << 20
+	usage := lab.WatchProcesses(c.target.PIDs)
+	for before := usage()[0].RSSBytes; pacer.Sleep(ctx, step) == nil; grew += step {
+		now := usage()[0].RSSBytes
+		if now-before < growthMin {
+			break
+		}
+		before = now
+	}
+	return grew
 }
 
 func afterDeletion(ctx context.Context, t *taskRun) error {

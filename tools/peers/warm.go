@@ -4,15 +4,69 @@ import (
 	"context"
 	"fmt"
 	"log"
+	"slices"
 	"strings"
 	"time"
 
 	"ringlog/internal/base/warmup"
 	"ringlog/internal/bench/lab"
+	"ringlog/perf"
 )
 
-// warm produces and consumes small batches until the throughput stops rising.
-func (e *experiment) warm(ctx context.Context, s system, c *cluster) error {
+// warm prepares a server for a row, once for each kind of load. A JVM compiles only the code that it has run, so Kafka
+// is warmed again for TLS, and for each row with stock clients with that row's workload. So is the Java client.
+func (e *experiment) warm(ctx context.Context, r row, s system, c *cluster, w lab.Workload) error {
+	if e.warmMax == 0 || s.fresh() {
+		return nil
+	}
+	once := func(kind string, warm func() error) error {
+		if kind += fmt.Sprint(", TLS ", s.usesTLS()); slices.Contains(c.warmedWith, kind) {
+			return nil
+		}
+		_, err := e.alone(ctx, func() (lab.Result, error) { return lab.Result{}, warm() })
+		c.warmedWith = append(c.warmedWith, kind)
+		return err
+	}
+	ownLoad := r.java || r.stockClient
+	if !s.isKafka() || !ownLoad {
+		if err := once("small batches", func() error { return e.warmWithSmallBatches(ctx, s, c) }); err != nil {
+			return err
+		}
+	}
+	if s.isKafka() && ownLoad || r.java && !e.javaClient.warm[s.usesTLS()] {
+		return once(r.name, func() error { return e.warmWithRow(ctx, r, s, c, w) })
+	}
+	return nil
+}
+
+// warmWithRow repeats the row's workload. At a fixed rate, it is the broker's efficiency that has to stop rising.
+func (e *experiment) warmWithRow(ctx context.Context, r row, s system, c *cluster, w lab.Workload) error {
+	w.Durability, w.WarmUp.Duration, w.Duration.Duration = perf.Written, 0, jvmStep(c)
+	err := e.warmUntilFlat(s, c, func() (_ float64, err error) {
+		var result lab.Result
+		if r.java {
+			result, err = e.runJava(ctx, s, c, w)
+		} else {
+			result, err = lab.Run(ctx, w, c.targetFor(s), func(string) {})
+		}
+		cpuSeconds := result.BrokerTotal().CPUSeconds
+		log.Printf("  warming %s with %s: %v, %.2f cores", s.name, w.Name, result.Produce, cpuSeconds/result.Seconds)
+		if w.Rate > 0 {
+			return float64(result.Produce.Records) / cpuSeconds, err
+		}
+		return result.Produce.RecordsPerSecond, err
+	})
+	if err == nil && r.java {
+		e.javaClient.warm[s.usesTLS()] = true
+	}
+	return err
+}
+
+// tailBytesMax is the size of Ringlog's tail cache with the largest default memory.
+const tailBytesMax = 2 << 30
+
+// warmWithSmallBatches produces and consumes until the throughput stops rising.
+func (e *experiment) warmWithSmallBatches(ctx context.Context, s system, c *cluster) error {
 	set := fmt.Sprintf("batch_bytes=4096 partitions=6 groups=1 durability=written warm_up=0s duration=%v replicas=%d", warmStep(s, c), c.nodes)
 	if e.volumes != nil {
 		set += " retention_bytes=268435456"
@@ -21,27 +75,36 @@ func (e *experiment) warm(ctx context.Context, s system, c *cluster) error {
 		}
 	}
 	w, err := lab.Load("bulk", strings.Fields(set)...)
-	if err != nil || !s.supports(w) || s.fresh() {
+	if err != nil || !s.supports(w) {
 		return err
+	}
+	if s.speaksKafka() && !s.isKafka() && e.volumes == nil && c.nodes == 1 { // no row should pay for the cache's first page faults
+		fill := w
+		fill.PrefillBytes, fill.Groups = tailBytesMax, 0
+		if _, err := lab.Run(ctx, fill, c.targetFor(s), func(string) {}); err != nil {
+			return fmt.Errorf("warm %s: %w", s.server, err)
+		}
 	}
 	return e.warmUntilFlat(s, c, func() (float64, error) {
 		step := w
 		if e.pacesWarming(s, c) {
 			step.Rate = jvmPacedRate / float64(c.nodes)
 		}
-		result, err := lab.Run(ctx, step, c.target, func(string) {})
+		result, err := lab.Run(ctx, step, c.targetFor(s), func(string) {})
 		log.Printf("  warming %s: %v", s.server, result.Produce)
 		return result.Produce.RecordsPerSecond, err
 	})
 }
 
 func warmStep(s system, c *cluster) time.Duration {
-	// A JVM pauses between compiler tiers, which short steps would mistake for a plateau.
 	if s.isKafka() {
-		return time.Duration(4+2*c.nodes) * time.Second
+		return jvmStep(c)
 	}
 	return time.Second
 }
+
+// jvmStep is long, because a JVM pauses between compiler tiers, which short steps would mistake for a plateau.
+func jvmStep(c *cluster) time.Duration { return time.Duration(4+2*c.nodes) * time.Second }
 
 // Under the full load of stock clients a JVM's compiler gets little CPU, so warming begins at a low rate.
 const (
@@ -53,12 +116,19 @@ func (e *experiment) pacesWarming(s system, c *cluster) bool {
 	return e.volumes != nil && s.isKafka() && c.warmed < jvmPacedTime
 }
 
-// jvmStepsMin keeps an early plateau from ending the warm-up of a JVM.
-const jvmStepsMin = 10
+// These keep an early plateau from ending the first warm-up of a JVM, and a later one with another load.
+const (
+	jvmStepsMin      = 10
+	jvmLaterStepsMin = 6
+)
 
 // warmUntilFlat repeats step until the rate that it returns stops rising.
 func (e *experiment) warmUntilFlat(s system, c *cluster, step func() (float64, error)) error {
 	var rates []float64
+	stepsMin := jvmStepsMin
+	if c.warmedWith != nil {
+		stepsMin = jvmLaterStepsMin
+	}
 	for start := time.Now(); time.Since(start) < e.warmMax; {
 		paced := e.pacesWarming(s, c)
 		rate, err := step()
@@ -66,7 +136,7 @@ func (e *experiment) warmUntilFlat(s system, c *cluster, step func() (float64, e
 			return fmt.Errorf("warm %s: %w", s.server, err)
 		}
 		rates, c.warmed = append(rates, rate), time.Since(start).Round(time.Second)
-		if c.rising = paced || !warmup.Flat(rates); !c.rising && (!s.isKafka() || len(rates) >= jvmStepsMin) {
+		if c.rising = paced || !warmup.Flat(rates); !c.rising && (!s.isKafka() || len(rates) >= stepsMin) {
 			break
 		}
 	}

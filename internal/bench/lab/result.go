@@ -79,6 +79,7 @@ func (s Sample) BrokerTotal() (sum Usage) {
 		sum.RSSBytes += u.RSSBytes
 		sum.DiskReadBytes += u.DiskReadBytes
 		sum.DiskWriteBytes += u.DiskWriteBytes
+		sum.PageFaults += u.PageFaults
 	}
 	return sum
 }

@@ -22,20 +22,31 @@ const (
 	closeShare = 0.99
 )
 
+// Search bounds a search. Its fields are like searchStepsMax, searchPrecision and firstStride, which Saturate uses.
+type Search struct {
+	StepsMax               int
+	Precision, FirstStride float64
+}
+
 // ErrNoSustainedRate means that every paced run of a search failed its conditions.
 var ErrNoSustainedRate = errors.New("no offered rate was sustained")
 
 // Saturate returns the paced run with the highest rate that producers and consumers sustained,
 // and that meets all conditions. run measures one offered rate, where 0 is unpaced.
 // If run fails, Saturate returns the best run until then.
-func Saturate(run func(rate float64) (Result, error), conditions ...func(Result) bool) (best Result, _ error) {
+func Saturate(run func(rate float64) (Result, error), conditions ...func(Result) bool) (Result, error) {
+	return Search{searchStepsMax, searchPrecision, firstStride}.Saturate(run, conditions...)
+}
+
+// Saturate is the function of that name within the bounds of s.
+func (s Search) Saturate(run func(rate float64) (Result, error), conditions ...func(Result) bool) (best Result, _ error) {
 	unpaced, err := run(0)
 	if err != nil {
 		return best, err
 	}
-	b := bracket{stride: firstStride, floor: max(1, math.Floor(unpaced.CarriedRate()/1000))}
+	b := bracket{stride: s.FirstStride, precision: s.Precision, floor: max(1, math.Floor(unpaced.CarriedRate()/1000))}
 	offered := max(1, math.Floor(closeShare*unpaced.CarriedRate()))
-	for step := 1; step < searchStepsMax && b.worthTrying(offered); step++ {
+	for step := 1; step < s.StepsMax && b.worthTrying(offered); step++ {
 		result, err := run(offered)
 		if err != nil {
 			return best, err
@@ -56,10 +67,10 @@ func Saturate(run func(rate float64) (Result, error), conditions ...func(Result)
 }
 
 // bracket holds the highest rate that passed and the lowest that failed, each 0 until there is one.
-type bracket struct{ passed, failed, stride, floor float64 }
+type bracket struct{ passed, failed, stride, floor, precision float64 }
 
 func (b bracket) worthTrying(rate float64) bool {
-	return rate > b.passed && (b.failed == 0 || rate < b.failed && b.failed > searchPrecision*b.passed)
+	return rate > b.passed && (b.failed == 0 || rate < b.failed && b.failed > b.precision*b.passed)
 }
 
 func (b bracket) next(last Result) float64 {

@@ -18,6 +18,8 @@ type Usage struct {
 	DiskReadBytes int64 `json:"disk_read_bytes"`
 	// DiskWriteBytes includes dirty pages that the kernel has yet to write back.
 	DiskWriteBytes int64 `json:"disk_write_bytes"`
+	// PageFaults are minor and major ones.
+	PageFaults int64 `json:"page_faults,omitempty"`
 	// Network covers the process's whole network namespace, by interface.
 	Network map[string]Traffic `json:"network,omitempty"`
 }
@@ -44,6 +46,7 @@ func readUsage(pid int) (Usage, error) {
 	stat, err := os.ReadFile(directory + "stat")
 	afterName := string(stat[strings.LastIndex(string(stat), ")")+1:])
 	u.CPUSeconds = float64(column(afterName, 11)+column(afterName, 12)) / 100 // USER_HZ
+	u.PageFaults = column(afterName, 7) + column(afterName, 9)
 	return u, err
 }
 
@@ -62,7 +65,7 @@ func (u Usage) since(before Usage) Usage {
 		}
 	}
 	return Usage{u.PID, u.CPUSeconds - before.CPUSeconds, u.RSSBytes,
-		u.DiskReadBytes - before.DiskReadBytes, u.DiskWriteBytes - before.DiskWriteBytes, network}
+		u.DiskReadBytes - before.DiskReadBytes, u.DiskWriteBytes - before.DiskWriteBytes, u.PageFaults - before.PageFaults, network}
 }
 
 // process tracks one process's counters.
@@ -74,6 +77,20 @@ type process struct {
 func watch(pid int) *process {
 	usage, _ := readUsage(pid) // zero without /proc
 	return &process{first: usage, last: usage}
+}
+
+// WatchProcesses returns a function that reports the use of the processes since this call or its own last one.
+func WatchProcesses(pids []int) func() []Usage {
+	var processes []*process
+	for _, pid := range pids {
+		processes = append(processes, watch(pid))
+	}
+	return func() (used []Usage) {
+		for _, p := range processes {
+			used = append(used, p.sample())
+		}
+		return used
+	}
 }
 
 // sample returns the use since the previous sample: none if the process has exited.
