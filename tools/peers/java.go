@@ -2,7 +2,7 @@ package main
 
 // Kafka's ProducerPerformance runs in one long-lived JVM for all systems, so that none of them is
 // measured with a cold client. The tool stops after a number of records, not after a time, so each
-// call sends as many as the previous call's rate predicts for the wanted duration.
+// call sends as many as the system's highest rate so far predicts for the wanted duration.
 
 import (
 	"bufio"
@@ -43,7 +43,7 @@ type javaClient struct {
 	stop     func()
 	requests io.Writer
 	output   *bufio.Scanner
-	// rates are those of the last calls, in records per second, by workload and system.
+	// rates are the highest so far, in records per second, by workload and system.
 	rates map[[2]string]float64
 	// warm is by whether TLS is used.
 	warm map[bool]bool
@@ -108,7 +108,7 @@ func (j *javaClient) send(ctx context.Context, job lab.Job, properties []string,
 		return lab.Sample{}, err
 	}
 	sample, err := parseProducerPerformance(text, records, int64(job.RecordBytes))
-	j.rates[key] = sample.Produce.RecordsPerSecond
+	j.rates[key] = max(j.rates[key], sample.Produce.RecordsPerSecond)
 	return sample, err
 }
 
@@ -126,6 +126,10 @@ func (e *experiment) runJava(ctx context.Context, s system, c *cluster, w lab.Wo
 		properties = []string{"security.protocol=SSL", "ssl.truststore.type=PEM", "ssl.truststore.location=" + c.truststore()}
 	}
 	err := lab.WithTopic(ctx, w, c.targetFor(s), func(job lab.Job) error {
+		// If Kafka rejects a partition's first batch because it has no leader yet, and accepts the second, the producer never recovers.
+		if err := c.awaitEnds(ctx, job.Topic); err != nil {
+			return err
+		}
 		for began := time.Now(); time.Since(began) < w.WarmUp.Duration/2; {
 			if _, err := e.javaClient.send(ctx, job, properties, w.WarmUp.Duration); err != nil {
 				return err

@@ -149,12 +149,8 @@ func (e *experiment) measureRows(ctx context.Context, rows []row) (failures erro
 // measureStep rotates the order of the systems, so that each takes a different position in each round.
 func (e *experiment) measureStep(ctx context.Context, r row, w lab.Workload) {
 	failed := map[string]int{}
-	if r.java { // the client warms up with Kafka, before any system is measured with it
-		for _, s := range r.systems {
-			if s.isKafka() && e.ensureCluster(ctx, r, s, w) != nil {
-				e.discardCluster(s.server) // its first run tries again, and reports the failure
-			}
-		}
+	if r.java {
+		e.warmJavaClient(ctx, r, w)
 	}
 	for round := range r.rounds {
 		for i := range r.systems {

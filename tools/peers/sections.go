@@ -51,6 +51,7 @@ const (
 	recycledBlocks = `retention_bytes=1073741824 topic_config=["segment.bytes=134217728"]`
 	committers     = "partitions=96 producers=256"
 	brief          = "warm_up=1s duration=10s"
+	stockBrief     = "warm_up=2s duration=10s"
 	// At 1,300 MB/s a longer run would need too much disk space.
 	newBlocksFull = "warm_up=2s duration=15s"
 	// Each producer buffers 10,000 records, as franz-go does by default.
@@ -98,9 +99,9 @@ var sections = []section{
 	{"stock", "Stock clients", "`java-1` and `java-12` are Kafka's `ProducerPerformance` with its defaults and 1,000-byte records, on 1 and 12 partitions. Its JVM is warm, and its latency is mostly the wait in its full buffer.\n" +
 		"`tailing` is 20 keyed franz-go producers and a group of four consumers on 120 partitions.\n" +
 		"Kafka, `ringlog-written` and `ringlog-tls` acknowledge without fsync; the others fsync first.", []definition{
-		{name: "java-1", workload: "client", set: javaDefaults + " partitions=1", short: brief, full: newBlocksFull, systems: javaSystems, ratio: "MB/s", method: method{java: true, usage: true}},
-		{name: "java-12", workload: "client", set: javaDefaults + " partitions=12", short: brief, full: newBlocksFull, systems: javaSystems, ratio: "MB/s", method: method{java: true, usage: true}},
-		{name: "tailing", workload: "keyed", set: newBlocks + " partitions=120 rate=10000 groups=1 consumers=4", short: "warm_up=2s duration=10s",
+		{name: "java-1", workload: "client", set: javaDefaults + " partitions=1", short: stockBrief, full: newBlocksFull, systems: javaSystems, ratio: "MB/s", method: method{java: true, usage: true}},
+		{name: "java-12", workload: "client", set: javaDefaults + " partitions=12", short: stockBrief, full: newBlocksFull, systems: javaSystems, ratio: "MB/s", method: method{java: true, usage: true}},
+		{name: "tailing", workload: "keyed", set: newBlocks + " partitions=120 rate=10000 groups=1 consumers=4", short: stockBrief,
 			systems: "ringlog-2shards kafka ringlog-2shards-tls-durable kafka-tls", ratio: "broker CPU seconds per delivered GB", method: method{stockClient: true, usage: true}},
 	}},
 	{"steady", "Latency at a steady rate", "In `latency`, eight connections send 16 KiB batches to 12 partitions. Latency includes the generator's lateness. `ringlog` and `bare`, a minimal server, fsync before acknowledging.\n" +

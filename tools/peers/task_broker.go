@@ -59,7 +59,7 @@ func (c *cluster) metrics(ctx context.Context, names ...string) ([]float64, erro
 }
 
 func (c *cluster) withAdmin(use func(*kadm.Client) error) error {
-	client, err := kadm.NewOptClient(kgo.SeedBrokers(c.target.Brokers...), kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }))
+	client, err := kadm.NewOptClient(kgo.SeedBrokers(c.target.Brokers...), kgo.Dialer(c.target.Dial.DialContext), kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }))
 	if err != nil {
 		return err
 	}

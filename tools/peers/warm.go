@@ -39,9 +39,26 @@ func (e *experiment) warm(ctx context.Context, r row, s system, c *cluster, w la
 	return nil
 }
 
+// warmJavaClient warms the row's Kafka, and the client with it, before any system is measured with that client.
+func (e *experiment) warmJavaClient(ctx context.Context, r row, w lab.Workload) {
+	for _, s := range r.systems {
+		if !s.isKafka() {
+			continue
+		}
+		if err := e.ensureCluster(ctx, r, s, w); err != nil {
+			log.Printf("%v; the first run of %s will try again", err, s.name)
+			e.discardCluster(s.server)
+			return
+		}
+	}
+}
+
 // warmWithRow repeats the row's workload. At a fixed rate, it is the broker's efficiency that has to stop rising.
 func (e *experiment) warmWithRow(ctx context.Context, r row, s system, c *cluster, w lab.Workload) error {
 	w.Durability, w.WarmUp.Duration, w.Duration.Duration = perf.Written, 0, jvmStep(c)
+	if w.Rate > 0 { // the cost of starting the clients would hide the trend
+		w.WarmUp.Duration = time.Second
+	}
 	err := e.warmUntilFlat(s, c, func() (_ float64, err error) {
 		var result lab.Result
 		if r.java {
