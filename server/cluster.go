@@ -121,6 +121,9 @@ func (s *Server) discoverCluster(ctx context.Context) (err error) {
 		}
 		return fmt.Errorf("%w; check peers, %s", err, lostClusterRemedy(want))
 	}
+	if errors.Is(err, cluster.ErrPeerSecurity) {
+		return fmt.Errorf("%w\n%s", err, s.config.peerSecurityRemedy())
+	}
 	return s.wait.explain(err, expired)
 }
 

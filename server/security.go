@@ -149,6 +149,17 @@ func (r *resolved) resolvePeerSecurity() (err error) {
 	return err
 }
 
+// peerSecurityRemedy is for a node whose peer port is secured in another way than the cluster's.
+func (r *resolved) peerSecurityRemedy() string {
+	protocol := r.protocols[peerListener]
+	if r.mappedProtocol(peerListener) != "" {
+		return fmt.Sprintf("give all nodes the same PEER entry in %s, here %s, and the same login if it has one", protocolMapSetting, protocol)
+	}
+	return fmt.Sprintf("one port carries both metadata and replication, so it uses %s if %s or %s asks for that; "+
+		"add PEER:%[1]s to %[4]s on all nodes, and give the controllers the same kind of certificate or login, or add PEER:PLAINTEXT on a trusted network",
+		protocol, security.InterBrokerListener, controllerListenersSetting, protocolMapSetting)
+}
+
 // peerListeners returns the listeners whose settings apply to the peer port, strongest first.
 func (r *resolved) peerListeners() []string {
 	return splitList(strings.ToUpper(peerListener + "," + r.ControllerListenerNames + "," + r.security[security.InterBrokerListener]))

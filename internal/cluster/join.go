@@ -48,7 +48,8 @@ var errEmptyDirectory = errors.New("the data directory is empty; check its mount
 // final reports whether the outcome of an attempt to join is one that another attempt would not change.
 func final(err error) bool {
 	return err == nil || errors.Is(err, meta.ErrDuplicateNode) || errors.Is(err, raftctl.ErrWrongCluster) || errors.Is(err, errEmptyDirectory) ||
-		errors.Is(err, errSharedAddress) || errors.Is(err, meta.ErrRole) || errors.Is(err, ErrSecurityRemoved) || errors.Is(err, ErrSecurityLevel)
+		errors.Is(err, errSharedAddress) || errors.Is(err, meta.ErrRole) || errors.Is(err, ErrSecurityRemoved) || errors.Is(err, ErrSecurityLevel) ||
+		errors.Is(err, ErrPeerSecurity)
 }
 
 // Discover finds the cluster for an empty data directory and returns the metadata to start from. It returns nil if
@@ -110,9 +111,11 @@ func (n *Node) discover(ctx context.Context, clusterID string, founding *candida
 			return snapshot, err
 		}
 	}
-	switch {
+	switch mismatch := checkPeerSecurity(err, len(n.options.Seeds)); {
 	case len(members) > 0:
 		return nil, err
+	case mismatch != nil:
+		return nil, mismatch
 	case len(callers) > 0:
 		return nil, fmt.Errorf("members of an existing cluster connected from %v, but are unreachable there", callers)
 	case err != nil && !n.options.Founding.Alone:

@@ -26,7 +26,7 @@ type Access struct {
 var errNotNode = errors.New("the caller is not a node of this cluster")
 
 // ErrNoTLS is returned when a peer port responds to a TLS handshake that it has neither TLS nor a login.
-var ErrNoTLS = errors.New("that peer port does not use TLS; all nodes need the same security protocol for it")
+var ErrNoTLS = errors.New("that peer port does not use TLS; all nodes need the same security protocol for it (PEER in listener.security.protocol.map)")
 
 // reportNoTLS responds with an empty frame, because a closed connection could also be a crash or a proxy.
 // It first reads the rest of the TLS record, so that closing does not reset the connection.
