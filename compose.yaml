@@ -5,7 +5,7 @@ x-broker: &broker
   init: true # as process 1, a crashed broker would exit with 2, the status of invalid configuration
   stop_grace_period: 60s
   healthcheck:
-    test: [CMD, ringlog, topic, list]
+    test: [CMD, ringlog, ready]
     interval: 5s
     retries: 12
 

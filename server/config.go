@@ -160,6 +160,11 @@ type Config struct {
 
 	bootstrapServers string // controller.quorum.bootstrap.servers
 	bootstrapping    bool   // set by resolveBootstrap
+
+	image           *containerImage // nil outside the container image
+	presetAddresses bool            // the image's addresses apply where no source gives any
+	anyAdminPort    bool            // AdminAddr is the default, and another port will do
+	defaultListener bool            // no source has set KafkaAddr
 }
 
 // Values of Config fields with a meaning.
@@ -190,6 +195,8 @@ const (
 	DiskFreeOff = -2
 )
 
+const defaultDataDir = "./data"
+
 // memoryBytesMin is the smallest budget with which every part can do its work.
 const memoryBytesMin = 64 << 20
 
@@ -205,7 +212,7 @@ func (c *Config) EnsureDefaults() {
 		c.DataDir = c.LogDirs[0]
 	}
 	c.ensureRoleDefaults()
-	setDefault(&c.DataDir, "./data")
+	setDefault(&c.DataDir, defaultDataDir)
 	setDefault(&c.AdminAddr, "127.0.0.1:9644")
 	setDefault(&c.IO, IOAuto)
 	setDefault(&c.NetworkEngine, defaultNetworkEngine)
@@ -380,10 +387,6 @@ func (r *resolved) resolveBroker() (faults []error) {
 	}
 	r.budget = newBudget(r.MemoryBytes, r.ColdBytes)
 	r.frameBytes = int(r.integer("socket.request.max.bytes"))
-	largest := min(r.frameBytes, r.budget.frameBytesMax())                                                  // a request may exceed the budget, a batch may not
-	if batch := r.integer("message.max.bytes"); batch > int64(largest) && r.MemoryBytes >= memoryBytesMin { // else that is what is wrong
-		faults = append(faults, fmt.Errorf("message.max.bytes: %d exceeds the request size limit of %d (socket.request.max.bytes, memory)", batch, largest))
-	}
 	return faults
 }
 

@@ -84,7 +84,6 @@ func TestWhatContradictsItselfIsRefused(t *testing.T) {
 	}{
 		"every address":      {func(c *Config) { c.KafkaAddr = ":9092" }, "advertised-addr"},
 		"two names, two ids": {func(c *Config) { c.Broker = map[string]string{"node.id": "1", "broker.id": "2"} }, "broker.id"},
-		"batch over request": {func(c *Config) { c.Broker = map[string]string{"message.max.bytes": "104857600"} }, "message.max.bytes"},
 		"SSL":                {func(c *Config) { c.KafkaAddr = "SSL://127.0.0.1:9092" }, "PLAINTEXT"},
 		"two listeners":      {func(c *Config) { c.KafkaAddr = "127.0.0.1:9092,127.0.0.1:9093" }, "one listener"},
 		"no event loop":      {func(c *Config) { c.NetworkLoops = -1 }, "ringlog.network.loops"},
@@ -265,11 +264,11 @@ func TestTOMLTakesUnitsAndPastedSpaces(t *testing.T) {
 
 func TestTheBudgetIsSharedOut(t *testing.T) {
 	b := newBudget(1<<30, 256<<20)
-	if b.FrameBytes+b.TailBytes+b.ColdBytes != 1<<30 || b.frameBytesMax() != 128<<20 {
-		t.Errorf("1 GiB is shared as %+v, with requests of up to %d", b, b.frameBytesMax())
+	if b.FrameBytes+b.TailBytes+b.ColdBytes != 1<<30 || b.batchBytesMax() != 128<<20-4096 {
+		t.Errorf("1 GiB is shared as %+v, with batches of up to %d", b, b.batchBytesMax())
 	}
-	if got := newBudget(memoryBytesMin, 16<<20).frameBytesMax(); got != 8<<20 {
-		t.Errorf("the least memory allows requests of %d bytes", got)
+	if got := newBudget(memoryBytesMin, 16<<20).batchBytesMax(); got != 16<<20-4096 {
+		t.Errorf("the least memory allows batches of %d bytes", got)
 	}
 	if got := defaultMemoryBytes(); got < memoryDefaultMin || got > memoryDefaultMax {
 		t.Errorf("the default is %d", got)

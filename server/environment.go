@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"ringlog/internal/base/readysocket"
 	"ringlog/internal/base/wallclock"
 	"ringlog/internal/security"
 	"ringlog/meta"
@@ -32,7 +33,7 @@ type variable struct {
 func readVariables(environment []string) (variables []variable) {
 	for _, entry := range slices.Sorted(slices.Values(environment)) { // LOG_DIR before LOG_DIRS
 		name, value, _ := strings.Cut(entry, "=")
-		if name == wallclock.Variable {
+		if name == wallclock.Variable || name == readysocket.RootVariable {
 			continue
 		}
 		for rank, prefix := range slices.Backward(variablePrefixes) {
@@ -108,15 +109,22 @@ func looksMisspelt(name string) bool {
 // the broker listens on those ports on all interfaces.
 func (c *Config) deriveListeners(variables []variable) {
 	for _, v := range variables {
-		if c.KafkaAddr != "" || v.name != "KAFKA_ADVERTISED_LISTENERS" {
+		if c.KafkaAddr != "" || c.presetAddresses || !v.derivesListeners() {
 			continue
 		}
 		advertised, _ := c.providers.Expand(strings.Trim(v.value, `"'`))
 		entries, _ := parseListeners(advertised) // Validate reports both errors
-		var listeners []string
-		for _, entry := range entries {
-			listeners = append(listeners, fmt.Sprintf("%s://:%d", entry.name, entry.port))
-		}
-		c.KafkaAddr = strings.Join(listeners, ",")
+		c.KafkaAddr = listenersFor(entries)
 	}
+}
+
+func (v variable) derivesListeners() bool { return v.name == "KAFKA_ADVERTISED_LISTENERS" }
+
+// listenersFor returns listeners on all interfaces, with the advertised names and ports.
+func listenersFor(advertised []namedAddress) string {
+	var listeners []string
+	for _, entry := range advertised {
+		listeners = append(listeners, fmt.Sprintf("%s://:%d", entry.name, entry.port))
+	}
+	return strings.Join(listeners, ",")
 }

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -23,6 +24,7 @@ const (
 	propertiesMax     = 1 << 20
 	logsName          = "logs"
 	lockName          = "ringlog.lock"
+	mountedFilesKey   = "mounted.files"
 )
 
 // Errors of data directories.
@@ -58,6 +60,8 @@ type identity struct {
 	level       meta.FeatureLevel // stored as format.version; 0 for version 1
 	// readsEnvironment is the optional key environment=true: see Config.variableUse.
 	readsEnvironment bool
+	// readsMountedFiles is the optional key mountedFilesKey: see Config.predatesMountedFiles.
+	readsMountedFiles bool
 	// replacement is the optional random id of a directory that replaces a lost one.
 	replacement string
 	// resetFrom is the level that the directory had before ResetMetadata, until it is formatted again, and otherwise 0.
@@ -124,8 +128,11 @@ const (
 func harmless(name string) bool {
 	return name == lockName || name == propertiesName+".new" || name == replaceName || name == expiryName || name == expiryName+".new" ||
 		name == mediumName || name == kerberosReplayName || name == kerberosStateName || name == movedName || name == movedName+".new" ||
-		name == securityName || name == securityName+".new" || name == moveBackupName || strings.HasPrefix(name, incomingName+"-")
+		name == securityName || name == securityName+".new" || name == moveBackupName || strings.HasPrefix(name, incomingName+"-") || slices.Contains(placeholderFiles, name)
 }
+
+// placeholderFiles are found in an otherwise empty directory of a checkout, which compose files mount.
+var placeholderFiles = []string{".gitkeep", ".gitignore", ".keep", ".DS_Store"}
 
 // finish records that the metadata log is there.
 func (id *identity) finish(dir string) error {
@@ -158,6 +165,9 @@ func (id identity) text() string {
 	}
 	if id.readsEnvironment {
 		state += "\nenvironment=true"
+	}
+	if id.readsMountedFiles {
+		state += "\n" + mountedFilesKey + "=true"
 	}
 	if id.resetFrom != 0 {
 		state += fmt.Sprintf("\nreset=%d", id.resetFrom)
@@ -199,6 +209,7 @@ func parseIdentity(text string) (identity, error) {
 		return identity{}, fmt.Errorf("%w: the directory has format %d, this version reads up to %d; upgrade this broker, or give it a data directory of its own version", meta.ErrNewerFormat, version, propertiesVersion)
 	}
 	id := identity{clusterID: values["cluster.id"], formatted: values["state"] == "formatted", readsEnvironment: values["environment"] == "true"}
+	id.readsMountedFiles = values[mountedFilesKey] == "true"
 	if id.replacement = values["replacement"]; version > 1 {
 		id.level = meta.FeatureLevel(version)
 	}

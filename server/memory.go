@@ -61,8 +61,10 @@ func (b Budget) journalsFit(journalBytes int64, shards int) bool {
 	return 2*journalBytes*int64(shards) <= b.TailBytes
 }
 
-// frameBytesMax is the largest request that the pool of frames can hold.
-func (b Budget) frameBytesMax() int { return stream.FrameBytesMaxOf(b.FrameBytes) }
+// batchBytesMax is the largest batch that the engine accepts: with one more block, it fits a power of two in half of the tail.
+func (b Budget) batchBytesMax() int64 {
+	return int64(stream.FrameBytesMaxOf(b.TailBytes)) - disk.BlockBytes
+}
 
 // requestBytes is what large requests and their answers may hold on the Go heap, which comes on
 // top of the budget: a quarter as much as frames may take, within bounds.

@@ -11,7 +11,10 @@ import (
 	"ringlog/meta"
 )
 
-const rolesSetting = "process.roles"
+const (
+	rolesSetting     = "process.roles"
+	defaultKafkaAddr = "127.0.0.1:9092"
+)
 
 // role returns process.roles.
 func (c *Config) role() meta.Role {
@@ -34,8 +37,8 @@ func (c *Config) clusterRole() cluster.Role {
 func (c *Config) ensureRoleDefaults() {
 	if c.isController() {
 		setDefault(&c.DataDir, c.MetadataDir)
-	} else {
-		setDefault(&c.KafkaAddr, "127.0.0.1:9092")
+	} else if c.KafkaAddr == "" {
+		c.KafkaAddr, c.defaultListener = defaultKafkaAddr, true
 	}
 }
 

@@ -69,6 +69,8 @@ type Server struct {
 	doubted   doubtedLogs
 	guard     *securityGuard
 
+	closeReadySocket func() // nil outside the container image
+
 	retiredLogs map[meta.LogID]*meta.Tombstone // see findRetiredLogs
 
 	foreign    foreignSet
@@ -335,6 +337,9 @@ func (s *Server) stop(ctx context.Context) error {
 	}
 	if s.controller != nil {
 		step("the metadata controller", s.controller.Close)
+	}
+	if s.closeReadySocket != nil {
+		s.closeReadySocket()
 	}
 	if s.admin != nil {
 		step("the admin server", func() error { return s.stopAdmin(ctx) })

@@ -87,6 +87,7 @@ func (c *Config) setBroker(name, value string) error {
 			return nil
 		}
 	}
+	value = c.capOffsetMetadata(name, value)
 	key, _ := meta.BrokerConfigKey(name)
 	err := key.Check(value)
 	if invalid, ok := errors.AsType[*meta.ConfigError](err); ok && slices.Contains(toleratedSettings, name) {

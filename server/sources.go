@@ -26,17 +26,43 @@ type Sources struct {
 
 // Load returns the validated configuration, with defaults filled in. The error joins all faults.
 func (s Sources) Load() (Config, error) {
-	var text []byte
+	image := findImage(s.Environment)
+	config, err := s.loadFiles(image, s.File)
+	switch mounted := image.mountedFile(s.File); {
+	case mounted == "":
+	case config.predatesMountedFiles():
+		config.noteSkippedFile(mounted)
+	default:
+		return s.loadFiles(image, s.File, mounted)
+	}
+	return config, err
+}
+
+// configFile is the content of a configuration file.
+type configFile struct {
+	path string
+	text []byte
+}
+
+// loadFiles is Load with the given files, of which later ones win. Empty paths are skipped.
+func (s Sources) loadFiles(image *containerImage, paths ...string) (Config, error) {
+	var files []configFile
 	var fileErr error
-	if s.File != "" {
-		text, fileErr = readConfigFile(s.File) // once, because it may be a pipe
+	for _, path := range paths {
+		if path != "" && fileErr == nil {
+			files = append(files, configFile{path: path})
+			files[len(files)-1].text, fileErr = readConfigFile(path) // once, because it may be a pipe
+		}
 	}
 	variables := readVariables(s.Environment)
-	file := Config{providers: s.findProviders(text, variables), clockFile: clockFileOf(s.Environment)}
+	file := Config{providers: s.findProviders(files, variables), clockFile: clockFileOf(s.Environment), image: image}
 	file.kerberos = kerberos.EnvironmentOf(s.Environment)
 	file.loginFile, file.notes.loginFileErr = jaas.ReadFile(s.Environment)
-	if fileErr == nil {
-		fileErr = file.applyFile(s.File, text)
+	for _, f := range files {
+		if fileErr == nil {
+			fileErr = file.applyFile(f.path, f.text)
+			file.liftPresets(f.path)
+		}
 	}
 	config, err := s.load(file, fileErr, variables)
 	for i, reason := range config.notes.skipped {
@@ -46,9 +72,11 @@ func (s Sources) Load() (Config, error) {
 }
 
 // findProviders reads all sources for config.providers, which may follow the settings that use them.
-func (s Sources) findProviders(text []byte, variables []variable) *kafkaconf.Providers {
+func (s Sources) findProviders(files []configFile, variables []variable) *kafkaconf.Providers {
 	var scratch Config
-	_ = scratch.applyFile(s.File, text) // load reports all faults
+	for _, f := range files {
+		_ = scratch.applyFile(f.path, f.text) // load reports all faults
+	}
 	_ = s.apply(&scratch, variables)
 	return kafkaconf.NewProviders(scratch.providerSettings, s.Environment)
 }
@@ -92,6 +120,9 @@ func (s Sources) merge(config Config, variables []variable) (Config, error) {
 	config.Broker = maps.Clone(config.Broker)
 	config.notes.skipped = slices.Clone(config.notes.skipped)
 	if err := s.apply(&config, variables); err != nil {
+		return config, err
+	}
+	if err := config.ensureImageDefaults(variables); err != nil {
 		return config, err
 	}
 	config.EnsureDefaults()

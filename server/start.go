@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -143,6 +144,18 @@ func (s *Server) probeMemory(context.Context) error {
 
 // openDirectory makes the directory ours and finds out whose data it holds.
 func (s *Server) openDirectory(context.Context) error {
+	if s.config.image == nil {
+		return s.claimDirectory()
+	}
+	s.config.removePresetDirectory()
+	err := s.claimDirectory()
+	if !s.identity.formatted && s.identity.resetFrom == 0 {
+		s.identity.readsMountedFiles = true
+	}
+	return explainDenied(s.config.DataDir, err)
+}
+
+func (s *Server) claimDirectory() error {
 	dir := s.config.DataDir
 	if err := rejectKafkaData(dir); err != nil {
 		return err
@@ -184,6 +197,7 @@ func (s *Server) openAdmin(ctx context.Context) error {
 
 // listenAdmin calls routes once s.web is set.
 func (s *Server) listenAdmin(ctx context.Context, resources []admin.Resource, routes func() []admin.Route) error {
+	s.openReadySocket()
 	if s.config.AdminAddr == AdminOff {
 		return nil
 	}
@@ -192,7 +206,7 @@ func (s *Server) listenAdmin(ctx context.Context, resources []admin.Resource, ro
 		return err
 	}
 	s.web = s.config.newWeb(s.identity.clusterID, s.started.Load)
-	s.admin, err = admin.Listen(ctx, admin.Options{
+	options := admin.Options{
 		Address:       at.String(),
 		AllowRemote:   s.config.AdminAllowRemote,
 		Hosts:         s.config.adminHosts(),
@@ -209,7 +223,13 @@ func (s *Server) listenAdmin(ctx context.Context, resources []admin.Resource, ro
 		Profiling:     s.config.Profiling,
 		Arguments:     redactArguments(os.Args[1:]),
 		Logger:        s.config.Logger,
-	})
+	}
+	s.admin, err = admin.Listen(ctx, options)
+	if s.config.anyAdminPort && errors.Is(err, syscall.EADDRINUSE) { // containers on the host's network
+		s.config.Logger.Warn("the default admin port is in use: choosing a free one", "setting", "admin-addr")
+		options.Address = address{at.host, 0}.String()
+		s.admin, err = admin.Listen(ctx, options)
+	}
 	return err
 }
 

@@ -61,7 +61,7 @@ func (r *resolved) warnings(ctx context.Context) []SettingWarning {
 		all = append(all, SettingWarning{Setting: "log.cleaner.enable", Problem: "compaction is off",
 			Consequence: "compacted topics, including those for offsets and transactions, grow without limit", Remedy: "remove the setting"})
 	}
-	all = append(all, r.hostWarnings()...)
+	all = slices.Concat(all, r.hostWarnings(), r.listenerWarnings(), r.batchLimitWarnings(), r.volumeWarnings())
 	slices.SortStableFunc(all, func(a, b SettingWarning) int { return strings.Compare(a.Setting, b.Setting) })
 	return all
 }

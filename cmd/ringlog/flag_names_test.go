@@ -81,7 +81,7 @@ func TestFlagAliasesSetTheFlagAndExcludeIt(t *testing.T) {
 func TestFlagYesIsAcceptedByDestructiveCommands(t *testing.T) {
 	// Each entry is the path of a command, its first word if it stands for all below, or its last word.
 	harmless := []string{"completion", "perf", "describe", "export", "get", "list", "show", "status",
-		"consume", "doctor", "drill", "dump", "lag", "plan", "produce", "serve", "settings", "stalls", "version",
+		"consume", "doctor", "drill", "dump", "lag", "plan", "produce", "ready", "serve", "settings", "stalls", "version",
 		"acl create", "clients subscribe", "cluster dev", "cluster voters add", "mirror create", "mirror pause", "mirror resume",
 		"mirror set", "quota set", "tier held", "tier verify", "token create", "token renew", "topic create", "topic hot"}
 	documented(func(command *cobra.Command) {

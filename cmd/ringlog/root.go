@@ -39,6 +39,10 @@ func run(ctx context.Context, env environment, arguments []string) exitCode {
 	env.output = written
 	app := &application{environment: env, written: written}
 	defer func() { app.logQueue.Close() }()
+	if f := rejectScript(env, arguments); f != nil {
+		app.reportFailure(f)
+		return f.code
+	}
 	root := newRoot(app)
 	root.SetArgs(arguments)
 	command, err := root.ExecuteContextC(ctx)
@@ -88,7 +92,7 @@ errors, 130 interrupted.`,
 	addGroup(root, "Run a broker or cluster", newServe(app), newCluster(app), newConfig(app), newSettings(app))
 	addGroup(root, "Benchmark, size and test", newPerf(app), newPlan(app), newDrill(app))
 	addGroup(root, "Topics and records", newTopic(app), newProduce(app), newConsume(app), newGroup(app), newQueue(app), newTxn(app))
-	addGroup(root, "Diagnose", newDoctor(app), newLag(app), newStalls(app), newClients(app))
+	addGroup(root, "Diagnose", newDoctor(app), newReady(app), newLag(app), newStalls(app), newClients(app))
 	addGroup(root, "Store, copy and recover data", newDisk(app), newTier(app), newMirror(app), newSalvage(app), newDump(app))
 	addGroup(root, "Control access", newUser(app), newToken(app), newACL(app), newQuota(app))
 	const other = "Other commands"

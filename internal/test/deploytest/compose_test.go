@@ -13,7 +13,7 @@ func TestCompose(t *testing.T) {
 	awaitHealthy := func() {
 		for _, name := range containers {
 			// podman-compose 1.0 runs health checks through a shell, which the image lacks.
-			await(t, name, func() bool { _, err := podman.Try("exec", name, "ringlog", "topic", "list"); return err == nil })
+			await(t, name, func() bool { _, err := podman.Try("exec", name, "ringlog", "ready"); return err == nil })
 		}
 	}
 	up := func() {

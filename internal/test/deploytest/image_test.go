@@ -18,7 +18,7 @@ func buildDockerfile(t *testing.T) (image string) {
 		cat /usr/share/ca-certificates/mozilla/*.crt >"$2/etc/ssl/certs/ca-certificates.crt"
 		tar -rf "$2/base.tar" -C "$2" ./etc/ssl/certs/ca-certificates.crt
 		podman import --change ENV=PATH=/usr/local/go/bin:/usr/bin "$2/base.tar" "$(awk '/AS build$/ {print $2}' Dockerfile)"
-		podman build --pull-never --layers=false --network=none --tag "$3" --volume "$(go env GOROOT):/usr/local/go:ro" \
+		podman build --pull-never --layers=false --network=none --format=docker --tag "$3" --volume "$(go env GOROOT):/usr/local/go:ro" \
 			--volume "$(go env GOMODCACHE):/root/go/pkg/mod:ro" --volume "$(go env GOCACHE):/root/.cache/go-build" .`, debian, t.TempDir(), image)
 	return image
 }
@@ -42,6 +42,9 @@ func TestImageArchiveMatchesDockerfile(t *testing.T) {
 		podman.Run(t, "rmi", "--force", inspect(t, releaseImage, ".Id"))
 		shell(t, `cd "$1"; podman pull "$2:$(echo *.oci.tar)"`, dist, layout)
 		expect(t, layout, describe(t, releaseImage), want)
+		if layout == "docker-archive" { // Podman reads no health check from the other
+			expect(t, "health check", inspect(t, releaseImage, "json .HealthCheck"), inspect(t, buildDockerfile(t), "json .HealthCheck"))
+		}
 		if got := podman.Run(t, "run", "--rm", releaseImage, "version"); !strings.Contains(got, version) {
 			t.Errorf("%s: version %q", layout, got)
 		}

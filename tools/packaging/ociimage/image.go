@@ -23,14 +23,21 @@ const configFormat = `{
   "history": [{"created": "1970-01-01T00:00:00Z", "created_by": "make dist"}],
   "config": {
     "User": "%[3]d:%[3]d",
-    "Env": ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"],
+    "Env": ["PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "RINGLOG_IMAGE_ROOT=/"],
     "WorkingDir": "/var/lib/ringlog",
     "Volumes": {"/var/lib/ringlog": {}},
     "ExposedPorts": {"9092/tcp": {}},
+    "Healthcheck": {"Test": ["CMD", "/usr/bin/ringlog", "ready"], "Interval": 5000000000, "Timeout": 15000000000, "StartPeriod": 300000000000, "Retries": 3},
     "Entrypoint": ["/usr/bin/ringlog"],
     "Cmd": ["serve", "--config", "/etc/ringlog/ringlog.toml"]
   }
 }`
+
+// kafkaDirectories are those of image-dirs.sh, each after its parent.
+var kafkaDirectories = []string{
+	"bitnami", "bitnami/kafka", "bitnami/kafka/data", "home/appuser", "opt/bitnami/kafka", "opt/kafka", "tmp/kafka-logs",
+	"tmp/kraft-broker-logs", "tmp/kraft-combined-logs", "tmp/kraft-controller-logs", "var/lib/kafka", "var/lib/kafka/data", "var/log/kafka",
+}
 
 var invalidInTag = regexp.MustCompile(`[^\w.-]`)
 
@@ -42,12 +49,17 @@ type image struct {
 func (i *image) write(w io.Writer) error {
 	var compressed bytes.Buffer
 	zip, diffID := gzip.NewWriter(&compressed), sha256.New()
-	err := writeTar(io.MultiWriter(zip, diffID), []entry{
+	entries := []entry{
 		file("etc/ringlog/ringlog.toml", i.config),
 		file("etc/ssl/certs/ca-certificates.crt", i.certificates),
 		{path: "usr/bin/ringlog", mode: 0o755, content: i.binary},
-		{path: "var/lib/ringlog/", mode: 0o755, owner: brokerUser},
-	})
+		{path: "tmp/", mode: 0o1777},
+		{path: "var/lib/ringlog/", mode: 0o777, owner: brokerUser},
+	}
+	for _, dir := range kafkaDirectories {
+		entries = append(entries, entry{path: dir + "/", mode: 0o777})
+	}
+	err := writeTar(io.MultiWriter(zip, diffID), entries)
 	if err := errors.Join(err, zip.Close()); err != nil {
 		return err
 	}
@@ -98,6 +110,7 @@ func writeTar(w io.Writer, entries []entry) error {
 				}
 			}
 		}
+		written[e.path] = true
 		if err := archive.WriteHeader(&tar.Header{Name: e.path, Mode: e.mode, Uid: e.owner, Gid: e.owner, Size: int64(len(e.content))}); err != nil {
 			return err
 		}

@@ -1,0 +1,73 @@
+// Package readysocket lets a container's health check ask the broker in that container whether it is ready, whatever
+// the broker's ports, TLS and logins are. It uses one of Linux's abstract sockets, which needs no writable directory.
+// The name includes the mount namespace, because several containers can share a network.
+package readysocket
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"net"
+	"os"
+	"time"
+)
+
+// RootVariable is set by the container image, to its root directory. The broker listens only if it is set.
+const RootVariable = "RINGLOG_IMAGE_ROOT"
+
+const (
+	statusBytesMax = 64 << 10
+	writeTimeout   = time.Second
+	acceptBackoff  = 50 * time.Millisecond
+)
+
+// Status is what the broker writes to each connection. Like /readyz, it has no secrets.
+type Status struct {
+	Ready    bool   `json:"ready"`
+	Sentence string `json:"sentence"`
+}
+
+func address(root string) string {
+	namespace, _ := os.Readlink(root + "/proc/self/ns/mnt") // without /proc, the root alone is the name
+	return fmt.Sprintf("@ringlog-ready-%s-%x", namespace, crc32.ChecksumIEEE([]byte(root)))
+}
+
+// Listen reports status until stop is called. root is the root directory of the image.
+func Listen(root string, status func() Status) (stop func(), err error) {
+	listener, err := net.Listen("unix", address(root))
+	if err != nil {
+		return nil, err
+	}
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for {
+			conn, err := listener.Accept()
+			if errors.Is(err, net.ErrClosed) {
+				return
+			} else if err != nil {
+				time.Sleep(acceptBackoff)
+				continue
+			}
+			_ = conn.SetDeadline(time.Now().Add(writeTimeout))
+			_ = json.NewEncoder(conn).Encode(status()) // the caller reports a missing response
+			_ = conn.Close()
+		}
+	}()
+	return func() { _ = listener.Close(); <-done }, nil
+}
+
+// Ask returns the status of the broker that listens with the same root.
+func Ask(ctx context.Context, root string) (status Status, err error) {
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", address(root))
+	if err != nil {
+		return status, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	err = json.NewDecoder(io.LimitReader(conn, statusBytesMax)).Decode(&status)
+	return status, err
+}
