@@ -24,6 +24,7 @@ func TestOperandsAreConverted(t *testing.T) {
 			`value.max - 1 == 18446744073709551614u`, `value.max + -1 > 0`, `value.n + 1u == 31u`,
 			`value.id == 9007199254740993`, `value.id - 1 == 9007199254740992`, `value.price > 9`, `-value.price < 0`, `value.price * headers.tries == 37.5`,
 			`headers.tries >= 3`, `headers.tries in [2, 3]`, `7 in value.tags`, `value.n == "30"`, `value.n in ["30"]`, `headers.retry == true`, `value.code != 7`,
+			`7 in value.tags + value.tags`, `(value.tags + dyn([30])).contains(value.n)`, `value.code + value.s == "007n/a"`,
 			`value.at >= ` + nine, nine + ` == value.at`, `value.at == timestamp`, `value.at in [` + nine + `]`, `value.at < value.end`, `value.end > "2026-06-02T10:00:00Z"`,
 			`value.end - value.at > duration("1h")`, `value.at + duration("1h") > timestamp`, `timestamp - value.at == duration("0s")`, `value.took > duration("1s")`,
 			`value.at.getHours() == 9`, `value.at.getHours("+02:00") == 11`, `timestamp(value.ms / 1000) == timestamp`,
@@ -45,6 +46,7 @@ func TestOperandsAreConverted(t *testing.T) {
 			`value.ms in [timestamp]`, `timestamp(value.ms) > timestamp`, `int(value.s) > 1`, `value.n / 0 > 1`, `value.id * 9000 > 1`, `size(value.n) > 1`, `"a" in value.s`,
 			`value.tags.startsWith("b")`, `value.items.contains("a")`, `value.items.x == 1`, `value.s.exists(x, true)`, `value.s && true`,
 			`headers.tries + headers.tries > 9`, `value.n + "1" == "301"`,
+			`headers.tries + headers.tries == 6`, `6 != headers.tries + headers.tries`, `headers.tries + headers.tries in [6]`,
 			// A missing field does not hide them.
 			`value.absent > 1 || value.s > 1`, `value.absent || value.s`, `value.items.exists(i, i.x > 1)`,
 		},

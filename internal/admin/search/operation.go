@@ -7,6 +7,7 @@ import (
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/ast"
 	"cel.dev/cel-go/common/operators"
+	"cel.dev/cel-go/common/overloads"
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
@@ -61,6 +62,12 @@ type operation struct {
 
 func newOperation(e *expression, name string, apply operator, operands []ast.Expr) *operation {
 	o := &operation{expression: e, name: name, apply: apply}
+	switch name { // the elements of joined lists are not joined text
+	case overloads.Contains:
+		return o
+	case operators.In:
+		operands = operands[:1]
+	}
 	for i, operand := range operands {
 		o.staysText[i] = operand.AsCall().FunctionName() == operators.Add || name == operators.Add && isConstant(operand)
 	}
@@ -186,6 +193,8 @@ func (o *operation) equal(left, right ref.Val) ref.Val {
 	l, r := o.align(left, right)
 	switch {
 	case isTime(l) && (isNumber(r) || isText(r)), isTime(r) && (isNumber(l) || isText(l)): // a time in an unknown unit or layout
+		return o.mismatch(left, right)
+	case o.staysText[0] && isText(l) && isNumber(r), o.staysText[1] && isText(r) && isNumber(l): // + has joined what was meant as a sum
 		return o.mismatch(left, right)
 	case resemblesDocument(l) && isContainer(r):
 		r = o.expression.asText(r)
