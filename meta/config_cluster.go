@@ -14,7 +14,7 @@ var clusterConfigs = []*ConfigKey{
 		Documentation: "How long a majority of the voters may hear nothing from a partition leader before it is replaced, in milliseconds; at least 1500. " +
 			"It needs three voters and feature level 3. 0 turns this off, and is the default if broker.session.timeout.ms or broker.heartbeat.interval.ms is set."},
 	{Name: "initial.broker.registration.timeout.ms", Type: ConfigInt, Default: "60000", check: atLeast(1), decider: DecidedByEachNode,
-		Documentation: "How long a node with an empty data directory tries to found or join a cluster before it exits."},
+		Documentation: "How long a node with an empty data directory tries to found or join a cluster before it exits. Unless this is set, a founding node waits without limit for the other founders to start."},
 	{Name: "ringlog.discard.last.copies", Type: ConfigBoolean, Default: "false", decider: DecidedByEachNode,
 		Documentation: "Whether an empty data directory may replace one that has the only complete replica of a partition. Set it for one startup, after a disk is lost for good."},
 	{Name: "ringlog.lost.cluster.id", Type: ConfigString, Default: "", decider: DecidedByEachNode,

@@ -18,6 +18,8 @@ import (
 	"ringlog/raftctl"
 )
 
+const joinTimeoutSetting = "initial.broker.registration.timeout.ms"
+
 var errNeedsPeers = errors.New("server: the data directory belongs to a cluster: start the broker with its peers and peer-addr settings")
 
 // readStoredMetadata finds out what metadata the directory has. openController reports errors.
@@ -111,9 +113,8 @@ func (s *Server) discoverCluster(ctx context.Context) (err error) {
 	if err := blame("peer-addr", s.listenPeers)(ctx); err != nil {
 		return err
 	}
-	const setting = "initial.broker.registration.timeout.ms"
-	timeout := s.config.millis(setting)
-	expired := fmt.Errorf("server: could not join the cluster within %v (%s)", timeout, setting)
+	timeout := s.config.millis(joinTimeoutSetting)
+	expired := fmt.Errorf("server: could not join the cluster within %v (%s)", timeout, joinTimeoutSetting)
 	s.joined, err = s.cluster.Discover(ctx, want, timeout, expired)
 	if errors.Is(err, raftctl.ErrWrongCluster) && want == s.keptFrom && want != "" {
 		if s.config.Cluster.ID != "" { // it overrides the consent to join another cluster

@@ -142,6 +142,7 @@ func (r *resolved) resolveCluster(configs map[string]string) error {
 		r.peering.founding.Alone = true
 	}
 	err = cmp.Or(r.resolvePeerAddresses(entries, own), r.checkRole(entries))
+	r.peering.founding.AwaitAbsent = r.Broker[joinTimeoutSetting] == ""
 	r.peering.founding.Named = own != address{} || slices.ContainsFunc(entries, func(e peerEntry) bool {
 		return e.address == r.peering.listen || e.address == r.peering.advertise(r.peering.listen)
 	})

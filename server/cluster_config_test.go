@@ -41,3 +41,21 @@ func TestPeerSettings(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAnExplicitTimeoutEndsTheWaitForFounders(t *testing.T) {
+	for timeout, want := range map[string]bool{"": true, "60000": false} {
+		var config Config
+		config.Cluster.Peers = "1@a:1,2@b:1,3@c:1"
+		if timeout != "" {
+			config.Broker = map[string]string{joinTimeoutSetting: timeout}
+		}
+		config.EnsureDefaults()
+		r, err := config.resolve()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if f := r.peering.founding; !f.Named || f.AwaitAbsent != want {
+			t.Errorf("timeout %q: got %+v", timeout, f)
+		}
+	}
+}

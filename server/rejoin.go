@@ -120,13 +120,12 @@ func (s *Server) rejoinCluster(ctx context.Context) error {
 }
 
 func (s *Server) fetchMetadata(ctx context.Context, options cluster.RejoinOptions, held bool) (*raftctl.Snapshot, error) {
-	const setting = "initial.broker.registration.timeout.ms"
-	timeout := s.config.millis(setting)
+	timeout := s.config.millis(joinTimeoutSetting)
 	if held && options.Preview {
 		timeout = holdInterval
 	}
 	expired := fmt.Errorf("server: could not rejoin the cluster within %v (%s); a majority of the "+
-		"other voters must be running: see \"Restored disks\" in docs/recovery.md", timeout, setting)
+		"other voters must be running: see \"Restored disks\" in docs/recovery.md", timeout, joinTimeoutSetting)
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, expired)
 	defer cancel()
 	options.AnyGeneration = markedForRejoin(s.config.DataDir)

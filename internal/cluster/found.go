@@ -37,6 +37,9 @@ type Founding struct {
 	Named bool
 	// Alone is set if the only seed is known to be this node, even if the node cannot reach itself there.
 	Alone bool
+	// AwaitAbsent keeps the timeout of Discover from running while this node is Named, no seed has a cluster and one
+	// accepts no connection. All founders must run at once, which they may never do if each exits and is restarted later.
+	AwaitAbsent bool
 }
 
 // candidacy is the state of a node's attempts to found a cluster.
@@ -46,6 +49,16 @@ type candidacy struct {
 	changed  time.Duration    // when it did
 	since    time.Duration    // since when this node has qualified without interruption, or 0
 	metOther bool             // another node has responded, so a seed that falls silent is not this node's
+	absent   bool             // the last attempt found no cluster, and a seed that accepts no connection
+}
+
+// hasAbsentSeed reports whether the error of a survey includes a failed dial, as opposed to a failed handshake.
+func hasAbsentSeed(err error) bool {
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		return slices.ContainsFunc(joined.Unwrap(), hasAbsentSeed)
+	}
+	failed, ok := errors.AsType[*net.OpError](err)
+	return ok && failed.Op == "dial"
 }
 
 // observe returns an error unless each seed has led to one node for listenPeriod, and no two seeds to the same.

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"ringlog/internal/base/features"
 	"ringlog/internal/cluster/peer"
 )
 
@@ -87,4 +88,64 @@ func TestNameOfSeveralNodesOnOneMachineDoesNotFound(t *testing.T) {
 	expect(t, "alone", n.checkSeed(t.Context(), r, false), "")
 	emptyNode(t, 2, "127.0.0.2:"+port, "")
 	expect(t, "with a neighbor", n.checkSeed(t.Context(), r, false), "also leads to node 2")
+}
+
+// absentSeed refuses connections.
+const absentSeed = "127.0.0.1:1"
+
+func TestFounderWaitsForAbsentFounders(t *testing.T) {
+	t.Parallel()
+	mute, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer mute.Close()
+	go func() {
+		for conn, err := mute.Accept(); err == nil; conn, err = mute.Accept() {
+			_ = conn.Close()
+		}
+	}()
+	member := emptyNode(t, 3, "127.0.0.1:0", "")
+	identity := member.identity()
+	identity.ClusterID = "cluster"
+	member.self.Store(&identity)
+	founder := Founding{Named: true, AwaitAbsent: true}
+	errWaited := errors.New("waited")
+	for name, c := range map[string]struct {
+		founding Founding
+		others   []string
+		want     error
+	}{
+		"absent founder":         {founder, []string{mute.Addr().String(), absentSeed}, errWaited},
+		"explicit timeout":       {Founding{Named: true}, []string{absentSeed}, errExpired},
+		"not a founder":          {Founding{AwaitAbsent: true}, []string{absentSeed}, errExpired},
+		"failed handshake":       {founder, []string{mute.Addr().String()}, errExpired},
+		"cluster already exists": {founder, []string{absentSeed, identity.Address}, errExpired},
+	} {
+		ctx, cancel := context.WithCancelCause(t.Context())
+		n := emptyNode(t, 1, "127.0.0.1:0", "")
+		n.options.Seeds, n.options.Founding = append(n.options.Seeds, c.others...), c.founding
+		n.options.Waiting = func(*features.StartupWait) { cancel(errWaited) }
+		n.began = n.began.Add(-time.Hour)
+		if _, err := n.Discover(ctx, "", time.Minute, errExpired); !errors.Is(err, c.want) {
+			t.Errorf("%s: got %v, want %v", name, err, c.want)
+		}
+	}
+}
+
+func TestTimeoutRestartsWhenTheLastFounderArrives(t *testing.T) {
+	t.Parallel()
+	lowest, n := emptyNode(t, 1, "127.0.0.1:0", ""), emptyNode(t, 2, "127.0.0.1:0", "")
+	n.options.Seeds, n.options.Founding = append(n.options.Seeds, absentSeed), Founding{Named: true, AwaitAbsent: true}
+	n.began = n.began.Add(-time.Hour)
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	n.options.Waiting = func(wait *features.StartupWait) {
+		if n.options.Seeds[1] = lowest.options.Self.Address; wait != nil && len(wait.Silent) == 0 {
+			cancel()
+		}
+	}
+	if _, err := n.Discover(ctx, "", time.Minute, errExpired); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v; want the node to wait until node 1 has founded the cluster", err)
+	}
 }

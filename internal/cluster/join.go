@@ -54,12 +54,13 @@ func final(err error) bool {
 
 // Discover finds the cluster for an empty data directory and returns the metadata to start from. It returns nil if
 // this node is to found the cluster: see mayFound. clusterID, if set, is the only one to be joined. After timeout, but
-// not before a founder has had the time to listen, it fails with expired.
+// not before a founder has had the time to listen, it fails with expired. See also Founding.AwaitAbsent.
 func (n *Node) Discover(ctx context.Context, clusterID string, timeout time.Duration, expired error) (*raftctl.Snapshot, error) {
 	defer n.endWait()
 	var founding candidacy
+	var began time.Duration // when the timeout started to run
 	for cause := error(nil); ; {
-		limited, cancel := context.WithTimeout(ctx, max(timeout-n.now(), 2*attemptTimeout))
+		limited, cancel := context.WithTimeout(ctx, max(began+timeout-n.now(), 2*attemptTimeout))
 		snapshot, err := n.discover(limited, clusterID, &founding)
 		if cause == nil || limited.Err() == nil {
 			cause = err
@@ -73,7 +74,9 @@ func (n *Node) Discover(ctx context.Context, clusterID string, timeout time.Dura
 		if founding.reached != nil {
 			timeout = max(timeout, foundingTimeMin)
 		}
-		if n.now() >= timeout {
+		if f := n.options.Founding; f.AwaitAbsent && f.Named && founding.absent {
+			began = n.now()
+		} else if n.now() >= began+timeout {
 			return nil, fmt.Errorf("%w: %w", expired, cause)
 		}
 		if n.now() > attemptTimeout && !errors.Is(err, errListening) {
@@ -95,6 +98,7 @@ func (n *Node) discover(ctx context.Context, clusterID string, founding *candida
 		founding.metOther = founding.metOther || !sameProcess(s.Identity, self)
 	}
 	members, conflict := chooseMembers(self, clusterID, seen)
+	founding.absent = len(members) == 0 && conflict == nil && hasAbsentSeed(err)
 	if conflict = cmp.Or(conflict, n.options.Role.checkPeers(seen)); conflict != nil {
 		return nil, conflict
 	}
