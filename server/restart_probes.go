@@ -31,7 +31,9 @@ func (s *Server) confirmedImage(ctx context.Context) (*meta.Image, error) {
 func (s *Server) probeInSync(ctx context.Context) (string, error) {
 	image, err := s.confirmedImage(ctx)
 	if image != nil {
-		err = restart.Lagging(image, s.config.nodeID)
+		if err = restart.Lagging(image, s.config.nodeID); err == nil {
+			err = s.cluster.CheckOwnLinks(image)
+		}
 	}
 	if err != nil {
 		return "", fmt.Errorf("not in sync: %w", err)
@@ -61,6 +63,9 @@ func (s *Server) probeRestart(ctx context.Context) (string, error) {
 	// A lost host stays in the metadata until its session times out.
 	if silent := s.cluster.Unconfirmed(ctx, image.Index, nodes, len(nodes)); len(silent) > 0 {
 		return "", fmt.Errorf(unsafe+"nodes %v do not respond with current metadata", silent)
+	}
+	if err := s.cluster.CheckLinks(ctx, nodes); err != nil {
+		return "", fmt.Errorf(unsafe+"%w", err)
 	}
 	if limits := restart.Limits(image); limits != "" {
 		return "safe to stop one node, except that " + limits, nil

@@ -25,6 +25,7 @@ type peerCalls struct {
 	approval  rpc.Stub[struct{}, string]
 	settings  rpc.Stub[struct{}, map[string]string]
 	tokens    rpc.Stub[tokenQuestion, bool]
+	links     rpc.Stub[struct{}, []int32]
 }
 
 func (c *peerCalls) init(n *Node) {
@@ -48,6 +49,7 @@ func (c *peerCalls) init(n *Node) {
 		return meta.InheritableSettings(n.options.Settings), nil
 	})
 	c.tokens = rpc.Handle(e, rpc.Tokens, n.serveTokens)
+	c.links = rpc.Handle(e, rpc.Links, func(context.Context, struct{}) ([]int32, error) { return n.linked(), nil })
 	rpc.Handle(e, rpc.Login, n.serveLogin)
 	rpc.Handle(e, rpc.History, n.serveHistory)
 }

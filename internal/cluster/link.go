@@ -37,6 +37,8 @@ type link struct {
 	// gone is set while the node's port refuses connections. Timeouts prove nothing and never set it.
 	gone      atomic.Pointer[controller.Process]
 	connected atomic.Bool
+	// accepted is set once the node has opened its own link to this process.
+	accepted atomic.Bool
 }
 
 // learn records a member's address and makes sure that raft can respond to it.
@@ -174,6 +176,11 @@ func (n *Node) pump(ctx context.Context, l *link, conn net.Conn) {
 }
 
 func (n *Node) serveRaft(ctx context.Context, from peer.Identity, conn net.Conn) error {
+	n.mu.Lock()
+	if l := n.links[from.NodeID]; l != nil {
+		l.accepted.Store(true)
+	}
+	n.mu.Unlock()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	n.running.Go(func() {

@@ -120,6 +120,7 @@ type Node struct {
 
 	confirmed      atomic.Pointer[time.Time] // see SinceConfirmed
 	tokensAccepted atomic.Bool
+	wasLinked      atomic.Bool // see CheckOwnLinks
 
 	foundingLevel meta.FeatureLevel // set by Discover
 

@@ -42,6 +42,7 @@ var (
 	Tokens    = define("cluster.tokens", meta.FeatureDelegationTokens.Level(), time.Second, anyNode|readOnly)
 	Ping      = define("cluster.ping", meta.FeatureEarlyFencing.Level(), 0, anyNode|readOnly)
 	Silence   = define("cluster.silence", meta.FeatureEarlyFencing.Level(), time.Second, anyNode|readOnly)
+	Links     = define("cluster.links", 4, 2*time.Second, anyNode|readOnly)
 	Login     = define("cluster.login", meta.FeatureKerberosReplays.Level(), 3*time.Second, anyNode|readOnly) // a repeat at worst makes the client retry
 
 	LeaderFaults = define("broker.leader-faults", meta.FeatureStepDown.Level(), 3*time.Second, readOnly) // a repeated withdrawal changes nothing
