@@ -75,6 +75,9 @@ type Options struct {
 	StoredMetadata *meta.Image
 	// IsLeftOver, which is optional, reports whether an unlisted log needs no decision of an operator.
 	IsLeftOver func(meta.LogID) bool
+	// CodecWorkersMax bounds the batches of producers that are decompressed or recompressed at a time, each of which takes
+	// megabytes of heap. The default is GOMAXPROCS, which is never exceeded.
+	CodecWorkersMax int
 	// Version is the release that admin tools show.
 	Version string
 	// TopicReadyTimeout bounds how long a topic create waits for its logs after the
@@ -188,7 +191,7 @@ func New(o Options) *Broker {
 	b.producers.turn = make(chan struct{}, 1)
 	b.followerReads = o.Cluster != nil && configText(o.Defaults, "replica.selector.class") != "none"
 	b.stalls = b.newStallMonitor()
-	b.recompressors.init()
+	b.recompressors.init(o.codecWorkers())
 	b.reconciler.init(b)
 	b.checkers.init(b)
 	b.groups.init(b, givenNow)

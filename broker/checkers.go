@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"fmt"
 	"runtime"
 	"runtime/debug"
@@ -58,8 +59,13 @@ type checker struct {
 	run   func() // bound once: a go statement with it allocates nothing
 }
 
-func (c *checkers) init(b *Broker) {
+func (o *Options) codecWorkers() int {
 	processors := runtime.GOMAXPROCS(0)
+	return min(processors, cmp.Or(o.CodecWorkersMax, processors))
+}
+
+func (c *checkers) init(b *Broker) {
+	processors := b.options.codecWorkers()
 	most, inPlaceMax := max(processors, checkersMin), max(processors, inPlaceMin)
 	c.broker, c.inPlace, c.moved = b, make(stripe.Slots, inPlaceMax), make(stripe.Slots, inPlaceMax)
 	c.running, c.workers = make(stripe.Slots, most), make([]checker, most)

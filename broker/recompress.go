@@ -3,7 +3,6 @@ package broker
 import (
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"sync"
 
@@ -56,8 +55,8 @@ func (r *recompressors) give(bytes int64) {
 	r.room.Broadcast()
 }
 
-func (r *recompressors) init() {
-	r.free = make(chan *record.Rewriter, max(runtime.GOMAXPROCS(0), checkersMin))
+func (r *recompressors) init(workers int) {
+	r.free = make(chan *record.Rewriter, max(workers, checkersMin))
 	r.room.L = &r.mu
 	for range cap(r.free) {
 		r.free <- new(record.Rewriter)

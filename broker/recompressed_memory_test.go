@@ -8,7 +8,7 @@ import (
 // Who compresses anew waits while the engine has yet to take what others have, and goes on when it does.
 func TestRecompressionWaitsForTheEngine(t *testing.T) {
 	var r recompressors
-	r.init()
+	r.init(1)
 	r.hold(recompressedBytesMax - 1)
 	r.awaitRoom() // one byte is left
 	r.hold(1)

@@ -5,11 +5,11 @@ import (
 	"hash/maphash"
 	"slices"
 	"sort"
-	"sync"
 	"sync/atomic"
 
 	"ringlog/engine"
 	"ringlog/internal/admission"
+	"ringlog/internal/base/goheap"
 	"ringlog/internal/base/share"
 	"ringlog/meta"
 	"ringlog/record"
@@ -42,11 +42,13 @@ type shareChunk struct {
 	refs         atomic.Int32
 }
 
-var largeShareChunks = sync.Pool{New: func() any { return &shareChunk{data: make([]byte, 0, shareReadBytes)} }}
+var largeShareChunks goheap.FreeList[shareChunk]
 
 func newShareChunk(from int64, bytes int) (c *shareChunk) {
 	if bytes > shareReadBytes/4 && bytes <= shareReadBytes {
-		c = largeShareChunks.Get().(*shareChunk)
+		if c = largeShareChunks.Get(); c.data == nil {
+			c.data = make([]byte, 0, shareReadBytes)
+		}
 	} else {
 		c = &shareChunk{data: make([]byte, 0, bytes)}
 	}

@@ -5,12 +5,13 @@ import (
 	"fmt"
 	"io"
 	"runtime"
-	"sync"
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
+
+	"ringlog/internal/base/goheap"
 )
 
 // Compress appends src, compressed by codec at its usual level, to dst and
@@ -41,7 +42,7 @@ func compressLevel(dst []byte, codec Codec, level int, src []byte) ([]byte, erro
 		level = lz4LevelOf(level)
 		return compressStream(dst, &lz4Writers[level], newLZ4Writer, level, src)
 	case CodecZstd:
-		return zstdEncoders[zstdLevelOf(level)]().EncodeAll(src, dst), nil
+		return compressZstd(dst, zstdLevelOf(level), src)
 	}
 	return dst, fmt.Errorf("%w: %v", ErrUnsupportedCompression, codec)
 }
@@ -57,13 +58,16 @@ var (
 	lz4Levels = [...]lz4.CompressionLevel{lz4.Fast, lz4.Level1, lz4.Level2, lz4.Level3, lz4.Level4, lz4.Level5, lz4.Level6, lz4.Level7, lz4.Level8, lz4.Level9}
 
 	// Compressors by level.
-	gzipWriters  [gzip.BestCompression + 1]sync.Pool
-	lz4Writers   [len(lz4Levels)]sync.Pool
-	zstdEncoders = [...]func() *zstd.Encoder{
-		zstd.SpeedFastest:           lazyZstdEncoder(zstd.SpeedFastest, runtime.GOMAXPROCS(0)),
-		zstd.SpeedDefault:           lazyZstdEncoder(zstd.SpeedDefault, runtime.GOMAXPROCS(0)),
-		zstd.SpeedBetterCompression: lazyZstdEncoder(zstd.SpeedBetterCompression, 2),
-		zstd.SpeedBestCompression:   lazyZstdEncoder(zstd.SpeedBestCompression, 1),
+	gzipWriters  [gzip.BestCompression + 1]goheap.FreeList[streamWriter]
+	lz4Writers   [len(lz4Levels)]goheap.FreeList[streamWriter]
+	zstdEncoders [zstd.SpeedBestCompression + 1]goheap.FreeList[zstdEncoder]
+
+	// zstdSlots bounds the encoders in use. Each has its own tables, tens of megabytes at the highest level.
+	zstdSlots = [len(zstdEncoders)]chan struct{}{
+		zstd.SpeedFastest:           make(chan struct{}, runtime.GOMAXPROCS(0)),
+		zstd.SpeedDefault:           make(chan struct{}, runtime.GOMAXPROCS(0)),
+		zstd.SpeedBetterCompression: make(chan struct{}, 2),
+		zstd.SpeedBestCompression:   make(chan struct{}, 1),
 	}
 )
 
@@ -92,17 +96,27 @@ func newLZ4Writer(level int) (*streamWriter, error) {
 	return &streamWriter{compressor: w}, err
 }
 
-// lazyZstdEncoder creates an encoder on first use. EncodeAll may be called concurrently; each
-// worker keeps its own tables, tens of megabytes at the highest level.
-func lazyZstdEncoder(level zstd.EncoderLevel, workers int) func() *zstd.Encoder {
-	return sync.OnceValue(func() *zstd.Encoder {
-		e, err := zstd.NewWriter(nil, zstd.WithLowerEncoderMem(true), zstd.WithEncoderLevel(level),
-			zstd.WithEncoderConcurrency(workers), zstd.WithWindowSize(zstdWindowMax))
-		if err != nil {
-			panic(fmt.Sprintf("record: invalid zstd options: %v", err))
+// newZstdWriter returns an encoder with one worker. One with several would use them in turn, and so allocate the
+// memory of all for a single caller.
+func newZstdWriter(out io.Writer, level zstd.EncoderLevel) (*zstd.Encoder, error) {
+	return zstd.NewWriter(out, zstd.WithLowerEncoderMem(true), zstd.WithEncoderLevel(level),
+		zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(zstdWindowMax))
+}
+
+// zstdEncoder is empty until its first use.
+type zstdEncoder struct{ *zstd.Encoder }
+
+func compressZstd(dst []byte, level zstd.EncoderLevel, src []byte) (_ []byte, err error) {
+	zstdSlots[level] <- struct{}{}
+	defer func() { <-zstdSlots[level] }()
+	e := zstdEncoders[level].Get()
+	if e.Encoder == nil {
+		if e.Encoder, err = newZstdWriter(nil, level); err != nil {
+			return dst, fmt.Errorf("record: zstd level %v: %w", level, err)
 		}
-		return e
-	})
+	}
+	defer zstdEncoders[level].Put(e)
+	return e.EncodeAll(src, dst), nil
 }
 
 // streamWriter is a compressor and what it writes to, pooled together.
@@ -120,9 +134,9 @@ func (w *streamWriter) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func compressStream(dst []byte, pool *sync.Pool, create func(level int) (*streamWriter, error), level int, src []byte) ([]byte, error) {
-	w, pooled := pool.Get().(*streamWriter)
-	if !pooled {
+func compressStream(dst []byte, pool *goheap.FreeList[streamWriter], create func(level int) (*streamWriter, error), level int, src []byte) ([]byte, error) {
+	w := pool.Get()
+	if w.compressor == nil {
 		var err error
 		if w, err = create(level); err != nil {
 			return dst, fmt.Errorf("record: compression level %d: %w", level, err)

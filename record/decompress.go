@@ -10,6 +10,8 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/pierrec/lz4/v4"
+
+	"ringlog/internal/base/goheap"
 )
 
 // DecompressedBytesMax is the default limit for what the records of one batch
@@ -80,7 +82,23 @@ var sourcePools = [codecCount]sync.Pool{
 	CodecGzip:   {New: func() any { return new(gzipSource) }},
 	CodecSnappy: {New: func() any { return new(snappySource) }},
 	CodecLZ4:    {New: func() any { return new(lz4Source) }},
-	CodecZstd:   {New: func() any { return new(zstdSource) }},
+}
+
+var zstdSources goheap.FreeList[zstdSource]
+
+func getSource(codec Codec) blockSource {
+	if codec == CodecZstd {
+		return zstdSources.Get()
+	}
+	return sourcePools[codec].Get().(blockSource)
+}
+
+func putSource(codec Codec, source blockSource) {
+	if codec == CodecZstd {
+		zstdSources.Put(source.(*zstdSource))
+	} else {
+		sourcePools[codec].Put(source)
+	}
 }
 
 func openDecoder(codec Codec, src []byte, limit int64) (*decoder, error) {
@@ -88,7 +106,7 @@ func openDecoder(codec Codec, src []byte, limit int64) (*decoder, error) {
 		return nil, fmt.Errorf("%w: %v", ErrUnsupportedCompression, codec)
 	}
 	d := decoderPool.Get().(*decoder)
-	*d = decoder{codec: codec, limit: limit, source: sourcePools[codec].Get().(blockSource)}
+	*d = decoder{codec: codec, limit: limit, source: getSource(codec)}
 	if err := d.source.reset(src, limit); err != nil {
 		err = d.wrap(err)
 		d.close()
@@ -125,7 +143,7 @@ func (d *decoder) pieceBytes() int { return d.source.pieceBytes() }
 // close returns the parts of the decoder to their pools.
 func (d *decoder) close() {
 	d.source.release()
-	sourcePools[d.codec].Put(d.source)
+	putSource(d.codec, d.source)
 	*d = decoder{}
 	decoderPool.Put(d)
 }

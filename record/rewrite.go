@@ -7,7 +7,6 @@ import (
 	"io"
 
 	"github.com/klauspost/compress/s2"
-	"github.com/klauspost/compress/zstd"
 )
 
 // rewritePlainBytesMax is how many bytes of records a Rewriter collects before it compresses them as a stream.
@@ -157,8 +156,7 @@ func newCompressor(out appender, codec Codec, level int) (io.WriteCloser, error)
 		*out.dst = append(append(*out.dst, xerialMagic...), 0, 0, 0, 1, 0, 0, 0, 1)
 		return xerialWriter(out), nil
 	case CodecZstd:
-		return zstd.NewWriter(out, zstd.WithLowerEncoderMem(true), zstd.WithEncoderLevel(zstdLevelOf(level)),
-			zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(zstdWindowMax))
+		return newZstdWriter(out, zstdLevelOf(level))
 	default:
 		return nil, fmt.Errorf("%w: %v", ErrUnsupportedCompression, codec)
 	}

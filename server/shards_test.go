@@ -16,3 +16,11 @@ func TestDefaultShards(t *testing.T) {
 		}
 	}
 }
+
+func TestCodecWorkersFollowMemory(t *testing.T) {
+	for memory, want := range map[int64]int{128 << 20: 4, 1 << 30: 8, 4 << 30: 32} {
+		if got := codecWorkersMax(memory); got != want {
+			t.Errorf("%d bytes: got %d workers, want %d", memory, got, want)
+		}
+	}
+}

@@ -404,6 +404,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 		NumPartitions:     int32(s.config.integer("num.partitions")),
 		ReplicationFactor: int16(s.config.integer("default.replication.factor")),
 		MinISRChosen:      s.config.Broker["min.insync.replicas"] != "",
+		CodecWorkersMax:   codecWorkersMax(s.config.MemoryBytes),
 		LogDir:            logDir,
 		DiskSpace:         func() (total, usable int64, err error) { return diskSpace(logDir) },
 		DiskMissing:       len(s.offlineDisks()) > 0,

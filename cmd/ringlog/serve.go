@@ -20,6 +20,7 @@ import (
 	"ringlog/doctor/gather"
 	"ringlog/frontend/admin"
 	"ringlog/internal/base/crashexit"
+	"ringlog/internal/base/goheap"
 	"ringlog/internal/base/logqueue"
 	"ringlog/internal/security"
 	"ringlog/server"
@@ -54,6 +55,9 @@ Settings come from these sources; later ones win: defaults, the --config file
 		defer logqueue.FlushOnPanic()
 		signal.Ignore(syscall.SIGPIPE) // who reads the log may end before the broker, which its next line would end else
 		config.Version = buildVersion().Version
+		machine := gather.Memory()
+		systemBytes, _ := machine.LimitBytes()
+		defer goheap.Limit(systemBytes, config.MemoryBytes)()
 		if err := server.Run(command.Context(), config); err != nil {
 			return explainServe(err, config)
 		}

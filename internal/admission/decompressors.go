@@ -8,7 +8,7 @@ import (
 
 // decompressors has a semaphore for each cost. Like the pools of package record, they belong to the process.
 var decompressors = [...]chan struct{}{
-	record.CostDecompressor: make(chan struct{}, max(runtime.GOMAXPROCS(0), 4)),
+	record.CostDecompressor: make(chan struct{}, min(max(runtime.GOMAXPROCS(0), 4), 16)),
 	record.CostBlock:        make(chan struct{}, 1),
 }
 

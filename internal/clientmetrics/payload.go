@@ -17,7 +17,7 @@ var zstdMagic = []byte{0x28, 0xb5, 0x2f, 0xfd}
 
 var (
 	// decoders bounds the memory and the cores that payloads take at a time.
-	decoders = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/4))
+	decoders = make(chan struct{}, min(max(1, runtime.GOMAXPROCS(0)/4), 4))
 	buffers  = sync.Pool{New: func() any { return new([]byte) }}
 )
 

@@ -5,13 +5,14 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"sync"
+
+	"ringlog/internal/base/goheap"
 )
 
 // callsMax bounds the threads that a hung file system can block.
 const callsMax = 128
 
-var readBuffers = sync.Pool{New: func() any { return new([]byte) }}
+var readBuffers goheap.FreeList[[]byte]
 
 // deadlineStore adds deadlines to a store whose calls cannot be interrupted, such as a directory on a hung NFS mount.
 // An abandoned call may still take effect later, like a request to S3 that timed out.
@@ -66,7 +67,7 @@ func (s *deadlineStore) Put(ctx context.Context, key string, body io.Reader) err
 
 // ReadAt copies, so that an abandoned read cannot write to dst.
 func (s *deadlineStore) ReadAt(ctx context.Context, key string, dst []byte, position int64) error {
-	own := readBuffers.Get().(*[]byte)
+	own := readBuffers.Get()
 	*own = slices.Grow((*own)[:0], len(dst))[:len(dst)]
 	err := s.call(ctx, "get", key, func(ctx context.Context, _ *watchdog) error { return s.Store.ReadAt(ctx, key, *own, position) })
 	if err == nil {
