@@ -19,10 +19,14 @@ const (
 )
 
 func (t *Tier) deleteAll(ctx context.Context, objects []objstore.Object) error {
+	return deleteEach(ctx, objects, t.options.Store.Delete)
+}
+
+func deleteEach(ctx context.Context, objects []objstore.Object, remove func(context.Context, objstore.Object) error) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(deletesParallel)
 	for _, object := range objects {
-		group.Go(func() error { return t.options.Store.Delete(ctx, object) })
+		group.Go(func() error { return remove(ctx, object) })
 	}
 	return group.Wait()
 }

@@ -152,7 +152,7 @@ func (h *holds) exempts(object objstore.Object) bool {
 
 // loadHolds lists the store's holds.
 func (t *Tier) loadHolds(ctx context.Context) (*holds, error) {
-	objects, err := t.options.Store.List(ctx, t.claimPrefix())
+	objects, err := t.listOwnerObjects(ctx, t.options.Image().RemoteStore().Claim)
 	if err != nil {
 		return nil, err
 	}

@@ -154,7 +154,7 @@ func (t *Tier) inspect(ctx context.Context) (*meta.Image, []meta.StoreClaim, err
 func (t *Tier) inspectListing(ctx context.Context, listing *[]objstore.Object) (image *meta.Image, found []meta.StoreClaim, err error) {
 	for attempt := 1; ; attempt++ {
 		image, found = t.options.Image(), nil
-		objects, err := t.options.Store.List(ctx, t.claimPrefix())
+		objects, err := t.listOwnerObjects(ctx, image.RemoteStore().Claim)
 		if err != nil {
 			return image, nil, err
 		}
@@ -228,7 +228,7 @@ func (o *owner) confirmClaim(ctx context.Context, image *meta.Image, found []met
 			earlier = append(earlier, objstore.Object{Key: o.claimKey(c)})
 		}
 	}
-	return o.deleteAll(ctx, earlier)
+	return deleteEach(ctx, earlier, o.eraseClaim)
 }
 
 func (t *Tier) commitStore(ctx context.Context, s meta.RemoteStore) error {

@@ -12,13 +12,14 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
+
+	"ringlog/internal/base/goheap"
 )
 
 const (
@@ -31,7 +32,7 @@ const (
 	abortTimeout = 2 * time.Second
 )
 
-var partBuffers = sync.Pool{New: func() any { return new([partBytes]byte) }}
+var partBuffers goheap.FreeList[[partBytes]byte]
 
 type s3 struct {
 	host           string
@@ -43,6 +44,7 @@ type s3 struct {
 	requests       Requests
 	listing        atomic.Int32 // how the server lists uploads
 	sawVersions    atomic.Bool  // a response had a version id
+	keepsVersions  atomic.Bool  // the deletion of a version was rejected
 }
 
 func openS3(location *url.URL, config Config) (Store, error) {
@@ -163,7 +165,7 @@ func contentMD5(data []byte) string {
 }
 
 func (s *s3) Put(ctx context.Context, key string, body io.Reader) error {
-	buffer := partBuffers.Get().(*[partBytes]byte)
+	buffer := partBuffers.Get()
 	defer partBuffers.Put(buffer)
 	part, err := readPart(body, buffer[:])
 	if err != nil {
@@ -237,7 +239,12 @@ func (s *s3) ReadAt(ctx context.Context, key string, dst []byte, position int64)
 }
 
 func (s *s3) List(ctx context.Context, prefix string) ([]Object, error) {
-	objects, err := s.listObjects(ctx, prefix)
+	objects, err := s.listObjects(ctx, prefix, "")
+	return s.withUploads(ctx, prefix, objects, err)
+}
+
+// withUploads completes the result of listObjects.
+func (s *s3) withUploads(ctx context.Context, prefix string, objects []Object, err error) ([]Object, error) {
 	if err != nil {
 		return nil, s.explain("list", prefix, err)
 	}
@@ -252,12 +259,12 @@ func (s *s3) List(ctx context.Context, prefix string) ([]Object, error) {
 }
 
 // listObjects limits the time between pages, because a long listing may take any time.
-func (s *s3) listObjects(ctx context.Context, prefix string) (objects []Object, err error) {
+func (s *s3) listObjects(ctx context.Context, prefix, startAfter string) (objects []Object, err error) {
 	w := watch(ctx, &s.requests)
 	defer w.stop()
 	err = s.inRegion(w.ctx, func(core *minio.Core) error {
 		objects = nil
-		for object := range core.ListObjectsIter(w.ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix + prefix, Recursive: true}) {
+		for object := range core.ListObjectsIter(w.ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix + prefix, StartAfter: startAfter, Recursive: true}) {
 			if object.Err != nil {
 				return object.Err
 			}

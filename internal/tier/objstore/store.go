@@ -42,6 +42,14 @@ type Auditor interface {
 	Warnings(ctx context.Context, prefix string) []string
 }
 
+// Versioner is implemented by a Store in which Delete may leave a marker that slows listings down.
+type Versioner interface {
+	// ListAfter is List, but may omit the keys up to after.
+	ListAfter(ctx context.Context, prefix, after string) ([]Object, error)
+	// Erase is Delete, but if allowed removes the latest version for good and leaves no marker.
+	Erase(ctx context.Context, key string) error
+}
+
 // Requests counts the requests sent to a store, including retries.
 type Requests struct {
 	Put, Get, List, Delete atomic.Int64
