@@ -43,11 +43,16 @@ const fullFlush = 51
 
 // Flush is fsync, and on macOS what fsync is elsewhere.
 func Flush(descriptor int) error {
+	fsync := func() error { return unix.Fsync(descriptor) }
+	full := func() error {
+		_, err := unix.FcntlInt(uintptr(descriptor), fullFlush, 0)
+		return err
+	}
 	_, err := Retry(func() (int, error) {
 		if runtime.GOOS == "darwin" {
-			return unix.FcntlInt(uintptr(descriptor), fullFlush, 0)
+			return 0, fullFsyncOr(full, fsync)
 		}
-		return 0, unix.Fsync(descriptor)
+		return 0, fsync()
 	})
 	return err
 }
