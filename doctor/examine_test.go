@@ -74,6 +74,9 @@ var stories = []story{
 	{"an old kernel that counts rings as locked memory", func(f *Facts) {
 		f.System.Kernel, f.Limits.MemlockBytes = "5.10.0", 32<<10
 	}, "memlock", Warning, []string{"32 KiB", "LimitMEMLOCK"}},
+	{"a new kernel that counts rings again", func(f *Facts) {
+		f.System.Kernel, f.Limits.MemlockBytes, f.Config.Shards = "6.14.6", 64<<10, 4
+	}, "memlock", Warning, []string{"64 KiB", "256 KiB", "LimitMEMLOCK"}},
 	{"a shell's limit of 1024 files", func(f *Facts) { f.Limits.Files = 1024 }, "files", Warning, []string{"1024", "10320", "LimitNOFILE=14352"}},
 	{"a limit that is enough for clients and few segments", func(f *Facts) { f.Limits.Files = 12_000 }, "files", Warning, []string{"12000", "fewer segments"}},
 

@@ -13,6 +13,9 @@ var (
 	kernelOfMemlock = version{5, 12}
 )
 
+// kernelOfRingRegions counts rings as locked memory again. Not every later kernel does.
+var kernelOfRingRegions = version{6, 14}
+
 // version is the first two numbers of a kernel's release.
 type version struct{ major, minor int }
 
@@ -128,14 +131,18 @@ func examineMemlock(f *Facts, l *list) {
 		return
 	}
 	const ringBytes = 64 << 10 // what a ring of 256 entries takes, with room
+	needed := ringBytes * int64(max(f.Config.Shards, 1))
+	exempt := known && !kernel.before(kernelOfMemlock) && kernel.before(kernelOfRingRegions)
 	switch limit := f.Limits.MemlockBytes; {
-	case known && kernel.before(kernelOfMemlock) && limit < ringBytes:
-		l.warn(check, "at most "+bytes(limit)+" may be locked", "this kernel counts a ring as locked memory and refuses one beyond the limit",
-			"ulimit -l 8192, LimitMEMLOCK=8M of a systemd unit, --ulimit memlock=8388608 of a container")
 	case limit == Unlimited:
 		l.ok(check, "unlimited")
+	case exempt:
+		l.ok(check, "%s; kernels from 5.12 to 6.13 do not count rings, and nothing else here is locked", bytes(limit))
+	case limit < needed:
+		l.warn(check, "at most "+bytes(limit)+" may be locked", "this kernel may count io_uring rings as locked memory, and reject those beyond the limit; the shards need up to "+bytes(needed),
+			"ulimit -l 8192, LimitMEMLOCK=8M of a systemd unit, --ulimit memlock=8388608 of a container")
 	default:
-		l.ok(check, "%s; kernels since 5.12 do not count rings, and nothing else here is locked", bytes(limit))
+		l.ok(check, "%s; this kernel may count the rings of all of a user's processes, and the shards need up to %s", bytes(limit), bytes(needed))
 	}
 }
 

@@ -9,18 +9,15 @@ import (
 )
 
 func gatherLimits(f *doctor.Facts) {
-	f.Limits.Files = hardLimit(unix.RLIMIT_NOFILE)
-	f.Limits.MemlockBytes = hardLimit(unix.RLIMIT_MEMLOCK)
+	_, f.Limits.Files = resourceLimits(unix.RLIMIT_NOFILE) // a broker raises only this one
+	f.Limits.MemlockBytes, _ = resourceLimits(unix.RLIMIT_MEMLOCK)
 }
 
-// hardLimit is how far a resource limit may be raised; 0 when nobody tells.
-func hardLimit(resource int) int64 {
+// resourceLimits returns the limit in effect and how far it may be raised, or 0 if they are unknown.
+func resourceLimits(resource int) (soft, hard int64) {
 	var limit unix.Rlimit
 	if err := unix.Getrlimit(resource, &limit); err != nil {
-		return 0
+		return 0, 0
 	}
-	if uint64(limit.Max) >= uint64(doctor.Unlimited) {
-		return doctor.Unlimited
-	}
-	return int64(limit.Max)
+	return int64(min(uint64(limit.Cur), uint64(doctor.Unlimited))), int64(min(uint64(limit.Max), uint64(doctor.Unlimited)))
 }
