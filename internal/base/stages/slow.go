@@ -9,7 +9,7 @@ import (
 )
 
 // slowMax bounds the slow requests that are kept between two calls of TakeSlow.
-const slowMax = 256
+const slowMax = 64
 
 // Slow is the requests that took at least the threshold.
 type Slow struct {

@@ -14,7 +14,10 @@ const (
 	// Without a noticeable delay, the counters are read after this many runs and this much time, so that old waits for a
 	// CPU are not blamed for a new delay.
 	refreshRuns = 16
-	refreshTime = 10 * time.Millisecond
+	refreshTime = 15 * time.Millisecond
+	// sampleBurst is how many readings may follow each other closely. Under a load in which delays are routine, there is one
+	// in each refreshTime, and it explains all delays since the last.
+	sampleBurst = 16
 )
 
 // Usage is the kernel's counters of a thread.
@@ -37,15 +40,17 @@ type Thread struct {
 	roaming   bool // see NewRoamingThread
 	last      Usage
 	sampledAt time.Duration
-	runs      int           // since sampledAt
+	spentTo   time.Duration // each reading advances it by refreshTime, and none is taken before it
+	runs      int           // short ones since sampledAt
 	shortRuns time.Duration // their total length
+	longRuns  time.Duration // the total length of the noticeable ones
 	wokeAt    time.Duration
 	slept     Span // the latest sleep of at least runMin since sampledAt
 	sleptAt   time.Duration
 	mayBlock  bool // the latest sleep began by submitting I/O
 	wanted    bool
 	hosting   bool   // the current run is for an event loop
-	pending   []Span // short runs and yields since sampledAt; a wait for a CPU may precede them
+	pending   []Span // runs and yields since sampledAt; a wait for a CPU may precede them
 
 	hostedAt atomic.Int64 // the end of the latest run for an event loop
 
@@ -56,7 +61,7 @@ type Thread struct {
 
 // NewThread returns a Thread that is running. usage reads the counters of the calling thread.
 func NewThread(disk string, now time.Duration, usage func() (Usage, bool)) *Thread {
-	t := &Thread{Disk: disk, usage: usage, sampledAt: now, wokeAt: now}
+	t := &Thread{Disk: disk, usage: usage, sampledAt: now, spentTo: now - sampleBurst*refreshTime, wokeAt: now}
 	t.last, _ = usage()
 	return t
 }
@@ -66,7 +71,8 @@ func (t *Thread) Wake(now time.Duration) {
 	if t == nil {
 		return
 	}
-	if t.wokeAt = now; now-t.sleptAt >= runMin {
+	deferred := t.wanted && t.slept.To-t.slept.From > now-t.sleptAt // a longer sleep still awaits its explanation
+	if t.wokeAt = now; now-t.sleptAt >= runMin && !deferred {
 		t.slept = Span{From: t.sleptAt, To: now}
 	}
 	if t.mayBlock && now-t.sleptAt >= Noticeable {
@@ -114,17 +120,21 @@ func (t *Thread) Sleep(now time.Duration, submits bool) {
 		t.explainRoaming(run)
 		return
 	}
-	if run.To-run.From < Noticeable {
-		t.runs, t.shortRuns = t.runs+1, t.shortRuns+run.To-run.From
-		if run.To-run.From >= runMin {
-			t.pending = append(t.pending, run)
-		}
-		run.From = now
+	length := run.To - run.From
+	if length < Noticeable {
+		t.runs, t.shortRuns = t.runs+1, t.shortRuns+length
+	} else {
+		t.longRuns += length
+	}
+	if length >= runMin {
+		t.pending = append(t.pending, run)
 	}
 	stale := t.runs >= refreshRuns && now-t.sampledAt >= refreshTime
-	if run.From < now || stale || t.wanted && t.slept.To != 0 {
-		t.sample(run)
-	} else if t.wanted {
+	needsCounters := t.longRuns > 0 || stale || t.wanted && t.slept.To != 0
+	switch {
+	case needsCounters && now >= t.spentTo:
+		t.sample(now)
+	case t.wanted && !needsCounters:
 		t.publishPending()
 	}
 }
@@ -139,36 +149,38 @@ func (t *Thread) publishPending() {
 	t.wanted, t.pending = false, t.pending[:0]
 }
 
-// sample explains a noticeable run, or an empty one, and what came before it.
-func (t *Thread) sample(run Span) {
+// sample explains the delays since the last one. Noticeable runs divide the kernel's sums in proportion to their lengths.
+func (t *Thread) sample(now time.Duration) {
 	usage, known := t.usage()
-	length := run.To - run.From
 	waited := usage.RunQueue - t.last.RunQueue
-	busy := min(max(usage.CPU-t.last.CPU-t.shortRuns, 0), length)
-	preempted := min(waited, length-busy)
+	busy := min(max(usage.CPU-t.last.CPU-t.shortRuns, 0), t.longRuns)
+	preempted := min(waited, t.longRuns-busy)
 	if usage.Faults > t.last.Faults && 2*(usage.System-t.last.System) >= usage.CPU-t.last.CPU {
 		busy = 0 // the kernel spent the time on page faults
 	}
-	late := max(t.slept.To-(waited-preempted), t.slept.From)
-
+	add := func(spans []Span) {
+		for _, run := range spans {
+			if length := run.To - run.From; known && run.Cause == ShardBusy && length >= Noticeable {
+				share := float64(length) / float64(t.longRuns)
+				blocked := Span{run.From + time.Duration(share*float64(preempted)), run.To - time.Duration(share*float64(busy)), ShardBlocked}
+				t.timeline.Add(Span{run.From, blocked.From, CPU})
+				t.timeline.Add(blocked)
+				run.From = blocked.To
+			}
+			t.timeline.Add(run)
+		}
+	}
+	before := 0
+	for before < len(t.pending) && t.pending[before].From < t.slept.To {
+		before++
+	}
 	t.mu.Lock()
-	pending := t.pending
-	for ; len(pending) > 0 && pending[0].From < t.slept.To; pending = pending[1:] {
-		t.timeline.Add(pending[0])
-	}
-	t.timeline.Add(Span{late, t.slept.To, CPU})
-	for _, span := range pending {
-		t.timeline.Add(span)
-	}
-	if known {
-		t.timeline.Add(Span{run.From, run.From + preempted, CPU})
-		t.timeline.Add(Span{run.From + preempted, run.To - busy, ShardBlocked})
-		run.From = run.To - busy
-	}
-	t.timeline.Add(run)
+	add(t.pending[:before])
+	t.timeline.Add(Span{max(t.slept.To-(waited-preempted), t.slept.From), t.slept.To, CPU})
+	add(t.pending[before:])
 	t.mu.Unlock()
-
-	t.last, t.sampledAt, t.runs, t.shortRuns = usage, run.To, 0, 0
+	t.spentTo = max(t.spentTo, now-sampleBurst*refreshTime) + refreshTime
+	t.last, t.sampledAt, t.runs, t.shortRuns, t.longRuns = usage, now, 0, 0, 0
 	t.slept, t.wanted, t.pending = Span{}, false, t.pending[:0]
 }
 

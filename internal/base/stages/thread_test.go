@@ -58,6 +58,39 @@ func TestFastRunsRarelyReadTheKernelsCounters(t *testing.T) {
 	}
 }
 
+func TestRoutineDelaysShareTheirReadings(t *testing.T) {
+	var usage Usage
+	reads, now := 0, time.Duration(0)
+	thread := NewThread("", now, func() (Usage, bool) { reads++; return usage, true })
+	run := func(length, cpu, runQueue time.Duration) (delays [Causes]time.Duration) {
+		thread.Wake(now)
+		now, usage.CPU, usage.RunQueue = now+length, usage.CPU+cpu, usage.RunQueue+runQueue
+		thread.Sleep(now, false)
+		var spans Spans
+		thread.Between(&spans, 0, now)
+		for _, span := range spans.Delays {
+			delays[span.Cause] += span.To - span.From
+		}
+		return delays
+	}
+	const runs = 600
+	var before [Causes]time.Duration
+	for range runs {
+		before = run(4*ms, ms, 2*ms)
+	}
+	if limit := int(now/refreshTime) + sampleBurst + 2; reads > limit {
+		t.Errorf("%d reads in %v, want at most %d", reads, now, limit)
+	}
+	for cause, each := range map[Cause]time.Duration{ShardBusy: ms, CPU: 2 * ms, ShardBlocked: ms} {
+		if got := before[cause]; got > runs*each+ms || got < (runs-5)*each {
+			t.Errorf("cause %d has %v, want %v", cause, got, runs*each)
+		}
+	}
+	if got := run(50*ms, 0, 0)[ShardBlocked] - before[ShardBlocked]; got < 50*ms {
+		t.Errorf("a long stall has added %v", got)
+	}
+}
+
 func TestWaitsBehindShortRunsNeedNoCounters(t *testing.T) {
 	reads := 0
 	thread := NewThread("", 0, func() (Usage, bool) { reads++; return Usage{}, true })
