@@ -6,6 +6,8 @@ import (
 	"net"
 	"os"
 	"syscall"
+
+	"ringlog/internal/base/stages"
 )
 
 // Loops are event loops that carry connections as long as these are light. It is
@@ -337,7 +339,7 @@ func (l *Light) write(parts [][]byte, count int) bool {
 		bytes += len(part)
 	}
 	var err error
-	if c.writer.delivery.beginWrite(); bytes > 0 {
+	if c.writer.delivery.beginLoopWrite(); bytes > 0 {
 		var spliced int
 		sent, spliced, err = l.writev(parts, bytes)
 		metrics.countSent(sent, spliced)
@@ -352,7 +354,7 @@ func (l *Light) write(parts [][]byte, count int) bool {
 		c.end(os.NewSyscallError("writev", err))
 	case sent < bytes:
 		c.writer.sentBytes += sent
-		c.writer.delivery.full = true
+		c.writer.delivery.writingAt, c.writer.delivery.full = stages.Now(), true
 		return false
 	default:
 		metrics.Replies.Add(int64(count))

@@ -76,6 +76,13 @@ func (d *delivery) beginWrite() {
 	}
 }
 
+// beginLoopWrite is beginWrite without reading the clock. The wait for a loop and its write have the same causes.
+func (d *delivery) beginLoopWrite() {
+	if !d.writing {
+		d.writing, d.writingAt, d.full = true, time.Duration(d.readyAt.Load()), false
+	}
+}
+
 // Delivery implements stages.Conn.
 func (c *connection) Delivery() stages.Delivery {
 	d := &c.writer.delivery
