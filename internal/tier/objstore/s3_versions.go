@@ -27,14 +27,15 @@ func (s *s3) ListAfter(ctx context.Context, prefix, after string) ([]Object, err
 
 // Erase implements Versioner. The permission to delete versions is optional, and an object lock may forbid it too.
 func (s *s3) Erase(ctx context.Context, key string) error {
-	if s.sawVersions.Load() && !s.keepsVersions.Load() {
-		err := s.removeVersion(ctx, key)
-		if !isRejected(err) {
-			return s.explain("delete", key, err)
-		}
-		s.keepsVersions.Store(true)
+	if !s.sawVersions.Load() || s.keepsVersions.Load() {
+		return s.Delete(ctx, Object{Key: key})
 	}
-	return s.Delete(ctx, Object{Key: key})
+	if err := s.removeVersion(ctx, key); !isRejected(err) {
+		return s.explain("delete", key, err)
+	}
+	err := s.Delete(ctx, Object{Key: key})
+	s.keepsVersions.Store(err == nil) // expired credentials fail both requests
+	return err
 }
 
 func (s *s3) removeVersion(ctx context.Context, key string) error {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 )
 
@@ -37,6 +38,28 @@ func TestEraseDeletesTheVersionIfAllowed(t *testing.T) {
 			t.Errorf("%s: deleted versions %q, want %q; left %v, %v", name, deleted, c.want, left, err)
 		}
 		mustSucceed(t, store.(Versioner).Erase(t.Context(), "a/missing"))
+	}
+}
+
+func TestEraseResumesAfterEveryRequestWasRejected(t *testing.T) {
+	var expired, erased atomic.Bool
+	store := mustOpen(t, serve(t, func(w http.ResponseWriter, r *http.Request) bool {
+		if expired.Load() {
+			return reject(w, http.StatusForbidden, "AccessDenied", "")
+		}
+		w.Header().Set("X-Amz-Version-Id", "v1")
+		if r.Method == http.MethodDelete {
+			erased.Store(r.URL.Query().Has("versionId"))
+			r.URL.RawQuery = ""
+		}
+		return false
+	}))
+	mustSucceed(t, store.Put(t.Context(), "a/x", strings.NewReader("x")))
+	expired.Store(true)
+	failure := store.(Versioner).Erase(t.Context(), "a/x")
+	expired.Store(false)
+	if err := store.(Versioner).Erase(t.Context(), "a/x"); failure == nil || err != nil || !erased.Load() {
+		t.Errorf("first %v, then %v; version deleted: %v", failure, err, erased.Load())
 	}
 }
 
