@@ -82,7 +82,7 @@ func RebuildIdentity(dir string, options IdentityOptions) (Owner, error) {
 	if options.SkipVariables == options.ApplyVariables {
 		return Owner{}, errors.New("server: cannot tell whether environment variables apply to this directory; " + variablesChoice)
 	}
-	id.readsEnvironment = options.ApplyVariables
+	id.readsEnvironment, id.readsMountedFiles = options.ApplyVariables, options.ApplyVariables
 	if drawn {
 		if err := replaceFile(dir, drawnIDPrefix+id.clusterID, ""); err != nil {
 			return Owner{}, err

@@ -28,7 +28,7 @@ func (c *Config) liftPresets(file string) {
 
 // ensureImageAddresses fills in the listeners and advertised addresses that the user has left open.
 func (c *Config) ensureImageAddresses(variables []variable) {
-	if c.isController() {
+	if c.isController() || c.keepPresetAddresses() {
 		return
 	}
 	advertised, err := parseListeners(c.AdvertisedAddr)
@@ -49,6 +49,19 @@ func (c *Config) ensureImageAddresses(variables []variable) {
 	} else if slices.ContainsFunc(variables, variable.derivesListeners) {
 		c.listenOnAdvertisedPort(advertised[0].address)
 	}
+}
+
+// keepPresetAddresses gives a node of an earlier image the addresses that it had there, if its settings allow them.
+func (c *Config) keepPresetAddresses() bool {
+	earlier := *c
+	setDefault(&earlier.KafkaAddr, presetListener)
+	setDefault(&earlier.AdvertisedAddr, presetAdvertised)
+	trial := earlier
+	if trial.EnsureDefaults(); !trial.predatesMountedFiles() || trial.Validate() != nil {
+		return false
+	}
+	*c = earlier
+	return true
 }
 
 // advertiseWildcards gives an address to the listeners on all interfaces that have none: localhost, or in a cluster

@@ -133,6 +133,18 @@ func TestImageAddressesYieldToVariables(t *testing.T) {
 	}
 }
 
+func TestImageUpgradeKeepsAddresses(t *testing.T) {
+	root := newImage(t, "/var/lib/ringlog", nodeAt("/var/lib/ringlog/data"))
+	for environment, want := range map[string]string{
+		"KAFKA_LISTENERS=PLAINTEXT://:9092":              "advertised=PLAINTEXT://localhost:9092 ",
+		"KAFKA_LISTENERS=PLAINTEXT://0.0.0.0:29092":      "advertised=PLAINTEXT://localhost:9092 ",
+		"KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://k:19092": "listeners=PLAINTEXT://0.0.0.0:9092 advertised=PLAINTEXT://k:19092 ",
+		"KAFKA_ADVERTISED_LISTENERS=A://k:1,B://k:2 KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=A:PLAINTEXT,B:PLAINTEXT": "listeners=A://:1,B://:2 ",
+	} {
+		requireParts(t, describeImage(t, root, environment), want)
+	}
+}
+
 func TestImageKeepsLoopbackOfAnotherFile(t *testing.T) {
 	root := newImage(t, "", imageConfigFile+"=num.partitions = 2")
 	requireParts(t, describeImage(t, root, ""), "listeners=PLAINTEXT://127.0.0.1:9092 ")
@@ -160,7 +172,12 @@ func TestImageNodeRestartsOnItsVolume(t *testing.T) {
 		mustSucceed(t, err)
 		defer taken.Close()
 		var clusters []string
-		for range 2 {
+		for start := range 3 {
+			if start == 2 { // the mounted file must still apply after a repair
+				mustSucceed(t, os.Remove(filepath.Join(root+dir, propertiesName)))
+				_, err := RebuildIdentity(root+dir, IdentityOptions{ApplyVariables: true})
+				mustSucceed(t, err)
+			}
 			c, err := imageSources(root, environment, "listeners=127.0.0.1:0", "memory=64MiB").Load()
 			mustSucceed(t, err)
 			c.Logger, c.AdminAddr = slog.New(slog.DiscardHandler), taken.Addr().String() // as if it were the default
@@ -173,7 +190,7 @@ func TestImageNodeRestartsOnItsVolume(t *testing.T) {
 			}
 			clusters = append(clusters, s.identity.clusterID)
 		}
-		if _, err := readysocket.Ask(t.Context(), root); err == nil || clusters[0] != clusters[1] {
+		if _, err := readysocket.Ask(t.Context(), root); err == nil || clusters[0] != clusters[1] || clusters[0] != clusters[2] {
 			t.Errorf("after shutdown: %v, clusters %v", err, clusters)
 		}
 	}
