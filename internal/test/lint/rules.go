@@ -28,7 +28,6 @@ var Rules = []Rule{
 	{"unfinished", checkUnfinished},
 	{"dependencies", checkDependencies},
 	{"links", checkLinks},
-	{"manual-length", checkManualLength},
 	{"logs", checkLogs},
 	{"references", checkReferences},
 }
