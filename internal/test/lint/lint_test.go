@@ -58,7 +58,7 @@ func TestEveryPatternMatchesAPackage(t *testing.T) {
 // TestRulesCanFail plants a small module for each rule, in testdata, and
 // compares what the rule says of it.
 //
-//	file path=engine/engine.go     adds a file to the module; repeat=N repeats its text
+//	file path=engine/engine.go     adds a file to the module
 //	check rule=arrows              runs a rule and prints its findings
 func TestRulesCanFail(t *testing.T) {
 	caught := map[string]bool{}
@@ -69,11 +69,7 @@ func TestRulesCanFail(t *testing.T) {
 			switch d.Cmd {
 			case "file":
 				d.ScanArgs(t, "path", &argument)
-				repeat := 1
-				if d.HasArg("repeat") {
-					d.ScanArgs(t, "repeat", &repeat)
-				}
-				module[argument] = &fstest.MapFile{Data: []byte(strings.Repeat(d.Input+"\n", repeat)), Mode: fs.FileMode(0o644)}
+				module[argument] = &fstest.MapFile{Data: []byte(d.Input + "\n"), Mode: fs.FileMode(0o644)}
 				return ""
 			case "check":
 				d.ScanArgs(t, "rule", &argument)
