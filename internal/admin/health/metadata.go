@@ -19,7 +19,7 @@ var (
 
 	splitRule = Rule{Kind: "cluster-split", Severity: Critical, Unhealthy: true, doc: "recovery.md#what-recover-changes", cluster: split, fixes: splitFixes,
 		remedy: "Stop and back up all nodes of the side that you give up, run `ringlog cluster recover --data-dir DATA_DIR --join` on each, and start them."}
-	unregisteredRule = Rule{Kind: "node-unregistered", Severity: Warning, doc: "internals/problems.md#nodes", cluster: unregistered,
+	unregisteredRule = Rule{Kind: "node-unregistered", Severity: Warning, doc: "troubleshooting.md#nodes", cluster: unregistered,
 		remedy: "Read in their logs what they wait for, or remove one that is gone for good with `ringlog cluster decommission ID`."}
 	refoundedRule = Rule{Kind: "cluster-refounded", Severity: Critical, Unhealthy: true, doc: "recovery.md#a-cluster-that-was-founded-again", cluster: refounded, fixes: refoundedFixes,
 		remedy: "Check with `ringlog topic list` whether this cluster has your data, then follow the runbook to keep one of the two."}

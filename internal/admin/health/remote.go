@@ -18,14 +18,14 @@ var remoteUnreadable = Rule{Kind: "tier-records-unreadable", Severity: Critical,
 // TierStoreUnchecked is a problem that every startup with a tiered store has briefly.
 const TierStoreUnchecked Kind = "tier-store-unchecked"
 
-var remoteUnchecked = Rule{Kind: TierStoreUnchecked, Severity: Warning, Unhealthy: true, doc: "internals/problems.md#tiered-storage",
+var remoteUnchecked = Rule{Kind: TierStoreUnchecked, Severity: Warning, Unhealthy: true, doc: "troubleshooting.md#tiered-storage",
 	broker: func(_ *Facts, b *Broker) string {
 		return when(b.TierUnchecked, "has not finished comparing its tiered store with the metadata since it started")
 	},
 	fixes:  always(lossless("", wait("the broker has compared them")), lossless("its log says that tiered storage is unavailable", manual("restore access to the store"))),
 	remedy: "Wait, and if this lasts check access to the store with `ringlog tier status`."}
 
-var remoteIDChanged = Rule{Kind: "tier-cluster-id-changed", Severity: Warning, doc: "internals/problems.md#tiered-storage", findings: func(b *Broker) []finding {
+var remoteIDChanged = Rule{Kind: "tier-cluster-id-changed", Severity: Warning, doc: "troubleshooting.md#tiered-storage", findings: func(b *Broker) []finding {
 	if b.TierNewIDFile == "" {
 		return nil
 	}

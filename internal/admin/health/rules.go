@@ -35,10 +35,10 @@ var Rules = []Rule{
 	{Kind: "no-controller", Severity: Critical, Unhealthy: true, doc: "recovery.md#recover-from-the-loss-of-a-majority", fixes: noControllerFixes,
 		cluster: func(f *Facts) []string { return []string{when(f.NoController, "no controller")} },
 		remedy:  "Start a majority of the voters, or see `ringlog cluster recover --help` if their disks are lost."},
-	{Kind: "broker-down", Severity: Critical, Unhealthy: true, doc: "internals/problems.md#nodes", fixes: brokerDownFixes, Gathered: true,
+	{Kind: "broker-down", Severity: Critical, Unhealthy: true, doc: "troubleshooting.md#nodes", fixes: brokerDownFixes, Gathered: true,
 		broker: func(_ *Facts, b *Broker) string { return when(b.Down != "", "is %s", b.Down) },
 		remedy: downRemedy},
-	{Kind: "controller-down", Severity: Critical, Unhealthy: true, doc: "internals/problems.md#nodes", fixes: controllerDownFixes, Gathered: true, cluster: controllersDown,
+	{Kind: "controller-down", Severity: Critical, Unhealthy: true, doc: "troubleshooting.md#nodes", fixes: controllerDownFixes, Gathered: true, cluster: controllersDown,
 		remedy: downRemedy},
 	unreachableRule,
 	{Kind: "disk-offline", Severity: Critical, Unhealthy: true, doc: "disks.md#when-a-disk-fails", problems: offlineDisks},
@@ -48,7 +48,7 @@ var Rules = []Rule{
 	{Kind: "logs-unproven", Severity: Critical, Unhealthy: true, doc: "recovery.md#a-missing-or-damaged-journal", findings: unprovenLogs},
 	logsLost,
 	{Kind: "logs-failed", Severity: Critical, Unhealthy: true, doc: "disks.md#when-a-disk-fails", problems: failedLogs},
-	{Kind: "broker-unhealthy", Severity: Critical, Unhealthy: true, doc: "internals/problems.md#nodes", fixes: restartFixes("find the cause in its log or with ringlog doctor"),
+	{Kind: "broker-unhealthy", Severity: Critical, Unhealthy: true, doc: "troubleshooting.md#nodes", fixes: restartFixes("find the cause in its log or with ringlog doctor"),
 		broker: func(f *Facts, b *Broker) string {
 			explained := f.NoController || b.Down != "" || b.FailedLogs > 0 || slices.ContainsFunc(b.Disks, isOffline)
 			return when(b.Failure != "" && !explained, "fails its health check: %s", b.Failure)
@@ -61,7 +61,7 @@ var Rules = []Rule{
 		partition: func(p Partition) bool { return p.Disputed },
 		remedy:    "Finalize any upgrade and make room for salvage on the follower, or export the records and give them up with `ringlog cluster elect --unclean {topics}`."},
 	recordsSalvaged, salvageHeld, salvageLost, transactionsHanging,
-	{Kind: "partitions-below-min-isr", Severity: Critical, Unhealthy: true, doc: "internals/problems.md#replicas", fixes: catchUpFixes, Condition: "below min.insync.replicas", summary: "%d of %d partitions below min.insync.replicas",
+	{Kind: "partitions-below-min-isr", Severity: Critical, Unhealthy: true, doc: "troubleshooting.md#replicas", fixes: catchUpFixes, Condition: "below min.insync.replicas", summary: "%d of %d partitions below min.insync.replicas",
 		partition: func(p Partition) bool { return !p.Offline && p.BelowMinISR },
 		remedy:    "They reject acks=all until you start the replicas that `ringlog topic describe {topic}` shows as out of sync."},
 	{Kind: "logs-unlisted", Severity: Critical, Unhealthy: true, doc: "recovery.md#unlisted-logs", fixes: unlistedFixes,
@@ -87,23 +87,23 @@ var Rules = []Rule{
 		remedy: "Find it with `ringlog txn list`."},
 	{Kind: MirrorFailing, Severity: Critical, doc: "mirroring.md#status", Gathered: true, cluster: mirrorsFailing, remedy: "`ringlog mirror status` gives the cause and the remedy."},
 
-	{Kind: "follower-stalled", Severity: Warning, doc: "internals/problems.md#replicas", Gathered: true,
+	{Kind: "follower-stalled", Severity: Warning, doc: "troubleshooting.md#replicas", Gathered: true,
 		broker: func(f *Facts, b *Broker) string {
 			reported := slices.ContainsFunc(f.Brokers, func(leader Broker) bool { return slices.Contains(leader.StalledFollowers, b.ID) })
 			return when(reported && b.Down == "", "has stalled commits as a follower, so leaders keep it out of their ISRs")
 		},
 		remedy: "Run `ringlog stalls` to see whether its disk, CPU or network is slow."},
-	{Kind: "partitions-under-replicated", Severity: Warning, Unhealthy: true, doc: "internals/problems.md#replicas", fixes: catchUpFixes, Condition: "under-replicated", summary: "%d of %d partitions under-replicated",
+	{Kind: "partitions-under-replicated", Severity: Warning, Unhealthy: true, doc: "troubleshooting.md#replicas", fixes: catchUpFixes, Condition: "under-replicated", summary: "%d of %d partitions under-replicated",
 		partition: func(p Partition) bool { return !p.Offline && !p.Disputed && p.InSync < p.Established },
 		remedy:    "Start or check the brokers that `ringlog topic describe {topic}` shows as out of sync."},
-	{Kind: "partitions-reassigning", Severity: Warning, Unhealthy: true, doc: "internals/problems.md#replicas", fixes: catchUpFixes, Condition: "reassigning", summary: "%d of %d partitions have new replicas that are not in sync yet",
+	{Kind: "partitions-reassigning", Severity: Warning, Unhealthy: true, doc: "troubleshooting.md#replicas", fixes: catchUpFixes, Condition: "reassigning", summary: "%d of %d partitions have new replicas that are not in sync yet",
 		partition: func(p Partition) bool {
 			return !p.Offline && !p.Disputed && p.InSync >= p.Established && p.InSync < p.Replicas
 		},
 		remedy: "Stop no broker until `ringlog topic describe {topic}` shows the new replicas in sync."},
-	{Kind: "partitions-below-factor", Severity: Warning, Unhealthy: true, doc: "internals/problems.md#replicas", fixes: catchUpFixes, cluster: belowFactor,
+	{Kind: "partitions-below-factor", Severity: Warning, Unhealthy: true, doc: "troubleshooting.md#replicas", fixes: catchUpFixes, cluster: belowFactor,
 		remedy: "Stop no broker until they have grown by themselves, or choose a factor with `ringlog cluster balance --replication-factor N`."},
-	{Kind: "metadata-backlog", Severity: Warning, Unhealthy: true, doc: "internals/problems.md#replicas", fixes: always(lossless("", wait("the broker creates and opens its logs"))),
+	{Kind: "metadata-backlog", Severity: Warning, Unhealthy: true, doc: "troubleshooting.md#replicas", fixes: always(lossless("", wait("the broker creates and opens its logs"))),
 		broker: func(_ *Facts, b *Broker) string {
 			if b.Backlog.Logs >= backlogLogsMax {
 				return fmt.Sprintf("is behind the metadata: it has yet to create %d logs", b.Backlog.Logs)
@@ -136,7 +136,7 @@ var Rules = []Rule{
 	{Kind: "tier-objects-held", Severity: Warning, doc: "tiering.md#held-objects", fixes: heldFixes, cluster: tierHeld,
 		remedy: "If no other copy of the cluster needs the store, preview their deletion with `ringlog tier release`."},
 	tierDelayRule,
-	{Kind: "tier-store-unclaimed", Severity: Warning, doc: "internals/problems.md#tiered-storage",
+	{Kind: "tier-store-unclaimed", Severity: Warning, doc: "troubleshooting.md#tiered-storage",
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.TierUnclaimed, "cannot claim its tiered store until the upgrade is finalized")
 		},
@@ -146,30 +146,30 @@ var Rules = []Rule{
 			return when(b.TierFailing > 0, "cannot update the tiered storage of %d partition(s)", b.TierFailing)
 		},
 		remedy: "Find the error with `ringlog tier status` before its disks fill."},
-	{Kind: "compaction-failing", Severity: Warning, doc: "internals/problems.md#resources-and-settings",
+	{Kind: "compaction-failing", Severity: Warning, doc: "troubleshooting.md#resources-and-settings",
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.UncleanableLogs > 0, "cannot compact %d log(s)", b.UncleanableLogs)
 		},
 		remedy: "Find the error in its log, and check its free space with `ringlog disk list`."},
-	{Kind: "connections-waiting", Severity: Warning, doc: "internals/problems.md#resources-and-settings",
+	{Kind: "connections-waiting", Severity: Warning, doc: "troubleshooting.md#resources-and-settings",
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.ConnectionsWait, "makes new connections wait, because its remaining file descriptors are reserved")
 		},
 		remedy: "Look for a client that leaks connections, or raise the limit of open files as `ringlog doctor` on its host advises."},
-	{Kind: "tls-files-rejected", Severity: Warning, doc: "internals/problems.md#resources-and-settings",
+	{Kind: "tls-files-rejected", Severity: Warning, doc: "troubleshooting.md#resources-and-settings",
 		broker: func(_ *Facts, b *Broker) string {
 			return when(len(b.RejectedTLS) > 0, "rejected the TLS files on disk for %s", strings.Join(b.RejectedTLS, ", "))
 		},
 		remedy: "Replace the files before a restart, and check them with `ringlog doctor` on its host."},
 	clockSkewRule, expiryPausedRule, retentionHeldRule,
-	{Kind: "settings-differ", Severity: Warning, doc: "internals/problems.md#resources-and-settings", Gathered: true, cluster: settingsDiffer,
+	{Kind: "settings-differ", Severity: Warning, doc: "troubleshooting.md#resources-and-settings", Gathered: true, cluster: settingsDiffer,
 		remedy: "Unless a rolling change is under way, set one value in every broker's file or with `ringlog config set broker all NAME=VALUE`."},
-	{Kind: "upgrade-pending", Severity: Warning, doc: "cluster.md#upgrade", fixes: always(lossless("every node is upgraded", finalize)),
+	{Kind: "upgrade-pending", Severity: Warning, doc: "upgrade.md#rolling-upgrade", fixes: always(lossless("every node is upgraded", finalize)),
 		cluster: func(f *Facts) []string {
 			return []string{when(f.PendingLevel > 0, "finalization of level %d is pending", f.PendingLevel)}
 		},
 		remedy: "Upgrade every node and, once you will not roll back, run `ringlog cluster upgrade finalize`."},
-	{Kind: "health-unknown", Severity: Warning, doc: "internals/problems.md#nodes", Gathered: true,
+	{Kind: "health-unknown", Severity: Warning, doc: "troubleshooting.md#nodes", Gathered: true,
 		cluster: func(f *Facts) []string {
 			return []string{when(f.Unchecked > 0, "%d more partitions were not checked", f.Unchecked)}
 		},

@@ -14,7 +14,7 @@ var (
 			return countSalvage(b.Salvage.Unresolved, "has set aside %d record(s) in %d range(s) as salvage", b.SalvageCauses.Unresolved...)
 		},
 		remedy: "They may have been acknowledged, so append them to their partitions with `ringlog salvage replay --all --execute`."}
-	salvageHeld        = Rule{Kind: "salvage-held", Severity: Critical, Unhealthy: true, doc: "internals/salvage.md#held-logs", findings: heldLogs}
+	salvageHeld        = Rule{Kind: "salvage-held", Severity: Critical, Unhealthy: true, doc: "salvage.md#held-logs", findings: heldLogs}
 	salvageLost        = Rule{Kind: "salvage-lost", Severity: Critical, Unhealthy: true, doc: "salvage.md#runbook", findings: lostSalvage}
 	salvageUnconfirmed = Rule{Kind: "salvage-unconfirmed", Severity: Warning, doc: "salvage.md#runbook",
 		broker: func(_ *Facts, b *Broker) string {

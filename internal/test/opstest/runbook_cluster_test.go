@@ -52,7 +52,7 @@ func TestRunbookFinalizeAnUpgrade(t *testing.T) {
 	must(t, exec.Command("tar", "-xzof", "../releasetest/testdata/616ddf1/killed.tar.gz", "-C", n.DataDir).Run())
 	must(t, s.Start(t.Context()))
 	s.eventually("cluster status --json", "upgrade-pending")
-	s.block("cluster.md#upgrade", n).run("finalize").run("")
+	s.block("upgrade.md#rolling-upgrade", n).run("finalize").run("")
 	must(t, devcluster.Await(t.Context(), "the end of the warning", func(context.Context) error {
 		if status, err := s.exec(s.argv("cluster status --json")); err != nil || strings.Contains(status, "upgrade-pending") {
 			return errors.New(status)

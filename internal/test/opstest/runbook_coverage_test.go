@@ -11,7 +11,7 @@ import (
 )
 
 var runbookPages = []string{"recovery.md", "disks.md", "salvage.md", "tiering.md", "cluster.md", "controllers.md", "migrating.md",
-	"region-failover.md", "expiry.md", "transactions.md", "troubleshooting.md"}
+	"region-failover.md", "expiry.md", "transactions.md", "troubleshooting.md", "upgrade.md"}
 
 // javaBlock needs Kafka's tools, so package clienttest runs it.
 const javaBlock = "controllers.md#kafka's-tools"
