@@ -46,6 +46,10 @@ var errCipherSuite = errors.New("the client offers no TLS 1.3 suite of " + ciphe
 
 // enforceCiphers returns the configuration for an accepted connection. crypto/tls has no setting for the suites
 // of TLS 1.3, but it selects from hello's slice, so the others are hidden there. The result is checked as well.
+//
+// If only some TLS 1.3 suites are allowed, a client that offers one of the others fails a handshake that needs a
+// HelloRetryRequest. That happens if it sends no key share for a group that the broker supports, or offers a
+// post-quantum group without a share for it.
 func enforceCiphers(config *tls.Config, hello *tls.ClientHelloInfo) *tls.Config {
 	const reserved = 0x0a0a // RFC 8701
 	if config.CipherSuites == nil || config.MaxVersion < tls.VersionTLS13 {
