@@ -11,7 +11,21 @@ import (
 	"ringlog/meta"
 )
 
-// The invariants of share groups; see docs/internals/testing.md.
+// The invariants of share groups, each with the planted bugs that must break it:
+//
+//   - accepted-once: no later owner delivers a record after a confirmed accept. Planted: an accept is confirmed before
+//     it is stored.
+//   - nothing-skipped: every record is accepted, dead-lettered or removed from the log. Planted: locked records are not
+//     stored; state outlives a truncation.
+//   - exclusive-lock: locks do not overlap, and only the holder acknowledges. Planted: the holder is ignored.
+//   - delivery-count: counts do not fall and do not exceed the limit. Planted: exhausted records are released.
+//   - stale-store: stores of earlier owners and reordered stores change nothing. Planted: the token is ignored; the
+//     sequence number is ignored.
+//   - committed-only: uncommitted and aborted records are not delivered. Planted: aborted batches are not skipped.
+//   - dead-letter: every confirmed reject reaches the dead-letter topic. Planted: pending letters are not stored.
+//   - due-time: nothing is delivered before it is due. Planted: due times are not stored.
+//   - bounded: unfinished records are limited, and the lag reaches zero. Planted: the lock limit is ignored.
+//   - key-order: a record waits for earlier ones of its key. Planted: keys are ignored.
 const (
 	acceptedOnce   = "accepted-once"
 	nothingSkipped = "nothing-skipped"

@@ -1,5 +1,29 @@
 package main
 
+// The grammar draws from these dimensions:
+//
+//   - Deployment: standalone, a cluster of one, or 3 to 5 brokers; 0, 1 or 3 dedicated controllers; one or two disks,
+//     and one for the metadata; 1, 2 or 8 shards; no journal; brokers that start late; the previous release on some
+//     nodes.
+//   - Workload: acks=1, acks=all, idempotent and transactional writes; relaxed, compacted and tiered topics; bulk
+//     creation; group offsets; creation and deletion of topics, users and ACLs; aborted and abandoned transactions with
+//     read-committed reads; a queue whose worker leaves jobs unfinished, and its reset to the end; a mirror of a
+//     healthy cluster of one.
+//   - Process: kill, stop, freeze, slow down, start in any order; another clock, setting or release.
+//   - Storage: snapshot and restore, wipe, unmount and mount, also under a running broker; swap a node's disks; start
+//     two brokers on each other's disks; treat disks as full; remove a file; flip a bit in a log, in another batch of
+//     each replica, or in a checkpoint, journal or metadata.db.
+//   - Network: cut a node from one node, the brokers, the controllers or all, in one direction or both.
+//   - Commands: elect, elect --unclean, drain, move, balance, decommission, recover, finalize, trim and mirror promote,
+//     each also killed and repeated; reassignment.
+//
+// Some of these are extensions (extend.go), each of which is added to 4 to 35% of the finished histories: aborted
+// transactions, the queue, its reset, the mirror, exchanged disks, bit flips in journals, metadata.db and all replicas,
+// an isolated broker, and a disk that is unmounted while in use.
+//
+// Sessions time out after 1.5 s. If the seed is a multiple of three, nodes of the current release use 2.25 s, and fence
+// silent leaders after 1.5 s.
+
 import (
 	"fmt"
 	"math/rand/v2"

@@ -1,5 +1,5 @@
 // Command explorer composes random histories of operator events from a grammar, runs each against real `ringlog`
-// processes on loopback, and checks one oracle. docs/internals/testing.md describes the grammar and the oracle.
+// processes on loopback, and checks one oracle. docs/internals/testing.md gives an overview.
 //
 //	explorer -binary bin/ringlog -histories 2000 -duration 2h
 //	explorer -binary bin/ringlog -routine -histories 300

@@ -1,5 +1,43 @@
 package main
 
+// An acknowledged record, offset or metadata change is lost if it is not in effect, and is neither exported by ringlog
+// salvage, nor in a remote object that status reports, nor in a topic of cluster logs adopt --as. A successful mirror
+// promote acknowledges every record of the source. A committed transaction must also be visible to read-committed
+// consumers.
+//
+// Those other places do not count if one node was faulty and no divergent write was committed, except for:
+//
+//   - adopted offset commits, and logs without a name;
+//   - single replicas on a disk whose log ends the operator accepted;
+//   - what tier export prints after a reset of the metadata;
+//   - what a single broker uploaded after the snapshot that its metadata was restored to.
+//
+// A retired directory takes part in no comparison. Once all brokers have had storage faults, ringlog dump of that
+// directory counts as salvage, if the node's error advises it.
+//
+// A loss has only these excuses:
+//
+//   - The explorer destroyed every copy. Snapshots do not count as copies, nor does the remote store once every node is
+//     wiped. A journal entry counts only while the log for which it was written exists and has not been truncated
+//     since.
+//   - It was an acks=1 record of a cluster that no consumer saw, unless its leader shut down and passed over an in-sync
+//     replica that had it. Salvage with the reason "unreplicated" excuses no other loss or divergence.
+//   - Retention removed it, and several nodes or a standalone broker had a wrong clock, or a short static retention was
+//     on several brokers or the topic had under three replicas.
+//   - A reported eviction or compaction removed it. A tombstone whose outcome is unknown counts as committed, and so
+//     does a keyed record that the explorer has destroyed. If all replicas of a partition are restored at once, a key
+//     may return whose tombstone and older records compaction had removed from every disk, unless a later record of its
+//     partition remains.
+//   - A command stated the loss: trim, topic deletion, recover, metadata discard, accept-gap, accept-loss, the removal
+//     of a duplicate log or elect --unclean. When that election is the remedy, with all disks present, only the offsets
+//     that status listed before are excused.
+//
+// Transaction markers carry no marks. A transaction may therefore end either way once as many nodes have had storage
+// faults as it has replicas, or a command or status has named a loss in its partition or in __transaction_state. If it
+// hangs, status must fail. At feature level 3, its acknowledged records may be hidden only if salvage has them or a
+// command stated the loss. Compaction may remove them only if a lost-outcome entry has them, or had them until a
+// reported eviction. Such an entry excuses nothing else.
+
 import (
 	"cmp"
 	"fmt"

@@ -1,5 +1,17 @@
 package main
 
+// The routine events are:
+//
+//   - Restart and crash: SIGTERM or SIGKILL, for one node, several or all.
+//   - Reboot: the node gets a new boot id. The page cache survives.
+//   - Cold copy: copies replace one or all disks of a stopped node.
+//   - New address: the node moves to another loopback address, and the others get the new --peers as the runbook says.
+//   - Upgrade: with -previous, 30% of the clusters start on that release. Nodes upgrade in any order, with or without
+//     finalization.
+//   - Scaling: new brokers join, balance runs, and decommission must succeed.
+//   - Changes while a node is down: its shards or journal; cluster and topic settings, topics, partitions, trims, users
+//     and ACLs, sometimes so many that it needs a snapshot.
+
 import (
 	"context"
 	"crypto/rand"

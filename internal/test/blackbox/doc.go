@@ -1,9 +1,9 @@
-// Package blackbox plays the failures that others had: each row of docs/internals/black-box.md is
+// Package blackbox plays the failures that others had: each row of README.md is
 // a fault that users reported of some Kafka-compatible broker or client, and one story
 // here that meets the real binary as those users did, from outside and by the same
 // bytes, and holds it to the clause that says what is right.
 //
-// There is nothing but tests. rows in rows_test.go is the table; docs/internals/black-box.md is the
+// There is nothing but tests. rows in rows_test.go is the table; README.md is the
 // same for people, and a test compares the two. One row alone:
 //
 //	go test ./internal/test/blackbox -run 'TestBlackBox/row_28_'

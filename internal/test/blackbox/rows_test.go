@@ -12,7 +12,7 @@ import (
 
 func TestMain(m *testing.M) { ringlogtest.Main(m) }
 
-// row is one row of docs/internals/black-box.md.
+// row is one row of README.md.
 type row struct {
 	number int
 	name   string // of the test: what must be so
@@ -23,7 +23,7 @@ type row struct {
 	forgetful bool
 }
 
-// rows are all rows whose symptom can be had today. docs/internals/black-box.md says of the others
+// rows are all rows whose symptom can be had today. README.md says of the others
 // what they wait for.
 var rows = []row{
 	{number: 1, name: "timestamp after the last record", clause: "KIP-79: offset -1 and timestamp -1 without an error", story: noRecordIsLateEnough},
@@ -82,9 +82,9 @@ func TestBlackBox(t *testing.T) {
 	}
 }
 
-// docs/internals/black-box.md has the rows above, in this order, and no other that claims a test.
+// README.md has the rows above, in this order, and no other that claims a test.
 func TestTheDocumentationHasEveryRow(t *testing.T) {
-	text, err := os.ReadFile("../../../docs/internals/black-box.md")
+	text, err := os.ReadFile("README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,6 +104,6 @@ func TestTheDocumentationHasEveryRow(t *testing.T) {
 		played = append(played, fmt.Sprintf("%d: %s: %s", r.number, r.name, r.clause))
 	}
 	if !slices.Equal(documented, played) {
-		t.Errorf("docs/internals/black-box.md has\n%s\nplayed is\n%s", strings.Join(documented, "\n"), strings.Join(played, "\n"))
+		t.Errorf("README.md has\n%s\nplayed is\n%s", strings.Join(documented, "\n"), strings.Join(played, "\n"))
 	}
 }

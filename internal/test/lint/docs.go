@@ -13,7 +13,7 @@ const (
 	enginePage       = "docs/internals/engine.md"
 	dependenciesPage = "docs/dependencies.md"
 	testingPage      = "docs/internals/testing.md"
-	blackBoxPage     = "docs/internals/black-box.md"
+	blackBoxPage     = "internal/test/blackbox/README.md"
 )
 
 // tableName matches the first cell of a table's row when it is code.

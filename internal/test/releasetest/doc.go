@@ -11,4 +11,15 @@
 // The upgrade tests build a release from the git history and keep it in the user's cache directory. The quick tier
 // upgrades from the previous release, and the long tier from each one that has clusters. A test that needs what only
 // an older release does names that release, and so runs in the long tier.
+//
+// The routes are those of the admin port, the console and the HTTP frontend. Each release's data was both stopped and
+// killed. The newer fixtures have two disks, an interrupted move, staged records, a queue, a mirror and a dedicated
+// controller. The cluster of 952a6aa was stopped during a metadata conflict, with pending markers and Kerberos state.
+// The cluster fixtures need loopback ports 9700 to 9899.
+//
+// The rolling upgrade runs under load and ends with finalization; the long tier also rolls back and forward again.
+// Meanwhile the two versions call each other for transactions, queues, forwarded HTTP requests, the console, lag and
+// mirrors. The long tier also runs the tests that need the binary of 6d14751 (level 2).
+//
+// The tests also type-check the module for macOS and arm64, and in the long tier for FreeBSD.
 package releasetest
