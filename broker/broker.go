@@ -108,6 +108,9 @@ type Broker struct {
 	engine  engine.API
 	log     *slog.Logger
 	began   time.Time
+	// realEngine is engine if that is an *engine.Engine. It is nil for any other implementation, including a wrapper,
+	// which then has one disk and no replication or repair.
+	realEngine *engine.Engine
 	// mirroredCopyFailure is the last failure of protectMirroredCopies.
 	mirroredCopyFailure atomic.Pointer[copyFailure]
 	copyRecordings      copyRecordings
@@ -185,6 +188,7 @@ func New(o Options) *Broker {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	b := &Broker{options: o, began: time.Now(), engine: o.Engine, log: o.Logger, limitedLogger: ratelog.New(o.Logger, ratelog.Interval)}
+	b.realEngine, _ = o.Engine.(*engine.Engine)
 	b.closing, b.close = context.WithCancelCause(context.Background())
 	b.view.Store(&view{image: meta.NewImage(), defaults: o.Defaults, replaced: make(chan struct{})})
 	b.fetchBytesMax = fetchBytesMax(o.Defaults)

@@ -45,21 +45,20 @@ func (b *Broker) startReplication(image *meta.Image) error {
 	if b.options.Cluster == nil {
 		return nil
 	}
-	store, isEngine := b.engine.(*engine.Engine)
 	self, registered := image.Broker(b.options.NodeID)
-	if !isEngine || !registered {
+	if b.realEngine == nil || !registered {
 		return errors.New("broker: a cluster member needs an *engine.Engine and an image with its registration")
 	}
 	b.replication.Store(replication.Start(replication.Options{
-		NodeID: self.ID, BrokerEpoch: self.Epoch, Engine: store, Stored: b.options.StoredMetadata, Logger: b.log,
+		NodeID: self.ID, BrokerEpoch: self.Epoch, Engine: b.realEngine, Stored: b.options.StoredMetadata, Logger: b.log,
 		Doubted: b.options.Cluster.Doubted, DoubtChanged: b.options.Cluster.DoubtChanged,
 		LeaseValid: b.options.Cluster.LeaseValid, Propose: b.proposeInBackground, ResetState: b.resetState, DeleteLimit: b.deleteLimit,
 		Disk: func() replication.DiskHealth {
-			m := store.Metrics()
+			m := b.realEngine.Metrics()
 			return replication.DiskHealth{Full: m.DiskLow > 0, Stalled: m.SlowShards > 0, Failed: m.PoisonedShards > 0}
 		},
-		Disks: diskHealth(store), Repairable: b.damage.mayReplace, SetAside: b.salvage.setAside, Deletable: b.deletions.deletable,
-	}, replication.WorkerCount(image, len(store.Metrics().Shards)), b.options.Cluster.Dial))
+		Disks: diskHealth(b.realEngine), Repairable: b.damage.mayReplace, SetAside: b.salvage.setAside, Deletable: b.deletions.deletable,
+	}, replication.WorkerCount(image, len(b.realEngine.Metrics().Shards)), b.options.Cluster.Dial))
 	b.reconciler.retry.Go(b.electUncleanWhereEnabled)
 	b.reconciler.retry.Go(b.runElector)
 	return nil

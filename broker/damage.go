@@ -92,7 +92,7 @@ func readable(log *engine.Log) readableLog {
 }
 
 func (b *Broker) damagedLogs() (found []damagedLog) {
-	if store, isEngine := b.engine.(*engine.Engine); !isEngine || store.Metrics().DamagedRanges == 0 {
+	if b.realEngine == nil || b.realEngine.Metrics().DamagedRanges == 0 {
 		return nil
 	}
 	for topic := range b.Topics() {

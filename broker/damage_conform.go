@@ -142,9 +142,8 @@ func (w *damageWatch) mayHaveGivenUp(p *meta.Partition, log *engine.Log, now rea
 
 // watchGaps compares each local log with its partition's gaps, once for each leader epoch and acceptance.
 func (b *Broker) watchGaps() {
-	store, isEngine := b.engine.(*engine.Engine)
 	var checks map[*engine.Log]gapCheck
-	for ; isEngine && b.options.Cluster != nil && b.closing.Err() == nil; sleep(b.closing, damageInterval) {
+	for ; b.realEngine != nil && b.options.Cluster != nil && b.closing.Err() == nil; sleep(b.closing, damageInterval) {
 		before := checks
 		checks = make(map[*engine.Log]gapCheck)
 		var kept []features.Damage
@@ -162,7 +161,7 @@ func (b *Broker) watchGaps() {
 					check = gapCheck{epoch: p.LeaderEpoch, acceptance: last}
 				}
 				x := b.newDamagedLog(PartitionName{topic.Name, p.ID}, topic, log)
-				err := b.conform(store, &x, &check)
+				err := b.conform(b.realEngine, &x, &check)
 				if err != nil && !check.failed && b.closing.Err() == nil {
 					b.log.Warn("cannot compare a replica with the accepted gaps; retrying", "topic", topic.Name, "partition", p.ID, "error", err)
 				}

@@ -64,7 +64,7 @@ func (b *Broker) DecidedBefore(topic *Topic) []repair.Decision {
 func (b *Broker) Conform(topic *Topic) (repair.Ranges, error) {
 	var check gapCheck
 	x := b.newDamagedLog(PartitionName{topic.Name, 0}, topic, topic.localLog(0))
-	err := b.conform(b.engine.(*engine.Engine), &x, &check)
+	err := b.conform(b.realEngine, &x, &check)
 	return check.agreed, err
 }
 

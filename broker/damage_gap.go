@@ -27,8 +27,7 @@ const (
 // min.insync.replicas.
 func (b *Broker) AcceptGap(ctx context.Context, topic *Topic, q features.GapRequest) (gaps features.Gaps, err error) {
 	log, err := b.leaderLog(topic, q.Partition, LeaderEpochAny)
-	store, isEngine := b.engine.(*engine.Engine)
-	if err != nil || !isEngine {
+	if err != nil || b.realEngine == nil {
 		return gaps, err
 	}
 	if !b.repairsRanges() {
@@ -42,7 +41,7 @@ func (b *Broker) AcceptGap(ctx context.Context, topic *Topic, q features.GapRequ
 		}
 		defer b.damage.accepting.Delete(log.ID())
 	}
-	f, err := b.findLoss(ctx, store, PartitionName{topic.Name, q.Partition}, topic, log)
+	f, err := b.findLoss(ctx, b.realEngine, PartitionName{topic.Name, q.Partition}, topic, log)
 	if err != nil || len(f.plan.Missing) == 0 {
 		return gaps, err
 	}
@@ -51,7 +50,7 @@ func (b *Broker) AcceptGap(ctx context.Context, topic *Topic, q features.GapRequ
 	if gaps.Lost = spansOf(lost); len(q.Within) > 0 && len(lost.Without(rangesOf(q.Within))) > 0 {
 		return gaps, fmt.Errorf("%w: offsets %s of %s-%d are lost, which is more than %s", ErrOffsetOutOfRange, gaps.Lost, topic.Name, q.Partition, q.Within)
 	}
-	outcomes, undecided, err := f.gapMarkers(ctx, store)
+	outcomes, undecided, err := f.gapMarkers(ctx, b.realEngine)
 	if errors.Is(err, repair.ErrNoRoomForMarkers) {
 		err = fmt.Errorf("%w: %w; run ringlog topic trim with --partition %d --to %d instead", ErrRecordsKept, err, q.Partition, lost[len(lost)-1].To)
 	}
@@ -62,7 +61,7 @@ func (b *Broker) AcceptGap(ctx context.Context, topic *Topic, q features.GapRequ
 		gaps.Refilling = b.refilling(f.damaged, f.situation, lost)
 		return gaps, err
 	}
-	if err := f.fillGaps(store, outcomes); err != nil {
+	if err := f.fillGaps(b.realEngine, outcomes); err != nil {
 		return gaps, err
 	}
 	b.log.Warn("lost records were given up by an operator", "topic", topic.Name, "partition", q.Partition, "offsets", gaps.Lost.String(), "aborted_transactions", len(undecided))
@@ -263,11 +262,10 @@ type outcomesQuery struct {
 // serveOutcomes responds with nil if the replica has not matched the leader's log.
 func (b *Broker) serveOutcomes(ctx context.Context, q outcomesQuery) (*repair.Witness, error) {
 	log, err := b.matchedLog(q.readableQuery, q.LeaderEpoch)
-	store, isEngine := b.engine.(*engine.Engine)
-	if err != nil || !isEngine {
+	if err != nil || b.realEngine == nil {
 		return nil, nil
 	}
-	state, err := store.ReplicaState(ctx, log.ID())
+	state, err := b.realEngine.ReplicaState(ctx, log.ID())
 	w := &repair.Witness{Transactional: state.Transactional}
 	if err != nil || !state.Complete {
 		return w, err

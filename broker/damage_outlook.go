@@ -60,7 +60,7 @@ func (b *Broker) previewGap(x *damagedLog, s repair.Situation, lost features.Spa
 	r.previews++
 	r.jobs.Go(func() {
 		defer cancel()
-		store, planned := b.engine.(*engine.Engine), f.plan.Missing
+		store, planned := b.realEngine, f.plan.Missing
 		_ = f.probe(ctx, store) // AcceptGap repeats it, and reports a failure
 		_, undecided, err := f.gapMarkers(ctx, store)
 		outlook := &gapOutlook{Lost: spansOf(rangesOf(lost).Union(f.plan.Missing.Without(planned))), Aborts: len(undecided), NoRoom: errors.Is(err, repair.ErrNoRoomForMarkers)}

@@ -118,7 +118,7 @@ func (b *Broker) startRepair(x *damagedLog, s repair.Situation, wake chan<- stru
 // attemptRepair narrows a log's quarantined ranges, and patches those that the situation has sources for. It adds to
 // rejected, and reports whether it has patched any.
 func (b *Broker) attemptRepair(ctx context.Context, x *damagedLog, s repair.Situation, rejected map[int32]repair.Ranges) (patched bool, err error) {
-	store := b.engine.(*engine.Engine) // see damagedLogs
+	store := b.realEngine // see damagedLogs
 	if _, err := store.Narrow(ctx, x.log.ID(), false); err != nil {
 		return false, err
 	}

@@ -35,7 +35,7 @@ func (d *deletionReviews) judgeFollower(log *engine.Log, leader replication.Lead
 	d.slots <- struct{}{}
 	defer func() { <-d.slots }()
 	b := d.broker
-	view, err := b.engine.(*engine.Engine).ViewRetention(b.closing, log.ID())
+	view, err := b.realEngine.ViewRetention(b.closing, log.ID())
 	if err != nil {
 		return deletionVerdict{}, err
 	}

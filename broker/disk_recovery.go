@@ -35,13 +35,13 @@ func (b *Broker) CloseDisk(ctx context.Context, index int) error {
 	r.replicate(image, nil)
 	r.publish(image)
 	r.mu.Unlock()
-	return b.engine.(*engine.Engine).CloseDisk(ctx, index)
+	return b.realEngine.CloseDisk(ctx, index)
 }
 
 // RecoverDisk opens the logs of a disk after engine.Engine.ReopenDisk, and returns the argument of AdmitDisk. As in Recover,
 // a log that cannot be opened stays offline alone.
 func (b *Broker) RecoverDisk(ctx context.Context, index int) (meta.RestartLogs, error) {
-	store, view := b.engine.(*engine.Engine), b.view.Load()
+	store, view := b.realEngine, b.view.Load()
 	self, registered := view.image.Broker(b.options.NodeID)
 	if !registered {
 		return meta.RestartLogs{}, fmt.Errorf("%w: %d", meta.ErrUnknownBroker, b.options.NodeID)
@@ -89,7 +89,7 @@ func (b *Broker) AdmitDisk(ctx context.Context, index int, restart meta.RestartL
 	if err := b.restartLogs(ctx, restart); err != nil {
 		return err
 	}
-	store, r := b.engine.(*engine.Engine), &b.reconciler
+	store, r := b.realEngine, &b.reconciler
 	b.salvage.forgetSeen(index)
 	b.salvage.store.ListDisk(index)
 	r.lockInTurn()

@@ -27,8 +27,8 @@ type stallWatch struct {
 
 // stalledDisks returns no disks, and false, if the broker has only one.
 func (b *Broker) stalledDisks() (disks engine.DiskSet, watched bool) {
-	if store, isEngine := b.engine.(*engine.Engine); isEngine {
-		return store.StalledDisks()
+	if b.realEngine != nil {
+		return b.realEngine.StalledDisks()
 	}
 	return 0, false
 }

@@ -64,8 +64,8 @@ type PartitionName struct {
 
 // disks returns at least one disk.
 func (b *Broker) disks() []engine.DiskStatus {
-	if store, isEngine := b.engine.(*engine.Engine); isEngine {
-		return store.Disks()
+	if b.realEngine != nil {
+		return b.realEngine.Disks()
 	}
 	return []engine.DiskStatus{{}}
 }
@@ -78,8 +78,8 @@ func (b *Broker) diskOf(id engine.LogID) int {
 
 // placedOn returns the index of a log's disk. With one disk, every log is on it.
 func (b *Broker) placedOn(id engine.LogID) (index int, placed bool) {
-	if store, isEngine := b.engine.(*engine.Engine); isEngine {
-		return store.DiskOf(id)
+	if b.realEngine != nil {
+		return b.realEngine.DiskOf(id)
 	}
 	return 0, false
 }
@@ -176,11 +176,10 @@ func (b *Broker) placeDamage(dirs []LogDir) {
 
 // heldOn returns LogDir.Held for the disk with that index.
 func (b *Broker) heldOn(index int) []engine.LogID {
-	store, isEngine := b.engine.(*engine.Engine)
-	if !isEngine {
+	if b.realEngine == nil {
 		return nil
 	}
-	held := store.LogsOn(index)
+	held := b.realEngine.LogsOn(index)
 	for _, id := range b.salvage.store.LogsOn(index) {
 		held = append(held, engine.LogID(id))
 	}

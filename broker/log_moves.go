@@ -88,15 +88,14 @@ func (b *Broker) MoveLog(name PartitionName, dir string) error {
 			return fmt.Errorf("%w: log directory %s is full", ErrNoSpace, dir)
 		}
 	}
-	store, isEngine := b.engine.(*engine.Engine)
-	if !isEngine || errors.Is(err, ErrLogOffline) {
+	if b.realEngine == nil || errors.Is(err, ErrLogOffline) {
 		return err
 	}
 	if err != nil {
 		b.preferredDisks.set(name, target.Index)
 		return err
 	}
-	if err = b.requestMove(store, log, target); errors.Is(err, engine.ErrUnknownLog) {
+	if err = b.requestMove(b.realEngine, log, target); errors.Is(err, engine.ErrUnknownLog) {
 		return ErrNoReplica // deleted meanwhile
 	}
 	return err
@@ -132,8 +131,8 @@ func (b *Broker) preferredDisk(label string) (index int, ok bool) {
 // diskMoves returns the moves in progress by log.
 func (b *Broker) diskMoves() map[engine.LogID]engine.DiskMove {
 	moves := make(map[engine.LogID]engine.DiskMove)
-	if store, isEngine := b.engine.(*engine.Engine); isEngine {
-		for _, move := range store.DiskMoves() {
+	if b.realEngine != nil {
+		for _, move := range b.realEngine.DiskMoves() {
 			moves[move.Log.ID()] = move
 		}
 	}
@@ -142,14 +141,13 @@ func (b *Broker) diskMoves() map[engine.LogID]engine.DiskMove {
 
 // applyDiskSettings passes the cordons and the throttle of moves to the engine.
 func (b *Broker) applyDiskSettings(defaults *meta.Defaults) {
-	store, isEngine := b.engine.(*engine.Engine)
-	if !isEngine {
+	if b.realEngine == nil {
 		return
 	}
-	store.SetMoveRate(configInteger(defaults, "replica.alter.log.dirs.io.max.bytes.per.second"))
+	b.realEngine.SetMoveRate(configInteger(defaults, "replica.alter.log.dirs.io.max.bytes.per.second"))
 	cordoned, unknown := b.cordonedDisks(configText(defaults, cordonSetting))
 	for i := range cordoned {
-		store.Cordon(i, cordoned[i])
+		b.realEngine.Cordon(i, cordoned[i])
 	}
 	if len(unknown) > 0 {
 		b.limitedLogger.Warn("cordoned.log.dirs names directories that are not in log.dirs", "directories", strings.Join(unknown, ","))

@@ -313,8 +313,7 @@ func (l *lostLogs) read(t *lostLogTask, log *lostLog, topic *meta.Topic, p *meta
 
 // directoryOfLost returns the path that a log has or had, or "" if no disk knows it.
 func (b *Broker) directoryOfLost(id engine.LogID) (string, error) {
-	store, isEngine := b.engine.(*engine.Engine)
-	if !isEngine {
+	if b.realEngine == nil {
 		return "", fmt.Errorf("%w: this storage engine cannot replace logs", meta.ErrInvalidRequest)
 	}
 	for _, disk := range b.disks() { // a directory that was put back after startup is known to no disk
@@ -326,7 +325,7 @@ func (b *Broker) directoryOfLost(id engine.LogID) (string, error) {
 			return path, err
 		}
 	}
-	if disk, known := store.DiskOf(id); known {
+	if disk, known := b.realEngine.DiskOf(id); known {
 		return b.logDirectory(disk, id.String()), b.disks()[disk].Err
 	}
 	return "", nil

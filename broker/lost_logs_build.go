@@ -43,7 +43,7 @@ type logBuilder struct {
 
 // build creates the new log of a command and makes it durable.
 func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.Remains, topic *Topic, p *meta.Partition, command meta.ReplaceLostLog) error {
-	b, store, label := l.broker, l.broker.engine.(*engine.Engine), fmt.Sprintf("%s-%d", topic.Name, p.ID)
+	b, store, label := l.broker, l.broker.realEngine, fmt.Sprintf("%s-%d", topic.Name, p.ID)
 	config := logConfig(&topic.Config)
 	config.Delete, config.Compact, config.FlushMessages = false, false, 1 // the reconciler configures it when it is listed
 	log, err := store.Create(ctx, engine.LogSpec{ID: engine.LogID(command.New), Label: label, Config: config, Replica: b.options.NewReplica(label), Replicated: b.options.Cluster != nil})

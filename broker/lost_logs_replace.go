@@ -179,7 +179,7 @@ func (l *lostLogs) commit(ctx context.Context, command meta.ReplaceLostLog) erro
 func (l *lostLogs) release(ctx context.Context, id engine.LogID) error {
 	b := l.broker
 	if _, open := b.engine.Log(id); open {
-		return b.engine.(*engine.Engine).Abandon(ctx, id)
+		return b.realEngine.Abandon(ctx, id)
 	}
 	directory, err := b.directoryOfLost(id)
 	if err != nil {

@@ -133,9 +133,8 @@ func (b *Broker) KeepMoves(store MoveStore) { b.reconciler.moves.store = store }
 
 // startMoveResumer resumes the stored moves before any request can cancel them.
 func (b *Broker) startMoveResumer() {
-	store, isEngine := b.engine.(*engine.Engine)
 	r := &b.reconciler.moves
-	if !isEngine || r.store == nil {
+	if b.realEngine == nil || r.store == nil {
 		return
 	}
 	r.moves = make(map[engine.LogID]*trackedMove)
@@ -146,10 +145,10 @@ func (b *Broker) startMoveResumer() {
 	for _, move := range stored {
 		r.moves[move.Log] = &trackedMove{RequestedMove: move}
 	}
-	b.resumeMoves(store)
+	b.resumeMoves(b.realEngine)
 	b.reconciler.retry.Go(func() {
 		for sleep(b.closing, moveResumeInterval); b.closing.Err() == nil; sleep(b.closing, moveResumeInterval) {
-			b.resumeMoves(store)
+			b.resumeMoves(b.realEngine)
 		}
 	})
 }

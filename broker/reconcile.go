@@ -284,11 +284,10 @@ func (r *reconciler) openLog(ctx context.Context, previous *Topic, topic *meta.T
 
 // configure does not wait for the log's shard, which a hung disk may block.
 func (b *Broker) configure(ctx context.Context, id engine.LogID, log *engine.Log, config engine.LogConfig) error {
-	store, isEngine := b.engine.(*engine.Engine)
-	if !isEngine {
+	if b.realEngine == nil {
 		return b.engine.Configure(ctx, id, config)
 	}
-	store.SetConfig(log, config)
+	b.realEngine.SetConfig(log, config)
 	return log.DiskErr()
 }
 
@@ -310,7 +309,7 @@ func (b *Broker) openOrMake(ctx context.Context, partition *meta.Partition, spec
 		return b.engine.Open(ctx, spec)
 	}
 	if index, ok := b.preferredDisk(spec.Label); ok {
-		return b.engine.(*engine.Engine).CreateOn(ctx, spec, index) // no other engine has preferences
+		return b.realEngine.CreateOn(ctx, spec, index) // no other engine has preferences
 	}
 	return b.engine.Create(ctx, spec)
 }

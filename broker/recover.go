@@ -76,11 +76,10 @@ func (b *Broker) assumesMade() bool { return b.options.DiskLost && b.options.Clu
 
 // mayBeOnMissingDisk reports whether a disk is offline and the log is on none of those that could be read.
 func (b *Broker) mayBeOnMissingDisk(id engine.LogID) bool {
-	store, isEngine := b.engine.(*engine.Engine)
-	if !isEngine || !b.options.DiskMissing {
+	if b.realEngine == nil || !b.options.DiskMissing {
 		return false
 	}
-	_, found := store.DiskOf(id)
+	_, found := b.realEngine.DiskOf(id)
 	return !found
 }
 

@@ -47,17 +47,16 @@ func (s *salvager) init(b *Broker) {
 			}
 		},
 	})
-	if store, isEngine := b.engine.(*engine.Engine); isEngine {
-		store.SetReclaimer(s)
+	if b.realEngine != nil {
+		b.realEngine.SetReclaimer(s)
 	}
 }
 
 func (s *salvager) disks() (disks []salvage.Disk) {
-	store, isEngine := s.broker.engine.(*engine.Engine)
 	for _, d := range s.broker.disks() {
 		disk := salvage.Disk{Directory: d.Directory, Offline: d.Err != nil, Cordoned: d.Cordoned}
-		if isEngine {
-			disk.FreeBytesMin = store.FreeBytesMin(d.Index)
+		if s.broker.realEngine != nil {
+			disk.FreeBytesMin = s.broker.realEngine.FreeBytesMin(d.Index)
 		}
 		disks = append(disks, disk)
 	}
@@ -82,10 +81,10 @@ func (s *salvager) Reclaim(disk int, freeBytes int64) {
 // run maintains the store until the broker closes. Moves and searches have their own goroutines, because they can take long.
 func (s *salvager) run() {
 	b := s.broker
-	if store, isEngine := b.engine.(*engine.Engine); isEngine && len(b.disks()) > 1 {
+	if b.realEngine != nil && len(b.disks()) > 1 {
 		b.reconciler.retry.Go(func() {
 			for ; b.closing.Err() == nil; sleep(b.closing, salvageInterval) {
-				s.store.LeaveCordonedDisks(b.closing, store.PickDisk)
+				s.store.LeaveCordonedDisks(b.closing, b.realEngine.PickDisk)
 			}
 		})
 	}

@@ -272,7 +272,7 @@ func (b *Broker) copiesOf(s *suspect) (copies []logCopy, err error) {
 	log, open := b.engine.Log(engine.LogID(s.log))
 	for _, disk := range b.disks() {
 		if disk.Err != nil {
-			if store, isEngine := b.engine.(*engine.Engine); isEngine && slices.Contains(store.LogsOn(disk.Index), engine.LogID(s.log)) {
+			if b.realEngine != nil && slices.Contains(b.realEngine.LogsOn(disk.Index), engine.LogID(s.log)) {
 				return nil, disk.Err
 			}
 			continue
