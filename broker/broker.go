@@ -124,6 +124,7 @@ type Broker struct {
 	// view is what requests see. Owner of the writes: the reconciler.
 	view   atomic.Pointer[view]
 	calls  peerCalls
+	local  localNode
 	damage damageWatch
 	// replication is set by Start on a cluster member.
 	replication   atomic.Pointer[replication.Service]
@@ -196,6 +197,8 @@ func New(o Options) *Broker {
 	b.followerReads = o.Cluster != nil && configText(o.Defaults, "replica.selector.class") != "none"
 	b.stalls = b.newStallMonitor()
 	b.recompressors.init(o.codecWorkers())
+	b.local.init(b) // before the parts that copy it
+	b.damage.init(b)
 	b.reconciler.init(b)
 	b.checkers.init(b)
 	b.groups.init(b, givenNow)

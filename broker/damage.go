@@ -14,6 +14,7 @@ import (
 	"ringlog/internal/base/features"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/repair"
+	"ringlog/internal/tier"
 	"ringlog/meta"
 )
 
@@ -26,6 +27,14 @@ const (
 
 // damageWatch has the last verdicts on the replicas with quarantined records. Only watchDamage replaces them.
 type damageWatch struct {
+	localNode
+	salvage    *salvager
+	controller Controller
+	// tier returns nil without tiered storage.
+	tier               func() *tier.Tier
+	serveHandover      func(context.Context, []rpc.HandoverItem) ([]bool, error)
+	unrecordedDeletion func(engine.LogID) meta.Deletion
+
 	verdicts      atomic.Pointer[map[engine.LogID]damageVerdict]
 	repairs       rangeRepairs
 	earlierAborts earlierAborts
@@ -37,6 +46,12 @@ type damageWatch struct {
 	accepting sync.Map
 	// handoverAt is when suspect leaders may try to hand over again. Only watchDamage uses it.
 	handoverAt time.Time
+}
+
+func (w *damageWatch) init(b *Broker) {
+	w.localNode, w.salvage, w.controller = b.local, &b.salvage, b.options.Controller
+	w.serveHandover, w.unrecordedDeletion = b.serveHandover, b.deletions.unrecordedOf
+	w.tier = func() *tier.Tier { return b.tier }
 }
 
 type damageVerdict struct {
@@ -77,8 +92,8 @@ type damagedLog struct {
 	readable readableLog
 }
 
-func (b *Broker) newDamagedLog(name PartitionName, topic *Topic, log *engine.Log) damagedLog {
-	return damagedLog{PartitionName: name, topic: topic, log: log, readable: b.readableIn(&topic.Partitions[name.Partition], log)}
+func (w *damageWatch) newDamagedLog(name PartitionName, topic *Topic, log *engine.Log) damagedLog {
+	return damagedLog{PartitionName: name, topic: topic, log: log, readable: w.readableIn(&topic.Partitions[name.Partition], log)}
 }
 
 func (x *damagedLog) partition() *meta.Partition { return &x.topic.Partitions[x.Partition] }
@@ -91,14 +106,14 @@ func readable(log *engine.Log) readableLog {
 		Committed: f.HighWatermark, Cleaned: state.Cleaned, MatchedUnder: matchedEpoch(state) + 1, Narrowed: narrowed && log.Narrowed()}
 }
 
-func (b *Broker) damagedLogs() (found []damagedLog) {
-	if b.realEngine == nil || b.realEngine.Metrics().DamagedRanges == 0 {
+func (w *damageWatch) damagedLogs() (found []damagedLog) {
+	if w.realEngine == nil || w.realEngine.Metrics().DamagedRanges == 0 {
 		return nil
 	}
-	for topic := range b.Topics() {
+	for topic := range w.Topics() {
 		for i := range topic.logs {
 			if log := topic.logs[i].log; log != nil && len(log.Quarantined()) > 0 {
-				if x := b.newDamagedLog(PartitionName{topic.Name, int32(i)}, topic, log); len(x.readable.Quarantined) > 0 {
+				if x := w.newDamagedLog(PartitionName{topic.Name, int32(i)}, topic, log); len(x.readable.Quarantined) > 0 {
 					found = append(found, x)
 				}
 			}
@@ -109,9 +124,11 @@ func (b *Broker) damagedLogs() (found []damagedLog) {
 
 // Damage lists this broker's replicas that have corrupt or missing records, or are being or were just repaired. It waits
 // for no disk and no peer.
-func (b *Broker) Damage() (all []features.Damage) {
-	verdicts, listed := b.damage.load(), make(map[PartitionName]bool)
-	for _, x := range b.damagedLogs() {
+func (b *Broker) Damage() (all []features.Damage) { return b.damage.list() }
+
+func (w *damageWatch) list() (all []features.Damage) {
+	verdicts, listed := w.load(), make(map[PartitionName]bool)
+	for _, x := range w.damagedLogs() {
 		d := describeDamage(x.PartitionName, x.readable.Quarantined)
 		if v, ok := verdicts[x.log.ID()]; ok && v.From == d.From && v.To == d.To && v.State != features.DamageRepaired {
 			d = v.Damage
@@ -123,7 +140,7 @@ func (b *Broker) Damage() (all []features.Damage) {
 			all = append(all, v.Damage)
 		}
 	}
-	if givenUp := b.damage.givenUp.Load(); givenUp != nil {
+	if givenUp := w.givenUp.Load(); givenUp != nil {
 		all = append(all, *givenUp...)
 	}
 	slices.SortStableFunc(all, func(a, b features.Damage) int {
@@ -132,14 +149,14 @@ func (b *Broker) Damage() (all []features.Damage) {
 	return all
 }
 
-func (b *Broker) watchDamage() {
-	defer b.damage.repairs.jobs.Wait()
+func (w *damageWatch) watchDamage() {
+	defer w.repairs.jobs.Wait()
 	wake, ticker := make(chan struct{}, 1), time.NewTicker(damageInterval)
 	defer ticker.Stop()
 	for {
-		b.checkDamage(wake)
+		w.checkDamage(wake)
 		select {
-		case <-b.closing.Done():
+		case <-w.closing.Done():
 			return
 		case <-ticker.C:
 		case <-wake:
@@ -148,34 +165,34 @@ func (b *Broker) watchDamage() {
 }
 
 // checkDamage replaces the verdicts and starts the repairs that are due.
-func (b *Broker) checkDamage(wake chan<- struct{}) {
-	damaged, before := b.damagedLogs(), b.damage.load()
-	if b.damage.repairs.keep(damaged); len(damaged)+len(before) == 0 {
+func (w *damageWatch) checkDamage(wake chan<- struct{}) {
+	damaged, before := w.damagedLogs(), w.load()
+	if w.repairs.keep(damaged); len(damaged)+len(before) == 0 {
 		return
 	}
-	verdicts, situations := b.followRepairs(before), make([]repair.Situation, len(damaged))
-	for i, logs := range b.askReplicas(damaged) {
+	verdicts, situations := w.followRepairs(before), make([]repair.Situation, len(damaged))
+	for i, logs := range w.askReplicas(damaged) {
 		x := &damaged[i]
 		var v damageVerdict
-		v, situations[i] = b.judge(x, logs, wake)
+		v, situations[i] = w.judge(x, logs, wake)
 		if was := before[x.log.ID()]; v.State == features.DamageLost && was.State != v.State {
-			b.log.Error("records are unreadable on every replica", "topic", x.Topic, "partition", x.Partition, "from", v.From, "to", v.To, "remedy", v.Remedy())
+			w.log.Error("records are unreadable on every replica", "topic", x.Topic, "partition", x.Partition, "from", v.From, "to", v.To, "remedy", v.Remedy())
 		}
 		verdicts[x.log.ID()] = v
 	}
-	b.damage.verdicts.Store(&verdicts)
+	w.verdicts.Store(&verdicts)
 	for i := range damaged {
-		b.startRepair(&damaged[i], situations[i], wake)
+		w.startRepair(&damaged[i], situations[i], wake)
 	}
-	b.handOverSuspects(damaged, verdicts)
+	w.handOverSuspects(damaged, verdicts)
 }
 
 // judge returns the verdict on a damaged log, and the situation for the next attempt at its repair.
-func (b *Broker) judge(x *damagedLog, logs map[int32]readableLog, wake chan<- struct{}) (damageVerdict, repair.Situation) {
-	state, ranges := b.damage.repairs.of(x.log.ID()), b.repairsRanges()
-	v, s := damageVerdict{topic: x.topic.ID}, b.situationOf(x, logs)
+func (w *damageWatch) judge(x *damagedLog, logs map[int32]readableLog, wake chan<- struct{}) (damageVerdict, repair.Situation) {
+	state, ranges := w.repairs.of(x.log.ID()), w.repairsRanges()
+	v, s := damageVerdict{topic: x.topic.ID}, w.situationOf(x, logs)
 	s.Rejected = lastingRejections(state.rejected, x.partition().Leader, s.Gaps)
-	v.Damage, v.replace = judgeDamage(x.PartitionName, x.partition(), b.options.NodeID, withoutRejected(logs, s.Rejected))
+	v.Damage, v.replace = judgeDamage(x.PartitionName, x.partition(), w.nodeID, withoutRejected(logs, s.Rejected))
 	judgeRanges(&v.Damage, s, x.partition().Leader, ranges, state.err)
 	successors, stalled := successorsOf(x.partition(), s), time.Since(state.since)
 	v.moreSuspect = s.MoreSuspect()
@@ -187,19 +204,19 @@ func (b *Broker) judge(x *damagedLog, logs map[int32]readableLog, wake chan<- st
 		v.successors = slices.DeleteFunc(successors, func(id int32) bool { return logs[id].GivenUp || !slices.Contains(x.partition().ISR, id) })
 	}
 	leader := logs[x.partition().Leader]
-	if b.options.Cluster == nil || x.partition().Leader == b.options.NodeID {
+	if w.cluster == nil || x.partition().Leader == w.nodeID {
 		leader = x.readable
-		leader.Outlook = b.previewGap(x, s, v.Lost, wake)
+		leader.Outlook = w.previewGap(x, s, v.Lost, wake)
 	}
 	judgeGap(&v.Damage, leader)
-	v.Unusable = b.unusableCopies(x, s, rangesOf(v.Lost))
+	v.Unusable = w.unusableCopies(x, s, rangesOf(v.Lost))
 	v.Compacted = len(v.Lost) > 0 && x.topic.Config.Compact
-	if remote := b.remoteLog(x.topic, x.Partition); !remote.Empty() && remote.Start < v.TrimTo {
+	if remote := w.remoteLog(x.topic, x.Partition); !remote.Empty() && remote.Start < v.TrimTo {
 		v.TrimDeletes, v.TrimDeletesRemote = true, true
 	}
 	s.Uncommitted, s.Rejected = !v.replace && stalled >= uncommittedAfter, nil
 	s.Follows = s.Follows || yields // no patch may end its suspicion
-	if (v.replace || stalled < replaceAfter) && b.missedAcceptance(x, s) {
+	if (v.replace || stalled < replaceAfter) && w.missedAcceptance(x, s) {
 		s.Others = nil // a patch is the last resort
 	}
 	untried := len(s.Plan().Available.Without(state.tried)) > 0 // the log may have stalled only for lack of a source
@@ -208,14 +225,14 @@ func (b *Broker) judge(x *damagedLog, logs map[int32]readableLog, wake chan<- st
 }
 
 // followRepairs returns the verdicts on the logs that have been patched or replaced.
-func (b *Broker) followRepairs(before map[engine.LogID]damageVerdict) map[engine.LogID]damageVerdict {
+func (w *damageWatch) followRepairs(before map[engine.LogID]damageVerdict) map[engine.LogID]damageVerdict {
 	verdicts := make(map[engine.LogID]damageVerdict)
 	for id, v := range before {
-		topic, err := b.TopicByID(v.topic)
+		topic, err := w.TopicByID(v.topic)
 		if err != nil {
 			continue
 		}
-		log, hosted := topic.Partitions[v.Partition].Log(b.options.NodeID)
+		log, hosted := topic.Partitions[v.Partition].Log(w.nodeID)
 		replaced := engine.LogID(log.ID) != id
 		if !hosted || !replaced && !v.patching {
 			continue
@@ -236,21 +253,21 @@ func (b *Broker) followRepairs(before map[engine.LogID]damageVerdict) map[engine
 }
 
 // askReplicas returns, for each of the logs, the replicas of its partition that responded.
-func (b *Broker) askReplicas(damaged []damagedLog) []map[int32]readableLog {
+func (w *damageWatch) askReplicas(damaged []damagedLog) []map[int32]readableLog {
 	queries, others := make([]readableQuery, len(damaged)), []int32(nil)
 	for i, x := range damaged {
 		queries[i] = x.query()
 		for _, broker := range x.topic.Partitions[x.Partition].Replicas {
-			if broker != b.options.NodeID && !slices.Contains(others, broker) {
+			if broker != w.nodeID && !slices.Contains(others, broker) {
 				others = append(others, broker)
 			}
 		}
 	}
-	responses, errs := b.calls.readable.CallEach(b.closing, others, queries)
+	responses, errs := w.calls.readable.CallEach(w.closing, others, queries)
 	all := make([]map[int32]readableLog, len(damaged))
 	for i, x := range damaged {
 		p := &x.topic.Partitions[x.Partition]
-		all[i] = map[int32]readableLog{b.options.NodeID: x.readable}
+		all[i] = map[int32]readableLog{w.nodeID: x.readable}
 		for _, broker := range p.Replicas {
 			switch {
 			case len(responses[broker]) == len(damaged) && responses[broker][i] != nil:
@@ -264,19 +281,19 @@ func (b *Broker) askReplicas(damaged []damagedLog) []map[int32]readableLog {
 }
 
 // serveReadable responds with nil for a replica that cannot be judged now.
-func (b *Broker) serveReadable(_ context.Context, queries []readableQuery) ([]*readableLog, error) {
+func (w *damageWatch) serveReadable(_ context.Context, queries []readableQuery) ([]*readableLog, error) {
 	logs := make([]*readableLog, len(queries))
 	for i, q := range queries {
-		topic, err := b.TopicByID(q.Topic)
+		topic, err := w.TopicByID(q.Topic)
 		if err != nil || q.Partition < 0 || int(q.Partition) >= len(topic.logs) {
 			continue
 		}
 		switch at := &topic.logs[q.Partition]; {
 		case at.log != nil && at.log.State().Err == nil:
-			logs[i] = new(b.readableIn(&topic.Partitions[q.Partition], at.log))
-			logs[i].Deleted = b.deletions.unrecordedOf(at.log.ID())
-			logs[i].Outlook = b.damage.repairs.outlook(at.log.ID())
-			logs[i].GivenUp = b.damage.mayHaveGivenUp(&topic.Partitions[q.Partition], at.log, *logs[i])
+			logs[i] = new(w.readableIn(&topic.Partitions[q.Partition], at.log))
+			logs[i].Deleted = w.unrecordedDeletion(at.log.ID())
+			logs[i].Outlook = w.repairs.outlook(at.log.ID())
+			logs[i].GivenUp = w.mayHaveGivenUp(&topic.Partitions[q.Partition], at.log, *logs[i])
 		case at.deferred || errors.Is(at.err, engine.ErrCorrupt) || errors.Is(at.err, engine.ErrUnknownLog):
 			logs[i] = &readableLog{}
 		}

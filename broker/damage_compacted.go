@@ -58,8 +58,8 @@ func (r *rangeRepairs) announce(id engine.LogID, lost repair.Ranges) {
 
 // missedAcceptance reports whether a compacted log lacks a gap whose markers may have been chosen without it, as after a restore.
 // The same holds for a transaction that it had compacted as committed: it may have removed the older values of its keys.
-func (b *Broker) missedAcceptance(x *damagedLog, s repair.Situation) bool {
-	unannounced := s.Own.Quarantined.Without(b.damage.repairs.of(x.log.ID()).announced)
+func (w *damageWatch) missedAcceptance(x *damagedLog, s repair.Situation) bool {
+	unannounced := s.Own.Quarantined.Without(w.repairs.of(x.log.ID()).announced)
 	return mayBeCompacted(x, s) && slices.ContainsFunc(gapsAndAborts(x.partition()), func(g meta.Gap) bool {
 		return len(repair.Between(g.From, g.To).Within(unannounced)) > 0
 	})

@@ -20,8 +20,8 @@ import (
 // its records aside and quarantines them. The ordinary repair then replaces them.
 
 // acceptedBefore returns the lost offsets that are gaps already, and their markers in ascending order.
-func (b *Broker) acceptedBefore(x *damagedLog, lost repair.Ranges) (accepted repair.Ranges, markers []repair.Marker, err error) {
-	topic, exists := b.Image().TopicByID(x.topic.ID) // x.topic may be from before the previous acceptance
+func (w *damageWatch) acceptedBefore(x *damagedLog, lost repair.Ranges) (accepted repair.Ranges, markers []repair.Marker, err error) {
+	topic, exists := w.Image().TopicByID(x.topic.ID) // x.topic may be from before the previous acceptance
 	if !exists {
 		return nil, nil, ErrUnknownTopicID
 	}
@@ -46,8 +46,8 @@ func (b *Broker) acceptedBefore(x *damagedLog, lost repair.Ranges) (accepted rep
 
 // recordGaps stores the lost offsets and their markers in the metadata of a cluster. It precedes their replacement, and
 // returns its number.
-func (b *Broker) recordGaps(x *damagedLog, lost repair.Ranges, outcomes gapOutcomes) (acceptance int32, err error) {
-	image := b.Image()
+func (w *damageWatch) recordGaps(x *damagedLog, lost repair.Ranges, outcomes gapOutcomes) (acceptance int32, err error) {
+	image := w.Image()
 	if !image.Clustered() {
 		return 0, nil
 	}
@@ -68,9 +68,9 @@ func (b *Broker) recordGaps(x *damagedLog, lost repair.Ranges, outcomes gapOutco
 		command.Markers = append(command.Markers, meta.GapMarker{Offset: m.Offset, Commit: m.Kind == record.ControlCommit,
 			ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, Serial: m.Serial, Millis: m.Millis})
 	}
-	ctx, cancel := context.WithTimeout(b.closing, replicationProposalTimeout)
+	ctx, cancel := context.WithTimeout(w.closing, replicationProposalTimeout)
 	defer cancel()
-	result, err := b.options.Controller.Propose(ctx, command)
+	result, err := w.controller.Propose(ctx, command)
 	if applied, ok := result.(meta.Applied); ok && err == nil {
 		err = errors.Join(applied.Errors...)
 	}
@@ -141,13 +141,13 @@ func (w *damageWatch) mayHaveGivenUp(p *meta.Partition, log *engine.Log, now rea
 }
 
 // watchGaps compares each local log with its partition's gaps, once for each leader epoch and acceptance.
-func (b *Broker) watchGaps() {
+func (w *damageWatch) watchGaps() {
 	var checks map[*engine.Log]gapCheck
-	for ; b.realEngine != nil && b.options.Cluster != nil && b.closing.Err() == nil; sleep(b.closing, damageInterval) {
+	for ; w.realEngine != nil && w.cluster != nil && w.closing.Err() == nil; sleep(w.closing, damageInterval) {
 		before := checks
 		checks = make(map[*engine.Log]gapCheck)
 		var kept []features.Damage
-		for topic := range b.Topics() {
+		for topic := range w.Topics() {
 			for i := range topic.logs {
 				log, p := topic.logs[i].log, &topic.Partitions[i]
 				if log != nil && len(p.Gaps) == 0 {
@@ -160,10 +160,10 @@ func (b *Broker) watchGaps() {
 				if last := p.LastAcceptance(); check.epoch != p.LeaderEpoch || check.acceptance != last {
 					check = gapCheck{epoch: p.LeaderEpoch, acceptance: last}
 				}
-				x := b.newDamagedLog(PartitionName{topic.Name, p.ID}, topic, log)
-				err := b.conform(b.realEngine, &x, &check)
-				if err != nil && !check.failed && b.closing.Err() == nil {
-					b.log.Warn("cannot compare a replica with the accepted gaps; retrying", "topic", topic.Name, "partition", p.ID, "error", err)
+				x := w.newDamagedLog(PartitionName{topic.Name, p.ID}, topic, log)
+				err := w.conform(&x, &check)
+				if err != nil && !check.failed && w.closing.Err() == nil {
+					w.log.Warn("cannot compare a replica with the accepted gaps; retrying", "topic", topic.Name, "partition", p.ID, "error", err)
 				}
 				check.failed = err != nil
 				check.hasAborts = len(abortsWithGaps(p).Within(repair.Between(x.readable.Start, x.readable.End)).Without(check.agreed)) == 0
@@ -175,14 +175,14 @@ func (b *Broker) watchGaps() {
 				}
 			}
 		}
-		b.damage.earlierAborts.keep(checks)
-		b.damage.givenUp.Store(&kept)
-		b.damage.gapChecks.Store(new(checks))
+		w.earlierAborts.keep(checks)
+		w.givenUp.Store(&kept)
+		w.gapChecks.Store(new(checks))
 	}
 }
 
 // conform reads the offsets of gaps that check lacks, and discards the records that a log has there.
-func (b *Broker) conform(store *engine.Engine, x *damagedLog, check *gapCheck) (failures error) {
+func (w *damageWatch) conform(x *damagedLog, check *gapCheck) (failures error) {
 	check.agreed, check.kept = check.agreedIn(x.readable), nil
 	check.cleaned = x.readable.Cleaned
 	unchecked := x.readable.copyUnder(check.epoch).Readable().Without(check.agreed)
@@ -190,14 +190,14 @@ func (b *Broker) conform(store *engine.Engine, x *damagedLog, check *gapCheck) (
 	var agreed repair.Ranges
 	defer func() { check.agreed = check.agreed.Union(agreed) }()
 	for _, r := range offsetsOfGaps(gapsAndAborts(x.partition())).Within(unchecked) {
-		givenUp, err := b.findGivenUp(x, r)
+		givenUp, err := w.findGivenUp(x, r)
 		for _, part := range slices.Concat(givenUp.Without(gaps), givenUp.Within(gaps)) { // a patch replaces only the latter
 			if err == nil {
-				err = b.setAsideRanges(x.topic, x.Partition, x.log.ID(), repair.Ranges{part})
+				err = w.salvage.setAsideRanges(x.topic, x.Partition, x.log.ID(), repair.Ranges{part})
 			}
 			if err == nil {
-				b.log.Warn("a replica has records that an operator has given up; they are set aside", "topic", x.Topic, "partition", x.Partition, "from", part.From, "to", part.To-1)
-				err = store.Discard(b.closing, x.log.ID(), part)
+				w.log.Warn("a replica has records that an operator has given up; they are set aside", "topic", x.Topic, "partition", x.Partition, "from", part.From, "to", part.To-1)
+				err = w.realEngine.Discard(w.closing, x.log.ID(), part)
 			}
 			if err != nil {
 				check.kept = check.kept.Union(repair.Ranges{part})
@@ -211,7 +211,7 @@ func (b *Broker) conform(store *engine.Engine, x *damagedLog, check *gapCheck) (
 }
 
 // findGivenUp returns the parts of r in which a log has what a gap has replaced. They end before any batch of a later epoch.
-func (b *Broker) findGivenUp(x *damagedLog, r engine.OffsetRange) (found repair.Ranges, err error) {
+func (w *damageWatch) findGivenUp(x *damagedLog, r engine.OffsetRange) (found repair.Ranges, err error) {
 	gaps, epoch := gapsAndAborts(x.partition()), int32(0)
 	for _, g := range gaps {
 		if g.From < r.To && g.To > r.From {
@@ -219,13 +219,13 @@ func (b *Broker) findGivenUp(x *damagedLog, r engine.OffsetRange) (found repair.
 		}
 	}
 	for next := r.From; next < r.To; {
-		ctx, cancel := context.WithTimeout(b.closing, gapWait)
-		batches, err := b.readStored(ctx, nil, x.log, engine.OffsetRange{From: next, To: r.To})
+		ctx, cancel := context.WithTimeout(w.closing, gapWait)
+		batches, err := w.readStored(ctx, nil, x.log, engine.OffsetRange{From: next, To: r.To})
 		if cancel(); err != nil {
 			return nil, err
 		}
 		found = found.Union(x.outdatedIn(batches))
-		b.damage.earlierAborts.add(x.log, repair.AcceptedAborts(batches), found)
+		w.earlierAborts.add(x.log, repair.AcceptedAborts(batches), found)
 		if next, _, err = visitAll([][]byte{batches}, next, func(batch record.Batch) (bool, error) {
 			if batch.LeaderEpoch() > epoch {
 				r.To = min(r.To, batch.BaseOffset())

@@ -33,7 +33,7 @@ func TestAbortedTransactionIsCheckedAfterStartupAndCompaction(t *testing.T) {
 
 // PlanIfCorrupt returns the plan that the broker would make if an offset of partition 0 were corrupt.
 func (b *Broker) PlanIfCorrupt(topic *Topic, offset int64) repair.Plan {
-	s := b.situationOf(b.assumeCorrupt(topic, offset))
+	s := b.damage.situationOf(b.assumeCorrupt(topic, offset))
 	return s.Plan()
 }
 
@@ -44,15 +44,15 @@ func (b *Broker) RequestHandover(ctx context.Context, topic *Topic) error {
 
 // PlanIfSuspect is PlanIfCorrupt for a suspect log that has stalled, and whose other replicas cannot take over.
 func (b *Broker) PlanIfSuspect(topic *Topic, offset int64) repair.Plan {
-	x := b.newDamagedLog(PartitionName{topic.Name, 0}, topic, topic.localLog(0))
+	x := b.damage.newDamagedLog(PartitionName{topic.Name, 0}, topic, topic.localLog(0))
 	x.readable.Quarantined, x.readable.Suspicion = repair.Between(offset, offset+1), repair.SuspectUnreadable
-	logs := b.askReplicas([]damagedLog{x})[0]
+	logs := b.damage.askReplicas([]damagedLog{x})[0]
 	for id, log := range logs {
 		log.GivenUp = true
 		logs[id] = log
 	}
 	b.damage.repairs.announce(x.log.ID(), x.readable.Quarantined) // skips the first 10 s
-	_, s := b.judge(&x, logs, nil)
+	_, s := b.damage.judge(&x, logs, nil)
 	return s.Plan()
 }
 
@@ -63,7 +63,7 @@ func (b *Broker) SpecOf(topic *Topic) engine.LogSpec {
 
 // Suspicion returns that of the broker's log of partition 0.
 func (b *Broker) Suspicion(topic *Topic) repair.Suspicion {
-	return b.readableIn(&topic.Partitions[0], topic.localLog(0)).Suspicion
+	return b.damage.readableIn(&topic.Partitions[0], topic.localLog(0)).Suspicion
 }
 
 // ForgetGapChecks makes every log count as unchecked, as at startup.

@@ -19,8 +19,8 @@ func outcomesOf(t *repair.Transactions) (gapOutcomes, []repair.Undecided, error)
 }
 
 // decidedBefore returns what earlier acceptances have decided about transactions.
-func (b *Broker) decidedBefore(x *damagedLog) (decisions []repair.Decision) {
-	topic, exists := b.Image().TopicByID(x.topic.ID) // x.topic may be from before the previous acceptance
+func (w *damageWatch) decidedBefore(x *damagedLog) (decisions []repair.Decision) {
+	topic, exists := w.Image().TopicByID(x.topic.ID) // x.topic may be from before the previous acceptance
 	if !exists {
 		return nil
 	}

@@ -105,7 +105,7 @@ func TestReplacedLogAndStoreAreNamedBeforeAGap(t *testing.T) {
 	lost := repair.Between(2, 3)
 	for _, rejected := range []repair.Ranges{nil, lost} {
 		s := repair.Situation{Compacted: 5, Others: map[int32]repair.Copy{repair.Store: {End: 9}}, Rejected: map[int32]repair.Ranges{repair.Store: rejected}}
-		if u := new(Broker).unusableCopies(x, s, lost); !slices.Equal(u.Brokers, []int32{3}) || u.Store != (rejected == nil) {
+		if u := new(damageWatch).unusableCopies(x, s, lost); !slices.Equal(u.Brokers, []int32{3}) || u.Store != (rejected == nil) {
 			t.Errorf("with %v corrupt in the store: %+v", rejected, u)
 		}
 	}

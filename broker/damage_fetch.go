@@ -44,24 +44,24 @@ func matchedEpoch(s engine.LogState) int32 {
 }
 
 // matchedLog returns the local log of a partition if its matchedEpoch is epoch.
-func (b *Broker) matchedLog(q readableQuery, epoch int32) (*engine.Log, error) {
-	topic, err := b.TopicByID(q.Topic)
+func (w *damageWatch) matchedLog(q readableQuery, epoch int32) (*engine.Log, error) {
+	topic, err := w.TopicByID(q.Topic)
 	if err != nil {
 		return nil, err
 	}
-	if log := topic.localLog(q.Partition); log != nil && (b.options.Cluster == nil || epoch >= 0 && matchedEpoch(log.State()) == epoch) {
+	if log := topic.localLog(q.Partition); log != nil && (w.cluster == nil || epoch >= 0 && matchedEpoch(log.State()) == epoch) {
 		return log, nil
 	}
 	return nil, errNotMatched
 }
 
-func (b *Broker) serveRange(ctx context.Context, q rangeQuery) (rpc.Raw, error) {
-	log, err := b.matchedLog(q.readableQuery, q.LeaderEpoch)
+func (w *damageWatch) serveRange(ctx context.Context, q rangeQuery) (rpc.Raw, error) {
+	log, err := w.matchedLog(q.readableQuery, q.LeaderEpoch)
 	if err != nil {
 		return nil, err
 	}
 	before := log.State()
-	response, err := b.readStored(ctx, make([]byte, 8), log, q.OffsetRange)
+	response, err := w.readStored(ctx, make([]byte, 8), log, q.OffsetRange)
 	if err != nil {
 		return nil, err
 	}
@@ -74,14 +74,14 @@ func (b *Broker) serveRange(ctx context.Context, q rangeQuery) (rpc.Raw, error) 
 }
 
 // readStored appends the first batches of a local log that overlap r, committed or not.
-func (b *Broker) readStored(ctx context.Context, dst []byte, log *engine.Log, r engine.OffsetRange) ([]byte, error) {
+func (w *damageWatch) readStored(ctx context.Context, dst []byte, log *engine.Log, r engine.OffsetRange) ([]byte, error) {
 	for size := len(dst); len(dst) == size; {
 		if r.From >= min(r.To, log.Frontiers().Next) {
 			return nil, fmt.Errorf("%w: %d of %s", ErrOffsetOutOfRange, r.From, log.Label())
 		}
 		part := engine.ReadPart{Log: log, Offset: r.From, BytesMax: rangeBytesMax, Bound: engine.BoundNext}
 		read := &engine.Read{Parts: []engine.ReadPart{part}, BytesMax: rangeBytesMax, Aside: true}
-		if err := b.awaitRead(ctx, read); err != nil {
+		if err := w.awaitRead(ctx, read); err != nil {
 			return nil, err
 		}
 		_, _, err := visitAll(read.Parts[0].Batches, r.From, func(batch record.Batch) (bool, error) {
@@ -102,7 +102,7 @@ func (b *Broker) readStored(ctx context.Context, dst []byte, log *engine.Log, r 
 
 // rangeFetcher gets the batches for one log's patch from the sources of a plan.
 type rangeFetcher struct {
-	broker    *Broker
+	watch     *damageWatch
 	damaged   *damagedLog
 	situation repair.Situation
 	plan      repair.Plan
@@ -133,10 +133,10 @@ func defectAt(defects []engine.Defect, offset int64, r engine.OffsetRange) engin
 }
 
 // patch returns only after its last fetch, which writes to rejected. The engine does not wait for that if the disk fails.
-func (f *rangeFetcher) patch(ctx context.Context, store *engine.Engine) ([]engine.OffsetRange, error) {
+func (f *rangeFetcher) patch(ctx context.Context) ([]engine.OffsetRange, error) {
 	var fetching sync.Mutex
 	ctx, cancel := context.WithCancel(ctx)
-	patched, err := store.Patch(ctx, f.damaged.log.ID(), engine.Patch{Available: f.plan.Available, Keep: f.damaged.revived(),
+	patched, err := f.watch.realEngine.Patch(ctx, f.damaged.log.ID(), engine.Patch{Available: f.plan.Available, Keep: f.damaged.revived(),
 		Fetch: func(ctx context.Context, defect engine.Defect, offset int64) (engine.PatchBatches, error) {
 			fetching.Lock()
 			defer fetching.Unlock()
@@ -155,11 +155,11 @@ func (f *rangeFetcher) patch(ctx context.Context, store *engine.Engine) ([]engin
 func (f *rangeFetcher) fetchGuarded(ctx context.Context, defect engine.Defect, offset int64) (engine.PatchBatches, error) {
 	got, err := f.fetch(ctx, defect, offset)
 	if log := f.damaged.log; err == nil && f.guard == nil {
-		if f.unguarded == defect.OffsetRange || salvage.LacksBatches(f.broker.logDirectory(log.Disk(), log.ID().String()), defect) {
+		if f.unguarded == defect.OffsetRange || salvage.LacksBatches(f.watch.logDirectory(log.Disk(), log.ID().String()), defect) {
 			f.unguarded = defect.OffsetRange
 			return got, nil
 		}
-		f.guard, err = f.broker.guardOverwrites(ctx, f.damaged, f.plan.Available)
+		f.guard, err = f.watch.guardOverwrites(ctx, f.damaged, f.plan.Available)
 	}
 	if err == nil {
 		err = f.guard.admit(ctx, defect, offset, got)
@@ -208,8 +208,8 @@ func (f *rangeFetcher) fetch(ctx context.Context, defect engine.Defect, offset i
 
 // rejectInStore rejects the parts of [from, to) that tiered storage has lost, and reports whether it has found any.
 func (f *rangeFetcher) rejectInStore(ctx context.Context, from, to int64) bool {
-	b, x := f.broker, f.damaged
-	damaged, err := b.tier.Damaged(ctx, b.remoteLog(x.topic, x.Partition), from, to)
+	w, x := f.watch, f.damaged
+	damaged, err := w.tier().Damaged(ctx, w.remoteLog(x.topic, x.Partition), from, to)
 	for _, r := range damaged {
 		f.rejected[repair.Store] = f.rejected[repair.Store].Union(repair.Between(r.From, r.To))
 	}
@@ -225,17 +225,17 @@ func (f *rangeFetcher) keepsDeletions(offset, cleaned int64) bool {
 }
 
 func (f *rangeFetcher) read(ctx context.Context, source int32, r engine.OffsetRange) (engine.PatchBatches, error) {
-	b, x := f.broker, f.damaged
+	w, x := f.watch, f.damaged
 	if source == repair.Store {
-		if b.tier == nil {
+		if w.tier() == nil {
 			return engine.PatchBatches{}, errNoRemoteStore
 		}
 		ctx, cancel := context.WithTimeout(ctx, rpc.TierConfirm.Timeout)
 		defer cancel()
-		batches, err := b.tier.Copy(ctx, b.remoteLog(x.topic, x.Partition), r.From, r.To)
+		batches, err := w.tier().Copy(ctx, w.remoteLog(x.topic, x.Partition), r.From, r.To)
 		return engine.PatchBatches{Batches: batches}, err
 	}
-	return decodeRange(b.calls.ranges.Call(ctx, source, rangeQuery{x.query(), r, x.partition().LeaderEpoch}))
+	return decodeRange(w.calls.ranges.Call(ctx, source, rangeQuery{x.query(), r, x.partition().LeaderEpoch}))
 }
 
 // decodeRange decodes the result of a rangeQuery.
@@ -250,26 +250,26 @@ func decodeRange(response rpc.Raw, err error) (engine.PatchBatches, error) {
 }
 
 // repairsRanges reports whether replicas may supply each other and gaps may be accepted.
-func (b *Broker) repairsRanges() bool {
-	image := b.Image()
+func (w *damageWatch) repairsRanges() bool {
+	image := w.Image()
 	return !image.Clustered() || image.Finalized(meta.FeatureRangeRepair)
 }
 
 // situationOf describes a damaged log and the copies that may supply it. logs is a result of askReplicas.
-func (b *Broker) situationOf(x *damagedLog, logs map[int32]readableLog) repair.Situation {
+func (w *damageWatch) situationOf(x *damagedLog, logs map[int32]readableLog) repair.Situation {
 	p := x.partition()
 	s := repair.Situation{Own: x.readable.copyUnder(p.LeaderEpoch), Others: make(map[int32]repair.Copy), Compacted: p.Compacted.Offset}
 	s.Gaps = offsetsOfGaps(p.Gaps)
-	s.Aborted, s.Revived, s.Follows = abortedOffsets(p), x.revived(), p.Leader != b.options.NodeID
-	s.Own.Matched = s.Own.Matched || b.options.Cluster == nil
+	s.Aborted, s.Revived, s.Follows = abortedOffsets(p), x.revived(), p.Leader != w.nodeID
+	s.Own.Matched = s.Own.Matched || w.cluster == nil
 	for broker, log := range logs {
-		if broker != b.options.NodeID && b.repairsRanges() {
+		if broker != w.nodeID && w.repairsRanges() {
 			s.Others[broker] = log.copyUnder(p.LeaderEpoch)
 		}
 	}
-	if remote := b.remoteLog(x.topic, x.Partition); !remote.Empty() {
+	if remote := w.remoteLog(x.topic, x.Partition); !remote.Empty() {
 		s.Others[repair.Store] = repair.Copy{Start: remote.Start, End: remote.End, Committed: math.MaxInt64, Matched: true, Narrowed: true}
 	}
-	s.MayBeCompacted, s.Announced = mayBeCompacted(x, s), b.damage.repairs.of(x.log.ID()).announced
+	s.MayBeCompacted, s.Announced = mayBeCompacted(x, s), w.repairs.of(x.log.ID()).announced
 	return s
 }

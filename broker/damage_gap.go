@@ -30,27 +30,31 @@ func (b *Broker) AcceptGap(ctx context.Context, topic *Topic, q features.GapRequ
 	if err != nil || b.realEngine == nil {
 		return gaps, err
 	}
-	if !b.repairsRanges() {
-		return gaps, b.Image().RequireFeature(meta.FeatureRangeRepair)
+	return b.damage.acceptGap(ctx, topic, log, q)
+}
+
+func (w *damageWatch) acceptGap(ctx context.Context, topic *Topic, log *engine.Log, q features.GapRequest) (gaps features.Gaps, err error) {
+	if !w.repairsRanges() {
+		return gaps, w.Image().RequireFeature(meta.FeatureRangeRepair)
 	}
 	if !q.DryRun { // of two at once, one would make the other's batches look outdated
-		for _, busy := b.damage.accepting.LoadOrStore(log.ID(), nil); busy; _, busy = b.damage.accepting.LoadOrStore(log.ID(), nil) {
+		for _, busy := w.accepting.LoadOrStore(log.ID(), nil); busy; _, busy = w.accepting.LoadOrStore(log.ID(), nil) {
 			if sleep(ctx, gapPoll); ctx.Err() != nil {
 				return gaps, fmt.Errorf("%w: another accept-gap is still running for %s-%d", ErrLogOffline, topic.Name, q.Partition)
 			}
 		}
-		defer b.damage.accepting.Delete(log.ID())
+		defer w.accepting.Delete(log.ID())
 	}
-	f, err := b.findLoss(ctx, b.realEngine, PartitionName{topic.Name, q.Partition}, topic, log)
+	f, err := w.findLoss(ctx, PartitionName{topic.Name, q.Partition}, topic, log)
 	if err != nil || len(f.plan.Missing) == 0 {
 		return gaps, err
 	}
 	lost := f.plan.Missing
-	gaps.Unusable = b.unusableCopies(f.damaged, f.situation, lost)
+	gaps.Unusable = w.unusableCopies(f.damaged, f.situation, lost)
 	if gaps.Lost = spansOf(lost); len(q.Within) > 0 && len(lost.Without(rangesOf(q.Within))) > 0 {
 		return gaps, fmt.Errorf("%w: offsets %s of %s-%d are lost, which is more than %s", ErrOffsetOutOfRange, gaps.Lost, topic.Name, q.Partition, q.Within)
 	}
-	outcomes, undecided, err := f.gapMarkers(ctx, b.realEngine)
+	outcomes, undecided, err := f.gapMarkers(ctx)
 	if errors.Is(err, repair.ErrNoRoomForMarkers) {
 		err = fmt.Errorf("%w: %w; run ringlog topic trim with --partition %d --to %d instead", ErrRecordsKept, err, q.Partition, lost[len(lost)-1].To)
 	}
@@ -58,28 +62,28 @@ func (b *Broker) AcceptGap(ctx context.Context, topic *Topic, q features.GapRequ
 		gaps.Aborted = append(gaps.Aborted, features.AbortedByGap{ProducerID: u.ProducerID, Span: features.Span{First: u.First, Last: u.Last}})
 	}
 	if err != nil || q.DryRun {
-		gaps.Refilling = b.refilling(f.damaged, f.situation, lost)
+		gaps.Refilling = w.refilling(f.damaged, f.situation, lost)
 		return gaps, err
 	}
-	if err := f.fillGaps(b.realEngine, outcomes); err != nil {
+	if err := f.fillGaps(outcomes); err != nil {
 		return gaps, err
 	}
-	b.log.Warn("lost records were given up by an operator", "topic", topic.Name, "partition", q.Partition, "offsets", gaps.Lost.String(), "aborted_transactions", len(undecided))
-	gaps.Refilling, err = b.awaitGap(ctx, f.damaged, lost)
+	w.log.Warn("lost records were given up by an operator", "topic", topic.Name, "partition", q.Partition, "offsets", gaps.Lost.String(), "aborted_transactions", len(undecided))
+	gaps.Refilling, err = w.awaitGap(ctx, f.damaged, lost)
 	return gaps, err
 }
 
 // refilling returns the followers that are still copying the log, or are too suspect to take the gap as a patch.
-func (b *Broker) refilling(x *damagedLog, s repair.Situation, lost repair.Ranges) (brokers []int32) {
+func (w *damageWatch) refilling(x *damagedLog, s repair.Situation, lost repair.Ranges) (brokers []int32) {
 	p := x.partition()
-	if topic, exists := b.Image().TopicByID(x.topic.ID); exists { // x.topic is from before any replacement
+	if topic, exists := w.Image().TopicByID(x.topic.ID); exists { // x.topic is from before any replacement
 		p = &topic.Partitions[x.Partition]
 	}
 	for _, broker := range p.Replicas {
 		log, _ := p.Log(broker)
 		other := s.Others[broker]
 		suspect := other.Suspicion > s.Own.Suspicion || other.Suspicion >= repair.SuspectOutdated
-		if broker != b.options.NodeID && (suspect || log.Previous != (meta.LogID{}) || other.End < lost[len(lost)-1].To) {
+		if broker != w.nodeID && (suspect || log.Previous != (meta.LogID{}) || other.End < lost[len(lost)-1].To) {
 			brokers = append(brokers, broker)
 		}
 	}
@@ -101,13 +105,13 @@ func rangesOf(spans features.Spans) (ranges repair.Ranges) {
 }
 
 // unusableCopies names the copies that may have records at lost offsets although no patch may use them.
-func (b *Broker) unusableCopies(x *damagedLog, s repair.Situation, lost repair.Ranges) (u features.Unusable) {
+func (w *damageWatch) unusableCopies(x *damagedLog, s repair.Situation, lost repair.Ranges) (u features.Unusable) {
 	if len(lost) == 0 {
 		return u
 	}
 	for _, broker := range x.partition().Replicas {
 		other := s.Others[broker]
-		if broker == b.options.NodeID {
+		if broker == w.nodeID {
 			other = s.Own
 		}
 		if log, _ := x.partition().Log(broker); log.Previous != (meta.LogID{}) || len(lost.Within(other.Readable())) > 0 {
@@ -120,29 +124,29 @@ func (b *Broker) unusableCopies(x *damagedLog, s repair.Situation, lost repair.R
 }
 
 // findLoss repairs what can be repaired, and returns a plan whose missing offsets are lost.
-func (b *Broker) findLoss(ctx context.Context, store *engine.Engine, name PartitionName, topic *Topic, log *engine.Log) (*rangeFetcher, error) {
-	if _, err := store.Narrow(ctx, log.ID(), true); err != nil { // a file may have been put back
+func (w *damageWatch) findLoss(ctx context.Context, name PartitionName, topic *Topic, log *engine.Log) (*rangeFetcher, error) {
+	if _, err := w.realEngine.Narrow(ctx, log.ID(), true); err != nil { // a file may have been put back
 		return nil, err
 	}
 	deadline := time.Now().Add(gapWait)
 	for rejected := make(map[int32]repair.Ranges); ; sleep(ctx, gapPoll) {
-		x := b.newDamagedLog(name, topic, log)
-		f := &rangeFetcher{broker: b, damaged: &x, rejected: rejected}
+		x := w.newDamagedLog(name, topic, log)
+		f := &rangeFetcher{watch: w, damaged: &x, rejected: rejected}
 		if len(x.readable.Quarantined) == 0 {
 			return f, nil
 		}
-		logs := b.askReplicas([]damagedLog{x})[0]
-		f.situation = b.situationOf(&x, logs)
+		logs := w.askReplicas([]damagedLog{x})[0]
+		f.situation = w.situationOf(&x, logs)
 		f.situation.Uncommitted, f.situation.Rejected = true, rejected
-		judged := withoutRejected(logs, b.damage.repairs.of(log.ID()).rejected) // as in the verdict that starts a replacement
-		if _, replace := judgeDamage(name, x.partition(), b.options.NodeID, judged); replace && b.missedAcceptance(&x, f.situation) {
+		judged := withoutRejected(logs, w.repairs.of(log.ID()).rejected) // as in the verdict that starts a replacement
+		if _, replace := judgeDamage(name, x.partition(), w.nodeID, judged); replace && w.missedAcceptance(&x, f.situation) {
 			return nil, fmt.Errorf("%w: the leader's log of %s-%d is being replaced from an intact replica; see ringlog cluster status", ErrLogOffline, x.Topic, x.Partition)
 		}
 		if successors := successorsOf(x.partition(), f.situation); len(successors) > 0 {
 			return nil, fmt.Errorf("%w: the leader of %s-%d may lack older values that brokers %v have, and hands over once one of them is in sync; see ringlog cluster status",
 				ErrLogOffline, x.Topic, x.Partition, successors)
 		}
-		patched, err := b.attemptRepair(ctx, &x, f.situation, rejected)
+		patched, err := w.attemptRepair(ctx, &x, f.situation, rejected)
 		if err != nil && !errors.Is(err, repair.ErrMismatch) && len(rejected) == 0 || errors.Is(err, errStoreAbsent) {
 			return nil, fmt.Errorf("%w: cannot repair the records that another copy has: %v", ErrLogOffline, err)
 		}
@@ -159,7 +163,7 @@ func (b *Broker) findLoss(ctx context.Context, store *engine.Engine, name Partit
 		}
 		if !patched && f.situation.Own.Matched && len(f.plan.Unsettled) == 0 && f.situation.Own.Narrowed && slices.Equal(log.Quarantined(), x.readable.Quarantined) {
 			missing := f.plan.Missing
-			if err := f.probe(ctx, store); err != nil {
+			if err := f.probe(ctx); err != nil {
 				return nil, fmt.Errorf("%w: cannot repair the records that another copy has: %v", ErrLogOffline, err)
 			} else if slices.Equal(f.plan.Missing, missing) {
 				return f, nil
@@ -177,11 +181,11 @@ func (b *Broker) findLoss(ctx context.Context, store *engine.Engine, name Partit
 
 // probe fetches the available offsets, and counts those as missing that every source turns out to lack. A repair has not
 // tried them if their segment cannot be rewritten without the missing ones.
-func (f *rangeFetcher) probe(ctx context.Context, store *engine.Engine) error {
+func (f *rangeFetcher) probe(ctx context.Context) error {
 	if len(f.plan.Available) == 0 {
 		return nil
 	}
-	defects, err := store.Narrow(ctx, f.damaged.log.ID(), false)
+	defects, err := f.watch.realEngine.Narrow(ctx, f.damaged.log.ID(), false)
 	f.situation.Rejected = f.rejected
 	for _, d := range defects {
 		for offset := d.From; err == nil && offset < d.To; {
@@ -201,23 +205,23 @@ func (f *rangeFetcher) probe(ctx context.Context, store *engine.Engine) error {
 }
 
 // fillGaps patches the leader's log. It goes on if the request is canceled, because a large segment takes a while.
-func (f *rangeFetcher) fillGaps(store *engine.Engine, outcomes gapOutcomes) error {
-	b, x, lost := f.broker, f.damaged, f.plan.Missing
+func (f *rangeFetcher) fillGaps(outcomes gapOutcomes) error {
+	w, x, lost := f.watch, f.damaged, f.plan.Missing
 	// A replaced log, or a copy that could not be used, may have records at these offsets.
-	if err := b.setAsideOnOthers(x.topic, x.Partition, lost, x.readable.Suspicion); err != nil {
+	if err := w.setAsideOnOthers(x.topic, x.Partition, lost, x.readable.Suspicion); err != nil {
 		return err
 	}
-	if err := b.setAsideRanges(x.topic, x.Partition, x.log.ID(), lost); err != nil {
+	if err := w.salvage.setAsideRanges(x.topic, x.Partition, x.log.ID(), lost); err != nil {
 		return err
 	}
-	acceptance, err := b.recordGaps(x, lost, outcomes)
+	acceptance, err := w.recordGaps(x, lost, outcomes)
 	if err != nil {
 		return err
 	}
-	_, err = store.Patch(b.closing, x.log.ID(), engine.Patch{Available: f.situation.Own.Quarantined, Keep: x.revived().Without(lost),
+	_, err = w.realEngine.Patch(w.closing, x.log.ID(), engine.Patch{Available: f.situation.Own.Quarantined, Keep: x.revived().Without(lost),
 		Fetch: func(ctx context.Context, defect engine.Defect, offset int64) (engine.PatchBatches, error) {
 			state := x.log.State()
-			if b.options.Cluster != nil && matchedEpoch(state) != x.partition().LeaderEpoch {
+			if w.cluster != nil && matchedEpoch(state) != x.partition().LeaderEpoch {
 				return engine.PatchBatches{}, ErrNotLeader
 			}
 			if gap, isLost := lost.Find(max(offset, f.situation.Own.Start)); isLost {
@@ -235,15 +239,15 @@ func (f *rangeFetcher) fillGaps(store *engine.Engine, outcomes gapOutcomes) erro
 }
 
 // awaitGap waits until no replica has the offsets quarantined. It does not wait for refills, and returns their brokers.
-func (b *Broker) awaitGap(ctx context.Context, x *damagedLog, lost repair.Ranges) ([]int32, error) {
+func (w *damageWatch) awaitGap(ctx context.Context, x *damagedLog, lost repair.Ranges) ([]int32, error) {
 	for deadline := time.Now().Add(gapWait); ; sleep(ctx, gapPoll) {
-		logs := b.askReplicas([]damagedLog{*x})[0]
+		logs := w.askReplicas([]damagedLog{*x})[0]
 		behind := slices.DeleteFunc(slices.Clone(x.partition().Replicas), func(broker int32) bool {
 			log, responded := logs[broker]
-			return broker == b.options.NodeID || responded && len(lost.Within(log.Quarantined)) == 0
+			return broker == w.nodeID || responded && len(lost.Within(log.Quarantined)) == 0
 		})
 		if len(behind) == 0 {
-			return b.refilling(x, b.situationOf(x, logs), lost), nil
+			return w.refilling(x, w.situationOf(x, logs), lost), nil
 		}
 		if ctx.Err() != nil || time.Now().After(deadline) {
 			return nil, fmt.Errorf("%w: the leader has given the offsets up, and brokers %v have not followed yet; see ringlog cluster status", ErrLogOffline, behind)
@@ -260,50 +264,50 @@ type outcomesQuery struct {
 }
 
 // serveOutcomes responds with nil if the replica has not matched the leader's log.
-func (b *Broker) serveOutcomes(ctx context.Context, q outcomesQuery) (*repair.Witness, error) {
-	log, err := b.matchedLog(q.readableQuery, q.LeaderEpoch)
-	if err != nil || b.realEngine == nil {
+func (w *damageWatch) serveOutcomes(ctx context.Context, q outcomesQuery) (*repair.Witness, error) {
+	log, err := w.matchedLog(q.readableQuery, q.LeaderEpoch)
+	if err != nil || w.realEngine == nil {
 		return nil, nil
 	}
-	state, err := b.realEngine.ReplicaState(ctx, log.ID())
-	w := &repair.Witness{Transactional: state.Transactional}
+	state, err := w.realEngine.ReplicaState(ctx, log.ID())
+	witness := &repair.Witness{Transactional: state.Transactional}
 	if err != nil || !state.Complete {
-		return w, err
+		return witness, err
 	}
-	w.Start, w.End = state.From, state.To
-	w.Open, w.Aborted, err = replica.ReadTransactions(state.Snapshot, q.From)
-	return w, err
+	witness.Start, witness.End = state.From, state.To
+	witness.Open, witness.Aborted, err = replica.ReadTransactions(state.Snapshot, q.From)
+	return witness, err
 }
 
 // gapMarkers returns the transaction markers that the lost offsets need. It reads the log up to the end of the transactions
 // that reach into them, unless the log has none.
-func (f *rangeFetcher) gapMarkers(ctx context.Context, store *engine.Engine) (gapOutcomes, []repair.Undecided, error) {
-	b, x := f.broker, f.damaged
-	state, err := store.ReplicaState(ctx, x.log.ID())
+func (f *rangeFetcher) gapMarkers(ctx context.Context) (gapOutcomes, []repair.Undecided, error) {
+	w, x := f.watch, f.damaged
+	state, err := w.realEngine.ReplicaState(ctx, x.log.ID())
 	if err != nil {
 		return gapOutcomes{}, nil, err
 	}
-	accepted, kept, err := b.acceptedBefore(x, f.plan.Missing)
-	t := repair.Transactions{Lost: f.plan.Missing.Without(accepted), Accepted: accepted, Kept: kept, Earlier: b.decidedBefore(x)}
+	accepted, kept, err := w.acceptedBefore(x, f.plan.Missing)
+	t := repair.Transactions{Lost: f.plan.Missing.Without(accepted), Accepted: accepted, Kept: kept, Earlier: w.decidedBefore(x)}
 	if t.Reopen(f.situation.UnfitGaps()); err != nil || len(t.Lost) == 0 {
 		return gapOutcomes{markers: kept}, nil, err
 	}
 	t.Compacted = mayBeCompacted(x, f.situation)
-	witnesses, errs := b.calls.outcomes.CallEach(ctx, x.partition().Replicas, outcomesQuery{x.query(), x.partition().LeaderEpoch, t.Lost[0].From})
-	for _, broker := range slices.Concat([]int32{b.options.NodeID}, slices.Sorted(maps.Keys(witnesses)), slices.Sorted(maps.Keys(errs))) {
+	witnesses, errs := w.calls.outcomes.CallEach(ctx, x.partition().Replicas, outcomesQuery{x.query(), x.partition().LeaderEpoch, t.Lost[0].From})
+	for _, broker := range slices.Concat([]int32{w.nodeID}, slices.Sorted(maps.Keys(witnesses)), slices.Sorted(maps.Keys(errs))) {
 		if err := errs[broker]; err != nil {
 			return gapOutcomes{}, nil, fmt.Errorf("%w: broker %d may know the outcome of transactions at the lost offsets: %v", ErrLogOffline, broker, err)
 		}
-		if w := witnesses[broker]; w != nil {
-			w.Broker, state.Transactional = broker, state.Transactional || w.Transactional
-			t.Witnesses = append(t.Witnesses, *w)
+		if witness := witnesses[broker]; witness != nil {
+			witness.Broker, state.Transactional = broker, state.Transactional || witness.Transactional
+			t.Witnesses = append(t.Witnesses, *witness)
 			delete(witnesses, broker)
 		}
 	}
 	if !state.Transactional && (state.Complete || len(f.plan.Available) == 0) {
 		return outcomesOf(&t)
 	}
-	defects, err := store.Narrow(ctx, x.log.ID(), false)
+	defects, err := w.realEngine.Narrow(ctx, x.log.ID(), false)
 	for _, d := range defects {
 		if repair.HeldNoMarker(d) {
 			t.DataOnly = t.DataOnly.Union(repair.Between(d.From, d.To))
@@ -334,8 +338,8 @@ func (f *rangeFetcher) followTransactions(ctx context.Context, t *repair.Transac
 				end = min(end, r.From)
 			}
 		}
-		source = f.broker.options.NodeID
-		got.Batches, err = f.broker.readStored(ctx, nil, f.damaged.log, engine.OffsetRange{From: offset, To: end})
+		source = f.watch.nodeID
+		got.Batches, err = f.watch.readStored(ctx, nil, f.damaged.log, engine.OffsetRange{From: offset, To: end})
 	}
 	copies := map[int32][]byte{source: got.Batches}
 	if err == nil {

@@ -39,8 +39,8 @@ func (r *rangeRepairs) outlook(id engine.LogID) *gapOutlook {
 
 // previewGap returns the outlook for the lost offsets of a leader's log. If there is none yet, it starts computing it
 // and signals the end on wake.
-func (b *Broker) previewGap(x *damagedLog, s repair.Situation, lost features.Spans, wake chan<- struct{}) *gapOutlook {
-	r := &b.damage.repairs
+func (w *damageWatch) previewGap(x *damagedLog, s repair.Situation, lost features.Spans, wake chan<- struct{}) *gapOutlook {
+	r := &w.repairs
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	state := r.entry(x.log.ID())
@@ -52,17 +52,17 @@ func (b *Broker) previewGap(x *damagedLog, s repair.Situation, lost features.Spa
 	if state.preview = nil; len(lost) == 0 || r.previews == repairsParallel {
 		return nil
 	}
-	ctx, cancel := context.WithCancel(b.closing)
+	ctx, cancel := context.WithCancel(w.closing)
 	p := &gapPreview{lost: lost, cancel: cancel}
 	state.preview, s.Uncommitted = p, true
-	f := rangeFetcher{broker: b, damaged: x, situation: s, plan: s.Plan(), rejected: make(map[int32]repair.Ranges)}
+	f := rangeFetcher{watch: w, damaged: x, situation: s, plan: s.Plan(), rejected: make(map[int32]repair.Ranges)}
 	maps.Copy(f.rejected, s.Rejected)
 	r.previews++
 	r.jobs.Go(func() {
 		defer cancel()
-		store, planned := b.realEngine, f.plan.Missing
-		_ = f.probe(ctx, store) // AcceptGap repeats it, and reports a failure
-		_, undecided, err := f.gapMarkers(ctx, store)
+		planned := f.plan.Missing
+		_ = f.probe(ctx) // AcceptGap repeats it, and reports a failure
+		_, undecided, err := f.gapMarkers(ctx)
 		outlook := &gapOutlook{Lost: spansOf(rangesOf(lost).Union(f.plan.Missing.Without(planned))), Aborts: len(undecided), NoRoom: errors.Is(err, repair.ErrNoRoomForMarkers)}
 		if err != nil {
 			outlook.Aborts = features.AbortsUnknown

@@ -15,7 +15,7 @@ import (
 // overwriteGuard keeps a patch from destroying records. A batch with a valid checksum is quarantined if its leader epoch
 // is not the expected one, and the expectation may be what is wrong.
 type overwriteGuard struct {
-	broker  *Broker
+	salvage *salvager
 	damaged *damagedLog
 	// intact has the valid batches in the ranges to patch, in offset order.
 	intact []salvage.Fingerprint
@@ -24,8 +24,8 @@ type overwriteGuard struct {
 }
 
 // guardOverwrites leaves out discarded batches, which conform has set aside.
-func (b *Broker) guardOverwrites(ctx context.Context, x *damagedLog, patched repair.Ranges) (*overwriteGuard, error) {
-	g := &overwriteGuard{broker: b, damaged: x}
+func (w *damageWatch) guardOverwrites(ctx context.Context, x *damagedLog, patched repair.Ranges) (*overwriteGuard, error) {
+	g := &overwriteGuard{salvage: w.salvage, damaged: x}
 	source, err := g.source()
 	if err != nil {
 		return nil, err
@@ -42,7 +42,7 @@ func (b *Broker) guardOverwrites(ctx context.Context, x *damagedLog, patched rep
 
 func (g *overwriteGuard) source() (*salvage.Source, error) {
 	log := g.damaged.log
-	return salvage.NewSource(g.broker.logDirectory(log.Disk(), log.ID().String()), nil)
+	return salvage.NewSource(g.salvage.logDirectory(log.Disk(), log.ID().String()), nil)
 }
 
 // admit returns nil once the fetched batches, which begin at offset, may be written. If they differ from an intact
@@ -59,7 +59,7 @@ func (g *overwriteGuard) admit(ctx context.Context, defect engine.Defect, offset
 	x := g.damaged
 	request := salvage.Request{Topic: x.Topic, TopicID: x.topic.ID, Partition: x.Partition, Log: meta.LogID(x.log.ID()),
 		From: d.From, Reason: d.reason(salvage.ReasonDivergence), Accepted: d.accepted}
-	if _, err := g.broker.salvage.store.AddBelow(ctx, x.log.Disk(), request, d.To, source); err != nil {
+	if _, err := g.salvage.store.AddBelow(ctx, x.log.Disk(), request, d.To, source); err != nil {
 		return err
 	}
 	g.saved = append(g.saved, *d)

@@ -78,8 +78,8 @@ func (r *rangeRepairs) keep(damaged []damagedLog) {
 
 // startRepair begins an attempt unless one runs, or the last one was recent and had the same chances. Its end is
 // signaled on wake.
-func (b *Broker) startRepair(x *damagedLog, s repair.Situation, wake chan<- struct{}) {
-	r, available := &b.damage.repairs, s.Plan().Available
+func (w *damageWatch) startRepair(x *damagedLog, s repair.Situation, wake chan<- struct{}) {
+	r, available := &w.repairs, s.Plan().Available
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	state := r.entry(x.log.ID())
@@ -91,7 +91,7 @@ func (b *Broker) startRepair(x *damagedLog, s repair.Situation, wake chan<- stru
 	r.running++
 	r.jobs.Go(func() {
 		rejected := make(map[int32]repair.Ranges)
-		patched, err := b.attemptRepair(b.closing, x, s, rejected)
+		patched, err := w.attemptRepair(w.closing, x, s, rejected)
 		coarse := !x.log.Narrowed()
 		progress := patched || !slices.Equal(x.log.Quarantined(), x.readable.Quarantined) || !s.Own.Narrowed && !coarse
 		if errors.Is(err, engine.ErrRepairInterrupted) {
@@ -99,8 +99,8 @@ func (b *Broker) startRepair(x *damagedLog, s repair.Situation, wake chan<- stru
 		}
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if err != nil && state.err == nil && b.closing.Err() == nil {
-			b.log.Warn("cannot repair unreadable records; retrying", "topic", x.Topic, "partition", x.Partition, "error", err)
+		if err != nil && state.err == nil && w.closing.Err() == nil {
+			w.log.Warn("cannot repair unreadable records; retrying", "topic", x.Topic, "partition", x.Partition, "error", err)
 		}
 		r.running--
 		state.running, state.coarse, state.rejected, state.err = false, coarse, rejected, err
@@ -117,24 +117,23 @@ func (b *Broker) startRepair(x *damagedLog, s repair.Situation, wake chan<- stru
 
 // attemptRepair narrows a log's quarantined ranges, and patches those that the situation has sources for. It adds to
 // rejected, and reports whether it has patched any.
-func (b *Broker) attemptRepair(ctx context.Context, x *damagedLog, s repair.Situation, rejected map[int32]repair.Ranges) (patched bool, err error) {
-	store := b.realEngine // see damagedLogs
-	if _, err := store.Narrow(ctx, x.log.ID(), false); err != nil {
+func (w *damageWatch) attemptRepair(ctx context.Context, x *damagedLog, s repair.Situation, rejected map[int32]repair.Ranges) (patched bool, err error) {
+	if _, err := w.realEngine.Narrow(ctx, x.log.ID(), false); err != nil { // no other engine has damagedLogs
 		return false, err
 	}
 	s.Own.Quarantined, s.Rejected = x.log.Quarantined(), rejected
 	for tried := repair.Ranges(nil); ; {
-		f := rangeFetcher{broker: b, damaged: x, situation: s, plan: s.Plan(), rejected: rejected}
+		f := rangeFetcher{watch: w, damaged: x, situation: s, plan: s.Plan(), rejected: rejected}
 		if len(f.plan.Available) == 0 || slices.Equal(f.plan.Available, tried) {
 			return patched, err
 		}
 		var ranges []engine.OffsetRange
-		ranges, err = f.patch(ctx, store)
+		ranges, err = f.patch(ctx)
 		if n := len(ranges); n > 0 {
-			b.log.Warn("unreadable records were repaired from another copy", "topic", x.Topic, "partition", x.Partition,
+			w.log.Warn("unreadable records were repaired from another copy", "topic", x.Topic, "partition", x.Partition,
 				"from", ranges[0].From, "to", ranges[n-1].To-1, "ranges", n)
 			if s.Own.Suspicion != repair.NotSuspect && len(s.Aborted.Within(repair.Ranges(ranges).Union(nil))) > 0 {
-				b.log.Warn("a transaction that accept-gap aborted was patched; if this replica had compacted it as committed, it lacks older values of its keys", "topic", x.Topic, "partition", x.Partition)
+				w.log.Warn("a transaction that accept-gap aborted was patched; if this replica had compacted it as committed, it lacks older values of its keys", "topic", x.Topic, "partition", x.Partition)
 			}
 		}
 		if patched, tried = patched || len(ranges) > 0, f.plan.Available; err == nil {

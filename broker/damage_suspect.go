@@ -53,10 +53,10 @@ func (e *earlierAborts) keep(checks map[*engine.Log]gapCheck) {
 }
 
 // readableIn is readable with the log's suspicion.
-func (b *Broker) readableIn(p *meta.Partition, log *engine.Log) readableLog {
+func (w *damageWatch) readableIn(p *meta.Partition, log *engine.Log) readableLog {
 	l := readable(log)
 	if len(l.Quarantined) > 0 {
-		l.Suspicion = repair.Suspect(p.GapTransactions, offsetsOfGaps(p.Gaps), l.copyUnder(p.LeaderEpoch), repair.Ranges(log.Discarded()).Union(nil), b.damage.earlierAborts.of(log))
+		l.Suspicion = repair.Suspect(p.GapTransactions, offsetsOfGaps(p.Gaps), l.copyUnder(p.LeaderEpoch), repair.Ranges(log.Discarded()).Union(nil), w.earlierAborts.of(log))
 	}
 	return l
 }
@@ -69,32 +69,32 @@ func successorsOf(p *meta.Partition, s repair.Situation) []int32 {
 }
 
 // handOverSuspects passes on the partitions whose verdicts name successors. A later check repeats what fails.
-func (b *Broker) handOverSuspects(damaged []damagedLog, verdicts map[engine.LogID]damageVerdict) {
+func (w *damageWatch) handOverSuspects(damaged []damagedLog, verdicts map[engine.LogID]damageVerdict) {
 	var items []rpc.HandoverItem
 	for _, x := range damaged {
-		_, accepting := b.damage.accepting.Load(x.log.ID()) // it looks suspect until it has filled a new gap
+		_, accepting := w.accepting.Load(x.log.ID()) // it looks suspect until it has filled a new gap
 		if successors := verdicts[x.log.ID()].successors; len(successors) > 0 && !accepting {
 			items = append(items, rpc.HandoverItem{Topic: x.topic.ID, Partition: x.Partition, LeaderEpoch: x.partition().LeaderEpoch, Candidates: successors})
 		}
 	}
-	if began := time.Now(); len(items) > 0 && !began.Before(b.damage.handoverAt) {
-		ctx, cancel := context.WithTimeout(b.closing, rpc.Handover.Timeout)
+	if began := time.Now(); len(items) > 0 && !began.Before(w.handoverAt) {
+		ctx, cancel := context.WithTimeout(w.closing, rpc.Handover.Timeout)
 		defer cancel()
-		_, _ = b.serveHandover(ctx, items)
-		b.damage.handoverAt = time.Now().Add(min(3*time.Since(began), repairPauseMax)) // waiting for a successor delays all verdicts
+		_, _ = w.serveHandover(ctx, items)
+		w.handoverAt = time.Now().Add(min(3*time.Since(began), repairPauseMax)) // waiting for a successor delays all verdicts
 	}
 }
 
 // serveRequestedHandover is serveHandover without the candidates that are more suspect than this leader. Otherwise every
 // preferred election would undo handOverSuspects, and interrupt AcceptGap.
-func (b *Broker) serveRequestedHandover(ctx context.Context, items []rpc.HandoverItem) ([]bool, error) {
-	image, verdicts, items := b.Image(), b.damage.load(), slices.Clone(items)
+func (w *damageWatch) serveRequestedHandover(ctx context.Context, items []rpc.HandoverItem) ([]bool, error) {
+	image, verdicts, items := w.Image(), w.load(), slices.Clone(items)
 	for i, item := range items {
 		if p := item.PartitionIn(image); p != nil {
-			log, _ := p.Log(b.options.NodeID)
+			log, _ := p.Log(w.nodeID)
 			unfit := verdicts[engine.LogID(log.ID)].moreSuspect
 			items[i].Candidates = slices.DeleteFunc(slices.Clone(item.Candidates), func(id int32) bool { return slices.Contains(unfit, id) })
 		}
 	}
-	return b.serveHandover(ctx, items)
+	return w.serveHandover(ctx, items)
 }

@@ -30,12 +30,12 @@ type repairTrim struct {
 
 // planRepairTrim returns nil for an ordinary deletion: one that ends after the leader's last quarantined range, or in
 // no replica's.
-func (b *Broker) planRepairTrim(topic *Topic, partition int32, log *engine.Log, offset int64) *repairTrim {
+func (w *damageWatch) planRepairTrim(topic *Topic, partition int32, log *engine.Log, offset int64) *repairTrim {
 	local := readable(log)
 	if offset <= local.Start || offset > local.intactFrom() {
 		return nil
 	}
-	logs := b.askReplicas([]damagedLog{{PartitionName: PartitionName{topic.Name, partition}, topic: topic, log: log, readable: local}})[0]
+	logs := w.askReplicas([]damagedLog{{PartitionName: PartitionName{topic.Name, partition}, topic: topic, log: log, readable: local}})[0]
 	if !slices.ContainsFunc(slices.Collect(maps.Values(logs)), func(l readableLog) bool { return l.endsQuarantine(offset) }) {
 		return nil
 	}
@@ -44,21 +44,21 @@ func (b *Broker) planRepairTrim(topic *Topic, partition int32, log *engine.Log, 
 
 // setAsideTrimmed stores the intact records that a repairTrim deletes: the leader's own, and on each other replica those
 // that the leader cannot read. It goes on if the request is canceled, so that a repeated one finds the copies made.
-func (b *Broker) setAsideTrimmed(topic *Topic, partition int32, log *engine.Log, trim *repairTrim) error {
-	local := trim.logs[b.options.NodeID]
-	if err := b.setAsideOnOthers(topic, partition, repair.Ranges(local.Quarantined).Within(repair.Between(0, trim.offset)), repair.NotSuspect); err != nil {
+func (w *damageWatch) setAsideTrimmed(topic *Topic, partition int32, log *engine.Log, trim *repairTrim) error {
+	local := trim.logs[w.nodeID]
+	if err := w.setAsideOnOthers(topic, partition, repair.Ranges(local.Quarantined).Within(repair.Between(0, trim.offset)), repair.NotSuspect); err != nil {
 		return err
 	}
-	return b.setAsideRanges(topic, partition, log.ID(), []engine.OffsetRange{{From: local.Start, To: trim.offset}})
+	return w.salvage.setAsideRanges(topic, partition, log.ID(), []engine.OffsetRange{{From: local.Start, To: trim.offset}})
 }
 
 // setAsideOnOthers has every other replica set aside what it has of ranges that the leader cannot read.
-func (b *Broker) setAsideOnOthers(topic *Topic, partition int32, ranges []engine.OffsetRange, own repair.Suspicion) error {
+func (w *damageWatch) setAsideOnOthers(topic *Topic, partition int32, ranges []engine.OffsetRange, own repair.Suspicion) error {
 	if len(ranges) == 0 {
 		return nil
 	}
-	others := slices.DeleteFunc(slices.Clone(topic.Partitions[partition].Replicas), func(id int32) bool { return id == b.options.NodeID })
-	_, errs := b.calls.trimmed.CallEach(b.closing, others, trimmedRanges{readableQuery{topic.ID, partition}, ranges, own})
+	others := slices.DeleteFunc(slices.Clone(topic.Partitions[partition].Replicas), func(id int32) bool { return id == w.nodeID })
+	_, errs := w.calls.trimmed.CallEach(w.closing, others, trimmedRanges{readableQuery{topic.ID, partition}, ranges, own})
 	for _, broker := range others {
 		if err := errs[broker]; err != nil {
 			return fmt.Errorf("%w: broker %d may have the only copy of records that the leader cannot read, and cannot set them aside (%v); "+
@@ -69,8 +69,8 @@ func (b *Broker) setAsideOnOthers(topic *Topic, partition int32, ranges []engine
 }
 
 // serveTrimmed also searches a replaced log: its refill stops at the leader's quarantined range.
-func (b *Broker) serveTrimmed(_ context.Context, q trimmedRanges) (rpc.Raw, error) {
-	topic, err := b.TopicByID(q.Topic)
+func (w *damageWatch) serveTrimmed(_ context.Context, q trimmedRanges) (rpc.Raw, error) {
+	topic, err := w.TopicByID(q.Topic)
 	if err != nil {
 		return nil, err
 	}
@@ -78,33 +78,33 @@ func (b *Broker) serveTrimmed(_ context.Context, q trimmedRanges) (rpc.Raw, erro
 	if !exists {
 		return nil, ErrUnknownPartition
 	}
-	replica, _ := p.Log(b.options.NodeID)
-	if log := topic.localLog(q.Partition); log == nil || b.readableIn(p, log).Suspicion <= q.Suspicion { // otherwise it is refilled
-		b.damage.repairs.announce(engine.LogID(replica.ID), q.Ranges)
+	replica, _ := p.Log(w.nodeID)
+	if log := topic.localLog(q.Partition); log == nil || w.readableIn(p, log).Suspicion <= q.Suspicion { // otherwise it is refilled
+		w.repairs.announce(engine.LogID(replica.ID), q.Ranges)
 	}
 	for _, id := range []meta.LogID{replica.ID, replica.Previous} {
 		if id != (meta.LogID{}) {
-			err = errors.Join(err, b.setAsideRanges(topic, q.Partition, engine.LogID(id), q.Ranges))
+			err = errors.Join(err, w.salvage.setAsideRanges(topic, q.Partition, engine.LogID(id), q.Ranges))
 		}
 	}
 	return nil, err
 }
 
 // setAsideRanges makes one entry for each range of which a local log, open or not, has records.
-func (b *Broker) setAsideRanges(topic *Topic, partition int32, id engine.LogID, ranges []engine.OffsetRange) error {
-	copies, err := b.copiesOf(&suspect{log: meta.LogID(id), moves: b.interruptedMoves})
+func (s *salvager) setAsideRanges(topic *Topic, partition int32, id engine.LogID, ranges []engine.OffsetRange) error {
+	copies, err := s.copiesOf(&suspect{log: meta.LogID(id), moves: s.interruptedMoves})
 	if err != nil {
 		return err
 	}
 	for _, c := range copies {
 		var open *salvage.OpenLog
-		if log, ok := b.engine.Log(id); ok && log.Disk() == c.disk {
-			open = b.openForSalvage(log)
+		if log, ok := s.engine.Log(id); ok && log.Disk() == c.disk {
+			open = s.openForSalvage(log)
 		}
 		source, err := salvage.NewSource(c.path, open)
 		for _, r := range ranges {
 			if err == nil {
-				err = b.salvage.store.AddTrimmed(b.closing, c.disk, salvage.Request{Topic: topic.Name, TopicID: topic.ID, Partition: partition,
+				err = s.store.AddTrimmed(s.closing, c.disk, salvage.Request{Topic: topic.Name, TopicID: topic.ID, Partition: partition,
 					Log: meta.LogID(id), From: r.From}, r.To, source)
 			}
 		}

@@ -143,7 +143,7 @@ func (b *Broker) setAsideDeleted(log *engine.Log, leader replication.LeaderStart
 		return ErrNotLeader
 	}
 	disk := log.Disk()
-	source, err := salvage.NewSource(b.logDirectory(disk, log.ID().String()), b.openForSalvage(log))
+	source, err := salvage.NewSource(b.local.logDirectory(disk, log.ID().String()), b.local.openForSalvage(log))
 	if err != nil {
 		return err
 	}

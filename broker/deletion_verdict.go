@@ -89,7 +89,7 @@ func (b *Broker) judgeDeletion(log reviewedLog, leader replication.LeaderStart) 
 	}
 
 	witnessed := false
-	others := b.askReplicas([]damagedLog{{PartitionName: PartitionName{topic.Name, leader.Partition}, topic: topic}})[0]
+	others := b.damage.askReplicas([]damagedLog{{PartitionName: PartitionName{topic.Name, leader.Partition}, topic: topic}})[0]
 	for broker, other := range others {
 		retain.Start = max(retain.Start, replication.DeletedBelow(other.Deleted, &log.state))
 		if other.Start >= deletion.Start && broker == p.Leader {

@@ -28,7 +28,15 @@ const (
 
 // lostLogs inspects and replaces this broker's logs that are missing or corrupt, on an operator's request.
 type lostLogs struct {
-	broker  *Broker
+	localNode
+	newReplica   NewReplica
+	keepLeftOver func(meta.LogID) // may be nil
+	listLost     func() []features.LostLog
+	// settle is reconciler.settle.
+	settle func()
+	// commits returns the positions of consumer groups and queues.
+	commits func(context.Context) map[PartitionName]partitionCommits
+
 	list    rpc.Stub[[]string, []PartitionName]
 	inspect rpc.Stub[inspectRequest, []lostlogs.Replica]
 	replace rpc.Stub[[]replaceRequest, []replaceOutcome]
@@ -83,7 +91,9 @@ type inspectRequest struct {
 }
 
 func (l *lostLogs) init(b *Broker) {
-	l.broker, l.slots, l.logs = b, make(chan struct{}, lostLogsParallel), make(map[meta.LogID]*lostLog)
+	l.localNode, l.newReplica, l.keepLeftOver = b.local, b.options.NewReplica, b.options.KeepLeftOver
+	l.listLost, l.settle, l.commits = b.LostLogs, b.reconciler.settle, b.commitsAndQueueStarts
+	l.slots, l.logs = make(chan struct{}, lostLogsParallel), make(map[meta.LogID]*lostLog)
 	l.list = rpc.Handle(b.Peers(), rpc.LostLogs, l.serveList)
 	l.inspect = rpc.Handle(b.Peers(), rpc.InspectLostLogs, l.serveInspect)
 	l.replace = rpc.Handle(b.Peers(), rpc.ReplaceLostLogs, l.serveReplace)
@@ -91,11 +101,11 @@ func (l *lostLogs) init(b *Broker) {
 
 func (l *lostLogs) start(run func(t *lostLogTask) error) *lostLogTask {
 	t := &lostLogTask{done: make(chan struct{})}
-	l.broker.reconciler.retry.Go(func() {
+	l.background.Go(func() {
 		defer close(t.done)
 		l.slots <- struct{}{}
 		defer func() { <-l.slots }()
-		if t.err = context.Cause(l.broker.closing); t.err == nil {
+		if t.err = context.Cause(l.closing); t.err == nil {
 			t.err = run(t)
 		}
 	})
@@ -149,12 +159,12 @@ func (l *lostLogs) serveList(_ context.Context, topics []string) (names []Partit
 	for _, topic := range topics {
 		selected[topic] = true
 	}
-	for _, log := range l.broker.LostLogs() {
+	for _, log := range l.listLost() {
 		if len(topics) == 0 || selected[log.Topic] {
 			names = append(names, PartitionName{log.Topic, log.Partition})
 		}
 	}
-	for topic := range l.broker.Topics() {
+	for topic := range l.Topics() {
 		for i := range topic.logs {
 			if p := &topic.Partitions[i]; p.Leader == meta.NoLeader && (len(topics) == 0 || selected[topic.Name]) && l.hasGivenUp(topic, p) {
 				names = append(names, PartitionName{topic.Name, p.ID})
@@ -173,35 +183,34 @@ func (l *lostLogs) hasGivenUp(topic *Topic, p *meta.Partition) bool {
 
 // findGivenUp is hasGivenUp, and also reports whether the former log may be on a disk that cannot be read.
 func (l *lostLogs) findGivenUp(topic *Topic, p *meta.Partition) (found, unreadable bool) {
-	b, at := l.broker, topic.logs[p.ID]
-	replica, _ := p.Log(b.options.NodeID)
+	at := topic.logs[p.ID]
+	replica, _ := p.Log(l.nodeID)
 	if replica.Previous == (meta.LogID{}) || replica.PreviousSince != 0 { // a log under review may be of another history
 		return false, false
 	}
-	if slices.Contains(p.ISR, b.options.NodeID) || slices.Contains(p.ELR, b.options.NodeID) || at.err != nil || at.log == nil || at.log.Frontiers().Next != 0 {
+	if slices.Contains(p.ISR, l.nodeID) || slices.Contains(p.ELR, l.nodeID) || at.err != nil || at.log == nil || at.log.Frontiers().Next != 0 {
 		return false, false
 	}
-	directory, err := b.directoryOfLost(engine.LogID(replica.Previous))
+	directory, err := l.directoryOfLost(engine.LogID(replica.Previous))
 	if err == nil && directory != "" {
 		return true, false
 	}
-	return false, err != nil || slices.ContainsFunc(b.disks(), func(d engine.DiskStatus) bool { return d.Err != nil })
+	return false, err != nil || slices.ContainsFunc(l.disks(), func(d engine.DiskStatus) bool { return d.Err != nil })
 }
 
 func (l *lostLogs) serveInspect(ctx context.Context, r inspectRequest) ([]lostlogs.Replica, error) {
-	b, replicas := l.broker, make([]lostlogs.Replica, len(r.Partitions))
+	replicas := make([]lostlogs.Replica, len(r.Partitions))
 	inspected := make([]*lostLog, len(r.Partitions))
 	l.forgetEnded()
 	for i, name := range r.Partitions {
-		replicas[i] = lostlogs.Replica{Topic: name.Topic, Partition: name.Partition, Broker: b.options.NodeID}
-		if topic, err := b.Topic([]byte(name.Topic)); err == nil {
+		replicas[i] = lostlogs.Replica{Topic: name.Topic, Partition: name.Partition, Broker: l.nodeID}
+		if topic, err := l.Topic([]byte(name.Topic)); err == nil {
 			inspected[i] = l.describe(&replicas[i], topic, r.Fresh)
 		}
 	}
 	wait, cancel := context.WithTimeout(ctx, lostLogsWait)
 	defer cancel()
-	commits := b.commitsByPartition(ctx)
-	b.addQueueStarts(ctx, commits)
+	commits := l.commits(ctx)
 	for i, log := range inspected {
 		replica, commit := &replicas[i], commits[r.Partitions[i]]
 		switch replica.Groups, replica.CommittedMax = commit.groups, commit.offsetMax; {
@@ -219,8 +228,9 @@ func (l *lostLogs) serveInspect(ctx context.Context, r inspectRequest) ([]lostlo
 	return replicas, nil
 }
 
-// addQueueStarts adds the queues of this broker's loaded coordinators, each with its oldest unfinished offset.
-func (b *Broker) addQueueStarts(ctx context.Context, commits map[PartitionName]partitionCommits) {
+// commitsAndQueueStarts is commitsByPartition with the queues of this broker's loaded coordinators, each with its oldest unfinished offset.
+func (b *Broker) commitsAndQueueStarts(ctx context.Context) map[PartitionName]partitionCommits {
+	commits := b.commitsByPartition(ctx)
 	ctx, cancel := context.WithTimeout(ctx, lostLogsWait)
 	defer cancel()
 	pages, _ := AskAllGroups[*group.Listed](ctx, b, func() any { return &group.List{Types: []string{group.TypeShare}} })
@@ -235,16 +245,16 @@ func (b *Broker) addQueueStarts(ctx context.Context, commits map[PartitionName]p
 			}
 		}
 	}
+	return commits
 }
 
 // describe fills in the state of the local replica, and returns the work on its log if that is lost.
 func (l *lostLogs) describe(replica *lostlogs.Replica, topic *Topic, fresh bool) *lostLog {
-	b := l.broker
 	p, exists := topic.Partition(replica.Partition)
-	if !exists || !b.hosts(p) {
+	if !exists || !l.hosts(p) {
 		return nil
 	}
-	id, at := meta.LogID(b.logID(p)), topic.logs[p.ID]
+	id, at := meta.LogID(l.logID(p)), topic.logs[p.ID]
 	givenUp, unreadable := l.findGivenUp(topic, p)
 	switch replica.Log, replica.State = id.String(), lostlogs.StateOffline; {
 	case unreadable:
@@ -277,7 +287,7 @@ func (l *lostLogs) forgetEnded() {
 	if len(l.logs) == 0 {
 		return
 	}
-	listed := l.broker.Image().ListedLogs()
+	listed := l.Image().ListedLogs()
 	for id := range l.logs {
 		if !listed[id] {
 			delete(l.logs, id)
@@ -287,12 +297,12 @@ func (l *lostLogs) forgetEnded() {
 
 // read finds the intact batches. Those that a user has deleted or that tiered storage has are not needed.
 func (l *lostLogs) read(t *lostLogTask, log *lostLog, topic *meta.Topic, p *meta.Partition) error {
-	b, image := l.broker, l.broker.Image()
-	replica, _ := p.Log(b.options.NodeID)
+	image := l.Image()
+	replica, _ := p.Log(l.nodeID)
 	if log.givenUp {
 		replica.ID = replica.Previous
 	}
-	directory, err := b.directoryOfLost(engine.LogID(replica.ID))
+	directory, err := l.directoryOfLost(engine.LogID(replica.ID))
 	if err != nil {
 		return err
 	}
@@ -307,17 +317,17 @@ func (l *lostLogs) read(t *lostLogTask, log *lostLog, topic *meta.Topic, p *meta
 	if p.Deleted.Epoch >= p.UncleanEpoch { // an unclean election may have used those offsets again
 		from = max(from, p.Deleted.Offset)
 	}
-	log.remains, err = source.Inspect(b.closing, from, topic.ReadOnly(), func(bytes int) { t.bytes.Add(int64(bytes)) })
+	log.remains, err = source.Inspect(l.closing, from, topic.ReadOnly(), func(bytes int) { t.bytes.Add(int64(bytes)) })
 	return err
 }
 
 // directoryOfLost returns the path that a log has or had, or "" if no disk knows it.
-func (b *Broker) directoryOfLost(id engine.LogID) (string, error) {
-	if b.realEngine == nil {
+func (l *lostLogs) directoryOfLost(id engine.LogID) (string, error) {
+	if l.realEngine == nil {
 		return "", fmt.Errorf("%w: this storage engine cannot replace logs", meta.ErrInvalidRequest)
 	}
-	for _, disk := range b.disks() { // a directory that was put back after startup is known to no disk
-		path := b.logDirectory(disk.Index, id.String())
+	for _, disk := range l.disks() { // a directory that was put back after startup is known to no disk
+		path := l.logDirectory(disk.Index, id.String())
 		if disk.Err != nil || path == "" {
 			continue
 		}
@@ -325,8 +335,8 @@ func (b *Broker) directoryOfLost(id engine.LogID) (string, error) {
 			return path, err
 		}
 	}
-	if disk, known := b.realEngine.DiskOf(id); known {
-		return b.logDirectory(disk, id.String()), b.disks()[disk].Err
+	if disk, known := l.realEngine.DiskOf(id); known {
+		return l.logDirectory(disk, id.String()), l.disks()[disk].Err
 	}
 	return "", nil
 }

@@ -36,7 +36,7 @@ func (b *Broker) AcceptLoss(ctx context.Context, r lostlogs.Request) (response l
 		if err := b.CatchUp(ctx); err != nil {
 			return response, err
 		}
-		b.noteReplaced(r.Accept, &response)
+		b.lostLogs.noteReplaced(r.Accept, &response)
 	}
 	return response, ctx.Err()
 }
@@ -101,9 +101,9 @@ func (l *lostLogs) carryOut(ctx context.Context, image *meta.Image, tokens []str
 }
 
 // noteReplaced moves the logs that the metadata has dropped from the plans to Replaced, once their brokers are done.
-func (b *Broker) noteReplaced(tokens []string, response *lostlogs.Response) {
+func (l *lostLogs) noteReplaced(tokens []string, response *lostlogs.Response) {
 	listed := make(map[string]bool)
-	for id := range b.Image().ListedLogs() {
+	for id := range l.Image().ListedLogs() {
 		listed[id.String()] = true
 	}
 	response.Partitions = slices.DeleteFunc(response.Partitions, func(p lostlogs.Partition) bool { return !listed[p.Log] && !p.Pending })

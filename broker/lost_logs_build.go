@@ -28,7 +28,7 @@ const (
 // logBuilder appends batches at their own offsets, as a follower does, and covers the offsets between them with empty
 // batches. Consumers pass those as they pass what compaction has removed.
 type logBuilder struct {
-	broker *Broker
+	engine engine.API
 	log    *engine.Log
 	next   int64
 	// epoch is that of the last batch, and epochMax the highest that a batch of the lost log can have. No checksum covers them.
@@ -43,18 +43,18 @@ type logBuilder struct {
 
 // build creates the new log of a command and makes it durable.
 func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.Remains, topic *Topic, p *meta.Partition, command meta.ReplaceLostLog) error {
-	b, store, label := l.broker, l.broker.realEngine, fmt.Sprintf("%s-%d", topic.Name, p.ID)
+	store, label := l.realEngine, fmt.Sprintf("%s-%d", topic.Name, p.ID)
 	config := logConfig(&topic.Config)
 	config.Delete, config.Compact, config.FlushMessages = false, false, 1 // the reconciler configures it when it is listed
-	log, err := store.Create(ctx, engine.LogSpec{ID: engine.LogID(command.New), Label: label, Config: config, Replica: b.options.NewReplica(label), Replicated: b.options.Cluster != nil})
+	log, err := store.Create(ctx, engine.LogSpec{ID: engine.LogID(command.New), Label: label, Config: config, Replica: l.newReplica(label), Replicated: l.cluster != nil})
 	if err != nil {
 		return err
 	}
-	directory := b.logDirectory(log.Disk(), command.New.String())
+	directory := l.logDirectory(log.Disk(), command.New.String())
 	if err := salvage.MarkUnfinished(directory, command.Lost); err != nil {
 		return err
 	}
-	w := logBuilder{broker: b, log: log, next: startOfBuilt(remains), epochMax: command.LeaderEpoch, accepted: offsetsOfGaps(p.Gaps)}
+	w := logBuilder{engine: l.engine, log: log, next: startOfBuilt(remains), epochMax: command.LeaderEpoch, accepted: offsetsOfGaps(p.Gaps)}
 	if len(p.Replicas) > 1 {
 		w.gapEpoch = command.LastEpoch
 	}
@@ -84,7 +84,7 @@ func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.R
 		return err
 	}
 	role := engine.Role{Kind: engine.RoleFollower, Epoch: command.LastEpoch}
-	if b.options.Cluster == nil {
+	if l.cluster == nil {
 		role.Kind = engine.RoleSole
 	}
 	store.SetRole(log, role)
@@ -93,24 +93,23 @@ func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.R
 
 // removeUnfinished removes the copies that a stop has interrupted, as long as their source is still listed.
 func (l *lostLogs) removeUnfinished(ctx context.Context, image *meta.Image) {
-	b := l.broker
 	for _, p := range image.Partitions() {
-		if log, open := b.engine.Log(b.logID(p)); p.Reached > 0 && open && log.DiskErr() == nil { // a restored disk may have brought its mark back
-			_ = salvage.MarkFinished(b.logDirectory(log.Disk(), meta.LogID(log.ID()).String())) // else the next startup does
+		if log, open := l.engine.Log(l.logID(p)); p.Reached > 0 && open && log.DiskErr() == nil { // a restored disk may have brought its mark back
+			_ = salvage.MarkFinished(l.logDirectory(log.Disk(), meta.LogID(log.ID()).String())) // else the next startup does
 		}
 	}
-	orphans := b.orphans(image)
+	orphans := l.orphans(image)
 	if len(orphans) == 0 {
 		return
 	}
 	listed := image.ListedLogs()
 	for id := range orphans {
-		directory, err := b.directoryOfLost(id)
+		directory, err := l.directoryOfLost(id)
 		if err != nil || directory == "" {
 			continue
 		}
-		if source, marked := salvage.Unfinished(directory); marked && listed[source] && b.engine.Remove(ctx, id) == nil {
-			b.log.Info("removed the unfinished copy of a lost log", "id", meta.LogID(id), "source", source)
+		if source, marked := salvage.Unfinished(directory); marked && listed[source] && l.engine.Remove(ctx, id) == nil {
+			l.log.Info("removed the unfinished copy of a lost log", "id", meta.LogID(id), "source", source)
 		}
 	}
 }
@@ -167,7 +166,7 @@ func (w *logBuilder) send() error {
 		return nil
 	}
 	appended := make(chan error, 1)
-	w.broker.engine.Append(&engine.AppendGroup{Appends: w.queued, Owner: mirrorOwner{func() {}, func(err error) { appended <- err }}, Series: new(engine.Series)})
+	w.engine.Append(&engine.AppendGroup{Appends: w.queued, Owner: mirrorOwner{func() {}, func(err error) { appended <- err }}, Series: new(engine.Series)})
 	w.queued, w.bytes = nil, 0
 	return <-appended
 }
@@ -178,7 +177,7 @@ func (w *logBuilder) finish(ctx context.Context) error {
 		return err
 	}
 	for {
-		status, err := w.broker.engine.Status(ctx, w.log.ID())
+		status, err := w.engine.Status(ctx, w.log.ID())
 		if err != nil || status.Frontiers.Durable >= w.next {
 			return err
 		}

@@ -68,16 +68,15 @@ func (l *lostLogs) serveReplace(ctx context.Context, requests []replaceRequest) 
 
 // startReplacement returns no task for a log that has been replaced already.
 func (l *lostLogs) startReplacement(r replaceRequest) (*lostLogTask, error) {
-	b := l.broker
-	topic, err := b.TopicByID(r.Topic)
+	topic, err := l.TopicByID(r.Topic)
 	if err != nil {
 		return nil, err
 	}
 	p, exists := topic.Partition(r.Partition)
-	if !exists || !b.hosts(p) {
+	if !exists || !l.hosts(p) {
 		return nil, meta.ErrStalePartition
 	}
-	id := meta.LogID(b.logID(p))
+	id := meta.LogID(l.logID(p))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch log := l.logs[id]; {
@@ -94,17 +93,17 @@ func (l *lostLogs) startReplacement(r replaceRequest) (*lostLogTask, error) {
 }
 
 func (l *lostLogs) replaceLog(t *lostLogTask, log *lostLog, topic *Topic, p *meta.Partition, r replaceRequest) error {
-	b, ctx := l.broker, l.broker.closing
-	self, _ := b.Image().Broker(b.options.NodeID)
+	ctx := l.closing
+	self, _ := l.Image().Broker(l.nodeID)
 	command := meta.ReplaceLostLog{Topic: topic.ID, Partition: p.ID, LeaderEpoch: r.LeaderEpoch, Broker: self.ID, BrokerEpoch: self.Epoch,
-		Lost: meta.LogID(b.logID(p)), LastEpoch: r.LeaderEpoch + lostEpochSkipMin + rand.Int32N(lostEpochSkipMax),
+		Lost: meta.LogID(l.logID(p)), LastEpoch: r.LeaderEpoch + lostEpochSkipMin + rand.Int32N(lostEpochSkipMax),
 		NextOffset: max(r.NextOffset, log.remains.End)}
 	if !topic.Internal { // there, a gap batch tells the coordinator of the loss
 		command.Unused = max(command.NextOffset-max(r.KnownEnd, log.remains.End), 0)
 	}
 	_, _ = crand.Read(command.New[:]) // it never fails
 	_, undecided := l.frozen.Swap(command.Lost, true)
-	b.reconciler.settle()
+	l.settle()
 	err := l.checkReplacement(log, command)
 	if err == nil {
 		err = l.build(ctx, t, log.remains, topic, p, command)
@@ -116,32 +115,32 @@ func (l *lostLogs) replaceLog(t *lostLogTask, log *lostLog, topic *Topic, p *met
 		if !undecided { // otherwise an earlier proposal may still be committed
 			l.frozen.Delete(command.Lost)
 		}
-		return errors.Join(err, b.removeLog(ctx, engine.LogID(command.New)))
+		return errors.Join(err, l.removeLog(ctx, engine.LogID(command.New)))
 	}
-	if log.hasFiles && !log.givenUp && b.options.KeepLeftOver != nil {
-		b.options.KeepLeftOver(command.Lost)
+	if log.hasFiles && !log.givenUp && l.keepLeftOver != nil {
+		l.keepLeftOver(command.Lost)
 	}
 	if err := l.commit(ctx, command); err != nil {
 		return err
 	}
 	defer l.frozen.Delete(command.Lost) // it can be adopted
-	b.log.Error("a lost log was replaced on request: acknowledged records may be lost", "topic", topic.Name, "partition", p.ID, "id", command.Lost,
+	l.log.Error("a lost log was replaced on request: acknowledged records may be lost", "topic", topic.Name, "partition", p.ID, "id", command.Lost,
 		"new_id", command.New, "from", log.remains.Start, "end", log.remains.End, "gaps", len(log.remains.Gaps), "next_offset", r.NextOffset)
 	if log.givenUp { // the previous log is compared and set aside as after any refill
-		b.reconciler.settle()
-		return b.removeLog(ctx, engine.LogID(command.Lost))
+		l.settle()
+		return l.removeLog(ctx, engine.LogID(command.Lost))
 	}
 	return l.release(ctx, engine.LogID(command.Lost))
 }
 
 // checkReplacement fails if the log has become usable, or if the metadata would reject the command.
 func (l *lostLogs) checkReplacement(log *lostLog, command meta.ReplaceLostLog) error {
-	b, image := l.broker, l.broker.Image()
-	topic, err := b.TopicByID(command.Topic)
+	image := l.Image()
+	topic, err := l.TopicByID(command.Topic)
 	if err != nil {
 		return err
 	}
-	status, err := b.engine.Status(b.closing, engine.LogID(command.Lost))
+	status, err := l.engine.Status(l.closing, engine.LogID(command.Lost))
 	lost := isLoss(topic.logs[command.Partition].err) && (err != nil || status.Err != nil)
 	if log.givenUp {
 		lost = l.hasGivenUp(topic, &topic.Partitions[command.Partition])
@@ -155,12 +154,11 @@ func (l *lostLogs) checkReplacement(log *lostLog, command meta.ReplaceLostLog) e
 
 // commit proposes the command until its outcome is known. Repeating it is safe, because it names the lost log.
 func (l *lostLogs) commit(ctx context.Context, command meta.ReplaceLostLog) error {
-	b := l.broker
 	for ; ctx.Err() == nil; sleep(ctx, removalRetryMin) {
 		attempt, cancel := context.WithTimeout(ctx, replicationProposalTimeout)
-		_, err := b.proposeChange(attempt, command)
+		_, err := l.proposeChange(attempt, command)
 		cancel()
-		image := b.Image()
+		image := l.Image()
 		if image.ListedLogs()[command.New] {
 			return nil
 		}
@@ -168,25 +166,24 @@ func (l *lostLogs) commit(ctx context.Context, command meta.ReplaceLostLog) erro
 		onlyFenced := self != nil && self.Epoch == command.BrokerEpoch && self.Fenced // an epoch that has ended never returns
 		if _, _, _, rejected := meta.Apply(image, image.Index+1, command); rejected != nil && !onlyFenced {
 			l.frozen.Delete(command.Lost)
-			return errors.Join(rejected, b.removeLog(ctx, engine.LogID(command.New)))
+			return errors.Join(rejected, l.removeLog(ctx, engine.LogID(command.New)))
 		}
-		b.limitedLogger.Warn("cannot commit the replacement of a lost log; retrying", "id", command.Lost, "error", err)
+		l.limitedLogger.Warn("cannot commit the replacement of a lost log; retrying", "id", command.Lost, "error", err)
 	}
 	return context.Cause(ctx)
 }
 
 // release makes the files of a replaced log an unlisted log. Without a directory, it only ends the engine's wait for one.
 func (l *lostLogs) release(ctx context.Context, id engine.LogID) error {
-	b := l.broker
-	if _, open := b.engine.Log(id); open {
-		return b.realEngine.Abandon(ctx, id)
+	if _, open := l.engine.Log(id); open {
+		return l.realEngine.Abandon(ctx, id)
 	}
-	directory, err := b.directoryOfLost(id)
+	directory, err := l.directoryOfLost(id)
 	if err != nil {
 		return err
 	}
 	if found, err := salvage.HasDirectory(directory); found || err != nil {
 		return err
 	}
-	return b.removeLog(ctx, id)
+	return l.removeLog(ctx, id)
 }

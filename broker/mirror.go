@@ -141,7 +141,7 @@ func (l *MirrorLog) ReadAt(ctx context.Context, offset int64, bytesMax int) ([]b
 // SetAsideBelow copies the records below an offset to salvage. It fails if they find no room there.
 func (l *MirrorLog) SetAsideBelow(ctx context.Context, offset int64) error {
 	b, disk, start := l.broker, l.log.Disk(), l.Frontiers().Start
-	source, err := salvage.NewSource(b.logDirectory(disk, l.log.ID().String()), b.openForSalvage(l.log))
+	source, err := salvage.NewSource(b.local.logDirectory(disk, l.log.ID().String()), b.local.openForSalvage(l.log))
 	if err != nil {
 		return err
 	}

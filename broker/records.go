@@ -24,7 +24,7 @@ func (b *Broker) DeleteRecords(ctx context.Context, topic *Topic, partition int3
 		return -1, err
 	}
 	// Readers could never pass a quarantined range, so every topic accepts its trim.
-	trim := b.planRepairTrim(topic, partition, log, offset)
+	trim := b.damage.planRepairTrim(topic, partition, log, offset)
 	repairs := trim != nil
 	if err := topic.CheckWritable(); err != nil && !repairs {
 		return -1, err
@@ -43,7 +43,7 @@ func (b *Broker) DeleteRecords(ctx context.Context, topic *Topic, partition int3
 		return -1, fmt.Errorf("%w: %d, the high watermark of %s-%d is %d", ErrOffsetOutOfRange, offset, topic.Name, partition, frontiers.HighWatermark)
 	}
 	if repairs {
-		if err := b.setAsideTrimmed(topic, partition, log, trim); err != nil {
+		if err := b.damage.setAsideTrimmed(topic, partition, log, trim); err != nil {
 			return -1, err
 		}
 	}

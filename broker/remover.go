@@ -230,7 +230,7 @@ func (m *removalWorker) report(logs []meta.LogID) bool {
 // deletedTopic returns the topic of a tombstone if that is known and gone, or else zero.
 func (g *removalGuard) deletedTopic(image *meta.Image, t *meta.Tombstone) meta.TopicID {
 	id := g.origin(image, t).Topic
-	if _, exists := image.TopicByID(id); exists || g.broker.isForeignDeletion(meta.LogID(id)) {
+	if _, exists := image.TopicByID(id); exists || g.isForeignDeletion(meta.LogID(id)) {
 		return meta.TopicID{}
 	}
 	return id

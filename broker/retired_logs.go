@@ -67,7 +67,7 @@ func (r *retiredRemover) remove(t *meta.Tombstone) error {
 		return err
 	}
 	s := r.guard.suspects(r.seen, []*meta.Tombstone{t})[0]
-	if err := b.checkComparable(s); err != nil {
+	if err := r.guard.checkComparable(s); err != nil {
 		return err
 	}
 	if err := r.guard.setAside(b.closing, r.seen, s); err != nil {
@@ -101,15 +101,15 @@ func checkRetiredRemoval(before, now *meta.Partition) error {
 }
 
 // checkComparable fails if a comparison with the leader would miss some records of a log.
-func (b *Broker) checkComparable(s *suspect) error {
+func (g *removalGuard) checkComparable(s *suspect) error {
 	if s.leader == nil || s.leader.Unreadable > 0 {
 		return errNotCompared
 	}
-	copies, err := b.copiesOf(s)
+	copies, err := g.copiesOf(s)
 	for _, c := range copies {
 		source, err := salvage.NewSource(c.path, nil)
 		if err == nil {
-			err = source.CheckComparable(b.closing, s.history())
+			err = source.CheckComparable(g.closing, s.history())
 		}
 		if err != nil {
 			return err

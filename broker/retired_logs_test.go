@@ -28,7 +28,7 @@ func TestRetiredLogStaysWhileItMayBeNeeded(t *testing.T) {
 
 func TestRetiredLogWaitsForAnIntactLeader(t *testing.T) {
 	for _, leader := range []*replication.LogSummary{nil, {Unreadable: 1}} {
-		if err := new(Broker).checkComparable(&suspect{leader: leader}); err != errNotCompared {
+		if err := new(removalGuard).checkComparable(&suspect{leader: leader}); err != errNotCompared {
 			t.Errorf("leader %+v: %v", leader, err)
 		}
 	}

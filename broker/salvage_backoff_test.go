@@ -39,7 +39,7 @@ func TestComparisonBackoff(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var g removalGuard
-			g.init(nil)
+			g.init(new(Broker))
 			s := &suspect{partition: &meta.Partition{LeaderEpoch: 3}}
 			first := g.withBackoff(images[c.wasFinal], s, func() error {
 				<-time.After(c.took)

@@ -16,8 +16,7 @@ const salvageRecordTimeout = 3 * time.Second
 
 func (s *salvager) inventory(image *meta.Image) salvage.Inventory {
 	v := s.store.Inventory()
-	isLeftOver := s.broker.options.IsLeftOver
-	disks, orphans := s.broker.disks(), s.broker.orphans(image)
+	disks, orphans := s.disks(), s.orphans(image)
 	s.noteSeen(disks, maps.Keys(orphans))
 	v.Unlisted, v.Seen = make(map[string]bool), make(map[string]bool)
 	for _, r := range image.SalvageRecords() {
@@ -28,7 +27,7 @@ func (s *salvager) inventory(image *meta.Image) salvage.Inventory {
 	for orphan := range orphans {
 		id := meta.LogID(orphan)
 		_, leaving := s.leaving.Load(id)
-		v.Unlisted[id.String()] = !leaving && (isLeftOver == nil || !isLeftOver(id))
+		v.Unlisted[id.String()] = !leaving && (s.isLeftOver == nil || !s.isLeftOver(id))
 	}
 	return v
 }
@@ -49,7 +48,7 @@ func (s *salvager) release(logs ...meta.LogID) (done func()) {
 // noteSeen skips offline disks, whose logs the engine only remembers. Read disks before logs.
 func (s *salvager) noteSeen(disks []engine.DiskStatus, logs iter.Seq[engine.LogID]) {
 	for id := range logs {
-		if disk := s.broker.diskOf(id); disks[disk].Err == nil {
+		if disk := s.diskOf(id); disks[disk].Err == nil {
 			s.seen.Store(meta.LogID(id).String(), disk)
 		}
 	}
@@ -67,7 +66,7 @@ func (s *salvager) keepRecorded() {
 	for {
 		s.record()
 		select {
-		case <-s.broker.closing.Done():
+		case <-s.closing.Done():
 			return
 		case <-s.store.Changed():
 		case <-time.After(salvageInterval):
@@ -77,21 +76,20 @@ func (s *salvager) keepRecorded() {
 
 // record brings the metadata up to date, and stops at the first failure.
 func (s *salvager) record() {
-	b := s.broker
 	select {
 	case s.recording <- struct{}{}:
 		defer func() { <-s.recording }()
 	case <-time.After(salvageRecordTimeout):
 		return
 	}
-	for image := b.Image(); image.Finalized(meta.FeatureSalvage); image = b.Image() {
+	for image := s.Image(); image.Finalized(meta.FeatureSalvage); image = s.Image() {
 		command, needed := s.inventory(image).Update(image)
 		if !needed {
 			return
 		}
 		if err := s.propose(command); err != nil {
-			if b.closing.Err() == nil {
-				b.limitedLogger.Warn("cannot record salvage in the metadata; retrying", "error", err)
+			if s.closing.Err() == nil {
+				s.limitedLogger.Warn("cannot record salvage in the metadata; retrying", "error", err)
 			}
 			return
 		}
@@ -99,9 +97,9 @@ func (s *salvager) record() {
 }
 
 func (s *salvager) propose(command meta.RecordSalvage) error {
-	ctx, cancel := context.WithTimeout(s.broker.closing, salvageRecordTimeout)
+	ctx, cancel := context.WithTimeout(s.closing, salvageRecordTimeout)
 	defer cancel()
-	_, err := s.broker.proposeChange(ctx, command)
+	_, err := s.proposeChange(ctx, command)
 	return err
 }
 
@@ -114,7 +112,7 @@ func (s *salvager) missing(image *meta.Image) []meta.SalvageRecord {
 
 // drop acknowledges a missing entry, or else deletes a stored one.
 func (s *salvager) drop(id string) error {
-	for _, r := range s.missing(s.broker.Image()) {
+	for _, r := range s.missing(s.Image()) {
 		if salvage.ListedID(r) == id {
 			return s.propose(meta.RecordSalvage{Remove: []meta.SalvageKey{r.SalvageKey}})
 		}

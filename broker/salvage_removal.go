@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ringlog/engine"
@@ -28,7 +29,14 @@ var (
 // removalGuard keeps the remover from destroying records that exist nowhere else. A log also gets a tombstone when it
 // is replaced or reassigned, and what the partition's leader lacks of such a log is set aside first.
 type removalGuard struct {
-	broker *Broker
+	localNode
+	salvage               *salvager
+	damage                *damageWatch
+	stored                *meta.Image // Options.StoredMetadata
+	replication           *atomic.Pointer[replication.Service]
+	surveyLogs            func(items []replication.SurveyItem, brokers []int32) []replication.LogSummary
+	setAsideRemovedPrefix func(ctx context.Context, s *suspect, disk int, source *salvage.Source) error
+	wakeRemover           func()
 
 	mu sync.Mutex
 	// origins stands in for Tombstone.Origin below meta.FeatureSalvage.
@@ -63,14 +71,17 @@ type logCopy struct {
 }
 
 func (g *removalGuard) init(b *Broker) {
-	g.broker, g.origins, g.held = b, make(map[meta.LogID]meta.LogOrigin), make(map[meta.LogID]salvage.Held)
+	g.localNode, g.salvage, g.damage = b.local, &b.salvage, &b.damage
+	g.stored, g.replication = b.options.StoredMetadata, &b.replication
+	g.surveyLogs, g.setAsideRemovedPrefix, g.wakeRemover = b.surveyLogs, b.setAsideRemovedPrefix, b.reconciler.remover.wakeUp
+	g.origins, g.held = make(map[meta.LogID]meta.LogOrigin), make(map[meta.LogID]salvage.Held)
 	g.reportAt, g.failed = make(map[meta.LogID]time.Time), make(map[meta.LogID]failedComparison)
 }
 
 // observe follows a change of the tombstones. before is nil at startup.
 func (g *removalGuard) observe(before, image *meta.Image) {
 	if before == nil {
-		before = g.broker.options.StoredMetadata
+		before = g.stored
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -82,7 +93,7 @@ func (g *removalGuard) observe(before, image *meta.Image) {
 		return
 	}
 	for _, t := range image.Tombstones() {
-		if t.Origin != (meta.LogOrigin{}) || !slices.Contains(t.Brokers, g.broker.options.NodeID) {
+		if t.Origin != (meta.LogOrigin{}) || !slices.Contains(t.Brokers, g.nodeID) {
 			continue
 		}
 		if origin, found := before.OriginOf(t); found {
@@ -108,11 +119,11 @@ func (g *removalGuard) origin(image *meta.Image, t *meta.Tombstone) meta.LogOrig
 
 // suspects returns one element for each tombstone, which is nil if the topic was deleted. It asks each leader once.
 func (g *removalGuard) suspects(image *meta.Image, tombstones []*meta.Tombstone) []*suspect {
-	b, suspects := g.broker, make([]*suspect, len(tombstones))
-	if b.options.Cluster == nil {
+	suspects := make([]*suspect, len(tombstones))
+	if g.cluster == nil {
 		return suspects
 	}
-	asked, moves := make(map[replication.SurveyItem][]*suspect), sync.OnceValues(b.interruptedMoves)
+	asked, moves := make(map[replication.SurveyItem][]*suspect), sync.OnceValues(g.interruptedMoves)
 	var items []replication.SurveyItem
 	var leaders []int32
 	for i, t := range tombstones {
@@ -127,7 +138,7 @@ func (g *removalGuard) suspects(image *meta.Image, tombstones []*meta.Tombstone)
 			continue
 		}
 		suspects[i] = &suspect{log: t.LogID, topic: topic, partition: p, origin: origin, moves: moves}
-		if b.doubts(t.LogID) {
+		if g.doubts(t.LogID) {
 			suspects[i].origin.Since = replication.FirstRepeatableEpoch
 		}
 		if item := (replication.SurveyItem{Topic: topic.ID, Partition: p.ID, LeaderEpoch: p.LeaderEpoch}); p.Leader != meta.NoLeader {
@@ -138,7 +149,7 @@ func (g *removalGuard) suspects(image *meta.Image, tombstones []*meta.Tombstone)
 		return suspects
 	}
 	slices.Sort(leaders)
-	for _, summary := range b.surveyLogs(items, slices.Compact(leaders)) {
+	for _, summary := range g.surveyLogs(items, slices.Compact(leaders)) {
 		for _, s := range asked[summary.SurveyItem] {
 			if summary.Broker == s.partition.Leader && !summary.Failed {
 				s.leader = &summary
@@ -149,11 +160,11 @@ func (g *removalGuard) suspects(image *meta.Image, tombstones []*meta.Tombstone)
 }
 
 // doubts reports whether a log may be from another history, so that equal epochs do not show that the leader has its records.
-func (b *Broker) doubts(log meta.LogID) bool {
-	if service := b.replication.Load(); service != nil {
+func (g *removalGuard) doubts(log meta.LogID) bool {
+	if service := g.replication.Load(); service != nil {
 		return service.Doubts(log)
 	}
-	return slices.Contains(b.options.Cluster.Doubted, log)
+	return slices.Contains(g.cluster.Doubted, log)
 }
 
 // clear returns nil once the log may be removed. A failure is reported as held, unless the disk is offline or the
@@ -168,7 +179,7 @@ func (g *removalGuard) clear(ctx context.Context, image *meta.Image, s *suspect)
 	case ctx.Err() != nil || errors.Is(err, errNotCompared) && !g.overdue(s) || errors.Is(err, engine.ErrDiskOffline):
 	default:
 		if _, known := g.held[s.log]; !known {
-			g.broker.log.Error("keeping a removed replica's log: it has records that cannot be set aside", "topic", s.topic.Name,
+			g.log.Error("keeping a removed replica's log: it has records that cannot be set aside", "topic", s.topic.Name,
 				"partition", s.partition.ID, "id", s.log, "error", err)
 		}
 		g.held[s.log] = salvage.Held{Topic: s.topic.Name, Partition: s.partition.ID, Log: s.log, Error: err.Error(),
@@ -179,7 +190,7 @@ func (g *removalGuard) clear(ctx context.Context, image *meta.Image, s *suspect)
 
 // overdue requires mu. A log that may have been held before a restart is overdue at once.
 func (g *removalGuard) overdue(s *suspect) bool {
-	if stored := g.broker.options.StoredMetadata; stored != nil && stored.Tombstoned(s.log) && s.origin.Standing != meta.StandingInSync {
+	if stored := g.stored; stored != nil && stored.Tombstoned(s.log) && s.origin.Standing != meta.StandingInSync {
 		return true
 	}
 	if _, waiting := g.reportAt[s.log]; !waiting {
@@ -189,13 +200,12 @@ func (g *removalGuard) overdue(s *suspect) bool {
 }
 
 func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspect) error {
-	b := g.broker
 	// A refill is complete, so only a replica that has left can have the last copy of what is corrupt at the leader.
-	damaged := s.leader != nil && s.leader.Unreadable > 0 && !b.hosts(s.partition)
+	damaged := s.leader != nil && s.leader.Unreadable > 0 && !g.hosts(s.partition)
 	if s.origin.Standing == meta.StandingInSync && s.leader == nil && !image.Finalized(meta.FeatureComparedElections) {
 		return nil // the leader may run a release that cannot respond
 	}
-	copies, err := b.copiesOf(s)
+	copies, err := g.copiesOf(s)
 	if err != nil || len(copies) == 0 {
 		return err
 	}
@@ -207,21 +217,21 @@ func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspe
 	}
 	for _, c := range copies {
 		var open *salvage.OpenLog
-		if log, ok := b.engine.Log(engine.LogID(s.log)); ok && log.Disk() == c.disk {
-			open = b.openForSalvage(log)
+		if log, ok := g.engine.Log(engine.LogID(s.log)); ok && log.Disk() == c.disk {
+			open = g.openForSalvage(log)
 		}
 		source, err := salvage.NewSource(c.path, open)
 		if err != nil {
 			return err
 		}
-		if err := b.setAsideRemovedPrefix(ctx, s, c.disk, source); err != nil {
+		if err := g.setAsideRemovedPrefix(ctx, s, c.disk, source); err != nil {
 			return err
 		}
-		agreed, err := b.setAsideSuffix(ctx, image, s, c.disk, source, open)
+		agreed, err := g.setAsideSuffix(ctx, image, s, c.disk, source, open)
 		if err != nil {
 			return err
 		}
-		if err := g.withBackoff(image, s, func() error { return b.setAsideDifferences(ctx, s, c.disk, source, agreed) }); err != nil {
+		if err := g.withBackoff(image, s, func() error { return g.setAsideDifferences(ctx, s, c.disk, source, agreed) }); err != nil {
 			return err
 		}
 	}
@@ -229,7 +239,7 @@ func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspe
 }
 
 // setAsideSuffix handles the end of a log that has other epochs than the leader's, and returns where that begins.
-func (b *Broker) setAsideSuffix(ctx context.Context, image *meta.Image, s *suspect, disk int, source *salvage.Source, open *salvage.OpenLog) (from int64, err error) {
+func (g *removalGuard) setAsideSuffix(ctx context.Context, image *meta.Image, s *suspect, disk int, source *salvage.Source, open *salvage.OpenLog) (from int64, err error) {
 	d, diverges, err := source.Diverges(ctx, s.history())
 	if err != nil || !diverges {
 		return s.leader.End, err
@@ -244,7 +254,7 @@ func (b *Broker) setAsideSuffix(ctx context.Context, image *meta.Image, s *suspe
 	if !image.Finalized(meta.FeatureSalvage) && request.Reason != salvage.ReasonUnreplicated {
 		return 0, fmt.Errorf("the leader lacks its records from offset %d on: %w", d.From, image.RequireFeature(meta.FeatureSalvage))
 	}
-	_, err = b.salvage.store.Add(ctx, disk, request, source)
+	_, err = g.salvage.store.Add(ctx, disk, request, source)
 	return d.From, err
 }
 
@@ -267,50 +277,6 @@ func (s *suspect) request(image *meta.Image, d salvage.Divergence, committed boo
 	return r, true
 }
 
-// copiesOf returns the directories of a log. A restored disk can leave it with several.
-func (b *Broker) copiesOf(s *suspect) (copies []logCopy, err error) {
-	log, open := b.engine.Log(engine.LogID(s.log))
-	for _, disk := range b.disks() {
-		if disk.Err != nil {
-			if b.realEngine != nil && slices.Contains(b.realEngine.LogsOn(disk.Index), engine.LogID(s.log)) {
-				return nil, disk.Err
-			}
-			continue
-		}
-		path := b.logDirectory(disk.Index, s.log.String())
-		found, err := salvage.HasFiles(path)
-		if err != nil {
-			return nil, err
-		}
-		if found || open && log.Disk() == disk.Index {
-			copies = append(copies, logCopy{disk.Index, path})
-		}
-	}
-	if open && len(copies) > 0 || len(b.disks()) == 1 { // opening a log settles its interrupted moves
-		return copies, nil
-	}
-	moves, err := s.moves()
-	return append(copies, moves[s.log]...), err
-}
-
-// interruptedMoves returns the whole logs that moves between disks have left on the online disks.
-func (b *Broker) interruptedMoves() (map[meta.LogID][]logCopy, error) {
-	moves := make(map[meta.LogID][]logCopy)
-	for _, disk := range b.disks() {
-		if disk.Err != nil || disk.Directory == "" {
-			continue
-		}
-		found, err := salvage.InterruptedMoves(disk.Directory)
-		if err != nil {
-			return nil, err
-		}
-		for log, path := range found {
-			moves[log] = append(moves[log], logCopy{disk.Index, path})
-		}
-	}
-	return moves, nil
-}
-
 // listHeld returns the held logs in the order of their ids.
 func (g *removalGuard) listHeld() []salvage.Held {
 	g.mu.Lock()
@@ -325,13 +291,13 @@ func (g *removalGuard) dropHeld(id string) (found bool, err error) {
 	if at < 0 {
 		return false, nil
 	}
-	b, log := g.broker, held[at].Log
-	if err := b.removeLog(b.closing, engine.LogID(log)); err != nil {
+	log := held[at].Log
+	if err := g.removeLog(g.closing, engine.LogID(log)); err != nil {
 		return true, err
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	delete(g.held, log)
-	b.reconciler.remover.wakeUp()
+	g.wakeRemover()
 	return true, nil
 }

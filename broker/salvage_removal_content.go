@@ -42,18 +42,18 @@ func (c *batchCursor) at(offset int64) (salvage.Fingerprint, error) {
 }
 
 // leaderBatches reads the leader's log. If the leader may run a release that cannot serve it, it reads the local replica.
-func (b *Broker) leaderBatches(ctx context.Context, s *suspect) *batchCursor {
+func (g *removalGuard) leaderBatches(ctx context.Context, s *suspect) *batchCursor {
 	return &batchCursor{read: func(offset int64) (engine.PatchBatches, error) {
 		q := rangeQuery{readableQuery{Topic: s.topic.ID, Partition: s.partition.ID}, engine.OffsetRange{From: offset, To: s.leader.End}, s.partition.LeaderEpoch}
 		switch {
-		case b.repairsRanges() && s.partition.Leader != b.options.NodeID:
-			got, err := decodeRange(b.calls.ranges.Call(ctx, s.partition.Leader, q))
+		case g.damage.repairsRanges() && s.partition.Leader != g.nodeID:
+			got, err := decodeRange(g.calls.ranges.Call(ctx, s.partition.Leader, q))
 			return got, notCompared(err)
-		case b.hosts(s.partition):
-			got, err := decodeRange(b.serveRange(ctx, q))
+		case g.hosts(s.partition):
+			got, err := decodeRange(g.damage.serveRange(ctx, q))
 			return got, notCompared(err)
 		}
-		return engine.PatchBatches{}, b.Image().RequireFeature(meta.FeatureRangeRepair)
+		return engine.PatchBatches{}, g.Image().RequireFeature(meta.FeatureRangeRepair)
 	}}
 }
 
@@ -120,18 +120,18 @@ func (g *removalGuard) withBackoff(image *meta.Image, s *suspect, compare func()
 const differencesMax = 16
 
 // setAsideDifferences keeps what the leader lacks of a removed log below the offset to, where their epochs agree.
-func (b *Broker) setAsideDifferences(ctx context.Context, s *suspect, disk int, source *salvage.Source, to int64) error {
-	found, err := s.olderValues(ctx, source, b.leaderBatches(ctx, s), to)
+func (g *removalGuard) setAsideDifferences(ctx context.Context, s *suspect, disk int, source *salvage.Source, to int64) error {
+	found, err := s.olderValues(ctx, source, g.leaderBatches(ctx, s), to)
 	if err != nil {
 		return err
 	}
 	// The whole log is read, even if it was in sync: the engine notices a mislabeled batch only when it reads it.
-	mislabeled, err := s.mislabeled(ctx, source, b.leaderBatches(ctx, s), to)
+	mislabeled, err := s.mislabeled(ctx, source, g.leaderBatches(ctx, s), to)
 	if err != nil {
 		return err
 	}
 	for _, d := range append(found, mislabeled...) {
-		if image := b.Image(); !image.Finalized(meta.FeatureSalvage) {
+		if image := g.Image(); !image.Finalized(meta.FeatureSalvage) {
 			return fmt.Errorf("the leader has other records at offset %d: %w", d.From, image.RequireFeature(meta.FeatureSalvage))
 		}
 		request := salvage.Request{Topic: s.topic.Name, TopicID: s.topic.ID, Partition: s.partition.ID, Log: s.log, From: d.From,
@@ -139,7 +139,7 @@ func (b *Broker) setAsideDifferences(ctx context.Context, s *suspect, disk int, 
 		if s.origin.Standing == meta.StandingReplaced {
 			request.Reason = d.reason(salvage.ReasonRefill)
 		}
-		if _, err := b.salvage.store.AddBelow(ctx, disk, request, d.To, source); err != nil {
+		if _, err := g.salvage.store.AddBelow(ctx, disk, request, d.To, source); err != nil {
 			return err
 		}
 	}

@@ -134,9 +134,9 @@ func (b *Broker) findOpenTransaction(ctx context.Context, claim txn.Claim, first
 // setTransactionAside copies the records to salvage, because compaction deletes them after an abort. It adds their
 // place to request.
 func (b *Broker) setTransactionAside(ctx context.Context, t openTransaction, request salvage.Request) error {
-	disk, open := t.log.Disk(), b.openForSalvage(t.log)
+	disk, open := t.log.Disk(), b.local.openForSalvage(t.log)
 	open.State.Frontiers = t.log.Frontiers()
-	source, err := salvage.NewSource(b.logDirectory(disk, t.log.ID().String()), open)
+	source, err := salvage.NewSource(b.local.logDirectory(disk, t.log.ID().String()), open)
 	if err != nil {
 		return err
 	}
