@@ -1,5 +1,13 @@
 package broker
 
+// A gap is a range of offsets that no copy has and that an operator has given up with ringlog topic accept-gap. The leader:
+//
+//  1. repairs what it can, and requires a response from every replica (findLoss);
+//  2. chooses markers for the transactions that reach into the range (gapMarkers);
+//  3. has every replica set aside what it has there, records the gap in the metadata, and patches its own log with
+//     batches without records (fillGaps);
+//  4. waits until no follower has the range quarantined (awaitGap).
+
 import (
 	"context"
 	"errors"
@@ -147,7 +155,8 @@ func (w *damageWatch) findLoss(ctx context.Context, name PartitionName, topic *T
 				ErrLogOffline, x.Topic, x.Partition, successors)
 		}
 		patched, err := w.attemptRepair(ctx, &x, f.situation, rejected)
-		if err != nil && !errors.Is(err, repair.ErrMismatch) && len(rejected) == 0 || errors.Is(err, errStoreAbsent) {
+		unexplained := err != nil && !errors.Is(err, repair.ErrMismatch) && len(rejected) == 0
+		if unexplained || errors.Is(err, errStoreAbsent) {
 			return nil, fmt.Errorf("%w: cannot repair the records that another copy has: %v", ErrLogOffline, err)
 		}
 		if f.plan = f.situation.Plan(); len(f.plan.Missing) == 0 {
@@ -161,7 +170,8 @@ func (w *damageWatch) findLoss(ctx context.Context, name PartitionName, topic *T
 					ErrLogOffline, broker, spansOf(f.plan.Missing), x.Topic, x.Partition)
 			}
 		}
-		if !patched && f.situation.Own.Matched && len(f.plan.Unsettled) == 0 && f.situation.Own.Narrowed && slices.Equal(log.Quarantined(), x.readable.Quarantined) {
+		settled := f.situation.Own.Matched && len(f.plan.Unsettled) == 0 && f.situation.Own.Narrowed
+		if !patched && settled && slices.Equal(log.Quarantined(), x.readable.Quarantined) {
 			missing := f.plan.Missing
 			if err := f.probe(ctx); err != nil {
 				return nil, fmt.Errorf("%w: cannot repair the records that another copy has: %v", ErrLogOffline, err)

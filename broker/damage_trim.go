@@ -1,5 +1,8 @@
 package broker
 
+// DeleteRecords can end corruption by moving the log start offset past it (ringlog topic trim). That also deletes intact
+// records, and offsets that a follower may still be able to read. Both are copied to the salvage store first.
+
 import (
 	"context"
 	"errors"

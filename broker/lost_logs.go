@@ -1,5 +1,10 @@
 package broker
 
+// A log is lost if its files are missing or too corrupt to open, and no leader can refill it. Its partition stays offline
+// until an operator runs ringlog cluster accept-loss. The broker that receives the command has all brokers list and
+// inspect their lost logs (lost_logs_accept.go). An inspection finds the intact batches and yields a token for them. A
+// second request with that token replaces the log (lost_logs_replace.go). Both run in the background, and the command polls.
+
 import (
 	"context"
 	"errors"
@@ -188,7 +193,8 @@ func (l *lostLogs) findGivenUp(topic *Topic, p *meta.Partition) (found, unreadab
 	if replica.Previous == (meta.LogID{}) || replica.PreviousSince != 0 { // a log under review may be of another history
 		return false, false
 	}
-	if slices.Contains(p.ISR, l.nodeID) || slices.Contains(p.ELR, l.nodeID) || at.err != nil || at.log == nil || at.log.Frontiers().Next != 0 {
+	eligible := slices.Contains(p.ISR, l.nodeID) || slices.Contains(p.ELR, l.nodeID)
+	if eligible || at.err != nil || at.log == nil || at.log.Frontiers().Next != 0 {
 		return false, false
 	}
 	directory, err := l.directoryOfLost(engine.LogID(replica.Previous))

@@ -1,5 +1,10 @@
 package broker
 
+// Before the log of a replaced or reassigned replica is deleted, removalGuard compares it with the leader's log in three
+// parts: the records below the leader's start offset, the suffix whose leader epochs diverge, and the content between
+// them (salvage_removal_content.go). What the leader lacks is set aside. If that fails, the log is held: it stays on
+// disk, and is reported until a later attempt succeeds or an operator drops it.
+
 import (
 	"context"
 	"errors"
