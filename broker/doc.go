@@ -15,6 +15,30 @@
 //	                                         │
 //	                                         └──publish──▶ view ◀──read── every request
 //
+// # Files
+//
+//	broker, view, access, errors          Broker, its options, and what a request sees
+//	reconcile, recover, backlog, offline* applying images: opening logs, and retrying those that fail
+//	produce*, checkers, sequence          Produce, with validation and ordering; recompress, producer_ids
+//	fetch*, offsets*, records             Fetch, ListOffsets and DeleteRecords
+//	topics, create_partitions, *configs   topics and settings; internal_* for the internal topics
+//	cluster, members, quorum, level       replication, membership and the feature level
+//	elect*, handover, drain, reassign     moving leaders and replicas
+//	peer_call                             the requests that brokers send each other
+//	groups*, txn*, share*, lag*           consumer groups, transactions, queues (share groups), consumer lag
+//	tier*, mirror*                        tiered storage and mirrored topics
+//	log_dirs, log_moves, disk_recovery    disks, and moves between them
+//	remover, retired_logs, unlisted       deleting logs that the metadata no longer lists
+//	deletion_*                            a follower's review of what its leader has deleted
+//	metadata_only                         the Broker of a dedicated controller
+//
+// Repair and salvage have their own types, which share local_node.go:
+//
+//	damage*           damageWatch    repairs corrupt ranges from other copies, and accepts gaps
+//	salvage           salvager       keeps records that would otherwise be destroyed
+//	salvage_removal*  removalGuard   compares a former replica with its leader before deletion
+//	lost_logs*        lostLogs       replaces a partition's last log if it is missing or corrupt
+//
 // # Goroutines
 //
 // Methods of [Broker] are safe for concurrent use. Produce and Fetch do not

@@ -234,7 +234,7 @@ func TestDeletedTopicsLeaveNothing(t *testing.T) {
 }
 
 // A start raises the epoch of every partition that the broker leads, and the log
-// leads under it (architecture rule 11).
+// leads under it, so that records written after a restart never reuse a stored epoch.
 func TestARestartLeadsUnderAHigherEpoch(t *testing.T) {
 	controller := brokertest.NewController()
 	first, stop := brokertest.Start(t, brokertest.NewEngine(), brokertest.Options{Controller: controller})

@@ -15,7 +15,7 @@ import (
 // RecoveredLogs is what Recover found, for meta.StartBroker.
 type RecoveredLogs struct {
 	// EpochMax is the highest leader epoch in the logs, -1 when there is none: the controller
-	// grants this start of the broker one above it (architecture rule 11).
+	// grants this start of the broker one above it, so that records written after a restart never reuse a stored epoch.
 	EpochMax int32
 	// Unmade are the logs that may never have been made and could not be made now either.
 	Unmade []meta.LogID
