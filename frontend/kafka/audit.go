@@ -32,7 +32,7 @@ func describeRequest(body kmsg.Request) *security.Request {
 		for _, update := range q.FeatureUpdates {
 			r.Add(wholeCluster, fmt.Sprintf("%s=%d", update.Feature, update.MaxVersionLevel))
 		}
-		r.addCommands(&q.UnknownTags, len(q.FeatureUpdates) > 0, featureCommands)
+		r.addCommands(q.Key(), &q.UnknownTags, len(q.FeatureUpdates) > 0)
 		r.markDryRun(q.ValidateOnly)
 	case *kmsg.DeleteRecordsRequest:
 		for _, t := range q.Topics {
@@ -40,9 +40,9 @@ func describeRequest(body kmsg.Request) *security.Request {
 				r.Add(t.Topic, fmt.Sprintf("%s-%d before offset %d", clip(t.Topic), p.Partition, p.Offset))
 			}
 		}
-		r.addCommands(&q.UnknownTags, len(q.Topics) > 0, recordCommands)
+		r.addCommands(q.Key(), &q.UnknownTags, len(q.Topics) > 0)
 	case *kmsg.DescribeProducersRequest:
-		r.addCommands(&q.UnknownTags, len(q.Topics) > 0, producerCommands)
+		r.addCommands(q.Key(), &q.UnknownTags, len(q.Topics) > 0)
 	case *kmsg.ElectLeadersRequest:
 		if q.ElectionType != 0 {
 			r.Operation += " (unclean)"
@@ -146,13 +146,6 @@ func (r *auditedRequest) addSetting(kind kmsg.ConfigResourceType, resource strin
 	}
 }
 
-// The commands that UpdateFeatures, DeleteRecords and DescribeProducers carry, by tag.
-var (
-	featureCommands  = map[uint32]string{features.MirrorTag: "mirror", features.UnlistedLogsTag: "cluster logs", features.ResumeExpiryTag: "cluster expiry resume"}
-	recordCommands   = map[uint32]string{features.SalvageTag: "salvage", features.GapTag: "topic accept-gap"}
-	producerCommands = map[uint32]string{features.SalvageTag: "salvage"}
-)
-
 // taggedCommand has the fields of all commands that identify an operation or a target.
 type taggedCommand struct {
 	Op, Name, Select, Topic, As, ID, To string
@@ -164,13 +157,13 @@ type taggedCommand struct {
 }
 
 // addCommands names the request after its commands, and also after its API if it has Kafka's own content.
-func (r *auditedRequest) addCommands(tags *kmsg.Tags, hasOwnContent bool, commands map[uint32]string) {
+func (r *auditedRequest) addCommands(key int16, tags *kmsg.Tags, hasOwnContent bool) {
 	var names []string
 	if hasOwnContent {
 		names = append(names, r.Operation)
 	}
 	tags.Each(func(tag uint32, body []byte) {
-		if family, known := commands[tag]; known {
+		if family := features.AuditName(kmsg.NameForKey(key), tag); family != "" {
 			var command taggedCommand
 			_ = json.Unmarshal(body, &command) // the handler rejects a malformed command
 			names = append(names, command.name(tag, family))

@@ -122,3 +122,14 @@ func TestPrivateTagPermissions(t *testing.T) {
 		}
 	}
 }
+
+// The tests above check the code against releasedTags, and so against features.Tags.
+func TestPrivateTagTableIsAsReleased(t *testing.T) {
+	var want []features.TagUse
+	for _, row := range releasedTags {
+		want = append(want, features.TagUse{Tag: row.number, Request: row.key.Name(), Permission: row.permission, Audit: row.audit})
+	}
+	if !slices.Equal(features.Tags, want) {
+		t.Errorf("features.Tags is\n%v, want\n%v", features.Tags, want)
+	}
+}

@@ -1,9 +1,5 @@
 package features
 
-// DiskTag is a tagged field of DescribeLogDirs. If the request has it, each entry of the response that is a disk has it
-// too, with a JSON Disk.
-const DiskTag = 0x5264
-
 // DiskState is the condition of one data directory of a broker.
 type DiskState string
 

@@ -2,10 +2,6 @@ package features
 
 import "fmt"
 
-// ResumeExpiryTag is a tagged field of UpdateFeatures, which needs Alter on the cluster. The request's holds a JSON
-// ResumeExpiry for the broker that receives it, and the response's a JSON ResumeExpiryResult.
-const ResumeExpiryTag = 0x52c0
-
 // ResumeExpiry is an operator's statement of the correct time.
 type ResumeExpiry struct {
 	NowMillis int64 `json:"now_millis"`

@@ -6,10 +6,6 @@ import (
 	"strings"
 )
 
-// GapTag is a tagged field of an empty DeleteRecords request, which the partition's leader serves and which needs Delete
-// on the topic. The request's holds a JSON GapRequest, the response's a JSON GapResponse.
-const GapTag = 0x5370
-
 // GapRequest gives up the offsets of a partition that no copy has.
 type GapRequest struct {
 	Topic     string `json:"topic"`

@@ -1,9 +1,5 @@
 package features
 
-// OnlyHangingTag is an empty tagged field of WriteTxnMarkers. The broker then aborts a transaction only if it has found
-// it to be hanging, and has confirmed that once more.
-const OnlyHangingTag = 0x5380
-
 // HangingMax bounds the hanging transactions that one broker lists.
 const HangingMax = 1000
 

@@ -1,9 +1,5 @@
 package features
 
-// UnlistedLogsTag is a tagged field of an empty UpdateFeatures request, which needs Alter on the cluster. It holds a
-// JSON request about logs that no metadata lists, and the response has it too.
-const UnlistedLogsTag = 0x52a0
-
 // MetadataConflict describes a node that stays out of its cluster because it has metadata changes that the quorum
 // lacks. Nodes exchange it as JSON between releases.
 type MetadataConflict struct {

@@ -2,9 +2,6 @@ package features
 
 import "encoding/json"
 
-// RolesTag is a tagged field of DescribeQuorum. If the request has it, the response's holds Roles as JSON.
-const RolesTag = 0x5270
-
 // Roles lists the members of a cluster that have only one role.
 type Roles struct {
 	Controllers []Controller `json:"controllers"`

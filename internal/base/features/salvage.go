@@ -8,13 +8,6 @@ import (
 	"time"
 )
 
-// SalvageTag is a tagged field with a JSON SalvageRequest about the responding broker's own salvage; the response's holds
-// a SalvageResponse. Changes travel in an empty DeleteRecords request, and the rest in an empty DescribeProducers.
-const SalvageTag = 0x5360
-
-// SalvageBatchesTag follows SalvageTag in the response to SalvageRead, with whole record batches.
-const SalvageBatchesTag = SalvageTag + 1
-
 // SalvageOp is the operation of a SalvageRequest.
 type SalvageOp string
 
