@@ -12,6 +12,9 @@ import (
 // touched before. So a pool can be kept warm: a goroutine touches free memory
 // ahead of those who will need it, and those who have another choice than cold
 // memory, such as giving up the oldest page of a cache, ask by TryGetWarm first.
+//
+// The tail's lead is half of what is in use, between 16 and 256 MiB. Each shard also keeps up to 8 MiB of free chunks,
+// or a sixteenth of its share, in a Local.
 
 const (
 	// warmPieceBytes is touched at a time.

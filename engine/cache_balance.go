@@ -11,6 +11,8 @@ import (
 // Shards share the tail and cold pools, but each evicts only from its own caches. So that an idle shard does not keep
 // old data while a busy one evicts recent data, each shard publishes the age of its next victim. A shard that allocates
 // from a nearly full pool asks the shard with the oldest data to evict, and lives on the pool's headroom meanwhile.
+//
+// With one tail pool per NUMA node, this applies within each pool.
 
 type cacheKind int
 

@@ -7,6 +7,11 @@ import (
 	"ringlog/engine/plan"
 )
 
+// While appends arrive, compaction pauses after each 128 KiB for four times as long as that I/O took. Pauses shrink to
+// sustain 16 MiB/s and six times the ingest rate of compacted logs, and when records are overdue. They stop after 100
+// ms without appends, or on a full disk. A segment that does not fit on a full disk waits for the next pass, as do
+// later tombstones.
+
 // fillWindow is the shortest time over which it is measured how fast compacted logs fill.
 const fillWindow = time.Second
 

@@ -9,6 +9,10 @@ import (
 
 // A batch's checksum does not cover its leader epoch, so a segment gets no batch before the shard's checkpoint has that
 // epoch (rule 19). The journal and the staging file need not wait: their checksums cover it.
+//
+// A restored checkpoint may lack the newest epochs. Recovery drops its history if, above its durable end, two or more
+// intact batches in a row have later epochs and no batch of a known epoch follows them. A single such batch looks like
+// corruption and is quarantined.
 
 // EnableEpochCheckpoints makes recovery independent of the leader epochs in batch headers. Older releases cannot read
 // such checkpoints, so the caller must first make sure that they reject the directory. It stays on after a restart.

@@ -9,6 +9,23 @@ import (
 
 // A range that recovery finds corrupt above the checkpoint's EpochsBelow has only guessed leader epochs, and a patch
 // replaces them by those of its batches. Until then EpochsBelow stays at that range, so a restart does not confirm the guess.
+//
+// Recovery has no epoch history below level 3, after the loss of a checkpoint or manifest, at a startup that adds
+// shards, after a crash during a move or reset, or while an earlier guess is unresolved. Below EpochsBelow the manifest
+// has all epochs, and a batch with another one is corrupt. Above it, recovery restores such a batch from the journal if
+// that has it, and otherwise has only the batch headers:
+//
+//   - An intact batch that raises the epoch above that of the next intact batch is quarantined.
+//   - The epochs of a corrupt range are guessed from what is left of its headers: at most the next batch's or, at the
+//     end of the log, 16 above the previous one. Offsets without a usable header get the next batch's epoch, so that a
+//     previous leader's divergent records do not match.
+//   - If no second batch confirms the last epoch of a replica that is not eligible, that epoch does not win against two
+//     replicas that agree. A single one that loses to it sets its records aside (level 3).
+//
+// A patch takes the epochs of its source if they lie between the epochs before and after the range. Otherwise the log
+// keeps its own, and takes a batch with another epoch only from a replica that matches the leader, or if the corrupt
+// header has that batch's checksum, because tiered storage can hold another history. A follower that must truncate
+// offsets which its leader has quarantined sets them aside (level 3).
 
 // EpochGuess says which leader epochs a quarantined range may have. The zero value allows only those of the log.
 type EpochGuess struct {

@@ -41,6 +41,9 @@ func (c *fileCache) shrink(s *shard) {
 }
 
 // makeRoom precedes the opening of a log's active segment, and keeps that within the descriptor limit.
+//
+// A file that an operation uses, or that is rolled and not yet renamed, is never closed. If only such files remain, the
+// open waits for up to roomTimeout and then exceeds the limit.
 func (c *fileCache) makeRoom(j *job) error {
 	limit := c.resize(j.shard)
 	if err := c.trim(j); err != nil || limit == 0 {

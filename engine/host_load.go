@@ -8,6 +8,13 @@ import (
 	"ringlog/internal/base/stages"
 )
 
+// Shards move to the host at hostRateMin, if they use less than hostCoresStart or the host runs an event loop. They
+// return below that rate, above hostCoresEnd once the loops have left, or when the host is blocked. Operations that are
+// already on a blocked host's ring wait for it.
+//
+// An event loop moves to the host at 50 iterations a second, if the process uses under 0.85 cores. It returns below
+// that rate, above 0.95 cores, when the host stops calling it, and for 5 s after an iteration of 50 ms.
+
 // Each running shard adds its thread's CPU time to a window. Whichever ends the window decides for the next one whether
 // the host runs the other shards, so the decision needs no timer and does not depend on the host.
 const (

@@ -2,6 +2,10 @@ package engine
 
 import "sync/atomic"
 
+// A read that spans shards asks one at a time until it has a batch, because only the first batch may exceed the size
+// limits. It then asks the others in parallel, as far as their partition limits fit into the response. One shard keeps
+// its deadline.
+
 // legPartsKeptMax is the number of parts up to which a Read keeps its legs for its next use.
 const legPartsKeptMax = 4096
 

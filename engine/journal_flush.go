@@ -9,6 +9,9 @@ import (
 	"ringlog/engine/plan"
 )
 
+// On ext4 and XFS, a frame of up to 32 KiB is committed by one RWF_DSYNC write if all earlier frames are durable.
+// ringlog_engine_journal_flush_seconds then includes the write. Large frames are written as parallel 256 KiB pieces.
+
 // flushBy is until when an entry of the log is to be flushed: at once, but of a
 // relaxed log when flush.messages and flush.ms say so, or somebody waits for it.
 func (l *Log) flushBy() time.Duration {

@@ -8,6 +8,14 @@ import (
 	"ringlog/record"
 )
 
+// Only accept-gap writes a guess between two epochs, or replaces an epoch that the history skips at that place. The
+// last batch of a segment is rewritten automatically only if its epoch is impossible there; accept-gap also rewrites it
+// if isOwnBatch.
+//
+// If the partition has other replicas, only an impossible epoch is rewritten: one below the previous batch's or above
+// the current one. Otherwise the header may be right, and the replicas may have different records there. A patch, a
+// refill or a gap then replaces the batch, and sets it aside if the content differs.
+
 // restoreEpochs rewrites the quarantined batches of f in which only the leader epoch is corrupt. Unless guess is set,
 // it leaves those whose epoch is uncertain to a patch. REQUIRES: f is narrowed.
 func (r *repair) restoreEpochs(f *segmentFile, guess bool) error {

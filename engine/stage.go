@@ -10,6 +10,20 @@ import (
 	"ringlog/internal/writepolicy"
 )
 
+// A batch is not staged:
+//
+//   - while the ring is full or, with few busy logs, a quarter of its size is unacknowledged, because the device is
+//     then the bottleneck;
+//   - on a saturated device, if flush.ms is below a second or an fsync is due;
+//   - for a new log, until the journal or a checkpoint names it;
+//   - at the first append after a minute without any (a second on a saturated device), and while page faults are slow.
+//     A page that is written back between two prefaults can still fault on the shard, and a garbage collection then
+//     waits for it;
+//   - after an I/O error on the file, or once a poisoned log blocks the ring, until the disk is reopened.
+//
+// The ring uses 4 MiB of the file, or all 16 MiB while many logs are busy. The kernel writes that part back twice a
+// minute and at each syncfs, so rounds of up to 32 files use fdatasync while batches are staged.
+
 // stage lets relaxed logs acknowledge without waiting for the device. New batches are copied, as journal frames,
 // into a ring in a shared file mapping, where they survive the process. They then take the usual way to the journal or
 // the segments, in larger pieces, and a frame is free when all of its batches have been written there.

@@ -8,6 +8,12 @@ import (
 	"ringlog/internal/base/stages"
 )
 
+// Between trims, write-back goes in pieces of 32 to 256 KiB per log. It starts at once if the journal has at least 1
+// MiB per log, and otherwise at 10% usage.
+//
+// A deleted log keeps its entries until the deletion is durable, and its LOGID.deleted directory stays until they are
+// trimmed. Replay discards entries only with that proof.
+
 const (
 	// trimRetry is how long a trim that failed waits before the next one.
 	trimRetry = time.Second

@@ -22,6 +22,10 @@ import (
 //
 // CloseDisk is a crash of the disk's shards: they write nothing more and keep nothing. ReopenDisk is their startup. The
 // shards' threads and inboxes stay, so other disks notice neither.
+//
+// An offline disk's shards keep running, poisoned, because they may keep the deadline of a read that spans disks. Calls
+// that wait for them return ErrDiskOffline, and shutdown waits one second for them. The broker admits a recovered disk
+// after meta.RestartLogs.
 
 // movePoll is how often CloseDisk checks whether the disk's moves have ended.
 const movePoll = 10 * time.Millisecond

@@ -40,6 +40,9 @@ func (l *Log) issue(w *write) {
 
 // openForWrite opens f, which a write has pinned. It waits for the end of a descriptor shortage unless the log
 // closes or shutdown times out. Acknowledged batches stay in the journal or the staging file either way.
+//
+// Meanwhile the shard rejects appends to this log and to closed segments, and all appends once the journal is full. If
+// the shutdown times out, Close returns an error. Any other failure to open the segment is a failed write.
 func (l *Log) openForWrite(j *job, f *segmentFile) error {
 	s := l.shard
 	if err := s.files.writers.acquire(j, firstStepsMax); err != nil {
@@ -85,6 +88,8 @@ func (l *Log) descriptorShortage() error {
 
 // failIfShortened poisons the log if f, just opened with size bytes, has lost data and may get more writes. They would
 // follow a hole, and a trim would then drop their journal entries. Lost preallocated space does not count.
+//
+// The entries are spilled instead. This check does not detect an outdated copy that is long enough.
 func (l *Log) failIfShortened(f *segmentFile, size int64) {
 	written := min(f.writtenTo, f.Bytes, f.prepared)
 	if size < written && l.shard.names[l.id] == l && (f == l.active || l.completed.offset < f.NextOffset) {

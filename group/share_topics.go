@@ -8,6 +8,10 @@ import (
 	"ringlog/meta"
 )
 
+// Until the feature queue-topics is finalized, the name of a deleted topic is not stored. If the coordinator then
+// restarts or moves while the topic is missing, the queue logs that, and for offsets.retention.minutes reads every
+// topic that is new to it from the start.
+
 // shareTopic is what a share group remembers about a topic name. Another topic of that name was created after the group
 // began to use the name, so all its records are jobs, whatever share.auto.offset.reset says.
 type shareTopic struct {

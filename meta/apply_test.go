@@ -109,7 +109,7 @@ func TestProducerIDBlocksFollowEachOther(t *testing.T) {
 	}
 }
 
-// Architecture rule 11: one record grants the whole broker an epoch above
+// One record grants the whole broker an epoch above
 // metadata and logs; partitions of other leaders keep theirs.
 func TestStartBrokerGrantsOneEpochAboveAllThatItLeads(t *testing.T) {
 	c := newCluster(t, 1, 2)

@@ -30,7 +30,7 @@ type FormatCluster struct {
 
 // StartBroker registers a broker as its process starts, or starts again, and
 // grants it one new leader epoch for all partitions that it leads
-// (architecture rule 11: one record for the whole broker).
+// with one record. That epoch is above all in the metadata and in its logs.
 type StartBroker struct {
 	ID          int32
 	DirectoryID [16]byte

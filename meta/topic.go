@@ -38,7 +38,7 @@ type Partition struct {
 	// Leader is a broker's id, or NoLeader.
 	Leader int32
 	// LeaderEpoch rises whenever a broker becomes leader, be it again after its
-	// restart (architecture rule 11); it never falls.
+	// restart, so that no two processes append under the same epoch. It never falls.
 	LeaderEpoch int32
 	// PartitionEpoch rises with every change of the partition.
 	PartitionEpoch int32

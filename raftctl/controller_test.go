@@ -179,7 +179,7 @@ func TestProducerIDsAreUniqueForEver(t *testing.T) {
 	}
 }
 
-// Architecture rule 11: a leader appends only under an epoch granted after its
+// A leader appends only under an epoch granted after its
 // process started, above what metadata and its own logs know.
 func TestEveryStartGrantsAHigherEpoch(t *testing.T) {
 	dir := t.TempDir()

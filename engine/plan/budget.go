@@ -2,6 +2,20 @@ package plan
 
 import "time"
 
+// A step is at most a quarter of the free space above the minimum, divided by the logs that were written in the last
+// minute. The allowance of a file is:
+//
+//   - within the budget: unlimited, or 256 KiB once its log has been idle for a minute;
+//   - over the budget: one step, or 32 KiB if it is sealed or its log is not written;
+//   - out of space: 32 KiB. If that would not end the shortage, only idle logs give anything back.
+//
+// Space that an earlier run left counts too. A truncation never reaches an accepted batch, and recovery accepts either
+// size. Files with quarantined ranges or other hard links, and poisoned or closed logs, keep their space. A single disk
+// without a free-space minimum is not measured, so only idleness and ENOSPC count there.
+//
+// A log reserves its first 32 KiB at its first append or, if its shard has more logs than it keeps open and space is
+// not low, at creation.
+
 const (
 	// ReservedMin is the unused space that a file may always keep, and the smallest step on a disk that is filling up.
 	ReservedMin = 32 << 10

@@ -315,7 +315,7 @@ func TestARestartKeepsRecordsAndProducers(t *testing.T) {
 	before := epoch()
 	h.restart()
 	if after := epoch(); after <= before {
-		t.Errorf("leader epoch %d after a restart, was %d (architecture rule 11)", after, before)
+		t.Errorf("leader epoch %d after a restart, was %d; every restart must raise it", after, before)
 	}
 	if got := produce(2); got != 2 {
 		t.Errorf("a retry after the restart is at offset %d, want the original's 2", got)

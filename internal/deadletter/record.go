@@ -11,6 +11,10 @@ import (
 	"ringlog/record"
 )
 
+// A copy that exceeds the topic's limit or 1 MiB uncompressed gets the codec of its source, or the topic's
+// compression.type. It may then be a quarter above the limit, if its source batch was within it. While release 6d14751
+// leads a dead-letter partition, a letter above its limits waits, and so do the later ones of its source partition.
+
 // letterHeaders are the headers that a letter replaces in its copy.
 var letterHeaders = []string{share.HeaderTopic, share.HeaderPartition, share.HeaderOffset, share.HeaderGroup, share.HeaderCount,
 	share.HeaderMessage, share.HeaderCause, share.HeaderTopicID, share.HeaderPath, share.HeaderChecksum, share.HeaderCopied, share.HeaderOmitted,

@@ -21,6 +21,9 @@ import (
 	"ringlog/record"
 )
 
+// An audit is repeated after a failure or leader change, after expiringMax batches with tombstones or markers, and if
+// the source removes more tombstones first. Audits stream their records through at most three decompressors per broker.
+
 const (
 	// auditKeysMax bounds the keys in memory, at about 64 bytes each. More are audited in several passes.
 	auditKeysMax   = 1 << 18

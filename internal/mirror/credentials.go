@@ -15,6 +15,11 @@ import (
 	"ringlog/meta"
 )
 
+// Client files are matched by address, so that requests and metadata hold neither paths nor credentials. Spelling does
+// not matter, and localhost is 127.0.0.1, but other names are not resolved. The mirror connects with the file's
+// spelling. If no file applies, create says which addresses the files are for. A malformed address in a file is a
+// warning at startup.
+
 // FilesSetting lists the client files of a broker.
 const FilesSetting = "ringlog.mirror.client.files"
 

@@ -13,6 +13,11 @@ import (
 	"ringlog/meta"
 )
 
+// A queue can be past jobs that are unfinished at the source if it was reset here, started before it was copied, or
+// missed a re-drive or reset. Jobs that ran here block the promotion only if the workers began below feature level 3. A
+// mirror without topics cannot be promoted. It is only a warning (notes in JSON) if --groups '.*' matches nothing, a
+// running group has no offsets, or a group of topics that are already promoted was left behind.
+
 const (
 	// stillFor is how long the source's ends must not move before a promotion.
 	stillFor = time.Second

@@ -13,6 +13,11 @@ import (
 	"ringlog/meta"
 )
 
+// Progress is copied at every interval and at a promotion. Every unfinished job has at least one attempt left here,
+// including one whose dead letter was still pending. If a queue has a position in only some partitions of a topic, the
+// others start at their beginning. A partition stops following the source once a worker, a reset or an executed
+// re-drive has used it here.
+
 // rangesPerRequest is the number of unfinished ranges and marks at which a request to a coordinator is complete.
 const rangesPerRequest = 10_000
 

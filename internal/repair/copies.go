@@ -9,6 +9,13 @@ import (
 
 // Each replica compacts on its own. It removes aborted batches and rewrites committed ones as plain batches, which cannot
 // be undone. So a transaction needs a marker if any replica still has its batches, and it must commit if any has rewritten one.
+//
+// A compacted log that needs the gap later, as after a restore or a restart, is replaced as a whole after 10 s. A gap
+// has no marker for a transaction that every replica had compacted, so such a log is patched only if it has compacted
+// up to the gap and no intact replica can replace it. A log that has compacted less than the offset in the metadata is
+// never patched with a gap. A follower that has left the ISR, or restarts during its first copy, does not replicate
+// one, and is refilled once its leader is intact. If no replica can replace such a leader, the operator accepts the gap
+// again, which decides only the transactions that no earlier acceptance has seen.
 
 // evidence is what the copies of a run say about its outcome.
 type evidence struct {

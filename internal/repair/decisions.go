@@ -50,11 +50,18 @@ func (t *Transactions) mayAbortAt(producer, offset int64) bool {
 
 // Revived returns the offsets of the batches that compaction has rewritten as committed, although an acceptance has
 // aborted them. No marker can hide those.
+//
+// Such a batch is not served or used for a patch, and its replica sets it aside and quarantines it. If no replica has
+// another form of it, its offsets are lost. A log is not compacted while it has quarantined such batches, or until the
+// broker has read the aborted transactions and their gaps and found none.
 func Revived[D ~Decision](decisions []D, batches []byte) Ranges {
 	return findAborted(decisions, batches, func(batch record.Batch) bool { return !batch.Transactional() })
 }
 
 // Exposed returns the offsets of the batches that an acceptance has aborted and that a fetch does not list as aborted.
+//
+// Until a log has passed its check, a read_committed fetch or an upload that would deliver them fails with a retriable
+// error.
 func Exposed[D ~Decision](decisions []D, batches []byte, listed []engine.AbortedTxn) Ranges {
 	return findAborted(decisions, batches, func(batch record.Batch) bool {
 		return !slices.ContainsFunc(listed, func(a engine.AbortedTxn) bool {

@@ -2,6 +2,14 @@ package repair
 
 import "ringlog/record"
 
+// If another copy has only a part of a segment, the leader fetches that part before an acceptance, so that the offsets
+// it names include those that turn out to be unusable.
+//
+// A replica checks the gaps when it opens its log, under each new leader epoch and after each acceptance. No patch or
+// upload takes batches that a gap has replaced. Until they are quarantined, a fetch that includes them fails with
+// KAFKA_STORAGE_ERROR, and a coordinator does not load them. Batches of a later epoch follow a truncation, and stay.
+// When a follower and its leader compare a record, they skip the markers of gaps.
+
 // The gap batches and markers that stand in a gap have the base sequence gapSequence minus the number of the acceptance
 // that wrote them. Other markers have record.NoSequence.
 const gapSequence int32 = -2

@@ -5,6 +5,25 @@ import (
 	"slices"
 )
 
+// A log that has ever been compacted is suspect in these cases, from least to most:
+//
+//   - It cannot read offsets of the aborted transaction. It is patched there only as a leader without a successor, and
+//     logs a warning. A restored log also matches a later case, which that patch does not change.
+//   - It cannot read the transaction's gap. Only another acceptance patches it, under a leader that is at least as
+//     suspect.
+//   - It has batches from before the acceptance in that gap. Only another acceptance patches it, as a leader without a
+//     successor.
+//   - It has those and has compacted past the start of the transaction, or has a plain batch of it. It is patched as in
+//     the previous case.
+//
+// A log from between two acceptances of one gap ranks like one that cannot read the gap if it has the transaction's
+// abort marker there. Otherwise it counts as being from before both.
+//
+// A suspect log is otherwise refilled from an intact replica that has been checked. While a suspect leader hands over,
+// it is patched like a follower, and accept-gap fails. When accept-gap gives up offsets of the transaction or its gap,
+// it and the status say that the older values may be lost. Equally suspect logs can have different values, so a refill
+// sets aside those that the leader lacks.
+
 // Suspicion says how likely a log is to have compacted a transaction as committed that an acceptance has aborted. Such a
 // log lacks the older values of the transaction's keys, which no patch brings back. Brokers exchange these values.
 type Suspicion int8

@@ -14,6 +14,16 @@ import (
 // Lost offsets may have held transaction markers. Without one, a transaction would block read_committed consumers for
 // ever, or share the outcome of its producer's next one. So a gap gets new markers: with the true outcome if a replica
 // remembers it, and otherwise abort.
+//
+// An outcome is kept if:
+//
+//   - it was decided when the same offsets were accepted before, also if it needed no marker;
+//   - compaction has rewritten one of its batches as a plain batch on some replica, which proves a commit. Removed
+//     batches prove nothing: they were aborted or superseded;
+//   - a replica that has replayed no corrupt range has it in its state. In a compacted partition, only a replica that
+//     still has the transactional batch proves a commit;
+//   - it is in the log, because the gap is one data batch. Serial numbers prove nothing, because an operator's abort
+//     repeats the previous one.
 
 // ErrNoRoomForMarkers is returned if more transactions need a marker than offsets are lost.
 var ErrNoRoomForMarkers = errors.New("more transactions are undecided than offsets are lost")

@@ -13,6 +13,10 @@ import (
 // Tombstones and transaction markers are removed only below an offset up to which every replica has compacted. A log
 // that returns from a snapshot can end below that offset. It would never get them, and would keep what they deleted.
 // The leader therefore records the offset before it lets any replica use it, and such a log is replaced.
+//
+// The recorded offset does not rise while a replica is being filled. A leader whose node had metadata of another
+// history records how far it has compacted itself. Below level 3 the offset is not recorded, and a restored replica is
+// refilled only if the leader has not changed since the replica last reported.
 
 var errMissedTombstones = errors.New("the log is an old copy, and compaction may have removed tombstones that it lacks")
 

@@ -9,6 +9,11 @@ import (
 	"ringlog/meta"
 )
 
+// At feature level 2 there are no reviews. Absent replicas and the losers of an election are uncompared: they ask for a
+// comparison before they truncate, and a suffix that would be set aside stays as a dispute for the operator. A verdict
+// cannot say why it dismisses a replica, so that replica sets aside whatever it then truncates. One with two witnesses
+// is dismissed only after it has disputed its suffix, so that the metadata remembers this across a restart.
+
 // insistAfter is how long an uncompared follower waits to be dismissed before it disputes its whole suffix.
 const insistAfter = 5 * time.Second
 

@@ -10,6 +10,11 @@ import (
 	"ringlog/meta"
 )
 
+// The windows fall to 2, 1 and 1 MiB if either broker has eight workers.
+//
+// A disk that has hung for 5 s stops no partitions of the broker's other disks. A leader sends their batches without
+// waiting for a read that includes the hung disk, and a follower frees the credit of the frames that wait for it.
+
 // laneID names one of the independent flows of a link. Each has its own credit and its own read, so a replica that is
 // catching up from disk does not delay those that producers wait for.
 type laneID uint8

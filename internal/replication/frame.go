@@ -11,6 +11,27 @@ import (
 	"ringlog/record"
 )
 
+// A follower sends these entries:
+//
+//   - open: the log id, broker epoch, leader epoch, log end and the epoch of the last batch.
+//   - compared open (level 3, outside the ISR): as open, with the offset and checksums of a record of its last epoch,
+//     at first the last one.
+//   - progress: its start, durable end and cleaned offset, and whether its disk is writable.
+//   - route (level 3): the workers at both ends, as the first entry of a link.
+//
+// A leader sends these:
+//
+//   - update: its start, end, high watermark and cleaned offset, and any new batches.
+//   - diverged: where the follower's last epoch ends on the leader and, from level 3, where the leader's quarantined
+//     offsets within the follower's log end.
+//   - differs: it has another record at the compared offset. The follower disputes its last epoch.
+//   - lacks: it has no record there, where its next one may be, and whether its log is from another metadata history.
+//     The follower searches its last epoch from the beginning, in up to 64 steps.
+//   - misrouted (level 3): another worker owns the partition, and how many there are. Until then a follower assumes
+//     that the leader has as many as itself.
+//
+// Either sends close: the cursor is void, and the follower opens another. The frames in testdata have every entry.
+
 // entryKind is the type of an entry. The numbers are part of the wire format.
 type entryKind uint8
 

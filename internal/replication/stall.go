@@ -206,6 +206,11 @@ func (l *leader) storedByEnough() (end int64) {
 }
 
 // watchStalls decides which followers stall the partition now. Those below storedByEnough can all be spared.
+//
+// Followers that are disconnected, cannot write or lag do not count among those that have stored a record, and brokers
+// without broker.rack count as one more rack. If the partition only waits for its turn on the link, the follower must
+// have stored nothing from that link. Pauses of the leader's own process do not count. A saturated network can cause
+// stalls, because all workers send at once: one frame from each of 32 takes about 300 ms at 1 Gbps.
 func (l *leader) watchStalls() {
 	n, stored := l.p.node, int64(-1)
 	watching := n.settings.StallMax > 0 && len(l.remotes) >= l.isrFloor()
@@ -260,6 +265,17 @@ func (l *leader) lostSpareReplica() bool {
 }
 
 // heldBack reports whether r has to wait with its return to the ISR. It does not if the others need it.
+//
+// Outside the ISR, a pause is a stall if it exceeds the setting and the time that the others have needed. For a minute
+// after its last stall, a log also needs 2 s without a pause of a quarter of the setting and three times what the
+// others need. A log that is disconnected or lags does not extend the wait of the broker's other logs. A log returns
+// before the probation ends if:
+//
+//   - its broker has restarted, or the partition has a new leader;
+//   - the ISR is too small or needs it for a second rack, another member holds up commits, or a reassignment waits only
+//     for it;
+//   - the ISR cannot spare a member, another replica is down, and it has not stalled for 2 s itself;
+//   - it keeps up and has not stalled for 16 s itself, so a slow disk does not keep out the logs of other disks.
 func (l *leader) heldBack(r *remote) bool {
 	n := l.p.node
 	if !r.stall.removed || n.settings.StallMax == 0 || len(l.p.meta.ISR) < l.isrFloor() || r.otherRack && !l.spansRacks() {

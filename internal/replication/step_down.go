@@ -9,6 +9,10 @@ import (
 
 // A leader steps down if another replica with all committed records can do what it cannot: get enough copies, or find
 // space. The times in this file only choose the moment. The partition epoch and meta.Image.MaySucceed make it safe.
+//
+// The successor must be in the ISR, or in the ELR without a restart or a review. The leader ignores a report from a
+// follower that was level in the last 2 s. A broker also probes a peer that has reported it. Failovers and new
+// partitions choose the highest reach, and placement passes over a broker that most others report.
 
 // cutLag replaces replica.lag.time.max.ms for a follower that has reported that it cannot connect to the leader.
 const cutLag = 2 * time.Second

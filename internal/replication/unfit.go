@@ -11,6 +11,22 @@ import (
 )
 
 // A replica that cannot store leaves an ISR that can spare it: see diagnose. This file is about the leader of any other.
+//
+// A hung leader's acks=1 tail goes to salvage as after a step-down. "cluster elect --unclean" first withdraws a
+// poisoned or hung leader, unless a follower is copying from it.
+//
+// In a compared election, a listed log reports what it knows to be committed and what it had when it became the leader,
+// also after its disk was closed. If the eligible replica with that log:
+//
+//   - shows that the best candidate lacks records, there is no election. From level 3 a verdict removes such candidates
+//     from the ELR, so the objection outlasts that broker;
+//   - runs but does not respond, or works again and is still listed, the election waits without a time limit;
+//   - stops before it has objected, the election goes on as after the crash of a leader, and its wait for absent
+//     replicas begins again;
+//   - has not opened the log since its startup, or the log has failed and its topic is relaxed, the election goes on
+//     without its report.
+//
+// A release of level 2 ignores the report, so a poisoned or hung leader withdraws by itself only from level 3.
 
 // drainWait is how long a poisoned leader waits for an eligible replica to copy from it. That proves the replica
 // complete and saves the records that were acknowledged with acks=1.

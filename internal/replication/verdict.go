@@ -6,6 +6,29 @@ import (
 	"ringlog/meta"
 )
 
+// A review has the first epoch that its replica missed, and later elections keep that. These facts make verdicts
+// independent of the checkpointed high watermark:
+//
+//   - Uncommitted writes. UncommittedEpoch says since which election the ISR has stayed below its minimum, and a leader
+//     that has not restarted knows its exact high watermark. Writes that either shows to be uncommitted do not count
+//     against a replica under review.
+//   - Repeated epochs. A replica under review has copied nothing since the epoch that it missed. Its batches of that or
+//     a later epoch are therefore from a history that restored metadata has lost, and differ from the leader's even
+//     under equal numbers. A doubted log stays so across restarts, and disputes its last epoch if no common record is
+//     found.
+//   - Forgotten elections. Restored metadata may lack a review. The skipped epochs still show a compared or unclean
+//     election, so a leader whose epoch is 100 or more above a replica's last one never counts as proven. A log with a
+//     higher epoch than its broker's stored metadata is doubted.
+//   - Witnesses. A replica knows the ISR under which it last received records, after a restart from its stored
+//     metadata. If two of those members still have the same logs and lack its suffix, the suffix is set aside as
+//     presumed-uncommitted, which is only a warning. That is no proof, because both may have been restored. The same
+//     warning applies to what a leader wrote since UncommittedEpoch, if it has followed nobody since and no other log
+//     has older records at those offsets.
+//   - The winner. A review stores the end and the epochs of the log that won. They show where the logs diverge after
+//     the leader has deleted those records, and how old a leader's log is after it has restarted.
+//   - Deletions. If an eligible replica, or two others, start later than the winner, the verdict stores that offset and
+//     the leader deletes up to it. It covers only batches that existed then.
+
 // sinceElection stands for the new leader epoch in the reviews of an election, until the Elector has chosen it.
 const sinceElection = -1
 

@@ -9,6 +9,15 @@ import (
 	"ringlog/internal/base/logqueue"
 )
 
+// A shard steps the Node (Node.Relay) only if it has taken at most 8 messages in that iteration, the mutex is free, and
+// at most 32 events are waiting, all from the engine. Otherwise it wakes the worker. Timeouts never run on a shard. A
+// callback in Options may, so it must not wait for the engine. The stepping thread writes a frame of up to 36 KiB to a
+// plaintext socket itself, without blocking, if no other is queued.
+//
+// Workers share only the throttles, the doubted logs, the queue of compacted offsets and the news of a stalled
+// follower. A batch for a healthy, unthrottled replica touches none of them. Under a throttle, workers take turns, and
+// each link may be one frame ahead of the rate.
+
 // pauseMax is the most time that one step counts. A process that was suspended must not blame its peers.
 const pauseMax = time.Second
 

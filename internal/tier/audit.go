@@ -21,6 +21,10 @@ import (
 // A leader checks that a partition's remote records can be read: when it starts to lead, every auditPause, and every
 // period while something fails, as far as auditsMax allows. That needs no claim. Any broker also follows up the reads
 // that failed on it, and leaves a note (note.go) if they have found corruption.
+//
+// A broker checks at most 64 partitions every five seconds, those with failed reads first, so a pass over 10,000 takes
+// at least 13 minutes. No note is stored if the store is mismatched or rejects writes. Reads survive a missing
+// catalogue if a newer one provably has the same segments.
 
 const (
 	auditPause = time.Hour

@@ -23,6 +23,11 @@ import (
 // clone's deletions wait for the operator.
 //
 // Catalogues are not kept: outdated metadata is recognized by the absence of the catalogue that it names.
+//
+// A restart hold lets no segment expire if the broker started with a shorter default retention than the cluster last
+// had. A hold that was placed below feature level 4 stores no retention and cannot notice a shorter default. Each
+// leader then uses the retention with which it started, and one that started after the hold was placed lets none
+// expire. A segment that a hold has kept once, or whose deletion was interrupted, stays until the hold ends.
 
 const (
 	delayName     = "delay-%020d-%016x-%d"

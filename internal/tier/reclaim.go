@@ -14,6 +14,11 @@ import (
 // A local log can start above the remote end if the metadata was restored and the log was not. The log deleted the
 // records in between after it had found them in the store, where they are now set aside. Its leader copies them into
 // new segments. It cannot list the old objects, because their versions make them garbage in this history.
+//
+// Copying held segments back leaves out one that is corrupt, overlaps another or has leader epochs that do not fit the
+// log. Nothing is copied while remote.log.copy.disable is set. Until the leader has checked the store, a consumer or
+// queue whose position lies between the tiers gets a retriable error, and so does a lookup of the earliest offset or by
+// timestamp. That also applies to a topic that was trimmed before tiering was enabled, until its first upload.
 
 var errReclaimDisabled = errors.New("records before the local log are set aside, and remote.log.copy.disable keeps them from being copied back")
 

@@ -12,6 +12,14 @@ import (
 	"ringlog/engine/plan"
 )
 
+// On a device with room, a log goes direct with 48 KiB pending, or 16 KiB once the shard has 32 MiB pending. Smaller
+// batches stay in the journal until the shard has 256 KiB pending. A direct log alternates between writing everything
+// pending and one fsync; with a backlog of 2 MiB, the two overlap.
+//
+// Staged batches are gathered for up to 10 ms or 256 KiB, unless flush.ms is below a second or an fsync is due. From 4
+// MiB/s on they are gathered for up to 250 ms or half of the ring. A log with 21 KB then bypasses the journal and
+// writes only full blocks. A log whose direct writes become small or 30 s old is fsynced, and returns to the journal.
+
 // OperationBytes is how many bytes cost a device as much as one operation. Cloud volumes are sold at this ratio, and it
 // is near the size from which a write to the segment overtakes the journal on a local SSD (plan.DirectBytes).
 const OperationBytes = 125_000_000 / 3000

@@ -7,6 +7,9 @@ import (
 	"ringlog/internal/base/share"
 )
 
+// A letter that has passed several mirrors is matched to its record by checksum, and counts as expired if it has
+// neither that nor a copy.
+
 // Origins is implemented by a Cluster whose topics may come from a mirror.
 type Origins interface {
 	// Origin returns the id that a topic has at the mirror's source, or "".

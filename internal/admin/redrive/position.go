@@ -9,6 +9,10 @@ import (
 	"ringlog/internal/base/queuetag"
 )
 
+// The command and the console stop if the dead-letter topic ends before the position, or has another letter just before
+// it. They repeat the check after every fetch. If that letter was removed, or the position comes from release 6d14751
+// or another tool, they stop if the last letter before the position is newer than it, by the brokers' clocks.
+
 // Position is a commit of [PositionGroup].
 type Position struct {
 	Next int64

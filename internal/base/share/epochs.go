@@ -6,6 +6,17 @@ import (
 	"slices"
 )
 
+// Release 6d14751 stores no epoch after a reset, a start other than latest, or passing deleted or compacted records.
+// Neither does a reset in a partition that such a broker leads. The next fetch from a current broker adds it.
+//
+// Such a position first goes back to the log start, with a warning, if there has been an unclean election or "cluster
+// accept-loss" in the partition, a "disk accept" on its leader, or a "cluster recover". This includes events before the
+// position, since it does not show their order. A topic that is or was relaxed can lose its end in a power loss without
+// any of these, and nothing records its former settings. So the position otherwise goes back to the end of the
+// partition's first leader epoch. In a durable topic, a standalone broker knows in which run it stored the position,
+// and goes back only to the records of later runs. It does not know that for the run in which it created
+// __consumer_offsets.
+
 // epochsMax bounds the leader epochs that a share-partition remembers.
 const epochsMax = 16
 

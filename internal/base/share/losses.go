@@ -1,5 +1,10 @@
 package share
 
+// An accepted gap or another hole counts every unfinished offset when a fetch reaches it; in a compacted topic, only
+// accepted gaps do. After "cluster accept-loss", the unused offsets up to the next billion do not count, unless both an
+// unclean election and their deletion come before the next fetch. In a replicated log with several gaps, finished jobs
+// in the later ones count too.
+
 // Hole is a range of offsets whose records the log has lost.
 type Hole struct{ First, Last int64 }
 

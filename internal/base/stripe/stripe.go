@@ -7,6 +7,18 @@ import (
 	_ "unsafe" // for go:linkname
 )
 
+// The paths of produce and fetch take a process-wide lock only in these cases:
+//
+//   - Frame pool: for blocks over 1 MiB, and while over half of the pool is taken.
+//   - Tail pool: to take or return many small chunks at once, and for each chunk of 2 MiB.
+//   - Validation workers: while all are busy. Each processor tries its own slot first.
+//   - Zero-copy pins, which are kept by connection: to pin and unpin a 2 MiB page.
+//   - Stall record: for the first 64 slow requests in 20 ms, and each new slowest one.
+//
+// Counters never do. Quota buckets are divided by a hash of the user or client ID, so only clients with a common quota
+// share a lock. Fetch sessions are kept in up to 64 stripes, and the limits apply to their sum. A new session first
+// evicts sessions that were unused for two minutes, from any stripe, and then smaller ones from its own, random stripe.
+
 // Count is the number of stripes. Further processors share them.
 const Count = 64
 

@@ -8,6 +8,15 @@ import (
 	"time"
 )
 
+// A partition uses huge pages from 4 MB/s on. Nothing is spliced if the tail is below 64 MiB, or the system lacks huge
+// pages, vmsplice or sock_diag. After the eviction of a sent page, a background goroutine unmaps it and touches a new
+// one; if 16 MiB are already waiting for that, the shard does it itself.
+//
+// A page is pinned until its bytes have left the send queue and, for a peer in the same network namespace, the peer's
+// receive queue. At the limit the broker copies and counts ringlog_network_splice_limited_bytes_total. It cannot see
+// the receive queue of a peer in another container on the same host, or of a connection that was reset. Until that peer
+// reads or closes, each run in its receive buffer can keep one more page.
+
 // reclaimPause is how many times its own duration must pass between two scans of the socket queues.
 const reclaimPause = 20
 
