@@ -14,12 +14,6 @@ import (
 // This file decides who may change a store. docs/format/remote.md describes the protocol, and owner.go runs it.
 //
 // A remote.log.manager.task.interval.ms below the default shortens the pauses after a restart, down to a tenth.
-//
-// Claims need feature level 2. A store that an older release wrote is claimed only if it has every committed catalogue.
-// An upgraded standalone broker claims it, and so rises to level 2, only if it has tiered topics or their objects. At
-// level 1, brokers recognize the store by its catalogues, and replicas still check before they delete. A broker whose
-// data directory was copied or replaced only reads, until another broker of its cluster commits an upload or the
-// upgrade is finalized. A cluster's first upload at level 1 goes to whatever store its replicas share.
 
 const (
 	// A cluster that has just started renews its claim only if nobody else does within this many periods.

@@ -22,10 +22,8 @@ import (
 // A hold exempts objects from deletion until the operator releases it, because another history of the cluster may need
 // them. It is an object next to the claim, so every copy of the cluster obeys it and no restore of metadata undoes it.
 //
-// At level 1, a copy hold has only the segments in use, and a restore hold all segments of its commit. Any broker that
-// starts after a reboot, a move or an upgrade, or finds a commit that its metadata lacks, then places a restart hold on
-// the segments in use or those of that commit. At level 2, any changed broker address causes a copy hold if the last
-// release to use the store had no holds.
+// At level 1, a restore hold has all segments of its commit. At level 2, any changed broker address causes a copy hold
+// if the last release to use the store had no holds.
 
 const (
 	holdName = "hold-%020d-%016x-%d"
