@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// A log without a directory stays with the disk whose checkpoint knows it, and is not created again. A log on two disks
-// does not open. The tombstone of a log that may be on an unlisted disk stays until that disk returns or is given up.
+// A log without a directory stays with the disk whose checkpoint knows it, and is not created again. The tombstone of a
+// log that may be on an unlisted disk stays until that disk returns or is given up.
 //
 // For new logs, full, stalled and cordoned disks are the last resort, in that order. A disk with an operation that has
 // been pending for a second gets none while another is ready.

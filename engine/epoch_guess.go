@@ -16,6 +16,7 @@ import (
 // that has it, and otherwise has only the batch headers:
 //
 //   - An intact batch that raises the epoch above that of the next intact batch is quarantined.
+//   - On a standalone broker, so is a last batch whose epoch is above the partition's.
 //   - The epochs of a corrupt range are guessed from what is left of its headers: at most the next batch's or, at the
 //     end of the log, 16 above the previous one. Offsets without a usable header get the next batch's epoch, so that a
 //     previous leader's divergent records do not match.

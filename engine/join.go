@@ -2,10 +2,6 @@ package engine
 
 import "sync/atomic"
 
-// A read that spans shards asks one at a time until it has a batch, because only the first batch may exceed the size
-// limits. It then asks the others in parallel, as far as their partition limits fit into the response. One shard keeps
-// its deadline.
-
 // legPartsKeptMax is the number of parts up to which a Read keeps its legs for its next use.
 const legPartsKeptMax = 4096
 
@@ -19,7 +15,8 @@ const legPartsKeptMax = 4096
 // No shard owns it. Whoever ends a step, by returning the last leg or dropping the last hold, runs the next one.
 //
 // Legs run one at a time until the read has a batch, because only an empty read may exceed its limits (KIP-74) or wait
-// for cold memory. After that, they run in parallel as far as the limits of their parts fit into what is left.
+// for cold memory. After that, they run in parallel as far as the limits of their parts fit into what is left. While the
+// read waits, one shard keeps its deadline.
 type joined struct {
 	engine *Engine
 	read   *Read

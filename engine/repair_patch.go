@@ -19,8 +19,9 @@ import (
 // Narrow and Patch exclude compaction, and give way to a truncation, a move or a shutdown. An overwritten range is read
 // back. During a rewrite, an empty NAME.log.new tells recovery that an unlisted NAME.log has replaced nothing.
 //
-// If a patch brings back transactional batches that this log had compacted, later snapshots are deleted and the log is
-// replayed, because they may not know that those were aborted.
+// In a compacted log, the cleaned offset falls to the source's, so that superseded records are removed again before
+// their tombstones. If a patch brings back transactional batches that this log had compacted, later snapshots are
+// deleted and the log is replayed, because they may not know that those were aborted.
 
 // inPlaceBytesMax bounds a range that is overwritten in place, for which all of its batches must be in memory.
 const inPlaceBytesMax = 16 << 20

@@ -6,9 +6,6 @@ import (
 	"slices"
 )
 
-// A source must have compacted up to the offset below which tombstones may have been removed, and the damaged log must
-// have compacted the range as far as it lies below that offset.
-//
 // A range must be below both high watermarks, except after 2 s without a replica that could replace the log: the damage
 // itself can hold the high watermark back. Both logs are prefixes of the leader's, so the patch restores what the log
 // had, and commits nothing.

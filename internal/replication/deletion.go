@@ -9,9 +9,6 @@ import (
 	"ringlog/meta"
 )
 
-// A follower that still keeps deleted records after two seconds reports the leader's start offset, so that it can join
-// the ISR.
-
 // concedeAfter is how long a follower reports its own start offset while it keeps records that its leader has deleted.
 // It then reports the leader's, for which the ISR and DeleteRecords wait.
 const concedeAfter = 2 * time.Second

@@ -10,8 +10,6 @@ import (
 	"ringlog/meta"
 )
 
-// The windows fall to 2, 1 and 1 MiB if either broker has eight workers.
-//
 // A disk that has hung for 5 s stops no partitions of the broker's other disks. A leader sends their batches without
 // waiting for a read that includes the hung disk, and a follower frees the credit of the frames that wait for it.
 
@@ -30,6 +28,7 @@ const (
 var laneWindows = [laneCount]int64{8 << 20, 2 << 20, 2 << 20}
 
 // window shrinks with the number of workers, so that the memory for frames grows more slowly than the number of links.
+// The windows are 2, 1 and 1 MiB if either broker has eight workers.
 func (l *Link) window(id laneID) int64 {
 	return max(laneWindows[id]/int64(min(max(l.siblings/2, 1), 4)), readBytesMax)
 }

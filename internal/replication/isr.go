@@ -8,9 +8,8 @@ import (
 )
 
 // A follower is proposed only after it has echoed a ticket from the current partition epoch, because its progress from
-// before a disk recovery may be too high. A follower that has not created its log yet does not lag while the partition
-// is empty. It opens its cursor once the metadata shows that the leader's log exists. Partitions that wait for a
-// deadline are checked every 50 ms; beyond 1,024 of them, in turns of up to 16 ticks.
+// before a disk recovery may be too high. A new follower opens its cursor once the metadata shows that the leader's log
+// exists. Partitions that wait for a deadline are checked every 50 ms; beyond 1,024 of them, in turns of up to 16 ticks.
 
 const (
 	// joinLag is how close a follower must be for the high watermark to wait for it, and how long it waits.

@@ -7,8 +7,7 @@ import (
 	"ringlog/meta"
 )
 
-// A confirmation that spans workers takes two round trips. A leader that is stepping down or withdrawing counts the ELR
-// as possible successors.
+// When it confirms its leadership, a leader that is stepping down or withdrawing counts the ELR as possible successors.
 
 // Tickets holds the tickets that the partitions of one request share. The zero value has none. It is safe for concurrent use.
 type Tickets struct {

@@ -11,9 +11,9 @@ import (
 	"ringlog/internal/tier/objstore"
 )
 
-// A GET is replaced after a minute, and closed after five idle seconds. One fetch returns up to eight blocks, each 1
-// MiB or one larger batch. If a waiting response must download its records again, the rest of it waits too, and the
-// connection closes if the download fails or takes over ten seconds.
+// A GET is replaced after a minute. One fetch returns up to eight blocks, each 1 MiB or one larger batch. If a waiting
+// response must download its records again, the rest of it waits too, and the connection closes if the download fails
+// or takes over ten seconds.
 
 const (
 	// streamsMax bounds the open responses. Further scans send one request per block.

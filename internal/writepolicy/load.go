@@ -3,9 +3,9 @@ package writepolicy
 import "time"
 
 // Each shard judges for itself. The evidence is that at least queueBytes wait for waitMin on average. Groups end when
-// the load stays below half of these thresholds. After a failed trial the next one waits a minute, doubling up to an
-// hour. A group also starts when the clients stop sending. While logs write in groups, periodic saves of indexes and
-// leader epochs are spread out.
+// the load stays below half of these thresholds. A small group waits as long as bytes have recently waited for the
+// device, or until the clients stop sending. While logs write in groups, periodic saves of indexes and leader epochs are
+// spread out.
 
 const (
 	// window is the period over which the device is judged.

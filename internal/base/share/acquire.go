@@ -6,8 +6,6 @@ import (
 	"ringlog/internal/base/planted"
 )
 
-// If a record cannot be read for redelivery, later records are delivered, and it is tried again after 10 s.
-
 // overshootMax is how far an acquisition may exceed Settings.RecordLocks to finish a batch.
 const overshootMax = 10_000
 

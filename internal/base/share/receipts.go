@@ -6,9 +6,6 @@ import (
 	"slices"
 )
 
-// A repeated request gets its first result, also with --from and if the records have died again meanwhile. Records that
-// the log has lost since then count as expired.
-
 // receiptsMax is how many runs a share-partition remembers the last request of.
 const receiptsMax = 16
 
