@@ -31,8 +31,6 @@ type logChange struct {
 }
 
 // lateChanges has the changes that outlasted their batch, so that a hung disk delays no other metadata change.
-// Other logs of that disk wait behind them. Such a partition responds with ErrNotLeader; after 5 s its log counts as
-// offline, so the replica leaves the ISR.
 type lateChanges struct {
 	wake chan struct{}
 	// topics have logs that wait for a change or its disk. The reconciler's mu guards it.
