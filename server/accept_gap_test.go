@@ -12,6 +12,7 @@ import (
 	"ringlog/engine/segment"
 	"ringlog/internal/base/features"
 	"ringlog/record"
+	"ringlog/server/internal/nodedir"
 )
 
 // restartWithCorruptBatch corrupts the batch at an offset of t-0, and removes the snapshots and indexes, so that startup
@@ -35,7 +36,7 @@ func restartWithCorruptBatch(t *testing.T, s *Server, offset int64) (restarted *
 			batch = batch[batch.SizeBytes():]
 		}
 		batch[record.HeaderBytes] ^= 1
-		mustSucceed(t, replaceFile(dir, filepath.Base(path), string(data)))
+		mustSucceed(t, nodedir.ReplaceFile(dir, filepath.Base(path), string(data)))
 	}
 	flip()
 	return start(t, testConfig(t, s.config.DataDir)), flip

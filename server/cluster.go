@@ -16,6 +16,7 @@ import (
 	"ringlog/internal/security/kerberos"
 	"ringlog/meta"
 	"ringlog/raftctl"
+	"ringlog/server/internal/nodedir"
 )
 
 const joinTimeoutSetting = "initial.broker.registration.timeout.ms"
@@ -50,8 +51,8 @@ func (s *Server) findCluster(ctx context.Context) error {
 		return fmt.Errorf("%w: %s replaces a lost metadata directory, but none of the node's other disks is there; mount them, or empty it if they are lost too", ErrNotOurs, dir)
 	}
 	if err := s.discoverCluster(ctx); err != nil {
-		if s.identity.level == 0 && (s.disks != nil || os.Remove(filepath.Join(dir, logsName)) == nil) { // leave the directory empty, for any node id
-			_ = os.Remove(filepath.Join(dir, propertiesName))
+		if s.identity.level == 0 && (s.disks != nil || os.Remove(filepath.Join(dir, nodedir.Logs)) == nil) { // leave the directory empty, for any node id
+			_ = os.Remove(filepath.Join(dir, nodedir.Properties))
 		}
 		return err
 	}
@@ -231,7 +232,7 @@ func (s *Server) register(ctx context.Context, command meta.StartBroker) error {
 	defaults := s.config.defaults.WithDynamic(image, s.config.nodeID)
 	for topic := range image.Topics() {
 		compared := topic.ReplicationFactor() > 1 && image.Finalized(meta.FeatureComparedElections) // the longest log will lead
-		if s.lock.interrupted && defaults.Topic(topic).FlushMessages > 1 && !compared {
+		if s.interrupted && defaults.Topic(topic).FlushMessages > 1 && !compared {
 			command.Unsynced = append(command.Unsynced, topic.ID)
 		}
 	}

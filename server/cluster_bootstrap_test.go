@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"ringlog/server/internal/nodedir"
 )
 
 func TestBootstrapServerDecidesOnPeering(t *testing.T) {
@@ -17,7 +19,7 @@ func TestBootstrapServerDecidesOnPeering(t *testing.T) {
 		{name: "neighbor", server: "127.0.0.1", listener: "127.0.0.2", member: true},
 		{name: "listener on a host name", server: "127.0.0.1", listener: "kafka"},
 		{name: "listener in the other family", server: "[::1]", listener: "localhost"},
-		{name: "founder that rejoins with corrupt metadata", server: "127.0.0.1", listener: "127.0.0.1", files: []string{"metadata.db", rejoinName}, member: true},
+		{name: "founder that rejoins with corrupt metadata", server: "127.0.0.1", listener: "127.0.0.1", files: []string{"metadata.db", nodedir.Rejoin}, member: true},
 	} {
 		config := Config{DataDir: t.TempDir()}
 		var err error

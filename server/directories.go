@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ringlog/engine"
+	"ringlog/server/internal/nodedir"
 )
 
 const (
@@ -38,7 +39,7 @@ func (c *Config) MetadataDirectory() string {
 		candidates = append([]string{c.MetadataDir}, dirs...)
 	}
 	for _, dir := range candidates {
-		if _, err := within(lookupTimeout, func() (fs.FileInfo, error) { return os.Stat(filepath.Join(dir, propertiesName)) }); err == nil {
+		if _, err := within(lookupTimeout, func() (fs.FileInfo, error) { return os.Stat(filepath.Join(dir, nodedir.Properties)) }); err == nil {
 			return dir
 		}
 	}

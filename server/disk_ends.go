@@ -10,20 +10,20 @@ import (
 	"strings"
 
 	"ringlog/engine"
+	"ringlog/server/internal/nodedir"
 )
 
 // Once an older copy of a disk has appeared, the metadata directory records where the disk's logs ended, so that a restart
 // recognizes every such copy. See docs/format/disks.md.
 
 const (
-	endsPrefix   = "ringlog.ends-"
 	endsHeader   = "ringlog ends 1\n"
 	divergedLine = "diverged\n"
 )
 
 type diskEnds map[engine.LogID]engine.LogEnd
 
-func endsName(disk engine.DiskID) string { return endsPrefix + disk.String() }
+func endsName(disk engine.DiskID) string { return nodedir.EndsPrefix + disk.String() }
 
 func (ends diskEnds) text(diverged bool) string {
 	var lines []string
@@ -120,11 +120,11 @@ func (s *Server) rejectAtStartup(index int, cause error) error {
 }
 
 func (s *Server) forgetEnds(disk engine.DiskID) error {
-	err := s.writeMetadataFile(func(dir string) error { return os.Remove(filepath.Join(dir, endsName(disk))) })
+	err := s.lock.Write(func(dir string) error { return os.Remove(filepath.Join(dir, endsName(disk))) })
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	return errors.Join(err, syncDirectory(s.config.DataDir))
+	return errors.Join(err, nodedir.Sync(s.config.DataDir))
 }
 
 func (k *diskKeeper) saveEnds() error {
@@ -133,10 +133,10 @@ func (k *diskKeeper) saveEnds() error {
 	if text == k.savedEnds {
 		return nil
 	}
-	if !s.lock.stands() {
+	if !s.lock.Mounted() {
 		return ErrDirectoryGone
 	}
-	err := replaceFile(s.config.DataDir, endsName(s.disks.disks[k.index].id), text)
+	err := nodedir.ReplaceFile(s.config.DataDir, endsName(s.disks.disks[k.index].id), text)
 	if err == nil {
 		k.savedEnds = text
 	}

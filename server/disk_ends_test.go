@@ -10,6 +10,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/replica"
+	"ringlog/server/internal/nodedir"
 )
 
 func TestEndsMatchTheFixture(t *testing.T) {
@@ -24,7 +25,7 @@ func TestEndsMatchTheFixture(t *testing.T) {
 	}
 	path := filepath.Join(t.TempDir(), "ends")
 	for _, bad := range []string{"", "ringlog ends 2\n", endsHeader + "ab 2 41\n"} {
-		mustSucceed(t, writeFile(path, bad))
+		mustSucceed(t, nodedir.WriteFile(path, bad))
 		if _, _, err := readEnds(path); err == nil {
 			t.Errorf("%q is accepted", bad)
 		}
@@ -35,7 +36,7 @@ func TestOnlyTheLockedDirectoryIsMarkedRejected(t *testing.T) {
 	dir := t.TempDir()
 	lock, err := lockDirectory(dir)
 	mustSucceed(t, err)
-	defer func() { _ = lock.release() }()
+	defer func() { _ = lock.Release() }()
 	mustSucceed(t, errors.Join(os.Rename(dir, dir+".old"), os.Mkdir(dir, 0o700)))
 	err = markRejected(dir, lock)
 	if entries, _ := os.ReadDir(dir); err == nil || len(entries) > 0 {
@@ -72,7 +73,7 @@ func TestLogFoundOlderLateRejectsItsDisk(t *testing.T) {
 	}
 	mustSucceed(t, AcceptDiskCopies("a"))
 	stop(t, start(t, config))
-	if left, _ := filepath.Glob("m/" + endsPrefix + "*"); len(left) > 0 {
+	if left, _ := filepath.Glob("m/" + nodedir.EndsPrefix + "*"); len(left) > 0 {
 		t.Errorf("%v remains", left)
 	}
 }

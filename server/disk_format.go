@@ -9,14 +9,12 @@ import (
 
 	"ringlog/engine"
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 // The files of a node with several directories. See docs/format/disks.md.
 const (
-	labelName    = "ringlog.disk"
 	labelVersion = 2 // 1 until the metadata has moved
-	// replaceName is a file by which the operator says that an empty directory is a new disk. It may have a variableUse.
-	replaceName = "ringlog.replace"
 )
 
 // diskLabel is what ringlog.disk says: which disk of which node a directory is.
@@ -55,7 +53,7 @@ func (l diskLabel) text() string {
 func parseLabel(text string) (l diskLabel, err error) {
 	values, err := parseProperties(text)
 	if version, _ := strconv.Atoi(values["format.version"]); version > labelVersion {
-		return l, fmt.Errorf("%w: %s has format %d, this version reads up to %d", meta.ErrNewerFormat, labelName, version, labelVersion)
+		return l, fmt.Errorf("%w: %s has format %d, this version reads up to %d", meta.ErrNewerFormat, nodedir.Label, version, labelVersion)
 	} else if version < 1 {
 		err = errors.Join(err, errors.New("no format.version"))
 	}
@@ -66,7 +64,7 @@ func parseLabel(text string) (l diskLabel, err error) {
 	l = diskLabel{move: move, run: run, clusterID: values["cluster.id"], nodeID: int32(node), metadataDir: dir, replacement: values["replacement"],
 		variables: parseVariableUse(values)}
 	if errors.Join(err, nodeErr, runErr, dirErr, moveErr) != nil || !parseID(l.id[:], values["disk.id"]) || !parseID(l.owner[:], values["directory.id"]) {
-		return diskLabel{}, fmt.Errorf("%s is damaged", labelName)
+		return diskLabel{}, fmt.Errorf("%s is damaged", nodedir.Label)
 	}
 	return l, nil
 }

@@ -9,11 +9,11 @@ import (
 	"strings"
 
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
-// historyName is the file, on each disk, that says which metadata history its logs were written in, and which deletions
-// are foreign to them. It still does if the metadata is restored without the logs. See docs/format/metadata.md.
-const historyName = "ringlog.history"
+// Each disk of a cluster's broker records in which metadata history its logs were written, and which deletions are
+// foreign to them. That record survives if the metadata is restored without the logs. See docs/format/metadata.md.
 
 // historyMark identifies a metadata history.
 type historyMark struct {
@@ -34,7 +34,7 @@ func (m historyMark) differsFrom(node int32, current *meta.Image) bool {
 	return current.LacksRestart(m.restart) || m.epoch != 0 && (!registered || b.Epoch != m.epoch)
 }
 
-// historyText is the content of historyName for a registered broker.
+// historyText is the content of nodedir.History for a registered broker.
 func historyText(node int32, image *meta.Image, isForeign func(meta.LogID) bool) string {
 	var text strings.Builder
 	mark := markOf(node, image)
@@ -47,7 +47,7 @@ func historyText(node int32, image *meta.Image, isForeign func(meta.LogID) bool)
 	return text.String()
 }
 
-// deletionsForeignTo returns the deletions that must not remove the logs of a disk whose historyName has that text.
+// deletionsForeignTo returns the deletions that must not remove the logs of a disk whose nodedir.History has that text.
 func deletionsForeignTo(text string, node int32, current *meta.Image) (ids []meta.LogID) {
 	var mark historyMark
 	first, rest, _ := strings.Cut(text, "\n")
@@ -55,7 +55,7 @@ func deletionsForeignTo(text string, node int32, current *meta.Image) (ids []met
 		return foreignDeletions(nil, current, false)
 	}
 	for id := range strings.FieldsSeq(rest) {
-		ids = append(ids, parseLogID(id))
+		ids = append(ids, nodedir.ParseID(id))
 	}
 	return ids
 }
@@ -67,7 +67,7 @@ func (s *Server) readHistories(current *meta.Image) (ids []meta.LogID) {
 		ids = foreignDeletions(s.stored, current, true)
 	}
 	for _, dir := range s.witnesses() {
-		text, err := within(probeTimeout, func() ([]byte, error) { return os.ReadFile(filepath.Join(dir, historyName)) })
+		text, err := within(probeTimeout, func() ([]byte, error) { return os.ReadFile(filepath.Join(dir, nodedir.History)) })
 		if !errors.Is(err, fs.ErrNotExist) {
 			ids = append(ids, deletionsForeignTo(string(text), node, current)...)
 		}
@@ -75,7 +75,7 @@ func (s *Server) readHistories(current *meta.Image) (ids []meta.LogID) {
 	return ids
 }
 
-// keepHistory writes historyName after the broker's registration, before it serves, and again when another node has
+// keepHistory writes nodedir.History after the broker's registration, before it serves, and again when another node has
 // restarted: a broker can change histories without a restart of its own.
 func (s *Server) keepHistory(image *meta.Image) {
 	if s.cluster == nil {
@@ -98,7 +98,7 @@ func (s *Server) keepHistory(image *meta.Image) {
 // writeHistories only logs errors, because a full disk must not prevent the startup. A frozen disk delays neither the
 // other disks nor a shutdown.
 func (s *Server) writeHistories(image *meta.Image) {
-	text, locks := historyText(s.config.nodeID, image, s.foreign.contains), map[string]*directoryLock{s.config.DataDir: s.lock}
+	text, locks := historyText(s.config.nodeID, image, s.foreign.contains), map[string]*nodedir.Dir{s.config.DataDir: s.lock}
 	for i, status := range s.engine.Disks() {
 		if lock := s.diskLock(i); status.Err == nil && lock != nil {
 			locks[s.disks.disks[i].path] = lock
@@ -107,7 +107,7 @@ func (s *Server) writeHistories(image *meta.Image) {
 	done := make(chan struct{}, len(locks))
 	for dir, lock := range locks {
 		go func() {
-			if _, err := within(probeTimeout, func() (struct{}, error) { return struct{}{}, writeHistory(dir, lock, text) }); err != nil {
+			if _, err := within(probeTimeout, func() (struct{}, error) { return struct{}{}, writeHistory(lock, text) }); err != nil {
 				s.config.Logger.Warn("cannot record the metadata history of a disk", "directory", dir, "error", err)
 			}
 			done <- struct{}{}
@@ -122,22 +122,7 @@ func (s *Server) writeHistories(image *meta.Image) {
 	}
 }
 
-// writeHistory overwrites the file if it cannot replace it, as on a full disk. Failing that, it leaves an empty one,
-// which counts as another history.
-func writeHistory(dir string, lock *directoryLock, text string) error {
-	if !lock.stands() {
-		return ErrDirectoryGone
-	}
-	if replaceFile(dir, historyName, text) == nil {
-		return nil
-	}
-	file, err := os.OpenFile(filepath.Join(dir, historyName), os.O_CREATE|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	size := len(text)
-	if _, err = file.WriteString(text); err != nil {
-		size = 0
-	}
-	return errors.Join(err, file.Truncate(int64(size)), file.Sync(), file.Close())
+// writeHistory may leave an empty file, as on a full disk. That counts as another history.
+func writeHistory(lock *nodedir.Dir, text string) error {
+	return lock.Write(func(dir string) error { return nodedir.ReplaceOrEmpty(dir, nodedir.History, text) })
 }

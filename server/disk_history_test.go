@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 func TestDiskNamesTheHistoryThatItServed(t *testing.T) {
@@ -59,12 +60,12 @@ func TestHistoryIsWrittenInPlaceButNotIntoAnotherDirectory(t *testing.T) {
 	dir := t.TempDir()
 	lock, err := lockDirectory(dir)
 	mustSucceed(t, err)
-	defer lock.release()
-	mustSucceed(t, writeHistory(dir, lock, "100 0\n"))
+	defer lock.Release()
+	mustSucceed(t, writeHistory(lock, "100 0\n"))
 	mustSucceed(t, os.MkdirAll(filepath.Join(dir, "ringlog.history.new", "in-the-way"), 0o700))
-	mustSucceed(t, writeHistory(dir, lock, "2 0\n"))
-	mustSucceed(t, os.Remove(filepath.Join(dir, lockName)))
-	if err := writeHistory(dir, lock, "3 0\n"); !errors.Is(err, ErrDirectoryGone) {
+	mustSucceed(t, writeHistory(lock, "2 0\n"))
+	mustSucceed(t, os.Remove(filepath.Join(dir, nodedir.LockName)))
+	if err := writeHistory(lock, "3 0\n"); !errors.Is(err, ErrDirectoryGone) {
 		t.Errorf("writing without the lock: %v", err)
 	}
 	if text, err := os.ReadFile(filepath.Join(dir, "ringlog.history")); err != nil || string(text) != "2 0\n" {

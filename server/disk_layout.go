@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"path/filepath"
 	"slices"
 
 	"ringlog/engine"
+	"ringlog/server/internal/nodedir"
 )
 
 // Disk is one of a node's directories for logs.
@@ -172,8 +172,5 @@ func markReplaced(dir string, variables variableUse) error {
 	if p.err = err; !p.empty() {
 		return p.notNew()
 	}
-	if err := writeFile(filepath.Join(dir, replaceName), variables.line()); err != nil {
-		return fmt.Errorf("server: %w", err)
-	}
-	return syncDirectory(dir)
+	return nodedir.Mark(dir, nodedir.Replace, variables.line())
 }

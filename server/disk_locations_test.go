@@ -6,10 +6,11 @@ import (
 	"testing"
 
 	"ringlog/engine"
+	"ringlog/server/internal/nodedir"
 )
 
 func TestLocationsMatchTheFixture(t *testing.T) {
-	text, err := os.ReadFile("testdata/disks/b/" + locationsName)
+	text, err := os.ReadFile("testdata/disks/b/" + nodedir.Locations)
 	mustSucceed(t, err)
 	all, moved := locations{}, engine.LogID{0xab, 1}
 	if all.merge(string(text)); len(all) != 2 || witnessedIndex(string(text)) != 41 || all.text()+witnessLine(41) != string(text) {

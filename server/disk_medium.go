@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"ringlog/internal/base/fsinfo"
+	"ringlog/server/internal/nodedir"
 )
 
 // A snapshot from shortly before a crash has the same label as its disk. So each directory has a file that records its own
@@ -17,7 +18,6 @@ import (
 // See docs/format/disks.md.
 
 const (
-	mediumName   = "ringlog.medium"
 	mediumHeader = "ringlog medium 1\n"
 )
 
@@ -42,8 +42,8 @@ type foundMedium struct {
 func (f foundMedium) copiedInUse() bool { return f.copied && f.state != mediumStopped }
 
 func readMedium(dir string) (f foundMedium) {
-	path := filepath.Join(dir, mediumName)
-	text, _ := readProperties(path)
+	path := filepath.Join(dir, nodedir.Medium)
+	text, _ := nodedir.ReadSmall(path)
 	text, known := strings.CutPrefix(text, mediumHeader)
 	if lines := strings.SplitN(text, "\n", 3); known && len(lines) == 3 {
 		f.state = mediumState(lines[0])
@@ -54,17 +54,13 @@ func readMedium(dir string) (f foundMedium) {
 
 // writeMedium sets the state. With mediumServing it also makes the directory the original.
 func writeMedium(dir string, state mediumState) error {
-	path := filepath.Join(dir, mediumName)
-	file, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	text := mediumHeader + string(state) + "\n"
-	if state == mediumServing {
-		text += string(fsinfo.MediumOf(path)) + "\n"
-	}
-	_, err = file.WriteString(text)
-	return errors.Join(err, file.Sync(), file.Close(), syncDirectory(dir))
+	return nodedir.Overwrite(dir, nodedir.Medium, func(path string) string {
+		text := mediumHeader + string(state) + "\n"
+		if state == mediumServing {
+			text += string(fsinfo.MediumOf(path)) + "\n"
+		}
+		return text
+	})
 }
 
 // inheritMedium makes the target of a metadata move an original if the source is one, so that a missing disk withholds
@@ -78,10 +74,10 @@ func inheritMedium(target, source string) {
 
 // renewMedium follows a directory in use to other devices, as after pvmove. It leaves the state alone, which a shutdown
 // may be writing. The next call repeats a write that fails.
-func renewMedium(dir string, lock *directoryLock) {
+func renewMedium(dir string, lock *nodedir.Dir) {
 	const prefix = mediumHeader + string(mediumServing) + "\n"
-	path := filepath.Join(dir, mediumName)
-	text, _ := readProperties(path)
+	path := filepath.Join(dir, nodedir.Medium)
+	text, _ := nodedir.ReadSmall(path)
 	now := string(fsinfo.MediumOf(path)) + "\n"
 	if recorded, serving := strings.CutPrefix(text, prefix); !serving || now == "\n" || strings.HasPrefix(recorded, now) {
 		return
@@ -91,7 +87,7 @@ func renewMedium(dir string, lock *directoryLock) {
 		return
 	}
 	defer file.Close()
-	if lock.stands() { // only now, so that the file is not on a copy that was mounted meanwhile
+	if lock.Mounted() { // only now, so that the file is not on a copy that was mounted meanwhile
 		_, _ = file.WriteAt([]byte(now), int64(len(prefix)))
 		_ = file.Sync()
 	}
@@ -112,8 +108,8 @@ func (s *Server) keepMetadataMedium(ctx context.Context) {
 }
 
 func forgetMedium(dir string) error {
-	if err := os.Remove(filepath.Join(dir, mediumName)); !errors.Is(err, fs.ErrNotExist) {
-		return errors.Join(err, syncDirectory(dir))
+	if err := os.Remove(filepath.Join(dir, nodedir.Medium)); !errors.Is(err, fs.ErrNotExist) {
+		return errors.Join(err, nodedir.Sync(dir))
 	}
 	return nil
 }
@@ -155,9 +151,9 @@ func (m *diskMatch) findCopies() (metadataMayBeOlder bool) {
 }
 
 // changeMedium applies change to the directory that has lock. A failure must not stop the broker.
-func (s *Server) changeMedium(dir string, lock *directoryLock, change func(dir string) error) {
+func (s *Server) changeMedium(dir string, lock *nodedir.Dir, change func(dir string) error) {
 	_, err := within(probeTimeout, func() (struct{}, error) {
-		if lock == nil || !lock.stands() {
+		if !lock.Mounted() {
 			return struct{}{}, nil
 		}
 		return struct{}{}, change(dir)
@@ -183,7 +179,7 @@ func setMedium(state mediumState) func(dir string) error {
 
 // adoptMedia makes the directories in use the originals, before any of them takes a record.
 func (s *Server) adoptMedia() {
-	if s.lock.interrupted && readMedium(s.config.DataDir).copiedInUse() {
+	if s.interrupted && readMedium(s.config.DataDir).copiedInUse() {
 		s.config.Logger.Warn("the node runs on a copy from a run that did not shut down: if later records are lost, reset the consumers that have read them", "directory", s.config.DataDir)
 	}
 	if s.disks != nil {

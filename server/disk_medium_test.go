@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ringlog/internal/base/fsinfo"
+	"ringlog/server/internal/nodedir"
 )
 
 const needsMedia = "this file system does not tell a file from its copy; the test runs on Linux with TMPDIR on ext4, XFS or tmpfs"
@@ -29,7 +30,7 @@ func newCrashedNode(t *testing.T, settings string) movingNode {
 func startAndCrash(t *testing.T, settings string, files ...string) {
 	s := start(t, disksConfig(t, settings))
 	for _, dir := range s.witnesses() {
-		files = append(files, dir+"/"+mediumName, dir+"/"+lockName)
+		files = append(files, dir+"/"+nodedir.Medium, dir+"/"+nodedir.LockName)
 	}
 	for _, file := range files {
 		text, err := os.ReadFile(file)
@@ -92,20 +93,20 @@ func TestCopyOfADiskThatNeedsNoAcceptance(t *testing.T) {
 		"metadata after a shutdown": func(n movingNode) { n.expectIn("a", dirs); mountCopy(n.T, "a") },
 		"without the record, as status advises": func(n movingNode) {
 			mountCopy(n.T, "b")
-			mustSucceed(n.T, os.Remove("b/"+mediumName))
+			mustSucceed(n.T, os.Remove("b/"+nodedir.Medium))
 		},
-		"new permissions": func(n movingNode) { mustSucceed(n.T, os.Chmod("b/"+mediumName, 0o660)) },
+		"new permissions": func(n movingNode) { mustSucceed(n.T, os.Chmod("b/"+nodedir.Medium, 0o660)) },
 		"unwritable record": func(n movingNode) {
-			mustSucceed(n.T, errors.Join(os.Remove("b/"+mediumName), os.Mkdir("b/"+mediumName, 0o700)))
+			mustSucceed(n.T, errors.Join(os.Remove("b/"+nodedir.Medium), os.Mkdir("b/"+nodedir.Medium, 0o700)))
 		},
 		"after a rollback": func(n movingNode) {
 			for _, p := range probeAll([]string{"a", "b"}) {
 				p.label.variables = variablesUnknown
-				mustSucceed(n.T, replaceFile(p.path, labelName, p.label.text()))
+				mustSucceed(n.T, nodedir.ReplaceFile(p.path, nodedir.Label, p.label.text()))
 			}
 			mountCopy(n.T, "b")
 			defer blockList(n.T)()
-			expectNoStartup(n.T, dirs, propertiesName)
+			expectNoStartup(n.T, dirs, nodedir.Properties)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -149,7 +150,7 @@ func TestCopyOfACrashedDiskIsMountedLate(t *testing.T) {
 
 func TestDiskMediumFormat(t *testing.T) {
 	requireMedia(t)
-	fixture, err := readProperties("testdata/disks/" + mediumName + "-1")
+	fixture, err := nodedir.ReadSmall("testdata/disks/" + nodedir.Medium + "-1")
 	mustSucceed(t, err)
 	dir := t.TempDir()
 	for text, want := range map[string]foundMedium{
@@ -157,7 +158,7 @@ func TestDiskMediumFormat(t *testing.T) {
 		fixture[:len(fixture)-1]: {},
 		"ringlog medium 2\n" + fixture[len(mediumHeader):]: {},
 	} {
-		mustSucceed(t, writeFile(dir+"/"+mediumName, text))
+		mustSucceed(t, nodedir.WriteFile(dir+"/"+nodedir.Medium, text))
 		if got := readMedium(dir); got != want {
 			t.Errorf("%q: got %+v", text, got)
 		}
@@ -172,7 +173,7 @@ func TestCopyOfTheMetadataWhileADiskIsMissing(t *testing.T) {
 	for name, remedy := range map[string]func(t *testing.T, mount func()){
 		"whole node": func(t *testing.T, mount func()) { mount(); mountCopy(t, "b") },
 		"accept":     func(t *testing.T, _ func()) { mustSucceed(t, AcceptDiskCopies("a")) },
-		"replace":    func(t *testing.T, _ func()) { mustSucceed(t, writeFile("b/"+replaceName, "")) },
+		"replace":    func(t *testing.T, _ func()) { mustSucceed(t, nodedir.WriteFile("b/"+nodedir.Replace, "")) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			newCrashedNode(t, dirs)
@@ -204,7 +205,7 @@ func TestCopyOfStoppedMetadataWhoseListWasNotWritten(t *testing.T) {
 	mountCopy(t, "a")
 	label := probeAll([]string{"b"})[0].label
 	label.run++
-	mustSucceed(t, errors.Join(writeMedium("a", mediumStopped), replaceFile("b", labelName, label.text())))
+	mustSucceed(t, errors.Join(writeMedium("a", mediumStopped), nodedir.ReplaceFile("b", nodedir.Label, label.text())))
 	expectNoStartup(t, dirs, errMayBeOlder.Error())
 }
 
@@ -213,15 +214,15 @@ func TestDiskMediumFollowsALiveMigration(t *testing.T) {
 	t.Chdir(t.TempDir())
 	s := start(t, disksConfig(t, "log.dirs=a metadata.log.dir=m"))
 	for _, dir := range []string{"a", "m"} {
-		mustSucceed(t, os.WriteFile(dir+"/"+mediumName, []byte(mediumHeader+"serving\ninode=0\n"), 0o600))
+		mustSucceed(t, os.WriteFile(dir+"/"+nodedir.Medium, []byte(mediumHeader+"serving\ninode=0\n"), 0o600))
 	}
 	waitUntil(t, "the records are renewed", func() bool { return readMedium("a").original && readMedium("m").original })
 	stop(t, s)
 	lock, err := lockDirectory("m")
 	mustSucceed(t, err)
-	defer func() { mustSucceed(t, lock.release()) }()
+	defer func() { mustSucceed(t, lock.Release()) }()
 	mountCopy(t, "m")
-	mustSucceed(t, os.WriteFile("m/"+mediumName, []byte(mediumHeader+"serving\ninode=0\n"), 0o600))
+	mustSucceed(t, os.WriteFile("m/"+nodedir.Medium, []byte(mediumHeader+"serving\ninode=0\n"), 0o600))
 	if renewMedium("m", lock); readMedium("m").original {
 		t.Error("a directory without the lock became the original")
 	}
@@ -243,11 +244,11 @@ func TestOriginalIsOlderOnceItsCopyWasAccepted(t *testing.T) {
 	advanceLabel := func(t *testing.T, dir string) {
 		label := probeAll([]string{dir})[0].label
 		label.run++
-		mustSucceed(t, replaceFile(dir, labelName, label.text()))
+		mustSucceed(t, nodedir.ReplaceFile(dir, nodedir.Label, label.text()))
 	}
 	acceptAndCrash := func(t *testing.T, dir string) {
 		mustSucceed(t, AcceptDiskCopies(dir))
-		startAndCrash(t, dirs, "a/"+propertiesName, "a/"+labelName, "b/"+labelName)
+		startAndCrash(t, dirs, "a/"+nodedir.Properties, "a/"+nodedir.Label, "b/"+nodedir.Label)
 	}
 	t.Run("data", func(t *testing.T) {
 		newCrashedNode(t, dirs)
@@ -276,7 +277,7 @@ func TestOriginalIsOlderOnceItsCopyWasAccepted(t *testing.T) {
 }
 
 func TestRebootWithADeadDiskWithholdsOnlyTheLogsOfACopy(t *testing.T) {
-	sealOfAnotherBoot, err := os.ReadFile("testdata/disks/a/" + sealName)
+	sealOfAnotherBoot, err := os.ReadFile("testdata/disks/a/" + nodedir.Seal)
 	mustSucceed(t, err)
 	requireMedia(t)
 	for copied, want := range map[bool]string{false: "1 offline", true: "offline offline"} {
@@ -285,7 +286,7 @@ func TestRebootWithADeadDiskWithholdsOnlyTheLogsOfACopy(t *testing.T) {
 		s := start(t, config)
 		fillTopic(t, s, "t", 2, 1)
 		stop(t, s)
-		mustSucceed(t, os.WriteFile("a/"+sealName, sealOfAnotherBoot, 0o600))
+		mustSucceed(t, os.WriteFile("a/"+nodedir.Seal, sealOfAnotherBoot, 0o600))
 		if unmount(t, "b"); copied {
 			mountCopy(t, "a")
 		}

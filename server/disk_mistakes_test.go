@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 // backUp copies a disk of a stopped broker, and returns a function that restores the copy.
@@ -60,7 +61,7 @@ func TestLogIsNotCreatedAgainOnASnapshotOfTheLastRun(t *testing.T) {
 	stop(t, start(t, config))
 	restore := backUp(t, "b")
 	s := start(t, config)
-	label, err := os.ReadFile("b/" + labelName)
+	label, err := os.ReadFile("b/" + nodedir.Label)
 	fillTopic(t, s, "t", 2, 1)
 	waitUntil(t, "the metadata to know the logs", func() bool {
 		topic, _ := s.controller.Image().Topic("t")
@@ -69,7 +70,7 @@ func TestLogIsNotCreatedAgainOnASnapshotOfTheLastRun(t *testing.T) {
 	s.engine.FailDisk(1, errors.New("broken"))
 	_ = s.Shutdown(t.Context()) // it may report the disk
 	restore()
-	mustSucceed(t, errors.Join(err, os.WriteFile("b/"+labelName, label, 0o600)))
+	mustSucceed(t, errors.Join(err, os.WriteFile("b/"+nodedir.Label, label, 0o600)))
 	expectEnds(t, start(t, config), "t", "1 offline")
 }
 
@@ -106,7 +107,7 @@ func TestForgottenReplaceMarkerGivesUpNoDisk(t *testing.T) {
 		}
 	}
 	before := time.Now().Add(-time.Hour)
-	mustSucceed(t, errors.Join(MarkDiskReplaced("b"), os.Chtimes("b/"+replaceName, before, before)))
+	mustSucceed(t, errors.Join(MarkDiskReplaced("b"), os.Chtimes("b/"+nodedir.Replace, before, before)))
 	expect("a b:offline")
 	mustSucceed(t, MarkDiskReplaced("b"))
 	expect("a b:new -b")
@@ -134,7 +135,7 @@ func TestRestoredMetadataDoesNotVouchForNewerDisks(t *testing.T) {
 	restore := backUp(t, "a")
 	stop(t, start(t, config))
 	restore()
-	if mustSucceed(t, AcceptDiskCopies("a")); !start(t, config).lock.interrupted {
+	if mustSucceed(t, AcceptDiskCopies("a")); !start(t, config).interrupted {
 		t.Error("the backup's clean shutdown is trusted")
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"ringlog/engine"
+	"ringlog/server/internal/nodedir"
 )
 
 // plannedDisk is what startup makes of one disk.
@@ -146,13 +147,13 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 				return fmt.Errorf("%w, or is a backup that was restored to the wrong disk: %w", ErrWrongNode, sameDisk(other, p))
 			}
 		}
-		return fmt.Errorf("%w: %s has a %s of its own, and may hold that node's records; mount the right disk, or remove it from log.dirs, which gives up any disk that belongs at that path", ErrWrongNode, p.path, propertiesName)
+		return fmt.Errorf("%w: %s has a %s of its own, and may hold that node's records; mount the right disk, or remove it from log.dirs, which gives up any disk that belongs at that path", ErrWrongNode, p.path, nodedir.Properties)
 	case p.label == nil:
 		m.open[i] = true
 		return nil
 	case p.label.owner != m.owner.directoryID && p.label.nodeID == m.owner.nodeID && !m.owner.formatted && m.owner.resetFrom == 0:
 		return fmt.Errorf("%w: %s is a disk of node %d, whose metadata was in %s; the %s there now is from a startup without its disks: "+
-			"mount the real directory, or, if it is lost, %s", ErrWrongNode, p.path, p.label.nodeID, p.label.metadataDir, propertiesName, replaceInPlace(m.metadataDir))
+			"mount the real directory, or, if it is lost, %s", ErrWrongNode, p.path, p.label.nodeID, p.label.metadataDir, nodedir.Properties, replaceInPlace(m.metadataDir))
 	case p.label.owner != m.owner.directoryID:
 		return fmt.Errorf("%w: %s is a disk of node %d of cluster %s, with directory.id %x, and may hold its records; mount the right disk, or remove it from log.dirs, which gives up any disk that belongs at that path, or, to do without its logs, %s",
 			ErrWrongNode, p.path, p.label.nodeID, p.label.clusterID, p.label.owner, replaceInPlace(p.path))
@@ -185,7 +186,7 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 		}
 	}
 	if !p.logsDir {
-		d.err = fmt.Errorf("its directory %s is missing", logsName)
+		d.err = fmt.Errorf("its directory %s is missing", nodedir.Logs)
 	}
 	return nil
 }
@@ -219,11 +220,11 @@ func (m *diskMatch) expect(i int, r diskRecord) {
 	case p.err != nil:
 		d.err = p.err
 	case p.empty() && p.replace:
-		d.err = fmt.Errorf("the directory is empty, and its %s is older than the disk's last use: mount the disk, or run ringlog disk replace again", replaceName)
+		d.err = fmt.Errorf("the directory is empty, and its %s is older than the disk's last use: mount the disk, or run ringlog disk replace again", nodedir.Replace)
 	case p.empty():
 		d.err = errors.New("the directory is empty or missing: mount the disk, or, if a new disk replaces it, run ringlog disk replace")
 	default:
-		d.err = fmt.Errorf("the directory has %s but no %s: mount the disk", p.other, labelName)
+		d.err = fmt.Errorf("the directory has %s but no %s: mount the disk", p.other, nodedir.Label)
 	}
 }
 

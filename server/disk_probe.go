@@ -12,6 +12,7 @@ import (
 	"ringlog/engine/segment"
 	"ringlog/internal/base/datadir"
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 // probe is what a directory holds.
@@ -81,29 +82,21 @@ func probeDirectory(path string) (probe, error) {
 	}
 	for _, entry := range entries {
 		switch name := entry.Name(); {
-		case name == replaceName:
+		case name == nodedir.Replace:
 			if p.markedAt, err = modifiedAt(filepath.Join(path, name)); err != nil {
 				return p, err
 			}
 			p.replace = true
-			continue
-		case name == propertiesName+".new":
+		case name == nodedir.Properties+nodedir.Unfinished:
 			p.unfinished = true
-			continue
-		case harmless(name), name == labelName+".new", name == incomingName:
-			continue
-		case name == propertiesName:
+		case name == nodedir.Properties:
 			p.identity = true
-		case name == rejectedName:
+		case name == nodedir.Rejected:
 			p.rejected = true
-			continue
-		case name == acceptName, name == acceptedName:
+		case name == nodedir.Accept, name == nodedir.Accepted:
 			at, _ := modifiedAt(filepath.Join(path, name)) // a running broker may have renamed it
-			if p.acceptedAt = max(p.acceptedAt, at); name == acceptedName {
-				continue
-			}
-			p.accepted = true
-		case name == logsName:
+			p.acceptedAt, p.accepted = max(p.acceptedAt, at), p.accepted || name == nodedir.Accept
+		case name == nodedir.Logs:
 			logs, err := datadir.Read(filepath.Join(path, name))
 			if err != nil {
 				return p, err
@@ -116,8 +109,8 @@ func probeDirectory(path string) (probe, error) {
 			if len(logs) == 0 {
 				continue // formatting was interrupted
 			}
-		case name == labelName:
-			text, err := readProperties(filepath.Join(path, name))
+		case name == nodedir.Label:
+			text, err := nodedir.ReadSmall(filepath.Join(path, name))
 			if err != nil {
 				return p, err
 			}
@@ -130,7 +123,9 @@ func probeDirectory(path string) (probe, error) {
 			}
 			p.label = &label
 		}
-		p.other = entry.Name()
+		if nodedir.IsDiskData(entry.Name()) {
+			p.other = entry.Name()
+		}
 	}
 	if !p.lastUsedByOlderRelease() {
 		p.medium = readMedium(path)
@@ -147,9 +142,9 @@ func movingLog(entry fs.DirEntry) (id meta.LogID, ok bool) {
 // probeDirectories reads the log directories before anything is written to them. It rejects what is wrong whichever
 // node this is, and keeps a node whose metadata directory is not mounted from being formatted again.
 func (r *resolved) probeDirectories(read func(paths []string) []probe) ([]probe, error) {
-	_, err := os.Stat(filepath.Join(r.DataDir, propertiesName))
+	_, err := os.Stat(filepath.Join(r.DataDir, nodedir.Properties))
 	isNew := errors.Is(err, fs.ErrNotExist)
-	if _, err := os.Stat(filepath.Join(r.DataDir, labelName)); r.singleDirectory() && err != nil {
+	if _, err := os.Stat(filepath.Join(r.DataDir, nodedir.Label)); r.singleDirectory() && err != nil {
 		return nil, nil
 	}
 	probes := read(r.LogDirs)

@@ -105,7 +105,7 @@ func (k *diskKeeper) checkMount() {
 		return // watchDirectory has the metadata directory
 	}
 	_, err := os.Stat(k.logs)
-	if !lock.stands() {
+	if !lock.Mounted() {
 		err = errors.New("its directory was unmounted, removed or replaced")
 	}
 	if err != nil {
@@ -224,7 +224,7 @@ func (k *diskKeeper) close(ctx context.Context) error {
 	}
 	s.disks.locations.setReturning(k.index, false)
 	if lock := s.disks.locks[k.index].Swap(nil); lock != nil {
-		_ = lock.release() // a failed device may report an error; the lock is gone anyway
+		_ = lock.Release() // a failed device may report an error; the lock is gone anyway
 	}
 	return nil
 }

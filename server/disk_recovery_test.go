@@ -10,6 +10,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/engine"
+	"ringlog/server/internal/nodedir"
 )
 
 func TestFlappingDiskIsReopenedLessAndLessOften(t *testing.T) {
@@ -65,7 +66,7 @@ func TestReturnedDiskIsRecognized(t *testing.T) {
 		"ahead without a move":  {func(p *probe) { p.label.move, p.label.run = moveID{}, 6 }, restart},
 	} {
 		d := plannedDisk{diskRecord: diskRecord{id: engine.DiskID{1}, run: 5}}
-		p := probe{other: labelName, logsDir: true, label: &diskLabel{id: d.id, owner: owner, run: 5, move: move}}
+		p := probe{other: nodedir.Label, logsDir: true, label: &diskLabel{id: d.id, owner: owner, run: 5, move: move}}
 		c.change(&p)
 		got, err := same, d.recognize(p, diskLabel{owner: owner, run: 6, move: move})
 		if errors.Is(err, errNeedsRestart) {
@@ -81,7 +82,7 @@ func TestReturnedDiskIsRecognized(t *testing.T) {
 
 func TestMoveStoreFixture(t *testing.T) {
 	dir := t.TempDir()
-	store, path := moveStore(dir), filepath.Join(dir, movesName)
+	store, path := moveStore{sharedLock(t, dir)}, filepath.Join(dir, nodedir.Moves)
 	moved, drained := broker.RequestedMove{Log: engine.LogID{1}, Target: engine.DiskID{2}}, broker.RequestedMove{Log: engine.LogID{3}, Target: engine.DiskID{4}, Drain: true}
 	for _, m := range []broker.RequestedMove{{Log: moved.Log, Target: engine.DiskID{9}}, moved, drained, {Log: engine.LogID{5}, Target: engine.DiskID{2}}, {Log: engine.LogID{5}}} {
 		if err := store.Add(m); err != nil {

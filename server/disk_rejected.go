@@ -7,11 +7,8 @@ import (
 
 	"ringlog/engine"
 	"ringlog/internal/base/features"
+	"ringlog/server/internal/nodedir"
 )
-
-// rejectedName is an empty file on a disk that returned without records that it had. It lets startup keep that copy
-// offline without opening its logs. The mark is on the older copy, so the right disk needs no command.
-const rejectedName = "ringlog.rejected"
 
 var (
 	errOlderLabel = errors.New("it was restored from an older copy")
@@ -75,19 +72,19 @@ func (k *diskKeeper) reject(cause error) error {
 }
 
 // markRejected writes only to the directory that has lock, whatever is mounted at path meanwhile.
-func markRejected(path string, lock *directoryLock) error {
+func markRejected(path string, lock *nodedir.Dir) error {
 	root, err := os.OpenRoot(path)
 	if err != nil {
 		return err
 	}
 	defer root.Close()
-	if lock == nil || !lock.stands() {
+	if !lock.Mounted() {
 		return errNotMounted
 	}
-	if err := root.WriteFile(rejectedName, nil, 0o600); err != nil {
+	if err := root.WriteFile(nodedir.Rejected, nil, 0o600); err != nil {
 		return err
 	}
-	return syncDirectory(path)
+	return nodedir.Sync(path)
 }
 
 // checkLateLogs takes the disk offline if a log that could not be compared when it returned has turned out to be older.

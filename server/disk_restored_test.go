@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"ringlog/server/internal/nodedir"
 )
 
 func TestOlderCopyOfADiskStaysReplaceable(t *testing.T) {
@@ -39,7 +41,7 @@ func TestOlderCopyOfADiskStaysReplaceable(t *testing.T) {
 				stop(t, s)
 			}
 			mustSucceed(t, errors.Join(os.RemoveAll("b"), os.Rename("right", "b")))
-			if s = start(t, config); !s.lock.interrupted {
+			if s = start(t, config); !s.interrupted {
 				t.Error("the shutdown counts as clean, although the right disk was not part of it")
 			}
 			for _, topic := range []string{"t", "first", "second"} {
@@ -99,7 +101,7 @@ func TestOlderCopyOfTheMetadataDiskIsRejected(t *testing.T) {
 func advanceAsOlderRelease(t *testing.T, dirs ...string) {
 	for _, p := range probeAll(dirs) {
 		p.label.run, p.label.variables = p.label.run+provingLead, variablesUnknown
-		mustSucceed(t, replaceFile(p.path, labelName, p.label.text()))
+		mustSucceed(t, nodedir.ReplaceFile(p.path, nodedir.Label, p.label.text()))
 	}
 }
 
@@ -194,20 +196,20 @@ func TestDiskIsNotTakenForAnOlderCopy(t *testing.T) {
 	const dirs = "log.dirs=a,b"
 	run := func(t *testing.T) { _ = start(t, disksConfig(t, dirs)).Shutdown(t.Context()) } // it may report an offline disk
 	runUnwritable := func(t *testing.T) {
-		mustSucceed(t, os.MkdirAll("b/"+labelName+".new/obstacle", 0o700))
+		mustSucceed(t, os.MkdirAll("b/"+nodedir.Label+".new/obstacle", 0o700))
 		run(t)
 		run(t)
-		mustSucceed(t, os.RemoveAll("b/"+labelName+".new"))
+		mustSucceed(t, os.RemoveAll("b/"+nodedir.Label+".new"))
 	}
 	runUnrecorded := func(t *testing.T) {
 		label := probeAll([]string{"b"})[0].label
 		label.run++
-		mustSucceed(t, replaceFile("b", labelName, label.text()))
+		mustSucceed(t, nodedir.ReplaceFile("b", nodedir.Label, label.text()))
 	}
 	failBeforeList := func(t *testing.T) {
 		defer blockList(t)()
 		for range 3 {
-			expectNoStartup(t, dirs, propertiesName)
+			expectNoStartup(t, dirs, nodedir.Properties)
 		}
 	}
 	for name, history := range map[string]func(*testing.T){
@@ -220,7 +222,7 @@ func TestDiskIsNotTakenForAnOlderCopy(t *testing.T) {
 		},
 		"full disk of an older release": func(t *testing.T) {
 			advanceAsOlderRelease(t, "b")
-			mustSucceed(t, os.WriteFile("a/"+propertiesName+".new", nil, 0o600))
+			mustSucceed(t, os.WriteFile("a/"+nodedir.Properties+".new", nil, 0o600))
 		},
 		"unwritable list": func(t *testing.T) {
 			s := start(t, disksConfig(t, dirs))

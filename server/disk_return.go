@@ -12,6 +12,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 // The checks of a startup, for a disk that returns while the broker runs. The other disks have logs in use, so whatever
@@ -23,7 +24,7 @@ var (
 )
 
 // diskLock returns nil for the metadata directory and for a disk that is closed.
-func (s *Server) diskLock(index int) *directoryLock {
+func (s *Server) diskLock(index int) *nodedir.Dir {
 	if s.disks == nil {
 		return nil
 	}
@@ -40,7 +41,7 @@ func (set *diskSet) disk(index int) plannedDisk {
 // identifyReturnedDisk returns nil if the directory holds the disk as this broker has left it.
 func (s *Server) identifyReturnedDisk(index int) error {
 	if s.disks == nil || s.disks.disks[index].metadata {
-		if !s.lock.stands() {
+		if !s.lock.Mounted() {
 			return ErrDirectoryGone
 		}
 		return nil
@@ -70,7 +71,7 @@ func (d plannedDisk) recognize(p probe, own diskLabel) error {
 	case p.identity || p.label == nil || p.label.id != d.id || p.label.owner != own.owner:
 		return fmt.Errorf("%w than the disk %s: mount that disk", errOtherContents, d.id)
 	case !p.logsDir:
-		return fmt.Errorf("its directory %s is missing", logsName)
+		return fmt.Errorf("its directory %s is missing", nodedir.Logs)
 	case p.label.run < d.run:
 		return needsAccept(errOlderLabel, d.path)
 	case p.rejected && d.err != nil: // otherwise the engine knows where its logs ended, and checks them again
@@ -100,12 +101,12 @@ func (s *Server) lockReturnedDisk(index int) error {
 		return err
 	}
 	if err := s.identifyReturnedDisk(index); err != nil { // first: a stored lock lets keepSecurityFile write
-		_ = lock.release()
+		_ = lock.Release()
 		return err
 	}
 	if s.disks.locks[index].Store(lock); ended(s.stopping) {
 		if lock := s.disks.locks[index].Swap(nil); lock != nil { // closeDisks may not have waited
-			_ = lock.release()
+			_ = lock.Release()
 		}
 		return engine.ErrClosed
 	}
@@ -117,7 +118,7 @@ func (s *Server) checkReturnedHistory(index int) error {
 	if s.cluster == nil || !s.disks.locations.isUnread(index) {
 		return nil
 	}
-	text, err := os.ReadFile(filepath.Join(s.disks.disks[index].path, historyName))
+	text, err := os.ReadFile(filepath.Join(s.disks.disks[index].path, nodedir.History))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
@@ -136,12 +137,12 @@ func (s *Server) labelReturnedDisk(index int) error {
 	if lock == nil {
 		return nil
 	}
-	if !lock.stands() {
+	if !lock.Mounted() {
 		return errNotMounted
 	}
 	d := s.disks.disk(index)
 	if s.cluster != nil {
-		if err := writeHistory(d.path, lock, historyText(s.config.nodeID, s.controller.Image(), s.foreign.contains)); err != nil {
+		if err := writeHistory(lock, historyText(s.config.nodeID, s.controller.Image(), s.foreign.contains)); err != nil {
 			s.config.Logger.Warn("cannot record the metadata history of a disk", "directory", d.path, "error", err)
 		}
 	}
@@ -179,13 +180,13 @@ func (s *Server) settleReturnedDisk(index int) error {
 		return nil // recordDisk writes to the metadata directory in any case
 	}
 	t, dir := &s.disks.locations, s.disks.disks[index].path
-	stored, err := os.ReadFile(filepath.Join(dir, locationsName))
+	stored, err := os.ReadFile(filepath.Join(dir, nodedir.Locations))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	own, err := os.ReadFile(filepath.Join(s.config.DataDir, locationsName))
+	own, err := os.ReadFile(filepath.Join(s.config.DataDir, nodedir.Locations))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -201,7 +202,7 @@ func (s *Server) settleReturnedDisk(index int) error {
 	}
 	text := t.fileText(witnessed)
 	for i, dir := range dirs {
-		err := s.writeIfMounted(dir, func() error { return replaceFile(dir, locationsName, text) })
+		err := s.writeIfMounted(dir, func() error { return nodedir.ReplaceFile(dir, nodedir.Locations, text) })
 		if err != nil && i == 0 && !errors.Is(err, syscall.ENOSPC) {
 			return err
 		} else if err != nil {

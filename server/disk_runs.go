@@ -10,6 +10,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"ringlog/server/internal/nodedir"
 )
 
 // A disk's run rises first in its label and then in the list in ringlog.properties, and not again before the list is durable.
@@ -31,7 +33,7 @@ type labelWriter struct {
 	run uint64
 }
 
-func (w *labelWriter) write(dir string, lock *directoryLock, label diskLabel) (seen int64, err error) {
+func (w *labelWriter) write(dir string, lock *nodedir.Dir, label diskLabel) (seen int64, err error) {
 	if !w.mu.TryLock() {
 		return 0, errLabelBusy
 	}
@@ -41,18 +43,18 @@ func (w *labelWriter) write(dir string, lock *directoryLock, label diskLabel) (s
 	}
 	w.run = label.run
 	// First, so that they cannot outlive a crash and apply to a later mount.
-	for _, mark := range []string{replaceName, rejectedName} {
-		if lock == nil || !lock.stands() {
+	for _, mark := range []string{nodedir.Replace, nodedir.Rejected} {
+		if !lock.Mounted() {
 			return 0, errNotMounted
 		}
 		if err := os.Remove(filepath.Join(dir, mark)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return 0, fmt.Errorf("server: %w", err)
 		}
 	}
-	if err := replaceFile(dir, labelName, label.text()); err != nil {
+	if err := nodedir.ReplaceFile(dir, nodedir.Label, label.text()); err != nil {
 		return 0, err
 	}
-	return modifiedAt(filepath.Join(dir, labelName))
+	return modifiedAt(filepath.Join(dir, nodedir.Label))
 }
 
 // advanceRun writes the label of the disk with that index, with the run after the list's.
@@ -85,7 +87,7 @@ func (s *Server) recordDisks() error {
 	s.identity.disks = formatDiskRecords(slices.Concat(records, s.disks.givenUp, s.disks.drained))
 	current := s.identity
 	current.level = max(current.level, s.recordedLevel)
-	if err := s.writeMetadataFile(current.write); err != nil || s.disks.olderMetadata {
+	if err := s.lock.Write(current.write); err != nil || s.disks.olderMetadata {
 		return err
 	}
 	for i := range s.disks.disks {
@@ -97,7 +99,7 @@ func (s *Server) recordDisks() error {
 // labelDisks advances the runs at startup.
 func (s *Server) labelDisks() error {
 	// After a kill, the list may be in memory only.
-	if err := syncDirectory(s.config.DataDir); err != nil && !errors.Is(err, syscall.ENOSPC) {
+	if err := nodedir.Sync(s.config.DataDir); err != nil && !errors.Is(err, syscall.ENOSPC) {
 		return err
 	}
 	for range provingLead {
@@ -151,7 +153,7 @@ func (s *Server) labelDisksInUse() {
 				_ = s.advanceRun(i, d)
 			}
 		}
-		if s.lock.stands() {
+		if s.lock.Mounted() {
 			_ = s.recordDisks()
 		}
 	}
@@ -167,7 +169,7 @@ func (s *Server) advanceAndRecord(index int) error {
 	set.recording.Lock()
 	defer set.recording.Unlock()
 	at := &set.disks[index]
-	if at.run, at.lead, at.seen = d.run, d.lead, d.seen; ended(s.stopping) || !s.lock.stands() {
+	if at.run, at.lead, at.seen = d.run, d.lead, d.seen; ended(s.stopping) || !s.lock.Mounted() {
 		return nil
 	}
 	return s.recordDisks()

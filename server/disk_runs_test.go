@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"ringlog/server/internal/nodedir"
 )
 
 // overdueKeeper returns a keeper whose disk is due for a new label.
@@ -16,7 +18,7 @@ func overdueKeeper(s *Server, index int) *diskKeeper {
 
 // blockList makes writes of the list of disks in a fail.
 func blockList(t *testing.T) (unblock func()) {
-	const path = "a/" + propertiesName + ".new"
+	const path = "a/" + nodedir.Properties + ".new"
 	mustSucceed(t, os.MkdirAll(path+"/obstacle", 0o700))
 	return func() { mustSucceed(t, os.RemoveAll(path)) }
 }
@@ -62,7 +64,7 @@ func TestDelayedLabelIsNotWritten(t *testing.T) {
 	dir := t.TempDir()
 	lock, err := lockDirectory(dir)
 	mustSucceed(t, err)
-	defer lock.release()
+	defer lock.Release()
 	var w labelWriter
 	expect := func(run uint64, want error) {
 		t.Helper()

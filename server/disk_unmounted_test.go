@@ -12,6 +12,7 @@ import (
 	"ringlog/internal/cluster/expiry"
 	"ringlog/internal/security"
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 func TestMoveIsNotRecordedInAnEmptyMountPoint(t *testing.T) {
@@ -31,13 +32,9 @@ func TestMoveIsNotRecordedInAnEmptyMountPoint(t *testing.T) {
 func TestMetadataFilesAreNotWrittenToAnEmptyMountPoint(t *testing.T) {
 	dir := t.TempDir() + "/m"
 	mustSucceed(t, os.Mkdir(dir, 0o700))
-	lock, err := lockDirectory(dir)
-	mustSucceed(t, err)
-	defer lock.release()
-	s := &Server{config: &resolved{Config: Config{DataDir: dir, Logger: slog.New(slog.DiscardHandler)}}, lock: lock}
+	s := unstartedServer(t, dir)
 	mustSucceed(t, errors.Join(os.Rename(dir, dir+".unmounted"), os.Mkdir(dir, 0o700)))
-	moves := mountedMoveStore{moveStore(dir), s}
-	s.config.authority = new(security.Authority)
+	moves := moveStore{s.lock}
 	s.disks = new(diskSet)
 	image := meta.NewImage()
 	for name, err := range map[string]error{
@@ -58,7 +55,7 @@ func TestMetadataFilesAreNotWrittenToAnEmptyMountPoint(t *testing.T) {
 	if s.replacedIsAcknowledged() {
 		t.Error("the missing report counts as acknowledged")
 	}
-	s.saveLeftOver("")
+	s.saveLeftOver([]meta.LogID{{1}})
 	s.expiry.record.Store(new(expiry.Record))
 	s.storeExpiryRecord(true)
 	s.doubted.logs, s.doubted.changed, s.stopping = map[meta.LogID]bool{{1}: true}, make(chan struct{}, 1), make(chan struct{})
@@ -68,4 +65,20 @@ func TestMetadataFilesAreNotWrittenToAnEmptyMountPoint(t *testing.T) {
 	if files, err := os.ReadDir(dir); err != nil || len(files) > 0 {
 		t.Errorf("the mount point has %v, error %v", files, err)
 	}
+}
+
+// sharedLock returns a lock of dir that several unstarted servers can hold at once.
+func sharedLock(t *testing.T, dir string) *nodedir.Dir {
+	t.Helper()
+	mustSucceed(t, nodedir.Append(dir, nodedir.LockName, ""))
+	lock, err := nodedir.Share(dir)
+	mustSucceed(t, err)
+	t.Cleanup(func() { _ = lock.Release() })
+	return lock
+}
+
+// unstartedServer returns node 1 with its metadata directory locked.
+func unstartedServer(t *testing.T, dir string) *Server {
+	config := &resolved{Config: Config{DataDir: dir, Logger: slog.New(slog.DiscardHandler)}, nodeID: 1, authority: new(security.Authority)}
+	return &Server{config: config, lock: sharedLock(t, dir)}
 }

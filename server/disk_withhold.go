@@ -3,7 +3,6 @@ package server
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -15,17 +14,7 @@ import (
 	"ringlog/engine"
 	"ringlog/internal/admin/health"
 	"ringlog/meta"
-)
-
-// The files that say where logs live. See docs/format/disks.md.
-const (
-	locationsName = "ringlog.locations"
-	// sealName is a file that release 952a6aa wrote. It is never read.
-	sealName = "ringlog.seal"
-	// acceptName is an empty file by which the operator accepts the outdated copies on a disk.
-	acceptName = "ringlog.accept"
-	// acceptedName is that file once it is used up. Only its modification time counts.
-	acceptedName = "ringlog.accepted"
+	"ringlog/server/internal/nodedir"
 )
 
 // locationTable is the content of the ringlog.locations files.
@@ -53,10 +42,10 @@ type locationTable struct {
 // AcceptDiskCopies marks a disk so that the next startup serves its logs even if they last lived on a disk that was given
 // up, or may have moved to one that is missing, or if the disk is an older copy.
 func AcceptDiskCopies(dir string) error {
-	if _, err := os.Stat(filepath.Join(dir, labelName)); err != nil {
+	if _, err := os.Stat(filepath.Join(dir, nodedir.Label)); err != nil {
 		return fmt.Errorf("server: %s is not a disk of a broker with several: %w", dir, err)
 	}
-	return replaceFile(dir, acceptName, "")
+	return nodedir.ReplaceFile(dir, nodedir.Accept, "")
 }
 
 // witnesses returns the directories that are online, with the metadata directory first.
@@ -89,7 +78,7 @@ func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
 	}
 	stored := make([]string, len(dirs))
 	for i, dir := range dirs {
-		text, err := within(probeTimeout, func() ([]byte, error) { return os.ReadFile(filepath.Join(dir, locationsName)) })
+		text, err := within(probeTimeout, func() ([]byte, error) { return os.ReadFile(filepath.Join(dir, nodedir.Locations)) })
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			if i == 0 {
 				return fmt.Errorf("server: cannot tell where the logs last lived; repair %s: %w", dir, err)
@@ -212,7 +201,7 @@ func (s *Server) settleLocations(replicas map[engine.LogID]int, offline []string
 	for i, d := range s.disks.disks {
 		found := foundLog{disk: d.id, unwitnessed: unwitnessed, restored: d.restored || d.metadata && anyAhead, provisional: d.provisional}
 		if len(held[i]) > 0 {
-			_, err := os.Stat(filepath.Join(d.path, acceptName))
+			_, err := os.Stat(filepath.Join(d.path, nodedir.Accept))
 			found.accepted = err == nil
 		}
 		for _, id := range held[i] {
@@ -262,12 +251,12 @@ func (s *Server) logPath(disk int, id engine.LogID) string {
 // rewriteLocations also uses up the operator's mark, which must not apply to a later restore.
 func rewriteLocations(dir, text, stored string) error {
 	if text != stored {
-		if err := replaceFile(dir, locationsName, text); err != nil {
+		if err := nodedir.ReplaceFile(dir, nodedir.Locations, text); err != nil {
 			return err
 		}
 	}
-	if err := os.Rename(filepath.Join(dir, acceptName), filepath.Join(dir, acceptedName)); !errors.Is(err, fs.ErrNotExist) {
-		return errors.Join(err, syncDirectory(dir))
+	if err := os.Rename(filepath.Join(dir, nodedir.Accept), filepath.Join(dir, nodedir.Accepted)); !errors.Is(err, fs.ErrNotExist) {
+		return errors.Join(err, nodedir.Sync(dir))
 	}
 	return nil
 }
@@ -289,25 +278,12 @@ func (s *Server) recordDisk(id engine.LogID, from, to int) error {
 	t.all[id] = now
 	var errs []error
 	for i, dir := range s.witnesses() {
-		err := s.writeIfMounted(dir, func() error { return appendLocation(dir, now.line(id)+witnessLine(witnessed)) })
+		err := s.writeIfMounted(dir, func() error { return nodedir.Append(dir, nodedir.Locations, now.line(id)+witnessLine(witnessed)) })
 		if err != nil && dir != source.path && (i > 0 || !source.metadata) {
 			errs = append(errs, fmt.Errorf("server: recording the move in %s: %w", dir, err))
 		}
 	}
 	return errors.Join(errs...)
-}
-
-func appendLocation(dir, line string) error {
-	file, err := os.OpenFile(filepath.Join(dir, locationsName), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	size, _ := file.Seek(0, io.SeekEnd)
-	_, err = file.WriteString(line)
-	if err = errors.Join(err, file.Sync(), file.Close()); err != nil || size > 0 {
-		return err
-	}
-	return syncDirectory(dir)
 }
 
 // withheldLogs describes the logs that stay offline and whose topics still exist.

@@ -11,6 +11,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 // A directory that was restored has lost its own record of later moves, so another party must vouch for it: the offline
@@ -100,7 +101,7 @@ func (s *Server) offlineLocations() (texts []string) {
 			if p, err := probeDirectory(d.path); err != nil || p.label == nil || p.label.id != d.id {
 				return nil, os.ErrNotExist
 			}
-			return os.ReadFile(filepath.Join(d.path, locationsName))
+			return os.ReadFile(filepath.Join(d.path, nodedir.Locations))
 		})
 		if err == nil {
 			texts = append(texts, string(text))

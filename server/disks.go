@@ -17,6 +17,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/backend"
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 // diskFailedAfter is how long one of several disks may hang before it goes offline.
@@ -28,7 +29,7 @@ var ErrMetadataDisk = errors.New("server: the disk with the metadata directory h
 // diskSet is the disks of a node that has, or had, more than one directory. They are in the order of Engine.Disks.
 type diskSet struct {
 	diskPlan
-	locks           []atomic.Pointer[directoryLock] // nil for the metadata directory and for disks that are closed
+	locks           []atomic.Pointer[nodedir.Dir] // nil for the metadata directory and for disks that are closed
 	metadataFailure atomic.Pointer[error]
 	locations       locationTable
 	keepers         sync.WaitGroup
@@ -49,7 +50,7 @@ func (s *Server) findDisks(probes []probe) error {
 		err = plan.loadEnds(s.config.DataDir, probes)
 	}
 	if err == nil {
-		s.disks = &diskSet{diskPlan: plan, locks: make([]atomic.Pointer[directoryLock], len(plan.disks)), attempted: make([]uint64, len(plan.disks)),
+		s.disks = &diskSet{diskPlan: plan, locks: make([]atomic.Pointer[nodedir.Dir], len(plan.disks)), attempted: make([]uint64, len(plan.disks)),
 			labels: make([]labelWriter, len(plan.disks))}
 	}
 	return err
@@ -73,10 +74,10 @@ func (s *Server) openDisks(context.Context) error {
 		return err
 	}
 	if slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.restored || d.ahead }) || s.disks.unprovenMetadata {
-		s.lock.interrupted = true // the mark of a clean shutdown says nothing about that copy
+		s.interrupted = true // the mark of a clean shutdown says nothing about that copy
 		s.markUncompared()
-		if err := s.lock.mark(markServing); err != nil {
-			return fmt.Errorf("server: updating %s: %w", lockName, err)
+		if err := s.lock.SetStopped(false); err != nil {
+			return fmt.Errorf("server: updating %s: %w", nodedir.LockName, err)
 		}
 	}
 	if err := s.markRestoredMetadata(); err != nil {
@@ -144,9 +145,9 @@ func (s *Server) lockDisk(i int) error {
 		}
 	}
 	planned := *d
-	lock, err := within(probeTimeout, func() (lock *directoryLock, err error) {
+	lock, err := within(probeTimeout, func() (lock *nodedir.Dir, err error) {
 		if planned.isNew {
-			err = makeDirectory(LogsDirectory(planned.path))
+			err = nodedir.Make(LogsDirectory(planned.path))
 		}
 		if err == nil && !planned.metadata {
 			lock, err = lockDirectory(planned.path)
@@ -326,7 +327,24 @@ func (s *Server) closeDisks() {
 	}
 	for i := range s.disks.locks {
 		if lock := s.disks.locks[i].Swap(nil); lock != nil {
-			_, _ = within(time.Second, func() (struct{}, error) { return struct{}{}, lock.release() }) // the process's end releases it too
+			_, _ = within(time.Second, func() (struct{}, error) { return struct{}{}, lock.Release() }) // the process's end releases it too
 		}
 	}
+}
+
+// writeIfMounted keeps a write out of the mount point of a disk whose absence has not been noticed yet.
+func (s *Server) writeIfMounted(dir string, write func() error) error {
+	lock := s.lock
+	for i := range s.disks.disks {
+		if d := &s.disks.disks[i]; d.path == dir && !d.metadata {
+			lock = s.diskLock(i)
+		}
+	}
+	_, err := within(probeTimeout, func() (struct{}, error) {
+		if !lock.Mounted() {
+			return struct{}{}, errNotMounted
+		}
+		return struct{}{}, write()
+	})
+	return err
 }

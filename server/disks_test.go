@@ -18,6 +18,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 // disksConfig is a broker on the named directories below the working directory.
@@ -108,7 +109,7 @@ func TestSingleDirectoryBecomesTheFirstDisk(t *testing.T) {
 	s := start(t, disksConfig(t, "log.dirs=a"))
 	fillTopic(t, s, "old", 2, 1)
 	stop(t, s)
-	if _, err := os.Stat("a/" + labelName); err == nil || s.identity.disks != "" {
+	if _, err := os.Stat("a/" + nodedir.Label); err == nil || s.identity.disks != "" {
 		t.Error("a single directory has the files of several")
 	}
 	first := s.identity
@@ -124,10 +125,10 @@ func TestSingleDirectoryBecomesTheFirstDisk(t *testing.T) {
 	if id, _ := readIdentity("a"); id.level != 0 {
 		t.Errorf("a startup that failed has raised the format to %d", id.level)
 	}
-	if _, err := os.Stat("a/" + labelName); err == nil {
+	if _, err := os.Stat("a/" + nodedir.Label); err == nil {
 		t.Error("a disk was labelled while older releases would open the directory")
 	}
-	mustSucceed(t, lock.release())
+	mustSucceed(t, lock.Release())
 
 	s = start(t, disksConfig(t, "log.dirs=b,a"))
 	fillTopic(t, s, "new", 4, 1)
@@ -205,7 +206,7 @@ func TestSeparateMetadataDirectory(t *testing.T) {
 	s := start(t, config)
 	fillTopic(t, s, "t", 2, 1)
 	stop(t, s)
-	if _, err := os.Stat("m/" + logsName); err == nil {
+	if _, err := os.Stat("m/" + nodedir.Logs); err == nil {
 		t.Error("the metadata directory has logs")
 	}
 	unmount(t, "a")
@@ -235,12 +236,12 @@ func TestSnapshotOfARunningDiskIsRecognized(t *testing.T) {
 	t.Chdir(t.TempDir())
 	config := disksConfig(t, "log.dirs=a,b")
 	s := start(t, config)
-	label, err := os.ReadFile("b/" + labelName)
+	label, err := os.ReadFile("b/" + nodedir.Label)
 	stop(t, s)
-	mustSucceed(t, errors.Join(err, os.WriteFile("b/"+labelName, label, 0o600)))
+	mustSucceed(t, errors.Join(err, os.WriteFile("b/"+nodedir.Label, label, 0o600)))
 	for _, restored := range []bool{true, false} {
-		if s = start(t, config); s.disks.disks[1].restored != restored || s.lock.interrupted != restored {
-			t.Errorf("restored: %t, interrupted: %t, want %t", s.disks.disks[1].restored, s.lock.interrupted, restored)
+		if s = start(t, config); s.disks.disks[1].restored != restored || s.interrupted != restored {
+			t.Errorf("restored: %t, interrupted: %t, want %t", s.disks.disks[1].restored, s.interrupted, restored)
 		}
 		stop(t, s)
 	}
@@ -276,12 +277,12 @@ func TestLayoutOfDirectories(t *testing.T) {
 		{"unmounted", "log.dirs=a,b,c", changes{remove("b")}, "a b:offline c:new"},
 		{"unmounted, with stray files", "log.dirs=a,b", changes{remove("b"), write("b/stray", "")}, "a b:offline"},
 		{"unmounted at a new path", "log.dirs=a,c", changes{remove("b")}, "a c:offline"},
-		{"damaged label", "log.dirs=a,b", changes{write("b/"+labelName, "x")}, "a b:offline"},
+		{"damaged label", "log.dirs=a,b", changes{write("b/"+nodedir.Label, "x")}, "a b:offline"},
 		{"logs missing", "log.dirs=a,b", changes{remove("b/logs")}, "a b:offline"},
-		{"restored", "log.dirs=a,b", changes{edit("b/"+labelName, "run=4", "run=3")}, "a b:restored"},
-		{"crash before the record", "log.dirs=a,b", changes{edit("b/"+labelName, "run=4", "run=5")}, "a b"},
-		{"replaced", "log.dirs=a,b", changes{remove("b"), write("b/"+replaceName, "")}, "a b:new -b"},
-		{"replaced at a new path", "log.dirs=a,c", changes{remove("b"), write("c/"+replaceName, "")}, "a c:new -b"},
+		{"restored", "log.dirs=a,b", changes{edit("b/"+nodedir.Label, "run=4", "run=3")}, "a b:restored"},
+		{"crash before the record", "log.dirs=a,b", changes{edit("b/"+nodedir.Label, "run=4", "run=5")}, "a b"},
+		{"replaced", "log.dirs=a,b", changes{remove("b"), write("b/"+nodedir.Replace, "")}, "a b:new -b"},
+		{"replaced at a new path", "log.dirs=a,c", changes{remove("b"), write("c/"+nodedir.Replace, "")}, "a c:new -b"},
 		{"removed, dead", "log.dirs=a", changes{remove("b")}, "a -b"},
 		{"removed, drained", "log.dirs=a,c", changes{move("b/logs/log", "b/logs/log.deleted")}, "a c:new"},
 		{"removed by mistake", "log.dirs=a", nil, "a b:offline"},
@@ -289,31 +290,31 @@ func TestLayoutOfDirectories(t *testing.T) {
 		{"metadata directory removed from log.dirs", "log.dirs=b metadata.log.dir=a", nil, "b a:offline"},
 		{"metadata.log.dir set later", "log.dirs=a,b metadata.log.dir=m", nil, "a b"},
 		{"metadata unmounted", "log.dirs=a,b", changes{remove("a")}, "error: whose metadata was in"},
-		{"metadata replaced", "log.dirs=a,b", changes{remove("a"), write("a/"+replaceName, "")}, "a:new b -a"},
-		{"metadata replaced elsewhere", "log.dirs=b metadata.log.dir=m", changes{write("m/"+replaceName, "")}, "b -m"},
-		{"metadata marked before the last run", "log.dirs=a,b", changes{remove("a"), write("a/"+replaceName, ""),
-			func() error { return os.Chtimes("a/"+replaceName, time.Time{}, time.Unix(1, 0)) }}, "error: again with a correct clock"},
-		{"used with other metadata", "log.dirs=a,b", changes{edit("b/"+labelName, "run=4", "run=5\nreplacement=01")}, "error: run ringlog disk accept"},
-		{"metadata from a startup without disks", "log.dirs=a,b", changes{remove("a/" + labelName), edit("a/"+propertiesName, "directory.id=01", "directory.id=02"),
-			edit("a/"+propertiesName, "=formatted", "=formatting")}, "error: mount the real directory"},
-		{"metadata replaced, and a disk unmounted", "log.dirs=a,b,c", changes{remove("a"), write("a/"+replaceName, "")}, "error: that is not mounted"},
-		{"metadata and a disk replaced", "log.dirs=a,b,c", changes{remove("a"), write("a/"+replaceName, ""), write("c/"+replaceName, "")}, "a:new b c:new -a"},
+		{"metadata replaced", "log.dirs=a,b", changes{remove("a"), write("a/"+nodedir.Replace, "")}, "a:new b -a"},
+		{"metadata replaced elsewhere", "log.dirs=b metadata.log.dir=m", changes{write("m/"+nodedir.Replace, "")}, "b -m"},
+		{"metadata marked before the last run", "log.dirs=a,b", changes{remove("a"), write("a/"+nodedir.Replace, ""),
+			func() error { return os.Chtimes("a/"+nodedir.Replace, time.Time{}, time.Unix(1, 0)) }}, "error: again with a correct clock"},
+		{"used with other metadata", "log.dirs=a,b", changes{edit("b/"+nodedir.Label, "run=4", "run=5\nreplacement=01")}, "error: run ringlog disk accept"},
+		{"metadata from a startup without disks", "log.dirs=a,b", changes{remove("a/" + nodedir.Label), edit("a/"+nodedir.Properties, "directory.id=01", "directory.id=02"),
+			edit("a/"+nodedir.Properties, "=formatted", "=formatting")}, "error: mount the real directory"},
+		{"metadata replaced, and a disk unmounted", "log.dirs=a,b,c", changes{remove("a"), write("a/"+nodedir.Replace, "")}, "error: that is not mounted"},
+		{"metadata and a disk replaced", "log.dirs=a,b,c", changes{remove("a"), write("a/"+nodedir.Replace, ""), write("c/"+nodedir.Replace, "")}, "a:new b c:new -a"},
 		{"metadata replaced, with disks of two nodes", "log.dirs=a,b,c", changes{func() error { return os.CopyFS("c", os.DirFS("b")) },
-			edit("c/"+labelName, "directory.id=01", "directory.id=02"), remove("a"), write("a/"+replaceName, "")}, "error: different nodes"},
+			edit("c/"+nodedir.Label, "directory.id=01", "directory.id=02"), remove("a"), write("a/"+nodedir.Replace, "")}, "error: different nodes"},
 		{"only a further disk", "log.dirs=b", nil, "error: whose metadata was in"},
 		{"copy", "log.dirs=a,b,c", changes{func() error { return os.CopyFS("c", os.DirFS("b")) }}, "error: copies of it"},
 		{"link", "log.dirs=a,b,c", changes{func() error { return os.Symlink("b", "c") }}, "error: the same directory"},
-		{"disk of another node", "log.dirs=a,b", changes{edit("b/"+labelName, "directory.id=01", "directory.id=02")}, "error: belongs to another broker"},
-		{"directory of another node", "log.dirs=a,b,c", changes{write("c/"+propertiesName, "")}, "error: belongs to another broker"},
+		{"disk of another node", "log.dirs=a,b", changes{edit("b/"+nodedir.Label, "directory.id=01", "directory.id=02")}, "error: belongs to another broker"},
+		{"directory of another node", "log.dirs=a,b,c", changes{write("c/"+nodedir.Properties, "")}, "error: belongs to another broker"},
 		{"Kafka's data", "log.dirs=a,b,c", changes{write("c/meta.properties", "")}, "error: Apache Kafka's data"},
 		{"other data", "log.dirs=a,b,c", changes{write("c/notes", "")}, "error: needs an empty directory"},
-		{"newer label", "log.dirs=a,b", changes{edit("b/"+labelName, "version=1", "version=3")}, "error: has format 3"},
-		{"damaged record", "log.dirs=a,b", changes{edit("a/"+propertiesName, "disk.1", "disk.3")}, "error: is damaged"},
+		{"newer label", "log.dirs=a,b", changes{edit("b/"+nodedir.Label, "version=1", "version=3")}, "error: has format 3"},
+		{"damaged record", "log.dirs=a,b", changes{edit("a/"+nodedir.Properties, "disk.1", "disk.3")}, "error: is damaged"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Chdir(t.TempDir())
 			mustSucceed(t, os.CopyFS(".", fixture))
-			for _, change := range append(changes{write("a/logs/log/file", ""), write("b/logs/log/file", ""), edit("a/"+propertiesName, "/mnt", absolute("."))}, test.changes...) {
+			for _, change := range append(changes{write("a/logs/log/file", ""), write("b/logs/log/file", ""), edit("a/"+nodedir.Properties, "/mnt", absolute("."))}, test.changes...) {
 				mustSucceed(t, change())
 			}
 			config := disksConfig(t, test.settings)
@@ -347,8 +348,8 @@ func describeLayout(layout Layout, err error) string {
 }
 
 func TestDiskFilesMatchTheFixtures(t *testing.T) {
-	identityText, err := readProperties("testdata/disks/a/" + propertiesName)
-	labelText, labelErr := readProperties("testdata/disks/b/" + labelName)
+	identityText, err := nodedir.ReadSmall("testdata/disks/a/" + nodedir.Properties)
+	labelText, labelErr := nodedir.ReadSmall("testdata/disks/b/" + nodedir.Label)
 	id, parseErr := parseIdentity(identityText)
 	label, parseLabelErr := parseLabel(labelText)
 	mustSucceed(t, errors.Join(err, labelErr, parseErr, parseLabelErr))
@@ -425,8 +426,8 @@ func TestClusterSurvivesADiskAndRefillsItsReplacement(t *testing.T) {
 }
 
 func TestReplacementMatchesTheFixtures(t *testing.T) {
-	identityText, err := readProperties("testdata/disks/replaced.properties")
-	labelText, labelErr := readProperties("testdata/disks/replaced.disk")
+	identityText, err := nodedir.ReadSmall("testdata/disks/replaced.properties")
+	labelText, labelErr := nodedir.ReadSmall("testdata/disks/replaced.disk")
 	id, parseErr := parseIdentity(identityText)
 	label, parseLabelErr := parseLabel(labelText)
 	mustSucceed(t, errors.Join(err, labelErr, parseErr, parseLabelErr))
@@ -436,8 +437,8 @@ func TestReplacementMatchesTheFixtures(t *testing.T) {
 }
 
 func TestLabelEnvironmentMatchesTheFixtures(t *testing.T) {
-	for name, want := range map[string]variableUse{"environment.disk": variablesSkipped, "b/" + labelName: variablesUnknown} {
-		text, err := readProperties("testdata/disks/" + name)
+	for name, want := range map[string]variableUse{"environment.disk": variablesSkipped, "b/" + nodedir.Label: variablesUnknown} {
+		text, err := nodedir.ReadSmall("testdata/disks/" + name)
 		label, parseErr := parseLabel(text)
 		mustSucceed(t, errors.Join(err, parseErr))
 		if label.variables != want || label.text() != text {
@@ -450,7 +451,7 @@ func TestOnlyLogDiskIsRejectedUntilAccepted(t *testing.T) {
 	t.Chdir(t.TempDir())
 	config := disksConfig(t, "log.dirs=a metadata.log.dir=m")
 	stop(t, start(t, config))
-	mustSucceed(t, writeFile("a/"+rejectedName, ""))
+	mustSucceed(t, nodedir.WriteFile("a/"+nodedir.Rejected, ""))
 	if _, err := Start(t.Context(), config); err == nil || !strings.Contains(err.Error(), "ringlog disk accept "+absolute("a")) {
 		t.Fatalf("got %v", err)
 	}

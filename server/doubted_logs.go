@@ -2,65 +2,23 @@ package server
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"io/fs"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
-// doubtedName is the file with the ids of the logs that may be from another history than the quorum's, and have not
-// matched a leader's since. The metadata that shows this is replaced before they are compared.
-const doubtedName = "doubted-logs"
+// A log is doubted if it may be from another metadata history than the quorum's, where equal leader epochs do not mean equal
+// records. The doubt ends when the log has matched a leader's. It is kept in a file, because the metadata that shows it is
+// replaced before the logs are compared.
 
-// doubtedLogs is what doubtedName should contain while the broker runs.
+// doubtedLogs is what nodedir.DoubtedLogs should contain while the broker runs.
 type doubtedLogs struct {
 	mu      sync.Mutex
 	logs    map[meta.LogID]bool
 	changed chan struct{} // capacity 1
-}
-
-// readIDs reads a file with one id per line, which may be absent.
-func readIDs(dir, name string) (map[meta.LogID]bool, error) {
-	text, err := os.ReadFile(filepath.Join(dir, name))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("server: %w", err)
-	}
-	logs := map[meta.LogID]bool{}
-	for id := range strings.FieldsSeq(string(text)) {
-		logs[parseLogID(id)] = true
-	}
-	return logs, nil
-}
-
-func writeIDs(dir, name string, logs []meta.LogID) error {
-	var lines strings.Builder
-	for _, id := range logs {
-		if id != (meta.LogID{}) {
-			lines.WriteString(id.String() + "\n")
-		}
-	}
-	if lines.Len() == 0 {
-		return removeDurably(dir, name)
-	}
-	return replaceFile(dir, name, lines.String())
-}
-
-func addIDs(dir, name string, more []meta.LogID) error {
-	ids, err := readIDs(dir, name)
-	if err != nil {
-		return err
-	}
-	for _, id := range more {
-		ids[id] = true
-	}
-	return writeIDs(dir, name, slices.Collect(maps.Keys(ids)))
 }
 
 // doubtStoredLogs adds the logs that metadata of another history places on this node. It precedes its replacement.
@@ -71,7 +29,7 @@ func (s *Server) doubtStoredLogs(stored *meta.Image) error {
 			logs = append(logs, log.ID, log.Previous)
 		}
 	}
-	return addIDs(s.config.DataDir, doubtedName, logs)
+	return nodedir.AddIDs(s.config.DataDir, nodedir.DoubtedLogs, logs)
 }
 
 // loadDoubts runs when the metadata is current. It forgets the logs that are never compared.
@@ -80,7 +38,7 @@ func (s *Server) loadDoubts(context.Context) (err error) {
 	if s.cluster == nil {
 		return nil
 	}
-	if d.logs, err = readIDs(s.config.DataDir, doubtedName); err != nil {
+	if d.logs, err = nodedir.ReadIDs(s.config.DataDir, nodedir.DoubtedLogs); err != nil {
 		return err
 	}
 	if d.changed = make(chan struct{}, 1); len(d.logs) > 0 {
@@ -122,7 +80,7 @@ func (s *Server) saveDoubts() {
 			}
 			continue
 		}
-		if err := s.writeMetadataFile(func(dir string) error { return writeIDs(dir, doubtedName, s.doubted.list()) }); err != nil {
+		if err := s.lock.WriteIDs(nodedir.DoubtedLogs, s.doubted.list()); err != nil {
 			s.config.Logger.Warn("cannot record the logs that may be from another metadata history", "error", err)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 // The first release did not read the environment. A variable that had no effect then must not
@@ -45,7 +46,7 @@ func (u variableUse) line() string {
 // variablesUnknown if the node is about to replace its metadata directory, and nothing else records that.
 func (c *Config) variableUse() variableUse {
 	dir := c.MetadataDirectory()
-	text, err := readProperties(filepath.Join(dir, propertiesName))
+	text, err := nodedir.ReadSmall(filepath.Join(dir, nodedir.Properties))
 	if err == nil {
 		id, _ := parseIdentity(text) // startup reports the error
 		return variableUseOf(id.readsEnvironment)
@@ -68,7 +69,7 @@ func keptVariableUse(metadataDir string, listed []probe) variableUse {
 	if use := newestLabel(listed).variables; use != variablesUnknown {
 		return use
 	}
-	text, _ := readProperties(filepath.Join(metadataDir, replaceName))
+	text, _ := nodedir.ReadSmall(filepath.Join(metadataDir, nodedir.Replace))
 	values, _ := parseProperties(text)
 	return parseVariableUse(values)
 }

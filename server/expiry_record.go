@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"ringlog/internal/cluster/expiry"
+	"ringlog/server/internal/nodedir"
 )
 
 const (
-	expiryName    = "ringlog.expiry"
 	expiryVersion = 1
 	// recordInterval is how old the stored time is at most while the broker runs.
 	recordInterval = time.Minute
@@ -37,14 +37,14 @@ func decodeExpiryFile(text string) (expiry.Record, error) {
 
 // readExpiryRecord falls back to the time of the lock file, which every release writes at startup and at a clean shutdown.
 func (s *Server) readExpiryRecord() (record expiry.Record) {
-	path := filepath.Join(s.config.DataDir, expiryName)
-	text, err := readProperties(path)
+	path := filepath.Join(s.config.DataDir, nodedir.Expiry)
+	text, err := nodedir.ReadSmall(path)
 	if err == nil {
 		if record, err = decodeExpiryFile(text); err == nil {
 			return record
 		}
 	}
-	lock, lockErr := os.Stat(filepath.Join(s.config.DataDir, lockName))
+	lock, lockErr := os.Stat(filepath.Join(s.config.DataDir, nodedir.LockName))
 	if lockErr != nil {
 		return record
 	}
@@ -76,7 +76,7 @@ func (s *Server) storeExpiryRecords(failing bool) {
 func (s *Server) storeExpiryRecord(quiet bool) (ok bool) {
 	text, err := json.Marshal(expiryFile{expiryVersion, *s.expiry.record.Load()})
 	if err == nil {
-		err = s.writeMetadataFile(func(dir string) error { return replaceFile(dir, expiryName, string(text)+"\n") })
+		err = s.lock.Replace(nodedir.Expiry, string(text)+"\n")
 	}
 	if err != nil && !quiet {
 		s.config.Logger.Warn("cannot store the current time for the next run", "error", err)

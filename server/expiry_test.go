@@ -10,6 +10,7 @@ import (
 
 	"ringlog/internal/admin/clusterview"
 	"ringlog/internal/base/features"
+	"ringlog/server/internal/nodedir"
 )
 
 func TestExpiryRecordFormatAndFallback(t *testing.T) {
@@ -29,15 +30,15 @@ func TestExpiryRecordFormatAndFallback(t *testing.T) {
 		t.Errorf("a new directory has %+v", record)
 	}
 	stopped := time.Unix(1_600_000_000, 0)
-	if err := os.Chtimes(write(lockName, ""), stopped, stopped); err != nil {
+	if err := os.Chtimes(write(nodedir.LockName, ""), stopped, stopped); err != nil {
 		t.Fatal(err)
 	}
 	for _, text := range []string{"", `{"version":2,"millis":5}`, string(fixture[:20])} {
-		if write(expiryName, text); s.readExpiryRecord().Millis != stopped.UnixMilli() {
+		if write(nodedir.Expiry, text); s.readExpiryRecord().Millis != stopped.UnixMilli() {
 			t.Errorf("%q: the time is not that of the lock file", text)
 		}
 	}
-	write(expiryName, string(fixture))
+	write(nodedir.Expiry, string(fixture))
 	if encoded, _ := json.Marshal(expiryFile{expiryVersion, s.readExpiryRecord()}); string(encoded)+"\n" != string(fixture) {
 		t.Errorf("the fixture is stored again as %s", encoded)
 	}

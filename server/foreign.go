@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+
+	"ringlog/server/internal/nodedir"
 )
 
 // rejectKafkaData fails if dir is a log directory of Apache Kafka. It runs before the lock file is
@@ -18,7 +20,7 @@ func rejectKafkaData(dir string) error {
 // findKafkaData returns one of Kafka's files in dir, or "" if there is none or the directory is Ringlog's.
 func findKafkaData(dir string) string {
 	files := os.DirFS(dir)
-	if _, err := fs.Stat(files, propertiesName); err == nil {
+	if _, err := fs.Stat(files, nodedir.Properties); err == nil {
 		return ""
 	}
 	for _, pattern := range []string{"meta.properties", "*-offset-checkpoint", "__cluster_metadata-0", "*-[0-9]*/*.log"} {

@@ -9,12 +9,12 @@ import (
 	"sync/atomic"
 
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
-// foreignDeletionsName is the file with the deletions that this node first saw when it came from what may have been
-// another history. Restored metadata can bring back a deleted topic and acknowledge writes to it, so these deletions
-// remove no log and no salvage. Each is named by its meta.Tombstone.DeletionID.
-const foreignDeletionsName = "foreign-deletions"
+// A deletion is foreign if this node first saw it when it came from what may have been another metadata history. Restored
+// metadata can bring back a deleted topic and acknowledge writes to it, so these deletions remove no log and no salvage.
+// Each is named by its meta.Tombstone.DeletionID.
 
 // distrustRemovals precedes the replacement of stored, which is nil if it is unreadable, by the quorum's metadata.
 // discarded says that the operator has given up changes in stored.
@@ -25,8 +25,8 @@ func (s *Server) distrustRemovals(stored, quorum *meta.Image, discarded bool) er
 			replicas = append(replicas, t.LogID)
 		}
 	}
-	return s.writeMetadataFile(func(dir string) error {
-		if err := addIDs(dir, doubtedName, replicas); err != nil {
+	return s.lock.Write(func(dir string) error {
+		if err := nodedir.AddIDs(dir, nodedir.DoubtedLogs, replicas); err != nil {
 			return err
 		}
 		return s.foreign.add(dir, quorum, foreignDeletions(stored, quorum, discarded))
@@ -69,7 +69,7 @@ func (s *Server) loadForeignDeletions(context.Context) error {
 	return s.foreign.load(s.config.DataDir, current, s.readHistories(current), s.config.Logger)
 }
 
-// foreignSet has the deletions in foreignDeletionsName, and those that are foreign to a disk.
+// foreignSet has the deletions in nodedir.ForeignDeletions, and those that are foreign to a disk.
 type foreignSet struct {
 	mu  sync.Mutex                          // orders the changes
 	ids atomic.Pointer[map[meta.LogID]bool] // copied when changed, so that readers wait for no disk
@@ -98,14 +98,14 @@ func (f *foreignSet) add(dir string, image *meta.Image, more []meta.LogID) error
 	}
 	f.ids.Store(&ids)
 	f.index = image.Index
-	return addIDs(dir, foreignDeletionsName, more)
+	return nodedir.AddIDs(dir, nodedir.ForeignDeletions, more)
 }
 
 // load reads the file, which then keeps only what a later startup may need. The disks keep their own record of onDisks.
 func (f *foreignSet) load(dir string, current *meta.Image, onDisks []meta.LogID, logger *slog.Logger) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	ids, err := readIDs(dir, foreignDeletionsName)
+	ids, err := nodedir.ReadIDs(dir, nodedir.ForeignDeletions)
 	if err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func (f *foreignSet) load(dir string, current *meta.Image, onDisks []meta.LogID,
 		needed := recordedDeletions(current)
 		maps.DeleteFunc(needed, func(id meta.LogID, _ bool) bool { return !ids[id] })
 		if len(needed) < len(ids) {
-			if err := writeIDs(dir, foreignDeletionsName, slices.Collect(maps.Keys(needed))); err != nil {
+			if err := nodedir.WriteIDs(dir, nodedir.ForeignDeletions, slices.Collect(maps.Keys(needed))); err != nil {
 				logger.Warn("cannot update the deletions of another metadata history", "error", err)
 			}
 		}

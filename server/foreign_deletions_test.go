@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 func TestForeignDeletions(t *testing.T) {
@@ -39,14 +40,13 @@ func TestForeignDeletions(t *testing.T) {
 		}
 	}
 
-	s := &Server{config: new(resolved)}
-	s.config.DataDir, s.config.nodeID = t.TempDir(), 1
+	s := unstartedServer(t, t.TempDir())
 	moved := apply(early, meta.RaiseLevel{Level: meta.LevelMax}, remove(1))
 	mustSucceed(t, s.distrustRemovals(nil, moved, false))
-	if doubted, err := readIDs(s.config.DataDir, doubtedName); err != nil || !maps.Equal(doubted, map[meta.LogID]bool{log.ID: true}) {
+	if doubted, err := nodedir.ReadIDs(s.config.DataDir, nodedir.DoubtedLogs); err != nil || !maps.Equal(doubted, map[meta.LogID]bool{log.ID: true}) {
 		t.Errorf("doubted %v: %v", doubted, err)
 	}
-	if ids, err := readIDs(s.config.DataDir, "foreign-deletions"); err != nil || !maps.Equal(ids, map[meta.LogID]bool{{1}: true}) {
+	if ids, err := nodedir.ReadIDs(s.config.DataDir, "foreign-deletions"); err != nil || !maps.Equal(ids, map[meta.LogID]bool{{1}: true}) {
 		t.Errorf("recorded %v: %v", ids, err)
 	}
 }
@@ -56,8 +56,7 @@ func TestSnapshotWithoutRevisionsKeepsTheLogsOfItsDeletions(t *testing.T) {
 	own := apply(two, meta.CreateTopics{Topics: []meta.NewTopic{{Name: "a", ID: meta.TopicID{1}, LogIDs: []meta.LogID{{1, 1}}, Replicas: [][]int32{{1}}}}})
 	snapshot := apply(own, meta.DeleteTopics{IDs: []meta.TopicID{{1}}})
 	deletion, dir, logger := snapshot.Tombstones()[0].DeletionID(), t.TempDir(), slog.New(slog.DiscardHandler)
-	s := &Server{config: new(resolved)}
-	s.config.DataDir, s.config.nodeID, s.config.Logger = dir, 1, logger
+	s := unstartedServer(t, dir)
 	mustSucceed(t, s.prepareForSnapshot(own, snapshot, nil))
 	if !s.foreign.contains(deletion) {
 		t.Error("the running broker would delete the log")
@@ -71,7 +70,7 @@ func TestSnapshotWithoutRevisionsKeepsTheLogsOfItsDeletions(t *testing.T) {
 	}
 	reported := apply(snapshot, meta.RemoveTombstones{Broker: 1, LogIDs: []meta.LogID{deletion}})
 	mustSucceed(t, restarted.load(dir, reported, nil, logger))
-	if ids, err := readIDs(dir, foreignDeletionsName); err != nil || len(ids) > 0 {
+	if ids, err := nodedir.ReadIDs(dir, nodedir.ForeignDeletions); err != nil || len(ids) > 0 {
 		t.Errorf("the file keeps %v: %v", ids, err)
 	}
 	mustSucceed(t, restarted.add(dir, snapshot, []meta.LogID{{1}}))

@@ -6,24 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 
 	"ringlog/internal/base/datadir"
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 const (
-	propertiesName    = "ringlog.properties"
 	propertiesVersion = int(meta.LevelMax)
-	propertiesMax     = 1 << 20
-	logsName          = "logs"
-	lockName          = "ringlog.lock"
 	mountedFilesKey   = "mounted.files"
 )
 
@@ -35,9 +29,9 @@ var (
 	ErrWrongNode = errors.New("server: the data directory belongs to another broker")
 	// ErrNotOurs is returned by Start when the directory holds data and does
 	// not say whose.
-	ErrNotOurs = errors.New("server: the data directory holds data without " + propertiesName)
+	ErrNotOurs = errors.New("server: the data directory holds data without " + nodedir.Properties)
 	// ErrBadProperties is returned by Start when ringlog.properties cannot be read.
-	ErrBadProperties = errors.New("server: " + propertiesName + " is damaged")
+	ErrBadProperties = errors.New("server: " + nodedir.Properties + " is damaged")
 )
 
 // identity is what ringlog.properties says: whose data the directory holds.
@@ -75,8 +69,8 @@ type identity struct {
 // openIdentity reads whose data dir holds, or makes a new cluster of an empty one.
 // REQUIRES: the directory's lock is held.
 func openIdentity(dir string, nodeID int32, random io.Reader) (identity, error) {
-	path := filepath.Join(dir, propertiesName)
-	text, err := readProperties(path)
+	path := filepath.Join(dir, nodedir.Properties)
+	text, err := nodedir.ReadSmall(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return formatIdentity(dir, nodeID, random)
 	}
@@ -103,7 +97,7 @@ func formatIdentity(dir string, nodeID int32, random io.Reader) (identity, error
 		return identity{}, fmt.Errorf("server: %w", err)
 	}
 	for _, entry := range entries {
-		if name := entry.Name(); !harmless(name) {
+		if name := entry.Name(); nodedir.IsData(name) {
 			return identity{}, fmt.Errorf("%w: %s has %s; if the file was lost, put it back, else choose an empty directory", ErrNotOurs, dir, name)
 		}
 	}
@@ -117,23 +111,6 @@ func formatIdentity(dir string, nodeID int32, random io.Reader) (identity, error
 	return id, id.write(dir)
 }
 
-// Release 952a6aa kept its Kerberos replay cache in these files. They are left for a rollback, and never read.
-const (
-	kerberosReplayName = "kerberos.replay"
-	kerberosStateName  = "kerberos.replay.state"
-)
-
-// harmless names what may lie in a directory that nobody has formatted: our lock,
-// and what an unfinished write of the properties left. datadir.Read omits the file system's own entries.
-func harmless(name string) bool {
-	return name == lockName || name == propertiesName+".new" || name == replaceName || name == expiryName || name == expiryName+".new" ||
-		name == mediumName || name == kerberosReplayName || name == kerberosStateName || name == movedName || name == movedName+".new" ||
-		name == securityName || name == securityName+".new" || name == moveBackupName || strings.HasPrefix(name, incomingName+"-") || slices.Contains(placeholderFiles, name)
-}
-
-// placeholderFiles are found in an otherwise empty directory of a checkout, which compose files mount.
-var placeholderFiles = []string{".gitkeep", ".gitignore", ".keep", ".DS_Store"}
-
 // finish records that the metadata log is there.
 func (id *identity) finish(dir string) error {
 	if id.formatted {
@@ -144,18 +121,8 @@ func (id *identity) finish(dir string) error {
 }
 
 // write replaces the properties, durably.
-func (id identity) write(dir string) error { return replaceFile(dir, propertiesName, id.text()) }
-
-// replaceFile replaces a file in dir atomically and durably.
-func replaceFile(dir, name, text string) error {
-	path := filepath.Join(dir, name)
-	if err := writeFile(path+".new", text); err != nil {
-		return fmt.Errorf("server: %w", err)
-	}
-	if err := os.Rename(path+".new", path); err != nil {
-		return fmt.Errorf("server: %w", err)
-	}
-	return syncDirectory(dir)
+func (id identity) write(dir string) error {
+	return nodedir.ReplaceFile(dir, nodedir.Properties, id.text())
 }
 
 func (id identity) text() string {
@@ -245,48 +212,6 @@ func parseIdentity(text string) (identity, error) {
 	}
 	id.disks = formatDiskRecords(records)
 	return id, nil
-}
-
-// writeFile makes a file with text and flushes it.
-func writeFile(path, text string) error {
-	file, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = file.WriteString(text)
-	return errors.Join(err, file.Sync(), file.Close())
-}
-
-func syncDirectory(dir string) error {
-	file, err := os.Open(dir)
-	if err != nil {
-		return fmt.Errorf("server: %w", err)
-	}
-	if err := errors.Join(file.Sync(), file.Close()); err != nil {
-		return fmt.Errorf("server: flushing directory: %w", err)
-	}
-	return nil
-}
-
-// makeDirectory makes path and whatever lies above it, and flushes the
-// directory that its name is in.
-func makeDirectory(path string) error {
-	if info, err := os.Stat(path); err == nil {
-		if !info.IsDir() {
-			return fmt.Errorf("server: %w", &fs.PathError{Op: "using", Path: path, Err: syscall.ENOTDIR})
-		}
-		return nil
-	}
-	parent := filepath.Dir(path)
-	if parent != path {
-		if err := makeDirectory(parent); err != nil {
-			return err
-		}
-	}
-	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
-		return fmt.Errorf("server: %w", err)
-	}
-	return syncDirectory(parent)
 }
 
 // randomness is where identities are drawn from.

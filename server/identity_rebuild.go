@@ -12,6 +12,7 @@ import (
 	"ringlog/internal/base/features"
 	"ringlog/meta"
 	"ringlog/raftctl"
+	"ringlog/server/internal/nodedir"
 )
 
 // IdentityOptions has what RebuildIdentity cannot find in the directory.
@@ -26,13 +27,10 @@ type IdentityOptions struct {
 	SkipVariables, ApplyVariables bool
 }
 
-// drawnIDPrefix and a cluster id name an empty file, which says that this id has replaced one that was lost.
-const drawnIDPrefix = "metadata.new-id-"
-
 // findDrawnID returns the path of that file for a cluster id, or "". The broker cannot find the former id itself: the other
 // directories in a tiered store may be those of other clusters.
 func findDrawnID(dir, clusterID string) string {
-	path := filepath.Join(absolute(dir), drawnIDPrefix+clusterID)
+	path := filepath.Join(absolute(dir), nodedir.DrawnIDPrefix+clusterID)
 	if _, err := os.Stat(path); err != nil {
 		return ""
 	}
@@ -52,7 +50,7 @@ func RebuildIdentity(dir string, options IdentityOptions) (Owner, error) {
 		return Owner{}, err
 	}
 	defer release()
-	path := filepath.Join(dir, propertiesName)
+	path := filepath.Join(dir, nodedir.Properties)
 	_, fault := readIdentity(dir)
 	damaged := errors.Is(fault, ErrBadProperties)
 	switch {
@@ -61,7 +59,7 @@ func RebuildIdentity(dir string, options IdentityOptions) (Owner, error) {
 	case !damaged && !errors.Is(fault, fs.ErrNotExist):
 		return Owner{}, fault
 	case !isOnlyDirectory(dir):
-		return Owner{}, fmt.Errorf("server: cannot identify %s, which is not the only directory of a broker; put %s back from a backup", dir, propertiesName)
+		return Owner{}, fmt.Errorf("server: cannot identify %s, which is not the only directory of a broker; put %s back from a backup", dir, nodedir.Properties)
 	}
 	drawn := false
 	id, err := identityInMetadata(dir)
@@ -84,7 +82,7 @@ func RebuildIdentity(dir string, options IdentityOptions) (Owner, error) {
 	}
 	id.readsEnvironment, id.readsMountedFiles = options.ApplyVariables, options.ApplyVariables
 	if drawn {
-		if err := replaceFile(dir, drawnIDPrefix+id.clusterID, ""); err != nil {
+		if err := nodedir.ReplaceFile(dir, nodedir.DrawnIDPrefix+id.clusterID, ""); err != nil {
 			return Owner{}, err
 		}
 	}
@@ -105,7 +103,7 @@ func isOnlyDirectory(dir string) bool {
 		_, err := os.Lstat(filepath.Join(dir, name))
 		return !errors.Is(err, fs.ErrNotExist)
 	}
-	return has(logsName) && !has(labelName) && !has(locationsName) && !has(movedName) && !has(incomingName)
+	return has(nodedir.Logs) && !has(nodedir.Label) && !has(nodedir.Locations) && !has(nodedir.Moved) && !has(nodedir.Incoming)
 }
 
 func identityInMetadata(dir string) (identity, error) {
@@ -196,7 +194,7 @@ func logsIn(dir string) map[meta.LogID]bool {
 	entries, _ := os.ReadDir(LogsDirectory(dir))
 	logs := make(map[meta.LogID]bool, len(entries))
 	for _, entry := range entries {
-		if id := parseLogID(entry.Name()); id != (meta.LogID{}) {
+		if id := nodedir.ParseID(entry.Name()); id != (meta.LogID{}) {
 			logs[id] = true
 		}
 	}
@@ -219,7 +217,7 @@ func mismatchRemedy(dir string) string {
 		}
 	}
 	return fmt.Sprintf("either %s or metadata.db in %s comes from another node; metadata.db lists %d of the %d logs there as its own. "+
-		"Put the right file back, or move the wrong one to another directory and start again, which names the next step", propertiesName, dir, own, len(logs))
+		"Put the right file back, or move the wrong one to another directory and start again, which names the next step", nodedir.Properties, dir, own, len(logs))
 }
 
 // identityRemedy returns the way out for a directory whose identity cannot be read although it has metadata or logs, or "".
@@ -235,9 +233,9 @@ func identityRemedy(dir string, nodeID int32, hasVariables bool) string {
 	_, err := os.Stat(raftctl.Path(dir))
 	switch only := isOnlyDirectory(dir); {
 	case err == nil && only:
-		return "run " + identifyCommand(dir, flags) + ", which writes " + propertiesName + " again and loses nothing" + choice
+		return "run " + identifyCommand(dir, flags) + ", which writes " + nodedir.Properties + " again and loses nothing" + choice
 	case err == nil:
-		return "put " + propertiesName + " back from a backup, or, to do without the metadata and the logs in that directory, " + replaceInPlace(dir)
+		return "put " + nodedir.Properties + " back from a backup, or, to do without the metadata and the logs in that directory, " + replaceInPlace(dir)
 	case !only || !hasLogs(dir):
 		return ""
 	case servedCluster(dir):

@@ -13,6 +13,7 @@ import (
 
 	"ringlog/meta"
 	"ringlog/raftctl"
+	"ringlog/server/internal/nodedir"
 )
 
 func write(t *testing.T, path, text string) {
@@ -37,7 +38,7 @@ func TestADirectoryBelongsToOneBroker(t *testing.T) {
 func TestMissingMetadataIsALossAndNoNewCluster(t *testing.T) {
 	dir := t.TempDir()
 	stop(t, start(t, testConfig(t, dir)))
-	properties, database := filepath.Join(dir, propertiesName), filepath.Join(dir, "metadata.db")
+	properties, database := filepath.Join(dir, nodedir.Properties), filepath.Join(dir, "metadata.db")
 
 	saved, err := os.ReadFile(database)
 	if err != nil {
@@ -76,7 +77,7 @@ func TestMissingMetadataIsALossAndNoNewCluster(t *testing.T) {
 func TestFormattingGoesOnWhereItWasInterrupted(t *testing.T) {
 	ready := t.TempDir()
 	stop(t, start(t, testConfig(t, ready)))
-	text, err := os.ReadFile(filepath.Join(ready, propertiesName))
+	text, err := os.ReadFile(filepath.Join(ready, nodedir.Properties))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -86,11 +87,11 @@ func TestFormattingGoesOnWhereItWasInterrupted(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, files := range map[string]map[string]string{
-		"nothing but the lock":        {lockName: "123\n"},
-		"properties not renamed":      {lockName: "123\n", propertiesName + ".new": "format.ver"},
-		"no metadata log yet":         {propertiesName: formatting},
-		"metadata log not renamed":    {propertiesName: formatting, "metadata.db.new": "half"},
-		"metadata log made, not told": {propertiesName: formatting, "metadata.db": string(database)},
+		"nothing but the lock":        {nodedir.LockName: "123\n"},
+		"properties not renamed":      {nodedir.LockName: "123\n", nodedir.Properties + ".new": "format.ver"},
+		"no metadata log yet":         {nodedir.Properties: formatting},
+		"metadata log not renamed":    {nodedir.Properties: formatting, "metadata.db.new": "half"},
+		"metadata log made, not told": {nodedir.Properties: formatting, "metadata.db": string(database)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"ringlog/internal/base/readysocket"
+	"ringlog/server/internal/nodedir"
 )
 
 // The container image takes the place of Apache's, Confluent's or Bitnami's in a compose file. What it presets has the
@@ -57,14 +58,14 @@ func (i *containerImage) mountedFile(named string) string {
 // predatesMountedFiles reports whether the node was created by an image that ignored mountedFiles. Such a file could
 // name another directory or shorten the retention.
 func (c *Config) predatesMountedFiles() bool {
-	text, _ := readProperties(filepath.Join(c.MetadataDirectory(), propertiesName))
+	text, _ := nodedir.ReadSmall(filepath.Join(c.MetadataDirectory(), nodedir.Properties))
 	id, err := parseIdentity(text) // startup reports the errors
 	return err == nil && id.formatted && !id.readsMountedFiles
 }
 
 func (c *Config) noteSkippedFile(path string) {
 	c.noteValue(path, &SettingWarning{path, "this node was created by a release that did not read the file", "its settings do not apply",
-		fmt.Sprintf("remove it, or check its directory and retention, and add %s=true to %s", mountedFilesKey, filepath.Join(c.MetadataDirectory(), propertiesName)), true})
+		fmt.Sprintf("remove it, or check its directory and retention, and add %s=true to %s", mountedFilesKey, filepath.Join(c.MetadataDirectory(), nodedir.Properties)), true})
 }
 
 // ensureImageDefaults precedes EnsureDefaults.

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"ringlog/internal/base/readysocket"
+	"ringlog/server/internal/nodedir"
 )
 
 var anonymousSource = "/volumes/" + strings.Repeat("0f", 32) + "/_data"
@@ -67,7 +68,7 @@ func describeImage(t *testing.T, root, environment string) string {
 }
 
 func nodeAt(dir string) string {
-	return dir + "/" + propertiesName + "=" + identity{clusterID: "c", nodeID: 1, directoryID: [16]byte{1}, formatted: true, readsEnvironment: true}.text()
+	return dir + "/" + nodedir.Properties + "=" + identity{clusterID: "c", nodeID: 1, directoryID: [16]byte{1}, formatted: true, readsEnvironment: true}.text()
 }
 
 func TestImageChoosesVolume(t *testing.T) {
@@ -174,7 +175,7 @@ func TestImageNodeRestartsOnItsVolume(t *testing.T) {
 		var clusters []string
 		for start := range 3 {
 			if start == 2 { // the mounted file must still apply after a repair
-				mustSucceed(t, os.Remove(filepath.Join(root+dir, propertiesName)))
+				mustSucceed(t, os.Remove(filepath.Join(root+dir, nodedir.Properties)))
 				_, err := RebuildIdentity(root+dir, IdentityOptions{ApplyVariables: true})
 				mustSucceed(t, err)
 			}

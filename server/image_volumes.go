@@ -13,6 +13,7 @@ import (
 
 	"ringlog/internal/base/datadir"
 	"ringlog/internal/base/procfs"
+	"ringlog/server/internal/nodedir"
 )
 
 // kafkaPlaces are the default data directories of Kafka's images and examples, each with the highest directory at
@@ -56,7 +57,7 @@ func (v kafkaVolume) levels() []string {
 func holdsNode(dir string) bool {
 	entries, _ := datadir.Read(dir) // checkEmpty reports the error
 	return slices.ContainsFunc(entries, func(entry fs.DirEntry) bool {
-		return strings.HasPrefix(entry.Name(), "ringlog.") && entry.Name() != lockName
+		return strings.HasPrefix(entry.Name(), "ringlog.") && entry.Name() != nodedir.LockName
 	})
 }
 
@@ -73,7 +74,7 @@ func (v kafkaVolume) checkEmpty(metadataDir string) error {
 		for _, entry := range entries {
 			path := filepath.Join(dir, entry.Name())
 			expected := isWithin(v.dir, path) || metadataDir != "" && isWithin(metadataDir, path) || dir != v.dir && entry.Name() == "config"
-			if !expected && !harmless(entry.Name()) {
+			if !expected && nodedir.IsData(entry.Name()) {
 				return fmt.Errorf("the volume at %s is not empty: it has %s", v.point, path)
 			}
 		}

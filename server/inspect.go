@@ -3,11 +3,10 @@ package server
 import (
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"path/filepath"
 
 	"ringlog/internal/base/datadir"
+	"ringlog/server/internal/nodedir"
 )
 
 // Owner says whose data a data directory holds.
@@ -30,8 +29,8 @@ func ReadOwner(dir string) (Owner, error) {
 }
 
 func readIdentity(dir string) (identity, error) {
-	path := filepath.Join(dir, propertiesName)
-	text, err := readProperties(path)
+	path := filepath.Join(dir, nodedir.Properties)
+	text, err := nodedir.ReadSmall(path)
 	if err != nil {
 		return identity{}, err
 	}
@@ -49,7 +48,7 @@ func HasData(dir string) (bool, error) {
 		return false, fmt.Errorf("server: %w", err)
 	}
 	for _, entry := range entries {
-		if !harmless(entry.Name()) {
+		if nodedir.IsData(entry.Name()) {
 			return true, nil
 		}
 	}
@@ -77,25 +76,25 @@ func (e *LockedError) Unwrap() error { return ErrLocked }
 // HoldDirectory keeps brokers out of a data directory while somebody reads it, and changes nothing
 // in it. It returns a *LockedError when a broker uses it; else release gives it back.
 func HoldDirectory(dir string) (release func() error, err error) {
-	lock, err := shareDirectory(dir)
+	lock, err := nodedir.Share(dir)
 	switch {
 	case err != nil:
-		return nil, err
+		return nil, exportHeld(err)
 	case lock == nil:
 		return func() error { return nil }, nil // no broker was ever there
 	}
-	return lock.release, nil
+	return lock.Release, nil
 }
 
-// readProperties reads the text of ringlog.properties.
-func readProperties(path string) (string, error) {
-	file, err := os.Open(path)
-	if err != nil {
-		return "", err
+// lockDirectory takes the lock of dir, or returns a *LockedError.
+func lockDirectory(dir string) (*nodedir.Dir, error) {
+	locked, err := nodedir.Lock(dir)
+	return locked, exportHeld(err)
+}
+
+func exportHeld(err error) error {
+	if held, ok := errors.AsType[*nodedir.HeldError](err); ok {
+		return (*LockedError)(held)
 	}
-	text, err := io.ReadAll(io.LimitReader(file, propertiesMax))
-	if err = errors.Join(err, file.Close()); err != nil {
-		return "", fmt.Errorf("server: %w", err)
-	}
-	return string(text), nil
+	return err
 }

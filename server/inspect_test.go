@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ringlog/engine/plan"
+	"ringlog/server/internal/nodedir"
 )
 
 // TestADirectoryIsReadBesideItsBroker: who owns it is told without the lock, and the lock says who
@@ -30,7 +31,7 @@ func TestADirectoryIsReadBesideItsBroker(t *testing.T) {
 	if !errors.As(err, &locked) || !errors.Is(err, ErrLocked) || locked.Holder != strconv.Itoa(os.Getpid()) {
 		t.Errorf("holding a directory in use: %v", err)
 	}
-	if err := os.Truncate(filepath.Join(dir, lockName), 0); err != nil { // as a full disk leaves it
+	if err := os.Truncate(filepath.Join(dir, nodedir.LockName), 0); err != nil { // as a full disk leaves it
 		t.Fatal(err)
 	}
 	if _, err = HoldDirectory(dir); !errors.As(err, &locked) || locked.Holder != "unknown" {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/engine"
+	"ringlog/server/internal/nodedir"
 )
 
 // The default leaves half of the tails' memory to what the segments have, whatever
@@ -92,7 +93,7 @@ func TestDiskFreeBytesAsASetting(t *testing.T) {
 // with a size says how long making it took.
 func TestTheJournalChangesFromStartToStart(t *testing.T) {
 	dir := t.TempDir()
-	ring := filepath.Join(dir, logsName, "shard-0.journal")
+	ring := filepath.Join(dir, nodedir.Logs, "shard-0.journal")
 	stored := 0
 	for _, life := range []struct {
 		bytes int64
@@ -140,7 +141,7 @@ func TestTheJournalCannotBeMade(t *testing.T) {
 	config := testConfig(t, dir)
 	config.JournalBytes = JournalOff
 	stop(t, start(t, config))
-	if err := os.MkdirAll(filepath.Join(dir, logsName, "shard-0.journal.new"), 0o755); err != nil {
+	if err := os.MkdirAll(filepath.Join(dir, nodedir.Logs, "shard-0.journal.new"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	s, err := Start(context.Background(), testConfig(t, dir))

@@ -13,6 +13,7 @@ import (
 
 	"ringlog/meta"
 	"ringlog/raftctl"
+	"ringlog/server/internal/nodedir"
 )
 
 // A node that has lost its metadata directory keeps its other disks, once the operator has marked a replacement. It takes its
@@ -95,7 +96,7 @@ func identityOfKeptDisks(metadataDir string, listed []probe, random io.Reader) (
 // keepDisks writes the identity of a node that has labelled disks and none of its own. probeDirectories has checked them.
 func (s *Server) keepDisks(listed []probe) error {
 	dir := s.config.DataDir
-	if _, err := os.Stat(filepath.Join(dir, propertiesName)); !errors.Is(err, fs.ErrNotExist) || !slices.ContainsFunc(listed, probe.labelled) {
+	if _, err := os.Stat(filepath.Join(dir, nodedir.Properties)); !errors.Is(err, fs.ErrNotExist) || !slices.ContainsFunc(listed, probe.labelled) {
 		return nil
 	}
 	id, err := identityOfKeptDisks(dir, listed, randomness)
@@ -106,7 +107,7 @@ func (s *Server) keepDisks(listed []probe) error {
 		return fmt.Errorf("%w: the disks in log.dirs belong to node %d, this broker has node.id=%d", ErrWrongNode, id.nodeID, s.config.nodeID)
 	}
 	for _, p := range listed {
-		if _, err := os.Stat(filepath.Join(p.path, historyName)); err == nil && s.config.peering == nil {
+		if _, err := os.Stat(filepath.Join(p.path, nodedir.History)); err == nil && s.config.peering == nil {
 			return errNeedsPeers
 		}
 	}
@@ -118,7 +119,7 @@ func (s *Server) keepDisks(listed []probe) error {
 	if err := id.write(dir); err != nil {
 		return err
 	}
-	return removeDurably(dir, replaceName)
+	return nodedir.Remove(dir, nodedir.Replace)
 }
 
 // clusterOfDisks returns the cluster that the newest label among listed names, or "".
@@ -166,6 +167,6 @@ func (s *Server) resumeMembership() error {
 	if b, registered := quorum.Broker(s.config.nodeID); !registered || b.DirectoryID != s.identity.directoryID {
 		return nil
 	}
-	s.empty, s.lock.interrupted = false, true
+	s.empty, s.interrupted = false, true
 	return s.distrustRemovals(nil, quorum, false)
 }

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"ringlog/server/internal/nodedir"
 )
 
 func TestNewestLabelNamesTheCluster(t *testing.T) {
@@ -21,9 +23,9 @@ func TestInterruptedFormattingKeepsTheBootstrapUser(t *testing.T) {
 	dir := filepath.Join(root, "a")
 	config := disksConfig(t, "log.dirs="+dir+","+filepath.Join(root, "b"))
 	stop(t, start(t, config))
-	text, err := readProperties(filepath.Join(dir, propertiesName))
+	text, err := nodedir.ReadSmall(filepath.Join(dir, nodedir.Properties))
 	mustSucceed(t, err)
-	mustSucceed(t, replaceFile(dir, propertiesName, strings.Replace(text, "state=formatted", "state=formatting", 1)))
+	mustSucceed(t, nodedir.ReplaceFile(dir, nodedir.Properties, strings.Replace(text, "state=formatted", "state=formatting", 1)))
 	mustSucceed(t, os.Remove(filepath.Join(dir, "metadata.db")))
 
 	mustSucceed(t, applySettings(&config, "ringlog.bootstrap.user=admin:first"))

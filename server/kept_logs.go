@@ -13,12 +13,10 @@ import (
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/security"
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 const (
-	// lostName is an empty file that says that the node has lost its metadata, and has not yet protected its logs in the new.
-	lostName = "metadata.lost"
-
 	keptLogsPollInterval = 500 * time.Millisecond
 )
 
@@ -28,13 +26,13 @@ func (s *Server) noteLostMetadata() error {
 	if s.config.isController() && s.joined != nil {
 		return nil
 	}
-	return replaceFile(s.config.DataDir, lostName, "")
+	return nodedir.ReplaceFile(s.config.DataDir, nodedir.Lost, "")
 }
 
 // protectKeptLogs follows the loss of this node's metadata. Metadata that knows its directory has the logs' own users and ACLs.
 func (s *Server) protectKeptLogs(ctx context.Context) error {
 	dir := s.config.DataDir
-	if _, err := os.Stat(filepath.Join(dir, lostName)); errors.Is(err, fs.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(dir, nodedir.Lost)); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if b, known := s.controller.Image().Node(s.config.nodeID); !known || b.DirectoryID != s.identity.directoryID {
@@ -42,7 +40,7 @@ func (s *Server) protectKeptLogs(ctx context.Context) error {
 			return fmt.Errorf("server: protecting the logs of lost metadata: %w", err)
 		}
 	}
-	return removeDurably(dir, lostName)
+	return nodedir.Remove(dir, nodedir.Lost)
 }
 
 // awaitProtection waits instead of failing, because the operator needs this node's vote to change a password.

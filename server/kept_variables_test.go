@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"ringlog/server/internal/nodedir"
 )
 
 func TestReplacedMetadataDiskKeepsTheChoiceAboutVariables(t *testing.T) {
@@ -15,8 +17,8 @@ func TestReplacedMetadataDiskKeepsTheChoiceAboutVariables(t *testing.T) {
 	dirs := "log.dirs=" + a + "," + b
 	run := func() { stop(t, start(t, disksConfig(t, dirs))) }
 	dropLine := func(dir, name string) {
-		text, err := readProperties(filepath.Join(dir, name))
-		mustSucceed(t, errors.Join(err, replaceFile(dir, name, regexp.MustCompile("environment=.*\n").ReplaceAllString(text, ""))))
+		text, err := nodedir.ReadSmall(filepath.Join(dir, name))
+		mustSucceed(t, errors.Join(err, nodedir.ReplaceFile(dir, name, regexp.MustCompile("environment=.*\n").ReplaceAllString(text, ""))))
 	}
 	replace := func() { mustSucceed(t, errors.Join(os.RemoveAll(a), os.Mkdir(a, 0o700), MarkDiskReplaced(a))) }
 	inFile := Sources{Environment: []string{"KAFKA_LOG_RETENTION_MS=1"}, Overrides: []string{dirs}}
@@ -43,13 +45,13 @@ func TestReplacedMetadataDiskKeepsTheChoiceAboutVariables(t *testing.T) {
 	replace()
 	expectLasting(true)
 
-	dropLine(a, propertiesName) // as the first release created it
+	dropLine(a, nodedir.Properties) // as the first release created it
 	run()
 	replace()
 	expectLasting(false)
 
 	for _, apply := range []bool{true, false} {
-		dropLine(b, labelName) // as an older release wrote it
+		dropLine(b, nodedir.Label) // as an older release wrote it
 		replace()
 		for _, sources := range []Sources{inFile, inVariable, stray} {
 			if _, err := sources.Load(); err == nil || !strings.Contains(err.Error(), variablesChoice) {

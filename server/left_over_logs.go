@@ -2,21 +2,18 @@ package server
 
 import (
 	"context"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 
 	"ringlog/internal/admin/health"
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
-// leftOverName is the file with the ids of the left-over logs. Those are unlisted logs that this node's earlier metadata
-// listed, so that it is known why they left: the quorum deleted their topic while the disk was a backup or the node was away,
-// or the operator discarded that metadata or accepted their loss.
-// Any other unlisted log may hold records that nobody has given up.
-const leftOverName = "left-over-logs"
+// A left-over log is an unlisted log that this node's earlier metadata listed, so that it is known why it left: the quorum
+// deleted its topic while the disk was a backup or the node was away, or the operator discarded that metadata or accepted
+// its loss. Any other unlisted log may hold records that nobody has given up, and status reports it more urgently.
 
 type leftOverLogs struct {
 	writing sync.Mutex // held while the file is written
@@ -33,15 +30,15 @@ func (s *Server) keepLeftOver(id meta.LogID) {
 	s.leftOver.writing.Lock()
 	defer s.leftOver.writing.Unlock()
 	s.leftOver.ids.Store(id, true)
-	var lines strings.Builder
+	var ids []meta.LogID
 	for id := range s.leftOver.ids.Range {
-		lines.WriteString(id.(meta.LogID).String() + "\n")
+		ids = append(ids, id.(meta.LogID))
 	}
-	s.saveLeftOver(lines.String())
+	s.saveLeftOver(ids)
 }
 
-func (s *Server) saveLeftOver(lines string) {
-	if err := s.writeMetadataFile(func(dir string) error { return replaceFile(dir, leftOverName, lines) }); err != nil {
+func (s *Server) saveLeftOver(ids []meta.LogID) {
+	if err := s.lock.WriteIDs(nodedir.LeftOverLogs, ids); err != nil {
 		s.config.Logger.Warn("cannot record the left-over logs", "error", err)
 	}
 }
@@ -56,7 +53,7 @@ func (l *leftOverLogs) add(dir string, logs []meta.LogID) error {
 	for _, id := range logs {
 		l.ids.Store(id, true)
 	}
-	return addIDs(dir, leftOverName, logs)
+	return nodedir.AddIDs(dir, nodedir.LeftOverLogs, logs)
 }
 
 // missedDeletions returns the node's logs whose topic a snapshot has deleted. A tombstone stays until its broker has seen
@@ -82,28 +79,28 @@ func missedDeletions(node int32, own, snapshot *meta.Image) (logs []meta.LogID, 
 func (s *Server) findLeftOverLogs(context.Context) error {
 	s.leftOver.writing.Lock()
 	defer s.leftOver.writing.Unlock()
-	text, _ := os.ReadFile(filepath.Join(s.config.DataDir, leftOverName)) // without it, the logs are reported more urgently
+	stored, _ := nodedir.ReadIDs(s.config.DataDir, nodedir.LeftOverLogs) // without it, the logs are reported more urgently
 	s.leftOver.ids.Clear()
-	for id := range strings.FieldsSeq(string(text)) {
-		s.leftOver.ids.Store(parseLogID(id), true)
+	for id := range stored {
+		s.leftOver.ids.Store(id, true)
 	}
 	if s.stored == nil || s.unverified {
 		return nil
 	}
 	current := s.controller.Image()
 	before, now, added := explainedLogs(s.config.nodeID, s.stored, current, s.foreign.contains), current.ListedLogs(), false
-	var lines strings.Builder
+	var ids []meta.LogID
 	for _, found := range s.engine.Unknown() {
 		id := meta.LogID(found)
 		stays := s.leftOver.has(id) && (!now[id] || current.Tombstoned(id))
 		if stays || before[id] && !now[id] {
 			_, known := s.leftOver.ids.Swap(id, true)
 			added = added || !known
-			lines.WriteString(id.String() + "\n")
+			ids = append(ids, id)
 		}
 	}
 	if added {
-		s.saveLeftOver(lines.String())
+		s.saveLeftOver(ids)
 	}
 	return nil
 }

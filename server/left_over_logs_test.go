@@ -2,7 +2,6 @@ package server
 
 import (
 	"errors"
-	"log/slog"
 	"testing"
 
 	"ringlog/meta"
@@ -55,10 +54,9 @@ func TestMissedDeletionBeforeFinalizationIsOnlyAWarning(t *testing.T) {
 		"only another change":     {apply(own, createUser("u")), false, true},
 		"gone without a deletion": {apply(two, createUser("u")), false, false},
 	} {
-		s := &Server{config: new(resolved)}
-		s.config.DataDir, s.config.nodeID, s.config.Logger = t.TempDir(), 1, slog.New(slog.DiscardHandler)
+		s := unstartedServer(t, t.TempDir())
 		mustSucceed(t, s.prepareForSnapshot(own, c.snapshot, func() (string, error) { return "copy", nil }))
-		restarted := &Server{config: s.config}
+		restarted := unstartedServer(t, s.config.DataDir)
 		mustSucceed(t, errors.Join(restarted.findLeftOverLogs(t.Context()), restarted.loadReplaced()))
 		for _, s := range []*Server{s, restarted} {
 			if leftOver, minor := s.leftOver.has(log), s.replaced.report.Load().Minor; leftOver != c.leftOver || minor != c.minor {

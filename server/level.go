@@ -44,7 +44,7 @@ func (s *Server) raiseFormat(image *meta.Image) error {
 	}
 	raised := s.identity
 	raised.level = image.Level()
-	if err := s.writeMetadataFile(raised.write); err != nil {
+	if err := s.lock.Write(raised.write); err != nil {
 		return err
 	}
 	s.recordedLevel = raised.level

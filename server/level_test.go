@@ -10,6 +10,7 @@ import (
 	"ringlog/internal/testkit/porttest"
 	"ringlog/meta"
 	"ringlog/raftctl"
+	"ringlog/server/internal/nodedir"
 )
 
 // directoryAtLevel returns the data directory of a standalone broker that an older release has formatted.
@@ -38,7 +39,7 @@ func TestNewDirectoryHasFormat4(t *testing.T) {
 	expectFormat(t, "formatting", dir, 4)
 
 	for level, fixture := range map[meta.FeatureLevel]string{3: "testdata/format-3/", 4: "testdata/format-4/"} {
-		text, err := readProperties(fixture + propertiesName)
+		text, err := nodedir.ReadSmall(fixture + nodedir.Properties)
 		id, parseErr := parseIdentity(text)
 		if mustSucceed(t, errors.Join(err, parseErr)); id.level != level || id.text() != text {
 			t.Errorf("level %d, written again:\n%s", id.level, id.text())
@@ -49,14 +50,14 @@ func TestNewDirectoryHasFormat4(t *testing.T) {
 func TestOnlyAUsableDiskRaisesAStandaloneLevel(t *testing.T) {
 	dir, second := directoryAtLevel(t, meta.LevelInitial), t.TempDir()
 	config := disksConfig(t, "log.dirs="+dir+","+second)
-	mustSucceed(t, os.Mkdir(filepath.Join(second, lockName), 0o700)) // it cannot be locked
+	mustSucceed(t, os.Mkdir(filepath.Join(second, nodedir.LockName), 0o700)) // it cannot be locked
 	if s, err := Start(t.Context(), config); err == nil {
 		stop(t, s)
 		t.Fatal("the broker started with an unusable new disk")
 	}
 	expectFormat(t, "a failed startup", dir, 1)
 
-	mustSucceed(t, os.Remove(filepath.Join(second, lockName)))
+	mustSucceed(t, os.Remove(filepath.Join(second, nodedir.LockName)))
 	s := start(t, config)
 	fillTopic(t, s, "orders", 2, 1)
 	waitUntil(t, "the logs are recorded", func() bool { return s.broker.Image().Finalized(meta.FeatureDisks) })

@@ -22,6 +22,7 @@ import (
 
 	"ringlog/frontend/admin"
 	"ringlog/internal/testkit/porttest"
+	"ringlog/server/internal/nodedir"
 )
 
 // journal is a log that a test can read while it is written.
@@ -240,7 +241,7 @@ func TestALogThatNobodyKnowsIsKeptAndReported(t *testing.T) {
 	}
 	topic, _ := s.controller.Image().Topic("orders")
 	stop(t, s)
-	logs, stranger := filepath.Join(dir, logsName), strings.Repeat("ab", 16)
+	logs, stranger := filepath.Join(dir, nodedir.Logs), strings.Repeat("ab", 16)
 	if err := os.CopyFS(filepath.Join(logs, stranger), os.DirFS(filepath.Join(logs, topic.Partitions[0].LogID.String()))); err != nil {
 		t.Fatal(err)
 	}
@@ -269,7 +270,7 @@ func TestALogThatCannotBeOpenedIsSeenFromOutside(t *testing.T) {
 	if !ok {
 		t.Fatal("the topic is not there")
 	}
-	manifest := filepath.Join(dir, logsName, topic.Partitions[0].LogID.String(), "log.meta")
+	manifest := filepath.Join(dir, nodedir.Logs, topic.Partitions[0].LogID.String(), "log.meta")
 	stop(t, s)
 	content, err := os.ReadFile(manifest)
 	if err != nil {
@@ -417,8 +418,8 @@ func TestAStartKnowsWhatARelaxedDefaultMayHaveCost(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	lock.mark(markServing) // as a kill leaves it
-	if err := lock.release(); err != nil {
+	lock.SetStopped(false) // as a kill leaves it
+	if err := lock.Release(); err != nil {
 		t.Fatal(err)
 	}
 	var log journal

@@ -3,9 +3,9 @@ package server
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 
 	"ringlog/engine"
+	"ringlog/server/internal/nodedir"
 )
 
 // AcceptLogEnds marks a data directory so that the next startup serves the logs whose last records may have been in a
@@ -15,8 +15,5 @@ func AcceptLogEnds(dir string) error {
 	if _, err := os.Stat(logs); err != nil {
 		return fmt.Errorf("server: %s is not a data directory: %w", dir, err)
 	}
-	if err := writeFile(filepath.Join(logs, engine.AcceptEndsName), ""); err != nil {
-		return fmt.Errorf("server: %w", err)
-	}
-	return syncDirectory(logs)
+	return nodedir.Mark(logs, engine.AcceptEndsName, "")
 }

@@ -15,15 +15,12 @@ import (
 	"ringlog/internal/cluster/metadiff"
 	"ringlog/meta"
 	"ringlog/raftctl"
+	"ringlog/server/internal/nodedir"
 )
 
 const (
-	// conflictName is the file in which a node describes its MetadataConflict for the commands that resolve it.
-	conflictName = "metadata.conflict"
-	// conflictVersion is the format of conflictName, replacedName and reportsName.
+	// conflictVersion is the format of nodedir.Conflict, nodedir.Replaced and nodedir.Reports.
 	conflictVersion = 1
-	// consentPrefix and a MetadataConflict.State name the empty file that permits a node to discard that state.
-	consentPrefix = "metadata.discard-"
 )
 
 // ErrNoConflict is returned for a node that has not found metadata changes that its quorum lacks.
@@ -81,7 +78,7 @@ func findConflict(nodeID int32, stored *raftctl.Survivor, quorum *meta.Image, fo
 // standingConflict returns the conflict that an earlier run recorded for the same metadata, or nil. Raft may have no
 // evidence of it any more.
 func standingConflict(dir string, stored *meta.Image) *MetadataConflict {
-	c, err := readConflict(dir, conflictName)
+	c, err := readConflict(dir, nodedir.Conflict)
 	if err != nil || stored == nil || c.State != stateOf(stored) {
 		return nil
 	}
@@ -89,15 +86,15 @@ func standingConflict(dir string, stored *meta.Image) *MetadataConflict {
 }
 
 func (c *MetadataConflict) write(dir string) error {
-	name := conflictName
+	name := nodedir.Conflict
 	if len(c.Copies) > 0 {
-		name = replacedName
+		name = nodedir.Replaced
 	}
 	text, err := json.Marshal(storedConflict{conflictVersion, c})
 	if err != nil {
 		return err
 	}
-	return replaceFile(dir, name, string(text))
+	return nodedir.ReplaceFile(dir, name, string(text))
 }
 
 type storedConflict struct {
@@ -121,7 +118,7 @@ func checkConflictVersion(text []byte) error {
 }
 
 func (c *MetadataConflict) consentPath(dir string) string {
-	return filepath.Join(dir, consentPrefix+filepath.Base(c.State))
+	return filepath.Join(dir, nodedir.ConsentPrefix+filepath.Base(c.State))
 }
 
 func (c *MetadataConflict) hasConsent(dir string) bool {
@@ -134,8 +131,8 @@ func ReadMetadataConflict(dir string) (c MetadataConflict, err error) {
 	if dir, err = metadataDirOf(dir); err != nil {
 		return c, err
 	}
-	if c, err = readConflict(dir, conflictName); errors.Is(err, ErrNoConflict) {
-		if c, other := readConflict(dir, replacedName); !errors.Is(other, ErrNoConflict) {
+	if c, err = readConflict(dir, nodedir.Conflict); errors.Is(err, ErrNoConflict) {
+		if c, other := readConflict(dir, nodedir.Replaced); !errors.Is(other, ErrNoConflict) {
 			return c, other
 		}
 	}
@@ -165,17 +162,17 @@ func (c *MetadataConflict) Discard(dir string) error {
 		return err
 	}
 	if len(c.Copies) > 0 {
-		if now, err := readConflict(dir, replacedName); err == nil && now.State != c.State {
+		if now, err := readConflict(dir, nodedir.Replaced); err == nil && now.State != c.State {
 			return errors.New("server: the node's metadata was replaced again; list the differences once more")
 		}
 		c.Discarded = true
-		return removeDurably(dir, replacedName)
+		return nodedir.Remove(dir, nodedir.Replaced)
 	}
-	if err := writeFile(c.consentPath(dir), ""); err != nil {
+	if err := nodedir.WriteFile(c.consentPath(dir), ""); err != nil {
 		return fmt.Errorf("server: %w", err)
 	}
 	c.Discarded = true
-	return syncDirectory(dir)
+	return nodedir.Sync(dir)
 }
 
 // clearRejoin removes the mark of MarkForRejoin, and any conflict with its consent.
@@ -185,8 +182,8 @@ func clearRejoin(dir string) error {
 		return fmt.Errorf("server: %w", err)
 	}
 	for _, entry := range entries {
-		if name := entry.Name(); name == rejoinName || name == conflictName || strings.HasPrefix(name, consentPrefix) {
-			if err := removeDurably(dir, name); err != nil {
+		if name := entry.Name(); name == nodedir.Rejoin || name == nodedir.Conflict || strings.HasPrefix(name, nodedir.ConsentPrefix) {
+			if err := nodedir.Remove(dir, name); err != nil {
 				return err
 			}
 		}

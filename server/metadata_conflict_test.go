@@ -3,7 +3,6 @@ package server
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"testing"
 
 	"ringlog/meta"
@@ -152,7 +151,7 @@ func TestReplacedAccessFailsStatusEvenIfTheEpochsAreTheSame(t *testing.T) {
 func TestReplacementsAddUpUntilTheyAreAcknowledged(t *testing.T) {
 	dir := survivorDirectory(t)
 	start := func() *Server {
-		s := &Server{config: &resolved{Config: Config{DataDir: dir, Logger: slog.New(slog.DiscardHandler)}}}
+		s := unstartedServer(t, dir)
 		mustSucceed(t, errors.Join(clearRejoin(dir), s.loadReplaced()))
 		return s
 	}

@@ -15,15 +15,16 @@ import (
 
 	"ringlog/internal/base/datadir"
 	"ringlog/raftctl"
+	"ringlog/server/internal/nodedir"
 )
 
 // A startup moves the metadata before anything opens it:
 //
-//  1. The target gets a copy in incomingName.
-//  2. The source gets movedName. This commits the move: no startup or tool uses the source again.
+//  1. The target gets a copy in nodedir.Incoming.
+//  2. The source gets nodedir.Moved. This commits the move: no startup or tool uses the source again.
 //  3. The copy is renamed into the target, the identity last.
 //  4. The disks' labels get the move, so that they expose a source that is restored from a backup.
-//  5. The source's files go to moveBackupName. Its identity is deleted, and then incomingName.
+//  5. The source's files go to nodedir.MoveBackup. Its identity is deleted, and then nodedir.Incoming.
 //
 // The next startup drops a move that was interrupted before step 2, and finishes any other.
 
@@ -79,12 +80,12 @@ func (m *metadataRelocation) carryOut(p *metadataPlan) error {
 	if p.unfinished != nil {
 		involved = []*metadataSite{p.unfinished, p.sourceOf(p.unfinished.incoming)}
 	} else if p.moves() {
-		if err := makeDirectory(p.target); err != nil {
+		if err := nodedir.Make(p.target); err != nil {
 			return err
 		}
 		involved = append(involved, &p.sites[0])
 	}
-	locks := make(map[*metadataSite]*directoryLock)
+	locks := make(map[*metadataSite]*nodedir.Dir)
 	for _, s := range involved {
 		if s == nil || locks[s] != nil {
 			continue
@@ -93,7 +94,7 @@ func (m *metadataRelocation) carryOut(p *metadataPlan) error {
 		if err != nil {
 			return err
 		}
-		defer lock.release()
+		defer lock.Release()
 		if locks[s] = lock; !reflect.DeepEqual(*s, readSite(s.path, s.configured)) {
 			return nil
 		}
@@ -145,7 +146,7 @@ func (m *metadataRelocation) eachFile(dir string, match func(name string) bool, 
 }
 
 // commit does steps 1 and 2.
-func (m *metadataRelocation) commit(p *metadataPlan, locks map[*metadataSite]*directoryLock) error {
+func (m *metadataRelocation) commit(p *metadataPlan, locks map[*metadataSite]*nodedir.Dir) error {
 	source, target, id := p.current, &p.sites[0], *p.current.id
 	var nonce [8]byte
 	if _, err := io.ReadFull(randomness, nonce[:]); err != nil {
@@ -155,14 +156,13 @@ func (m *metadataRelocation) commit(p *metadataPlan, locks map[*metadataSite]*di
 		id.disks = formatDiskRecords(id.diskRecords(source.path))
 	}
 	record := moveRecord{owner: p.owner, move: id.move, from: source.path, to: target.path}
-	staging, mark := filepath.Join(target.path, incomingName), markStopped
-	if locks[source].interrupted {
-		mark = markServing
+	staging := filepath.Join(target.path, nodedir.Incoming)
+	moves := func(name string) bool {
+		return nodedir.MovesWithMetadata(name) || name == nodedir.History && target.label == nil
 	}
-	moves := func(name string) bool { return isMetadataFile(name) || name == historyName && target.label == nil }
 	return m.steps(
-		func() error { return makeDirectory(staging) },
-		func() error { return replaceFile(staging, movedName, record.text()) },
+		func() error { return nodedir.Make(staging) },
+		func() error { return nodedir.ReplaceFile(staging, nodedir.Moved, record.text()) },
 		func() error {
 			return m.eachFile(source.path, moves, func(name string) error {
 				return copyFile(filepath.Join(source.path, name), filepath.Join(staging, name))
@@ -172,9 +172,11 @@ func (m *metadataRelocation) commit(p *metadataPlan, locks map[*metadataSite]*di
 		func() error { return stageSecurity(staging, source.path, target.path) },
 		func() error { return stageRestored(staging, source.path) },
 		func() error { return id.write(staging) },
-		func() error { return errors.Join(locks[target].mark(mark), syncDirectory(target.path)) },
+		func() error {
+			return errors.Join(locks[target].SetStopped(locks[source].WasStopped()), nodedir.Sync(target.path))
+		},
 		func() error { return prepareMoveBackup(source.path) },
-		func() error { return replaceFile(source.path, movedName, record.text()) },
+		func() error { return nodedir.ReplaceFile(source.path, nodedir.Moved, record.text()) },
 	)
 }
 
@@ -197,7 +199,7 @@ func copyFile(from, to string) error {
 func stageLocations(staging string, dirs ...string) error {
 	var text string
 	for _, dir := range dirs {
-		stored, err := os.ReadFile(filepath.Join(dir, locationsName))
+		stored, err := os.ReadFile(filepath.Join(dir, nodedir.Locations))
 		if err == nil {
 			text += string(stored) + "\n"
 		} else if !errors.Is(err, fs.ErrNotExist) {
@@ -207,19 +209,19 @@ func stageLocations(staging string, dirs ...string) error {
 	if text == "" {
 		return nil
 	}
-	return writeFile(filepath.Join(staging, locationsName), text)
+	return nodedir.WriteFile(filepath.Join(staging, nodedir.Locations), text)
 }
 
 // finish does steps 3 to 5. Each can be repeated.
-func (m *metadataRelocation) finish(p *metadataPlan, locks map[*metadataSite]*directoryLock) error {
+func (m *metadataRelocation) finish(p *metadataPlan, locks map[*metadataSite]*nodedir.Dir) error {
 	target, source := p.unfinished, p.sourceOf(p.unfinished.incoming)
-	staging := filepath.Join(target.path, incomingName)
+	staging := filepath.Join(target.path, nodedir.Incoming)
 	install := func(match func(string) bool) func() error {
 		return func() error {
 			err := m.eachFile(staging, match, func(name string) error {
 				return os.Rename(filepath.Join(staging, name), filepath.Join(target.path, name))
 			})
-			return errors.Join(err, syncDirectory(target.path), syncDirectory(staging))
+			return errors.Join(err, nodedir.Sync(target.path), nodedir.Sync(staging))
 		}
 	}
 	return m.steps(
@@ -227,10 +229,10 @@ func (m *metadataRelocation) finish(p *metadataPlan, locks map[*metadataSite]*di
 			if source == nil {
 				return nil
 			}
-			return syncDirectory(source.path) // after a kill, the commit may be in memory only
+			return nodedir.Sync(source.path) // after a kill, the commit may be in memory only
 		},
-		install(func(name string) bool { return name != propertiesName && name != movedName }),
-		install(func(name string) bool { return name == propertiesName }),
+		install(func(name string) bool { return name != nodedir.Properties && name != nodedir.Moved }),
+		install(func(name string) bool { return name == nodedir.Properties }),
 		func() error { return m.relabel(p, target.path, source) },
 		func() error {
 			if source == nil {
@@ -243,8 +245,8 @@ func (m *metadataRelocation) finish(p *metadataPlan, locks map[*metadataSite]*di
 			return m.retire(source, locks[source], "")
 		},
 		func() error { return removeMoveBackup(target.path) },
-		func() error { return removeDurably(target.path, movedName) },
-		func() error { return errors.Join(datadir.RemoveAll(staging), syncDirectory(target.path)) },
+		func() error { return nodedir.Remove(target.path, nodedir.Moved) },
+		func() error { return errors.Join(datadir.RemoveAll(staging), nodedir.Sync(target.path)) },
 	)
 }
 
@@ -277,9 +279,9 @@ func (m *metadataRelocation) relabel(p *metadataPlan, metadataDir string, source
 }
 
 func rewriteLabel(dir string, label diskLabel) error {
-	path := filepath.Join(dir, labelName)
+	path := filepath.Join(dir, nodedir.Label)
 	at, missing := modifiedAt(path)
-	if err := replaceFile(dir, labelName, label.text()); err != nil || missing != nil {
+	if err := nodedir.ReplaceFile(dir, nodedir.Label, label.text()); err != nil || missing != nil {
 		return err
 	}
 	return os.Chtimes(path, time.Time{}, time.Unix(0, at))
@@ -291,14 +293,12 @@ func (m *metadataRelocation) becomesDisk(s *metadataSite) bool {
 	return s.label == nil && err == nil && !m.config.isController()
 }
 
-// retire deletes the metadata in a directory that has a movedName. keepAs, if set, becomes the name of its metadata.db.
-func (m *metadataRelocation) retire(s *metadataSite, lock *directoryLock, keepAs string) error {
+// retire deletes the metadata in a directory that has a nodedir.Moved. keepAs, if set, becomes the name of its metadata.db.
+func (m *metadataRelocation) retire(s *metadataSite, lock *nodedir.Dir, keepAs string) error {
 	isDisk := s.label != nil || m.becomesDisk(s)
-	goes := func(name string) bool {
-		return isMetadataFile(name) || name == sealName || !isDisk && (name == locationsName || name == historyName || name == mediumName || name == securityName)
-	}
+	goes := func(name string) bool { return nodedir.LeavesWithMetadata(name, isDisk) }
 	return m.steps(
-		func() error { return lock.mark(markServing) },
+		func() error { return lock.SetStopped(false) },
 		func() error {
 			return m.eachFile(s.path, goes, func(name string) error {
 				if path := filepath.Join(s.path, name); keepAs == "" || path != raftctl.Path(s.path) {
@@ -311,31 +311,31 @@ func (m *metadataRelocation) retire(s *metadataSite, lock *directoryLock, keepAs
 			if !isDisk {
 				_ = os.Remove(LogsDirectory(s.path)) // a dedicated controller's is empty
 			}
-			return syncDirectory(s.path)
+			return nodedir.Sync(s.path)
 		},
-		func() error { return removeDurably(s.path, propertiesName) },
+		func() error { return nodedir.Remove(s.path, nodedir.Properties) },
 	)
 }
 
 // cleanUp removes the copies of moves that were not committed, and identities that a restore has brought back.
-func (m *metadataRelocation) cleanUp(p *metadataPlan, locks map[*metadataSite]*directoryLock) error {
+func (m *metadataRelocation) cleanUp(p *metadataPlan, locks map[*metadataSite]*nodedir.Dir) error {
 	var steps []func() error
 	for _, s := range p.abandoned {
 		steps = append(steps, func() error {
-			staging := filepath.Join(s.path, incomingName)
+			staging := filepath.Join(s.path, nodedir.Incoming)
 			if !p.hasOutlivedSource(staging) {
-				return errors.Join(datadir.RemoveAll(staging), syncDirectory(s.path))
+				return errors.Join(datadir.RemoveAll(staging), nodedir.Sync(s.path))
 			}
 			kept := unusedPath(staging)
 			m.config.Logger.Warn("setting aside the copy of an interrupted move whose source is lost; the node does not use it", "kept_as", kept)
-			return errors.Join(os.Rename(staging, kept), syncDirectory(s.path))
+			return errors.Join(os.Rename(staging, kept), nodedir.Sync(s.path))
 		})
 	}
 	if p.current == nil { // its replacement takes the move from the labels
 		steps = append(steps, func() error { return m.relabel(p, p.movedTo, nil) })
 	}
 	for _, s := range p.outdated {
-		kept := filepath.Base(unusedPath(filepath.Join(s.path, outdatedName)))
+		kept := filepath.Base(unusedPath(filepath.Join(s.path, nodedir.Outdated)))
 		m.config.Logger.Warn("setting aside metadata from before a move; it cannot be used again", "directory", s.path, "moved_to", p.movedTo, "kept_as", kept)
 		record := moveRecord{owner: p.owner, move: p.latest, from: s.path, to: p.movedTo}
 		steps = append(steps,
@@ -362,8 +362,8 @@ func writeMovedOnce(s *metadataSite, r moveRecord) error {
 	if s.moved != nil && s.moved.owner == r.owner && s.moved.move.count >= r.move.count {
 		return nil
 	}
-	if err := replaceFile(s.path, movedName, r.text()); err != nil {
+	if err := nodedir.ReplaceFile(s.path, nodedir.Moved, r.text()); err != nil {
 		return err
 	}
-	return os.Chtimes(filepath.Join(s.path, movedName), time.Time{}, time.Unix(1, 0))
+	return os.Chtimes(filepath.Join(s.path, nodedir.Moved), time.Time{}, time.Unix(1, 0))
 }

@@ -5,33 +5,17 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
-	"slices"
 	"strconv"
-	"strings"
 
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 // The files of a move of the metadata to another directory. See docs/format/disks.md.
 const (
-	// incomingName is the directory, in the target, that holds the copy until it is in use. It has a movedName.
-	// With a number, it is such a copy that has outlived its source, and is never read.
-	incomingName = "ringlog.incoming"
-	// movedName is a moveRecord. In the source, it commits the move.
-	movedName    = "ringlog.moved"
 	movedVersion = 1
-	// outdatedName, with a number, is the metadata.db of a copy from before a move that has turned up again. It is never read.
-	outdatedName = "ringlog.outdated"
-	// moveBackupName is the directory, in the source, with the metadata as of the move. Only an operator restores it.
-	moveBackupName = "ringlog.before-move"
-	moveProperty   = "metadata.move"
+	moveProperty = "metadata.move"
 )
-
-// isMetadataFile reports whether a file moves with the metadata. The identity, and the files that disks also have, do not count.
-func isMetadataFile(name string) bool {
-	return strings.HasPrefix(name, "metadata.") || strings.HasPrefix(name, endsPrefix) ||
-		slices.Contains([]string{rejoinName, expiryName, leftOverName, uncomparedName, doubtedName, foreignDeletionsName, movesName, kerberosReplayName, kerberosStateName}, name)
-}
 
 // moveID names the last move of a node's metadata. It is zero if there was none.
 type moveID struct {
@@ -79,8 +63,8 @@ func (r moveRecord) text() string {
 
 // readMoveRecord returns nil if dir has none.
 func readMoveRecord(dir string) (*moveRecord, error) {
-	path := filepath.Join(dir, movedName)
-	text, err := readProperties(path)
+	path := filepath.Join(dir, nodedir.Moved)
+	text, err := nodedir.ReadSmall(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {

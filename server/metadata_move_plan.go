@@ -15,6 +15,7 @@ import (
 	"ringlog/internal/base/fsinfo"
 	"ringlog/meta"
 	"ringlog/raftctl"
+	"ringlog/server/internal/nodedir"
 )
 
 // followedMax bounds the directories that are read because another one names them.
@@ -27,7 +28,7 @@ type metadataSite struct {
 	configured bool
 	id         *identity
 	label      *diskLabel
-	// moved is the last move away from here. staged says that there is an incomingName, and incoming is its record.
+	// moved is the last move away from here. staged says that there is a nodedir.Incoming, and incoming is its record.
 	moved, incoming *moveRecord
 	staged          bool
 	// err is why an identity that may be here cannot be trusted.
@@ -40,16 +41,16 @@ func readSite(path string, configured bool) metadataSite {
 	site, err := within(lookupTimeout, func() (metadataSite, error) {
 		s := empty
 		s.real = realPath(path)
-		if text, err := readProperties(filepath.Join(path, labelName)); err == nil {
+		if text, err := nodedir.ReadSmall(filepath.Join(path, nodedir.Label)); err == nil {
 			if label, err := parseLabel(text); err == nil {
 				s.label = &label
 			}
 		}
-		_, err := os.Stat(filepath.Join(path, incomingName))
+		_, err := os.Stat(filepath.Join(path, nodedir.Incoming))
 		s.staged = err == nil
-		s.incoming, _ = readMoveRecord(filepath.Join(path, incomingName))
+		s.incoming, _ = readMoveRecord(filepath.Join(path, nodedir.Incoming))
 		s.moved, err = readMoveRecord(path)
-		if text, missing := readProperties(filepath.Join(path, propertiesName)); missing == nil {
+		if text, missing := nodedir.ReadSmall(filepath.Join(path, nodedir.Properties)); missing == nil {
 			id, damaged := parseIdentity(text)
 			s.id, s.err = &id, errors.Join(err, damaged)
 		}
@@ -224,7 +225,7 @@ func (p *metadataPlan) hasOutlivedSource(staging string) bool {
 
 // markedAfter reports whether the operator has run ringlog disk replace on dir since a time in Unix nanoseconds.
 func markedAfter(dir string, since int64) bool {
-	at, err := within(lookupTimeout, func() (int64, error) { return modifiedAt(filepath.Join(dir, replaceName)) })
+	at, err := within(lookupTimeout, func() (int64, error) { return modifiedAt(filepath.Join(dir, nodedir.Replace)) })
 	return err == nil && at >= since
 }
 
@@ -285,7 +286,7 @@ func (p *metadataPlan) checkLastUsed(disks diskPlan) error {
 func (p *metadataPlan) checkReplaced() error {
 	where, since, useCopy := p.movedTo, int64(0), p.backupAdvice()
 	for _, s := range p.sites {
-		for _, path := range []string{filepath.Join(s.path, movedName), filepath.Join(s.path, incomingName, movedName)} {
+		for _, path := range []string{filepath.Join(s.path, nodedir.Moved), filepath.Join(s.path, nodedir.Incoming, nodedir.Moved)} {
 			if s.moved != nil || s.incoming != nil {
 				at, _ := modifiedAt(path)
 				since = max(since, at)
@@ -294,7 +295,7 @@ func (p *metadataPlan) checkReplaced() error {
 		if s.incoming != nil && s.incoming.move.count >= p.latest.count {
 			where = s.incoming.from + ", from where it was moving to " + s.path + ","
 			// A directory that knows of the move shows that the node went further than this copy.
-			if staging := filepath.Join(s.path, incomingName); s.incoming.move.count > p.latest.count && p.hasOutlivedSource(staging) {
+			if staging := filepath.Join(s.path, nodedir.Incoming); s.incoming.move.count > p.latest.count && p.hasOutlivedSource(staging) {
 				useCopy = fmt.Sprintf(". If it is lost and the node has not run since the move began, move the files in %s to %s instead, which keeps the metadata", staging, s.path)
 			}
 		}

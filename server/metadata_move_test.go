@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"ringlog/internal/base/fsinfo"
 	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 // movingNode is a standalone broker with the topic t, which has a record in each of two partitions.
@@ -39,7 +39,7 @@ func (n movingNode) expectIn(dir, settings string) *Server {
 	if s.identity.clusterID != n.clusterID || !samePath(s.config.DataDir, dir) {
 		n.Fatalf("%s: cluster %s in %s, want %s in %s", settings, s.identity.clusterID, s.config.DataDir, n.clusterID, dir)
 	}
-	for name, want := range map[string][]string{propertiesName: {dir + "/" + propertiesName}, "metadata.db": {dir + "/metadata.db"}, incomingName: nil} {
+	for name, want := range map[string][]string{nodedir.Properties: {dir + "/" + nodedir.Properties}, "metadata.db": {dir + "/metadata.db"}, nodedir.Incoming: nil} {
 		if found, _ := filepath.Glob("?/" + name); !slices.Equal(found, want) {
 			n.Fatalf("%s: found %v, want %v", settings, found, want)
 		}
@@ -102,8 +102,8 @@ func TestMetadataFollowsTheSetting(t *testing.T) {
 			t.Errorf("%s: %s", step.settings, w)
 		}
 		s := n.expectIn(step.dir, step.settings)
-		if s.lock.interrupted || len(s.offlineDisks())+len(s.disks.givenUp) > 0 {
-			t.Errorf("%s: interrupted: %t, disks: %+v", step.settings, s.lock.interrupted, s.disks.diskPlan)
+		if s.interrupted || len(s.offlineDisks())+len(s.disks.givenUp) > 0 {
+			t.Errorf("%s: interrupted: %t, disks: %+v", step.settings, s.interrupted, s.disks.diskPlan)
 		}
 		for _, from := range []string{"a", step.dir} {
 			found, err := InspectLayout(from)
@@ -125,7 +125,7 @@ func TestMetadataMoveIsInterruptedAtEachStep(t *testing.T) {
 		{"log.dirs=b,c metadata.log.dir=a", "log.dirs=b,c", "b"},
 	}[:testenv.Volume(1, 3)] {
 		n := newMovingNode(t, c.before)
-		mustSucceed(t, os.WriteFile("a/"+lockName, fmt.Appendf(nil, "%*s%s", holderDigits+1, "\n", markServing), 0o600)) // as after a kill
+		mustSucceed(t, os.WriteFile("a/"+nodedir.LockName, []byte("1         \nserving\n"), 0o600)) // as after a kill
 		original, interruption := os.DirFS(absolute(".")), errors.New("killed")
 		for steps, err := 0, interruption; err != nil && !t.Failed(); steps += testenv.Volume(7, 1) {
 			for _, next := range []string{"kept", "changed back", "target unmounted"}[:testenv.Volume(2, 3)] {
@@ -152,7 +152,7 @@ func TestMetadataMoveIsInterruptedAtEachStep(t *testing.T) {
 						defer func() { err = nil }()
 						t.Fatal(err)
 					}
-					_, missing := os.Stat("a/" + movedName)
+					_, missing := os.Stat("a/" + nodedir.Moved)
 					if _, readErr := ReadOwner("a"); (readErr == nil) != (missing != nil) {
 						t.Errorf("committed: %t, but reading the source gives %v", missing == nil, readErr)
 					}
@@ -169,11 +169,11 @@ func TestMetadataMoveIsInterruptedAtEachStep(t *testing.T) {
 					if next == "changed back" && missing != nil { // nothing leads to a target that is not configured
 						_ = os.RemoveAll("m")
 					}
-					if s := n.expectIn(dir, settings); !s.lock.interrupted {
+					if s := n.expectIn(dir, settings); !s.interrupted {
 						t.Error("the move hides that the last run was killed")
 					}
-					for _, name := range []string{"metadata.db", propertiesName, mediumName} {
-						if _, err := os.Stat(filepath.Join("a", moveBackupName, name)); (err == nil) != (dir != "a") {
+					for _, name := range []string{"metadata.db", nodedir.Properties, nodedir.Medium} {
+						if _, err := os.Stat(filepath.Join("a", nodedir.MoveBackup, name)); (err == nil) != (dir != "a") {
 							t.Errorf("the metadata is in %s, and the backup's %s: %v", dir, name, err)
 						}
 					}
@@ -184,7 +184,7 @@ func TestMetadataMoveIsInterruptedAtEachStep(t *testing.T) {
 }
 
 func TestMetadataOutlivesTheTargetOfItsMove(t *testing.T) {
-	const moved, backup = "log.dirs=a metadata.log.dir=m", "a/" + moveBackupName
+	const moved, backup = "log.dirs=a metadata.log.dir=m", "a/" + nodedir.MoveBackup
 	n := newMovingNode(t, "log.dirs=a")
 	n.expectIn("m", moved)
 	mustSucceed(t, os.RemoveAll("m"))
@@ -227,7 +227,7 @@ func TestMetadataFromBeforeAMoveIsNotUsed(t *testing.T) {
 
 	for i, c := range []struct{ settings, dir string }{{moved, "m"}, {"log.dirs=a,b metadata.log.dir=a", "a"}} {
 		if restoreA(); i > 0 { // a restore that leaves other files alone
-			mustSucceed(t, os.WriteFile("a/"+outdatedName+"-1", nil, 0o600))
+			mustSucceed(t, os.WriteFile("a/"+nodedir.Outdated+"-1", nil, 0o600))
 		}
 		mustSucceed(t, AcceptDiskCopies("a"))
 		config := disksConfig(t, c.settings)
@@ -238,7 +238,7 @@ func TestMetadataFromBeforeAMoveIsNotUsed(t *testing.T) {
 		if s := n.expectIn(c.dir, c.settings); !s.disks.disks[0].restored || s.identity.move.count == 0 {
 			t.Errorf("%s: %+v with %+v", c.settings, s.disks.disks[0], s.identity)
 		}
-		if kept, _ := filepath.Glob("a/" + outdatedName + "*"); len(kept) != i+1 {
+		if kept, _ := filepath.Glob("a/" + nodedir.Outdated + "*"); len(kept) != i+1 {
 			t.Errorf("%s: kept %v", c.settings, kept)
 		}
 	}
@@ -295,7 +295,7 @@ func TestTargetRestoredToTheMiddleOfAMove(t *testing.T) {
 	config.EnsureDefaults()
 	var restore func()
 	_, err := (&metadataRelocation{config: &config, nodeID: 1, interrupt: func() error {
-		if _, err := os.Stat("a/" + movedName); err == nil && restore == nil {
+		if _, err := os.Stat("a/" + nodedir.Moved); err == nil && restore == nil {
 			restore = n.backUp("m")
 		}
 		return nil
@@ -312,7 +312,7 @@ func TestCopyOutlivesTheSourceOfAMove(t *testing.T) {
 	config, killed := disksConfig(t, moved), errors.New("killed")
 	config.EnsureDefaults()
 	_, err := (&metadataRelocation{config: &config, nodeID: 1, interrupt: func() error {
-		if _, err := os.Stat("s/" + movedName); err == nil {
+		if _, err := os.Stat("s/" + nodedir.Moved); err == nil {
 			return killed
 		}
 		return nil
@@ -321,10 +321,10 @@ func TestCopyOutlivesTheSourceOfAMove(t *testing.T) {
 		t.Fatal(err)
 	}
 	mustSucceed(t, os.RemoveAll("s"))
-	n.expectFailure(moved, "move the files in "+absolute("m/"+incomingName))
+	n.expectFailure(moved, "move the files in "+absolute("m/"+nodedir.Incoming))
 	restoreA, restoreM := n.backUp("a"), n.backUp("m")
 
-	files, _ := filepath.Glob("m/" + incomingName + "/*")
+	files, _ := filepath.Glob("m/" + nodedir.Incoming + "/*")
 	for _, file := range files {
 		mustSucceed(t, os.Rename(file, "m/"+filepath.Base(file)))
 	}
@@ -334,7 +334,7 @@ func TestCopyOutlivesTheSourceOfAMove(t *testing.T) {
 	restoreM()
 	mustSucceed(t, MarkDiskReplaced("m"))
 	stop(t, start(t, disksConfig(t, moved)))
-	_, err = os.Stat("m/" + incomingName + "-1/metadata.db")
+	_, err = os.Stat("m/" + nodedir.Incoming + "-1/metadata.db")
 	mustSucceed(t, err)
 }
 
@@ -356,9 +356,9 @@ func TestMetadataStaysWhereItCannotMove(t *testing.T) {
 	stop(t, start(t, disksConfig(t, "log.dirs=a,b metadata.log.dir=b")))
 	mount()
 
-	mustSucceed(t, os.WriteFile("a/"+movedName, []byte("torn"), 0o600))
+	mustSucceed(t, os.WriteFile("a/"+nodedir.Moved, []byte("torn"), 0o600))
 	n.expectFailure("log.dirs=a,b", "cannot tell whether")
-	mustSucceed(t, os.Remove("a/"+movedName))
+	mustSucceed(t, os.Remove("a/"+nodedir.Moved))
 
 	mustSucceed(t, os.CopyFS("copy", os.DirFS("b")))
 	n.expectFailure("log.dirs=copy metadata.log.dir=m", "whose metadata was in")
@@ -368,7 +368,7 @@ func TestMetadataStaysWhereItCannotMove(t *testing.T) {
 		if _, err := Start(t.Context(), disksConfig(t, "log.dirs=a,b metadata.log.dir=b "+settings)); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}
-		mustSucceed(t, lock.release())
+		mustSucceed(t, lock.Release())
 	}
 
 	id, err := readIdentity("a")
@@ -415,7 +415,7 @@ func TestSourceOfACommittedMoveIsNotOpened(t *testing.T) {
 	dir := t.TempDir()
 	id, err := openIdentity(dir, 1, randomness)
 	record := moveRecord{owner: id.directoryID, move: moveID{1, 1}, from: dir, to: "/m"}
-	mustSucceed(t, errors.Join(err, replaceFile(dir, movedName, record.text())))
+	mustSucceed(t, errors.Join(err, nodedir.ReplaceFile(dir, nodedir.Moved, record.text())))
 	if _, err := openIdentity(dir, 1, randomness); err == nil || !strings.Contains(err.Error(), "has moved to /m") {
 		t.Errorf("got %v", err)
 	}
@@ -444,9 +444,9 @@ func TestTargetLastsAsLongAsTheSource(t *testing.T) {
 }
 
 func TestMoveFilesMatchTheFixtures(t *testing.T) {
-	identityText, identityErr := readProperties("testdata/moved/m/" + propertiesName)
-	labelText, labelErr := readProperties("testdata/moved/a/" + labelName)
-	recordText, recordErr := readProperties("testdata/moved/a/" + movedName)
+	identityText, identityErr := nodedir.ReadSmall("testdata/moved/m/" + nodedir.Properties)
+	labelText, labelErr := nodedir.ReadSmall("testdata/moved/a/" + nodedir.Label)
+	recordText, recordErr := nodedir.ReadSmall("testdata/moved/a/" + nodedir.Moved)
 	id, parseErr := parseIdentity(identityText)
 	label, parseLabelErr := parseLabel(labelText)
 	record, readErr := readMoveRecord("testdata/moved/a")
@@ -456,17 +456,5 @@ func TestMoveFilesMatchTheFixtures(t *testing.T) {
 	}
 	if id.text() != identityText || label.text() != labelText || record.text() != recordText {
 		t.Errorf("written again:\n%s\n%s\n%s", id.text(), label.text(), record.text())
-	}
-}
-
-func TestEveryDocumentedFileMovesWithTheMetadata(t *testing.T) {
-	page, err := os.ReadFile("../docs/format/metadata.md")
-	mustSucceed(t, err)
-	listing := strings.Split(string(page), "```")[1]
-	others := []string{lockName, mediumName, propertiesName, historyName, securityName, logsName + "/", movedName, incomingName + "/", replaceName}
-	for _, match := range regexp.MustCompile(`(?m)^  (\S+)`).FindAllStringSubmatch(listing, -1) {
-		if name := match[1]; !isMetadataFile(name) && !slices.Contains(others, name) {
-			t.Errorf("%s would stay behind", name)
-		}
 	}
 }

@@ -16,12 +16,10 @@ import (
 	"ringlog/internal/base/features"
 	"ringlog/internal/cluster/metadiff"
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 const (
-	// replacedName is the file with the MetadataConflict of a node that has rejoined without waiting. Removing it
-	// acknowledges the differences.
-	replacedName = "metadata.replaced"
 	// replacedInterval is the pause between the checks for that.
 	replacedInterval = time.Second
 	// recordedDifferencesMax bounds the differences that unacknowledged replacements add to the first one's, and
@@ -29,7 +27,7 @@ const (
 	recordedDifferencesMax, loggedDifferencesMax = 100_000, 100
 )
 
-// replaced is what status says about replacedName.
+// replaced is what status says about nodedir.Replaced.
 type replaced struct {
 	sync.Mutex // also orders the file's writes
 	report     atomic.Pointer[features.MetadataConflict]
@@ -70,7 +68,7 @@ func (c *MetadataConflict) include(earlier MetadataConflict) {
 // prepareForSnapshot is raftctl.Options.Replacing. Nothing shows that the snapshot continues own, so its deletions
 // remove no log. Catching up is routine, however, and status only warns unless there is evidence of a restore.
 func (s *Server) prepareForSnapshot(own, snapshot *meta.Image, keep func() (string, error)) error {
-	return s.writeMetadataFile(func(dir string) error {
+	return s.lock.Write(func(dir string) error {
 		deleted, unexplained := missedDeletions(s.config.nodeID, own, snapshot)
 		if err := s.foreign.add(dir, snapshot, append(foreignDeletions(own, snapshot, false), deleted...)); err != nil {
 			return err
@@ -92,7 +90,7 @@ func (s *Server) recordReplaced(own, snapshot *meta.Image, routine bool, keep fu
 	c.Minor = c.Minor || routine
 	s.replaced.Lock()
 	defer s.replaced.Unlock()
-	earlier, err := readConflict(dir, replacedName)
+	earlier, err := readConflict(dir, nodedir.Replaced)
 	if err == nil {
 		c.include(earlier)
 	} else if !errors.Is(err, ErrNoConflict) {
@@ -116,7 +114,7 @@ func (s *Server) recordReplaced(own, snapshot *meta.Image, routine bool, keep fu
 func (s *Server) loadReplaced() error {
 	s.replaced.Lock()
 	defer s.replaced.Unlock()
-	c, err := readConflict(s.config.DataDir, replacedName)
+	c, err := readConflict(s.config.DataDir, nodedir.Replaced)
 	if errors.Is(err, ErrNoConflict) {
 		return nil
 	} else if err != nil {
@@ -158,7 +156,7 @@ func (s *Server) watchReplaced() {
 func (s *Server) replacedIsAcknowledged() bool {
 	s.replaced.Lock()
 	defer s.replaced.Unlock()
-	if _, err := os.Stat(filepath.Join(s.config.DataDir, replacedName)); !errors.Is(err, fs.ErrNotExist) || s.metadataGone() {
+	if _, err := os.Stat(filepath.Join(s.config.DataDir, nodedir.Replaced)); !errors.Is(err, fs.ErrNotExist) || !s.lock.Mounted() {
 		return false
 	}
 	s.replaced.report.Store(nil)

@@ -11,10 +11,8 @@ import (
 
 	"ringlog/internal/cluster"
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
-
-// reportsName is the file with the conflicts that other nodes have reported. Those nodes may be stopped when this one restarts.
-const reportsName = "metadata.reports"
 
 type storedReports struct {
 	Version int                      `json:"version"`
@@ -23,7 +21,7 @@ type storedReports struct {
 
 // loadConflictReports applies the stored reports before any client is served.
 func (s *Server) loadConflictReports() ([]cluster.ConflictReport, error) {
-	path := filepath.Join(s.config.DataDir, reportsName)
+	path := filepath.Join(s.config.DataDir, nodedir.Reports)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -42,13 +40,13 @@ func (s *Server) loadConflictReports() ([]cluster.ConflictReport, error) {
 func (s *Server) applyConflictReports(reports []cluster.ConflictReport) error {
 	s.withdrawAccess(reports)
 	if len(reports) == 0 {
-		return s.writeMetadataFile(func(dir string) error { return removeDurably(dir, reportsName) })
+		return s.lock.Remove(nodedir.Reports)
 	}
 	text, err := json.Marshal(storedReports{conflictVersion, reports})
 	if err != nil {
 		return err
 	}
-	return s.writeMetadataFile(func(dir string) error { return replaceFile(dir, reportsName, string(text)) })
+	return s.lock.Replace(nodedir.Reports, string(text))
 }
 
 func (s *Server) withdrawAccess(reports []cluster.ConflictReport) {
@@ -59,12 +57,4 @@ func (s *Server) withdrawAccess(reports []cluster.ConflictReport) {
 		}
 	}
 	s.config.authority.Withdraw(withdrawals)
-}
-
-// removeDurably accepts a file that is missing.
-func removeDurably(dir, name string) error {
-	if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("server: %w", err)
-	}
-	return syncDirectory(dir)
 }

@@ -7,27 +7,26 @@ import (
 	"path/filepath"
 	"testing"
 
-	"ringlog/internal/security"
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 func TestConflictFilesOfVersion1OpenAndNewerOnesDoNot(t *testing.T) {
 	dir := t.TempDir()
 	mustSucceed(t, os.CopyFS(dir, os.DirFS("testdata/conflict-1")))
-	s := &Server{config: &resolved{Config: Config{DataDir: dir}}}
-	s.config.authority = new(security.Authority)
+	s := unstartedServer(t, dir)
 	for range 2 { // the second round reads what the first has written
 		reports, err := s.loadConflictReports()
 		if err != nil || len(reports) != 1 || reports[0].NodeID != 3 || reports[0].Epoch != 5 || reports[0].Generation[0] != 9 || !reports[0].Withdrawal.AllACLs {
 			t.Fatalf("%+v, %v", reports, err)
 		}
-		c, err := readConflict(dir, replacedName)
+		c, err := readConflict(dir, nodedir.Replaced)
 		if err != nil || c.State != "7-ab" || len(c.Copies) != 1 || len(c.Differences) != 1 || c.Differences[0].Name != "alice" {
 			t.Fatalf("%+v, %v", c, err)
 		}
 		mustSucceed(t, errors.Join(s.applyConflictReports(reports), c.write(dir)))
 	}
-	for _, name := range []string{reportsName, replacedName} {
+	for _, name := range []string{nodedir.Reports, nodedir.Replaced} {
 		text, err := os.ReadFile(filepath.Join(dir, name))
 		mustSucceed(t, errors.Join(err, os.WriteFile(filepath.Join(dir, name), bytes.Replace(text, []byte(`"version":1`), []byte(`"version":2`), 1), 0o600)))
 	}

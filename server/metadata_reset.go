@@ -15,6 +15,7 @@ import (
 	"ringlog/internal/cluster"
 	"ringlog/meta"
 	"ringlog/raftctl"
+	"ringlog/server/internal/nodedir"
 )
 
 // A reset gives a node whose metadata.db is missing or corrupt the state of one whose metadata disk was replaced: it keeps
@@ -167,7 +168,7 @@ func checkPeersLackMetadata(ctx context.Context, dir string, id identity, peers 
 // servedCluster reports whether one of the directories has held the logs of a cluster's member.
 func servedCluster(dirs ...string) bool {
 	return slices.ContainsFunc(dirs, func(dir string) bool {
-		_, err := os.Stat(filepath.Join(dir, historyName))
+		_, err := os.Stat(filepath.Join(dir, nodedir.History))
 		return err == nil
 	})
 }
@@ -185,7 +186,7 @@ func resetSteps(dir string, id identity, corruptFile string) []func() error {
 			if err := os.Rename(raftctl.Path(dir), corruptFile); err != nil {
 				return fmt.Errorf("server: %w", err)
 			}
-			return syncDirectory(dir)
+			return nodedir.Sync(dir)
 		},
 		func() error { return id.write(dir) },
 	}

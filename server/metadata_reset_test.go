@@ -12,6 +12,7 @@ import (
 	"ringlog/internal/security"
 	"ringlog/meta"
 	"ringlog/raftctl"
+	"ringlog/server/internal/nodedir"
 )
 
 // stoppedBroker returns the directory of a standalone broker that has run once.
@@ -78,7 +79,7 @@ func TestClusterWithoutGenerationsGetsAnotherID(t *testing.T) {
 
 func TestIdentityIsRebuiltFromTheMetadata(t *testing.T) {
 	dir, before := stoppedBroker(t)
-	path := filepath.Join(dir, propertiesName)
+	path := filepath.Join(dir, nodedir.Properties)
 	for _, fault := range []func() error{func() error { return os.Remove(path) }, func() error { return os.WriteFile(path, []byte("torn"), 0o600) }} {
 		if _, err := RebuildIdentity(dir, IdentityOptions{ApplyVariables: true}); err == nil {
 			t.Fatal("an intact identity was replaced")
@@ -88,7 +89,7 @@ func TestIdentityIsRebuiltFromTheMetadata(t *testing.T) {
 		if advice, ok := errors.AsType[*UnreadableMetadataError](err); !ok || !strings.Contains(advice.Remedy, "ringlog disk identify "+dir) {
 			t.Fatal(err)
 		}
-		other := filepath.Join(dir, locationsName)
+		other := filepath.Join(dir, nodedir.Locations)
 		mustSucceed(t, os.WriteFile(other, nil, 0o600))
 		if _, err := RebuildIdentity(dir, IdentityOptions{ApplyVariables: true}); err == nil {
 			t.Fatal("the list of disks was dropped")
@@ -133,7 +134,7 @@ func TestLogsOutliveIdentityAndMetadata(t *testing.T) {
 	mustSucceed(t, client(t, s, kgo.AllowAutoTopicCreation()).ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
 	former := s.controller.Image().ClusterID
 	stop(t, s)
-	mustSucceed(t, errors.Join(os.Remove(raftctl.Path(dir)), os.Remove(filepath.Join(dir, propertiesName))))
+	mustSucceed(t, errors.Join(os.Remove(raftctl.Path(dir)), os.Remove(filepath.Join(dir, nodedir.Properties))))
 	_, err := Start(t.Context(), testConfig(t, dir))
 	if advice, ok := errors.AsType[*UnreadableMetadataError](err); !ok || !strings.Contains(advice.Remedy, dir+" --apply-variables --node-id 1") {
 		t.Fatal(err)
@@ -141,7 +142,7 @@ func TestLogsOutliveIdentityAndMetadata(t *testing.T) {
 	if _, err := RebuildIdentity(dir, IdentityOptions{ApplyVariables: true}); err == nil {
 		t.Fatal("the node id was guessed")
 	}
-	options, history := IdentityOptions{NodeID: new(int32(1)), ApplyVariables: true}, filepath.Join(dir, historyName)
+	options, history := IdentityOptions{NodeID: new(int32(1)), ApplyVariables: true}, filepath.Join(dir, nodedir.History)
 	mustSucceed(t, os.WriteFile(history, nil, 0o600))
 	if _, err := RebuildIdentity(dir, options); err == nil {
 		t.Fatal("a member of a cluster got another directory id")

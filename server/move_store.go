@@ -13,17 +13,13 @@ import (
 
 	"ringlog/broker"
 	"ringlog/engine"
+	"ringlog/server/internal/nodedir"
 )
 
-const (
-	// movesName is the file in the metadata directory with the requested moves between disks. See docs/format/moves.md.
-	movesName = "ringlog.moves"
-	// movesHeader is its first line.
-	movesHeader = "ringlog moves 1"
-)
+const movesHeader = "ringlog moves 1"
 
-// moveStore implements broker.MoveStore in a directory.
-type moveStore string
+// moveStore implements broker.MoveStore in the metadata directory. See docs/format/moves.md.
+type moveStore struct{ dir *nodedir.Dir }
 
 // moveLine begins with a line break, so that an append is readable after a torn one.
 func moveLine(m broker.RequestedMove) string {
@@ -38,8 +34,8 @@ func sortedMoves(moves []broker.RequestedMove) []broker.RequestedMove {
 	return slices.SortedFunc(slices.Values(moves), func(a, b broker.RequestedMove) int { return bytes.Compare(a.Log[:], b.Log[:]) })
 }
 
-func (dir moveStore) Load() ([]broker.RequestedMove, error) {
-	path := filepath.Join(string(dir), movesName)
+func (s moveStore) Load() ([]broker.RequestedMove, error) {
+	path := filepath.Join(s.dir.Path(), nodedir.Moves)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -48,7 +44,7 @@ func (dir moveStore) Load() ([]broker.RequestedMove, error) {
 	}
 	header, lines, _ := strings.Cut(string(text), "\n")
 	if header != movesHeader {
-		return nil, errors.Join(fmt.Errorf("%s does not begin with %q", path, movesHeader), dir.Replace(nil))
+		return nil, errors.Join(fmt.Errorf("%s does not begin with %q", path, movesHeader), s.Replace(nil))
 	}
 	last := make(map[engine.LogID]broker.RequestedMove)
 	for line := range strings.Lines(lines) {
@@ -65,25 +61,21 @@ func (dir moveStore) Load() ([]broker.RequestedMove, error) {
 	return sortedMoves(slices.Collect(maps.Values(last))), nil
 }
 
-func (dir moveStore) Add(m broker.RequestedMove) error {
-	file, err := os.OpenFile(filepath.Join(string(dir), movesName), os.O_APPEND|os.O_WRONLY, 0)
-	if errors.Is(err, fs.ErrNotExist) {
-		return dir.Replace([]broker.RequestedMove{m})
-	} else if err != nil {
-		return err
+func (s moveStore) Add(m broker.RequestedMove) error {
+	if _, err := os.Stat(filepath.Join(s.dir.Path(), nodedir.Moves)); errors.Is(err, fs.ErrNotExist) {
+		return s.Replace([]broker.RequestedMove{m})
 	}
-	_, err = file.WriteString(moveLine(m))
-	return errors.Join(err, file.Sync(), file.Close())
+	return s.dir.Write(func(dir string) error { return nodedir.Append(dir, nodedir.Moves, moveLine(m)) })
 }
 
-func (dir moveStore) Replace(moves []broker.RequestedMove) error {
+func (s moveStore) Replace(moves []broker.RequestedMove) error {
 	if len(moves) == 0 {
-		return removeDurably(string(dir), movesName)
+		return s.dir.Remove(nodedir.Moves)
 	}
 	var text strings.Builder
 	text.WriteString(movesHeader)
 	for _, m := range sortedMoves(moves) {
 		text.WriteString(moveLine(m))
 	}
-	return replaceFile(string(dir), movesName, text.String())
+	return s.dir.Replace(nodedir.Moves, text.String())
 }

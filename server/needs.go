@@ -5,6 +5,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/engine/plan"
+	"ringlog/server/internal/nodedir"
 )
 
 // Needs is what a broker takes of its machine with a configuration; `ringlog doctor` holds it
@@ -78,4 +79,4 @@ func (c *Config) KeptFreeBytes(diskBytes int64) int64 {
 }
 
 // LogsDirectory is the storage engine's part of a data directory.
-func LogsDirectory(dataDir string) string { return filepath.Join(dataDir, logsName) }
+func LogsDirectory(dataDir string) string { return filepath.Join(dataDir, nodedir.Logs) }

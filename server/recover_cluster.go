@@ -15,6 +15,7 @@ import (
 	"ringlog/internal/cluster"
 	"ringlog/meta"
 	"ringlog/raftctl"
+	"ringlog/server/internal/nodedir"
 )
 
 // Errors of RecoverCluster. It also returns those of meta.SurvivorHistory.Recover, and a *LockedError.
@@ -164,7 +165,7 @@ func lockSurvivor(dir string, readOnly bool) (release func() error, err error) {
 
 // lockToReplace locks a directory in which a command will replace files.
 func lockToReplace(dir string) (release func() error, err error) {
-	denied := &fs.PathError{Op: "replacing", Path: filepath.Join(dir, propertiesName), Err: fs.ErrPermission}
+	denied := &fs.PathError{Op: "replacing", Path: filepath.Join(dir, nodedir.Properties), Err: fs.ErrPermission}
 	if gather.DeniedBy(denied) != "" { // root could write, but the broker could then not open its own files
 		return nil, fmt.Errorf("server: %w", denied)
 	}
@@ -172,7 +173,7 @@ func lockToReplace(dir string) (release func() error, err error) {
 	if err != nil {
 		return nil, err
 	}
-	return lock.release, nil
+	return lock.Release, nil
 }
 
 // recoveryPlan is a recovery that has written nothing yet.
@@ -193,7 +194,7 @@ func planRecovery(ctx context.Context, dataDir string, options RecoverOptions) (
 		return nil, err
 	}
 	dir := layout.MetadataDir
-	text, err := readProperties(filepath.Join(dir, propertiesName))
+	text, err := nodedir.ReadSmall(filepath.Join(dir, nodedir.Properties))
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 	"ringlog/internal/cluster"
 	"ringlog/meta"
 	"ringlog/raftctl"
+	"ringlog/server/internal/nodedir"
 )
 
 var copyOptions = RecoverOptions{Copy: true} // contacts no address
@@ -87,7 +88,7 @@ func TestRecoverSurvivesAKillAtEachStep(t *testing.T) {
 		}
 		recovered := expectConsistent(t, dir, plan.survivor.Image)
 		if !recovered { // a kill inside a step leaves a torn file
-			for _, name := range []string{"metadata.db.before-recovery", "metadata.db.new", propertiesName + ".new"} {
+			for _, name := range []string{"metadata.db.before-recovery", "metadata.db.new", nodedir.Properties + ".new"} {
 				mustSucceed(t, os.WriteFile(filepath.Join(dir, name), []byte("torn"), 0o600))
 			}
 		}
@@ -109,7 +110,7 @@ func expectConsistent(t *testing.T, dir string, original *meta.Image) (recovered
 	if stored.Image.Index == original.Index && len(stored.Voters) == 3 {
 		return false
 	}
-	properties, err := readProperties(filepath.Join(dir, propertiesName))
+	properties, err := nodedir.ReadSmall(filepath.Join(dir, nodedir.Properties))
 	mustSucceed(t, err)
 	if len(stored.Voters) != 1 || stored.Term <= 4 || stored.Image.Level() != meta.LevelRecovery || stored.Image.Generation() == original.Generation() ||
 		!strings.Contains(properties, "format.version=2\n") {
@@ -161,7 +162,7 @@ func TestRecoverRejectsOtherDirectories(t *testing.T) {
 	if _, err := JoinRecoveredCluster(standalone); !errors.Is(err, meta.ErrNotClustered) {
 		t.Errorf("join of a standalone broker: %v", err)
 	}
-	if foreign := survivorDirectory(t); os.Chown(filepath.Join(foreign, propertiesName), os.Geteuid()+1, -1) == nil { // needs root
+	if foreign := survivorDirectory(t); os.Chown(filepath.Join(foreign, nodedir.Properties), os.Geteuid()+1, -1) == nil { // needs root
 		expect(foreign, fs.ErrPermission)
 	}
 }
@@ -196,7 +197,7 @@ func TestRecoverRefusesWhileAQuorumIsPossible(t *testing.T) {
 
 func TestRecoverAndJoinExcludeEachOther(t *testing.T) {
 	dir := survivorDirectory(t)
-	marked := func() bool { _, err := os.Stat(filepath.Join(dir, rejoinName)); return err == nil }
+	marked := func() bool { _, err := os.Stat(filepath.Join(dir, nodedir.Rejoin)); return err == nil }
 	if _, err := JoinRecoveredCluster(dir); err != nil || !marked() {
 		t.Fatalf("join: %v", err)
 	}

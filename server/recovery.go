@@ -5,7 +5,7 @@ import "ringlog/meta"
 // noteRecovery says after a kill or a power cut what became of the records: that is the first question then. It promises no more
 // than the start has proven: where each log ends, and not that every byte below is as it was.
 func (s *Server) noteRecovery(image *meta.Image) {
-	if !s.lock.interrupted {
+	if !s.interrupted {
 		return
 	}
 	log, recovered, logs := s.config.Logger, s.engine.Recovered(), s.engine.Metrics()

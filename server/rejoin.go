@@ -12,10 +12,8 @@ import (
 	"ringlog/internal/cluster/metadiff"
 	"ringlog/meta"
 	"ringlog/raftctl"
+	"ringlog/server/internal/nodedir"
 )
-
-// rejoinName is an empty file that makes the next startup replace the metadata by the cluster's.
-const rejoinName = "rejoin"
 
 // MarkForRejoin makes the stopped node in dir replace its metadata by the cluster's at the next startup. It keeps its
 // identity and its logs, and waits with a MetadataConflict if it has changes that the cluster lacks.
@@ -27,15 +25,12 @@ func MarkForRejoin(dir string) error {
 	if err != nil {
 		return err
 	}
-	defer lock.release()
-	if err := writeFile(filepath.Join(dir, rejoinName), ""); err != nil {
-		return fmt.Errorf("server: %w", err)
-	}
-	return syncDirectory(dir)
+	defer lock.Release()
+	return nodedir.Mark(dir, nodedir.Rejoin, "")
 }
 
 func markedForRejoin(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, rejoinName))
+	_, err := os.Stat(filepath.Join(dir, nodedir.Rejoin))
 	return err == nil
 }
 

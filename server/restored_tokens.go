@@ -10,17 +10,16 @@ import (
 	"path/filepath"
 
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 const (
-	// restoredName, if empty, says that the metadata comes from the backup of a move or from an older disk.
-	restoredName = "metadata.restored"
 	// restoredCopy is its content if the metadata was only moved out of a copied directory, whose ringlog.medium stays behind.
 	restoredCopy = "copy\n"
 )
 
 func hasRestoredMetadata(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, restoredName))
+	_, err := os.Stat(filepath.Join(dir, nodedir.Restored))
 	return !errors.Is(err, fs.ErrNotExist) || readMedium(dir).copied
 }
 
@@ -29,7 +28,7 @@ func (s *Server) startsOnRestoredMetadata() bool {
 }
 
 func hasOutdatedMetadata(dir string) bool {
-	text, err := os.ReadFile(filepath.Join(dir, restoredName))
+	text, err := os.ReadFile(filepath.Join(dir, nodedir.Restored))
 	return !errors.Is(err, fs.ErrNotExist) && string(text) != restoredCopy
 }
 
@@ -43,7 +42,7 @@ func (s *Server) markRestoredMetadata() error {
 	if !s.disks.restoredMetadata {
 		return nil
 	}
-	err := s.writeMetadataFile(func(dir string) error { return replaceFile(dir, restoredName, "") })
+	err := s.lock.Replace(nodedir.Restored, "")
 	if err != nil {
 		return fmt.Errorf("server: cannot record that the metadata disk is an older copy; free space on it if it is full: %w", err)
 	}
@@ -54,7 +53,7 @@ func stageRestored(staging, source string) error {
 	if !readMedium(source).copied || hasOutdatedMetadata(source) { // an existing marker has moved with the metadata
 		return nil
 	}
-	return replaceFile(staging, restoredName, restoredCopy)
+	return nodedir.ReplaceFile(staging, nodedir.Restored, restoredCopy)
 }
 
 // checkRestoredTokens revokes all delegation tokens if a partial restore may have brought back revoked ones. It precedes the
@@ -82,7 +81,7 @@ func (s *Server) checkRestoredTokens(ctx context.Context) (err error) {
 	if s.cluster != nil {
 		s.cluster.AcceptTokens()
 	}
-	return s.writeMetadataFile(func(dir string) error { return removeDurably(dir, restoredName) })
+	return s.lock.Remove(nodedir.Restored)
 }
 
 func (s *Server) revokeAllTokens(ctx context.Context) error {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 func TestOlderMetadataDiskRevokesTokens(t *testing.T) {
@@ -33,7 +34,7 @@ func TestOlderMetadataDiskNeedsItsMarker(t *testing.T) {
 	newMovingNode(t, dirs)
 	advanceAsOlderRelease(t, "b")
 	mustSucceed(t, AcceptDiskCopies("a"))
-	mustSucceed(t, os.MkdirAll(filepath.Join("a", restoredName, "obstacle"), 0o755))
+	mustSucceed(t, os.MkdirAll(filepath.Join("a", nodedir.Restored, "obstacle"), 0o755))
 	if _, err := Start(t.Context(), disksConfig(t, dirs)); err == nil || !strings.Contains(err.Error(), "cannot record that the metadata disk") {
 		t.Fatalf("startup without a durable marker: %v", err)
 	}
@@ -47,7 +48,7 @@ func TestMoveOfCopiedMetadataKeepsEvidenceThatItIsOutdated(t *testing.T) {
 	mustSucceed(t, s.broker.AlterTokens(t.Context(), meta.CreateToken{Token: token}))
 	stop(t, s)
 	mustSucceed(t, os.CopyFS("copy", os.DirFS("a")))
-	mustSucceed(t, replaceFile("copy", restoredName, ""))
+	mustSucceed(t, nodedir.ReplaceFile("copy", nodedir.Restored, ""))
 	if start(t, disksConfig(t, "log.dirs=copy metadata.log.dir=m")).broker.Image().Access().Token(token.ID) != nil {
 		t.Error("the token is still valid")
 	}

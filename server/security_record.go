@@ -9,6 +9,7 @@ import (
 
 	"ringlog/internal/cluster"
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 // This file has the decisions of ringlog.keep.security. A protection is named PORT.KIND.
@@ -176,7 +177,7 @@ type securityCopies struct {
 }
 
 // resetSecurityRemedy is for a node that cannot use its record.
-const resetSecurityRemedy = "check the SASL, TLS and client certificate settings, delete " + securityName + " from this node's directories, and start once without " + keepSecuritySettings
+const resetSecurityRemedy = "check the SASL, TLS and client certificate settings, delete " + nodedir.Security + " from this node's directories, and start once without " + keepSecuritySettings
 
 const keepSecuritySettings = meta.KeepSecurityConfig + " and " + meta.RemoveSecurityConfig + " (with Helm, keepSecurity=false)"
 

@@ -13,18 +13,17 @@ import (
 	"time"
 
 	"ringlog/internal/base/ratelog"
+	"ringlog/server/internal/nodedir"
 )
 
 const (
-	// securityName is the file, in each directory, with the node's securityRecord. See docs/format/disks.md.
-	securityName   = "ringlog.security"
 	securityHeader = "ringlog security 1\n"
 	// securityRetryInterval is how soon a disk that was full or offline gets the file.
 	securityRetryInterval = 5 * time.Second
 )
 
 // errSecurityLookup means that a directory may or may not have the file.
-var errSecurityLookup = errors.New("cannot look up " + securityName)
+var errSecurityLookup = errors.New("cannot look up " + nodedir.Security)
 
 func securityFileText(record string) string {
 	text := securityHeader + record + "\n"
@@ -33,13 +32,13 @@ func securityFileText(record string) string {
 
 // readSecurityFile returns nil if the file is known not to exist.
 func readSecurityFile(dir string) (securityRecord, error) {
-	path := filepath.Join(dir, securityName)
+	path := filepath.Join(dir, nodedir.Security)
 	if _, err := within(probeTimeout, func() (os.FileInfo, error) { return os.Lstat(path) }); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	} else if err != nil {
 		return nil, fmt.Errorf("%w in %s: %w", errSecurityLookup, dir, err)
 	}
-	text, err := within(probeTimeout, func() (string, error) { return readProperties(path) })
+	text, err := within(probeTimeout, func() (string, error) { return nodedir.ReadSmall(path) })
 	if err != nil {
 		return nil, fmt.Errorf("cannot read %s: %w", path, err)
 	}
@@ -91,32 +90,14 @@ func stageSecurity(staging, source, target string) error {
 	case damage != nil:
 		return unknownSecurity(damage)
 	case len(merged) > 0:
-		return writeFile(filepath.Join(staging, securityName), securityFileText(merged.String()))
+		return nodedir.WriteFile(filepath.Join(staging, nodedir.Security), securityFileText(merged.String()))
 	}
 	return nil
 }
 
-// writeSecurityFile overwrites the file if it cannot replace it, as on a full disk. It never leaves an empty one.
-// It syncs even a file that has the record, which an interrupted attempt may have left unsynced.
+// writeSecurityFile never leaves an empty file, even on a full disk.
 func writeSecurityFile(dir, record string) error {
-	text := securityFileText(record)
-	err := replaceFile(dir, securityName, text)
-	if err != nil && overwriteSecurityFile(dir, text, (*os.File).Sync) == nil {
-		return nil
-	}
-	return err
-}
-
-func overwriteSecurityFile(dir, text string, fsync func(*os.File) error) error {
-	path := filepath.Join(dir, securityName)
-	file, err := os.OpenFile(path, os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	if old, _ := readProperties(path); !strings.HasPrefix(old, text) { // a copy-on-write file system needs space for any write
-		_, err = file.WriteString(text)
-	}
-	return errors.Join(err, fsync(file), file.Close(), syncDirectory(dir))
+	return nodedir.ReplaceOrOverwrite(dir, nodedir.Security, securityFileText(record))
 }
 
 // securitySaver returns a function that writes the guard's record to every directory, now or once that is possible.
@@ -124,7 +105,7 @@ func overwriteSecurityFile(dir, text string, fsync func(*os.File) error) error {
 func (s *Server) securitySaver() func() error {
 	writers := sync.OnceValue(func() []func() error {
 		logger := ratelog.New(s.config.Logger, time.Minute)
-		all := []func() error{s.keepSecurityFile(s.config.DataDir, logger, func() *directoryLock { return s.lock })}
+		all := []func() error{s.keepSecurityFile(s.config.DataDir, logger, func() *nodedir.Dir { return s.lock })}
 		if s.disks == nil {
 			return all
 		}
@@ -147,9 +128,9 @@ func (s *Server) securitySaver() func() error {
 }
 
 // keepSecurityFile starts the writer of one directory. flush makes one attempt.
-func (s *Server) keepSecurityFile(dir string, logger *ratelog.Logger, lockOf func() *directoryLock) (flush func() error) {
+func (s *Server) keepSecurityFile(dir string, logger *ratelog.Logger, lockOf func() *nodedir.Dir) (flush func() error) {
 	var mu sync.Mutex
-	var writtenTo *directoryLock // a disk that returns or is replaced has another lock
+	var writtenTo *nodedir.Dir // a disk that returns or is replaced has another lock
 	var written string
 	write := func() error {
 		mu.Lock()
@@ -158,7 +139,7 @@ func (s *Server) keepSecurityFile(dir string, logger *ratelog.Logger, lockOf fun
 		if lock != nil && lock == writtenTo && record == written {
 			return nil
 		}
-		if lock == nil || !lock.stands() || ended(s.stopping) {
+		if !lock.Mounted() || ended(s.stopping) {
 			return fmt.Errorf("%s is offline", dir)
 		}
 		if err := writeSecurityFile(dir, record); err != nil {

@@ -18,6 +18,7 @@ import (
 	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 	"ringlog/raftctl"
+	"ringlog/server/internal/nodedir"
 )
 
 func TestSecurityDecisions(t *testing.T) {
@@ -95,7 +96,7 @@ func loadGuard(t *testing.T, dir string, policy securityPolicy) *securityGuard {
 	}
 	s := &Server{config: &resolved{}, guard: g, lock: lock, stopping: make(chan struct{})}
 	s.config.DataDir, s.config.Logger, g.save = dir, slog.New(slog.DiscardHandler), s.securitySaver()
-	t.Cleanup(func() { close(s.stopping); lock.release() })
+	t.Cleanup(func() { close(s.stopping); lock.Release() })
 	copies, err := s.readSecurityFiles()
 	if err := errors.Join(err, g.load(copies, meta.NewImage())); err != nil {
 		t.Fatal(err)
@@ -191,9 +192,9 @@ func TestSecurityFile(t *testing.T) {
 		t.Fatalf("fixture: %v, %v", got, err)
 	}
 	dir, text := t.TempDir(), securityFileText(record)
-	path := filepath.Join(dir, securityName)
+	path := filepath.Join(dir, nodedir.Security)
 	for _, damaged := range []string{"", text[:30], strings.Replace(text, "sasl", "sask", 1), strings.Replace(text, " 1", " 2", 1)} {
-		mustSucceed(t, writeFile(path, damaged))
+		mustSucceed(t, nodedir.WriteFile(path, damaged))
 		if _, err := readSecurityFile(dir); !strings.Contains(fmt.Sprint(err), path) {
 			t.Errorf("%q: %v", damaged, err)
 		}
@@ -205,12 +206,9 @@ func TestSecurityFile(t *testing.T) {
 }
 
 func TestSecurityFileIsSyncedOnARetry(t *testing.T) {
-	dir, text, failure := t.TempDir(), securityFileText("peer.tls"), errors.New("fsync failed")
-	path := filepath.Join(dir, securityName)
+	dir, text := t.TempDir(), securityFileText("peer.tls")
+	path := filepath.Join(dir, nodedir.Security)
 	mustSucceed(t, os.WriteFile(path, []byte(text), 0o600))
-	if err := overwriteSecurityFile(dir, text, func(*os.File) error { return failure }); !errors.Is(err, failure) {
-		t.Errorf("in place: %v", err)
-	}
 	unsynced, err := os.Stat(path)
 	mustSucceed(t, errors.Join(err, writeSecurityFile(dir, "peer.tls")))
 	if now, err := os.Stat(path); err != nil || os.SameFile(unsynced, now) {
@@ -219,9 +217,9 @@ func TestSecurityFileIsSyncedOnARetry(t *testing.T) {
 }
 
 func TestSecurityCopiesThatCannotBeRead(t *testing.T) {
-	dirs := map[string]string{"intact": "testdata/security-1", "none": t.TempDir(), "corrupt": t.TempDir(), "failing": "testdata/security-1/" + securityName}
+	dirs := map[string]string{"intact": "testdata/security-1", "none": t.TempDir(), "corrupt": t.TempDir(), "failing": "testdata/security-1/" + nodedir.Security}
 	dirs["unlisted"], dirs["rejected"] = dirs["corrupt"], dirs["corrupt"]
-	mustSucceed(t, os.WriteFile(filepath.Join(dirs["corrupt"], securityName), nil, 0o600))
+	mustSucceed(t, os.WriteFile(filepath.Join(dirs["corrupt"], nodedir.Security), nil, 0o600))
 	diskErrors := map[string]error{"offline": errNotMounted, "unlisted": errUnlisted, "rejected": errRejected}
 	// The first word is the copy in the metadata directory.
 	for scenario, starts := range map[string]bool{
@@ -262,13 +260,13 @@ func TestSecurityOfAnOfflineDiskBlocksARestore(t *testing.T) {
 	mustSucceed(t, os.CopyFS("backup", os.DirFS("a")))
 	unmount(t, "c")
 	stop(t, start(t, config))
-	mustSucceed(t, errors.Join(os.RemoveAll("a"), os.Rename("backup", "a"), replaceFile("a", "ringlog.accept", "")))
+	mustSucceed(t, errors.Join(os.RemoveAll("a"), os.Rename("backup", "a"), nodedir.ReplaceFile("a", "ringlog.accept", "")))
 	for range 2 {
 		if _, err := Start(t.Context(), config); !strings.Contains(fmt.Sprint(err), resetSecurityRemedy) {
 			t.Fatal(err)
 		}
 	}
-	mustSucceed(t, errors.Join(os.Remove("a/"+securityName), os.Remove("b/"+securityName)))
+	mustSucceed(t, errors.Join(os.Remove("a/"+nodedir.Security), os.Remove("b/"+nodedir.Security)))
 	stop(t, start(t, disksConfig(t, disks)))
 	stop(t, start(t, config))
 }
@@ -286,12 +284,12 @@ func TestSecurityRecordOfAReturnedDisk(t *testing.T) {
 	} {
 		metadata, dir := t.TempDir(), t.TempDir()
 		label := diskLabel{id: [16]byte{1}, owner: [16]byte{2}, run: 1, clusterID: "AAAAAAAAAAAAAAAAAAAAAQ", metadataDir: metadata}
-		mustSucceed(t, errors.Join(replaceFile(dir, labelName, label.text()), os.Mkdir(LogsDirectory(dir), 0o700)))
+		mustSucceed(t, errors.Join(nodedir.ReplaceFile(dir, nodedir.Label, label.text()), os.Mkdir(LogsDirectory(dir), 0o700)))
 		if c.file != "" {
-			mustSucceed(t, replaceFile(dir, securityName, c.file))
+			mustSucceed(t, nodedir.ReplaceFile(dir, nodedir.Security, c.file))
 		}
 		s := &Server{failed: make(chan error, 1), guard: loadGuard(t, metadata, securityPolicy{has: map[string]bool{"clients.sasl": c.sasl}})}
-		s.disks = &diskSet{locks: make([]atomic.Pointer[directoryLock], 1), attempted: []uint64{0}}
+		s.disks = &diskSet{locks: make([]atomic.Pointer[nodedir.Dir], 1), attempted: []uint64{0}}
 		s.disks.disks = []plannedDisk{{diskRecord: diskRecord{id: label.id, path: dir, run: 1}}}
 		s.identity.directoryID, s.guard.found, s.guard.phase = label.owner, c.found, guardRecording
 		err := s.lockReturnedDisk(0)
@@ -300,9 +298,9 @@ func TestSecurityRecordOfAReturnedDisk(t *testing.T) {
 			t.Errorf("%s: error %v, lock %v, %d failures, record %q", name, err, lock, len(s.failed), got)
 		}
 		if lock != nil {
-			mustSucceed(t, lock.release())
+			mustSucceed(t, lock.Release())
 		}
-		if s.checkReturnedSecurity(filepath.Join(dir, labelName)) == nil {
+		if s.checkReturnedSecurity(filepath.Join(dir, nodedir.Label)) == nil {
 			t.Errorf("%s: a directory that cannot be read has passed", name)
 		}
 	}
@@ -319,11 +317,11 @@ func TestSecurityRecordMovesWithTheMetadata(t *testing.T) {
 		}
 	}
 	expect("a", "(clients.sasl, clients.tls)")
-	mustSucceed(t, replaceFile("a", securityName, "x"))
-	expect("n", "a/"+securityName+" is corrupt")
+	mustSucceed(t, nodedir.ReplaceFile("a", nodedir.Security, "x"))
+	expect("n", "a/"+nodedir.Security+" is corrupt")
 	mustSucceed(t, writeSecurityFile("a", "clients.tls"))
 	expect("n", "(clients.tls)")
-	if err := stageSecurity(t.TempDir(), "a/"+labelName, "n"); !errors.Is(err, errSecurityLookup) {
+	if err := stageSecurity(t.TempDir(), "a/"+nodedir.Label, "n"); !errors.Is(err, errSecurityLookup) {
 		t.Errorf("a source that cannot be read: %v", err)
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 	"ringlog/raftctl"
+	"ringlog/server/internal/nodedir"
 )
 
 // fixedWitness has the same record for every node.
@@ -59,7 +60,7 @@ func TestSecurityRemedyAfterAWrongRecord(t *testing.T) {
 			if _, err := Start(t.Context(), approved); !strings.Contains(fmt.Sprint(err), resetSecurityRemedy) {
 				t.Fatal(err)
 			}
-			mustSucceed(t, os.Remove(filepath.Join(dir, securityName)))
+			mustSucceed(t, os.Remove(filepath.Join(dir, nodedir.Security)))
 		}
 		stop(t, start(t, plain("")))
 	}

@@ -26,6 +26,7 @@ import (
 	"ringlog/internal/security"
 	"ringlog/meta"
 	"ringlog/raftctl"
+	"ringlog/server/internal/nodedir"
 )
 
 // ErrStillStopping is returned by Shutdown, and by Run, when the broker did not come
@@ -54,7 +55,7 @@ type Server struct {
 	expiry expiryState
 
 	// The parts, in the order in which they were started.
-	lock      *directoryLock
+	lock      *nodedir.Dir
 	disks     *diskSet // nil if the data directory is the only one
 	pools     pools
 	placement *placement // nil without CPU affinity
@@ -67,7 +68,9 @@ type Server struct {
 	rejoining bool              // the stored metadata is replaced by joined
 	forked    bool              // raft has found that the stored metadata is not merely behind
 	doubted   doubtedLogs
-	guard     *securityGuard
+	// interrupted says that nothing proves that the last run shut down cleanly.
+	interrupted bool
+	guard       *securityGuard
 
 	closeReadySocket func() // nil outside the container image
 
@@ -109,7 +112,7 @@ type Server struct {
 
 	background sync.WaitGroup
 	stopping   chan struct{} // closed when Shutdown begins
-	uncompared bool          // at startup; see uncomparedName
+	uncompared bool          // at startup; see nodedir.UncomparedLogs
 	failed     chan error    // capacity 1: the first part that ended by itself
 	shutdown   sync.Once
 	result     error // of Shutdown
@@ -347,7 +350,7 @@ func (s *Server) stop(ctx context.Context) error {
 	step("the tasks in the background", func() error { s.background.Wait(); return nil })
 	s.zeroCopy.close()
 	if engineRuns && s.follow != nil && len(errs) == 0 && len(s.offlineDisks()) == 0 && !s.hasProvisionalDisk() { // else the mark is still that of the run before
-		_ = s.lock.mark(markStopped) // without it, the next startup assumes a crash
+		_ = s.lock.SetStopped(true) // without it, the next startup assumes a crash
 	}
 	if engineRuns && s.follow != nil {
 		step("the state of the directories", func() error { s.changeMedia(setMedium(mediumStopped)); return nil })
@@ -356,7 +359,7 @@ func (s *Server) stop(ctx context.Context) error {
 		step("the disks", func() error { s.closeDisks(); return nil })
 	}
 	if s.lock != nil {
-		step("the lock of the data directory", s.lock.release)
+		step("the lock of the data directory", s.lock.Release)
 	}
 	if s.engine != nil && s.pools.frames != nil { // the process may go on, and the garbage collector does not free the pools
 		step("the memory pools", func() error { s.pools.trim(); return nil })

@@ -19,6 +19,7 @@ import (
 	"go.uber.org/goleak"
 
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -228,7 +229,7 @@ func TestABrokerStopsWhileTopicsAreBeingRemoved(t *testing.T) {
 		}
 	})()
 	<-gone
-	left, err := os.ReadDir(filepath.Join(dir, logsName))
+	left, err := os.ReadDir(filepath.Join(dir, nodedir.Logs))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/server/internal/nodedir"
 )
 
 // loadSources loads a configuration and returns it as text, followed by what startup would log.
@@ -113,7 +115,7 @@ func TestVariablesKeepTheDataOfAnUpgradedBroker(t *testing.T) {
 	requireParts(t, loadSources(t, "", "", risky), "log.retention.ms:1 ")
 
 	old := "format.version=1\ncluster.id=c\nnode.id=1\ndirectory.id=" + strings.Repeat("0", 32) + "\nstate=formatted\n"
-	if err := writeFile(filepath.Join("data", propertiesName), old); err != nil {
+	if err := nodedir.WriteFile(filepath.Join("data", nodedir.Properties), old); err != nil {
 		t.Fatal(err)
 	}
 	requireParts(t, loadSources(t, "", "", risky+" KAFKA_LOG_DIRS=new KAFKA_NODE_ID=2"), `dir="./data"`, "map[num.partitions:6]", "KAFKA_LOG_DIRS could abandon")
@@ -128,7 +130,7 @@ func TestVariablesKeepTheDataOfAnUpgradedBroker(t *testing.T) {
 
 func TestKafkaDataDirectoryIsRejectedUntouched(t *testing.T) {
 	dir := t.TempDir()
-	if err := writeFile(filepath.Join(dir, "meta.properties"), "version=1\n"); err != nil {
+	if err := nodedir.WriteFile(filepath.Join(dir, "meta.properties"), "version=1\n"); err != nil {
 		t.Fatal(err)
 	}
 	_, err := Start(t.Context(), testConfig(t, dir))

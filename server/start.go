@@ -30,6 +30,7 @@ import (
 	"ringlog/net/stream"
 	"ringlog/raftctl"
 	"ringlog/replica"
+	"ringlog/server/internal/nodedir"
 )
 
 // quorumTimeout bounds how long Start waits for the quorum: a quorum of one has a
@@ -164,7 +165,7 @@ func (s *Server) claimDirectory() error {
 	if err != nil {
 		return err
 	}
-	if err := makeDirectory(dir); err != nil {
+	if err := nodedir.Make(dir); err != nil {
 		return err
 	}
 	if s.lock, err = lockDirectory(dir); err != nil {
@@ -179,11 +180,11 @@ func (s *Server) claimDirectory() error {
 	if s.identity.replacement != "" {
 		s.keptFrom = clusterOfDisks(probes)
 	}
-	s.lock.interrupted = s.lock.interrupted && s.identity.formatted // a new directory had no earlier run
+	s.interrupted = !s.lock.WasStopped() && s.identity.formatted // a new directory had no earlier run
 	if !s.config.isController() && (!s.config.singleDirectory() || s.identity.disks != "") {
 		return s.findDisks(probes)
 	}
-	return makeDirectory(filepath.Join(dir, logsName))
+	return nodedir.Make(filepath.Join(dir, nodedir.Logs))
 }
 
 // openAdmin comes early: whoever watches sees a start that takes long.
@@ -422,7 +423,7 @@ func (s *Server) openBroker(ctx context.Context) error {
 		CoordinatorWorkers: s.config.coordinatorWorkers(),
 		DiskAcceptedMillis: s.diskAcceptedMillis(),
 	}))
-	s.broker.KeepMoves(mountedMoveStore{moveStore(s.config.DataDir), s})
+	s.broker.KeepMoves(moveStore{s.lock})
 	s.agreeOnTime(ctx)
 	began := time.Now()
 	recovered, err := s.broker.Recover(ctx, s.controller.Image())
@@ -457,8 +458,8 @@ func (s *Server) openBroker(ctx context.Context) error {
 	s.noteRecovery(image)
 	s.notePendingLevel(image)
 	// Nobody is served yet. If the mark of a clean shutdown stayed, a cluster would trust unsynced replicas after a crash.
-	if err := s.lock.mark(markServing); err != nil && s.cluster != nil && !s.lock.interrupted {
-		return fmt.Errorf("server: updating %s: %w", lockName, err)
+	if err := s.lock.SetStopped(false); err != nil && s.cluster != nil && !s.interrupted {
+		return fmt.Errorf("server: updating %s: %w", nodedir.LockName, err)
 	}
 	s.follow = s.controller.Subscribe(image, s.applyMetadata)
 	s.keepTime()

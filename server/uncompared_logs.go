@@ -7,11 +7,13 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"ringlog/server/internal/nodedir"
 )
 
-// uncomparedName is an empty file. It says that this broker has started with a copied, missing or damaged disk, and has
-// not been in sync with all other replicas since. The directory of an absent one may have the records that it lacks.
-const uncomparedName = "uncompared-logs"
+// A broker's logs are uncompared if it has started with a copied, missing or damaged disk, and has not been in sync with all
+// other replicas since. The directory of an absent node may have the records that it lacks, so until then this broker's
+// replicas do not justify replacing that directory.
 
 const uncomparedInterval = time.Second
 
@@ -21,14 +23,14 @@ func (s *Server) markUncompared() {
 	if s.uncompared = s.cluster != nil; !s.uncompared {
 		return
 	}
-	if err := s.writeMetadataFile(func(dir string) error { return replaceFile(dir, uncomparedName, "") }); err != nil {
+	if err := s.lock.Replace(nodedir.UncomparedLogs, ""); err != nil {
 		s.config.Logger.Warn("cannot record that the logs may be older than those of other brokers", "error", err)
 	}
 }
 
 // noteIncompleteLogs runs when the logs are open. The metadata learns of their faults only after startup.
 func (s *Server) noteIncompleteLogs() {
-	_, err := os.Stat(filepath.Join(s.config.DataDir, uncomparedName))
+	_, err := os.Stat(filepath.Join(s.config.DataDir, nodedir.UncomparedLogs))
 	if s.uncompared || !errors.Is(err, fs.ErrNotExist) || readMedium(s.config.DataDir).copied ||
 		s.diskLost() || len(s.offlineDisks()) > 0 || s.hasCorruptLogs() {
 		s.markUncompared()
@@ -58,7 +60,7 @@ func (s *Server) vouchForLogs() {
 			case <-time.After(uncomparedInterval):
 			}
 		}
-		_ = s.writeMetadataFile(func(dir string) error { return removeDurably(dir, uncomparedName) }) // otherwise the next run checks again
+		_ = s.lock.Remove(nodedir.UncomparedLogs) // otherwise the next run checks again
 		s.cluster.VouchForLogs()
 	})
 }

@@ -3,7 +3,6 @@ package server
 import (
 	"cmp"
 	"context"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,6 +21,7 @@ import (
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/salvage"
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 // unlistedLogs serves `ringlog cluster logs`.
@@ -127,17 +127,10 @@ func describeNameless(ctx context.Context, directory string, log *unlisted.Log) 
 	return nil
 }
 
-func parseLogID(text string) (id meta.LogID) {
-	if raw, err := hex.DecodeString(text); err == nil && len(raw) == len(id) {
-		id = meta.LogID(raw)
-	}
-	return id
-}
-
 func (u *unlistedLogs) dropLocal(ctx context.Context, texts []string) (dropped []string, err error) {
 	var ids []meta.LogID
 	for _, text := range texts {
-		ids = append(ids, parseLogID(text))
+		ids = append(ids, nodedir.ParseID(text))
 	}
 	removed, err := u.server.broker.RemoveUnlistedLogs(ctx, ids)
 	for _, id := range removed {
@@ -209,7 +202,7 @@ func (u *unlistedLogs) adopt(ctx context.Context, r unlisted.Request, all unlist
 	}
 	logs := map[int32]broker.AdoptedLog{}
 	for _, l := range plan.Logs {
-		logs[l.Partition] = broker.AdoptedLog{Broker: l.Broker, ID: parseLogID(l.ID), LastEpoch: l.LastEpoch}
+		logs[l.Partition] = broker.AdoptedLog{Broker: l.Broker, ID: nodedir.ParseID(l.ID), LastEpoch: l.LastEpoch}
 	}
 	err = u.server.broker.AdoptLogs(ctx, plan.Topic, int32(len(plan.Logs)+len(plan.EmptyPartitions)), logs, unlisted.AdoptedConfigs(u.server.broker.Image(), r.Topic))
 	if errors.Is(err, broker.ErrAdoptedNotReady) { // the adoption is committed, and cannot be repeated

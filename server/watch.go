@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"ringlog/server/internal/nodedir"
 )
 
 // ErrEngineEnded is what Run returns, and Failed receives, when the storage engine
@@ -11,7 +13,7 @@ import (
 var ErrEngineEnded = errors.New("server: the storage engine has stopped")
 
 // ErrDirectoryGone is what Run returns, and Failed receives, when the data directory was removed or replaced while the broker used it.
-var ErrDirectoryGone = errors.New("server: the data directory was removed or replaced while in use, so new records would be lost: restore it, or restart the broker")
+var ErrDirectoryGone = nodedir.ErrGone
 
 // directoryInterval is how often the data directory is looked for.
 const directoryInterval = time.Second
@@ -28,7 +30,7 @@ func (s *Server) watchDirectory() {
 			return
 		case <-ticker.C:
 		}
-		if s.lock.stands() {
+		if s.lock.Mounted() {
 			continue
 		}
 		select {
