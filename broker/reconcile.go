@@ -14,6 +14,15 @@ import (
 	"ringlog/meta"
 )
 
+// A cluster member creates at most 256 logs for one image, and defers the rest to background batches of that size, between
+// which newer images are applied. "cluster status" reports a broker with 1,000 deferred logs, or one that has spent 5 s on
+// one batch, as unhealthy.
+//
+// If no log of a batch becomes ready for a second, the rest finish in the background and their topics are applied again
+// afterwards. Other logs of that disk wait behind them, and new ones go to another disk. After 5 s such a log counts as
+// offline, so the replica leaves the ISR. Roles and configurations are sent to the shards without waiting. A separate
+// goroutine removes the logs that have a tombstone, and reports them 1,024 at a time.
+
 const (
 	// logChangesParallel is how many logs are created or configured at
 	// once: each waits for a flush of its directory, and flushes run side by side.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"time"
@@ -27,12 +28,12 @@ var errNeedsPeers = errors.New("server: the data directory belongs to a cluster:
 func (s *Server) readStoredMetadata(context.Context) error {
 	c := s.config
 	_, err := os.Stat(raftctl.Path(c.DataDir))
-	if s.empty = !s.identity.formatted && errors.Is(err, fs.ErrNotExist); s.empty || c.peering == nil {
+	if s.found.empty = !s.identity.formatted && errors.Is(err, fs.ErrNotExist); s.found.empty || c.peering == nil {
 		return nil
 	}
 	stored, err := raftctl.ReadSurvivor(c.DataDir, c.nodeID, s.identity.clusterID)
-	if s.storedLost = unreadable(err); err == nil {
-		s.stored, s.storedCommitted, s.wait.storedTerm = stored.Image, stored.Committed, stored.LastTerm
+	if s.found.storedLost = unreadable(err); err == nil {
+		s.found.stored, s.found.storedCommitted, s.found.storedTerm = stored.Image, stored.Committed, stored.LastTerm
 	}
 	return nil
 }
@@ -40,25 +41,25 @@ func (s *Server) readStoredMetadata(context.Context) error {
 // findCluster settles which cluster the data directory belongs to, before anything else is written to it.
 func (s *Server) findCluster(ctx context.Context) error {
 	dir := s.config.DataDir
-	if !s.empty {
+	if !s.found.empty {
 		return s.explainOtherCluster(s.verifyCluster(ctx))
 	}
 	if s.identity.resetFrom != 0 {
 		return s.findClusterAfterReset(ctx)
 	}
 	replaced := s.identity.replacement != ""
-	if replaced && s.keptFrom == "" {
+	if replaced && s.found.keptFrom == "" {
 		return fmt.Errorf("%w: %s replaces a lost metadata directory, but none of the node's other disks is there; mount them, or empty it if they are lost too", ErrNotOurs, dir)
 	}
 	if err := s.discoverCluster(ctx); err != nil {
-		if s.identity.level == 0 && (s.disks != nil || os.Remove(filepath.Join(dir, nodedir.Logs)) == nil) { // leave the directory empty, for any node id
+		if s.identity.level == 0 && (s.disks.labelled || os.Remove(filepath.Join(dir, nodedir.Logs)) == nil) { // leave the directory empty, for any node id
 			_ = os.Remove(filepath.Join(dir, nodedir.Properties))
 		}
 		return err
 	}
 	id := cmp.Or(s.config.Cluster.ID, s.identity.clusterID)
-	if s.joined != nil {
-		id = s.joined.ClusterID
+	if s.found.joined != nil {
+		id = s.found.joined.ClusterID
 		if err := s.resumeMembership(); err != nil {
 			return err
 		}
@@ -66,7 +67,7 @@ func (s *Server) findCluster(ctx context.Context) error {
 		return err
 	}
 	if replaced {
-		if err := s.noteLostMetadata(); err != nil {
+		if err := s.metadata.noteLostMetadata(); err != nil {
 			return err
 		}
 		s.identity.level = meta.FeatureDisks.Level()
@@ -87,14 +88,14 @@ func (s *Server) verifyCluster(ctx context.Context) error {
 	if err := blame("peer-addr", s.listenPeers)(ctx); err != nil {
 		return err
 	}
-	if s.rejoining = s.rejoining || markedForRejoin(s.config.DataDir); s.rejoining {
-		return s.rejoinCluster(ctx)
+	if s.found.rejoining = s.found.rejoining || markedForRejoin(s.config.DataDir); s.found.rejoining {
+		return s.metadata.rejoinCluster(ctx)
 	}
 	if err := s.cluster.Verify(ctx); err != nil {
 		return err
 	}
-	if s.rejoining = standingConflict(s.config.DataDir, s.stored) != nil; s.rejoining {
-		return s.rejoinCluster(ctx)
+	if s.found.rejoining = standingConflict(s.config.DataDir, s.found.stored) != nil; s.found.rejoining {
+		return s.metadata.rejoinCluster(ctx)
 	}
 	return nil
 }
@@ -105,9 +106,9 @@ func (s *Server) discoverCluster(ctx context.Context) (err error) {
 	}
 	lost := s.config.value(lostClusterSetting)
 	if s.identity.resetFrom != 0 {
-		lost = s.keptFrom
+		lost = s.found.keptFrom
 	}
-	want, err := clusterToJoin(s.config.Cluster.ID, s.keptFrom, lost)
+	want, err := clusterToJoin(s.config.Cluster.ID, s.found.keptFrom, lost)
 	if err != nil {
 		return err
 	}
@@ -116,8 +117,9 @@ func (s *Server) discoverCluster(ctx context.Context) (err error) {
 	}
 	timeout := s.config.millis(joinTimeoutSetting)
 	expired := fmt.Errorf("server: could not join the cluster within %v (%s)", timeout, joinTimeoutSetting)
-	s.joined, err = s.cluster.Discover(ctx, want, timeout, expired)
-	if errors.Is(err, raftctl.ErrWrongCluster) && want == s.keptFrom && want != "" {
+	s.found.joined, err = s.cluster.Discover(ctx, want, timeout, expired)
+	s.found.foundingLevel = s.cluster.FoundingLevel()
+	if errors.Is(err, raftctl.ErrWrongCluster) && want == s.found.keptFrom && want != "" {
 		if s.config.Cluster.ID != "" { // it overrides the consent to join another cluster
 			return fmt.Errorf("%w; check peers and cluster-id", err)
 		}
@@ -126,16 +128,16 @@ func (s *Server) discoverCluster(ctx context.Context) (err error) {
 	if errors.Is(err, cluster.ErrPeerSecurity) {
 		return fmt.Errorf("%w\n%s", err, s.config.peerSecurityRemedy())
 	}
-	return s.wait.explain(err, expired)
+	return s.metadata.wait.explain(err, expired)
 }
 
 func (s *Server) listenPeers(ctx context.Context) error {
 	c, p := s.config, s.config.peering
-	conflicts, err := s.loadConflictReports()
+	conflicts, err := s.metadata.loadConflictReports()
 	if err != nil {
 		return err
 	}
-	listener, err := p.open(ctx, cmp.Or(s.stored, meta.NewImage()), c.nodeID)
+	listener, err := p.open(ctx, cmp.Or(s.found.stored, meta.NewImage()), c.nodeID)
 	if err != nil {
 		return fmt.Errorf("server: %w", err)
 	}
@@ -149,9 +151,9 @@ func (s *Server) listenPeers(ctx context.Context) error {
 	options := cluster.Options{
 		Self:     peer.Identity{NodeID: c.nodeID, DirectoryID: s.identity.directoryID, Address: p.advertise(p.listen).String()},
 		Listener: listener, TLS: c.peerTLS, Seeds: p.seeds, Founding: p.founding, Voters: p.voters, Fatal: s.leaveCluster, Logger: c.Logger,
-		Stored: s.stored, Access: s.sharePeerPort(listener.Addr()),
-		Conflicts: conflicts, Waiting: s.noteWait,
-		ConflictsChanged:  s.applyConflictReports,
+		Stored: s.found.stored, Access: s.sharePeerPort(listener.Addr()),
+		Conflicts: conflicts, Waiting: s.metadata.noteWait,
+		ConflictsChanged:  s.metadata.applyConflictReports,
 		Replays:           cmp.Or(c.authority.Replays, kerberos.NewReplayCache()),
 		Role:              c.clusterRole(),
 		Settings:          c.sharedSettings(),
@@ -159,17 +161,18 @@ func (s *Server) listenPeers(ctx context.Context) error {
 		Controller:        controller.Config{SessionTimeout: session, SilenceTimeout: c.leaderSilence()},
 		HeartbeatInterval: min(c.millis("broker.heartbeat.interval.ms"), session/4),
 		DiscardLastCopies: c.boolean("ringlog.discard.last.copies"),
-		Restored:          s.startsOnRestoredMetadata(),
-		Outdated:          s.startsOnOutdatedMetadata(),
-		KeptLogs:          s.empty && s.keptFrom != "",
+		Restored:          s.found.metadataIsCopy(),
+		Outdated:          s.found.metadataMayBeOlder(),
+		KeptLogs:          s.found.empty && s.found.keptFrom != "",
 	}
 	if c.boolean("auto.leader.rebalance.enable") {
 		options.Controller.RebalanceInterval = 1000 * c.millis("leader.imbalance.check.interval.seconds")
 	}
-	if !s.empty {
-		options.Self.ClusterID, options.Self.NoMetadata = s.identity.clusterID, s.storedLost
+	if !s.found.empty {
+		options.Self.ClusterID, options.Self.NoMetadata = s.identity.clusterID, s.found.storedLost
 	}
 	s.cluster = cluster.New(options)
+	s.metadata.cluster = s.cluster
 	return nil
 }
 
@@ -182,12 +185,7 @@ func (r *resolved) leaderSilence() time.Duration {
 	return r.millis(name)
 }
 
-func (s *Server) leaveCluster(cause error) {
-	select {
-	case s.failed <- fmt.Errorf("server: %w", cause):
-	default:
-	}
-}
+func (s *Server) leaveCluster(cause error) { s.fail(fmt.Errorf("server: %w", cause)) }
 
 // awaitQuorum waits until the metadata is current.
 func (s *Server) awaitQuorum(ctx context.Context) error {
@@ -232,23 +230,40 @@ func (s *Server) register(ctx context.Context, command meta.StartBroker) error {
 	defaults := s.config.defaults.WithDynamic(image, s.config.nodeID)
 	for topic := range image.Topics() {
 		compared := topic.ReplicationFactor() > 1 && image.Finalized(meta.FeatureComparedElections) // the longest log will lead
-		if s.interrupted && defaults.Topic(topic).FlushMessages > 1 && !compared {
+		if s.found.interrupted && defaults.Topic(topic).FlushMessages > 1 && !compared {
 			command.Unsynced = append(command.Unsynced, topic.ID)
 		}
 	}
 	err := s.cluster.Register(ctx, command)
-	if err == nil && s.empty {
+	if err == nil && s.found.empty {
 		s.cluster.AwaitFormation(ctx)
 	}
 	return err
 }
 
-// settleInCluster is the last step of startup.
+// settleInCluster lets the other nodes learn of this broker before it is ready.
 func (s *Server) settleInCluster(ctx context.Context) error {
 	if s.cluster == nil {
 		return nil
 	}
 	_, _ = s.broker.InitProducerID(ctx) // reserves a block, so that producers can start while there is no quorum
 	s.cluster.Propagate(ctx)
+	return nil
+}
+
+// skipProducerIDs keeps metadata that was restored from an older copy from issuing an id that a producer or another
+// broker's log already has. The number is random because the lost history may have skipped too, which also makes it
+// a meta.Restart. A new cluster skips too, and so does a standalone broker that has lost its metadata: they may adopt
+// the logs of other metadata.
+func (s *Server) skipProducerIDs(ctx context.Context) error {
+	image, skip := s.controller.Image(), meta.SkipProducerIDs{Count: 1<<24 + rand.Uint32N(1<<31)}
+	switch {
+	case !image.Finalized(meta.FeatureRecovery):
+	case s.cluster != nil && (!s.found.empty || image.NextProducerID() == 0):
+		return s.cluster.Insist(ctx, skip)
+	case s.cluster == nil && (!s.found.empty || s.disks.diskLost() || s.found.keptFrom != ""):
+		_, err := s.controller.Propose(ctx, skip)
+		return err
+	}
 	return nil
 }

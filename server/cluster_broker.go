@@ -6,24 +6,26 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"time"
 
 	"ringlog/broker"
 	"ringlog/internal/cluster"
 	"ringlog/raftctl"
+	"ringlog/server/internal/nodedir"
 )
 
 const replicationChannel = "replication"
 
 // withCluster connects a broker to its peers.
 func (s *Server) withCluster(options broker.Options) broker.Options {
-	options.IsLeftOver = s.leftOver.has
+	options.IsLeftOver = s.metadata.leftOver.has
 	if s.cluster != nil {
 		options.Controller, options.Finalize = s.cluster, s.cluster.Finalize
 		options.ReplicationFactorDerived = s.config.Broker["default.replication.factor"] == ""
-		options.StoredMetadata, s.stored = s.stored, nil
+		options.StoredMetadata, s.found.stored = s.found.stored, nil
 		options.Cluster = &broker.Cluster{
-			Call: s.cluster.Call, LeaseValid: s.cluster.LeaseValid, LeaseGeneration: s.cluster.LeaseGeneration, Doubted: s.doubted.list(), DoubtChanged: s.doubted.set,
-			IsForeignDeletion: s.foreign.contains, RetiredLogs: slices.Collect(maps.Values(s.retiredLogs)),
+			Call: s.cluster.Call, LeaseValid: s.cluster.LeaseValid, LeaseGeneration: s.cluster.LeaseGeneration, Doubted: s.metadata.doubted.list(), DoubtChanged: s.metadata.doubted.set,
+			IsForeignDeletion: s.metadata.foreign.contains, RetiredLogs: slices.Collect(maps.Values(s.found.retiredLogs)),
 			Dial: func(ctx context.Context, node int32) (net.Conn, error) {
 				return s.cluster.Dial(ctx, node, replicationChannel)
 			},
@@ -43,7 +45,7 @@ func (s *Server) servePeers() {
 		Call:       s.broker.ServePeerCall,
 		AwaitIndex: s.broker.AwaitIndex,
 		Evacuated:  s.brokerIsEvacuated,
-		Stalled:    func() bool { return s.stalledFor() >= stalledAfter },
+		Stalled:    func() bool { return s.disks.stalledFor() >= stalledAfter },
 	})
 }
 
@@ -69,4 +71,33 @@ func (s *Server) metadataStatus() raftctl.Status {
 		return s.cluster.Status()
 	}
 	return s.controller.Status()
+}
+
+// metadataWorks reports whether a reopened disk could be admitted now.
+func (s *Server) metadataWorks() bool {
+	return s.controller.Err() == nil && s.metadataStatus().LeaderID >= 0
+}
+
+const uncomparedInterval = time.Second
+
+// vouchForLogs lets this broker's replicas justify the replacement of another node's directory, once they are compared.
+func (s *Server) vouchForLogs() {
+	if !s.found.uncompared {
+		if s.cluster != nil {
+			s.cluster.VouchForLogs()
+		}
+		return
+	}
+	ctx := s.untilStopping()
+	s.background.Go(func() {
+		for hasCorruptLogs(s.engine) || !s.cluster.ReplicasCompared(ctx) {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(uncomparedInterval):
+			}
+		}
+		_ = s.lock.Remove(nodedir.UncomparedLogs) // otherwise the next run checks again
+		s.cluster.VouchForLogs()
+	})
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -21,29 +20,6 @@ import (
 
 var errNotBroker = errors.New("this node is a dedicated controller")
 
-// startController is the rest of startOnce for a dedicated controller.
-func (s *Server) startController(ctx context.Context) (*Server, error) {
-	for _, step := range []func(context.Context) error{
-		blame("data-dir", s.openDirectory), s.readStoredMetadata, s.checkStoredSecurity, s.openSecurity, s.checkPeerCertificate, blame("admin-addr", s.openControllerAdmin),
-		s.findCluster, s.openController, s.protectKeptLogs, s.loadForeignDeletions, s.checkRestoredTokens, s.registerController, s.openControllerEndpoint,
-	} {
-		if err := step(ctx); err != nil {
-			return nil, s.abandonStart(ctx, err)
-		}
-	}
-	go s.watchDirectory()
-	go s.watchCertificates()
-	logqueue.Of(s.config.Logger).Flush(time.Second)
-	s.started.Store(true)
-	s.state.Store(int32(stateReady))
-	adminAddr, p := AdminOff, s.config.peering
-	if s.admin != nil {
-		adminAddr = s.admin.Addr().String()
-	}
-	s.config.Logger.Info("ready", "role", meta.RoleController.String(), "peer", p.advertise(p.listen).String(), "admin", adminAddr, "cluster", s.identity.clusterID, "node", s.config.nodeID)
-	return s, nil
-}
-
 func (s *Server) openControllerAdmin(ctx context.Context) error {
 	s.config.authority.Image = func() *meta.Image { return s.controller.Image() }
 	s.registry.MustRegister(controllerCollector{s})
@@ -52,7 +28,7 @@ func (s *Server) openControllerAdmin(ctx context.Context) error {
 }
 
 func (s *Server) registerController(ctx context.Context) error {
-	s.changeMedium(s.config.DataDir, s.lock, setMedium(mediumServing))
+	s.disks.changeMedium(s.config.DataDir, s.lock, setMedium(mediumServing))
 	s.follow = s.controller.Subscribe(s.controller.Image(), func(_ meta.Delta, image *meta.Image) { s.followLevel(image) })
 	s.cluster.Serve(cluster.Services{
 		Call:       func(context.Context, int32, string, []byte) ([]byte, error) { return nil, errNotBroker },
@@ -66,7 +42,7 @@ func (s *Server) registerController(ctx context.Context) error {
 	if err := s.cluster.RegisterController(ctx, s.config.Version); err != nil {
 		return fmt.Errorf("server: starting controller %d: %w", s.config.nodeID, err)
 	}
-	if s.empty {
+	if s.found.empty {
 		s.cluster.AwaitFormation(ctx)
 	}
 	return nil

@@ -61,12 +61,12 @@ func deletionsForeignTo(text string, node int32, current *meta.Image) (ids []met
 }
 
 // readHistories returns the deletions that are foreign to any online disk. An unreadable file counts as another history.
-func (s *Server) readHistories(current *meta.Image) (ids []meta.LogID) {
-	node := s.config.nodeID
-	if s.stored != nil && !s.stored.HasRevisions() && markOf(node, s.stored).differsFrom(node, current) { // an older release leaves no mark
-		ids = foreignDeletions(s.stored, current, true)
+func (set *diskSet) readHistories(current *meta.Image) (ids []meta.LogID) {
+	node := set.config.nodeID
+	if set.found.stored != nil && !set.found.stored.HasRevisions() && markOf(node, set.found.stored).differsFrom(node, current) { // an older release leaves no mark
+		ids = foreignDeletions(set.found.stored, current, true)
 	}
-	for _, dir := range s.witnesses() {
+	for _, dir := range set.witnesses() {
 		text, err := within(probeTimeout, func() ([]byte, error) { return os.ReadFile(filepath.Join(dir, nodedir.History)) })
 		if !errors.Is(err, fs.ErrNotExist) {
 			ids = append(ids, deletionsForeignTo(string(text), node, current)...)
@@ -77,38 +77,38 @@ func (s *Server) readHistories(current *meta.Image) (ids []meta.LogID) {
 
 // keepHistory writes nodedir.History after the broker's registration, before it serves, and again when another node has
 // restarted: a broker can change histories without a restart of its own.
-func (s *Server) keepHistory(image *meta.Image) {
-	if s.cluster == nil {
+func (set *diskSet) keepHistory(image *meta.Image) {
+	if set.config.peering == nil {
 		return
 	}
-	s.writeHistories(image)
-	last := markOf(s.config.nodeID, image)
-	unsubscribe := s.controller.Subscribe(image, func(_ meta.Delta, next *meta.Image) {
-		if mark := markOf(s.config.nodeID, next); mark != last && mark != (historyMark{}) { // finalization alone leaves the better mark
+	set.writeHistories(image)
+	last := markOf(set.config.nodeID, image)
+	unsubscribe := set.quorum.Subscribe(image, func(_ meta.Delta, next *meta.Image) {
+		if mark := markOf(set.config.nodeID, next); mark != last && mark != (historyMark{}) { // finalization alone leaves the better mark
 			last = mark
-			s.writeHistories(next)
+			set.writeHistories(next)
 		}
 	})
-	s.background.Go(func() {
-		<-s.stopping
+	set.life.background.Go(func() {
+		<-set.life.stopping
 		unsubscribe()
 	})
 }
 
 // writeHistories only logs errors, because a full disk must not prevent the startup. A frozen disk delays neither the
 // other disks nor a shutdown.
-func (s *Server) writeHistories(image *meta.Image) {
-	text, locks := historyText(s.config.nodeID, image, s.foreign.contains), map[string]*nodedir.Dir{s.config.DataDir: s.lock}
-	for i, status := range s.engine.Disks() {
-		if lock := s.diskLock(i); status.Err == nil && lock != nil {
-			locks[s.disks.disks[i].path] = lock
+func (set *diskSet) writeHistories(image *meta.Image) {
+	text, locks := historyText(set.config.nodeID, image, set.isForeign), map[string]*nodedir.Dir{set.config.DataDir: set.metadata}
+	for i, status := range set.engine.Disks() {
+		if lock := set.diskLock(i); status.Err == nil && lock != nil {
+			locks[set.disks[i].path] = lock
 		}
 	}
 	done := make(chan struct{}, len(locks))
 	for dir, lock := range locks {
 		go func() {
 			if _, err := within(probeTimeout, func() (struct{}, error) { return struct{}{}, writeHistory(lock, text) }); err != nil {
-				s.config.Logger.Warn("cannot record the metadata history of a disk", "directory", dir, "error", err)
+				set.config.Logger.Warn("cannot record the metadata history of a disk", "directory", dir, "error", err)
 			}
 			done <- struct{}{}
 		}()
@@ -116,7 +116,7 @@ func (s *Server) writeHistories(image *meta.Image) {
 	for range locks {
 		select {
 		case <-done:
-		case <-s.stopping:
+		case <-set.life.stopping:
 			return
 		}
 	}

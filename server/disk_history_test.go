@@ -46,12 +46,12 @@ func TestDiskNamesTheHistoryThatItServed(t *testing.T) {
 func TestDiskOfAnOlderReleaseIsJudgedByItsMetadata(t *testing.T) {
 	two, apply := levelTwo(t)
 	stored := apply(two, meta.CreateTopics{Topics: []meta.NewTopic{{Name: "a", ID: meta.TopicID{1}, LogIDs: []meta.LogID{{1, 1}}, Replicas: [][]int32{{1}}}}})
-	s, remove := &Server{config: new(resolved), stored: stored}, meta.DeleteTopics{IDs: []meta.TopicID{{1}}}
-	s.config.DataDir, s.config.nodeID = t.TempDir(), 1
-	if ids := s.readHistories(apply(stored, remove)); len(ids) > 0 {
+	s, remove := unstartedServer(t, t.TempDir()), meta.DeleteTopics{IDs: []meta.TopicID{{1}}}
+	s.found.stored = stored
+	if ids := s.disks.readHistories(apply(stored, remove)); len(ids) > 0 {
 		t.Errorf("a node that was only down keeps %v", ids)
 	}
-	if ids := s.readHistories(apply(stored, meta.StartBroker{ID: 1, PreviousEpoch: markOf(1, stored).epoch}, remove)); len(ids) != 1 {
+	if ids := s.disks.readHistories(apply(stored, meta.StartBroker{ID: 1, PreviousEpoch: markOf(1, stored).epoch}, remove)); len(ids) != 1 {
 		t.Errorf("a restored node keeps %v", ids)
 	}
 }

@@ -20,7 +20,7 @@ func TestToolsAcceptADiskThatAnUnfinishedStartupReplaced(t *testing.T) {
 	s = start(t, config)
 	stop(t, s)
 	s.disks.givenUp = []diskRecord{old}
-	mustSucceed(t, s.recordDisks())
+	mustSucceed(t, s.disks.recordDisks())
 
 	for _, dirs := range []string{"a", absolute("a") + "," + absolute("b") + "," + absolute("c")} {
 		if got := describeLayout(InspectLayout(dirs)); got != "a b c -b" {

@@ -150,7 +150,7 @@ func (r *resolved) layout(metadata *metadataPlan) (Layout, error) {
 		err = plan.loadEnds(r.DataDir, probes)
 	}
 	for _, d := range plan.disks {
-		layout.Disks = append(layout.Disks, Disk{ID: d.id, Path: d.path, Err: d.err, New: d.isNew, Restored: d.restored || d.metadata && plan.olderMetadata})
+		layout.Disks = append(layout.Disks, Disk{ID: d.id, Path: d.path, Err: d.err, New: d.label == labelNew, Restored: d.restored() || d.metadata && plan.olderMetadata})
 	}
 	for _, d := range plan.givenUp {
 		layout.GivenUp = append(layout.GivenUp, Disk{ID: d.id, Path: d.path})

@@ -94,16 +94,16 @@ func renewMedium(dir string, lock *nodedir.Dir) {
 }
 
 func (k *diskKeeper) renewMedium() {
-	s := k.server
-	if lock := s.diskLock(k.index); lock != nil && !s.disks.disks[k.index].provisional && k.status().Err == nil {
-		renewMedium(s.disks.disks[k.index].path, lock)
+	set := k.set
+	if lock := set.diskLock(k.index); lock != nil && !set.disks[k.index].provisional && k.status().Err == nil {
+		renewMedium(set.disks[k.index].path, lock)
 	}
 }
 
 // keepMetadataMedium does the same for the metadata directory, which may have no keeper.
-func (s *Server) keepMetadataMedium(ctx context.Context) {
+func (set *diskSet) keepMetadataMedium(ctx context.Context) {
 	for tick(ctx) {
-		renewMedium(s.config.DataDir, s.lock)
+		renewMedium(set.config.DataDir, set.metadata)
 	}
 }
 
@@ -127,7 +127,7 @@ func (m *diskMatch) findCopies() (metadataMayBeOlder bool) {
 	for i, p := range m.listed {
 		if p.labelled() && p.medium.original {
 			anyOriginal = true
-			ranWithoutList = ranWithoutList || m.plan.disks[i].ahead && p.medium.state == mediumServing
+			ranWithoutList = ranWithoutList || m.plan.disks[i].label == labelAhead && p.medium.state == mediumServing
 		}
 	}
 	for i, p := range m.listed {
@@ -140,18 +140,19 @@ func (m *diskMatch) findCopies() (metadataMayBeOlder bool) {
 	for i, p := range m.listed {
 		d := &m.plan.disks[i]
 		d.staleMedium = p.lastUsedByOlderRelease()
-		if !p.medium.copied || d.metadata || d.isNew || d.restored || d.err != nil {
+		judged := d.label == labelNew || d.restored() || d.err != nil
+		if !p.medium.copied || d.metadata || judged {
 			continue
 		}
 		if crashed || anyOriginal && p.medium.copiedInUse() || p.medium.state == mediumDoubted {
-			d.restored, d.unproven = true, true
+			d.copy = copyUnproven
 		}
 	}
 	return anyOriginal && metadata.copiedInUse() || ranWithoutList && metadata.copied
 }
 
 // changeMedium applies change to the directory that has lock. A failure must not stop the broker.
-func (s *Server) changeMedium(dir string, lock *nodedir.Dir, change func(dir string) error) {
+func (set *diskSet) changeMedium(dir string, lock *nodedir.Dir, change func(dir string) error) {
 	_, err := within(probeTimeout, func() (struct{}, error) {
 		if !lock.Mounted() {
 			return struct{}{}, nil
@@ -159,18 +160,18 @@ func (s *Server) changeMedium(dir string, lock *nodedir.Dir, change func(dir str
 		return struct{}{}, change(dir)
 	})
 	if err != nil {
-		s.config.Logger.Warn("cannot record the physical identity of a directory", "directory", dir, "error", err)
+		set.config.Logger.Warn("cannot record the physical identity of a directory", "directory", dir, "error", err)
 	}
 }
 
 // changeMedia applies change to the directories in use. That with the metadata is last, because its state also counts for the others.
-func (s *Server) changeMedia(change func(dir string) error) {
-	for i, status := range s.engine.Disks() {
-		if lock := s.diskLock(i); lock != nil && status.Err == nil && !s.disks.disks[i].provisional {
-			s.changeMedium(s.disks.disks[i].path, lock, change)
+func (set *diskSet) changeMedia(change func(dir string) error) {
+	for i, status := range set.engine.Disks() {
+		if lock := set.diskLock(i); lock != nil && status.Err == nil && !set.disks[i].provisional {
+			set.changeMedium(set.disks[i].path, lock, change)
 		}
 	}
-	s.changeMedium(s.config.DataDir, s.lock, change)
+	set.changeMedium(set.config.DataDir, set.metadata, change)
 }
 
 func setMedium(state mediumState) func(dir string) error {
@@ -178,33 +179,30 @@ func setMedium(state mediumState) func(dir string) error {
 }
 
 // adoptMedia makes the directories in use the originals, before any of them takes a record.
-func (s *Server) adoptMedia() {
-	if s.interrupted && readMedium(s.config.DataDir).copiedInUse() {
-		s.config.Logger.Warn("the node runs on a copy from a run that did not shut down: if later records are lost, reset the consumers that have read them", "directory", s.config.DataDir)
+func (set *diskSet) adoptMedia() {
+	if set.found.interrupted && readMedium(set.config.DataDir).copiedInUse() {
+		set.config.Logger.Warn("the node runs on a copy from a run that did not shut down: if later records are lost, reset the consumers that have read them", "directory", set.config.DataDir)
 	}
-	if s.disks != nil {
-		s.settleUnprovenCopies()
-	}
-	s.changeMedia(func(dir string) error { // otherwise a crash could leave a restored node with both originals and copies
+	set.settleUnprovenCopies()
+	set.changeMedia(func(dir string) error { // otherwise a crash could leave a restored node with both originals and copies
 		if !readMedium(dir).copied {
 			return nil
 		}
 		return forgetMedium(dir)
 	})
-	s.changeMedia(setMedium(mediumServing))
+	set.changeMedia(setMedium(mediumServing))
 }
 
 // settleUnprovenCopies records the doubt on provisional copies, and makes the disks that the others replace count as older.
-func (s *Server) settleUnprovenCopies() {
-	set := s.disks
+func (set *diskSet) settleUnprovenCopies() {
 	set.recording.Lock()
 	defer set.recording.Unlock()
 	for i, d := range set.disks {
-		if d.unproven && d.provisional {
-			s.changeMedium(d.path, s.diskLock(i), setMedium(mediumDoubted))
+		if d.copy == copyUnproven && d.provisional {
+			set.changeMedium(d.path, set.diskLock(i), setMedium(mediumDoubted))
 		}
 	}
-	if set.unprovenMetadata || slices.ContainsFunc(set.disks, func(d plannedDisk) bool { return d.unproven && !d.provisional }) {
-		s.labelDisksInUse()
+	if set.unprovenMetadata || slices.ContainsFunc(set.disks, func(d plannedDisk) bool { return d.copy == copyUnproven && !d.provisional }) {
+		set.labelDisksInUse()
 	}
 }

@@ -29,7 +29,7 @@ func newCrashedNode(t *testing.T, settings string) movingNode {
 // startAndCrash undoes what the shutdown writes to the media, the locks and the given files.
 func startAndCrash(t *testing.T, settings string, files ...string) {
 	s := start(t, disksConfig(t, settings))
-	for _, dir := range s.witnesses() {
+	for _, dir := range s.disks.witnesses() {
 		files = append(files, dir+"/"+nodedir.Medium, dir+"/"+nodedir.LockName)
 	}
 	for _, file := range files {
@@ -145,7 +145,7 @@ func TestCopyOfACrashedDiskIsMountedLate(t *testing.T) {
 	waitUntil(t, "the copy is rejected", func() bool { d := s.healthFacts().Disks[1]; return d.Older && d.MayBeComplete })
 	mustSucceed(t, os.Rename("b", "copy"))
 	mountRight()
-	waitUntil(t, "the disk returns", func() bool { return len(s.offlineDisks()) == 0 })
+	waitUntil(t, "the disk returns", func() bool { return len(s.disks.offlineDisks()) == 0 })
 }
 
 func TestDiskMediumFormat(t *testing.T) {

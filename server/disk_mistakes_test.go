@@ -135,7 +135,7 @@ func TestRestoredMetadataDoesNotVouchForNewerDisks(t *testing.T) {
 	restore := backUp(t, "a")
 	stop(t, start(t, config))
 	restore()
-	if mustSucceed(t, AcceptDiskCopies("a")); !start(t, config).interrupted {
+	if mustSucceed(t, AcceptDiskCopies("a")); !start(t, config).found.interrupted {
 		t.Error("the backup's clean shutdown is trusted")
 	}
 }

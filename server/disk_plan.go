@@ -10,30 +10,89 @@ import (
 	"ringlog/server/internal/nodedir"
 )
 
-// plannedDisk is what startup makes of one disk.
+// planDisks matches the configured directories with the disks on record. It only decides: the directories were read before
+// (disk_probe.go), and are written afterwards (disks.go). Tools use the same plan to say what a startup would do.
+//
+//  1. byLabel identifies each directory that has a label, whatever its path.
+//  2. expect takes a directory at the last path of a missing disk for that disk, which is offline unless the operator has
+//     marked a replacement.
+//  3. unlisted looks for the other missing disks at their last paths.
+//  4. What remains is new, and must be empty.
+//  5. findCopies (disk_medium.go) and findOlderMetadata (disk_restored.go) look for restores that no single label shows.
+//
+// docs/format/disks.md has the results as a table.
+
+// labelState is what a disk's label shows, compared with the list of disks in the metadata directory.
+type labelState uint8
+
+const (
+	labelCurrent    labelState = iota // it has the list's run, or cannot be read
+	labelNew                          // the directory is empty, and gets its id when it is formatted
+	labelOlder                        // it has a lower run: the disk was restored
+	labelAhead                        // it has a higher run: the list was restored, or its last write was interrupted
+	labelUnrecorded                   // the disk is this node's, but not in the list
+)
+
+// copyState is the conclusion on whether a disk has everything that was written to it:
+//
+//	            an older label, or ringlog.accept on a rejected copy
+//	complete ───────────────────────────────────────────────────────▶ older
+//	    │       a copy of a disk that was not shut down cleanly
+//	    └───────────────────────────────────────────────────────────▶ unproven
+//
+// A disk that was rejected while the broker ran, and is not accepted, is offline instead of either.
+type copyState uint8
+
+const (
+	copyComplete copyState = iota
+	copyUnproven
+	copyOlder
+)
+
+// plannedDisk is what startup makes of one disk. It is offline if err is set, and otherwise online or provisional.
 type plannedDisk struct {
 	diskRecord
-	err      error // why it is offline
-	metadata bool  // it is also the metadata directory
-	isNew    bool  // it is empty and gets its id when it is formatted
-	restored bool  // it is older than the metadata says
-	ahead    bool  // it is newer than the metadata says
-	unknown  bool  // it is this node's, but not on record
-	accepted bool  // it has the operator's ringlog.accept
-	// acceptedAt is when the last ringlog.accept was written, in Unix nanoseconds, or 0.
+	metadata bool // it is also the metadata directory
+	label    labelState
+	copy     copyState
+	// err is why the disk is offline at startup. After that the engine knows.
+	err error
+	// provisional says that it is restored, and must stay replaceable by the right disk. See findProvisionalDisks.
+	provisional bool
+
+	// accepted says that it has the operator's ringlog.accept. acceptedAt is when the last one was written, in Unix
+	// nanoseconds, or 0.
+	accepted   bool
 	acceptedAt int64
 	// lead is how far run is above that in the stored list.
 	lead uint64
-	// provisional says that it is restored and must stay replaceable by the right disk. See findProvisionalDisks.
-	provisional bool
-	// unproven says that it counts as restored only because it is a copy. See findCopies.
-	unproven bool
 	// staleMedium is probe.lastUsedByOlderRelease.
 	staleMedium bool
-	// ends is what its logs must have, if an older copy of it has appeared.
-	ends *diskEnds
-	// diverged says that such a copy was online.
+	// ends is what its logs must have, if an older copy of it has appeared. diverged says that such a copy was online.
+	ends     *diskEnds
 	diverged bool
+}
+
+// restored reports whether the disk may lack what was written to it.
+func (d *plannedDisk) restored() bool { return d.copy != copyComplete }
+
+// compare is how both a startup and a returning disk read a label's run.
+func (l *diskLabel) compare(recorded diskRecord) labelState {
+	switch {
+	case l.run < recorded.run:
+		return labelOlder
+	case l.run > recorded.run:
+		return labelAhead
+	}
+	return labelCurrent
+}
+
+// usedWithOtherMetadata reports whether the disk last ran with another metadata directory than the one that has this
+// replacement and move. Only a replaced or moved directory and its original share a disk, and either may be the one below
+// a mount point.
+func (l *diskLabel) usedWithOtherMetadata(replacement string, move moveID, state labelState) bool {
+	ahead := state == labelAhead
+	return ahead && l.replacement != replacement || l.move.contradicts(move, ahead)
 }
 
 // diskPlan matches the configured directories with the disks on record.
@@ -50,7 +109,7 @@ type diskPlan struct {
 	acceptMetadataOn string
 	// olderRelease says that an older release has written the label that shows it.
 	olderRelease bool
-	// unprovenMetadata is plannedDisk.unproven for the metadata directory.
+	// unprovenMetadata is copyUnproven for the metadata directory.
 	unprovenMetadata bool
 	// possibleOriginal is a missing disk without which startup cannot tell whether the whole node was restored.
 	possibleOriginal string
@@ -89,7 +148,7 @@ func planDisks(id identity, metadataDir string, listed []probe, former func(path
 		if at := slices.IndexFunc(m.plan.disks, func(d plannedDisk) bool { return errors.Is(d.err, errUnlisted) }); at >= 0 { // probably a typing error
 			return diskPlan{}, fmt.Errorf("server: cannot add the disk %s while %s is offline: %w", listed[i].path, m.plan.disks[at].path, errUnlisted)
 		}
-		m.plan.disks[i].isNew = true
+		m.plan.disks[i].label = labelNew
 	}
 	m.findOlderMetadata(m.findCopies())
 	return m.plan, nil
@@ -134,16 +193,18 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 		if at := m.find(d.id); at >= 0 {
 			p.label = &diskLabel{id: d.id, owner: m.owner.directoryID, run: m.missing[at].run, move: m.owner.move}
 		} else {
-			if d.isNew = true; !m.owner.formatted && m.owner.disks != "" { // it replaces the disk that had this id
+			if d.label = labelNew; !m.owner.formatted && m.owner.disks != "" { // it replaces the disk that had this id
 				d.id = engine.DiskID{}
 			}
 			return nil
 		}
 	}
+	formattedAgain := !m.owner.formatted && m.owner.resetFrom == 0
 	switch {
 	case p.identity && !metadata:
 		for j, other := range m.listed {
-			if j != i && other.identity && p.labelled() && other.labelled() && other.label.id == p.label.id {
+			sameLabel := p.labelled() && other.labelled() && other.label.id == p.label.id
+			if j != i && other.identity && sameLabel {
 				return fmt.Errorf("%w, or is a backup that was restored to the wrong disk: %w", ErrWrongNode, sameDisk(other, p))
 			}
 		}
@@ -151,7 +212,7 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 	case p.label == nil:
 		m.open[i] = true
 		return nil
-	case p.label.owner != m.owner.directoryID && p.label.nodeID == m.owner.nodeID && !m.owner.formatted && m.owner.resetFrom == 0:
+	case p.label.owner != m.owner.directoryID && p.label.nodeID == m.owner.nodeID && formattedAgain:
 		return fmt.Errorf("%w: %s is a disk of node %d, whose metadata was in %s; the %s there now is from a startup without its disks: "+
 			"mount the real directory, or, if it is lost, %s", ErrWrongNode, p.path, p.label.nodeID, p.label.metadataDir, nodedir.Properties, replaceInPlace(m.metadataDir))
 	case p.label.owner != m.owner.directoryID:
@@ -165,25 +226,25 @@ func (m *diskMatch) byLabel(i int, metadata bool) error {
 	}
 	d.id, d.run = p.label.id, p.label.run
 	if at := m.find(d.id); at < 0 {
-		d.unknown = true
+		d.label = labelUnrecorded
 		// Metadata that has never listed a disk cannot have given this one up.
 		if m.owner.formatted && m.owner.disks == "" {
 			d.lead = d.run
 		}
 	} else {
 		r := m.take(at)
-		d.run, d.seen, d.restored, d.ahead = max(r.run, d.run), r.seen, r.run > d.run, r.run < d.run
+		d.run, d.seen, d.label = max(r.run, d.run), r.seen, p.label.compare(r)
 		d.lead = d.run - r.run
 	}
-	// Only a replaced or moved metadata directory and its original share a disk. Either may be the one below a mount point.
-	if (d.ahead && p.label.replacement != m.owner.replacement || p.label.move.contradicts(m.owner.move, d.ahead)) && !p.accepted {
+	if p.label.usedWithOtherMetadata(m.owner.replacement, m.owner.move, d.label) && !p.accepted {
 		return fmt.Errorf("%w: %s was last used with other metadata, in %s, because that directory was replaced or restored; mount the one that was last in use, "+
 			"or, to do without it and its logs, run ringlog disk accept %[2]s", ErrWrongNode, p.path, p.label.metadataDir)
 	}
-	if p.rejected && !metadata {
-		if d.restored = p.accepted; !p.accepted {
-			d.err = needsAccept(errRejected, p.path)
-		}
+	switch rejected := p.rejected && !metadata; {
+	case rejected && !p.accepted:
+		d.err = needsAccept(errRejected, p.path)
+	case rejected, d.label == labelOlder:
+		d.copy = copyOlder
 	}
 	if !p.logsDir {
 		d.err = fmt.Errorf("its directory %s is missing", nodedir.Logs)

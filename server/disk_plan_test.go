@@ -47,7 +47,7 @@ func describeDisk(d plannedDisk) string {
 	for _, state := range []struct {
 		word string
 		is   bool
-	}{{"new", d.isNew}, {"ahead", d.ahead}, {"unrecorded", d.unknown}, {"restored", d.restored && !d.unproven}, {"unproven", d.unproven}, {"offline", d.err != nil}} {
+	}{{"new", d.label == labelNew}, {"ahead", d.label == labelAhead}, {"unrecorded", d.label == labelUnrecorded}, {"restored", d.copy == copyOlder}, {"unproven", d.copy == copyUnproven}, {"offline", d.err != nil}} {
 		if state.is {
 			words = append(words, state.word)
 		}

@@ -110,10 +110,10 @@ func TestMoveStoreFixture(t *testing.T) {
 }
 
 func TestLateDiskIsNotSettledBesideAnUnverifiedOne(t *testing.T) {
-	s := &Server{config: new(resolved), disks: &diskSet{diskPlan: diskPlan{disks: make([]plannedDisk, 1)}}}
-	s.config.DataDir, s.disks.disks[0].path = t.TempDir(), t.TempDir()
+	s := unstartedServer(t, t.TempDir())
+	s.disks.usePlan(diskPlan{disks: []plannedDisk{{diskRecord: diskRecord{path: t.TempDir()}}}})
 	s.disks.locations.unread, s.disks.locations.unverified = map[int]bool{0: true}, []plannedDisk{{}}
-	if err := s.settleReturnedDisk(0); !errors.Is(err, errNeedsRestart) {
+	if err := s.disks.settleReturnedDisk(0); !errors.Is(err, errNeedsRestart) {
 		t.Errorf("the disk is settled: %v", err)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"ringlog/engine"
 	"ringlog/internal/base/features"
 	"ringlog/meta"
+	"ringlog/server/internal/nodedir"
 )
 
 // An older copy of a disk may be mounted by mistake. If the right disk may have records that no other broker has, the copy
@@ -27,7 +28,7 @@ func (m *diskMatch) provesOlderList(p probe, run uint64) bool {
 
 // listWasNotWritten reports whether the metadata directory has traces of a crash or a full disk before the list was written.
 func (m *diskMatch) listWasNotWritten() bool {
-	return slices.ContainsFunc(m.plan.disks, func(d plannedDisk) bool { return d.metadata && d.ahead }) || m.read([]string{m.metadataDir})[0].unfinished
+	return slices.ContainsFunc(m.plan.disks, func(d plannedDisk) bool { return d.metadata && d.label == labelAhead }) || m.read([]string{m.metadataDir})[0].unfinished
 }
 
 // findOlderMetadata sets diskPlan.olderMetadata and acceptMetadataOn.
@@ -35,8 +36,8 @@ func (m *diskMatch) findOlderMetadata(mayBeOlder bool) {
 	proven, accepted, target := m.unlistedProof, false, -1
 	for i, p := range m.listed {
 		d := &m.plan.disks[i]
-		// The mark would also accept another disk that is an older copy itself.
-		if p.labelled() && (d.metadata || target < 0 && d.lead >= provingLead && !p.rejected) {
+		hasProof := d.lead >= provingLead && !p.rejected // the mark would also accept a disk that is an older copy itself
+		if p.labelled() && (d.metadata || target < 0 && hasProof) {
 			target = i
 		}
 		if !d.metadata && m.provesOlderList(p, d.run-d.lead) {
@@ -46,7 +47,8 @@ func (m *diskMatch) findOlderMetadata(mayBeOlder bool) {
 	}
 	m.plan.unprovenMetadata = mayBeOlder && !proven
 	for i, p := range m.listed {
-		if m.plan.unprovenMetadata && p.labelled() && !p.rejected && (target < 0 || m.plan.disks[target].restored && !m.plan.disks[target].metadata) {
+		needsTarget := target < 0 || m.plan.disks[target].restored() && !m.plan.disks[target].metadata
+		if m.plan.unprovenMetadata && needsTarget && p.labelled() && !p.rejected {
 			target = i
 		}
 	}
@@ -61,10 +63,10 @@ func (m *diskMatch) findOlderMetadata(mayBeOlder bool) {
 }
 
 // soleLogs returns the logs of this broker that may have committed records which no other replica has.
-func (s *Server) soleLogs(image *meta.Image) (sole []engine.LogID) {
-	other := func(broker int32) bool { return broker != s.config.nodeID }
+func (set *diskSet) soleLogs(image *meta.Image) (sole []engine.LogID) {
+	other := func(broker int32) bool { return broker != set.config.nodeID }
 	for _, p := range image.Partitions() {
-		if log, hosted := p.Log(s.config.nodeID); hosted && !slices.ContainsFunc(p.ISR, other) && !slices.ContainsFunc(p.ELR, other) {
+		if log, hosted := p.Log(set.config.nodeID); hosted && !slices.ContainsFunc(p.ISR, other) && !slices.ContainsFunc(p.ELR, other) {
 			sole = append(sole, engine.LogID(log.ID))
 		}
 	}
@@ -72,77 +74,74 @@ func (s *Server) soleLogs(image *meta.Image) (sole []engine.LogID) {
 }
 
 // checkOlderMetadata lets a node use an older copy of its metadata disk only if other nodes have everything that it lacks.
-func (s *Server) checkOlderMetadata(image *meta.Image) error {
-	if !s.disks.olderMetadata {
+func (set *diskSet) checkOlderMetadata(image *meta.Image) error {
+	if !set.olderMetadata {
 		return nil
 	}
-	if !s.hasOtherVoter(image) {
-		return s.olderMetadataError()
+	if !set.hasOtherVoter(image) {
+		return set.olderMetadataError()
 	}
-	index := slices.IndexFunc(s.disks.disks, func(d plannedDisk) bool { return d.metadata })
-	if index >= 0 && slices.ContainsFunc(s.soleLogs(image), func(id engine.LogID) bool { return s.mayBelongOn(id, index) }) {
-		return s.olderMetadataError()
+	index := slices.IndexFunc(set.disks, func(d plannedDisk) bool { return d.metadata })
+	if index >= 0 && slices.ContainsFunc(set.soleLogs(image), func(id engine.LogID) bool { return set.mayBelongOn(id, index) }) {
+		return set.olderMetadataError()
 	}
-	s.disks.olderMetadata = false
-	if err := s.recordDisks(); !errors.Is(err, syscall.ENOSPC) {
+	set.olderMetadata = false
+	if err := set.recordDisks(); !errors.Is(err, syscall.ENOSPC) {
 		return err
 	}
 	return nil
 }
 
-func (s *Server) olderMetadataError() error {
+func (set *diskSet) olderMetadataError() error {
 	cause, evidence := errRejected, ", because the other disks were used with newer metadata"
-	if s.disks.unprovenMetadata {
+	if set.unprovenMetadata {
 		cause, evidence = errMayBeOlder, ""
 	}
-	remedy := needsAccept(cause, s.disks.acceptMetadataOn)
-	if s.disks.acceptMetadataOn == "" {
+	remedy := needsAccept(cause, set.acceptMetadataOn)
+	if set.acceptMetadataOn == "" {
 		remedy = fmt.Errorf("%w; mount the right disk, or list the others in log.dirs", cause)
 	}
-	if path := s.disks.possibleOriginal; path != "" && s.disks.unprovenMetadata {
+	if path := set.possibleOriginal; path != "" && set.unprovenMetadata {
 		remedy = fmt.Errorf("%w. If the whole node was restored, mount %s too or, if it is lost, run %s", remedy, path, features.Run("disk", "replace", path))
 	}
-	if s.disks.olderRelease {
+	if set.olderRelease {
 		remedy = fmt.Errorf("%w. If nothing was restored, the previous release could not write to that directory, and accepting loses nothing", remedy)
 	}
-	return fmt.Errorf("server: cannot use %s%s: %w", absolute(s.config.DataDir), evidence, remedy)
+	return fmt.Errorf("server: cannot use %s%s: %w", absolute(set.config.DataDir), evidence, remedy)
 }
 
 // findProvisionalDisks marks those disks and withholds the soleLogs that they lack.
-func (s *Server) findProvisionalDisks(image *meta.Image) {
-	for i, status := range s.engine.Disks() {
-		d := &s.disks.disks[i]
-		if !d.restored || d.accepted {
+func (set *diskSet) findProvisionalDisks(image *meta.Image) {
+	for i, status := range set.engine.Disks() {
+		d := &set.disks[i]
+		if !d.restored() || d.accepted {
 			continue
 		}
-		for _, id := range s.soleLogs(image) {
-			if !s.mayBelongOn(id, i) {
+		for _, id := range set.soleLogs(image) {
+			if !set.mayBelongOn(id, i) {
 				continue
 			}
 			d.provisional = true
-			if _, found := s.engine.DiskOf(id); !found && status.Err == nil { // settleLocations withholds the others
-				s.withhold(id, i, true)
+			if _, found := set.engine.DiskOf(id); !found && status.Err == nil { // settleLocations withholds the others
+				set.withhold(id, i, true)
 			}
 		}
 		if d.provisional {
-			s.engine.CordonUntilClose(i)
+			set.engine.CordonUntilClose(i)
 		}
 	}
 }
 
 // mayBelongOn reports whether a log is on the disk with that index, or may have been there in the last run.
-func (s *Server) mayBelongOn(id engine.LogID, index int) bool {
-	at, found := s.engine.DiskOf(id)
-	last, recorded := s.disks.locations.all[id]
-	return found && at == index || last.disk == s.disks.disks[index].id || !found && !recorded
+func (set *diskSet) mayBelongOn(id engine.LogID, index int) bool {
+	at, found := set.engine.DiskOf(id)
+	last, recorded := set.locations.all[id]
+	return found && at == index || last.disk == set.disks[index].id || !found && !recorded
 }
 
-func (s *Server) hasProvisionalDisk() bool {
-	if s.disks == nil {
-		return false
-	}
-	for i := range s.disks.disks { // by index, because a returning disk changes other fields
-		if s.disks.disks[i].provisional {
+func (set *diskSet) hasProvisionalDisk() bool {
+	for i := range set.disks { // by index, because a returning disk changes other fields
+		if set.disks[i].provisional {
 			return true
 		}
 	}
@@ -152,10 +151,22 @@ func (s *Server) hasProvisionalDisk() bool {
 // withholdReason is the error text for a log that is withheld on the disk.
 func (d *plannedDisk) withholdReason() string {
 	cause := "a disk that is missing may have a newer copy"
-	if d.provisional && d.unproven {
+	if d.provisional && d.copy == copyUnproven {
 		cause = "that directory is a copy that may be older than the disk"
 	} else if d.provisional {
 		cause = "that directory is an older copy of the disk"
 	}
 	return fmt.Sprintf("the log in %s may be outdated: %s; run ringlog cluster status", d.path, cause)
+}
+
+// markRestoredMetadata keeps the evidence of an older metadata disk, which new labels erase.
+func (set *diskSet) markRestoredMetadata() error {
+	if !set.restoredMetadata {
+		return nil
+	}
+	err := set.metadata.Replace(nodedir.Restored, "")
+	if err != nil {
+		return fmt.Errorf("server: cannot record that the metadata disk is an older copy; free space on it if it is full: %w", err)
+	}
+	return nil
 }

@@ -41,7 +41,7 @@ func TestOlderCopyOfADiskStaysReplaceable(t *testing.T) {
 				stop(t, s)
 			}
 			mustSucceed(t, errors.Join(os.RemoveAll("b"), os.Rename("right", "b")))
-			if s = start(t, config); !s.interrupted {
+			if s = start(t, config); !s.found.interrupted {
 				t.Error("the shutdown counts as clean, although the right disk was not part of it")
 			}
 			for _, topic := range []string{"t", "first", "second"} {
@@ -186,7 +186,7 @@ func TestLateDiskReleasesNoLogOfAnOlderCopy(t *testing.T) {
 	mount := unmount(t, "c")
 	s = start(t, config)
 	mount()
-	waitUntil(t, "the disk returns", func() bool { return len(s.offlineDisks()) == 0 })
+	waitUntil(t, "the disk returns", func() bool { return len(s.disks.offlineDisks()) == 0 })
 	if w := s.healthFacts().Withheld; len(w) != 1 || !w[0].Restored {
 		t.Errorf("status has %+v", w)
 	}

@@ -24,11 +24,8 @@ var (
 )
 
 // diskLock returns nil for the metadata directory and for a disk that is closed.
-func (s *Server) diskLock(index int) *nodedir.Dir {
-	if s.disks == nil {
-		return nil
-	}
-	return s.disks.locks[index].Load()
+func (set *diskSet) diskLock(index int) *nodedir.Dir {
+	return set.locks[index].Load()
 }
 
 // disk returns a copy of a disk's record, which changes when the disk returns.
@@ -39,24 +36,24 @@ func (set *diskSet) disk(index int) plannedDisk {
 }
 
 // identifyReturnedDisk returns nil if the directory holds the disk as this broker has left it.
-func (s *Server) identifyReturnedDisk(index int) error {
-	if s.disks == nil || s.disks.disks[index].metadata {
-		if !s.lock.Mounted() {
+func (set *diskSet) identifyReturnedDisk(index int) error {
+	if set.disks[index].metadata {
+		if !set.metadata.Mounted() {
 			return ErrDirectoryGone
 		}
 		return nil
 	}
-	d := s.disks.disk(index)
+	d := set.disk(index)
 	p, err := probeDirectory(d.path)
 	if err != nil {
 		return err
 	}
-	if p.label != nil && p.label.owner == s.identity.directoryID {
-		if err := s.checkReturnedSecurity(d.path); err != nil {
+	if p.label != nil && p.label.owner == set.identity.directoryID {
+		if err := set.checkReturnedSecurity(d.path); err != nil {
 			return err
 		}
 	}
-	return d.recognize(p, diskLabel{owner: s.identity.directoryID, replacement: s.identity.replacement, move: s.identity.move, run: s.disks.attempted[index]})
+	return d.recognize(p, diskLabel{owner: set.identity.directoryID, replacement: set.identity.replacement, move: set.identity.move, run: set.attempted[index]})
 }
 
 // recognize compares a directory with the disk on record. own has what the node writes into labels, with the last run that
@@ -72,15 +69,16 @@ func (d plannedDisk) recognize(p probe, own diskLabel) error {
 		return fmt.Errorf("%w than the disk %s: mount that disk", errOtherContents, d.id)
 	case !p.logsDir:
 		return fmt.Errorf("its directory %s is missing", nodedir.Logs)
-	case p.label.run < d.run:
+	case p.label.compare(d.diskRecord) == labelOlder:
 		return needsAccept(errOlderLabel, d.path)
 	case p.rejected && d.err != nil: // otherwise the engine knows where its logs ended, and checks them again
 		return needsAccept(errRejected, d.path)
 	case p.medium.copiedInUse() && d.err != nil:
 		return needsAccept(errMayBeOlder, d.path)
-	case d.restored:
+	case d.restored():
 		problem = "startup found that it was restored"
-	case p.label.run > max(d.run, own.run) || p.label.replacement != own.replacement || p.label.move.contradicts(own.move, p.label.run > d.run):
+	case p.label.usedWithOtherMetadata(own.replacement, own.move, p.label.compare(d.diskRecord)),
+		p.label.run > max(d.run, own.run), p.label.replacement != own.replacement: // stricter than a startup
 		problem = "it was last used with other metadata"
 	case p.accepted:
 		problem = "it is marked by ringlog disk accept"
@@ -91,63 +89,63 @@ func (d plannedDisk) recognize(p probe, own diskLabel) error {
 }
 
 // lockReturnedDisk identifies the disk again under its lock, because a mount may have changed meanwhile.
-func (s *Server) lockReturnedDisk(index int) error {
-	if s.disks == nil || s.disks.disks[index].metadata {
+func (set *diskSet) lockReturnedDisk(index int) error {
+	if set.disks[index].metadata {
 		return nil
 	}
-	path := s.disks.disks[index].path
+	path := set.disks[index].path
 	lock, err := lockDirectory(path)
 	if err != nil {
 		return err
 	}
-	if err := s.identifyReturnedDisk(index); err != nil { // first: a stored lock lets keepSecurityFile write
+	if err := set.identifyReturnedDisk(index); err != nil { // first: a stored lock lets keepSecurityFile write
 		_ = lock.Release()
 		return err
 	}
-	if s.disks.locks[index].Store(lock); ended(s.stopping) {
-		if lock := s.disks.locks[index].Swap(nil); lock != nil { // closeDisks may not have waited
+	if set.locks[index].Store(lock); ended(set.life.stopping) {
+		if lock := set.locks[index].Swap(nil); lock != nil { // closeDisks may not have waited
 			_ = lock.Release()
 		}
 		return engine.ErrClosed
 	}
-	return s.checkReturnedHistory(index)
+	return set.checkReturnedHistory(index)
 }
 
 // checkReturnedHistory makes sure that no recorded deletion is foreign to the logs of a disk that startup could not read.
-func (s *Server) checkReturnedHistory(index int) error {
-	if s.cluster == nil || !s.disks.locations.isUnread(index) {
+func (set *diskSet) checkReturnedHistory(index int) error {
+	if set.config.peering == nil || !set.locations.isUnread(index) {
 		return nil
 	}
-	text, err := os.ReadFile(filepath.Join(s.disks.disks[index].path, nodedir.History))
+	text, err := os.ReadFile(filepath.Join(set.disks[index].path, nodedir.History))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {
 		return err
 	}
-	unknown := func(id meta.LogID) bool { return !s.foreign.contains(id) }
-	if slices.ContainsFunc(deletionsForeignTo(string(text), s.config.nodeID, s.controller.Image()), unknown) {
+	unknown := func(id meta.LogID) bool { return !set.isForeign(id) }
+	if slices.ContainsFunc(deletionsForeignTo(string(text), set.config.nodeID, set.quorum.Image()), unknown) {
 		return fmt.Errorf("its logs were written under another metadata history; %w", errNeedsRestart)
 	}
 	return nil
 }
 
 // labelReturnedDisk advances the disk's run, so that a copy from before its return is recognized as older.
-func (s *Server) labelReturnedDisk(index int) error {
-	lock := s.diskLock(index)
+func (set *diskSet) labelReturnedDisk(index int) error {
+	lock := set.diskLock(index)
 	if lock == nil {
 		return nil
 	}
 	if !lock.Mounted() {
 		return errNotMounted
 	}
-	d := s.disks.disk(index)
-	if s.cluster != nil {
-		if err := writeHistory(lock, historyText(s.config.nodeID, s.controller.Image(), s.foreign.contains)); err != nil {
-			s.config.Logger.Warn("cannot record the metadata history of a disk", "directory", d.path, "error", err)
+	d := set.disk(index)
+	if set.config.peering != nil {
+		if err := writeHistory(lock, historyText(set.config.nodeID, set.quorum.Image(), set.isForeign)); err != nil {
+			set.config.Logger.Warn("cannot record the metadata history of a disk", "directory", d.path, "error", err)
 		}
 	}
-	s.changeMedium(d.path, lock, setMedium(mediumServing))
-	err := s.advanceAndRecord(index)
+	set.changeMedium(d.path, lock, setMedium(mediumServing))
+	err := set.advanceAndRecord(index)
 	if errors.Is(err, syscall.ENOSPC) { // as at startup, a full disk keeps its old label
 		return nil
 	}
@@ -175,18 +173,18 @@ func (t *locationTable) isReturning(index int) bool {
 
 // settleReturnedDisk is withholdOutdatedLogs for a disk that the engine has reopened, before any of its logs is open. The
 // disk also learns of the moves that it has missed.
-func (s *Server) settleReturnedDisk(index int) error {
-	if s.disks == nil || s.disks.disks[index].metadata {
+func (set *diskSet) settleReturnedDisk(index int) error {
+	if set.disks[index].metadata {
 		return nil // recordDisk writes to the metadata directory in any case
 	}
-	t, dir := &s.disks.locations, s.disks.disks[index].path
+	t, dir := &set.locations, set.disks[index].path
 	stored, err := os.ReadFile(filepath.Join(dir, nodedir.Locations))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	own, err := os.ReadFile(filepath.Join(s.config.DataDir, nodedir.Locations))
+	own, err := os.ReadFile(filepath.Join(set.config.DataDir, nodedir.Locations))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -195,18 +193,18 @@ func (s *Server) settleReturnedDisk(index int) error {
 		if len(t.unverified) > 0 {
 			return fmt.Errorf("another disk may be an empty mount point; %w", errNeedsRestart)
 		}
-		if err := s.settleLateDisk(index, string(stored)); err != nil {
+		if err := set.settleLateDisk(index, string(stored)); err != nil {
 			return err
 		}
-		dirs, witnessed = append(dirs, s.witnesses()...), max(witnessed, witnessedIndex(string(stored)))
+		dirs, witnessed = append(dirs, set.witnesses()...), max(witnessed, witnessedIndex(string(stored)))
 	}
 	text := t.fileText(witnessed)
 	for i, dir := range dirs {
-		err := s.writeIfMounted(dir, func() error { return nodedir.ReplaceFile(dir, nodedir.Locations, text) })
+		err := set.writeIfMounted(dir, func() error { return nodedir.ReplaceFile(dir, nodedir.Locations, text) })
 		if err != nil && i == 0 && !errors.Is(err, syscall.ENOSPC) {
 			return err
 		} else if err != nil {
-			s.config.Logger.Warn("cannot record the locations of logs", "directory", dir, "error", err)
+			set.config.Logger.Warn("cannot record the locations of logs", "directory", dir, "error", err)
 		}
 	}
 	t.setReturning(index, true)
@@ -215,10 +213,10 @@ func (s *Server) settleReturnedDisk(index int) error {
 
 // settleLateDisk judges the logs of a disk that was offline at startup and, if it was the last one, the logs that were
 // withheld for lack of it. stored is its ringlog.locations. REQUIRES: locationTable.mu.
-func (s *Server) settleLateDisk(index int, stored string) error {
-	t, replicas := &s.disks.locations, s.replicaCounts(s.controller.Image())
+func (set *diskSet) settleLateDisk(index int, stored string) error {
+	t, replicas := &set.locations, set.replicaCounts(set.quorum.Image())
 	var ids []engine.DiskID
-	for _, status := range s.engine.Disks() {
+	for _, status := range set.engine.Disks() {
 		ids = append(ids, status.ID)
 	}
 	t.verdicts.Lock()
@@ -227,8 +225,10 @@ func (s *Server) settleLateDisk(index int, stored string) error {
 	all.merge(stored)
 	for id, now := range all {
 		_, withheld := t.withheld[id]
-		if at, found := s.engine.DiskOf(id); found && at != index && !withheld && now != t.all[id] && (now.disk != ids[at] || now.doubted) {
-			return fmt.Errorf("by its record, the log %s in %s may be outdated; %w", id, s.disks.disks[at].path, errNeedsRestart)
+		at, found := set.engine.DiskOf(id)
+		servedElsewhere := found && at != index && !withheld
+		if servedElsewhere && now != t.all[id] && (now.disk != ids[at] || now.doubted) {
+			return fmt.Errorf("by its record, the log %s in %s may be outdated; %w", id, set.disks[at].path, errNeedsRestart)
 		}
 	}
 	t.all = all
@@ -238,22 +238,22 @@ func (s *Server) settleLateDisk(index int, stored string) error {
 		maps.Copy(judged, t.withheld)
 		clear(t.doubted)
 	}
-	for _, id := range s.engine.LogsOn(index) {
-		if at, found := s.engine.DiskOf(id); found && at == index {
+	for _, id := range set.engine.LogsOn(index) {
+		if at, found := set.engine.DiskOf(id); found && at == index {
 			judged[id] = index
 		}
 	}
 	for id, at := range judged {
-		found := foundLog{disk: ids[at], replicated: replicas[id] > 1, unlisted: replicas[id] == 0, unwitnessed: t.unwitnessed, provisional: s.disks.disks[at].provisional}
+		found := foundLog{disk: ids[at], replicated: replicas[id] > 1, unlisted: replicas[id] == 0, unwitnessed: t.unwitnessed, provisional: set.disks[at].provisional}
 		now, withhold := found.settle(t.all[id], ids, missing)
 		if now != t.all[id] {
 			t.all[id] = now
 		}
 		if withhold {
-			s.withhold(id, at, replicas[id] > 0)
+			set.withhold(id, at, replicas[id] > 0)
 		} else {
 			delete(t.withheld, id)
-			s.engine.Release(id)
+			set.engine.Release(id)
 		}
 	}
 	return nil

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"time"
 
+	"ringlog/meta"
 	"ringlog/server/internal/nodedir"
 )
 
@@ -58,17 +59,17 @@ func (w *labelWriter) write(dir string, lock *nodedir.Dir, label diskLabel) (see
 }
 
 // advanceRun writes the label of the disk with that index, with the run after the list's.
-func (s *Server) advanceRun(index int, d *plannedDisk) error {
+func (set *diskSet) advanceRun(index int, d *plannedDisk) error {
 	if d.lead >= provingLead { // rewriting an older release's label would turn its lead into evidence
 		return nil
 	}
-	path, lock := d.path, s.diskLock(index)
+	path, lock := d.path, set.diskLock(index)
 	if d.metadata {
-		lock = s.lock
+		lock = set.metadata
 	}
-	label := diskLabel{id: d.id, owner: s.identity.directoryID, run: d.run - d.lead + 1, replacement: s.identity.replacement, move: s.identity.move,
-		variables: variableUseOf(s.identity.readsEnvironment), clusterID: s.identity.clusterID, nodeID: s.identity.nodeID, metadataDir: absolute(s.config.DataDir)}
-	seen, err := within(probeTimeout, func() (int64, error) { return s.disks.labels[index].write(path, lock, label) })
+	label := diskLabel{id: d.id, owner: set.identity.directoryID, run: d.run - d.lead + 1, replacement: set.identity.replacement, move: set.identity.move,
+		variables: variableUseOf(set.identity.readsEnvironment), clusterID: set.identity.clusterID, nodeID: set.identity.nodeID, metadataDir: absolute(set.config.DataDir)}
+	seen, err := within(probeTimeout, func() (int64, error) { return set.labels[index].write(path, lock, label) })
 	if err == nil {
 		d.run, d.lead, d.seen = label.run, 1, seen
 	}
@@ -76,59 +77,59 @@ func (s *Server) advanceRun(index int, d *plannedDisk) error {
 }
 
 // recordDisks writes the list of disks. Those given up or removed stay in it until acceptDiskLosses.
-func (s *Server) recordDisks() error {
+func (set *diskSet) recordDisks() error {
 	var records []diskRecord
-	for _, d := range s.disks.disks {
-		if s.disks.olderMetadata { // the evidence stays until checkOlderMetadata
+	for _, d := range set.disks {
+		if set.olderMetadata { // the evidence stays until checkOlderMetadata
 			d.run -= d.lead
 		}
 		records = append(records, d.diskRecord)
 	}
-	s.identity.disks = formatDiskRecords(slices.Concat(records, s.disks.givenUp, s.disks.drained))
-	current := s.identity
-	current.level = max(current.level, s.recordedLevel)
-	if err := s.lock.Write(current.write); err != nil || s.disks.olderMetadata {
+	set.identity.disks = formatDiskRecords(slices.Concat(records, set.givenUp, set.drained))
+	current := *set.identity
+	current.level = max(current.level, set.recordedLevel)
+	if err := set.metadata.Write(current.write); err != nil || set.olderMetadata {
 		return err
 	}
-	for i := range s.disks.disks {
-		s.disks.disks[i].lead = 0
+	for i := range set.disks {
+		set.disks[i].lead = 0
 	}
 	return nil
 }
 
 // labelDisks advances the runs at startup.
-func (s *Server) labelDisks() error {
+func (set *diskSet) labelDisks() error {
 	// After a kill, the list may be in memory only.
-	if err := nodedir.Sync(s.config.DataDir); err != nil && !errors.Is(err, syscall.ENOSPC) {
+	if err := nodedir.Sync(set.config.DataDir); err != nil && !errors.Is(err, syscall.ENOSPC) {
 		return err
 	}
 	for range provingLead {
-		if err := s.eachDisk(s.labelDisk); err != nil {
+		if err := set.eachDisk(set.labelDisk); err != nil {
 			return err
 		}
-		s.discountUnsyncedLabels()
-		err := s.recordDisks()
+		set.discountUnsyncedLabels()
+		err := set.recordDisks()
 		// A full disk must not prevent the startup that lets retention make room.
-		if errors.Is(err, syscall.ENOSPC) && !slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.isNew || d.unknown }) {
+		if errors.Is(err, syscall.ENOSPC) && !slices.ContainsFunc(set.disks, func(d plannedDisk) bool { return d.label == labelNew || d.label == labelUnrecorded }) {
 			return nil
 		}
-		if err != nil || s.disks.olderMetadata {
+		if err != nil || set.olderMetadata {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *Server) labelDisk(i int) error {
-	d := &s.disks.disks[i]
-	if d.restored { // it keeps its label until acceptDiskLosses
+func (set *diskSet) labelDisk(i int) error {
+	d := &set.disks[i]
+	if d.restored() { // it keeps its label until acceptDiskLosses
 		return nil
 	}
-	if d.ends != nil || s.disks.olderMetadata && !d.isNew { // a new label would make the right disk look older
+	if d.ends != nil || set.olderMetadata && d.label != labelNew { // a new label would make the right disk look older
 		return nil
 	}
-	err := s.advanceRun(i, d)
-	if errors.Is(err, syscall.ENOSPC) && !d.isNew { // a full disk keeps its old label
+	err := set.advanceRun(i, d)
+	if errors.Is(err, syscall.ENOSPC) && d.label != labelNew { // a full disk keeps its old label
 		return nil
 	}
 	return d.settle(err)
@@ -136,57 +137,73 @@ func (s *Server) labelDisk(i int) error {
 
 // discountUnsyncedLabels keeps a run off the record that may be only in the cache of a failed disk. Otherwise that disk
 // would look restored after its repair.
-func (s *Server) discountUnsyncedLabels() {
-	for i := range s.disks.disks {
-		if d := &s.disks.disks[i]; d.lead > 0 && d.err != nil {
-			s.disks.attempted[i] = d.run
+func (set *diskSet) discountUnsyncedLabels() {
+	for i := range set.disks {
+		if d := &set.disks[i]; d.lead > 0 && d.err != nil {
+			set.attempted[i] = d.run
 			d.run, d.lead = d.run-1, d.lead-1
 		}
 	}
 }
 
 // labelDisksInUse ignores errors, which only let a snapshot of this run pass. REQUIRES: diskSet.recording.
-func (s *Server) labelDisksInUse() {
+func (set *diskSet) labelDisksInUse() {
 	for range provingLead {
-		for i, status := range s.engine.Disks() {
-			if d := &s.disks.disks[i]; status.Err == nil && !d.provisional {
-				_ = s.advanceRun(i, d)
+		for i, status := range set.engine.Disks() {
+			if d := &set.disks[i]; status.Err == nil && !d.provisional {
+				_ = set.advanceRun(i, d)
 			}
 		}
-		if s.lock.Mounted() {
-			_ = s.recordDisks()
+		if set.metadata.Mounted() {
+			_ = set.recordDisks()
 		}
 	}
 }
 
 // advanceAndRecord advances one disk's run after startup. Only its keeper calls it.
-func (s *Server) advanceAndRecord(index int) error {
-	d, set := s.disks.disk(index), s.disks
+func (set *diskSet) advanceAndRecord(index int) error {
+	d := set.disk(index)
 	set.attempted[index] = d.run + 1
-	if err := s.advanceRun(index, &d); err != nil {
+	if err := set.advanceRun(index, &d); err != nil {
 		return err
 	}
 	set.recording.Lock()
 	defer set.recording.Unlock()
 	at := &set.disks[index]
-	if at.run, at.lead, at.seen = d.run, d.lead, d.seen; ended(s.stopping) || !s.lock.Mounted() {
+	if at.run, at.lead, at.seen = d.run, d.lead, d.seen; ended(set.life.stopping) || !set.metadata.Mounted() {
 		return nil
 	}
-	return s.recordDisks()
+	return set.recordDisks()
 }
 
 // renewLabel advances the run of a working disk, so that a snapshot of it is recognized after a crash too.
 func (k *diskKeeper) renewLabel() {
-	s := k.server
-	if s.disks == nil || k.now()-k.labelledAt < runInterval {
+	set := k.set
+	if !set.labelled || k.now()-k.labelledAt < runInterval {
 		return
 	}
-	mayBeOlder := s.disks.disks[k.index].provisional || k.savedEnds != ""
+	mayBeOlder := set.disks[k.index].provisional || k.savedEnds != ""
 	if status := k.status(); mayBeOlder || status.Err != nil || status.Stalled || status.WriteFailed {
 		return
 	}
-	if err := s.advanceAndRecord(k.index); err != nil && !errors.Is(err, syscall.ENOSPC) {
-		s.config.Logger.Warn("cannot renew the label of a disk", "directory", s.disks.disks[k.index].path, "error", err)
+	if err := set.advanceAndRecord(k.index); err != nil && !errors.Is(err, syscall.ENOSPC) {
+		set.config.Logger.Warn("cannot renew the label of a disk", "directory", set.disks[k.index].path, "error", err)
 	}
 	k.labelledAt = k.now()
+}
+
+// raiseFormat writes the feature level into ringlog.properties.
+func (set *diskSet) raiseFormat(image *meta.Image) error {
+	set.recording.Lock()
+	defer set.recording.Unlock()
+	raised := *set.identity
+	raised.level = image.Level()
+	if err := set.metadata.Write(raised.write); err != nil {
+		return err
+	}
+	set.recordedLevel = raised.level
+	if !set.found.empty || set.life.started.Load() {
+		set.config.Logger.Info("feature level raised; older releases can no longer open this data directory", "level", raised.level)
+	}
+	return nil
 }

@@ -13,7 +13,7 @@ import (
 
 // overdueKeeper returns a keeper whose disk is due for a new label.
 func overdueKeeper(s *Server, index int) *diskKeeper {
-	return &diskKeeper{server: s, index: index, logs: s.engine.Disks()[index].Directory, began: time.Now().Add(-runInterval)}
+	return &diskKeeper{set: &s.disks, broker: s.broker, metadataWorks: s.metadataWorks, index: index, logs: s.engine.Disks()[index].Directory, began: time.Now().Add(-runInterval)}
 }
 
 // blockList makes writes of the list of disks in a fail.
@@ -47,12 +47,12 @@ func TestRunsExposeSnapshots(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var keeper sync.WaitGroup
 	keeper.Go(func() { overdueKeeper(s, 1).run(ctx) })
-	waitUntil(t, "the snapshot to count as older", func() bool { return plan(list(), snapshots).disks[1].restored })
+	waitUntil(t, "the snapshot to count as older", func() bool { return plan(list(), snapshots).disks[1].restored() })
 	cancel()
 	keeper.Wait()
 
 	older = list()
-	if p := plan(older, disks()); p.olderMetadata || p.disks[1].restored {
+	if p := plan(older, disks()); p.olderMetadata || p.disks[1].restored() {
 		t.Errorf("a crash would leave %+v", p)
 	}
 	if stop(t, s); !plan(older, disks()).olderMetadata {

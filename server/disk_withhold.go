@@ -17,6 +17,13 @@ import (
 	"ringlog/server/internal/nodedir"
 )
 
+// A log can move between disks, so a restored disk may have an old copy of a log whose current copy is on a disk that is
+// missing. Serving the old one would reuse offsets. Every directory therefore records where each log last lived
+// (disk_locations.go), and startup merges these records before it opens a log. It withholds a log that it finds elsewhere,
+// or whose record may have missed a move (disk_witness.go): the log stays offline, and its files stay untouched.
+//
+// That ends when the missing disk returns (disk_return.go), or when the operator runs ringlog disk accept.
+
 // locationTable is the content of the ringlog.locations files.
 type locationTable struct {
 	mu  sync.Mutex
@@ -49,13 +56,13 @@ func AcceptDiskCopies(dir string) error {
 }
 
 // witnesses returns the directories that are online, with the metadata directory first.
-func (s *Server) witnesses() []string {
-	dirs := []string{s.config.DataDir}
-	if s.disks == nil {
+func (set *diskSet) witnesses() []string {
+	dirs := []string{set.config.DataDir}
+	if !set.labelled { // a dedicated controller has no engine
 		return dirs
 	}
-	for i, status := range s.engine.Disks() {
-		if d := &s.disks.disks[i]; (status.Err == nil || s.disks.locations.isReturning(i)) && !d.metadata {
+	for i, status := range set.engine.Disks() {
+		if d := &set.disks[i]; (status.Err == nil || set.locations.isReturning(i)) && !d.metadata {
 			dirs = append(dirs, d.path)
 		}
 	}
@@ -64,14 +71,14 @@ func (s *Server) witnesses() []string {
 
 // withholdOutdatedLogs keeps the logs offline that may have a newer copy on a disk that is missing, and records where
 // all others are. It runs before any log is opened.
-func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
-	if s.disks == nil {
+func (set *diskSet) withholdOutdatedLogs(image *meta.Image) error {
+	if !set.labelled {
 		return nil
 	}
-	t, dirs, offline := &s.disks.locations, s.witnesses(), s.offlineDisks()
+	t, dirs, offline := &set.locations, set.witnesses(), set.offlineDisks()
 	t.all, t.withheld, t.duplicates = locations{}, make(map[engine.LogID]int), make(map[engine.LogID][]int)
 	t.doubted, t.unread, t.returning = make(map[int]bool), make(map[int]bool), make(map[int]bool)
-	for i, status := range s.engine.Disks() {
+	for i, status := range set.engine.Disks() {
 		if status.Err != nil {
 			t.unread[i] = true
 		}
@@ -83,41 +90,41 @@ func (s *Server) withholdOutdatedLogs(image *meta.Image) error {
 			if i == 0 {
 				return fmt.Errorf("server: cannot tell where the logs last lived; repair %s: %w", dir, err)
 			}
-			s.config.Logger.Warn("cannot read the locations of logs", "directory", dir, "error", err) // one failing disk must not stop the others
+			set.config.Logger.Warn("cannot read the locations of logs", "directory", dir, "error", err) // one failing disk must not stop the others
 			continue
 		}
 		stored[i] = string(text)
 	}
-	elsewhere := s.offlineLocations()
+	elsewhere := set.offlineLocations()
 	var witnessed uint64
 	for _, text := range slices.Concat(stored, elsewhere) {
 		t.all.merge(text)
 		witnessed = max(witnessed, witnessedIndex(text))
 	}
-	replicas := s.replicaCounts(image)
-	if err := s.checkOlderMetadata(image); err != nil {
+	replicas := set.replicaCounts(image)
+	if err := set.checkOlderMetadata(image); err != nil {
 		return err
 	}
-	missed := witnessed < image.LastDiskMove(s.config.nodeID)
+	missed := witnessed < image.LastDiskMove(set.config.nodeID)
 	var added bool
-	candidates := s.disks.disks
-	if s.identity.replacement != "" { // one without an id stands for the disks that were lost with the metadata
+	candidates := set.disks
+	if set.identity.replacement != "" { // one without an id stands for the disks that were lost with the metadata
 		candidates = append(slices.Clip(candidates), plannedDisk{diskRecord: diskRecord{path: dirs[0]}})
 	}
 	t.unverified, added = unverifiedDisks(candidates, dirs, stored, missed)
 	if len(offline) == 0 {
-		if witnessed = image.LastDiskMove(s.config.nodeID); witnessed == 0 {
-			witnessed, _ = s.witnessMove() // stands for all earlier moves. Without it, a startup is only more careful
+		if witnessed = image.LastDiskMove(set.config.nodeID); witnessed == 0 {
+			witnessed, _ = set.witnessMove() // stands for all earlier moves. Without it, a startup is only more careful
 		}
-		s.forgetRemovedLogs(replicas)
+		set.forgetRemovedLogs(replicas)
 	}
-	t.unwitnessed = added || len(offline) > 0 && s.mayHaveMissedMoves(image, witnessed, len(offline)-len(elsewhere))
-	s.findProvisionalDisks(image)
-	s.settleLocations(replicas, offline, t.unwitnessed)
+	t.unwitnessed = added || len(offline) > 0 && set.mayHaveMissedMoves(image, witnessed, len(offline)-len(elsewhere))
+	set.findProvisionalDisks(image)
+	set.settleLocations(replicas, offline, t.unwitnessed)
 	text := t.fileText(witnessed)
 	for i, dir := range dirs {
 		if _, err := within(probeTimeout, func() (struct{}, error) { return struct{}{}, rewriteLocations(dir, text, stored[i]) }); err != nil {
-			s.config.Logger.Warn("cannot record the locations of logs", "directory", dir, "error", err) // a full disk must not prevent the startup
+			set.config.Logger.Warn("cannot record the locations of logs", "directory", dir, "error", err) // a full disk must not prevent the startup
 		}
 	}
 	return nil
@@ -135,78 +142,64 @@ func (t *locationTable) fileText(witnessed uint64) string {
 }
 
 // withhold keeps a log on the disk with that index offline. listed says that the metadata has it.
-func (s *Server) withhold(id engine.LogID, index int, listed bool) {
-	t, d := &s.disks.locations, &s.disks.disks[index]
+func (set *diskSet) withhold(id engine.LogID, index int, listed bool) {
+	t, d := &set.locations, &set.disks[index]
 	t.withheld[id] = index
 	t.doubted[index] = t.doubted[index] || listed && t.all[id].doubted && t.all[id].disk == d.id
-	s.engine.Withhold(id, d.withholdReason())
+	set.engine.Withhold(id, d.withholdReason())
 }
 
 // forgetRemovedLogs drops the locations of the logs that are neither listed nor on a disk. Those on a disk that was given up
 // stay, because a restore may bring back an older copy. REQUIRES: no disk is offline.
-func (s *Server) forgetRemovedLogs(replicas map[engine.LogID]int) {
+func (set *diskSet) forgetRemovedLogs(replicas map[engine.LogID]int) {
 	present := make(map[engine.DiskID]bool)
-	for _, status := range s.engine.Disks() {
+	for _, status := range set.engine.Disks() {
 		present[status.ID] = true
 	}
-	maps.DeleteFunc(s.disks.locations.all, func(id engine.LogID, last location) bool {
-		_, found := s.engine.DiskOf(id)
+	maps.DeleteFunc(set.locations.all, func(id engine.LogID, last location) bool {
+		_, found := set.engine.DiskOf(id)
 		return replicas[id] == 0 && !found && present[last.disk]
 	})
 }
 
 // outdatedOn returns the disk of a log that is withheld, or "".
-func (s *Server) outdatedOn(id engine.LogID) string {
-	if s.disks == nil {
-		return ""
-	}
-	s.disks.locations.verdicts.RLock()
-	defer s.disks.locations.verdicts.RUnlock()
-	if i, withheld := s.disks.locations.withheld[id]; withheld {
-		return s.disks.disks[i].path
+func (set *diskSet) outdatedOn(id engine.LogID) string {
+	set.locations.verdicts.RLock()
+	defer set.locations.verdicts.RUnlock()
+	if i, withheld := set.locations.withheld[id]; withheld {
+		return set.disks[i].path
 	}
 	return ""
 }
 
 // duplicated reports whether a log was on several disks at startup.
-func (s *Server) duplicated(id engine.LogID) bool {
-	return s.disks != nil && s.disks.locations.duplicates[id] != nil
-}
-
-// replicaCounts returns the number of replicas of the partition of each log of this broker.
-func (s *Server) replicaCounts(image *meta.Image) map[engine.LogID]int {
-	counts := make(map[engine.LogID]int)
-	for _, p := range image.Partitions() {
-		if log, hosted := p.Log(s.config.nodeID); hosted {
-			counts[engine.LogID(log.ID)] = len(p.Replicas)
-		}
-	}
-	return counts
+func (set *diskSet) duplicated(id engine.LogID) bool {
+	return set.locations.duplicates[id] != nil
 }
 
 // settleLocations compares the logs on the online disks with their recorded locations.
-func (s *Server) settleLocations(replicas map[engine.LogID]int, offline []string, unwitnessed bool) {
-	t, held, copies := &s.disks.locations, make([][]engine.LogID, len(s.disks.disks)), make(map[engine.LogID][]int)
+func (set *diskSet) settleLocations(replicas map[engine.LogID]int, offline []string, unwitnessed bool) {
+	t, held, copies := &set.locations, make([][]engine.LogID, len(set.disks)), make(map[engine.LogID][]int)
 	var ids []engine.DiskID
-	for i, status := range s.engine.Disks() {
+	for i, status := range set.engine.Disks() {
 		if ids = append(ids, status.ID); status.Err == nil {
-			held[i] = s.engine.LogsOn(i)
+			held[i] = set.engine.LogsOn(i)
 		}
 		for _, id := range held[i] {
 			copies[id] = append(copies[id], i)
 		}
 	}
 	listed := 0 // of the withheld logs
-	anyAhead := slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.ahead })
-	for i, d := range s.disks.disks {
-		found := foundLog{disk: d.id, unwitnessed: unwitnessed, restored: d.restored || d.metadata && anyAhead, provisional: d.provisional}
+	anyAhead := slices.ContainsFunc(set.disks, func(d plannedDisk) bool { return d.label == labelAhead })
+	for i, d := range set.disks {
+		found := foundLog{disk: d.id, unwitnessed: unwitnessed, restored: d.restored() || d.metadata && anyAhead, provisional: d.provisional}
 		if len(held[i]) > 0 {
 			_, err := os.Stat(filepath.Join(d.path, nodedir.Accept))
 			found.accepted = err == nil
 		}
 		for _, id := range held[i] {
-			at, _ := s.engine.DiskOf(id)
-			if at != i || s.noteDuplicate(id, copies[id]) { // the engine opens neither a duplicate nor what a move has left
+			at, _ := set.engine.DiskOf(id)
+			if at != i || set.noteDuplicate(id, copies[id]) { // the engine opens neither a duplicate nor what a move has left
 				continue
 			}
 			found.replicated, found.unlisted = replicas[id] > 1, replicas[id] == 0
@@ -216,36 +209,36 @@ func (s *Server) settleLocations(replicas map[engine.LogID]int, offline []string
 				t.all[id] = now
 			}
 			if withhold {
-				s.withhold(id, i, replicas[id] > 0)
+				set.withhold(id, i, replicas[id] > 0)
 				listed += min(replicas[id], 1)
 			} else if last.sequence > 0 && !slices.Contains(ids, last.disk) {
-				s.config.Logger.Warn("using an older copy of a log that last lived on a disk that was given up", "id", id, "directory", d.path)
+				set.config.Logger.Warn("using an older copy of a log that last lived on a disk that was given up", "id", id, "directory", d.path)
 			}
 		}
 	}
 	if listed > 0 {
-		s.config.Logger.Error("logs stay offline because a missing disk may have newer copies", "logs", listed, "remedy", "run ringlog cluster status")
+		set.config.Logger.Error("logs stay offline because a missing disk may have newer copies", "logs", listed, "remedy", "run ringlog cluster status")
 	}
 }
 
 // noteDuplicate reports whether more than one of the disks with these indexes has a directory of the log.
-func (s *Server) noteDuplicate(id engine.LogID, disks []int) bool {
+func (set *diskSet) noteDuplicate(id engine.LogID, disks []int) bool {
 	if len(disks) > 1 {
 		disks = slices.DeleteFunc(slices.Clone(disks), func(i int) bool {
-			_, err := os.Stat(s.logPath(i, id))
+			_, err := os.Stat(set.logPath(i, id))
 			return err != nil
 		})
 	}
 	if len(disks) <= 1 {
 		return false
 	}
-	t := &s.disks.locations
-	t.duplicates[id] = slices.DeleteFunc(disks, func(i int) bool { return s.disks.disks[i].id == t.all[id].disk && t.all[id].sequence > 0 })
+	t := &set.locations
+	t.duplicates[id] = slices.DeleteFunc(disks, func(i int) bool { return set.disks[i].id == t.all[id].disk && t.all[id].sequence > 0 })
 	return true
 }
 
-func (s *Server) logPath(disk int, id engine.LogID) string {
-	return filepath.Join(LogsDirectory(s.disks.disks[disk].path), id.String())
+func (set *diskSet) logPath(disk int, id engine.LogID) string {
+	return filepath.Join(LogsDirectory(set.disks[disk].path), id.String())
 }
 
 // rewriteLocations also uses up the operator's mark, which must not apply to a later restore.
@@ -263,22 +256,22 @@ func rewriteLocations(dir, text, stored string) error {
 
 // recordDisk implements engine.Options.RecordDisk. Only the disk that the log leaves may fail to record it: it may be
 // full or failing, and a restore of it loses the entry anyway.
-func (s *Server) recordDisk(id engine.LogID, from, to int) error {
-	if s.disks == nil {
+func (set *diskSet) recordDisk(id engine.LogID, from, to int) error {
+	if !set.labelled {
 		return nil
 	}
-	t, source := &s.disks.locations, &s.disks.disks[from]
+	t, source := &set.locations, &set.disks[from]
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	witnessed, err := s.witnessMove()
+	witnessed, err := set.witnessMove()
 	if err != nil && from != to { // a move that is given up is recorded on the disks in any case
 		return err
 	}
-	now := location{disk: s.disks.disks[to].id, sequence: t.all[id].sequence + 1}
+	now := location{disk: set.disks[to].id, sequence: t.all[id].sequence + 1}
 	t.all[id] = now
 	var errs []error
-	for i, dir := range s.witnesses() {
-		err := s.writeIfMounted(dir, func() error { return nodedir.Append(dir, nodedir.Locations, now.line(id)+witnessLine(witnessed)) })
+	for i, dir := range set.witnesses() {
+		err := set.writeIfMounted(dir, func() error { return nodedir.Append(dir, nodedir.Locations, now.line(id)+witnessLine(witnessed)) })
 		if err != nil && dir != source.path && (i > 0 || !source.metadata) {
 			errs = append(errs, fmt.Errorf("server: recording the move in %s: %w", dir, err))
 		}
@@ -287,53 +280,58 @@ func (s *Server) recordDisk(id engine.LogID, from, to int) error {
 }
 
 // withheldLogs describes the logs that stay offline and whose topics still exist.
-func (s *Server) withheldLogs(image *meta.Image) (all []health.Withheld) {
-	if s.disks == nil {
+func (set *diskSet) withheldLogs(image *meta.Image) (all []health.Withheld) {
+	set.locations.verdicts.RLock()
+	defer set.locations.verdicts.RUnlock()
+	if len(set.locations.withheld)+len(set.locations.duplicates) == 0 {
 		return nil
 	}
-	s.disks.locations.verdicts.RLock()
-	defer s.disks.locations.verdicts.RUnlock()
-	if len(s.disks.locations.withheld)+len(s.disks.locations.duplicates) == 0 {
-		return nil
-	}
-	counts := make([]int, len(s.disks.disks))
-	for id := range s.replicaCounts(image) {
-		if i, ok := s.disks.locations.withheld[id]; ok {
+	counts := make([]int, len(set.disks))
+	for id := range set.replicaCounts(image) {
+		if i, ok := set.locations.withheld[id]; ok {
 			counts[i]++
 		}
-		if disks, ok := s.disks.locations.duplicates[id]; ok {
+		if disks, ok := set.locations.duplicates[id]; ok {
 			w := health.Withheld{Logs: 1}
 			for _, i := range disks {
-				w.Copies = append(w.Copies, s.logPath(i, id))
+				w.Copies = append(w.Copies, set.logPath(i, id))
 			}
 			all = append(all, w)
 		}
 	}
 	slices.SortFunc(all, func(a, b health.Withheld) int { return slices.Compare(a.Copies, b.Copies) })
-	missing := s.offlineDisks()
-	for _, d := range s.disks.locations.unverified {
+	missing := set.offlineDisks()
+	for _, d := range set.locations.unverified {
 		if d.id != (engine.DiskID{}) {
 			missing = append(missing, d.path)
 		}
 	}
-	needsRestart := func(d engine.DiskStatus) bool { return d.Err != nil && !s.reopensByItself(d) }
-	reopens := len(missing) > 0 && len(s.disks.locations.unverified) == 0 && !slices.ContainsFunc(s.engine.Disks(), needsRestart)
+	needsRestart := func(d engine.DiskStatus) bool { return d.Err != nil && !set.reopensByItself(d) }
+	reopens := len(missing) > 0 && len(set.locations.unverified) == 0 && !slices.ContainsFunc(set.engine.Disks(), needsRestart)
 	for i, logs := range counts {
 		if logs > 0 {
-			all = append(all, health.Withheld{Path: s.disks.disks[i].path, Logs: logs, Missing: strings.Join(missing, ", "), Reopens: reopens,
-				Doubted: s.disks.locations.doubted[i], Restored: s.disks.disks[i].provisional, Unproven: s.disks.disks[i].provisional && s.disks.disks[i].unproven})
+			all = append(all, health.Withheld{Path: set.disks[i].path, Logs: logs, Missing: strings.Join(missing, ", "), Reopens: reopens,
+				Doubted: set.locations.doubted[i], Restored: set.disks[i].provisional, Unproven: set.disks[i].provisional && set.disks[i].copy == copyUnproven})
 		}
 	}
 	return all
 }
 
 // diskAcceptedMillis returns broker.Options.DiskAcceptedMillis.
-func (s *Server) diskAcceptedMillis() (millis int64) {
-	if s.disks == nil {
-		return 0
-	}
-	for _, d := range s.disks.disks {
+func (set *diskSet) diskAcceptedMillis() (millis int64) {
+	for _, d := range set.disks {
 		millis = max(millis, d.acceptedAt/1e6)
 	}
 	return millis
+}
+
+// replicaCounts returns the number of replicas of the partition of each log of this broker.
+func (set *diskSet) replicaCounts(image *meta.Image) map[engine.LogID]int {
+	counts := make(map[engine.LogID]int)
+	for _, p := range image.Partitions() {
+		if log, hosted := p.Log(set.config.nodeID); hosted {
+			counts[engine.LogID(log.ID)] = len(p.Replicas)
+		}
+	}
+	return counts
 }

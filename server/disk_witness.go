@@ -40,13 +40,13 @@ func witnessedIndex(text string) (highest uint64) {
 }
 
 // witnessMove has the quorum record a move, and returns the index of that. It is 0 if no quorum records moves.
-func (s *Server) witnessMove() (uint64, error) {
-	if image := s.controller.Image(); !image.Clustered() || !image.Finalized(meta.FeatureWitnessedMoves) {
+func (set *diskSet) witnessMove() (uint64, error) {
+	if image := set.quorum.Image(); !image.Clustered() || !image.Finalized(meta.FeatureWitnessedMoves) {
 		return 0, nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), witnessTimeout)
 	defer cancel()
-	result, err := s.controller.Propose(ctx, meta.WitnessDiskMove{Broker: s.config.nodeID})
+	result, err := set.quorum.Propose(ctx, meta.WitnessDiskMove{Broker: set.config.nodeID})
 	if err != nil {
 		return 0, fmt.Errorf("server: recording the move in the metadata: %w", err)
 	}
@@ -54,21 +54,21 @@ func (s *Server) witnessMove() (uint64, error) {
 }
 
 // hasOtherVoter reports whether the metadata outlives a restore of this node's disks.
-func (s *Server) hasOtherVoter(image *meta.Image) bool {
-	return slices.ContainsFunc(image.Members(), func(m meta.Member) bool { return m.Voter && m.ID != s.config.nodeID })
+func (set *diskSet) hasOtherVoter(image *meta.Image) bool {
+	return slices.ContainsFunc(image.Members(), func(m meta.Member) bool { return m.Voter && m.ID != set.config.nodeID })
 }
 
 // mayHaveMissedMoves reports whether the recorded locations may be older than a move to a disk that is missing.
 // unread counts the offline disks whose own locations are not among them. The target of a move always records it.
-func (s *Server) mayHaveMissedMoves(image *meta.Image, witnessed uint64, unread int) bool {
-	last := image.LastDiskMove(s.config.nodeID)
+func (set *diskSet) mayHaveMissedMoves(image *meta.Image, witnessed uint64, unread int) bool {
+	last := image.LastDiskMove(set.config.nodeID)
 	switch {
 	case witnessed < last:
 		return true
-	case last > 0 && s.hasOtherVoter(image):
+	case last > 0 && set.hasOtherVoter(image):
 		return false
 	}
-	return unread > 0 && !readMedium(s.config.DataDir).original
+	return unread > 0 && !readMedium(set.config.DataDir).original
 }
 
 func unverifiedLine(id engine.DiskID) string { return fmt.Sprintf("\nunverified %x", id[:]) }
@@ -91,12 +91,12 @@ func unverifiedDisks(disks []plannedDisk, dirs, stored []string, missed bool) (u
 }
 
 // offlineLocations returns the ringlog.locations of the offline disks that can still be read, such as one that is read-only.
-func (s *Server) offlineLocations() (texts []string) {
-	for i, status := range s.engine.Disks() {
+func (set *diskSet) offlineLocations() (texts []string) {
+	for i, status := range set.engine.Disks() {
 		if status.Err == nil {
 			continue
 		}
-		d := s.disks.disks[i]
+		d := set.disks[i]
 		text, err := within(time.Second, func() ([]byte, error) {
 			if p, err := probeDirectory(d.path); err != nil || p.label == nil || p.label.id != d.id {
 				return nil, os.ErrNotExist

@@ -16,9 +16,22 @@ import (
 	"ringlog/engine"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/backend"
+	"ringlog/internal/base/fsinfo"
 	"ringlog/meta"
 	"ringlog/server/internal/nodedir"
 )
+
+// A disk is one of the node's log directories. An operator can mount the wrong one, none, or an older copy, and each of
+// these looks like a disk without some records. diskSet keeps the node from serving that as the truth:
+//
+//	findDisks             reads the directories and plans what each one is (disk_probe.go, disk_plan.go)
+//	openDisks             locks them, formats new ones, and advances their labels (disk_runs.go)
+//	withholdOutdatedLogs  keeps logs offline whose newest copy may be elsewhere (disk_withhold.go, disk_restored.go)
+//	acceptDiskLosses      forgets lost disks, once the metadata knows which logs must exist
+//	watchDisks            takes a disk offline when it fails, and back when it returns (disk_keeper.go, disk_return.go)
+//	closeDisks            advances the labels again
+//
+// A single directory is a set of one, in which most of these have nothing to do.
 
 // diskFailedAfter is how long one of several disks may hang before it goes offline.
 const diskFailedAfter = time.Minute
@@ -26,76 +39,116 @@ const diskFailedAfter = time.Minute
 // ErrMetadataDisk is what Start and Run return, and Failed receives, when the disk that also holds the metadata is offline.
 var ErrMetadataDisk = errors.New("server: the disk with the metadata directory has failed")
 
-// diskSet is the disks of a node that has, or had, more than one directory. They are in the order of Engine.Disks.
+// diskSet decides which disks, and which logs on them, may serve. It also writes ringlog.properties once the disks are open.
 type diskSet struct {
+	config   *resolved
+	life     *lifetime
+	found    *findings
+	identity *identity
+	// isForeign is foreignSet.contains, which each disk records with its history.
+	isForeign func(meta.LogID) bool
+
+	// Startup sets these as it opens them. A dedicated controller has no engine.
+	metadata *nodedir.Dir
+	guard    *securityGuard
+	engine   *engine.Engine
+	quorum   quorum
+
+	// labelled is false for a node that has only ever had one directory, which gets no label and no locations.
+	labelled bool
+	// The plan's disks, and the next three slices, are in the order of Engine.Disks.
 	diskPlan
-	locks           []atomic.Pointer[nodedir.Dir] // nil for the metadata directory and for disks that are closed
-	metadataFailure atomic.Pointer[error]
+	locks  []atomic.Pointer[nodedir.Dir] // nil for the metadata directory and for disks that are closed
+	labels []labelWriter
+	// attempted has the last run that may have reached a disk's label without being recorded.
+	attempted []uint64
+
 	locations       locationTable
-	keepers         sync.WaitGroup
+	metadataFailure atomic.Pointer[error]
+	// offlineReasons has, by a disk's index, the error that keeps it offline.
+	offlineReasons sync.Map
+	keepers        sync.WaitGroup
+
 	// recording guards the runs of the disks and the writes of ringlog.properties after startup.
 	recording sync.Mutex
-	// attempted has, for each disk, the last run that may have reached its label without being recorded.
-	attempted []uint64
-	labels    []labelWriter
+	// recordedLevel is the format version in ringlog.properties.
+	recordedLevel meta.FeatureLevel
 }
 
-// findDisks matches the directories with the disks on record, and writes nothing.
-func (s *Server) findDisks(probes []probe) error {
+// quorum is what the disks need of the metadata.
+type quorum interface {
+	Image() *meta.Image
+	Propose(context.Context, meta.Command) (meta.Result, error)
+	Subscribe(*meta.Image, func(meta.Delta, *meta.Image)) func()
+}
+
+// findDisks matches the directories with the disks on record, and writes nothing to them.
+func (set *diskSet) findDisks(probes []probe) error {
+	dir := set.config.DataDir
+	if single := set.config.singleDirectory() && set.identity.disks == ""; single || set.config.isController() {
+		set.usePlan(diskPlan{disks: []plannedDisk{{diskRecord: diskRecord{id: set.identity.directoryID, path: absolute(dir)}, metadata: true}}})
+		return nodedir.Make(LogsDirectory(dir))
+	}
 	if probes == nil {
-		probes = probeAll(s.config.LogDirs)
+		probes = probeAll(set.config.LogDirs)
 	}
-	plan, err := planDisks(s.identity, s.config.DataDir, probes, probeAll)
+	plan, err := planDisks(*set.identity, dir, probes, probeAll)
 	if err == nil {
-		err = plan.loadEnds(s.config.DataDir, probes)
+		err = plan.loadEnds(dir, probes)
 	}
 	if err == nil {
-		s.disks = &diskSet{diskPlan: plan, locks: make([]atomic.Pointer[nodedir.Dir], len(plan.disks)), attempted: make([]uint64, len(plan.disks)),
-			labels: make([]labelWriter, len(plan.disks))}
+		set.usePlan(plan)
+		set.labelled, set.found.olderMetadataDisk = true, plan.restoredMetadata
 	}
 	return err
 }
 
+func (set *diskSet) usePlan(plan diskPlan) {
+	count := len(plan.disks)
+	set.diskPlan, set.locks, set.labels, set.attempted = plan, make([]atomic.Pointer[nodedir.Dir], count), make([]labelWriter, count), make([]uint64, count)
+}
+
 // openDisks locks the disks, formats new ones, and records them all before any gets a log.
-func (s *Server) openDisks(context.Context) error {
-	if s.disks == nil {
+func (set *diskSet) openDisks() error {
+	if !set.labelled {
 		return nil
 	}
-	if s.disks.olderMetadata && s.cluster == nil {
-		return s.olderMetadataError()
+	if set.olderMetadata && set.config.peering == nil {
+		return set.olderMetadataError()
 	}
-	if err := s.requireLevelForDisks(); err != nil {
+	if err := set.requireLevelForDisks(); err != nil {
 		return err
 	}
-	if err := s.eachDisk(s.lockDisk); err != nil {
+	if err := set.eachDisk(set.lockDisk); err != nil {
 		return err
 	}
-	if err := s.raiseFormatForDisks(); err != nil { // only now: a directory that cannot be used must not end rollback
+	if err := set.raiseFormatForDisks(); err != nil { // only now: a directory that cannot be used must not end rollback
 		return err
 	}
-	if slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.restored || d.ahead }) || s.disks.unprovenMetadata {
-		s.interrupted = true // the mark of a clean shutdown says nothing about that copy
-		s.markUncompared()
-		if err := s.lock.SetStopped(false); err != nil {
+	outOfStep := slices.ContainsFunc(set.disks, func(d plannedDisk) bool { return d.restored() || d.label == labelAhead })
+	if outOfStep || set.unprovenMetadata {
+		set.found.interrupted = true // the mark of a clean shutdown says nothing about that copy
+		set.found.markUncompared(set.config, set.metadata)
+		if err := set.metadata.SetStopped(false); err != nil {
 			return fmt.Errorf("server: updating %s: %w", nodedir.LockName, err)
 		}
 	}
-	if err := s.markRestoredMetadata(); err != nil {
+	if err := set.markRestoredMetadata(); err != nil {
 		return err
 	}
-	if err := s.labelDisks(); err != nil {
+	if err := set.labelDisks(); err != nil {
 		return err
 	}
-	s.logDisks()
+	set.logDisks()
 	return nil
 }
 
 // eachDisk calls step concurrently for the disks that are not offline.
-func (s *Server) eachDisk(step func(i int) error) error {
-	errs := make([]error, len(s.disks.disks))
+func (set *diskSet) eachDisk(step func(i int) error) error {
+	errs := make([]error, len(set.disks))
 	var group sync.WaitGroup
-	for i := range s.disks.disks {
-		if s.disks.disks[i].err == nil {
+	for i := range set.disks {
+		if set.disks[i].err == nil {
 			group.Go(func() { errs[i] = step(i) })
 		}
 	}
@@ -104,29 +157,29 @@ func (s *Server) eachDisk(step func(i int) error) error {
 }
 
 // raiseFormatForDisks makes older releases refuse the metadata directory, in which they would miss logs.
-func (s *Server) raiseFormatForDisks() error {
-	if s.identity.level.Has(meta.FeatureDisks) {
+func (set *diskSet) raiseFormatForDisks() error {
+	if set.identity.level.Has(meta.FeatureDisks) {
 		return nil
 	}
-	s.identity.level = meta.FeatureDisks.Level()
-	if !s.empty {
-		s.config.Logger.Info("the node now has several directories; older releases can no longer open them")
+	set.identity.level = meta.FeatureDisks.Level()
+	if !set.found.empty {
+		set.config.Logger.Info("the node now has several directories; older releases can no longer open them")
 	}
-	return s.identity.write(s.config.DataDir)
+	return set.identity.write(set.config.DataDir)
 }
 
 // requireLevelForDisks keeps every node of a cluster able to roll back until the upgrade is finalized.
-func (s *Server) requireLevelForDisks() (err error) {
+func (set *diskSet) requireLevelForDisks() (err error) {
 	const feature = meta.FeatureDisks
-	image := s.stored
+	image := set.found.stored
 	switch {
-	case s.identity.level.Has(feature) || s.cluster == nil || len(s.config.LogDirs) == 1:
+	case set.identity.level.Has(feature) || set.config.peering == nil || len(set.config.LogDirs) == 1:
 		return nil
-	case s.joined != nil:
-		if image, err = meta.DecodeImage(s.joined.Image); err != nil {
+	case set.found.joined != nil:
+		if image, err = meta.DecodeImage(set.found.joined.Image); err != nil {
 			return fmt.Errorf("server: %w", err)
 		}
-	case s.empty && !s.cluster.FoundingLevel().Has(feature):
+	case set.found.empty && !set.found.foundingLevel.Has(feature):
 		return fmt.Errorf("%w: several directories in log.dirs (feature %s) need feature level %d, which not all founding nodes support; "+
 			"upgrade them, or start this node with one directory", meta.ErrNotFinalized, feature, feature.Level())
 	}
@@ -137,8 +190,8 @@ func (s *Server) requireLevelForDisks() (err error) {
 }
 
 // lockDisk creates a new disk's directories and takes its lock.
-func (s *Server) lockDisk(i int) error {
-	d := &s.disks.disks[i]
+func (set *diskSet) lockDisk(i int) error {
+	d := &set.disks[i]
 	if d.id == (engine.DiskID{}) {
 		if _, err := io.ReadFull(randomness, d.id[:]); err != nil {
 			return fmt.Errorf("server: generating a disk id: %w", err)
@@ -146,7 +199,7 @@ func (s *Server) lockDisk(i int) error {
 	}
 	planned := *d
 	lock, err := within(probeTimeout, func() (lock *nodedir.Dir, err error) {
-		if planned.isNew {
+		if planned.label == labelNew {
 			err = nodedir.Make(LogsDirectory(planned.path))
 		}
 		if err == nil && !planned.metadata {
@@ -157,13 +210,13 @@ func (s *Server) lockDisk(i int) error {
 		}
 		return lock, err
 	})
-	s.disks.locks[i].Store(lock)
+	set.locks[i].Store(lock)
 	return d.settle(err)
 }
 
 // settle returns err only if startup must fail. Otherwise a disk that cannot be used goes offline.
 func (d *plannedDisk) settle(err error) error {
-	if d.isNew || d.metadata || errors.Is(err, ErrLocked) {
+	if d.label == labelNew || d.metadata || errors.Is(err, ErrLocked) {
 		return err
 	}
 	d.err = err
@@ -172,48 +225,48 @@ func (d *plannedDisk) settle(err error) error {
 
 // acceptDiskLosses erases the evidence for diskLost. It runs once the metadata knows which logs must exist, so that
 // none is created again. A provisional disk keeps its label.
-func (s *Server) acceptDiskLosses() {
-	if !s.diskLost() {
+func (set *diskSet) acceptDiskLosses() {
+	if !set.diskLost() {
 		return
 	}
 	var err error
-	for i := range s.disks.disks {
-		if d := &s.disks.disks[i]; d.restored && !d.provisional && d.err == nil {
-			err = errors.Join(err, s.forgetEnds(d.id), s.advanceRun(i, d))
+	for i := range set.disks {
+		if d := &set.disks[i]; d.restored() && !d.provisional && d.err == nil {
+			err = errors.Join(err, set.forgetEnds(d.id), set.advanceRun(i, d))
 		}
 	}
-	for _, r := range slices.Concat(s.disks.givenUp, s.disks.drained) {
-		err = errors.Join(err, s.forgetEnds(r.id))
+	for _, r := range slices.Concat(set.givenUp, set.drained) {
+		err = errors.Join(err, set.forgetEnds(r.id))
 	}
-	s.disks.givenUp, s.disks.drained = nil, nil
-	if err := errors.Join(err, s.recordDisks()); err != nil {
-		s.config.Logger.Warn("cannot update the list of disks", "error", err)
+	set.givenUp, set.drained = nil, nil
+	if err := errors.Join(err, set.recordDisks()); err != nil {
+		set.config.Logger.Warn("cannot update the list of disks", "error", err)
 	}
 }
 
-func (s *Server) logDisks() {
-	log := s.config.Logger
-	for _, r := range s.disks.givenUp {
+func (set *diskSet) logDisks() {
+	log := set.config.Logger
+	for _, r := range set.givenUp {
 		log.Warn("disk given up: its replicas are copied from other brokers, and partitions without another replica stay offline", "directory", r.path, "id", r.id)
 	}
-	for _, r := range s.disks.drained {
+	for _, r := range set.drained {
 		log.Info("empty disk removed", "directory", r.path, "id", r.id)
 	}
-	for _, d := range s.disks.disks {
+	for _, d := range set.disks {
 		switch {
 		case d.err != nil:
-		case d.isNew:
+		case d.label == labelNew:
 			log.Info("disk added", "directory", d.path, "id", d.id)
-			if looksUnmounted(d.path, s.disks.disks, fileSystemOf) {
+			if looksUnmounted(d.path, set.disks, fileSystemOf) {
 				log.Warn("the new disk is on the root file system, unlike the others: check that it is mounted", "directory", d.path)
 			}
-		case d.unknown:
+		case d.label == labelUnrecorded:
 			log.Warn("using a disk of this node that was not on record", "directory", d.path, "id", d.id)
-		case d.unproven:
+		case d.copy == copyUnproven:
 			log.Warn("disk is a copy that may be older: its last use did not end with a clean shutdown", "directory", d.path, "id", d.id)
-		case d.restored:
+		case d.restored():
 			log.Warn("disk was restored from an older copy: it lacks what was written to it since", "directory", d.path, "id", d.id)
-		case d.ahead:
+		case d.label == labelAhead:
 			log.Warn("disk is newer than the metadata: the metadata was restored, or a startup or shutdown was interrupted", "directory", d.path, "id", d.id)
 		}
 	}
@@ -227,25 +280,21 @@ func looksUnmounted(path string, disks []plannedDisk, device func(path string) u
 }
 
 // diskOptions describes the disks to the engine.
-func (s *Server) diskOptions() ([]engine.DiskOptions, error) {
-	disks := []plannedDisk{{diskRecord: diskRecord{id: s.identity.directoryID, path: absolute(s.config.DataDir)}}}
-	if s.disks != nil {
-		disks = s.disks.disks
-	}
+func (set *diskSet) diskOptions() ([]engine.DiskOptions, error) {
 	var all []engine.DiskOptions
-	for i, d := range disks {
+	for i, d := range set.disks {
 		root := LogsDirectory(d.path)
-		options := engine.DiskOptions{ID: d.id, Directory: root, Err: d.err, Shards: s.config.Shards / len(s.config.LogDirs),
-			Reopenable: i < len(s.config.LogDirs),
-			Open:       func() (disk.Disk, error) { return backend.Open(root, s.config.IO, backend.Options{}) }}
+		options := engine.DiskOptions{ID: d.id, Directory: root, Err: d.err, Shards: set.config.Shards / len(set.config.LogDirs),
+			Reopenable: i < len(set.config.LogDirs),
+			Open:       func() (disk.Disk, error) { return backend.Open(root, set.config.IO, backend.Options{}) }}
 		if d.err != nil && d.metadata {
 			return nil, fmt.Errorf("%w: %s: %w", ErrMetadataDisk, d.path, d.err)
 		}
 		if d.err == nil {
-			options.SyncEachFile, options.FileSystem = !s.checkFileSystem(root).SyncfsDurable, fileSystemOf(root)
+			options.SyncEachFile, options.FileSystem = !set.checkFileSystem(root).SyncfsDurable, fileSystemOf(root)
 		}
 		if at := slices.IndexFunc(all, func(o engine.DiskOptions) bool { return o.FileSystem == options.FileSystem }); at >= 0 && options.FileSystem != 0 {
-			s.config.Logger.Warn("two log directories are on one file system: they fill up and fail together", "directory", root, "other", all[at].Directory)
+			set.config.Logger.Warn("two log directories are on one file system: they fill up and fail together", "directory", root, "other", all[at].Directory)
 		}
 		all = append(all, options)
 	}
@@ -262,40 +311,38 @@ func fileSystemOf(path string) uint64 {
 }
 
 // diskFailed stops the node if the disk also holds the metadata.
-func (s *Server) diskFailed(index int, cause error) {
-	if s.disks == nil || !s.disks.disks[index].metadata {
+func (set *diskSet) diskFailed(index int, cause error) {
+	if !set.labelled || !set.disks[index].metadata {
 		return
 	}
-	err := fmt.Errorf("%w: %s: %w", ErrMetadataDisk, s.config.DataDir, cause)
-	s.disks.metadataFailure.Store(&err)
-	select {
-	case s.failed <- err:
-	default: // it ends already
-	}
+	err := fmt.Errorf("%w: %s: %w", ErrMetadataDisk, set.config.DataDir, cause)
+	set.metadataFailure.Store(&err)
+	set.life.fail(err)
 }
 
 var errConvertWithoutDisk = errors.New("server: a standalone broker cannot become a cluster while a disk is missing or was just removed or restored; repair the disk, or make the change in a run without peer-addr")
 
 // checkOfflineDisks fails a startup that cannot do without the disks that are offline.
-func (s *Server) checkOfflineDisks() error {
+func (set *diskSet) checkOfflineDisks() error {
+	converting := set.found.stored != nil && !set.found.stored.Clustered()
 	switch {
-	case s.disks == nil:
-	case s.disks.metadataFailure.Load() != nil:
-		return *s.disks.metadataFailure.Load()
-	case s.stored != nil && !s.stored.Clustered() && (s.diskLost() || len(s.offlineDisks()) > 0): // the cluster would create the last run's logs again
+	case !set.labelled:
+	case set.metadataFailure.Load() != nil:
+		return *set.metadataFailure.Load()
+	case converting && (set.diskLost() || len(set.offlineDisks()) > 0): // the cluster would create the last run's logs again
 		return errConvertWithoutDisk
 	}
 	return nil
 }
 
 // diskLost reports whether logs of the last run may be gone with a disk that was given up, emptied or restored.
-func (s *Server) diskLost() bool {
-	return s.disks != nil && (len(s.disks.givenUp)+len(s.disks.drained) > 0 || slices.ContainsFunc(s.disks.disks, func(d plannedDisk) bool { return d.restored }))
+func (set *diskSet) diskLost() bool {
+	return len(set.givenUp)+len(set.drained) > 0 || slices.ContainsFunc(set.disks, func(d plannedDisk) bool { return d.restored() })
 }
 
 // offlineDisks returns the directories of the disks that are offline.
-func (s *Server) offlineDisks() (paths []string) {
-	for _, d := range s.engine.Disks() {
+func (set *diskSet) offlineDisks() (paths []string) {
+	for _, d := range set.engine.Disks() {
 		if d.Err != nil {
 			paths = append(paths, filepath.Dir(d.Directory))
 		}
@@ -304,13 +351,13 @@ func (s *Server) offlineDisks() (paths []string) {
 }
 
 // stalledFor returns for how long disks have held up the whole broker: all that are online, or the one with the metadata.
-func (s *Server) stalledFor() time.Duration {
-	online := slices.DeleteFunc(s.engine.Disks(), func(d engine.DiskStatus) bool { return d.Err != nil })
+func (set *diskSet) stalledFor() time.Duration {
+	online := slices.DeleteFunc(set.engine.Disks(), func(d engine.DiskStatus) bool { return d.Err != nil })
 	if len(online) == 0 {
 		return 0
 	}
 	for _, d := range online {
-		if s.disks != nil && s.disks.disks[d.Index].metadata {
+		if set.disks[d.Index].metadata {
 			return d.Pending
 		}
 	}
@@ -318,26 +365,29 @@ func (s *Server) stalledFor() time.Duration {
 }
 
 // closeDisks advances the runs, so that a snapshot of this run is recognized as older, and releases the locks.
-func (s *Server) closeDisks() {
-	_, _ = within(time.Second, func() (struct{}, error) { s.disks.keepers.Wait(); return struct{}{}, nil })
-	s.disks.recording.Lock()
-	defer s.disks.recording.Unlock()
-	if s.started.Load() {
-		s.labelDisksInUse()
+func (set *diskSet) closeDisks() {
+	if !set.labelled {
+		return
 	}
-	for i := range s.disks.locks {
-		if lock := s.disks.locks[i].Swap(nil); lock != nil {
+	_, _ = within(time.Second, func() (struct{}, error) { set.keepers.Wait(); return struct{}{}, nil })
+	set.recording.Lock()
+	defer set.recording.Unlock()
+	if set.life.started.Load() {
+		set.labelDisksInUse()
+	}
+	for i := range set.locks {
+		if lock := set.locks[i].Swap(nil); lock != nil {
 			_, _ = within(time.Second, func() (struct{}, error) { return struct{}{}, lock.Release() }) // the process's end releases it too
 		}
 	}
 }
 
 // writeIfMounted keeps a write out of the mount point of a disk whose absence has not been noticed yet.
-func (s *Server) writeIfMounted(dir string, write func() error) error {
-	lock := s.lock
-	for i := range s.disks.disks {
-		if d := &s.disks.disks[i]; d.path == dir && !d.metadata {
-			lock = s.diskLock(i)
+func (set *diskSet) writeIfMounted(dir string, write func() error) error {
+	lock := set.metadata
+	for i := range set.disks {
+		if d := &set.disks[i]; d.path == dir && !d.metadata {
+			lock = set.diskLock(i)
 		}
 	}
 	_, err := within(probeTimeout, func() (struct{}, error) {
@@ -347,4 +397,21 @@ func (s *Server) writeIfMounted(dir string, write func() error) error {
 		return struct{}{}, write()
 	})
 	return err
+}
+
+// checkFileSystem describes the file system of the logs and logs what affects durability.
+func (set *diskSet) checkFileSystem(path string) fsinfo.Info {
+	info, _ := fsinfo.Of(path) // the zero Info assumes nothing
+	if info.Volatile {
+		set.config.Logger.Warn("data directory is on tmpfs or ramfs: all records are lost at reboot", "directory", path)
+	}
+	if !info.SyncfsDurable {
+		set.config.Logger.Info("file system has no reliable syncfs: syncing each file", "directory", path)
+	}
+	return info
+}
+
+// allInService reports whether a shutdown covers every log, so that it may count as clean.
+func (set *diskSet) allInService() bool {
+	return len(set.offlineDisks()) == 0 && !set.hasProvisionalDisk()
 }

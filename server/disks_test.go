@@ -155,7 +155,7 @@ func TestUnmountedDiskIsNotEmpty(t *testing.T) {
 	fillTopic(t, s, "kept", 4, 1)
 	fillTopic(t, s, "deleted", 2, 1)
 	mount := unmount(t, "b")
-	waitUntil(t, "the disk to go offline", func() bool { return len(s.offlineDisks()) == 1 })
+	waitUntil(t, "the disk to go offline", func() bool { return len(s.disks.offlineDisks()) == 1 })
 	expectEnds(t, s, "kept", "1 1 offline offline")
 	if health := s.health(t.Context()); health.Healthy || !health.Ready || !strings.Contains(health.Sentence, absolute("b")) {
 		t.Errorf("health: %+v", health)
@@ -240,8 +240,8 @@ func TestSnapshotOfARunningDiskIsRecognized(t *testing.T) {
 	stop(t, s)
 	mustSucceed(t, errors.Join(err, os.WriteFile("b/"+nodedir.Label, label, 0o600)))
 	for _, restored := range []bool{true, false} {
-		if s = start(t, config); s.disks.disks[1].restored != restored || s.interrupted != restored {
-			t.Errorf("restored: %t, interrupted: %t, want %t", s.disks.disks[1].restored, s.interrupted, restored)
+		if s = start(t, config); s.disks.disks[1].restored() != restored || s.found.interrupted != restored {
+			t.Errorf("restored: %t, interrupted: %t, want %t", s.disks.disks[1].restored(), s.found.interrupted, restored)
 		}
 		stop(t, s)
 	}
@@ -420,8 +420,8 @@ func TestClusterSurvivesADiskAndRefillsItsReplacement(t *testing.T) {
 	mustSucceed(t, MarkDiskReplaced(second))
 	restart()
 	awaitISR(6)
-	if got := consume(t, servers[2], "t", 12); len(got) != 12 || len(servers[2].offlineDisks()) > 0 {
-		t.Errorf("%d records, offline disks %v", len(got), servers[2].offlineDisks())
+	if got := consume(t, servers[2], "t", 12); len(got) != 12 || len(servers[2].disks.offlineDisks()) > 0 {
+		t.Errorf("%d records, offline disks %v", len(got), servers[2].disks.offlineDisks())
 	}
 }
 

@@ -1,29 +1,39 @@
-// Package server is the composition root: configuration in, running broker out.
-// It is the only package, besides the command and simulations, that knows all
-// others; what the parts know of each other is an interface that one of them
-// declares and that is joined here.
+// Package server assembles a node from its parts: a Config goes in, and a running broker or dedicated controller comes out.
+// It is the only package, apart from the command and the simulations, that knows all the others. Those know each other
+// only through interfaces that they declare and that are connected here.
 //
-// # Order
+// # Startup and shutdown
 //
-// Start takes what it needs in the order in which each step proves the next
-// one safe, and Shutdown gives it back in the opposite order:
+// start.go has the steps of startup as one table, in six phases: inspect, find the cluster, open storage and the quorum,
+// judge the logs, register, and serve. It says what each phase may erase, and where a new check belongs. A step that fails
+// stops what has started, so that a failed Start leaves nothing behind but files. Shutdown, in server.go, stops the parts
+// in roughly the opposite order.
 //
-//	lock of the directory ─▶ whose data it is ─▶ disk ─▶ quorum ─▶ logs ─▶
-//	one leader epoch above all of them ─▶ broker ─▶ listeners ─▶ ready
+// Most of startup exists because a node may come back with less than it had: an unmounted disk, an older copy, or restored
+// metadata. Four owners deal with that, and none of them holds the Server:
 //
-// A step that fails undoes those before it, so that a Start that returns an
-// error has left nothing behind but files.
+//	nodedir        what a directory can hold, its lock, and the durable writes     internal/nodedir/entries.go
+//	findings       what startup has concluded about the last run                   findings.go
+//	diskSet        which disks, and which logs on them, may serve                  disks.go, disk_*.go
+//	metadataGuard  conflicts with the quorum, and logs of other histories          metadata_guard.go lists its files
 //
-// # Directory
+// docs/fault-model.md says which faults they must survive or detect.
 //
-//	ringlog.lock        locked while a process uses the directory
-//	ringlog.properties  whose data this is: cluster id, node id, format (identity.go)
-//	metadata.db         the metadata log (package raftctl)
-//	logs/               the storage engine's (package engine)
+// # Other files
+//
+//	Settings            config.go, settings.go, set.go, sources.go, environment*.go, kafka_*.go, warnings.go
+//	Identity            identity*.go, directories.go, kept_disks.go, level.go
+//	Metadata moves      metadata_move*.go, which run before the first phase
+//	Offline commands    inspect.go, disk_layout.go, disk_inspect.go, recover_cluster.go, metadata_reset.go
+//	Clusters            cluster*.go, roles.go, dedicated_controller.go, controller_endpoint.go
+//	Ports               listeners.go, frontends.go, network.go, native.go, http_frontend.go
+//	Security            security*.go, kept_security.go, certificates.go, admin_security.go
+//	Resources           memory.go, pools.go, descriptors*.go, shards.go, affinity.go
+//	Monitoring          health.go, problems.go, metrics*.go, resources.go, console.go
+//	Container image     image*.go
 //
 // # Goroutines
 //
-// A Server starts none of its own but one that gives idle memory back (trim.go)
-// and one that watches for parts that fail by themselves (watch.go). Configuration
-// and wiring happen on the caller's goroutine.
+// Start runs the steps on the caller's goroutine. Background tasks run in lifetime.background, for which Shutdown waits.
+// Those that touch a disk which may hang are the exception: Shutdown waits for them briefly or not at all.
 package server

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"maps"
 	"slices"
 	"sync"
@@ -22,31 +21,31 @@ type doubtedLogs struct {
 }
 
 // doubtStoredLogs adds the logs that metadata of another history places on this node. It precedes its replacement.
-func (s *Server) doubtStoredLogs(stored *meta.Image) error {
+func (g *metadataGuard) doubtStoredLogs(stored *meta.Image) error {
 	var logs []meta.LogID
 	for _, p := range stored.Partitions() {
-		if log, hosted := p.Log(s.config.nodeID); hosted {
+		if log, hosted := p.Log(g.config.nodeID); hosted {
 			logs = append(logs, log.ID, log.Previous)
 		}
 	}
-	return nodedir.AddIDs(s.config.DataDir, nodedir.DoubtedLogs, logs)
+	return nodedir.AddIDs(g.config.DataDir, nodedir.DoubtedLogs, logs)
 }
 
 // loadDoubts runs when the metadata is current. It forgets the logs that are never compared.
-func (s *Server) loadDoubts(context.Context) (err error) {
-	d := &s.doubted
-	if s.cluster == nil {
+func (g *metadataGuard) loadDoubts() (err error) {
+	d := &g.doubted
+	if g.cluster == nil {
 		return nil
 	}
-	if d.logs, err = nodedir.ReadIDs(s.config.DataDir, nodedir.DoubtedLogs); err != nil {
+	if d.logs, err = nodedir.ReadIDs(g.config.DataDir, nodedir.DoubtedLogs); err != nil {
 		return err
 	}
 	if d.changed = make(chan struct{}, 1); len(d.logs) > 0 {
-		listed := s.controller.Image().ListedLogs()
-		maps.DeleteFunc(d.logs, func(id meta.LogID, _ bool) bool { return !listed[id] && s.retiredLogs[id] == nil })
+		listed := g.controller.Image().ListedLogs()
+		maps.DeleteFunc(d.logs, func(id meta.LogID, _ bool) bool { return !listed[id] && g.found.retiredLogs[id] == nil })
 		d.changed <- struct{}{}
 	}
-	s.background.Go(s.saveDoubts)
+	g.life.background.Go(g.saveDoubts)
 	return nil
 }
 
@@ -70,18 +69,18 @@ func (d *doubtedLogs) set(log meta.LogID, doubted bool) {
 }
 
 // saveDoubts keeps the file up to date. A settled doubt that stays in it can only cause needless salvage.
-func (s *Server) saveDoubts() {
+func (g *metadataGuard) saveDoubts() {
 	for {
 		select {
-		case <-s.doubted.changed:
-		case <-s.stopping:
-			if len(s.doubted.changed) == 0 {
+		case <-g.doubted.changed:
+		case <-g.life.stopping:
+			if len(g.doubted.changed) == 0 {
 				return
 			}
 			continue
 		}
-		if err := s.lock.WriteIDs(nodedir.DoubtedLogs, s.doubted.list()); err != nil {
-			s.config.Logger.Warn("cannot record the logs that may be from another metadata history", "error", err)
+		if err := g.dir.WriteIDs(nodedir.DoubtedLogs, g.doubted.list()); err != nil {
+			g.config.Logger.Warn("cannot record the logs that may be from another metadata history", "error", err)
 		}
 	}
 }

@@ -117,7 +117,7 @@ func (s *Server) keepTime() {
 
 // stepExpiry runs one round. REQUIRES: s.expiry.mu is held.
 func (s *Server) stepExpiry(ctx context.Context) {
-	round := expiry.Round{Members: s.controller.Image().Members(), Held: s.heldNodes()}
+	round := expiry.Round{Members: s.controller.Image().Members(), Held: s.metadata.heldNodes()}
 	if s.cluster != nil {
 		round.Readings = s.cluster.ReadClocks(ctx, round.Members, func() int64 { _, at := s.wall.Read(); return at })
 	}

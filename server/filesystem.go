@@ -19,15 +19,3 @@ func diskSpace(path string) (total, usable int64, err error) {
 	}
 	return info.TotalBytes, info.FreeBytes, nil
 }
-
-// checkFileSystem describes the file system of the logs and logs what affects durability.
-func (s *Server) checkFileSystem(path string) fsinfo.Info {
-	info, _ := fsinfo.Of(path) // the zero Info assumes nothing
-	if info.Volatile {
-		s.config.Logger.Warn("data directory is on tmpfs or ramfs: all records are lost at reboot", "directory", path)
-	}
-	if !info.SyncfsDurable {
-		s.config.Logger.Info("file system has no reliable syncfs: syncing each file", "directory", path)
-	}
-	return info
-}

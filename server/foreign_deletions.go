@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"log/slog"
 	"maps"
 	"slices"
@@ -18,18 +17,18 @@ import (
 
 // distrustRemovals precedes the replacement of stored, which is nil if it is unreadable, by the quorum's metadata.
 // discarded says that the operator has given up changes in stored.
-func (s *Server) distrustRemovals(stored, quorum *meta.Image, discarded bool) error {
+func (g *metadataGuard) distrustRemovals(stored, quorum *meta.Image, discarded bool) error {
 	var replicas []meta.LogID
 	for _, t := range quorum.Tombstones() {
-		if slices.Contains(t.Brokers, s.config.nodeID) {
+		if slices.Contains(t.Brokers, g.config.nodeID) {
 			replicas = append(replicas, t.LogID)
 		}
 	}
-	return s.lock.Write(func(dir string) error {
+	return g.dir.Write(func(dir string) error {
 		if err := nodedir.AddIDs(dir, nodedir.DoubtedLogs, replicas); err != nil {
 			return err
 		}
-		return s.foreign.add(dir, quorum, foreignDeletions(stored, quorum, discarded))
+		return g.foreign.add(dir, quorum, foreignDeletions(stored, quorum, discarded))
 	})
 }
 
@@ -64,9 +63,9 @@ func recordedDeletions(image *meta.Image) map[meta.LogID]bool {
 }
 
 // loadForeignDeletions runs when the metadata is current and the disks are open.
-func (s *Server) loadForeignDeletions(context.Context) error {
-	current := s.controller.Image()
-	return s.foreign.load(s.config.DataDir, current, s.readHistories(current), s.config.Logger)
+func (g *metadataGuard) loadForeignDeletions(readHistories func(current *meta.Image) []meta.LogID) error {
+	current := g.controller.Image()
+	return g.foreign.load(g.config.DataDir, current, readHistories(current), g.config.Logger)
 }
 
 // foreignSet has the deletions in nodedir.ForeignDeletions, and those that are foreign to a disk.

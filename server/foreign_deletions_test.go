@@ -42,7 +42,7 @@ func TestForeignDeletions(t *testing.T) {
 
 	s := unstartedServer(t, t.TempDir())
 	moved := apply(early, meta.RaiseLevel{Level: meta.LevelMax}, remove(1))
-	mustSucceed(t, s.distrustRemovals(nil, moved, false))
+	mustSucceed(t, s.metadata.distrustRemovals(nil, moved, false))
 	if doubted, err := nodedir.ReadIDs(s.config.DataDir, nodedir.DoubtedLogs); err != nil || !maps.Equal(doubted, map[meta.LogID]bool{log.ID: true}) {
 		t.Errorf("doubted %v: %v", doubted, err)
 	}
@@ -57,11 +57,11 @@ func TestSnapshotWithoutRevisionsKeepsTheLogsOfItsDeletions(t *testing.T) {
 	snapshot := apply(own, meta.DeleteTopics{IDs: []meta.TopicID{{1}}})
 	deletion, dir, logger := snapshot.Tombstones()[0].DeletionID(), t.TempDir(), slog.New(slog.DiscardHandler)
 	s := unstartedServer(t, dir)
-	mustSucceed(t, s.prepareForSnapshot(own, snapshot, nil))
-	if !s.foreign.contains(deletion) {
+	mustSucceed(t, s.metadata.prepareForSnapshot(own, snapshot, nil))
+	if !s.metadata.foreign.contains(deletion) {
 		t.Error("the running broker would delete the log")
 	}
-	mustSucceed(t, s.foreign.load(dir, own, nil, logger)) // the snapshot is not applied yet
+	mustSucceed(t, s.metadata.foreign.load(dir, own, nil, logger)) // the snapshot is not applied yet
 	var restarted foreignSet
 	for crashes := 1; crashes <= 2; crashes++ {
 		if mustSucceed(t, restarted.load(dir, snapshot, nil, logger)); !restarted.contains(deletion) {

@@ -14,7 +14,7 @@ import (
 func (s *Server) health(context.Context) admin.Health {
 	switch state(s.state.Load()) {
 	case stateStarting:
-		if held := s.hold.current.Load(); held != nil {
+		if held := s.metadata.hold.current.Load(); held != nil {
 			return admin.Health{Alive: true, Sentence: held.describe()}
 		}
 		if s.config.isController() {
@@ -36,7 +36,7 @@ func (s *Server) health(context.Context) admin.Health {
 		"topics": s.controller.Image().TopicCount(), "logs": logs.Logs, "poisoned_logs": logs.PoisonedLogs, "offline_logs": s.broker.OfflineLogs(),
 		"damaged_ranges": logs.DamagedRanges, "oldest_disk_operation_seconds": logs.OldestOperation.Seconds(),
 	}}
-	offline, stalled := s.offlineDisks(), s.stalledFor()
+	offline, stalled := s.disks.offlineDisks(), s.disks.stalledFor()
 	switch err := s.controller.Err(); {
 	case ended(s.engine.Ended()):
 		health.Alive, health.Ready, health.Healthy = false, false, false

@@ -152,21 +152,21 @@ func lostClusterRemedy(id string) string {
 
 // checkFounding keeps a wrong address or absent peers from making a node with kept disks found a cluster.
 func (s *Server) checkFounding() error {
-	if s.cluster == nil || s.keptFrom == "" || s.config.value(lostClusterSetting) == s.keptFrom {
+	if s.cluster == nil || s.found.keptFrom == "" || s.config.value(lostClusterSetting) == s.found.keptFrom {
 		return nil
 	}
-	return fmt.Errorf("server: found no member of cluster %s, to which the disks belong; check peers and start the other nodes, %s", s.keptFrom, lostClusterRemedy(s.keptFrom))
+	return fmt.Errorf("server: found no member of cluster %s, to which the disks belong; check peers and start the other nodes, %s", s.found.keptFrom, lostClusterRemedy(s.found.keptFrom))
 }
 
 // resumeMembership treats a node without metadata as a restarted member if the cluster that it has joined knows its directory.
 func (s *Server) resumeMembership() error {
-	quorum, err := meta.DecodeImage(s.joined.Image)
+	quorum, err := meta.DecodeImage(s.found.joined.Image)
 	if err != nil {
 		return fmt.Errorf("server: %w", err)
 	}
 	if b, registered := quorum.Broker(s.config.nodeID); !registered || b.DirectoryID != s.identity.directoryID {
 		return nil
 	}
-	s.empty, s.interrupted = false, true
-	return s.distrustRemovals(nil, quorum, false)
+	s.found.empty, s.found.interrupted = false, true
+	return s.metadata.distrustRemovals(nil, quorum, false)
 }

@@ -16,27 +16,30 @@ import (
 	"ringlog/server/internal/nodedir"
 )
 
+// A node that has lost its metadata keeps its logs, but not the users and ACLs that protected them. nodedir.Lost is written
+// before the new metadata exists, and removed only when that metadata protects the logs.
+
 const (
 	keptLogsPollInterval = 500 * time.Millisecond
 )
 
 // noteLostMetadata precedes the creation of metadata beside existing logs. A dedicated controller has none, but when it founds
 // a cluster it stands for the brokers and the remote store.
-func (s *Server) noteLostMetadata() error {
-	if s.config.isController() && s.joined != nil {
+func (g *metadataGuard) noteLostMetadata() error {
+	if g.config.isController() && g.found.joined != nil {
 		return nil
 	}
-	return nodedir.ReplaceFile(s.config.DataDir, nodedir.Lost, "")
+	return nodedir.ReplaceFile(g.config.DataDir, nodedir.Lost, "")
 }
 
 // protectKeptLogs follows the loss of this node's metadata. Metadata that knows its directory has the logs' own users and ACLs.
-func (s *Server) protectKeptLogs(ctx context.Context) error {
-	dir := s.config.DataDir
+func (g *metadataGuard) protectKeptLogs(ctx context.Context) error {
+	dir := g.config.DataDir
 	if _, err := os.Stat(filepath.Join(dir, nodedir.Lost)); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	if b, known := s.controller.Image().Node(s.config.nodeID); !known || b.DirectoryID != s.identity.directoryID {
-		if err := s.awaitProtection(ctx); err != nil {
+	if b, known := g.controller.Image().Node(g.config.nodeID); !known || b.DirectoryID != g.identity.directoryID {
+		if err := g.awaitProtection(ctx); err != nil {
 			return fmt.Errorf("server: protecting the logs of lost metadata: %w", err)
 		}
 	}
@@ -44,35 +47,35 @@ func (s *Server) protectKeptLogs(ctx context.Context) error {
 }
 
 // awaitProtection waits instead of failing, because the operator needs this node's vote to change a password.
-func (s *Server) awaitProtection(ctx context.Context) error {
-	logger := ratelog.New(s.config.Logger, 5*ratelog.Interval)
-	defer s.noteWait(nil)
-	if s.cluster != nil {
-		defer s.cluster.SetAwaitedApproval("")
+func (g *metadataGuard) awaitProtection(ctx context.Context) error {
+	logger := ratelog.New(g.config.Logger, 5*ratelog.Interval)
+	defer g.noteWait(nil)
+	if g.cluster != nil {
+		defer g.cluster.SetAwaitedApproval("")
 	}
 	for {
-		access := s.controller.Image().Access()
-		command, err := s.config.security.ProtectKeptLogs(access, s.config.value(meta.ReviewedAccessConfig))
+		access := g.controller.Image().Access()
+		command, err := g.config.security.ProtectKeptLogs(access, g.config.value(meta.ReviewedAccessConfig))
 		if command != nil {
-			if _, err = s.controller.Propose(ctx, *command); err == nil {
+			if _, err = g.controller.Propose(ctx, *command); err == nil {
 				continue // a user may have been created just before
 			}
 		}
-		if err == nil || s.cluster == nil {
+		if err == nil || g.cluster == nil {
 			return err
 		}
 		logger.Warn("waiting because the cluster does not know this node's logs, whose users and ACLs may be lost", "reason", err)
 		if command == nil {
-			s.cluster.SetAwaitedApproval(security.Approval(access))
-			s.noteWait(&features.StartupWait{NodeID: s.config.nodeID, Reason: err.Error(), Approval: security.Approval(access)})
+			g.cluster.SetAwaitedApproval(security.Approval(access))
+			g.noteWait(&features.StartupWait{NodeID: g.config.nodeID, Reason: err.Error(), Approval: security.Approval(access)})
 		} else {
-			s.cluster.SetAwaitedApproval("")
-			s.noteWait(nil) // only the proposal has failed
+			g.cluster.SetAwaitedApproval("")
+			g.noteWait(nil) // only the proposal has failed
 		}
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %w", context.Cause(ctx), err)
-		case err := <-s.failed:
+		case err := <-g.life.failed:
 			return err
 		case <-time.After(keptLogsPollInterval):
 		}

@@ -182,15 +182,15 @@ func (g *securityGuard) merge(record securityRecord) error {
 }
 
 // checkReturnedSecurity stops the node if it lacks what a returned disk records, as a startup with that disk would.
-func (s *Server) checkReturnedSecurity(dir string) error {
+func (set *diskSet) checkReturnedSecurity(dir string) error {
 	record, err := readSecurityFile(dir)
 	if errors.Is(err, errSecurityLookup) {
 		return err
-	} else if err != nil && !s.guard.found {
+	} else if err != nil && !set.guard.found {
 		return unknownSecurity(err)
 	}
-	if err = s.guard.merge(record); err != nil {
-		s.leaveCluster(fmt.Errorf("the disk %s has returned: %w", dir, err))
+	if err = set.guard.merge(record); err != nil {
+		set.life.fail(fmt.Errorf("server: the disk %s has returned: %w", dir, err))
 	}
 	return err
 }
@@ -203,10 +203,11 @@ func (s *Server) checkStoredSecurity(context.Context) error {
 		return err
 	}
 	policy := securityPolicy{c.boolean(meta.KeepSecurityConfig), c.protections(), approvals}
-	s.guard = &securityGuard{node: c.nodeID, policy: policy, save: s.securitySaver()}
-	copies, err := s.readSecurityFiles()
+	s.guard = &securityGuard{node: c.nodeID, policy: policy, save: s.disks.securitySaver()}
+	s.disks.guard = s.guard
+	copies, err := s.disks.readSecurityFiles()
 	if err != nil {
 		return err
 	}
-	return s.guard.load(copies, cmp.Or(s.stored, meta.NewImage()))
+	return s.guard.load(copies, cmp.Or(s.found.stored, meta.NewImage()))
 }

@@ -1,12 +1,9 @@
 package server
 
 import (
-	"context"
-	"slices"
-	"strings"
 	"sync"
 
-	"ringlog/internal/admin/health"
+	"ringlog/engine"
 	"ringlog/meta"
 	"ringlog/server/internal/nodedir"
 )
@@ -26,20 +23,20 @@ func (l *leftOverLogs) has(id meta.LogID) bool {
 }
 
 // keepLeftOver implements broker.Options.KeepLeftOver.
-func (s *Server) keepLeftOver(id meta.LogID) {
-	s.leftOver.writing.Lock()
-	defer s.leftOver.writing.Unlock()
-	s.leftOver.ids.Store(id, true)
+func (g *metadataGuard) keepLeftOver(id meta.LogID) {
+	g.leftOver.writing.Lock()
+	defer g.leftOver.writing.Unlock()
+	g.leftOver.ids.Store(id, true)
 	var ids []meta.LogID
-	for id := range s.leftOver.ids.Range {
+	for id := range g.leftOver.ids.Range {
 		ids = append(ids, id.(meta.LogID))
 	}
-	s.saveLeftOver(ids)
+	g.saveLeftOver(ids)
 }
 
-func (s *Server) saveLeftOver(ids []meta.LogID) {
-	if err := s.lock.WriteIDs(nodedir.LeftOverLogs, ids); err != nil {
-		s.config.Logger.Warn("cannot record the left-over logs", "error", err)
+func (g *metadataGuard) saveLeftOver(ids []meta.LogID) {
+	if err := g.dir.WriteIDs(nodedir.LeftOverLogs, ids); err != nil {
+		g.config.Logger.Warn("cannot record the left-over logs", "error", err)
 	}
 }
 
@@ -75,34 +72,33 @@ func missedDeletions(node int32, own, snapshot *meta.Image) (logs []meta.LogID, 
 	return logs, unexplained
 }
 
-// findLeftOverLogs runs when the metadata is current and no log is open.
-func (s *Server) findLeftOverLogs(context.Context) error {
-	s.leftOver.writing.Lock()
-	defer s.leftOver.writing.Unlock()
-	stored, _ := nodedir.ReadIDs(s.config.DataDir, nodedir.LeftOverLogs) // without it, the logs are reported more urgently
-	s.leftOver.ids.Clear()
+// findLeftOverLogs runs when the metadata is current and no log is open, so that onDisks has all logs.
+func (g *metadataGuard) findLeftOverLogs(onDisks []engine.LogID) {
+	g.leftOver.writing.Lock()
+	defer g.leftOver.writing.Unlock()
+	stored, _ := nodedir.ReadIDs(g.config.DataDir, nodedir.LeftOverLogs) // without it, the logs are reported more urgently
+	g.leftOver.ids.Clear()
 	for id := range stored {
-		s.leftOver.ids.Store(id, true)
+		g.leftOver.ids.Store(id, true)
 	}
-	if s.stored == nil || s.unverified {
-		return nil
+	if g.found.stored == nil || g.found.unverified {
+		return
 	}
-	current := s.controller.Image()
-	before, now, added := explainedLogs(s.config.nodeID, s.stored, current, s.foreign.contains), current.ListedLogs(), false
+	current := g.controller.Image()
+	before, now, added := explainedLogs(g.config.nodeID, g.found.stored, current, g.foreign.contains), current.ListedLogs(), false
 	var ids []meta.LogID
-	for _, found := range s.engine.Unknown() {
+	for _, found := range onDisks {
 		id := meta.LogID(found)
-		stays := s.leftOver.has(id) && (!now[id] || current.Tombstoned(id))
+		stays := g.leftOver.has(id) && (!now[id] || current.Tombstoned(id))
 		if stays || before[id] && !now[id] {
-			_, known := s.leftOver.ids.Swap(id, true)
+			_, known := g.leftOver.ids.Swap(id, true)
 			added = added || !known
 			ids = append(ids, id)
 		}
 	}
 	if added {
-		s.saveLeftOver(ids)
+		g.saveLeftOver(ids)
 	}
-	return nil
 }
 
 // explainedLogs returns the logs that are left over if current does not list them. That excludes the replicas of topics
@@ -125,32 +121,4 @@ func explainedLogs(node int32, stored, current *meta.Image, foreign func(meta.Lo
 		}
 	}
 	return logs
-}
-
-// countUnlistedLogs returns how many unlisted logs are unexplained, and how many are left over.
-func (s *Server) countUnlistedLogs() (unexplained, leftOver int) {
-	for _, id := range s.broker.UnlistedLogs() {
-		if s.leftOver.has(id) {
-			leftOver++
-		} else {
-			unexplained++
-		}
-	}
-	return unexplained, leftOver
-}
-
-// unlistedMoves describes the directories of interrupted moves whose log no metadata lists. They may be its only copy.
-func (s *Server) unlistedMoves(image *meta.Image) (all []health.Withheld) {
-	moves := s.engine.InterruptedMoves()
-	if len(moves) == 0 {
-		return nil
-	}
-	listed := image.ListedLogs()
-	for id, path := range moves {
-		if !listed[meta.LogID(id)] {
-			all = append(all, health.Withheld{Path: path, Logs: 1, RenameTo: meta.LogID(id).String()})
-		}
-	}
-	slices.SortFunc(all, func(a, b health.Withheld) int { return strings.Compare(a.Path, b.Path) })
-	return all
 }

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"errors"
 	"testing"
 
 	"ringlog/meta"
@@ -55,15 +54,16 @@ func TestMissedDeletionBeforeFinalizationIsOnlyAWarning(t *testing.T) {
 		"gone without a deletion": {apply(two, createUser("u")), false, false},
 	} {
 		s := unstartedServer(t, t.TempDir())
-		mustSucceed(t, s.prepareForSnapshot(own, c.snapshot, func() (string, error) { return "copy", nil }))
+		mustSucceed(t, s.metadata.prepareForSnapshot(own, c.snapshot, func() (string, error) { return "copy", nil }))
 		restarted := unstartedServer(t, s.config.DataDir)
-		mustSucceed(t, errors.Join(restarted.findLeftOverLogs(t.Context()), restarted.loadReplaced()))
+		restarted.metadata.findLeftOverLogs(nil)
+		mustSucceed(t, restarted.metadata.loadReplaced())
 		for _, s := range []*Server{s, restarted} {
-			if leftOver, minor := s.leftOver.has(log), s.replaced.report.Load().Minor; leftOver != c.leftOver || minor != c.minor {
+			if leftOver, minor := s.metadata.leftOver.has(log), s.metadata.replaced.report.Load().Minor; leftOver != c.leftOver || minor != c.minor {
 				t.Errorf("%s: left over %t, minor %t", name, leftOver, minor)
 			}
 		}
-		if c.leftOver && !s.foreign.contains(log) {
+		if c.leftOver && !s.metadata.foreign.contains(log) {
 			t.Errorf("%s: the broker would delete the log", name)
 		}
 	}

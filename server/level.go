@@ -12,7 +12,7 @@ import (
 func (s *Server) foundAtLevel(options *raftctl.Options) error {
 	options.Level = meta.LevelMax
 	if s.cluster != nil {
-		options.Level = s.cluster.FoundingLevel()
+		options.Level = s.found.foundingLevel
 	}
 	if _, err := io.ReadFull(randomness, options.Generation[:]); err != nil {
 		return fmt.Errorf("server: generating a cluster generation: %w", err)
@@ -23,33 +23,16 @@ func (s *Server) foundAtLevel(options *raftctl.Options) error {
 // recordLevel raises the directory's format version to the feature level, so that an older release refuses the
 // directory before it changes anything. Calls must not overlap.
 func (s *Server) recordLevel(image *meta.Image) error {
-	if image.Level() > s.recordedLevel {
-		if err := s.raiseFormat(image); err != nil {
+	if image.Level() > s.disks.recordedLevel {
+		if err := s.disks.raiseFormat(image); err != nil {
 			return err
 		}
 	}
-	if s.recordedLevel.Has(meta.FeatureStaging) && !s.config.isController() {
+	if s.disks.recordedLevel.Has(meta.FeatureStaging) && !s.config.isController() {
 		s.engine.EnableStaging()
 	}
-	if s.recordedLevel.Has(meta.FeatureEpochCheckpoints) && !s.config.isController() {
+	if s.disks.recordedLevel.Has(meta.FeatureEpochCheckpoints) && !s.config.isController() {
 		s.engine.EnableEpochCheckpoints()
-	}
-	return nil
-}
-
-func (s *Server) raiseFormat(image *meta.Image) error {
-	if s.disks != nil {
-		s.disks.recording.Lock()
-		defer s.disks.recording.Unlock()
-	}
-	raised := s.identity
-	raised.level = image.Level()
-	if err := s.lock.Write(raised.write); err != nil {
-		return err
-	}
-	s.recordedLevel = raised.level
-	if !s.empty || s.started.Load() {
-		s.config.Logger.Info("feature level raised; older releases can no longer open this data directory", "level", raised.level)
 	}
 	return nil
 }

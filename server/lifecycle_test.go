@@ -232,7 +232,7 @@ func TestAShutdownUnderLoadLosesNothingAcknowledged(t *testing.T) {
 	}
 }
 
-// Architecture rule 13: never delete because metadata is missing.
+// Missing metadata is never a reason to delete a log.
 func TestALogThatNobodyKnowsIsKeptAndReported(t *testing.T) {
 	dir := t.TempDir()
 	s := start(t, testConfig(t, dir))

@@ -152,21 +152,21 @@ func TestReplacementsAddUpUntilTheyAreAcknowledged(t *testing.T) {
 	dir := survivorDirectory(t)
 	start := func() *Server {
 		s := unstartedServer(t, dir)
-		mustSucceed(t, errors.Join(clearRejoin(dir), s.loadReplaced()))
+		mustSucceed(t, errors.Join(clearRejoin(dir), s.metadata.loadReplaced()))
 		return s
 	}
 	first, apply := levelTwo(t)
 	second, copies := apply(first, createUser("a")), 0
 	keep := func() (string, error) { copies++; return fmt.Sprint("copy", copies), nil }
-	mustSucceed(t, errors.Join(start().recordReplaced(first, second, false, keep), start().recordReplaced(first, second, false, keep)))
+	mustSucceed(t, errors.Join(start().metadata.recordReplaced(first, second, false, keep), start().metadata.recordReplaced(first, second, false, keep)))
 	shown, err := ReadMetadataConflict(dir)
-	mustSucceed(t, errors.Join(err, start().recordReplaced(second, apply(second, createUser("b")), false, keep)))
+	mustSucceed(t, errors.Join(err, start().metadata.recordReplaced(second, apply(second, createUser("b")), false, keep)))
 	s := start()
-	if shown.Discard(dir) == nil || s.replacedIsAcknowledged() || s.replaced.report.Load().Summary != "user: 2" {
-		t.Fatalf("report: %+v", s.replaced.report.Load())
+	if shown.Discard(dir) == nil || s.metadata.replacedIsAcknowledged() || s.metadata.replaced.report.Load().Summary != "user: 2" {
+		t.Fatalf("report: %+v", s.metadata.replaced.report.Load())
 	}
 	shown, err = ReadMetadataConflict(dir)
-	if mustSucceed(t, errors.Join(err, shown.Discard(dir))); len(shown.Copies) != 2 || !s.replacedIsAcknowledged() || start().replaced.report.Load() != nil {
+	if mustSucceed(t, errors.Join(err, shown.Discard(dir))); len(shown.Copies) != 2 || !s.metadata.replacedIsAcknowledged() || start().metadata.replaced.report.Load() != nil {
 		t.Errorf("after acknowledging %+v", shown)
 	}
 }

@@ -72,9 +72,9 @@ func (h *hold) Collect(out chan<- prometheus.Metric) {
 
 // announceConflict makes a conflict known to the commands, the probes, clients and the quorum, which is nil if it has not
 // responded since startup.
-func (s *Server) announceConflict(ctx context.Context, stored *raftctl.Survivor, quorum *meta.Image, c *MetadataConflict) error {
-	h, own := &s.hold, stored.Image
-	dir, err := filepath.Abs(s.config.DataDir)
+func (g *metadataGuard) announceConflict(ctx context.Context, stored *raftctl.Survivor, quorum *meta.Image, c *MetadataConflict) error {
+	h, own := &g.hold, stored.Image
+	dir, err := filepath.Abs(g.config.DataDir)
 	if err == nil && !reflect.DeepEqual(c, h.written) {
 		err = c.write(dir)
 	}
@@ -83,15 +83,15 @@ func (s *Server) announceConflict(ctx context.Context, stored *raftctl.Survivor,
 	}
 	held := &heldMetadata{own, c.report(dir, own)}
 	if h.written == nil {
-		s.registry.MustRegister(h)
+		g.registry.MustRegister(h)
 	}
 	if h.current.Swap(held) == nil {
-		s.config.Logger.Error("startup waits for the operator: rejoining would lose metadata", "problem", held.describe())
-		h.listeners, err = s.listenForStatus(ctx, own, kafka.Options{Health: h})
+		g.config.Logger.Error("startup waits for the operator: rejoining would lose metadata", "problem", held.describe())
+		h.listeners, err = g.listenForStatus(ctx, own, kafka.Options{Health: h})
 	}
 	h.written = c
 	if quorum != nil {
-		s.cluster.ReportConflict(ctx, quorum, held.report, h.withdrawal(stored, quorum))
+		g.cluster.ReportConflict(ctx, quorum, held.report, h.withdrawal(stored, quorum))
 	}
 	return err
 }
@@ -101,11 +101,11 @@ func (c *MetadataConflict) report(dir string, own *meta.Image) features.Metadata
 }
 
 // reportDiscarded changes the remedy that the other nodes show. They keep their precautions until this node rejoins.
-func (s *Server) reportDiscarded(ctx context.Context, stored *raftctl.Survivor, quorum *meta.Image, c *MetadataConflict) {
-	if dir, err := filepath.Abs(s.config.DataDir); err == nil {
+func (g *metadataGuard) reportDiscarded(ctx context.Context, stored *raftctl.Survivor, quorum *meta.Image, c *MetadataConflict) {
+	if dir, err := filepath.Abs(g.config.DataDir); err == nil {
 		report := c.report(dir, stored.Image)
 		report.Discarded = true
-		s.cluster.ReportConflict(ctx, quorum, report, s.hold.withdrawal(stored, quorum))
+		g.cluster.ReportConflict(ctx, quorum, report, g.hold.withdrawal(stored, quorum))
 	}
 }
 
@@ -129,14 +129,14 @@ func (h *hold) release() {
 }
 
 // awaitConsent returns when the operator has discarded the conflict, or it is time to compare again.
-func (s *Server) awaitConsent(ctx context.Context, c *MetadataConflict) error {
+func (g *metadataGuard) awaitConsent(ctx context.Context, c *MetadataConflict) error {
 	for waited := time.Duration(0); waited < holdInterval; waited += consentInterval {
 		select {
 		case <-ctx.Done():
 			return errors.Join(context.Cause(ctx), errors.New("server: stopped with a metadata conflict; nothing was discarded"))
 		case <-time.After(consentInterval):
 		}
-		if c.hasConsent(s.config.DataDir) {
+		if c.hasConsent(g.config.DataDir) {
 			break
 		}
 	}
@@ -144,9 +144,9 @@ func (s *Server) awaitConsent(ctx context.Context, c *MetadataConflict) error {
 }
 
 // heldNodes returns the other nodes that have reported a conflict.
-func (s *Server) heldNodes() (ids []int32) {
-	if s.cluster != nil {
-		for _, c := range s.cluster.Conflicts() {
+func (g *metadataGuard) heldNodes() (ids []int32) {
+	if g.cluster != nil {
+		for _, c := range g.cluster.Conflicts() {
 			ids = append(ids, c.NodeID)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/prometheus/client_golang/prometheus"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/frontend/kafka"
@@ -28,14 +27,14 @@ func TestHeldNodeKeepsItsConnectionLimits(t *testing.T) {
 		mustSucceed(t, err)
 		resolved.authority.Image = meta.NewImage
 		s := &Server{config: resolved}
-		s.hold.listeners, err = s.listenForStatus(t.Context(), meta.NewImage(), kafka.Options{Health: &s.hold})
+		s.metadata.hold.listeners, err = s.listenForStatus(t.Context(), meta.NewImage(), kafka.Options{Health: &s.metadata.hold})
 		mustSucceed(t, err)
-		conn, err := net.Dial("tcp", s.hold.listeners[0].Addr().String())
+		conn, err := net.Dial("tcp", s.metadata.hold.listeners[0].Addr().String())
 		if err == nil {
 			_, err = ringlogtest.Exchange[*kmsg.ApiVersionsResponse](conn, kmsg.NewPtrApiVersionsRequest())
 			_ = conn.Close()
 		}
-		if s.hold.release(); admits != (err == nil) {
+		if s.metadata.hold.release(); admits != (err == nil) {
 			t.Errorf("%s: %v", setting, err)
 		}
 	}
@@ -47,13 +46,13 @@ func TestNodeThatIsHeldAgainListensAgain(t *testing.T) {
 	resolved, err := config.resolve()
 	mustSucceed(t, err)
 	resolved.authority.Image = meta.NewImage
-	s := &Server{config: resolved, registry: prometheus.NewRegistry()}
+	s := newServer(resolved)
 	stored := raftctl.Survivor{SurvivorHistory: &meta.SurvivorHistory{Image: meta.NewImage()}}
 	for round := range 2 {
-		mustSucceed(t, s.announceConflict(t.Context(), &stored, nil, &MetadataConflict{}))
-		if len(s.hold.listeners) == 0 {
+		mustSucceed(t, s.metadata.announceConflict(t.Context(), &stored, nil, &MetadataConflict{}))
+		if len(s.metadata.hold.listeners) == 0 {
 			t.Errorf("hold %d has no listener", round)
 		}
-		s.hold.release()
+		s.metadata.hold.release()
 	}
 }

@@ -46,7 +46,7 @@ func TestMoveBackupCountsAsRestoredWithoutAMedium(t *testing.T) {
 	n := newMovingNode(t, "log.dirs=a")
 	mustSucceed(t, forgetMedium("a"))
 	n.expectIn("m", "log.dirs=a metadata.log.dir=m")
-	if !hasRestoredMetadata("a/" + nodedir.MoveBackup) {
+	if !(&findings{dir: "a/" + nodedir.MoveBackup}).metadataIsCopy() {
 		t.Error("revoked tokens would work again")
 	}
 }

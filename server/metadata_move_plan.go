@@ -272,7 +272,7 @@ func (c *Config) planMetadata() (*metadataPlan, error) {
 // by hand leaves such metadata behind, and nothing marks it as outdated.
 func (p *metadataPlan) checkLastUsed(disks diskPlan) error {
 	for _, s := range p.sites {
-		ahead := slices.ContainsFunc(disks.disks, func(d plannedDisk) bool { return d.ahead && d.path == s.path })
+		ahead := slices.ContainsFunc(disks.disks, func(d plannedDisk) bool { return d.label == labelAhead && d.path == s.path })
 		if !p.current.configured && ahead && s.label != nil && realPath(s.label.metadataDir) != p.current.real {
 			return fmt.Errorf("%w: %s was last used with the metadata in %s, and the one in %s is older; mount the former, or, if it is lost, "+
 				"set %s to an empty directory and run ringlog disk replace on that", ErrNotOurs, s.path, s.label.metadataDir, p.current.path, metadataDirSetting)
@@ -354,13 +354,13 @@ func (p *metadataPlan) findObstacle(c *Config, disks diskPlan) *SettingWarning {
 	const older = "%s is an older copy of the disk"
 	const accept = "mount the right disk, or run ringlog disk accept on that directory, and restart"
 	const unproven = "%s is a copy that may be older than the disk"
-	if i := slices.IndexFunc(disks.disks, func(d plannedDisk) bool { return d.unproven && !d.accepted }); i >= 0 { // the source may be the only original
+	if i := slices.IndexFunc(disks.disks, func(d plannedDisk) bool { return d.copy == copyUnproven && !d.accepted }); i >= 0 { // the source may be the only original
 		return stays(fmt.Sprintf(unproven, disks.disks[i].path), accept)
 	}
 	if disks.olderMetadata && disks.unprovenMetadata {
 		return stays(fmt.Sprintf(unproven, p.current.path), accept)
 	}
-	if isLogDir && disks.disks[at].restored && !disks.disks[at].accepted {
+	if isLogDir && disks.disks[at].restored() && !disks.disks[at].accepted {
 		return stays(fmt.Sprintf(older, target.path), accept)
 	}
 	if disks.olderMetadata { // after a move, nothing would show that its logs are older

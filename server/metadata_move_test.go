@@ -102,8 +102,8 @@ func TestMetadataFollowsTheSetting(t *testing.T) {
 			t.Errorf("%s: %s", step.settings, w)
 		}
 		s := n.expectIn(step.dir, step.settings)
-		if s.interrupted || len(s.offlineDisks())+len(s.disks.givenUp) > 0 {
-			t.Errorf("%s: interrupted: %t, disks: %+v", step.settings, s.interrupted, s.disks.diskPlan)
+		if s.found.interrupted || len(s.disks.offlineDisks())+len(s.disks.givenUp) > 0 {
+			t.Errorf("%s: interrupted: %t, disks: %+v", step.settings, s.found.interrupted, s.disks.diskPlan)
 		}
 		for _, from := range []string{"a", step.dir} {
 			found, err := InspectLayout(from)
@@ -169,7 +169,7 @@ func TestMetadataMoveIsInterruptedAtEachStep(t *testing.T) {
 					if next == "changed back" && missing != nil { // nothing leads to a target that is not configured
 						_ = os.RemoveAll("m")
 					}
-					if s := n.expectIn(dir, settings); !s.interrupted {
+					if s := n.expectIn(dir, settings); !s.found.interrupted {
 						t.Error("the move hides that the last run was killed")
 					}
 					for _, name := range []string{"metadata.db", nodedir.Properties, nodedir.Medium} {
@@ -235,7 +235,7 @@ func TestMetadataFromBeforeAMoveIsNotUsed(t *testing.T) {
 		if layout, err := config.Layout(); err != nil || !samePath(layout.MetadataDir, "m") || !slices.Equal(layout.OutdatedMetadata, []string{absolute("a")}) {
 			t.Errorf("%s: predicted %+v, %v", c.settings, layout, err)
 		}
-		if s := n.expectIn(c.dir, c.settings); !s.disks.disks[0].restored || s.identity.move.count == 0 {
+		if s := n.expectIn(c.dir, c.settings); !s.disks.disks[0].restored() || s.identity.move.count == 0 {
 			t.Errorf("%s: %+v with %+v", c.settings, s.disks.disks[0], s.identity)
 		}
 		if kept, _ := filepath.Glob("a/" + nodedir.Outdated + "*"); len(kept) != i+1 {
@@ -391,8 +391,8 @@ func TestDiskThatMissedAMoveReturnsWithoutARestart(t *testing.T) {
 	s := start(t, disksConfig(t, "log.dirs=a,b metadata.log.dir=m"))
 	defer stop(t, s)
 	mount()
-	mustSucceed(t, s.identifyReturnedDisk(1))
-	waitUntil(t, "the disk to return", func() bool { return len(s.offlineDisks()) == 0 })
+	mustSucceed(t, s.disks.identifyReturnedDisk(1))
+	waitUntil(t, "the disk to return", func() bool { return len(s.disks.offlineDisks()) == 0 })
 }
 
 func TestMoveWithAnOfflineDiskWithholdsOnlyRestoredLogs(t *testing.T) {

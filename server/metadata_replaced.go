@@ -19,8 +19,12 @@ import (
 	"ringlog/server/internal/nodedir"
 )
 
+// Below feature level 3, metadata has no revisions, so a node cannot tell a quorum that has moved on from one that was
+// restored. It takes the quorum's snapshot without waiting, keeps a copy of its own, and records the differences that may
+// be losses in nodedir.Replaced. Status reports them until the operator acknowledges them, which removes the file.
+
 const (
-	// replacedInterval is the pause between the checks for that.
+	// replacedInterval is the pause between the checks for an acknowledgement.
 	replacedInterval = time.Second
 	// recordedDifferencesMax bounds the differences that unacknowledged replacements add to the first one's, and
 	// loggedDifferencesMax those that one event logs.
@@ -67,29 +71,29 @@ func (c *MetadataConflict) include(earlier MetadataConflict) {
 
 // prepareForSnapshot is raftctl.Options.Replacing. Nothing shows that the snapshot continues own, so its deletions
 // remove no log. Catching up is routine, however, and status only warns unless there is evidence of a restore.
-func (s *Server) prepareForSnapshot(own, snapshot *meta.Image, keep func() (string, error)) error {
-	return s.lock.Write(func(dir string) error {
-		deleted, unexplained := missedDeletions(s.config.nodeID, own, snapshot)
-		if err := s.foreign.add(dir, snapshot, append(foreignDeletions(own, snapshot, false), deleted...)); err != nil {
+func (g *metadataGuard) prepareForSnapshot(own, snapshot *meta.Image, keep func() (string, error)) error {
+	return g.dir.Write(func(dir string) error {
+		deleted, unexplained := missedDeletions(g.config.nodeID, own, snapshot)
+		if err := g.foreign.add(dir, snapshot, append(foreignDeletions(own, snapshot, false), deleted...)); err != nil {
 			return err
 		}
-		if err := s.leftOver.add(dir, deleted); err != nil {
+		if err := g.leftOver.add(dir, deleted); err != nil {
 			return err
 		}
-		return s.recordReplaced(own, snapshot, !unexplained, keep)
+		return g.recordReplaced(own, snapshot, !unexplained, keep)
 	})
 }
 
 // recordReplaced precedes the replacement of metadata without revisions. routine says that nothing points to a restore.
-func (s *Server) recordReplaced(own, snapshot *meta.Image, routine bool, keep func() (string, error)) error {
-	s.logDifferences("metadata changed while this node was away; if the quorum was restored meanwhile, the earlier state may be the newer one", possibleLosses(own, snapshot))
-	c, dir := findReplaced(s.config.nodeID, own, snapshot), s.config.DataDir
+func (g *metadataGuard) recordReplaced(own, snapshot *meta.Image, routine bool, keep func() (string, error)) error {
+	g.logDifferences("metadata changed while this node was away; if the quorum was restored meanwhile, the earlier state may be the newer one", possibleLosses(own, snapshot))
+	c, dir := findReplaced(g.config.nodeID, own, snapshot), g.config.DataDir
 	if c == nil {
 		return nil
 	}
 	c.Minor = c.Minor || routine
-	s.replaced.Lock()
-	defer s.replaced.Unlock()
+	g.replaced.Lock()
+	defer g.replaced.Unlock()
 	earlier, err := readConflict(dir, nodedir.Replaced)
 	if err == nil {
 		c.include(earlier)
@@ -106,67 +110,67 @@ func (s *Server) recordReplaced(own, snapshot *meta.Image, routine bool, keep fu
 	if err := c.write(dir); err != nil {
 		return err
 	}
-	s.publishReplaced(*c)
+	g.publishReplaced(*c)
 	return nil
 }
 
 // loadReplaced resumes the report of an earlier run.
-func (s *Server) loadReplaced() error {
-	s.replaced.Lock()
-	defer s.replaced.Unlock()
-	c, err := readConflict(s.config.DataDir, nodedir.Replaced)
+func (g *metadataGuard) loadReplaced() error {
+	g.replaced.Lock()
+	defer g.replaced.Unlock()
+	c, err := readConflict(g.config.DataDir, nodedir.Replaced)
 	if errors.Is(err, ErrNoConflict) {
 		return nil
 	} else if err != nil {
-		return fmt.Errorf("%w; it lists access rules and settings that the quorum has replaced, so check those, then remove it from %s", err, s.config.DataDir)
+		return fmt.Errorf("%w; it lists access rules and settings that the quorum has replaced, so check those, then remove it from %s", err, g.config.DataDir)
 	}
-	s.publishReplaced(c)
+	g.publishReplaced(c)
 	return nil
 }
 
-// publishReplaced REQUIRES: s.replaced is locked.
-func (s *Server) publishReplaced(c MetadataConflict) {
-	dir, _ := filepath.Abs(s.config.DataDir) // only for the remedy
-	s.replaced.report.Store(&features.MetadataConflict{NodeID: c.NodeID, Directory: dir, Summary: metadiff.Summarize(c.Differences), Replaced: true, Minor: c.Minor})
+// publishReplaced REQUIRES: g.replaced is locked.
+func (g *metadataGuard) publishReplaced(c MetadataConflict) {
+	dir, _ := filepath.Abs(g.config.DataDir) // only for the remedy
+	g.replaced.report.Store(&features.MetadataConflict{NodeID: c.NodeID, Directory: dir, Summary: metadiff.Summarize(c.Differences), Replaced: true, Minor: c.Minor})
 }
 
 // watchReplaced repeats the report to the other nodes, because status cannot ask a dedicated controller, and retracts it
 // once it is acknowledged.
-func (s *Server) watchReplaced() {
+func (g *metadataGuard) watchReplaced() {
 	var reported int64 // this node's epoch at the last report, which a registration ends
 	for round := 0; ; round++ {
-		if report := s.replaced.report.Load(); report != nil {
-			if s.replacedIsAcknowledged() {
+		if report := g.replaced.report.Load(); report != nil {
+			if g.replacedIsAcknowledged() {
 				report, round = &features.MetadataConflict{Replaced: true}, 0
 			}
-			image := s.controller.Image()
-			if self, registered := image.Node(s.config.nodeID); registered && (self.Epoch != reported || round%int(holdInterval/replacedInterval) == 0) {
+			image := g.controller.Image()
+			if self, registered := image.Node(g.config.nodeID); registered && (self.Epoch != reported || round%int(holdInterval/replacedInterval) == 0) {
 				reported = self.Epoch
-				s.cluster.ReportConflict(context.Background(), image, *report, meta.Withdrawal{})
+				g.cluster.ReportConflict(context.Background(), image, *report, meta.Withdrawal{})
 			}
 		}
 		select {
-		case <-s.stopping:
+		case <-g.life.stopping:
 			return
 		case <-time.After(replacedInterval):
 		}
 	}
 }
 
-func (s *Server) replacedIsAcknowledged() bool {
-	s.replaced.Lock()
-	defer s.replaced.Unlock()
-	if _, err := os.Stat(filepath.Join(s.config.DataDir, nodedir.Replaced)); !errors.Is(err, fs.ErrNotExist) || !s.lock.Mounted() {
+func (g *metadataGuard) replacedIsAcknowledged() bool {
+	g.replaced.Lock()
+	defer g.replaced.Unlock()
+	if _, err := os.Stat(filepath.Join(g.config.DataDir, nodedir.Replaced)); !errors.Is(err, fs.ErrNotExist) || !g.dir.Mounted() {
 		return false
 	}
-	s.replaced.report.Store(nil)
+	g.replaced.report.Store(nil)
 	return true
 }
 
 // metadataReports returns what the other nodes have reported, and this node's own replacement.
-func (s *Server) metadataReports() []features.MetadataConflict {
-	reports := append(s.cluster.Conflicts(), s.cluster.Replacements()...)
-	if own := s.replaced.report.Load(); own != nil {
+func (g *metadataGuard) metadataReports() []features.MetadataConflict {
+	reports := append(g.cluster.Conflicts(), g.cluster.Replacements()...)
+	if own := g.replaced.report.Load(); own != nil {
 		reports = append(reports, *own)
 	}
 	return reports
@@ -174,15 +178,15 @@ func (s *Server) metadataReports() []features.MetadataConflict {
 
 // noteReplacedMetadata logs what catching up has removed from the stored metadata, where ordinary operation and a restored
 // quorum look alike. It runs once the metadata is current.
-func (s *Server) noteReplacedMetadata() {
-	stored, committed, current := s.stored, s.storedCommitted, s.controller.Image()
-	if s.storedCommitted = nil; stored == nil || !stored.Clustered() || s.rejoining {
+func (g *metadataGuard) noteReplacedMetadata() {
+	stored, committed, current := g.found.stored, g.found.storedCommitted, g.controller.Image()
+	if g.found.storedCommitted = nil; stored == nil || !stored.Clustered() || g.found.rejoining {
 		return
 	}
-	if s.unverified = !stored.HasRevisions() && s.controller.Status().FirstIndex > stored.Index+1; s.unverified {
+	if g.found.unverified = !stored.HasRevisions() && g.controller.Status().FirstIndex > stored.Index+1; g.found.unverified {
 		return // see recordReplaced
 	}
-	s.logDifferences("the quorum lacks a metadata change that was in flight when this node stopped; if the quorum was restored, it may have been acknowledged",
+	g.logDifferences("the quorum lacks a metadata change that was in flight when this node stopped; if the quorum was restored, it may have been acknowledged",
 		droppedInFlight(stored, committed, current))
 }
 
@@ -194,7 +198,7 @@ func droppedInFlight(stored, committed, current *meta.Image) []MetadataDifferenc
 	return metadiff.Compare(stored, committed)
 }
 
-func (s *Server) logDifferences(event string, differences []MetadataDifference) {
+func (g *metadataGuard) logDifferences(event string, differences []MetadataDifference) {
 	if len(differences) == 0 {
 		return
 	}
@@ -202,5 +206,5 @@ func (s *Server) logDifferences(event string, differences []MetadataDifference) 
 	for _, d := range differences[:min(len(differences), loggedDifferencesMax)] {
 		items = append(items, fmt.Sprintf("%s %s: node [%s], quorum [%s]", d.Kind, d.Name, d.Node, d.Quorum))
 	}
-	s.config.Logger.Warn(event, "differences", metadiff.Summarize(differences), "items", items)
+	g.config.Logger.Warn(event, "differences", metadiff.Summarize(differences), "items", items)
 }

@@ -14,14 +14,17 @@ import (
 	"ringlog/server/internal/nodedir"
 )
 
+// A node that waits with a conflict reports it to the others, together with the access that its side has revoked. They deny
+// that access too, and store the reports, because the waiting node may be stopped when they restart.
+
 type storedReports struct {
 	Version int                      `json:"version"`
 	Reports []cluster.ConflictReport `json:"reports"`
 }
 
 // loadConflictReports applies the stored reports before any client is served.
-func (s *Server) loadConflictReports() ([]cluster.ConflictReport, error) {
-	path := filepath.Join(s.config.DataDir, nodedir.Reports)
+func (g *metadataGuard) loadConflictReports() ([]cluster.ConflictReport, error) {
+	path := filepath.Join(g.config.DataDir, nodedir.Reports)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -33,28 +36,28 @@ func (s *Server) loadConflictReports() ([]cluster.ConflictReport, error) {
 	if err != nil {
 		return nil, fmt.Errorf("server: reading %s, which restricts access during a metadata conflict; remove it to start without that: %w", path, err)
 	}
-	s.withdrawAccess(stored.Reports)
+	g.withdrawAccess(stored.Reports)
 	return stored.Reports, nil
 }
 
-func (s *Server) applyConflictReports(reports []cluster.ConflictReport) error {
-	s.withdrawAccess(reports)
+func (g *metadataGuard) applyConflictReports(reports []cluster.ConflictReport) error {
+	g.withdrawAccess(reports)
 	if len(reports) == 0 {
-		return s.lock.Remove(nodedir.Reports)
+		return g.dir.Remove(nodedir.Reports)
 	}
 	text, err := json.Marshal(storedReports{conflictVersion, reports})
 	if err != nil {
 		return err
 	}
-	return s.lock.Replace(nodedir.Reports, string(text))
+	return g.dir.Replace(nodedir.Reports, string(text))
 }
 
-func (s *Server) withdrawAccess(reports []cluster.ConflictReport) {
+func (g *metadataGuard) withdrawAccess(reports []cluster.ConflictReport) {
 	var withdrawals []meta.Withdrawal
 	for _, r := range reports {
 		if !r.Replaced {
 			withdrawals = append(withdrawals, r.Withdrawal)
 		}
 	}
-	s.config.authority.Withdraw(withdrawals)
+	g.config.authority.Withdraw(withdrawals)
 }

@@ -16,7 +16,7 @@ func TestConflictFilesOfVersion1OpenAndNewerOnesDoNot(t *testing.T) {
 	mustSucceed(t, os.CopyFS(dir, os.DirFS("testdata/conflict-1")))
 	s := unstartedServer(t, dir)
 	for range 2 { // the second round reads what the first has written
-		reports, err := s.loadConflictReports()
+		reports, err := s.metadata.loadConflictReports()
 		if err != nil || len(reports) != 1 || reports[0].NodeID != 3 || reports[0].Epoch != 5 || reports[0].Generation[0] != 9 || !reports[0].Withdrawal.AllACLs {
 			t.Fatalf("%+v, %v", reports, err)
 		}
@@ -24,13 +24,13 @@ func TestConflictFilesOfVersion1OpenAndNewerOnesDoNot(t *testing.T) {
 		if err != nil || c.State != "7-ab" || len(c.Copies) != 1 || len(c.Differences) != 1 || c.Differences[0].Name != "alice" {
 			t.Fatalf("%+v, %v", c, err)
 		}
-		mustSucceed(t, errors.Join(s.applyConflictReports(reports), c.write(dir)))
+		mustSucceed(t, errors.Join(s.metadata.applyConflictReports(reports), c.write(dir)))
 	}
 	for _, name := range []string{nodedir.Reports, nodedir.Replaced} {
 		text, err := os.ReadFile(filepath.Join(dir, name))
 		mustSucceed(t, errors.Join(err, os.WriteFile(filepath.Join(dir, name), bytes.Replace(text, []byte(`"version":1`), []byte(`"version":2`), 1), 0o600)))
 	}
-	if _, err := s.loadConflictReports(); !errors.Is(err, meta.ErrNewerFormat) || !errors.Is(s.loadReplaced(), meta.ErrNewerFormat) {
-		t.Errorf("newer files: %v, %v", err, s.loadReplaced())
+	if _, err := s.metadata.loadConflictReports(); !errors.Is(err, meta.ErrNewerFormat) || !errors.Is(s.metadata.loadReplaced(), meta.ErrNewerFormat) {
+		t.Errorf("newer files: %v, %v", err, s.metadata.loadReplaced())
 	}
 }

@@ -199,31 +199,31 @@ func (s *Server) findClusterAfterReset(ctx context.Context) (err error) {
 	if s.config.peering == nil && servedCluster(dir) {
 		return errNeedsPeers
 	}
-	s.keptFrom = id.clusterID
+	s.found.keptFrom = id.clusterID
 	if err := s.discoverCluster(ctx); err != nil {
 		return err
 	}
 	level := meta.LevelMax
 	switch {
-	case s.joined != nil:
-		quorum, err := meta.DecodeImage(s.joined.Image)
+	case s.found.joined != nil:
+		quorum, err := meta.DecodeImage(s.found.joined.Image)
 		if err != nil {
 			return fmt.Errorf("server: %w", err)
 		}
 		if err := s.resumeMembership(); err != nil {
 			return err
 		}
-		id.clusterID, level = s.joined.ClusterID, quorum.Level()
+		id.clusterID, level = s.found.joined.ClusterID, quorum.Level()
 	case s.cluster != nil:
 		level = s.cluster.FoundingLevel()
 	}
-	if s.joined == nil {
+	if s.found.joined == nil {
 		if id.clusterID, err = clusterIDAfterReset(s.config.Cluster.ID, id.clusterID, min(level, id.resetFrom)); err != nil {
 			return err
 		}
 		s.config.Logger.Warn("starting with empty metadata after a reset; the logs are kept", "cluster", id.clusterID, "remedy", "run ringlog cluster logs list")
 	}
-	if err := s.noteLostMetadata(); err != nil {
+	if err := s.metadata.noteLostMetadata(); err != nil {
 		return err
 	}
 	id.level = max(level, id.resetFrom)
@@ -266,7 +266,7 @@ func (s *Server) explainOtherCluster(err error) error {
 	if !unreadable(cause) {
 		return err
 	}
-	reset := features.ResetStep(dir, s.peerList()).String()
+	reset := features.ResetStep(dir, s.config.peerList()).String()
 	if s.config.peerTLS != nil || s.config.peerAccess.Key != nil { // the command cannot identify them
 		reset += " while those peers are stopped"
 	}
@@ -293,7 +293,7 @@ func (s *Server) explainUnreadable(err error) error {
 	if !unreadable(err) {
 		return err
 	}
-	join, reset := features.JoinStep(dir).String(), features.ResetStep(dir, s.peerList()).String()
+	join, reset := features.JoinStep(dir).String(), features.ResetStep(dir, s.config.peerList()).String()
 	switch {
 	case s.config.peering != nil:
 		return &UnreadableMetadataError{err, "if another node has the metadata, run " + join + " and start this node again\nif no broker or controller has it, run " + reset + " on each" + resetEffect}
@@ -304,11 +304,11 @@ func (s *Server) explainUnreadable(err error) error {
 }
 
 // peerList is the --peers of a command for this node.
-func (s *Server) peerList() string {
-	p := s.config.peering
+func (r *resolved) peerList() string {
+	p := r.peering
 	if p == nil {
 		return ""
 	}
-	own := fmt.Sprintf("%d@%s", s.config.nodeID, p.advertise(p.listen)) // the first node of a cluster needs no list
-	return cmp.Or(strings.Join(splitList(s.config.Cluster.Peers), ","), own)
+	own := fmt.Sprintf("%d@%s", r.nodeID, p.advertise(p.listen)) // the first node of a cluster needs no list
+	return cmp.Or(strings.Join(splitList(r.Cluster.Peers), ","), own)
 }

@@ -16,6 +16,7 @@ import (
 	"ringlog/server/internal/nodedir"
 )
 
+// movesHeader is the first line of the file.
 const movesHeader = "ringlog moves 1"
 
 // moveStore implements broker.MoveStore in the metadata directory. See docs/format/moves.md.

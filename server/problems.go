@@ -22,7 +22,7 @@ func (s *Server) healthFacts() *health.Broker {
 		CorruptRanges: logs.DamagedRanges, UncleanableLogs: logs.Uncleanable,
 		DiskWaitSeconds: int(logs.OldestOperation.Seconds()), TransactionSeconds: int(s.broker.StableBlockedMillis() / 1000), RejectedTLS: s.config.authority.RejectedTLS(),
 	}
-	facts.Damage, facts.Withheld = s.broker.Damage(), append(s.withheldLogs(image), s.unlistedMoves(image)...)
+	facts.Damage, facts.Withheld = s.broker.Damage(), append(s.disks.withheldLogs(image), s.unlistedMoves(image)...)
 	facts.BelowFactor = s.broker.PartitionsBelowFactor()
 	facts.ConnectionsWait = s.descriptors.connectionsWait()
 	facts.Expiry = s.expiryStatus()
@@ -30,7 +30,7 @@ func (s *Server) healthFacts() *health.Broker {
 		facts.Failure = probe.Sentence
 	}
 	if facts.UnlistedLogs, facts.LeftOverLogs = s.countUnlistedLogs(); s.cluster != nil {
-		facts.MetadataConflicts, facts.Strangers = s.metadataReports(), s.cluster.Strangers()
+		facts.MetadataConflicts, facts.Strangers = s.metadata.metadataReports(), s.cluster.Strangers()
 		facts.Unregistered, facts.AwaitedApprovals = image.Unregistered(), s.cluster.AwaitedApprovals()
 		if self, registered := image.Broker(s.config.nodeID); registered {
 			facts.Unreachable = slices.DeleteFunc(slices.Clone(self.UnreachablePeers()), func(id int32) bool { return !image.Alive(id) })
@@ -50,13 +50,13 @@ func (s *Server) healthFacts() *health.Broker {
 	disks, _ := s.describeDisks()
 	unproven, status := s.engine.UnprovenDisks(), s.engine.Disks()
 	for i, d := range disks {
-		reason := s.offlineReason(i)
+		reason := s.disks.offlineReason(i)
 		facts.Disks = append(facts.Disks, health.Disk{Path: d.Path, State: d.State, UsedShare: d.UsedShare(), Unproven: slices.Contains(unproven, i),
-			Reopens: s.reopensByItself(status[i]), Error: d.Error, Older: isOlderCopy(reason), NeedsAccept: isOlderCopy(reason) && s.canReject(i),
+			Reopens: s.disks.reopensByItself(status[i]), Error: d.Error, Older: isOlderCopy(reason), NeedsAccept: isOlderCopy(reason) && s.disks.canReject(i),
 			MayBeComplete: errors.Is(reason, errMayBeOlder), Diverged: isDiverged(reason), OtherContents: errors.Is(reason, errOtherContents)})
 	}
 	if remote := s.broker.Tier(); remote != nil {
-		facts.TierUnchecked, facts.TierNewIDFile = !remote.Checked(), s.drawnIDFile
+		facts.TierUnchecked, facts.TierNewIDFile = !remote.Checked(), s.found.drawnIDFile
 		facts.TierMismatch, facts.TierFailing = remote.Mismatch() != nil, remote.Metrics().FailingPartitions
 		facts.TierHeld, facts.TierSetAside = remote.Holding()
 		facts.TierDelayMillis, facts.TierKeptMillis = remote.Delays()

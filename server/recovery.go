@@ -5,12 +5,12 @@ import "ringlog/meta"
 // noteRecovery says after a kill or a power cut what became of the records: that is the first question then. It promises no more
 // than the start has proven: where each log ends, and not that every byte below is as it was.
 func (s *Server) noteRecovery(image *meta.Image) {
-	if !s.interrupted {
+	if !s.found.interrupted {
 		return
 	}
 	log, recovered, logs := s.config.Logger, s.engine.Recovered(), s.engine.Metrics()
 	switch {
-	case len(s.offlineDisks()) > 0:
+	case len(s.disks.offlineDisks()) > 0:
 		log.Warn("the last run did not stop cleanly, or had a disk offline; disks that are offline now are recovered when they return", "records", recovered.Records)
 	case logs.PoisonedLogs > 0 || logs.DamagedRanges > 0 || s.broker.OfflineLogs() > 0:
 		log.Warn("the last run did not stop cleanly, and may have cost acknowledged records: the errors in this log say where", "records", recovered.Records)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 
@@ -14,6 +13,11 @@ import (
 	"ringlog/raftctl"
 	"ringlog/server/internal/nodedir"
 )
+
+// Raft assumes that no voter loses what it has acknowledged, and a restore breaks that. A node whose metadata does not match
+// the quorum's therefore rejoins: it fetches a snapshot and replaces its own. It first compares a preview with what it has.
+// If it would lose a change, it holds its startup (metadata_hold.go) and compares again until the quorum has the change or
+// the operator discards it. A rejoin starts from raft's evidence, from a recorded conflict, or from nodedir.Rejoin.
 
 // MarkForRejoin makes the stopped node in dir replace its metadata by the cluster's at the next startup. It keeps its
 // identity and its logs, and waits with a MetadataConflict if it has changes that the cluster lacks.
@@ -36,86 +40,95 @@ func markedForRejoin(dir string) bool {
 
 // rejoinCluster fetches the metadata that openController installs. If that would lose changes, it waits until the
 // operator gives them up or the quorum has them again.
-func (s *Server) rejoinCluster(ctx context.Context) error {
-	dir := s.config.DataDir
-	stored, err := raftctl.ReadSurvivor(dir, s.config.nodeID, s.identity.clusterID)
+func (g *metadataGuard) rejoinCluster(ctx context.Context) error {
+	dir := g.config.DataDir
+	stored, err := raftctl.ReadSurvivor(dir, g.config.nodeID, g.identity.clusterID)
 	if unreadable(err) { // there is nothing to lose
-		if s.joined, err = s.fetchMetadata(ctx, cluster.RejoinOptions{}, false); err != nil {
+		if g.found.joined, err = g.fetchMetadata(ctx, cluster.RejoinOptions{}, false); err != nil {
 			return err
 		}
-		quorum, err := meta.DecodeImage(s.joined.Image)
+		quorum, err := meta.DecodeImage(g.found.joined.Image)
 		if err != nil {
 			return err
 		}
-		return errors.Join(s.distrustRemovals(nil, quorum, false), s.noteLostMetadata())
+		return errors.Join(g.distrustRemovals(nil, quorum, false), g.noteLostMetadata())
 	} else if err != nil {
 		return err
 	}
-	if s.forked { // a later startup may not find raft's evidence again
-		if err := s.doubtStoredLogs(stored.Image); err != nil {
+	if g.found.forked { // a later startup may not find raft's evidence again
+		if err := g.doubtStoredLogs(stored.Image); err != nil {
 			return err
 		}
 	}
-	defer s.hold.release()
+	defer g.hold.release()
 	var quorum *meta.Image
 	conflict := standingConflict(dir, stored.Image)
-	forked := s.forked || conflict != nil
+	forked := g.found.forked || conflict != nil
 	if conflict != nil && (conflict.Discarded || markedForRejoin(dir)) { // the operator has decided
 		conflict = nil
 	}
 	for preview := true; ; {
 		held := conflict != nil && !conflict.hasConsent(dir)
 		if !held { // from here on the node reports what else keeps it from joining
-			s.hold.release()
+			g.hold.release()
 		}
-		snapshot, err := s.fetchMetadata(ctx, cluster.RejoinOptions{Preview: preview}, held)
+		snapshot, err := g.fetchMetadata(ctx, cluster.RejoinOptions{Preview: preview}, held)
 		if err == nil {
 			if quorum, err = meta.DecodeImage(snapshot.Image); err != nil {
 				return err
 			}
-			conflict = findConflict(s.config.nodeID, stored, quorum, forked)
+			conflict = findConflict(g.config.nodeID, stored, quorum, forked)
 		} else if errors.Is(err, cluster.ErrSecurityRemoved) || errors.Is(err, cluster.ErrSecurityLevel) {
 			return err
 		} else if !held { // otherwise the last comparison stands while the quorum is down
 			if conflict != nil && quorum != nil {
-				s.reportDiscarded(ctx, stored, quorum, conflict)
+				g.reportDiscarded(ctx, stored, quorum, conflict)
 			}
 			return err
 		}
 		free := err == nil && (conflict == nil || conflict.hasConsent(dir))
 		if free && !preview {
-			// A quorum from before this node's recovery may have issued its leader epochs again.
-			if s.joined = snapshot; quorum.LacksChangesOf(stored.Image) || quorum.ProducerIDFloor() < stored.Image.ProducerIDFloor() {
-				if err := s.doubtStoredLogs(stored.Image); err != nil {
-					return err
-				}
-			}
-			if forked || markedForRejoin(dir) || quorum.LacksChangesOf(stored.Image) || quorum.LacksRegistrationsOf(stored.Committed) {
-				if err := s.distrustRemovals(stored.Image, quorum, conflict != nil); err != nil {
-					return err
-				}
-			}
-			if conflict == nil && markedForRejoin(dir) && !stored.Committed.HasRevisions() { // nothing shows which side is newer
-				return s.recordReplaced(stored.Image, quorum, false, func() (string, error) { return keepState(dir, stateOf(stored.Image)) })
-			}
-			return s.keepDiscarded(conflict)
+			g.found.joined = snapshot
+			return g.prepareToRejoin(stored, quorum, conflict, forked)
 		}
 		if preview = !free; free {
 			continue
 		}
 		if ctx.Err() == nil {
-			if err := s.announceConflict(ctx, stored, quorum, conflict); err != nil {
+			if err := g.announceConflict(ctx, stored, quorum, conflict); err != nil {
 				return err
 			}
 		}
-		if err := s.awaitConsent(ctx, conflict); err != nil {
+		if err := g.awaitConsent(ctx, conflict); err != nil {
 			return err
 		}
 	}
 }
 
-func (s *Server) fetchMetadata(ctx context.Context, options cluster.RejoinOptions, held bool) (*raftctl.Snapshot, error) {
-	timeout := s.config.millis(joinTimeoutSetting)
+// prepareToRejoin records what only the stored metadata shows, before the quorum's replaces it. discarded is the conflict
+// that the operator has given up, or nil.
+func (g *metadataGuard) prepareToRejoin(stored *raftctl.Survivor, quorum *meta.Image, discarded *MetadataConflict, forked bool) error {
+	dir, own := g.config.DataDir, stored.Image
+	predatesRecovery := quorum.ProducerIDFloor() < own.ProducerIDFloor() // such a quorum may have issued this node's leader epochs again
+	if quorum.LacksChangesOf(own) || predatesRecovery {
+		if err := g.doubtStoredLogs(own); err != nil {
+			return err
+		}
+	}
+	quorumLacksHistory := quorum.LacksChangesOf(own) || quorum.LacksRegistrationsOf(stored.Committed)
+	if forked || markedForRejoin(dir) || quorumLacksHistory {
+		if err := g.distrustRemovals(own, quorum, discarded != nil); err != nil {
+			return err
+		}
+	}
+	if discarded == nil && markedForRejoin(dir) && !stored.Committed.HasRevisions() { // nothing shows which side is newer
+		return g.recordReplaced(own, quorum, false, func() (string, error) { return keepState(dir, stateOf(own)) })
+	}
+	return g.keepDiscarded(discarded)
+}
+
+func (g *metadataGuard) fetchMetadata(ctx context.Context, options cluster.RejoinOptions, held bool) (*raftctl.Snapshot, error) {
+	timeout := g.config.millis(joinTimeoutSetting)
 	if held && options.Preview {
 		timeout = holdInterval
 	}
@@ -123,18 +136,18 @@ func (s *Server) fetchMetadata(ctx context.Context, options cluster.RejoinOption
 		"other voters must be running: see \"Restored disks\" in docs/recovery.md", timeout, joinTimeoutSetting)
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, expired)
 	defer cancel()
-	options.AnyGeneration = markedForRejoin(s.config.DataDir)
-	snapshot, err := s.cluster.Rejoin(ctx, options)
-	return snapshot, s.wait.explain(err, expired)
+	options.AnyGeneration = markedForRejoin(g.config.DataDir)
+	snapshot, err := g.cluster.Rejoin(ctx, options)
+	return snapshot, g.wait.explain(err, expired)
 }
 
 // keepDiscarded saves metadata that the operator has given up, under a name that no later rejoin reuses.
-func (s *Server) keepDiscarded(c *MetadataConflict) error {
+func (g *metadataGuard) keepDiscarded(c *MetadataConflict) error {
 	if c == nil {
 		return nil
 	}
-	path, err := keepState(s.config.DataDir, c.State)
-	s.config.Logger.Warn("discarding metadata changes as the operator asked", "differences", metadiff.Summarize(c.Differences), "copy", path)
+	path, err := keepState(g.config.DataDir, c.State)
+	g.config.Logger.Warn("discarding metadata changes as the operator asked", "differences", metadiff.Summarize(c.Differences), "copy", path)
 	return err
 }
 
@@ -144,27 +157,10 @@ func keepState(dir, state string) (path string, err error) {
 }
 
 // finishRejoin runs once the new metadata is durable.
-func (s *Server) finishRejoin() error {
-	if !s.rejoining {
+func (g *metadataGuard) finishRejoin() error {
+	if !g.found.rejoining {
 		return nil
 	}
-	s.config.Logger.Warn("metadata replaced by the quorum's", "previous", raftctl.DiscardedPath(s.config.DataDir))
-	return clearRejoin(s.config.DataDir)
-}
-
-// skipProducerIDs keeps metadata that was restored from an older copy from issuing an id that a producer or another
-// broker's log already has. The number is random because the lost history may have skipped too, which also makes it
-// a meta.Restart. A new cluster skips too, and so does a standalone broker that has lost its metadata: they may adopt
-// the logs of other metadata.
-func (s *Server) skipProducerIDs(ctx context.Context) error {
-	image, skip := s.controller.Image(), meta.SkipProducerIDs{Count: 1<<24 + rand.Uint32N(1<<31)}
-	switch {
-	case !image.Finalized(meta.FeatureRecovery):
-	case s.cluster != nil && (!s.empty || image.NextProducerID() == 0):
-		return s.cluster.Insist(ctx, skip)
-	case s.cluster == nil && (!s.empty || s.diskLost() || s.keptFrom != ""):
-		_, err := s.controller.Propose(ctx, skip)
-		return err
-	}
-	return nil
+	g.config.Logger.Warn("metadata replaced by the quorum's", "previous", raftctl.DiscardedPath(g.config.DataDir))
+	return clearRejoin(g.config.DataDir)
 }

@@ -13,40 +13,16 @@ import (
 	"ringlog/server/internal/nodedir"
 )
 
-const (
-	// restoredCopy is its content if the metadata was only moved out of a copied directory, whose ringlog.medium stays behind.
-	restoredCopy = "copy\n"
-)
+// Restored metadata can bring back a delegation token that was revoked. A node that starts on a copy therefore has the other
+// voters confirm its tokens, or revokes them all. nodedir.Restored keeps that duty until it is done. The file is empty if the
+// metadata comes from the backup of a move or from an older disk.
 
-func hasRestoredMetadata(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, nodedir.Restored))
-	return !errors.Is(err, fs.ErrNotExist) || readMedium(dir).copied
-}
-
-func (s *Server) startsOnRestoredMetadata() bool {
-	return hasRestoredMetadata(s.config.DataDir) || s.disks != nil && s.disks.restoredMetadata
-}
+// restoredCopy is the file's content if the metadata was only moved out of a copied directory, whose ringlog.medium stays behind.
+const restoredCopy = "copy\n"
 
 func hasOutdatedMetadata(dir string) bool {
 	text, err := os.ReadFile(filepath.Join(dir, nodedir.Restored))
 	return !errors.Is(err, fs.ErrNotExist) && string(text) != restoredCopy
-}
-
-// startsOnOutdatedMetadata is false for a copy that nothing on this node contradicts, as after a move to a larger volume.
-func (s *Server) startsOnOutdatedMetadata() bool {
-	return hasOutdatedMetadata(s.config.DataDir) || s.disks != nil && s.disks.restoredMetadata
-}
-
-// markRestoredMetadata keeps the evidence of an older metadata disk, which new labels erase.
-func (s *Server) markRestoredMetadata() error {
-	if !s.disks.restoredMetadata {
-		return nil
-	}
-	err := s.lock.Replace(nodedir.Restored, "")
-	if err != nil {
-		return fmt.Errorf("server: cannot record that the metadata disk is an older copy; free space on it if it is full: %w", err)
-	}
-	return nil
 }
 
 func stageRestored(staging, source string) error {
@@ -59,36 +35,36 @@ func stageRestored(staging, source string) error {
 // checkRestoredTokens revokes all delegation tokens if a partial restore may have brought back revoked ones. It precedes the
 // adoption of the directory, so that it is repeated after a crash. It also precedes cluster.Node.Serve, without which this
 // node confirms no other broker's token login.
-func (s *Server) checkRestoredTokens(ctx context.Context) (err error) {
-	if !s.startsOnRestoredMetadata() {
+func (g *metadataGuard) checkRestoredTokens(ctx context.Context) (err error) {
+	if !g.found.metadataIsCopy() {
 		return nil
 	}
-	count := len(s.controller.Image().Access().Tokens)
-	verified := count == 0 || !s.startsOnOutdatedMetadata()
-	if count > 0 && s.cluster != nil {
-		if verified, err = s.cluster.VerifyTokens(ctx); err != nil {
+	count := len(g.controller.Image().Access().Tokens)
+	verified := count == 0 || !g.found.metadataMayBeOlder()
+	if count > 0 && g.cluster != nil {
+		if verified, err = g.cluster.VerifyTokens(ctx); err != nil {
 			return err
 		}
 	}
 	if !verified {
-		if err := s.revokeAllTokens(ctx); err != nil {
+		if err := g.revokeAllTokens(ctx); err != nil {
 			return fmt.Errorf("server: revoking the delegation tokens of restored metadata: %w", err)
 		}
-		s.config.Logger.Warn("all delegation tokens revoked, because the metadata is a copy that may lack revocations", "tokens", count, "remedy", "create new tokens")
+		g.config.Logger.Warn("all delegation tokens revoked, because the metadata is a copy that may lack revocations", "tokens", count, "remedy", "create new tokens")
 	} else if count > 0 {
-		s.config.Logger.Info("delegation tokens of copied metadata kept; after a complete restore from a backup, change delegation.token.secret.key", "tokens", count)
+		g.config.Logger.Info("delegation tokens of copied metadata kept; after a complete restore from a backup, change delegation.token.secret.key", "tokens", count)
 	}
-	if s.cluster != nil {
-		s.cluster.AcceptTokens()
+	if g.cluster != nil {
+		g.cluster.AcceptTokens()
 	}
-	return s.lock.Remove(nodedir.Restored)
+	return g.dir.Remove(nodedir.Restored)
 }
 
-func (s *Server) revokeAllTokens(ctx context.Context) error {
+func (g *metadataGuard) revokeAllTokens(ctx context.Context) error {
 	command := meta.RemoveExpiredTokens{NowMillis: math.MaxInt64}
-	if s.cluster != nil {
-		return s.cluster.Insist(ctx, command)
+	if g.cluster != nil {
+		return g.cluster.Insist(ctx, command)
 	}
-	_, err := s.controller.Propose(ctx, command)
+	_, err := g.controller.Propose(ctx, command)
 	return err
 }

@@ -24,7 +24,7 @@ func TestOlderMetadataDiskRevokesTokens(t *testing.T) {
 	if s.broker.Image().Access().Token(token.ID) != nil {
 		t.Error("the token is still valid")
 	}
-	if hasRestoredMetadata("a") {
+	if (&findings{dir: "a"}).metadataIsCopy() {
 		t.Error("the next startup would revoke new tokens")
 	}
 }

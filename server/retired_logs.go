@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -16,25 +15,25 @@ import (
 // findRetiredLogs looks for the former replicas of a directory that has rejoined after it was replaced or
 // decommissioned. It runs when the metadata is current and no log is open. The metadata that the rejoin has kept
 // identifies them; without it they stay unlisted.
-func (s *Server) findRetiredLogs(context.Context) error {
-	current := s.controller.Image()
+func (g *metadataGuard) findRetiredLogs(onDisks []engine.LogID) error {
+	current := g.controller.Image()
 	listed := current.ListedLogs()
-	if s.cluster == nil || !slices.ContainsFunc(s.engine.Unknown(), func(id engine.LogID) bool { return !listed[meta.LogID(id)] }) {
+	if g.cluster == nil || !slices.ContainsFunc(onDisks, func(id engine.LogID) bool { return !listed[meta.LogID(id)] }) {
 		return nil
 	}
-	files, err := os.ReadDir(s.config.DataDir)
+	files, err := os.ReadDir(g.config.DataDir)
 	if err != nil {
 		return fmt.Errorf("server: %w", err)
 	}
 	var earlier []*meta.Image
 	for _, file := range files {
-		if path := filepath.Join(s.config.DataDir, file.Name()); strings.HasPrefix(path, raftctl.DiscardedPath(s.config.DataDir)) {
+		if path := filepath.Join(g.config.DataDir, file.Name()); strings.HasPrefix(path, raftctl.DiscardedPath(g.config.DataDir)) {
 			if kept, err := raftctl.Inspect(path); err == nil {
 				earlier = append(earlier, kept.Image)
 			}
 		}
 	}
-	s.retiredLogs = retiredLogs(s.config.nodeID, earlier, current)
+	g.found.retiredLogs = retiredLogs(g.config.nodeID, earlier, current)
 	return nil
 }
 

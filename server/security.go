@@ -208,10 +208,10 @@ func (r *resolved) peerLoginListeners() []string {
 func (s *Server) openSecurity(ctx context.Context) (err error) {
 	c := s.config
 	c.authority.Image = func() *meta.Image {
-		if held := s.hold.current.Load(); held != nil {
+		if held := s.metadata.hold.current.Load(); held != nil {
 			return held.image
 		}
-		if image := s.wait.accessImage(); image != nil {
+		if image := s.metadata.wait.accessImage(); image != nil {
 			return image
 		}
 		return s.broker.Image()

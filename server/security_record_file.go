@@ -50,16 +50,13 @@ func readSecurityFile(dir string) (securityRecord, error) {
 }
 
 // readSecurityFiles takes a failing disk offline, so the disk is checked when it returns.
-func (s *Server) readSecurityFiles() (c securityCopies, err error) {
-	if c.primary, err = readSecurityFile(s.config.DataDir); err != nil {
+func (set *diskSet) readSecurityFiles() (c securityCopies, err error) {
+	if c.primary, err = readSecurityFile(set.config.DataDir); err != nil {
 		return c, unknownSecurity(err)
 	}
-	if s.disks == nil {
-		return c, nil
-	}
-	c.restored = s.empty || s.startsOnRestoredMetadata()
-	for i := range s.disks.disks {
-		d := &s.disks.disks[i]
+	c.restored = set.found.empty || set.found.metadataIsCopy()
+	for i := range set.disks {
+		d := &set.disks[i]
 		if d.metadata {
 			continue
 		}
@@ -75,7 +72,7 @@ func (s *Server) readSecurityFiles() (c securityCopies, err error) {
 			c.offline = fmt.Errorf("the disk %s is offline: %w", d.path, d.err)
 		}
 	}
-	for _, d := range s.disks.drained {
+	for _, d := range set.drained {
 		record, err := readSecurityFile(d.path)
 		c.witnesses, c.corrupt = latestOf(c.witnesses, record), errors.Join(c.corrupt, err)
 	}
@@ -102,16 +99,13 @@ func writeSecurityFile(dir, record string) error {
 
 // securitySaver returns a function that writes the guard's record to every directory, now or once that is possible.
 // The function fails unless the metadata directory has the record.
-func (s *Server) securitySaver() func() error {
+func (set *diskSet) securitySaver() func() error {
 	writers := sync.OnceValue(func() []func() error {
-		logger := ratelog.New(s.config.Logger, time.Minute)
-		all := []func() error{s.keepSecurityFile(s.config.DataDir, logger, func() *nodedir.Dir { return s.lock })}
-		if s.disks == nil {
-			return all
-		}
-		for i := range s.disks.disks {
-			if d := &s.disks.disks[i]; !d.metadata {
-				all = append(all, s.keepSecurityFile(d.path, logger, s.disks.locks[i].Load))
+		logger := ratelog.New(set.config.Logger, time.Minute)
+		all := []func() error{set.keepSecurityFile(set.config.DataDir, logger, func() *nodedir.Dir { return set.metadata })}
+		for i := range set.disks {
+			if d := &set.disks[i]; !d.metadata {
+				all = append(all, set.keepSecurityFile(d.path, logger, set.locks[i].Load))
 			}
 		}
 		return all
@@ -128,18 +122,18 @@ func (s *Server) securitySaver() func() error {
 }
 
 // keepSecurityFile starts the writer of one directory. flush makes one attempt.
-func (s *Server) keepSecurityFile(dir string, logger *ratelog.Logger, lockOf func() *nodedir.Dir) (flush func() error) {
+func (set *diskSet) keepSecurityFile(dir string, logger *ratelog.Logger, lockOf func() *nodedir.Dir) (flush func() error) {
 	var mu sync.Mutex
 	var writtenTo *nodedir.Dir // a disk that returns or is replaced has another lock
 	var written string
 	write := func() error {
 		mu.Lock()
 		defer mu.Unlock()
-		lock, record := lockOf(), s.guard.fileRecord()
+		lock, record := lockOf(), set.guard.fileRecord()
 		if lock != nil && lock == writtenTo && record == written {
 			return nil
 		}
-		if !lock.Mounted() || ended(s.stopping) {
+		if !lock.Mounted() || ended(set.life.stopping) {
 			return fmt.Errorf("%s is offline", dir)
 		}
 		if err := writeSecurityFile(dir, record); err != nil {
@@ -149,10 +143,10 @@ func (s *Server) keepSecurityFile(dir string, logger *ratelog.Logger, lockOf fun
 		writtenTo, written = lock, record
 		return nil
 	}
-	go func() { // not in s.background: a frozen disk must not delay a shutdown
+	go func() { // not in set.life.background: a frozen disk must not delay a shutdown
 		for {
 			select {
-			case <-s.stopping:
+			case <-set.life.stopping:
 				return
 			case <-time.After(securityRetryInterval):
 				_ = write()

@@ -4,11 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -90,14 +88,10 @@ func finalizedImage() *meta.Image {
 // loadGuard returns the guard of a node whose metadata has no records.
 func loadGuard(t *testing.T, dir string, policy securityPolicy) *securityGuard {
 	g := &securityGuard{policy: policy}
-	lock, err := lockDirectory(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := &Server{config: &resolved{}, guard: g, lock: lock, stopping: make(chan struct{})}
-	s.config.DataDir, s.config.Logger, g.save = dir, slog.New(slog.DiscardHandler), s.securitySaver()
-	t.Cleanup(func() { close(s.stopping); lock.Release() })
-	copies, err := s.readSecurityFiles()
+	s := unstartedServer(t, dir)
+	s.disks.guard, g.save = g, s.disks.securitySaver()
+	t.Cleanup(func() { close(s.stopping) })
+	copies, err := s.disks.readSecurityFiles()
 	if err := errors.Join(err, g.load(copies, meta.NewImage())); err != nil {
 		t.Fatal(err)
 	}
@@ -228,14 +222,13 @@ func TestSecurityCopiesThatCannotBeRead(t *testing.T) {
 		"intact restored corrupt": false, "intact restored offline": false, "intact restored failing": false,
 		"none intact offline": false, "none intact corrupt": false, "none new offline keep": false,
 	} {
-		words, s, g := strings.Fields(scenario), &Server{config: &resolved{}, disks: &diskSet{}}, &securityGuard{}
-		s.config.DataDir = dirs[words[0]]
+		words, s, g := strings.Fields(scenario), newServer(&resolved{Config: Config{DataDir: dirs[strings.Fields(scenario)[0]]}}), &securityGuard{}
 		for _, word := range words[1:] {
 			switch word {
 			case "restored":
-				s.disks.restoredMetadata = true
+				s.found.olderMetadataDisk = true
 			case "new":
-				s.empty = true
+				s.found.empty = true
 			case "keep":
 				g.policy.keep = true
 			case "drained":
@@ -244,7 +237,7 @@ func TestSecurityCopiesThatCannotBeRead(t *testing.T) {
 				s.disks.disks = append(s.disks.disks, plannedDisk{diskRecord: diskRecord{path: dirs[word]}, err: diskErrors[word]})
 			}
 		}
-		copies, err := s.readSecurityFiles()
+		copies, err := s.disks.readSecurityFiles()
 		if err = errors.Join(err, g.load(copies, meta.NewImage())); (err == nil) != starts {
 			t.Errorf("%s: %v", scenario, err)
 		}
@@ -288,19 +281,19 @@ func TestSecurityRecordOfAReturnedDisk(t *testing.T) {
 		if c.file != "" {
 			mustSucceed(t, nodedir.ReplaceFile(dir, nodedir.Security, c.file))
 		}
-		s := &Server{failed: make(chan error, 1), guard: loadGuard(t, metadata, securityPolicy{has: map[string]bool{"clients.sasl": c.sasl}})}
-		s.disks = &diskSet{locks: make([]atomic.Pointer[nodedir.Dir], 1), attempted: []uint64{0}}
-		s.disks.disks = []plannedDisk{{diskRecord: diskRecord{id: label.id, path: dir, run: 1}}}
-		s.identity.directoryID, s.guard.found, s.guard.phase = label.owner, c.found, guardRecording
-		err := s.lockReturnedDisk(0)
-		lock := s.diskLock(0)
+		s := newServer(new(resolved))
+		s.disks.guard = loadGuard(t, metadata, securityPolicy{has: map[string]bool{"clients.sasl": c.sasl}})
+		s.disks.usePlan(diskPlan{disks: []plannedDisk{{diskRecord: diskRecord{id: label.id, path: dir, run: 1}}}})
+		s.identity.directoryID, s.disks.guard.found, s.disks.guard.phase = label.owner, c.found, guardRecording
+		err := s.disks.lockReturnedDisk(0)
+		lock := s.disks.diskLock(0)
 		if got, _ := readSecurityFile(metadata); (err == nil) != c.served || (lock != nil) != c.served || (len(s.failed) > 0) != c.stops || got.String() != c.want {
 			t.Errorf("%s: error %v, lock %v, %d failures, record %q", name, err, lock, len(s.failed), got)
 		}
 		if lock != nil {
 			mustSucceed(t, lock.Release())
 		}
-		if s.checkReturnedSecurity(filepath.Join(dir, nodedir.Label)) == nil {
+		if s.disks.checkReturnedSecurity(filepath.Join(dir, nodedir.Label)) == nil {
 			t.Errorf("%s: a directory that cannot be read has passed", name)
 		}
 	}
@@ -371,9 +364,9 @@ func TestSecurityOfALateDiskStopsTheNode(t *testing.T) {
 	mount := unmount(t, "b")
 	s := start(t, disksConfig(t, "log.dirs=a,b ringlog.remove.security=sasl:1"))
 	mount()
-	waitUntil(t, "the disk's return", func() bool { return len(s.failed) > 0 || len(s.offlineDisks()) == 0 })
-	if got, _ := readSecurityFile("b"); len(s.offlineDisks()) == 0 || got.String() != "clients.sasl:1" || !errors.Is(<-s.Failed(), cluster.ErrSecurityRemoved) {
-		t.Errorf("offline disks %v, record %q", s.offlineDisks(), got)
+	waitUntil(t, "the disk's return", func() bool { return len(s.failed) > 0 || len(s.disks.offlineDisks()) == 0 })
+	if got, _ := readSecurityFile("b"); len(s.disks.offlineDisks()) == 0 || got.String() != "clients.sasl:1" || !errors.Is(<-s.Failed(), cluster.ErrSecurityRemoved) {
+		t.Errorf("offline disks %v, record %q", s.disks.offlineDisks(), got)
 	}
 }
 

@@ -24,7 +24,6 @@ import (
 	"ringlog/internal/gateway"
 	"ringlog/internal/mirror"
 	"ringlog/internal/security"
-	"ringlog/meta"
 	"ringlog/raftctl"
 	"ringlog/server/internal/nodedir"
 )
@@ -44,87 +43,92 @@ const settleTimeoutMin = 10 * time.Second
 
 // Server is a running broker. Its methods are safe for use by any goroutine.
 type Server struct {
+	lifetime
 	config   *resolved
 	identity identity
 	registry *prometheus.Registry
 	topics   topicTable
 	state    atomic.Int32 // a state
-	started  atomic.Bool  // Start has succeeded: every part is there
 
 	wall   *wallclock.Clock // this node's own; stamps and expiry use expiryTime
 	expiry expiryState
 
+	// Startup and recovery.
+	found    findings
+	disks    diskSet
+	metadata metadataGuard
+
 	// The parts, in the order in which they were started.
-	lock      *nodedir.Dir
-	disks     *diskSet // nil if the data directory is the only one
+	lock      *nodedir.Dir // the metadata directory
 	pools     pools
 	placement *placement // nil without CPU affinity
 	zeroCopy  zeroCopy
-	cluster   *cluster.Node     // nil on a standalone broker
-	empty     bool              // the data directory had no metadata at startup
-	joined    *raftctl.Snapshot // what an empty directory received from the cluster
-	stored    *meta.Image       // the metadata on disk at startup, until the broker has it
-	keptFrom  string            // the cluster of the other disks, if the metadata directory is a replacement
-	rejoining bool              // the stored metadata is replaced by joined
-	forked    bool              // raft has found that the stored metadata is not merely behind
-	doubted   doubtedLogs
-	// interrupted says that nothing proves that the last run shut down cleanly.
-	interrupted bool
-	guard       *securityGuard
+	cluster   *cluster.Node // nil on a standalone broker
+	guard     *securityGuard
 
 	closeReadySocket func() // nil outside the container image
 
-	retiredLogs map[meta.LogID]*meta.Tombstone // see findRetiredLogs
-
-	foreign    foreignSet
-	hold       hold
-	wait       startupWait
-	replaced   replaced
-	leftOver   leftOverLogs
-	controller *raftctl.Controller
-	engine     *engine.Engine
-	phases     []engine.StartPhase // of the start; not written any more once started is set
-	broker     *broker.Broker
-	mirrors    *mirror.Service
-	follow     func() // ends the broker's subscription to metadata
-	kafka      *kafka.Protocol
-	gateway    atomic.Pointer[gateway.Gateway] // peers may call before it is set
-	stats      *apistats.Recorder
-	listener   listener
-	unlimit    func() // ends what keeps the listener's limits up to date
-	tools      controllerEndpoint
-	admin      *admin.Server
-	console    *console.Console
-	web        *security.Web // nil without an admin port
-	view       *clusterview.View
+	controller  *raftctl.Controller
+	engine      *engine.Engine
+	phases      []engine.StartPhase // of the start; not written any more once started is set
+	registering time.Time           // when the last of those began
+	broker      *broker.Broker
+	mirrors     *mirror.Service
+	follow      func() // ends the broker's subscription to metadata
+	kafka       *kafka.Protocol
+	gateway     atomic.Pointer[gateway.Gateway] // peers may call before it is set
+	stats       *apistats.Recorder
+	listener    listener
+	unlimit     func() // ends what keeps the listener's limits up to date
+	tools       controllerEndpoint
+	admin       *admin.Server
+	console     *console.Console
+	web         *security.Web // nil without an admin port
+	view        *clusterview.View
 
 	addressLimits atomic.Pointer[addressLimits] // set before the listeners start
 	descriptors   descriptorBudget
 	storage       storageSettings
-
-	// recordedLevel is the format version in ringlog.properties.
-	recordedLevel meta.FeatureLevel
 
 	// settleTimeout bounds how long Shutdown goes on after its context has ended.
 	settleTimeout time.Duration
 	// step is the part that is being stopped, for people.
 	step atomic.Pointer[string]
 
-	background sync.WaitGroup
-	stopping   chan struct{} // closed when Shutdown begins
-	uncompared bool          // at startup; see nodedir.UncomparedLogs
-	failed     chan error    // capacity 1: the first part that ended by itself
-	shutdown   sync.Once
-	result     error // of Shutdown
+	shutdown sync.Once
+	result   error // of Shutdown
+}
 
-	storedCommitted *meta.Image // the part of stored that is known to be committed, until the metadata is current
-	storedLost      bool        // the metadata on disk was unreadable at startup
-	unverified      bool        // a snapshot has replaced stored, and nothing shows that it has all of its changes
+// lifetime is how the parts of a node follow its startup and shutdown, and how they end it.
+type lifetime struct {
+	started    atomic.Bool    // Start has succeeded: every part is there
+	stopping   chan struct{}  // closed when Shutdown begins
+	failed     chan error     // capacity 1: the first part that ended by itself
+	background sync.WaitGroup // what Shutdown waits for
+}
 
-	// offlineReasons has, by a disk's index, the error that keeps it offline.
-	offlineReasons sync.Map
-	// drawnIDFile is the result of findDrawnID at startup.
-	drawnIDFile string
+// fail asks the node's owner to shut it down, unless another part has.
+func (l *lifetime) fail(cause error) {
+	select {
+	case l.failed <- cause:
+	default:
+	}
+}
+
+// untilStopping returns a context that ends when Shutdown begins.
+func (l *lifetime) untilStopping() context.Context {
+	ctx, cancel := context.WithCancel(context.Background())
+	l.background.Go(func() { <-l.stopping; cancel() })
+	return ctx
+}
+
+// newServer connects the owners of startup and recovery, and opens nothing.
+func newServer(config *resolved) *Server {
+	s := &Server{config: config, registry: prometheus.NewRegistry(), found: findings{dir: config.DataDir}, settleTimeout: max(config.ShutdownTimeout, settleTimeoutMin)}
+	s.stopping, s.failed = make(chan struct{}), make(chan error, 1)
+	s.metadata = metadataGuard{config: config, life: &s.lifetime, found: &s.found, identity: &s.identity, registry: s.registry, listenForStatus: s.listenForStatus}
+	s.disks = diskSet{config: config, life: &s.lifetime, found: &s.found, identity: &s.identity, isForeign: s.metadata.foreign.contains}
+	return s
 }
 
 // state is where a Server is in its life.
@@ -349,15 +353,14 @@ func (s *Server) stop(ctx context.Context) error {
 	}
 	step("the tasks in the background", func() error { s.background.Wait(); return nil })
 	s.zeroCopy.close()
-	if engineRuns && s.follow != nil && len(errs) == 0 && len(s.offlineDisks()) == 0 && !s.hasProvisionalDisk() { // else the mark is still that of the run before
+	served := engineRuns && s.follow != nil
+	if served && len(errs) == 0 && s.disks.allInService() { // else the mark is still that of the run before
 		_ = s.lock.SetStopped(true) // without it, the next startup assumes a crash
 	}
-	if engineRuns && s.follow != nil {
-		step("the state of the directories", func() error { s.changeMedia(setMedium(mediumStopped)); return nil })
+	if served {
+		step("the state of the directories", func() error { s.disks.changeMedia(setMedium(mediumStopped)); return nil })
 	}
-	if s.disks != nil {
-		step("the disks", func() error { s.closeDisks(); return nil })
-	}
+	step("the disks", func() error { s.disks.closeDisks(); return nil })
 	if s.lock != nil {
 		step("the lock of the data directory", s.lock.Release)
 	}

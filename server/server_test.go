@@ -105,7 +105,7 @@ func TestWhatAClientProducedIsThereAfterARestart(t *testing.T) {
 	if got := strings.Join(consume(t, s, "orders", 10), " "); got != "0 1 2 3 4 5 6 7 8 9" {
 		t.Errorf("after the restart: %s", got)
 	}
-	// Architecture rule 11: the restart leads under a higher epoch.
+	// The restart leads under a higher epoch.
 	topic, _ := s.controller.Image().Topic("orders")
 	if topic.Partitions[0].LeaderEpoch != 1 {
 		t.Errorf("after one restart the leader epoch is %d", topic.Partitions[0].LeaderEpoch)

@@ -23,8 +23,7 @@ import (
 // The node's own metadata may be outdated, so it admits nobody: only users from the configuration can log in, and an
 // authorizer allows only super users.
 type startupWait struct {
-	current    atomic.Pointer[features.StartupWait] // nil unless the wait is announced
-	storedTerm uint64                               // of the last entry of Server.stored
+	current atomic.Pointer[features.StartupWait] // nil unless the wait is announced
 
 	mu        sync.Mutex
 	since     time.Time // zero unless the node waits
@@ -39,45 +38,45 @@ func (w *startupWait) MarshalJSON() ([]byte, error) {
 }
 
 // noteWait implements cluster.Options.Waiting.
-func (s *Server) noteWait(report *features.StartupWait) {
-	w := &s.wait
+func (g *metadataGuard) noteWait(report *features.StartupWait) {
+	w := &g.wait
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if report == nil {
 		w.end()
 		return
 	}
-	if s.started.Load() || s.hold.current.Load() != nil {
+	if g.life.started.Load() || g.hold.current.Load() != nil {
 		return
 	}
-	s.describeSelf(report)
+	g.describeSelf(report)
 	w.remedy = health.WaitRemedy(*report)
 	if w.since.IsZero() {
 		w.since = time.Now()
 	}
-	if time.Since(w.since) < s.config.millis("broker.session.timeout.ms") {
+	if time.Since(w.since) < g.config.millis("broker.session.timeout.ms") {
 		return
 	}
 	if w.remedy != w.logged {
-		s.config.Logger.Error("startup waits for other nodes", "reason", report.Reason, "remedy", w.remedy)
+		g.config.Logger.Error("startup waits for other nodes", "reason", report.Reason, "remedy", w.remedy)
 		w.logged = w.remedy
 	}
 	if w.current.Swap(report) == nil {
 		var err error
-		if w.listeners, err = s.listenForStatus(context.Background(), cmp.Or(s.stored, meta.NewImage()), kafka.Options{Health: w, CloseOnFailedLogin: true}); err != nil {
-			s.config.Logger.Warn("cannot report the wait to ringlog cluster status", "error", err)
+		if w.listeners, err = g.listenForStatus(context.Background(), cmp.Or(g.found.stored, meta.NewImage()), kafka.Options{Health: w, CloseOnFailedLogin: true}); err != nil {
+			g.config.Logger.Warn("cannot report the wait to ringlog cluster status", "error", err)
 		}
 	}
 }
 
-func (s *Server) describeSelf(report *features.StartupWait) {
-	report.Directory, report.Peers = absolute(s.config.DataDir), s.peerList()
+func (g *metadataGuard) describeSelf(report *features.StartupWait) {
+	report.Directory, report.Peers = absolute(g.config.DataDir), g.config.peerList()
 	switch {
-	case s.stored != nil:
-		report.Holds, report.LastTerm, report.LastIndex = features.HoldsMetadata, s.wait.storedTerm, s.stored.Index
-	case s.controller != nil: // it has joined in this run
+	case g.found.stored != nil:
+		report.Holds, report.LastTerm, report.LastIndex = features.HoldsMetadata, g.found.storedTerm, g.found.stored.Index
+	case g.controller != nil: // it has joined in this run
 		report.Holds = features.HoldsMetadata
-	case s.empty:
+	case g.found.empty:
 		report.Holds = features.HoldsNothing
 	default:
 		report.Holds = features.HoldsUnreadable

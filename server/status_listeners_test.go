@@ -25,7 +25,7 @@ func TestProducerOutlastsStatusListeners(t *testing.T) {
 	mustSucceed(t, err)
 	resolved.authority.Image = meta.NewImage
 	waiting := &Server{config: resolved}
-	listeners, err := waiting.listenForStatus(ctx, meta.NewImage(), kafka.Options{Health: &waiting.wait})
+	listeners, err := waiting.listenForStatus(ctx, meta.NewImage(), kafka.Options{Health: &waiting.metadata.wait})
 	mustSucceed(t, err)
 	defer closeStatusListeners(listeners)
 	seed := listeners[0].Addr().String()

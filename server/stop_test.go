@@ -82,7 +82,7 @@ func TestADiskThatDoesNotAnswerDoesNotHoldTheStopForEver(t *testing.T) {
 	var log journal
 	s := &Server{
 		config: &resolved{Config: Config{Logger: log.logger()}}, engine: opened,
-		stopping: make(chan struct{}), settleTimeout: 100 * time.Millisecond,
+		lifetime: lifetime{stopping: make(chan struct{})}, settleTimeout: 100 * time.Millisecond,
 	}
 	appendOne := func() {
 		t.Helper()

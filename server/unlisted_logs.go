@@ -11,12 +11,14 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"ringlog/broker"
 	"ringlog/dump"
 	"ringlog/engine"
+	"ringlog/internal/admin/health"
 	"ringlog/internal/admin/unlisted"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/salvage"
@@ -60,7 +62,7 @@ func (u *unlistedLogs) listLocal(ctx context.Context, _ struct{}) (localLogs, er
 				maps.Copy(described, u.described) // a repeated request goes on from here
 				break
 			}
-			log = unlisted.Log{Broker: s.config.nodeID, ID: id.String(), OutdatedOn: s.outdatedOn(engine.LogID(id))}
+			log = unlisted.Log{Broker: s.config.nodeID, ID: id.String(), OutdatedOn: s.disks.outdatedOn(engine.LogID(id))}
 			var err error
 			if stores[disk] == nil {
 				stores[disk], err = dump.Open(os.DirFS(s.engine.Disks()[disk].Directory))
@@ -71,7 +73,7 @@ func (u *unlistedLogs) listLocal(ctx context.Context, _ struct{}) (localLogs, er
 			if err != nil && log.Topic == "" {
 				err = errors.Join(err, describeNameless(ctx, filepath.Join(s.engine.Disks()[disk].Directory, id.String()), &log))
 			}
-			if s.duplicated(engine.LogID(id)) {
+			if s.disks.duplicated(engine.LogID(id)) {
 				err = errors.New("it is on several disks, and only one copy is shown")
 			}
 			if err != nil {
@@ -81,7 +83,7 @@ func (u *unlistedLogs) listLocal(ctx context.Context, _ struct{}) (localLogs, er
 		described[id], logs = log, append(logs, log)
 	}
 	u.described = described
-	return localLogs{logs, len(s.offlineDisks()) > 0}, ctx.Err()
+	return localLogs{logs, len(s.disks.offlineDisks()) > 0}, ctx.Err()
 }
 
 // describeUnlisted reads a log's files, into which startup has replayed the journal.
@@ -156,7 +158,7 @@ func (u *unlistedLogs) Serve(ctx context.Context, body []byte) []byte {
 }
 
 func (u *unlistedLogs) serve(ctx context.Context, r unlisted.Request) (unlisted.Response, error) {
-	if held := u.server.heldNodes(); len(held) > 0 && (r.Op == unlisted.OpDrop || r.Op == unlisted.OpAdopt && !r.DryRun || r.Loss != nil && len(r.Loss.Accept) > 0) {
+	if held := u.server.metadata.heldNodes(); len(held) > 0 && (r.Op == unlisted.OpDrop || r.Op == unlisted.OpAdopt && !r.DryRun || r.Loss != nil && len(r.Loss.Accept) > 0) {
 		return unlisted.Response{}, fmt.Errorf("nodes %v hold metadata that may list these logs; keep or discard it first: see ringlog cluster status", held)
 	}
 	if r.Op == unlisted.OpAcceptLoss && r.Loss != nil {
@@ -210,4 +212,32 @@ func (u *unlistedLogs) adopt(ctx context.Context, r unlisted.Request, all unlist
 		return plan, nil
 	}
 	return plan, err
+}
+
+// countUnlistedLogs returns how many unlisted logs are unexplained, and how many are left over.
+func (s *Server) countUnlistedLogs() (unexplained, leftOver int) {
+	for _, id := range s.broker.UnlistedLogs() {
+		if s.metadata.leftOver.has(id) {
+			leftOver++
+		} else {
+			unexplained++
+		}
+	}
+	return unexplained, leftOver
+}
+
+// unlistedMoves describes the directories of interrupted moves whose log no metadata lists. They may be its only copy.
+func (s *Server) unlistedMoves(image *meta.Image) (all []health.Withheld) {
+	moves := s.engine.InterruptedMoves()
+	if len(moves) == 0 {
+		return nil
+	}
+	listed := image.ListedLogs()
+	for id, path := range moves {
+		if !listed[meta.LogID(id)] {
+			all = append(all, health.Withheld{Path: path, Logs: 1, RenameTo: meta.LogID(id).String()})
+		}
+	}
+	slices.SortFunc(all, func(a, b health.Withheld) int { return strings.Compare(a.Path, b.Path) })
+	return all
 }

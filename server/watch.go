@@ -30,14 +30,10 @@ func (s *Server) watchDirectory() {
 			return
 		case <-ticker.C:
 		}
-		if s.lock.Mounted() {
-			continue
+		if !s.lock.Mounted() {
+			s.fail(fmt.Errorf("%w: %s", ErrDirectoryGone, s.config.DataDir))
+			return
 		}
-		select {
-		case s.failed <- fmt.Errorf("%w: %s", ErrDirectoryGone, s.config.DataDir):
-		default: // it ends already
-		}
-		return
 	}
 }
 
@@ -53,10 +49,7 @@ func (s *Server) watch() {
 			select {
 			case <-s.stopping: // its end is Shutdown's doing
 			default:
-				select {
-				case s.failed <- errors.Join(ErrEngineEnded, s.engine.Err()):
-				default: // something else has ended the broker
-				}
+				s.fail(errors.Join(ErrEngineEnded, s.engine.Err()))
 			}
 			return
 		case <-controller:

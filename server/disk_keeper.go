@@ -7,9 +7,18 @@ import (
 	"os"
 	"time"
 
+	"ringlog/broker"
 	"ringlog/engine"
 	"ringlog/meta"
 )
+
+// A disk that fails goes offline alone, and returns without a restart. Its keeper checks it once a second:
+//
+//	online ──▶ offline ──▶ closed ──▶ recognized ──▶ reopened ──▶ online
+//
+// It goes offline when it is unmounted, hangs or has a failed write. The keeper then closes everything on it, so that the
+// operator can repair or remount it, and waits until the directory has the same disk and takes writes (disk_return.go).
+// Reopening repeats the steps of a startup for that disk. A failure goes back to closed, with a growing pause.
 
 // poisonedGrace is how long a poisoned log may stay before its whole disk is reopened. A cluster replaces it meanwhile if it can.
 const poisonedGrace = 5 * time.Second
@@ -20,11 +29,13 @@ var errNeedsRestart = errors.New("restart the broker")
 // diskKeeper takes one disk offline when it is unmounted, and brings it back when it works again. It has a goroutine of its own,
 // which a hung device may block for any time.
 type diskKeeper struct {
-	server  *Server
-	index   int
-	logs    string // the engine's directory
-	began   time.Time
-	backoff reopenBackoff
+	set           *diskSet
+	broker        *broker.Broker
+	metadataWorks func() bool
+	index         int
+	logs          string // the engine's directory
+	began         time.Time
+	backoff       reopenBackoff
 	// poisonedSince is when a write failure was first seen on the disk while it is online, or 0.
 	poisonedSince time.Duration
 	// labelledAt is when renewLabel last ran.
@@ -38,36 +49,28 @@ type diskKeeper struct {
 }
 
 // watchDisks starts a keeper for each disk. A shutdown waits for them only briefly, because a disk may hang.
-func (s *Server) watchDisks() {
-	ctx, cancel := context.WithCancel(context.Background())
-	s.background.Go(func() {
-		<-s.stopping
-		cancel()
-	})
-	if s.disks != nil {
-		s.disks.keepers.Go(func() { s.keepMetadataMedium(ctx) })
+// metadataWorks reports whether a reopened disk could be admitted now.
+func (set *diskSet) watchDisks(b *broker.Broker, metadataWorks func() bool) {
+	ctx := set.life.untilStopping()
+	if set.labelled {
+		set.keepers.Go(func() { set.keepMetadataMedium(ctx) })
 	}
-	for _, d := range s.engine.Disks() {
-		k := &diskKeeper{server: s, index: d.Index, logs: d.Directory, began: time.Now()}
-		if s.disks != nil {
-			k.noteReason(s.disks.disks[d.Index].err)
-			if ends := s.disks.disks[d.Index].ends; ends != nil {
-				k.diverged = s.disks.disks[d.Index].diverged
-				k.savedEnds = ends.text(k.diverged)
-			}
-			s.disks.keepers.Go(func() { k.run(ctx) })
-		} else {
-			go k.run(ctx)
+	for i, status := range set.engine.Disks() {
+		d := &set.disks[i]
+		k := &diskKeeper{set: set, broker: b, metadataWorks: metadataWorks, index: i, logs: status.Directory, began: time.Now()}
+		if k.noteReason(d.err); d.ends != nil {
+			k.diverged, k.savedEnds = d.diverged, d.ends.text(d.diverged)
 		}
+		set.keepers.Go(func() { k.run(ctx) })
 	}
 }
 
 func (k *diskKeeper) now() time.Duration        { return time.Since(k.began) }
-func (k *diskKeeper) status() engine.DiskStatus { return k.server.engine.Disks()[k.index] }
+func (k *diskKeeper) status() engine.DiskStatus { return k.set.engine.Disks()[k.index] }
 
 // allowed reports whether the metadata can record that logs have restarted.
 func (k *diskKeeper) allowed() bool {
-	return k.server.controller.Image().Finalized(meta.FeatureDiskRecovery)
+	return k.set.quorum.Image().Finalized(meta.FeatureDiskRecovery)
 }
 
 func (k *diskKeeper) run(ctx context.Context) {
@@ -83,7 +86,7 @@ func (k *diskKeeper) run(ctx context.Context) {
 			k.recover(ctx)
 		}
 	}
-	if err := k.server.engine.OutdatedLog(k.index); err != nil && k.server.canReject(k.index) {
+	if err := k.set.engine.OutdatedLog(k.index); err != nil && k.set.canReject(k.index) {
 		k.diverged = k.diverged || k.status().Err == nil
 		k.explain(k.reject(err)) // it may have been found since the last tick
 	}
@@ -100,7 +103,7 @@ func tick(ctx context.Context) bool {
 
 // checkMount takes the disk offline if its directory is unmounted, removed or replaced. Open files would go on working.
 func (k *diskKeeper) checkMount() {
-	lock := k.server.diskLock(k.index)
+	lock := k.set.diskLock(k.index)
 	if lock == nil {
 		return // watchDirectory has the metadata directory
 	}
@@ -109,35 +112,30 @@ func (k *diskKeeper) checkMount() {
 		err = errors.New("its directory was unmounted, removed or replaced")
 	}
 	if err != nil {
-		k.server.engine.FailDisk(k.index, err)
+		k.set.engine.FailDisk(k.index, err)
 	}
 }
 
 // checkWrites suspends a disk with a poisoned journal or log once its device takes writes. Until then its logs stay readable.
 func (k *diskKeeper) checkWrites(ctx context.Context) {
-	cause := k.server.engine.WriteFailure(ctx, k.index)
+	cause := k.set.engine.WriteFailure(ctx, k.index)
 	switch {
 	case cause == nil || !k.allowed() || !canDropCache:
 		k.poisonedSince = 0
 	case k.poisonedSince == 0:
 		k.poisonedSince = k.now()
 		k.backoff.failed(k.now())
-	case k.now()-k.poisonedSince >= poisonedGrace && k.backoff.due(k.now()) && k.server.metadataWorks() &&
-		probeWrite(k.logs) == nil && probeFailedFile(k.logs, cause) == nil:
-		if k.server.broker.YieldDisk(ctx, k.index); ctx.Err() == nil {
-			k.server.engine.SuspendDisk(k.index, cause)
+	case k.now()-k.poisonedSince < poisonedGrace || !k.backoff.due(k.now()): // too early
+	case k.metadataWorks() && probeWrite(k.logs) == nil && probeFailedFile(k.logs, cause) == nil:
+		if k.broker.YieldDisk(ctx, k.index); ctx.Err() == nil {
+			k.set.engine.SuspendDisk(k.index, cause)
 		}
 	}
 }
 
-// metadataWorks reports whether a reopened disk could be admitted now.
-func (s *Server) metadataWorks() bool {
-	return s.controller.Err() == nil && s.metadataStatus().LeaderID >= 0
-}
-
 // recover returns when the disk is online again, or at shutdown.
 func (k *diskKeeper) recover(ctx context.Context) {
-	s := k.server
+	set := k.set
 	if k.poisonedSince == 0 { // otherwise checkWrites has counted the failure
 		k.backoff.failed(k.now())
 	}
@@ -148,14 +146,14 @@ func (k *diskKeeper) recover(ctx context.Context) {
 			continue
 		}
 		if !closed {
-			s.engine.ExplainDisk(k.index, "it is closed once the device has finished its operations", false)
+			set.engine.ExplainDisk(k.index, "it is closed once the device has finished its operations", false)
 			if closed = k.close(ctx) == nil; !closed {
 				return // the broker stops
 			}
 		}
 		err := k.check()
 		if err == nil && !k.backoff.due(k.now()) {
-			s.engine.ExplainDisk(k.index, fmt.Sprintf("reopening it in %v", (k.backoff.notBefore-k.now()).Round(time.Second)), false)
+			set.engine.ExplainDisk(k.index, fmt.Sprintf("reopening it in %v", (k.backoff.notBefore-k.now()).Round(time.Second)), false)
 			continue
 		}
 		if err == nil {
@@ -164,19 +162,19 @@ func (k *diskKeeper) recover(ctx context.Context) {
 				k.said = ""
 				k.noteReason(nil)
 				k.trimEnds()
-				s.config.Logger.Info("disk is back online", "directory", k.logs)
+				set.config.Logger.Info("disk is back online", "directory", k.logs)
 				return
 			}
 			cause := err
-			if errors.Is(err, engine.ErrDiskOutdated) && s.canReject(k.index) {
-				err = k.reject(needsAccept(err, s.disks.disks[k.index].path))
+			if errors.Is(err, engine.ErrDiskOutdated) && set.canReject(k.index) {
+				err = k.reject(needsAccept(err, set.disks[k.index].path))
 			} else if errors.Is(err, engine.ErrDiskOutdated) || errors.Is(err, engine.ErrDuplicateLog) || errors.Is(err, engine.ErrNewerFormat) {
 				err = fmt.Errorf("%w; mount the right disk or, to use this one, %w", err, errNeedsRestart)
 			}
 			if ctx.Err() != nil {
 				return
 			}
-			s.engine.FailDisk(k.index, cause)
+			set.engine.FailDisk(k.index, cause)
 			k.backoff.failed(k.now())
 			closed = k.close(ctx) == nil
 			k.explain(err)
@@ -191,16 +189,16 @@ func (k *diskKeeper) recover(ctx context.Context) {
 
 // obstacle returns why the disk cannot be reopened whatever its device does, or nil.
 func (k *diskKeeper) obstacle() error {
-	s := k.server
+	set := k.set
 	switch {
-	case s.disks != nil && s.disks.metadataFailure.Load() != nil:
+	case set.metadataFailure.Load() != nil:
 		return fmt.Errorf("the disk with the metadata has failed; %w", errNeedsRestart)
 	case len(k.status().Shards) == 0:
 		return fmt.Errorf("it is not in log.dirs; list it and %w", errNeedsRestart)
 	case !canDropCache:
 		return fmt.Errorf("this system cannot discard cached pages; remount the disk and %w", errNeedsRestart)
 	case !k.allowed():
-		return fmt.Errorf("%s, or %w", s.controller.Image().Explain(meta.FeatureDiskRecovery), errNeedsRestart)
+		return fmt.Errorf("%s, or %w", set.quorum.Image().Explain(meta.FeatureDiskRecovery), errNeedsRestart)
 	}
 	return nil
 }
@@ -209,21 +207,21 @@ func (k *diskKeeper) obstacle() error {
 func (k *diskKeeper) explain(err error) {
 	err = withDivergence(err, k.diverged)
 	k.noteReason(err)
-	k.server.engine.ExplainDisk(k.index, "cannot reopen it: "+err.Error(), errors.Is(err, errNeedsRestart))
+	k.set.engine.ExplainDisk(k.index, "cannot reopen it: "+err.Error(), errors.Is(err, errNeedsRestart))
 	if err.Error() != k.said {
 		k.said = err.Error()
-		k.server.config.Logger.Warn("cannot reopen an offline disk", "directory", k.logs, "error", err)
+		k.set.config.Logger.Warn("cannot reopen an offline disk", "directory", k.logs, "error", err)
 	}
 }
 
 // close leaves nothing open on the disk.
 func (k *diskKeeper) close(ctx context.Context) error {
-	s := k.server
-	if err := s.broker.CloseDisk(ctx, k.index); err != nil || s.disks == nil {
+	set := k.set
+	if err := k.broker.CloseDisk(ctx, k.index); err != nil || !set.labelled {
 		return err
 	}
-	s.disks.locations.setReturning(k.index, false)
-	if lock := s.disks.locks[k.index].Swap(nil); lock != nil {
+	set.locations.setReturning(k.index, false)
+	if lock := set.locks[k.index].Swap(nil); lock != nil {
 		_ = lock.Release() // a failed device may report an error; the lock is gone anyway
 	}
 	return nil
@@ -238,7 +236,7 @@ func (k *diskKeeper) check() error {
 }
 
 func (k *diskKeeper) identify() error {
-	err := k.server.identifyReturnedDisk(k.index)
+	err := k.set.identifyReturnedDisk(k.index)
 	if errors.Is(err, errNotMounted) {
 		k.backoff.unmounted(k.now())
 	} else if errors.Is(err, errOlderLabel) {
@@ -249,28 +247,67 @@ func (k *diskKeeper) identify() error {
 
 // reopen takes the steps of a startup for one disk, in their order.
 func (k *diskKeeper) reopen(ctx context.Context) error {
-	s := k.server
-	if err := s.lockReturnedDisk(k.index); err != nil {
+	set := k.set
+	if err := set.lockReturnedDisk(k.index); err != nil {
 		return err
 	}
 	if err := dropCache(k.logs); err != nil {
 		return fmt.Errorf("discarding cached pages: %w", err)
 	}
-	options := engine.DiskOptions{SyncEachFile: !s.checkFileSystem(k.logs).SyncfsDurable, FileSystem: fileSystemOf(k.logs)}
-	if err := s.engine.ReopenDisk(ctx, k.index, options); err != nil {
+	options := engine.DiskOptions{SyncEachFile: !set.checkFileSystem(k.logs).SyncfsDurable, FileSystem: fileSystemOf(k.logs)}
+	if err := set.engine.ReopenDisk(ctx, k.index, options); err != nil {
 		return err
 	}
-	s.engine.ExplainDisk(k.index, "it is being recovered", false)
-	if err := s.settleReturnedDisk(k.index); err != nil {
+	set.engine.ExplainDisk(k.index, "it is being recovered", false)
+	if err := set.settleReturnedDisk(k.index); err != nil {
 		return err
 	}
-	restart, err := s.broker.RecoverDisk(ctx, k.index)
+	restart, err := k.broker.RecoverDisk(ctx, k.index)
 	if err != nil {
 		return err
 	}
-	if err := s.labelReturnedDisk(k.index); err != nil {
+	if err := set.labelReturnedDisk(k.index); err != nil {
 		return err
 	}
-	s.engine.ExplainDisk(k.index, "it is recovered, and waits for the metadata quorum", false)
-	return s.broker.AdmitDisk(ctx, k.index, restart)
+	set.engine.ExplainDisk(k.index, "it is recovered, and waits for the metadata quorum", false)
+	return k.broker.AdmitDisk(ctx, k.index, restart)
 }
+
+// reopensByItself reports whether a disk that is offline or has a write failure needs nothing but a working device.
+func (set *diskSet) reopensByItself(d engine.DiskStatus) bool {
+	failed, supported := d.Err != nil || d.WriteFailed, canDropCache && set.quorum.Image().Finalized(meta.FeatureDiskRecovery)
+	return failed && supported && !d.NeedsRestart
+}
+
+const (
+	// The pause before a disk is reopened triples from reopenPauseMin to reopenPauseMax, until the disk has worked for reopenStableAfter.
+	reopenPauseMin, reopenPauseMax = 2 * time.Second, 5 * time.Minute
+	reopenStableAfter              = 15 * time.Minute
+	// remountPauseMax bounds the pause for a disk that was unmounted, and so has probably been repaired.
+	remountPauseMax = 20 * time.Second
+)
+
+// reopenBackoff spaces the attempts to reopen one disk. Each recovery of a flapping device moves leaderships, and that of a
+// disk with one failing log interrupts its other logs. Times are monotonic.
+type reopenBackoff struct {
+	pause, notBefore time.Duration
+	online           bool
+	onlineSince      time.Duration
+}
+
+// failed takes a failure of the disk, or of an attempt to reopen it.
+func (b *reopenBackoff) failed(now time.Duration) {
+	if b.online && now-b.onlineSince >= reopenStableAfter {
+		b.pause = 0
+	}
+	b.online, b.pause = false, min(max(3*b.pause, reopenPauseMin), reopenPauseMax)
+	b.notBefore = now + b.pause
+}
+
+func (b *reopenBackoff) recovered(now time.Duration) { b.online, b.onlineSince = true, now }
+
+func (b *reopenBackoff) unmounted(now time.Duration) {
+	b.notBefore = min(b.notBefore, now+remountPauseMax)
+}
+
+func (b *reopenBackoff) due(now time.Duration) bool { return now >= b.notBefore }
