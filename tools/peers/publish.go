@@ -274,7 +274,20 @@ func (o *options) updatePage(root, commit string, all outcomes) error {
 			}
 		}
 	}
+	for name, introduction := range map[string]string{resultsPage: resultsIntroduction, detailsPage: detailsIntroduction} {
+		pages[name] = hoistOrigin(pages[name], fmt.Sprintf(introduction, commit, o.profile, o.profile.usualRuns()), origin, all.report().Machine())
+	}
 	return errors.Join(savePages(root, pages), savePlots(root, all.report().Runs, measured))
+}
+
+// hoistOrigin gives a page a new introduction once all its sections have been measured again with one origin and machine.
+func hoistOrigin(page, introduction, origin, machine string) string {
+	measuredOn, count := "\nMeasured on "+machine+"\n", strings.Count(page, "\n## ")
+	_, rest, _ := strings.Cut(page, "\n## ")
+	if count == 0 || strings.Count(rest, origin) != count || strings.Count(rest, measuredOn) != count {
+		return page
+	}
+	return introduction + measuredOn + "\n## " + strings.NewReplacer(origin, "", measuredOn, "\nConditions:\n").Replace(rest)
 }
 
 // environmentIfChanged describes the machine and the systems of a section, unless the page's introduction does.

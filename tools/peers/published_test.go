@@ -128,3 +128,20 @@ func TestRunEndsBeforeMemoryIsFull(t *testing.T) {
 		wantAll(t, fmt.Sprint(err), "more than 12 GB")
 	})
 }
+
+func TestOriginOfAllSectionsMovesToTheIntroduction(t *testing.T) {
+	const origin = "\nMeasured at commit new.\n"
+	section := func(origin, machine string) string {
+		return "\n## A\n" + origin + "\nfigures\n\nMeasured on " + machine + "\n\n- note\n"
+	}
+	first := "old\n" + section(origin, "m")
+	for _, mixed := range []string{first + section("", "m"), first + section(origin, "other")} {
+		if got := hoistOrigin(mixed, "new\n", origin, "m"); got != mixed {
+			t.Errorf("a page of two origins became %q", got)
+		}
+	}
+	want := "new\n\nMeasured on m\n" + strings.Repeat("\n## A\n\nfigures\n\nConditions:\n\n- note\n", 2)
+	if got := hoistOrigin(first+section(origin, "m"), "new\n", origin, "m"); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
