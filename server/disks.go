@@ -82,7 +82,7 @@ type quorum interface {
 	Subscribe(*meta.Image, func(meta.Delta, *meta.Image)) func()
 }
 
-// findDisks matches the directories with the disks on record, and writes nothing to them.
+// findDisks matches the directories with the disks on record. It writes nothing, except the engine's directory of a set of one.
 func (set *diskSet) findDisks(probes []probe) error {
 	dir := set.config.DataDir
 	if single := set.config.singleDirectory() && set.identity.disks == ""; single || set.config.isController() {

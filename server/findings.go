@@ -17,11 +17,11 @@ import (
 // write new labels, replace the metadata and clear the mark of a clean shutdown. So they read these conclusions instead.
 // A conclusion that must outlast a crash during startup also has a file, which is written before the evidence goes.
 //
-// Only the goroutine of Start writes the fields, each in the phase named here.
+// Only the goroutine of Start writes the fields. They are grouped by the phase that usually sets them.
 type findings struct {
 	// Inspect.
 	dir string // the metadata directory
-	// interrupted says that nothing proves that the last run shut down cleanly. A disk that is restored sets it later.
+	// interrupted says that nothing proves that the last run shut down cleanly. A restored disk or lost metadata sets it later.
 	interrupted bool
 	// olderMetadataDisk says that the other disks, or the media, show the metadata directory to be an older copy.
 	olderMetadataDisk bool

@@ -11,7 +11,8 @@ package server
 //   - It repairs access after a loss or a restore (kept_logs.go, restored_tokens.go).
 //   - It tells the operator what a waiting startup waits for (startup_wait.go).
 //
-// Each of its files in the metadata directory is durable before the evidence for it is replaced.
+// Its files are durable before the evidence for them is replaced. The exception is the list of left-over logs, without
+// which status is only more urgent.
 
 import (
 	"context"

@@ -88,8 +88,8 @@ func finalizedImage() *meta.Image {
 // loadGuard returns the guard of a node whose metadata has no records.
 func loadGuard(t *testing.T, dir string, policy securityPolicy) *securityGuard {
 	g := &securityGuard{policy: policy}
-	s := unstartedServer(t, dir)
-	s.disks.guard, g.save = g, s.disks.securitySaver()
+	s := unstartedServer(t, t.TempDir())
+	s.config.DataDir, s.disks.guard, g.save = dir, g, s.disks.securitySaver()
 	t.Cleanup(func() { close(s.stopping) })
 	copies, err := s.disks.readSecurityFiles()
 	if err := errors.Join(err, g.load(copies, meta.NewImage())); err != nil {

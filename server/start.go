@@ -101,8 +101,8 @@ func (s *Server) startupSteps() (steps []startStep) {
 		step startStep
 	}{
 		// 1. Inspect. Locks the metadata directory, reads the disks and the stored metadata, and checks the settings against
-		// them. It formats a new directory, and erases only the mark of a replaced one. A check belongs here if it needs no
-		// other node.
+		// them. It formats a new directory, and erases only the mark of a replaced one. A check belongs here if it needs neither
+		// another node nor the current metadata.
 		{brokers, blame(affinitySetting, s.planAffinity)},
 		{brokers, blame("memory", s.probeMemory)},
 		{brokers && newDirectory, blame("kafka-addr", s.probePort)}, // a port in use leaves no new directory behind
@@ -119,19 +119,21 @@ func (s *Server) startupSteps() (steps []startStep) {
 		{brokers, s.probeAddedPorts},
 
 		// 2. Find the cluster. Asks the peers whether to found, join, continue or rejoin, and may wait for the operator. It
-		// records what a rejoin will replace, and erases no evidence. A check belongs here if it compares the stored metadata
-		// with the quorum's.
+		// records what a rejoin will replace. It changes only the identity of a node without metadata: that gets its cluster's id,
+		// or is deleted if a new node finds no cluster. A check belongs here if it compares the stored metadata with the quorum's.
 		{all, s.findCluster},
 
-		// 3. Open storage and the quorum. Erases the old labels of the disks that are not restored, and the stored metadata
-		// where the quorum's differs. At its end the metadata is current, and no log is open.
+		// 3. Open storage and the quorum. Erases the labels, marks and recorded runs of the disks that are not restored. It
+		// clears the mark of a clean shutdown if a disk is out of step. The quorum's metadata replaces the stored one, and the
+		// files of a rejoin go. At its end the metadata is current, and no log is open.
 		{brokers, blame("data-dir", func(context.Context) error { return disks.openDisks() })},
 		{brokers, s.openEngine},
 		{all, s.openController},
 
 		// 4. Judge the logs. Compares the logs on the disks with the current metadata, and then opens those that may serve. It
-		// uses up the operator's ringlog.accept, and removes the marks of lost and restored metadata once access is repaired.
-		// A check belongs here, before openLogs, if it decides whether a log may be served or deleted.
+		// removes the marks of lost and restored metadata once access is repaired, and prunes the lists of logs.
+		// withholdOutdatedLogs rewrites the locations, uses up ringlog.accept, and erases the evidence of an older metadata
+		// disk. A check belongs here, before that step, if it decides whether a log may be served or deleted.
 		{all, metadata.protectKeptLogs},
 		{all, func(context.Context) error { return metadata.loadForeignDeletions(disks.readHistories) }},
 		{brokers, infallible(func() { metadata.findLeftOverLogs(s.engine.Unknown()) })},
@@ -142,7 +144,7 @@ func (s *Server) startupSteps() (steps []startStep) {
 		{brokers, func(context.Context) error { return disks.withholdOutdatedLogs(s.controller.Image()) }},
 		{brokers, s.openLogs},
 
-		// 5. Register. Tells the metadata what this node has. Only then does it erase the rest of the evidence: lost disks,
+		// 5. Register. Tells the metadata what this node has. Only then does a broker erase the rest of the evidence: lost disks,
 		// the labels of restored ones, the signs of a copy, the old history, and the mark of a clean shutdown.
 		{controllers, s.registerController},
 		{brokers, s.registerBroker},

@@ -2,7 +2,7 @@ package nodedir
 
 // A process locks each directory that it uses. The lock also shows whether the directory is still there: after an
 // unmount, open files go on working, but the lock's file no longer has its name. A write by path would then go into the
-// empty mount point, and make it look like a disk with data. So a running node writes through its Dirs, which check first.
+// empty mount point, and make it look like a disk with data. So after startup a node checks its Dir before each write.
 
 import (
 	"errors"

@@ -1,6 +1,6 @@
 package nodedir
 
-// Each function here returns only when its change is durable. They differ in what a crash or a full disk leaves:
+// The writers sync what they change. They differ in what a crash or a full disk leaves:
 //
 //	ReplaceFile         the old or the new content; needs free space
 //	ReplaceOrOverwrite  the same, but on a full disk it writes over the old content, and never leaves an empty file
