@@ -20,7 +20,7 @@ import (
 // A log can move between disks, so a restored disk may have an old copy of a log whose current copy is on a disk that is
 // missing. Serving the old one would reuse offsets. Every directory therefore records where each log last lived
 // (disk_locations.go), and startup merges these records before it opens a log. It withholds a log that it finds elsewhere,
-// or whose record may have missed a move (disk_witness.go): the log stays offline, and its files stay untouched.
+// or whose record may have missed a move (disk_witness.go): the log is not opened, and its partition stays offline.
 //
 // That ends when the missing disk returns (disk_return.go), or when the operator runs ringlog disk accept.
 

@@ -133,7 +133,9 @@ func (s *Server) startupSteps() (steps []startStep) {
 		// 4. Judge the logs. Compares the logs on the disks with the current metadata, and then opens those that may serve. It
 		// removes the marks of lost and restored metadata once access is repaired, and prunes the lists of logs.
 		// withholdOutdatedLogs rewrites the locations, uses up ringlog.accept, and erases the evidence of an older metadata
-		// disk. A check belongs here, before that step, if it decides whether a log may be served or deleted.
+		// disk. A check belongs here if it decides whether a log may be served or deleted: before that step if it needs such
+		// evidence, and in any case before openLogs. It can keep a log offline with Engine.Withhold, and tell status why in
+		// healthFacts. diskSet.withhold does both, but only for several directories and not before withholdOutdatedLogs.
 		{all, metadata.protectKeptLogs},
 		{all, func(context.Context) error { return metadata.loadForeignDeletions(disks.readHistories) }},
 		{brokers, infallible(func() { metadata.findLeftOverLogs(s.engine.Unknown()) })},
