@@ -171,7 +171,7 @@ var sections = []section{
 		{name: "replicated", short: brief + " retention_bytes=0", systems: "ringlog kafka"},
 		{name: "failover", task: goBenchmarks(failover)},
 	}},
-	{"many-partitions", "Many partitions", "Three brokers at RF 3, with two runs in the short profile. CPU seconds and memory are the mean of the brokers. [Benchmark methods](docs/internals/benchmarks.md#many-partitions) describes the steps.", []definition{
+	{"many-partitions", "Many partitions", "Three brokers at RF 3. A figure without a range is from one run. CPU seconds and memory are the mean of the brokers. [Benchmark methods](docs/internals/benchmarks.md#many-partitions) describes the steps.", []definition{
 		{name: "many-partitions", task: &task{buildTool("scalebench"), manyPartitions}, rounds: 2},
 	}},
 	{"control-plane", "Control plane", "One run of a [simulation](benchmarks.md#control-plane). Only the CPU times depend on the machine.", []definition{
@@ -194,7 +194,7 @@ var sections = []section{
 	{"transactions", "Transactions", "One broker, franz-go, 1 KiB records.", []definition{
 		{name: "transactions", task: goBenchmarks(transactions)},
 	}},
-	{"groups", "Consumer groups", "One broker. `ringlog`, `baseline` and `kafka-fsync` fsync an offset before acknowledging it.", []definition{
+	{"groups", "Consumer groups", "One broker. Only `kafka` acknowledges an offset without fsync.", []definition{
 		{name: "groups", task: offsetCommits(1), workload: "ping", set: committers, short: brief, systems: "ringlog baseline kafka", fullSystems: "kafka-fsync"},
 		{name: "groups-wide", task: offsetCommits(32), workload: "ping", set: committers, short: brief, systems: "ringlog baseline", fullSystems: "kafka"},
 	}},
