@@ -64,14 +64,15 @@ comma := ,
 # for each package, with few garbage collections, and at a lower priority than the tests. GOFLAGS also reaches the go
 # commands that staticcheck and the tests run, so all of them share one set of compiled packages.
 QUICK_COMPILE = -dwarf=false -c=1
-BACKGROUND = nice -n 10 env
-TOOLEXEC = $(BACKGROUND) GOMAXPROCS=1 GOGC=1000 GOMEMLIMIT=1GiB "$(CURDIR)/tools/toolexec.sh"
 # Large packages off the data path are also compiled without inlining.
-NOT_INLINED = $(addprefix ringlog/,cmd doctor dump server tools) go.yaml.in cel.dev google.golang.org/genproto \
-  $(addprefix ringlog/internal/,admin bench drill mirror test/*test test/blackbox) \
-  $(addprefix github.com/,antlr4-go bufbuild fxamacker go-jose hanwen johannesboyne minio/minio-go nats-io pelletier prometheus/procfs spf13 tinylib) \
+NOT_INLINED = $(addprefix ringlog/,cmd doctor dump examples server tools) example.com \
+  $(addprefix ringlog/internal/,admin bench drill gateway mirror salvage test/*test test/blackbox tier/objstore) \
+  archive crypto/x509 database debug encoding/gob encoding/xml html image net/http text/template \
+  cel.dev go.uber.org go.yaml.in google.golang.org gopkg.in $(addprefix golang.org/x/,arch exp/trace net text) \
+  $(addprefix github.com/,BurntSushi VictoriaMetrics antlr4-go bufbuild fxamacker go-jose google hanwen jcmturner johannesboyne minio/minio-go nats-io) \
+  $(addprefix github.com/,oiweiwei pelletier prometheus/common prometheus/procfs spf13 tinylib vbauerster xdg-go) \
   $(addprefix github.com/twmb/franz-go/pkg/,kadm kgo)
-QUICK_FLAGS := $(shell $(GO) env GOFLAGS) '-toolexec=$(TOOLEXEC)'
+QUICK_FLAGS := $(shell $(GO) env GOFLAGS) '-toolexec="$(CURDIR)/tools/toolexec.sh"'
 $(filter-out race-quick,$(CHECKS)) lint test-binary check-programs: export GOFLAGS := $(QUICK_FLAGS) \
   '-gcflags=all=$(QUICK_COMPILE) -env=NOT_INLINED=$(subst $(space),$(comma),$(strip $(NOT_INLINED)))'
 # The race detector needs its own copy of every package, and finds the same races without inlining.
@@ -104,7 +105,7 @@ check-programs: # in one command, which keeps every core busy and compiles each 
 	$(ROOMY) $(GO) build -ldflags=-w -o bin/test/ ./cmd/ringlog ./tools/testreport $(STATICCHECK)
 
 test: test-binary ## unit and end-to-end tests; those with kcat need `make tools` once
-	$(GOTEST) -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT) $(LONGEST) ./...
+	RINGLOG_TEST_BINARY_BUILT=1 $(GOTEST) -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT) $(LONGEST) ./...
 
 race-quick: $(RACE_FILES) # the server, frontends and client are left to `race`, which saves compiling hundreds of packages again
 	@for name in $(RACE_TESTS); do grep -rq --include='*_test.go' "^func Test$$name" $(RACE_PART:/...=) || { echo "RACE_TESTS: no test $$name"; exit 1; }; done
@@ -118,7 +119,7 @@ race: ## everything in which goroutines meet
 vet: # `go tool staticcheck` would ignore GOFLAGS and compile the standard library again
 	$(ROOMY) $(GO) vet ./...
 	$(GO) build -ldflags=-w -o bin/test/ $(STATICCHECK)
-	$(BACKGROUND) $(ROOMY) bin/test/staticcheck ./...
+	$(ROOMY) nice -n 10 bin/test/staticcheck ./...
 	$(if $(shell command -v tsc),tsc --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2022 internal/admin/console/assets/*.js,@echo "tsc is not installed; the console's scripts are not checked")
 
 lint: vet

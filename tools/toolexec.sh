@@ -5,15 +5,16 @@
 # Package patterns in -gcflags do the same, but the go command compiles each one again for every dependency of every
 # test package.
 set -euf
+export GOMAXPROCS=1 GOGC=1000 GOMEMLIMIT=1GiB
 tool=$1
 shift
 IFS=,
 for argument; do
   case $argument in -env=NOT_INLINED=*)
     for glob in ${argument#-env=NOT_INLINED=}; do
-      case ${TOOLEXEC_IMPORTPATH%% *} in $glob*) exec "$tool" -l "$@" ;; esac
+      case ${TOOLEXEC_IMPORTPATH%% *} in $glob*) exec nice -n 10 "$tool" -l "$@" ;; esac
     done
     ;;
   esac
 done
-exec "$tool" "$@"
+exec nice -n 10 "$tool" "$@"

@@ -75,6 +75,8 @@ func buildShared(dir, target string) error {
 	shared := filepath.Join(dir, "ringlog")
 	if raceDetector {
 		shared += "-race"
+	} else if os.Getenv("RINGLOG_TEST_BINARY_BUILT") != "" { // by `make test`; checking that again takes a second
+		return run("cp", shared, target)
 	}
 	lock, err := os.OpenFile(shared+".lock", os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil { // the directory of another user
