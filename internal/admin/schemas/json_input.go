@@ -69,7 +69,7 @@ func (p *jsonParser) value(n *node, depth int) error {
 	case string:
 		n.kind, n.text = stringNode, token
 	case json.Number:
-		if n.kind, n.text = numberNode, string(token); !numberSyntax.MatchString(n.text) {
+		if n.kind, n.text = numberNode, string(token); !numberSyntax().MatchString(n.text) {
 			return n.errorf("the number has too many digits")
 		}
 	case json.Delim:

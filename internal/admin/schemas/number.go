@@ -7,17 +7,21 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"sync"
 )
 
 // The largest decimals that are shown as numbers.
 const decimalBytesMax, scaleMax = 64, 200
 
 // numberSyntax bounds the cost of exact arithmetic. Its groups are the integer, the fraction and the exponent.
-var numberSyntax = regexp.MustCompile(`^(-?\d{1,400})(?:\.(\d{1,400}))?(?:[eE]([-+]?\d{1,3}))?$`)
+// It is compiled at its first use, because it would slow the startup of every command.
+var numberSyntax = sync.OnceValue(func() *regexp.Regexp {
+	return regexp.MustCompile(`^(-?\d{1,400})(?:\.(\d{1,400}))?(?:[eE]([-+]?\d{1,3}))?$`)
+})
 
 // rational returns nil unless text is a number.
 func rational(text string) *big.Rat {
-	if !numberSyntax.MatchString(text) {
+	if !numberSyntax().MatchString(text) {
 		return nil
 	}
 	value, _ := new(big.Rat).SetString(text)

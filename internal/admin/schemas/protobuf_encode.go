@@ -94,7 +94,7 @@ func checkDoubles(n *node) (err error) {
 
 // setDecimal takes the scale and the precision from the digits as they are written.
 func setDecimal(m protoreflect.Message, n *node) error {
-	parts := numberSyntax.FindStringSubmatch(n.text)
+	parts := numberSyntax().FindStringSubmatch(n.text)
 	if parts == nil {
 		return n.expected("a number")
 	}
