@@ -50,11 +50,17 @@ type Query[Q, R any] struct {
 	view   *View
 	method *rpc.Method
 	stub   rpc.Stub[Q, R]
+	// All sends a request that changes nothing to every broker. The result is cached for a second. It is a field for the
+	// reason given at rpc.Stub.
+	All func(context.Context, Q) (map[int32]R, []Missing)
 }
 
 // Register adds a query. It must be called before Start.
 func Register[Q, R any](v *View, method *rpc.Method, serve func(context.Context, Q) (R, error)) *Query[Q, R] {
 	q := &Query[Q, R]{view: v, method: method}
+	q.All = func(ctx context.Context, request Q) (map[int32]R, []Missing) {
+		return merged(ctx, q, request, func(responses map[int32]R) map[int32]R { return responses })
+	}
 	v.bindings = append(v.bindings, func(e *rpc.Endpoint) { q.stub = rpc.Handle(e, method, serve) })
 	return q
 }
@@ -79,11 +85,6 @@ func MissingFor(node int32, err error) Missing {
 		return Missing{Node: node, Reason: OlderRelease}
 	}
 	return Missing{node, Unreachable, err.Error()}
-}
-
-// All sends a request that changes nothing to every broker. The result is cached for a second.
-func (q *Query[Q, R]) All(ctx context.Context, request Q) (map[int32]R, []Missing) {
-	return merged(ctx, q, request, func(responses map[int32]R) map[int32]R { return responses })
 }
 
 // merged is All with the responses combined by merge. A query must always be used with the same merge.

@@ -38,14 +38,18 @@ type Endpoint struct {
 type handler func(context.Context, []byte) ([]byte, error)
 
 // Stub calls a method with requests of type Q and responses of type R. Both travel as JSON unless they implement Body.
+//
+// It has no methods, because every package that can reach a Broker would compile them again for each pair of types.
 type Stub[Q, R any] struct {
-	endpoint *Endpoint
-	method   *Method
-	serve    func(context.Context, Q) (R, error)
+	// Call runs the method on a node, which may be this one. It fails as soon as another broker is fenced, so that a lost
+	// host cannot hold up the caller after its successor is elected.
+	Call func(ctx context.Context, node int32, request Q) (R, error)
+	// CallEach sends one request to all the nodes, as Each does.
+	CallEach func(ctx context.Context, nodes []int32, request Q) (map[int32]R, map[int32]error)
 }
 
 // Remote returns a stub for calls to other nodes only.
-func Remote[Q, R any](e *Endpoint, m *Method) Stub[Q, R] { return Stub[Q, R]{endpoint: e, method: m} }
+func Remote[Q, R any](e *Endpoint, m *Method) Stub[Q, R] { return newStub[Q, R](e, m, nil) }
 
 // Handle makes serve the method's handler on this node.
 func Handle[Q, R any](e *Endpoint, m *Method, serve func(context.Context, Q) (R, error)) Stub[Q, R] {
@@ -62,7 +66,7 @@ func Handle[Q, R any](e *Endpoint, m *Method, serve func(context.Context, Q) (R,
 		}
 		return encode(&response)
 	}))
-	return Stub[Q, R]{e, m, serve}
+	return newStub(e, m, serve)
 }
 
 // Handles reports whether the method has a handler here.
@@ -90,22 +94,25 @@ func (e *Endpoint) Serve(ctx context.Context, from int32, method string, body []
 	return nil, fmt.Errorf("unknown peer method %.64q from node %d", method, from) // release 6d14751 matches this text
 }
 
-// Call runs the method on a node, which may be this one. It fails as soon as another broker is fenced, so that a lost
-// host cannot hold up the caller after its successor is elected.
-func (s Stub[Q, R]) Call(ctx context.Context, node int32, request Q) (response R, err error) {
-	ctx, cancel := s.method.bound(ctx)
-	defer cancel()
-	if node == s.endpoint.NodeID && s.serve != nil {
-		return s.serve(ctx, request)
+func newStub[Q, R any](e *Endpoint, m *Method, serve func(context.Context, Q) (R, error)) Stub[Q, R] {
+	call := func(ctx context.Context, node int32, request Q) (response R, err error) {
+		ctx, cancel := m.bound(ctx)
+		defer cancel()
+		if node == e.NodeID && serve != nil {
+			return serve(ctx, request)
+		}
+		body, err := encode(&request)
+		if err == nil {
+			body, err = e.send(ctx, node, m, body)
+		}
+		if err != nil {
+			return response, err
+		}
+		return decode[R](body)
 	}
-	body, err := encode(&request)
-	if err == nil {
-		body, err = s.endpoint.send(ctx, node, s.method, body)
-	}
-	if err != nil {
-		return response, err
-	}
-	return decode[R](body)
+	return Stub[Q, R]{call, func(ctx context.Context, nodes []int32, request Q) (map[int32]R, map[int32]error) {
+		return Each(nodes, func(node int32) (R, error) { return call(ctx, node, request) })
+	}}
 }
 
 // Each calls the nodes concurrently. Every node is in one of the results.
@@ -127,11 +134,6 @@ func Each[R any](nodes []int32, call func(node int32) (R, error)) (responses map
 	}
 	calls.Wait()
 	return responses, failures
-}
-
-// CallEach sends one request to all the nodes, as Each does.
-func (s Stub[Q, R]) CallEach(ctx context.Context, nodes []int32, request Q) (map[int32]R, map[int32]error) {
-	return Each(nodes, func(node int32) (R, error) { return s.Call(ctx, node, request) })
 }
 
 // Rejected reports whether err is the other node's response.
