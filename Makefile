@@ -105,7 +105,7 @@ check-programs: # in one command, which keeps every core busy and compiles each 
 	$(ROOMY) $(GO) build -ldflags=-w -o bin/test/ ./cmd/ringlog ./tools/testreport $(STATICCHECK)
 
 test: test-binary ## unit and end-to-end tests; those with kcat need `make tools` once
-	RINGLOG_TEST_BINARY_BUILT=1 $(GOTEST) -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT) $(LONGEST) ./...
+	TEST_RINGLOG_BINARY="$(CURDIR)/bin/test/ringlog" $(GOTEST) -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT) $(LONGEST) ./...
 
 race-quick: $(RACE_FILES) # the server, frontends and client are left to `race`, which saves compiling hundreds of packages again
 	@for name in $(RACE_TESTS); do grep -rq --include='*_test.go' "^func Test$$name" $(RACE_PART:/...=) || { echo "RACE_TESTS: no test $$name"; exit 1; }; done

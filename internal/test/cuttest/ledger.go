@@ -229,7 +229,3 @@ func (l *Ledger) Retries() []Placed {
 	}
 	return l.placed[from:]
 }
-
-// Frontier returns where the log is known to end, and the largest start that
-// can be asked for.
-func (l *Ledger) Frontier() (start, end int64) { return l.start, l.end }

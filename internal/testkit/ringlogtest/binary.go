@@ -33,9 +33,6 @@ func Main(m *testing.M) {
 // Binary returns the path of the built program.
 func Binary(t testing.TB) string {
 	t.Helper()
-	if *prebuilt != "" {
-		return *prebuilt
-	}
 	binary.once.Do(build)
 	if binary.err != nil {
 		t.Fatal(binary.err)
@@ -75,8 +72,6 @@ func buildShared(dir, target string) error {
 	shared := filepath.Join(dir, "ringlog")
 	if raceDetector {
 		shared += "-race"
-	} else if os.Getenv("RINGLOG_TEST_BINARY_BUILT") != "" { // by `make test`; checking that again takes a second
-		return run("cp", shared, target)
 	}
 	lock, err := os.OpenFile(shared+".lock", os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil { // the directory of another user
@@ -133,4 +128,5 @@ func noteSources(root string) error {
 	})
 }
 
-var prebuilt = flag.String("binary", "", "test this ringlog binary, such as an older release, instead of building one")
+// prebuilt is set by `make test`, which saves each package the second that go build takes to find the binary current.
+var prebuilt = flag.String("binary", os.Getenv("TEST_RINGLOG_BINARY"), "test this ringlog binary, such as an older release, instead of building one")
