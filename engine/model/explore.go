@@ -2,7 +2,7 @@ package model
 
 import (
 	"fmt"
-	"math/bits"
+	"hash/maphash"
 	"math/rand/v2"
 	"strings"
 )
@@ -143,95 +143,7 @@ func (m *Machine) Walk(seed uint64, length int) (report Report) {
 
 func isCrash(k Kind) bool { return k == PowerCut || k == ProcessEnd }
 
-// digest is a hash of 64 bits that is fed small numbers.
-type digest struct {
-	sum, word uint64
-	count     int
-}
+var hashSeed = maphash.MakeSeed()
 
-func (d *digest) add(values ...uint8) {
-	for _, v := range values {
-		d.word = d.word<<8 | uint64(v)
-		if d.count++; d.count&7 == 0 {
-			d.mix()
-		}
-	}
-}
-
-func (d *digest) mix() {
-	high, low := bits.Mul64(d.sum^d.word^0x9E3779B97F4A7C15, 0xD6E8FEB86659FD93^uint64(d.count))
-	d.sum = bits.RotateLeft64(d.sum, 23) ^ high ^ low
-	d.word = 0
-}
-
-func (d *digest) flag(values ...bool) {
-	set := uint8(0)
-	for _, v := range values {
-		set <<= 1
-		if v {
-			set |= 1
-		}
-	}
-	d.add(set)
-}
-
-// hash tells states apart. Places that are quiet add a byte beside what they hold.
-func (s *State) hash() uint64 {
-	var d digest
-	d.add(uint8(s.stage), s.run, s.from, s.head, s.flushed, s.flushTo, s.rotten, s.appends, s.crashes, s.cuts, s.rots)
-	d.flag(s.flushing, s.byKill)
-	hashPlace(&d, &s.checkpoint, (*checkpoint).hash)
-	for i := range s.slots {
-		hashPlace(&d, &s.slots[i], (*frame).hash)
-	}
-	for l := range s.logs {
-		g := &s.logs[l]
-		for i := range g.blocks {
-			hashPlace(&d, &g.blocks[i], func(tag *uint8, d *digest) { d.add(*tag) })
-		}
-		hashPlace(&d, &g.manifest, (*manifest).hash)
-		d.add(g.next, g.safe, g.entered, g.done, g.captured, g.second, uint8(g.cutting),
-			g.tag, g.end, g.promised, g.written, g.cut, g.settled)
-		d.add(g.tags[:]...)
-		d.flag(g.direct, g.fenced)
-	}
-	d.mix()
-	d.count++
-	d.mix()
-	return d.sum
-}
-
-func hashPlace[T comparable](d *digest, p *place[T], of func(*T, *digest)) {
-	d.add(p.count<<4 | p.covered)
-	d.flag(p.flying)
-	of(&p.durable, d)
-	for i := range p.count {
-		of(&p.cached[i], d)
-	}
-	if p.flying {
-		of(&p.flight, d)
-	}
-}
-
-func (f *frame) hash(d *digest) {
-	if d.add(f.run); f.run == 0 {
-		return
-	}
-	d.add(f.sequence, f.flushed)
-	for i := range f.entries {
-		e := &f.entries[i]
-		d.add(e.generation, e.first, e.last, e.tag, e.durable)
-	}
-}
-
-func (n *manifest) hash(d *digest) {
-	d.add(n.generation, n.second, n.cut)
-	d.flag(n.sealed, n.deleted)
-}
-
-func (c *checkpoint) hash(d *digest) {
-	d.add(c.run, c.from, c.flushed)
-	for i := range c.logs {
-		d.add(c.logs[i].generation, c.logs[i].safe, c.logs[i].durable)
-	}
-}
+// hash tells states apart. Equal states must therefore have zeros in all unused fields.
+func (s *State) hash() uint64 { return maphash.Comparable(hashSeed, *s) }
