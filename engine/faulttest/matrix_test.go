@@ -9,6 +9,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"ringlog/internal/testkit/testenv"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write what was seen into the page instead of comparing")
@@ -28,6 +30,10 @@ func TestMatrix(t *testing.T) {
 		t.Fatal(err)
 	}
 	cells := trials()
+	skipped := map[trial]bool{}
+	if !testenv.Soak() && !*rewrite {
+		skipped = unreachedTrials(t, begin, cells)
+	}
 	var mu sync.Mutex
 	var next atomic.Int64
 	var workers sync.WaitGroup
@@ -40,6 +46,9 @@ func TestMatrix(t *testing.T) {
 					break
 				}
 				c := cells[n]
+				if skipped[c.trial] {
+					continue
+				}
 				mu.Lock()
 				mine := &base{disk: begin.disk.Kill(uint64(n)), subjects: copySubjects(begin.subjects)}
 				mu.Unlock()
@@ -67,8 +76,54 @@ func TestMatrix(t *testing.T) {
 			met++
 		}
 	}
-	t.Logf("%d trials, in %d of which the fault has met something", len(cells), met)
+	t.Logf("%d trials, in %d of which the fault has met something", len(cells)-len(skipped), met)
 	comparePage(t, render(cells))
+}
+
+// unreachedTrials returns the trials that have no row on the page, because the engine never performs that operation on
+// that kind of file. For each operation and phase, one trial with all those files confirms that.
+func unreachedTrials(t *testing.T, begin *base, cells []*cell) map[trial]bool {
+	content, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	p, unreached := newPools(), map[trial]bool{}
+	for _, operation := range operations {
+		for _, when := range []phase{atWork, atStart} {
+			var absent []trial
+			probe := trial{&fileKind{name: "files without a row"}, operation, &faults[0], when}
+			for _, c := range cells {
+				if c.trial.operation != operation || c.trial.phase != when || hasRow(string(content), c.trial) {
+					continue
+				}
+				if absent = append(absent, c.trial); c.trial.fault == probe.fault {
+					probe.file.patterns = append(probe.file.patterns, c.trial.file.patterns...)
+				}
+			}
+			if absent == nil {
+				continue
+			}
+			o, err := probe.run(p, begin, uint64(operation))
+			if err != nil {
+				t.Fatalf("%s: %v", &probe, err)
+			}
+			for _, a := range absent {
+				if !o.met {
+					unreached[a] = true
+				}
+			}
+		}
+	}
+	if err := p.close(); err != nil {
+		t.Error(err)
+	}
+	return unreached
+}
+
+func hasRow(page string, t trial) bool {
+	_, section, _ := strings.Cut(page, "\n### "+t.file.name+"\n")
+	section, _, _ = strings.Cut(section, "\n### ")
+	return strings.Contains(section, fmt.Sprintf("| %s | %s |", t.operation, t.phase))
 }
 
 // comparePage holds the tables against the page, or writes them there.

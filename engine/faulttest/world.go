@@ -27,7 +27,7 @@ const (
 	step         = 500 * time.Millisecond
 	turnsMax     = 400       // of one look whether everything has come to rest
 	looksMax     = 2_000_000 // at the clock, in one trial: more is standing still
-	patience     = 200_000   // looks that an operator waits for the end of what was asked
+	patience     = 14_000    // looks that an operator waits for the end of what was asked: about 4 s
 )
 
 // pools is the memory of one engine at a time.
@@ -179,7 +179,7 @@ func (w *world) clock() time.Duration {
 			w.disk.ClearFaults()
 		}
 	}
-	w.now += tick
+	w.now += tick * time.Duration(1+w.asked/500) // long waits speed up, because the engine may retry without a pause
 	return w.now
 }
 
