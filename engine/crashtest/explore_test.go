@@ -202,7 +202,7 @@ func (p plan) explore(seed uint64, broken rule.Rule, trace bool) Result {
 	config.Broken, config.Trace = broken, trace
 	if broken == 0 && !testenv.Soak() { // the quick tier runs every plan at fewer crash points
 		config.Nested /= 4
-		if config.Shards > 1 {
+		if config.Shards > 1 || config.Chance >= 0.2 {
 			config.Chance /= 4
 		}
 	}
