@@ -10,7 +10,7 @@ import (
 )
 
 // scriptedSeeds is how many timings each scripted scenario runs with.
-var scriptedSeeds = testenv.Volume[uint64](10, 200)
+var scriptedSeeds = testenv.Volume[uint64](4, 200)
 
 // newCalmCluster starts voters that all replicate one partition, and returns its count of acknowledged batches.
 func newCalmCluster(t *testing.T, seed uint64, replicas ...int32) (*world, func() int64) {

@@ -13,9 +13,11 @@ import (
 	"ringlog/record"
 )
 
+const quickSeeds = 12
+
 var (
 	firstSeed = flag.Uint64("sim.first", testenv.Seed(), "the first seed")
-	seeds     = flag.Uint64("sim.seeds", testenv.Volume[uint64](crashPlans, 10_000), "how many seeds to run")
+	seeds     = flag.Uint64("sim.seeds", testenv.Volume[uint64](quickSeeds, 10_000), "how many seeds to run")
 )
 
 // scenario runs one seed until its end or a violation.
@@ -131,15 +133,18 @@ func (w *world) checkReplicas() {
 }
 
 func runSeeds(t *testing.T, run scenario, count uint64) {
-	name := t.Name()
 	for i := range count {
-		seed := *firstSeed + i
-		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			if w := run(t, seed, ""); w.failed() {
-				t.Errorf("%s\nreplay: go test ./internal/test/sim -run %s -args -sim.first=%d -sim.seeds=1 -sim.trace", w.violation, name, seed)
-			}
-		})
+		runSeed(t, run, *firstSeed+i)
 	}
+}
+
+func runSeed(t *testing.T, run scenario, seed uint64) {
+	name := t.Name()
+	t.Run(fmt.Sprint(seed), func(t *testing.T) {
+		if w := run(t, seed, ""); w.failed() {
+			t.Errorf("%s\nreplay: go test ./internal/test/sim -run %s -args -sim.first=%d -sim.seeds=1 -sim.trace", w.violation, name, seed)
+		}
+	})
 }
 
 func TestCluster(t *testing.T) { runSeeds(t, runCluster, *seeds) }

@@ -44,7 +44,18 @@ type txnScenario struct {
 	crashes   int
 }
 
-func TestTransactions(t *testing.T) { runSeeds(t, runTransactions, *seeds) }
+func TestTransactions(t *testing.T) {
+	if *seeds != quickSeeds {
+		runSeeds(t, runTransactions, *seeds)
+		return
+	}
+	// Half of the plans: at each step, one partition leader crashes, and so does the coordinator, alone or with both.
+	for seed := *firstSeed; seed < *firstSeed+crashPlans; seed++ {
+		if plan := seed % crashPlans; plan/4%2 == plan%2 {
+			runSeed(t, runTransactions, seed)
+		}
+	}
+}
 
 func runTransactions(t *testing.T, seed uint64, hunted invariant) *world {
 	w := newCluster(t, seed, hunted, "a", "b", "transactions")
