@@ -14,9 +14,14 @@ import (
 	"time"
 
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/testenv"
 )
 
 const noChromium = "chromium is not installed; `make tools` installs it on Debian, where these tests run"
+
+// unusedFeatures of Chromium each cost a process or a frame per page, or load a page of the browser's own interface.
+const unusedFeatures = "RenderDocument,BackForwardCache,SpareRendererForSitePerProcess,ProactivelySwapBrowsingInstance,OptimizationHints," +
+	"WebUIOmniboxPopup,WebUIOmniboxAimPopup,WebUIOmniboxFullPopup,InitialWebUI,WebUIReloadButton,PreloadTopChromeWebUI"
 
 // browser drives one tab of headless Chromium through the DevTools protocol, on a pair of pipes.
 // A console message of level error, an uncaught exception or a CSP violation fails the test.
@@ -27,6 +32,7 @@ type browser struct {
 	reader   *bufio.Reader
 	session  string
 	lastID   int
+	width    int
 	// tolerated is part of the one error message that the test expects, if any.
 	tolerated string
 }
@@ -46,8 +52,13 @@ func startBrowser(t testing.TB) *browser {
 	must(t, err)
 	command := exec.Command(path, "--headless", "--remote-debugging-pipe", "--no-sandbox", "--no-zygote", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run",
 		"--disable-background-networking", "--disable-component-update", "--disable-extensions", "--disable-crash-reporter", "--no-proxy-server", "--hide-scrollbars",
-		"--disable-features=RenderDocument,BackForwardCache,SpareRendererForSitePerProcess", // each costs a process or a frame per page
+		"--disable-features="+unusedFeatures,
 		"--host-resolver-rules=MAP proxy.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1", "--no-startup-window", "--user-data-dir="+profile)
+	// The quick run uses one process and a hidden target, which lays pages out and runs their scripts but has no window to paint.
+	hidden := !testenv.Soak() && *screenshots == ""
+	if hidden {
+		command.Args = append(command.Args, "--single-process")
+	}
 	command.ExtraFiles, command.Env = []*os.File{theirInput, theirOutput}, append(os.Environ(), "HOME="+profile, "TMPDIR="+profile)
 	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	must(t, command.Start())
@@ -63,6 +74,9 @@ func startBrowser(t testing.TB) *browser {
 	b := &browser{t: t, commands: commands, output: output, reader: bufio.NewReader(output)}
 	var target struct{ TargetID, SessionID string }
 	must(t, b.call("Target.createTarget", object{"url": "about:blank"}, &target))
+	if hidden { // Chromium needs an ordinary tab first
+		must(t, b.call("Target.createTarget", object{"url": "about:blank", "hidden": true, "background": true}, &target))
+	}
 	must(t, b.call("Target.attachToTarget", object{"targetId": target.TargetID, "flatten": true}, &target))
 	b.session = target.SessionID
 	for _, method := range []string{"Runtime.enable", "Log.enable", "Page.enable"} {
@@ -120,6 +134,7 @@ func (b *browser) do(method string, parameters object) {
 }
 
 func (b *browser) resize(width, height int) {
+	b.width = width
 	b.do("Emulation.setDeviceMetricsOverride", object{"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false})
 }
 
@@ -206,12 +221,12 @@ func (b *browser) expect(texts ...string) {
 // visit reloads a page until it shows the texts, since figures arrive with the brokers' samples.
 func (b *browser) visit(address string, texts ...string) {
 	b.t.Helper()
-	must(b.t, devcluster.Await(b.t.Context(), fmt.Sprintf("%q at %s", texts, address), func(context.Context) error {
+	awaitSlowly(b.t, fmt.Sprintf("%q at %s", texts, address), func() error {
 		if b.open(address); b.value(showing(texts)) != "true" {
 			return fmt.Errorf("the page shows %s", b.value("document.body.innerText.slice(0, 2500)"))
 		}
 		return nil
-	}))
+	})
 }
 
 func (b *browser) screenshot(path string) {

@@ -13,7 +13,7 @@ type plotted struct {
 
 func (s *site) awaitHistory(node int, what string, check func([]plotted) bool) {
 	s.t.Helper()
-	s.await(what, func() error {
+	awaitSlowly(s.t, what, func() error {
 		var overview struct{ History []plotted }
 		if err := s.get(node, "overview?window=10m", &overview); err != nil || !check(overview.History) {
 			return fmt.Errorf("%+v, %v", overview, err)

@@ -15,6 +15,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/testkit/testenv"
 )
 
 // listSite is a broker with a browser on its record list.
@@ -36,6 +38,11 @@ func TestRecordList(t *testing.T) {
 		b.open(s.ui("topics")) // records cannot be opened from another site
 		if s.seed(); secured {
 			s.logInReader()
+		}
+		if !secured && !testenv.Soak() { // only the rows differ for a user who may write
+			b.open(s.ui("records?topic=orders"))
+			s.rows(true)
+			continue
 		}
 		s.search()
 		s.rows(!secured)

@@ -38,6 +38,7 @@ func startRegistry(t testing.TB) (setting string) {
 func (b *browser) sound() {
 	b.t.Helper()
 	faults := b.value(`[document.querySelector('.injected') && 'markup became an element',
+		innerWidth !== ` + fmt.Sprint(b.width) + ` && 'the window has another width than was set',
 		document.documentElement.scrollWidth > innerWidth && 'wider than the window',
 		!document.querySelector('h1') && 'no heading',
 		/[ >"ML]NaN|&lt;nil|%!|0x[0-9a-f]{9}|ZgotmplZ/.test(document.documentElement.outerHTML) && 'a malformed figure',
@@ -192,7 +193,7 @@ func TestScreens(t *testing.T) {
 	s.testMirrors(b)
 
 	t.Log("latency and plots")
-	s.await("sampled stages", func() error {
+	awaitSlowly(t, "sampled stages", func() error {
 		s.produce(&kgo.Record{Topic: "orders", Partition: 1})
 		var latency struct{ Stages, History []any }
 		if err := s.get(0, "latency", &latency); err != nil || len(latency.Stages) == 0 || len(latency.History) == 0 {

@@ -55,6 +55,19 @@ func (s *site) await(what string, check func() error) {
 	must(s.t, devcluster.Await(s.t.Context(), what, func(context.Context) error { return check() }))
 }
 
+// awaitSlowly is for a check that is expensive, or that waits for the brokers' next sample.
+func awaitSlowly(t testing.TB, what string, check func() error) {
+	t.Helper()
+	var pause time.Duration
+	must(t, devcluster.Await(t.Context(), what, func(ctx context.Context) error {
+		if err := devcluster.Sleep(ctx, pause); err != nil {
+			return err
+		}
+		pause = min(pause+200*time.Millisecond, time.Second)
+		return check()
+	}))
+}
+
 // create returns when the consoles of all nodes know the topic.
 func (s *site) create(topic string, partitions int32, configs map[string]*string) {
 	s.t.Helper()

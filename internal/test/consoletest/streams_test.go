@@ -1,7 +1,6 @@
 package consoletest
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"regexp"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/internal/testkit/testenv"
 )
@@ -36,7 +34,7 @@ func startStreamsSite(t *testing.T) *streamsSite {
 // await sends heartbeats until a text matches every pattern.
 func (s *streamsSite) await(text func() string, patterns ...string) {
 	s.t.Helper()
-	must(s.t, devcluster.Await(s.t.Context(), "the group is shown", func(context.Context) error {
+	awaitSlowly(s.t, "the group is shown", func() error {
 		for range 4 {
 			for _, m := range s.members {
 				m.Heartbeat()
@@ -49,7 +47,7 @@ func (s *streamsSite) await(text func() string, patterns ...string) {
 			}
 		}
 		return nil
-	}))
+	})
 }
 
 func (s *streamsSite) command(line string) func() string {
