@@ -86,7 +86,7 @@ func TestGapIsAcceptedBelowTheMinimumISR(t *testing.T) {
 func TestGapOnAStandaloneBroker(t *testing.T) {
 	t.Parallel()
 	s, n, dirs := newBrokerWithDisks(t, 1, false)
-	s.run("topic create orders -p 1", "")
+	s.createTopic("orders", 1)
 	s.produceBatches(s.client(), "orders", 9, 8)
 	must(t, n.Stop())
 	lost := features.Spans{flipBit(t, "orders", 25, dirs...), flipBit(t, "orders", 89, dirs...)}
@@ -123,7 +123,7 @@ func TestGapKeepsTheOutcomeOfTransactions(t *testing.T) {
 			}
 			t.Parallel()
 			s, n, dirs := newBrokerWithDisks(t, 1, false)
-			s.run("topic create orders -p 1 --config segment.bytes=1048576", "")
+			s.createTopic("orders", 1, "segment.bytes=1048576")
 			producer := s.client(kgo.TransactionalID("t"))
 			for _, commit := range []kgo.TransactionEndTry{c.first, !c.first} {
 				must(t, producer.BeginTransaction())
@@ -229,7 +229,7 @@ func TestStatusStatesWhatAGapDoesToTransactions(t *testing.T) {
 			}
 			t.Parallel()
 			s, n, dirs := newBrokerWithDisks(t, 1, false)
-			s.run("topic create orders -p 1", "")
+			s.createTopic("orders", 1)
 			var producers []*kgo.Client
 			for i := range c.producers {
 				p := s.client(kgo.TransactionalID(fmt.Sprint("t", i)))

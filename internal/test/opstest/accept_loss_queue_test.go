@@ -74,7 +74,7 @@ func TestQueueSkipsNothingAfterItsStateWasLost(t *testing.T) {
 		t.Run(loss, func(t *testing.T) {
 			t.Parallel()
 			s, n, dirs := newBrokerWithDisks(t, 2, false)
-			s.run("topic create t -p 1", "")
+			s.createTopic("t", 1)
 			s.produceToEach("t", 1, "job-1")
 			s.run("consume t --queue other --until end", "")
 			s.run("disk move __consumer_offsets --to "+dirs[1], "") // away from the metadata

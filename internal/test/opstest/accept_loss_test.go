@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -26,9 +25,8 @@ import (
 // awaitLossyFix returns the fix of a problem that gives up data.
 func (s *site) awaitLossyFix(kind health.Kind) (fix features.Fix) {
 	s.t.Helper()
-	must(s.t, devcluster.Await(s.t.Context(), string(kind), func(ctx context.Context) error {
-		argv := s.argv("cluster status --json")
-		output, _ := exec.CommandContext(ctx, argv[0], argv[1:]...).Output()
+	s.awaitCommand(string(kind), func(ctx context.Context) error {
+		output, _ := s.command(ctx, s.argv("cluster status --json")).Output()
 		var status struct{ Findings []health.Problem }
 		_ = json.Unmarshal(output, &status)
 		for _, p := range status.Findings {
@@ -38,7 +36,7 @@ func (s *site) awaitLossyFix(kind health.Kind) (fix features.Fix) {
 			}
 		}
 		return fmt.Errorf("no such fix in %s", output)
-	}))
+	})
 	return fix
 }
 
@@ -75,7 +73,7 @@ func TestRunbookOneCommandAcceptsTheLossOfAStandaloneDisk(t *testing.T) {
 	t.Parallel()
 	const partitions, groups = 4, 12
 	s, n, dirs := newBrokerWithDisks(t, 2, false)
-	s.run("topic create orders -p 4", "")
+	s.createTopic("orders", 4)
 	s.fill("orders", 10*partitions, 10)
 	admin, committed, from := kadm.NewClient(s.client()), kadm.Offsets{}, map[int32]kgo.Offset{}
 	for p := range int32(partitions) {
@@ -127,7 +125,7 @@ func TestRunbookOneCommandAcceptsTheLossOfAStandaloneDisk(t *testing.T) {
 func TestAcceptedLossKeepsIntactRecordsAndDecidesNoTransaction(t *testing.T) {
 	t.Parallel()
 	s, n, _ := newBrokerWithDisks(t, 1, false)
-	s.run("topic create t -p 1 --config segment.bytes=1048576", "")
+	s.createTopic("t", 1, "segment.bytes=1048576")
 	producer := s.client(kgo.TransactionalID("p"))
 	transact := func(value string, end kgo.TransactionEndTry, between int) {
 		must(t, producer.BeginTransaction())

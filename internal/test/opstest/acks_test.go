@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"ringlog/internal/drill/devcluster"
 )
 
 type disconnects struct{ atomic.Bool }
@@ -22,7 +20,7 @@ func (d *disconnects) OnBrokerDisconnect(kgo.BrokerMetadata, net.Conn) { d.Store
 func TestAcksNoneFollowsTheLeader(t *testing.T) {
 	t.Parallel()
 	s := startSite(t)
-	s.run("topic create orders", "")
+	s.createTopic("orders", 1)
 	var closed disconnects
 	client := s.client(kgo.WithHooks(&closed), kgo.ConnIdleTimeout(10*time.Minute),
 		kgo.RequiredAcks(kgo.NoAck()), kgo.DisableIdempotentWrite(), kgo.MetadataMaxAge(time.Hour))
@@ -30,7 +28,7 @@ func TestAcksNoneFollowsTheLeader(t *testing.T) {
 		s.assign("orders", replicas...)
 		s.run("cluster elect", "orders-0: elected")
 		value := fmt.Sprint("leader", replicas[0])
-		must(t, devcluster.Await(t.Context(), value, func(ctx context.Context) error {
+		s.awaitCommand(value, func(ctx context.Context) error {
 			if closed.Swap(false) { // franz-go only reconnects
 				client.ForceMetadataRefresh()
 			}
@@ -39,14 +37,14 @@ func TestAcksNoneFollowsTheLeader(t *testing.T) {
 				return fmt.Errorf("the topic holds %q", stored)
 			}
 			return nil
-		}))
+		})
 	}
 }
 
 func TestRelaxedTopicSurvivesKillsOfAllNodes(t *testing.T) {
 	t.Parallel()
 	s := startSite(t)
-	s.run("topic create orders -p 3 -c flush.messages=1000000 -c flush.ms=600000", "")
+	s.createTopic("orders", 3, "flush.messages=1000000", "flush.ms=600000")
 	verify := s.load("orders")
 	s.eventually("consume orders --until end", "00000020")
 	s.Kill()

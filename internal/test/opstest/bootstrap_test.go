@@ -62,6 +62,9 @@ func TestLoadBalancerFoundsNoCluster(t *testing.T) {
 		"two names":      func(s *site, t *testing.T) string { return s.backToCaller(t) + "," + s.backToCaller(t) },
 	} {
 		t.Run(name, func(t *testing.T) {
+			if name != "back to caller" {
+				testenv.SoakOnly(t) // TestSeedsMustBeDistinctNodes in package cluster covers this
+			}
 			t.Parallel()
 			s := newSite(t)
 			flags := []string{"--peers", peers(s, t)}

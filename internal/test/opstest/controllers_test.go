@@ -14,18 +14,12 @@ import (
 
 	"ringlog/internal/admin/clusterstatus"
 	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/internal/testkit/testenv"
 )
 
 // newDedicatedSite lays out brokers with ids from 1 and three controllers with ids from 101.
 func newDedicatedSite(t *testing.T, brokers int, settings ...string) *site {
-	cluster, err := devcluster.New(devcluster.Options{
-		Binary: ringlogtest.Binary(t), Dir: ringlogtest.KeptOnFailure(t), Nodes: brokers, Controllers: 3, BasePort: ringlogtest.ClusterPorts(t),
-		Settings: append(settings, "ringlog.journal.bytes=4MiB", "offsets.topic.num.partitions=2"),
-	})
-	must(t, err)
-	t.Cleanup(cluster.Kill)
+	cluster := newCluster(t, devcluster.Options{Nodes: brokers, Controllers: 3, Settings: append(settings, "offsets.topic.num.partitions=2")})
 	return &site{Cluster: cluster, t: t}
 }
 
@@ -58,7 +52,7 @@ func TestDedicatedControllers(t *testing.T) {
 	s := newDedicatedSite(t, 3)
 	must(t, s.Start(t.Context()))
 	active, broker := s.activeController(), s.Nodes[0]
-	s.run("topic create orders -p 6", "")
+	s.createTopic("orders", 6)
 	s.fails(s.argv("topic create wide --replication-factor 4"), "3 broker")
 	metadata, err := kadm.NewClient(s.client()).Metadata(t.Context())
 	must(t, err)

@@ -117,8 +117,7 @@ func TestIdleClientsLeaveDescriptorsForStorage(t *testing.T) {
 			if c.name != "hosted" {
 				testenv.SoakOnly(t)
 			}
-			s, n, _ := newBrokerWithDisks(t, 1, c.port == "all")
-			must(t, n.Stop())
+			s, n, _ := layOutBroker(t, 1, c.port == "all")
 			address, greet := n.Kafka, greetKafka
 			switch other := fmt.Sprint("127.0.0.1:", porttest.Take(t, 1)[0]); c.port {
 			case "http":

@@ -17,7 +17,6 @@ import (
 
 	"ringlog/internal/admin/disks"
 	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/internal/testkit/testenv"
 )
 
@@ -34,10 +33,14 @@ func startBrokerWithDisks(t *testing.T) (s *site, n *devcluster.Node, dirs []str
 
 // newBrokerWithDisks starts a broker with up to three disks, standalone or as a cluster of one.
 func newBrokerWithDisks(t *testing.T, disks int, cluster bool) (s *site, n *devcluster.Node, dirs []string) {
-	c, err := devcluster.New(devcluster.Options{Binary: ringlogtest.Binary(t), Dir: ringlogtest.KeptOnFailure(t), Nodes: 1,
-		BasePort: ringlogtest.ClusterPorts(t), Settings: []string{"ringlog.journal.bytes=4MiB", "ringlog.disk.free.min.bytes=0"}})
-	must(t, err)
-	t.Cleanup(c.Kill)
+	s, n, dirs = layOutBroker(t, disks, cluster)
+	must(t, s.Start(t.Context()))
+	return s, n, dirs
+}
+
+// layOutBroker is newBrokerWithDisks without the first startup.
+func layOutBroker(t *testing.T, disks int, cluster bool) (s *site, n *devcluster.Node, dirs []string) {
+	c := newCluster(t, devcluster.Options{Nodes: 1, Settings: []string{"ringlog.disk.free.min.bytes=0"}})
 	n = c.Nodes[0]
 	for _, flag := range []string{"--peer-addr", "--peers"} {
 		if at := slices.Index(n.Argv, flag); !cluster {
@@ -46,7 +49,6 @@ func newBrokerWithDisks(t *testing.T, disks int, cluster bool) (s *site, n *devc
 	}
 	dirs = []string{n.DataDir, n.DataDir + "b", n.DataDir + "c"}[:disks]
 	setDisks(n, dirs...)
-	must(t, c.Start(t.Context()))
 	return &site{Cluster: c, t: t}, n, dirs
 }
 
@@ -190,7 +192,7 @@ func TestAlterReplicaLogDirs(t *testing.T) {
 	for partition := range int32(3) {
 		alter(dirs[2]+"/logs", "orders", partition, kerr.UnknownTopicOrPartition)
 	}
-	s.run("topic create orders -p 3", "")
+	s.createTopic("orders", 3)
 	s.fill("orders", 30, 100)
 	expect(dirs[2], "orders-0", "orders-1", "orders-2")
 	alter("/elsewhere", "orders", 0, kerr.LogDirNotFound)
@@ -219,7 +221,7 @@ func TestAlterReplicaLogDirs(t *testing.T) {
 	if report := runJSON[struct{ Moves []disks.Move }](s, "disk drain "+dirs[2]); len(report.Moves) != 3 {
 		t.Errorf("the drain reports %+v", report)
 	}
-	s.run("topic create later -p 2", "")
+	s.createTopic("later", 2)
 	expect(dirs[1], "later-0", "later-1", "orders-0", "orders-1", "orders-2")
 	s.fails(s.argv("disk drain "+dirs[1]), "no other disk")
 	s.run("disk drain --cancel "+dirs[2], "")

@@ -9,12 +9,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/base/fsinfo"
+	"ringlog/internal/testkit/testenv"
 )
 
 func TestRunbookOlderCopyOfADiskNeedsAcceptance(t *testing.T) {
 	t.Parallel()
 	for name, cluster := range map[string]bool{"standalone": false, "cluster": true} {
 		t.Run(name, func(t *testing.T) {
+			if cluster {
+				testenv.SoakOnly(t) // the standalone case and TestSnapshotFromJustBeforeACrash/cluster cover this
+			}
 			t.Parallel()
 			s, n, dirs := newBrokerWithDisks(t, 2, cluster)
 			disk := dirs[1]
@@ -49,6 +53,9 @@ func TestOlderCopyOfADiskInACluster(t *testing.T) {
 	t.Parallel()
 	for name, suffix := range map[string]string{"metadata": "", "data": "b"} {
 		t.Run(name, func(t *testing.T) {
+			if name == "data" {
+				testenv.SoakOnly(t) // TestOlderCopyOfTheLastInSyncReplica and the metadata case cover this
+			}
 			t.Parallel()
 			s := newSite(t, "ringlog.disk.free.min.bytes=0")
 			n := s.Nodes[0]
@@ -133,7 +140,7 @@ func TestSnapshotFromJustBeforeACrash(t *testing.T) {
 			t.Parallel()
 			s, n, dirs := newBrokerWithDisks(t, 2, cluster)
 			disk := dirs[1]
-			s.run("topic create orders -p 1", "")
+			s.createTopic("orders", 1)
 			s.run("disk move orders --to "+disk, "")
 			s.fill("orders", 5, 1)
 			n.Pause()

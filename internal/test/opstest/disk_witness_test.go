@@ -97,7 +97,7 @@ func TestRestoreToBeforeADiskWasAddedIsNoAddition(t *testing.T) {
 func TestStandaloneBrokerServesWithoutItsSecondDisk(t *testing.T) {
 	t.Parallel()
 	s, n, dirs := newBrokerWithDisks(t, 2, false)
-	s.run("topic create orders -p 1", "")
+	s.createTopic("orders", 1)
 	s.run("disk move orders --to "+dirs[0], "")
 	s.fill("orders", 10, 1)
 
@@ -133,7 +133,7 @@ func TestDiskReturnsAfterItsMountPointWasUsed(t *testing.T) {
 	t.Parallel()
 	s, n, dirs := newBrokerWithDisks(t, 1, false)
 	first, second := dirs[0], dirs[0]+"b"
-	s.run("topic create orders -p 1", "")
+	s.createTopic("orders", 1)
 	s.fill("orders", 10, 1)
 	must(t, n.Stop())
 	must(t, os.CopyFS(first+".snapshot", os.DirFS(first)))

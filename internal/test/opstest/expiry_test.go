@@ -12,7 +12,6 @@ import (
 
 	"ringlog/internal/base/wallclock"
 	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/testkit/ringlogtest"
 )
 
 const day = 24 * time.Hour
@@ -24,13 +23,11 @@ type clockSite struct {
 }
 
 func startClockSite(t *testing.T, nodes, controllers int) clockSite {
-	cluster, err := devcluster.New(devcluster.Options{
-		Binary: ringlogtest.Binary(t), Dir: ringlogtest.KeptOnFailure(t), Nodes: nodes, Controllers: controllers, BasePort: ringlogtest.ClusterPorts(t),
-		Settings: []string{"ringlog.journal.bytes=4MiB", "offsets.topic.num.partitions=3", "log.retention.check.interval.ms=50", "offsets.retention.check.interval.ms=50"},
+	cluster := newCluster(t, devcluster.Options{
+		Nodes: nodes, Controllers: controllers,
+		Settings: []string{"offsets.topic.num.partitions=3", "log.retention.check.interval.ms=50", "offsets.retention.check.interval.ms=50"},
 		Place:    func(n *devcluster.Node) { n.Argv = []string{"env", wallclock.Variable + "=" + n.DataDir + ".clock"} },
 	})
-	must(t, err)
-	t.Cleanup(cluster.Kill)
 	must(t, cluster.Start(t.Context()))
 	s := &site{Cluster: cluster, t: t}
 	return clockSite{s, kadm.NewClient(s.client())}
@@ -136,12 +133,12 @@ func TestOneWrongClockExpiresNothing(t *testing.T) {
 	s.awaitPreferredLeaders()
 	s.awaitRetention("second-canary")
 	s.expectRecords("later")
-	must(t, devcluster.Await(t.Context(), "a status without clocks", func(context.Context) error {
+	s.awaitCommand("a status without clocks", func(context.Context) error {
 		if output, err := s.exec(s.argv("cluster status")); err != nil || strings.Contains(output, "clock") || strings.Contains(output, "expiry") {
 			return errors.New(output)
 		}
 		return nil
-	}))
+	})
 }
 
 // The whole cluster is down for two days, and one broker returns with settings that keep nothing.

@@ -30,9 +30,8 @@ func TestGapFixtureOpens(t *testing.T) {
 	archive, err := zip.OpenReader(gapFixture)
 	must(t, err)
 	defer archive.Close()
-	s, n, dirs := newBrokerWithDisks(t, 1, false)
-	n.Kill()
-	must(t, errors.Join(os.RemoveAll(n.DataDir), os.CopyFS(n.DataDir, archive)))
+	s, n, dirs := layOutBroker(t, 1, false)
+	must(t, os.CopyFS(n.DataDir, archive))
 	files := segmentFiles(t, "orders", dirs...)
 	if b := storedBatches(t, files); !b[1].Control() || b[2].ProducerEpoch() != record.GapProducerEpoch || b[1].BaseSequence() != -2 || b[2].BaseSequence() != -2 {
 		t.Fatalf("the fixture has no gap: %x, %x", b[1].Batch, b[2].Batch)

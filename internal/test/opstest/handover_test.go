@@ -9,10 +9,13 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/testkit/testenv"
 )
 
 // The slow broker is next in line and in the ISR, but has not created its logs when the leader gets SIGTERM.
 func TestShutdownDuringCreationKeepsAcknowledgedRecords(t *testing.T) {
+	testenv.SoakOnly(t) // TestShutdownPassesOverAReplicaWithoutALog and TestShutdownHandsOverToTheMostCompleteReplica in package broker cover this
 	t.Parallel()
 	s := startSite(t, "broker.session.timeout.ms=60000", "replica.lag.time.max.ms=60000")
 	slow := s.spare

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 func TestMain(m *testing.M) { ringlogtest.Main(m) }
@@ -26,13 +28,44 @@ type site struct {
 	spare *devcluster.Node
 }
 
-func newSite(t testing.TB, settings ...string) *site {
-	all, err := devcluster.New(devcluster.Options{
-		Binary: ringlogtest.Binary(t), Dir: ringlogtest.KeptOnFailure(t), Nodes: 4, BasePort: ringlogtest.ClusterPorts(t),
-		Settings: append(settings, "ringlog.journal.bytes=4MiB", "offsets.topic.num.partitions=2"),
-	})
+// quickSettings save CPU time in the quick tier. A test's own settings override them.
+var quickSettings = []string{"ringlog.journal.bytes=1MiB", "offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3",
+	"group.initial.rebalance.delay.ms=0"}
+
+// isQuick is false for soak runs and benchmarks.
+func isQuick(t testing.TB) bool {
+	_, isTest := t.(*testing.T)
+	return isTest && !testenv.Soak()
+}
+
+// withOneProc sets GOMAXPROCS=1 in the quick tier. A short-lived process otherwise spends much of its CPU time on waking
+// idle threads.
+func withOneProc(t testing.TB, env []string) []string {
+	if isQuick(t) {
+		return append(env, "GOMAXPROCS=1")
+	}
+	return env
+}
+
+// newCluster lays out a cluster that is killed when the test ends.
+func newCluster(t testing.TB, o devcluster.Options) *devcluster.Cluster {
+	o.Binary, o.Dir, o.BasePort = ringlogtest.Binary(t), ringlogtest.KeptOnFailure(t), ringlogtest.ClusterPorts(t)
+	defaults := []string{"ringlog.journal.bytes=4MiB"}
+	if isQuick(t) {
+		defaults = quickSettings
+	}
+	o.Settings = slices.Concat(defaults, o.Settings)
+	cluster, err := devcluster.New(o)
 	must(t, err)
-	t.Cleanup(all.Kill)
+	t.Cleanup(cluster.Kill)
+	for _, n := range slices.Concat(cluster.Nodes, cluster.Controllers) {
+		n.Env = withOneProc(t, n.Env)
+	}
+	return cluster
+}
+
+func newSite(t testing.TB, settings ...string) *site {
+	all := newCluster(t, devcluster.Options{Nodes: 4, Settings: append(settings, "offsets.topic.num.partitions=2")})
 	for _, n := range all.Nodes {
 		n.Argv = append(n.Argv, "--peers", all.Nodes[0].Peer+","+all.Nodes[1].Peer+","+all.Nodes[2].Peer)
 	}
@@ -56,10 +89,16 @@ func (s *site) argv(line string) []string {
 	return slices.Concat([]string{ringlogtest.Binary(s.t)}, strings.Fields(line), []string{"--timeout", "1m", "--brokers", strings.Join(s.Brokers(), ",")})
 }
 
+func (s *site) command(ctx context.Context, argv []string) *exec.Cmd {
+	command := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	command.Env = withOneProc(s.t, os.Environ())
+	return command
+}
+
 func (s *site) exec(argv []string) (string, error) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), devcluster.Timeout)
 	defer cancel()
-	output, err := exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput()
+	output, err := s.command(ctx, argv).CombinedOutput()
 	return string(output), err
 }
 
@@ -81,15 +120,30 @@ func (s *site) fails(argv []string, want string) {
 	}
 }
 
+// awaitCommand is devcluster.Await for a check that launches a process. It backs off faster, because each launch costs
+// about as much CPU time as a second of an idle cluster.
+func (s *site) awaitCommand(what string, check func(context.Context) error) {
+	s.t.Helper()
+	pause := 100 * time.Millisecond
+	must(s.t, devcluster.Await(s.t.Context(), what, func(ctx context.Context) error {
+		err := check(ctx)
+		if err != nil {
+			_ = devcluster.Sleep(ctx, pause)
+			pause = min(2*pause, time.Second)
+		}
+		return err
+	}))
+}
+
 // eventually repeats a command until it prints want.
 func (s *site) eventually(line, want string) {
 	s.t.Helper()
-	must(s.t, devcluster.Await(s.t.Context(), want, func(context.Context) error {
+	s.awaitCommand(want, func(context.Context) error {
 		if output, _ := s.exec(s.argv(line)); !strings.Contains(output, want) {
 			return fmt.Errorf("%s: %s", line, output)
 		}
 		return nil
-	}))
+	})
 }
 
 func runJSON[T any](s *site, line string) (value T) {
@@ -104,6 +158,21 @@ func (s *site) client(options ...kgo.Opt) *kgo.Client {
 	must(s.t, err)
 	s.t.Cleanup(client.Close)
 	return client
+}
+
+// createTopic creates a topic with the default replication factor, without launching a command. Configs are name=value.
+func (s *site) createTopic(topic string, partitions int32, configs ...string) {
+	s.t.Helper()
+	values := map[string]*string{}
+	for _, config := range configs {
+		name, value, _ := strings.Cut(config, "=")
+		values[name] = &value
+	}
+	admin := kadm.NewClient(s.client())
+	defer admin.Close()
+	admin.SetTimeoutMillis(60_000)
+	_, err := admin.CreateTopic(s.t.Context(), partitions, -1, values, topic)
+	must(s.t, err)
 }
 
 func (s *site) fill(topic string, records, bytes int) {

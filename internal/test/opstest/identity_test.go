@@ -133,7 +133,7 @@ func TestOneNodeMoves(t *testing.T) {
 func TestOldGenerationDoesNotStopARecoveredNode(t *testing.T) {
 	t.Parallel()
 	s := startSite(t)
-	s.run("topic create orders", "")
+	s.createTopic("orders", 1)
 	s.Kill()
 	survivor, old := s.Nodes[0], &devcluster.Cluster{Nodes: s.Nodes[1:]}
 	s.recover(survivor)

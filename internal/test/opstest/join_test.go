@@ -61,7 +61,7 @@ func TestWithoutMajority(t *testing.T) {
 func TestAllPeerAddressesChange(t *testing.T) {
 	t.Parallel()
 	s := startSite(t)
-	s.run("topic create orders", "")
+	s.createTopic("orders", 1)
 	s.Kill()
 	peers := []string{s.Nodes[0].Native, s.Nodes[1].Native, s.Nodes[2].Native}
 	for _, n := range s.Nodes {

@@ -52,6 +52,9 @@ func (s *site) giveUpCluster(n *devcluster.Node) {
 func TestRunbookLogsOutliveTheOnlyMetadata(t *testing.T) {
 	for name, cluster := range map[string]bool{"standalone": false, "cluster": true} {
 		t.Run(name, func(t *testing.T) {
+			if !cluster {
+				testenv.SoakOnly(t) // the cluster case and TestInterruptedMoveIsReportedWithoutItsMetadata cover this
+			}
 			t.Parallel()
 			s, n, dirs := newBrokerWithDisks(t, 2, cluster)
 			s.run("topic create orders -p 1", "")
@@ -104,10 +107,10 @@ func TestNodeKeepsItsReplicasWithoutItsMetadataDisk(t *testing.T) {
 	s.run("topic delete lost --yes", "")
 	s.awaitRemedy("logs-unlisted", "") // nothing shows any more that the log and its deletion are from one history
 	s.run("cluster logs drop deleted --yes", "")
-	must(t, devcluster.Await(t.Context(), "health", func(context.Context) error {
+	s.awaitCommand("health", func(context.Context) error {
 		_, err := s.exec(s.argv("cluster status"))
 		return err
-	}))
+	})
 }
 
 func TestOutdatedLogStaysOfflineWithoutTheMetadataDisk(t *testing.T) {
@@ -177,7 +180,7 @@ func TestOutdatedLogIsNotAdopted(t *testing.T) {
 func TestAdoptionWaitsForAnOfflineDisk(t *testing.T) {
 	t.Parallel()
 	s, n, dirs := newBrokerWithDisks(t, 3, false)
-	s.run("topic create orders -p 1", "")
+	s.createTopic("orders", 1)
 	s.run("disk move orders --to "+dirs[1], "")
 	s.fill("orders", 3, 1)
 	s.replaceMetadataDisk(n)
@@ -190,7 +193,7 @@ func TestUnlistedLogOnTwoDisks(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s, n, dirs := newBrokerWithDisks(t, 2, false)
-			s.run("topic create orders -p 1", "")
+			s.createTopic("orders", 1)
 			s.run("disk move orders --to "+dirs[0], "")
 			s.run("disk move orders --to "+dirs[1], "")
 			s.fill("orders", 3, 1)
@@ -219,7 +222,7 @@ func TestUnlistedLogOnTwoDisks(t *testing.T) {
 func TestInterruptedMoveIsReportedWithoutItsMetadata(t *testing.T) {
 	t.Parallel()
 	s, n, dirs := newBrokerWithDisks(t, 2, false)
-	s.run("topic create orders -p 1", "")
+	s.createTopic("orders", 1)
 	s.run("disk move orders --to "+dirs[1], "")
 	s.fill("orders", 3, 1)
 	must(t, n.Stop())
@@ -247,6 +250,9 @@ func TestInterruptedMoveIsReportedWithoutItsMetadata(t *testing.T) {
 func TestAdoptedLogTakesNoNewRecordForADuplicate(t *testing.T) {
 	for name, archive := range map[string]string{"current": "", "level 1": "../releasetest/testdata/616ddf1/stopped.tar.gz"} {
 		t.Run(name, func(t *testing.T) {
+			if archive == "" {
+				testenv.SoakOnly(t) // the level 1 case and TestStandaloneBrokerOutlivesItsMetadata cover this
+			}
 			t.Parallel()
 			s, n, dirs := newBrokerWithDisks(t, 1, false)
 			must(t, n.Stop())

@@ -44,7 +44,7 @@ func TestDiskWithTheMetadataIsDrainedAndRemoved(t *testing.T) {
 			if c.separate {
 				target = n.DataDir + "m"
 			}
-			s.run("topic create orders -p 4", "")
+			s.createTopic("orders", 4)
 			s.fill("orders", 8, 1)
 			drained := s.run(fmt.Sprint("disk drain ", old, " --broker ", n.ID), "")
 			must(t, n.Stop())

@@ -105,7 +105,7 @@ func TestStandaloneBrokerOutlivesItsMetadata(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s, n, dirs := newBrokerWithDisks(t, disks, false)
-			s.run("topic create orders -p 2", "")
+			s.createTopic("orders", 2)
 			s.fill("orders", 10, 1)
 			reset := []string{"cluster", "metadata", "reset", "--data-dir", dirs[disks-1], "--yes"}
 			s.failsOnHost(reset, "in use")

@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -71,9 +70,8 @@ func removeSegment(t testing.TB, files []string, n int, suffix string) (next int
 // awaitRemedy waits until cluster status fails with a problem of that kind whose text has want, and returns its remedy.
 func (s *site) awaitRemedy(kind, want string) (remedy string) {
 	s.t.Helper()
-	must(s.t, devcluster.Await(s.t.Context(), kind, func(ctx context.Context) error {
-		argv := s.argv("cluster status --json")
-		output, failed := exec.CommandContext(ctx, argv[0], argv[1:]...).Output()
+	s.awaitCommand(kind, func(ctx context.Context) error {
+		output, failed := s.command(ctx, s.argv("cluster status --json")).Output()
 		var status struct {
 			Findings []struct{ Kind, Summary, Remedy string }
 		}
@@ -84,7 +82,7 @@ func (s *site) awaitRemedy(kind, want string) (remedy string) {
 			}
 		}
 		return fmt.Errorf("no %q in %+v", want, status)
-	}))
+	})
 	return remedy
 }
 
@@ -186,8 +184,7 @@ func removeSegmentsInCluster(t *testing.T, stop func(*site)) {
 // The removed range has an aborted transaction that goes on after it, and the only snapshots.
 func TestSegmentsRemovedAfterAKill(t *testing.T) {
 	t.Parallel()
-	s, n, dirs := startBrokerWithDisks(t)
-	must(t, n.Stop())
+	s, n, dirs := layOutBroker(t, 3, false)
 	n.Argv = append(n.Argv, "--set", "offsets.topic.num.partitions=1", "--set", "offsets.topic.segment.bytes=1048576",
 		"--set", "transaction.state.log.num.partitions=1", "--set", "log.cleaner.enable=false")
 	must(t, n.Start(t.Context()))
@@ -242,7 +239,7 @@ func TestTrimOnAStandaloneBrokerKeepsIntactRecords(t *testing.T) {
 func TestRemovedMarkerDecidesNoTransaction(t *testing.T) {
 	t.Parallel()
 	s, n, dirs := startBrokerWithDisks(t)
-	s.run("topic create orders -p 1 --config segment.bytes=1048576", "")
+	s.createTopic("orders", 1, "segment.bytes=1048576")
 	producer := s.client(kgo.TransactionalID("t"))
 	for _, commit := range []kgo.TransactionEndTry{kgo.TryAbort, kgo.TryCommit} {
 		must(t, producer.BeginTransaction())
@@ -278,8 +275,7 @@ func TestRemovedMarkerDecidesNoTransaction(t *testing.T) {
 
 func TestRemovedSegmentIsReadFromTieredStorage(t *testing.T) {
 	t.Parallel()
-	s, n, dirs := startBrokerWithDisks(t)
-	must(t, n.Stop())
+	s, n, dirs := layOutBroker(t, 3, false)
 	n.Argv = append(n.Argv, "--set", "ringlog.remote.url=file://"+t.TempDir(), "--set", "remote.log.manager.task.interval.ms=50")
 	must(t, n.Start(t.Context()))
 	s.fillSegments("orders", "--config remote.storage.enable=true")

@@ -8,9 +8,11 @@ import (
 	"testing"
 
 	"ringlog/internal/base/features"
+	"ringlog/internal/testkit/testenv"
 )
 
 func TestPatchSetsAsideIntactBatchesWithOtherRecords(t *testing.T) {
+	testenv.SoakOnly(t) // TestPatchWaitsUntilAnIntactBatchIsSetAside and TestPatchAcceptsOnlyExplainedDifferences in package broker cover this
 	t.Parallel()
 	s := startSite(t)
 	topics := []string{"differs", "equal"}
@@ -57,7 +59,7 @@ func (b storedBatch) mislabel(t *testing.T, epoch int32, differs bool) {
 func TestAcceptGapSetsAsideIntactBatchesThatItPatches(t *testing.T) {
 	t.Parallel()
 	s := startSite(t)
-	s.run("topic create orders -p 1", "")
+	s.createTopic("orders", 1)
 	s.produceBatches(s.client(), "orders", 8, 8)
 	s.assign("orders", int32(s.Nodes[0].ID), int32(s.Nodes[1].ID), int32(s.Nodes[2].ID))
 	must(t, s.AwaitInSync(t.Context()))
@@ -80,6 +82,7 @@ func TestAcceptGapSetsAsideIntactBatchesThatItPatches(t *testing.T) {
 }
 
 func TestReassignmentSetsAsideAMislabeledBatchThatWasNeverRead(t *testing.T) {
+	testenv.SoakOnly(t) // TestReassignedClosedLogKeepsAnIntactBatchOfAnotherEpoch in package broker covers this
 	t.Parallel()
 	s := startSite(t)
 	first, second, leaving := s.Nodes[0], s.Nodes[1], s.Nodes[2]

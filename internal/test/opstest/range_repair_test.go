@@ -127,7 +127,7 @@ func (s *site) acceptAsAdvised(topic string, lost features.Spans) string {
 func TestThreeDamagedReplicasRepairEachOther(t *testing.T) {
 	t.Parallel()
 	s := startSite(t)
-	s.run("topic create orders -p 1", "")
+	s.createTopic("orders", 1)
 	s.produceBatches(s.client(), "orders", 42, 8)
 	must(t, s.AwaitInSync(t.Context()))
 	must(t, s.Stop())

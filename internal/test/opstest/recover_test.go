@@ -43,7 +43,7 @@ func (s *site) loseDisks(nodes ...*devcluster.Node) {
 
 // seedOrders stores 30 records in the topic orders, and offset 7 of orders-0 for the group billing.
 func (s *site) seedOrders() {
-	s.run("topic create orders -p 3", "")
+	s.createTopic("orders", 3)
 	s.fill("orders", 30, 1)
 	admin := kadm.NewClient(s.client())
 	must(s.t, devcluster.Await(s.t.Context(), "a commit", func(ctx context.Context) error {
@@ -191,10 +191,7 @@ func TestRecoverFromALearner(t *testing.T) {
 
 func TestRecoverASecuredCluster(t *testing.T) {
 	t.Parallel()
-	secured, err := devcluster.New(devcluster.Options{Binary: ringlogtest.Binary(t), Dir: ringlogtest.KeptOnFailure(t), Nodes: 3,
-		BasePort: ringlogtest.ClusterPorts(t), Secure: true, Settings: []string{"ringlog.journal.bytes=4MiB"}})
-	must(t, err)
-	t.Cleanup(secured.Kill)
+	secured := newCluster(t, devcluster.Options{Nodes: 3, Secure: true})
 	s, admin := &site{Cluster: secured, t: t}, " --command-config "+secured.ClientConfig
 	must(t, s.Start(t.Context()))
 	s.eventually("topic create orders --if-not-exists"+admin, "orders")

@@ -69,7 +69,7 @@ func TestResentBatchesLeaveNoSalvageWarning(t *testing.T) {
 		}))
 	}
 	awaitSalvage := func(want ...string) {
-		must(t, devcluster.Await(t.Context(), fmt.Sprint(want), func(context.Context) error {
+		s.awaitCommand(fmt.Sprint(want), func(context.Context) error {
 			var got []string
 			for _, e := range runJSON[salvageadmin.Listing](s, "salvage list").Entries {
 				got = append(got, e.Topic+" "+e.State())
@@ -78,7 +78,7 @@ func TestResentBatchesLeaveNoSalvageWarning(t *testing.T) {
 				return fmt.Errorf("salvage is %q", got)
 			}
 			return nil
-		}))
+		})
 	}
 
 	for _, n := range followers.Nodes {
@@ -88,12 +88,12 @@ func TestResentBatchesLeaveNoSalvageWarning(t *testing.T) {
 	var inFlight sync.WaitGroup
 	inFlight.Go(func() { _ = send(t.Context(), direct.SeedBrokers()[0], topics...) }) // the crash ends it
 	for _, topic := range topics {
-		must(t, devcluster.Await(t.Context(), "the leader's write", func(context.Context) error {
+		s.awaitCommand("the leader's write", func(context.Context) error {
 			if output, _ := s.local("dump " + topic + "-0 --live --records --data-dir " + leader.DataDir); !strings.Contains(output, "in-flight") {
 				return fmt.Errorf("the log has %s", output)
 			}
 			return nil
-		}))
+		})
 	}
 	s.Kill()
 	inFlight.Wait()

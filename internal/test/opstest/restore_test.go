@@ -27,7 +27,7 @@ type restoreSite struct {
 func startRestoreSite(t *testing.T, settings ...string) *restoreSite {
 	t.Parallel()
 	s := &restoreSite{site: startSite(t, settings...)}
-	s.run("topic create orders -p 3", "")
+	s.createTopic("orders", 3)
 	s.write()
 	s.eventually("cluster status", "is healthy")
 	return s
@@ -100,7 +100,7 @@ func TestStaleNodeUnderARunningController(t *testing.T) {
 	controller := runJSON[struct{ Controller int }](s.site, "cluster status").Controller
 	stale := s.Nodes[controller%3]
 	restore := s.snapshot(stale)
-	s.run("topic create later", "")
+	s.createTopic("later", 1)
 	s.write()
 	stale.Kill()
 	restore()

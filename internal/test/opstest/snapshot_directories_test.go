@@ -10,8 +10,7 @@ import (
 
 func TestSnapshotDirectoriesAreIgnored(t *testing.T) {
 	t.Parallel()
-	s, n, dirs := newBrokerWithDisks(t, 1, false)
-	must(t, n.Stop())
+	s, n, dirs := layOutBroker(t, 1, false)
 	first, second, foreign := dirs[0]+"a", dirs[0]+"b", dirs[0]+"c"
 	snapshots := fstest.MapFS{".snapshot/hourly.0/ringlog.properties": {}, ".zfs/snapshot/a": {}, ".snapshots/1/a": {}, ".snap/a": {}, "lost+found/a": {}}
 	for _, dir := range []string{first, second, filepath.Join(second, "logs"), foreign} {
@@ -28,7 +27,7 @@ func TestSnapshotDirectoriesAreIgnored(t *testing.T) {
 	s.onHost("disk", "replace", second)
 	setDisks(n, first, second)
 	must(t, n.Start(t.Context()))
-	s.run("topic create orders -p 2", "")
+	s.createTopic("orders", 2)
 	s.fill("orders", 4, 1)
 	s.run("disk drain "+second, "")
 	must(t, n.Stop())

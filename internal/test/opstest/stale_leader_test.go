@@ -9,12 +9,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/testenv"
 )
 
 // startStaleSite starts three brokers whose quorum outlives them, with the topic orders on brokers 1, 2 and 3.
 func startStaleSite(t *testing.T, topicFlags string) *restoreSite {
 	t.Parallel()
-	s := &restoreSite{site: newDedicatedSite(t, 3, "broker.session.timeout.ms=3000")}
+	s := &restoreSite{site: &site{t: t, Cluster: newCluster(t, devcluster.Options{Nodes: 3, Controllers: testenv.Volume(1, 3),
+		Settings: []string{"broker.session.timeout.ms=3000", "offsets.topic.num.partitions=2"}})}}
 	must(t, s.Start(t.Context()))
 	s.run("topic create orders -p 1 "+topicFlags, "")
 	s.writeMany(100)
@@ -65,6 +67,7 @@ func TestAcknowledgedRecordsBeatAWriteToARestoredLeader(t *testing.T) {
 }
 
 func TestLongestRelaxedLogLeadsAfterAllAreKilled(t *testing.T) {
+	testenv.SoakOnly(t) // TestLongestRelaxedLogLeads in package replication covers this in simulated time
 	s := startStaleSite(t, "-c flush.messages=1000")
 	stale := s.Nodes[2]
 	restore := s.snapshot(stale)

@@ -49,7 +49,8 @@ func (p *producerProgress) update(records int64, done bool) {
 
 func TestStalledConsumersReceiveIntactBatchesInBoundedMemory(t *testing.T) {
 	t.Setenv("GOGC", "100") // the bound on the broker's memory assumes Go's default
-	const consumers, recordBytes = 200, 256 << 10
+	const recordBytes = 256 << 10
+	consumers := testenv.Volume(60, 200)
 	memory, wraps := int64(160<<20), int64(3)
 	if testenv.Soak() {
 		memory, wraps = 512<<20, 20
@@ -78,8 +79,8 @@ func TestStalledConsumersReceiveIntactBatchesInBoundedMemory(t *testing.T) {
 		})
 	}
 	pinnedMax := 0.0
+	value := make([]byte, recordBytes)
 	for offset := range wraps * tailRecords {
-		value := make([]byte, recordBytes)
 		binary.BigEndian.PutUint64(value[recordBytes-8:], uint64(offset))
 		if err := producer.ProduceSync(t.Context(), kgo.SliceRecord(value)).FirstErr(); err != nil {
 			t.Error(err)

@@ -103,12 +103,11 @@ func (s *site) exchange(conn net.Conn, frame []byte) {
 func TestStallsNameFaultsOfTheDisk(t *testing.T) {
 	t.Parallel()
 	disk := faultfs.New(t)
-	s, n, _ := newBrokerWithDisks(t, 1, false)
+	s, n, _ := layOutBroker(t, 1, false)
 	t.Cleanup(disk.Heal)
-	must(t, n.Stop())
 	setDisks(n, disk.Path)
 	must(t, s.Start(t.Context()))
-	s.run("topic create t -p 1", "")
+	s.createTopic("t", 1)
 	small, large := s.producer("t", 1, 10), s.producer("t", 1, 40<<10)
 
 	stall := s.expectStall("device", injected/3, func() {
@@ -139,7 +138,7 @@ func TestStallsNameFaultsOfTheDisk(t *testing.T) {
 func TestStallsNameTheClientAndTheProcess(t *testing.T) {
 	t.Parallel()
 	s, n, _ := newBrokerWithDisks(t, 1, false)
-	s.run("topic create t -p 1", "")
+	s.createTopic("t", 1)
 	conn, frame := s.rawProduce("t", 2000)
 	s.expectStall("client-socket", injected/3, func() {
 		_, err := conn.Write(frame[:100])

@@ -21,11 +21,10 @@ func TestRecordsAfterAnApparentTornWriteAreSalvaged(t *testing.T) {
 
 func testApparentTornWrite(t *testing.T, inHeader bool) {
 	t.Parallel()
-	s, n, dirs := newBrokerWithDisks(t, 1, false)
-	must(t, n.Stop())
+	s, n, dirs := layOutBroker(t, 1, false)
 	n.Argv = append(n.Argv, "--set", "ringlog.journal.bytes=0")
 	must(t, n.Start(t.Context()))
-	s.run("topic create orders -p 1", "")
+	s.createTopic("orders", 1)
 	client := s.client(kgo.DefaultProduceTopic("orders"))
 	for _, value := range []string{"before", strings.Repeat("x", 4096), "after", "last"} {
 		must(t, client.ProduceSync(t.Context(), kgo.StringRecord(value)).FirstErr())
@@ -58,7 +57,7 @@ func testApparentTornWrite(t *testing.T, inHeader bool) {
 func TestSegmentThatIsPutBackAfterARebuildIsSalvaged(t *testing.T) {
 	t.Parallel()
 	s, n, dirs := newBrokerWithDisks(t, 1, false)
-	s.run("topic create orders -p 1 -c segment.ms=1", "")
+	s.createTopic("orders", 1, "segment.ms=1")
 	client := s.client(kgo.DefaultProduceTopic("orders"))
 	produce := func(value string) { must(t, client.ProduceSync(t.Context(), kgo.StringRecord(value)).FirstErr()) }
 	for produce("first"); len(segmentFiles(t, "orders", dirs...)) < 2; {

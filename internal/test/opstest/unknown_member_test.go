@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"ringlog/internal/drill/devcluster"
-	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/internal/testkit/testenv"
 )
 
@@ -16,10 +15,7 @@ import (
 // The third broker has never run.
 func joinAfterSnapshot(t *testing.T) *restoreSite {
 	t.Parallel()
-	cluster, err := devcluster.New(devcluster.Options{Binary: ringlogtest.Binary(t), Dir: ringlogtest.KeptOnFailure(t), Nodes: 3, Controllers: 1,
-		BasePort: ringlogtest.ClusterPorts(t), Settings: []string{"ringlog.journal.bytes=4MiB"}})
-	must(t, err)
-	t.Cleanup(cluster.Kill)
+	cluster := newCluster(t, devcluster.Options{Nodes: 3, Controllers: 1})
 	s, controller := &restoreSite{site: &site{Cluster: cluster, t: t}}, cluster.Controllers[0]
 	must(t, (&devcluster.Cluster{Nodes: s.Nodes[:1], Controllers: s.Controllers}).Start(t.Context()))
 	s.run("topic create earlier --replication-factor 1", "")
