@@ -27,7 +27,7 @@ func TestInterruptedStartupsWithOtherShardCounts(t *testing.T) {
 					r.configure(before, shards)
 					r.expectLogs(0, false)
 				}
-				for seed := range testenv.Volume[uint64](150, 3000) {
+				for seed := range testenv.Volume[uint64](40, 3000) {
 					d, random := before.Crash(seed), rand.New(rand.NewPCG(seed, 0))
 					for range 2 {
 						d = r.interruptStartup(d, random)

@@ -258,7 +258,7 @@ func TestAChangedBitInAReusedFileCostsNoMoreThanItsBatch(t *testing.T) {
 // Scenario 8, where the log went on in the commit journal: what was written straight to the segment since the last checkpoint is damaged, and no batch
 // follows in the file. The journal has what follows, and says that all before it was durable.
 func TestDamageBeforeWhatTheJournalHasCostsNoMoreThanItself(t *testing.T) {
-	for _, test := range []struct {
+	for i, test := range []struct {
 		tells string
 		spoil func(batch []byte)
 	}{
@@ -269,7 +269,10 @@ func TestDamageBeforeWhatTheJournalHasCostsNoMoreThanItself(t *testing.T) {
 		{"a bit of its base offset", func(batch []byte) { batch[7] ^= 0x80 }},
 		{"a sector", func(batch []byte) { clear(batch[1000 : 1000+disk.SectorBytes]) }},
 	} {
-		for _, direct := range []int{1, 3} {
+		for k, direct := range []int{1, 3} {
+			if skipsCombination(i, k) {
+				continue
+			}
 			t.Run(fmt.Sprintf("%s of the first of %d", test.tells, direct), func(t *testing.T) {
 				r, d := crashRig(t, LogConfig{}, func(o *Options) { o.JournalBytes = 1 << 20 })
 				all := r.fill(3, 1000)

@@ -12,6 +12,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/segment"
+	"ringlog/internal/testkit/testenv"
 )
 
 // fillWithKeys produces records of so many keys until one is refused for lack of space, and returns the table that they make.
@@ -59,7 +60,7 @@ func TestFullDiskOfOldValuesIsCompacted(t *testing.T) {
 			r.start()
 			r.open()
 			want := map[string]string{}
-			for range 3 {
+			for range testenv.Volume(2, 3) {
 				r.fillWithKeys(test.keys, want)
 				before := r.status()
 				r.pass(4 * defaultCleanInterval)

@@ -15,6 +15,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/segment"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
 
@@ -447,7 +448,7 @@ func sailSeed(seed uint64, f faults) (*voyage, error) {
 }
 
 func TestPowerCuts(t *testing.T) {
-	first, count := uint64(1), uint64(80)
+	first, count := uint64(1), testenv.Volume[uint64](30, 80)
 	if s := os.Getenv("RINGLOG_CRASH_SEED"); s != "" {
 		n, err := strconv.ParseUint(s, 10, 64)
 		if err != nil {

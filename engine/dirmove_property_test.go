@@ -20,7 +20,7 @@ import (
 // TestFailedSwitchKeepsTheLog lets random events follow a move between two of three disks whose switch fails. The log must
 // never open without an acknowledged record or be reported as unknown, and must return once the disks are healthy.
 func TestFailedSwitchKeepsTheLog(t *testing.T) {
-	for seed := range testenv.Volume[uint64](100, 3000) {
+	for seed := range testenv.Volume[uint64](40, 3000) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			w := newSwitchWorld(t, seed)
 			w.prepare(earlierMove(w.random.IntN(4)))

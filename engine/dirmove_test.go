@@ -395,7 +395,7 @@ func TestDiskMovesUnderLoad(t *testing.T) {
 			}
 		}
 		var work sync.WaitGroup
-		underLoad(t, &work, e, logs, 2, testenv.Volume(150, 5000))
+		underLoad(t, &work, e, logs, 2, testenv.Volume(60, 5000))
 		var loaded atomic.Bool
 		go func() {
 			work.Wait()

@@ -38,9 +38,12 @@ var fullSteps = []crash.Fault{
 // its kind, produces are taken or refused and never fail, a stop keeps what was acknowledged, and
 // when there is space the log goes on, in the same life or the next one.
 func TestFullDiskAtEachStep(t *testing.T) {
-	for _, step := range fullSteps {
-		for _, stops := range []bool{false, true} {
-			for _, journal := range []int64{0, 256 << 10} {
+	for i, step := range fullSteps {
+		for k, stops := range []bool{false, true} {
+			for n, journal := range []int64{0, 256 << 10} {
+				if skipsCombination(i, k, n) {
+					continue
+				}
 				t.Run(fmt.Sprintf("%s %s, stops %t, journal %d", step.Kind, strings.ReplaceAll(step.Path, "/", "|"), stops, journal), func(t *testing.T) {
 					testFullStep(t, step, stops, journal)
 				})

@@ -12,6 +12,7 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/uring"
+	"ringlog/internal/testkit/testenv"
 )
 
 func TestHostDecisions(t *testing.T) {
@@ -182,7 +183,7 @@ func TestHostedShardsKeepOrderWhileHostingChanges(t *testing.T) {
 		r := newHostRig(t, journalBytes)
 		var load, changes sync.WaitGroup
 		var done atomic.Bool
-		underLoad(t, &load, r.Engine, r.logs, 3, 150)
+		underLoad(t, &load, r.Engine, r.logs, 3, testenv.Volume(60, 150))
 		changes.Go(func() {
 			for n, pace := 0, time.Tick(time.Millisecond); !done.Load(); n++ {
 				r.force(n%8 > 0)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ringlog/engine/disk"
+	"ringlog/internal/testkit/testenv"
 )
 
 // parkAtEnd starts a read at the high watermarks, which must wait.
@@ -157,7 +158,7 @@ func TestJoinedReadLimitsMatchOneShard(t *testing.T) {
 			}
 		}
 		read, _ := joint(logs, 0, 0)
-		for range 1000 {
+		for range testenv.Volume(250, 1000) {
 			read.BytesMax = random.IntN(6000)
 			for i, n := range random.Perm(parts) {
 				p := &read.Parts[i]
@@ -212,7 +213,7 @@ func TestJoinedReadsLoseNoWakeUp(t *testing.T) {
 		reads[i].Done = func(*Read) { round.Done() }
 	}
 	random, w := rand.New(rand.NewPCG(1, 2)), &waiter{answered: make(chan struct{}, 1)}
-	for n := range 1000 {
+	for n := range testenv.Volume(200, 1000) {
 		w.consumed.Store(0)
 		w.Owner, w.Appends = w, w.Appends[:0]
 		for range 2 {

@@ -13,6 +13,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/segment"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
 
@@ -209,7 +210,7 @@ func TestMovesThatCannotBe(t *testing.T) {
 // The engine ends, in order or not, at any moment of a move: everything is answered
 // once, all memory comes back, and the log is whole at the next start.
 func TestEndDuringAMove(t *testing.T) {
-	for turns := range 40 {
+	for turns := 0; turns < 40; turns += testenv.Volume(3, 1) {
 		r, logs := shardsRig(t, 2, 2)
 		first := r.appendTo(1, 300, logs...)
 		c := &call{ended: make(chan struct{}), run: func(j *job) error {
@@ -252,7 +253,7 @@ func TestEndDuringAMove(t *testing.T) {
 func TestMovesUnderLoad(t *testing.T) { ways(t, movesUnderLoad) }
 
 func movesUnderLoad(t *testing.T, journalBytes int64) {
-	const producers, rounds = 2, 500
+	producers, rounds := 2, testenv.Volume(120, 500)
 	e, logs := threaded(t, 3, 5, journalBytes)
 	stop := make(chan struct{})
 	var work, moving sync.WaitGroup

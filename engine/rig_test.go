@@ -11,6 +11,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/portable"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
 
@@ -157,8 +158,12 @@ func (r *rig) settle() {
 // pass lets time pass on both clocks and settles.
 func (r *rig) pass(d time.Duration) {
 	r.Helper()
+	stepMax := 100 * time.Millisecond
+	if d >= 10*time.Minute {
+		stepMax = testenv.Volume(2*time.Second, stepMax)
+	}
 	for d > 0 {
-		step := min(d, 100*time.Millisecond)
+		step := min(d, stepMax)
 		r.now += step
 		r.millis += step.Milliseconds()
 		d -= step
@@ -262,6 +267,15 @@ func (r *rig) readAll(offset int64) []record.Batch {
 		offset = got[len(got)-1].LastOffset() + 1
 	}
 	return all
+}
+
+// skipsCombination leaves every other combination of table indexes to the soak tier. Each index still occurs.
+func skipsCombination(indexes ...int) bool {
+	sum := 0
+	for _, index := range indexes {
+		sum += index
+	}
+	return !testenv.Soak() && sum%2 == 1
 }
 
 // batchOf makes a batch of records records whose payload is size bytes that

@@ -13,6 +13,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/portable"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
 
@@ -212,7 +213,7 @@ func ways(t *testing.T, story func(t *testing.T, journalBytes int64)) {
 func TestShardsOnThreads(t *testing.T) { ways(t, shardsOnThreads) }
 
 func shardsOnThreads(t *testing.T, journalBytes int64) {
-	const producers, rounds = 3, 150
+	producers, rounds := 3, testenv.Volume(50, 150)
 	e, logs := threaded(t, 3, 7, journalBytes)
 	var work sync.WaitGroup
 	underLoad(t, &work, e, logs, producers, rounds)

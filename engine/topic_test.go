@@ -15,6 +15,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/segment"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
 
@@ -149,7 +150,7 @@ func TestStartIsRaisedPastSegmentsThatAreTooMany(t *testing.T) {
 func TestRetentionLeavesWhatTheReplicaKnows(t *testing.T) {
 	for _, retentionBytes := range []int64{1, 20 << 10} {
 		deleted := false
-		for seed := range uint64(75) {
+		for seed := uint64(0); seed < 75; seed += testenv.Volume[uint64](3, 1) {
 			config := LogConfig{SegmentBytes: 16 << 10, RetentionBytes: retentionBytes, RetentionMillis: -1, Delete: true, FileDeleteMillis: 1}
 			r, d := crashRig(t, config, nil)
 			r.fill(int(20+seed%7), 1000)

@@ -12,6 +12,7 @@ import (
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
 
@@ -30,7 +31,7 @@ func TestCutIsFinishedFromAnyStep(t *testing.T) {
 		}
 		after := d.Crash(uint64(step))
 		r.step.Abandon()
-		for again := 1; ; again += 5 {
+		for again := testenv.Volume(1+step%17, 1); ; again += testenv.Volume(17, 5) {
 			d := after.Crash(uint64(again))
 			d.CrashAt(again)
 			r.on(d)
