@@ -39,7 +39,7 @@ func benchmarkCommits(b *testing.B, perRequest int) {
 		asking     = 256 // connections that wait for an answer at a time
 		partitions = 96  // of each group
 	)
-	on, stop := startOnDisk(b, b.TempDir(), brokertest.NewController())
+	on, stop := startOnDisk(b, b.TempDir(), brokertest.NewController(), benchmarkJournalBytes)
 	defer stop()
 	topic := brokertest.CreateTopic(b, on, "orders", partitions, nil)
 	if _, err := on.FindGroupCoordinator(b.Context(), "group-0"); err != nil {
@@ -75,7 +75,7 @@ func benchmarkCommits(b *testing.B, perRequest int) {
 func BenchmarkLoad(b *testing.B) {
 	const partitions = 96
 	directory, controller := b.TempDir(), brokertest.NewController()
-	on, stop := startOnDisk(b, directory, controller)
+	on, stop := startOnDisk(b, directory, controller, benchmarkJournalBytes)
 	topic := brokertest.CreateTopic(b, on, "orders", partitions, nil)
 	if _, err := on.FindGroupCoordinator(b.Context(), "group-0"); err != nil {
 		b.Fatal(err)
@@ -94,7 +94,7 @@ func BenchmarkLoad(b *testing.B) {
 	stop()
 	records, took := int64(0), time.Duration(0)
 	for range b.N {
-		on, stop := startOnDisk(b, directory, controller)
+		on, stop := startOnDisk(b, directory, controller, benchmarkJournalBytes)
 		began := time.Now()
 		again := time.NewTicker(time.Millisecond)
 		for on.GroupMetrics().Loads.Load() < 50 {
@@ -109,13 +109,15 @@ func BenchmarkLoad(b *testing.B) {
 	b.ReportMetric(took.Seconds()/float64(b.N), "s/load")
 }
 
+const benchmarkJournalBytes = 32 << 20
+
 // startOnDisk starts a broker on a directory. stop gives everything back.
-func startOnDisk(b testing.TB, directory string, controller *brokertest.Controller) (on *broker.Broker, stop func()) {
+func startOnDisk(b testing.TB, directory string, controller *brokertest.Controller, journalBytes int64) (on *broker.Broker, stop func()) {
 	b.Helper()
 	tail, cold := buffer.NewPool("tail", 64<<20), buffer.NewPool("cold", 16<<20)
 	store, err := engine.New(engine.Options{
 		OpenDisk: func() (disk.Disk, error) { return backend.Open(directory, "auto", backend.Options{}) },
-		Tail:     tail, Cold: cold, JournalBytes: 32 << 20,
+		Tail:     tail, Cold: cold, JournalBytes: journalBytes,
 	})
 	if err != nil {
 		b.Fatal(err)

@@ -12,10 +12,11 @@ import (
 	"ringlog/engine"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 )
 
-const shardedPartitions = 24
+var shardedPartitions = testenv.Volume[int32](12, 24)
 
 // shardedEngine gives each shard a simulated disk of its own.
 func shardedEngine(c *clusterRig, shards int) *engine.Engine {
@@ -58,7 +59,7 @@ func withShardedCluster(t *testing.T, level meta.FeatureLevel, shards [3]int, te
 
 func (c *clusterRig) produceToAll(leader int32, level broker.Acks) {
 	c.Helper()
-	for partition := range int32(shardedPartitions) {
+	for partition := range shardedPartitions {
 		c.check(c.nodes[leader].send(plainRecord(), acks(level), func(p *broker.Produce) { p.Parts[0].Partition = partition }).result())
 	}
 }
@@ -67,7 +68,7 @@ func (c *clusterRig) expectEnds(leader int32, want int64) {
 	c.Helper()
 	n := c.nodes[leader]
 	ctx := n.ShareConfirmation(c.Context())
-	for partition := range int32(shardedPartitions) {
+	for partition := range shardedPartitions {
 		if end, err := n.ListOffset(ctx, n.topic("orders"), partition, broker.LeaderEpochAny, -1); err != nil || end.Offset != want {
 			c.Fatalf("partition %d ends at %d, want %d: %v", partition, end.Offset, want, err)
 		}
@@ -86,7 +87,7 @@ func TestBrokersReplicateWhateverTheirShards(t *testing.T) {
 		t.Run(fmt.Sprint(test.level, test.shards), func(t *testing.T) {
 			withShardedCluster(t, test.level, test.shards, func(c *clusterRig) {
 				for i, want := range test.workers {
-					if m := c.nodes[i+1].ReplicationMetrics(); m.Workers != int64(want) || m.Leaders+m.Followers != shardedPartitions {
+					if m := c.nodes[i+1].ReplicationMetrics(); m.Workers != int64(want) || m.Leaders+m.Followers != int64(shardedPartitions) {
 						c.Errorf("broker %d: %+v", i+1, m)
 					}
 				}
@@ -116,7 +117,7 @@ func TestEveryWorkerOfADeposedLeaderFailsToConfirm(t *testing.T) {
 		c.expectEnds(1, 0)
 		c.depose(n)
 		ctx := n.ShareConfirmation(c.Context())
-		for partition := range int32(shardedPartitions) {
+		for partition := range shardedPartitions {
 			if _, err := n.ListOffset(ctx, n.topic("orders"), partition, broker.LeaderEpochAny, -1); err == nil {
 				c.Errorf("partition %d was confirmed", partition)
 			}
@@ -128,7 +129,7 @@ func TestARequestNeedsTwoRoundTripsForAllWorkers(t *testing.T) {
 	withShardedCluster(t, meta.LevelMax, [3]int{4, 4, 4}, func(c *clusterRig) {
 		n := c.nodes[1]
 		ctx := n.ShareConfirmation(c.Context())
-		for partition := range int32(shardedPartitions) {
+		for partition := range shardedPartitions {
 			if synctest.Wait(); partition == 2 {
 				n.frames.shut()
 			}
@@ -141,7 +142,7 @@ func TestARequestNeedsTwoRoundTripsForAllWorkers(t *testing.T) {
 func TestEveryWorkerResumesAfterAFailedHandover(t *testing.T) {
 	withShardedCluster(t, meta.LevelMax, [3]int{4, 4, 4}, func(c *clusterRig) {
 		var moves []broker.Move
-		for partition := range int32(shardedPartitions) {
+		for partition := range shardedPartitions {
 			moves = append(moves, broker.Move{PartitionName: broker.PartitionName{Topic: "orders", Partition: partition}, Replicas: []int32{2, 3}})
 		}
 		c.nodes[1].frames.shut()

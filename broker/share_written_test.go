@@ -7,6 +7,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/broker/brokertest"
+	"ringlog/engine"
 	"ringlog/group"
 	"ringlog/meta"
 	"ringlog/record"
@@ -33,7 +34,7 @@ func TestStandalonePositionWithoutAnEpoch(t *testing.T) {
 	} {
 		t.Run(steps, func(t *testing.T) {
 			directory, controller := t.TempDir(), brokertest.NewController()
-			b, stop := startOnDisk(t, directory, controller)
+			b, stop := startOnDisk(t, directory, controller, engine.JournalBytesMin)
 			defer func() { stop() }()
 			n := &rigNode{Broker: b}
 			q := queueRig{&clusterRig{T: t, nodes: [4]*rigNode{2: n}}, broker.SharePartition{Topic: brokertest.CreateTopic(t, b, "orders", 1, nil).ID}}
@@ -62,7 +63,7 @@ func TestStandalonePositionWithoutAnEpoch(t *testing.T) {
 					q.check(loaded.Err)
 				case "restart":
 					stop()
-					n.Broker, stop = startOnDisk(t, directory, controller)
+					n.Broker, stop = startOnDisk(t, directory, controller, engine.JournalBytesMin)
 				}
 			}
 			join()
