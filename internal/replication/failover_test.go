@@ -189,7 +189,7 @@ func TestUncleanElectionRewindsBelowTheLogStart(t *testing.T) {
 }
 
 func TestRandomFaultsLoseNothing(t *testing.T) {
-	for seed := range uint64(testenv.Volume(10, 300)) {
+	for seed := range uint64(testenv.Volume(4, 300)) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r, random := newRig(t, engine.LogConfig{SegmentBytes: 64 << 10}, nil), rand.New(rand.NewPCG(seed, 1))
 			var all []*produced

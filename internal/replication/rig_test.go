@@ -85,8 +85,8 @@ func newRig(t *testing.T, config engine.LogConfig, configs map[string]string) *r
 }
 
 func (r *rig) check(err error) {
-	r.Helper()
 	if err != nil {
+		r.Helper() // too slow to call at every turn
 		r.Fatal(err)
 	}
 }
