@@ -44,6 +44,7 @@ func TestHostileCountsAllocateLittle(t *testing.T) {
 	if testenv.RanAlone(t) {
 		return
 	}
+	const together = 10
 	s := newScene(t, Options{})
 	s.replies = nil           // nobody reads the answers to what happens to be sound
 	body := make([]byte, 400) // few enough to be decoded in Receive
@@ -52,14 +53,19 @@ func TestHostileCountsAllocateLittle(t *testing.T) {
 			continue
 		}
 		for version := row.min; version <= row.max; version++ {
-			for at := 0; at < 40; at++ {
-				for _, count := range [][]byte{{0x7f, 0xff, 0xff, 0xff}, {0xff, 0xff, 0xff, 0xff, 0x07}, {0x00, 0x0f, 0xff, 0xff}, {0xff, 0x07}} {
-					clear(body)
-					copy(body[at:], count)
-					frame := header(int16(row.key), version, body)
-					s.idle() // what was sound before is answered on a goroutine, and must not count here
-					if got := allocated(func() { _ = s.receive(frame) }); got > hostileBytesMax {
-						t.Fatalf("%s version %d with %x at byte %d of the body allocates %d bytes", row.key.Name(), version, count, at, got)
+			for _, count := range [][]byte{{0x7f, 0xff, 0xff, 0xff}, {0xff, 0xff, 0xff, 0xff, 0x07}, {0x00, 0x0f, 0xff, 0xff}, {0xff, 0x07}} {
+				// A measurement stops the world twice, so several requests share it and its limit.
+				for first := 0; first < 40; first += together {
+					got := allocated(func() {
+						for at := first; at < first+together; at++ {
+							clear(body)
+							copy(body[at:], count)
+							_ = s.receive(header(int16(row.key), version, body))
+							s.idle() // a sound request is answered on a goroutine
+						}
+					})
+					if got > hostileBytesMax {
+						t.Fatalf("%s version %d with %x at bytes %d to %d of the body allocates %d bytes", row.key.Name(), version, count, first, first+together-1, got)
 					}
 				}
 			}

@@ -99,7 +99,7 @@ func TestProduceAllocatesNothingFromFrameToReply(t *testing.T) {
 		Cold:         buffer.NewPool("cold", 4<<20),
 		JournalBytes: 32 << 20,
 		// What the engine does by the clock, a checkpoint every few seconds, is not a request's: on a slow disk the
-		// hundred rounds below last long enough for several.
+		// rounds below last long enough for several.
 		Monotonic: func() time.Duration { return 0 },
 	})
 	if err != nil {
@@ -156,9 +156,10 @@ func TestProduceAllocatesNothingFromFrameToReply(t *testing.T) {
 						round()
 					}
 					// The engine's background work varies with the load, but a request's allocation shows in every attempt.
-					got := testing.AllocsPerRun(100, round)
+					rounds := testenv.Volume(50, 100)
+					got := testing.AllocsPerRun(rounds, round)
 					for attempt := 1; attempt < 4 && got >= 1; attempt++ {
-						got = testing.AllocsPerRun(100, round)
+						got = testing.AllocsPerRun(rounds, round)
 					}
 					if got >= 1 {
 						t.Errorf("%v allocations for three requests", got)
