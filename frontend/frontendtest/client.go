@@ -109,22 +109,16 @@ func (c *Client) ExpectEnd() {
 // Close hangs up.
 func (c *Client) Close() { _ = c.Socket.Close() } // closing twice is fine
 
-// fill writes a pattern that differs by seed and position.
-func fill(b []byte, seed uint64) {
-	x := seed*0x9E3779B97F4A7C15 + 1
-	for i := range b {
+// pattern returns size bytes that differ by seed and position.
+func pattern(size int, seed uint64) []byte {
+	b, x := make([]byte, 0, size+7), seed*0x9E3779B97F4A7C15+1
+	for len(b) < size {
 		x ^= x << 13
 		x ^= x >> 7
 		x ^= x << 17
-		b[i] = byte(x)
+		b = binary.LittleEndian.AppendUint64(b, x)
 	}
-}
-
-// pattern returns size bytes of fill.
-func pattern(size int, seed uint64) []byte {
-	b := make([]byte, size)
-	fill(b, seed)
-	return b
+	return b[:size:size]
 }
 
 // await waits until condition holds and fails the test when it never does.

@@ -233,8 +233,7 @@ func (s *session) handle(operation Operation, r *request) error {
 			turn.Complete(frontend.Reply{Release: func() { p.repliesReleased.Add(1) }})
 		}
 	case Large:
-		r.payload = make([]byte, binary.BigEndian.Uint32(r.payload))
-		fill(r.payload, r.id)
+		r.payload = pattern(int(binary.BigEndian.Uint32(r.payload)), r.id)
 		r.turn = s.take(nil)
 		r.complete()
 	case Fail:

@@ -55,8 +55,8 @@ func (r *request) releaseFrame() {
 }
 
 func poison(b []byte) {
-	for i := range b {
-		b[i] = poisonByte
+	for done := copy(b, []byte{poisonByte}); done < len(b); {
+		done += copy(b[done:], b[:done])
 	}
 }
 

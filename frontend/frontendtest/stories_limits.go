@@ -131,7 +131,8 @@ func slowReader(t *testing.T, start Start) {
 	slow.Send(requests)
 	quick := s.dial(2)
 	closed := func() bool { return s.protocol.sessionsClosed.Load() == 1 }
-	for id := uint64(0); !closed(); id++ {
+	for id, pace := uint64(0), time.Tick(20*time.Millisecond); !closed(); id++ {
+		<-pace
 		quick.Send(AppendRequest(nil, Echo, id, []byte("beside")))
 		quick.Expect(id, []byte("beside"))
 	}

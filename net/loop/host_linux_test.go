@@ -11,6 +11,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/frontend"
 	"ringlog/frontend/frontendtest"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/net/loop"
 	"ringlog/net/stream"
 )
@@ -47,7 +48,7 @@ func TestConnectionsSurviveHostingAndLossOfTheHost(t *testing.T) {
 	defer l.Close()
 	roundTrip := frontendtest.RoundTripper(t, dial(t, l), 4)
 	pace := time.Tick(2 * time.Millisecond) // keeps the CPU use below the hosting limit
-	for deadline := time.Now().Add(2 * time.Minute); host.iterations.Load() < 1000; <-pace {
+	for deadline := time.Now().Add(2 * time.Minute); host.iterations.Load() < testenv.Volume[int64](250, 1000); <-pace {
 		if time.Now().After(deadline) {
 			t.Fatalf("the host ran %d iterations", host.iterations.Load())
 		}

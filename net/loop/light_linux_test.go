@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -63,6 +64,22 @@ func TestRareLargeRequestsStayLight(t *testing.T) {
 	})
 }
 
+// largeReply is more than a socket takes at once. Callers must not change it.
+var largeReply = sync.OnceValue(func() []byte { return bytes.Repeat([]byte("0123456789abcdef"), 1<<20) })
+
+func expectBytes(t *testing.T, c net.Conn, want []byte) {
+	t.Helper()
+	got := make([]byte, 256<<10)
+	for piece := range slices.Chunk(want, len(got)) {
+		if _, err := io.ReadFull(c, got[:len(piece)]); err != nil {
+			t.Fatal(err)
+		}
+		if !bytes.Equal(got[:len(piece)], piece) {
+			t.Fatal("the reply was cut wrongly")
+		}
+	}
+}
+
 // Whatever would have to wait moves its connection to goroutines, which go on where the
 // loop was.
 func TestWhatWaitsMoves(t *testing.T) { onEachEngine(t, testWhatWaitsMoves) }
@@ -90,36 +107,24 @@ func testWhatWaitsMoves(t *testing.T, e engine) {
 			frontendtest.ExpectLineReplies(t, s.client, 1)
 		}},
 		"a reply that the socket does not take": {tell: func(t *testing.T, s *stage) {
-			large := bytes.Repeat([]byte("0123456789abcdef"), 1<<20)
+			large := largeReply()
 			frontendtest.SendLines(t, s.client, append([]byte{0, 0, 0, 4}, "hold"...))
 			(<-s.held).Complete(frontend.Reply{Parts: [][]byte{large[:1], large[1 : 5<<20], large[5<<20:]}})
 			frontendtest.Await(t, "the connection moves", func() bool { return s.Metrics().ConnectionsMoved.Load() == 1 })
-			got := make([]byte, len(large))
-			if _, err := io.ReadFull(s.client, got); err != nil {
-				t.Fatal(err)
-			}
-			if !bytes.Equal(got, large) {
-				t.Error("the reply was cut wrongly")
-			}
+			expectBytes(t, s.client, large)
 		}},
 		"a reply with a loan that the socket does not take": {tell: func(t *testing.T, s *stage) {
-			b := &library{content: bytes.Repeat([]byte("0123456789abcdef"), 1<<20)}
+			b := &library{content: largeReply()}
 			parts := make([][]byte, 16)
 			b.lend(parts)
 			frontendtest.SendLines(t, s.client, append([]byte{0, 0, 0, 4}, "hold"...))
 			(<-s.held).Complete(frontend.Reply{Parts: parts, Loan: loan{b, parts}})
 			frontendtest.Await(t, "the connection moves", func() bool { return s.Metrics().ConnectionsMoved.Load() == 1 })
-			got := make([]byte, len(b.content))
-			if _, err := io.ReadFull(s.client, got); err != nil {
-				t.Fatal(err)
-			}
-			if !bytes.Equal(got, b.content) {
-				t.Error("the reply was cut wrongly")
-			}
+			expectBytes(t, s.client, b.content)
 		}},
 		"two replies with loans of which the socket takes the first and a piece of the second": {tell: func(t *testing.T, s *stage) {
 			first := &library{content: bytes.Repeat([]byte("fedcba9876543210"), 1<<10)}
-			second := &library{content: bytes.Repeat([]byte("0123456789abcdef"), 1<<20)}
+			second := &library{content: largeReply()}
 			frontendtest.SendLines(t, s.client, bytes.Repeat(append([]byte{0, 0, 0, 4}, "hold"...), 2))
 			turns := []frontend.Turn{<-s.held, <-s.held}
 			for i, b := range []*library{second, first} { // the head last: so both leave with one write
@@ -127,13 +132,8 @@ func testWhatWaitsMoves(t *testing.T, e engine) {
 				b.lend(parts)
 				turns[1-i].Complete(frontend.Reply{Parts: parts, Loan: loan{b, parts}})
 			}
-			got := make([]byte, len(first.content)+len(second.content))
-			if _, err := io.ReadFull(s.client, got); err != nil {
-				t.Fatal(err)
-			}
-			if !bytes.Equal(got, append(first.content, second.content...)) {
-				t.Error("the replies were cut wrongly")
-			}
+			expectBytes(t, s.client, first.content)
+			expectBytes(t, s.client, second.content)
 		}},
 		"more requests than may be in flight": {options: stream.Options{InFlightRequestsMax: 2}, tell: func(t *testing.T, s *stage) {
 			hold := append([]byte{0, 0, 0, 4}, "hold"...)
@@ -207,7 +207,7 @@ type library struct{ content []byte }
 func (b *library) lend(parts [][]byte) {
 	size := len(b.content) / len(parts)
 	for i := range parts {
-		parts[i] = bytes.Clone(b.content[i*size:][:size])
+		parts[i] = append(parts[i][:0], b.content[i*size:][:size]...)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/frontend/frontendtest"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/net/loop"
 	"ringlog/net/stream"
 )
@@ -151,7 +152,7 @@ func (p *pipeline) run() error {
 func TestEndOfTheListenerInAStorm(t *testing.T) { onEachEngine(t, testEndOfTheListenerInAStorm) }
 
 func testEndOfTheListenerInAStorm(t *testing.T, e engine) {
-	for round := range uint64(6) {
+	for round := range testenv.Volume[uint64](2, 6) {
 		protocol := frontendtest.NewProtocol(t, 1<<20)
 		pool := buffer.NewPool(t.Name(), 16<<20)
 		l := e.listen(t, protocol, stream.Options{Pool: pool})

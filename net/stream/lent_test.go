@@ -38,10 +38,12 @@ type library struct {
 }
 
 func newLibrary(size, partSize int) *library {
-	b := &library{content: make([]byte, size), partSize: partSize, fetched: make(map[int]bool), released: make(chan struct{})}
-	for i := range b.content {
-		b.content[i] = byte(i*7 + i>>9)
+	period := make([]byte, 128<<10)
+	for i := range period {
+		period[i] = byte(i*7 + i>>9)
 	}
+	content := bytes.Repeat(period, size/len(period)+1)[:size]
+	b := &library{content: content, partSize: partSize, fetched: make(map[int]bool), released: make(chan struct{})}
 	for at := 0; at < size; at += partSize {
 		b.parts = append(b.parts, bytes.Clone(b.content[at:min(at+partSize, size)]))
 		b.held += len(b.parts[len(b.parts)-1])
