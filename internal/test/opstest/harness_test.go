@@ -121,7 +121,7 @@ func (s *site) fails(argv []string, want string) {
 }
 
 // awaitCommand is devcluster.Await for a check that launches a process. It backs off faster, because each launch costs
-// about as much CPU time as a second of an idle cluster.
+// more CPU time than a second of an idle cluster.
 func (s *site) awaitCommand(what string, check func(context.Context) error) {
 	s.t.Helper()
 	pause := 100 * time.Millisecond
