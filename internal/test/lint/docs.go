@@ -126,6 +126,7 @@ var (
 
 // checkLinks follows every relative link of every page, headings included.
 func checkLinks(t *Tree) (findings []Finding) {
+	anchors := map[*File][]string{}
 	for _, f := range t.Files {
 		if path.Ext(f.Path) != ".md" || inTestdata(f.Path) {
 			continue
@@ -135,7 +136,7 @@ func checkLinks(t *Tree) (findings []Finding) {
 		for line := range strings.Lines(prose) {
 			number++
 			for _, link := range pageLink.FindAllStringSubmatch(line, -1) {
-				if breach := t.follow(f, link[1]); breach != "" {
+				if breach := t.follow(f, link[1], anchors); breach != "" {
 					findings = append(findings, Finding{Path: f.Path, Line: number, Breach: breach, Remedy: "mend the link"})
 				}
 			}
@@ -144,8 +145,8 @@ func checkLinks(t *Tree) (findings []Finding) {
 	return findings
 }
 
-// follow returns what is wrong with a link on a page, or "".
-func (t *Tree) follow(from *File, link string) string {
+// follow returns what is wrong with a link on a page, or "". It caches each page's slugs in anchors.
+func (t *Tree) follow(from *File, link string, anchors map[*File][]string) string {
 	if strings.Contains(link, "://") || strings.HasPrefix(link, "mailto:") {
 		return ""
 	}
@@ -161,7 +162,10 @@ func (t *Tree) follow(from *File, link string) string {
 	if anchor == "" {
 		return ""
 	}
-	if page == nil || !slices.Contains(slugs(page), anchor) {
+	if _, cached := anchors[page]; !cached && page != nil {
+		anchors[page] = slugs(page)
+	}
+	if !slices.Contains(anchors[page], anchor) {
 		return "links to " + link + ", but there is no such heading"
 	}
 	return ""

@@ -14,10 +14,7 @@ import (
 
 // TestHouse runs every rule over the module itself.
 func TestHouse(t *testing.T) {
-	tree, err := Load(os.DirFS(moduleRoot(t)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	tree := moduleTree(t)
 	if len(tree.Go) < 10 {
 		t.Fatalf("only %d Go files were found: the rules looked at the wrong place", len(tree.Go))
 	}
@@ -32,10 +29,7 @@ func TestHouse(t *testing.T) {
 
 // A rule whose pattern matches nothing, for example after a package move, checks nothing.
 func TestEveryPatternMatchesAPackage(t *testing.T) {
-	tree, err := Load(os.DirFS(moduleRoot(t)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	tree := moduleTree(t)
 	packages := tree.packages()
 	patterns := slices.Concat(purePackages, unsafePackages, innards, scenery)
 	for _, home := range homes {
@@ -110,6 +104,20 @@ func ruleNamed(t *testing.T, name string) Rule {
 	}
 	t.Fatalf("there is no rule %q", name)
 	return Rule{}
+}
+
+var loadedModule *Tree
+
+// moduleTree loads this module once for all tests, none of which is parallel.
+func moduleTree(t *testing.T) *Tree {
+	if loadedModule == nil {
+		tree, err := Load(os.DirFS(moduleRoot(t)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		loadedModule = tree
+	}
+	return loadedModule
 }
 
 func moduleRoot(t *testing.T) string {

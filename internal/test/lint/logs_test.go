@@ -9,11 +9,7 @@ import (
 
 // TestLogMessagesAreListed makes the list of docs/logs.md anew with -rewrite, as golden files are.
 func TestLogMessagesAreListed(t *testing.T) {
-	root := moduleRoot(t)
-	tree, err := Load(os.DirFS(root))
-	if err != nil {
-		t.Fatal(err)
-	}
+	root, tree := moduleRoot(t), moduleTree(t)
 	page := tree.file(logsPage)
 	if page == nil {
 		t.Fatal(logsPage + " is missing")

@@ -28,6 +28,7 @@ var number = regexp.MustCompile(`\d+`)
 // checkReferences looks up every rule and scenario that a comment calls by its
 // number: a number that nobody can look up says nothing.
 func checkReferences(t *Tree) (findings []Finding) {
+	comments := commentsWithDigits(t)
 	for _, list := range numberedLists {
 		known := map[int]bool{}
 		if page := t.file(list.page); page != nil {
@@ -37,30 +38,44 @@ func checkReferences(t *Tree) (findings []Finding) {
 				}
 			}
 		}
-		for _, f := range t.Go {
-			for _, group := range f.Syntax.Comments {
-				for _, mention := range list.mention.FindAllStringSubmatch(group.Text(), -1) {
-					for _, text := range number.FindAllString(mention[1], -1) {
-						if !known[toNumber(text)] {
-							findings = append(findings, Finding{Path: f.Path, Line: t.line(group.Pos()),
-								Breach: fmt.Sprintf("%q calls number %s, which %s does not have", strings.TrimSpace(mention[0]), text, list.page),
-								Remedy: "add it there, or say in words what is meant"})
-						}
+		for _, c := range comments {
+			for _, mention := range list.mention.FindAllStringSubmatch(c.text, -1) {
+				for _, text := range number.FindAllString(mention[1], -1) {
+					if !known[toNumber(text)] {
+						findings = append(findings, Finding{Path: c.path, Line: c.line,
+							Breach: fmt.Sprintf("%q calls number %s, which %s does not have", strings.TrimSpace(mention[0]), text, list.page),
+							Remedy: "add it there, or say in words what is meant"})
 					}
 				}
 			}
 		}
 	}
-	for _, f := range t.Go {
-		for _, group := range f.Syntax.Comments {
-			if mention := elsewhere.FindString(group.Text()); mention != "" {
-				findings = append(findings, Finding{Path: f.Path, Line: t.line(group.Pos()),
-					Breach: fmt.Sprintf("%q calls a number of a list that is not here", mention),
-					Remedy: "say in words what is meant"})
-			}
+	for _, c := range comments {
+		if mention := elsewhere.FindString(c.text); mention != "" {
+			findings = append(findings, Finding{Path: c.path, Line: c.line,
+				Breach: fmt.Sprintf("%q calls a number of a list that is not here", mention),
+				Remedy: "say in words what is meant"})
 		}
 	}
 	return findings
+}
+
+type comment struct {
+	path string
+	line int
+	text string
+}
+
+// commentsWithDigits returns the only comments that can refer to a number.
+func commentsWithDigits(t *Tree) (comments []comment) {
+	for _, f := range t.Go {
+		for _, group := range f.Syntax.Comments {
+			if text := group.Text(); strings.ContainsAny(text, "0123456789") {
+				comments = append(comments, comment{f.Path, t.line(group.Pos()), text})
+			}
+		}
+	}
+	return comments
 }
 
 func toNumber(digits string) int {

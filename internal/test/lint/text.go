@@ -2,6 +2,7 @@ package lint
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -10,12 +11,17 @@ import (
 const plantedSources = "internal/test/lint/testdata/"
 
 // unfinished are the marks of work left for another day, written in pieces so that this file does not match.
-var unfinished = regexp.MustCompile(`\b(TO` + `DO|FIX` + `ME|X` + `XX|HA` + `CK)\b`)
+var unfinished = []string{"TO" + "DO", "FIX" + "ME", "X" + "XX", "HA" + "CK"}
+
+var unfinishedWord = regexp.MustCompile(`\b(` + strings.Join(unfinished, "|") + `)\b`)
 
 // checkUnfinished finds work left for another day.
 func checkUnfinished(t *Tree) (findings []Finding) {
 	return t.search(func(line string) (breach, remedy string) {
-		if found := unfinished.FindString(line); found != "" {
+		if !slices.ContainsFunc(unfinished, func(mark string) bool { return strings.Contains(line, mark) }) {
+			return "", "" // much faster than the regular expression
+		}
+		if found := unfinishedWord.FindString(line); found != "" {
 			return "contains " + found, "finish it, or say in plain words what is not there and why"
 		}
 		return "", ""

@@ -9,7 +9,8 @@ import (
 // typeReader tells the types of expressions as far as our own sources tell
 // them. Packages of others are taken as empty, so that nothing outside the
 // module has to be read: an expression whose type comes from there has no type
-// here. It checks each package once, when it is first asked about.
+// here. It checks a package's declarations when the package is first imported,
+// and its function bodies when it is first asked about.
 type typeReader struct {
 	tree     *Tree
 	packages map[string]*types.Package // by import path
@@ -23,7 +24,8 @@ func newTypeReader(tree *Tree) *typeReader {
 // typeOf returns the type of an expression of a file, or nil if it is not known.
 func (r *typeReader) typeOf(f *GoFile, expression ast.Expr) types.Type {
 	if r.checked[f.Package] == nil {
-		r.check(f.Package)
+		r.checked[f.Package] = &types.Info{Types: map[ast.Expr]types.TypeAndValue{}}
+		r.check(f.Package, r.checked[f.Package])
 	}
 	return r.checked[f.Package].Types[expression].Type
 }
@@ -68,7 +70,7 @@ func (r *typeReader) Import(importPath string) (*types.Package, error) {
 		return known, nil
 	}
 	if directory, ours := r.tree.ours(importPath); ours {
-		return r.check(directory), nil
+		return r.check(directory, nil), nil
 	}
 	stranger := types.NewPackage(importPath, path.Base(importPath))
 	stranger.MarkComplete()
@@ -77,20 +79,20 @@ func (r *typeReader) Import(importPath string) (*types.Package, error) {
 }
 
 // check reads the types of a package without its tests. What cannot be known
-// is left out: that is what the ignored errors are.
-func (r *typeReader) check(directory string) *types.Package {
+// is left out: that is what the ignored errors are. Without info it skips function bodies.
+func (r *typeReader) check(directory string, info *types.Info) *types.Package {
 	var files []*ast.File
 	for _, f := range r.tree.Go {
 		if f.Package == directory && !f.Test {
 			files = append(files, f.Syntax)
 		}
 	}
-	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}}
-	r.checked[directory] = info
 	importPath := path.Join(r.tree.Module, directory)
 	checked := types.NewPackage(importPath, "")
-	r.packages[importPath] = checked // before it is read, so that a cycle of imports ends
-	config := &types.Config{Importer: r, Error: func(error) {}}
+	if r.packages[importPath] == nil { // all importers must see the same types
+		r.packages[importPath] = checked // before it is read, so that a cycle of imports ends
+	}
+	config := &types.Config{Importer: r, IgnoreFuncBodies: info == nil, Error: func(error) {}}
 	_ = types.NewChecker(config, r.tree.FileSet, checked, info).Files(files)
 	return checked
 }
