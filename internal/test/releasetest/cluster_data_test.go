@@ -155,10 +155,12 @@ func (c storedCluster) populate(transactionTimeout time.Duration) {
 
 // contents lists the records, offsets, topics, users, ACLs and quotas that populate wrote.
 func (c storedCluster) contents() (lines []string) {
-	lines = c.records("consume orders -p 0", "consume orders -p 1", "consume orders -p 2", "consume archive", "consume ledger")
+	topics := []string{"orders", "archive", "ledger"}
 	if c.extended {
-		lines = slices.Concat(lines, c.queueContents(), c.records("consume remote"), c.describe("group describe readers"))
+		topics = slices.Concat(topics, queueTopics, []string{"remote"})
+		lines = append(c.queueSettings(), c.describe("group describe readers")...)
 	}
+	lines = append(lines, c.records(topics...)...)
 	for _, line := range []string{"user list", "acl list", "quota list"} {
 		seen := map[string]int{}
 		walkJSON(c.t, c.client("", line+" --json"), func(path, value string) {
@@ -166,7 +168,7 @@ func (c storedCluster) contents() (lines []string) {
 			seen[path]++
 		})
 	}
-	return append(lines, c.describe("group describe billing", "topic describe orders", "topic describe archive")...)
+	return slices.Concat(lines, c.describe("group describe billing"), c.describeTopics("orders", "archive"))
 }
 
 func (c storedCluster) check(listing string) {
@@ -196,8 +198,7 @@ func (c storedCluster) abortOpenTransaction() {
 func (c storedCluster) expectCommitted(want ...string) {
 	c.t.Helper()
 	const read = "consume ledger --isolation read_committed --until end"
-	c.awaitOutput(read, true, want[len(want)-1])
-	if got := strings.Fields(c.client("", read)); !slices.Equal(got, want) {
+	if got := strings.Fields(c.awaitOutput(read, true, want[len(want)-1])); !slices.Equal(got, want) {
 		c.t.Errorf("committed records: %q, want %q", got, want)
 	}
 }
@@ -209,11 +210,11 @@ func (c storedCluster) names(needed func(path string) bool) (names []string) {
 		if c.extended {
 			o.admin = "viewer:secret@" + o.admin
 		}
-		names = slices.Concat(names, o.routes(needed), o.metrics())
+		names = slices.Concat(names, o.routes(needed), o.metrics(needed))
 	}
 	for _, node := range c.Controllers {
 		o := operate(c.t, c.binary, node)
-		for _, name := range append(o.routes(needed), o.metrics()...) {
+		for _, name := range append(o.routes(needed), o.metrics(needed)...) {
 			if !strings.HasPrefix(name, "label ") {
 				names = append(names, "controller "+name)
 			}
@@ -283,6 +284,9 @@ func (f clusterFixture) open(t *testing.T, release string) {
 		return
 	}
 	c.expectLevel(levels[release], levels[release] < levelMax)
+	if !exercised(release, f.name == "cluster-killed") {
+		return
+	}
 	if release == firstClustered {
 		expectRefusedController(t, c.binary, c.Nodes[0], "needs feature level 2 and the cluster is at 1")
 	}

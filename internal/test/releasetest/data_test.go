@@ -1,11 +1,15 @@
 package releasetest
 
 import (
+	"encoding/json"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"ringlog/internal/testkit/testenv"
 )
 
 // populate writes a compacted topic, batches of every codec in two leader epochs, and group offsets.
@@ -14,13 +18,14 @@ func (in installation) populate() {
 	in.client("", "topic create table -c segment.bytes=1048576 -c cleanup.policy=compact -c segment.ms=200 -c min.cleanable.dirty.ratio=0.01")
 	in.client("a:old\nb:kept\na:new\n", "produce table -k :")
 	key := 0
-	if !eventually(func() bool {
+	awaitCommand(in.t, "the compaction", func() error {
 		key++
 		in.client(fmt.Sprintf("%d:filler\n", key), "produce table -k :")
-		return !strings.Contains(in.client("", "consume table --until end"), "old")
-	}) {
-		in.t.Fatal("the topic was not compacted")
-	}
+		if strings.Contains(in.client("", "consume table --until end"), "old") {
+			return errors.New("the topic was not compacted")
+		}
+		return nil
+	})
 	for i, codec := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {
 		if i == 2 {
 			in.Stop()
@@ -31,21 +36,33 @@ func (in installation) populate() {
 	in.client("", "group reset billing --topic orders --to 2 --execute")
 }
 
-// contents lists every record, committed offset and topic setting, one JSON value a line.
-func (in installation) contents() (lines []string) {
-	lines = in.records("consume orders -p 0", "consume orders -p 1", "consume table")
-	return append(lines, in.describe("group describe billing", "topic describe orders", "topic describe table")...)
+// contents lists every record, committed offset and topic setting, one JSON value a line. It also lists the records of
+// more topics.
+func (in installation) contents(more ...string) []string {
+	return slices.Concat(in.records(append([]string{"orders", "table"}, more...)...), in.describe("group describe billing"), in.describeTopics("orders", "table"))
 }
 
-// records returns a line for each field of each record that the commands print, and one for their number.
-func (in operator) records(commands ...string) (lines []string) {
-	for _, line := range commands {
-		n := 0
-		for value := range strings.Lines(in.client("", line+" --until end --json")) {
-			walkJSON(in.t, value, func(path, value string) { lines = append(lines, fmt.Sprintf("%s #%d %s=%s", line, n, path, value)) })
-			n++
+// records returns a line for each field of each record of the topics, and one for the number of records in each
+// partition. A line starts with the command that reads just its partition.
+func (in operator) records(topics ...string) (lines []string) {
+	counts := map[string]int{}
+	for value := range strings.Lines(in.client("", "consume --until end --json "+strings.Join(topics, " "))) {
+		var at struct {
+			Topic     string
+			Partition int32
 		}
-		lines = append(lines, fmt.Sprintf("%s: %d records", line, n))
+		must(in.t, json.Unmarshal([]byte(value), &at))
+		command := "consume " + at.Topic
+		if at.Topic == "orders" { // the others have one partition
+			command += fmt.Sprint(" -p ", at.Partition)
+		}
+		walkJSON(in.t, value, func(path, value string) {
+			lines = append(lines, fmt.Sprintf("%s #%d %s=%s", command, counts[command], path, value))
+		})
+		counts[command]++
+	}
+	for command, n := range counts {
+		lines = append(lines, fmt.Sprintf("%s: %d records", command, n))
 	}
 	return lines
 }
@@ -53,16 +70,37 @@ func (in operator) records(commands ...string) (lines []string) {
 // describe returns one line for each command, with the offsets, ids and settings that it prints.
 func (in operator) describe(commands ...string) (lines []string) {
 	for _, line := range commands {
-		var values []string
-		walkJSON(in.t, in.client("", line+" --json"), func(path, value string) {
-			switch filepath.Ext(path) {
-			case ".committed", ".id", ".name", ".value", ".high_watermark":
-				values = append(values, filepath.Ext(path)[1:]+"="+value)
-			}
-		})
-		lines = append(lines, line+": "+strings.Join(values, " "))
+		lines = append(lines, in.summarize(line, in.client("", line+" --json")))
 	}
 	return lines
+}
+
+// describeTopics returns what describe would for each topic, but runs only one command.
+func (in operator) describeTopics(topics ...string) (lines []string) {
+	for _, description := range decode[[]json.RawMessage](in, "topic describe "+strings.Join(topics, " ")) {
+		var named struct{ Topic string }
+		must(in.t, json.Unmarshal(description, &named))
+		lines = append(lines, in.summarize("topic describe "+named.Topic, string(description)))
+	}
+	return lines
+}
+
+func (in operator) summarize(command, printed string) string {
+	var values []string
+	walkJSON(in.t, printed, func(path, value string) {
+		switch filepath.Ext(path) {
+		case ".committed", ".id", ".name", ".value", ".high_watermark":
+			values = append(values, filepath.Ext(path)[1:]+"="+value)
+		}
+	})
+	return command + ": " + strings.Join(values, " ")
+}
+
+// exercised reports whether a test goes on to restart and use a fixture after it has checked the contents. The quick
+// tier does so with one fixture of each release, alternating between killed and stopped ones.
+func exercised(release string, killed bool) bool {
+	age := len(releases) - 1 - slices.Index(releases, release)
+	return *record != "" || testenv.Volume(killed == (age%2 == 0), true)
 }
 
 func TestReleasedDataOpens(t *testing.T) {
@@ -104,7 +142,7 @@ func (f standaloneFixture) record(t *testing.T) {
 	in.Restart()
 	in.populate()
 	in.populateQueue()
-	lines := slices.Concat(in.contents(), in.queueContents(), in.recordBackOff())
+	lines := slices.Concat(in.contents(queueTopics...), in.queueSettings(), in.recordBackOff())
 	writeBaseline(t, f.listing(), append(lines, in.endDuringMove(f)))
 	pack(t, f.archive(), dir, ".")
 }
@@ -113,22 +151,18 @@ func (f standaloneFixture) open(t *testing.T) {
 	in, dir := f.install(t)
 	extract(t, f.archive(), dir)
 	in.run("", "dump --verify --records --data-dir "+in.DataDirectory)
-	for range 2 { // the second startup reads what the first one migrated
+	f.check(in)
+	if exercised(f.release, f.name == "killed") {
 		in.Kill()
-		in.Restart()
-		present := in.contents()
+		f.check(in) // the second startup reads what the first one migrated
 		if f.extended() {
-			present = slices.Concat(present, in.queueContents(), []string{in.relaxedContents()})
+			in.resumeQueue(f.listing())
+			in.repeatMove()
 		}
-		expectContents(t, f.listing(), present)
-	}
-	if f.extended() {
-		in.resumeQueue(f.listing())
-		in.repeatMove()
-	}
-	if *record == "" {
-		in.sendRejectedRequests()
-		in.expectLevel(max(levels[f.release], 1), false)
+		if *record == "" {
+			in.sendRejectedRequests()
+			in.expectLevel(max(levels[f.release], 1), false)
+		}
 	}
 	in.client("appended\n", "produce orders -p 0")
 	if got := in.client("", "consume orders -p 0 --from 9 --until end"); got != "appended\n" {
@@ -136,6 +170,16 @@ func (f standaloneFixture) open(t *testing.T) {
 	}
 	in.Stop()
 	in.run("", "dump --verify --records --data-dir "+in.DataDirectory)
+}
+
+// check starts the broker and compares its contents with the listing.
+func (f standaloneFixture) check(in installation) {
+	in.Restart()
+	if f.extended() {
+		expectContents(in.t, f.listing(), slices.Concat(in.contents(queueTopics...), in.queueSettings(), []string{in.relaxedContents()}))
+	} else {
+		expectContents(in.t, f.listing(), in.contents())
+	}
 }
 
 // expectContents reports each line of a listing that is not present.

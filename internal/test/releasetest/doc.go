@@ -15,7 +15,8 @@
 // The routes are those of the admin port, the console and the HTTP frontend. Each release's data was both stopped and
 // killed. The newer fixtures have two disks, an interrupted move, staged records, a queue, a mirror and a dedicated
 // controller. The cluster of 952a6aa was stopped during a metadata conflict, with pending markers and Kerberos state.
-// The cluster fixtures need loopback ports 9700 to 9899.
+// The quick tier checks the contents of every fixture, and goes on to restart, finalize and use one standalone and one
+// cluster fixture of each release. The cluster fixtures need loopback ports 9700 to 9899.
 //
 // The rolling upgrade runs under load and ends with finalization; the long tier also rolls back and forward again.
 // Meanwhile the two versions call each other for transactions, queues, forwarded HTTP requests, the console, lag and

@@ -72,6 +72,17 @@ func await(t *testing.T, what string, check func(context.Context) error) {
 	must(t, devcluster.Await(t.Context(), what, check))
 }
 
+// awaitCommand is await for a check that launches a process. It backs off sooner, because each attempt is expensive.
+func awaitCommand(t *testing.T, what string, check func() error) {
+	t.Helper()
+	var pause time.Duration
+	await(t, what, func(ctx context.Context) error {
+		_ = devcluster.Sleep(ctx, pause) // await notices the end of the test
+		pause = min(2*pause+200*time.Millisecond, 2*time.Second)
+		return check()
+	})
+}
+
 // operator reaches brokers through the command line of one binary and through their other listeners.
 type operator struct {
 	t                                    *testing.T
@@ -112,12 +123,11 @@ func (in operator) connect(options ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-// awaitOutput repeats a command until it prints want, and succeeds or fails as given.
-func (in operator) awaitOutput(line string, succeeds bool, want string) {
+// awaitOutput repeats a command until it prints want, and succeeds or fails as given. It returns the last output.
+func (in operator) awaitOutput(line string, succeeds bool, want string) (text string) {
 	in.t.Helper()
-	await(in.t, want, func(context.Context) error {
-		text, err := in.tryClient("", line)
-		if err != nil {
+	awaitCommand(in.t, want, func() (err error) {
+		if text, err = in.tryClient("", line); err != nil {
 			text = err.Error()
 		}
 		if (err == nil) != succeeds || !strings.Contains(text, want) {
@@ -125,6 +135,7 @@ func (in operator) awaitOutput(line string, succeeds bool, want string) {
 		}
 		return nil
 	})
+	return text
 }
 
 // finalize retries, because a member that a busy machine stalls counts as unreachable.
@@ -136,7 +147,7 @@ func (in operator) finalize() {
 // expectLevel waits for a healthy cluster and checks what `cluster status` says about its feature level.
 func (in operator) expectLevel(level int16, pending bool) (status clusterstatus.Status) {
 	in.t.Helper()
-	await(in.t, "a healthy cluster", func(context.Context) error {
+	awaitCommand(in.t, "a healthy cluster", func() error {
 		text, err := in.tryClient("", "cluster status --json")
 		if err != nil {
 			return err

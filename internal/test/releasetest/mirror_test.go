@@ -1,7 +1,6 @@
 package releasetest
 
 import (
-	"context"
 	"fmt"
 	"strings"
 )
@@ -24,7 +23,7 @@ func (in operator) awaitMirror(end int64) {
 		End   int64
 		Lost  int64 `json:"lost_records"`
 	}
-	await(in.t, "the mirror", func(context.Context) error {
+	awaitCommand(in.t, "the mirror", func() error {
 		mirror := decode[struct {
 			Mirrors []struct {
 				Topics []struct{ Partitions []partition }

@@ -208,7 +208,7 @@ func (m *mixedCluster) queue() {
 			m.awaitBody(console+"queue?group="+group, `"dead":2`)
 		}
 		form := url.Values{"group": {group}, "source": {topic + ":0:0", topic + ":1:0"}}
-		await(m.t, "the re-drive", func(context.Context) error { // a letter is visible just before its record is finished
+		awaitCommand(m.t, "the re-drive", func() error { // a letter is visible just before its record is finished
 			if queues := decode[[]queueCounts](m.through(m.nodes[i]), "queue describe "+group); len(queues) != 1 || queues[0] != (queueCounts{Dead: 2}) {
 				return fmt.Errorf("the queue is at %+v", queues)
 			}

@@ -86,7 +86,7 @@ func (c pendingCluster) awaitConflictOf(n *devcluster.Node) {
 	must(c.t, n.Launch())
 	c.awaitOutput("cluster status --json", false, `"metadata-conflict"`)
 	c.awaitOutput("cluster status --json", false, strings.Split(n.DataDir, ",")[0])
-	await(c.t, "the node's side of the conflict", func(context.Context) error {
+	awaitCommand(c.t, "the node's side of the conflict", func() error {
 		if shown, err := attempt(c.t, "", c.binary, "cluster", "metadata", "show", "--data-dir", n.DataDir); !strings.Contains(shown, lostRetention) {
 			return fmt.Errorf("got %q, %v", shown, err)
 		}

@@ -1,6 +1,7 @@
 package releasetest
 
 import (
+	"bytes"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -90,13 +91,34 @@ func (c typeChecker) parse(name string, dependency bool) *ast.File {
 	if c.parsed[name] != nil {
 		return c.parsed[name]
 	}
-	file, err := parser.ParseFile(c.files, name, nil, parser.SkipObjectResolution)
+	source, err := os.ReadFile(name)
+	must(c.t, err)
+	var file *ast.File
+	if dependency {
+		file, err = parser.ParseFile(c.files, name, withoutBodies(source), parser.SkipObjectResolution)
+	}
+	if !dependency || err != nil {
+		file, err = parser.ParseFile(c.files, name, source, parser.SkipObjectResolution)
+	}
 	must(c.t, err)
 	if dependency {
 		ast.Inspect(file, dropContents)
 	}
 	c.parsed[name] = file
 	return file
+}
+
+// withoutBodies removes the lines inside top-level functions, which is much faster than parsing them. It relies on the
+// layout of gofmt. A raw string that resembles code can make the result invalid.
+func withoutBodies(source []byte) (kept []byte) {
+	inBody := false
+	for line := range bytes.Lines(source) {
+		if inBody = inBody && string(line) != "}\n"; !inBody {
+			kept = append(kept, line...)
+			inBody = bytes.HasPrefix(line, []byte("func ")) && bytes.HasSuffix(line, []byte(" {\n"))
+		}
+	}
+	return kept
 }
 
 // dropContents empties the function bodies and tables that no type depends on. They are most of the dependencies' source.

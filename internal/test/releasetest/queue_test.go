@@ -75,7 +75,7 @@ type queueCounts struct {
 // awaitQueue waits until the queue's only partition has the counts.
 func (in operator) awaitQueue(want ...queueCounts) {
 	in.t.Helper()
-	await(in.t, fmt.Sprintf("the queue to be at %+v", want), func(context.Context) error {
+	awaitCommand(in.t, fmt.Sprintf("the queue to be at %+v", want), func() error {
 		queues := decode[[]struct{ Partitions []queueCounts }](in, "queue describe mailer")
 		if len(queues) != 1 || len(queues[0].Partitions) != 1 || !slices.Contains(want, queues[0].Partitions[0]) {
 			return fmt.Errorf("it is at %+v", queues)
@@ -90,9 +90,9 @@ var (
 	overdue   = queueCounts{Start: 3, Lag: 3, Waiting: 3, Dead: 2}
 )
 
-func (in operator) queueContents() []string {
-	return append(in.records("consume jobs", "consume dlq.jobs"), in.describe("config list group mailer")...)
-}
+var queueTopics = []string{"jobs", "dlq.jobs"}
+
+func (in operator) queueSettings() []string { return in.describe("config list group mailer") }
 
 // dueNote starts the line of a listing that says when the back-off ends. The broker does not print it.
 const dueNote = "the back-off ends at "

@@ -1,6 +1,7 @@
 package releasetest
 
 import (
+	"bytes"
 	"encoding/json"
 	"io/fs"
 	"maps"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/testenv"
 )
 
 // These baselines have one name a line, and only the names that a release adds.
@@ -27,6 +29,7 @@ var (
 	metricPattern     = regexp.MustCompile(`(?m)^# TYPE (ringlog_.*)`)
 	samplePattern     = regexp.MustCompile(`(?m)^(ringlog_\w+)\{(.*)\}`)
 	metricRowPattern  = regexp.MustCompile(`(?m)^\| .(ringlog_\w+). \| (counter|gauge|histogram) \|([^|]*)`)
+	metricNamePattern = regexp.MustCompile(`^(controller )?(metric|label) `)
 	labelPattern      = regexp.MustCompile(`(\w+)="`)
 	slowPattern       = regexp.MustCompile(`^field .*\.(partitions|topics)\.(never_drains|stuck)$`)            // absent for the first 35 s
 	troublePattern    = regexp.MustCompile(`^field .*\.data\.(stalls\.(background|causes|stalls)|problems)\.`) // absent on an idle, healthy broker
@@ -40,9 +43,11 @@ func TestReleasedNamesRemain(t *testing.T) {
 	in.populate()
 	in.populateQueue()
 	in.contents()
-	fixed := slices.Concat(in.commands(""), in.settings("settings"), in.settings("settings --topic"), jsonTags(t), documentedMetrics(t),
+	fixed := slices.Concat(in.commands("", documentedFlags(t)), in.settings("settings"), in.settings("settings --topic"), jsonTags(t), documentedMetrics(t),
 		in.frontendRoutes(), in.consoleChanges(), in.inputFields())
-	expectNames(t, surfaceBaseline, guarded(), func(needed func(string) bool) []string { return slices.Concat(fixed, in.routes(needed), in.metrics()) })
+	expectNames(t, surfaceBaseline, guarded(), func(needed func(string) bool) []string {
+		return slices.Concat(fixed, in.routes(needed), in.metrics(needed))
+	})
 }
 
 // nameSource lists the names that are present. It may leave out a route whose path is not needed.
@@ -61,9 +66,15 @@ func expectNames(t *testing.T, file string, of []string, present nameSource) {
 		}
 	}
 	needed := func(path string) bool {
-		return slices.ContainsFunc(slices.Collect(maps.Keys(gone)), func(name string) bool { return strings.Contains(name, " "+path+" ") })
+		part := " " + path + " "
+		for name := range gone {
+			if strings.Contains(name, part) || path == "/metrics" && metricNamePattern.MatchString(name) {
+				return true
+			}
+		}
+		return false
 	}
-	for deadline := time.Now().Add(devcluster.Timeout); ; <-time.After(time.Second) {
+	for deadline := time.Now().Add(devcluster.Timeout); ; <-time.After(2 * time.Second) {
 		for _, name := range present(needed) {
 			delete(gone, name)
 		}
@@ -112,19 +123,52 @@ func documentedMetrics(t *testing.T) (names []string) {
 	return names
 }
 
-func (in operator) commands(path string) []string {
-	help := in.run("", path+" --help")
-	var names []string
+// documentedFlags returns, by top-level command, the flags that docs/cli.md lists for it and its subcommands. The quick
+// tier reads them there instead of launching the binary for each command; a test of cmd/ringlog generates the page.
+func documentedFlags(t *testing.T) map[string][]string {
+	if testenv.Soak() || *record != "" {
+		return nil
+	}
+	page, err := os.ReadFile(filepath.Join(moduleRoot, "docs/cli.md"))
+	must(t, err)
+	const inherited = "  -h, --help\n      --json\n" // the page does not repeat them
+	flags := map[string][]string{}
+	for _, section := range strings.Split(string(page), "\n## ringlog ")[1:] {
+		path, text, _ := strings.Cut(section, "\n")
+		text, _, _ = strings.Cut(text, "\nExamples:\n")
+		_, usage, _ := strings.Cut(text, "\n```\n")
+		top, _, _ := strings.Cut(path, " ")
+		flags[" "+top] = append(flags[" "+top], flagNames(" "+path, inherited+usage)...)
+	}
+	// The page lacks a part of completion, and the baselines have flags from the wrapped examples of mirror and tier.
+	// The help of these commands also shows that subcommands do inherit the flags above.
+	for _, path := range []string{" completion", " mirror", " tier"} {
+		delete(flags, path)
+	}
+	return flags
+}
+
+func flagNames(path, help string) (names []string) {
 	for _, match := range flagPattern.FindAllStringSubmatch(help, -1) {
 		name := "ringlog" + path + " " + match[2]
 		names = append(names, name, strings.TrimSpace(name+" "+match[1]))
 	}
+	return names
+}
+
+// commands lists the flags of a command and its subcommands. It reads the help of those that are not in known.
+func (in operator) commands(path string, known map[string][]string) []string {
+	if names, ok := known[path]; ok {
+		return names
+	}
+	help := in.run("", path+" --help")
+	names := flagNames(path, help)
 	if !strings.Contains(help, path+" [command]") {
 		return names
 	}
 	completions := output(in.t, "", slices.Concat([]string{in.binary, "__complete"}, strings.Fields(path), []string{""})...)
 	for _, match := range subcommandPattern.FindAllStringSubmatch(completions, -1) {
-		names = append(names, in.commands(path+" "+match[1])...)
+		names = append(names, in.commands(path+" "+match[1], known)...)
 	}
 	return names
 }
@@ -138,7 +182,10 @@ func (in operator) settings(line string) (names []string) {
 	return names
 }
 
-func (in operator) metrics() (names []string) {
+func (in operator) metrics(needed func(path string) bool) (names []string) {
+	if !needed("/metrics") {
+		return nil
+	}
 	text := in.expect("GET", in.admin+"/metrics", "")
 	for _, match := range metricPattern.FindAllStringSubmatch(text, -1) {
 		names = append(names, "metric "+match[1])
@@ -179,6 +226,9 @@ func jsonTags(t *testing.T) (names []string) {
 			return err
 		}
 		source, err := os.ReadFile(path)
+		if !bytes.Contains(source, []byte(`json:"`)) {
+			return err
+		}
 		owners := []string{""}
 		for _, match := range tagPattern.FindAllStringSubmatch(string(source), -1) {
 			if match[2] == "" {

@@ -121,7 +121,8 @@ func testRollingUpgrade(t *testing.T, from upgrade) {
 		settings = append(settings, mixedSettings(basePort)...)
 		callPeers = newMixedCluster(t, from, basePort).callPeers
 	}
-	options := drill.Options{Partitions: 3, Transactions: true, Interval: 100 * time.Millisecond, Log: func(event string) { t.Log(event) },
+	options := drill.Options{Partitions: 3, Transactions: true, Interval: testenv.Volume(300*time.Millisecond, 100*time.Millisecond),
+		Log:     func(event string) { t.Log(event) },
 		Cluster: devcluster.Options{Binary: installed, Dir: dir, Nodes: 3, BasePort: basePort, Settings: settings}}
 	report, err := drill.Execute(t.Context(), options, func(_ context.Context, r *drill.Run) error {
 		for _, node := range r.Nodes {
