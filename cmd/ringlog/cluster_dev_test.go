@@ -15,6 +15,7 @@ import (
 
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 // launchDev runs `cluster dev --json` and returns its nodes and a function that interrupts it.
@@ -47,10 +48,7 @@ func launchDev(t *testing.T, flags ...string) (devcluster.Cluster, func()) {
 func awaitOutput(t *testing.T, line, input string, code exitCode, text string) {
 	t.Helper()
 	err := devcluster.Await(t.Context(), line, func(context.Context) error {
-		command := exec.CommandContext(t.Context(), ringlogtest.Binary(t), strings.Fields(line)...)
-		command.Stdin = strings.NewReader(input)
-		output, _ := command.CombinedOutput()
-		if got := exitCode(command.ProcessState.ExitCode()); got != code || !strings.Contains(string(output), text) {
+		if output, got := runLine(t, line, input); got != code || !strings.Contains(output, text) {
 			return fmt.Errorf("exit code %d, want %d and %q:\n%s", got, code, text, output)
 		}
 		return nil
@@ -58,6 +56,18 @@ func awaitOutput(t *testing.T, line, input string, code exitCode, text string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// runLine returns all that a command prints. Commands that start nodes need the binary, and the others run in this process.
+func runLine(t *testing.T, line, input string) (string, exitCode) {
+	if !strings.HasPrefix(line, "cluster dev ") && !strings.HasPrefix(line, "drill ") {
+		output, complaint, code := script{}.execute(t, strings.NewReader(input), strings.Fields(line)...)
+		return output + complaint, code
+	}
+	command := exec.CommandContext(t.Context(), ringlogtest.Binary(t), strings.Fields(line)...)
+	command.Stdin = strings.NewReader(input)
+	output, _ := command.CombinedOutput()
+	return string(output), exitCode(command.ProcessState.ExitCode())
 }
 
 func TestDevClusterSurvivesAKillAndResumes(t *testing.T) {
@@ -112,7 +122,8 @@ func TestLocalClusterUsageErrors(t *testing.T) {
 
 func TestDrillCommand(t *testing.T) {
 	t.Parallel()
-	command := exec.CommandContext(t.Context(), ringlogtest.Binary(t), "drill", "kill-controller", "--json", "--base-port", fmt.Sprint(ringlogtest.ClusterPorts(t)))
+	command := exec.CommandContext(t.Context(), ringlogtest.Binary(t), "drill", "kill-controller", "--json", "--base-port", fmt.Sprint(ringlogtest.ClusterPorts(t)),
+		"--partitions", testenv.Volume("3", "6"), "--set", "ringlog.journal.bytes=4MiB")
 	temporary := ringlogtest.KeptOnFailure(t)
 	command.Dir = temporary // used without a temporary directory, as in the container image
 	command.Env, command.Stderr = append(os.Environ(), "TMPDIR="+filepath.Join(temporary, "absent"), "KAFKA_NUM_PARTITIONS=ignored"), t.Output()

@@ -23,7 +23,7 @@ import (
 func startConsumerGroupBroker(t *testing.T) *ringlogtest.Broker {
 	t.Helper()
 	return ringlogtest.Start(t, ringlogtest.Options{Flags: []string{
-		"--set", "group.initial.rebalance.delay.ms=50",
+		"--set", "group.initial.rebalance.delay.ms=50", "--set", "offsets.topic.num.partitions=3",
 		"--set", "group.consumer.heartbeat.interval.ms=50", "--set", "group.consumer.min.heartbeat.interval.ms=50",
 		"--set", "group.consumer.session.timeout.ms=60000", "--set", "group.consumer.min.session.timeout.ms=1000",
 	}})

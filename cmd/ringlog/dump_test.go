@@ -123,7 +123,7 @@ func TestEveryFileOfADataDirectoryIsShown(t *testing.T) {
 	broker.Restart()
 	succeed(t, s, "", "topic", "create", "rolled", "--config", "segment.bytes=1048576")
 	// Some segments are sealed, with indexes and snapshots.
-	succeed(t, s, strings.Repeat("a line that fills a segment\n", 100_000), "produce", "rolled", "--batch-bytes", "100000")
+	succeed(t, s, strings.Repeat(strings.Repeat("a line that fills a segment ", 20)+"\n", 5000), "produce", "rolled", "--batch-bytes", "100000")
 	broker.Stop()
 
 	kinds := map[string]bool{}

@@ -30,7 +30,8 @@ const patience = 3 * time.Minute
 // startGroupBroker starts a broker whose groups do not wait long for more members.
 func startGroupBroker(t *testing.T) *ringlogtest.Broker {
 	t.Helper()
-	return ringlogtest.Start(t, ringlogtest.Options{Flags: []string{"--set", "group.initial.rebalance.delay.ms=50", "--set", "group.min.session.timeout.ms=1000"}})
+	return ringlogtest.Start(t, ringlogtest.Options{Flags: []string{"--set", "group.initial.rebalance.delay.ms=50", "--set", "group.min.session.timeout.ms=1000",
+		"--set", "offsets.topic.num.partitions=3"}})
 }
 
 // consumerGroup is a group of franz-go's clients on one topic, and who of them owns what.

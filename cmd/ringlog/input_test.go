@@ -68,14 +68,22 @@ func TestInputFromOtherTools(t *testing.T) {
 }
 
 func TestHelpFits80Columns(t *testing.T) {
-	documented(func(command *cobra.Command) {
-		help, _, _ := script{}.execute(t, nil, append(strings.Fields(command.CommandPath())[1:], "--help")...)
-		for line := range strings.SplitSeq(help, "\n") {
+	var commands []*cobra.Command // Execute changes the tree, so the walk has to end first
+	documented(func(command *cobra.Command) { commands = append(commands, command) })
+	for _, command := range commands {
+		var help strings.Builder
+		root := command.Root()
+		root.SetOut(&help)
+		root.SetArgs(append(strings.Fields(command.CommandPath())[1:], "--help"))
+		if err := root.Execute(); err != nil || help.Len() == 0 {
+			t.Fatalf("%s printed no help: %v", command.CommandPath(), err)
+		}
+		for line := range strings.SplitSeq(help.String(), "\n") {
 			if utf8.RuneCountInString(line) > 80 {
 				t.Errorf("%s: %q", command.CommandPath(), line)
 			}
 		}
-	})
+	}
 }
 
 func TestWideTablesFoldWithoutLosingCells(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 // These stories are told by kcat, and so by librdkafka: the C client under most
@@ -346,7 +347,7 @@ func TestKcatAfterRestart(t *testing.T) {
 			broker := ringlogtest.Start(t, ringlogtest.Options{})
 			k := newKcat(t, broker, 2, "segment.bytes=1048576", "max.message.bytes=900000")
 			var want string
-			for life := range 3 {
+			for life := range testenv.Volume(2, 3) {
 				lines := numbered(fmt.Sprintf("life %d, ", life), 1, 500)
 				k.produce(lines, "-p", "0", "-X", "enable.idempotence=true")
 				if err := k.produceWhole(bytes.Repeat([]byte("x"), 700_000), "-p", "1"); err != nil { // fills segments

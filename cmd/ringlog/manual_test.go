@@ -60,6 +60,7 @@ var substitution = regexp.MustCompile(`\$\([^)]*\)`)
 // TestExamplesAreUnderstood parses the command line of every example: a flag that was renamed
 // must not live on there.
 func TestExamplesAreUnderstood(t *testing.T) {
+	pool := newCommandPool()
 	documented(func(command *cobra.Command) {
 		for line := range strings.Lines(command.Example) {
 			_, line, found := strings.Cut(line, "ringlog ")
@@ -70,10 +71,7 @@ func TestExamplesAreUnderstood(t *testing.T) {
 			line, _, _ = strings.Cut(line, " > ")
 			line, _, _ = strings.Cut(line, " < ")
 			line = substitution.ReplaceAllString(line, "1")
-			app := &application{environment: environment{variable: func(string) string { return "" }}}
-			root := newRoot(app)
-			arguments := splitArguments(strings.TrimSpace(line))
-			named, rest, err := root.Find(arguments)
+			named, rest, err := pool.find(splitArguments(strings.TrimSpace(line)), true)
 			if err == nil {
 				err = named.ParseFlags(rest)
 			}

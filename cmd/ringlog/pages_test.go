@@ -22,6 +22,8 @@ var (
 	computedValue = regexp.MustCompile(`(--[\w-]+) "?\$(?:\w+|\([^)]*\))"?`)
 	// invocation matches the arguments of ringlog where a shell expects a command.
 	invocation = regexp.MustCompile(`(?m)(?:^|[|;&(]|\$ )\s*(?:sudo |\w+=\S+ )*(?:\S*/)?ringlog ((?:'[^']*'|[^|;&<>#)\n])+)`)
+	// shellSimplifier joins continued lines and removes the number of a redirection.
+	shellSimplifier = strings.NewReplacer("\\\n", " ", " 2>", " >")
 )
 
 var commandPaths = sync.OnceValue(func() (paths []string) {
@@ -29,13 +31,38 @@ var commandPaths = sync.OnceValue(func() (paths []string) {
 	return paths
 })
 
+// commandPool shares command trees, which are slow to build, between command lines.
+type commandPool struct {
+	roots []*cobra.Command
+	taken map[string]int // by path, the number of trees in which the command's flags may have been set
+}
+
+// find returns a command whose flags have not been set. Only a caller that takes it may set them.
+func (p *commandPool) find(arguments []string, take bool) (*cobra.Command, []string, error) {
+	command, rest, err := p.root(0).Find(arguments)
+	if err != nil || !take {
+		return command, rest, err
+	}
+	p.taken[command.CommandPath()]++
+	return p.root(p.taken[command.CommandPath()]).Find(arguments)
+}
+
+func (p *commandPool) root(index int) *cobra.Command {
+	if index == len(p.roots) {
+		root := newRoot(&application{environment: environment{variable: func(string) string { return "" }}})
+		root.InitDefaultHelpCmd()
+		root.InitDefaultCompletionCmd()
+		p.roots = append(p.roots, root)
+	}
+	return p.roots[index]
+}
+
+func newCommandPool() *commandPool { return &commandPool{taken: map[string]int{}} }
+
 // checkCommand resolves a command line without running it. One that is not complete may lack arguments and have
 // placeholders as values, as in a sentence.
-func checkCommand(line string, complete bool) error {
-	root := newRoot(&application{environment: environment{variable: func(string) string { return "" }}})
-	root.InitDefaultHelpCmd()
-	root.InitDefaultCompletionCmd()
-	command, rest, err := root.Find(splitArguments(strings.ReplaceAll(line, `"`, "'")))
+func checkCommand(pool *commandPool, line string, complete bool) error {
+	command, rest, err := pool.find(splitArguments(strings.ReplaceAll(line, `"`, "'")), complete)
 	if err != nil {
 		return err
 	}
@@ -60,11 +87,14 @@ func checkSubcommand(command *cobra.Command) error {
 }
 
 // checkPageCommands returns a result for each command on a page. Inline code may leave out the program's name.
-func checkPageCommands(page string) (results []error) {
+func checkPageCommands(pool *commandPool, page string) (results []error) {
 	check := func(code string, complete bool) {
+		if !strings.Contains(code, "ringlog ") {
+			return
+		}
 		code = computedValue.ReplaceAllString(code, "$1 1")
-		for _, match := range invocation.FindAllStringSubmatch(strings.NewReplacer("\\\n", " ", " 2>", " >").Replace(code), -1) {
-			err := checkCommand(match[1], complete)
+		for _, match := range invocation.FindAllStringSubmatch(shellSimplifier.Replace(code), -1) {
+			err := checkCommand(pool, match[1], complete)
 			if err != nil {
 				err = fmt.Errorf("ringlog %s: %w", match[1], err)
 			}
@@ -94,6 +124,7 @@ func TestPagesUseRealCommandsAndFlags(t *testing.T) {
 		found, _ := filepath.Glob("../../" + pattern)
 		paths = append(paths, found...)
 	}
+	pool := newCommandPool()
 	for _, path := range paths {
 		if path == manualPath { // TestExamplesAreUnderstood checks its source
 			continue
@@ -102,7 +133,7 @@ func TestPagesUseRealCommandsAndFlags(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, err := range checkPageCommands(string(page)) {
+		for _, err := range checkPageCommands(pool, string(page)) {
 			if checked++; err != nil {
 				t.Errorf("%s: %v", path, err)
 			}
@@ -114,11 +145,12 @@ func TestPagesUseRealCommandsAndFlags(t *testing.T) {
 }
 
 func TestPagesWithWrongCommandsAreRejected(t *testing.T) {
+	pool := newCommandPool()
 	for _, page := range []string{
 		"`ringlog clutser status`", "`ringlog cluster state`", "`ringlog cluster elect --dirty`", "`tier take --accept`", "`doctor --fast`",
 		"```sh\nseq 3 | ringlog produce orders \\\n  --keys\n```", "```sh\nringlog disk replace\n```", "```sh\nringlog lag --timeout soon\n```",
 	} {
-		if errors.Join(checkPageCommands(page)...) == nil {
+		if errors.Join(checkPageCommands(pool, page)...) == nil {
 			t.Errorf("accepted %s", page)
 		}
 	}

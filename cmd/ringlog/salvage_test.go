@@ -213,7 +213,7 @@ func TestSalvageCommands(t *testing.T) {
 	t.Parallel()
 	directory := ringlogtest.KeptOnFailure(t)
 	cluster, err := devcluster.New(devcluster.Options{Binary: ringlogtest.Binary(t), Dir: directory, Nodes: 3, BasePort: ringlogtest.ClusterPorts(t), Secure: true,
-		Settings: []string{"offsets.topic.num.partitions=1", "offsets.topic.replication.factor=2", "default.replication.factor=2",
+		Settings: []string{"ringlog.journal.bytes=4MiB", "offsets.topic.num.partitions=1", "offsets.topic.replication.factor=2", "default.replication.factor=2",
 			"transaction.state.log.num.partitions=1", "transaction.state.log.replication.factor=2", "transaction.state.log.min.isr=1", "min.insync.replicas=1",
 			"listener.security.protocol.map=PEER:SSL,ADMIN:SASL_PLAINTEXT", "ringlog.audit.log.file=" + filepath.Join(directory, "audit")}})
 	s := &salvageSite{T: t, Cluster: cluster, millis: time.Now().Add(-time.Minute).UnixMilli()}

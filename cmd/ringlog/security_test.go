@@ -10,7 +10,8 @@ import (
 
 func TestUserACLAndQuotaCommands(t *testing.T) {
 	t.Parallel()
-	cluster, err := devcluster.New(devcluster.Options{Binary: ringlogtest.Binary(t), Dir: t.TempDir(), Nodes: 2, BasePort: ringlogtest.ClusterPorts(t), Secure: true})
+	cluster, err := devcluster.New(devcluster.Options{Binary: ringlogtest.Binary(t), Dir: t.TempDir(), Nodes: 2, BasePort: ringlogtest.ClusterPorts(t), Secure: true,
+		Settings: []string{"ringlog.journal.bytes=4MiB"}})
 	if err == nil {
 		err = cluster.Start(t.Context())
 	}
