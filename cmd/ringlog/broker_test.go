@@ -18,7 +18,7 @@ var topicIDText = regexp.MustCompile(`([("])[A-Za-z0-9_-]{22}([)"])`)
 func TestAgainstBroker(t *testing.T) {
 	t.Parallel()
 	datadriven.Walk(t, "testdata/broker", func(t *testing.T, path string) {
-		broker := ringlogtest.Start(t, ringlogtest.Options{})
+		broker := ringlogtest.Start(t, ringlogtest.Options{Flags: []string{"--set", "offsets.topic.num.partitions=3"}})
 		s := script{
 			variables: map[string]string{"RINGLOG_BROKERS": broker.Address},
 			normalize: func(output string) string {

@@ -39,7 +39,7 @@ func TestDamagedRecordsAreNamed(t *testing.T) {
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	s := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
 	succeed(t, s, "", "topic", "create", "events", "--config", "segment.bytes=1048576")
-	succeed(t, s, strings.Repeat("a line that fills a segment\n", 100_000), "produce", "events", "--batch-bytes", "10000")
+	succeed(t, s, strings.Repeat(strings.Repeat("a line that fills a segment ", 10)+"\n", 10_000), "produce", "events", "--batch-bytes", "10000")
 	broker.Stop()
 	rot(t, broker.DataDirectory)
 	broker.Restart()
@@ -50,8 +50,8 @@ func TestDamagedRecordsAreNamed(t *testing.T) {
 		t.Fatalf("exit code %d after %d records: %s", code, stopped, complaint)
 	}
 	requireAll(t, complaint, fmt.Sprintf(`partition 0 of topic "events" is damaged at offset %d:`, stopped), "ringlog cluster status", "ringlog consume events --partition 0 --from ")
-	behind := strconv.Itoa(stopped + 10_000)
-	if output := succeed(t, s, "", "consume", "events", "--from", behind, "--until", "end"); strings.Count(output, "\n") != 90_000-stopped {
+	behind := strconv.Itoa(stopped + 1000)
+	if output := succeed(t, s, "", "consume", "events", "--from", behind, "--until", "end"); strings.Count(output, "\n") != 9000-stopped {
 		t.Errorf("%d records from offset %s on", strings.Count(output, "\n"), behind)
 	}
 

@@ -89,7 +89,7 @@ func checkSubcommand(command *cobra.Command) error {
 // checkPageCommands returns a result for each command on a page. Inline code may leave out the program's name.
 func checkPageCommands(pool *commandPool, page string) (results []error) {
 	check := func(code string, complete bool) {
-		if !strings.Contains(code, "ringlog ") {
+		if !strings.Contains(code, "ringlog") {
 			return
 		}
 		code = computedValue.ReplaceAllString(code, "$1 1")

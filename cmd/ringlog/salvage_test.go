@@ -32,6 +32,7 @@ import (
 )
 
 const asAlice = " -X user=alice -X pass=secret"
+const plainLogin = "sasl.mechanism=PLAIN" // SCRAM would hash the password again for each connection
 
 // salvageSite is a secure cluster whose salvage entries are written by the test.
 type salvageSite struct {
@@ -63,7 +64,7 @@ func (s *salvageSite) connect(auth clientauth.Config) *kgo.Client {
 }
 
 func (s *salvageSite) try(input, line string) (output, complaint string, code exitCode) {
-	arguments := append(strings.Fields(line), "--brokers", s.Nodes[0].Kafka, "--command-config", s.ClientConfig, "--timeout", "1m")
+	arguments := append(strings.Fields(line), "--brokers", s.Nodes[0].Kafka, "--command-config", s.ClientConfig, "-X", plainLogin, "--timeout", "1m")
 	return script{}.execute(s.T, strings.NewReader(input), arguments...)
 }
 
