@@ -15,10 +15,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 // committers are groups that commit rising offsets all the time.
 const committersCount = 32
+
+// fewCoordinators spares the quick tier the recovery of 50 logs after each kill.
+var fewCoordinators = testenv.Volume([]string{"--set", "offsets.topic.num.partitions=4"}, nil)
 
 // committer is one group. What it was told is committed must be there after a kill, and nothing
 // that it never sent.
@@ -38,7 +42,7 @@ func TestKillKeepsCommittedOffsets(t *testing.T) {
 	}
 	t.Logf("again: go test ./internal/test/killtest -v -run '%s' -args -kills=%d -seed=%d", t.Name(), *killsFlag, seed)
 	random := rand.New(rand.NewPCG(seed, 3))
-	broker := ringlogtest.Start(t, ringlogtest.Options{})
+	broker := ringlogtest.Start(t, ringlogtest.Options{Flags: fewCoordinators})
 	id := createCommitted(t, broker.Address)
 	groups := make([]*committer, committersCount)
 	for i := range groups {

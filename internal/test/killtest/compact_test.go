@@ -187,7 +187,7 @@ func (s *subject) readTable(ctx context.Context, t *testing.T, address string, e
 // await asks again and again until something is so.
 func await(t *testing.T, what string, isSo func() bool) {
 	t.Helper()
-	again := time.NewTicker(10 * time.Millisecond)
+	again := time.NewTicker(50 * time.Millisecond)
 	defer again.Stop()
 	late := time.After(patience)
 	for !isSo() {

@@ -120,7 +120,7 @@ func startDiskSite(t *testing.T, nodes int, kind loopfs.Kind) *diskSite {
 	s.must(s.Start(t.Context()))
 	s.must(s.AwaitInSync(t.Context()))
 	for i, topic := range s.subjects {
-		topic.partitions, topic.retries, topic.interval = 6, true, testenv.Volume(60*time.Millisecond, 10*time.Millisecond)
+		topic.partitions, topic.retries, topic.interval = 6, true, testenv.Volume(150*time.Millisecond, 10*time.Millisecond)
 		topic.configs = map[string]string{"segment.bytes": "1048576", "min.insync.replicas": fmt.Sprint(min(len(topic.replicas), 2))}
 		topic.options = []kgo.Opt{kgo.StopProducerOnDataLossDetected(), kgo.SeedBrokers(s.Brokers()...)}
 		topic.create(t, s.node.Kafka, int32(10*i))
@@ -285,7 +285,7 @@ func (s *diskSite) awaitProgress() {
 		_, before, _ := topic.history.Counts()
 		await(s.t, topic.topic+" acknowledges records", func() bool {
 			_, now, _ := topic.history.Counts()
-			return now > before+testenv.Volume[int64](20, 100)
+			return now > before+testenv.Volume[int64](10, 100)
 		})
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"ringlog/internal/testkit/faultfs"
 	"ringlog/internal/testkit/loopfs"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 // TestFailingDisk runs the real binary on a file system that fails on command (docs/faults.md): what was
@@ -29,8 +30,12 @@ func TestFailingDisk(t *testing.T) {
 	for _, failure := range []struct {
 		operation faultfs.Operation
 		pattern   string
-	}{{faultfs.Write, "shard-*.journal"}, {faultfs.Flush, "shard-*.journal"}, {faultfs.Write, "*.log"}, {faultfs.Flush, "*.log"}} {
+		quick     bool
+	}{{faultfs.Write, "shard-*.journal", false}, {faultfs.Flush, "shard-*.journal", true}, {faultfs.Write, "*.log", true}, {faultfs.Flush, "*.log", false}} {
 		t.Run(string(failure.operation)+" of "+failure.pattern+" fails", func(t *testing.T) {
+			if !failure.quick {
+				testenv.SoakOnly(t) // the quick cases have each operation and each file type
+			}
 			testFailingWrites(t, failure.operation, failure.pattern)
 		})
 	}
@@ -161,7 +166,7 @@ func awaitLog(t *testing.T, broker *ringlogtest.Broker, sentence string) {
 	t.Helper()
 	deadline := time.NewTimer(patience)
 	defer deadline.Stop()
-	again := time.NewTicker(20 * time.Millisecond)
+	again := time.NewTicker(100 * time.Millisecond)
 	defer again.Stop()
 	for !strings.Contains(broker.Log(), sentence) {
 		select {
@@ -177,7 +182,7 @@ func awaitHealth(t *testing.T, broker *ringlogtest.Broker, status int, sentence 
 	t.Helper()
 	deadline := time.NewTimer(patience)
 	defer deadline.Stop()
-	again := time.NewTicker(20 * time.Millisecond)
+	again := time.NewTicker(100 * time.Millisecond)
 	defer again.Stop()
 	for {
 		answer, err := http.Get("http://" + broker.AdminAddress + "/healthz")

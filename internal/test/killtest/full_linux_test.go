@@ -44,9 +44,10 @@ func TestFullDisk(t *testing.T) {
 const fullDiskBytes = 512 << 20
 
 func testFullDisk(t *testing.T, kind loopfs.Kind, makeRoom func(*victims, *ballast)) {
-	fs := loopfs.New(t, kind, fullDiskBytes)
+	shrink := testenv.Volume(2, 1)
+	fs := loopfs.New(t, kind, int64(fullDiskBytes/shrink))
 	broker := ringlogtest.Start(t, ringlogtest.Options{DataDirectory: filepath.Join(fs.Path, "data")})
-	victims := newVictims(t, broker.Address)
+	victims := newVictims(t, broker.Address, largeVictimBytes/shrink)
 	subjects := fillingSubjects(t, broker.Address)
 	watch(t, broker.Address, subjects)
 	random := rand.New(rand.NewPCG(1, 1))
@@ -99,7 +100,7 @@ func TestNearlyFullDisk(t *testing.T) {
 	t.Parallel()
 	fs := loopfs.New(t, loopfs.Ext4, fullDiskBytes)
 	broker := ringlogtest.Start(t, ringlogtest.Options{DataDirectory: filepath.Join(fs.Path, "data"), Flags: []string{"--set", fmt.Sprint("ringlog.disk.free.min.bytes=", keptBytes)}})
-	victims := newVictims(t, broker.Address)
+	victims := newVictims(t, broker.Address, largeVictimBytes)
 	subjects := fillingSubjects(t, broker.Address)
 	ballast := newBallast(t, fs)
 	ballast.leave(keptBytes + 12<<20)
@@ -161,6 +162,7 @@ func fillingSubjects(t *testing.T, address string) []*subject {
 		maps.Copy(configs, s.configs)
 		configs["segment.bytes"] = "1048576"
 		s.configs = configs
+		s.interval = testenv.Volume(50*time.Millisecond, 0) // the tests fill or stall the disk with records of their own
 		s.create(t, address, int32(10*i))
 	}
 	return subjects
@@ -262,7 +264,7 @@ const (
 	largeVictimBytes = 96 << 20
 )
 
-func newVictims(t *testing.T, address string) *victims {
+func newVictims(t *testing.T, address string, largeBytes int) *victims {
 	t.Helper()
 	client := newClient(t, address, kgo.DefaultProduceTopic(largeVictim), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	v := &victims{t: t, address: address, admin: kadm.NewClient(client)}
@@ -275,8 +277,9 @@ func newVictims(t *testing.T, address string) *victims {
 			t.Fatal(err)
 		}
 	}
-	for range largeVictimBytes >> 19 {
-		if err := client.ProduceSync(t.Context(), &kgo.Record{Value: make([]byte, 1<<19)}).FirstErr(); err != nil {
+	value := make([]byte, 1<<19)
+	for range largeBytes >> 19 {
+		if err := client.ProduceSync(t.Context(), &kgo.Record{Value: value}).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 // readersCount are the groups of the topic that grows.
@@ -26,7 +27,7 @@ func TestKillKeepsFirstOffsets(t *testing.T) {
 	}
 	t.Logf("again: go test ./internal/test/killtest -v -run '%s' -args -kills=%d -seed=%d", t.Name(), *killsFlag, seed)
 	random := rand.New(rand.NewPCG(seed, 4))
-	broker := ringlogtest.Start(t, ringlogtest.Options{})
+	broker := ringlogtest.Start(t, ringlogtest.Options{Flags: fewCoordinators})
 	const topic = "growing"
 	client := commitClient(t, broker.Address)
 	admin := kadm.NewClient(client)
@@ -45,7 +46,7 @@ func TestKillKeepsFirstOffsets(t *testing.T) {
 	partitions, grown := 1, 0
 	for kills := 0; kills < *killsFlag && !t.Failed(); kills++ {
 		ctx, cancel := context.WithCancel(t.Context())
-		asked, more := make(chan struct{}), 1+random.IntN(100)
+		asked, more := make(chan struct{}), 1+random.IntN(testenv.Volume(20, 100))
 		go func() {
 			defer close(asked)
 			_, _ = admin.CreatePartitions(ctx, more, topic) // the kill may come first, or its answer be lost

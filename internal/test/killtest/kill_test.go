@@ -54,10 +54,13 @@ func TestKillManyPartitions(t *testing.T) {
 	for _, of := range []struct {
 		partitions int32
 		journal    string
-	}{{1, "1MiB"}, {384, "1MiB"}, {2000, "1MiB"}, {384, "0"}} {
+	}{{1, "1MiB"}, {testenv.Volume[int32](96, 384), "1MiB"}, {2000, "1MiB"}, {384, "0"}} {
 		t.Run(fmt.Sprintf("%d partitions journal %s", of.partitions, of.journal), func(t *testing.T) {
 			if of.partitions > 1000 || of.journal == "0" {
 				testenv.SoakOnly(t)
+			}
+			if of.partitions == 1 {
+				testenv.SoakOnly(t) // the next case has the same journal, and TestKillOnTheRing has few partitions
 			}
 			testKill(t, "uring", []*subject{wide(of.partitions)}, "--journal-bytes", of.journal)
 		})
