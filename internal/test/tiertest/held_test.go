@@ -17,10 +17,7 @@ import (
 
 func (s *site) awaitProblem(text string) {
 	s.Helper()
-	s.await(text, func() (bool, any) {
-		output, _ := s.cli("cluster", "status")
-		return strings.Contains(output, text), output
-	})
+	s.awaitCommand(text, func(output string, _ error) bool { return strings.Contains(output, text) }, "cluster", "status")
 }
 
 func (s *site) release() {

@@ -78,6 +78,9 @@ func TestUnmountedStoreLosesNothing(t *testing.T) {
 	check(t, s.alter(tiered...))
 	s.produce(2 * perSegment)
 	s.awaitMismatch("lacks this cluster's claim", 0)
+	s.awaitCommand("the mismatch in tier status", func(output string, _ error) bool {
+		return strings.Contains(output, "lacks this cluster's claim")
+	}, "tier", "status", topic, "--json")
 	output, err := s.cli("tier", "verify")
 	s.contains(err, "exit status 1")
 	s.contains(output, "store mismatch")
@@ -212,10 +215,9 @@ func TestRestoredBrokerResumesAfterTakingTheStore(t *testing.T) {
 	s = s.startCopy(backup)
 	s.produced = produced
 	s.awaitMismatch("a later state", before.LocalStart)
-	s.awaitStatus("a failing cluster status", func(tier.Status) bool {
-		output, err := s.cli("cluster", "status", "--json")
+	s.awaitCommand("a failing cluster status", func(output string, err error) bool {
 		return err != nil && strings.Contains(output, "tier-store-superseded")
-	})
+	}, "cluster", "status", "--json")
 	check(t, s.take())
 	s.expectAll(0)
 	s.produce(2 * perSegment)

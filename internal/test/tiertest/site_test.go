@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"os/exec"
 	"strings"
 	"testing"
@@ -48,7 +50,7 @@ func startSite(t testing.TB, store *store, nodes int, configs ...string) *site {
 	t.Cleanup(cancel)
 	s := &site{TB: t, store: store, ctx: ctx}
 	settings := []string{"ringlog.remote.url=" + store.config.URL, "ringlog.remote.endpoint=" + store.proxy, "ringlog.remote.region=" + region,
-		"remote.log.manager.task.interval.ms=50", "offsets.topic.num.partitions=1", "ringlog.lag.interval.ms=100"}
+		"remote.log.manager.task.interval.ms=50", "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "ringlog.lag.interval.ms=100"}
 	if nodes == 1 {
 		var options ringlogtest.Options
 		for _, setting := range settings {
@@ -146,13 +148,43 @@ func (s *site) await(what string, done func() (bool, any)) {
 
 func (s *site) awaitStatus(what string, done func(tier.Status) bool) tier.Status {
 	s.Helper()
-	var rows []tier.Status
-	s.await(what, func() (bool, any) {
-		rows = nil
-		output, _ := s.cli("tier", "status", topic, "--json")
-		return json.Unmarshal([]byte(output), &rows) == nil && done(rows[0]), output
-	})
-	return rows[0]
+	var status tier.Status
+	check(s, devcluster.Await(s.ctx, what, func(ctx context.Context) (err error) {
+		if status, err = s.status(ctx); err == nil && !done(status) {
+			err = fmt.Errorf("%+v", status)
+		}
+		return err
+	}))
+	return status
+}
+
+// status requests what `ringlog tier status` prints, without the cost of starting a process.
+func (s *site) status(ctx context.Context) (tier.Status, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+s.adminAPI+"/v1/tier", http.NoBody)
+	check(s, err)
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return tier.Status{}, err
+	}
+	defer response.Body.Close()
+	body, err := io.ReadAll(response.Body)
+	var page tier.StatusPage
+	if err != nil || json.Unmarshal(body, &page) != nil || len(page.Partitions) == 0 {
+		return tier.Status{}, fmt.Errorf("%s: %s: %v", response.Status, body, err)
+	}
+	return page.Partitions[0], nil
+}
+
+// awaitCommand runs a command until done accepts its result. It polls slowly, because each attempt starts a process.
+func (s *site) awaitCommand(what string, done func(output string, err error) bool, args ...string) {
+	s.Helper()
+	check(s, devcluster.Await(s.ctx, what, func(ctx context.Context) error {
+		output, err := s.cli(args...)
+		if done(output, err) {
+			return nil
+		}
+		return errors.Join(errors.New(output), err, devcluster.Sleep(ctx, time.Second))
+	}))
 }
 
 // awaitRemote waits until only the active segment is local, and the store holds nothing but the catalogue and its segments.

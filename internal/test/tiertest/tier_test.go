@@ -1,6 +1,7 @@
 package tiertest
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -24,11 +25,19 @@ import (
 
 func TestReadsReachRemoteRecords(t *testing.T) {
 	eachStore(t, func(t *testing.T, store *store) {
+		if store.core == nil {
+			testenv.SoakOnly(t) // the s3 case covers the reads, and TestDeletionRemovesObjects reads from a directory
+		}
 		s := startSite(t, store, 1)
 		s.produce(3 * perSegment)
 		check(t, s.alter(tiered...))
 		s.produce(3 * perSegment)
 		p := s.awaitRemote()
+		s.awaitCommand("the same status from the command", func(output string, _ error) bool {
+			var rows []tier.Status
+			return json.Unmarshal([]byte(output), &rows) == nil && len(rows) == 1 &&
+				rows[0].LocalStart == p.LocalStart && rows[0].RemoteEnd == p.RemoteEnd && rows[0].RemoteSegments == p.RemoteSegments
+		}, "tier", "status", topic, "--json")
 		s.single.Kill()
 		s.single.Restart()
 		s.expectAll(0)
@@ -65,6 +74,9 @@ func TestLargestTimestampIsFoundRemotely(t *testing.T) {
 
 func TestDeletionRemovesObjects(t *testing.T) {
 	eachStore(t, func(t *testing.T, store *store) {
+		if store.core != nil {
+			testenv.SoakOnly(t) // the directory case covers what is deleted, and TestStoreKeepsWholeObjects deletes from S3
+		}
 		s := startSite(t, store, 1, tiered...)
 		s.produce(7 * perSegment)
 		before := s.awaitRemote()
