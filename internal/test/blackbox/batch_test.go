@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math/rand/v2"
 
+	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
 
@@ -119,7 +120,8 @@ func aClientThatLeavesInTheMiddle(s *stage) {
 	s.create(1, "max.message.bytes=8000000")
 	large := batchSized(5_000_000)
 	c := s.dial()
-	for round := range 3 {
+	rounds := testenv.Volume[int64](1, 3)
+	for round := range rounds {
 		for _, part := range []int{5, 100, 4_000_000, len(large)} {
 			leaver := s.dial()
 			frame := leaver.frame(9, produceRequest(s.topic, [16]byte{}, 0, large))
@@ -130,7 +132,7 @@ func aClientThatLeavesInTheMiddle(s *stage) {
 		whole.send(9, produceRequest(s.topic, [16]byte{}, 0, large))
 		whole.socket.Close() // nobody reads the answer
 		c.mustProduce(9, large)
-		if p := c.mustProduce(9, batchOf(record.BuilderOptions{}, 1)); p.BaseOffset < int64(2*round+1) {
+		if p := c.mustProduce(9, batchOf(record.BuilderOptions{}, 1)); p.BaseOffset < 2*round+1 {
 			s.Errorf("round %d: offset %d", round, p.BaseOffset)
 		}
 	}
@@ -149,8 +151,8 @@ func aClientThatLeavesInTheMiddle(s *stage) {
 			s.Fatalf("at offset %d of %d: code %d, %d bytes", next, end, p.ErrorCode, len(p.RecordBatches))
 		}
 	}
-	if end < 6 || end > 9 {
-		s.Errorf("the log ends at %d: six batches were acknowledged, and three more may be there", end)
+	if end < 2*rounds || end > 3*rounds {
+		s.Errorf("the log ends at %d: %d batches were acknowledged, and %d more may be there", end, 2*rounds, rounds)
 	}
 	if p := c.produce(9, batchSized(8_000_001)); p.ErrorCode != messageTooLarge {
 		s.Errorf("above max.message.bytes: code %d", p.ErrorCode)

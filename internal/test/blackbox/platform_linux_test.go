@@ -12,15 +12,16 @@ import (
 
 	"ringlog/internal/testkit/faultfs"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
 
 const noMount = "mounting a file system needs root with CAP_SYS_ADMIN; run the test so: %v"
 
 func TestMorePartitionsThanDescriptors(t *testing.T) {
-	const partitions = 1100
+	descriptors, partitions := testenv.Volume(384, 1024), testenv.Volume[int32](400, 1100)
 	limited := filepath.Join(t.TempDir(), "limited")
-	if err := os.WriteFile(limited, fmt.Appendf(nil, "#!/bin/sh\nulimit -n 1024\nexec %q \"$@\"\n", ringlogtest.Binary(t)), 0o700); err != nil {
+	if err := os.WriteFile(limited, fmt.Appendf(nil, "#!/bin/sh\nulimit -n %d\nexec %q \"$@\"\n", descriptors, ringlogtest.Binary(t)), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	s := &stage{T: t, topic: "orders", broker: ringlogtest.Start(t, ringlogtest.Options{Binary: limited})}

@@ -185,8 +185,8 @@ func compressible(codec record.Codec, valueBytes int, keys ...string) record.Bat
 
 func reportedLimits(r *referee) {
 	r.ready(1, "retention.ms=-1")
-	r.try("a record of 70 MB", 9, produceRequest(r.topic, [16]byte{}, 0, compressible(record.CodecZstd, 70_000_000, "a")))
-	r.try("70 records of 1 MB", 9, produceRequest(r.topic, [16]byte{}, 0, compressible(record.CodecZstd, 1_000_000, strings.Split(strings.Repeat("k", 70), "")...)))
+	r.try("a record of 70 MB", 9, produceRequest(r.topic, [16]byte{}, 0, zstdRuns(70_000_000, "a")))
+	r.try("70 records of 1 MB", 9, produceRequest(r.topic, [16]byte{}, 0, zstdRuns(1_000_000, strings.Split(strings.Repeat("k", 70), "")...)))
 	for _, timestamp := range []int64{oldTimestamp, oldTimestamp + 69, maxTimestamp} {
 		offset, _ := r.offset(timestamp)
 		r.note(fmt.Sprint("offset at ", timestamp), fmt.Sprint(offset))

@@ -113,7 +113,7 @@ func (s *stage) consume(c *kgo.Client, count int) (records []*kgo.Record) {
 // await calls done again and again until it returns true.
 func (s *stage) await(what string, done func() bool) {
 	s.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
+	tick := time.NewTicker(25 * time.Millisecond)
 	defer tick.Stop()
 	deadline := time.NewTimer(patience)
 	defer deadline.Stop()
