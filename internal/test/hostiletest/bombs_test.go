@@ -12,6 +12,8 @@ import (
 	"github.com/pierrec/lz4/v4"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/testkit/testenv"
 )
 
 // The codecs by their numbers in a batch.
@@ -28,11 +30,14 @@ func compress(t *testing.T, codec int16, records []byte) []byte {
 	var out bytes.Buffer
 	switch codec {
 	case codecGzip:
-		w := gzip.NewWriter(&out)
+		w, err := gzip.NewWriterLevel(&out, gzip.BestSpeed)
+		if err != nil {
+			t.Fatal(err)
+		}
 		write(t, w.Write, records)
 		write(t, func([]byte) (int, error) { return 0, w.Close() }, nil)
 	case codecSnappy:
-		return s2.EncodeSnappyBest(nil, records)
+		return s2.EncodeSnappy(nil, records)
 	case codecLZ4:
 		w := lz4.NewWriter(&out)
 		write(t, w.Write, records)
@@ -69,7 +74,7 @@ func newBombs(t *testing.T) (bombs []bomb) {
 	t.Helper()
 	const largestBytes, tiny = 65 << 20, 10_000
 	// Snappy makes a twentieth of its zeros, and a batch may have a mebibyte.
-	allowedBytes, snappyBytes := 60<<20, 16<<20
+	allowedBytes, snappyBytes := testenv.Volume(4<<20, 60<<20), 16<<20
 	if raceDetector { // where codecs take ten times as long
 		allowedBytes, snappyBytes = 4<<20, 4<<20
 	}
@@ -77,12 +82,13 @@ func newBombs(t *testing.T) (bombs []bomb) {
 	for number := range int32(tiny) {
 		many = append(many, newRecord(number, make([]byte, 100))...)
 	}
+	largest := newRecord(0, make([]byte, largestBytes))
 	for codec, name := range map[int16]string{codecGzip: "gzip", codecSnappy: "snappy", codecLZ4: "lz4", codecZstd: "zstd"} {
 		allowed := allowedBytes
 		if codec == codecSnappy {
 			allowed = snappyBytes
 		} else if !raceDetector || codec == codecZstd {
-			batch := newBatch(codec, 1, compress(t, codec, newRecord(0, make([]byte, largestBytes))))
+			batch := newBatch(codec, 1, compress(t, codec, largest))
 			bombs = append(bombs, bomb{name + ", above 64 MiB", batch, 0})
 		}
 		large := compress(t, codec, newRecord(0, make([]byte, allowed)))

@@ -1,7 +1,10 @@
 package hostiletest
 
 import (
+	"bytes"
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"strconv"
 	"strings"
@@ -92,23 +95,49 @@ func (b target) forgetPeak() {
 	_ = os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", b.PID()), []byte("5"), 0o200)
 }
 
+// scrape reads the metrics once, and returns a function that looks one up.
+func (b target) scrape() func(name string) float64 {
+	b.t.Helper()
+	client := http.Client{Timeout: patience, Transport: &http.Transport{DisableKeepAlives: true}}
+	response, err := client.Get("http://" + b.AdminAddress + "/metrics")
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	defer response.Body.Close()
+	page, err := io.ReadAll(response.Body)
+	if err != nil {
+		b.t.Fatal(err)
+	}
+	return func(name string) float64 {
+		b.t.Helper()
+		_, rest, _ := bytes.Cut(page, []byte("\n"+name+" "))
+		text, _, _ := bytes.Cut(rest, []byte("\n"))
+		value, err := strconv.ParseFloat(string(text), 64)
+		if err != nil {
+			b.t.Fatalf("metric %s: %v", name, err)
+		}
+		return value
+	}
+}
+
 // expectAlive fails the test unless the broker works, has hit no fault of its own, and has stayed
 // within its memory.
 func (b target) expectAlive() {
 	b.t.Helper()
-	if b.Metric("ringlog_healthy") != 1 {
+	metric := b.scrape()
+	if metric("ringlog_healthy") != 1 {
 		b.t.Error("the broker says that it is not healthy")
 	}
-	if panics := b.Metric("ringlog_kafka_panics_total"); panics != 0 {
+	if panics := metric("ringlog_kafka_panics_total"); panics != 0 {
 		b.t.Errorf("%v requests hit a fault of the broker", panics)
 	}
 	for _, pool := range []string{"frames", "tail", "cold"} {
-		in, limit := b.Metric(`ringlog_memory_in_use_bytes{pool="`+pool+`"}`), b.Metric(`ringlog_memory_limit_bytes{pool="`+pool+`"}`)
+		in, limit := metric(`ringlog_memory_in_use_bytes{pool="`+pool+`"}`), metric(`ringlog_memory_limit_bytes{pool="`+pool+`"}`)
 		if in > limit {
 			b.t.Errorf("pool %s has %v bytes in use, its limit is %v", pool, in, limit)
 		}
 	}
-	if in, limit := b.Metric("ringlog_kafka_request_memory_in_use_bytes"), b.Metric("ringlog_kafka_request_memory_limit_bytes"); in > limit {
+	if in, limit := metric("ringlog_kafka_request_memory_in_use_bytes"), metric("ringlog_kafka_request_memory_limit_bytes"); in > limit {
 		b.t.Errorf("requests hold %v bytes, their limit is %v", in, limit)
 	}
 	now, peak, known := b.residentBytes()

@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/testkit/testenv"
 )
 
 // TestFlood: one address takes all the connections that it can get, by asking something on each. Others get in,
@@ -13,7 +15,7 @@ func TestFlood(t *testing.T) {
 	const most = 320
 	b := startTarget(t, "max.connections=320", "max.connections.per.ip=320")
 	h := startHealthy(t, b.Address, "before")
-	h.awaitRecords("before", 100)
+	h.awaitRecords("before", testenv.Volume(20, 100))
 	h.enter("flood")
 	flood := floodFrom(t, b.Address, 2, most)
 	if flood < most/2 || flood > most-most/16 {
@@ -39,7 +41,7 @@ func TestFlood(t *testing.T) {
 	if b.Metric("ringlog_network_silent_closed_total") == 0 {
 		t.Error("no silent connection has made place")
 	}
-	h.awaitRecords("flood", 50)
+	h.awaitRecords("flood", testenv.Volume(20, 50))
 	h.finish()
 	h.report("before", "flood")
 	b.expectAlive()

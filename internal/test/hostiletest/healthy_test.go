@@ -12,15 +12,18 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/testkit/testenv"
 )
 
 const (
 	// healthyTopic is named so that no spoiled request names it.
 	healthyTopic      = "orders-of-people-who-mean-well"
 	healthyPartitions = 2
-	// healthyEvery is the time between two records of the producer.
-	healthyEvery = 4 * time.Millisecond
 )
+
+// healthyEvery is the time between two records of the producer.
+var healthyEvery = testenv.Volume(20*time.Millisecond, 4*time.Millisecond)
 
 // healthy is a producer that sends one record after another and waits for each, and a
 // consumer that reads them. Both are ordinary clients.

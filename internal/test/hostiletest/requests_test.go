@@ -105,8 +105,13 @@ func newBatch(codec int16, count int32, records []byte) []byte {
 // newRecord is a record with a value, the one with that number in its batch.
 func newRecord(number int32, value []byte) []byte {
 	record := kmsg.Record{OffsetDelta: number, Value: value}
-	body := record.AppendTo(nil)[1:] // a length of 0 takes a byte
-	return append(binary.AppendVarint(nil, int64(len(body))), body...)
+	// The body is written once, after room for its length. A length of 0 takes a byte.
+	const bodyAt, fieldsBytesMax = binary.MaxVarintLen32, 32
+	encoded := record.AppendTo(make([]byte, bodyAt-1, bodyAt+fieldsBytesMax+len(value)))
+	length := binary.AppendVarint(nil, int64(len(encoded)-bodyAt))
+	encoded = encoded[bodyAt-len(length):]
+	copy(encoded, length)
+	return encoded
 }
 
 // plainBatch is a batch of one record.

@@ -14,6 +14,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/testkit/testenv"
 )
 
 // TestStories tells one kind of attack after the other to one broker, beside one healthy
@@ -23,7 +25,7 @@ func TestStories(t *testing.T) {
 	b := startTarget(t, "max.connections=4000", "max.connections.per.ip=2000")
 	createVictim(t, b.Address)
 	h := startHealthy(t, b.Address, "before")
-	h.awaitRecords("before", 100)
+	h.awaitRecords("before", testenv.Volume(20, 100))
 	phases := []string{"before"}
 	for _, story := range []struct {
 		name string
@@ -132,11 +134,14 @@ func pipelines(t *testing.T, b target) {
 // claims: what a frame says of its contents is believed only as far as there are bytes. A header,
 // a count of two thousand million, and nothing.
 func claims(t *testing.T, b target) {
-	count := 0
+	count, stride := 0, testenv.Volume(3, 1)
 	before, _, known := b.residentBytes()
 	for _, api := range served(t, b.Address) {
 		for version := api.MinVersion; version <= api.MaxVersion; version++ {
-			for _, large := range largeCounts {
+			for i, large := range largeCounts {
+				if (i+int(version))%stride != 0 {
+					continue
+				}
 				frame := frameOf(author{}.request(api.ApiKey, version), 1)
 				end := min(len(frame), headerBytes+len("hostile")+3)
 				body := append(bytes.Repeat(large, 8), make([]byte, 40)...)
@@ -227,7 +232,7 @@ func checkLog(t *testing.T, log string) {
 // complaints: thousands of refused requests and connections are a few lines in the log, which say how
 // many they stand for.
 func complaints(t *testing.T, b target) {
-	const rude = 2000
+	rude := testenv.Volume(500, 2000)
 	before, began := strings.Count(b.Log(), "\n"), time.Now()
 	frame := frameOf(at(9, kmsg.NewPtrMetadataRequest()), 1)
 	frame[7] = 99

@@ -22,8 +22,8 @@ import (
 )
 
 var (
-	framesFlag   = flag.Int("frames", testenv.Volume(4000, 20_000), "how many malformed frames are sent")
-	halfOpenFlag = flag.Int("half-open", testenv.Volume(2000, 10_000), "how many connections are opened and left")
+	framesFlag   = flag.Int("frames", testenv.Volume(2000, 20_000), "how many malformed frames are sent")
+	halfOpenFlag = flag.Int("half-open", testenv.Volume(1000, 10_000), "how many connections are opened and left")
 	seedFlag     = flag.Uint64("seed", 1, "seed of the mutations")
 )
 
@@ -58,7 +58,7 @@ func TestStorm(t *testing.T) {
 	storm := attack{Address: b.Address, TopicID: author.topicID, Batch: author.batch, APIs: served(t, b.Address), Frames: frames, Seed: *seedFlag}
 	h := startHealthy(t, b.Address, "before")
 	usesBefore := b.processorShare()
-	h.awaitRecords("before", testenv.Volume(100, 1000))
+	h.awaitRecords("before", testenv.Volume(20, 1000))
 	before := usesBefore()
 	b.forgetPeak()
 
@@ -66,7 +66,7 @@ func TestStorm(t *testing.T) {
 	left := openHalf(t, b.Address, author, halfOpen)
 	await(t, "the half-open connections are there", func() bool { return int(b.Metric("ringlog_network_connections")) >= halfOpen*9/10 })
 	h.enter("half-open")
-	h.awaitRecords("half-open", testenv.Volume(50, 300))
+	h.awaitRecords("half-open", testenv.Volume(20, 300))
 	h.enter("during")
 	began, uses := time.Now(), b.processorShare()
 	became := storm.run(t)
@@ -74,11 +74,11 @@ func TestStorm(t *testing.T) {
 	t.Logf("%d spoiled frames in %v: %d connections were ended by the broker, %d requests were answered, %d left to wait",
 		frames, took.Round(time.Millisecond), became.Ended, became.Answered, became.Waited)
 	t.Logf("the broker used %.2f processors meanwhile, %.2f before", uses(), before)
-	h.awaitRecords("during", 50)
+	h.awaitRecords("during", testenv.Volume(20, 50))
 	h.enter("elsewhere")
-	storm.Address, storm.Frames, storm.Rate = "", frames/4, int(float64(frames)/took.Seconds())
+	storm.Address, storm.Frames, storm.Rate = "", frames/testenv.Volume(40, 4), int(float64(frames)/took.Seconds())
 	storm.run(t)
-	h.awaitRecords("elsewhere", 50)
+	h.awaitRecords("elsewhere", testenv.Volume(20, 50))
 	h.enter("after")
 	for _, socket := range left {
 		_ = socket.Close()

@@ -100,7 +100,7 @@ func ended(err error) bool {
 // await waits until condition holds and fails the test when it never does.
 func await(t *testing.T, what string, condition func() bool) {
 	t.Helper()
-	again := time.NewTicker(20 * time.Millisecond)
+	again := time.NewTicker(50 * time.Millisecond)
 	defer again.Stop()
 	for began := time.Now(); !condition(); <-again.C {
 		if time.Since(began) > patience {
