@@ -77,10 +77,14 @@ func newCompacted(t *testing.T) *compacted {
 	c.admin = kadm.NewClient(producers[0])
 	_, err := c.admin.CreateTopic(t.Context(), compactedPartitions, 1, nil, compactedTopic)
 	c.must(err)
+	removed, writes := 200_000, 200
+	if *installed == "" {
+		removed, writes = testenv.Volume(60_000, removed), testenv.Volume(80, writes) // the run still exceeds a segment
+	}
 	c.write(producers[0], 0, 600_000, "first")
-	c.write(producers[0], 0, 1, slices.Repeat([]string{"second"}, 200_000)...)
+	c.write(producers[0], 0, 1, slices.Repeat([]string{"second"}, removed)...)
 	c.write(producers[0], 0, 600_000, "second")
-	for range 200 {
+	for range writes {
 		keys := make([]string, 1+c.random.IntN(3))
 		for i := range keys {
 			keys[i] = strconv.Itoa(c.random.IntN(1 << c.random.IntN(7)))
@@ -114,7 +118,7 @@ func (c *compacted) fetch(partition int, offset int64, bytesMax int32) (records 
 }
 
 func (c *compacted) awaitCompaction() {
-	deadline, tick := time.Now().Add(patience), time.Tick(100*time.Millisecond)
+	deadline, tick := time.Now().Add(patience), time.Tick(300*time.Millisecond)
 	for partition := 0; partition < compactedPartitions; {
 		extra := -len(c.survivors[partition])
 		for offset := int64(0); offset < c.ends[partition] && extra <= 0; {
