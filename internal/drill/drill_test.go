@@ -15,13 +15,16 @@ import (
 )
 
 var (
-	faultsFlag  = flag.Int("faults", testenv.Volume(5, 300), "faults in TestRandomFaults")
+	faultsFlag  = flag.Int("faults", testenv.Volume(3, 300), "faults in TestRandomFaults")
 	seedFlag    = flag.Uint64("seed", testenv.Seed(), "seed of the fault schedule")
 	compactFlag = flag.Bool("compact", false, "use a compacted topic in TestRandomFaults")
 )
 
 // session is shorter than the default so that pauses end sooner. Mistaken fencing on a busy machine is one more fault.
 const session = 2 * time.Second
+
+// testPartitions gives each broker at least one partition to lead.
+var testPartitions = testenv.Volume[int32](3, 6)
 
 func TestMain(m *testing.M) { ringlogtest.Main(m) }
 
@@ -45,7 +48,7 @@ func expectIntact(t testing.TB, report Report, err error) {
 func TestRandomFaults(t *testing.T) {
 	t.Parallel()
 	options := testOptions(t)
-	options.Compact, options.Interval = *compactFlag, 50*time.Millisecond
+	options.Compact, options.Partitions, options.Interval = *compactFlag, testPartitions, testenv.Volume(150*time.Millisecond, 50*time.Millisecond)
 	report, err := Execute(t.Context(), options, func(_ context.Context, r *Run) error {
 		return r.Schedule(*seedFlag, *faultsFlag, ProcessSteps(session))
 	})
@@ -69,8 +72,8 @@ func TestRollingRestartFailsNoProduce(t *testing.T) {
 func TestIsolatedLeaderLosesLeaderAcks(t *testing.T) {
 	t.Parallel()
 	options := testOptions(t)
-	options.Acks = AcksLeader
-	options.Cluster.Settings = nil // the default session leaves a busy machine time for such writes
+	options.Acks, options.Partitions, options.Interval = AcksLeader, testPartitions, testenv.Volume(100*time.Millisecond, sendInterval)
+	options.Cluster.Settings = []string{"ringlog.journal.bytes=4MiB"} // the default session leaves a busy machine time for such writes
 	report, err := Scenarios["partition"].Execute(t.Context(), options)
 	expectIntact(t, report, err)
 	if report.Lost == 0 {

@@ -1,12 +1,17 @@
 package drill
 
-import "testing"
+import (
+	"testing"
+	"time"
+
+	"ringlog/internal/testkit/testenv"
+)
 
 func TestLoseMajorityKeepsEveryAcknowledgedRecord(t *testing.T) {
 	t.Parallel()
 	options := testOptions(t)
-	options.Transactions = true
-	options.Cluster.Settings = []string{"ringlog.journal.bytes=4MiB"} // with the default session, a busy machine does not fence the survivor
+	options.Transactions, options.Partitions, options.Interval = true, testPartitions, testenv.Volume(100*time.Millisecond, sendInterval)
+	options.Cluster.Settings = []string{"ringlog.journal.bytes=4MiB", "transaction.state.log.num.partitions=3"} // with the default session, a busy machine does not fence the survivor
 	report, err := Scenarios["lose-majority"].Execute(t.Context(), options)
 	expectIntact(t, report, err)
 }
