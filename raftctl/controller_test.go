@@ -15,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 	"golang.org/x/sync/errgroup"
 
+	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 )
 
@@ -331,7 +332,7 @@ func TestAStartThatIsCutOffGoesOnWhereItWas(t *testing.T) {
 	dir := t.TempDir()
 	c := startFresh(t, dir, func(o *Options) { o.SnapshotEntries = 1 << 40 })
 	startBroker(t, c)
-	alterTogether(t, c, createTopic(t, c, "orders", 1).ID, 12_000)
+	alterTogether(t, c, createTopic(t, c, "orders", 1).ID, testenv.Volume(8000, 12_000))
 	before := c.Image()
 	stop(t, c)
 	options, err := testOptions().withDefaults()

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/bbolt"
 	"go.etcd.io/raft/v3/raftpb"
 
+	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 )
 
@@ -55,9 +56,10 @@ func TestFlippedBitInThePageTreeIsRejectedOrHarmless(t *testing.T) {
 		}
 	}
 	rejected := 0
+	stride := testenv.Volume[int64](4, 1) // the bits rotate from byte to byte and from page to page
 	for page := firstDataPage * pageBytes; page < used; page += pageBytes {
 		for at := page; at < page+128; at++ {
-			for bit := range 8 {
+			for bit := (at + page/pageBytes) % stride; bit < 8; bit += stride {
 				store(at, whole[at]^1<<bit)
 				opened, err := openStore(dir, who)
 				if errors.Is(err, ErrCorrupt) {
@@ -89,7 +91,7 @@ func TestCheckPagesAcceptsWhatBboltWrites(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	key := func(index int) []byte { return binary.BigEndian.AppendUint64(nil, uint64(index)) }
 	first, end, depth := 0, 0, 0
-	for step := range 1000 {
+	for step := range testenv.Volume(300, 1000) {
 		err := s.db.Update(func(tx *bbolt.Tx) (err error) {
 			log := tx.Bucket(bucketLog)
 			depth = max(depth, log.Stats().Depth)
