@@ -283,20 +283,20 @@ func largeRecords(f *fixture) {
 // The quick tier kills the only seed broker. The long tier kills each broker in turn, coordinator included.
 func TestFailover(t *testing.T) {
 	t.Parallel()
-	cluster := ringlogtest.StartCluster(t, 3)
+	cluster := ringlogtest.StartCluster(t, 3, "offsets.topic.num.partitions=3")
 	f := newFixture(t, "", client.Config{Brokers: []string{cluster.Nodes[0].Native}}, client.TopicConfig{Partitions: 6, ReplicationFactor: 3})
 	p, c := f.producer(client.ProducerConfig{BatchBytes: 1000}), f.consumer(client.ConsumerConfig{Group: "g"})
 	var all []client.Record
-	sent := 0
+	sent, burst := 0, testenv.Volume(3000, 10_000)
 	for round := range testenv.Volume(1, 9) {
-		f.send(p, sent, sent+10_000)
+		f.send(p, sent, sent+burst)
 		all = append(all, f.read(c, 1)...)
 		f.check(cluster.AwaitInSync(f.ctx))
-		f.send(p, sent+10_000, sent+20_000)
-		all = append(all, f.read(c, sent+10_001-len(all))...)
+		f.send(p, sent+burst, sent+2*burst)
+		all = append(all, f.read(c, sent+burst+1-len(all))...)
 		cluster.Nodes[round%3].Kill()
-		f.send(p, sent+20_000, sent+30_000)
-		sent += 30_000
+		f.send(p, sent+2*burst, sent+3*burst)
+		sent += 3 * burst
 		f.check(p.Flush(f.ctx))
 		all = append(all, f.read(c, sent-len(all))...)
 		f.check(c.Commit(f.ctx))
