@@ -45,7 +45,7 @@ func TestOnlyTheLockedDirectoryIsMarkedRejected(t *testing.T) {
 }
 
 func TestStatusNamesOtherContentsAtAMountPoint(t *testing.T) {
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	s := start(t, disksConfig(t, "log.dirs=a,b"))
 	mustSucceed(t, errors.Join(os.Rename("b", "unmounted"), os.MkdirAll("b/other", 0o700)))
 	waitUntil(t, "status names the cause", func() bool { return s.healthFacts().Disks[1].OtherContents || !canDropCache })
@@ -53,7 +53,7 @@ func TestStatusNamesOtherContentsAtAMountPoint(t *testing.T) {
 }
 
 func TestLogFoundOlderLateRejectsItsDisk(t *testing.T) {
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	config := disksConfig(t, "log.dirs=a metadata.log.dir=m")
 	s := start(t, config)
 	spec := engine.LogSpec{ID: engine.LogID{1}, Label: "t-0", Replica: replica.New(replica.Options{})}

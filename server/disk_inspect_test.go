@@ -10,7 +10,7 @@ import (
 
 // A startup that waits for the quorum has formatted the new disk, and still lists the old one.
 func TestToolsAcceptADiskThatAnUnfinishedStartupReplaced(t *testing.T) {
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	config := disksConfig(t, "log.dirs=a,b,c")
 	s := start(t, config)
 	old := s.disks.disks[1].diskRecord

@@ -211,7 +211,7 @@ func TestCopyOfStoppedMetadataWhoseListWasNotWritten(t *testing.T) {
 
 func TestDiskMediumFollowsALiveMigration(t *testing.T) {
 	requireMedia(t)
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	s := start(t, disksConfig(t, "log.dirs=a metadata.log.dir=m"))
 	for _, dir := range []string{"a", "m"} {
 		mustSucceed(t, os.WriteFile(dir+"/"+nodedir.Medium, []byte(mediumHeader+"serving\ninode=0\n"), 0o600))
@@ -281,7 +281,7 @@ func TestRebootWithADeadDiskWithholdsOnlyTheLogsOfACopy(t *testing.T) {
 	mustSucceed(t, err)
 	requireMedia(t)
 	for copied, want := range map[bool]string{false: "1 offline", true: "offline offline"} {
-		t.Chdir(t.TempDir())
+		enterTempDir(t)
 		config := disksConfig(t, "log.dirs=a,b")
 		s := start(t, config)
 		fillTopic(t, s, "t", 2, 1)

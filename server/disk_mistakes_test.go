@@ -33,7 +33,7 @@ func addUncreatedTopic(t *testing.T, s *Server, name string) {
 
 func TestLogIsNotCreatedAgainAfterItsDiskLostData(t *testing.T) {
 	for _, emptied := range []bool{false, true} {
-		t.Chdir(t.TempDir())
+		enterTempDir(t)
 		config := disksConfig(t, "log.dirs=a,b")
 		stop(t, start(t, config))
 		restore := backUp(t, "b")
@@ -56,7 +56,7 @@ func TestLogIsNotCreatedAgainAfterItsDiskLostData(t *testing.T) {
 }
 
 func TestLogIsNotCreatedAgainOnASnapshotOfTheLastRun(t *testing.T) {
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	config := disksConfig(t, "log.dirs=a,b")
 	stop(t, start(t, config))
 	restore := backUp(t, "b")
@@ -77,7 +77,7 @@ func TestLogIsNotCreatedAgainOnASnapshotOfTheLastRun(t *testing.T) {
 func TestLogThatMayBeOnAnOfflineDiskWaitsForIt(t *testing.T) {
 	for name, settings := range map[string]string{"standalone": "", "cluster": " peer-addr=127.0.0.1:0"} {
 		t.Run(name, func(t *testing.T) {
-			t.Chdir(t.TempDir())
+			enterTempDir(t)
 			config := disksConfig(t, "log.dirs=a,b"+settings)
 			addUncreatedTopic(t, start(t, config), "t")
 			mount := unmount(t, "b")
@@ -95,7 +95,7 @@ func TestLogThatMayBeOnAnOfflineDiskWaitsForIt(t *testing.T) {
 }
 
 func TestForgottenReplaceMarkerGivesUpNoDisk(t *testing.T) {
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	config := disksConfig(t, "log.dirs=a,b")
 	config.EnsureDefaults()
 	stop(t, start(t, config))
@@ -114,7 +114,7 @@ func TestForgottenReplaceMarkerGivesUpNoDisk(t *testing.T) {
 }
 
 func TestToolsNoticeADiskThatIsLeftOut(t *testing.T) {
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	stop(t, start(t, disksConfig(t, "log.dirs=a,b,c")))
 	unmount(t, "c")
 	layout, err := InspectLayout(absolute("a") + "," + absolute("b"))
@@ -129,7 +129,7 @@ func TestToolsNoticeADiskThatIsLeftOut(t *testing.T) {
 }
 
 func TestRestoredMetadataDoesNotVouchForNewerDisks(t *testing.T) {
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	config := disksConfig(t, "log.dirs=a,b")
 	stop(t, start(t, config))
 	restore := backUp(t, "a")
@@ -141,7 +141,7 @@ func TestRestoredMetadataDoesNotVouchForNewerDisks(t *testing.T) {
 }
 
 func TestTombstoneOnAnOfflineDiskIsNotLogged(t *testing.T) {
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	config := disksConfig(t, "log.dirs=a,b")
 	file, err := os.Create("log")
 	mustSucceed(t, err)

@@ -14,7 +14,7 @@ import (
 func TestOlderCopyOfADiskStaysReplaceable(t *testing.T) {
 	for name, hasLog := range map[string]bool{"the copy has the log": true, "the copy lacks the log": false} {
 		t.Run(name, func(t *testing.T) {
-			t.Chdir(t.TempDir())
+			enterTempDir(t)
 			config := disksConfig(t, "log.dirs=a,b")
 			s := start(t, config)
 			if hasLog {
@@ -175,7 +175,7 @@ func TestLateDiskReleasesNoLogOfAnOlderCopy(t *testing.T) {
 	if !canDropCache {
 		t.Skip(needsDiskReturn)
 	}
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	config := disksConfig(t, "log.dirs=a,b,c")
 	s := start(t, config)
 	fillTopic(t, s, "t", 3, 1)

@@ -105,7 +105,7 @@ func logsPerDisk(s *Server) (logs []int) {
 }
 
 func TestSingleDirectoryBecomesTheFirstDisk(t *testing.T) {
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	s := start(t, disksConfig(t, "log.dirs=a"))
 	fillTopic(t, s, "old", 2, 1)
 	stop(t, s)
@@ -149,7 +149,7 @@ func TestSingleDirectoryBecomesTheFirstDisk(t *testing.T) {
 
 func TestUnmountedDiskIsNotEmpty(t *testing.T) {
 	requireMedia(t)
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	config := disksConfig(t, "log.dirs=a,b")
 	s := start(t, config)
 	fillTopic(t, s, "kept", 4, 1)
@@ -184,7 +184,7 @@ func TestUnmountedDiskIsNotEmpty(t *testing.T) {
 }
 
 func TestGivenUpDiskCanReturn(t *testing.T) {
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	s := start(t, disksConfig(t, "log.dirs=a,b"))
 	fillTopic(t, s, "t", 2, 1)
 	stop(t, s)
@@ -201,7 +201,7 @@ func TestGivenUpDiskCanReturn(t *testing.T) {
 }
 
 func TestSeparateMetadataDirectory(t *testing.T) {
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	config := disksConfig(t, "log.dirs=a,b metadata.log.dir=m")
 	s := start(t, config)
 	fillTopic(t, s, "t", 2, 1)
@@ -221,7 +221,7 @@ func TestSeparateMetadataDirectory(t *testing.T) {
 }
 
 func TestNodeStopsWithTheMetadataDisk(t *testing.T) {
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	s := start(t, disksConfig(t, "log.dirs=a,b"))
 	if s.engine.FailDisk(1, errors.New("broken")); len(s.failed) > 0 {
 		t.Errorf("the other disk stops the node: %v", <-s.Failed())
@@ -233,7 +233,7 @@ func TestNodeStopsWithTheMetadataDisk(t *testing.T) {
 }
 
 func TestSnapshotOfARunningDiskIsRecognized(t *testing.T) {
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	config := disksConfig(t, "log.dirs=a,b")
 	s := start(t, config)
 	label, err := os.ReadFile("b/" + nodedir.Label)
@@ -312,7 +312,7 @@ func TestLayoutOfDirectories(t *testing.T) {
 		{"damaged record", "log.dirs=a,b", changes{edit("a/"+nodedir.Properties, "disk.1", "disk.3")}, "error: is damaged"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			t.Chdir(t.TempDir())
+			enterTempDir(t)
 			mustSucceed(t, os.CopyFS(".", fixture))
 			for _, change := range append(changes{write("a/logs/log/file", ""), write("b/logs/log/file", ""), edit("a/"+nodedir.Properties, "/mnt", absolute("."))}, test.changes...) {
 				mustSucceed(t, change())
@@ -448,7 +448,7 @@ func TestLabelEnvironmentMatchesTheFixtures(t *testing.T) {
 }
 
 func TestOnlyLogDiskIsRejectedUntilAccepted(t *testing.T) {
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	config := disksConfig(t, "log.dirs=a metadata.log.dir=m")
 	stop(t, start(t, config))
 	mustSucceed(t, nodedir.WriteFile("a/"+nodedir.Rejected, ""))

@@ -89,8 +89,8 @@ type lagDrill struct {
 func newLagDrill(t *testing.T, retention time.Duration) *lagDrill {
 	d := &lagDrill{TB: t, config: testConfig(t, t.TempDir()), lines: newLogLines(t)}
 	d.config.Logger = slog.New(slog.NewTextHandler(io.MultiWriter(d.lines, t.Output()), nil))
-	d.config.LagInterval = 5 * time.Millisecond
-	d.config.Broker = map[string]string{"log.retention.check.interval.ms": "10", "group.initial.rebalance.delay.ms": "0"}
+	d.config.LagInterval = 20 * time.Millisecond
+	d.config.Broker = map[string]string{"log.retention.check.interval.ms": "50", "group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "2"}
 	d.config.nowMillis = d.clock.Load
 	d.clock.Store(time.Now().UnixMilli())
 	d.start(t)
@@ -289,7 +289,7 @@ func TestWhatAResetToTheEndSkipsIsTold(t *testing.T) {
 		select {
 		case fetches := <-polled:
 			first = fetches.Records()[0].Offset
-		default:
+		case <-time.After(20 * time.Millisecond):
 		}
 	}
 	if err := member.CommitUncommittedOffsets(t.Context()); err != nil {

@@ -23,7 +23,7 @@ type movingNode struct {
 }
 
 func newMovingNode(t *testing.T, settings string) movingNode {
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	s := start(t, disksConfig(t, settings))
 	fillTopic(t, s, "t", 2, 1)
 	stop(t, s)

@@ -30,10 +30,8 @@ func usedBroker(t *testing.T) *Server {
 	t.Helper()
 	config := testConfig(t, t.TempDir())
 	config.MetricPartitionsMax = 10
-	config.LagInterval = 5 * time.Millisecond
-	if err := config.Set("group.initial.rebalance.delay.ms", "0"); err != nil {
-		t.Fatal(err)
-	}
+	config.LagInterval = 100 * time.Millisecond
+	mustSucceed(t, applySettings(&config, "group.initial.rebalance.delay.ms=0 offsets.topic.num.partitions=2"))
 	s := start(t, config)
 	admin := kadm.NewClient(client(t, s))
 	if _, err := admin.CreateTopic(t.Context(), 2, 1, nil, "orders"); err != nil {

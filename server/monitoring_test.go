@@ -298,7 +298,7 @@ func TestEveryPanelShowsSomething(t *testing.T) {
 			if err := producer.ProduceSync(t.Context(), kgo.StringRecord("v")).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
-			<-time.After(100 * time.Millisecond) // polling at full speed would starve the scrapes
+			<-time.After(500 * time.Millisecond) // polling at full speed would starve the scrapes
 		}
 	}
 	shows(query{"scrapes", "count_over_time(ringlog_ready[1m]) > 2"})

@@ -3,7 +3,7 @@ package server
 import "testing"
 
 func TestShutdownReturnsThePoolsMemory(t *testing.T) {
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	s := start(t, disksConfig(t, "log.dirs=a"))
 	fillTopic(t, s, "t", 1, 1)
 	stop(t, s)

@@ -246,7 +246,7 @@ func TestSecurityCopiesThatCannotBeRead(t *testing.T) {
 
 func TestSecurityOfAnOfflineDiskBlocksARestore(t *testing.T) {
 	testenv.SoakOnly(t)
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	const disks = "log.dirs=a,b,c"
 	config := disksConfig(t, disks+" ringlog.remove.security=sasl:1")
 	stop(t, start(t, config))
@@ -300,7 +300,7 @@ func TestSecurityRecordOfAReturnedDisk(t *testing.T) {
 }
 
 func TestSecurityRecordMovesWithTheMetadata(t *testing.T) {
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	stop(t, start(t, disksConfig(t, "log.dirs=a metadata.log.dir=m")))
 	mustSucceed(t, errors.Join(writeSecurityFile("m", "clients.sasl"), writeSecurityFile("a", "clients.tls")))
 	expect := func(dir, want string) {
@@ -333,7 +333,7 @@ func TestSecurityOfTheControllerListenerIsKept(t *testing.T) {
 }
 
 func TestSecurityKeepsPeerCertificatesWhenSASLIsAdded(t *testing.T) {
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	expires := time.Now().Add(time.Hour)
 	ca, err := devcert.Issue("ca.pem", "ca", expires, nil)
 	mustSucceed(t, err)
@@ -358,7 +358,7 @@ func TestSecurityKeepsPeerCertificatesWhenSASLIsAdded(t *testing.T) {
 
 func TestSecurityOfALateDiskStopsTheNode(t *testing.T) {
 	testenv.SoakOnly(t)
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	stop(t, start(t, disksConfig(t, "log.dirs=a,b")))
 	mustSucceed(t, writeSecurityFile("b", "clients.sasl:1"))
 	mount := unmount(t, "b")
@@ -383,7 +383,7 @@ func keptSecurityPair(t *testing.T) func(node int, protocol string) Config {
 
 func TestSecurityEndsTheWaitOfAMetadataConflict(t *testing.T) {
 	testenv.SoakOnly(t)
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	config := keptSecurityPair(t)
 	first := start(t, config(0, "PLAINTEXT"))
 	stop(t, start(t, config(1, "PLAINTEXT")))
@@ -405,7 +405,7 @@ func TestSecurityEndsTheWaitOfAMetadataConflict(t *testing.T) {
 func TestSecurityOfALateMemberStopsARestoredVoter(t *testing.T) {
 	testenv.SoakOnly(t)
 	const open, secured = "PLAINTEXT", "SASL_PLAINTEXT"
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	config := keptSecurityPair(t)
 	voter := start(t, config(0, open))
 	member := start(t, config(1, open))

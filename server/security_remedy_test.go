@@ -68,7 +68,7 @@ func TestSecurityRemedyAfterAWrongRecord(t *testing.T) {
 
 func TestSecurityLevelEndsTheWaitOfAMetadataConflict(t *testing.T) {
 	testenv.SoakOnly(t)
-	t.Chdir(t.TempDir())
+	enterTempDir(t)
 	id, err := openIdentity(t.TempDir(), 0, randomness)
 	mustSucceed(t, errors.Join(err, os.Mkdir("0", 0o700), id.write("0")))
 	store, err := raftctl.Open(t.Context(), "0", raftctl.Options{ClusterID: id.clusterID, DirectoryID: id.directoryID, Create: true, Level: meta.FeatureKeptSecurity.Level() - 1})
