@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -14,12 +15,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"ringlog/client"
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/security/clientauth"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 )
 
@@ -35,20 +36,29 @@ func startSecureCluster(t *testing.T, settings ...string) secureCluster {
 }
 
 func startWithControllers(t *testing.T, dedicated int, settings ...string) secureCluster {
+	return startSecureNodes(t, 3, dedicated, settings...)
+}
+
+func startSecureNodes(t *testing.T, brokers, dedicated int, settings ...string) secureCluster {
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	t.Cleanup(cancel)
 	c := secureCluster{fixture: &fixture{TB: t, ctx: ctx}, Cluster: must(devcluster.New(devcluster.Options{
-		Binary: ringlogtest.Binary(t), Dir: ringlogtest.KeptOnFailure(t), Nodes: 3, Controllers: dedicated, BasePort: ringlogtest.ClusterPorts(t), Secure: true,
-		Settings: append(settings, "ringlog.journal.bytes=4MiB", "auto.leader.rebalance.enable=false"),
+		Binary: ringlogtest.Binary(t), Dir: ringlogtest.KeptOnFailure(t), Nodes: brokers, Controllers: dedicated, BasePort: ringlogtest.ClusterPorts(t), Secure: true,
+		Settings: append(settings, "ringlog.journal.bytes=1MiB", "auto.leader.rebalance.enable=false"),
 		OnExit:   func(_ *devcluster.Node, err error) { t.Error(err) },
+		Place: func(n *devcluster.Node) {
+			if !testenv.Soak() { // in memory: see TestMain
+				n.DataDir = filepath.Join(t.TempDir(), "data")
+			}
+		},
 	}))}
 	t.Cleanup(c.Kill)
 	check(c.Start(ctx))
 	check(c.AwaitInSync(ctx))
 	c.asAdmin = must(clientauth.Load(c.ClientConfig, nil))
-	c.asAlice = clientauth.Config{TLS: c.asAdmin.TLS, SASL: scram.Auth{User: "alice", Pass: password}.AsSha256Mechanism()}
+	c.asAlice = clientauth.Config{TLS: c.asAdmin.TLS, SASL: scramUser("alice")}
 	c.admin = c.client(c.Nodes[0].Kafka, c.asAdmin)
-	c.createTopicAndUser(3)
+	c.createTopicAndUser(int16(brokers))
 	c.grant(rights{topic: meta.OpAll})
 	for _, node := range c.Nodes {
 		check(devcluster.Await(ctx, "alice's rights", func(context.Context) error {
@@ -146,7 +156,7 @@ func TestOnlyAllowedRequestsChangeTheCluster(t *testing.T) {
 }
 
 func unregisterController(t *testing.T) (covered kmsg.Key) {
-	c := startWithControllers(t, 2)
+	c := startSecureNodes(t, testenv.Volume(1, 3), 2)
 	admin, alice, gone := must(c.dial(c.Nodes[0].Kafka, c.asAdmin)), must(c.dial(c.Nodes[0].Kafka, c.asAlice)), c.Controllers[1]
 	check(devcluster.Await(c.ctx, "the removal of the voter", func(context.Context) error {
 		if text := responseText(admin, &kmsg.RemoveRaftVoterRequest{VoterID: gone.ID}); !strings.Contains(c.layout(admin), "voters 1") {

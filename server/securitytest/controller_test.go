@@ -23,6 +23,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"ringlog/internal/cluster/peer"
+	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/security/clientauth"
 	"ringlog/internal/security/devcert"
 	"ringlog/internal/testkit/porttest"
@@ -198,6 +199,7 @@ func TestControllerWithoutTheBrokersAuthorizer(t *testing.T) {
 			check(kerr.ErrorForCode(must(kmsg.NewPtrDescribeQuorumRequest().RequestWith(f.ctx, open)).ErrorCode))
 			f.allowDescribe(f.client(f.sasl, c.login(f, "admin")), "User:other")
 			for f.describeQuorum(node) == nil { // until the controller has applied the ACL
+				check(devcluster.Sleep(f.ctx, 50*time.Millisecond))
 			}
 			if _, err := open.Request(f.ctx, kmsg.NewPtrDescribeQuorumRequest()); err == nil {
 				t.Error("an open connection is served after the first ACL")

@@ -60,7 +60,7 @@ func expectNoSecrets(t *testing.T, token kadm.DelegationToken, dir string, texts
 
 func TestDelegationTokenOfCertificateUser(t *testing.T) {
 	t.Parallel()
-	f := start(t, enableTokens, "delegation.token.expiry.check.interval.ms=10", "ringlog.journal.bytes=4MiB", "ssl.client.auth=requested", "profiling=true")
+	f := start(t, enableTokens, "delegation.token.expiry.check.interval.ms=10", "ssl.client.auth=requested", "profiling=true")
 	if _, err := kadm.NewClient(f.client(f.mutual, clientauth.Config{TLS: f.tls()})).CreateDelegationToken(f.ctx, kadm.CreateDelegationToken{}); !errors.Is(err, kerr.DelegationTokenRequestNotAllowed) {
 		t.Errorf("without a certificate: %v", err)
 	}

@@ -207,7 +207,7 @@ func (e *effects) changeGroups() {
 	responseText(e.observer, e.requestWith(kmsg.SyncGroup, 2, member))
 	for !strings.Contains(responseText(e.observer, classic), `"State":"Empty"`) {
 		responseText(e.alice, e.requestWith(kmsg.Heartbeat, 2, member))
-		check(e.ctx.Err())
+		check(devcluster.Sleep(e.ctx, 20*time.Millisecond))
 	}
 
 	e.kafka(kmsg.DeleteGroups, 1, nil, classic, `"State":"Dead"`)

@@ -4,11 +4,13 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"flag"
 	"fmt"
 	"io"
 	"log/slog"
 	"net"
 	"net/http"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -17,13 +19,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"ringlog/extension"
+	"ringlog/internal/base/fsinfo"
 	"ringlog/internal/security/clientauth"
 	"ringlog/internal/security/devcert"
 	"ringlog/internal/testkit/porttest"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 	"ringlog/server"
 )
@@ -35,7 +38,15 @@ const (
 
 var tomorrow = time.Now().AddDate(0, 0, 1)
 
-func TestMain(m *testing.M) { ringlogtest.Main(m) }
+// The quick run keeps the directories of t.TempDir in memory if there is room, which spares each broker its disk I/O.
+func TestMain(m *testing.M) {
+	const memory, room = "/dev/shm", 1 << 30
+	flag.Parse()
+	if info, err := fsinfo.Of(memory); err == nil && info.FreeBytes >= room && !testenv.Soak() && flag.Lookup("test.bench").Value.String() == "" {
+		check(os.Setenv("GOTMPDIR", memory))
+	}
+	ringlogtest.Main(m)
+}
 
 func must[T any](value T, err error) T {
 	check(err)
@@ -59,6 +70,7 @@ type fixture struct {
 	server                   *server.Server
 	admin                    *kgo.Client
 	topicID                  [16]byte
+	scraper                  *http.Client
 }
 
 func start(t testing.TB, settings ...string) *fixture { return startWith(t, nil, settings...) }
@@ -71,6 +83,9 @@ func startWith(t testing.TB, frontends []extension.Frontend, settings ...string)
 	f := &fixture{TB: t, ctx: ctx, dir: t.TempDir(), sasl: at(0), mutual: at(1), open: at(2), peer: at(3)}
 	f.ca = must(devcert.Issue(f.path("ca"), "ca", tomorrow, nil))
 	f.issue("broker", tomorrow, f.ca)
+	if _, benchmark := t.(*testing.B); !benchmark { // a new journal is filled with zeros
+		settings = append([]string{"ringlog.journal.bytes=1MiB"}, settings...)
+	}
 	f.config = must(server.Sources{Overrides: append([]string{
 		"data-dir=" + f.path("data"), "memory=256MiB", "admin-addr=127.0.0.1:0", "native-addr=127.0.0.1:0", "peer-addr=" + f.peer,
 		"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0",
@@ -83,6 +98,8 @@ func startWith(t testing.TB, frontends []extension.Frontend, settings ...string)
 	f.server = must(server.Start(ctx, f.config))
 	t.Cleanup(func() { check(f.server.Shutdown(context.Background())) })
 	f.admin = f.client(f.sasl, f.as("admin"))
+	f.scraper = &http.Client{Transport: &http.Transport{TLSClientConfig: f.tls(), DisableCompression: true}}
+	t.Cleanup(f.scraper.CloseIdleConnections)
 	f.createTopicAndUser(1)
 	return f
 }
@@ -106,11 +123,14 @@ func (f *fixture) issue(subject string, expires time.Time, ca *tls.Certificate) 
 func (f *fixture) tls(certificates ...tls.Certificate) *tls.Config {
 	config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: certificates}
 	config.RootCAs.AddCert(f.ca.Leaf)
+	if _, benchmark := f.TB.(*testing.B); !benchmark { // the clients of a secureCluster use the slower default
+		config.CurvePreferences = []tls.CurveID{tls.X25519}
+	}
 	return config
 }
 
 func (f *fixture) as(user string) clientauth.Config {
-	return clientauth.Config{TLS: f.tls(), SASL: scram.Auth{User: user, Pass: password}.AsSha256Mechanism()}
+	return clientauth.Config{TLS: f.tls(), SASL: scramUser(user)}
 }
 
 func (f *fixture) dial(address string, auth clientauth.Config) (net.Conn, error) {
@@ -133,8 +153,7 @@ func (f *fixture) client(address string, auth clientauth.Config, options ...kgo.
 
 // metric returns the value of ringlog_security_NAME_total.
 func (f *fixture) metric(name string) (value float64) {
-	request := must(http.NewRequest("GET", "https://admin:"+password+"@"+f.server.AdminAddr().String()+"/metrics", nil))
-	response := must(clientauth.Config{TLS: f.tls()}.Do(request))
+	response := must(f.scraper.Get("https://admin:" + password + "@" + f.server.AdminAddr().String() + "/metrics"))
 	defer response.Body.Close()
 	_, text, _ := strings.Cut(string(must(io.ReadAll(response.Body))), "\nringlog_security_"+name+"_total ")
 	must(fmt.Sscan(text, &value))

@@ -133,13 +133,15 @@ var frontendsOf = map[changeOp][]string{
 // costs checks the exact charge of a change: it is made with a burst just above that, and with one just below.
 func (c *changes) costs(row changeRow, partitions int) {
 	c.Helper()
+	throttles := c.metric("throttles")
 	for _, covered := range []float64{float64(partitions) + 0.5, float64(partitions) - 0.5} {
 		if covered < 0 {
 			continue
 		}
-		var before float64
-		c.eachFrontend(row, func() { c.limit(covered); before = c.metric("throttles") }, func(frontend, _ string) {
-			if inDebt := c.metric("throttles") > before; inDebt != (covered < float64(partitions)) {
+		c.eachFrontend(row, func() { c.limit(covered) }, func(frontend, _ string) {
+			before := throttles
+			throttles = c.metric("throttles")
+			if inDebt := throttles > before; inDebt != (covered < float64(partitions)) {
 				c.Errorf("%s, %+v: in debt is %t with a burst of %v partitions, want a charge of %d", frontend, row.change, inDebt, covered, partitions)
 			}
 		})

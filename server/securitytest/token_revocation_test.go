@@ -39,7 +39,7 @@ func (f *fixture) newToken() kadm.DelegationToken {
 
 func TestDelegationTokensOfCopiedBroker(t *testing.T) {
 	t.Parallel()
-	f := start(t, enableTokens, "ringlog.journal.bytes=4MiB")
+	f := start(t, enableTokens)
 	restart := func(event string, change func()) {
 		f.admin = f.client(f.sasl, f.as("admin"))
 		token := f.newToken()
