@@ -17,6 +17,7 @@ import (
 
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/internal/tier"
 	"ringlog/internal/tier/objstore"
 )
@@ -51,6 +52,9 @@ func startSite(t testing.TB, store *store, nodes int, configs ...string) *site {
 	s := &site{TB: t, store: store, ctx: ctx}
 	settings := []string{"ringlog.remote.url=" + store.config.URL, "ringlog.remote.endpoint=" + store.proxy, "ringlog.remote.region=" + region,
 		"remote.log.manager.task.interval.ms=50", "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "ringlog.lag.interval.ms=100"}
+	if !testenv.Soak() && ringlogtest.ShardSettings() == nil {
+		settings = append(settings, "shards=1") // enough for one partition, and cheaper to start
+	}
 	if nodes == 1 {
 		var options ringlogtest.Options
 		for _, setting := range settings {
