@@ -25,10 +25,13 @@ import (
 
 func TestMain(m *testing.M) { ringlogtest.Main(m) }
 
-var quickSettings = []string{"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0", "log.cleaner.backoff.ms=50"}
+var quickSettings = []string{"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0", "log.cleaner.backoff.ms=250"}
+
+// smallBroker are the flags of a broker that starts and idles cheaply. The test that kills brokers keeps several shards.
+var smallBroker = testenv.Volume([]string{"--set", "shards=1"}, nil)
 
 func standalone(t *testing.T, settings ...string) (*ringlogtest.Broker, *Site) {
-	var flags []string
+	flags := append([]string{"--journal-bytes", testenv.Volume("1MiB", "4MiB")}, smallBroker...)
 	for _, setting := range slices.Concat(quickSettings, settings) {
 		flags = append(flags, "--set", setting)
 	}
@@ -60,9 +63,13 @@ func expect(s *Site, topic, want string) {
 
 func TestCopyIsIdenticalAfterBrokersAreKilledOnBothSides(t *testing.T) {
 	t.Parallel()
-	from, to := ringlogtest.StartCluster(t, testenv.Volume(1, 3), quickSettings...), ringlogtest.StartCluster(t, 3, quickSettings...)
-	east, west := NewSite(t, ringlogtest.Binary(t), from.Brokers()...), NewSite(t, ringlogtest.Binary(t), to.Brokers()...)
+	// Each pass of compaction rewrites segments on every replica.
+	settings := append(slices.Clone(quickSettings), fmt.Sprint("log.cleaner.backoff.ms=", testenv.Volume(1000, 50)))
+	from := ringlogtest.StartCluster(t, testenv.Volume(1, 3), settings...)
+	east := NewSite(t, ringlogtest.Binary(t), from.Brokers()...)
 	w := NewWorkload(east)
+	to := ringlogtest.StartCluster(t, 3, settings...)
+	west := NewSite(t, ringlogtest.Binary(t), to.Brokers()...)
 	west.Copy(east)
 	for round := range testenv.Volume(1, 9) {
 		source, target := from.Nodes[round%len(from.Nodes)], to.Nodes[round%len(to.Nodes)]
@@ -324,8 +331,9 @@ func TestCredentialsStayInTheirFile(t *testing.T) {
 
 func TestRegionFailoverDrill(t *testing.T) {
 	t.Parallel()
-	command := exec.CommandContext(t.Context(), ringlogtest.Binary(t), "drill", "region-failover", "--json", "--set", "ringlog.journal.bytes=4MiB",
+	command := exec.CommandContext(t.Context(), ringlogtest.Binary(t), "drill", "region-failover", "--json", "--partitions", testenv.Volume("3", "6"), "--set", "ringlog.journal.bytes=4MiB",
 		"--base-port", fmt.Sprint(ringlogtest.ClusterPorts(t)), "--data-dir", t.TempDir())
+	command.Args = append(command.Args, smallBroker...)
 	command.Stderr = t.Output()
 	output, err := command.Output()
 	var report drill.Report
