@@ -57,7 +57,7 @@ func (q *queue) wantFailure(line string, code int, parts ...string) {
 const drain = "consume NAME --queue NAME --until end"
 
 func (s site) testRedrive(t *testing.T) {
-	q := newQueue(t, "redrive", s.Address, 1)
+	q := s.newQueue(t, "redrive", 1)
 	q.produce("a", "b")
 	s.rejectAll(q)
 	letter := connect(t, s.Address, kgo.ConsumeTopics("dlq.redrive")).PollRecords(t.Context(), 1).Records()[0]
@@ -75,7 +75,7 @@ func (s site) testRedrive(t *testing.T) {
 }
 
 func (s site) testExpiredSources(t *testing.T) {
-	q := newQueue(t, "expired", s.Address, 1)
+	q := s.newQueue(t, "expired", 1)
 	q.produce("a", "b")
 	s.rejectAll(q)
 	q.run("topic delete NAME --yes")
@@ -96,7 +96,7 @@ func (s site) testExpiredSources(t *testing.T) {
 }
 
 func (s site) testRedriveIntoFullQueue(t *testing.T) {
-	q := newQueue(t, "full", s.Address, 1, "share.partition.max.record.locks=100")
+	q := s.newQueue(t, "full", 1, "share.partition.max.record.locks=100")
 	var values []string
 	for i := range 150 {
 		values = append(values, fmt.Sprintf("%03d", i))
@@ -110,7 +110,7 @@ func (s site) testRedriveIntoFullQueue(t *testing.T) {
 }
 
 func (s site) testConsume(t *testing.T) {
-	q := newQueue(t, "consume", s.Address, 1)
+	q := s.newQueue(t, "consume", 1)
 	q.produce("a", "b", "c", "d", "e")
 	q.wantLines("consume NAME --queue NAME --count 2", "a", "b")
 	q.wantLines("consume NAME --queue NAME --count 2 --protocol native --native-addr "+s.native, "c", "d")
@@ -123,7 +123,7 @@ func (s site) testConsume(t *testing.T) {
 }
 
 func (s site) testCommandMistakes(t *testing.T) {
-	q := newQueue(t, "mistakes", s.Address, 1)
+	q := s.newQueue(t, "mistakes", 1)
 	q.run("group reset NAME-classic --topic NAME --to start --execute")
 	work(q, s.dial(q, client.Config{}), client.WorkerConfig{}, func(context.Context, client.Job) error { return nil })
 	q.await("a worker", func(d *queueadmin.Queue) bool { return len(d.Workers) == 1 })

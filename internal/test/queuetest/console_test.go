@@ -34,7 +34,7 @@ func (s site) redriveInConsole(q *queue, parameters string, status int, parts ..
 }
 
 func (s site) testRedriveInConsole(t *testing.T) {
-	q := newQueue(t, "console", s.Address, 1)
+	q := s.newQueue(t, "console", 1)
 	q.produce("a", "b", "c", "d")
 	s.rejectAll(q)
 	letters := strings.Fields(q.run("consume dlq.NAME --until end")) // in the order of rejection
@@ -56,7 +56,7 @@ func (s site) testRedriveInConsole(t *testing.T) {
 }
 
 func (s site) testRedriveSeveralPartitions(t *testing.T) {
-	q := newQueue(t, "spread", s.Address, 3)
+	q := s.newQueue(t, "spread", 3)
 	q.run("topic alter dlq.NAME --partitions 2 --yes")
 	for partition, value := range []string{"a", "b", "c"} {
 		check(t, connect(t, s.Address, kgo.RecordPartitioner(kgo.ManualPartitioner())).ProduceSync(t.Context(), &kgo.Record{Topic: q.name, Partition: int32(partition), Value: []byte(value)}).FirstErr())
@@ -69,7 +69,7 @@ func (s site) testRedriveSeveralPartitions(t *testing.T) {
 }
 
 func (s site) testRedriveWithoutQueueState(t *testing.T) {
-	q := newQueue(t, "stateless", s.Address, 1)
+	q := s.newQueue(t, "stateless", 1)
 	q.produce("a")
 	s.rejectAll(q)
 	q.run("topic trim NAME --to end --yes")
@@ -80,7 +80,7 @@ func (s site) testRedriveWithoutQueueState(t *testing.T) {
 
 // testRedriveAfterLostLetters puts new letters at the offsets of earlier ones, under the position from before.
 func (s site) testRedriveAfterLostLetters(t *testing.T) {
-	q := newQueue(t, "regrown", s.Address, 1)
+	q := s.newQueue(t, "regrown", 1)
 	admin := kadm.NewClient(q.kafka)
 	regrow := func(value string) {
 		position, err := admin.FetchOffsets(t.Context(), "regrown.redrive")
@@ -105,7 +105,7 @@ func (s site) testRedriveAfterLostLetters(t *testing.T) {
 
 // testRedriveOfReplacedSource adds the letter of a record that was at the offset before the log lost its end.
 func (s site) testRedriveOfReplacedSource(t *testing.T) {
-	q := newQueue(t, "replaced", s.Address, 1)
+	q := s.newQueue(t, "replaced", 1)
 	q.produce("new")
 	s.rejectAll(q)
 	letter := &kgo.Record{Topic: "dlq.replaced", Value: []byte("lost")}
@@ -121,7 +121,7 @@ func (s site) testRedriveOfReplacedSource(t *testing.T) {
 
 // testRedriveWithoutIdentities has a position and letters as release 6d14751 writes them.
 func (s site) testRedriveWithoutIdentities(t *testing.T) {
-	q := newQueue(t, "legacy", s.Address, 1)
+	q := s.newQueue(t, "legacy", 1)
 	q.produce("a", "b", "c")
 	s.rejectAll(q)
 	q.run("queue redrive NAME --execute")

@@ -176,7 +176,7 @@ func (r *faultRun) startProducer() (stop func() int) {
 	var failure error
 	next := 0
 	running.Go(func() {
-		for failure == nil && devcluster.Sleep(ctx, 20*time.Millisecond) == nil {
+		for failure == nil && devcluster.Sleep(ctx, testenv.Volume(60*time.Millisecond, 20*time.Millisecond)) == nil {
 			records := make([]*kgo.Record, 10)
 			for i := range records {
 				records[i], next = kgo.StringRecord(strconv.Itoa(next)), next+1

@@ -3,13 +3,17 @@ package queuetest
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/admin/queueadmin"
 	"ringlog/internal/drill/devcluster"
@@ -54,6 +58,45 @@ func newQueue(t testing.TB, name, brokers string, partitions int, settings ...st
 	q.run("topic create dlq.NAME --partitions 1 --replication-factor 1 --config errors.deadletterqueue.group.enable=true")
 	q.run("config set group NAME errors.deadletterqueue.topic.name=dlq.NAME errors.deadletterqueue.copy.record.enable=true " + strings.Join(settings, " "))
 	q.run("queue reset NAME --topic NAME --to start --execute")
+	return q
+}
+
+// newQueue sets up the same queue as the function newQueue, with requests instead of four processes.
+func (s site) newQueue(t *testing.T, name string, partitions int32, settings ...string) *queue {
+	q, ctx := &queue{t, name, s.Address, connect(t, s.Address, kgo.DefaultProduceTopic(name))}, t.Context()
+	admin := kadm.NewClient(q.kafka)
+	_, err := admin.CreateTopic(ctx, partitions, 1, nil, name)
+	check(t, err)
+	_, err = admin.CreateTopic(ctx, 1, 1, map[string]*string{"errors.deadletterqueue.group.enable": new("true")}, "dlq."+name)
+	check(t, err)
+
+	group := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: name}
+	for _, setting := range append([]string{"errors.deadletterqueue.topic.name=dlq." + name, "errors.deadletterqueue.copy.record.enable=true"}, settings...) {
+		key, value, _ := strings.Cut(setting, "=")
+		group.Configs = append(group.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Value: &value})
+	}
+	configure := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{group}}
+	configured, err := configure.RequestWith(ctx, q.kafka)
+	check(t, err)
+	check(t, kerr.ErrorForCode(configured.Resources[0].ErrorCode))
+
+	reset := kmsg.AlterShareGroupOffsetsRequest{GroupID: name, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: name}}}
+	for partition := range partitions {
+		reset.Topics[0].Partitions = append(reset.Topics[0].Partitions, kmsg.AlterShareGroupOffsetsRequestTopicPartition{Partition: partition})
+	}
+	check(t, devcluster.Await(ctx, "the queue's start offsets", func(ctx context.Context) error {
+		response, err := reset.RequestWith(ctx, q.kafka)
+		if err != nil {
+			return err
+		}
+		err = kerr.ErrorForCode(response.ErrorCode)
+		for _, topic := range response.Topics {
+			for _, p := range topic.Partitions {
+				err = errors.Join(err, kerr.ErrorForCode(p.ErrorCode))
+			}
+		}
+		return err
+	}))
 	return q
 }
 

@@ -36,7 +36,7 @@ func (c lossyConn) Read(p []byte) (n int, err error) {
 }
 
 func (s site) testRedriveWithLostResponse(t *testing.T) {
-	q := newQueue(t, "lossy", s.Address, 1)
+	q := s.newQueue(t, "lossy", 1)
 	q.produce(strings.Split("abcdefghijklmnopqrst", "")...)
 	s.rejectAll(q)
 	run := func(again bool, meanwhile func()) {
@@ -56,7 +56,7 @@ func (s site) testRedriveWithLostResponse(t *testing.T) {
 }
 
 func (s site) testLargeLetters(t *testing.T) {
-	q := newQueue(t, "large", s.Address, 1)
+	q := s.newQueue(t, "large", 1)
 	random := make([]byte, 1_048_400)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(random)
 	values := [][]byte{random, []byte(hex.EncodeToString(random[:550_000]))}

@@ -30,7 +30,7 @@ func (q *queue) recreate() {
 }
 
 func (s site) testRecreatedUnderNativeWorker(t *testing.T) {
-	q := newQueue(t, "recreated-native", s.Address, 1, slowHeartbeat)
+	q := s.newQueue(t, "recreated-native", 1, slowHeartbeat)
 	jobs := make(chan struct{}, 1+recreatedJobs)
 	work(q, s.dial(q, client.Config{}), client.WorkerConfig{Prefetch: 50, OnError: func(err error) { t.Log(err) }}, func(context.Context, client.Job) error {
 		jobs <- struct{}{}
@@ -45,7 +45,7 @@ func (s site) testRecreatedUnderNativeWorker(t *testing.T) {
 }
 
 func (s site) testRecreatedUnderCommand(t *testing.T) {
-	q := newQueue(t, "recreated-command", s.Address, 1)
+	q := s.newQueue(t, "recreated-command", 1)
 	printed := make(chan string, 1)
 	go func() {
 		output, errorOutput, _ := q.try("consume NAME --queue NAME --count 101")
@@ -61,7 +61,7 @@ func (s site) testRecreatedUnderCommand(t *testing.T) {
 
 // franz-go keeps the old topic id until the application purges the topic. The jobs wait, and count as lag.
 func (s site) testRecreatedUnderFranz(t *testing.T) {
-	q := newQueue(t, "recreated-franz", s.Address, 1)
+	q := s.newQueue(t, "recreated-franz", 1)
 	ctx, cancel := context.WithTimeout(t.Context(), devcluster.Timeout)
 	defer cancel()
 	worker := connect(t, s.Address, kgo.ShareGroup(q.name), kgo.ConsumeTopics(q.name), kgo.FetchMaxWait(metadataAge),
@@ -82,7 +82,7 @@ func (s site) testRecreatedUnderFranz(t *testing.T) {
 }
 
 func (s site) testRecreatedWithoutWorker(t *testing.T) {
-	q := newQueue(t, "recreated-idle", s.Address, 1)
+	q := s.newQueue(t, "recreated-idle", 1)
 	q.recreate()
 	wantText(t, q.run("queue describe NAME --json"), `"lag": 100`)
 	q.wantLines(drain, slices.Repeat([]string{"new"}, recreatedJobs)...)

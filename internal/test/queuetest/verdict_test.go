@@ -20,7 +20,7 @@ import (
 // franz-go sends its next fetch before it acknowledges, and no acknowledgement while that fetch waits.
 func (s site) testLastAttempts(t *testing.T) {
 	const jobs = 10
-	q := newQueue(t, "last", s.Address, 1, "share.delivery.count.limit=3")
+	q := s.newQueue(t, "last", 1, "share.delivery.count.limit=3")
 	q.produce(slices.Repeat([]string{"job"}, jobs)...)
 	ctx, cancel := context.WithTimeout(t.Context(), devcluster.Timeout)
 	defer cancel()
@@ -45,7 +45,7 @@ func (s site) testLastAttempts(t *testing.T) {
 
 func (s site) testAckFlag(t *testing.T) {
 	for protocol, flags := range map[string]string{"kafka": "", "native": " --protocol native --native-addr " + s.native} {
-		q := newQueue(t, "ack-"+protocol, s.Address, 1)
+		q := s.newQueue(t, "ack-"+protocol, 1)
 		q.produce("a", "b", "c", "d")
 		consume := "consume NAME --queue NAME" + flags
 		q.wantLines(consume+" --ack reject --count 2", "a", "b")
@@ -67,7 +67,7 @@ func (s site) testAckFlag(t *testing.T) {
 }
 
 func (s site) testStartWarning(t *testing.T) {
-	q := newQueue(t, "warning", s.Address, 1)
+	q := s.newQueue(t, "warning", 1)
 	q.produce("a")
 	q.run("config set group NAME-early share.auto.offset.reset=earliest")
 	for arguments, warns := range map[string]bool{"NAME --queue NAME": false, "NAME --queue NAME-early": false, "NAME --queue NAME-late": true} {
@@ -81,7 +81,7 @@ func (s site) testStartWarning(t *testing.T) {
 // The lock expires while the command waits for its output to be read. It then prints the same job again.
 func (s site) testUnconfirmedVerdict(t *testing.T) {
 	for protocol, flags := range map[string]string{"kafka": "", "native": " --protocol native --native-addr " + s.native} {
-		q := newQueue(t, "unconfirmed-"+protocol, s.Address, 1, "share.record.lock.duration.ms=500", "share.renew.acknowledge.enable=false")
+		q := s.newQueue(t, "unconfirmed-"+protocol, 1, "share.record.lock.duration.ms=500", "share.renew.acknowledge.enable=false")
 		q.produce(strings.Repeat("x", 500_000))
 		ctx, cancel := context.WithTimeout(t.Context(), devcluster.Timeout)
 		t.Cleanup(cancel)

@@ -25,7 +25,7 @@ type site struct {
 
 func TestOneBroker(t *testing.T) {
 	t.Parallel()
-	flags := []string{"--set", "ringlog.lag.interval.ms=100"}
+	flags := []string{"--set", "ringlog.lag.interval.ms=500", "--set", "offsets.topic.num.partitions=2"}
 	for _, setting := range quickSettings {
 		flags = append(flags, "--set", setting)
 	}
@@ -95,7 +95,7 @@ func wantText(t testing.TB, got string, parts ...string) {
 }
 
 func (s site) testVerdicts(t *testing.T) {
-	q := newQueue(t, "verdicts", s.Address, 1, "share.delivery.count.limit=3")
+	q := s.newQueue(t, "verdicts", 1, "share.delivery.count.limit=3")
 	q.produce("later", "good", "bad", "failing", "good")
 	attempts := make(chan string, 100)
 	stop := work(q, s.dial(q, client.Config{}), client.WorkerConfig{Concurrency: 2}, func(_ context.Context, job client.Job) error {
@@ -120,7 +120,7 @@ func (s site) testVerdicts(t *testing.T) {
 }
 
 func (s site) testRenewal(t *testing.T) {
-	q := newQueue(t, "renewal", s.Address, 1, fmt.Sprint("share.record.lock.duration.ms=", testenv.RacedTimeout.Milliseconds()))
+	q := s.newQueue(t, "renewal", 1, fmt.Sprint("share.record.lock.duration.ms=", testenv.RacedTimeout.Milliseconds()))
 	q.produce("slow")
 	work(q, s.dial(q, client.Config{}), client.WorkerConfig{Concurrency: 2}, func(ctx context.Context, job client.Job) error {
 		if err := devcluster.Sleep(ctx, testenv.RacedTimeout*4/3); err != nil || job.Attempt != 1 {
@@ -132,7 +132,7 @@ func (s site) testRenewal(t *testing.T) {
 }
 
 func (s site) testLostLock(t *testing.T) {
-	q := newQueue(t, "lost", s.Address, 1)
+	q := s.newQueue(t, "lost", 1)
 	q.produce("job")
 	sockets, causes, reported := make(chan net.Conn, 100), make(chan error, 1), make(chan error, 10)
 	c := s.dial(q, client.Config{DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -162,7 +162,7 @@ func (s site) testLostLock(t *testing.T) {
 
 // A stopping worker finishes what it has locked, and a busy one locks no more.
 func (s site) testStop(t *testing.T) {
-	q := newQueue(t, "stop", s.Address, 1)
+	q := s.newQueue(t, "stop", 1)
 	q.produce("1", "2", "3", "4", "5")
 	c := s.dial(q, client.Config{})
 	ctx, stop := context.WithCancel(t.Context())
@@ -184,7 +184,7 @@ func (s site) testStop(t *testing.T) {
 }
 
 func (s site) testRefusals(t *testing.T) {
-	q := newQueue(t, "refusals", s.Address, 1)
+	q := s.newQueue(t, "refusals", 1)
 	q.run("group reset NAME-classic --topic NAME --to start --execute")
 	c, topics := s.dial(q, client.Config{}), []string{q.name}
 	for _, row := range []struct {
