@@ -2,12 +2,14 @@ package txntest
 
 import (
 	"context"
+	"errors"
 	"os/exec"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/drill/devcluster"
@@ -27,9 +29,13 @@ func start(t *testing.T) rig {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	t.Cleanup(cancel)
-	cluster := ringlogtest.StartCluster(t, 1, "offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2", "log.cleaner.backoff.ms=50")
+	cluster := ringlogtest.StartCluster(t, 1, "offsets.topic.num.partitions=2", "transaction.state.log.num.partitions=2", "log.cleaner.backoff.ms=50",
+		"group.initial.rebalance.delay.ms=0")
 	r := rig{t, ctx, cluster.Nodes[0]}
-	r.run("topic create in out --partitions 1")
+	admin := kadm.NewClient(connect(t, r.node.Kafka))
+	defer admin.Close()
+	created, err := admin.CreateTopics(ctx, 1, 1, nil, "in", "out")
+	check(t, errors.Join(err, created.Error()))
 	return r
 }
 

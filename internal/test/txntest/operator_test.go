@@ -82,14 +82,15 @@ func TestOpenTransactionIsReported(t *testing.T) {
 		t.Errorf("last stable offset: %+v, %v, want 2", got, err)
 	}
 	var blocked float64
-	for blocked < 0.1 {
+	tick := time.Tick(50 * time.Millisecond)
+	for ; blocked < 0.1; <-tick {
 		blocked = r.blockedSeconds()
 	}
 	if age := time.Since(began).Seconds(); blocked > age+1 {
 		t.Errorf("blocked for %v s by a transaction at most %v s old", blocked, age)
 	}
 	check(t, producer.EndTransaction(r.ctx, kgo.TryCommit))
-	for blocked != 0 {
+	for ; blocked != 0; <-tick {
 		blocked = r.blockedSeconds()
 	}
 }
