@@ -13,13 +13,15 @@ import (
 )
 
 const (
-	opBreakpoint = 0xCC
-	opJump       = 0xE9
-	opLock       = 0xF0
-	opMoveToAX   = 0xB8
-	opPush       = 0x68
-	opReturn     = 0xC3
-	jumpBytes    = 5
+	opBreakpoint   = 0xCC
+	opExchangeByte = 0x86
+	opExchange     = 0x87
+	opJump         = 0xE9
+	opLock         = 0xF0
+	opMoveToAX     = 0xB8
+	opPush         = 0x68
+	opReturn       = 0xC3
+	jumpBytes      = 5
 
 	segmentBytes = hitsAt - segmentAt + hitsMax*uint64(unsafe.Sizeof(hit{}))
 )

@@ -113,6 +113,10 @@ func (p *program) search(function elf.Symbol) {
 	if !channel && !hasPrefix(function.Name, searched) || hasPrefix(function.Name, tools) {
 		return
 	}
+	// Decoding is slow, and no atomic write starts after the last byte that could be a LOCK prefix or an XCHG opcode.
+	for !channel && end > function.Value && !slices.Contains([]byte{opLock, opExchangeByte, opExchange}, p.code(end - 1)[0]) {
+		end--
+	}
 	for pc := function.Value; pc < end; {
 		instruction := p.decode(pc)
 		if instruction.Op == 0 {
