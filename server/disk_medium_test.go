@@ -13,7 +13,7 @@ import (
 const needsMedia = "this file system does not tell a file from its copy; the test runs on Linux with TMPDIR on ext4, XFS or tmpfs"
 
 func requireMedia(t *testing.T) {
-	if fsinfo.MediumOf(t.TempDir()) == "" {
+	if fsinfo.MediumOf(diskTempDir(t)) == "" {
 		t.Skip(needsMedia)
 	}
 }

@@ -126,13 +126,12 @@ func TestMetadataMoveIsInterruptedAtEachStep(t *testing.T) {
 	}[:testenv.Volume(1, 3)] {
 		n := newMovingNode(t, c.before)
 		mustSucceed(t, os.WriteFile("a/"+nodedir.LockName, []byte("1         \nserving\n"), 0o600)) // as after a kill
-		original, interruption := os.DirFS(absolute(".")), errors.New("killed")
+		saved, interruption := t.TempDir(), errors.New("killed")
+		mustSucceed(t, os.CopyFS(saved, os.DirFS(".")))
 		for steps, err := 0, interruption; err != nil && !t.Failed(); steps += testenv.Volume(7, 1) {
 			for _, next := range []string{"kept", "changed back", "target unmounted"}[:testenv.Volume(2, 3)] {
 				t.Run(fmt.Sprintf("%s after %d steps, %s", c.after, steps, next), func(t *testing.T) {
 					n, root := movingNode{t, n.clusterID}, absolute(".")
-					saved := t.TempDir()
-					mustSucceed(t, os.CopyFS(saved, original))
 					defer func() {
 						dirs, _ := filepath.Glob("?")
 						for _, dir := range dirs {
