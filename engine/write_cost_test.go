@@ -2,14 +2,12 @@ package engine
 
 import (
 	"math/rand/v2"
-	"strings"
 	"testing"
 	"time"
 
 	"ringlog/buffer"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
-	"ringlog/internal/testkit/testenv"
 )
 
 // limitedDisk limits writes and fsyncs on the rig's clock, and counts them. It discards what is written.
@@ -147,9 +145,6 @@ func TestDeviceCostPerRecordByte(t *testing.T) {
 		{"relaxed", sliced, writeLoad{logs: 12, inFlight: 80, rate: 6250, config: relaxedConfig}, writeCost{megabytes: 100, bytesPerByte: 1.03, operationsPerMegabyte: 12}},
 		{"relaxed, many logs", sliced, writeLoad{logs: 120, inFlight: 2400, rate: 4400, config: relaxedConfig}, writeCost{megabytes: 70, bytesPerByte: 1.1, operationsPerMegabyte: 35}},
 	} {
-		if strings.HasSuffix(c.name, ", many logs") && !testenv.Soak() { // "deep queue" and "local disk" have as many
-			continue
-		}
 		t.Run(c.name, func(t *testing.T) {
 			got := measureWrites(t, c.device, c.load)
 			t.Logf("%+v", got)
