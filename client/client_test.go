@@ -283,7 +283,7 @@ func largeRecords(f *fixture) {
 // The quick tier kills the only seed broker. The long tier kills each broker in turn, coordinator included.
 func TestFailover(t *testing.T) {
 	t.Parallel()
-	cluster := ringlogtest.StartCluster(t, 3, "offsets.topic.num.partitions=3")
+	cluster := ringlogtest.StartCluster(t, 3, "offsets.topic.num.partitions="+testenv.Volume("3", "50"))
 	f := newFixture(t, "", client.Config{Brokers: []string{cluster.Nodes[0].Native}}, client.TopicConfig{Partitions: 6, ReplicationFactor: 3})
 	p, c := f.producer(client.ProducerConfig{BatchBytes: 1000}), f.consumer(client.ConsumerConfig{Group: "g"})
 	var all []client.Record

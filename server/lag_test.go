@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/testkit/testenv"
 	"ringlog/lag"
 )
 
@@ -90,7 +91,7 @@ func newLagDrill(t *testing.T, retention time.Duration) *lagDrill {
 	d := &lagDrill{TB: t, config: testConfig(t, t.TempDir()), lines: newLogLines(t)}
 	d.config.Logger = slog.New(slog.NewTextHandler(io.MultiWriter(d.lines, t.Output()), nil))
 	d.config.LagInterval = 20 * time.Millisecond
-	d.config.Broker = map[string]string{"log.retention.check.interval.ms": "50", "group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": "2"}
+	d.config.Broker = map[string]string{"log.retention.check.interval.ms": "50", "group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": testenv.Volume("2", "50")}
 	d.config.nowMillis = d.clock.Load
 	d.clock.Store(time.Now().UnixMilli())
 	d.start(t)

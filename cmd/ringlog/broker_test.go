@@ -8,6 +8,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 // topicIDText is a topic's id as Kafka's tools print it: 16 bytes in base64 for URLs.
@@ -18,7 +19,7 @@ var topicIDText = regexp.MustCompile(`([("])[A-Za-z0-9_-]{22}([)"])`)
 func TestAgainstBroker(t *testing.T) {
 	t.Parallel()
 	datadriven.Walk(t, "testdata/broker", func(t *testing.T, path string) {
-		broker := ringlogtest.Start(t, ringlogtest.Options{Flags: []string{"--set", "offsets.topic.num.partitions=3"}})
+		broker := ringlogtest.Start(t, ringlogtest.Options{Flags: []string{"--set", "offsets.topic.num.partitions=" + testenv.Volume("3", "50")}})
 		s := script{
 			variables: map[string]string{"RINGLOG_BROKERS": broker.Address},
 			normalize: func(output string) string {

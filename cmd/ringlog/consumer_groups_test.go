@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 // These stories are told by real clients of the consumer protocol (KIP-848): the broker assigns. They use
@@ -23,7 +24,7 @@ import (
 func startConsumerGroupBroker(t *testing.T) *ringlogtest.Broker {
 	t.Helper()
 	return ringlogtest.Start(t, ringlogtest.Options{Flags: []string{
-		"--set", "group.initial.rebalance.delay.ms=50", "--set", "offsets.topic.num.partitions=3",
+		"--set", "group.initial.rebalance.delay.ms=50", "--set", "offsets.topic.num.partitions=" + testenv.Volume("3", "50"),
 		"--set", "group.consumer.heartbeat.interval.ms=50", "--set", "group.consumer.min.heartbeat.interval.ms=50",
 		"--set", "group.consumer.session.timeout.ms=60000", "--set", "group.consumer.min.session.timeout.ms=1000",
 	}})

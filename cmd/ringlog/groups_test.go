@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 // These stories are told by consumer groups of real clients: franz-go with every one of its balancers, and kcat
@@ -31,7 +32,7 @@ const patience = 3 * time.Minute
 func startGroupBroker(t *testing.T) *ringlogtest.Broker {
 	t.Helper()
 	return ringlogtest.Start(t, ringlogtest.Options{Flags: []string{"--set", "group.initial.rebalance.delay.ms=50", "--set", "group.min.session.timeout.ms=1000",
-		"--set", "offsets.topic.num.partitions=3"}})
+		"--set", "offsets.topic.num.partitions=" + testenv.Volume("3", "50")}})
 }
 
 // consumerGroup is a group of franz-go's clients on one topic, and who of them owns what.

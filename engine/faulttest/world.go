@@ -179,7 +179,7 @@ func (w *world) clock() time.Duration {
 			w.disk.ClearFaults()
 		}
 	}
-	w.now += tick * time.Duration(1+w.asked/500) // long waits speed up, because the engine may retry without a pause
+	w.now += tick * time.Duration(1+w.asked/500) // long waits speed up
 	return w.now
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -44,13 +43,8 @@ func startSecureNodes(t *testing.T, brokers, dedicated int, settings ...string) 
 	t.Cleanup(cancel)
 	c := secureCluster{fixture: &fixture{TB: t, ctx: ctx}, Cluster: must(devcluster.New(devcluster.Options{
 		Binary: ringlogtest.Binary(t), Dir: ringlogtest.KeptOnFailure(t), Nodes: brokers, Controllers: dedicated, BasePort: ringlogtest.ClusterPorts(t), Secure: true,
-		Settings: append(settings, "ringlog.journal.bytes=1MiB", "auto.leader.rebalance.enable=false"),
+		Settings: append(settings, "ringlog.journal.bytes="+testenv.Volume("1MiB", "4MiB"), "auto.leader.rebalance.enable=false"),
 		OnExit:   func(_ *devcluster.Node, err error) { t.Error(err) },
-		Place: func(n *devcluster.Node) {
-			if !testenv.Soak() { // in memory: see TestMain
-				n.DataDir = filepath.Join(t.TempDir(), "data")
-			}
-		},
 	}))}
 	t.Cleanup(c.Kill)
 	check(c.Start(ctx))

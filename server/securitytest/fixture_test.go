@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"flag"
 	"fmt"
 	"io"
 	"log/slog"
@@ -21,7 +20,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/extension"
-	"ringlog/internal/base/fsinfo"
 	"ringlog/internal/security/clientauth"
 	"ringlog/internal/security/devcert"
 	"ringlog/internal/testkit/porttest"
@@ -38,13 +36,8 @@ const (
 
 var tomorrow = time.Now().AddDate(0, 0, 1)
 
-// The quick run keeps the directories of t.TempDir in memory if there is room, which spares each broker its disk I/O.
 func TestMain(m *testing.M) {
-	const memory, room = "/dev/shm", 1 << 30
-	flag.Parse()
-	if info, err := fsinfo.Of(memory); err == nil && info.FreeBytes >= room && !testenv.Soak() && flag.Lookup("test.bench").Value.String() == "" {
-		check(os.Setenv("GOTMPDIR", memory))
-	}
+	check(os.Setenv("GOTMPDIR", testenv.TempRoot()))
 	ringlogtest.Main(m)
 }
 
@@ -83,7 +76,7 @@ func startWith(t testing.TB, frontends []extension.Frontend, settings ...string)
 	f := &fixture{TB: t, ctx: ctx, dir: t.TempDir(), sasl: at(0), mutual: at(1), open: at(2), peer: at(3)}
 	f.ca = must(devcert.Issue(f.path("ca"), "ca", tomorrow, nil))
 	f.issue("broker", tomorrow, f.ca)
-	if _, benchmark := t.(*testing.B); !benchmark { // a new journal is filled with zeros
+	if _, benchmark := t.(*testing.B); !benchmark && !testenv.Soak() { // a new journal is filled with zeros
 		settings = append([]string{"ringlog.journal.bytes=1MiB"}, settings...)
 	}
 	f.config = must(server.Sources{Overrides: append([]string{
@@ -123,7 +116,7 @@ func (f *fixture) issue(subject string, expires time.Time, ca *tls.Certificate) 
 func (f *fixture) tls(certificates ...tls.Certificate) *tls.Config {
 	config := &tls.Config{RootCAs: x509.NewCertPool(), Certificates: certificates}
 	config.RootCAs.AddCert(f.ca.Leaf)
-	if _, benchmark := f.TB.(*testing.B); !benchmark { // the clients of a secureCluster use the slower default
+	if _, benchmark := f.TB.(*testing.B); !benchmark && !testenv.Soak() { // the clients of a secureCluster use the slower default
 		config.CurvePreferences = []tls.CurveID{tls.X25519}
 	}
 	return config

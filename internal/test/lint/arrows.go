@@ -87,6 +87,7 @@ var arrows = []arrow{
 	{"internal/bench/...", []string{"internal/admin/stalladmin", "internal/drill/devcluster", "perf", "client", "record", "meta"}, "benchmarks use a broker as a client does"},
 	{"internal/drill/...", []string{"client", "internal/cluster/peer", "internal/security/devcert"}, "drills reach a cluster through its clients only"},
 	{"internal/testkit/simengine", append([]string{"engine/..."}, leaves...), "it sets up an engine; the layers above belong to its callers"},
+	{"internal/testkit/testenv", []string{"internal/base/fsinfo"}, "any test may use it"},
 	{"internal/testkit/...", []string{"internal/drill/devcluster", "internal/drill/loopdev"}, "test helpers run the binary and do not link the broker"},
 	{"internal/test/sim", append([]string{"engine/...", "replica", "coord", "group", "internal/cluster/controller", "internal/cluster/raftnode", "internal/replication"}, leaves...), "the simulation runs only code without goroutines"},
 	{"internal/test/cuttest", []string{"engine", "replica", "record"}, "power is cut under the engine with the replica that it will run, and nothing above"},

@@ -25,7 +25,7 @@ import (
 
 func TestMain(m *testing.M) { ringlogtest.Main(m) }
 
-var quickSettings = []string{"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0", "log.cleaner.backoff.ms=250"}
+var quickSettings = []string{"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0", "log.cleaner.backoff.ms=" + testenv.Volume("250", "50")}
 
 // smallBroker are the flags of a broker that starts and idles cheaply. The test that kills brokers keeps several shards.
 var smallBroker = testenv.Volume([]string{"--set", "shards=1"}, nil)

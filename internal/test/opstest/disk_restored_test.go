@@ -53,9 +53,6 @@ func TestOlderCopyOfADiskInACluster(t *testing.T) {
 	t.Parallel()
 	for name, suffix := range map[string]string{"metadata": "", "data": "b"} {
 		t.Run(name, func(t *testing.T) {
-			if name == "data" {
-				testenv.SoakOnly(t) // TestOlderCopyOfTheLastInSyncReplica and the metadata case cover this
-			}
 			t.Parallel()
 			s := newSite(t, "ringlog.disk.free.min.bytes=0")
 			n := s.Nodes[0]

@@ -38,15 +38,6 @@ func isQuick(t testing.TB) bool {
 	return isTest && !testenv.Soak()
 }
 
-// withOneProc sets GOMAXPROCS=1 in the quick tier. A short-lived process otherwise spends much of its CPU time on waking
-// idle threads.
-func withOneProc(t testing.TB, env []string) []string {
-	if isQuick(t) {
-		return append(env, "GOMAXPROCS=1")
-	}
-	return env
-}
-
 // newCluster lays out a cluster that is killed when the test ends.
 func newCluster(t testing.TB, o devcluster.Options) *devcluster.Cluster {
 	o.Binary, o.Dir, o.BasePort = ringlogtest.Binary(t), ringlogtest.KeptOnFailure(t), ringlogtest.ClusterPorts(t)
@@ -58,9 +49,6 @@ func newCluster(t testing.TB, o devcluster.Options) *devcluster.Cluster {
 	cluster, err := devcluster.New(o)
 	must(t, err)
 	t.Cleanup(cluster.Kill)
-	for _, n := range slices.Concat(cluster.Nodes, cluster.Controllers) {
-		n.Env = withOneProc(t, n.Env)
-	}
 	return cluster
 }
 
@@ -91,7 +79,9 @@ func (s *site) argv(line string) []string {
 
 func (s *site) command(ctx context.Context, argv []string) *exec.Cmd {
 	command := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	command.Env = withOneProc(s.t, os.Environ())
+	if isQuick(s.t) { // a short-lived process otherwise spends much of its CPU time on waking idle threads
+		command.Env = append(os.Environ(), "GOMAXPROCS=1")
+	}
 	return command
 }
 

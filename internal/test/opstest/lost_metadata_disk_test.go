@@ -52,9 +52,6 @@ func (s *site) giveUpCluster(n *devcluster.Node) {
 func TestRunbookLogsOutliveTheOnlyMetadata(t *testing.T) {
 	for name, cluster := range map[string]bool{"standalone": false, "cluster": true} {
 		t.Run(name, func(t *testing.T) {
-			if !cluster {
-				testenv.SoakOnly(t) // the cluster case and TestInterruptedMoveIsReportedWithoutItsMetadata cover this
-			}
 			t.Parallel()
 			s, n, dirs := newBrokerWithDisks(t, 2, cluster)
 			s.run("topic create orders -p 1", "")
@@ -251,7 +248,7 @@ func TestAdoptedLogTakesNoNewRecordForADuplicate(t *testing.T) {
 	for name, archive := range map[string]string{"current": "", "level 1": "../releasetest/testdata/616ddf1/stopped.tar.gz"} {
 		t.Run(name, func(t *testing.T) {
 			if archive == "" {
-				testenv.SoakOnly(t) // the level 1 case and TestStandaloneBrokerOutlivesItsMetadata cover this
+				testenv.SoakOnly(t) // the level 1 case and TestProducerIDsAreNewAlsoWithOlderMetadata in package server cover this
 			}
 			t.Parallel()
 			s, n, dirs := newBrokerWithDisks(t, 1, false)

@@ -49,8 +49,7 @@ func (p *producerProgress) update(records int64, done bool) {
 
 func TestStalledConsumersReceiveIntactBatchesInBoundedMemory(t *testing.T) {
 	t.Setenv("GOGC", "100") // the bound on the broker's memory assumes Go's default
-	const recordBytes = 256 << 10
-	consumers := testenv.Volume(60, 200)
+	const consumers, recordBytes = 200, 256 << 10
 	memory, wraps := int64(160<<20), int64(3)
 	if testenv.Soak() {
 		memory, wraps = 512<<20, 20

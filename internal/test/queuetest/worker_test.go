@@ -25,7 +25,7 @@ type site struct {
 
 func TestOneBroker(t *testing.T) {
 	t.Parallel()
-	flags := []string{"--set", "ringlog.lag.interval.ms=500", "--set", "offsets.topic.num.partitions=2"}
+	flags := []string{"--set", "ringlog.lag.interval.ms=500", "--set", "offsets.topic.num.partitions=" + testenv.Volume("2", "50")}
 	for _, setting := range quickSettings {
 		flags = append(flags, "--set", setting)
 	}

@@ -51,7 +51,7 @@ func startSite(t testing.TB, store *store, nodes int, configs ...string) *site {
 	t.Cleanup(cancel)
 	s := &site{TB: t, store: store, ctx: ctx}
 	settings := []string{"ringlog.remote.url=" + store.config.URL, "ringlog.remote.endpoint=" + store.proxy, "ringlog.remote.region=" + region,
-		"remote.log.manager.task.interval.ms=50", "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "ringlog.lag.interval.ms=100"}
+		"remote.log.manager.task.interval.ms=50", "offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=" + testenv.Volume("1", "50"), "ringlog.lag.interval.ms=100"}
 	if !testenv.Soak() && ringlogtest.ShardSettings() == nil {
 		settings = append(settings, "shards=1") // enough for one partition, and cheaper to start
 	}

@@ -1,6 +1,7 @@
 package ringlogtest
 
 import (
+	"cmp"
 	"errors"
 	"flag"
 	"fmt"
@@ -33,6 +34,9 @@ func Main(m *testing.M) {
 // Binary returns the path of the built program.
 func Binary(t testing.TB) string {
 	t.Helper()
+	if *prebuilt != "" {
+		return *prebuilt
+	}
 	binary.once.Do(build)
 	if binary.err != nil {
 		t.Fatal(binary.err)
@@ -56,8 +60,9 @@ func build() {
 		return
 	}
 	binary.path = filepath.Join(binary.directory, "ringlog")
-	if *prebuilt != "" {
-		binary.err = run("cp", *prebuilt, binary.path)
+	// `make test` names its binary, which saves each package the second that go build takes to find it current.
+	if built := cmp.Or(*prebuilt, os.Getenv("TEST_RINGLOG_BINARY")); built != "" {
+		binary.err = run("cp", built, binary.path)
 		return
 	}
 	binary.err = buildShared(filepath.Join(root, "bin", "test"), binary.path)
@@ -128,5 +133,4 @@ func noteSources(root string) error {
 	})
 }
 
-// prebuilt is set by `make test`, which saves each package the second that go build takes to find the binary current.
-var prebuilt = flag.String("binary", os.Getenv("TEST_RINGLOG_BINARY"), "test this ringlog binary, such as an older release, instead of building one")
+var prebuilt = flag.String("binary", "", "test this ringlog binary, such as an older release, instead of building one")

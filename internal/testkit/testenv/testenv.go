@@ -4,6 +4,7 @@
 package testenv
 
 import (
+	"flag"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -11,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"ringlog/internal/base/fsinfo"
 )
 
 // RacedTimeout is for a real timeout that a test waits out while a healthy
@@ -37,6 +40,24 @@ func SoakOnly(t testing.TB) {
 	if !Soak() {
 		t.Skip("long test: run `make soak` or set RINGLOG_SOAK=1")
 	}
+}
+
+// quickTests is false for soak runs and benchmarks.
+func quickTests() bool {
+	if !flag.Parsed() {
+		flag.Parse()
+	}
+	return !Soak() && flag.Lookup("test.bench").Value.String() == ""
+}
+
+// TempRoot returns a value of GOTMPDIR, where t.TempDir makes its directories, for tests that spend much of their CPU
+// time on creating and syncing files. It is in memory for quick tests if there is room.
+func TempRoot() string {
+	const memory, bytesMin = "/dev/shm", 1 << 30
+	if info, err := fsinfo.Of(memory); err == nil && info.FreeBytes >= bytesMin && quickTests() {
+		return memory
+	}
+	return os.Getenv("GOTMPDIR")
 }
 
 // RanAlone runs the calling top-level test in a process of its own and returns
