@@ -19,7 +19,7 @@ const needsLoopbackRange = "this system has no address 127.0.0.2; the test runs 
 var errExpired = errors.New("expired")
 
 // emptyNode starts a node without data that takes its only seed for its own address.
-func emptyNode(t *testing.T, id int32, listen, seed string) *Node {
+func emptyNode(t *testing.T, id int32, listen, seed string, configure ...func(*Options)) *Node {
 	listener, err := net.Listen("tcp", listen)
 	if errors.Is(err, syscall.EADDRNOTAVAIL) {
 		t.Skip(needsLoopbackRange)
@@ -29,8 +29,12 @@ func emptyNode(t *testing.T, id int32, listen, seed string) *Node {
 	if seed == "" {
 		seed = listener.Addr().String()
 	}
-	n := New(Options{Self: peer.Identity{NodeID: id, DirectoryID: [16]byte{byte(id)}, Address: seed}, Listener: listener,
-		Seeds: []string{seed}, Founding: Founding{Named: true, Alone: true}, Logger: slog.New(slog.DiscardHandler)})
+	options := Options{Self: peer.Identity{NodeID: id, DirectoryID: [16]byte{byte(id)}, Address: seed}, Listener: listener,
+		Seeds: []string{seed}, Founding: Founding{Named: true, Alone: true}, Logger: slog.New(slog.DiscardHandler)}
+	for _, change := range configure { // before New, which starts to serve
+		change(&options)
+	}
+	n := New(options)
 	t.Cleanup(n.Close)
 	return n
 }
@@ -123,8 +127,7 @@ func TestFounderWaitsForAbsentFounders(t *testing.T) {
 		"cluster already exists": {founder, []string{absentSeed, identity.Address}, errExpired},
 	} {
 		ctx, cancel := context.WithCancelCause(t.Context())
-		n := emptyNode(t, 1, "127.0.0.1:0", "")
-		n.options.Seeds, n.options.Founding = append(n.options.Seeds, c.others...), c.founding
+		n := emptyNode(t, 1, "127.0.0.1:0", "", func(o *Options) { o.Seeds, o.Founding = append(o.Seeds, c.others...), c.founding })
 		n.options.Waiting = func(*features.StartupWait) { cancel(errWaited) }
 		n.began = n.began.Add(-time.Hour)
 		if _, err := n.Discover(ctx, "", time.Minute, errExpired); !errors.Is(err, c.want) {
@@ -135,8 +138,10 @@ func TestFounderWaitsForAbsentFounders(t *testing.T) {
 
 func TestTimeoutRestartsWhenTheLastFounderArrives(t *testing.T) {
 	t.Parallel()
-	lowest, n := emptyNode(t, 1, "127.0.0.1:0", ""), emptyNode(t, 2, "127.0.0.1:0", "")
-	n.options.Seeds, n.options.Founding = append(n.options.Seeds, absentSeed), Founding{Named: true, AwaitAbsent: true}
+	lowest := emptyNode(t, 1, "127.0.0.1:0", "")
+	n := emptyNode(t, 2, "127.0.0.1:0", "", func(o *Options) {
+		o.Seeds, o.Founding = append(o.Seeds, absentSeed), Founding{Named: true, AwaitAbsent: true}
+	})
 	n.began = n.began.Add(-time.Hour)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

@@ -67,13 +67,17 @@ func startTokenCluster(t *testing.T, voters int32) *tokenCluster {
 	return c
 }
 
-func (c *tokenCluster) emptyNode(id, voters int32) *Node {
+func (c *tokenCluster) emptyNode(id, voters int32, configure ...func(*Options)) *Node {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	c.check(err)
 	c.directories++
-	n := New(Options{Self: peer.Identity{NodeID: id, DirectoryID: [16]byte{c.directories}, Address: listener.Addr().String()},
+	options := Options{Self: peer.Identity{NodeID: id, DirectoryID: [16]byte{c.directories}, Address: listener.Addr().String()},
 		Listener: listener, Voters: voters, Restored: id == 0, Outdated: id == 0, Controller: controller.Config{SessionTimeout: time.Minute},
-		HeartbeatInterval: retryInterval, Fatal: func(error) {}, Logger: slog.New(slog.DiscardHandler)})
+		HeartbeatInterval: retryInterval, Fatal: func(error) {}, Logger: slog.New(slog.DiscardHandler)}
+	for _, change := range configure { // before New, which starts to serve
+		change(&options)
+	}
+	n := New(options)
 	c.Cleanup(n.Close)
 	n.AcceptTokens()
 	n.calls.tokens = rpc.Handle(&rpc.Endpoint{NodeID: id, Send: n.Call}, rpc.Tokens, func(ctx context.Context, q tokenQuestion) (bool, error) {

@@ -40,16 +40,19 @@ func (c *tokenCluster) attachQuorum(n *Node, options raftctl.Options) {
 func TestSecurityIsCheckedBeforeJoiningOrFounding(t *testing.T) {
 	t.Parallel()
 	c := &tokenCluster{T: t, ctx: t.Context()}
-	added, voter, secured, old := c.emptyNode(1, 1), c.emptyNode(2, 1), c.emptyNode(3, 1), c.emptyNode(4, 1)
-	added.options.Security, secured.options.Security = &fakeGuard{levelErr: ErrSecurityLevel}, &fakeGuard{announced: "clients.tls"}
+	voter, old := c.emptyNode(2, 1), c.emptyNode(4, 1)
+	secured := c.emptyNode(3, 1, func(o *Options) { o.Security = &fakeGuard{announced: "clients.tls"} })
 	below := meta.FeatureKeptSecurity.Level() - 1
 	c.attachQuorum(voter, raftctl.Options{Create: true, Level: below})
 	self := old.identity()
 	self.Level = int16(below)
 	old.self.Store(&self)
-	added.options.Founding.Named = true
+	var added *Node
 	for seed, want := range map[*Node]error{voter: ErrSecurityLevel, secured: ErrSecurityRemoved, old: ErrSecurityLevel} {
-		added.options.Seeds = []string{added.identity().Address, seed.identity().Address}
+		added = c.emptyNode(1, 1, func(o *Options) {
+			o.Security, o.Founding.Named = &fakeGuard{levelErr: ErrSecurityLevel}, true
+			o.Seeds = []string{o.Self.Address, seed.identity().Address}
+		})
 		if _, err := added.discover(c.ctx, "", &candidacy{}); !errors.Is(err, want) || !final(err) {
 			t.Errorf("with node %d: %v, want %v", seed.id(), err, want)
 		}

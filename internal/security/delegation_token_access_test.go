@@ -33,7 +33,7 @@ func TestDelegationTokenNeedsCurrentPassword(t *testing.T) {
 		p.addUser("alice", "other salt", iterationsMin)
 		for _, s := range sessions {
 			_, err := s.CreateToken(t.Context(), "User:alice", nil, -1)
-			if tokens, _ := s.DescribeTokens(t.Context(), everyOwner); err == nil || len(tokens) > 0 || s.conn.(*testConn).closed == nil {
+			if tokens, _ := s.DescribeTokens(t.Context(), everyOwner); err == nil || len(tokens) > 0 || s.conn.(*testConn).closeReason() == nil {
 				t.Errorf("recreated %t: a connection with the old password reads %d tokens and creates one with %v", recreated, len(tokens), err)
 			}
 		}

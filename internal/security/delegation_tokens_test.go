@@ -192,7 +192,7 @@ func TestDelegationTokenOnLaggingBroker(t *testing.T) {
 	p.confirm = func() error { p.image = with; return nil }
 	p.expectLogin(p.auth(), "User:alice")
 	p.lagging, p.confirm = true, func() error { return context.DeadlineExceeded }
-	if s := p.expectLogin(p.auth(), ""); s.conn.(*testConn).closed == nil {
+	if s := p.expectLogin(p.auth(), ""); s.conn.(*testConn).closeReason() == nil {
 		t.Error("the client is not disconnected, and so would not retry")
 	}
 	p.confirm = func() error { p.image = without; return nil }
@@ -261,13 +261,13 @@ func TestDelegationTokenSessionClosesWithoutQuorum(t *testing.T) {
 	for name, serves := range map[string]func(*Session) bool{
 		"request": func(s *Session) bool { return s.Admit(false) == nil },
 		"fetch":   func(s *Session) bool { return s.CheckTopic(meta.OpRead, meta.TopicID{}, "t") == nil },
-		"idle":    func(s *Session) bool { advance(time.Minute); return s.conn.(*testConn).closed == nil },
+		"idle":    func(s *Session) bool { advance(time.Minute); return s.conn.(*testConn).closeReason() == nil },
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			p := openIssuingPort(t)
 			s := p.expectLogin(p.auth(), "User:alice")
 			before := serves(s)
-			if p.cutOff.Store(true); !before || serves(s) || !errors.Is(s.conn.(*testConn).closed, errTokenUnconfirmed) || !serves(p.alice) {
+			if p.cutOff.Store(true); !before || serves(s) || !errors.Is(s.conn.(*testConn).closeReason(), errTokenUnconfirmed) || !serves(p.alice) {
 				t.Errorf("%s: only the token's connection must close, and only without a quorum", name)
 			}
 		})

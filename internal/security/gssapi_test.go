@@ -79,8 +79,8 @@ func TestDelegationTokenNeedsUnexpiredTicket(t *testing.T) {
 			t.Fatal(err)
 		}
 		advance(2 * time.Hour)
-		if _, err := s.CreateToken(t.Context(), "User:bob", nil, -1); err == nil || conn.closed == nil {
-			t.Errorf("after the ticket expired: %v, closed by %v", err, conn.closed)
+		if _, err := s.CreateToken(t.Context(), "User:bob", nil, -1); err == nil || conn.closeReason() == nil {
+			t.Errorf("after the ticket expired: %v, closed by %v", err, conn.closeReason())
 		}
 	})
 }

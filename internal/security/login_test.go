@@ -67,11 +67,11 @@ func TestConnectionsWithoutALoginAreClosed(t *testing.T) {
 		s.Closed(io.EOF)
 		s, failed := p.connect()
 		_, _ = p.login(s, "PLAIN", "malformed")
-		if advance(2 * time.Second); failed.closed == nil || silent.closed != nil {
-			t.Errorf("after 2 s: failed login %v, silent client %v", failed.closed, silent.closed)
+		if advance(2 * time.Second); failed.closeReason() == nil || silent.closeReason() != nil {
+			t.Errorf("after 2 s: failed login %v, silent client %v", failed.closeReason(), silent.closeReason())
 		}
-		if advance(8 * time.Second); silent.closed == nil || authenticated.closed != nil || gone.closed != nil {
-			t.Errorf("after 10 s: silent client %v, authenticated %v, disconnected %v", silent.closed, authenticated.closed, gone.closed)
+		if advance(8 * time.Second); silent.closeReason() == nil || authenticated.closeReason() != nil || gone.closeReason() != nil {
+			t.Errorf("after 10 s: silent client %v, authenticated %v, disconnected %v", silent.closeReason(), authenticated.closeReason(), gone.closeReason())
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -94,7 +95,7 @@ type testConn struct {
 	remote      netip.AddrPort
 	certificate *x509.Certificate
 	pending     int
-	closed      error
+	closed      atomic.Pointer[error] // timers close connections
 	mutedUntil  time.Time
 }
 
@@ -106,8 +107,16 @@ func (literalAddress) Network() string { return "tcp" }
 func (c *testConn) RemoteAddr() net.Addr               { return literalAddress{c.remote} }
 func (c *testConn) PeerCertificate() *x509.Certificate { return c.certificate }
 func (c *testConn) Pending() int                       { return c.pending }
-func (c *testConn) Close(reason error)                 { c.closed = reason }
+func (c *testConn) Close(reason error)                 { c.closed.Store(&reason) }
 func (c *testConn) Mute(until time.Time)               { c.mutedUntil = until }
+
+// closeReason returns nil while the connection is open.
+func (c *testConn) closeReason() error {
+	if reason := c.closed.Load(); reason != nil {
+		return *reason
+	}
+	return nil
+}
 
 // advance moves the clock of a synctest bubble and lets the timers run.
 func advance(d time.Duration) {
