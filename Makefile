@@ -164,8 +164,8 @@ cut: ## the power of ext4 and xfs, cut under the engine and the real binary; as 
 	$(GO) test ./internal/testkit/loopfs -count=1 -v
 	$(GO) test ./internal/test/cuttest -count=1 -v -run 'Cut|Lying' -args -cuts=$(CUTS)
 	$(GO) test ./internal/test/cuttest -count=1 -v -run 'Cut' -args -cuts=$(CUTS) -journal=1048576
-	$(GO) test ./internal/test/killtest -count=1 -v -run 'TestCut|FullDisk|FailingDisk|ReadOnly|Throttled' -args -cuts=$(BINARY_CUTS)
-	RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -v -timeout=$(TEST_TIMEOUT) -run TestSeveralDisks
+	RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -v -timeout=$(TEST_TIMEOUT) \
+	  -run 'TestCut|FullDisk|FailingDisk|ReadOnly|Throttled|TestSeveralDisks' -args -cuts=$(BINARY_CUTS)
 
 chaos: tools build ## brokers in network namespaces under process, network and disk faults; needs root
 	tools/install-clients.sh bin/clients python
