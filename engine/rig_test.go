@@ -43,6 +43,7 @@ type rig struct {
 	logs           *slog.Logger
 
 	realDisks []disk.Disk
+	steppers  []*Stepper
 }
 
 func newRig(t testing.TB) *rig {
@@ -50,6 +51,12 @@ func newRig(t testing.TB) *rig {
 	t.Cleanup(func() { // a disk's workers may still be creating files when the directory is removed
 		for _, d := range r.realDisks {
 			_ = d.Close() // the test may have closed it
+		}
+		// A waiting job is a goroutine that keeps the pools, which the race detector has on the heap.
+		for _, step := range r.steppers {
+			for _, s := range step.shards {
+				step.finish(s, ErrClosed)
+			}
 		}
 	})
 	r.id = LogID{0xab, 1}
@@ -92,7 +99,7 @@ func (r *rig) tryStart() error {
 		return err
 	}
 	step.shards[0].faults = r.faults
-	r.step = step
+	r.step, r.steppers = step, append(r.steppers, step)
 	if epochCheckpoints {
 		step.EnableEpochCheckpoints()
 	}
