@@ -206,9 +206,10 @@ func (s *Status) probe(ctx context.Context, client *kgo.Client, timeout time.Dur
 	probes.Wait()
 }
 
-// connectTo returns a client with the options of another and one seed.
+// connectTo returns a client with the options of another and one seed. It gets its own list of codecs, because NewClient
+// writes to that list and probes run concurrently.
 func connectTo(ctx context.Context, like *kgo.Client, address string) (*kgo.Client, error) {
-	return kgo.NewClient(append(slices.Clone(like.Opts()), kgo.SeedBrokers(address), kgo.WithContext(ctx))...)
+	return kgo.NewClient(append(slices.Clone(like.Opts()), kgo.SeedBrokers(address), kgo.WithContext(ctx), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
 }
 
 func (b *Broker) responds(ctx context.Context, like *kgo.Client) bool {
