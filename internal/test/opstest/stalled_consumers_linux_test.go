@@ -94,6 +94,9 @@ func TestStalledConsumersReceiveIntactBatchesInBoundedMemory(t *testing.T) {
 	spliced, resident := b.Metric("ringlog_network_spliced_bytes_total"), peakResidentBytes(t, b.PID())
 	t.Logf("%d batches verified; MiB: %.0f spliced, %.0f copied, at most %.0f pinned and %d resident",
 		verified.Load(), spliced/(1<<20), b.Metric("ringlog_network_copied_bytes_total")/(1<<20), pinnedMax/(1<<20), resident>>20)
+	if ringlogtest.RaceDetector {
+		return // the pools are then on the heap, which is never spliced, and the detector has memory of its own
+	}
 	if spliced == 0 || pinnedMax == 0 || pinnedMax > float64(memory/8) || resident > memory+128<<20 {
 		t.Error("nothing was spliced, or a memory bound was exceeded")
 	}

@@ -14,6 +14,9 @@ import (
 	"testing"
 )
 
+// RaceDetector reports whether the tests and the program under test are built with the race detector.
+const RaceDetector = raceDetector
+
 // binary is the program under test, built when the first test asks for it.
 var binary struct {
 	once      sync.Once
