@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/extension"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 // store creates a topic with one batch for each record.
@@ -66,7 +67,9 @@ func TestReadAllocatesAboutWhatItIsCharged(t *testing.T) {
 		runtime.ReadMemStats(&before)
 		size := f.download(consume + "?max_records=1&offset=" + offset)
 		runtime.ReadMemStats(&after)
-		if allocated := after.TotalAlloc - before.TotalAlloc; size < 10<<20 || allocated > 40<<20 {
+		allocated := after.TotalAlloc - before.TotalAlloc
+		excessive := allocated > 40<<20 && !ringlogtest.RaceDetector // an instrumented build allocates more
+		if size < 10<<20 || excessive {
 			t.Errorf("offset %s: a response of %d bytes allocated %d MiB", offset, size, allocated>>20)
 		}
 	}
