@@ -20,7 +20,7 @@ import (
 var (
 	faultsFlag       = flag.Int("faults", 500, "number of faults")
 	durationFlag     = flag.Duration("duration", 0, "add faults until the run has lasted this long")
-	seedFlag         = flag.Uint64("seed", testenv.Seed(), "seed of the schedule")
+	seedFlag         = flag.Uint64("seed", testenv.Seed(), "seed of the first cluster's schedule; each further cluster takes the next")
 	nodesFlag        = flag.Int("nodes", 4, "number of brokers")
 	kindsFlag        = flag.String("kinds", "process,slow,restore,unmount,clone,store,flip,network,power,wipe,reassign", "kinds of fault: process, slow, network, power, wipe, flip, reassign, restore, unmount, clone, store")
 	transactionsFlag = flag.Bool("transactions", true, "add a transactional producer")
@@ -31,6 +31,9 @@ var (
 const (
 	session    = 3 * time.Second
 	partitions = 6
+	// The workload deletes nothing and writes about 30 MB a minute to each disk, and several faults copy a whole data
+	// directory. On a single cluster they would get ever slower and then fill the disks, which are in memory.
+	faultsPerCluster = 50
 )
 
 func TestMain(m *testing.M) {
@@ -51,6 +54,26 @@ type lab struct {
 
 func TestChaos(t *testing.T) {
 	testenv.SoakOnly(t)
+	began, seed := time.Now(), *seedFlag
+	for left := *faultsFlag; left > 0 || time.Since(began) < *durationFlag; seed++ {
+		faults := faultsPerCluster
+		if left > 0 {
+			faults = min(faults, left)
+		}
+		passed := false
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			runCluster(t, seed, faults)
+			passed = !t.Failed()
+		})
+		if !passed { // failed or skipped
+			return
+		}
+		left -= faults
+	}
+}
+
+// runCluster starts a cluster, applies the faults that the seed selects, and checks what the clients saw.
+func runCluster(t *testing.T, seed uint64, faults int) {
 	l := &lab{network: newNetwork(t, *nodesFlag), binary: ringlogtest.Binary(t), disks: map[int32]*loopfs.FileSystem{}}
 	for id := range l.network.Enter {
 		l.disks[id] = loopfs.New(t, []loopfs.Kind{loopfs.XFS, loopfs.Ext4}[id%2], 4<<30)
@@ -77,21 +100,15 @@ func TestChaos(t *testing.T) {
 		"log.retention.check.interval.ms=1000", "remote.log.manager.task.interval.ms=1000")
 	options.Cluster.Settings = append(options.Cluster.Settings, strings.Fields(*settingsFlag)...)
 	options.Cluster.Settings = append(options.Cluster.Settings, ringlogtest.ShardSettings()...)
-	faults := *faultsFlag
 	report, err := drill.Execute(t.Context(), options, func(ctx context.Context, r *drill.Run) error {
 		if err := startLibrdkafka(ctx, t, r); err != nil {
 			return err
 		}
-		began := time.Now()
-		err := r.Schedule(*seedFlag, faults, steps)
-		for ; err == nil && time.Since(began) < *durationFlag; faults += len(steps) {
-			err = r.Schedule(*seedFlag+uint64(faults), len(steps), steps)
-		}
-		return err
+		return r.Schedule(seed, faults, steps)
 	})
 	t.Logf("%d faults, %d power cuts of all nodes; %+v", faults, l.powerCuts, report)
 	if err != nil || report.Violated() || report.Acknowledged == 0 || *transactionsFlag && report.Transactions == 0 {
-		t.Errorf("seed %d: error %v, anomalies %v", *seedFlag, err, report.Anomalies)
+		t.Errorf("seed %d: error %v, anomalies %v", seed, err, report.Anomalies)
 		l.saveDisks(t, options.Cluster.Dir)
 	}
 }
