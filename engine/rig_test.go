@@ -5,6 +5,7 @@ import (
 	"flag"
 	"fmt"
 	"log/slog"
+	"slices"
 	"testing"
 	"time"
 
@@ -43,7 +44,7 @@ type rig struct {
 	logs           *slog.Logger
 
 	realDisks []disk.Disk
-	steppers  []*Stepper
+	steppers  []*Stepper // those that may still run; some tests start thousands
 }
 
 func newRig(t testing.TB) *rig {
@@ -99,11 +100,15 @@ func (r *rig) tryStart() error {
 		return err
 	}
 	step.shards[0].faults = r.faults
-	r.step, r.steppers = step, append(r.steppers, step)
+	r.step, r.steppers = step, append(slices.DeleteFunc(r.steppers, hasEnded), step)
 	if epochCheckpoints {
 		step.EnableEpochCheckpoints()
 	}
 	return nil
+}
+
+func hasEnded(step *Stepper) bool {
+	return !slices.ContainsFunc(step.shards, func(s *shard) bool { return !s.counted })
 }
 
 // journals says whether the rig's engine has a commit journal.
