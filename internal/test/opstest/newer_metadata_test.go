@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"golang.org/x/sync/errgroup"
 
+	"ringlog/internal/base/features"
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/ringlogtest"
 	"ringlog/internal/testkit/testenv"
@@ -45,11 +46,12 @@ func (s *site) awaitConflict(nodes ...*devcluster.Node) (commands []string) {
 	return commands
 }
 
-// remedy runs those of the commands that start with prefix, once each.
+// remedy runs those of the commands that start with prefix, once each. It leaves those with a placeholder for a
+// node's data directory to the caller.
 func (s *site) remedy(commands []string, prefix string) (output string) {
 	s.t.Helper()
 	for _, line := range slices.Compact(slices.Sorted(slices.Values(commands))) {
-		if strings.HasPrefix(line, prefix) {
+		if strings.HasPrefix(line, prefix) && !strings.Contains(line, features.DataDirs) {
 			printed, err := s.local(line)
 			if output += printed; err != nil {
 				s.t.Fatalf("%s: %v\n%s", line, err, printed)
