@@ -57,9 +57,12 @@ func New(t testing.TB) *FileSystem {
 	}
 	t.Cleanup(func() {
 		f.Heal()
-		if err := server.Unmount(); err != nil {
-			t.Error(err)
+		// A mount namespace created meanwhile, by another test or a container, has a copy of the mount. Only a forced
+		// unmount ends the server before that namespace ends.
+		if err := syscall.Unmount(f.Path, syscall.MNT_FORCE|syscall.MNT_DETACH); err != nil {
+			t.Fatalf("faultfs: unmount: %v", err)
 		}
+		server.Wait()
 	})
 	return f
 }
