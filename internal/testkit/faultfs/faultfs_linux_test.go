@@ -12,7 +12,7 @@ func TestCleanupDoesNotWaitForOtherMountNamespaces(t *testing.T) {
 	t.Run("mount", func(t *testing.T) {
 		New(t)
 		if err := holder.Start(); err != nil {
-			t.Skipf("cannot create a mount namespace: %v", err)
+			t.Skipf("cannot create a mount namespace: %v; %s", err, remedy)
 		}
 	})
 	if holder.Process == nil {
