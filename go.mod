@@ -5,6 +5,9 @@ go 1.26.0
 // Java accepts certificates with a negative serial number, and some CAs have one.
 godebug x509negativeserial=1
 
+// Tests unpack release archives there, which include the source files that the manual links to.
+ignore ./bin
+
 require (
 	cel.dev/cel-go v0.33.4
 	github.com/HdrHistogram/hdrhistogram-go v1.4.0
