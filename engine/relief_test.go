@@ -122,6 +122,7 @@ func TestFullDiskGetsSpaceBackAtOnce(t *testing.T) {
 				r.pass(c.within)
 				for range 12 {
 					r.must(r.tryAppend())
+					r.pass(removePauseMin) // once the shortage is over, removal pauses after each file
 				}
 				for _, f := range files { // shutdown would wait for the simulated clock
 					f.leases.Store(0)
