@@ -6,13 +6,15 @@ import (
 	"testing"
 )
 
+const noNamespace = "this test needs root with permission to create a mount namespace: %v"
+
 func TestCleanupDoesNotWaitForOtherMountNamespaces(t *testing.T) {
 	holder := exec.CommandContext(t.Context(), "sleep", "60")
 	holder.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
 	t.Run("mount", func(t *testing.T) {
 		New(t)
 		if err := holder.Start(); err != nil {
-			t.Skipf("cannot create a mount namespace: %v; %s", err, remedy)
+			t.Skipf(noNamespace, err)
 		}
 	})
 	if holder.Process == nil {
