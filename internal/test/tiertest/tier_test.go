@@ -229,12 +229,18 @@ func (s *site) killDuringUpload(text string, segmentMiB int, faults fault) {
 func TestLeadersKilledDuringUploads(t *testing.T) {
 	testenv.SoakOnly(t)
 	t.Parallel()
-	s, faults := startSite(t, startS3(t), 3, tiered...), unreliable(testenv.Seed())
-	for range testenv.Volume(1, 4) {
-		s.killDuringUpload(".segment", 1, faults)
-		s.killDuringUpload(firstPart, 9, faults)
-		s.killDuringUpload(".catalogue", 1, faults)
+	// Each round has its own cluster: no commit survives these kills, and every new leader reads all interrupted uploads.
+	for round := range uint64(4) {
+		seed := testenv.Seed() + round
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) { killLeadersDuringUploads(t, unreliable(seed)) })
 	}
+}
+
+func killLeadersDuringUploads(t *testing.T, faults fault) {
+	s := startSite(t, startS3(t), 3, tiered...)
+	s.killDuringUpload(".segment", 1, faults)
+	s.killDuringUpload(firstPart, 9, faults)
+	s.killDuringUpload(".catalogue", 1, faults)
 	s.expectAll(0)
 	s.store.inject(healthy)
 	s.awaitRemote()
