@@ -116,6 +116,7 @@ var codes = []struct {
 	{broker.ErrUnknownPartition, kerr.UnknownTopicOrPartition},
 	{broker.ErrLogOffline, kerr.KafkaStorageError},
 	{broker.ErrNotLeader, kerr.NotLeaderForPartition},
+	{broker.ErrIsolated, kerr.NotLeaderForPartition},
 	{broker.ErrReplicaNotLeader, kerr.NotLeaderForPartition},
 	{broker.ErrFencedLeaderEpoch, kerr.FencedLeaderEpoch},
 	{broker.ErrUnknownLeaderEpoch, kerr.UnknownLeaderEpoch},

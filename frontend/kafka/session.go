@@ -81,6 +81,7 @@ type session struct {
 
 	// produces keeps produces in order, also when some of them take longer to check.
 	produces broker.Sequence
+	isolated isolatedStreak
 	// waiting are the requests that are not decoded yet.
 	waiting waitingRequests
 
