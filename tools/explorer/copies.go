@@ -155,9 +155,18 @@ func intactMetadata(disk string) []byte {
 
 // copies returns what the nodes hold, also on their unmounted disks. Snapshots do not count.
 func (r *run) copies(nodes []*node) marks {
+	return r.copiesOnDisks(nodes, func(n *node) []string { return slices.Concat(n.paths(""), glob(n.dir, "*"+unmountedSuffix)) })
+}
+
+// mountedCopies leaves out the unmounted disks, which compaction cannot reach.
+func (r *run) mountedCopies(nodes []*node) marks {
+	return r.copiesOnDisks(nodes, func(n *node) []string { return n.paths("") })
+}
+
+func (r *run) copiesOnDisks(nodes []*node, disks func(*node) []string) marks {
 	all := marks{}
 	for _, n := range nodes {
-		for _, disk := range slices.Concat(n.paths(""), glob(n.dir, "*"+unmountedSuffix)) {
+		for _, disk := range disks(n) {
 			logs := map[partition][]string{}
 			maps.Copy(all, copiesOn(disk, func(m mark, log string) bool {
 				if int(m) >= len(r.ledger.entries) || n.spoiled[m] {

@@ -10,6 +10,7 @@ import (
 
 	"ringlog/engine/journal"
 	"ringlog/engine/segment"
+	"ringlog/internal/drill/devcluster"
 )
 
 func TestJournalEntriesOfADeletedOrTruncatedLogAreNotCopies(t *testing.T) {
@@ -34,5 +35,33 @@ func TestJournalEntriesOfADeletedOrTruncatedLogAreNotCopies(t *testing.T) {
 		if got, want := r.copies([]*node{n}), (marks{1: true, 3: true}); !maps.Equal(got, want) {
 			t.Errorf("%s: copies %v, want %v", file, got, want)
 		}
+	}
+}
+
+// Compaction has removed a key from the disk in use, and then an older disk takes its place.
+func TestOlderDiskBringsBackACompactedKey(t *testing.T) {
+	n := &node{Node: new(devcluster.Node), dir: t.TempDir(), disks: []string{"a"}}
+	r := &run{ledger: newLedger(), nodes: []*node{n}, plan: Plan{Topics: []Topic{{Compacted: true}}}}
+	value := r.ledger.send(entry{partition: orders, key: "key"})
+	tombstone := r.ledger.send(entry{partition: orders, key: "key", deletes: true})
+	r.ledger.acknowledge(value, 0, true)
+	r.ledger.acknowledge(tombstone, 1, true)
+
+	var b journal.Builder
+	b.Begin(make([]byte, journal.BlockBytes))
+	log := [16]byte{1}
+	b.Entry(journal.Entry{LogID: log})
+	b.Append([]byte(value.String()))
+	disk := filepath.Join(n.dir, "a")
+	logs := filepath.Join(disk+unmountedSuffix, "logs")
+	dir := filepath.Join(logs, hex.EncodeToString(log[:]))
+	manifest := segment.Manifest{Label: orders.String(), Segments: make([]segment.Summary, 1)}
+	if err := errors.Join(emptyDir(disk), emptyDir(dir), os.WriteFile(filepath.Join(dir, manifestFile), manifest.Encode(), 0o600),
+		os.WriteFile(filepath.Join(logs, journalFile), b.Finish(journal.Header{Store: [16]byte{9}, Run: 1, Sequence: 1}), 0o600),
+		r.destroy(r.nodes, func(n *node) error { return mount(n, disk) })); err != nil {
+		t.Fatal(err)
+	}
+	if !r.ledger.entries[tombstone].excused {
+		t.Error("the tombstone counts as lost")
 	}
 }

@@ -26,8 +26,8 @@ package main
 //     on several brokers or the topic had under three replicas.
 //   - A reported eviction or compaction removed it. A tombstone whose outcome is unknown counts as committed, and so
 //     does a keyed record that the explorer has destroyed. If all replicas of a partition are restored at once, a key
-//     may return whose tombstone and older records compaction had removed from every disk, unless a later record of its
-//     partition remains.
+//     may return whose tombstone and older records compaction had removed from every mounted disk, unless a later record
+//     of its partition remains.
 //   - A command stated the loss: trim, topic deletion, recover, metadata discard, accept-gap, accept-loss, the removal
 //     of a duplicate log or elect --unclean. When that election is the remedy, with all disks present, only the offsets
 //     that status listed before are excused.
@@ -211,7 +211,7 @@ func (l *ledger) compactedBy(before, after marks, m mark) bool {
 	return false
 }
 
-// noteCompacted takes the copies on all brokers before a storage fault.
+// noteCompacted takes the copies on all mounted disks before a storage fault.
 func (l *ledger) noteCompacted(present marks) {
 	for m, e := range l.entries {
 		if e.deletes && e.offset >= 0 && !l.holdsKey(present, mark(m)) {

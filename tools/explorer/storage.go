@@ -17,7 +17,7 @@ const unmountedSuffix = ".unmounted"
 func (r *run) destroy(nodes []*node, fault func(*node) error) (err error) {
 	before := r.copies(nodes)
 	if slices.ContainsFunc(r.plan.Topics, func(t Topic) bool { return t.Compacted }) {
-		r.ledger.noteCompacted(r.copies(r.members()))
+		r.ledger.noteCompacted(r.mountedCopies(r.members()))
 	}
 	for _, n := range nodes {
 		r.ledger.faulty[n.ID], r.ledger.damaged[n.ID] = true, true
