@@ -169,6 +169,13 @@ func (b *Broker) ReplicationLinks() int {
 	return 0
 }
 
+// CutOff reports whether this broker has lost the metadata quorum and a replica, and can commit to no replicated partition.
+// Its metadata may then be outdated, and a frontend should make its clients try another broker. It does not block.
+func (b *Broker) CutOff() bool {
+	service := b.replication.Load()
+	return service != nil && service.CutOff()
+}
+
 // localLog returns the open log of a partition, whatever its role, or nil.
 func (t *Topic) localLog(partition int32) *engine.Log {
 	if t == nil || partition < 0 || int(partition) >= len(t.logs) {

@@ -76,7 +76,6 @@ var (
 	ErrDuplicateSequence    = replica.ErrDuplicateSequence
 	ErrInvalidProducerEpoch = replica.ErrInvalidProducerEpoch
 	ErrReplicaNotLeader     = replica.ErrNotLeader
-	ErrIsolated             = replica.ErrIsolated
 	ErrTruncated            = replica.ErrTruncated
 
 	ErrNotEnoughReplicasAfterAppend = replica.ErrNotEnoughReplicasAfterAppend

@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"ringlog/coord"
@@ -150,11 +149,11 @@ type answered struct {
 
 // StartAskGroup is AskGroup without the wait, so that many groups can be asked at once; see AwaitGroup.
 func (b *Broker) StartAskGroup(groupID string, request any) GroupAnswer {
-	partition, err := b.offsetsPartition(groupID)
+	partition, err := b.servedPartition(meta.OffsetsTopic, groupID)
 	if err != nil {
 		return groupRefused(err)
 	}
-	pending := b.groups.ask(partition, request)
+	pending := b.groups.ask(partition.ID, request)
 	pending.deletion = b.queueStarts.deletionBy(request)
 	return pending
 }
@@ -162,23 +161,15 @@ func (b *Broker) StartAskGroup(groupID string, request any) GroupAnswer {
 // CommitOffsetsThen calls done once, when the commit is durable or has failed. done must not block.
 // The commit, with the results in its partitions, then belongs to the caller again.
 func (b *Broker) CommitOffsetsThen(commit *group.OffsetCommit, done func(*group.OffsetCommitted, error)) {
-	partition, err := b.offsetsPartition(commit.GroupID)
+	partition, err := b.servedPartition(meta.OffsetsTopic, commit.GroupID)
 	if err != nil {
 		done(nil, err)
 		return
 	}
-	b.groups.runtime.Ask(partition, commit, func(answer any, err error) {
+	b.groups.runtime.Ask(partition.ID, commit, func(answer any, err error) {
 		committed, _ := answer.(*group.OffsetCommitted)
 		done(committed, err)
 	})
-}
-
-func (b *Broker) offsetsPartition(groupID string) (int32, error) {
-	topic, ok := b.Image().Topic(meta.OffsetsTopic)
-	if !ok {
-		return 0, fmt.Errorf("%w: there is no topic %s", ErrNotCoordinator, meta.OffsetsTopic)
-	}
-	return int32(groupPartition(groupID, len(topic.Partitions))), nil
 }
 
 // AwaitGroup waits for the answer of StartAskGroup.

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -95,6 +96,19 @@ func (b *Broker) coordinatorPartition(name, key string) (*meta.Partition, error)
 	return &topic.Partitions[groupPartition(key, len(topic.Partitions))], nil
 }
 
+// servedPartition is coordinatorPartition for a request to this broker's coordinator. An isolated leader rejects it, also
+// if it needs no write. Otherwise heartbeats would keep members with a coordinator that may have been replaced.
+func (b *Broker) servedPartition(name, key string) (*meta.Partition, error) {
+	p, err := b.coordinatorPartition(name, key)
+	if err == nil && b.CutOff() {
+		topic, _ := b.Topic([]byte(name))
+		if log := topic.localLog(p.ID); log != nil && log.State().Role.Isolated {
+			return nil, fmt.Errorf("%w: this broker cannot reach the metadata quorum or an in-sync replica", ErrNotCoordinator)
+		}
+	}
+	return p, err
+}
+
 func (t *transactions) ask(ctx context.Context, partition int32, request txn.Request) txn.Result {
 	result, err := awaitAnswer[*txn.Result](ctx, askCoordinator(t.runtime, partition, request))
 	if err != nil {
@@ -108,7 +122,7 @@ func (b *Broker) askTransaction(ctx context.Context, id string, request txn.Requ
 	if id == "" {
 		return txn.Result{Err: txn.ErrInvalidID}
 	}
-	p, err := b.coordinatorPartition(meta.TransactionsTopic, id)
+	p, err := b.servedPartition(meta.TransactionsTopic, id)
 	if err != nil {
 		return txn.Result{Err: err}
 	}
@@ -185,7 +199,8 @@ func (b *Broker) CommitInTransaction(ctx context.Context, add txn.Add, commit *g
 	}
 	verified, err := b.verify(ctx, add)
 	if errors.Is(err, ErrUnverified) {
-		err = fmt.Errorf("%w: %v", ErrCoordinatorLoading, err)
+		_, isolated := b.servedPartition(meta.OffsetsTopic, commit.GroupID) // clients retry a loading coordinator forever
+		err = cmp.Or(isolated, fmt.Errorf("%w: %v", ErrCoordinatorLoading, err))
 	}
 	if err != nil {
 		return nil, err

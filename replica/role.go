@@ -25,12 +25,11 @@ func (p *Partition) assume(nowMillis int64, role *engine.Role, effects []engine.
 	return p.expire(nowMillis, p.advance(effects))
 }
 
-// ErrIsolated is the ErrNotLeader of a leader that may have been replaced without learning of it.
-var ErrIsolated = fmt.Errorf("%w: this broker cannot reach the metadata quorum or an in-sync replica", ErrNotLeader)
+var errIsolated = fmt.Errorf("%w: this broker cannot reach the metadata quorum or an in-sync replica", ErrNotLeader)
 
 func notLeader(role *engine.Role) error {
 	if role.Isolated {
-		return ErrIsolated
+		return errIsolated
 	}
 	return ErrNotLeader
 }

@@ -259,6 +259,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	for cause, count := range map[string]int64{
 		"malformed": counted.Malformed.Load(), "unsupported": counted.Unsupported.Load(), "unacknowledged failure": counted.UnacknowledgedFailures.Load(),
 		"frame too large": look.stream.FramesTooLarge.Load(), "unfinished frame": look.stream.UnfinishedFramesClosed.Load(), "out of memory": look.stream.MemoryTimeoutsClosed.Load(),
+		"cut off": counted.CutOff.Load(),
 	} {
 		out <- prometheus.MustNewConstMetric(sessionsClosed, counter, float64(count), cause)
 	}

@@ -235,6 +235,8 @@ func (p *Protocol) refused(s *session, r *request, clientID string, err error) {
 	case errors.Is(err, errPanicked): // counted already
 	case errors.Is(err, ErrUnsupported):
 		p.metrics.Unsupported.Add(1)
+	case errors.Is(err, errCutOff):
+		p.metrics.CutOff.Add(1)
 	default:
 		p.metrics.Malformed.Add(1)
 	}

@@ -116,7 +116,6 @@ var codes = []struct {
 	{broker.ErrUnknownPartition, kerr.UnknownTopicOrPartition},
 	{broker.ErrLogOffline, kerr.KafkaStorageError},
 	{broker.ErrNotLeader, kerr.NotLeaderForPartition},
-	{broker.ErrIsolated, kerr.NotLeaderForPartition},
 	{broker.ErrReplicaNotLeader, kerr.NotLeaderForPartition},
 	{broker.ErrFencedLeaderEpoch, kerr.FencedLeaderEpoch},
 	{broker.ErrUnknownLeaderEpoch, kerr.UnknownLeaderEpoch},

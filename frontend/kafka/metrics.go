@@ -24,6 +24,8 @@ type Metrics struct {
 	// Unsupported counts frames that closed their connection because of their
 	// API key or version.
 	Unsupported atomic.Int64
+	// CutOff counts connections that were closed because the broker was cut off from the other nodes.
+	CutOff atomic.Int64
 	// UnacknowledgedFailures counts produces with acks=0 that failed and so
 	// closed their connection.
 	UnacknowledgedFailures atomic.Int64

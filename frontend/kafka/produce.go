@@ -282,7 +282,6 @@ func (c *produceCall) countErrors(p *broker.Produce) (failed error) {
 			part.Err = c.transactionError(part.Err)
 			failed = part.Err
 			c.session.protocol.countError(int16(kmsg.Produce), code(failed), failed)
-			c.session.closeIfIsolated(failed, c.receivedAt)
 		}
 	}
 	return failed

@@ -78,10 +78,10 @@ type session struct {
 	firstClientID atomic.Pointer[string]
 	publishedID   string
 	client        clientmetrics.Conn
+	cutOff        cutOffTimer
 
 	// produces keeps produces in order, also when some of them take longer to check.
 	produces broker.Sequence
-	isolated isolatedStreak
 	// waiting are the requests that are not decoded yet.
 	waiting waitingRequests
 
@@ -160,6 +160,10 @@ func (s *session) Receive(frame *buffer.Buffer, data []byte) (err error) {
 	if r.api = lookup(r.key); r.api == nil || !s.protocol.offers(r.api.key) || s.protocol.statusOnly && !servesStatus(kmsg.Key(r.key)) {
 		frame.Release()
 		return fmt.Errorf("%w: API key %d", ErrUnsupported, r.key)
+	}
+	if b := s.protocol.broker; b != nil && s.cutOff.expired(b.CutOff(), r.api.key, r.receivedAt) {
+		frame.Release()
+		return errCutOff
 	}
 	s.protocol.metrics.countRequest(int16(r.key))
 	s.publishClientID(r.api.key)

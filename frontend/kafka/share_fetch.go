@@ -61,6 +61,7 @@ func shareFetch(ctx context.Context, c *call, asked *kmsg.ShareFetchRequest, ans
 		Partitions: partitions, RecordsMax: int(asked.MaxRecords), BytesMax: access.FetchBytesMax(c.clientID, int(max(asked.MaxBytes, 0))),
 		BatchSize: int(asked.BatchSize), Exact: asked.ShareAcquireMode == shareAcquireExact, Wait: wait, BlocksAcks: true, AuthorizedIndex: index,
 	})
+	c.session.cutOff.working.Store(fetched.records.Bytes > 0 || asked.IsRenewAck)
 	s.AwaitAcknowledged(c.session.ctx, fetched.acks.parts)
 	for i := 0; access.Revocable() && i < len(fetched.records.Parts); i++ { // access may have been revoked during the wait
 		part := &fetched.records.Parts[i]

@@ -10,8 +10,10 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/drill/history"
 	"ringlog/internal/drill/peerproxy"
 	"ringlog/internal/testkit/testenv"
 )
@@ -140,6 +142,57 @@ func TestStoppingACutLeaderElectsItsRestartedFollowers(t *testing.T) {
 				return err
 			}
 			return r.Apply(Terminate, cut, func() error { return r.expectTakeover(ctx, cut.ID) })
+		})
+	})
+	expectIntact(t, report, err)
+}
+
+// With one partition, the consumers fetch from no other broker than the one that is cut off.
+func TestConsumersLeaveACutOffBroker(t *testing.T) {
+	testenv.SoakOnly(t)
+	options := testOptions(t)
+	options.Proxy, options.Partitions = true, 1
+	report, err := Execute(t.Context(), options, func(ctx context.Context, r *Run) error {
+		leader, err := r.Find(Leader, 0)
+		if err != nil {
+			return err
+		}
+		worker, err := r.newClient(ctx, kgo.ShareGroup("workers"), kgo.ConsumeTopics(Topic))
+		if err != nil {
+			return err
+		}
+		defer worker.Close()
+		workUpTo := func(offset int64) error {
+			return devcluster.Await(ctx, "the queue worker", func(ctx context.Context) error {
+				if !slices.ContainsFunc(worker.PollFetches(ctx).Records(), func(r *kgo.Record) bool { return r.Offset >= offset }) {
+					return fmt.Errorf("it has not reached offset %d", offset)
+				}
+				return nil
+			})
+		}
+		if err := workUpTo(0); err != nil {
+			return err
+		}
+		return r.Apply(Isolate, leader, func() error {
+			if err := r.AwaitWrites(); err != nil {
+				return err
+			}
+			id := r.history.Send(history.Stream{Producer: "marker"})
+			key, value := encode(id)
+			marker, err := r.client.ProduceSync(ctx, &kgo.Record{Key: key, Value: value}).First()
+			if err != nil {
+				return err
+			}
+			r.history.Acknowledge(id, marker.Offset, time.Since(r.began))
+			if err := workUpTo(marker.Offset); err != nil {
+				return err
+			}
+			return devcluster.Await(ctx, "the consumers", func(context.Context) error {
+				if !r.history.ReadByAll(history.Record{Offset: marker.Offset, ID: id}) {
+					return errors.New("a group has not read the new leader's records")
+				}
+				return nil
+			})
 		})
 	})
 	expectIntact(t, report, err)

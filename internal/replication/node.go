@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ringlog/engine"
@@ -145,6 +146,8 @@ type Node struct {
 	leaving        bool // the broker is shutting down
 	metrics        Metrics
 
+	lostPeer, followed atomic.Bool // see checkCutOff
+
 	mu             sync.Mutex // guards the next fields
 	events, spares []event
 	woken          bool // Wake was called for events
@@ -275,6 +278,7 @@ func (n *Node) tick() {
 	}
 	if n.now >= n.sweepAt {
 		n.sweep()
+		n.checkCutOff()
 	}
 }
 
