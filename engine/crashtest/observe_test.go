@@ -4,7 +4,6 @@ import (
 	"testing"
 
 	"ringlog/engine/internal/rule"
-	"ringlog/internal/testkit/testenv"
 )
 
 // quietPlan: random scripts of which no crash is tried but those in the scripts
@@ -17,7 +16,6 @@ var quietPlan = plan{"quiet", func(seed uint64) Config {
 // notices a frontier that runs ahead of the disk, without a crash that would have
 // had to come at the right moment.
 func TestAnObserverNoticesWithoutACrash(t *testing.T) {
-	testenv.SoakOnly(t)
 	if raceEnabled || testing.Short() {
 		t.Skip(tooLong)
 	}
@@ -27,8 +25,8 @@ func TestAnObserverNoticesWithoutACrash(t *testing.T) {
 		rule.SealBeforeFlush, rule.RecycleBeforeManifest,
 	} {
 		p := quietPlan
-		if broken == rule.SealBeforeFlush {
-			p = ringQuietPlan // see plansFor
+		if broken == rule.SealBeforeFlush || broken == rule.FlushOneFile {
+			p = ringQuietPlan // without a journal, few scripts reach these cases; see plansFor
 		}
 		seed, _, failure := p.catch(broken, mutantSeedsMax)
 		if failure == nil {
