@@ -30,12 +30,14 @@ type cutOffTimer struct {
 }
 
 // expired takes each request of the connection, and reports whether to close the connection instead of serving it.
-func (t *cutOffTimer) expired(cutOff bool, key kmsg.Key, now time.Duration) bool {
+func (t *cutOffTimer) expired(cutOff bool, key kmsg.Key, client *software, now time.Duration) bool {
 	if !cutOff {
 		t.closeAt = 0
 		return false
 	}
 	t.closeAt = cmp.Or(t.closeAt, now+cutOffTimeout)
-	polls := key == kmsg.Metadata || key == kmsg.FindCoordinator || key == kmsg.Fetch || key == kmsg.ShareFetch
+	// Ringlog's commands ask each broker in turn anyway, and must keep working on the last one that runs.
+	isCommand := client != nil && client.name == "ringlog"
+	polls := key == kmsg.Fetch || key == kmsg.ShareFetch || (key == kmsg.Metadata || key == kmsg.FindCoordinator) && !isCommand
 	return polls && now >= t.closeAt && !t.working.Load()
 }

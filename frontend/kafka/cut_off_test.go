@@ -29,7 +29,7 @@ func TestCutOffTimer(t *testing.T) {
 		var timer cutOffTimer
 		for i, r := range c.requests {
 			want := c.closes && i == len(c.requests)-1
-			if got := timer.expired(r.cutOff, r.key, r.second*time.Second); got != want {
+			if got := timer.expired(r.cutOff, r.key, &software{name: "librdkafka"}, r.second*time.Second); got != want {
 				t.Errorf("%s: request %d closes the connection: %v, want %v", name, i, got, want)
 			}
 		}
@@ -40,11 +40,20 @@ func TestCutOffTimerSparesAWorkerThatHasRecords(t *testing.T) {
 	s := newShareScene(t)
 	timer := &s.session.(*session).cutOff
 	s.acquire(s.client, s.fetchRequest(2, "a", 0), 0, 3, 1)
-	if timer.expired(true, kmsg.Metadata, time.Minute) || timer.expired(true, kmsg.ShareFetch, time.Hour) {
+	if timer.expired(true, kmsg.Metadata, nil, time.Minute) || timer.expired(true, kmsg.ShareFetch, nil, time.Hour) {
 		t.Fatal("the connection is closed before the worker has acknowledged its records")
 	}
 	ask[*kmsg.ShareFetchResponse](s.client, s.fetchRequest(2, "a", 1, shareAckBatch{LastOffset: 3, AcknowledgeTypes: []int8{1}}))
-	if timer.expired(true, kmsg.Metadata, time.Minute) || !timer.expired(true, kmsg.ShareFetch, time.Hour) {
+	if timer.expired(true, kmsg.Metadata, nil, time.Minute) || !timer.expired(true, kmsg.ShareFetch, nil, time.Hour) {
 		t.Fatal("an idle worker is not disconnected after the timeout")
+	}
+}
+
+func TestCutOffTimerClosesOnlyTheFetchesOfCommands(t *testing.T) {
+	var timer cutOffTimer
+	for i, key := range []kmsg.Key{kmsg.Metadata, kmsg.Metadata, kmsg.FindCoordinator, kmsg.Fetch} {
+		if closes := timer.expired(true, key, &software{name: "ringlog"}, time.Duration(i)*time.Minute); closes != (key == kmsg.Fetch) {
+			t.Errorf("request %d closes the connection: %v", i, closes)
+		}
 	}
 }

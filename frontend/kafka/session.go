@@ -161,7 +161,7 @@ func (s *session) Receive(frame *buffer.Buffer, data []byte) (err error) {
 		frame.Release()
 		return fmt.Errorf("%w: API key %d", ErrUnsupported, r.key)
 	}
-	if b := s.protocol.broker; b != nil && s.cutOff.expired(b.CutOff(), r.api.key, r.receivedAt) {
+	if b := s.protocol.broker; b != nil && s.cutOff.expired(b.CutOff(), r.api.key, s.software.Load(), r.receivedAt) {
 		frame.Release()
 		return errCutOff
 	}

@@ -17,7 +17,7 @@ func TestShardsRelayOnlyShortStepsAndLoseNoEvent(t *testing.T) {
 	} {
 		s := newWorker(t.Context())
 		handled, sweeps := 0, 0
-		s.node = NewNode(Options{Wake: s.signal, WakeFromShard: func(uint64) { s.signalFromShard() }, Disk: func() DiskHealth { sweeps++; return DiskHealth{} }})
+		s.node = NewNode(Options{LeaseValid: func() bool { return true }, Wake: s.signal, WakeFromShard: func(uint64) { s.signalFromShard() }, Disk: func() DiskHealth { sweeps++; return DiskHealth{} }})
 		for range c.events {
 			s.node.postFromShard(eventFunc(func() { handled++ }), 1)
 		}

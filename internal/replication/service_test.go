@@ -13,7 +13,7 @@ import (
 )
 
 func startIdleService() *Service {
-	return Start(Options{Engine: new(engine.Engine), Logger: slog.New(slog.DiscardHandler), Disk: func() DiskHealth { return DiskHealth{} }}, 4, nil)
+	return Start(Options{Engine: new(engine.Engine), Logger: slog.New(slog.DiscardHandler), Disk: func() DiskHealth { return DiskHealth{} }, LeaseValid: func() bool { return true }}, 4, nil)
 }
 
 func TestNoFrameFollowsOneThatWasDropped(t *testing.T) {

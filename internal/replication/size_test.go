@@ -52,7 +52,7 @@ func TestFollowerWaitsForTheLeadersLog(t *testing.T) {
 
 func TestTickStepsABoundedShareInTurn(t *testing.T) {
 	const waiting = 48_000
-	n := NewNode(Options{Disk: func() DiskHealth { return DiskHealth{} }})
+	n := NewNode(Options{Disk: func() DiskHealth { return DiskHealth{} }, LeaseValid: func() bool { return true }})
 	for range waiting {
 		(&partition{node: n}).later()
 	}

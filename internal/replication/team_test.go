@@ -16,7 +16,7 @@ import (
 
 func idleTeam(size int, doubted ...meta.LogID) (nodes []*Node) {
 	for range size {
-		nodes = append(nodes, NewNode(Options{Doubted: doubted, Disk: func() DiskHealth { return DiskHealth{} }}))
+		nodes = append(nodes, NewNode(Options{Doubted: doubted, Disk: func() DiskHealth { return DiskHealth{} }, LeaseValid: func() bool { return true }}))
 	}
 	Divide(nodes)
 	return nodes

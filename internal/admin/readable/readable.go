@@ -87,6 +87,9 @@ func (q Query) fetchEnd(ctx context.Context, leader *kgo.Broker, id kadm.TopicID
 	part.Partition, part.FetchOffset = partition, logEnd
 	request.Topics = []kmsg.FetchRequestTopic{{Topic: q.Topic, TopicID: id, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
 	response, err := request.RequestWith(ctx, leader)
+	if err != nil { // such a leader closes a connection that has fetched from it for a while
+		response, err = request.RequestWith(ctx, leader)
+	}
 	if err != nil || len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
 		return 0, false
 	}
