@@ -25,6 +25,7 @@ var released = map[FeatureLevel]struct{ features, commands, sections string }{
 		"range-repair disk-recovery metadata-moves early-fencing epoch-checkpoints parallel-replication queue-topics controller-settings " +
 		"queue-starts copy-sources streams-groups client-metrics delegation-tokens kerberos-replays lost-markers kept-security]",
 		"[102 108 111 114 115 116 117 118 120 125 126 130 141 142 143 171 183 184 192 195 196 197 199 200 201 202]", "[24 26 30 32 33 41 42 44 45 46 61 73 74 81 82 87 91]"},
+	4: {"[hold-retention]", "[]", "[]"},
 }
 
 func TestNothingIsAddedToAReleasedLevel(t *testing.T) {

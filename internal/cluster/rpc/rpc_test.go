@@ -206,6 +206,7 @@ func TestReleasedMethodsKeepTheirNamesAndLevels(t *testing.T) {
 			cluster.tokens gateway.configure gateway.delete-group gateway.join gateway.lock gateway.relay gateway.settings gateway.settle
 			logs.drop logs.inspect logs.lost logs.replace logs.unlisted mirror.export mirror.queue share.epochs share.trace txn.claims
 			view.console.clients view.console.salvage view.console.search view.view/samples view.view/stalls`,
+		4: `cluster.links`,
 	} {
 		added := slices.DeleteFunc(slices.Sorted(maps.Keys(methods)), func(name string) bool { return !Supported(name, level) || Supported(name, level-1) })
 		if !slices.Equal(added, strings.Fields(names)) {

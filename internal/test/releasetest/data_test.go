@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -119,7 +120,7 @@ func TestReleasedDataOpens(t *testing.T) {
 }
 
 // standaloneFixture is the data of one broker. From firstWithQueues on it has two disks, an interrupted move, a relaxed
-// topic and a queue.
+// topic and a queue. From firstAtLevel4 on it has mountedFiles and, if killed, a staging file of full size.
 type standaloneFixture struct {
 	release, name string
 	end           func(installation)
@@ -131,14 +132,31 @@ func (f standaloneFixture) listing() string { return baseline(f.release, f.name+
 
 func (f standaloneFixture) install(t *testing.T) (in installation, dir string) {
 	dir = filepath.Join(t.TempDir(), "data")
+	if since(firstAtLevel4, f.release) && f.name == "killed" {
+		return installAt(t, binaryUnderTest(t), twoDisks(dir), largeJournal), dir
+	}
 	if f.extended() {
 		return installAt(t, binaryUnderTest(t), twoDisks(dir)), dir
 	}
 	return installAt(t, binaryUnderTest(t), dir), dir
 }
 
+// mountedFiles is a line of ringlog.properties. Outside the image, only an operator adds it.
+const mountedFiles = "mounted.files=true\n"
+
+func readProperties(t *testing.T, dir string) (path, text string) {
+	path = filepath.Join(dir, "a", "ringlog.properties")
+	data, err := os.ReadFile(path)
+	must(t, err)
+	return path, string(data)
+}
+
 func (f standaloneFixture) record(t *testing.T) {
 	in, dir := f.install(t)
+	in.Restart()
+	in.Stop()
+	path, properties := readProperties(t, dir)
+	must(t, os.WriteFile(path, []byte(properties+mountedFiles), 0o600))
 	in.Restart()
 	in.populate()
 	in.populateQueue()
@@ -170,6 +188,11 @@ func (f standaloneFixture) open(t *testing.T) {
 	}
 	in.Stop()
 	in.run("", "dump --verify --records --data-dir "+in.DataDirectory)
+	if since(firstAtLevel4, f.release) {
+		if _, properties := readProperties(t, dir); !strings.Contains(properties, mountedFiles) {
+			t.Errorf("lost: %s", mountedFiles)
+		}
+	}
 }
 
 // check starts the broker and compares its contents with the listing.

@@ -20,7 +20,8 @@
 //
 // The rolling upgrade runs under load and ends with finalization; the long tier also rolls back and forward again.
 // Meanwhile the two versions call each other for transactions, queues, forwarded HTTP requests, the console, lag and
-// mirrors. The long tier also runs the tests that need the binary of 6d14751 (level 2).
+// mirrors. The long tier also runs the tests that need the binary of 6d14751 (level 2) or 952a6aa (level 3).
+// A standalone broker is also killed under load, after which the release must serve every acknowledged record.
 //
 // The tests also type-check the module for macOS and arm64, and in the long tier for FreeBSD.
 package releasetest

@@ -164,6 +164,9 @@ func (in operator) expectLevel(level int16, pending bool) (status clusterstatus.
 var timeless = []string{"log.retention.ms=-1", "offsets.retention.minutes=50000000", "offsets.topic.num.partitions=2", "log.cleaner.backoff.ms=300",
 	"journal-bytes=1MiB", "profiling=true", "metrics-partitions-max=10", "lag-interval-ms=500"}
 
+// largeJournal has room for many large frames, and gives the staging file its full size.
+const largeJournal = "--journal-bytes=32MiB"
+
 // installation is a binary and its standalone broker.
 type installation struct {
 	*ringlogtest.Broker
@@ -177,11 +180,12 @@ func installAt(t *testing.T, binary, dir string, flags ...string) installation {
 	for _, setting := range timeless {
 		flags = append(flags, "--set", setting)
 	}
+	flags = append([]string{"--journal-bytes", "1MiB"}, flags...) // the caller's flag overrides it
 	ports := porttest.Take(t, 2)
 	native, http := fmt.Sprint("127.0.0.1:", ports[0]), fmt.Sprint("127.0.0.1:", ports[1])
 	if flags = append(flags, "--native-addr", native); !strings.Contains(binary, firstClustered) {
 		flags = append(flags, "--http-addr", http)
 	}
-	broker := ringlogtest.New(t, ringlogtest.Options{Binary: binary, DataDirectory: dir, Flags: append(flags, "--journal-bytes", "1MiB")})
+	broker := ringlogtest.New(t, ringlogtest.Options{Binary: binary, DataDirectory: dir, Flags: flags})
 	return installation{broker, operator{t, binary, broker.Address, broker.AdminAddress, native, http}}
 }

@@ -23,15 +23,17 @@ const (
 	lastAtLevel2 = firstWithQueues
 	// firstAtLevel3 is the first release that has them.
 	firstAtLevel3 = "952a6aa"
+	// firstAtLevel4 stores retention in tier holds, and has larger staging files and mounted.files.
+	firstAtLevel4 = "2630857"
 	// previous is the release that clusters upgrade from.
-	previous = firstAtLevel3
+	previous = firstAtLevel4
 )
 
 // releases are in the order of their publication.
-var releases = []string{"616ddf1", firstClustered, firstWithQueues, firstAtLevel3}
+var releases = []string{"616ddf1", firstClustered, firstWithQueues, firstAtLevel3, firstAtLevel4}
 
 // levels are the highest feature levels of the releases that have clusters.
-var levels = map[string]int16{firstClustered: 1, firstWithQueues: 2, firstAtLevel3: 3}
+var levels = map[string]int16{firstClustered: 1, firstWithQueues: 2, firstAtLevel3: 3, firstAtLevel4: 4}
 
 var record = flag.String("record", "", "commit of a release to record the baselines from")
 

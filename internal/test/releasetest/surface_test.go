@@ -162,7 +162,11 @@ func (in operator) commands(path string, known map[string][]string) []string {
 		return names
 	}
 	help := in.run("", path+" --help")
-	names := flagNames(path, help)
+	flags := help
+	if *record != "" { // a line of a wrapped example can start with another command's flag
+		_, flags, _ = strings.Cut(help, "\nFlags:\n")
+	}
+	names := flagNames(path, flags)
 	if !strings.Contains(help, path+" [command]") {
 		return names
 	}
