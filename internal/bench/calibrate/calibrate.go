@@ -102,7 +102,7 @@ func (p produceParameters) result(report perf.Report) (run lab.Result) {
 func FromRuns(runs lab.Runs) ([]sizing.Assignment, error) { return fromRuns(runs, diskEvidence{}) }
 
 func fromRuns(runs lab.Runs, disk diskEvidence) ([]sizing.Assignment, error) {
-	var records, payload, stored, written float64
+	var records, payload float64
 	var encoded struct{ records, payload, batches float64 } // of the runs that know their batch sizes
 	var noFsync bool
 	var costs []flows
@@ -126,10 +126,6 @@ func fromRuns(runs lab.Runs, disk diskEvidence) ([]sizing.Assignment, error) {
 			return nil, fmt.Errorf("run %q covers %d of at least %d brokers: give every --server-pid", run.Workload.Name, n, run.Workload.Replicas)
 		}
 		copies := float64(run.Workload.Replicas)
-		if use := diskUseOf(run); use.written > 0 {
-			stored, written = stored+use.stored, written+use.written
-			values["write_amplification"] = max(1, written/stored)
-		}
 		consumed := float64(run.Consume.BatchBytes + run.Scan.BatchBytes)
 		disk.add(run)
 		if cpu := run.BrokerTotal().CPUSeconds; cpu > 0 {

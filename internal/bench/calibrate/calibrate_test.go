@@ -46,7 +46,7 @@ func TestCalibrateRecoversCosts(t *testing.T) {
 		t.Fatal(err)
 	}
 	expectInputs(t, planOf(t, measured, ""), map[string]float64{
-		"cpu_produce": 3, "cpu_replicate": 2, "cpu_consume": 1, "write_amplification": 2, "record_overhead": 10, "disk_throughput": 600e6})
+		"cpu_produce": 3, "cpu_replicate": 2, "cpu_consume": 1, "record_overhead": 10, "disk_throughput": 600e6})
 }
 
 func TestShortRunDoesNotLimitTheDisk(t *testing.T) {

@@ -79,6 +79,8 @@ type diskEvidence struct {
 	others map[lab.Limit]float64
 	// missed is the fastest writes of a run that did not sustain its offered rate.
 	missed float64
+	// limited sums the bytes of the runs that the disk limited, and notLimited those of the other runs.
+	limited, notLimited diskUse
 }
 
 func (e *diskEvidence) add(run lab.Result) {
@@ -86,6 +88,13 @@ func (e *diskEvidence) add(run lab.Result) {
 		return
 	}
 	use, limit := diskUseOf(run), limitOf(run)
+	if use.written > 0 {
+		sum := &e.notLimited
+		if run.DiskLimited() && limit != limitTooShort {
+			sum = &e.limited
+		}
+		sum.stored, sum.written = sum.stored+use.stored, sum.written+use.written
+	}
 	diskSeconds := use.disks * run.Seconds
 	rates := diskRun{max(use.written, float64(run.Produce.BatchBytes)) / diskSeconds, float64(run.Consume.BatchBytes+run.Scan.BatchBytes) / diskSeconds}
 	switch {
@@ -119,7 +128,7 @@ func (e *diskEvidence) addDevice(path string, bytesPerSecond float64, writeBytes
 }
 
 func (e *diskEvidence) inputs() []sizing.Assignment {
-	inputs := e.throughput()
+	inputs := append(e.throughput(), e.amplification()...)
 	if len(e.device) > 0 {
 		speed, _, spread := fitDisk(e.device)
 		inputs = append(inputs, sizing.Assign(e.devicePath, map[string]float64{"disk_throughput": speed, "disk_spread": spread})...)
@@ -128,6 +137,19 @@ func (e *diskEvidence) inputs() []sizing.Assignment {
 		inputs = append(inputs, sizing.Assign("measured", map[string]float64{"disk_iops": lab.Median(e.operations), "disk_write_bytes": lab.Median(e.writeBytes)})...)
 	}
 	return inputs
+}
+
+// amplification leaves the figure to the model unless the disk limited a run.
+func (e *diskEvidence) amplification() []sizing.Assignment {
+	if e.limited.written > 0 {
+		return sizing.Assign("measured", map[string]float64{"write_amplification": max(1, e.limited.written/e.limited.stored)})
+	}
+	if e.notLimited.written == 0 {
+		return nil
+	}
+	finding := fmt.Sprintf("The plan discards the measured write amplification of %s and uses its model: "+
+		"the disk was not shown to be the limit, and one with room gets extra writes.", sizing.Number.Format(e.notLimited.written/e.notLimited.stored))
+	return sizing.Origin{Basis: sizing.Assumed, Finding: finding}.Assign("default", map[string]float64{"write_amplification": 1})
 }
 
 func (e *diskEvidence) throughput() []sizing.Assignment {

@@ -96,7 +96,7 @@ func TestProduceReportGivesCPUSecondsPerGB(t *testing.T) {
 func TestDeviceCountsArePerDiskAndWithoutOtherWriters(t *testing.T) {
 	for limit, want := range map[lab.Limit]map[string]float64{
 		lab.LimitDiskBytes: {"disk_throughput": 101e6, "write_amplification": 4},
-		lab.LimitLink:      {"measured_writes": 50.5e6, "write_amplification": 2},
+		lab.LimitLink:      {"measured_writes": 50.5e6, "write_amplification": 1},
 	} {
 		run := runAt(100_000, 0, limit)
 		run.Brokers, run.Device = []lab.Usage{{DiskWriteBytes: 2020e6}}, &lab.DeviceUse{Brokers: 1, Devices: 4, WriteBytes: 4040e6}
@@ -106,6 +106,38 @@ func TestDeviceCountsArePerDiskAndWithoutOtherWriters(t *testing.T) {
 		}
 		expectInputs(t, planOf(t, measured, ""), want)
 	}
+}
+
+func TestWriteAmplificationCountsOnlyIfTheDiskLimitedTheRun(t *testing.T) {
+	run := func(limit lab.Limit, amplification float64) lab.Result {
+		r := runAt(100_000, 0, limit)
+		r.Brokers = []lab.Usage{{DiskWriteBytes: int64(amplification * float64(r.Produce.BatchBytes))}}
+		return r
+	}
+	check := func(settings string, want float64, basis sizing.Basis, runs ...lab.Result) {
+		t.Helper()
+		measured, err := FromRuns(runs)
+		if err != nil {
+			t.Fatal(err)
+		}
+		plan := planOf(t, measured, settings)
+		lines := sizing.Plans{plan}.Summary()[0].Text
+		text := strings.Join(lines, "\n")
+		said := strings.Contains(strings.Join(strings.Fields(text), " "), "discards the measured write amplification of 2")
+		if got := plan.Inputs["write_amplification"]; got.Value != want || got.Basis != basis || said != (basis == sizing.Assumed) || len(lines) > 24 {
+			t.Errorf("got %+v, want %v (%s) on one screen:\n%s", got, want, basis, text)
+		}
+	}
+	for _, limit := range []lab.Limit{lab.LimitOfferedRate, lab.LimitLink, lab.LimitBrokerCPU, lab.LimitGenerator, lab.LimitInFlight, lab.LimitUnknown, limitOfSweep, ""} {
+		other := run(limit, 2)
+		check("", 1, sizing.Assumed, other)
+		check("write_amplification=3", 3, sizing.Given, other)
+		check("", 1.25, sizing.Measured, other, run(lab.LimitDiskBytes, 1.25))
+		check("", 1.5, sizing.Measured, run(lab.LimitDiskOperations, 1.5), other)
+	}
+	either := run(lab.LimitUnknown, 2) // as release 2630857 reports it
+	either.Verdict.Next = "The disk was the limit, by either bytes or operations. Compare both rates with the volume's specification."
+	check("", 2, sizing.Measured, either)
 }
 
 func fromText(t *testing.T, report string) ([]sizing.Assignment, error) {

@@ -41,6 +41,16 @@ var nextSteps = map[Limit]string{
 	LimitUnknown:        "Double --set depth=N. If the rate rises, too little was in flight; if not, see `ringlog stalls`.",
 }
 
+// nextForEitherDiskLimit is all that tells this case of LimitUnknown from the others in a stored report.
+const nextForEitherDiskLimit = "The disk was the limit, by either bytes or operations. Compare both rates with the volume's specification."
+
+// DiskLimited reports whether the verdict found the disk to be the limit. Only then do the run's disk bytes and
+// operations per record byte hold at saturation: while a disk has room, the engine spends both on lower latency.
+func (r Result) DiskLimited() bool {
+	v := r.Verdict
+	return v != nil && (v.Limit == LimitDiskBytes || v.Limit == LimitDiskOperations || v.Next == nextForEitherDiskLimit)
+}
+
 // finding is the decision of a rule. An empty next stands for the limit's usual next step.
 type finding struct {
 	limit    Limit
@@ -235,7 +245,7 @@ func (e Evidence) diskQueue() *finding {
 	case size > 0 && size <= smallOperationBytes:
 		f.limit = LimitDiskOperations
 	default:
-		f.next = "The disk was the limit, by either bytes or operations. Compare both rates with the volume's specification."
+		f.next = nextForEitherDiskLimit
 		return f
 	}
 	f.evidence = append(f.evidence, "no published limit was reached; bytes or operations is inferred from the operation size")

@@ -137,6 +137,9 @@ func (r *result) predict(calibration lab.Runs) error {
 		inputs["disk_iops"], inputs["disk_write_bytes"] = float64(r.Volume.OperationsPerSecond), meanWriteBytes(runs)
 		inputs["read_interference"] = 0 // reads have their own budget
 	}
+	if !slices.ContainsFunc(runs, lab.Result.DiskLimited) { // the model derives the writes from the batches
+		inputs["batch_bytes"] = float64(r.workload().BatchBytes)
+	}
 	plans, err := sizing.Evaluate(slices.Concat(measured, sizing.Assign("lab", inputs))...)
 	if err != nil {
 		return err
@@ -149,11 +152,11 @@ func (r *result) predict(calibration lab.Runs) error {
 	return nil
 }
 
-// meanWriteBytes is 0 if no device was observed.
+// meanWriteBytes is 0 if no observed device limited a run.
 func meanWriteBytes(runs lab.Runs) float64 {
 	var bytes, operations int64
 	for _, run := range runs {
-		if run.Device != nil {
+		if run.Device != nil && run.DiskLimited() {
 			bytes, operations = bytes+run.Device.WriteBytes, operations+run.Device.WriteOperations
 		}
 	}

@@ -71,7 +71,7 @@ func (in Inputs) doubts(v map[string]float64) (doubts []string) {
 	if slices.ContainsFunc(Fields, func(f Field) bool { return in[f.Name].NoFsync }) {
 		doubts = append(doubts, "A measured run did not wait for fsync. Durable topics may need more brokers.")
 	}
-	return slices.DeleteFunc(append(doubts, in["cpu_produce"].Finding), func(doubt string) bool { return doubt == "" })
+	return slices.DeleteFunc(append(doubts, in["write_amplification"].Finding, in["cpu_produce"].Finding), func(doubt string) bool { return doubt == "" })
 }
 
 // caveats returns the findings of the measurements, and the assumptions that can make the answer far too low.
