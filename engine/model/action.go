@@ -41,11 +41,13 @@ var kindNames = [...]string{
 	PowerCut: "POWER CUT", ProcessEnd: "KILL", Recover: "recover",
 }
 
+var writeNames = [...]string{durableWrite: ", durable", failedWrite: ", with an error"}
+
 // Action is one step.
 type Action struct {
 	Kind    Kind
 	Log, At uint8
-	Choice  uint32 // of a crash: which of the outcomes
+	Choice  uint32 // of a crash: which of the outcomes; of Build: whether the write is durable; of FrameDone: whether it fails
 }
 
 // String tells what is done to what.
@@ -55,7 +57,11 @@ func (a Action) String() string {
 		return fmt.Sprintf("%s, log %d", kindNames[a.Kind], a.Log)
 	case Write, Written, Cut:
 		return fmt.Sprintf("%s, log %d block %d", kindNames[a.Kind], a.Log, a.At)
-	case FrameDone, Rot:
+	case Build:
+		return kindNames[a.Kind] + writeNames[a.Choice]
+	case FrameDone:
+		return fmt.Sprintf("%s %d%s", kindNames[a.Kind], a.At, writeNames[a.Choice])
+	case Rot:
 		return fmt.Sprintf("%s %d", kindNames[a.Kind], a.At)
 	case PowerCut, ProcessEnd:
 		return fmt.Sprintf("%s, outcome %d", kindNames[a.Kind], a.Choice)
@@ -93,10 +99,16 @@ func (m *Machine) Actions(s *State, to []Action) []Action {
 func (m *Machine) journalActions(s *State, to []Action) []Action {
 	if m.canBuild(s) {
 		to = append(to, Action{Kind: Build})
+		if m.DurableWrites {
+			to = append(to, Action{Kind: Build, Choice: uint32(durableWrite)})
+		}
 	}
 	for sequence := s.from; sequence < s.head; sequence++ {
-		if s.slots[m.slot(sequence)].flying {
+		if i := m.slot(sequence); s.slots[i].flying && s.writes[i] != failedWrite {
 			to = append(to, Action{Kind: FrameDone, At: sequence})
+			if m.FrameFailures {
+				to = append(to, Action{Kind: FrameDone, At: sequence, Choice: uint32(failedWrite)})
+			}
 		}
 	}
 	if s.flushTo == 0 && m.flushTarget(s) > s.flushed {
@@ -185,9 +197,9 @@ func (m *Machine) Step(s State, a Action) State {
 		}
 		g.next, g.end = end, end
 	case Build:
-		m.build(&s)
+		m.build(&s, frameWrite(a.Choice))
 	case FrameDone:
-		s.slots[m.slot(a.At)].complete()
+		m.frameDone(&s, a)
 	case FlushJournal:
 		s.flushTo = m.flushTarget(&s)
 		for i := range s.slots {

@@ -71,6 +71,7 @@ func (m *Machine) crash(s *State, a Action) {
 	s.crashes++
 	s.stage = stageNames
 	s.run, s.from, s.head, s.flushed, s.flushTo, s.flushing = 0, 0, 0, 0, 0, false
+	clear(s.writes[:])
 	for l := range m.Logs {
 		s.logs[l].forget()
 	}

@@ -17,7 +17,8 @@
 //
 // Tests call both, on their own goroutine. What is left out: a batch is one or
 // two blocks and a write one block, never torn (the crash disk tears); memory,
-// pacing, retention, and failures of the disk other than a damaged frame.
+// pacing, retention, and failures of the disk other than a damaged frame or a failed
+// write of one. A frame in several pieces is one write, which completes with the last.
 //
 //	state        frames         ring, one frame a place: absent, in flight, written, flushed
 //	             blocks         of each log's segments, the same

@@ -17,7 +17,7 @@ func (m *Machine) canBuild(s *State) bool {
 func (m *Machine) inFlight(s *State) uint8 {
 	n := uint8(0)
 	for i := range s.slots {
-		if s.slots[i].flying {
+		if s.slots[i].flying && s.writes[i] != failedWrite {
 			n++
 		}
 	}
@@ -31,7 +31,7 @@ func (g *log) waits() bool {
 }
 
 // build makes a frame of everything that waits and submits it.
-func (m *Machine) build(s *State) {
+func (m *Machine) build(s *State, write frameWrite) {
 	f := frame{run: s.run, sequence: s.head, flushed: s.flushed}
 	for l := range m.Logs {
 		g := &s.logs[l]
@@ -44,7 +44,47 @@ func (m *Machine) build(s *State) {
 		g.entered = g.next
 	}
 	s.slots[m.slot(s.head)].submit(f)
+	s.writes[m.slot(s.head)] = write
 	s.head++
+}
+
+// frameDone completes the write of a frame. A durable write covers no other frame.
+func (m *Machine) frameDone(s *State, a Action) {
+	switch i := m.slot(a.At); {
+	case frameWrite(a.Choice) == failedWrite:
+		s.writes[i] = failedWrite // it stays in flight for the disk: a crash may keep it, and no flush covers it
+	case s.writes[i] == durableWrite:
+		s.slots[i].replaced()
+	default:
+		s.slots[i].complete()
+	}
+	m.release(s, s.flushed)
+}
+
+// release raises flushed to a sequence, and then over the frames that their own writes have made durable.
+func (m *Machine) release(s *State, to uint8) {
+	to = max(to, s.flushed) // durable writes can overtake a flush
+	for sequence := to + 1; sequence < s.head; sequence++ {
+		i := m.slot(sequence)
+		var skippedBy Rules
+		switch {
+		case s.writes[i] == failedWrite:
+			skippedBy = ReleaseAfterFailure
+		case s.slots[i].flying:
+			skippedBy = ReleaseOutOfOrder
+		case s.writes[i] == plainWrite:
+			skippedBy = DurableCoversEarlier
+		default:
+			to = sequence
+			continue
+		}
+		if !m.Broken.breaks(skippedBy) {
+			break
+		}
+	}
+	for ; s.flushed < to; s.flushed++ {
+		s.writes[m.slot(s.flushed+1)] = plainWrite // equal states must hash alike
+	}
 }
 
 // flushTarget is the sequence up to which a flush submitted now makes frames
@@ -69,7 +109,8 @@ func (m *Machine) journalFlushed(s *State) {
 	for i := range s.slots {
 		s.slots[i].harden()
 	}
-	s.flushed, s.flushTo = s.flushTo, 0
+	m.release(s, s.flushTo)
+	s.flushTo = 0
 	if m.Broken.breaks(JournalFlushRaisesS) {
 		for l := range m.Logs {
 			g := &s.logs[l]

@@ -3,6 +3,7 @@ package model
 import (
 	"bytes"
 	"strings"
+	"syscall"
 	"testing"
 
 	"ringlog/engine/disk"
@@ -157,6 +158,41 @@ func TestFramesRaiseD(t *testing.T) {
 	s.refuses(2, 2, "a power cut may leave no more than 0")
 	s.complete(s.flush(s.ring))
 	s.allows(2, 2)
+}
+
+func durably(op *disk.Operation) *disk.Operation {
+	op.Flags |= disk.Durable
+	return op
+}
+
+func TestDurableFrameCoversOnlyItself(t *testing.T) {
+	s := newScene(t)
+	first, relaxed, third := durably(s.frame(3, 1, 0, 1, 0)), s.frame(3, 2, 0, 1, 1), durably(s.frame(3, 3, 0, 1, 2))
+	early := s.flush(s.ring)
+	s.complete(relaxed)
+	s.complete(third)
+	s.refuses(1, 1, "a power cut may leave no more than 0")
+	s.complete(first)
+	s.complete(early)
+	s.allows(1, 3)
+	s.refuses(3, 3, "a power cut may leave no more than 1")
+	s.complete(s.flush(s.ring))
+	s.allows(3, 3)
+}
+
+func TestDurableFrameNeedsAllItsPieces(t *testing.T) {
+	for _, failure := range []error{nil, syscall.EIO} {
+		s := newScene(t)
+		head := durably(s.frame(3, 1, 0, 1, 0))
+		rest := durably(&disk.Operation{Kind: disk.Write, File: s.ring, Offset: journal.HeaderBytes, Buffer: head.Buffer[journal.HeaderBytes:], Err: failure})
+		head.Buffer = head.Buffer[:journal.HeaderBytes]
+		s.complete(durably(s.frame(3, 2, 0, 1, 1)))
+		s.complete(head)
+		s.refuses(2, 2, "a power cut may leave no more than 0")
+		if s.do(rest); (s.publishes(2, 2) == nil) != (failure == nil) {
+			t.Errorf("the last piece ends with %v: %v", failure, s.publishes(2, 2))
+		}
+	}
 }
 
 // J begins at or below S, and counts the log's present generation and the

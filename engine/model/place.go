@@ -76,7 +76,7 @@ func (p *place[T]) flush() {
 }
 
 // replaced is the end of a replacement: temporary file, flush, rename and
-// directory sync are over.
+// directory sync are over. A durable write ends in the same way.
 func (p *place[T]) replaced() { *p = place[T]{durable: p.flight} }
 
 // outcomes is how many contents a crash may leave here. The first is that of

@@ -74,6 +74,12 @@ const (
 	// DropBeforeMerge: a second segment whose predecessor is short in the
 	// segments is emptied before the merge fills it.
 	DropBeforeMerge
+	// ReleaseOutOfOrder: a durable frame is acknowledged and called flushed while an earlier one is in flight.
+	ReleaseOutOfOrder
+	// DurableCoversEarlier: a durable write counts for an earlier frame that is written but not flushed.
+	DurableCoversEarlier
+	// ReleaseAfterFailure: a durable frame is acknowledged although the write of an earlier one has failed.
+	ReleaseAfterFailure
 )
 
 var ruleNames = []string{
@@ -83,6 +89,7 @@ var ruleNames = []string{
 	"older generation applied", "generation stays", "truncate at durable", "seal at durable", "unnamed released",
 	"journaled uncapped", "gap skipped", "behind end applied", "bad frame ends", "run stays", "open before checkpoint",
 	"checkpoint before merged", "names trusted", "keep leftovers", "forget asked", "drop before merge",
+	"release out of order", "durable covers earlier", "release after failure",
 }
 
 // String names the broken rules.

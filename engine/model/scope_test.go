@@ -30,6 +30,13 @@ var scopes = map[string]Scope{
 	"deletes":    {Logs: 2, Blocks: 1, Slots: 2, Appends: 2, Frames: 2, Flights: 1, Crashes: 1, Deletes: true},
 	"rot":        {Logs: 1, Blocks: 3, Slots: 3, Appends: 3, Frames: 3, Flights: 1, Crashes: 1, Rots: 1},
 	"rot of two": {Logs: 2, Blocks: 1, Slots: 3, Appends: 2, Frames: 3, Flights: 2, Crashes: 1, Rots: 1},
+	"durable":    {Logs: 2, Blocks: 1, Slots: 2, Appends: 2, Frames: 2, Flights: 2, Crashes: 1, Kills: true, DurableWrites: true, FrameFailures: true},
+}
+
+// soakScopes have three frames, so that a plain one can lie between durable ones, or the ring can wrap.
+var soakScopes = map[string]Scope{
+	"three frames": {Logs: 1, Blocks: 4, Slots: 3, Appends: 3, Frames: 3, Flights: 3, Crashes: 1, DurableWrites: true},
+	"durable laps": {Logs: 1, Blocks: 4, Slots: 2, Appends: 3, Frames: 3, Flights: 2, Crashes: 1, Kills: true, DurableWrites: true},
 }
 
 // deepScopes take minutes.
@@ -43,6 +50,7 @@ var deepScopes = map[string]Scope{
 // everything is the scope of the random walks.
 var everything = Scope{
 	Logs: 2, Blocks: 5, Slots: 4, Appends: 12, Frames: 10, Flights: 3, Crashes: 3, Kills: true, Rolls: true, Cuts: 2, Deletes: true,
+	DurableWrites: true,
 }
 
 // Rules 1 to 9 of docs/internals/engine.md: whatever happens in whatever order, and
@@ -70,6 +78,11 @@ func TestEveryState(t *testing.T) {
 	}
 	for _, name := range slices.Sorted(maps.Keys(scopes)) {
 		explore(name, scopes[name], *statesFlag)
+	}
+	if *statesFlag >= statesDefault {
+		for _, name := range slices.Sorted(maps.Keys(soakScopes)) {
+			explore(name, soakScopes[name], *statesFlag)
+		}
 	}
 	if *deepFlag {
 		for _, name := range slices.Sorted(maps.Keys(deepScopes)) {
@@ -149,6 +162,9 @@ func TestEveryBrokenRuleIsNoticed(t *testing.T) {
 		{KeepLeftovers, "lives"},
 		{ForgetAsked, "deletes"},
 		{DropBeforeMerge, "segments"},
+		{ReleaseOutOfOrder, "durable"},
+		{DurableCoversEarlier, "durable"},
+		{ReleaseAfterFailure, "durable"},
 	} {
 		m := Machine{Scope: scopes[row.scope], Broken: row.broken}
 		r := m.Explore(0, 1_000_000)
@@ -201,7 +217,7 @@ func TestSpareRules(t *testing.T) {
 }
 
 func TestEveryRuleHasAName(t *testing.T) {
-	if Rules(1)<<(len(ruleNames)-1) != DropBeforeMerge {
+	if Rules(1)<<(len(ruleNames)-1) != ReleaseAfterFailure {
 		t.Fatalf("%d names", len(ruleNames))
 	}
 }

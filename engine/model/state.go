@@ -21,6 +21,9 @@ type Scope struct {
 	Cuts    uint8
 	Deletes bool
 	Rots    uint8 // durable frames that are damaged
+
+	DurableWrites bool // a frame may be written with disk.Durable
+	FrameFailures bool // the write of a frame may fail
 }
 
 // boundary says whether a batch ends before block i: the batches are blocks 0,
@@ -121,6 +124,15 @@ const (
 	stageCheckpoint
 )
 
+// frameWrite is what the shard remembers of the write of a frame.
+type frameWrite uint8
+
+const (
+	plainWrite frameWrite = iota
+	durableWrite
+	failedWrite
+)
+
 // State is the shard, its disk, and what was promised.
 type State struct {
 	stage      stage
@@ -129,10 +141,11 @@ type State struct {
 	logs       [logsMax]log
 
 	// Memory of the open shard.
-	run, from, head uint8 // head is the next sequence
-	flushed         uint8 // the highest sequence flushed
-	flushTo         uint8 // of the journal flush in flight; 0 is none
-	flushing        bool  // a flush of segments is in flight
+	run, from, head uint8                // head is the next sequence
+	flushed         uint8                // the highest sequence flushed
+	flushTo         uint8                // of the journal flush in flight; 0 is none
+	flushing        bool                 // a flush of segments is in flight
+	writes          [slotsMax]frameWrite // of the frames above flushed, by slot
 
 	byKill           bool  // the last crash was a kill
 	rotten           uint8 // sequence of the frame that was damaged, 0 for none
