@@ -39,6 +39,7 @@ type merging struct {
 
 	unassigned []mergeEntry // intact batches from frames whose tables are corrupt
 	setAside   bool         // some batches went to KeepTail or to a kept file
+	corrupt    bool         // a frame has damage that a torn write does not cause
 }
 
 // harm is damage in a ring whose checkpoint is known.
@@ -85,6 +86,7 @@ func (m *merging) run(j *job) error {
 	}
 	m.sort()
 	m.startRun()
+	m.judgeTails()
 	m.boot.phases.end("journals")
 	err := j.parallel(len(m.logs), mergeWorkers, func(j *job, i int) {
 		if m.trouble != nil {

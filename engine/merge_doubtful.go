@@ -16,14 +16,24 @@ import (
 const (
 	keptPrefix     = "kept-"
 	doubtfulPrefix = keptPrefix + "doubtful-"
-	// doubtfulFilesMax bounds the files on a disk. Most have only the remains of a torn write.
+	// interruptedSuffix ends the name of a file that a crash alone explains.
+	interruptedSuffix = "-interrupted" + spillSuffix
+	// doubtfulFilesMax bounds the files of one kind on a disk. Most have only the remains of a torn write.
 	doubtfulFilesMax = 16
 )
 
 // doubtfulName sorts by run.
 func doubtfulName(run uint64) string {
-	return fmt.Sprintf("%s%010d%s", doubtfulPrefix, run, spillSuffix)
+	return fmt.Sprintf("%s%010d%s", doubtfulPrefix, run, interruptedSuffix)
 }
+
+// corruptName replaces doubtfulName if there are signs of more than a crash.
+func corruptName(run uint64) string {
+	return strings.TrimSuffix(doubtfulName(run), interruptedSuffix) + spillSuffix
+}
+
+// IsInterruptedFile reports whether a crash alone explains the kept file with this name or path. See TornTail.Interrupted.
+func IsInterruptedFile(name string) bool { return strings.HasSuffix(name, interruptedSuffix) }
 
 // IsKeptFile reports whether a name in a disk's directory is that of batches which a startup has left to the operator.
 func IsKeptFile(name string) bool {
@@ -49,8 +59,13 @@ func (m *merging) keepDoubtful(j *job) error {
 	}
 	m.setAside = true
 	s, name, content := m.shard, doubtfulName(m.boot.runNow), spillFrames(m.boot.store, entries)
+	if !m.crashOnly() {
+		name = corruptName(m.boot.runNow)
+	}
 	if len(m.boot.doubtful) > 0 { // a corrupt frame stays until it is overwritten, and a crash loop must not evict other files
-		if last, err := j.readFile(slices.Max(m.boot.doubtful), spillBytesMax); err == nil && bytes.Equal(last, content) {
+		newest := slices.Max(m.boot.doubtful)
+		weaker := IsInterruptedFile(newest) && !IsInterruptedFile(name)
+		if last, err := j.readFile(newest, spillBytesMax); err == nil && !weaker && bytes.Equal(last, content) {
 			return j.simple(disk.SyncDirectory, ".")
 		}
 	}
@@ -65,7 +80,10 @@ func (m *merging) keepDoubtful(j *job) error {
 	}
 	s.logger.Warn("a torn or corrupt journal or staging frame has intact batches whose log cannot be verified; no log gets them",
 		"entries", len(entries), "file", name)
-	older := slices.DeleteFunc(slices.Sorted(slices.Values(m.boot.doubtful)), func(other string) bool { return other == name })
+	// Each kind has its own limit, so that power cuts do not displace what corruption has left.
+	older := slices.DeleteFunc(slices.Sorted(slices.Values(m.boot.doubtful)), func(other string) bool {
+		return other == name || IsInterruptedFile(other) != IsInterruptedFile(name)
+	})
 	for _, old := range older[:max(0, len(older)+1-doubtfulFilesMax)] {
 		s.logger.Warn("removing the oldest file of unverified batches", "file", old, "error", j.simple(disk.Unlink, old))
 	}

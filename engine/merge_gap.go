@@ -87,6 +87,9 @@ func endsLike(f, rescued *journal.Frame) bool {
 // takeCorrupt keeps the intact batches of frames with a corrupt or missing header.
 func (m *merging) takeCorrupt(rescued, headerless []journal.Frame) {
 	m.takeIntact(rescued)
+	for i := range rescued {
+		m.corrupt = m.corrupt || rescued[i].Verified() // a torn table cannot be restored
+	}
 	for _, f := range headerless {
 		if !slices.ContainsFunc(rescued, func(other journal.Frame) bool { return endsLike(&f, &other) }) {
 			m.takeHeaderless(&f)

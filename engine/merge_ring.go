@@ -20,6 +20,7 @@ type ring struct {
 	headerless []journal.Frame // found by their tables; only for a kept file
 	verdict    journal.Verdict
 	headless   bool // its head is damaged
+	corrupt    bool // so is the header of a frame, which lies in one sector and cannot tear
 }
 
 // mute says that nobody knows which frames are of this store: whatever the ring had is lost.
@@ -95,6 +96,7 @@ func (r *ring) readFrames(j *job, file disk.File, size int64) error {
 				}
 				rescued := journal.Rescue(data[next:])
 				r.rescued = append(r.rescued, rescued.Clone())
+				r.corrupt = r.corrupt || f.Bytes() == 0
 			}
 			if !gaps.open && at+int64(next) == r.firstNeeded(size) { // the frame before it may be corrupt too
 				gaps.begin(at + int64(next))

@@ -23,16 +23,40 @@ type journalTail struct {
 	torn bool
 	// doubtful are entries with intact batches that may belong to other logs.
 	doubtful []mergeEntry
+	// corrected says that an entry had a flipped bit, and crashOnly that the disk's journals show nothing but a crash.
+	corrected, crashOnly bool
 }
 
 // addIntact keeps what is intact of an entry that the replay cannot use.
 func (t *journalTail) addIntact(f *journal.Frame, k int) {
-	e, _, _ := f.At(k)
+	e, data, whole := f.At(k)
 	if batches, proven := f.Intact(k); proven {
+		t.corrected = t.corrected || !whole && len(batches) == len(data)
 		t.entries = append(t.entries, mergeEntry{Entry: e, data: batches})
 	} else if len(batches) > 0 {
 		t.doubtful = append(t.doubtful, mergeEntry{Entry: e, data: batches, whole: true})
 	}
+}
+
+// crashOnly reports whether interrupted writes explain the state of the journals and staging files. One corrupt frame
+// makes the replay drop entries of any log, so the result holds for the whole disk.
+func (m *merging) crashOnly() bool {
+	return m.witnessed() && len(m.harmed) == 0 && !m.corrupt &&
+		!slices.ContainsFunc(m.rings, func(r *ring) bool { return r.corrupt }) &&
+		!slices.ContainsFunc(m.logs, func(g *merge) bool { return g.tail.corrected })
+}
+
+// judgeTails passes crashOnly to the logs. REQUIRES: all frames are taken.
+func (m *merging) judgeTails() {
+	crashOnly := m.crashOnly()
+	for _, g := range m.logs {
+		g.tail.crashOnly = crashOnly
+	}
+}
+
+// interrupted is TornTail.Interrupted for a log in a replay.
+func (g *merge) interrupted() bool {
+	return g.tail.crashOnly && !g.spilled && g.problem == nil && g.failed == nil
 }
 
 // takeDropped hands the entries of a ring's dropped frames to their logs.
@@ -86,7 +110,8 @@ func (m *merging) keepTails(j *job) error {
 		if len(batches) == 0 || s.options.KeepTail == nil {
 			continue
 		}
-		tail := TornTail{Log: g.id, Directory: filepath.Join(s.volume.options.Directory, g.id.String()), Offset: batches[0].BaseOffset(), Batches: batches}
+		tail := TornTail{Log: g.id, Directory: filepath.Join(s.volume.options.Directory, g.id.String()), Offset: batches[0].BaseOffset(), Batches: batches,
+			Interrupted: g.interrupted()}
 		err := s.keepTail(j, tail)
 		if isFull(err) && s.reserve.give(j) {
 			err = s.keepTail(j, tail)

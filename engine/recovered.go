@@ -21,7 +21,12 @@ func (m *merging) recovered() (r Recovered) {
 	for _, g := range m.logs {
 		r.Records += g.records
 	}
-	r.Witnessed = len(m.rings) > 0 && !slices.ContainsFunc(m.rings, func(ring *ring) bool { return ring.headless }) &&
-		!slices.ContainsFunc(m.boot.checkpoints, func(c bootCheckpoint) bool { return c.damaged || !slices.Contains(m.boot.rings, c.shard) })
+	r.Witnessed = m.witnessed()
 	return r
+}
+
+// witnessed is Recovered.Witnessed for one disk. Accepted log ends stand for a journal that an earlier startup could not read.
+func (m *merging) witnessed() bool {
+	return len(m.rings) > 0 && !m.boot.accepting && !slices.ContainsFunc(m.rings, func(ring *ring) bool { return ring.headless || !ring.known }) &&
+		!slices.ContainsFunc(m.boot.checkpoints, func(c bootCheckpoint) bool { return c.damaged || !slices.Contains(m.boot.rings, c.shard) })
 }

@@ -181,7 +181,10 @@ func TestStaleFrameWithAnOverwrittenTableLeavesNoFile(t *testing.T) {
 
 // doubtfulBatches returns the batches that the second run has kept.
 func (r *rig) doubtfulBatches(d *crash.Disk) (batches []byte) {
-	content, _ := d.ReadFile(doubtfulName(2))
+	content, err := d.ReadFile(doubtfulName(2))
+	if err != nil {
+		content, _ = d.ReadFile(corruptName(2))
+	}
 	store, _ := journal.StoreOf(content)
 	for len(content) > 0 {
 		f, err := journal.Parse(content, store)

@@ -22,6 +22,8 @@ type TornTail struct {
 	Batches []record.Batch
 	// Restored says that Files are no tail, but whole segments that were put back below the start of a rebuilt log.
 	Restored bool
+	// Interrupted says that a crash alone explains the tail: recovery has found no sign of corruption or of a lost file.
+	Interrupted bool
 }
 
 var errTailNotKept = errors.New("cannot keep the records that follow the log's end; free space on the disk or repair it")
@@ -33,11 +35,23 @@ func (r *recovery) keepTail(j *job, end mark, limit int64, later []*segmentFile)
 		return nil
 	}
 	tail := TornTail{Log: l.id, Directory: filepath.Join(s.volume.options.Directory, l.directory), Files: []string{end.segment.name},
-		Offset: end.offset, Position: end.position, Limit: limit}
+		Offset: end.offset, Position: end.position, Limit: limit, Interrupted: r.interrupted()}
 	for _, f := range later {
 		tail.Files = append(tail.Files, f.name)
 	}
 	return s.keepTail(j, tail)
+}
+
+// interrupted is TornTail.Interrupted for a tail in the segments.
+func (r *recovery) interrupted() bool {
+	switch s := r.log.shard; {
+	case r.merge != nil:
+		return r.merge.interrupted()
+	case s.journal.enabled():
+		return s.engine.recovered.Witnessed
+	default:
+		return r.hasCheckpoint
+	}
 }
 
 func (s *shard) keepTail(j *job, tail TornTail) error {

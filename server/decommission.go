@@ -21,7 +21,7 @@ func (s *Server) brokerIsEvacuated() bool {
 
 // mayHoldOnlyCopy is true for any salvage that is not known to be replayed.
 func mayHoldOnlyCopy(c features.SalvageCounts) bool {
-	return c.Unresolved.Entries+c.Accepted.Entries+c.Unconfirmed.Entries+c.UnreadDisks > 0
+	return c.Unresolved.Entries+c.Accepted.Entries+c.Unconfirmed.Entries+c.Interrupted.Entries+c.UnreadDisks > 0
 }
 
 // controllerIsEvacuated is false for a former broker, whose logs a dedicated controller does not inspect.

@@ -9,7 +9,7 @@ import (
 
 func TestSalvageThatIsNotReplayedMayBeTheOnlyCopy(t *testing.T) {
 	one := features.SalvageCount{Entries: 1}
-	for _, counts := range []features.SalvageCounts{{Unresolved: one}, {Accepted: one}, {Unconfirmed: one}, {UnreadDisks: 1}} {
+	for _, counts := range []features.SalvageCounts{{Unresolved: one}, {Accepted: one}, {Interrupted: one}, {Unconfirmed: one}, {UnreadDisks: 1}} {
 		if !mayHoldOnlyCopy(counts) {
 			t.Errorf("a node with %+v counts as evacuated", counts)
 		}

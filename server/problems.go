@@ -8,6 +8,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"ringlog/engine"
 	"ringlog/internal/admin/health"
 	"ringlog/internal/base/features"
 	"ringlog/meta"
@@ -46,7 +47,14 @@ func (s *Server) healthFacts() *health.Broker {
 		facts.GivenUpLogs = s.broker.GivenUpLogs()
 	}
 	facts.SalvageCauses = health.CausesOf(salvaged.Listing(s.broker.NodeID(), s.broker.Image()))
-	facts.Salvage, facts.SalvageLostIDs, facts.KeptFiles = salvaged.Counts(), salvaged.LostIDs(), s.broker.KeptFiles()
+	facts.Salvage, facts.SalvageLostIDs = salvaged.Counts(), salvaged.LostIDs()
+	for _, path := range s.broker.KeptFiles() {
+		if engine.IsInterruptedFile(path) {
+			facts.InterruptedFiles = append(facts.InterruptedFiles, path)
+		} else {
+			facts.KeptFiles = append(facts.KeptFiles, path)
+		}
+	}
 	disks, _ := s.describeDisks()
 	unproven, status := s.engine.UnprovenDisks(), s.engine.Disks()
 	for i, d := range disks {

@@ -65,7 +65,7 @@ func (app *application) printClusterStatus(s clusterstatus.Status, allFixes bool
 	if s.AvailableLevel > 1 {
 		fmt.Fprintf(app.output, "Feature level: %d\n", s.FeatureLevel)
 	}
-	app.printFindings(s.Findings, allFixes)
+	app.printFindings(slices.Concat(s.Findings, s.Notes), allFixes)
 	fmt.Fprintln(app.output)
 	rows := [][]string{{"BROKER", "ADDRESS", "RACK", "STATE", "QUORUM", "LEADERS", "REPLICAS", "VERSION"}}
 	for _, b := range s.Brokers {

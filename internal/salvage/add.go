@@ -161,10 +161,10 @@ func (h *header) contains(other *header) bool {
 }
 
 // weakerThan reports whether h cannot replace other although it has its records: an accepted entry fails no status,
-// and an unreplicated one is also evicted first.
+// an unreplicated one is also evicted earlier, and an interrupted write does not even warn.
 func (h *header) weakerThan(other *header) bool {
-	weaker := h.Accepted && !other.Accepted || h.Reason == ReasonUnreplicated && other.Reason != ReasonUnreplicated
-	return weaker && !h.dispensable() && !other.evicted()
+	weaker := h.Accepted && !other.Accepted || h.Reason == ReasonUnreplicated && other.Reason != ReasonUnreplicated || h.Reason == ReasonInterrupted
+	return weaker && other.Reason != ReasonInterrupted && !h.dispensable() && !other.evicted()
 }
 
 // strengthen gives the stored entry with the id of h the reason of h. It keeps its records and the progress of a replay.

@@ -20,16 +20,18 @@ const (
 	releaseWait = 5 * time.Second
 )
 
-// evictable returns the entries on online disks in the order of eviction: replayed ones, unreplicated ones,
+// evictable returns the entries on online disks in the order of eviction: replayed ones, interrupted writes, unreplicated ones,
 // which were never committed, accepted ones, then the others, each oldest first.
 func (s *Store) evictable() []*header {
-	var replayed, unreplicated, accepted, others []*header
+	var replayed, interrupted, unreplicated, accepted, others []*header
 	disks := s.options.Disks()
 	for _, h := range s.list() {
 		switch {
 		case h.evicted() || disks[h.disk].Offline:
 		case h.dispensable():
 			replayed = append(replayed, h)
+		case h.Reason == ReasonInterrupted:
+			interrupted = append(interrupted, h)
 		case h.Reason == ReasonUnreplicated:
 			unreplicated = append(unreplicated, h)
 		case h.Accepted:
@@ -38,7 +40,7 @@ func (s *Store) evictable() []*header {
 			others = append(others, h)
 		}
 	}
-	return slices.Concat(replayed, unreplicated, accepted, others)
+	return slices.Concat(replayed, interrupted, unreplicated, accepted, others)
 }
 
 // evict removes the records of an entry and keeps its header. The rename records the eviction, and works on a full disk.

@@ -76,6 +76,8 @@ func (r Report) Counts() features.SalvageCounts {
 		case e.dispensable():
 		case e.Replayed && !e.Accepted:
 			c.Unconfirmed.Add(e.Records)
+		case e.Reason == ReasonInterrupted:
+			c.Interrupted.Add(e.Records)
 		case e.Accepted:
 			c.Accepted.Add(e.Records)
 		default:
@@ -88,7 +90,7 @@ func (r Report) Counts() features.SalvageCounts {
 		}
 		if e.unresolved() {
 			c.Lost.Add(e.Records)
-		} else {
+		} else if e.Reason != ReasonInterrupted {
 			c.Evicted.Add(e.Records)
 		}
 	}

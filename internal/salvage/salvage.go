@@ -9,6 +9,7 @@ package salvage
 import (
 	"errors"
 
+	"ringlog/internal/base/features"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -27,16 +28,17 @@ type Reason string
 
 // The reasons of an Entry.
 const (
-	ReasonDivergence      Reason = "divergence"           // a follower truncated records that its leader lacks
-	ReasonUncleanElection Reason = "unclean-election"     // the same, after an unclean election
-	ReasonRefill          Reason = "refill"               // the log that replaced a failed one lacks them
-	ReasonUncommitted     Reason = "presumed-uncommitted" // the other replicas suggest that they were never committed; always Accepted
-	ReasonRemovedReplica  Reason = "removed-replica"      // the replica was reassigned while it was out of sync
-	ReasonTornTail        Reason = "torn-tail"            // recovery found them after an incomplete batch; always Accepted
-	ReasonRestoredSegment Reason = "restored-segment"     // its file was put back below the start of a rebuilt log
-	ReasonUnknown         Reason = "unknown"              // the entry's header was corrupt
-	ReasonUnreplicated    Reason = "unreplicated"         // a former leader acknowledged some with acks=1, and its successor lacks them; always Accepted
-	ReasonSuperseded      Reason = "superseded"           // compaction, a gap or an unclean election can explain why another copy differs; always Accepted
+	ReasonDivergence      Reason = "divergence"                // a follower truncated records that its leader lacks
+	ReasonUncleanElection Reason = "unclean-election"          // the same, after an unclean election
+	ReasonRefill          Reason = "refill"                    // the log that replaced a failed one lacks them
+	ReasonUncommitted     Reason = "presumed-uncommitted"      // the other replicas suggest that they were never committed; always Accepted
+	ReasonRemovedReplica  Reason = "removed-replica"           // the replica was reassigned while it was out of sync
+	ReasonTornTail        Reason = "torn-tail"                 // recovery found them after an incomplete batch; always Accepted
+	ReasonRestoredSegment Reason = "restored-segment"          // its file was put back below the start of a rebuilt log
+	ReasonUnknown         Reason = "unknown"                   // the entry's header was corrupt
+	ReasonUnreplicated    Reason = "unreplicated"              // a former leader acknowledged some with acks=1, and its successor lacks them; always Accepted
+	ReasonSuperseded      Reason = "superseded"                // compaction, a gap or an unclean election can explain why another copy differs; always Accepted
+	ReasonInterrupted     Reason = features.SalvageInterrupted // a torn tail that a crash alone explains; always Accepted, and no warning
 )
 
 // Cause says why an entry was evicted. The values are stored.

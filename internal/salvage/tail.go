@@ -25,6 +25,9 @@ const tailsName = "salvage.tails"
 // restoredMark is in the names of copies that are segments which were put back. They are never discarded.
 const restoredMark = "-restored"
 
+// interruptedMark is in the names of copies that a crash alone explains.
+const interruptedMark = "-interrupted"
+
 // KeepTail durably copies the intact batches of a torn tail, if it has any. It needs no Store, which starts after the engine.
 func KeepTail(tail engine.TornTail) error {
 	root := filepath.Join(filepath.Dir(tail.Directory), tailsName)
@@ -34,6 +37,8 @@ func KeepTail(tail engine.TornTail) error {
 		if name += restoredMark; keepRestored(tail, filepath.Join(root, name)) == nil {
 			return nil
 		}
+	} else if tail.Interrupted {
+		name += interruptedMark
 	}
 	kept, copied, err := earlierTails(filepath.Join(root, name))
 	if err == nil && len(copied) > 0 {
@@ -213,6 +218,9 @@ func (s *Store) settleTailsOn(ctx context.Context, disk int, judge func(meta.Log
 		}
 		request, verdict := judge(log)
 		request.Log, request.Reason, request.Accepted = log, ReasonTornTail, true
+		if strings.Contains(name.Name(), interruptedMark) {
+			request.Reason = ReasonInterrupted
+		}
 		if strings.Contains(name.Name(), restoredMark) && request.TopicID != (meta.TopicID{}) {
 			request.Reason, request.Accepted, request.Final, verdict = ReasonRestoredSegment, false, true, TailSetAside
 		}

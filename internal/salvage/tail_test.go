@@ -188,3 +188,40 @@ func TestRestoredSegmentsNeedNoRoomAndAreNeverDiscarded(t *testing.T) {
 		t.Errorf("%+v", e)
 	}
 }
+
+func TestInterruptedWriteIsEvictedFirstAndNeverWarns(t *testing.T) {
+	r := newRig(t)
+	_, err := r.newLog(2, "11").try(Request{Accepted: true, Reason: ReasonUnreplicated})
+	tail := r.newLog(1, "1111").tear(0)
+	tail.Interrupted = true
+	r.check(errors.Join(err, KeepTail(tail)))
+	r.SettleTails(t.Context(), always(TailSetAside))
+	r.equal("notes", r.Report().Counts().Interrupted.Entries, 1)
+	r.limits.Bytes = r.Report().Bytes - 1
+	r.Expire()
+	r.equal("evicted", r.Report().Evictions[0].Reason, ReasonInterrupted)
+	r.equal("warnings about evictions", r.Report().Counts().Evicted.Entries, 0)
+}
+
+func TestRepeatedRecoveryKeepsTheWarning(t *testing.T) {
+	for _, first := range []bool{false, true} {
+		r := newRig(t)
+		tail := r.newLog(1, "1111").tear(0)
+		for _, tail.Interrupted = range []bool{first, !first} {
+			r.check(KeepTail(tail))
+			r.SettleTails(t.Context(), always(TailSetAside))
+		}
+		r.equal("entries", len(r.Report().Entries), 1)
+		r.equal("warnings", r.Report().Counts().Accepted.Entries, 1)
+	}
+}
+
+func TestInterruptedWriteDoesNotReplaceUnreplicatedRecords(t *testing.T) {
+	r := newRig(t)
+	l := r.newLog(1, "11")
+	for _, reason := range []Reason{ReasonUnreplicated, ReasonInterrupted} {
+		_, err := l.try(Request{Accepted: true, Reason: reason})
+		r.check(err)
+	}
+	r.equal("warnings", r.Report().Counts().Accepted.Entries, 1)
+}

@@ -23,6 +23,7 @@ type status struct {
 	Offline         []statusPartition `json:"offline_partitions"`
 	UnderReplicated []statusPartition `json:"under_replicated_partitions"`
 	Findings        []problem
+	Notes           []problem
 }
 
 type statusPartition struct {
@@ -79,7 +80,7 @@ func (r *run) noteSalvage(s status) {
 			e.salvaged, e.failedStatus, r.ledger.reported[e.partition] = true, e.failedStatus || failing, true
 		}
 	}
-	if !s.reports("salvage") {
+	if !s.reports("salvage") && len(s.Notes) == 0 {
 		return
 	}
 	var list salvageList

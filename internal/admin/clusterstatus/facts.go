@@ -76,7 +76,7 @@ func (s *Status) judge(f health.Facts) {
 		f.Partitions = append(f.Partitions, health.Partition{DisputedOffsets: disputed, Topic: p.Topic, ID: p.Partition, Offline: i < len(s.Offline), Disputed: len(p.Disputes) > 0,
 			InSync: len(p.InSync), BelowMinISR: p.replication.BelowMinISR, Established: p.replication.Established, Replicas: len(p.Replicas), Brokers: p.Replicas})
 	}
-	s.Findings, s.DifferingSettings = health.Judge(f), f.DifferingSettings()
+	s.Findings, s.Notes, s.DifferingSettings = health.Judge(f), health.Notes(f), f.DifferingSettings()
 	for _, p := range s.Findings {
 		if p.Kind == health.PartitionsDisputed { // programs find the command to run in this text
 			p.Summary += " (" + p.Remedy + ")"

@@ -42,6 +42,8 @@ type Status struct {
 	pendingSettings map[int32]map[string]string
 	// Findings are all problems. Problems has the summaries of those that make the cluster unhealthy.
 	Findings []health.Problem `json:"findings"`
+	// Notes need no action.
+	Notes []health.Problem `json:"notes,omitempty"`
 }
 
 // State is a broker's condition.

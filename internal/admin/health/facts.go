@@ -87,6 +87,8 @@ type Broker struct {
 	HangingCount  int                `json:"hanging_count,omitempty"`
 	Hanging       []features.Hanging `json:"hanging,omitempty"`
 	SalvageCauses SalvageCauses      `json:"salvage_causes,omitzero"`
+	// InterruptedFiles are the kept files that a crash alone explains. KeptFiles omits them.
+	InterruptedFiles []string `json:"interrupted_files,omitempty"`
 	// SalvageLostIDs names some of the entries that Salvage.Lost counts.
 	SalvageLostIDs []string `json:"salvage_lost_ids,omitempty"`
 

@@ -23,6 +23,7 @@ type Severity string
 const (
 	Critical Severity = "critical" // records are unavailable or at risk, or a node is down
 	Warning  Severity = "warning"
+	Note     Severity = "note" // needs no action; see Notes
 )
 
 // Problem is something that needs an operator.

@@ -21,6 +21,7 @@ type SalvageCauses struct {
 func CausesOf(l features.SalvageListing) (c SalvageCauses) {
 	for _, e := range l.Entries {
 		switch confirmed := e.Replayed && !e.Unconfirmed; {
+		case e.Reason == features.SalvageInterrupted:
 		case e.Unresolved():
 			c.Unresolved = appendNew(c.Unresolved, e.Reason)
 		case e.Accepted && !confirmed:
@@ -28,9 +29,11 @@ func CausesOf(l features.SalvageListing) (c SalvageCauses) {
 		}
 	}
 	for _, e := range l.Evicted {
-		if e.Accepted || e.Replayed {
+		switch {
+		case e.Reason == features.SalvageInterrupted:
+		case e.Accepted || e.Replayed:
 			c.Evicted = appendNew(c.Evicted, e.EvictedFor)
-		} else {
+		default:
 			c.Lost = appendNew(c.Lost, e.EvictedFor)
 		}
 	}
@@ -44,7 +47,7 @@ var salvageClauses = map[string]string{
 	"refill":               "the log that replaced a failed one lacks them",
 	"presumed-uncommitted": "the leader changed before they were known to be committed",
 	"removed-replica":      "their replica was reassigned while out of sync",
-	"torn-tail":            "a crash interrupted their write",
+	"torn-tail":            "recovery found them after a write that was incomplete or corrupt",
 	"restored-segment":     "their segment was put back after the log was rebuilt",
 	"unreplicated":         "it acknowledged them with acks=1 and the next leader lacks them",
 	"superseded":           "another copy of the log has superseded them",

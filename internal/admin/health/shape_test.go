@@ -68,10 +68,11 @@ func TestEveryVariantHasOneSentenceOneCommandAndALink(t *testing.T) {
 func TestSalvageNamesOnlyTheCausesOfItsEntries(t *testing.T) {
 	one := features.SalvageCount{Entries: 1}
 	problems := Judge(Facts{Brokers: []Broker{{Salvage: features.SalvageCounts{Unresolved: one, Lost: one, Accepted: one, Evicted: one}, SalvageCauses: CausesOf(features.SalvageListing{
-		Entries: []features.SalvageEntry{{Reason: "refill"}, {Reason: "divergence"}, {Reason: "refill"}, {Reason: "torn-tail", Accepted: true}, {Reason: "trim", Accepted: true, Replayed: true}},
+		Entries: []features.SalvageEntry{{Reason: "refill"}, {Reason: "divergence"}, {Reason: "refill"}, {Reason: "torn-tail", Accepted: true},
+			{Reason: features.SalvageInterrupted, Accepted: true}, {Reason: "trim", Accepted: true, Replayed: true}},
 		Evicted: []features.SalvageEntry{{EvictedFor: "space"}, {EvictedFor: "future", Accepted: true}},
 	})}}})
-	for i, want := range []string{"for the reasons divergence, refill", "because the disk ran out of space", "because a crash interrupted their write", "because of the reason future"} {
+	for i, want := range []string{"for the reasons divergence, refill", "because the disk ran out of space", "because recovery found them after a write that was incomplete or corrupt", "because of the reason future"} {
 		if !strings.HasSuffix(problems[i].Summary, want) {
 			t.Errorf("%q does not end with %q", problems[i].Summary, want)
 		}

@@ -214,7 +214,12 @@ type SalvageCounts struct {
 	UnreadDisks int `json:"unread_disks,omitempty"`
 	// Stuck counts the former replicas that a failed disk keeps from being removed. Only the removal of a broker asks for it.
 	Stuck int64 `json:"stuck,omitempty"`
+	// Interrupted counts the entries with the reason SalvageInterrupted. Accepted omits them, and Evicted their evictions.
+	Interrupted SalvageCount `json:"interrupted,omitzero"`
 }
+
+// SalvageInterrupted is the reason of the entries that a crash alone explains. They cause no warning.
+const SalvageInterrupted = "interrupted-write"
 
 // SalvageCount counts entries and their records.
 type SalvageCount struct {

@@ -7,9 +7,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/engine/disk"
+	"ringlog/engine/journal"
+	"ringlog/engine/segment"
 	"ringlog/record"
 )
 
@@ -52,6 +56,65 @@ func testApparentTornWrite(t *testing.T, inHeader bool) {
 	}
 	s.run("topic delete orders --yes", "")
 	s.eventually("salvage list", "Found no salvage")
+}
+
+func TestMissingFrameBeforeIntactOnesIsOnlyANote(t *testing.T) {
+	t.Parallel()
+	s, n, dirs := newBrokerWithDisks(t, 1, false)
+	s.createTopic("orders", 1)
+	must(t, s.client(kgo.DefaultProduceTopic("orders")).ProduceSync(t.Context(), kgo.StringRecord("acknowledged")).FirstErr())
+	n.Kill()
+	interruptFramesAfter(t, dirs[0], "acknowledged")
+
+	must(t, n.Start(t.Context()))
+	s.eventually("salvage list", "interrupted-write")
+	if status := s.run("cluster status", "is healthy"); strings.Count(status, "Note:") != 2 || strings.Contains(status, "Warning:") {
+		t.Error(status)
+	}
+	s.run("cluster status --json", "writes-interrupted")
+	s.run("salvage replay orders --execute", "replayed")
+	if got := strings.Fields(s.run("consume orders --until end", "")); !slices.Equal(got, []string{"acknowledged", "intact"}) {
+		t.Fatalf("served %q", got)
+	}
+}
+
+// interruptFramesAfter adds what a power cut leaves of three frames in flight to the journal that has a value.
+func interruptFramesAfter(t *testing.T, dir, value string) {
+	rings, _ := filepath.Glob(filepath.Join(dir, "logs", "shard-*.journal"))
+	for _, path := range rings {
+		content, err := os.ReadFile(path)
+		must(t, err)
+		at := bytes.Index(content, []byte(value)) &^ (journal.BlockBytes - 1)
+		if at < 0 {
+			continue
+		}
+		ring, err := segment.DecodeRing(content)
+		must(t, err)
+		last, err := journal.Parse(content[at:], ring.Store)
+		must(t, err)
+		entry, _, _ := last.At(0)
+		for next := last; err == nil; next, err = journal.Parse(content[at:], ring.Store) {
+			last, at = next, at+next.Bytes()
+		}
+		for _, fate := range []string{"missing", "intact", "headerless"} {
+			last.Sequence++
+			entry.LastOffset++
+			entry.PreviousEnd, entry.FirstOffset = entry.LastOffset, entry.LastOffset
+			var records record.Builder
+			records.Reset(record.BuilderOptions{BaseOffset: entry.FirstOffset})
+			records.Append(time.Now().UnixMilli(), nil, []byte(fate))
+			batch, err := records.Build()
+			must(t, err)
+			var b journal.Builder
+			b.Begin(disk.AlignedBytes(2 * journal.BlockBytes))
+			b.Entry(entry)
+			b.Append(batch)
+			frame := b.Finish(last.Header)
+			clear(frame[:map[string]int{"missing": len(frame), "headerless": journal.HeaderBytes}[fate]])
+			at += copy(content[at:], frame)
+		}
+		must(t, os.WriteFile(path, content, 0o644))
+	}
 }
 
 func TestSegmentThatIsPutBackAfterARebuildIsSalvaged(t *testing.T) {
