@@ -175,6 +175,7 @@ func (d *Disk) withFlights(c chooser, partly bool) *world {
 				}
 			}
 		}
+		r.flags &^= disk.Durable // it is durable only once it has completed
 		// That it fails is one way for it not to have happened.
 		_, _ = w.perform(&r, c)
 	}
