@@ -44,6 +44,7 @@ const (
 	registerProbe       = 8
 	registerEnableRings = 12
 	registerWorkerCPUs  = 17 // IORING_REGISTER_IOWQ_AFF
+	registerWorkersMax  = 19 // IORING_REGISTER_IOWQ_MAX_WORKERS
 )
 
 // Offsets for mmap.

@@ -174,6 +174,7 @@ func (d *Disk) start() error {
 		return d.breakDown(err)
 	}
 	d.started = true
+	d.raiseWorkerLimit()
 	d.armWaker()
 	return nil
 }

@@ -3,6 +3,7 @@ package uring
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -12,6 +13,18 @@ import (
 
 // Descriptor returns the ring's file descriptor.
 func (r *ring) Descriptor() int { return r.fd }
+
+// workersMin is how many operations can block at a time. The kernel allows four for each CPU, so on a small machine one
+// round of fsyncs would keep journal commits waiting, and would need several commits of the file system's journal.
+const workersMin = 64
+
+// raiseWorkerLimit ignores failure, which costs only speed. Linux before 5.15 has no such call.
+func (d *Disk) raiseWorkerLimit() {
+	if ring, ok := d.ring.(interface{ Descriptor() int }); ok && 4*runtime.NumCPU() < workersMin {
+		limits := [2]uint32{workersMin, 0} // for files; the one for sockets stays
+		_, _, _ = unix.Syscall6(unix.SYS_IO_URING_REGISTER, uintptr(ring.Descriptor()), registerWorkersMax, uintptr(unsafe.Pointer(&limits)), uintptr(len(limits)), 0, 0)
+	}
+}
 
 // PinWorkers implements disk.WorkerPinner.
 func (d *Disk) PinWorkers(cpus []int) error {
