@@ -166,7 +166,7 @@ func (l *Log) room(batch record.Batch) (bool, error) {
 	if err := cmp.Or(l.side.unnamed, l.descriptorShortage()); err != nil {
 		return false, l.noSpace(err)
 	}
-	if l.way != direct && l.shard.journal.full() {
+	if !l.path.Direct() && l.shard.journal.full() {
 		l.lacks = stages.JournalFull
 		return false, l.starve() // until a trim has made room
 	}
@@ -212,6 +212,7 @@ func (l *Log) append(a *Append, epoch int32) {
 	batch.SetBaseOffset(l.next.offset)
 	batch.SetLeaderEpoch(epoch)
 	a.BaseOffset = l.next.offset
+	l.shard.queue.appending(l, int64(len(batch)))
 	l.place(batch)
 	if a.group.Timed {
 		l.noteAppended(a)
@@ -254,7 +255,6 @@ func (l *Log) place(batch record.Batch) {
 	l.writes.push(l.next)
 	l.noteDirty()
 	l.side.bytes += size
-	s.groups.appended(size)
 	if l.streamCount > 0 {
 		s.reads.cold.pace.appended(size, l.streamCount)
 	}

@@ -13,11 +13,9 @@ import (
 // each log: its tail block in flight, and the one that it keeps while it is quiet.
 const blocksStep = 64
 
-// commit makes bytes that were written to segments durable. (What makes small
-// appends durable without that is in journal.go.) Flushes run back to back, for all logs
-// that wait for one at once; writes go on meanwhile. There is no timer: what arrives
-// while a flush runs is the next group. (Measured at 300 MB/s: p50 0.85 ms back to
-// back, 1.28 with a timer of 1 ms.)
+// commit makes bytes that were written to segments durable. (journal.go makes appends durable without that.) One round
+// fsyncs all logs that wait, while writes go on, and what completes meanwhile is the next round. Rounds run back to back,
+// except that timers delay them for flush.ms and on a saturated device (writepolicy.Shard.SyncDelay).
 //
 // There are at most two rounds at a time: the front one, for logs whose appends
 // wait, and the back one, of a trim of the journal or of files that are to be closed.
@@ -99,16 +97,12 @@ func (l *Log) flushInTime() {
 // flushesItself says whether the log's written bytes are flushed for its own sake:
 // what the journal has made durable can wait for the next trim.
 func (l *Log) flushesItself() bool {
-	return !l.shard.journal.enabled() || l.way == direct || l.settleTo > l.flushed.offset
+	return !l.shard.journal.enabled() || l.path.Direct() || l.settleTo > l.flushed.offset
 }
-
-// overlapBytes is the backlog from which a direct log's writes overlap its fsync. Below it they
-// alternate, so that one fsync acknowledges everything that it had to wait for.
-const overlapBytes = 2 << 20
 
 // writingGroup reports whether the log's fsync waits for the rest of its direct writes.
 func (l *Log) writingGroup() bool {
-	return l.way == direct && !l.config.relaxed() && l.writes.count > 0 && l.completed.total-l.flushed.total < overlapBytes
+	return l.path.Direct() && !l.config.relaxed() && l.writes.count > 0 && l.completed.total-l.flushed.total < writepolicy.OverlapBytes
 }
 
 // relaxedFlushBytes is how much a shard writes between background fsyncs of its busy relaxed
@@ -143,7 +137,7 @@ func (l *Log) unflushedBytes() int64 { return l.completed.total - l.flushed.tota
 // prefersJournal reports whether a direct log's writes have become small or rare. It needs an fsync to return to the journal.
 func (l *Log) prefersJournal() bool {
 	writes := int64(l.active.writesDone - l.active.writesFlushed)
-	return l.way == direct && writepolicy.Trickles(l.unflushedBytes(), writes, l.shard.since(l.lazy.since))
+	return l.path.Direct() && writepolicy.Trickles(l.unflushedBytes(), writes, l.shard.since(l.lazy.since))
 }
 
 // wantsFlush says whether a log's completed batches should be durable now.
@@ -170,7 +164,7 @@ func (l *Log) wantsFlush() bool {
 func (s *shard) startFlush() {
 	c := &s.commit
 	r := &c.front
-	if r.pending > 0 || len(c.logs)+len(c.syncs) == 0 || s.err != nil || s.groups.delaysFlush(s) {
+	if r.pending > 0 || len(c.logs)+len(c.syncs) == 0 || s.err != nil {
 		return
 	}
 	c.drainDeviceCache()
@@ -182,7 +176,7 @@ func (s *shard) startFlush() {
 		}
 	}
 	r.way = choice.Choose()
-	if r.way == plan.None {
+	if r.way == plan.None || s.queue.delaysFlush(s, choice.Files) {
 		return
 	}
 	r.syncing, c.syncs = c.syncs, r.syncing[:0]
@@ -265,8 +259,9 @@ func (s *shard) submitRound(r *round) {
 
 // syncsEachFile reports whether a round over all logs avoids syncfs. Shutdown does not: it
 // relies on syncfs for side files. While logs are staged, syncfs would write the staging file too.
+// On a saturated device, it would spend operations on writing metadata in place.
 func (s *shard) syncsEachFile(r *round) bool {
-	avoid := (r == &s.commit.back || s.stage.frames.count > 0) && !s.closing
+	avoid := (r == &s.commit.back || s.stage.frames.count > 0 || s.saturated()) && !s.closing
 	return s.options.SyncEachFile || avoid && max(len(r.files), 1) <= s.options.TrimFilesMax
 }
 
@@ -390,7 +385,7 @@ func (r *round) outcome(s *shard) error {
 func (s *shard) syncEverything(j *job) error {
 	return s.runBackRound(j, func(r *round) bool {
 		for _, l := range s.logs {
-			if l.way != direct || l.entries.count > 0 || s.closing {
+			if !l.path.Direct() || l.entries.count > 0 || s.closing {
 				r.capture(l)
 			}
 		}

@@ -14,6 +14,7 @@ import (
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
 	"ringlog/internal/base/pacing"
+	"ringlog/internal/writepolicy"
 )
 
 type durableWatched struct{ *watched }
@@ -34,7 +35,7 @@ func policyRig(t *testing.T, config LogConfig) (*rig, *watched) {
 }
 
 func TestSmallFrameIsCommittedByOneWrite(t *testing.T) {
-	for size, flushes := range map[int]int{100: 0, durableWriteMax: 1} {
+	for size, flushes := range map[int]int{100: 0, writepolicy.DurableWriteMax: 1} {
 		r, w := policyRig(t, LogConfig{})
 		r.fill(1, size)
 		if f := r.log.Frontiers(); f.Durable != f.Next || w.asked[asked{disk.Flush, ".journal"}] != flushes {
@@ -63,11 +64,11 @@ func TestFailedDurableWritePoisonsTheShard(t *testing.T) {
 
 func TestDirectGroupTakesOneFsync(t *testing.T) {
 	r, w := policyRig(t, LogConfig{})
-	r.fill(1, 4<<20) // preallocates
+	r.fill(2, 4<<20) // preallocates
 	clear(w.asked)
 	for range 10 {
 		for range 3 {
-			r.submit(batchOf(1, 1, plan.DirectBytes, r.millis))
+			r.submit(batchOf(1, 1, plan.FrameBytesMax/6, r.millis))
 		}
 		r.settle()
 	}
@@ -156,7 +157,7 @@ func TestWriteBackKeepsUpWhileTheJournalIsNearlyEmpty(t *testing.T) {
 	r, _ := policyRig(t, LogConfig{})
 	for range 20 {
 		r.fill(1, 32<<10)
-		r.pass(time.Millisecond)
+		r.pass(2 * time.Millisecond)
 		if backlog := r.log.next.total - r.log.writes.submitted.total; backlog > plan.PieceBytes {
 			t.Fatalf("%d bytes are not written back, with %d in the journal", backlog, r.log.shard.journal.used())
 		}

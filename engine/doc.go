@@ -32,18 +32,21 @@
 //	Append ─▶ inbox ─▶ room? ─▶ Replica.Step ─▶ offset, copy into the tail
 //	                    │ no: waits for space, memory or a trim, in order
 //	                    ▼
-//	tail ─┬─ little ─▶ frame of all logs ─▶ write ─▶ flush of the journal ─▶ J ─┐
-//	      │              └ later ─▶ written back, one syncfs a trim ─▶ S        ├▶ durable = max(S, J)
-//	      └─ much ───▶ write to the segment ─▶ flush of the segment ─▶ S ───────┘        │
-//	                                 Replica.Step ─▶ high watermark ─▶ readers, answers ◀┘
+//	tail ─┬─ relaxed logs: a copy in the staging file counts as written (stage.go)
+//	      ▼
+//	write queue ─┬─▶ frame of all logs ─▶ write ─▶ durable, in order ─▶ J ─┐
+//	             │    └ later ─▶ written back, fsynced by a trim ─▶ S      ├▶ durable = max(S, J)
+//	             └─▶ write to the segment ─▶ fsync round ─▶ S ─────────────┘        │
+//	                            Replica.Step ─▶ high watermark ─▶ readers, answers ◀┘
 //
 //	offset    start ≤ high watermark ≤ durable ≤ written ≤ next
 //	bytes                              flushed ≤ completed ≤ submitted ≤ next
 //
+// Package writepolicy chooses the path, and groups the writes on a saturated device (write_queue.go).
 // Writes of a log complete in any order and count in order, and so do frames; a flush covers what
 // had completed when it was submitted; published frontiers stop at the first
 // segment whose name is not durable. That is all there is to "acknowledged means
-// durable", and each step is a comparison in write.go, commit.go, journal.go or log.go.
+// durable", and each step is a comparison in write.go, commit.go, journal_flush.go or log.go.
 // Without a journal everything goes the second way. A start merges what the journal has and the
 // segments have not (merge.go) before any log is opened. docs/internals/journal.md is the design.
 //

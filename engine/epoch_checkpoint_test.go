@@ -46,7 +46,7 @@ func TestEpochCheckpointExposesAPlausibleEpoch(t *testing.T) {
 	}{
 		"no journal": {size: 1000},
 		"relaxed":    {config: relaxedConfig, size: 1000},
-		"direct":     {journal: 1 << 20, size: 50_000},
+		"direct":     {journal: storyRing, size: directBytes},
 	} {
 		for batch, epoch := range map[int]int32{0: 0, 2: 3, 3: 2, 5: 6, 6: 4, 8: 7} {
 			t.Run(fmt.Sprint(name, batch), func(t *testing.T) {

@@ -32,7 +32,7 @@ func (e *epochSaver) start(s *shard) {
 
 func (e *epochSaver) schedule(s *shard) {
 	pause := epochSavePause
-	if s.groups.load.Saturated() || s.stage.large() { // each save commits the metadata of all busy files, twice
+	if s.saturated() || s.stage.large() { // each save commits the metadata of all busy files, twice
 		pause *= 20
 	}
 	if len(e.queue) > 0 {

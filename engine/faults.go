@@ -48,6 +48,8 @@ type faults struct {
 	ignoreStaged          bool // replay skips the staging files
 	freeStagedEarly       bool // staged batches are overwritten before the device has them
 	countStagedGap        bool // staged batches count although earlier ones are neither staged nor written
+	durableCoversEarlier  bool // a durable write of a frame counts for earlier frames too
+	acknowledgeOutOfOrder bool // a durable frame is acknowledged before its predecessors
 }
 
 // Breaking returns options under which an engine does not keep a rule.
@@ -102,5 +104,7 @@ func (f *faults) of(r rule.Rule) *bool {
 		rule.IgnoreStaged:          &f.ignoreStaged,
 		rule.FreeStagedEarly:       &f.freeStagedEarly,
 		rule.CountStagedGap:        &f.countStagedGap,
+		rule.DurableCoversEarlier:  &f.durableCoversEarlier,
+		rule.AcknowledgeOutOfOrder: &f.acknowledgeOutOfOrder,
 	}[r]
 }

@@ -134,7 +134,7 @@ func TestCloseReportsStagedBatchesThatAreNotDurable(t *testing.T) {
 	c.pass(200 * time.Millisecond)
 	c.disk.AddFault(crash.Fault{Kind: disk.Open, Err: syscall.EMFILE})
 	l.active.limit = 0 // its writes wait for a checkpoint
-	c.submitTo(l, plan.DirectBytes)
+	c.submitTo(l, directBytes)
 	if err := c.shutDown(); !errors.Is(err, ErrNoSpace) {
 		t.Errorf("close at %+v: %v", l.Frontiers(), err)
 	}

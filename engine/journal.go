@@ -13,24 +13,8 @@ import (
 	"ringlog/internal/writepolicy"
 )
 
-// way is how a log's appends are on their way to become durable. A log is in one
-// way at a time (rule 3).
-type way uint8
-
-const (
-	resting    way = iota // nothing is
-	journaling            // entries of it are in frames that are not flushed yet
-	direct                // they are written to the segment, and flushed there
-)
-
 // logJournal is what the journal keeps of a log.
 type logJournal struct {
-	way       way
-	directAll bool  // a direct group is being submitted: the whole dirty tail goes, its last block too
-	ready     bool  // in commitJournal.ready
-	grouped   bool  // in groupWriter.logs
-	counted   int64 // bytes of it in commitJournal.waiting
-
 	journaled mark             // everything below is in a frame, or flushed in the segments
 	inFlight  int              // entries in frames that are not flushed
 	entries   deque[entryMark] // those that reach above S
@@ -53,12 +37,23 @@ type frame struct {
 	ops      []frameWrite // the pieces that it is written in, side by side
 	left     int          // of them
 	err      error        // of one of them
-	buffer   []byte       // from commitJournal.buffers; nil once it is written
+	buffer   *frameBuffer // nil once it is written
+	position uint64
 	sequence uint64
 	flushBy  time.Duration // when it is to be flushed at the latest
 	entries  []framed
 	written  bool
+	durable  bool // itself; it counts only when all earlier frames are durable too
 	next     *frame
+
+	submittedAt time.Duration
+	measured    writepolicy.Frame
+}
+
+// frameBuffer is memory for consecutive frames. It is reused when all of them are written.
+type frameBuffer struct {
+	bytes        []byte
+	used, frames int
 }
 
 // frameWrite is one piece of a frame on its way to the device.
@@ -81,11 +76,10 @@ type frameMark struct {
 	at       time.Duration
 }
 
-// commitJournal is the journal of a shard: one ring of frames, written one after
-// the other, flushed back to back. It is why a commit of ten thousand logs costs one
-// write and one flush.
+// commitJournal is the journal of a shard: one ring of frames, several of which can be in flight. It is why a commit of
+// ten thousand logs costs one write and one fsync.
 //
-//	append ─▶ log in ready ─▶ frame: bytes are copied from the tail ─▶ write ─▶ flush ─▶ J rises
+//	append ─▶ write queue ─▶ frame: bytes are copied from the tail ─▶ write ─▶ durable, in order ─▶ J rises
 //
 // Positions are virtual: they only rise, and lie in the file at their remainder by
 // its size. The segments get their bytes later: writeback.go.
@@ -100,7 +94,9 @@ type commitJournal struct {
 
 	builder    journal.Builder
 	frameBytes int64
-	buffers    [][]byte // for frames, idle
+	building   *frame // or nil
+	framed     int64  // bytes of its batches
+	buffers    []frameBuffer
 	memory     []*buffer.Buffer
 
 	head     uint64 // position of the next frame
@@ -113,7 +109,8 @@ type commitJournal struct {
 	idle        *frame // for reuse
 	writing     int    // frames being written
 	writtenTo   uint64 // all frames up to this sequence are written
-	flushedTo   uint64 // and flushed
+	flushedTo   uint64 // and durable
+	lastPlain   uint64 // the last frame that was due and written without disk.Durable
 
 	flush        disk.Operation
 	flushing     bool
@@ -122,9 +119,7 @@ type commitJournal struct {
 	flushCovers  uint64
 	flushStarted time.Duration
 
-	ready   []*Log // have bytes for a frame
-	waiting int64  // how many, about
-	closed  bool   // no frame follows
+	closed bool // no frame follows
 
 	pace pacer
 	trim trimmer
@@ -168,171 +163,72 @@ func (l *Log) restartRun(at mark) {
 	l.entriesFrom, l.entriesWritten, l.entriesDurable = at.offset, at.offset, at.offset
 }
 
-// route puts what a log has to write on its way.
-func (l *Log) route() {
-	q := &l.shard.journal
-	if !q.enabled() {
-		l.submitWrites()
-		return
-	}
-	if l.way == direct {
-		grouped := l.writesInGroups()
-		l.directAll = l.directAll || !grouped && !l.config.relaxed() && l.unsubmitted() >= overlapBytes
-		if grouped && !l.directAll {
-			l.shard.groups.add(l)
-		} else {
-			l.submitWrites()
-		}
-		if l.writes.chunk == nil {
-			l.directAll = false // there is nothing that it could write
-		}
-		l.leaveDirect() // when it had nothing left to write, nothing else comes back here
-		return
-	}
-	if l.failed != nil || l.closed != nil {
-		return
-	}
-	if l.back.allowed != backNone {
-		l.submitWrites()
-	}
-	l.takeFlushed()
-	pending := l.pending()
-	switch {
-	case pending == 0:
-	case l.writesInGroups():
-		l.shard.groups.add(l)
-	default:
-		l.send(l.prefersSegment(pending))
-	}
-}
-
 func (l *Log) unsubmitted() int64 { return l.next.total - l.writes.submitted.total }
 
-// send starts to write the log's pending bytes to its segment or the journal.
-func (l *Log) send(toSegment bool) {
-	switch q := &l.shard.journal; {
-	case !toSegment:
-		q.offer(l, l.pending())
-	case l.inFlight == 0 || l.shard.faults.directInFlight:
-		l.goDirect()
-	default:
-		// It has more than a frame should take and an entry on its way: it is looked at again
-		// when that is durable. A relaxed log's entry would wait for the clock, and who appends with it.
+// hasRoom reports whether another frame fits into the ring.
+func (q *commitJournal) hasRoom() bool { return q.fitsAfter(q.from) }
+
+// fitsAfter reports whether another frame leaves everything from a position on intact, even if it skips the ring's end.
+func (q *commitJournal) fitsAfter(position uint64) bool {
+	return q.size-int64(q.head-position) >= 2*q.frameBytes
+}
+
+// beginFrame starts to build a frame that has room for any entry, and reports whether it could.
+func (q *commitJournal) beginFrame() bool {
+	s := q.shard
+	if s.err != nil || !q.hasRoom() || !s.queue.policy.StartsFrame(q.inFlight(), s.queue.bytes) {
+		return false
+	}
+	if q.first != nil && !q.fitsAfter(q.first.position) {
+		// A trim has freed a frame that is not durable. Its write could still land on top of a newer one.
 		q.flushNow()
+		return false
 	}
-}
-
-// prefersSegment reports whether pending bytes bypass the journal, unless a group has decided otherwise.
-func (l *Log) prefersSegment(pending int64) bool {
-	s := l.shard
-	if l.writesInGroups() {
-		return !writepolicy.Fits(pending, s.journal.frameBytes)
-	}
-	route := plan.Route{Bytes: pending, Unanswered: s.unanswered, FrameBytes: s.journal.frameBytes}
-	return writepolicy.Pending{Route: route, Batches: l.next.batches - l.journaled.batches, Staged: l.mayDelay()}.Direct()
-}
-
-// goDirect writes the log's whole dirty tail to its segments.
-func (l *Log) goDirect() {
-	l.way, l.directAll = direct, true
-	l.shard.journal.uncount(l)
-	l.submitWrites()
-	l.shard.commit.want(l) // what was written back before
-}
-
-// leaveDirect ends direct when everything that was written so is flushed.
-func (l *Log) leaveDirect() {
-	early := l.shard.faults.leaveDirectEarly
-	if l.way != direct || l.directAll || !early && (l.writes.count > 0 || l.flushed.offset < l.completed.offset) {
-		return
-	}
-	l.way = resting
-	l.takeFlushed()
-	if early {
-		l.restartRun(l.completed)
-	}
-	if l.pending() > 0 {
-		l.wantWrites()
-	}
-}
-
-// offer queues a log for the next frame.
-func (q *commitJournal) offer(l *Log, pending int64) {
-	q.waiting += pending - l.counted
-	l.counted = pending
-	if !l.ready {
-		l.ready = true
-		q.ready = append(q.ready, l)
-	}
-}
-
-func (q *commitJournal) uncount(l *Log) {
-	q.waiting -= l.counted
-	l.counted = 0
-}
-
-// buildFrames fills and submits as many frames as are worth it now.
-func (s *shard) buildFrames() {
-	q := &s.journal
-	for len(q.ready) > 0 && s.err == nil {
-		gather := plan.Gather{Bytes: max(q.waiting, 1), InFlight: q.writing, FrameBytes: q.frameBytes}
-		if !gather.Start() || len(q.buffers) == 0 || q.size-q.used() < 2*q.frameBytes {
-			return
+	b := &q.buffers[0]
+	for i := range q.buffers {
+		if q.buffers[i].used < b.used {
+			b = &q.buffers[i]
 		}
-		q.buildFrame()
 	}
-}
-
-// buildFrame fills one frame from the logs that are ready, first come first served.
-func (q *commitJournal) buildFrame() {
+	if int64(b.used) > q.frameBytes/2-plan.BlockBytes {
+		return false
+	}
 	f := q.newFrame()
-	f.sequence, f.flushBy = q.sequence, q.shard.now+plan.RelaxedFlushAge
-	q.builder.Begin(f.buffer)
-	q.pace.pieceBytes = q.backBytes()
-	taken := 0
-	for _, l := range q.ready {
-		if !q.addEntry(f, l) {
-			break
-		}
-		taken++
-	}
-	left := copy(q.ready, q.ready[taken:])
-	clear(q.ready[left:])
-	q.ready = q.ready[:left]
-	if len(f.entries) == 0 {
-		q.buffers = append(q.buffers, f.buffer)
-		q.release(f)
+	f.buffer, f.sequence, f.flushBy = b, q.sequence, s.now+plan.RelaxedFlushAge
+	q.building = f
+	q.builder.Begin(b.bytes[b.used:])
+	q.pace.pieceBytes = plan.BackBytes(q.size, len(s.logs))
+	return true
+}
+
+// finishFrame submits the frame that is being built, if there is one.
+func (q *commitJournal) finishFrame() {
+	f := q.building
+	if f == nil {
 		return
 	}
+	q.building, q.framed = nil, 0
 	h := journal.Header{Store: q.store, Run: q.run, Sequence: f.sequence, Flushed: q.flushedTo, From: q.liveFrom}
 	if q.shard.faults.claimFlushed {
 		h.Flushed = f.sequence - 1
 	}
 	data := q.builder.Finish(h)
+	f.buffer.used += len(data)
+	f.buffer.frames++
 	q.submit(f, data)
 }
 
-// addEntry puts what waits of l into the frame; false when it does not fit.
-func (q *commitJournal) addEntry(f *frame, l *Log) bool {
-	l.takeFlushed()
+// add puts the log's pending bytes into a frame. It returns false if they have to wait for one.
+func (q *commitJournal) add(l *Log) bool {
 	pending := l.pending()
-	usable := l.failed == nil && l.closed == nil && l.way != direct && pending > 0
-	if usable && l.prefersSegment(pending) {
-		usable = false // it has grown meanwhile
-		if l.inFlight == 0 {
-			l.wantWrites()
-		}
+	if q.building != nil && int64(q.builder.Room()) < pending {
+		q.finishFrame()
 	}
-	if !usable {
-		l.ready = false
-		q.uncount(l)
-		return true
-	}
-	if int64(q.builder.Room()) < pending {
+	if q.building == nil && !q.beginFrame() {
 		return false
 	}
-	l.ready = false
-	q.uncount(l)
+	f := q.building
+	q.framed += pending
 	q.builder.Entry(journal.Entry{
 		LogID: l.id, Gen: l.gen, PreviousEnd: l.journaled.offset, FirstOffset: l.journaled.offset, LastOffset: l.next.offset - 1,
 		Epoch: l.lastEpoch(), Durable: min(l.durable, l.journaled.offset), HighWatermark: min(l.highWatermark, l.journaled.offset),
@@ -341,7 +237,6 @@ func (q *commitJournal) addEntry(f *frame, l *Log) bool {
 	q.shard.counters.journalAppends.Add(l.next.batches - l.journaled.batches)
 	q.shard.counters.journalAppendBytes.Add(pending)
 	l.journaled = l.next
-	l.way = journaling
 	l.inFlight++
 	l.entries.push(entryMark{end: l.next.offset, sequence: f.sequence})
 	f.flushBy = min(f.flushBy, l.flushBy())
@@ -376,9 +271,11 @@ func (q *commitJournal) submit(f *frame, data []byte) {
 		q.head += rest
 	}
 	f.cut(data, q.file, q.fileOffset(q.head))
+	f.position, f.submittedAt = q.head, s.now
 	q.live = append(q.live, frameMark{position: q.head, at: s.now})
 	q.head += uint64(len(data))
 	q.sequence++
+	f.measured = writepolicy.Frame{Bytes: int64(len(data)), Durable: q.combineFlush(f, int64(len(data))), Alone: s.writing.inFlight == 0}
 	q.writing++
 	if q.last == nil {
 		q.first = f
@@ -395,7 +292,7 @@ func (q *commitJournal) submit(f *frame, data []byte) {
 	q.flushBy = min(q.flushBy, f.flushBy)
 	q.pace.frameAt, q.pace.idleTurns = s.now, 0
 	q.trim.expectAge(s)
-	q.combineFlush(f)
+	s.queue.policy.Submitted(f.measured.Bytes)
 	for i := range f.ops {
 		s.submit(&f.ops[i].op)
 	}
@@ -432,11 +329,12 @@ func (q *commitJournal) wrote(w *frameWrite) {
 		return
 	}
 	q.writing--
-	q.buffers = append(q.buffers, f.buffer)
-	f.buffer = nil
-	durable := w.op.Flags&disk.Durable != 0
+	if f.buffer.frames--; f.buffer.frames == 0 {
+		f.buffer.used = 0
+	}
+	f.buffer, f.measured.Took = nil, s.since(f.submittedAt)
+	s.queue.policy.WroteFrame(f.measured)
 	if err := f.err; err != nil {
-		q.flushing = q.flushing && !durable
 		s.poison(fmt.Errorf("cannot write the commit journal: %w", err))
 		return
 	}
@@ -450,8 +348,8 @@ func (q *commitJournal) wrote(w *frameWrite) {
 			q.releaseWritten(f)
 		}
 	}
-	if durable {
-		q.flushed()
+	if f.measured.Durable {
+		q.wroteDurably(f)
 	}
 }
 
@@ -499,21 +397,15 @@ func (l *Log) entryDurable(e *framed) {
 	if len(l.flushWaiters) > 0 {
 		l.wakeFlushWaiters()
 	}
-	if l.inFlight > 0 {
-		return
-	}
-	if l.way == journaling {
-		l.way = resting
-	}
-	if l.pending() > 0 && !l.ready {
+	if l.inFlight == 0 && l.path == writepolicy.Draining {
 		l.wantWrites()
 	}
 }
 
 // outOfJournal says that no list, frame or entry of the shard's journal knows the log.
 func (l *Log) outOfJournal() bool {
-	return l.inFlight == 0 && !l.ready && l.way != direct && l.entries.count == 0 &&
-		!l.back.queued && !l.back.listed && !l.back.waiting && !l.staged.delayed && !l.grouped
+	return l.inFlight == 0 && l.path == writepolicy.Journaling && l.entries.count == 0 &&
+		!l.back.queued && !l.back.listed && !l.back.waiting && !l.staged.delayed
 }
 
 // dropEntries forgets entries that the segments have made superfluous.
@@ -531,9 +423,6 @@ func (q *commitJournal) newFrame() *frame {
 		q.idle = f.next
 	}
 	*f = frame{entries: f.entries[:0], ops: f.ops[:0]}
-	n := len(q.buffers) - 1
-	f.buffer = q.buffers[n]
-	q.buffers = q.buffers[:n]
 	return f
 }
 

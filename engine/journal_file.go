@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"time"
 
 	"ringlog/engine/disk"
 	"ringlog/engine/journal"
@@ -85,17 +86,28 @@ func (q *commitJournal) startRun(store [16]byte, run, sequence uint64) {
 	q.writtenTo, q.flushedTo = sequence-1, sequence-1
 }
 
+// Startup repeats the first frame, unchanged, to time a commit. A load of large batches would never show that time.
+const (
+	tripSamples    = 8
+	tripSampleTime = 100 * time.Millisecond
+)
+
 // writeFirst makes the first frame of the run, an empty one, durable before
 // anything else of it: should the checkpoint be lost, what an older run left in the
 // ring cannot be taken for the last word.
 func (q *commitJournal) writeFirst(j *job) error {
-	q.builder.Begin(q.buffers[0])
+	q.builder.Begin(q.buffers[0].bytes)
 	data := q.builder.Finish(journal.Header{Store: q.store, Run: q.run, Sequence: q.sequence, Flushed: q.flushedTo, From: q.sequence})
-	if err := j.writeAll(q.file, data, q.fileOffset(q.head)); err != nil {
-		return fmt.Errorf("engine: write the commit journal: %w", err)
-	}
-	if err := j.flush(q.file); err != nil {
-		return fmt.Errorf("engine: fsync the commit journal: %w", err)
+	s := q.shard
+	for n, began := 0, s.now; n == 0 || n < tripSamples && s.now > began && s.since(began) < tripSampleTime; n++ {
+		at := s.now
+		if err := j.writeAll(q.file, data, q.fileOffset(q.head)); err != nil {
+			return fmt.Errorf("engine: write the commit journal: %w", err)
+		}
+		if err := j.flush(q.file); err != nil {
+			return fmt.Errorf("engine: fsync the commit journal: %w", err)
+		}
+		s.queue.policy.Calibrate(s.since(at))
 	}
 	q.head += uint64(len(data))
 	q.from, q.writtenTo, q.flushedTo = q.head, q.sequence, q.sequence
@@ -164,12 +176,12 @@ func (q *commitJournal) takeBuffers() {
 	for range plan.FramesMax {
 		if b := q.shard.options.Tail.TryGet(int(q.frameBytes)); b != nil && allShards*4 <= q.shard.options.Tail.LimitBytes() {
 			q.memory = append(q.memory, b)
-			q.buffers = append(q.buffers, b.Bytes()[:q.frameBytes])
+			q.buffers = append(q.buffers, frameBuffer{bytes: b.Bytes()[:q.frameBytes]})
 			continue
 		} else if b != nil {
 			b.Release()
 		}
-		q.buffers = append(q.buffers, disk.AlignedBytes(int(q.frameBytes)))
+		q.buffers = append(q.buffers, frameBuffer{bytes: disk.AlignedBytes(int(q.frameBytes))})
 	}
 }
 

@@ -7,10 +7,13 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
+	"ringlog/internal/writepolicy"
 )
 
-// On ext4 and XFS, a frame of up to 32 KiB is committed by one RWF_DSYNC write if all earlier frames are durable.
-// ringlog_engine_journal_flush_seconds then includes the write. Large frames are written as parallel 256 KiB pieces.
+// A frame becomes durable in one of two ways. On ext4 and XFS, a small frame that is due is written with RWF_DSYNC, which
+// covers only that write; ringlog_engine_journal_flush_seconds then includes the write. Any other frame needs an fsync
+// that starts after its write has completed. Frames get there in any order, but replay ends at the first missing one, so
+// a frame is acknowledged, and named in Flushed, only when all earlier frames are durable too.
 
 // flushBy is until when an entry of the log is to be flushed: at once, but of a
 // relaxed log when flush.messages and flush.ms say so, or somebody waits for it.
@@ -20,14 +23,18 @@ func (l *Log) flushBy() time.Duration {
 		return s.now
 	}
 	if l.config.FlushMillis > 0 {
-		return s.now + time.Duration(l.config.FlushMillis)*time.Millisecond
+		return l.stagedSince() + time.Duration(l.config.FlushMillis)*time.Millisecond
 	}
 	return s.now + plan.RelaxedFlushAge
 }
 
 // flushNow sees that what is written is flushed: somebody waits for more than the
 // log's configuration asks for.
-func (q *commitJournal) flushNow() { q.flushBy = 0 }
+func (q *commitJournal) flushNow() {
+	if q.last != nil {
+		q.flushBy, q.last.flushBy = 0, 0
+	}
+}
 
 // expire only makes the shard turn: a flush is due.
 func (q *commitJournal) expire(*shard) {}
@@ -57,18 +64,53 @@ func (s *shard) startJournalFlush() {
 // flushed takes a flush of the journal that the disk has finished.
 func (q *commitJournal) flushed() {
 	s := q.shard
-	took := s.now - q.flushStarted
+	took := s.since(q.flushStarted)
 	q.flushing = false
-	s.counters.commits.Add(1)
-	s.counters.commitNanos.Add(int64(took))
-	s.counters.commitTimes.count(took)
+	q.countCommit(took)
 	if err := q.flush.Err; err != nil {
 		s.poison(fmt.Errorf("cannot fsync the commit journal: %w", err))
 		return
 	}
-	q.flushedTo = max(q.flushedTo, q.flushCovers)
-	for q.first != nil && q.first.sequence <= q.flushCovers && q.first.written {
+	for f := q.first; f != nil && f.sequence <= q.flushCovers; f = f.next {
+		if !f.durable {
+			f.durable = true
+			f.measured.Took += took
+			s.queue.policy.Committed(f.measured)
+		}
+	}
+	q.acknowledge()
+}
+
+// wroteDurably takes a frame that its own write has made durable.
+func (q *commitJournal) wroteDurably(f *frame) {
+	s := q.shard
+	f.durable = true
+	q.countCommit(f.measured.Took)
+	s.queue.policy.Committed(f.measured)
+	for earlier := q.first; s.faults.durableCoversEarlier && earlier != f; earlier = earlier.next {
+		earlier.durable = true
+	}
+	if s.faults.acknowledgeOutOfOrder {
+		for i := range f.entries {
+			f.entries[i].log.entryDurable(&f.entries[i])
+		}
+		f.entries = f.entries[:0]
+	}
+	q.acknowledge()
+}
+
+func (q *commitJournal) countCommit(took time.Duration) {
+	c := &q.shard.counters
+	c.commits.Add(1)
+	c.commitNanos.Add(int64(took))
+	c.commitTimes.count(took)
+}
+
+// acknowledge releases the durable frames that no other frame precedes.
+func (q *commitJournal) acknowledge() {
+	for q.first != nil && q.first.durable && q.first.written {
 		f := q.first
+		q.flushedTo = f.sequence
 		if q.first = f.next; q.first == nil {
 			q.last = nil
 		}
@@ -84,16 +126,21 @@ func (q *commitJournal) flushed() {
 	}
 }
 
-// durableWriteMax is the largest frame that is committed by a single write. Larger frames
-// gain more from overlapping the next frame's write with their fsync.
-const durableWriteMax = 32 << 10
+func (q *commitJournal) inFlight() writepolicy.Journal {
+	return writepolicy.Journal{Writing: q.writing, Flushing: q.flushing, Unsynced: q.lastPlain > q.flushedTo}
+}
 
-// combineFlush makes the write of f its flush too, which saves a round trip through the shard.
-// Such a write covers only itself, so all earlier frames must be durable.
-func (q *commitJournal) combineFlush(f *frame) {
-	op, now := &f.ops[0].op, q.shard.now
-	if q.durableWrites && q.first == f && f.flushBy <= now && len(f.ops) == 1 && len(op.Buffer) <= durableWriteMax {
-		op.Flags = disk.Durable
-		q.flushing, q.flushCovers, q.flushStarted = true, f.sequence, now
+// combineFlush makes the write of f durable by itself if the policy wants that, and reports whether it did.
+func (q *commitJournal) combineFlush(f *frame, bytes int64) bool {
+	s := q.shard
+	if !q.durableWrites || f.flushBy > s.now || !s.queue.policy.CombinesFlush(q.inFlight(), bytes) {
+		if f.flushBy <= s.now {
+			q.lastPlain = f.sequence
+		}
+		return false
 	}
+	for i := range f.ops {
+		f.ops[i].op.Flags = disk.Durable
+	}
+	return true
 }

@@ -19,6 +19,9 @@ import (
 
 const storyRing = 1 << 20
 
+// directBytes is too large for a frame of a journal of storyRing bytes.
+const directBytes = 64 << 10
+
 // journalRig is a crashRig with a commit journal of so many bytes.
 func journalRig(t *testing.T, bytes int64, config LogConfig) (*rig, *crash.Disk) {
 	return crashRig(t, config, func(o *Options) { o.JournalBytes = bytes })
@@ -92,7 +95,7 @@ func TestTwoWaysToDurable(t *testing.T) {
 		}
 	}
 	clear(w.asked)
-	r.fill(1, plan.DirectBytes)
+	r.fill(1, directBytes)
 	for what := range w.asked {
 		if what.suffix == ".journal" {
 			t.Errorf("a large append asked for %v", w.asked)
@@ -117,7 +120,7 @@ func TestARelaxedLogGoesDirectWithoutWaitingForTheClock(t *testing.T) {
 	if f := r.log.Frontiers(); f.Durable == f.Next {
 		t.Fatalf("a relaxed append was flushed at once: %+v", f)
 	}
-	r.produce(batchOf(2, 1, plan.DirectBytes, r.millis))
+	r.produce(batchOf(2, 1, directBytes, r.millis))
 	r.close()
 }
 
@@ -139,8 +142,7 @@ func TestManyLogsShareAFrame(t *testing.T) {
 	r.crashShards()
 }
 
-// Rule 3: when much waits in all, logs with less than a large append each go direct too, and
-// small appends beside them do not.
+// Rule 3: on a saturated device, logs with large appends go direct, and those with small ones do not.
 func TestManyLogsWithMuchInAllGoDirect(t *testing.T) {
 	r := newRig(t)
 	r.tail = buffer.NewPool("tail", 256<<20)
@@ -167,6 +169,7 @@ func TestManyLogsWithMuchInAllGoDirect(t *testing.T) {
 	if n := framed(10, large[:700]); n != 702 {
 		t.Errorf("of 700 logs with 44 KiB and 2 with little, %d took the journal", n)
 	}
+	r.step.GroupWrites()
 	framed(20, large) // room is made for as much of each
 	if n := framed(30, large); n != 2 {
 		t.Errorf("of 800 logs with 44 KiB and 2 with little, %d took the journal", n)
@@ -187,12 +190,12 @@ func TestDurableIsAPrefixWhateverTheWay(t *testing.T) {
 		r, d := journalRig(t, storyRing, LogConfig{SegmentBytes: 300 << 10})
 		var groups []*produced
 		var all []record.Batch
-		ways := map[way]bool{}
+		ways := map[bool]bool{}
 		durable := int64(0)
 		for i := range uint64(60) {
 			size := 100 + int(i*7919%5000)
 			if (i+seed)%7 == 0 {
-				size = plan.DirectBytes
+				size = directBytes
 			}
 			b := batchOf(seed<<8|i, 2, size, r.millis)
 			groups = append(groups, r.submit(b))
@@ -201,7 +204,7 @@ func TestDurableIsAPrefixWhateverTheWay(t *testing.T) {
 				if err := r.step.Turn(); err != nil {
 					t.Fatal(err)
 				}
-				ways[r.log.way] = true
+				ways[r.log.path.Direct()] = true
 				f := r.log.Frontiers()
 				if f.Durable < durable || f.Durable > f.Written || f.Written > f.Next || f.HighWatermark > f.Durable {
 					t.Fatalf("seed %d: durable was %d: %+v", seed, durable, f)
@@ -209,7 +212,7 @@ func TestDurableIsAPrefixWhateverTheWay(t *testing.T) {
 				durable = f.Durable
 			}
 		}
-		if !ways[journaling] || !ways[direct] {
+		if len(ways) < 2 {
 			t.Fatalf("seed %d: ways %v", seed, ways)
 		}
 		answered := 0

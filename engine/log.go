@@ -95,6 +95,7 @@ type Log struct {
 	writes logWrites
 	space  logSpace
 	lazy   logLazy
+	logRoute
 	logJournal
 	staged      logStage
 	side        logSide

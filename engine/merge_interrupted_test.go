@@ -115,7 +115,7 @@ func TestTailOfALogWithoutJournalEntries(t *testing.T) {
 		b.kill(nil)
 		b.openAll()
 		b.lead()
-		b.submit(50_000) // bypasses the journal
+		b.submit(directBytes) // bypasses the journal
 		b.settle()
 		b.kill(func(d *crash.Disk) {
 			if accepting && d.WriteFile(AcceptEndsName, nil) != nil {

@@ -25,7 +25,7 @@ func (l *Log) roll() {
 	l.active = f
 	l.next = mark{segment: f, offset: l.next.offset, total: l.next.total, batches: l.next.batches}
 	l.lazy.wanted = true                       // a relaxed log is flushed at each roll, so that segments get sealed
-	if l.way == direct && l.config.relaxed() { // the segment's end may not be written yet
+	if l.path.Direct() && l.config.relaxed() { // the segment's end may not be written yet
 		l.settleTo = l.next.offset
 	}
 	l.wantWrites() // the old one's last block

@@ -110,7 +110,7 @@ type shardRun struct {
 	meter    commitMeter
 	journal  commitJournal
 	stage    stage
-	groups   groupWriter
+	queue    writeQueue
 	reads    readers
 	files    fileCache
 	indexes  indexCache
@@ -191,8 +191,6 @@ func (s *shard) useDisk(d disk.Disk) {
 	s.journal.durableWrites = ok && writer.DurableWrites()
 	vector, ok := d.(disk.VectorWriter)
 	s.commit.vectorWrites = ok && vector.VectorWrites()
-	packer, ok := d.(disk.MetadataPacker)
-	s.groups.packed = ok && packer.PacksMetadata()
 	s.inbox.mu.Lock()
 	s.inbox.wake = d.Wake
 	s.inbox.mu.Unlock()
@@ -231,12 +229,13 @@ func (s *shard) turn(wait time.Duration) error {
 
 // work is the part of a turn before the wait.
 func (s *shard) work() {
-	s.groups.measure(s)
+	s.queue.measure(s)
 	s.takeAndRelay()
 	for target := s.timers.expired(s.now); target != nil; target = s.timers.expired(s.now) {
 		target.expire(s)
 	}
 	s.settle()
+	s.queue.policy.Sleep(s.now, s.unanswered, s.queue.logs.count > 0)
 	s.relay()
 }
 
@@ -259,7 +258,7 @@ func (s *shard) hurry() error {
 	if s.journal.flushing == flushing && s.commit.front.pending == rounds {
 		return nil
 	}
-	if len(s.journal.ready)+len(s.writable) == 0 && s.takenAt == len(s.taken) && s.inbox.empty() {
+	if s.queue.logs.count+len(s.writable) == 0 && s.takenAt == len(s.taken) && s.inbox.empty() {
 		return nil // the wait that follows hands it over as soon
 	}
 	var err error
@@ -291,10 +290,9 @@ func (s *shard) settle() {
 		s.runJobs()
 		s.feedStarved()
 		s.writeLogs()
-		s.buildFrames()
+		s.queue.serve(s)
 		s.startJournalFlush()
 		s.startFlush()
-		s.groups.start(s)
 		s.writeBack()
 		s.startTrim()
 		s.report()
@@ -431,10 +429,8 @@ func (s *shard) complete(op *disk.Operation) {
 		return
 	}
 	s.completions++
-	s.groups.measure(s)
 	s.device.completed(op)
 	s.noteCompleted(op)
-	s.groups.completed(op)
 	s.doubtFlush(op)
 	switch owner := op.Owner.(type) {
 	case *write:

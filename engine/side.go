@@ -93,7 +93,7 @@ func (l *Log) flushMoved() {
 		l.runMeta("seal", func(j *job) error { return l.runSeal(j) }, func() { l.side.sealing = false })
 		return
 	}
-	if !l.side.saving && l.side.bytes >= sideBytes && !l.shard.groups.defersSave(l) {
+	if !l.side.saving && l.side.bytes >= sideBytes && !l.shard.queue.defersSave(l) {
 		l.startSave()
 	}
 }

@@ -14,7 +14,7 @@ import (
 //
 //   - while the ring is full or, with few busy logs, a quarter of its size is unacknowledged, because the device is
 //     then the bottleneck;
-//   - on a saturated device, if flush.ms is below a second or an fsync is due;
+//   - on a saturated device, if flush.ms is below a second or an fsync is due; with a long write queue, under any flush.ms;
 //   - for a new log, until the journal or a checkpoint names it;
 //   - at the first append after a minute without any (a second on a saturated device), and while page faults are slow.
 //     A page that is written back between two prefaults can still fault on the shard, and a garbage collection then
@@ -77,8 +77,7 @@ func (g *stage) take(logs []*Log) {
 	wanted := false
 	for _, l := range logs {
 		known := !l.writes.unrecorded || l.entries.count > 0 // otherwise replay would take a missing directory for a deleted log
-		late := l.writesInGroups() && l.flushIsNear()        // its group would delay the fsync of an acknowledged batch
-		if l.config.relaxed() && known && !late && l.usable() == nil && l.staged.seen.total < l.next.total {
+		if l.config.relaxed() && known && !l.queueDelaysFlush() && l.usable() == nil && l.staged.seen.total < l.next.total {
 			wanted = true
 			g.file.demand.add(l, l.next.total-l.staged.seen.total)
 		} else {
@@ -226,6 +225,13 @@ func (l *Log) flushIsNear() bool {
 	return !writepolicy.Delayable(l.config.FlushMillis) || l.next.offset-l.durable >= l.config.FlushMessages
 }
 
+// queueDelaysFlush reports whether the write queue could keep a staged batch beyond flush.ms or flush.messages.
+func (l *Log) queueDelaysFlush() bool {
+	s, queue := l.shard, &l.shard.queue.logs
+	backlogged := queue.count > 0 && writepolicy.Backlogged(s.since(queue.front().at))
+	return s.saturated() && l.flushIsNear() || backlogged && l.config.FlushMillis > 0
+}
+
 // delaysWrites says whether the log gathers more batches before it writes. Each write costs the shard more than a
 // staged request does, and only large ones can bypass the journal.
 func (l *Log) delaysWrites() bool {
@@ -243,7 +249,7 @@ func (l *Log) delaysWrites() bool {
 	if min(l.pending(), l.unsubmitted()) >= plan.PieceBytes {
 		x.due = max(x.due, sent+1)
 	}
-	return x.due <= sent && !l.directAll
+	return x.due <= sent && l.path != writepolicy.Writing
 }
 
 // expire sends the delayed logs to the device.

@@ -15,8 +15,8 @@ func busyRig(t *testing.T, config LogConfig) *rig {
 	r.log.shard.stage.file.demand.now.Bytes = 1 << 30
 	r.fill(9, 30_000)
 	r.fill(1, 100)
-	if l := r.log; l.way != direct || !l.staged.delayed || l.completed.offset == l.next.offset {
-		t.Fatalf("way %d, delayed %t, offsets %v", l.way, l.staged.delayed, r)
+	if l := r.log; !l.path.Direct() || !l.staged.delayed || l.completed.offset == l.next.offset {
+		t.Fatalf("state %d, delayed %t, offsets %v", l.path, l.staged.delayed, r)
 	}
 	return r
 }
@@ -43,7 +43,7 @@ func TestQuietRelaxedLogReturnsToTheJournal(t *testing.T) {
 	r := busyRig(t, relaxedConfig)
 	r.pass(plan.TrimAge + time.Second) // trims its first batch
 	r.fill(9, 30_000)
-	if r.pass(31 * time.Second); r.log.way == direct || len(r.log.shard.commit.logs) > 0 {
+	if r.pass(31 * time.Second); r.log.path.Direct() || len(r.log.shard.commit.logs) > 0 {
 		t.Errorf("it is still direct: %v", r)
 	}
 }

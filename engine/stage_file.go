@@ -93,7 +93,7 @@ func (f *stageFile) noteCopy(took time.Duration) {
 // wanted reports whether to keep the mapping ready. That costs a write of it after each syncfs, which a saturated device cannot spare.
 func (f *stageFile) wanted(s *shard) bool {
 	idle := s.since(f.wantedAt)
-	return idle < prefaultInterval || idle < stageIdle && !s.groups.load.Saturated()
+	return idle < prefaultInterval || idle < stageIdle && !s.saturated()
 }
 
 func (f *stageFile) keep(j *job) {

@@ -158,7 +158,7 @@ func TestStagingDoesNotDelayRequestedFsyncs(t *testing.T) {
 func TestAFailedLogKeepsItsStagedBatches(t *testing.T) {
 	r, d := stagingRig(t, relaxedConfig)
 	d.AddFault(crash.Fault{Kind: disk.Write, Path: "*/*.log", Err: syscall.EIO})
-	large := r.fill(1, 2*plan.DirectBytes)
+	large := r.fill(1, 96<<10)
 	r.pass(time.Second)
 	if r.log.failed == nil || !slices.EqualFunc(r.readAll(2), large, sameBatch) {
 		t.Fatalf("the log should be poisoned and readable: %v", r.log.failed)

@@ -77,10 +77,10 @@ func (s *Stepper) Idle() bool {
 	return true
 }
 
-// GroupWrites makes the shards write in groups, as they do on a saturated device.
+// GroupWrites makes the shards write as they do on a saturated device.
 func (s *Stepper) GroupWrites() {
 	for _, shard := range s.shards {
-		shard.groups.forced = true
+		shard.queue.forced, shard.queue.policy.Saturated = true, true
 	}
 }
 
@@ -127,7 +127,7 @@ func (s *Stepper) Doing(see func(what string)) {
 			see("writing back")
 		}
 		for _, l := range shard.logs {
-			if l.way == direct {
+			if l.path.Direct() {
 				see("going direct")
 				break
 			}

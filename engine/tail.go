@@ -150,7 +150,7 @@ func (t *logTail) put(l *Log, batch record.Batch, nextOffset int64) {
 // What waits for a frame stays: it is copied from here.
 func (l *Log) evictable() int64 {
 	switch {
-	case l.shard.journal.enabled() && l.way != direct:
+	case l.shard.journal.enabled() && !l.path.Direct():
 		written, durable := l.durableRun()
 		if l.config.relaxed() {
 			durable = min(written, l.journaled.offset)

@@ -79,6 +79,7 @@ type volume struct {
 	options   DiskOptions
 	shards    []*shard
 	placement placement
+	writes    sharedDevice
 
 	// Set during its recovery.
 	namesDurable bool        // the directories of all its logs are synced

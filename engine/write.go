@@ -8,6 +8,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
+	"ringlog/internal/writepolicy"
 )
 
 // logWrites turns the bytes of one log's tail into writes and keeps track of
@@ -46,7 +47,7 @@ type write struct {
 	memory   []*buffer.Buffer // of the chunks that it is written from
 	parts    [][]byte         // op.Buffer and op.More
 	bytes    int64            // of parts
-	grouped  bool             // counted in groupWriter.writing
+	issued   bool             // counted by the write policy
 	private  []byte           // the copy of a tail block; nil otherwise
 	boundary mark             // the last batch end at or below its end
 	done     bool
@@ -92,13 +93,13 @@ func (s *shard) writeLogs() {
 // whatever they make, and the block that is not full. ok is false for nothing at all.
 func (l *Log) mayWrite(idle bool) (full, tail, ok bool) {
 	switch {
-	case l.way == direct && l.mayDelay():
+	case l.path.Direct() && l.mayDelay():
 		return true, l.staged.due > l.writes.boundary.offset, true // a partial block would be written again
-	case !l.shard.journal.enabled(), l.way == direct && l.config.relaxed():
-		idle = idle || l.directAll
+	case !l.shard.journal.enabled(), l.path.Direct() && l.config.relaxed():
+		idle = idle || l.path == writepolicy.Writing
 		return idle, idle, true // a relaxed log does not wait for a flush to go on
-	case l.way == direct:
-		return true, true, l.directAll
+	case l.path.Direct():
+		return true, true, l.path == writepolicy.Writing
 	case l.back.allowed == backAll:
 		return true, true, true
 	}
@@ -160,11 +161,11 @@ func (l *Log) submitWrites() {
 }
 
 // backs says whether what the log writes is write-back.
-func (l *Log) backs() bool { return l.shard.journal.enabled() && l.way != direct }
+func (l *Log) backs() bool { return l.shard.journal.enabled() && !l.path.Direct() }
 
 // submittedAll takes that everything is submitted that may be written now.
 func (l *Log) submittedAll() {
-	l.directAll = false
+	l.path = l.path.Submitted()
 	if l.back.allowed == backFull || l.writes.boundary.offset >= l.back.due {
 		l.back.allowed = backNone
 	}
@@ -258,7 +259,9 @@ func (l *Log) wrote(w *write) {
 		w.segment.writtenTo = max(w.segment.writtenTo, w.op.Offset+int64(w.op.Done))
 	}
 	s.journal.pace.inFlight -= w.back
-	s.groups.wrote(w)
+	if w.issued {
+		s.queue.policy.Wrote(w.bytes, w.back)
+	}
 	s.commit.releaseMemory(w)
 	if s.faults.releaseOutOfOrder && err == nil && w.boundary.offset > l.completed.offset {
 		l.completed = w.boundary

@@ -22,7 +22,8 @@ func (l *Log) issue(w *write) {
 	if f := w.segment; f.isOpen {
 		s.files.touch(f)
 		w.op.File = f.file
-		s.groups.issued(w)
+		w.issued = true
+		s.queue.policy.Submitted(w.bytes - w.back)
 		s.submit(&w.op)
 		return
 	}

@@ -142,8 +142,8 @@ func TestJournaledAppendNeedsNoOpenSegment(t *testing.T) {
 
 func TestDirectAppendsStayWithinTheDescriptorLimit(t *testing.T) {
 	c := newCrowd(t, 1)
-	c.mustAppend(plan.DirectBytes)
-	c.mustAppend(plan.DirectBytes)
+	c.mustAppend(directBytes)
+	c.mustAppend(directBytes)
 	c.verify()
 }
 

@@ -39,11 +39,10 @@ type pacer struct {
 	at        time.Duration
 	timer     timer
 
-	now         plan.Pace // as of the last turn, and what follows from it
-	burst       int64
-	inFlightMax int64
-	pieceBytes  int64 // of a log gather before they are written back, as of the last frame
-	hurry       bool  // the shard closes
+	now        plan.Pace // as of the last turn, and what follows from it
+	limits     writepolicy.WriteBack
+	pieceBytes int64 // of a log gather before they are written back, as of the last frame
+	hurry      bool  // the shard closes
 
 	frameAt   time.Duration // when the last frame was submitted
 	idleTurns int           // since then
@@ -51,15 +50,6 @@ type pacer struct {
 	rate      int64 // bytes/s that enter the journal
 	rateAt    time.Duration
 	rateBytes int64
-}
-
-// backBytes returns how much of a log gathers before it is written back.
-func (q *commitJournal) backBytes() int64 {
-	s := q.shard
-	if s.groups.load.Saturated() {
-		return writepolicy.BackBytes(q.size, len(s.logs))
-	}
-	return plan.BackBytes(q.size, len(s.logs))
 }
 
 // rateWindow is the time over which the journal's rate is measured.
@@ -120,7 +110,7 @@ func (s *shard) writeBack() {
 		})
 	}
 	if len(p.due)+len(p.waiting) > 0 && p.allowance <= 0 {
-		wait := time.Duration(float64(-p.allowance+p.pieceBytes) / float64(max(now.Rate(), 1)) * float64(time.Second))
+		wait := time.Duration(float64(-p.allowance+p.pieceBytes) / float64(max(p.limits.Rate, 1)) * float64(time.Second))
 		s.timers.set(&p.timer, s.now+max(wait, 200*time.Microsecond), p)
 	}
 }
@@ -138,10 +128,9 @@ func (p *pacer) measure(s *shard) int64 {
 
 // refill adds what the time since the last call allows.
 func (p *pacer) refill(s *shard) {
-	rate := p.now.Rate()
-	p.allowance += int64(float64(rate) * (s.now - p.at).Seconds())
-	p.burst, p.inFlightMax = p.now.Burst(), p.now.InFlightMax()
-	p.allowance = min(p.allowance, p.burst)
+	p.limits = s.queue.policy.WriteBack(p.now)
+	p.allowance += int64(float64(p.limits.Rate) * (s.now - p.at).Seconds())
+	p.allowance = min(p.allowance, p.limits.Burst)
 	p.at = s.now
 }
 
@@ -161,7 +150,7 @@ func (p *pacer) quiet(s *shard) bool {
 
 // spent says whether nothing more may be written now.
 func (p *pacer) spent(s *shard) bool {
-	if p.allowance > 0 && p.inFlight < p.inFlightMax {
+	if p.allowance > 0 && p.inFlight < p.limits.InFlight {
 		return false
 	}
 	return p.inFlight > 0 || !p.now.Trimming || !p.quiet(s)
@@ -197,7 +186,7 @@ func (p *pacer) allow(l *Log, bytes, run int64) bool {
 		}
 		return false
 	}
-	p.allowance = max(p.allowance-bytes, -p.burst)
+	p.allowance = max(p.allowance-bytes, -p.limits.Burst)
 	p.inFlight += bytes
 	return true
 }

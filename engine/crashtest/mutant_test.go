@@ -53,6 +53,8 @@ func plansFor(broken rule.Rule) []plan {
 		return []plan{trimPlan}
 	case rule.IgnoreStaged, rule.CountStagedGap:
 		return []plan{stagingOf(slowPlan)}
+	case rule.DurableCoversEarlier, rule.AcknowledgeOutOfOrder:
+		return []plan{trimPlan}
 	case rule.OverlapTailBlock:
 		return []plan{framePlan}
 	}

@@ -22,10 +22,10 @@ func TestAnObserverNoticesWithoutACrash(t *testing.T) {
 	for _, broken := range []rule.Rule{
 		rule.FlushCoversInFlight, rule.ReleaseOutOfOrder, rule.AcknowledgeWritten, rule.FlushOneFile, rule.CountShortWrites,
 		rule.AcknowledgeUnnamed, rule.SkipDirectorySync, rule.SkipFileFlush, rule.PublishStartEarly,
-		rule.SealBeforeFlush, rule.RecycleBeforeManifest,
+		rule.SealBeforeFlush, rule.RecycleBeforeManifest, rule.DurableCoversEarlier, rule.AcknowledgeOutOfOrder,
 	} {
 		p := quietPlan
-		if broken == rule.SealBeforeFlush || broken == rule.FlushOneFile {
+		if broken == rule.SealBeforeFlush || broken == rule.FlushOneFile || broken >= rule.DurableCoversEarlier {
 			p = ringQuietPlan // without a journal, few scripts reach these cases; see plansFor
 		}
 		seed, _, failure := p.catch(broken, mutantSeedsMax)

@@ -3,20 +3,14 @@ package plan
 import "time"
 
 const (
-	// DirectBytes is from how many waiting bytes on a log is written straight to its
-	// segment: about there a write and a flush of its own cost what a share of a journal frame
-	// costs, and the second write is saved. (Measured 2026-12 on a disk that writes 600 MB/s, appends/s by
-	// journal and direct: 4 × 16 KiB 7,120 and 3,700, 4 × 64 KiB 2,530 and 2,290, 16 × 64 KiB 3,560 and 3,940,
-	// 64 × 64 KiB 3,160 and 4,560. A producer of 200 MB/s in batches of 64 KiB had p50 2.7 ms with a
-	// bound of 256 KiB and 1.2 with this one, because what is written twice had filled the disk.)
+	// DirectBytes is the size from which Route.Direct bypasses the journal.
+	//
+	// Deprecated: the engine chooses the path from what it measures.
 	DirectBytes = 48 << 10
-	// From crowdBytes of all logs together that have no answer, a log with crowdDirectBytes goes direct too: so
-	// much cannot be made durable by a few frames, and one flush for all those segments costs less than writing each
-	// byte twice (measured 2026-11, appends/s by journal and direct: 10,000 × 16 KiB 33,121 and 42,348; but 1,000 × 16
-	// KiB 49,752 and 36,629: in small writes it is their number that counts, not their bytes).
+	// From crowdBytes of unacknowledged bytes on, crowdDirectBytes are enough.
 	crowdBytes       = 32 << 20
 	crowdDirectBytes = 16 << 10
-	// FrameBytesMax bounds a frame, FramesMax the memory for them: frames that are
+	// FrameBytesMax bounds a frame, FramesMax the memory for them: frames of that size that are
 	// being written together.
 	FrameBytesMax = 1 << 20
 	FramesMax     = 4
@@ -50,6 +44,8 @@ func FrameBytes(ringBytes int64) int64 {
 }
 
 // Route is what decides the way of a log's waiting bytes to durability.
+//
+// Deprecated: the engine chooses the path from what it measures.
 type Route struct {
 	Bytes      int64 // appended and on no way yet
 	Unanswered int64 // appended and not answered, of all logs, whatever way they are on
@@ -66,6 +62,8 @@ func (r Route) Direct() bool {
 }
 
 // Gather is what decides whether another frame is begun.
+//
+// Deprecated: the engine measures how many frames the device writes in parallel.
 type Gather struct {
 	Bytes      int64 // that wait for a frame
 	InFlight   int   // frames being written

@@ -7,109 +7,73 @@ import (
 	"ringlog/engine/plan"
 )
 
-// device feeds a Load with writes of one size that complete at a fixed interval.
-type device struct {
-	Load
-	clock time.Duration
-}
-
-// run returns for how long the device counted as saturated. Groups multiply the bytes of a completion by gain.
-func (d *device) run(length, interval time.Duration, bytes, queued int64, gain float64) (saturated time.Duration) {
-	for end := d.clock + length; d.clock < end; {
-		n := bytes
-		if d.Saturated() {
-			saturated, n = saturated+interval, int64(float64(n)*gain)
-		}
-		d.clock += interval
-		d.Appended(n)
-		d.Waited(d.clock, queued, interval)
-		d.Completed(n, 1)
-	}
-	return saturated
-}
-
-func TestSaturation(t *testing.T) {
-	const ms = time.Millisecond
+func TestDecide(t *testing.T) {
+	room := Conditions{FrameBytes: plan.FrameBytesMax}
+	saturated := Conditions{FrameBytes: plan.FrameBytesMax, Saturated: true, Price: 100 << 10, Credit: 20 << 10}
+	overloaded := saturated
+	overloaded.Overloaded = true
 	for name, c := range map[string]struct {
-		interval      time.Duration
-		bytes, queued int64
-		gain          float64
-		want          time.Duration // of four minutes
+		log        Log
+		conditions Conditions
+		want       State
 	}{
-		"one client of a slow disk": {interval: 50 * ms, bytes: 4096, queued: 4096},
-		"large writes":              {interval: ms, bytes: 1 << 20, queued: 64 << 20},
-		"short queue":               {interval: ms / 20, bytes: 16 << 10, queued: 1 << 20},
-		"quota":                     {interval: 100 * ms, bytes: 8 << 20, queued: 8 << 20, gain: 1, want: 4*time.Minute - 600*ms},
-		"groups help":               {interval: ms, bytes: 16 << 10, queued: 1 << 20, gain: 2, want: 4*time.Minute - 600*ms},
-		"groups do not help":        {interval: ms, bytes: 16 << 10, queued: 1 << 20, gain: 1, want: 3 * time.Second},
+		"fits a frame":          {Log{Pending: 400 << 10}, room, Queued},
+		"exceeds a frame":       {Log{Pending: 512 << 10}, room, Writing},
+		"entries in flight":     {Log{Pending: 512 << 10, InFrames: true}, room, Draining},
+		"drained":               {Log{State: Draining, Pending: 100}, saturated, Writing},
+		"recycled":              {Log{Pending: 64 << 10, Overwrite: true, Serial: serialMin}, room, Writing},
+		"recycled, pipelined":   {Log{Pending: 64 << 10, Overwrite: true}, room, Queued},
+		"slow copy":             {Log{Pending: 64 << 10, SlowCopy: true, Serial: serialMin}, room, Writing},
+		"staged":                {Log{Pending: DirectMin, Relaxed: true, Staged: true}, room, Writing},
+		"waits for its turn":    {Log{Pending: 4 << 20}, saturated, Queued},
+		"covers the price":      {Log{State: Queued, HasTurn: true, Pending: 80 << 10}, saturated, Writing},
+		"below the price":       {Log{State: Queued, HasTurn: true, Pending: 79 << 10}, saturated, Journaling},
+		"write-back is due":     {Log{State: Queued, HasTurn: true, Pending: 100, Unwritten: 300 << 10}, overloaded, Writing},
+		"waits for its fsync":   {Log{State: Syncing, Pending: 64 << 10}, saturated, Syncing},
+		"overlaps its fsync":    {Log{State: Syncing, Pending: 1 << 20}, saturated, Requeued},
+		"unsynced stays direct": {Log{State: Requeued, HasTurn: true, Pending: 100}, room, Writing},
 	} {
-		if got := new(device).run(4*time.Minute, c.interval, c.bytes, c.queued, c.gain); got != c.want {
-			t.Errorf("%s: saturated for %v, want %v", name, got, c.want)
+		if got := Decide(c.log, c.conditions); got != c.want {
+			t.Errorf("%s: state %d, want %d", name, got, c.want)
 		}
 	}
 }
 
-func TestOneStallStartsNoGroupsAndLightLoadEndsThem(t *testing.T) {
-	var d device
-	light := func() time.Duration { return d.run(10*time.Second, time.Millisecond, 4096, 4096, 1) }
-	if d.run(time.Second, time.Second, 1<<20, 1<<20, 1); light() != 0 {
-		t.Error("one stall started groups")
-	}
-	d.run(time.Second, 100*time.Millisecond, 1<<20, 1<<20, 1)
-	if got := light(); got != leaveWindows*window {
-		t.Errorf("groups ended after %v", got)
-	}
-	d.run(time.Second, 100*time.Millisecond, 1<<20, 1<<20, 1)
-	if d.Waited(d.clock+time.Minute, 0, 0); d.Saturated() {
-		t.Error("groups outlast an idle minute")
-	}
-}
-
-func TestAGroupNeverWaitsWithoutBound(t *testing.T) {
-	var d device
-	d.run(time.Minute, time.Second, 1<<20, 64<<20, 1)
-	for blocked, want := range map[bool]time.Duration{false: holdMax, true: BlockedMax} {
-		if at := d.StartAt(Group{Logs: 1, Bytes: 1, Since: d.clock, AppendedAt: d.clock, Blocked: blocked}); at-d.clock != want {
-			t.Errorf("blocked %t: starts after %v, want %v", blocked, at-d.clock, want)
+func TestWrongExitsFromSaturationBecomeRare(t *testing.T) {
+	var d Device
+	exits, saturated := 0, false
+	for now := period; now < time.Hour; now += period {
+		s := Sample{Appended: 10 << 20, Journaled: 10 << 20, Written: 20 << 20, Late: period}
+		if saturated { // direct writes sustain the load without a queue
+			s = Sample{Appended: 12 << 20, Written: 12 << 20, DirectWrites: 100}
 		}
+		before := saturated
+		if saturated = d.Report(now, 0, s).Saturated; before && !saturated {
+			exits++
+		}
+	}
+	if exits == 0 || exits > 10 {
+		t.Errorf("%d exits in an hour", exits)
 	}
 }
 
-func TestSplitBalancesBytesAndOperations(t *testing.T) {
-	for _, c := range []struct {
-		member      Member
-		least, most int // direct, of 100
-	}{
-		{Member{Bytes: 1000, Operations: 5}, 0, 0},
-		{Member{Bytes: 1000, Operations: 5, Backlog: 300_000}, 1, 1},
-		{Member{Bytes: 1000, Operations: 5, Direct: true}, 100, 100},
-		{Member{Bytes: 100_000, Operations: 5}, 60, 70},
-		{Member{Bytes: 100_000, Operations: 2}, 100, 100},
-	} {
-		members, direct := make([]Member, 100), 0
-		for i := range members {
-			members[i] = c.member
-		}
-		Split(members, 256<<20)
-		for _, m := range members {
-			if m.Direct {
-				direct++
-			}
-		}
-		if direct < c.least || direct > c.most {
-			t.Errorf("%+v: %d are direct", c.member, direct)
-		}
+func TestShardsShareTheCapacity(t *testing.T) {
+	var d Device
+	var busy, light Limits
+	for now := reportInterval; now < 5*time.Second; now += reportInterval {
+		busy = d.Report(now, 0, Sample{Appended: 9e5, Written: 9e5, Late: reportInterval, Queued: reportInterval})
+		light = d.Report(now, 1, Sample{Appended: 1e5, Written: 1e5})
+	}
+	if !light.Saturated || busy.Rate < 89e6 || busy.Rate > 91e6 || light.Rate > 51e6 {
+		t.Errorf("of 100 MB/s, the busy shard gets %+v and the light one %+v", busy, light)
 	}
 }
 
-func TestPipelinedSmallBatchesStayInTheJournal(t *testing.T) {
-	for _, c := range []struct {
-		batches, unanswered int64
-		direct              bool
-	}{{4, 80 << 10, false}, {1, 80 << 10, true}, {4, 1 << 20, true}} {
-		p := Pending{Route: plan.Route{Bytes: 64 << 10, Unanswered: c.unanswered, FrameBytes: plan.FrameBytesMax}, Batches: c.batches}
-		if p.Direct() != c.direct {
-			t.Errorf("%+v: direct is %t", p, p.Direct())
-		}
+func TestHungWriteDoesNotStopTheQueue(t *testing.T) {
+	s := Shard{Limits: Limits{Saturated: true, Rate: 1e6}}
+	s.TookTurn(time.Second, 0, 100, true)
+	s.Submitted(1 << 30)
+	if at := s.TurnAt(0); at != time.Second+queueTimeMax {
+		t.Errorf("next turn at %v", at)
 	}
 }

@@ -115,6 +115,10 @@ const (
 	FreeStagedEarly
 	// CountStagedGap: staged batches count although earlier ones are neither staged nor written.
 	CountStagedGap
+	// DurableCoversEarlier: a durable write of a frame counts for earlier frames too (rule 2).
+	DurableCoversEarlier
+	// AcknowledgeOutOfOrder: a durable frame is acknowledged before its predecessors (rule 2).
+	AcknowledgeOutOfOrder
 
 	end
 )
@@ -150,6 +154,8 @@ var names = [end]string{
 	IgnoreStaged:          "ignore staged",
 	FreeStagedEarly:       "free staged early",
 	CountStagedGap:        "count staged gap",
+	DurableCoversEarlier:  "durable covers earlier",
+	AcknowledgeOutOfOrder: "acknowledge out of order",
 }
 
 // String names the rule.

@@ -1,8 +1,8 @@
 package sizing
 
 // The formulas' view of the engine's write path (docs/internals/journal.md). What a partition has pending at a commit
-// either goes through the journal and is written back later, or goes directly to its segment. The sizes that decide
-// this are the engine's own. A pending size of 0 is unknown and gives 0.
+// either goes through the journal and is written back later, or goes directly to its segment.
+// A pending size of 0 is unknown and gives 0.
 
 import (
 	"fmt"
@@ -19,9 +19,12 @@ const (
 	directExtraBytes  = 2 * engineplan.BlockBytes
 )
 
-var directSize = fmt.Sprintf("%d KiB", engineplan.DirectBytes>>10)
+// directBytes is about the size from which a saturated disk gains from direct writes. The engine measures it.
+const directBytes = 48 << 10
 
-func goesDirect(pending float64) bool { return pending >= engineplan.DirectBytes }
+var directSize = fmt.Sprintf("%d KiB", directBytes>>10)
+
+func goesDirect(pending float64) bool { return pending >= directBytes }
 
 // diskBytesPerByte is amplify(pending).
 func diskBytesPerByte(x []float64) float64 {
@@ -42,29 +45,39 @@ func operationsPerByte(x []float64) float64 {
 	case pending == 0:
 		return 0
 	case goesDirect(pending):
-		return (math.Ceil(pending/engineplan.PieceBytes) + directExtraWrites) / pending
+		return directOperations(pending)
 	}
-	return 1.0/engineplan.PieceBytes + 1/back
+	return journalOperations(back)
 }
 
+func directOperations(pending float64) float64 {
+	return (math.Ceil(pending/engineplan.PieceBytes) + directExtraWrites) / pending
+}
+
+func journalOperations(back float64) float64 { return 1.0/engineplan.PieceBytes + 1/back }
+
 // saturatedRate is saturated(pending, journal bytes per log, disk throughput, disk operations): the log bytes a second
-// that a saturated disk stores. It runs the engine's policy for durable logs on new ext4 blocks, the dearest case.
+// that a saturated disk stores. The engine looks for the best mix of the two paths. The costs are those of durable logs on
+// new ext4 blocks, the dearest case.
 func saturatedRate(x []float64) float64 {
-	const logs, bytesMax = 100, 1 << 40
+	const steps, bytesMax = 32, 1 << 40
 	pending, journal, throughput, operations := min(x[0], bytesMax), min(x[1], bytesMax), x[2], x[3]
 	if pending < 1 {
 		return 0
 	}
-	members := make([]writepolicy.Member, logs)
-	for i := range members {
-		members[i] = writepolicy.Member{Bytes: int64(pending), Operations: writepolicy.Target{Durable: true}.Operations()}
+	back := min(max(journal/2, 1), engineplan.PieceBytes) // a trim takes no more
+	best := 0.0
+	for step := range steps + 1 {
+		direct := float64(step) / steps
+		seconds := (direct*(1+writepolicy.DirectOverhead/pending) + (1-direct)*2) / throughput
+		if operations > 0 {
+			seconds = max(seconds, (direct*directOperations(pending)+(1-direct)*journalOperations(back))/operations)
+		}
+		if step == 0 || pending >= writepolicy.DirectMin {
+			best = max(best, 1/seconds)
+		}
 	}
-	cost := writepolicy.Split(members, int64(max(journal, 1))*logs)
-	seconds := cost.Bytes / throughput
-	if operations > 0 {
-		seconds = max(seconds, max(cost.Operations, cost.Bytes/engineplan.PieceBytes)/operations)
-	}
-	return logs * pending / seconds
+	return best
 }
 
 // writeBackBytes is writeback(journal size, logs, bytes per second of a log). A trim takes a log's bytes before they

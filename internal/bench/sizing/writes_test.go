@@ -13,9 +13,9 @@ func TestBatchesSetDiskBytesAndOperations(t *testing.T) {
 		{"producers=50 partitions=100000", "disk operations", "back_bytes=10.7e3 brokers=7 tiered_brokers=7"},
 		{"batch_bytes=1MB", "disk throughput", "amplification=1.01 disk_operations=700 brokers=2"},
 		{"disk_write_bytes=10kB", "disk operations", "amplification=1.00 disk_operations=10000 minimum=6 brokers=7 max_rate=210000"},
-		{"partitions=12 producers=8 broker_count=1", "disk throughput", "overload_commit=655e3 overload_ingest=122e6"},
-		{"partitions=120 producers=8 broker_count=1", "disk throughput", "overload_commit=350e3 overload_ingest=120e6"},
-		{"partitions=10 in_flight_bytes=1MB broker_count=1", "disk throughput", "overload_commit=100e3 overload_ingest=87e6"},
+		{"partitions=12 producers=8 broker_count=1", "disk throughput", "overload_commit=655e3 overload_ingest=122.7e6"},
+		{"partitions=120 producers=8 broker_count=1", "disk throughput", "overload_commit=350e3 overload_ingest=120.8e6"},
+		{"partitions=10 in_flight_bytes=1MB broker_count=1", "disk throughput", "overload_commit=100e3 overload_ingest=93.1e6"},
 		{"partitions=100 in_flight_bytes=1MB broker_count=1", "disk throughput", "overload_ingest=62.5e6"},
 	} {
 		t.Run(c.inputs, func(t *testing.T) {

@@ -77,10 +77,19 @@ type wire struct {
 
 	lie   disk.Kind // what it claims to have done, and has not
 	liars []*disk.Operation
+
+	late     *disk.Operation // a durable write that later ones overtake
+	durables int
 }
 
 // Submit implements disk.Disk.
 func (w *wire) Submit(op *disk.Operation) {
+	if op.Kind == disk.Write && op.Flags&disk.Durable != 0 {
+		if w.durables++; w.durables%2 == 0 && w.late == nil {
+			w.late = op
+			return
+		}
+	}
 	if w.lie == 0 || op.Kind != w.lie && (w.lie != disk.Flush || op.Kind != disk.SyncFilesystem) {
 		w.Disk.Submit(op)
 		return
@@ -102,10 +111,19 @@ func (w *wire) VectorWrites() bool {
 }
 
 // InFlight implements disk.Disk.
-func (w *wire) InFlight() int { return w.Disk.InFlight() + len(w.liars) }
+func (w *wire) InFlight() int {
+	if w.late != nil {
+		return w.Disk.InFlight() + 1 // a lying disk has no durable writes
+	}
+	return w.Disk.InFlight() + len(w.liars)
+}
 
 // Wait implements disk.Disk.
 func (w *wire) Wait(finished []*disk.Operation, timeout time.Duration) ([]*disk.Operation, error) {
+	if idle := w.Disk.InFlight() == 0 && timeout != 0; idle && w.late != nil {
+		w.Disk.Submit(w.late)
+		w.late = nil
+	}
 	known := len(finished)
 	finished, err := w.Disk.Wait(finished, timeout)
 	for _, op := range w.liars {
