@@ -46,11 +46,16 @@ func (s *shard) saturated() bool { return s.queue.policy.Saturated }
 func (w *writeQueue) measure(s *shard) {
 	backlog := writepolicy.Backlog{Bytes: s.unanswered, JournalFull: len(s.starved) > 0 && s.journal.full()}
 	if w.policy.Observe(s.now, backlog) && !w.forced {
-		d := &s.volume.writes
-		d.Lock()
-		w.policy.Report(s.now, &d.Device, s.slot)
-		d.Unlock()
+		w.report(s)
 	}
+}
+
+// report takes the disk's lock, at most a hundred times a second.
+func (w *writeQueue) report(s *shard) {
+	d := &s.volume.writes
+	d.Lock()
+	defer d.Unlock()
+	w.policy.Report(s.now, &d.Device, s.slot)
 }
 
 // appending counts a batch that is about to be added to the log.

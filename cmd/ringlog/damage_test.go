@@ -66,7 +66,7 @@ func TestDamagedRecordsAreNamed(t *testing.T) {
 // behind the last batch that was written straight to the segment.
 func TestVerifyNamesWhatAStartFences(t *testing.T) {
 	small := strings.Repeat("a line that is stored\n", 20_000)
-	large := strings.Repeat(strings.Repeat("x", 60_000)+"\n", 10) // each passes the journal by
+	large := strings.Repeat(strings.Repeat("x", 70_000)+"\n", 10) // each passes the journal by
 	for name, test := range map[string]struct {
 		at      int // in the batch
 		batch   int // the how manieth, or the last one
@@ -77,7 +77,7 @@ func TestVerifyNamesWhatAStartFences(t *testing.T) {
 		"a base offset":                {6, 10, small, 10_000, "0"},
 		"a length":                     {10, 10, small, 10_000, "0"},
 		"a record":                     {100, 10, small, 10_000, "0"},
-		"a record, before the journal": {100, 100, large, 100_000, "32MiB"},
+		"a record, before the journal": {100, 100, large, 100_000, "1MiB"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			broker := ringlogtest.Start(t, ringlogtest.Options{Flags: []string{"--journal-bytes", test.journal}})

@@ -41,7 +41,7 @@ func TestRecordsOfAFrameWithoutATableAreReportedUntilTheirFileIsDeleted(t *testi
 		}
 	}
 	broker.Restart()
-	file := filepath.Join(logs, filepath.Base(keptFixture))
+	file := filepath.Join(logs, "kept-doubtful-0000000002-interrupted.spill") // a torn write can lose the table too
 	reported := func() bool {
 		output, _, _ := s.execute(t, strings.NewReader(""), "cluster", "status")
 		return strings.Contains(output, file)

@@ -28,8 +28,8 @@ const (
 // encode gives each send a unique key, which survives compaction, and a value that follows from it.
 func encode(id history.ID) (key, value []byte) {
 	key = strconv.AppendInt(nil, int64(id), 10)
-	if id%997 == 0 { // large batches bypass the commit journal
-		return key, bytes.Repeat(key, 160<<10/len(key))
+	if id%2999 == 0 { // large batches bypass the commit journal
+		return key, bytes.Repeat(key, 520<<10/len(key))
 	}
 	return key, bytes.Repeat(key, 1+int(id)%61)
 }

@@ -18,7 +18,7 @@ const (
 	// workTimeout bounds a step of the workload. What is not acknowledged by then has an unknown outcome.
 	workTimeout     = sessionTimeout
 	recordsPerWrite = 4
-	largeBytes      = 520 << 10
+	largeBytes      = 70 << 10
 	segmentAge      = 20 * time.Millisecond
 )
 
