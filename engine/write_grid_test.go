@@ -254,15 +254,13 @@ func TestRelaxedBatchesAreWrittenOnce(t *testing.T) {
 }
 
 func TestBusyLogDoesNotKeepItsTurn(t *testing.T) {
-	load := writeLoad{logs: 2, batchBytes: 64_000, inFlight: 300}
+	load := writeLoad{logs: 1, batchBytes: 64_000, inFlight: 700}
 	r := newWriteRig(t, smallVolume, load)
-	load.logs, r.log = 1, r.targets[1]
-	r.run(load, time.Second)
-	for range 4 {
-		p := r.submit(batchOf(1, 1, 100, 1))
-		if r.run(load, 250*time.Millisecond); p.answered == 0 { // the device needs 150 ms for all that is in flight
-			t.Fatal("a small append has no response")
-		}
+	r.run(load, 2*time.Second)
+	turns := &r.step.shards[0].counters.writeGroups
+	before := turns.Load()
+	if r.run(load, 3*time.Second); turns.Load()-before < 8 { // the device needs 360 ms for all that is in flight
+		t.Errorf("%d turns in three seconds", turns.Load()-before)
 	}
 }
 
