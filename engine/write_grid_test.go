@@ -276,3 +276,24 @@ func TestLongQueueStopsStagingUnderFlushMillis(t *testing.T) {
 		t.Errorf("%d batches were staged behind a queue of over a second", staged.Load()-before)
 	}
 }
+
+func TestJournalReturnsAfterLatencyRises(t *testing.T) {
+	slow, slower, uneven := smallVolume, smallVolume, smallVolume
+	slow.latency, slower.latency, uneven.jitter = 5*time.Millisecond, 12*time.Millisecond, 3
+	for _, model := range []deviceModel{slow, slower, uneven} {
+		for _, load := range []writeLoad{
+			{logs: 12, batchBytes: 8000, rate: 1000},
+			{logs: 12, batchBytes: 16_000, rate: 1875},
+			{logs: 12, batchBytes: 64_000, rate: 470},
+		} {
+			t.Run(fmt.Sprint(model.trip(), "/", load.batchBytes), func(t *testing.T) {
+				r := newWriteRig(t, smallVolume, load)
+				r.run(load, time.Second)
+				r.device.deviceModel = model
+				if got := r.run(load, 5*time.Second); got.changes > 4 || got.p50 > 2*model.trip() {
+					t.Error(got)
+				}
+			})
+		}
+	}
+}

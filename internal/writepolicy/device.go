@@ -30,6 +30,8 @@ type Sample struct {
 	DirectWrites        int64 // turns that bypassed the journal
 	Late                time.Duration
 	Queued              time.Duration
+	Waited              float64 // the backlog over time, in byte-seconds
+	JournalFull         bool    // at some time
 }
 
 func (s *Sample) add(o Sample) {
@@ -39,6 +41,8 @@ func (s *Sample) add(o Sample) {
 	s.DirectWrites += o.DirectWrites
 	s.Late += o.Late
 	s.Queued += o.Queued
+	s.Waited += o.Waited
+	s.JournalFull = s.JournalFull || o.JournalFull
 }
 
 // Limits is what a Device tells a shard. It is zero while the device has room.
@@ -63,6 +67,7 @@ type Device struct {
 	price     float64
 	fitted    float64 // bytes appended a second, recently and without delay
 	enteredAt float64 // bytes a second that the journal could sustain when saturation began
+	wait      float64 // seconds that a byte waits during saturation; kept after a hold
 
 	streak   int           // periods in a row that suggest the other state
 	queuedAt time.Duration // end of the last period with a queue
@@ -79,7 +84,9 @@ type shardLoad struct {
 type load struct {
 	periods                                    int // an idle device has long ones
 	appended, journaled, written, directWrites float64
-	late, queued                               bool // for most of the period, on some shard
+	late, queued                               bool    // for most of the period, on some shard
+	wait                                       float64 // mean seconds until a byte is stored
+	journalFull                                bool
 }
 
 // Report adds a shard's sample and returns its limits.
@@ -118,12 +125,14 @@ func (d *Device) endPeriod(now time.Duration) load {
 	rate := func(count int64) float64 { return float64(count) / length.Seconds() }
 	l.appended, l.journaled, l.written, l.directWrites = rate(sum.Appended), rate(sum.Journaled), rate(sum.Written), rate(sum.DirectWrites)
 	l.late = l.late && sum.Written >= periodBytesMin*int64(l.periods)
+	l.wait, l.journalFull = sum.Waited/float64(max(sum.Appended, periodBytesMin)), sum.JournalFull
 	d.since, d.mostlyJournaled = now, l.journaled > l.appended*3/4
 	return l
 }
 
 func (d *Device) enterIfLate(now time.Duration, l load) {
-	if !l.late {
+	d.wait = min(d.wait, l.wait*directTrips)
+	if journalIsSooner := l.wait < d.wait*9/8 && !l.journalFull; !l.late || journalIsSooner {
 		d.streak, d.fitted = 0, max(min(l.appended, l.written-l.journaled), d.fitted*0.9/float64(l.periods))
 		return
 	}
@@ -136,7 +145,7 @@ func (d *Device) enterIfLate(now time.Duration, l load) {
 	} else {
 		d.hold, d.price = holdMin, DirectMin
 	}
-	d.saturated, d.streak, d.queuedAt = true, 0, now
+	d.saturated, d.streak, d.queuedAt, d.wait = true, 0, now, l.wait
 	d.written = (d.written + l.written) / 2
 	d.capacity, d.stored, d.enteredAt = d.written, d.written/2, min(l.appended, d.written/2)
 }
@@ -173,7 +182,9 @@ func (d *Device) adjustPrice(l load) {
 }
 
 func (d *Device) leaveIfCalm(now time.Duration, l load) {
-	if l.queued && l.late {
+	d.wait += (l.wait - d.wait) / 2
+	loadRose := l.appended > d.fitted*5/4
+	if sameLoad := !loadRose && l.appended > d.fitted*2/3; l.queued && l.late && !sameLoad {
 		d.queuedAt = now
 	}
 	if loadFell := !l.late && l.appended < d.enteredAt*3/4; loadFell {
@@ -182,7 +193,7 @@ func (d *Device) leaveIfCalm(now time.Duration, l load) {
 		d.streak = 0
 	}
 	hold := d.hold
-	if loadRose := l.appended > d.fitted*5/4; loadRose { // otherwise the device may just have been slow for a moment
+	if loadRose { // otherwise the device may just have been slow for a moment
 		hold *= holdGrowth
 		if gained := d.stored > d.enteredAt*5/4; gained {
 			hold *= holdGrowth
@@ -190,7 +201,7 @@ func (d *Device) leaveIfCalm(now time.Duration, l load) {
 	}
 	switch {
 	case d.streak >= leavePeriods:
-		d.saturated, d.streak, d.heldTo = false, 0, 0
+		d.saturated, d.streak, d.heldTo, d.wait = false, 0, 0, 0
 	case now-d.queuedAt >= min(hold, holdMax):
 		d.saturated, d.streak, d.heldTo = false, 0, now
 	}

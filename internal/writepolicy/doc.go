@@ -16,8 +16,9 @@
 // sent since the last direct write cover a price. The price falls while the device is short of bytes, and rises when direct
 // writes leave its bandwidth unused. Small turns are also paced, because a limit that is granted in slices hides the queue.
 //
-// Saturation ends when the load falls, or after some time without a queue. If the latter was wrong, the next attempt
-// comes eight times later.
+// Saturation ends when the load falls. It also ends on trial: after some time without a queue, or with a load that the
+// journal used to sustain, because a rise in the device's latency looks like a queue. It returns only if batches then wait
+// longer than they did during saturation, and the next trial comes eight times later.
 //
 // # States of a log
 //

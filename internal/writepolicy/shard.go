@@ -49,7 +49,8 @@ type Shard struct {
 	sample                 Sample
 	observedAt, reportedAt time.Duration
 	appended               int64
-	queued                 bool // see Sleep
+	queued                 bool  // see Sleep
+	backlog                int64 // likewise
 	timed                  timedBytes
 }
 
@@ -80,6 +81,8 @@ func (s *Shard) Observe(now time.Duration, b Backlog) bool {
 	if s.observedAt = now; s.queued {
 		s.sample.Queued += elapsed
 	}
+	s.sample.Waited += float64(s.backlog) * elapsed.Seconds()
+	s.sample.JournalFull = s.sample.JournalFull || b.JournalFull
 	switch {
 	case s.trip == 0:
 	case t.end > 0 && now-t.since > directTrips*s.Trip():
@@ -100,6 +103,7 @@ func (s *Shard) stopTiming(now time.Duration, backlog int64) {
 // Sleep notes the bytes that are not stored, and whether logs are queued, when the shard begins to wait for its disk.
 func (s *Shard) Sleep(now time.Duration, backlog int64, queued bool) {
 	s.stopTiming(now, backlog)
+	s.backlog = backlog
 	s.queued = s.Saturated && (queued || s.inFlight > s.windowBytes())
 }
 
