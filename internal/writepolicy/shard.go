@@ -231,7 +231,7 @@ func (s *Shard) Conditions(frameBytes int64, journalFull bool) Conditions {
 func (s *Shard) TookTurn(now, queuedAt time.Duration, bytes int64, direct bool) {
 	s.lastTurn, s.lastTurnAt, s.lastWait, s.credit = bytes, now, now-queuedAt, s.credit+bytes
 	if s.Paced { // to let small writes grow; large ones need no limit
-		s.pacedTo = max(s.pacedTo, now-paceBurst) + min(s.timeFor(float64(min(bytes, plan.PieceBytes))/paceGain), slackMax)
+		s.pacedTo = max(s.pacedTo, now-paceBurst) + min(s.timeFor(float64(min(bytes, plan.PieceBytes/2))/paceGain), slackMax)
 	}
 	if direct {
 		s.credit -= s.Price
