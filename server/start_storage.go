@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"ringlog/buffer"
+	"ringlog/doctor"
 	"ringlog/doctor/gather"
 	"ringlog/engine"
 	"ringlog/internal/base/affinity"
@@ -163,6 +164,10 @@ func (s *Server) noteMemory(limit int64) {
 	if limit > 0 && s.config.MemoryBytes > limit {
 		s.config.Logger.Warn("the memory setting exceeds system memory: the broker may be OOM-killed",
 			"bytes", s.config.MemoryBytes, "limit", limit, "recommended", limit/4)
+	}
+	if larger := doctor.LargerBudget(limit, s.config.MemoryBytes); larger > 0 && s.config.MemoryBytes == memoryDefaultMax {
+		s.config.Logger.Info("most system memory is unused: on a dedicated host, raise the memory setting to serve more lag from memory",
+			"tail", s.config.budget.TailBytes, "limit", limit, "setting", fmt.Sprintf("memory=%dGiB", larger>>30))
 	}
 }
 
