@@ -19,7 +19,7 @@ const (
 	// shareReadBytes is how much is read at a time for new records. Several fetches take their records from one read,
 	// which keeps reads sequential for the engine's read-ahead.
 	shareReadBytes = 1 << 20
-	// shareSmallReadBytes is the size of reads for redeliveries, and of all reads while the caches are full.
+	// shareSmallReadBytes is the size of reads for redeliveries, and of a partition's first read while the caches are full.
 	shareSmallReadBytes = 64 << 10
 	// shareCachedBytesMax bounds the caches of all share-partitions.
 	shareCachedBytesMax = 32 << 20
@@ -68,6 +68,22 @@ func (c *shareChunk) release() {
 func (c *shareChunk) heldBytes() int64 { return int64(cap(c.data) + 84*cap(c.batches) + 16*c.listed) }
 
 func (c *shareChunk) last() int64 { return c.batches[len(c.batches)-1].Last }
+
+// shareSizes is the mean bytes of a record and of a batch in a partition's last read.
+type shareSizes struct{ record, batch int64 }
+
+func (c *shareChunk) sizes() shareSizes {
+	bytes := int64(len(c.data))
+	return shareSizes{record: bytes / (c.last() - c.batches[0].First + 1), batch: bytes / int64(len(c.batches))}
+}
+
+// readBytes returns the size of a read for the whole batches that hold so many records.
+func (s shareSizes) readBytes(records int64) int {
+	if s.record == 0 {
+		return shareSmallReadBytes
+	}
+	return int(min(max(records*s.record+s.batch-1, shareSmallReadBytes/4), shareReadBytes))
+}
 
 var shareKeySeed = maphash.MakeSeed()
 

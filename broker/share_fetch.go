@@ -366,8 +366,10 @@ func (f *shareFetch) fill(ctx context.Context, p *sharePartition, topic *Topic, 
 	} else {
 		p.cache.put(s, cacheAhead, nil)
 	}
-	if slot == cacheRetry || s.cachedBytes.Load()+shareReadBytes > shareCachedBytesMax {
+	if slot == cacheRetry {
 		bytes = shareSmallReadBytes
+	} else if s.cachedBytes.Load()+shareReadBytes > shareCachedBytesMax { // what this fetch leaves would be read again
+		bytes = min(p.sizes.readBytes(f.request.Records), max(f.bytesMax, 1))
 	}
 	config := p.config
 	if p.unlock(); remote {
@@ -380,6 +382,7 @@ func (f *shareFetch) fill(ctx context.Context, p *sharePartition, topic *Topic, 
 	}
 	if c != nil {
 		p.cache.put(s, slot, c)
+		p.sizes = c.sizes()
 	}
 	if errors.Is(err, ErrOffsetOutOfRange) { // retention has overtaken the read
 		err = nil

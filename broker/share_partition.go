@@ -42,6 +42,7 @@ type sharePartition struct {
 	// cannot take them again ahead of those that have no work.
 	fetches []*shareFetch
 	cache   shareCache
+	sizes   shareSizes
 	// After a redelivery could not be read, scans begin at skipTo until skipUntil.
 	skipTo    int64
 	skipUntil time.Time
