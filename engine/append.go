@@ -26,6 +26,14 @@ func (q *appendQueue) push(a *Append) {
 	q.tail = a
 }
 
+// bytesUpTo returns the size of the queued batches, or limit if that is less.
+func (q *appendQueue) bytesUpTo(limit int64) (bytes int64) {
+	for a := q.head; a != nil && bytes < limit; a = a.next {
+		bytes += int64(len(a.Batch))
+	}
+	return min(bytes, limit)
+}
+
 // putBack makes a the first again.
 func (q *appendQueue) putBack(a *Append) {
 	a.next = q.head

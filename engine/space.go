@@ -211,6 +211,9 @@ func (l *Log) runPrepare(j *job) error {
 		if nearlyEmpty && l.config.SegmentBytes > plan.PrepareStepMin {
 			l.space.step = max(firstStepBytes-active.prepared, firstStepBytes/2) // the next step starts at 3/4
 		}
+		if !small { // each step waits for the file's writes in flight
+			l.space.step = max(l.space.step, plan.RoundUp(l.waiting.bytesUpTo(plan.ChunkBytesMax)))
+		}
 		space := l.nextSpace()
 		if space == (plan.Space{}) {
 			return nil

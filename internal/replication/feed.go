@@ -39,6 +39,7 @@ func (l *Link) receiveFromFollower(f *Frame) {
 	l.withheld = f.withheld
 	for id, bytes := range f.grants {
 		l.lanes[id].credit = min(l.lanes[id].credit+bytes, laneWindows[id])
+		l.lanes[id].window = max(l.lanes[id].window, l.lanes[id].credit)
 	}
 	for i := range f.entries {
 		e := &f.entries[i]
@@ -215,7 +216,9 @@ func (l *Link) startRead(id laneID) {
 	if id == laneThrottled {
 		bytes = l.node.sent.allowance(min(bytes, lane.credit-l.withheld))
 	}
-	if lane.reading != nil || len(lane.ready) == 0 || bytes <= 0 {
+	// The follower would journal a small piece of a backlog, and so write it twice. A quarter of the window always returns.
+	awaitsCredit := id == laneCatchUp && bytes < lane.window/4
+	if lane.reading != nil || len(lane.ready) == 0 || bytes <= 0 || awaitsCredit {
 		return
 	}
 	if lane.ready = slices.DeleteFunc(lane.ready, (*feed).closed); len(lane.ready) == 0 {
@@ -263,7 +266,7 @@ func (l *Link) finishRead(f *Frame) {
 		return
 	}
 	lane.reading = nil
-	progressed := false
+	progressed, waiting := false, len(lane.ready)
 	for i, feed := range f.feeds {
 		part := &f.read.Parts[i]
 		feed.queued, progressed = false, progressed || part.Bytes > 0
@@ -276,8 +279,16 @@ func (l *Link) finishRead(f *Frame) {
 			feed.pause(part.Err)
 		default:
 			feed.step() // the frame was full: this feed goes before those that were served
+			if feed.queued && f.lane != laneLive {
+				continue
+			}
 		}
 		feed.leader.p.touch()
+	}
+	if f.lane != laneLive { // the engine reads ahead for the feeds that did not fit, so they come first
+		slices.Reverse(lane.ready[:waiting])
+		slices.Reverse(lane.ready[waiting:])
+		slices.Reverse(lane.ready)
 	}
 	if len(f.entries) == 0 {
 		f.Release()

@@ -37,6 +37,7 @@ type lane struct {
 	// credit is what the follower has granted and the leader has not sent; on the follower, what it has not appended.
 	// One oversized batch can make it negative.
 	credit  int64
+	window  int64   // on the leader: the highest credit so far
 	ready   []*feed // have batches to send
 	reading *Frame  // the read that the lane waits for, or nil
 	// appending has the frames that a follower with several disks has passed to its engine, oldest first.

@@ -16,6 +16,9 @@ const (
 	joinLag = 500 * time.Millisecond
 	// proposalRetry is the pause before a command that has not taken effect is sent again.
 	proposalRetry = 500 * time.Millisecond
+	// While a follower catches up on gatherFeedsMin partitions, those that are done join the ISR once per gatherTime.
+	gatherFeedsMin = 64
+	gatherTime     = 500 * time.Millisecond
 	// commandItemsMax bounds the partitions in one metadata command.
 	commandItemsMax = 2048
 )
@@ -25,6 +28,7 @@ const (
 type proposal struct {
 	change   meta.ISRChange
 	added    []int32
+	removes  bool
 	sending  bool
 	rejected bool
 	retryAt  time.Duration
@@ -121,25 +125,37 @@ func (l *leader) fillProposal(member func(*remote) bool) {
 			q.change.ISR = append(q.change.ISR, meta.ISRMember{Broker: broker, BrokerEpoch: r.feed.brokerEpoch, LogID: r.log})
 			q.added = append(q.added, broker)
 		case r.inISR && r.stall.stalled:
-			r.stall.removed = true
+			r.stall.removed, q.removes = true, true
 			p.node.metrics.StallRemovals++
 			p.node.options.Logger.Warn("removing a follower from the ISR because commits wait only for it", "topic", p.topic, "partition", p.key.id,
 				"broker", broker, "age", p.node.running-r.stall.quietSince)
 		case r.inISR:
+			q.removes = true
 			p.node.options.Logger.Warn("removing a lagging follower from the ISR", "topic", p.topic, "partition", p.key.id,
 				"broker", broker, "age", p.node.now-r.caughtUpAt)
 		}
 	}
 }
 
+// gathersJoins reports whether the queued proposals wait for more. Each command costs every broker a pass over its
+// partitions, which would take longer than copying a small one.
+func (n *Node) gathersJoins() bool {
+	copiesMany := func(l *Link) bool {
+		lane := &l.lanes[laneCatchUp]
+		return len(lane.ready) >= gatherFeedsMin || lane.reading != nil && len(lane.reading.feeds) >= gatherFeedsMin
+	}
+	urgent := func(q *proposal) bool { return q.removes || q.rejected }
+	return n.now-n.proposedAt < gatherTime && slices.ContainsFunc(n.links, copiesMany) && !slices.ContainsFunc(n.proposals, urgent)
+}
+
 // proposeISRs sends the queued proposals in one command. Those that arise meanwhile form the next.
 func (n *Node) proposeISRs() {
-	if len(n.proposals) == 0 || n.proposing {
+	if len(n.proposals) == 0 || n.proposing || n.gathersJoins() {
 		return
 	}
 	count := min(len(n.proposals), commandItemsMax)
 	batch := n.proposals[:count]
-	n.proposals, n.proposing = n.proposals[count:], true
+	n.proposals, n.proposing, n.proposedAt = n.proposals[count:], true, n.now
 	command := meta.AlterPartitions{Broker: n.options.NodeID, BrokerEpoch: n.options.BrokerEpoch}
 	for _, q := range batch {
 		command.Changes = append(command.Changes, q.change)

@@ -134,6 +134,7 @@ type Node struct {
 	sent, received bucket // throttled bytes
 	proposals      []*proposal
 	proposing      bool // an AlterPartitions command is in flight
+	proposedAt     time.Duration
 	successions    []*succession
 	succeeding     bool // a StepDown command is in flight
 	reports        []*partition
