@@ -9,13 +9,14 @@ import (
 
 const (
 	// coldWorkersMax bounds the reads that are served from disk at a time; the others wait in order.
-	coldWorkersMax = 16
+	coldWorkersMax = 48
+	// aheadWorkersMax of them may read ahead.
+	aheadWorkersMax = 32
 	// coldBytesMax bounds what is read from disk at a time, and what one part takes so: enough for
 	// the device's full rate, little enough that many laggards fit into memory.
 	coldBytesMax = 1 << 20
-	// coldShare is the share of the cold memory, one part in so many, up to which a
-	// read goes on taking more once it has something.
-	coldShare = 4
+	// coldShareMin is what a read may hold however many others there are.
+	coldShareMin = 2 * coldBytesMax
 )
 
 // coldRead is what the shard keeps of a read one of whose parts lies behind the tail.
@@ -25,6 +26,9 @@ type coldRead struct {
 	empty bool
 	held  int64 // bytes of the cold memory that its batches lie in
 	next  *Read // in the queue
+
+	begun bool // a worker has planned it, and it counts in spareReads.filling
+	full  bool // it takes nothing more from disk
 
 	trimmed int // bytes that trimLast has copied
 }
@@ -116,7 +120,7 @@ func (r *readers) startCold() {
 		r.released = false
 		q.hungry = r.wakeAll(q.hungry)
 	}
-	for q.head != nil || q.streams.wanted() {
+	for q.head != nil || q.streams.wanted() != nil {
 		w := r.freeWorker()
 		if w == nil {
 			return
@@ -219,6 +223,14 @@ func (q *coldQueue) end(r *readers) {
 func (w *coldWorker) serve() {
 	r, read := w.readers, w.read
 	c := &read.state.cold
+	if !c.begun {
+		c.begun = true
+		r.shard.engine.spare.filling.Add(1)
+		if !read.Aside && c.part+1 < len(read.Parts) {
+			r.cold.streams.planFetch(read, r.shareBytes())
+			r.startCold()
+		}
+	}
 	for c.part < len(read.Parts) {
 		p := &read.Parts[c.part]
 		if !r.shard.owns(p.Log) {
@@ -247,11 +259,17 @@ func (w *coldWorker) fillPart(p *ReadPart) (fromDisk bool) {
 	if !read.restores() && !p.gatherTail(&c.left, &c.empty) {
 		return false
 	}
+	if crumb := c.left < min(p.BytesMax, plan.PieceBytes/2) && w.readers.cold.streams.crowded(); !c.empty && (c.full || crumb) {
+		return false
+	}
 	w.hitBytes = 0
 	if p.Err = w.readPart(p); w.job.abandoned {
 		return true
 	}
 	p.took(&c.left, &c.empty)
+	if outOfRoom := p.Bytes == 0 && p.Err == nil && !c.empty && c.left < p.BytesMax; outOfRoom {
+		c.full = true
+	}
 	if counters := &w.readers.shard.counters; !read.Aside {
 		if w.hitBytes > 0 && w.hitBytes == int64(p.Bytes) {
 			counters.tailReads.Add(1)
@@ -267,7 +285,14 @@ func (w *coldWorker) fillPart(p *ReadPart) (fromDisk bool) {
 
 // exceedsShare reports whether a read that has data already may not hold so many more bytes of the cold pool.
 func (w *coldWorker) exceedsShare(c *coldRead, bytes int64) bool {
-	return !c.empty && c.held+bytes > w.readers.shard.options.Cold.LimitBytes()/coldShare
+	return !c.empty && c.held+bytes > w.readers.shareBytes()
+}
+
+// shareBytes is how much of the cold pool a read may hold. Responses shrink as others are filled or wait for their
+// sockets, so that together they stay near half of the pool, and none has to give its memory up and be read again.
+func (r *readers) shareBytes() int64 {
+	pool, spare := r.shard.options.Cold.LimitBytes(), &r.shard.engine.spare
+	return max((pool/2-spare.bytes.Load())/(max(spare.filling.Load(), 1)+1), min(pool/4, coldShareMin))
 }
 
 // memory returns a resident buffer from allocate.
@@ -343,19 +368,21 @@ func (w *coldWorker) borrow(bytes int64) *buffer.Buffer {
 
 // fill is readers.fill for a consumer, which is paced while appends arrive.
 func (w *coldWorker) fill(file disk.File, data []byte, offset int64) error {
-	if w.readers.cold.streams.count >= streamsMax { // untracked consumers would get no credit
-		return w.readers.fill(w.job, file, data, offset)
-	}
 	s, pace := w.readers.shard, &w.readers.cold.pace
 	for len(data) > 0 {
 		size := min(int64(len(data)), s.coldPlan().StepBytes())
-		if delay := pace.delay(s.now, s.since(s.appendedAt), size, w.backgroundPace()); delay > 0 {
+		slowCommits := w.backgroundPace().Slowdown > 1
+		paced := s.since(s.appendedAt) < coldPaceWindow || slowCommits
+		if delay := pace.delay(s.now, size, paced); delay > 0 {
 			if err := w.pause.sleep(w.job, delay); err != nil {
 				return err
 			}
 		}
 		if err := w.readers.fill(w.job, file, data[:size], offset); err != nil {
 			return err
+		}
+		if paced {
+			pace.Done(s.now, pace.took, size, slowCommits)
 		}
 		data, offset = data[size:], offset+size
 	}
@@ -371,7 +398,7 @@ func (r *readers) fill(j *job, file disk.File, data []byte, offset int64) error 
 		for waited := false; ; waited = true {
 			c := r.shard.coldPlan()
 			size = min(int64(len(data)), c.StepBytes())
-			if (q.inFlight == 0 || q.inFlight+size <= c.DepthBytes()) && (waited || len(q.deep) == 0) {
+			if (q.inFlight == 0 || q.inFlight+size <= r.depthBytes()) && (waited || len(q.deep) == 0) {
 				break
 			}
 			q.deep = append(q.deep, j)
@@ -393,6 +420,11 @@ func (r *readers) fill(j *job, file disk.File, data []byte, offset int64) error 
 		data, offset = data[size:], offset+size
 	}
 	return nil
+}
+
+// depthBytes is how much may be read at a time.
+func (r *readers) depthBytes() int64 {
+	return max(r.shard.coldPlan().DepthBytes(), r.cold.pace.Depth(r.shard.now))
 }
 
 // coldPlan describes the shard to those who decide how much is read behind the tail.

@@ -27,12 +27,8 @@ func (x *extent) seek(offset int64) slot {
 	if record.Batch(data[x.cursor:]).BaseOffset() > offset {
 		x.cursor = x.at
 	}
-	for record.Batch(data[x.cursor:]).LastOffset() < offset {
-		x.cursor += int64(record.Batch(data[x.cursor:]).SizeBytes())
-	}
-	rest := x.slot
-	rest.cached = true
-	rest.at, rest.offset = x.cursor, record.Batch(data[x.cursor:]).BaseOffset()
+	rest := x.skipTo(x.cursor, offset)
+	rest.cached, x.cursor = true, rest.at
 	return rest
 }
 

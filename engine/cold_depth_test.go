@@ -29,7 +29,7 @@ func TestColdReadsMakeRoomForAppends(t *testing.T) {
 		got := copyBatches(r, &read.Parts[0])
 		read.Release()
 		r.expect(all[:len(got)], got)
-		if beside && most != plan.PieceBytes || !beside && most != 4*plan.PieceBytes || len(got) < 15 {
+		if beside && most != plan.PieceBytes || !beside && most <= 3*plan.PieceBytes || len(got) < 15 {
 			t.Errorf("beside appends: %v; %d bytes in flight, %d batches", beside, most, len(got))
 		}
 		r.settle()

@@ -62,6 +62,7 @@ func (w *coldWorker) readCached(p *ReadPart, c *coldRead, s *stream, limit int) 
 	x := cached.seek(p.Offset)
 	size := int64(len(x.memory.Bytes()))
 	if w.exceedsShare(c, size) {
+		c.full = true
 		return true
 	}
 	to, bad := x.choose(p, limit, c.empty)
@@ -87,7 +88,9 @@ func (w *coldWorker) deliver(p *ReadPart, s *stream, x slot, to, next int64) {
 	switch {
 	case w.read.Aside:
 	case s == nil:
-		q.begin(p.Log, place)
+		if s = q.begin(p.Log, place); s != nil {
+			s.served, s.batchBytes = true, x.batchBytes
+		}
 	case !s.dropped:
 		q.releaseAll(s) // read ahead from the old place while this read waited
 		s.place, s.ahead = place, place

@@ -41,13 +41,17 @@ func (w *coldWorker) readPart(p *ReadPart) error {
 	if s == nil {
 		return w.readDisk(p, c, nil)
 	}
-	s.busy, s.yields = true, w.yields
+	q.name(s, p, w.read)
+	s.busy = true
 	err := w.readStream(p, c, s)
-	s.busy = false
-	if s.dropped {
+	s.busy, s.served = false, s.served || p.Bytes > 0
+	switch {
+	case s.dropped:
 		q.free(s)
-	} else {
-		q.use(s)
+	case s.place.offset >= s.log.coldEnd():
+		q.drop(s)
+	case s.sequential:
+		q.want(s, forStream)
 	}
 	return err
 }
@@ -62,10 +66,11 @@ func (w *coldWorker) readDisk(p *ReadPart, c *coldRead, s *stream) error {
 	if w.readCached(p, c, s, limit) {
 		return nil
 	}
-	want := int64(coldBytesMax)
-	if s == nil {
-		want = plan.RoundUp(min(int64(limit)+2*int64(l.config.IndexIntervalBytes), coldBytesMax))
+	size := readSize{bytes: max(s.readBytes(limit), 2*plan.BlockBytes)}
+	if s == nil || s.place.position == unlocated { // the read begins at an index entry before the batch
+		size.bytes += int64(l.config.IndexIntervalBytes)
 	}
+	want := coldBuffer(size.bytes)
 	if j.shard.owns(l) && l.closed == nil && !l.passed(p.Offset) { // a small segment must not take a large buffer into the cache
 		want = min(want, plan.RoundUp(l.segmentOf(p.Offset).Bytes))
 	}
@@ -73,6 +78,7 @@ func (w *coldWorker) readDisk(p *ReadPart, c *coldRead, s *stream) error {
 		b, err := w.memory(c, want)
 		switch {
 		case errors.Is(err, errNoMemory):
+			c.full = true
 			return nil // no bytes and no error: the client asks again
 		case err != nil:
 			return err
@@ -80,21 +86,21 @@ func (w *coldWorker) readDisk(p *ReadPart, c *coldRead, s *stream) error {
 			b.Release()
 			return nil // it has moved
 		}
-		need, err := w.readDiskInto(p, c, s, b, limit)
+		need, err := w.readDiskInto(p, c, s, b, limit, size)
 		b.Release()
 		if errors.Is(err, errDoubted) && doubts < doubtsMax {
 			doubts++
 			continue
 		}
-		if need <= want || err != nil {
+		if need <= size.need || err != nil {
 			return err
 		}
-		want = need
+		want, size.need = need, need
 	}
 }
 
 // readDiskInto is readDisk with memory; need is 0, or what the first batch needs.
-func (w *coldWorker) readDiskInto(p *ReadPart, c *coldRead, s *stream, b *buffer.Buffer, limit int) (need int64, err error) {
+func (w *coldWorker) readDiskInto(p *ReadPart, c *coldRead, s *stream, b *buffer.Buffer, limit int, size readSize) (need int64, err error) {
 	l, j := p.Log, w.job
 	if _, err := p.readable(); err != nil || l.passed(p.Offset) {
 		return 0, err // closed, or deleted by retention, while the read waited
@@ -103,7 +109,7 @@ func (w *coldWorker) readDiskInto(p *ReadPart, c *coldRead, s *stream, b *buffer
 	f := l.segmentOf(p.Offset)
 	if known {
 		s.settle()
-		known = s.place.segment == f // otherwise its segment has been replaced
+		known = s.place.segment == f && s.place.position > 0 // its segment may have been replaced; see also locate
 	}
 	l.jobs++
 	f.pins++
@@ -138,7 +144,25 @@ func (w *coldWorker) readDiskInto(p *ReadPart, c *coldRead, s *stream, b *buffer
 	if l.gen != began.gen {
 		return 0, nil // truncated while the read waited: from may be after the end of f
 	}
-	return w.readDiskAt(p, s, b, from, limit, began)
+	start, room := plan.RoundDown(from.position), int64(len(b.Bytes()))
+	end := start + size.need
+	if size.need == 0 {
+		end = s.readEnd(f, from.position, min(from.position+size.bytes, start+room))
+		firstBatchExceeds := end-from.position > max(size.bytes, int64(limit))+record.PrefixBytes
+		if firstBatchExceeds && !c.empty && w.readers.cold.streams.crowded() {
+			return 0, nil
+		}
+		if end-start > room && end-start <= spanBytesMax {
+			return plan.RoundUp(end) - start, nil
+		}
+	}
+	return w.readDiskAt(p, s, b, min(plan.RoundUp(end)-start, room), from, limit, began)
+}
+
+// readSize is how much readDiskInto reads.
+type readSize struct {
+	bytes int64 // about so many, from the first batch
+	need  int64 // or exactly so many from its block, as an earlier attempt has found
 }
 
 // readStart is the state of a log when a read chose its segment.
@@ -159,11 +183,11 @@ func (l *Log) segmentOf(offset int64) *segmentFile {
 // readDiskAt reads from a batch that is indexed on, skips to the one that holds
 // the offset of p, and puts batches into p. need is 0, or the size of the buffer that would
 // hold the first batch.
-func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, from mark, limit int, began readStart) (need int64, err error) {
+func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, bytes int64, from mark, limit int, began readStart) (need int64, err error) {
 	l, f := p.Log, from.segment
 	start, end := plan.RoundDown(from.position), f.Bytes
-	below := min(l.highWatermark, l.tail.startOffset(l))
-	data := b.Bytes()[:min(int64(len(b.Bytes())), plan.RoundUp(end)-start)]
+	below := l.coldEnd()
+	data := b.Bytes()[:min(bytes, plan.RoundUp(end)-start)]
 	err = w.load(f, data, start)
 	l.noteRead(p.Offset, err)
 	if err != nil {

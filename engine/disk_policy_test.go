@@ -127,25 +127,21 @@ func TestLargeFileIsFreedInStepsUnlessLinked(t *testing.T) {
 
 func TestColdPaceRates(t *testing.T) {
 	const step, reads = plan.PieceBytes, 1000
+	const gap = step * time.Second / pacing.ReadRateFloor
 	for name, c := range map[string]struct {
-		took, sinceAppend time.Duration
-		appended          int64 // per read, to a log with two lagging consumers
-		gap               time.Duration
-		pace              pacing.Pace
+		paced    bool
+		appended int64 // per read, to a log with two lagging consumers
+		gap      time.Duration
 	}{
-		"fast device":  {took: 100 * time.Microsecond, gap: 400 * time.Microsecond},
-		"network disk": {took: 10 * time.Millisecond, gap: time.Second / 512},
-		"no appends":   {took: time.Millisecond, sinceAppend: coldPaceWindow},
-		"growing log":  {took: 100 * time.Microsecond, appended: step / 4, gap: 200 * time.Microsecond},
-		"slow commits": {took: 100 * time.Microsecond, sinceAppend: time.Hour, pace: pacing.Pace{Slowdown: 4}, gap: 1600 * time.Microsecond},
-		"minimum rate": {took: time.Millisecond, pace: pacing.Pace{Slowdown: 16}, gap: time.Second / 256},
-		"bulk appends": {took: time.Millisecond, pace: pacing.Pace{Slowdown: 16, AppendRate: 1 << 30}, gap: time.Second / 512},
-		"losing race":  {took: time.Millisecond, appended: step},
+		"no appends":  {},
+		"other logs":  {paced: true, gap: gap},
+		"growing log": {paced: true, appended: step / 4, gap: gap / 2},
+		"losing race": {paced: true, appended: step},
 	} {
-		p, now := coldPace{took: c.took}, time.Duration(0)
+		p, now := coldPace{took: time.Millisecond}, time.Duration(0)
 		for range reads + 1 {
 			p.appended(c.appended, 2)
-			now += p.delay(now, c.sinceAppend, step, c.pace)
+			now += p.delay(now, step, c.paced)
 		}
 		if now/reads != c.gap {
 			t.Errorf("%s: a read every %v, want %v", name, now/reads, c.gap)

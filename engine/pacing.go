@@ -10,12 +10,12 @@ import (
 // The baseline is learned while no background work runs, or while that work is slowest. The slowdown is 1 after a
 // second without appends, and while free space is below twice the minimum. Work yields to the shards on its file
 // system, and the console to all shards. The slowdown multiplies the time per byte of deletion (from 1.25 GiB/s), the
-// gap between cold reads, the rest after a step of compaction, the time per uploaded block, and the console's time per
+// rest after a step of compaction, the time per uploaded block, and the console's time per
 // read and refresh interval.
 //
 // Without any slowdown:
 //
-//   - Cold reads are paced (cold_pace.go), unless 512 or more partition readers lag on the shard.
+//   - Cold reads are paced (cold_pace.go).
 //   - Busy relaxed logs are fsynced eight at a time, after their shard has written 1 MiB for each (4 to 64 MiB), so
 //     that no fsync has a full device cache to drain. Acknowledgements do not wait for it.
 //   - Deleted files are truncated in 4 MiB steps before the unlink. A file with another hard link is only unlinked, as

@@ -64,7 +64,8 @@ func (r *Read) Return(part, slice int) {
 		return // no engine's
 	}
 	r.state.lead.engine.spare.remove(r)
-	cold := false
+	var cold int64
+	var counted *buffer.Buffer
 	for i := range r.Parts {
 		pieces := r.Parts[i].pieces
 		for k := range pieces {
@@ -74,7 +75,9 @@ func (r *Read) Return(part, slice int) {
 				x.end()
 			case x.memory == nil:
 			case x.cold:
-				cold = true
+				if x.memory != counted {
+					cold, counted = cold+int64(len(x.memory.Bytes())), x.memory
+				}
 			default:
 				x.weak = x.memory.Weak()
 				x.memory.Release()
@@ -82,8 +85,8 @@ func (r *Read) Return(part, slice int) {
 			}
 		}
 	}
-	if cold {
-		r.state.lead.engine.spare.add(r)
+	if cold > 0 {
+		r.state.lead.engine.spare.add(r, cold)
 	}
 }
 

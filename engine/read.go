@@ -21,6 +21,8 @@ type readState struct {
 	joined *joined // serves it if it is split; kept for reuse
 	fed    bool    // of a leg: the read has bytes already, so that no batch may exceed the bound
 
+	wholeBytesMax int // of a leg: the limit of the joined read
+
 	cold  coldRead
 	piece piece    // that is read again at its place, without a reference; see piece.go
 	again *restore // of a read whose pieces are read again; kept for reuse
@@ -350,6 +352,10 @@ func (r *readers) done(read *Read) {
 			p.Frontiers = p.Log.Frontiers()
 		}
 		p.read = nil
+	}
+	if c := &read.state.cold; c.begun {
+		c.begun = false
+		r.shard.engine.spare.filling.Add(-1)
 	}
 	read.state.read = nil
 	read.Done(read)

@@ -102,7 +102,7 @@ func TestColdReadsLargerThanTheColdMemory(t *testing.T) {
 				} else {
 					r.expect(all[:len(first)], first)
 				}
-				if int64(bytes) > limit/coldShare {
+				if int64(bytes) > limit/4 {
 					t.Errorf("a read holds %d bytes of %d", bytes, limit)
 				}
 				read.Release()

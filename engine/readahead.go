@@ -9,24 +9,18 @@ import (
 )
 
 const (
-	// streamsMax bounds the consumers behind the tail that are remembered.
-	streamsMax = 512
+	// streamsMax and logStreamsMax bound the streams of a shard and of a log. Further consumers read without read-ahead.
+	streamsMax    = 1 << 16
+	logStreamsMax = 256
 	// streamIdle is how long one is remembered that does not come again.
 	streamIdle = 5 * time.Second
 	// slotsMax is how many buffers of coldBytesMax are read ahead for one consumer: the next one is on
 	// its way while it is served from the one before.
 	slotsMax = 2
-	// aheadShare is the share of the cold memory, one part in so many, that may lie read ahead.
-	aheadShare = 2
 )
 
-// stream is a consumer that reads one log from disk, as seen from here: somebody will ask for the
-// batch at place. Who asks a second time where the first answer ended is taken for one that goes on, and
-// from then on the next buffers are read before they are asked for.
-//
-//	begin ──asked again──▶ serve from the slots, or from disk ──▶ read ahead, up to slotsMax ──┐
-//	                             ▲                                                            │
-//	                             └────────────────────────── asked again ─────────────────────┘
+// stream is a consumer's position in one log on disk, with what has been read ahead from there. It begins where a response
+// ends, or where a fetch of several parts names a log. readahead_plan.go decides what is read ahead.
 type stream struct {
 	log   *Log
 	gen   uint64
@@ -36,6 +30,12 @@ type stream struct {
 	slots [slotsMax]slot // the first count of them, in order from place to ahead
 	count int
 
+	fetchBytes         int          // that the consumer takes of this log at a time
+	batchBytes         int64        // of its last slot; sizes reads while the index is not in memory
+	served, sequential bool         // it has taken some, and it has come back for more
+	urgency            aheadUrgency // while it is listed or read ahead
+	reserved           int64        // its part of streams.loading
+
 	yields  bool // see ReadPart.yields
 	busy    bool // a worker serves from it
 	reading bool // a worker reads ahead for it
@@ -43,22 +43,23 @@ type stream struct {
 	dropped bool // it is nobody's any more
 	waiter  *job // of the worker that serves and waits for the one that reads
 
-	used          time.Duration
-	older, newer  *stream
-	nextOfLog     *stream
-	nextWanted    *stream
-	previousOfLog *stream
+	used                       time.Duration
+	older, newer               *stream
+	nextOfLog                  *stream
+	previousWanted, nextWanted *stream
+	previousOfLog              *stream
 }
 
 // slot is whole, verified batches that were read from disk: memory.Bytes()[at:end], from offset on.
 type slot struct {
-	memory *buffer.Buffer
-	file   *segmentFile
-	start  int64 // position of memory.Bytes()[0]
-	at     int64
-	end    int64
-	offset int64
-	cached bool // taken from the cache, so it cost no disk read
+	memory     *buffer.Buffer
+	file       *segmentFile
+	start      int64 // position of memory.Bytes()[0]
+	at         int64
+	end        int64
+	offset     int64
+	batchBytes int64 // of the batch at end if its header was read, or else of the one before
+	cached     bool  // taken from the cache, so it cost no disk read
 }
 
 // streams is all of a shard, in order of their last use, and those that want to be read ahead for.
@@ -67,8 +68,9 @@ type streams struct {
 	count          int
 	held           int64 // bytes of memory in slots
 	oldest, newest *stream
-	wantedHead     *stream
-	wantedTail     *stream
+	lists          [urgencies]streamList
+	loaders        int     // workers that read ahead
+	loading        int64   // bytes of their buffers
 	idle           *stream // for reuse, linked by nextOfLog
 	timer          timer
 }
@@ -87,18 +89,13 @@ func (q *streams) find(l *Log, offset int64) *stream {
 	return nil
 }
 
-// begin remembers that somebody was answered up to place.
-func (q *streams) begin(l *Log, place mark) {
-	if place.offset >= min(l.highWatermark, l.tail.startOffset(l)) {
-		return // it goes on at the tail
+// begin returns a stream at place, or nil if that is in the tail or there are too many.
+func (q *streams) begin(l *Log, place mark) *stream {
+	if s := q.find(l, place.offset); s != nil {
+		return s
 	}
-	for s := l.streams; s != nil; s = s.nextOfLog {
-		if s.place.offset == place.offset && !s.busy {
-			return
-		}
-	}
-	if q.count >= streamsMax && !q.dropOldest() {
-		return
+	if place.offset >= l.coldEnd() || q.count >= streamsMax || l.streamCount >= logStreamsMax {
+		return nil
 	}
 	s := q.idle
 	if s == nil {
@@ -117,13 +114,14 @@ func (q *streams) begin(l *Log, place mark) {
 	if q.timer.index == 0 {
 		q.readers.shard.timers.set(&q.timer, s.used+streamIdle, q)
 	}
+	return s
 }
 
 // expire forgets streams that nobody has asked for.
 func (q *streams) expire(s *shard) {
 	for q.oldest != nil && q.oldest.used+streamIdle <= s.now {
 		if !q.dropOldest() {
-			q.use(q.oldest) // it is being served
+			q.touch(q.oldest) // it is being served
 		}
 	}
 	if q.oldest != nil {
@@ -235,68 +233,17 @@ func (q *streams) unlink(s *stream) {
 	s.older, s.newer = nil, nil
 }
 
-// use notes that s was asked for, and asks for more to be read ahead.
-func (q *streams) use(s *stream) {
+func (q *streams) touch(s *stream) {
 	q.unlink(s)
 	q.link(s)
-	q.want(s)
 }
 
-// want lists s to be read ahead for.
-func (q *streams) want(s *stream) {
-	if s.listed || s.reading || s.dropped || s.count == slotsMax || s.ahead.offset >= s.below() {
-		return
-	}
-	s.listed, s.nextWanted = true, nil
-	if q.wantedTail == nil {
-		q.wantedHead = s
-	} else {
-		q.wantedTail.nextWanted = s
-	}
-	q.wantedTail = s
+// name notes that p, a part of read, asks for s.
+func (q *streams) name(s *stream, p *ReadPart, read *Read) {
+	q.touch(s)
+	s.yields, s.sequential = p.yields(read), s.served
+	s.fetchBytes = max(min(p.BytesMax, max(read.BytesMax, read.state.wholeBytesMax)), 1)
 }
-
-func (q *streams) unwant(s *stream) {
-	if !s.listed {
-		return
-	}
-	var before *stream
-	for at := q.wantedHead; at != s; at = at.nextWanted {
-		before = at
-	}
-	if before == nil {
-		q.wantedHead = s.nextWanted
-	} else {
-		before.nextWanted = s.nextWanted
-	}
-	if q.wantedTail == s {
-		q.wantedTail = before
-	}
-	s.listed, s.nextWanted = false, nil
-}
-
-// wanted says that a stream is to be read ahead: nobody waits for room in the device's queue, and there is some.
-func (q *streams) wanted() bool {
-	c := &q.readers.cold
-	if q.wantedHead == nil || len(c.deep) > 0 {
-		return false
-	}
-	p := q.readers.shard.coldPlan()
-	return c.inFlight+p.StepBytes() <= p.DepthBytes()
-}
-
-func (q *streams) popWanted() *stream {
-	if !q.wanted() {
-		return nil
-	}
-	s := q.wantedHead
-	q.unwant(s)
-	s.reading = true
-	return s
-}
-
-// below is where a stream ends: what readers see and the segments have. The rest is at the tail.
-func (s *stream) below() int64 { return min(s.log.highWatermark, s.log.tail.startOffset(s.log)) }
 
 // settle moves the places of s from the end of a segment to the start of the next one. Retention and compaction change the
 // segment list before their manifest is durable, so a place stays if its successor has been removed or merged.
@@ -313,7 +260,8 @@ func (s *stream) settle() {
 // keep takes x, which begins at s.ahead and ends before the offset next, as the next slot if there is room.
 func (s *stream) keep(x slot, next int64) bool {
 	q := &s.log.shard.reads.cold.streams
-	if x.end <= x.at || s.count == slotsMax || q.held+int64(len(x.memory.Bytes())) > q.limit() {
+	s.batchBytes = x.batchBytes
+	if x.end <= x.at || s.count == slotsMax || q.held+int64(len(x.memory.Bytes())) > q.limit(forFetch) {
 		return false
 	}
 	s.slots[s.count] = x
@@ -323,13 +271,14 @@ func (s *stream) keep(x slot, next int64) bool {
 	return true
 }
 
-func (q *streams) limit() int64 { return q.readers.shard.options.Cold.LimitBytes() / aheadShare }
-
 // verify sets x.end after the intact batches of data that end below an offset, and returns the offset after them.
 // Checksums before position checked are known to be right.
 func (x *slot) verify(data []byte, checked, below int64) (next int64) {
 	for x.end, next = x.at, x.offset; x.end < int64(len(data)); {
 		batch, _, err := record.Next(data[x.end:])
+		if rest := record.Batch(data[x.end:]); len(rest) >= record.PrefixBytes {
+			x.batchBytes = int64(rest.SizeBytes())
+		}
 		if err != nil || batch.LastOffset() >= below || x.end >= checked && (batch.Check() != nil || x.file.log.follows(batch, next) != nil) {
 			break
 		}
@@ -355,7 +304,7 @@ func (w *coldWorker) readAhead(s *stream) {
 	q := &w.readers.cold.streams
 	w.yields = s.yields
 	more := w.readAheadInto(s)
-	s.reading = false
+	s.reading, q.loaders, q.loading = false, q.loaders-1, q.loading-s.reserved
 	if s.waiter != nil {
 		w.readers.shard.wakeJob(s.waiter)
 		s.waiter = nil
@@ -363,8 +312,10 @@ func (w *coldWorker) readAhead(s *stream) {
 	switch {
 	case s.dropped:
 		q.free(s)
-	case more:
-		q.want(s)
+	case more && s.count == 0:
+		q.want(s, s.urgency)
+	case more && s.sequential && !q.crowded():
+		q.want(s, forStream)
 	}
 }
 
@@ -374,11 +325,11 @@ func (w *coldWorker) readAheadInto(s *stream) bool {
 	if s.dropped || !j.shard.owns(l) || l.closed != nil || l.cut.active || s.gen != l.gen || s.count == slotsMax {
 		return false
 	}
-	if q.held+coldBytesMax > q.limit() || len(w.readers.cold.hungry) > 0 {
+	if len(w.readers.cold.hungry) > 0 {
 		return false
 	}
 	s.settle()
-	f, at, below := s.ahead.segment, s.ahead, s.below()
+	f, at, below := s.ahead.segment, s.ahead, l.coldEnd()
 	if f.gone || at.offset >= below || at.position >= f.Bytes {
 		return false
 	}
@@ -386,19 +337,32 @@ func (w *coldWorker) readAheadInto(s *stream) bool {
 	if x := cache.find(l, at.offset); x != nil {
 		return x.file == f && s.keep(x.seek(at.offset), x.next)
 	}
-	start, end := plan.RoundDown(at.position), f.Bytes
-	b := w.readers.tryCold(min(coldBytesMax, end-start))
-	if b == nil {
-		return false
-	}
-	defer b.Release()
 	l.jobs++
 	f.pins++
 	defer func() {
 		l.jobs--
 		f.pins--
 	}()
-	if j.prefault(b) != nil || l.shard.files.open(j, f) != nil || w.awaitLoads(at, at.offset) != nil || s.dropped {
+	from, ok := w.locate(at)
+	if !ok || s.dropped || s.gen != l.gen {
+		return false
+	}
+	start := plan.RoundDown(from.position)
+	end := s.readEnd(f, from.position, min(from.position+s.readBytes(s.fetchBytes), start+coldBytesMax))
+	size := plan.PowerOfTwo(plan.RoundUp(end) - start)
+	if end-from.position > max(s.readBytes(s.fetchBytes), int64(s.fetchBytes))+plan.BlockBytes {
+		s.urgency = forStream // a fetch takes such a batch only as its first
+	}
+	if end <= from.position || size > spanBytesMax || q.held+q.loading-s.reserved+size > q.limit(s.urgency) {
+		return false
+	}
+	q.loading, s.reserved = q.loading-s.reserved+size, size
+	b := w.readers.tryCold(size)
+	if b == nil {
+		return false
+	}
+	defer b.Release()
+	if j.prefault(b) != nil || l.shard.files.open(j, f) != nil || w.awaitLoads(from, at.offset) != nil || s.dropped {
 		return false
 	}
 	if cache.find(l, at.offset) != nil {
@@ -415,27 +379,62 @@ func (w *coldWorker) readAheadInto(s *stream) bool {
 	counters.aheadReads.Add(1)
 	counters.aheadBytes.Add(int64(len(data)))
 	data = data[:min(int64(len(data)), end-start)]
-	x := slot{memory: b, file: f, start: start, at: at.position - start, offset: at.offset}
+	x := slot{memory: b, file: f, start: start, at: from.position - start, offset: from.offset}
 	next := x.verify(data, 0, below)
 	cache.add(x, next, version)
-	return s.ahead == at && s.keep(x, next)
+	if s.ahead != at || x.end <= x.at || next <= at.offset {
+		return false
+	}
+	return s.keep(x.skipTo(x.at, at.offset), next)
+}
+
+// locate returns where to read from to get the batch at a mark, whose segment the caller has pinned. It also loads the
+// index at the start of a segment, for readEnd.
+func (w *coldWorker) locate(at mark) (from mark, ok bool) {
+	if at.position > 0 {
+		return at, at.segment.log.damagedAt(at.offset) == nil
+	}
+	f := at.segment
+	if w.job.shard.files.open(w.job, f) != nil {
+		return at, false
+	}
+	x, err := f.log.indexOf(w.job, f)
+	if err != nil || f.log.damagedAt(at.offset) != nil {
+		return at, false
+	}
+	at.position, at.offset = x.Find(at.offset)
+	return at, true
+}
+
+// skipTo returns x from the batch that holds offset, which must be in x and not before the batch at from.
+func (x slot) skipTo(from, offset int64) slot {
+	data := x.memory.Bytes()
+	for x.at = from; record.Batch(data[x.at:]).LastOffset() < offset; {
+		x.at += int64(record.Batch(data[x.at:]).SizeBytes())
+	}
+	x.offset = record.Batch(data[x.at:]).BaseOffset()
+	return x
 }
 
 // readStream fills p from what was read ahead, or is being read now, and from disk when that is nothing.
 func (w *coldWorker) readStream(p *ReadPart, c *coldRead, s *stream) error {
 	q := &w.readers.cold.streams
-	q.unwant(s)
 	for s.reading && s.count == 0 && !s.dropped {
 		s.waiter = w.job
 		if err := w.job.park(); err != nil {
 			return err
 		}
 	}
+	q.unwant(s)
 	limit := min(p.BytesMax, c.left)
 	for s.count > 0 && !s.dropped {
 		x := &s.slots[0]
-		if p.Bytes > 0 && c.held+int64(len(x.memory.Bytes())) > w.readers.shard.options.Cold.LimitBytes()/coldShare {
-			break
+		size, bytes := int64(len(x.memory.Bytes())), int(x.end-x.at)
+		// The rest of a buffer beyond the stream's share would block the budget until the consumer's next round.
+		leavesRest := q.crowded() && size > q.share() && bytes > limit-p.Bytes && bytes <= s.fetchBytes
+		if (p.Bytes > 0 || !c.empty) && (leavesRest || c.held+size > w.readers.shareBytes()) {
+			c.full = p.Bytes == 0
+			return nil
 		}
 		more, err := w.takeSlot(p, c, s, x, limit-p.Bytes)
 		if err != nil || !more {

@@ -119,7 +119,7 @@ func TestManyScansShareTheColdMemory(t *testing.T) {
 				t.Fatal("a scan waits for ever")
 			}
 		}
-		if held, limit := r.step.shards[0].reads.cold.streams.held, r.cold.LimitBytes()/aheadShare; held > limit {
+		if held, limit := r.step.shards[0].reads.cold.streams.held, r.cold.LimitBytes()/2; held > limit {
 			t.Fatalf("%d bytes lie read ahead, the bound is %d", held, limit)
 		}
 		if rounds > 2000 {

@@ -303,7 +303,7 @@ func (x *scrubber) await(j *job) error {
 // busy says whether others wait for what the scrubber would take.
 func (x *scrubber) busy() bool {
 	q, s := &x.shard.reads.cold, x.shard
-	return q.head != nil || len(q.deep)+len(q.hungry)+len(s.starved) > 0 || q.streams.wantedHead != nil || s.journal.full()
+	return q.head != nil || len(q.deep)+len(q.hungry)+len(s.starved) > 0 || q.streams.loaders > 0 || s.journal.full()
 }
 
 // piece reads up to size bytes from the batch at on and checks the whole batches in them. next is

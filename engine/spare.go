@@ -15,6 +15,8 @@ import (
 type spareReads struct {
 	// hungry counts the jobs that wait for cold memory: while there is one, nothing is kept.
 	hungry atomic.Int32
+	// filling counts the reads that workers have begun, and bytes is what those in the lists hold.
+	filling, bytes atomic.Int64
 	// given counts the reads that gave their memory up.
 	given  atomic.Int64
 	closed atomic.Bool // nothing is kept any more
@@ -36,11 +38,12 @@ type spareEntry struct {
 	// Under the list's lock.
 	linked         bool
 	since          time.Duration
+	bytes          int64
 	previous, next *Read
 }
 
 // add keeps the memory of r for as long as nobody wants it. REQUIRES: remove was called after the last add.
-func (q *spareReads) add(r *Read) {
+func (q *spareReads) add(r *Read, bytes int64) {
 	list, now := &q.lists[r.state.lead.number], r.state.lead.engine.options.Monotonic()
 	list.used.Store(true)
 	list.mu.Lock()
@@ -50,7 +53,8 @@ func (q *spareReads) add(r *Read) {
 		q.given.Add(1)
 		return
 	}
-	r.state.spare = spareEntry{list: list, linked: true, since: now, previous: list.newest}
+	q.bytes.Add(bytes)
+	r.state.spare = spareEntry{list: list, bytes: bytes, linked: true, since: now, previous: list.newest}
 	if list.newest == nil {
 		list.oldest = r
 	} else {
@@ -114,6 +118,7 @@ func (q *spareReads) close() {
 
 func (list *spareList) unlinkLocked(r *Read) {
 	s := &r.state.spare
+	r.state.lead.engine.spare.bytes.Add(-s.bytes)
 	if s.previous == nil {
 		list.oldest = s.next
 	} else {

@@ -26,7 +26,7 @@ func TestSpareGivesUpOldestReadOfAllShards(t *testing.T) {
 	for _, n := range []int{2, 0, 2, 1} {
 		read := &Read{state: readState{lead: r.step.shards[n]}}
 		r.now += time.Second
-		r.step.spare.add(read)
+		r.step.spare.add(read, 0)
 		reads = append(reads, read)
 	}
 	for i, read := range reads {
