@@ -70,7 +70,7 @@ type Pool struct {
 		notify  []func()
 
 		waiters waiterQueue // those in Get, first come first served
-		sparing waiterQueue // those in GetSparing, first come first served, after all in waiters
+		sparing waiterQueue // those in GetSparing, in the order of pushFair, after all in waiters
 		headers headerQueue // idle headers, oldest first
 	}
 }
@@ -186,7 +186,11 @@ func (p *Pool) waitLocked(ctx context.Context, queue *waiterQueue, order int, re
 		return nil, fmt.Errorf("%w: %s", ErrClosed, p.name)
 	}
 	w := &waiter{order: order, reserveBytes: reserveBytes, served: make(chan *Buffer, 1)}
-	queue.push(w)
+	if queue == &p.mu.waiters {
+		queue.push(w)
+	} else if queue.pushFair(w); p.mu.waiters.head == nil {
+		p.serveSparingLocked() // w may be first now
+	}
 	p.mu.Unlock()
 
 	select {

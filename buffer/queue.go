@@ -5,6 +5,7 @@ package buffer
 type waiter struct {
 	order        int
 	reserveBytes int64 // what has to stay free beside the block: 0 in Get
+	finish       int64 // position in a fair queue
 	served       chan *Buffer
 	queued       bool
 	prev, next   *waiter
@@ -13,17 +14,42 @@ type waiter struct {
 // waiterQueue is a doubly linked list: the context of any waiter may end.
 type waiterQueue struct {
 	head, tail *waiter
+	clock      int64 // finish of the last waiter that a fair queue has served
 }
 
-func (q *waiterQueue) push(w *waiter) {
-	w.queued = true
-	w.prev = q.tail
-	if q.tail == nil {
-		q.head = w
-	} else {
-		q.tail.next = w
+func (q *waiterQueue) push(w *waiter) { q.insertAfter(q.tail, w) }
+
+// pushFair queues w so that each block size gets an equal share of the bytes served (self-clocked fair queueing).
+// Small blocks pass a backlog of large ones, but only until they add up to the next large one.
+func (q *waiterQueue) pushFair(w *waiter) {
+	w.finish = q.clock
+	for peer := q.tail; peer != nil; peer = peer.prev {
+		if peer.order == w.order {
+			w.finish = peer.finish
+			break
+		}
 	}
-	q.tail = w
+	w.finish += 1 << w.order
+	prev := q.tail
+	for prev != nil && prev.finish > w.finish {
+		prev = prev.prev
+	}
+	q.insertAfter(prev, w)
+}
+
+// insertAfter puts w after prev, or first if prev is nil.
+func (q *waiterQueue) insertAfter(prev, w *waiter) {
+	w.queued, w.prev = true, prev
+	if prev == nil {
+		w.next, q.head = q.head, w
+	} else {
+		w.next, prev.next = prev.next, w
+	}
+	if w.next == nil {
+		q.tail = w
+	} else {
+		w.next.prev = w
+	}
 }
 
 func (q *waiterQueue) remove(w *waiter) {

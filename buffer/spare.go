@@ -30,8 +30,8 @@ func (p *Pool) TryGetSparing(sizeBytes int, reserveBytes int64) *Buffer {
 }
 
 // GetSparing is Get for those who have to leave something: it waits until
-// reserveBytes stay free behind the buffer that it returns. Those who wait are
-// served in the order in which they came, after everybody in Get, and keep
+// reserveBytes stay free behind the buffer that it returns. Waiters of one block size are
+// served in order, and the sizes get equal shares of the bytes. They come after everybody in Get, and keep
 // nobody in TryGet and Get waiting. The error is ErrTooLarge also when buffer and
 // reserve together are more than the pool.
 func (p *Pool) GetSparing(ctx context.Context, sizeBytes int, reserveBytes int64) (*Buffer, error) {
@@ -70,6 +70,7 @@ func (p *Pool) serveSparingLocked() {
 			return
 		}
 		p.mu.sparing.remove(w)
+		p.mu.sparing.clock = w.finish
 		w.served <- b
 	}
 }

@@ -60,7 +60,6 @@ func TestWhoWaitsForWhatCanBeSparedHoldsUpNobody(t *testing.T) {
 			synctest.Wait() // now it is in its queue
 		}
 		wait("first", func() (*Buffer, error) { return p.GetSparing(context.Background(), 16<<10, reserve) })
-		wait("second", func() (*Buffer, error) { return p.GetSparing(context.Background(), 4<<10, reserve) })
 		if p.TryGetSparing(1, reserve) != nil || len(served) != 0 {
 			t.Fatal("somebody overtook the first")
 		}
@@ -91,7 +90,6 @@ func TestWhoWaitsForWhatCanBeSparedHoldsUpNobody(t *testing.T) {
 			defer s.buffer.Release()
 		}
 		ordinary.buffer.Release()
-		(<-served).buffer.Release()
 	})
 }
 
@@ -107,6 +105,8 @@ func TestWhoGivesUpSparingLetsTheNextOnePass(t *testing.T) {
 			large <- err
 		}()
 		synctest.Wait()
+		passed, _ := p.GetSparing(ctx, 4<<10, reserve) // uses up the share of its size
+		passed.Release()
 		small := make(chan *Buffer)
 		go func() {
 			b, err := p.GetSparing(context.Background(), 4<<10, reserve)
@@ -122,5 +122,34 @@ func TestWhoGivesUpSparingLetsTheNextOnePass(t *testing.T) {
 		}
 		(<-small).Release()
 		held.Release()
+	})
+}
+
+func TestSmallBlocksPassLargeOnesWithoutStarvingThem(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newTestPool(t, 32<<10)
+		held := p.TryGet(4 << 10)
+		served := make(chan int, 32)
+		get := func(size int) {
+			b, _ := p.GetSparing(t.Context(), size, 0)
+			served <- size
+			b.Release()
+		}
+		for range 3 {
+			go get(32 << 10)
+		}
+		for range 10 {
+			synctest.Wait()
+			go get(4 << 10)
+		}
+		if synctest.Wait(); len(served) != 7 {
+			t.Errorf("%d blocks passed one of eight times their size", len(served))
+		}
+		held.Release()
+		for i := range 13 {
+			if size, large := <-served, i == 7 || i > 10; large != (size == 32<<10) {
+				t.Errorf("block %d has %d bytes", i, size)
+			}
+		}
 	})
 }
