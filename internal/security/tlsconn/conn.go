@@ -9,6 +9,7 @@ import (
 	"math"
 	"net"
 	"sync"
+	"sync/atomic"
 )
 
 const recordBytes = 16 << 10
@@ -20,6 +21,8 @@ type Conn struct {
 	writing sync.Mutex
 	// encrypted is how many bytes at the start of the next write TryWrite has already encrypted.
 	encrypted int
+
+	keyUpdatesExceeded atomic.Bool
 }
 
 func wrap(side func(net.Conn, *tls.Config) *tls.Conn, conn net.Conn, config *tls.Config) *Conn {
@@ -61,12 +64,21 @@ func (c *Conn) WriteParts(parts [][]byte, skip int) (total int64, err error) {
 func (c *Conn) writeRange(parts [][]byte, skip, limit int) (total int, err error) {
 	c.writing.Lock()
 	defer c.writing.Unlock()
+	c.socket.cork()
+	total, err = c.encrypt(parts, skip, limit)
+	return total, cmp.Or(err, c.socket.uncork())
+}
+
+// encrypt passes the range of writeRange to the corked socket. REQUIRES: c.writing.
+func (c *Conn) encrypt(parts [][]byte, skip, limit int) (total int, err error) {
 	w := recordWriters.Get().(*bufio.Writer)
 	defer recordWriters.Put(w)
 	defer w.Reset(nil)
 	w.Reset(c.Conn)
-	c.socket.cork()
 	for _, part := range parts {
+		if total == limit {
+			break
+		}
 		skipped := min(skip, len(part))
 		part, skip = part[skipped:], skip-skipped
 		part = part[:min(len(part), limit-total)]
@@ -74,7 +86,7 @@ func (c *Conn) writeRange(parts [][]byte, skip, limit int) (total int, err error
 		n, _ := w.Write(part[retried:]) // Flush returns the error
 		total, c.encrypted = total+retried+n, c.encrypted-retried
 	}
-	return total, cmp.Or(w.Flush(), c.socket.uncork())
+	return total, w.Flush()
 }
 
 // Close interrupts a blocked write, or else sends close_notify.

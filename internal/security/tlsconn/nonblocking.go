@@ -6,6 +6,7 @@ package tlsconn
 
 import (
 	"errors"
+	"io"
 	"net"
 	"slices"
 	"syscall"
@@ -59,12 +60,16 @@ func (d *detached) Write(p []byte) (int, error) {
 }
 
 // send writes ciphertext after the backlog. REQUIRES: s.mu.
-func (s *socket) send(p []byte) {
+func (s *socket) send(w io.Writer, p []byte) {
+	if s.holding {
+		s.backlog = append(s.backlog, p...)
+		return
+	}
 	if len(s.backlog) > 0 {
 		p, s.backlog = append(s.backlog, p...), nil
 	}
 	if len(p) > 0 && s.writeErr == nil {
-		_, s.writeErr = s.Conn.Write(p)
+		_, s.writeErr = w.Write(p)
 	}
 	if len(s.backlog) > backlogBytesMax {
 		s.backlog, s.writeErr = nil, errBacklog

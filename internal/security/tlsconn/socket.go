@@ -2,6 +2,7 @@ package tlsconn
 
 import (
 	"encoding/binary"
+	"io"
 	"net"
 	"runtime"
 	"sync"
@@ -47,6 +48,7 @@ type socket struct {
 	mu       sync.Mutex // a reader writes too: alerts and key updates
 	out      *block     // set while corked
 	buffered int
+	holding  bool   // nothing is sent: see WriteChunk
 	backlog  []byte // what a non-blocking write has left
 	writeErr error
 }
@@ -107,25 +109,25 @@ func (s *socket) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.buffered+len(p) > blockBytes {
-		s.flush()
+		s.flush(s.Conn)
 	}
 	switch {
 	case s.writeErr != nil:
 		return 0, s.writeErr
 	case s.out == nil:
-		s.send(p)
+		s.send(s.Conn, p)
 		return len(p), s.writeErr
 	}
 	s.buffered += copy(s.out[s.buffered:], p)
 	return len(p), nil
 }
 
-func (s *socket) flush() {
+func (s *socket) flush(w io.Writer) {
 	var records []byte
 	if s.buffered > 0 {
 		records, s.buffered = s.out[:s.buffered], 0
 	}
-	s.send(records)
+	s.send(w, records)
 }
 
 // cork holds writes back until a block is full or uncork is called.
@@ -138,7 +140,12 @@ func (s *socket) cork() {
 func (s *socket) uncork() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.flush(); s.out != nil {
+	return s.uncorkTo(s.Conn)
+}
+
+// uncorkTo sends what was held back to w. REQUIRES: s.mu.
+func (s *socket) uncorkTo(w io.Writer) error {
+	if s.flush(w); s.out != nil {
 		freeBlocks.Put(s.out)
 		s.out = nil
 	}
