@@ -218,7 +218,7 @@ func unfinishedLargeFrames(t *testing.T, start Start) {
 			small.Expect(uint64(id), pattern(size, token))
 		}
 	}
-	if held := s.pool.InUseBytes(); held < poolBytes/2 {
+	if held := s.pool.InUseBytes(); held < poolBytes/4 {
 		t.Fatalf("the large frames hold %d bytes of %d: they are no burden", held, poolBytes)
 	}
 

@@ -150,16 +150,17 @@ func (c *call) handle() kmsg.Response {
 	}
 	ctx, cancel := context.WithCancelCause(s.ctx)
 	defer cancel(nil)
-	s.noteJoining(cancel)
-	defer s.noteJoining(nil)
+	s.noteJoining(c.api.key, cancel)
+	defer s.noteJoining(c.api.key, nil)
 	s.hurry() // for those that came before
+	s.hurryAfterInput()
 	return c.api.handle(ctx, c)
 }
 
-func (s *session) noteJoining(cancel context.CancelCauseFunc) {
+func (s *session) noteJoining(key kmsg.Key, cancel context.CancelCauseFunc) {
 	s.joining.Lock()
 	defer s.joining.Unlock()
-	s.joining.cancel = cancel
+	s.joining.key, s.joining.cancel = key, cancel
 }
 
 // within bounds what is done for a request by the time that its client gives it; 0 and less say nothing.

@@ -90,7 +90,9 @@ type session struct {
 	joining struct {
 		sync.Mutex
 		cancel context.CancelCauseFunc
+		key    kmsg.Key
 	}
+	inputEnded atomic.Bool
 }
 
 // software names a client's library (KIP-511).
@@ -221,6 +223,26 @@ func decodeBody(r *request) (kmsg.Request, error) {
 		return nil, fmt.Errorf("%w: %s version %d: %w", frontend.ErrMalformed, kmsg.NameForKey(r.key), r.version, err)
 	}
 	return body, nil
+}
+
+// InputEnded implements frontend.InputEnder.
+func (s *session) InputEnded() {
+	s.inputEnded.Store(true)
+	s.fetching.close()
+	s.hurryAfterInput()
+}
+
+// hurryAfterInput ends a wait that would do harm if the client is gone: a ShareFetch would lock records, and a
+// JoinGroup or SyncGroup would delay a LeaveGroup after it.
+func (s *session) hurryAfterInput() {
+	if !s.inputEnded.Load() {
+		return
+	}
+	s.joining.Lock()
+	defer s.joining.Unlock()
+	if harmful := s.joining.key == kmsg.ShareFetch || s.conn.Pending() > 1; harmful && s.joining.cancel != nil {
+		s.joining.cancel(errHurried)
+	}
 }
 
 // Closed implements frontend.Session.

@@ -24,6 +24,7 @@ type queueLocks struct {
 	group     string
 	session   *broker.ShareSession // nil until the first Acquire
 	closed    bool
+	noWait    bool               // the client has finished sending
 	interrupt context.CancelFunc // ends the wait of the latest Acquire
 	notBefore time.Time          // of the next Acquire, by the fetch quota
 }
@@ -53,6 +54,15 @@ func (q *queueLocks) close() {
 	}
 }
 
+// stopWaiting ends the wait of the current Acquire and of any later one.
+func (q *queueLocks) stopWaiting() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.noWait = true; q.interrupt != nil {
+		q.interrupt()
+	}
+}
+
 // supersede ends the wait of the previous Acquire and returns how long the quota delays this one.
 func (q *queueLocks) supersede(interrupt context.CancelFunc) time.Duration {
 	q.mu.Lock()
@@ -60,7 +70,9 @@ func (q *queueLocks) supersede(interrupt context.CancelFunc) time.Duration {
 	if q.interrupt != nil {
 		q.interrupt()
 	}
-	q.interrupt = interrupt
+	if q.interrupt = interrupt; q.noWait {
+		interrupt()
+	}
 	return time.Until(q.notBefore)
 }
 

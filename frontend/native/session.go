@@ -167,6 +167,12 @@ func (s *session) contain() {
 	}
 }
 
+// InputEnded implements frontend.InputEnder.
+func (s *session) InputEnded() {
+	s.queue.stopWaiting()
+	s.stream.replace(nil)
+}
+
 // Closed implements frontend.Session.
 func (s *session) Closed(reason error) {
 	s.security.Closed(reason)
