@@ -35,7 +35,7 @@ var networkConfigs = []*ConfigKey{
 	{Name: "connections.max.idle.ms", Type: ConfigLong, Default: "600000", check: atLeast(1), decider: DecidedByEachNode,
 		Documentation: "Idle time after which a connection is closed, in milliseconds."},
 	{Name: "ringlog.connections.stall.timeout.ms", Type: ConfigLong, Default: "30000", check: between(1, 1<<31-1),
-		Documentation: "How long a connection may take to send its first request, continue a request or read a response while the broker is short of connections or request memory. Otherwise connections.max.idle.ms applies."},
+		Documentation: "How long a connection may take to send its first request, continue a request or read a response while the broker is short of connections or request memory. Otherwise connections.max.idle.ms applies. While others wait for request memory, a large request gets a sixth of this time for each sixteenth of its buffer."},
 	{Name: "ringlog.request.control.max.bytes", Type: ConfigInt, Default: "33554432", check: atLeast(1024),
 		Documentation: "The largest request other than Produce and Fetch."},
 	{Name: "telemetry.max.bytes", Type: ConfigInt, Default: "1048576", check: atLeast(1),

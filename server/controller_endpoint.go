@@ -160,7 +160,7 @@ func (s *Server) openControllerEndpoint(ctx context.Context) error {
 	protocol := kafka.New(kafka.Options{Broker: b, ControllerEndpoint: true, FrameBytesMax: toolRequestBytesMax, Logger: c.Logger})
 	options := stream.Options{
 		Protocol: protocol.ForListener(kafka.Listener{Name: e.name, Security: c.toolGuard}), TLS: c.toolGuard.TLS, Logger: c.Logger,
-		Pool: buffer.NewPool("tool frames", 4*toolRequestBytesMax), FrameBytesMax: toolRequestBytesMax + protocol.PrefixBytes(), OversizedFrames: true,
+		Pool: buffer.NewPool("tool frames", 4*toolRequestBytesMax), FrameBytesMax: toolRequestBytesMax + protocol.PrefixBytes(), OversizedFrames: true, HalfClose: true,
 		ConnectionsMax: min(int(c.integer("max.connections")), toolConnections(descriptorLimit())), ConnectionsPerAddressMax: int(c.integer("max.connections.per.ip")),
 		IdleTimeout: c.millis("connections.max.idle.ms"),
 	}

@@ -17,7 +17,7 @@ func (s *Server) listenForStatus(ctx context.Context, own *meta.Image, serves ka
 	}
 	serves.StatusOnly, serves.FrameBytesMax = true, holdRequestBytesMax
 	protocol := kafka.New(serves)
-	options := stream.Options{Pool: buffer.NewPool("frames", 16*holdRequestBytesMax), FrameBytesMax: holdRequestBytesMax, OversizedFrames: true, Logger: s.config.Logger}
+	options := stream.Options{Pool: buffer.NewPool("frames", 16*holdRequestBytesMax), FrameBytesMax: holdRequestBytesMax, OversizedFrames: true, HalfClose: true, Logger: s.config.Logger}
 	options.Metrics, options.ResetUnanswered = new(stream.Metrics), true
 	defaults := s.config.defaults.WithDynamic(own, s.config.nodeID)
 	options.ConnectionsMax, options.ConnectionsPerAddressMax = s.limit(defaults, "max.connections"), s.limit(defaults, "max.connections.per.ip")

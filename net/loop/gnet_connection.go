@@ -64,6 +64,10 @@ func (c *gnetConnection) closed(err error) {
 		err = io.EOF // unwrapped, as on the other engines
 	}
 	c.gone = true
+	if c.light.ReadFailed(err) == stream.Move {
+		c.move(c.light)
+		return
+	}
 	c.light.Gone(err)
 }
 

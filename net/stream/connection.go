@@ -28,8 +28,8 @@ var (
 	ErrUnfinishedFrame = errors.New("stream: frame not finished in time")
 	// ErrSlowReader is the reason when replies could not be written within WriteTimeout.
 	ErrSlowReader = errors.New("stream: peer reads too slowly")
-	// ErrMemoryTimeout is the reason when memory for the rest of a frame was
-	// not to be had within MemoryTimeout.
+	// ErrMemoryTimeout is the reason when a frame held memory that others waited for,
+	// and made too little progress within MemoryTimeout.
 	ErrMemoryTimeout = errors.New("stream: no memory for the rest of the frame")
 	// ErrShutdown is the reason when the listener shuts down.
 	ErrShutdown = errors.New("stream: listener is shutting down")
@@ -167,6 +167,9 @@ func (c *connection) serve() {
 	defer logqueue.FlushOnPanic()
 	reason, polite := c.reader.run()
 	c.reader.releaseBlock()
+	if c.halfClosed(reason) {
+		c.endInput()
+	}
 	if polite {
 		c.finishReplies(reason)
 	}
@@ -207,6 +210,9 @@ func (c *connection) finishReplies(reason error) {
 	if (errors.Is(reason, ErrShutdown) || c.listener.options.ResetUnanswered) && !c.writer.answered {
 		reset(c.socket)
 		return
+	}
+	if c.halfClosed(reason) {
+		c.notifyClose()
 	}
 	// Closing a socket with unread input sends a reset, which may overtake
 	// replies that the peer has not read. So say good-bye and read to the end.

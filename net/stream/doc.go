@@ -27,15 +27,11 @@
 // one system call, and handed on where they lie, each with its own reference. A
 // large frame gets a block of its own, filled exactly (with the prefix of the next
 // frame behind it when that costs no larger block), so its bytes are never
-// moved. What a peer claims is believed in steps: 128 KiB, 1 MiB, then four
-// times as much each time the last step was filled; and at once when it has sent a frame of that
-// size before.
+// moved. large.go explains when it gets that block.
 //
 // Reading stops while the connection has InFlightRequestsMax requests or
 // InFlightBytesPerConnectionMax bytes unanswered, or the pool is spent. TCP
-// then slows the peer down. A connection that waits for memory while it holds a
-// partial frame gives up after MemoryTimeout (to twice that, by lot): many such connections could
-// otherwise hold the whole pool and wait for each other for ever.
+// then slows the peer down. A reader that waits for pool memory holds none.
 //
 // # Writing
 //

@@ -101,7 +101,7 @@ func (l *Light) Received(scratch *Scratch) Verdict {
 	if !heavy { // else the writer goroutine writes, and the reader meets the failure
 		heavy = l.flush()
 		if failure != nil {
-			l.connection.end(failure)
+			heavy = l.ReadFailed(failure) == Move
 		}
 	}
 	l.giveBack()

@@ -14,6 +14,7 @@ import (
 	"ringlog/frontend"
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/base/stripe"
+	"ringlog/internal/security/tlsconn"
 )
 
 // Pauses of the accept loop when the process or the system lacks something to
@@ -47,6 +48,8 @@ type Listener struct {
 
 	// grace is the least time that a stalled connection gets. Owner: the sweep goroutine.
 	grace time.Duration
+	// contendedSweeps counts the sweeps in a row that found a wait for pool memory. Owner: the sweep goroutine.
+	contendedSweeps int
 	// acceptFailed says that the system lacked something for a new connection since the last sweep.
 	acceptFailed atomic.Bool
 
@@ -380,7 +383,10 @@ func (l *Listener) forget(c *connection) {
 	l.mu.Unlock()
 	l.options.Metrics.ConnectionsOpen.Add(-1)
 	reason := c.reason()
-	if l.options.Metrics.countClosed(reason) {
+	if c.tls != nil && c.tls.KeyUpdatesExceeded() {
+		reason = tlsconn.ErrKeyUpdates
+	}
+	if l.options.Metrics.countClosed(reason) || reason == tlsconn.ErrKeyUpdates {
 		l.log.Warn("connection closed", "remote", c.RemoteAddr(), "reason", reason)
 	} else {
 		l.options.Logger.Debug("connection closed", "remote", c.RemoteAddr(), "reason", reason)

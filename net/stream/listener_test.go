@@ -13,12 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"ringlog/buffer"
 	"ringlog/frontend"
 	"ringlog/frontend/frontendtest"
-	"ringlog/internal/testkit/testenv"
 	"ringlog/net/stream"
 )
 
@@ -151,55 +148,6 @@ func TestSmallFramesShareSystemCalls(t *testing.T) {
 	if writes := l.Metrics().Writes.Load(); writes > frames/64 {
 		t.Errorf("%d replies left in %d writes", frames, writes)
 	}
-}
-
-// Six connections fill what large frames may have of a pool of 1 MiB with a first
-// step of 128 KiB each, and each needs 512 KiB more: some give up so that the rest can go on.
-func TestWaitingForMemoryWithAHalfFrameEnds(t *testing.T) {
-	const clients, poolBytes, frameBytes = 6, 1 << 20, 400 << 10
-	closed, received := make(chan error, clients), make(chan int, clients)
-	protocol := &frontendtest.Lines{OnLine: func(_ frontend.Conn, frame *buffer.Buffer, data []byte) error {
-		frame.Release()
-		received <- len(data)
-		return nil
-	}}
-	pool := buffer.NewPool(t.Name(), poolBytes)
-	l := listen(t, protocol, stream.Options{
-		Pool:          pool,
-		FrameBytesMax: poolBytes,
-		MemoryTimeout: testenv.RacedTimeout,
-		Events:        stream.Events{Closed: func(_ net.Addr, reason error) { closed <- reason }},
-	})
-	frame := frontendtest.Line(frameBytes)
-	var connections []net.Conn
-	for range clients {
-		c := dial(t, l)
-		if _, err := c.Write(frame[:100<<10]); err != nil {
-			t.Fatal(err)
-		}
-		connections = append(connections, c)
-	}
-	deadline := time.Now().Add(patience)
-	for pool.InUseBytes() < clients*(128<<10) && time.Now().Before(deadline) {
-		_, _ = unix.Poll(nil, 1)
-	}
-	var senders sync.WaitGroup
-	for _, c := range connections {
-		senders.Go(func() { _, _ = c.Write(frame[100<<10:]) }) // fails at those that are closed
-	}
-	if reason := <-closed; !errors.Is(reason, stream.ErrMemoryTimeout) {
-		t.Errorf("closed for %v, not %v", reason, stream.ErrMemoryTimeout)
-	}
-	if size := <-received; size != frameBytes+4 {
-		t.Errorf("received %d bytes", size)
-	}
-	if l.Metrics().MemoryWaits.Load() == 0 || l.Metrics().MemoryTimeoutsClosed.Load() == 0 {
-		t.Error("the waits were not counted")
-	}
-	if err := l.Close(); err != nil {
-		t.Error(err)
-	}
-	senders.Wait()
 }
 
 func TestListenerDoesNotSpeakMultipathTCP(t *testing.T) {

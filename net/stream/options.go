@@ -14,8 +14,7 @@ import (
 	"ringlog/frontend"
 )
 
-// prefixBytesMax bounds Protocol.PrefixBytes, and is how much of a frame a
-// connection keeps outside of the pool while it waits for memory.
+// prefixBytesMax bounds Protocol.PrefixBytes.
 const prefixBytesMax = 64
 
 // Options configure a Listener. Zero means the default that the field names.
@@ -62,7 +61,7 @@ type Options struct {
 	// speak at once. Default 30 s, or IdleTimeout if that is less.
 	FirstFrameTimeout time.Duration
 	// FrameTimeout closes a connection whose frame does not arrive whole, or
-	// does not fill the next step of its allocation, in time. Default 30 s.
+	// does not fill the next sixteenth of a large block, in time. Default 30 s.
 	FrameTimeout time.Duration
 	// WriteTimeout closes a slow reader: one to whom a batch of replies could
 	// not be written in time. Default 30 s.
@@ -70,8 +69,8 @@ type Options struct {
 	// TimeoutsNeedPressure extends the three timeouts above to IdleTimeout unless half of the
 	// connections are in use, accepting fails, or a connection waits for pool memory.
 	TimeoutsNeedPressure bool
-	// MemoryTimeout is how long, up to twice as long, a connection may wait
-	// for pool memory while it holds a partial frame. Default 5 s.
+	// MemoryTimeout replaces FrameTimeout, if it is shorter, for a frame that holds more than
+	// 128 KiB while other connections wait for pool memory. Default 5 s.
 	MemoryTimeout time.Duration
 	// LingerTimeout is how long a connection that we end politely is read and
 	// discarded after its last reply, so that a reset does not overtake
@@ -79,7 +78,7 @@ type Options struct {
 	LingerTimeout time.Duration
 
 	// HalfClose writes the replies that are owed, for at most WriteTimeout, to a peer that has
-	// finished sending. It applies to connections with goroutines of their own.
+	// finished sending. See also frontend.InputEnder.
 	HalfClose bool
 
 	// Loops carry the connections that are light. Default none: every connection has

@@ -1,11 +1,10 @@
 package stream
 
 import (
-	"context"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"os"
 	"syscall"
 
@@ -25,14 +24,6 @@ const (
 	// cut-off last frame of a block costs at most this in copies per
 	// readAheadBytesMax; larger frames are read exactly instead.
 	smallFrameBytesMax = 32 << 10
-
-	// A large frame gets firstBytes at most for the asking, then secondBytes,
-	// then stepFactor times what it has filled; or all that it needs, if that is no more than twice as much.
-	// A connection that has sent a whole large frame gets as much as that at once: who waits for memory should hold
-	// little, or many that come together wait for what each other has.
-	firstBytes  = 128 << 10
-	secondBytes = 1 << 20
-	stepFactor  = 4
 
 	// reserveShare is the part of the pool that is left to blocks of at most
 	// smallFrameBytesMax: a larger one is given only while that much stays free. Else
@@ -118,7 +109,7 @@ func (r *reader) run() (reason error, polite bool) {
 		}
 		if err := r.fill(); err != nil {
 			reason = r.connection.ended(err)
-			return reason, errors.Is(reason, ErrShutdown) || reason == io.EOF && r.connection.listener.options.HalfClose
+			return reason, errors.Is(reason, ErrShutdown) || r.connection.halfClosed(reason)
 		}
 	}
 }
@@ -256,7 +247,11 @@ func (r *reader) fill() error {
 	if err := r.makeRoom(); err != nil {
 		return err
 	}
+	if r.frameBytes <= smallFrameBytesMax {
+		r.limit = min(r.limit, r.end+readAheadBytesMax) // also in the rest of a large frame's block
+	}
 	r.notePartial()
+	r.notePaced()
 	for {
 		r.count, r.err, r.starved = 0, nil, false
 		if err := r.read(); err != nil {
@@ -368,7 +363,7 @@ func (r *reader) makeRoom() error {
 	case r.frameBytes == 0:
 		return r.replace(readAheadBytesMin, r.readAhead)
 	case r.frameBytes > smallFrameBytesMax:
-		return r.makeRoomForLarge(have, block)
+		return r.makeRoomForLarge(r.frameBytes)
 	case block-r.start >= r.frameBytes:
 		r.limit = block
 		return nil
@@ -376,70 +371,32 @@ func (r *reader) makeRoom() error {
 	return r.replace(r.frameBytes, max(r.readAhead, r.frameBytes))
 }
 
-// makeRoomForLarge does it for a large frame: exactly the frame, and the
-// prefix of the next one so that its length is known before its block is chosen.
-func (r *reader) makeRoomForLarge(have, block int) error {
-	want := r.frameBytes + r.connection.listener.prefixBytes
-	due, believed := firstBytes, firstBytes
-	if have >= firstBytes {
-		// The step is filled: the peer has earned the next.
-		for due = secondBytes; due <= have; {
-			due *= stepFactor
-		}
-		believed = 2 * due
+// replace moves what is half read to a new block of wantBytes, or, when the pool cannot spare that much, of
+// needBytes, which it waits for. Meanwhile the bytes are on the Go heap: see large.go for the bound.
+func (r *reader) replace(needBytes, wantBytes int) error {
+	if r.moveTo(r.tryBlock(needBytes, wantBytes)) {
+		return nil
 	}
-	if due != r.due { // progress, whether it costs another block or not
-		r.due = due
-		r.connection.progress.frames.Add(1)
+	aside := bytes.Clone(r.block.Bytes()[r.start:r.end])
+	r.releaseBlock()
+	if err := r.waitForBlock(needBytes); err != nil {
+		return err
 	}
-	size := r.frameBytes
-	if size > max(believed, r.trusted) {
-		size = max(due, r.trusted)
-	}
-	if size > firstBytes && r.oversized(r.frameBytes) {
-		size = r.frameBytes // its pages are touched only as bytes arrive
-	}
-	if block-r.start < size {
-		if err := r.replace(size, size); err != nil {
-			return err
-		}
-		block = len(r.block.Bytes())
-	}
-	r.limit = min(block, r.start+want)
+	r.end = copy(r.block.Bytes(), aside)
+	r.connection.progress.frames.Add(1)
 	return nil
 }
 
-// replace moves what is half read to a new block of wantBytes, or, when the pool
-// cannot spare that much, of needBytes, which it waits for.
-func (r *reader) replace(needBytes, wantBytes int) error {
-	have := r.end - r.start
-	if have <= prefixBytesMax {
-		// So little is kept aside, and the connection waits for memory without
-		// holding any: it can then wait as long as it takes.
-		var aside [prefixBytesMax]byte
-		copy(aside[:], r.block.Bytes()[r.start:r.end])
-		r.releaseBlock()
-		if r.block = r.tryBlock(needBytes, wantBytes); r.block == nil {
-			if err := r.waitForBlock(needBytes); err != nil {
-				return err
-			}
-		}
-		r.end = copy(r.block.Bytes(), aside[:have])
-	} else {
-		larger := r.tryBlock(needBytes, wantBytes)
-		if larger == nil {
-			var err error
-			if larger, err = r.waitForMemory(needBytes, true); err != nil {
-				return err
-			}
-		}
-		copy(larger.Bytes(), r.block.Bytes()[r.start:r.end])
-		r.block.Release()
-		r.block, r.start, r.end = larger, 0, have
+// moveTo moves what is half read to block. It returns false if block is nil.
+func (r *reader) moveTo(block *buffer.Buffer) bool {
+	if block == nil {
+		return false
 	}
-	r.limit = len(r.block.Bytes())
+	have := copy(block.Bytes(), r.block.Bytes()[r.start:r.end])
+	r.block.Release()
+	r.block, r.start, r.end, r.limit = block, 0, have, len(block.Bytes())
 	r.connection.progress.frames.Add(1)
-	return nil
+	return true
 }
 
 // tryBlock takes a block of wantBytes from the pool, or of needBytes at least when
@@ -470,7 +427,7 @@ func reserveBytes(pool *buffer.Pool) int64 { return pool.LimitBytes() / reserveS
 
 // waitForBlock takes a block from the pool when it has one again.
 func (r *reader) waitForBlock(size int) error {
-	block, err := r.waitForMemory(size, false)
+	block, err := r.waitForMemory(size)
 	if err != nil {
 		return err
 	}
@@ -478,9 +435,8 @@ func (r *reader) waitForBlock(size int) error {
 	return nil
 }
 
-// waitForMemory waits for size bytes of the pool; holding says that the
-// connection keeps a partial frame meanwhile and so may not wait for ever.
-func (r *reader) waitForMemory(size int, holding bool) (*buffer.Buffer, error) {
+// waitForMemory waits for size bytes of the pool. REQUIRES: the reader holds no block.
+func (r *reader) waitForMemory(size int) (*buffer.Buffer, error) {
 	c := r.connection
 	options := &c.listener.options
 	options.Metrics.MemoryWaits.Add(1)
@@ -489,14 +445,6 @@ func (r *reader) waitForMemory(size int, holding bool) (*buffer.Buffer, error) {
 	c.progress.stalled.Store(true)
 	defer c.progress.stalled.Store(false)
 	ctx := c.memoryContext
-	if holding {
-		// Spread, so that those who wait for each other do not give up together:
-		// what the first ones leave is enough for the others.
-		timeout := options.MemoryTimeout + rand.N(options.MemoryTimeout)
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, timeout, ErrMemoryTimeout)
-		defer cancel()
-	}
 	if r.oversized(size) {
 		return options.Pool.GetOversized(ctx, size)
 	}

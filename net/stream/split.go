@@ -22,13 +22,18 @@ func (r *reader) split() (whole bool, err error) {
 	case n > limit, n == 0 && have >= limit:
 		return false, fmt.Errorf("%w: more than %d bytes", frontend.ErrFrameTooLarge, limit)
 	}
-	r.frameBytes, r.due = n, 0
+	if n > 0 {
+		r.frameBytes, r.due = n, 0
+	}
 	return n > 0 && have >= n, nil
 }
 
 // growForSplit doubles the room for a frame whose end has not arrived, up to the largest frame.
 func (r *reader) growForSplit(have, block int) error {
 	need := min(max(2*have, readAheadBytesMin), r.connection.listener.options.FrameBytesMax)
+	if need > smallFrameBytesMax {
+		return r.makeRoomForLarge(r.connection.listener.options.FrameBytesMax)
+	}
 	if block-r.start >= need {
 		r.limit = block
 		return nil

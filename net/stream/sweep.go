@@ -26,6 +26,7 @@ type progress struct {
 	frames  atomic.Uint64 // frames delivered and allocation steps filled; by the reader
 	writes  atomic.Uint64 // odd while a batch is being written; by the writer
 	partial atomic.Bool   // whether part of a frame is there; by the reader
+	paced   atomic.Bool   // whether that part holds a large block; by the reader
 	stalled atomic.Bool   // whether we are the reason that nothing is read; by the reader
 	spoke   atomic.Bool   // whether a whole frame ever came; by the reader
 
@@ -102,6 +103,8 @@ func (c *connection) overdue(now time.Time) error {
 		p.seen.frames.restart(now)
 	} else if unfinished > max(options.FrameTimeout, grace) {
 		return fmt.Errorf("%w: %v", ErrUnfinishedFrame, unfinished)
+	} else if blocksOthers := p.paced.Load() && c.listener.contendedSweeps > 1; blocksOthers && unfinished > options.MemoryTimeout {
+		return fmt.Errorf("%w: it arrived too slowly for %v while other requests waited", ErrMemoryTimeout, unfinished)
 	}
 	if c.pending.Load() > 0 {
 		p.seen.reads.restart(now)
@@ -119,15 +122,18 @@ func (l *Listener) updateGrace() {
 	l.mu.Lock()
 	crowded := 2*metrics.ConnectionsOpen.Load() >= int64(l.mu.connectionsMax) || metrics.ListenersWaiting.Load() > 0
 	l.mu.Unlock()
+	if l.contendedSweeps++; !l.options.Pool.Contended() {
+		l.contendedSweeps = 0
+	}
 	l.grace = 0
-	if l.options.TimeoutsNeedPressure && !l.acceptFailed.Swap(false) && !crowded && !l.options.Pool.Contended() {
+	if l.options.TimeoutsNeedPressure && !l.acceptFailed.Swap(false) && !crowded && l.contendedSweeps == 0 {
 		l.grace = l.options.IdleTimeout
 	}
 }
 
 // sweep closes overdue connections until the listener stops.
 func (l *Listener) sweep() {
-	shortest := min(l.options.IdleTimeout, l.options.FirstFrameTimeout, l.options.FrameTimeout, l.options.WriteTimeout)
+	shortest := min(l.options.IdleTimeout, l.options.FirstFrameTimeout, l.options.FrameTimeout, l.options.WriteTimeout, l.options.MemoryTimeout)
 	every := max(sweepEveryMin, min(sweepEveryMax, shortest/4))
 	ticker := time.NewTicker(every)
 	defer ticker.Stop()

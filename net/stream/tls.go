@@ -23,6 +23,7 @@ type tlsConn struct {
 	unpolled bool
 	// excess is the used part of catchUpBytes. Owner: the writer.
 	excess int
+	sink   lentSink
 }
 
 // PeerCertificate implements frontend.SecureConn.
@@ -103,25 +104,4 @@ func (w *writer) writeParts() (int64, error) {
 	w.delivery.full, w.buffers[0] = true, w.buffers[0][skip:]
 	n, err := w.buffers.WriteTo(w.connection.socket)
 	return int64(sent) + n, err
-}
-
-// transmit is send with or without TLS. A TLS write blocks, and holds batchBytesMax or one larger part meanwhile.
-func (l *lentWrite) transmit(c *connection) error {
-	if c.tls == nil {
-		return l.send(c)
-	}
-	held := 0
-	for _, part := range l.reply.Parts[l.part:l.end] {
-		held += len(part)
-	}
-	if held > batchBytesMax {
-		l.giveBack()
-	}
-	for l.lend() {
-		n, err := c.tls.WriteParts(l.reply.Parts[l.part:l.end], l.skip)
-		if l.wrote(int(n), 0); err != nil {
-			return err
-		}
-	}
-	return nil
 }

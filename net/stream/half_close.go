@@ -1,0 +1,42 @@
+package stream
+
+// With Options.HalfClose, the end of the peer's input does not end a connection that owes replies. A light connection
+// moves to goroutines, because its socket would stay readable. The reader finds the end again and waits for the replies.
+
+import (
+	"io"
+
+	"ringlog/frontend"
+)
+
+// halfClosed reports whether a read error leaves the write side in use. TLS returns ErrUnexpectedEOF within a record.
+func (c *connection) halfClosed(err error) bool {
+	return c.listener.options.HalfClose && (err == io.EOF || err == io.ErrUnexpectedEOF)
+}
+
+// endInput tells the session. REQUIRES: called by the reader goroutine.
+func (c *connection) endInput() {
+	if session, ok := c.session.(frontend.InputEnder); ok && c.pending.Load() > 0 {
+		session.InputEnded()
+	}
+}
+
+// notifyClose sends close_notify, without which a TLS client reports a truncated stream.
+func (c *connection) notifyClose() {
+	if c.tls != nil {
+		_ = c.tls.CloseWrite() // the peer may be gone
+	}
+}
+
+// ReadFailed is called when a read of the socket has returned err, which may be io.EOF. The verdict is End or Move.
+func (l *Light) ReadFailed(err error) Verdict {
+	c := l.connection
+	if c.halfClosed(err) && !c.closed.Load() {
+		if c.pending.Load() > 0 {
+			return Move
+		}
+		c.notifyClose()
+	}
+	c.end(err)
+	return End
+}
