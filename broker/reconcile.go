@@ -306,6 +306,7 @@ func (b *Broker) logSpec(topic *meta.Topic, partition *meta.Partition, config en
 	isOther := func(broker int32) bool { return broker != b.options.NodeID }
 	return engine.LogSpec{
 		ID: b.logID(partition), Label: label, Config: config, Replica: b.options.NewReplica(label), Replicated: b.options.Cluster != nil,
+		Coordinator:    topic.Internal,
 		LastCopy:       !slices.ContainsFunc(partition.ISR, isOther) && !slices.ContainsFunc(partition.ELR, isOther),
 		HoldCompaction: b.options.Cluster != nil && len(abortsWithGaps(partition)) > 0, // until watchGaps has checked the log
 	}

@@ -89,6 +89,8 @@ type LogSpec struct {
 	LastCopy bool
 	// HoldCompaction is the initial value for Log.HoldCompaction.
 	HoldCompaction bool
+	// Coordinator marks a log of group or transaction state, which may use a part of Options.FreeBytesMin.
+	Coordinator bool
 }
 
 // Options configures an Engine.

@@ -183,9 +183,9 @@ func (l *Log) room(batch record.Batch) (bool, error) {
 		return false, fmt.Errorf("%w: a batch of %d bytes for %s", buffer.ErrTooLarge, size, l.label)
 	}
 	roll := l.rolls(batch)
-	if !l.reserve(size, roll) {
+	if fits, err := l.reserveBatch(batch, roll); !fits {
 		l.lacks = stages.SegmentSpace
-		return false, l.space.full
+		return false, err
 	}
 	if roll {
 		l.roll()

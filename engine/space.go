@@ -42,6 +42,9 @@ type logSpace struct {
 	recalledAt int64   // next.total at the last recall for this log
 
 	copiedAt time.Duration // of the last batch from a leader; the segment's own time is backdated
+
+	coordinator bool // LogSpec.Coordinator
+	overdraft   logOverdraft
 }
 
 // expire tries again after the disk was full.
@@ -141,7 +144,7 @@ func (l *Log) prepared(err error) {
 	switch {
 	case isClosed(err) || l.usable() != nil:
 	case err == nil:
-		l.space.full = nil
+		l.space.full, l.space.overdraft = nil, logOverdraft{}
 		l.space.needBytes, l.space.needsRoll = 0, false
 		l.retryWaiting()
 	case isShortage(err):
@@ -152,13 +155,17 @@ func (l *Log) prepared(err error) {
 			s.askForSpace()
 		}
 		l.space.full = l.noSpace(err)
-		l.space.log = l
-		s.timers.set(&l.space.retry, s.now+noSpaceRetry, &l.space)
+		l.retrySpaceLater()
 		// Those that fit into what is reserved already still go in.
 		l.retryWaiting()
 	default:
 		l.fail(err)
 	}
+}
+
+func (l *Log) retrySpaceLater() {
+	l.space.log = l
+	l.shard.timers.set(&l.space.retry, l.shard.now+noSpaceRetry, &l.space)
 }
 
 // reportShortage logs that appends are rejected, at most once in noSpaceRepeat for the shard.
@@ -175,6 +182,25 @@ func (l *Log) needsDescriptor() bool {
 	return !l.active.isOpen || l.space.needsRoll && l.coming != nil && !l.coming.isOpen
 }
 
+// openForSpace opens the files that a reservation needs. The log may roll meanwhile, so it returns the segment that was active.
+func (l *Log) openForSpace(j *job) (*segmentFile, error) {
+	if l.needsDescriptor() {
+		if err := l.shard.files.makeRoom(j); err != nil {
+			return nil, err
+		}
+	}
+	active := l.active
+	if err := l.shard.files.open(j, active); err != nil {
+		return nil, err
+	}
+	if l.coming != nil && l.space.needsRoll {
+		if err := l.shard.files.open(j, l.coming); err != nil {
+			return nil, err
+		}
+	}
+	return active, nil
+}
+
 // runPrepare reserves until there is nothing to reserve.
 func (l *Log) runPrepare(j *job) error {
 	if s := l.shard; l.needsDescriptor() || l.active.prepared == 0 { // busy logs do not queue behind these
@@ -186,19 +212,9 @@ func (l *Log) runPrepare(j *job) error {
 	recalled, reclaimed := false, false
 	small := false // the step is to be as small as can be: a larger one found no space
 	for l.usable() == nil {
-		if l.needsDescriptor() {
-			if err := l.shard.files.makeRoom(j); err != nil {
-				return err
-			}
-		}
-		active := l.active
-		if err := l.shard.files.open(j, active); err != nil {
+		active, err := l.openForSpace(j)
+		if err != nil {
 			return err
-		}
-		if l.coming != nil && l.space.needsRoll {
-			if err := l.shard.files.open(j, l.coming); err != nil {
-				return err
-			}
 		}
 		if active != l.active {
 			continue
@@ -226,7 +242,7 @@ func (l *Log) runPrepare(j *job) error {
 				continue
 			}
 		}
-		err := l.shard.reserve.refuse()
+		err = l.shard.reserve.refuse()
 		if err == nil {
 			l.space.stepAt = l.shard.now
 			if err = l.reserveSpace(j, active, space); isFull(err) && !small {
@@ -342,7 +358,7 @@ func extend(j *job, f *segmentFile, to int64) error {
 		return f.log.failed
 	}
 	bytes := to - f.prepared
-	if err := j.shard.space.take(j, bytes); err != nil {
+	if err := j.shard.space.takeFor(j, bytes, f.log.space.overdraft.claim); err != nil {
 		return err
 	}
 	defer j.shard.space.give(bytes)

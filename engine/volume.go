@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ringlog/engine/disk"
+	"ringlog/engine/plan"
 )
 
 // ErrDiskOffline is returned for a log that is, or may be, on a disk that has failed or is missing. Such an error also
@@ -103,6 +104,9 @@ type fileSystem struct {
 	id uint64
 	// syncFailed is the first failure of a syncfs. No flush is believed after it (rule 13), until a disk is reopened.
 	syncFailed atomic.Pointer[error]
+
+	overdraftMu sync.Mutex
+	overdraft   plan.Overdraft
 }
 
 // fileSystem returns the one with that id, unless the id is unknown or a syncfs has failed there.

@@ -29,7 +29,7 @@ var errWatermark = fmt.Errorf("what is left is kept free: %w", errNoSpaceOnDevic
 // space, so that whatever is not a record (manifests, checkpoints, metadata, indexes, and other
 // programs that write a little) finds some, and a disk that is filling up announces
 // itself before anything fails. Records that fit into what is reserved for their log
-// already are taken: they cost the disk nothing.
+// already are taken: they cost the disk nothing. For coordinators, see overdraft.go.
 type watermark struct {
 	asking  jobLock // held by refresh
 	shard   *shard
@@ -94,6 +94,7 @@ func (w *watermark) look(j *job) error {
 	g.free.Store(op.Length)
 	g.total.Store(op.TotalBytes)
 	g.min.Store(w.min)
+	w.repayOverdraft()
 	w.judge()
 	return nil
 }

@@ -1,0 +1,28 @@
+package plan
+
+import "testing"
+
+func TestOverdraftLimits(t *testing.T) {
+	const mib = 1 << 20
+	for name, c := range map[string]struct {
+		claim               Claim
+		free, freeMin, want int64 // MiB
+	}{
+		"producer":             {NoClaim, 80, 80, 0},
+		"follower":             {FollowerClaim, 80, 80, 10},
+		"coordinator":          {CoordinatorClaim, 80, 80, 20},
+		"after another writer": {CoordinatorClaim, 40, 80, 20},
+		"floor":                {CoordinatorClaim, 13, 80, 3},
+		"raised minimum":       {CoordinatorClaim, 100, 1 << 30, 36},
+	} {
+		var o Overdraft
+		free := c.free
+		for o.Take(c.claim, mib, free*mib, c.freeMin*mib) {
+			free--
+			o.Repay(free*mib, c.freeMin*mib)
+		}
+		if got := c.free - free; got != c.want {
+			t.Errorf("%s: took %d MiB, want %d", name, got, c.want)
+		}
+	}
+}
