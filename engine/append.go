@@ -167,6 +167,9 @@ func (l *Log) answer(a *Append) {
 // reserved space for it and there is memory. It starts what makes room and
 // returns an error when room cannot be made.
 func (l *Log) room(batch record.Batch) (bool, error) {
+	if l.shard.device.blocked {
+		return false, l.noSpace(errDiskStalled)
+	}
 	if l.cut.active || l.leaving {
 		l.lacks = stages.LogChange
 		return false, nil

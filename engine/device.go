@@ -37,6 +37,7 @@ type deviceWatch struct {
 	since  time.Duration         // published
 
 	shedding bool // appends are rejected instead of queued: see handleStall
+	blocked  bool // the watchdog is rejecting all appends: see shedAppends
 }
 
 // deviceGauges is what others may know of it.
@@ -87,32 +88,36 @@ func (w *deviceWatch) expire(s *shard) {
 		}
 		s.timers.set(&w.timer, s.now+eraLength, w)
 	}
-	age := time.Duration(0)
-	if w.flying > 0 {
-		age = s.now - w.began[w.oldest%eras]
-	}
-	g := &s.counters.device
 	switch {
-	case age >= SlowAfter:
-		if !w.slow {
-			w.slow = true
-			g.times.Add(1)
-		}
+	case w.reportStall(s.now):
 		s.handleStall(SlowAfter + time.Duration(w.ticks)*eraLength)
 		w.ticks++
-		if s.now >= w.say {
-			w.say = s.now + slowRepeat
-			kind := "operation"
-			if op := w.first[w.oldest%eras]; op != nil {
-				kind = op.Kind.String()
-			}
-			s.logger.Error("the disk is not responding: requests wait and clients may time out",
-				"shard", s.number, "directory", s.options.Directory, "age", age, "operation", kind, "in_flight", w.flying)
-		}
 	case w.slow:
 		w.slow, w.say, w.ticks, w.shedding = false, 0, 0, false
 		s.logger.Info("the disk is responding again", "shard", s.number, "directory", s.options.Directory)
 	}
+}
+
+// reportStall reports whether the oldest operation has reached SlowAfter, and counts and logs that.
+func (w *deviceWatch) reportStall(now time.Duration) bool {
+	s, age := w.shard, now-w.began[w.oldest%eras]
+	if w.flying == 0 || age < SlowAfter {
+		return false
+	}
+	if !w.slow {
+		w.slow = true
+		s.counters.device.times.Add(1)
+	}
+	if now >= w.say {
+		w.say = now + slowRepeat
+		kind := "operation"
+		if op := w.first[w.oldest%eras]; op != nil {
+			kind = op.Kind.String()
+		}
+		s.logger.Error("the disk is not responding: requests wait and clients may time out",
+			"shard", s.number, "directory", s.options.Directory, "age", age, "operation", kind, "in_flight", w.flying)
+	}
+	return true
 }
 
 // note publishes since when the oldest operation has been under way.

@@ -188,7 +188,7 @@ func (l *Log) useCopy(manifestBytes int64) {
 		f.prepared, f.limit, f.recycled = plan.RoundUp(f.Bytes), noLimit, false
 	}
 	l.coming, l.spares, l.cleaning.doubtful = nil, nil, nil
-	l.space.lookAt, l.space.full = 0, nil
+	l.space.lookAt, l.space.full, l.space.overdraft = 0, nil, logOverdraft{}
 	l.meta = pair{directory: l.directory, name: segment.ManifestName, there: true, bytes: manifestBytes}
 }
 

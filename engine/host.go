@@ -54,6 +54,7 @@ type shardHosting struct {
 	mu struct {
 		sync.Mutex
 		lent     bool              // the whole shard, except for its disk and finished, belongs to the holder of mu
+		waiting  bool              // the same for the watchdog: see blocked.go
 		returned []*disk.Operation // finished on the host's ring
 	}
 }
@@ -108,7 +109,7 @@ func (s *shard) wait(wait time.Duration) (err error) {
 	if shares {
 		timeout = s.lend(lends, timeout)
 	}
-	s.finished, err = s.disk.Wait(s.finished[:0], timeout)
+	err = s.waitForDisk(timeout)
 	if shares {
 		s.takeBack()
 	}

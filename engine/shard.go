@@ -261,8 +261,7 @@ func (s *shard) hurry() error {
 	if s.queue.logs.count+len(s.writable) == 0 && s.takenAt == len(s.taken) && s.inbox.empty() {
 		return nil // the wait that follows hands it over as soon
 	}
-	var err error
-	s.finished, err = s.disk.Wait(s.finished[:0], 0)
+	err := s.waitForDisk(0)
 	for i, op := range s.finished {
 		s.finished[i] = nil
 		s.complete(op)

@@ -17,33 +17,50 @@ func (e *Engine) StalledDisks() (disks DiskSet, watched bool) {
 	return DiskSet(e.stalled.Load()), e.several() && e.options.DiskTimeout > 0
 }
 
-// watchStalls takes a disk offline whose shard cannot do so: a frozen file system may block the thread in a system call.
+// watchStalls handles a stall whose shard cannot do so: a frozen file system may block the thread in a system call.
 // It counts ticks, so a paused process adds none.
 func (e *Engine) watchStalls() {
 	ticker, stalled := time.NewTicker(eraLength), make([]time.Duration, len(e.volumes))
 	defer ticker.Stop()
+	var shedding DiskSet
 	for {
+		var shed <-chan time.Time
+		if shedding != 0 {
+			shed = time.After(shedInterval)
+		}
 		select {
 		case <-e.done:
 			return
 		case <-ticker.C:
+			shedding = e.checkStalls(stalled)
+		case <-shed:
+			e.shedBlocked(shedding)
 		}
-		now, set := e.options.Monotonic(), uint64(0)
-		for i, v := range e.volumes {
-			if v.pending(now) < SlowAfter {
-				stalled[i] = 0
-				continue
-			}
-			stalled[i] = max(stalled[i]+eraLength, SlowAfter)
-			if !e.otherResponds(v, now) {
-				continue
-			}
-			if set |= 1 << i; stalled[i] >= e.options.DiskTimeout+watchdogSlack {
-				e.failVolume(v, errNoResponse(stalled[i]))
-			}
-		}
-		e.publishStalled(set)
 	}
+}
+
+// checkStalls adds a tick to the time for which each disk has stalled. It returns the disks that must reject appends.
+func (e *Engine) checkStalls(stalled []time.Duration) (shedding DiskSet) {
+	now, set := e.options.Monotonic(), uint64(0)
+	for i, v := range e.volumes {
+		if v.pending(now) < SlowAfter {
+			stalled[i] = 0
+			continue
+		}
+		stalled[i] = max(stalled[i]+eraLength, SlowAfter)
+		v.ifBlocked(now, func(s *shard) { s.device.reportStall(now) })
+		if !e.otherResponds(v, now) {
+			continue
+		}
+		if stalled[i] >= e.options.DiskTimeout/4 || v.err() != nil {
+			shedding |= 1 << i
+		}
+		if set |= 1 << i; stalled[i] >= e.options.DiskTimeout+watchdogSlack {
+			e.failVolume(v, errNoResponse(stalled[i]))
+		}
+	}
+	e.publishStalled(set)
+	return shedding
 }
 
 // publishStalled sets StalledDisks. A change wakes the reads that wait for memory; see coldWorker.borrow.

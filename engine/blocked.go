@@ -1,0 +1,74 @@
+package engine
+
+import (
+	"slices"
+	"time"
+)
+
+// A hung disk can block a shard's thread inside Disk.Wait: ext4, for example, updates a file's time during io_uring_enter
+// and waits for its journal there. The shard's timers then stop, and its appends hold request memory that the other disks
+// need. So the watchdog may use a shard's state during a Wait, under the lock that a host takes for a visit. It only logs
+// the stall and rejects appends, in their order. It starts no job and no I/O, which need the shard's own thread.
+
+// shedInterval is how long an append for a blocked shard holds its request memory, once such appends are rejected.
+const shedInterval = 20 * time.Millisecond
+
+// waitForDisk calls Disk.Wait and leaves the finished operations in s.finished.
+func (s *shard) waitForDisk(timeout time.Duration) (err error) {
+	if s.engine.several() {
+		s.setWaiting(true)
+		defer s.setWaiting(false)
+	}
+	s.finished, err = s.disk.Wait(s.finished[:0], timeout)
+	return err
+}
+
+func (s *shard) setWaiting(waiting bool) {
+	s.hosting.mu.Lock()
+	defer s.hosting.mu.Unlock()
+	s.hosting.mu.waiting = waiting
+}
+
+// ifBlocked runs f for each shard of a stalled disk that has been in one Wait for watchdogSlack.
+func (v *volume) ifBlocked(now time.Duration, f func(*shard)) {
+	for _, s := range v.shards {
+		if !s.hosting.mu.TryLock() {
+			continue
+		}
+		if s.hosting.mu.waiting && now-s.now >= watchdogSlack {
+			f(s)
+			s.inbox.interrupt() // it may only be asleep
+		}
+		s.hosting.mu.Unlock()
+	}
+}
+
+// shedBlocked rejects the appends that wait for the blocked shards of these disks.
+func (e *Engine) shedBlocked(disks DiskSet) {
+	now := e.options.Monotonic()
+	for i, v := range e.volumes {
+		if disks.Has(i) && v.pending(now) >= SlowAfter {
+			v.ifBlocked(now, (*shard).shedAppends)
+		}
+	}
+}
+
+// shedAppends leaves all other messages for the shard.
+func (s *shard) shedAppends() {
+	s.device.blocked = true
+	for _, l := range s.logs {
+		l.retryWaiting()
+	}
+	s.taken = append(s.taken, s.inbox.take(nil)...)
+	arriving := false // later appends may be for a log that another shard still owns
+	left := slices.DeleteFunc(s.taken[s.takenAt:], func(m message) bool {
+		if arriving = arriving || m.moving != nil || m.moved != nil; arriving || m.group == nil {
+			return false
+		}
+		s.takeGroup(m.group)
+		return true
+	})
+	s.taken = s.taken[:s.takenAt+len(left)]
+	s.device.blocked = false
+	s.relayElsewhere()
+}
