@@ -121,6 +121,23 @@ func TestFollowerLearnsOfAShorterRetentionBeforeItReports(t *testing.T) {
 	})
 }
 
+// The fault model lists this: to the absent follower, the deletion looks like a leader's mistake.
+func TestFollowerThatMissedAShortRetentionKeepsTheRecords(t *testing.T) {
+	withThreeRecords(t, func(c *clusterRig) {
+		c.leaveBehind()
+		c.configure("retention.ms", "1")
+		c.deleteAlone(5)
+		pass(4 * time.Second)
+		c.expectFollower(2, 5, 0)
+		c.configure("retention.ms", "-1")
+		c.bringBack()
+		c.expectFollower(3, 0, 1)
+		c.check(c.nodes[3].DropSalvage(c.nodes[3].Salvage().Held[0].Log.String()))
+		pass(5 * time.Second)
+		c.expectFollower(3, 5, 0)
+	})
+}
+
 func TestRemovedReplicaKeepsWhatOnlyItsLeaderDeleted(t *testing.T) {
 	for _, byUser := range []bool{false, true} {
 		withThreeRecords(t, func(c *clusterRig) {
