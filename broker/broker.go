@@ -78,6 +78,8 @@ type Options struct {
 	// CodecWorkersMax bounds the batches of producers that are decompressed or recompressed at a time, each of which takes
 	// megabytes of heap. The default is GOMAXPROCS, which is never exceeded.
 	CodecWorkersMax int
+	// ProducersMax bounds the producers that are uploaded with a tiered segment. It is at least replica.DefaultProducersMax.
+	ProducersMax int
 	// Version is the release that admin tools show.
 	Version string
 	// TopicReadyTimeout bounds how long a topic create waits for its logs after the

@@ -11,6 +11,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine"
 	"ringlog/internal/base/fsinfo"
+	"ringlog/internal/base/producerbudget"
 	"ringlog/internal/tier"
 	"ringlog/internal/tier/objstore"
 	"ringlog/meta"
@@ -61,7 +62,9 @@ func (b *Broker) openTier(image *meta.Image) error {
 		return fmt.Errorf("ringlog.remote.cache.bytes: %w", err)
 	}
 	newReplica := func() engine.Replica {
-		return replica.New(replica.Options{ExpirationMillis: b.ProducerExpirationMillis})
+		// An upload's short-lived copy must not evict the producers of open logs.
+		budget := producerbudget.New(max(b.options.ProducersMax, replica.DefaultProducersMax), b.log)
+		return replica.New(replica.Options{ExpirationMillis: b.ProducerExpirationMillis, Budget: budget.Account("tiered storage")})
 	}
 	place, mount := fsinfo.Place(b.options.LogDir)
 	hostName, machine := fsinfo.Host()

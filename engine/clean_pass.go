@@ -76,9 +76,11 @@ func (p *cleanPass) run(j *job) error {
 	// Batches only leave the replica's memory, and those that enter it lie above what is
 	// compacted: what is asked once is enough for the pass.
 	if !j.shard.faults.forgetProducers {
-		rules.Remembered = l.replica.Remembered(j.shard.expiryMillis(), nil)
+		var err error
+		if rules.Remembered, err = l.rememberedBatches(j); err != nil {
+			return err
+		}
 	}
-	slices.Sort(rules.Remembered)
 	if err := p.cleanAll(of, segments, of.Chosen(d, rules.End), rules); err != nil {
 		return err
 	}

@@ -336,7 +336,8 @@ func (e *Engine) Status(ctx context.Context, id LogID) (LogStatus, error) {
 
 // ReplicaSnapshot implements API.
 func (e *Engine) ReplicaSnapshot(ctx context.Context, id LogID) ([]byte, error) {
-	return askLog(ctx, e, id, func(_ *job, l *Log) ([]byte, error) { return l.replica.AppendSnapshot(nil), nil })
+	state, err := askLog(ctx, e, id, func(_ *job, l *Log) (capturedState, error) { return l.captureState(), nil })
+	return state.encode(), err
 }
 
 // Close implements API.

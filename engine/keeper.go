@@ -45,6 +45,7 @@ type keeper struct {
 	retainer   retentionTick
 	retry      checkpointRetry
 	epochs     epochSaver
+	sweep      replicaSweep
 	removals   removalQueue
 	removing   bool
 	pause      sleeper        // of the job that removes, while nothing is due
@@ -84,6 +85,7 @@ func (checkpointTick) expire(s *shard) {
 	s.reserve.keep()
 	s.files.shrink(s)
 	s.sweepReserved()
+	k.sweep.expire(s)
 }
 
 func (retentionTick) expire(s *shard) {

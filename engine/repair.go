@@ -161,10 +161,16 @@ type ReplicaState struct {
 
 // ReplicaState is ReplicaSnapshot with what is needed to judge the snapshot.
 func (e *Engine) ReplicaState(ctx context.Context, id LogID) (ReplicaState, error) {
-	return askLog(ctx, e, id, func(j *job, l *Log) (ReplicaState, error) {
+	var captured capturedState
+	state, err := askLog(ctx, e, id, func(j *job, l *Log) (ReplicaState, error) {
 		err := j.until(func() bool { return !l.cut.active })
 		mirrored := l.config.MirroredBelow > 0
-		return ReplicaState{OffsetRange{l.start, l.next.offset}, l.replica.AppendSnapshot(nil), !l.incomplete(),
+		captured = l.captureState()
+		return ReplicaState{OffsetRange{l.start, l.next.offset}, nil, !l.incomplete(),
 			mirrored || l.published.transactions.Load() != nil}, err
 	})
+	if err == nil {
+		state.Snapshot = captured.encode()
+	}
+	return state, err
 }

@@ -182,6 +182,7 @@ func earlierHorizon(a, b int64) int64 {
 func (p *patcher) prepareLog() error {
 	l, j, f := p.log, p.job, p.segment
 	err := p.locked(func() error {
+		l.side.patches++
 		if len(l.side.snapshots) == 0 || l.side.snapshots[0] >= p.compactedBelow {
 			return nil
 		}

@@ -124,7 +124,7 @@ func (l *Log) restoreTo(j *job, replica Replica, offset int64) bool {
 		err = &segment.CorruptError{File: l.directory + "/" + name, Reason: "offset mismatch"}
 	}
 	if err == nil {
-		err = replica.Restore(snapshot.State)
+		err = j.restoreState(replica, snapshot.State)
 	}
 	if err != nil {
 		l.shard.logger.Warn("a snapshot cannot be used: more of the log is replayed", "log", l.label, "offset", offset, "error", err)

@@ -44,6 +44,10 @@ type logSide struct {
 	missedBelow int64 // end of the last range that the replica was not shown; see Log.miss
 	retry       timer
 
+	snapshotLock  jobLock // held while a large snapshot is written; taken before metaLock
+	snapshotBytes int64   // size of the last snapshot if that was large, else 0
+	patches       uint64  // counts the repairs that may have invalidated snapshots
+
 	epochsGuessed []OffsetRange   // see EpochGuess
 	epochsPruned  []segment.Epoch // below a start offset that is not durable yet
 }
@@ -93,7 +97,7 @@ func (l *Log) flushMoved() {
 		l.runMeta("seal", func(j *job) error { return l.runSeal(j) }, func() { l.side.sealing = false })
 		return
 	}
-	if !l.side.saving && l.side.bytes >= sideBytes && !l.shard.queue.defersSave(l) {
+	if !l.side.saving && l.side.bytes >= l.side.saveInterval() && !l.shard.queue.defersSave(l) {
 		l.startSave()
 	}
 }
@@ -247,7 +251,11 @@ func (l *Log) runSeal(j *job) error {
 		}
 		l.shard.indexes.add(f)
 	}
-	return l.save(j)
+	err := l.save(j)
+	if err == nil && l.usable() == nil && l.sealable() != nil { // completed during the save
+		l.retryMeta()
+	}
+	return err
 }
 
 // saveEpochs makes sure that the manifest has every epoch: an index lets
@@ -293,7 +301,7 @@ func (l *Log) save(j *job) (err error) {
 	}
 	covered, incomplete := l.next, l.incomplete()
 	index, timeIndex := f.index.Encode()
-	snapshot := segment.Snapshot{Offset: offset, State: l.replica.AppendSnapshot(nil)}
+	state, patches := l.captureState(), l.side.patches
 	if err := l.waitUnlocked(j, offset); err != nil {
 		return err
 	}
@@ -306,8 +314,10 @@ func (l *Log) save(j *job) (err error) {
 	if err := l.writeIndex(j, f, index, timeIndex); err != nil || incomplete {
 		return err
 	}
-	name := segment.FileName(offset, segment.SnapshotSuffix)
-	if err := j.replaceSideFile(l.directory, name, snapshot.Encode()); err != nil {
+	outdated := func() bool { return l.gen != gen || l.side.patches != patches || l.side.saved.offset > offset }
+	if err := l.writeSnapshot(j, offset, state, outdated); errors.Is(err, errSnapshotOutdated) {
+		return nil
+	} else if err != nil {
 		return fmt.Errorf("engine: write the snapshot of %s: %w", l.label, err)
 	}
 	if !l.shard.flushesLater {

@@ -71,7 +71,7 @@
 //     began in the middle, what lies before is out of order, as in Kafka.
 //   - An entry expires by the broker's clock since its last append, not by the timestamps
 //     in its batches: a producer that copies old records keeps its state.
-//   - The number of entries has a bound. The one that appended longest ago makes
+//   - The number of entries has a bound, which partitions can share (ProducerBudget). The one that appended longest ago makes
 //     room; if its producer comes back it is unknown, and any first sequence is
 //     accepted from it.
 //   - From a producer that is not known nothing is accepted that was sent behind a

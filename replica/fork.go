@@ -6,13 +6,14 @@ var _ engine.ForkableReplica = (*Partition)(nil)
 
 // Fork implements engine.ForkableReplica.
 func (p *Partition) Fork() engine.Replica {
-	return &Partition{mirroredBelow: p.mirroredBelow, producers: newProducerTable(p.producers.producersMax, p.producers.expirationMillis)}
+	return &Partition{mirroredBelow: p.mirroredBelow, transactionsMax: p.transactionsMax,
+		producers: newProducerTable(p.producers.producersMax, p.producers.expirationMillis)}
 }
 
 // Adopt implements engine.ForkableReplica. Rejected batches that will come again are still awaited.
 func (p *Partition) Adopt(fork engine.Replica) {
 	from := fork.(*Partition)
 	from.producers.awaited, from.producers.awaitedMillis = p.producers.awaited, p.producers.awaitedMillis
+	from.txns.changed = from.txns.changed || p.txns.changed || p.txns.open != nil // as after Restore and Replay
 	p.producers, p.txns = from.producers, from.txns
-	p.txns.changed = true
 }

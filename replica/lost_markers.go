@@ -58,7 +58,7 @@ func (t *txnState) deriveLateStarts(producers *producerTable) {
 		_, marked := t.markers[id]
 		open.lateStart = !marked
 		if slot, known := producers.slots[id]; known {
-			oldest := producers.table[slot].batches[0]
+			oldest := producers.table.at(slot).batches[0]
 			open.lateStart = !marked && int64(oldest.baseSequence) > oldest.baseOffset-open.first
 		}
 		t.open[id] = open

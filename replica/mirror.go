@@ -38,7 +38,7 @@ func (p *Partition) applyStored(batch record.Batch, baseOffset, nowMillis int64)
 // too: remembered sequences or markers would make a local producer's batches and markers look like retries.
 func (p *Partition) applyMirrored(batch record.Batch, baseOffset int64) {
 	if isSequenced(batch) && batch.Transactional() {
-		p.txns.apply(batch, baseOffset, p.producers.producersMax)
+		p.txns.apply(batch, baseOffset, p.transactionsMax)
 		delete(p.txns.markers, batch.ProducerID())
 	}
 }

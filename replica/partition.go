@@ -13,6 +13,9 @@ type Options struct {
 	// ProducersMax bounds the producer ids that are remembered; 0 is
 	// DefaultProducersMax.
 	ProducersMax int
+	// Budget, if not nil, bounds the producer ids instead. ProducersMax then
+	// bounds only open transactions and remembered markers.
+	Budget ProducerBudget
 	// ProducerExpiration is producer.id.expiration.ms: how long after its last
 	// append a producer is remembered; 0 is DefaultProducerExpiration.
 	ProducerExpiration time.Duration
@@ -63,6 +66,10 @@ type Partition struct {
 	producers producerTable
 	txns      transactions
 	recovered func(producerID int64) // Options.Recovered
+
+	transactionsMax int            // Options.ProducersMax
+	budget          ProducerBudget // Options.Budget; nil once the log is closed
+	charged         int            // producers that the budget counts for this partition
 }
 
 var _ engine.Replica = (*Partition)(nil)
@@ -78,9 +85,15 @@ func New(options Options) *Partition {
 	if options.ExpirationMillis == nil {
 		options.ExpirationMillis = options.ProducerExpiration.Milliseconds
 	}
+	producersMax := options.ProducersMax
+	if options.Budget != nil {
+		producersMax = min(options.Budget.Limit(), snapshotProducersMax)
+	}
 	return &Partition{
-		producers: newProducerTable(options.ProducersMax, options.ExpirationMillis),
-		recovered: options.Recovered,
+		transactionsMax: options.ProducersMax,
+		budget:          options.Budget,
+		producers:       newProducerTable(producersMax, options.ExpirationMillis),
+		recovered:       options.Recovered,
 	}
 }
 
@@ -98,7 +111,7 @@ func (p *Partition) apply(batch record.Batch, baseOffset, nowMillis int64) {
 		return
 	}
 	if batch.Transactional() {
-		p.txns.apply(batch, baseOffset, p.producers.producersMax)
+		p.txns.apply(batch, baseOffset, p.transactionsMax)
 	}
 	switch b := sequencedOf(batch); {
 	case b.epoch < 0 || b.baseSequence < 0: // control batches carry no sequence
@@ -106,6 +119,7 @@ func (p *Partition) apply(batch record.Batch, baseOffset, nowMillis int64) {
 		p.producers.replay(b, baseOffset)
 	default:
 		p.producers.append(b, baseOffset, nowMillis)
+		p.chargeAppend()
 	}
 }
 
@@ -133,6 +147,7 @@ func (p *Partition) Step(nowMillis int64, event *engine.Event, effects []engine.
 		if p.recovered != nil {
 			p.producers.each(p.recovered)
 		}
+		p.evictExcess(snapshotProducersMax)
 		return p.advance(effects)
 	case engine.EventConfigured:
 		p.relaxed = event.Relaxed
@@ -160,8 +175,12 @@ func (p *Partition) Step(nowMillis int64, event *engine.Event, effects []engine.
 	case engine.EventTruncated:
 		p.txns.rebuilding = false
 		p.producers.touchReplayed(nowMillis)
+		p.charge()
 		return p.truncated(effects)
-	case engine.EventFailed, engine.EventClosing:
+	case engine.EventClosing:
+		p.leaveBudget()
+		return p.end(event.Err, effects)
+	case engine.EventFailed:
 		return p.end(event.Err, effects)
 	}
 	panic(fmt.Sprintf("replica: event of unknown kind %d", event.Kind))
@@ -198,7 +217,7 @@ func (p *Partition) produce(nowMillis int64, request *engine.Append, effects []e
 			return append(effects, refusal(request, err))
 		}
 	} else if isSequenced(request.Batch) {
-		err := p.txns.admit(request, p.producers.producersMax)
+		err := p.txns.admit(request, p.transactionsMax)
 		if err == nil {
 			identity, err = p.txns.identify(request)
 		}

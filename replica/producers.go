@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"maps"
 	"math"
 
 	"ringlog/record"
@@ -179,8 +180,8 @@ func (e *producer) isBehind(b sequenced) bool {
 	return distance > 0 && distance < sequencesKnownMax
 }
 
-// producerTable remembers the producers of one partition. Entries live in one
-// slice and name each other by slot, so that the garbage collector has no
+// producerTable remembers the producers of one partition. Entries live in
+// pages and name each other by slot, so that the garbage collector has no
 // pointers to follow; the list through newer and older orders them by last
 // append, which makes both expiry and eviction a look at its end.
 type producerTable struct {
@@ -188,10 +189,12 @@ type producerTable struct {
 	expirationMillis func() int64
 
 	slots  map[int64]int32 // by producer id
-	table  []producer      // by slot
-	unused []int32         // slots of table whose producer was forgotten
+	table  producerPages   // by slot
 	newest int32           // slot of the last append, or slotNone
 	oldest int32           // slot that goes first, or slotNone
+
+	slotsPeak int // the most entries that slots has had
+	evicted   int // evictions that the budget has not been told of
 
 	// awaited are first batches of producers that are not in the table: they found no space and will come again. What was
 	// sent behind them must not pass. No snapshot has them: after a start, producers send all that has no answer, in order.
@@ -236,7 +239,7 @@ func (t *producerTable) judge(b sequenced) (verdict, sequencedAt) {
 		}
 		return verdictAppend, sequencedAt{} // expired, evicted or new: all the same, whatever the sequence (KIP-360)
 	}
-	e := &t.table[slot]
+	e := t.table.at(slot)
 	switch {
 	case b.epoch < e.epoch:
 		return verdictStaleEpoch, sequencedAt{}
@@ -262,7 +265,7 @@ func (t *producerTable) judge(b sequenced) (verdict, sequencedAt) {
 // appendedSince reports whether a producer has a batch at or above an offset.
 func (t *producerTable) appendedSince(producerID, offset int64) bool {
 	slot, known := t.slots[producerID]
-	return known && t.table[slot].kept > 0 && t.table[slot].batches[t.table[slot].kept-1].baseOffset >= offset
+	return known && t.table.at(slot).kept > 0 && t.table.at(slot).batches[t.table.at(slot).kept-1].baseOffset >= offset
 }
 
 // startsLate reports whether b is the first batch that the table sees of its producer, but not the first that was sent.
@@ -294,7 +297,7 @@ func (t *producerTable) await(b sequenced, nowMillis int64) {
 func (t *producerTable) append(b sequenced, baseOffset, nowMillis int64) {
 	if t.newest != slotNone {
 		// A clock that steps back must not put the list out of order.
-		nowMillis = max(nowMillis, t.table[t.newest].touched)
+		nowMillis = max(nowMillis, t.table.at(t.newest).touched)
 	}
 	t.record(b, baseOffset, nowMillis)
 }
@@ -308,10 +311,10 @@ func (t *producerTable) record(b sequenced, baseOffset, touched int64) {
 	slot, ok := t.slots[b.producerID]
 	if !ok {
 		slot = t.add(b.producerID)
-		t.table[slot].start(b, baseOffset)
+		t.table.edit(slot).start(b, baseOffset)
 		delete(t.awaited, b.producerID)
 	} else {
-		e := &t.table[slot]
+		e := t.table.edit(slot)
 		if b.epoch == e.epoch && b.baseSequence == sequenceAfter(e.lastSequence, 1) {
 			e.push(b, baseOffset)
 		} else {
@@ -319,34 +322,34 @@ func (t *producerTable) record(b sequenced, baseOffset, touched int64) {
 		}
 		t.unlink(slot)
 	}
-	t.table[slot].touched = touched
+	t.table.edit(slot).touched = touched
 	t.linkNewest(slot)
 }
 
 // miss notes that any producer may have appended what is lost.
 func (t *producerTable) miss() {
-	for slot := t.newest; slot != slotNone; slot = t.table[slot].older {
-		t.table[slot].missed = true
+	for slot := t.newest; slot != slotNone; slot = t.table.at(slot).older {
+		t.table.edit(slot).missed = true
 	}
 }
 
 // touchReplayed gives the entries that recovery touched a time.
 func (t *producerTable) touchReplayed(nowMillis int64) {
 	first := t.newest // of those that were replayed: they are the newest
-	for first != slotNone && t.table[first].touched == touchedByReplay {
-		first = t.table[first].older
+	for first != slotNone && t.table.at(first).touched == touchedByReplay {
+		first = t.table.at(first).older
 	}
 	if first != slotNone {
-		nowMillis = max(nowMillis, t.table[first].touched)
+		nowMillis = max(nowMillis, t.table.at(first).touched)
 	}
-	for slot := t.newest; slot != first; slot = t.table[slot].older {
-		t.table[slot].touched = nowMillis
+	for slot := t.newest; slot != first; slot = t.table.at(slot).older {
+		t.table.edit(slot).touched = nowMillis
 	}
 }
 
-// expire forgets the producers that have not appended for too long.
+// expire forgets the producers that have not appended for too long, at most forgetStepMax of them.
 func (t *producerTable) expire(nowMillis int64) {
-	for t.oldest != slotNone && nowMillis-t.table[t.oldest].touched >= t.expirationMillis() {
+	for keep := max(len(t.slots)-forgetStepMax, 0); len(t.slots) > keep && nowMillis-t.table.at(t.oldest).touched >= t.expirationMillis(); {
 		t.forget(t.oldest)
 	}
 	if t.awaited != nil && nowMillis-t.awaitedMillis >= t.expirationMillis() {
@@ -356,15 +359,15 @@ func (t *producerTable) expire(nowMillis int64) {
 
 // each calls visit with the id of each producer, the one that appended last first.
 func (t *producerTable) each(visit func(producerID int64)) {
-	for slot := t.newest; slot != slotNone; slot = t.table[slot].older {
-		visit(t.table[slot].id)
+	for slot := t.newest; slot != slotNone; slot = t.table.at(slot).older {
+		visit(t.table.at(slot).id)
 	}
 }
 
 // remembered appends the base offsets of the batches of all producers that are not expired.
 func (t *producerTable) remembered(nowMillis int64, offsets []int64) []int64 {
-	for slot := t.newest; slot != slotNone; slot = t.table[slot].older {
-		e := &t.table[slot]
+	for slot := t.newest; slot != slotNone; slot = t.table.at(slot).older {
+		e := t.table.at(slot)
 		if nowMillis-e.touched >= t.expirationMillis() {
 			break // those behind it are older
 		}
@@ -378,47 +381,56 @@ func (t *producerTable) remembered(nowMillis int64, offsets []int64) []int64 {
 // add returns a slot for a producer that is not in the table, making room first.
 func (t *producerTable) add(id int64) int32 {
 	if len(t.slots) == t.producersMax {
-		t.forget(t.oldest)
+		t.evict()
 	}
-	var slot int32
-	if n := len(t.unused); n > 0 {
-		slot, t.unused = t.unused[n-1], t.unused[:n-1]
-	} else {
-		slot = int32(len(t.table))
-		t.table = append(t.table, producer{})
-	}
-	t.table[slot].id = id
+	slot := t.table.push(producer{id: id})
 	t.slots[id] = slot
+	t.slotsPeak = max(t.slotsPeak, len(t.slots))
 	return slot
 }
 
+// evict forgets the producer that has been idle longest, although it has not expired.
+func (t *producerTable) evict() {
+	t.forget(t.oldest)
+	t.evicted++
+}
+
+// forget removes an entry. The last entry takes its slot, so that a shrinking table frees memory.
 func (t *producerTable) forget(slot int32) {
 	t.unlink(slot)
-	delete(t.slots, t.table[slot].id)
-	t.unused = append(t.unused, slot)
+	delete(t.slots, t.table.at(slot).id)
+	if last := t.table.pop(); slot != t.table.count {
+		*t.table.edit(slot), t.slots[last.id] = last, slot
+		t.link(last.older, slot)
+		t.link(slot, last.newer)
+	}
+	if len(t.slots) < t.slotsPeak/8 { // a Go map never shrinks
+		slots := make(map[int64]int32, len(t.slots))
+		maps.Copy(slots, t.slots)
+		t.slots, t.slotsPeak = slots, len(slots)
+	}
+}
+
+// link makes two slots neighbours. slotNone stands for an end of the list.
+func (t *producerTable) link(older, newer int32) {
+	if newer == slotNone {
+		t.newest = older
+	} else {
+		t.table.edit(newer).older = older
+	}
+	if older == slotNone {
+		t.oldest = newer
+	} else {
+		t.table.edit(older).newer = newer
+	}
 }
 
 func (t *producerTable) unlink(slot int32) {
-	e := &t.table[slot]
-	if e.newer == slotNone {
-		t.newest = e.older
-	} else {
-		t.table[e.newer].older = e.older
-	}
-	if e.older == slotNone {
-		t.oldest = e.newer
-	} else {
-		t.table[e.older].newer = e.newer
-	}
+	e := t.table.at(slot)
+	t.link(e.older, e.newer)
 }
 
 func (t *producerTable) linkNewest(slot int32) {
-	e := &t.table[slot]
-	e.newer, e.older = slotNone, t.newest
-	if t.newest == slotNone {
-		t.oldest = slot
-	} else {
-		t.table[t.newest].newer = slot
-	}
-	t.newest = slot
+	t.link(t.newest, slot)
+	t.link(slot, slotNone)
 }

@@ -226,7 +226,7 @@ func TestBoundOnProducersForgetsTheIdlest(t *testing.T) {
 	for id := range int64(1000) {
 		l.produce(from(100+id, 0, 0, 1))
 	}
-	if got := len(l.partition.producers.table); got != 3 {
+	if got := int(l.partition.producers.table.count); got != 3 {
 		t.Errorf("table of %d entries, bound 3", got)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math"
+	"slices"
 )
 
 // A snapshot is the producer table, little-endian:
@@ -70,13 +71,14 @@ func (p *Partition) Restore(snapshot []byte) error {
 
 func (t *producerTable) appendSnapshot(dst []byte) []byte {
 	start := len(dst)
+	dst = slices.Grow(dst, snapshotHeadBytes+int(t.table.count)*(snapshotProducerBytes+snapshotBatchBytes))
 	dst = append(dst, snapshotMagic...)
 	dst = binary.LittleEndian.AppendUint16(dst, snapshotVersion)
 	dst = binary.LittleEndian.AppendUint16(dst, 0)
 	dst = binary.LittleEndian.AppendUint32(dst, 0)
-	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(t.slots)))
-	for slot := t.oldest; slot != slotNone; slot = t.table[slot].newer {
-		e := &t.table[slot]
+	dst = binary.LittleEndian.AppendUint32(dst, uint32(t.table.count))
+	for slot := t.oldest; slot != slotNone; slot = t.table.at(slot).newer {
+		e := t.table.at(slot)
 		dst = binary.LittleEndian.AppendUint64(dst, uint64(e.id))
 		dst = binary.LittleEndian.AppendUint64(dst, uint64(e.touched))
 		dst = binary.LittleEndian.AppendUint32(dst, uint32(e.known))
@@ -126,7 +128,7 @@ func (t *producerTable) restore(snapshot []byte) error {
 		}
 		touched = e.touched
 		slot := t.add(e.id)
-		t.table[slot] = e
+		*t.table.edit(slot) = e
 		t.linkNewest(slot)
 		rest = rest[size:]
 	}
@@ -211,8 +213,8 @@ func ReadProducers(snapshot []byte) ([]ProducerState, error) {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
 	states := make([]ProducerState, 0, len(table.slots))
-	for slot := table.oldest; slot != slotNone; slot = table.table[slot].newer {
-		e := &table.table[slot]
+	for slot := table.oldest; slot != slotNone; slot = table.table.at(slot).newer {
+		e := table.table.at(slot)
 		states = append(states, ProducerState{ID: e.id, Epoch: e.epoch, LastSequence: e.lastSequence,
 			LastTimestamp: e.batches[e.kept-1].maxTimestamp, LastAppend: e.touched})
 	}

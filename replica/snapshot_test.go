@@ -175,8 +175,8 @@ func FuzzRestore(f *testing.F) {
 			}
 			return
 		}
-		if len(p.producers.table)*(snapshotProducerBytes+snapshotBatchBytes) > len(snapshot) {
-			t.Fatalf("%d entries from %d bytes", len(p.producers.table), len(snapshot))
+		if int(p.producers.table.count)*(snapshotProducerBytes+snapshotBatchBytes) > len(snapshot) {
+			t.Fatalf("%d entries from %d bytes", int(p.producers.table.count), len(snapshot))
 		}
 		if again := p.AppendSnapshot(nil); string(again) != string(snapshot) {
 			t.Fatalf("snapshot\n  %x, restored and saved\n  %x", snapshot, again)

@@ -141,6 +141,6 @@ func (t *producerTable) endOf(producerID int64) int64 {
 	if !known {
 		return 0
 	}
-	e := &t.table[slot]
+	e := t.table.at(slot)
 	return e.batches[e.kept-1].end()
 }

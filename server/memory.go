@@ -70,6 +70,9 @@ func (b Budget) batchBytesMax() int64 {
 // top of the budget: a quarter as much as frames may take, within bounds.
 func (b Budget) requestBytes() int64 { return min(max(b.FrameBytes/4, requestsMin), requestsMax) }
 
+// producersMax is how many producers all partitions remember together. Each takes about 200 bytes of heap.
+func producersMax(memoryBytes int64) int { return int(memoryBytes / 512) }
+
 // codecWorkersMax keeps the heap of compressors and decompressors in proportion to the budget, whatever the cores.
 func codecWorkersMax(memoryBytes int64) int { return int(max(memoryBytes/(128<<20), 4)) }
 

@@ -17,6 +17,7 @@ import (
 	"ringlog/group"
 	"ringlog/internal/base/features"
 	"ringlog/internal/base/logqueue"
+	"ringlog/internal/base/producerbudget"
 	"ringlog/internal/mirror"
 	"ringlog/internal/salvage"
 	"ringlog/internal/security"
@@ -43,6 +44,8 @@ type sample struct {
 	stream *stream.Metrics
 	quorum raftctl.Status
 	image  *meta.Image
+	// producers counts the producers that partitions remember.
+	producers *producerbudget.Budget
 	// salvage lists the records that are set aside.
 	salvage salvage.Report
 	// zeroCopy counts what was sent without a copy.
@@ -164,7 +167,7 @@ var metrics = append([]metric{
 	{"metadata_applied_index", "Index of the metadata log that is applied (Kafka: last-applied-record-offset).", gauge, func(s *sample) float64 { return float64(s.quorum.Applied) }},
 	{"metadata_log_bytes", "Bytes of the metadata log since the last snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.LogBytes) }},
 	{"metadata_snapshot_bytes", "Bytes of the metadata snapshot.", gauge, func(s *sample) float64 { return float64(s.quorum.SnapshotBytes) }},
-}, slices.Concat(clusterMetrics, engineMetrics, replicationMetrics, transactionMetrics, queueMetrics, tierMetrics, salvageMetrics, mirrorMetrics, expiryMetrics, securityMetrics, logMetrics)...)
+}, slices.Concat(clusterMetrics, engineMetrics, replicationMetrics, producerMetrics, transactionMetrics, queueMetrics, tierMetrics, salvageMetrics, mirrorMetrics, expiryMetrics, securityMetrics, logMetrics)...)
 
 // startMetrics is how many of metrics, from the first on, are there from the begin of a start.
 const startMetrics = 2
@@ -229,7 +232,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	look.transactions = sampleTransactions(ctx, s.broker)
 	look.logDropped, look.auditDropped = logqueue.Of(s.config.Logger).Dropped(), s.config.auditQueue.Dropped()
 	look.security, look.rejectedTLS = &s.config.authority.Metrics, len(s.config.authority.RejectedTLS())
-	look.salvage = s.broker.Salvage()
+	look.salvage, look.producers = s.broker.Salvage(), s.producers
 	look.mirror, look.expiry = s.mirrors.Metrics(), s.expiryStatus()
 	look.zeroCopy, look.moves = &s.zeroCopy, s.engine.MoveCounters()
 	look.replication = s.broker.ReplicationMetrics()

@@ -19,6 +19,7 @@ import (
 	"ringlog/internal/admin/clusterview"
 	"ringlog/internal/admin/console"
 	"ringlog/internal/base/apistats"
+	"ringlog/internal/base/producerbudget"
 	"ringlog/internal/base/wallclock"
 	"ringlog/internal/cluster"
 	"ringlog/internal/gateway"
@@ -72,6 +73,7 @@ type Server struct {
 	engine      *engine.Engine
 	phases      []engine.StartPhase // of the start; not written any more once started is set
 	registering time.Time           // when the last of those began
+	producers   *producerbudget.Budget
 	broker      *broker.Broker
 	mirrors     *mirror.Service
 	follow      func() // ends the broker's subscription to metadata

@@ -16,6 +16,7 @@ import (
 	"ringlog/frontend/admin"
 	"ringlog/frontend/kafka"
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/base/producerbudget"
 	"ringlog/meta"
 	"ringlog/net/stream"
 	"ringlog/replica"
@@ -72,16 +73,21 @@ func (s *Server) listenAdmin(ctx context.Context, resources []admin.Resource, ro
 // openLogs creates the broker, and recovers the logs that the metadata lists for it.
 func (s *Server) openLogs(ctx context.Context) (err error) {
 	s.applyStorageSettings(s.controller.Image())
-	producers := replica.Options{
-		ExpirationMillis: func() int64 { return s.broker.ProducerExpirationMillis() },
-		Recovered:        func(id int64) { s.broker.RecoveredProducer(id) },
+	s.producers = producerbudget.New(producersMax(s.config.MemoryBytes), s.config.Logger)
+	newReplica := func(label string) engine.Replica {
+		return replica.New(replica.Options{
+			Budget:           s.producers.Account(label),
+			ExpirationMillis: func() int64 { return s.broker.ProducerExpirationMillis() },
+			Recovered:        func(id int64) { s.broker.RecoveredProducer(id) },
+		})
 	}
 	logDir := s.engine.Disks()[0].Directory
 	s.broker = broker.New(s.withCluster(broker.Options{
 		NodeID:            s.config.nodeID,
 		Engine:            s.engine,
 		Controller:        s.controller,
-		NewReplica:        func(string) engine.Replica { return replica.New(producers) },
+		NewReplica:        newReplica,
+		ProducersMax:      s.producers.Limit(),
 		Defaults:          s.config.defaults,
 		NumPartitions:     int32(s.config.integer("num.partitions")),
 		ReplicationFactor: int16(s.config.integer("default.replication.factor")),

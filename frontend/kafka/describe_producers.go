@@ -3,8 +3,7 @@ package kafka
 // DescribeProducers (key 61): version 0 (KIP-664).
 //
 // What this broker's replica remembers of idempotent producers. The coordinator epoch is the serial number of
-// the last marker, or -1. A producer that is remembered past its
-// time (producer.id.expiration.ms) is shown until the partition is written to again.
+// the last marker, or -1.
 
 import (
 	"cmp"

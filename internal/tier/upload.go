@@ -148,5 +148,9 @@ func (w *segmentWriter) state(nowMillis int64) engine.Reset {
 	at := engine.Frontiers{Start: end, Stable: end, HighWatermark: end, Durable: end, Written: end, Next: end}
 	w.replica.Step(nowMillis, &engine.Event{Kind: engine.EventOpened, Frontiers: at}, nil)
 	w.replica.Step(nowMillis, &engine.Event{Kind: engine.EventStartAdvanced, Frontiers: at}, nil)
+	large, more := w.replica.(engine.LargeReplica)
+	for more { // or every segment would carry the expired producers of all earlier ones
+		more = large.Sweep(nowMillis) > 0
+	}
 	return engine.Reset{Offset: end, Epochs: w.epochs[max(len(w.epochs)-epochsMax, 0):], Snapshot: w.replica.AppendSnapshot(nil)}
 }

@@ -1,0 +1,130 @@
+package replica
+
+import (
+	"bytes"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+
+	"ringlog/engine"
+	"ringlog/internal/base/producerbudget"
+)
+
+const manyProducers = 20_000
+
+func quietBudget(limit int) *producerbudget.Budget {
+	return producerbudget.New(limit, slog.New(slog.DiscardHandler))
+}
+
+// floodedLog returns a log with one batch from each of count producers, whose ids equal the offsets.
+func floodedLog(t *testing.T, budget *producerbudget.Budget, count int64) *testLog {
+	l := newTestLog(t, Options{Budget: budget.Account("orders-0")})
+	for id := range count {
+		l.produce(from(id, 0, 0, 1))
+	}
+	l.commit()
+	return l
+}
+
+func (l *testLog) expectProducers(want int) {
+	l.t.Helper()
+	if got := len(l.partition.producers.slots); got != want {
+		l.t.Fatalf("%d producers, want %d", got, want)
+	}
+}
+
+func TestRetryAfterManyProducersIsStoredOnce(t *testing.T) {
+	budget := quietBudget(1 << 19)
+	leader := floodedLog(t, budget, manyProducers)
+	leader.expect(leader.produce(from(0, 0, 0, 1)), "answer 20000: 0")
+	remembered := slices.Sorted(slices.Values(leader.partition.Freeze().Remembered(leader.now, nil)))
+	for name, rebuild := range map[string]func(*testLog){
+		"snapshot": func(l *testLog) {
+			if err := l.partition.Restore(leader.partition.Freeze().AppendSnapshot(nil)); err != nil {
+				t.Fatal(err)
+			}
+		},
+		"follower": func(l *testLog) {
+			for _, batch := range leader.batches {
+				l.step(engine.Event{Kind: engine.EventCopy, Append: &engine.Append{Batch: batch}})
+				l.frontiers.Next++
+			}
+		},
+		"fork that replays a compacted log": func(l *testLog) {
+			fork := l.partition.Fork()
+			for _, offset := range remembered {
+				fork.Replay(leader.batches[offset])
+			}
+			l.partition.Adopt(fork)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := floodedLog(t, budget, 0)
+			rebuild(l)
+			l.frontiers = leader.frontiers
+			l.step(engine.Event{Kind: engine.EventTruncated})
+			l.expect(l.produce(from(0, 0, 0, 1)), "answer 0: 0")
+			open := budget.Used()
+			if l.step(engine.Event{Kind: engine.EventClosing, Err: engine.ErrClosed}); open != 2*manyProducers || budget.Used() != manyProducers {
+				t.Errorf("%d states are charged, and %d after closing", open, budget.Used())
+			}
+		})
+	}
+}
+
+func TestLargestPartitionEvicts(t *testing.T) {
+	var logged strings.Builder
+	budget := producerbudget.New(10_000, slog.New(slog.NewTextHandler(&logged, nil)))
+	early, flooded, late := floodedLog(t, budget, 1500), floodedLog(t, budget, 9000), floodedLog(t, budget, 1500)
+	flooded.expectProducers(8500)
+	for _, l := range []*testLog{early, late, flooded} {
+		l.partition.Sweep(l.now)
+	}
+	early.expectProducers(1500)
+	late.expectProducers(1500)
+	flooded.expectProducers(7000)
+	flooded.expect(flooded.produce(from(2000, 0, 0, 1)), "answer 9000: 2000")
+	if budget.Evictions() != 2000 || !strings.Contains(logged.String(), "log=orders-0") {
+		t.Errorf("%d evictions, logged %q", budget.Evictions(), logged.String())
+	}
+}
+
+func TestBudgetHoldsBetweenSweeps(t *testing.T) {
+	budget := quietBudget(8000)
+	for _, want := range []int{8000, 2000, 1024} {
+		floodedLog(t, budget, 9000).expectProducers(want)
+	}
+}
+
+func TestSweepFreesAnIdlePartitionInSteps(t *testing.T) {
+	budget := quietBudget(1 << 19)
+	l := floodedLog(t, budget, manyProducers)
+	p, later := l.partition, l.now+DefaultProducerExpiration.Milliseconds()
+	freed := []int{p.Sweep(0), p.Sweep(later - 1), p.Sweep(later), p.Sweep(later)}
+	if !slices.Equal(freed, []int{0, 0, forgetStepMax, manyProducers - forgetStepMax}) {
+		t.Errorf("freed %v", freed)
+	}
+	if pages := len(p.producers.table.pages); budget.Used() != 0 || budget.Evictions() != 0 || pages > 1 {
+		t.Errorf("%d states, %d evictions, %d pages", budget.Used(), budget.Evictions(), pages)
+	}
+}
+
+func TestFrozenStateIgnoresLaterChanges(t *testing.T) {
+	l := floodedLog(t, quietBudget(manyProducers), manyProducers)
+	want, frozen := l.partition.AppendSnapshot(nil), l.partition.Freeze()
+	for id := int64(0); id < 2*manyProducers; id += 300 {
+		l.produce(from(id, 0, 1, 1))
+	}
+	l.partition.Missed()
+	if !bytes.Equal(frozen.AppendSnapshot(nil), want) {
+		t.Error("the frozen state has changed")
+	}
+}
+
+func TestLargestSnapshotStaysReadable(t *testing.T) {
+	p := New(Options{Budget: quietBudget(1 << 30).Account("")})
+	if size := p.producers.producersMax * (snapshotProducerBytes + batchesKept*snapshotBatchBytes); size > 144<<20 {
+		t.Errorf("a snapshot's producers can take %d bytes", size)
+	}
+}
