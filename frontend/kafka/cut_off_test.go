@@ -5,6 +5,10 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/broker"
+	"ringlog/meta"
+	"ringlog/record"
 )
 
 func TestCutOffTimer(t *testing.T) {
@@ -27,6 +31,7 @@ func TestCutOffTimer(t *testing.T) {
 		"commands of an admin": {[]request{{100, true, kmsg.Metadata}, {200, true, kmsg.DescribeLogDirs}}, false},
 	} {
 		var timer cutOffTimer
+		timer.noteFetch(nil, nil)
 		for i, r := range c.requests {
 			want := c.closes && i == len(c.requests)-1
 			if got := timer.expired(r.cutOff, r.key, &software{name: "librdkafka"}, r.second*time.Second); got != want {
@@ -51,9 +56,69 @@ func TestCutOffTimerSparesAWorkerThatHasRecords(t *testing.T) {
 
 func TestCutOffTimerClosesOnlyTheFetchesOfCommands(t *testing.T) {
 	var timer cutOffTimer
+	timer.noteFetch(nil, nil)
 	for i, key := range []kmsg.Key{kmsg.Metadata, kmsg.Metadata, kmsg.FindCoordinator, kmsg.Fetch} {
 		if closes := timer.expired(true, key, &software{name: "ringlog"}, time.Duration(i)*time.Minute); closes != (key == kmsg.Fetch) {
 			t.Errorf("request %d closes the connection: %v", i, closes)
 		}
 	}
+}
+
+func TestCutOffTimerJudgesTheLastFetch(t *testing.T) {
+	const alone, replicated, eligible = 0, 1, 2
+	topic := &broker.Topic{Topic: &meta.Topic{Partitions: []meta.Partition{{ISR: []int32{1}}, {ISR: []int32{1, 2}}, {ISR: []int32{1}, ELR: []int32{2}}}}}
+	part := func(partition int32, bytes int) broker.FetchPart {
+		return broker.FetchPart{Topic: topic, Partition: partition, Bytes: bytes, BytesMax: 1000}
+	}
+	type parts = []broker.FetchPart
+	for name, c := range map[string]struct {
+		parts  parts
+		closes bool
+	}{
+		"idle and unreplicated":             {parts{part(alone, 0)}, false},
+		"idle and replicated":               {parts{part(replicated, 0)}, true},
+		"another replica is eligible":       {parts{part(eligible, 0)}, true},
+		"only an end marker":                {parts{part(replicated, record.HeaderBytes)}, true},
+		"one partition has a backlog":       {parts{part(eligible, 0), part(replicated, 100)}, false},
+		"an unreplicated backlog":           {parts{part(replicated, 0), part(alone, 900)}, false},
+		"a trickle and a stalled partition": {parts{part(alone, 100), part(replicated, 0)}, true},
+		"an error":                          {parts{part(alone, 0), {Err: broker.ErrUnknownTopic}}, true},
+	} {
+		for _, key := range []kmsg.Key{kmsg.Fetch, kmsg.Metadata, kmsg.FindCoordinator} {
+			var timer cutOffTimer
+			timer.expired(true, kmsg.Fetch, nil, time.Minute)
+			timer.noteFetch(c.parts, nil)
+			if closes := timer.expired(true, key, nil, time.Hour); closes != (c.closes || key == kmsg.FindCoordinator) {
+				t.Errorf("%s: %s closes the connection: %v", name, key.Name(), closes)
+			}
+		}
+	}
+	var timer cutOffTimer
+	timer.noteFetch(parts{part(replicated, 100)}, nil)
+	timer.expired(true, kmsg.Fetch, nil, 0)
+	timer.noteFetch(parts{part(replicated, 0)}, nil)
+	if timer.expired(true, kmsg.Fetch, nil, backlogTimeout-1) || !timer.expired(true, kmsg.Fetch, nil, backlogTimeout) {
+		t.Error("the connection is not closed backlogTimeout after the end of the backlog")
+	}
+}
+
+func TestCutOffTimerFollowsResponses(t *testing.T) {
+	s := newShareScene(t) // has produced
+	expect := func(after string, want bool) {
+		t.Helper()
+		timer := &s.session.(*session).cutOff
+		timer.expired(true, kmsg.Metadata, nil, time.Minute)
+		if closes := timer.expired(true, kmsg.Metadata, nil, time.Hour); closes != want {
+			t.Errorf("Metadata after %s closes the connection: %v", after, closes)
+		}
+	}
+	expect("a stored batch", false)
+	ask[*kmsg.ProduceResponse](s.client, produceRequest(9, "missing", s.topic, batch(record.CodecNone, "a")))
+	expect("a rejected batch", true)
+	ask[*kmsg.FetchResponse](s.client, fetchRequest(12, "jobs", s.topic, 0))
+	expect("a fetch", false)
+	rejected := fetchRequest(12, "jobs", s.topic, 0)
+	rejected.SessionID, rejected.SessionEpoch, rejected.Topics[0].Partitions[0].Partition = 7, 7, 7
+	ask[*kmsg.FetchResponse](s.client, rejected)
+	expect("a rejected fetch", true)
 }

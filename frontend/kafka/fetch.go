@@ -357,6 +357,7 @@ func (c *fetchCall) answer() {
 	if err := c.answerSession(); err != nil {
 		c.refused = err
 	}
+	s.cutOff.noteFetch(c.fetch.Parts, c.refused)
 	if c.refused != nil {
 		s.protocol.countError(int16(kmsg.Fetch), code(c.refused), c.refused)
 		c.topics = c.topics[:0]

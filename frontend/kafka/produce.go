@@ -222,6 +222,7 @@ func (c *produceCall) onDone(p *broker.Produce) {
 func (c *produceCall) answer(p *broker.Produce) {
 	defer c.session.contain(int16(kmsg.Produce), c.version)
 	failed := c.countErrors(p)
+	c.session.cutOff.noteProduce(failed == nil)
 	c.noticeSkew(p)
 	c.sample.Batches, c.sample.Failed = int32(len(p.Parts)), failed != nil
 	if p.Acks == broker.AcksNone {
