@@ -99,6 +99,9 @@ func TestImageChoosesVolume(t *testing.T) {
 		"set without a volume": {environment: "KAFKA_LOG_DIRS=ROOT/tmp/a", want: []string{"dir=/tmp/a ", "/tmp/a is on no volume; mount"}},
 		"set beside a volume": {mounts: apache, environment: "KAFKA_CFG_LOG_DIRS=ROOT/tmp/a",
 			want: []string{"dir=/tmp/a ", "is on no volume, and the volume at " + apache + " is not used"}},
+		"no volume under containerd": {mounts: fmt.Sprintf("/io.containerd.grpc.v1.cri/containers/%064x/volumes/%064x:/var/lib/ringlog", 10, 11),
+			want: []string{"dir=./data ", own + " is on no volume", "mount a persistent volume at /var/lib/ringlog\n"}},
+		"a pod's volume":  {mounts: "/kubelet/pods/0f/volumes/kubernetes.io~csi/data/mount:/var/lib/ringlog", want: []string{"dir=./data ", none}},
 		"set on a volume": {mounts: apache + " /bitnami /data", environment: "KAFKA_LOG_DIRS=ROOT/data/a", want: []string{"dir=/data/a ", none}},
 	} {
 		t.Run(name, func(t *testing.T) {

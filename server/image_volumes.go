@@ -28,6 +28,9 @@ var kafkaPlaces = []struct{ dir, top string }{
 // anonymousVolume matches the source of a volume that Docker or Podman has created for one container.
 var anonymousVolume = regexp.MustCompile(`/[0-9a-f]{64}/_data$`)
 
+// containerdVolume matches the source of an image's volume that containerd creates and deletes with the container.
+var containerdVolume = regexp.MustCompile(`/containers/[0-9a-f]{64}/volumes/[0-9a-f]{64}$`)
+
 // kafkaVolume is a volume at one of kafkaPlaces.
 type kafkaVolume struct {
 	point string // where it is mounted
@@ -144,6 +147,8 @@ func (r *resolved) volumeWarnings() (all []SettingWarning) {
 		switch m, _ := procfs.MountOf(r.image.mountinfo, path); {
 		case m.Point == container.Point:
 			w.Problem, w.Remedy = path+" is on no volume", "mount a volume at "+path
+		case containerdVolume.MatchString(m.Root):
+			w.Problem, w.Remedy = path+" is on no volume but the container's own", "mount a persistent volume at "+m.Point
 		case anonymousVolume.MatchString(m.Root):
 			w.Problem, w.Remedy = path+" is on no volume but an anonymous one", "mount a named volume at "+m.Point
 			w.Consequence += ", unless the engine passes that volume on"
