@@ -224,7 +224,7 @@ soak: tools build cross examples planted race giouring fuzz clients tier deploy-
 	  RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -run 'TestKill|TestCut' -timeout=60m -args -kills=$(KILLS) -cuts=$(CUTS) -seed=0 || exit 1; \
 	done
 	RINGLOG_SOAK=1 $(GO) test -p 1 ./internal/test/killtest ./tools/chaos -count=1 -run 'TestKill|TestCut|TestChaos$$' -timeout=3h -args -shards=8
-	RINGLOG_SOAK=1 $(GO) test ./internal/test/hostiletest -count=1 -v -timeout=60m -run TestStorm -args -frames=$(STORM_FRAMES) -seed=$$(date +%s)
+	RINGLOG_SOAK=1 $(GO) test ./internal/test/hostiletest -count=1 -v -timeout=60m -run 'TestStorm|TestOverload' -args -overloads=20 -frames=$(STORM_FRAMES) -seed=$$(date +%s)
 	RINGLOG_SOAK=1 $(GO) test ./engine/crashtest -count=1 -v -timeout=0 -run '^(TestEveryPair|TestRandom|TestCrashes|TestFlipped|TestScripts|TestCompaction)' \
 	  -args -crash.first=$$(date +%s) -crash.seeds=$(SEEDS) -crash.exhaustive=16
 

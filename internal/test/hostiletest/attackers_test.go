@@ -9,7 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/testkit/loopfs"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 // attackVariable holds an attack as JSON, in the environment of a process of this package that is to make it.
@@ -23,6 +25,9 @@ func TestMain(m *testing.M) {
 			os.Exit(1)
 		}
 		return
+	}
+	if testenv.Soak() {
+		loopfs.Isolate() // for TestOverload
 	}
 	os.Unsetenv("GOGC") // the bounds on the brokers' memory assume Go's default
 	ringlogtest.Main(m)

@@ -10,5 +10,5 @@
 //	go test ./internal/test/hostiletest -run TestStorm -v -args -frames=20000 -half-open=10000 -seed=7
 //
 // How long the healthy clients waited is printed, before and during, and not asserted: the
-// tests and the broker share the machine.
+// tests and the broker share the machine. The exception is TestOverload, which runs only in the soak.
 package hostiletest
