@@ -5,11 +5,10 @@ package kafka
 // A connection that polls such a broker for cutOffTimeout is therefore closed.
 //
 // The broker cannot tell whether it is cut off or the last one running, so it still serves new connections, and keeps
-// those whose last fetch or produce was useful. It closes one only in place of a request that clients repeat. Earlier
+// those whose last fetch or produce was recent and useful. It closes one only in place of a request that clients repeat. Earlier
 // requests get their responses, and later ones are not executed.
 
 import (
-	"cmp"
 	"errors"
 	"sync/atomic"
 	"time"
@@ -27,6 +26,12 @@ const cutOffTimeout = 5 * time.Second
 // prefetched, and some, such as kcat, exit when their last connection closes.
 const backlogTimeout = 30 * time.Second
 
+// usefulTimeout is how long a Produce or Fetch protects its connection at a Metadata request.
+const usefulTimeout = 30 * time.Second
+
+// mixedTimeout bounds how long an unreplicated backlog, which may never end, keeps a consumer from its other partitions.
+const mixedTimeout = 5 * time.Minute
+
 // fetchOutcome says whether a consumer would gain from another broker.
 type fetchOutcome int32
 
@@ -34,18 +39,19 @@ const (
 	fetchNone      fetchOutcome = iota
 	fetchStale                  // another broker may have newer records
 	fetchBacklog                // likewise, but this one still had old records to send
+	fetchMixed                  // like fetchBacklog, but only in partitions that no other broker can lead
 	fetchExclusive              // no other broker can lead any of the partitions
 )
 
 func outcomeOf(parts []broker.FetchPart) fetchOutcome {
-	stale, backlog := len(parts) == 0, false
+	stale, backlog, mixed := len(parts) == 0, false, false
 	for i := 0; i < len(parts) && !(stale && backlog); i++ {
 		switch part := &parts[i]; {
 		case part.Err != nil || part.Redirected:
 			stale = true
 		case hasOneCandidate(part):
 			// New records keep arriving here. A trickle of them must not keep the consumer from its other partitions.
-			backlog = backlog || part.Bytes > part.BytesMax/2
+			mixed = mixed || part.Bytes > part.BytesMax/2
 		default:
 			stale, backlog = true, backlog || part.Bytes > record.HeaderBytes
 		}
@@ -55,6 +61,8 @@ func outcomeOf(parts []broker.FetchPart) fetchOutcome {
 		return fetchExclusive
 	case backlog:
 		return fetchBacklog
+	case mixed:
+		return fetchMixed
 	}
 	return fetchStale
 }
@@ -62,6 +70,9 @@ func outcomeOf(parts []broker.FetchPart) fetchOutcome {
 // hasOneCandidate reports whether only one replica is eligible to lead. REQUIRES: the part was served without an error.
 func hasOneCandidate(part *broker.FetchPart) bool {
 	p := &part.Topic.Partitions[part.Partition]
+	if part.Topic.Config.UncleanLeaderElection {
+		return len(p.Replicas) == 1
+	}
 	return len(p.ISR)+len(p.ELR) == 1
 }
 
@@ -71,6 +82,12 @@ var errCutOff = errors.New("kafka: this broker cannot reach the metadata quorum 
 type cutOffTimer struct {
 	// closeAt is 0 unless the broker was cut off at the last request. Owner: Receive.
 	closeAt time.Duration
+	// backlogUntil postpones the close at Fetch and Metadata. Until mixedUntil, fetchMixed counts as a backlog. Owner: Receive.
+	backlogUntil, mixedUntil time.Duration
+	// usedAt is when the last Produce or Fetch arrived. Owner: Receive.
+	usedAt time.Duration
+	// rejected says that a Produce got NOT_LEADER_OR_FOLLOWER since the broker was last connected.
+	rejected atomic.Bool
 	// working says that the last ShareFetch acquired records. A disconnect would count as their failed delivery.
 	working atomic.Bool
 	// stored says that the last Produce succeeded for all its partitions.
@@ -96,28 +113,51 @@ func (t *cutOffTimer) noteFetch(parts []broker.FetchPart, err error) {
 
 // expired takes each request of the connection, and reports whether to close the connection instead of serving it.
 func (t *cutOffTimer) expired(cutOff bool, key kmsg.Key, client *software, now time.Duration) bool {
+	if key == kmsg.Produce || key == kmsg.Fetch {
+		t.usedAt = now
+	}
 	if !cutOff {
 		t.closeAt = 0
+		if t.rejected.Load() {
+			t.rejected.Store(false)
+		}
 		return false
 	}
-	t.closeAt = cmp.Or(t.closeAt, now+cutOffTimeout)
-	fetched := fetchOutcome(t.fetched.Load())
+	if t.closeAt == 0 {
+		t.closeAt, t.backlogUntil, t.mixedUntil = now+cutOffTimeout, 0, now+mixedTimeout
+	}
+	fetched := t.lastFetch(now)
 	// Ringlog's commands ask each broker in turn anyway, over connections that neither fetch nor produce.
 	isCommand := client != nil && client.name == "ringlog"
 	stuck := false
 	switch key {
 	case kmsg.Fetch:
 		if fetched == fetchBacklog {
-			t.closeAt = now + backlogTimeout
+			t.backlogUntil = now + backlogTimeout
 		}
-		stuck = fetched == fetchStale
+		stuck = fetched == fetchStale && now >= t.backlogUntil
 	case kmsg.Metadata:
 		useful := fetched == fetchBacklog || fetched == fetchExclusive || t.stored.Load()
-		stuck = !useful && !isCommand
+		served := useful && now-t.usedAt < usefulTimeout || now < t.backlogUntil
+		stuck = (!served || t.rejected.Load()) && !isCommand
 	case kmsg.FindCoordinator: // a client that has lost its coordinator may never fetch or produce again
 		stuck = !isCommand
 	case kmsg.ShareFetch:
 		stuck = true
 	}
 	return stuck && now >= t.closeAt && !t.working.Load()
+}
+
+// lastFetch returns the outcome of the last Fetch, with fetchMixed resolved to fetchBacklog or fetchStale.
+func (t *cutOffTimer) lastFetch(now time.Duration) fetchOutcome {
+	fetched := fetchOutcome(t.fetched.Load())
+	switch {
+	case fetched == fetchMixed && now < t.mixedUntil:
+		return fetchBacklog
+	case fetched == fetchMixed:
+		return fetchStale
+	case fetched == fetchStale && now >= t.closeAt:
+		t.mixedUntil = 0 // the consumer has caught up, so later records are new
+	}
+	return fetched
 }

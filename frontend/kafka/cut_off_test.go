@@ -88,7 +88,7 @@ func TestCutOffTimerJudgesTheLastFetch(t *testing.T) {
 			var timer cutOffTimer
 			timer.expired(true, kmsg.Fetch, nil, time.Minute)
 			timer.noteFetch(c.parts, nil)
-			if closes := timer.expired(true, key, nil, time.Hour); closes != (c.closes || key == kmsg.FindCoordinator) {
+			if closes := timer.expired(true, key, nil, time.Minute+cutOffTimeout); closes != (c.closes || key == kmsg.FindCoordinator) {
 				t.Errorf("%s: %s closes the connection: %v", name, key.Name(), closes)
 			}
 		}
@@ -107,12 +107,19 @@ func TestCutOffTimerFollowsResponses(t *testing.T) {
 	expect := func(after string, want bool) {
 		t.Helper()
 		timer := &s.session.(*session).cutOff
-		timer.expired(true, kmsg.Metadata, nil, time.Minute)
-		if closes := timer.expired(true, kmsg.Metadata, nil, time.Hour); closes != want {
+		timer.expired(true, kmsg.Produce, nil, time.Minute)
+		if closes := timer.expired(true, kmsg.Metadata, nil, time.Minute+cutOffTimeout); closes != want {
 			t.Errorf("Metadata after %s closes the connection: %v", after, closes)
 		}
 	}
 	expect("a stored batch", false)
+	call := produceCall{}
+	call.session = s.session.(*session)
+	_ = call.countErrors(&broker.Produce{Parts: []broker.ProducePart{{Err: broker.ErrNotLeader}}})
+	call.session.cutOff.noteProduce(true)
+	expect("NOT_LEADER and a stored batch", true)
+	call.session.cutOff.expired(false, kmsg.Metadata, nil, time.Minute)
+	expect("the end of that outage", false)
 	ask[*kmsg.ProduceResponse](s.client, produceRequest(9, "missing", s.topic, batch(record.CodecNone, "a")))
 	expect("a rejected batch", true)
 	ask[*kmsg.FetchResponse](s.client, fetchRequest(12, "jobs", s.topic, 0))
@@ -121,4 +128,38 @@ func TestCutOffTimerFollowsResponses(t *testing.T) {
 	rejected.SessionID, rejected.SessionEpoch, rejected.Topics[0].Partitions[0].Partition = 7, 7, 7
 	ask[*kmsg.FetchResponse](s.client, rejected)
 	expect("a rejected fetch", true)
+}
+
+func TestCutOffTimerLimitsPostponement(t *testing.T) {
+	type request struct {
+		second time.Duration
+		after  fetchOutcome
+		key    kmsg.Key
+	}
+	for name, requests := range map[string][]request{ // the last one closes the connection
+		"a former producer":      {{100, fetchNone, kmsg.Produce}, {129, fetchNone, kmsg.Metadata}, {130, fetchNone, kmsg.Metadata}},
+		"a former consumer":      {{100, fetchExclusive, kmsg.Fetch}, {129, fetchExclusive, kmsg.Metadata}, {130, fetchExclusive, kmsg.Metadata}},
+		"a lost coordinator":     {{0, fetchBacklog, kmsg.Fetch}, {5, fetchBacklog, kmsg.FindCoordinator}},
+		"periodic large batches": {{0, fetchMixed, kmsg.Fetch}, {10, fetchStale, kmsg.Fetch}, {20, fetchMixed, kmsg.Fetch}, {30, fetchStale, kmsg.Fetch}},
+		"an endless backlog":     {{0, fetchStale, kmsg.Fetch}, {299, fetchMixed, kmsg.Fetch}, {329, fetchMixed, kmsg.Fetch}},
+	} {
+		var timer cutOffTimer
+		timer.noteProduce(requests[0].key == kmsg.Produce)
+		for i, r := range requests {
+			timer.fetched.Store(int32(r.after))
+			if closes := timer.expired(true, r.key, nil, r.second*time.Second); closes != (i == len(requests)-1) {
+				t.Errorf("%s: request %d closes the connection: %v", name, i, closes)
+			}
+		}
+	}
+}
+
+func TestCutOffCountsUncleanCandidates(t *testing.T) {
+	for _, replicas := range [][]int32{{1}, {1, 2}} {
+		topic := &broker.Topic{Topic: &meta.Topic{Partitions: []meta.Partition{{Replicas: replicas, ISR: []int32{1}}}}}
+		topic.Config.UncleanLeaderElection = true
+		if got := hasOneCandidate(&broker.FetchPart{Topic: topic}); got != (len(replicas) == 1) {
+			t.Errorf("replicas %v have one candidate: %v", replicas, got)
+		}
+	}
 }

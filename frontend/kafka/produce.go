@@ -283,6 +283,9 @@ func (c *produceCall) countErrors(p *broker.Produce) (failed error) {
 			part.Err = c.transactionError(part.Err)
 			failed = part.Err
 			c.session.protocol.countError(int16(kmsg.Produce), code(failed), failed)
+			if code(failed) == kerr.NotLeaderForPartition.Code {
+				c.session.cutOff.rejected.Store(true)
+			}
 		}
 	}
 	return failed
