@@ -46,12 +46,15 @@ func (p *Pool) GetOversized(ctx context.Context, sizeBytes int) (*Buffer, error)
 	}
 }
 
-// Contended reports whether any caller is waiting for memory.
-func (p *Pool) Contended() bool {
+// Contended reports whether any caller is waiting for memory of the arena, and for the oversized buffer.
+func (p *Pool) Contended() (arena, oversized bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.mu.waiters.head != nil || p.mu.sparing.head != nil || p.oversized.waiters.Load() > 0
+	return p.mu.waiters.head != nil || p.mu.sparing.head != nil, p.oversized.waiters.Load() > 0
 }
+
+// Oversized reports whether b is its pool's oversized buffer.
+func (b *Buffer) Oversized() bool { return b.order == orderOversized }
 
 // mapOversized creates the buffer. REQUIRES: the caller has filled the slot.
 func (p *Pool) mapOversized(sizeBytes int) (*Buffer, error) {

@@ -196,7 +196,8 @@ func (c *connection) finish() {
 
 // finishReplies waits until every reply that is owed was written, at most
 // WriteTimeout unless the listener shuts down (then its context is the bound),
-// and hangs up so that the peer can read them.
+// and hangs up so that the peer can read them. After a half-close it waits as long as
+// replies are being written, and leaves a slow reader to the sweep.
 func (c *connection) finishReplies(reason error) {
 	timer := time.NewTimer(c.listener.options.WriteTimeout)
 	defer timer.Stop()
@@ -204,8 +205,14 @@ func (c *connection) finishReplies(reason error) {
 	if errors.Is(reason, ErrShutdown) {
 		expired = nil
 	}
-	if !c.waitFor(func() bool { return c.pending.Load() == 0 }, expired) {
-		return
+	seen := c.progress.writes.Load()
+	for !c.waitFor(func() bool { return c.pending.Load() == 0 }, expired) {
+		writes := c.progress.writes.Load()
+		if writing := writes != seen || writes%2 == 1; !writing || !c.halfClosed(reason) || c.closed.Load() {
+			return
+		}
+		seen = writes
+		timer.Reset(c.listener.options.WriteTimeout)
 	}
 	if (errors.Is(reason, ErrShutdown) || c.listener.options.ResetUnanswered) && !c.writer.answered {
 		reset(c.socket)

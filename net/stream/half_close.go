@@ -5,6 +5,7 @@ package stream
 
 import (
 	"io"
+	"time"
 
 	"ringlog/frontend"
 )
@@ -12,6 +13,17 @@ import (
 // halfClosed reports whether a read error leaves the write side in use. TLS returns ErrUnexpectedEOF within a record.
 func (c *connection) halfClosed(err error) bool {
 	return c.listener.options.HalfClose && (err == io.EOF || err == io.ErrUnexpectedEOF)
+}
+
+// hangUpTimeout is how long a stalled connection outlives the end of its input. A peer that has gone looks like one that
+// waits for its replies, so the longer time applies only while connections are plentiful. REQUIRES: called by the sweep goroutine.
+func (c *connection) hangUpTimeout() time.Duration {
+	options := &c.listener.options
+	willResume := c.progress.queued.Load() || c.progress.writes.Load()%2 == 1
+	if options.HalfClose && willResume && !c.listener.crowded {
+		return max(options.FrameTimeout, options.IdleTimeout)
+	}
+	return options.FrameTimeout
 }
 
 // endInput tells the session. REQUIRES: called by the reader goroutine.

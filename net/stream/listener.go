@@ -48,8 +48,10 @@ type Listener struct {
 
 	// grace is the least time that a stalled connection gets. Owner: the sweep goroutine.
 	grace time.Duration
-	// contendedSweeps counts the sweeps in a row that found a wait for pool memory. Owner: the sweep goroutine.
-	contendedSweeps int
+	// contendedSweeps counts the sweeps in a row that found a wait for each kind of block. Owner: the sweep goroutine.
+	contendedSweeps [blockKinds]int
+	// crowded says that connections or descriptors are scarce. Owner: the sweep goroutine.
+	crowded bool
 	// acceptFailed says that the system lacked something for a new connection since the last sweep.
 	acceptFailed atomic.Bool
 

@@ -70,15 +70,16 @@ type Options struct {
 	// connections are in use, accepting fails, or a connection waits for pool memory.
 	TimeoutsNeedPressure bool
 	// MemoryTimeout replaces FrameTimeout, if it is shorter, for a frame that holds more than
-	// 128 KiB while other connections wait for pool memory. Default 5 s.
+	// 128 KiB while other connections wait for that memory. A frame that had to wait itself must
+	// resume within a fifth of it. Default 5 s.
 	MemoryTimeout time.Duration
 	// LingerTimeout is how long a connection that we end politely is read and
 	// discarded after its last reply, so that a reset does not overtake
 	// the reply. Default 1 s.
 	LingerTimeout time.Duration
 
-	// HalfClose writes the replies that are owed, for at most WriteTimeout, to a peer that has
-	// finished sending. See also frontend.InputEnder.
+	// HalfClose writes the replies that are owed to a peer that has finished sending, until
+	// WriteTimeout passes with none to write. See also frontend.InputEnder.
 	HalfClose bool
 
 	// Loops carry the connections that are light. Default none: every connection has

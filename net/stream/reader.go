@@ -356,6 +356,9 @@ func (r *reader) makeRoom() error {
 	block := len(r.block.Bytes())
 	switch {
 	case r.frameBytes == 0 && block-r.end >= spaceBytesMin:
+		if block > readAheadBytesMax {
+			r.creditProgress(r.connection.listener.options.FrameBytesMax)
+		}
 		r.limit = block
 		return nil
 	case r.frameBytes == 0 && have > prefixBytesMax:
@@ -444,6 +447,8 @@ func (r *reader) waitForMemory(size int) (*buffer.Buffer, error) {
 	defer addSince(&r.arrival.Memory, stages.Now())
 	c.progress.stalled.Store(true)
 	defer c.progress.stalled.Store(false)
+	c.progress.queued.Store(true)
+	defer c.progress.queued.Store(false)
 	ctx := c.memoryContext
 	if r.oversized(size) {
 		return options.Pool.GetOversized(ctx, size)

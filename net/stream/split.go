@@ -30,8 +30,8 @@ func (r *reader) split() (whole bool, err error) {
 
 // growForSplit doubles the room for a frame whose end has not arrived, up to the largest frame.
 func (r *reader) growForSplit(have, block int) error {
-	need := min(max(2*have, readAheadBytesMin), r.connection.listener.options.FrameBytesMax)
-	if need > smallFrameBytesMax {
+	need := min(max(2*have, readAheadBytesMin), firstBytes, r.connection.listener.options.FrameBytesMax)
+	if have > firstBytes-spaceBytesMin {
 		return r.makeRoomForLarge(r.connection.listener.options.FrameBytesMax)
 	}
 	if block-r.start >= need {

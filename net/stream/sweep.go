@@ -22,13 +22,15 @@ const drainingWriteTimeout = 2 * time.Second
 // progress is how a connection shows that it moves, without a clock: the reader and
 // the writer count, the sweep goroutine compares what it sees with what it saw.
 type progress struct {
-	reads   atomic.Uint64 // reads that brought bytes; by the reader
-	frames  atomic.Uint64 // frames delivered and allocation steps filled; by the reader
-	writes  atomic.Uint64 // odd while a batch is being written; by the writer
-	partial atomic.Bool   // whether part of a frame is there; by the reader
-	paced   atomic.Bool   // whether that part holds a large block; by the reader
-	stalled atomic.Bool   // whether we are the reason that nothing is read; by the reader
-	spoke   atomic.Bool   // whether a whole frame ever came; by the reader
+	reads     atomic.Uint64 // reads that brought bytes; by the reader
+	frames    atomic.Uint64 // frames delivered and allocation steps filled; by the reader
+	writes    atomic.Uint64 // odd while a batch is being written; by the writer
+	partial   atomic.Bool   // whether part of a frame is there; by the reader
+	paced     atomic.Int32  // the kind of large block that this part holds; by the reader
+	probation atomic.Bool   // see large.go; by the reader
+	queued    atomic.Bool   // whether the reader waits for memory; by the reader
+	stalled   atomic.Bool   // whether we are the reason that nothing is read; by the reader
+	spoke     atomic.Bool   // whether a whole frame ever came; by the reader
 
 	// seen is owned by the sweep goroutine.
 	seen struct {
@@ -93,17 +95,18 @@ func (c *connection) overdue(now time.Time) error {
 		p.seen.frames.restart(now)
 		// What it waits for may take days, and nobody reads that it has gone. What it sent before that is
 		// given its time all the same.
-		if p.seen.stalls.unchanged(now, frames) > options.FrameTimeout && c.hungUp() {
+		if p.seen.stalls.unchanged(now, frames+writes) > c.hangUpTimeout() && c.hungUp() {
 			return io.EOF
 		}
 		return nil
 	}
 	p.seen.stalls.restart(now)
+	tooSlow := unfinished > options.MemoryTimeout || p.probation.Load() && idle > options.MemoryTimeout/probationShare
 	if !partial {
 		p.seen.frames.restart(now)
 	} else if unfinished > max(options.FrameTimeout, grace) {
 		return fmt.Errorf("%w: %v", ErrUnfinishedFrame, unfinished)
-	} else if blocksOthers := p.paced.Load() && c.listener.contendedSweeps > 1; blocksOthers && unfinished > options.MemoryTimeout {
+	} else if blocksOthers := c.listener.contendedSweeps[p.paced.Load()] > 1; blocksOthers && tooSlow {
 		return fmt.Errorf("%w: it arrived too slowly for %v while other requests waited", ErrMemoryTimeout, unfinished)
 	}
 	if c.pending.Load() > 0 {
@@ -116,19 +119,24 @@ func (c *connection) overdue(now time.Time) error {
 	return nil
 }
 
-// updateGrace decides whether stalled connections are tolerated in this sweep.
-func (l *Listener) updateGrace() {
+// updateGrace decides whether stalled connections are tolerated in this sweep, and reports whether any wait for memory.
+func (l *Listener) updateGrace() (contended bool) {
 	metrics := l.options.Metrics
 	l.mu.Lock()
 	crowded := 2*metrics.ConnectionsOpen.Load() >= int64(l.mu.connectionsMax) || metrics.ListenersWaiting.Load() > 0
 	l.mu.Unlock()
-	if l.contendedSweeps++; !l.options.Pool.Contended() {
-		l.contendedSweeps = 0
+	l.crowded = l.acceptFailed.Swap(false) || crowded
+	arena, oversized := l.options.Pool.Contended()
+	for kind, awaited := range [blockKinds]bool{blockArena: arena, blockOversized: oversized} {
+		if l.contendedSweeps[kind]++; !awaited {
+			l.contendedSweeps[kind] = 0
+		}
 	}
-	l.grace = 0
-	if l.options.TimeoutsNeedPressure && !l.acceptFailed.Swap(false) && !crowded && l.contendedSweeps == 0 {
+	l.grace, contended = 0, arena || oversized
+	if l.options.TimeoutsNeedPressure && !l.crowded && !contended {
 		l.grace = l.options.IdleTimeout
 	}
+	return contended
 }
 
 // sweep closes overdue connections until the listener stops.
@@ -148,7 +156,11 @@ func (l *Listener) sweep() {
 		case tick := <-ticker.C:
 			now = clock.advance(tick, 2*every)
 		}
-		l.updateGrace()
+		next := every
+		if l.updateGrace() {
+			next = max(sweepEveryMin, min(every, l.options.MemoryTimeout/probationShare/4))
+		}
+		ticker.Reset(next)
 		l.mu.Lock()
 		for c := range l.mu.connections {
 			if reason := c.overdue(now); reason != nil {
