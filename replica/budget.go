@@ -1,5 +1,7 @@
 package replica
 
+import "ringlog/engine"
+
 // A partition is charged to its budget from EventOpened to EventClosing. Forks and logs that fail to open get
 // neither event, so they leave no charge behind.
 
@@ -35,6 +37,17 @@ func (p *Partition) Sweep(nowMillis int64) int {
 	expired := before - len(p.producers.slots)
 	p.evictExcess(forgetStepMax - expired)
 	return before - len(p.producers.slots)
+}
+
+// joinBudget charges a recovered table. Its expired producers go first, or they would displace other partitions' live ones.
+func (p *Partition) joinBudget(nowMillis int64, opened *engine.Event) {
+	if p.budget == nil {
+		return
+	}
+	for range len(p.producers.slots)/forgetStepMax + 1 {
+		p.expireProducers(nowMillis, opened)
+	}
+	p.evictExcess(snapshotProducersMax)
 }
 
 // chargeAppend accounts for an appended batch. If its producer is new and does not fit, the idlest one is evicted.

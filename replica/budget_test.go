@@ -128,3 +128,18 @@ func TestLargestSnapshotStaysReadable(t *testing.T) {
 		t.Errorf("a snapshot's producers can take %d bytes", size)
 	}
 }
+
+func TestExpiredProducersAreNotChargedAtOpen(t *testing.T) {
+	old := floodedLog(t, quietBudget(manyProducers), manyProducers)
+	for paused, want := range map[bool]int64{false: 0, true: manyProducers} {
+		budget, recovered := quietBudget(manyProducers), 0
+		p := New(Options{Budget: budget.Account(""), Recovered: func(int64) { recovered++ }})
+		if err := p.Restore(old.partition.AppendSnapshot(nil)); err != nil {
+			t.Fatal(err)
+		}
+		p.Step(old.now+DefaultProducerExpiration.Milliseconds(), &engine.Event{Kind: engine.EventOpened, ExpiryPaused: paused}, nil)
+		if budget.Used() != want || budget.Evictions() != 0 || recovered != manyProducers {
+			t.Errorf("paused %t: %d charged, %d evicted, %d recovered", paused, budget.Used(), budget.Evictions(), recovered)
+		}
+	}
+}

@@ -147,7 +147,7 @@ func (p *Partition) Step(nowMillis int64, event *engine.Event, effects []engine.
 		if p.recovered != nil {
 			p.producers.each(p.recovered)
 		}
-		p.evictExcess(snapshotProducersMax)
+		p.joinBudget(nowMillis, event)
 		return p.advance(effects)
 	case engine.EventConfigured:
 		p.relaxed = event.Relaxed
