@@ -59,6 +59,9 @@ func (l *Log) startOverdraft(claim plan.Claim) {
 		err := l.runOverdraft(j)
 		l.jobs--
 		l.space.preparing, o.claim = false, plan.NoClaim
+		if l.usable() != nil {
+			return
+		}
 		if err == nil {
 			o.used = true
 			l.retrySpaceLater()
@@ -103,20 +106,28 @@ func (l *Log) runOverdraft(j *job) error {
 }
 
 // takeFor is take that falls back on the overdraft.
-func (w *watermark) takeFor(j *job, bytes int64, claim plan.Claim) error {
-	err := w.take(j, bytes)
+func (w *watermark) takeFor(j *job, bytes int64, claim plan.Claim) (overdrawn bool, err error) {
+	err = w.take(j, bytes)
 	if claim == plan.NoClaim || !isWatermark(err) {
-		return err
+		return false, err
 	}
 	f := w.shard.volume.fileSystem.Load()
 	f.overdraftMu.Lock()
 	defer f.overdraftMu.Unlock()
 	if !f.overdraft.Take(claim, bytes, w.free, w.min) {
-		return err
+		return false, err
 	}
 	w.free -= bytes
 	w.taken += bytes
-	return nil
+	return true, nil
+}
+
+// refundOverdraft follows an overdrawn reservation that failed.
+func (w *watermark) refundOverdraft(bytes int64) {
+	f := w.shard.volume.fileSystem.Load()
+	f.overdraftMu.Lock()
+	defer f.overdraftMu.Unlock()
+	f.overdraft.Refund(bytes)
 }
 
 // repayOverdraft follows a measurement of the free space.

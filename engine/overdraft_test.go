@@ -2,9 +2,11 @@ package engine
 
 import (
 	"errors"
+	"syscall"
 	"testing"
 	"time"
 
+	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/plan"
 	"ringlog/record"
@@ -72,5 +74,38 @@ func TestOnlyFollowerOverdrawsBeforeAMarker(t *testing.T) {
 		if got := l.claim(batchOf(1, 1, 10, 1)); got != c.want {
 			t.Errorf("%+v: claim %d", c, got)
 		}
+	}
+}
+
+func TestFailedOverdraftIsRefunded(t *testing.T) {
+	r, d, logs, _ := budgetRig(t, 1, budgetFreeMin)
+	r.log, logs[0].space.coordinator = logs[0], true
+	r.leaveFree(d, budgetFreeMin)
+	r.produce(batchOf(1, 1, 10, r.millis))
+	r.leaveFree(d, budgetFreeMin/2) // measurements repay nothing now
+	d.AddFault(crash.Fault{Kind: disk.Preallocate, Err: syscall.ENOSPC})
+	for range 8 {
+		r.appendUntilRejected(logs...)
+		r.pass(2 * noSpaceRetry)
+	}
+	d.ClearFaults()
+	r.produce(batchOf(1, 1, 60<<10, r.millis))
+	r.close()
+}
+
+func TestOverdraftOfClosedLogSetsNoTimer(t *testing.T) {
+	r, d, logs, _ := budgetRig(t, 1, budgetFreeMin)
+	r.log, logs[0].space.coordinator = logs[0], true
+	r.leaveFree(d, budgetFreeMin)
+	r.log.space.full, r.log.space.resizing.held = errWatermark, true
+	r.submit(batchOf(1, 1, 60<<10, r.millis))
+	if r.pass(time.Millisecond); r.log.space.overdraft.claim == plan.NoClaim {
+		t.Fatal("no overdraft is in progress")
+	}
+	r.log.shut(ErrClosed)
+	cleared := r.log.space.retry
+	r.log.space.resizing.unlock(r.log.shard)
+	if r.pass(time.Millisecond); r.log.space.preparing || r.log.space.retry != cleared {
+		t.Error("the overdraft has not ended, or has set the timer")
 	}
 }

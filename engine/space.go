@@ -358,14 +358,18 @@ func extend(j *job, f *segmentFile, to int64) error {
 		return f.log.failed
 	}
 	bytes := to - f.prepared
-	if err := j.shard.space.takeFor(j, bytes, f.log.space.overdraft.claim); err != nil {
+	overdrawn, err := j.shard.space.takeFor(j, bytes, f.log.space.overdraft.claim)
+	if err != nil {
 		return err
 	}
 	defer j.shard.space.give(bytes)
 	op := disk.Operation{Kind: disk.Preallocate, File: f.file, Offset: f.prepared, Length: to - f.prepared}
-	err := j.do(&op)
+	err = j.do(&op)
 	if err == nil && j.shard.options.Prewrite {
 		err = prewrite(j, f, to)
+	}
+	if err != nil && overdrawn { // a retry is charged for the same range
+		j.shard.space.refundOverdraft(bytes)
 	}
 	if err == nil {
 		f.prepared = max(f.prepared, to)

@@ -18,7 +18,10 @@ const overdraftFloorMax = 64 << 20
 
 // Overdraft counts what logs have reserved below the free-space minimum of one file system. It limits that amount rather
 // than the free space, so that groups also work after another program has written, or the minimum was raised.
-type Overdraft struct{ bytes int64 }
+type Overdraft struct {
+	bytes      int64
+	freeBefore int64 // free space when the count left zero
+}
 
 // Take counts bytes if the claim covers them, and reports whether it does.
 func (o *Overdraft) Take(claim Claim, bytes, free, freeMin int64) bool {
@@ -26,9 +29,18 @@ func (o *Overdraft) Take(claim Claim, bytes, free, freeMin int64) bool {
 	if o.bytes+bytes > int64(claim)*eighth || free-bytes < min(eighth, overdraftFloorMax) {
 		return false
 	}
+	if o.bytes == 0 {
+		o.freeBefore = free
+	}
 	o.bytes += bytes
 	return true
 }
 
-// Repay lowers the count to what the file system lacks of its minimum.
-func (o *Overdraft) Repay(free, freeMin int64) { o.bytes = min(o.bytes, max(freeMin-free, 0)) }
+// Refund undoes a Take whose reservation failed.
+func (o *Overdraft) Refund(bytes int64) { o.bytes = max(o.bytes-bytes, 0) }
+
+// Repay lowers the count to what the file system lacks of its minimum, or of the free space before the overdraft if that
+// was less. A temporary file that comes and goes earns no credit.
+func (o *Overdraft) Repay(free, freeMin int64) {
+	o.bytes = min(o.bytes, max(min(freeMin, o.freeBefore)-free, 0))
+}

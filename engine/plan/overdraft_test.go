@@ -26,3 +26,13 @@ func TestOverdraftLimits(t *testing.T) {
 		}
 	}
 }
+
+func TestOverdraftIsRepaidBelowTheMinimum(t *testing.T) {
+	var o Overdraft
+	o.Take(CoordinatorClaim, 20, 40, 80)
+	for _, step := range []struct{ free, want int64 }{{20, 20}, {12, 20}, {20, 20}, {35, 5}, {45, 0}} {
+		if o.Repay(step.free, 80); o.bytes != step.want {
+			t.Errorf("%+v: count %d", step, o.bytes)
+		}
+	}
+}
