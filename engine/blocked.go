@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -60,9 +61,12 @@ func (s *shard) shedAppends() {
 		l.retryWaiting()
 	}
 	s.taken = append(s.taken, s.inbox.take(nil)...)
-	arriving := false // later appends may be for a log that another shard still owns
+	kept := keptLogs{}
 	left := slices.DeleteFunc(s.taken[s.takenAt:], func(m message) bool {
-		if arriving = arriving || m.moving != nil || m.moved != nil; arriving || m.group == nil {
+		if move := cmp.Or(m.moving, m.moved); move != nil {
+			kept[move.log.id] = true
+		}
+		if m.group == nil || kept.keep(m.group, s.number) {
 			return false
 		}
 		s.takeGroup(m.group)
@@ -71,4 +75,25 @@ func (s *shard) shedAppends() {
 	s.taken = s.taken[:s.takenAt+len(left)]
 	s.device.blocked = false
 	s.relayElsewhere()
+}
+
+// keptLogs are the logs whose appends stay queued: another shard may still own them, or an earlier append stays.
+// This also keeps a Series in order, since it has only one log.
+type keptLogs map[LogID]bool
+
+// keep reports whether the shard's part of the group touches a kept log. If so, all logs of that part are kept.
+func (k keptLogs) keep(group *AppendGroup, shard int) bool {
+	var ids []LogID
+	for i := range group.Appends {
+		if a := &group.Appends[i]; int(a.shard) == shard {
+			ids = append(ids, a.Log.id)
+		}
+	}
+	if !slices.ContainsFunc(ids, func(id LogID) bool { return k[id] }) {
+		return false
+	}
+	for _, id := range ids {
+		k[id] = true
+	}
+	return true
 }

@@ -70,3 +70,25 @@ func TestWatchdogRejectsAppendsOfBlockedShard(t *testing.T) {
 	}
 	r.close()
 }
+
+func TestBlockedShardKeepsOnlyAppendsThatFollowAMove(t *testing.T) {
+	r := newRig(t)
+	r.tune = func(o *Options) { o.Shards = 1 }
+	r.start()
+	logs := r.openLogs(3)
+	s := logs[0].shard
+	move := &moving{log: logs[0], to: s}
+	s.inbox.send(message{moving: move})
+	both, later, unrelated := groupOf(1, 10, logs[1], logs[0]), groupOf(2, 10, logs[1]), groupOf(3, 10, logs[2])
+	for _, p := range []*produced{both, later, unrelated} {
+		s.engine.Append(&p.AppendGroup)
+	}
+	if s.shedAppends(); both.consumed+later.consumed != 0 || !errors.Is(unrelated.Appends[0].Err, errDiskStalled) {
+		t.Fatalf("%d kept groups consumed; the unrelated one: %v", both.consumed+later.consumed, unrelated.Appends[0].Err)
+	}
+	s.inbox.send(message{moved: move})
+	if r.pass(time.Second); both.answered != 1 || later.Appends[0].BaseOffset != 1 {
+		t.Errorf("%d responses; the later append has offset %d", both.answered, later.Appends[0].BaseOffset)
+	}
+	r.close()
+}
