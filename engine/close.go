@@ -146,7 +146,7 @@ func (l *Log) saveAll(j *job) error {
 	if err := l.saveEpochs(j); err != nil {
 		return err
 	}
-	return l.runSeal(j)
+	return l.runSeal(j, true)
 }
 
 // AdvanceStart implements API.

@@ -19,7 +19,7 @@ import (
 var errCopyOutdated = errors.New("engine: a file changed while it was copied")
 
 // fileVersion identifies the content of one of a log's files. A segment only grows while its version stays the same,
-// and any other file is unchanged. Preallocated space and spare files are not copied.
+// and any other file is unchanged, or replaced by an equivalent snapshot. Preallocated space and spare files are not copied.
 type fileVersion struct {
 	name    string
 	segment *segmentFile // nil for a snapshot

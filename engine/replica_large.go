@@ -95,7 +95,9 @@ func (w *replicaSweep) expire(s *shard) {
 	freed := 0
 	for _, l := range s.logs {
 		if large, ok := l.replica.(LargeReplica); ok && !l.cut.active {
-			freed += large.Sweep(s.expiryMillis())
+			entries := large.Sweep(s.expiryMillis())
+			freed += entries
+			l.noteSwept(entries)
 		}
 		if freed >= sweepEntries {
 			s.timers.set(&w.resume, s.now+sweepPause, w)

@@ -3,7 +3,6 @@ package engine
 import (
 	"bytes"
 	"context"
-	"os"
 	"path/filepath"
 	"slices"
 	"testing"
@@ -65,13 +64,7 @@ func TestLogCommitsAndRollsDuringALargeSave(t *testing.T) {
 	if r.pass(metaRetry); r.log.sealable() != nil {
 		t.Error("the segment that was completed during the save is not sealed")
 	}
-	content, err := os.ReadFile(filepath.Join(r.root, r.log.directory, segment.FileName(r.log.side.remembered, segment.SnapshotSuffix)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if snapshot, err := segment.DecodeSnapshot(content); err != nil || !bytes.Equal(snapshot.State, largeSnapshot) {
-		t.Errorf("the snapshot differs: %v", err)
-	}
+	r.expectLargeSnapshot(r.log.side.remembered)
 }
 
 func TestOutdatedLargeSnapshotIsDiscarded(t *testing.T) {

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -43,14 +44,13 @@ func (l *Log) reset(j *job, to Reset) error {
 
 // prepareReset makes the files of the new log durable and returns its segment.
 func (l *Log) prepareReset(j *job, to Reset) (*segmentFile, error) {
-	if err := l.replica.Restore(to.Snapshot); err != nil {
+	if err := j.restoreState(l.replica, to.Snapshot); err != nil {
 		return nil, err
 	}
 	if err := l.cutSideState(j, mark{segment: l.active, offset: to.Offset - 1}); err != nil {
 		return nil, err
 	}
-	snapshot := segment.Snapshot{Offset: to.Offset, State: l.replica.AppendSnapshot(nil)}
-	if err := j.replaceSideFile(l.directory, segment.FileName(to.Offset, segment.SnapshotSuffix), snapshot.Encode()); err != nil {
+	if err := l.writeResetSnapshot(j, to.Offset); err != nil {
 		return nil, err
 	}
 	f, err := l.createSegment(j, to.Offset)
@@ -58,6 +58,24 @@ func (l *Log) prepareReset(j *job, to Reset) (*segmentFile, error) {
 		return nil, err
 	}
 	return f, l.syncDirectory(j)
+}
+
+// writeResetSnapshot differs from writeSnapshot in two ways: it keeps metaLock, and it ignores the free-space minimum,
+// because a failed reset poisons the log.
+func (l *Log) writeResetSnapshot(j *job, offset int64) error {
+	name, state := segment.FileName(offset, segment.SnapshotSuffix), l.captureState()
+	if state.frozen == nil {
+		return j.replaceSideFile(l.directory, name, state.snapshotFile(offset))
+	}
+	content, err := j.encodeOffShard(state, offset)
+	if err != nil {
+		return err
+	}
+	path := l.directory + "/" + name
+	if err := j.writeInPieces(path+segment.NewSuffix, content, func(int64) {}); err != nil {
+		return cmp.Or(l.unlink(j, name+segment.NewSuffix), err)
+	}
+	return j.rename(path+segment.NewSuffix, path)
 }
 
 func (l *Log) commitReset(j *job, to Reset, f *segmentFile) error {

@@ -46,6 +46,7 @@ type logSide struct {
 
 	snapshotLock  jobLock // held while a large snapshot is written; taken before metaLock
 	snapshotBytes int64   // size of the last snapshot if that was large, else 0
+	swept         int64   // entries that sweeps have freed since the last save began
 	patches       uint64  // counts the repairs that may have invalidated snapshots
 
 	epochsGuessed []OffsetRange   // see EpochGuess
@@ -94,7 +95,7 @@ func (l *Log) flushMoved() {
 	}
 	if !l.side.sealing && l.sealable() != nil {
 		l.side.sealing = true
-		l.runMeta("seal", func(j *job) error { return l.runSeal(j) }, func() { l.side.sealing = false })
+		l.runMeta("seal", func(j *job) error { return l.runSeal(j, l.savesAtRoll()) }, func() { l.side.sealing = false })
 		return
 	}
 	if !l.side.saving && l.side.bytes >= l.side.saveInterval() && !l.shard.queue.defersSave(l) {
@@ -229,7 +230,7 @@ func (l *Log) sealable() *segmentFile {
 
 // runSeal writes the indexes of complete segments and then calls them sealed in
 // the manifest: from then on recovery does not read them. REQUIRES: metaLock.
-func (l *Log) runSeal(j *job) error {
+func (l *Log) runSeal(j *job, save bool) error {
 	for f := l.sealable(); f != nil; f = l.sealable() {
 		if err := l.saveEpochs(j); err != nil {
 			return err
@@ -250,6 +251,9 @@ func (l *Log) runSeal(j *job) error {
 			return err
 		}
 		l.shard.indexes.add(f)
+	}
+	if !save {
+		return nil
 	}
 	err := l.save(j)
 	if err == nil && l.usable() == nil && l.sealable() != nil { // completed during the save
@@ -302,6 +306,7 @@ func (l *Log) save(j *job) (err error) {
 	covered, incomplete := l.next, l.incomplete()
 	index, timeIndex := f.index.Encode()
 	state, patches := l.captureState(), l.side.patches
+	l.side.swept = 0
 	if err := l.waitUnlocked(j, offset); err != nil {
 		return err
 	}
