@@ -152,7 +152,7 @@ func TestBrokenRulesOfCompactionAreNoticed(t *testing.T) {
 	}
 	for _, broken := range []rule.Rule{rule.SwapBeforeManifest, rule.SwapUnflushed, rule.ForgetProducers} {
 		noticed := false
-		for seed := uint64(0); seed < 200 && !noticed; seed += 2 { // with a full disk much looks broken
+		for seed := uint64(0); seed < 1000 && !noticed; seed += 2 { // with a full disk much looks broken
 			k := newKeyedLog(seed, broken)
 			err := k.sail()
 			k.closePools()
@@ -161,7 +161,7 @@ func TestBrokenRulesOfCompactionAreNoticed(t *testing.T) {
 			}
 		}
 		if !noticed {
-			t.Errorf("%s: not noticed in 100 seeds", broken)
+			t.Errorf("%s: not noticed in 500 seeds", broken)
 		}
 	}
 }

@@ -42,6 +42,8 @@ func (s *trafficSecret) update() []byte {
 	return append(header, sealed...)
 }
 
+const noAES = "this processor has no AES instructions; the test runs on those that have them"
+
 func TestTooManyKeyUpdatesAreLogged(t *testing.T) {
 	onEachCarrier(t, func(t *testing.T, c *carrier) {
 		if c.tls == nil {
@@ -56,7 +58,7 @@ func TestTooManyKeyUpdatesAreLogged(t *testing.T) {
 			t.Fatal(err)
 		}
 		if client.ConnectionState().CipherSuite != tls.TLS_AES_128_GCM_SHA256 {
-			t.Skip("this processor has no AES instructions")
+			t.Skip(noAES)
 		}
 		for range 17 {
 			frontendtest.SendLines(t, socket, secret.update())

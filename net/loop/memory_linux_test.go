@@ -58,11 +58,13 @@ func TestTricklingFrameYieldsItsMemory(t *testing.T) {
 		slow, _ := c.dial()
 		frontendtest.SendLines(t, slow, frontendtest.Line(1900 << 10)[:600<<10])
 		frontendtest.Await(t, "the frame has its block", func() bool { return c.pool.InUseBytes() == 2<<20 })
-		if time.Sleep(100 * time.Millisecond); len(c.closed) > 0 {
-			t.Fatalf("closed while nobody waited: %v", <-c.closed)
+		select {
+		case reason := <-c.closed:
+			t.Fatalf("closed while nobody waited: %v", reason)
+		case <-time.After(100 * time.Millisecond):
 		}
 		go func() {
-			for err := error(nil); err == nil; time.Sleep(5 * time.Millisecond) {
+			for pace, err := time.Tick(5*time.Millisecond), error(nil); err == nil; <-pace {
 				_, err = slow.Write([]byte{0})
 			}
 		}()

@@ -2,6 +2,7 @@ package stream_test
 
 import (
 	"io"
+	"os"
 	"testing"
 	"time"
 
@@ -18,7 +19,11 @@ func TestHalfCloseOutlastsAMemoryWait(t *testing.T) {
 	c := frontendtest.DialLines(t, l.Addr())
 	frontendtest.SendLines(t, c, frontendtest.Line(10))
 	_ = c.CloseWrite()
-	time.Sleep(200 * time.Millisecond)
+	_ = c.SetReadDeadline(time.Now().Add(200 * time.Millisecond))
+	if _, err := c.Read(make([]byte, 1)); !os.IsTimeout(err) {
+		t.Errorf("while the request waits: %v", err)
+	}
+	_ = c.SetReadDeadline(time.Now().Add(time.Minute))
 	all.Release()
 	frontendtest.ExpectLineReplies(t, c, 1)
 }
@@ -32,10 +37,14 @@ func TestHalfCloseOutlastsASlowReader(t *testing.T) {
 	}}, stream.Options{HalfClose: true, TimeoutsNeedPressure: true, WriteTimeout: 20 * time.Millisecond})
 	c := frontendtest.DialLines(t, l.Addr())
 	frontendtest.SendLines(t, c, frontendtest.Line(10))
-	first, _ := io.CopyN(io.Discard, c, 8<<20) // more than a direct write sends, so the writer is running
+	total, err := io.CopyN(io.Discard, c, 8<<20) // more than a direct write sends, so the writer is running
 	_ = c.CloseWrite()
-	time.Sleep(200 * time.Millisecond)
-	if rest, err := io.Copy(io.Discard, c); int(first+rest) != len(reply) {
-		t.Errorf("got %d bytes: %v", first+rest, err)
+	for pace := time.Tick(5 * time.Millisecond); err == nil; <-pace {
+		var n int64
+		n, err = io.CopyN(io.Discard, c, 1<<20)
+		total += n
+	}
+	if int(total) != len(reply) {
+		t.Errorf("got %d bytes: %v", total, err)
 	}
 }

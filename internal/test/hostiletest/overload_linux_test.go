@@ -61,6 +61,13 @@ func TestOverload(t *testing.T) {
 	}
 }
 
+// keepLoad lets a phase run for its duration, or until a client fails.
+func (o *overload) keepLoad(duration time.Duration) {
+	for end, poll := time.Now().Add(duration), time.Tick(100*time.Millisecond); time.Now().Before(end) && !o.t.Failed(); {
+		<-poll
+	}
+}
+
 func (o *overload) run() {
 	o.preload()
 	small := startHealthy(o.t, o.Address, "overloaded")
@@ -79,11 +86,11 @@ func (o *overload) run() {
 	for range 3 {
 		o.startReader(load, requests, 300*time.Millisecond)
 	}
-	time.Sleep(pauseMax + 3*time.Second)
+	o.keepLoad(pauseMax + 3*time.Second)
 	small.enter("full")
 	ballast := o.fillDisk()
 	o.startGroup(load, requests, "late")
-	time.Sleep(pauseMax + time.Second)
+	o.keepLoad(pauseMax + time.Second)
 
 	endLoad()
 	o.check(os.Remove(ballast))
