@@ -46,8 +46,14 @@ func (p *Pool) GetOversized(ctx context.Context, sizeBytes int) (*Buffer, error)
 	}
 }
 
-// Contended reports whether any caller is waiting for memory of the arena, and for the oversized buffer.
-func (p *Pool) Contended() (arena, oversized bool) {
+// Contended reports whether any caller is waiting for memory.
+func (p *Pool) Contended() bool {
+	arena, oversized := p.Awaited()
+	return arena || oversized
+}
+
+// Awaited reports whether any caller is waiting for memory of the arena, and for the oversized buffer.
+func (p *Pool) Awaited() (arena, oversized bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.mu.waiters.head != nil || p.mu.sparing.head != nil, p.oversized.waiters.Load() > 0

@@ -73,7 +73,7 @@ func (r *reader) grow(wholeBytes int) error {
 
 func (r *reader) tryStep(size int) *buffer.Buffer {
 	pool := r.connection.listener.options.Pool
-	if arena, oversized := pool.Contended(); arena || oversized {
+	if pool.Contended() {
 		return nil
 	}
 	return pool.TryGetSparing(size, pool.LimitBytes()/2)

@@ -126,7 +126,7 @@ func (l *Listener) updateGrace() (contended bool) {
 	crowded := 2*metrics.ConnectionsOpen.Load() >= int64(l.mu.connectionsMax) || metrics.ListenersWaiting.Load() > 0
 	l.mu.Unlock()
 	l.crowded = l.acceptFailed.Swap(false) || crowded
-	arena, oversized := l.options.Pool.Contended()
+	arena, oversized := l.options.Pool.Awaited()
 	for kind, awaited := range [blockKinds]bool{blockArena: arena, blockOversized: oversized} {
 		if l.contendedSweeps[kind]++; !awaited {
 			l.contendedSweeps[kind] = 0
