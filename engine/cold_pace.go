@@ -38,7 +38,7 @@ func (p *coldPace) delay(now time.Duration, bytes int64, paced bool) time.Durati
 	}
 	free := min(p.credit, bytes)
 	p.credit -= free
-	start := max(p.readyAt, now)
+	start := max(p.readyAt, now-2*p.took) // a reader that comes slightly late keeps its rate
 	p.readyAt = start + min(p.Gap(bytes-free), coldGapMax*p.took)
-	return start - now
+	return max(start-now, 0)
 }

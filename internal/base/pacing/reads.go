@@ -14,18 +14,23 @@ const (
 	ReadRateUnqueued = 128 << 20
 	// The rate grows by these parts of itself per second, far from the rate that last failed and near it.
 	growthFar, growthNear = 3.0, 0.1
+	// readsRecur is how soon a queue returns if the rate caused it. Low rates get twelve windows.
+	readsRecur = 300 * time.Millisecond
 	// readsForget is the pause after which the search starts again.
 	readsForget = 10 * time.Second
 )
 
 // Reads finds the rate of background reads that builds no queue at the device. A device's ordinary latency says nothing
 // about its load, so only a rise counts: the rate starts low, grows while the median read takes as long as it did then,
-// and falls by a fifth when that takes a third longer. Near the rate that last failed it grows slowly, so that few commits
-// meet the probe. The zero value is ready.
+// and falls by a fifth when that takes a third longer. A single queue is often a pause of the device or the host, so the rate
+// returns quickly. Near a rate at which queues recur it grows slowly, so that few commits meet the probe. The zero value is
+// ready.
 type Reads struct {
 	rate      float64       // bytes per second
-	failedAt  float64       // the rate at the last decrease
-	settledAt time.Duration // when that has had time to empty the queue
+	failedAt  float64       // the rate at which the last queue began
+	confirmed bool          // queues recur at that rate
+	falling   bool          // the last window met a queue
+	settledAt time.Duration // when the last decrease has had time to empty the queue
 	baseline  time.Duration
 
 	took        [readsWindow]time.Duration
@@ -83,10 +88,15 @@ func (r *Reads) adjust(now time.Duration, queued, slowCommits bool) {
 	elapsed := now - r.since
 	limited := elapsed < r.Gap(r.bytes)*3/2 // the readers would take more
 	growth := growthFar
-	if r.rate > r.failedAt*3/4 && r.rate < r.failedAt*9/8 {
+	if r.confirmed && r.rate > r.failedAt*3/4 && r.rate < r.failedAt*9/8 {
 		growth = growthNear
 	}
-	switch grown := r.rate * (1 + min(growth*elapsed.Seconds(), 0.25)); {
+	if queued && !r.falling {
+		expected := r.confirmed || now < r.settledAt+max(readsRecur, 12*r.Gap(r.bytes))
+		r.failedAt, r.confirmed = r.rate, expected && r.rate > r.failedAt*0.85
+	}
+	r.falling = queued
+	switch grown := r.rate * (1 + min(growth*elapsed.Seconds(), 0.1)); {
 	case queued:
 		r.decrease(now+10*r.baseline, ReadRateFloor)
 	case slowCommits && r.rate > ReadRateUnqueued:
@@ -99,5 +109,5 @@ func (r *Reads) adjust(now time.Duration, queued, slowCommits bool) {
 }
 
 func (r *Reads) decrease(settledAt time.Duration, floor float64) {
-	r.rate, r.failedAt, r.settledAt = max(r.rate*0.8, floor), r.rate, settledAt
+	r.rate, r.settledAt = max(r.rate*0.8, floor), settledAt
 }

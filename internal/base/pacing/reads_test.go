@@ -14,7 +14,7 @@ type volume struct {
 }
 
 // scan returns the MB/s of a paced reader, and the part of its reads that queued for longer than the latency.
-func (v volume) scan(slowCommits bool) (megabytes, delayed float64) {
+func (v volume) scan(slowCommits, pauses bool) (megabytes, delayed float64) {
 	const bytes, count = 256 << 10, 20_000
 	var r Reads
 	var now, freeAt time.Duration
@@ -26,6 +26,9 @@ func (v volume) scan(slowCommits bool) (megabytes, delayed float64) {
 			delayed++
 		}
 		took := queued + time.Duration(float64(v.latency)*(1+v.jitter*random.ExpFloat64()))
+		if pauses && now%(700*time.Millisecond) > 650*time.Millisecond {
+			took *= 3
+		}
 		r.Done(now+took, took, bytes, slowCommits)
 		now += max(r.Gap(bytes), took*bytes/time.Duration(max(r.Depth(now), 2*bytes)))
 	}
@@ -37,7 +40,7 @@ func TestReadsFindTheSpareBandwidth(t *testing.T) {
 		{time.Millisecond, 0, 60}, {time.Millisecond, 0, 190}, {time.Millisecond, 0.25, 190},
 		{time.Millisecond, 0, 900}, {5 * time.Millisecond, 0.25, 400},
 	} {
-		got, delayed := v.scan(false)
+		got, delayed := v.scan(false, false)
 		if got < 0.75*v.megabytes || delayed > 0.03 {
 			t.Errorf("%+v: %.0f MB/s, %.3f of the reads delayed", v, got, delayed)
 		}
@@ -45,7 +48,15 @@ func TestReadsFindTheSpareBandwidth(t *testing.T) {
 }
 
 func TestSlowCommitsWithoutAQueueDoNotStarveReads(t *testing.T) {
-	if got, _ := (volume{time.Millisecond, 0, 900}).scan(true); got < 0.95*ReadRateUnqueued/1e6 || got > ReadRateUnqueued/1e6 {
+	if got, _ := (volume{time.Millisecond, 0, 900}).scan(true, false); got < 0.95*ReadRateUnqueued/1e6 || got > ReadRateUnqueued/1e6 {
 		t.Errorf("%.0f MB/s", got)
+	}
+}
+
+func TestPausesOfTheHostDoNotStarveReads(t *testing.T) {
+	for _, slowCommits := range []bool{false, true} {
+		if got, _ := (volume{time.Millisecond, 0, 150}).scan(slowCommits, true); got < 110 {
+			t.Errorf("slow commits %t: %.0f MB/s", slowCommits, got)
+		}
 	}
 }
