@@ -114,6 +114,11 @@ func (r *cacheRig) catchUp(c laggard, consumers int) float64 {
 			c.fetch(r)
 		}
 		r.settle()
+		for _, s := range r.step.shards {
+			if q := &s.reads.cold.streams; q.held > q.limit(forFetch) {
+				r.Fatalf("read-ahead holds %d bytes of %d", q.held, q.limit(forFetch))
+			}
+		}
 		for _, c := range all {
 			delivered += c.receive(r, random)
 		}
