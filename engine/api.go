@@ -104,6 +104,7 @@ type Options struct {
 	// Disks, if set, lists the disks and replaces OpenDisk, Shards, Directory and SyncEachFile.
 	Disks []DiskOptions
 	// DiskTimeout is how long an operation may be pending before one of several disks goes offline; 0 is for ever.
+	// 0 also disables the watchdog, which reports a disk that blocks its shard's thread.
 	DiskTimeout time.Duration
 	// DiskFailed, if set, is called once for each disk that goes offline, also during New. It must not block.
 	DiskFailed func(index int, cause error)

@@ -10,16 +10,18 @@ import (
 // and waits for its journal there. The shard's timers then stop, and its appends hold request memory that the other disks
 // need. So the watchdog may use a shard's state during a Wait, under the lock that a host takes for a visit. It only logs
 // the stall and rejects appends, in their order. It starts no job and no I/O, which need the shard's own thread.
+//
+// A connection's responses are ordered, so one append without a response also stops that client's other partitions. When
+// a leadership ends or the disk goes offline, the watchdog therefore also fails the appends that the shard has accepted.
+// Their batches were copied to the tail, which stays untouched.
 
 // shedInterval is how long an append for a blocked shard holds its request memory, once such appends are rejected.
 const shedInterval = 20 * time.Millisecond
 
 // waitForDisk calls Disk.Wait and leaves the finished operations in s.finished.
 func (s *shard) waitForDisk(timeout time.Duration) (err error) {
-	if s.engine.several() {
-		s.setWaiting(true)
-		defer s.setWaiting(false)
-	}
+	s.setWaiting(true)
+	defer s.setWaiting(false)
 	s.finished, err = s.disk.Wait(s.finished[:0], timeout)
 	return err
 }
@@ -44,14 +46,53 @@ func (v *volume) ifBlocked(now time.Duration, f func(*shard)) {
 	}
 }
 
-// shedBlocked rejects the appends that wait for the blocked shards of these disks.
+// shedBlocked rejects the appends that wait for a blocked shard, if its disk is one of these or it has missed a change
+// of leadership.
 func (e *Engine) shedBlocked(disks DiskSet) {
 	now := e.options.Monotonic()
 	for i, v := range e.volumes {
-		if disks.Has(i) && v.pending(now) >= SlowAfter {
-			v.ifBlocked(now, (*shard).shedAppends)
+		if v.pending(now) < SlowAfter {
+			continue
 		}
+		v.ifBlocked(now, func(s *shard) {
+			if s.failAccepted() || disks.Has(i) {
+				s.shedAppends()
+			}
+		})
 	}
+}
+
+// failAccepted fails the accepted appends that a queued message would fail, and reports whether there is such a message.
+// Only the replicas learn of it here. The shard handles the message when it runs again.
+func (s *shard) failAccepted() (found bool) {
+	offline := s.volume.life.Load().err()
+	for _, l := range s.logs {
+		switch {
+		case l.usable() != nil:
+			continue
+		case offline != nil:
+			l.step(Event{Kind: EventFailed, Err: offline})
+		case l.missedLeaderChange():
+			// The wanted role could raise the high watermark, and the readers that this wakes could start I/O.
+			l.step(Event{Kind: EventRole, Role: &Role{Kind: RoleFollower, Epoch: l.replication.role.Epoch, Limit: l.highWatermark}})
+		default:
+			continue
+		}
+		found = true
+	}
+	return found
+}
+
+// missedLeaderChange reports whether takeRole will begin another leader epoch or end this broker's leadership.
+func (l *Log) missedLeaderChange() bool {
+	r := &l.replication
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.pending || r.wanted.Epoch < r.role.Epoch {
+		return false
+	}
+	stopsLeading := r.role.Kind != RoleFollower && (r.wanted.Kind == RoleFollower || r.wanted.Isolated)
+	return stopsLeading || r.wanted.Epoch > r.role.Epoch
 }
 
 // shedAppends leaves all other messages for the shard.

@@ -43,14 +43,38 @@ func TestWatchdogRejectsAppendsOfBlockedShard(t *testing.T) {
 	}
 	r.run(time.Second)
 	var queued *produced
-	tick := func() { e.shedBlocked(e.checkStalls(make([]time.Duration, 2))) }
+	tick := func() { e.shedBlocked(e.checkStalls([]time.Duration{SlowAfter, SlowAfter})) }
 	r.now += SlowAfter
 	if tick(); waiting.consumed != 0 {
 		t.Fatal("the watchdog used a shard outside a Wait")
 	}
 	s.disk = &waitHookDisk{s.disk, func() {
 		queued = send()
-		tick()
+		if e.checkStalls(make([]time.Duration, 2)); s.device.slow {
+			t.Error("the first tick after a pause reported a stall")
+		}
+		s.hosting.mu.Lock()
+		if tick(); queued.consumed != 0 {
+			t.Fatal("the watchdog used a shard during a visit")
+		}
+		s.hosting.mu.Unlock()
+		began := s.now
+		s.now = r.now
+		if tick(); queued.consumed != 0 {
+			t.Error("the watchdog used a shard whose Wait had just begun")
+		}
+		s.now = began
+		since := s.counters.device.since.Swap(0)
+		if e.shedBlocked(1 << hung.Disk()); queued.consumed != 0 {
+			t.Error("the watchdog used a shard whose disk responds again")
+		}
+		s.counters.device.since.Store(since)
+		var relayed, woken bool
+		e.SetRelay(func(int, bool) bool { relayed = true; return false })
+		s.inbox.wake = func() { woken = true }
+		if tick(); !relayed || !woken {
+			t.Errorf("responses relayed: %v, shard woken: %v", relayed, woken)
+		}
 	}}
 	if err := s.waitForDisk(0); err != nil {
 		t.Fatal(err)
@@ -91,4 +115,35 @@ func TestBlockedShardKeepsOnlyAppendsThatFollowAMove(t *testing.T) {
 		t.Errorf("%d responses; the later append has offset %d", both.answered, later.Appends[0].BaseOffset)
 	}
 	r.close()
+}
+
+func TestBlockedShardKeepsAppendsThatFollowAnArrival(t *testing.T) {
+	r := newRig(t)
+	r.start()
+	l := r.openLogs(1)[0]
+	l.shard.inbox.send(message{moved: &moving{log: l, to: l.shard}})
+	p := groupOf(1, 10, l)
+	l.engine.Append(&p.AppendGroup)
+	if l.shard.shedAppends(); p.consumed != 0 {
+		t.Error("the append overtook the arrival of its log")
+	}
+	if (keptLogs{l.id: true}).keep(&p.AppendGroup, l.shard.number+1) {
+		t.Error("a group was kept because of another shard's log")
+	}
+	r.close()
+}
+
+func TestBlockedShardIgnoresRolesThatEndNoLeadership(t *testing.T) {
+	follower, isolated := Role{Kind: RoleFollower}, Role{Kind: RoleLeader, Isolated: true}
+	for name, l := range map[string]*Log{
+		"still following": {replication: logReplication{role: follower, wanted: follower, pending: true}},
+		"already taken":   {replication: logReplication{role: isolated, wanted: isolated}},
+		"closed":          {replication: logReplication{wanted: follower, pending: true}, closed: ErrClosed},
+	} {
+		s := &shard{volume: new(volume), shardRun: shardRun{logs: []*Log{l}}}
+		s.volume.life.Store(newVolumeLife(0))
+		if l.shard, l.replica = s, new(aloneReplica); s.failAccepted() {
+			t.Errorf("%s: appends would be rejected", name)
+		}
+	}
 }

@@ -61,7 +61,7 @@ func New(options Options) (*Engine, error) {
 		_ = e.Close(context.Background()) // the first error is the one that tells
 		return nil, err
 	}
-	if e.several() && e.options.DiskTimeout > 0 {
+	if e.options.DiskTimeout > 0 {
 		go e.watchStalls()
 	}
 	return e, nil

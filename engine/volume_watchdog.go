@@ -1,6 +1,9 @@
 package engine
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // watchdogSlack lets a shard that still runs notice its own stall first.
 const watchdogSlack = 2 * eraLength
@@ -25,7 +28,7 @@ func (e *Engine) watchStalls() {
 	var shedding DiskSet
 	for {
 		var shed <-chan time.Time
-		if shedding != 0 {
+		if slices.Max(stalled) > 0 {
 			shed = time.After(shedInterval)
 		}
 		select {
@@ -48,7 +51,9 @@ func (e *Engine) checkStalls(stalled []time.Duration) (shedding DiskSet) {
 			continue
 		}
 		stalled[i] = max(stalled[i]+eraLength, SlowAfter)
-		v.ifBlocked(now, func(s *shard) { s.device.reportStall(now) })
+		if stalled[i] > SlowAfter { // the first tick may follow a pause of the process
+			v.ifBlocked(now, func(s *shard) { s.device.reportStall(now) })
+		}
 		if !e.otherResponds(v, now) {
 			continue
 		}
