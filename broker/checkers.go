@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"ringlog/internal/base/limits"
 	"ringlog/internal/base/stripe"
 )
 
@@ -77,7 +78,7 @@ func (c *checkers) init(b *Broker) {
 
 // submit hands a sequence that was lent to a free checker, or queues it.
 func (c *checkers) submit(s *Sequence) {
-	if c.queued.Load() || !c.start(s) {
+	if limits.ValidationWorkers.CountIf(c.queued.Load() || !c.start(s)) {
 		c.push(s)
 		c.start(nil) // a checker may have ended before the push
 	}

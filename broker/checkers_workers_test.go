@@ -3,6 +3,9 @@ package broker
 import (
 	"runtime"
 	"testing"
+
+	"ringlog/internal/base/limits"
+	"ringlog/internal/testkit/testenv"
 )
 
 func TestCodecWorkersDoNotGrowWithCores(t *testing.T) {
@@ -13,5 +16,18 @@ func TestCodecWorkersDoNotGrowWithCores(t *testing.T) {
 		if c := &b.checkers; len(c.workers) != want || len(c.inPlace) != want {
 			t.Errorf("limit %d: %d checkers and %d inline slots, want %d", limit, len(c.workers), len(c.inPlace), want)
 		}
+	}
+}
+
+func TestWaitForValidationWorkerIsCounted(t *testing.T) {
+	testenv.ExpectLimitCount(t, limits.ValidationWorkers, 1)
+	b := new(Broker)
+	b.checkers.init(b)
+	for range b.checkers.workers {
+		b.checkers.running.TryAcquire()
+	}
+	s := new(Sequence)
+	if b.checkers.submit(s); b.checkers.take() != s {
+		t.Error("the sequence was not queued")
 	}
 }

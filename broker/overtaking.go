@@ -4,6 +4,7 @@ import (
 	"hash/maphash"
 	"math"
 
+	"ringlog/internal/base/limits"
 	"ringlog/record"
 )
 
@@ -90,7 +91,7 @@ func (o *overtakers) rejected(part *ProducePart, nowMillis int64) {
 }
 
 func (o *overtakers) watch(next batchStart) {
-	if len(o.next) >= overtakersMax {
+	if limits.OvertakingBatches.CountIf(len(o.next) >= overtakersMax) {
 		o.next, o.allUntilMillis = nil, o.untilMillis
 	}
 	if o.next == nil {

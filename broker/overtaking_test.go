@@ -3,6 +3,8 @@ package broker
 import (
 	"testing"
 
+	"ringlog/internal/base/limits"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -37,6 +39,7 @@ func TestOvertakersAreWatchedPerTopic(t *testing.T) {
 }
 
 func TestOvertakersSurviveOverflow(t *testing.T) {
+	testenv.ExpectLimitCount(t, limits.OvertakingBatches, 1)
 	var o overtakers
 	part := sequencedPart(t, "a", 0, 0)
 	for part.Partition = 0; part.Partition <= overtakersMax; part.Partition++ {

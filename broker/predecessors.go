@@ -14,6 +14,7 @@ import (
 	"sync"
 
 	"ringlog/engine"
+	"ringlog/internal/base/limits"
 	"ringlog/record"
 	"ringlog/replica"
 )
@@ -79,6 +80,7 @@ func (s *successors) deferrals(start batchStart) int {
 
 func (s *successors) set(start batchStart, deferrals int) {
 	if s.recent == nil || len(s.recent) == successorsMax {
+		limits.SuccessorBatches.CountIf(s.older != nil)
 		s.recent, s.older = map[batchStart]int{}, s.recent
 	}
 	s.recent[start] = deferrals

@@ -1,8 +1,14 @@
 package broker
 
-import "testing"
+import (
+	"testing"
+
+	"ringlog/internal/base/limits"
+	"ringlog/internal/testkit/testenv"
+)
 
 func TestSuccessorsAreBounded(t *testing.T) {
+	testenv.ExpectLimitCount(t, limits.SuccessorBatches, 2)
 	var s successors
 	first, second := sequencedPart(t, "a", 0, 0), sequencedPart(t, "a", 0, 1)
 	const last = 3 * successorsMax

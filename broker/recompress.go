@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 
+	"ringlog/internal/base/limits"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -35,7 +36,7 @@ type recompressors struct {
 func (r *recompressors) awaitRoom() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for r.mu.held >= recompressedBytesMax {
+	for limits.RecompressedBytes.CountIf(r.mu.held >= recompressedBytesMax) {
 		r.room.Wait()
 	}
 }

@@ -3,6 +3,9 @@ package broker
 import (
 	"testing"
 	"time"
+
+	"ringlog/internal/base/limits"
+	"ringlog/internal/testkit/testenv"
 )
 
 // Who compresses anew waits while the engine has yet to take what others have, and goes on when it does.
@@ -27,4 +30,13 @@ func TestRecompressionWaitsForTheEngine(t *testing.T) {
 	if r.mu.held != 0 {
 		t.Errorf("%d bytes are held after all", r.mu.held)
 	}
+}
+
+func TestRecompressionWaitIsCounted(t *testing.T) {
+	testenv.ExpectLimitCount(t, limits.RecompressedBytes, 1)
+	var r recompressors
+	r.init(1)
+	r.awaitRoom()
+	r.hold(recompressedBytesMax)
+	testenv.BlockAtLimit(t, limits.RecompressedBytes, r.awaitRoom, func() { r.give(1) })
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ringlog/engine"
+	"ringlog/internal/base/limits"
 	"ringlog/internal/tier"
 )
 
@@ -118,6 +119,7 @@ func (f *Fetch) readRemote() (ready bool) {
 		if part.Err != nil {
 			part.HighWatermark, part.LastStable, part.Start = -1, -1, -1
 		} else if active++; active == remotePartsMax {
+			limits.TierFetchPartitions.CountIf(i != f.remoteParts[len(f.remoteParts)-1])
 			break
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,6 +13,8 @@ import (
 	"ringlog/broker"
 	"ringlog/broker/brokertest"
 	"ringlog/engine"
+	"ringlog/internal/base/limits"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/internal/tier"
 	"ringlog/meta"
 	"ringlog/replica"
@@ -274,4 +277,15 @@ func TestBrokerWithTieredTopicsNeedsAStoreToStart(t *testing.T) {
 	if err := b.Start(t.Context(), controller.Image()); !strings.Contains(fmt.Sprint(err), "ringlog.remote.url is not set") {
 		t.Error(err)
 	}
+}
+
+func TestDeferredRemotePartitionsAreCounted(t *testing.T) {
+	testenv.ExpectLimitCount(t, limits.TierFetchPartitions, 1)
+	withTieredCluster(t, meta.LevelInitial, func(c tieredRig) {
+		c.check(c.alter("local.retention.bytes=0"))
+		pass(10 * time.Second)
+		for _, parts := range []int{1, 8, 9} { // the first fetch fills the cache
+			c.check(c.nodes[1].fetch(1, func(f *broker.Fetch) { f.Parts = slices.Repeat(f.Parts, parts) }).Err)
+		}
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"ringlog/internal/base/limits"
 	"ringlog/meta"
 )
 
@@ -405,7 +406,7 @@ func (b *Broker) AutoCreateTopicIf(name string, admit func(partitions int) error
 	c := &b.creating
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.running[name] != nil || c.background >= autoCreationsMax {
+	if c.running[name] != nil || limits.TopicAutoCreations.CountIf(c.background >= autoCreationsMax) {
 		return nil
 	}
 	if meta.InternalTopicName(name) {

@@ -9,6 +9,8 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
+	"ringlog/internal/base/limits"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
 
@@ -128,6 +130,8 @@ func (r *cacheRig) catchUp(c laggard, consumers int) float64 {
 }
 
 func TestCatchingUpReadsEachByteOnce(t *testing.T) {
+	testenv.ExpectLimitReached(t, limits.ReadAheadBudget)
+	testenv.ExpectLimitReached(t, limits.ReadAheadStreams)
 	for _, shape := range []struct{ shards, logs, batches, batchBytes, streamsFree int }{
 		{1, 600, 5, 30_000, streamsMax},
 		{2, 24, 70, 30_000, streamsMax},

@@ -4,6 +4,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
+	"ringlog/internal/base/limits"
 	"ringlog/internal/base/stages"
 )
 
@@ -149,7 +150,7 @@ func (r *readers) freeWorker() *coldWorker {
 		q.idle = q.idle[:n-1]
 		return w
 	}
-	if len(q.workers) == coldWorkersMax {
+	if limits.DiskReadWorkers.CountIf(len(q.workers) == coldWorkersMax) {
 		return nil
 	}
 	w := &coldWorker{readers: r}

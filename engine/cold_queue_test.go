@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"testing"
 
+	"ringlog/internal/base/limits"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
 
 // Reads that queue again after their first part hold all cold memory, while every worker waits for some.
 func TestQueuedColdReadsDoNotDeadlock(t *testing.T) {
+	testenv.ExpectLimitReached(t, limits.DiskReadWorkers)
 	r, d := crashRig(t, LogConfig{}, nil)
 	all := r.fill(4, 500<<10)
 	r.again(d, 3)

@@ -5,6 +5,7 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/engine/plan"
+	"ringlog/internal/base/limits"
 	"ringlog/record"
 )
 
@@ -94,7 +95,7 @@ func (q *streams) begin(l *Log, place mark) *stream {
 	if s := q.find(l, place.offset); s != nil {
 		return s
 	}
-	if place.offset >= l.coldEnd() || q.count >= streamsMax || l.streamCount >= logStreamsMax {
+	if place.offset >= l.coldEnd() || limits.ReadAheadStreams.CountIf(q.count >= streamsMax || l.streamCount >= logStreamsMax) {
 		return nil
 	}
 	s := q.idle

@@ -4,6 +4,7 @@ import (
 	"sort"
 
 	"ringlog/engine/plan"
+	"ringlog/internal/base/limits"
 	"ringlog/record"
 )
 
@@ -187,7 +188,7 @@ func (q *streams) wanted() *stream {
 		}
 		depth := q.readers.depthBytes()
 		deviceFull := q.readers.cold.inFlight >= depth || q.loading >= 2*max(depth, coldBytesMax)
-		if deviceFull || q.loaders == aheadWorkersMax || q.held+q.loading+coldBuffer(s.nextBytes()) > q.limit(u) {
+		if deviceFull || limits.ReadAheadBudget.CountIf(q.loaders == aheadWorkersMax || q.held+q.loading+coldBuffer(s.nextBytes()) > q.limit(u)) {
 			return nil
 		}
 		return s

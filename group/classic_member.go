@@ -3,6 +3,8 @@ package group
 import (
 	"bytes"
 	"slices"
+
+	"ringlog/internal/base/limits"
 )
 
 // Protocol is a way to assign partitions that a member offers, by name, with what the leader has to know of
@@ -110,7 +112,7 @@ func (p *pendingMembers) len() int { return len(p.order) }
 
 // add remembers an id until a time; expired is called when it did not come back.
 func (p *pendingMembers) add(m *Machine, id string, untilMillis int64, expired func(call, string)) {
-	if len(p.order) >= pendingMembersMax {
+	if limits.PendingMembers.CountIf(len(p.order) >= pendingMembersMax) {
 		p.remove(m, p.order[0].id)
 	}
 	if p.byID == nil {

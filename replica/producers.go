@@ -4,6 +4,7 @@ import (
 	"maps"
 	"math"
 
+	"ringlog/internal/base/limits"
 	"ringlog/record"
 )
 
@@ -287,7 +288,7 @@ func (t *producerTable) await(b sequenced, nowMillis int64) {
 	if known || awaited && first.isBefore(b) {
 		return
 	}
-	if t.awaited == nil || len(t.awaited) == awaitedMax {
+	if t.awaited == nil || limits.AwaitedProducers.CountIf(len(t.awaited) == awaitedMax) {
 		t.awaited = make(map[int64]awaitedBatch)
 	}
 	t.awaited[b.producerID], t.awaitedMillis = awaitedBatch{b.baseSequence, b.epoch}, nowMillis

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"ringlog/engine"
+	"ringlog/internal/base/limits"
+	"ringlog/internal/testkit/testenv"
 )
 
 // commit makes everything durable and throws the answers away.
@@ -360,6 +362,7 @@ func TestABatchThatFoundNoSpaceIsAwaited(t *testing.T) {
 
 // However many producers find no space, what is kept of them is bounded.
 func TestAwaitedBatchesAreBounded(t *testing.T) {
+	testenv.ExpectLimitCount(t, limits.AwaitedProducers, 2)
 	l := newTestLog(t, Options{})
 	for id := range int64(3 * awaitedMax) {
 		l.step(engine.Event{Kind: engine.EventShortOfSpace, Append: &engine.Append{Batch: from(id, 0, 0, 1).at(0)}})

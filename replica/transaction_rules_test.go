@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"ringlog/engine"
+	"ringlog/internal/base/limits"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
 
@@ -187,6 +189,7 @@ func TestReadersKeepTheStableOffsetDuringARebuild(t *testing.T) {
 }
 
 func TestOpenTransactionsOutliveTheProducerLimit(t *testing.T) {
+	testenv.ExpectLimitCount(t, limits.OpenTransactions, 1)
 	l := newReplicatedLog(t, Options{ProducersMax: 2})
 	l.write(abort(7, 1, 1), data(7, 1, 0, 2), data(8, 0, 0, 1))
 	l.expect(ErrUnverified, l.produce(data(9, 0, 0, 1)))

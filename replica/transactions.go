@@ -8,6 +8,7 @@ import (
 	"sort"
 
 	"ringlog/engine"
+	"ringlog/internal/base/limits"
 	"ringlog/internal/base/planted"
 	"ringlog/record"
 )
@@ -118,7 +119,7 @@ func (t *transactions) admit(request *engine.Append, openMax int) error {
 		return ErrUnverified // the previous marker may be on its way
 	case isOpen && (epoch != open.epoch || !request.Batch.Transactional()), request.Verified && marked && !last.precedes(epoch, request.Serial):
 		return ErrInvalidTxnState
-	case !isOpen && request.Batch.Transactional() && (!request.Verified || len(t.open) >= openMax):
+	case !isOpen && request.Batch.Transactional() && (!request.Verified || limits.OpenTransactions.CountIf(len(t.open) >= openMax)):
 		return ErrUnverified
 	}
 	return nil

@@ -18,6 +18,7 @@ import (
 	"ringlog/broker/brokertest"
 	"ringlog/frontend"
 	"ringlog/internal/admission"
+	"ringlog/internal/base/limits"
 	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
@@ -185,6 +186,13 @@ func TestRequestsWaitUndecoded(t *testing.T) {
 	if copies := s.protocol.copies.Load(); copies == 0 || copies > int64(100*len(small)) {
 		t.Errorf("%d bytes of copies for 100 requests of %d bytes", copies, len(small))
 	}
+	testenv.ExpectLimitCount(t, limits.RequestCopies, 1)
+	others := s.protocol.copies.NewPart()
+	others.Add(copiesBytesMax)
+	if err := s.receive(small); err != nil {
+		t.Fatal(err)
+	}
+	others.Add(-copiesBytesMax)
 	s.session.Closed(net.ErrClosed)
 	if in, copies := s.pool.InUseBytes(), s.protocol.copies.Load(); in != 0 || copies != 0 {
 		t.Errorf("after the end %d bytes of frames and %d of copies are in use", in, copies)

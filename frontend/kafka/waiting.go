@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"ringlog/buffer"
+	"ringlog/internal/base/limits"
 	"ringlog/internal/base/stripe"
 )
 
@@ -48,7 +49,7 @@ type waitingRequests struct {
 func (s *waitingRequests) add(w *waiting, r *request) {
 	w.body, w.frame = r.body, r.frame
 	if size := int64(len(r.body)); size <= copiedBytesMax {
-		if s.copies.Add(size); !s.copies.Exceeded() {
+		if s.copies.Add(size); !limits.RequestCopies.CountIf(s.copies.Exceeded()) {
 			w.body, w.frame = slices.Clone(r.body), nil
 			r.frame.Release()
 		} else {

@@ -8,6 +8,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/frontend"
 	"ringlog/internal/admission"
+	"ringlog/internal/base/limits"
 	wire "ringlog/internal/nativewire"
 )
 
@@ -75,7 +76,7 @@ func (s *session) control(h wire.Header, frame *buffer.Buffer, body []byte) {
 	switch {
 	case !known:
 		s.respond(h, nil, fmt.Errorf("%w: frame kind %d", wire.CodeUnsupported, h.Kind))
-	case s.controls.Load() >= controlsMax:
+	case limits.NativeRequests.CountIf(s.controls.Load() >= controlsMax):
 		s.respond(h, nil, fmt.Errorf("%w: %d requests in progress on this connection", wire.CodeUnavailable, controlsMax))
 	default:
 		frame.Retain()

@@ -16,8 +16,10 @@ import (
 	"ringlog/engine"
 	"ringlog/frontend"
 	"ringlog/internal/admission"
+	"ringlog/internal/base/limits"
 	wire "ringlog/internal/nativewire"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
 
@@ -281,5 +283,27 @@ func TestStalledSubscriberResumes(t *testing.T) {
 			}
 			offset++
 		}
+	}
+}
+
+func TestSubscribedPartitionsAreBounded(t *testing.T) {
+	testenv.ExpectLimitCount(t, limits.NativeSubscriptions, 1)
+	var p Protocol
+	p.subscribed.Store(subscribedMax)
+	var request wire.SubscribeV2
+	request.Positions = make([]wire.Position, subscribedFree+1)
+	if _, err := p.newSubscription(1, &request); !errors.Is(err, wire.CodeUnavailable) {
+		t.Errorf("got %v, want %v", err, wire.CodeUnavailable)
+	}
+}
+
+func TestControlRequestsAreBounded(t *testing.T) {
+	testenv.ExpectLimitCount(t, limits.NativeRequests, 1)
+	b, _ := brokertest.Start(t, brokertest.NewEngine(), brokertest.Options{})
+	c := newFakeConn(t, b, buffer.NewPool("test", 4<<20))
+	c.session.(*session).controls.Add(controlsMax)
+	c.send(encode(wire.KindPing, 1, &wire.Empty{}))
+	if h := c.next(); h.Code != wire.CodeUnavailable {
+		t.Errorf("got %+v, want %v", h, wire.CodeUnavailable)
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"ringlog/broker"
 	"ringlog/frontend"
+	"ringlog/internal/base/limits"
 	wire "ringlog/internal/nativewire"
 	"ringlog/meta"
 	"ringlog/record"
@@ -85,7 +86,7 @@ func (p *Protocol) newSubscription(id uint32, request *wire.SubscribeV2) (*subsc
 		return nil, errUnknownVariant
 	}
 	counted := int64(max(len(request.Positions)-subscribedFree, 0))
-	if p.subscribed.Add(counted) > subscribedMax && counted > 0 {
+	if limits.NativeSubscriptions.CountIf(p.subscribed.Add(counted) > subscribedMax && counted > 0) {
 		p.subscribed.Add(-counted)
 		return nil, fmt.Errorf("%w: more than %d subscribed partitions", wire.CodeUnavailable, subscribedMax)
 	}

@@ -3,6 +3,7 @@ package admission
 import (
 	"runtime"
 
+	"ringlog/internal/base/limits"
 	"ringlog/record"
 )
 
@@ -20,7 +21,7 @@ type Decompressor struct{ slots chan struct{} }
 func AwaitDecompressor(batch record.Batch) Decompressor {
 	slots := decompressors[record.CostOf(batch)]
 	if slots != nil {
-		slots <- struct{}{}
+		limits.Decompressors.Acquire(slots)
 	}
 	return Decompressor{slots}
 }

@@ -3,10 +3,13 @@ package admission
 import (
 	"testing"
 
+	"ringlog/internal/base/limits"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
 )
 
 func TestDecompressorsAreCountedByCost(t *testing.T) {
+	testenv.ExpectLimitCount(t, limits.Decompressors, 1)
 	inUse := func() [2]int {
 		return [2]int{len(decompressors[record.CostDecompressor]), len(decompressors[record.CostBlock])}
 	}
@@ -22,6 +25,10 @@ func TestDecompressorsAreCountedByCost(t *testing.T) {
 		got := inUse()
 		if d.Release(); got != want || inUse() != [2]int{} {
 			t.Errorf("%v: took %v and kept %v, want %v", codec, got, inUse(), want)
+		}
+		if record.CostOf(batch) == record.CostBlock {
+			only := AwaitDecompressor(batch)
+			testenv.BlockAtLimit(t, limits.Decompressors, func() { AwaitDecompressor(batch).Release() }, only.Release)
 		}
 	}
 }

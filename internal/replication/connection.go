@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync/atomic"
 	"syscall"
+
+	"ringlog/internal/base/limits"
 )
 
 const (
@@ -39,6 +41,7 @@ func newConnection(ctx context.Context) *connection {
 // Send implements Conn.
 func (c *connection) Send(f *Frame) {
 	if len(c.queue) == cap(c.queue) {
+		limits.ReplicationSendQueue.CountIf(c.ctx.Err() == nil)
 		c.cancel()
 	}
 	// No frame may follow one that was dropped. The writer cancels before it lowers queued, hence the order of these reads.

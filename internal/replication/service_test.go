@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"ringlog/engine"
+	"ringlog/internal/base/limits"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/replica"
 )
 
@@ -17,10 +19,11 @@ func startIdleService() *Service {
 }
 
 func TestNoFrameFollowsOneThatWasDropped(t *testing.T) {
+	testenv.ExpectLimitCount(t, limits.ReplicationSendQueue, 1)
 	s := startIdleService()
 	defer s.Close()
 	c := newConnection(s.ctx)
-	for range sendQueueMax + 1 {
+	for range sendQueueMax + 2 {
 		c.Send(newFrame())
 	}
 	<-c.queue

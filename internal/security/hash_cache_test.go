@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ringlog/internal/base/limits"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 )
 
@@ -79,6 +81,20 @@ func TestHashCacheIsBoundedAndExpires(t *testing.T) {
 			if <-time.After(hashCacheLifetime + time.Second); size() != 0 {
 				t.Errorf("%d entries outlive their time", size())
 			}
+		}
+	})
+}
+
+func TestHashingWaitIsCounted(t *testing.T) {
+	testenv.ExpectLimitCount(t, limits.PasswordHashing, 1)
+	for range cap(hashing) {
+		hashing <- struct{}{}
+	}
+	testenv.BlockAtLimit(t, limits.PasswordHashing, func() {
+		_, _ = withPassword(meta.Credential{Mechanism: scramSHA256, Iterations: 1}, "password")
+	}, func() {
+		for range cap(hashing) {
+			<-hashing
 		}
 	})
 }

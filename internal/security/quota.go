@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/internal/base/limits"
 	"ringlog/internal/base/stripe"
 	"ringlog/meta"
 )
@@ -73,6 +74,7 @@ func (all *buckets) lock(quota meta.Quota) (*bucketStripe, meta.Quota) {
 		return b, quota
 	}
 	if all.count.Add(1) > bucketsMax && quota.QuotaEntity != (meta.QuotaEntity{}) {
+		limits.QuotaBuckets.Count()
 		all.count.Add(-1)
 		b.Unlock()
 		quota.QuotaEntity = meta.QuotaEntity{}

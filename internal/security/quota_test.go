@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"ringlog/internal/base/limits"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 )
 
@@ -127,6 +129,7 @@ func TestUnauthenticatedClientsCannotUseUpAQuota(t *testing.T) {
 }
 
 func TestQuotaStateIsBounded(t *testing.T) {
+	testenv.ExpectLimitCount(t, limits.QuotaBuckets, 12)
 	b, now := new(buckets), time.Unix(1e9, 0)
 	charge := func(client int, amount float64) time.Duration {
 		pause, _ := b.charge(meta.Quota{QuotaEntity: meta.QuotaEntity{ClientID: strconv.Itoa(client)}, Key: FetchRate, Value: 1}, amount, false, now)

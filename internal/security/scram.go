@@ -15,6 +15,7 @@ import (
 
 	"github.com/xdg-go/scram"
 
+	"ringlog/internal/base/limits"
 	"ringlog/meta"
 )
 
@@ -71,7 +72,7 @@ var hashing = make(chan struct{}, max(runtime.NumCPU()/2, 1))
 
 // withPassword returns c with the keys of a password.
 func withPassword(c meta.Credential, password string) (meta.Credential, error) {
-	hashing <- struct{}{}
+	limits.PasswordHashing.Acquire(hashing)
 	defer func() { <-hashing }()
 	hash := scramMechanisms[c.Mechanism].hash
 	salted, err := pbkdf2.Key(hash, password, []byte(c.Salt), int(c.Iterations), hash().Size())

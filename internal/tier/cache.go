@@ -6,6 +6,8 @@ import (
 	"errors"
 	"sync"
 	"time"
+
+	"ringlog/internal/base/limits"
 )
 
 // ErrPending says that the data is being downloaded. Try again when Tier.Loaded fires.
@@ -94,6 +96,7 @@ func (c *cache[V]) getOrdered(key cacheKey, bytes int64, prepare func() loader[V
 		c.evict(key)
 	}
 	if loads := len(c.entries) - c.order.Len(); loads >= loadsMax || loads > 0 && c.loadingBytes+bytes > c.limit/2 {
+		limits.TierDownloads.Count()
 		return none, ErrPending
 	}
 	e, load := c.reserve(key, bytes), prepare()

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/internal/base/limits"
 	"ringlog/internal/tier/objstore"
 )
 
@@ -48,7 +49,9 @@ func (s *streams) enqueue(store objstore.Store, key string, b block, scanEnd int
 	r := &blockRead{streams: s, store: store, at: cacheKey{key, b.Position}, next: cacheKey{key, b.Position + int64(b.Bytes)}, end: scanEnd}
 	r.in = s.next[r.at]
 	delete(s.next, r.at)
-	if _, ok := store.(objstore.Streamer); ok && r.next.position < scanEnd && len(s.next) < streamsMax && s.next[r.next] == nil {
+	_, canStream := store.(objstore.Streamer)
+	wantsStream := canStream && r.next.position < scanEnd && s.next[r.next] == nil
+	if wantsStream && !limits.TierStreams.CountIf(len(s.next) >= streamsMax) {
 		r.out = make(chan io.ReadCloser, 1)
 		s.next[r.next] = r.out
 	}

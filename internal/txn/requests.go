@@ -3,6 +3,8 @@ package txn
 import (
 	"math"
 	"slices"
+
+	"ringlog/internal/base/limits"
 )
 
 const (
@@ -96,7 +98,7 @@ func (e *entry) check(p Producer) error {
 
 // wait postpones a request until the prepared transaction is complete, which spares the client a back-off.
 func (e *entry) wait(c call) {
-	if len(e.waiters) == waitersMax {
+	if limits.TransactionWaiters.CountIf(len(e.waiters) == waitersMax) {
 		c.reject(ErrConcurrent)
 		return
 	}

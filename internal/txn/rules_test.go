@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"ringlog/coord"
+	"ringlog/internal/base/limits"
+	"ringlog/internal/testkit/testenv"
 )
 
 const noResponse = Error("no response")
@@ -146,6 +148,7 @@ func TestTimeoutAndExpirationAreNotEarly(t *testing.T) {
 }
 
 func TestLimitsRejectWithoutChangingTheTransaction(t *testing.T) {
+	testenv.ExpectLimitCount(t, limits.TransactionWaiters, 1)
 	r, p := newRig(t, 3)
 	partitions := func(count, nameBytes int) (list []Partition) {
 		for i := range count {

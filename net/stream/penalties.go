@@ -3,6 +3,8 @@ package stream
 import (
 	"net/netip"
 	"time"
+
+	"ringlog/internal/base/limits"
 )
 
 const (
@@ -33,7 +35,7 @@ func newPenalties() penalties { return penalties{until: make(map[netip.Addr]time
 // impose charges an address for one connection.
 func (p *penalties) impose(address netip.Addr, now time.Time) {
 	until, owes := p.until[address]
-	if !owes && len(p.until) >= penalizedMax {
+	if !owes && limits.PenalizedAddresses.CountIf(len(p.until) >= penalizedMax) {
 		return // who has so many addresses is not slowed down by what each of them owes
 	}
 	if until.Before(now) {

@@ -4,6 +4,9 @@ import (
 	"net/netip"
 	"testing"
 	"time"
+
+	"ringlog/internal/base/limits"
+	"ringlog/internal/testkit/testenv"
 )
 
 // An address is charged for what it does itself: a hundred useless connections at once cost it nothing, those after them a
@@ -48,6 +51,7 @@ func TestPenalties(t *testing.T) {
 
 // Whoever has many addresses does not make us remember them all.
 func TestPenaltiesAreBounded(t *testing.T) {
+	testenv.ExpectLimitCount(t, limits.PenalizedAddresses, penalizedMax)
 	p := newPenalties()
 	now := time.Unix(1000, 0)
 	address := netip.MustParseAddr("2001:db8::1")

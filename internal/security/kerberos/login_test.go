@@ -13,6 +13,9 @@ import (
 	"github.com/oiweiwei/gokrb5.fork/v9/messages"
 
 	kit "ringlog/internal/testkit/kerberostest"
+
+	"ringlog/internal/base/limits"
+	"ringlog/internal/testkit/testenv"
 )
 
 func check(t *testing.T, err error) {
@@ -112,6 +115,7 @@ func TestMutualAuthentication(t *testing.T) {
 }
 
 func TestFullReplayCache(t *testing.T) {
+	testenv.ExpectLimitCount(t, limits.KerberosReplayCache, 11)
 	var c ReplayCache
 	now := time.Now()
 	flood := func(n int) error {

@@ -7,6 +7,8 @@ import (
 	"hash/maphash"
 	"sync"
 	"time"
+
+	"ringlog/internal/base/limits"
 )
 
 const (
@@ -89,7 +91,7 @@ func (c *ReplayCache) add(client string, authenticator digest, created, oldest t
 	if entry.micros <= c.floors[entry.client] {
 		return errForgotten
 	}
-	for len(c.queue) >= replayEntriesMax || len(c.queue) > 0 && c.queue[0].micros < oldest.UnixMicro() {
+	for len(c.queue) > 0 && c.queue[0].micros < oldest.UnixMicro() || limits.KerberosReplayCache.CountIf(len(c.queue) >= replayEntriesMax) {
 		first := c.queue[0]
 		c.queue, c.floors[first.client] = c.queue[1:], max(c.floors[first.client], first.micros)
 		delete(c.seen, first.digest)

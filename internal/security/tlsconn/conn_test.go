@@ -12,7 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"ringlog/internal/base/limits"
 	"ringlog/internal/security/devcert"
+	"ringlog/internal/testkit/testenv"
 )
 
 // wire counts calls and returns at most readMax bytes per read.
@@ -77,6 +79,7 @@ func TestReadsThatSplitHeaders(t *testing.T) {
 }
 
 func TestWithoutFreeBlocks(t *testing.T) {
+	testenv.ExpectLimitReached(t, limits.TLSBuffers)
 	liveBlocks.Add(blocksMax)
 	defer liveBlocks.Add(-blocksMax)
 	freeBlocks = sync.Pool{}

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
+
+	"ringlog/internal/base/limits"
 )
 
 const (
@@ -27,7 +29,7 @@ var (
 // borrow returns nil if all blocks are in use.
 func borrow() *block {
 	b, _ := freeBlocks.Get().(*block)
-	if b == nil && liveBlocks.Load() < blocksMax {
+	if b == nil && !limits.TLSBuffers.CountIf(liveBlocks.Load() >= blocksMax) {
 		liveBlocks.Add(1)
 		b = new(block)
 		runtime.AddCleanup(b, func(live *atomic.Int32) { live.Add(-1) }, &liveBlocks)

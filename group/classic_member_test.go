@@ -1,0 +1,21 @@
+package group
+
+import (
+	"strconv"
+	"testing"
+
+	"ringlog/internal/base/limits"
+	"ringlog/internal/testkit/testenv"
+)
+
+func TestPendingMembersAreBounded(t *testing.T) {
+	testenv.ExpectLimitCount(t, limits.PendingMembers, 1)
+	var pending pendingMembers
+	m := new(Machine)
+	for id := range pendingMembersMax + 1 {
+		pending.add(m, strconv.Itoa(id), 1, nil)
+	}
+	if pending.len() != pendingMembersMax || pending.remove(m, "0") {
+		t.Errorf("%d ids are pending, or the oldest was kept", pending.len())
+	}
+}
