@@ -198,3 +198,18 @@ func TestEvictedIndexCostsNoSecondRead(t *testing.T) {
 		t.Errorf("%d bytes were read", read)
 	}
 }
+
+func TestSequentialConsumerIsReadAheadInItsNextLog(t *testing.T) {
+	r := backlogRig(t, 1, 2, 40, 30_000)
+	defer r.close()
+	c := laggard{fetchBytes: 1 << 20, partBytes: 100_000, order: sameOrder, taken: map[*Log]int{}}
+	for _, logs := range []int{1, 1, 2} {
+		c.logs = r.all[:logs]
+		c.fetch(r)
+		r.settle()
+		c.receive(r, nil)
+	}
+	if s := r.all[1].streams; s == nil || s.ahead.position-s.place.position < 90_000 {
+		t.Errorf("the next fetch of the second log was not read ahead: %+v", s)
+	}
+}

@@ -31,6 +31,8 @@ type coldRead struct {
 	begun bool // a worker has planned it, and it counts in spareReads.filling
 	full  bool // it takes nothing more from disk
 
+	sequential bool // it continues a stream, so its consumer will probably continue the new ones too
+
 	trimmed int // bytes that trimLast has copied
 }
 

@@ -42,7 +42,7 @@ func (w *coldWorker) readPart(p *ReadPart) error {
 		return w.readDisk(p, c, nil)
 	}
 	q.name(s, p, w.read)
-	s.busy = true
+	s.busy, c.sequential = true, c.sequential || s.sequential
 	err := w.readStream(p, c, s)
 	s.busy, s.served = false, s.served || p.Bytes > 0
 	switch {
@@ -50,7 +50,7 @@ func (w *coldWorker) readPart(p *ReadPart) error {
 		q.free(s)
 	case s.place.offset >= s.log.coldEnd():
 		q.drop(s)
-	case s.sequential:
+	case c.sequential:
 		q.want(s, forStream)
 	}
 	return err
