@@ -47,6 +47,8 @@ type Report struct {
 
 	CPU         CPU         `json:"cpu"`
 	Environment Environment `json:"environment"`
+	// Conditions change what the figures mean.
+	Conditions Conditions `json:"conditions,omitempty"`
 	// Notes are facts that a reader of the figures must know.
 	Notes []string `json:"notes,omitempty"`
 }

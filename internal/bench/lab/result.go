@@ -49,6 +49,8 @@ type Result struct {
 	OtherCPUSeconds float64  `json:"other_cpu_seconds"`
 	Series          []Sample `json:"series"`
 	Notes           []string `json:"notes,omitempty"`
+	// Conditions change what the figures mean.
+	Conditions perf.Conditions `json:"conditions,omitempty"`
 	// Error is set if the run failed. Summaries exclude such runs.
 	Error string `json:"error,omitempty"`
 }
