@@ -88,6 +88,7 @@ type BesideReport struct {
 	Started     time.Time     `json:"started"`
 	Rounds      []BesideRound `json:"rounds"`
 	Environment Environment   `json:"environment"`
+	Conditions  Conditions    `json:"conditions,omitempty"`
 	Notes       []string      `json:"notes,omitempty"`
 }
 

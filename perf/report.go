@@ -47,7 +47,7 @@ type Report struct {
 
 	CPU         CPU         `json:"cpu"`
 	Environment Environment `json:"environment"`
-	// Conditions change what the figures mean.
+	// Conditions change what the figures mean. The ringlog command sets them, from what it observes during the run.
 	Conditions Conditions `json:"conditions,omitempty"`
 	// Notes are facts that a reader of the figures must know.
 	Notes []string `json:"notes,omitempty"`

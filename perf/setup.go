@@ -21,6 +21,10 @@ type Setup struct {
 	Replicas     int    `json:"replication_factor,omitempty"`
 	Connections  int    `json:"connections,omitempty"`
 	BatchRecords int    `json:"batch_records,omitempty"`
+	// InMemory means tmpfs or ramfs, which voids Durability. MissingReplicas is the most that were out of a partition's ISR.
+	// Both are set together with the report's Conditions.
+	InMemory        bool `json:"in_memory,omitempty"`
+	MissingReplicas int  `json:"missing_replicas,omitempty"`
 }
 
 const (

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ringlog/internal/bench/lab"
 	"ringlog/internal/bench/watchdog"
 	"ringlog/perf"
 )
@@ -118,13 +119,14 @@ Bytes are those of batches after compression. With the native protocol they are 
 		if err := options.Validate(); err != nil {
 			return usageErrorf("%w", err)
 		}
-		err = app.measureLoad(ctx, "produce", &options.Load, func(ctx context.Context) (perf.Report, error) {
+		watched := app.watchedCluster(protocol.useKafka() || flags.Changed("brokers"))
+		err = app.measureLoad(ctx, "produce", &options.Load, lab.OnTopic(watched, options.Topic, func(ctx context.Context) (perf.Report, error) {
 			report, err := produce(ctx, options)
 			if options.MetricsURL == "" && !app.json { // a dozen figures that only who knows the engine can read
 				report.Engine = nil
 			}
 			return report, err
-		})
+		}))
 		if !app.json {
 			fmt.Fprintf(app.errorOutput, farewell, options.Topic)
 		}
@@ -179,10 +181,11 @@ partitions had at startup. With either, wait for new records.`,
 		if err != nil {
 			return err
 		}
-		return app.measure(ctx, "consume", options.Duration, func(ctx context.Context) (perf.Report, error) {
+		watched := app.watchedCluster(protocol.useKafka() || flags.Changed("brokers"))
+		return app.measure(ctx, "consume", options.Duration, lab.OnTopic(watched, options.Topic, func(ctx context.Context) (perf.Report, error) {
 			report, err := consume(ctx, options)
 			return report, explainNative(err)
-		})
+		}))
 	})
 	return command
 }

@@ -82,7 +82,7 @@ idle connection is the growth in RSS while the first round opens them.`,
 				fmt.Fprintln(app.errorOutput, what)
 			}
 		}
-		report, err := perf.Beside(ctx, options)
+		report, err := app.runBeside(ctx, options)
 		done()
 		if flags.Changed("interval") {
 			report.Notes = append(report.Notes, "--interval has no effect on this command")
@@ -139,9 +139,7 @@ func printBeside(output io.Writer, report perf.BesideReport) {
 			}
 		}
 	}
-	for _, note := range report.Notes {
-		fmt.Fprintf(output, "note: %s\n", note)
-	}
+	printConditions(output, "%s: %s\n", report.Conditions, report.Notes)
 }
 
 // besideRow is the medians of one phase; what was not measured is "-".

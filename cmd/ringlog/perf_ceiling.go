@@ -5,6 +5,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ringlog/internal/bench/lab"
 	"ringlog/perf"
 )
 
@@ -53,9 +54,9 @@ in a separate process and uses temporary files in --data-dir.`,
 		if err := options.Server.Validate(); err != nil {
 			return usageErrorf("%w", err)
 		}
-		return app.measureLoad(ctx, "bare", &options.Load, func(ctx context.Context) (perf.Report, error) {
+		return app.measureLoad(ctx, "bare", &options.Load, lab.OnDirectory(options.Server.DataDir, func(ctx context.Context) (perf.Report, error) {
 			return perf.Bare(ctx, options)
-		})
+		}))
 	})
 	return command
 }
@@ -94,9 +95,9 @@ each, every write has its own fsync; with none, there is no fsync.`,
 		if err := options.Validate(); err != nil {
 			return usageErrorf("%w", err)
 		}
-		return app.measure(ctx, "device", options.Duration, func(ctx context.Context) (perf.Report, error) {
+		return app.measure(ctx, "device", options.Duration, lab.OnDirectory(options.DataDir, func(ctx context.Context) (perf.Report, error) {
 			return perf.Device(ctx, options)
-		})
+		}))
 	})
 	return command
 }

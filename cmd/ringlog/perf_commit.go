@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ringlog/internal/bench/lab"
 	"ringlog/perf/commit"
 )
 
@@ -70,7 +71,7 @@ Latency is from submission to acknowledgement.`,
 			fmt.Fprintf(app.errorOutput, "initialising files and journal, then running for %s\n", (options.WarmUp + options.Duration).Round(time.Microsecond))
 		}
 		done := app.progress("commit", options.WarmUp+options.Duration)
-		report, err := commit.Run(ctx, options)
+		report, err := runCommit(ctx, options)
 		done()
 		if err != nil {
 			return err
@@ -110,7 +111,7 @@ func commitDriver(o commit.Options) string {
 func printCommit(output io.Writer, r commit.Report) {
 	fmt.Fprintf(output, "commit, %s: %.1f s, %s partitions, %s appends of %s bytes in flight\n", r.Parameters.System, r.Seconds,
 		grouped(float64(r.Parameters.Partitions)), grouped(float64(r.AppendsInFlight)), grouped(float64(r.BatchBytes)))
-	fmt.Fprintf(output, "  setup       driver %s, %s, codec none\n", commitDriver(r.Parameters), durabilityLabels[r.Parameters.Durability])
+	fmt.Fprintf(output, "  setup       driver %s, %s, codec none\n", commitDriver(r.Parameters), describeDurability(r.Parameters.Durability, lab.HasKind(r.Conditions, lab.MemoryStorage)))
 	fmt.Fprintf(output, "  throughput  %s appends/s, %.1f MB/s\n", grouped(r.AppendsPerSecond), r.MBPerSecond)
 	if r.LastThird > 0 { // or the run ended early
 		fmt.Fprintf(output, "  first third %s appends/s, last third %s\n", grouped(r.FirstThird), grouped(r.LastThird))
@@ -133,7 +134,5 @@ func printCommit(output io.Writer, r commit.Report) {
 	fmt.Fprintf(output, "  memory      %s bytes resident at most, tails %s\n", grouped(float64(r.ResidentBytesMax)), grouped(float64(r.TailBytesUsed)))
 	fmt.Fprintf(output, "  CPU         %.0f %%, others %.0f %% (of one core; there are %d)\n",
 		r.CPU.User+r.CPU.System, r.CPU.Foreign, r.Environment.Cores)
-	for _, note := range r.Notes {
-		fmt.Fprintf(output, "  note        %s\n", note)
-	}
+	printConditions(output, "  %-12s%s\n", r.Conditions, r.Notes)
 }

@@ -61,9 +61,13 @@ func (c *perfCompare) execute(_ context.Context, paths []string) error {
 	}
 	failed := slices.ContainsFunc(report.Runs, func(r lab.Result) bool { return r.Error != "" })
 	report.Runs = append(baseline.Runs, report.Runs...)
+	notes := slices.Concat(comparison.Notes, report.Runs.OtherWarnings())
 	comparison.Notes = append(comparison.Notes, report.Runs.Warnings()...)
-	page := report.Page(chart.Section{Title: "Comparison", Text: comparison.Notes, Tables: []chart.Table{results}})
-	err = errors.Join(lab.Save(c.htmlPath, page.WriteHTML), c.print(comparison, func() { c.printResults(results, comparison.Notes) }))
+	page := report.Page(chart.Section{Title: "Comparison", Callouts: comparison.Callouts(), Text: notes, Tables: []chart.Table{results}})
+	err = errors.Join(lab.Save(c.htmlPath, page.WriteHTML), c.print(comparison, func() {
+		c.printVerdicts(comparison.Callouts())
+		c.printResults(results, notes)
+	}))
 	if c.failIfWorse && failed {
 		return errors.Join(err, errors.New("a run of the candidate failed"))
 	}

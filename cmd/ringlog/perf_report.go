@@ -9,20 +9,21 @@ import (
 	"strings"
 	"time"
 
+	"ringlog/internal/bench/lab"
 	"ringlog/perf"
 )
 
 // printReport writes a report for people.
 func printReport(output io.Writer, report perf.Report) {
-	fmt.Fprintf(output, "%s: %.1f s\n", report.Kind, report.Seconds)
+	fmt.Fprintf(output, "%s%s: %.1f s\n", report.Kind, lab.Qualifier(report.Conditions), report.Seconds)
 	if o, ok := report.Parameters.(perf.DeviceOptions); ok { // which knows writes, and no records
 		fmt.Fprintf(output, "  setup       fsync %s, writes of %s bytes, %s, %s\n", o.Flush, grouped(float64(o.ChunkBytes)), count(o.Files, "file"), o.History)
 		fmt.Fprintf(output, "  throughput  %.1f MB/s, %s writes/s\n", report.MBPerSecond, grouped(report.RequestsPerS))
 		fmt.Fprintf(output, "  total       %s bytes in %s writes\n", grouped(float64(report.Bytes)), grouped(float64(report.Requests)))
 	} else {
 		fmt.Fprintf(output, "  setup       %s\n", describeSetup(report.Setup))
-		fmt.Fprintf(output, "  throughput  %s MB/s, %s records/s, %s requests/s\n",
-			tenths(report.MBPerSecond), eventRate(report.RecordsPerSecond), eventRate(report.RequestsPerS))
+		fmt.Fprintf(output, "  throughput  %s MB/s of %s, %s records/s, %s requests/s\n",
+			tenths(report.MBPerSecond), countedBytes(report.Setup), eventRate(report.RecordsPerSecond), eventRate(report.RequestsPerS))
 		fmt.Fprintf(output, "  total       %s records, %s bytes in %s requests\n",
 			grouped(float64(report.Records)), grouped(float64(report.Bytes)), grouped(float64(report.Requests)))
 	}
@@ -47,9 +48,25 @@ func printReport(output io.Writer, report perf.Report) {
 	for _, name := range slices.Sorted(maps.Keys(report.Errors)) {
 		fmt.Fprintf(output, "  error       %s: %d responses\n", name, report.Errors[name])
 	}
-	for _, note := range slices.Concat(report.Notes, report.CPU.Warnings()) {
-		fmt.Fprintf(output, "  note        %s\n", note)
+	printConditions(output, "  %-12s%s\n", report.Conditions, report.Notes)
+}
+
+// countedBytes names what a report's bytes are.
+func countedBytes(s perf.Setup) string {
+	switch {
+	case s.Driver == "native":
+		return "uncompressed values"
+	case s.Codec == "" || s.Codec == "none":
+		return "batches"
 	}
+	return "compressed batches"
+}
+
+func describeDurability(durability perf.Durability, inMemory bool) string {
+	if inMemory {
+		return lab.InMemoryTerms
+	}
+	return durabilityLabels[durability]
 }
 
 var durabilityLabels = map[perf.Durability]string{perf.Durable: "durable (fsync)", perf.Written: "written (no fsync)", "": "durability unknown"}
@@ -65,11 +82,12 @@ func describeSetup(s perf.Setup) string {
 	if s.Acks == "none" {
 		parts = append(parts, "acks none (not durable)")
 	} else if s.Acks != "" {
-		parts = append(parts, durabilityLabels[s.Durability], "acks "+s.Acks)
+		parts = append(parts, describeDurability(s.Durability, s.InMemory), "acks "+s.Acks)
 	}
 	add(s.Codec != "", "codec "+s.Codec)
 	add(s.Partitions > 0, count(s.Partitions, "partition"))
-	add(s.Replicas > 0, count(s.Replicas, "replica"))
+	add(s.MissingReplicas > 0, fmt.Sprintf("%d of %d replicas in sync", s.Replicas-s.MissingReplicas, s.Replicas))
+	add(s.Replicas > 0 && s.MissingReplicas == 0, count(s.Replicas, "replica"))
 	add(s.Connections > 0, count(s.Connections, "connection"))
 	add(s.BatchRecords > 0, count(s.BatchRecords, "record")+" per batch")
 	return strings.Join(parts, ", ")

@@ -61,7 +61,7 @@ func (r *perfRun) addFlags(command *cobra.Command) {
 		r.overrides = append(r.overrides, "rates="+value)
 		return nil
 	})
-	flags.DurationVar(&r.maxP99, "max-p99", 0, "highest produce p99 that --rate max accepts")
+	flags.DurationVar(&r.maxP99, "max-p99", 0, "highest produce p99 that --rate max accepts; at a fixed rate, exit with status 1 unless every run is sustained within it")
 	workloadFlags(flags, &r.overrides)
 	flags.IntVar(&r.rounds, "rounds", 1, "`number` of runs of each workload; perf compare needs 3")
 	flags.StringVar(&r.target.Label, "label", "", "`name` of the system in reports (default: the broker addresses)")
@@ -138,6 +138,7 @@ func (r *perfRun) execute(ctx context.Context, names []string) error {
 		err = r.runSweeps(ctx, workloads, &report)
 	} else {
 		report.Runs, err = r.runRounds(ctx, workloads)
+		report.Runs.SetObjective(r.maxP99)
 	}
 	if report.Runs[0].Seconds == 0 && r.target.Worker.Count == 0 { // perf merge says why a worker failed
 		return explainPerf(err)

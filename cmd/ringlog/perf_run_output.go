@@ -34,7 +34,7 @@ func (o *runOutput) publish(app *application, report lab.Report) error {
 			for _, runs := range report.Featured().ByWorkload() {
 				app.printResults(runs.Details(), runs.Remarks())
 			}
-		}), o.checkSustained(report))
+		}), o.checkSustained(report), report.Runs.RequireObjective())
 }
 
 func (o *runOutput) checkSustained(report lab.Report) error {

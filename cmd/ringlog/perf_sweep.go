@@ -13,8 +13,8 @@ import (
 
 func (r *perfRun) checkSweep(workloads []lab.Workload) error {
 	switch bounded := r.flags.Changed("max-p99"); {
-	case bounded && !r.findMax:
-		return errors.New("--max-p99 needs --rate max")
+	case bounded && !r.findMax && slices.ContainsFunc(workloads, hasUnpacedStep):
+		return errors.New("--max-p99 needs --rate max, or producers with a fixed rate")
 	case bounded && r.maxP99 < time.Microsecond:
 		return errors.New("--max-p99 must be at least 1us")
 	case bounded && slices.ContainsFunc(workloads, func(w lab.Workload) bool { return w.Acks.Code == 0 }):
@@ -25,6 +25,10 @@ func (r *perfRun) checkSweep(workloads []lab.Workload) error {
 		return errors.New("--keep-topic cannot be combined with --rate max, which fills a topic at every step")
 	}
 	return nil
+}
+
+func hasUnpacedStep(w lab.Workload) bool {
+	return slices.ContainsFunc(w.Steps(), func(step lab.Workload) bool { return !step.Paced() })
 }
 
 // runSweeps is runRounds for --rate max: each round searches anew.

@@ -61,7 +61,7 @@ func TestPerfWorkersCountWhatTheTopicsHold(t *testing.T) {
 func TestPerfRunRejectsContradictoryFlags(t *testing.T) {
 	const worker = "--start-at 1 --workers 2 --worker-index "
 	for flags, want := range map[string]string{
-		"--max-p99 5ms":                            "needs --rate max",
+		"--rate 10,0 --max-p99 5ms":                "needs --rate max",
 		"--rate max --max-p99 0s":                  "at least 1us",
 		"--rate max --max-p99 5ms --set acks=none": "needs acknowledgements",
 		"--rate max --keep-topic":                  "--keep-topic",

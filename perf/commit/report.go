@@ -63,6 +63,7 @@ type Report struct {
 	CPU         perf.CPU         `json:"cpu"`
 	Environment perf.Environment `json:"environment"`
 	FileSystem  string           `json:"file_system,omitempty"`
+	Conditions  perf.Conditions  `json:"conditions,omitempty"`
 	Notes       []string         `json:"notes,omitempty"`
 }
 

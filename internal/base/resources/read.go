@@ -36,6 +36,7 @@ func Read(directories ...string) Reading {
 	slices.Sort(devices)
 	r := root("").read(slices.Compact(devices), shapedRates())
 	r.Process, r.Seconds = started.UnixNano(), time.Since(started).Seconds()
+	r.Storage = root("").storage(directories)
 	return r
 }
 
@@ -116,6 +117,7 @@ func (fs root) cpu() (cpu CPU, threads map[string]float64) {
 		if times := after(stat, fmt.Sprintf("cpu%d ", id)); times != "" { // the mask includes offline CPUs
 			cpu.Allowed = append(cpu.Allowed, id)
 			cpu.IdleSeconds += (field(times, 3) + field(times, 4)) / ticksPerSecond
+			cpu.StolenSeconds += field(times, 7) / ticksPerSecond
 		}
 	}
 	cpu.Seconds = fs.cpuSeconds("/proc/self")

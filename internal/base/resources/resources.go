@@ -26,6 +26,7 @@ type Use struct {
 	Devices []Device `json:"devices,omitempty"`
 	Caps    []Cap    `json:"caps,omitempty"`
 	Produce Produce  `json:"produce,omitzero"`
+	Storage Storage  `json:"storage,omitzero"`
 }
 
 // CPU is the processor time of a process.
@@ -35,6 +36,8 @@ type CPU struct {
 	// Allowed is the CPUs that its threads may run on, and IdleSeconds the time that no process used them.
 	Allowed     affinity.Set `json:"allowed"`
 	IdleSeconds float64      `json:"idle_seconds"`
+	// StolenSeconds is the time for which a hypervisor withheld them.
+	StolenSeconds float64 `json:"stolen_seconds,omitempty"`
 	// QuotaCores is the lowest quota of its cgroups, or 0. ThrottledSeconds is the length of the periods that exhausted it.
 	QuotaCores       float64 `json:"quota_cores,omitempty"`
 	ThrottledSeconds float64 `json:"throttled_seconds,omitempty"`
@@ -92,7 +95,7 @@ func (r Reading) Since(before Reading) (use Use, ok bool) {
 		return Use{}, false
 	}
 	p, q := r.Produce, before.Produce
-	use = Use{Host: r.Host, Seconds: r.Seconds - before.Seconds, CPU: r.cpuSince(before),
+	use = Use{Host: r.Host, Seconds: r.Seconds - before.Seconds, CPU: r.cpuSince(before), Storage: r.Storage.since(before.Storage),
 		Produce: Produce{p.Requests - q.Requests, p.Seconds - q.Seconds, p.StorageSeconds - q.StorageSeconds, p.ReplicationSeconds - q.ReplicationSeconds}}
 	for _, d := range r.Devices {
 		if i := slices.IndexFunc(before.Devices, func(b Device) bool { return b.Name == d.Name }); i >= 0 {
@@ -122,6 +125,7 @@ func (r Reading) cpuSince(before Reading) CPU {
 	}
 	cpu.Seconds -= before.CPU.Seconds
 	cpu.IdleSeconds -= before.CPU.IdleSeconds
+	cpu.StolenSeconds -= before.CPU.StolenSeconds
 	cpu.ThrottledSeconds -= before.CPU.ThrottledSeconds
 	for id, seconds := range r.Threads {
 		if earlier, known := before.Threads[id]; known {

@@ -96,19 +96,12 @@ func (r Result) finalLag() int64 {
 
 // drainNotes says why a drain's figures may not be what the reader takes them for.
 func (r Result) drainNotes() []string {
-	read, known := r.BrokerTotal().DiskReadBytes, len(r.Brokers) > 0
-	if r.Device != nil {
-		read, known = r.Device.ReadBytes, true
-	}
-	storedShare := float64(r.Produce.BatchBytes) / float64(r.Produce.Bytes)
 	switch {
 	case r.backlogRemains() && r.Drain.CaughtUp:
 		return []string{"the groups drained the backlog, but then fell behind again"}
 	case r.backlogRemains():
 		return []string{fmt.Sprintf("the backlog was not drained: it went from %s to %s records; raise duration or consumers",
 			chart.Number(float64(r.Drain.BacklogRecords)), chart.Number(float64(r.Drain.RemainingRecords)))}
-	case known && float64(read) < storedShare*float64(r.Workload.BacklogBytes)/2:
-		return []string{"the brokers read most of the backlog from memory; raise backlog_bytes to measure their disks"}
 	}
 	return nil
 }

@@ -4,8 +4,10 @@ import (
 	"fmt"
 	"math"
 	"reflect"
+	"slices"
 
 	"ringlog/internal/bench/chart"
+	"ringlog/perf"
 )
 
 // Verdict says how a candidate differs from its baseline.
@@ -23,6 +25,32 @@ const (
 type Comparison struct {
 	Differences []Difference `json:"differences"`
 	Notes       []string     `json:"notes,omitempty"`
+	// Conditions has an entry for each workload that had any.
+	Conditions []ComparedConditions `json:"conditions,omitempty"`
+}
+
+// ComparedConditions are the conditions of one workload on both sides.
+type ComparedConditions struct {
+	Workload  string          `json:"workload"`
+	Baseline  perf.Conditions `json:"baseline,omitempty"`
+	Candidate perf.Conditions `json:"candidate,omitempty"`
+}
+
+// Callouts states the conditions, and warns if one that invalidates figures applied to one side only.
+func (c Comparison) Callouts() (callouts []chart.Callout) {
+	for _, both := range c.Conditions {
+		oneSided := func(c perf.Condition) bool {
+			return len(c.Invalidates) > 0 && HasKind(both.Baseline, c.Kind) != HasKind(both.Candidate, c.Kind)
+		}
+		callout := chart.Callout{Title: "CONDITIONS: " + both.Workload}
+		if slices.ContainsFunc(slices.Concat(both.Baseline, both.Candidate), oneSided) {
+			callout = chart.Callout{Title: "UNEQUAL " + callout.Title, Tone: chart.Bad}
+		}
+		callout.Add("baseline", Messages(both.Baseline)...)
+		callout.Add("candidate", Messages(both.Candidate)...)
+		callouts = append(callouts, callout)
+	}
+	return callouts
 }
 
 // Difference compares one metric of one workload.
@@ -52,6 +80,9 @@ func Compare(baseline, candidate Runs) (c Comparison) {
 			continue
 		}
 		c.Notes = append(c.Notes, changedKeys(before[0].Workload, after[0].Workload)...)
+		if a, b := before.Conditions(), after.Conditions(); len(a)+len(b) > 0 {
+			c.Conditions = append(c.Conditions, ComparedConditions{title, a, b})
+		}
 		for _, condition := range allConditions {
 			if a, b := before.distinct(condition), after.distinct(condition); a != b && a != "-" && b != "-" {
 				c.Notes = append(c.Notes, fmt.Sprintf("%s: %s differs (%s, %s)", title, condition.name, a, b))

@@ -31,6 +31,7 @@ func Merge(parts []WorkerReport) (Report, error) {
 	}
 	sum.Series = mergeSeries(runs)
 	sum.Conclude()
+	sum.setObjective(first.Objective.MaxP99Micros)
 	note := fmt.Sprintf("Merged from %d workers. The machine is that of worker %d. Latencies over time and generator lateness are the highest of any worker.", len(runs), parts[0].Runs[0].Worker.Index)
 	return Report{Kind: reportKind, Environment: parts[0].Environment, Notes: []string{note}, Runs: Runs{sum}}, nil
 }
@@ -40,6 +41,7 @@ func (r *Result) addWorker(part Result) {
 	r.Sample.merge(part.Sample)
 	r.Drain.merge(part.Drain)
 	r.Evidence.merge(part.Evidence, name)
+	r.Cluster.merge(part.Cluster)
 	r.Lateness = highestLatency(r.Lateness, part.Lateness)
 	r.AcknowledgedRecords += part.AcknowledgedRecords
 	r.DeletedRecords += part.DeletedRecords
@@ -54,8 +56,13 @@ func (r *Result) addWorker(part Result) {
 		r.MissedWorkers = append(r.MissedWorkers, part.Worker.Index)
 		summary += fmt.Sprintf("; its share of %s records/s was not sustained", chart.Number(part.Workload.Rate))
 	}
-	for _, note := range append([]string{summary}, part.Notes...) {
-		r.Notes = append(r.Notes, name+": "+note)
+	r.Notes = append(r.Notes, name+": "+summary)
+	derived := part.facts().conditions() // Conclude derives them again, for the whole run
+	for _, c := range WithCaveats(part.Conditions, part.Notes) {
+		if !states(derived, c.Message) {
+			c.Message = name + ": " + c.Message
+			r.Conditions, r.Notes = append(r.Conditions, c), append(r.Notes, c.Message)
+		}
 	}
 }
 
@@ -91,6 +98,7 @@ func (f *Flow) merge(other Flow) {
 	f.Totals.add(other.Totals)
 	f.RecordsPerSecond += other.RecordsPerSecond
 	f.MBPerSecond += other.MBPerSecond
+	f.Batches += other.Batches
 	f.CatchUpRecords += other.CatchUpRecords
 	if other.Histogram == "" {
 		f.Latency = highestLatency(f.Latency, other.Latency)

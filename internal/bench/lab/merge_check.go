@@ -59,6 +59,8 @@ func (p WorkerReport) check(first WorkerReport) error {
 		return p.problem(fmt.Sprintf("used another cluster than %s: %q, not %q", first.Path, k.Cluster, model.Worker.Cluster))
 	case len(changed) > 0:
 		return p.problem(fmt.Sprintf("ran another workload than %s: %q", first.Path, strings.Join(changed, "; ")))
+	case r.Objective.MaxP99Micros != model.Objective.MaxP99Micros:
+		return p.problem("had another --max-p99 than " + first.Path)
 	case late.Abs().Seconds() > r.Workload.alignmentSeconds():
 		return p.problem(fmt.Sprintf("began to measure %v late: raise --warm-up", late.Round(time.Millisecond)))
 	case r.Seconds-r.Workload.Duration.Seconds() > r.Workload.alignmentSeconds():

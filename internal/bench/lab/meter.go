@@ -21,11 +21,12 @@ type meter struct {
 	// offered, if set, returns the records per second that entered the flow during the measured seconds.
 	offered func(seconds float64) float64
 
-	mutex            sync.Mutex
-	from, to         time.Time
-	total, interval  Totals
-	discarded        int64 // records before the measured period
-	latency, current *hdrhistogram.Histogram
+	mutex                   sync.Mutex
+	from, to                time.Time
+	total, interval         Totals
+	discarded               int64 // records before the measured period
+	batches, sampledBatches int64 // since open, and until the last sample
+	latency, current        *hdrhistogram.Histogram
 }
 
 func newMeter() *meter { return &meter{latency: perf.NewHistogram(), current: perf.NewHistogram()} }
@@ -34,6 +35,9 @@ func (m *meter) add(since, now time.Time, moved Totals) {
 	m.mutex.Lock()
 	defer m.mutex.Unlock()
 	m.interval.add(moved)
+	if moved.BatchBytes > 0 {
+		m.batches++
+	}
 	if since.IsZero() {
 		return
 	}
@@ -49,6 +53,7 @@ func (m *meter) open(from, to time.Time) {
 	defer m.mutex.Unlock()
 	m.discarded += m.total.Records + m.interval.Records
 	m.from, m.to, m.total, m.interval = from, to, Totals{}, Totals{}
+	m.batches, m.sampledBatches = 0, 0
 	m.current.Reset()
 	m.latency.Reset()
 }
@@ -66,6 +71,7 @@ func (m *meter) sample(seconds float64) Flow {
 	m.mutex.Lock()
 	moved, latency := m.interval, m.current
 	m.total.add(moved)
+	m.sampledBatches = m.batches
 	m.interval, m.current = Totals{}, fresh
 	m.mutex.Unlock()
 	return newFlow(moved, latency, seconds)
@@ -75,6 +81,7 @@ func (m *meter) result(seconds float64) Flow {
 	m.mutex.Lock()
 	defer m.mutex.Unlock()
 	flow := newFlow(m.total, m.latency, seconds)
+	flow.Batches = m.sampledBatches
 	if flow.Latency != nil {
 		flow.Histogram = encodeHistogram(m.latency)
 	}

@@ -93,6 +93,8 @@ var (
 	allMetrics = []metric{
 		throughput,
 		{"records/s", neutral, func(r Result) float64 { return r.Primary(r.Workload).RecordsPerSecond }},
+		{"batches/s", neutral, func(r Result) float64 { return measured(float64(r.Produce.Batches) / r.Seconds) }},
+		{"records per batch", neutral, func(r Result) float64 { return float64(r.Produce.Records) / float64(r.Produce.Batches) }},
 		p50, p99,
 		{"p99.9 ms", neutral, func(r Result) float64 { return millis(r.Produce.Latency).p999 }},
 		{"consumed MB/s, all groups", neutral, func(r Result) float64 { return measured(r.Consume.MBPerSecond) }},

@@ -26,7 +26,7 @@ func (r Report) Page(extra ...chart.Section) chart.Page {
 	for _, runs := range r.Runs.ByWorkload() {
 		w := runs[0].Workload
 		page.Sections = append(page.Sections, chart.Section{Title: w.Title(),
-			Text: runs.Remarks(), Tables: []chart.Table{runs.Details()},
+			Text: append(runs.Remarks(), runs.ConditionLines()...), Tables: []chart.Table{runs.Details()},
 			Charts: nonEmpty(runs.timeline("Throughput", throughput), runs.PercentilePlot(), runs.timeline("Produce latency", p99),
 				runs.percentiles("End-to-end latency", func(r Result) Flow { return r.Consume }), runs.timeline("Broker CPU", brokerCPU))})
 	}

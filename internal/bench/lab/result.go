@@ -18,6 +18,10 @@ type Result struct {
 	// Device is nil if the brokers' disks could not be observed.
 	Device   *DeviceUse `json:"device,omitempty"`
 	Evidence Evidence   `json:"evidence,omitzero"`
+	// Cluster is zero with a custom driver.
+	Cluster ClusterState `json:"cluster,omitzero"`
+	// Objective is set by --max-p99 at a fixed rate.
+	Objective Objective `json:"objective,omitzero"`
 	// CustomDriver is set if the system has a driver of its own, which replaces the workload's protocol.
 	CustomDriver bool `json:"custom_driver,omitempty"`
 	// Congestion is the TCP congestion control of the generator's connections.
@@ -92,6 +96,8 @@ type Flow struct {
 	RecordsPerSecond float64       `json:"records_per_s"`
 	MBPerSecond      float64       `json:"mb_per_s"`
 	Latency          *perf.Latency `json:"latency_us,omitempty"`
+	// Batches is set for a whole run, if the driver sees them.
+	Batches int64 `json:"batches,omitempty"`
 	// Histogram holds the latencies in HdrHistogram's compressed V2 encoding.
 	Histogram string `json:"histogram,omitempty"`
 	// CatchUpRecords exceeded what the period offered. The rates exclude them. The totals, which resource use is divided by, do not.

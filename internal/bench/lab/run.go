@@ -164,6 +164,7 @@ func (r *run) applyLoad(ctx context.Context) bool {
 		return false
 	}
 	r.measure(ctx, "warm-up", r.remainingWarmUp())
+	defer r.watchCluster(ctx)()
 	var observer sync.WaitGroup
 	observer.Go(func() { r.collectEvidence(ctx) })
 	observer.Go(func() { r.observe(ctx) })

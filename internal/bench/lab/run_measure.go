@@ -56,19 +56,12 @@ func (r *run) sample(seconds float64, generator *process, brokers []*process) Sa
 func (r *run) summarise() {
 	result, seconds := &r.result, r.result.Seconds
 	result.Produce, result.Consume, result.Scan = r.produce.result(seconds), r.consume.result(seconds), r.scan.result(seconds)
-	result.Device = result.Evidence.DeviceUse(seconds) // for the notes
 	result.Lateness = r.job.lateness.result(seconds).Latency
 	if r.job.Producers > 0 && result.Produce.RecordsPerSecond < keepsUpShare*r.job.Rate {
 		result.Notes = append(result.Notes, ErrOverloaded.Error())
 	}
 	if float64(result.Consume.Records) < 0.95*float64(result.Produce.Records)*float64(r.job.Groups) {
 		result.Notes = append(result.Notes, "consumers fell behind, so end-to-end latencies are lower bounds")
-	}
-	if len(result.Brokers) > 0 && result.OtherCPUSeconds > 0.5*seconds {
-		result.Notes = append(result.Notes, "other processes and the kernel used more than half a core")
-	}
-	if result.StolenCPUSeconds > 0 {
-		result.Notes = append(result.Notes, perf.CPU{Stolen: 100 * result.StolenCPUSeconds / seconds}.Warnings()...)
 	}
 }
 

@@ -56,7 +56,9 @@ func (w Workload) Title() string {
 }
 
 // Caption states the parameters that a reader of the figures needs.
-func (w Workload) Caption() string {
+func (w Workload) Caption() string { return w.caption(ClusterState{}) }
+
+func (w Workload) caption(seen ClusterState) string {
 	size := fmt.Sprint(w.RecordBytes)
 	if w.RecordBytesMax > w.RecordBytes {
 		size += fmt.Sprint(" to ", w.RecordBytesMax)
@@ -66,8 +68,8 @@ func (w Workload) Caption() string {
 		retention = fmt.Sprint(w.RetentionBytes>>20, " MiB")
 	}
 	topic := w.traits() + strings.Join(append([]string{"retention " + retention}, w.TopicConfig...), ", ")
-	return fmt.Sprintf("records %s B, batches up to %d B, partitions %d, replicas %d, producers %d x %d in flight, groups %d, acks %s, %s, %v after %v warm-up",
-		size, w.BatchBytes, w.Partitions, w.Replicas, w.Producers, w.Depth, w.Groups, ackNames[w.Acks.Code+1], topic, w.Duration, w.WarmUp)
+	return fmt.Sprintf("records %s B, batches up to %d B, partitions %d, %s, producers %d x %d in flight, groups %d, acks %s, %s, %v after %v warm-up",
+		size, w.BatchBytes, w.Partitions, w.replicaTerms(seen), w.Producers, w.Depth, w.Groups, ackNames[w.Acks.Code+1], topic, w.Duration, w.WarmUp)
 }
 
 // values returns the sorted values of a metric over the successful runs.
@@ -131,7 +133,7 @@ func (runs Runs) distinct(c condition) string {
 func (runs Runs) Details() chart.Table {
 	table, systems := chart.Table{Header: []string{runs[0].Workload.Title()}}, runs.ByLabel()
 	for _, system := range systems {
-		table.Header = append(table.Header, system[0].Label)
+		table.Header = append(table.Header, system[0].Label+Qualifier(system.Conditions()))
 	}
 	for _, c := range allConditions {
 		row := []string{c.name}
@@ -169,7 +171,7 @@ func (runs Runs) overview(wanted []metric) chart.Table {
 	}
 	for _, workload := range runs.ByWorkload() {
 		for _, system := range workload.ByLabel() {
-			row := []string{system[0].Workload.Title(), system[0].Label, fmt.Sprintf("%d x %v", len(system.succeeded()), system[0].Workload.Duration)}
+			row := []string{system[0].Workload.Title(), system[0].Label + Qualifier(system.Conditions()), fmt.Sprintf("%d x %v", len(system.succeeded()), system[0].Workload.Duration)}
 			for _, c := range conditions {
 				row = append(row, system.distinct(c))
 			}
@@ -207,5 +209,5 @@ const legend = "Unless labelled otherwise, MB/s counts uncompressed values, and 
 
 // Remarks returns the text that goes with the Details of one workload's runs.
 func (runs Runs) Remarks() []string {
-	return slices.Concat([]string{runs[0].Workload.Caption(), legend}, runs.LongestStalls(), runs.keptTopics(), runs.Warnings())
+	return slices.Concat([]string{runs.Caption(), legend}, runs.LongestStalls(), runs.keptTopics(), runs.OtherWarnings())
 }

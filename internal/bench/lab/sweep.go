@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ringlog/internal/bench/chart"
+	"ringlog/perf"
 )
 
 // curveShares are parts of the highest rate that a sweep also measures, for its plot.
@@ -24,13 +25,15 @@ type MaxRate struct {
 	Best *SweepStep `json:"best"`
 	// Next is the lowest step above Best, if there is one. It failed.
 	Next *SweepStep `json:"next,omitempty"`
-	// MissedBelow is the lowest step below Best that was not sustained. If there is one, Best is not reliable.
+	// MissedBelow is the lowest step below Best that missed its rate or the p99 bound. If there is one, Best is not reliable.
 	MissedBelow *SweepStep `json:"missed_below,omitempty"`
 	// Limit, Evidence and Advice are from the lowest step above Best that ran into a known limit.
 	Limit        Limit    `json:"limit"`
 	Evidence     []string `json:"evidence,omitempty"`
 	Advice       string   `json:"advice,omitempty"`
 	MaxP99Micros int64    `json:"max_p99_us,omitempty"`
+	// Conditions are those of Best, and those that invalidate any step.
+	Conditions perf.Conditions `json:"conditions,omitempty"`
 	// Steps are sorted by offered rate, with the unpaced one last.
 	Steps []SweepStep `json:"steps"`
 	// Error is set if a failed run ended the sweep.
@@ -78,11 +81,12 @@ func FindMaxRate(w Workload, maxP99 time.Duration, run func(step int, w Workload
 		answer.Error = err.Error()
 	}
 	answer.conclude(runs.succeeded(), best.Workload.Rate)
+	answer.Conditions = runs.SearchConditions(best)
 	return answer, runs, err
 }
 
 func (m MaxRate) withinBound(r Result) bool {
-	return m.MaxP99Micros == 0 || r.Produce.Latency != nil && r.Produce.Latency.P99 <= m.MaxP99Micros
+	return m.MaxP99Micros == 0 || r.p99Within(m.MaxP99Micros)
 }
 
 func (m *MaxRate) conclude(runs Runs, bestRate float64) {
@@ -94,7 +98,7 @@ func (m *MaxRate) conclude(runs Runs, bestRate float64) {
 		if load(r) == bestRate {
 			m.Best = &step
 		}
-		if load(r) < bestRate && step.Outcome == NotSustained {
+		if load(r) < bestRate && step.Outcome != Sustained {
 			m.MissedBelow = cmp.Or(m.MissedBelow, &step)
 		}
 		if step.Offered > bestRate && m.Next == nil {
@@ -189,13 +193,13 @@ func (m MaxRate) callout(runs Runs) chart.Callout {
 	}
 	if m.Best != nil && m.MissedBelow != nil {
 		c = chart.Callout{Title: "UNSTABLE: " + m.describeInstability(), Tone: chart.Bad}
-		c.Add("note", "Capacity changed during the sweep. Look for burst credits or other load, and raise --duration.")
+		c.Add("note", "Capacity or latency changed during the sweep. Look for burst credits, stalls or other load, and raise --duration.")
 	}
 	if m.Error != "" {
 		c = chart.Callout{Title: "SEARCH FAILED: " + m.Error, Tone: chart.Bad}
 	}
-	if i := slices.IndexFunc(runs, func(r Result) bool { return r.Workload.Name == m.Workload }); i >= 0 {
-		c.Add("run", fmt.Sprintf("%s on %s, %d steps of %v", m.Workload, runs[i].Label, len(m.Steps), runs[i].Workload.Duration), runs[i].Workload.Terms())
+	if own := runs.Filter(func(r Result) bool { return r.Workload.Name == m.Workload }); len(own) > 0 {
+		c.Add("run", fmt.Sprintf("%s on %s, %d steps of %v", m.Workload, own[0].Label, len(m.Steps), own[0].Workload.Duration), own.Terms())
 	}
 	if m.Next == nil {
 		c.Add("limit", "not reached")
@@ -211,6 +215,10 @@ func (m MaxRate) callout(runs Runs) chart.Callout {
 }
 
 func (m MaxRate) describeInstability() string {
+	if below := m.MissedBelow; below.Outcome == OverP99Bound {
+		return fmt.Sprintf("%s records/s passed, but %s had a p99 of %s ms (bound %s ms)", chart.Number(m.Best.Offered), chart.Number(below.Offered),
+			microsAsMillis(below.P99Micros), microsAsMillis(m.MaxP99Micros))
+	}
 	return fmt.Sprintf("%s records/s passed, but a later run missed %s", chart.Number(m.Best.Offered), chart.Number(m.MissedBelow.Offered))
 }
 
@@ -221,7 +229,7 @@ func (r Report) Conclusions() chart.Section {
 		section.Callouts = r.Runs.Verdicts()
 	}
 	for _, m := range r.MaxRates {
-		section.Callouts = append(section.Callouts, m.callout(r.Runs))
+		section.Callouts = append(section.Callouts, qualified(m.callout(r.Runs), m.Conditions))
 		section.Tables = append(section.Tables, m.table())
 		section.Charts = append(section.Charts, nonEmpty(m.plot())...)
 	}

@@ -58,9 +58,10 @@ type finding struct {
 	next     string
 }
 
-// Conclude sets Device and Verdict from the rest of the result, which may be merged from several generators.
+// Conclude sets Device, Verdict and Conditions from the rest of the result, which may be merged from several generators.
 func (r *Result) Conclude() {
 	r.Device, r.Verdict = r.Evidence.DeviceUse(r.Seconds), new(Judge(*r))
+	r.deriveConditions()
 }
 
 // Judge says whether a run carried its load, and what limited it. It is pure.

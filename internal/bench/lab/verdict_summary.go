@@ -52,8 +52,12 @@ func (runs Runs) Verdicts() (verdicts []chart.Callout) {
 			candidates, which := rounds, fmt.Sprintf("the slowest of %d is shown", len(rounds))
 			if missed := rounds.Missed(); len(missed) > 0 {
 				candidates, which = missed, fmt.Sprintf("%d of %d missed; the slowest is shown", len(missed), len(rounds))
+			} else if over := rounds.Filter(Result.missedObjective); len(over) > 0 {
+				candidates, which = over, fmt.Sprintf("%d of %d exceeded the p99 bound; the slowest is shown", len(over), len(rounds))
 			}
-			verdict := slices.MinFunc(candidates, func(a, b Result) int { return cmp.Compare(a.judged().RecordsPerSecond, b.judged().RecordsPerSecond) }).callout()
+			shown := slices.MinFunc(candidates, func(a, b Result) int { return cmp.Compare(a.judged().RecordsPerSecond, b.judged().RecordsPerSecond) })
+			shown.Cluster = rounds.cluster()
+			verdict := qualified(shown.callout(), rounds.Conditions())
 			if len(rounds) > 1 {
 				verdict.Add("rounds", which)
 			}
@@ -72,10 +76,15 @@ func (r Result) callout() chart.Callout {
 	if rate += " records/s"; v.P99Micros > 0 {
 		rate += ", produce p99 " + asMillis(float64(v.P99Micros)/1e6)
 	}
+	if bound := r.Objective.MaxP99Micros; bound > 0 {
+		rate += " (bound " + microsAsMillis(bound) + " ms)"
+	}
 	c := chart.Callout{Title: "NOT SUSTAINED: " + rate, Tone: chart.Bad}
 	switch {
 	case r.Error != "":
 		c.Title = "FAILED"
+	case v.Outcome == Sustained && r.missedObjective():
+		c.Title, v.Next = "OVER THE P99 BOUND: "+rate, "See `ringlog stalls` for the causes, or find the highest rate within the bound with --rate max."
 	case v.Outcome == Sustained:
 		c = chart.Callout{Title: "SUSTAINED: " + rate, Tone: chart.Good}
 	case v.Outcome == Unpaced:
@@ -84,7 +93,7 @@ func (r Result) callout() chart.Callout {
 	if r.CustomDriver {
 		w.Protocol = "custom"
 	}
-	c.Add("run", fmt.Sprintf("%s on %s, %v", w.Name, r.Label, w.Duration), w.Terms())
+	c.Add("run", fmt.Sprintf("%s on %s, %v", w.Name, r.Label, w.Duration), w.terms(r.Cluster))
 	c.Add("limit", v.Limit.Phrase())
 	c.Add("evidence", v.Evidence...)
 	c.Add("next", v.Next)
@@ -97,13 +106,17 @@ func (w Workload) AwaitsFsync() bool {
 }
 
 // Terms states what an acknowledgement meant and what was sent. topic_config can override the durability key.
-func (w Workload) Terms() string {
+func (w Workload) Terms() string { return w.terms(ClusterState{}) }
+
+func (w Workload) terms(seen ClusterState) string {
 	durability := "written (no fsync before acknowledgement)"
 	switch {
 	case w.Acks.Code == 0:
 		durability = "unacknowledged (records count when sent)"
+	case len(seen.InMemory) > 0:
+		durability = InMemoryTerms
 	case w.AwaitsFsync():
 		durability = "durable (fsync before acknowledgement)"
 	}
-	return fmt.Sprintf("%s, acks %s, replicas %d, driver %s, codec %s", durability, ackNames[w.Acks.Code+1], w.Replicas, w.Protocol, w.Compression)
+	return fmt.Sprintf("%s, acks %s, %s, driver %s, codec %s", durability, ackNames[w.Acks.Code+1], w.replicaTerms(seen), w.Protocol, w.Compression)
 }

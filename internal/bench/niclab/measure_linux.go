@@ -99,7 +99,7 @@ func (e experiment) search(ctx context.Context, label string, l load) (round, er
 		runs, byStart[run.Started] = append(runs, run), latest
 		return run, err
 	})
-	return round{Run: best, TCP: byStart[best.Started], Limiting: limiting(best, runs)}, err
+	return round{Run: best, TCP: byStart[best.Started], Limiting: limiting(best, runs), steps: runs}, err
 }
 
 func (e experiment) run(ctx context.Context, label string, w lab.Workload) (lab.Result, error) {

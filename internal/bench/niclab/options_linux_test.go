@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"ringlog/internal/bench/lab"
 	"ringlog/internal/drill/loopdev"
 )
 
@@ -41,7 +42,7 @@ func TestWatchSpaceReportsLowSpace(t *testing.T) {
 
 func TestNotesStateTheEffectiveDurability(t *testing.T) {
 	for override, durable := range map[string]bool{"acks=all": true, "acks=none": false, "topic_config=flush.messages=1000": false} {
-		if notes := prepared(t, Options{Overrides: []string{override}}).newReport().Notes; strings.Contains(fmt.Sprint(notes), "durable") != durable {
+		if notes := reportOf(lab.Result{Workload: prepared(t, Options{Overrides: []string{override}}).schedules[0].rows[0].workload}).Notes; strings.Contains(fmt.Sprint(notes), "durable") != durable {
 			t.Errorf("%s: %q", override, notes)
 		}
 	}

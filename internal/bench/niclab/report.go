@@ -33,13 +33,6 @@ func (o Options) newReport() Report {
 	notes := []string{fmt.Sprintf("Load: %s; producers %d, partitions %d, runs of %s.",
 		name, w.Producers, w.TotalPartitions(), w.Duration),
 		fmt.Sprintf("Brokers and clients share %d cores. Rates count each record once, however many groups read it.", runtime.NumCPU())}
-	for _, s := range o.schedules {
-		for _, row := range s.rows {
-			if setup := "Setup: " + row.workload.Terms() + "."; !slices.Contains(notes, setup) {
-				notes = append(notes, setup)
-			}
-		}
-	}
 	if v := o.Volume; v.Limited() {
 		notes = append(notes, fmt.Sprintf("Each broker has an %s volume in memory, with %s MB/s and %s operations/s.",
 			v.FileSystem, numberOr(float64(v.BytesPerSecond)/1e6, "unlimited"), numberOr(float64(v.OperationsPerSecond), "unlimited")))
@@ -132,7 +125,7 @@ func (r Report) Summary() chart.Table {
 		if row.Offered > 0 && slices.ContainsFunc(row.Rounds, func(o round) bool { return !o.Run.KeptUp() }) {
 			limit = "not sustained: " + limit
 		}
-		table.Rows = append(table.Rows, []string{row.name(), chart.Number(row.Measured), chart.Number(row.megabytes(row.Measured)), limit, numberOr(row.megabytes(row.Predicted), "-")})
+		table.Rows = append(table.Rows, []string{row.name() + lab.Qualifier(row.Conditions), chart.Number(row.Measured), chart.Number(row.megabytes(row.Measured)), limit, numberOr(row.megabytes(row.Predicted), "-")})
 	}
 	return table
 }

@@ -10,6 +10,7 @@ import (
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/bench/sizing"
 	"ringlog/internal/drill/loopdev"
+	"ringlog/perf"
 )
 
 // tcpEfficiency is the payload of a full Ethernet frame, as a share of what the shaper counts.
@@ -33,6 +34,8 @@ type result struct {
 	Observed   string       `json:"observed_limit"`
 	Run        lab.Result   `json:"run"` // of the first round
 	Rounds     []round      `json:"rounds"`
+	// Conditions are those of all rounds.
+	Conditions perf.Conditions `json:"conditions,omitempty"`
 }
 
 type results []result
@@ -44,6 +47,8 @@ type round struct {
 	TCP       []tcpStats `json:"tcp,omitempty"`
 	// Limiting is the verdict that explains why the search ended at Run.
 	Limiting lab.RunVerdict `json:"limiting"`
+	// steps are all runs of the search.
+	steps lab.Runs
 }
 
 // linkBits is the TCP throughput of a link: from iperf3, or else from its speed.
@@ -94,7 +99,7 @@ func (r result) median(value func(round) float64) float64 {
 }
 
 func (r *result) summarize() {
-	r.Run = r.Rounds[0].Run
+	r.Run, r.Conditions = r.Rounds[0].Run, r.reportedRuns().Conditions()
 	r.IperfBits = r.median(func(o round) float64 { return o.IperfBits })
 	r.Measured = r.median(func(o round) float64 { return sustained(o.Run) })
 	r.Observed = limitName(r.typical().Limiting.Limit)
@@ -114,6 +119,7 @@ func (r *result) predict(calibration lab.Runs) error {
 	}
 	var runs lab.Runs
 	for _, run := range calibration {
+		run.Conditions = nil // the prediction is for this machine, under the same conditions
 		run.Brokers = slices.Clone(run.Brokers)
 		run.Brokers[0].CPUSeconds += run.Generator.CPUSeconds + run.OtherCPUSeconds
 		if !r.Volume.Limited() {

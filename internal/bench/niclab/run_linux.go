@@ -8,8 +8,6 @@ import (
 	"os"
 	"path/filepath"
 
-	"golang.org/x/sys/unix"
-
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/drill/loopdev"
@@ -19,12 +17,9 @@ import (
 const brokerMemory = 1 << 30
 
 // Run measures every row. With an error, the report has the rows measured until then.
-func Run(ctx context.Context, o Options) (Report, error) {
-	report := o.newReport()
-	var fs unix.Statfs_t
-	if !o.Volume.Limited() && unix.Statfs(o.Dir, &fs) == nil && fs.Type == unix.TMPFS_MAGIC {
-		report.Notes = append(report.Notes, "The data directory is in memory (tmpfs), so no disk was measured.")
-	}
+func Run(ctx context.Context, o Options) (report Report, _ error) {
+	report = o.newReport()
+	defer report.noteConditions()
 	for _, s := range o.schedules {
 		for _, control := range o.Congestion {
 			rows, err := measureCluster(ctx, o, s, congestion(control))

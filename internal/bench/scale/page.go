@@ -25,7 +25,7 @@ func (r Report) overview() chart.Table {
 	table := chart.Table{Header: []string{"SHARDS", "MB/S", "MB PER BROKER CPU SECOND", "BROKER CORES", "LIMIT"}}
 	for _, p := range r.Points {
 		table.Rows = append(table.Rows, []string{fmt.Sprint(p.Shards), lab.Spread(p.each(Trial.throughput)), lab.Spread(p.each(Trial.efficiency)),
-			chart.Number(lab.Median(p.each(Trial.brokerCores))), p.Limit.Stage})
+			chart.Number(lab.Median(p.each(Trial.brokerCores))), p.Limit.Stage + lab.Qualifier(p.Runs().Conditions())})
 	}
 	return table
 }
@@ -103,12 +103,12 @@ func (r Report) conditions() []string {
 	}
 	w := runs[0].Workload
 	lines := []string{"Figures are the median [minimum..maximum] of the rounds; CPU shares are of all rounds together.",
-		fmt.Sprintf("%s: %s, TCP %s.", w.Title(), w.Caption(), r.Environment.Congestion), "Setup: " + w.Terms() + ".", lab.Report{Environment: r.Environment}.Machine()}
+		fmt.Sprintf("%s: %s, TCP %s.", w.Title(), runs.Caption(), r.Environment.Congestion), "Setup: " + runs.Terms() + ".", lab.Report{Environment: r.Environment}.Machine()}
 	if shards := r.Points[len(r.Points)-1].Shards * w.Replicas; float64(shards) > r.Cores {
 		lines = append(lines, fmt.Sprintf("Up to %d shards shared %g cores, which shows their cost but not their speed-up.", shards, r.Cores))
 	}
 	if r.Error != "" {
 		lines = append(lines, "The sweep is incomplete: "+r.Error)
 	}
-	return append(lines, runs.Warnings()...)
+	return slices.Concat(lines, runs.ConditionLines(), runs.OtherWarnings())
 }

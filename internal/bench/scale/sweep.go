@@ -131,6 +131,7 @@ func (t *Trial) measure(ctx context.Context, w lab.Workload, cluster *devcluster
 	progress("reading traces")
 	if t.Profiles, err = readTraces(ctx, cluster.Nodes); err != nil { // as when a newer Go changes the format
 		t.Run.Notes = append(t.Run.Notes, "stages were not measured: "+err.Error())
+		t.Run.Conditions = lab.WithCaveats(t.Run.Conditions, t.Run.Notes)
 	}
 	return nil
 }
