@@ -17,7 +17,7 @@ import (
 )
 
 // Measurement is a run of one component.
-type Measurement func(context.Context) (perf.Report, error)
+type Measurement = func(context.Context) (perf.Report, error)
 
 // OnDirectory adds the conditions of a run in which this process, or a child that it waits for, writes to dir.
 func OnDirectory(dir string, measure Measurement) Measurement {
