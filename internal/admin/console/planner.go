@@ -157,16 +157,13 @@ func (p *planner) Needs(plan *sizing.Plan) (needs []need) {
 // flagsToFields rewrites the model's warnings, which name flags of the command line.
 var flagsToFields = strings.NewReplacer("give --disk-size", "enter a disk size", "give --measured", "enter the CPU costs under More inputs",
 	"give --producers and --partitions", "enter producers and partitions under More inputs", "give --partitions", "enter partitions",
-	"--nodes", "The broker count", "give --compression", "enter")
+	"give --producers", "enter producers under More inputs", "--tiered", "tiered storage", "--ms-per-record", "ms per record",
+	"give --disk-throughput", "enter a disk throughput", "give --compression", "enter")
 
-// Warnings returns those of all plans, each once.
+// Warnings returns those of all plans, each once. One that does not hold for all names its link speed.
 func (p *planner) Warnings() (texts []string) {
-	for _, plan := range p.Plans {
-		for _, text := range plan.Warnings {
-			if text = flagsToFields.Replace(text); !slices.Contains(texts, text) {
-				texts = append(texts, text)
-			}
-		}
+	for _, text := range p.Plans.Notes() {
+		texts = append(texts, flagsToFields.Replace(text))
 	}
 	return texts
 }

@@ -84,6 +84,20 @@ func TestObservedFiguresAreValidPlannerInputs(t *testing.T) {
 	}
 }
 
+func TestPlannerShowsWhatGivenBrokersCarry(t *testing.T) {
+	plans, err := sizing.Evaluate(sizing.Assignment{Name: "broker_count", Text: "3"}, sizing.Assignment{Name: "nic", Text: defaultLinks})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var page strings.Builder
+	if err := templates().ExecuteTemplate(&page, "planner-answer", &planner{Plans: plans}); err != nil {
+		t.Fatal(err)
+	}
+	if text := page.String(); !strings.Contains(text, formatNumber(58750)+" <span>records/s") || !strings.Contains(text, "on 3 brokers, bound by network") || strings.Contains(text, " --") {
+		t.Errorf("want the capacity, and no flag of the command line:\n%s", text)
+	}
+}
+
 func TestPlotLeavesGaps(t *testing.T) {
 	now, s := time.Unix(1000, 0), series{name: "In", values: []float64{0, 50, 100, 100}}
 	for _, age := range []time.Duration{60, 54, 6, 0} {

@@ -26,7 +26,7 @@ func TestPlanSaysWhenItExtrapolates(t *testing.T) {
 		"measured_cores=9":                     "",
 		"cpu_produce=0s":                       "",
 	} {
-		got := strings.Join(planOf(t, "nic=100Gbps disks=8 broker_count=3 cpu_produce=6s measured_replicas=3 measured_groups=1 "+words).Warnings, "\n")
+		got := strings.Join(planOf(t, "nic=100Gbps rate=1M disks=8 broker_count=3 cpu_produce=6s measured_replicas=3 measured_groups=1 "+words).Warnings, "\n")
 		if !strings.Contains(got, want) || strings.Contains(got, "extrapolates") != (want != "") {
 			t.Errorf("%s: want %q in:\n%s", words, want, got)
 		}

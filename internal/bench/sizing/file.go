@@ -17,6 +17,8 @@ var presets embed.FS
 type Assignment struct {
 	Name, Text, Source string
 	Origin
+	// Remark is set in place of all else to report on a measurement that gave no value.
+	Remark *Remark
 }
 
 // Preset returns the inputs of a built-in example.

@@ -76,7 +76,7 @@ var Fields = []Field{
 	{"memory", Bytes, "4GiB", 1e6, huge, "memory setting of a broker"},
 	{"cache_share", Fraction, "50%", 0.01, 1, "share of memory that holds recent records"},
 	{"cores", Number, "8", 0.01, 1e5, "CPU cores per broker"},
-	{"broker_count", Count, "0", 0, 1e6, "evaluate this many brokers; 0 derives the count"},
+	{"broker_count", Count, "0", 0, 1e6, "show what this many brokers can carry; 0 derives the count"},
 	{"utilization", Fraction, "60%", 0.01, 1, "highest planned use of link, disk throughput and CPU"},
 	{"disk_fill", Fraction, "60%", 0.01, 1, "highest planned use of disk capacity"},
 	{"headroom", Fraction, "20%", 0, 5, "spare broker and consumer throughput"},
@@ -137,10 +137,12 @@ type Input struct {
 // Inputs holds a valid value for every field, by name.
 type Inputs map[string]Input
 
+const defaultSource = "default"
+
 func defaults() Inputs {
 	in := Inputs{}
 	for _, field := range Fields {
-		if err := in.set(Assignment{field.Name, field.Default, "default", Origin{Basis: Assumed}}); err != nil {
+		if err := in.set(Assignment{field.Name, field.Default, defaultSource, Origin{Basis: Assumed}, nil}); err != nil {
 			panic(err)
 		}
 	}
@@ -194,7 +196,7 @@ func (o Origin) Assign(source string, values map[string]float64) (assignments []
 	suffixes := map[Unit]string{ByteRate: "B/s", BitRate: "bps", Seconds: "s"}
 	for _, field := range Fields {
 		if value, ok := values[field.Name]; ok {
-			assignments = append(assignments, Assignment{field.Name, strconv.FormatFloat(value, 'e', -1, 64) + suffixes[field.Unit], source, o})
+			assignments = append(assignments, Assignment{field.Name, strconv.FormatFloat(value, 'e', -1, 64) + suffixes[field.Unit], source, o, nil})
 		}
 	}
 	return assignments

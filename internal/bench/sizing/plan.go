@@ -4,6 +4,7 @@ package sizing
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -17,13 +18,17 @@ type Plan struct {
 	Brokers     float64       `json:"brokers"`
 	Binding     string        `json:"binding_resource"`
 	Next        Limit         `json:"next_limit"`
-	Range       *Range        `json:"range,omitempty"` // nil without a spread
+	Range       *Range        `json:"range,omitempty"`    // nil without a spread
+	Capacity    *Capacity     `json:"capacity,omitempty"` // nil unless the number of brokers is given
+	Remarks     []Remark      `json:"remarks,omitempty"`
 	Warnings    []string      `json:"warnings"`
 	Sections    []Section     `json:"sections"`
 	Inputs      Inputs        `json:"inputs"`
 	Sensitivity []Sensitivity `json:"sensitivity,omitempty"`
 
-	values map[string]float64
+	// values are the figures at the input rate. answered are those at the rate of Capacity, or else the same.
+	values, answered map[string]float64
+	doubts, notes    []string
 }
 
 // Section is a group of related figures.
@@ -70,7 +75,13 @@ type Plans []*Plan
 func Evaluate(assignments ...Assignment) (plans Plans, err error) {
 	in := defaults()
 	nics := []Input{in["nic"]}
+	var remarks []Remark
 	for _, a := range assignments {
+		if a.Remark != nil {
+			remarks = append(remarks, *a.Remark)
+			continue
+		}
+		before := maps.Clone(in)
 		texts := []string{a.Text}
 		if a.Name == "nic" {
 			if texts, err = units.List(a.Text); err != nil {
@@ -86,6 +97,7 @@ func Evaluate(assignments ...Assignment) (plans Plans, err error) {
 				nics = append(nics, in["nic"])
 			}
 		}
+		remarks = append(remarks, overrides(before, in)...)
 	}
 	for _, name := range []string{"producers", "in_flight_bytes"} {
 		if in[name].Value > 0 && in["partitions"].Value == 0 {
@@ -93,7 +105,7 @@ func Evaluate(assignments ...Assignment) (plans Plans, err error) {
 		}
 	}
 	for _, nic := range nics {
-		plan, err := in.with("nic", nic.Value).plan()
+		plan, err := in.with("nic", nic.Value).plan(remarks...)
 		if err != nil {
 			return nil, err
 		}
@@ -102,13 +114,17 @@ func Evaluate(assignments ...Assignment) (plans Plans, err error) {
 	return plans, nil
 }
 
-func (in Inputs) plan() (*Plan, error) {
+func (in Inputs) plan(remarks ...Remark) (*Plan, error) {
 	values := in.solve()
 	if values["brokers"] < values["replicas"] {
-		return nil, fmt.Errorf("broker-count: %g brokers cannot hold %g replicas", values["brokers"], values["replicas"])
+		return nil, fmt.Errorf("broker-count: %s cannot hold %g replicas; add brokers or lower the replication factor", brokerCount(values["brokers"]), values["replicas"])
 	}
 	plan := &Plan{NIC: BitRate.Format(values["nic"]), Brokers: values["recommended"], Binding: binding(values),
-		Next: nextLimit(values), Range: in.outcomes(), Warnings: slices.Insert(warnings(values), 0, in.caveats(values)...), Inputs: in, values: values}
+		Next: nextLimit(values), Range: in.outcomes(), Capacity: in.capacity(), Remarks: remarks, Inputs: in, values: values, answered: values}
+	if plan.Capacity != nil {
+		plan.answered = in.with("rate", plan.Capacity.Rate).solve()
+	}
+	plan.warn()
 	for _, title := range sectionTitles {
 		plan.Sections = append(plan.Sections, Section{Title: title})
 	}
@@ -134,6 +150,26 @@ func (in Inputs) plan() (*Plan, error) {
 	return plan, nil
 }
 
+// warn fills in the warnings, for the rate that the user asked about.
+func (p *Plan) warn() {
+	v := p.values
+	if p.Inputs.asksOnlyCapacity() {
+		v = p.answered
+	}
+	p.doubts = p.findDoubts()
+	p.notes = slices.DeleteFunc(append(p.Inputs.caveats(v), p.advice(v)...), func(note string) bool { return slices.Contains(p.doubts, note) })
+	remarks, _ := Plans{p}.remarks(len(p.Remarks))
+	p.Warnings = append([]string{}, slices.Concat(p.doubts, remarks, p.notes)...)
+}
+
+// limit is the resource that the answer names.
+func (p *Plan) limit() string {
+	if p.Capacity != nil {
+		return p.Capacity.Binding
+	}
+	return p.Binding
+}
+
 // Saturation returns the highest record rate that the planned brokers can carry
 // and the resource that runs out first.
 func (p *Plan) Saturation() (rate float64, resource string) {
@@ -155,37 +191,4 @@ func binding(values map[string]float64) string {
 		return "replication factor"
 	}
 	return resource
-}
-
-func warnings(v map[string]float64) []string {
-	found := []string{}
-	for _, w := range []struct {
-		applies bool
-		text    string
-	}{
-		{v["compression"] < 1, fmt.Sprintf("A compression of %g makes records larger. If it is Kafka's compression-rate, which is compressed size divided by uncompressed size, give --compression %.3g.",
-			v["compression"], 1/v["compression"])},
-		{v["brokers"] < v["minimum"], "--nodes is below the minimum for this workload."},
-		{v["batch"] > 0 && !goesDirect(v["commit_bytes"]), fmt.Sprintf("Batches of %s go through the journal, so the plan counts %s disk bytes per byte. Batches of %s or more are written once.",
-			Bytes.Format(math.Round(v["batch"])), Number.Format(v["amplification"]), directSize)},
-		{v["overload_ingest"] > 0, fmt.Sprintf("Saturated, the disks store %s, at a higher latency.", ByteRate.Format(v["overload_ingest"]))},
-		{v["overload_ingest"] > 0 && v["overload_ingest"] < v["produce_in"], "Once producers have a backlog, the disks carry less than the peak rate, so they may not catch up."},
-		{v["disk_size"] == 0, "Disk capacity is not a limit in this plan: give --disk-size."},
-		{v["busy_cores"] == 0, "CPU is not a limit in this plan: give --measured."},
-		{v["busy_cores"] > 0 && v["disk_spread"] == 0 && v["cpu_spread"] == 0, "This plan has no range: give --measured at least three runs."},
-		{v["partition_count"] < v["partitions_min"], "There are fewer partitions than the consumers or brokers need."},
-		{v["groups"] > 0 && v["cold_disk_use"] > 1, "The disks cannot serve all groups at this rate, so groups that lag beyond the cache window may not catch up. " +
-			"Limit bursts with producer quotas: a full outbound link does not reliably slow producers, under BBR or Reno."},
-		{v["broker_stored"] > 50e12, "Over 50 TB per broker is slow to refill; see the tiered variant."},
-		{v["broker_rate"] > 1e6, "Over 1,000,000 records/s per broker: confirm with a measurement."},
-		{v["shards"] > ceil(v["cores"]/4), fmt.Sprintf("The default of one shard per four cores is too few for this rate: set shards=%g.", v["shards"])},
-		{v["broker_replicas"] > 4000, "Over 4,000 replicas per broker slow down failover and startup."},
-		{v["peak_rate"] > 800e3 || v["partition_count"] > 200e3, "Over 800,000 records/s or 200,000 partitions: consider several clusters."},
-		{v["peak_rate"] < 50e3, "Below 50,000 records/s you may not need this: a database table may do."},
-	} {
-		if w.applies {
-			found = append(found, w.text)
-		}
-	}
-	return append(found, extrapolations(v)...)
 }

@@ -12,7 +12,12 @@ import (
 // Report presents plans side by side: the answer, the inputs, then one table per section.
 // With explain, each section also derives its figures.
 func (plans Plans) Report(explain bool) chart.Page {
-	sections := []chart.Section{{Text: slices.Concat(plans.answer(), plans.caution(), plans.notes()), Charts: plans.charts()}, {Tables: []chart.Table{plans.inputs()}}}
+	remarks, _ := plans.remarks(len(plans[0].Remarks))
+	text := slices.Concat(plans.answer(), plans.caution(), plans.arithmetic(len(resources)), remarks, plans.notes())
+	if plans[0].Capacity != nil {
+		text = append(text, plans[0].TableScope())
+	}
+	sections := []chart.Section{{Text: text, Charts: plans.charts()}, {Tables: []chart.Table{plans.inputs()}}}
 	for i := range sectionTitles {
 		sections = append(sections, chart.Section{Tables: []chart.Table{plans.figures(i)}})
 		if explain {
@@ -32,25 +37,41 @@ func (plans Plans) sensitivities() (sections []chart.Section) {
 }
 
 func (p *Plan) headline() string {
-	count, resource := Count.Format(p.Brokers)+" brokers", p.Binding
-	if p.Brokers == 1 {
-		count = "1 broker"
-	}
-	if resource == "disk throughput" && p.Inputs["disk_throughput"].LowerBound {
-		resource = "an unknown limit"
-	} else if resource == "disk throughput" && p.Inputs["disk_throughput"].Basis == Assumed && p.values["measured_writes"] > 0 {
+	resource, disk := p.limit(), p.Inputs["disk_throughput"]
+	if resource == "disk throughput" && disk.Basis == Assumed && p.hasReports() {
 		resource = "assumed disk throughput"
 	}
-	return fmt.Sprintf("%s at %s, bound by %s (%s without headroom)", count, p.NIC, resource, Count.Format(p.values["minimum"]))
+	c := p.Capacity
+	if c == nil {
+		return fmt.Sprintf("%s at %s, bound by %s (%s without headroom)", brokerCount(p.Brokers), p.NIC, resource, Count.Format(p.values["minimum"]))
+	}
+	return fmt.Sprintf("%s at %s can carry %s, bound by %s", brokerCount(c.Brokers), p.NIC, recordRate(c.Rate), resource)
+}
+
+// qualifiers are the lines below the headline.
+func (p *Plan) qualifiers() []string {
+	r := p.Range
+	varies := r != nil && (r.RateLow != r.RateHigh || r.BrokersLow != r.BrokersHigh)
+	if p.Capacity != nil {
+		if !varies {
+			return p.CapacityDetails()
+		}
+		return append(p.CapacityDetails(), fmt.Sprintf("range from the spread, with margins: %s to %s",
+			Number.Format(p.Inputs.varied(-1).capacity().Rate), recordRate(p.Inputs.varied(1).capacity().Rate)))
+	}
+	lines := []string{fmt.Sprintf("next limit: %s, which alone needs %s", p.Next.Resource, Count.Format(ceil(p.Next.Brokers)))}
+	if varies {
+		lines = append(lines, fmt.Sprintf("range from the spread: %s to %s brokers; %s saturate at %s to %s", Count.Format(r.BrokersLow),
+			Count.Format(r.BrokersHigh), Count.Format(p.values["brokers"]), PerSecond.Format(r.RateLow), PerSecond.Format(r.RateHigh)))
+	}
+	return lines
 }
 
 func (plans Plans) answer() (lines []string) {
 	for _, p := range plans {
 		lines = append(lines, p.headline())
-		lines = append(lines, fmt.Sprintf("  next limit: %s, which alone needs %s", p.Next.Resource, Count.Format(ceil(p.Next.Brokers))))
-		if r := p.Range; r != nil && (r.RateLow != r.RateHigh || r.BrokersLow != r.BrokersHigh) {
-			lines = append(lines, fmt.Sprintf("  range from the spread: %s to %s brokers; %s saturate at %s to %s", Count.Format(r.BrokersLow),
-				Count.Format(r.BrokersHigh), Count.Format(p.values["brokers"]), PerSecond.Format(r.RateLow), PerSecond.Format(r.RateHigh)))
+		for _, line := range p.qualifiers() {
+			lines = append(lines, "  "+line)
 		}
 	}
 	return lines
@@ -58,7 +79,7 @@ func (plans Plans) answer() (lines []string) {
 
 func (plans Plans) doubts() (doubts []string) {
 	for _, p := range plans {
-		for _, doubt := range p.Inputs.doubts(p.values) {
+		for _, doubt := range p.doubts {
 			if !slices.Contains(doubts, doubt) {
 				doubts = append(doubts, doubt)
 			}
@@ -75,24 +96,35 @@ func (plans Plans) caution() []string {
 	return nil
 }
 
-// notes returns the warnings that are not in the caution.
+// Notes returns the warnings of all plans, except for remarks.
+func (plans Plans) Notes() []string { return append(plans.doubts(), plans.scopedNotes()...) }
+
 func (plans Plans) notes() (lines []string) {
-	doubts := plans.doubts()
+	for _, note := range plans.scopedNotes() {
+		lines = append(lines, "note: "+note)
+	}
+	return lines
+}
+
+// scopedNotes returns the notes that all plans share, then the others with the link speeds that they hold for.
+func (plans Plans) scopedNotes() []string {
+	var shared, scoped []string
+	seen := append(plans.doubts(), belowMinimum)
 	for _, p := range plans {
-		for _, warning := range p.Warnings {
-			if slices.Contains(doubts, warning) {
+		for _, note := range p.notes {
+			if slices.Contains(seen, note) {
 				continue
 			}
-			note := "note: " + warning
-			if slices.ContainsFunc(plans, func(other *Plan) bool { return !slices.Contains(other.Warnings, warning) }) {
-				note = fmt.Sprintf("note (%s): %s", p.NIC, warning)
-			}
-			if !slices.Contains(lines, note) {
-				lines = append(lines, note)
+			seen = append(seen, note)
+			holders := slices.DeleteFunc(slices.Clone(plans), func(other *Plan) bool { return !slices.Contains(other.notes, note) })
+			if len(holders) == len(plans) {
+				shared = append(shared, note)
+			} else {
+				scoped = append(scoped, fmt.Sprintf("(%s) %s", strings.Join(holders.row("", nicOf)[1:], ", "), note))
 			}
 		}
 	}
-	return lines
+	return append(shared, scoped...)
 }
 
 func (plans Plans) row(label string, cell func(*Plan) string) []string {
@@ -134,20 +166,27 @@ func (plans Plans) derivations(section int) (lines []string) {
 
 func (p *Plan) sensitivityReport() []chart.Section {
 	table := chart.Table{Header: []string{"SENSITIVITY, " + p.NIC, "A TENTH", "TENFOLD"}}
-	cell := func(o Outcome) string {
-		text := o.Value + ": " + Count.Format(o.Brokers)
-		if o.Binding != p.Binding {
-			text += " (" + o.Binding + ")"
+	result := func(o Outcome) string {
+		text, resource := Count.Format(o.Brokers), o.Binding
+		if c := o.Capacity; c != nil {
+			text, resource = PerSecond.Format(c.Rate), c.Binding
+		}
+		if resource != p.limit() {
+			text += " (" + resource + ")"
 		}
 		return text
 	}
+	unchanged, answer := result(Outcome{Brokers: p.Brokers, Binding: p.Binding, Capacity: p.Capacity}), "the broker count"
+	if p.Capacity != nil {
+		answer = "the rate carried"
+	}
 	for _, s := range p.Sensitivity {
-		if s.Changes != "nothing" {
-			table.Rows = append(table.Rows, []string{s.Input, cell(s.Lower), cell(s.Higher)})
+		if lower, higher := result(s.Lower), result(s.Higher); lower != unchanged || higher != unchanged {
+			table.Rows = append(table.Rows, []string{s.Input, s.Lower.Value + ": " + lower, s.Higher.Value + ": " + higher})
 		}
 	}
 	return []chart.Section{{Tables: []chart.Table{table}}, {Text: []string{
-		"Cells show the input, the broker count and any new binding resource.", "The other inputs change neither."}}}
+		"Cells show the input, " + answer + " and any new binding resource.", "The other inputs change neither."}}}
 }
 
 func (plans Plans) charts() []chart.Chart {

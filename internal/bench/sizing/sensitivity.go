@@ -14,9 +14,10 @@ type Sensitivity struct {
 
 // Outcome is the result for one changed input.
 type Outcome struct {
-	Value   string  `json:"value"`
-	Brokers float64 `json:"brokers"`
-	Binding string  `json:"binding_resource"`
+	Value    string    `json:"value"`
+	Brokers  float64   `json:"brokers"`
+	Binding  string    `json:"binding_resource"`
+	Capacity *Capacity `json:"capacity,omitempty"`
 }
 
 // Vary fills in the plan's Sensitivity for every numeric input that is in use.
@@ -41,6 +42,7 @@ func (p *Plan) scaled(field Field, factor float64) Outcome {
 	if field.Unit == Count {
 		value = max(1, math.Round(value))
 	}
-	values := p.Inputs.with(field.Name, value).solve()
-	return Outcome{field.Unit.Format(value), values["recommended"], binding(values)}
+	in := p.Inputs.with(field.Name, value)
+	values := in.solve()
+	return Outcome{field.Unit.Format(value), values["recommended"], binding(values), in.capacity()}
 }

@@ -157,7 +157,7 @@ func TestSensitivity(t *testing.T) {
 func TestShardsFollowCoresAndIngest(t *testing.T) {
 	for words, want := range map[string]float64{"cores=8 rate=1000": 2, "cores=4 rate=2500000 record_bytes=1000 compression=1 peak=1 replicas=1 broker_count=1": 3} {
 		p := planOf(t, words)
-		warned := strings.Contains(strings.Join(warnings(p.values), " "), "set shards=3")
+		warned := strings.Contains(strings.Join(p.Warnings, " "), "set shards=3")
 		if p.values["shards"] != want || warned != (want == 3) {
 			t.Errorf("%s: %g shards, warned %v", words, p.values["shards"], warned)
 		}

@@ -18,13 +18,17 @@ func (in Inputs) outcomes() *Range {
 		return nil
 	}
 	fleet := in.with("broker_count", in.solve()["brokers"])
-	at := func(sign float64) map[string]float64 {
-		varied := fleet.with("disk_throughput", in["disk_throughput"].Value*(1+sign*disk)).with("disk_iops", in["disk_iops"].Value*(1+sign*disk))
-		for _, name := range []string{"cpu_produce", "cpu_replicate", "cpu_consume", "cpu_serial"} {
-			varied = varied.with(name, in[name].Value*(1-sign*cpu))
-		}
-		return varied.solve()
-	}
-	fast, slow := at(1), at(-1)
+	fast, slow := fleet.varied(1).solve(), fleet.varied(-1).solve()
 	return &Range{fast["recommended"], slow["recommended"], slow["max_rate"], fast["max_rate"]}
+}
+
+// varied moves the inputs to the fast (1) or slow (-1) end of their spread.
+func (in Inputs) varied(sign float64) Inputs {
+	for _, name := range []string{"disk_throughput", "disk_iops"} {
+		in = in.with(name, in[name].Value*(1+sign*in["disk_spread"].Value))
+	}
+	for _, name := range []string{"cpu_produce", "cpu_replicate", "cpu_consume", "cpu_serial"} {
+		in = in.with(name, in[name].Value*(1-sign*in["cpu_spread"].Value))
+	}
+	return in
 }

@@ -1,6 +1,7 @@
 package sizing
 
-// The plan on one screen: the answer, the inputs that decide it by their basis, and as many notes as fit.
+// The plan on one screen: the answer, its arithmetic, the inputs that decide it by their basis, and as many notes as fit.
+// What the plan has to say about measurements comes in addition, so that it neither is cut nor displaces the notes.
 
 import (
 	"fmt"
@@ -15,31 +16,33 @@ const (
 	screenColumns = 80
 	// answerLinesMax leaves room for the inputs and the first notes when many link speeds are compared.
 	answerLinesMax = 6
+	// conditionRepeatsMax bounds the conditions of one kind in reports with many runs.
+	conditionRepeatsMax = 2
 )
 
 // Summary presents the plans on one screen, followed by their sensitivity if they have one.
 func (plans Plans) Summary() []chart.Section {
-	var lines []string
-	for _, line := range plans.answer() {
-		text := strings.TrimLeft(line, " ")
-		lines = append(lines, wrap(strings.TrimSuffix(line, text), strings.Fields(text))...)
+	answer, resourcesMax := plans.answer(), 2
+	if len(answer) > answerLinesMax {
+		answer, resourcesMax = plans.row("", (*Plan).headline)[1:], 1
 	}
-	if len(lines) > answerLinesMax {
-		lines = plans.row("", (*Plan).headline)[1:]
-	}
-	for _, caution := range plans.caution() {
-		lines = append(lines, wrapLabelled(caution)...)
-	}
-	lines = slices.Concat(lines, []string{""}, plans.inputsByBasis(), []string{""})
-	last := "--details shows every input and figure."
+	arithmetic := plans.arithmetic(resourcesMax)
+	remarks, omitted := plans.remarks(conditionRepeatsMax)
+	caution, remarks := wrapLabelled(plans.caution()...), wrapLabelled(remarks...)
+	lines := slices.Concat(wrapIndented(answer), caution, []string{""}, wrapIndented(arithmetic[:1]), wrapEquations(arithmetic[1:]),
+		[]string{""}, plans.inputsByBasis(), []string{""}, remarks)
 	notes := plans.notes()
 	for i, note := range notes {
 		wrapped := wrapLabelled(note)
-		if len(lines)+len(wrapped) >= screenLines {
-			last = fmt.Sprintf("--details shows every input and figure, and all notes (%d more).", len(notes)-i)
+		if len(lines)+len(wrapped) >= screenLines+len(caution)+len(remarks) {
+			omitted += len(notes) - i
 			break
 		}
 		lines = append(lines, wrapped...)
+	}
+	last := "--details shows every input and figure."
+	if omitted > 0 {
+		last = fmt.Sprintf("--details shows every input and figure, and all notes (%d more).", omitted)
 	}
 	return append([]chart.Section{{Text: append(lines, last)}}, plans.sensitivities()...)
 }
@@ -47,7 +50,9 @@ func (plans Plans) Summary() []chart.Section {
 // decides reports whether an input matters enough to the broker count to be in the summary.
 func (p *Plan) decides(name string) bool {
 	switch name {
-	case "rate", "record_bytes", "peak", "compression", "replicas", "groups", "retention", "nic", "disks", "disk_size",
+	case "rate":
+		return !p.Inputs.asksOnlyCapacity()
+	case "nic_efficiency", "record_bytes", "peak", "compression", "replicas", "groups", "retention", "nic", "disks", "disk_size",
 		"disk_throughput", "disk_iops", "utilization", "headroom", "cpu_produce":
 		return true
 	case "write_amplification":
@@ -76,6 +81,8 @@ func (plans Plans) inputsByBasis() (lines []string) {
 		texts := slices.Compact(plans.row("", func(p *Plan) string { return p.Inputs.text(field.Name) })[1:])
 		switch basis := plans[0].Inputs[field.Name].Basis; {
 		case !plans[0].decides(field.Name):
+		case field.Name == "broker_count":
+			items[basis] = append(items[basis], "nodes "+texts[0]+",")
 		case field.Name == "batch_bytes":
 			items[basis] = append(items[basis], field.Flag()+" "+Bytes.Format(plans[0].values["batch_limit"])+",")
 		case texts[0] == unknown:
@@ -97,10 +104,31 @@ func (plans Plans) inputsByBasis() (lines []string) {
 	return lines
 }
 
-// wrapLabelled wraps a paragraph whose first word is its label.
-func wrapLabelled(paragraph string) []string {
-	label, text, _ := strings.Cut(paragraph, " ")
-	return wrap(label+" ", strings.Fields(text))
+// wrapLabelled wraps paragraphs whose first word is their label.
+func wrapLabelled(paragraphs ...string) (lines []string) {
+	for _, paragraph := range paragraphs {
+		label, text, _ := strings.Cut(paragraph, " ")
+		lines = append(lines, wrap(label+" ", strings.Fields(text))...)
+	}
+	return lines
+}
+
+func wrapIndented(paragraphs []string) (lines []string) {
+	for _, paragraph := range paragraphs {
+		text := strings.TrimLeft(paragraph, " ")
+		lines = append(lines, wrap(strings.TrimSuffix(paragraph, text), strings.Fields(text))...)
+	}
+	return lines
+}
+
+// wrapEquations breaks lines only before a divisor, a summand or the result.
+func wrapEquations(equations []string) (lines []string) {
+	breaks := strings.NewReplacer(" / (", "\n/ (", " + ", "\n+ ", " = ", "\n= ", " x headroom", "\nx headroom")
+	for _, equation := range equations {
+		label, text, _ := strings.Cut(equation, " ")
+		lines = append(lines, wrap(fmt.Sprintf("%-9s", label), strings.Split(breaks.Replace(text), "\n"))...)
+	}
+	return lines
 }
 
 // wrap fills lines with items, which it does not split, and indents them to the end of the label.
