@@ -1,8 +1,8 @@
 package calibrate
 
-// What runs show about a disk. A run gives the disk's capacity only if the disk limited it. A run that saturated
-// without exhausting a known resource gives a lower bound, which the plan does not exceed. Any other run leaves the
-// capacity assumed, and the plan says how far it goes beyond the run.
+// What runs show about a disk. A run gives the disk's capacity only if the disk limited it and no condition invalidates
+// it. If it is unknown whether bytes or operations ran out, the throughput is a lower bound, which the plan does not
+// exceed. Any other run leaves the capacity assumed. Write amplification counts the brokers' own writes only.
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/bench/sizing"
+	"ringlog/perf"
 )
 
 // Limits that no verdict has.
@@ -22,13 +23,15 @@ const (
 
 // otherLimits describes the runs that something other than the disk's throughput held back.
 var otherLimits = map[lab.Limit]string{
-	lab.LimitOfferedRate:    "A run sustained its offered rate",
-	lab.LimitDiskOperations: "Disk operations limited a run",
-	lab.LimitLink:           "The link limited a run",
-	lab.LimitBrokerCPU:      "Broker CPU limited a run",
-	lab.LimitGenerator:      "The load generator limited a run",
-	limitTooShort:           "A run lasted less than a second",
-	limitOfSweep:            "A sweep found no disk limit",
+	lab.LimitOfferedRate:    "the run sustained its offered rate, so the disk had room",
+	lab.LimitDiskOperations: "disk operations limited the run",
+	lab.LimitLink:           "the link limited the run",
+	lab.LimitBrokerCPU:      "broker CPU limited the run",
+	lab.LimitGenerator:      "the load generator limited the run",
+	lab.LimitInFlight:       "too little in flight limited the run",
+	lab.LimitUnknown:        "the run's limit is unknown",
+	limitTooShort:           "the run lasted less than a second",
+	limitOfSweep:            "the sweep found no disk limit",
 }
 
 // sameLimitShare: a run with a known limit explains runs without one if it reached this share of their rate.
@@ -43,147 +46,215 @@ func limitOf(run lab.Result) lab.Limit {
 		return lab.LimitOfferedRate
 	case run.Verdict == nil, run.Verdict.Limit == lab.LimitDiskOperations && diskUseOf(run).operations <= 0:
 		return lab.LimitUnknown
+	case run.Verdict.Limit != lab.LimitDiskBytes && otherLimits[run.Verdict.Limit] == "":
+		return lab.LimitUnknown
 	}
 	return run.Verdict.Limit
 }
 
-// diskUse has the totals of a run for the observed disks. stored is the size of the batches on all replicas.
-type diskUse struct{ disks, stored, written, operations float64 }
+// diskUse has the totals of a run. stored is the size of the batches on all replicas. own is what the brokers wrote,
+// and device what all processes did; each is 0 if it is unknown.
+type diskUse struct{ disks, stored, own, device, operations float64 }
 
 func diskUseOf(run lab.Result) diskUse {
-	produced, copies := float64(run.Produce.BatchBytes), max(1, run.Workload.Replicas)
 	// Brokers that were observed only as processes are on one machine, and are taken to share its disk.
-	use := diskUse{disks: 1, stored: produced * float64(copies), written: float64(run.BrokerTotal().DiskWriteBytes)}
-	d := run.Device
-	if d == nil || d.Brokers <= 0 || d.WriteBytes <= 0 {
-		return use
+	use := diskUse{disks: 1, stored: float64(run.Produce.BatchBytes) * float64(max(1, run.Workload.Replicas))}
+	if watchedAll(run) {
+		use.own = float64(run.BrokerTotal().DiskWriteBytes)
 	}
-	use.disks, use.operations = float64(max(1, cmp.Or(d.Devices, d.Brokers))), float64(d.WriteOperations)
-	// A device also counts the writes of other processes, which matter only if they helped to fill it.
-	wasFull := run.Verdict != nil && (run.Verdict.Limit == lab.LimitDiskBytes || run.Verdict.Limit == lab.LimitDiskOperations)
-	if wasFull || use.written == 0 || len(run.Brokers) < d.Brokers {
-		use.written = float64(d.WriteBytes)
+	if d := run.Device; d != nil && d.Brokers > 0 && d.WriteBytes > 0 {
+		use.disks, use.device, use.operations = float64(max(1, cmp.Or(d.Devices, d.Brokers))), float64(d.WriteBytes), float64(d.WriteOperations)
 	}
 	return use
 }
 
+// written excludes what a cache absorbed and, as far as it is known, what other processes wrote.
+func (u diskUse) written() float64 { return min(cmp.Or(u.own, u.device), cmp.Or(u.device, u.own)) }
+
+// hasOtherWriters is for reports without conditions. It allows for the journal and for the file system's metadata.
+func (u diskUse) hasOtherWriters() bool {
+	const tolerance, metadataBytes = 1.5, 8 << 10
+	return u.device > tolerance*cmp.Or(u.own, 2*u.stored)+metadataBytes*u.operations
+}
+
+// namedRun is a candidate for the disk's throughput.
+type namedRun struct {
+	name string
+	diskRun
+}
+
 // diskEvidence sorts runs by what limited them. All rates are per disk.
 type diskEvidence struct {
-	device      []diskRun // from perf device
-	devicePath  string
-	byBytes     []diskRun
-	unexplained []diskRun
+	*ledger
+	sameSetup bool // see FromRuns
+	// device is from perf device. The first of these lists that has a run gives the throughput.
+	device, byBytes, lowerBounds []namedRun
 	// operations and writeBytes have a value for each run that disk operations limited.
 	operations, writeBytes []float64
 	// others has the fastest writes for each of otherLimits.
 	others map[lab.Limit]float64
 	// missed is the fastest writes of a run that did not sustain its offered rate.
 	missed float64
-	// limited sums the bytes of the runs that the disk limited, and notLimited those of the other runs.
-	limited, notLimited diskUse
+	// limited sums the bytes of the runs that the disk limited.
+	limited diskUse
 }
 
-func (e *diskEvidence) add(run lab.Result) {
-	if run.Seconds <= 0 || run.Produce.BatchBytes <= 0 {
+func (e *diskEvidence) add(name string, run lab.Result) {
+	use, limit := diskUseOf(run), limitOf(run)
+	diskSeconds, written, shared := use.disks*run.Seconds, use.written(), use.hasOtherWriters() && !e.sameSetup
+	if shared {
+		written = cmp.Or(use.own, use.stored)
+	}
+	rates := namedRun{name, diskRun{cmp.Or(written, float64(run.Produce.BatchBytes)) / diskSeconds, float64(run.Consume.BatchBytes+run.Scan.BatchBytes) / diskSeconds}}
+	figures := []figure{diskThroughput(rates.written)}
+	if use.own > 0 {
+		figures = append(figures, writeAmplification(use.own/use.stored))
+	}
+	diskLimited := run.DiskLimited() && limit != limitTooShort
+	if limit == lab.LimitDiskOperations {
+		figures = append(figures, figure{name: "disk operations"})
+	}
+	switch {
+	case e.discardInvalid(name, run.Conditions, perf.ResourceDisk, figures...):
+	case diskLimited && shared:
+		e.discard(name, "the device wrote far more than the brokers account for, so other processes shared it", figures...)
+	case diskLimited:
+		e.addAmplification(name, use)
+		e.addCapacity(rates, use, run)
+	case e.sameSetup && (limit == lab.LimitUnknown || limit == lab.LimitInFlight):
+		e.lowerBounds = append(e.lowerBounds, rates)
+	default:
+		e.addOther(rates, run, figures...)
+	}
+}
+
+func (e *diskEvidence) addAmplification(name string, use diskUse) {
+	if use.own > 0 {
+		e.limited.stored, e.limited.own = e.limited.stored+use.stored, e.limited.own+use.own
 		return
 	}
-	use, limit := diskUseOf(run), limitOf(run)
-	if use.written > 0 {
-		sum := &e.notLimited
-		if run.DiskLimited() && limit != limitTooShort {
-			sum = &e.limited
-		}
-		sum.stored, sum.written = sum.stored+use.stored, sum.written+use.written
-	}
-	diskSeconds := use.disks * run.Seconds
-	rates := diskRun{max(use.written, float64(run.Produce.BatchBytes)) / diskSeconds, float64(run.Consume.BatchBytes+run.Scan.BatchBytes) / diskSeconds}
-	switch {
-	case limit == lab.LimitDiskBytes:
-		rates.written = cmp.Or(use.written/diskSeconds, rates.written) // without what a cache absorbed
+	e.record(sizing.Missing, name, "the run lacks the brokers' own disk writes, and a device counts those of all processes; repeat it with --server-pid",
+		figure{name: "write amplification"})
+}
+
+func (e *diskEvidence) addCapacity(rates namedRun, use diskUse, run lab.Result) {
+	switch limitOf(run) {
+	case lab.LimitDiskBytes:
 		e.byBytes = append(e.byBytes, rates)
-	case otherLimits[limit] == "":
-		e.unexplained = append(e.unexplained, rates)
-	case e.others == nil:
-		e.others = map[lab.Limit]float64{limit: rates.written}
+	case lab.LimitDiskOperations:
+		e.operations = append(e.operations, use.operations/use.disks/run.Seconds)
+		e.writeBytes = append(e.writeBytes, max(use.own, use.stored)/use.operations)
+		e.addOther(rates, run, diskThroughput(rates.written))
 	default:
-		e.others[limit] = max(e.others[limit], rates.written)
+		e.lowerBounds = append(e.lowerBounds, rates)
 	}
+}
+
+func (e *diskEvidence) addOther(rates namedRun, run lab.Result, figures ...figure) {
+	limit := limitOf(run)
+	e.discard(rates.name, otherLimits[limit], figures...)
+	e.others[limit] = max(e.others[limit], rates.written)
 	if run.Verdict != nil && run.Verdict.Outcome == lab.NotSustained {
 		e.missed = max(e.missed, rates.written)
-	}
-	if limit == lab.LimitDiskOperations {
-		e.operations, e.writeBytes = append(e.operations, use.operations/diskSeconds), append(e.writeBytes, use.written/use.operations)
 	}
 }
 
 // largeWriteBytes is the size of a busy log's writes. With smaller ones, perf device may be limited by their number.
 const largeWriteBytes = 256 << 10
 
-func (e *diskEvidence) addDevice(path string, bytesPerSecond float64, writeBytes int) {
-	if run := (diskRun{written: bytesPerSecond}); writeBytes < largeWriteBytes {
-		e.unexplained = append(e.unexplained, run)
-	} else {
-		e.device, e.devicePath = append(e.device, run), path
+func (e *diskEvidence) addDevice(path string, report perf.Report, writeBytes int) {
+	switch run := (namedRun{path, diskRun{written: report.MBPerSecond * 1e6}}); {
+	case e.discardInvalid(path, report.Conditions, perf.ResourceDisk, diskThroughput(run.written)):
+	case report.Seconds > 0 && report.Seconds < 1:
+		e.discard(path, otherLimits[limitTooShort], diskThroughput(run.written))
+	case writeBytes < largeWriteBytes:
+		e.lowerBounds = append(e.lowerBounds, run)
+	default:
+		e.device = append(e.device, run)
 	}
 }
 
 func (e *diskEvidence) inputs() []sizing.Assignment {
-	inputs := append(e.throughput(), e.amplification()...)
-	if len(e.device) > 0 {
-		speed, _, spread := fitDisk(e.device)
-		inputs = append(inputs, sizing.Assign(e.devicePath, map[string]float64{"disk_throughput": speed, "disk_spread": spread})...)
+	values := map[string]float64{}
+	if e.limited.own > 0 {
+		values["write_amplification"] = max(1, e.limited.own/e.limited.stored)
 	}
 	if len(e.operations) > 0 {
-		inputs = append(inputs, sizing.Assign("measured", map[string]float64{"disk_iops": lab.Median(e.operations), "disk_write_bytes": lab.Median(e.writeBytes)})...)
+		values["disk_iops"], values["disk_write_bytes"] = lab.Median(e.operations), lab.Median(e.writeBytes)
 	}
-	return inputs
+	return append(e.throughput(), sizing.Assign("measured", values)...)
 }
 
-// amplification leaves the figure to the model unless the disk limited a run.
-func (e *diskEvidence) amplification() []sizing.Assignment {
-	if e.limited.written > 0 {
-		return sizing.Assign("measured", map[string]float64{"write_amplification": max(1, e.limited.written/e.limited.stored)})
+func (e *diskEvidence) discardAll(runs []namedRun, reason string) {
+	for _, run := range runs {
+		e.discard(run.name, reason, diskThroughput(run.written))
 	}
-	if e.notLimited.written == 0 {
-		return nil
-	}
-	finding := fmt.Sprintf("The plan discards the measured write amplification of %s and uses its model: "+
-		"the disk was not shown to be the limit, and one with room gets extra writes.", sizing.Number.Format(e.notLimited.written/e.notLimited.stored))
-	return sizing.Origin{Basis: sizing.Assumed, Finding: finding}.Assign("default", map[string]float64{"write_amplification": 1})
 }
 
-func (e *diskEvidence) throughput() []sizing.Assignment {
-	origin := sizing.Origin{Basis: sizing.Measured}
-	var speed, interference, spread float64
-	switch {
-	case len(e.byBytes) > 0:
-		speed, interference, spread = fitDisk(e.byBytes)
-		origin.Finding = fmt.Sprintf("The disk limited a run, so %s is its throughput.", sizing.ByteRate.Format(speed))
-	case e.hasUnexplainedLimit():
-		speed, interference, spread = fitDisk(e.unexplained)
-		speed = max(speed, e.others[lab.LimitOfferedRate])
-		origin.LowerBound = true
-		origin.Finding = fmt.Sprintf("A run saturated at %s of writes, and its limit is unknown. The plan allows each disk only that much, at any link speed. "+
-			"If the limit was the link or the generator, fewer brokers may do: measure again with ringlog perf run or perf device.", sizing.ByteRate.Format(speed))
-	case len(e.others) > 0 && len(e.device) == 0:
-		limit := slices.MaxFunc(slices.Sorted(maps.Keys(e.others)), func(a, b lab.Limit) int { return cmp.Compare(e.others[a], e.others[b]) })
-		origin.Finding = fmt.Sprintf("%s at %s of writes, so disk throughput was not measured.", otherLimits[limit], sizing.ByteRate.Format(e.others[limit]))
-		if e.missed == e.others[limit] {
-			origin.Finding += " That run was not sustained."
+// fit returns the speed that the runs show and the inputs that qualify it. It discards outliers.
+func (e *diskEvidence) fit(runs []namedRun) (float64, []sizing.Assignment) {
+	fastest := slices.MaxFunc(runs, func(a, b namedRun) int { return cmp.Compare(a.written, b.written) })
+	var kept []diskRun
+	for _, run := range runs {
+		if run.written < diskBoundShare*fastest.written {
+			e.discard(run.name, "it is less than half of that in "+fastest.name, diskThroughput(run.written))
+		} else {
+			kept = append(kept, run.diskRun)
 		}
-		return origin.Assign("measured", map[string]float64{"measured_writes": e.others[limit]})
-	default:
-		return nil
 	}
+	speed, interference, spread := fitDisk(kept)
 	fitted := map[string]float64{"disk_spread": spread}
-	if slices.ContainsFunc(slices.Concat(e.byBytes, e.unexplained), func(run diskRun) bool { return run.consumed > 0 }) {
+	if slices.ContainsFunc(kept, func(run diskRun) bool { return run.consumed > 0 }) {
 		fitted["read_interference"] = interference
 	}
-	return append(origin.Assign("measured", map[string]float64{"disk_throughput": speed}), sizing.Assign("measured", fitted)...)
+	return speed, sizing.Assign("measured", fitted)
+}
+
+func (e *diskEvidence) throughput() (inputs []sizing.Assignment) {
+	origin, source := sizing.Origin{Basis: sizing.Measured}, "measured"
+	var speed float64
+	if len(e.byBytes) > 0 { // also with perf device, which has no consumers to interfere
+		speed, inputs = e.fit(e.byBytes)
+	}
+	const superseded = "another run identified the limit"
+	switch {
+	case len(e.device) > 0:
+		e.discardAll(slices.Concat(e.byBytes, e.lowerBounds), "a report of perf device with large writes takes precedence")
+		deviceSpeed, spread := e.fit(e.device)
+		speed, inputs, source = deviceSpeed, append(inputs, spread...), e.device[len(e.device)-1].name
+	case len(e.byBytes) > 0:
+		e.discardAll(e.lowerBounds, superseded)
+		origin.Finding = fmt.Sprintf("The disk limited a run, so %s is its throughput.", sizing.ByteRate.Format(speed))
+	case e.hasUnexplainedLimit():
+		speed, inputs = e.fit(e.lowerBounds)
+		speed = max(speed, e.others[lab.LimitOfferedRate])
+		origin.LowerBound = true
+		origin.Finding = fmt.Sprintf("The disk saturated at %s, by either bytes or operations, and the plan allows each disk only that much. "+
+			"Larger writes may be faster: measure with ringlog perf device and its default write size.", sizing.ByteRate.Format(speed))
+	default:
+		e.discardAll(e.lowerBounds, superseded)
+		return e.fastestWrites()
+	}
+	return append(inputs, origin.Assign(source, map[string]float64{"disk_throughput": speed})...)
+}
+
+// fastestWrites lets the plan say how far an assumed disk goes beyond the runs.
+func (e *diskEvidence) fastestWrites() []sizing.Assignment {
+	if len(e.others) == 0 {
+		return nil
+	}
+	limit := slices.MaxFunc(slices.Sorted(maps.Keys(e.others)), func(a, b lab.Limit) int { return cmp.Compare(e.others[a], e.others[b]) })
+	hadRoom := limit == lab.LimitOfferedRate && e.missed == 0 || limit == lab.LimitLink || limit == limitTooShort
+	origin := sizing.Origin{Basis: sizing.Measured, Saturated: !hadRoom, Finding: "The fastest run wrote " + sizing.ByteRate.Format(e.others[limit])}
+	if e.missed == e.others[limit] {
+		origin.Finding += " and was not sustained"
+	}
+	origin.Finding += "."
+	return origin.Assign("measured", map[string]float64{"measured_writes": e.others[limit]})
 }
 
 // hasUnexplainedLimit is false for a rate search in which only the trials near the limit failed to name it.
 func (e *diskEvidence) hasUnexplainedLimit() bool {
 	explained := max(e.others[lab.LimitLink], e.others[lab.LimitBrokerCPU], e.others[lab.LimitGenerator], e.others[lab.LimitDiskOperations])
-	return slices.ContainsFunc(e.unexplained, func(run diskRun) bool { return explained < sameLimitShare*run.written })
+	return slices.ContainsFunc(e.lowerBounds, func(run namedRun) bool { return explained < sameLimitShare*run.written })
 }

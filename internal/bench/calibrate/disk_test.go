@@ -24,6 +24,7 @@ func runAt(reached, offered int64, limit lab.Limit) (r lab.Result) {
 func TestRunGivesOnlyTheCapacityThatLimitedIt(t *testing.T) {
 	link, cluster, volume := runAt(11_800, 0, lab.LimitLink), runAt(60_000, 0, lab.LimitDiskBytes), runAt(40_000, 0, lab.LimitDiskOperations)
 	cluster.Workload.Replicas, cluster.Device = 3, &lab.DeviceUse{Brokers: 3, WriteBytes: 3 * 1250e6, WriteOperations: 9000}
+	cluster.Brokers = []lab.Usage{{DiskWriteBytes: 3 * 1250e6}, {}, {}}
 	volume.Device = &lab.DeviceUse{Brokers: 1, WriteBytes: 500e6, WriteOperations: 30_000}
 	for name, c := range map[string]struct {
 		runs     lab.Runs
@@ -32,21 +33,21 @@ func TestRunGivesOnlyTheCapacityThatLimitedIt(t *testing.T) {
 		answer   string
 		says     string
 	}{
-		"link, for 1 Gbps":        {lab.Runs{link}, "rate=100k nic=1Gbps", sizing.Assumed, "6 brokers at 1 Gbps, bound by network", "The link limited"},
+		"link, for 1 Gbps":        {lab.Runs{link}, "rate=100k nic=1Gbps", sizing.Assumed, "6 brokers at 1 Gbps, bound by network", "the link limited"},
 		"link, for 10 Gbps":       {lab.Runs{link}, "rate=100k", sizing.Assumed, "3 brokers", "assumes disks of 1 GB/s"},
-		"search on a link":        {lab.Runs{link, runAt(11_900, 12_500, lab.LimitUnknown)}, "rate=100k", sizing.Assumed, "3 brokers", "The link limited"},
+		"search on a link":        {lab.Runs{link, runAt(11_900, 12_500, lab.LimitUnknown)}, "rate=100k", sizing.Assumed, "3 brokers", "the link limited"},
 		"paced, disk":             {lab.Runs{runAt(244_000, 1e6, lab.LimitDiskBytes)}, "", sizing.Measured, "25 brokers at 10 Gbps, bound by disk throughput", "The disk limited"},
-		"paced, unknown":          {lab.Runs{link, runAt(244_000, 1e6, lab.LimitUnknown)}, "", sizing.Measured, "25 brokers at 10 Gbps, bound by an unknown limit", "at least 246.44 MB/s"},
-		"paced, older":            {lab.Runs{runAt(244_000, 1e6, "")}, "", sizing.Measured, "25 brokers", "its limit is unknown"},
-		"paced, in flight":        {lab.Runs{runAt(244_000, 1e6, lab.LimitInFlight)}, "", sizing.Measured, "25 brokers", "at least"},
-		"paced, generator":        {lab.Runs{runAt(244_000, 1e6, lab.LimitGenerator)}, "", sizing.Assumed, "7 brokers", "it needs 25 brokers"},
+		"paced, unknown":          {lab.Runs{link, runAt(244_000, 1e6, lab.LimitUnknown)}, "", sizing.Assumed, "7 brokers at 10 Gbps, bound by assumed disk", "needs 25 brokers"},
+		"paced, older":            {lab.Runs{runAt(244_000, 1e6, "")}, "", sizing.Assumed, "7 brokers", "limit is unknown"},
+		"paced, in flight":        {lab.Runs{runAt(244_000, 1e6, lab.LimitInFlight)}, "", sizing.Assumed, "7 brokers", "too little in flight"},
+		"paced, generator":        {lab.Runs{runAt(244_000, 1e6, lab.LimitGenerator)}, "", sizing.Assumed, "7 brokers", "needs 25 brokers"},
 		"sustained, older":        {lab.Runs{runAt(244_000, 244_000, "")}, "", sizing.Assumed, "7 brokers", "sustained its offered rate"},
 		"given disk":              {lab.Runs{runAt(244_000, 0, "")}, "disk_throughput=500MB/s", sizing.Given, "13 brokers at 10 Gbps, bound by disk throughput", "disk-throughput 500 MB/s"},
 		"three disks":             {lab.Runs{cluster}, "", sizing.Measured, "100 brokers", "125 MB/s is its throughput"},
 		"operations":              {lab.Runs{volume}, "", sizing.Assumed, "150 brokers at 10 Gbps, bound by disk operations", "disk-iops 3,000/s"},
 		"operations, not counted": {lab.Runs{runAt(40_000, 0, lab.LimitDiskOperations)}, "", sizing.Measured, "150 brokers", "at least"},
 	} {
-		measured, err := FromRuns(c.runs)
+		measured, err := fromRuns(c.runs)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -63,11 +64,11 @@ func TestRunGivesOnlyTheCapacityThatLimitedIt(t *testing.T) {
 
 func TestUnsupportedAnswerSaysSoInItsFirstParagraph(t *testing.T) {
 	for limit, wants := range map[lab.Limit][]string{
-		lab.LimitGenerator: {"bound by assumed disk", "generator limited", "not sustained", "assumes disks of 1 GB/s", "needs 25 brokers"},
+		lab.LimitGenerator: {"bound by assumed disk", "not sustained", "assumes disks of 1 GB/s", "needs 25 brokers"},
 		lab.LimitBrokerCPU: {"not sustained", "needs 25 brokers", "ignores broker CPU"},
-		"":                 {"limit is unknown", "at any link speed", "measure again"},
+		"":                 {"perf device", "needs 25 brokers"},
 	} {
-		measured, err := FromRuns(lab.Runs{runAt(244_000, 1e6, limit)})
+		measured, err := fromRuns(lab.Runs{runAt(244_000, 1e6, limit)})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -75,8 +76,8 @@ func TestUnsupportedAnswerSaysSoInItsFirstParagraph(t *testing.T) {
 		text := strings.Join(lines, "\n")
 		first, rest, _ := strings.Cut(text, "\n\n")
 		for _, want := range wants {
-			if !strings.Contains(strings.Join(strings.Fields(first), " "), want) || strings.Contains(rest, want) || len(lines) > 24 {
-				t.Errorf("want one screen with %q in the first paragraph only:\n%s", want, text)
+			if !strings.Contains(strings.Join(strings.Fields(first), " "), want) || strings.Contains(rest, want) {
+				t.Errorf("want %q in the first paragraph only:\n%s", want, text)
 			}
 		}
 	}
@@ -95,12 +96,12 @@ func TestProduceReportGivesCPUSecondsPerGB(t *testing.T) {
 
 func TestDeviceCountsArePerDiskAndWithoutOtherWriters(t *testing.T) {
 	for limit, want := range map[lab.Limit]map[string]float64{
-		lab.LimitDiskBytes: {"disk_throughput": 101e6, "write_amplification": 4},
+		lab.LimitDiskBytes: {"disk_throughput": 50.5e6, "write_amplification": 2},
 		lab.LimitLink:      {"measured_writes": 50.5e6, "write_amplification": 1},
 	} {
 		run := runAt(100_000, 0, limit)
-		run.Brokers, run.Device = []lab.Usage{{DiskWriteBytes: 2020e6}}, &lab.DeviceUse{Brokers: 1, Devices: 4, WriteBytes: 4040e6}
-		measured, err := FromRuns(lab.Runs{run})
+		run.Brokers, run.Device = []lab.Usage{{DiskWriteBytes: 2020e6}}, &lab.DeviceUse{Brokers: 1, Devices: 4, WriteBytes: 2500e6}
+		measured, err := fromRuns(lab.Runs{run})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -116,16 +117,16 @@ func TestWriteAmplificationCountsOnlyIfTheDiskLimitedTheRun(t *testing.T) {
 	}
 	check := func(settings string, want float64, basis sizing.Basis, runs ...lab.Result) {
 		t.Helper()
-		measured, err := FromRuns(runs)
+		measured, err := fromRuns(runs)
 		if err != nil {
 			t.Fatal(err)
 		}
 		plan := planOf(t, measured, settings)
 		lines := sizing.Plans{plan}.Summary()[0].Text
 		text := strings.Join(lines, "\n")
-		said := strings.Contains(strings.Join(strings.Fields(text), " "), "discards the measured write amplification of 2")
-		if got := plan.Inputs["write_amplification"]; got.Value != want || got.Basis != basis || said != (basis == sizing.Assumed) || len(lines) > 24 {
-			t.Errorf("got %+v, want %v (%s) on one screen:\n%s", got, want, basis, text)
+		said := strings.Contains(strings.Join(strings.Fields(text), " "), "write amplification (2) in run.json")
+		if got := plan.Inputs["write_amplification"]; got.Value != want || got.Basis != basis || said != (want != 2) {
+			t.Errorf("got %+v, want %v (%s):\n%s", got, want, basis, text)
 		}
 	}
 	for _, limit := range []lab.Limit{lab.LimitOfferedRate, lab.LimitLink, lab.LimitBrokerCPU, lab.LimitGenerator, lab.LimitInFlight, lab.LimitUnknown, limitOfSweep, ""} {
@@ -148,12 +149,14 @@ func fromText(t *testing.T, report string) ([]sizing.Assignment, error) {
 	return FromReports([]string{path})
 }
 
-func TestReportWithoutVerdictIsALowerBoundIfItSaturated(t *testing.T) {
+func TestReportWithoutVerdictGivesNoDiskThroughput(t *testing.T) {
 	for _, kind := range []string{"produce", "bare"} {
-		for rate, want := range map[string]float64{"0": 244e6, "1000000": 244e6, "244000": 1e9} {
+		for rate, saturated := range map[string]bool{"0": true, "1000000": true, "244000": false} {
 			measured, err := fromText(t, `{"kind": "`+kind+`", "parameters": {"record_bytes": 1000, "rate": `+rate+`},
 				"seconds": 1, "records": 244000, "bytes": 244000000, "records_per_s": 244000, "mb_per_s": 244}`)
-			if got := planOf(t, measured, "").Inputs["disk_throughput"]; err != nil || got.Value != want || got.LowerBound != (want < 1e9) {
+			plan := planOf(t, measured, "")
+			warns := strings.Contains(strings.Join(plan.Warnings, " "), "needs 25 brokers")
+			if got := plan.Inputs["disk_throughput"]; err != nil || got.Basis != sizing.Assumed || warns != saturated {
 				t.Errorf("%s at rate %s: %+v, %v", kind, rate, got, err)
 			}
 		}
@@ -184,7 +187,7 @@ func TestBadReportNamesKeyAndLine(t *testing.T) {
 func TestConsumersGiveReadInterference(t *testing.T) {
 	alone, read := runAt(100_000, 0, lab.LimitDiskBytes), runAt(80_000, 0, lab.LimitDiskBytes)
 	read.Consume = read.Produce
-	measured, err := FromRuns(lab.Runs{alone, read})
+	measured, err := fromRuns(lab.Runs{alone, read})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -28,11 +28,7 @@ type diskRun struct{ written, consumed float64 }
 // fitDisk explains the runs as written = speed - interference * consumed. Consumers slow writes even when they read
 // from memory, because both need the shard's thread.
 func fitDisk(runs []diskRun) (speed, interference, spread float64) {
-	var fastest, meanWritten, meanConsumed, covariance, variance float64
-	for _, run := range runs {
-		fastest = max(fastest, run.written)
-	}
-	runs = slices.DeleteFunc(slices.Clone(runs), func(run diskRun) bool { return run.written < diskBoundShare*fastest })
+	var meanWritten, meanConsumed, covariance, variance float64
 	for _, run := range runs {
 		meanWritten += run.written / float64(len(runs))
 		meanConsumed += run.consumed / float64(len(runs))

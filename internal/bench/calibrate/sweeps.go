@@ -8,10 +8,39 @@ import (
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/bench/scale"
 	"ringlog/internal/bench/sizing"
+	"ringlog/perf"
 )
 
 // sweeps holds the largest values in the reports of ringlog perf scale.
 type sweeps struct{ serial, cores, replicas, groups float64 }
+
+func (c *calibration) readSweep(path string, text []byte) error {
+	var report scale.Report
+	if err := lab.DecodeReport(path, text, &report); err != nil {
+		return err
+	}
+	extended := c.sweeps
+	fastest, err := extended.add(report)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	var conditions perf.Conditions
+	for _, run := range judgedRuns(fastest) {
+		conditions = append(conditions, run.Conditions...)
+		c.add(path, run)
+	}
+	for _, run := range report.Points[len(report.Points)-1].Runs() { // where the serial cost is measured
+		conditions = append(conditions, run.Conditions...)
+	}
+	c.addConditions(path, conditions)
+	if !c.discardInvalid(path, conditions, perf.ResourceCPU, figure{name: "serial cost"}) {
+		c.sweeps = extended
+	}
+	if len(report.Points) > 1 {
+		c.discard(path, fmt.Sprintf("the plan uses the fastest, %d", fastest.Shards), figure{name: "the other shard counts"})
+	}
+	return nil
+}
 
 // add reads a report and returns its fastest shard count.
 func (s *sweeps) add(report scale.Report) (fastest scale.Point, _ error) {
