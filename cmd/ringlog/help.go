@@ -28,7 +28,8 @@ func fitHelp(root *cobra.Command) {
 		if command.Long != "" {
 			description = softBreak.ReplaceAllString(strings.TrimSpace(command.Long), "$1 $2")
 		}
-		for line := range strings.Lines(description + "\n\n" + command.UsageString()) {
+		usage := strings.Replace(command.UsageString(), command.LocalFlags().FlagUsages(), groupedFlagUsages(command, 0), 1)
+		for line := range strings.Lines(description + "\n\n" + usage) {
 			line = strings.TrimRight(line, " \n")
 			if strings.Contains(command.Example, line) {
 				line = fill("", shellWord.FindAllString(line, -1), " \\\n      ", helpColumns)

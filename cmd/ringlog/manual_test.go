@@ -150,7 +150,7 @@ Shells complete commands, flags, and, when a broker answers within a second, top
 				}
 			}
 		}
-		if flags := command.LocalFlags().FlagUsagesWrapped(100); strings.TrimSpace(flags) != "" {
+		if flags := groupedFlagUsages(command, 100); strings.TrimSpace(flags) != "" {
 			fmt.Fprintf(&page, "\n```\n%s```\n", flags)
 		}
 		fmt.Fprintf(&page, "\nExamples:\n\n```\n%s\n```\n", strings.TrimRight(unindent(command.Example), "\n"))

@@ -26,14 +26,30 @@ type planCommand struct {
 	details             bool
 }
 
+// planFlagGroups has the first flag of each group.
+var planFlagGroups = map[string]string{
+	"rate":            "Workload",
+	"partitions":      "Partitions and batches",
+	"tiered":          "Tiered storage and zones",
+	"nic":             "Broker hardware",
+	"nodes":           "",
+	"utilization":     "Margins",
+	"record-overhead": "Costs that --measured sets",
+	"ms-per-record":   "Clients and failures (for --details; they do not change the answer)",
+	"broker-price":    "Prices and alternatives (for --details; they do not change the answer)",
+	"brokers":         "Taking the workload from a running cluster",
+}
+
 func newPlan(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "plan [FILE.toml]",
 		Short: "Size a cluster for a workload",
-		Long: `Compute how many brokers a workload needs and which resource binds. Inputs come from, in rising precedence:
+		Long: `Compute how many brokers a workload needs, or with --nodes what a number of brokers can carry,
+and which resource binds. Inputs come from, in rising precedence:
 --preset, --measured, the cluster at --brokers, a TOML file with the flags' names as keys, and flags.
 GB is 10^9 bytes, GiB is 2^30 bytes, and Gbps counts bits.`,
 		Example: `  ringlog plan --rate 200k --groups 3 --nic 1Gbps,10Gbps
+  ringlog plan --nodes 3 --nic 1Gbps --disk-size 8TB
   ringlog plan --producers 50 --partitions 120 --disk-throughput 125MB/s --disk-iops 3000
   ringlog plan --preset tiered --explain
   ringlog plan fleet.toml --measured run.json --html plan.html
@@ -42,8 +58,7 @@ GB is 10^9 bytes, GiB is 2^30 bytes, and Gbps counts bits.`,
 	flags := command.Flags()
 	p := planCommand{application: app, flags: flags}
 	flags.StringVar(&p.preset, "preset", "", "start from the inputs of an `example`: 1gbps, 25gbps or tiered")
-	flags.StringArrayVar(&p.measured, "measured", nil, "take disk, CPU and protocol costs from JSON `files` of ringlog perf")
-	flags.DurationVar(&p.window, "window", 5*time.Second, "how long to observe the cluster given with --brokers")
+	flags.StringArrayVar(&p.measured, "measured", nil, "take disk, CPU and protocol costs from JSON `files` of ringlog perf run, nic, scale, produce, device or bare")
 	flags.BoolVar(&p.details, "details", false, "show every input, note and figure")
 	flags.BoolVar(&p.derive, "explain", false, "show the inputs, formula and unit of each figure")
 	flags.BoolVar(&p.sensitivity, "sensitivity", false, "divide and multiply each input by ten")
@@ -56,6 +71,8 @@ GB is 10^9 bytes, GiB is 2^30 bytes, and Gbps counts bits.`,
 		}
 	}
 	app.clientFlags(command)
+	flags.DurationVar(&p.window, "window", 5*time.Second, "how long to observe the cluster given with --brokers")
+	groupFlags(flags, planFlagGroups)
 	command.RunE = app.runs(p.execute)
 	return command
 }

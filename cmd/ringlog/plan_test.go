@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"math"
@@ -32,6 +33,28 @@ func TestPlanIsShortUnlessAskedForDetails(t *testing.T) {
 		t.Errorf("more than one screen:\n%s", short)
 	}
 	requireAll(t, succeed(t, script{}, "", "plan", "--details"), "BASIS", "Records at saturation")
+}
+
+func TestPlanForGivenBrokersKeepsItsJSONFields(t *testing.T) {
+	var report struct{ Plans sizing.Plans }
+	if err := json.Unmarshal([]byte(succeed(t, script{}, "", "plan", "--nodes=3", "--nic=1Gbps", "--json")), &report); err != nil {
+		t.Fatal(err)
+	}
+	if p := report.Plans[0]; p.Brokers != 52 || *p.Capacity != (sizing.Capacity{Brokers: 3, Rate: 58750, Binding: "network"}) {
+		t.Errorf("%g brokers, capacity %+v", p.Brokers, p.Capacity)
+	}
+}
+
+func TestPlanHelpGroupsItsFlags(t *testing.T) {
+	help := succeed(t, script{}, "", "plan", "--help")
+	for first, heading := range planFlagGroups {
+		_, rest, _ := strings.Cut(help, "\n"+cmp.Or(heading, "Flags")+":\n")
+		group, _, _ := strings.Cut(rest, "\n\n")
+		requireAll(t, group, "--"+first+" ")
+	}
+	for _, field := range sizing.Fields {
+		requireAll(t, help, "\n      --"+field.Flag()+" ")
+	}
 }
 
 func TestHotKeysAndObservedWorkload(t *testing.T) {
