@@ -18,6 +18,16 @@ type Mount struct {
 	Source  string   // such as /dev/sda1
 }
 
+// Option returns the value of an option such as upperdir=/a, or "".
+func (m Mount) Option(name string) string {
+	for _, option := range m.Options {
+		if value, found := strings.CutPrefix(option, name+"="); found {
+			return unescape(value)
+		}
+	}
+	return ""
+}
+
 // MountOf finds the mount that an absolute path without symbolic links is on.
 func MountOf(mountinfo, at string) (found Mount, ok bool) {
 	for line := range strings.Lines(mountinfo) {

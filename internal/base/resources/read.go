@@ -10,8 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/sys/unix"
-
 	"ringlog/internal/base/affinity"
 	"ringlog/internal/base/procfs"
 )
@@ -28,10 +26,7 @@ var started = time.Now()
 func Read(directories ...string) Reading {
 	var devices []string
 	for _, directory := range directories {
-		var stat unix.Stat_t
-		if unix.Stat(directory, &stat) == nil {
-			devices = append(devices, fmt.Sprintf("%d:%d", unix.Major(uint64(stat.Dev)), unix.Minor(uint64(stat.Dev))))
-		}
+		devices = append(devices, root("").devicesOf(directory)...)
 	}
 	slices.Sort(devices)
 	r := root("").read(slices.Compact(devices), shapedRates())
@@ -72,17 +67,15 @@ func (fs root) read(devices []string, shaped map[string]float64) (r Reading) {
 	}
 	r.CPU, r.Threads = fs.cpu()
 	for _, number := range devices {
-		directory := "/sys/dev/block/" + number
-		stat, name := fs.text(directory+"/stat"), after(fs.text(directory+"/uevent"), "DEVNAME=")
+		stat, name := fs.text(blockDevices+number+"/stat"), fs.deviceName(number)
 		if stat == "" {
 			continue
 		}
 		r.Devices = append(r.Devices, Device{name, field(stat, 2) * sectorBytes, field(stat, 0),
 			field(stat, 6) * sectorBytes, field(stat, 4), field(stat, 9) / 1000, field(stat, 10) / 1000})
-		if fs.text(directory+"/partition") != "" { // cgroups limit whole disks
-			number = fs.text(directory + "/../dev")
-		}
-		r.Caps = append(r.Caps, fs.diskCaps(number, name)...)
+	}
+	for _, disk := range fs.throttledDisks(devices) {
+		r.Caps = append(r.Caps, fs.diskCaps(disk.number, disk.name)...)
 	}
 	r.Caps = append(r.Caps, fs.linkCaps(shaped)...)
 	return r

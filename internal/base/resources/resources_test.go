@@ -10,6 +10,17 @@ import (
 	"ringlog/internal/base/affinity"
 )
 
+func writeRoot(t *testing.T, files map[string]string) root {
+	directory, err := filepath.EvalSymlinks(t.TempDir())
+	for name, text := range files {
+		file := filepath.Join(directory, name)
+		if err != nil || os.MkdirAll(filepath.Dir(file), 0o700) != nil || os.WriteFile(file, []byte(text), 0o600) != nil {
+			t.Fatal("cannot write", file)
+		}
+	}
+	return root(directory)
+}
+
 func TestReadBothCgroupVersions(t *testing.T) {
 	const groups = "sys/fs/cgroup/"
 	host := map[string]string{
@@ -49,15 +60,8 @@ func TestReadBothCgroupVersions(t *testing.T) {
 			groups + "pod/io.stat":   "8:0 rbytes=1 wbytes=2 rios=3 wios=77 dbytes=0 dios=0\n",
 		},
 	} {
-		directory := t.TempDir()
 		maps.Copy(files, host)
-		for name, text := range files {
-			file := filepath.Join(directory, name)
-			if os.MkdirAll(filepath.Dir(file), 0o700) != nil || os.WriteFile(file, []byte(text), 0o600) != nil {
-				t.Fatal("cannot write", file)
-			}
-		}
-		if got := root(directory).read([]string{"0:30", "8:1"}, map[string]float64{"veth0": 1e6}); !reflect.DeepEqual(got.Use, want) {
+		if got := writeRoot(t, files).read([]string{"0:30", "8:1"}, map[string]float64{"veth0": 1e6}); !reflect.DeepEqual(got.Use, want) {
 			t.Errorf("%s: got %+v", version, got.Use)
 		}
 	}
