@@ -41,7 +41,7 @@ type brokerStages struct {
 var stageTexts = map[string][2]string{
 	"validation":  {"Decoding the request and checking its batches", "It is mostly decompression. Give brokers more CPU, or use a cheaper codec such as lz4 or zstd."},
 	"queue":       {"Waiting for the partition's shard", "The shards are busy. Send larger batches (`linger.ms`), or raise `shards`."},
-	"fsync":       {"Writing and syncing on the leader's disk", "That is the price of durability, and normal. To lower it, use a disk with faster syncs; `ringlog doctor` measures yours."},
+	"fsync":       {"Writing and syncing on the leader's disk", "That is the price of durability, and normal. To lower it, use a disk with faster syncs; `ringlog perf device` measures yours."},
 	"replication": {"Waiting for followers after the leader's fsync", "Followers finish later than the leader. Compare the brokers below, and check the network between them."},
 	"response":    {"Ordering and writing the response", "Responses wait for earlier requests on their connection, or for clients that read slowly."},
 }
