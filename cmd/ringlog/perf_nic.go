@@ -96,7 +96,7 @@ func (n *perfNIC) execute(ctx context.Context, names []string) error {
 		return err
 	}
 	return errors.Join(err, lab.Save(n.jsonPath, report.WriteJSON), lab.Save(n.htmlPath, report.Page().WriteHTML),
-		n.print(report, func() { n.printResults(report.Summary(), report.Notes) }))
+		n.print(report, func() { n.printResults(report.Summary(), report.Remarks()) }))
 }
 
 func (n *perfNIC) measure(ctx context.Context) (report niclab.Report, err error) {

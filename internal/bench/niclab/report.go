@@ -130,6 +130,17 @@ func (r Report) Summary() chart.Table {
 	return table
 }
 
+// Remarks returns the text below the Summary: why a row's limit is unknown, and then the notes.
+func (r Report) Remarks() (lines []string) {
+	for _, row := range r.Rows {
+		if v := row.typical().Limiting; v.Limit == lab.LimitUnknown {
+			reason := cmp.Or(strings.Join(v.Evidence, "; "), "no resource use was observed")
+			lines = append(lines, strings.TrimSpace(fmt.Sprintf("Cannot tell the limit of %s: %s. %s", row.name(), reason, v.Next)))
+		}
+	}
+	return append(lines, r.Notes...)
+}
+
 // Details returns the comparison with the plan, and then the TCP statistics if there are any.
 func (r Report) Details() []chart.Table {
 	tables := []chart.Table{r.Rows.table()}
@@ -141,7 +152,7 @@ func (r Report) Details() []chart.Table {
 
 // Page is the HTML report.
 func (r Report) Page() chart.Page {
-	notes := r.Notes
+	notes := r.Remarks()
 	if r.Error != "" {
 		notes = append([]string{"The experiment is incomplete: " + r.Error}, notes...)
 	}
