@@ -51,3 +51,20 @@ func TestPerfReportsDoNotReplaceThePayloadFile(t *testing.T) {
 		requireAll(t, complaint, "already uses that file")
 	}
 }
+
+func TestPerfRunNamesTheLimitThatAWorkloadExceeds(t *testing.T) {
+	t.Parallel()
+	broker := ringlogtest.Start(t, ringlogtest.Options{})
+	s := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
+	for arguments, want := range map[string]string{
+		"topics --set topics=200000 --partitions 1":           "1 broker(s) hold at most 100000 each",
+		"topics --set topics=50000 --partitions 1 --groups 1": "including those of internal topics",
+		"backlog --set backlog_bytes=900000000000000":         "GB free; add disks, or lower --set backlog_bytes=N",
+	} {
+		// One broker cannot create these topics, so nothing is written even if the check is missing.
+		_, complaint, code := s.execute(t, strings.NewReader(""), strings.Fields("perf run --replication-factor 2 "+arguments)...)
+		if requireAll(t, complaint, want); code == exitOK {
+			t.Errorf("%s succeeded", arguments)
+		}
+	}
+}

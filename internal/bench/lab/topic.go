@@ -78,6 +78,9 @@ func (w Workload) topicConfigs() map[string]*string {
 
 // CreateTopic creates job.Topic first and alone, so that only one of several callers goes on to the rest.
 func (k kafkaTopics) CreateTopic(ctx context.Context, job Job) error {
+	if err := job.checkCapacity(ctx); err != nil {
+		return err
+	}
 	client, err := job.kafkaClient()
 	if err != nil {
 		return err
