@@ -14,6 +14,8 @@ const (
 	catchUpMax = 10 * time.Second
 	// gapMin bounds the wake-ups of the generator: at higher rates, records are scheduled in bursts.
 	gapMin = 200 * time.Microsecond
+	// producerBufferBytes is the Java producer's default buffer.memory.
+	producerBufferBytes = 32 << 20
 )
 
 // Sender hands one record to a client library, and arranges for done to be called once
@@ -22,12 +24,20 @@ type Sender func(key, value []byte, done func(error))
 
 // Window is the number of unacknowledged records per producer: Depth full batches.
 func (w Workload) Window() int {
-	size := w.RecordBytes
-	if w.PayloadFile != "" { // one short line must not multiply the window
-		size = (size + max(size, w.RecordBytesMax)) / 2
+	size := w.middleRecordBytes()
+	window := w.Depth * w.batchRecords(size)
+	if w.PayloadFile == "" { // a range of sizes counts batches of its smallest, as far as a buffer holds that many records
+		window = max(window, min(w.Depth*w.batchRecords(w.RecordBytes), producerBufferBytes/size))
 	}
-	return min(w.Depth*max(1, w.BatchBytes/(size+10)), 1<<20)
+	return min(window, 1<<20)
 }
+
+func (w Workload) middleRecordBytes() int {
+	return max(1, (w.RecordBytes+max(w.RecordBytes, w.RecordBytesMax))/2)
+}
+
+// batchRecords is the number of records of a size in a full batch.
+func (w Workload) batchRecords(size int) int { return max(1, w.BatchBytes/(size+10)) }
 
 // burstGap is the time between bursts, which the producers send in turns. Each gets two turns
 // per linger: rarer and larger bursts would fill batches that an even flow of records does not.
@@ -77,7 +87,9 @@ type producer struct {
 	index    int
 	send     Sender
 	payloads *payloads
+	fail     func(error)
 	free     chan *slot
+	slots    int // created so far
 	pacer    pacer.Pacer
 	burst    int64 // records that share a scheduled time
 }
@@ -90,32 +102,41 @@ type slot struct {
 }
 
 func newProducer(job *Job, index int, send Sender, fail func(error)) *producer {
-	p := &producer{Job: job, index: index, send: send, payloads: newPayloads(job.Workload, index), free: make(chan *slot, job.Window())}
+	p := &producer{Job: job, index: index, send: send, fail: fail, payloads: newPayloads(job.Workload, index), free: make(chan *slot, job.Window())}
 	if job.Rate > 0 {
 		p.burst = max(1, int64(job.Rate*job.burstGap().Seconds()))
 		p.pacer = pacer.New(time.Duration(float64(p.burst) / job.Rate * 1e9))
 	}
-	for range cap(p.free) {
-		s := new(slot)
-		s.done = func(err error) {
-			if err != nil {
-				fail(err)
-				return
-			}
-			if job.Acks.Code == 0 {
-				s.since = time.Time{}
-			}
-			job.flow.add(s.since, time.Now(), Totals{Records: 1, Bytes: int64(len(s.value))})
-			p.free <- s
+	return p
+}
+
+// grow adds a slot if all are in flight and the window has room. So memory follows the most bytes that were in flight.
+func (p *producer) grow() {
+	if p.slots == cap(p.free) || len(p.free) > 0 {
+		return
+	}
+	s := new(slot)
+	s.done = func(err error) {
+		if err != nil {
+			p.fail(err)
+			return
 		}
+		if p.Acks.Code == 0 {
+			s.since = time.Time{}
+		}
+		p.flow.add(s.since, time.Now(), Totals{Records: 1, Bytes: int64(len(s.value))})
 		p.free <- s
 	}
-	return p
+	p.slots++
+	p.free <- s
 }
 
 func (p *producer) run(ctx context.Context, start time.Time) error {
 	defer p.pacer.Close()
-	for sequence, retired := int64(0), 0; retired < cap(p.free); sequence++ {
+	for sequence, retired := int64(0), 0; retired < max(1, p.slots); sequence++ {
+		if retired == 0 {
+			p.grow()
+		}
 		var s *slot
 		select {
 		case s = <-p.free:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -118,6 +119,41 @@ func TestPayloads(t *testing.T) {
 		}
 		if len(shares) != 100 || math.Abs(shares["key-1"]/want-1) > 0.1 {
 			t.Errorf("skew %v: %d keys, the first has a share of %v", skew, len(shares), shares["key-1"])
+		}
+	}
+}
+
+func TestBuffersFollowTheRecordsInFlight(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, _ := Load("ping", "depth=50")
+		for delay, want := range map[time.Duration]int{0: 1, time.Second: 50} {
+			job, buffers := Job{Workload: w, Count: 200, flow: newMeter()}, map[*byte]bool{}
+			err := job.Generate(t.Context(), []Sender{func(_, value []byte, done func(error)) {
+				buffers[&value[0]] = true
+				time.AfterFunc(delay, func() { done(nil) })
+				synctest.Wait()
+			}})
+			if err != nil || len(buffers) != want || job.flow.records() != 200 {
+				t.Errorf("delay %v: %d buffers, %d records, %v", delay, len(buffers), job.flow.records(), err)
+			}
+		}
+	})
+}
+
+func TestWideSizeRangeDoesNotMultiplyTheWindow(t *testing.T) {
+	for largest, want := range map[int]int{0: 500, 2000: 500, 2<<20 - 90: 32, 64 << 20: 5} {
+		if got := (Workload{Depth: 5, BatchBytes: 10_000, RecordBytes: 90, RecordBytesMax: largest}).Window(); got != want {
+			t.Errorf("up to %d bytes: %d records, want %d", largest, got, want)
+		}
+	}
+}
+
+func TestOverloadWithoutLatencyNamesTheFlag(t *testing.T) {
+	r := Result{Workload: defaultWorkload("w"), Sample: Sample{Seconds: 1, Produce: Flow{Totals: Totals{Records: 9}, RecordsPerSecond: 9}}}
+	for rate, want := range map[float64]bool{2e6: true, 9: false, 0: false} {
+		r.Workload.Rate = rate
+		if evidence := strings.Join(Judge(r).Evidence, "; "); strings.Contains(evidence, "--rate max") != want {
+			t.Errorf("rate %v: %s", rate, evidence)
 		}
 	}
 }

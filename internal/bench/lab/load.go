@@ -48,10 +48,10 @@ const commandLine = "command line"
 func parse(path string, text []byte, overrides []string) (Workload, error) {
 	w := defaultWorkload(strings.TrimSuffix(filepath.Base(path), ".toml"))
 	var origins map[string]string
-	var caveats []caveat
+	var imported *ombFile
 	var err error
 	if isYAML(path, text) {
-		origins, caveats, err = w.decodeOpenMessaging(path, text)
+		origins, imported, err = w.decodeOpenMessaging(path, text)
 	} else {
 		origins, err = w.decode(path, text)
 	}
@@ -71,13 +71,11 @@ func parse(path string, text []byte, overrides []string) (Workload, error) {
 			return w, fmt.Errorf("%s: %w", origins[key], err)
 		}
 	}
-	for _, c := range caveats {
-		if origins[c.key] != commandLine {
-			w.Caveats = append(w.Caveats, c.text)
-		}
-	}
 	if err := w.adoptPayloadSizes(origins); err != nil {
 		return w, err
+	}
+	if imported != nil {
+		imported.finish(&w)
 	}
 	if w.unsupportedKeys("raw") != nil {
 		w.Protocol = cmp.Or(w.Protocol, "kafka")

@@ -5,6 +5,7 @@ package lab
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"os"
 	"path/filepath"
@@ -12,14 +13,25 @@ import (
 	"time"
 )
 
-// ombKeys is the number of distinct keys that OMB's key distributors use.
-const ombKeys = 10_000
+const (
+	// ombKeys is the number of distinct keys that OMB's key distributors use.
+	ombKeys = 10_000
+	// ombUnpacedRate is the producerRate with which OMB's own workloads ask for as much as possible.
+	ombUnpacedRate = 10_000_000
+)
 
-func (w *Workload) decodeOpenMessaging(path string, text []byte) (origins map[string]string, _ []caveat, _ error) {
-	f, err := parseYAML(path, text)
+// ombFile keeps the counts per topic, which become totals only after the command line's overrides.
+type ombFile struct {
+	*yamlFile
+	producersPerTopic, consumersPerTopic int
+}
+
+func (w *Workload) decodeOpenMessaging(path string, text []byte) (origins map[string]string, _ *ombFile, _ error) {
+	parsed, err := parseYAML(path, text)
 	if err != nil {
 		return nil, nil, err
 	}
+	f := &ombFile{yamlFile: parsed}
 	f.require("topics", "partitionsPerTopic", "messageSize", "producersPerTopic", "testDurationMinutes")
 	w.Name = strings.TrimSuffix(filepath.Base(path), filepath.Ext(path))
 	w.Description = f.text("name", "description")
@@ -30,17 +42,35 @@ func (w *Workload) decodeOpenMessaging(path string, text []byte) (origins map[st
 	w.importValues(f)
 	w.importConsumers(f)
 	f.reportUnused()
-	return f.origins, f.caveats, f.err
+	return f.origins, f, f.err
 }
 
-func (w *Workload) importProducers(f *yamlFile) {
-	w.Producers = w.Topics * f.count("producersPerTopic", "producers")
-	// OMB keeps client settings in a driver file. These are the Java producer's defaults,
-	// except that its buffers of 32 MiB shrink to about 256 MiB in total.
+// finish derives what depends on keys that the command line may have replaced.
+func (f *ombFile) finish(w *Workload) {
+	if f.origins["producers"] != commandLine {
+		w.Producers = f.producers(*w)
+	}
+	if f.origins["consumers"] != commandLine && w.Groups > 0 {
+		w.Consumers = f.consumers(*w)
+	}
+	if f.origins["depth"] != commandLine {
+		w.Depth = w.stockDepth()
+	}
+	for _, c := range f.caveats {
+		if f.origins[c.key] != commandLine {
+			w.Caveats = append(w.Caveats, c.text)
+		}
+	}
+}
+
+func (w *Workload) importProducers(f *ombFile) {
+	f.producersPerTopic = f.count("producersPerTopic", "producers")
+	// OMB keeps client settings in a driver file. These are the Java producer's defaults.
 	w.Protocol, w.BatchBytes, w.Linger.Duration = "kafka", 16<<10, 5*time.Millisecond
-	w.Depth = max(5, 16384/max(8, w.Producers))
-	if w.Rate = f.number("producerRate", "rate", 0, math.MaxInt32); w.Rate == 0 {
-		f.caveat("producerRate", "rate", "0 runs unpaced; --rate max searches for the highest sustained rate")
+	if w.Rate = f.number("producerRate", "rate", 0, math.MaxInt64); w.Rate == 0 || w.Rate >= ombUnpacedRate {
+		f.caveat("producerRate", "rate", fmt.Sprintf("%.0f runs unpaced, so latency includes the wait in full buffers; "+
+			"--rate max finds the highest sustained rate and its latency, and --rate N offers exactly N", w.Rate))
+		w.Rate = 0
 	}
 	switch strings.ToUpper(f.text("keyDistributor", "keys")) {
 	case "", "NO_KEY":
@@ -54,7 +84,7 @@ func (w *Workload) importProducers(f *yamlFile) {
 	}
 }
 
-func (w *Workload) importValues(f *yamlFile) {
+func (w *Workload) importValues(f *ombFile) {
 	w.RecordBytes = f.count("messageSize", "record_bytes")
 	if f.flag("useRandomizedPayloads") {
 		w.Compressibility = 1 - f.number("randomBytesRatio", "compressibility", 0, 1)
@@ -63,19 +93,12 @@ func (w *Workload) importValues(f *yamlFile) {
 	}
 }
 
-func (w *Workload) importConsumers(f *yamlFile) {
+func (w *Workload) importConsumers(f *ombFile) {
 	w.Groups = f.count("subscriptionsPerTopic", "groups")
-	members := f.count("consumerPerSubscription", "consumers")
-	switch {
-	case w.Groups == 0:
-	case members == 0:
+	f.consumersPerTopic = f.count("consumerPerSubscription", "consumers")
+	if w.Groups > 0 && f.consumersPerTopic == 0 {
 		w.Groups = 0
 		f.caveat("subscriptionsPerTopic", "groups", "nothing is consumed without consumerPerSubscription")
-	case members > w.Partitions:
-		f.caveat("consumerPerSubscription", "consumers", "only one consumer per partition is started")
-		fallthrough
-	default:
-		w.Consumers = w.Topics * members
 	}
 	// OMB adds up the backlogs of the subscriptions.
 	w.BacklogBytes = int64(f.number("consumerBacklogSizeGB", "backlog_bytes", 0, 1<<20)*(1<<30)) / int64(cmp.Or(w.Groups, 1))

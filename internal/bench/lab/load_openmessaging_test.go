@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -54,5 +55,56 @@ func TestOpenMessagingErrorsNameKeyAndLine(t *testing.T) {
 		if _, err := parse("w.yml", []byte(text), nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v", text, err)
 		}
+	}
+}
+
+func TestOpenMessagingRates(t *testing.T) {
+	for rate, want := range map[string]float64{"0": 0, "10000000": 0, "9999999999": 0, "2000000": 2e6, "${rate:-70}": 70} {
+		text := []byte(ombBase + "producerRate: " + rate)
+		w, err := parse("w.yml", text, nil)
+		if err != nil || w.Rate != want || strings.Contains(fmt.Sprint(w.Caveats), "--rate max") != (want == 0) {
+			t.Errorf("%s: %v, %v, %v", rate, w.Rate, w.Caveats, err)
+		}
+		if w, err = parse("w.yml", text, []string{"rate=10000000"}); err != nil || w.Rate != 1e7 || w.Caveats != nil {
+			t.Errorf("%s, overridden: %v, %v, %v", rate, w.Rate, w.Caveats, err)
+		}
+	}
+}
+
+func TestOpenMessagingClients(t *testing.T) {
+	const file = "topics: %d\npartitionsPerTopic: 2\nsubscriptionsPerTopic: %d\nproducersPerTopic: %d\nconsumerPerSubscription: %[3]d\n" +
+		"messageSize: 10\nproducerRate: 10\ntestDurationMinutes: 1\n"
+	for _, test := range []struct {
+		topics, groups, perTopic      int
+		overrides                     string
+		producers, consumers, caveats int
+	}{
+		{500, 1, 2, "", 1000, 1000, 0},
+		{1, 1, 20_000, "", 20_000, 2, 1},
+		{300, 1, 4, "", 900, 600, 2},
+		{1500, 0, 1, "", 750, 1, 1},
+		{1000, 5, 1, "", 1000, 200, 1},
+		{2, 2000, 1, "", 2, 1, 1},
+		{1_000_000, 1, 4, "partitions=1", 1000, 1000, 3},
+		{50_000, 1, 4, "topics=10 partitions=4", 40, 40, 0},
+		{5000, 1, 1, "producers=5000 consumers=7", 5000, 7, 0},
+	} {
+		w, err := parse("w.yml", fmt.Appendf(nil, file, test.topics, test.groups, test.perTopic), strings.Fields(test.overrides))
+		if err != nil || w.Producers != test.producers || w.Consumers != test.consumers || len(w.Caveats) != test.caveats {
+			t.Errorf("%+v: %d producers, %d consumers, %q, %v", test, w.Producers, w.Consumers, w.Caveats, err)
+		}
+	}
+}
+
+func TestOpenMessagingBuffersAreBoundedInBytes(t *testing.T) {
+	for _, overrides := range []string{"", "record_bytes=512KiB", "record_bytes=8MiB producers=30", "producers=3000", "batch_bytes=1MiB record_bytes=1000", "record_bytes_max=1MiB"} {
+		w, err := parse("w.yml", []byte(ombBase), strings.Fields(overrides))
+		bytes := w.Producers * w.Window() * (w.middleRecordBytes() + bufferedRecordBytes)
+		if err != nil || w.Depth > 1 && bytes > allBuffersBytes || bytes < allBuffersBytes/2 {
+			t.Errorf("%s: %d bytes, %v", overrides, bytes, err)
+		}
+	}
+	if w, err := parse("w.yml", []byte(ombBase), []string{"depth=3"}); err != nil || w.Depth != 3 {
+		t.Error(w.Depth, err)
 	}
 }

@@ -19,6 +19,8 @@ import (
 var (
 	ombLine   = regexp.MustCompile(`(?m)^partitionsPerTopic *:`)
 	codeFence = regexp.MustCompile("(?m)^```.*")
+	// placeholder is ${name:-default}, in files that a script fills in.
+	placeholder = regexp.MustCompile(`^\$\{\w+:-([^{}]*)\}$`)
 )
 
 // isYAML also looks at the text, because a pipe has no extension.
@@ -129,7 +131,12 @@ func (f *yamlFile) text(name, key string) string {
 	if entry.value.Tag == "!!null" {
 		return ""
 	}
-	return strings.TrimSpace(entry.value.Value)
+	text := strings.TrimSpace(entry.value.Value)
+	if match := placeholder.FindStringSubmatch(text); match != nil {
+		f.caveat(name, key, "variables are not expanded, so the default in "+text+" applies")
+		return match[1]
+	}
+	return text
 }
 
 func (f *yamlFile) number(name, key string, absent, high float64) float64 {

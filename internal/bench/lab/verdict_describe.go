@@ -113,3 +113,12 @@ func (r Result) describeNarrowMiss() (lines []string) {
 	}
 	return lines
 }
+
+// describeMissingLatency covers a rate so high that the producers never got past the warm-up's schedule.
+func (r Result) describeMissingLatency() []string {
+	expected := r.Workload.Paced() && r.Workload.Acks.Code != 0 && r.Produce.Records > 0
+	if !expected || r.Produce.Latency != nil || r.KeptUp() {
+		return nil
+	}
+	return []string{"no latency: only overdue records of the warm-up were acknowledged; --rate max finds a sustained rate and its latency"}
+}

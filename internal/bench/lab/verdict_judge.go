@@ -86,7 +86,7 @@ func Judge(r Result) RunVerdict {
 	}
 	v.Limit, v.Evidence, v.Next = f.limit, f.evidence, cmp.Or(f.next, nextSteps[f.limit])
 	if r.Error == "" {
-		v.Evidence = slices.Concat(r.describeNarrowMiss(), r.describeConsumers(), v.Evidence, r.Evidence.Gaps)
+		v.Evidence = slices.Concat(r.describeNarrowMiss(), r.describeMissingLatency(), r.describeConsumers(), v.Evidence, r.Evidence.Gaps)
 	}
 	return v
 }

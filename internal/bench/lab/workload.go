@@ -60,6 +60,8 @@ type Workload struct {
 // publishedDuration is the default length of a run, and the shortest that is fit to publish.
 const publishedDuration = 30 * time.Second
 
+const depthMax = 1 << 16
+
 func defaultWorkload(name string) Workload {
 	return Workload{
 		Name: name, WarmUp: Duration{5 * time.Second}, Duration: Duration{publishedDuration},
@@ -202,7 +204,7 @@ func (w Workload) rules() []rule {
 		{"rate", !badRate(w.Rate), "must be 0 (unlimited) or between 1 and 1e9 records per second"},
 		{"rates", !slices.ContainsFunc(w.Rates, badRate), "each must be 0 (unlimited) or between 1 and 1e9 records per second"},
 		{"rates", w.Rate == 0 || len(w.Rates) == 0, "cannot be combined with rate"},
-		between("depth", w.Depth, 1, 1<<16),
+		between("depth", w.Depth, 1, depthMax),
 		between("batch_bytes", w.BatchBytes, 1, recordMax),
 		between("linger", w.Linger.Duration, 0, time.Minute),
 		{"compression", knownCodec, "must be none, gzip, snappy, lz4 or zstd"},
