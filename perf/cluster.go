@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/bench/watchdog"
 )
 
 // cluster is the control plane of a run: it finds out where the raw
@@ -18,17 +20,28 @@ import (
 type cluster struct {
 	client *kgo.Client
 	seeds  []string
+	abort  context.CancelFunc
 }
 
 func newCluster(brokers []string, dial Dialer) (*cluster, error) {
-	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.Dialer(dial.DialContext), kgo.ClientID(clientID), kgo.DisableClientMetrics())
+	ctx, abort := context.WithCancel(context.Background())
+	client, err := kgo.NewClient(kgo.WithContext(ctx), kgo.SeedBrokers(brokers...), kgo.Dialer(dial.DialContext), kgo.ClientID(clientID), kgo.DisableClientMetrics())
 	if err != nil {
+		abort()
 		return nil, fmt.Errorf("perf: brokers: %w", err)
 	}
-	return &cluster{client: client, seeds: brokers}, nil
+	return &cluster{client: client, seeds: brokers, abort: abort}, nil
 }
 
 func (c *cluster) close() { c.client.Close() }
+
+// within bounds a step. It aborts the client, because a request's context does not end the handshake of a new connection.
+func (c *cluster) within(ctx context.Context, timeout time.Duration, step func(context.Context) error) error {
+	return watchdog.Within(ctx, timeout, func(ctx context.Context) error {
+		defer context.AfterFunc(ctx, c.abort)()
+		return step(ctx)
+	})
+}
 
 // version returns the newest version of a request that broker and generator
 // both speak, from ours, lowest to highest.

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"ringlog/internal/bench/pacer"
-	"ringlog/internal/security/tlsconn"
+	"ringlog/internal/bench/wiretap"
 )
 
 const (
@@ -56,6 +56,8 @@ type producer struct {
 	slots []slot
 	// sent and received count requests. Invariant: received ≤ sent ≤ received + depth.
 	sent, received atomic.Int64
+	// rejectingSince is 1 + the number of the first request that was rejected since the last acknowledgement, or 0.
+	rejectingSince atomic.Int64
 	// writerWaits is set by the writer before it waits for received to rise.
 	writerWaits atomic.Bool
 	writerWake  chan struct{} // capacity 1
@@ -202,7 +204,7 @@ func (p *producer) write(ctx context.Context) error {
 			bytes += len(t.batch)
 		}
 		p.sent.Add(int64(count)) // the reader may look at the slots from here on
-		if _, err := tlsconn.WriteBuffers(p.socket, &parts); err != nil {
+		if err := wiretap.WriteBuffers(p.socket, &parts); err != nil {
 			return fmt.Errorf("perf: send: %w", err)
 		}
 		if p.acks == 0 {
@@ -232,10 +234,22 @@ func (p *producer) finish() {
 	}
 }
 
-// progress is a watchdog.Progress. A request counts as sent while its write blocks.
+// progress is a watchdog.Progress. A request counts as sent while its write blocks, and a rejection is no progress.
 func (p *producer) progress() (completed int64, waiting bool) {
+	if since := p.rejectingSince.Load(); since > 0 {
+		return since, true
+	}
 	completed = p.received.Load()
 	return completed, completed < p.sent.Load()
+}
+
+// noteOutcome maintains rejectingSince.
+func (p *producer) noteOutcome(request int64, rejected bool) {
+	if rejected {
+		p.rejectingSince.CompareAndSwap(0, request+1)
+	} else if p.rejectingSince.Load() != 0 {
+		p.rejectingSince.Store(0)
+	}
 }
 
 // room waits until the window is open and returns by how much.
@@ -337,6 +351,7 @@ func (p *producer) match(b []byte) (used int, err error) {
 			}
 		}
 		refusal, latency := "", p.lastReply.Sub(s.since)
+		p.noteOutcome(received, code != 0)
 		if code != 0 {
 			refusal = errorName(code)
 			p.errors[refusal]++

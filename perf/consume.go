@@ -1,6 +1,7 @@
 package perf
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -58,15 +59,19 @@ func newReading(ctx context.Context, options ConsumeOptions) (*reading, error) {
 		return r, err
 	}
 	defer c.close()
-	version, err := c.version(ctx, kmsg.Fetch, fetchVersionMin, fetchVersionMax)
+	var targets []target
+	err = c.within(ctx, options.Timeout, func(ctx context.Context) error {
+		version, err := c.version(ctx, kmsg.Fetch, fetchVersionMin, fetchVersionMax)
+		if err != nil {
+			return err
+		}
+		if targets, err = c.settledTargets(ctx, options.Topic); err != nil {
+			return err
+		}
+		r.consumers, err = newConsumers(ctx, c, &r.options, targets, version)
+		return err
+	})
 	if err != nil {
-		return r, err
-	}
-	targets, err := c.settledTargets(ctx, options.Topic)
-	if err != nil {
-		return r, err
-	}
-	if r.consumers, err = newConsumers(ctx, c, &r.options, targets, version); err != nil {
 		r.close()
 	}
 	r.report.Setup = Setup{Driver: rawDriver, Connections: len(r.consumers)}
@@ -114,7 +119,7 @@ func (r *reading) run(ctx context.Context, latency *hdrhistogram.Histogram) (Rep
 	if ctx.Err() != nil {
 		return *report, context.Cause(ctx)
 	}
-	return *report, errors.Join(err, report.failure())
+	return *report, cmp.Or(report.failure(), err)
 }
 
 // cursor is a partition and how far it was read.
@@ -197,8 +202,11 @@ func (c *consumer) run(limit *budget) error {
 		if limit.counted && limit.remaining.Add(-records) <= 0 || !limit.deadline.IsZero() && !time.Now().Before(limit.deadline) {
 			return nil
 		}
-		if len(c.errors) > 0 || limit.ended.Load() && (records == 0 || c.options.Repeat) {
-			return nil // with errors the report fails
+		if len(c.errors) > 0 {
+			return ErrReplies // ends the other connections too
+		}
+		if limit.ended.Load() && (records == 0 || c.options.Repeat) {
+			return nil
 		}
 		if finished(c.groups[group]) && !c.startOver(c.groups[group]) {
 			c.groups[group] = nil

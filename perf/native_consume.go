@@ -27,6 +27,7 @@ type nativeConsumer struct {
 	initialEnds []int64 // by partition
 	offsets     map[client.TopicPartition]int64
 	progressed  time.Time
+	probed      time.Time
 	stamps      map[int32]batchStamp // the latest of each partition
 }
 
@@ -40,7 +41,7 @@ func ConsumeNative(ctx context.Context, options ConsumeOptions) (Report, error) 
 	if err := options.Validate(); err != nil {
 		return report, err
 	}
-	c, err := client.Dial(ctx, client.Config{Brokers: options.Brokers, DialContext: options.Dial.DialContext})
+	c, err := dialNative(ctx, options.Brokers, options.Dial, options.Timeout)
 	if err != nil {
 		return report, err
 	}
@@ -159,7 +160,7 @@ func (r *nativeConsumer) checkProgress(now time.Time, offsets map[client.TopicPa
 // checkLeaders tells an idle topic from a frozen broker, which look the same to Poll.
 func (r *nativeConsumer) checkLeaders(ctx context.Context) error {
 	timeout := r.options.Timeout
-	if timeout <= 0 || time.Since(r.progressed) <= timeout {
+	if timeout <= 0 || min(time.Since(r.progressed), time.Since(r.probed)) <= timeout/10 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, timeout, watchdog.TimedOut(timeout))
@@ -170,7 +171,7 @@ func (r *nativeConsumer) checkLeaders(ctx context.Context) error {
 			return context.Cause(ctx)
 		}
 		if !errors.Is(err, client.ErrTimeout) { // the client's own limit may be shorter
-			r.progressed = time.Now()
+			r.probed = time.Now()
 			return err
 		}
 	}

@@ -2,6 +2,7 @@ package perf
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -36,7 +37,7 @@ func ProduceNative(ctx context.Context, options ProduceOptions) (Report, error) 
 	if err := options.Validate(); err != nil {
 		return report, err
 	}
-	c, err := client.Dial(ctx, client.Config{Brokers: options.Brokers, DialContext: options.Dial.DialContext})
+	c, err := dialNative(ctx, options.Brokers, options.Dial, watchdog.ForPartitions(options.Timeout, options.Partitions))
 	if err != nil {
 		return report, err
 	}
@@ -53,6 +54,11 @@ func ProduceNative(ctx context.Context, options ProduceOptions) (Report, error) 
 	}
 	err = metrics.end(ctx, &report, options.Acks != 0 && options.Codec == "none")
 	return report, err
+}
+
+// dialNative returns a client whose calls end after timeout.
+func dialNative(ctx context.Context, brokers []string, dial Dialer, timeout time.Duration) (*client.Client, error) {
+	return client.Dial(ctx, client.Config{Brokers: brokers, DialContext: dial.DialContext, RetryTimeout: timeout})
 }
 
 func prepareNativeTopic(ctx context.Context, c *client.Client, o *ProduceOptions, report *Report) error {
@@ -76,9 +82,10 @@ func prepareNativeTopic(ctx context.Context, c *client.Client, o *ProduceOptions
 // nativeProducer uses the schedule and counters of a raw producer, with one record per request.
 type nativeProducer struct {
 	producer
-	options *ProduceOptions
-	client  *client.Producer
-	values  [][]byte
+	options      *ProduceOptions
+	client       *client.Producer
+	values       [][]byte
+	firstFailure error
 }
 
 func generateNative(ctx context.Context, c *client.Client, o *ProduceOptions, report *Report) (err error) {
@@ -113,15 +120,16 @@ func generateNative(ctx context.Context, c *client.Client, o *ProduceOptions, re
 	windows.finish()
 	gather(report, producers, report.Started)
 	report.finishProducing(&o.Load, scheduled)
-	if cause := context.Cause(ctx); errors.Is(cause, watchdog.ErrTimeout) {
-		return cause
+	var failure error
+	for i := range senders {
+		failure = cmp.Or(failure, senders[i].firstFailure)
 	}
-	return errors.Join(err, report.failure())
+	return errors.Join(context.Cause(ctx), report.failure(), failure)
 }
 
 // progress is a watchdog.Progress. It uses the schedule, which saves counting each record that is sent.
 func (p *nativeProducer) progress() (completed int64, waiting bool) {
-	completed = p.received.Load()
+	completed, _ = p.producer.progress()
 	return completed, !p.finished.Load() && (p.pace == nil || time.Now().After(p.pace.due(completed)))
 }
 
@@ -172,11 +180,15 @@ func (p *nativeProducer) sendOne(ctx context.Context, value []byte, since time.T
 		binary.BigEndian.PutUint64(value[copy(value, stampMark):], uint64(since.UnixMicro()))
 	}
 	return p.client.ProduceAsync(ctx, client.Record{Topic: p.options.Topic, Value: value, Timestamp: since}, func(_ client.Result, err error) {
+		if errors.Is(err, client.ErrClosed) { // the run has ended
+			return
+		}
+		p.noteOutcome(p.received.Load(), err != nil)
 		failure, latency := "", time.Since(since)
 		if err == nil {
 			p.bytes += int64(p.options.RecordBytes)
 		} else {
-			failure = err.Error()
+			failure, p.firstFailure = err.Error(), cmp.Or(p.firstFailure, err)
 			p.errors[failure]++
 		}
 		p.lastReply = since.Add(latency)

@@ -78,7 +78,7 @@ type Load struct {
 	// Dial and Observer are optional.
 	Dial     Dialer   `json:"-"`
 	Observer Observer `json:"-"`
-	// Timeout fails the run if a connection waits that long for its next response or, with acks=0, to send.
+	// Timeout fails the run if a connection waits that long for its next acknowledgement or, with acks=0, to send.
 	// 0 is no limit, or a minute in Bare.
 	Timeout time.Duration `json:"-"`
 }
@@ -201,7 +201,7 @@ type ConsumeOptions struct {
 	Observer Observer `json:"-"`
 	// Timeout fails the run if a fetch response is overdue by that long; 0 is no limit. The native protocol has
 	// no fetches, so there it bounds the wait for the next of the records that existed at the start,
-	// and for the offsets that an idle consumer requests at that interval.
+	// and for the offsets that an idle consumer requests.
 	Timeout time.Duration `json:"-"`
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/bench/watchdog"
 )
 
 // Produce runs a load against a Kafka broker. The report is returned beside an
@@ -20,22 +22,26 @@ func Produce(ctx context.Context, options ProduceOptions) (Report, error) {
 		return report, err
 	}
 	defer c.close()
-	version, err := c.version(ctx, kmsg.Produce, produceVersionMin, produceVersionMax)
+	var version int16
+	var targets []target
+	err = c.within(ctx, watchdog.ForPartitions(options.Timeout, options.Partitions), func(ctx context.Context) (err error) {
+		if version, err = c.version(ctx, kmsg.Produce, produceVersionMin, produceVersionMax); err != nil {
+			return err
+		}
+		if !options.NoCreate {
+			if report.Notes, err = c.ensureTopic(ctx, options.Topic, &options.Load, options.ReplicationFactor); err != nil {
+				return err
+			}
+		}
+		targets, err = c.settledTargets(ctx, options.Topic)
+		return err
+	})
 	if err != nil {
 		return report, err
-	}
-	if !options.NoCreate {
-		if report.Notes, err = c.ensureTopic(ctx, options.Topic, &options.Load, options.ReplicationFactor); err != nil {
-			return report, err
-		}
 	}
 	report.Setup = options.setup(rawDriver)
 	if unproven := options.NoCreate || len(report.Notes) > 0; unproven {
 		report.Setup.Durability = ""
-	}
-	targets, err := c.settledTargets(ctx, options.Topic)
-	if err != nil {
-		return report, err
 	}
 	metrics := newMetricsReader(options.MetricsURL, options.Brokers)
 	if err := metrics.begin(ctx); err != nil {

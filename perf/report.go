@@ -2,7 +2,6 @@ package perf
 
 import (
 	"bufio"
-	"fmt"
 	"os"
 	"runtime"
 	"runtime/debug"
@@ -117,7 +116,7 @@ func (r *Report) failure() error {
 	if len(r.Errors) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %v", ErrReplies, r.Errors)
+	return rejections(r.Errors)
 }
 
 // CurrentEnvironment reads what the system says of itself; what it does not say stays empty.

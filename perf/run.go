@@ -2,6 +2,7 @@ package perf
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -76,7 +77,7 @@ func generate(ctx context.Context, report *Report, load *Load, targets []target,
 	gather(report, producers, start)
 	report.finishProducing(load, scheduled)
 	if err != nil {
-		return context.Cause(ctx)
+		return errors.Join(context.Cause(ctx), report.failure())
 	}
 	return report.failure()
 }

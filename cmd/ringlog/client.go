@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"slices"
@@ -20,6 +19,7 @@ import (
 
 	"ringlog/internal/admin/clusterstatus"
 	"ringlog/internal/base/hostport"
+	"ringlog/internal/bench/wiretap"
 	"ringlog/internal/security/clientauth"
 	"ringlog/meta"
 )
@@ -83,8 +83,11 @@ func (app *application) unreachable(err error) error {
 	if errors.Is(err, clientauth.ErrNoTicket) {
 		return fmt.Errorf("connecting to %s: %w", app.brokers, err)
 	}
-	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted || errors.Is(err, io.EOF) {
-		return &failure{exitUnreachable, fmt.Errorf("no broker answers at %s: %w", app.brokers, err), securityHint + "\n" + unreachableHint}
+	if _, untrusted := errors.AsType[*tls.CertificateVerificationError](err); untrusted {
+		return &failure{exitUnreachable, fmt.Errorf("no broker answers at %s: %w", app.brokers, err), securityHint}
+	}
+	if wiretap.ClosedByPeer(err) {
+		return &failure{exitUnreachable, fmt.Errorf("no broker answers at %s: the listener closed the connection", app.brokers), closedHint}
 	}
 	if f := app.silence(err); f != nil {
 		return f

@@ -22,6 +22,9 @@ import (
 
 const securityHint = "if the listener uses TLS or SASL, pass --command-config client.properties, or -X tls.ca=FILE -X user=NAME -X pass=PASSWORD"
 
+// closedHint is for a listener that closes a new connection.
+const closedHint = securityHint + "\notherwise the broker may be at its max.connections or max.connections.per.ip: check its log"
+
 func (app *application) securityFlags(command *cobra.Command) {
 	path := command.Flags().String("command-config", app.variable("RINGLOG_COMMAND_CONFIG"), "client.properties `file` with TLS and SASL settings, or set RINGLOG_COMMAND_CONFIG")
 	overrides := command.Flags().StringArrayP("client-option", "X", nil, "TLS or SASL setting as `name=value`, such as user, pass or tls.ca")
@@ -56,14 +59,14 @@ func dialerFor(config *tls.Config, timeout time.Duration) clientauth.Dialer {
 	}
 }
 
-func (app *application) perfDialer(kafka bool) perf.Dialer {
+func (app *application) perfDialer(kafka bool, timeout time.Duration) perf.Dialer {
 	secure := app.auth.Native
 	if kafka {
 		secure = app.auth.Kafka
 	}
 	dial := secure(perf.Dialer(nil).DialContext)
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeoutCause(ctx, app.stallTimeout(), watchdog.TimedOut(app.stallTimeout())) // covers the handshake and the login
+		ctx, cancel := context.WithTimeoutCause(ctx, timeout, watchdog.TimedOut(timeout)) // covers the handshake and the login
 		defer cancel()
 		conn, err := dial(ctx, network, address)
 		if err != nil && ctx.Err() != nil {

@@ -290,7 +290,8 @@ var kafkaHints = map[int16]string{
 	kerr.KafkaStorageError.Code: "the broker's log says why\n" +
 		"to find corrupt files, on the broker's machine: ringlog dump --verify --live\n" +
 		"a full or failed disk also shows in the health check: http://" + defaultAdmin + "/healthz by default",
-	kerr.InvalidRecord.Code:    "a compacted topic requires a key; for other causes, see the message above",
-	kerr.OffsetOutOfRange.Code: "show the valid offsets: ringlog topic describe TOPIC",
-	kerr.CorruptMessage.Code:   "the data was corrupted in transit or on disk: see the broker's log",
+	kerr.SaslAuthenticationFailed.Code: "check the user, password and SASL mechanism: --command-config, or -X user=NAME -X pass=PASSWORD",
+	kerr.InvalidRecord.Code:            "a compacted topic requires a key; for other causes, see the message above",
+	kerr.OffsetOutOfRange.Code:         "show the valid offsets: ringlog topic describe TOPIC",
+	kerr.CorruptMessage.Code:           "the data was corrupted in transit or on disk: see the broker's log",
 }

@@ -7,9 +7,11 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"ringlog/client"
 	"ringlog/internal/base/hostport"
+	"ringlog/internal/bench/wiretap"
 	"ringlog/internal/nativewire"
 )
 
@@ -69,6 +71,8 @@ func explainNative(err error) error {
 		return &failure{exitNotFound, err, "list the topics: ringlog topic list"}
 	case errors.Is(err, client.ErrCorrupt):
 		return &failure{exitDamaged, err, "check the data on the broker's machine: ringlog dump --verify --live"}
+	case errors.Is(err, client.ErrAuthentication):
+		return &failure{exitRefused, err, kafkaHints[kerr.SaslAuthenticationFailed.Code]}
 	case !rejected && (errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrTimeout)):
 		return &failure{exitUnreachable, err, "every broker needs a reachable native listener: ringlog serve --native-addr host:port"}
 	}
@@ -80,6 +84,9 @@ func (app *application) checkNative(ctx context.Context, f protocolFlags) error 
 	c, err := app.dialNative(ctx, f)
 	if err == nil {
 		c.Close()
+	}
+	if wiretap.ClosedByPeer(err) {
+		return &failure{exitUnreachable, err, closedHint}
 	}
 	return explainNative(err)
 }

@@ -83,7 +83,7 @@ Bytes are those of batches after compression. With the native protocol they are 
 	}
 	app.clientFlags(command)
 	flags := command.Flags()
-	flags.Lookup("timeout").Usage = stallTimeoutUsage
+	flags.Lookup("timeout").Usage = runTimeoutUsage
 	flags.StringVar(&options.Topic, "topic", "", "`topic` to send to (default perf-DURABILITY-PARTITIONS)")
 	protocol.addProtocolFlags(command)
 	loadFlags(command, &options.Load)
@@ -102,7 +102,7 @@ Bytes are those of batches after compression. With the native protocol they are 
 			return err
 		}
 		produce := perf.Produce
-		options.Dial, options.Timeout = app.perfDialer(protocol.useKafka()), app.stallTimeout()
+		options.Timeout = app.timeout
 		if protocol.useKafka() {
 			options.Brokers, err = app.brokerList(), app.reachable(ctx)
 		} else {
@@ -120,14 +120,18 @@ Bytes are those of batches after compression. With the native protocol they are 
 			return usageErrorf("%w", err)
 		}
 		watched := app.watchedCluster(protocol.useKafka() || flags.Changed("brokers"))
-		err = app.measureLoad(ctx, "produce", &options.Load, lab.OnTopic(watched, options.Topic, func(ctx context.Context) (perf.Report, error) {
+		started := false
+		err = app.measureLoad(ctx, "produce", &options.Load, lab.OnTopic(watched, options.Topic, app.explained(protocol.useKafka(), func(ctx context.Context, dial perf.Dialer) (perf.Report, error) {
+			options.Dial = dial
 			report, err := produce(ctx, options)
 			if options.MetricsURL == "" && !app.json { // a dozen figures that only who knows the engine can read
 				report.Engine = nil
 			}
+			started = !report.Started.IsZero()
 			return report, err
-		}))
-		if !app.json {
+		})))
+		f := endingFailure(err)
+		if deleted := f != nil && f.code == exitNotFound; started && !deleted && !app.json {
 			fmt.Fprintf(app.errorOutput, farewell, options.Topic)
 		}
 		return err
@@ -171,7 +175,6 @@ partitions had at startup. With either, wait for new records.`,
 			return usageErrorf("%w", err)
 		}
 		consume := perf.Consume
-		options.Dial = app.perfDialer(protocol.useKafka())
 		var err error
 		if protocol.useKafka() {
 			err = app.topicThere(ctx, options.Topic)
@@ -182,10 +185,11 @@ partitions had at startup. With either, wait for new records.`,
 			return err
 		}
 		watched := app.watchedCluster(protocol.useKafka() || flags.Changed("brokers"))
-		return app.measure(ctx, "consume", options.Duration, lab.OnTopic(watched, options.Topic, func(ctx context.Context) (perf.Report, error) {
+		return app.measure(ctx, "consume", options.Duration, lab.OnTopic(watched, options.Topic, app.explained(protocol.useKafka(), func(ctx context.Context, dial perf.Dialer) (perf.Report, error) {
+			options.Dial = dial
 			report, err := consume(ctx, options)
 			return report, explainNative(err)
-		}))
+		})))
 	})
 	return command
 }
@@ -246,6 +250,9 @@ var perfRemedies = []struct {
 
 // explainPerf says what to do about them.
 func explainPerf(err error) error {
+	if f := endingFailure(err); f != nil {
+		return f
+	}
 	for _, known := range perfRemedies {
 		if errors.Is(err, known.err) {
 			return &failure{known.code, err, known.remedy}
@@ -289,7 +296,7 @@ func (app *application) topicThere(ctx context.Context, topic string) error {
 	})
 }
 
-// stallTimeout defaults to Kafka's delivery.timeout.ms, so that a run can measure a stall or a failover.
+// stallTimeout defaults to Kafka's delivery.timeout.ms, so that perf beside can measure the stall that it provokes.
 func (app *application) stallTimeout() time.Duration {
 	if app.timeoutGiven {
 		return app.timeout

@@ -67,7 +67,7 @@ idle connection is the growth in RSS while the first round opens them.`,
 			options.HistoryBytes = cmp.Or(options.HistoryBytes, 1) // 0 would select the default
 		}
 		options.Producer.Brokers = app.brokerList()
-		options.Producer.Dial, options.Producer.Timeout = app.perfDialer(true), app.stallTimeout()
+		options.Producer.Dial, options.Producer.Timeout = app.perfDialer(true, app.stallTimeout()), app.stallTimeout()
 		options.EnsureDefaults()
 		if err := options.Validate(); err != nil {
 			return usageErrorf("%w", err)

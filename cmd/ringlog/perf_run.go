@@ -35,7 +35,7 @@ func newPerfRun(app *application) *cobra.Command {
 		Short: "Run built-in, TOML or OpenMessaging workloads against any Kafka-compatible cluster",
 		Long: `Run workloads and report throughput, latency and resource use. WORKLOAD is a TOML file, an
 OpenMessaging Benchmark YAML file or a built-in name (see --list).
-Each run creates its own topic and deletes it afterwards.
+Each run creates its own topic and consumer groups, and deletes them afterwards.
 Flags override the workload's keys; --dry-run prints all keys as a workload file.`,
 		Example: `  ringlog perf run bulk --html report.html
   ringlog perf run latency --rate 20k,50k,100k --replication-factor 3
@@ -52,6 +52,7 @@ Flags override the workload's keys; --dry-run prints all keys as a workload file
 func (r *perfRun) addFlags(command *cobra.Command) {
 	flags := command.Flags()
 	r.flags = flags
+	flags.Lookup("timeout").Usage = runTimeoutUsage
 	overrideFlag(flags, &r.overrides, "protocol", "protocol=%s", "client `driver`: "+strings.Join(lab.Protocols(), ", "))
 	flags.StringSliceVar(&r.target.NativeBrokers, "native-addr", nil, nativeAddrUsage)
 	flags.Func("rate", "offered `records` per second, or a comma-separated list; 0 is unlimited, and max finds the highest sustained rate", func(value string) error {
@@ -131,7 +132,7 @@ func (r *perfRun) execute(ctx context.Context, names []string) error {
 			return err
 		}
 	}
-	r.target.Dial, r.target.NativeDial, r.target.Timeout = r.perfDialer(true), r.perfDialer(false), r.stallTimeout()
+	r.target.Dial, r.target.NativeDial, r.target.Timeout = r.perfDialer(true, r.timeout), r.perfDialer(false, r.timeout), r.timeout
 	r.target.Brokers, r.target.Label = r.brokerList(), cmp.Or(r.target.Label, r.brokers)
 	report := lab.NewReport()
 	if r.findMax {
@@ -164,7 +165,7 @@ func (r *perfRun) load(names []string) (workloads []lab.Workload, err error) {
 	return workloads, nil
 }
 
-// runRounds continues after a failed run, unless the very first one cannot start.
+// runRounds continues after a failed run, unless the very first one cannot start or the brokers stay unreachable.
 func (r *perfRun) runRounds(ctx context.Context, workloads []lab.Workload) (runs lab.Runs, firstErr error) {
 	for round := range r.rounds {
 		for _, workload := range workloads {
@@ -172,7 +173,7 @@ func (r *perfRun) runRounds(ctx context.Context, workloads []lab.Workload) (runs
 				result, err := lab.Run(ctx, step, r.target, func(status string) {
 					fmt.Fprintf(r.errorOutput, "%s, round %d/%d, %s\n", printable(step.Title()), round+1, r.rounds, status)
 				})
-				if runs, firstErr = append(runs, result), cmp.Or(firstErr, err); ctx.Err() != nil || runs[0].Seconds == 0 {
+				if runs, firstErr = append(runs, result), cmp.Or(firstErr, err); ctx.Err() != nil || runs[0].Seconds == 0 || result.Unreachable() {
 					return runs, cmp.Or(err, context.Cause(ctx))
 				}
 			}

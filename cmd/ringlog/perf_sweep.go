@@ -41,7 +41,7 @@ func (r *perfRun) runSweeps(ctx context.Context, workloads []lab.Workload, repor
 				})
 			})
 			report.MaxRates, report.Runs, firstErr = append(report.MaxRates, answer), append(report.Runs, runs...), cmp.Or(firstErr, err)
-			if ctx.Err() != nil || report.Runs[0].Seconds == 0 {
+			if ctx.Err() != nil || report.Runs[0].Seconds == 0 || runs[len(runs)-1].Unreachable() {
 				return cmp.Or(err, context.Cause(ctx))
 			}
 		}

@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/base/framing"
 )
 
 // refusals reads along on a producer's connections and remembers what brokers refused last. The client itself repeats what may
@@ -46,8 +48,8 @@ func (r *refusals) dial(ctx context.Context, network, address string) (net.Conn,
 		return nil, err
 	}
 	c := &producerConn{Conn: connection, refusals: r, produces: map[int32]int16{}}
-	c.requests = frames{keep: 8, each: c.takeRequest}
-	c.answers = frames{keep: 1 << 20, each: c.takeAnswer}
+	c.requests = framing.Splitter{Keep: 8, Each: c.takeRequest}
+	c.answers = framing.Splitter{Keep: 1 << 20, Each: c.takeAnswer}
 	return c, nil
 }
 
@@ -55,21 +57,21 @@ func (r *refusals) dial(ctx context.Context, network, address string) (net.Conn,
 type producerConn struct {
 	net.Conn
 	refusals *refusals
-	requests frames // of the writer
-	answers  frames // of the reader
+	requests framing.Splitter // of the writer
+	answers  framing.Splitter // of the reader
 
 	mu       sync.Mutex
 	produces map[int32]int16 // the version of each one that has no answer yet, by correlation id
 }
 
 func (c *producerConn) Write(data []byte) (int, error) {
-	c.requests.take(data) // first: the answer may be quicker than the end of the call
+	c.requests.Take(data) // first: the answer may be quicker than the end of the call
 	return c.Conn.Write(data)
 }
 
 func (c *producerConn) Read(data []byte) (int, error) {
 	n, err := c.Conn.Read(data)
-	c.answers.take(data[:n])
+	c.answers.Take(data[:n])
 	return n, err
 }
 
@@ -124,35 +126,6 @@ func (r *refusals) take(answer *kmsg.ProduceResponseTopicPartition) {
 		if text := answer.ErrorRecords[i].ErrorMessage; text != nil {
 			r.last.message = fmt.Sprintf("%s: record %d of its batch: %s", r.last.message, answer.ErrorRecords[i].RelativeOffset, *text)
 			break
-		}
-	}
-}
-
-// frames finds the frames in a stream of Kafka's protocol, each of which begins with its size in 4 bytes.
-type frames struct {
-	keep int                // how much of each frame is of interest
-	each func(frame []byte) // called with its first bytes once it has passed
-
-	size []byte // as far as it has come
-	left int    // of the frame at hand
-	kept []byte
-}
-
-func (f *frames) take(data []byte) {
-	for len(data) > 0 {
-		if f.left == 0 {
-			n := min(4-len(f.size), len(data))
-			f.size, data = append(f.size, data[:n]...), data[n:]
-			if len(f.size) == 4 {
-				f.left, f.size, f.kept = int(binary.BigEndian.Uint32(f.size)), f.size[:0], f.kept[:0]
-			}
-			continue
-		}
-		n := min(f.left, len(data))
-		f.kept = append(f.kept, data[:min(n, f.keep-len(f.kept))]...)
-		f.left, data = f.left-n, data[n:]
-		if f.left == 0 {
-			f.each(f.kept)
 		}
 	}
 }

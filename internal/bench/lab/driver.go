@@ -1,11 +1,14 @@
 package lab
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
 	"time"
 
+	"ringlog/internal/bench/watchdog"
 	"ringlog/perf"
 )
 
@@ -93,18 +96,25 @@ func (j *Job) Started(serverPID int) {
 	}
 }
 
-// closingContext ends Timeout after ctx, which bounds how long a consumer takes to leave its group.
-func (j *Job) closingContext(ctx context.Context) context.Context {
-	if j.Timeout <= 0 {
-		return context.WithoutCancel(ctx)
-	}
-	return outlive(ctx, j.Timeout)
+// stepTimeout bounds a step of the setup or clean-up that involves so many partitions.
+func (t Target) stepTimeout(partitions int) time.Duration {
+	return watchdog.ForPartitions(cmp.Or(t.Timeout, timeout), partitions)
 }
 
-// outlive returns a context that ends some time after ctx.
+// closingContext ends Timeout after ctx, which bounds how long a consumer takes to leave its group.
+func (j *Job) closingContext(ctx context.Context) context.Context {
+	return outlive(ctx, j.stepTimeout(0))
+}
+
+// outlive returns a context that ends some time after ctx, and soon if ctx timed out.
 func outlive(ctx context.Context, by time.Duration) context.Context {
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	context.AfterFunc(ctx, func() { time.AfterFunc(by, cancel) })
+	context.AfterFunc(ctx, func() {
+		if errors.Is(context.Cause(ctx), watchdog.ErrTimeout) {
+			by = min(by, lastTryTimeout)
+		}
+		time.AfterFunc(by, cancel)
+	})
 	return longer
 }
 

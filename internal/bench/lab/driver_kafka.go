@@ -3,7 +3,6 @@ package lab
 import (
 	"context"
 	"fmt"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -93,7 +92,7 @@ func (kafkaDriver) Consume(ctx context.Context, job Job) error {
 // memberOptions configures a group member that starts at ends or with the backlog, and calls ready when it
 // owns partitions. Members with different topics join different Kafka groups, as separate applications would.
 func memberOptions(job *Job, topics []string, ends kadm.ListedOffsets, ready func()) []kgo.Opt {
-	group := job.Group + strings.TrimPrefix(topics[0], job.Topic)
+	group := job.groupFor(job.Group, topics[0])
 	return []kgo.Opt{kgo.ConsumerGroup(group), kgo.ConsumeTopics(topics...), kgo.HeartbeatInterval(500 * time.Millisecond),
 		kgo.AdjustFetchOffsetsFn(func(_ context.Context, offsets map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
 			for topic, partitions := range offsets {

@@ -10,17 +10,22 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ringlog/client"
+	"ringlog/internal/bench/watchdog"
 	"ringlog/perf"
 )
 
 // nativeDriver uses Ringlog's own client. Topics are managed over the Kafka protocol.
 type nativeDriver struct{ kafkaTopics }
 
-func (j *Job) nativeClient(ctx context.Context) (*client.Client, error) {
+func (j *Job) nativeClient(ctx context.Context) (c *client.Client, err error) {
 	if len(j.NativeBrokers) == 0 {
 		return nil, errors.New("protocol native needs the brokers' native addresses (--native-addr)")
 	}
-	return client.Dial(ctx, client.Config{Brokers: j.NativeBrokers, DialContext: j.NativeDial.DialContext})
+	err = watchdog.Within(ctx, j.stepTimeout(0), func(ctx context.Context) (err error) {
+		c, err = client.Dial(ctx, client.Config{Brokers: j.NativeBrokers, DialContext: j.NativeDial.DialContext, RetryTimeout: j.stepTimeout(j.Partitions)})
+		return err
+	})
+	return c, err
 }
 
 func (nativeDriver) Produce(ctx context.Context, job Job) error {
@@ -37,11 +42,11 @@ func (nativeDriver) Produce(ctx context.Context, job Job) error {
 	var senders []Sender
 	for range job.Producers {
 		producer, err := c.NewProducer(ctx, client.ProducerConfig{Acks: perf.NativeAcks(job.Acks.Code), Compression: job.Compression, BatchBytes: job.BatchBytes,
-			BufferBytes: 1 << 30}) // Generate bounds the window
+			DeliveryTimeout: timeout + job.Timeout, BufferBytes: 1 << 30}) // Generate bounds the window
 		if err != nil {
 			return err
 		}
-		defer producer.Close(ctx)
+		defer watchdog.Within(ctx, job.Timeout, producer.Close)
 		senders = append(senders, func(key, value []byte, done func(error)) {
 			if err := producer.ProduceAsync(ctx, client.Record{Topic: job.Topic, Key: key, Value: value}, func(_ client.Result, err error) { done(err) }); err != nil {
 				done(err)

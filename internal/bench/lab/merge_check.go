@@ -49,6 +49,8 @@ func (p WorkerReport) check(first WorkerReport) error {
 	k, changed := r.Worker, changedKeys(model.Workload, r.Workload)
 	late := r.Started.Sub(k.StartAt.Add(r.Workload.WarmUp.Duration))
 	switch {
+	case r.Ending != nil:
+		return p.problem(fmt.Sprintf("did not finish: %q", strings.TrimSpace(r.Error+". "+r.Ending.Next)))
 	case r.Error != "":
 		return p.problem(fmt.Sprintf("failed: %q", r.Error))
 	case r.Workload.Partitions < 1:

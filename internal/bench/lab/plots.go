@@ -19,10 +19,12 @@ func (r Report) Machine() string {
 
 // Page lays the report out for HTML, with extra sections after the overview.
 func (r Report) Page(extra ...chart.Section) chart.Page {
+	conclusions := r.Conclusions()
+	r.Runs = r.Runs.forDisplay()
 	overview := chart.Section{Title: "Overview", Tables: []chart.Table{r.Runs.Overview()},
 		Text:   []string{"Figures are the median [minimum..maximum] over runs. " + legend},
 		Charts: nonEmpty(r.Runs.ThroughputPlot(), r.Runs.bars("Produce latency, log scale", p99, true), r.Runs.LoadPlot())}
-	page := chart.Page{Title: "Ringlog benchmark report", Sections: append([]chart.Section{r.Conclusions(), overview}, extra...)}
+	page := chart.Page{Title: "Ringlog benchmark report", Sections: append([]chart.Section{conclusions, overview}, extra...)}
 	for _, runs := range r.Runs.ByWorkload() {
 		w := runs[0].Workload
 		page.Sections = append(page.Sections, chart.Section{Title: w.Title(),

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"ringlog/internal/base/stalls"
+	"ringlog/internal/bench/ending"
 	"ringlog/perf"
 )
 
@@ -55,7 +56,10 @@ type Result struct {
 	Notes           []string `json:"notes,omitempty"`
 	// Conditions change what the figures mean.
 	Conditions perf.Conditions `json:"conditions,omitempty"`
-	// Error is set if the run failed. Summaries exclude such runs.
+	// Ending explains Error. Disturbance is a fault or quota that the clients of a completed run waited out.
+	Ending      *ending.Ending `json:"ending,omitempty"`
+	Disturbance *ending.Ending `json:"disturbance,omitempty"`
+	// Error is set if the run failed or was interrupted. Summaries exclude such runs.
 	Error string `json:"error,omitempty"`
 }
 

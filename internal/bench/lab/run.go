@@ -10,14 +10,16 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/internal/bench/ending"
 	"ringlog/internal/bench/pacer"
 	"ringlog/internal/bench/watchdog"
+	"ringlog/internal/bench/wiretap"
 	"ringlog/perf"
 )
 
 const (
 	pollInterval = 100 * time.Millisecond
-	// timeout bounds each wait for the system under test.
+	// timeout bounds a wait for the system under test if Target.Timeout does not.
 	timeout = 2 * time.Minute
 	// fetchWait is how long a broker may hold a fetch at the log end.
 	fetchWait = 500 * time.Millisecond
@@ -42,45 +44,61 @@ func Retry(ctx context.Context, try func(context.Context) error) error {
 
 // WithTopic calls use with a job for a new topic, and deletes the topic afterwards unless the target keeps it.
 func WithTopic(ctx context.Context, w Workload, target Target, use func(Job) error) error {
+	job := newJob(w, target)
+	if err := job.createTopics(ctx); err != nil {
+		return err
+	}
+	return errors.Join(use(job), job.removeTopics(ctx))
+}
+
+func newJob(w Workload, target Target) Job {
 	if target.Driver == nil {
 		target.Driver = drivers[w.Protocol]
 	}
-	job := Job{Workload: w, Target: target, Topic: "perf-" + strings.ToLower(rand.Text()[:10]), flow: newMeter(), lateness: newMeter()}
-	if err := job.Driver.CreateTopic(ctx, job); err != nil {
-		return fmt.Errorf("create topic %s: %w", job.Topic, err)
+	return Job{Workload: w, Target: target, Topic: "perf-" + strings.ToLower(rand.Text()[:10]), flow: newMeter(), lateness: newMeter()}
+}
+
+func (j *Job) createTopics(ctx context.Context) error {
+	if err := j.Driver.CreateTopic(ctx, *j); err != nil {
+		return fmt.Errorf("create topic %s: %w", j.Topic, err)
 	}
-	err := use(job)
-	if target.KeepTopic {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
-	defer cancel()
-	if failed := job.Driver.DeleteTopic(ctx, job); failed != nil {
-		return errors.Join(err, fmt.Errorf("delete topic %s: %w", job.Topic, failed))
-	}
-	return err
+	return nil
 }
 
 // Run measures one of a workload's Steps on a temporary topic. progress receives a status
-// line every second. With an error, the result holds what was measured until then.
+// line every second. An error is an *ending.Ending, and the result holds what was measured until then.
 func Run(ctx context.Context, w Workload, target Target, progress func(string)) (Result, error) {
 	r := run{progress: progress, produce: newMeter(), consume: newMeter(), scan: newMeter(),
 		result: Result{Label: target.Label, Workload: w, Worker: target.Worker, Started: time.Now(), Congestion: perf.CurrentEnvironment().Congestion}}
-	err := checkProcesses(target.PIDs)
-	if err == nil {
-		err = WithTopic(ctx, w, target, func(job Job) error {
-			job.Dial, job.NativeDial = r.sockets.track(job.Dial), r.sockets.track(job.NativeDial)
-			r.job = job
-			r.setOffers()
-			r.noteKeptTopics()
-			return r.execute(ctx)
-		})
+	target.Dial, target.NativeDial = r.sockets.track(target.Dial), r.sockets.track(target.NativeDial)
+	if target.Driver == nil { // another driver may use another protocol
+		target.Dial, target.NativeDial = r.tap.Wrap(target.Dial, true), r.tap.Wrap(target.NativeDial, false)
 	}
-	if err != nil {
-		r.result.Error = err.Error()
-	}
+	r.job, r.phase = newJob(w, target), duringSetup
+	r.end(ctx, r.executeOnNewTopics(ctx))
 	r.result.Conclude()
-	return r.result, err
+	if r.result.Ending != nil {
+		return r.result, r.result.Ending
+	}
+	return r.result, nil
+}
+
+func (r *run) executeOnNewTopics(ctx context.Context) error {
+	if err := checkProcesses(r.job.PIDs); err != nil {
+		return err
+	}
+	if err := r.job.createTopics(ctx); err != nil {
+		return err
+	}
+	r.setOffers()
+	r.noteKeptTopics()
+	if err := r.execute(ctx); err != nil {
+		r.end(ctx, err) // before the clean-up adds to the wiretap's events
+	} else if d := ending.Disturbance(&r.tap, r.result.Started); d != nil {
+		r.result.Disturbance, r.result.Conditions = d, append(r.result.Conditions, d.DisturbedCondition())
+	}
+	r.phase = duringCleanUp
+	return r.cleanUp(ctx)
 }
 
 func (r *run) noteKeptTopics() {
@@ -119,6 +137,8 @@ type run struct {
 	result                 Result
 	allocation             *allocation
 	sockets                sockets
+	tap                    wiretap.Tap
+	phase                  string
 
 	workers sync.WaitGroup
 	fail    context.CancelCauseFunc
@@ -142,6 +162,7 @@ func (r *run) execute(ctx context.Context) error {
 	} else if err := r.job.AroundLoad(load); err != nil {
 		r.fail(err)
 	}
+	r.result.AcknowledgedRecords = r.job.flow.records() + r.produce.records() // the job's own meter counts the prefill
 	if !measured {
 		return context.Cause(ctx)
 	}
@@ -149,7 +170,10 @@ func (r *run) execute(ctx context.Context) error {
 		_ = pacer.Sleep(ctx, coolDown) // the cause is returned below
 	}
 	r.summarise()
-	r.result.AcknowledgedRecords = r.job.flow.records() + r.produce.records() // the job's own meter counts the prefill
+	if ctx.Err() != nil {
+		r.result.Notes = slices.Clone(r.job.Caveats) // the others would blame the load
+		return context.Cause(ctx)
+	}
 	r.checkRetention(ctx)
 	r.result.Notes = slices.Concat(r.job.Caveats, r.result.Notes, r.result.drainNotes())
 	r.findLongestStall(ctx)
@@ -163,8 +187,10 @@ func (r *run) applyLoad(ctx context.Context) bool {
 	if ctx.Err() != nil {
 		return false
 	}
+	r.enter(ctx, duringWarmUp)
 	r.measure(ctx, "warm-up", r.remainingWarmUp())
 	defer r.watchCluster(ctx)()
+	r.enter(ctx, duringStart)
 	var observer sync.WaitGroup
 	observer.Go(func() { r.collectEvidence(ctx) })
 	observer.Go(func() { r.observe(ctx) })

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"ringlog/internal/bench/watchdog"
 )
 
 // checkRetention warns if a run that is long enough to publish never reached the steady state of deleting records.
@@ -39,12 +41,12 @@ func (r *run) start(ctx context.Context, method func(context.Context, Job) error
 }
 
 // await receives from events, and fails the run if that takes too long.
-func await[T comparable](ctx context.Context, r *run, what string, events <-chan T) (event T) {
+func await[T comparable](ctx context.Context, r *run, what string, limit time.Duration, events <-chan T) (event T) {
 	select {
 	case event = <-events:
 	case <-ctx.Done():
-	case <-time.After(timeout):
-		r.fail(fmt.Errorf("timed out after %v waiting for %s", timeout, what))
+	case <-time.After(limit):
+		r.fail(fmt.Errorf("waiting for %s: %w", what, watchdog.TimedOut(limit)))
 	}
 	return event
 }
@@ -55,6 +57,8 @@ func (r *run) prefill(ctx context.Context) {
 	if bytes == 0 {
 		return
 	}
+	r.enter(ctx, duringPrefill)
+	defer r.enter(ctx, duringSetup)
 	size, err := job.meanRecordBytes()
 	if err != nil {
 		r.fail(err)
@@ -81,7 +85,7 @@ func (r *run) startConsumers(ctx context.Context) {
 	var pending []<-chan int
 	for i := range r.job.Groups + r.job.Scanners {
 		job := r.job
-		job.Group, job.flow = fmt.Sprintf("%s-%d", job.Topic, i), r.consume
+		job.Group, job.flow = job.groupName(i), r.consume
 		if i >= job.Groups {
 			job.Scan, job.flow = true, r.scan
 		}
@@ -89,11 +93,17 @@ func (r *run) startConsumers(ctx context.Context) {
 		pending = append(pending, started)
 	}
 	for _, started := range pending {
-		await(ctx, r, "consumers to start", started)
+		await(ctx, r, "consumers to start", r.job.joinTimeout(), started)
 	}
 }
 
-// startProducers returns a function that waits for their last acknowledgement.
+// joinTimeout allows for the time that healthy brokers take to form groups, which each new member extends.
+func (j *Job) joinTimeout() time.Duration {
+	const rebalances, perMember = 12 * time.Second, 500 * time.Millisecond
+	return j.stepTimeout(j.TotalPartitions()) + min(rebalances+perMember*time.Duration(j.Groups*j.Consumers), timeout)
+}
+
+// startProducers returns a function that waits for their last acknowledgement. The drivers apply Timeout themselves.
 func (r *run) startProducers(ctx context.Context) (finish func()) {
 	job := r.job
 	if job.Producers == 0 {
@@ -101,11 +111,11 @@ func (r *run) startProducers(ctx context.Context) (finish func()) {
 	}
 	job.flow, job.Length = r.produce, job.WarmUp.Duration+job.Duration.Duration+coolDown
 	started, done := r.start(ctx, job.Driver.Produce, job)
-	if pid := await(ctx, r, "producers to start", started); pid != 0 {
+	if pid := await(ctx, r, "producers to start", timeout+job.stepTimeout(job.TotalPartitions()), started); pid != 0 {
 		r.job.PIDs = []int{pid}
 	}
 	return func() {
-		if errors.Is(await(ctx, r, "acknowledgements", done), ErrOverloaded) {
+		if errors.Is(await(ctx, r, "acknowledgements", timeout+job.Timeout, done), ErrOverloaded) {
 			r.result.Notes = append(r.result.Notes, "overdue records were never sent, so latencies are lower bounds")
 		}
 	}

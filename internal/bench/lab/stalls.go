@@ -24,7 +24,7 @@ func (kafkaTopics) Stalls(ctx context.Context, job Job, window time.Duration) (s
 		return stalladmin.Result{}, err
 	}
 	defer client.Close()
-	return stalladmin.Gather(ctx, client, stalls.Query{Window: window, Limit: stalls.ListedMax}, stallsTimeout)
+	return stalladmin.Gather(ctx, client, stalls.Query{Window: window, Limit: stalls.ListedMax}, min(stallsTimeout, job.stepTimeout(0)))
 }
 
 func (r *run) findLongestStall(ctx context.Context) {

@@ -193,7 +193,7 @@ func (runs Runs) Warnings() (lines []string) {
 	for _, r := range runs {
 		notes := r.Notes
 		if r.Error != "" {
-			notes = []string{"failed run excluded: " + r.Error}
+			notes = []string{"excluded: " + r.Error}
 		}
 		for _, note := range notes {
 			if line := fmt.Sprintf("%s, %s: %s", r.Workload.Title(), r.Label, note); !slices.Contains(lines, line) {

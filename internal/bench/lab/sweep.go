@@ -181,6 +181,9 @@ func (m MaxRate) plot() chart.Chart {
 
 // callout states the answer. runs are those of its report.
 func (m MaxRate) callout(runs Runs) chart.Callout {
+	if c, ended := m.endedCallout(runs); ended {
+		return c
+	}
 	c := chart.Callout{Title: "NO RATE SUSTAINED", Tone: chart.Bad}
 	if m.Best != nil {
 		c = chart.Callout{Title: "HIGHEST SUSTAINED RATE", Tone: chart.Good}
@@ -238,7 +241,7 @@ func (r Report) Conclusions() chart.Section {
 
 // Featured returns the runs to show in detail: of sweeps, only those at the highest sustained rate.
 func (r Report) Featured() Runs {
-	return r.Runs.Filter(func(run Result) bool {
+	return r.Runs.forDisplay().Filter(func(run Result) bool {
 		return len(r.MaxRates) == 0 || slices.ContainsFunc(r.MaxRates, func(m MaxRate) bool {
 			return m.Workload == run.Workload.Name && m.Best != nil && m.Best.Offered == run.Workload.Rate
 		})

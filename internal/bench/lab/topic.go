@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/bench/watchdog"
 	"ringlog/perf"
 )
 
@@ -49,6 +50,19 @@ func (t Target) kafkaClient(options ...kgo.Opt) (*kgo.Client, error) {
 		kgo.ClientID("ringlog-perf"), kgo.DisableClientMetrics(), kgo.MetadataMinAge(pollInterval)}, options...)...)
 }
 
+// withAdmin runs a step that involves so many partitions. The client ends with the step's context, because a
+// request's context does not end the handshake of a new connection.
+func (t Target) withAdmin(ctx context.Context, partitions int, step func(context.Context, *kadm.Client) error) error {
+	return watchdog.Within(ctx, t.stepTimeout(partitions), func(ctx context.Context) error {
+		client, err := t.kafkaClient(kgo.WithContext(ctx))
+		if err != nil {
+			return err
+		}
+		defer client.Close()
+		return step(ctx, kadm.NewClient(client))
+	})
+}
+
 // largestBatch bounds the encoded size of a batch, which holds at least one record.
 func (w Workload) largestBatch() int {
 	return max(w.BatchBytes, w.RecordBytes+512, w.RecordBytesMax+512)
@@ -81,81 +95,68 @@ func (k kafkaTopics) CreateTopic(ctx context.Context, job Job) error {
 	if err := job.checkCapacity(ctx); err != nil {
 		return err
 	}
-	client, err := job.kafkaClient()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	admin, names := kadm.NewClient(client), job.topics()
-	if err := job.create(ctx, admin, names[:1]); err != nil {
+	names := job.topics()
+	if err := job.create(ctx, names[:1]); err != nil {
 		return err
 	}
 	for chunk := range slices.Chunk(names[1:], job.topicsPerRequest()) {
-		if err := job.create(ctx, admin, chunk); err != nil {
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 30*time.Second)
-			err = errors.Join(err, k.DeleteTopic(ctx, job))
-			cancel()
-			return err
+		if err := job.create(ctx, chunk); err != nil {
+			return errors.Join(err, k.DeleteTopic(context.WithoutCancel(ctx), job))
 		}
 	}
 	return nil
 }
 
 // create waits briefly for the response after an interrupt, because a deletion could overtake an abandoned request.
-func (j *Job) create(ctx context.Context, admin *kadm.Client, names []string) error {
+func (j *Job) create(ctx context.Context, names []string) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	responses, err := admin.CreateTopics(outlive(ctx, 5*time.Second), int32(j.Partitions), int16(j.Replicas), j.topicConfigs(), names...)
-	for _, response := range responses.Sorted() {
-		if response.Err != nil && response.ErrMessage != "" {
-			return fmt.Errorf("%s: %w", response.ErrMessage, response.Err)
+	return j.withAdmin(outlive(ctx, 5*time.Second), len(names)*j.Partitions, func(ctx context.Context, admin *kadm.Client) error {
+		responses, err := admin.CreateTopics(ctx, int32(j.Partitions), int16(j.Replicas), j.topicConfigs(), names...)
+		for _, response := range responses.Sorted() {
+			if response.Err != nil && response.ErrMessage != "" {
+				return fmt.Errorf("%s: %w", response.ErrMessage, response.Err)
+			}
 		}
-	}
-	return cmp.Or(err, responses.Error())
+		return cmp.Or(err, responses.Error())
+	})
 }
 
-func (kafkaTopics) DeleteTopic(ctx context.Context, job Job) error {
-	client, err := job.kafkaClient()
-	if err != nil {
-		return err
-	}
-	defer client.Close()
+func (kafkaTopics) DeleteTopic(ctx context.Context, job Job) (err error) {
 	for chunk := range slices.Chunk(job.topics(), job.topicsPerRequest()) {
-		responses, failed := kadm.NewClient(client).DeleteTopics(ctx, chunk...)
+		failed := job.withAdmin(ctx, len(chunk)*job.Partitions, func(ctx context.Context, admin *kadm.Client) error {
+			responses, failed := admin.DeleteTopics(ctx, chunk...)
+			for _, response := range responses {
+				if !errors.Is(response.Err, kerr.UnknownTopicOrPartition) { // creation may have stopped early
+					err = cmp.Or(err, response.Err)
+				}
+			}
+			return failed
+		})
 		if failed != nil {
 			return failed
-		}
-		for _, response := range responses {
-			if !errors.Is(response.Err, kerr.UnknownTopicOrPartition) { // creation may have stopped early
-				err = cmp.Or(err, response.Err)
-			}
 		}
 	}
 	return err
 }
 
-func (kafkaTopics) DeletedRecords(ctx context.Context, job Job) (deleted int64, _ error) {
-	client, err := job.kafkaClient()
-	if err != nil {
-		return 0, err
-	}
-	defer client.Close()
-	starts, err := kadm.NewClient(client).ListStartOffsets(ctx, job.topics()...)
-	starts.Each(func(o kadm.ListedOffset) { deleted += o.Offset })
-	return deleted, cmp.Or(err, starts.Error())
+func (kafkaTopics) DeletedRecords(ctx context.Context, job Job) (deleted int64, err error) {
+	err = job.withAdmin(ctx, job.TotalPartitions(), func(ctx context.Context, admin *kadm.Client) error {
+		starts, err := admin.ListStartOffsets(ctx, job.topics()...)
+		starts.Each(func(o kadm.ListedOffset) { deleted += o.Offset })
+		return cmp.Or(err, starts.Error())
+	})
+	return deleted, err
 }
 
 // endOffsets waits until every partition is served and returns its log end offset.
-func (j *Job) endOffsets(ctx context.Context) (ends kadm.ListedOffsets, _ error) {
-	client, err := j.kafkaClient()
-	if err != nil {
-		return nil, err
-	}
-	defer client.Close()
-	err = Retry(ctx, func(ctx context.Context) (err error) {
-		ends, err = kadm.NewClient(client).ListEndOffsets(ctx, j.topics()...)
-		return cmp.Or(err, ends.Error())
+func (j *Job) endOffsets(ctx context.Context) (ends kadm.ListedOffsets, err error) {
+	err = j.withAdmin(ctx, j.TotalPartitions(), func(ctx context.Context, admin *kadm.Client) error {
+		return Retry(ctx, func(ctx context.Context) (err error) {
+			ends, err = admin.ListEndOffsets(ctx, j.topics()...)
+			return cmp.Or(err, ends.Error())
+		})
 	})
 	return ends, err
 }

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"ringlog/internal/admin/stalladmin"
 	"ringlog/internal/base/resources"
 	"ringlog/internal/bench/pacer"
@@ -34,7 +36,7 @@ type brokerWatcher interface {
 }
 
 func (kafkaTopics) watchBrokers(ctx context.Context, job Job, end time.Time) (brokers []Witness, gaps []string) {
-	client, err := job.kafkaClient()
+	client, err := job.kafkaClient(kgo.WithContext(ctx))
 	if err != nil {
 		return nil, []string{"no evidence from the brokers: " + err.Error()}
 	}

@@ -88,7 +88,7 @@ func Judge(r Result) RunVerdict {
 	if r.Error == "" {
 		v.Evidence = slices.Concat(r.describeNarrowMiss(), r.describeMissingLatency(), r.describeConsumers(), v.Evidence, r.Evidence.Gaps)
 	}
-	return v
+	return r.amend(v)
 }
 
 // Paced reports whether producers offer a fixed rate.

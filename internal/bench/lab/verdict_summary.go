@@ -47,6 +47,7 @@ func (r Report) RequireSustained() error {
 
 // Verdicts has one entry for each workload, rate and system. Of several rounds it shows the worst.
 func (runs Runs) Verdicts() (verdicts []chart.Callout) {
+	verdicts, runs = runs.splitEnded()
 	for _, workload := range runs.ByWorkload() {
 		for _, rounds := range workload.ByLabel() {
 			candidates, which := rounds, fmt.Sprintf("the slowest of %d is shown", len(rounds))

@@ -16,25 +16,20 @@ type ClockOffset struct {
 }
 
 func (k *Worker) inspectCluster(ctx context.Context, job Job) error {
-	client, err := job.kafkaClient()
-	if err != nil {
+	return job.withAdmin(ctx, 0, func(ctx context.Context, admin *kadm.Client) error {
+		metadata, err := admin.BrokerMetadata(ctx)
+		if err != nil {
+			return err
+		}
+		k.Cluster = metadata.Cluster
+		k.Clock, err = measureClock(ctx, job.Replicas, job.Target)
 		return err
-	}
-	defer client.Close()
-	metadata, err := kadm.NewClient(client).BrokerMetadata(ctx)
-	if err != nil {
-		return err
-	}
-	k.Cluster = metadata.Cluster
-	k.Clock, err = measureClock(ctx, job.Replicas, job.Target)
-	return err
+	})
 }
 
 // measureClock has a broker timestamp a few records of a temporary topic, and takes the fastest exchange.
 func measureClock(ctx context.Context, replicas int, target Target) (best *ClockOffset, _ error) {
-	const probes, probeTimeout = 3, 15 * time.Second
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
+	const probes = 3
 	w := defaultWorkload("clock")
 	w.Protocol, w.Partitions, w.Replicas, w.TopicConfig = "kafka", 1, replicas, []string{"message.timestamp.type=LogAppendTime"}
 	target.KeepTopic = false
@@ -43,7 +38,7 @@ func measureClock(ctx context.Context, replicas int, target Target) (best *Clock
 			return err
 		}
 		client, err := job.kafkaClient(kgo.DefaultProduceTopic(job.Topic), kgo.ConsumeTopics(job.Topic), kgo.ProducerLinger(0),
-			kgo.DisableIdempotentWrite(), kgo.FetchMaxWait(pollInterval))
+			kgo.DisableIdempotentWrite(), kgo.FetchMaxWait(pollInterval), kgo.WithContext(ctx))
 		if err != nil {
 			return err
 		}

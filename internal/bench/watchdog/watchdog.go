@@ -69,3 +69,21 @@ func (w *wait) expired(completed int64, waiting bool) bool {
 	}
 	return w.polls > pollsPerTimeout
 }
+
+// Within calls step with a context that ends after timeout, where 0 is no limit. If step then fails, its error is also an ErrTimeout.
+func Within(ctx context.Context, timeout time.Duration, step func(context.Context) error) error {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	defer Start(timeout, fail, func() (int64, bool) { return 0, true })()
+	err := step(ctx)
+	if cause := context.Cause(ctx); err != nil && errors.Is(cause, ErrTimeout) && !errors.Is(err, ErrTimeout) {
+		return fmt.Errorf("%w: %w", cause, err)
+	}
+	return err
+}
+
+// ForPartitions scales the timeout of a step whose work grows with the partitions, such as creating them.
+func ForPartitions(timeout time.Duration, partitions int) time.Duration {
+	const partitionsPerTimeout = 250
+	return timeout * time.Duration(1+partitions/partitionsPerTimeout)
+}

@@ -1,0 +1,197 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"ringlog/internal/bench/lab"
+	"ringlog/internal/testkit/ringlogtest"
+)
+
+// endingCase is a way to end a run. All drivers meet it together, on one broker.
+type endingCase struct {
+	name        string
+	settings    []string
+	topicConfig string
+	prepare     string
+	// fault is applied once every driver is measuring. Without one, the broker rejects producers from the start.
+	fault func(*endingScene)
+	want  string
+	code  exitCode
+}
+
+type endingScene struct {
+	t         *testing.T
+	broker    *ringlogtest.Broker
+	native    string
+	interrupt func()
+}
+
+func newEndingScene(t *testing.T, settings ...string) *endingScene {
+	flags := []string{"--set", "group.initial.rebalance.delay.ms=0"}
+	for _, setting := range settings {
+		flags = append(flags, "--set", setting)
+	}
+	broker, native := ringlogtest.StartNative(t, ringlogtest.Options{Flags: flags})
+	return &endingScene{t: t, broker: broker, native: native}
+}
+
+func (s *endingScene) must(line string) string {
+	output, code := s.run(s.t.Context(), line, "", func() {})
+	if code != exitOK {
+		s.t.Errorf("%s: exit code %d\n%s", line, code, output)
+	}
+	return output
+}
+
+// cueWriter collects output, and calls onCue for each write that contains cue.
+type cueWriter struct {
+	mutex sync.Mutex
+	text  strings.Builder
+	cue   string
+	onCue func()
+}
+
+func (w *cueWriter) Write(data []byte) (int, error) {
+	w.mutex.Lock()
+	defer w.mutex.Unlock()
+	if strings.Contains(string(data), w.cue) {
+		w.onCue()
+	}
+	return w.text.Write(data)
+}
+
+func (s *endingScene) run(ctx context.Context, line, cue string, onCue func()) (string, exitCode) {
+	output := &cueWriter{cue: cue, onCue: onCue}
+	line = strings.Replace(line, "native", "native --native-addr "+s.native, 1) + " --brokers " + s.broker.Address
+	code := run(ctx, environment{output: output, errorOutput: output, variable: func(string) string { return "" }, terminal: true}, strings.Fields(line))
+	return output.text.String(), code
+}
+
+func (s *endingScene) deleteTopics() {
+	for word := range strings.FieldsSeq(s.must("topic list")) {
+		if strings.HasPrefix(word, "perf-") {
+			s.must("topic delete --yes " + word)
+		}
+	}
+}
+
+// check returns what the drivers got wrong.
+func (c endingCase) check(t *testing.T, timeout string) string {
+	s := newEndingScene(t, c.settings...)
+	defer s.broker.Kill()
+	create, workload := "topic create perf-own --set flush.messages=1", "run ping --warm-up 0s --rate 100"
+	if c.topicConfig != "" {
+		create, workload = create+" --set "+c.topicConfig, workload+" --set topic_config="+c.topicConfig
+	}
+	if s.must(create); c.prepare != "" {
+		s.must(c.prepare)
+	}
+	const produce = "produce perf-own --rate 100"
+	lines := []string{workload + " --protocol raw", workload + " --protocol kafka", workload + " --protocol native", produce, produce + " --protocol native"}
+	if c.fault != nil {
+		lines = append(lines, "consume perf-own", "consume perf-own --protocol native")
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	s.interrupt = cancel
+	var measuring, running sync.WaitGroup
+	measuring.Add(len(lines))
+	problems := make([]string, len(lines))
+	for i, line := range lines {
+		running.Go(func() {
+			ready := sync.OnceFunc(measuring.Done)
+			defer ready()
+			output, code := s.run(ctx, "perf "+line+" --duration 1h --timeout "+timeout, "", ready)
+			_, sentence, _ := strings.Cut(output, "ringlog: the run ")
+			misleads := slices.ContainsFunc([]string{"depth", "map[", "ringlog serve", "not sustained"}, func(text string) bool { return strings.Contains(output, text) })
+			if hasNextStep := strings.Count(sentence, "\n") == 2; code != c.code || !strings.Contains(sentence, c.want) || !hasNextStep || misleads {
+				problems[i] = fmt.Sprintf("%s: exit code %d\n%s\n", line, code, output)
+			}
+		})
+	}
+	if measuring.Wait(); c.fault != nil {
+		c.fault(s)
+	}
+	running.Wait()
+	if ctx.Err() == context.DeadlineExceeded {
+		return "a run did not end by itself"
+	}
+	return strings.Join(problems, "")
+}
+
+func TestEveryDriverNamesEveryEnding(t *testing.T) {
+	t.Parallel()
+	for _, c := range []endingCase{
+		{name: "interrupt", fault: func(s *endingScene) { s.interrupt() }, want: "was interrupted", code: exitInterrupted},
+		{name: "dead", fault: func(s *endingScene) { _ = syscall.Kill(s.broker.PID(), syscall.SIGKILL) }, want: "stopped or dropped", code: exitUnreachable},
+		{name: "frozen", fault: func(s *endingScene) { _ = syscall.Kill(s.broker.PID(), syscall.SIGSTOP) }, want: "did not respond", code: exitUnreachable},
+		{name: "deleted", fault: (*endingScene).deleteTopics, want: "topic was deleted", code: exitNotFound},
+		{name: "full", settings: []string{"ringlog.disk.free.min.bytes=1000000TiB"}, want: "Free space", code: exitRefused},
+		{name: "large", topicConfig: "max.message.bytes=500", want: "larger than the topic accepts", code: exitRefused},
+		{name: "replicas", topicConfig: "min.insync.replicas=2", want: "fewer replicas are in sync", code: exitRefused},
+		{name: "quota", prepare: "quota set --default user producer_byte_rate=1", want: "a client quota", code: exitRefused},
+		{name: "denied", settings: []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true"},
+			prepare: "acl create --allow-principal ANONYMOUS --operation create,delete,read --topic *", want: "not authorized", code: exitRefused},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			if problems := c.check(t, "1s"); problems != "" {
+				t.Log(problems)
+				if problems = c.check(t, "10s"); problems != "" { // for a busy machine
+					t.Error(problems)
+				}
+			}
+		})
+	}
+}
+
+func TestEveryDriverNamesAConnectionLimit(t *testing.T) {
+	t.Parallel()
+	for _, protocol := range lab.Protocols() {
+		s := newEndingScene(t, "max.connections=20")
+		named := func(timeout string) bool {
+			output, _ := s.run(t.Context(), "perf run ping --set producers=30 --rate 300 --warm-up 0s --duration 200ms --timeout "+timeout+" --protocol "+protocol, "", func() {})
+			t.Log(output)
+			return strings.Contains(output, "Raise its max.connections")
+		}
+		if !named("1s") && !named("10s") { // the second is for a busy machine
+			t.Errorf("%s did not name the limit", protocol)
+		}
+	}
+}
+
+func TestInterruptedRunKeepsItsFiguresAndCleansUp(t *testing.T) {
+	t.Parallel()
+	s := newEndingScene(t)
+	interrupt := func(cue, flags string) string {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		output, code := s.run(ctx, "perf run ping --groups 1 --duration 1h --timeout 1m "+flags, cue, cancel)
+		if code != exitInterrupted || strings.Contains(output, "FAILED") {
+			t.Errorf("%s: exit code %d\n%s", flags, code, output)
+		}
+		return output
+	}
+	path := filepath.Join(t.TempDir(), "report")
+	output := interrupt("p99", "--protocol kafka --rate 100 --warm-up 0s --out "+path+" --html "+path+".html")
+	page, _ := os.ReadFile(path + ".html")
+	for _, text := range []string{output, string(page)} {
+		requireAll(t, text, "INTERRUPTED after", "records in", "p99 ms")
+	}
+	if report, err := lab.ReadReport(path); err != nil || report.Runs[0].Produce.Records == 0 || report.Runs[0].Ending == nil {
+		t.Errorf("report %+v, %v", report, err)
+	}
+	requireAll(t, interrupt("warm-up", "--protocol native --rate 100 --warm-up 1h"), "interrupted during the warm-up")
+	requireAll(t, interrupt("p99", "--rate max --warm-up 0s"), "SEARCH INTERRUPTED in step 1")
+	if left := s.must("topic list") + s.must("group list"); strings.Contains(left, "perf-") {
+		t.Errorf("left behind:\n%s", left)
+	}
+}
