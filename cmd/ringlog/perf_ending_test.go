@@ -71,7 +71,7 @@ func (w *cueWriter) Write(data []byte) (int, error) {
 func (s *endingScene) run(ctx context.Context, line, cue string, onCue func()) (string, exitCode) {
 	output := &cueWriter{cue: cue, onCue: onCue}
 	line = strings.Replace(line, "native", "native --native-addr "+s.native, 1) + " --brokers " + s.broker.Address
-	code := run(ctx, environment{output: output, errorOutput: output, variable: func(string) string { return "" }, terminal: true}, strings.Fields(line))
+	code := run(ctx, environment{output: output, errorOutput: output, variable: func(string) string { return "" }}, strings.Fields(line))
 	return output.text.String(), code
 }
 
@@ -94,7 +94,7 @@ func (c endingCase) check(t *testing.T, timeout string) string {
 	if s.must(create); c.prepare != "" {
 		s.must(c.prepare)
 	}
-	const produce = "produce perf-own --rate 100"
+	const produce = "produce perf-own --rate 100 --interval 500ms"
 	lines := []string{workload + " --protocol raw", workload + " --protocol kafka", workload + " --protocol native", produce, produce + " --protocol native"}
 	if c.fault != nil {
 		lines = append(lines, "consume perf-own", "consume perf-own --protocol native")
@@ -109,6 +109,9 @@ func (c endingCase) check(t *testing.T, timeout string) string {
 		running.Go(func() {
 			ready := sync.OnceFunc(measuring.Done)
 			defer ready()
+			if strings.HasPrefix(line, "consume") { // prints nothing; it starts while perf run measures its first second
+				ready()
+			}
 			output, code := s.run(ctx, "perf "+line+" --duration 1h --timeout "+timeout, "", ready)
 			_, sentence, _ := strings.Cut(output, "ringlog: the run ")
 			misleads := slices.ContainsFunc([]string{"depth", "map[", "ringlog serve", "not sustained"}, func(text string) bool { return strings.Contains(output, text) })
