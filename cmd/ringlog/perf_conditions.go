@@ -15,7 +15,7 @@ func (app *application) watchedCluster(brokersApply bool) lab.Target {
 	if !brokersApply {
 		return lab.Target{}
 	}
-	return lab.Target{Brokers: app.brokerList(), Dial: app.perfDialer(true)}
+	return lab.Target{Brokers: app.brokerList(), Dial: app.perfDialer(true, app.timeout)}
 }
 
 // runBeside is perf.Beside with conditions.

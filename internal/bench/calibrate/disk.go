@@ -62,6 +62,7 @@ func diskUseOf(run lab.Result) diskUse {
 	if watchedAll(run) {
 		use.own = float64(run.BrokerTotal().DiskWriteBytes)
 	}
+	use.own = cmp.Or(use.own, reportedTotal(run, func(b lab.Witness) float64 { return b.Storage.WriteBytes }))
 	if d := run.Device; d != nil && d.Brokers > 0 && d.WriteBytes > 0 {
 		use.disks, use.device, use.operations = float64(max(1, cmp.Or(d.Devices, d.Brokers))), float64(d.WriteBytes), float64(d.WriteOperations)
 	}

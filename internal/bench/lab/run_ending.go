@@ -131,12 +131,13 @@ func (r Result) endedCallout() chart.Callout {
 	}
 	c.Add("run", r.Workload.Title()+" on "+r.Label)
 	if !r.CustomDriver {
-		c.Add("", r.Workload.Terms())
+		c.Add("", r.Workload.terms(r.Cluster))
 	}
 	c.Add("so far", e.SoFar)
 	if e.Next != "" {
 		c.Add("next", e.Next)
 	}
+	c.Add("condition", Messages(r.Conditions)...)
 	return c
 }
 
