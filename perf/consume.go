@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
+	"ringlog/internal/bench/watchdog"
 	"ringlog/record"
 )
 
@@ -60,7 +61,8 @@ func newReading(ctx context.Context, options ConsumeOptions) (*reading, error) {
 	}
 	defer c.close()
 	var targets []target
-	err = c.within(ctx, options.Timeout, func(ctx context.Context) error {
+	const partitionsPerDial = 10 // a login takes about as long as creating so many
+	err = c.within(ctx, watchdog.ForPartitions(options.Timeout, partitionsPerDial*options.Connections), func(ctx context.Context) error {
 		version, err := c.version(ctx, kmsg.Fetch, fetchVersionMin, fetchVersionMax)
 		if err != nil {
 			return err

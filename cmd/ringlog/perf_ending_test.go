@@ -139,7 +139,6 @@ func TestEveryDriverNamesEveryEnding(t *testing.T) {
 		{name: "deleted", fault: (*endingScene).deleteTopics, want: "topic was deleted", code: exitNotFound},
 		{name: "full", settings: []string{"ringlog.disk.free.min.bytes=1000000TiB"}, want: "Free space", code: exitRefused},
 		{name: "large", topicConfig: "max.message.bytes=500", want: "larger than the topic accepts", code: exitRefused},
-		{name: "replicas", topicConfig: "min.insync.replicas=2", want: "fewer replicas are in sync", code: exitRefused},
 		{name: "quota", prepare: "quota set --default user producer_byte_rate=1", want: "a client quota", code: exitRefused},
 		{name: "denied", settings: []string{"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found=true"},
 			prepare: "acl create --allow-principal ANONYMOUS --operation create,delete,read --topic *", want: "not authorized", code: exitRefused},

@@ -56,8 +56,12 @@ func (c *calibration) usable(name string, run lab.Result) bool {
 	reason := "the run produced no records"
 	if run.Error != "" {
 		reason = "the run did not finish: " + strings.TrimSuffix(run.Error, ".")
+	} else if run.Worker.Count > 1 {
+		reason = "the run is one worker's share; give the report of ringlog perf merge"
 	} else if run.Produce.BatchBytes > 0 && run.Seconds > 0 {
 		return true
+	} else if run.Produce.Records > 0 {
+		reason = "its driver reports no batch sizes; measure with --protocol raw or kafka"
 	}
 	c.discard(name, reason, allFigures)
 	c.unusable = name + ": " + reason

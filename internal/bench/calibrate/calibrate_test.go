@@ -117,3 +117,16 @@ func TestPlanSaysWhatARunDidNotMeasure(t *testing.T) {
 		}
 	}
 }
+
+func TestOneWorkersShareGivesNoCost(t *testing.T) {
+	var whole lab.Result
+	whole.Seconds, whole.Workload.Replicas, whole.Brokers = 10, 1, []lab.Usage{{CPUSeconds: 6}}
+	whole.Produce.Totals = lab.Totals{Records: 2e6, Bytes: 2e9, BatchBytes: 2e9}
+	share := whole
+	share.Worker.Count, share.Produce.Totals = 2, lab.Totals{Records: 1e6, Bytes: 1e9, BatchBytes: 1e9}
+	measured, err := FromRuns(lab.Runs{whole, share})
+	if err != nil {
+		t.Fatal(err)
+	}
+	expectInputs(t, planOf(t, measured, ""), map[string]float64{"cpu_produce": 3})
+}

@@ -29,7 +29,7 @@ const reclaimWait = 2 * time.Second
 func (j *Job) checkCapacity(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	client, err := j.kafkaClient(kgo.WithContext(ctx))
+	client, err := j.observerClient(ctx)
 	if err != nil {
 		return err
 	}
@@ -62,7 +62,8 @@ func (w Workload) checkSpace(ctx context.Context, readFree func() (bytes float64
 	if w.PrefillBytes > 0 {
 		key = "prefill_bytes"
 	}
-	if needed == 0 || w.Compression != "none" || slices.ContainsFunc(w.TopicConfig, maySaveSpace) {
+	boundedByRetention := w.RetentionBytes > 0 && w.Scanners == 0 && w.BacklogBytes == 0
+	if needed == 0 || boundedByRetention || w.Compression != "none" || slices.ContainsFunc(w.TopicConfig, maySaveSpace) {
 		return nil
 	}
 	for before := -1.0; ; {

@@ -10,8 +10,6 @@ import (
 	"os"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"ringlog/internal/base/resources"
 	"ringlog/perf"
 )
@@ -58,7 +56,7 @@ func (t Target) watchTopic(ctx context.Context, topic string) (stop func() facts
 	if len(t.Brokers) == 0 {
 		return unwatched
 	}
-	client, err := t.kafkaClient(kgo.WithContext(ctx))
+	client, err := t.observerClient(ctx)
 	if err != nil {
 		return unwatched
 	}

@@ -161,7 +161,7 @@ func (r *run) watchCluster(ctx context.Context) (stop func()) {
 	if _, speaksKafka := r.job.Driver.(brokerWatcher); !speaksKafka {
 		return func() {}
 	}
-	client, err := r.job.kafkaClient(kgo.WithContext(ctx))
+	client, err := r.observerJob().observerClient(ctx)
 	if err != nil {
 		return func() {} // the run is reported as unchecked
 	}

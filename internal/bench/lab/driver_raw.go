@@ -36,6 +36,9 @@ func (rawDriver) Produce(ctx context.Context, job Job) error {
 }
 
 func (rawDriver) Consume(ctx context.Context, job Job) error {
+	if _, err := job.endOffsets(ctx); err != nil { // waits for the leaders, longer if there are many
+		return err
+	}
 	options := perf.ConsumeOptions{Brokers: job.Brokers, Topic: job.Topic, Connections: job.Consumers,
 		FromOffset: perf.FromEnd, Count: 1 << 62, Dial: job.Dial, Observer: &job, Timeout: job.Timeout}
 	if job.Scan {

@@ -42,6 +42,9 @@ func (r *Result) addWorker(part Result) {
 	r.Drain.merge(part.Drain)
 	r.Evidence.merge(part.Evidence, name)
 	r.Cluster.merge(part.Cluster)
+	if r.Disturbance == nil {
+		r.Disturbance = part.Disturbance
+	}
 	r.Lateness = highestLatency(r.Lateness, part.Lateness)
 	r.AcknowledgedRecords += part.AcknowledgedRecords
 	r.DeletedRecords += part.DeletedRecords

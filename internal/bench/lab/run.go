@@ -70,6 +70,7 @@ func (j *Job) createTopics(ctx context.Context) error {
 func Run(ctx context.Context, w Workload, target Target, progress func(string)) (Result, error) {
 	r := run{progress: progress, produce: newMeter(), consume: newMeter(), scan: newMeter(),
 		result: Result{Label: target.Label, Workload: w, Worker: target.Worker, Started: time.Now(), Congestion: perf.CurrentEnvironment().Congestion}}
+	r.untapped = target.Dial
 	target.Dial, target.NativeDial = r.sockets.track(target.Dial), r.sockets.track(target.NativeDial)
 	if target.Driver == nil { // another driver may use another protocol
 		target.Dial, target.NativeDial = r.tap.Wrap(target.Dial, true), r.tap.Wrap(target.NativeDial, false)
@@ -88,6 +89,9 @@ func (r *run) executeOnNewTopics(ctx context.Context) error {
 		return err
 	}
 	if err := r.job.createTopics(ctx); err != nil {
+		if errors.Is(err, watchdog.ErrTimeout) {
+			r.progress("a slow broker may still create topics named " + r.job.Topic + "*")
+		}
 		return err
 	}
 	r.setOffers()
@@ -99,6 +103,13 @@ func (r *run) executeOnNewTopics(ctx context.Context) error {
 	}
 	r.phase = duringCleanUp
 	return r.cleanUp(ctx)
+}
+
+// observerJob is the job for clients that only watch. Their errors say nothing about the load, so the wiretap skips them.
+func (r *run) observerJob() Job {
+	job := r.job
+	job.Dial = r.untapped
+	return job
 }
 
 func (r *run) noteKeptTopics() {
@@ -138,6 +149,7 @@ type run struct {
 	allocation             *allocation
 	sockets                sockets
 	tap                    wiretap.Tap
+	untapped               perf.Dialer
 	phase                  string
 
 	workers sync.WaitGroup

@@ -19,7 +19,7 @@ type stallReporter interface {
 }
 
 func (kafkaTopics) Stalls(ctx context.Context, job Job, window time.Duration) (stalladmin.Result, error) {
-	client, err := job.kafkaClient()
+	client, err := job.observerClient(ctx)
 	if err != nil {
 		return stalladmin.Result{}, err
 	}
@@ -30,7 +30,7 @@ func (kafkaTopics) Stalls(ctx context.Context, job Job, window time.Duration) (s
 func (r *run) findLongestStall(ctx context.Context) {
 	if reporter, ok := r.job.Driver.(stallReporter); ok && r.job.Producers > 0 {
 		age := time.Since(r.result.Started)
-		if all, err := reporter.Stalls(ctx, r.job, age); err == nil { // other brokers keep no record, and ACLs may hide it
+		if all, err := reporter.Stalls(ctx, r.observerJob(), age); err == nil { // other brokers keep no record, and ACLs may hide it
 			r.result.takeLongestStall(all, r.job.Topic, age.Seconds())
 		}
 	}

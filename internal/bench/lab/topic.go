@@ -50,6 +50,11 @@ func (t Target) kafkaClient(options ...kgo.Opt) (*kgo.Client, error) {
 		kgo.ClientID("ringlog-perf"), kgo.DisableClientMetrics(), kgo.MetadataMinAge(pollInterval)}, options...)...)
 }
 
+// observerClient gives up early on the handshake with a frozen broker, which a request's context does not end.
+func (t Target) observerClient(ctx context.Context) (*kgo.Client, error) {
+	return t.kafkaClient(kgo.WithContext(ctx), kgo.RequestTimeoutOverhead(stallsTimeout))
+}
+
 // withAdmin runs a step that involves so many partitions. The client ends with the step's context, because a
 // request's context does not end the handshake of a new connection.
 func (t Target) withAdmin(ctx context.Context, partitions int, step func(context.Context, *kadm.Client) error) error {

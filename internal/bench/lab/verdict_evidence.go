@@ -71,7 +71,7 @@ func (r *run) collectEvidence(ctx context.Context) {
 	var asking sync.WaitGroup
 	defer asking.Wait()
 	if watcher, ok := r.job.Driver.(brokerWatcher); ok {
-		asking.Go(func() { e.Brokers, e.Gaps = watcher.watchBrokers(ctx, r.job, end) })
+		asking.Go(func() { e.Brokers, e.Gaps = watcher.watchBrokers(ctx, r.observerJob(), end) })
 	} else {
 		r.result.CustomDriver = true
 	}
