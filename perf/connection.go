@@ -356,12 +356,12 @@ func (p *producer) match(b []byte) (used int, err error) {
 			refusal = errorName(code)
 			p.errors[refusal]++
 		} else {
+			RecordLatency(p.latency, latency, 1)
 			p.bytes += int64(len(s.template.batch))
 			if p.observer != nil {
 				p.observer.Completed(s.since, p.lastReply, p.records, int64(len(s.template.batch)))
 			}
 		}
-		RecordLatency(p.latency, latency, 1)
 		p.tally.replyLocked(latency, refusal, len(s.template.batch))
 		received++
 		used += int(size)

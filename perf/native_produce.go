@@ -197,7 +197,9 @@ func (p *nativeProducer) sendOne(ctx context.Context, value []byte, since time.T
 			p.tally.sent(1, p.options.RecordBytes)
 			return
 		}
-		RecordLatency(p.latency, latency, 1)
+		if err == nil {
+			RecordLatency(p.latency, latency, 1)
+		}
 		p.tally.lock()
 		defer p.tally.unlock()
 		p.tally.replyLocked(latency, failure, p.options.RecordBytes)

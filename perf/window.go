@@ -69,13 +69,13 @@ func (t *tally) replyLocked(latency time.Duration, refusal string, bytes int) {
 	if t == nil {
 		return
 	}
-	RecordLatency(t.mu.latency, latency, 1)
 	t.mu.requests++
 	if refusal != "" {
 		t.mu.refused++
 		t.mu.errors[refusal]++
 		return
 	}
+	RecordLatency(t.mu.latency, latency, 1)
 	t.mu.size += int64(bytes)
 }
 

@@ -76,4 +76,17 @@ func TestPerfReportsALostBroker(t *testing.T) {
 	for _, command := range []string{run, "produce t --count 10 --replication-factor 3", "consume t"} {
 		requireAll(t, perfOutput(t, brokers[0], command, exitOK, "SUSTAINED:", "replicas 3", ", 3 replicas"), "(DEGRADED", "2 of 3 replicas in sync")
 	}
+	requireAll(t, perfOutput(t, brokers[0], "produce unreplicated --count 10 --replication-factor 1", exitOK), "(DEGRADED", "1 registered broker(s) were down")
+}
+
+func TestPerfGivesNoLatencyForRejections(t *testing.T) {
+	t.Parallel()
+	s := newEndingScene(t)
+	s.must("topic create t --set flush.messages=1 --set max.message.bytes=500")
+	for _, flags := range []string{"", " --protocol native"} {
+		output, _ := s.run(t.Context(), "perf produce t --count 10"+flags, "", func() {})
+		if requireAll(t, output, "(INCOMPLETE"); strings.Contains(output, "p50") {
+			t.Error(output)
+		}
+	}
 }

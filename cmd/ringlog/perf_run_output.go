@@ -32,7 +32,11 @@ func (o *runOutput) publish(app *application, report lab.Report) error {
 				app.printResults(steps, nil)
 			}
 			for _, runs := range report.Featured().ByWorkload() {
-				app.printResults(runs.Details(), runs.Remarks())
+				table := runs.Details()
+				if len(table.Rows) == 0 {
+					table.Header = nil
+				}
+				app.printResults(table, runs.Remarks())
 			}
 		}), o.checkSustained(report), report.Runs.RequireObjective())
 }

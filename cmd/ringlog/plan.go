@@ -58,7 +58,7 @@ GB is 10^9 bytes, GiB is 2^30 bytes, and Gbps counts bits.`,
 	flags := command.Flags()
 	p := planCommand{application: app, flags: flags}
 	flags.StringVar(&p.preset, "preset", "", "start from the inputs of an `example`: 1gbps, 25gbps or tiered")
-	flags.StringArrayVar(&p.measured, "measured", nil, "take disk, CPU and protocol costs from JSON `files` of ringlog perf run, nic, scale, produce, device or bare")
+	flags.StringArrayVar(&p.measured, "measured", nil, "take disk, CPU and protocol costs from a JSON `file` of ringlog perf run, nic, scale, produce, device or bare; repeatable")
 	flags.BoolVar(&p.details, "details", false, "show every input, note and figure")
 	flags.BoolVar(&p.derive, "explain", false, "show the inputs, formula and unit of each figure")
 	flags.BoolVar(&p.sensitivity, "sensitivity", false, "divide and multiply each input by ten")

@@ -69,6 +69,9 @@ func (l *ledger) discard(run, reason string, figures ...figure) {
 
 func (l *ledger) addConditions(run string, conditions perf.Conditions) {
 	for _, c := range conditions {
+		if namesUsualBackend := strings.HasSuffix(c.Message, ", direct true"); namesUsualBackend {
+			continue
+		}
 		l.record(sizing.Condition, run, c.Message, figure{name: string(c.Kind)})
 	}
 }

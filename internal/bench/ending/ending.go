@@ -45,9 +45,12 @@ func (e *Ending) Error() string {
 // Unwrap returns the error of the driver.
 func (e *Ending) Unwrap() error { return e.err }
 
+// EndedEarly is the kind of an Ending's condition.
+const EndedEarly perf.ConditionKind = "ended-early"
+
 // Condition marks the figures of a run as incomplete.
 func (e *Ending) Condition() perf.Condition {
-	return perf.Condition{Kind: "ended-early", Message: "the run ended early: " + e.Cause,
+	return perf.Condition{Kind: EndedEarly, Message: "the run did not complete: " + e.Cause,
 		Invalidates: []perf.Resource{perf.ResourceDisk, perf.ResourceCPU, perf.ResourceNetwork}}
 }
 
@@ -66,6 +69,10 @@ func Explain(ctx context.Context, err error, tap *wiretap.Tap, timeout time.Dura
 		e = byEvents(err, tap, timeout)
 	default:
 		e = unlisted(err)
+	}
+	rejection, _ := tap.Since(time.Time{}, wiretap.Retried)
+	if last, _ := byError(rejection.Err); isStorage(e.Kind) && isStorage(last.Kind) {
+		e.Cause += " at " + rejection.Address
 	}
 	e.err = err
 	return &e
@@ -112,7 +119,7 @@ func byEvents(err error, tap *wiretap.Tap, timeout time.Duration) Ending {
 		return unlisted(err)
 	}
 	return Ending{Kind: NoResponse, Cause: fmt.Sprintf("a broker did not respond for %v", timeout),
-		Next: "It may be suspended, cut off, stuck on its disk or out of file descriptors: run `ringlog doctor` on its host. To measure through a stall, raise --timeout."}
+		Next: "It may be suspended, cut off, stuck on its disk or out of file descriptors: find it with `ringlog cluster status`, and run `ringlog doctor` on its host. To measure through a stall, raise --timeout."}
 }
 
 func innermost(err error) error {

@@ -19,6 +19,8 @@ import (
 const (
 	UnderReplicated perf.ConditionKind = "under-replicated"
 	LeaderChanged   perf.ConditionKind = "leader-changed"
+	BrokersDown     perf.ConditionKind = "brokers-down"
+	LateResponses   perf.ConditionKind = "late-responses"
 	MemoryStorage   perf.ConditionKind = "memory-storage"
 	OtherProducers  perf.ConditionKind = "other-producers"
 	ForeignWrites   perf.ConditionKind = "foreign-writes"
@@ -73,7 +75,7 @@ func conditionIf(applies bool, kind perf.ConditionKind, message string, invalida
 func (f facts) conditions() perf.Conditions {
 	return slices.Concat(f.cluster.conditions(), f.otherProducers(), f.foreignIO(), f.foreignCPU(), f.stolenCPU(), f.cachedReads(),
 		conditionIf(f.skipsFsync, NoFsync, "writes counted before any fsync, so the figures do not hold for topics that wait for one"),
-		f.smallBatches(), f.compressed(), f.unchecked())
+		f.lateResponses(), f.smallBatches(), f.compressed(), f.unchecked())
 }
 
 // derive adds what follows from f to the conditions and notes of a run.
@@ -132,6 +134,7 @@ func (s ClusterState) conditions() perf.Conditions {
 			s.UnderReplicated, s.Partitions, s.describeReplicas()), allResources...),
 		conditionIf(s.LeaderChanges > 0, LeaderChanged, fmt.Sprintf("%d of %d watched partitions lost or changed their leader during the run",
 			s.LeaderChanges, s.Partitions), allResources...),
+		conditionIf(s.BrokersDown > 0, BrokersDown, fmt.Sprintf("%d registered broker(s) were down; see `ringlog cluster status`", s.BrokersDown)),
 		conditionIf(len(s.InMemory) > 0, MemoryStorage, fmt.Sprintf("%s stored data on tmpfs or ramfs, where fsync does nothing, so the figures are not those of a disk",
 			strings.Join(s.InMemory, ", ")), perf.ResourceDisk))
 }
@@ -147,6 +150,13 @@ func (f facts) otherProducers() perf.Conditions {
 	return conditionIf(counted && requests > ratioMax*float64(f.sent.Batches)+marginRequests, OtherProducers,
 		fmt.Sprintf("the brokers handled %s produce requests, but the run sent only %s batches, so their figures include other clients",
 			chart.Number(requests), chart.Number(float64(f.sent.Batches))), allResources...)
+}
+
+// lateResponses explains a percentile that no progress line can have shown.
+func (f facts) lateResponses() perf.Conditions {
+	l := f.sent.Latency
+	return conditionIf(l != nil && float64(l.P99)/1e6 > max(f.seconds, 1), LateResponses,
+		"the p99 is longer than the run: it includes responses that arrived after the last progress line")
 }
 
 // cachedReads ignores consumers at the log end, which are meant to be served from memory.

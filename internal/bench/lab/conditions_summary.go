@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"ringlog/internal/bench/chart"
+	"ringlog/internal/bench/ending"
 	"ringlog/perf"
 )
 
@@ -81,7 +82,10 @@ func (runs Runs) SearchConditions(best Result) perf.Conditions {
 // Qualifier is appended to a headline that would mislead without its conditions. It is usually empty.
 func Qualifier(list perf.Conditions) string {
 	var words []string
-	if HasKind(list, UnderReplicated, LeaderChanged) {
+	if HasKind(list, ending.EndedEarly) {
+		words = append(words, "INCOMPLETE")
+	}
+	if HasKind(list, UnderReplicated, LeaderChanged, BrokersDown) {
 		words = append(words, "DEGRADED")
 	}
 	if HasKind(list, MemoryStorage) {

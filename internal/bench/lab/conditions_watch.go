@@ -32,6 +32,8 @@ type ClusterState struct {
 	// InSync and Replicas describe the partition that lacked the most replicas.
 	InSync   int `json:"in_sync,omitempty"`
 	Replicas int `json:"replicas,omitempty"`
+	// BrokersDown counts the brokers that were registered and fenced.
+	BrokersDown int `json:"brokers_down,omitempty"`
 	// InMemory names the brokers with a data directory on tmpfs or ramfs. It is complete if StorageKnown is set.
 	InMemory     []string `json:"in_memory,omitempty"`
 	StorageKnown bool     `json:"storage_known,omitempty"`
@@ -42,6 +44,7 @@ func (s *ClusterState) merge(other ClusterState) {
 	s.Partitions += other.Partitions
 	s.UnderReplicated += other.UnderReplicated
 	s.LeaderChanges += other.LeaderChanges
+	s.BrokersDown = max(s.BrokersDown, other.BrokersDown)
 	s.keepFewest(other.InSync, other.Replicas)
 	s.StorageKnown = s.StorageKnown || other.StorageKnown
 	if len(other.InMemory) > len(s.InMemory) {
@@ -133,12 +136,32 @@ func watchPartitions(ctx context.Context, client *kgo.Client, topics []string) (
 			}
 			all.poll(ctx, client, topics)
 		}
-		result <- all.state()
+		state := all.state()
+		state.BrokersDown = countFenced(ctx, client)
+		result <- state
 	}()
 	return func() ClusterState {
 		close(stopped)
 		return <-result
 	}
+}
+
+// countFenced returns 0 if the cluster does not say.
+func countFenced(ctx context.Context, client *kgo.Client) (fenced int) {
+	ctx, cancel := context.WithTimeout(ctx, watchTimeout)
+	defer cancel()
+	request := kmsg.NewPtrDescribeClusterRequest()
+	request.IncludeFencedBrokers = true
+	response, err := request.RequestWith(ctx, client)
+	if err != nil {
+		return 0
+	}
+	for _, b := range response.Brokers {
+		if b.IsFenced {
+			fenced++
+		}
+	}
+	return fenced
 }
 
 // readStorage returns the readings of the brokers that respond, and what those say of their storage.

@@ -59,6 +59,14 @@ func deviceMetric(name string, value func(Result) float64) metric {
 	}}
 }
 
+// amplification is unknown if other processes wrote to the device.
+func (r Result) amplification() float64 {
+	if HasKind(r.Conditions, ForeignWrites, OtherProducers) {
+		return math.NaN()
+	}
+	return float64(r.Device.WriteBytes) / float64(r.Produce.Bytes)
+}
+
 // networkBytes is the generator's traffic in both directions. Loopback reports each byte twice.
 func (s Sample) networkBytes() (sum int64) {
 	for _, traffic := range s.Generator.Network {
@@ -85,7 +93,7 @@ var (
 	drainRate     = metric{"backlog drain MB/s", higher, func(r Result) float64 { return measured(r.Drain.MBPerSecond) }}
 	drainTime     = metric{"backlog drain seconds", lower, func(r Result) float64 { return measured(r.Drain.completedSeconds()) }}
 	deviceWrites  = deviceMetric("device writes/s", func(r Result) float64 { return float64(r.Device.WriteOperations) / r.Seconds })
-	amplification = deviceMetric("device bytes written per record byte", func(r Result) float64 { return float64(r.Device.WriteBytes) / float64(r.Produce.Bytes) })
+	amplification = deviceMetric("device bytes written per record byte", Result.amplification)
 
 	deviceHeadlineMetrics = []metric{throughput, p50, p99, amplification, deviceWrites, brokerCPU, drainRate, drainTime}
 	headlineMetrics       = []metric{throughput, p50, p99, endToEnd, lateness, efficiency, deliveryCost, brokerRSS}

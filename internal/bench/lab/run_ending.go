@@ -90,6 +90,8 @@ func (r Result) amend(v RunVerdict) RunVerdict {
 	switch pause := r.longestPause(); {
 	case r.Ending != nil:
 		v.Evidence, v.Next = []string{r.Error}, r.Ending.Next
+	case v.Outcome == Sustained && r.Cluster.UnderReplicated+r.Cluster.LeaderChanges+r.Cluster.BrokersDown > 0:
+		v.Next = "For the figures of a healthy cluster, run again once `ringlog cluster status` shows no problem."
 	case r.Error != "" || v.Outcome == Sustained:
 	case r.Disturbance != nil:
 		v.Limit, v.Evidence, v.Next = LimitFault, []string{r.Disturbance.Cause}, r.Disturbance.Next

@@ -65,7 +65,10 @@ func (runs Runs) LongestStalls() (lines []string) {
 			if longest.Seconds == 0 {
 				continue
 			}
-			line := fmt.Sprintf("%s, %s: longest stall %s ms, %s", row[0].Workload.Title(), system[0].Label, chart.Number(1000*longest.Seconds), longest.Summary())
+			line := fmt.Sprintf("%s, %s: longest stall %s ms on broker %d, %s", row[0].Workload.Title(), system[0].Label, chart.Number(1000*longest.Seconds), longest.Broker, longest.Summary())
+			if len(longest.Causes) > 0 && longest.Causes[0].Cause == "cpu" {
+				line += " (no free CPU, or a paused process)"
+			}
 			if len(longest.Background) > 0 {
 				line += ", during " + strings.Join(longest.Background, ", ")
 			}

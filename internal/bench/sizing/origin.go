@@ -68,7 +68,7 @@ func (p *Plan) findDoubts() (doubts []string) {
 	if disk.Basis == Assumed && (p.hasReports() || in["measured_writes"].Value > 0) {
 		doubts = append(doubts, fmt.Sprintf("The plan assumes disks of %s: add a report of ringlog perf device on the intended disk, or give --disk-throughput.", in.text("disk_throughput")))
 		if outcome := p.withSlowDisks(); outcome != "" {
-			doubts = append(doubts, in["measured_writes"].Finding, "If the disks are no faster, "+outcome+".")
+			doubts = append(doubts, in["measured_writes"].Finding, "If the disks are no faster, "+outcome+" at "+in.text("nic")+".")
 		}
 	}
 	if slices.ContainsFunc(Fields, func(f Field) bool { return in[f.Name].NoFsync }) {
