@@ -85,8 +85,8 @@ type Config struct {
 	// It is rounded up so that all disks have the same number.
 	Shards int
 	// NetworkEngine is who serves clients: "loop" is event loops, which hand over connections
-	// that move much to goroutines of their own; "stream" is goroutines for every
-	// connection. Default "loop" on Linux, macOS and FreeBSD.
+	// that move much to goroutines of their own; "gnet" is the same, always with gnet's loops, which are never pinned;
+	// "stream" is goroutines for every connection. Default "loop" on Linux, macOS and FreeBSD.
 	NetworkEngine string
 	// NetworkLoops is the number of event loops. Default one for every two cores, 32 at most.
 	NetworkLoops int
@@ -176,6 +176,7 @@ const (
 	AdminOff   = "off"
 
 	NetworkLoop   = "loop"
+	NetworkGnet   = "gnet"
 	NetworkStream = "stream"
 
 	// JournalOff in Config.JournalBytes is "0" as a setting: every commit is then a

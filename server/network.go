@@ -28,19 +28,18 @@ var defaultNetworkEngine = func() string {
 // checkNetwork says what is wrong with the choice of who serves clients.
 func (c *Config) checkNetwork() error {
 	switch {
-	case c.NetworkEngine != NetworkLoop && c.NetworkEngine != NetworkStream:
-		return fmt.Errorf("%s: %q is not %s or %s", networkEngineSetting, c.NetworkEngine, NetworkLoop, NetworkStream)
-	case c.NetworkEngine == NetworkLoop && !loop.Supported:
-		return fmt.Errorf("%s: %s is not supported on this platform, use %s", networkEngineSetting, NetworkLoop, NetworkStream)
+	case c.NetworkEngine != NetworkLoop && c.NetworkEngine != NetworkGnet && c.NetworkEngine != NetworkStream:
+		return fmt.Errorf("%s: %q is not %s, %s or %s", networkEngineSetting, c.NetworkEngine, NetworkLoop, NetworkGnet, NetworkStream)
+	case c.NetworkEngine != NetworkStream && !loop.Supported:
+		return fmt.Errorf("%s: %s is not supported on this platform, use %s", networkEngineSetting, c.NetworkEngine, NetworkStream)
 	case c.NetworkLoops < 1 || c.NetworkLoops > loop.LoopCountMax:
 		return fmt.Errorf("%s: %d is not between 1 and %d", networkLoopsSetting, c.NetworkLoops, loop.LoopCountMax)
 	}
 	return nil
 }
 
-// The engines that the startup log names, besides NetworkStream.
+// The engines that the startup log names, besides NetworkGnet and NetworkStream.
 const (
-	networkGnet   = "gnet"
 	networkHosted = "hosted"
 	networkPinned = "pinned"
 )
@@ -49,16 +48,18 @@ const (
 func (c *Config) chooseNetwork(shardCanHost bool) (engine, reason string) {
 	pinned, _, _ := parseAffinity(c.CPUAffinity)
 	switch {
-	case c.NetworkEngine == NetworkStream:
-		return NetworkStream, "selected by " + networkEngineSetting
+	case c.NetworkEngine == NetworkGnet && pinned:
+		return NetworkGnet, "selected by " + networkEngineSetting + ", so " + affinitySetting + " pins only the shards"
+	case c.NetworkEngine != NetworkLoop:
+		return c.NetworkEngine, "selected by " + networkEngineSetting
 	case shardCanHost:
 		return networkHosted, "the shards are on one disk with io_uring"
 	case pinned:
 		return networkPinned, "selected by " + affinitySetting
 	case len(c.Directories()) > 1:
-		return networkGnet, "there are several disks"
+		return NetworkGnet, "there are several disks"
 	}
-	return networkGnet, "the disk backend cannot run event loops"
+	return NetworkGnet, "the disk backend cannot run event loops"
 }
 
 // listen begins to serve clients at addr.
@@ -71,7 +72,9 @@ func (s *Server) listen(ctx context.Context, addr string, options stream.Options
 	switch engine {
 	case networkHosted:
 		l, err = loop.Listen(ctx, addr, loop.Options{Options: options, LoopCount: s.config.NetworkLoops, Host: s.engine, CPUs: cpus})
-	case networkGnet, networkPinned:
+	case NetworkGnet:
+		l, err = loop.Listen(ctx, addr, loop.Options{Options: options, LoopCount: s.config.NetworkLoops})
+	case networkPinned:
 		l, err = loop.Listen(ctx, addr, loop.Options{Options: options, LoopCount: s.config.NetworkLoops, CPUs: cpus})
 	default:
 		l, err = stream.Listen(ctx, addr, options)
@@ -87,7 +90,7 @@ func (s *Server) listen(ctx context.Context, addr string, options stream.Options
 // to shards, and the event loops, which wait in system calls of their own.
 func (c *Config) busyThreads() int {
 	threads := c.Shards
-	if c.NetworkEngine == NetworkLoop {
+	if c.NetworkEngine != NetworkStream {
 		threads += c.NetworkLoops
 		if c.nativeEnabled() {
 			threads += c.NetworkLoops

@@ -23,6 +23,9 @@ func TestTheLoggedNetworkEngineServes(t *testing.T) {
 		{"shards=2 io=uring", "engine=hosted", "loop.(*member)"},
 		{"shards=1 io=portable", `engine=gnet reason="the disk backend cannot run event loops"`, "panjf2000/gnet"},
 		{"shards=1 io=uring", "engine=hosted", "loop.(*member)"},
+		{"io=uring ringlog.network.engine=gnet", `engine=gnet reason="selected by ringlog.network.engine"`, "panjf2000/gnet"},
+		{"io=uring ringlog.network.engine=gnet ringlog.cpu.affinity=auto",
+			`engine=gnet reason="selected by ringlog.network.engine, so ringlog.cpu.affinity pins only the shards"`, "panjf2000/gnet"},
 		{"ringlog.network.engine=stream", `engine=stream reason="selected by ringlog.network.engine"`, "stream.(*connection)"},
 	} {
 		if strings.Contains(row.settings, "uring") && backend.Probe() != nil {

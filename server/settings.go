@@ -116,7 +116,7 @@ var ownSettings = append([]Setting{
 		Documentation: "Serve Go profiles at /debug/pprof/ on admin-addr.",
 		set:           func(c *Config, value string) error { return setBoolean(&c.Profiling, value) }},
 	{Name: "io", Default: IOAuto,
-		Documentation: "Disk I/O backend: uring, portable, or auto (io_uring if available). Binaries built with the giouring tag also accept giouring.",
+		Documentation: "Disk I/O backend: uring, portable, auto (uring if available), or giouring (io_uring through that library; in releases and in binaries built with make).",
 		set:           func(c *Config, value string) error { c.IO = value; return nil }},
 	{Name: "shards", Default: "one per four cores, limited by memory",
 		Documentation: "Number of storage engine threads. One is enough for one device and up to four cores. Can be changed between restarts.",
@@ -127,7 +127,7 @@ var ownSettings = append([]Setting{
 			return nil
 		}},
 	{Name: networkEngineSetting, Default: NetworkLoop,
-		Documentation: "Network engine: loop (event loops; busy connections move to their own goroutines) or stream (goroutines for every connection).",
+		Documentation: "Network engine: loop (event loops; busy connections move to their own goroutines), gnet (the same, but always on gnet's loops, which are not pinned to CPUs) or stream (goroutines for every connection).",
 		set:           func(c *Config, value string) error { c.NetworkEngine = value; return nil }},
 	{Name: networkLoopsSetting, Default: "one for every two cores, 32 at most",
 		Documentation: "Number of network event loops per listener. A CPU list or a low limit of open files lowers the default.",

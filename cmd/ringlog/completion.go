@@ -62,8 +62,8 @@ func (app *application) complete(root *cobra.Command) {
 		"dump --data-dir":         completeDirectories,
 		"serve --data-dir":        completeDirectories,
 		"doctor --data-dir":       completeDirectories,
-		"serve --io":              oneOf(server.IOAuto, server.IOUring, server.IOPortable),
-		"doctor --io":             oneOf(server.IOAuto, server.IOUring, server.IOPortable),
+		"serve --io":              oneOf(server.IOAuto, server.IOUring, server.IOPortable, server.IOGiouring),
+		"doctor --io":             oneOf(server.IOAuto, server.IOUring, server.IOPortable, server.IOGiouring),
 		"produce --codec":         oneOf("none", "gzip", "snappy", "lz4", "zstd"),
 		"produce --acks":          oneOf("all", "leader", "none"),
 		"produce --input":         oneOf("lines", "json", "whole"),
@@ -80,8 +80,8 @@ func (app *application) complete(root *cobra.Command) {
 		"group reset --from-file": completeFiles("csv"),
 		"perf produce --topic":    app.completeTopics,
 		"perf consume --topic":    app.completeTopics,
-		"serve --network-engine":  oneOf(server.NetworkLoop, server.NetworkStream),
-		"doctor --network-engine": oneOf(server.NetworkLoop, server.NetworkStream),
+		"serve --network-engine":  oneOf(server.NetworkLoop, server.NetworkGnet, server.NetworkStream),
+		"doctor --network-engine": oneOf(server.NetworkLoop, server.NetworkGnet, server.NetworkStream),
 	}
 	everyCommand(root, func(command *cobra.Command) {
 		path := subcommandPath(command)

@@ -54,6 +54,8 @@ func TestShellsCompleteWithoutABroker(t *testing.T) {
 		{[]string{"config", "get", "topic", "x", "retention.m"}, "retention.ms"},
 		{[]string{"serve", "--set", "num.par"}, "num.partitions="},
 		{[]string{"serve", "--io", "u"}, "uring"},
+		{[]string{"serve", "--io", "g"}, "giouring"},
+		{[]string{"doctor", "--network-engine", "g"}, "gnet"},
 		{[]string{"produce", "x", "--codec", "zs"}, "zstd"},
 	} {
 		if got := strings.Join(completions(t, s, c.typed...), " "); got != c.wanted {
