@@ -3,7 +3,7 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
-RUN CGO_ENABLED=0 go build -trimpath -o /out/ringlog ./cmd/ringlog && tools/packaging/image-dirs.sh /out/dirs
+RUN make release RELEASE=/out/ringlog && tools/packaging/image-dirs.sh /out/dirs
 
 # tools/packaging/ociimage writes the same image for `make dist`; `make deploy-test` compares the two.
 FROM scratch

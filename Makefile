@@ -1,30 +1,37 @@
-# `make check` is the quick gate that CI runs. `make soak` runs the same tests at full
-# volume with fresh seeds, plus fuzzing and the whole race run.
+# `make run` starts a broker, and `make check` is what CI runs. CONTRIBUTING.md says when to use the other targets.
 
 GO ?= go
 PREFIX ?= /usr/local
-# Seconds for each fuzz target, kills for each kind of disk, and how many times
-# `make soak` goes round.
+RELEASE = bin/release/ringlog
+
+# The tag adds `--io giouring`, whose library needs the linker flag. GOFLAGS passes both to every go command, including
+# those that scripts and tests run. A command's own -tags or -ldflags replaces the value, and so must repeat it.
+GO_TAGS = giouring
+GO_LDFLAGS = -checklinkname=0
+override GOFLAGS := $(or $(GOFLAGS),$(shell $(GO) env GOFLAGS)) -tags=$(GO_TAGS) '-ldflags=$(GO_LDFLAGS)'
+export GOFLAGS
+
+# Packages tested at once, and the time limit for each. Most tests wait for disks and timers.
+JOBS ?= 4
+TEST_TIMEOUT ?= 30m
+# Property tests use a fixed seed; `make soak` sets 0, which draws one.
+export RAPID_SEED ?= 1
+# `make check` sets REPORT to collect the skipped and failed tests in SKIPS.
+GOTEST = $(REPORT) $(GO) test -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT)
+SKIPS = $(CURDIR)/bin/test/skipped
+# The platforms of `make cross`. internal/test/releasetest type-checks the same ones.
+CROSS = darwin/arm64 freebsd/amd64 linux/arm64
+
+# The volume of the long tests: seconds for each fuzz target, kills for each disk backend, power cuts under the engine
+# and under the binary, rounds of kills and cuts, crash scripts, and malformed requests.
 FUZZ_SECONDS ?= 5
 KILLS ?= 25
-# Power cuts of each kind of file system under the engine, and under the whole binary.
 CUTS ?= 60
 BINARY_CUTS ?= 10
 ROUNDS ?= 10
-# Scripts that `make soak` explores the crashes of, for each way to make them.
 SEEDS ?= 2000
-# Spoiled requests that `make soak` sends.
 STORM_FRAMES ?= 1000000
-# For the tests of one package: those that explore crashes take minutes, more on a
-# machine that has other things to do.
-TEST_TIMEOUT ?= 30m
-# Packages tested at once. Most tests wait for disks and timers, so this exceeds two cores.
-JOBS ?= 5
-# The longest packages start first, so that none of them runs alone at the end.
-LONGEST = $(addprefix ./internal/test/,opstest releasetest killtest consoletest) ./cmd/ringlog ./server/securitytest \
-  ./server/internal/extensiontest ./tools/chaos ./tools/explorer $(addprefix ./internal/test/,tiertest blackbox) ./server ./net/...
-# Property tests use a fixed seed; `make soak` sets 0, which draws one.
-export RAPID_SEED ?= 1
+
 # `make check` runs the race detector on the tests of RACE_WHOLE, and on those of RACE_PART that match RACE_TESTS.
 RACE_WHOLE = ./coord ./internal/cluster/peer ./internal/security/tlsconn
 RACE_PART = ./broker ./buffer ./engine ./net/... ./internal/replication
@@ -34,51 +41,16 @@ RACE_TESTS = $(shell sed -n 's/^func Test\([[:alnum:]_]*\).*/\1/p' $(RACE_FILES)
   NoTwoOwnersShareMemory CancelledWaitsLoseNothing WeakRetainAgainst \
   ConnectionsSurviveHosting WhatWaitsMoves PeerThatHangsUp RequestDuringDirectWrite NoDirectWriteAfterClose ReplyThatCannotBeFinished \
   AcksAllWaits ISRShrinks DeposedLeaderConfirms
-# `make check` sets this to collect the skipped tests.
-GOTEST = $(GO) test
-SKIPS = $(CURDIR)/bin/test/skipped
-# Analysis, compilation and short-lived brokers spend much of their time collecting garbage.
-ROOMY = GOGC=400 GOMEMLIMIT=3GiB
-# Lets Linux delay the timers of this shell and its children by 1 ms. The Go runtime's monitor thread otherwise polls
-# every 20 microseconds, which takes a fifth of a test cluster's CPU time.
-COARSE_TIMERS = { echo 1000000 >/proc/self/timerslack_ns; } 2>/dev/null
-# The parts of `make check`, in the order in which they start. Two run at a time, so that one compiles while the tests
-# of another wait. `vet` starts late, because it reuses what `test` has compiled.
-CHECKS = test race-quick vet examples-quick giouring-quick
-STATICCHECK = honnef.co/go/tools/cmd/staticcheck
-# The platforms of `make cross`. internal/test/releasetest type-checks the same ones.
-CROSS = darwin/arm64 freebsd/amd64 linux/arm64
-
-# Packages that do all of a trial on one goroutine, where no race can be and the detector costs
-# many times the time: they are in `test`.
+# `make race` omits the packages that run on one goroutine, and the slowest tests of `make kill` and `make cut`.
 ONE_GOROUTINE = engine/crashtest engine/faulttest engine/model internal/test/lint internal/test/sim
-# Stories of the real binary that `race` leaves out: of many partitions, which `kill` tells, and of bad disks, which
-# `cut` tells. The other kills and the cuts are in `race`, with a binary that looks for races.
 NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDiskOfOldValues|TestNearlyFullDisk|TestReadOnlyFileSystem|TestThrottledDisk|TestSeveralDisks
-# packages are all but those named. A second argument holds build flags.
-packages = $$($(GO) list $(2) ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
+
 space := $(subst ,, )
-comma := ,
+# All packages but those named. A second argument holds build flags.
+packages = $$($(GO) list $(2) ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 
-# With empty caches, most of `make check` is compilation. Its parts compile without debug information, on one thread
-# for each package, with few garbage collections, and at a lower priority than the tests. GOFLAGS also reaches the go
-# commands that staticcheck and the tests run, so all of them share one set of compiled packages.
-QUICK_COMPILE = -dwarf=false -c=1
-# Large packages off the data path are also compiled without inlining.
-NOT_INLINED = $(addprefix ringlog/,cmd doctor dump examples server tools) example.com \
-  $(addprefix ringlog/internal/,admin bench drill gateway mirror salvage test/*test test/blackbox tier/objstore) \
-  archive crypto/x509 database debug encoding/gob encoding/xml html image net/http text/template \
-  cel.dev go.uber.org go.yaml.in google.golang.org gopkg.in $(addprefix golang.org/x/,arch exp/trace net text) \
-  $(addprefix github.com/,BurntSushi VictoriaMetrics antlr4-go bufbuild fxamacker go-jose google hanwen jcmturner johannesboyne minio/minio-go nats-io) \
-  $(addprefix github.com/,oiweiwei pelletier prometheus/common prometheus/procfs spf13 tinylib vbauerster xdg-go) \
-  $(addprefix github.com/twmb/franz-go/pkg/,kadm kgo)
-QUICK_FLAGS := $(shell $(GO) env GOFLAGS) '-toolexec="$(CURDIR)/tools/toolexec.sh"'
-$(filter-out race-quick,$(CHECKS)) lint test-binary check-programs: export GOFLAGS := $(QUICK_FLAGS) \
-  '-gcflags=all=$(QUICK_COMPILE) -env=NOT_INLINED=$(subst $(space),$(comma),$(strip $(NOT_INLINED)))'
-# The race detector needs its own copy of every package, and finds the same races without inlining.
-race-quick: export GOFLAGS := $(QUICK_FLAGS) '-gcflags=all=$(QUICK_COMPILE) -l'
-
-.PHONY: deploy-test census cross giouring-quick examples-quick test-binary check-programs tier niclab examples build run install dist docs test race race-quick vet lint planted giouring fuzz kill cut chaos explore explore-routine accept clients check tools bench benchmarks soak clean
+.PHONY: build run release install dist check test plain race-quick race vet lint docs planted examples-quick examples cross \
+  fuzz kill cut chaos explore explore-routine accept clients tier deploy-test tools census bench benchmarks niclab soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
@@ -86,31 +58,37 @@ build:
 run: build ## builds and starts a broker; ARGS holds flags for `ringlog serve`
 	bin/ringlog serve $(ARGS)
 
-install: ## the binary and shell completions, under PREFIX
-	CGO_ENABLED=0 $(GO) build -trimpath -o bin/ringlog ./cmd/ringlog
+release: ## the static, stripped binary of `install`, `dist` and the Dockerfile
+	CGO_ENABLED=0 $(GO) build -trimpath -ldflags='$(GO_LDFLAGS) -s -w -X main.releaseVersion=$(RELEASE_VERSION)' -o "$(RELEASE)" ./cmd/ringlog
+
+install: release ## the binary and shell completions, under PREFIX
 	mkdir -p $(foreach dir,bin share/bash-completion/completions share/zsh/site-functions share/fish/vendor_completions.d,"$(INSTALLED)/$(dir)")
-	install -m 755 bin/ringlog "$(INSTALLED)/bin/ringlog"
-	bin/ringlog completion bash >"$(INSTALLED)/share/bash-completion/completions/ringlog"
-	bin/ringlog completion zsh >"$(INSTALLED)/share/zsh/site-functions/_ringlog"
-	bin/ringlog completion fish >"$(INSTALLED)/share/fish/vendor_completions.d/ringlog.fish"
+	install -m 755 $(RELEASE) "$(INSTALLED)/bin/ringlog"
+	$(RELEASE) completion bash >"$(INSTALLED)/share/bash-completion/completions/ringlog"
+	$(RELEASE) completion zsh >"$(INSTALLED)/share/zsh/site-functions/_ringlog"
+	$(RELEASE) completion fish >"$(INSTALLED)/share/fish/vendor_completions.d/ringlog.fish"
 install: INSTALLED = $(DESTDIR)$(patsubst ~/%,$(HOME)/%,$(PREFIX))
 
 dist: ## archives, Debian packages, container images and checksums in dist/
 	GO=$(GO) tools/packaging/dist.sh
 
-test-binary: # the one that internal/testkit/ringlogtest shares between packages
-	$(GO) build -ldflags=-w -o bin/test/ringlog ./cmd/ringlog
+check: tools ## ends with the skipped tests and their reasons, and with the failures
+	$(GO) build -o bin/test/ ./tools/testreport
+	@rm -f "$(SKIPS)"
+	@$(MAKE) --no-print-directory --keep-going test plain examples-quick race-quick vet REPORT='"$(CURDIR)/bin/test/testreport" "$(SKIPS)"'; \
+	  status=$$?; bin/test/testreport "$(SKIPS)"; exit $$status
 
-check-programs: # in one command, which keeps every core busy and compiles each package once
-	$(ROOMY) $(GO) build -ldflags=-w -o bin/test/ ./cmd/ringlog ./tools/testreport $(STATICCHECK)
+test: build ## unit and end-to-end tests; those with kcat need `make tools` once
+	TEST_RINGLOG_BINARY="$(CURDIR)/bin/ringlog" $(GOTEST) ./...
 
-test: test-binary ## unit and end-to-end tests; those with kcat need `make tools` once
-	TEST_RINGLOG_BINARY="$(CURDIR)/bin/test/ringlog" $(GOTEST) -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT) $(LONGEST) ./...
+plain: ## checks that `go build` works without the tag and the linker flag
+	$(GO) build -tags= -ldflags= -o bin/test/ringlog-plain ./cmd/ringlog
+	$(GOTEST) -tags= -ldflags= ./engine/disk/backend
 
-race-quick: $(RACE_FILES) # the server, frontends and client are left to `race`, which saves compiling hundreds of packages again
+race-quick: $(RACE_FILES) # the server, frontends and client are left to `race`
 	@for name in $(RACE_TESTS); do grep -rq --include='*_test.go' "^func Test$$name" $(RACE_PART:/...=) || { echo "RACE_TESTS: no test $$name"; exit 1; }; done
-	$(GOTEST) -p $(JOBS) -vet=off -race -timeout=$(TEST_TIMEOUT) $(RACE_WHOLE)
-	$(GOTEST) -p $(JOBS) -vet=off -race -timeout=$(TEST_TIMEOUT) -run '^Test($(subst $(space),|,$(strip $(RACE_TESTS))))' $(RACE_PART)
+	$(GOTEST) -race $(RACE_WHOLE)
+	$(GOTEST) -race -run '^Test($(subst $(space),|,$(strip $(RACE_TESTS))))' $(RACE_PART)
 
 # By default the detector sleeps for a second when a process exits, and the tests run thousands of commands.
 race: export GORACE = atexit_sleep_ms=0
@@ -118,10 +96,9 @@ race: ## everything in which goroutines meet
 	$(GO) test -race -timeout=$(TEST_TIMEOUT) $(call packages,$(ONE_GOROUTINE) internal/test/killtest)
 	$(GO) test -race -timeout=$(TEST_TIMEOUT) ./internal/test/killtest -skip='^($(NO_RACE_STORIES))$$'
 
-vet: # `go tool staticcheck` would ignore GOFLAGS and compile the standard library again
-	$(ROOMY) $(GO) vet ./...
-	$(GO) build -ldflags=-w -o bin/test/ $(STATICCHECK)
-	$(ROOMY) nice -n 10 bin/test/staticcheck ./...
+vet:
+	$(GO) vet ./...
+	$(GO) tool staticcheck -tags=$(GO_TAGS) ./...
 	$(if $(shell command -v tsc),tsc --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2022 internal/admin/console/assets/*.js,@echo "tsc is not installed; the console's scripts are not checked")
 
 lint: vet
@@ -135,26 +112,19 @@ docs: ## regenerate the generated pages under docs/
 	$(GO) test ./engine/faulttest -run '^TestMatrix$$' -rewrite
 
 planted: ## checks that the simulation catches deliberate bugs
-	$(GOTEST) -vet=off -tags planted ./internal/test/sim ./internal/base/zerocopy ./group -run TestPlanted
+	$(GOTEST) -tags=$(GO_TAGS),planted ./internal/test/sim ./internal/base/zerocopy ./group -run TestPlanted
 
-giouring-quick:
-	$(GOTEST) -vet=off -tags giouring -ldflags=-checklinkname=0 ./engine/disk/giouring ./engine/disk/backend
-
-giouring: giouring-quick ## the library's ring, which only a build with this tag and flag has, through the tests of every disk
-	$(GO) vet -tags giouring ./engine/disk/...
-	$(GO) tool staticcheck -tags giouring ./engine/disk/...
-	$(GO) build -tags giouring -ldflags=-checklinkname=0 -o bin/ringlog-giouring ./cmd/ringlog
-
+examples-quick: NO_SQLITE = -tags=$(GO_TAGS),nosqlite
 examples-quick: # without SQLite, and without the two examples that TestExamples of server/internal/extensiontest runs
-	$(GO) -C examples list -tags nosqlite -test -deps ./... >/dev/null
-	cd examples && $(GOTEST) -vet=off -tags nosqlite -timeout=$(TEST_TIMEOUT) $(call packages,embedded lineprotocol,-tags nosqlite)
+	$(GO) -C examples list $(NO_SQLITE) -test -deps ./... >/dev/null
+	cd examples && $(GOTEST) $(NO_SQLITE) $(call packages,embedded lineprotocol,$(NO_SQLITE))
 
 examples: ## a separate module, because SQLite is slow to compile
 	$(GO) -C examples test -timeout=$(TEST_TIMEOUT) ./...
 	$(GO) -C examples vet ./...
 
 cross: ## compiles and links everything for the other platforms
-	for platform in $(CROSS); do CGO_ENABLED=0 GOOS=$${platform%/*} GOARCH=$${platform#*/} $(ROOMY) $(GO) build ./... || exit 1; done
+	for platform in $(CROSS); do CGO_ENABLED=0 GOOS=$${platform%/*} GOARCH=$${platform#*/} $(GO) build ./... || exit 1; done
 
 fuzz:
 	GO=$(GO) tools/fuzz.sh $(FUZZ_SECONDS)
@@ -199,12 +169,6 @@ deploy-test: ## the image, the compose file, the Debian package and the chart un
 tools: ## installs by package name what the tests drive the broker with
 	tools/install-test-tools.sh
 
-check: ## ends with the skipped tests and their reasons, and with the failures
-	@$(MAKE) --no-print-directory -j2 tools check-programs
-	@rm -f "$(SKIPS)"; $(COARSE_TIMERS); $(MAKE) --no-print-directory -j2 --keep-going --old-file=test-binary $(CHECKS) \
-	  GOTEST='$(ROOMY) "$(CURDIR)/bin/test/testreport" "$(SKIPS)" $(GO) test'; \
-	  status=$$?; bin/test/testreport "$(SKIPS)"; exit $$status
-
 census: ## counts process-wide locks by call site under several loads; CENSUS holds flags, see docs/internals/testing.md
 	RINGLOG_SOAK=1 $(GO) test ./internal/test/costtest -count=1 -v -timeout=$(TEST_TIMEOUT) -run TestCensus -args $(CENSUS)
 
@@ -218,7 +182,7 @@ niclab: build ## throughput on shaped links against `ringlog plan`; needs root; 
 	$(GO) run ./tools/niclab $(NICLAB)
 
 soak: export RAPID_SEED = 0
-soak: tools build cross examples planted race giouring fuzz clients tier deploy-test cut explore explore-routine ## days on two cores, hours with SEEDS=20; as root it includes power cuts on ext4 and xfs
+soak: tools build cross examples planted race fuzz clients tier deploy-test cut explore explore-routine ## days on two cores, hours with SEEDS=20; as root it includes power cuts on ext4 and xfs
 	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h ./...
 	for round in $$(seq $(ROUNDS)); do \
 	  RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -run 'TestKill|TestCut' -timeout=60m -args -kills=$(KILLS) -cuts=$(CUTS) -seed=0 || exit 1; \

@@ -51,6 +51,9 @@ var stories = []story{
 	{"a setting asks for a ring that the sandbox forbids", func(f *Facts) {
 		f.Config.IO, f.Ring = "uring", Ring{OpenError: "disk: mode uring: io_uring is forbidden", Seccomp: 2}
 	}, "io", Error, []string{"does not start with io=uring", "seccomp profile"}},
+	{"a plain build is asked for giouring", func(f *Facts) {
+		f.Config.IO, f.Ring = "giouring", Ring{OpenError: "built without it: go build -tags giouring", Seccomp: 2}
+	}, "io", Error, []string{"does not start with io=giouring", "built with make"}},
 	{"a container of Docker", func(f *Facts) {
 		f.System.Container, f.Ring = "docker", Ring{Refusal: "io_uring is forbidden", Backend: "portable", Seccomp: 2}
 	}, "io", Warning, []string{"--security-opt seccomp=", "durability is the same"}},

@@ -102,6 +102,8 @@ func ringRemedy(f *Facts) string {
 	switch {
 	case f.System.OS != "linux":
 		return "io_uring requires Linux"
+	case strings.Contains(r.OpenError, "-tags giouring"):
+		return "use a release, or a binary built with make"
 	case known && kernel.before(kernelOfRing):
 		return "upgrade the kernel to 5.15 or later"
 	case r.Disabled > 0:

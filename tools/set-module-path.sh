@@ -32,8 +32,8 @@ git grep -zlF "$OLD" -- '*.go' '*go.mod' '*.md' '*.sh' Makefile Dockerfile inter
   my ($old, $new) = (quotemeta $ENV{OLD}, $ENV{NEW});
   # Packages and their symbols, unless they continue a file path or a URL.
   s{(?:(?<![\w./@~-])|(?<=\\n))$old(?=/(?:$ENV{TREES})(?![\w@-]))}{$new}g;
-  # The prefix of all packages, in Go and in the Makefile.
-  s{(?<=")$old(?=/")|(?<=addprefix )$old(?=/,)}{$new}g;
+  # The prefix of all packages.
+  s{(?<=")$old(?=/")}{$new}g;
   # Directives of go.mod, also where a test writes one.
   s{(?<=module )$old(?=\n|\\n)|(?<=\s)$old(?= v0\.0\.0| =>)}{$new}g;
   if ($ARGV =~ /\.md$/) {

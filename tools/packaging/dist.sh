@@ -37,7 +37,7 @@ grep -rHoE --include='*.md' '\]\([^)#: ]+' ./*.md docs | sed 's|[^/]*:](||' | so
   fi
 done
 
-CGO_ENABLED=0 "$go" build -trimpath -o "$stage/ringlog" ./cmd/ringlog
+make -s release RELEASE="$stage/ringlog"
 for shell in bash zsh fish; do
   "$stage/ringlog" completion "$shell" >"$stage/completions/ringlog.$shell"
 done
@@ -46,8 +46,7 @@ for platform in ${PLATFORMS:-linux/amd64 linux/arm64 darwin/arm64}; do
   os=${platform%/*} arch=${platform#*/}
   name=ringlog_${VERSION}_${os}_$arch
   echo "building $name"
-  CGO_ENABLED=0 GOOS=$os GOARCH=$arch "$go" build -trimpath \
-    -ldflags "-s -w -X main.releaseVersion=v$VERSION" -o "$stage/$name/ringlog" ./cmd/ringlog
+  GOOS=$os GOARCH=$arch make -s release RELEASE="$stage/$name/ringlog" RELEASE_VERSION="v$VERSION"
   cp -R "$stage/manual/." "$stage/completions" tools/packaging/ringlog.{toml,service} tools/packaging/kubernetes.yaml "$stage/$name/"
   tar -C "$stage" -czf "$dist/$name.tar.gz" "$name"
   if [ "$os" = linux ]; then

@@ -29,7 +29,7 @@ var (
 	// ErrUnknownMode is returned when mode is none of these.
 	ErrUnknownMode = errors.New("disk: unknown mode")
 	// ErrNotBuilt is returned for Giouring when this binary does not have it.
-	ErrNotBuilt = errors.New("this binary was built without it: go build -tags giouring -ldflags=-checklinkname=0 ./cmd/ringlog, on Linux")
+	ErrNotBuilt = errors.New("this binary was built without it: on Linux, run `make build` or `go build -tags giouring -ldflags=-checklinkname=0 ./cmd/ringlog`")
 )
 
 // Options shape the Disk; the zero value is the default of each.

@@ -5,7 +5,7 @@
 // default, and so that the default's reasons stay checked.
 //
 // It is built with the tag giouring only, and then needs a linker flag, because the
-// library reaches into the runtime by a name that Go has closed since 1.23:
+// library reaches into the runtime by a name that Go has closed since 1.23. The Makefile passes both:
 //
 //	go build -tags giouring -ldflags=-checklinkname=0 ./cmd/ringlog
 //

@@ -19,11 +19,12 @@ func buildDockerfile(t *testing.T) (image string) {
 		tar -rf "$2/base.tar" -C "$2" ./etc/ssl/certs/ca-certificates.crt
 		podman import --change ENV=PATH=/usr/local/go/bin:/usr/bin "$2/base.tar" "$(awk '/AS build$/ {print $2}' Dockerfile)"
 		podman build --pull-never --layers=false --network=none --format=docker --tag "$3" --volume "$(go env GOROOT):/usr/local/go:ro" \
+			--volume "$(command -v make):/usr/bin/make:ro" \
 			--volume "$(go env GOMODCACHE):/root/go/pkg/mod:ro" --volume "$(go env GOCACHE):/root/.cache/go-build" .`, debian, t.TempDir(), image)
 	return image
 }
 
-// describe lists an image's configuration and files. It omits the contents of the binary, which a release strips.
+// describe lists an image's configuration and files. It omits the contents of the binary, in which a release sets the version.
 func describe(t *testing.T, image string) string {
 	description := shell(t, `cd "$(podman image mount "$1")"
 		find . -mindepth 1 -printf '%p %M %U:%G\n' | sort

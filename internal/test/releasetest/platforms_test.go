@@ -28,7 +28,7 @@ func TestEveryPlatformTypeChecksAndKeepsTheGoAPI(t *testing.T) {
 	c := typeChecker{t, sourceDir(t), token.NewFileSet(), map[string]*ast.File{}}
 	expectCompatibleAPI(t, c.checkModule(apiPlatform))
 	if *record == "" {
-		others := []platform{{"darwin", "arm64", ""}, {"freebsd", "amd64", ""}, {"linux", "amd64", "giouring"}}
+		others := []platform{{"darwin", "arm64", "giouring"}, {"freebsd", "amd64", "giouring"}, {"linux", "arm64", "giouring"}}
 		for _, target := range testenv.Volume(others[:1], others) {
 			c.checkModule(target)
 		}

@@ -108,8 +108,8 @@ func releasedBinary(t *testing.T, commit string) string {
 	stage, err := os.MkdirTemp(dir, "building-")
 	must(t, err)
 	defer os.RemoveAll(stage)
-	// The dependencies keep their flags, and so come from the build cache.
-	output(t, "", "env", "GOGC=400", "go", "build", "-C", source, "-buildvcs=false", "-gcflags=ringlog/...=-l -dwarf=false", "-ldflags=-s -w", "-o", stage, "./cmd/ringlog")
+	// The tags in GOFLAGS are this tree's, not the release's.
+	output(t, "", "go", "build", "-C", source, "-buildvcs=false", "-tags=", "-ldflags=-s -w", "-o", stage, "./cmd/ringlog")
 	must(t, os.Rename(filepath.Join(stage, "ringlog"), binary))
 	return binary
 }

@@ -96,8 +96,9 @@ func buildShared(dir, target string) error {
 	return run("cp", shared, target)
 }
 
+// compile takes its tags and linker flags from GOFLAGS, which the Makefile sets.
 func compile(target string) error {
-	return run("env", "GOGC=400", "go", "build", "-ldflags=-w", fmt.Sprint("-race=", raceDetector), "-o", target, "ringlog/cmd/ringlog")
+	return run("go", "build", fmt.Sprint("-race=", raceDetector), "-o", target, "ringlog/cmd/ringlog")
 }
 
 func run(name string, arguments ...string) error {

@@ -48,7 +48,7 @@ func TestExamples(t *testing.T) {
 		}
 	}
 	binary := filepath.Join(dir, "lines")
-	for _, argv := range [][]string{{"go", "test", "-vet=off", "-c", "-ldflags=-s -w", "-o", binary}, {binary, "-test.timeout=" + patience.String()}} {
+	for _, argv := range [][]string{{"go", "test", "-vet=off", "-c", "-o", binary}, {binary, "-test.timeout=" + patience.String()}} {
 		command := exec.CommandContext(t.Context(), argv[0], argv[1:]...)
 		command.Dir, command.Env = dir, append(os.Environ(), "GOWORK=off")
 		if output, err := command.CombinedOutput(); err != nil {
