@@ -175,7 +175,7 @@ census: ## counts process-wide locks by call site under several loads; CENSUS ho
 bench: ## figures count only on a quiet machine: see BENCHMARKS.md
 	$(GO) test -run='^$$' -bench=. -benchmem ./...
 
-benchmarks: ## measure what is missing for this commit and regenerate BENCHMARKS.md; needs root; PEERS holds flags, see docs/benchmarking.md
+benchmarks: ## measure what is missing for this commit and regenerate BENCHMARKS.md; needs root; PEERS holds flags, see docs/internals/benchmarks.md
 	$(GO) run ./tools/peers -publish $(PEERS)
 
 niclab: build ## throughput on shaped links against `ringlog plan`; needs root; NICLAB holds flags

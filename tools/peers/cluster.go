@@ -2,7 +2,9 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -10,7 +12,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"sync"
-	"time"
+	"sync/atomic"
+	"syscall"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/drill/devcluster"
@@ -26,18 +32,19 @@ type cluster struct {
 	port    int
 	dir     string
 	log     *os.File
-	// volumeDirs hold the data if the nodes are on limited volumes.
+	// volumeDirs hold the data if the nodes are on emulated volumes.
 	volumeDirs []string
 
 	target  lab.Target
 	version string
 	// rising is set if warming ended before the throughput was flat.
 	rising bool
-	warmed time.Duration
 	// warmedWith has the loads that the server was warmed with.
 	warmedWith []string
-	// command starts a single Ringlog broker.
-	command []string
+	// commands start the processes of target.PIDs.
+	commands [][]string
+	// interrupted is the process whose exit is expected.
+	interrupted atomic.Int64
 	// tlsSettings is nil without TLS. tlsAddress and tlsDial are for a listener that uses it.
 	tlsSettings []string
 	tlsAddress  string
@@ -84,16 +91,70 @@ func (c *cluster) checkPorts() error {
 
 func (c *cluster) address(offset int) string { return fmt.Sprint("127.0.0.1:", c.port+offset) }
 
-// spawn starts a server in its own process group, so that it outlives Ctrl-C until the run has cleaned up.
+// spawn adds a node.
 func (c *cluster) spawn(stdout io.Writer, program string, arguments ...string) error {
-	command := gently(c.alive, program, arguments...)
+	c.target.PIDs, c.commands = append(c.target.PIDs, 0), append(c.commands, append([]string{program}, arguments...))
+	return c.launch(len(c.commands)-1, stdout)
+}
+
+// launch starts a node in its own process group, so that it outlives Ctrl-C until the run has cleaned up.
+func (c *cluster) launch(node int, stdout io.Writer) error {
+	command := gently(c.alive, c.commands[node][0], c.commands[node][1:]...)
 	command.Stdout, command.Stderr = stdout, c.log
 	if err := command.Start(); err != nil {
 		return err
 	}
-	c.target.PIDs = append(c.target.PIDs, command.Process.Pid)
-	c.processes.Go(func() { c.terminate(fmt.Errorf("%s exited: %v", filepath.Base(program), command.Wait())) })
+	c.target.PIDs[node] = command.Process.Pid
+	c.processes.Go(func() {
+		if err := command.Wait(); c.interrupted.Load() != int64(command.Process.Pid) {
+			c.terminate(fmt.Errorf("%s exited: %v", filepath.Base(command.Path), err))
+		}
+	})
 	return nil
+}
+
+// interrupt signals a node, calls meanwhile, and then resumes or restarts the node.
+func (c *cluster) interrupt(ctx context.Context, node int, signal syscall.Signal, meanwhile func() error) error {
+	pid := c.target.PIDs[node]
+	c.interrupted.Store(int64(pid))
+	if err := syscall.Kill(pid, signal); err != nil {
+		return err
+	}
+	err := meanwhile()
+	if signal == syscall.SIGSTOP {
+		c.interrupted.Store(0)
+		return errors.Join(err, syscall.Kill(pid, syscall.SIGCONT))
+	}
+	return cmp.Or(err, lab.Retry(ctx, func(context.Context) error {
+		if syscall.Kill(pid, 0) == nil {
+			return fmt.Errorf("process %d has not exited", pid)
+		}
+		return c.launch(node, c.log)
+	}))
+}
+
+func (c *cluster) withClient(use func(*kgo.Client) error, options ...kgo.Opt) error {
+	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(c.target.Brokers...), kgo.Dialer(c.target.Dial.DialContext))...)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return use(client)
+}
+
+// retry gives each attempt a new client, which has no cached metadata.
+func (c *cluster) retry(ctx context.Context, try func(context.Context, *kadm.Client) error) error {
+	return lab.Retry(ctx, func(ctx context.Context) error {
+		return c.withClient(func(client *kgo.Client) error { return try(ctx, kadm.NewClient(client)) }, kgo.RequestRetries(0))
+	})
+}
+
+// awaitEnds waits until every partition of a topic is served.
+func (c *cluster) awaitEnds(ctx context.Context, topic string) error {
+	return c.retry(ctx, func(ctx context.Context, admin *kadm.Client) error {
+		ends, err := admin.ListEndOffsets(ctx, topic)
+		return cmp.Or(err, ends.Error())
+	})
 }
 
 // awaitReady returns when a topic can be replicated to every node.

@@ -9,6 +9,7 @@ import (
 
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/bench/pacer"
+	"ringlog/perf"
 )
 
 // awaitCleanup waits until a server has deleted a run's files, which Kafka does in the background, so that the next
@@ -39,30 +40,19 @@ func spaceNeeded(w lab.Workload) float64 {
 	return rate*(w.WarmUp.Seconds()+w.Duration.Seconds()) + float64(w.PrefillBytes+w.BacklogBytes)*float64(w.Replicas)
 }
 
-// inMemory runs a task with its brokers' data on tmpfs. If retention falls behind, the task fails before memory runs out.
-func inMemory(run func(context.Context, *taskRun) error) *task {
-	return &task{run: func(ctx context.Context, t *taskRun) error {
-		defer func(dir string) { t.dataDir = dir }(t.dataDir)
-		t.dataDir = memoryDirectory
-		return limitGrowth(ctx, func() uint64 { return freeBytes(memoryDirectory) }, uint64(memoryFigure("MemTotal:")/2),
-			func(ctx context.Context) error { return run(ctx, t) })
-	}}
-}
-
-// limitGrowth cancels run when the free space has shrunk by more than limit.
-func limitGrowth(ctx context.Context, free func() uint64, limit uint64, run func(context.Context) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	before := free()
-	go func() {
-		for pacer.Sleep(ctx, 100*time.Millisecond) == nil {
-			if free()+limit < before {
-				cancel(fmt.Errorf("the run stored more than %.0f GB", float64(limit)/1e9))
-			}
-		}
-	}()
-	err := run(ctx)
-	return cmp.Or(context.Cause(ctx), err)
+// writeDevice writes the workload's batches to files, with as many in flight, but without a broker or a network.
+// Single writes go to recycled blocks, as the journal's do, and all others to new ones.
+func writeDevice(ctx context.Context, dir string, s system, w lab.Workload) (lab.Result, error) {
+	const block = 4096
+	options := perf.DeviceOptions{DataDir: dir, ChunkBytes: (w.BatchBytes + block - 1) / block * block, Depth: 1,
+		FileBytes: 32 << 20, Flush: perf.FlushEach, Duration: w.Duration.Duration}
+	if inFlight := w.Producers * w.Depth * w.BatchBytes; inFlight > w.BatchBytes { // merged, as a broker would
+		options.ChunkBytes = min(inFlight/block*block+block, 1<<20)
+		options.Depth, options.FileBytes, options.Flush, options.History = max(1, inFlight/options.ChunkBytes), 8<<30, perf.FlushGroup, perf.Prepared
+	}
+	report, err := perf.Device(ctx, options)
+	flow := lab.Flow{MBPerSecond: report.MBPerSecond, Latency: report.AckLatency}
+	return lab.Result{Label: s.name, Workload: w, Sample: lab.Sample{Seconds: w.Duration.Seconds(), Produce: flow}}, cmp.Or(err, context.Cause(ctx))
 }
 
 // checkSpace rejects a run without retention that could fill the disk.
@@ -74,11 +64,11 @@ func checkSpace(dir string, w lab.Workload) error {
 	return nil
 }
 
-// awaitIdleDevice waits until the device under dir has been at least 95 % idle for half a second. Free space
+// awaitIdleDevice waits until the device under dir has been at least 95 % idle for 200 ms. Free space
 // alone does not show discards or delayed deletions. It reports false if the device stayed busy.
 func awaitIdleDevice(ctx context.Context, dir string) bool {
-	const window = 500 * time.Millisecond
-	for range 60 {
+	const window = 200 * time.Millisecond
+	for range 150 {
 		before := lab.DeviceBusyTime(dir)
 		if pacer.Sleep(ctx, window) != nil || lab.DeviceBusyTime(dir)-before < window/20 {
 			return true

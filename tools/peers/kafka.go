@@ -12,8 +12,7 @@ import (
 )
 
 const (
-	kafkaVersion       = "4.4.0"
-	mirrorMakerVersion = "4.1.0"
+	kafkaVersion = "4.4.0"
 	// kafkaJavaOptions are the defaults of Kafka's start scripts.
 	kafkaJavaOptions = "-server -Xms1g -Xmx1g -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35 -XX:+ExplicitGCInvokesConcurrent -XX:MaxInlineLevel=15"
 	// retentionCheck makes retention act within a run; Kafka's default is five minutes.
@@ -40,13 +39,6 @@ log.segment.delete.delay.ms=1000
 func (o *options) installKafka(ctx context.Context) (err error) {
 	if o.kafkaJars == "" {
 		o.kafkaJars, err = installJars(ctx, "kafka", kafkaVersion, "kafka_2.13", "kafka-tools")
-	}
-	return err
-}
-
-func (o *options) installMirrorMaker(ctx context.Context) (err error) {
-	if o.mirrorMakerJars == "" {
-		o.mirrorMakerJars, err = installJars(ctx, "mirrormaker", mirrorMakerVersion, "connect-mirror")
 	}
 	return err
 }
@@ -121,11 +113,7 @@ func startKafka(ctx context.Context, c *cluster) error {
 		}
 	}
 	for node := range c.nodes {
-		arguments := o.java("kafka.Kafka", configOf(node))
-		if c.volumeDirs != nil { // keeps the heap out of a later limit on the page cache
-			arguments = slices.Insert(arguments, 0, "-XX:+AlwaysPreTouch")
-		}
-		if err := c.spawn(c.log, "java", arguments...); err != nil {
+		if err := c.spawn(c.log, "java", o.java("kafka.Kafka", configOf(node))...); err != nil {
 			return err
 		}
 	}

@@ -31,12 +31,12 @@ func currentNetwork() *network {
 	return &network{inherited: perf.CurrentEnvironment().Congestion}
 }
 
-// restartInPrivateNetwork replaces the process with one that has only its own loopback interface.
+// restartInPrivateNetwork replaces the process with one that has only its own loopback interface, and whose mounts end with it.
 func restartInPrivateNetwork(ctx context.Context) error {
 	const script = `ip link set lo up && exec "$@"`
 	host, linkErr := os.Readlink(namespacePath)
 	self, selfErr := os.Executable()
-	probe := exec.CommandContext(ctx, "unshare", "--net", "sh", "-c", script, "sh", "true")
+	probe := exec.CommandContext(ctx, "unshare", "--net", "--mount", "sh", "-c", script, "sh", "true")
 	_, err := output(probe)
 	if err := cmp.Or(linkErr, selfErr, err); err != nil {
 		return fmt.Errorf("choosing the congestion control needs Linux, root, unshare and ip; -congestion host runs without: %w", err)
@@ -44,7 +44,7 @@ func restartInPrivateNetwork(ctx context.Context) error {
 	if err := os.Setenv(hostNetworkVariable, host); err != nil {
 		return err
 	}
-	return syscall.Exec(probe.Path, append([]string{"unshare", "--net", "sh", "-c", script, "sh", self}, os.Args[1:]...), os.Environ())
+	return syscall.Exec(probe.Path, append([]string{"unshare", "--net", "--mount", "sh", "-c", script, "sh", self}, os.Args[1:]...), os.Environ())
 }
 
 // setCongestion applies to both ends of later connections, also those accepted by running servers.

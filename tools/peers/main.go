@@ -1,6 +1,6 @@
 // Command peers benchmarks Ringlog against Apache Kafka, NATS JetStream, the bare
 // baseline or a second Ringlog binary, on loopback with interleaved runs. It also generates BENCHMARKS.md.
-// Run it from the repository root; docs/benchmarking.md describes it.
+// Run it from the repository root; docs/internals/benchmarks.md describes it.
 package main
 
 import (
@@ -17,30 +17,31 @@ import (
 	"syscall"
 	"time"
 
+	"ringlog/internal/bench/chart"
 	"ringlog/internal/bench/lab"
-	"ringlog/internal/drill/loopdev"
+	"ringlog/tools/internal/volume"
 )
 
 type options struct {
-	rows, systems         string
-	sections, redo        string
-	profile               profile
-	congestion            string
-	touchMemory           bool
-	overrides             []string
-	rounds, port          int
-	warmMax               time.Duration
-	ringlog, baseline     build
-	kafkaJars, nats, weed string
-	mirrorMakerJars       string
-	javaOptions           string
-	dataDir, out          string
-	javaCheck, publish    bool
-	prepareOnly, dryRun   bool
+	rows, systems       string
+	sections, redo      string
+	profile             profile
+	congestion          string
+	touchMemory         bool
+	overrides           []string
+	rounds, port        int
+	warmMax             time.Duration
+	ringlog, baseline   build
+	kafkaJars, nats     string
+	javaOptions         string
+	dataDir, out        string
+	javaCheck, publish  bool
+	prepareOnly, dryRun bool
+	renderOnly          bool
 	// runs is by the name of a row or section.
 	runs map[string]runLength
-	// volumes has one for each node while rows on limited volumes are measured.
-	volumes []*loopdev.Volume
+	// volumes has one for each node while rows on emulated volumes are measured.
+	volumes []*volume.Volume
 }
 
 // build is a Ringlog binary and its settings.
@@ -61,8 +62,8 @@ func parseFlags() *options {
 	flag.StringVar(&o.congestion, "congestion", "", "TCP congestion control `algorithm`, set in a private network namespace, which needs root (default: the row's).\n\"host\" uses this machine's network as it is")
 	flag.BoolVar(&o.touchMemory, "touch-memory", true, "touch the free memory first, because a virtual machine is slow to supply new pages")
 	flag.StringVar(&o.systems, "systems", "", "systems for rows that name none (default: those published for the row; with -baseline: ringlog,baseline).\nAvailable: "+strings.Join(systemNames(), ", "))
-	flag.IntVar(&o.rounds, "rounds", 0, "runs per row and system (default: the row's, usually 3)")
-	flag.Func("runs", "number and length of the runs of published rows or sections, as a `list` like volume=2x20s,stock-12=3x60s", o.setRuns)
+	flag.IntVar(&o.rounds, "rounds", 0, "runs per row and system, after the discarded first one (default: the profile's)")
+	flag.Func("runs", "number and length of the runs of published rows or sections, as a `list` like volume=3x20s,stock-12=5x60s", o.setRuns)
 	collect(&o.overrides, "duration", "duration=", "measured `duration` of each run (default: the row's)")
 	collect(&o.overrides, "warm-up", "warm_up=", "unmeasured `duration` before each run (default: the row's)")
 	collect(&o.overrides, "set", "", "override a workload `key=value` (repeatable)")
@@ -72,15 +73,16 @@ func parseFlags() *options {
 	collect(&o.ringlog.settings, "ringlog-set", "", "broker `setting=value` for Ringlog (repeatable)")
 	collect(&o.baseline.settings, "baseline-set", "", "broker `setting=value` for the baseline (repeatable)")
 	flag.StringVar(&o.kafkaJars, "kafka-jars", "", "`directory` of Kafka's jars (default: install under bin with Maven)")
-	flag.StringVar(&o.mirrorMakerJars, "mirrormaker-jars", "", "`directory` of connect-mirror and its dependencies (default: install under bin with Maven)")
+	flag.String("mirrormaker-jars", "", "has no effect: see tools/mirrorbench")
 	flag.StringVar(&o.javaOptions, "java-options", kafkaJavaOptions, "JVM options for Kafka")
 	flag.StringVar(&o.nats, "nats-server", "", "nats-server `binary` (default: install under bin with go install)")
-	flag.StringVar(&o.weed, "weed", "", "SeaweedFS `binary` (default: install under bin with micromamba)")
+	flag.String("weed", "", "has no effect: see make tier")
 	flag.StringVar(&o.dataDir, "data-dir", "data", "`directory` on the disk to measure; a temporary subdirectory is used")
 	flag.IntVar(&o.port, "base-port", 19000, "first loopback port; each cluster takes 100")
 	flag.StringVar(&o.out, "out", "bin/peers", "`directory` for results.json, report.html and server logs")
 	flag.BoolVar(&o.javaCheck, "cross-check", false, "also send each produce-only row with Kafka's ProducerPerformance")
-	flag.BoolVar(&o.publish, "publish", false, "without -rows: write BENCHMARKS.md, its plots and docs/internals/measurements.md from the saved results; with -sections, keep the other sections")
+	flag.BoolVar(&o.publish, "publish", false, "without -rows: put the complete rows into "+figuresPath+", and render it")
+	flag.BoolVar(&o.renderOnly, "render", false, "write BENCHMARKS.md and its plots from "+figuresPath+", and measure nothing")
 	flag.BoolVar(&o.prepareOnly, "prepare", false, "build and install what the rows need, and measure nothing")
 	flag.BoolVar(&o.dryRun, "dry-run", false, "print the rows, their systems and the duration, and measure nothing")
 	flag.Parse()
@@ -88,6 +90,7 @@ func parseFlags() *options {
 }
 
 func main() {
+	volume.ServeIfChild()
 	log.SetFlags(log.Ltime)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err := run(ctx, parseFlags())
@@ -103,6 +106,9 @@ func run(ctx context.Context, o *options) error {
 	}
 	if err := o.validate(); err != nil {
 		return err
+	}
+	if o.renderOnly {
+		return publish(".", "", nil)
 	}
 	o.applyProfile()
 	if err := os.MkdirAll(o.out, 0o755); err != nil {
@@ -136,6 +142,8 @@ func (o *options) validate() error {
 		return errors.New("published rows measure this checkout as defined: -systems, -set, -duration, -warm-up, -ringlog and settings need -rows")
 	case o.rows == "" && o.profile != smoke && o.warmMax == 0:
 		return errors.New("published rows compare warmed servers: -warm-max 0 needs -rows")
+	case o.rows == "" && (o.javaCheck || o.hasBaseline()):
+		return errors.New("-baseline and -cross-check need -rows")
 	case o.publish && o.profile == smoke:
 		return errors.New("the smoke profile is too short to publish")
 	}
@@ -146,15 +154,24 @@ func (o *options) resultsPath() string { return filepath.Join(o.out, "results.js
 
 // show prints the results and saves them as HTML.
 func (o *options) show(all outcomes) error {
-	if len(all) == 0 {
-		return nil
-	}
 	report, page := all.report(), filepath.Join(o.out, "report.html")
-	if fmt.Println(all.markdown() + list("Measured on "+report.Machine(), report.Notes)); len(report.Runs) == 0 {
+	for _, result := range all {
+		report.Notes = appendNew(report.Notes, result.Omitted...)
+	}
+	comparisons := chart.Section{Title: "Comparisons"}
+	for _, pair := range pairings {
+		if c := lab.Compare(report.Runs.Labelled(pair[1]), report.Runs.Labelled(pair[0])); len(c.Differences) > 0 {
+			comparisons.Tables = append(comparisons.Tables, c.Table(pair[1], pair[0]))
+		}
+	}
+	if fmt.Println(strings.Join(append(report.Runs.Warnings(), report.Notes...), "\n")); len(report.Runs) == 0 {
 		return nil
 	}
-	fmt.Printf("%sReport: %s\n", comparisonsMarkdown(report.Runs), page)
-	return lab.Save(page, report.Page(comparisonSection(report.Runs)).WriteHTML)
+	for _, table := range append([]chart.Table{report.Runs.Overview()}, comparisons.Tables...) {
+		fmt.Print("\n", table.Markdown())
+	}
+	fmt.Println("\nReport:", page)
+	return lab.Save(page, report.Page(comparisons).WriteHTML)
 }
 
 func appendNew(list []string, items ...string) []string {

@@ -20,6 +20,9 @@ import (
 // failuresMax is how often a system may fail in a row of the table before its remaining rounds are skipped.
 const failuresMax = 2
 
+// discardedDuration is the longest that a system's first run of a row lasts.
+const discardedDuration = 3 * time.Second
+
 // experiment is one invocation's runs.
 type experiment struct {
 	*options
@@ -43,7 +46,7 @@ func newExperiment(o *options, save func(outcome) error) *experiment {
 func (o *options) measure(ctx context.Context, rows []row, save func(outcome) error) (err error) {
 	// Rows with the same disks and number of nodes are adjacent, so that each cluster is started and warmed once.
 	slices.SortStableFunc(rows, func(a, b row) int {
-		return cmp.Or(cmp.Compare(a.volume.FileSystem, b.volume.FileSystem), a.order()-b.order())
+		return cmp.Or(cmp.Compare(a.volume.Latency, b.volume.Latency), a.order()-b.order())
 	})
 	e := newExperiment(o, save)
 	if e.network = currentNetwork(); e.network == nil {
@@ -83,12 +86,13 @@ func keepCopy(path string) error {
 
 // begin starts the outcome of a row with the conditions that it is measured under.
 func (e *experiment) begin(ctx context.Context, r row) {
-	e.current = outcome{Row: r.name, Report: lab.NewReport()}
+	e.current = outcome{Row: r.name, Definition: r.String(), Rounds: r.rounds, Date: time.Now().Format(time.DateOnly), Report: lab.NewReport()}
 	fileSystem, err := output(exec.CommandContext(ctx, "findmnt", "--first-only", "--noheadings", "--output", "FSTYPE", "--target", e.dataDir))
 	if err != nil {
 		fileSystem = "an unknown file system"
 	}
-	e.note("%s, on %s, with %.0f GB of memory", time.Now().Format(time.DateOnly), fileSystem, float64(memoryFigure("MemTotal:"))/1e9)
+	e.current.Machine = fmt.Sprintf("%s %.0f GB of memory, %s, TCP congestion control %s.",
+		e.current.Report.Machine(), float64(memoryFigure("MemTotal:"))/1e9, fileSystem, e.current.Report.Environment.Congestion)
 	if !e.touchMemory {
 		e.note("Free memory was not touched first.")
 	}
@@ -98,7 +102,7 @@ func (e *experiment) note(format string, arguments ...any) {
 	e.current.Report.Notes = appendNew(e.current.Report.Notes, fmt.Sprintf(format, arguments...))
 }
 
-// omit states on the page why a row or a part of it was not measured.
+// omit records why a row or a part of it was not measured.
 func (e *experiment) omit(format string, arguments ...any) {
 	e.current.Omitted = appendNew(e.current.Omitted, fmt.Sprintf(format, arguments...))
 }
@@ -122,19 +126,17 @@ func (e *experiment) measureRows(ctx context.Context, rows []row) (failures erro
 		}
 		next := sharingDisks(rows[i:])
 		e.stopUnused(next)
-		if !e.javaCheck && !slices.ContainsFunc(rows[i:], func(r row) bool { return r.java }) {
+		if !e.javaCheck && !slices.ContainsFunc(rows[i:], func(r row) bool { return r.method == javaProducer }) {
 			e.stopJavaClient()
 		}
 		began := time.Now()
 		e.failures = errors.Join(e.network.setCongestion(r.congestion), e.mountVolumes(next))
 		switch e.begin(ctx, r); {
 		case e.failures != nil:
-		case r.task != nil:
-			e.runTask(ctx, r)
+		case r.method == shapedLinks:
+			e.failures = e.measureLinks(ctx, r)
 		default:
-			for _, step := range r.workload.Steps() {
-				e.measureStep(ctx, r, step)
-			}
+			e.measureRow(ctx, r)
 		}
 		e.current.Complete = e.failures == nil && ctx.Err() == nil
 		log.Printf("%s took %v", r.name, time.Since(began).Round(time.Second))
@@ -146,21 +148,20 @@ func (e *experiment) measureRows(ctx context.Context, rows []row) (failures erro
 	return errors.Join(failures, context.Cause(ctx))
 }
 
-// measureStep rotates the order of the systems, so that each takes a different position in each round.
-func (e *experiment) measureStep(ctx context.Context, r row, w lab.Workload) {
-	failed := map[string]int{}
-	if r.java {
-		e.warmJavaClient(ctx, r, w)
+// measureRow rotates the order of the systems, so that each takes a different position in each round.
+// Round 0 is each system's first run, which is discarded.
+func (e *experiment) measureRow(ctx context.Context, r row) {
+	failed, steps := map[string]int{}, r.workload.Steps()
+	if r.method == javaProducer {
+		e.warmJavaClient(ctx, r, steps[0])
 	}
-	for round := range r.rounds {
+	runRound := func(round int, w lab.Workload) {
 		for i := range r.systems {
 			s := r.systems[(i+round)%len(r.systems)]
-			runs := r.lengthFor(s)
-			if ctx.Err() != nil || failed[s.name] == failuresMax || round >= runs.rounds {
+			if ctx.Err() != nil || failed[s.name] == failuresMax || overloadedBelow(e.current.Report.Runs.Labelled(s.name), w.Rate) {
 				continue
 			}
-			w.Duration.Duration = runs.duration
-			if !e.runOnce(ctx, r, s, w, fmt.Sprintf("%s, round %d/%d, %s", w.Title(), round+1, r.rounds, s.name)) {
+			if !e.runOnce(ctx, r, s, w, round) {
 				failed[s.name]++
 				e.discardCluster(s.server)
 			} else if s.fresh() {
@@ -169,10 +170,25 @@ func (e *experiment) measureStep(ctx context.Context, r row, w lab.Workload) {
 			e.failures = errors.Join(e.failures, e.save(e.current))
 		}
 	}
+	first := steps[0]
+	first.Duration.Duration = min(first.Duration.Duration, discardedDuration)
+	runRound(0, first)
+	for round := 1; round <= r.rounds; round++ {
+		for _, w := range steps {
+			runRound(round, w)
+		}
+	}
+}
+
+// overloadedBelow reports whether every run at some lower rate carried less than 60 % of it. A run at rate would take long to drain, and show nothing new.
+func overloadedBelow(runs lab.Runs, rate float64) bool {
+	coped := func(r lab.Result) bool { return r.Error != "" || r.CarriedRate() >= 0.6*r.Workload.Rate }
+	return slices.ContainsFunc(runs.ByWorkload(), func(step lab.Runs) bool { return step[0].Workload.Rate < rate && !slices.ContainsFunc(step, coped) })
 }
 
 // runOnce records one run and reports whether the server is fit for another.
-func (e *experiment) runOnce(ctx context.Context, r row, s system, w lab.Workload, title string) bool {
+func (e *experiment) runOnce(ctx context.Context, r row, s system, w lab.Workload, round int) bool {
+	title := fmt.Sprintf("%s, round %d/%d, %s", w.Title(), round, r.rounds, s.name)
 	w.Durability = s.durability
 	if s.server == "bare" || s.server == "bare-new" { // its files are in their final state from the start
 		w.WarmUp.Duration = min(w.WarmUp.Duration, time.Second)
@@ -192,17 +208,18 @@ func (e *experiment) runOnce(ctx context.Context, r row, s system, w lab.Workloa
 	}
 	var result lab.Result
 	var err error
-	if r.maxP99 > 0 {
-		result, err = highestRate(w, r.maxP99, s.name, run)
+	if r.method == rateSearch && round > 0 {
+		result, err = highestRate(w, searchP99, s.name, run)
 	} else {
 		result, err = run(w)
 	}
 	err = cmp.Or(context.Cause(c.alive), err)
-	e.record(title, result, err)
-	if err == nil && r.usage {
-		e.addUsage(result)
+	if err == nil && round == 0 {
+		log.Printf("%s: %v, discarded", title, result.Primary(result.Workload))
+		return true
 	}
-	if err == nil && e.javaCheck && !r.java && !r.onVolume() && s.speaksKafka() && suitsJava(w) {
+	e.record(title, result, err)
+	if err == nil && e.javaCheck && r.method == plainRun && !r.onVolume() && s.speaksKafka() && suitsJava(w) {
 		w.Name += " (ProducerPerformance)"
 		checked, err := e.alone(ctx, func() (lab.Result, error) { return e.runJava(ctx, s, c, w) })
 		e.record(title+", ProducerPerformance", checked, err)
@@ -212,14 +229,22 @@ func (e *experiment) runOnce(ctx context.Context, r row, s system, w lab.Workloa
 
 func (e *experiment) runWorkload(ctx context.Context, r row, s system, w lab.Workload, title string) (lab.Result, error) {
 	c := e.clusters[s.server]
-	if r.onVolume() {
-		return e.runOnVolumes(ctx, r.volume, s, w, c.targetFor(s), title)
-	}
-	if err := checkSpace(e.dataDir, w); err != nil {
+	if err := checkSpace(e.dataDir, w); err != nil && !r.onVolume() {
 		return lab.Result{Label: s.name, Workload: w}, err
 	}
-	if r.java {
-		return e.withFsyncs(ctx, s, c, func() (lab.Result, error) { return e.runJava(ctx, s, c, w) })
+	switch {
+	case s.isDevice():
+		return writeDevice(ctx, e.diskDir(), s, w)
+	case r.method == javaProducer:
+		return e.runJava(ctx, s, c, w)
+	case r.method == coldRead:
+		return e.readCold(ctx, s, c, w)
+	case r.method == leaderKill:
+		return c.failOver(ctx, s, w, syscall.SIGKILL)
+	case r.method == leaderFreeze:
+		return c.failOver(ctx, s, w, syscall.SIGSTOP)
+	case r.onVolume():
+		return e.runOnVolumes(ctx, w, c.targetFor(s), title)
 	}
 	return lab.Run(ctx, w, c.targetFor(s), progress(title))
 }
@@ -258,7 +283,7 @@ func progress(title string) func(string) {
 
 // ensureCluster starts the system's server unless it is running, and warms it for the row.
 func (e *experiment) ensureCluster(ctx context.Context, r row, s system, w lab.Workload) (err error) {
-	if r.java {
+	if r.method == javaProducer {
 		if err := e.ensureJavaClient(ctx); err != nil {
 			return err
 		}

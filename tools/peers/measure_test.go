@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -16,9 +17,9 @@ import (
 
 func TestRowsSelectTheirSystems(t *testing.T) {
 	for _, test := range []struct{ rows, systems, want string }{
-		{"replicated,ping:bare+kafka", "", "replicated: ringlog kafka\nping: bare kafka\n"},
-		{"bulk-new,engine-shards", "", "bulk-new: ringlog ringlog-portable ringlog-written kafka bare-new\nengine-shards:\n"},
-		{"recovery:kafka", "", "has no systems"},
+		{"leader-killed,ping:bare+kafka", "", "leader-killed: ringlog kafka\nping: bare kafka\n"},
+		{"links:kafka", "", "does not support this row"},
+		{"pipelined-12:jetstream", "", "run on a volume"},
 		{"read,bulk:kafka", "ringlog,bare", "read: ringlog\nbulk: kafka\n"},
 		{"read:ringlog+bare", "", "bare does not support"},
 		{"read", "bare", "bare does not support"},
@@ -61,7 +62,7 @@ func TestFailedServerCostsOnlyItsOwnRuns(t *testing.T) {
 	err := e.measureRows(t.Context(), []row{of("a", crashing), of("b", broken), of("c", crashing)})
 	runs := outcomes{saved["a"], saved["b"], saved["c"]}.report().Runs
 	good := runs.Filter(func(r lab.Result) bool { return r.Error == "" && r.DeletedRecords == 7 })
-	if err == nil || starts != 2 || len(good) != 5 || len(runs.Labelled("broken")) != failuresMax {
+	if err == nil || starts != 2 || len(good) != 6 || len(runs.Labelled("broken")) != failuresMax {
 		t.Errorf("%d starts, %d of %d runs succeeded: %v", starts, len(good), len(runs), err)
 	}
 	if saved["a"].Complete || saved["b"].Complete || !saved["c"].Complete {
@@ -71,25 +72,34 @@ func TestFailedServerCostsOnlyItsOwnRuns(t *testing.T) {
 
 func TestPublishedRowsAreValid(t *testing.T) {
 	for _, p := range []profile{smoke, short, full} {
-		rows, err := (&options{profile: p, baseline: build{binary: "old"}}).missingRows(nil)
+		rows, err := (&options{profile: p}).missingRows(nil)
 		if err != nil || len(rows) < len(sections) {
 			t.Errorf("%s: %d rows, %v", p, len(rows), err)
 		}
 	}
 }
 
-func TestRerunMeasuresWhatIsMissingOrNamed(t *testing.T) {
-	saved := outcomes{{Row: "transactions", Complete: true}, {Row: "commit", Complete: true}, {Row: "recovery"}}
-	for _, test := range []struct{ sections, redo, want string }{
-		{"transactions,engine", "", "recovery:\ncompaction:\n"},
-		{"transactions", "commit", "commit:\n"},
-		{"", "transactions", "transactions:\n"},
-		{"engin", "", `unknown`},
+func TestRerunMeasuresWhatIsMissingChangedOrNamed(t *testing.T) {
+	rows, _ := (&options{profile: short, sections: "stock"}).missingRows(nil)
+	saved := outcomes{{Definition: rows[0].String(), Complete: true}, {Definition: rows[1].String()}, {Definition: rows[2].String(), Complete: true, Omitted: []string{"kafka"}}}
+	for _, test := range []struct {
+		options
+		want string
+	}{
+		{options{sections: "stock"}, "[java-12 tailing]"},
+		{options{sections: "stock", rounds: 5}, "[java-1 java-12 tailing]"},
+		{options{redo: "java-1"}, "[java-1]"},
+		{options{sections: "stok"}, "unknown"},
+		{options{rounds: 2, publish: true}, "at least 3 runs"},
 	} {
-		rows, err := (&options{profile: short, sections: test.sections, redo: test.redo}).missingRows(saved)
-		got := schedule(rows)
-		if got = got[:strings.LastIndex(got, "\n")+1]; err != nil && !strings.Contains(err.Error(), test.want) || err == nil && got != test.want {
-			t.Errorf("%+v: got %q, %v", test, got, err)
+		test.profile = short
+		rows, err := test.missingRows(saved)
+		var names []string
+		for _, r := range rows {
+			names = append(names, r.name)
+		}
+		if got := fmt.Sprint(names, err); !strings.Contains(got, test.want) {
+			t.Errorf("got %s, want %s", got, test.want)
 		}
 	}
 }
@@ -134,8 +144,48 @@ func TestHighestRateMeetsTheLatencyBound(t *testing.T) {
 	}
 }
 
-func TestFsyncFigures(t *testing.T) {
-	e := &experiment{}
-	e.addFsyncs("run", fsyncCounts{10, 10, 10, 10}, fsyncCounts{requests: 4010, bytes: 64e6 + 10, fsyncs: 1010, seconds: 10.5})
-	wantAll(t, outcomes{e.current}.markdown(), "run, requests per fsync | 1 | 4 |", "mean fsync ms | 1 | 0.5 |", "five requests per fsync | 1 | 160 |")
+// loggingDriver lists the systems in the order of their runs.
+type loggingDriver struct {
+	idleDriver
+	order *[]string
+}
+
+func (d loggingDriver) CreateTopic(_ context.Context, job lab.Job) error {
+	*d.order = append(*d.order, job.Label)
+	return nil
+}
+
+func TestRunsRotateAfterADiscardedOneAndOmitUnfitPeers(t *testing.T) {
+	var ran, recorded []string
+	e := newExperiment(&options{out: t.TempDir()}, func(outcome) error { return nil })
+	e.start = func(ctx context.Context, o *options, s system, nodes, _ int) (c *cluster, err error) {
+		if s.name == "absent" {
+			return nil, &exec.Error{Name: "java", Err: exec.ErrNotFound}
+		}
+		c = &cluster{nodes: nodes, target: lab.Target{Driver: loggingDriver{order: &ran}}, rising: s.name == "cold", alive: ctx, terminate: func(error) {}}
+		c.log, err = os.CreateTemp(o.out, "log")
+		return c, err
+	}
+	r := row{rounds: 2}
+	r.workload, _ = lab.Load("ping", "warm_up=0s", "duration=10ms")
+	for _, name := range []string{"a", "b", "cold", "absent"} {
+		r.systems = append(r.systems, system{name: name, server: name})
+	}
+	err := e.measureRows(t.Context(), []row{r})
+	for _, run := range e.current.Report.Runs {
+		recorded = append(recorded, run.Label)
+	}
+	if got := fmt.Sprint(ran, recorded); err != nil || got != "[a b b a a b] [b a a b]" || len(e.current.Omitted) != 2 {
+		t.Errorf("ran and recorded %s, omitted %q: %v", got, e.current.Omitted, err)
+	}
+}
+
+func TestOverloadedSystemSkipsOnlyHigherRates(t *testing.T) {
+	carrying := func(rate float64) lab.Result {
+		return lab.Result{Workload: lab.Workload{Rate: 100}, Sample: lab.Sample{Produce: lab.Flow{RecordsPerSecond: rate}}}
+	}
+	slow := lab.Runs{carrying(50)}
+	if !overloadedBelow(slow, 200) || overloadedBelow(slow, 100) || overloadedBelow(append(slow, carrying(90)), 200) {
+		t.Error("the wrong rates are skipped")
+	}
 }

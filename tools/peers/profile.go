@@ -34,16 +34,3 @@ func (o *options) applyProfile() {
 		o.touchMemory = false
 	}
 }
-
-// length is the duration of one measurement of a task.
-func (o *options) length() time.Duration {
-	return pick(o.profile, 300*time.Millisecond, 10*time.Second, 15*time.Second)
-}
-
-// warmUp is the unmeasured time before it.
-func (o *options) warmUp() time.Duration {
-	return pick(o.profile, 300*time.Millisecond, 2*time.Second, 6*time.Second)
-}
-
-// usualRuns is the number of runs that the pages state once, instead of with each figure.
-func (p profile) usualRuns() int { return pick(p, 1, 3, 5) }

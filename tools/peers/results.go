@@ -16,31 +16,25 @@ import (
 	"strings"
 
 	"ringlog/internal/bench/lab"
+	"ringlog/internal/bench/niclab"
 )
 
-// outcome is the raw result of a row: runs of a workload, or the figures of a task.
+// outcome is the raw result of a row, which is saved after every run.
 type outcome struct {
-	Row string `json:"row"`
+	Row        string `json:"row"`
+	Definition string `json:"definition"`
+	Rounds     int    `json:"rounds"`
+	Date       string `json:"date"`
+	Machine    string `json:"machine"`
 	// Complete is false after a failure or an interruption.
-	Complete bool       `json:"complete"`
-	Report   lab.Report `json:"report"`
-	Method   string     `json:"method,omitempty"`
-	Figures  []figure   `json:"figures,omitempty"`
-	// Omitted has the reasons why the row or parts of it were not measured.
+	Complete bool          `json:"complete"`
+	Report   lab.Report    `json:"report"`
+	Links    niclab.Report `json:"links,omitzero"`
+	// Omitted has the reasons why systems were not measured.
 	Omitted []string `json:"omitted,omitempty"`
-	// Warnings qualify the figures of a task.
-	Warnings []string `json:"warnings,omitempty"`
-	// SlowTime is by the name of a measurement.
-	SlowTime map[string]slowTime `json:"slow_time,omitempty"`
-	// Table is Markdown from a program that summarises its own runs.
-	Table string `json:"table,omitempty"`
 }
 
-// figure has one value for each run.
-type figure struct {
-	Name   string    `json:"name"`
-	Values []float64 `json:"values"`
-}
+func (o outcome) whole() bool { return o.Complete && o.Omitted == nil }
 
 type outcomes []outcome
 
@@ -73,15 +67,20 @@ func (o *options) regenerate(ctx context.Context) error {
 	if saved, err = readOutcomes(dir); err != nil || len(saved) == 0 || o.dryRun || o.prepareOnly {
 		return errors.Join(failures, err)
 	}
-	root, write := dir, o.writePage
-	if o.publish && ctx.Err() == nil {
-		root = "."
-		if o.sections != "" {
-			write = o.updatePage
+	log.Print("raw results are in ", dir)
+	if ctx.Err() != nil {
+		return errors.Join(failures, errors.New("run the same command again to resume"))
+	}
+	if !o.publish {
+		return errors.Join(failures, o.show(saved), publish(dir, commit, saved))
+	}
+	for _, result := range saved {
+		for _, reason := range result.Omitted {
+			failures = errors.Join(failures, fmt.Errorf("%s was not published: %s", result.Row, reason))
 		}
 	}
-	defer log.Printf("raw results are in %s, the page is %s", dir, filepath.Join(root, resultsPage))
-	return errors.Join(failures, o.show(saved), write(root, commit, saved))
+	saved = slices.DeleteFunc(saved, func(result outcome) bool { return result.Rounds < runsMin }) // from a run without -publish
+	return errors.Join(failures, o.show(saved), publish(".", commit, saved))
 }
 
 // measuredCommit is the last commit that changed more than documentation, tests and tools, so that
@@ -103,27 +102,25 @@ func measuredCommit(ctx context.Context) (string, error) {
 
 // readOutcomes returns the saved results in the order of the page.
 func readOutcomes(dir string) (all outcomes, _ error) {
-	for _, s := range sections {
-		for _, d := range s.rows {
-			var o outcome
-			path := filepath.Join(dir, d.name+".json")
-			text, err := os.ReadFile(path)
-			if errors.Is(err, fs.ErrNotExist) {
-				continue
-			}
-			if err == nil {
-				err = json.Unmarshal(text, &o)
-			}
-			if err != nil {
-				return nil, fmt.Errorf("read %s (delete it to measure the row again): %w", path, err)
-			}
-			all = append(all, o)
+	for _, d := range definitions() {
+		var o outcome
+		path := filepath.Join(dir, d.name+".json")
+		text, err := os.ReadFile(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
 		}
+		if err == nil {
+			err = json.Unmarshal(text, &o)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("read %s (delete it to measure the row again): %w", path, err)
+		}
+		all = append(all, o)
 	}
 	return all, nil
 }
 
-// missingRows returns the rows of -redo, and the incomplete ones of -sections. With neither, all sections count.
+// missingRows returns the rows of -redo, and the incomplete or changed ones of -sections. With neither, all sections count.
 func (o *options) missingRows(saved outcomes) (rows []row, _ error) {
 	split := func(list string) []string { return strings.FieldsFunc(list, func(r rune) bool { return r == ',' }) }
 	wanted, redo := split(o.sections), split(o.redo)
@@ -135,15 +132,15 @@ func (o *options) missingRows(saved outcomes) (rows []row, _ error) {
 	for _, s := range sections {
 		for _, d := range s.rows {
 			named := func(list []string) bool {
-				return slices.Contains(list, s.name) && o.inProfile(d) || slices.Contains(list, d.name)
+				return slices.Contains(list, s.name) || slices.Contains(list, d.name)
 			}
-			selected := named(wanted) || len(wanted)+len(redo) == 0 && o.inProfile(d)
-			done := slices.ContainsFunc(saved, func(o outcome) bool { return o.Row == d.name && o.Complete && o.Omitted == nil })
+			selected := named(wanted) || len(wanted)+len(redo) == 0
+			r, err := o.newRow(d, "")
+			if err != nil {
+				return nil, fmt.Errorf("row %s: %w", d.name, err)
+			}
+			done := slices.ContainsFunc(saved, func(o outcome) bool { return o.Definition == r.String() && o.whole() })
 			if named(redo) || selected && !done {
-				r, err := o.newRow(d, "")
-				if err != nil {
-					return nil, fmt.Errorf("row %s: %w", d.name, err)
-				}
 				rows = append(rows, r)
 			}
 		}

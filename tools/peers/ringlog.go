@@ -5,7 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"log"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -18,10 +20,13 @@ import (
 // ringlogRetentionCheck frees one segment at a time. A log keeps one spare file and unlinks any others.
 const ringlogRetentionCheck = "log.retention.check.interval.ms=200"
 
+// buildRinglog measures a copy of what make builds. After the restart in a private network, the copy exists.
 func (o *options) buildRinglog(ctx context.Context) (err error) {
 	if o.ringlog.binary == "" {
-		o.ringlog.binary, err = filepath.Abs(filepath.Join(o.out, "ringlog"))
-		err = cmp.Or(err, compile(ctx, "build", o.ringlog.binary, "./cmd/ringlog"))
+		if o.ringlog.binary, err = filepath.Abs(filepath.Join(o.out, "ringlog")); err == nil && currentNetwork() == nil {
+			log.Print("building Ringlog")
+			_, err = output(exec.CommandContext(ctx, "sh", "-c", `make build && install bin/ringlog "$0"`, o.ringlog.binary))
+		}
 	}
 	o.baseline.binary = cmp.Or(o.baseline.binary, o.ringlog.binary)
 	return err
@@ -63,7 +68,7 @@ func (b build) start(ctx context.Context, c *cluster) (err error) {
 	flags := []string{"--data-dir", dataDir, "--set", ringlogRetentionCheck, "--set", promptGroups}
 	setsMemory := slices.ContainsFunc(b.settings, func(s string) bool { return strings.HasPrefix(s, "memory=") })
 	if c.volumeDirs != nil && !setsMemory {
-		flags = append(flags, "--memory", volumeBrokerMemory)
+		flags = append(flags, "--memory", volumeBrokerMemory, "--set", "ringlog.tail.prefault=true")
 	}
 	for _, setting := range slices.Concat(b.settings, c.tlsSettings) {
 		flags = append(flags, "--set", setting)
@@ -72,8 +77,7 @@ func (b build) start(ctx context.Context, c *cluster) (err error) {
 		err = b.startDevCluster(c, flags)
 	} else {
 		c.target.Brokers = []string{c.address(0)}
-		c.command = append([]string{b.binary, "serve", "--kafka-addr", c.listener(0), "--admin-addr", c.address(1)}, flags...)
-		err = c.spawn(c.log, c.command[0], c.command[1:]...)
+		err = c.spawn(c.log, b.binary, append([]string{"serve", "--kafka-addr", c.listener(0), "--admin-addr", c.address(1)}, flags...)...)
 	}
 	if err != nil {
 		return err
@@ -82,13 +86,15 @@ func (b build) start(ctx context.Context, c *cluster) (err error) {
 		return err
 	}
 	text, err := os.ReadFile(c.log.Name())
-	if shards := loggedShards.Find(text); shards != nil {
-		c.version = strings.TrimPrefix(c.version+", "+string(shards), ", ")
+	for _, logged := range loggedChoices {
+		if choice := logged.Find(text); choice != nil {
+			c.version = strings.TrimPrefix(c.version+", "+string(choice), ", ")
+		}
 	}
 	return err
 }
 
-var loggedShards = regexp.MustCompile(`\bshards=\d+`)
+var loggedChoices = []*regexp.Regexp{regexp.MustCompile(`\bshards=\d+`), regexp.MustCompile(`\bengine=\w+`)}
 
 func (b build) startDevCluster(c *cluster, flags []string) error {
 	reader, writer, err := os.Pipe()
@@ -105,14 +111,16 @@ func (b build) startDevCluster(c *cluster, flags []string) error {
 		Nodes []struct {
 			PID   int
 			Kafka string
+			Argv  []string
 		}
 	}
 	if err := json.NewDecoder(reader).Decode(&ready); err != nil {
 		return fmt.Errorf("cluster dev did not become ready: %w", err)
 	}
-	c.target.PIDs = nil // measure the brokers, not their supervisor
+	c.target.PIDs, c.commands = nil, nil // measure the brokers, not their supervisor
 	for _, node := range ready.Nodes {
 		c.target.PIDs, c.target.Brokers = append(c.target.PIDs, node.PID), append(c.target.Brokers, node.Kafka)
+		c.commands = append(c.commands, node.Argv)
 	}
 	return nil
 }

@@ -11,20 +11,27 @@ import (
 	"time"
 
 	"ringlog/internal/bench/lab"
-	"ringlog/internal/drill/loopdev"
+	"ringlog/tools/internal/volume"
 )
 
-// row is a workload and the systems that run it, a task, or both.
+// row is a workload and the systems that run it.
 type row struct {
 	name       string
 	workload   lab.Workload
 	systems    []system
-	task       *task
-	unprepared error // from the task's prepare
 	rounds     int
 	congestion string // empty for the host's
-	volume     loopdev.Spec
-	method
+	volume     volume.Speed
+	method     method
+}
+
+// String changes with anything that a saved result depends on, except for the commit.
+func (r row) String() string {
+	var names []string
+	for _, s := range r.systems {
+		names = append(names, s.name)
+	}
+	return fmt.Sprint(r.workload, names, r.rounds, r.congestion, r.volume, r.volume.DirtyBytes, r.method)
 }
 
 // runLength is an entry of -runs.
@@ -40,7 +47,7 @@ func (o *options) setRuns(list string) error {
 		rounds, _ := strconv.Atoi(count)
 		duration, _ := time.ParseDuration(length)
 		if rounds < 1 || duration <= 0 {
-			return fmt.Errorf("%q is not of the form volume=2x20s", entry)
+			return fmt.Errorf("%q is not of the form volume=3x20s", entry)
 		}
 		if err := checkPublished(name); err != nil {
 			return err
@@ -60,9 +67,9 @@ func (o *options) runsOf(row string) runLength {
 	return runLength{}
 }
 
-// order is the number of nodes. Tasks start their own servers and come last.
+// order is the number of nodes. The NIC lab starts its own servers and comes last.
 func (r row) order() int {
-	if r.task != nil {
+	if r.method == shapedLinks {
 		return math.MaxInt16
 	}
 	return r.workload.Replicas
@@ -91,21 +98,15 @@ func (o *options) selectedRows() (rows []row, _ error) {
 // newRow applies the profile and the flags to a definition. own are the systems after the row's colon.
 func (o *options) newRow(d definition, own string) (r row, err error) {
 	runs := o.runsOf(d.name)
-	if runs.rounds > 0 && d.task != nil {
-		return r, errors.New("-runs cannot set its length: use -rounds")
-	}
-	r = row{name: d.name, task: d.task, volume: d.volume, method: d.method, rounds: cmp.Or(runs.rounds, o.rounds, pick(o.profile, 1, cmp.Or(d.rounds, 3), 5)), congestion: o.congestion}
+	r = row{name: d.name, volume: d.volume, method: d.method, rounds: cmp.Or(runs.rounds, o.rounds, pick(o.profile, 1, runsMin, 5)), congestion: o.congestion}
 	if d.name != "" {
-		r.congestion = cmp.Or(o.congestion, d.congestion, "reno")
+		r.congestion = cmp.Or(o.congestion, "reno")
 	}
 	if r.congestion == "host" {
 		r.congestion = ""
 	}
-	if d.task != nil && d.systems == "" {
-		if own != "" {
-			err = errors.New("it has no systems to choose from")
-		}
-		return r, err
+	if o.publish && r.rounds < runsMin {
+		return r, fmt.Errorf("publishing needs at least %d runs", runsMin)
 	}
 	if r.workload, err = lab.Load(cmp.Or(d.workload, d.name), append(d.overrides(o.profile), o.overrides...)...); err != nil {
 		return r, err
@@ -115,30 +116,32 @@ func (o *options) newRow(d definition, own string) (r row, err error) {
 	}
 	r.name, r.workload.Duration.Duration = r.workload.Name, cmp.Or(runs.duration, r.workload.Duration.Duration)
 	r.systems, err = o.systemsOf(r.workload, own, d)
-	foreign := slices.ContainsFunc(r.systems, func(s system) bool { return !s.speaksKafka() })
-	if r.onVolume() && foreign {
-		err = errors.New("only Ringlog and Kafka run on a limited volume")
+	if err != nil {
+		return r, err
 	}
-	if r.java && (!suitsJava(r.workload) || r.workload.Keys > 0 || foreign) {
-		err = errors.New("ProducerPerformance only produces records without keys, to one topic of Ringlog or Kafka")
-	}
-	return r, err
+	return r, r.checkSystems()
 }
 
-// lengthFor returns the runs that a system gets.
-func (r row) lengthFor(s system) runLength {
-	if r.onVolume() && s.name == "kafka-fsync" {
-		return runLength{1, min(r.workload.Duration.Duration, kafkaFsyncDuration)}
+// checkSystems rejects systems that the row's device or method cannot measure.
+func (r row) checkSystems() error {
+	interruptsBroker := r.method == coldRead || r.method == leaderKill || r.method == leaderFreeze
+	for _, s := range r.systems {
+		switch {
+		case r.method == javaProducer && (!suitsJava(r.workload) || r.workload.Keys > 0 || !s.speaksKafka()):
+			return errors.New("ProducerPerformance only produces records without keys, to one topic of Ringlog or Kafka")
+		case r.onVolume() && !s.speaksKafka() && !s.isDevice():
+			return errors.New("only Ringlog, Kafka and device run on a volume")
+		case r.method == shapedLinks && s.name != "ringlog", r.method != plainRun && s.isDevice(), interruptsBroker && s.usesTLS():
+			return fmt.Errorf("%s does not support this row", s.name)
+		}
 	}
-	return runLength{r.rounds, r.workload.Duration.Duration}
+	return nil
 }
 
 // systemsOf prefers a row's own list to -systems, and that to the published systems.
 func (o options) systemsOf(w lab.Workload, own string, d definition) ([]system, error) {
-	published := strings.Fields(d.systems + pick(o.profile, " "+d.fullSystems, "", " "+d.fullSystems))
-	if !o.hasBaseline() {
-		published = slices.DeleteFunc(published, func(name string) bool { return name == "baseline" })
-	} else if o.rows != "" && published != nil {
+	published := strings.Fields(d.systems)
+	if o.hasBaseline() && len(published) > 0 {
 		published = append(published, "baseline")
 	}
 	o.systems = cmp.Or(strings.ReplaceAll(own, "+", ","), o.systems, strings.Join(published, ","))
@@ -158,14 +161,13 @@ func schedule(rows []row) (text string) {
 		text += r.name + ":"
 		for _, s := range r.systems {
 			text += " " + s.name
-			runs := r.lengthFor(s)
 			steps := len(r.workload.Steps())
-			if r.maxP99 > 0 {
+			if r.method == rateSearch {
 				steps = coarseSearch.StepsMax
 			}
-			total += time.Duration(runs.rounds*steps) * (r.workload.WarmUp.Duration + runs.duration)
+			total += time.Duration(1+r.rounds*steps) * (r.workload.WarmUp.Duration + r.workload.Duration.Duration)
 		}
 		text += "\n"
 	}
-	return fmt.Sprintf("%s%v of load in the rows with systems, plus startup, warming, prefill and cleanup", text, total)
+	return fmt.Sprintf("%s%v of load, plus startup, warming, prefill and cleanup", text, total)
 }

@@ -9,6 +9,9 @@ import (
 	"ringlog/internal/bench/lab"
 )
 
+// searchP99 is the latency bound of a rateSearch.
+const searchP99 = 10 * time.Millisecond
+
 // coarseSearch usually ends after seven runs, with a rate that is at most 12 % below the lowest that failed.
 var coarseSearch = lab.Search{StepsMax: 10, Precision: 1.12, FirstStride: 1.5}
 

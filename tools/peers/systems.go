@@ -25,6 +25,8 @@ var systems = []system{
 	{"ringlog-fresh", "ringlog-fresh", perf.Durable, startCandidate()},
 	{"ringlog-512m", "ringlog-512m", perf.Durable, startCandidate("memory=512MiB")},
 	{"ringlog-portable", "ringlog-portable", perf.Durable, startCandidate("io=portable")},
+	{"ringlog-giouring", "ringlog-giouring", perf.Durable, startCandidate("io=giouring")},
+	{"ringlog-gnet", "ringlog-gnet", perf.Durable, startCandidate("ringlog.network.engine=gnet")},
 	{"ringlog-2shards", "ringlog-2shards", perf.Durable, startCandidate("shards=2")},
 	{"ringlog-2shards-written", "ringlog-2shards", perf.Written, startCandidate("shards=2")},
 	{"baseline", "baseline", perf.Durable, startBaseline},
@@ -40,6 +42,7 @@ var systems = []system{
 	{"jetstream-fsync", "jetstream-fsync", perf.Durable, startJetStream("sync_interval: always")},
 	{"bare", "bare", perf.Durable, startBare(perf.Recycled)},
 	{"bare-new", "bare-new", perf.Durable, startBare(perf.Fresh)},
+	{"device", "device", perf.Durable, func(context.Context, *cluster) error { return nil }},
 }
 
 // pairings are the comparisons reported, as candidate and baseline:
@@ -48,7 +51,7 @@ var pairings = [][2]string{
 	{"ringlog", "kafka"}, {"ringlog", "kafka-fsync"}, {"ringlog-written", "kafka"}, {"ringlog-fresh", "kafka"}, {"ringlog-portable", "kafka"},
 	{"ringlog-512m", "kafka"}, {"ringlog", "jetstream"}, {"ringlog", "jetstream-fsync"}, {"ringlog-written", "jetstream"},
 	{"ringlog", "bare"}, {"ringlog", "bare-new"}, {"ringlog-written", "ringlog"}, {"ringlog-portable", "ringlog"},
-	{"ringlog", "baseline"}, {"ringlog-written", "baseline-written"},
+	{"ringlog-giouring", "ringlog"}, {"ringlog-gnet", "ringlog"}, {"ringlog", "baseline"}, {"ringlog-written", "baseline-written"},
 	{"ringlog-tls-durable", "kafka-tls"}, {"ringlog-tls", "kafka-tls"}, {"ringlog-tls", "baseline-tls"},
 	{"ringlog-2shards", "kafka"}, {"ringlog-2shards-tls-durable", "kafka-tls"}, {"ringlog-2shards", "ringlog"}, {"ringlog-2shards-written", "ringlog-written"},
 }
@@ -84,10 +87,13 @@ func (o *options) hasBaseline() bool { return o.baseline.binary != "" || o.basel
 
 func (s system) isKafka() bool { return strings.HasPrefix(s.server, "kafka") }
 
+// isDevice is true for the system that writes to the disk without a server.
+func (s system) isDevice() bool { return s.server == "device" }
+
 func (s system) usesTLS() bool { return strings.Contains(s.name, "-tls") }
 
 func (s system) speaksKafka() bool {
-	return !strings.HasPrefix(s.server, "bare") && !strings.HasPrefix(s.server, "jetstream")
+	return !s.isDevice() && !strings.HasPrefix(s.server, "bare") && !strings.HasPrefix(s.server, "jetstream")
 }
 
 // fresh systems get a new server for each run, which is not warmed.
@@ -98,6 +104,8 @@ func (s system) supports(w lab.Workload) bool {
 		return w.Replicas == 1 && (w.Protocol == "raw" || w.Protocol == "kafka")
 	}
 	switch s.server {
+	case "device":
+		return produceOnly(w) && w.Replicas == 1 && !w.Steps()[0].Paced()
 	case "bare", "bare-new":
 		return produceOnly(w) && w.Replicas == 1 && w.Protocol == "raw"
 	case "jetstream", "jetstream-fsync":

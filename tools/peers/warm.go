@@ -14,9 +14,9 @@ import (
 )
 
 // warm prepares a server for a row, once for each kind of load. A JVM compiles only the code that it has run, so Kafka
-// is warmed again for TLS, and for each row with stock clients with that row's workload. So is the Java client.
+// is warmed again for TLS, and with the first row of each stock client or of replication. So is the Java client.
 func (e *experiment) warm(ctx context.Context, r row, s system, c *cluster, w lab.Workload) error {
-	if e.warmMax == 0 || s.fresh() {
+	if e.warmMax == 0 || s.fresh() || s.isDevice() {
 		return nil
 	}
 	once := func(kind string, warm func() error) error {
@@ -27,14 +27,16 @@ func (e *experiment) warm(ctx context.Context, r row, s system, c *cluster, w la
 		c.warmedWith = append(c.warmedWith, kind)
 		return err
 	}
-	ownLoad := r.java || r.stockClient
-	if !s.isKafka() || !ownLoad {
-		if err := once("small batches", func() error { return e.warmWithSmallBatches(ctx, s, c) }); err != nil {
-			return err
-		}
+	if err := once("small batches", func() error { return e.warmWithSmallBatches(ctx, s, c) }); err != nil {
+		return err
 	}
-	if s.isKafka() && ownLoad || r.java && !e.javaClient.warm[s.usesTLS()] {
-		return once(r.name, func() error { return e.warmWithRow(ctx, r, s, c, w) })
+	withRow := func() error { return e.warmWithRow(ctx, r, s, c, w) }
+	runsOtherCode := r.method == plainRun && w.Producers > 0 && (w.Protocol != "raw" || w.Replicas > 1)
+	switch {
+	case r.method == javaProducer && (s.isKafka() || !e.javaClient.warm[s.usesTLS()]):
+		return once("java", withRow)
+	case s.isKafka() && runsOtherCode:
+		return once(w.Protocol, withRow)
 	}
 	return nil
 }
@@ -61,7 +63,7 @@ func (e *experiment) warmWithRow(ctx context.Context, r row, s system, c *cluste
 	}
 	err := e.warmUntilFlat(s, c, func() (_ float64, err error) {
 		var result lab.Result
-		if r.java {
+		if r.method == javaProducer {
 			result, err = e.runJava(ctx, s, c, w)
 		} else {
 			result, err = lab.Run(ctx, w, c.targetFor(s), func(string) {})
@@ -73,7 +75,7 @@ func (e *experiment) warmWithRow(ctx context.Context, r row, s system, c *cluste
 		}
 		return result.Produce.RecordsPerSecond, err
 	})
-	if err == nil && r.java {
+	if err == nil && r.method == javaProducer {
 		e.javaClient.warm[s.usesTLS()] = true
 	}
 	return err
@@ -87,9 +89,6 @@ func (e *experiment) warmWithSmallBatches(ctx context.Context, s system, c *clus
 	set := fmt.Sprintf("batch_bytes=4096 partitions=6 groups=1 durability=written warm_up=0s duration=%v replicas=%d", warmStep(s, c), c.nodes)
 	if e.volumes != nil {
 		set += " retention_bytes=268435456"
-		if s.isKafka() { // the JVM must also compile what idempotent producers and groups use
-			set += " producers=8 keys=1000000 depth=64"
-		}
 	}
 	w, err := lab.Load("bulk", strings.Fields(set)...)
 	if err != nil || !s.supports(w) {
@@ -103,11 +102,7 @@ func (e *experiment) warmWithSmallBatches(ctx context.Context, s system, c *clus
 		}
 	}
 	return e.warmUntilFlat(s, c, func() (float64, error) {
-		step := w
-		if e.pacesWarming(s, c) {
-			step.Rate = jvmPacedRate / float64(c.nodes)
-		}
-		result, err := lab.Run(ctx, step, c.targetFor(s), func(string) {})
+		result, err := lab.Run(ctx, w, c.targetFor(s), func(string) {})
 		log.Printf("  warming %s: %v", s.server, result.Produce)
 		return result.Produce.RecordsPerSecond, err
 	})
@@ -123,20 +118,10 @@ func warmStep(s system, c *cluster) time.Duration {
 // jvmStep is long, because a JVM pauses between compiler tiers, which short steps would mistake for a plateau.
 func jvmStep(c *cluster) time.Duration { return time.Duration(4+2*c.nodes) * time.Second }
 
-// Under the full load of stock clients a JVM's compiler gets little CPU, so warming begins at a low rate.
-const (
-	jvmPacedTime = 35 * time.Second
-	jvmPacedRate = 1500 // records per second
-)
-
-func (e *experiment) pacesWarming(s system, c *cluster) bool {
-	return e.volumes != nil && s.isKafka() && c.warmed < jvmPacedTime
-}
-
 // These keep an early plateau from ending the first warm-up of a JVM, and a later one with another load.
 const (
 	jvmStepsMin      = 10
-	jvmLaterStepsMin = 6
+	jvmLaterStepsMin = 5
 )
 
 // warmUntilFlat repeats step until the rate that it returns stops rising.
@@ -147,13 +132,12 @@ func (e *experiment) warmUntilFlat(s system, c *cluster, step func() (float64, e
 		stepsMin = jvmLaterStepsMin
 	}
 	for start := time.Now(); time.Since(start) < e.warmMax; {
-		paced := e.pacesWarming(s, c)
 		rate, err := step()
 		if err != nil {
 			return fmt.Errorf("warm %s: %w", s.server, err)
 		}
-		rates, c.warmed = append(rates, rate), time.Since(start).Round(time.Second)
-		if c.rising = paced || !warmup.Flat(rates); !c.rising && (!s.isKafka() || len(rates) >= stepsMin) {
+		rates = append(rates, rate)
+		if c.rising = !warmup.Flat(rates); !c.rising && (!s.isKafka() || len(rates) >= stepsMin) {
 			break
 		}
 	}
@@ -161,14 +145,10 @@ func (e *experiment) warmUntilFlat(s system, c *cluster, step func() (float64, e
 }
 
 // admits reports whether a warmed system is measured. A peer that is still getting faster would flatter Ringlog.
-// On a volume it gets a note instead, because the table shows whether it reached the limit.
 func (e *experiment) admits(s system, c *cluster) bool {
-	if e.volumes != nil && s.isKafka() {
-		e.note("%s (nodes: %d) was warmed for %v.", s.server, c.nodes, c.warmed)
-	}
 	switch {
 	case !c.rising:
-	case strings.HasPrefix(s.server, "ringlog") || e.volumes != nil:
+	case strings.HasPrefix(s.server, "ringlog"):
 		e.note("%s (nodes: %d) was not warmed until its throughput was flat.", s.server, c.nodes)
 	default:
 		e.omit("%s is omitted, because its throughput was not flat after %v of warming", s.name, e.warmMax)

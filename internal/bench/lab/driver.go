@@ -65,8 +65,6 @@ type Target struct {
 	Driver Driver
 	// Observe, if set, is called when the measured period begins, with its length. The run waits for it, and fails with it.
 	Observe func(ctx context.Context, period time.Duration) error
-	// AroundLoad, if set, must call load or fail. load follows the prefill, and lasts from the warm-up to the last acknowledgement.
-	AroundLoad func(load func()) error
 }
 
 // Job is the input of one driver call. It implements perf.Observer.

@@ -95,8 +95,7 @@ var (
 	deviceWrites  = deviceMetric("device writes/s", func(r Result) float64 { return float64(r.Device.WriteOperations) / r.Seconds })
 	amplification = deviceMetric("device bytes written per record byte", Result.amplification)
 
-	deviceHeadlineMetrics = []metric{throughput, p50, p99, amplification, deviceWrites, brokerCPU, drainRate, drainTime}
-	headlineMetrics       = []metric{throughput, p50, p99, endToEnd, lateness, efficiency, deliveryCost, brokerRSS}
+	headlineMetrics = []metric{throughput, p50, p99, endToEnd, lateness, efficiency, deliveryCost, brokerRSS}
 
 	allMetrics = []metric{
 		throughput,

@@ -167,13 +167,7 @@ func (r *run) execute(ctx context.Context) error {
 		defer watchdog.Start(r.job.Timeout+fetchWait, r.fail, func() (int64, bool) { return r.scan.records(), true })()
 	}
 	r.awaitStart(ctx)
-	measured := false
-	load := func() { measured = r.applyLoad(ctx) }
-	if r.job.AroundLoad == nil {
-		load()
-	} else if err := r.job.AroundLoad(load); err != nil {
-		r.fail(err)
-	}
+	measured := r.applyLoad(ctx)
 	r.result.AcknowledgedRecords = r.job.flow.records() + r.produce.records() // the job's own meter counts the prefill
 	if !measured {
 		return context.Cause(ctx)

@@ -155,13 +155,8 @@ func (runs Runs) Details() chart.Table {
 }
 
 // Overview tabulates the main metrics, with a row per workload and system.
-func (runs Runs) Overview() chart.Table { return runs.overview(headlineMetrics) }
-
-// DeviceOverview is Overview for runs that are limited by the brokers' disks.
-func (runs Runs) DeviceOverview() chart.Table { return runs.overview(deviceHeadlineMetrics) }
-
-func (runs Runs) overview(wanted []metric) chart.Table {
-	table, metrics := chart.Table{Header: []string{"workload", "system", "runs"}}, runs.available(wanted)
+func (runs Runs) Overview() chart.Table {
+	table, metrics := chart.Table{Header: []string{"workload", "system", "runs"}}, runs.available(headlineMetrics)
 	conditions := slices.DeleteFunc(slices.Clone(allConditions), func(c condition) bool { return runs.distinct(c) == "-" })
 	for _, c := range conditions {
 		table.Header = append(table.Header, c.name)

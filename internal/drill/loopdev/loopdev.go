@@ -3,7 +3,6 @@
 // A volume's image is anonymous memory and its device detaches on the last close, so the kernel
 // removes both with the process if it has a private mount namespace. The limits are in a cgroup
 // of the volume's own. They bind only the processes that join it, never a later user of the device.
-// LimitDevice is the exception.
 package loopdev
 
 // Spec describes a volume. Each limit applies to writes and, separately, to reads. 0 is unlimited.

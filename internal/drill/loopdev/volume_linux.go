@@ -25,8 +25,6 @@ type Volume struct {
 	controller controller
 	loop       *os.File
 	cgroup     string
-
-	deviceLimited bool
 }
 
 // Mount makes a volume at path, a directory that it creates.
@@ -62,17 +60,24 @@ func (v *Volume) setUp(path string) error {
 		return fmt.Errorf("create a cgroup: %w", err)
 	}
 	v.cgroup = cgroup
-	kind := v.spec.FileSystem
-	if output, err := exec.Command("mkfs."+kind, append(formatFlags[kind], v.loop.Name())...).CombinedOutput(); err != nil {
+	if err := FormatAndMount(v.loop, v.spec.FileSystem, path); err != nil {
+		return err
+	}
+	v.Path = path
+	return nil
+}
+
+// FormatAndMount makes a file system on a loop device and mounts it at path, a directory that it creates.
+func FormatAndMount(loop *os.File, kind, path string) error {
+	if output, err := exec.Command("mkfs."+kind, append(formatFlags[kind], loop.Name())...).CombinedOutput(); err != nil {
 		return fmt.Errorf("mkfs.%s: %w: %s", kind, err, output)
 	}
 	if err := os.Mkdir(path, 0o700); err != nil {
 		return err
 	}
-	if err := unix.Mount(v.loop.Name(), path, kind, unix.MS_NOATIME, ""); err != nil {
+	if err := unix.Mount(loop.Name(), path, kind, unix.MS_NOATIME, ""); err != nil {
 		return fmt.Errorf("mount %s: %w", kind, err)
 	}
-	v.Path = path
 	return nil
 }
 
@@ -81,7 +86,7 @@ func (v *Volume) Limit(pid int) error {
 	if err := v.setLimits(v.cgroup, v.spec); err != nil {
 		return err
 	}
-	return writeNumber(filepath.Join(v.cgroup, "cgroup.procs"), int64(pid))
+	return os.WriteFile(filepath.Join(v.cgroup, "cgroup.procs"), fmt.Append(nil, pid), 0)
 }
 
 // Unlimit lifts the limits. A process cannot exit while its requests wait for them.
@@ -102,10 +107,9 @@ func (v *Volume) setLimits(cgroup string, spec Spec) error {
 }
 
 // Close removes the volume. The processes given to Limit must have exited.
-func (v *Volume) Close() error {
-	err := v.UnlimitDevice()
+func (v *Volume) Close() (err error) {
 	if v.cgroup != "" {
-		err = errors.Join(err, os.Remove(v.cgroup))
+		err = os.Remove(v.cgroup)
 	}
 	if v.Path != "" { // detached, because io_uring releases files some time after its process
 		err = errors.Join(err, os.NewSyscallError("umount", unix.Unmount(v.Path, unix.MNT_DETACH)))

@@ -1,0 +1,145 @@
+package main
+
+// The published figures are one committed JSON file, with a few numbers for each run. page.go renders it.
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+
+	"ringlog/internal/bench/lab"
+)
+
+const (
+	figuresPath = "docs/benchmarks.json"
+	// runsMin is the fewest runs that are published or compared.
+	runsMin = 3
+)
+
+// figures are by the name of the row.
+type figures map[string]rowFigures
+
+type rowFigures struct {
+	Commit   string       `json:"commit"`
+	Date     string       `json:"date"`
+	Machine  string       `json:"machine"`
+	Workload string       `json:"workload"`
+	Notes    []string     `json:"notes,omitempty"`
+	Runs     []runFigures `json:"runs"`
+}
+
+type runFigures struct {
+	System string `json:"system"`
+	// Case is the offered records per second, or a link.
+	Case string `json:"case,omitempty"`
+	// Missed is set if the offered rate was not sustained.
+	Missed bool               `json:"missed,omitempty"`
+	Limit  lab.Limit          `json:"limit,omitempty"`
+	Values map[string]float64 `json:"values"`
+}
+
+// higherIsBetter has every metric.
+var higherIsBetter = map[string]bool{"MB/s": true, "k records/s": true, "planned MB/s": true, "seconds": false,
+	"p50": false, "p99": false, "end-to-end p50": false, "end-to-end p99": false, "CPU s/GB": false, "device bytes/byte": false, "stolen cores": false}
+
+// set keeps four digits, and ignores a value that is not finite.
+func (r runFigures) set(metric string, value float64) {
+	if !math.IsNaN(value) && !math.IsInf(value, 0) {
+		r.Values[metric], _ = strconv.ParseFloat(strconv.FormatFloat(value, 'g', 4, 64), 64)
+	}
+}
+
+func figuresOf(r lab.Result) runFigures {
+	run, flow := runFigures{System: r.Label, Values: map[string]float64{}}, r.Primary(r.Workload)
+	if r.Workload.Paced() {
+		run.Case, run.Missed = strconv.FormatFloat(r.Workload.Rate, 'f', -1, 64), !r.KeptUp()
+	}
+	if r.Verdict != nil {
+		run.Limit = r.Verdict.Limit
+	}
+	run.set("seconds", r.Seconds)
+	run.set("MB/s", flow.MBPerSecond)
+	run.set("k records/s", r.CarriedRate()/1000)
+	run.set("stolen cores", r.StolenCPUSeconds/r.Seconds)
+	for prefix, f := range map[string]lab.Flow{"": r.Produce, "end-to-end ": r.Consume} {
+		if f.Latency != nil {
+			run.set(prefix+"p50", float64(f.Latency.P50)/1000)
+			run.set(prefix+"p99", float64(f.Latency.P99)/1000)
+		}
+	}
+	if r.Brokers != nil {
+		run.set("CPU s/GB", r.BrokerTotal().CPUSeconds*1e9/float64(flow.Bytes))
+	}
+	if r.Device != nil {
+		run.set("device bytes/byte", float64(r.Device.ReadBytes+r.Device.WriteBytes)/float64(flow.Bytes))
+	}
+	return run
+}
+
+// update replaces the rows that were measured whole, so that a failure or a missing peer costs no published figure.
+func (f figures) update(commit string, all outcomes) {
+	for _, o := range all {
+		if !o.whole() {
+			continue
+		}
+		row := rowFigures{Commit: commit, Date: o.Date, Machine: o.Machine, Workload: "ringlog perf nic", Notes: o.Report.Notes, Runs: linkRuns(o.Links)}
+		for _, r := range o.Report.Runs {
+			row.Workload, row.Runs = o.Report.Runs[0].Workload.Caption(), append(row.Runs, figuresOf(r))
+		}
+		f[o.Row] = row
+	}
+}
+
+// readFigures takes a missing file for an empty one.
+func readFigures(path string) (figures, error) {
+	f := figures{}
+	text, err := os.ReadFile(path)
+	if err == nil {
+		err = json.Unmarshal(text, &f)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("read %s: %w", path, err)
+	}
+	return f, nil
+}
+
+// withinRun matches the line breaks inside an indented run.
+var withinRun = regexp.MustCompile(`\n\t{4,}|\n\t{3}(\})`)
+
+// write puts each run on one line.
+func (f figures) write(w io.Writer) error {
+	text, err := json.MarshalIndent(f, "", "\t")
+	if err == nil {
+		_, err = fmt.Fprintf(w, "%s\n", withinRun.ReplaceAll(text, []byte("$1")))
+	}
+	return err
+}
+
+// sample is a metric in the runs of one system.
+type sample struct {
+	values []float64
+	missed int
+}
+
+func (s sample) median() float64 { return lab.Median(s.values) }
+
+// differsFrom reports a difference beyond the noise: the gap between the two ranges is at least 2 %, and at least half
+// as wide as the narrower of them. Ranges of three runs are often apart by chance.
+func (s sample) differsFrom(other sample) bool {
+	if min(len(s.values), len(other.values)) < runsMin {
+		return false
+	}
+	low, high := s.values, other.values
+	if s.median() > other.median() {
+		low, high = high, low
+	}
+	narrower := min(slices.Max(low)-slices.Min(low), slices.Max(high)-slices.Min(high))
+	return slices.Min(high)-slices.Max(low) > max(0.02*slices.Max(low), narrower/2)
+}
