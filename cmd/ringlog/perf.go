@@ -121,7 +121,7 @@ Bytes are those of batches after compression. With the native protocol they are 
 		}
 		watched := app.watchedCluster(protocol.useKafka() || flags.Changed("brokers"))
 		started := false
-		err = app.measureLoad(ctx, "produce", &options.Load, lab.OnTopic(watched, options.Topic, app.explained(protocol.useKafka(), func(ctx context.Context, dial perf.Dialer) (perf.Report, error) {
+		err = app.measureLoad(ctx, "produce", &options.Load, lab.OnTopic(watched, options.Topic, app.explained(watched, options.Topic, protocol.useKafka(), func(ctx context.Context, dial perf.Dialer) (perf.Report, error) {
 			options.Dial = dial
 			report, err := produce(ctx, options)
 			if options.MetricsURL == "" && !app.json { // a dozen figures that only who knows the engine can read
@@ -185,7 +185,7 @@ partitions had at startup. With either, wait for new records.`,
 			return err
 		}
 		watched := app.watchedCluster(protocol.useKafka() || flags.Changed("brokers"))
-		return app.measure(ctx, "consume", options.Duration, lab.OnTopic(watched, options.Topic, app.explained(protocol.useKafka(), func(ctx context.Context, dial perf.Dialer) (perf.Report, error) {
+		return app.measure(ctx, "consume", options.Duration, lab.OnTopic(watched, options.Topic, app.explained(watched, options.Topic, protocol.useKafka(), func(ctx context.Context, dial perf.Dialer) (perf.Report, error) {
 			options.Dial = dial
 			report, err := consume(ctx, options)
 			return report, explainNative(err)

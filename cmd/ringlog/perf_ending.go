@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"ringlog/internal/bench/ending"
+	"ringlog/internal/bench/lab"
 	"ringlog/internal/bench/wiretap"
 	"ringlog/perf"
 )
@@ -40,7 +41,7 @@ func endingFailure(err error) *failure {
 }
 
 // explained wraps a run of perf produce or perf consume, which must connect through dial, so that it says how it ended.
-func (app *application) explained(kafka bool, run func(ctx context.Context, dial perf.Dialer) (perf.Report, error)) func(context.Context) (perf.Report, error) {
+func (app *application) explained(cluster lab.Target, topic string, kafka bool, run func(ctx context.Context, dial perf.Dialer) (perf.Report, error)) func(context.Context) (perf.Report, error) {
 	return func(ctx context.Context) (perf.Report, error) {
 		var tap wiretap.Tap
 		report, err := run(ctx, tap.Wrap(app.perfDialer(kafka, app.timeout), kafka))
@@ -50,7 +51,7 @@ func (app *application) explained(kafka bool, run func(ctx context.Context, dial
 			}
 			return report, nil
 		}
-		e := ending.Explain(ctx, err, &tap, app.timeout)
+		e := ending.Explain(ctx, err, &tap, app.timeout, func() bool { return cluster.TopicDeleted(ctx, topic) })
 		if e.When = "during setup"; !report.Started.IsZero() {
 			e.When, e.SoFar = fmt.Sprintf("after %.1f s", report.Seconds), grouped(float64(report.Records))+" records"
 		}

@@ -5,14 +5,18 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/perf"
 )
 
 // endingCase is a way to end a run. All drivers meet it together, on one broker.
@@ -51,25 +55,25 @@ func (s *endingScene) must(line string) string {
 	return output
 }
 
-// cueWriter collects output, and calls onCue for each write that contains cue.
+// cueWriter collects output, and calls onCue for each write that matches cue.
 type cueWriter struct {
 	mutex sync.Mutex
 	text  strings.Builder
-	cue   string
+	cue   *regexp.Regexp
 	onCue func()
 }
 
 func (w *cueWriter) Write(data []byte) (int, error) {
 	w.mutex.Lock()
 	defer w.mutex.Unlock()
-	if strings.Contains(string(data), w.cue) {
+	if w.cue.Match(data) {
 		w.onCue()
 	}
 	return w.text.Write(data)
 }
 
 func (s *endingScene) run(ctx context.Context, line, cue string, onCue func()) (string, exitCode) {
-	output := &cueWriter{cue: cue, onCue: onCue}
+	output := &cueWriter{cue: regexp.MustCompile(cue), onCue: onCue}
 	line = strings.Replace(line, "native", "native --native-addr "+s.native, 1) + " --brokers " + s.broker.Address
 	code := run(ctx, environment{output: output, errorOutput: output, variable: func(string) string { return "" }}, strings.Fields(line))
 	return output.text.String(), code
@@ -77,8 +81,12 @@ func (s *endingScene) run(ctx context.Context, line, cue string, onCue func()) (
 
 func (s *endingScene) deleteTopics() {
 	for word := range strings.FieldsSeq(s.must("topic list")) {
-		if strings.HasPrefix(word, "perf-") {
-			s.must("topic delete --yes " + word)
+		if !strings.HasPrefix(word, "perf-") {
+			continue
+		}
+		// A run that timed out deletes its own topic, and check reports that run.
+		if output, code := s.run(s.t.Context(), "topic delete --yes "+word, "", func() {}); code != exitOK && code != exitNotFound {
+			s.t.Errorf("delete %s: exit code %d\n%s", word, code, output)
 		}
 	}
 }
@@ -155,6 +163,42 @@ func TestEveryDriverNamesEveryEnding(t *testing.T) {
 	}
 }
 
+// overtakenDriver gets the response to a request that was in flight when its leader stepped down.
+type overtakenDriver struct{ create func(topic string) }
+
+func (d overtakenDriver) CreateTopic(_ context.Context, job lab.Job) error {
+	d.create(job.Topic)
+	return nil
+}
+
+func (overtakenDriver) DeleteTopic(context.Context, lab.Job) error { return nil }
+func (overtakenDriver) Consume(context.Context, lab.Job) error     { return kerr.NotLeaderForPartition }
+func (overtakenDriver) Produce(context.Context, lab.Job) error     { return kerr.NotLeaderForPartition }
+
+func TestDeletionIsNotTakenForALeaderChange(t *testing.T) {
+	t.Parallel()
+	s := newEndingScene(t)
+	w, err := lab.Load("ping", "prefill_bytes=1000")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for want, deleted := range map[string]bool{"topic was deleted": true, "changed its leader": false} {
+		var topic string
+		target := lab.Target{Brokers: []string{s.broker.Address}, Driver: overtakenDriver{func(name string) {
+			topic = name
+			if s.must("topic create " + name); deleted {
+				s.must("topic delete --yes " + name)
+			}
+		}}}
+		_, err := lab.Run(t.Context(), w, target, func(string) {})
+		requireAll(t, fmt.Sprint(err), want)
+		_, err = new(application).explained(target, topic, true, func(context.Context, perf.Dialer) (perf.Report, error) {
+			return perf.Report{}, kerr.NotLeaderForPartition
+		})(t.Context())
+		requireAll(t, fmt.Sprint(err), want)
+	}
+}
+
 func TestEveryDriverNamesAConnectionLimit(t *testing.T) {
 	t.Parallel()
 	for _, protocol := range lab.Protocols() {
@@ -183,7 +227,10 @@ func TestInterruptedRunKeepsItsFiguresAndCleansUp(t *testing.T) {
 		return output
 	}
 	path := filepath.Join(t.TempDir(), "report")
-	output := interrupt("p99", "--protocol kafka --rate 100 --warm-up 0s --out "+path+" --html "+path+".html")
+	// The report has latencies only of records that were due in the measured period. A median below
+	// one second, after the first second, proves that there is one. A broker that never keeps up gets 30 seconds.
+	const measuredLatency = `measuring ([2-9]|\d\d)s/.* p50 [\d.]+ ms|measuring [3-5]\ds/`
+	output := interrupt(measuredLatency, "--protocol kafka --rate 100 --warm-up 0s --out "+path+" --html "+path+".html")
 	page, _ := os.ReadFile(path + ".html")
 	for _, text := range []string{output, string(page)} {
 		requireAll(t, text, "INTERRUPTED after", "records in", "p99 ms")

@@ -39,6 +39,7 @@ const (
 )
 
 const (
+	leaderLost    = "a partition lost or changed its leader"
 	quotaNext     = "Raise or delete the quota (`ringlog quota list`), or lower --rate."
 	handshakeNext = "Check that the address and the TLS and SASL settings (--command-config, -X) match the listener, and that it is below max.connections."
 )
@@ -105,7 +106,7 @@ func unlisted(err error) Ending {
 	response, isResponse := errors.AsType[*client.Error](err)
 	switch {
 	case matches(err, kerr.NotLeaderForPartition):
-		e.Cause = "a partition lost or changed its leader"
+		e.Cause = leaderLost
 		e.Next = "Check `ringlog cluster status`. The raw driver does not follow a leader change; perf run --protocol kafka does."
 	case isResponse && response.Message == "":
 		e.Cause = "a broker rejected requests (" + kerr.TypedErrorForCode(response.Code).Message + ")"

@@ -11,6 +11,8 @@ import (
 	"net"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"ringlog/client"
 	"ringlog/internal/bench/watchdog"
 	"ringlog/internal/bench/wiretap"
@@ -55,7 +57,8 @@ func (e *Ending) Condition() perf.Condition {
 }
 
 // Explain names the cause of err, which has just ended a run whose connections are closed. The caller adds When and SoFar.
-func Explain(ctx context.Context, err error, tap *wiretap.Tap, timeout time.Duration) *Ending {
+// It calls topicDeleted if a partition lost its leader, which is also what brokers tell the requests that a deletion overtakes.
+func Explain(ctx context.Context, err error, tap *wiretap.Tap, timeout time.Duration, topicDeleted func() bool) *Ending {
 	e, named := byError(err)
 	switch {
 	case errors.Is(context.Cause(ctx), context.Canceled):
@@ -69,6 +72,9 @@ func Explain(ctx context.Context, err error, tap *wiretap.Tap, timeout time.Dura
 		e = byEvents(err, tap, timeout)
 	default:
 		e = unlisted(err)
+	}
+	if e.Cause == leaderLost && topicDeleted() {
+		e, _ = byError(kerr.UnknownTopicOrPartition)
 	}
 	rejection, _ := tap.Since(time.Time{}, wiretap.Retried)
 	if last, _ := byError(rejection.Err); isStorage(e.Kind) && isStorage(last.Kind) {

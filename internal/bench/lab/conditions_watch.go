@@ -94,15 +94,19 @@ func (all partitionHistories) observe(topic string, p kmsg.MetadataResponseTopic
 	all[key] = h
 }
 
-// poll ignores a failure: the client asks another broker next time.
-func (all partitionHistories) poll(ctx context.Context, client *kgo.Client, topics []string) {
-	ctx, cancel := context.WithTimeout(ctx, watchTimeout)
-	defer cancel()
+func metadataRequest(topics []string) *kmsg.MetadataRequest {
 	request := kmsg.NewPtrMetadataRequest()
 	for _, topic := range topics {
 		request.Topics = append(request.Topics, kmsg.MetadataRequestTopic{Topic: &topic})
 	}
-	response, err := request.RequestWith(ctx, client)
+	return request
+}
+
+// poll ignores a failure: the client asks another broker next time.
+func (all partitionHistories) poll(ctx context.Context, client *kgo.Client, topics []string) {
+	ctx, cancel := context.WithTimeout(ctx, watchTimeout)
+	defer cancel()
+	response, err := metadataRequest(topics).RequestWith(ctx, client)
 	if err != nil {
 		return
 	}

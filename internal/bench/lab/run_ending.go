@@ -9,8 +9,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"ringlog/internal/bench/chart"
 	"ringlog/internal/bench/ending"
+	"ringlog/internal/bench/pacer"
 )
 
 // The limits of a run with a Disturbance, and of one in which the brokers paused.
@@ -42,12 +46,42 @@ func (r *run) end(ctx context.Context, err error) {
 	if err == nil || result.Ending != nil {
 		return
 	}
-	e := ending.Explain(ctx, err, &r.tap, r.job.stepTimeout(0))
+	e := ending.Explain(ctx, err, &r.tap, r.job.stepTimeout(0), func() bool {
+		return r.phase != duringSetup && r.observerJob().TopicDeleted(ctx, r.job.topics()...) // a failed setup may not have created them
+	})
 	e.When, e.SoFar = r.phase, result.soFar()
 	if r.phase == duringStart && result.Seconds > 0 {
 		e.When = fmt.Sprintf("after %v of %v", result.measured(), result.Workload.Duration)
 	}
 	result.Ending, result.Error = e, e.Error()
+}
+
+// TopicDeleted reports whether the brokers say that one of the topics does not exist. It asks several times, because
+// a leader can step down before the metadata shows the deletion.
+func (t Target) TopicDeleted(ctx context.Context, topics ...string) bool {
+	const polls, limit = 10, 5 * time.Second
+	if len(t.Brokers) == 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	client, err := t.observerClient(ctx)
+	if err != nil {
+		return false
+	}
+	defer client.Close()
+	unknown := func(topic kmsg.MetadataResponseTopic) bool {
+		return topic.ErrorCode == kerr.UnknownTopicOrPartition.Code
+	}
+	for range polls {
+		if response, err := metadataRequest(topics).RequestWith(ctx, client); err == nil && slices.ContainsFunc(response.Topics, unknown) {
+			return true
+		}
+		if pacer.Sleep(ctx, pollInterval) != nil {
+			break
+		}
+	}
+	return false
 }
 
 func (r Result) measured() time.Duration {
