@@ -57,6 +57,9 @@ func (runs Runs) Verdicts() (verdicts []chart.Callout) {
 				candidates, which = over, fmt.Sprintf("%d of %d exceeded the p99 bound; the slowest is shown", len(over), len(rounds))
 			}
 			shown := slices.MinFunc(candidates, func(a, b Result) int { return cmp.Compare(a.judged().RecordsPerSecond, b.judged().RecordsPerSecond) })
+			if shown.judged().Outcome == Sustained { // then all carried the same offered rate
+				shown = slices.MaxFunc(candidates, func(a, b Result) int { return cmp.Compare(a.judged().P99Micros, b.judged().P99Micros) })
+			}
 			shown.Cluster = rounds.cluster()
 			verdict := qualified(shown.callout(), rounds.Conditions())
 			if len(rounds) > 1 {
