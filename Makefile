@@ -49,7 +49,7 @@ space := $(subst ,, )
 # All packages but those named. A second argument holds build flags.
 packages = $$($(GO) list $(2) ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 
-.PHONY: build run release install dist check test plain race-quick race vet lint docs planted examples-quick examples cross \
+.PHONY: build run release install dist check test plain giouring race-quick race vet lint docs planted examples-quick examples cross \
   fuzz kill cut chaos explore explore-routine accept clients tier deploy-test tools census bench benchmarks niclab soak clean
 
 build:
@@ -84,6 +84,10 @@ test: build ## unit and end-to-end tests; those with kcat need `make tools` once
 plain: ## checks that `go build` works without the tag and the linker flag
 	$(GO) build -tags= -ldflags= -o bin/test/ringlog-plain ./cmd/ringlog
 	$(GOTEST) -tags= -ldflags= ./engine/disk/backend
+
+giouring: build ## the disk tests alone, and the binary under a second name
+	$(GOTEST) ./engine/disk/...
+	cp bin/ringlog bin/ringlog-giouring
 
 race-quick: $(RACE_FILES) # the server, frontends and client are left to `race`
 	@for name in $(RACE_TESTS); do grep -rq --include='*_test.go' "^func Test$$name" $(RACE_PART:/...=) || { echo "RACE_TESTS: no test $$name"; exit 1; }; done

@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"ringlog/internal/bench/lab"
 )
@@ -90,8 +91,11 @@ func (f figures) update(commit string, all outcomes) {
 			continue
 		}
 		row := rowFigures{Commit: commit, Date: o.Date, Machine: o.Machine, Workload: "ringlog perf nic", Notes: o.Report.Notes, Runs: linkRuns(o.Links)}
-		for _, r := range o.Report.Runs {
-			row.Workload, row.Runs = o.Report.Runs[0].Workload.Caption(), append(row.Runs, figuresOf(r))
+		published := func(r lab.Result) bool {
+			return r.Label != "baseline" && !strings.HasSuffix(r.Workload.Name, crossCheckSuffix)
+		}
+		for _, r := range o.Report.Runs.Filter(published) {
+			row.Workload, row.Runs = r.Workload.Caption(), append(row.Runs, figuresOf(r))
 		}
 		f[o.Row] = row
 	}
@@ -133,9 +137,6 @@ func (s sample) median() float64 { return lab.Median(s.values) }
 // differsFrom reports a difference beyond the noise: the gap between the two ranges is at least 2 %, and at least half
 // as wide as the narrower of them. Ranges of three runs are often apart by chance.
 func (s sample) differsFrom(other sample) bool {
-	if min(len(s.values), len(other.values)) < runsMin {
-		return false
-	}
 	low, high := s.values, other.values
 	if s.median() > other.median() {
 		low, high = high, low

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	kafkaVersion = "4.4.0"
+	kafkaVersion  = "4.4.0"
+	installedJars = "bin/kafka-" + kafkaVersion + "/libs"
 	// kafkaJavaOptions are the defaults of Kafka's start scripts.
 	kafkaJavaOptions = "-server -Xms1g -Xmx1g -XX:+UseG1GC -XX:MaxGCPauseMillis=20 -XX:InitiatingHeapOccupancyPercent=35 -XX:+ExplicitGCInvokesConcurrent -XX:MaxInlineLevel=15"
 	// retentionCheck makes retention act within a run; Kafka's default is five minutes.
@@ -36,35 +37,26 @@ log.segment.delete.delay.ms=1000
 ` + retentionCheck + "\n" + promptGroups
 )
 
-func (o *options) installKafka(ctx context.Context) (err error) {
-	if o.kafkaJars == "" {
-		o.kafkaJars, err = installJars(ctx, "kafka", kafkaVersion, "kafka_2.13", "kafka-tools")
+func (o *options) installKafka(ctx context.Context) error {
+	project := filepath.Dir(installedJars)
+	if _, err := os.Stat(installedJars); err == nil || o.kafkaJars != installedJars {
+		return nil
 	}
-	return err
-}
-
-// installJars returns a directory under bin with artifacts of Apache Kafka and their dependencies.
-func installJars(ctx context.Context, name, version string, artifacts ...string) (string, error) {
-	project := filepath.Join("bin", name+"-"+version)
-	jars := filepath.Join(project, "libs")
-	if _, err := os.Stat(jars); err == nil {
-		return jars, nil
-	}
-	log.Printf("installing %s %s with Maven", name, version)
+	log.Printf("installing Kafka %s with Maven", kafkaVersion)
 	dependencies := ""
-	for _, artifact := range artifacts {
-		dependencies += fmt.Sprintf(mavenDependency, artifact, version)
+	for _, artifact := range []string{"kafka_2.13", "kafka-tools"} {
+		dependencies += fmt.Sprintf(mavenDependency, artifact, kafkaVersion)
 	}
 	if err := os.MkdirAll(project, 0o755); err != nil {
-		return "", err
+		return err
 	}
 	if err := os.WriteFile(filepath.Join(project, "pom.xml"), fmt.Appendf(nil, mavenProject, dependencies), 0o644); err != nil {
-		return "", err
+		return err
 	}
 	if _, err := output(exec.CommandContext(ctx, "mvn", "-q", "-B", "-f", project, "dependency:copy-dependencies", "-DincludeScope=runtime")); err != nil {
-		return "", err
+		return err
 	}
-	return jars, os.Rename(filepath.Join(project, "target", "dependency"), jars)
+	return os.Rename(filepath.Join(project, "target", "dependency"), installedJars)
 }
 
 // java returns the JVM arguments that run one of Kafka's classes.

@@ -72,7 +72,7 @@ func parseFlags() *options {
 	flag.StringVar(&o.baseline.binary, "baseline", "", "second Ringlog `binary` to compare with")
 	collect(&o.ringlog.settings, "ringlog-set", "", "broker `setting=value` for Ringlog (repeatable)")
 	collect(&o.baseline.settings, "baseline-set", "", "broker `setting=value` for the baseline (repeatable)")
-	flag.StringVar(&o.kafkaJars, "kafka-jars", "", "`directory` of Kafka's jars (default: install under bin with Maven)")
+	flag.StringVar(&o.kafkaJars, "kafka-jars", installedJars, "`directory` of Kafka's jars; the default is installed with Maven")
 	flag.String("mirrormaker-jars", "", "has no effect: see tools/mirrorbench")
 	flag.StringVar(&o.javaOptions, "java-options", kafkaJavaOptions, "JVM options for Kafka")
 	flag.StringVar(&o.nats, "nats-server", "", "nats-server `binary` (default: install under bin with go install)")
@@ -92,6 +92,7 @@ func parseFlags() *options {
 func main() {
 	volume.ServeIfChild()
 	log.SetFlags(log.Ltime)
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // cleanup must outlive a tee that Ctrl-C has ended
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	err := run(ctx, parseFlags())
 	stop()
@@ -142,8 +143,6 @@ func (o *options) validate() error {
 		return errors.New("published rows measure this checkout as defined: -systems, -set, -duration, -warm-up, -ringlog and settings need -rows")
 	case o.rows == "" && o.profile != smoke && o.warmMax == 0:
 		return errors.New("published rows compare warmed servers: -warm-max 0 needs -rows")
-	case o.rows == "" && (o.javaCheck || o.hasBaseline()):
-		return errors.New("-baseline and -cross-check need -rows")
 	case o.publish && o.profile == smoke:
 		return errors.New("the smoke profile is too short to publish")
 	}

@@ -23,6 +23,8 @@ const failuresMax = 2
 // discardedDuration is the longest that a system's first run of a row lasts.
 const discardedDuration = 3 * time.Second
 
+const crossCheckSuffix = " (ProducerPerformance)"
+
 // experiment is one invocation's runs.
 type experiment struct {
 	*options
@@ -86,7 +88,7 @@ func keepCopy(path string) error {
 
 // begin starts the outcome of a row with the conditions that it is measured under.
 func (e *experiment) begin(ctx context.Context, r row) {
-	e.current = outcome{Row: r.name, Definition: r.String(), Rounds: r.rounds, Date: time.Now().Format(time.DateOnly), Report: lab.NewReport()}
+	e.current = outcome{Row: r.name, Definition: e.identity(r), Date: time.Now().Format(time.DateOnly), Report: lab.NewReport()}
 	fileSystem, err := output(exec.CommandContext(ctx, "findmnt", "--first-only", "--noheadings", "--output", "FSTYPE", "--target", e.dataDir))
 	if err != nil {
 		fileSystem = "an unknown file system"
@@ -220,7 +222,7 @@ func (e *experiment) runOnce(ctx context.Context, r row, s system, w lab.Workloa
 	}
 	e.record(title, result, err)
 	if err == nil && e.javaCheck && r.method == plainRun && !r.onVolume() && s.speaksKafka() && suitsJava(w) {
-		w.Name += " (ProducerPerformance)"
+		w.Name += crossCheckSuffix
 		checked, err := e.alone(ctx, func() (lab.Result, error) { return e.runJava(ctx, s, c, w) })
 		e.record(title+", ProducerPerformance", checked, err)
 	}

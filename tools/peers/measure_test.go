@@ -3,10 +3,12 @@ package main
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -80,19 +82,28 @@ func TestPublishedRowsAreValid(t *testing.T) {
 }
 
 func TestRerunMeasuresWhatIsMissingChangedOrNamed(t *testing.T) {
-	rows, _ := (&options{profile: short, sections: "stock"}).missingRows(nil)
-	saved := outcomes{{Definition: rows[0].String(), Complete: true}, {Definition: rows[1].String()}, {Definition: rows[2].String(), Complete: true, Omitted: []string{"kafka"}}}
+	dir, earlier := t.TempDir(), &options{profile: short, sections: "stock"}
+	rows, _ := earlier.missingRows(nil)
+	for i, o := range (outcomes{{Complete: true}, {}, {Complete: true, Omitted: []string{"kafka"}}}) {
+		o.Row, o.Definition = rows[i].name, earlier.identity(rows[i])
+		text, _ := json.Marshal(o)
+		if err := os.WriteFile(filepath.Join(dir, o.Row+".json"), text, 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
 	for _, test := range []struct {
 		options
 		want string
 	}{
 		{options{sections: "stock"}, "[java-12 tailing]"},
 		{options{sections: "stock", rounds: 5}, "[java-1 java-12 tailing]"},
+		{options{sections: "stock", dataDir: "other"}, "[java-1 java-12 tailing]"},
 		{options{redo: "java-1"}, "[java-1]"},
 		{options{sections: "stok"}, "unknown"},
 		{options{rounds: 2, publish: true}, "at least 3 runs"},
 	} {
 		test.profile = short
+		saved, _ := test.readOutcomes(dir)
 		rows, err := test.missingRows(saved)
 		var names []string
 		for _, r := range rows {

@@ -99,7 +99,7 @@ func (p *page) sample(row, system, metric string) (s sample) {
 // Median is marked if a run missed its rate.
 func (p *page) Median(row, system, metric string) string {
 	s := p.sample(row, system, metric)
-	if s.values == nil {
+	if len(s.values) < runsMin {
 		return notMeasured
 	}
 	return chart.Number(s.median()) + strings.Repeat("†", min(s.missed, 1))
@@ -108,7 +108,7 @@ func (p *page) Median(row, system, metric string) string {
 // Cell is the median and the range.
 func (p *page) Cell(row, system, metric string) string {
 	s, median := p.sample(row, system, metric), p.Median(row, system, metric)
-	if s.values == nil {
+	if len(s.values) < runsMin {
 		return median
 	}
 	if low, high := chart.Number(slices.Min(s.values)), chart.Number(slices.Max(s.values)); low != high {
@@ -123,13 +123,15 @@ func (p *page) Ratio(row, system, base, metric string) string {
 }
 
 func ratio(s, base sample, metric string, count *tally) string {
-	if s.values == nil || base.values == nil {
+	if min(len(s.values), len(base.values)) < runsMin {
 		return notMeasured
 	}
 	value := s.median() / base.median()
 	text := fmt.Sprintf("%.2f", value)
 	if value < 0.01 {
 		text = "<0.01"
+	} else if value > 100 {
+		text = ">100"
 	}
 	switch {
 	case !s.differsFrom(base):

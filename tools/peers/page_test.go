@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -47,7 +48,7 @@ func TestRatioIsClaimedOnlyBeyondTheNoise(t *testing.T) {
 		{[]float64{100, 200, 202}, []float64{99, 100, 101}, "MB/s", "="},
 		{[]float64{125, 140, 160}, []float64{80, 100, 120}, "MB/s", "="},
 		{[]float64{101, 101, 101}, []float64{100, 100, 100}, "MB/s", "="},
-		{[]float64{200, 200}, []float64{100, 100}, "MB/s", "="},
+		{[]float64{200, 200}, []float64{100, 100}, "MB/s", notMeasured},
 		{[]float64{1, 2, 3}, nil, "MB/s", notMeasured},
 	} {
 		if got := ratio(sample{values: test.values}, sample{values: test.base}, test.metric, new(tally)); got != test.want {
@@ -94,7 +95,7 @@ func TestMissedRateIsMarkedAndNotPlotted(t *testing.T) {
 	at := func(rate string, missed bool) runFigures {
 		return runFigures{System: "ringlog", Case: rate, Missed: missed, Values: map[string]float64{"p99": 7}}
 	}
-	p := page{figures: figures{"latency-rf1": {Runs: []runFigures{at("9000", true), at("2000", false)}}}}
+	p := page{figures: figures{"latency-rf1": {Runs: slices.Repeat([]runFigures{at("9000", true), at("2000", false)}, runsMin)}}}
 	cell, points := p.Cell("latency-rf1@9000", "ringlog", "p99"), p.latencyPlot("latency-rf1", "").Series[0].Points
 	if cell != "7†" || len(points) != 1 || points[0].X != 2 {
 		t.Errorf("cell %s, points %v", cell, points)

@@ -35,7 +35,7 @@ func (p *page) latencyPlot(row, cluster string) chart.Chart {
 			if line.system == "device" {
 				s = p.sample("volume-ping", line.system, metric)
 			}
-			if rate, _ := strconv.ParseFloat(offered, 64); 2*s.missed < len(s.values) {
+			if rate, _ := strconv.ParseFloat(offered, 64); len(s.values) >= runsMin && 2*s.missed < len(s.values) {
 				series.Points = append(series.Points, chart.Point{X: rate / 1000, Y: s.median()})
 			}
 		}

@@ -23,7 +23,6 @@ import (
 type outcome struct {
 	Row        string `json:"row"`
 	Definition string `json:"definition"`
-	Rounds     int    `json:"rounds"`
 	Date       string `json:"date"`
 	Machine    string `json:"machine"`
 	// Complete is false after a failure or an interruption.
@@ -53,7 +52,7 @@ func (o *options) regenerate(ctx context.Context) error {
 		return err
 	}
 	dir := filepath.Join(o.out, commit+"-"+string(o.profile))
-	saved, err := readOutcomes(dir)
+	saved, err := o.readOutcomes(dir)
 	if err != nil {
 		return err
 	}
@@ -61,15 +60,20 @@ func (o *options) regenerate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	for _, r := range rows {
+		if !o.dryRun && !o.prepareOnly {
+			os.Remove(filepath.Join(dir, r.name+".json")) // so that an interrupted -redo leaves it missing
+		}
+	}
 	failures := o.measure(ctx, rows, func(result outcome) error {
 		return saveAtomically(filepath.Join(dir, result.Row+".json"), func(w io.Writer) error { return json.NewEncoder(w).Encode(result) })
 	})
-	if saved, err = readOutcomes(dir); err != nil || len(saved) == 0 || o.dryRun || o.prepareOnly {
+	if saved, err = o.readOutcomes(dir); err != nil || len(saved) == 0 || o.dryRun || o.prepareOnly {
 		return errors.Join(failures, err)
 	}
 	log.Print("raw results are in ", dir)
 	if ctx.Err() != nil {
-		return errors.Join(failures, errors.New("run the same command again to resume"))
+		return errors.Join(failures, errors.New("to resume, run the command again, with -sections in place of any -redo"))
 	}
 	if !o.publish {
 		return errors.Join(failures, o.show(saved), publish(dir, commit, saved))
@@ -79,7 +83,6 @@ func (o *options) regenerate(ctx context.Context) error {
 			failures = errors.Join(failures, fmt.Errorf("%s was not published: %s", result.Row, reason))
 		}
 	}
-	saved = slices.DeleteFunc(saved, func(result outcome) bool { return result.Rounds < runsMin }) // from a run without -publish
 	return errors.Join(failures, o.show(saved), publish(".", commit, saved))
 }
 
@@ -100,27 +103,29 @@ func measuredCommit(ctx context.Context) (string, error) {
 	return commit, err
 }
 
-// readOutcomes returns the saved results in the order of the page.
-func readOutcomes(dir string) (all outcomes, _ error) {
+// readOutcomes returns the saved results of the rows as they are defined now.
+func (o *options) readOutcomes(dir string) (all outcomes, _ error) {
 	for _, d := range definitions() {
-		var o outcome
+		var saved outcome
 		path := filepath.Join(dir, d.name+".json")
 		text, err := os.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		if err == nil {
-			err = json.Unmarshal(text, &o)
+			err = json.Unmarshal(text, &saved)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("read %s (delete it to measure the row again): %w", path, err)
 		}
-		all = append(all, o)
+		if r, err := o.newRow(d, ""); err == nil && saved.Definition == o.identity(r) {
+			all = append(all, saved)
+		}
 	}
 	return all, nil
 }
 
-// missingRows returns the rows of -redo, and the incomplete or changed ones of -sections. With neither, all sections count.
+// missingRows returns the rows of -redo, and the incomplete ones of -sections. With neither, all sections count.
 func (o *options) missingRows(saved outcomes) (rows []row, _ error) {
 	split := func(list string) []string { return strings.FieldsFunc(list, func(r rune) bool { return r == ',' }) }
 	wanted, redo := split(o.sections), split(o.redo)
@@ -139,7 +144,7 @@ func (o *options) missingRows(saved outcomes) (rows []row, _ error) {
 			if err != nil {
 				return nil, fmt.Errorf("row %s: %w", d.name, err)
 			}
-			done := slices.ContainsFunc(saved, func(o outcome) bool { return o.Definition == r.String() && o.whole() })
+			done := slices.ContainsFunc(saved, func(o outcome) bool { return o.Row == d.name && o.whole() })
 			if named(redo) || selected && !done {
 				rows = append(rows, r)
 			}

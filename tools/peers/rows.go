@@ -25,13 +25,13 @@ type row struct {
 	method     method
 }
 
-// String changes with anything that a saved result depends on, except for the commit.
-func (r row) String() string {
+// identity changes with anything that a saved result depends on, except for the commit.
+func (o *options) identity(r row) string {
 	var names []string
 	for _, s := range r.systems {
 		names = append(names, s.name)
 	}
-	return fmt.Sprint(r.workload, names, r.rounds, r.congestion, r.volume, r.volume.DirtyBytes, r.method)
+	return fmt.Sprint(r.workload, names, r.rounds, r.congestion, r.volume, r.volume.DirtyBytes, r.method, o.dataDir, o.javaOptions, o.kafkaJars, o.touchMemory, o.warmMax)
 }
 
 // runLength is an entry of -runs.
@@ -141,7 +141,7 @@ func (r row) checkSystems() error {
 // systemsOf prefers a row's own list to -systems, and that to the published systems.
 func (o options) systemsOf(w lab.Workload, own string, d definition) ([]system, error) {
 	published := strings.Fields(d.systems)
-	if o.hasBaseline() && len(published) > 0 {
+	if o.hasBaseline() && len(published) > 0 && d.method != shapedLinks {
 		published = append(published, "baseline")
 	}
 	o.systems = cmp.Or(strings.ReplaceAll(own, "+", ","), o.systems, strings.Join(published, ","))

@@ -61,7 +61,7 @@ var sections = []section{
 	{"million", []definition{
 		{name: "million-100", workload: "million", set: "record_bytes=100 duration=8s", systems: bothGuarantees},
 		{name: "million-consumer", workload: "million", set: "record_bytes=100 duration=8s groups=1", systems: bothGuarantees},
-		{name: "million-franz", workload: "client", set: "record_bytes=100 depth=16", systems: bothGuarantees},
+		{name: "million-franz", workload: "client", set: "record_bytes=100 batch_bytes=1000000 depth=1", systems: bothGuarantees},
 		{name: "million-java", workload: "client", set: javaDefaults + "record_bytes=100", systems: bothGuarantees, method: javaProducer},
 		{name: "million-1000", workload: "million", set: "rate=0", systems: bothGuarantees + " device"},
 	}},

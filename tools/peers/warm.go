@@ -30,6 +30,11 @@ func (e *experiment) warm(ctx context.Context, r row, s system, c *cluster, w la
 	if err := once("small batches", func() error { return e.warmWithSmallBatches(ctx, s, c) }); err != nil {
 		return err
 	}
+	if s.isKafka() && s.durability == perf.Durable {
+		if err := once("fsync", func() error { return warmFsync(ctx, s, c) }); err != nil {
+			return err
+		}
+	}
 	withRow := func() error { return e.warmWithRow(ctx, r, s, c, w) }
 	runsOtherCode := r.method == plainRun && w.Producers > 0 && (w.Protocol != "raw" || w.Replicas > 1)
 	switch {
@@ -39,6 +44,15 @@ func (e *experiment) warm(ctx context.Context, r row, s system, c *cluster, w la
 		return once(w.Protocol, withRow)
 	}
 	return nil
+}
+
+// warmFsync runs the code of a durable topic. The device sets its rate, so there is no trend to wait for.
+func warmFsync(ctx context.Context, s system, c *cluster) error {
+	w, err := lab.Load("connections", "producers=16", "warm_up=0s", "duration=10s", fmt.Sprint("replicas=", c.nodes))
+	if err == nil {
+		_, err = lab.Run(ctx, w, c.targetFor(s), func(string) {})
+	}
+	return err
 }
 
 // warmJavaClient warms the row's Kafka, and the client with it, before any system is measured with that client.
