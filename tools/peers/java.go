@@ -43,8 +43,8 @@ type javaClient struct {
 	stop     func()
 	requests io.Writer
 	output   *bufio.Scanner
-	// rates are the highest so far, in records per second, by workload and system.
-	rates map[[2]string]float64
+	// rates are the highest so far, in records per second, by workload, system and durability.
+	rates map[[3]string]float64
 	// warm is by whether TLS is used.
 	warm map[bool]bool
 }
@@ -67,7 +67,7 @@ func (e *experiment) ensureJavaClient(ctx context.Context) error {
 	if err := command.Start(); err != nil {
 		return err
 	}
-	e.javaClient = &javaClient{requests: requests, output: bufio.NewScanner(output), rates: map[[2]string]float64{}, warm: map[bool]bool{},
+	e.javaClient = &javaClient{requests: requests, output: bufio.NewScanner(output), rates: map[[3]string]float64{}, warm: map[bool]bool{},
 		stop: sync.OnceFunc(func() { _, _ = command.Process.Kill(), command.Wait() })}
 	return nil
 }
@@ -98,7 +98,7 @@ func (j *javaClient) call(ctx context.Context, arguments []string) (string, erro
 func (j *javaClient) send(ctx context.Context, job lab.Job, properties []string, length time.Duration) (lab.Sample, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*length+javaGrace)
 	defer cancel()
-	key := [2]string{job.Name, job.Label}
+	key := [3]string{job.Name, job.Label, string(job.Durability)}
 	records := max(1, int64(cmp.Or(job.Rate, j.rates[key], javaFirstRate)*length.Seconds()))
 	text, err := j.call(ctx, slices.Concat([]string{"--topic", job.Topic, "--num-records", fmt.Sprint(records), "--record-size", fmt.Sprint(job.RecordBytes),
 		"--throughput", fmt.Sprint(int64(cmp.Or(job.Rate, -1))), "--producer-props", "bootstrap.servers=" + strings.Join(job.Brokers, ","),
