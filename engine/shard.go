@@ -262,6 +262,7 @@ func (s *shard) hurry() error {
 		return nil // the wait that follows hands it over as soon
 	}
 	err := s.waitForDisk(0)
+	s.now = s.options.Monotonic() // the write policy keeps its lowest latencies, so none may be too short
 	for i, op := range s.finished {
 		s.finished[i] = nil
 		s.complete(op)
