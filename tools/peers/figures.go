@@ -47,7 +47,7 @@ type runFigures struct {
 }
 
 // higherIsBetter has every metric.
-var higherIsBetter = map[string]bool{"MB/s": true, "k records/s": true, "planned MB/s": true, "seconds": false,
+var higherIsBetter = map[string]bool{"MB/s": true, "k records/s": true, "planned MB/s": true, "seconds": false, "cores": false, "% in storage": false,
 	"p50": false, "p99": false, "end-to-end p50": false, "end-to-end p99": false, "CPU s/GB": false, "device bytes/byte": false, "stolen cores": false}
 
 // set keeps four digits, and ignores a value that is not finite.
@@ -64,11 +64,16 @@ func figuresOf(r lab.Result) runFigures {
 	}
 	if r.Verdict != nil {
 		run.Limit = r.Verdict.Limit
+		run.set("stolen cores", r.StolenCPUSeconds/r.Seconds)
 	}
 	run.set("seconds", r.Seconds)
 	run.set("MB/s", flow.MBPerSecond)
-	run.set("k records/s", r.CarriedRate()/1000)
-	run.set("stolen cores", r.StolenCPUSeconds/r.Seconds)
+	if r.Produce.Records > 0 {
+		run.set("k records/s", r.CarriedRate()/1000)
+	}
+	if brokers := r.Evidence.Brokers; len(brokers) == 1 {
+		run.set("% in storage", 100*brokers[0].Produce.StorageSeconds/brokers[0].Produce.Seconds)
+	}
 	for prefix, f := range map[string]lab.Flow{"": r.Produce, "end-to-end ": r.Consume} {
 		if f.Latency != nil {
 			run.set(prefix+"p50", float64(f.Latency.P50)/1000)
@@ -76,6 +81,7 @@ func figuresOf(r lab.Result) runFigures {
 		}
 	}
 	if r.Brokers != nil {
+		run.set("cores", r.BrokerTotal().CPUSeconds/r.Seconds)
 		run.set("CPU s/GB", r.BrokerTotal().CPUSeconds*1e9/float64(flow.Bytes))
 	}
 	if r.Device != nil {
@@ -134,13 +140,13 @@ type sample struct {
 
 func (s sample) median() float64 { return lab.Median(s.values) }
 
-// differsFrom reports a difference beyond the noise: the gap between the two ranges is at least 2 %, and at least half
-// as wide as the narrower of them. Ranges of three runs are often apart by chance.
+// differsFrom reports a difference beyond the noise: on a logarithmic scale, the gap between the two ranges exceeds 2 %
+// and half of their mean width. Ranges of three runs are often apart by chance.
 func (s sample) differsFrom(other sample) bool {
 	low, high := s.values, other.values
 	if s.median() > other.median() {
 		low, high = high, low
 	}
-	narrower := min(slices.Max(low)-slices.Min(low), slices.Max(high)-slices.Min(high))
-	return slices.Min(high)-slices.Max(low) > max(0.02*slices.Max(low), narrower/2)
+	width := func(values []float64) float64 { return math.Log(slices.Max(values) / slices.Min(values)) }
+	return math.Log(slices.Min(high)/slices.Max(low)) > max(0.02, (width(low)+width(high))/4)
 }

@@ -30,7 +30,7 @@ var pageTemplate string
 var guarantees = [...][2]string{{"ringlog", "kafka-fsync"}, {"ringlog-written", "kafka"}, {"ringlog", "kafka"}}
 
 // tally counts the lines of the tables for one of the guarantees.
-type tally struct{ Ahead, Level, Behind int }
+type tally struct{ Ahead, Undecided, Behind int }
 
 type page struct {
 	figures figures
@@ -132,12 +132,16 @@ func ratio(s, base sample, metric string, count *tally) string {
 		text = "<0.01"
 	} else if value > 100 {
 		text = ">100"
+	} else if value >= 10 {
+		text = fmt.Sprintf("%.0f", value)
 	}
+	better := value > 1 == higherIsBetter[metric]
+	winnerMissedMore := better && s.missed > base.missed || !better && base.missed > s.missed
 	switch {
-	case !s.differsFrom(base):
-		count.Level++
-		return "="
-	case value > 1 == higherIsBetter[metric]:
+	case !s.differsFrom(base), winnerMissedMore:
+		count.Undecided++
+		return "none"
+	case better:
 		count.Ahead++
 		return text
 	}
@@ -178,19 +182,21 @@ func (p *page) Sustained(row string) string {
 	return fmt.Sprintf("%d of %d runs", len(s.values)-s.missed, len(s.values))
 }
 
-// Limits lists the verdicts of Ringlog's runs.
-func (p *page) Limits(row string) string {
-	var limits []string
+// limit is the most frequent verdict of Ringlog's runs.
+func (p *page) limit(row string) string {
+	counts, most := map[string]int{}, notMeasured
 	for _, r := range p.runs(row, "ringlog") {
-		limits = appendNew(limits, r.Limit.Phrase())
+		if counts[r.Limit.Phrase()]++; counts[r.Limit.Phrase()] > counts[most] {
+			most = r.Limit.Phrase()
+		}
 	}
-	return strings.Join(limits, "; ")
+	return most
 }
 
 // Link is the cells of a case of the NIC lab.
 func (p *page) Link(name string) string {
 	row := "links@" + name
-	return p.Cell(row, "ringlog", "MB/s") + " | " + p.Median(row, "ringlog", "planned MB/s") + " | " + p.Limits(row)
+	return p.Cell(row, "ringlog", "MB/s") + " | " + p.Median(row, "ringlog", "planned MB/s") + " | " + p.limit(row) + " | " + p.Median(row, "ringlog", "% in storage") + " %"
 }
 
 // Conditions lists each origin and note once. An origin that only some rows have is followed by their names.

@@ -45,15 +45,23 @@ func TestRatioIsClaimedOnlyBeyondTheNoise(t *testing.T) {
 		{[]float64{198, 200, 202}, []float64{99, 100, 101}, "p99", "**2.00**"},
 		{[]float64{99, 100, 101}, []float64{198, 200, 202}, "MB/s", "**0.50**"},
 		{[]float64{1.9, 2, 2.1}, []float64{10, 20, 900}, "p99", "0.10"},
-		{[]float64{100, 200, 202}, []float64{99, 100, 101}, "MB/s", "="},
-		{[]float64{125, 140, 160}, []float64{80, 100, 120}, "MB/s", "="},
-		{[]float64{101, 101, 101}, []float64{100, 100, 100}, "MB/s", "="},
+		{[]float64{100, 200, 202}, []float64{99, 100, 101}, "MB/s", "none"},
+		{[]float64{125, 140, 160}, []float64{80, 100, 120}, "MB/s", "none"},
+		{[]float64{105, 120, 230}, []float64{99, 100, 100}, "MB/s", "none"},
+		{[]float64{101, 101, 101}, []float64{100, 100, 100}, "MB/s", "none"},
 		{[]float64{200, 200}, []float64{100, 100}, "MB/s", notMeasured},
 		{[]float64{1, 2, 3}, nil, "MB/s", notMeasured},
 	} {
 		if got := ratio(sample{values: test.values}, sample{values: test.base}, test.metric, new(tally)); got != test.want {
 			t.Errorf("%+v: got %s", test, got)
 		}
+	}
+}
+
+func TestSystemThatMissedItsRateDoesNotWin(t *testing.T) {
+	missed, sustained := sample{[]float64{1, 1, 1}, 1}, sample{[]float64{2, 2, 2}, 0}
+	if got := ratio(missed, sustained, "p99", new(tally)) + " " + ratio(sustained, missed, "p99", new(tally)); got != "none none" {
+		t.Error(got)
 	}
 }
 
