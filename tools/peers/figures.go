@@ -47,7 +47,7 @@ type runFigures struct {
 }
 
 // higherIsBetter has every metric.
-var higherIsBetter = map[string]bool{"MB/s": true, "k records/s": true, "planned MB/s": true, "seconds": false, "cores": false, "% in storage": false,
+var higherIsBetter = map[string]bool{"MB/s": true, "k records/s": true, "planned MB/s": true, "seconds": false, "cores": false, "% disk busy": false,
 	"p50": false, "p99": false, "end-to-end p50": false, "end-to-end p99": false, "CPU s/GB": false, "device bytes/byte": false, "stolen cores": false}
 
 // set keeps four digits, and ignores a value that is not finite.
@@ -71,8 +71,8 @@ func figuresOf(r lab.Result) runFigures {
 	if r.Produce.Records > 0 {
 		run.set("k records/s", r.CarriedRate()/1000)
 	}
-	if brokers := r.Evidence.Brokers; len(brokers) == 1 {
-		run.set("% in storage", 100*brokers[0].Produce.StorageSeconds/brokers[0].Produce.Seconds)
+	if brokers := r.Evidence.Brokers; len(brokers) == 1 && len(brokers[0].Devices) == 1 {
+		run.set("% disk busy", 100*brokers[0].Devices[0].BusySeconds/brokers[0].Seconds)
 	}
 	for prefix, f := range map[string]lab.Flow{"": r.Produce, "end-to-end ": r.Consume} {
 		if f.Latency != nil {

@@ -182,9 +182,9 @@ func (e *experiment) measureRow(ctx context.Context, r row) {
 	}
 }
 
-// overloadedBelow reports whether every run at some lower rate carried less than 60 % of it. A run at rate would take long to drain, and show nothing new.
+// overloadedBelow reports whether every run at some lower rate carried less than 70 % of it. A run at rate would take long to drain, and show nothing new.
 func overloadedBelow(runs lab.Runs, rate float64) bool {
-	coped := func(r lab.Result) bool { return r.Error != "" || r.CarriedRate() >= 0.6*r.Workload.Rate }
+	coped := func(r lab.Result) bool { return r.Error != "" || r.CarriedRate() >= 0.7*r.Workload.Rate }
 	return slices.ContainsFunc(runs.ByWorkload(), func(step lab.Runs) bool { return step[0].Workload.Rate < rate && !slices.ContainsFunc(step, coped) })
 }
 

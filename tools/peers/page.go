@@ -196,7 +196,7 @@ func (p *page) limit(row string) string {
 // Link is the cells of a case of the NIC lab.
 func (p *page) Link(name string) string {
 	row := "links@" + name
-	return p.Cell(row, "ringlog", "MB/s") + " | " + p.Median(row, "ringlog", "planned MB/s") + " | " + p.limit(row) + " | " + p.Median(row, "ringlog", "% in storage") + " %"
+	return p.Cell(row, "ringlog", "MB/s") + " | " + p.Median(row, "ringlog", "planned MB/s") + " | " + p.limit(row) + " | " + p.Median(row, "ringlog", "% disk busy") + " %"
 }
 
 // Conditions lists each origin and note once. An origin that only some rows have is followed by their names.

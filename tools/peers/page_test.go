@@ -101,10 +101,10 @@ func TestPublishingReplacesOnlyWholeRows(t *testing.T) {
 
 func TestMissedRateIsMarkedAndNotPlotted(t *testing.T) {
 	at := func(rate string, missed bool) runFigures {
-		return runFigures{System: "ringlog", Case: rate, Missed: missed, Values: map[string]float64{"p99": 7}}
+		return runFigures{System: "ringlog", Case: rate, Missed: missed, Values: map[string]float64{"p50": 7}}
 	}
 	p := page{figures: figures{"latency-rf1": {Runs: slices.Repeat([]runFigures{at("9000", true), at("2000", false)}, runsMin)}}}
-	cell, points := p.Cell("latency-rf1@9000", "ringlog", "p99"), p.latencyPlot("latency-rf1", "").Series[0].Points
+	cell, points := p.Cell("latency-rf1@9000", "ringlog", "p50"), p.latencyPlot("latency-rf1", "").Series[0].Points
 	if cell != "7†" || len(points) != 1 || points[0].X != 2 {
 		t.Errorf("cell %s, points %v", cell, points)
 	}

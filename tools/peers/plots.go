@@ -17,8 +17,8 @@ func (p *page) plots() map[string][]byte {
 
 // latencyPlot omits the rates that a system missed in most runs, where latency only grows with the length of a run.
 func (p *page) latencyPlot(row, cluster string) chart.Chart {
-	const metric = "p99"
-	plot := chart.Chart{Title: "Produce latency on an emulated 1 ms volume, " + cluster, LogY: true,
+	const metric = "p50" // the p99 of short runs is too noisy to draw without its range
+	plot := chart.Chart{Title: "Produce latency on an emulated 1 ms volume, " + cluster,
 		XLabel: "Thousand records of 1,000 bytes a second; rates that were not sustained are omitted", YLabel: metric + " in ms, median of the runs"}
 	var cases []string
 	for _, r := range p.figures[row].Runs {
