@@ -31,6 +31,18 @@ type outcome struct {
 	Links    niclab.Report `json:"links,omitzero"`
 	// Omitted has the reasons why systems were not measured.
 	Omitted []string `json:"omitted,omitempty"`
+
+	// These optional fields are part of the released format. No current row sets them.
+	Method   string                        `json:"method,omitempty"`
+	Figures  []figure                      `json:"figures,omitempty"`
+	Warnings []string                      `json:"warnings,omitempty"`
+	SlowTime map[string]map[string]float64 `json:"slow_time,omitempty"`
+	Table    string                        `json:"table,omitempty"`
+}
+
+type figure struct {
+	Name   string    `json:"name"`
+	Values []float64 `json:"values"`
 }
 
 func (o outcome) whole() bool { return o.Complete && o.Omitted == nil }
