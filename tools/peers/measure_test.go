@@ -200,3 +200,11 @@ func TestOverloadedSystemSkipsOnlyHigherRates(t *testing.T) {
 		t.Error("the wrong rates are skipped")
 	}
 }
+
+// A baseline changes the rows' identities, so their results would not be published.
+func TestPreparingAddsNoBaseline(t *testing.T) {
+	o := &options{ringlog: build{binary: "ringlog"}}
+	if err := o.prepare(t.Context(), nil); err != nil || o.hasBaseline() {
+		t.Errorf("baseline %q, %v", o.baseline.binary, err)
+	}
+}

@@ -28,7 +28,6 @@ func (o *options) buildRinglog(ctx context.Context) (err error) {
 			_, err = output(exec.CommandContext(ctx, "sh", "-c", `make build && install bin/ringlog "$0"`, o.ringlog.binary))
 		}
 	}
-	o.baseline.binary = cmp.Or(o.baseline.binary, o.ringlog.binary)
 	return err
 }
 
@@ -38,7 +37,10 @@ func startCandidate(settings ...string) func(context.Context, *cluster) error {
 	}
 }
 
-func startBaseline(ctx context.Context, c *cluster) error { return c.options.baseline.start(ctx, c) }
+func startBaseline(ctx context.Context, c *cluster) error {
+	o := c.options
+	return build{cmp.Or(o.baseline.binary, o.ringlog.binary), o.baseline.settings}.start(ctx, c)
+}
 
 func startBare(history perf.History) func(context.Context, *cluster) error {
 	return func(_ context.Context, c *cluster) error {
