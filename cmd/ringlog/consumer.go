@@ -49,6 +49,7 @@ func (c *consumeRun) run(ctx context.Context, topics []string, from, until seek.
 		}
 	}
 	if c.group != "" {
+		c.app.awaitCoordinators(ctx, kadm.NewClient(c.client), c.group)
 		if err := c.skipCommitted(ctx); err != nil || c.finished() {
 			return err
 		}

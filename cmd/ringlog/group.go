@@ -125,6 +125,7 @@ are rejected. Consumers that join later start according to auto.offset.reset.`,
 	command.Flags().BoolVar(&ifExists, "if-exists", false, "succeed if a group does not exist")
 	command.RunE = app.runs(func(ctx context.Context, groups []string) error {
 		return app.withAdmin(ctx, func(admin *kadm.Client) error {
+			app.awaitCoordinators(ctx, admin, groups...)
 			deleted, err := admin.DeleteGroups(ctx, groups...)
 			if err != nil {
 				return fmt.Errorf("deleting groups: %w", err)

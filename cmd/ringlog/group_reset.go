@@ -106,6 +106,7 @@ func (app *application) resetRequest(flags resetFlags, hasTarget bool) (r offset
 }
 
 func (app *application) resetGroup(ctx context.Context, admin *kadm.Client, id string, request offsetreset.Request, execute bool) error {
+	app.awaitCoordinators(ctx, admin, id)
 	listed, err := admin.ListGroups(ctx)
 	if err != nil {
 		return fmt.Errorf("listing groups: %w", err)
