@@ -297,3 +297,25 @@ func TestJournalReturnsAfterLatencyRises(t *testing.T) {
 		}
 	}
 }
+
+func TestCommitTakesOneTripAfterLatencyRises(t *testing.T) {
+	for name, load := range map[string]writeLoad{
+		"small batches": {logs: 12, batchBytes: 1000, rate: 3000},
+		"steady":        {logs: 12, batchBytes: 16_000, rate: 1875},
+		"one producer":  {logs: 1, batchBytes: 16_000, inFlight: 5},
+	} {
+		for _, jitter := range []float64{0, 0.25} {
+			t.Run(fmt.Sprint(name, "/", jitter), func(t *testing.T) {
+				model := smallVolume
+				model.megabytes, model.operations, model.jitter = 250, 16000, jitter
+				r := newWriteRig(t, model, load)
+				r.run(load, time.Second/2)
+				r.device.latency *= 2
+				r.run(load, 2*time.Second)
+				if got := r.run(load, time.Second); got.p50 > r.device.trip()*5/4 {
+					t.Errorf("%v, with a trip of %v", got, r.device.trip())
+				}
+			})
+		}
+	}
+}

@@ -1,7 +1,9 @@
 package writepolicy
 
 import (
+	"cmp"
 	"math/bits"
+	"slices"
 	"time"
 
 	"ringlog/engine/plan"
@@ -57,11 +59,35 @@ type depth struct {
 	withheld       int // of depthMax
 	slow           int // frames in a row
 	fast           int // frames since the last change
+
+	serial      [depthRound]baseline // latencies of frames that were written one at a time
+	serialCount int
 }
 
 func (d *depth) limit() int { return depthMax - d.withheld }
 
+// followLatency raises all baselines if the device has become slower, which shows as an even latency of frames that are
+// written one at a time. Under load no frame is alone, so otherwise all would look queued and the limit would stay at one.
+// An uneven latency comes from transfers or write-back, where frames in parallel gain nothing.
+func (d *depth) followLatency(f Frame, trip baseline) {
+	if d.limit() > 1 || f.Bytes >= largeFrame {
+		d.serialCount = 0
+		return
+	}
+	d.serial[d.serialCount] = baseline(f.Took)
+	if d.serialCount = (d.serialCount + 1) % depthRound; d.serialCount > 0 {
+		return
+	}
+	if least := slices.Min(d.serial[:]); slices.Max(d.serial[:]) <= least*5/4 {
+		for i := range sizeClasses {
+			d.plain[i] = max(cmp.Or(d.plain[i], trip), least)
+			d.durable[i] = max(cmp.Or(d.durable[i], trip), least)
+		}
+	}
+}
+
 func (d *depth) add(f Frame, trip baseline) {
+	d.followLatency(f, trip)
 	kind := &d.plain
 	if f.Durable {
 		kind = &d.durable
