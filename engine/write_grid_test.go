@@ -319,3 +319,12 @@ func TestCommitTakesOneTripAfterLatencyRises(t *testing.T) {
 		}
 	}
 }
+
+func TestOtherShardsQueueIsNotTakenForLatency(t *testing.T) {
+	load := writeLoad{logs: 24, shards: 4, batchBytes: 1000, inFlight: 50}
+	r := newWriteRig(t, smallVolume, load)
+	r.run(load, 2*time.Second)
+	if got := r.run(load, time.Second); got.megabytes < 22 { // more frames in flight would be smaller, and operations are the limit
+		t.Error(got)
+	}
+}

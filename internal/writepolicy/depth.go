@@ -16,6 +16,8 @@ const (
 	depthRound = 8
 	// sizeClasses covers frames from one block to plan.FrameBytesMax, in powers of two.
 	sizeClasses = 9
+	// trialPauseMin and trialPauseMax bound the frames between a failed latencyTrial and the next.
+	trialPauseMin, trialPauseMax = 256, 4096
 )
 
 // baseline tracks a latency without queueing. It is a low quantile, because a minimum would keep one lucky sample.
@@ -45,6 +47,12 @@ func (b *baselines) of(bytes int64, trip baseline) *baseline {
 	return base
 }
 
+func (b *baselines) raise(latency, trip baseline) {
+	for i := range b {
+		b[i] = max(cmp.Or(b[i], trip), latency)
+	}
+}
+
 // Frame is a completed write of a journal frame.
 type Frame struct {
 	Bytes   int64
@@ -59,50 +67,70 @@ type depth struct {
 	withheld       int // of depthMax
 	slow           int // frames in a row
 	fast           int // frames since the last change
-
-	serial      [depthRound]baseline // latencies of frames that were written one at a time
-	serialCount int
+	trial          latencyTrial
 }
 
 func (d *depth) limit() int { return depthMax - d.withheld }
 
-// followLatency raises all baselines if the device has become slower, which shows as an even latency of frames that are
-// written one at a time. Under load no frame is alone, so otherwise all would look queued and the limit would stay at one.
-// An uneven latency comes from transfers or write-back, where frames in parallel gain nothing.
-func (d *depth) followLatency(f Frame, trip baseline) {
-	if d.limit() > 1 || f.Bytes >= largeFrame {
-		d.serialCount = 0
-		return
-	}
-	d.serial[d.serialCount] = baseline(f.Took)
-	if d.serialCount = (d.serialCount + 1) % depthRound; d.serialCount > 0 {
-		return
-	}
-	if least := slices.Min(d.serial[:]); slices.Max(d.serial[:]) <= least*5/4 {
-		for i := range sizeClasses {
-			d.plain[i] = max(cmp.Or(d.plain[i], trip), least)
-			d.durable[i] = max(cmp.Or(d.durable[i], trip), least)
-		}
-	}
-}
-
 func (d *depth) add(f Frame, trip baseline) {
-	d.followLatency(f, trip)
+	d.trial.observe(f, d.limit())
 	kind := &d.plain
 	if f.Durable {
 		kind = &d.durable
 	}
 	base := kind.of(f.Bytes, trip)
 	base.add(f.Took, f.Alone)
-	if f.Took > time.Duration(*base)*5/4 {
+	if f.Took > time.Duration(max(*base, d.trial.latency))*5/4 {
 		d.slow++
 	} else {
 		d.slow, d.fast = 0, d.fast+1
 	}
+	onTrial := d.trial.latency > 0
 	switch {
+	case d.slow == depthRound && onTrial:
+		d.trial.fail()
+		d.withheld, d.slow, d.fast = depthMax-1, 0, 0
 	case d.slow == depthRound:
 		d.withheld, d.slow, d.fast = min(d.withheld+1, depthMax-1), 0, 0
 	case d.fast == 4*depthRound:
 		d.withheld, d.fast = max(d.withheld-1, 0), 0
 	}
+	if onTrial && d.withheld == 0 {
+		d.plain.raise(d.trial.latency, trip)
+		d.durable.raise(d.trial.latency, trip)
+		d.trial = latencyTrial{}
+	}
+}
+
+// latencyTrial finds out whether the device has become slower. Under load no frame is alone, so the baselines cannot
+// follow such a rise: all frames look queued, and the limit stays at one. Frames that are written one at a time then have
+// an even latency, but so do those behind other shards' frames. The trial takes that latency for the baseline,
+// and succeeds if the limit reaches depthMax without a queue.
+type latencyTrial struct {
+	latency baseline // 0 between trials
+	serial  [depthRound]baseline
+	count   int // of serial
+	pause   int // frames to skip after the last failure
+	skipped int
+}
+
+// observe starts a trial if it is due. An uneven latency comes from write-back, where frames in parallel gain nothing.
+func (t *latencyTrial) observe(f Frame, limit int) {
+	if t.latency > 0 || limit > 1 || f.Bytes >= largeFrame {
+		t.count = 0
+		return
+	}
+	if t.skipped < t.pause {
+		t.skipped++
+		return
+	}
+	t.serial[t.count] = baseline(f.Took)
+	t.count = (t.count + 1) % depthRound
+	if least := slices.Min(t.serial[:]); t.count == 0 && slices.Max(t.serial[:]) <= least*5/4 {
+		t.latency = least
+	}
+}
+
+func (t *latencyTrial) fail() {
+	*t = latencyTrial{pause: min(max(4*t.pause, trialPauseMin), trialPauseMax)}
 }
