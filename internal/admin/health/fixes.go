@@ -126,20 +126,13 @@ func restartFixes(note string) func(subject) []fix {
 }
 
 // mayAcceptLoss reports whether accept-loss may bring offline partitions back. It comes before an unclean election,
-// which may choose an empty log and use its offsets again. A broker on a new disk reports no lost logs: the only sign is
-// a partition that is offline although all its brokers run.
+// which may choose an empty log and use its offsets again. If a partition is offline although all its brokers run,
+// one of them may still have a log that it gave up for a copy from a replica that is now empty.
 func (s subject) mayAcceptLoss() bool {
 	allUp := func(p Partition) bool {
 		return len(p.Brokers) > 0 && !slices.ContainsFunc(s.Brokers, func(b Broker) bool { return b.Down != "" && slices.Contains(p.Brokers, b.ID) })
 	}
 	return slices.ContainsFunc(s.partitions, allUp) || slices.ContainsFunc(s.Brokers, func(b Broker) bool { return b.LostLogs > 0 || b.ReturnedLogs > 0 })
-}
-
-func offlineRemedy(s subject) string {
-	if s.mayAcceptLoss() {
-		return "Repair the broker or disk that holds them, or else try the cluster accept-loss command first, and only as a last resort run `ringlog cluster elect --unclean {topics}`."
-	}
-	return "Start a broker that holds them or repair its disk, and only as a last resort run `ringlog cluster elect --unclean {topics}`."
 }
 
 func offlineFixes(s subject) []fix {

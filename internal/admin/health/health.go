@@ -59,8 +59,6 @@ type Rule struct {
 	// summary follows the subject for a disk, and is a format for the count and the total for partitions.
 	// remedy may have {topics}, or {topic} for the first of them. doc is a section of a page in docs.
 	summary, remedy, doc string
-	// remedyFor replaces remedy if the text depends on the facts.
-	remedyFor func(subject) string
 	// fixes is for the problems that bring none of their own.
 	fixes func(subject) []fix
 
@@ -85,14 +83,10 @@ func Judge(f Facts) []Problem {
 func (r *Rule) find(f *Facts) (found []Problem) {
 	add := func(summary string, about subject) *Problem {
 		p := Problem{Kind: r.Kind, Severity: r.Severity, Unhealthy: r.Unhealthy, Summary: summary, Remedy: r.remedy, Doc: "docs/" + r.doc}
-		about.Facts = f
-		if r.remedyFor != nil {
-			p.Remedy = r.remedyFor(about)
-		}
 		if len(about.topics) > 0 {
-			p.Remedy = strings.NewReplacer("{topics}", features.Operands(about.topics...), "{topic}", features.Operands(about.topics[0])).Replace(p.Remedy)
+			p.Remedy = strings.NewReplacer("{topics}", features.Operands(about.topics...), "{topic}", features.Operands(about.topics[0])).Replace(r.remedy)
 		}
-		if r.fixes != nil {
+		if about.Facts = f; r.fixes != nil {
 			p.Fixes = r.fixes(about)
 		}
 		found = append(found, p)

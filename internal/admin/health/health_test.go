@@ -148,21 +148,21 @@ func TestPartitionWithoutAnyBrokerHasAFix(t *testing.T) {
 	}
 }
 
-func TestOfflineRemedyPutsAcceptLossBeforeAnElection(t *testing.T) {
+func TestOfflineFixesPutAcceptLossBeforeAnElection(t *testing.T) {
 	for _, c := range []struct {
 		broker Broker
-		want   string
+		want   bool
 	}{
-		{Broker{ID: 1}, "accept-loss command first"},
-		{Broker{ID: 1, Down: "fenced"}, "Start a broker"},
-		{Broker{ID: 1, LostLogs: 1}, "accept-loss command first"},
-		{Broker{ID: 1, ReturnedLogs: 1}, "accept-loss command first"},
+		{Broker{ID: 1}, true},
+		{Broker{ID: 1, Down: "fenced"}, false},
+		{Broker{ID: 1, LostLogs: 1}, true},
+		{Broker{ID: 1, ReturnedLogs: 1}, true},
 	} {
 		problems := Judge(Facts{Brokers: []Broker{c.broker}, Partitions: []Partition{{Topic: "t", Brokers: []int32{1}, Offline: true}}})
 		offline := problems[slices.IndexFunc(problems, func(p Problem) bool { return p.Kind == "partitions-offline" })]
 		checkShape(t, offline)
-		if !strings.Contains(offline.Remedy, c.want) {
-			t.Errorf("with %d lost and %d returned logs, %q lacks %s", c.broker.LostLogs, c.broker.ReturnedLogs, offline.Remedy, c.want)
+		if got := strings.Contains(fmt.Sprint(offline.Fixes), "accept-loss` has not brought them back"); got != c.want {
+			t.Errorf("with %+v, the fixes are %v", c.broker, offline.Fixes)
 		}
 	}
 }

@@ -56,7 +56,7 @@ var Rules = []Rule{
 		remedy: "Read its log, and run `ringlog doctor` on its host."},
 	{Kind: "partitions-offline", Severity: Critical, Unhealthy: true, doc: "recovery.md#partitions-without-a-leader", fixes: offlineFixes, Condition: "offline", summary: "%d of %d partitions offline",
 		partition: func(p Partition) bool { return p.Offline },
-		remedyFor: offlineRemedy},
+		remedy:    "Start or repair the broker or disk that holds them, check whether cluster accept-loss can restore them, and only as a last resort run `ringlog cluster elect --unclean {topics}`."},
 	{Kind: PartitionsDisputed, Severity: Critical, Unhealthy: true, doc: "recovery.md#restored-disks", fixes: disputedFixes, Condition: "disputed", summary: "%[1]d partitions have a follower with committed records that the leader lacks",
 		partition: func(p Partition) bool { return p.Disputed },
 		remedy:    "Finalize any upgrade and make room for salvage on the follower, or export the records and give them up with `ringlog cluster elect --unclean {topics}`."},
