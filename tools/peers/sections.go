@@ -67,7 +67,7 @@ var sections = []section{
 	}},
 	{"latency", []definition{
 		{name: "ping", workload: "ping", set: "duration=3s", systems: bothGuarantees + " device"},
-		{name: "highest-1000", workload: "latency", set: "rate=0 warm_up=500ms duration=2s", systems: defaults, method: rateSearch},
+		{name: "highest-1000", workload: "latency", set: "rate=0 warm_up=500ms duration=2s", systems: defaults + " ringlog-written", method: rateSearch},
 		{name: "volume-ping", workload: "ping", set: "duration=3s batch_bytes=16384", systems: "device", volume: fastVolume},
 		{name: "latency-rf1", workload: "latency", set: "duration=3s rate=0 rates=[30000,5000,15000,100000]", systems: bothGuarantees, volume: fastVolume},
 		{name: "latency-rf3", workload: "replicated-latency", set: threeCopies + "duration=3s rate=0 rates=[15000,5000,2000]", systems: bothGuarantees, volume: fastVolume},
