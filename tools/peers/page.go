@@ -199,6 +199,17 @@ func (p *page) Link(name string) string {
 	return p.Cell(row, "ringlog", "MB/s") + " | " + p.Median(row, "ringlog", "planned MB/s") + " | " + p.limit(row) + " | " + p.Median(row, "ringlog", "% disk busy") + " %"
 }
 
+// MostStolen is the highest median steal time of Ringlog's runs in a row, and that row.
+func (p *page) MostStolen() string {
+	most, text := -1.0, notMeasured
+	for _, d := range definitions() {
+		if s := p.sample(d.name, "ringlog", "stolen cores"); len(s.values) > 0 && s.median() > most {
+			most, text = s.median(), fmt.Sprintf("%.2f cores (`%s`)", s.median(), d.name)
+		}
+	}
+	return text
+}
+
 // Conditions lists each origin and note once. An origin that only some rows have is followed by their names.
 func (p *page) Conditions() (lines []string) {
 	var notes []string

@@ -109,3 +109,16 @@ func TestMissedRateIsMarkedAndNotPlotted(t *testing.T) {
 		t.Errorf("cell %s, points %v", cell, points)
 	}
 }
+
+func TestPageNamesTheMostDisturbedRow(t *testing.T) {
+	row := func(stolen ...float64) (r rowFigures) {
+		for _, cores := range stolen {
+			r.Runs = append(r.Runs, runFigures{System: "ringlog", Values: map[string]float64{"stolen cores": cores}})
+		}
+		return r
+	}
+	p := &page{figures: figures{"million-100": row(0, 0, 0.9), "ping": row(0.1, 0.3, 0.4), "tailing": row(0.2, 0.2, 0.2)}}
+	if got := p.MostStolen(); got != "0.30 cores (`ping`)" {
+		t.Error(got)
+	}
+}
