@@ -19,7 +19,7 @@ func (p *page) plots() map[string][]byte {
 func (p *page) latencyPlot(row, cluster string) chart.Chart {
 	const metric = "p50" // the p99 of short runs is too noisy to draw without its range
 	plot := chart.Chart{Title: "Produce latency on an emulated 1 ms volume, " + cluster,
-		XLabel: "Thousand records of 1,000 bytes a second; rates that were not sustained are omitted", YLabel: metric + " in ms, median of the runs"}
+		XLabel: "Thousand records of 1,000 bytes a second; rates that were not sustained are omitted", YLabel: metric + " in ms, median of the runs (log scale)", LogY: true}
 	var cases []string
 	for _, r := range p.figures[row].Runs {
 		cases = appendNew(cases, r.Case)
