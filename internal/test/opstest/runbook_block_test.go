@@ -31,7 +31,7 @@ func readBlocks(t testing.TB, page string) map[string][]string {
 	for _, match := range headingOrBlock.FindAllStringSubmatch(string(text), -1) {
 		if match[1] != "" {
 			section = page + "#" + strings.NewReplacer(" ", "-", ",", "").Replace(strings.ToLower(match[1]))
-		} else if !slices.Contains([]string{"go", "json", "text"}, match[2]) {
+		} else if !slices.Contains([]string{"go", "json", "properties", "text"}, match[2]) {
 			name := section
 			for i := 2; blocks[name] != nil; i++ {
 				name = fmt.Sprint(section, "/", i)
