@@ -25,15 +25,17 @@ const (
 	firstAtLevel3 = "952a6aa"
 	// firstAtLevel4 stores retention in tier holds, and has larger staging files and mounted.files.
 	firstAtLevel4 = "2630857"
+	// firstWithOverlap has several journal commits in flight, and larger producer snapshots.
+	firstWithOverlap = "f34a2d1f"
 	// previous is the release that clusters upgrade from.
-	previous = firstAtLevel4
+	previous = firstWithOverlap
 )
 
 // releases are in the order of their publication.
-var releases = []string{"616ddf1", firstClustered, firstWithQueues, firstAtLevel3, firstAtLevel4}
+var releases = []string{"616ddf1", firstClustered, firstWithQueues, firstAtLevel3, firstAtLevel4, firstWithOverlap}
 
 // levels are the highest feature levels of the releases that have clusters.
-var levels = map[string]int16{firstClustered: 1, firstWithQueues: 2, firstAtLevel3: 3, firstAtLevel4: 4}
+var levels = map[string]int16{firstClustered: 1, firstWithQueues: 2, firstAtLevel3: 3, firstAtLevel4: 4, firstWithOverlap: 4}
 
 var record = flag.String("record", "", "commit of a release to record the baselines from")
 
