@@ -136,7 +136,8 @@ type Options struct {
 	// one syncfs. 0 is 8.
 	FilesFlushMax int
 	// TrimFilesMax is up to how many segment files a journal trim fsyncs one by one. With more, or
-	// with 0, it calls syncfs, which also writes out the dirty pages of every other process.
+	// with 0, it calls syncfs, which also writes out the dirty pages of every other process. A saturated network volume gets
+	// eight times as many.
 	TrimFilesMax int
 	// NewStore makes the secret that the journal's frames bear, once for a data
 	// directory; nil draws it at random.

@@ -177,7 +177,7 @@ func (l *Log) room(batch record.Batch) (bool, error) {
 	if err := cmp.Or(l.side.unnamed, l.descriptorShortage()); err != nil {
 		return false, l.noSpace(err)
 	}
-	if !l.path.Direct() && l.shard.journal.full() {
+	if q := &l.shard.journal; !l.path.Direct() && q.full() && !l.entersFullJournal(int64(len(batch))) {
 		l.lacks = stages.JournalFull
 		return false, l.starve() // until a trim has made room
 	}
@@ -198,6 +198,11 @@ func (l *Log) room(batch record.Batch) (bool, error) {
 		return false, l.starve()
 	}
 	return true, nil
+}
+
+// entersFullJournal reports whether a batch may enter a journal that is too full for heavy logs.
+func (l *Log) entersFullJournal(bytes int64) bool {
+	return l.takesReserve(bytes) && l.shard.short == nil && l.shard.journal.hasRoom(true)
 }
 
 // noSpace is the answer to an append that a lack of space keeps out.

@@ -42,6 +42,7 @@ type round struct {
 	way       plan.Way
 	pending   int // operations in flight
 	startedAt time.Duration
+	took      time.Duration // the last time
 	captured  []capture
 	files     []flushing  // pinned; of EachFile the i-th is flushed by the i-th operation
 	syncing   []*syncWait // jobs that it serves
@@ -102,7 +103,9 @@ func (l *Log) flushesItself() bool {
 
 // writingGroup reports whether the log's fsync waits for the rest of its direct writes.
 func (l *Log) writingGroup() bool {
-	return l.path.Direct() && !l.config.relaxed() && l.writes.count > 0 && l.completed.total-l.flushed.total < writepolicy.OverlapBytes
+	writes := l.writes.count > 0 && l.unflushedBytes() < writepolicy.OverlapBytes
+	begins := l.awaitsWindow && l.unflushedBytes() <= plan.PieceBytes // with more, it may have to wait for all other writers
+	return l.path.Direct() && !l.config.relaxed() && (writes || begins)
 }
 
 // relaxedFlushBytes is how much a shard writes between background fsyncs of its busy relaxed
@@ -262,7 +265,7 @@ func (s *shard) submitRound(r *round) {
 // On a saturated device, it would spend operations on writing metadata in place.
 func (s *shard) syncsEachFile(r *round) bool {
 	avoid := (r == &s.commit.back || s.stage.frames.count > 0 || s.saturated()) && !s.closing
-	return s.options.SyncEachFile || avoid && max(len(r.files), 1) <= s.options.TrimFilesMax
+	return s.options.SyncEachFile || avoid && max(len(r.files), 1) <= s.queue.policy.SyncFilesMax(s.options.TrimFilesMax)
 }
 
 // take makes room for n operations, which are pending from now on.
@@ -287,12 +290,16 @@ func (r *round) returned(s *shard) {
 	if r.pending--; r.pending > 0 {
 		return
 	}
-	s.counters.flushNanos.Add(int64(s.now - r.startedAt))
-	s.counters.flushTimes.count(s.now - r.startedAt)
+	r.took = s.since(r.startedAt)
+	s.counters.flushNanos.Add(int64(r.took))
+	s.counters.flushTimes.count(r.took)
 	err := r.outcome(s)
 	for i := range r.files {
 		f := &r.files[i]
 		f.file.pins--
+		if !f.file.overwrites() {
+			s.queue.policy.Synced()
+		}
 		if err == nil {
 			f.file.writesFlushed = max(f.file.writesFlushed, f.writes)
 		}

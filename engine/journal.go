@@ -46,8 +46,7 @@ type frame struct {
 	durable  bool // itself; it counts only when all earlier frames are durable too
 	next     *frame
 
-	submittedAt time.Duration
-	measured    writepolicy.Frame
+	measured writepolicy.Write
 }
 
 // frameBuffer is memory for consecutive frames. It is reused when all of them are written.
@@ -95,7 +94,7 @@ type commitJournal struct {
 	builder    journal.Builder
 	frameBytes int64
 	building   *frame // or nil
-	framed     int64  // bytes of its batches
+	framed     int64  // bytes of its heavy logs' batches
 	buffers    []frameBuffer
 	memory     []*buffer.Buffer
 
@@ -105,12 +104,13 @@ type commitJournal struct {
 	live     []frameMark
 	liveFrom uint64 // sequence of live[0]
 
-	first, last *frame // not flushed yet, oldest first
-	idle        *frame // for reuse
-	writing     int    // frames being written
-	writtenTo   uint64 // all frames up to this sequence are written
-	flushedTo   uint64 // and durable
-	lastPlain   uint64 // the last frame that was due and written without disk.Durable
+	first, last  *frame // not flushed yet, oldest first
+	idle         *frame // for reuse
+	writing      int    // frames being written
+	writingLight int    // those of them that have only light logs
+	writtenTo    uint64 // all frames up to this sequence are written
+	flushedTo    uint64 // and durable
+	lastPlain    uint64 // the last frame that was due and written without disk.Durable
 
 	flush        disk.Operation
 	flushing     bool
@@ -132,7 +132,9 @@ func (q *commitJournal) used() int64 { return int64(q.head - q.from) }
 
 // ring describes the journal to those who decide.
 func (q *commitJournal) ring() plan.Ring {
-	r := plan.Ring{Bytes: q.size, Used: q.used(), Hungry: len(q.shard.starved) > 0 || q.shard.owed > 0}
+	s := q.shard
+	backlogHoldsMemory := s.saturated() && s.unanswered > q.used() // a trim would only delay the writes that free it
+	r := plan.Ring{Bytes: q.size, Used: q.used(), Hungry: (len(s.starved) > 0 || s.owed > 0) && !backlogHoldsMemory}
 	if len(q.live) > 0 {
 		r.AgeOfOldest = q.shard.since(q.live[0].at)
 	}
@@ -144,7 +146,7 @@ func (q *commitJournal) fileOffset(position uint64) int64 {
 	return segment.RingHeadBytes + int64(position%uint64(q.size))
 }
 
-// full says that appends wait for a trim.
+// full says that the appends of heavy logs wait for a trim.
 func (q *commitJournal) full() bool { return q.enabled() && q.ring().Full() }
 
 // pending is how many bytes of the log are on no way yet.
@@ -165,8 +167,13 @@ func (l *Log) restartRun(at mark) {
 
 func (l *Log) unsubmitted() int64 { return l.next.total - l.writes.submitted.total }
 
+// lightRingShare is the part of the ring that only light logs may use.
+const lightRingShare = 8
+
 // hasRoom reports whether another frame fits into the ring.
-func (q *commitJournal) hasRoom() bool { return q.fitsAfter(q.from) }
+func (q *commitJournal) hasRoom(light bool) bool {
+	return q.fitsAfter(q.from) && (light || q.used() < q.size-q.size/lightRingShare)
+}
 
 // fitsAfter reports whether another frame leaves everything from a position on intact, even if it skips the ring's end.
 func (q *commitJournal) fitsAfter(position uint64) bool {
@@ -174,9 +181,13 @@ func (q *commitJournal) fitsAfter(position uint64) bool {
 }
 
 // beginFrame starts to build a frame that has room for any entry, and reports whether it could.
-func (q *commitJournal) beginFrame() bool {
+func (q *commitJournal) beginFrame(light bool) bool {
 	s := q.shard
-	if s.err != nil || !q.hasRoom() || !s.queue.policy.StartsFrame(q.inFlight(), s.queue.bytes) {
+	starts := q.inFlight().StartsFrame(s.queue.bytes)
+	if light {
+		starts = writepolicy.Journal{Writing: q.writingLight, Flushing: q.flushing}.StartsFrame(0)
+	}
+	if s.err != nil || !starts {
 		return false
 	}
 	if q.first != nil && !q.fitsAfter(q.first.position) {
@@ -207,6 +218,7 @@ func (q *commitJournal) finishFrame() {
 	if f == nil {
 		return
 	}
+	f.measured.Light = q.framed == 0
 	q.building, q.framed = nil, 0
 	h := journal.Header{Store: q.store, Run: q.run, Sequence: f.sequence, Flushed: q.flushedTo, From: q.liveFrom}
 	if q.shard.faults.claimFlushed {
@@ -219,16 +231,18 @@ func (q *commitJournal) finishFrame() {
 }
 
 // add puts the log's pending bytes into a frame. It returns false if they have to wait for one.
-func (q *commitJournal) add(l *Log) bool {
+func (q *commitJournal) add(l *Log, light bool) bool {
 	pending := l.pending()
 	if q.building != nil && int64(q.builder.Room()) < pending {
 		q.finishFrame()
 	}
-	if q.building == nil && !q.beginFrame() {
+	if !q.hasRoom(light) || q.building == nil && !q.beginFrame(light) {
 		return false
 	}
 	f := q.building
-	q.framed += pending
+	if !light {
+		q.framed += pending
+	}
 	q.builder.Entry(journal.Entry{
 		LogID: l.id, Gen: l.gen, PreviousEnd: l.journaled.offset, FirstOffset: l.journaled.offset, LastOffset: l.next.offset - 1,
 		Epoch: l.lastEpoch(), Durable: min(l.durable, l.journaled.offset), HighWatermark: min(l.highWatermark, l.journaled.offset),
@@ -271,12 +285,14 @@ func (q *commitJournal) submit(f *frame, data []byte) {
 		q.head += rest
 	}
 	f.cut(data, q.file, q.fileOffset(q.head))
-	f.position, f.submittedAt = q.head, s.now
+	f.position = q.head
 	q.live = append(q.live, frameMark{position: q.head, at: s.now})
 	q.head += uint64(len(data))
 	q.sequence++
-	f.measured = writepolicy.Frame{Bytes: int64(len(data)), Durable: q.combineFlush(f, int64(len(data))), Alone: s.writing.inFlight == 0}
-	q.writing++
+	f.measured.Bytes, f.measured.Durable = int64(len(data)), q.combineFlush(f, int64(len(data)))
+	if q.writing++; f.measured.Light {
+		q.writingLight++
+	}
 	if q.last == nil {
 		q.first = f
 	} else {
@@ -292,7 +308,7 @@ func (q *commitJournal) submit(f *frame, data []byte) {
 	q.flushBy = min(q.flushBy, f.flushBy)
 	q.pace.frameAt, q.pace.idleTurns = s.now, 0
 	q.trim.expectAge(s)
-	s.queue.policy.Submitted(f.measured.Bytes)
+	s.queue.submitted(s, &f.measured, fromTurns)
 	for i := range f.ops {
 		s.submit(&f.ops[i].op)
 	}
@@ -328,12 +344,14 @@ func (q *commitJournal) wrote(w *frameWrite) {
 	if f.left--; f.left > 0 {
 		return
 	}
-	q.writing--
+	if q.writing--; f.measured.Light {
+		q.writingLight--
+	}
 	if f.buffer.frames--; f.buffer.frames == 0 {
 		f.buffer.used = 0
 	}
-	f.buffer, f.measured.Took = nil, s.since(f.submittedAt)
-	s.queue.policy.WroteFrame(f.measured)
+	f.buffer = nil
+	s.queue.completed(s, f.measured, false)
 	if err := f.err; err != nil {
 		s.poison(fmt.Errorf("cannot write the commit journal: %w", err))
 		return

@@ -67,16 +67,13 @@ func (q *commitJournal) flushed() {
 	took := s.since(q.flushStarted)
 	q.flushing = false
 	q.countCommit(took)
+	s.queue.policy.Flushed(took)
 	if err := q.flush.Err; err != nil {
 		s.poison(fmt.Errorf("cannot fsync the commit journal: %w", err))
 		return
 	}
 	for f := q.first; f != nil && f.sequence <= q.flushCovers; f = f.next {
-		if !f.durable {
-			f.durable = true
-			f.measured.Took += took
-			s.queue.policy.Committed(f.measured)
-		}
+		f.durable = true
 	}
 	q.acknowledge()
 }
@@ -85,8 +82,7 @@ func (q *commitJournal) flushed() {
 func (q *commitJournal) wroteDurably(f *frame) {
 	s := q.shard
 	f.durable = true
-	q.countCommit(f.measured.Took)
-	s.queue.policy.Committed(f.measured)
+	q.countCommit(s.since(f.measured.At))
 	for earlier := q.first; s.faults.durableCoversEarlier && earlier != f; earlier = earlier.next {
 		earlier.durable = true
 	}
@@ -133,7 +129,7 @@ func (q *commitJournal) inFlight() writepolicy.Journal {
 // combineFlush makes the write of f durable by itself if the policy wants that, and reports whether it did.
 func (q *commitJournal) combineFlush(f *frame, bytes int64) bool {
 	s := q.shard
-	if !q.durableWrites || f.flushBy > s.now || !s.queue.policy.CombinesFlush(q.inFlight(), bytes) {
+	if !q.durableWrites || f.flushBy > s.now || !q.inFlight().CombinesFlush(bytes) {
 		if f.flushBy <= s.now {
 			q.lastPlain = f.sequence
 		}

@@ -1,5 +1,7 @@
 package engine
 
+import "slices"
+
 // begMemoryBytes is how much cache a shard asks another one for at a time.
 const begMemoryBytes = 4 << 20
 
@@ -9,6 +11,9 @@ const begMemoryBytes = 4 << 20
 // that memory came back; one that has none to give now remembers.
 func (s *shard) begMemory() {
 	if s.begged || len(s.starved) == 0 || s.tail.overShare() {
+		return
+	}
+	if s.tail.crowded() && !slices.ContainsFunc(s.starved, func(l *Log) bool { return l.light(0) }) {
 		return
 	}
 	s.begged = true

@@ -45,6 +45,7 @@ type counters struct {
 	recoveredNanos           atomic.Int64
 
 	stagedAppends, writeGroups          atomic.Int64
+	windowUsed                          atomic.Bool // see diskIdle
 	relaxedAppends                      atomic.Int64
 	journalAppends, journalAppendBytes  atomic.Int64 // that went into entries
 	commitTimes, flushTimes             durationCounters

@@ -193,7 +193,7 @@ func (l *Log) atRest() bool {
 	return l.usable() == nil && l.flushedAll() &&
 		l.writes.count == 0 && !l.writes.queued && !l.lazy.listed && !l.isChanged && !l.replication.listed &&
 		l.jobs == 0 && !l.metaLock.held && !l.pinned() && len(l.flushWaiters) == 0 && !s.keeper.lock.held &&
-		l.inFlight == 0 && !l.path.InQueue()
+		l.inFlight == 0 && !l.inWriteQueue()
 }
 
 // flushedAll says that the segments have all of the log, durably, and that the journal's write-back

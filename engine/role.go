@@ -96,6 +96,8 @@ type LogState struct {
 	// EpochUnconfirmed says that recovery found the last epoch only in a batch header, where corruption may have raised it.
 	// It is cleared when the log leads or matches its leader.
 	EpochUnconfirmed bool
+	// Light says that the log gets far fewer bytes than most on its disk, so that its batches should not wait behind theirs.
+	Light bool
 }
 
 // logReplication connects a log to the code that replicates it.
@@ -220,7 +222,7 @@ func (l *Log) publishState() {
 	state := LogState{
 		Frontiers: l.frontiers(), Role: r.role, Epochs: r.state.Epochs, Stored: l.durable, TailStart: l.tail.startOffset(l),
 		Cleaned: l.cleaning.cleaned, Err: l.usable(), Damage: r.readErrors.persistent, NoSpace: r.noSpace, LeaderOnlyEnd: r.leaderOnlyEnd,
-		AwaitedEnd: r.awaitedEnd, EpochUnconfirmed: r.epochUnconfirmed,
+		AwaitedEnd: r.awaitedEnd, EpochUnconfirmed: r.epochUnconfirmed, Light: l.light(0),
 	}
 	if l.config.relaxed() {
 		state.Stored = l.written

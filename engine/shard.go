@@ -166,6 +166,7 @@ func (s *shard) beginRun() {
 		unrebuildable: make(map[LogID]error),
 		arrivals:      make(map[LogID]*moving),
 	}
+	s.counters.windowUsed.Store(false)
 	s.tail.init(s)
 	s.journal.shard, s.reserve.shard, s.space.shard, s.cleaner.shard = s, s, s, s
 	s.stage.shard = s
@@ -204,6 +205,7 @@ func (s *shard) turn(wait time.Duration) error {
 	s.readClocks()
 	s.work()
 	err := s.wait(wait)
+	s.queue.measure(s)
 	for i, op := range s.finished {
 		s.finished[i] = nil
 		s.complete(op)
@@ -235,7 +237,6 @@ func (s *shard) work() {
 		target.expire(s)
 	}
 	s.settle()
-	s.queue.policy.Sleep(s.now, s.unanswered, s.queue.logs.count > 0)
 	s.relay()
 }
 
@@ -258,11 +259,11 @@ func (s *shard) hurry() error {
 	if s.journal.flushing == flushing && s.commit.front.pending == rounds {
 		return nil
 	}
-	if s.queue.logs.count+len(s.writable) == 0 && s.takenAt == len(s.taken) && s.inbox.empty() {
+	if s.queue.queued()+len(s.writable) == 0 && s.takenAt == len(s.taken) && s.inbox.empty() {
 		return nil // the wait that follows hands it over as soon
 	}
 	err := s.waitForDisk(0)
-	s.now = s.options.Monotonic() // the write policy keeps its lowest latencies, so none may be too short
+	s.now = s.options.Monotonic() // the write policy times these completions
 	for i, op := range s.finished {
 		s.finished[i] = nil
 		s.complete(op)
@@ -293,7 +294,6 @@ func (s *shard) settle() {
 		s.queue.serve(s)
 		s.startJournalFlush()
 		s.startFlush()
-		s.writeBack()
 		s.startTrim()
 		s.report()
 		s.reads.startCold()

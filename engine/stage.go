@@ -13,8 +13,8 @@ import (
 // A batch is not staged:
 //
 //   - while the ring is full or, with few busy logs, a quarter of its size is unacknowledged, because the device is
-//     then the bottleneck;
-//   - on a saturated device, if flush.ms is below a second or an fsync is due; with a long write queue, under any flush.ms;
+//     then the bottleneck; light logs need only room;
+//   - while writes wait for the device, if flush.ms is below a second or an fsync is due; with a long write queue, under any flush.ms;
 //   - for a new log, until the journal or a checkpoint names it;
 //   - at the first append after a minute without any (a second on a saturated device), and while page faults are slow.
 //     A page that is written back between two prefaults can still fault on the shard, and a garbage collection then
@@ -22,7 +22,7 @@ import (
 //   - after an I/O error on the file, or once a poisoned log blocks the ring, until the disk is reopened.
 //
 // The ring uses 4 MiB of the file, or all 16 MiB while many logs are busy. The kernel writes that part back twice a
-// minute and at each syncfs, so rounds of up to 32 files use fdatasync while batches are staged.
+// minute and at each syncfs, so rounds of few files use fdatasync while batches are staged.
 
 // stage lets relaxed logs acknowledge without waiting for the device. New batches are copied, as journal frames,
 // into a ring in a shared file mapping, where they survive the process. They then take the usual way to the journal or
@@ -101,6 +101,9 @@ func (g *stage) addFrame(logs []*Log) {
 		g.ring, g.released = plan.Stage{Bytes: g.file.ringBytes}, 0
 	}
 	position, room := g.ring.Next(g.backlog())
+	if room == 0 && passOverHeavy(logs) {
+		position, room = g.ring.Next(0)
+	}
 	if room == 0 || g.ring.Bytes != g.file.ringBytes { // only an empty ring can be resized
 		g.release(g.ring.Head)
 		return
@@ -114,6 +117,17 @@ func (g *stage) addFrame(logs []*Log) {
 	}
 	clear(g.added)
 	g.added = g.added[:0]
+}
+
+// passOverHeavy leaves only the batches of light logs to be staged, and reports whether there are any.
+func passOverHeavy(logs []*Log) (left bool) {
+	for _, l := range logs {
+		if !l.light(0) {
+			l.staged.seen = l.next
+		}
+		left = left || l.staged.seen.total < l.next.total
+	}
+	return left
 }
 
 // large reports whether many busy logs need the whole staging file.
@@ -227,9 +241,9 @@ func (l *Log) flushIsNear() bool {
 
 // queueDelaysFlush reports whether the write queue could keep a staged batch beyond flush.ms or flush.messages.
 func (l *Log) queueDelaysFlush() bool {
-	s, queue := l.shard, &l.shard.queue.logs
-	backlogged := queue.count > 0 && writepolicy.Backlogged(s.since(queue.front().at))
-	return s.saturated() && l.flushIsNear() || backlogged && l.config.FlushMillis > 0
+	s := l.shard
+	backlogged := writepolicy.Backlogged(s.queue.longestWait(s))
+	return (s.saturated() || s.queue.backlog(s) > 0) && l.flushIsNear() || backlogged && l.config.FlushMillis > 0
 }
 
 // delaysWrites says whether the log gathers more batches before it writes. Each write costs the shard more than a

@@ -80,7 +80,8 @@ func (s *Stepper) Idle() bool {
 // GroupWrites makes the shards write as they do on a saturated device.
 func (s *Stepper) GroupWrites() {
 	for _, shard := range s.shards {
-		shard.queue.forced, shard.queue.policy.Saturated = true, true
+		shard.queue.forced = true
+		shard.queue.policy.Saturate()
 	}
 }
 

@@ -89,7 +89,7 @@ func (t *logTail) room(l *Log, size int64) bool {
 		return true
 	}
 	s := l.shard
-	if s.tail.overShare() {
+	if s.tail.overShare() || s.tail.crowded() && !l.takesReserve(size) {
 		return false
 	}
 	start := plan.RoundDown(position)
@@ -220,7 +220,14 @@ type tailCache struct {
 
 // overShare reports whether the shard must write before it takes more memory.
 func (t *tailCache) overShare() bool {
-	return t.dirtyMax > 0 && t.shard.counters.tailBytes.Load()-t.cleanBytes >= t.dirtyMax
+	return t.dirtyMax > 0 && t.dirtyBytes() >= t.dirtyMax
+}
+
+func (t *tailCache) dirtyBytes() int64 { return t.shard.counters.tailBytes.Load() - t.cleanBytes }
+
+// crowded reports whether the memory that is left is for light logs.
+func (t *tailCache) crowded() bool {
+	return t.shard.queue.policy.CrowdsMemory(t.dirtyBytes(), t.pool.LimitBytes(), t.dirtyMax)
 }
 
 func (t *tailCache) init(s *shard) {
@@ -383,7 +390,7 @@ func (t *tailCache) newChunk(l *Log, f *segmentFile, b *buffer.Buffer, bytes []b
 
 // forget releases the memory of c; readers that hold it keep their reference.
 func (t *tailCache) forget(c *chunk) {
-	t.released = t.released || t.dirtyMax > 0 && !c.clean
+	t.released = t.released || !c.clean
 	t.makeDirty(c)
 	if c.buffer == nil {
 		t.shard.commit.blocks = append(t.shard.commit.blocks, c.bytes)
@@ -455,14 +462,18 @@ func (l *Log) starve() error {
 	return nil
 }
 
-// feedStarved lets the logs that wait for memory try again, first come first
-// served, when there may be some.
+// feedStarved lets the logs that wait for memory try again when there may be some: light ones, then all in order of arrival.
 func (s *shard) feedStarved() {
 	if !s.tail.released || len(s.starved) == 0 {
 		s.tail.released = false
 		return
 	}
 	s.tail.released = false
+	for _, l := range s.starved {
+		if l.light(0) {
+			l.retryWaiting() // it stays in the list
+		}
+	}
 	for i, l := range s.starved {
 		l.starving = false
 		l.retryWaiting()

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"math"
 	"math/rand/v2"
 	"slices"
 	"sort"
@@ -14,8 +15,12 @@ import (
 type deviceModel struct {
 	latency               time.Duration // of a request
 	jitter                float64       // mean of a random addition, as a part of the latency
+	sigma                 float64       // of a log-normal factor on the latency
+	stream                float64       // MB/s of one request's transfer; 0 is instant
+	pause, every          time.Duration // it completes nothing for so long, at this interval
 	parallel              int           // requests at a time
 	flush                 time.Duration // of its volatile cache, one at a time; 0 without a cache
+	drain                 float64       // MB/s at which that cache is written out, which a flush waits for; 0 is instant
 	megabytes, operations float64       // limits per second
 	burst                 time.Duration // of unused limits that is kept
 	sliced                bool          // the limits are granted once per burst, as by a cgroup
@@ -29,6 +34,13 @@ func (m deviceModel) trip() time.Duration {
 	return time.Duration(float64(m.latency)*(1+m.jitter)) + m.flush
 }
 
+func (m deviceModel) transfer(bytes int) time.Duration {
+	if m.stream == 0 {
+		return 0
+	}
+	return time.Duration(float64(bytes) * 1e3 / m.stream)
+}
+
 // timedDevice runs requests on a simulated clock, under a file system that journals metadata as ext4 does.
 type timedDevice struct {
 	deviceModel
@@ -38,6 +50,7 @@ type timedDevice struct {
 
 	bytesAt, operationsAt time.Duration   // until when each limit is spent
 	channels              []time.Duration // until when each is busy
+	drainedAt             time.Duration   // when the cache is empty
 	written               int64
 
 	flushes, commits serialWork
@@ -80,7 +93,7 @@ func newTimedDevice(m deviceModel, now *time.Duration) *timedDevice {
 		deviceModel: m, now: now, random: rand.New(rand.NewPCG(1, 2)), channels: make([]time.Duration, m.parallel),
 		uncommitted: map[*segmentFile]bool{}, unsynced: map[*segmentFile]bool{},
 	}
-	d.flushes.run = func(done func()) { d.at(*now+m.flush, done) }
+	d.flushes.run = func(done func()) { d.at(max(*now, d.drainedAt)+m.flush, done) }
 	d.commits.run = func(done func()) {
 		d.committing, d.uncommitted = d.uncommitted, map[*segmentFile]bool{}
 		d.write((1+2*len(d.committing))*disk.BlockBytes, func() {
@@ -118,12 +131,18 @@ func (d *timedDevice) request(bytes int, done func()) {
 		start = start.Truncate(d.burst)
 	}
 	free := &d.channels[slices.Index(d.channels, slices.Min(d.channels))]
-	*free = max(*free, start, *d.now) + time.Duration(float64(d.latency)*(1+d.jitter*d.random.ExpFloat64()))
+	*free = max(*free, start, *d.now) + d.transfer(bytes) +
+		time.Duration(float64(d.latency)*(1+d.jitter*d.random.ExpFloat64())*math.Exp(d.sigma*d.random.NormFloat64()))
+	if d.every > 0 {
+		*free += max(d.pause-*free%d.every, 0)
+	}
 	d.at(*free, done)
 }
 
 func (d *timedDevice) write(bytes int, done func()) {
-	d.written += int64(bytes)
+	if d.written += int64(bytes); d.drain > 0 {
+		d.drainedAt = max(d.drainedAt, *d.now) + time.Duration(float64(bytes)*1e3/d.drain)
+	}
 	d.request(bytes, done)
 }
 

@@ -239,7 +239,7 @@ func (q *commitJournal) trimAll(j *job) error {
 		// frame goes first: it would need another round.
 		err := j.until(func() bool {
 			q.flushNow()
-			return !q.trim.running && s.queue.logs.count == 0 && q.first == nil || s.err != nil || s.short != nil
+			return !q.trim.running && s.queue.queued() == 0 && q.first == nil || s.err != nil || s.short != nil
 		})
 		if err != nil {
 			return err

@@ -111,7 +111,7 @@ func (l *Log) quiesced(j *job, change func() error) error {
 	if err := j.until(func() bool {
 		l.shard.journal.flushNow()  // a relaxed log's entry would wait for the clock
 		return l.usable() != nil || // a journal that has failed finishes nothing
-			l.writes.count == 0 && l.inFlight == 0 && !l.path.InQueue() && !l.space.preparing && !l.cleaning.running
+			l.writes.count == 0 && l.inFlight == 0 && !l.inWriteQueue() && !l.space.preparing && !l.cleaning.running
 	}); err != nil {
 		return err
 	}

@@ -72,6 +72,12 @@ type DiskStatus struct {
 	WriteFailed bool
 	// ReservedBytes is preallocated for future records of its open logs. It is counted once per Options.CheckpointInterval.
 	ReservedBytes int64
+	// WriteLoad is 0 while the device has bandwidth to spare, 1 while batches bypass the journal so that it keeps up, and 2 while it
+	// is saturated. SaturatedFor is the total time in the last state.
+	WriteLoad    int
+	SaturatedFor time.Duration
+	// WriteCapacity is the bytes a second that the device wrote when it was last saturated, or 0.
+	WriteCapacity int64
 }
 
 // volume is one disk: a directory with its own shards, journals, checkpoints and placement table.
@@ -274,6 +280,7 @@ func (v *volume) pending(now time.Duration) (age time.Duration) {
 // status leaves out Logs and Shards.
 func (v *volume) status(now time.Duration) DiskStatus {
 	d := DiskStatus{Index: v.index, ID: v.options.ID, Directory: v.options.Directory, Err: v.err(), Cordoned: v.cordoned.Load() || v.keepCordon.Load(), Pending: v.pending(now)}
+	v.writes.describe(&d)
 	life := v.life.Load()
 	d.Stalled, d.Reopened, d.WriteFailed = d.Pending >= SlowAfter, life.reopened, life.writeFailed.Load()
 	if x := life.explanation.Load(); x != nil && d.Err != nil {

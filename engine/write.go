@@ -44,12 +44,13 @@ type write struct {
 	op       disk.Operation
 	log      *Log
 	segment  *segmentFile
-	memory   []*buffer.Buffer // of the chunks that it is written from
-	parts    [][]byte         // op.Buffer and op.More
-	bytes    int64            // of parts
-	issued   bool             // counted by the write policy
-	private  []byte           // the copy of a tail block; nil otherwise
-	boundary mark             // the last batch end at or below its end
+	memory   []*buffer.Buffer  // of the chunks that it is written from
+	parts    [][]byte          // op.Buffer and op.More
+	bytes    int64             // of parts
+	measured writepolicy.Write // has no bytes until it is issued
+	source   source
+	private  []byte // the copy of a tail block; nil otherwise
+	boundary mark   // the last batch end at or below its end
 	done     bool
 	short    int   // times in a row that it moved less than a block
 	back     int64 // bytes that count as write-back
@@ -106,14 +107,18 @@ func (l *Log) mayWrite(idle bool) (full, tail, ok bool) {
 	return true, false, l.back.allowed == backFull
 }
 
+// logWritesMax bounds the writes that one log has in flight.
+const logWritesMax = 32
+
 // submitWrites starts as many writes as are worth it now.
 func (l *Log) submitWrites() {
 	w := &l.writes
 	w.limited = false
 	idle := w.count == 0
-	run := int64(0) // bytes submitted by this call
+	light := !l.backs() && l.light(0)
+	granted := int64(0) // what is left of the last admission
 	defer l.issueOpen()
-	for l.failed == nil && l.closed == nil && w.chunk != nil && w.count < plan.WritesMax && (!w.tailBlock || l.shard.faults.overlapTailBlock) {
+	for l.failed == nil && l.closed == nil && w.chunk != nil && w.count < logWritesMax && (!w.tailBlock || l.shard.faults.overlapTailBlock) {
 		full, tail, ok := l.mayWrite(idle)
 		if !ok {
 			return
@@ -135,7 +140,7 @@ func (l *Log) submitWrites() {
 			w.chunk = c.next
 			continue
 		}
-		piece := plan.Piece{From: from, Bytes: end - from, Sealed: c.next != nil || c.segment != l.active, Last: last, Idle: full, Tail: tail, Begun: w.submitted.position > from, Whole: !l.backs()}
+		piece := plan.Piece{From: from, Bytes: end - from, Sealed: c.next != nil || c.segment != l.active, Last: last, Idle: full, Tail: tail, Begun: w.submitted.position > from}
 		bytes, tailBlock := piece.Next()
 		if bytes == 0 {
 			l.submittedAll()
@@ -146,11 +151,15 @@ func (l *Log) submitWrites() {
 			l.shard.keeper.wantCheckpoint(l.shard)
 			return
 		}
-		if l.backs() && !l.shard.journal.pace.allow(l, bytes, run) {
-			return
+		if endsWrite := tailBlock && w.open != nil; granted <= 0 && !endsWrite {
+			if granted = plan.PieceBytes; !l.admitsPiece(light) {
+				return
+			}
 		}
-		run += bytes
+		bytes = min(bytes, max(granted, plan.BlockBytes))
+		granted -= bytes
 		l.addPiece(c, from, bytes, tailBlock)
+		w.open.measured.Light, w.open.source = light, l.shard.queue.admitted
 		if alone := piece.Begun && !c.segment.overwrites(); alone || !l.shard.commit.vectorWrites { // see plan.Piece.Next
 			l.issueOpen()
 		}
@@ -158,6 +167,14 @@ func (l *Log) submitWrites() {
 			l.submittedAll()
 		}
 	}
+}
+
+// admitsPiece reports whether the log may write plan.PieceBytes more now. Otherwise it is queued for the window.
+func (l *Log) admitsPiece(light bool) bool {
+	if l.issueOpen(); l.backs() {
+		return l.shard.journal.pace.allow(l)
+	}
+	return light || l.shard.queue.admitsDirect(l)
 }
 
 // backs says whether what the log writes is write-back.
@@ -178,9 +195,9 @@ func (f *segmentFile) overwrites() bool { return f.recycled || f.log.shard.optio
 const writePartsMax = 64
 
 // openWrite returns the write that takes the next piece: the open one if it has room, otherwise a new one.
-func (l *Log) openWrite(f *segmentFile, from, bytes int64) *write {
+func (l *Log) openWrite(f *segmentFile, from int64) *write {
 	q := &l.writes
-	if w := q.open; w != nil && w.segment == f && w.private == nil && w.bytes+bytes <= plan.ChunkBytesMax && len(w.parts) < writePartsMax {
+	if w := q.open; w != nil && w.segment == f && w.private == nil && len(w.parts) < writePartsMax {
 		return w
 	}
 	l.issueOpen()
@@ -212,7 +229,7 @@ func (l *Log) issueOpen() {
 // addPiece adds [from, from+bytes) of chunk c to the log's writes.
 func (l *Log) addPiece(c *chunk, from, bytes int64, tail bool) {
 	s := l.shard
-	w := l.openWrite(c.segment, from, bytes)
+	w := l.openWrite(c.segment, from)
 	end := min(from+bytes, c.dataEnd)
 	for q := &l.writes.ends; q.count > 0 && q.front().segment == c.segment && q.front().position <= end; {
 		l.writes.boundary = q.pop()
@@ -223,6 +240,7 @@ func (l *Log) addPiece(c *chunk, from, bytes int64, tail bool) {
 	}
 	if l.backs() {
 		w.back += bytes
+		s.journal.pace.spend(bytes)
 	} else {
 		s.commit.unflushed += bytes
 	}
@@ -259,8 +277,8 @@ func (l *Log) wrote(w *write) {
 		w.segment.writtenTo = max(w.segment.writtenTo, w.op.Offset+int64(w.op.Done))
 	}
 	s.journal.pace.inFlight -= w.back
-	if w.issued {
-		s.queue.policy.Wrote(w.bytes, w.back)
+	if w.measured.Bytes > 0 {
+		s.queue.completed(s, w.measured, w.back == 0)
 	}
 	s.commit.releaseMemory(w)
 	if s.faults.releaseOutOfOrder && err == nil && w.boundary.offset > l.completed.offset {

@@ -22,8 +22,8 @@ func (l *Log) issue(w *write) {
 	if f := w.segment; f.isOpen {
 		s.files.touch(f)
 		w.op.File = f.file
-		w.issued = true
-		s.queue.policy.Submitted(w.bytes - w.back)
+		w.measured.Bytes = w.bytes
+		s.queue.submitted(s, &w.measured, w.source)
 		s.submit(&w.op)
 		return
 	}

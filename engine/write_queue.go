@@ -1,66 +1,100 @@
 package engine
 
 import (
-	"sync"
+	"hash/crc32"
+	"strings"
 	"time"
 
+	"ringlog/engine/plan"
 	"ringlog/internal/writepolicy"
 )
 
 // writeQueue carries out package writepolicy, which explains it. It only delays and routes writes, and has no part in
-// what counts as durable.
+// what counts as durable. This file orders the logs, and write_window.go admits their writes.
 type writeQueue struct {
 	policy writepolicy.Shard
 	forced bool // by Stepper.GroupWrites
 
-	logs  deque[queuedLog] // those whose state is InQueue
-	bytes int64            // that they have pending, about
+	light, logs deque[queuedLog] // those whose state is Queued
+	bytes       int64            // that they have pending, about
+	inTurn      bool             // a log has its turn, which includes one direct write
 
-	timer, flushTimer timer
+	writers deque[queuedLog] // have direct writes that wait for the window
+	writer  *Log             // the first of them, during its call of submitWrites
+	sent    int64            // by the first of them
 
-	savedAt time.Duration // see defersSave
+	topics [topicMeters]writepolicy.Meter
+	admission
+
+	flushTimer timer
+	savedAt    time.Duration // see defersSave
 }
+
+// topicMeters bounds the memory for the load of topics. Two that share a meter look heavier than they are.
+const topicMeters = 1024
 
 type queuedLog struct {
 	log *Log
 	at  time.Duration
 }
 
-// sharedDevice is the policy's view of a disk, for all of its shards.
-type sharedDevice struct {
-	sync.Mutex
-	writepolicy.Device
-}
-
 // logRoute is a log's part of the write policy.
 type logRoute struct {
-	path    writepolicy.State
-	counted int64 // bytes in writeQueue.bytes
-	turnEnd int64 // the log's end offset when it began Writing
-	serial  int   // see writepolicy.Log
+	path         writepolicy.State
+	awaitsWindow bool   // in writeQueue.writers
+	counted      int64  // bytes in writeQueue.bytes
+	serial       int    // see writepolicy.Log
+	topic        uint32 // index in writeQueue.topics
+	load         writepolicy.Meter
+	weight       writepolicy.Weight // at its last append
 }
 
-func (s *shard) saturated() bool { return s.queue.policy.Saturated }
+// topicMeter returns the meter for a label such as "orders-3".
+func topicMeter(label string) uint32 {
+	return crc32.ChecksumIEEE([]byte(strings.TrimRight(label, "0123456789"))) % topicMeters
+}
 
-// measure runs at the start of each turn.
-func (w *writeQueue) measure(s *shard) {
-	backlog := writepolicy.Backlog{Bytes: s.unanswered, JournalFull: len(s.starved) > 0 && s.journal.full()}
-	if w.policy.Observe(s.now, backlog) && !w.forced {
-		w.report(s)
+func (l *Log) inWriteQueue() bool { return l.path == writepolicy.Queued || l.awaitsWindow }
+
+// light reports whether the log goes ahead of the others, also with so many more bytes.
+func (l *Log) light(more int64) bool {
+	backlog := min(l.pending(), l.unsubmitted()) + more
+	if l.path.Direct() {
+		backlog = l.unsubmitted() + more
 	}
+	return l.shard.queue.policy.Light(l.weight) && backlog <= writepolicy.LightBytesMax
 }
 
-// report takes the disk's lock, at most a hundred times a second.
-func (w *writeQueue) report(s *shard) {
-	d := &s.volume.writes
-	d.Lock()
-	defer d.Unlock()
-	w.policy.Report(s.now, &d.Device, s.slot)
+// queued counts the logs that wait for a turn.
+func (w *writeQueue) queued() int { return w.light.count + w.logs.count }
+
+// longestWait returns how long the first log has been waiting.
+func (w *writeQueue) longestWait(s *shard) (wait time.Duration) {
+	for _, queue := range [...]*deque[queuedLog]{&w.light, &w.logs, &w.writers} {
+		if queue.count > 0 {
+			wait = max(wait, s.since(queue.front().at))
+		}
+	}
+	return wait
+}
+
+// weigh brings the log's weight up to date, with so many new bytes.
+func (w *writeQueue) weigh(l *Log, bytes int64) {
+	l.load.Add(l.shard.now, bytes)
+	w.topics[l.topic].Add(l.shard.now, bytes)
+	l.weight = writepolicy.Weigh(l.load, w.topics[l.topic])
+}
+
+// takesReserve reports whether a batch may use the memory and journal space that are kept for light logs.
+func (l *Log) takesReserve(bytes int64) bool {
+	l.shard.queue.weigh(l, 0) // it may have been idle since it was heavy
+	return l.light(l.waiting.bytesUpTo(writepolicy.LightBytesMax) + bytes)
 }
 
 // appending counts a batch that is about to be added to the log.
 func (w *writeQueue) appending(l *Log, bytes int64) {
-	w.policy.Appended(l.shard.now, bytes)
+	w.weigh(l, bytes)
+	w.policy.Appended(l.weight, bytes)
 	if l.serial++; l.durable < l.next.offset {
 		l.serial = 0
 	}
@@ -78,17 +112,13 @@ func (l *Log) decide(hasTurn bool) (next writepolicy.State, pending int64) {
 		pending = l.pending()
 	}
 	return writepolicy.Decide(writepolicy.Log{
-		State: l.path, Pending: pending, Unwritten: l.unsubmitted(), HasTurn: hasTurn, InFrames: l.inFlight > 0 && !s.faults.directInFlight,
+		State: l.path, Pending: pending, Unwritten: l.unsubmitted(), HasTurn: hasTurn, Light: l.light(0), InFrames: l.inFlight > 0 && !s.faults.directInFlight,
 		Relaxed: l.config.relaxed(), Staged: l.mayDelay(), Overwrite: pending > 0 && l.active.overwrites(), Serial: l.serial,
-		SlowCopy: s.queue.policy.SlowCopy(pending),
-	}, s.queue.policy.Conditions(s.journal.frameBytes, !s.journal.hasRoom())), pending
+	}, s.queue.policy.Conditions(s.journal.frameBytes, s.short != nil && !s.journal.hasRoom(false))), pending
 }
 
 // route is called when a log may have something new to write.
 func (l *Log) route() {
-	if l.shard.saturated() && l.writes.boundary.offset >= l.turnEnd {
-		l.path = l.path.Submitted() // a busy log might never catch up, and keep its turn
-	}
 	journals := l.shard.journal.enabled()
 	if !journals || l.back.allowed != backNone {
 		l.submitWrites()
@@ -101,15 +131,16 @@ func (l *Log) route() {
 // enter puts the log into a state, and starts what that state does.
 func (l *Log) enter(next writepolicy.State, pending int64) {
 	s, w, before := l.shard, &l.shard.queue, l.path
-	if l.path = next; !next.InQueue() {
+	switch l.path = next; {
+	case next != writepolicy.Queued:
 		pending = 0
-	} else if !before.InQueue() {
+	case before == next:
+	case l.light(0):
+		w.light.push(queuedLog{l, s.now})
+	default:
 		w.logs.push(queuedLog{l, s.now})
 	}
 	w.bytes, l.counted = w.bytes+pending-l.counted, pending
-	if next == writepolicy.Writing && before != next {
-		l.turnEnd = l.next.offset
-	}
 	switch next {
 	case writepolicy.Draining:
 		s.journal.flushNow() // a relaxed log's entry would wait for the clock
@@ -128,10 +159,10 @@ func (l *Log) enter(next writepolicy.State, pending int64) {
 func (l *Log) leaveDirect() {
 	early := l.shard.faults.leaveDirectEarly
 	unsynced := l.writes.count > 0 || l.flushed.offset < l.completed.offset
-	if l.path.Synced() == l.path || unsynced && !early {
+	if l.path != writepolicy.Syncing || l.awaitsWindow || unsynced && !early {
 		return
 	}
-	l.path = l.path.Synced()
+	l.path = writepolicy.Journaling
 	l.takeFlushed()
 	if early {
 		l.restartRun(l.completed)
@@ -141,19 +172,34 @@ func (l *Log) leaveDirect() {
 	}
 }
 
-// serve gives the queued logs their turns, oldest first, for as long as the policy and the journal allow.
+// serve starts all writes that may start: those of light logs, then those of the three sources that share the window.
 func (w *writeQueue) serve(s *shard) {
-	q, queued := &s.journal, w.logs.count
-	if queued == 0 {
-		return
+	for w.light.count > 0 && w.takeTurn(s, &w.light) {
 	}
-	s.timers.clear(&w.timer)
-	for range queued {
-		if at := w.policy.TurnAt(q.framed); at > s.now && !s.closing {
-			s.timers.set(&w.timer, at, w)
+	if s.saturated() { // heavy logs would fill the frame
+		s.journal.finishFrame()
+	}
+	for again := true; again; {
+		before := w.sources
+		w.serveTurns(s)
+		w.serveWriters(s)
+		w.sources[fromWriteBack].waiting = false
+		s.writeBack()
+		again = w.waiting() && w.sources != before // one may have yielded to another
+	}
+	if !w.waiting() && !w.paced {
+		s.timers.clear(&w.timer)
+	}
+}
+
+// serveTurns gives the queued logs their turns, oldest first, for as long as the policy and the journal allow.
+func (w *writeQueue) serveTurns(s *shard) {
+	w.sources[fromTurns].waiting, w.paced = false, false
+	for range w.logs.count {
+		if !w.admitsTurn(s) {
 			break
 		}
-		if w.takeTurn(s) {
+		if w.takeTurn(s, &w.logs) {
 			continue
 		}
 		if s.short == nil {
@@ -161,31 +207,68 @@ func (w *writeQueue) serve(s *shard) {
 		}
 		w.logs.push(w.logs.pop()) // the journal cannot be trimmed, and later logs may not need it
 	}
-	q.finishFrame()
-	if s.saturated() && w.logs.count < queued {
-		s.counters.writeGroups.Add(1)
+	s.journal.finishFrame()
+}
+
+// takeTurn sends the bytes of the first log in a queue, unless they have to wait for a frame.
+func (w *writeQueue) takeTurn(s *shard, queue *deque[queuedLog]) bool {
+	l, light := queue.front().log, queue == &w.light
+	next, pending := l.decide(true)
+	if pending > 0 && next == writepolicy.Journaling && !s.journal.add(l, light) {
+		return false
+	}
+	if !light {
+		w.policy.TookTurn(s.now, pending)
+	}
+	queue.pop()
+	w.inTurn = !light
+	l.enter(next, pending)
+	if w.inTurn = false; l.awaitsWindow { // the turn pays for the rest, or unfinished turns would pile up
+		w.sources[fromTurns].sent += min(l.unsubmitted(), writepolicy.OverlapBytes)
+	}
+	return true
+}
+
+// serveWriters continues direct writes. A log keeps the window until it has written enough for an fsync.
+func (w *writeQueue) serveWriters(s *shard) {
+	for w.writers.count > 0 && w.admits(s, fromWriters) {
+		l := w.writers.front().log
+		w.writer, l.awaitsWindow = l, false
+		l.route()
+		if w.writer = nil; l.awaitsWindow && w.sent < writepolicy.OverlapBytes {
+			return
+		}
+		w.writers.pop()
+		if w.sent = 0; l.awaitsWindow {
+			w.writers.push(queuedLog{l, s.now})
+		}
 	}
 }
 
-// takeTurn sends the first log's bytes, unless they have to wait for a frame.
-func (w *writeQueue) takeTurn(s *shard) bool {
-	first := *w.logs.front()
-	next, pending := first.log.decide(true)
-	if pending > 0 {
-		if next == writepolicy.Journaling && !s.journal.add(first.log) {
-			return false
+// admitsDirect reports whether the log may write a piece directly now. Otherwise it is routed again when it may.
+func (w *writeQueue) admitsDirect(l *Log) bool {
+	first := w.writers.count == 0 || w.writer == l && w.sent < writepolicy.OverlapBytes
+	switch {
+	case l.awaitsWindow:
+		return false
+	case w.inTurn:
+		w.inTurn, w.admitted = false, fromTurns
+	case !first || !w.admits(l.shard, fromWriters):
+		if l.awaitsWindow = true; w.writer != l {
+			w.writers.push(queuedLog{l, l.shard.now})
 		}
-		w.policy.TookTurn(s.now, first.at, pending, next != writepolicy.Journaling)
+		return false
 	}
-	w.logs.pop()
-	first.log.enter(next, pending)
+	if w.writer == l {
+		w.sent += plan.PieceBytes
+	}
 	return true
 }
 
 // delaysFlush reports whether the next front round waits for more writes.
 func (w *writeQueue) delaysFlush(s *shard, files int) bool {
-	at := s.commit.front.startedAt + w.policy.SyncDelay(files, w.logs.count > 0)
-	if at <= s.now {
+	at := s.commit.front.startedAt + w.policy.SyncDelay(files, w.longestWait(s))
+	if at <= s.now || w.forced {
 		s.timers.clear(&w.flushTimer)
 		return false
 	}

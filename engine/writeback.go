@@ -150,10 +150,9 @@ func (p *pacer) quiet(s *shard) bool {
 
 // spent says whether nothing more may be written now.
 func (p *pacer) spent(s *shard) bool {
-	if p.allowance > 0 && p.inFlight < p.limits.InFlight {
-		return false
-	}
-	return p.inFlight > 0 || !p.now.Trimming || !p.quiet(s)
+	withinPace := p.allowance > 0 && p.inFlight < p.limits.InFlight
+	disturbsNobody := p.inFlight == 0 && p.now.Trimming && p.quiet(s)
+	return !withinPace && !disturbsNobody || !s.queue.admits(s, fromWriteBack)
 }
 
 // serve takes logs from a list, oldest first, while something may be written.
@@ -175,18 +174,19 @@ func (p *pacer) serve(s *shard, list *[]*Log, admit func(l *Log)) {
 	}
 }
 
-// allow says whether the log may submit a write of bytes for write-back now; else it
-// is called again when it may. run is what it has just submitted: a piece that spans several
-// chunks is finished at once, so that the block layer merges it into one request.
-func (p *pacer) allow(l *Log, bytes, run int64) bool {
-	if (run == 0 || run >= 2*p.pieceBytes) && p.spent(l.shard) {
-		if !l.back.waiting {
-			l.back.waiting = true
-			p.waiting = append(p.waiting, l)
-		}
-		return false
+// allow reports whether the log may write back a piece now. Otherwise it is called again when it may.
+func (p *pacer) allow(l *Log) bool {
+	if !p.spent(l.shard) {
+		return true
 	}
+	if !l.back.waiting {
+		l.back.waiting = true
+		p.waiting = append(p.waiting, l)
+	}
+	return false
+}
+
+func (p *pacer) spend(bytes int64) {
 	p.allowance = max(p.allowance-bytes, -p.limits.Burst)
 	p.inFlight += bytes
-	return true
 }

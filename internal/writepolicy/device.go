@@ -1,208 +1,166 @@
 package writepolicy
 
 import (
+	"cmp"
+	"math"
 	"time"
-
-	"ringlog/engine/plan"
 )
+
+// Load is the state of a device. The package comment has the transitions.
+type Load uint8
 
 const (
-	// period is the time over which the device is judged. It spans two slices of a cgroup's limit.
-	period = 200 * time.Millisecond
-	// periodBytesMin is the least that a device writes in a period if it is saturated rather than hung.
-	periodBytesMin = 1 << 20
-	// enterPeriods of late batches in a row show saturation, and leavePeriods of a lower load its end.
-	enterPeriods = 2
-	leavePeriods = 2
-	// Without a queue, saturation also ends after a hold, which grows by holdGrowth each time that this was wrong.
-	holdMin    = time.Second
-	holdMax    = 10 * time.Minute
-	holdGrowth = 8
-	// relapseTime is how soon saturation must return to show that.
-	relapseTime = 5 * time.Second
-	priceMax    = 4 * plan.FrameBytesMax
+	// Spare: the device can write every byte twice, so batches take the faster path.
+	Spare Load = iota
+	// Rationed: it keeps up, because some batches bypass the journal.
+	Rationed
+	// Saturated: writes wait in the broker most of the time.
+	Saturated
 )
 
-// Sample is what a shard has measured since its last report.
-type Sample struct {
-	Appended, Journaled int64 // bytes of batches
-	Written             int64 // bytes of completed writes
-	DirectWrites        int64 // turns that bypassed the journal
-	Late                time.Duration
-	Queued              time.Duration
-	Waited              float64 // the backlog over time, in byte-seconds
-	JournalFull         bool    // at some time
-}
+func (l Load) String() string { return [...]string{"spare", "rationed", "saturated"}[l] }
 
-func (s *Sample) add(o Sample) {
-	s.Appended += o.Appended
-	s.Journaled += o.Journaled
-	s.Written += o.Written
-	s.DirectWrites += o.DirectWrites
-	s.Late += o.Late
-	s.Queued += o.Queued
-	s.Waited += o.Waited
-	s.JournalFull = s.JournalFull || o.JournalFull
-}
-
-// Limits is what a Device tells a shard. It is zero while the device has room.
+// Limits is what a Device tells its shards.
 type Limits struct {
-	Saturated  bool
-	Overloaded bool    // the device cannot write every byte twice
-	Paced      bool    // much is written directly
-	Rate       float64 // the shard's share of the capacity, in bytes a second
-	Price      int64   // bytes that the shard sends for each direct write, at least
+	Load         Load
+	SaturatedFor time.Duration // in all
+	Capacity     float64       // bytes written a second when it was last saturated, or 0
+
+	budget     float64 // bytes a second up to which second copies are written
+	directFrom int64   // pending bytes that bypass the journal
+	lightMax   Weight  // see weights.lightMax
+	hasLight   bool    // a light log has been written recently
+	contended  bool    // the window limits some shard
+	writers    float64 // shards with a notable part of the writes
 }
 
-// Device judges a disk from the samples of all its shards. The zero value has room.
+// sample is what has been measured over some time.
+type sample struct {
+	written, writes int64
+	direct          int64         // of written
+	busy            time.Duration // in which a write waited for the device
+	appended        int64
+}
+
+func (s *sample) add(o sample) {
+	*s = sample{s.written + o.written, s.writes + o.writes, s.direct + o.direct, s.busy + o.busy, s.appended + o.appended}
+}
+
+// Device combines the measurements of all shards of a disk. The zero value is ready for use.
 type Device struct {
-	shards          []shardLoad
-	since           time.Duration // start of the period
-	mostlyJournaled bool          // in the last one
+	Limits
+	window     int64
+	times      writeTimes
+	weights    weights
+	lightUntil time.Duration
 
-	saturated bool
-	capacity  float64 // bytes written a second
-	written   float64 // and the recent mean
-	stored    float64 // the part of it that goes to segments
-	price     float64
-	fitted    float64 // bytes appended a second, recently and without delay
-	enteredAt float64 // bytes a second that the journal could sustain when saturation began
-	wait      float64 // seconds that a byte waits during saturation; kept after a hold
+	shards                  []sample // of this period
+	since                   time.Duration
+	streak                  int           // busy periods in a row
+	lastRate                float64       // bytes written a second in the period before
+	completedAt             time.Duration // the last write
+	spareUntil, saturatedAt time.Duration
 
-	streak   int           // periods in a row that suggest the other state
-	queuedAt time.Duration // end of the last period with a queue
-	hold     time.Duration
-	heldTo   time.Duration // when the last hold ended saturation
+	debt   float64 // bytes written beyond the budget
+	debtAt time.Duration
 }
 
-type shardLoad struct {
-	Sample
-	share float64 // of the bytes written in the last period
-}
-
-// load is a period's samples, as rates.
-type load struct {
-	periods                                    int // an idle device has long ones
-	appended, journaled, written, directWrites float64
-	late, queued                               bool    // for most of the period, on some shard
-	wait                                       float64 // mean seconds until a byte is stored
-	journalFull                                bool
-}
-
-// Report adds a shard's sample and returns its limits.
-func (d *Device) Report(now time.Duration, shard int, s Sample) Limits {
-	for len(d.shards) <= shard {
-		d.shards = append(d.shards, shardLoad{})
+// Report takes the measurements of the shard with this index, and gives it the common estimates.
+func (d *Device) Report(now time.Duration, index int, s *Shard) {
+	for len(d.shards) <= index {
+		d.shards = append(d.shards, sample{})
 	}
-	if d.shards[shard].add(s); now-d.since >= period {
-		l := d.endPeriod(now)
-		if d.saturated {
-			d.adjustCapacity(l)
-			d.adjustPrice(l)
-			d.leaveIfCalm(now, l)
-		} else {
-			d.enterIfLate(now, l)
-		}
+	d.shards[index].add(s.sample)
+	for weight, bytes := range s.weights {
+		d.weights[weight] += bytes
 	}
-	if !d.saturated {
-		return Limits{}
+	if s.probed {
+		d.times = s.times
 	}
-	share := max(d.shards[shard].share, 1/float64(len(d.shards)))
-	return Limits{Saturated: true, Paced: !d.mostlyJournaled, Overloaded: d.stored > 0.55*d.capacity, Rate: d.capacity * share, Price: int64(d.price)}
+	d.window = cmp.Or(d.window, windowStart) + (s.bytes-s.reportedWindow)/int64(max(d.writers, 1))
+	d.window, d.lightMax = min(max(d.window, costMin), windowMax), d.weights.lightMax()
+	if s.wroteLight {
+		d.lightUntil = now + lightTime
+	}
+	d.hasLight = now < d.lightUntil
+	d.completedAt = max(d.completedAt, s.completedAt)
+	if paused := s.inFlight > 0 && now-d.completedAt > pauseTime; paused {
+		clear(d.shards)
+		d.since, d.debtAt, d.streak = now, now, 0
+	}
+	if now-d.since >= Period {
+		d.endPeriod(now)
+	}
+	d.ration(max(now, d.debtAt), s.sample.written)
+	s.Limits, s.bytes, s.times = d.Limits, d.window, d.times
+	s.unreported = unreported{reportedAt: now, reportedWindow: d.window}
 }
 
-func (d *Device) endPeriod(now time.Duration) load {
+func (d *Device) endPeriod(now time.Duration) {
 	length := now - d.since
-	l := load{periods: int(length / period)}
-	var sum Sample
+	var sum, most sample
 	for _, s := range d.shards {
-		sum.add(s.Sample)
-		l.late, l.queued = l.late || s.Late > length/2, l.queued || s.Queued > length/2
+		sum.add(s)
+		most.written, most.busy = max(most.written, s.written), max(most.busy, s.busy)
 	}
-	for i, s := range d.shards {
-		d.shards[i] = shardLoad{share: float64(s.Written) / float64(max(sum.Written, 1))}
-	}
-	rate := func(count int64) float64 { return float64(count) / length.Seconds() }
-	l.appended, l.journaled, l.written, l.directWrites = rate(sum.Appended), rate(sum.Journaled), rate(sum.Written), rate(sum.DirectWrites)
-	l.late = l.late && sum.Written >= periodBytesMin*int64(l.periods)
-	l.wait, l.journalFull = sum.Waited/float64(max(sum.Appended, periodBytesMin)), sum.JournalFull
-	d.since, d.mostlyJournaled = now, l.journaled > l.appended*3/4
-	return l
-}
-
-func (d *Device) enterIfLate(now time.Duration, l load) {
-	d.wait = min(d.wait, l.wait*directTrips)
-	if journalIsSooner := l.wait < d.wait*9/8 && !l.journalFull; !l.late || journalIsSooner {
-		d.streak, d.fitted = 0, max(min(l.appended, l.written-l.journaled), d.fitted*0.9/float64(l.periods))
-		return
-	}
-	if d.streak++; d.streak < enterPeriods {
-		d.written = l.written
-		return
-	}
-	if relapse := d.heldTo > 0 && now-d.heldTo < relapseTime; relapse {
-		d.hold = min(d.hold*holdGrowth, holdMax)
-	} else {
-		d.hold, d.price = holdMin, DirectMin
-	}
-	d.saturated, d.streak, d.queuedAt, d.wait = true, 0, now, l.wait
-	d.written = (d.written + l.written) / 2
-	d.capacity, d.stored, d.enteredAt = d.written, d.written/2, min(l.appended, d.written/2)
-}
-
-// adjustCapacity follows the highest sustained rate. Only large writes can show that it has fallen.
-func (d *Device) adjustCapacity(l load) {
-	d.stored += (l.written - l.journaled - d.stored) / 8
-	d.written += (l.written - d.written) / 4
-	d.capacity = max(d.capacity, d.written)
-	largeWrites := d.mostlyJournaled || l.queued && l.written >= l.directWrites*plan.PieceBytes
-	if l.late && largeWrites {
-		d.capacity += (d.written - d.capacity) / 4
-	}
-}
-
-// adjustPrice moves bytes to the segments while the device writes as many as it can, and back to the journal when
-// direct writes achieve little more than the half of the capacity that the journal would.
-func (d *Device) adjustPrice(l load) {
-	written := max(l.written, d.written)
-	busy := (written + l.directWrites*(DirectOverhead-plan.BlockBytes)) / d.capacity // with the file system's metadata
-	sent := l.appended / max(l.directWrites, 1)
-	raised := max(d.price, min(sent*min(d.capacity/written, 1.5), 1.5*d.price))
-	switch {
-	case !l.late:
-	case busy >= 0.9:
-		d.price *= 1 - min(l.journaled/written, 0.5)/4
-	case l.directWrites == 0:
-	case written-l.journaled < 0.55*d.capacity:
-		d.price = raised
-	case busy < 0.7 && l.queued: // the journal can use the idle bandwidth, but not for large writes
-		d.price = max(d.price, min(raised, plan.PieceBytes*3/4))
-	}
-	d.price = min(max(d.price, DirectMin), priceMax)
-}
-
-func (d *Device) leaveIfCalm(now time.Duration, l load) {
-	d.wait += (l.wait - d.wait) / 2
-	loadRose := l.appended > d.fitted*5/4
-	if sameLoad := !loadRose && l.appended > d.fitted*2/3; l.queued && l.late && !sameLoad {
-		d.queuedAt = now
-	}
-	if loadFell := !l.late && l.appended < d.enteredAt*3/4; loadFell {
-		d.streak += l.periods
-	} else {
-		d.streak = 0
-	}
-	hold := d.hold
-	if loadRose { // otherwise the device may just have been slow for a moment
-		hold *= holdGrowth
-		if gained := d.stored > d.enteredAt*5/4; gained {
-			hold *= holdGrowth
+	clear(d.shards)
+	busy := most.busy > length/2
+	if heavyLogsWait := busy && sum.appended < sum.written/lightShare; !heavyLogsWait { // or the light ones would be the whole load
+		for i := range d.weights {
+			d.weights[i] >>= length / Period
 		}
 	}
-	switch {
-	case d.streak >= leavePeriods:
-		d.saturated, d.streak, d.heldTo, d.wait = false, 0, 0, 0
-	case now-d.queuedAt >= min(hold, holdMax):
-		d.saturated, d.streak, d.heldTo = false, 0, now
+	rate := float64(sum.written) / length.Seconds()
+	d.since, d.contended = now, most.busy > length/probeSpacing
+	d.writers = float64(sum.written) / float64(max(most.written, 1))
+	if d.streak++; !busy {
+		d.streak, d.Load = 0, min(d.Load, Rationed)
+		if fitsTwice := rate+float64(sum.direct)/length.Seconds() <= d.budget; fitsTwice && d.debt == 0 {
+			d.Load = Spare
+		}
 	}
+	if d.streak >= busyPeriods && sum.written >= periodBytesMin {
+		smallDirectWrites := sum.direct > sum.written/4 && sum.written < sum.writes*largeWrite
+		d.SaturatedFor += length
+		d.saturate(now, rate, smallDirectWrites)
+	}
+	d.lastRate = rate
+}
+
+// saturate updates the capacity. Small direct writes cannot lower it, because they may be short of operations instead.
+func (d *Device) saturate(now time.Duration, rate float64, smallDirectWrites bool) {
+	low, high := min(rate, d.lastRate), max(rate, d.lastRate) // one period alone may have had a burst or a pause
+	if relapse := d.Capacity > 0 && now-d.saturatedAt < 2*d.doubling(); !relapse && d.Load == Spare {
+		d.spareUntil = now
+	}
+	if d.Load != Saturated {
+		d.debt = max(d.debt, rate*debtTime.Seconds())
+	}
+	switch {
+	case d.Load == Spare:
+		d.Capacity = rate
+	case low > d.Capacity:
+		d.Capacity = low
+	case high < d.Capacity && !smallDirectWrites:
+		d.Capacity = high
+	}
+	d.Load, d.saturatedAt = Saturated, now
+}
+
+// doubling returns the time after a saturation in which the budget doubles. It grows with the time that saturations have recurred.
+func (d *Device) doubling() time.Duration {
+	return min(max(doublingGain*(d.saturatedAt-d.spareUntil), doublingMin), doublingMax)
+}
+
+// ration lets the journal have the bandwidth that is left. As the debt grows, ever smaller batches bypass it.
+func (d *Device) ration(now time.Duration, written int64) {
+	elapsed := now - d.debtAt
+	if d.debtAt, d.directFrom = now, directMax; d.Load == Spare {
+		return
+	}
+	calm := float64(now-d.saturatedAt) / float64(d.doubling())
+	d.budget = d.Capacity * budgetShare * (1 + calm*calm)
+	debtMax := d.Capacity * debtTime.Seconds()
+	d.debt = min(max(d.debt+float64(written)-d.budget*elapsed.Seconds(), 0), 2*debtMax)
+	d.directFrom = int64(rationedMax * math.Pow(float64(DirectMin)/rationedMax, min(d.debt/debtMax, 1)))
 }

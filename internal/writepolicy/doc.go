@@ -6,36 +6,49 @@
 // A journal commit is one trip to the device, but its bytes are written again later. A direct commit writes them once.
 // On new blocks it takes three trips in a row, because the file system commits its metadata, and operations for each log.
 //
-// While the device has room, a batch takes the sooner path. That is the journal, with as many frames in flight as the
-// device runs in parallel (depth.go). A batch goes direct if that is about as soon: in a relaxed log, or, without
-// pipelining, on recycled blocks and where the transfer takes longer than the trips.
+// While the device has bandwidth to spare, a batch takes the faster path. That is the journal, with up to four small frames in
+// flight. A batch goes direct if that is about as fast: in a relaxed log, or, without pipelining, on recycled blocks and where
+// the copy takes longer than the trips. thresholds.go has every number, with its reason.
 //
-// The device is saturated when batches mostly wait longer than a direct commit would take. [Device] judges that for all
-// shards of a disk, and measures its capacity. Logs then take turns in a queue, and each sends all that it has, so writes
-// grow with the backlog. [Shard] keeps just enough in flight to keep the device busy. A turn goes direct if the bytes
-// sent since the last direct write cover a price. The price falls while the device is short of bytes, and rises when direct
-// writes leave its bandwidth unused. Small turns are also paced, because a limit that is granted in slices hides the queue.
+// # Light and heavy logs
 //
-// Saturation ends when the load falls. It also ends on trial: after some time without a queue, or with a load that the
-// journal used to sustain, because a rise in the device's latency looks like a queue. It returns only if batches then wait
-// longer than they did during saturation, and the next trial comes eight times later.
+// A log is light if it and its topic get far fewer bytes than the logs that have seven eighths of the disk's load (weight.go).
+// Equal logs are therefore all heavy, however many there are. A light log's batches are written at once. Other
+// frames, direct writes and write-back pass through a window, in pieces of about 256 KiB. So an overload queues in the broker, where
+// each log's next write grows while it waits, and the device's own queue stays short.
+//
+// # The three control loops
+//
+// The window (window.go) grows while writes finish within a target, and shrinks while they do not. The target is a little
+// above the time of a probe, a write that found the device idle. If the device is never idle, the shards let it run
+// empty a few times a second. The shards of a disk share the window's size, and each may fill it.
+//
+// The capacity (device.go) is the rate at which the device wrote while it was saturated. Small turns are paced to it.
+//
+// The debt (device.go) is what was written beyond a budget of 90 % of the capacity. The higher it is, the smaller the batches that
+// go direct. Second copies thus use only bandwidth that is left, as on a device that is short of operations rather than
+// bytes. After a saturation the budget grows with time, in case the device has become faster.
+//
+// # States of a device
+//
+//	From             To         When
+//	Spare, Rationed  Saturated  a backlog has waited for most of two periods in a row, without a pause of the device
+//	Saturated        Rationed   it has not, for one period
+//	Rationed         Spare      there is no debt, and the load fits the budget twice
 //
 // # States of a log
 //
-// [Decide] makes every transition except the two that report progress, [State.Submitted] and [State.Synced].
+// [Decide] makes every transition except the two that report progress.
 //
 //	From                To          When
-//	Journaling          Queued      it has bytes for a frame, or any bytes on a saturated device
-//	Queued              Journaling  its turn puts them into a frame
+//	Journaling          Queued      it has bytes that may go into a frame
+//	Queued              Journaling  its turn puts them there
 //	Journaling, Queued  Writing     they bypass the journal
 //	Journaling, Queued  Draining    they would, but it has entries in flight
 //	Draining            Writing     those are durable
-//	Writing             Syncing     Submitted
-//	Syncing             Writing     it has a large backlog
-//	Syncing             Requeued    the same on a saturated device, where any backlog of a relaxed log counts
-//	Requeued            Writing     it has its turn
-//	Syncing             Journaling  Synced
-//	Requeued            Queued      Synced
+//	Writing             Syncing     it has submitted everything
+//	Syncing             Writing     it has another piece
+//	Syncing             Journaling  its writes are fsynced
 //
 // # Relaxed logs
 //

@@ -8,10 +8,9 @@ import (
 )
 
 func TestDecide(t *testing.T) {
-	room := Conditions{FrameBytes: plan.FrameBytesMax}
-	saturated := Conditions{FrameBytes: plan.FrameBytesMax, Saturated: true, Price: 100 << 10, Credit: 20 << 10}
-	overloaded := saturated
-	overloaded.Overloaded = true
+	room := Conditions{FrameBytes: plan.FrameBytesMax, DirectFrom: directMax}
+	local, saturated, stuck := room, room, room
+	local.ShortTrips, saturated.DirectFrom, stuck.JournalStuck = true, 80<<10, true
 	for name, c := range map[string]struct {
 		log        Log
 		conditions Conditions
@@ -23,15 +22,17 @@ func TestDecide(t *testing.T) {
 		"drained":               {Log{State: Draining, Pending: 100}, saturated, Writing},
 		"recycled":              {Log{Pending: 64 << 10, Overwrite: true, Serial: serialMin}, room, Writing},
 		"recycled, pipelined":   {Log{Pending: 64 << 10, Overwrite: true}, room, Queued},
-		"slow copy":             {Log{Pending: 64 << 10, SlowCopy: true, Serial: serialMin}, room, Writing},
+		"slow copy":             {Log{Pending: 300 << 10, Serial: serialMin}, local, Writing},
 		"staged":                {Log{Pending: DirectMin, Relaxed: true, Staged: true}, room, Writing},
-		"waits for its turn":    {Log{Pending: 4 << 20}, saturated, Queued},
-		"covers the price":      {Log{State: Queued, HasTurn: true, Pending: 80 << 10}, saturated, Writing},
-		"below the price":       {Log{State: Queued, HasTurn: true, Pending: 79 << 10}, saturated, Journaling},
-		"write-back is due":     {Log{State: Queued, HasTurn: true, Pending: 100, Unwritten: 300 << 10}, overloaded, Writing},
+		"waits for its turn":    {Log{Pending: 400 << 10}, saturated, Queued},
+		"reaches the limit":     {Log{State: Queued, HasTurn: true, Pending: 80 << 10}, saturated, Writing},
+		"below the limit":       {Log{State: Queued, HasTurn: true, Pending: 79 << 10}, saturated, Journaling},
+		"write-back is due":     {Log{State: Queued, HasTurn: true, Pending: 100, Unwritten: 300 << 10}, saturated, Writing},
 		"waits for its fsync":   {Log{State: Syncing, Pending: 64 << 10}, saturated, Syncing},
-		"overlaps its fsync":    {Log{State: Syncing, Pending: 1 << 20}, saturated, Requeued},
-		"unsynced stays direct": {Log{State: Requeued, HasTurn: true, Pending: 100}, room, Writing},
+		"overlaps its fsync":    {Log{State: Syncing, Pending: 1 << 20}, saturated, Writing},
+		"unsynced stays direct": {Log{State: Syncing, Light: true, Pending: 100}, room, Syncing},
+		"stuck journal":         {Log{State: Queued, HasTurn: true, Light: true, Pending: DirectMin}, stuck, Writing},
+		"light":                 {Log{State: Queued, HasTurn: true, Light: true, Pending: 100 << 10}, saturated, Journaling},
 	} {
 		if got := Decide(c.log, c.conditions); got != c.want {
 			t.Errorf("%s: state %d, want %d", name, got, c.want)
@@ -39,41 +40,88 @@ func TestDecide(t *testing.T) {
 	}
 }
 
-func TestWrongExitsFromSaturationBecomeRare(t *testing.T) {
-	var d Device
-	exits, saturated := 0, false
-	for now := period; now < time.Hour; now += period {
-		s := Sample{Appended: 10 << 20, Journaled: 10 << 20, Written: 20 << 20, Late: period}
-		if saturated { // direct writes sustain the load without a queue
-			s = Sample{Appended: 12 << 20, Written: 12 << 20, DirectWrites: 100}
+// disk reports for one shard.
+type disk struct {
+	Device
+	shard Shard
+	now   time.Duration
+}
+
+// write reports large direct writes at so many MB/s.
+func (d *disk) write(duration time.Duration, megabytes int64, busy bool) {
+	for end := d.now + duration; d.now < end; {
+		d.now += reportInterval
+		bytes := megabytes * reportInterval.Microseconds()
+		if d.shard.sample = (sample{written: bytes, direct: bytes, writes: 1}); busy {
+			d.shard.sample.busy = reportInterval
 		}
-		before := saturated
-		if saturated = d.Report(now, 0, s).Saturated; before && !saturated {
-			exits++
-		}
-	}
-	if exits == 0 || exits > 10 {
-		t.Errorf("%d exits in an hour", exits)
+		d.Report(d.now, 0, &d.shard)
 	}
 }
 
-func TestShardsShareTheCapacity(t *testing.T) {
-	var d Device
-	var busy, light Limits
-	for now := reportInterval; now < 5*time.Second; now += reportInterval {
-		busy = d.Report(now, 0, Sample{Appended: 9e5, Written: 9e5, Late: reportInterval, Queued: reportInterval})
-		light = d.Report(now, 1, Sample{Appended: 1e5, Written: 1e5})
+func TestStatesOfADevice(t *testing.T) {
+	var d disk
+	for _, step := range []struct {
+		name      string
+		duration  time.Duration
+		megabytes int64
+		busy      bool
+		load      Load
+		capacity  float64
+	}{
+		{"burst", Period, 100, true, Spare, 0},
+		{"overload", time.Minute, 100, true, Saturated, 100e6},
+		{"slower device", time.Second, 80, true, Saturated, 80e6},
+		{"fits once", 20 * time.Second, 60, false, Rationed, 80e6},
+		{"fits twice", time.Second, 30, false, Spare, 80e6},
+		{"overload again", time.Second, 80, true, Saturated, 80e6},
+		{"faster device", time.Minute, 60, false, Spare, 80e6},
+	} {
+		if d.write(step.duration, step.megabytes, step.busy); d.Load != step.load || d.Capacity != step.capacity {
+			t.Fatalf("%s: %v with a capacity of %.0f", step.name, d.Load, d.Capacity)
+		}
 	}
-	if !light.Saturated || busy.Rate < 89e6 || busy.Rate > 91e6 || light.Rate > 51e6 {
-		t.Errorf("of 100 MB/s, the busy shard gets %+v and the light one %+v", busy, light)
+}
+
+func TestLightLogsAreAFewBytesOfTheLoad(t *testing.T) {
+	const small, crowd, bulk = 20, 30, 50
+	for crowdBytes, crowdIsLight := range map[int64]bool{1 << 20: true, 50 << 20: false} {
+		var d disk
+		d.shard.Appended(small, 1000)
+		d.shard.Appended(crowd, crowdBytes)
+		d.shard.Appended(bulk, 100<<20)
+		d.write(reportInterval, 0, false)
+		if s := &d.shard; !s.Light(small) || s.Light(crowd) != crowdIsLight || s.Light(bulk) {
+			t.Errorf("with %d bytes of the crowd, logs are light up to a weight of %d", crowdBytes, s.lightMax)
+		}
+	}
+}
+
+func TestLogStaysLightWhileHeavyLogsWaitForATrim(t *testing.T) {
+	const small, bulk = 30, 50
+	var d disk
+	d.shard.Appended(bulk, 100<<20)
+	for range 20 {
+		d.shard.Appended(small, 100<<10)
+		d.write(Period, 100, true)
+	}
+	if !d.shard.Light(small) {
+		t.Errorf("logs are light up to a weight of %d", d.shard.lightMax)
+	}
+}
+
+func TestMissedProbeIsRetried(t *testing.T) {
+	s := Shard{Limits: Limits{contended: true}}
+	if !s.drains(0, 0) || s.drains(waitMax, 0) || !s.drains(probeRetry, 0) {
+		t.Error("the device must be drained for a limited time, and again later")
 	}
 }
 
 func TestHungWriteDoesNotStopTheQueue(t *testing.T) {
-	s := Shard{Limits: Limits{Saturated: true, Rate: 1e6}}
-	s.TookTurn(time.Second, 0, 100, true)
-	s.Submitted(1 << 30)
-	if at := s.TurnAt(0); at != time.Second+queueTimeMax {
-		t.Errorf("next turn at %v", at)
+	var d disk
+	d.write(time.Second, 0, false)
+	d.shard.Submitted(Write{Bytes: windowMax, At: d.now})
+	if at := d.shard.AdmitsAt(d.now, 0, 0); at != d.now+waitMax {
+		t.Errorf("next write at %v", at)
 	}
 }

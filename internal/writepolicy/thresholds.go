@@ -1,0 +1,76 @@
+package writepolicy
+
+import (
+	"time"
+
+	"ringlog/engine/plan"
+)
+
+// The thresholds of the policy, each with its reason.
+const (
+	// Paths.
+	DirectOverhead = 3 * plan.BlockBytes     // of a durable write to new blocks: a repeated partial block, the inode, an extent block
+	DirectMin      = 2 * DirectOverhead      // from here on, a direct write clearly costs fewer bytes than a second copy
+	rationedMax    = plan.PieceBytes * 3 / 4 // and from here on, no more operations
+	directMax      = plan.FrameBytesMax / 2  // the journal takes no larger entry
+	backlogGain    = 3                       // write-back alone justifies a direct write later than new batches do, since nobody waits for it
+	serialMin      = 16                      // appends in a row that find a log idle show that its producer does not pipeline
+	shortTrip      = 300 * time.Microsecond  // about the time in which a local device takes a piece
+
+	// Frames and fsyncs.
+	frameDepth      = 4                       // small frames in flight; more would use up the operations of a small cloud volume
+	frameFill       = plan.PieceBytes * 3 / 4 // with its last entry, a frame is then about one operation
+	DurableWriteMax = 32 << 10                // larger frames gain more from sharing an fsync than from RWF_DSYNC
+	OverlapBytes    = 2 << 20                 // of direct writes make the cost of their fsync negligible
+	roundFiles      = 2 * plan.FilesFlushMax  // and so do this many files
+	syncDelayShare  = 8                       // a smaller round waits for this part of the time in the queue
+	delayMax        = 50 * time.Millisecond   // bounds that wait, and the gap between turns
+	syncTargets     = 2                       // an fsync writes the file system's journal and its commit block; one that takes longer is slow
+	syncFilesGain   = 8                       // covers the files that gather during a slow round
+
+	// Window.
+	windowStart  = 2 << 20                // fills a cloud volume at once, and costs a light log only milliseconds
+	windowMax    = 64 << 20               // more than the fastest SSD needs
+	costMin      = 32 << 10               // an operation takes a device about as long as so many bytes
+	largeWrite   = plan.PieceBytes / 2    // from here on, the transfer is a notable part of a write's time
+	targetGain   = 1.33                   // a queue of a third of a write keeps the device busy despite jitter
+	targetSlack  = 500 * time.Microsecond // covers the time that a shard needs to refill a fast device
+	bulkTarget   = 10 * time.Millisecond  // without light logs, a longer queue also covers the shard's waits for a CPU
+	smoothing    = 4                      // an estimate moves by this part of its error, which averages out jitter
+	probeSpacing = 64                     // write times between probes, each of which idles the device for one
+	probeRetry   = 8 * waitMax            // a device that does not run empty may have a hung write
+	stallTargets = 4                      // a device that completes nothing for so many targets is throttled or paused
+	waitMax      = 500 * time.Millisecond // a hung write stops the queue for no longer
+
+	// Load.
+	reportInterval = 10 * time.Millisecond  // keeps the disk's lock off the request path
+	Period         = 200 * time.Millisecond // spans two slices of a cgroup's limit
+	pauseTime      = Period * 3 / 4         // a longer silence is no such slice, and says nothing about the capacity
+	periodBytesMin = 256 << 10              // a device that writes less is slow for another reason than this load
+	busyPeriods    = 2                      // in a row mean saturation; one may be a burst
+	budgetShare    = 0.9                    // of the capacity may be used before second copies stop; the rest absorbs bursts
+	debtTime       = Period / 2             // of writes beyond the budget end all second copies; as much again is kept for one slice
+	doublingMin    = 2 * time.Second        // the budget doubles this soon after a short saturation, which may have been a slow moment
+	doublingGain   = 4                      // and after so many times the length of a longer one, since finding the limit builds a queue
+	doublingMax    = time.Minute            // bounds the wait after a device has become faster
+	paceRateMin    = 32 << 20               // bytes a second; a lower capacity is more likely a disturbance, which the pace would prolong
+	paceBurst      = time.Millisecond       // of unused pace is kept, because timers are late
+
+	// Light logs.
+	lightShare    = 8               // they have at most this part of a disk's bytes, since each is written twice
+	lightMargin   = 4               // bits of Weight below the others, so that equal logs do not differ by chance
+	LightBytesMax = plan.PieceBytes // a larger backlog would itself delay other light logs
+	lightTime     = time.Second     // after a light write, heavy logs give up some throughput for the next one
+	heavyMemory   = 0.875           // of the tail may be dirty meanwhile
+
+	// Relaxed logs and write-back.
+	stageDelayMax = 250 * time.Millisecond // bounds the added exposure to power loss
+	stageBusyRate = 4 << 20                // bytes a second; a lighter load is not worth that exposure
+	stageFileMax  = 16 << 20               // the kernel writes the file back twice a minute, for nothing
+	stageLogBytes = 4 * DirectMin          // staged for each busy log make its direct writes cheap
+	trickleWrites = 256                    // are enough to judge their mean size
+	trickleBytes  = DirectMin / 4          // smaller writes mostly repeat a partial block
+	trickleAge    = 30 * time.Second       // after which an idle log returns to the journal
+	backRateMin   = 64 * plan.PieceBytes   // bytes a second, so that a backlog ends after the load has
+	backGain      = 1.5                    // write-back must be faster than the journal to catch up
+)
