@@ -176,7 +176,9 @@ func (f *feed) step() {
 		p.later()
 	default:
 		lane := &f.link.lanes[f.lane()]
-		lane.ready, f.queued = append(lane.ready, f), true
+		if lane.ready, f.queued = append(lane.ready, f), true; p.state.Light {
+			lane.reservedUntil = p.node.now + lightReserveTime
+		}
 	}
 	stale := f.told.highWatermark != p.state.HighWatermark || f.told.cleaned != p.role.Cleaned
 	switch {
@@ -224,7 +226,13 @@ func (l *Link) startRead(id laneID) {
 	if lane.ready = slices.DeleteFunc(lane.ready, (*feed).closed); len(lane.ready) == 0 {
 		return
 	}
-	f, count := newFrame(), min(len(lane.ready), readPartsMax)
+	count := len(lane.ready)
+	if id == laneLive {
+		if count = lane.nextFeeds(l.node.now); count == 0 {
+			return
+		}
+	}
+	f, count := newFrame(), min(count, readPartsMax)
 	f.link, f.lane, f.feeds = l, id, append(f.feeds, lane.ready[:count]...)
 	lane.ready, lane.reading = slices.Delete(lane.ready, 0, count), f
 	f.read.Parts = slices.Grow(f.read.Parts, count)[:count]
@@ -294,7 +302,7 @@ func (l *Link) finishRead(f *Frame) {
 		f.Release()
 		return
 	}
-	lane.credit -= f.payloadBytes
+	lane.credit, lane.lastFrame = lane.credit-f.payloadBytes, f.payloadBytes
 	n.metrics.SentBytes += f.payloadBytes
 	if n.crossRack(l.Broker) {
 		n.metrics.CrossRackBytes += f.payloadBytes

@@ -42,6 +42,7 @@ type lane struct {
 	reading *Frame  // the read that the lane waits for, or nil
 	// appending has the frames that a follower with several disks has passed to its engine, oldest first.
 	appending []pendingAppend
+	lanePriority
 }
 
 type pendingAppend struct {
