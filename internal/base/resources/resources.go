@@ -15,6 +15,8 @@ type Reading struct {
 	Process int64 `json:"process"`
 	// Threads has the CPU seconds of each thread.
 	Threads map[string]float64 `json:"threads,omitempty"`
+	// Saturated has the seconds for which each of a broker's disks was saturated.
+	Saturated []float64 `json:"saturated,omitempty"`
 }
 
 // Use is what a process and its host did during Seconds.
@@ -27,6 +29,8 @@ type Use struct {
 	Caps    []Cap    `json:"caps,omitempty"`
 	Produce Produce  `json:"produce,omitzero"`
 	Storage Storage  `json:"storage,omitzero"`
+	// SaturatedSeconds is the longest time for which one of a broker's disks was saturated.
+	SaturatedSeconds float64 `json:"saturated_seconds,omitempty"`
 }
 
 // CPU is the processor time of a process.
@@ -97,6 +101,9 @@ func (r Reading) Since(before Reading) (use Use, ok bool) {
 	p, q := r.Produce, before.Produce
 	use = Use{Host: r.Host, Seconds: r.Seconds - before.Seconds, CPU: r.cpuSince(before), Storage: r.Storage.since(before.Storage),
 		Produce: Produce{p.Requests - q.Requests, p.Seconds - q.Seconds, p.StorageSeconds - q.StorageSeconds, p.ReplicationSeconds - q.ReplicationSeconds}}
+	for i := range min(len(r.Saturated), len(before.Saturated)) {
+		use.SaturatedSeconds = max(use.SaturatedSeconds, r.Saturated[i]-before.Saturated[i])
+	}
 	for _, d := range r.Devices {
 		if i := slices.IndexFunc(before.Devices, func(b Device) bool { return b.Name == d.Name }); i >= 0 {
 			b := before.Devices[i]

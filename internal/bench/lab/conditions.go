@@ -28,6 +28,7 @@ const (
 	ForeignCPU      perf.ConditionKind = "foreign-cpu"
 	StolenCPU       perf.ConditionKind = "stolen-cpu"
 	CachedReads     perf.ConditionKind = "cached-reads"
+	DiskSaturated   perf.ConditionKind = "disk-saturated"
 	NoFsync         perf.ConditionKind = "no-fsync"
 	SmallBatches    perf.ConditionKind = "small-batches"
 	Compressed      perf.ConditionKind = "compressed"
@@ -36,7 +37,7 @@ const (
 )
 
 // descriptiveKinds follow from what was asked for, and are no sign of trouble.
-var descriptiveKinds = []perf.ConditionKind{NoFsync, SmallBatches, Compressed, Unchecked}
+var descriptiveKinds = []perf.ConditionKind{DiskSaturated, NoFsync, SmallBatches, Compressed, Unchecked}
 
 var allResources = []perf.Resource{perf.ResourceDisk, perf.ResourceCPU, perf.ResourceNetwork}
 
@@ -73,7 +74,7 @@ func conditionIf(applies bool, kind perf.ConditionKind, message string, invalida
 
 // conditions applies the rules, the gravest first.
 func (f facts) conditions() perf.Conditions {
-	return slices.Concat(f.cluster.conditions(), f.otherProducers(), f.foreignIO(), f.foreignCPU(), f.stolenCPU(), f.cachedReads(),
+	return slices.Concat(f.cluster.conditions(), f.otherProducers(), f.foreignIO(), f.foreignCPU(), f.stolenCPU(), f.cachedReads(), f.diskSaturated(),
 		conditionIf(f.skipsFsync, NoFsync, "writes counted before any fsync, so the figures do not hold for topics that wait for one"),
 		f.lateResponses(), f.smallBatches(), f.compressed(), f.unchecked())
 }
@@ -150,6 +151,18 @@ func (f facts) otherProducers() perf.Conditions {
 	return conditionIf(counted && requests > ratioMax*float64(f.sent.Batches)+marginRequests, OtherProducers,
 		fmt.Sprintf("the brokers handled %s produce requests, but the run sent only %s batches, so their figures include other clients",
 			chart.Number(requests), chart.Number(float64(f.sent.Batches))), allResources...)
+}
+
+// diskSaturated names the broker whose disk was saturated for longest.
+func (f facts) diskSaturated() perf.Conditions {
+	const shareMin = 0.1
+	name, share := "", 0.0
+	for _, b := range f.Brokers {
+		if s := quotient(b.SaturatedSeconds, b.Seconds); s > share {
+			name, share = b.Name, min(s, 1)
+		}
+	}
+	return conditionIf(share >= shareMin, DiskSaturated, fmt.Sprintf("a disk of %s was saturated for %.0f %% of the run, so the latency includes its queue", name, 100*share))
 }
 
 // lateResponses explains a percentile that no progress line can have shown.

@@ -43,6 +43,8 @@ func TestConditionRules(t *testing.T) {
 		"replica missing":      {func() { r.Cluster.UnderReplicated = 1 }, "under-replicated[disk cpu network]"},
 		"election":             {func() { r.Cluster.LeaderChanges = 1 }, "leader-changed[disk cpu network]"},
 		"tmpfs":                {func() { r.Cluster.InMemory = []string{"broker 2"} }, "memory-storage[disk]"},
+		"saturated disk":       {func() { b.SaturatedSeconds = 5 }, "disk-saturated[]"},
+		"short burst":          {func() { b.SaturatedSeconds = 0.4 }, ""},
 		"other writer":         {func() { b.Devices[0].WriteBytes = 2e8 }, "foreign-writes[disk]"},
 		"other small writes":   {func() { b.Devices[0] = resources.Device{WriteBytes: 2e9, WriteOperations: 5e5} }, "foreign-writes[disk]"},
 		"file system journal":  {func() { b.Devices[0] = resources.Device{WriteBytes: 4e8, WriteOperations: 75_000} }, ""},
