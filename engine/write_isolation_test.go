@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"ringlog/engine/plan"
 	"ringlog/internal/testkit/testenv"
 )
 
@@ -147,5 +148,19 @@ func TestLightRelaxedLogIsStagedDuringOverload(t *testing.T) {
 	r := newWriteRig(t, smallVolume, load)
 	if got := r.run(load, 2*time.Second); got.lightP50 >= smallVolume.trip() {
 		t.Errorf("light p50 %v", got.lightP50)
+	}
+}
+
+func TestHeavyLogsLeaveTailMemory(t *testing.T) {
+	load := writeLoad{logs: 4, batchBytes: 64_000, inFlight: 1000, lightRate: 200, memory: 48 << 20}
+	r := newWriteRig(t, smallVolume, load)
+	r.run(load, time.Second)
+	var peak int64
+	for range 50 {
+		r.run(load, 5*time.Millisecond)
+		peak = max(peak, r.step.shards[0].tail.dirtyBytes())
+	}
+	if peak < load.memory*7/8 || peak > load.memory*7/8+plan.ChunkBytesMax {
+		t.Errorf("up to %d of %d bytes were dirty", peak, load.memory)
 	}
 }

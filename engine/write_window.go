@@ -74,11 +74,15 @@ func (w *writeQueue) backlog(s *shard) int64 {
 	return 0
 }
 
-// measure runs before and after each wait for the disk. It takes the disk's lock at most a hundred times a second.
+// measure runs before and after each wait for the disk.
 func (w *writeQueue) measure(s *shard) {
-	if !w.policy.Observe(s.now, w.backlog(s)) || w.forced {
-		return
+	if w.policy.Observe(s.now, w.backlog(s)) && !w.forced {
+		w.report(s)
 	}
+}
+
+// report takes the disk's lock, at most a hundred times a second.
+func (w *writeQueue) report(s *shard) {
 	d := &s.volume.writes
 	d.Lock()
 	d.Report(s.now, s.slot, &w.policy)
@@ -159,12 +163,21 @@ func (w *writeQueue) retryAt(s *shard, at time.Duration) {
 func (w *writeQueue) submitted(s *shard, write *writepolicy.Write, from source) {
 	w.sources[from].sent += write.Cost()
 	if write.At, write.Probe = s.now, w.probing && !write.Light; write.Probe {
-		s.volume.writes.probeAt.Store(int64(w.policy.NextProbe(s.now)))
+		w.scheduleProbe(s)
 	}
 	if w.policy.Submitted(*write); s.saturated() {
 		s.counters.writeGroups.Add(1)
 	}
 	w.publishUse(s)
+}
+
+// scheduleProbe writes to the disk's shared state at most ten times a second. It is not inlined, because the cost budgets name it.
+//
+//go:noinline
+func (w *writeQueue) scheduleProbe(s *shard) {
+	if at := &s.volume.writes.probeAt; int64(s.now) >= at.Load() {
+		at.Store(int64(w.policy.NextProbe(s.now)))
+	}
 }
 
 func (w *writeQueue) completed(s *shard, write writepolicy.Write, direct bool) {

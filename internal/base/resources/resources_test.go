@@ -68,9 +68,9 @@ func TestReadBothCgroupVersions(t *testing.T) {
 }
 
 func TestSinceOmitsWhatChanged(t *testing.T) {
-	before := Reading{Use{Seconds: 1, Caps: []Cap{{DiskBytes, "a", 10, 5}, {DiskBytes, "b", 10, 5}}}, 1, map[string]float64{"1": 9, "2": 1}}
-	now := Reading{Use{Seconds: 4, Caps: []Cap{{DiskBytes, "a", 10, 25}, {DiskBytes, "b", 20, 25}}}, 1, map[string]float64{"1": 10, "2": 3}}
-	want := Use{Seconds: 3, CPU: CPU{BusiestThreadSeconds: 2}, Caps: []Cap{{DiskBytes, "a", 10, 20}}}
+	before := Reading{Use{Seconds: 1, Caps: []Cap{{DiskBytes, "a", 10, 5}, {DiskBytes, "b", 10, 5}}}, 1, map[string]float64{"1": 9, "2": 1}, []float64{7, 0}}
+	now := Reading{Use{Seconds: 4, Caps: []Cap{{DiskBytes, "a", 10, 25}, {DiskBytes, "b", 20, 25}}}, 1, map[string]float64{"1": 10, "2": 3}, []float64{8, 2}}
+	want := Use{Seconds: 3, SaturatedSeconds: 2, CPU: CPU{BusiestThreadSeconds: 2}, Caps: []Cap{{DiskBytes, "a", 10, 20}}}
 	if got, ok := now.Since(before); !ok || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v", got)
 	}

@@ -23,7 +23,7 @@ var periodic = []string{
 	"broker.(*Broker).watchDamage", "broker.(*rangeRepairs).keep", "internal/base/stages.(*Activity).Between",
 	"internal/replication.(*bucket).refill", // each worker's tick
 	"engine.(*shard).reportLoad",
-	"engine.(*writeQueue).report",
+	"engine.(*writeQueue).report", "engine.(*writeQueue).scheduleProbe",
 	"runtime.", // timers that fire
 }
 
