@@ -23,6 +23,7 @@ const (
 	featureNoDrop       = 1 << 1
 	featureSubmitStable = 1 << 2
 	featureExtArg       = 1 << 8
+	featureNoIOWait     = 1 << 17
 
 	featuresNeeded = featureSingleMmap | featureNoDrop | featureSubmitStable | featureExtArg
 )
@@ -31,6 +32,7 @@ const (
 const (
 	enterGetEvents = 1 << 0
 	enterExtArg    = 1 << 3
+	enterNoIOWait  = 1 << 7
 )
 
 // Flags that the kernel sets in the submission ring.

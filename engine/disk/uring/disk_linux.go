@@ -47,6 +47,9 @@ type Disk struct {
 	inFlight int
 	rearmed  int                                 // entries for the waker and the watches, pushed since the last sleep
 	see      func(userData uint64, result int32) // onCompletion, bound once to spare an allocation
+
+	idle   idleState
+	polled []unix.PollFd // reused by poll
 }
 
 // openFile is one open file.
@@ -198,11 +201,14 @@ func (d *Disk) leave(finished []*disk.Operation, look bool) ([]*disk.Operation, 
 // sleep hands what is queued to the kernel and blocks until something
 // completes, the waker rings or timeout passes (expired).
 func (d *Disk) sleep(timeout time.Duration) (expired bool, err error) {
-	least := uint32(1)
-	if !d.waker.fallAsleep() {
-		least = 0 // a wake came first: hand over only
+	switch {
+	case !d.waker.fallAsleep():
+		err = d.ring.Enter(true, 0, timeout) // a wake came first: hand over only
+	case d.inFlight == 0:
+		err = d.enterIdle(timeout)
+	default:
+		err = d.ring.Enter(true, 1, timeout)
 	}
-	err = d.ring.Enter(true, least, timeout)
 	if stalled(err) {
 		// Completions free what is short; meanwhile a wake is noticed late, not lost.
 		if err = d.ring.Enter(false, 1, stallPause); stalled(err) {

@@ -26,8 +26,9 @@ var setupChoices = []uint32{
 // moves sqHead and cqTail, we move sqTail and cqHead; a queue's index grows
 // for ever and is masked on use.
 type ring struct {
-	fd    int
-	flags uint32
+	fd       int
+	flags    uint32
+	features uint32
 
 	rings   []byte // mapping of both queues
 	entries []byte // mapping of the submission entries
@@ -78,7 +79,7 @@ func newRing(count int) (*ring, error) {
 		unix.Close(fd)
 		return nil, err
 	}
-	r := &ring{fd: fd, flags: p.flags}
+	r := &ring{fd: fd, flags: p.flags, features: p.features}
 	if err := r.mapQueues(&p); err != nil {
 		r.Close()
 		return nil, err
@@ -159,10 +160,15 @@ func (r *ring) MustEnter() bool {
 }
 
 // Enter implements Ring.
+func (r *ring) Enter(submit bool, least uint32, timeout time.Duration) error {
+	return r.enter(submit, least, timeout, 0)
+}
+
+// enter is Enter with additional flags.
 //
 // unix.Syscall6 tells the scheduler that the thread may block, so that other
 // goroutines run; RawSyscall6 would stop the world's wheels.
-func (r *ring) Enter(submit bool, least uint32, timeout time.Duration) error {
+func (r *ring) enter(submit bool, least uint32, timeout time.Duration, flags uintptr) error {
 	if r.refuse != nil {
 		if err := r.refuse(); err != nil {
 			return err
@@ -173,7 +179,7 @@ func (r *ring) Enter(submit bool, least uint32, timeout time.Duration) error {
 		atomic.StoreUint32(r.sqTail, r.sqNext) // the kernel may read the entries from here on
 		count = r.Unsubmitted()
 	}
-	flags := uintptr(enterGetEvents)
+	flags |= enterGetEvents
 	var argument, size uintptr
 	if least > 0 {
 		r.argument.timespec = 0
