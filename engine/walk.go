@@ -134,15 +134,21 @@ func (w *walker) fill(j *job, f *segmentFile, position int64, size int, limit in
 	known := min(plan.RoundUp(w.full)-start, walkBytesLarge)
 	want := min(max(need, w.next, known), plan.RoundUp(limit)-start)
 	w.next = min(w.next*4, walkBytesLarge)
+	kept := w.view(start) // what was read already is not read again
+	kept = kept[:plan.RoundDown(max(min(int64(len(kept)), want), 0))]
 	if int64(len(w.data)) < want {
+		larger := takeWalkMemory(want)
+		copy(larger, kept)
 		giveWalkMemory(w.data)
-		w.data = takeWalkMemory(want)
+		w.data = larger
+	} else {
+		copy(w.data, kept)
 	}
 	w.at, w.have = start, 0
-	n, err := j.readAll(f.file, w.data[:want], start)
+	n, err := j.readAll(f.file, w.data[len(kept):want], start+int64(len(kept)))
 	if err != nil {
 		return fmt.Errorf("engine: read %s: %w", f.path(), err)
 	}
-	w.have = n
+	w.have = len(kept) + n
 	return nil
 }

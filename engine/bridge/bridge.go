@@ -200,14 +200,18 @@ func (s *Search) bySearch() (to Place, ok bool, err error) {
 			if to = (Place{Position: at, Offset: record.Batch(view).BaseOffset()}); !s.inside(to) {
 				continue
 			}
+			if intact, err := s.intact(r, at, view); err != nil {
+				return to, false, err
+			} else if !intact {
+				at++
+				break // view is no longer valid
+			}
 			end, err := s.chain(to)
 			if err != nil || end == s.known {
 				return to, err == nil, err
 			}
-			if end.Position > at { // none of these batches reaches it either
-				at = end.Position
-				break
-			}
+			at = max(end.Position, at+1) // none of these batches reaches it either
+			break
 		}
 	}
 	return to, false, nil
@@ -226,6 +230,21 @@ func begins(header []byte) bool {
 	_, _, err := record.Next(header)
 	return err == nil || errors.Is(err, record.ErrShort)
 }
+
+// intact reports whether the batch whose header a search has found at position is whole. Records can hold thousands of
+// false headers, so it uses the search's own reader, which has the bytes or will need them next.
+func (s *Search) intact(r Reader, position int64, header record.Batch) (bool, error) {
+	size, count := header.SizeBytes(), header.RecordCount()
+	possible := header.BaseOffset() >= 0 && count >= 0 && count-1 <= header.LastOffsetDelta() && size <= batchBytesMax
+	if !possible || position+int64(size) > s.known.Position {
+		return false, nil
+	}
+	view, err := r.View(position, size, s.known.Position)
+	return err == nil && len(view) >= size && record.Batch(view[:size]).Check() == nil, err
+}
+
+// batchBytesMax bounds the memory for one batch, as Reader.Walk does.
+const batchBytesMax = 256 << 20
 
 // chain follows whole batches from a place on, each at the offset where the one before ends, and returns where they end.
 func (s *Search) chain(from Place) (end Place, err error) {

@@ -106,6 +106,14 @@ func (s *Search) searchWritten(from Place) (to Place, ok bool, err error) {
 			continue
 		}
 		to = Place{Position: at, Offset: header.BaseOffset()}
+		switch intact, err := s.intact(r, at, header); {
+		case err != nil:
+			return to, false, err
+		case !intact:
+			continue
+		case to.Offset < s.Segment && !s.neverFreed():
+			return to, false, nil // the file had it before, maybe in an earlier epoch
+		}
 		end, err := s.chain(to)
 		switch {
 		case err != nil:

@@ -123,8 +123,9 @@ func (s *scanner) batchAt(position int64) record.Batch {
 	if view == nil {
 		return nil
 	}
-	size := record.Batch(view).SizeBytes()
-	if size < record.HeaderBytes || size > batchBytesMax {
+	header := record.Batch(view)
+	size, count := header.SizeBytes(), header.RecordCount()
+	if header.Magic() != record.Magic || size < record.HeaderBytes || size > batchBytesMax || count < 0 || count-1 > header.LastOffsetDelta() {
 		return nil
 	}
 	batch, _, err := record.Next(s.view(position, size))
