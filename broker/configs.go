@@ -38,7 +38,8 @@ func logConfig(c *meta.TopicConfig) engine.LogConfig {
 		CompactionLagMaxMillis: c.CompactionLagMaxMillis,
 		TombstoneMillis:        oneForZero(c.TombstoneMillis),
 
-		MirroredBelow: c.MirroredBelow,
+		MirroredBelow:       c.MirroredBelow,
+		SegmentJitterMillis: c.SegmentJitterMillis,
 	}
 }
 

@@ -74,6 +74,8 @@ type LogConfig struct {
 	// MirroredBelow is the leader epoch below which batches come from another cluster. While it is math.MaxInt32 the log
 	// accepts only mirrored appends, and otherwise none.
 	MirroredBelow int32
+
+	SegmentJitterMillis int64 // segment.jitter.ms
 }
 
 // LogSpec describes a log to open or create.
@@ -116,6 +118,8 @@ type Options struct {
 	Tail *buffer.Pool
 	// Cold holds what is read back from disk for readers behind the tail.
 	Cold *buffer.Pool
+	// IndexBytes is the heap for segment indexes, all shards together; 0 is 64 MiB for each shard.
+	IndexBytes int64
 	// FilesOpenMax bounds the descriptors that the engine keeps open (LRU).
 	FilesOpenMax int
 	// FilesOpenLimit bounds open segment files when busy logs exceed FilesOpenMax: at the limit,

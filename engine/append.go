@@ -210,14 +210,22 @@ func (l *Log) noSpace(cause error) error { return fmt.Errorf("%w: %s: %w", ErrNo
 
 // rolls says whether the batch begins a new segment.
 func (l *Log) rolls(batch record.Batch) bool {
-	return plan.Roll{
+	r := plan.Roll{
 		Position:       l.next.position,
 		BatchBytes:     int64(len(batch)),
 		SegmentBytes:   l.config.SegmentBytes,
 		RelativeOffset: l.next.offset + int64(batch.LastOffsetDelta()) - l.active.BaseOffset,
 		AgeMillis:      l.shard.nowMillis - l.active.CreatedMillis,
-		SegmentMillis:  l.config.SegmentMillis,
-	}.Due()
+		SegmentMillis:  l.segmentMillis(),
+	}
+	if !r.Due() {
+		return false
+	}
+	if r.SegmentMillis = 0; r.Due() { // only a roll by age can wait
+		return true
+	}
+	l.active.mayRoll = l.active.mayRoll || l.shard.keeper.due.admit(l)
+	return l.active.mayRoll
 }
 
 // append gives the batch of a its offset and copies it into the tail. Everything
@@ -262,6 +270,9 @@ func (l *Log) place(batch record.Batch) {
 	}
 	l.tail.put(l, batch, nextOffset)
 	l.active.index.Add(batch.BaseOffset(), nextOffset, batch.MaxTimestamp(), len(batch), int64(l.config.IndexIntervalBytes))
+	if f := l.active; f.indexBytes != f.index.MemoryBytes() {
+		s.indexes.add(f)
+	}
 	l.next.position += size
 	l.next.total += size
 	l.next.batches++

@@ -103,6 +103,9 @@ func (f *segmentFile) excessBytes(b plan.Budget) int64 {
 	l := f.log
 	r := plan.Reservation{Bytes: f.unusedBytes(), Idle: l.isIdle(), Growing: l.space.writer && !f.Sealed}
 	excess := r.Bytes - b.Keep(r)
+	if f.Sealed && r.Bytes > plan.ReservedMin && l.endsEarly(f.Bytes) { // a full one keeps its size, to be recycled
+		excess = r.Bytes
+	}
 	if excess == 0 || l.shard.now < f.linkedUntil || len(l.damagesOf(f)) > 0 {
 		return 0
 	}

@@ -337,5 +337,8 @@ func (w *window) needed(at int64) int64 {
 	if size > walkBytesMax || at+size > int64(len(w.data))+w.rest {
 		return 0
 	}
+	if rest := record.Batch(w.data[at:]); at > w.at && (len(rest) < record.HeaderBytes || rest.LastOffset() < w.offset) {
+		size = max(size, min(at, int64(len(rest))+w.rest)) // the wanted batch may be far from the entry of a thinned index
+	}
 	return plan.RoundUp(at + size)
 }

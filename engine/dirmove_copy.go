@@ -261,7 +261,10 @@ func (m *dirMove) reportCorruption(j *job, f *segmentFile, offset int64) {
 	j.shard.start("check "+l.label, func(j *job) {
 		if !l.ended(f) {
 			_ = l.findDamage(j, f, offset) // it logs and counts what it finds
-			l.findFurtherDamage(j, f, offset, math.MaxInt64)
+			if l.damageLock.lock(j) == nil {
+				l.findFurtherDamage(j, f, offset, math.MaxInt64)
+				l.damageLock.unlock(j.shard)
+			}
 		}
 		l.jobs--
 	})

@@ -46,6 +46,8 @@ type keeper struct {
 	retry      checkpointRetry
 	epochs     epochSaver
 	sweep      replicaSweep
+	due        retentionQueue
+	backlog    sideBacklog
 	removals   removalQueue
 	removing   bool
 	pause      sleeper        // of the job that removes, while nothing is due
@@ -86,13 +88,16 @@ func (checkpointTick) expire(s *shard) {
 	s.files.shrink(s)
 	s.sweepReserved()
 	k.sweep.expire(s)
+	k.backlog.expire(s)
 }
 
 func (retentionTick) expire(s *shard) {
 	k := &s.keeper
-	s.timers.set(&k.retention, s.now+s.options.RetentionInterval, k.retainer)
+	s.timers.set(&k.retention, s.now+s.retentionPeriod(), k.retainer)
 	for _, l := range s.logs {
-		l.startRetention()
+		if l.retentionDue() && k.due.admit(l) {
+			l.startRetention()
+		}
 	}
 }
 

@@ -140,6 +140,7 @@ type segmentFile struct {
 	recycled bool  // the file holds older batches behind the end
 	absent   bool  // the file was missing or empty when the log was opened
 	short    bool  // it was truncated then
+	mayRoll  bool  // the retention queue has admitted its roll by age
 
 	appendedAt time.Duration // on the shard's clock: the last append, if it was witnessed; else when the file became known
 	witnessed  bool          // by this life of the broker
@@ -154,7 +155,8 @@ type segmentFile struct {
 	leases        atomic.Int32   // pieces of answers that may have to be read again: it is not reused
 	revoked       bool           // they cannot be any more
 	gone          bool           // retention or truncation took it out of the log
-	indexed       bool           // in shard.indexes
+	indexed       bool           // in the list of shard.indexes
+	indexBytes    int64          // as counted there
 	index         *segment.Index // nil when it is not in memory
 
 	lru                      *fileList    // of shard.files, while isOpen

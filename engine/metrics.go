@@ -135,7 +135,7 @@ type Metrics struct {
 	Logs            int64         // open
 	PoisonedLogs    int64
 	TailBytes       int64 // memory of tails, dirty and cache
-	IndexBytes      int64 // memory of the indexes of sealed segments
+	IndexBytes      int64 // memory of the segment indexes
 	FilesOpen       int64
 	WaitingAppends  int64 // that wait for memory, disk space, or room in the journal
 	ParkedReads     int64

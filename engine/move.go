@@ -333,6 +333,7 @@ func (s *shard) adopt(m *moving) {
 	l.leaving = false
 	s.names[l.id] = l
 	s.logs = append(s.logs, l)
+	s.indexes.addLog(l)
 	s.counters.logs.Add(1)
 	s.counters.damages.Add(l.damagesCounted)
 	s.counters.waiting.Add(l.waiting.length())

@@ -85,6 +85,7 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 	s.engine.registry.add(l)
 	l.opened(spec.Replicated)
 	l.recall()
+	s.indexes.addLog(l)
 	if l.config.Compact {
 		s.cleaner.arm()
 	}

@@ -141,6 +141,8 @@ func (s *stream) readEnd(f *segmentFile, from, end int64) int64 {
 		return end
 	case before > from:
 		return before
+	case s != nil && s.batchBytes > 0 && 2*s.batchBytes <= end-from: // small batches in a thinned index
+		return end
 	}
 	return after
 }

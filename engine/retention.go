@@ -14,16 +14,20 @@ import (
 
 // startRetention starts a job that rolls and deletes what is due, if anything is.
 func (l *Log) startRetention() {
-	if l.usable() != nil || l.retaining || l.cut.active {
-		return
-	}
-	l.followClock()
-	r := l.retainPlan()
-	if r.Count(l.complete()) == 0 && !l.rollDue(r) {
+	if !l.retentionDue() {
 		return
 	}
 	l.retaining = true
 	l.runMeta("retention", func(j *job) error { return l.runRetention(j) }, func() { l.retaining = false })
+}
+
+func (l *Log) retentionDue() bool {
+	if l.usable() != nil || l.retaining || l.cut.active {
+		return false
+	}
+	l.followClock()
+	r := l.retainPlan()
+	return r.Count(l.complete()) > 0 || l.rollDue(r)
 }
 
 // rollDue reports whether the active segment must be rolled because of its age, or because all its records are
@@ -32,7 +36,7 @@ func (l *Log) rollDue(r plan.Retain) bool {
 	if l.next.position > 0 && l.start >= l.next.offset && l.shard.spaceIsTight() {
 		return true
 	}
-	return r.RollByTime(l.next.position, l.active.CreatedMillis, l.config.SegmentMillis) || r.RecordsExpired(l.active.maxTimestamp())
+	return r.RollByTime(l.next.position, l.active.CreatedMillis, l.segmentMillis()) || r.RecordsExpired(l.active.maxTimestamp())
 }
 
 func (l *Log) retainPlan() plan.Retain {

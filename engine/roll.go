@@ -13,7 +13,7 @@ import (
 // REQUIRES: coming is reserved and open.
 func (l *Log) roll() {
 	f := l.coming
-	l.coming, l.space.lookAt = nil, 0
+	l.coming, l.space.lookAt, l.space.rolledAt = nil, 0, l.next.position
 	f.Summary = segment.Summary{
 		BaseOffset: l.next.offset, NextOffset: l.next.offset,
 		MaxTimestamp: -1, MaxTimestampOffset: -1,

@@ -29,7 +29,8 @@ const (
 type logSpace struct {
 	log       *Log
 	step      int64 // of the last reservation
-	stepAt    time.Duration
+	rate      plan.WriteRate
+	rolledAt  int64 // size of the last complete segment; 0 before the first roll
 	preparing bool
 	needBytes int64 // of the append that waits, 0 when none does
 	needsRoll bool
@@ -98,6 +99,25 @@ func (l *Log) reserveAhead() {
 		return
 	}
 	l.space.lookAt = p.NothingBelow()
+}
+
+// nextStep returns the step that suits the log's write rate. If its segments end early, by age, a step is no larger than
+// they have become.
+func (l *Log) nextStep() int64 {
+	step, last := l.space.rate.Step(l.shard.now, l.next.total), l.space.rolledAt
+	if l.space.needsRoll {
+		last = l.next.position + l.space.needBytes
+	}
+	if last > 0 && l.endsEarly(last) && !l.shard.spaceRunsOut() { // see plan.Budget.StepMax
+		return min(step, plan.RoundUp(max(last, l.next.position, firstStepBytes)))
+	}
+	return step
+}
+
+// endsEarly reports whether a segment of that size had room for more batches.
+func (l *Log) endsEarly(bytes int64) bool {
+	const batchBytesUsual = 4 << 20
+	return l.config.SegmentBytes-bytes > min(l.config.SegmentBytes/2, batchBytesUsual)
 }
 
 // nextSpace decides what to reserve next.
@@ -219,8 +239,8 @@ func (l *Log) runPrepare(j *job) error {
 		if active != l.active {
 			continue
 		}
-		if l.space.step = plan.PrepareStep(l.space.step, l.shard.since(l.space.stepAt)); small {
-			l.space.step = plan.PrepareStepMin
+		if l.space.step = l.nextStep(); small {
+			l.space.step = min(l.space.step, plan.PrepareStepMin)
 		}
 		l.space.step = min(l.space.step, l.stepMax())
 		nearlyEmpty := active.prepared <= firstStepBytes && l.next.position+l.space.needBytes <= firstStepBytes*3/4
@@ -244,7 +264,6 @@ func (l *Log) runPrepare(j *job) error {
 		}
 		err = l.shard.reserve.refuse()
 		if err == nil {
-			l.space.stepAt = l.shard.now
 			if err = l.reserveSpace(j, active, space); isFull(err) && !small {
 				small = true
 				continue

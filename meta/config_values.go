@@ -222,6 +222,7 @@ type TopicConfig struct {
 	MirroredBelow int32
 	// DeleteHeld and CompactHeld say that the cleanup.policy of another broker lacks that policy, so it removes nothing.
 	DeleteHeld, CompactHeld bool
+	SegmentJitterMillis     int64 // segment.jitter.ms
 }
 
 // ownTopic is Topic without the settings of other brokers.
@@ -242,6 +243,7 @@ func (d *Defaults) ownTopic(topic *Topic) TopicConfig {
 		FileDeleteMillis:         v.integer("file.delete.delay.ms"),
 		SegmentBytes:             v.integer("segment.bytes"),
 		SegmentMillis:            v.integer("segment.ms"),
+		SegmentJitterMillis:      v.integer("segment.jitter.ms"),
 		IndexIntervalBytes:       int32(v.integer("index.interval.bytes")),
 		FlushMessages:            v.integer("flush.messages"),
 		FlushMillis:              v.integer("flush.ms"),

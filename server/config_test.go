@@ -280,7 +280,7 @@ func TestTOMLTakesUnitsAndPastedSpaces(t *testing.T) {
 
 func TestTheBudgetIsSharedOut(t *testing.T) {
 	b := newBudget(1<<30, 256<<20)
-	if b.FrameBytes+b.TailBytes+b.ColdBytes != 1<<30 || b.batchBytesMax() != 128<<20-4096 {
+	if b.FrameBytes+b.TailBytes+b.ColdBytes+b.IndexBytes != 1<<30 || b.batchBytesMax() != 128<<20-4096 {
 		t.Errorf("1 GiB is shared as %+v, with batches of up to %d", b, b.batchBytesMax())
 	}
 	if got := newBudget(memoryBytesMin, 16<<20).batchBytesMax(); got != 16<<20-4096 {

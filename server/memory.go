@@ -15,11 +15,14 @@ type Budget struct {
 	// power of two in its half is received outside of the budget, one at a time.
 	FrameBytes int64
 	// TailBytes is for records that no segment has yet and, after that, for consumers at
-	// the end of their logs: what the other two leave, a half.
+	// the end of their logs: what the others leave, a half.
 	TailBytes int64
 	// ColdBytes is for what is read back from disk, for consumers that are
-	// behind: Config.ColdBytes, a quarter.
+	// behind: Config.ColdBytes, a quarter, less IndexBytes.
 	ColdBytes int64
+	// IndexBytes is for segment indexes, which are on the Go heap: a sixteenth. If Config.ColdBytes is small, it
+	// comes out of TailBytes instead.
+	IndexBytes int64
 }
 
 // tailWarmBytes of the tail are touched before they are needed: enough for the first
@@ -39,7 +42,9 @@ func (s *Server) keepWarm(tail *buffer.Pool) {
 const coldBytesMin = 8 << 20
 
 func newBudget(total, cold int64) Budget {
-	return Budget{FrameBytes: total / 4, TailBytes: total - total/4 - cold, ColdBytes: cold}
+	index := total / 16
+	cold = min(cold, max(cold, total/4)-index) // a tail below half of the total would lower the largest batch
+	return Budget{FrameBytes: total / 4, TailBytes: total - total/4 - cold - index, ColdBytes: cold, IndexBytes: index}
 }
 
 // Bounds of the default of Config.JournalBytes.

@@ -23,7 +23,7 @@ var engineMetrics = []metric{
 	{"engine_logs", "Open logs.", gauge, func(s *sample) float64 { return float64(s.engine.Logs) }},
 	{"engine_poisoned_logs", "Logs that reject appends after a disk failure.", gauge, func(s *sample) float64 { return float64(s.engine.PoisonedLogs) }},
 	{"engine_tail_bytes", "Memory of the tails of logs: dirty bytes and cache.", gauge, func(s *sample) float64 { return float64(s.engine.TailBytes) }},
-	{"engine_index_bytes", "Memory of the indexes of sealed segments.", gauge, func(s *sample) float64 { return float64(s.engine.IndexBytes) }},
+	{"engine_index_bytes", "Memory of the indexes of active and sealed segments.", gauge, func(s *sample) float64 { return float64(s.engine.IndexBytes) }},
 	{"engine_files_open", "Segment files that are open.", gauge, func(s *sample) float64 { return float64(s.engine.FilesOpen) }},
 	{"engine_waiting_appends", "Batches that wait for memory, disk space or room in the commit journal.", gauge, func(s *sample) float64 { return float64(s.engine.WaitingAppends) }},
 	{"engine_parked_reads", "Fetches that wait for records (Kafka: PurgatorySize of Fetch).", gauge, func(s *sample) float64 { return float64(s.engine.ParkedReads) }},

@@ -149,7 +149,7 @@ var ownSettings = append([]Setting{
 			return err
 		}},
 	{Name: "memory", Default: "a quarter of RAM, 256MiB to 4GiB",
-		Documentation: "Memory budget for requests and cached records, such as 512MiB.",
+		Documentation: "Memory budget for requests, cached records and indexes, such as 512MiB.",
 		set: func(c *Config, value string) (err error) {
 			c.MemoryBytes, err = units.Bytes(value)
 			return err
@@ -158,7 +158,7 @@ var ownSettings = append([]Setting{
 		Documentation: "Make the whole tail cache resident in the background after startup. Otherwise it grows with use, and a burst that outruns the page faults evicts records early.",
 		set:           func(c *Config, value string) error { return setBoolean(&c.PrefaultTail, value) }},
 	{Name: coldSetting, Default: "a quarter of memory",
-		Documentation: "Part of the memory budget for disk reads, read-ahead and their cache. When reads use all of it, fetches of lagging consumers queue.",
+		Documentation: "Part of the memory budget for disk reads, read-ahead and their cache. From a quarter of memory up, it includes the sixteenth of memory that holds indexes. When reads use all of it, fetches of lagging consumers queue.",
 		set: func(c *Config, value string) (err error) {
 			c.ColdBytes, err = units.Bytes(value)
 			return err

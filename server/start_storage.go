@@ -102,6 +102,7 @@ func (s *Server) openEngine(context.Context) error {
 		KeepTail:          salvage.KeepTail,
 		Tail:              s.pools.tails[0],
 		Cold:              s.pools.cold,
+		IndexBytes:        s.config.budget.IndexBytes,
 		FilesOpenMax:      s.segmentFiles(),
 		FilesOpenLimit:    s.segmentFilesLimit(),
 		FilesOpenAllowed:  s.descriptors.segmentFilesAllowed,
@@ -131,7 +132,8 @@ func (s *Server) openEngine(context.Context) error {
 	s.phases = slices.Clone(opened.StartPhases())
 	info := opened.Info()
 	log.Info("disk", "io", info.Name, "direct", info.Direct, "reason", cmp.Or(info.Reason, "selected by the io setting"), "directory", root, "shards", s.config.Shards,
-		"frames", s.pools.frames.LimitBytes(), "tail", sumPools(s.pools.tails, (*buffer.Pool).LimitBytes), "cold", s.pools.cold.LimitBytes())
+		"frames", s.pools.frames.LimitBytes(), "tail", sumPools(s.pools.tails, (*buffer.Pool).LimitBytes), "cold", s.pools.cold.LimitBytes(),
+		"indexes", s.config.budget.IndexBytes)
 	s.logAffinity(info.Name)
 	return nil
 }

@@ -17,6 +17,8 @@ const (
 )
 
 // PrepareStep returns the next step, given the last one and how long it lasted.
+//
+// Deprecated: it grows whether or not the last step was used. Use WriteRate.
 func PrepareStep(last int64, lasted time.Duration) int64 {
 	switch {
 	case last < PrepareStepMin:
@@ -27,6 +29,26 @@ func PrepareStep(last int64, lasted time.Duration) int64 {
 		last /= 2
 	}
 	return min(max(last, PrepareStepMin), PrepareStepMax)
+}
+
+// WriteRate sizes a log's steps by what it has appended recently.
+type WriteRate struct {
+	recent int64 // bytes of about the last rateWindow
+	total  int64
+	at     time.Duration
+}
+
+// A step lasts for stepWindows times rateWindow. In a burst, that quadruples the reserved space with each step.
+const (
+	rateWindow  = 10 * time.Second
+	stepWindows = 3
+)
+
+// Step returns the next step of a log that has appended total bytes up to now.
+func (r *WriteRate) Step(now time.Duration, total int64) int64 {
+	weight := float64(rateWindow) / float64(rateWindow+max(now-r.at, 0))
+	r.recent, r.total, r.at = int64(float64(r.recent+max(total-r.total, 0))*weight), total, now
+	return min(max(RoundUp(stepWindows*r.recent), PrepareStepMin), PrepareStepMax)
 }
 
 // Bounds of FreeBytesMin: at least a gigabyte and a fiftieth of the disk, but of a small one

@@ -57,6 +57,9 @@ type entry struct {
 const (
 	indexEntryBytes     = 8
 	timeIndexEntryBytes = 12
+	// entriesDense is how many entries follow the interval: those of a full segment at the defaults. Later ones are ever
+	// further apart, so that no interval makes one index larger than a few tens of megabytes.
+	entriesDense = 1 << 18
 )
 
 // Reset empties the index for a segment that begins at baseOffset.
@@ -71,6 +74,7 @@ func (x *Index) Reset(baseOffset int64) {
 // Add takes the next batch of the segment: it begins at x.Position. interval
 // is index.interval.bytes.
 func (x *Index) Add(baseOffset, nextOffset, maxTimestamp int64, batchBytes int, interval int64) {
+	interval = max(interval, x.Position/entriesDense)
 	if x.skipped || len(x.entries) > 0 && x.sinceEntry >= interval || len(x.entries) == 0 && x.Position+int64(batchBytes) > interval && x.Position > 0 {
 		x.entries = append(x.entries, entry{
 			before: x.MaxTimestamp, relative: uint32(baseOffset - x.BaseOffset), position: uint32(x.Position),
@@ -203,12 +207,17 @@ func DecodeIndex(baseOffset int64, index, timeIndex []byte) (*Index, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := min(len(x.entries), len(times.entries))
-	for i := range n {
-		if x.entries[i].relative != times.entries[i].relative {
-			return nil, &CorruptError{File: KindTimeIndex.String(), Reason: fmt.Sprintf("entry %d is of another offset than in the offset index", i)}
+	n := 0
+	for _, e := range times.entries {
+		// A crash can leave an older time index, with entries that Thin has dropped since.
+		if n == len(x.entries) || e.relative < x.entries[n].relative {
+			continue
 		}
-		x.entries[i].before = times.entries[i].before
+		if e.relative != x.entries[n].relative {
+			return nil, &CorruptError{File: KindTimeIndex.String(), Reason: fmt.Sprintf("entry %d is of another offset than in the offset index", n)}
+		}
+		x.entries[n].before = e.before
+		n++
 	}
 	entries := x.entries[:n]
 	if times.Position < x.Position {

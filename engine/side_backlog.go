@@ -1,0 +1,38 @@
+package engine
+
+import "time"
+
+// After a crash, recovery reads what each log has appended since its last save. That is at most sideBytes for one log,
+// but thousands of slow logs would add up to many gigabytes. So while a shard's sum is large, it saves the log with the
+// largest part, at a pace that appends do not notice.
+
+const (
+	// backlogBytesMax is the sum above which logs are saved early.
+	backlogBytesMax = 8 * sideBytes
+	backlogPause    = 250 * time.Millisecond
+)
+
+// sideBacklog saves logs early. The checkpoint's clock starts it.
+type sideBacklog struct{ timer timer }
+
+func (b *sideBacklog) expire(s *shard) {
+	if s.closing || s.err != nil || s.saturated() || s.spaceRunsOut() {
+		return
+	}
+	var sum int64
+	var largest *Log
+	for _, l := range s.logs {
+		x := &l.side
+		worthSaving := x.bytes >= max(sideBytesSmall, snapshotSpacing*x.snapshotBytes)
+		if !worthSaving || x.saving || x.sealing || l.leaving || l.cut.active || l.usable() != nil {
+			continue
+		}
+		if sum += x.bytes; largest == nil || x.bytes > largest.side.bytes {
+			largest = l
+		}
+	}
+	if sum > backlogBytesMax {
+		largest.startSave()
+		s.timers.set(&b.timer, s.now+backlogPause, b)
+	}
+}
