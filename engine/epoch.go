@@ -3,6 +3,7 @@ package engine
 import (
 	"fmt"
 	"slices"
+	"sort"
 
 	"ringlog/engine/segment"
 )
@@ -140,10 +141,9 @@ func (l *Log) epochAt(offset int64) int32 { return epochAt(l.epochs, offset) }
 
 // epochAt is the last of epochs that began before offset, -1 when none did.
 func epochAt(epochs []segment.Epoch, offset int64) int32 {
-	for i := len(epochs) - 1; i >= 0; i-- {
-		if epochs[i].Start < offset {
-			return epochs[i].Epoch
-		}
+	n := sort.Search(len(epochs), func(i int) bool { return epochs[i].Start >= offset })
+	if n == 0 {
+		return -1
 	}
-	return -1
+	return epochs[n-1].Epoch
 }

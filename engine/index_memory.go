@@ -89,6 +89,15 @@ func (c *indexCache) forget(f *segmentFile) {
 	}
 }
 
+// release stops counting the unsealed ones of segments that have left their log. Eviction takes care of the others.
+func (c *indexCache) release(gone []*segmentFile) {
+	for _, f := range gone {
+		if !f.indexed {
+			c.count(f, 0)
+		}
+	}
+}
+
 // count sets how many bytes f is counted with.
 func (c *indexCache) count(f *segmentFile, bytes int64) {
 	change := bytes - f.indexBytes
@@ -152,7 +161,9 @@ func (c *indexCache) thin(f *segmentFile, spacing int64, newest int) bool {
 	}
 	pinned := []int64{l.startDurable, l.start}
 	for _, d := range l.damagesOf(f) {
-		pinned = append(pinned, d.to.offset)
+		if _, offset, ok := f.index.Behind(d.to.position - 1); ok {
+			pinned = append(pinned, offset)
+		}
 	}
 	for _, d := range l.memory.damages {
 		pinned = append(pinned, d.To)

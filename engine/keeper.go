@@ -43,6 +43,8 @@ type keeper struct {
 	retention  timer
 	ticker     checkpointTick
 	retainer   retentionTick
+	halfway    bool          // the next retention tick is in the middle of the interval
+	warnAt     time.Duration // the earliest time of the next warning from metaEnded
 	retry      checkpointRetry
 	epochs     epochSaver
 	sweep      replicaSweep
@@ -93,7 +95,11 @@ func (checkpointTick) expire(s *shard) {
 
 func (retentionTick) expire(s *shard) {
 	k := &s.keeper
-	s.timers.set(&k.retention, s.now+s.retentionPeriod(), k.retainer)
+	s.timers.set(&k.retention, s.now+max(s.options.RetentionInterval/2, 1), k.retainer)
+	skip := k.halfway && len(s.logs) <= retentionBurst // see retentionQueue
+	if k.halfway = !k.halfway; skip {
+		return
+	}
 	for _, l := range s.logs {
 		if l.retentionDue() && k.due.admit(l) {
 			l.startRetention()
@@ -106,7 +112,8 @@ func (k *keeper) begin(s *shard, loaded []segment.CheckpointLog, file pair) {
 	k.file = file
 	k.setLoaded(loaded)
 	s.timers.set(&k.checkpoint, s.now+s.options.CheckpointInterval, k.ticker)
-	s.timers.set(&k.retention, s.now+s.options.RetentionInterval, k.retainer)
+	s.timers.set(&k.retention, s.now+s.options.RetentionInterval/2, k.retainer)
+	k.halfway = true
 	if s.space.enabled() || s.engine.several() {
 		s.timers.set(&s.space.timer, s.now, &s.space)
 	}

@@ -136,12 +136,13 @@ func (s *stream) readEnd(f *segmentFile, from, end int64) int64 {
 	if i < x.Entries() {
 		after = min(after, entry(i))
 	}
+	isThinned := s != nil && s.batchBytes > 0 && 2*s.batchBytes <= min(end-from, after-before) // not one large batch
 	switch smallBatches := after-before <= 2*int64(f.log.config.IndexIntervalBytes); {
-	case smallBatches:
+	case smallBatches, isThinned && end-before > 2*s.batchBytes:
 		return end
 	case before > from:
 		return before
-	case s != nil && s.batchBytes > 0 && 2*s.batchBytes <= end-from: // small batches in a thinned index
+	case isThinned:
 		return end
 	}
 	return after

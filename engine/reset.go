@@ -80,6 +80,7 @@ func (l *Log) writeResetSnapshot(j *job, offset int64) error {
 
 func (l *Log) commitReset(j *job, to Reset, f *segmentFile) error {
 	old := l.segments
+	l.shard.indexes.release(old)
 	l.dropTail()
 	l.setActive(f)
 	l.gen++

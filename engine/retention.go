@@ -214,6 +214,7 @@ func (l *Log) deleteSegments(j *job, n int, start int64) error {
 func (l *Log) recycleAll(gone []*segmentFile) {
 	l.jobs++
 	l.recycling++
+	l.shard.indexes.release(gone)
 	l.shard.keeper.freeing++
 	l.shard.startWork(stages.Deletion, "recycle "+l.label, func(j *job) {
 		var err error
@@ -414,6 +415,8 @@ func (s *shard) removeLog(j *job, id LogID, delay time.Duration) error {
 		return err
 	}
 	delete(s.surveys, id)
+	delete(s.openedBefore, id)
+	delete(s.unrebuildable, id)
 	s.engine.registry.dropUnknown(id)
 	s.keeper.forget(id)
 	s.volume.placement.forget(id)

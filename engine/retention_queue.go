@@ -34,6 +34,9 @@ func (q *retentionQueue) admit(l *Log) bool {
 	if len(s.logs) <= retentionBurst || q.logs.count == 0 && q.take(s) {
 		return true
 	}
+	if l.retaining { // it is having its turn
+		return false
+	}
 	if q.logs.count == 0 {
 		q.queued = make(map[*Log]bool)
 		s.timers.set(&q.timer, s.now+q.pause(s), q)
@@ -69,14 +72,6 @@ func (q *retentionQueue) expire(s *shard) {
 	if q.logs.count > 0 {
 		s.timers.set(&q.timer, s.now+q.pause(s), q)
 	}
-}
-
-// retentionPeriod is the time between two checks of the shard's logs.
-func (s *shard) retentionPeriod() time.Duration {
-	if len(s.logs) > retentionBurst {
-		return s.options.RetentionInterval / 2
-	}
-	return s.options.RetentionInterval
 }
 
 // segmentMillis is segment.ms less the active segment's jitter, which is random but the same after a restart.

@@ -73,7 +73,10 @@ func (l *Log) metaEnded(what string, err error) {
 	switch {
 	case err == nil || isClosed(err) || l.usable() != nil:
 	case isShortage(err):
-		l.shard.logger.Warn("no space or no file descriptor: "+what+" waits", "log", l.label, "error", err)
+		if s := l.shard; s.now >= s.keeper.warnAt { // every log of a full disk retries each second
+			s.keeper.warnAt = s.now + noSpaceRepeat
+			s.logger.Warn("no space or no file descriptor: "+what+" waits", "log", l.label, "error", err)
+		}
 		if isFull(err) {
 			l.shard.askForSpace()
 		}
@@ -215,15 +218,13 @@ func (l *Log) waitUnlocked(j *job, offset int64) error {
 // sealable returns the first segment that is complete and durable and not
 // sealed yet, or nil.
 func (l *Log) sealable() *segmentFile {
-	for i, f := range l.segments {
-		if f.Sealed {
-			continue
-		}
-		// Only before a segment with a durable name: the last one in a manifest is never sealed.
-		if f != l.active && l.segments[i+1].named && (f.NextOffset <= l.flushed.offset && f.NextOffset <= l.durable || l.shard.faults.sealBeforeFlush) {
-			return f
-		}
+	// Only before a segment with a durable name: the last one in a manifest is never sealed.
+	unsealed := l.unsealed()
+	if len(unsealed) < 2 || unsealed[0] == l.active || !unsealed[1].named {
 		return nil
+	}
+	if f := unsealed[0]; f.NextOffset <= l.flushed.offset && f.NextOffset <= l.durable || l.shard.faults.sealBeforeFlush {
+		return f
 	}
 	return nil
 }
@@ -331,7 +332,7 @@ func (l *Log) save(j *job) (err error) {
 		}
 		l.side.remembered = offset
 	}
-	l.side.saved = covered
+	l.side.saved, l.side.bytes = covered, min(l.side.bytes, max(l.next.total-covered.total, 0))
 	if n := len(l.side.snapshots); n == 0 || l.side.snapshots[n-1] < offset {
 		l.side.snapshots = append(l.side.snapshots, offset)
 	}

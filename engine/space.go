@@ -108,7 +108,8 @@ func (l *Log) nextStep() int64 {
 	if l.space.needsRoll {
 		last = l.next.position + l.space.needBytes
 	}
-	if last > 0 && l.endsEarly(last) && !l.shard.spaceRunsOut() { // see plan.Budget.StepMax
+	rollsByAge := last > 0 && l.endsEarly(last) && l.config.SegmentBytes > plan.PrepareStepMin
+	if rollsByAge && !l.shard.spaceRunsOut() { // see plan.Budget.StepMax
 		return min(step, plan.RoundUp(max(last, l.next.position, firstStepBytes)))
 	}
 	return step

@@ -204,6 +204,7 @@ func (l *Log) cutFiles(j *job) error {
 	}
 	kept := l.segmentAt(f.BaseOffset) + 1
 	gone := append([]*segmentFile(nil), l.segments[kept:]...)
+	l.shard.indexes.release(gone)
 	l.segments = l.segments[:kept:kept]
 	l.active = f
 	f.Sealed, f.limit = false, noLimit
