@@ -1,8 +1,10 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -57,6 +59,8 @@ type lagWatch struct {
 	queues  []*Queue
 
 	look lagLook // of the goroutine
+	// queuesUsed has when the goroutine last saw members in each queue, or first saw the queue.
+	queuesUsed map[string]time.Time
 	// forPeers serves the coordinators on other brokers.
 	forPeers struct {
 		sync.Mutex
@@ -162,48 +166,56 @@ func (w *lagWatch) round(ctx context.Context) {
 	w.look.begin()
 	w.look.versions = map[int32]leaderVersions{}
 	w.falls.expire(w.now())
-	watched, uncommitted, leftOut, isWhole := 0, 0, 0, true
-	for i := range topic.Partitions {
-		if topic.Partitions[i].Leader != b.options.NodeID {
-			continue
-		}
-		for from, more := "", true; more; {
-			page, err := awaitAnswer[*group.PositionsPage](ctx, b.groups.ask(int32(i), &group.Positions{From: from, OffsetsMax: lagPageOffsets}))
-			if err != nil {
-				isWhole = false // it is loading: its groups are not gone
-				break
-			}
-			from, more = page.Next, page.More
-			w.look.prefetch(ctx, page.Groups, lagOffsetsMax-watched, lagUncommittedMax-uncommitted)
-			for j := range page.Groups {
-				g := &page.Groups[j]
-				if watched+g.Count() > lagOffsetsMax {
-					leftOut += g.Count()
-					continue
-				}
-				watched += g.Count()
-				more := w.look.uncommitted(g)
-				withUncommitted := uncommitted+more <= lagUncommittedMax
-				if withUncommitted {
-					uncommitted += more
-				} else {
-					leftOut += more
-				}
-				look := w.look.group(ctx, g, withUncommitted)
-				if ctx.Err() != nil {
-					return
-				}
-				w.take(int32(i), look)
-			}
-		}
+	candidates, isWhole := w.census(ctx, topic)
+	plan := planLag(candidates, lagOffsetsMax)
+	isWhole = w.lookAtGroups(ctx, &plan) && isWhole
+	if ctx.Err() != nil {
+		return
 	}
 	w.look.prefetched, w.look.versions = nil, nil
-	leftOut += w.lookAtQueues(ctx)
+	plan.leftOut += w.lookAtQueues(ctx)
 	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.leftOut = leftOut; isWhole {
+	if w.leftOut = plan.leftOut; isWhole { // the groups of a coordinator that is loading are not gone
 		w.monitor.Forget()
 	}
+	summary, due := w.monitor.Summarize(w.now())
+	w.mu.Unlock()
+	if due {
+		b.log.Warn("groups without members are falling behind retention; see ringlog lag, and delete those that are abandoned",
+			"groups", summary.Groups, "lost_records", summary.LostRecords, "examples", strings.Join(summary.Examples, ", "))
+	}
+}
+
+// lookAtGroups monitors the groups of a plan, and adds to plan.leftOut. It reports whether all coordinators responded.
+func (w *lagWatch) lookAtGroups(ctx context.Context, plan *lagPlan) (complete bool) {
+	room, complete := lagUncommittedMax, true
+	for _, planned := range plan.pages {
+		page, err := awaitAnswer[*group.PositionsPage](ctx, w.broker.groups.ask(planned.coordinator, &group.PositionsOf{GroupIDs: planned.groups}))
+		if err != nil {
+			complete = false
+			continue
+		}
+		w.look.prefetch(ctx, page.Groups, room)
+		for i := range page.Groups {
+			g := &page.Groups[i]
+			uncommitted := w.look.uncommitted(g)
+			fits := uncommitted <= room
+			if fits {
+				room -= uncommitted
+			} else {
+				plan.leftOut += uncommitted
+			}
+			look := w.look.group(ctx, g, fits)
+			if ctx.Err() != nil {
+				return false
+			}
+			if g.Activity.Members == 0 {
+				look.UsedAt = time.UnixMilli(cmp.Or(plan.usedMillis[g.GroupID], w.broker.Now())) // the last member may just have left
+			}
+			w.take(planned.coordinator, look)
+		}
+	}
+	return complete
 }
 
 // take hands a look to the monitor and tells operators what it says.

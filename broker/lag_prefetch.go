@@ -20,17 +20,14 @@ type lagPosition struct {
 	group.Position
 }
 
-// prefetch observes the changed positions of many groups with few calls, for lagLook.partitions. It stops where
-// the given numbers of committed and uncommitted positions are used up. What it misses is requested group by group.
-func (l *lagLook) prefetch(ctx context.Context, groups []group.GroupPositions, committedMax, uncommittedMax int) {
+// prefetch observes the changed positions of many groups with few calls, for lagLook.partitions. It includes up to
+// uncommittedMax positions without a commit. What it misses is requested group by group.
+func (l *lagLook) prefetch(ctx context.Context, groups []group.GroupPositions, uncommittedMax int) {
 	l.prefetched = map[lagPosition]*lag.PartitionLook{}
 	byLeader := map[int32][]lagPosition{}
 	var local []lagPosition
 	for i := range groups {
 		g := &groups[i]
-		if committedMax -= g.Count(); committedMax < 0 {
-			break
-		}
 		uncommittedMax -= l.uncommitted(g)
 		for j := range g.Topics {
 			topic, positions := l.topic(&g.Topics[j]), g.Topics[j].Partitions

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -33,23 +34,24 @@ func (p *QueuePartition) Finished() int64 {
 // It covers up to lagOffsetsMax partitions and returns how many queues it left out.
 func (w *lagWatch) lookAtQueues(ctx context.Context) (leftOut int) {
 	b := w.broker
-	pages, _ := AskAllGroups[*group.Listed](ctx, b, func() any { return &group.List{Types: []string{group.TypeShare}} })
 	var queues []*Queue
 	watched := 0
-	for _, page := range pages {
-		for _, listed := range page.Groups {
-			if watched >= lagOffsetsMax {
-				leftOut++
-				continue
+	for _, listed := range w.listQueues(ctx) {
+		if watched >= lagOffsetsMax {
+			leftOut++
+			continue
+		}
+		w.look.pause(ctx)
+		describing, cancel := context.WithTimeout(ctx, queueLookTimeout)
+		q, err := b.DescribeQueue(describing, listed.GroupID)
+		cancel()
+		if topic, ok := b.Image().Topic(meta.OffsetsTopic); ok && err == nil {
+			queues, watched = append(queues, q), watched+max(len(q.Partitions), 1)
+			look := w.look.queue(ctx, q)
+			if q.Members == 0 {
+				look.UsedAt = w.queuesUsed[q.GroupID]
 			}
-			w.look.pause(ctx)
-			describing, cancel := context.WithTimeout(ctx, queueLookTimeout)
-			q, err := b.DescribeQueue(describing, listed.GroupID)
-			cancel()
-			if topic, ok := b.Image().Topic(meta.OffsetsTopic); ok && err == nil {
-				queues, watched = append(queues, q), watched+max(len(q.Partitions), 1)
-				w.take(int32(groupPartition(q.GroupID, len(topic.Partitions))), w.look.queue(ctx, q))
-			}
+			w.take(int32(groupPartition(q.GroupID, len(topic.Partitions))), look)
 		}
 	}
 	slices.SortFunc(queues, func(a, b *Queue) int { return strings.Compare(a.GroupID, b.GroupID) })
@@ -57,6 +59,25 @@ func (w *lagWatch) lookAtQueues(ctx context.Context) (leftOut int) {
 	defer w.mu.Unlock()
 	w.queues = queues
 	return leftOut
+}
+
+// listQueues returns the queues with members first, and then the most recently used.
+func (w *lagWatch) listQueues(ctx context.Context) (queues []group.ListedGroup) {
+	pages, _ := AskAllGroups[*group.Listed](ctx, w.broker, func() any { return &group.List{Types: []string{group.TypeShare}} })
+	now, used := w.now(), map[string]time.Time{}
+	for _, page := range pages {
+		for _, q := range page.Groups {
+			queues, used[q.GroupID] = append(queues, q), now
+			if at, known := w.queuesUsed[q.GroupID]; known && q.State == group.StateEmpty {
+				used[q.GroupID] = at
+			}
+		}
+	}
+	w.queuesUsed = used
+	slices.SortStableFunc(queues, func(a, b group.ListedGroup) int {
+		return cmp.Or(trueFirst(a.State != group.StateEmpty, b.State != group.StateEmpty), used[b.GroupID].Compare(used[a.GroupID]))
+	})
+	return queues
 }
 
 func (l *lagLook) queue(ctx context.Context, q *Queue) *lag.GroupLook {

@@ -24,6 +24,9 @@ type GroupLook struct {
 	Group    string
 	Topics   []TopicLook // by name
 	Activity Activity
+	// UsedAt is when a group without members last had one, or committed. The events of such a group are limited to a few,
+	// until it commits again; see [Monitor.Summarize]. It is zero for other groups.
+	UsedAt time.Time
 }
 
 // TopicLook is what was seen of it in one topic.
@@ -94,7 +97,9 @@ type Event struct {
 // decides from what it is given alone; its owner looks, logs and remembers.
 type Monitor struct {
 	groups []*watchedGroup // by id
-	lines  lineLimit
+	// See lines.go.
+	lines, idleLines lineLimit
+	summarizedAt     time.Time
 }
 
 // watchedGroup is what is remembered of a group.
@@ -103,6 +108,9 @@ type watchedGroup struct {
 	topics   []*watchedTopic // by name
 	seen     bool            // since the last Forget
 	activity watchedActivity
+	usedAt   time.Time
+	// withheld says that the group is idle, and that an event found no room in the last step.
+	idle, withheld bool
 }
 
 type watchedTopic struct {
@@ -110,7 +118,7 @@ type watchedTopic struct {
 	id         [16]byte
 	partitions []watchedPartition // by number
 	told       Level              // of the last event
-	lost       int64              // records whose loss was told, until none was for an hour
+	lost       int64              // records lost, until none was for an hour
 	lostAt     time.Time
 	stuckTold  bool
 	unobserved int
@@ -124,6 +132,9 @@ type watchedPartition struct {
 	partition     int32
 	lossToldUntil int64
 	lossToldAt    time.Time
+	// lossCountedUntil is the offset below which losses are in watchedTopic.lost. It is ahead of lossToldUntil while an event is due.
+	lossCountedUntil int64
+	lossCountedAt    time.Time
 	// stillSince is since when members have had the same record before them; zero is not at all.
 	stillSince time.Time
 	stuckTold  bool
@@ -136,7 +147,9 @@ func NewMonitor() *Monitor { return &Monitor{} }
 // Step takes a look at one group. What came in the look before and is not there any more is forgotten.
 func (m *Monitor) Step(now time.Time, look *GroupLook) (events []Event) {
 	g := m.group(look.Group)
-	g.seen = true
+	committed := !g.usedAt.IsZero() && look.UsedAt.After(g.usedAt)
+	g.seen, g.usedAt = true, look.UsedAt
+	g.idle, g.withheld = !look.UsedAt.IsZero() && !committed, false
 	g.activity.take(now, look.Activity)
 	events = m.judgeActivity(events, now, g)
 	g.align(look.Topics)
@@ -214,6 +227,12 @@ func (t *watchedTopic) align(seen []PartitionLook) {
 func (p *watchedPartition) take(seen *PartitionLook, hasMembers bool) {
 	now := seen.Observation
 	now.NoMembers = !hasMembers
+	if from, until := p.lost(); from < p.lossCountedUntil && now.Committed >= until && from < until {
+		p.missed = missed{from: from, start: until, until: until} // the group has moved on while the event was due
+	}
+	if now.Committed < p.last.Committed {
+		p.lossCountedUntil = 0
+	}
 	for i := range seen.Falls {
 		if missed := seen.Falls[i].missedBy(p.last.Committed, now.Committed, p.lossToldUntil); missed.until > 0 && !p.last.At.IsZero() {
 			p.missed = missed
@@ -272,18 +291,22 @@ func (m *Monitor) judge(events []Event, now time.Time, g *watchedGroup, t *watch
 		}
 		unknown := r.Share() == nil && r.Records > 0 && (p.last.Retention > 0 || p.last.RetentionBytes > 0)
 		isBad = isBad || unknown || r.Lost() > 0
-		if from, until := p.lost(); from < until && now.Sub(p.lossToldAt) >= lossPause && m.lines.take(now) {
-			p.lossToldUntil, p.lossToldAt, hasLost = until, now, true
-			t.lost += until - from
-			t.lostAt = now
-			events = append(events, Event{Kind: EventLost, Place: place, Partitions: 1, Committed: p.last.Committed, LostFrom: from, LostUntil: until, Report: r})
+		if from, until := p.lost(); from < until && now.Sub(p.lossToldAt) >= lossPause {
+			admitted := m.admit(now, g)
+			if admitted || now.Sub(p.lossCountedAt) >= lossPause {
+				t.countLoss(now, p, from, until)
+			}
+			if admitted {
+				p.lossToldUntil, p.lossToldAt, hasLost = until, now, true
+				events = append(events, Event{Kind: EventLost, Place: place, Partitions: 1, Committed: p.last.Committed, LostFrom: from, LostUntil: until, Report: r})
+			}
 		}
 		events = m.judgeMissed(events, now, t, p, Event{Place: place, Partitions: 1, Committed: p.last.Committed, Report: r})
 	}
 	switch {
 	case hasLost: // says more than that it is near
 		t.told = max(t.told, level)
-	case level > t.told && m.lines.take(now):
+	case level > t.told && m.admit(now, g):
 		t.told = level
 		worst.Kind = EventWarning
 		if level == LevelCritical {
@@ -291,7 +314,7 @@ func (m *Monitor) judge(events []Event, now time.Time, g *watchedGroup, t *watch
 		}
 		events = append(events, worst)
 	case isBad: // or nobody knows that it is better
-	case t.told > LevelNone && worstShare < warningShare*recoveryShare && m.lines.take(now):
+	case t.told > LevelNone && worstShare < warningShare*recoveryShare && m.lines.take(now, activeRate):
 		t.told = LevelNone
 		worst.Kind = EventRecovered
 		events = append(events, worst)
@@ -301,16 +324,23 @@ func (m *Monitor) judge(events []Event, now time.Time, g *watchedGroup, t *watch
 	return events
 }
 
+// countLoss adds the offsets [from, until) of p to the lost records, each once.
+func (t *watchedTopic) countLoss(now time.Time, p *watchedPartition, from, until int64) {
+	if from = max(from, p.lossCountedUntil); from < until {
+		t.lost, t.lostAt, p.lossCountedUntil = t.lost+until-from, now, until
+		p.lossCountedAt = now
+	}
+}
+
 // judgeMissed appends what a group has gone past since its position was deleted.
 func (m *Monitor) judgeMissed(events []Event, now time.Time, t *watchedTopic, p *watchedPartition, e Event) []Event {
-	if p.missed.from < p.missed.start && m.lines.take(now) {
+	if p.missed.from < p.missed.start && m.lines.take(now, activeRate) {
 		e.Kind, e.LostFrom, e.LostUntil = EventLost, p.missed.from, p.missed.start
-		t.lost += e.LostUntil - e.LostFrom
-		t.lostAt = now
+		t.countLoss(now, p, e.LostFrom, e.LostUntil)
 		p.missed.from = p.missed.start
 		events = append(events, e)
 	}
-	if p.missed.from == p.missed.start && p.missed.start < p.missed.until && m.lines.take(now) {
+	if p.missed.from == p.missed.start && p.missed.start < p.missed.until && m.lines.take(now, activeRate) {
 		e.Kind, e.LostFrom, e.LostUntil = EventSkipped, p.missed.start, p.missed.until
 		p.missed = missed{}
 		events = append(events, e)
@@ -338,7 +368,7 @@ func (m *Monitor) judgeStuck(events []Event, now time.Time, g *watchedGroup, t *
 	}
 	event := Event{Kind: EventStuck, Place: Place{Group: g.id, Topic: t.topic}, Partitions: count, Activity: g.activity.last}
 	switch {
-	case worst != nil && m.lines.take(now):
+	case worst != nil && m.lines.take(now, activeRate):
 		for i := range t.partitions {
 			p := &t.partitions[i]
 			p.stuckTold = p.isStuck(now, g.activity.last.PollInterval)
@@ -346,7 +376,7 @@ func (m *Monitor) judgeStuck(events []Event, now time.Time, g *watchedGroup, t *
 		t.stuckTold = true
 		event.Partition, event.Committed, event.Report = worst.partition, worst.last.Committed, worst.report()
 		return append(events, event)
-	case t.stuckTold && !isStuck && m.lines.take(now):
+	case t.stuckTold && !isStuck && m.lines.take(now, activeRate):
 		t.stuckTold = false
 		event.Kind = EventMoving
 		return append(events, event)
@@ -359,35 +389,13 @@ func (m *Monitor) judgeActivity(events []Event, now time.Time, g *watchedGroup) 
 	a := &g.activity
 	event := Event{Place: Place{Group: g.id}, Activity: a.last}
 	switch {
-	case !a.stormTold && a.last.isStorm() && m.lines.take(now):
+	case !a.stormTold && a.last.isStorm() && m.lines.take(now, activeRate):
 		event.Kind = EventStorm
-	case a.stormTold && a.last.Overruns == 0 && m.lines.take(now):
+	case a.stormTold && a.last.Overruns == 0 && m.lines.take(now, activeRate):
 		event.Kind = EventCalm
 	default:
 		return events
 	}
 	a.stormTold = event.Kind == EventStorm
 	return append(events, event)
-}
-
-// lineLimit bounds how much is told: lineBurst events at once, and one a second in the long run.
-type lineLimit struct {
-	// paid is the time up to which what was told uses up the interval of each line.
-	paid time.Time
-}
-
-const (
-	lineInterval = time.Second
-	lineBurst    = 20
-)
-
-func (l *lineLimit) take(now time.Time) bool {
-	if l.paid.Before(now) || l.paid.Sub(now) > 2*lineBurst*lineInterval { // or the clock was put back
-		l.paid = now
-	}
-	if l.paid.Sub(now) >= lineBurst*lineInterval {
-		return false
-	}
-	l.paid = l.paid.Add(lineInterval)
-	return true
 }

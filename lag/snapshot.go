@@ -29,6 +29,9 @@ type GroupStanding struct {
 	Duplicates         *Duplicates  `json:"duplicates" about:"reprocessing caused by members that fail between commits"`
 
 	Topics []TopicStanding `json:"topics" about:"by name"`
+
+	// UsedAt is that of the last [GroupLook].
+	UsedAt time.Time `json:"-"`
 }
 
 // TopicStanding is how far a group is behind in one topic: all partitions together, and each. What is not known is null.
@@ -65,7 +68,7 @@ func (m *Monitor) Snapshot() Snapshot {
 func (g *watchedGroup) standing() GroupStanding {
 	a := &g.activity.last
 	s := GroupStanding{
-		Group: g.id, SeenAt: g.activity.at.UTC(), Members: a.Members, Generation: a.Generation, Rebalances: a.Rebalances, RebalancesLastHour: append([]CauseCount{}, a.RebalancesLastHour...),
+		Group: g.id, SeenAt: g.activity.at.UTC(), UsedAt: g.usedAt, Members: a.Members, Generation: a.Generation, Rebalances: a.Rebalances, RebalancesLastHour: append([]CauseCount{}, a.RebalancesLastHour...),
 		Overruns: a.Overruns, Storm: a.isStorm(), NotReady: a.NotReady, PollInterval: a.PollInterval.Seconds(), Topics: make([]TopicStanding, len(g.topics)),
 	}
 	if a.PerRecord > 0 {

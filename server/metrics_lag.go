@@ -1,7 +1,9 @@
 package server
 
 import (
+	"cmp"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 
@@ -150,10 +152,14 @@ func (c *lagCollector) Collect(out chan<- prometheus.Metric) {
 	}
 	snapshot, now := s.watchedGroups(), time.UnixMilli(s.broker.Now())
 	topicsLeft, partitionsLeft, leftOut := max(s.config.MetricTopicsMax, 0), s.config.MetricPartitionsMax, 0 // MetricTopicsOff is none
+	slices.SortStableFunc(snapshot.Groups, compareByUse)
 	for i := range snapshot.Groups {
 		g := &snapshot.Groups[i]
 		if topicsLeft > 0 {
 			collectLagGroup(g, out)
+			if len(g.Topics) == 0 {
+				topicsLeft--
+			}
 		}
 		for j := range g.Topics {
 			if topicsLeft == 0 {
@@ -174,6 +180,11 @@ func (c *lagCollector) Collect(out chan<- prometheus.Metric) {
 	}
 	out <- prometheus.MustNewConstMetric(lagLeftOut, gauge, float64(leftOut), "topics")
 	out <- prometheus.MustNewConstMetric(lagLeftOut, gauge, float64(snapshot.LeftOut), "offsets")
+}
+
+// compareByUse puts groups with members first, and then the most recently used.
+func compareByUse(a, b lag.GroupStanding) int {
+	return cmp.Or(cmp.Compare(min(b.Members, 1), min(a.Members, 1)), b.UsedAt.Compare(a.UsedAt))
 }
 
 func collectLagGroup(g *lag.GroupStanding, out chan<- prometheus.Metric) {

@@ -1,6 +1,8 @@
 package server
 
 import (
+	"slices"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"ringlog/broker"
@@ -42,12 +44,13 @@ type queueCollector struct{ server *Server }
 // Describe implements prometheus.Collector.
 func (c *queueCollector) Describe(out chan<- *prometheus.Desc) { out <- queueRecords }
 
-// Collect implements prometheus.Collector, for at most Config.MetricTopicsMax queues.
+// Collect implements prometheus.Collector, for at most Config.MetricTopicsMax queues. Those with members come first.
 func (c *queueCollector) Collect(out chan<- prometheus.Metric) {
 	if !c.server.started.Load() {
 		return
 	}
-	queues := c.server.broker.Queues()
+	queues := slices.Clone(c.server.broker.Queues())
+	slices.SortStableFunc(queues, func(a, b *broker.Queue) int { return min(b.Members, 1) - min(a.Members, 1) })
 	for _, q := range queues[:min(len(queues), max(c.server.config.MetricTopicsMax, 0))] {
 		totals := map[string]int64{}
 		for _, p := range q.Partitions {
