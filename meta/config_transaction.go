@@ -16,6 +16,6 @@ var transactionConfigs = []*ConfigKey{
 		Documentation: "Largest transaction timeout that a producer may request."},
 	{Name: "transactional.id.expiration.ms", Type: ConfigInt, Default: "604800000", check: atLeast(1),
 		Documentation: "How long a transactional id without an open transaction is remembered."},
-	{Name: "ringlog.transactions.max.bytes", Type: ConfigLong, Default: "134217728", check: atLeast(1),
-		Documentation: "Memory for the transactional ids that this broker coordinates, about 300 bytes each. At the limit, new ids are rejected."},
+	{Name: "ringlog.transactions.max.bytes", Type: ConfigLong, Default: "268435456", check: atLeast(1),
+		Documentation: "Memory for the transactional ids that this broker coordinates, about 128 bytes plus the length of each. The broker warns at 80%. At the limit, new ids are rejected."},
 }

@@ -41,7 +41,8 @@ func listTransactions(ctx context.Context, c *call, asked *kmsg.ListTransactions
 	slices.Sort(asked.ProducerIDFilters)
 	b := c.session.protocol.broker
 	now := b.Now()
-	answer.ErrorCode = c.failed(b.ListTransactions(ctx, txn.List{}, func(s txn.Status) {
+	openOnly := len(states) > 0 && !states[txn.Empty.String()] && !states[txn.CompleteCommit.String()] && !states[txn.CompleteAbort.String()]
+	answer.ErrorCode = c.failed(b.ListTransactions(ctx, txn.List{OpenOnly: openOnly}, func(s txn.Status) {
 		_, named := slices.BinarySearch(asked.ProducerIDFilters, s.Producer.ID)
 		old := asked.DurationFilterMillis < 0 || now-s.StartMillis > asked.DurationFilterMillis
 		if old && (named || len(asked.ProducerIDFilters) == 0) && (len(states) == 0 || states[s.State.String()]) && ctx.Err() == nil && matches(s.ID) {

@@ -17,7 +17,7 @@ func TestIDOutlivesAClockThatWasAhead(t *testing.T) {
 	r.send(&SetExpiration{Millis: 200_000})
 	r.advance(100_000)
 	r.expectState(CompleteAbort)
-	if r.advance(200_000); len(r.machine.entries) > 0 {
+	if r.advance(200_000); r.machine.find("a") != nil {
 		t.Error("the id does not expire")
 	}
 }

@@ -1,6 +1,6 @@
 package txn
 
-// historyBytesMax bounds the histories of one machine. When it is reached, they all start over.
+// historyBytesMax bounds the histories of one machine.
 const historyBytesMax = 2 << 20
 
 // emptyMapBytes is the approximate memory of the smallest history.last.

@@ -12,8 +12,6 @@ import (
 const (
 	// checkMillis is the interval at which open transactions are checked for timeouts.
 	checkMillis = 500
-	// expiryCheckMillis is the longest interval between checks for idle ids, and expiriesMax bounds what one removes.
-	expiryCheckMillis, expiriesMax = 600_000, 1000
 	// waitMillis and waitersMax bound the requests of one id that wait for its previous transaction to complete.
 	waitMillis, waitersMax = 1000, 128
 	// Approximate memory, without text.
@@ -55,10 +53,12 @@ type entry struct {
 
 // Machine coordinates the transactional ids of one partition.
 type Machine struct {
-	config    Config
+	config Config
+	// An id is either in entries or in idle. open is a subset of entries.
 	entries   map[string]*entry
 	open      map[string]*entry
-	heldBytes int64
+	idle      idleTable
+	heldBytes int64 // of entries
 	// historyBytes is not part of heldBytes, so that it rejects no request.
 	historyBytes int64
 
@@ -67,11 +67,13 @@ type Machine struct {
 
 	checkAt, expireAt int64
 	expiryPaused      bool
+	// unswept is how many of the first rows of idle the current sweep has yet to visit.
+	unswept int
 }
 
 // New returns a machine whose log has not been replayed yet.
 func New(config Config) *Machine {
-	return &Machine{config: config, entries: map[string]*entry{}, open: map[string]*entry{}}
+	return &Machine{config: config, entries: map[string]*entry{}, open: map[string]*entry{}, idle: idleTable{index: map[string]int32{}}}
 }
 
 // Request is a pointer to one of this package's request types.
@@ -139,21 +141,6 @@ func (m *Machine) Tick(nowMillis int64, effects *coord.Effects) {
 	m.handOver(effects)
 }
 
-// expire removes ids that have been idle for too long.
-func (m *Machine) expire(c call) {
-	idle := selectEntries(m.entries, func(e *entry) bool {
-		return !m.expiryPaused && !e.State.Open() && c.now-e.updatedMillis >= m.config.ExpirationMillis
-	})
-	m.expireAt = c.now + min(max(m.config.ExpirationMillis, checkMillis), expiryCheckMillis)
-	if len(idle) > expiriesMax {
-		idle, m.expireAt = idle[:expiriesMax], c.now+checkMillis
-	}
-	for _, e := range idle {
-		m.remove(e.ID)
-		c.effects.Append(coord.Record{Key: encodeKey(e.ID), TimestampMillis: c.now})
-	}
-}
-
 // PauseExpiry implements coord.Expirer.
 func (m *Machine) PauseExpiry(paused bool) { m.expiryPaused = paused }
 
@@ -167,7 +154,7 @@ func (m *Machine) NextMillis() int64 {
 	switch {
 	case len(m.open) > 0:
 		return min(m.checkAt, m.expireAt)
-	case len(m.entries) > 0:
+	case len(m.entries)+len(m.idle.rows) > 0:
 		return m.expireAt
 	}
 	return math.MaxInt64
@@ -177,9 +164,13 @@ func (m *Machine) NextMillis() int64 {
 func (m *Machine) ClockSet(nowMillis, jumpMillis int64) {
 	m.checkAt += jumpMillis
 	m.expireAt += jumpMillis
+	// An entry from the log may have the right time already, so a jump back makes none older.
+	move := func(updatedMillis *int64) { *updatedMillis = min(*updatedMillis+max(jumpMillis, 0), nowMillis) }
 	for _, e := range m.entries { // any order: entries are independent
-		// An entry from the log may have the right time already, so a jump back makes none older.
-		e.updatedMillis = min(e.updatedMillis+max(jumpMillis, 0), nowMillis)
+		move(&e.updatedMillis)
+	}
+	for i := range m.idle.rows {
+		move(&m.idle.rows[i].updatedMillis)
 	}
 	for _, e := range m.open { // any order
 		e.StartMillis += jumpMillis
@@ -190,7 +181,7 @@ func (m *Machine) ClockSet(nowMillis, jumpMillis int64) {
 }
 
 // HeldBytes implements coord.Machine.
-func (m *Machine) HeldBytes() int64 { return m.heldBytes }
+func (m *Machine) HeldBytes() int64 { return m.heldBytes + m.idle.bytes }
 
 // save logs a changed entry.
 func (m *Machine) save(c call, e *entry) {
@@ -200,7 +191,7 @@ func (m *Machine) save(c call, e *entry) {
 }
 
 func (m *Machine) put(e *entry) {
-	if old := m.entries[e.ID]; old != nil {
+	if old := m.find(e.ID); old != nil {
 		e.history = old.history
 	}
 	m.remove(e.ID)
@@ -211,8 +202,15 @@ func (m *Machine) put(e *entry) {
 	if e.State.Open() {
 		m.open[e.ID] = e
 	}
-	if m.historyBytes += e.history.bytes; m.historyBytes > historyBytesMax {
-		m.forgetHistories()
+	m.historyBytes += e.history.bytes
+	switch {
+	case m.historyBytes > historyBytesMax:
+		// Abandoned ids lose their histories first. Unless that frees a good part, this would repeat at every step.
+		if m.packOlderHalf(); m.historyBytes > historyBytesMax/4*3 {
+			m.forgetHistories()
+		}
+	case len(m.entries)-len(m.open) > recentMax:
+		m.packOlderHalf()
 	}
 }
 
@@ -222,6 +220,8 @@ func (m *Machine) remove(id string) {
 		m.historyBytes -= e.history.bytes
 		delete(m.entries, id)
 		delete(m.open, id)
+	} else {
+		m.idle.remove(id)
 	}
 }
 

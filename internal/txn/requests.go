@@ -30,7 +30,7 @@ type Init struct {
 const AbortOnlyTag = 10_000
 
 func (r *Init) step(m *Machine, c call) {
-	e := m.entries[r.ID]
+	e := m.find(r.ID)
 	switch {
 	case r.ID == "" || len(r.ID) > math.MaxInt16:
 		c.reject(ErrInvalidID)
@@ -115,7 +115,7 @@ type Add struct {
 }
 
 func (r *Add) step(m *Machine, c call) {
-	e := m.entries[r.ID]
+	e := m.find(r.ID)
 	missing := func(p Partition) bool {
 		_, found := slices.BinarySearchFunc(e.Partitions, p, comparePartitions)
 		return !found || e.State != Ongoing
@@ -168,7 +168,7 @@ type End struct {
 }
 
 func (r *End) step(m *Machine, c call) {
-	e := m.entries[r.ID]
+	e := m.find(r.ID)
 	err := e.check(r.Producer)
 	repeated := r.Bump && e.repeats(r.Producer) || !r.Bump && err == nil
 	switch {
@@ -199,24 +199,27 @@ func (r *End) step(m *Machine, c call) {
 type Describe struct{ ID string }
 
 func (r *Describe) step(m *Machine, c call) {
-	if e := m.entries[r.ID]; e != nil {
+	if e := m.find(r.ID); e != nil {
 		c.respond(Result{Statuses: []Status{e.Status}})
 		return
 	}
 	c.reject(ErrUnknownID)
 }
 
-// List returns the status of all ids, or of those with an open transaction.
+// List returns the status of all ids, or of those with an open transaction. Only the latter are sorted.
 type List struct{ OpenOnly bool }
 
 func (r *List) step(m *Machine, c call) {
-	entries := m.entries
+	entries, rows := m.entries, m.idle.rows
 	if r.OpenOnly {
-		entries = m.open
+		entries, rows = m.open, nil
 	}
-	statuses := make([]Status, 0, len(entries))
+	statuses := make([]Status, 0, len(entries)+len(rows))
 	for _, e := range selectEntries(entries, func(*entry) bool { return true }) {
 		statuses = append(statuses, e.Status)
+	}
+	for i := range rows {
+		statuses = append(statuses, rows[i].status())
 	}
 	c.respond(Result{Statuses: statuses})
 }
