@@ -7,6 +7,8 @@ const (
 	// eventBurst is how many lines of it may come at once: a hundred groups that lose a member with the same
 	// application are worth some names.
 	eventBurst = 20
+	// The same two for an Event that is Routine.
+	routineIntervalMillis, routineBurst = 3_600_000, 4
 )
 
 // eventLimits bounds what machines log, message by message; messages are constants, so there are few.
@@ -19,18 +21,22 @@ type eventLimit struct {
 }
 
 // allow says whether a message may be logged now, and how many were left out since the last one.
-func (l eventLimits) allow(message string, nowMillis int64) (skipped int64, ok bool) {
-	limit := l[message]
+func (l eventLimits) allow(e *Event, nowMillis int64) (skipped int64, ok bool) {
+	intervalMillis, burst := int64(eventIntervalMillis), int64(eventBurst)
+	if e.Routine {
+		intervalMillis, burst = routineIntervalMillis, routineBurst
+	}
+	limit := l[e.Message]
 	if limit == nil {
 		limit = &eventLimit{}
-		l[message] = limit
+		l[e.Message] = limit
 	}
 	limit.paidMillis = max(limit.paidMillis, nowMillis)
-	if limit.paidMillis-nowMillis >= eventBurst*eventIntervalMillis {
+	if limit.paidMillis-nowMillis >= burst*intervalMillis {
 		limit.skipped++
 		return 0, false
 	}
-	limit.paidMillis += eventIntervalMillis
+	limit.paidMillis += intervalMillis
 	skipped, limit.skipped = limit.skipped, 0
 	return skipped, true
 }
@@ -38,7 +44,7 @@ func (l eventLimits) allow(message string, nowMillis int64) (skipped int64, ok b
 // logEvent logs a machine's event, within the limits that all workers share.
 func (r *Runtime) logEvent(e *Event, partition int32) {
 	r.events.Lock()
-	skipped, ok := r.events.limits.allow(e.Message, r.options.NowMillis())
+	skipped, ok := r.events.limits.allow(e, r.options.NowMillis())
 	r.events.Unlock()
 	if ok {
 		r.log.Warn(e.Message, append(e.Attributes, "partition", partition, "skipped", skipped)...)

@@ -9,7 +9,7 @@ func TestEventsAreLoggedInMeasure(t *testing.T) {
 	logged, named := int64(0), int64(0)
 	for millis := range int64(10_000) {
 		for range 3 {
-			if skipped, ok := limits.allow("lost", 1_700_000_000_000+millis); ok {
+			if skipped, ok := limits.allow(&Event{Message: "lost"}, 1_700_000_000_000+millis); ok {
 				logged++
 				named += 1 + skipped
 			}
@@ -21,7 +21,7 @@ func TestEventsAreLoggedInMeasure(t *testing.T) {
 	if last := limits["lost"].skipped; named+last != 30_000 {
 		t.Errorf("the lines stand for %d of 30000 events, and %d are still to be named", named, last)
 	}
-	if skipped, ok := limits.allow("another", 1_700_000_000_000); !ok || skipped != 0 {
+	if skipped, ok := limits.allow(&Event{Message: "another"}, 1_700_000_000_000); !ok || skipped != 0 {
 		t.Errorf("another message: logged %t, skipped %d", ok, skipped)
 	}
 }

@@ -35,6 +35,8 @@ type Event struct {
 	Message string
 	// Attributes are pairs of a name and a value, as slog takes them.
 	Attributes []any
+	// Routine marks a message that every abandoned name causes. After the first few, one is logged per hour.
+	Routine bool
 }
 
 // Effects is what one step wants done. The records are appended as one batch. The

@@ -21,6 +21,7 @@ type worker struct {
 	partitions  map[int32]*partition
 	order       []*partition // by number
 	dirty       []*partition // have stepped since they were last flushed
+	nextTick    int          // index in order
 	tokens      uint64       // the last one drawn
 	effects     Effects      // of the step at hand
 	now         int64        // of the turn at hand
@@ -117,10 +118,18 @@ func (w *worker) refuse(q *question, err error) {
 	q.done(nil, err)
 }
 
-// tick lets time pass for the machines that wait for it.
+// ticksPerTurnMax bounds the timer work that a request waits for. Machines that were loaded together also sweep together.
+const ticksPerTurnMax = 4
+
+// tick lets time pass for the machines that wait for it. Those beyond ticksPerTurnMax come first in the next turn.
 func (w *worker) tick() {
-	for _, p := range w.order {
-		p.tick()
+	for visited, ticks := 0, 0; visited < len(w.order) && ticks < ticksPerTurnMax; visited++ {
+		w.nextTick %= len(w.order)
+		p := w.order[w.nextTick]
+		if w.nextTick++; p.wakesMillis() <= w.now {
+			ticks++
+			p.tick()
+		}
 	}
 }
 

@@ -29,6 +29,8 @@ type Machine struct {
 
 	timers timers
 	expiry timer // the next look for expired offsets
+	// expiryFrom is the group id at which a sweep of several steps continues.
+	expiryFrom string
 	// expiryPaused keeps offsets and ended transactions, however old.
 	expiryPaused bool
 	// lost are offsets that nobody finds any more and whose tombstones are still to be written, by losing.

@@ -22,17 +22,23 @@ func (m *Machine) maybeScheduleExpiry(nowMillis int64) {
 // members keeps those of all topics that they are subscribed to, however old (KIP-211); the
 // clock of an empty group starts when its last member left.
 func (m *Machine) expireOffsets(c call) {
-	before := len(c.effects.Records)
-	for _, g := range slices.Clone(m.order) { // a copy: a group may be removed
-		m.expireOffsetsOf(c, g)
-		if len(c.effects.Records)-before >= tombstonesPerStepMax {
+	before, visits := len(c.effects.Records), 0
+	at, _ := slices.BinarySearchFunc(m.order, m.expiryFrom, compareGroupID)
+	next := m.order[at:min(len(m.order), at+visitsPerStepMax+1)]
+	for _, g := range slices.Clone(next) { // a copy: a group may be removed
+		if visits >= visitsPerStepMax || len(c.effects.Records)-before >= tombstonesPerStepMax {
+			m.expiryFrom = g.id
 			m.timers.arm(&m.expiry, c.nowMillis+1)
 			return
 		}
+		visits += 1 + g.offsets.count()
+		m.expireOffsetsOf(c, g)
 	}
-	if !m.expiryPaused {
-		m.expireTransactions(c)
+	if !m.expiryPaused && m.expireTransactions(c) {
+		m.timers.arm(&m.expiry, c.nowMillis+1)
+		return
 	}
+	m.expiryFrom = ""
 	m.maybeScheduleExpiry(c.nowMillis)
 }
 
@@ -103,4 +109,5 @@ func (m *Machine) warnOfExpiry(c call, g *group, lastMillis int64) {
 	g.offsets.warned = true
 	c.effects.Event("committed offsets of a group without members will expire", "group", g.id,
 		"topics", len(g.offsets.topics), "remaining_ms", remainingMillis, "setting", "offsets.retention.minutes")
+	c.effects.Events[len(c.effects.Events)-1].Routine = true
 }

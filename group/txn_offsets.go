@@ -217,15 +217,20 @@ func (m *Machine) hideUnstable(r *OffsetFetchGroup, topics []OffsetFetchTopic) [
 	return topics
 }
 
-// expireTransactions forgets transactions that ended long ago.
-func (m *Machine) expireTransactions(c call) {
-	for _, id := range slices.Sorted(maps.Keys(m.txns)) {
-		t := m.txns[id]
+// expireTransactions forgets transactions that ended long ago. It reports whether it has left some for another step.
+func (m *Machine) expireTransactions(c call) (more bool) {
+	var ended []int64
+	for id, t := range m.txns { // in any order: sorted below
 		if open := t.EndedMillis == 0 && t.Serial != 0; !open && len(t.pending) == 0 && c.nowMillis-t.EndedMillis >= endedRetentionMillis {
-			m.removeTxn(id)
-			c.effects.Append(coord.Record{Key: txnKey(keyTransaction, id), TimestampMillis: c.nowMillis})
+			ended = append(ended, id)
 		}
 	}
+	slices.Sort(ended)
+	for _, id := range ended[:min(len(ended), tombstonesPerStepMax)] {
+		m.removeTxn(id)
+		c.effects.Append(coord.Record{Key: txnKey(keyTransaction, id), TimestampMillis: c.nowMillis})
+	}
+	return len(ended) > tombstonesPerStepMax
 }
 
 func (m *Machine) replayTransaction(kind int16, r coord.Record) error {
