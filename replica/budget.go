@@ -12,6 +12,9 @@ const (
 	forgetStepMax = 16384
 )
 
+// BudgetedProducersMax is how many producers one partition remembers, however large its ProducerBudget is.
+const BudgetedProducersMax = snapshotProducersMax
+
 // ProducerBudget bounds the producers that several partitions remember together. Sizes are numbers of producers in
 // one partition. Its methods are called on the logs' shards and must not block.
 type ProducerBudget interface {
@@ -30,13 +33,13 @@ type ProducerBudget interface {
 // Sweep implements engine.LargeReplica. It does nothing without a budget.
 func (p *Partition) Sweep(nowMillis int64) int {
 	before := len(p.producers.slots)
-	if p.budget == nil || before+p.charged == 0 {
+	if p.budget == nil || before+p.charged+len(p.txns.markers) == 0 {
 		return 0
 	}
 	p.producers.expire(nowMillis)
 	expired := before - len(p.producers.slots)
 	p.evictExcess(forgetStepMax - expired)
-	return before - len(p.producers.slots)
+	return before - len(p.producers.slots) + p.expireMarkers(nowMillis)
 }
 
 // joinBudget charges a recovered table. Its expired producers go first, or they would displace other partitions' live ones.

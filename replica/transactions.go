@@ -25,7 +25,7 @@ type openTxn struct {
 	first int64
 	epoch int16
 	// lateStart says that its producer had written to the partition before, but the replica knew no marker of it.
-	// Retention, compaction, the bound on markers and the deletion of a topic cause that without a loss.
+	// Retention, compaction, the expiry of markers, their bound and the deletion of a topic cause that without a loss.
 	lateStart bool
 	identity  txnIdentity // not in snapshots
 }
@@ -58,6 +58,8 @@ type txnState struct {
 	markers map[int64]marker
 	ended   []endedTxn   // by marker offset
 	aborted []abortedTxn // by marker offset; entries are never overwritten
+	// markersFromMillis is a lower bound for the timestamps of the markers that expireMarkers has not found overdue yet.
+	markersFromMillis int64
 }
 
 // transactions is txnState with the state of its announcement to the engine.
@@ -153,7 +155,7 @@ func (t *transactions) apply(batch record.Batch, offset int64, markersMax int) {
 		t.open[id] = openTxn{first: offset, epoch: batch.ProducerEpoch(), lateStart: !marked && batch.BaseSequence() > 0}
 		return
 	}
-	if t.markers[id] = (marker{offset, min(max(batch.MaxTimestamp(), 0), markerMillisMax), serial, batch.ProducerEpoch()}); len(t.markers) > markersMax {
+	if t.setMarker(id, marker{offset, min(max(batch.MaxTimestamp(), 0), markerMillisMax), serial, batch.ProducerEpoch()}); len(t.markers) > markersMax {
 		t.forgetOlderMarkers()
 	}
 	if !isOpen {
@@ -168,6 +170,7 @@ func (t *transactions) apply(batch record.Batch, offset int64, markersMax int) {
 
 // forgetOlderMarkers drops the older half of the markers, except those that protect an open transaction.
 func (t *txnState) forgetOlderMarkers() {
+	limits.TransactionMarkers.Count()
 	offsets := make([]int64, 0, len(t.markers))
 	for _, m := range t.markers { // in any order: sorted below
 		offsets = append(offsets, m.offset)

@@ -77,7 +77,7 @@ func restoreSnapshot(snapshot []byte, producers *producerTable) (t txnState, err
 		case rowOpen:
 			t.open[id] = openTxn{first: offset, epoch: int16(field(3))}
 		case rowMarker:
-			t.markers[id] = marker{offset: offset, millis: max(field(3)>>markerEpochBits, 0), epoch: int16(field(3)), serial: int32(field(4))}
+			t.setMarker(id, marker{offset: offset, millis: max(field(3)>>markerEpochBits, 0), epoch: int16(field(3)), serial: int32(field(4))})
 		case rowEnded:
 			t.ended = append(t.ended, endedTxn{first: offset, marker: field(3)})
 		case rowAborted:

@@ -1,5 +1,5 @@
 // Package limits counts how often the bounds that have no metric of their own take effect. Each has a row in
-// docs/limits.md.
+// docs/limits.md. It also judges how full tables are; see Table.
 //
 // The counters belong to the process, as some of the bounds do. Only metrics and tests read them, so a pure package
 // that counts stays deterministic.
@@ -37,6 +37,7 @@ const (
 	QuotaBuckets
 	KerberosReplayCache
 	PenalizedAddresses
+	TransactionMarkers
 	limitCount
 )
 
@@ -67,6 +68,7 @@ var names = [limitCount]string{
 	QuotaBuckets:         "quota_buckets",
 	KerberosReplayCache:  "kerberos_replay_cache",
 	PenalizedAddresses:   "penalized_addresses",
+	TransactionMarkers:   "transaction_markers",
 }
 
 var totals [limitCount]stripe.Counter
