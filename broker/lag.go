@@ -56,6 +56,7 @@ type lagWatch struct {
 	mu      sync.Mutex // guards what follows
 	monitor *lag.Monitor
 	leftOut int
+	needs   lagNeeds
 	queues  []*Queue
 
 	look lagLook // of the goroutine
@@ -173,9 +174,9 @@ func (w *lagWatch) round(ctx context.Context) {
 		return
 	}
 	w.look.prefetched, w.look.versions = nil, nil
-	plan.leftOut += w.lookAtQueues(ctx)
+	w.lookAtQueues(ctx, &plan)
 	w.mu.Lock()
-	if w.leftOut = plan.leftOut; isWhole { // the groups of a coordinator that is loading are not gone
+	if w.leftOut, w.needs = plan.leftOut, plan.needs; isWhole { // the groups of a coordinator that is loading are not gone
 		w.monitor.Forget()
 	}
 	summary, due := w.monitor.Summarize(w.now())
@@ -186,7 +187,7 @@ func (w *lagWatch) round(ctx context.Context) {
 	}
 }
 
-// lookAtGroups monitors the groups of a plan, and adds to plan.leftOut. It reports whether all coordinators responded.
+// lookAtGroups monitors the groups of a plan, and completes its counts. It reports whether all coordinators responded.
 func (w *lagWatch) lookAtGroups(ctx context.Context, plan *lagPlan) (complete bool) {
 	room, complete := lagUncommittedMax, true
 	for _, planned := range plan.pages {
@@ -211,6 +212,9 @@ func (w *lagWatch) lookAtGroups(ctx context.Context, plan *lagPlan) (complete bo
 			}
 			if g.Activity.Members == 0 {
 				look.UsedAt = time.UnixMilli(cmp.Or(plan.usedMillis[g.GroupID], w.broker.Now())) // the last member may just have left
+			} else {
+				plan.needs.uncommitted += uncommitted
+				plan.needs.series += max(len(look.Topics), 1)
 			}
 			w.take(planned.coordinator, look)
 		}

@@ -17,9 +17,13 @@ type lagPlan struct {
 	pages []lagPage
 	// usedMillis has group.Usage.UsedMillis of the chosen groups without members.
 	usedMillis map[string]int64
-	// leftOut counts the offsets without room, and needed those of all groups with members.
-	leftOut, needed int
+	// leftOut counts the offsets without room.
+	leftOut int
+	needs   lagNeeds
 }
+
+// lagNeeds is the room that the groups with members need.
+type lagNeeds struct{ offsets, uncommitted, queuePartitions, series int }
 
 // lagPage is one request to a coordinator.
 type lagPage struct {
@@ -65,7 +69,7 @@ func planLag(all []lagCandidate, room int) lagPlan {
 	lastPage := map[int32]int{}
 	for _, c := range all {
 		if c.HasMembers {
-			plan.needed += c.weight()
+			plan.needs.offsets += c.weight()
 		}
 		if c.weight() > room {
 			plan.leftOut += c.weight()

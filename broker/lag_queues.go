@@ -31,14 +31,16 @@ func (p *QueuePartition) Finished() int64 {
 }
 
 // lookAtQueues monitors each share group like a consumer group that has committed its oldest unfinished offset.
-// It covers up to lagOffsetsMax partitions and returns how many queues it left out.
-func (w *lagWatch) lookAtQueues(ctx context.Context) (leftOut int) {
+// It covers up to lagOffsetsMax partitions, and adds to the counts of plan.
+func (w *lagWatch) lookAtQueues(ctx context.Context, plan *lagPlan) {
 	b := w.broker
 	var queues []*Queue
 	watched := 0
 	for _, listed := range w.listQueues(ctx) {
 		if watched >= lagOffsetsMax {
-			leftOut++
+			if plan.leftOut++; listed.State != group.StateEmpty {
+				plan.needs.queuePartitions++
+			}
 			continue
 		}
 		w.look.pause(ctx)
@@ -50,6 +52,9 @@ func (w *lagWatch) lookAtQueues(ctx context.Context) (leftOut int) {
 			look := w.look.queue(ctx, q)
 			if q.Members == 0 {
 				look.UsedAt = w.queuesUsed[q.GroupID]
+			} else {
+				plan.needs.queuePartitions = min(watched, lagOffsetsMax) // the last queue may exceed the bound
+				plan.needs.series += max(len(look.Topics), 1)
 			}
 			w.take(int32(groupPartition(q.GroupID, len(topic.Partitions))), look)
 		}
@@ -58,7 +63,6 @@ func (w *lagWatch) lookAtQueues(ctx context.Context) (leftOut int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.queues = queues
-	return leftOut
 }
 
 // listQueues returns the queues with members first, and then the most recently used.

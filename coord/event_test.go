@@ -25,3 +25,15 @@ func TestEventsAreLoggedInMeasure(t *testing.T) {
 		t.Errorf("another message: logged %t, skipped %d", ok, skipped)
 	}
 }
+
+func TestRoutineEventsAreLoggedHourly(t *testing.T) {
+	limits, lines := eventLimits{}, 0
+	for second := range int64(3 * 3600) {
+		if _, ok := limits.allow(&Event{Message: "will expire", Routine: true}, 1000*second); ok {
+			lines++
+		}
+	}
+	if lines != routineBurst+3 {
+		t.Errorf("%d lines in three hours", lines)
+	}
+}

@@ -150,6 +150,12 @@ tests:
       - {series: 'ringlog_problems{instance="well", kind="expiry-paused"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="retention-held"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="retention-held"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="limit-near"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="limit-near"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="limit-reached"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="limit-reached"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="lag-unmonitored"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="lag-unmonitored"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="connections-waiting"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="connections-waiting"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="upgrade-pending"}', values: '1x600'}
@@ -177,6 +183,9 @@ tests:
           - {labels: '{alertname="RinglogGroupLosesRecords", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogGroupLostRecords", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogGroupNeverCatchesUp", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogLimitNear", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogLimitReached", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogLagUnmonitored", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogLogsFailed", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogNoController", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogNotReady", instance="sick"}', value: 1}

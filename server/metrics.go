@@ -189,7 +189,7 @@ var (
 	poolLimitBytes   = prometheus.NewDesc("ringlog_memory_limit_bytes", "Memory budget, by pool.", []string{"pool"}, nil)
 	poolInUseBytes   = prometheus.NewDesc("ringlog_memory_in_use_bytes", "Memory in use, by pool.", []string{"pool"}, nil)
 	startSeconds     = prometheus.NewDesc("ringlog_start_seconds", "Duration of each startup phase.", []string{"phase"}, nil)
-	labelled         = slices.Concat([]*prometheus.Desc{problemsMetric, startSeconds, apiLatency, apiRequests, apiErrors, sessionsClosed, handlerPanics, skewedBatches, poolLimitBytes, poolInUseBytes, limitReached}, engineDescriptions(), diskDescriptions(), topicDescriptions(), stallDescriptions)
+	labelled         = slices.Concat([]*prometheus.Desc{problemsMetric, startSeconds, apiLatency, apiRequests, apiErrors, sessionsClosed, handlerPanics, skewedBatches, poolLimitBytes, poolInUseBytes, limitReached, limitUsed}, engineDescriptions(), diskDescriptions(), topicDescriptions(), stallDescriptions)
 	_                = prometheus.Collector(&collector{})
 	metricNamePrefix = "ringlog_"
 )
@@ -251,6 +251,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	collectDisks(s.sampleDisks(), out)
 	collectStalls(s.broker.Stalls(), out)
 	collectLimits(out)
+	collectTableUses(s.tableUses(), out)
 	counted := s.kafka.Metrics()
 	c.collectTopics(&look.topics, out)
 	counted.ByAPI(func(name string, requests, errors int64, took kafka.Latencies) {

@@ -15,3 +15,12 @@ func collectLimits(out chan<- prometheus.Metric) {
 		out <- prometheus.MustNewConstMetric(limitReached, counter, float64(limit.Total()), limit.String())
 	}
 }
+
+var limitUsed = prometheus.NewDesc("ringlog_limit_used_ratio",
+	"Share of a bounded table that is in use. For the lag monitor, it is what the groups with members need. docs/limits.md describes each table.", []string{"limit"}, nil)
+
+func collectTableUses(uses []limits.Use, out chan<- prometheus.Metric) {
+	for _, u := range uses {
+		out <- prometheus.MustNewConstMetric(limitUsed, gauge, ratio(u.Used, u.Max), string(u.Table))
+	}
+}

@@ -26,6 +26,7 @@ func (s *Server) healthFacts() *health.Broker {
 	facts.Damage, facts.Withheld = s.broker.Damage(), append(s.disks.withheldLogs(image), s.unlistedMoves(image)...)
 	facts.BelowFactor = s.broker.PartitionsBelowFactor()
 	facts.ConnectionsWait = s.descriptors.connectionsWait()
+	facts.Limits = s.fullTables()
 	facts.Expiry = s.expiryStatus()
 	if probe := s.health(context.Background()); !probe.Healthy {
 		facts.Failure = probe.Sentence

@@ -25,6 +25,9 @@ func fields(shape reflect.Type, indent string, list *strings.Builder) {
 			continue
 		}
 		name, options, _ := strings.Cut(field.Tag.Get("json"), ",")
+		if name == "-" {
+			continue
+		}
 		about := field.Tag.Get("about")
 		if options == "omitempty" {
 			about += "; may be absent"

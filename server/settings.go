@@ -203,7 +203,7 @@ var ownSettings = append([]Setting{
 			return setMillis(&c.LagInterval, value)
 		}},
 	{Name: metricTopicsSetting, Default: "1000",
-		Documentation: "Maximum number of topics with their own metrics, active topics first. The rest are aggregated.",
+		Documentation: "Maximum number of topics with their own metrics, active topics first. The rest are aggregated. It also bounds the pairs of group and topic with lag metrics, groups with members first.",
 		set: func(c *Config, value string) (err error) {
 			if c.MetricTopicsMax, err = parseCount(value); err == nil && c.MetricTopicsMax == 0 {
 				c.MetricTopicsMax = MetricTopicsOff

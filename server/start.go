@@ -176,6 +176,7 @@ func infallible(step func()) startStep {
 // startBrokerTasks starts what runs in the background until the shutdown.
 func (s *Server) startBrokerTasks() {
 	s.background.Go(s.trim)
+	s.background.Go(s.watchTables)
 	for _, tail := range s.pools.tails {
 		s.background.Go(func() { s.keepWarm(tail) })
 	}

@@ -58,6 +58,9 @@ func (l *Listener) SetLimits(connectionsMax, perAddressMax int) {
 	l.connections.SetLimits(connectionsMax, perAddressMax)
 }
 
+// Connections returns how many connections are open, and how many may be.
+func (l *Listener) Connections() (open, limit int) { return l.connections.Connections() }
+
 // Shutdown stops accepting and reading, lets the replies that are owed be
 // completed and written until ctx ends, and then closes what is left. It
 // returns when all goroutines have ended: nil, or the context's error when

@@ -302,6 +302,13 @@ const (
 	fewConnections = 16
 )
 
+// Connections returns how many connections are open, and how many may be.
+func (l *Listener) Connections() (open, limit int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return len(l.mu.connections), l.mu.connectionsMax
+}
+
 // fullFor reports whether ConnectionsMax keeps out an address with so many connections. REQUIRES: l.mu is held.
 func (l *Listener) fullFor(ofAddress int) bool {
 	open, most := len(l.mu.connections), l.mu.connectionsMax

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"ringlog/internal/base/features"
+	"ringlog/internal/base/limits"
 	"ringlog/meta"
 )
 
@@ -69,6 +70,9 @@ type Broker struct {
 	TierUnchecked bool `json:"tier_unchecked,omitempty"`
 	// TierNewIDFile is the file in the metadata directory that says that the former cluster id was lost, if there is a tiered store.
 	TierNewIDFile string `json:"tier_new_id_file,omitempty"`
+
+	// Limits has the tables that are full or nearly so.
+	Limits []limits.Use `json:"limits,omitempty"`
 
 	// ConnectionsWait says that new connections wait for file descriptors, or recently have.
 	ConnectionsWait bool `json:"connections_wait,omitempty"`

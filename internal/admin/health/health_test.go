@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"ringlog/internal/base/features"
+	"ringlog/internal/base/limits"
 )
 
 func TestFactsBecomeProblems(t *testing.T) {
@@ -73,6 +74,11 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{broker(Broker{TierUnclaimed: true}), "tier-store-unclaimed: broker 2 cannot claim its tiered store until the upgrade is finalized"},
 		{broker(Broker{TierFailing: 4}), "tier-failing: broker 2 cannot update the tiered storage of 4 partition(s)"},
 		{broker(Broker{UncleanableLogs: 1}), "compaction-failing: broker 2 cannot compact 1 log(s)"},
+		{broker(Broker{Limits: []limits.Use{{Table: limits.Groups, Used: 79, Max: 100}, {Table: limits.LagSeries, Used: 5, Max: 5}}}), ""},
+		{broker(Broker{Limits: []limits.Use{{Table: limits.Groups, Used: 54, Takeover: 27, Max: 100}}}),
+			"limit-near: broker 2 is at 54% (81% if another broker stops) of the limit for groups and offsets, at which new members and offsets are rejected"},
+		{broker(Broker{Limits: []limits.Use{{Table: limits.TransactionalIDs, Used: 9, Max: 9}}}), "limit-reached: broker 2 has reached the limit for transactional ids: new ones are rejected"},
+		{broker(Broker{Limits: []limits.Use{{Table: limits.LagSeries, Used: 6, Max: 5}}}), "lag-unmonitored: broker 2 needs 6 lag series and has room for 5: lag alerts miss some groups with members"},
 		{broker(Broker{ConnectionsWait: true}), "connections-waiting: broker 2 makes new connections wait, because its remaining file descriptors are reserved"},
 		{broker(Broker{RejectedTLS: []string{"kafka"}}), "tls-files-rejected: broker 2 rejected the TLS files on disk for kafka"},
 		{Facts{Brokers: []Broker{{ID: 1, Settings: map[string]string{"a": "1", "b": "1"}}, {ID: 2, Settings: map[string]string{"a": "2"}}}},

@@ -85,6 +85,7 @@ var Rules = []Rule{
 			return when(b.TransactionSeconds > transactionSecondsMax, "has a transaction that has blocked read-committed consumers for %d s", b.TransactionSeconds)
 		},
 		remedy: "Find it with `ringlog txn list`."},
+	limitReachedRule,
 	{Kind: MirrorFailing, Severity: Critical, doc: "mirroring.md#status", Gathered: true, cluster: mirrorsFailing, remedy: "`ringlog mirror status` gives the cause and the remedy."},
 
 	{Kind: "follower-stalled", Severity: Warning, doc: "troubleshooting.md#replicas", Gathered: true,
@@ -151,6 +152,7 @@ var Rules = []Rule{
 			return when(b.UncleanableLogs > 0, "cannot compact %d log(s)", b.UncleanableLogs)
 		},
 		remedy: "Find the error in its log, and check its free space with `ringlog disk list`."},
+	limitNearRule, lagUnmonitoredRule,
 	{Kind: "connections-waiting", Severity: Warning, doc: "troubleshooting.md#resources-and-settings",
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.ConnectionsWait, "makes new connections wait, because its remaining file descriptors are reserved")

@@ -11,6 +11,7 @@ package producerbudget
 import (
 	"log/slog"
 	"sync/atomic"
+	"time"
 
 	"ringlog/internal/base/ratelog"
 )
@@ -23,12 +24,12 @@ type Budget struct {
 	limit  int64
 	logger *ratelog.Logger
 
-	used, squares, evictions atomic.Int64
+	used, squares, largest, evictions atomic.Int64
 }
 
 // New returns a budget of limit producer states.
 func New(limit int, logger *slog.Logger) *Budget {
-	return &Budget{limit: int64(limit), logger: ratelog.New(logger, ratelog.Interval)}
+	return &Budget{limit: int64(limit), logger: ratelog.New(logger, time.Minute)}
 }
 
 // Limit returns the number of states above which tables evict.
@@ -44,7 +45,13 @@ func (b *Budget) Evictions() int64 { return b.evictions.Load() }
 func (b *Budget) Resize(from, to int) {
 	b.used.Add(int64(to - from))
 	b.squares.Add(int64(to-from) * int64(to+from))
+	if largest := b.largest.Load(); int64(max(from, to)) >= largest {
+		b.largest.CompareAndSwap(largest, int64(to))
+	}
 }
+
+// Largest returns the size of the largest table. After that table has shrunk, it misses larger ones until they change.
+func (b *Budget) Largest() int64 { return b.largest.Load() }
 
 // MustShrink reports whether a table of that size has to evict.
 func (b *Budget) MustShrink(size int) bool {

@@ -426,6 +426,33 @@ groups:
           why: "max.connections or max.connections.per.ip has been reached."
           action: "Look for a client that leaks connections, or raise the limit (no restart needed)."
 
+      - alert: RinglogLimitNear
+        expr: ringlog_problems{kind="limit-near"} > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} is close to a limit"
+          why: "At the limit, clients are rejected or producers are forgotten."
+          action: "`ringlog cluster status` names the limit and the remedy."
+
+      - alert: RinglogLimitReached
+        expr: ringlog_problems{kind="limit-reached"} > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} has reached a limit"
+          why: "Clients are rejected or producers are forgotten."
+          action: "`ringlog cluster status` names the limit and the remedy."
+
+      - alert: RinglogLagUnmonitored
+        expr: ringlog_problems{kind="lag-unmonitored"} > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} lacks room to monitor all groups with members"
+          why: "The lag alerts of those groups cannot fire."
+          action: "`ringlog cluster status` names the limit and the remedy."
+
       - alert: RinglogConnectionsWaiting
         expr: ringlog_problems{kind="connections-waiting"} > 0
         for: 5m

@@ -1,0 +1,61 @@
+package broker
+
+import (
+	"ringlog/internal/base/limits"
+	"ringlog/meta"
+)
+
+// TableUses measures the bounded tables of the coordinators, the lag monitor and the metadata. lagSeriesMax is how many
+// pairs of group and topic get metrics. It waits for no coordinator. REQUIRES: the broker was started.
+func (b *Broker) TableUses(lagSeriesMax int) []limits.Use {
+	b.shares.mu.Lock()
+	sessions := b.shares.sessions
+	b.shares.mu.Unlock()
+	b.lag.mu.Lock()
+	needs := b.lag.needs
+	b.lag.mu.Unlock()
+	uses := []limits.Use{
+		b.coordinatorUse(meta.TransactionsTopic, limits.TransactionalIDs, b.TransactionMetrics().HeldBytes.Load(), configInteger(b.options.Defaults, "ringlog.transactions.max.bytes")),
+		b.coordinatorUse(meta.OffsetsTopic, limits.Groups, b.GroupMetrics().HeldBytes.Load(), b.options.GroupsBytesMax),
+		{Table: limits.ShareSessions, Used: sessions, Max: configInteger(b.Defaults(), "group.share.max.share.sessions")},
+		{Table: limits.LagSeries, Used: int64(needs.series), Max: int64(lagSeriesMax)},
+		{Table: limits.LagOffsets, Used: int64(needs.offsets), Max: lagOffsetsMax},
+		{Table: limits.LagUncommitted, Used: int64(needs.uncommitted), Max: lagUncommittedMax},
+		{Table: limits.LagQueues, Used: int64(needs.queuePartitions), Max: lagOffsetsMax},
+	}
+	for _, size := range b.Image().TableSizes(b.options.NodeID) {
+		uses = append(uses, limits.Use{Table: limits.Table(size.Name), Used: int64(size.Count), Max: int64(size.Max)})
+	}
+	return uses
+}
+
+// coordinatorUse includes the partitions of a coordinator's topic that this broker would take over if one broker stopped, as
+// in a rolling restart.
+func (b *Broker) coordinatorUse(topicName string, table limits.Table, used, limit int64) limits.Use {
+	use := limits.Use{Table: table, Used: used, Max: limit}
+	topic, ok := b.Image().Topic(topicName)
+	if !ok {
+		return use
+	}
+	led, holders := 0, map[int32]bool{}
+	for i := range topic.Partitions {
+		p := &topic.Partitions[i]
+		if p.Leader == b.options.NodeID {
+			led++
+		}
+		for _, id := range p.Replicas {
+			holders[id] = true
+		}
+	}
+	use.Takeover = takeover(used, int64(led), int64(len(topic.Partitions)), int64(len(holders)))
+	return use
+}
+
+// takeover assumes that partitions are equally large and spread evenly.
+func takeover(used, led, partitions, brokers int64) int64 {
+	sampleTooSmall := 2*led*brokers < partitions // as after this broker's restart
+	if brokers < 2 || sampleTooSmall {
+		return 0
+	}
+	return max(used*partitions/(led*(brokers-1))-used, 0)
+}
