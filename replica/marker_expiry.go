@@ -34,7 +34,7 @@ func (p *Partition) expireMarkers(nowMillis int64) (freed int) {
 		return !isOpen && !known
 	})
 	if len(t.markers) <= before/2 { // a Go map never shrinks
-		t.markers = maps.Collect(maps.All(t.markers))
+		t.markers = maps.Collect(maps.All(t.markers)) // the copy is the same in any order
 	}
 	return before - len(t.markers)
 }
