@@ -22,6 +22,8 @@ type activity struct {
 	departures []departure
 	// overrunNanos is how long a record took in the last overrun that could be measured; 0 is none.
 	overrunNanos int64
+	// shrunkMillis is when shrinkIfAbandoned last freed memory.
+	shrunkMillis int64
 }
 
 // LostMember is a member that the coordinator has given up.

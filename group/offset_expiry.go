@@ -32,6 +32,7 @@ func (m *Machine) expireOffsets(c call) {
 			return
 		}
 		visits += 1 + g.offsets.count()
+		g.shrinkIfAbandoned(c.nowMillis)
 		m.expireOffsetsOf(c, g)
 	}
 	if !m.expiryPaused && m.expireTransactions(c) {
