@@ -31,6 +31,8 @@ BINARY_CUTS ?= 10
 ROUNDS ?= 10
 SEEDS ?= 2000
 STORM_FRAMES ?= 1000000
+# The length of `make aging`, at least 10m.
+AGING_DURATION ?= 2h
 
 # `make check` runs the race detector on the tests of RACE_WHOLE, and on those of RACE_PART that match RACE_TESTS.
 RACE_WHOLE = ./coord ./internal/cluster/peer ./internal/security/tlsconn
@@ -50,7 +52,7 @@ space := $(subst ,, )
 packages = $$($(GO) list $(2) ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 
 .PHONY: build run release install dist check test plain giouring race-quick race vet lint docs planted examples-quick examples cross \
-  fuzz kill cut chaos explore explore-routine accept clients tier deploy-test tools census bench benchmarks niclab soak clean
+  fuzz kill cut chaos aging explore explore-routine accept clients tier deploy-test tools census bench benchmarks niclab soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
@@ -147,6 +149,9 @@ chaos: tools build ## brokers in network namespaces under process, network and d
 	tools/install-clients.sh bin/clients python
 	RINGLOG_SOAK=1 $(GO) test ./tools/chaos -count=1 -v -timeout=0 -args $(if $(FAULTS),-faults=$(FAULTS)) $(if $(DURATION),-duration=$(DURATION)) $(if $(SEED),-seed=$(SEED))
 
+aging: build ## one cluster under steady churn and restarts; fails if its costs keep rising; Linux only
+	$(GO) test ./internal/test/agingtest -count=1 -v -timeout=0 -args -binary="$(CURDIR)/bin/ringlog" -duration=$(AGING_DURATION)
+
 explore: build ## random histories of operator events on real clusters; EXPLORE holds flags, see docs/internals/testing.md
 	$(GO) run ./tools/explorer -binary bin/ringlog -seed 0 -duration 20m $(EXPLORE)
 
@@ -186,7 +191,7 @@ niclab: build ## throughput on shaped links against `ringlog plan`; needs root; 
 	$(GO) run ./tools/niclab $(NICLAB)
 
 soak: export RAPID_SEED = 0
-soak: tools build cross examples planted race fuzz clients tier deploy-test cut explore explore-routine ## days on two cores, hours with SEEDS=20; as root it includes power cuts on ext4 and xfs
+soak: tools build cross examples planted race fuzz clients tier deploy-test cut aging explore explore-routine ## days on two cores, hours with SEEDS=20; as root it includes power cuts on ext4 and xfs
 	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h ./...
 	for round in $$(seq $(ROUNDS)); do \
 	  RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -run 'TestKill|TestCut' -timeout=60m -args -kills=$(KILLS) -cuts=$(CUTS) -seed=0 || exit 1; \
