@@ -1,11 +1,15 @@
 package server
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"path/filepath"
+	"time"
 
 	"ringlog/internal/base/datadir"
+	"ringlog/internal/base/iolock"
 	"ringlog/server/internal/nodedir"
 )
 
@@ -86,10 +90,35 @@ func HoldDirectory(dir string) (release func() error, err error) {
 	return lock.Release, nil
 }
 
-// lockDirectory takes the lock of dir, or returns a *LockedError.
+// pendingIOTimeout is below probeTimeout, so that an offline disk shows the cause.
+const pendingIOTimeout = 20 * time.Second
+
+// lockDirectory takes the lock of dir, or returns a *LockedError. It then waits for the disk operations that a killed
+// broker has left, or returns iolock.ErrPending.
 func lockDirectory(dir string) (*nodedir.Dir, error) {
 	locked, err := nodedir.Lock(dir)
-	return locked, exportHeld(err)
+	if err != nil {
+		return nil, exportHeld(err)
+	}
+	if err := iolock.Await(LogsDirectory(dir), pendingIOTimeout); err != nil {
+		_ = locked.Release()
+		return nil, fmt.Errorf("server: %w", err)
+	}
+	return locked, nil
+}
+
+// awaitDirectory is lockDirectory for the directory that startup cannot do without.
+func awaitDirectory(ctx context.Context, dir string, log *slog.Logger) (*nodedir.Dir, error) {
+	for {
+		locked, err := lockDirectory(dir)
+		if !errors.Is(err, iolock.ErrPending) {
+			return locked, err
+		}
+		if ctx.Err() != nil {
+			return nil, fmt.Errorf("%w: %w", ctx.Err(), err)
+		}
+		log.Warn("waiting for the disk operations of an earlier process: check the device", "directory", dir)
+	}
 }
 
 func exportHeld(err error) error {

@@ -33,19 +33,19 @@ func (s *Server) probeMemory(context.Context) error {
 }
 
 // openDirectory makes the directory ours and finds out whose data it holds.
-func (s *Server) openDirectory(context.Context) error {
+func (s *Server) openDirectory(ctx context.Context) error {
 	if s.config.image == nil {
-		return s.claimDirectory()
+		return s.claimDirectory(ctx)
 	}
 	s.config.removePresetDirectory()
-	err := s.claimDirectory()
+	err := s.claimDirectory(ctx)
 	if !s.identity.formatted && s.identity.resetFrom == 0 {
 		s.identity.readsMountedFiles = true
 	}
 	return explainDenied(s.config.DataDir, err)
 }
 
-func (s *Server) claimDirectory() error {
+func (s *Server) claimDirectory(ctx context.Context) error {
 	dir := s.config.DataDir
 	if err := rejectKafkaData(dir); err != nil {
 		return err
@@ -57,7 +57,7 @@ func (s *Server) claimDirectory() error {
 	if err := nodedir.Make(dir); err != nil {
 		return err
 	}
-	if s.lock, err = lockDirectory(dir); err != nil {
+	if s.lock, err = awaitDirectory(ctx, dir, s.config.Logger); err != nil {
 		return err
 	}
 	s.disks.metadata, s.metadata.dir = s.lock, s.lock

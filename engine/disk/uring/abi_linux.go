@@ -43,6 +43,8 @@ const (
 
 // Opcodes of io_uring_register.
 const (
+	registerFiles       = 2
+	unregisterFiles     = 3
 	registerProbe       = 8
 	registerEnableRings = 12
 	registerWorkerCPUs  = 17 // IORING_REGISTER_IOWQ_AFF

@@ -85,6 +85,10 @@ func Over(maker Maker, root string, options Options) (disk.Disk, error) {
 		d.release()
 		return nil, fmt.Errorf("disk: %w", explain(err))
 	}
+	if err = d.lockRoot(); err != nil {
+		d.release()
+		return nil, fmt.Errorf("disk: lock %s for the ring: %w", root, err)
+	}
 	if d.waker, err = newWaker(); err != nil {
 		d.release()
 		return nil, fmt.Errorf("disk: wake: %w", err)
@@ -367,6 +371,9 @@ func (d *Disk) Close() error {
 	d.disarmWaker()
 	d.closed = true
 	first := d.broken
+	if first == nil {
+		first = d.unlockRoot()
+	}
 	if err := d.release(); err != nil && first == nil {
 		first = err
 	}
