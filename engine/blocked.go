@@ -51,7 +51,7 @@ func (v *volume) ifBlocked(now time.Duration, f func(*shard)) {
 func (e *Engine) shedBlocked(disks DiskSet) {
 	now := e.options.Monotonic()
 	for i, v := range e.volumes {
-		if v.pending(now) < SlowAfter {
+		if v.unresponsive(now) < SlowAfter {
 			continue
 		}
 		v.ifBlocked(now, func(s *shard) {

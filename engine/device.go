@@ -15,6 +15,9 @@ const (
 	// eraLength is how exactly the age of an operation is known, and eras how many of them are told apart.
 	eraLength = time.Second
 	eras      = 64
+	// queuePasses is how often one operation may have to pass the device's queue: an fsync writes data, then the file
+	// system's journal and its commit record, and may first wait for another fsync.
+	queuePasses = 8
 )
 
 // deviceWatch knows for how long the oldest operation of a shard has been under way. A device that hangs
@@ -22,6 +25,10 @@ const (
 //
 // Operations carry the number of the era, a second or so, in which they were submitted, and
 // are counted by it; so the hot path costs two additions and no list.
+//
+// An old operation is stuck, or waits in the queue of an overloaded disk. The operations that complete tell which: in a
+// queue they have waited long too. Each such completion restarts the time for which the disk counts as unresponsive.
+// Fast completions do not, and a stuck operation soon outgrows the slow ones.
 type deviceWatch struct {
 	shard  *shard
 	flying int                   // operations under way
@@ -36,6 +43,8 @@ type deviceWatch struct {
 	say    time.Duration         // when it may be said next
 	since  time.Duration         // published
 
+	sayQueued time.Duration // when a slow disk may be logged next
+
 	shedding bool // appends are rejected instead of queued: see handleStall
 	blocked  bool // the watchdog is rejecting all appends: see shedAppends
 }
@@ -44,6 +53,17 @@ type deviceWatch struct {
 type deviceGauges struct {
 	since atomic.Int64 // when the oldest operation was submitted, on Options.Monotonic; 0 for none
 	times atomic.Int64 // that SlowAfter has passed
+
+	progress atomic.Int64 // when a completion on any shard of the disk last explained the oldest operation's age
+}
+
+// unresponsive returns for how long the oldest operation has waited without a sign that it is in a moving queue.
+func (g *deviceGauges) unresponsive(now time.Duration) time.Duration {
+	since := g.since.Load()
+	if since == 0 {
+		return 0
+	}
+	return max(now-time.Duration(max(since, g.progress.Load())), 0)
 }
 
 func (w *deviceWatch) init(s *shard) { w.shard = s }
@@ -76,6 +96,20 @@ func (w *deviceWatch) completed(op *disk.Operation) {
 	}
 	w.count[at]--
 	w.flying--
+	if op.Era != w.era {
+		w.noteQueueing(w.shard.since(w.began[(op.Era+1)%eras]))
+	}
+}
+
+// noteQueueing takes the completion of an operation that has waited at least that long.
+func (w *deviceWatch) noteQueueing(waited time.Duration) {
+	now := w.shard.now
+	for _, s := range w.shard.volume.shards {
+		g := &s.counters.device
+		if since := g.since.Load(); since != 0 && now-time.Duration(since) <= queuePasses*waited {
+			g.progress.Store(int64(now))
+		}
+	}
 }
 
 // expire begins the next era, and looks at how old the oldest operation is.
@@ -98,10 +132,18 @@ func (w *deviceWatch) expire(s *shard) {
 	}
 }
 
-// reportStall reports whether the oldest operation has reached SlowAfter, and counts and logs that.
+// reportStall reports whether the disk has been unresponsive for SlowAfter, and counts and logs that.
 func (w *deviceWatch) reportStall(now time.Duration) bool {
 	s, age := w.shard, now-w.began[w.oldest%eras]
 	if w.flying == 0 || age < SlowAfter {
+		return false
+	}
+	if now-time.Duration(s.counters.device.progress.Load()) < SlowAfter {
+		if now >= w.sayQueued {
+			w.sayQueued = now + slowRepeat
+			s.logger.Warn("the disk is slow: it completes requests, but they queue for seconds",
+				"shard", s.number, "directory", s.options.Directory, "age", age, "in_flight", w.flying)
+		}
 		return false
 	}
 	if !w.slow {
@@ -141,7 +183,7 @@ func (g *deviceGauges) metrics(m *Metrics, now time.Duration) {
 		m.OldestOperation = max(now-time.Duration(since), 0)
 	}
 	m.SlowTimes = g.times.Load()
-	if m.OldestOperation >= SlowAfter { // whoever asks knows it, also when the shard itself is held up
+	if m.Unresponsive = g.unresponsive(now); m.Unresponsive >= SlowAfter { // whoever asks knows it, also when the shard itself is held up
 		m.SlowShards = 1
 	}
 }

@@ -182,6 +182,7 @@ type Metrics struct {
 
 	// The device.
 	OldestOperation time.Duration // for how long the oldest operation has been under way, within about a second
+	Unresponsive    time.Duration // see DiskStatus.Unresponsive
 	SlowShards      int64         // whose device has not answered for SlowAfter
 	SlowTimes       int64         // total times that it has not
 
@@ -379,6 +380,7 @@ func (m *Metrics) add(o *Metrics) {
 	m.ScrubDoneBytes += o.ScrubDoneBytes
 	m.ScrubTotalBytes += o.ScrubTotalBytes
 	m.OldestOperation = max(m.OldestOperation, o.OldestOperation)
+	m.Unresponsive = max(m.Unresponsive, o.Unresponsive)
 	m.SlowShards += o.SlowShards
 	m.SlowTimes += o.SlowTimes
 	m.Checkpoints += o.Checkpoints

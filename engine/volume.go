@@ -54,10 +54,12 @@ type DiskStatus struct {
 	Directory string
 	// Err is why the disk is offline, or nil. A disk stays offline until Engine.AdmitDisk or the next startup.
 	Err error
-	// Full: free space is below the minimum. Stalled: Pending has reached SlowAfter. Cordoned: see Engine.Cordon.
+	// Full: free space is below the minimum. Stalled: Unresponsive has reached SlowAfter. Cordoned: see Engine.Cordon.
 	Full, Stalled, Cordoned bool
 	// Pending is the age of the oldest operation in flight.
 	Pending time.Duration
+	// Unresponsive is the part of Pending since the disk last completed an operation that had waited comparably long.
+	Unresponsive time.Duration
 	// TotalBytes and FreeBytes are those of its file system, or 0 if unknown.
 	TotalBytes, FreeBytes int64
 	// Logs counts its logs, open or not. It is 0 if the disk could not be read at startup.
@@ -264,7 +266,7 @@ func errNoResponse(stalled time.Duration) error {
 }
 
 func (e *Engine) otherResponds(stalled *volume, now time.Duration) bool {
-	return slices.ContainsFunc(e.volumes, func(v *volume) bool { return v != stalled && v.err() == nil && v.pending(now) < SlowAfter })
+	return slices.ContainsFunc(e.volumes, func(v *volume) bool { return v != stalled && v.err() == nil && v.unresponsive(now) < SlowAfter })
 }
 
 // pending returns the age of the disk's oldest operation in flight.
@@ -277,12 +279,21 @@ func (v *volume) pending(now time.Duration) (age time.Duration) {
 	return age
 }
 
+// unresponsive is DiskStatus.Unresponsive.
+func (v *volume) unresponsive(now time.Duration) (longest time.Duration) {
+	for _, s := range v.shards {
+		longest = max(longest, s.counters.device.unresponsive(now))
+	}
+	return longest
+}
+
 // status leaves out Logs and Shards.
 func (v *volume) status(now time.Duration) DiskStatus {
 	d := DiskStatus{Index: v.index, ID: v.options.ID, Directory: v.options.Directory, Err: v.err(), Cordoned: v.cordoned.Load() || v.keepCordon.Load(), Pending: v.pending(now)}
 	v.writes.describe(&d)
 	life := v.life.Load()
-	d.Stalled, d.Reopened, d.WriteFailed = d.Pending >= SlowAfter, life.reopened, life.writeFailed.Load()
+	d.Unresponsive = v.unresponsive(now)
+	d.Stalled, d.Reopened, d.WriteFailed = d.Unresponsive >= SlowAfter, life.reopened, life.writeFailed.Load()
 	if x := life.explanation.Load(); x != nil && d.Err != nil {
 		d.Err, d.NeedsRestart = &offlineError{d.Err.Error() + "; " + x.text}, x.needsRestart
 	}

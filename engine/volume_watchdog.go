@@ -46,7 +46,7 @@ func (e *Engine) watchStalls() {
 func (e *Engine) checkStalls(stalled []time.Duration) (shedding DiskSet) {
 	now, set := e.options.Monotonic(), uint64(0)
 	for i, v := range e.volumes {
-		if v.pending(now) < SlowAfter {
+		if v.unresponsive(now) < SlowAfter {
 			stalled[i] = 0
 			continue
 		}

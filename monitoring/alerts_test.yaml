@@ -52,7 +52,8 @@ tests:
       - {series: 'ringlog_disk_free_min_bytes{instance="sick", disk="/a/logs"}', values: '20000000000x600'}
       - {series: 'ringlog_disk_free_min_bytes{instance="well", disk="/a/logs"}', values: '20000000000x600'}
       - {series: 'ringlog_engine_oldest_operation_seconds{instance="sick"}', values: '9x600'}
-      - {series: 'ringlog_engine_oldest_operation_seconds{instance="well"}', values: '0x600'}
+      - {series: 'ringlog_engine_oldest_operation_seconds{instance="well"}', values: '9x600'}
+      - {series: 'ringlog_engine_slow_shards{instance="well"}', values: '0x600'}
       - {series: 'ringlog_engine_journal_flush_seconds_bucket{instance="sick", le="0.1"}', values: '0+1x600'}
       - {series: 'ringlog_engine_journal_flush_seconds_bucket{instance="well", le="0.1"}', values: '0+1000x600'}
       - {series: 'ringlog_engine_journal_flush_seconds_bucket{instance="sick", le="1"}', values: '0+1000x600'}

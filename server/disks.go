@@ -358,10 +358,10 @@ func (set *diskSet) stalledFor() time.Duration {
 	}
 	for _, d := range online {
 		if set.disks[d.Index].metadata {
-			return d.Pending
+			return d.Unresponsive
 		}
 	}
-	return slices.MinFunc(online, func(a, b engine.DiskStatus) int { return cmp.Compare(a.Pending, b.Pending) }).Pending
+	return slices.MinFunc(online, func(a, b engine.DiskStatus) int { return cmp.Compare(a.Unresponsive, b.Unresponsive) }).Unresponsive
 }
 
 // closeDisks advances the runs, so that a snapshot of this run is recognized as older, and releases the locks.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"ringlog/engine"
 	"ringlog/frontend/admin"
 )
 
@@ -53,9 +54,9 @@ func (s *Server) health(context.Context) admin.Health {
 	case logs.PoisonedLogs > 0 && len(offline) == 0:
 		health.Healthy = false
 		health.Sentence = fmt.Sprintf("serving, but %d log(s) reject appends after a disk failure; see the broker log", logs.PoisonedLogs)
-	case logs.OldestOperation >= diskHungAfter:
+	case logs.Unresponsive >= diskHungAfter:
 		health.Ready, health.Healthy = stalled < diskHungAfter, false
-		health.Sentence = fmt.Sprintf("the disk has not responded for %v", logs.OldestOperation.Round(time.Second))
+		health.Sentence = fmt.Sprintf("the disk has not responded for %v", logs.Unresponsive.Round(time.Second))
 	case !s.controller.Image().Alive(s.config.nodeID):
 		health.Healthy = false
 		health.Sentence = "fenced by the controller: this broker leads no partitions"
@@ -64,7 +65,9 @@ func (s *Server) health(context.Context) admin.Health {
 		health.Sentence = fmt.Sprintf("serving, but %d log(s) could not be opened and are offline; see the broker log", s.broker.OfflineLogs())
 	// These are for people: a restart, or traffic elsewhere, would not make them better.
 	case logs.SlowShards > 0:
-		health.Sentence = fmt.Sprintf("serving; the disk is slow: it has not responded for %v", logs.OldestOperation.Round(time.Second))
+		health.Sentence = fmt.Sprintf("serving; the disk is slow: it has not responded for %v", logs.Unresponsive.Round(time.Second))
+	case logs.OldestOperation >= engine.SlowAfter:
+		health.Sentence = fmt.Sprintf("serving; the disk is slow: requests queue for %v", logs.OldestOperation.Round(time.Second))
 	case logs.DamagedRanges > 0:
 		health.Sentence = fmt.Sprintf("serving; %d stored range(s) are damaged and not served; see the broker log", logs.DamagedRanges)
 	case s.descriptors.connectionsWait():

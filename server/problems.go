@@ -24,6 +24,7 @@ func (s *Server) healthFacts() *health.Broker {
 		DiskWaitSeconds: int(logs.OldestOperation.Seconds()), TransactionSeconds: int(s.broker.StableBlockedMillis() / 1000), RejectedTLS: s.config.authority.RejectedTLS(),
 	}
 	facts.Damage, facts.Withheld = s.broker.Damage(), append(s.disks.withheldLogs(image), s.unlistedMoves(image)...)
+	facts.DiskSlow = logs.OldestOperation >= engine.SlowAfter && logs.SlowShards == 0
 	facts.BelowFactor = s.broker.PartitionsBelowFactor()
 	facts.ConnectionsWait = s.descriptors.connectionsWait()
 	facts.Limits = s.fullTables()

@@ -50,6 +50,7 @@ type Broker struct {
 	CorruptRanges      int64                  `json:"corrupt_ranges,omitempty"`
 	UncleanableLogs    int64                  `json:"uncleanable_logs,omitempty"`
 	DiskWaitSeconds    int                    `json:"disk_wait_seconds,omitempty"`
+	DiskSlow           bool                   `json:"disk_slow,omitempty"`           // that wait is in a queue that moves
 	TransactionSeconds int                    `json:"transaction_seconds,omitempty"` // for which one has blocked consumers
 	TierMismatch       bool                   `json:"tier_mismatch,omitempty"`
 	TierSuperseded     bool                   `json:"tier_superseded,omitempty"`

@@ -72,7 +72,7 @@ var Rules = []Rule{
 	{Kind: "disk-full", Severity: Critical, doc: "disks.md#when-a-disk-fails", summary: "is full, and it rejects appends", disk: func(d Disk) bool { return d.State == features.DiskFull }, remedy: spaceRemedy},
 	{Kind: "disk-stalled", Severity: Critical, doc: "disks.md#when-a-disk-fails",
 		broker: func(_ *Facts, b *Broker) string {
-			return when(b.DiskWaitSeconds >= diskWaitSecondsMax, "has waited %d s for a disk", b.DiskWaitSeconds)
+			return when(b.DiskWaitSeconds >= diskWaitSecondsMax && !b.DiskSlow, "has waited %d s for a disk", b.DiskWaitSeconds)
 		},
 		remedy: "Check the device (dmesg, cloud volume status), and see what waits for it with `ringlog stalls`."},
 	{Kind: "corrupt-records", Severity: Critical, doc: "disks.md#missing-and-corrupt-records",
@@ -112,6 +112,11 @@ var Rules = []Rule{
 			return when(b.Backlog.Seconds >= backlogSecondsMax, "is behind the metadata: it has been opening logs for %d s", b.Backlog.Seconds)
 		},
 		remedy: "Stop no broker meanwhile, and check its disk with `ringlog doctor` on its host if the backlog does not shrink."},
+	{Kind: "disk-slow", Severity: Warning, doc: "disks.md#when-a-disk-fails",
+		broker: func(_ *Facts, b *Broker) string {
+			return when(b.DiskSlow, "has a slow disk: requests queue for %d s", b.DiskWaitSeconds)
+		},
+		remedy: "Lower the load or raise the volume's limits, and see what waits for it with `ringlog stalls`."},
 	{Kind: "disk-nearly-full", Severity: Warning, doc: "disks.md#when-a-disk-fails", summary: fmt.Sprintf("is at least %.0f%% full", 100*diskShareMax),
 		disk: func(d Disk) bool { return d.State == features.DiskOnline && d.UsedShare >= diskShareMax }, remedy: spaceRemedy},
 	metadataChangedRule, unregisteredRule,

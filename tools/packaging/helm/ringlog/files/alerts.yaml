@@ -272,7 +272,7 @@ groups:
           action: Lower the retention of the topics that grow most, or give the broker more space.
 
       - alert: RinglogDiskHangs
-        expr: ringlog_engine_oldest_operation_seconds > 5
+        expr: ringlog_engine_oldest_operation_seconds > 5 unless ringlog_engine_slow_shards == 0
         for: 30s
         labels: {severity: page}
         annotations:

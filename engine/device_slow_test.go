@@ -1,0 +1,57 @@
+package engine
+
+import (
+	"testing"
+	"time"
+
+	"ringlog/engine/disk"
+)
+
+func TestSlowDiskIsNotHung(t *testing.T) {
+	const step = 100 * time.Millisecond
+	for name, c := range map[string]struct {
+		latency, first time.Duration // of a stream of operations, and of one more at the start
+		hungAt         time.Duration // at the latest, or 0 for never
+	}{
+		"an fsync behind a queue":    {3 * time.Second, 15 * time.Second, 0},
+		"a growing queue":            {20 * time.Second, step, 0},
+		"one stuck, the others fast": {step, time.Hour, SlowAfter + eraLength},
+		"one stuck, the others slow": {2 * time.Second, time.Hour, 22 * time.Second},
+		"one stuck in a long queue":  {20 * time.Second, time.Hour, 90 * time.Second},
+	} {
+		r, _ := crashRig(t, LogConfig{}, nil)
+		s, start := r.log.shard, r.now
+		due := map[*disk.Operation]time.Duration{}
+		submit := func(latency time.Duration) {
+			op := &disk.Operation{Kind: disk.Write}
+			due[op] = r.now + latency
+			s.device.submitted(op)
+		}
+		submit(c.first)
+		var hungAt, oldest time.Duration
+		for hungAt == 0 && r.now-start < 2*time.Minute {
+			r.now += step
+			if err := r.step.Turn(); err != nil {
+				t.Fatal(err)
+			}
+			submit(min(c.latency, r.now-start))
+			for op, at := range due {
+				if at <= r.now {
+					s.device.completed(op)
+					delete(due, op)
+				}
+			}
+			m, d := r.step.Metrics(), r.step.Disks()[0]
+			if oldest = max(oldest, d.Pending); d.Stalled || m.SlowShards > 0 || m.SlowTimes > 0 {
+				hungAt = r.now - start
+			}
+		}
+		if oldest < SlowAfter || hungAt > c.hungAt || hungAt == 0 && c.hungAt != 0 {
+			t.Errorf("%s: hung after %v, oldest operation %v", name, hungAt, oldest)
+		}
+		for op := range due {
+			s.device.completed(op)
+		}
+		r.close()
+	}
+}
