@@ -125,6 +125,7 @@ var stories = []story{
 	{"an SSD that is told at once what is free", func(f *Facts) { f.Directory.MountOptions = []string{"rw", "discard"} }, "mount", Warning, []string{"fstrim.timer"}},
 	{"a careful administrator", func(f *Facts) { f.Directory.MountOptions = []string{"rw", "sync"} }, "mount", Warning, []string{"becomes synchronous"}},
 	{"an even more careful one", func(f *Facts) { f.Directory.MountOptions = []string{"rw", "data=journal"} }, "mount", Warning, []string{"twice"}},
+	{"an untested file system", func(f *Facts) { f.Directory.FileSystem = "f2fs" }, "file-system", Warning, []string{"power cuts"}},
 	{"a file system without direct I/O", func(f *Facts) { f.Directory.Direct = No }, "direct-io", Warning, []string{"page cache"}},
 	{"a rotational disk", func(f *Facts) { f.Directory.Rotational, f.Directory.Device = Yes, "sda" }, "device", Warning, []string{"SSD", "sda"}},
 

@@ -95,7 +95,7 @@ var kernelFileSystems = map[string]bool{
 	"securityfs": true, "configfs": true, "pstore": true, "efivarfs": true, "bpf": true, "binfmt_misc": true, "selinuxfs": true, "fusectl": true,
 }
 
-// fileSystems that are not like a local disk, and why. What is not here is taken as it is.
+// fileSystems that are not like a local disk, and why. Any other but ext4 and XFS is untested.
 var fileSystems = map[string]struct {
 	level   Level
 	why, do string
@@ -115,7 +115,7 @@ var fileSystems = map[string]struct {
 	"vfat":  {Warning, "it has no journal: power loss can corrupt the whole file system", "use ext4 or xfs"},
 	"exfat": {Warning, "it has no journal: power loss can corrupt the whole file system", "use ext4 or xfs"},
 	"btrfs": {Warning, "it is copy-on-write: overwrites need new space, so a nearly full disk rejects writes to preallocated files",
-		"use ext4 or xfs; or chattr +C on the empty data directory, and keep a tenth of the disk free"},
+		"use ext4 or xfs; or keep a tenth of the disk free"},
 	"zfs": {Warning, "it is copy-on-write without preallocation: a full disk rejects writes to reserved space, and direct I/O is emulated before OpenZFS 2.3",
 		"use ext4 or xfs; or a dataset of its own with a reservation and recordsize=64K"},
 }
@@ -136,8 +136,10 @@ func examineFileSystem(f *Facts, l *list) {
 	}
 	known, is := fileSystems[kind]
 	switch {
-	case !is:
+	case kind == "ext4" || kind == "xfs":
 		l.ok(check, "%s", seen)
+	case !is:
+		l.warn(check, seen, "recovery from power cuts is tested only on ext4, XFS and Btrfs", "use ext4 or xfs for data that must survive a power loss")
 	case known.level == Error:
 		l.fail(check, seen, known.why, known.do)
 	default:
@@ -189,6 +191,8 @@ func examineMount(f *Facts, l *list) {
 func examineDirect(f *Facts, l *list) {
 	switch d := &f.Directory; {
 	case d.Error != "" || f.System.OS != "linux" || kernelFileSystems[d.FileSystem]:
+	case d.Direct == No && d.FileSystem == "btrfs":
+		l.ok("direct-io", "off on Btrfs, where a power cut can leave direct writes unreadable")
 	case d.Direct == No:
 		l.warn("direct-io", "the file system of "+d.Path+" does not support O_DIRECT",
 			"I/O goes through the page cache: durability is the same, but lagging consumers evict pages that others need",

@@ -93,6 +93,7 @@ func (e *Engine) begin(ctx context.Context) error {
 	slowest := boots[0]
 	for _, b := range boots {
 		e.recovered.Records += b.recovered.Records
+		e.recovered.Suspicious = e.recovered.Suspicious || b.recovered.Suspicious
 		e.recovered.Witnessed = e.recovered.Witnessed && b.recovered.Witnessed
 		e.recovered.SetAside = e.recovered.SetAside || b.recovered.SetAside
 		if b.phases.since > slowest.phases.since {

@@ -10,6 +10,7 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/segment"
+	"ringlog/internal/base/badblocks"
 )
 
 // Bounds of what is read before any log: a million logs each.
@@ -35,6 +36,7 @@ type boot struct {
 	stored      []storedCheckpoint
 	doubtful    []string
 	accepting   bool // AcceptEndsName was found
+	zeroed      bool // badblocks.MarkName was found
 
 	unmerged  []LogID // logs whose journal entries could not be replayed
 	phases    phases
@@ -96,6 +98,9 @@ func (b *boot) run(j *job) error {
 	b.volume.unproven.Store(slices.ContainsFunc(b.merged, func(l segment.CheckpointLog) bool { return l.Unproven }))
 	b.giveSurveys(m.logs)
 	if err := m.removeSpills(j); err != nil {
+		return err
+	}
+	if err := b.reportZeroed(j); err != nil {
 		return err
 	}
 	if err := b.removeGone(j); err != nil {
@@ -173,6 +178,7 @@ func (b *boot) syncNames(j *job) error {
 
 func (b *boot) listFile(entry disk.Entry) {
 	b.accepting = b.accepting || entry.Name == AcceptEndsName
+	b.zeroed = b.zeroed || entry.Name == badblocks.MarkName
 	if isDoubtful(entry.Name) {
 		b.doubtful = append(b.doubtful, entry.Name)
 	}
@@ -210,7 +216,7 @@ func (b *boot) read(j *job, c *bootCheckpoint) error {
 		c.damaged = true
 		return nil
 	}
-	return err
+	return explainUnreadable(err)
 }
 
 // merge takes the last word of all checkpoints on each log. A log that was moved, or whose

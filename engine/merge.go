@@ -39,6 +39,7 @@ type merging struct {
 
 	unassigned []mergeEntry // intact batches from frames whose tables are corrupt
 	setAside   bool         // some batches went to KeepTail or to a kept file
+	suspicious bool         // and a crash alone does not explain all of them
 	corrupt    bool         // a frame has damage that a torn write does not cause
 }
 
@@ -67,7 +68,7 @@ func (m *merging) run(j *job) error {
 		r := m.ringOf(n)
 		m.rings = append(m.rings, r)
 		if err := r.read(j); err != nil {
-			return fmt.Errorf("engine: read the commit journal %s: %w", segment.JournalName(n), err)
+			return fmt.Errorf("engine: read the commit journal %s: %w", segment.JournalName(n), explainUnreadable(err))
 		}
 		m.take(r)
 	}
@@ -94,7 +95,7 @@ func (m *merging) run(j *job) error {
 		}
 		g := m.logs[i]
 		if err := g.run(j, m.shard); err != nil {
-			g.failed = fmt.Errorf("engine: replay the journal into log %s: %w", g.id, err)
+			g.failed = fmt.Errorf("engine: replay the journal into log %s: %w", g.id, explainUnreadable(err))
 			if m.trouble == nil && !m.canWait(g) {
 				m.trouble = g.failed
 			}

@@ -60,7 +60,7 @@ func (m *merging) keepDoubtful(j *job) error {
 	m.setAside = true
 	s, name, content := m.shard, doubtfulName(m.boot.runNow), spillFrames(m.boot.store, entries)
 	if !m.crashOnly() {
-		name = corruptName(m.boot.runNow)
+		name, m.suspicious = corruptName(m.boot.runNow), true
 	}
 	if len(m.boot.doubtful) > 0 { // a corrupt frame stays until it is overwritten, and a crash loop must not evict other files
 		newest := slices.Max(m.boot.doubtful)
@@ -78,14 +78,20 @@ func (m *merging) keepDoubtful(j *job) error {
 		return fmt.Errorf("engine: replay the journal: %w; nothing is lost, and the next startup tries again: "+
 			"do not delete the journal or other files in %s", err, s.volume.options.Directory)
 	}
-	s.logger.Warn("a torn or corrupt journal or staging frame has intact batches whose log cannot be verified; no log gets them",
-		"entries", len(entries), "file", name)
+	if IsInterruptedFile(name) {
+		s.logger.Info("batches of an interrupted write kept in a file", "entries", len(entries), "file", name)
+	} else {
+		s.logger.Warn("a torn or corrupt journal or staging frame has intact batches whose log cannot be verified; no log gets them",
+			"entries", len(entries), "file", name)
+	}
 	// Each kind has its own limit, so that power cuts do not displace what corruption has left.
 	older := slices.DeleteFunc(slices.Sorted(slices.Values(m.boot.doubtful)), func(other string) bool {
 		return other == name || IsInterruptedFile(other) != IsInterruptedFile(name)
 	})
 	for _, old := range older[:max(0, len(older)+1-doubtfulFilesMax)] {
-		s.logger.Warn("removing the oldest file of unverified batches", "file", old, "error", j.simple(disk.Unlink, old))
+		if err := j.simple(disk.Unlink, old); err != nil || !IsInterruptedFile(old) {
+			s.logger.Warn("removing the oldest file of unverified batches", "file", old, "error", err)
+		}
 	}
 	return nil
 }

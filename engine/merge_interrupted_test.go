@@ -2,13 +2,16 @@ package engine
 
 import (
 	"errors"
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/journal"
 	"ringlog/engine/segment"
+	"ringlog/internal/base/badblocks"
 	"ringlog/internal/testkit/testenv"
 )
 
@@ -39,7 +42,16 @@ func TestPowerCutLeavesOnlyInterruptedWrites(t *testing.T) {
 			b.submit(100 + seed*97%1500)
 			b.turn()
 		}
+		var warnings strings.Builder
+		tune := b.tune
+		b.tune = func(o *Options) {
+			tune(o)
+			o.Logger = slog.New(slog.NewTextHandler(&warnings, &slog.HandlerOptions{Level: slog.LevelWarn}))
+		}
 		b.again(uint64(seed), 0)
+		if warnings.Len() > 0 || b.logs[0].shard.engine.Recovered().Suspicious {
+			t.Errorf("seed %d: the recovery warns: %s", seed, &warnings)
+		}
 		kept := files(b.disk, spillSuffix)
 		if counts[false] > 0 || len(slices.DeleteFunc(kept, IsInterruptedFile)) > 0 {
 			t.Errorf("seed %d: tails %v, files %v", seed, counts, kept)
@@ -90,6 +102,7 @@ func TestSignsOfMoreThanACrash(t *testing.T) {
 			}
 		},
 		"an empty checkpoint": func(d *crash.Disk, _ found) { write(d, segment.CheckpointName(0)) },
+		"zeroed blocks":       func(d *crash.Disk, _ found) { write(d, badblocks.MarkName) },
 		"accepted ends":       func(d *crash.Disk, _ found) { write(d, AcceptEndsName) },
 	} {
 		b := journaled(t, 8)

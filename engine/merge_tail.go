@@ -121,6 +121,11 @@ func (m *merging) keepTails(j *job) error {
 				"do not delete the journal or other files in %s", g.id, err, s.volume.options.Directory)
 		}
 		m.setAside = true
+		if tail.Interrupted {
+			s.logger.Info("batches of an interrupted journal write set aside", "id", g.id, "from", tail.Offset, "to", batches[len(batches)-1].LastOffset())
+			continue
+		}
+		m.suspicious = true
 		s.logger.Warn("commit journal has intact batches after an incomplete write; the log does not get them", "id", g.id,
 			"from", tail.Offset, "to", batches[len(batches)-1].LastOffset())
 	}

@@ -10,6 +10,8 @@ type Recovered struct {
 	Witnessed bool
 	// SetAside says that the journals had intact batches which no log got. They may have been acknowledged.
 	SetAside bool
+	// Suspicious says that a crash alone does not explain all of those batches. See TornTail.Interrupted.
+	Suspicious bool
 }
 
 // Recovered says what New recovered. Safe for use by any goroutine.
@@ -17,7 +19,7 @@ func (e *Engine) Recovered() Recovered { return e.recovered }
 
 // recovered sums up what was merged. REQUIRES: run is at its end.
 func (m *merging) recovered() (r Recovered) {
-	r.SetAside = m.setAside
+	r.SetAside, r.Suspicious = m.setAside, m.suspicious
 	for _, g := range m.logs {
 		r.Records += g.records
 	}
@@ -27,6 +29,6 @@ func (m *merging) recovered() (r Recovered) {
 
 // witnessed is Recovered.Witnessed for one disk. Accepted log ends stand for a journal that an earlier startup could not read.
 func (m *merging) witnessed() bool {
-	return len(m.rings) > 0 && !m.boot.accepting && !slices.ContainsFunc(m.rings, func(ring *ring) bool { return ring.headless || !ring.known }) &&
+	return len(m.rings) > 0 && !m.boot.accepting && !m.boot.zeroed && !slices.ContainsFunc(m.rings, func(ring *ring) bool { return ring.headless || !ring.known }) &&
 		!slices.ContainsFunc(m.boot.checkpoints, func(c bootCheckpoint) bool { return c.damaged || !slices.Contains(m.boot.rings, c.shard) })
 }

@@ -14,10 +14,12 @@ func (s *Server) noteRecovery(image *meta.Image) {
 		log.Warn("the last run did not stop cleanly, or had a disk offline; disks that are offline now are recovered when they return", "records", recovered.Records)
 	case logs.PoisonedLogs > 0 || logs.DamagedRanges > 0 || s.broker.OfflineLogs() > 0:
 		log.Warn("the last run did not stop cleanly, and may have cost acknowledged records: the errors in this log say where", "records", recovered.Records)
-	case recovered.SetAside:
+	case recovered.Suspicious:
 		log.Warn("the last run did not stop cleanly: batches of an incomplete or corrupt write were set aside; see ringlog cluster status", "records", recovered.Records)
 	case s.relaxes(image):
 		log.Warn("the last run did not stop cleanly: if the machine stopped too, topics with flush.messages above 1 may lack their newest records", "records", recovered.Records)
+	case recovered.SetAside:
+		log.Info("the last run did not stop cleanly: its commit journal was recovered, and the batches of interrupted writes were set aside", "records", recovered.Records)
 	case !recovered.Witnessed:
 		log.Info("the last run did not stop cleanly: nothing is known to be missing; only a commit journal could prove it", "records", recovered.Records)
 	default:

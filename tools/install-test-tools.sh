@@ -16,6 +16,7 @@ need gcc build-essential # the race detector needs cgo
 if [ "$(uname -s)" = Linux ] && [ "$(id -u)" = 0 ]; then # nobody else may mount
   need mkfs.ext4 e2fsprogs
   need mkfs.xfs xfsprogs
+  need mkfs.btrfs btrfs-progs
   need ip iproute2
   need nft nftables
   need nsenter util-linux

@@ -24,7 +24,7 @@ func newDisk(app *application) *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE:    func(command *cobra.Command, _ []string) error { return command.Help() },
 	}
-	command.AddCommand(newDiskList(app), newDiskMove(app), newDiskDrain(app), newDiskReplace(app), newDiskAccept(app), newDiskIdentify(app))
+	command.AddCommand(newDiskList(app), newDiskMove(app), newDiskDrain(app), newDiskReplace(app), newDiskAccept(app), newDiskIdentify(app), newDiskRepair(app))
 	return command
 }
 

@@ -184,8 +184,12 @@ func (s *Store) finishAdd(h *header) {
 		s.reportEviction(h)
 		return
 	}
-	s.options.Logger.Warn("records set aside as salvage", "id", h.ID, "topic", h.Topic, "partition", h.Partition, "from", h.From, "to", h.To-1,
-		"records", h.Records, "bytes", h.Bytes, "reason", h.Reason, "accepted", h.Accepted, "remedy", "run ringlog salvage list")
+	if h.Reason == ReasonInterrupted {
+		s.options.Logger.Info("records of an interrupted write kept as salvage", "id", h.ID, "topic", h.Topic, "partition", h.Partition, "from", h.From, "to", h.To-1)
+	} else {
+		s.options.Logger.Warn("records set aside as salvage", "id", h.ID, "topic", h.Topic, "partition", h.Partition, "from", h.From, "to", h.To-1,
+			"records", h.Records, "bytes", h.Bytes, "reason", h.Reason, "accepted", h.Accepted, "remedy", "run ringlog salvage list")
+	}
 	for _, other := range s.list() {
 		if other.ID != h.ID && !other.evicted() && h.contains(other) && !h.weakerThan(other) && s.pin(h.ID) {
 			s.logFailure(s.Drop(other.ID))

@@ -71,6 +71,10 @@ func (s *Store) evict(id string, cause Cause) error {
 
 func (s *Store) reportEviction(h *header) {
 	s.evicted.Add(1)
+	if h.Reason == ReasonInterrupted {
+		s.options.Logger.Info("salvage of an interrupted write evicted", "id", h.ID, "topic", h.Topic, "partition", h.Partition, "cause", h.Cause)
+		return
+	}
 	s.options.Logger.Warn("salvage evicted: its records are deleted", "id", h.ID, "topic", h.Topic, "partition", h.Partition, "from", h.From, "to", h.To-1,
 		"records", h.Records, "bytes", h.Bytes, "cause", h.Cause, "accepted", h.Accepted)
 }

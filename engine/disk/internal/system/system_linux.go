@@ -19,8 +19,15 @@ const DirectFlag = unix.O_DIRECT
 // probeName is made and removed at New where the file system has no nameless files.
 const probeName = ".ringlog-direct-probe"
 
-// TakesDirect says whether the root's file system opens files with O_DIRECT.
+// TakesDirect says whether the root's file system opens files with O_DIRECT, and whether that is safe.
+//
+// It is not on Btrfs. An fsync there can log the extents and checksums of direct writes that are still in flight, so after
+// a power cut their blocks are unreadable. It does wait for buffered writes. Turning copy-on-write off would help neither
+// existing files nor those in a snapshot.
 func TakesDirect(root *os.Root) bool {
+	if isOn(root, unix.BTRFS_SUPER_MAGIC) {
+		return false
+	}
 	file, err := root.OpenFile(".", os.O_RDWR|unix.O_TMPFILE|DirectFlag, 0o600)
 	if err == nil {
 		file.Close()

@@ -1,0 +1,46 @@
+package killtest
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"ringlog/engine/disk/backend"
+	"ringlog/internal/base/badblocks"
+	"ringlog/internal/testkit/loopfs"
+)
+
+func TestBtrfsGetsNoDirectWrites(t *testing.T) {
+	fs := loopfs.New(t, "btrfs", 128<<20)
+	for _, mode := range []string{backend.Auto, backend.Portable} {
+		d, err := backend.Open(fs.Path, mode, backend.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if info, err := d.Info(), d.Close(); err != nil || info.Direct {
+			t.Errorf("%+v, %v", info, err)
+		}
+	}
+}
+
+func TestBtrfsBlockWithAWrongChecksumIsZeroed(t *testing.T) {
+	fs := loopfs.New(t, "btrfs", 128<<20)
+	path, good, bad := filepath.Join(fs.Path, "file"), bytes.Repeat([]byte("good"), 1024), bytes.Repeat([]byte("bad!"), 1024)
+	if err := os.WriteFile(path, slices.Concat(good, bad, good[:100]), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	fs.Remount()
+	fs.Corrupt(bad)
+	found, err := badblocks.Find(t.Context(), fs.Path, func(int64) {})
+	if err != nil || !slices.Equal(found, []badblocks.Range{{File: "file", Offset: 4096, Bytes: 4096}}) {
+		t.Fatalf("found %v, %v", found, err)
+	}
+	if err := badblocks.Zero(fs.Path, found); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := os.ReadFile(path); !bytes.Equal(got, slices.Concat(good, make([]byte, 4096), good[:100])) {
+		t.Errorf("wrong content of %d bytes, %v", len(got), err)
+	}
+}
