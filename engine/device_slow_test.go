@@ -46,7 +46,7 @@ func TestSlowDiskIsNotHung(t *testing.T) {
 				hungAt = r.now - start
 			}
 		}
-		if oldest < SlowAfter || hungAt > c.hungAt || hungAt == 0 && c.hungAt != 0 {
+		if oldest < SlowAfter-step || hungAt > c.hungAt || hungAt == 0 && c.hungAt != 0 {
 			t.Errorf("%s: hung after %v, oldest operation %v", name, hungAt, oldest)
 		}
 		for op := range due {

@@ -31,7 +31,8 @@ func TestBusyDiskDoesNotPoll(t *testing.T) {
 
 // awaitSleepWithoutIOWait returns once the thread blocks in a system call that Linux does not count as iowait.
 func awaitSleepWithoutIOWait(t *testing.T, thread int) {
-	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(time.Millisecond) {
+	tick := time.Tick(time.Millisecond)
+	for end := time.Now().Add(20 * time.Second); time.Now().Before(end); <-tick {
 		text, _ := os.ReadFile(fmt.Sprintf("/proc/self/task/%d/syscall", thread))
 		if fields := strings.Fields(string(text)); len(fields) > 4 {
 			call, _ := strconv.Atoi(fields[0])
