@@ -31,7 +31,6 @@ func TestBtrfsBlockWithAWrongChecksumIsZeroed(t *testing.T) {
 	if err := os.WriteFile(path, slices.Concat(good, bad, good[:100]), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	fs.Remount()
 	fs.Corrupt(bad)
 	found, err := badblocks.Find(t.Context(), fs.Path, func(int64) {})
 	if err != nil || !slices.Equal(found, []badblocks.Range{{File: "file", Offset: 4096, Bytes: 4096}}) {
