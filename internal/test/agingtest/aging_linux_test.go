@@ -206,7 +206,7 @@ func (r *run) judge(complete bool) {
 	r.t.Logf("%-28s %10s %10s %10s  %s", "figure", "first", "warmed up", "last", "lower quartile of each third")
 	for _, f := range r.figures {
 		points := r.points[f]
-		parts, warm := thirds(points, *duration), math.NaN()
+		parts, warm := f.thirds(points, *duration), math.NaN()
 		if len(parts[0]) > 0 {
 			warm = parts[0][0]
 		}

@@ -131,11 +131,14 @@ func (r *run) sample() ([]reading, error) {
 	disk, err := r.diskUsage()
 	p.check(err)
 
+	// The metadata keeps the 16-byte ids of the last 16,384 deleted topics, and the run deletes 20 a minute.
+	deletedIDs := 16 * min(20*duration.Minutes(), 16384)
 	readings := []reading{
 		// Indexes may fill a sixteenth of the memory. Any that the broker does not count show in other_heap_mib.
+		// The console keeps an hour of history.
 		{figure{name: "heap_mib", trend: bounded, bound: 64}, heap / mib},
 		{figure{name: "index_mib", trend: bounded, bound: memoryMiB / 16}, indexes / mib},
-		{figure{name: "other_heap_mib", slack: 2, share: 0.05}, (heap - indexes) / mib},
+		{figure{name: "other_heap_mib", slack: 2, share: 0.05, fills: time.Hour}, (heap - indexes) / mib},
 		{figure{name: "anonymous_mib", trend: bounded, bound: memoryMiB + 256}, p.number(p.proc(node.PID, "status"), "RssAnon:") / 1024},
 		{figure{name: "goroutines", slack: 20, share: 0.1}, metric("go_goroutines")},
 		{figure{name: "descriptors", slack: 30, share: 0.2}, metric("process_open_fds")},
@@ -147,7 +150,7 @@ func (r *run) sample() ([]reading, error) {
 		{figure{name: "metadata_file_mib", slack: 1, bound: 64}, disk.metadata / mib},
 		// The log is a sawtooth, and the slack covers one cycle. The snapshot is empty before the first cycle ends.
 		{figure{name: "metadata_log_kib", slack: 512}, metric("ringlog_metadata_log_bytes") / 1024},
-		{figure{name: "metadata_snapshot_kib", slack: 16}, metric("ringlog_metadata_snapshot_bytes") / 1024},
+		{figure{name: "metadata_snapshot_kib", slack: 16 + deletedIDs/1024}, metric("ringlog_metadata_snapshot_bytes") / 1024},
 		{figure{name: "series", slack: 100, share: 0.1}, float64(strings.Count(page, "\n") - strings.Count(page, "\n#") - 1)},
 		{figure{name: "log_lines_per_minute", slack: 50, share: 0.5}, r.logRate(&p)},
 		{figure{name: "groups", slack: 30, share: 0.5}, metric("ringlog_group_groups")},

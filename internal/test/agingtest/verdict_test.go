@@ -23,8 +23,9 @@ const (
 type figure struct {
 	name         string
 	trend        trend
-	slack, share float64 // a rise of slack plus this share of the first level is noise
-	bound        float64 // 0 is none
+	slack, share float64       // a rise of slack plus this share of the first level is noise
+	bound        float64       // 0 is none
+	fills        time.Duration // how long its histories take to fill; the warm-up of a run that is twice as long
 }
 
 type point struct {
@@ -33,10 +34,14 @@ type point struct {
 }
 
 // thirds splits the values after the warm-up by time.
-func thirds(points []point, length time.Duration) (parts [3][]float64) {
+func (f figure) thirds(points []point, length time.Duration) (parts [3][]float64) {
+	from := warmUp
+	if length >= 2*f.fills {
+		from = max(from, f.fills)
+	}
 	for _, p := range points {
-		if p.at >= warmUp {
-			i := min(3*(p.at-warmUp)/(length-warmUp), 2)
+		if p.at >= from {
+			i := min(3*(p.at-from)/(length-from), 2)
 			parts[i] = append(parts[i], p.value)
 		}
 	}
@@ -65,7 +70,7 @@ func (f figure) checkBound(points []point) error {
 
 // verdict judges the samples of a complete run.
 func (f figure) verdict(points []point, length time.Duration) error {
-	parts := thirds(points, length)
+	parts := f.thirds(points, length)
 	for i, part := range parts {
 		if len(part) == 0 {
 			return fmt.Errorf("%s has no sample in third %d of the run", f.name, i+1)
