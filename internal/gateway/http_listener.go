@@ -18,6 +18,7 @@ import (
 	"ringlog/extension"
 	"ringlog/frontend"
 	"ringlog/internal/admission"
+	"ringlog/internal/base/tlsclose"
 	"ringlog/net/stream"
 )
 
@@ -63,7 +64,10 @@ func (p port) listenHTTP(ctx context.Context, addr string, handle func(http.Resp
 		ConnContext: func(ctx context.Context, c net.Conn) context.Context {
 			return context.WithValue(ctx, connKey{}, plainConn(c))
 		},
-		ConnState: l.auditHandshake,
+		ConnState: func(c net.Conn, state http.ConnState) {
+			plainConn(c).idle.Store(state == http.StateIdle)
+			l.auditHandshake(c, state)
+		},
 	}
 	go func() {
 		defer close(l.served)
@@ -119,7 +123,7 @@ func (l *httpListener) Accept() (net.Conn, error) {
 		}
 		c := &httpConn{Conn: socket, listener: l, address: socket.RemoteAddr().(*net.TCPAddr).AddrPort().Addr().Unmap()}
 		if victim := l.victim(c.address); victim != nil {
-			_ = victim.Close()
+			_ = victim.evict()
 		}
 		if !l.exceedsLimit(c.address) && !l.options.AwaitRoom(l.closing.Done(), l.evictSilent) {
 			_ = socket.Close()
@@ -132,7 +136,8 @@ func (l *httpListener) Accept() (net.Conn, error) {
 		}
 		c.throttle = l.guard.ChargeHTTPConnection(socket.RemoteAddr().String())
 		if l.options.TLS != nil {
-			return tls.Server(c, l.options.TLS), nil
+			c.secured = tls.Server(c, l.options.TLS)
+			return c.secured, nil
 		}
 		return c, nil
 	}
@@ -168,7 +173,7 @@ func (l *httpListener) evictSilent() bool {
 	l.mu.Lock()
 	c := l.oldestSilent()
 	l.mu.Unlock()
-	return c != nil && c.Close() == nil
+	return c != nil && c.evict() == nil
 }
 
 func (l *httpListener) exceedsLimit(address netip.Addr) bool {
@@ -228,6 +233,9 @@ type httpConn struct {
 	address  netip.Addr
 	throttle time.Duration // positive if the connection exceeded the connection rate
 	received atomic.Bool
+	idle     atomic.Bool // between requests
+	secured  *tls.Conn   // nil without TLS; owned by the goroutine that accepts
+	notifier tlsclose.Notifier
 	closed   sync.Once
 	login    cachedLogin
 	holding  atomic.Pointer[admission.Holding] // of the current request
@@ -259,7 +267,10 @@ func (c *httpConn) Read(p []byte) (int, error) {
 func (c *httpConn) Write(p []byte) (int, error) {
 	options := &c.listener.options
 	deadlineErr := c.SetWriteDeadline(time.Now().Add(options.WriteTimeout))
-	n, err := c.Conn.Write(p)
+	if c.idle.Load() && c.listener.closing.Err() != nil { // Shutdown is closing it
+		c.notifier.StopWaiting()
+	}
+	n, err := c.notifier.Write(c.Conn, p)
 	c.progress()
 	options.Metrics.Writes.Add(1)
 	options.Metrics.BytesOut.Add(int64(n))
@@ -269,6 +280,11 @@ func (c *httpConn) Write(p []byte) (int, error) {
 
 // CloseWrite lets net/http deliver the response to a request that it has not read to the end.
 func (c *httpConn) CloseWrite() error { return c.Conn.(*net.TCPConn).CloseWrite() }
+
+func (c *httpConn) evict() error {
+	c.notifier.Notify(c.secured)
+	return c.Close()
+}
 
 func (c *httpConn) Close() error {
 	c.closed.Do(func() { c.listener.forget(c) })

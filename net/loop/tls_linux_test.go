@@ -10,6 +10,7 @@ import (
 	"net"
 	"path/filepath"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"ringlog/frontend"
 	"ringlog/frontend/frontendtest"
 	"ringlog/internal/security/devcert"
+	"ringlog/internal/testkit/tlstest"
 	"ringlog/net/loop"
 	"ringlog/net/stream"
 )
@@ -236,5 +238,52 @@ func TestTLSServesRequestBetweenHandshakeAndHangup(t *testing.T) {
 			t.Fatalf("closed without serving the request: %v", reason)
 		}
 		(<-s.turns).Complete(frontend.Reply{})
+	})
+}
+
+func TestTLSEndsWithCloseNotify(t *testing.T) {
+	for name, prepare := range map[string]func(*tlsScene){
+		"light": func(s *tlsScene) { s.expect(s.send(10)) },
+		"heavy": func(s *tlsScene) {
+			for !s.moved() {
+				s.expect(s.send(200 << 10))
+			}
+			for tick := time.Tick(time.Millisecond); s.Metrics().Replies.Load() < s.Metrics().Requests.Load(); { // Close interrupts a write
+				<-tick
+			}
+		},
+		"greeted": (*tlsScene).greet,
+	} {
+		for _, graceful := range []bool{false, true} {
+			onEachTLSEngine(t, func(t *testing.T, s *tlsScene) {
+				s.client = tlstest.Client(s.wire)
+				if prepare(s); graceful {
+					go s.Shutdown(t.Context())
+				} else {
+					go s.Close()
+				}
+				if _, err := io.ReadAll(s.client); err != nil {
+					t.Errorf("%s, graceful %t: %v", name, graceful, err)
+				}
+			})
+		}
+	}
+}
+
+func (s *tlsScene) greet() {
+	greeting := s.send(0)
+	(<-s.turns).Complete(frontend.Reply{Parts: [][]byte{greeting}, Greeting: true})
+	s.expect(greeting)
+}
+
+func TestTLSClientWithoutItsFirstReplyIsOnlyReset(t *testing.T) {
+	onEachTLSEngine(t, func(t *testing.T, s *tlsScene) {
+		s.greet()
+		frontendtest.SendLines(t, s.client, s.frames(100)[:50])
+		s.wire.flush()
+		go s.Shutdown(t.Context())
+		if _, err := io.ReadAll(s.client); !errors.Is(err, syscall.ECONNRESET) {
+			t.Errorf("got %v, want a reset", err)
+		}
 	})
 }

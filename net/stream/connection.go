@@ -135,6 +135,7 @@ func (c *connection) start(socket *net.TCPConn) {
 	if c.closing.reason != nil {
 		c.closing.Unlock()
 		cancel()
+		c.notifyClose()
 		_ = socket.Close() // nobody is left to tell
 		c.finish()
 		return
@@ -166,6 +167,7 @@ func (c *connection) start(socket *net.TCPConn) {
 func (c *connection) serve() {
 	defer logqueue.FlushOnPanic()
 	reason, polite := c.reader.run()
+	c.noteUnserved(c.reader.end - c.reader.start + len(c.reader.early))
 	c.reader.releaseBlock()
 	if c.halfClosed(reason) {
 		c.endInput()
@@ -216,11 +218,11 @@ func (c *connection) finishReplies(reason error) {
 	}
 	if (errors.Is(reason, ErrShutdown) || c.listener.options.ResetUnanswered) && !c.writer.answered {
 		reset(c.socket)
+		c.notifyIfIdle(reason)
+		_ = c.socket.Close() // Close would notify any client
 		return
 	}
-	if c.halfClosed(reason) {
-		c.notifyClose()
-	}
+	c.notifyAfterReplies(reason)
 	// Closing a socket with unread input sends a reset, which may overtake
 	// replies that the peer has not read. So say good-bye and read to the end.
 	if c.socket.CloseWrite() != nil ||
@@ -344,6 +346,7 @@ func (c *connection) Close(reason error) {
 	case !first:
 	case heavy:
 		c.memoryCancel()
+		c.notifyClose()
 		_ = c.socket.Close() // nobody is left to tell
 		c.wakeReader()
 		c.wakeWriter()

@@ -33,21 +33,11 @@ func (c *connection) endInput() {
 	}
 }
 
-// notifyClose sends close_notify, without which a TLS client reports a truncated stream.
-func (c *connection) notifyClose() {
-	if c.tls != nil {
-		_ = c.tls.CloseWrite() // the peer may be gone
-	}
-}
-
 // ReadFailed is called when a read of the socket has returned err, which may be io.EOF. The verdict is End or Move.
 func (l *Light) ReadFailed(err error) Verdict {
 	c := l.connection
-	if c.halfClosed(err) && !c.closed.Load() {
-		if c.pending.Load() > 0 {
-			return Move
-		}
-		c.notifyClose()
+	if c.halfClosed(err) && !c.closed.Load() && c.pending.Load() > 0 {
+		return Move
 	}
 	c.end(err)
 	return End

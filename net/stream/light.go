@@ -131,7 +131,7 @@ func (l *Light) giveBack() {
 	l.scratch = nil
 }
 
-// Gone takes the connection down when the loop has closed its socket: after the
+// Gone takes the connection down before the loop closes its socket: after the
 // verdict End, or because of err, which may also be why there was no Open.
 func (l *Light) Gone(err error) {
 	c := l.connection
@@ -141,6 +141,7 @@ func (l *Light) Gone(err error) {
 	}
 	l.leave()
 	c.end(err)
+	c.notifyClose()
 	c.finish()
 }
 

@@ -251,6 +251,8 @@ func (l *Listener) admit(socket *net.TCPConn, secured *tlsConn, read []byte) {
 	if err != nil {
 		if errors.Is(err, ErrShutdown) {
 			reset(socket)
+		} else {
+			c.notifyClose()
 		}
 		_ = socket.Close()
 		if !errors.Is(err, ErrShutdown) {

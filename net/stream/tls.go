@@ -21,6 +21,8 @@ type tlsConn struct {
 	first [512]byte // receives the start of a frame, so that an idle connection holds no pool memory
 	// unpolled says that requests may have been read with the handshake, for which the loop gets no event.
 	unpolled bool
+	// unserved says that a request was read and dropped, as at shutdown.
+	unserved bool
 	// excess is the used part of catchUpBytes. Owner: the writer.
 	excess int
 	sink   lentSink

@@ -120,6 +120,7 @@ func (l *Light) decryptAndReceive() (failure error, heavy bool) {
 	d.fill(t, l.descriptor, d.readLimit(&l.connection.reader))
 	if len(d.unread) > 0 {
 		_, heavy = l.receive() // its source does not fail
+		l.connection.noteUnserved(len(d.unread))
 	}
 	if len(l.connection.reader.early) > 0 {
 		d.poolShort = true

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"ringlog/internal/testkit/tlstest"
 )
 
 func TestHosts(t *testing.T) {
@@ -146,5 +148,30 @@ func TestVictimIsTheOldestOfTheLargestClient(t *testing.T) {
 	}
 	if oldest := add(many, idle, time.Minute); l.victim(now) != oldest {
 		t.Error("the victim is not the oldest connection")
+	}
+}
+
+func TestEvictionAndShutdownSendCloseNotify(t *testing.T) {
+	server := httptest.NewUnstartedServer(http.NotFoundHandler())
+	server.Listener = Limit(server.Config, server.Listener.(*net.TCPListener), 1)
+	server.StartTLS()
+	defer server.Close()
+	var clients []net.Conn
+	for range 2 {
+		socket, err := net.Dial("tcp", server.Listener.Addr().String())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer socket.Close()
+		client := tlstest.Client(socket)
+		_, _ = io.WriteString(client, "GET / HTTP/1.1\r\nHost: a\r\n\r\n")
+		_, _ = client.Read(make([]byte, 1))
+		clients = append(clients, client)
+	}
+	go server.Config.Shutdown(t.Context())
+	for i, client := range clients {
+		if _, err := io.ReadAll(client); err != nil {
+			t.Errorf("client %d: %v", i, err)
+		}
 	}
 }

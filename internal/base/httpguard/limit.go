@@ -9,6 +9,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"ringlog/internal/base/tlsclose"
 )
 
 const (
@@ -28,6 +30,9 @@ const (
 // Limit sets server.ConnState and server.ConnContext and wraps server.Handler. The result may be wrapped by tls.NewListener.
 func Limit(server *http.Server, inner *net.TCPListener, limit int) net.Listener {
 	server.ConnContext = func(ctx context.Context, c net.Conn) context.Context {
+		if secured, ok := c.(*tls.Conn); ok {
+			unwrap(c).secured = secured
+		}
 		return context.WithValue(ctx, connKey{}, unwrap(c))
 	}
 	server.ConnState = func(c net.Conn, state http.ConnState) {
@@ -96,19 +101,24 @@ func (l *listener) Accept() (net.Conn, error) {
 
 // admit gives c a slot, evicting another connection if necessary.
 func (l *listener) admit(c *conn) bool {
+	var victim *conn
+	defer func() { // without the lock, which writes take
+		if victim != nil {
+			victim.notifier.Notify(victim.secured)
+			_ = victim.TCPConn.Close()
+		}
+	}()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
 	if len(l.conns) >= l.limit {
-		victim := l.victim(now)
-		if victim == nil {
+		if victim = l.victim(now); victim == nil {
 			return false
 		}
 		if victim.state == waiting && now.Sub(victim.since) >= grace {
 			victim.client.noGraceUntil = now.Add(penalty)
 		}
 		l.remove(victim)
-		_ = victim.TCPConn.Close()
 	}
 	remote, _ := c.RemoteAddr().(*net.TCPAddr)
 	address := remote.AddrPort().Addr().Unmap()
@@ -165,6 +175,8 @@ type conn struct {
 	client   *client
 	state    connState
 	since    time.Time
+	secured  *tls.Conn // nil without TLS; owned by the goroutine that accepts
+	notifier tlsclose.Notifier
 }
 
 func (c *conn) enter(state connState) (previous connState) {
@@ -178,8 +190,16 @@ func (c *conn) enter(state connState) (previous connState) {
 
 // Write implements net.Conn.
 func (c *conn) Write(data []byte) (int, error) {
-	defer c.enter(c.enter(waiting))
-	return c.TCPConn.Write(data)
+	previous := c.enter(waiting)
+	defer c.enter(previous)
+	select {
+	case <-c.listener.closed:
+		if previous == idle { // Shutdown is closing it
+			c.notifier.StopWaiting()
+		}
+	default:
+	}
+	return c.notifier.Write(c.TCPConn, data)
 }
 
 // Close implements net.Conn.

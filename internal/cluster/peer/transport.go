@@ -133,6 +133,9 @@ func (t *Transport) Serve(ctx context.Context, listener net.Listener) {
 			}
 			continue
 		}
+		if t.options.TLS != nil {
+			conn = tlsconn.Server(conn, t.options.TLS)
+		}
 		identified := unidentified.add(ctx, conn)
 		handlers.Go(func() {
 			if err := t.serve(ctx, conn, identified); errors.Is(err, ErrMalformed) || errors.Is(err, ErrLogin) || errors.Is(err, errNotNode) {
@@ -144,9 +147,6 @@ func (t *Transport) Serve(ctx context.Context, listener net.Listener) {
 }
 
 func (t *Transport) serve(ctx context.Context, conn net.Conn, identified func()) error {
-	if t.options.TLS != nil {
-		conn = tlsconn.Server(conn, t.options.TLS)
-	}
 	defer CloseWith(ctx, conn)()
 	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout))
 	access, opening := t.options.Access, make([]byte, openingBytes)

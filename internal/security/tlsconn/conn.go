@@ -23,6 +23,7 @@ type Conn struct {
 	encrypted int
 
 	keyUpdatesExceeded atomic.Bool
+	notified           sync.Once
 }
 
 func wrap(side func(net.Conn, *tls.Config) *tls.Conn, conn net.Conn, config *tls.Config) *Conn {
@@ -89,13 +90,20 @@ func (c *Conn) encrypt(parts [][]byte, skip, limit int) (total int, err error) {
 	return total, w.Flush()
 }
 
+// NotifyClose sends close_notify, unless a write is in progress or the socket is full.
+func (c *Conn) NotifyClose() {
+	c.notified.Do(func() {
+		if c.writing.TryLock() {
+			defer c.writing.Unlock()
+			c.socket.notifier.Notify(c.Conn)
+		}
+	})
+}
+
 // Close interrupts a blocked write, or else sends close_notify.
 func (c *Conn) Close() error {
-	if !c.writing.TryLock() {
-		return c.socket.Close()
-	}
-	defer c.writing.Unlock()
-	return c.Conn.Close()
+	c.NotifyClose()
+	return c.socket.Close()
 }
 
 // BuffersWriter is a connection with its own way to write a list of buffers, which it consumes.

@@ -69,7 +69,7 @@ func (s *socket) send(w io.Writer, p []byte) {
 		p, s.backlog = append(s.backlog, p...), nil
 	}
 	if len(p) > 0 && s.writeErr == nil {
-		_, s.writeErr = w.Write(p)
+		_, s.writeErr = s.notifier.Write(w, p)
 	}
 	if len(s.backlog) > backlogBytesMax {
 		s.backlog, s.writeErr = nil, errBacklog
@@ -88,8 +88,12 @@ func (c *Conn) Detach(write func([]byte) (int, error)) {
 	c.socket.Conn = &detached{Conn: c.socket.Conn, socket: &c.socket, write: write}
 }
 
-// Attach returns to blocking I/O on conn, which continues the same stream. REQUIRES: no other call is in progress.
-func (c *Conn) Attach(conn net.Conn) { c.socket.Conn = conn }
+// Attach returns to blocking I/O on conn, which continues the same stream. REQUIRES: no call but NotifyClose is in progress.
+func (c *Conn) Attach(conn net.Conn) {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	c.socket.Conn = conn
+}
 
 // Decrypt appends the plaintext of all complete records to dst, including those that arrived with the handshake.
 // The caller may reuse ciphertext. Plaintext that precedes an error is valid. REQUIRES: c is detached.

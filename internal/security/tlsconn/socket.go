@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"ringlog/internal/base/limits"
+	"ringlog/internal/base/tlsclose"
 )
 
 const (
@@ -53,6 +54,8 @@ type socket struct {
 	holding  bool   // nothing is sent: see WriteChunk
 	backlog  []byte // what a non-blocking write has left
 	writeErr error
+
+	notifier tlsclose.Notifier
 }
 
 // Read stops at the end of each record. Otherwise crypto/tls would grow its
