@@ -31,6 +31,9 @@ func (plans Plans) Summary() []chart.Section {
 	caution, remarks := wrapLabelled(plans.caution()...), wrapLabelled(remarks...)
 	lines := slices.Concat(wrapIndented(answer), caution, []string{""}, wrapIndented(arithmetic[:1]), wrapEquations(arithmetic[1:]),
 		[]string{""}, plans.inputsByBasis(), []string{""}, remarks)
+	if len(lines) >= screenLines+len(caution)+len(remarks) { // the inputs are never cut
+		lines = slices.DeleteFunc(lines, func(line string) bool { return line == "" })
+	}
 	notes := plans.notes()
 	for i, note := range notes {
 		wrapped := wrapLabelled(note)
@@ -47,30 +50,38 @@ func (plans Plans) Summary() []chart.Section {
 	return append([]chart.Section{{Text: append(lines, last)}}, plans.sensitivities()...)
 }
 
-// decides reports whether an input matters enough to the broker count to be in the summary.
+// decides reports whether the answer uses an input. Of the unknown inputs, it names one for each resource that is left out.
 func (p *Plan) decides(name string) bool {
 	switch name {
 	case "rate":
 		return !p.Inputs.asksOnlyCapacity()
 	case "nic_efficiency", "record_bytes", "peak", "compression", "replicas", "groups", "retention", "nic", "disks", "disk_size",
-		"disk_throughput", "disk_iops", "utilization", "headroom", "cpu_produce":
+		"disk_throughput", "disk_iops", "utilization", "headroom", "cpu_produce", "full_duplex", "zones", "tiered":
 		return true
 	case "write_amplification":
 		return p.values[name] == p.values["amplification"]
-	case "partitions", "producers", "broker_count", "tiered", "cpu_replicate", "cpu_consume", "cpu_serial":
+	case "partitions", "producers", "broker_count", "cpu_serial", "disk_write_bytes", "in_flight_bytes":
 		return p.values[name] > 0
 	case "batch_bytes":
 		return p.values["batch_limit"] > 0
 	case "linger":
 		return p.values["producers"] > 0
-	case "cores":
+	case "record_overhead":
+		return p.values[name] > 0 || p.values["batch"] == 0 // or else it is derived
+	case "read_interference":
+		return p.values["groups"] > 0
+	case "disk_latency":
+		return p.values["batch"] > 0 && p.values["partitions"] > 0
+	case "cpu_replicate", "cpu_consume":
 		return p.values["busy_cores"] > 0
+	case "cores":
+		return p.values["busy_cores"] > 0 || p.decides("memory")
+	case "memory": // with the cores, it sizes the journals
+		return p.values["batch"] > 0 && p.values["disk_iops"] > 0
 	case "disk_fill":
 		return p.values["disk_size"] > 0
-	case "local_retention":
+	case "local_retention", "peak_uploads":
 		return p.values["tiered"] > 0
-	case "zones", "full_duplex":
-		return p.values[name] != 1
 	}
 	return false
 }
@@ -85,6 +96,8 @@ func (plans Plans) inputsByBasis() (lines []string) {
 			items[basis] = append(items[basis], "nodes "+texts[0]+",")
 		case field.Name == "batch_bytes":
 			items[basis] = append(items[basis], field.Flag()+" "+Bytes.Format(plans[0].values["batch_limit"])+",")
+		case texts[0] == unknown && (field.Name == "record_overhead" || field.Name == "read_interference"):
+			items[basis] = append(items[basis], field.Flag()+" 0,")
 		case texts[0] == unknown:
 			items[unknown] = append(items[unknown], field.Flag()+",")
 		case strings.HasPrefix(field.Name, "cpu_"):

@@ -1,6 +1,7 @@
 package sizing
 
 import (
+	"slices"
 	"strings"
 	"testing"
 )
@@ -42,5 +43,30 @@ func TestOnlyRealZerosAreShownAsZero(t *testing.T) {
 	}
 	if got := strings.Join(zeros, " "); got != "upload_out zone_produce zone_replication zone_consume loss_acks_all cost_zones" {
 		t.Errorf("shown as 0: %s", got)
+	}
+}
+
+// An input is used if another value changes what any resource needs.
+func TestSummaryListsEveryInputThatIsUsed(t *testing.T) {
+	for _, settings := range []string{"", "nic=1Gbps", "tiered disk_size=8TB", "cpu_produce=2s cpu_consume=1s", "disk_iops=3000",
+		"producers=50 partitions=4000 disk_iops=3000 memory=64GiB", "batch_bytes=100kB partitions=3", "disk_iops=3000 disk_write_bytes=4096 record_overhead=20"} {
+		p := planOf(t, settings)
+		listed := strings.Join(Plans{p}.inputsByBasis(), " ")
+		for _, field := range Fields {
+			value := p.values[field.Name]
+			others := []float64{value / 10, value * 10}
+			if field.Unit == Switch {
+				others = []float64{1 - value}
+			} else if field.Name == "write_amplification" { // a lower bound, which small batches replace
+				others = []float64{value * 1.001}
+			}
+			for _, other := range others {
+				changed := p.Inputs.with(field.Name, other).solve()
+				isUsed := changed["recommended"] != p.Brokers || !slices.Equal(limits(changed), limits(p.values))
+				if isUsed && !strings.Contains(listed, " "+field.Flag()+" ") {
+					t.Errorf("%q: %s is missing in %s", settings, field.Flag(), listed)
+				}
+			}
+		}
 	}
 }
