@@ -67,8 +67,8 @@ func Parse(text string, defaultPort uint16) (a Address, err error) {
 	if scheme, rest, found := strings.Cut(text, "://"); found {
 		a.Scheme, text = strings.ToUpper(scheme), rest
 	}
-	text = strings.TrimSuffix(text, "/")
-	if _, notIP := netip.ParseAddr(strings.Trim(text, "[]")); defaultPort != NoDefault && text != "" && (notIP == nil || !strings.Contains(text, ":")) {
+	text = fromKafkaForm(strings.TrimSuffix(text, "/"), defaultPort != NoDefault)
+	if defaultPort != NoDefault && text != "" && (isIP(strings.Trim(text, "[]")) || !strings.Contains(text, ":")) {
 		text = Address{Host: strings.Trim(text, "[]"), Port: defaultPort}.String()
 	}
 	host, port, err := net.SplitHostPort(text)

@@ -37,3 +37,27 @@ func TestSameAddress(t *testing.T) {
 		}
 	}
 }
+
+// The wanted values are what Kafka 4.4 and Java make of these.
+func TestKafkaForms(t *testing.T) {
+	for text, want := range map[string]string{
+		"::1:9092": "[::1]:9092", ":::9092": "[::]:9092", "SSL://::1:19092": "[::1]:19092", "[::1:9092": "[::1]:9092",
+		"0:0:0:0:0:0:0:1:1": "[0:0:0:0:0:0:0:1]:1", "fe80::1%eth0:1": "[fe80::1%eth0]:1", "::ffff:127.0.0.1:1": "[::ffff:127.0.0.1]:1",
+		"[h]:1": "h:1", "[]:1": ":1", "my_h.:1": "my_h.:1", "0:1": "0.0.0.0:1", "127.1:1": "127.0.0.1:1",
+		"2130706433:1": "127.0.0.1:1", "010.0.0.1:1": "10.0.0.1:1", "123456789012:1": "123456789012:1",
+	} {
+		for _, port := range []uint16{NoDefault, KafkaPort} {
+			if a, err := Parse(text, port); err != nil || a.String() != want {
+				t.Errorf("%s with default port %d gives %v, %v; want %s", text, port, a, err, want)
+			}
+		}
+	}
+}
+
+func TestHostWithoutPort(t *testing.T) {
+	for _, text := range []string{"fd00::1:2", "fd00::9092", "[::1:9092]", "1:2:3:4:5:6:7:9092", "9092"} {
+		if a, err := Parse(text, KafkaPort); err != nil || a.Host != strings.Trim(text, "[]") {
+			t.Errorf("%s gives %v, %v", text, a, err)
+		}
+	}
+}
