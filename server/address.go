@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -51,9 +52,17 @@ func (r *resolved) hostWarnings() (warnings []SettingWarning) {
 	for _, entry := range peers {
 		check("peers", entry.address)
 	}
+	if r.peering != nil && slices.ContainsFunc(peers, r.lacksSecurityOf) {
+		warnings = append(warnings, SettingWarning{"peers", "as in Kafka, a prefix such as SSL:// turns nothing on",
+			"the peer port lacks that protection", "give PEER that protocol in " + protocolMapSetting + ", or remove the prefix", true})
+	}
 	native, _ := parseAddress(r.NativeAdvertisedAddr)
 	check("native-advertised-addr", native)
 	return warnings
+}
+
+func (r *resolved) lacksSecurityOf(peer peerEntry) bool {
+	return strings.HasSuffix(peer.scheme, "SSL") && r.peerTLS == nil || strings.HasPrefix(peer.scheme, "SASL") && r.peerAccess.Key == nil
 }
 
 // String returns host:port.

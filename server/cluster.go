@@ -144,7 +144,7 @@ func (s *Server) listenPeers(ctx context.Context) error {
 	if p.anyPort {
 		c.Logger.Info("peer address chosen; set peer-addr for a fixed one", "address", listener.Addr().String(), "advertised", p.advertise(p.listen).String())
 	}
-	if !p.listen.loopback() && c.peerTLS == nil && c.peerAccess.Key == nil {
+	if isExposed(listener.Addr()) && c.peerTLS == nil && c.peerAccess.Key == nil {
 		c.Logger.Warn("the peer port is open to other machines, without encryption or authentication", "address", listener.Addr().String())
 	}
 	session := c.millis("broker.session.timeout.ms")

@@ -69,6 +69,7 @@ type peering struct {
 type peerEntry struct {
 	id int32 // -1 if not given
 	address
+	scheme string // without effect, as in Kafka
 }
 
 func parsePeers(text string) (entries []peerEntry, err error) {
@@ -80,6 +81,9 @@ func parsePeers(text string) (entries []peerEntry, err error) {
 				return nil, fmt.Errorf("%q: %q is not a node id", item, id)
 			}
 			entry.id, item = int32(number), rest
+		}
+		if scheme, rest, found := strings.Cut(item, "://"); found {
+			entry.scheme, item = strings.ToUpper(scheme), rest
 		}
 		if entry.address, err = parseAddress(item); err != nil {
 			return nil, err

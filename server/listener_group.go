@@ -34,10 +34,10 @@ func (g listenerGroup) Shutdown(ctx context.Context) error {
 }
 
 func (s *Server) warnIfExposed(e *endpoint, l listener) {
-	if !e.listen.loopback() && e.protocol == "SASL_PLAINTEXT" {
+	if isExposed(l.Addr()) && e.protocol == "SASL_PLAINTEXT" {
 		s.config.Logger.Warn("the listener sends credentials and records to other machines unencrypted", "address", l.Addr().String())
 	}
-	if !e.listen.loopback() && e.protocol == plaintext {
+	if isExposed(l.Addr()) && e.protocol == plaintext {
 		s.config.Logger.Warn("the listener is open to other machines, without encryption or authentication", "address", l.Addr().String())
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"strings"
 
@@ -61,7 +62,8 @@ func (r *resolved) warnings(ctx context.Context) []SettingWarning {
 		all = append(all, SettingWarning{Setting: "log.cleaner.enable", Problem: "compaction is off",
 			Consequence: "compacted topics, including those for offsets and transactions, grow without limit", Remedy: "remove the setting"})
 	}
-	all = slices.Concat(all, r.hostWarnings(), r.listenerWarnings(), r.batchLimitWarnings(), r.volumeWarnings())
+	all = slices.Concat(all, r.hostWarnings(), r.listenerWarnings(), r.batchLimitWarnings(), r.volumeWarnings(),
+		r.weakeningWarnings(), r.loopbackNameWarnings(ctx, net.DefaultResolver))
 	slices.SortStableFunc(all, func(a, b SettingWarning) int { return strings.Compare(a.Setting, b.Setting) })
 	return all
 }

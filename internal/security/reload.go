@@ -120,3 +120,6 @@ func (a *Authority) RejectedTLS() (ports []string) {
 	}
 	return ports
 }
+
+// SkipsHostCheck reports whether dialers accept a certificate for any host. f may be nil.
+func (f *TLSFiles) SkipsHostCheck() bool { return f != nil && f.anyHost }
