@@ -32,7 +32,7 @@ func Beside(ctx context.Context, options BesideOptions) (BesideReport, error) {
 	}
 	run := &besideRun{options: &options, report: &report}
 	var err error
-	if run.cluster, err = newCluster(options.Producer.Brokers, options.Producer.Dial); err != nil {
+	if run.cluster, err = newCluster(options.Producer.Brokers, options.Producer.Dial, options.Producer.Timeout); err != nil {
 		return report, err
 	}
 	defer run.cluster.close()

@@ -12,32 +12,35 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/base/reqtimeout"
 	"ringlog/internal/bench/watchdog"
 )
 
 // cluster is the control plane of a run: it finds out where the raw
 // connections have to go and what they may say.
 type cluster struct {
-	client *kgo.Client
-	seeds  []string
-	abort  context.CancelFunc
+	client  *kgo.Client
+	seeds   []string
+	abort   context.CancelFunc
+	timeout time.Duration // of the setup
 }
 
-func newCluster(brokers []string, dial Dialer) (*cluster, error) {
+func newCluster(brokers []string, dial Dialer, timeout time.Duration) (*cluster, error) {
 	ctx, abort := context.WithCancel(context.Background())
-	client, err := kgo.NewClient(kgo.WithContext(ctx), kgo.SeedBrokers(brokers...), kgo.Dialer(dial.DialContext), kgo.ClientID(clientID), kgo.DisableClientMetrics())
+	client, err := kgo.NewClient(kgo.WithContext(ctx), kgo.SeedBrokers(brokers...), kgo.Dialer(dial.DialContext), kgo.ClientID(clientID), kgo.DisableClientMetrics(),
+		kgo.RequestTimeoutOverhead(reqtimeout.Attempt(timeout)), kgo.RetryTimeout(watchdog.Outlast(timeout)))
 	if err != nil {
 		abort()
 		return nil, fmt.Errorf("perf: brokers: %w", err)
 	}
-	return &cluster{client: client, seeds: brokers, abort: abort}, nil
+	return &cluster{client: client, seeds: brokers, abort: abort, timeout: timeout}, nil
 }
 
 func (c *cluster) close() { c.client.Close() }
 
 // within bounds a step. It aborts the client, because a request's context does not end the handshake of a new connection.
-func (c *cluster) within(ctx context.Context, timeout time.Duration, step func(context.Context) error) error {
-	return watchdog.Within(ctx, timeout, func(ctx context.Context) error {
+func (c *cluster) within(ctx context.Context, step func(context.Context) error) error {
+	return watchdog.Within(ctx, c.timeout, func(ctx context.Context) error {
 		defer context.AfterFunc(ctx, c.abort)()
 		return step(ctx)
 	})
@@ -109,7 +112,7 @@ func (c *cluster) targets(ctx context.Context, topic string) ([]target, error) {
 func (c *cluster) settledTargets(ctx context.Context, topic string) ([]target, error) {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
-	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, watchdog.Outlast(c.timeout))
 	defer cancel()
 	for {
 		targets, err := c.targets(ctx, topic)
@@ -145,7 +148,7 @@ func (c *cluster) ensureTopic(ctx context.Context, topic string, load *Load, rep
 
 func (c *cluster) createTopic(ctx context.Context, topic string, load *Load, replicationFactor int16) error {
 	request := kmsg.NewPtrCreateTopicsRequest()
-	request.TimeoutMillis = 30_000
+	request.TimeoutMillis = reqtimeout.Millis(watchdog.Outlast(c.timeout))
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic = topic
 	t.NumPartitions = int32(load.Partitions)

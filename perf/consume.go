@@ -55,14 +55,14 @@ func newReading(ctx context.Context, options ConsumeOptions) (*reading, error) {
 	if err := options.Validate(); err != nil {
 		return r, err
 	}
-	c, err := newCluster(options.Brokers, options.Dial)
+	const partitionsPerDial = 10 // a login takes about as long as creating so many
+	c, err := newCluster(options.Brokers, options.Dial, watchdog.ForPartitions(options.Timeout, partitionsPerDial*options.Connections))
 	if err != nil {
 		return r, err
 	}
 	defer c.close()
 	var targets []target
-	const partitionsPerDial = 10 // a login takes about as long as creating so many
-	err = c.within(ctx, watchdog.ForPartitions(options.Timeout, partitionsPerDial*options.Connections), func(ctx context.Context) error {
+	err = c.within(ctx, func(ctx context.Context) error {
 		version, err := c.version(ctx, kmsg.Fetch, fetchVersionMin, fetchVersionMax)
 		if err != nil {
 			return err

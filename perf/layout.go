@@ -5,9 +5,11 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/base/reqtimeout"
 	"ringlog/record"
 )
 
@@ -40,12 +42,14 @@ type produceTemplate struct {
 	reply  produceReply
 }
 
+const produceTimeoutMillis = 30_000
+
 // newProduceRequest is the request with one batch for one partition.
 func newProduceRequest(version int16, topic string, partition int32, acks int16, batch []byte) *kmsg.ProduceRequest {
 	request := kmsg.NewPtrProduceRequest()
 	request.SetVersion(version)
 	request.Acks = acks
-	request.TimeoutMillis = 30_000
+	request.TimeoutMillis = produceTimeoutMillis
 	t := kmsg.NewProduceRequestTopic()
 	t.Topic = topic
 	p := kmsg.NewProduceRequestTopicPartition()
@@ -188,4 +192,10 @@ func buildBatch(load *Load, nowMillis int64) (batch []byte, records int, err err
 	}
 	batch, err = builder.Build()
 	return bytes.Clone(batch), records, err
+}
+
+// setTimeout replaces the time that the broker may take.
+func (t *produceTemplate) setTimeout(timeout time.Duration) {
+	field := bytes.Index(t.before, binary.BigEndian.AppendUint32(nil, produceTimeoutMillis)) // only constants and acks precede it
+	binary.BigEndian.PutUint32(t.before[field:], uint32(reqtimeout.Millis(timeout)))
 }

@@ -17,14 +17,14 @@ func Produce(ctx context.Context, options ProduceOptions) (Report, error) {
 	if err := options.Validate(); err != nil {
 		return report, err
 	}
-	c, err := newCluster(options.Brokers, options.Dial)
+	c, err := newCluster(options.Brokers, options.Dial, watchdog.ForPartitions(options.Timeout, options.Partitions))
 	if err != nil {
 		return report, err
 	}
 	defer c.close()
 	var version int16
 	var targets []target
-	err = c.within(ctx, watchdog.ForPartitions(options.Timeout, options.Partitions), func(ctx context.Context) (err error) {
+	err = c.within(ctx, func(ctx context.Context) (err error) {
 		if version, err = c.version(ctx, kmsg.Produce, produceVersionMin, produceVersionMax); err != nil {
 			return err
 		}

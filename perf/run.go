@@ -32,6 +32,9 @@ func generate(ctx context.Context, report *Report, load *Load, targets []target,
 	producers, err := connect(ctx, load, targets, func(partition int32) *produceTemplate {
 		t := newProduceTemplate(version, topic, partition, load.Acks, batch)
 		t.stamps = stamps
+		if report.Setup.Driver != bareDriver { // the bare server expects fixed bytes
+			t.setTimeout(watchdog.Outlast(load.Timeout))
+		}
 		return t
 	}, records)
 	defer func() {

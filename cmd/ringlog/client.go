@@ -19,6 +19,7 @@ import (
 
 	"ringlog/internal/admin/clusterstatus"
 	"ringlog/internal/base/hostport"
+	"ringlog/internal/base/reqtimeout"
 	"ringlog/internal/bench/wiretap"
 	"ringlog/internal/security/clientauth"
 	"ringlog/meta"
@@ -45,7 +46,7 @@ func (app *application) connect(ctx context.Context, options ...kgo.Opt) (*kgo.C
 		kgo.ClientID("ringlog-cli"),
 		kgo.SoftwareNameAndVersion("ringlog", softwareVersion()),
 		kgo.DialTimeout(min(app.timeout, dialTimeoutMax)),
-		kgo.RequestTimeoutOverhead(app.timeout),
+		kgo.RequestTimeoutOverhead(min(app.timeout, reqtimeout.AttemptMax)),
 		kgo.RetryTimeout(app.timeout),
 		kgo.MetadataMinAge(250 * time.Millisecond), // the default of 5 s would outlast a failover
 	}, options...)

@@ -39,23 +39,34 @@ func (app *application) securityFlags(command *cobra.Command) {
 // newKafkaClient is kgo.NewClient with the command's TLS and SASL settings.
 func (app *application) newKafkaClient(options ...kgo.Opt) (*kgo.Client, error) {
 	if app.auth.TLS != nil {
-		dial := dialerFor(app.auth.DialTLS(), min(app.timeout, dialTimeoutMax))
+		dial := dialerFor(app.auth.DialTLS(), app.timeout)
 		options = append([]kgo.Opt{kgo.Dialer(dial)}, options...) // produce brings its own
 	}
 	if app.auth.SASL != nil {
-		options = append(options, kgo.SASL(app.auth.SASL))
+		options = append(options, kgo.SASL(app.auth.SASL), kgo.WithHooks(&app.logins))
 	}
 	return kgo.NewClient(append(options, kgo.DisableClientMetrics())...) // a last push could delay the exit by a second
 }
 
-// dialerFor returns a plaintext dialer if config is nil.
+// dialerFor returns a plaintext dialer if config is nil. The TLS handshake may take the whole timeout, like a request.
 func dialerFor(config *tls.Config, timeout time.Duration) clientauth.Dialer {
-	plain := &net.Dialer{Timeout: timeout}
+	plain := &net.Dialer{Timeout: min(timeout, dialTimeoutMax)}
 	if config == nil {
 		return plain.DialContext
 	}
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		return (&tls.Dialer{NetDialer: plain, Config: tlsconn.ForAddress(config, address)}).DialContext(ctx, network, address)
+		ctx, cancel := context.WithTimeout(ctx, timeout)
+		defer cancel()
+		socket, err := plain.DialContext(ctx, network, address)
+		if err != nil {
+			return nil, err
+		}
+		secured := tls.Client(socket, tlsconn.ForAddress(config, address))
+		if err := secured.HandshakeContext(ctx); err != nil {
+			_ = socket.Close()
+			return nil, err
+		}
+		return secured, nil
 	}
 }
 

@@ -73,6 +73,7 @@ func (c *consumeRun) prepareSearch() (err error) {
 		if registry, err = schemas.New(address); err != nil {
 			return usageErrorf("--schema-registry or %s: %w", registryVariable, err)
 		}
+		registry.Timeout = c.app.timeout
 	} else if c.query.KeyFormat == search.Registry || c.query.ValueFormat == search.Registry {
 		return usageErrorf("the format registry needs --schema-registry or %s", registryVariable)
 	}

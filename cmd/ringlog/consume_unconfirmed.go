@@ -13,12 +13,14 @@ import (
 
 	"ringlog/client"
 	"ringlog/internal/admin/readable"
+	"ringlog/internal/base/reqtimeout"
 	"ringlog/internal/base/seek"
 )
 
 // readableSpans is resolveSpans with unconfirmed offsets where there are no others.
 func (c *consumeRun) readableSpans(ctx context.Context, topic string, from, until seek.Position) (map[int32]*span, error) {
 	admin := kadm.NewClient(c.client)
+	admin.SetTimeoutMillis(reqtimeout.Extend(c.client, reqtimeout.AdminMillis))
 	partitions, err := partitionsOf(ctx, admin, topic)
 	if err != nil {
 		return nil, err

@@ -151,7 +151,7 @@ func (app *application) explain(err error) error {
 	case errors.Is(err, context.Canceled):
 		return &failure{code: exitInterrupted, cause: errors.New("interrupted")}
 	case errors.As(err, &kafka):
-		return explainKafka(err, kafka)
+		return app.logins.explain(explainKafka(err, kafka))
 	case isUnreachable(err):
 		if f := app.silence(err); f != nil {
 			return f

@@ -97,7 +97,7 @@ func (app *application) produce(ctx context.Context, topic string, f produceFlag
 	var batchBytes atomic.Int32 // lowered to the topic's limit before the first record
 	batchBytes.Store(f.batchBytes)
 	options = append(options, kgo.ProducerBatchMaxBytesFn(func(string) int32 { return batchBytes.Load() }))
-	refused := &refusals{tls: app.auth.DialTLS()}
+	refused := &refusals{dialer: dialerFor(app.auth.DialTLS(), app.timeout)}
 	unanswered := f.acks == "none" || f.acks == "0"
 	if !unanswered {
 		options = append(options, kgo.Dialer(refused.dial))

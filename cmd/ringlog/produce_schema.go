@@ -49,6 +49,7 @@ func (s *produceSchemas) load(ctx context.Context, timeout time.Duration) error 
 	if err != nil {
 		return usageErrorf("--schema-registry: %w", err)
 	}
+	registry.Timeout = timeout
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for i := range s.parts {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -14,13 +13,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/base/framing"
+	"ringlog/internal/security/clientauth"
 )
 
 // refusals reads along on a producer's connections and remembers what brokers refused last. The client itself repeats what may
 // pass, a full disk among it, without a word until its time is up, and of what does not pass it keeps
 // the code and drops the broker's sentence (KIP-467).
 type refusals struct {
-	tls *tls.Config // nil for plaintext
+	dialer clientauth.Dialer
 
 	mu   sync.Mutex
 	last *refusal
@@ -43,7 +43,7 @@ func (r *refusals) explain(err error) error {
 
 // dial connects and reads along.
 func (r *refusals) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	connection, err := dialerFor(r.tls, dialTimeoutMax)(ctx, network, address)
+	connection, err := r.dialer(ctx, network, address)
 	if err != nil {
 		return nil, err
 	}

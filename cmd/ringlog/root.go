@@ -31,6 +31,7 @@ type application struct {
 	wait      time.Duration // for a broker to answer for the first time
 
 	timeoutGiven bool
+	logins       logins
 }
 
 // run executes one command line and returns the exit code.

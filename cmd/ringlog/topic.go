@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/admin/clusterstatus"
+	"ringlog/internal/base/reqtimeout"
 	"ringlog/internal/base/units"
 )
 
@@ -48,7 +49,7 @@ func (app *application) withClientAndAdmin(ctx context.Context, function func(*k
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	admin.SetTimeoutMillis(int32(app.timeout.Milliseconds()))
+	admin.SetTimeoutMillis(reqtimeout.Millis(app.timeout))
 	return function(client, admin)
 }
 

@@ -47,7 +47,10 @@ func newUserCreate(app *application) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if err := setPassword(ctx, kadm.NewClient(client), users[0], password, mechanism); err != nil {
+		err = app.whereLoggedIn(client, func(client *kgo.Client) error {
+			return setPassword(ctx, kadm.NewClient(client), users[0], password, mechanism)
+		})
+		if err != nil {
 			return err
 		}
 		return app.print(userReport{users[0], mechanism.String()}, func() { fmt.Fprintf(app.output, "Set the %s password of user %q\n", mechanism, users[0]) })

@@ -10,9 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/base/features"
+	"ringlog/internal/base/reqtimeout"
 )
 
-// changeTimeout bounds one change on the broker.
+// changeTimeout bounds one change on the broker, unless the client waits longer.
 const changeTimeout = 2 * time.Minute
 
 // Send has a Ringlog cluster carry out a request. Response.Error is not turned into an error.
@@ -35,6 +36,9 @@ func Send(ctx context.Context, client kmsg.Requestor, r Request) (response Respo
 	} else {
 		request := kmsg.NewPtrUpdateFeaturesRequest()
 		request.TimeoutMillis = int32(changeTimeout.Milliseconds())
+		if c, ok := client.(reqtimeout.Client); ok {
+			request.TimeoutMillis = reqtimeout.Extend(c, request.TimeoutMillis)
+		}
 		request.UnknownTags.Set(features.MirrorTag, body)
 		updated, err := request.RequestWith(ctx, client)
 		if err != nil {

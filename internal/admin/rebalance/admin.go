@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/base/reqtimeout"
 )
 
 func responseError(code int16, message *string) error {
@@ -129,6 +131,7 @@ func (c *Cluster) Elect(ctx context.Context, topics []string, unclean bool) ([]E
 		return nil, err
 	}
 	request := kmsg.NewPtrElectLeadersRequest()
+	request.TimeoutMillis = reqtimeout.Extend(c.client, request.TimeoutMillis)
 	if unclean {
 		request.ElectionType = 1
 	}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/base/reqtimeout"
 )
 
 const (
@@ -62,6 +64,7 @@ func (c *Cluster) reassign(ctx context.Context, moves []*Partition, changesFacto
 		return nil
 	}
 	request := kmsg.NewPtrAlterPartitionAssignmentsRequest()
+	request.TimeoutMillis = reqtimeout.Extend(c.client, request.TimeoutMillis)
 	request.AllowReplicationFactorChange = changesFactor
 	places := map[string]int{}
 	for _, p := range moves {

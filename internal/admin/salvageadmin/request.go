@@ -10,9 +10,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/base/features"
+	"ringlog/internal/base/reqtimeout"
 )
 
-// changeTimeoutMillis bounds one change on the broker.
+// changeTimeoutMillis bounds one change on the broker, unless the client waits longer.
 const changeTimeoutMillis = 30_000
 
 // rejection is a Kafka error with the broker's own message.
@@ -38,7 +39,7 @@ func send(ctx context.Context, client *kgo.Client, broker int32, r features.Salv
 	tags.Set(features.SalvageTag, body)
 	var carrier kmsg.Request = &kmsg.DescribeProducersRequest{UnknownTags: tags}
 	if r.Op.Changes() {
-		carrier = &kmsg.DeleteRecordsRequest{TimeoutMillis: changeTimeoutMillis, UnknownTags: tags}
+		carrier = &kmsg.DeleteRecordsRequest{TimeoutMillis: reqtimeout.Extend(client, changeTimeoutMillis), UnknownTags: tags}
 	}
 	carried, err := client.Broker(int(broker)).Request(ctx, carrier)
 	if _, isKafka := errors.AsType[*kerr.Error](err); err != nil && !isKafka && ctx.Err() == nil {

@@ -48,6 +48,9 @@ var (
 
 // Registry is a client with a cache. It is safe for concurrent use.
 type Registry struct {
+	// Timeout replaces lookupTimeout if it is longer. Set it before the first lookup.
+	Timeout time.Duration
+
 	// decoding is held while a Protobuf message is in memory.
 	decoding sync.Mutex
 	// encoding is held while JSON input is in memory, which expands as much.
@@ -147,7 +150,7 @@ func (d *Decoder) lookup(ctx context.Context, id schemaKey) *entry {
 		return e
 	}
 	if d.lookups++; d.lookups == 1 || d.Unbounded {
-		d.deadline = time.Now().Add(lookupTimeout)
+		d.deadline = time.Now().Add(max(lookupTimeout, d.Registry.Timeout))
 	} else if d.lookups > lookupsMax || time.Now().After(d.deadline) {
 		return &entry{err: errors.New("not looked up yet; reload the page")}
 	}

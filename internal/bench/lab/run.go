@@ -31,6 +31,10 @@ const (
 func Retry(ctx context.Context, try func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	return retryUntilDone(ctx, try)
+}
+
+func retryUntilDone(ctx context.Context, try func(context.Context) error) error {
 	for {
 		err := try(ctx)
 		if err == nil {

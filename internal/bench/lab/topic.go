@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/base/reqtimeout"
 	"ringlog/internal/bench/watchdog"
 	"ringlog/perf"
 )
@@ -58,13 +59,16 @@ func (t Target) observerClient(ctx context.Context) (*kgo.Client, error) {
 // withAdmin runs a step that involves so many partitions. The client ends with the step's context, because a
 // request's context does not end the handshake of a new connection.
 func (t Target) withAdmin(ctx context.Context, partitions int, step func(context.Context, *kadm.Client) error) error {
-	return watchdog.Within(ctx, t.stepTimeout(partitions), func(ctx context.Context) error {
-		client, err := t.kafkaClient(kgo.WithContext(ctx))
+	limit := t.stepTimeout(partitions)
+	return watchdog.Within(ctx, limit, func(ctx context.Context) error {
+		client, err := t.kafkaClient(kgo.WithContext(ctx), kgo.RequestTimeoutOverhead(reqtimeout.Attempt(limit)), kgo.RetryTimeout(watchdog.Outlast(limit)))
 		if err != nil {
 			return err
 		}
 		defer client.Close()
-		return step(ctx, kadm.NewClient(client))
+		admin := kadm.NewClient(client)
+		admin.SetTimeoutMillis(reqtimeout.Millis(watchdog.Outlast(limit)))
+		return step(ctx, admin)
 	})
 }
 
@@ -117,7 +121,7 @@ func (j *Job) create(ctx context.Context, names []string) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
-	return j.withAdmin(outlive(ctx, 5*time.Second), len(names)*j.Partitions, func(ctx context.Context, admin *kadm.Client) error {
+	err := j.withAdmin(outlive(ctx, 5*time.Second), len(names)*j.Partitions, func(ctx context.Context, admin *kadm.Client) error {
 		responses, err := admin.CreateTopics(ctx, int32(j.Partitions), int16(j.Replicas), j.topicConfigs(), names...)
 		for _, response := range responses.Sorted() {
 			if response.Err != nil && response.ErrMessage != "" {
@@ -125,6 +129,21 @@ func (j *Job) create(ctx context.Context, names []string) error {
 			}
 		}
 		return cmp.Or(err, responses.Error())
+	})
+	if errors.Is(err, kerr.KafkaStorageError) && j.awaitLogs(ctx, names) == nil {
+		return nil
+	}
+	return err
+}
+
+// awaitLogs waits out a stall of a disk, during which a broker creates topics but reports their logs as offline.
+func (j *Job) awaitLogs(ctx context.Context, names []string) error {
+	return j.withAdmin(ctx, len(names)*j.Partitions, func(ctx context.Context, admin *kadm.Client) error {
+		if topics, err := admin.ListTopics(ctx, names...); cmp.Or(err, topics.Error()) != nil { // they were not created
+			return cmp.Or(err, topics.Error())
+		}
+		_, err := awaitEndOffsets(ctx, admin, names)
+		return err
 	})
 }
 
@@ -158,10 +177,16 @@ func (kafkaTopics) DeletedRecords(ctx context.Context, job Job) (deleted int64, 
 // endOffsets waits until every partition is served and returns its log end offset.
 func (j *Job) endOffsets(ctx context.Context) (ends kadm.ListedOffsets, err error) {
 	err = j.withAdmin(ctx, j.TotalPartitions(), func(ctx context.Context, admin *kadm.Client) error {
-		return Retry(ctx, func(ctx context.Context) (err error) {
-			ends, err = admin.ListEndOffsets(ctx, j.topics()...)
-			return cmp.Or(err, ends.Error())
-		})
+		ends, err = awaitEndOffsets(ctx, admin, j.topics())
+		return err
+	})
+	return ends, err
+}
+
+func awaitEndOffsets(ctx context.Context, admin *kadm.Client, topics []string) (ends kadm.ListedOffsets, err error) {
+	err = retryUntilDone(ctx, func(ctx context.Context) (err error) {
+		ends, err = admin.ListEndOffsets(ctx, topics...)
+		return cmp.Or(err, ends.Error())
 	})
 	return ends, err
 }

@@ -87,3 +87,6 @@ func ForPartitions(timeout time.Duration, partitions int) time.Duration {
 	const partitionsPerTimeout = 250
 	return timeout * time.Duration(1+partitions/partitionsPerTimeout)
 }
+
+// Outlast returns a timeout for the requests and retries under a watchdog, so that the watchdog expires first.
+func Outlast(timeout time.Duration) time.Duration { return max(2*timeout, 30*time.Second) }
