@@ -44,7 +44,7 @@ func TestSettingsOfSeparateRoles(t *testing.T) {
 		controller + "inter.broker.listener.name=IN metadata.log.dir=/meta logs.dir=/logs": "in /meta; warnings []",
 		controller + "logs.dir=/data":                                      "set log.dirs",
 		controller + "native-addr=127.0.0.1:9192":                          "does not open NATIVE://127.0.0.1:9192",
-		controller + "num.partitions=6 min.insync.replicas=3":              "warnings []",
+		controller + "num.partitions=6 min.insync.replicas=2":              "warnings []",
 		broker + plain + "auto.leader.rebalance.enable=false":              "set it on the controllers",
 		controller + "log.retention.hours=3":                               "set it on the brokers",
 		controller + sasl + logins:                                         "add PEER:SSL",
