@@ -52,14 +52,16 @@ func (t *transactions) forgetIdentities() {
 }
 
 // deriveLateStarts completes a snapshot. The table may no longer have the transaction's first batch, so a start is
-// late if the earlier sequences do not fit into its offsets. Missing one costs an abort, but commits no foreign records.
+// late if the earlier sequences do not fit into its offsets, or if the table has not seen sequence 0, as after an expiry.
+// Missing one costs an abort, but commits no foreign records.
 func (t *txnState) deriveLateStarts(producers *producerTable) {
 	for id, open := range t.open { // in any order: entries are independent
 		_, marked := t.markers[id]
 		open.lateStart = !marked
 		if slot, known := producers.slots[id]; known {
-			oldest := producers.table.at(slot).batches[0]
-			open.lateStart = !marked && int64(oldest.baseSequence) > oldest.baseOffset-open.first
+			e := producers.table.at(slot)
+			oldest, resumed := e.batches[0], e.known < sequencesKnownMax && e.known <= e.lastSequence
+			open.lateStart = !marked && (resumed || int64(oldest.baseSequence) > oldest.baseOffset-open.first)
 		}
 		t.open[id] = open
 	}

@@ -1,9 +1,17 @@
 package replica
 
-import "maps"
+import (
+	"cmp"
+	"maps"
+	"slices"
+)
 
 // markerKeepMinMillis outlasts the requests that a marker has to reject as late, however soon producers expire.
 const markerKeepMinMillis = 600_000
+
+// expiredMarkersKept is how many markers outlive their producers. A producer can pause for longer than its expiration and
+// continue in the same epoch, and the checks in lost_markers.go are exact only with its last marker.
+const expiredMarkersKept = 256
 
 // setMarker records the last marker of a producer.
 func (t *txnState) setMarker(producerID int64, m marker) {
@@ -17,7 +25,7 @@ func (t *txnState) setMarker(producerID int64, m marker) {
 // an eighth, so that a walk over all markers is rare and usually frees many.
 func (p *Partition) expireMarkers(nowMillis int64) (freed int) {
 	t, before := &p.txns, len(p.txns.markers)
-	if before == 0 {
+	if before <= expiredMarkersKept {
 		return 0
 	}
 	keepMillis := max(p.producers.expirationMillis(), markerKeepMinMillis)
@@ -25,16 +33,29 @@ func (p *Partition) expireMarkers(nowMillis int64) (freed int) {
 		return 0
 	}
 	t.markersFromMillis = nowMillis - keepMillis
-	maps.DeleteFunc(t.markers, func(id int64, m marker) bool {
-		if m.millis > t.markersFromMillis {
-			return false
-		}
-		_, isOpen := t.open[id]
-		_, known := p.producers.slots[id]
-		return !isOpen && !known
-	})
+	expired := p.expiredMarkers()
+	for _, id := range expired[min(len(expired), expiredMarkersKept):] {
+		delete(t.markers, id)
+	}
 	if len(t.markers) <= before/2 { // a Go map never shrinks
 		t.markers = maps.Collect(maps.All(t.markers)) // the copy is the same in any order
 	}
 	return before - len(t.markers)
+}
+
+// expiredMarkers returns the producers whose markers are overdue. Those most likely to return come first: the ones with
+// more than one transaction, and then the most recent.
+func (p *Partition) expiredMarkers() (producerIDs []int64) {
+	t := &p.txns
+	for id, m := range t.markers { // in any order: sorted below
+		_, isOpen := t.open[id]
+		if _, known := p.producers.slots[id]; !isOpen && !known && m.millis <= t.markersFromMillis {
+			producerIDs = append(producerIDs, id)
+		}
+	}
+	slices.SortFunc(producerIDs, func(x, y int64) int {
+		a, b := t.markers[x], t.markers[y]
+		return cmp.Or(cmp.Compare(min(uint32(b.serial), 2), min(uint32(a.serial), 2)), cmp.Compare(b.offset, a.offset))
+	})
+	return producerIDs
 }
