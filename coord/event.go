@@ -7,8 +7,8 @@ const (
 	// eventBurst is how many lines of it may come at once: a hundred groups that lose a member with the same
 	// application are worth some names.
 	eventBurst = 20
-	// The same two for an Event that is Routine.
-	routineIntervalMillis, routineBurst = 3_600_000, 4
+	// routineIntervalMillis replaces eventIntervalMillis for an Event that is Routine.
+	routineIntervalMillis = 3_600_000
 )
 
 // eventLimits bounds what machines log, message by message; messages are constants, so there are few.
@@ -22,9 +22,9 @@ type eventLimit struct {
 
 // allow says whether a message may be logged now, and how many were left out since the last one.
 func (l eventLimits) allow(e *Event, nowMillis int64) (skipped int64, ok bool) {
-	intervalMillis, burst := int64(eventIntervalMillis), int64(eventBurst)
+	intervalMillis := int64(eventIntervalMillis)
 	if e.Routine {
-		intervalMillis, burst = routineIntervalMillis, routineBurst
+		intervalMillis = routineIntervalMillis
 	}
 	limit := l[e.Message]
 	if limit == nil {
@@ -32,7 +32,7 @@ func (l eventLimits) allow(e *Event, nowMillis int64) (skipped int64, ok bool) {
 		l[e.Message] = limit
 	}
 	limit.paidMillis = max(limit.paidMillis, nowMillis)
-	if limit.paidMillis-nowMillis >= burst*intervalMillis {
+	if limit.paidMillis-nowMillis >= eventBurst*intervalMillis {
 		limit.skipped++
 		return 0, false
 	}

@@ -33,7 +33,7 @@ func TestRoutineEventsAreLoggedHourly(t *testing.T) {
 			lines++
 		}
 	}
-	if lines != routineBurst+3 {
+	if lines != eventBurst+3 {
 		t.Errorf("%d lines in three hours", lines)
 	}
 }
