@@ -54,14 +54,8 @@ func (app *application) printClusterStatus(s clusterstatus.Status, allFixes bool
 		app.printFindings(s.Findings, allFixes)
 		return
 	}
-	verdict := "healthy"
-	if !s.Healthy {
-		verdict = "unhealthy"
-	} else if len(s.Findings) > 0 && s.Findings[0].Severity == health.Critical {
-		verdict = "healthy apart from the problems below"
-	}
 	fmt.Fprintf(app.output, "Cluster %s is %s\nController: %s\nPartitions: %d (%d under-replicated, %d offline)\n",
-		printable(s.ClusterID), verdict, brokerOrNone(s.Controller), s.Partitions, len(s.UnderReplicated), len(s.Offline))
+		printable(s.ClusterID), clusterVerdict(s), brokerOrNone(s.Controller), s.Partitions, len(s.UnderReplicated), len(s.Offline))
 	if s.AvailableLevel > 1 {
 		fmt.Fprintf(app.output, "Feature level: %d\n", s.FeatureLevel)
 	}
@@ -77,6 +71,23 @@ func (app *application) printClusterStatus(s clusterstatus.Status, allFixes bool
 	app.printUnhealthyPartitions("OFFLINE", s.Offline)
 	app.printUnhealthyPartitions("UNDER-REPLICATED", s.UnderReplicated)
 	app.printDisputes(slices.Concat(s.Offline, s.UnderReplicated))
+}
+
+func clusterVerdict(s clusterstatus.Status) string {
+	has := func(kind health.Kind) bool {
+		return slices.ContainsFunc(s.Findings, func(p health.Problem) bool { return p.Kind == kind })
+	}
+	switch {
+	case !s.Healthy:
+		return "unhealthy"
+	case has(health.LimitReached):
+		return "at a limit that affects clients"
+	case len(s.Findings) > 0 && s.Findings[0].Severity == health.Critical:
+		return "healthy apart from the problems below"
+	case has(health.LimitNear):
+		return "close to a limit"
+	}
+	return "healthy"
 }
 
 func (app *application) printFindings(problems []health.Problem, allFixes bool) {

@@ -6,10 +6,16 @@ import (
 	"ringlog/internal/base/limits"
 )
 
+// The kinds that the first line of `cluster status` mentions.
+const (
+	LimitReached Kind = "limit-reached"
+	LimitNear    Kind = "limit-near"
+)
+
 // None of these fails the status, because that would block the rolling restart that raises the limit.
 var (
-	limitReachedRule   = limitRule("limit-reached", Critical, limits.Reached)
-	limitNearRule      = limitRule("limit-near", Warning, limits.Near)
+	limitReachedRule   = limitRule(LimitReached, Critical, limits.Reached)
+	limitNearRule      = limitRule(LimitNear, Warning, limits.Near)
 	lagUnmonitoredRule = limitRule("lag-unmonitored", Warning, limits.Unmonitored)
 )
 
