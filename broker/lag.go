@@ -11,6 +11,7 @@ import (
 
 	"ringlog/engine"
 	"ringlog/group"
+	"ringlog/internal/base/census"
 	"ringlog/lag"
 	"ringlog/meta"
 )
@@ -191,7 +192,7 @@ func (w *lagWatch) round(ctx context.Context) {
 func (w *lagWatch) lookAtGroups(ctx context.Context, plan *lagPlan) (complete bool) {
 	room, complete := lagUncommittedMax, true
 	for _, planned := range plan.pages {
-		page, err := awaitAnswer[*group.PositionsPage](ctx, w.broker.groups.ask(planned.coordinator, &group.PositionsOf{GroupIDs: planned.groups}))
+		page, err := awaitAnswer[*group.PositionsPage](ctx, w.broker.groups.ask(planned.coordinator, &census.PositionsOf{GroupIDs: planned.groups}))
 		if err != nil {
 			complete = false
 			continue

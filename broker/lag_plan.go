@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/group"
+	"ringlog/internal/base/census"
 	"ringlog/meta"
 )
 
@@ -15,7 +15,7 @@ import (
 type lagPlan struct {
 	// pages has the groups with members first.
 	pages []lagPage
-	// usedMillis has group.Usage.UsedMillis of the chosen groups without members.
+	// usedMillis has census.Usage.UsedMillis of the chosen groups without members.
 	usedMillis map[string]int64
 	// leftOut counts the offsets without room.
 	leftOut int
@@ -34,7 +34,7 @@ type lagPage struct {
 }
 
 type lagCandidate struct {
-	group.Usage
+	census.Usage
 	coordinator int32
 }
 
@@ -46,7 +46,7 @@ func (w *lagWatch) census(ctx context.Context, topic *meta.Topic) (all []lagCand
 	complete = true
 	for i := range topic.Partitions {
 		for from, more := "", topic.Partitions[i].Leader == w.broker.options.NodeID; more; {
-			page, err := awaitAnswer[*group.CensusPage](ctx, w.broker.groups.ask(int32(i), &group.Census{From: from}))
+			page, err := awaitAnswer[*census.Page](ctx, w.broker.groups.ask(int32(i), &census.List{From: from}))
 			if err != nil {
 				complete = false
 				break

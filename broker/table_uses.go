@@ -23,32 +23,34 @@ func (b *Broker) TableUses(lagSeriesMax int) []limits.Use {
 		{Table: limits.LagUncommitted, Used: int64(needs.uncommitted), Max: lagUncommittedMax},
 		{Table: limits.LagQueues, Used: int64(needs.queuePartitions), Max: lagOffsetsMax},
 	}
-	for _, size := range b.Image().TableSizes(b.options.NodeID) {
-		uses = append(uses, limits.Use{Table: limits.Table(size.Name), Used: int64(size.Count), Max: int64(size.Max)})
-	}
-	return uses
+	return append(uses, b.Image().TableUses(b.options.NodeID)...)
 }
 
 // coordinatorUse includes the partitions of a coordinator's topic that this broker would take over if one broker stopped, as
 // in a rolling restart.
 func (b *Broker) coordinatorUse(topicName string, table limits.Table, used, limit int64) limits.Use {
 	use := limits.Use{Table: table, Used: used, Max: limit}
-	topic, ok := b.Image().Topic(topicName)
-	if !ok {
-		return use
+	if topic, ok := b.Image().Topic(topicName); ok {
+		use.Takeover = topicTakeover(topic, b.options.NodeID, used)
 	}
+	return use
+}
+
+func topicTakeover(topic *meta.Topic, node int32, used int64) int64 {
 	led, holders := 0, map[int32]bool{}
 	for i := range topic.Partitions {
 		p := &topic.Partitions[i]
-		if p.Leader == b.options.NodeID {
+		if p.Leader == node {
 			led++
+		}
+		if len(p.Replicas) < 2 {
+			continue // no broker can take it over
 		}
 		for _, id := range p.Replicas {
 			holders[id] = true
 		}
 	}
-	use.Takeover = takeover(used, int64(led), int64(len(topic.Partitions)), int64(len(holders)))
-	return use
+	return takeover(used, int64(led), int64(len(topic.Partitions)), int64(len(holders)))
 }
 
 // takeover assumes that partitions are equally large and spread evenly.

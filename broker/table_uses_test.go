@@ -1,6 +1,10 @@
 package broker
 
-import "testing"
+import (
+	"testing"
+
+	"ringlog/meta"
+)
 
 func TestTakeoverCountsOneStoppedBroker(t *testing.T) {
 	for _, c := range []struct{ led, brokers, want int64 }{
@@ -13,6 +17,15 @@ func TestTakeoverCountsOneStoppedBroker(t *testing.T) {
 	} {
 		if got := takeover(100, c.led, 48, c.brokers); got != c.want {
 			t.Errorf("%+v: %d", c, got)
+		}
+	}
+}
+
+func TestUnreplicatedCoordinatorsAreNotTakenOver(t *testing.T) {
+	for factor, want := range map[int]int64{1: 0, 2: 100} {
+		topic := &meta.Topic{Partitions: []meta.Partition{{Leader: 1, Replicas: []int32{1, 2}[:factor]}, {Leader: 2, Replicas: []int32{2, 1}[:factor]}}}
+		if got := topicTakeover(topic, 1, 100); got != want {
+			t.Errorf("replication factor %d: %d, want %d", factor, got, want)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"ringlog/coord"
+	"ringlog/internal/base/census"
 )
 
 func TestWalksOverManyGroupsTakeBoundedSteps(t *testing.T) {
@@ -14,9 +15,9 @@ func TestWalksOverManyGroupsTakeBoundedSteps(t *testing.T) {
 		r.must(r.commit(fmt.Sprint("group-", n), "orders", 1))
 	}
 	counted := 0
-	for page := (&CensusPage{More: true}); page.More; counted += len(page.Groups) {
-		page = r.ask(&Census{From: page.Next}).(*CensusPage)
-		if first := page.Groups[0]; len(page.Groups) > visitsPerStepMax || first != (Usage{GroupID: first.GroupID, Offsets: 1, UsedMillis: r.now}) {
+	for page := (&census.Page{More: true}); page.More; counted += len(page.Groups) {
+		page = r.ask(&census.List{From: page.Next}).(*census.Page)
+		if first := page.Groups[0]; len(page.Groups) > visitsPerStepMax || first != (census.Usage{GroupID: first.GroupID, Offsets: 1, UsedMillis: r.now}) {
 			t.Fatalf("a page of %d groups begins with %+v", len(page.Groups), first)
 		}
 	}

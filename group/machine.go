@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"ringlog/coord"
+	"ringlog/internal/base/census"
 	"ringlog/meta"
 )
 
@@ -115,11 +116,17 @@ func (m *Machine) Loaded(nowMillis int64, effects *coord.Effects) {
 
 // Step takes one request; its Body is one of this package's request types.
 func (m *Machine) Step(nowMillis int64, r coord.Request, effects *coord.Effects) {
-	body, ok := r.Body.(request)
-	if !ok {
+	c := call{nowMillis: nowMillis, full: r.Full, token: r.Token, effects: effects}
+	switch body := r.Body.(type) {
+	case request:
+		body.step(m, c)
+	case *census.List:
+		m.listUsage(c, body)
+	case *census.PositionsOf:
+		m.listPositions(c, body)
+	default:
 		panic(fmt.Sprintf("group: %T is no request", r.Body))
 	}
-	body.step(m, call{nowMillis: nowMillis, full: r.Full, token: r.Token, effects: effects})
 	m.measure()
 }
 

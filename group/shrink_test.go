@@ -40,8 +40,8 @@ func TestAbandonedGroupsShrinkAndStillWork(t *testing.T) {
 		r.pass(shrinkAfterMillis + 2*r.config.OffsetsCheckIntervalMillis)
 		after := heap() - base
 		t.Logf("%s: %d bytes of heap per group, then %d; %d counted", protocol, before, after, r.machine.HeldBytes()/groups)
-		if after > before*4/5 {
-			t.Fail()
+		if counted := r.machine.HeldBytes() / groups; after > before*4/5 || counted > 600 || before > counted+2100 || after > counted+800 {
+			t.Errorf("%s: that exceeds the figures in docs/limits.md", protocol)
 		}
 		visit(r, "group-0")
 		if got := r.offset("group-0", "orders"); got != 1 {

@@ -1,19 +1,19 @@
 package replica
 
-import "ringlog/engine"
+import (
+	"ringlog/engine"
+	"ringlog/internal/base/limits"
+)
 
 // A partition is charged to its budget from EventOpened to EventClosing. Forks and logs that fail to open get
 // neither event, so they leave no charge behind.
 
 const (
 	// snapshotProducersMax keeps a snapshot's producers within 144 MiB. Every release reads snapshots of up to 256 MiB.
-	snapshotProducersMax = 1 << 20
+	snapshotProducersMax = limits.PartitionProducersMax
 	// forgetStepMax bounds the producers that expire, or are evicted, in one step of an open log.
 	forgetStepMax = 16384
 )
-
-// BudgetedProducersMax is how many producers one partition remembers, however large its ProducerBudget is.
-const BudgetedProducersMax = snapshotProducersMax
 
 // ProducerBudget bounds the producers that several partitions remember together. Sizes are numbers of producers in
 // one partition. Its methods are called on the logs' shards and must not block.

@@ -124,7 +124,8 @@ type Config struct {
 	MetricTopicsMax int
 	// MetricPartitionsMax is how many partitions have, beside their topics. Default 0.
 	MetricPartitionsMax int
-	// GroupsBytes is about how much memory consumer groups may take, on top of MemoryBytes. Default a quarter of that, 64 MiB at least.
+	// GroupsBytes is about how much memory consumer groups may take, on top of MemoryBytes. Default a quarter of that,
+	// and at least 64 to 256 MiB, depending on the RAM.
 	GroupsBytes int64
 	// LagInterval is the time between two looks at how far consumer groups are behind; LagOff never looks. Default 5 s.
 	LagInterval time.Duration
@@ -226,7 +227,7 @@ func (c *Config) EnsureDefaults() {
 		c.MemoryBytes = defaultMemoryBytes()
 	}
 	setDefault(&c.ColdBytes, c.MemoryBytes/4)
-	setDefault(&c.GroupsBytes, max(c.MemoryBytes/4, 64<<20))
+	setDefault(&c.GroupsBytes, defaultGroupsBytes(c.MemoryBytes, totalRAM()))
 	setDefault(&c.Shards, newBudget(c.MemoryBytes, c.ColdBytes).defaultShards(availableCores, c.JournalBytes))
 	c.Shards = spreadShards(c.Shards, len(c.Directories()))
 	setDefault(&c.NetworkLoops, c.defaultLoops())

@@ -76,7 +76,22 @@ func (b Budget) batchBytesMax() int64 {
 func (b Budget) requestBytes() int64 { return min(max(b.FrameBytes/4, requestsMin), requestsMax) }
 
 // producersMax is how many producers all partitions remember together. Each takes about 200 bytes of heap.
-func producersMax(memoryBytes int64) int { return int(memoryBytes / 512) }
+// Short-lived producers do not depend on the budget, so they may also take about a quarter of the RAM outside it.
+func producersMax(memoryBytes, ramBytes int64) int {
+	return int(max(memoryBytes/512, min((ramBytes-memoryBytes)/768, 4<<20)))
+}
+
+// defaultGroupsBytes likewise leaves room for abandoned groups. They can take four times the heap that is counted.
+func defaultGroupsBytes(memoryBytes, ramBytes int64) int64 {
+	return max(memoryBytes/4, min((ramBytes-memoryBytes)/8, 256<<20), 64<<20)
+}
+
+// totalRAM returns the memory of the cgroup or machine, or 0 if it is unknown.
+func totalRAM() int64 {
+	memory := gather.Memory()
+	total, _ := memory.LimitBytes()
+	return total
+}
 
 // codecWorkersMax keeps the heap of compressors and decompressors in proportion to the budget, whatever the cores.
 func codecWorkersMax(memoryBytes int64) int { return int(max(memoryBytes/(128<<20), 4)) }
@@ -91,8 +106,7 @@ const (
 
 // defaultMemoryBytes is a quarter of what there is, within bounds.
 func defaultMemoryBytes() int64 {
-	memory := gather.Memory()
-	total, _ := memory.LimitBytes()
+	total := totalRAM()
 	if total == 0 { // nobody tells: 1 GiB
 		total = memoryDefaultMax
 	}

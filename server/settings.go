@@ -190,7 +190,7 @@ var ownSettings = append([]Setting{
 	{Name: scrubIntervalSetting, Default: "604800000 (a week)",
 		Documentation: "Interval between the starts of two scrub passes, in milliseconds.",
 		set:           func(c *Config, value string) error { return setMillis(&c.ScrubInterval, value) }},
-	{Name: groupsSetting, Default: "a quarter of memory, 64MiB at least",
+	{Name: groupsSetting, Default: "a quarter of memory, at least 64MiB to 256MiB by RAM",
 		Documentation: "Approximate memory limit for consumer groups, in addition to the memory budget. Above it, new members and new offsets are rejected.",
 		set:           func(c *Config, value string) (err error) { c.GroupsBytes, err = units.Bytes(value); return err }},
 	{Name: lagIntervalSetting, Default: "5000",

@@ -73,7 +73,7 @@ func (s *Server) listenAdmin(ctx context.Context, resources []admin.Resource, ro
 // openLogs creates the broker, and recovers the logs that the metadata lists for it.
 func (s *Server) openLogs(ctx context.Context) (err error) {
 	s.applyStorageSettings(s.controller.Image())
-	s.producers = producerbudget.New(producersMax(s.config.MemoryBytes), s.config.Logger)
+	s.producers = producerbudget.New(producersMax(s.config.MemoryBytes, totalRAM()), s.config.Logger)
 	newReplica := func(label string) engine.Replica {
 		return replica.New(replica.Options{
 			Budget:           s.producers.Account(label),

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"ringlog/internal/base/limits"
-	"ringlog/replica"
 )
 
 const (
@@ -20,9 +19,8 @@ func (s *Server) tableUses() []limits.Use {
 	if !s.started.Load() {
 		return nil
 	}
-	uses := append(s.broker.TableUses(s.config.MetricTopicsMax), connectionUse(s.listener),
-		limits.Use{Table: limits.Producers, Used: s.producers.Used(), Max: int64(s.producers.Limit())},
-		limits.Use{Table: limits.PartitionProducers, Used: s.producers.Largest(), Max: replica.BudgetedProducersMax})
+	uses := append(s.broker.TableUses(s.config.MetricTopicsMax), connectionUse(s.listener), s.producers.Use(),
+		limits.Use{Table: limits.PartitionProducers, Used: s.producers.Largest(), Max: limits.PartitionProducersMax})
 	return slices.DeleteFunc(uses, func(u limits.Use) bool { return u.Max <= 0 })
 }
 

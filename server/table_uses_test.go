@@ -116,3 +116,28 @@ func TestATableIsLoggedWhenItGetsWorseAndThenHourly(t *testing.T) {
 		}
 	}
 }
+
+func TestDefaultLimitsHoldShortLivedNames(t *testing.T) {
+	const (
+		mib = 1 << 20
+		// Nine tasks take new producer ids every 10 s for a day, and a group is abandoned every 10 s for a week.
+		producers, groups = 9 * 8640, 7 * 8640
+		// As package group counts them, with a UUID for a name.
+		groupBytes, offsetBytes = 512 + 36, 64
+	)
+	for _, c := range []struct{ ram, memory, partitions, offsets int64 }{
+		{0, 256 * mib, 6, 8},
+		{512 * mib, 256 * mib, 6, 8},
+		{1024 * mib, 256 * mib, 13, 17},
+		{2048 * mib, 512 * mib, 26, 43},
+		{4096 * mib, 256 * mib, 53, 60},
+		{4096 * mib, 1024 * mib, 53, 60},
+		{16384 * mib, 4096 * mib, 107, 268},
+	} {
+		partitions := int64(producersMax(c.memory, c.ram)) / producers
+		offsets := (defaultGroupsBytes(c.memory, c.ram)/groups - groupBytes) / offsetBytes
+		if partitions != c.partitions || offsets != c.offsets {
+			t.Errorf("%+v: room for %d partitions and %d offsets", c, partitions, offsets)
+		}
+	}
+}

@@ -6,7 +6,7 @@ package limits
 // the log. To add a table, describe it here and measure it in the server's tableUses.
 type Table string
 
-// The tables, except for those of the metadata, which names its own.
+// The tables.
 const (
 	TransactionalIDs   Table = "transactional_ids"
 	Groups             Table = "groups"
@@ -18,7 +18,19 @@ const (
 	LagOffsets         Table = "lag_offsets"
 	LagUncommitted     Table = "lag_uncommitted"
 	LagQueues          Table = "lag_queues"
+	Replicas           Table = "replicas"
+	GroupConfigs       Table = "group_configs"
+	QueueStarts        Table = "queue_starts"
+	DeadLetterSources  Table = "dead_letter_sources"
+	ACLs               Table = "acls"
+	Credentials        Table = "credentials"
+	Quotas             Table = "quotas"
+	DelegationTokens   Table = "delegation_tokens"
+	SalvageRecords     Table = "salvage_records"
 )
+
+// PartitionProducersMax is the limit of PartitionProducers. The size of a snapshot dictates it.
+const PartitionProducersMax = 1 << 20
 
 // Description explains a Table to operators.
 type Description struct {
@@ -41,7 +53,7 @@ var descriptions = map[Table]Description{
 	Groups: {Subject: "groups and offsets", Effect: "new members and offsets are rejected",
 		Remedy: "Raise ringlog.groups.bytes, or delete abandoned groups and queues, which `ringlog group list` shows as empty."},
 	Producers: {Subject: "producer states", Effect: evicted,
-		Remedy: "Raise memory, lower producer.id.expiration.ms, or look for short-lived producers with `ringlog clients`."},
+		Remedy: "Lower producer.id.expiration.ms, add RAM and raise memory, or look for short-lived producers with `ringlog clients`."},
 	PartitionProducers: {Subject: "producer states in one partition", Effect: evicted,
 		Remedy: "Lower producer.id.expiration.ms, or look for short-lived producers with `ringlog clients`."},
 	ShareSessions: {Subject: "share sessions", Effect: rejected,
@@ -54,15 +66,15 @@ var descriptions = map[Table]Description{
 	LagUncommitted: {Subject: "monitored partitions without a commit", Effect: unmonitored, Remedy: monitorRemedy, monitoring: true},
 	LagQueues:      {Subject: "monitored queue partitions", Effect: unmonitored, Remedy: monitorRemedy, monitoring: true},
 
-	"replicas":            {Subject: "replicas", Effect: rejected, Remedy: "Delete unused topics, or add brokers and run `ringlog cluster balance`."},
-	"group_configs":       {Subject: "groups with settings", Effect: rejected, Remedy: "Remove the settings of groups that are gone, as `ringlog config --help` describes."},
-	"queue_starts":        {Subject: "queue start positions", Effect: rejected, Remedy: "Find unused queues with `ringlog queue list`, and delete them."},
-	"dead_letter_sources": {Subject: "sources of dead letters", Effect: rejected, Remedy: "Find unused dead-letter topics with `ringlog topic list`, and delete them."},
-	"acls":                {Subject: "ACLs", Effect: rejected, Remedy: "Find those of deleted topics and users with `ringlog acl list`, and remove them."},
-	"credentials":         {Subject: "credentials", Effect: rejected, Remedy: "Find unused ones with `ringlog user list`, and delete them."},
-	"quotas":              {Subject: "quotas", Effect: rejected, Remedy: "Find unused ones with `ringlog quota list`, and remove them."},
-	"delegation_tokens":   {Subject: "delegation tokens", Effect: rejected, Remedy: "Find unused ones with `ringlog token list`, and expire them."},
-	"salvage_records":     {Subject: "salvage records", Effect: rejected, Remedy: "Replay or drop the entries that `ringlog salvage list` shows."},
+	Replicas:          {Subject: "replicas", Effect: rejected, Remedy: "Delete unused topics, or add brokers and run `ringlog cluster balance`."},
+	GroupConfigs:      {Subject: "groups with settings", Effect: rejected, Remedy: "Remove the settings of groups that are gone, as `ringlog config --help` describes."},
+	QueueStarts:       {Subject: "queue start positions", Effect: rejected, Remedy: "Find unused queues with `ringlog queue list`, and delete them."},
+	DeadLetterSources: {Subject: "sources of dead letters", Effect: rejected, Remedy: "Find unused dead-letter topics with `ringlog topic list`, and delete them."},
+	ACLs:              {Subject: "ACLs", Effect: rejected, Remedy: "Find those of deleted topics and users with `ringlog acl list`, and remove them."},
+	Credentials:       {Subject: "credentials", Effect: rejected, Remedy: "Find unused ones with `ringlog user list`, and delete them."},
+	Quotas:            {Subject: "quotas", Effect: rejected, Remedy: "Find unused ones with `ringlog quota list`, and remove them."},
+	DelegationTokens:  {Subject: "delegation tokens", Effect: rejected, Remedy: "Find unused ones with `ringlog token list`, and expire them."},
+	SalvageRecords:    {Subject: "salvage records", Effect: rejected, Remedy: "Replay or drop the entries that `ringlog salvage list` shows."},
 }
 
 // Describe also covers a table that only a newer release knows.

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/internal/base/limits"
 	"ringlog/internal/base/ratelog"
 )
 
@@ -53,6 +54,15 @@ func (b *Budget) Resize(from, to int) {
 // Largest returns the size of the largest table. After that table has shrunk, it misses larger ones until they change.
 func (b *Budget) Largest() int64 { return b.largest.Load() }
 
+// Use says how close the first eviction is. That takes both a full budget and a table beyond its guaranteed size.
+func (b *Budget) Use() limits.Use {
+	used, largest := b.Used(), b.Largest()
+	if largest*b.limit < used*guaranteed && largest < guaranteed {
+		return limits.Use{Table: limits.Producers, Used: largest, Max: guaranteed}
+	}
+	return limits.Use{Table: limits.Producers, Used: used, Max: b.limit}
+}
+
 // MustShrink reports whether a table of that size has to evict.
 func (b *Budget) MustShrink(size int) bool {
 	used := b.used.Load()
@@ -77,5 +87,5 @@ func (b *Budget) Account(label string) Account { return Account{b, label} }
 // Evicted counts and logs evictions.
 func (a Account) Evicted(count int) {
 	a.logger.Warn("producer state evicted before its expiration; a retry can be stored twice", "log", a.label,
-		"evictions", a.evictions.Add(int64(count)), "remedy", "reuse producers, lower producer.id.expiration.ms or raise memory")
+		"evictions", a.evictions.Add(int64(count)), "remedy", "reuse producers, lower producer.id.expiration.ms, or add RAM and raise memory")
 }
