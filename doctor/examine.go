@@ -10,7 +10,7 @@ import (
 func Examine(f *Facts) []Finding {
 	var l list
 	for _, rule := range []func(*Facts, *list){
-		examinePlatform, examineRing, examineZeroCopy, examineSysctl, examineMemlock, examineFiles,
+		examineUnfinished, examinePlatform, examineRing, examineZeroCopy, examineSysctl, examineMemlock, examineFiles,
 		examineConfig, examineSettings, examineDirectory, examineDisks, examineStorage,
 		examineMemory, examineHugePages, examineOvercommit, examineProcessor, examinePlacement, examineClock, examineClockSource,
 		examineCongestion, examineListener, examineAdvertised, examinePeerCertificate, examineBroker, examineMembers, examineControllers, examineHealth, examinePartitions,

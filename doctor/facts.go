@@ -18,6 +18,8 @@ type Facts struct {
 
 	Settings []SettingProblem `json:"settings,omitempty"`
 
+	Unfinished []Unfinished `json:"unfinished,omitempty"`
+
 	// Placement is nil where the topology is unknown.
 	Placement *Placement `json:"placement,omitempty"`
 

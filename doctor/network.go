@@ -41,6 +41,7 @@ func examineListener(f *Facts, l *list) {
 		l.ok(check, "%s is free", at)
 	case n.ListenFree == No && f.Directory.Holder != "" && !anotherListens(f):
 		l.ok(check, "%s and the data directory are both in use: a broker runs", at)
+	case f.holderUnknown(): // the broker itself may listen there
 	case n.ListenFree == No:
 		l.fail(check, "cannot listen on "+at+": "+n.ListenError, "the broker does not start",
 			"stop the process that listens there (ss -ltnp), or choose another address with --kafka-addr")
@@ -122,7 +123,7 @@ func examineControllers(f *Facts, l *list) {
 			continue
 		}
 		l.warn(check, fmt.Sprintf("controller %d at %s is down or unreachable", c.ID, c.Address), "without a majority of the voters, metadata and partition leaders cannot change",
-			"start it again; if its disk is lost, start it with an empty data directory")
+			"if it still runs, check its network and disk, and otherwise start it; if its disk is lost, start it with an empty data directory")
 	}
 }
 

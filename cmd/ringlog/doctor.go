@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,7 +36,8 @@ memory, CPUs, clock and advertised addresses. If a broker is running, also check
 its health and that its advertised addresses reach it.
 
 doctor takes the flags of serve and changes nothing. Each finding has a cause
-and a remedy. The exit code is 7 for warnings and 8 for errors.
+and a remedy. The exit code is 7 for warnings and 8 for errors. Findings print
+as they come, and a check that waits 8 seconds for a disk is an error.
 
 io_uring is unavailable on macOS, FreeBSD, Linux before 5.15 and in most
 containers. The broker then uses ordinary system calls, with the same
@@ -54,7 +56,7 @@ durability.`,
 	flags.register(command)
 	command.Flags().StringVarP(&brokers, "brokers", "b", app.variable("RINGLOG_BROKERS"),
 		"comma-separated `addresses` of a running broker (or set RINGLOG_BROKERS); default: the configured listener")
-	command.Flags().DurationVar(&timeout, "timeout", 3*time.Second, "timeout for each request")
+	command.Flags().DurationVar(&timeout, "timeout", 3*time.Second, "timeout for each request; above 8s, also for each check")
 	command.Flags().BoolVar(&all, "all", false, "also show the checks that passed")
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
 		app.brokers, app.timeout = brokers, timeout // whose defaults are not those of the other commands
@@ -63,6 +65,9 @@ durability.`,
 		}
 		// A variable is there for clients too, and says nothing of whether a broker should run by now.
 		report := app.examine(ctx, &flags, brokers != "" && command.Flags().Changed("brokers"))
+		if err := ctx.Err(); err != nil {
+			return err
+		}
 		if err := app.print(report, func() { app.printDoctor(report, all) }); err != nil {
 			return err
 		}
@@ -77,9 +82,8 @@ durability.`,
 	return command
 }
 
-// examine gathers the facts and judges them. named says that a broker was asked for, and not only looked for.
-func (app *application) examine(ctx context.Context, flags *serveFlags, named bool) doctorReport {
-	config, err := flags.config(app.environ)
+// doctorOptions returns what a configuration needs, which depends on its directories. err is that of loading it.
+func doctorOptions(config server.Config, err error) gather.Options {
 	options := gather.Options{DataDir: config.MetadataDirectory()}
 	if err == nil {
 		var needs server.Needs
@@ -93,18 +97,66 @@ func (app *application) examine(ctx context.Context, flags *serveFlags, named bo
 	if err != nil {
 		options.Config = doctor.Config{Fault: err.Error(), DeniedBy: gather.DeniedBy(err)}
 	}
-	facts := gather.Facts(ctx, options)
-	if options.Config.Fault == "" {
-		facts.Config.KeptFreeBytes = config.KeptFreeBytes(facts.Directory.TotalBytes)
-		facts.Placement = config.Placement(ctx)
+	return options
+}
+
+// examine gathers the facts and judges them. named says that a broker was asked for, and not only looked for.
+func (app *application) examine(ctx context.Context, flags *serveFlags, named bool) doctorReport {
+	e := &examination{limit: max(stepTimeout, app.timeout), laterLimit: app.timeout, show: app.printFinding}
+	e.facts = *gather.Facts(ctx, gather.Options{}) // touches no disk
+	e.publish(hostChecks...)
+	var config server.Config
+	var fault error
+	subject := "the configuration and " + cmp.Or(flags.named["data-dir"].text, "its data directories") // loading reads their identity
+	if e.step(ctx, "config", subject, func(*doctor.Facts) { config, fault = flags.config(app.environ) }) {
+		owner := e.examineConfigured(ctx, &config, fault)
+		e.publish(storageChecks...)
+		app.examineRunning(ctx, &e.facts, &config, owner, named)
+	}
+	e.publish()
+	findings := doctor.Examine(&e.facts)
+	return doctorReport{Level: doctor.Worst(findings), Warnings: doctor.Count(findings, doctor.Warning),
+		Errors: doctor.Count(findings, doctor.Error), Findings: findings, Facts: &e.facts}
+}
+
+// examineConfigured runs the steps that may wait for a data directory, and returns its owner if that is known.
+func (e *examination) examineConfigured(ctx context.Context, config *server.Config, fault error) (owner *server.Owner) {
+	var options gather.Options
+	if !e.step(ctx, "data-dir", strings.Join(config.Directories(), ", "), func(*doctor.Facts) { options = doctorOptions(*config, fault) }) {
+		if len(config.Directories()) > 1 { // find out which one hangs
+			for _, path := range config.Directories() {
+				e.step(ctx, "disk", path, func(*doctor.Facts) { gather.Directory(path, server.LogsDirectory(path), config.IO) })
+			}
+		}
+		return nil
+	}
+	e.facts = *gather.Facts(ctx, gather.Options{Config: options.Config})
+	e.publish(machineChecks...)
+	var found *server.Owner
+	options.Config.Listen = "" // the addresses are already checked
+	if e.step(ctx, "data-dir", options.DataDir, func(facts *doctor.Facts) {
+		with := gather.Facts(ctx, options)
+		facts.Directory, facts.Ring, facts.Clock = with.Directory, with.Ring, with.Clock
+		found = examineOwner(&facts.Directory)
+	}) {
+		owner = found
+	}
+	if options.Config.Fault != "" {
+		return owner
+	}
+	e.facts.Config.KeptFreeBytes = config.KeptFreeBytes(e.facts.Directory.TotalBytes)
+	e.step(ctx, "numa", "the devices' NUMA nodes", func(facts *doctor.Facts) { facts.Placement = config.Placement(ctx) })
+	e.step(ctx, "config", "the settings", func(facts *doctor.Facts) {
 		for _, warning := range config.Warnings(ctx) {
 			facts.Settings = append(facts.Settings, doctor.SettingProblem(warning))
 		}
-	}
-	owner := examineOwner(&facts.Directory)
-	if options.Config.Fault == "" {
-		examineDisks(facts, &config)
-	}
+	})
+	e.examineDisks(ctx, config)
+	return owner
+}
+
+// examineRunning asks a running broker. Each request has its own timeout.
+func (app *application) examineRunning(ctx context.Context, facts *doctor.Facts, config *server.Config, owner *server.Owner, named bool) {
 	facts.Broker.Named = named
 	if app.brokers == "" {
 		app.brokers = facts.Config.Advertised
@@ -118,9 +170,6 @@ func (app *application) examine(ctx context.Context, flags *serveFlags, named bo
 	if config.AdminAddr != server.AdminOff && (facts.Directory.Holder != "" || facts.Broker.Refusal == "") {
 		app.examineHealth(ctx, &facts.Broker, config.AdminAddr)
 	}
-	findings := doctor.Examine(facts)
-	return doctorReport{Level: doctor.Worst(findings), Warnings: doctor.Count(findings, doctor.Warning),
-		Errors: doctor.Count(findings, doctor.Error), Findings: findings, Facts: facts}
 }
 
 // examineOwner finds out whose data a directory holds and who uses it. It returns the former, nil when nobody is known.
@@ -156,17 +205,16 @@ func examineOwner(d *doctor.Directory) (known *server.Owner) {
 	return known
 }
 
-// printDoctor writes what is not well first, each with its remedy.
-func (app *application) printDoctor(report doctorReport, all bool) {
-	for level := doctor.Error; level >= doctor.Warning; level-- {
-		for _, finding := range report.Findings {
-			if finding.Level != level {
-				continue
-			}
-			fmt.Fprintf(app.output, "%s %s: %s\n", strings.ToUpper(level.String()), finding.Check, escapeControls(finding.Seen))
-			fmt.Fprintf(app.output, "    why: %s\n    do:  %s\n", finding.Why, escapeControls(finding.Do))
-		}
+// printFinding writes a warning or an error with its remedy.
+func (app *application) printFinding(finding doctor.Finding) {
+	if !app.json && finding.Level != doctor.OK {
+		fmt.Fprintf(app.output, "%s %s: %s\n", strings.ToUpper(finding.Level.String()), finding.Check, escapeControls(finding.Seen))
+		fmt.Fprintf(app.output, "    why: %s\n    do:  %s\n", finding.Why, escapeControls(finding.Do))
 	}
+}
+
+// printDoctor ends the report with the checks that passed.
+func (app *application) printDoctor(report doctorReport, all bool) {
 	well := doctor.Count(report.Findings, doctor.OK)
 	if report.Level != doctor.OK && !all {
 		fmt.Fprintf(app.output, "%s passed (--all shows them)\n", count(well, "check"))

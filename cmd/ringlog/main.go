@@ -42,7 +42,7 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), stopping...)
 	context.AfterFunc(ctx, func() { time.AfterFunc(sameSignal, stop) }) // then a second signal ends the process at once
-	code := run(ctx, environment{
+	code := runProcess(ctx, environment{
 		input:       os.Stdin,
 		output:      os.Stdout,
 		errorOutput: os.Stderr,
@@ -51,7 +51,7 @@ func main() {
 		environ:     os.Environ(),
 		terminal:    isTerminal(os.Stderr),
 		interactive: isTerminal(os.Stdin),
-	}, os.Args[1:])
+	}, os.Args)
 	stop()
 	os.Exit(int(code))
 }
