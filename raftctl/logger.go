@@ -3,6 +3,7 @@ package raftctl
 import (
 	"fmt"
 	"log/slog"
+	"strings"
 )
 
 // raftLogger lets raft speak through slog. What raft calls information is of
@@ -17,6 +18,10 @@ func (l raftLogger) Info(v ...any)                 { l.log.Debug("raft: " + fmt.
 func (l raftLogger) Infof(format string, v ...any) { l.log.Debug("raft: " + fmt.Sprintf(format, v...)) }
 func (l raftLogger) Warning(v ...any)              { l.log.Warn("raft: " + fmt.Sprint(v...)) }
 func (l raftLogger) Warningf(format string, v ...any) {
+	if strings.Contains(format, "cannot campaign") { // a node that has just restarted is still applying its log
+		l.Infof(format, v...)
+		return
+	}
 	l.log.Warn("raft: " + fmt.Sprintf(format, v...))
 }
 func (l raftLogger) Error(v ...any) { l.log.Error("raft: " + fmt.Sprint(v...)) }

@@ -171,7 +171,11 @@ func (s *Server) run(ctx context.Context, config Config) (failure, err error) {
 	case <-ctx.Done():
 		config.Logger.Info("stopping", "timeout", config.ShutdownTimeout)
 	case failure = <-s.failed:
-		config.Logger.Error("stopping: a broker component has failed", "error", failure)
+		if cluster.IsDecommissioned(failure) {
+			config.Logger.Info("stopping: this node was decommissioned")
+		} else {
+			config.Logger.Error("stopping: a broker component has failed", "error", failure)
+		}
 	}
 	stopCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), config.ShutdownTimeout)
 	defer cancel()

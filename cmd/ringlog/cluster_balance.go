@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -21,7 +22,7 @@ func newClusterBalance(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "balance",
 		Short: "Spread replicas and leaders evenly, or change the replication factor",
-		Long:  `Plan moves that spread each topic's replicas and leaders over the racks and running brokers, and show the bytes to copy and the estimated time. Nothing changes without --execute. If the command is interrupted the moves continue; run it again to follow them and to remove the throttle.`,
+		Long:  `Plan moves that spread each topic's replicas and leaders over the racks and running brokers, and show the bytes to copy and the estimated time. It first waits up to 15 seconds for brokers that are starting or down. Nothing changes without --execute. If the command is interrupted the moves continue; run it again to follow them and to remove the throttle.`,
 		Example: `  ringlog cluster balance
   ringlog cluster balance --execute --throttle 50MiB
   ringlog cluster balance --topic orders --replication-factor 3 --execute`,
@@ -157,7 +158,10 @@ func (app *application) planMoves(ctx context.Context, cluster *rebalance.Cluste
 	if err != nil {
 		return nil, usageErrorf("--throttle %w", err)
 	}
-	plan, err := cluster.Plan(ctx, goal, rate)
+	var announced sync.Once
+	plan, err := cluster.PlanSettled(ctx, goal, rate, func(absent []int32) {
+		announced.Do(func() { app.announceWait("broker " + joinNumbers(absent) + " (starting or down)") })
+	})
 	if err != nil || app.json {
 		return plan, err
 	}
@@ -172,6 +176,11 @@ func (app *application) planMoves(ctx context.Context, cluster *rebalance.Cluste
 		fmt.Fprintf(app.output, "and %d more (--json lists all)\n", len(plan.Moves)-movesShown)
 	}
 	fmt.Fprintln(app.output, summarizeMoves(plan))
+	if len(plan.Absent) > 0 {
+		fmt.Fprintf(app.output, "Broker %s is still starting or down, and gets no new replicas. Run ringlog cluster balance once it is up.\n", joinNumbers(plan.Absent))
+	} else if len(plan.Moves) == 0 && len(plan.Running) > 0 {
+		fmt.Fprintf(app.output, "The cluster's brokers are %s. If one is missing, it has not joined yet: see its log.\n", joinNumbers(plan.Running))
+	}
 	return plan, nil
 }
 

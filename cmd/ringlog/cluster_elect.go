@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -16,7 +17,7 @@ func newClusterElect(app *application) *cobra.Command {
 	command := &cobra.Command{
 		Use:   "elect [TOPIC...]",
 		Short: "Elect preferred leaders, or bring offline partitions back",
-		Long:  `Make each partition's first replica its leader. With --unclean, give each offline partition to its most complete surviving replica instead, make the followers of a disputed partition give up what its leader lacks, and report the offsets that may be lost and the consumer groups affected.`,
+		Long:  `Make each partition's first replica its leader, waiting up to 15 seconds for replicas that are starting or catching up. With --unclean, give each offline partition to its most complete surviving replica instead, make the followers of a disputed partition give up what its leader lacks, and report the offsets that may be lost and the consumer groups affected.`,
 		Example: `  ringlog cluster elect
   ringlog cluster elect orders --unclean`,
 	}
@@ -25,15 +26,32 @@ func newClusterElect(app *application) *cobra.Command {
 		if *unclean && len(topics) == 0 {
 			return usageErrorf("--unclean can lose records, so name the topics")
 		}
-		elections, err := cluster.Elect(ctx, topics, *unclean)
+		elections, err := app.elect(ctx, cluster, topics, *unclean)
 		if err == nil {
 			err = app.print(elections, func() { app.printElections(elections) })
 		}
 		if err == nil && slices.ContainsFunc(elections, func(e rebalance.Election) bool { return !e.Elected }) {
-			return errors.New("some elections failed")
+			f := &failure{code: exitFailed, cause: errors.New("some elections failed")}
+			if !*unclean && slices.ContainsFunc(elections, rebalance.Election.AwaitsReplica) {
+				f.hint = "their first replicas are down or still catching up: run the command again once ringlog cluster status succeeds"
+			}
+			return f
 		}
 		return err
 	})
+}
+
+func (app *application) elect(ctx context.Context, cluster *rebalance.Cluster, topics []string, unclean bool) ([]rebalance.Election, error) {
+	if unclean {
+		return cluster.Elect(ctx, topics, true)
+	}
+	return cluster.ElectPreferred(ctx, topics, sync.OnceFunc(func() { app.announceWait("replicas that are not in sync") }))
+}
+
+func (app *application) announceWait(what string) {
+	if !app.json {
+		fmt.Fprintf(app.errorOutput, "waiting up to %v for %s\n", rebalance.SettleTimeout, what)
+	}
 }
 
 func (app *application) printElections(elections []rebalance.Election) {

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -26,6 +27,9 @@ type decommissionedError struct{ retiredError }
 func (decommissionedError) Error() string {
 	return "this node was decommissioned and has handed over all its records; disable its service, and then its data directories can be deleted"
 }
+
+// IsDecommissioned reports whether err is the planned end of a node that has handed over all its records.
+func IsDecommissioned(err error) bool { return errors.Is(err, decommissionedError{}) }
 
 // retirement returns the error that stops a retired node. quorum is nil if it is unknown, and services during startup.
 func retirement(node int32, quorum *meta.Image, services *Services) error {

@@ -39,6 +39,9 @@ type Plan struct {
 	WaitingFor []int32 `json:"waiting_for_brokers,omitempty"`
 	// ETASeconds is nil without a throttle, if producers outpace it, and while waiting for a broker.
 	ETASeconds *float64 `json:"eta_seconds"`
+	// Running and Absent are the brokers that were up, and starting or down. Only PlanSettled sets them.
+	Running []int32 `json:"running_brokers,omitempty"`
+	Absent  []int32 `json:"absent_brokers,omitempty"`
 
 	keepsFactor bool
 }
