@@ -207,7 +207,7 @@ groups:
         annotations:
           summary: "{{ $value }} brokers are fenced"
           why: "They are down, unreachable or have a stalled disk. Another failure may stop writes."
-          action: "`ringlog cluster status` lists them. Restart or decommission them."
+          action: "`ringlog cluster status` has the cause. If one still runs, repair its network or disk before any restart, which can lose acks=1 records."
 
       - alert: RinglogControllerFenced
         expr: ringlog_cluster_fenced_controllers > 0 and ringlog_metadata_active_controller == 1

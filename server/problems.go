@@ -35,6 +35,7 @@ func (s *Server) healthFacts() *health.Broker {
 	if facts.UnlistedLogs, facts.LeftOverLogs = s.countUnlistedLogs(); s.cluster != nil {
 		facts.MetadataConflicts, facts.Strangers = s.metadata.metadataReports(), s.cluster.Strangers()
 		facts.Unregistered, facts.AwaitedApprovals = image.Unregistered(), s.cluster.AwaitedApprovals()
+		facts.Absences, facts.MetadataIndex = s.cluster.Absences(), image.Index
 		if self, registered := image.Broker(s.config.nodeID); registered {
 			facts.Unreachable = slices.DeleteFunc(slices.Clone(self.UnreachablePeers()), func(id int32) bool { return !image.Alive(id) })
 		}

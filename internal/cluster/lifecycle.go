@@ -46,6 +46,7 @@ func (n *Node) Attach(ctx context.Context, quorum *raftctl.Controller) error {
 	n.conflicts.current.Store(true)
 	n.running.Go(n.watchConflicts)
 	n.running.Go(n.watchNotices)
+	n.running.Go(n.watchHungDisks)
 	n.running.Go(n.watchSplit)
 	n.running.Go(n.watchReachability)
 	if err := n.options.Role.check(n.image(), self.NodeID); err != nil {

@@ -131,6 +131,7 @@ type Node struct {
 	strangers strangers
 	conflicts conflicts
 	approvals approvals
+	hungDisks atomic.Pointer[[]controller.Process]
 	retiring  sync.Once
 	admitting sync.Mutex // raft takes one membership change at a time
 

@@ -13,6 +13,8 @@ import (
 type notices struct {
 	Conflicts []ConflictReport    `json:",omitempty"`
 	Strangers []features.Stranger `json:",omitempty"`
+	// Stalled says that the responding node's own disk hangs.
+	Stalled bool `json:",omitempty"`
 }
 
 // serveNotices leaves out the reports that end by time, which nodes would keep alive for each other.
@@ -25,7 +27,8 @@ func (n *Node) serveNotices(context.Context, struct{}) (notices, error) {
 		b, registered := image.Node(r.NodeID)
 		return r.Replaced || !registered || !b.Fenced
 	})
-	return notices{lasting, n.ownStrangers()}, nil
+	services := n.services.Load()
+	return notices{lasting, n.ownStrangers(), services != nil && services.Stalled()}, nil
 }
 
 func (n *Node) fetchNotices(ctx context.Context) {

@@ -90,11 +90,40 @@ type Partition struct {
 	replication features.Replication
 }
 
-// Fetch asks the first seed broker that responds, then gives each broker timeout to respond itself.
+// Fetch asks the first seed broker that responds, then gives each broker timeout to respond itself. That seed may
+// be cut off or have a hung disk, so if there are several, the view of a broker that knows better replaces its view.
 func Fetch(ctx context.Context, client *kgo.Client, timeout time.Duration) (Status, error) {
+	seeds := client.SeedBrokers()
+	s, err := fetchFrom(ctx, client, seeds, timeout)
+	witness := s.betterInformed()
+	if err != nil || witness == nil || len(seeds) == 1 {
+		return s, err
+	}
+	if other, err := connectTo(ctx, client, witness.Address); err == nil {
+		defer other.Close()
+		if newer, err := fetchFrom(ctx, client, other.SeedBrokers(), timeout); err == nil && newer.ClusterID == s.ClusterID {
+			return newer, nil
+		}
+	}
+	return s, ctx.Err()
+}
+
+// betterInformed returns a broker that knows of a fencing which the status lacks, or nil.
+func (s *Status) betterInformed() *Broker {
+	for _, witness := range s.Brokers {
+		for _, b := range s.Brokers {
+			if b.State != Fenced && witness.facts.Absences[b.ID] != "" && witness.facts.MetadataIndex >= b.facts.MetadataIndex {
+				return witness
+			}
+		}
+	}
+	return nil
+}
+
+func fetchFrom(ctx context.Context, client *kgo.Client, sources []*kgo.Broker, timeout time.Duration) (Status, error) {
 	request := kmsg.NewMetadataRequest()
 	request.UnknownTags.Set(features.DisputeTag, []byte{1})
-	source, metadata, err := firstMetadata(ctx, client.SeedBrokers(), request)
+	source, metadata, err := firstMetadata(ctx, sources, request)
 	if err != nil {
 		return Status{}, fmt.Errorf("fetching metadata: %w", err)
 	}

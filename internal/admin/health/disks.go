@@ -24,7 +24,7 @@ func offlineDisks(f *Facts) (problems []Problem) {
 			} else if d.Reopens {
 				fixes = []fix{
 					lossless("", repair, wait("the broker reopens the disk")),
-					lossless("it cannot be repaired while the broker runs", do(features.ActionStop, b.ID),
+					lossy("it cannot be repaired while the broker runs", restartLoss, do(features.ActionStop, b.ID),
 						manual("repair the file system, or copy all its files except ringlog.medium to another disk and mount that in its place").On(b.ID), do(features.ActionStart, b.ID)),
 				}
 				remedy = "Repair and mount the device, and `ringlog disk list` shows it online again without a restart."
@@ -105,10 +105,11 @@ func failedLogsRemedy(b *Broker) (string, []fix) {
 	repair := manual("find the first error in its log, and repair the disk").On(b.ID)
 	restart := do(features.ActionRestart, b.ID)
 	if !slices.ContainsFunc(b.Disks, func(d Disk) bool { return d.Reopens }) {
-		return "Find the first error in its log, check the disk with `ringlog doctor` on its host, and restart the broker.", []fix{lossless("", repair, restart)}
+		return "Find the first error in its log, check the disk with `ringlog doctor` on its host, and restart the broker, but after an I/O error remount or reboot first.",
+			[]fix{lossless("", repair, manual("after an I/O error, stop the broker and remount the disk").On(b.ID), restart)}
 	}
 	return "Repair the disk that failed a write, and watch `ringlog disk list` while the broker recovers it without a restart.", []fix{
 		lossless("", repair, wait("the broker reopens the disk")),
-		lossless("the file system must be unmounted for the repair", do(features.ActionStop, b.ID), repair, do(features.ActionStart, b.ID)),
+		lossy("the file system must be unmounted for the repair", restartLoss, do(features.ActionStop, b.ID), repair, do(features.ActionStart, b.ID)),
 	}
 }

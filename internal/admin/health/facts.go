@@ -111,6 +111,9 @@ type Broker struct {
 	Unregistered []int32 `json:"unregistered,omitempty"`
 	// Unreachable are the running brokers that this one cannot connect to.
 	Unreachable []int32 `json:"unreachable,omitempty"`
+	// Absences has the other brokers that are fenced in its metadata, whose index is MetadataIndex.
+	Absences      map[int32]features.Absence `json:"absences,omitempty"`
+	MetadataIndex uint64                     `json:"metadata_index,omitempty"`
 	// StalledFollowers are the brokers that it keeps out of ISRs, because they have stalled commits.
 	StalledFollowers []int32 `json:"stalled_followers,omitempty"`
 

@@ -76,36 +76,25 @@ func joinEach(nodes []int32) (steps []step) {
 	return steps
 }
 
-// startDown starts the brokers that are down. If there are none, the cluster is left to do what the note says.
+// startDown brings back the brokers that are down. If there are none, the cluster is left to do what the note says.
 func (s subject) startDown(note string) fix {
-	var down []int32
+	var steps []step
 	for _, b := range s.Brokers {
 		if b.Down != "" {
-			down = append(down, b.ID)
+			steps = append(steps, s.outageOf(b.ID).bringBack(b.ID)...)
 		}
 	}
-	return lossless("", append(each(features.ActionStart, down), wait(note))...)
+	return lossless("", append(steps, wait(note))...)
 }
 
 func catchUpFixes(s subject) []fix { return []fix{s.startDown("the replicas catch up")} }
 
 func noControllerFixes(s subject) []fix {
 	return []fix{
-		lossless("a majority of the voters can return", manual("start the voters that are down, and restore the network between them")),
+		lossless("a majority of the voters can return", manual("repair the network and the disks of the voters that still run, without a restart, and start the others")),
 		lossy("their disks are lost", "what was acknowledged after the surviving node stopped, and partitions that no surviving broker holds; --dry-run lists them",
 			manual("stop every node"), step{Action: features.ActionRun, Command: []string{"ringlog", "cluster", "recover", "--data-dir", features.DataDirs}, Note: "on a node that has its data"},
 			manual("start all nodes, the lost ones with empty data directories")),
-	}
-}
-
-func brokerDownFixes(s subject) []fix {
-	id := s.broker.ID
-	return []fix{
-		lossless("", do(features.ActionStart, id)),
-		lossless("its disks are lost", manual("give it empty data directories").On(id), do(features.ActionStart, id)),
-		lossless("it is gone for good", run("cluster", "decommission", fmt.Sprint(id))),
-		lossy("its disks are lost, and it reports that they may have a last copy", "the records that only those disks had",
-			manual("start once with --set "+discardLastCopies).On(id)),
 	}
 }
 
@@ -116,12 +105,9 @@ func controllerDownFixes(s subject) []fix {
 			down = append(down, c.ID)
 		}
 	}
-	return []fix{lossless("", each(features.ActionStart, down)...)}
-}
-
-func restartFixes(note string) func(subject) []fix {
-	return func(s subject) []fix {
-		return []fix{lossless("", manual(note).On(s.broker.ID), do(features.ActionRestart, s.broker.ID))}
+	return []fix{
+		lossless("its process has ended", each(features.ActionStart, down)...),
+		lossless("it still runs", manual(unknownOutage.repair), wait("it rejoins")),
 	}
 }
 

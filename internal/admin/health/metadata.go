@@ -22,7 +22,7 @@ var (
 	unregisteredRule = Rule{Kind: "node-unregistered", Severity: Warning, doc: "troubleshooting.md#nodes", cluster: unregistered,
 		remedy: "Read in their logs what they wait for, or remove one that is gone for good with `ringlog cluster decommission ID`."}
 	refoundedRule = Rule{Kind: "cluster-refounded", Severity: Critical, Unhealthy: true, doc: "recovery.md#a-cluster-that-was-founded-again", cluster: refounded, fixes: refoundedFixes,
-		remedy: "Check with `ringlog topic list` whether this cluster has your data, then follow the runbook to keep one of the two."}
+		remedy: "Check the voters' mounts, and with `ringlog topic list` whether this cluster has your data, then follow the runbook to keep one of the two."}
 )
 
 // strangers returns the nodes of another generation, or those of another cluster.
@@ -46,7 +46,7 @@ func split(f *Facts) []string {
 func splitFixes(s subject) []fix {
 	ids := strangers(s.Facts, true)
 	return []fix{lossy("you keep this side", "nothing at once: the other side's records become salvage, within its limits, and its nodes wait for you if their metadata is newer",
-		slices.Concat(each(features.ActionStop, ids), joinEach(ids), each(features.ActionStart, ids))...)}
+		slices.Concat(each(features.ActionStop, ids), []step{manual("back them up")}, joinEach(ids), each(features.ActionStart, ids))...)}
 }
 
 func refoundedFixes(s subject) []fix {
@@ -55,6 +55,8 @@ func refoundedFixes(s subject) []fix {
 	aside := manual("move their data directories aside")
 	recovery := run("cluster", "recover", "--data-dir", features.DataDirs).On(ids[0])
 	return []fix{
+		lossless("the voters started without their disks, and this cluster has no records yet", slices.Concat(each(features.ActionStop, all),
+			[]step{manual("mount the disks")}, each(features.ActionStart, all))...),
 		lossy("this cluster has your data", "all that the other cluster has, unless you export it from the moved directories",
 			slices.Concat(each(features.ActionStop, ids), []step{aside}, each(features.ActionStart, ids))...),
 		lossy("the other one has", "all that this cluster has, unless you export it from the moved directories",

@@ -48,10 +48,20 @@ func unreadableRecords(b *Broker) (found []finding) {
 	for i := range b.Damage {
 		if d := &b.Damage[i]; d.State != features.DamageRepaired && len(found) < damagesNamedMax {
 			cause, remedy := explainDamage(d)
-			found = append(found, finding{fmt.Sprintf("cannot read %s of %s-%d%s", d.Offsets(), d.Topic, d.Partition, cause), remedy, d.Fixes()})
+			found = append(found, finding{fmt.Sprintf("cannot read %s of %s-%d%s", d.Offsets(), d.Topic, d.Partition, cause), remedy, damageFixes(b.ID, d)})
 		}
 	}
 	return found
+}
+
+// damageFixes offers the files' return before their loss, as the remedy does.
+func damageFixes(broker int32, d *features.Damage) []fix {
+	fixes := d.Fixes()
+	if !fixes[0].LosesData {
+		return fixes
+	}
+	restore := manual("put them back, and restart the broker if they replace corrupt files").On(broker)
+	return append([]fix{lossless("the segment files were moved away, or a backup has them", restore)}, fixes...)
 }
 
 // explainDamage returns the end of the summary, and the remedy.
@@ -66,7 +76,7 @@ func explainDamage(d *features.Damage) (cause, remedy string) {
 		return ", and tiered storage, which has them, does not respond", storeAccessRemedy
 	case d.State == features.DamageWaiting:
 		return fmt.Sprintf(", and brokers %v, which may have them, do not respond", d.Absent),
-			fmt.Sprintf("Start each, or upgrade it if it runs an older release, and trim nothing until %s shows it in sync.", describe)
+			fmt.Sprintf("Bring each back, or upgrade it if it runs an older release, and trim nothing until %s shows it in sync.", describe)
 	case d.State == features.DamageLost && len(d.Lost) > 0:
 		return ", and no copy can supply them all", fmt.Sprintf("Put removed segment files back, or give the lost offsets up with %s.", d.Fixes()[0].Steps[0])
 	case d.State == features.DamageLost:

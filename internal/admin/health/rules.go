@@ -17,7 +17,6 @@ const (
 	transactionSecondsMax = 900
 	diskShareMax          = 0.85
 
-	downRemedy  = "Start it again, and if it stays down check its log and run `ringlog doctor` on its host."
 	spaceRemedy = "Add space, shorten the retention of the largest topics, or move replicas with `ringlog disk move`."
 )
 
@@ -32,14 +31,12 @@ var Rules = []Rule{
 	{Kind: MetadataConflict, Severity: Critical, Unhealthy: true, doc: "recovery.md#newer-metadata", problems: metadataConflicts},
 	startupWaitingRule, metadataReplacedRule,
 	refoundedRule, splitRule,
-	{Kind: "no-controller", Severity: Critical, Unhealthy: true, doc: "recovery.md#recover-from-the-loss-of-a-majority", fixes: noControllerFixes,
+	{Kind: "no-controller", Severity: Critical, Unhealthy: true, doc: "troubleshooting.md#there-is-no-controller", fixes: noControllerFixes,
 		cluster: func(f *Facts) []string { return []string{when(f.NoController, "no controller")} },
-		remedy:  "Start a majority of the voters, or see `ringlog cluster recover --help` if their disks are lost."},
-	{Kind: "broker-down", Severity: Critical, Unhealthy: true, doc: "troubleshooting.md#nodes", fixes: brokerDownFixes, Gathered: true,
-		broker: func(_ *Facts, b *Broker) string { return when(b.Down != "", "is %s", b.Down) },
-		remedy: downRemedy},
+		remedy:  "Repair the network or disks of the voters that still run before any restart, start the others, and see `ringlog cluster recover --help` only if most have lost their disks."},
+	{Kind: "broker-down", Severity: Critical, Unhealthy: true, doc: "troubleshooting.md#a-broker-is-down", Gathered: true, problems: brokersDown},
 	{Kind: "controller-down", Severity: Critical, Unhealthy: true, doc: "troubleshooting.md#nodes", fixes: controllerDownFixes, Gathered: true, cluster: controllersDown,
-		remedy: downRemedy},
+		remedy: "If it still runs, check its network and disk with `ringlog doctor` on its host, and otherwise start it."},
 	unreachableRule,
 	{Kind: "disk-offline", Severity: Critical, Unhealthy: true, doc: "disks.md#when-a-disk-fails", problems: offlineDisks},
 	{Kind: "logs-withheld", Severity: Critical, Unhealthy: true, doc: "disks.md#restored-disks", findings: withheldLogs},
@@ -48,22 +45,22 @@ var Rules = []Rule{
 	{Kind: "logs-unproven", Severity: Critical, Unhealthy: true, doc: "recovery.md#a-missing-or-damaged-journal", findings: unprovenLogs},
 	logsLost,
 	{Kind: "logs-failed", Severity: Critical, Unhealthy: true, doc: "disks.md#when-a-disk-fails", problems: failedLogs},
-	{Kind: "broker-unhealthy", Severity: Critical, Unhealthy: true, doc: "troubleshooting.md#nodes", fixes: restartFixes("find the cause in its log or with ringlog doctor"),
+	{Kind: "broker-unhealthy", Severity: Critical, Unhealthy: true, doc: "troubleshooting.md#nodes", fixes: unhealthyFixes,
 		broker: func(f *Facts, b *Broker) string {
 			explained := f.NoController || b.Down != "" || b.FailedLogs > 0 || slices.ContainsFunc(b.Disks, isOffline)
 			return when(b.Failure != "" && !explained, "fails its health check: %s", b.Failure)
 		},
-		remedy: "Read its log, and run `ringlog doctor` on its host."},
+		remedy: "Read its log, and check its disk and network with `ringlog doctor` on its host before any restart, which can lose acks=1 records."},
 	{Kind: "partitions-offline", Severity: Critical, Unhealthy: true, doc: "recovery.md#partitions-without-a-leader", fixes: offlineFixes, Condition: "offline", summary: "%d of %d partitions offline",
 		partition: func(p Partition) bool { return p.Offline },
-		remedy:    "Start or repair the broker or disk that holds them, check whether cluster accept-loss can restore them, and only as a last resort run `ringlog cluster elect --unclean {topics}`."},
+		remedy:    "Bring back the broker or disk that holds them, check whether cluster accept-loss can restore them, and only as a last resort run `ringlog cluster elect --unclean {topics}`."},
 	{Kind: PartitionsDisputed, Severity: Critical, Unhealthy: true, doc: "recovery.md#restored-disks", fixes: disputedFixes, Condition: "disputed", summary: "%[1]d partitions have a follower with committed records that the leader lacks",
 		partition: func(p Partition) bool { return p.Disputed },
 		remedy:    "Finalize any upgrade and make room for salvage on the follower, or export the records and give them up with `ringlog cluster elect --unclean {topics}`."},
 	recordsSalvaged, salvageHeld, salvageLost, transactionsHanging,
 	{Kind: "partitions-below-min-isr", Severity: Critical, Unhealthy: true, doc: "troubleshooting.md#replicas", fixes: catchUpFixes, Condition: "below min.insync.replicas", summary: "%d of %d partitions below min.insync.replicas",
 		partition: func(p Partition) bool { return !p.Offline && p.BelowMinISR },
-		remedy:    "They reject acks=all until you start the replicas that `ringlog topic describe {topic}` shows as out of sync."},
+		remedy:    "They reject acks=all until you bring back the replicas that `ringlog topic describe {topic}` shows as out of sync."},
 	{Kind: "logs-unlisted", Severity: Critical, Unhealthy: true, doc: "recovery.md#unlisted-logs", fixes: unlistedFixes,
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.UnlistedLogs > 0, "has %d log(s) that no metadata lists", b.UnlistedLogs)
@@ -96,7 +93,7 @@ var Rules = []Rule{
 		remedy: "Run `ringlog stalls` to see whether its disk, CPU or network is slow."},
 	{Kind: "partitions-under-replicated", Severity: Warning, Unhealthy: true, doc: "troubleshooting.md#replicas", fixes: catchUpFixes, Condition: "under-replicated", summary: "%d of %d partitions under-replicated",
 		partition: func(p Partition) bool { return !p.Offline && !p.Disputed && p.InSync < p.Established },
-		remedy:    "Start or check the brokers that `ringlog topic describe {topic}` shows as out of sync."},
+		remedy:    "Bring back or check the brokers that `ringlog topic describe {topic}` shows as out of sync."},
 	{Kind: "partitions-reassigning", Severity: Warning, Unhealthy: true, doc: "troubleshooting.md#replicas", fixes: catchUpFixes, Condition: "reassigning", summary: "%d of %d partitions have new replicas that are not in sync yet",
 		partition: func(p Partition) bool {
 			return !p.Offline && !p.Disputed && p.InSync >= p.Established && p.InSync < p.Replicas

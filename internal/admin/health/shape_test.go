@@ -11,6 +11,9 @@ import (
 )
 
 var (
+	// unavoidableLoss matches the problems that need a choice between copies, or whose records are already out of service.
+	unavoidableLoss = regexp.MustCompile("each copy may lack|on several disks|another generation|which side is newer|has evicted|tiered storage (has|holds|keeps) ")
+
 	oneCommand = regexp.MustCompile("^[^`{]*`ringlog [^`{]+`[^`{]*\\.$")
 	command    = regexp.MustCompile("`.*`")
 )
@@ -26,6 +29,9 @@ func checkShape(t *testing.T, p Problem) {
 	}
 	if !oneCommand.MatchString(p.Remedy) {
 		t.Errorf("%s: want one command in %q", p.Kind, p.Remedy)
+	}
+	if len(p.Fixes) > 0 && p.Fixes[0].LosesData && !unavoidableLoss.MatchString(p.Summary) {
+		t.Errorf("%s: the first fix loses data: %v", p.Summary, p.Fixes[0])
 	}
 	path, anchor, _ := strings.Cut(p.Doc, "#")
 	page, err := os.ReadFile("../../../" + path)

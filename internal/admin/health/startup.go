@@ -117,6 +117,15 @@ func (w waits) problem(hasController bool) (p Problem) {
 		p.Fixes = []fix{lossless("the absent nodes can return", manual("start "+nodes+", and check their mounts and the network"))}
 		lead = "Start " + nodes + " or, if "
 	}
+	// A node that has started without its disk looks like one that has lost it.
+	checkMounts := func() {
+		if bare := w.with(features.HoldsNothing, features.HoldsUnreadable); len(bare) > 0 {
+			p.Fixes = append(p.Fixes, lossless(fmt.Sprintf("nodes %v have started without their disks", bare), manual("stop them, mount their disks and start them")))
+			if len(w.silent) == 0 {
+				lead = "Check mounts or, if "
+			}
+		}
+	}
 	switch {
 	case !slices.ContainsFunc(w.reports, func(r features.StartupWait) bool { return !strings.Contains(r.Reason, discardLastCopies) }):
 		const mount, discard = "check the mounts of the waiting nodes, and start the other replicas", "start each waiting node once with --set " + discardLastCopies
@@ -130,9 +139,11 @@ func (w waits) problem(hasController bool) (p Problem) {
 		const follow = "do what the reason in each waiting node's log says, without discarding anything"
 		add(lossless("a quorum is running and does not admit them", manual(follow)), "do what their logs and `ringlog doctor` say, without discarding anything")
 	case len(w.with(features.HoldsMetadata)) > 0:
+		checkMounts()
 		add(w.recovery(), "stop all nodes and choose the one to recover with `ringlog cluster recover --dry-run --data-dir "+features.DataDirs+"`")
 	case len(w.with(features.HoldsUnreadable)) > 0:
-		add(w.reset(), "stop all nodes and run "+features.ResetStep(w.reports[0].Directory, w.reports[0].Peers).String()+" on each that has data, with its own directory, which loses users, ACLs, settings and group offsets")
+		checkMounts()
+		add(w.reset(), "stop all nodes and run "+features.ResetStep(w.reports[0].Directory, w.reports[0].Peers).String()+" on each directory with data, which loses users, ACLs, settings and group offsets")
 	default:
 		const correct = "correct the peers of every node, which must list exactly the founding nodes, and restart them"
 		add(lossless("a node in peers is gone for good, or has another address", manual(correct)), "restart every node with exactly the founding nodes in `ringlog serve --peers PEERS`")

@@ -193,7 +193,7 @@ func (d *Damage) Fixes() []Fix {
 	case d.State == DamageWaiting:
 		var start Fix
 		for _, broker := range d.Absent {
-			start.Steps = append(start.Steps, Step{Action: ActionStart, Note: "upgrade it if it runs an older release"}.On(broker))
+			start.Steps = append(start.Steps, Step{Action: ActionStart, Note: "only if its process has ended; otherwise repair its network or disk, or upgrade it if it runs an older release"}.On(broker))
 		}
 		return []Fix{start}
 	case d.State != DamageLost:

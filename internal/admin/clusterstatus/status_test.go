@@ -1,0 +1,20 @@
+package clusterstatus
+
+import (
+	"testing"
+
+	"ringlog/internal/admin/health"
+	"ringlog/internal/base/features"
+)
+
+func TestOnlyNewerMetadataReplacesTheSeedsView(t *testing.T) {
+	for index, want := range map[uint64]bool{4: false, 6: true} {
+		s := Status{Brokers: []*Broker{
+			{ID: 1, State: Up, facts: health.Broker{MetadataIndex: 5}},
+			{ID: 2, State: Up, facts: health.Broker{MetadataIndex: index, Absences: map[int32]features.Absence{1: features.AbsenceSilent}}},
+		}}
+		if got := s.betterInformed() == s.Brokers[1]; got != want {
+			t.Errorf("at index %d: %t", index, got)
+		}
+	}
+}

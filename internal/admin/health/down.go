@@ -1,0 +1,98 @@
+package health
+
+// Only a running broker knows which records it has acknowledged with acks=1, and it sets them aside when it rejoins.
+// So the first step for a broker that may still run is never a restart, and starting it is advised without a condition
+// only after a shutdown.
+
+import (
+	"fmt"
+	"slices"
+
+	"ringlog/internal/base/features"
+)
+
+const (
+	restartLoss = "in a cluster, the acks=1 records that only this broker has, without a report"
+	repairDisk  = "thaw its file system or reset the device, without a restart"
+	repairPeers = "repair the network between it and the other nodes, without a restart"
+)
+
+// outage is the advice for one cause of broker-down.
+type outage struct {
+	absence features.Absence
+	// cause ends the summary. repair is the step for a broker that still runs, and empty if it is known not to.
+	cause, remedy, repair string
+}
+
+// outages is in the order of precedence, for brokers whose reports differ.
+var outages = []outage{
+	{features.AbsenceDisk, ", and last reported that its disk is not responding",
+		"Thaw the file system or reset the device (see dmesg) before any restart, which can lose acks=1 records, and then start it only if it has stopped, with `ringlog serve`.", repairDisk},
+	{features.AbsenceSilent, ", and other brokers cannot reach its peer port",
+		"If it still runs, repair the network before any restart, which can lose acks=1 records, and only otherwise start it with `ringlog serve`.", repairPeers},
+	{features.AbsenceRunning, ", although its process runs",
+		"Unless its log shows a startup or shutdown, check its disk and network with `ringlog doctor` on its host before any restart, which can lose acks=1 records.",
+		"unless it is starting, repair its disk or its network, without a restart"},
+	{features.AbsenceStopped, "", "It was shut down, so start it again, and if it stays down check its log and run `ringlog doctor` on its host.", ""},
+	{features.AbsenceRefused, "",
+		"Its peer port refuses connections: if it still runs, repair the firewall or proxy before any restart, which can lose acks=1 records, and otherwise start it with `ringlog serve`.", repairPeers},
+}
+
+var unknownOutage = outage{repair: "repair its network or its disk, without a restart",
+	remedy: "If it still runs, repair its network or disk before any restart, which can lose acks=1 records, and only otherwise start it with `ringlog serve`."}
+
+func (f *Facts) outageOf(id int32) outage {
+	for _, o := range outages {
+		if slices.ContainsFunc(f.Brokers, func(b Broker) bool { return b.Absences[id] == o.absence }) {
+			return o
+		}
+	}
+	return unknownOutage
+}
+
+func brokersDown(f *Facts) (problems []Problem) {
+	for _, b := range f.Brokers {
+		if b.Down != "" {
+			o := f.outageOf(b.ID)
+			problems = append(problems, Problem{Broker: &b.ID, Summary: fmt.Sprintf("broker %d is %s%s", b.ID, b.Down, o.cause), Remedy: o.remedy, Fixes: o.fixes(b.ID)})
+		}
+	}
+	return problems
+}
+
+func (o outage) fixes(id int32) []fix {
+	start := do(features.ActionStart, id)
+	fixes := []fix{lossless("", start)}
+	if o.repair != "" {
+		ended := lossless("its process has ended", start)
+		if o.absence == features.AbsenceDisk {
+			ended.Steps = []step{manual("repair the disk").On(id), start}
+		}
+		fixes = []fix{lossless("it still runs", manual(o.repair).On(id), wait("it rejoins")), ended,
+			lossy("it still runs, and does not rejoin after the repair", restartLoss, do(features.ActionStop, id), start)}
+	}
+	return append(fixes,
+		lossless("its disks are lost", manual("give it empty data directories").On(id), start),
+		lossless("it is gone for good", run("cluster", "decommission", fmt.Sprint(id))),
+		lossy("its disks are lost, and it reports that they may have a last copy", "the records that only those disks had",
+			manual("start once with --set "+discardLastCopies).On(id)))
+}
+
+// bringBack returns the steps for a broker that is down, as part of the fix of another problem.
+func (o outage) bringBack(id int32) []step {
+	start := do(features.ActionStart, id)
+	if o.repair == "" {
+		return []step{start}
+	}
+	start.Note = "only if its process has ended"
+	return []step{manual("if it still runs, " + o.repair).On(id), start}
+}
+
+// unhealthyFixes also covers a broker that is cut off or has a hung disk, and is not fenced yet.
+func unhealthyFixes(s subject) []fix {
+	id := s.broker.ID
+	return []fix{
+		lossless("", manual(unknownOutage.repair).On(id), wait("it passes its health check")),
+		lossy("it still fails although its disk and network work", restartLoss, do(features.ActionRestart, id)),
+	}
+}

@@ -1,0 +1,270 @@
+package opstest
+
+// One problem can have several causes, and a remedy that suits one may lose records with another. These tests set up each
+// cause, and then do only what status says. docs/internals/remedies.md lists the causes.
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/admin/health"
+	"ringlog/internal/base/features"
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/drill/peerproxy"
+	"ringlog/internal/testkit/faultfs"
+	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
+)
+
+// incident is a cluster whose victim leads the topic orders, and has the only replica of the topic single.
+type incident struct {
+	*site
+	victim *devcluster.Node
+	// healthy is the controller alone, and asked has the brokers that the operator gives to status.
+	healthy, asked *site
+	network        peerproxy.Network
+	startProxy     func(*devcluster.Node)
+	stopProxy      map[int32]context.CancelFunc
+	disk           *faultfs.FileSystem
+	acksOne        *kgo.Client
+	acknowledged   []string
+	// repair ends the fault. The operator thinks of it only if a step has the word repairWord.
+	repair     func()
+	repairWord string
+}
+
+func startIncident(t *testing.T, faultyDisks bool) *incident {
+	in, disks := &incident{stopProxy: map[int32]context.CancelFunc{}}, map[int32]*faultfs.FileSystem{}
+	t.Cleanup(in.network.Wait)
+	options := devcluster.Options{Binary: ringlogtest.Binary(t), Dir: ringlogtest.KeptOnFailure(t), Nodes: 3, BasePort: ringlogtest.ClusterPorts(t),
+		Settings: slices.Concat(quickSettings, []string{"ringlog.leader.silence.ms=0", "ringlog.disk.free.min.bytes=0"})}
+	in.startProxy = func(n *devcluster.Node) {
+		ctx, stop := context.WithCancel(t.Context())
+		in.stopProxy[n.ID] = stop
+		must(t, in.network.Add(ctx, n, options.ProxyAddress(n)))
+	}
+	options.Place = in.startProxy
+	nodes, err := devcluster.New(options)
+	must(t, err)
+	for _, n := range nodes.Nodes {
+		if faultyDisks {
+			disks[n.ID] = faultfs.New(t)
+			setDisks(n, disks[n.ID].Path)
+		}
+	}
+	t.Cleanup(nodes.Kill)
+	must(t, nodes.Start(t.Context()))
+	in.site = &site{Cluster: nodes, t: t}
+	in.eventually("cluster status", "is healthy")
+	controller := runJSON[struct{ Controller int32 }](in.site, "cluster status").Controller
+	in.victim, in.healthy, in.asked = in.Nodes[controller%3], in.only(in.Nodes[controller-1]), in.site
+	if in.disk = disks[in.victim.ID]; faultyDisks {
+		t.Cleanup(in.disk.Heal)
+	}
+	in.createOn("orders", in.victim.ID, controller, in.victim.ID%3+1)
+	in.createOn("single", in.victim.ID)
+	in.acksOne = in.client(kgo.RequiredAcks(kgo.LeaderAck()), kgo.DisableIdempotentWrite())
+	in.produce(in.acksOne, "orders", "record-copied")
+	in.produce(in.client(), "orders", "record-committed")
+	in.produce(in.acksOne, "single", "record-single")
+	return in
+}
+
+func (in *incident) produce(client *kgo.Client, topic, value string) {
+	ctx, cancel := context.WithTimeout(in.t.Context(), devcluster.Timeout)
+	defer cancel()
+	must(in.t, client.ProduceSync(ctx, &kgo.Record{Topic: topic, Value: []byte(value)}).FirstErr())
+	in.acknowledged = append(in.acknowledged, value)
+}
+
+// cutOff leaves the victim with a record that a restart would lose.
+func (in *incident) cutOff() {
+	in.network.Cut(func(from, to int32) bool { return from == in.victim.ID || to == in.victim.ID })
+	in.produce(in.acksOne, "orders", "record-alone")
+	in.repairWord, in.repair = "network", func() { in.network.Cut(nil) }
+}
+
+func (in *incident) failOver() {
+	in.healthy.eventually("cluster status", fmt.Sprintf("broker %d is fenced", in.victim.ID))
+	in.produce(in.healthy.client(), "orders", "record-newer")
+}
+
+// meetDiskFault makes the victim write to its faulty disk.
+func (in *incident) meetDiskFault(repairWord string) {
+	in.acksOne.Produce(in.t.Context(), &kgo.Record{Topic: "single"}, nil)
+	in.awaitMet(in.disk)
+	in.failOver()
+	in.network.Cut(nil)
+	in.repairWord, in.repair = repairWord, in.disk.Heal
+}
+
+// awaitFindings returns the problems, once the first of them has the text.
+func (in *incident) awaitFindings(text string) (findings []health.Problem) {
+	in.awaitCommand(text, func(ctx context.Context) error {
+		output, _ := in.command(ctx, append(in.asked.argv("cluster status --json"), "--timeout", "6s")).Output()
+		var status struct{ Findings []health.Problem }
+		_ = json.Unmarshal(output, &status)
+		if findings = status.Findings; len(findings) == 0 || !strings.Contains(findings[0].Summary+findings[0].Remedy, text) {
+			return fmt.Errorf("status has %+v", findings)
+		}
+		return nil
+	})
+	return findings
+}
+
+// follow takes the first fix whose condition holds. An operator who is told to start a running broker restarts it.
+func (in *incident) follow(p health.Problem) {
+	excluded := func(condition string) bool {
+		if in.victim.Running() {
+			return strings.Contains(condition, "process has ended")
+		}
+		return strings.Contains(condition, "it still runs")
+	}
+	fix := p.Fixes[slices.IndexFunc(p.Fixes, func(f features.Fix) bool { return !excluded(f.When) })]
+	in.t.Logf("%s: %v", p.Kind, fix)
+	for _, step := range fix.Steps {
+		switch {
+		case excluded(step.Note), step.Action == features.ActionWait:
+		case step.Action == features.ActionManual:
+			if in.repair != nil && strings.Contains(step.Note, in.repairWord) {
+				in.repair()
+				in.repair = nil
+			}
+		case step.Action == features.ActionRun:
+			in.run(strings.Join(step.Command[1:], " "), "")
+		default:
+			n := in.Nodes[*step.Node-1]
+			if n.Kill(); step.Action != features.ActionStop {
+				must(in.t, n.Launch())
+			}
+		}
+	}
+}
+
+func (in *incident) expectNothingLost() {
+	if in.repair != nil {
+		in.t.Fatalf("no step mentions the %s", in.repairWord)
+	}
+	must(in.t, in.AwaitInSync(in.t.Context()))
+	in.eventually("cluster status", "is healthy")
+	salvaged, _ := in.exec(in.argv("salvage export --all")) // there may be none
+	kept := in.run("consume orders --until end", "") + in.run("consume single --until end", "") + salvaged
+	for _, value := range in.acknowledged {
+		if !strings.Contains(kept, value) {
+			in.t.Errorf("%s is lost; the topics and the salvage have:\n%s", value, kept)
+		}
+	}
+}
+
+func TestFollowingStatusLosesNothing(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		says        string
+		quick, disk bool
+		cause       func(*incident)
+	}{
+		"cut off": {says: "cannot reach its peer port", quick: true, cause: func(in *incident) {
+			in.cutOff()
+			in.failOver()
+		}},
+		"cut off and asked itself": {says: "no controller", cause: func(in *incident) {
+			in.cutOff()
+			in.failOver()
+			in.asked = in.only(in.victim)
+		}},
+		"dead proxy": {says: "refuses connections", cause: func(in *incident) {
+			in.cutOff()
+			in.stopProxy[in.victim.ID]()
+			in.failOver()
+			in.repair = func() { in.startProxy(in.victim); in.network.Cut(nil) }
+		}},
+		"all cut off": {says: "no controller", cause: func(in *incident) {
+			in.cutOff()
+			in.network.Cut(func(_, _ int32) bool { return true })
+		}},
+		"cut off from a follower": {says: "cannot connect to", cause: func(in *incident) {
+			pair := []int32{in.victim.ID, in.victim.ID%3 + 1}
+			in.network.Cut(func(from, to int32) bool { return slices.Contains(pair, from) && slices.Contains(pair, to) })
+			in.produce(in.acksOne, "orders", "record-uncommitted")
+			in.repairWord, in.repair = "connections", func() { in.network.Cut(nil) }
+		}},
+		"unmounted majority": {says: "Check mounts", cause: func(in *incident) {
+			in.Kill()
+			bare := []*devcluster.Node{in.victim, in.healthy.Nodes[0]}
+			mounts := []func(){in.unmount(bare[0]), in.unmount(bare[1])}
+			for _, n := range in.Nodes {
+				must(in.t, n.Launch())
+			}
+			in.repairWord, in.repair = "mount their", func() {
+				for _, n := range bare {
+					n.Kill()
+				}
+				for i, n := range bare {
+					mounts[i]()
+					must(in.t, n.Launch())
+				}
+			}
+		}},
+		"crash": {says: "otherwise start it", cause: func(in *incident) {
+			in.victim.Kill()
+			in.failOver()
+		}},
+		"shutdown": {says: "was shut down", cause: func(in *incident) {
+			must(in.t, in.victim.Stop())
+			in.failOver()
+		}},
+		"hung disk": {says: "disk is not responding", quick: true, disk: true, cause: func(in *incident) {
+			in.cutOff()
+			in.disk.Hang(faultfs.Flush, "*")
+			in.meetDiskFault("device")
+		}},
+		"hung disk and then silence": {says: "disk is not responding", disk: true, cause: func(in *incident) {
+			in.disk.Hang(faultfs.Flush, "*")
+			in.meetDiskFault("device")
+			in.awaitFindings("disk is not responding")
+			in.victim.Pause()
+			must(in.t, devcluster.Sleep(in.t.Context(), 5*time.Second)) // the others ask it twice
+			in.repair = func() { in.disk.Heal(); in.victim.Resume() }
+		}},
+		"failed fsync": {says: "without a restart", disk: true, cause: func(in *incident) {
+			in.cutOff()
+			in.disk.Fail(faultfs.Flush, "*.journal", syscall.EIO)
+			in.meetDiskFault("repair the d")
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if !c.quick {
+				testenv.SoakOnly(t)
+			}
+			t.Parallel()
+			in := startIncident(t, c.disk)
+			c.cause(in)
+			for _, p := range in.awaitFindings(c.says) {
+				if p.Unhealthy {
+					in.follow(p)
+				}
+			}
+			in.expectNothingLost()
+		})
+	}
+}
+
+func TestDoctorNamesAHungDiskAndExits(t *testing.T) {
+	t.Parallel()
+	hung, s := faultfs.New(t), &site{t: t}
+	t.Cleanup(hung.Heal)
+	must(t, os.WriteFile(hung.Path+"/ringlog.properties", nil, 0o600))
+	hung.Hang(faultfs.Open, "*")
+	address := fmt.Sprint("127.0.0.1:", ringlogtest.ClusterPorts(t))
+	s.fails([]string{ringlogtest.Binary(t), "doctor", "--data-dir", hung.Path, "--kafka-addr", address, "--admin-addr", "off"},
+		hung.Path+" did not finish")
+}
