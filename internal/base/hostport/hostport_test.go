@@ -55,7 +55,7 @@ func TestKafkaForms(t *testing.T) {
 }
 
 func TestHostWithoutPort(t *testing.T) {
-	for _, text := range []string{"fd00::1:2", "fd00::9092", "[::1:9092]", "1:2:3:4:5:6:7:9092", "9092"} {
+	for _, text := range []string{"fd00::1:2", "fd00::1:9092", "2001:db8::5054:ff:fe12:3456", "fd00::9092", "[::1:9092]", "1:2:3:4:5:6:7:9092", "9092"} {
 		if a, err := Parse(text, KafkaPort); err != nil || a.Host != strings.Trim(text, "[]") {
 			t.Errorf("%s gives %v, %v", text, a, err)
 		}

@@ -9,18 +9,16 @@ import (
 	"strings"
 )
 
-// portMin decides what the end of ::1:9092 or fd00::1:2 is where the port is optional. A lower number is part of the host.
-const portMin = 1024
-
 // fromKafkaForm rewrites a host:port of Kafka for package net, and leaves other text unchanged.
 func fromKafkaForm(text string, portIsOptional bool) string {
 	colon := strings.LastIndexByte(text, ':')
-	port, err := strconv.ParseUint(text[colon+1:], 10, 16)
+	_, err := strconv.ParseUint(text[colon+1:], 10, 16)
 	if colon < 0 || err != nil {
 		return text
 	}
 	host := strings.TrimSuffix(strings.TrimPrefix(text[:colon], "["), "]")
-	lacksPort := portIsOptional && port < portMin && isIP(text)
+	// fd00::1:2345 is a host, and fd00::1 is another one. No host has an address such as ::1:9092.
+	lacksPort := portIsOptional && isIP(text) && host != "::1"
 	if lacksPort || strings.Contains(host, ":") && !isIP(host) {
 		return text
 	}

@@ -37,7 +37,8 @@ func Servers(path string, environment ...string) ([]hostport.Address, error) {
 	}
 	addresses = nil
 	for item := range strings.SplitSeq(text, ",") {
-		if a, err := hostport.Parse(item, hostport.NoDefault); err == nil {
+		inValidList, _ := hostport.Parse(item, hostport.KafkaPort) // differs for an IPv6 address without a port
+		if a, err := hostport.Parse(item, hostport.NoDefault); err == nil && a == inValidList {
 			addresses = append(addresses, a)
 		}
 	}
