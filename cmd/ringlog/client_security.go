@@ -48,14 +48,15 @@ func (app *application) newKafkaClient(options ...kgo.Opt) (*kgo.Client, error) 
 	return kgo.NewClient(append(options, kgo.DisableClientMetrics())...) // a last push could delay the exit by a second
 }
 
-// dialerFor returns a plaintext dialer if config is nil. The TLS handshake may take the whole timeout, like a request.
+// dialerFor returns a plaintext dialer if config is nil. A frozen broker still accepts connections, so the TLS handshake
+// gets only part of a long timeout, which leaves time to try another broker.
 func dialerFor(config *tls.Config, timeout time.Duration) clientauth.Dialer {
 	plain := &net.Dialer{Timeout: min(timeout, dialTimeoutMax)}
 	if config == nil {
 		return plain.DialContext
 	}
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		ctx, cancel := context.WithTimeout(ctx, timeout)
+		ctx, cancel := context.WithTimeout(ctx, max(plain.Timeout, timeout/4))
 		defer cancel()
 		socket, err := plain.DialContext(ctx, network, address)
 		if err != nil {

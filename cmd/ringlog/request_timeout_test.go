@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/binary"
 	"net"
 	"sync"
@@ -93,5 +94,20 @@ func TestPerfWaitsOutAStallDuringCreation(t *testing.T) {
 	err := lab.WithTopic(t.Context(), lab.Workload{Protocol: "kafka", Partitions: 1, Replicas: 1}, target, func(lab.Job) error { return nil })
 	if err != nil || !stalled.Load() {
 		t.Errorf("stalled: %t, %v", stalled.Load(), err)
+	}
+}
+
+func TestSilentTLSBrokerLeavesTimeForAnother(t *testing.T) {
+	t.Parallel()
+	frozen, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer frozen.Close()
+	const timeout = 30 * time.Second
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+	defer cancel()
+	if _, err := dialerFor(&tls.Config{}, timeout)(ctx, "tcp", frozen.Addr().String()); err == nil || ctx.Err() != nil {
+		t.Errorf("the handshake ended with %v, and the command's timeout with %v", err, ctx.Err())
 	}
 }
