@@ -4,9 +4,11 @@ package server
 // settings apply. This table gives startup and doctor their warnings, and docs/migrating.md its list.
 
 import (
+	"maps"
 	"math"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"ringlog/meta"
@@ -28,13 +30,13 @@ var weakeningSettings = []weakeningSetting{
 	{names: "log.dirs", condition: "a directory in /tmp from Kafka's sample files", weakens: usesSampleDirectory,
 		consequence: "the system may delete the records at boot or when they are old", remedy: "stop the node, move the directory out of /tmp, and set the new path"},
 	{names: "broker.session.timeout.ms broker.heartbeat.interval.ms", inCluster: true,
-		condition: "set without ringlog.leader.silence.ms", weakens: withoutSetting("ringlog.leader.silence.ms"),
+		condition: "set without ringlog.leader.silence.ms", weakens: slowerWithout("ringlog.leader.silence.ms", "broker.session.timeout.ms"),
 		consequence: "failover from a silent leader takes the whole session timeout instead of 2 s",
 		remedy:      "remove the setting, or set ringlog.leader.silence.ms to 2000, or to 0 if you want that wait"},
 	{names: "broker.session.timeout.ms", inCluster: true, condition: "above 9000", weakens: settingAbove(9000),
 		consequence: "a leader with a stalled disk keeps its partitions for that long instead of 9 s", remedy: "remove the setting"},
 	{names: "replica.lag.time.max.ms", inCluster: true,
-		condition: "set without ringlog.replica.stall.ms", weakens: withoutSetting("ringlog.replica.stall.ms"),
+		condition: "set without ringlog.replica.stall.ms", weakens: slowerWithout("ringlog.replica.stall.ms", "replica.lag.time.max.ms"),
 		consequence: "a stalled follower can hold up acks=all for that long instead of 300 ms",
 		remedy:      "remove the setting, or set ringlog.replica.stall.ms to 300, or to 0 if you want that wait"},
 	{names: "default.replication.factor", inCluster: true, condition: "below 3", weakens: settingBelow(clusterReplicas),
@@ -74,15 +76,24 @@ var weakeningSettings = []weakeningSetting{
 const raiseReplicas = "remove the setting; for existing topics, run ringlog cluster balance --replication-factor 3 --execute"
 
 func settingAbove(limit int64) func(*resolved, string) bool {
-	return func(r *resolved, name string) bool { return r.value(name) != "" && r.integer(name) > limit }
+	return func(r *resolved, name string) bool {
+		number, err := strconv.ParseInt(r.value(name), 10, 64)
+		return err == nil && number > limit
+	}
 }
 
 func settingBelow(limit int64) func(*resolved, string) bool {
-	return func(r *resolved, name string) bool { return r.value(name) != "" && r.integer(name) < limit }
+	return func(r *resolved, name string) bool {
+		number, err := strconv.ParseInt(r.value(name), 10, 64)
+		return err == nil && number < limit
+	}
 }
 
-func withoutSetting(other string) func(*resolved, string) bool {
-	return func(r *resolved, _ string) bool { return r.Broker[other] == "" }
+// slowerWithout holds if the early timeout is not set, and the late one that replaces it exceeds its default.
+func slowerWithout(early, late string) func(*resolved, string) bool {
+	return func(r *resolved, _ string) bool {
+		return r.Broker[early] == "" && settingAbove(r.integer(early))(r, late)
+	}
 }
 
 func settingIsTrue(r *resolved, name string) bool {
@@ -143,6 +154,23 @@ func (r *resolved) weakeningWarnings() (all []SettingWarning) {
 					all = append(all, SettingWarning{Setting: name, Problem: "it is " + w.condition + ", which weakens a guarantee", Consequence: w.consequence, Remedy: w.remedy})
 				}
 			}
+		}
+	}
+	return all
+}
+
+// dynamicWeakeningWarnings covers the settings that are set dynamically, for this broker or for all.
+func (r *resolved) dynamicWeakeningWarnings(image *meta.Image) (all []SettingWarning) {
+	dynamic := map[string]string{}
+	maps.Copy(dynamic, image.BrokerConfigs(meta.EveryBroker))
+	maps.Copy(dynamic, image.BrokerConfigs(r.nodeID))
+	now := resolved{peering: r.peering, defaults: r.defaults.WithDynamic(image, r.nodeID), Config: Config{Broker: map[string]string{}}}
+	maps.Copy(now.Broker, r.Broker)
+	maps.Copy(now.Broker, dynamic)
+	for _, w := range now.weakeningWarnings() {
+		if _, isDynamic := dynamic[w.Setting]; isDynamic {
+			w.Problem += "; the value is set dynamically"
+			all = append(all, w)
 		}
 	}
 	return all

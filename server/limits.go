@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -9,15 +10,19 @@ import (
 )
 
 // followLimits has the listener keep to the limits of connections that are set dynamically, until
-// cancel.
+// cancel. It also warns once of each dynamic setting that weakens a guarantee.
 func (s *Server) followLimits() (cancel func()) {
 	inForce := [2]int{int(s.config.integer("max.connections")), int(s.config.integer("max.connections.per.ip"))}
 	overridesKey, _ := meta.BrokerConfigKey(addressLimitsSetting)
 	overridesInForce := s.config.defaults.DescribeBroker(overridesKey).Value
+	var warned []SettingWarning
 	return s.controller.Subscribe(meta.NewImage(), func(delta meta.Delta, image *meta.Image) {
 		if len(delta.BrokerConfigsChanged) == 0 {
 			return
 		}
+		weakening := s.config.dynamicWeakeningWarnings(image)
+		s.logSettingWarnings(slices.DeleteFunc(slices.Clone(weakening), func(w SettingWarning) bool { return slices.Contains(warned, w) }))
+		warned = weakening
 		defaults := s.config.defaults.WithDynamic(image, s.config.nodeID)
 		if overrides := defaults.DescribeBroker(overridesKey).Value; overrides != overridesInForce {
 			overridesInForce = overrides
