@@ -75,6 +75,7 @@ func (m *merging) run(j *job) error {
 	m.dropOutdatedEpochs()
 	m.condemnNew()
 	m.condemnWithoutJournal()
+	m.condemnZeroed()
 	m.markDeleted()
 	m.markMoved()
 	for _, r := range m.rings {

@@ -11,7 +11,6 @@ import (
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/journal"
 	"ringlog/engine/segment"
-	"ringlog/internal/base/badblocks"
 	"ringlog/internal/testkit/testenv"
 )
 
@@ -102,7 +101,6 @@ func TestSignsOfMoreThanACrash(t *testing.T) {
 			}
 		},
 		"an empty checkpoint": func(d *crash.Disk, _ found) { write(d, segment.CheckpointName(0)) },
-		"zeroed blocks":       func(d *crash.Disk, _ found) { write(d, badblocks.MarkName) },
 		"accepted ends":       func(d *crash.Disk, _ found) { write(d, AcceptEndsName) },
 	} {
 		b := journaled(t, 8)

@@ -462,8 +462,12 @@ func (r *recovery) rightEpoch(batch record.Batch) bool {
 
 // clean says whether the checkpoint knows that nothing was submitted behind it.
 func (r *recovery) clean() bool {
-	c := &r.checkpoint
-	return c.Segment == r.log.active.BaseOffset && c.Offset == c.Durable && c.Limit <= roundUp(c.Position)
+	return r.checkpoint.Segment == r.log.active.BaseOffset && forbidsWrites(&r.checkpoint)
+}
+
+// forbidsWrites reports whether no write may pass the durable end while this entry stands.
+func forbidsWrites(c *segment.CheckpointLog) bool {
+	return c.Offset == c.Durable && c.Limit <= roundUp(c.Position)
 }
 
 // fenced says what a fenced log is poisoned by.

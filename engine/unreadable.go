@@ -3,8 +3,10 @@ package engine
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"ringlog/engine/disk"
+	"ringlog/engine/segment"
 	"ringlog/internal/base/badblocks"
 )
 
@@ -15,6 +17,21 @@ func explainUnreadable(err error) error {
 		return fmt.Errorf("%w; if the device works, stop the broker and run ringlog disk repair on the data directory", err)
 	}
 	return err
+}
+
+// condemnZeroed marks the logs whose last batches may have been in zeroed blocks, which look like writes that never
+// happened. Only a clean shutdown records where a log must end.
+func (m *merging) condemnZeroed() {
+	if !m.boot.zeroed {
+		return
+	}
+	crashed := slices.ContainsFunc(m.boot.checkpoints, func(c bootCheckpoint) bool { return c.content.NeedsJournal() })
+	k := &m.shard.keeper
+	for _, id := range m.boot.logs {
+		if i, known := k.find(id); crashed || !known || !forbidsWrites(&k.loaded[i]) {
+			m.of(id).problem = &segment.CorruptError{File: id.String(), Reason: "blocks that ringlog disk repair gave up may have held the log's last batches"}
+		}
+	}
 }
 
 // reportZeroed removes the mark of package badblocks. REQUIRES: the checkpoints have given up the old frames.
