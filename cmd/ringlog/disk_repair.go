@@ -45,7 +45,7 @@ a gap as salvage. Then run cluster status.`,
 			}
 		})
 		if err == nil && *execute {
-			err = badblocks.Zero(logs, found)
+			err = badblocks.Zero(ctx, logs, found)
 		}
 		if err != nil {
 			return fmt.Errorf("cannot repair %s: %w", logs, err)
@@ -58,7 +58,7 @@ a gap as salvage. Then run cluster status.`,
 
 func (app *application) printDiskRepair(report diskRepairReport) {
 	if len(report.Unreadable) == 0 {
-		fmt.Fprintln(app.output, "All blocks are readable.")
+		fmt.Fprintln(app.output, "All blocks of the logs and commit journals are readable. The metadata was not checked.")
 		return
 	}
 	rows := [][]string{{"FILE", "OFFSET", "UNREADABLE BYTES"}}

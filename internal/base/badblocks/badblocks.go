@@ -6,6 +6,7 @@
 package badblocks
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+	"time"
 
 	"ringlog/internal/base/datadir"
 )
@@ -26,9 +28,15 @@ const (
 	readBytes  = 1 << 20
 	// unreadableBytesMax is more than a broker has in flight at a power cut.
 	unreadableBytesMax = 256 << 20
+	// Zero reads all blocks again this often, with a pause before each round.
+	retries    = 5
+	retryPause = time.Second
 )
 
-var errFailedDisk = errors.New("over 256 MiB are unreadable: reconnect or replace the disk")
+var (
+	errFailedDisk   = errors.New("over 256 MiB are unreadable: reconnect or replace the disk")
+	errIntermittent = errors.New("a failed read succeeded on a retry, so nothing was changed: check the device's connection, or copy the data to another disk")
+)
 
 // Range is a run of unreadable blocks.
 type Range struct {
@@ -113,8 +121,9 @@ func isUnreadable(file io.ReaderAt, buffer []byte, at, size int64) (bool, error)
 	return false, err
 }
 
-// Zero durably overwrites what Find has returned, except for blocks that can be read by now.
-func Zero(dir string, ranges []Range) error {
+// Zero durably overwrites what Find has returned. It changes nothing if any of it can be read by now: on a device that
+// fails intermittently, the other blocks may be intact too.
+func Zero(ctx context.Context, dir string, ranges []Range) error {
 	if len(ranges) == 0 {
 		return nil
 	}
@@ -123,28 +132,49 @@ func Zero(dir string, ranges []Range) error {
 		return err
 	}
 	defer syscall.Munmap(buffer)
+	block := buffer[:blockBytes]
+	for range retries {
+		time.Sleep(retryPause)
+		for _, r := range ranges {
+			if err := confirmRange(ctx, dir, r, block); err != nil {
+				return fmt.Errorf("%s: %w", r.File, err)
+			}
+		}
+	}
 	if err := mark(dir); err != nil {
 		return err
 	}
+	clear(block)
 	for _, r := range ranges {
-		if err := zeroRange(dir, r, buffer[:blockBytes]); err != nil {
+		if err := zeroRange(dir, r, block); err != nil {
 			return fmt.Errorf("cannot overwrite %d bytes at %d: %w", r.Bytes, r.Offset, err)
 		}
 	}
 	return nil
 }
 
-func zeroRange(dir string, r Range, block []byte) error {
+// confirmRange returns nil if every block of r is still unreadable.
+func confirmRange(ctx context.Context, dir string, r Range, block []byte) error {
+	file, size, err := openDirect(filepath.Join(dir, r.File), os.O_RDONLY)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	for at := r.Offset; at < r.Offset+r.Bytes && ctx.Err() == nil; at += blockBytes {
+		if bad, err := isUnreadable(file, block, at, size); !bad {
+			return cmp.Or(err, errIntermittent)
+		}
+	}
+	return ctx.Err()
+}
+
+func zeroRange(dir string, r Range, zeros []byte) error {
 	file, size, err := openDirect(filepath.Join(dir, r.File), os.O_RDWR)
 	if err != nil {
 		return err
 	}
 	for at := r.Offset; at < r.Offset+r.Bytes && err == nil; at += blockBytes {
-		var bad bool
-		if bad, err = isUnreadable(file, block, at, size); bad {
-			clear(block)
-			_, err = file.WriteAt(block, at)
-		}
+		_, err = file.WriteAt(zeros, at)
 	}
 	return errors.Join(err, file.Truncate(size), file.Sync(), file.Close()) // the last block may have been partial
 }

@@ -39,13 +39,13 @@ func TestScanNarrowsErrorsToBlocks(t *testing.T) {
 func TestZeroKeepsBlocksThatAreReadableAgain(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "f")
-	if err := errors.Join(os.WriteFile(path, []byte("records"), 0o600), Zero(dir, []Range{{"f", 0, 7}})); err != nil {
+	if err := errors.Join(os.WriteFile(path, []byte("records"), 0o600), Zero(t.Context(), dir, []Range{{"f", 0, 7}})); !errors.Is(err, errIntermittent) {
 		t.Fatal(err)
 	}
 	if got, err := os.ReadFile(path); string(got) != "records" {
 		t.Errorf("the file has %q, %v", got, err)
 	}
-	if _, err := os.Stat(filepath.Join(dir, MarkName)); err != nil {
-		t.Error(err)
+	if _, err := os.Stat(filepath.Join(dir, MarkName)); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("the directory is marked: %v", err)
 	}
 }

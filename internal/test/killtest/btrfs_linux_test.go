@@ -36,7 +36,14 @@ func TestBtrfsBlockWithAWrongChecksumIsZeroed(t *testing.T) {
 	if err != nil || !slices.Equal(found, []badblocks.Range{{File: "file", Offset: 4096, Bytes: 4096}}) {
 		t.Fatalf("found %v, %v", found, err)
 	}
-	if err := badblocks.Zero(fs.Path, found); err != nil {
+	flaky := append(slices.Clone(found), badblocks.Range{File: "file", Bytes: 4096})
+	if badblocks.Zero(t.Context(), fs.Path, flaky) == nil {
+		t.Error("a block that is readable again did not stop the repair")
+	}
+	if _, err := os.ReadFile(path); err == nil {
+		t.Error("the rejected repair has overwritten a block")
+	}
+	if err := badblocks.Zero(t.Context(), fs.Path, found); err != nil {
 		t.Fatal(err)
 	}
 	if got, err := os.ReadFile(path); !bytes.Equal(got, slices.Concat(good, make([]byte, 4096), good[:100])) {
