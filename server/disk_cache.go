@@ -62,3 +62,14 @@ func dropCache(root string) error {
 		return err
 	})
 }
+
+// dropCacheAtStartup keeps recovery from trusting pages that the last run could not store. Only the disk with the
+// metadata may delay the startup for long; any other goes offline and is reopened.
+func (d plannedDisk) dropCacheAtStartup() error {
+	root := LogsDirectory(d.path)
+	if d.metadata {
+		return dropCache(root)
+	}
+	_, err := within(probeTimeout, func() (struct{}, error) { return struct{}{}, dropCache(root) })
+	return err
+}

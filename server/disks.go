@@ -287,11 +287,15 @@ func (set *diskSet) diskOptions() ([]engine.DiskOptions, error) {
 		options := engine.DiskOptions{ID: d.id, Directory: root, Err: d.err, Shards: set.config.Shards / len(set.config.LogDirs),
 			Reopenable: i < len(set.config.LogDirs),
 			Open:       func() (disk.Disk, error) { return backend.Open(root, set.config.IO, backend.Options{}) }}
-		if d.err != nil && d.metadata {
-			return nil, fmt.Errorf("%w: %s: %w", ErrMetadataDisk, d.path, d.err)
-		}
 		if d.err == nil {
-			options.SyncEachFile, options.FileSystem = !set.checkFileSystem(root).SyncfsDurable, fileSystemOf(root)
+			info := set.checkFileSystem(root)
+			options.SyncEachFile, options.FileSystem = !info.SyncfsDurable, fileSystemOf(root)
+			if info.Buffered {
+				options.Err = d.dropCacheAtStartup()
+			}
+		}
+		if options.Err != nil && d.metadata {
+			return nil, fmt.Errorf("%w: %s: %w", ErrMetadataDisk, d.path, options.Err)
 		}
 		if at := slices.IndexFunc(all, func(o engine.DiskOptions) bool { return o.FileSystem == options.FileSystem }); at >= 0 && options.FileSystem != 0 {
 			set.config.Logger.Warn("two log directories are on one file system: they fill up and fail together", "directory", root, "other", all[at].Directory)

@@ -14,6 +14,8 @@ type Info struct {
 	Volatile bool
 	// Overlay is set for a union mount, which is usually a container's writable layer.
 	Overlay bool
+	// Buffered is set where direct I/O is unsafe, so that logs go through the page cache.
+	Buffered bool
 }
 
 // Of describes the file system that holds path.

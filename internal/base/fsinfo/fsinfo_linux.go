@@ -12,8 +12,10 @@ func FromStatfs(s *unix.Statfs_t) Info {
 	block := int64(cmp.Or(s.Frsize, s.Bsize))
 	info := Info{TotalBytes: int64(s.Blocks) * block, FreeBytes: int64(s.Bavail) * block}
 	switch uint32(s.Type) {
-	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC:
+	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC:
 		info.SyncfsDurable = true
+	case unix.BTRFS_SUPER_MAGIC:
+		info.SyncfsDurable, info.Buffered = true, true
 	case unix.OVERLAYFS_SUPER_MAGIC:
 		info.SyncfsDurable, info.Overlay = true, true
 	case unix.TMPFS_MAGIC, unix.RAMFS_MAGIC:
