@@ -55,23 +55,33 @@ func (b *Broker) startReplication(image *meta.Image) error {
 		LeaseValid: b.options.Cluster.LeaseValid, Propose: b.proposeInBackground, ResetState: b.resetState, DeleteLimit: b.deleteLimit,
 		Disk: func() replication.DiskHealth {
 			m := b.realEngine.Metrics()
-			return replication.DiskHealth{Full: m.DiskLow > 0, Stalled: m.SlowShards > 0, Failed: m.PoisonedShards > 0}
+			return replication.DiskHealth{Full: m.DiskLow > 0, Stalled: holdsUpReplicas(b.realEngine.Disks()[0]), Failed: m.PoisonedShards > 0}
 		},
-		Disks: diskHealth(b.realEngine), Repairable: b.damage.mayReplace, SetAside: b.salvage.setAside, Deletable: b.deletions.deletable,
+		Disks: diskHealth(b.realEngine.Disks), Repairable: b.damage.mayReplace, SetAside: b.salvage.setAside, Deletable: b.deletions.deletable,
 	}, replication.WorkerCount(image, len(b.realEngine.Metrics().Shards)), b.options.Cluster.Dial))
 	b.reconciler.retry.Go(b.electUncleanWhereEnabled)
 	b.reconciler.retry.Go(b.runElector)
 	return nil
 }
 
+// healthyDiskRateMin is in bytes a second. A backlog on a faster disk is an overload, which a new leader would have too.
+const healthyDiskRateMin = 12 << 20
+
+// holdsUpReplicas reports whether other replicas should take over from a disk. It need not be hung: a dying disk
+// completes its requests too, after the clients have given up.
+func holdsUpReplicas(d engine.DiskStatus) bool {
+	crawls := d.WriteCapacity > 0 && d.WriteCapacity < healthyDiskRateMin
+	return d.Pending >= engine.SlowAfter || crawls && d.Backlog >= engine.SlowAfter
+}
+
 // diskHealth returns replication.Options.Disks, which is nil for a single disk.
-func diskHealth(store *engine.Engine) func() []replication.DiskHealth {
-	if len(store.Disks()) == 1 {
+func diskHealth(disks func() []engine.DiskStatus) func() []replication.DiskHealth {
+	if len(disks()) == 1 {
 		return nil
 	}
 	return func() (health []replication.DiskHealth) {
-		for _, d := range store.Disks() {
-			health = append(health, replication.DiskHealth{Full: d.Full, Stalled: d.Stalled, Failed: d.Err != nil})
+		for _, d := range disks() {
+			health = append(health, replication.DiskHealth{Full: d.Full, Stalled: holdsUpReplicas(d), Failed: d.Err != nil})
 		}
 		return health
 	}

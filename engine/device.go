@@ -44,6 +44,7 @@ type deviceWatch struct {
 	since  time.Duration         // published
 
 	sayQueued time.Duration // when a slow disk may be logged next
+	backlog   backlogWatch
 
 	shedding bool // appends are rejected instead of queued: see handleStall
 	blocked  bool // the watchdog is rejecting all appends: see shedAppends
@@ -55,6 +56,7 @@ type deviceGauges struct {
 	times atomic.Int64 // that SlowAfter has passed
 
 	progress atomic.Int64 // when a completion on any shard of the disk last explained the oldest operation's age
+	backlog  atomic.Int64 // see DiskStatus.Backlog
 }
 
 // unresponsive returns for how long the oldest operation has waited without a sign that it is in a moving queue.
@@ -115,7 +117,9 @@ func (w *deviceWatch) noteQueueing(waited time.Duration) {
 // expire begins the next era, and looks at how old the oldest operation is.
 func (w *deviceWatch) expire(s *shard) {
 	w.note()
-	if w.flying > 0 {
+	backlog := w.backlog.tick(s)
+	s.counters.device.backlog.Store(int64(backlog))
+	if w.flying > 0 || w.backlog.log != nil {
 		if next := w.era + 1; w.count[next%eras] == 0 { // else something from long ago is still under way
 			w.era = next
 			w.began[next%eras] = s.now
@@ -129,6 +133,16 @@ func (w *deviceWatch) expire(s *shard) {
 	case w.slow:
 		w.slow, w.say, w.ticks, w.shedding = false, 0, 0, false
 		s.logger.Info("the disk is responding again", "shard", s.number, "directory", s.options.Directory)
+	case backlog >= SlowAfter:
+		w.reportQueueing(s.now, backlog)
+	}
+}
+
+func (w *deviceWatch) reportQueueing(now, age time.Duration) {
+	if s := w.shard; now >= w.sayQueued {
+		w.sayQueued = now + slowRepeat
+		s.logger.Warn("the disk is slow: it completes requests, but they queue for seconds",
+			"shard", s.number, "directory", s.options.Directory, "age", age, "in_flight", w.flying)
 	}
 }
 
@@ -139,11 +153,7 @@ func (w *deviceWatch) reportStall(now time.Duration) bool {
 		return false
 	}
 	if now-time.Duration(s.counters.device.progress.Load()) < SlowAfter {
-		if now >= w.sayQueued {
-			w.sayQueued = now + slowRepeat
-			s.logger.Warn("the disk is slow: it completes requests, but they queue for seconds",
-				"shard", s.number, "directory", s.options.Directory, "age", age, "in_flight", w.flying)
-		}
+		w.reportQueueing(now, age)
 		return false
 	}
 	if !w.slow {
@@ -182,7 +192,7 @@ func (g *deviceGauges) metrics(m *Metrics, now time.Duration) {
 	if since := g.since.Load(); since != 0 {
 		m.OldestOperation = max(now-time.Duration(since), 0)
 	}
-	m.SlowTimes = g.times.Load()
+	m.SlowTimes, m.Backlog = g.times.Load(), time.Duration(g.backlog.Load())
 	if m.Unresponsive = g.unresponsive(now); m.Unresponsive >= SlowAfter { // whoever asks knows it, also when the shard itself is held up
 		m.SlowShards = 1
 	}

@@ -55,3 +55,26 @@ func TestSlowDiskIsNotHung(t *testing.T) {
 		r.close()
 	}
 }
+
+func TestBacklogInTheWriteQueueIsReported(t *testing.T) {
+	r, _ := crashRig(t, LogConfig{}, nil)
+	defer r.close()
+	l, s := r.log, r.log.shard
+	expect := func(ticks int, want time.Duration) {
+		t.Helper()
+		for range ticks {
+			s.device.expire(s)
+		}
+		if d := r.step.Disks()[0]; d.Backlog != want || r.step.Metrics().Backlog != want || d.Stalled {
+			t.Errorf("want a backlog of %v: %+v", want, d)
+		}
+	}
+	s.queue.writers.push(queuedLog{l, s.now})
+	expect(9, 0) // always queued, but it keeps up
+	l.next.offset++
+	expect(9, 8*time.Second)
+	l.next.offset--
+	expect(1, 8*time.Second) // until the next log is measured
+	s.queue.writers.pop()
+	expect(1, 0)
+}

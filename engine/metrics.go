@@ -183,6 +183,7 @@ type Metrics struct {
 	// The device.
 	OldestOperation time.Duration // for how long the oldest operation has been under way, within about a second
 	Unresponsive    time.Duration // see DiskStatus.Unresponsive
+	Backlog         time.Duration // see DiskStatus.Backlog
 	SlowShards      int64         // whose device has not answered for SlowAfter
 	SlowTimes       int64         // total times that it has not
 
@@ -381,6 +382,7 @@ func (m *Metrics) add(o *Metrics) {
 	m.ScrubTotalBytes += o.ScrubTotalBytes
 	m.OldestOperation = max(m.OldestOperation, o.OldestOperation)
 	m.Unresponsive = max(m.Unresponsive, o.Unresponsive)
+	m.Backlog = max(m.Backlog, o.Backlog)
 	m.SlowShards += o.SlowShards
 	m.SlowTimes += o.SlowTimes
 	m.Checkpoints += o.Checkpoints

@@ -60,6 +60,8 @@ type DiskStatus struct {
 	Pending time.Duration
 	// Unresponsive is the part of Pending since the disk last completed an operation that had waited comparably long.
 	Unresponsive time.Duration
+	// Backlog is about how long the appends of busy logs wait to be written, in whole seconds.
+	Backlog time.Duration
 	// TotalBytes and FreeBytes are those of its file system, or 0 if unknown.
 	TotalBytes, FreeBytes int64
 	// Logs counts its logs, open or not. It is 0 if the disk could not be read at startup.
@@ -293,6 +295,9 @@ func (v *volume) status(now time.Duration) DiskStatus {
 	v.writes.describe(&d)
 	life := v.life.Load()
 	d.Unresponsive = v.unresponsive(now)
+	for _, s := range v.shards {
+		d.Backlog = max(d.Backlog, time.Duration(s.counters.device.backlog.Load()))
+	}
 	d.Stalled, d.Reopened, d.WriteFailed = d.Unresponsive >= SlowAfter, life.reopened, life.writeFailed.Load()
 	if x := life.explanation.Load(); x != nil && d.Err != nil {
 		d.Err, d.NeedsRestart = &offlineError{d.Err.Error() + "; " + x.text}, x.needsRestart

@@ -66,8 +66,8 @@ func (s *Server) health(context.Context) admin.Health {
 	// These are for people: a restart, or traffic elsewhere, would not make them better.
 	case logs.SlowShards > 0:
 		health.Sentence = fmt.Sprintf("serving; the disk is slow: it has not responded for %v", logs.Unresponsive.Round(time.Second))
-	case logs.OldestOperation >= engine.SlowAfter:
-		health.Sentence = fmt.Sprintf("serving; the disk is slow: requests queue for %v", logs.OldestOperation.Round(time.Second))
+	case diskWait(&logs) >= engine.SlowAfter:
+		health.Sentence = fmt.Sprintf("serving; the disk is slow: requests queue for %v", diskWait(&logs).Round(time.Second))
 	case logs.DamagedRanges > 0:
 		health.Sentence = fmt.Sprintf("serving; %d stored range(s) are damaged and not served; see the broker log", logs.DamagedRanges)
 	case s.descriptors.connectionsWait():
@@ -94,3 +94,6 @@ func ended(signal <-chan struct{}) bool {
 		return false
 	}
 }
+
+// diskWait returns how long requests wait for a disk, in the device or in the broker.
+func diskWait(logs *engine.Metrics) time.Duration { return max(logs.OldestOperation, logs.Backlog) }

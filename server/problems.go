@@ -21,10 +21,10 @@ func (s *Server) healthFacts() *health.Broker {
 		ID: s.config.nodeID, PartitionCount: image.PartitionCount(), Backlog: features.Backlog{Logs: backlog.Logs, Seconds: int(backlog.Busy.Seconds())},
 		FailedLogs:    max(logs.PoisonedLogs-int64(s.broker.PoisonedOfflineLogs()), 0) + int64(s.broker.OfflineLogs()),
 		CorruptRanges: logs.DamagedRanges, UncleanableLogs: logs.Uncleanable,
-		DiskWaitSeconds: int(logs.OldestOperation.Seconds()), TransactionSeconds: int(s.broker.StableBlockedMillis() / 1000), RejectedTLS: s.config.authority.RejectedTLS(),
+		DiskWaitSeconds: int(diskWait(&logs).Seconds()), TransactionSeconds: int(s.broker.StableBlockedMillis() / 1000), RejectedTLS: s.config.authority.RejectedTLS(),
 	}
 	facts.Damage, facts.Withheld = s.broker.Damage(), append(s.disks.withheldLogs(image), s.unlistedMoves(image)...)
-	facts.DiskSlow = logs.OldestOperation >= engine.SlowAfter && logs.SlowShards == 0
+	facts.DiskSlow = diskWait(&logs) >= engine.SlowAfter && logs.SlowShards == 0
 	facts.BelowFactor = s.broker.PartitionsBelowFactor()
 	facts.ConnectionsWait = s.descriptors.connectionsWait()
 	facts.Limits = s.fullTables()

@@ -37,7 +37,7 @@ type health struct {
 
 var (
 	errDiskFull    = errors.New("the disk is full")
-	errDiskStalled = errors.New("the disk is not responding")
+	errDiskStalled = errors.New("the disk is slow or not responding")
 )
 
 // sweep steps all partitions when the disk's condition has changed.
