@@ -8,7 +8,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"ringlog/engine/segment"
-	"ringlog/internal/testkit/loopfs"
 )
 
 // isCached reports whether the first page of a file is in the page cache.
@@ -51,26 +50,6 @@ func TestDropCacheEvictsAllButStagingFiles(t *testing.T) {
 	for name, want := range stays {
 		if got := isCached(t, filepath.Join(dir, name)); got != want {
 			t.Errorf("%s is cached: %v", name, got)
-		}
-	}
-}
-
-func TestStartupReadsBtrfsFromItsDevice(t *testing.T) {
-	dir := loopfs.New(t, "btrfs", 128<<20).Path
-	if err := os.Mkdir(LogsDirectory(dir), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	path := filepath.Join(LogsDirectory(dir), segment.JournalName(0))
-	for _, metadata := range []bool{true, false} {
-		if err := os.WriteFile(path, make([]byte, 1<<16), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		var d plannedDisk
-		d.path, d.metadata = dir, metadata
-		set := diskSet{config: &resolved{}}
-		set.config.LogDirs, set.disks = []string{dir}, []plannedDisk{d}
-		if options, err := set.diskOptions(); err != nil || options[0].Err != nil || isCached(t, path) {
-			t.Errorf("metadata %t: want the journal evicted: %+v, %v", metadata, options, err)
 		}
 	}
 }

@@ -7,9 +7,12 @@ import (
 	"slices"
 	"testing"
 
+	"golang.org/x/sys/unix"
+
 	"ringlog/engine/disk/backend"
 	"ringlog/internal/base/badblocks"
 	"ringlog/internal/testkit/loopfs"
+	"ringlog/internal/testkit/ringlogtest"
 )
 
 func TestBtrfsGetsNoDirectWrites(t *testing.T) {
@@ -50,3 +53,28 @@ func TestBtrfsBlockWithAWrongChecksumIsZeroed(t *testing.T) {
 		t.Errorf("wrong content of %d bytes, %v", len(got), err)
 	}
 }
+
+func TestStartupReadsBtrfsFromItsDevice(t *testing.T) {
+	dir := filepath.Join(loopfs.New(t, "btrfs", 1<<30).Path, "data")
+	broker := ringlogtest.Start(t, ringlogtest.Options{DataDirectory: dir})
+	broker.Kill()
+	file, err := os.Create(filepath.Join(dir, "logs", "cached"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer file.Close()
+	if _, err := file.Write(make([]byte, 1<<16)); err != nil {
+		t.Fatal(err)
+	}
+	broker.Restart()
+	defer broker.Stop()
+	var pages unix.Cachestat_t
+	if unix.Cachestat(uint(file.Fd()), &unix.CachestatRange{}, &pages, 0) != nil {
+		t.Skip(needsCachestat)
+	}
+	if pages.Cache > 0 {
+		t.Errorf("%d pages of the last run are still cached", pages.Cache)
+	}
+}
+
+const needsCachestat = "inspecting the page cache needs cachestat (Linux 6.5)"
