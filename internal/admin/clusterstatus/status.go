@@ -108,11 +108,16 @@ func Fetch(ctx context.Context, client *kgo.Client, timeout time.Duration) (Stat
 	return s, ctx.Err()
 }
 
-// betterInformed returns a broker that knows of a fencing which the status lacks, or nil.
+// betterInformed returns a broker that knows of a fencing which the status lacks, or nil. No broker may have newer
+// metadata: the fenced one reports no index if it runs an older release, and the witness may be the one that is cut off.
 func (s *Status) betterInformed() *Broker {
+	var newest uint64
+	for _, b := range s.Brokers {
+		newest = max(newest, b.facts.MetadataIndex)
+	}
 	for _, witness := range s.Brokers {
 		for _, b := range s.Brokers {
-			if b.State != Fenced && witness.facts.Absences[b.ID] != "" && witness.facts.MetadataIndex >= b.facts.MetadataIndex {
+			if b.State != Fenced && witness.facts.Absences[b.ID] != "" && witness.facts.MetadataIndex == newest {
 				return witness
 			}
 		}

@@ -18,3 +18,14 @@ func TestOnlyNewerMetadataReplacesTheSeedsView(t *testing.T) {
 		}
 	}
 }
+
+func TestStaleViewOfAnOlderReleaseIsIgnored(t *testing.T) {
+	s := Status{Brokers: []*Broker{
+		{ID: 1, State: Up},
+		{ID: 2, State: Up, facts: health.Broker{MetadataIndex: 4, Absences: map[int32]features.Absence{1: features.AbsenceStopped}}},
+		{ID: 3, State: Up, facts: health.Broker{MetadataIndex: 5}},
+	}}
+	if witness := s.betterInformed(); witness != nil {
+		t.Errorf("broker %d replaces a newer view", witness.ID)
+	}
+}
