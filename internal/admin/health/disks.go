@@ -15,8 +15,8 @@ func offlineDisks(f *Facts) (problems []Problem) {
 				continue
 			}
 			repair := manual("repair the device and mount it").On(b.ID)
-			fixes := []fix{lossless("", repair, do(features.ActionRestart, b.ID))}
-			remedy := "Repair the device or mount that `ringlog disk list` reports, after which the broker needs a restart."
+			fixes := []fix{lossless("", repair, exportUnreplicated(b.ID), do(features.ActionRestart, b.ID))}
+			remedy := "Repair the device or mount that `ringlog disk list` reports, after which the broker needs a restart, which can lose acks=1 records unless you save them first."
 			if d.Older {
 				remedy, fixes = olderDiskRemedy(b.ID, d)
 			} else if d.OtherContents {
@@ -59,7 +59,7 @@ func (d Disk) offlineCause() (cause string) {
 func otherContentsRemedy(broker int32, d Disk) (string, []fix) {
 	return fmt.Sprintf("Mount the right disk or, if it is lost, stop the broker, move the directory's contents aside and run %s.", run("disk", "replace", d.dataDir())), []fix{
 		lossless("", manual("mount the right disk").On(broker), wait("the broker reopens the disk")),
-		lossless("the broker's disks have changed their mount points", do(features.ActionRestart, broker)),
+		lossless("the broker's disks have changed their mount points", exportUnreplicated(broker), do(features.ActionRestart, broker)),
 	}
 }
 
@@ -67,7 +67,7 @@ func olderDiskRemedy(broker int32, d Disk) (string, []fix) {
 	const loss = "the acknowledged records that this copy lacks and no other replica has"
 	how, steps := "check `ringlog disk list` and restart the broker", []features.Step{do(features.ActionRestart, broker)}
 	mount := manual("mount the right disk").On(broker)
-	swap := lossless("", do(features.ActionStop, broker), mount, do(features.ActionStart, broker)) // it has the metadata
+	swap := lossless("", do(features.ActionStop, broker), mount, exportUnreplicated(broker), do(features.ActionStart, broker)) // it has the metadata
 	if d.NeedsAccept {
 		swap = lossless("", mount, wait("the broker reopens the disk"))
 		accept := run("disk", "accept", d.dataDir())
@@ -105,8 +105,8 @@ func failedLogsRemedy(b *Broker) (string, []fix) {
 	repair := manual("find the first error in its log, and repair the disk").On(b.ID)
 	restart := do(features.ActionRestart, b.ID)
 	if !slices.ContainsFunc(b.Disks, func(d Disk) bool { return d.Reopens }) {
-		return "Find the first error in its log, check the disk with `ringlog doctor` on its host, and restart the broker, but after an I/O error remount or reboot first.",
-			[]fix{lossless("", repair, manual("after an I/O error, stop the broker and remount the disk").On(b.ID), restart)}
+		return "Read its log, check the disk with `ringlog doctor` on its host, save its acks=1 records and restart the broker, but after an I/O error remount or reboot first.",
+			[]fix{lossless("", repair, manual("after an I/O error, stop the broker and remount the disk").On(b.ID), exportUnreplicated(b.ID), restart)}
 	}
 	return "Repair the disk that failed a write, and watch `ringlog disk list` while the broker recovers it without a restart.", []fix{
 		lossless("", repair, wait("the broker reopens the disk")),

@@ -19,7 +19,7 @@ func TestDivergedDiskHasNoLosslessFix(t *testing.T) {
 func TestOtherContentsAreNoDeviceFault(t *testing.T) {
 	disk := Disk{Path: "/a/logs", State: "offline", Reopens: true, OtherContents: true}
 	p := offlineDisks(&Facts{Brokers: []Broker{{Disks: []Disk{disk}}}})[0]
-	if p.Fixes[1].Steps[0].Action != features.ActionRestart || !strings.Contains(p.Remedy, "ringlog disk replace /a") {
+	if p.Fixes[1].Steps[1].Action != features.ActionRestart || !strings.Contains(p.Remedy, "ringlog disk replace /a") {
 		t.Errorf("%+v", p)
 	}
 }
@@ -30,6 +30,23 @@ func TestUsingAnOlderDiskLosesData(t *testing.T) {
 		fixes := offlineDisks(&Facts{Brokers: []Broker{{Disks: []Disk{disk}}}})[0].Fixes
 		if (fixes[0].Steps[1].Action == features.ActionWait) != needsAccept || !fixes[1].LosesData || string(fixes[1].Steps[0].Action) != first {
 			t.Errorf("%+v has the fixes %+v", disk, fixes)
+		}
+	}
+}
+
+func TestLosslessStartupAfterAFaultFollowsAnExport(t *testing.T) {
+	brokers := []Broker{{FailedLogs: 1}, {FailedLogs: 1, Disks: []Disk{{Reopens: true}}}, {Down: "fenced"}, {Failure: "e"}}
+	for _, d := range []Disk{{}, {Reopens: true}, {OtherContents: true}, {Older: true}, {Older: true, NeedsAccept: true}} {
+		d.State = features.DiskOffline
+		brokers = append(brokers, Broker{Disks: []Disk{d}})
+	}
+	for _, b := range brokers {
+		for _, f := range Judge(Facts{Brokers: []Broker{b}})[0].Fixes {
+			at := slices.IndexFunc(f.Steps, func(s step) bool { return s.Action == features.ActionStart || s.Action == features.ActionRestart })
+			exported := at > 0 && f.Steps[at-1].Note == exportUnreplicated(b.ID).Note
+			if at >= 0 && !exported && !f.LosesData && f.When != "its disks are lost" {
+				t.Errorf("this fix can lose acks=1 records: %v", f)
+			}
 		}
 	}
 }

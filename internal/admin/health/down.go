@@ -17,6 +17,13 @@ const (
 	repairPeers = "repair the network between it and the other nodes, without a restart"
 )
 
+// exportUnreplicated precedes the startup of a broker that has lost its leaderships without a handover, by a crash or
+// a disk fault. Its disks still have the records, until it rejoins and truncates them.
+func exportUnreplicated(id int32) step {
+	return manual("if replicated topics get acks=1 writes, save their last records, which startup may truncate, with " +
+		run("dump", "TOPIC", "--records", "--json", "--live", "--data-dir", features.DataDirs).String()).On(id)
+}
+
 // outage is the advice for one cause of broker-down.
 type outage struct {
 	absence features.Absence
@@ -41,7 +48,20 @@ var outages = []outage{
 var unknownOutage = outage{repair: "repair its network or its disk, without a restart",
 	remedy: "If it still runs, repair its network or disk before any restart, which can lose acks=1 records, and only otherwise start it with `ringlog serve`."}
 
+// heldOutage is for a broker whose startup waits. Its peer port may be closed although the network works.
+var heldOutage = outage{repair: "resolve the problem that holds its startup",
+	remedy: "Resolve the problem that holds its startup, and then start it only if it has stopped, with `ringlog serve`."}
+
+func (f *Facts) holdsStartup(id int32) bool {
+	waits := func(w features.StartupWait) bool { return w.NodeID == id }
+	return slices.ContainsFunc(metadataReports(f, false), func(c features.MetadataConflict) bool { return c.NodeID == id }) ||
+		slices.ContainsFunc(f.Brokers, func(b Broker) bool { return slices.ContainsFunc(b.AwaitedApprovals, waits) })
+}
+
 func (f *Facts) outageOf(id int32) outage {
+	if f.holdsStartup(id) {
+		return heldOutage
+	}
 	for _, o := range outages {
 		if slices.ContainsFunc(f.Brokers, func(b Broker) bool { return b.Absences[id] == o.absence }) {
 			return o
@@ -64,9 +84,9 @@ func (o outage) fixes(id int32) []fix {
 	start := do(features.ActionStart, id)
 	fixes := []fix{lossless("", start)}
 	if o.repair != "" {
-		ended := lossless("its process has ended", start)
+		ended := lossless("its process has ended", exportUnreplicated(id), start)
 		if o.absence == features.AbsenceDisk {
-			ended.Steps = []step{manual("repair the disk").On(id), start}
+			ended.Steps = slices.Insert(ended.Steps, 0, manual("repair the disk").On(id))
 		}
 		fixes = []fix{lossless("it still runs", manual(o.repair).On(id), wait("it rejoins")), ended,
 			lossy("it still runs, and does not rejoin after the repair", restartLoss, do(features.ActionStop, id), start)}
@@ -84,7 +104,7 @@ func (o outage) bringBack(id int32) []step {
 	if o.repair == "" {
 		return []step{start}
 	}
-	start.Note = "only if its process has ended"
+	start.Note = "only if its process has ended, and after you have saved its acks=1 records"
 	return []step{manual("if it still runs, " + o.repair).On(id), start}
 }
 

@@ -21,3 +21,16 @@ func TestOnlyAShutDownBrokerIsStartedWithoutACondition(t *testing.T) {
 		}
 	}
 }
+
+func TestHeldStartupIsNoNetworkFault(t *testing.T) {
+	for _, witness := range []Broker{
+		{MetadataConflicts: []features.MetadataConflict{{NodeID: 2}}},
+		{AwaitedApprovals: []features.StartupWait{{NodeID: 2, Approval: "a=b"}}},
+	} {
+		witness.Absences = map[int32]features.Absence{2: features.AbsenceRefused}
+		p := Judge(Facts{Brokers: []Broker{witness, {ID: 2, Down: "fenced"}}})[1]
+		if checkShape(t, p); !strings.Contains(p.Remedy, "holds its startup") {
+			t.Error(p.Remedy)
+		}
+	}
+}

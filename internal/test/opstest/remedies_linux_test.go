@@ -35,18 +35,25 @@ type incident struct {
 	startProxy     func(*devcluster.Node)
 	stopProxy      map[int32]context.CancelFunc
 	disk           *faultfs.FileSystem
+	store          string
 	acksOne        *kgo.Client
 	acknowledged   []string
 	// repair ends the fault. The operator thinks of it only if a step has the word repairWord.
 	repair     func()
 	repairWord string
+	// condition is part of the condition of the fix that applies, if that is not the first.
+	condition string
+	// exported has what the operator was told to save.
+	exported string
+	// verify checks the records that a cause has added to other topics.
+	verify func()
 }
 
-func startIncident(t *testing.T, faultyDisks bool) *incident {
+func startIncident(t *testing.T, faultyDisks bool, settings ...string) *incident {
 	in, disks := &incident{stopProxy: map[int32]context.CancelFunc{}}, map[int32]*faultfs.FileSystem{}
 	t.Cleanup(in.network.Wait)
 	options := devcluster.Options{Binary: ringlogtest.Binary(t), Dir: ringlogtest.KeptOnFailure(t), Nodes: 3, BasePort: ringlogtest.ClusterPorts(t),
-		Settings: slices.Concat(quickSettings, []string{"ringlog.leader.silence.ms=0", "ringlog.disk.free.min.bytes=0"})}
+		Settings: slices.Concat(quickSettings, []string{"ringlog.leader.silence.ms=0", "ringlog.disk.free.min.bytes=0"}, settings)}
 	in.startProxy = func(n *devcluster.Node) {
 		ctx, stop := context.WithCancel(t.Context())
 		in.stopProxy[n.ID] = stop
@@ -98,6 +105,13 @@ func (in *incident) failOver() {
 	in.produce(in.healthy.client(), "orders", "record-newer")
 }
 
+// reconnect ends cutOff once the victim's record is certain to be truncated.
+func (in *incident) reconnect() {
+	in.failOver()
+	in.network.Cut(nil)
+	in.repair = nil
+}
+
 // meetDiskFault makes the victim write to its faulty disk.
 func (in *incident) meetDiskFault(repairWord string) {
 	in.acksOne.Produce(in.t.Context(), &kgo.Record{Topic: "single"}, nil)
@@ -130,10 +144,17 @@ func (in *incident) follow(p health.Problem) {
 		return strings.Contains(condition, "it still runs")
 	}
 	fix := p.Fixes[slices.IndexFunc(p.Fixes, func(f features.Fix) bool { return !excluded(f.When) })]
+	if at := slices.IndexFunc(p.Fixes, func(f features.Fix) bool { return in.condition != "" && strings.Contains(f.When, in.condition) }); at >= 0 {
+		fix = p.Fixes[at]
+	}
 	in.t.Logf("%s: %v", p.Kind, fix)
 	for _, step := range fix.Steps {
 		switch {
 		case excluded(step.Note), step.Action == features.ActionWait:
+		case strings.Contains(step.Note, "`ringlog dump"):
+			in.exported += in.onNode(*step.Node, strings.Split(step.Note, "`")[1])
+		case step.Action == features.ActionRun && step.Node != nil:
+			in.onNode(*step.Node, strings.Join(step.Command, " "))
 		case step.Action == features.ActionManual:
 			if in.repair != nil && strings.Contains(step.Note, in.repairWord) {
 				in.repair()
@@ -150,6 +171,13 @@ func (in *incident) follow(p health.Problem) {
 	}
 }
 
+// onNode fills in the placeholders of a command, and runs it without a connection.
+func (in *incident) onNode(id int32, command string) string {
+	argv := in.Nodes[id-1].Argv
+	placeholders := strings.NewReplacer("TOPIC", "orders", features.DataDirs, argv[slices.Index(argv, "--data-dir")+1])
+	return in.onHost(strings.Fields(placeholders.Replace(command))[1:]...)
+}
+
 func (in *incident) expectNothingLost() {
 	if in.repair != nil {
 		in.t.Fatalf("no step mentions the %s", in.repairWord)
@@ -157,7 +185,10 @@ func (in *incident) expectNothingLost() {
 	must(in.t, in.AwaitInSync(in.t.Context()))
 	in.eventually("cluster status", "is healthy")
 	salvaged, _ := in.exec(in.argv("salvage export --all")) // there may be none
-	kept := in.run("consume orders --until end", "") + in.run("consume single --until end", "") + salvaged
+	kept := in.run("consume orders --until end", "") + in.run("consume single --until end", "") + salvaged + in.exported
+	if in.verify != nil {
+		in.verify()
+	}
 	for _, value := range in.acknowledged {
 		if !strings.Contains(kept, value) {
 			in.t.Errorf("%s is lost; the topics and the salvage have:\n%s", value, kept)
@@ -168,9 +199,9 @@ func (in *incident) expectNothingLost() {
 func TestFollowingStatusLosesNothing(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		says        string
-		quick, disk bool
-		cause       func(*incident)
+		says                string
+		quick, disk, tiered bool
+		cause               func(*incident)
 	}{
 		"cut off": {says: "cannot reach its peer port", quick: true, cause: func(in *incident) {
 			in.cutOff()
@@ -215,8 +246,9 @@ func TestFollowingStatusLosesNothing(t *testing.T) {
 			}
 		}},
 		"crash": {says: "otherwise start it", cause: func(in *incident) {
+			in.cutOff()
 			in.victim.Kill()
-			in.failOver()
+			in.reconnect()
 		}},
 		"shutdown": {says: "was shut down", cause: func(in *incident) {
 			must(in.t, in.victim.Stop())
@@ -235,10 +267,32 @@ func TestFollowingStatusLosesNothing(t *testing.T) {
 			must(in.t, devcluster.Sleep(in.t.Context(), 5*time.Second)) // the others ask it twice
 			in.repair = func() { in.disk.Heal(); in.victim.Resume() }
 		}},
+		"failed fsync and then a crash": {says: "is fenced", disk: true, cause: func(in *incident) {
+			in.cutOff()
+			in.disk.Fail(faultfs.Flush, "*.journal", syscall.EIO)
+			in.meetDiskFault("")
+			in.victim.Kill()
+			in.disk.Heal()
+			in.repair = nil
+		}},
 		"failed fsync": {says: "without a restart", disk: true, cause: func(in *incident) {
 			in.cutOff()
 			in.disk.Fail(faultfs.Flush, "*.journal", syscall.EIO)
 			in.meetDiskFault("repair the d")
+		}},
+		"swapped mount points":  {says: "something else is mounted", cause: (*incident).swapMountPoints},
+		"foreign disk":          {says: "something else is mounted", cause: (*incident).mountForeignDisk},
+		"duplicate log":         {says: "on several disks", cause: (*incident).duplicateLog},
+		"missing log":           {says: "missing or corrupt log", cause: (*incident).hideLog},
+		"missing journal":       {says: "is fenced", cause: (*incident).removeJournals},
+		"founded without disks": {says: "belong to another cluster", cause: (*incident).foundAgain},
+		"needless recovery":     {says: "another generation", cause: (*incident).recoverNeedlessly},
+		"missing last segment":  {says: "missing or corrupt log", cause: func(in *incident) { in.hideSegment(3, "restore the files") }},
+		"missing segment":       {says: "no copy can supply", cause: func(in *incident) { in.hideSegment(1, "put them back") }},
+		"corrupt segment":       {says: "no copy can supply", cause: (*incident).corruptSegment},
+		"missing remote object": {says: "the store lacks", tiered: true, cause: func(in *incident) { in.damageObjects(os.Remove) }},
+		"corrupt remote object": {says: "corrupt or truncated", tiered: true, cause: func(in *incident) {
+			in.damageObjects(func(path string) error { return os.Truncate(path, 10) })
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -246,7 +300,13 @@ func TestFollowingStatusLosesNothing(t *testing.T) {
 				testenv.SoakOnly(t)
 			}
 			t.Parallel()
-			in := startIncident(t, c.disk)
+			var settings []string
+			store := t.TempDir()
+			if c.tiered {
+				settings = []string{"ringlog.remote.url=file://" + store, "remote.log.manager.task.interval.ms=50", "log.retention.check.interval.ms=100"}
+			}
+			in := startIncident(t, c.disk, settings...)
+			in.store = store
 			c.cause(in)
 			for _, p := range in.awaitFindings(c.says) {
 				if p.Unhealthy {
