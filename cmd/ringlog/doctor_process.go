@@ -12,7 +12,6 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -52,12 +51,21 @@ func runProcess(ctx context.Context, env environment, argv []string) exitCode {
 		_ = json.NewEncoder(parent).Encode(childMessage{Exit: &code}) // fails only if the parent is gone
 		return code
 	}
-	if at := slices.IndexFunc(arguments, func(a string) bool { return !strings.HasPrefix(a, "-") }); at >= 0 && arguments[at] == "doctor" {
+	if runsDoctor(env, arguments) {
 		if code, started := runInChild(ctx, env, arguments); started {
 			return code
 		}
 	}
 	return run(ctx, env, arguments)
+}
+
+// runsDoctor asks the command tree, because flags and their values may precede the command.
+func runsDoctor(env environment, arguments []string) bool {
+	if !slices.Contains(arguments, "doctor") { // other commands need not build the tree twice
+		return false
+	}
+	command, _, err := newRoot(&application{environment: env}).Find(arguments)
+	return err == nil && command.CommandPath() == "ringlog doctor"
 }
 
 func runInChild(ctx context.Context, env environment, arguments []string) (code exitCode, started bool) {
