@@ -25,7 +25,8 @@ func offlineDisks(f *Facts) (problems []Problem) {
 				fixes = []fix{
 					lossless("", repair, wait("the broker reopens the disk")),
 					lossy("it cannot be repaired while the broker runs", restartLoss, do(features.ActionStop, b.ID),
-						manual("repair the file system, or copy all its files except ringlog.medium to another disk and mount that in its place").On(b.ID), do(features.ActionStart, b.ID)),
+						manual("repair the file system, or copy all its files except ringlog.medium to another disk and mount that in its place").On(b.ID),
+						exportUnreplicated(b.ID), do(features.ActionStart, b.ID)),
 				}
 				remedy = "Repair and mount the device, and `ringlog disk list` shows it online again without a restart."
 			}
@@ -74,9 +75,11 @@ func olderDiskRemedy(broker int32, d Disk) (string, []fix) {
 		how, steps = fmt.Sprintf("run %s on its host and restart the broker", accept), slices.Insert(steps, 0, accept.On(broker))
 	}
 	if d.Diverged {
-		const eitherLoss = "the acknowledged records that only the other copy has"
-		return fmt.Sprintf("Mount the copy to keep, then %s, which loses %s.", how, eitherLoss),
-			[]fix{lossy("", eitherLoss, slices.Insert(steps, 0, manual("mount the copy to keep").On(broker))...)}
+		const eitherLoss = "the records that only the other copy has"
+		// Given a list of all directories, dump skips a rejected disk.
+		export := manual("mount the copy to give up, and save its records with " + dumpRecords(d.dataDir())).On(broker)
+		return fmt.Sprintf("Export one copy, mount the copy to keep, then %s, which loses %s.", how, eitherLoss),
+			[]fix{lossy("", eitherLoss+", unless you export them", slices.Insert(steps, 0, export, manual("mount the copy to keep").On(broker))...)}
 	}
 	return fmt.Sprintf("Mount the right disk or, if that is lost, %s, which loses what only that disk has.", how), []fix{
 		swap,
@@ -110,6 +113,6 @@ func failedLogsRemedy(b *Broker) (string, []fix) {
 	}
 	return "Repair the disk that failed a write, and watch `ringlog disk list` while the broker recovers it without a restart.", []fix{
 		lossless("", repair, wait("the broker reopens the disk")),
-		lossy("the file system must be unmounted for the repair", restartLoss, do(features.ActionStop, b.ID), repair, do(features.ActionStart, b.ID)),
+		lossy("the file system must be unmounted for the repair", restartLoss, do(features.ActionStop, b.ID), repair, exportUnreplicated(b.ID), do(features.ActionStart, b.ID)),
 	}
 }

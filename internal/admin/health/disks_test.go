@@ -11,7 +11,7 @@ import (
 func TestDivergedDiskHasNoLosslessFix(t *testing.T) {
 	disk := Disk{Path: "/a/logs", State: "offline", Older: true, NeedsAccept: true, Diverged: true}
 	fixes := offlineDisks(&Facts{Brokers: []Broker{{Disks: []Disk{disk}}}})[0].Fixes
-	if slices.ContainsFunc(fixes, func(f fix) bool { return !f.LosesData }) || !slices.Contains(fixes[0].Steps[1].Command, "accept") {
+	if slices.ContainsFunc(fixes, func(f fix) bool { return !f.LosesData }) || !slices.Contains(fixes[0].Steps[2].Command, "accept") {
 		t.Errorf("%+v", fixes)
 	}
 }
@@ -44,7 +44,7 @@ func TestLosslessStartupAfterAFaultFollowsAnExport(t *testing.T) {
 		for _, f := range Judge(Facts{Brokers: []Broker{b}})[0].Fixes {
 			at := slices.IndexFunc(f.Steps, func(s step) bool { return s.Action == features.ActionStart || s.Action == features.ActionRestart })
 			exported := at > 0 && f.Steps[at-1].Note == exportUnreplicated(b.ID).Note
-			if at >= 0 && !exported && !f.LosesData && f.When != "its disks are lost" {
+			if at >= 0 && !exported && (!f.LosesData || f.Loss == restartLoss) && f.When != "its disks are lost" {
 				t.Errorf("this fix can lose acks=1 records: %v", f)
 			}
 		}

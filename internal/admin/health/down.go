@@ -12,16 +12,25 @@ import (
 )
 
 const (
-	restartLoss = "in a cluster, the acks=1 records that only this broker has, without a report"
+	restartLoss = "in a cluster, the acks=1 records that only this broker has and the export lacks, without a report"
 	repairDisk  = "thaw its file system or reset the device, without a restart"
-	repairPeers = "repair the network between it and the other nodes, without a restart"
+	// saveAndStart ends the remedy for a broker that may have crashed.
+	saveAndStart = "save its acks=1 records with `ringlog dump` before you start it, which can lose them."
+	repairPeers  = "repair the network between it and the other nodes, without a restart"
 )
 
 // exportUnreplicated precedes the startup of a broker that has lost its leaderships without a handover, by a crash or
 // a disk fault. Its disks still have the records, until it rejoins and truncates them.
-func exportUnreplicated(id int32) step {
-	return manual("if replicated topics get acks=1 writes, save their last records, which startup may truncate, with " +
-		run("dump", "TOPIC", "--records", "--json", "--live", "--data-dir", features.DataDirs).String()).On(id)
+func exportUnreplicated(id int32) step { return manual(exportNote).On(id) }
+
+var (
+	exportNote = "if replicated topics get acks=1 writes, save their last records, which startup may truncate, with " + dumpRecords(features.DataDirs)
+	// exportStopped is exportUnreplicated for a cluster without a working quorum, where even a shutdown hands nothing over.
+	exportStopped = manual("on each stopped broker that has its data, " + exportNote)
+)
+
+func dumpRecords(dataDir string) string {
+	return run("dump", "TOPIC", "--records", "--json", "--live", "--data-dir", dataDir).String()
 }
 
 // outage is the advice for one cause of broker-down.
@@ -34,19 +43,19 @@ type outage struct {
 // outages is in the order of precedence, for brokers whose reports differ.
 var outages = []outage{
 	{features.AbsenceDisk, ", and last reported that its disk is not responding",
-		"Thaw the file system or reset the device (see dmesg) before any restart, which can lose acks=1 records, and then start it only if it has stopped, with `ringlog serve`.", repairDisk},
+		"Thaw the file system or reset the device (see dmesg) and, if the broker has stopped, " + saveAndStart, repairDisk},
 	{features.AbsenceSilent, ", and other brokers cannot reach its peer port",
-		"If it still runs, repair the network before any restart, which can lose acks=1 records, and only otherwise start it with `ringlog serve`.", repairPeers},
+		"If it still runs, repair the network, and otherwise " + saveAndStart, repairPeers},
 	{features.AbsenceRunning, ", although its process runs",
 		"Unless its log shows a startup or shutdown, check its disk and network with `ringlog doctor` on its host before any restart, which can lose acks=1 records.",
 		"unless it is starting, repair its disk or its network, without a restart"},
 	{features.AbsenceStopped, "", "It was shut down, so start it again, and if it stays down check its log and run `ringlog doctor` on its host.", ""},
 	{features.AbsenceRefused, "",
-		"Its peer port refuses connections: if it still runs, repair the firewall or proxy before any restart, which can lose acks=1 records, and otherwise start it with `ringlog serve`.", repairPeers},
+		"Its peer port refuses connections: if it still runs, repair the firewall or proxy, and otherwise " + saveAndStart, repairPeers},
 }
 
 var unknownOutage = outage{repair: "repair its network or its disk, without a restart",
-	remedy: "If it still runs, repair its network or disk before any restart, which can lose acks=1 records, and only otherwise start it with `ringlog serve`."}
+	remedy: "If it still runs, repair its network or disk, and otherwise " + saveAndStart}
 
 // heldOutage is for a broker whose startup waits. Its peer port may be closed although the network works.
 var heldOutage = outage{repair: "resolve the problem that holds its startup",
@@ -89,11 +98,11 @@ func (o outage) fixes(id int32) []fix {
 			ended.Steps = slices.Insert(ended.Steps, 0, manual("repair the disk").On(id))
 		}
 		fixes = []fix{lossless("it still runs", manual(o.repair).On(id), wait("it rejoins")), ended,
-			lossy("it still runs, and does not rejoin after the repair", restartLoss, do(features.ActionStop, id), start)}
+			lossy("it still runs, and does not rejoin after the repair", restartLoss, do(features.ActionStop, id), exportUnreplicated(id), start)}
 	}
 	return append(fixes,
 		lossless("its disks are lost", manual("give it empty data directories").On(id), start),
-		lossless("it is gone for good", run("cluster", "decommission", fmt.Sprint(id))),
+		lossless("it is gone for good", manual("add a broker if fewer would remain than a topic has replicas"), run("cluster", "decommission", fmt.Sprint(id))),
 		lossy("its disks are lost, and it reports that they may have a last copy", "the records that only those disks had",
 			manual("start once with --set "+discardLastCopies).On(id)))
 }
@@ -113,6 +122,6 @@ func unhealthyFixes(s subject) []fix {
 	id := s.broker.ID
 	return []fix{
 		lossless("", manual(unknownOutage.repair).On(id), wait("it passes its health check")),
-		lossy("it still fails although its disk and network work", restartLoss, do(features.ActionRestart, id)),
+		lossless("it still fails although its disk and network work", exportUnreplicated(id), do(features.ActionRestart, id)),
 	}
 }

@@ -22,6 +22,15 @@ func TestOnlyAShutDownBrokerIsStartedWithoutACondition(t *testing.T) {
 	}
 }
 
+func TestRemedyAfterACrashSavesRecordsBeforeTheStartup(t *testing.T) {
+	for _, o := range append([]outage{unknownOutage}, outages...) {
+		before, _, starts := strings.Cut(o.remedy, "start it")
+		if starts && o.absence != features.AbsenceStopped && !strings.Contains(before, "save its acks=1 records") {
+			t.Errorf("%s: %s", o.absence, o.remedy)
+		}
+	}
+}
+
 func TestHeldStartupIsNoNetworkFault(t *testing.T) {
 	for _, witness := range []Broker{
 		{MetadataConflicts: []features.MetadataConflict{{NodeID: 2}}},

@@ -91,10 +91,13 @@ func catchUpFixes(s subject) []fix { return []fix{s.startDown("the replicas catc
 
 func noControllerFixes(s subject) []fix {
 	return []fix{
-		lossless("a majority of the voters can return", manual("repair the network and the disks of the voters that still run, without a restart, and start the others")),
+		lossless("a majority of the voters can return", manual("repair the network and the disks of the voters that still run, without a restart"),
+			exportStopped, manual("start the stopped voters")),
 		lossy("their disks are lost", "what was acknowledged after the surviving node stopped, and partitions that no surviving broker holds; --dry-run lists them",
-			manual("stop every node"), step{Action: features.ActionRun, Command: []string{"ringlog", "cluster", "recover", "--data-dir", features.DataDirs}, Note: "on a node that has its data"},
-			manual("start all nodes, the lost ones with empty data directories")),
+			manual("stop every node"), exportStopped,
+			step{Action: features.ActionRun, Command: []string{"ringlog", "cluster", "recover", "--data-dir", features.DataDirs}, Note: "on the surviving node for which --dry-run shows the highest term, then index"},
+			manual("repeat that with --join on the other survivors"),
+			manual("start all nodes, the survivors first, and the lost ones with empty data directories and the recovered node in their peers")),
 	}
 }
 
@@ -178,6 +181,12 @@ func supersededFixes(s subject) []fix {
 		take.Steps = slices.Insert(take.Steps, 0, finalize)
 	}
 	return []fix{take}
+}
+
+// mismatchFixes starts with the mount, because tier take can claim an empty mount point.
+func mismatchFixes(s subject) []fix {
+	mount := lossless("the store is unmounted, or its URL is wrong", manual("mount the store or correct its URL"), wait("tiering resumes"))
+	return append([]fix{mount}, supersededFixes(s)...)
 }
 
 // heldFixes offers the release only if the cluster owns the store. Taking the store may set more records aside, so no

@@ -135,14 +135,15 @@ func metadataConflicts(f *Facts) (found []Problem) {
 	})
 	nodes := f.nodes(held...)
 	others := slices.DeleteFunc(slices.Clone(nodes), func(id int32) bool { return id == newest.NodeID })
+	recovery := run("cluster", "recover", "--data-dir", newest.Directory).On(newest.NodeID)
 	keep := lossless("you keep the changes", slices.Concat(each(features.ActionStop, nodes),
-		[]step{run("cluster", "recover", "--data-dir", newest.Directory).On(newest.NodeID)}, joinEach(others), each(features.ActionStart, nodes))...)
+		[]step{exportStopped, recovery}, joinEach(others), each(features.ActionStart, nodes))...)
 	if f.SeedsOnly {
-		keep.Steps = []step{manual("stop all nodes"), keep.Steps[len(nodes)], manual("run ringlog cluster recover --join on every other node, and start all nodes")}
+		keep.Steps = []step{manual("stop all nodes"), exportStopped, recovery, manual("run ringlog cluster recover --join on every other node, and start all nodes")}
 	}
 	for _, c := range all {
 		discard := discardMetadata(c, "you give the changes up")
-		discard.Steps = append(discard.Steps, step{Action: features.ActionStart, Note: "if it is stopped"}.On(c.NodeID))
+		discard.Steps = []step{exportUnreplicated(c.NodeID), discard.Steps[0], step{Action: features.ActionStart, Note: "if it is stopped"}.On(c.NodeID)}
 		found = append(found, Problem{
 			Broker:  &c.NodeID,
 			Summary: fmt.Sprintf("node %d holds metadata changes that the quorum lacks (%s), and serves nothing", c.NodeID, c.Summary),

@@ -71,7 +71,8 @@ func remoteFixes(f features.RemoteFault) []fix {
 	case features.RemoteGap:
 		trim := runOn([]string{f.Topic}, "topic", "trim", "--partition", fmt.Sprint(f.Partition), "--to", fmt.Sprint(f.To), "--yes")
 		return []fix{lossless("`ringlog tier held` lists them", wait("the leader copies them back")),
-			lossy("it does not", fmt.Sprintf("all records of %s-%d below offset %d", f.Topic, f.Partition, f.To), trim)}
+			lossy("it does not", offsets+", which no tier has", manual(fmt.Sprintf("produce a record to %s-%d unless it gets writes", f.Topic, f.Partition)), wait("consumers skip them after the next upload")),
+			lossy("it does not, and you cannot wait for an upload", fmt.Sprintf("all records of %s-%d below offset %d", f.Topic, f.Partition, f.To), trim)}
 	}
 	return []fix{lossless("", manual("restore access to the store"))}
 }

@@ -33,7 +33,7 @@ var Rules = []Rule{
 	refoundedRule, splitRule,
 	{Kind: "no-controller", Severity: Critical, Unhealthy: true, doc: "troubleshooting.md#there-is-no-controller", fixes: noControllerFixes,
 		cluster: func(f *Facts) []string { return []string{when(f.NoController, "no controller")} },
-		remedy:  "Repair the network or disks of the voters that still run before any restart, start the others, and see `ringlog cluster recover --help` only if most have lost their disks."},
+		remedy:  "Repair the network or disks of running voters without a restart, save the others' acks=1 records and start them, and see `ringlog cluster recover --help` only if most have lost their disks."},
 	{Kind: "broker-down", Severity: Critical, Unhealthy: true, doc: "troubleshooting.md#a-broker-is-down", Gathered: true, problems: brokersDown},
 	{Kind: "controller-down", Severity: Critical, Unhealthy: true, doc: "troubleshooting.md#nodes", fixes: controllerDownFixes, Gathered: true, cluster: controllersDown,
 		remedy: "If it still runs, check its network and disk with `ringlog doctor` on its host, and otherwise start it."},
@@ -124,7 +124,7 @@ var Rules = []Rule{
 		remedy: unlistedRemedy},
 	salvageAccepted, filesKept, salvageUnconfirmed, salvageEvicted,
 	remoteUnchecked, remoteIDChanged,
-	{Kind: "tier-store-mismatch", Severity: Warning, doc: "tiering.md#store-mismatches", fixes: supersededFixes,
+	{Kind: "tier-store-mismatch", Severity: Warning, doc: "tiering.md#store-mismatches", fixes: mismatchFixes,
 		broker: func(_ *Facts, b *Broker) string {
 			return when(b.TierMismatch, "has a tiered store that does not match the metadata")
 		},

@@ -114,7 +114,7 @@ func (w waits) problem(hasController bool) (p Problem) {
 	}
 	if len(w.silent) > 0 {
 		nodes := "the nodes at " + strings.Join(w.silent, ", ")
-		p.Fixes = []fix{lossless("the absent nodes can return", manual("start "+nodes+", and check their mounts and the network"))}
+		p.Fixes = []fix{lossless("the absent nodes can return", exportStopped, manual("start "+nodes+", and check their mounts and the network"))}
 		lead = "Start " + nodes + " or, if "
 	}
 	// A node that has started without its disk looks like one that has lost it.
@@ -162,7 +162,7 @@ func (w waits) recovery() features.Fix {
 	}
 	first := features.Run("cluster", "recover", "--data-dir", w.directory(survivor)).On(survivor)
 	first.Note = "or on a node for which --dry-run shows a higher term or index"
-	steps := []features.Step{first}
+	steps := []features.Step{exportStopped, first}
 	for _, id := range w.with(features.HoldsMetadata, features.HoldsUnreadable) {
 		if id != survivor {
 			steps = append(steps, features.JoinStep(w.directory(id)).On(id))

@@ -20,11 +20,12 @@ func unprovenLogs(b *Broker) (found []finding) {
 		if d.Unproven && b.FailedLogs > withheldCount(b) {
 			found = append(found, finding{
 				fmt.Sprintf("has logs on %s that may lack their last records, because a commit journal was missing or damaged", d.Path),
-				fmt.Sprintf("Start all other brokers or, without a replica or a complete backup, run `ringlog disk accept --log-ends %s` on the broker's host and restart.",
+				fmt.Sprintf("Start all other brokers or, without a replica or a complete backup, run `ringlog disk accept --log-ends %s` on the broker's host, restart, and follow logs-lost if that remains.",
 					shellWord(d.dataDir())),
 				[]fix{lossless("another broker has a replica", manual("start all other brokers"), wait("the logs are copied again")),
 					lossy("there is no other replica and no complete backup", "the records that only the journal had, whose number is unknown",
-						run("disk", "accept", "--log-ends", d.dataDir()).On(b.ID), do(features.ActionRestart, b.ID))},
+						run("disk", "accept", "--log-ends", d.dataDir()).On(b.ID), do(features.ActionRestart, b.ID),
+						manual("follow logs-lost for the logs that stay offline, which are known to lack records"))},
 			})
 		}
 	}

@@ -47,6 +47,8 @@ type incident struct {
 	exported string
 	// verify checks the records that a cause has added to other topics.
 	verify func()
+	// chores has the manual steps that resolve still expects.
+	chores chores
 }
 
 func startIncident(t *testing.T, faultyDisks bool, settings ...string) *incident {
@@ -137,22 +139,33 @@ func (in *incident) awaitFindings(text string) (findings []health.Problem) {
 
 // follow takes the first fix whose condition holds. An operator who is told to start a running broker restarts it.
 func (in *incident) follow(p health.Problem) {
-	excluded := func(condition string) bool {
-		if in.victim.Running() {
-			return strings.Contains(condition, "process has ended")
-		}
-		return strings.Contains(condition, "it still runs")
-	}
-	fix := p.Fixes[slices.IndexFunc(p.Fixes, func(f features.Fix) bool { return !excluded(f.When) })]
+	fix := p.Fixes[slices.IndexFunc(p.Fixes, func(f features.Fix) bool { return !in.excluded(f.When) })]
 	if at := slices.IndexFunc(p.Fixes, func(f features.Fix) bool { return in.condition != "" && strings.Contains(f.When, in.condition) }); at >= 0 {
 		fix = p.Fixes[at]
 	}
-	in.t.Logf("%s: %v", p.Kind, fix)
+	in.apply(p.Kind, fix)
+}
+
+func (in *incident) excluded(condition string) bool {
+	if in.victim.Running() {
+		return strings.Contains(condition, "process has ended")
+	}
+	return strings.Contains(condition, "it still runs")
+}
+
+func (in *incident) apply(kind health.Kind, fix features.Fix) {
+	in.t.Logf("%s: %v", kind, fix)
 	for _, step := range fix.Steps {
+		in.chores.do(step.Note)
+		if step.Node == nil && slices.Contains(step.Command, features.DataDirs) {
+			step = step.On(in.healthy.Nodes[0].ID)
+		}
 		switch {
-		case excluded(step.Note), step.Action == features.ActionWait:
+		case in.excluded(step.Note), step.Action == features.ActionWait:
 		case strings.Contains(step.Note, "`ringlog dump"):
-			in.exported += in.onNode(*step.Node, strings.Split(step.Note, "`")[1])
+			in.export(step)
+		case slices.Contains(step.Command, "recover") && !slices.Contains(step.Command, "--join"):
+			in.withoutProxies(func() { in.onNode(*step.Node, strings.Join(step.Command, " ")) })
 		case step.Action == features.ActionRun && step.Node != nil:
 			in.onNode(*step.Node, strings.Join(step.Command, " "))
 		case step.Action == features.ActionManual:
@@ -168,6 +181,28 @@ func (in *incident) follow(p health.Problem) {
 				must(in.t, n.Launch())
 			}
 		}
+	}
+}
+
+// export runs on the step's node, or else on every stopped one that has logs.
+func (in *incident) export(step features.Step) {
+	for _, n := range in.Nodes {
+		_, err := os.Stat(n.DataDir + "/logs")
+		if step.Node != nil && *step.Node == n.ID || step.Node == nil && !n.Running() && err == nil {
+			in.exported += in.onNode(n.ID, strings.Split(step.Note, "`")[1])
+		}
+	}
+}
+
+// withoutProxies is for cluster recover, which takes an open peer port for a running node.
+func (in *incident) withoutProxies(do func()) {
+	for _, stop := range in.stopProxy {
+		stop()
+	}
+	in.network.Wait()
+	do()
+	for _, n := range in.Nodes {
+		in.startProxy(n)
 	}
 }
 
@@ -245,7 +280,7 @@ func TestFollowingStatusLosesNothing(t *testing.T) {
 				}
 			}
 		}},
-		"crash": {says: "otherwise start it", cause: func(in *incident) {
+		"crash": {says: "otherwise save its acks=1 records", cause: func(in *incident) {
 			in.cutOff()
 			in.victim.Kill()
 			in.reconnect()
@@ -303,7 +338,7 @@ func TestFollowingStatusLosesNothing(t *testing.T) {
 			var settings []string
 			store := t.TempDir()
 			if c.tiered {
-				settings = []string{"ringlog.remote.url=file://" + store, "remote.log.manager.task.interval.ms=50", "log.retention.check.interval.ms=100"}
+				settings = tieredSettings(store)
 			}
 			in := startIncident(t, c.disk, settings...)
 			in.store = store
@@ -325,6 +360,6 @@ func TestDoctorNamesAHungDiskAndExits(t *testing.T) {
 	must(t, os.WriteFile(hung.Path+"/ringlog.properties", nil, 0o600))
 	hung.Hang(faultfs.Open, "*")
 	address := fmt.Sprint("127.0.0.1:", ringlogtest.ClusterPorts(t))
-	s.fails([]string{ringlogtest.Binary(t), "doctor", "--data-dir", hung.Path, "--kafka-addr", address, "--admin-addr", "off"},
+	s.fails([]string{ringlogtest.Binary(t), "--data-dir", hung.Path, "doctor", "--kafka-addr", address, "--admin-addr", "off"},
 		hung.Path+" did not finish")
 }

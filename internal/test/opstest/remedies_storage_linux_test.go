@@ -173,14 +173,7 @@ func (in *incident) foundAgain() {
 // recoverNeedlessly makes the victim a cluster of its own while the majority survives.
 func (in *incident) recoverNeedlessly() {
 	in.Kill()
-	for _, stop := range in.stopProxy {
-		stop()
-	}
-	in.network.Wait()
-	in.recover(in.victim)
-	for _, n := range in.Nodes {
-		in.startProxy(n)
-	}
+	in.withoutProxies(func() { in.recover(in.victim) })
 	majority := &devcluster.Cluster{Nodes: []*devcluster.Node{in.healthy.Nodes[0], in.Nodes[in.victim.ID%3]}}
 	must(in.t, errors.Join(majority.Start(in.t.Context()), in.victim.Start(in.t.Context())))
 	in.produce(in.only(in.victim).client(), "single", "record-split")

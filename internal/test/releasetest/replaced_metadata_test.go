@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -31,6 +32,7 @@ func testReplacedMetadata(t *testing.T, changesPerClient int, join bool) {
 	must(t, cluster.Start(t.Context()))
 	restored, late, o := &devcluster.Cluster{Nodes: cluster.Nodes[:2]}, cluster.Nodes[2], operate(t, current, cluster.Nodes[1])
 	o.client("", "topic create orders")
+	o.client("kept\n", "produce orders")
 	for _, n := range restored.Nodes {
 		n.Pause()
 		must(t, exec.Command("cp", "-a", n.DataDir, n.DataDir+".snapshot").Run())
@@ -60,10 +62,16 @@ func testReplacedMetadata(t *testing.T, changesPerClient int, join bool) {
 	if _, err := os.Stat(raftctl.DiscardedPath(late.DataDir)); err != nil {
 		t.Error(err)
 	}
-	if shown := o.run("", "cluster metadata discard --yes --data-dir "+late.DataDir); !strings.Contains(shown, "987654321000") {
+	fixes := o.awaitOutput("cluster status --fixes", !join, "repeated any change")
+	discard := regexp.MustCompile("`ringlog (cluster metadata discard [^`]*--yes)`").FindStringSubmatch(fixes)
+	if discard == nil {
+		t.Fatalf("no fix discards the metadata:\n%s", fixes)
+	}
+	if shown := o.run("", discard[1]); !strings.Contains(shown, "987654321000") {
 		t.Errorf("the lost setting is not listed:\n%s", shown)
 	}
 	o.awaitOutput("cluster status", true, "healthy")
+	o.awaitOutput("consume orders --until end", true, "kept")
 }
 
 // changeSettings makes the quorum compact its log if changesPerClient is 55.

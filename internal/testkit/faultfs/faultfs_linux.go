@@ -24,6 +24,7 @@ type FileSystem struct {
 	mu struct {
 		sync.Mutex
 		rules  []rule
+		bad    map[string]int64 // see BadSector
 		met    int
 		healed chan struct{} // closed by Heal: what hangs goes on
 
@@ -86,6 +87,23 @@ func (f *FileSystem) Fail(operation Operation, pattern string, errno syscall.Err
 // Hang makes it not be answered until Heal.
 func (f *FileSystem) Hang(operation Operation, pattern string) {
 	f.add(rule{operation, pattern, 0})
+}
+
+// BadSector makes the reads that cover an offset of the files with this name fail, until a write covers it.
+func (f *FileSystem) BadSector(name string, offset int64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.mu.bad = map[string]int64{name: offset}
+}
+
+func (f *FileSystem) touchBadSector(operation Operation, name string, offset int64, bytes int) (touched bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	at, found := f.mu.bad[name]
+	if touched = found && offset <= at && at < offset+int64(bytes); touched && operation == Write {
+		delete(f.mu.bad, name)
+	}
+	return touched
 }
 
 // SlowWrites makes writes run one at a time and take this long each, until Heal.

@@ -103,6 +103,9 @@ func (f *file) Read(ctx context.Context, data []byte, offset int64) (fuse.ReadRe
 	if errno := f.node.files.check(Read, f.node.name()); errno != 0 {
 		return nil, errno
 	}
+	if f.node.files.touchBadSector(Read, f.node.name(), offset, len(data)) {
+		return nil, syscall.EIO
+	}
 	return f.FileHandle.(fs.FileReader).Read(ctx, data, offset)
 }
 
@@ -112,6 +115,7 @@ func (f *file) Write(ctx context.Context, data []byte, offset int64) (uint32, sy
 		return 0, errno
 	}
 	f.node.files.delayWrite()
+	f.node.files.touchBadSector(Write, f.node.name(), offset, len(data))
 	return f.FileHandle.(fs.FileWriter).Write(ctx, data, offset)
 }
 
