@@ -129,5 +129,11 @@ func TestManyLogsAreSavedEarly(t *testing.T) {
 	if unsaved := slices.DeleteFunc(logs, func(l *Log) bool { return len(l.side.snapshots) > 0 }); len(unsaved) != 16 {
 		t.Errorf("%d logs are not saved, want 16", len(unsaved))
 	}
+	r.log = r.step.shards[0].logs[0]
+	r.fill(1, 10)
+	r.log.side.bytes = sideBytes - 1
+	if r.pass(2 * defaultCheckpointInterval); len(r.log.side.snapshots) != 1 {
+		t.Errorf("a busy log has the snapshots %v", r.log.side.snapshots)
+	}
 	r.close()
 }

@@ -43,6 +43,7 @@ type logSide struct {
 	remembered  int64 // offset of the newest snapshot that a start can surely use; 0 when there is none
 	missedBelow int64 // end of the last range that the replica was not shown; see Log.miss
 	retry       timer
+	earlyFrom   time.Duration // see sideBacklog
 
 	snapshotLock  jobLock // held while a large snapshot is written; taken before metaLock
 	snapshotBytes int64   // size of the last snapshot if that was large, else 0
@@ -307,7 +308,7 @@ func (l *Log) save(j *job) (err error) {
 	covered, incomplete := l.next, l.incomplete()
 	index, timeIndex := f.index.Encode()
 	state, patches := l.captureState(), l.side.patches
-	l.side.swept = 0
+	l.side.swept, l.side.earlyFrom = 0, l.shard.now+backlogSpacing
 	if err := l.waitUnlocked(j, offset); err != nil {
 		return err
 	}

@@ -9,7 +9,9 @@ import "time"
 const (
 	// backlogBytesMax is the sum above which logs are saved early.
 	backlogBytesMax = 8 * sideBytes
-	backlogPause    = 250 * time.Millisecond
+	// backlogSpacing separates an early save from the log's previous one. A truncation must find a snapshot below it.
+	backlogSpacing = time.Minute
+	backlogPause   = 250 * time.Millisecond
 )
 
 // sideBacklog saves logs early. The checkpoint's clock starts it.
@@ -23,7 +25,7 @@ func (b *sideBacklog) expire(s *shard) {
 	var largest *Log
 	for _, l := range s.logs {
 		x := &l.side
-		worthSaving := x.bytes >= max(sideBytesSmall, snapshotSpacing*x.snapshotBytes)
+		worthSaving := x.bytes >= max(sideBytesSmall, snapshotSpacing*x.snapshotBytes) && s.now >= x.earlyFrom
 		if !worthSaving || x.saving || x.sealing || l.leaving || l.cut.active || l.usable() != nil {
 			continue
 		}
