@@ -19,7 +19,7 @@ import (
 
 type options struct {
 	binaries, steps, settings []string
-	sizes                     []int
+	sizes, stored             []int
 	python, dir, profiles     string
 	port, rounds, memory      int
 	idle, limit               time.Duration
@@ -31,6 +31,11 @@ func main() {
 	sizes := flag.String("partitions", "2400,24000", "comma-separated partition counts, each a multiple of 12")
 	chosen := flag.String("steps", "write,lag,idle,restart-one,restart-all,delete", "steps to run after the creation")
 	flag.Func("set", "broker setting as name=value; may be repeated", func(s string) error { o.settings = append(o.settings, s); return nil })
+	flag.Func("stored", "instead of the steps, fill one broker to the equivalent of so many GB; may be repeated, ascending", func(s string) error {
+		gigabytes, err := strconv.ParseUint(s, 10, 20)
+		o.stored = append(o.stored, int(gigabytes))
+		return err
+	})
 	flag.StringVar(&o.python, "python", "", "Python with confluent-kafka, to write with librdkafka (default: write with franz-go)")
 	flag.StringVar(&o.dir, "dir", "", "directory on the disk to measure (default: the temporary one)")
 	flag.StringVar(&o.profiles, "profiles", "", "directory for CPU profiles of node 1 and the nodes' logs")
@@ -58,7 +63,7 @@ func main() {
 func (o *options) check(sizes string) error {
 	for text := range strings.SplitSeq(sizes, ",") {
 		size, err := strconv.Atoi(text)
-		if err != nil || size < 1 || size%partitionsPerTopic != 0 {
+		if err != nil || size < 1 || size%partitionsPerTopic != 0 && o.stored == nil {
 			return fmt.Errorf("-partitions: %q is not a positive multiple of %d", text, partitionsPerTopic)
 		}
 		o.sizes = append(o.sizes, size)

@@ -48,9 +48,13 @@ func (t *trial) run(ctx context.Context) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
+	count := nodes
+	if t.stored != nil {
+		count = 1
+	}
 	t.cluster, err = devcluster.New(devcluster.Options{
-		Binary: t.binary, Dir: dir, Nodes: nodes, BasePort: t.port, MemoryBytes: int64(nodes*t.memory) << 20,
-		Settings: append([]string{fmt.Sprint("profiling=", t.profiles != "")}, t.settings...),
+		Binary: t.binary, Dir: dir, Nodes: count, BasePort: t.port, MemoryBytes: int64(count*t.memory) << 20,
+		Settings: append([]string{fmt.Sprint("profiling=", t.profiles != "" || t.stored != nil)}, t.settings...),
 	})
 	if err != nil {
 		return err
@@ -59,6 +63,9 @@ func (t *trial) run(ctx context.Context) error {
 	defer t.cluster.Kill()
 	if err := t.cluster.Start(ctx); err != nil {
 		return err
+	}
+	if t.stored != nil {
+		return t.full(ctx)
 	}
 	for i := range t.partitions / partitionsPerTopic {
 		t.topics = append(t.topics, fmt.Sprintf("topic-%05d", i))
