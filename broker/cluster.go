@@ -64,15 +64,10 @@ func (b *Broker) startReplication(image *meta.Image) error {
 	return nil
 }
 
-// healthyDiskRateMin is in bytes a second. A backlog on a faster disk is an overload, which a new leader would have too.
-const healthyDiskRateMin = 12 << 20
-
 // holdsUpReplicas reports whether other replicas should take over from a disk. It need not be hung: a dying disk
-// completes its requests too, after the clients have given up.
-func holdsUpReplicas(d engine.DiskStatus) bool {
-	crawls := d.WriteCapacity > 0 && d.WriteCapacity < healthyDiskRateMin
-	return d.Pending >= engine.SlowAfter || crawls && d.Backlog >= engine.SlowAfter
-}
+// completes its requests too, after the clients have given up. A backlog in the broker does not count: it is an overload,
+// which a new leader would have too, and a failover would drop acks=1 records.
+func holdsUpReplicas(d engine.DiskStatus) bool { return d.Pending >= engine.SlowAfter }
 
 // diskHealth returns replication.Options.Disks, which is nil for a single disk.
 func diskHealth(disks func() []engine.DiskStatus) func() []replication.DiskHealth {
