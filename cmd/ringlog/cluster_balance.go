@@ -179,7 +179,7 @@ func (app *application) planMoves(ctx context.Context, cluster *rebalance.Cluste
 	if len(plan.Absent) > 0 {
 		fmt.Fprintf(app.output, "Broker %s is still starting or down, and gets no new replicas. Run ringlog cluster balance once it is up.\n", joinNumbers(plan.Absent))
 	} else if len(plan.Moves) == 0 && len(plan.Running) > 0 {
-		fmt.Fprintf(app.output, "The cluster's brokers are %s. If one is missing, it has not joined yet: see its log.\n", joinNumbers(plan.Running))
+		fmt.Fprintf(app.output, "Broker ids in this plan: %s. If one is missing, it has not joined yet: see its log.\n", joinNumbers(plan.Running))
 	}
 	return plan, nil
 }

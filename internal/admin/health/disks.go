@@ -69,8 +69,9 @@ func olderDiskRemedy(broker int32, d Disk) (string, []fix) {
 	how, steps := "check `ringlog disk list` and restart the broker", []features.Step{do(features.ActionRestart, broker)}
 	mount := manual("mount the right disk").On(broker)
 	swap := lossless("", do(features.ActionStop, broker), mount, exportUnreplicated(broker), do(features.ActionStart, broker)) // it has the metadata
+	save := ", saving acks=1 records before the restart,"
 	if d.NeedsAccept {
-		swap = lossless("", mount, wait("the broker reopens the disk"))
+		save, swap = "", lossless("", mount, wait("the broker reopens the disk"))
 		accept := run("disk", "accept", d.dataDir())
 		how, steps = fmt.Sprintf("run %s on its host and restart the broker", accept), slices.Insert(steps, 0, accept.On(broker))
 	}
@@ -81,7 +82,7 @@ func olderDiskRemedy(broker int32, d Disk) (string, []fix) {
 		return fmt.Sprintf("Export one copy, mount the copy to keep, then %s, which loses %s.", how, eitherLoss),
 			[]fix{lossy("", eitherLoss+", unless you export them", slices.Insert(steps, 0, export, manual("mount the copy to keep").On(broker))...)}
 	}
-	return fmt.Sprintf("Mount the right disk or, if that is lost, %s, which loses what only that disk has.", how), []fix{
+	return fmt.Sprintf("Mount the right disk%s or, if that is lost, %s, which loses what only that disk has.", save, how), []fix{
 		swap,
 		lossy("only this copy is left", loss, steps...),
 	}

@@ -1,8 +1,8 @@
 package health
 
 // Only a running broker knows which records it has acknowledged with acks=1, and it sets them aside when it rejoins.
-// So the first step for a broker that may still run is never a restart, and starting it is advised without a condition
-// only after a shutdown.
+// So the first step for a broker that may still run is never a restart, and one that has stopped is exported before it
+// starts. That includes a shutdown, which may follow a fault or an incomplete handover.
 
 import (
 	"fmt"
@@ -17,6 +17,8 @@ const (
 	// saveAndStart ends the remedy for a broker that may have crashed.
 	saveAndStart = "save its acks=1 records with `ringlog dump` before you start it, which can lose them."
 	repairPeers  = "repair the network between it and the other nodes, without a restart"
+	// afterFaultyShutdown is needed because the metadata records every shutdown alike.
+	afterFaultyShutdown = "if its log has errors or warns of a loss: "
 )
 
 // exportUnreplicated precedes the startup of a broker that has lost its leaderships without a handover, by a crash or
@@ -49,7 +51,7 @@ var outages = []outage{
 	{features.AbsenceRunning, ", although its process runs",
 		"Unless its log shows a startup or shutdown, check its disk and network with `ringlog doctor` on its host before any restart, which can lose acks=1 records.",
 		"unless it is starting, repair its disk or its network, without a restart"},
-	{features.AbsenceStopped, "", "It was shut down, so start it again, and if it stays down check its log and run `ringlog doctor` on its host.", ""},
+	{features.AbsenceStopped, "", "It was shut down: if its log has errors or warns of a loss, repair the cause and save its acks=1 records with `ringlog dump`, and then start it.", ""},
 	{features.AbsenceRefused, "",
 		"Its peer port refuses connections: if it still runs, repair the firewall or proxy, and otherwise " + saveAndStart, repairPeers},
 }
@@ -91,7 +93,7 @@ func brokersDown(f *Facts) (problems []Problem) {
 
 func (o outage) fixes(id int32) []fix {
 	start := do(features.ActionStart, id)
-	fixes := []fix{lossless("", start)}
+	fixes := []fix{lossless("", manual(afterFaultyShutdown+"repair the cause and, "+exportNote).On(id), start)}
 	if o.repair != "" {
 		ended := lossless("its process has ended", exportUnreplicated(id), start)
 		if o.absence == features.AbsenceDisk {
@@ -111,6 +113,7 @@ func (o outage) fixes(id int32) []fix {
 func (o outage) bringBack(id int32) []step {
 	start := do(features.ActionStart, id)
 	if o.repair == "" {
+		start.Note = afterFaultyShutdown + "first repair the cause and save its acks=1 records"
 		return []step{start}
 	}
 	start.Note = "only if its process has ended, and after you have saved its acks=1 records"

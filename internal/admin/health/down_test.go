@@ -7,15 +7,14 @@ import (
 	"ringlog/internal/base/features"
 )
 
-func TestOnlyAShutDownBrokerIsStartedWithoutACondition(t *testing.T) {
+func TestNoBrokerIsStartedWithoutACondition(t *testing.T) {
 	for _, o := range append([]outage{{absence: "of a later release"}}, outages...) {
 		for _, p := range Judge(Facts{
 			Brokers:    []Broker{{ID: 1, Absences: map[int32]features.Absence{2: o.absence}}, {ID: 2, Down: "fenced"}, {ID: 3, Failure: "no leader"}},
 			Partitions: []Partition{{Topic: "t", Offline: true}, {Topic: "t", BelowMinISR: true, Established: 2}},
 		}) {
 			checkShape(t, p)
-			stopped := o.absence == features.AbsenceStopped && p.Kind != "broker-unhealthy"
-			if first := p.Fixes[0]; first.LosesData || (first.Steps[0].Action == features.ActionManual) == stopped || strings.HasPrefix(p.Remedy, "Start") {
+			if first := p.Fixes[0]; first.LosesData || first.Steps[0].Note == "" || strings.HasPrefix(p.Remedy, "Start") {
 				t.Errorf("%s, %s: %q, %v", o.absence, p.Kind, p.Remedy, first)
 			}
 		}
@@ -25,7 +24,7 @@ func TestOnlyAShutDownBrokerIsStartedWithoutACondition(t *testing.T) {
 func TestRemedyAfterACrashSavesRecordsBeforeTheStartup(t *testing.T) {
 	for _, o := range append([]outage{unknownOutage}, outages...) {
 		before, _, starts := strings.Cut(o.remedy, "start it")
-		if starts && o.absence != features.AbsenceStopped && !strings.Contains(before, "save its acks=1 records") {
+		if starts && !strings.Contains(before, "save its acks=1 records") {
 			t.Errorf("%s: %s", o.absence, o.remedy)
 		}
 	}

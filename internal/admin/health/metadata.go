@@ -147,7 +147,7 @@ func metadataConflicts(f *Facts) (found []Problem) {
 		found = append(found, Problem{
 			Broker:  &c.NodeID,
 			Summary: fmt.Sprintf("node %d holds metadata changes that the quorum lacks (%s), and serves nothing", c.NodeID, c.Summary),
-			Remedy:  fmt.Sprintf("List the changes with `ringlog cluster metadata show --data-dir %s` on node %d, then recover from that node to keep them, or discard them.", shellWord(newest.Directory), newest.NodeID),
+			Remedy:  fmt.Sprintf("List the changes with `ringlog cluster metadata show --data-dir %s` on node %d, save its acks=1 records, then recover from that node to keep the changes, or discard them.", shellWord(newest.Directory), newest.NodeID),
 			Fixes:   []fix{keep, discard},
 		})
 	}

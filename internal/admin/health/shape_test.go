@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -32,6 +33,10 @@ func checkShape(t *testing.T, p Problem) {
 	}
 	if len(p.Fixes) > 0 && p.Fixes[0].LosesData && !unavoidableLoss.MatchString(p.Summary) {
 		t.Errorf("%s: the first fix loses data: %v", p.Summary, p.Fixes[0])
+	}
+	exports := func(s features.Step) bool { return strings.Contains(s.Note, exportNote) }
+	if len(p.Fixes) > 0 && slices.ContainsFunc(p.Fixes[0].Steps, exports) && !strings.Contains(p.Remedy, "acks=1") {
+		t.Errorf("%s: the first fix saves acks=1 records, but the remedy omits that: %q", p.Kind, p.Remedy)
 	}
 	path, anchor, _ := strings.Cut(p.Doc, "#")
 	page, err := os.ReadFile("../../../" + path)

@@ -115,7 +115,7 @@ func (w waits) problem(hasController bool) (p Problem) {
 	if len(w.silent) > 0 {
 		nodes := "the nodes at " + strings.Join(w.silent, ", ")
 		p.Fixes = []fix{lossless("the absent nodes can return", exportStopped, manual("start "+nodes+", and check their mounts and the network"))}
-		lead = "Start " + nodes + " or, if "
+		lead = "Export acks=1 records, start " + nodes + " or, if "
 	}
 	// A node that has started without its disk looks like one that has lost it.
 	checkMounts := func() {

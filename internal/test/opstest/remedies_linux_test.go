@@ -310,6 +310,14 @@ func TestFollowingStatusLosesNothing(t *testing.T) {
 			in.disk.Heal()
 			in.repair = nil
 		}},
+		"failed fsync and then a shutdown": {says: "was shut down", disk: true, cause: func(in *incident) {
+			in.cutOff()
+			in.disk.Fail(faultfs.Flush, "*.journal", syscall.EIO)
+			in.meetDiskFault("")
+			_ = in.victim.Stop() // it exits with the disk's error
+			in.disk.Heal()
+			in.repair = nil
+		}},
 		"failed fsync": {says: "without a restart", disk: true, cause: func(in *incident) {
 			in.cutOff()
 			in.disk.Fail(faultfs.Flush, "*.journal", syscall.EIO)

@@ -54,7 +54,7 @@ groups:
         annotations:
           summary: "{{ $value }} partitions have no leader"
           why: "No running broker holds all their committed records. They can be neither read nor written."
-          action: "`ringlog cluster status` lists them. Restart their brokers; `ringlog cluster elect --unclean` is the last resort."
+          action: "`ringlog cluster status` lists them and says how to bring back their brokers. Repair one that still runs before any restart; `ringlog cluster elect --unclean` is the last resort."
 
       - alert: RinglogPartitionsDisputed
         expr: ringlog_cluster_disputed_partitions > 0 and ringlog_metadata_active_controller == 1
