@@ -61,7 +61,7 @@ func (m *merging) run(j *job) error {
 	m.byID = make(map[LogID]*merge)
 	m.shard.keeper.setLoaded(m.boot.merged)
 	if err := m.readSpills(j); err != nil {
-		return err
+		return explainUnreadable(err)
 	}
 	m.boot.phases.end("checkpoints")
 	for _, n := range m.boot.rings {
@@ -83,7 +83,7 @@ func (m *merging) run(j *job) error {
 	}
 	for _, n := range m.boot.stages {
 		if err := m.takeStaged(j, n); err != nil {
-			return err
+			return explainUnreadable(err)
 		}
 	}
 	m.sort()

@@ -2,11 +2,14 @@ package server
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
+	"time"
 
 	"ringlog/engine/disk"
 	"ringlog/engine/segment"
@@ -49,8 +52,11 @@ func probeFailedFile(root string, cause error) error {
 
 // dropCache makes the next reads of a disk's files come from the device. After a failed write-back the kernel keeps the
 // pages as if they were stored. Staging files are left alone: recovery only copies from them, and they were never fsynced.
-func dropCache(root string) error {
+func dropCache(root string) error { return dropCacheCounting(root, new(atomic.Int64)) }
+
+func dropCacheCounting(root string, visited *atomic.Int64) error {
 	return datadir.Walk(os.DirFS(root), ".", func(path string, entry fs.DirEntry, err error) error {
+		visited.Add(1)
 		if err == nil && entry.Type().IsRegular() {
 			if _, kind, ok := segment.ParseShardName(entry.Name()); !ok || kind != segment.StageKind {
 				err = dropPages(filepath.Join(root, path))
@@ -64,12 +70,30 @@ func dropCache(root string) error {
 }
 
 // dropCacheAtStartup keeps recovery from trusting pages that the last run could not store. Only the disk with the
-// metadata may delay the startup for long; any other goes offline and is reopened.
+// metadata may hold up the startup if it hangs; any other goes offline and is reopened.
 func (d plannedDisk) dropCacheAtStartup() error {
 	root := LogsDirectory(d.path)
 	if d.metadata {
 		return dropCache(root)
 	}
-	_, err := within(probeTimeout, func() (struct{}, error) { return struct{}{}, dropCache(root) })
-	return err
+	return whileAdvancing(probeTimeout, func(steps *atomic.Int64) error { return dropCacheCounting(root, steps) })
+}
+
+// whileAdvancing waits for work as long as it counts a step within each timeout, so a disk with many files is not taken
+// for a hung one.
+func whileAdvancing(timeout time.Duration, work func(steps *atomic.Int64) error) error {
+	var steps atomic.Int64
+	done := make(chan error, 1)
+	go func() { done <- work(&steps) }()
+	for seen := int64(0); ; {
+		select {
+		case err := <-done:
+			return err
+		case <-time.After(timeout):
+		}
+		before := seen
+		if seen = steps.Load(); seen == before {
+			return fmt.Errorf("the disk has not responded for %v", timeout)
+		}
+	}
 }

@@ -68,7 +68,7 @@ func (app *application) printDiskRepair(report diskRepairReport) {
 	table(app.output, rows)
 	next := "Nothing was changed. To overwrite them with zeros, add --execute."
 	if report.Executed {
-		next = "They are now zeros. Start the broker and run ringlog cluster status."
+		next = "They are now zeros. Start the broker with this release or a later one, because older releases would hide the loss. Then run ringlog cluster status."
 	}
 	fmt.Fprintf(app.output, "These blocks may have held acknowledged records.\n%s\n", next)
 }
