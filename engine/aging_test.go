@@ -135,5 +135,14 @@ func TestManyLogsAreSavedEarly(t *testing.T) {
 	if r.pass(2 * defaultCheckpointInterval); len(r.log.side.snapshots) != 1 {
 		t.Errorf("a busy log has the snapshots %v", r.log.side.snapshots)
 	}
+	committed := r.log.highWatermark
+	r.log.side.earlyFrom, r.log.highWatermark = 0, 0
+	if r.pass(2 * defaultCheckpointInterval); len(r.log.side.snapshots) != 1 {
+		t.Errorf("a log whose last snapshot is not committed has the snapshots %v", r.log.side.snapshots)
+	}
+	r.log.highWatermark = committed
+	if r.pass(2 * defaultCheckpointInterval); len(r.log.side.snapshots) != 2 {
+		t.Errorf("the committed log has the snapshots %v", r.log.side.snapshots)
+	}
 	r.close()
 }

@@ -26,7 +26,8 @@ func (b *sideBacklog) expire(s *shard) {
 	for _, l := range s.logs {
 		x := &l.side
 		worthSaving := x.bytes >= max(sideBytesSmall, snapshotSpacing*x.snapshotBytes) && s.now >= x.earlyFrom
-		if !worthSaving || x.saving || x.sealing || l.leaving || l.cut.active || l.usable() != nil {
+		lastCommitted := x.saved.offset <= l.highWatermark // else a truncation could be below both snapshots that are kept
+		if !worthSaving || !lastCommitted || x.saving || x.sealing || l.leaving || l.cut.active || l.usable() != nil {
 			continue
 		}
 		if sum += x.bytes; largest == nil || x.bytes > largest.side.bytes {
