@@ -17,5 +17,5 @@ var transactionConfigs = []*ConfigKey{
 	{Name: "transactional.id.expiration.ms", Type: ConfigInt, Default: "604800000", check: atLeast(1),
 		Documentation: "How long a transactional id without an open transaction is remembered."},
 	{Name: "ringlog.transactions.max.bytes", Type: ConfigLong, Default: "268435456", check: atLeast(1),
-		Documentation: "Memory for the transactional ids that this broker coordinates, about 128 bytes plus the length of each. The broker warns at 80%. At the limit, new ids are rejected."},
+		Documentation: "Memory for the transactional ids that this broker coordinates, about 128 bytes plus the length of each. The default is lower, down to 128 MiB, with less than 1 GiB of RAM outside the memory setting. The broker warns at 80%. At the limit, new ids are rejected."},
 }

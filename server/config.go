@@ -376,6 +376,9 @@ func (r *resolved) resolveBroker() (faults []error) {
 	if advertised != "" {
 		shown["advertised.listeners"] = advertised
 	}
+	if bytes := defaultTransactionsBytes(r.MemoryBytes, totalRAM()); bytes < transactionsDefaultMax {
+		shown[transactionsBytesSetting] = cmp.Or(shown[transactionsBytesSetting], strconv.FormatInt(bytes, 10))
+	}
 	var err error
 	if r.defaults, err = meta.NewDefaults(shown); err != nil {
 		return append(faults, err)

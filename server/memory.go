@@ -86,6 +86,21 @@ func defaultGroupsBytes(memoryBytes, ramBytes int64) int64 {
 	return max(memoryBytes/4, min((ramBytes-memoryBytes)/8, 256<<20), 64<<20)
 }
 
+// Bounds of the default of transactionsBytesSetting. The upper one is the default in package meta.
+const (
+	transactionsBytesSetting = "ringlog.transactions.max.bytes"
+	transactionsDefaultMin   = 128 << 20
+	transactionsDefaultMax   = 256 << 20
+)
+
+// defaultTransactionsBytes is lower on a small machine, which would otherwise run out of RAM before the limit's warning.
+func defaultTransactionsBytes(memoryBytes, ramBytes int64) int64 {
+	if ramBytes == 0 {
+		return transactionsDefaultMax
+	}
+	return min(max((ramBytes-memoryBytes)/4, transactionsDefaultMin), transactionsDefaultMax)
+}
+
 // totalRAM returns the memory of the cgroup or machine, or 0 if it is unknown.
 func totalRAM() int64 {
 	memory := gather.Memory()

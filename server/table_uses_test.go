@@ -124,6 +124,7 @@ func TestDefaultLimitsHoldShortLivedNames(t *testing.T) {
 		producers, groups = 9 * 8640, 7 * 8640
 		// As package group counts them, with a UUID for a name.
 		groupBytes, offsetBytes = 512 + 36, 64
+		idBytes                 = 128 + 64
 	)
 	for _, c := range []struct{ ram, memory, partitions, offsets int64 }{
 		{0, 256 * mib, 6, 8},
@@ -138,6 +139,11 @@ func TestDefaultLimitsHoldShortLivedNames(t *testing.T) {
 		offsets := (defaultGroupsBytes(c.memory, c.ram)/groups - groupBytes) / offsetBytes
 		if partitions != c.partitions || offsets != c.offsets {
 			t.Errorf("%+v: room for %d partitions and %d offsets", c, partitions, offsets)
+		}
+		// A week of the job's ids stays below the warning, and a full table leaves a quarter of the spare RAM.
+		bytes := defaultTransactionsBytes(c.memory, c.ram)
+		if heap := bytes * 4 / 3; 7*producers*idBytes > bytes*8/10 || c.ram > 0 && heap > (c.ram-c.memory)*3/4 {
+			t.Errorf("%+v: %d bytes for transactional ids", c, bytes)
 		}
 	}
 }
