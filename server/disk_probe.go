@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -175,7 +176,7 @@ func (p *probe) notNew() error {
 	if p.err != nil {
 		return fmt.Errorf("server: cannot add the disk %s: %w", p.path, p.err)
 	}
-	if err := rejectKafkaData(p.path); err != nil {
+	if err := cmp.Or(rejectStore(p.path), rejectKafkaData(p.path)); err != nil {
 		return err
 	}
 	return fmt.Errorf("%w: %s has %s; a new disk needs an empty directory", ErrNotOurs, p.path, p.other)

@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 
+	"ringlog/internal/storedir"
 	"ringlog/server/internal/nodedir"
 )
 
@@ -13,6 +14,14 @@ import (
 func rejectKafkaData(dir string) error {
 	if found := findKafkaData(dir); found != "" {
 		return fmt.Errorf("%w: %s holds Apache Kafka's data (%s), which Ringlog cannot read; choose an empty directory and copy the topics with ringlog mirror", ErrNotOurs, dir, found)
+	}
+	return nil
+}
+
+// rejectStore fails if dir belongs to package engine/store.
+func rejectStore(dir string) error {
+	if storedir.Is(dir) {
+		return fmt.Errorf("%w: %s belongs to a Go program that uses the library engine/store (it has %s); choose another directory", ErrNotOurs, dir, storedir.CatalogName)
 	}
 	return nil
 }

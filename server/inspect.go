@@ -96,6 +96,9 @@ const pendingIOTimeout = 20 * time.Second
 // lockDirectory takes the lock of dir, or returns a *LockedError. It then waits for the disk operations that a killed
 // broker has left, or returns iolock.ErrPending.
 func lockDirectory(dir string) (*nodedir.Dir, error) {
+	if err := rejectStore(dir); err != nil {
+		return nil, err
+	}
 	locked, err := nodedir.Lock(dir)
 	if err != nil {
 		return nil, exportHeld(err)

@@ -47,7 +47,7 @@ func (s *Server) openDirectory(ctx context.Context) error {
 
 func (s *Server) claimDirectory(ctx context.Context) error {
 	dir := s.config.DataDir
-	if err := rejectKafkaData(dir); err != nil {
+	if err := cmp.Or(rejectStore(dir), rejectKafkaData(dir)); err != nil {
 		return err
 	}
 	probes, err := s.config.probeDirectories(probeAll)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"ringlog/internal/storedir"
 	"ringlog/raftctl"
 	"ringlog/server"
 )
@@ -150,6 +151,9 @@ func (d *dumper) hold(dataDir string) (release func(), err error) {
 	case errors.As(err, &locked) && d.live:
 		fmt.Fprintf(d.errorOutput, "process %s writes to %s: the output is not a consistent snapshot, and log tails may look torn\n", locked.Holder, dataDir)
 		return func() {}, nil
+	case errors.As(err, &locked) && storedir.Is(dataDir):
+		return nil, &failure{exitFailed, fmt.Errorf("process %s has the store in %s open", locked.Holder, dataDir),
+			"close it for a consistent view, or read anyway with --live"}
 	case errors.As(err, &locked):
 		return nil, &failure{exitFailed, fmt.Errorf("a broker (process %s) uses %s", locked.Holder, dataDir),
 			"stop it for a consistent view, or read anyway with --live"}
@@ -195,6 +199,9 @@ func dataDirectoryOf(path string) (dataDir string, ok bool) {
 	}
 	for range 3 { // DATA-DIR/logs/LOG-ID/file
 		path = filepath.Dir(path)
+		if storedir.Is(path) {
+			return path, true
+		}
 		if layout, err := server.InspectLayout(path); err == nil {
 			return layout.MetadataDir, true
 		}

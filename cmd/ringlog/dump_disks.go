@@ -9,12 +9,17 @@ import (
 	"strings"
 
 	"ringlog/dump"
+	"ringlog/internal/storedir"
 	"ringlog/server"
 )
 
 // findDirectories sets the layout. A directory that leads to no node, because its identity or the metadata disk is lost
 // or it is a copy of one disk, is read alone.
 func (d *dumper) findDirectories() error {
+	if storedir.Is(d.dataDir) {
+		d.layout = server.Layout{MetadataDir: d.dataDir, Disks: []server.Disk{{Path: d.dataDir}}}
+		return nil
+	}
 	layout, err := server.InspectLayout(d.dataDir)
 	if _, missing := os.Stat(d.dataDir); err != nil && missing != nil && strings.Contains(d.dataDir, ",") {
 		return err

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"ringlog/dump"
+	"ringlog/internal/storedir"
 	"ringlog/meta"
 	"ringlog/raftctl"
 	"ringlog/server"
@@ -133,7 +134,9 @@ func (report *storeReport) add(disk dump.Disk) error {
 }
 
 func (d *dumper) printStore(report *storeReport) {
-	if o := report.Owner; o != nil {
+	if storedir.Is(report.Directory) {
+		fmt.Fprintf(d.output, "%s: logs of a Go program (engine/store)\n", report.Directory)
+	} else if o := report.Owner; o != nil {
 		fmt.Fprintf(d.output, "%s: broker %d of cluster %s\n", report.Directory, o.NodeID, o.ClusterID)
 	} else {
 		fmt.Fprintf(d.output, "%s: owner unknown; ringlog.properties is missing or corrupt\n", report.Directory)
@@ -219,6 +222,9 @@ func (d *dumper) verifyStore(ctx context.Context) error {
 	began := time.Now()
 	options := dump.Options{Records: d.records, Live: d.live}
 	result := verifyReport{Directory: d.dataDir, Metadata: "whole"}
+	if storedir.Is(d.dataDir) {
+		return d.verifyLibraryStore(ctx, disks[0], options, result)
+	}
 	path := raftctl.Path(d.layout.MetadataDir)
 	found, metadataErr := d.metadata(ctx, path)
 	switch {
@@ -249,6 +255,26 @@ func (d *dumper) verifyStore(ctx context.Context) error {
 	if err := d.verifyOwner(&result, found); err != nil {
 		return err
 	}
+	return d.reportVerified(result, began)
+}
+
+// verifyLibraryStore checks a directory of package engine/store, whose catalog takes the place of the metadata.
+func (d *dumper) verifyLibraryStore(ctx context.Context, disk dump.Disk, options dump.Options, result verifyReport) (err error) {
+	began, bar := time.Now(), d.bytesProgress("verify")
+	options.Progress = bar.set
+	result.Report, err = dump.VerifyLibraryStore(ctx, d.dataDir, disk, options)
+	if bar.done(); err != nil {
+		return err
+	}
+	for _, damage := range result.Damages {
+		if damage.File == storedir.CatalogName {
+			result.Metadata = damage.What
+		}
+	}
+	return d.reportVerified(result, began)
+}
+
+func (d *dumper) reportVerified(result verifyReport, began time.Time) error {
 	result.Whole, result.Seconds = len(result.Damages) == 0, time.Since(began).Seconds()
 	if err := d.print(result, func() { d.printVerified(&result) }); err != nil {
 		return err

@@ -1,5 +1,6 @@
 // Package datadir lists, walks and removes directories without the entries that belong to their file system, such as
 // lost+found and .snapshot. Some file servers show one in every directory, with old copies of all its files.
+// It also creates, syncs and locks data directories.
 package datadir
 
 import (

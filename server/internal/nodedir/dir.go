@@ -7,6 +7,7 @@ package nodedir
 import (
 	"errors"
 
+	"ringlog/internal/base/datadir"
 	"ringlog/meta"
 )
 
@@ -14,13 +15,7 @@ import (
 var ErrGone = errors.New("server: the data directory was removed or replaced while in use, so new records would be lost: restore it, or restart the broker")
 
 // HeldError says that another process has the lock of a directory.
-type HeldError struct {
-	Directory string
-	Holder    string // a process id, or "unknown"
-	Read      bool   // the holder has called Share
-}
-
-func (e *HeldError) Error() string { return e.Directory + " is locked by process " + e.Holder }
+type HeldError = datadir.HeldError
 
 // Dir is a locked directory. A nil Dir is one that is not mounted.
 type Dir struct {

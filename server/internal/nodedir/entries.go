@@ -11,11 +11,15 @@
 // docs/format/disks.md.
 package nodedir
 
-import "strings"
+import (
+	"strings"
+
+	"ringlog/internal/base/datadir"
+)
 
 // The identity of a node and its disks.
 const (
-	LockName   = "ringlog.lock"       // locked while a process uses the directory; records a clean shutdown
+	LockName   = datadir.LockName     // locked while a process uses the directory; records a clean shutdown
 	Properties = "ringlog.properties" // whose metadata this is, and the list of the node's disks
 	Label      = "ringlog.disk"       // which disk of which node this is, if the node has several directories
 	Medium     = "ringlog.medium"     // the directory's physical identity, which tells it from a copy

@@ -20,8 +20,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 
+	"ringlog/internal/base/datadir"
 	"ringlog/meta"
 )
 
@@ -62,16 +62,7 @@ func write(path string, flags int, text string) error {
 }
 
 // Sync makes the names in dir durable.
-func Sync(dir string) error {
-	file, err := os.Open(dir)
-	if err != nil {
-		return wrap(err)
-	}
-	if err := errors.Join(file.Sync(), file.Close()); err != nil {
-		return fmt.Errorf("server: flushing directory: %w", err)
-	}
-	return nil
-}
+func Sync(dir string) error { return wrap(datadir.Sync(dir)) }
 
 // Mark creates a file without a temporary name.
 func Mark(dir, name, text string) error {
@@ -162,24 +153,7 @@ func Remove(dir, name string) error {
 }
 
 // Make creates a directory and its parents.
-func Make(path string) error {
-	if info, err := os.Stat(path); err == nil {
-		if !info.IsDir() {
-			return wrap(&fs.PathError{Op: "using", Path: path, Err: syscall.ENOTDIR})
-		}
-		return nil
-	}
-	parent := filepath.Dir(path)
-	if parent != path {
-		if err := Make(parent); err != nil {
-			return err
-		}
-	}
-	if err := os.Mkdir(path, 0o700); err != nil && !errors.Is(err, os.ErrExist) {
-		return wrap(err)
-	}
-	return Sync(parent)
-}
+func Make(path string) error { return wrap(datadir.Make(path)) }
 
 // ParseID returns the zero id for text that is not an id in hex.
 func ParseID(text string) (id meta.LogID) {

@@ -1,0 +1,28 @@
+// Package store gives a Go program durable, append-only logs in a directory. It runs Ringlog's storage engine without a
+// broker: all logs share one write-ahead log, so concurrent appends share an fsync, also across logs.
+//
+//	s, err := store.Open(ctx, "data", store.Options{})
+//	...
+//	defer s.Close()
+//	log, err := s.CreateLog(ctx, "events")
+//	offset, err := log.Append(ctx, []byte("hello"))
+//	for record, err := range log.Read(ctx, offset) {
+//		...
+//	}
+//
+// A record is a non-empty byte slice. Offsets count a log's records from 0, without gaps. Any number of goroutines may
+// use a [Store] and its logs.
+//
+// # Crashes
+//
+// An append that has returned its offset survives a crash or a power cut. One that was in progress is afterwards there
+// with all its records or with none, and so are the changes of every other method. Readers see only durable records.
+// This assumes that fsync works. Corruption of the very last commit before a crash cannot be told from an interrupted
+// write, and is treated as one.
+//
+// # Errors
+//
+// Test errors with [errors.Is]. After a failed write or fsync, the affected logs reject appends until the store is opened
+// again. A log whose files are lost or corrupt gives [ErrCorrupt], and never appears empty.
+// "ringlog dump --verify --data-dir DIR" checks a closed store.
+package store

@@ -1,0 +1,53 @@
+package store
+
+import (
+	"errors"
+	"fmt"
+	"syscall"
+
+	"ringlog/buffer"
+	"ringlog/engine"
+)
+
+var (
+	// ErrClosed means that the store is closed, or the log deleted.
+	ErrClosed = errors.New("store: closed")
+	// ErrLocked means that the directory is in use, or belongs to a broker.
+	ErrLocked = errors.New("store: directory is in use")
+	// ErrNotFound means that no log has the name.
+	ErrNotFound = errors.New("store: no such log")
+	// ErrOutOfRange means that an offset is outside the log, or that records were removed under a reader.
+	ErrOutOfRange = errors.New("store: offset out of range")
+	// ErrCorrupt means that stored data is lost or damaged.
+	ErrCorrupt = errors.New("store: data is lost or corrupt")
+	// ErrNoSpace means that the disk is full and nothing was changed. The call can be repeated once there is space.
+	ErrNoSpace = errors.New("store: disk is full")
+	// ErrTooLarge means that an append exceeds an eighth of [Options.MemoryBytes].
+	ErrTooLarge = errors.New("store: append is too large")
+	// ErrInvalid means that an argument is not allowed, such as a name or an empty record.
+	ErrInvalid = errors.New("store: invalid argument")
+)
+
+// translate adds this package's error to one of the engine or the file system.
+func translate(err error) error {
+	var kind error
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, engine.ErrCorrupt), errors.Is(err, engine.ErrUnknownLog):
+		kind = ErrCorrupt
+	case errors.Is(err, engine.ErrPoisoned): // also after ENOSPC, a failed write leaves its outcome unknown
+		return fmt.Errorf("store: a disk operation has failed; close the store and open it again: %w", err)
+	case errors.Is(err, engine.ErrOffsetOutOfRange):
+		kind = ErrOutOfRange
+	case errors.Is(err, engine.ErrNoSpace), errors.Is(err, engine.ErrNoJournalSpace), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+		kind = ErrNoSpace
+	case errors.Is(err, buffer.ErrTooLarge):
+		return fmt.Errorf("%w for this Options.MemoryBytes: %w", ErrTooLarge, err)
+	case errors.Is(err, engine.ErrClosed):
+		kind = ErrClosed
+	default:
+		return fmt.Errorf("store: %w", err)
+	}
+	return fmt.Errorf("%w: %w", kind, err)
+}

@@ -1,0 +1,206 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
+
+	"ringlog/buffer"
+	"ringlog/engine"
+	"ringlog/engine/segment"
+	"ringlog/internal/base/datadir"
+	"ringlog/internal/base/iolock"
+	"ringlog/internal/storedir"
+)
+
+const (
+	// pendingIOTimeout bounds the wait for the writes of a killed process, and pendingIOPoll how late it notices ctx.
+	pendingIOTimeout = 20 * time.Second
+	pendingIOPoll    = 100 * time.Millisecond
+	openWorkers      = 16
+)
+
+// Open opens the store in dir and recovers its logs. It creates the directory and the store if necessary.
+// The context applies only to this call.
+//
+// It returns [ErrLocked] if another Store, in any process, has the directory open, or if it is a broker's. It returns
+// [ErrCorrupt] if the list of logs is lost or damaged. A single damaged log does not fail it: see [Store.OpenLog].
+func Open(ctx context.Context, dir string, options Options) (*Store, error) {
+	options, err := options.withDefaults()
+	if err != nil {
+		return nil, err
+	}
+	if dir == "" {
+		return nil, fmt.Errorf("%w: the directory name is empty", ErrInvalid)
+	}
+	if dir, err = filepath.Abs(dir); err != nil { // the program may change its working directory
+		return nil, translate(err)
+	}
+	s := &Store{options: options, queue: semaphore.NewWeighted(options.queueBytes()), admin: semaphore.NewWeighted(1), logs: map[string]*Log{}}
+	if s.lock, err = lockDirectory(ctx, dir); err != nil {
+		return nil, err
+	}
+	if err := s.start(ctx, dir); err != nil {
+		return nil, errors.Join(err, s.Close())
+	}
+	return s, nil
+}
+
+// lockDirectory also waits until no write of an earlier process can follow.
+func lockDirectory(ctx context.Context, dir string) (*os.File, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	if err := datadir.Make(dir); err != nil {
+		return nil, translate(err)
+	}
+	if err := rejectBroker(dir); err != nil { // before the lock file is changed
+		return nil, err
+	}
+	lock, err := datadir.Lock(dir)
+	if _, held := errors.AsType[*datadir.HeldError](err); held {
+		return nil, fmt.Errorf("%w: %w", ErrLocked, err)
+	} else if err != nil {
+		return nil, translate(err)
+	}
+	for began := time.Now(); ; {
+		switch err := iolock.Await(filepath.Join(dir, storedir.LogsName), pendingIOPoll); {
+		case err == nil:
+			return lock, nil
+		case !errors.Is(err, iolock.ErrPending):
+			return nil, errors.Join(translate(err), lock.Close())
+		case ctx.Err() != nil || time.Since(began) > pendingIOTimeout:
+			return nil, errors.Join(fmt.Errorf("%w: %w", ErrLocked, err), ctx.Err(), lock.Close())
+		}
+	}
+}
+
+func rejectBroker(dir string) error {
+	name, err := storedir.BrokerEntry(dir)
+	if name != "" {
+		return fmt.Errorf("%w: %s belongs to a Ringlog broker (it has %s); choose another directory", ErrLocked, dir, name)
+	}
+	return translate(err)
+}
+
+func (s *Store) start(ctx context.Context, dir string) error {
+	entries, err := loadCatalog(dir)
+	if err != nil {
+		return err
+	}
+	s.catalog.dir, s.catalog.entries = dir, entries
+	options := s.options.engineOptions(filepath.Join(dir, storedir.LogsName))
+	s.pools = []*buffer.Pool{options.Tail, options.Cold}
+	if s.engine, err = engine.New(options); err != nil {
+		return translate(err)
+	}
+	s.engine.EnableEpochCheckpoints()
+
+	var workers errgroup.Group
+	workers.SetLimit(openWorkers)
+	for name, entry := range entries {
+		if entry.Deleted {
+			continue
+		}
+		l := s.newLog(name, entry)
+		s.logs[name] = l
+		workers.Go(func() error {
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			l.openErr = l.open(s.engine.Open, entry)
+			return nil
+		})
+	}
+	if err := workers.Wait(); err != nil {
+		return err
+	}
+	return s.removeLeftovers(entries)
+}
+
+// loadCatalog reads or creates the catalog, and creates the engine's directory after it.
+func loadCatalog(dir string) (storedir.Catalog, error) {
+	if err := rejectBroker(dir); err != nil { // one may have come and gone before the lock was taken
+		return nil, err
+	}
+	root := filepath.Join(dir, storedir.LogsName)
+	_, rootErr := os.Stat(root)
+	hasRoot := !errors.Is(rootErr, fs.ErrNotExist)
+	entries, err := storedir.Read(dir)
+	switch missing := errors.Is(err, fs.ErrNotExist); {
+	case missing && hasRoot:
+		return nil, fmt.Errorf("%w: %s has %q but no %s; restore that file, or choose another directory", ErrCorrupt, dir, storedir.LogsName, storedir.CatalogName)
+	case len(entries) > 0 && !hasRoot:
+		return nil, fmt.Errorf("%w: %s is missing", ErrCorrupt, root)
+	case missing || err == nil && !hasRoot:
+		entries = storedir.Catalog{}
+		if err = entries.Write(dir); err == nil {
+			err = datadir.Make(root)
+		}
+	case err == nil:
+		err = datadir.Sync(dir) // a killed process may have left a rename that a power cut would undo
+	}
+	return entries, translate(err)
+}
+
+// removeLeftovers finishes the deletions and undoes the creations that a crash has interrupted. Any other log that the
+// catalog lacks has records, so the catalog is outdated, and its names cannot be trusted.
+func (s *Store) removeLeftovers(entries storedir.Catalog) error {
+	listed := map[engine.LogID]bool{}
+	for name, entry := range entries {
+		listed[engine.LogID(entry.ID)] = true
+		if entry.Deleted {
+			if err := s.removeFiles(name, entry); err != nil {
+				s.options.Logger.Warn("cannot remove the files of a deleted log", "log", name, "error", err)
+			}
+		}
+	}
+	for _, id := range s.engine.Unknown() {
+		if listed[id] {
+			continue
+		}
+		entry := storedir.Entry{ID: storedir.ID(id)}
+		l := s.newLog(id.String(), entry)
+		err := l.open(s.engine.Open, entry)
+		if unused := errors.Is(err, engine.ErrUnknownLog) || err == nil && l.end.Load() == 0; !unused {
+			return errors.Join(fmt.Errorf("%w: %s does not list the log in %s; restore a matching catalog, or move that directory away",
+				ErrCorrupt, storedir.CatalogName, filepath.Join(s.catalog.dir, storedir.LogsName, id.String())), err)
+		}
+		if err := s.deleteFromEngine(id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// keepTail saves the intact batches of the last commit if recovery drops them and a crash alone does not explain that.
+func keepTail(root string, tail engine.TornTail, logger *slog.Logger) error {
+	if tail.Interrupted || len(tail.Batches) == 0 {
+		return nil
+	}
+	parent := filepath.Dir(root)
+	dir, err := os.MkdirTemp(parent, "salvage-"+tail.Log.String()+"-")
+	if err != nil {
+		return err
+	}
+	file, err := os.Create(filepath.Join(dir, segment.FileName(tail.Offset, segment.LogSuffix)))
+	if err == nil {
+		for i := 0; err == nil && i < len(tail.Batches); i++ {
+			_, err = file.Write(tail.Batches[i])
+		}
+		err = errors.Join(err, file.Sync(), file.Close(), datadir.Sync(dir), datadir.Sync(parent))
+	}
+	if err != nil {
+		return errors.Join(err, os.RemoveAll(dir))
+	}
+	logger.Warn("saved records that follow a corrupt write; they may have been acknowledged", "file", file.Name())
+	return nil
+}

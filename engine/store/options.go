@@ -1,0 +1,108 @@
+package store
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"ringlog/buffer"
+	"ringlog/engine"
+	"ringlog/engine/disk"
+	"ringlog/engine/disk/backend"
+	"ringlog/internal/base/fsinfo"
+	"ringlog/internal/storedir"
+)
+
+// Options configures a [Store]. The zero value works, and each field may change from one [Open] to the next.
+type Options struct {
+	// MemoryBytes bounds the buffers for appends, cached records and reads. The default and minimum is 16 MiB. One append
+	// may have an eighth of it. The write-ahead log takes as much disk space, up to 512 MiB.
+	MemoryBytes int64
+	// PortableIO uses ordinary system calls even where io_uring is available.
+	PortableIO bool
+	// Logger gets the engine's messages. By default, warnings and errors go to [slog.Default].
+	Logger *slog.Logger
+}
+
+const (
+	memoryBytesMin  = 16 << 20
+	memoryBytesMax  = 1 << 40
+	journalBytesMax = 512 << 20
+	// appendBytesMax keeps a batch within the largest buffer of a pool.
+	appendBytesMax = 64 << 20
+	// freeBytesMin is left for the catalog, checkpoints and recovery.
+	freeBytesMin = 8 << 20
+	// filesOpenMax leaves most of the usual limit of 1,024 descriptors to the program.
+	filesOpenMax = 256
+	// Retention and trims free whole segments.
+	segmentBytesMin, segmentBytesMax = 1 << 20, 64 << 20
+	segmentsPerRetention             = 4
+	retentionInterval                = 2 * time.Second
+)
+
+func (o Options) withDefaults() (Options, error) {
+	o.MemoryBytes = cmp.Or(o.MemoryBytes, memoryBytesMin)
+	if o.MemoryBytes < memoryBytesMin || o.MemoryBytes > memoryBytesMax {
+		return o, fmt.Errorf("%w: MemoryBytes is %d, and must be between 16 MiB and 1 TiB", ErrInvalid, o.MemoryBytes)
+	}
+	if o.Logger == nil {
+		o.Logger = slog.New(warningsOnly{slog.Default().Handler()})
+	}
+	return o, translate(buffer.ProbeAddressSpace(2 * o.MemoryBytes))
+}
+
+// appendBytes is the limit for one append, and queueBytes that for all that are not yet durable.
+func (o Options) appendBytes() int64 { return min(o.MemoryBytes/8, appendBytesMax) }
+func (o Options) queueBytes() int64  { return o.MemoryBytes / 4 }
+
+// engineOptions allocates the engine's pools. Their pages take memory only once they are used.
+func (o Options) engineOptions(root string) engine.Options {
+	mode := backend.Auto
+	if o.PortableIO {
+		mode = backend.Portable
+	}
+	fileSystem, _ := fsinfo.Of(root) // the zero value assumes nothing
+	return engine.Options{
+		OpenDisk:          func() (disk.Disk, error) { return backend.Open(root, mode, backend.Options{}) },
+		Directory:         root,
+		SyncEachFile:      !fileSystem.SyncfsDurable,
+		Tail:              buffer.NewPool("store tail", o.MemoryBytes/2),
+		Cold:              buffer.NewPool("store reads", o.MemoryBytes/2),
+		IndexBytes:        o.MemoryBytes / 16,
+		JournalBytes:      min(o.MemoryBytes, journalBytesMax) &^ (disk.BlockBytes - 1),
+		TrimFilesMax:      32,
+		FilesOpenMax:      filesOpenMax,
+		FreeBytesMin:      freeBytesMin,
+		RetentionInterval: retentionInterval,
+		CleanOff:          true,
+		KeepTail:          func(tail engine.TornTail) error { return keepTail(root, tail, o.Logger) },
+		Logger:            o.Logger,
+	}
+}
+
+// logConfig makes segments a fraction of the retention, so that a log exceeds it by little.
+func logConfig(entry storedir.Entry) engine.LogConfig {
+	config := engine.LogConfig{SegmentBytes: segmentBytesMax, RetentionMillis: -1, RetentionBytes: -1, Delete: true, FileDeleteMillis: 1}
+	if entry.RetentionBytes > 0 {
+		config.RetentionBytes = entry.RetentionBytes
+		config.SegmentBytes = min(max(entry.RetentionBytes/segmentsPerRetention, segmentBytesMin), segmentBytesMax)
+	}
+	if entry.RetentionMillis > 0 {
+		config.RetentionMillis = entry.RetentionMillis
+		config.SegmentMillis = max(entry.RetentionMillis/segmentsPerRetention, time.Second.Milliseconds())
+	}
+	return config
+}
+
+// warningsOnly drops the engine's routine messages.
+type warningsOnly struct{ slog.Handler }
+
+func (h warningsOnly) Enabled(ctx context.Context, level slog.Level) bool {
+	return level >= slog.LevelWarn && h.Handler.Enabled(ctx, level)
+}
+
+func (h warningsOnly) WithAttrs(attributes []slog.Attr) slog.Handler {
+	return warningsOnly{h.Handler.WithAttrs(attributes)}
+}
