@@ -48,12 +48,20 @@ type Pipeline struct {
 func (l *Log) Pipeline() *Pipeline { return &Pipeline{log: l} }
 
 // Append is like [Log.Append], but returns as soon as the records are copied and queued. If it returns an error, it has
-// queued nothing.
+// queued nothing, and the Pipeline has failed.
 func (p *Pipeline) Append(ctx context.Context, records ...[]byte) (*Pending, error) {
 	if err := p.failed.Load(); err != nil {
 		return nil, fmt.Errorf("an earlier append of the pipeline has failed: %w", *err)
 	}
-	return p.log.submit(ctx, p, records)
+	pending, err := p.log.submit(ctx, p, records)
+	if err != nil {
+		p.fail(err)
+	}
+	return pending, err
+}
+
+func (p *Pipeline) fail(err error) {
+	p.failed.CompareAndSwap(nil, &err)
 }
 
 // Pending is a queued append. It completes whether or not anyone waits for it.
@@ -153,7 +161,7 @@ func (r *request) Answered(*engine.AppendGroup) {
 	if r.err = translate(a.Err); r.err == nil {
 		l.end.Store(a.BaseOffset + r.count)
 	} else if r.pipeline != nil {
-		r.pipeline.failed.CompareAndSwap(nil, &r.err)
+		r.pipeline.fail(r.err)
 	}
 	l.notify()
 	l.store.queue.Release(r.weight)

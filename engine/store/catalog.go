@@ -2,7 +2,6 @@ package store
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"sync"
 
@@ -34,7 +33,7 @@ func (c *catalog) put(name string, entry storedir.Entry) error {
 	next[name] = entry
 	err := next.Write(c.dir)
 	if errors.Is(err, storedir.ErrUnsynced) {
-		c.err = fmt.Errorf("store: a disk operation has failed; close the store and open it again: %w", err)
+		c.err = diskFailed(err)
 		return c.err
 	}
 	if err == nil {

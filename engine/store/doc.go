@@ -22,7 +22,8 @@
 //
 // # Errors
 //
-// Test errors with [errors.Is]. After a failed write or fsync, the affected logs reject appends until the store is opened
-// again. A log whose files are lost or corrupt gives [ErrCorrupt], and never appears empty.
+// Test errors with [errors.Is]. After a failed write or fsync, the affected logs reject appends. Close the store then, and
+// remount the file system or reboot before you open it again, because the page cache may show data that the disk lacks.
+// A log whose files are lost or corrupt gives [ErrCorrupt], and never appears empty.
 // "ringlog dump --verify --data-dir DIR" checks a closed store.
 package store

@@ -28,6 +28,11 @@ var (
 	ErrInvalid = errors.New("store: invalid argument")
 )
 
+// diskFailed names the remedy for a failed write or fsync, after which the page cache may show data that the disk lacks.
+func diskFailed(err error) error {
+	return fmt.Errorf("store: a write or fsync has failed; close the store, and remount the file system or reboot before you open it again: %w", err)
+}
+
 // translate adds this package's error to one of the engine or the file system.
 func translate(err error) error {
 	var kind error
@@ -37,7 +42,7 @@ func translate(err error) error {
 	case errors.Is(err, engine.ErrCorrupt), errors.Is(err, engine.ErrUnknownLog):
 		kind = ErrCorrupt
 	case errors.Is(err, engine.ErrPoisoned): // also after ENOSPC, a failed write leaves its outcome unknown
-		return fmt.Errorf("store: a disk operation has failed; close the store and open it again: %w", err)
+		return diskFailed(err)
 	case errors.Is(err, engine.ErrOffsetOutOfRange):
 		kind = ErrOutOfRange
 	case errors.Is(err, engine.ErrNoSpace), errors.Is(err, engine.ErrNoJournalSpace), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):

@@ -65,7 +65,7 @@ func (l *Log) open(open func(context.Context, engine.LogSpec) (*engine.Log, erro
 		return translate(fmt.Errorf("log %s: %w", l.name, err))
 	}
 	if entry.Rewrite != nil {
-		if err := l.finishRewrite(entry); err != nil {
+		if err := l.finishRewrite(entry); err != nil && !errors.Is(err, ErrOutOfRange) {
 			return err
 		}
 	}
@@ -145,9 +145,9 @@ func (l *Log) TrimFront(ctx context.Context, offset int64) error {
 	return translate(l.store.engine.AdvanceStart(context.Background(), l.id, offset))
 }
 
-// SetRetention makes the log drop its oldest records once they are older than maxAge, or once it is larger than maxBytes.
-// Zero is no limit, and the default for both. The setting is durable. Records go in whole files, checked every few
-// seconds, so a log keeps somewhat more than either limit, and never less.
+// SetRetention makes the log drop its oldest records once they are older than maxAge, or once it is larger than maxBytes,
+// whichever comes first. Zero is no limit, and the default for both. The setting is durable. Records go in whole files,
+// checked every few seconds, so they stay somewhat longer than the limits require.
 func (l *Log) SetRetention(ctx context.Context, maxAge time.Duration, maxBytes int64) error {
 	if maxAge < 0 || maxBytes < 0 {
 		return fmt.Errorf("%w: a retention of %v and %d bytes is negative", ErrInvalid, maxAge, maxBytes)

@@ -76,9 +76,9 @@ func lockDirectory(ctx context.Context, dir string) (*os.File, error) {
 		case err == nil:
 			return lock, nil
 		case !errors.Is(err, iolock.ErrPending):
-			return nil, errors.Join(translate(err), lock.Close())
+			return nil, errors.Join(translate(err), datadir.Unlock(lock))
 		case ctx.Err() != nil || time.Since(began) > pendingIOTimeout:
-			return nil, errors.Join(fmt.Errorf("%w: %w", ErrLocked, err), ctx.Err(), lock.Close())
+			return nil, errors.Join(fmt.Errorf("%w: %w", ErrLocked, err), ctx.Err(), datadir.Unlock(lock))
 		}
 	}
 }
@@ -116,7 +116,9 @@ func (s *Store) start(ctx context.Context, dir string) error {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
-			l.openErr = l.open(s.engine.Open, entry)
+			if l.openErr = l.open(s.engine.Open, entry); errors.Is(l.openErr, ErrNoSpace) { // repeating the call would not help
+				l.openErr = fmt.Errorf("store: cannot recover log %s; free space, close the store and open it again: %v", name, l.openErr)
+			}
 			return nil
 		})
 	}

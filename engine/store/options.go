@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"math"
 	"time"
 
 	"ringlog/buffer"
@@ -93,6 +94,13 @@ func logConfig(entry storedir.Entry) engine.LogConfig {
 		config.RetentionMillis = entry.RetentionMillis
 		config.SegmentMillis = max(entry.RetentionMillis/segmentsPerRetention, time.Second.Milliseconds())
 	}
+	return config
+}
+
+// configWithoutRolls keeps the active segment, whatever its age and size.
+func configWithoutRolls() engine.LogConfig {
+	config := logConfig(storedir.Entry{})
+	config.SegmentBytes, config.SegmentMillis = segmentBytesMax+appendBytesMax, math.MaxInt64/2
 	return config
 }
 

@@ -9,6 +9,7 @@ import (
 	"iter"
 	"math"
 	"slices"
+	"time"
 
 	"ringlog/engine"
 	"ringlog/record"
@@ -16,6 +17,9 @@ import (
 
 // An iterator's fetches grow between these sizes, so that reading one record costs little.
 const fetchBytesMin, fetchBytesMax = 4 << 10, 512 << 10
+
+// startMoveWait is how long a fetch waits while the engine makes a start above it durable. It then returns nothing.
+const startMoveWait = 100 * time.Millisecond
 
 // A Record is one entry of a log.
 type Record struct {
@@ -28,7 +32,8 @@ type Record struct {
 // Read returns the records from an offset up to the end that the log has when the loop begins. An error is the last element.
 //
 // It is [ErrOutOfRange] if the offset is below the start or above the end (see [Log.Offsets]), if the start passes the
-// iterator, or if [Log.Truncate] removes a record that the iterator has returned.
+// iterator, or if [Log.Truncate] removes a record that the iterator has returned. It reads up to 512 KiB ahead, and
+// still returns those records after a trim, a deletion or Close.
 func (l *Log) Read(ctx context.Context, from int64) iter.Seq2[Record, error] {
 	return l.iterate(ctx, from, false)
 }
@@ -157,7 +162,8 @@ func (l *Log) corrupt(offset int64, cause error) error {
 // the engine is done with the read, which may be after the context has ended.
 func (l *Log) copyBatches(ctx context.Context, offset int64, bytes int, released func()) ([]byte, error) {
 	done := make(chan struct{})
-	read := &engine.Read{Parts: []engine.ReadPart{{Log: l.log, Offset: offset, BytesMax: bytes}}, BytesMax: bytes, Done: func(*engine.Read) { close(done) }}
+	read := &engine.Read{Parts: []engine.ReadPart{{Log: l.log, Offset: offset, BytesMax: bytes}}, BytesMax: bytes,
+		BytesMin: 1, Wait: startMoveWait, Done: func(*engine.Read) { close(done) }}
 	finish := func() {
 		<-done
 		read.Release()

@@ -20,6 +20,7 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/engine"
+	"ringlog/internal/base/datadir"
 	"ringlog/internal/storedir"
 )
 
@@ -168,8 +169,8 @@ func (s *Store) deleteFromEngine(id engine.LogID) error {
 	return translate(err)
 }
 
-// Close completes the appends in progress, ends all iterators with [ErrClosed] and releases the directory.
-// Further calls return nil.
+// Close completes the appends in progress and releases the directory. Methods and waiting iterators then return
+// [ErrClosed], and further calls of Close nil.
 func (s *Store) Close() error {
 	ctx := context.Background()
 	_ = s.admin.Acquire(ctx, 1) // this context never ends
@@ -193,5 +194,5 @@ func (s *Store) Close() error {
 	for _, pool := range s.pools {
 		_ = pool.Close() // it stays mapped if a failed disk still has a buffer
 	}
-	return errors.Join(err, s.lock.Close())
+	return errors.Join(err, datadir.Unlock(s.lock))
 }

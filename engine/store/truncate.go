@@ -4,6 +4,7 @@ package store
 // Then the batch is removed, they are appended again, and the catalog forgets them. Open repeats what a crash has left undone.
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,9 @@ type cut struct {
 
 // Truncate durably removes the records at and above offset, so that the next append gets that offset. It waits for the
 // appends in progress. The offset may lie inside an append; one below the start or above the end is [ErrOutOfRange].
+//
+// Corrupt records cannot be split. If the offset lies among them, it returns [ErrCorrupt], and may have removed them all:
+// see [Log.Offsets].
 func (l *Log) Truncate(ctx context.Context, offset int64) error {
 	if err := l.enter(ctx, exclusive); err != nil {
 		return err
@@ -41,6 +45,9 @@ func (l *Log) Truncate(ctx context.Context, offset int64) error {
 	if err != nil {
 		return err
 	}
+	if limit := l.store.options.appendBytes(); int64(len(kept)) > limit+record.HeaderBytes {
+		return fmt.Errorf("%w: truncating log %s at %d rewrites %d bytes of an append; raise Options.MemoryBytes", ErrTooLarge, l.name, offset, len(kept))
+	}
 	if kept == nil {
 		err = translate(l.store.engine.Truncate(context.Background(), l.id, offset))
 	} else {
@@ -57,13 +64,18 @@ func (l *Log) Truncate(ctx context.Context, offset int64) error {
 		l.stop(fmt.Errorf("store: the truncation of log %s is unfinished; close the store and open it again: %v", l.name, err))
 		return l.err
 	}
-	if err == nil {
-		l.recordCut(offset)
+	newEnd := l.log.Frontiers().Next
+	if newEnd < end {
+		l.recordCut(newEnd)
+	}
+	if err == nil && newEnd != offset {
+		return l.corrupt(offset, fmt.Errorf("the truncation has also removed the corrupt records from %d on", newEnd))
 	}
 	return err
 }
 
 func (l *Log) recordCut(offset int64) {
+	l.floor.Store(min(l.floor.Load(), offset))
 	l.end.Store(offset)
 	last := l.nextCut.Load()
 	last.offset = offset
@@ -75,7 +87,12 @@ func (l *Log) recordCut(offset int64) {
 
 // batchBelow returns the part below offset of the batch that has it, or nil if the batch begins there.
 func (l *Log) batchBelow(offset int64) (record.Batch, error) {
-	batches, err := l.copyBatches(context.Background(), offset, 1, func() {})
+	var batches []byte
+	var err error
+	for len(batches) == 0 && err == nil { // see startMoveWait
+		batches, err = l.copyBatches(context.Background(), offset, 1, func() {})
+		err = cmp.Or(err, translate(l.log.Failure()))
+	}
 	if errors.Is(err, ErrCorrupt) && l.beginsCorruption(offset) {
 		return nil, nil
 	} else if err != nil {
@@ -112,15 +129,22 @@ func (l *Log) beginsCorruption(offset int64) bool {
 }
 
 // finishRewrite does the steps of entry.Rewrite that the log's end shows to be missing, and removes it from the catalog.
+// If retention or corruption has removed the batch, it does only the latter and returns why.
 func (l *Log) finishRewrite(entry storedir.Entry) error {
 	ctx, e, kept := context.Background(), l.store.engine, record.Batch(entry.Rewrite.Batch)
-	offset := kept.LastOffset() + 1
-	err := e.Truncate(ctx, l.id, offset)
-	expired := errors.Is(err, engine.ErrOffsetOutOfRange) // retention was quicker, and nothing has changed
-	if err != nil && !expired {
+	// The kept part must go where the batch was: a new segment would need free space.
+	if err := e.Configure(ctx, l.id, configWithoutRolls()); err != nil {
 		return translate(err)
 	}
-	if !expired {
+	var gone error
+	switch err := e.Truncate(ctx, l.id, kept.LastOffset()+1); {
+	case errors.Is(err, engine.ErrOffsetOutOfRange):
+		gone = translate(err)
+	case err != nil:
+		return translate(err)
+	case l.log.Frontiers().Next < kept.BaseOffset():
+		gone = l.corrupt(kept.BaseOffset(), fmt.Errorf("the truncation has also removed the corrupt records from %d on", l.log.Frontiers().Next))
+	default:
 		if err := l.appendAgain(kept); err != nil {
 			return err
 		}
@@ -132,7 +156,7 @@ func (l *Log) finishRewrite(entry storedir.Entry) error {
 	if err := l.save(entry); err != nil {
 		return err
 	}
-	return translate(err)
+	return errors.Join(gone, translate(e.Configure(ctx, l.id, logConfig(entry))))
 }
 
 // appendAgain appends kept, unless the log already ends with it.

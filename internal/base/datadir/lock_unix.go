@@ -35,6 +35,11 @@ func Lock(dir string) (*os.File, error) {
 	return file, nil
 }
 
+// Unlock releases a lock and closes its file. Closing alone would leave it to a child process that has not called exec yet.
+func Unlock(file *os.File) error {
+	return errors.Join(syscall.Flock(int(file.Fd()), syscall.LOCK_UN), file.Close())
+}
+
 // Share takes the lock of dir together with other readers, or returns a *HeldError. It returns nil if there is no lock file.
 func Share(dir string) (*os.File, error) {
 	file, err := os.Open(filepath.Join(dir, LockName))

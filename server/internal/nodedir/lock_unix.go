@@ -73,4 +73,4 @@ func (l lockFile) hasName() bool {
 }
 
 // Release unlocks the directory.
-func (d *Dir) Release() error { return d.lock.file.Close() }
+func (d *Dir) Release() error { return datadir.Unlock(d.lock.file) }
