@@ -46,12 +46,18 @@ RACE_TESTS = $(shell sed -n 's/^func Test\([[:alnum:]_]*\).*/\1/p' $(RACE_FILES)
 # `make race` omits the packages that run on one goroutine, and the slowest tests of `make kill` and `make cut`.
 ONE_GOROUTINE = engine/crashtest engine/faulttest engine/model internal/test/lint internal/test/sim
 NO_RACE_STORIES = TestKillManyPartitions|TestFailingDisk|TestFullDisk|TestFullDiskOfOldValues|TestNearlyFullDisk|TestReadOnlyFileSystem|TestThrottledDisk|TestSeveralDisks
+# The engine's fault switches need the tag `planted`. Only the tests in files that require the tag run with it.
+PLANTED_TAGS = -tags=$(GO_TAGS),planted
+PLANTED_FILES = $(shell grep -rl --include='*_test.go' '^//go:build planted' engine)
+PLANTED_PACKAGES = $(sort $(patsubst %/,./%,$(dir $(PLANTED_FILES))))
+PLANTED_TESTS = $(or $(shell sed -n 's/^func \(Test[[:alnum:]_]*\).*/\1/p' $(PLANTED_FILES) </dev/null),$(error no test under engine requires the tag planted))
+PLANTED_RUN = $(PLANTED_TAGS) -run '^($(subst $(space),|,$(PLANTED_TESTS)))$$'
 
 space := $(subst ,, )
 # All packages but those named. A second argument holds build flags.
 packages = $$($(GO) list $(2) ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 
-.PHONY: build run release install dist check test plain giouring race-quick race vet lint docs planted examples-quick examples cross \
+.PHONY: build run release install dist check test plain giouring race-quick race vet lint docs planted planted-engine examples-quick examples cross \
   fuzz kill cut chaos aging explore explore-routine accept clients tier deploy-test tools census bench benchmarks niclab soak clean
 
 build:
@@ -77,7 +83,7 @@ dist: ## archives, Debian packages, container images and checksums in dist/
 check: tools ## ends with the skipped tests and their reasons, and with the failures
 	$(GO) build -o bin/test/ ./tools/testreport
 	@rm -f "$(SKIPS)"
-	@$(MAKE) --no-print-directory --keep-going test plain examples-quick race-quick vet REPORT='"$(CURDIR)/bin/test/testreport" "$(SKIPS)"'; \
+	@$(MAKE) --no-print-directory --keep-going test plain planted-engine examples-quick race-quick vet REPORT='"$(CURDIR)/bin/test/testreport" "$(SKIPS)"'; \
 	  status=$$?; bin/test/testreport "$(SKIPS)"; exit $$status
 
 test: build ## unit and end-to-end tests; those with kcat need `make tools` once
@@ -101,10 +107,13 @@ race: export GORACE = atexit_sleep_ms=0
 race: ## everything in which goroutines meet
 	$(GO) test -race -timeout=$(TEST_TIMEOUT) $(call packages,$(ONE_GOROUTINE) internal/test/killtest)
 	$(GO) test -race -timeout=$(TEST_TIMEOUT) ./internal/test/killtest -skip='^($(NO_RACE_STORIES))$$'
+	$(GO) test -race -timeout=$(TEST_TIMEOUT) $(PLANTED_RUN) $(filter-out $(ONE_GOROUTINE:%=./%),$(PLANTED_PACKAGES))
 
 vet:
 	$(GO) vet ./...
 	$(GO) tool staticcheck -tags=$(GO_TAGS) ./...
+	$(GO) vet $(PLANTED_TAGS) $(PLANTED_PACKAGES)
+	$(GO) tool staticcheck $(PLANTED_TAGS) $(PLANTED_PACKAGES)
 	$(if $(shell command -v tsc),tsc --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2022 internal/admin/console/assets/*.js,@echo "tsc is not installed; the console's scripts are not checked")
 
 lint: vet
@@ -118,7 +127,10 @@ docs: ## regenerate the generated pages under docs/
 	$(GO) test ./engine/faulttest -run '^TestMatrix$$' -rewrite
 
 planted: ## checks that the simulation catches deliberate bugs
-	$(GOTEST) -tags=$(GO_TAGS),planted ./internal/test/sim ./internal/base/zerocopy ./group -run TestPlanted
+	$(GOTEST) $(PLANTED_TAGS) ./internal/test/sim ./internal/base/zerocopy ./group -run TestPlanted
+
+planted-engine: ## checks that the engine's tests catch broken durability rules
+	$(GOTEST) $(PLANTED_RUN) $(PLANTED_PACKAGES)
 
 examples-quick: NO_SQLITE = -tags=$(GO_TAGS),nosqlite
 examples-quick: # without SQLite, and without the two examples that TestExamples of server/internal/extensiontest runs
@@ -193,6 +205,7 @@ niclab: build ## throughput on shaped links against `ringlog plan`; needs root; 
 soak: export RAPID_SEED = 0
 soak: tools build cross examples planted race fuzz clients tier deploy-test cut aging explore explore-routine ## days on two cores, hours with SEEDS=20; as root it includes power cuts on ext4 and xfs
 	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h ./...
+	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h $(PLANTED_RUN) $(PLANTED_PACKAGES)
 	for round in $$(seq $(ROUNDS)); do \
 	  RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -run 'TestKill|TestCut' -timeout=60m -args -kills=$(KILLS) -cuts=$(CUTS) -seed=0 || exit 1; \
 	done

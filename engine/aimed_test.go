@@ -19,48 +19,49 @@ import (
 // old checkpoint asks for. When the power goes then, neither these nor the first one may be there, and nobody can prove that nothing
 // is missing. (One whole frame later the ring vouches for itself, so no other cut shows it.)
 func TestRingWaitsForTheCheckpointThatLetsGoOfIt(t *testing.T) {
-	for _, broken := range []bool{false, true} {
-		t.Run(fmt.Sprintf("rule broken %t", broken), func(t *testing.T) {
-			b := newBurst(t, storyRing, 60)
-			q := &b.step.shards[0].journal
-			b.step.shards[0].faults.reuseBeforeCheckpoint = broken
-			for n := range b.logs { // nothing rolls, which would wait for a flush
-				if err := b.step.Configure(context.Background(), numbered(n), LogConfig{SegmentBytes: 64 << 20}); err != nil {
-					t.Fatal(err)
-				}
-			}
-			b.disk.AddFault(crash.Fault{Kind: disk.SyncFilesystem, Effect: crash.Hang}) // no trim makes room
-			b.disk.AddFault(crash.Fault{Kind: disk.Flush, Path: "*/*", Effect: crash.Hang})
-			for b.round = 1; b.groups[max(0, len(b.groups)-4)].answered > 0; b.round++ {
-				b.submit(1000)
-				for range 100 {
-					b.turn()
-				}
-			}
-			for range 8 { // wait, and become large frames, side by side
-				b.submit(1000)
-			}
-			b.disk.ClearFaults()
-			hangs := b.disk.AddFault(crash.Fault{Kind: disk.Write, Path: segment.CheckpointName(0) + "*", Effect: crash.Hang})
-			for from, turns := q.liveFrom, 0; hangs.Fired() == 0 && q.liveFrom == from; turns++ {
-				if b.turn(); turns > 100_000 {
-					t.Fatal("no checkpoint is written")
-				}
-			}
-			noticed := ""
-			for turn := 0; turn < 4 && noticed == ""; turn++ {
-				for seed := uint64(0); seed < 6 && noticed == ""; seed++ {
-					noticed = b.misses(b.disk.Crash(seed))
-				}
-				b.turn()
-			}
-			if (noticed != "") != broken {
-				t.Errorf("after a power cut: %q", noticed)
-			}
-			t.Log(noticed)
-			b.step.Abandon()
-		})
+	checkRingReuse(t, faults{})
+}
+
+func checkRingReuse(t *testing.T, f faults) {
+	broken := f != faults{}
+	b := newBurst(t, storyRing, 60)
+	q := &b.step.shards[0].journal
+	b.step.shards[0].faults = f
+	for n := range b.logs { // nothing rolls, which would wait for a flush
+		if err := b.step.Configure(context.Background(), numbered(n), LogConfig{SegmentBytes: 64 << 20}); err != nil {
+			t.Fatal(err)
+		}
 	}
+	b.disk.AddFault(crash.Fault{Kind: disk.SyncFilesystem, Effect: crash.Hang}) // no trim makes room
+	b.disk.AddFault(crash.Fault{Kind: disk.Flush, Path: "*/*", Effect: crash.Hang})
+	for b.round = 1; b.groups[max(0, len(b.groups)-4)].answered > 0; b.round++ {
+		b.submit(1000)
+		for range 100 {
+			b.turn()
+		}
+	}
+	for range 8 { // wait, and become large frames, side by side
+		b.submit(1000)
+	}
+	b.disk.ClearFaults()
+	hangs := b.disk.AddFault(crash.Fault{Kind: disk.Write, Path: segment.CheckpointName(0) + "*", Effect: crash.Hang})
+	for from, turns := q.liveFrom, 0; hangs.Fired() == 0 && q.liveFrom == from; turns++ {
+		if b.turn(); turns > 100_000 {
+			t.Fatal("no checkpoint is written")
+		}
+	}
+	noticed := ""
+	for turn := 0; turn < 4 && noticed == ""; turn++ {
+		for seed := uint64(0); seed < 6 && noticed == ""; seed++ {
+			noticed = b.misses(b.disk.Crash(seed))
+		}
+		b.turn()
+	}
+	if (noticed != "") != broken {
+		t.Errorf("after a power cut: %q", noticed)
+	}
+	t.Log(noticed)
+	b.step.Abandon()
 }
 
 // misses starts an engine on what a power cut has left, and says what is wrong with it.

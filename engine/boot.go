@@ -156,7 +156,7 @@ func (b *boot) list(j *job) error {
 // syncNames makes the names that are found durable: after a kill they may be in
 // memory only. One operation does it for the directories of all logs.
 func (b *boot) syncNames(j *job) error {
-	if j.shard.faults.trustNames {
+	if j.shard.faults.trustNames.on() {
 		b.volume.namesDurable = true
 		return nil
 	}

@@ -123,7 +123,7 @@ func (w *cleanedFile) finish(p *cleanPass) error {
 	if _, err := w.write(p, plan.BlockBytes); err != nil {
 		return err
 	}
-	if !j.shard.faults.swapUnflushed {
+	if !j.shard.faults.swapUnflushed.on() {
 		if err := j.flush(w.file); err != nil {
 			return fmt.Errorf("engine: flush %s: %w", w.path(), err)
 		}

@@ -84,25 +84,26 @@ func TestFullDiskOfOldValuesIsCompacted(t *testing.T) {
 // A tombstone must not go before the value that it hides: where an older segment finds no space for what is left of it and stays as it
 // is, no time begins for the tombstones behind it.
 func TestTombstonesStayWhileAnOlderSegmentDoes(t *testing.T) {
-	for _, broken := range []bool{false, true} {
-		t.Run(fmt.Sprintf("rule broken %t", broken), func(t *testing.T) {
-			config := compacted()
-			config.TombstoneMillis = 30_000
-			r, d := crashRig(t, config, nil)
-			r.step.shards[0].faults.forgetSkipped = broken
-			r.produce(keyed(t, "deleted=1"))
-			r.fillKeys(20, 20)
-			r.produce(keyed(t, "deleted"))
-			r.fillKeys(60, 3)
-			d.AddFault(crash.Fault{Kind: disk.Write, Path: "*/" + strings.TrimSuffix(segment.FileName(0, segment.LogSuffix), segment.LogSuffix) + ".*.log", Err: syscall.ENOSPC})
-			r.pass(5 * time.Minute)
-			if r.metrics().CleanDropped == 0 {
-				t.Fatal("nothing was compacted")
-			}
-			r.again(d, 3) // nothing is read from memory
-			if table, _ := r.table(); (table["deleted"] != "") != broken {
-				t.Errorf("a deleted key has the value %q", table["deleted"])
-			}
-		})
+	checkTombstonesAfterSkippedSegment(t, faults{})
+}
+
+func checkTombstonesAfterSkippedSegment(t *testing.T, f faults) {
+	broken := f != faults{}
+	config := compacted()
+	config.TombstoneMillis = 30_000
+	r, d := crashRig(t, config, nil)
+	r.step.shards[0].faults = f
+	r.produce(keyed(t, "deleted=1"))
+	r.fillKeys(20, 20)
+	r.produce(keyed(t, "deleted"))
+	r.fillKeys(60, 3)
+	d.AddFault(crash.Fault{Kind: disk.Write, Path: "*/" + strings.TrimSuffix(segment.FileName(0, segment.LogSuffix), segment.LogSuffix) + ".*.log", Err: syscall.ENOSPC})
+	r.pass(5 * time.Minute)
+	if r.metrics().CleanDropped == 0 {
+		t.Fatal("nothing was compacted")
+	}
+	r.again(d, 3) // nothing is read from memory
+	if table, _ := r.table(); (table["deleted"] != "") != broken {
+		t.Errorf("a deleted key has the value %q", table["deleted"])
 	}
 }

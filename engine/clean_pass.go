@@ -75,7 +75,7 @@ func (p *cleanPass) run(j *job) error {
 	}
 	// Batches only leave the replica's memory, and those that enter it lie above what is
 	// compacted: what is asked once is enough for the pass.
-	if !j.shard.faults.forgetProducers {
+	if !j.shard.faults.forgetProducers.on() {
 		var err error
 		if rules.Remembered, err = l.rememberedBatches(j); err != nil {
 			return err
@@ -112,7 +112,7 @@ func (p *cleanPass) cleanAll(of compact.Log, segments []*segmentFile, chosen []i
 			}
 			if !waited && (isWatermark(room) || !p.job.shard.reserve.give(p.job)) {
 				left = cmp.Or(left, room.cause)
-				rules.Skipped = !p.job.shard.faults.forgetSkipped
+				rules.Skipped = !p.job.shard.faults.forgetSkipped.on()
 				chosen, most = chosen[1:], len(chosen)
 			}
 		}

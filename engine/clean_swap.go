@@ -41,7 +41,7 @@ func (p *cleanPass) swap(sources []*segmentFile, summary segment.Summary, compac
 	if compacted { // repair must know that, even if this pass never ends; offset 0 supersedes no record
 		l.cleaning.cleaned = max(l.cleaning.cleaned, 1)
 	}
-	if j.shard.faults.swapBeforeManifest {
+	if j.shard.faults.swapBeforeManifest.on() {
 		for _, old := range sources {
 			if err := l.unlink(j, old.name); err != nil {
 				return true, err
@@ -65,7 +65,7 @@ func (p *cleanPass) swap(sources []*segmentFile, summary segment.Summary, compac
 	l.healed(f)
 	j.shard.indexes.add(f)
 	j.shard.counters.segmentsCleaned.Add(int64(len(sources)))
-	if !j.shard.faults.swapBeforeManifest {
+	if !j.shard.faults.swapBeforeManifest.on() {
 		l.recycleAll(slices.Clone(sources))
 	}
 	return true, nil

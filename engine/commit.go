@@ -237,14 +237,14 @@ func (r *round) add(f *segmentFile) {
 func (s *shard) submitRound(r *round) {
 	r.startedAt, r.err = s.now, nil
 	s.counters.flushes.Add(1)
-	if r.way == plan.Everything && !s.faults.flushOneFile && !s.syncsEachFile(r) {
+	if r.way == plan.Everything && !s.faults.flushOneFile.on() && !s.syncsEachFile(r) {
 		r.take(1)
 		r.ops[0] = disk.Operation{Kind: disk.SyncFilesystem, File: s.anyFile(r), Owner: r}
 		s.submit(&r.ops[0])
 		return
 	}
 	n := len(r.files)
-	if r.way == plan.Everything && s.faults.flushOneFile {
+	if r.way == plan.Everything && s.faults.flushOneFile.on() {
 		n = min(n, 1) // the rule that is broken for a test
 	}
 	if n == 0 {
@@ -317,7 +317,7 @@ func (r *round) returned(s *shard) {
 	r.syncing = r.syncing[:0]
 	for i := range r.captured {
 		k := &r.captured[i]
-		if s.faults.flushCoversInFlight && k.log.writes.boundary.offset > k.to.offset {
+		if s.faults.flushCoversInFlight.on() && k.log.writes.boundary.offset > k.to.offset {
 			k.to = k.log.writes.boundary
 		}
 		k.log.flushedTo(k.to) // of a log that has failed: nothing
@@ -369,7 +369,7 @@ func (r *round) outcome(s *shard) error {
 			}
 		}
 		switch {
-		case s.faults.retryFailedFlush:
+		case s.faults.retryFailedFlush.on():
 		case r.way == plan.Everything:
 			s.poison(op.Err)
 		case i < len(r.files):
@@ -381,7 +381,7 @@ func (r *round) outcome(s *shard) error {
 	for i := range r.ops {
 		r.ops[i] = disk.Operation{}
 	}
-	if first != nil && s.faults.retryFailedFlush {
+	if first != nil && s.faults.retryFailedFlush.on() {
 		r.captured = r.captured[:0]
 	}
 	return first

@@ -56,6 +56,9 @@ var _ API = (*Engine)(nil)
 
 // newEngine makes an engine whose shards have no disks yet.
 func newEngine(options Options) (*Engine, error) {
+	if options.faults.requested && !faultsCompiled {
+		return nil, errFaultsNotCompiled
+	}
 	options = options.withDefaults()
 	disks := options.Disks
 	if len(disks) == 0 {

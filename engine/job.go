@@ -323,13 +323,13 @@ func (j *job) readFile(path string, bytesMax int64) ([]byte, error) {
 // or the new whole: temporary file, flush, rename, and the directory's sync,
 // which is the caller's when sync is false.
 func (j *job) replaceFile(directory, name, temporary string, content []byte, sync bool) error {
-	return j.replace(directory, name, temporary, content, !j.shard.faults.skipFileFlush, sync)
+	return j.replace(directory, name, temporary, content, !j.shard.faults.skipFileFlush.on(), sync)
 }
 
 // replaceSideFile is replaceFile for what is rebuilt when it lies (rule 12). While the
 // shard closes nothing of it is flushed: one flush of everything follows.
 func (j *job) replaceSideFile(directory, name string, content []byte) error {
-	return j.replace(directory, name, name+segment.NewSuffix, content, !j.shard.flushesLater && !j.shard.faults.skipFileFlush, false)
+	return j.replace(directory, name, name+segment.NewSuffix, content, !j.shard.flushesLater && !j.shard.faults.skipFileFlush.on(), false)
 }
 
 func (j *job) replace(directory, name, temporary string, content []byte, flush, sync bool) error {

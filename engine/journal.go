@@ -221,7 +221,7 @@ func (q *commitJournal) finishFrame() {
 	f.measured.Light = q.framed == 0
 	q.building, q.framed = nil, 0
 	h := journal.Header{Store: q.store, Run: q.run, Sequence: f.sequence, Flushed: q.flushedTo, From: q.liveFrom}
-	if q.shard.faults.claimFlushed {
+	if q.shard.faults.claimFlushed.on() {
 		h.Flushed = f.sequence - 1
 	}
 	data := q.builder.Finish(h)
@@ -357,7 +357,7 @@ func (q *commitJournal) wrote(w *frameWrite) {
 		return
 	}
 	f.written = true
-	if s.faults.acknowledgeWritten {
+	if s.faults.acknowledgeWritten.on() {
 		q.releaseWritten(f)
 	}
 	for f := q.first; f != nil && f.written; f = f.next {
@@ -376,7 +376,7 @@ func (q *commitJournal) wrote(w *frameWrite) {
 func (q *commitJournal) releaseWritten(f *frame) {
 	for i := range f.entries {
 		e := &f.entries[i]
-		if l := e.log; l.gen == e.gen && l.usable() == nil && (l.config.relaxed() || q.shard.faults.acknowledgeWritten) {
+		if l := e.log; l.gen == e.gen && l.usable() == nil && (l.config.relaxed() || q.shard.faults.acknowledgeWritten.on()) {
 			l.entriesWritten = max(l.entriesWritten, e.end)
 			l.advance()
 		}

@@ -54,7 +54,7 @@ func (s *shard) startJournalFlush() {
 	}
 	s.timers.clear(&q.flushTimer)
 	q.flushing, q.flushCovers, q.flushStarted = true, q.writtenTo, s.now
-	if s.faults.flushCoversInFlight {
+	if s.faults.flushCoversInFlight.on() {
 		q.flushCovers = q.sequence - 1
 	}
 	q.flush = disk.Operation{Kind: disk.Flush, File: q.file, Owner: q}
@@ -83,10 +83,10 @@ func (q *commitJournal) wroteDurably(f *frame) {
 	s := q.shard
 	f.durable = true
 	q.countCommit(s.since(f.measured.At))
-	for earlier := q.first; s.faults.durableCoversEarlier && earlier != f; earlier = earlier.next {
+	for earlier := q.first; s.faults.durableCoversEarlier.on() && earlier != f; earlier = earlier.next {
 		earlier.durable = true
 	}
-	if s.faults.acknowledgeOutOfOrder {
+	if s.faults.acknowledgeOutOfOrder.on() {
 		for i := range f.entries {
 			f.entries[i].log.entryDurable(&f.entries[i])
 		}

@@ -10,6 +10,7 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
+	"ringlog/engine/internal/rule"
 	"ringlog/engine/plan"
 )
 
@@ -85,28 +86,34 @@ func (s *frameScene) cutPower() error {
 	return nil
 }
 
+// predecessorCase sends frames while an operation on an earlier frame hangs.
+type predecessorCase struct {
+	hangs   disk.Kind
+	relaxed []bool    // of each frame
+	broken  rule.Rule // loses an acknowledged batch in this case
+}
+
+var predecessorCases = map[string]predecessorCase{
+	"durable frame in flight":   {disk.Write, []bool{false, false, false}, rule.AcknowledgeOutOfOrder},
+	"relaxed frame in flight":   {disk.Write, []bool{true, false, false}, rule.AcknowledgeOutOfOrder},
+	"relaxed frame in between":  {disk.Write, []bool{false, true, false}, rule.AcknowledgeOutOfOrder},
+	"relaxed frame not fsynced": {disk.Flush, []bool{true, false, false}, rule.DurableCoversEarlier},
+}
+
+func (c predecessorCase) play(t *testing.T, broken faults) *frameScene {
+	s := newFrameScene(t, storyRing)
+	s.durable.shard.faults = broken
+	s.disk.AddFault(crash.Fault{Kind: c.hangs, Nth: 1, Effect: crash.Hang})
+	for _, relaxed := range c.relaxed {
+		s.send(map[bool]*Log{false: s.durable, true: s.relaxed}[relaxed])
+	}
+	return s
+}
+
 func TestFrameWaitsForItsPredecessors(t *testing.T) {
-	for name, c := range map[string]struct {
-		hangs   disk.Kind
-		relaxed []bool // of each frame
-		broken  faults
-	}{
-		"durable frame in flight":   {disk.Write, []bool{false, false, false}, faults{acknowledgeOutOfOrder: true}},
-		"relaxed frame in flight":   {disk.Write, []bool{true, false, false}, faults{acknowledgeOutOfOrder: true}},
-		"relaxed frame in between":  {disk.Write, []bool{false, true, false}, faults{acknowledgeOutOfOrder: true}},
-		"relaxed frame not fsynced": {disk.Flush, []bool{true, false, false}, faults{durableCoversEarlier: true}},
-	} {
+	for name, c := range predecessorCases {
 		t.Run(name, func(t *testing.T) {
-			play := func(broken faults) *frameScene {
-				s := newFrameScene(t, storyRing)
-				s.durable.shard.faults = broken
-				s.disk.AddFault(crash.Fault{Kind: c.hangs, Nth: 1, Effect: crash.Hang})
-				for _, relaxed := range c.relaxed {
-					s.send(map[bool]*Log{false: s.durable, true: s.relaxed}[relaxed])
-				}
-				return s
-			}
-			s := play(faults{})
+			s := c.play(t, faults{})
 			if q := &s.durable.shard.journal; !q.last.durable || q.last.sequence != q.flushedTo+3 || s.acknowledged() > 0 {
 				t.Fatalf("frame %d is durable: %t; flushed to %d; %d acknowledged", q.last.sequence, q.last.durable, q.flushedTo, s.acknowledged())
 			}
@@ -114,14 +121,11 @@ func TestFrameWaitsForItsPredecessors(t *testing.T) {
 				t.Errorf("while the operation hangs: %v", err)
 			}
 
-			s = play(faults{})
+			s = c.play(t, faults{})
 			s.disk.ClearFaults()
 			s.settle()
 			if count, err := s.acknowledged(), s.cutPower(); count != len(s.sent) || err != nil {
 				t.Errorf("after it completes: %d acknowledged, %v", count, err)
-			}
-			if s = play(c.broken); s.cutPower() == nil {
-				t.Errorf("no power cut exposes %d early acknowledgements", s.acknowledged())
 			}
 		})
 	}

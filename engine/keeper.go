@@ -226,7 +226,7 @@ func (k *keeper) replace(j *job) error {
 	q := &s.journal
 	k.dirty = false
 	oldest := q.oldest()
-	if s.faults.trimByWritten {
+	if s.faults.trimByWritten.on() {
 		oldest = q.oldestUnwritten()
 	}
 	p := segment.Checkpoint{
@@ -239,7 +239,7 @@ func (k *keeper) replace(j *job) error {
 			continue // its entry of the last run is the evidence: kept below
 		}
 		entry, f := l.checkpointEntry()
-		if s.faults.checkpointAhead {
+		if s.faults.checkpointAhead.on() {
 			entry.Durable = l.next.offset
 		}
 		if entry.Limit < f.limit {
@@ -258,7 +258,7 @@ func (k *keeper) replace(j *job) error {
 			p.Logs = append(p.Logs, k.loaded[i])
 		}
 	}
-	if s.faults.reuseBeforeCheckpoint {
+	if s.faults.reuseBeforeCheckpoint.on() {
 		q.releaseTo(oldest)
 	}
 	content := p.Encode()

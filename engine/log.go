@@ -207,7 +207,7 @@ func (l *Log) publish() {
 	l.published.durable.Store(l.durable)
 	l.published.highWatermark.Store(l.highWatermark)
 	l.published.stable.Store(l.stable())
-	if l.shard.faults.publishStartEarly {
+	if l.shard.faults.publishStartEarly.on() {
 		l.startDurable = l.start
 	}
 	l.published.start.Store(l.startDurable)
@@ -226,10 +226,10 @@ func (l *Log) change() {
 func (l *Log) advance() {
 	written, durable := l.durableRun()
 	written = l.withStaged(written)
-	if l.shard.faults.acknowledgeWritten {
+	if l.shard.faults.acknowledgeWritten.on() {
 		durable = written
 	}
-	if !l.shard.faults.ackUnnamedSegment {
+	if !l.shard.faults.ackUnnamedSegment.on() {
 		if first := l.firstUnnamed(); first != nil {
 			written, durable = min(written, first.BaseOffset), min(durable, first.BaseOffset)
 		}
@@ -248,7 +248,7 @@ func (l *Log) durableRun() (written, durable int64) {
 	if l.entriesFrom <= written {
 		written = max(written, l.entriesWritten)
 	}
-	if l.entriesFrom <= durable || l.shard.faults.leaveDirectEarly {
+	if l.entriesFrom <= durable || l.shard.faults.leaveDirectEarly.on() {
 		durable = max(durable, l.entriesDurable)
 	}
 	return max(written, durable), durable

@@ -146,7 +146,7 @@ func (m *merging) startRun() {
 			b.store = r.checkpoint.Store
 		}
 	}
-	if m.shard.faults.keepRun && len(b.checkpoints) > 0 {
+	if m.shard.faults.keepRun.on() && len(b.checkpoints) > 0 {
 		b.runNow, b.sequence = max(1, b.checkpoints[0].content.Run), max(1, b.checkpoints[0].content.From)
 	}
 	if b.store == [16]byte{} {
@@ -157,7 +157,7 @@ func (m *merging) startRun() {
 // take hands the entries of a ring to their logs.
 func (m *merging) take(r *ring) {
 	frames := r.verdict.Take
-	if m.shard.faults.applyDropped {
+	if m.shard.faults.applyDropped.on() {
 		frames = append(append([]int(nil), frames...), r.verdict.Dropped...)
 	}
 	for _, i := range frames {
@@ -211,7 +211,7 @@ func (m *merging) of(id LogID) *merge {
 // condemn marks every log that may have had its last batches in a damaged frame: all
 // but those that have a later entry, which proves itself by following what is there.
 func (m *merging) condemn(r *ring, damage journal.Range) {
-	if m.shard.faults.trustDamage {
+	if m.shard.faults.trustDamage.on() {
 		return
 	}
 	suspects := m.boot.logs // when nobody knows which of them were here
@@ -289,7 +289,7 @@ func (m *merging) finish(j *job) error {
 		}
 	}
 	m.boot.merged = k.loaded
-	if wrote && !m.shard.faults.openBeforeFlush {
+	if wrote && !m.shard.faults.openBeforeFlush.on() {
 		if err := m.flush(j); err != nil {
 			return err
 		}

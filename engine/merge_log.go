@@ -116,7 +116,7 @@ func (g *merge) runLog(j *job, l *Log, manifest *segment.Manifest) error {
 		g.entries, g.tail.entries = nil, nil
 	}
 	for i := range g.entries {
-		if e := &g.entries[i]; e.Gen == l.gen || l.shard.faults.applyOlderGen {
+		if e := &g.entries[i]; e.Gen == l.gen || l.shard.faults.applyOlderGen.on() {
 			g.highest = max(g.highest, e.Durable)
 		}
 	}
@@ -192,7 +192,7 @@ func (g *merge) conclude(j *job, l *Log, r *recovery) error {
 			Reason: fmt.Sprintf("segments and journal end at offset %d, and everything below %d was durable", end, highest),
 		}
 	}
-	if g.problem != nil && !l.shard.faults.trustCheckpointEnd {
+	if g.problem != nil && !l.shard.faults.trustCheckpointEnd.on() {
 		l.shard.logger.Error("a log cannot be proven complete: it opens read-only", "log", l.label, "id", l.id, "error", g.problem)
 		g.result = r.checkpoint
 		if !r.hasCheckpoint {
@@ -254,14 +254,14 @@ func (r *recovery) extend(j *job, f *segmentFile, position, upTo int64) (int64, 
 	g.out.begin(f, position, &r.walker)
 	for ; g.at < len(g.entries); g.at++ {
 		e := &g.entries[g.at]
-		if e.Gen != l.gen && !l.shard.faults.applyOlderGen || e.LastOffset < g.from {
+		if e.Gen != l.gen && !l.shard.faults.applyOlderGen.on() || e.LastOffset < g.from {
 			continue
 		}
 		if !e.whole {
 			g.damaged(e)
 			break
 		}
-		if e.PreviousEnd > x.NextOffset && !l.shard.faults.skipGaps {
+		if e.PreviousEnd > x.NextOffset && !l.shard.faults.skipGaps.on() {
 			break // a gap: what follows was never released, or the highest D will tell
 		}
 		more, err := r.extendBy(j, e, upTo)
@@ -312,7 +312,7 @@ func (r *recovery) extendBy(j *job, e *mergeEntry, upTo int64) (more bool, err e
 			BaseOffset: batch.BaseOffset(), LastOffset: batch.LastOffset(), Epoch: batch.LeaderEpoch(),
 			Next: x.NextOffset, LastEpoch: l.epochAt(x.NextOffset), Segment: f.BaseOffset,
 		}
-		if l.shard.faults.skipGaps {
+		if l.shard.faults.skipGaps.on() {
 			candidate.Next = candidate.BaseOffset
 		}
 		if !candidate.Follows() {

@@ -125,7 +125,7 @@ func (s *shard) moveAway(j *job, l *Log, to *shard) error {
 		return err
 	}
 	// Most of the work while the log goes on.
-	if !s.faults.moveUnflushed {
+	if !s.faults.moveUnflushed.on() {
 		l.jobs++
 		err := l.saveAll(j)
 		l.jobs--
@@ -145,7 +145,7 @@ func (s *shard) moveAway(j *job, l *Log, to *shard) error {
 		if err = l.usable(); err != nil {
 			break // it has failed: it will never be at rest
 		}
-		if !s.faults.moveUnflushed {
+		if !s.faults.moveUnflushed.on() {
 			err = l.waitFlushed(j, l.next.offset)
 		}
 		if err == nil {
@@ -199,7 +199,7 @@ func (l *Log) atRest() bool {
 // flushedAll says that the segments have all of the log, durably, and that the journal's write-back
 // has nothing to do for it.
 func (l *Log) flushedAll() bool {
-	return l.shard.faults.moveUnflushed ||
+	return l.shard.faults.moveUnflushed.on() ||
 		l.flushed.offset == l.next.offset && l.durable == l.next.offset && l.outOfJournal()
 }
 

@@ -32,7 +32,7 @@ func (p *pair) sparePath() string { return p.path() + segment.NewSuffix }
 
 // settle makes the last replace durable: until then a crash may bring back what was there before.
 func (p *pair) settle(j *job) error {
-	if !p.swapped || j.shard.faults.skipDirectorySync {
+	if !p.swapped || j.shard.faults.skipDirectorySync.on() {
 		return nil
 	}
 	err := j.simple(disk.SyncDirectory, p.directory)
@@ -104,7 +104,7 @@ func (p *pair) replace(j *job, content []byte) error {
 	if err == nil { // else the write may still be under way
 		defer j.shard.scratch.give(data)
 	}
-	if err == nil && !j.shard.faults.skipFileFlush {
+	if err == nil && !j.shard.faults.skipFileFlush.on() {
 		err = j.flush(file)
 	}
 	if closeErr := j.close(file); err == nil {

@@ -64,7 +64,7 @@ func (l *Log) recover(j *job, m *segment.Manifest, entries []disk.Entry) error {
 		Unproven:   r.hasCheckpoint && r.checkpoint.Unproven,
 		Clean:      r.clean(),
 	}.Judge()
-	if verdict == plan.Fence && l.shard.faults.trustCheckpointEnd && r.missing == nil {
+	if verdict == plan.Fence && l.shard.faults.trustCheckpointEnd.on() && r.missing == nil {
 		verdict = plan.Accept
 	}
 	if verdict == plan.AcceptClean && r.begun() {
@@ -319,7 +319,7 @@ func (r *recovery) scanSegment(j *job, f *segmentFile) (int64, error) {
 	if x := r.storedIndex(j, f); x != nil {
 		f.index = x
 		at, base := x.FindPosition(x.Position)
-		confirmed := l.shard.faults.trustIndex
+		confirmed := l.shard.faults.trustIndex.on()
 		next := base
 		position, _, err := r.walker.walk(j, f, at, x.Position, func(batch record.Batch, _ int64) bool {
 			if batch.BaseOffset() != next {
@@ -494,13 +494,13 @@ func (r *recovery) settle(j *job) error {
 	if err := r.destroyLeftovers(j); err != nil {
 		return err
 	}
-	if l.shard.faults.openBeforeFlush {
+	if l.shard.faults.openBeforeFlush.on() {
 		return nil
 	}
 	// Not the active segment alone: after a kill, what the ones before it got
 	// last may be in memory only.
 	for _, f := range append([]*segmentFile(nil), l.segments...) {
-		if f.Sealed || f != l.active && l.shard.faults.flushActiveOnly {
+		if f.Sealed || f != l.active && l.shard.faults.flushActiveOnly.on() {
 			continue
 		}
 		if err := l.shard.files.open(j, f); err != nil {
@@ -523,7 +523,7 @@ func (r *recovery) destroyLeftovers(j *job) error {
 	if err := l.shard.files.open(j, f); err != nil {
 		return err
 	}
-	if l.shard.faults.keepLeftovers {
+	if l.shard.faults.keepLeftovers.on() {
 		return nil
 	}
 	limit := r.writtenLimit()

@@ -64,7 +64,7 @@ func (r *recovery) replay(j *job) error {
 		offset := r.snapshots[i]
 		if offset > end {
 			// It tells of batches that are gone; others will get their offsets.
-			if l.fence == nil && !l.shard.faults.trustIndex {
+			if l.fence == nil && !l.shard.faults.trustIndex.on() {
 				if err := l.removeSnapshot(j, offset); err != nil {
 					return err
 				}

@@ -177,7 +177,7 @@ func (l *Log) rollByTime(j *job) error {
 // coming segments or go away (rule 8). REQUIRES: metaLock; they are complete and flushed.
 func (l *Log) deleteSegments(j *job, n int, start int64) error {
 	gone := append([]*segmentFile(nil), l.segments[:n]...)
-	if l.shard.faults.recycleBeforeManifest {
+	if l.shard.faults.recycleBeforeManifest.on() {
 		for _, f := range gone {
 			if err := l.recycle(j, f); err != nil {
 				return err

@@ -99,7 +99,7 @@ func (l *Log) runNaming(j *job) error {
 }
 
 func (l *Log) syncDirectory(j *job) error {
-	if l.shard.faults.skipDirectorySync {
+	if l.shard.faults.skipDirectorySync.on() {
 		return nil
 	}
 	return j.simple(disk.SyncDirectory, l.directory)
@@ -182,7 +182,7 @@ func (l *Log) givePrepared(j *job) bool {
 func (l *Log) manifest() *segment.Manifest {
 	m := &segment.Manifest{LogID: l.id, Gen: l.gen, Start: l.start, Cleaned: l.cleaning.cleaned, Label: l.label, Epochs: l.epochs,
 		ScrubbedMillis: l.memory.scrubbedMillis, Damages: l.damagesFound()}
-	if l.cut.recorded && !l.shard.faults.forgetCut {
+	if l.cut.recorded && !l.shard.faults.forgetCut.on() {
 		m.State, m.Cut = segment.Cutting, l.cut.offset
 	}
 	for _, f := range l.segments {

@@ -456,7 +456,7 @@ func (s *shard) complete(op *disk.Operation) {
 func (s *shard) doubtFlush(op *disk.Operation) {
 	switch op.Kind {
 	case disk.SyncFilesystem:
-		if err := op.Err; err != nil && !isClosed(err) && !s.faults.retryFailedFlush {
+		if err := op.Err; err != nil && !isClosed(err) && !s.faults.retryFailedFlush.on() {
 			s.volume.fileSystem.Load().syncFailed.CompareAndSwap(nil, &err)
 		}
 	case disk.Flush, disk.SyncDirectory:

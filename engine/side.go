@@ -224,7 +224,7 @@ func (l *Log) sealable() *segmentFile {
 	if len(unsealed) < 2 || unsealed[0] == l.active || !unsealed[1].named {
 		return nil
 	}
-	if f := unsealed[0]; f.NextOffset <= l.flushed.offset && f.NextOffset <= l.durable || l.shard.faults.sealBeforeFlush {
+	if f := unsealed[0]; f.NextOffset <= l.flushed.offset && f.NextOffset <= l.durable || l.shard.faults.sealBeforeFlush.on() {
 		return f
 	}
 	return nil

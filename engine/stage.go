@@ -192,7 +192,7 @@ func (g *stage) commit(end int64) {
 func (l *Log) withStaged(written int64) int64 {
 	x := &l.staged
 	if x.entries.count > 0 {
-		if x.from <= max(written, x.written) || l.shard.faults.countStagedGap {
+		if x.from <= max(written, x.written) || l.shard.faults.countStagedGap.on() {
 			x.written = x.to
 		}
 		l.unstage(written)
@@ -213,7 +213,7 @@ func (l *Log) stagedSince() time.Duration {
 // unstage frees the log's entries that end at or below offset.
 func (l *Log) unstage(offset int64) {
 	g, entries := &l.shard.stage, &l.staged.entries
-	if l.shard.faults.freeStagedEarly {
+	if l.shard.faults.freeStagedEarly.on() {
 		offset = l.next.offset
 	}
 	for entries.count > 0 && entries.front().end <= offset {

@@ -208,7 +208,7 @@ func (m *merging) takeStaged(j *job, shard int) error {
 		f := &r.frames[i]
 		for k := range f.Len() {
 			e, data, whole := f.At(k)
-			if !m.mayExist(e.LogID) || m.shard.faults.ignoreStaged {
+			if !m.mayExist(e.LogID) || m.shard.faults.ignoreStaged.on() {
 				continue
 			}
 			g := m.of(e.LogID)

@@ -84,24 +84,27 @@ func TestStagingFileLeavesTheFreeSpaceMinimum(t *testing.T) {
 }
 
 func TestStagedBatchesSurviveAKillWhileTheDeviceHangs(t *testing.T) {
+	checkStagedBatchesAfterKill(t, faults{})
+}
+
+func checkStagedBatchesAfterKill(t *testing.T, f faults) {
+	broken := f != faults{}
 	frames := int(plan.StageBytes(storyRing) / plan.BlockBytes)
-	for _, broken := range []bool{false, true} {
-		r, d := stagingRig(t, relaxedConfig)
-		r.step.shards[0].faults.freeStagedEarly = broken
-		acknowledged := r.produceWithHungDevice(d, 2*frames)
-		if !broken && len(acknowledged) != frames {
-			t.Errorf("%d batches were acknowledged, want the %d that fit the ring", len(acknowledged), frames)
-		}
-		after := d.Kill(1)
-		r.startAfter(after)
-		r.open()
-		found := r.readAll(2)
-		if kept := len(found) >= len(acknowledged) && slices.EqualFunc(found[:len(acknowledged)], acknowledged, sameBatch); kept == broken {
-			t.Errorf("frames freed early: %v; found %d of %d acknowledged batches", broken, len(found), len(acknowledged))
-		}
-		if hasStagingFile(after) {
-			t.Error("startup left the staging file")
-		}
+	r, d := stagingRig(t, relaxedConfig)
+	r.step.shards[0].faults = f
+	acknowledged := r.produceWithHungDevice(d, 2*frames)
+	if !broken && len(acknowledged) != frames {
+		t.Errorf("%d batches were acknowledged, want the %d that fit the ring", len(acknowledged), frames)
+	}
+	after := d.Kill(1)
+	r.startAfter(after)
+	r.open()
+	found := r.readAll(2)
+	if kept := len(found) >= len(acknowledged) && slices.EqualFunc(found[:len(acknowledged)], acknowledged, sameBatch); kept == broken {
+		t.Errorf("frames freed early: %v; found %d of %d acknowledged batches", broken, len(found), len(acknowledged))
+	}
+	if hasStagingFile(after) {
+		t.Error("startup left the staging file")
 	}
 }
 

@@ -130,7 +130,7 @@ func (q *commitJournal) runTrim(j *job, position uint64) error {
 			if s.err != nil {
 				break
 			}
-			if s.faults.forgetSpill {
+			if s.faults.forgetSpill.on() {
 				l.entries = deque[entryMark]{}
 			} else if err := q.spill(j, l); err != nil {
 				return err
@@ -140,7 +140,7 @@ func (q *commitJournal) runTrim(j *job, position uint64) error {
 	if s.err != nil {
 		return s.err
 	}
-	if s.faults.trimBeforeSync {
+	if s.faults.trimBeforeSync.on() {
 		for _, l := range logs {
 			if l != nil {
 				l.flushedTo(l.completed)

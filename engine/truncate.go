@@ -93,7 +93,7 @@ func (l *Log) runTruncate(j *job) error {
 		}
 		// What the replica knows of producers is of batches that are gone: it starts
 		// over from a snapshot below the cut, as a recovery does.
-		if !l.shard.faults.keepSideState {
+		if !l.shard.faults.keepSideState.on() {
 			r := recovery{log: l, snapshots: l.side.snapshots}
 			if err := r.replay(j); err != nil {
 				return err

@@ -118,7 +118,7 @@ func (l *Log) submitWrites() {
 	light := !l.backs() && l.light(0)
 	granted := int64(0) // what is left of the last admission
 	defer l.issueOpen()
-	for l.failed == nil && l.closed == nil && w.chunk != nil && w.count < logWritesMax && (!w.tailBlock || l.shard.faults.overlapTailBlock) {
+	for l.failed == nil && l.closed == nil && w.chunk != nil && w.count < logWritesMax && (!w.tailBlock || l.shard.faults.overlapTailBlock.on()) {
 		full, tail, ok := l.mayWrite(idle)
 		if !ok {
 			return
@@ -146,7 +146,7 @@ func (l *Log) submitWrites() {
 			l.submittedAll()
 			return
 		}
-		if from+bytes > c.segment.limit && !l.shard.faults.ignoreLimit || w.unrecorded && l.entries.count == 0 || l.awaitsEpochCheckpoint() {
+		if from+bytes > c.segment.limit && !l.shard.faults.ignoreLimit.on() || w.unrecorded && l.entries.count == 0 || l.awaitsEpochCheckpoint() {
 			w.limited = true
 			l.shard.keeper.wantCheckpoint(l.shard)
 			return
@@ -261,7 +261,7 @@ func (l *Log) addPiece(c *chunk, from, bytes int64, tail bool) {
 // wrote takes a write that the disk has finished.
 func (l *Log) wrote(w *write) {
 	s := l.shard
-	if w.op.Err == nil && w.op.Done < w.op.Bytes() && !s.faults.countShortWrites {
+	if w.op.Err == nil && w.op.Done < w.op.Bytes() && !s.faults.countShortWrites.on() {
 		if l.rewrite(w) {
 			return
 		}
@@ -281,7 +281,7 @@ func (l *Log) wrote(w *write) {
 		s.queue.completed(s, w.measured, w.back == 0)
 	}
 	s.commit.releaseMemory(w)
-	if s.faults.releaseOutOfOrder && err == nil && w.boundary.offset > l.completed.offset {
+	if s.faults.releaseOutOfOrder.on() && err == nil && w.boundary.offset > l.completed.offset {
 		l.completed = w.boundary
 	}
 	l.popWrites(err)

@@ -112,7 +112,7 @@ func (l *Log) decide(hasTurn bool) (next writepolicy.State, pending int64) {
 		pending = l.pending()
 	}
 	return writepolicy.Decide(writepolicy.Log{
-		State: l.path, Pending: pending, Unwritten: l.unsubmitted(), HasTurn: hasTurn, Light: l.light(0), InFrames: l.inFlight > 0 && !s.faults.directInFlight,
+		State: l.path, Pending: pending, Unwritten: l.unsubmitted(), HasTurn: hasTurn, Light: l.light(0), InFrames: l.inFlight > 0 && !s.faults.directInFlight.on(),
 		Relaxed: l.config.relaxed(), Staged: l.mayDelay(), Overwrite: pending > 0 && l.active.overwrites(), Serial: l.serial,
 	}, s.queue.policy.Conditions(s.journal.frameBytes, s.short != nil && !s.journal.hasRoom(false))), pending
 }
@@ -157,7 +157,7 @@ func (l *Log) enter(next writepolicy.State, pending int64) {
 
 // leaveDirect lets the log use the journal again once all of its direct writes are fsynced (rule 3).
 func (l *Log) leaveDirect() {
-	early := l.shard.faults.leaveDirectEarly
+	early := l.shard.faults.leaveDirectEarly.on()
 	unsynced := l.writes.count > 0 || l.flushed.offset < l.completed.offset
 	if l.path != writepolicy.Syncing || l.awaitsWindow || unsynced && !early {
 		return

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"ringlog/engine/internal/rule"
 	"ringlog/internal/testkit/testenv"
 )
 
@@ -142,26 +141,5 @@ func TestCompactionSurvivesCrashes(t *testing.T) {
 	t.Logf("%d passes of compaction dropped %d records in %d scripts of 5 lives, and %d appends waited for space", passes, dropped, seeds, refused)
 	if passes < int64(seeds) && seeds > 10 {
 		t.Errorf("only %d passes: this tests nothing", passes)
-	}
-}
-
-// A test that never fails proves nothing.
-func TestBrokenRulesOfCompactionAreNoticed(t *testing.T) {
-	if raceEnabled || testing.Short() {
-		t.Skip(tooLong)
-	}
-	for _, broken := range []rule.Rule{rule.SwapBeforeManifest, rule.SwapUnflushed, rule.ForgetProducers} {
-		noticed := false
-		for seed := uint64(0); seed < 1000 && !noticed; seed += 2 { // with a full disk much looks broken
-			k := newKeyedLog(seed, broken)
-			err := k.sail()
-			k.closePools()
-			if noticed = err != nil; noticed {
-				t.Logf("%-22s noticed at seed %d: %.150s", broken, seed, err)
-			}
-		}
-		if !noticed {
-			t.Errorf("%s: not noticed in 500 seeds", broken)
-		}
 	}
 }

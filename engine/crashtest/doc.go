@@ -38,7 +38,7 @@
 // limits of reused segments, which begin at 64 MiB.
 //
 // Whether the explorer notices anything at all is tested by breaking the
-// engine's rules one by one (package engine/internal/rule).
+// engine's rules one by one (package engine/internal/rule), with the build tag "planted".
 //
 // A failure carries the seed, the script and a trace; the same seed replays it.
 package crashtest

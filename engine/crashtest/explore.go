@@ -35,6 +35,7 @@ type Config struct {
 	EpochCheckpoints bool
 
 	// Broken is a rule that the engine does not keep, to test the test; 0 is none.
+	// Without the build tag "planted", any other value gives a Failure that names the tag.
 	Broken rule.Rule
 	// EpochStays breaks rule 11 as well: a restarted leader goes on under the
 	// epoch that it had.

@@ -25,7 +25,7 @@ var (
 	exhaustiveFlag = flag.Int("crash.exhaustive", 0, "outcomes to try of each power cut of the pairs, all there are if they are no more; 0 is one by chance")
 	planFlag       = flag.String("crash.plan", "", "with -run TestReplay: the plan to replay: moves, pairs, random, deep, segments, tails or rot, or one of these with -shards behind it")
 	seedFlag       = flag.Uint64("crash.seed", 0, "with -run TestReplay: the seed to replay")
-	breakFlag      = flag.String("crash.break", "", "with -run TestReplay: the rule that the engine breaks")
+	breakFlag      = flag.String("crash.break", "", "with -run TestReplay: the rule that the engine breaks; needs -tags=planted")
 )
 
 // A plan makes the configuration of an exploration from a seed.
@@ -217,6 +217,7 @@ func (p plan) explore(seed uint64, broken rule.Rule, trace bool) Result {
 func (p plan) replay(seed uint64, broken rule.Rule) string {
 	command := fmt.Sprintf("go test ./engine/crashtest -run TestReplay -v -args -crash.plan=%s -crash.seed=%d", p.name, seed)
 	if broken != 0 {
+		command = strings.Replace(command, "go test", "go test -tags=planted", 1)
 		command += fmt.Sprintf(" -crash.break=%q", broken)
 	}
 	return testenv.Volume("", "RINGLOG_SOAK=1 ") + command

@@ -1,3 +1,5 @@
+//go:build planted
+
 package crashtest
 
 import (
@@ -16,12 +18,12 @@ const mutantSeedsMax = 500
 var beyond = map[rule.Rule]string{
 	rule.DirectInFlight:        "alone it loses nothing: an entry behind it begins at S, which a flush has made durable, and counts only when the frame before it does",
 	rule.FlushActiveOnly:       "a start syncs the file system before it scans, so what earlier lives wrote is flushed whatever recovery flushes",
-	rule.ReuseBeforeCheckpoint: "needs a cut between a frame and the checkpoint that let go of its place, which scripts meet once in hundreds: engine.TestRingWaitsForTheCheckpointThatLetsGoOfIt aims at it",
+	rule.ReuseBeforeCheckpoint: "needs a cut between a frame and the checkpoint that let go of its place, which scripts meet once in hundreds: engine.TestPlantedRingReuseIsCaught aims at it",
 	rule.SwapBeforeManifest:    withCompaction,
 	rule.SwapUnflushed:         withCompaction,
 	rule.ForgetProducers:       withCompaction,
-	rule.ForgetSkipped:         "engine.TestTombstonesStayWhileAnOlderSegmentDoes breaks it",
-	rule.FreeStagedEarly:       "engine.TestStagedBatchesSurviveAKillWhileTheDeviceHangs breaks it",
+	rule.ForgetSkipped:         "engine.TestPlantedTombstoneRemovalIsCaught breaks it",
+	rule.FreeStagedEarly:       "engine.TestPlantedStagingOverwriteIsCaught breaks it",
 	rule.IgnoreLimit:           "a limit is 64 MiB ahead in a reused segment, more than these scripts write",
 }
 
@@ -90,7 +92,7 @@ func (p plan) mustNotice(t *testing.T, broken rule.Rule) {
 	}
 }
 
-const tooLong = "takes a minute, and an exploration is one goroutine: make test runs it, without the race detector"
+const tooLong = "takes a minute, and an exploration is one goroutine: make planted-engine runs it, without the race detector"
 
 // An explorer that never fails proves nothing. Each rule of the engine is broken
 // in turn, and the explorer has to notice; with the rule kept, the same seed
@@ -120,4 +122,32 @@ func TestEveryBrokenRuleIsNoticed(t *testing.T) {
 	}
 	close(rules)
 	workers.Wait()
+}
+
+// A test that never fails proves nothing.
+func TestBrokenRulesOfCompactionAreNoticed(t *testing.T) {
+	if raceEnabled || testing.Short() {
+		t.Skip(tooLong)
+	}
+	for _, broken := range []rule.Rule{rule.SwapBeforeManifest, rule.SwapUnflushed, rule.ForgetProducers} {
+		noticed := false
+		for seed := uint64(0); seed < 1000 && !noticed; seed += 2 { // with a full disk much looks broken
+			k := newKeyedLog(seed, broken)
+			err := k.sail()
+			k.closePools()
+			if noticed = err != nil; noticed {
+				t.Logf("%-22s noticed at seed %d: %.150s", broken, seed, err)
+			}
+		}
+		if !noticed {
+			t.Errorf("%s: not noticed in 500 seeds", broken)
+		}
+	}
+}
+
+func TestBrokenStagingRulesAreNoticed(t *testing.T) {
+	testenv.SoakOnly(t)
+	for _, broken := range []rule.Rule{rule.IgnoreStaged, rule.CountStagedGap} {
+		plansFor(broken)[0].mustNotice(t, broken)
+	}
 }

@@ -1,3 +1,5 @@
+//go:build planted
+
 package crashtest
 
 import (

@@ -1,11 +1,6 @@
 package crashtest
 
-import (
-	"testing"
-
-	"ringlog/engine/internal/rule"
-	"ringlog/internal/testkit/testenv"
-)
+import "testing"
 
 // stagingOf runs a plan on engines that stage, and tries a kill at every state that it looks at.
 func stagingOf(p plan) plan {
@@ -27,11 +22,4 @@ func TestScriptsWithStaging(t *testing.T) {
 		all.sweep(t, p, 24)
 	}
 	t.Log("all: ", &all)
-}
-
-func TestBrokenStagingRulesAreNoticed(t *testing.T) {
-	testenv.SoakOnly(t)
-	for _, broken := range []rule.Rule{rule.IgnoreStaged, rule.CountStagedGap} {
-		plansFor(broken)[0].mustNotice(t, broken)
-	}
 }

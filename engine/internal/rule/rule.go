@@ -1,6 +1,6 @@
 // Package rule names the rules of the engine that a test can have broken, to
-// show that it notices. It is internal: nobody outside of the engine's tree can
-// name a rule, so no program can break one.
+// show that it notices. The engine can break one only in a build with the
+// tag "planted".
 package rule
 
 import "fmt"
