@@ -361,8 +361,9 @@ type SegmentStatus struct {
 	Pass           uint32 // how often compaction wrote it anew
 }
 
-// API is the whole surface of an Engine, written down so that the layers above
-// can be tested against a stand-in. All methods are safe for use by any
+// API is the core subset of the methods of [Engine], declared so that the layers above
+// can be tested against a fake. Engine has more, for example for replication, repair,
+// disks and metrics. All methods are safe for use by any
 // goroutine; Append, Read and Cancel never block.
 type API interface {
 	// Append hands group to the shards of its logs. Groups submitted by one

@@ -1,7 +1,7 @@
 // Package engine is the storage engine: append-only logs of record batches on
 // one or more disks, made durable by group commit. Package broker calls it
-// through [API]; package replica decides, through [Replica], what is appended and
-// what readers may see.
+// through [API] and through further methods of [Engine]; package replica decides,
+// through [Replica], what is appended and what readers may see.
 //
 // # Ownership
 //
@@ -9,7 +9,9 @@
 // the goroutine that calls its turn: the loop of an [Engine], locked to its
 // thread, or a test's own goroutine through a [Stepper]. Other goroutines send
 // messages through an inbox, read a Log's published frontiers, and hold counted
-// references to memory. There is no lock on the data path but the inbox's.
+// references to memory. A shard works on its logs without locks. Short locks guard what
+// goroutines share on the data path, including the inbox, the routing of logs to shards (route.go),
+// reads that wait on several shards (join_wait.go), unsent responses (spare.go) and the memory pools.
 // Under light load, a sleeping shard lends itself to the first shard of its disk (host.go).
 //
 // # Shards
