@@ -10,6 +10,8 @@ import (
 	"io"
 	"log"
 	"os"
+	"slices"
+	"sort"
 	"strconv"
 	"time"
 	"unsafe"
@@ -54,7 +56,7 @@ type server struct {
 	model
 	began time.Time
 	image []byte
-	// pending is in the order of arrival, which at one Speed is also that of completion.
+	// pending is sorted by due time, and then by arrival.
 	pending []response
 }
 
@@ -104,6 +106,12 @@ func (s *server) completeDue() time.Duration {
 	return time.Second
 }
 
+// enqueue lets a fast request overtake slower ones.
+func (s *server) enqueue(r response) {
+	position := sort.Search(len(s.pending), func(i int) bool { return s.pending[i].due > r.due })
+	s.pending = slices.Insert(s.pending, position, r)
+}
+
 func (s *server) handle(request []byte) {
 	in := (*fuse.WriteIn)(unsafe.Pointer(&request[0])) // all requests have its header, and a read also its offset and size
 	r := response{id: in.Unique}
@@ -122,7 +130,7 @@ func (s *server) handle(request []byte) {
 			r.body = bytesOf(&fuse.WriteOut{Size: in.Size})
 		}
 		r.due = s.completion(time.Since(s.began), int64(in.Size))
-		s.pending = append(s.pending, r)
+		s.enqueue(r)
 		return
 	case opInterrupt:
 		return
