@@ -35,7 +35,7 @@ STORM_FRAMES ?= 1000000
 AGING_DURATION ?= 2h
 
 # `make check` runs the race detector on the tests of RACE_WHOLE, and on those of RACE_PART that match RACE_TESTS.
-RACE_WHOLE = ./coord ./internal/cluster/peer ./internal/security/tlsconn
+RACE_WHOLE = ./coord ./engine/store ./internal/cluster/peer ./internal/security/tlsconn
 RACE_PART = ./broker ./buffer ./engine ./net/... ./internal/replication
 RACE_FILES = $(patsubst %,broker/%_test.go,cluster falls_lock handover produce produce_lease reconcile replication_workers txn)
 RACE_TESTS = $(shell sed -n 's/^func Test\([[:alnum:]_]*\).*/\1/p' $(RACE_FILES)) \
@@ -58,7 +58,7 @@ space := $(subst ,, )
 packages = $$($(GO) list $(2) ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 
 .PHONY: build run release install dist check test plain giouring race-quick race vet lint docs planted planted-engine examples-quick examples cross \
-  fuzz kill cut chaos aging explore explore-routine accept clients tier deploy-test tools census bench benchmarks niclab soak clean
+  fuzz kill cut chaos aging explore explore-routine accept clients tier deploy-test tools census bench benchmarks storebench niclab soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
@@ -137,9 +137,10 @@ examples-quick: # without SQLite, and without the two examples that TestExamples
 	$(GO) -C examples list $(NO_SQLITE) -test -deps ./... >/dev/null
 	cd examples && $(GOTEST) $(NO_SQLITE) $(call packages,embedded lineprotocol,$(NO_SQLITE))
 
-examples: ## a separate module, because SQLite is slow to compile
+examples: ## the separate modules, whose SQLite and pebble are slow to compile
 	$(GO) -C examples test -timeout=$(TEST_TIMEOUT) ./...
 	$(GO) -C examples vet ./...
+	$(GO) -C tools/storebench test -timeout=$(TEST_TIMEOUT) .
 
 cross: ## compiles and links everything for the other platforms
 	for platform in $(CROSS); do CGO_ENABLED=0 GOOS=$${platform%/*} GOARCH=$${platform#*/} $(GO) build ./... || exit 1; done
@@ -198,6 +199,10 @@ bench: ## figures count only on a quiet machine: see BENCHMARKS.md
 
 benchmarks: ## measure what is missing for this commit and regenerate BENCHMARKS.md; needs root; PEERS holds flags, see docs/internals/benchmarks.md
 	$(GO) run ./tools/peers -publish $(PEERS)
+
+storebench: ## engine/store against three Go libraries; STOREBENCH holds flags, of which -volume needs root
+	$(GO) -C tools/storebench build -o "$(CURDIR)/bin/storebench" .
+	bin/storebench -dir bin $(STOREBENCH)
 
 niclab: build ## throughput on shaped links against `ringlog plan`; needs root; NICLAB holds flags
 	$(GO) run ./tools/niclab $(NICLAB)

@@ -25,8 +25,8 @@ var builders = sync.Pool{New: func() any { return new(record.Builder) }}
 // Append appends records atomically, and returns the offset of the first when they are durable. The others follow it.
 // It keeps no reference to them. It blocks while too many appends of the store are in progress.
 //
-// After [ErrInvalid], [ErrTooLarge], [ErrNoSpace] or [ErrClosed], nothing was appended. If the context ends during the
-// call, or the disk fails, the records may be appended all the same.
+// After [ErrInvalid], [ErrTooLarge], [ErrNoSpace] or [ErrClosed], nothing was appended. After any other error, such as
+// that of a context that ends during the call, the records may be appended all the same.
 func (l *Log) Append(ctx context.Context, records ...[]byte) (offset int64, err error) {
 	p, err := l.submit(ctx, nil, records)
 	if err != nil {
@@ -37,7 +37,7 @@ func (l *Log) Append(ctx context.Context, records ...[]byte) (offset int64, err 
 
 // A Pipeline appends to a log without waiting for each fsync, in the order of the calls. Once an append has failed, all
 // later ones of the Pipeline fail too, so the log never has a later one without the earlier ones, and it is enough to wait
-// for the last. To go on after a failure, take a new Pipeline.
+// for the last. To go on after a failure, take a new Pipeline. Goroutines may share one.
 type Pipeline struct {
 	log    *Log
 	series engine.Series

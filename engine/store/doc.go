@@ -11,7 +11,10 @@
 //	}
 //
 // A record is a non-empty byte slice. Offsets count a log's records from 0, without gaps. Any number of goroutines may
-// use a [Store] and its logs.
+// use a [Store] and its logs. An append is atomic within its log; there are no transactions across logs.
+//
+// A context bounds how long a call waits. Except for an append, a change that has begun completes, so a context's error
+// means that nothing has changed.
 //
 // # Crashes
 //

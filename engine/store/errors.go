@@ -22,9 +22,9 @@ var (
 	ErrCorrupt = errors.New("store: data is lost or corrupt")
 	// ErrNoSpace means that the disk is full and nothing was changed. The call can be repeated once there is space.
 	ErrNoSpace = errors.New("store: disk is full")
-	// ErrTooLarge means that an append exceeds an eighth of [Options.MemoryBytes].
+	// ErrTooLarge means that an append exceeds its limit, by default 2 MiB: see [Options.MemoryBytes].
 	ErrTooLarge = errors.New("store: append is too large")
-	// ErrInvalid means that an argument is not allowed, such as a name or an empty record.
+	// ErrInvalid means that an argument is not allowed, such as a bad name, an empty record or an append without records.
 	ErrInvalid = errors.New("store: invalid argument")
 )
 

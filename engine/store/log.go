@@ -20,9 +20,6 @@ import (
 const exclusive = math.MaxInt32
 
 // A Log is a sequence of records in a [Store].
-//
-// A context bounds how long a method waits for its turn. Once TrimFront, Truncate or SetRetention has begun, it
-// completes, so a context's error from them means that nothing has changed. The same holds for the methods of Store.
 type Log struct {
 	store   *Store
 	name    string

@@ -19,7 +19,8 @@ import (
 // Options configures a [Store]. The zero value works, and each field may change from one [Open] to the next.
 type Options struct {
 	// MemoryBytes bounds the buffers for appends, cached records and reads. The default and minimum is 16 MiB. One append
-	// may have an eighth of it. The write-ahead log takes as much disk space, up to 512 MiB.
+	// may have an eighth of it, up to 64 MiB, counting 16 bytes for each record. The write-ahead log takes MemoryBytes of
+	// disk space, up to 512 MiB.
 	MemoryBytes int64
 	// PortableIO uses ordinary system calls even where io_uring is available.
 	PortableIO bool

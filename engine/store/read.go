@@ -29,11 +29,12 @@ type Record struct {
 	Value []byte
 }
 
-// Read returns the records from an offset up to the end that the log has when the loop begins. An error is the last element.
+// Read returns the records from an offset up to the end that the log has when the loop begins. From the end, there are none.
+// To get one record, break after the first.
 //
-// It is [ErrOutOfRange] if the offset is below the start or above the end (see [Log.Offsets]), if the start passes the
-// iterator, or if [Log.Truncate] removes a record that the iterator has returned. It reads up to 512 KiB ahead, and
-// still returns those records after a trim, a deletion or Close.
+// Any error is the last element. It is [ErrOutOfRange] if the offset is below the start or above the end (see
+// [Log.Offsets]), if the start passes the iterator, or if [Log.Truncate] removes a record that the iterator has
+// returned. It reads up to 512 KiB ahead, and still returns those records after a trim, a deletion or Close.
 func (l *Log) Read(ctx context.Context, from int64) iter.Seq2[Record, error] {
 	return l.iterate(ctx, from, false)
 }

@@ -29,7 +29,7 @@ const logsMax = 100_000
 
 var validName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,249}$`)
 
-// A Store is an open directory of logs.
+// A Store is an open directory of up to 100,000 logs.
 type Store struct {
 	options Options
 	lock    *os.File
