@@ -157,7 +157,7 @@ func (l *Log) enter(next writepolicy.State, pending int64) {
 
 // leaveDirect lets the log use the journal again once all of its direct writes are fsynced (rule 3).
 func (l *Log) leaveDirect() {
-	early := l.shard.faults.leaveDirectEarly.on()
+	early := l.shard.faults.leaveDirectEarly.on() && l.writes.count == 0 // bytes in flight would send the log direct again, without end
 	unsynced := l.writes.count > 0 || l.flushed.offset < l.completed.offset
 	if l.path != writepolicy.Syncing || l.awaitsWindow || unsynced && !early {
 		return
