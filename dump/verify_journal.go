@@ -28,7 +28,7 @@ func (v *verifier) missingJournals() {
 		for _, l := range c.Logs {
 			listedIn[l.LogID] = max(listedIn[l.LogID], c.Run)
 		}
-		if c.NeedsJournal() && !slices.Contains(v.store.Journals, shard) {
+		if c.NeedsJournal() && (!slices.Contains(v.store.Journals, shard) || v.isIncomplete(shard)) {
 			lost[shard] = c
 		}
 	}
@@ -40,11 +40,19 @@ func (v *verifier) missingJournals() {
 		listed := func(l segment.CheckpointLog) bool { return listedIn[l.LogID] == c.Run }
 		newer := func(id meta.LogID) bool {
 			_, listed := listedIn[id]
-			return !listed && c.Run == lastRun && len(v.journals.entries[id]) == 0
+			return !listed && c.Run == lastRun && (len(v.journals.entries[id]) == 0 || v.isIncomplete(shard))
 		}
 		if slices.ContainsFunc(c.Logs, listed) || slices.ContainsFunc(v.store.LogIDs, newer) {
 			v.report.damage(Damage{Severity: Lost, File: segment.JournalName(shard), Do: doMissingJournal,
-				What: "the commit journal is missing after an unclean shutdown, and may have held the last records of its shard's logs"})
+				What: "the commit journal is missing or incomplete after an unclean shutdown, and may have held the last records of its shard's logs"})
 		}
 	}
+}
+
+// isIncomplete reports whether a shard's journal has lost its end or all of its content.
+func (v *verifier) isIncomplete(shard int) bool {
+	return slices.ContainsFunc(v.journals.Rings, func(r *Ring) bool {
+		truncated := r.Head != nil && r.Bytes < segment.RingHeadBytes+r.Head.Bytes
+		return r.Shard == shard && (truncated || r.Head == nil && len(r.Frames) == 0)
+	})
 }

@@ -307,6 +307,12 @@ func TestMissingJournalIsDamageAfterAnUncleanShutdown(t *testing.T) {
 		if r := w.verify(Options{}); r.Lost() != 0 {
 			t.Errorf("%s, with the journal: %+v", name, r.Damages)
 		}
+		head := (&segment.Ring{Store: w.check.Store, Bytes: 1 << 20}).Encode()
+		for _, content := range [][]byte{nil, make([]byte, 1<<20), append(head, make([]byte, 8192)...)} {
+			if w.put(segment.JournalName(0), content); min(w.verify(Options{}).Lost(), 1) != c.lost {
+				t.Errorf("%s, with an incomplete journal of %d bytes: %+v", name, len(content), w.verify(Options{}).Damages)
+			}
+		}
 		delete(w.files, segment.JournalName(0))
 		if r := w.verify(Options{}); r.Lost() != c.lost || c.lost > 0 && r.Damages[0].File != segment.JournalName(0) {
 			t.Errorf("%s: %+v", name, r.Damages)

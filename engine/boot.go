@@ -38,6 +38,8 @@ type boot struct {
 	accepting   bool // AcceptEndsName was found
 	zeroed      bool // badblocks.MarkName was found
 
+	incompleteRings []int // shards whose journals were found, but count as missing
+
 	unmerged  []LogID // logs whose journal entries could not be replayed
 	phases    phases
 	recovered Recovered

@@ -56,6 +56,8 @@ type keeper struct {
 	emptied    []removal      // directories without files, which wait for the journal and the checkpoint
 	pending    map[string]int // removals of each directory that have not ended
 	freeing    int            // files that left a log and have not given their space back, and jobs that see to more of them
+
+	reportFrom time.Duration // when a failed checkpoint may be logged next
 }
 
 // removal is one directory or file that is to go.
@@ -176,7 +178,10 @@ func (k *keeper) wantCheckpoint(s *shard) {
 		if err != nil && !isClosed(err) {
 			// Nothing is lost but time at the next start. The clock tries again.
 			k.dirty = true
-			s.logger.Error("the recovery checkpoint cannot be written", "shard", s.number, "error", err)
+			if s.now >= k.reportFrom { // a waiting truncation tries again at once
+				k.reportFrom = s.now + time.Second
+				s.logger.Error("the recovery checkpoint cannot be written", "shard", s.number, "error", err)
+			}
 			s.shortOf(err)
 			s.failLimited(err)
 		}

@@ -70,7 +70,9 @@ func (m *merging) run(j *job) error {
 		if err := r.read(j); err != nil {
 			return fmt.Errorf("engine: read the commit journal %s: %w", segment.JournalName(n), explainUnreadable(err))
 		}
-		m.take(r)
+		if m.take(r); r.incomplete() {
+			m.boot.incompleteRings = append(m.boot.incompleteRings, n)
+		}
 	}
 	m.dropOutdatedEpochs()
 	m.condemnNew()

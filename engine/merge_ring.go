@@ -21,7 +21,13 @@ type ring struct {
 	verdict    journal.Verdict
 	headless   bool // its head is damaged
 	corrupt    bool // so is the header of a frame, which lies in one sector and cannot tear
+	truncated  bool // the file is shorter than its head says
+	hasFrames  bool // of any lap
 }
+
+// incomplete reports whether the file has lost its end or all of its content, as in an interrupted copy. No crash does
+// that: a journal gets its name after it is complete.
+func (r *ring) incomplete() bool { return r.truncated || r.headless && !r.hasFrames }
 
 // mute says that nobody knows which frames are of this store: whatever the ring had is lost.
 func (r *ring) mute() bool { return r.checkpoint.Store == [16]byte{} }
@@ -32,7 +38,7 @@ func (r *ring) read(j *job) error {
 	if err != nil {
 		return err
 	}
-	if err = r.readHead(j, file); err == nil {
+	if err = r.readHead(j, file, size); err == nil {
 		err = r.readFrames(j, file, size)
 	}
 	if closeErr := j.close(file); err == nil {
@@ -47,7 +53,7 @@ func (r *ring) read(j *job) error {
 }
 
 // readHead learns the store id from the ring when the checkpoint cannot tell it.
-func (r *ring) readHead(j *job, file disk.File) error {
+func (r *ring) readHead(j *job, file disk.File, size int64) error {
 	block := disk.AlignedBytes(segment.RingHeadBytes)
 	if _, err := j.readAll(file, block, 0); err != nil {
 		return err
@@ -63,6 +69,7 @@ func (r *ring) readHead(j *job, file disk.File) error {
 		r.checkpoint.Store, _ = journal.StoreOf(block)
 		return err
 	}
+	r.truncated = err == nil && size < segment.RingHeadBytes+head.Bytes
 	if err == nil && !r.known {
 		r.checkpoint.Store = head.Store
 	}
@@ -113,6 +120,7 @@ func (r *ring) readFrames(j *job, file disk.File, size int64) error {
 				next += plan.BlockBytes
 				continue
 			}
+			r.hasFrames = true
 			r.keep(&f)
 			if err == nil {
 				next += f.Bytes()

@@ -29,6 +29,6 @@ func (m *merging) recovered() (r Recovered) {
 
 // witnessed is Recovered.Witnessed for one disk. Accepted log ends stand for a journal that an earlier startup could not read.
 func (m *merging) witnessed() bool {
-	return len(m.rings) > 0 && !m.boot.accepting && !m.boot.zeroed && !slices.ContainsFunc(m.rings, func(ring *ring) bool { return ring.headless || !ring.known }) &&
+	return len(m.rings) > 0 && !m.boot.accepting && !m.boot.zeroed && !slices.ContainsFunc(m.rings, func(ring *ring) bool { return ring.headless || ring.truncated || !ring.known }) &&
 		!slices.ContainsFunc(m.boot.checkpoints, func(c bootCheckpoint) bool { return c.damaged || !slices.Contains(m.boot.rings, c.shard) })
 }

@@ -10,7 +10,7 @@ import (
 // the logs that an earlier one could not prove complete at the ends that they have.
 const AcceptEndsName = "accept-log-ends"
 
-// condemnWithoutJournal marks the logs whose last batches may have been in a journal that is gone.
+// condemnWithoutJournal marks the logs whose last batches may have been in a journal that is gone or incomplete.
 func (m *merging) condemnWithoutJournal() {
 	b := m.boot
 	lost := slices.DeleteFunc(slices.Clone(b.checkpoints), func(c bootCheckpoint) bool { return !b.lacksJournal(c) })
@@ -27,22 +27,25 @@ func (m *merging) condemnWithoutJournal() {
 		}
 	}
 	for _, c := range lost {
-		problem := &segment.CorruptError{File: segment.JournalName(c.shard), Reason: "the file is missing after an unclean shutdown, and may have held the log's last batches"}
+		problem := &segment.CorruptError{File: segment.JournalName(c.shard), Reason: "the file is missing or incomplete after an unclean shutdown, and may have held the log's last batches"}
 		for _, l := range c.content.Logs {
 			if listedIn[l.LogID] == c.content.Run {
 				m.of(l.LogID).problem = problem
 			}
 		}
 		for _, id := range b.logs { // one that is newer than the checkpoints lives where it has entries
-			if _, listed := listedIn[id]; !listed && c.content.Run == lastRun && m.of(id).last.ring == nil {
-				m.of(id).problem = problem
+			if _, listed := listedIn[id]; listed || c.content.Run != lastRun {
+				continue
+			}
+			if g := m.of(id); g.last.ring == nil || g.last.ring.shard == c.shard {
+				g.problem = problem
 			}
 		}
 	}
 }
 
 func (b *boot) lacksJournal(c bootCheckpoint) bool {
-	return c.content.NeedsJournal() && !slices.Contains(b.rings, c.shard)
+	return c.content.NeedsJournal() && (!slices.Contains(b.rings, c.shard) || slices.Contains(b.incompleteRings, c.shard))
 }
 
 // acceptEnds acts on AcceptEndsName. Damage that this startup finds is not covered.

@@ -106,3 +106,38 @@ func TestMissingJournalOfANewLogIsRememberedWithoutItsManifest(t *testing.T) {
 	}
 	r.expectUnproven(true)
 }
+
+func TestIncompleteJournalCountsAsMissing(t *testing.T) {
+	for name, c := range map[string]struct {
+		damage   func(content []byte) []byte
+		unproven bool
+	}{
+		"emptied":      {func([]byte) []byte { return nil }, true},
+		"zeroed":       {func(content []byte) []byte { return make([]byte, len(content)) }, true},
+		"truncated":    {func(content []byte) []byte { return content[:segment.RingHeadBytes+2*4096] }, true},
+		"corrupt head": {func(content []byte) []byte { clear(content[:segment.RingHeadBytes]); return content }, false},
+	} {
+		for _, crashes := range []bool{true, false} {
+			t.Run(fmt.Sprint(name, ", crash ", crashes), func(t *testing.T) {
+				r := journaledRig(t)
+				for range 3 {
+					r.produce(batchOf(1, 1, 100, r.millis))
+				}
+				if crashes {
+					r.crash()
+				} else {
+					r.close()
+				}
+				content, err := os.ReadFile(filepath.Join(r.root, segment.JournalName(0)))
+				if err != nil {
+					t.Fatal(err)
+				}
+				r.putFile(segment.JournalName(0), c.damage(content))
+				r.expectUnproven(c.unproven && crashes)
+				r.expectUnproven(c.unproven && crashes)
+				r.putFile(AcceptEndsName, nil)
+				r.expectUnproven(false)
+			})
+		}
+	}
+}
