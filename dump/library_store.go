@@ -56,6 +56,9 @@ func compareCatalog(report *Report, catalog storedir.Catalog, store *Store) {
 		}
 		delete(unlisted, id)
 	}
+	if len(catalog) > 0 && len(store.Journals)+len(store.Checkpoints) == 0 {
+		report.damage(Damage{Severity: Lost, File: segment.JournalName(0), What: "the commit journal and the checkpoint are missing, and may have held the last records"})
+	}
 	journals, err := store.ReadJournals()
 	for _, id := range store.LogIDs {
 		if !unlisted[id] || err != nil {

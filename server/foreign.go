@@ -21,7 +21,7 @@ func rejectKafkaData(dir string) error {
 // rejectStore fails if dir belongs to package engine/store.
 func rejectStore(dir string) error {
 	if storedir.Is(dir) {
-		return fmt.Errorf("%w: %s belongs to a Go program that uses the library engine/store (it has %s); choose another directory", ErrNotOurs, dir, storedir.CatalogName)
+		return fmt.Errorf("server: %s belongs to a Go program that uses the library engine/store (it has %s); choose another directory", dir, storedir.CatalogName)
 	}
 	return nil
 }

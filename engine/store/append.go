@@ -36,8 +36,8 @@ func (l *Log) Append(ctx context.Context, records ...[]byte) (offset int64, err 
 }
 
 // A Pipeline appends to a log without waiting for each fsync, in the order of the calls. Once an append has failed, all
-// later ones of the Pipeline fail too, so the log never has a later one without the earlier ones, and it is enough to wait
-// for the last. To go on after a failure, take a new Pipeline. Goroutines may share one.
+// later ones of the Pipeline fail too, so the log never has a later one without the earlier ones, and if all were queued,
+// it is enough to wait for the last. To go on after a failure, take a new Pipeline. Goroutines may share one.
 type Pipeline struct {
 	log    *Log
 	series engine.Series

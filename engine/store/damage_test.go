@@ -148,7 +148,7 @@ func TestTruncationOfALargeAppendWithLessMemoryLosesNothing(t *testing.T) {
 	t.Parallel()
 	ctx, dir := t.Context(), t.TempDir()
 	large, value := quiet, strings.Repeat("x", 9<<20)
-	large.MemoryBytes = 5 * memoryBytesMin
+	large.MemoryBytes = 80 << 20
 	openLarge := func() (*Store, *Log) {
 		s, err := Open(ctx, dir, large)
 		must(t, err)

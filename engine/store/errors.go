@@ -43,6 +43,8 @@ func translate(err error) error {
 		kind = ErrCorrupt
 	case errors.Is(err, engine.ErrPoisoned): // also after ENOSPC, a failed write leaves its outcome unknown
 		return diskFailed(err)
+	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE): // the engine reports them as a lack of space
+		return fmt.Errorf("store: no file descriptor is free: %w", err)
 	case errors.Is(err, engine.ErrOffsetOutOfRange):
 		kind = ErrOutOfRange
 	case errors.Is(err, engine.ErrNoSpace), errors.Is(err, engine.ErrNoJournalSpace), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"testing"
 
+	"ringlog/engine"
 	"ringlog/engine/segment"
 	"ringlog/internal/storedir"
 	"ringlog/internal/testkit/loopfs"
@@ -118,15 +119,29 @@ func TestKilledWriterLosesNothing(t *testing.T) {
 	}
 }
 
-func TestJournalLostAfterACrashIsAnError(t *testing.T) {
+func TestJournalLostAfterACrashIsAnErrorUntilAccepted(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	killWriter(t, dir, 1, map[string]int64{})
-	must(t, os.Remove(filepath.Join(dir, storedir.LogsName, segment.JournalName(0))))
-	s, err := Open(t.Context(), dir, quiet)
-	must(t, err)
-	defer s.Close()
-	expectError(t, errorOf(s.OpenLog("plain")), ErrCorrupt)
+	for _, damage := range []func(journal, checkpoint string) error{
+		func(journal, _ string) error { return os.Remove(journal) },
+		func(journal, _ string) error { return os.Truncate(journal, 8192) },
+		func(journal, checkpoint string) error { return errors.Join(os.Remove(journal), os.Remove(checkpoint)) },
+	} {
+		dir := t.TempDir()
+		root := filepath.Join(dir, storedir.LogsName)
+		openPlain := func() error {
+			s, err := Open(t.Context(), dir, quiet)
+			if err != nil {
+				return err
+			}
+			return errors.Join(errorOf(s.OpenLog("plain")), s.Close())
+		}
+		killWriter(t, dir, 0, map[string]int64{})
+		must(t, damage(filepath.Join(root, segment.JournalName(0)), filepath.Join(root, segment.CheckpointName(0))))
+		if err := openPlain(); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), engine.AcceptEndsName) {
+			t.Fatal(err)
+		}
+		must(t, errors.Join(os.WriteFile(filepath.Join(root, engine.AcceptEndsName), nil, 0o600), openPlain()))
+	}
 }
 
 func TestPowerCutLosesNothing(t *testing.T) {

@@ -130,21 +130,29 @@ func (l *Log) outOfRange(offset int64) error {
 }
 
 // TrimFront durably removes the records below offset. The others keep their offsets. An offset below the start changes
-// nothing, and one above the end is [ErrOutOfRange]. Disk space is freed in files of up to 64 MiB.
+// nothing, and one above the end is [ErrOutOfRange]. Disk space is freed in files of up to 64 MiB, and that of the last
+// file only when the disk is nearly full.
 func (l *Log) TrimFront(ctx context.Context, offset int64) error {
 	if err := l.enter(ctx, 1); err != nil {
 		return err
 	}
 	defer l.gate.Release(1)
-	if _, end := l.Offsets(); offset < 0 || offset > end {
+	if start, end := l.Offsets(); offset > end {
 		return l.outOfRange(offset)
+	} else if offset <= start {
+		return nil
 	}
+	if err := l.store.changes.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer l.store.changes.Release(1)
 	return translate(l.store.engine.AdvanceStart(context.Background(), l.id, offset))
 }
 
 // SetRetention makes the log drop its oldest records once they are older than maxAge, or once it is larger than maxBytes,
 // whichever comes first. Zero is no limit, and the default for both. The setting is durable. Records go in whole files,
-// checked every few seconds, so they stay somewhat longer than the limits require.
+// checked every few seconds, so they stay longer than the limits require: by a quarter of maxAge, and by a quarter of
+// maxBytes or 1 MiB. Files from before the call have up to 64 MiB.
 func (l *Log) SetRetention(ctx context.Context, maxAge time.Duration, maxBytes int64) error {
 	if maxAge < 0 || maxBytes < 0 {
 		return fmt.Errorf("%w: a retention of %v and %d bytes is negative", ErrInvalid, maxAge, maxBytes)

@@ -94,7 +94,7 @@ func TestStoreBehavesLikeSlices(t *testing.T) {
 			},
 			"trim": func(t *rapid.T) {
 				_, l, m := pick(t)
-				if offset := drawOffset(t, m); expectRange(t, l.TrimFront(ctx, offset), 0, offset, m) {
+				if offset := drawOffset(t, m); expectRange(t, l.TrimFront(ctx, offset), -1, offset, m) {
 					m.start = max(m.start, offset)
 				}
 			},

@@ -25,11 +25,12 @@ const (
 	// pendingIOTimeout bounds the wait for the writes of a killed process, and pendingIOPoll how late it notices ctx.
 	pendingIOTimeout = 20 * time.Second
 	pendingIOPoll    = 100 * time.Millisecond
-	openWorkers      = 16
+	// changesMax bounds the recoveries, trims and truncations at a time, each of which opens files.
+	changesMax = 16
 )
 
-// Open opens the store in dir and recovers its logs. It creates the directory and the store if necessary.
-// The context applies only to this call.
+// Open opens the store in dir and recovers its logs. It creates the directory and the store if necessary, and ignores
+// unrelated files there. The context applies only to this call.
 //
 // It returns [ErrLocked] if another Store, in any process, has the directory open, or if it is a broker's. It returns
 // [ErrCorrupt] if the list of logs is lost or damaged. A single damaged log does not fail it: see [Store.OpenLog].
@@ -44,7 +45,8 @@ func Open(ctx context.Context, dir string, options Options) (*Store, error) {
 	if dir, err = filepath.Abs(dir); err != nil { // the program may change its working directory
 		return nil, translate(err)
 	}
-	s := &Store{options: options, queue: semaphore.NewWeighted(options.queueBytes()), admin: semaphore.NewWeighted(1), logs: map[string]*Log{}}
+	s := &Store{options: options, queue: semaphore.NewWeighted(options.queueBytes()), admin: semaphore.NewWeighted(1),
+		changes: semaphore.NewWeighted(changesMax), logs: map[string]*Log{}}
 	if s.lock, err = lockDirectory(ctx, dir); err != nil {
 		return nil, err
 	}
@@ -105,7 +107,7 @@ func (s *Store) start(ctx context.Context, dir string) error {
 	s.engine.EnableEpochCheckpoints()
 
 	var workers errgroup.Group
-	workers.SetLimit(openWorkers)
+	workers.SetLimit(changesMax)
 	for name, entry := range entries {
 		if entry.Deleted {
 			continue
@@ -118,6 +120,8 @@ func (s *Store) start(ctx context.Context, dir string) error {
 			}
 			if l.openErr = l.open(s.engine.Open, entry); errors.Is(l.openErr, ErrNoSpace) { // repeating the call would not help
 				l.openErr = fmt.Errorf("store: cannot recover log %s; free space, close the store and open it again: %v", name, l.openErr)
+			} else if errors.Is(l.openErr, ErrCorrupt) && len(s.engine.UnprovenDisks()) > 0 {
+				l.openErr = fmt.Errorf("%w; %s", l.openErr, acceptRemedy(options.Directory))
 			}
 			return nil
 		})
@@ -142,6 +146,9 @@ func loadCatalog(dir string) (storedir.Catalog, error) {
 		return nil, fmt.Errorf("%w: %s has %q but no %s; restore that file, or choose another directory", ErrCorrupt, dir, storedir.LogsName, storedir.CatalogName)
 	case len(entries) > 0 && !hasRoot:
 		return nil, fmt.Errorf("%w: %s is missing", ErrCorrupt, root)
+	case len(entries) > 0 && lacksRecoveryFiles(root):
+		return nil, fmt.Errorf("%w: %s has neither %s nor %s, which may have held the last records; %s",
+			ErrCorrupt, root, segment.JournalName(0), segment.CheckpointName(0), acceptRemedy(root))
 	case missing || err == nil && !hasRoot:
 		entries = storedir.Catalog{}
 		if err = entries.Write(dir); err == nil {
@@ -151,6 +158,21 @@ func loadCatalog(dir string) (storedir.Catalog, error) {
 		err = datadir.Sync(dir) // a killed process may have left a rename that a power cut would undo
 	}
 	return entries, translate(err)
+}
+
+// lacksRecoveryFiles reports a loss that the engine cannot tell from its first startup, unless the user has accepted it.
+func lacksRecoveryFiles(root string) bool {
+	for _, name := range []string{segment.JournalName(0), segment.CheckpointName(0), engine.AcceptEndsName} {
+		if _, err := os.Stat(filepath.Join(root, name)); !errors.Is(err, fs.ErrNotExist) {
+			return false
+		}
+	}
+	return true
+}
+
+func acceptRemedy(root string) string {
+	return "restore the whole directory or, to go on without what the write-ahead log has lost, create the empty file " +
+		filepath.Join(root, engine.AcceptEndsName) + " and open the store again"
 }
 
 // removeLeftovers finishes the deletions and undoes the creations that a crash has interrupted. Any other log that the

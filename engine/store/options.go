@@ -18,7 +18,7 @@ import (
 
 // Options configures a [Store]. The zero value works, and each field may change from one [Open] to the next.
 type Options struct {
-	// MemoryBytes bounds the buffers for appends, cached records and reads. The default and minimum is 16 MiB. One append
+	// MemoryBytes bounds the buffers for appends, cached records and reads. The default is 16 MiB, the minimum 8. One append
 	// may have an eighth of it, up to 64 MiB, counting 16 bytes for each record. The write-ahead log takes MemoryBytes of
 	// disk space, up to 512 MiB.
 	MemoryBytes int64
@@ -29,9 +29,10 @@ type Options struct {
 }
 
 const (
-	memoryBytesMin  = 16 << 20
-	memoryBytesMax  = 1 << 40
-	journalBytesMax = 512 << 20
+	memoryBytesDefault = 16 << 20
+	memoryBytesMin     = 8 << 20
+	memoryBytesMax     = 1 << 40
+	journalBytesMax    = 512 << 20
 	// appendBytesMax keeps a batch within the largest buffer of a pool.
 	appendBytesMax = 64 << 20
 	// freeBytesMin is left for the catalog, checkpoints and recovery.
@@ -45,9 +46,9 @@ const (
 )
 
 func (o Options) withDefaults() (Options, error) {
-	o.MemoryBytes = cmp.Or(o.MemoryBytes, memoryBytesMin)
+	o.MemoryBytes = cmp.Or(o.MemoryBytes, memoryBytesDefault)
 	if o.MemoryBytes < memoryBytesMin || o.MemoryBytes > memoryBytesMax {
-		return o, fmt.Errorf("%w: MemoryBytes is %d, and must be between 16 MiB and 1 TiB", ErrInvalid, o.MemoryBytes)
+		return o, fmt.Errorf("%w: MemoryBytes is %d, and must be between 8 MiB and 1 TiB", ErrInvalid, o.MemoryBytes)
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(warningsOnly{slog.Default().Handler()})
@@ -76,6 +77,7 @@ func (o Options) engineOptions(root string) engine.Options {
 		JournalBytes:      min(o.MemoryBytes, journalBytesMax) &^ (disk.BlockBytes - 1),
 		TrimFilesMax:      32,
 		FilesOpenMax:      filesOpenMax,
+		FilesOpenLimit:    filesOpenMax,
 		FreeBytesMin:      freeBytesMin,
 		RetentionInterval: retentionInterval,
 		CleanOff:          true,

@@ -29,7 +29,8 @@ type Record struct {
 	Value []byte
 }
 
-// Read returns the records from an offset up to the end that the log has when the loop begins. From the end, there are none.
+// Read returns the records from an offset up to the end that the log has when the loop begins, or to which it is
+// truncated meanwhile. From the end, there are none.
 // To get one record, break after the first.
 //
 // Any error is the last element. It is [ErrOutOfRange] if the offset is below the start or above the end (see

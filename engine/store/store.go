@@ -3,7 +3,7 @@ package store
 // The engine knows logs by id, and the catalog gives them names. A log is created in the engine first and deleted in the
 // catalog first, so every listed log must have its files. Open cleans up after a crash in between.
 //
-// Locks are taken in this order: Store.admin, Log.gate, Store.queue, and then the mutexes.
+// Locks are taken in this order: Store.admin, Log.gate, Store.queue or Store.changes, and then the mutexes.
 
 import (
 	"context"
@@ -38,6 +38,7 @@ type Store struct {
 	catalog catalog
 	queue   *semaphore.Weighted // the bytes of appends that are not yet durable
 	admin   *semaphore.Weighted // serializes creations, deletions and Close
+	changes *semaphore.Weighted // the trims and truncations in progress
 
 	mutex sync.Mutex
 	logs  map[string]*Log // nil after Close

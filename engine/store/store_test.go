@@ -108,8 +108,9 @@ func TestInvalidArgumentsChangeNothing(t *testing.T) {
 	expectError(t, errorOf(l.Append(ctx, make([]byte, 1<<20), make([]byte, 1<<20))), ErrTooLarge)
 	expectError(t, l.SetRetention(ctx, -1, 0), ErrInvalid)
 	expectError(t, l.SetRetention(ctx, 0, -1), ErrInvalid)
+	expectError(t, l.TrimFront(ctx, 3), ErrOutOfRange)
+	must(t, l.TrimFront(ctx, -1))
 	for _, offset := range []int64{-1, 3} {
-		expectError(t, l.TrimFront(ctx, offset), ErrOutOfRange)
 		expectError(t, l.Truncate(ctx, offset), ErrOutOfRange)
 		expectError(t, errorOf(collect(l.Read(ctx, offset))), ErrOutOfRange)
 		expectError(t, errorOf(collect(l.Follow(ctx, offset))), ErrOutOfRange)

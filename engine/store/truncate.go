@@ -41,6 +41,10 @@ func (l *Log) Truncate(ctx context.Context, offset int64) error {
 	} else if offset == end {
 		return nil
 	}
+	if err := l.store.changes.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer l.store.changes.Release(1)
 	kept, err := l.batchBelow(offset)
 	if err != nil {
 		return err
