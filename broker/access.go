@@ -12,12 +12,12 @@ func (b *Broker) AlterAccess(ctx context.Context, command meta.AlterAccess) erro
 	if len(command.Credentials) > 0 && command.DecoyKey == "" {
 		command.DecoyKey = meta.Secret(rand.Text())
 	}
-	_, err := b.proposeChange(ctx, command)
+	_, err := b.node.ProposeChange(ctx, command)
 	return err
 }
 
 // AlterTokens changes delegation tokens, and returns once this broker enforces the change.
 func (b *Broker) AlterTokens(ctx context.Context, command meta.TokenCommand) error {
-	_, err := b.proposeChange(ctx, command)
+	_, err := b.node.ProposeChange(ctx, command)
 	return err
 }

@@ -14,7 +14,7 @@ import (
 // filled in here. Answers come in the order of alterations; the error is that of the
 // request as a whole.
 func (b *Broker) AlterConfigs(ctx context.Context, alterations []meta.ConfigAlteration, validateOnly bool) ([]error, error) {
-	ctx, cancel := b.withClosing(ctx)
+	ctx, cancel := b.node.WithClosing(ctx)
 	defer cancel()
 	answers := make([]error, len(alterations))
 	image := b.Image()
@@ -49,7 +49,7 @@ func (b *Broker) AlterConfigs(ctx context.Context, alterations []meta.ConfigAlte
 	for n, r := range altered.Resources {
 		answers[at[n]] = r.Err
 	}
-	return answers, b.awaitIndex(ctx, altered.Index)
+	return answers, b.node.AwaitIndex(ctx, altered.Index)
 }
 
 // checkByDefaults holds an alteration against what this broker has for who sets nothing.

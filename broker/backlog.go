@@ -76,7 +76,7 @@ func (r *reconciler) createBatch() (more bool) {
 			break
 		}
 		if topic, ok := image.TopicByID(id); ok && l.deferred[id] > 0 && !added[id] {
-			previous, _ := r.topics.get(topic)
+			previous, _ := r.topic(topic)
 			batch.add(previous, topic)
 			added[id] = true
 		}

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/base/stages"
@@ -123,8 +124,8 @@ type Broker struct {
 	// producerExpirationMillis is written by the reconciler.
 	producerExpirationMillis atomic.Int64
 
-	// view is what requests see. Owner of the writes: the reconciler.
-	view   atomic.Pointer[view]
+	// node has the view that requests see. Owner of the writes: the reconciler.
+	node   node.Node
 	calls  peerCalls
 	local  localNode
 	damage damageWatch
@@ -193,10 +194,10 @@ func New(o Options) *Broker {
 	b := &Broker{options: o, began: time.Now(), engine: o.Engine, log: o.Logger, limitedLogger: ratelog.New(o.Logger, ratelog.Interval)}
 	b.realEngine, _ = o.Engine.(*engine.Engine)
 	b.closing, b.close = context.WithCancelCause(context.Background())
-	b.view.Store(&view{image: meta.NewImage(), defaults: o.Defaults, replaced: make(chan struct{})})
+	b.initNode()
 	b.fetchBytesMax = fetchBytesMax(o.Defaults)
 	b.producers.turn = make(chan struct{}, 1)
-	b.followerReads = o.Cluster != nil && configText(o.Defaults, "replica.selector.class") != "none"
+	b.followerReads = o.Cluster != nil && node.ConfigText(o.Defaults, "replica.selector.class") != "none"
 	b.stalls = b.newStallMonitor()
 	b.recompressors.init(o.codecWorkers())
 	b.local.init(b) // before the parts that copy it
@@ -216,17 +217,25 @@ func New(o Options) *Broker {
 	return b
 }
 
+// initNode publishes an empty view, and hands the node what the broker shares with its parts.
+func (b *Broker) initNode() {
+	o := &b.options
+	b.node = node.Node{NodeID: o.NodeID, Clustered: o.Cluster != nil, Engine: b.engine, RealEngine: b.realEngine, Controller: o.Controller,
+		Clock: o.Clock, Logger: b.log, LimitedLogger: b.limitedLogger, Closing: b.closing}
+	if o.Cluster != nil {
+		b.node.Peers.Send = o.Cluster.Call
+	}
+	b.reconciler.topics, b.reconciler.retry = b.node.Init(o.Defaults), &b.node.Background
+}
+
 // NodeID is this broker's id.
 func (b *Broker) NodeID() int32 { return b.options.NodeID }
 
 // Image returns the cluster as far as this broker has carried it out.
-func (b *Broker) Image() *meta.Image { return b.view.Load().image }
+func (b *Broker) Image() *meta.Image { return b.node.Image() }
 
 // Now is the time for stamps, in Unix milliseconds. Deleting by age needs ExpiryTime.
-func (b *Broker) Now() int64 {
-	nowMillis, _ := b.options.Clock()
-	return nowMillis
-}
+func (b *Broker) Now() int64 { return b.node.Now() }
 
 // Close ends everybody who waits in the broker, and waits for the produces that are still
 // being checked. The subscription that calls Apply has to be cancelled before, and no
@@ -241,13 +250,6 @@ func (b *Broker) Close() {
 	b.salvage.running.Wait()
 	b.checkers.wait()
 	b.txns.stop()
-}
-
-// withClosing returns a context that ends with ctx or with the broker.
-func (b *Broker) withClosing(ctx context.Context) (context.Context, context.CancelFunc) {
-	joined, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(b.closing, func() { cancel(ErrClosed) })
-	return joined, func() { stop(); cancel(nil) }
 }
 
 // abandoned reports whether a request ended because its client disconnected or the broker is closing. Unlike a

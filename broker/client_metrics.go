@@ -22,7 +22,7 @@ func (b *Broker) AlterMetricsSubscription(ctx context.Context, command meta.Alte
 	if needed, err := command.Check(b.Image()); err != nil || !needed || validateOnly {
 		return err
 	}
-	ctx, cancel := b.withClosing(ctx)
+	ctx, cancel := b.node.WithClosing(ctx)
 	defer cancel()
 	result, err := b.options.Controller.Propose(ctx, command)
 	if errors.Is(err, meta.ErrInvalidRequest) {
@@ -31,5 +31,5 @@ func (b *Broker) AlterMetricsSubscription(ctx context.Context, command meta.Alte
 	if err != nil {
 		return fmt.Errorf("%w: alter client metrics subscription: %w", ErrControlPlane, err)
 	}
-	return b.awaitIndex(ctx, result.(meta.Applied).Index)
+	return b.node.AwaitIndex(ctx, result.(meta.Applied).Index)
 }

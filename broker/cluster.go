@@ -7,13 +7,11 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/replication"
 	"ringlog/meta"
 )
-
-// replicationProposalTimeout bounds one ISR change or log report; replication repeats it.
-const replicationProposalTimeout = 3 * time.Second
 
 // Cluster connects a broker to the other brokers. All fields are required.
 type Cluster struct {
@@ -84,7 +82,7 @@ func diskHealth(disks func() []engine.DiskStatus) func() []replication.DiskHealt
 
 func (b *Broker) proposeInBackground(command meta.Command, done func(meta.Result, error)) {
 	go func() {
-		ctx, cancel := context.WithTimeout(b.closing, replicationProposalTimeout)
+		ctx, cancel := context.WithTimeout(b.closing, node.ProposalTimeout)
 		defer cancel()
 		done(b.options.Controller.Propose(ctx, command))
 	}()
@@ -99,19 +97,19 @@ func (r *reconciler) replicate(image *meta.Image, deleted []*meta.Topic) {
 		return
 	}
 	update := replication.Update{Image: image, Deleted: deleted, Settings: replication.Settings{
-		LagMax:       time.Duration(configInteger(r.defaults, "replica.lag.time.max.ms")) * time.Millisecond,
+		LagMax:       time.Duration(node.ConfigInteger(r.defaults, "replica.lag.time.max.ms")) * time.Millisecond,
 		StallMax:     stallMax(r.defaults),
-		LeaderRate:   configInteger(r.defaults, "leader.replication.throttled.rate"),
-		FollowerRate: configInteger(r.defaults, "follower.replication.throttled.rate"),
+		LeaderRate:   node.ConfigInteger(r.defaults, "leader.replication.throttled.rate"),
+		FollowerRate: node.ConfigInteger(r.defaults, "follower.replication.throttled.rate"),
 	}}
 	for _, topic := range topics {
 		update.Topics = append(update.Topics, replication.Topic{
 			Topic: topic.Topic, Relaxed: topic.Config.FlushMessages > 1, Compact: topic.Config.Compact,
 			Log: func(partition int32) (*engine.Log, error) {
-				if topic.logs[partition].deferred {
+				if topic.logs()[partition].Deferred {
 					return nil, replication.ErrDeferred
 				}
-				return topic.logs[partition].log, topic.logs[partition].err
+				return topic.logs()[partition].Log, topic.logs()[partition].Err
 			},
 		})
 	}
@@ -127,7 +125,7 @@ func stallMax(d *meta.Defaults) time.Duration {
 	if isSet("replica.lag.time.max.ms") && !isSet("ringlog.replica.stall.ms") {
 		return 0
 	}
-	return time.Duration(configInteger(d, "ringlog.replica.stall.ms")) * time.Millisecond
+	return time.Duration(node.ConfigInteger(d, "ringlog.replica.stall.ms")) * time.Millisecond
 }
 
 // StalledFollowers returns the brokers that have recently stalled commits of partitions that this broker leads.
@@ -179,20 +177,6 @@ func (b *Broker) ReplicationLinks() int {
 func (b *Broker) CutOff() bool {
 	service := b.replication.Load()
 	return service != nil && service.CutOff()
-}
-
-// localLog returns the open log of a partition, whatever its role, or nil.
-func (t *Topic) localLog(partition int32) *engine.Log {
-	if t == nil || partition < 0 || int(partition) >= len(t.logs) {
-		return nil
-	}
-	return t.logs[partition].log
-}
-
-// logID returns the id of this broker's log of a partition.
-func (b *Broker) logID(p *meta.Partition) engine.LogID {
-	log, _ := p.Log(b.options.NodeID)
-	return engine.LogID(log.ID)
 }
 
 // produceLog returns the log to append to. In a cluster the shard decides whether this broker leads: it has to see a

@@ -4,6 +4,7 @@ import (
 	"math"
 	"testing"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/meta"
 )
@@ -21,14 +22,14 @@ func TestATopicsZeroIsNotTheEnginesDefault(t *testing.T) {
 		{meta.TopicConfig{RetentionMillis: 5, RetentionBytes: 7, FileDeleteMillis: 9, Compact: true, DirtyRatioMin: 1, TombstoneMillis: 1, CompactionLagMinMillis: 2, CompactionLagMaxMillis: 4},
 			engine.LogConfig{RetentionMillis: 5, RetentionBytes: 7, FileDeleteMillis: 9, Compact: true, DirtyRatioMin: 1, TombstoneMillis: 1, CompactionLagMinMillis: 2, CompactionLagMaxMillis: 4}},
 	} {
-		if got := logConfig(&c.topic); got != c.want {
+		if got := node.LogConfig(&c.topic); got != c.want {
 			t.Errorf("%+v becomes %+v, want %+v", c.topic, got, c.want)
 		}
 	}
 }
 
 func TestHeldPoliciesRemoveNothing(t *testing.T) {
-	if config := logConfig(&meta.TopicConfig{Delete: true, Compact: true, DeleteHeld: true, CompactHeld: true}); config.Delete || config.Compact {
+	if config := node.LogConfig(&meta.TopicConfig{Delete: true, Compact: true, DeleteHeld: true, CompactHeld: true}); config.Delete || config.Compact {
 		t.Errorf("%+v", config)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/group"
 	"ringlog/internal/replication"
 	"ringlog/meta"
@@ -67,7 +68,7 @@ func (p *Produce) confirmRejections() {
 // StartFetchOffsets is StartAskGroup for committed offsets. It first confirms that no other broker has taken over the group.
 func (b *Broker) StartFetchOffsets(ctx context.Context, request *group.OffsetFetchGroup) GroupAnswer {
 	if topic, ok := b.Image().Topic(meta.OffsetsTopic); ok {
-		if err := b.confirmLeader(ctx, topic, int32(groupPartition(request.GroupID, len(topic.Partitions)))); err != nil {
+		if err := b.confirmLeader(ctx, topic, int32(node.GroupPartition(request.GroupID, len(topic.Partitions)))); err != nil {
 			return groupRefused(fmt.Errorf("%w: %v", ErrNotCoordinator, err))
 		}
 	}

@@ -25,7 +25,7 @@ type PartitionsSpec struct {
 // whose log cannot be made is there, and its topic answered with ErrLogOffline. Answers come in the order of
 // specs. The error is that of the request as a whole.
 func (b *Broker) CreatePartitions(ctx context.Context, specs []PartitionsSpec, validateOnly bool) ([]error, error) {
-	ctx, cancel := b.withClosing(ctx)
+	ctx, cancel := b.node.WithClosing(ctx)
 	defer cancel()
 	if !validateOnly {
 		// One at a time: two that come together would each find the room for the offsets of groups that the other takes.

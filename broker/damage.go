@@ -121,8 +121,8 @@ func (w *damageWatch) damagedLogs() (found []damagedLog) {
 		return nil
 	}
 	for topic := range w.Topics() {
-		for i := range topic.logs {
-			if log := topic.logs[i].log; log != nil && len(log.Quarantined()) > 0 {
+		for i := range topic.logs() {
+			if log := topic.logs()[i].Log; log != nil && len(log.Quarantined()) > 0 {
 				if x := w.newDamagedLog(PartitionName{topic.Name, int32(i)}, topic, log); len(x.readable.Quarantined) > 0 {
 					found = append(found, x)
 				}
@@ -222,7 +222,7 @@ func (w *damageWatch) judge(x *damagedLog, logs map[int32]readableLog, wake chan
 	judgeGap(&v.Damage, leader)
 	v.Unusable = w.unusableCopies(x, s, rangesOf(v.Lost))
 	v.Compacted = len(v.Lost) > 0 && x.topic.Config.Compact
-	if remote := w.remoteLog(x.topic, x.Partition); !remote.Empty() && remote.Start < v.TrimTo {
+	if remote := w.node.RemoteLog(x.topic.local(), x.Partition); !remote.Empty() && remote.Start < v.TrimTo {
 		v.TrimDeletes, v.TrimDeletesRemote = true, true
 	}
 	s.Uncommitted, s.Rejected = !v.replace && stalled >= uncommittedAfter, nil
@@ -297,16 +297,16 @@ func (w *damageWatch) serveReadable(_ context.Context, queries []readableQuery) 
 	logs := make([]*readableLog, len(queries))
 	for i, q := range queries {
 		topic, err := w.TopicByID(q.Topic)
-		if err != nil || q.Partition < 0 || int(q.Partition) >= len(topic.logs) {
+		if err != nil || q.Partition < 0 || int(q.Partition) >= len(topic.logs()) {
 			continue
 		}
-		switch at := &topic.logs[q.Partition]; {
-		case at.log != nil && at.log.State().Err == nil:
-			logs[i] = new(w.readableIn(&topic.Partitions[q.Partition], at.log))
-			logs[i].Deleted = w.unrecordedDeletion(at.log.ID())
-			logs[i].Outlook = w.repairs.outlook(at.log.ID())
-			logs[i].GivenUp = w.mayHaveGivenUp(&topic.Partitions[q.Partition], at.log, *logs[i])
-		case at.deferred || errors.Is(at.err, engine.ErrCorrupt) || errors.Is(at.err, engine.ErrUnknownLog):
+		switch at := &topic.logs()[q.Partition]; {
+		case at.Log != nil && at.Log.State().Err == nil:
+			logs[i] = new(w.readableIn(&topic.Partitions[q.Partition], at.Log))
+			logs[i].Deleted = w.unrecordedDeletion(at.Log.ID())
+			logs[i].Outlook = w.repairs.outlook(at.Log.ID())
+			logs[i].GivenUp = w.mayHaveGivenUp(&topic.Partitions[q.Partition], at.Log, *logs[i])
+		case at.Deferred || errors.Is(at.Err, engine.ErrCorrupt) || errors.Is(at.Err, engine.ErrUnknownLog):
 			logs[i] = &readableLog{}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/base/features"
 	"ringlog/internal/repair"
@@ -68,7 +69,7 @@ func (w *damageWatch) recordGaps(x *damagedLog, lost repair.Ranges, outcomes gap
 		command.Markers = append(command.Markers, meta.GapMarker{Offset: m.Offset, Commit: m.Kind == record.ControlCommit,
 			ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, Serial: m.Serial, Millis: m.Millis})
 	}
-	ctx, cancel := context.WithTimeout(w.closing, replicationProposalTimeout)
+	ctx, cancel := context.WithTimeout(w.closing, node.ProposalTimeout)
 	defer cancel()
 	result, err := w.controller.Propose(ctx, command)
 	if applied, ok := result.(meta.Applied); ok && err == nil {
@@ -143,13 +144,13 @@ func (w *damageWatch) mayHaveGivenUp(p *meta.Partition, log *engine.Log, now rea
 // watchGaps compares each local log with its partition's gaps, once for each leader epoch and acceptance.
 func (w *damageWatch) watchGaps() {
 	var checks map[*engine.Log]gapCheck
-	for ; w.realEngine != nil && w.cluster != nil && w.closing.Err() == nil; sleep(w.closing, damageInterval) {
+	for ; w.realEngine != nil && w.cluster != nil && w.closing.Err() == nil; node.Sleep(w.closing, damageInterval) {
 		before := checks
 		checks = make(map[*engine.Log]gapCheck)
 		var kept []features.Damage
 		for topic := range w.Topics() {
-			for i := range topic.logs {
-				log, p := topic.logs[i].log, &topic.Partitions[i]
+			for i := range topic.logs() {
+				log, p := topic.logs()[i].Log, &topic.Partitions[i]
 				if log != nil && len(p.Gaps) == 0 {
 					log.HoldCompaction(false) // it may have been opened under other metadata
 				}
@@ -226,7 +227,7 @@ func (w *damageWatch) findGivenUp(x *damagedLog, r engine.OffsetRange) (found re
 		}
 		found = found.Union(x.outdatedIn(batches))
 		w.earlierAborts.add(x.log, repair.AcceptedAborts(batches), found)
-		if next, _, err = visitAll([][]byte{batches}, next, func(batch record.Batch) (bool, error) {
+		if next, _, err = node.VisitAll([][]byte{batches}, next, func(batch record.Batch) (bool, error) {
 			if batch.LeaderEpoch() > epoch {
 				r.To = min(r.To, batch.BaseOffset())
 			}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/repair"
@@ -58,7 +59,7 @@ func (b *Broker) PlanIfSuspect(topic *Topic, offset int64) repair.Plan {
 
 // SpecOf returns the spec with which the broker would open partition 0 at startup.
 func (b *Broker) SpecOf(topic *Topic) engine.LogSpec {
-	return b.logSpec(topic.Topic, &topic.Partitions[0], logConfig(&topic.Config))
+	return b.logSpec(topic.Topic, &topic.Partitions[0], node.LogConfig(&topic.Config))
 }
 
 // Suspicion returns that of the broker's log of partition 0.

@@ -16,6 +16,7 @@ import (
 	"sort"
 	"sync"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/repair"
@@ -88,10 +89,10 @@ func (w *damageWatch) readStored(ctx context.Context, dst []byte, log *engine.Lo
 		}
 		part := engine.ReadPart{Log: log, Offset: r.From, BytesMax: rangeBytesMax, Bound: engine.BoundNext}
 		read := &engine.Read{Parts: []engine.ReadPart{part}, BytesMax: rangeBytesMax, Aside: true}
-		if err := w.awaitRead(ctx, read); err != nil {
+		if err := w.node.AwaitRead(ctx, read); err != nil {
 			return nil, err
 		}
-		_, _, err := visitAll(read.Parts[0].Batches, r.From, func(batch record.Batch) (bool, error) {
+		_, _, err := node.VisitAll(read.Parts[0].Batches, r.From, func(batch record.Batch) (bool, error) {
 			if batch.BaseOffset() < r.To {
 				dst = append(dst, batch...)
 			}
@@ -101,7 +102,7 @@ func (w *damageWatch) readStored(ctx context.Context, dst []byte, log *engine.Lo
 			return nil, err
 		}
 		if len(dst) == size {
-			sleep(ctx, emptyAnswerPause)
+			node.Sleep(ctx, node.EmptyAnswerPause)
 		}
 	}
 	return dst, nil
@@ -216,7 +217,7 @@ func (f *rangeFetcher) fetch(ctx context.Context, defect engine.Defect, offset i
 // rejectInStore rejects the parts of [from, to) that tiered storage has lost, and reports whether it has found any.
 func (f *rangeFetcher) rejectInStore(ctx context.Context, from, to int64) bool {
 	w, x := f.watch, f.damaged
-	damaged, err := w.tier().Damaged(ctx, w.remoteLog(x.topic, x.Partition), from, to)
+	damaged, err := w.tier().Damaged(ctx, w.node.RemoteLog(x.topic.local(), x.Partition), from, to)
 	for _, r := range damaged {
 		f.rejected[repair.Store] = f.rejected[repair.Store].Union(repair.Between(r.From, r.To))
 	}
@@ -239,7 +240,7 @@ func (f *rangeFetcher) read(ctx context.Context, source int32, r engine.OffsetRa
 		}
 		ctx, cancel := context.WithTimeout(ctx, rpc.TierConfirm.Timeout)
 		defer cancel()
-		batches, err := w.tier().Copy(ctx, w.remoteLog(x.topic, x.Partition), r.From, r.To)
+		batches, err := w.tier().Copy(ctx, w.node.RemoteLog(x.topic.local(), x.Partition), r.From, r.To)
 		return engine.PatchBatches{Batches: batches}, err
 	}
 	return decodeRange(w.calls.ranges.Call(ctx, source, rangeQuery{x.query(), r, x.partition().LeaderEpoch}))
@@ -274,7 +275,7 @@ func (w *damageWatch) situationOf(x *damagedLog, logs map[int32]readableLog) rep
 			s.Others[broker] = log.copyUnder(p.LeaderEpoch)
 		}
 	}
-	if remote := w.remoteLog(x.topic, x.Partition); !remote.Empty() {
+	if remote := w.node.RemoteLog(x.topic.local(), x.Partition); !remote.Empty() {
 		s.Others[repair.Store] = repair.Copy{Start: remote.Start, End: remote.End, Committed: math.MaxInt64, Matched: true, Narrowed: true}
 	}
 	s.MayBeCompacted, s.Announced = mayBeCompacted(x, s), w.repairs.of(x.log.ID()).announced

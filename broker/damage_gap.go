@@ -16,6 +16,7 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/base/features"
 	"ringlog/internal/repair"
@@ -47,7 +48,7 @@ func (w *damageWatch) acceptGap(ctx context.Context, topic *Topic, log *engine.L
 	}
 	if !q.DryRun { // of two at once, one would make the other's batches look outdated
 		for _, busy := w.accepting.LoadOrStore(log.ID(), nil); busy; _, busy = w.accepting.LoadOrStore(log.ID(), nil) {
-			if sleep(ctx, gapPoll); ctx.Err() != nil {
+			if node.Sleep(ctx, gapPoll); ctx.Err() != nil {
 				return gaps, fmt.Errorf("%w: another accept-gap is still running for %s-%d", ErrLogOffline, topic.Name, q.Partition)
 			}
 		}
@@ -137,7 +138,7 @@ func (w *damageWatch) findLoss(ctx context.Context, name PartitionName, topic *T
 		return nil, err
 	}
 	deadline := time.Now().Add(gapWait)
-	for rejected := make(map[int32]repair.Ranges); ; sleep(ctx, gapPoll) {
+	for rejected := make(map[int32]repair.Ranges); ; node.Sleep(ctx, gapPoll) {
 		x := w.newDamagedLog(name, topic, log)
 		f := &rangeFetcher{watch: w, damaged: &x, rejected: rejected}
 		if len(x.readable.Quarantined) == 0 {
@@ -250,7 +251,7 @@ func (f *rangeFetcher) fillGaps(outcomes gapOutcomes) error {
 
 // awaitGap waits until no replica has the offsets quarantined. It does not wait for refills, and returns their brokers.
 func (w *damageWatch) awaitGap(ctx context.Context, x *damagedLog, lost repair.Ranges) ([]int32, error) {
-	for deadline := time.Now().Add(gapWait); ; sleep(ctx, gapPoll) {
+	for deadline := time.Now().Add(gapWait); ; node.Sleep(ctx, gapPoll) {
 		logs := w.askReplicas([]damagedLog{*x})[0]
 		behind := slices.DeleteFunc(slices.Clone(x.partition().Replicas), func(broker int32) bool {
 			log, responded := logs[broker]
@@ -367,6 +368,6 @@ func (f *rangeFetcher) followTransactions(ctx context.Context, t *repair.Transac
 
 // endOfBatches returns the offset after consecutive batches of which the first has offset.
 func endOfBatches(batches []byte, offset int64) (int64, error) {
-	end, _, err := visitAll([][]byte{batches}, offset, func(record.Batch) (bool, error) { return true, nil })
+	end, _, err := node.VisitAll([][]byte{batches}, offset, func(record.Batch) (bool, error) { return true, nil })
 	return end, err
 }

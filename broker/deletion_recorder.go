@@ -69,7 +69,7 @@ func (r *deletionRecorder) propose(batch *deletionBatch) {
 	r.mu.Unlock()
 	ctx, cancel := context.WithTimeout(r.broker.closing, replicaWaitTimeout)
 	defer cancel()
-	batch.applied, batch.err = r.broker.proposeChange(ctx, batch.command)
+	batch.applied, batch.err = r.broker.node.ProposeChange(ctx, batch.command)
 	close(batch.done)
 	<-r.turn
 }

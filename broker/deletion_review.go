@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/replication"
 	"ringlog/internal/salvage"
@@ -99,7 +100,7 @@ func (d *deletionReviews) run(r *deletionReview, log *engine.Log, leader replica
 	v, err := d.judgeFollower(log, leader)
 	if err == nil && v.setAside { // the leader may know of a change that has yet to arrive here
 		if b.Image().Finalized(meta.FeatureRecordedDeletions) {
-			sleep(b.closing, reviewGrace)
+			node.Sleep(b.closing, reviewGrace)
 		}
 		if err = b.awaitCurrentMetadata(); err == nil {
 			v, err = d.judgeFollower(log, leader)
@@ -126,10 +127,10 @@ func (d *deletionReviews) run(r *deletionReview, log *engine.Log, leader replica
 
 // awaitCurrentMetadata returns when this broker applies every change that was committed before the call.
 func (b *Broker) awaitCurrentMetadata() error {
-	ctx, cancel := context.WithTimeout(b.closing, replicationProposalTimeout)
+	ctx, cancel := context.WithTimeout(b.closing, node.ProposalTimeout)
 	defer cancel()
 	self, _ := b.Image().Broker(b.options.NodeID)
-	_, err := b.proposeChange(ctx, meta.AlterPartitions{Broker: b.options.NodeID, BrokerEpoch: self.Epoch})
+	_, err := b.node.ProposeChange(ctx, meta.AlterPartitions{Broker: b.options.NodeID, BrokerEpoch: self.Epoch})
 	return err
 }
 

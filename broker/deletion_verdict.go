@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/engine/plan"
 	"ringlog/internal/replication"
@@ -56,7 +57,7 @@ func (b *Broker) setAsideRemovedPrefix(ctx context.Context, s *suspect, disk int
 		return err
 	}
 	log := reviewedLog{id: engine.LogID(s.log), timestampAt: func(int64) int64 { return timestamp }, removed: true}
-	config := logConfig(&topic.Config)
+	config := node.LogConfig(&topic.Config)
 	log.state.Epochs, log.state.Next = s.leader.Epochs, s.leader.End
 	log.Retain = plan.Retain{NowMillis: b.Now(), RetentionMillis: config.RetentionMillis, RetentionBytes: config.RetentionBytes, Start: offsets.From, Delete: config.Delete}
 	log.Segments = []plan.Retained{{BaseOffset: offsets.From, NextOffset: offsets.To, CreatedMillis: timestamp, AppendedMillis: timestamp}}
@@ -122,7 +123,7 @@ func (b *Broker) judgeDeletion(log reviewedLog, leader replication.LeaderStart) 
 // timestampAt returns the largest timestamp of the batch with an offset, or -1 if it cannot be read.
 func (b *Broker) timestampAt(log *engine.Log, offset int64) int64 {
 	read := &engine.Read{Parts: []engine.ReadPart{{Log: log, Offset: offset, BytesMax: 1, Bound: engine.BoundNext}}, BytesMax: 1, Aside: true}
-	if b.awaitRead(b.closing, read) != nil {
+	if b.node.AwaitRead(b.closing, read) != nil {
 		return -1
 	}
 	defer read.Release()

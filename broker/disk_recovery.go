@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/replication"
@@ -27,7 +28,7 @@ func (b *Broker) CloseDisk(ctx context.Context, index int) error {
 	r.lockInTurn()
 	image, batch := b.Image(), r.newBatch(b.closing, 0)
 	for topic := range b.Topics() {
-		if slices.ContainsFunc(topic.logs, func(at partitionLog) bool { return at.log != nil && at.log.Disk() == index }) {
+		if slices.ContainsFunc(topic.logs(), func(at node.PartitionLog) bool { return at.Log != nil && at.Log.Disk() == index }) {
 			batch.add(topic, topic.Topic)
 		}
 	}
@@ -41,8 +42,9 @@ func (b *Broker) CloseDisk(ctx context.Context, index int) error {
 // RecoverDisk opens the logs of a disk after engine.Engine.ReopenDisk, and returns the argument of AdmitDisk. As in Recover,
 // a log that cannot be opened stays offline alone.
 func (b *Broker) RecoverDisk(ctx context.Context, index int) (meta.RestartLogs, error) {
-	store, view := b.realEngine, b.view.Load()
-	self, registered := view.image.Broker(b.options.NodeID)
+	store := b.realEngine
+	image, defaults := b.node.View()
+	self, registered := image.Broker(b.options.NodeID)
 	if !registered {
 		return meta.RestartLogs{}, fmt.Errorf("%w: %d", meta.ErrUnknownBroker, b.options.NodeID)
 	}
@@ -50,14 +52,14 @@ func (b *Broker) RecoverDisk(ctx context.Context, index int) (meta.RestartLogs, 
 	var mu sync.Mutex // guards LogsEpochMax
 	var group errgroup.Group
 	group.SetLimit(logOpensParallel)
-	for topic := range view.image.Topics() {
-		config, before := view.defaults.Topic(topic), len(command.Logs)
+	for topic := range image.Topics() {
+		config, before := defaults.Topic(topic), len(command.Logs)
 		for i := range topic.Partitions {
 			partition := &topic.Partitions[i]
-			if disk, placed := store.DiskOf(b.logID(partition)); !b.hosts(partition) || !placed || disk != index {
+			if disk, placed := store.DiskOf(b.node.LogID(partition)); !b.node.Hosts(partition) || !placed || disk != index {
 				continue
 			}
-			spec := b.logSpec(topic, partition, logConfig(&config))
+			spec := b.logSpec(topic, partition, node.LogConfig(&config))
 			command.Logs = append(command.Logs, meta.LogID(spec.ID))
 			if _, frozen := b.lostLogs.frozen.Load(meta.LogID(spec.ID)); frozen {
 				continue
@@ -99,7 +101,7 @@ func (b *Broker) AdmitDisk(ctx context.Context, index int, restart meta.RestartL
 	}
 	if service := b.replication.Load(); service != nil {
 		service.Each(func(n *replication.Node) { n.Recall(before) })
-		if !slices.ContainsFunc(b.disks(), func(d engine.DiskStatus) bool { return d.Err != nil }) {
+		if !slices.ContainsFunc(b.node.Disks(), func(d engine.DiskStatus) bool { return d.Err != nil }) {
 			r.uncertain.Clear() // in a cluster, a log has no records before the metadata knows of it
 		}
 	}
@@ -113,13 +115,13 @@ func (b *Broker) restartLogs(ctx context.Context, command meta.RestartLogs) erro
 		attempt, cancel := context.WithTimeout(ctx, tombstoneProposalTimeout)
 		result, err := b.options.Controller.Propose(attempt, command)
 		if cancel(); err == nil {
-			return b.awaitIndex(ctx, result.(meta.Applied).Index)
+			return b.node.AwaitIndex(ctx, result.(meta.Applied).Index)
 		}
 		if ctx.Err() != nil || errors.Is(err, meta.ErrStaleBroker) || errors.Is(err, meta.ErrEpochsExhausted) {
 			return err
 		}
 		b.limitedLogger.Warn("cannot record the recovery of a disk in the metadata; retrying", "error", err)
-		sleep(ctx, restartLogsRetry)
+		node.Sleep(ctx, restartLogsRetry)
 	}
 }
 
@@ -128,8 +130,8 @@ func (b *Broker) restartLogs(ctx context.Context, command meta.RestartLogs) erro
 func (b *Broker) YieldDisk(ctx context.Context, index int) {
 	var items []rpc.HandoverItem
 	for topic := range b.Topics() {
-		for i := range topic.logs {
-			log, p := topic.logs[i].log, &topic.Partitions[i]
+		for i := range topic.logs() {
+			log, p := topic.logs()[i].Log, &topic.Partitions[i]
 			if log != nil && log.Disk() == index && p.Leader == b.options.NodeID && len(p.ISR) > 1 && log.State().Err == nil {
 				items = append(items, rpc.HandoverItem{Topic: topic.ID, Partition: p.ID, LeaderEpoch: p.LeaderEpoch, Candidates: p.Replicas})
 			}

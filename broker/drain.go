@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/meta"
 )
@@ -49,7 +50,7 @@ func (b *Broker) AnnounceDrain(ctx context.Context, draining bool) {
 	}
 	notice := drainNotice{Epoch: self.Epoch, Draining: draining}
 	b.noteDrain(self.ID, notice)
-	others := slices.DeleteFunc(unfenced(image), func(id int32) bool { return id == self.ID })
+	others := slices.DeleteFunc(node.Unfenced(image), func(id int32) bool { return id == self.ID })
 	b.calls.drain.CallEach(ctx, others, notice)
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/group"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/meta"
@@ -134,7 +135,7 @@ func (s survivor) loss() string {
 func (b *Broker) survey(ctx context.Context, image *meta.Image, names []PartitionName) (bests map[PartitionName]survivor, silent map[int32]error) {
 	var all []survivor
 	if len(names) > 0 && b.options.Cluster != nil {
-		nodes := unfenced(image)
+		nodes := node.Unfenced(image)
 		var responses map[int32][]survivor
 		responses, silent = b.calls.survivors.CallEach(ctx, nodes, names)
 		for _, node := range nodes {
@@ -229,13 +230,13 @@ func (b *Broker) commitsByPartition(ctx context.Context) map[PartitionName]parti
 
 // electUncleanWhereEnabled applies unclean.leader.election.enable while this is the lead broker.
 func (b *Broker) electUncleanWhereEnabled() {
-	for ; b.closing.Err() == nil; sleep(b.closing, uncleanInterval) {
+	for ; b.closing.Err() == nil; node.Sleep(b.closing, uncleanInterval) {
 		image := b.Image()
 		if names := b.uncleanCandidates(image); len(names) > 0 {
 			b.ElectUnclean(b.closing, names)
 			continue
 		}
-		_ = b.await(b.closing, func(now *meta.Image) bool { return now != image })
+		_ = b.node.Await(b.closing, func(now *meta.Image) bool { return now != image })
 	}
 }
 

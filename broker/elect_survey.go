@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/internal/replication"
 	"ringlog/meta"
 )
@@ -14,7 +15,7 @@ const surveyPauseMin, surveyPauseMax = 10 * time.Millisecond, time.Second
 
 // runElector drives a replication.Elector until the broker closes.
 func (b *Broker) runElector() {
-	session := time.Duration(configInteger(b.options.Defaults, "broker.session.timeout.ms")) * time.Millisecond
+	session := time.Duration(node.ConfigInteger(b.options.Defaults, "broker.session.timeout.ms")) * time.Millisecond
 	elector, began := replication.NewElector(b.options.NodeID, session, rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64()))), time.Now()
 	for pause := surveyPauseMin; b.closing.Err() == nil; {
 		image := b.Image()
@@ -22,7 +23,7 @@ func (b *Broker) runElector() {
 		asked := time.Since(began)
 		items, brokers := elector.Plan(asked, image)
 		if len(items) == 0 {
-			_ = b.await(b.closing, changed)
+			_ = b.node.Await(b.closing, changed)
 			continue
 		}
 		if command := elector.Decide(asked, image, items, b.surveyLogs(items, brokers)); len(command.Verdicts) > 0 {
@@ -30,7 +31,7 @@ func (b *Broker) runElector() {
 		}
 		b.electUncleanIfEnabled(elector.Blocked())
 		ctx, cancel := context.WithTimeout(b.closing, pause)
-		if pause = min(2*pause, surveyPauseMax); b.await(ctx, changed) == nil {
+		if pause = min(2*pause, surveyPauseMax); b.node.Await(ctx, changed) == nil {
 			pause = surveyPauseMin
 		}
 		cancel()
@@ -69,9 +70,9 @@ func (b *Broker) serveLogSurvey(_ context.Context, items []replication.SurveyIte
 
 // applySurvey proposes the verdicts and logs what they reveal. One that fails is decided again.
 func (b *Broker) applySurvey(image *meta.Image, command meta.ApplySurvey) {
-	ctx, cancel := context.WithTimeout(b.closing, replicationProposalTimeout)
+	ctx, cancel := context.WithTimeout(b.closing, node.ProposalTimeout)
 	defer cancel()
-	applied, err := b.proposeChange(ctx, command.At(image))
+	applied, err := b.node.ProposeChange(ctx, command.At(image))
 	if err != nil {
 		return
 	}

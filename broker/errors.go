@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 
+	"ringlog/broker/internal/node"
 	"ringlog/coord"
 	"ringlog/engine"
 	"ringlog/internal/replication"
@@ -13,23 +14,23 @@ import (
 // and meta pass through, wrapped.
 var (
 	// ErrUnknownTopic is returned when no topic has that name.
-	ErrUnknownTopic = errors.New("broker: unknown topic")
+	ErrUnknownTopic = node.ErrUnknownTopic
 	// ErrUnknownTopicID is returned when no topic has that id: it was deleted,
 	// perhaps created again, or never existed.
-	ErrUnknownTopicID = errors.New("broker: unknown topic id")
+	ErrUnknownTopicID = node.ErrUnknownTopicID
 	// ErrUnknownPartition is returned for a partition number that the topic does not have.
-	ErrUnknownPartition = errors.New("broker: unknown partition")
+	ErrUnknownPartition = node.ErrUnknownPartition
 	// ErrNotLeader is returned when another broker leads the partition, or none.
-	ErrNotLeader = errors.New("broker: not the leader of the partition")
+	ErrNotLeader = node.ErrNotLeader
 	// ErrLogOffline is returned when the partition's log could not be opened; the
 	// cause is wrapped beside it.
-	ErrLogOffline = errors.New("broker: the partition's log is offline")
+	ErrLogOffline = node.ErrLogOffline
 	// ErrFencedLeaderEpoch is returned when the client knows an older leader
 	// epoch than the broker (KIP-320).
-	ErrFencedLeaderEpoch = errors.New("broker: fenced leader epoch")
+	ErrFencedLeaderEpoch = node.ErrFencedLeaderEpoch
 	// ErrUnknownLeaderEpoch is returned when the client knows a newer leader
 	// epoch than the broker (KIP-320).
-	ErrUnknownLeaderEpoch = errors.New("broker: unknown leader epoch")
+	ErrUnknownLeaderEpoch = node.ErrUnknownLeaderEpoch
 	// ErrBatchTooLarge is returned for a batch above the topic's max.message.bytes.
 	ErrBatchTooLarge = errors.New("broker: batch larger than max.message.bytes")
 	// ErrNotEnoughReplicas is returned for acks=all when fewer replicas are in
@@ -55,11 +56,11 @@ var (
 	// ErrControlPlane is returned when the controller did not take a command, or
 	// its outcome is not known: no leader, no time, no quorum. The cause is
 	// wrapped beside it; the same request may succeed later.
-	ErrControlPlane = errors.New("broker: the controller is not responding")
+	ErrControlPlane = node.ErrControlPlane
 	// ErrNoProducerIDs is returned when no producer id is to be had now.
 	ErrNoProducerIDs = errors.New("broker: no producer id available")
 	// ErrClosed is returned when the broker is shutting down.
-	ErrClosed = errors.New("broker: closed")
+	ErrClosed = node.ErrClosed
 )
 
 // Errors of the layers below that frontends have to tell apart and may not

@@ -3,6 +3,7 @@ package broker
 import (
 	"slices"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/record"
 )
@@ -12,7 +13,7 @@ func abortedIn(part *engine.ReadPart) ([]engine.AbortedTxn, error) {
 	if len(part.Batches) == 0 {
 		return nil, nil
 	}
-	end, _, err := visitAll(part.Batches[len(part.Batches)-1:], part.Offset, func(record.Batch) (bool, error) { return true, nil })
+	end, _, err := node.VisitAll(part.Batches[len(part.Batches)-1:], part.Offset, func(record.Batch) (bool, error) { return true, nil })
 	if err != nil {
 		end = part.Frontiers.Stable // end only narrows the search
 	}
@@ -30,7 +31,7 @@ func withRecords(aborted []engine.AbortedTxn, batches [][]byte) ([]engine.Aborte
 		return nil, nil
 	}
 	offsets := map[int64][]int64{}
-	_, _, err := visitAll(batches, 0, func(batch record.Batch) (bool, error) {
+	_, _, err := node.VisitAll(batches, 0, func(batch record.Batch) (bool, error) {
 		if batch.Transactional() {
 			offsets[batch.ProducerID()] = append(offsets[batch.ProducerID()], batch.BaseOffset())
 		}

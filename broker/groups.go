@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 
+	"ringlog/broker/internal/node"
 	"ringlog/coord"
 	"ringlog/group"
 	"ringlog/meta"
@@ -43,33 +44,33 @@ func (g *groups) init(b *Broker, nowMillis func() int64) {
 func groupConfig(d *meta.Defaults) *group.Config {
 	const millisPerMinute = 60_000
 	return &group.Config{
-		OffsetMetadataBytesMax:     int(configInteger(d, "offset.metadata.max.bytes")),
+		OffsetMetadataBytesMax:     int(node.ConfigInteger(d, "offset.metadata.max.bytes")),
 		OffsetsRetentionMillis:     d.Expiry("offsets.retention.minutes") * millisPerMinute,
-		OffsetsCheckIntervalMillis: configInteger(d, "offsets.retention.check.interval.ms"),
+		OffsetsCheckIntervalMillis: node.ConfigInteger(d, "offsets.retention.check.interval.ms"),
 
-		SessionTimeoutMinMillis:     configInteger(d, "group.min.session.timeout.ms"),
-		SessionTimeoutMaxMillis:     configInteger(d, "group.max.session.timeout.ms"),
-		InitialRebalanceDelayMillis: configInteger(d, "group.initial.rebalance.delay.ms"),
-		MembersMax:                  int(configInteger(d, "group.max.size")),
+		SessionTimeoutMinMillis:     node.ConfigInteger(d, "group.min.session.timeout.ms"),
+		SessionTimeoutMaxMillis:     node.ConfigInteger(d, "group.max.session.timeout.ms"),
+		InitialRebalanceDelayMillis: node.ConfigInteger(d, "group.initial.rebalance.delay.ms"),
+		MembersMax:                  int(node.ConfigInteger(d, "group.max.size")),
 
 		Consumer: consumerGroupConfig(d),
-		Streams:  group.NewStreamsConfig(d, int(configInteger(d, "group.streams.max.size"))),
+		Streams:  group.NewStreamsConfig(d, int(node.ConfigInteger(d, "group.streams.max.size"))),
 		Share: group.ShareConfig{
 			SessionTimeoutMillis:    boundedSetting(d, "group.share.", "session.timeout.ms"),
 			HeartbeatIntervalMillis: boundedSetting(d, "group.share.", "heartbeat.interval.ms"),
-			MembersMax:              int(configInteger(d, "group.share.max.size")),
+			MembersMax:              int(node.ConfigInteger(d, "group.share.max.size")),
 		},
 	}
 }
 
 func boundedSetting(d *meta.Defaults, prefix, name string) group.SettingMillis {
-	return group.SettingMillis{Value: configInteger(d, prefix+name), Min: configInteger(d, prefix+"min."+name), Max: configInteger(d, prefix+"max."+name)}
+	return group.SettingMillis{Value: node.ConfigInteger(d, prefix+name), Min: node.ConfigInteger(d, prefix+"min."+name), Max: node.ConfigInteger(d, prefix+"max."+name)}
 }
 
 // consumerGroupConfig reads what operators have set for consumer groups.
 func consumerGroupConfig(d *meta.Defaults) group.ConsumerConfig {
 	setting := func(name string) group.SettingMillis { return boundedSetting(d, "group.consumer.", name) }
-	migration, known := group.ParseMigrationPolicy(configText(d, "group.consumer.migration.policy"))
+	migration, known := group.ParseMigrationPolicy(node.ConfigText(d, "group.consumer.migration.policy"))
 	if !known {
 		panic("broker: group.consumer.migration.policy was not checked")
 	}
@@ -77,8 +78,8 @@ func consumerGroupConfig(d *meta.Defaults) group.ConsumerConfig {
 		SessionTimeoutMillis:     setting("session.timeout.ms"),
 		HeartbeatIntervalMillis:  setting("heartbeat.interval.ms"),
 		AssignmentIntervalMillis: setting("assignment.interval.ms"),
-		MembersMax:               int(configInteger(d, "group.consumer.max.size")),
-		Assignors:                meta.ParseConfigList(configText(d, "group.consumer.assignors")),
+		MembersMax:               int(node.ConfigInteger(d, "group.consumer.max.size")),
+		Assignors:                meta.ParseConfigList(node.ConfigText(d, "group.consumer.assignors")),
 		Migration:                migration,
 	}
 }
@@ -247,23 +248,4 @@ func (b *Broker) CountGroups(ctx context.Context) (total group.Counts) {
 		total.Offsets += c.Offsets
 	}
 	return total
-}
-
-// groupPartition is the partition of the offsets topic that a group belongs to, as Kafka has it: Java's hash of
-// the id, without its sign. Tools that look into the topic count on it.
-func groupPartition(groupID string, partitions int) int {
-	var hash int32
-	for _, r := range groupID {
-		if r < 0x10000 {
-			hash = 31*hash + r
-			continue
-		}
-		r -= 0x10000 // Java hashes the two halves that it makes of this one
-		hash = 31*hash + (0xd800 + r>>10)
-		hash = 31*hash + (0xdc00 + r&0x3ff)
-	}
-	if hash == -1<<31 {
-		hash = 0
-	}
-	return int(max(hash, -hash)) % partitions
 }

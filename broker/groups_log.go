@@ -75,7 +75,7 @@ func (l coordinatorLog) Load(ctx context.Context, partition, epoch int32, visit 
 	var reader record.Reader
 	defer reader.Close()
 	loss := newLossDater(p)
-	err = l.broker.scanBy(ctx, log, log.Frontiers().Start, groupReadBytes, func(batch record.Batch) (bool, error) {
+	err = l.broker.node.ScanBy(ctx, log, log.Frontiers().Start, groupReadBytes, func(batch record.Batch) (bool, error) {
 		if err := rejectGivenUp(log, p, batch); err != nil || batch.Control() {
 			return true, err
 		}

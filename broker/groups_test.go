@@ -1,6 +1,10 @@
 package broker
 
-import "testing"
+import (
+	"testing"
+
+	"ringlog/broker/internal/node"
+)
 
 // The partition of a group is Java's: Math.abs(id.hashCode()) % partitions, where the hash goes over UTF-16 units. The hashes
 // are those that Java's documentation of String.hashCode gives by its formula.
@@ -23,7 +27,7 @@ func TestAGroupBelongsToThePartitionThatKafkaPutsItIn(t *testing.T) {
 			want = 0
 		}
 		for _, partitions := range []int{1, 7, 50} {
-			if got := groupPartition(id, partitions); got != int(want)%partitions {
+			if got := node.GroupPartition(id, partitions); got != int(want)%partitions {
 				t.Errorf("group %q of %d partitions: %d, want %d", id, partitions, got, int(want)%partitions)
 			}
 		}

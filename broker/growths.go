@@ -131,7 +131,7 @@ func (g *groups) endGrowthsUpTo(index uint64) error {
 	b := g.broker
 	ctx, cancel := context.WithTimeout(b.closing, b.options.TopicReadyTimeout)
 	defer cancel()
-	if err := b.awaitIndex(ctx, index); err != nil {
+	if err := b.node.AwaitIndex(ctx, index); err != nil {
 		return err
 	}
 	topic, ok := b.Image().Topic(meta.OffsetsTopic)
@@ -152,7 +152,7 @@ func (g *groups) endGrowthsUpTo(index uint64) error {
 	if _, err := b.options.Controller.Propose(ctx, meta.EndGrowths{Broker: b.options.NodeID, Index: index}); err != nil {
 		return err
 	}
-	return b.await(ctx, func(image *meta.Image) bool {
+	return b.node.Await(ctx, func(image *meta.Image) bool {
 		return !slices.ContainsFunc(image.Growths(), func(growth *meta.Growth) bool {
 			return growth.Index <= index && slices.Contains(growth.Brokers, b.options.NodeID)
 		})

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/replication"
 	"ringlog/meta"
@@ -49,7 +50,7 @@ func (b *Broker) PrepareShutdown(ctx context.Context) {
 		}
 		ctx, cancel := context.WithTimeout(ctx, wait/3)
 		defer cancel()
-		for ; ctx.Err() == nil; sleep(ctx, successorPollMin) { // otherwise fencing elects the leaders
+		for ; ctx.Err() == nil; node.Sleep(ctx, successorPollMin) { // otherwise fencing elects the leaders
 			if stale, _ := b.electSuccessors(ctx, image, command); !stale {
 				break
 			}
@@ -89,7 +90,7 @@ func pollSuccessors(ctx context.Context, wait time.Duration, check func(last boo
 		if last := !time.Now().Before(deadline); check(last) || last {
 			return
 		}
-		sleep(ctx, pause)
+		node.Sleep(ctx, pause)
 	}
 }
 
@@ -99,9 +100,9 @@ func (b *Broker) electSuccessors(ctx context.Context, image *meta.Image, command
 	if len(command.Elections) == 0 {
 		return false, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, replicationProposalTimeout)
+	ctx, cancel := context.WithTimeout(ctx, node.ProposalTimeout)
 	defer cancel()
-	applied, err := b.proposeChange(ctx, command.At(image))
+	applied, err := b.node.ProposeChange(ctx, command.At(image))
 	return slices.ContainsFunc(applied.Errors, func(err error) bool {
 		return errors.Is(err, meta.ErrStalePartition) || errors.Is(err, meta.ErrIneligibleReplica)
 	}), err
@@ -172,7 +173,7 @@ func resumeLeaders(service *replication.Service, items []rpc.HandoverItem, resum
 // settleElections repeats a failed command, which has one election per item, until its outcome is known. It may still
 // be committed, so the leaders must yield until then. The result is false if the broker closes first.
 func (b *Broker) settleElections(items []rpc.HandoverItem, decidedOn *meta.Image, failed meta.ElectLeaders) bool {
-	for ; b.closing.Err() == nil; sleep(b.closing, handoverRetry) {
+	for ; b.closing.Err() == nil; node.Sleep(b.closing, handoverRetry) {
 		var command meta.ElectLeaders
 		image := b.Image()
 		for i, item := range items {
@@ -194,7 +195,7 @@ func handedOver(image *meta.Image, item *rpc.HandoverItem) bool {
 
 // handOver has the leaders of partitions pass them on, and returns one error per item.
 func (b *Broker) handOver(ctx context.Context, image *meta.Image, items []rpc.HandoverItem) []error {
-	ctx, cancel := b.withClosing(ctx)
+	ctx, cancel := b.node.WithClosing(ctx)
 	defer cancel()
 	done, rest := rpc.RequestHandovers(ctx, b.calls.handover, image, items)
 	_, err := b.electSuccessors(ctx, image, rest)
@@ -210,7 +211,7 @@ func (b *Broker) handOver(ctx context.Context, image *meta.Image, items []rpc.Ha
 		}
 		return errs, count
 	}
-	b.awaitFor(ctx, replicationProposalTimeout, func(image *meta.Image) bool {
+	b.awaitFor(ctx, node.ProposalTimeout, func(image *meta.Image) bool {
 		_, count := failed(image)
 		return count <= len(items)-done-len(rest.Elections)
 	})

@@ -26,11 +26,11 @@ func (b *Broker) LagTotals() []lag.Total {
 // CoordinatorNode returns the broker that coordinates a group, which may be meta.NoLeader. It returns false if the
 // offsets topic does not exist.
 func (b *Broker) CoordinatorNode(groupID string) (node int32, ok bool) {
-	topic, ok := b.Image().Topic(meta.OffsetsTopic)
-	if !ok {
+	p, err := b.node.CoordinatorPartition(meta.OffsetsTopic, groupID)
+	if err != nil {
 		return meta.NoLeader, false
 	}
-	return topic.Partitions[groupPartition(groupID, len(topic.Partitions))].Leader, true
+	return p.Leader, true
 }
 
 // LocalFrontiers returns the positions of this broker's replica of a partition, or false if it has no open one.

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/meta"
 )
 
@@ -26,7 +27,7 @@ const (
 func (b *Broker) internalMinISR(image *meta.Image, name string, replicas int) string {
 	switch {
 	case name == meta.TransactionsTopic && b.isSet(transactionMinISRSetting):
-		return configText(b.options.Defaults, transactionMinISRSetting)
+		return node.ConfigText(b.options.Defaults, transactionMinISRSetting)
 	case name == meta.OffsetsTopic && replicas == 2 && !b.minISRChosen(image):
 		return "1" // Kafka's default; with 2, groups would stop whenever one broker does
 	}
@@ -122,7 +123,7 @@ func (b *Broker) warnAboutInternalTopic(topic *meta.Topic, s internalTopicState)
 		b.log.Warn("the replication factor setting does not apply to an existing internal topic; change it with ringlog cluster balance --replication-factor",
 			"topic", topic.Name, "replicas", s.replicas, "setting", setting, "wanted", s.wantedReplicas)
 	}
-	if b.isSet(transactionMinISRSetting) && topic.Name == meta.TransactionsTopic && strconv.Itoa(s.minISR) != configText(b.options.Defaults, transactionMinISRSetting) {
+	if b.isSet(transactionMinISRSetting) && topic.Name == meta.TransactionsTopic && strconv.Itoa(s.minISR) != node.ConfigText(b.options.Defaults, transactionMinISRSetting) {
 		b.log.Warn("transaction.state.log.min.isr does not apply, because min.insync.replicas was changed on the topic", "topic", topic.Name, "min_insync_replicas", s.minISR)
 	}
 	switch {

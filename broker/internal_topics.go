@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"strconv"
 
+	"ringlog/broker/internal/node"
 	"ringlog/coord"
 	"ringlog/meta"
 )
@@ -51,7 +52,7 @@ func (b *Broker) findCoordinator(ctx context.Context, name, key string) (*meta.B
 		return nil, err
 	}
 	image := b.Image()
-	leader := topic.Partitions[groupPartition(key, len(topic.Partitions))].Leader
+	leader := topic.Partitions[node.GroupPartition(key, len(topic.Partitions))].Leader
 	coordinator, ok := image.Broker(leader)
 	if !ok {
 		return nil, fmt.Errorf("%w: the coordinator partition of %q has no leader", ErrCoordinatorUnavailable, key)
@@ -64,7 +65,7 @@ func (b *Broker) ensureInternalTopic(ctx context.Context, name string) (*meta.To
 	if topic, ok := b.Image().Topic(name); ok {
 		return topic, nil
 	}
-	ctx, cancel := b.withClosing(ctx)
+	ctx, cancel := b.node.WithClosing(ctx)
 	defer cancel()
 	select {
 	case b.groups.creating <- struct{}{}:
@@ -99,7 +100,7 @@ func (b *Broker) createInternalTopic(ctx context.Context, name string) (*meta.To
 		Configs: map[string]string{
 			"cleanup.policy":   "compact",
 			"compression.type": "producer",
-			"segment.bytes":    strconv.FormatInt(configInteger(d, prefix+"segment.bytes"), 10),
+			"segment.bytes":    strconv.FormatInt(node.ConfigInteger(d, prefix+"segment.bytes"), 10),
 		},
 	}
 	if name == meta.TransactionsTopic {
@@ -110,8 +111,8 @@ func (b *Broker) createInternalTopic(ctx context.Context, name string) (*meta.To
 			topic.Configs[change.Name] = change.Value
 		}
 	}
-	b.intend(&topic, int16(configInteger(d, prefix+"replication.factor")))
-	if err := topic.Draw(rand.Reader, int(configInteger(d, prefix+"num.partitions"))); err != nil {
+	b.intend(&topic, int16(node.ConfigInteger(d, prefix+"replication.factor")))
+	if err := topic.Draw(rand.Reader, int(node.ConfigInteger(d, prefix+"num.partitions"))); err != nil {
 		return nil, err
 	}
 	result, err := b.options.Controller.Propose(ctx, meta.CreateTopics{Topics: []meta.NewTopic{topic}})
@@ -121,7 +122,7 @@ func (b *Broker) createInternalTopic(ctx context.Context, name string) (*meta.To
 	index, made := result.(meta.CreateTopicsResult).Index, result.(meta.CreateTopicsResult).Topics[0]
 	answers := []CreatedTopic{{Name: made.Name, Topic: made.Topic, Err: made.Err}}
 	if errors.Is(made.Err, meta.ErrTopicExists) { // another broker was faster
-		err := b.await(ctx, func(image *meta.Image) bool {
+		err := b.node.Await(ctx, func(image *meta.Image) bool {
 			_, ok := image.Topic(name)
 			return ok
 		})

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/group"
 	"ringlog/internal/base/census"
@@ -128,23 +129,10 @@ func (w *lagWatch) run() {
 			return
 		case <-ticker.C:
 		case <-w.hurry:
-			sleep(ctx, lagHurryInterval-time.Since(hastened))
+			node.Sleep(ctx, lagHurryInterval-time.Since(hastened))
 			hastened = time.Now()
 		}
 		w.round(ctx)
-	}
-}
-
-// sleep waits for so long, or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	if d <= 0 {
-		return
-	}
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
 	}
 }
 

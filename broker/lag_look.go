@@ -5,6 +5,7 @@ import (
 	"math"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/group"
 	"ringlog/lag"
@@ -229,13 +230,13 @@ func (l *lagLook) knownTimestamp(key lagRecord) (millis int64, ok bool) {
 // read asks for a byte and gets the batch that holds it (KIP-74).
 func (l *lagLook) read(ctx context.Context, log *engine.Log, offset int64) (millis int64, ok bool) {
 	read := &engine.Read{Parts: []engine.ReadPart{{Log: log, Offset: offset, BytesMax: 1}}, BytesMax: 1, Aside: true, SkipRemoved: true}
-	if err := l.broker.awaitRead(ctx, read); err != nil {
+	if err := l.broker.node.AwaitRead(ctx, read); err != nil {
 		return 0, false // retention has passed it, or the log is closed or damaged: the next round sees
 	}
 	defer read.Release()
 	var reader record.Reader
 	defer reader.Close()
-	_, _, err := visitAll(read.Parts[0].Batches, offset, func(batch record.Batch) (bool, error) {
+	_, _, err := node.VisitAll(read.Parts[0].Batches, offset, func(batch record.Batch) (bool, error) {
 		if batch.Control() {
 			millis, ok = markerTimestamp, true
 			return false, nil
@@ -255,7 +256,7 @@ func (l *lagLook) read(ctx context.Context, log *engine.Log, offset int64) (mill
 // pause lets others go first from time to time.
 func (l *lagLook) pause(ctx context.Context) {
 	if time.Since(l.since) >= lagBusyMax {
-		sleep(ctx, lagPause)
+		node.Sleep(ctx, lagPause)
 		l.since = time.Now()
 	}
 }

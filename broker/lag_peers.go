@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/group"
 	"ringlog/lag"
 )
@@ -106,7 +107,7 @@ func (b *Broker) ClusterLag(ctx context.Context) lag.Snapshot {
 	}
 	ctx, cancel := context.WithTimeout(ctx, lagSnapshotTimeout)
 	defer cancel()
-	others := slices.DeleteFunc(unfenced(b.Image()), func(node int32) bool { return node == b.options.NodeID })
+	others := slices.DeleteFunc(node.Unfenced(b.Image()), func(node int32) bool { return node == b.options.NodeID })
 	snapshots, _ := b.calls.lagSnapshot.CallEach(ctx, others, nil)
 	for _, node := range others {
 		s := snapshots[node]

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/group"
 	"ringlog/lag"
 	"ringlog/meta"
@@ -56,7 +57,7 @@ func (w *lagWatch) lookAtQueues(ctx context.Context, plan *lagPlan) {
 				plan.needs.queuePartitions = min(watched, lagOffsetsMax) // the last queue may exceed the bound
 				plan.needs.series += max(len(look.Topics), 1)
 			}
-			w.take(int32(groupPartition(q.GroupID, len(topic.Partitions))), look)
+			w.take(int32(node.GroupPartition(q.GroupID, len(topic.Partitions))), look)
 		}
 	}
 	slices.SortFunc(queues, func(a, b *Queue) int { return strings.Compare(a.GroupID, b.GroupID) })

@@ -56,7 +56,7 @@ func (b *Broker) hashLedLogs(topic *Topic) (hash uint64) {
 			continue
 		}
 		log, err := b.leaderLog(topic, p.ID, LeaderEpochAny)
-		if err != nil || !b.remoteLog(topic, p.ID).Empty() {
+		if err != nil || !b.node.RemoteLog(topic.local(), p.ID).Empty() {
 			return 0
 		}
 		frontiers := log.Frontiers()

@@ -108,7 +108,7 @@ func (b *Broker) leaderFaults(ctx context.Context, image *meta.Image, names []Pa
 		for _, fault := range responses[leader].Faults {
 			faults[fault.PartitionName] = fault.Reason
 		}
-		_ = b.awaitIndex(ctx, responses[leader].Index) // otherwise the election fails, and can be repeated
+		_ = b.node.AwaitIndex(ctx, responses[leader].Index) // otherwise the election fails, and can be repeated
 	}
 	return faults, silent
 }
@@ -120,14 +120,14 @@ type leaderFaultsResponse struct {
 }
 
 func (b *Broker) serveLeaderFaults(ctx context.Context, request leaderFaultsRequest) (response leaderFaultsResponse, err error) {
-	image, disks := b.Image(), b.disks()
+	image, disks := b.Image(), b.node.Disks()
 	asked := make(map[PartitionName]bool, len(request.Withdraw))
 	for _, name := range request.Withdraw {
 		asked[name] = true
 	}
 	var withdrawn []meta.LogID
 	for topic := range b.Topics() {
-		for i := range topic.logs {
+		for i := range topic.logs() {
 			p := &topic.Partitions[i]
 			if p.Leader != b.options.NodeID {
 				continue
@@ -141,7 +141,7 @@ func (b *Broker) serveLeaderFaults(ctx context.Context, request leaderFaultsRequ
 			case b.draining(topic.ID, p.ID):
 				reason += "; a follower is copying its records and will then lead"
 			case asked[name] && broken && image.Finalized(meta.FeatureDisks) && slices.ContainsFunc(p.Replicas, func(id int32) bool { return id != p.Leader && image.Alive(id) }):
-				withdrawn = append(withdrawn, meta.LogID(b.logID(p)))
+				withdrawn = append(withdrawn, meta.LogID(b.node.LogID(p)))
 			}
 			response.Faults = append(response.Faults, leaderFault{name, reason})
 		}
@@ -154,16 +154,16 @@ func (b *Broker) serveLeaderFaults(ctx context.Context, request leaderFaultsRequ
 
 // storageFault returns why the local log rejects or holds up appends, or "". broken is false if it only lacks space.
 func (t *Topic) storageFault(partition int32, disks []engine.DiskStatus) (reason string, broken bool) {
-	switch at := &t.logs[partition]; {
-	case at.err != nil:
-		return at.err.Error(), true
-	case at.log == nil:
+	switch at := &t.logs()[partition]; {
+	case at.Err != nil:
+		return at.Err.Error(), true
+	case at.Log == nil:
 		return "", false
-	case at.log.Failure() != nil:
-		return at.log.Failure().Error(), true
-	case disks[at.log.Disk()].Stalled:
+	case at.Log.Failure() != nil:
+		return at.Log.Failure().Error(), true
+	case disks[at.Log.Disk()].Stalled:
 		return "its disk is not responding", true
-	case disks[at.log.Disk()].Full:
+	case disks[at.Log.Disk()].Full:
 		return "its disk is full", false
 	}
 	return "", false

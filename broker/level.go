@@ -29,7 +29,7 @@ func (b *Broker) FinalizeLevel(ctx context.Context, level meta.FeatureLevel, val
 	case validateOnly:
 		return nil
 	}
-	_, err := b.proposeChange(ctx, meta.RaiseLevel{Level: level})
+	_, err := b.node.ProposeChange(ctx, meta.RaiseLevel{Level: level})
 	return err
 }
 

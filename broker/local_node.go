@@ -11,6 +11,7 @@ import (
 	"slices"
 	"sync"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/salvage"
@@ -24,22 +25,15 @@ type localLogs interface {
 	Topics() iter.Seq[*Topic]
 	Topic(name []byte) (*Topic, error)
 	TopicByID(meta.TopicID) (*Topic, error)
-	hosts(*meta.Partition) bool
-	logID(*meta.Partition) engine.LogID
-	remoteLog(topic *Topic, partition int32) meta.RemoteLog
 	isForeignDeletion(meta.LogID) bool
-	proposeChange(context.Context, meta.Command) (meta.Applied, error)
 
-	disks() []engine.DiskStatus
-	diskOf(engine.LogID) int
-	orphans(*meta.Image) map[engine.LogID]bool
-	awaitRead(context.Context, *engine.Read) error
 	removeLog(context.Context, engine.LogID) error
 }
 
 // localNode does not change after init, so it may be copied. Its fields are those of Broker and Options.
 type localNode struct {
 	localLogs
+	node          *node.Node
 	nodeID        int32
 	cluster       *Cluster // nil on a standalone broker
 	engine        engine.API
@@ -53,13 +47,13 @@ type localNode struct {
 }
 
 func (n *localNode) init(b *Broker) {
-	*n = localNode{localLogs: b, nodeID: b.options.NodeID, cluster: b.options.Cluster, engine: b.engine, realEngine: b.realEngine,
-		calls: &b.calls, log: b.log, limitedLogger: b.limitedLogger, closing: b.closing, background: &b.reconciler.retry}
+	*n = localNode{localLogs: b, node: &b.node, nodeID: b.options.NodeID, cluster: b.options.Cluster, engine: b.engine, realEngine: b.realEngine,
+		calls: &b.calls, log: b.log, limitedLogger: b.limitedLogger, closing: b.closing, background: b.reconciler.retry}
 }
 
 // logDirectory returns the path of a directory on a disk, or "" if the disk has no real files.
 func (n *localNode) logDirectory(disk int, name string) string {
-	root := n.disks()[disk].Directory
+	root := n.node.Disks()[disk].Directory
 	if root == "" {
 		return ""
 	}
@@ -75,7 +69,7 @@ func (n *localNode) openForSalvage(log *engine.Log) *salvage.OpenLog {
 		for {
 			part := engine.ReadPart{Log: log, Offset: offset, BytesMax: salvageReadBytes, Bound: engine.BoundNext}
 			read := &engine.Read{Parts: []engine.ReadPart{part}, BytesMax: salvageReadBytes, Aside: true}
-			if err := n.awaitRead(ctx, read); err != nil {
+			if err := n.node.AwaitRead(ctx, read); err != nil {
 				return err
 			}
 			var batches []byte // a copy, so that a slow disk pins none of the engine's memory
@@ -84,10 +78,10 @@ func (n *localNode) openForSalvage(log *engine.Log) *salvage.OpenLog {
 			}
 			final := len(batches) > 0 || offset >= read.Parts[0].Frontiers.Next
 			if read.Release(); final {
-				_, _, err := visitAll([][]byte{batches}, offset, func(batch record.Batch) (bool, error) { return true, visit(batch) })
+				_, _, err := node.VisitAll([][]byte{batches}, offset, func(batch record.Batch) (bool, error) { return true, visit(batch) })
 				return err
 			}
-			sleep(ctx, emptyAnswerPause)
+			node.Sleep(ctx, node.EmptyAnswerPause)
 		}
 	}}
 }
@@ -95,7 +89,7 @@ func (n *localNode) openForSalvage(log *engine.Log) *salvage.OpenLog {
 // copiesOf returns the directories of a log. A restored disk can leave it with several.
 func (n *localNode) copiesOf(s *suspect) (copies []logCopy, err error) {
 	log, open := n.engine.Log(engine.LogID(s.log))
-	for _, disk := range n.disks() {
+	for _, disk := range n.node.Disks() {
 		if disk.Err != nil {
 			if n.realEngine != nil && slices.Contains(n.realEngine.LogsOn(disk.Index), engine.LogID(s.log)) {
 				return nil, disk.Err
@@ -111,7 +105,7 @@ func (n *localNode) copiesOf(s *suspect) (copies []logCopy, err error) {
 			copies = append(copies, logCopy{disk.Index, path})
 		}
 	}
-	if open && len(copies) > 0 || len(n.disks()) == 1 { // opening a log settles its interrupted moves
+	if open && len(copies) > 0 || len(n.node.Disks()) == 1 { // opening a log settles its interrupted moves
 		return copies, nil
 	}
 	moves, err := s.moves()
@@ -121,7 +115,7 @@ func (n *localNode) copiesOf(s *suspect) (copies []logCopy, err error) {
 // interruptedMoves returns the whole logs that moves between disks have left on the online disks.
 func (n *localNode) interruptedMoves() (map[meta.LogID][]logCopy, error) {
 	moves := make(map[meta.LogID][]logCopy)
-	for _, disk := range n.disks() {
+	for _, disk := range n.node.Disks() {
 		if disk.Err != nil || disk.Directory == "" {
 			continue
 		}

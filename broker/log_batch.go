@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/meta"
 )
@@ -38,15 +39,14 @@ func (r *reconciler) newBatch(ctx context.Context, budget int) *logBatch {
 // add queues the logs of a topic. previous is what this broker has served of it so far, or nil.
 func (x *logBatch) add(previous *Topic, topic *meta.Topic) {
 	r, b := x.r, x.r.broker
-	opened := &Topic{Topic: topic, Config: r.defaults.Topic(topic), logs: make([]partitionLog, len(topic.Partitions)), takesLetters: topic.TakesDeadLetters()}
-	opened.setCodec(&opened.Config)
-	config, deferred := logConfig(&opened.Config), 0
+	opened := (*Topic)(node.NewTopic(topic, r.defaults.Topic(topic)))
+	config, deferred := node.LogConfig(&opened.Config), 0
 	for i := range topic.Partitions {
-		partition, at := &topic.Partitions[i], &opened.logs[i]
-		if !b.hosts(partition) {
+		partition, at := &topic.Partitions[i], &opened.logs()[i]
+		if !b.node.Hosts(partition) {
 			continue
 		}
-		id, log := b.logID(partition), previous.localLog(partition.ID)
+		id, log := b.node.LogID(partition), previous.localLog(partition.ID)
 		current, _ := b.engine.Log(id)
 		var offline error // also while its disk is being recovered
 		if current != nil {
@@ -54,28 +54,28 @@ func (x *logBatch) add(previous *Topic, topic *meta.Topic) {
 		}
 		served := log != nil && log == current && offline == nil
 		if served && b.options.Cluster != nil && previous.Config == opened.Config {
-			*at = previous.logs[i] // at most its role has changed
+			*at = previous.logs()[i] // at most its role has changed
 			continue
 		}
-		if at.counters = previous.countersOf(partition.ID); at.counters == nil {
-			at.counters = new(partitionCounters)
+		if at.Counters = previous.countersOf(partition.ID); at.Counters == nil {
+			at.Counters = new(node.PartitionCounters)
 		}
-		if at.err = offline; offline != nil {
+		if at.Err = offline; offline != nil {
 			continue
 		}
 		open := func() (*engine.Log, error) { return r.openLog(x.ctx, previous, topic, partition, config) }
 		if served && (b.options.Cluster != nil || led(previous, partition)) {
-			at.log, at.err = open() // it needs no response from the shard
+			at.Log, at.Err = open() // it needs no response from the shard
 			continue
 		}
 		if r.mustWait(id) {
 			r.postpone(id, at)
 			continue
 		}
-		if at.err = r.late.takeError(id); at.err != nil {
+		if at.Err = r.late.takeError(id); at.Err != nil {
 			continue
 		}
-		if at.deferred = x.defers(previous, topic, partition); at.deferred {
+		if at.Deferred = x.defers(previous, topic, partition); at.Deferred {
 			deferred++
 			continue
 		}
@@ -88,16 +88,16 @@ func (x *logBatch) add(previous *Topic, topic *meta.Topic) {
 // Coordinators expect the logs of internal topics at once, and a log that has failed stays offline until it is created.
 func (x *logBatch) defers(previous *Topic, topic *meta.Topic, partition *meta.Partition) bool {
 	b := x.r.broker
-	id := b.logID(partition)
-	var before partitionLog
-	if previous != nil && int(partition.ID) < len(previous.logs) && b.logID(&previous.Partitions[partition.ID]) == id {
-		before = previous.logs[partition.ID]
+	id := b.node.LogID(partition)
+	var before node.PartitionLog
+	if previous != nil && int(partition.ID) < len(previous.logs()) && b.node.LogID(&previous.Partitions[partition.ID]) == id {
+		before = previous.logs()[partition.ID]
 	}
 	replica, _ := partition.Log(b.options.NodeID)
-	if _, open := b.engine.Log(id); open || replica.Made || topic.Internal || before.err != nil {
+	if _, open := b.engine.Log(id); open || replica.Made || topic.Internal || before.Err != nil {
 		return false
 	}
-	if x.budget == 0 || before.deferred && !x.resumes {
+	if x.budget == 0 || before.Deferred && !x.resumes {
 		return true
 	}
 	x.budget--
@@ -132,7 +132,7 @@ func (x *logBatch) runChanges() {
 		select {
 		case change := <-finished:
 			if running[change] {
-				change.at.log, change.at.err = change.log, change.err
+				change.at.Log, change.at.Err = change.log, change.err
 				delete(running, change)
 			}
 		case <-timeout:
@@ -151,7 +151,7 @@ func (x *logBatch) finish() {
 	x.runChanges()
 	for _, t := range x.topics {
 		opened := t.opened
-		if !slices.ContainsFunc(opened.logs, func(at partitionLog) bool { return at.late }) {
+		if !slices.ContainsFunc(opened.logs(), func(at node.PartitionLog) bool { return at.Late }) {
 			delete(r.late.topics, opened.ID)
 		} else if !r.late.topics[opened.ID] {
 			r.late.topics[opened.ID] = true
@@ -163,7 +163,7 @@ func (x *logBatch) finish() {
 			r.broker.log.Warn("flush.messages above 1: acknowledged records of this topic survive a crash of the process, not of the machine",
 				"topic", opened.Name, "flush.messages", opened.Config.FlushMessages, "flush.ms", opened.Config.FlushMillis)
 		}
-		r.topics.put(opened)
+		r.topics.Put(opened.local())
 		r.reopened = append(r.reopened, opened)
 	}
 	r.backlog.end()

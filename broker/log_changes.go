@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/meta"
 )
@@ -24,7 +25,7 @@ var errDiskStalled = errors.New("broker: the log's disk is not responding")
 type logChange struct {
 	id   engine.LogID
 	run  func() (*engine.Log, error)
-	at   *partitionLog // written only by the batch
+	at   *node.PartitionLog // written only by the batch
 	log  *engine.Log
 	err  error
 	done chan struct{}
@@ -97,12 +98,12 @@ func (r *reconciler) mustWait(id engine.LogID) bool {
 	if l.running[id] != nil {
 		return true
 	}
-	disk, placed := r.broker.placedOn(id)
+	disk, placed := r.broker.node.PlacedOn(id)
 	if !placed {
 		return len(l.running) >= lateChangesMax
 	}
 	for other := range l.running {
-		if r.broker.diskOf(other) == disk {
+		if r.broker.node.DiskOf(other) == disk {
 			return true
 		}
 	}
@@ -111,25 +112,25 @@ func (r *reconciler) mustWait(id engine.LogID) bool {
 
 // postpone marks a log as waiting for its disk. Once the disk is stalled the log counts as offline, so that its replica
 // leaves the ISR.
-func (r *reconciler) postpone(id engine.LogID, at *partitionLog) {
-	at.late = true
-	if disk, placed := r.broker.placedOn(id); placed && r.broker.disks()[disk].Stalled {
-		at.err = errDiskStalled
+func (r *reconciler) postpone(id engine.LogID, at *node.PartitionLog) {
+	at.Late = true
+	if disk, placed := r.broker.node.PlacedOn(id); placed && r.broker.node.Disks()[disk].Stalled {
+		at.Err = errDiskStalled
 	} else {
-		at.deferred = true
+		at.Deferred = true
 	}
 }
 
 // untilStalled returns a context that ends when the log's disk is stalled, if the broker has other disks to attend to.
 func (b *Broker) untilStalled(ctx context.Context, id engine.LogID) (context.Context, context.CancelFunc) {
-	disk, placed := b.placedOn(id)
-	if !placed || len(b.disks()) == 1 {
+	disk, placed := b.node.PlacedOn(id)
+	if !placed || len(b.node.Disks()) == 1 {
 		return ctx, func() {}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	var check func()
 	check = func() {
-		if b.disks()[disk].Stalled {
+		if b.node.Disks()[disk].Stalled {
 			cancel(errDiskStalled)
 		} else if ctx.Err() == nil {
 			time.AfterFunc(logChangeWait, check)
@@ -162,7 +163,7 @@ func (r *reconciler) retryLate() (waiting bool) {
 	image, batch := r.broker.Image(), r.newBatch(r.broker.closing, r.createBudget())
 	for id := range r.late.topics {
 		if topic, ok := image.TopicByID(id); ok {
-			previous, _ := r.topics.get(topic)
+			previous, _ := r.topic(topic)
 			batch.add(previous, topic)
 		} else {
 			delete(r.late.topics, id)

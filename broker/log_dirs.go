@@ -62,31 +62,9 @@ type PartitionName struct {
 	Partition int32
 }
 
-// disks returns at least one disk.
-func (b *Broker) disks() []engine.DiskStatus {
-	if b.realEngine != nil {
-		return b.realEngine.Disks()
-	}
-	return []engine.DiskStatus{{}}
-}
-
-// diskOf returns the index of a log's disk, or 0 if it is on none.
-func (b *Broker) diskOf(id engine.LogID) int {
-	index, _ := b.placedOn(id)
-	return index
-}
-
-// placedOn returns the index of a log's disk. With one disk, every log is on it.
-func (b *Broker) placedOn(id engine.LogID) (index int, placed bool) {
-	if b.realEngine != nil {
-		return b.realEngine.DiskOf(id)
-	}
-	return 0, false
-}
-
 // emptyLogDirs describes the disks without their logs.
 func (b *Broker) emptyLogDirs() (dirs []LogDir) {
-	for _, disk := range b.disks() {
+	for _, disk := range b.node.Disks() {
 		dir := LogDir{Path: disk.Directory, TotalBytes: -1, UsableBytes: -1, Err: disk.Err, Full: disk.Full, Cordoned: disk.Cordoned, ReservedBytes: disk.ReservedBytes}
 		if disk.Err == nil && disk.TotalBytes > 0 {
 			dir.TotalBytes, dir.UsableBytes = disk.TotalBytes, disk.FreeBytes
@@ -148,7 +126,7 @@ func (b *Broker) LogDirs(ctx context.Context, partitions []PartitionName) ([]Log
 		if size == nil {
 			continue
 		}
-		disk := b.diskOf(size.id)
+		disk := b.node.DiskOf(size.id)
 		if move, ok := moves[size.id]; ok && move.To != disk && dirs[move.To].Err == nil {
 			future := LogSize{Topic: size.Topic, Partition: size.Partition, Bytes: move.CopiedBytes, OffsetLag: move.OffsetLag, Future: true}
 			dirs[move.To].Logs = append(dirs[move.To].Logs, future)
@@ -168,7 +146,7 @@ func (b *Broker) LogDirs(ctx context.Context, partitions []PartitionName) ([]Log
 func (b *Broker) placeDamage(dirs []LogDir) {
 	for _, d := range b.Damage() {
 		if _, p, err := findPartition(b.Image(), PartitionName{d.Topic, d.Partition}); err == nil {
-			dir := &dirs[b.diskOf(b.logID(p))]
+			dir := &dirs[b.node.DiskOf(b.node.LogID(p))]
 			dir.Damage = append(dir.Damage, d)
 		}
 	}
@@ -214,9 +192,9 @@ func (b *Broker) logSize(ctx context.Context, name PartitionName) (*placedLog, e
 	if !ok {
 		return nil, nil
 	}
-	size := &placedLog{LogSize{Topic: name.Topic, Partition: name.Partition}, b.logID(partition)}
-	if at := &topic.logs[name.Partition]; at.log == nil {
-		if size.Err = at.err; size.Err == nil || errors.Is(size.Err, engine.ErrDiskOffline) {
+	size := &placedLog{LogSize{Topic: name.Topic, Partition: name.Partition}, b.node.LogID(partition)}
+	if at := &topic.logs()[name.Partition]; at.Log == nil {
+		if size.Err = at.Err; size.Err == nil || errors.Is(size.Err, engine.ErrDiskOffline) {
 			return nil, nil
 		}
 		return size, nil
@@ -228,7 +206,7 @@ func (b *Broker) logSize(ctx context.Context, name PartitionName) (*placedLog, e
 		status, err = b.engine.Status(ctx, size.id)
 	}
 	if errors.Is(context.Cause(ctx), errDiskStalled) { // its shard may be blocked
-		size.Bytes = topic.logs[name.Partition].log.Usage().StoredBytes
+		size.Bytes = topic.logs()[name.Partition].Log.Usage().StoredBytes
 		return size, nil
 	}
 	if err != nil {
@@ -239,7 +217,7 @@ func (b *Broker) logSize(ctx context.Context, name PartitionName) (*placedLog, e
 	}
 	size.Bytes, size.Err = status.Bytes, status.Err
 	committed := status.Frontiers.HighWatermark
-	if role := topic.logs[name.Partition].log.State().Role; role.Kind == engine.RoleFollower {
+	if role := topic.logs()[name.Partition].Log.State().Role; role.Kind == engine.RoleFollower {
 		committed = role.Limit
 	}
 	size.OffsetLag = max(committed-status.Frontiers.Next, 0)

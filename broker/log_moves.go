@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/meta"
 )
@@ -54,7 +55,7 @@ func (p *diskPreferences) take(label string) (disk int, ok bool) {
 
 // findDisk returns the disk that path names, either as LogDir.Path or as LogDir.Entry.
 func (b *Broker) findDisk(path string) (engine.DiskStatus, bool) {
-	disks := b.disks()
+	disks := b.node.Disks()
 	if len(disks) == 1 {
 		disks[0].Directory = b.options.LogDir
 	}
@@ -110,11 +111,11 @@ func (b *Broker) localReplica(name PartitionName) (*engine.Log, error) {
 	if _, ok := topic.Partition(name.Partition); !ok {
 		return nil, ErrUnknownPartition
 	}
-	switch at := &topic.logs[name.Partition]; {
-	case at.log != nil:
-		return at.log, nil
-	case at.err != nil:
-		return nil, fmt.Errorf("%w: %w", ErrLogOffline, at.err)
+	switch at := &topic.logs()[name.Partition]; {
+	case at.Log != nil:
+		return at.Log, nil
+	case at.Err != nil:
+		return nil, fmt.Errorf("%w: %w", ErrLogOffline, at.Err)
 	}
 	return nil, ErrNoReplica
 }
@@ -124,7 +125,7 @@ func (b *Broker) preferredDisk(label string) (index int, ok bool) {
 	if index, ok = b.preferredDisks.take(label); !ok {
 		return 0, false
 	}
-	d := b.disks()[index]
+	d := b.node.Disks()[index]
 	return index, d.Err == nil && !d.Cordoned && !d.Full
 }
 
@@ -144,8 +145,8 @@ func (b *Broker) applyDiskSettings(defaults *meta.Defaults) {
 	if b.realEngine == nil {
 		return
 	}
-	b.realEngine.SetMoveRate(configInteger(defaults, "replica.alter.log.dirs.io.max.bytes.per.second"))
-	cordoned, unknown := b.cordonedDisks(configText(defaults, cordonSetting))
+	b.realEngine.SetMoveRate(node.ConfigInteger(defaults, "replica.alter.log.dirs.io.max.bytes.per.second"))
+	cordoned, unknown := b.cordonedDisks(node.ConfigText(defaults, cordonSetting))
 	for i := range cordoned {
 		b.realEngine.Cordon(i, cordoned[i])
 	}
@@ -156,7 +157,7 @@ func (b *Broker) applyDiskSettings(defaults *meta.Defaults) {
 
 // cordonedDisks reads a value of cordoned.log.dirs.
 func (b *Broker) cordonedDisks(value string) (cordoned []bool, unknown []string) {
-	cordoned = make([]bool, len(b.disks()))
+	cordoned = make([]bool, len(b.node.Disks()))
 	for _, path := range meta.ParseConfigList(value) {
 		if path == "*" {
 			return slices.Repeat([]bool{true}, len(cordoned)), nil
@@ -179,7 +180,7 @@ func (b *Broker) checkCordons(a *meta.ConfigAlteration) error {
 		if change.Name != cordonSetting || change.Op != meta.ConfigSet && change.Op != meta.ConfigAppend {
 			continue
 		}
-		_, before := b.cordonedDisks(configText(b.Defaults(), cordonSetting))
+		_, before := b.cordonedDisks(node.ConfigText(b.Defaults(), cordonSetting))
 		_, unknown := b.cordonedDisks(change.Value)
 		for _, path := range unknown {
 			if !slices.Contains(before, path) {

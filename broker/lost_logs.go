@@ -129,16 +129,16 @@ func (b *Broker) LostLogs() (lost []features.LostLog) {
 		return nil
 	}
 	for topic := range b.Topics() {
-		for i := range topic.logs {
+		for i := range topic.logs() {
 			p := &topic.Partitions[i]
-			if !isLoss(topic.logs[i].err) || p.Leader != meta.NoLeader && p.Leader != b.options.NodeID {
+			if !isLoss(topic.logs()[i].Err) || p.Leader != meta.NoLeader && p.Leader != b.options.NodeID {
 				continue
 			}
 			log := features.LostLog{Topic: topic.Name, Partition: p.ID, Replicas: len(p.Replicas)}
-			if open, ok := b.engine.Log(b.logID(p)); ok {
+			if open, ok := b.engine.Log(b.node.LogID(p)); ok {
 				log.IntactBelow = open.Frontiers().Next
 			} else {
-				log.Missing = errors.Is(topic.logs[i].err, engine.ErrUnknownLog)
+				log.Missing = errors.Is(topic.logs()[i].Err, engine.ErrUnknownLog)
 			}
 			lost = append(lost, log)
 		}
@@ -170,7 +170,7 @@ func (l *lostLogs) serveList(_ context.Context, topics []string) (names []Partit
 		}
 	}
 	for topic := range l.Topics() {
-		for i := range topic.logs {
+		for i := range topic.logs() {
 			if p := &topic.Partitions[i]; p.Leader == meta.NoLeader && (len(topics) == 0 || selected[topic.Name]) && l.hasGivenUp(topic, p) {
 				names = append(names, PartitionName{topic.Name, p.ID})
 			}
@@ -188,20 +188,20 @@ func (l *lostLogs) hasGivenUp(topic *Topic, p *meta.Partition) bool {
 
 // findGivenUp is hasGivenUp, and also reports whether the former log may be on a disk that cannot be read.
 func (l *lostLogs) findGivenUp(topic *Topic, p *meta.Partition) (found, unreadable bool) {
-	at := topic.logs[p.ID]
+	at := topic.logs()[p.ID]
 	replica, _ := p.Log(l.nodeID)
 	if replica.Previous == (meta.LogID{}) || replica.PreviousSince != 0 { // a log under review may be of another history
 		return false, false
 	}
 	eligible := slices.Contains(p.ISR, l.nodeID) || slices.Contains(p.ELR, l.nodeID)
-	if eligible || at.err != nil || at.log == nil || at.log.Frontiers().Next != 0 {
+	if eligible || at.Err != nil || at.Log == nil || at.Log.Frontiers().Next != 0 {
 		return false, false
 	}
 	directory, err := l.directoryOfLost(engine.LogID(replica.Previous))
 	if err == nil && directory != "" {
 		return true, false
 	}
-	return false, err != nil || slices.ContainsFunc(l.disks(), func(d engine.DiskStatus) bool { return d.Err != nil })
+	return false, err != nil || slices.ContainsFunc(l.node.Disks(), func(d engine.DiskStatus) bool { return d.Err != nil })
 }
 
 func (l *lostLogs) serveInspect(ctx context.Context, r inspectRequest) ([]lostlogs.Replica, error) {
@@ -257,24 +257,24 @@ func (b *Broker) commitsAndQueueStarts(ctx context.Context) map[PartitionName]pa
 // describe fills in the state of the local replica, and returns the work on its log if that is lost.
 func (l *lostLogs) describe(replica *lostlogs.Replica, topic *Topic, fresh bool) *lostLog {
 	p, exists := topic.Partition(replica.Partition)
-	if !exists || !l.hosts(p) {
+	if !exists || !l.node.Hosts(p) {
 		return nil
 	}
-	id, at := meta.LogID(l.logID(p)), topic.logs[p.ID]
+	id, at := meta.LogID(l.node.LogID(p)), topic.logs()[p.ID]
 	givenUp, unreadable := l.findGivenUp(topic, p)
 	switch replica.Log, replica.State = id.String(), lostlogs.StateOffline; {
 	case unreadable:
 		return nil
 	case givenUp:
-		at.err = errGivenUp
-	case at.err == nil && at.log != nil && at.log.State().Err == nil:
-		f := at.log.Frontiers()
-		replica.State, replica.Remains = lostlogs.StateUsable, lostlogs.Remains{Start: f.Start, End: f.Next, KnownEnd: f.Next, GapOffsets: at.log.State().Unreadable}
+		at.Err = errGivenUp
+	case at.Err == nil && at.Log != nil && at.Log.State().Err == nil:
+		f := at.Log.Frontiers()
+		replica.State, replica.Remains = lostlogs.StateUsable, lostlogs.Remains{Start: f.Start, End: f.Next, KnownEnd: f.Next, GapOffsets: at.Log.State().Unreadable}
 		return nil
-	case !isLoss(at.err):
+	case !isLoss(at.Err):
 		return nil
 	}
-	replica.State, replica.Cause = lostlogs.StateLost, at.err.Error()
+	replica.State, replica.Cause = lostlogs.StateLost, at.Err.Error()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	log := l.logs[id]
@@ -332,7 +332,7 @@ func (l *lostLogs) directoryOfLost(id engine.LogID) (string, error) {
 	if l.realEngine == nil {
 		return "", fmt.Errorf("%w: this storage engine cannot replace logs", meta.ErrInvalidRequest)
 	}
-	for _, disk := range l.disks() { // a directory that was put back after startup is known to no disk
+	for _, disk := range l.node.Disks() { // a directory that was put back after startup is known to no disk
 		path := l.logDirectory(disk.Index, id.String())
 		if disk.Err != nil || path == "" {
 			continue
@@ -342,7 +342,7 @@ func (l *lostLogs) directoryOfLost(id engine.LogID) (string, error) {
 		}
 	}
 	if disk, known := l.realEngine.DiskOf(id); known {
-		return l.logDirectory(disk, id.String()), l.disks()[disk].Err
+		return l.logDirectory(disk, id.String()), l.node.Disks()[disk].Err
 	}
 	return "", nil
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/lostlogs"
 	"ringlog/internal/repair"
@@ -78,14 +79,14 @@ func (l *lostLogs) startReplacement(r replaceRequest) (*lostLogTask, error) {
 		return nil, err
 	}
 	p, exists := topic.Partition(r.Partition)
-	if !exists || !l.hosts(p) {
+	if !exists || !l.node.Hosts(p) {
 		return nil, meta.ErrStalePartition
 	}
-	id := meta.LogID(l.logID(p))
+	id := meta.LogID(l.node.LogID(p))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch log := l.logs[id]; {
-	case log == nil && topic.logs[p.ID].err == nil:
+	case log == nil && topic.logs()[p.ID].Err == nil:
 		return nil, nil
 	case log == nil || log.inspection.running() || log.inspection.err != nil || log.token(id.String()) != r.Token:
 		return nil, salvage.ErrChanged
@@ -101,7 +102,7 @@ func (l *lostLogs) replaceLog(t *lostLogTask, log *lostLog, topic *Topic, p *met
 	ctx := l.closing
 	self, _ := l.Image().Broker(l.nodeID)
 	command := meta.ReplaceLostLog{Topic: topic.ID, Partition: p.ID, LeaderEpoch: r.LeaderEpoch, Broker: self.ID, BrokerEpoch: self.Epoch,
-		Lost: meta.LogID(l.logID(p)), LastEpoch: r.LeaderEpoch + lostEpochSkipMin + rand.Int32N(lostEpochSkipMax),
+		Lost: meta.LogID(l.node.LogID(p)), LastEpoch: r.LeaderEpoch + lostEpochSkipMin + rand.Int32N(lostEpochSkipMax),
 		NextOffset: max(r.NextOffset, log.remains.End)}
 	if !topic.Internal { // there, a gap batch tells the coordinator of the loss
 		command.Unused = max(command.NextOffset-max(r.KnownEnd, log.remains.End), 0)
@@ -146,7 +147,7 @@ func (l *lostLogs) checkReplacement(log *lostLog, command meta.ReplaceLostLog) e
 		return err
 	}
 	status, err := l.engine.Status(l.closing, engine.LogID(command.Lost))
-	lost := isLoss(topic.logs[command.Partition].err) && (err != nil || status.Err != nil)
+	lost := isLoss(topic.logs()[command.Partition].Err) && (err != nil || status.Err != nil)
 	if log.givenUp {
 		lost = l.hasGivenUp(topic, &topic.Partitions[command.Partition])
 	}
@@ -159,9 +160,9 @@ func (l *lostLogs) checkReplacement(log *lostLog, command meta.ReplaceLostLog) e
 
 // commit proposes the command until its outcome is known. Repeating it is safe, because it names the lost log.
 func (l *lostLogs) commit(ctx context.Context, command meta.ReplaceLostLog) error {
-	for ; ctx.Err() == nil; sleep(ctx, removalRetryMin) {
-		attempt, cancel := context.WithTimeout(ctx, replicationProposalTimeout)
-		_, err := l.proposeChange(attempt, command)
+	for ; ctx.Err() == nil; node.Sleep(ctx, removalRetryMin) {
+		attempt, cancel := context.WithTimeout(ctx, node.ProposalTimeout)
+		_, err := l.node.ProposeChange(attempt, command)
 		cancel()
 		image := l.Image()
 		if image.ListedLogs()[command.New] {
@@ -223,7 +224,7 @@ type logBuilder struct {
 // build creates the new log of a command and makes it durable.
 func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.Remains, topic *Topic, p *meta.Partition, command meta.ReplaceLostLog) error {
 	store, label := l.realEngine, fmt.Sprintf("%s-%d", topic.Name, p.ID)
-	config := logConfig(&topic.Config)
+	config := node.LogConfig(&topic.Config)
 	config.Delete, config.Compact, config.FlushMessages = false, false, 1 // the reconciler configures it when it is listed
 	log, err := store.Create(ctx, engine.LogSpec{ID: engine.LogID(command.New), Label: label, Config: config, Replica: l.newReplica(label), Replicated: l.cluster != nil})
 	if err != nil {
@@ -273,11 +274,11 @@ func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.R
 // removeUnfinished removes the copies that a stop has interrupted, as long as their source is still listed.
 func (l *lostLogs) removeUnfinished(ctx context.Context, image *meta.Image) {
 	for _, p := range image.Partitions() {
-		if log, open := l.engine.Log(l.logID(p)); p.Reached > 0 && open && log.DiskErr() == nil { // a restored disk may have brought its mark back
+		if log, open := l.engine.Log(l.node.LogID(p)); p.Reached > 0 && open && log.DiskErr() == nil { // a restored disk may have brought its mark back
 			_ = salvage.MarkFinished(l.logDirectory(log.Disk(), meta.LogID(log.ID()).String())) // else the next startup does
 		}
 	}
-	orphans := l.orphans(image)
+	orphans := l.node.Orphans(image)
 	if len(orphans) == 0 {
 		return
 	}
@@ -363,6 +364,6 @@ func (w *logBuilder) finish(ctx context.Context) error {
 		if status.Err != nil {
 			return status.Err
 		}
-		sleep(ctx, buildPollInterval)
+		node.Sleep(ctx, buildPollInterval)
 	}
 }

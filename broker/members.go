@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/internal/base/features"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/meta"
@@ -48,10 +49,10 @@ func nominatedExcept(image *meta.Image, id int32) []int32 {
 func (b *Broker) nominate(ctx context.Context, ids []int32, changed int32) error {
 	ctx, cancel := context.WithTimeout(ctx, votersTimeout)
 	defer cancel()
-	if _, err := b.proposeChange(ctx, meta.NominateVoters{IDs: ids}); err != nil {
+	if _, err := b.node.ProposeChange(ctx, meta.NominateVoters{IDs: ids}); err != nil {
 		return err
 	}
-	return b.await(ctx, func(image *meta.Image) bool {
+	return b.node.Await(ctx, func(image *meta.Image) bool {
 		m, _ := image.Member(changed)
 		return m.Voter == m.Nominated || m.Nominated && len(ids) == 2
 	})
@@ -83,7 +84,7 @@ func (b *Broker) Unregister(ctx context.Context, id int32) error {
 			b.log.Warn("nodes that are down will not get their votes back; use ringlog cluster voters add if they return", "nodes", withdrawn, "voters", ids)
 		}
 	}
-	if _, err = b.proposeChange(ctx, meta.ChangeMember{ID: id, Incarnation: m.Incarnation, Op: meta.MemberRemove}); err == nil {
+	if _, err = b.node.ProposeChange(ctx, meta.ChangeMember{ID: id, Incarnation: m.Incarnation, Op: meta.MemberRemove}); err == nil {
 		b.log.Info("broker removed from the cluster", "node", id)
 	}
 	return err
@@ -120,10 +121,10 @@ func (b *Broker) serveSalvageCounts(context.Context, struct{}) (features.Salvage
 // checkNoSalvage rejects the removal of a running broker that has unresolved salvage, or may have: nobody could reach
 // it afterwards. While the broker is still comparing its former replicas, the error is context.DeadlineExceeded.
 func (b *Broker) checkNoSalvage(ctx context.Context, id int32) error {
-	for deadline := time.Now().Add(removalWait); ctx.Err() == nil; sleep(ctx, removalRetryMin) {
+	for deadline := time.Now().Add(removalWait); ctx.Err() == nil; node.Sleep(ctx, removalRetryMin) {
 		// The image is older than the counts, so they include what its removed logs have left.
 		image, pending := b.Image(), int64(0)
-		if !slices.Contains(unfenced(image), id) {
+		if !slices.Contains(node.Unfenced(image), id) {
 			if _, isBroker := image.Broker(id); isBroker {
 				b.log.Warn("removing a broker that is down: its salvage counts as missing, and its held logs are no longer reported", "node", id)
 			}

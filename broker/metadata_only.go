@@ -16,7 +16,7 @@ import (
 func NewMetadataOnly(o Options) (b *Broker, publish func(*meta.Image)) {
 	o.Clock = func() (int64, bool) { return time.Now().UnixMilli(), false }
 	b = &Broker{options: o, began: time.Now(), log: o.Logger, limitedLogger: ratelog.New(o.Logger, ratelog.Interval), closing: context.Background()}
-	b.view.Store(&view{image: meta.NewImage(), defaults: o.Defaults, replaced: make(chan struct{})})
+	b.initNode()
 	b.local.init(b)
 	b.damage.init(b) // it serves some of the calls
 	b.calls.init(b)

@@ -26,7 +26,7 @@ var ErrMirrored = replica.ErrMirrored
 
 // ChangeMirror proposes one of the commands of mirrors, and returns once this broker has carried it out.
 func (b *Broker) ChangeMirror(ctx context.Context, command meta.Command) (meta.Applied, error) {
-	return b.proposeChange(ctx, command)
+	return b.node.ProposeChange(ctx, command)
 }
 
 // PrepareTopic checks a spec, resolves its defaults and draws its ids.
@@ -128,7 +128,7 @@ func (l *MirrorLog) BatchAt(ctx context.Context, offset int64) (record.Batch, er
 // ReadAt returns a copy of the local batches from the one that covers an offset, committed or not. Only the first may exceed bytesMax.
 func (l *MirrorLog) ReadAt(ctx context.Context, offset int64, bytesMax int) ([]byte, error) {
 	read := &engine.Read{Parts: []engine.ReadPart{{Log: l.log, Offset: offset, BytesMax: bytesMax, Bound: engine.BoundNext}}, BytesMax: bytesMax, Aside: true}
-	if err := l.broker.awaitRead(ctx, read); err != nil {
+	if err := l.broker.node.AwaitRead(ctx, read); err != nil {
 		return nil, err
 	}
 	defer read.Release()
@@ -207,7 +207,7 @@ func (l *MirrorLog) awaitIdentical(ctx context.Context) error {
 
 // MirrorOffsets stores offsets of groups that this broker coordinates, once it has the image with that index.
 func (b *Broker) MirrorOffsets(ctx context.Context, index uint64, requests []group.MirrorOffsets) ([]group.OffsetsMirrored, error) {
-	if err := b.awaitIndex(ctx, index); err != nil {
+	if err := b.node.AwaitIndex(ctx, index); err != nil {
 		return nil, err
 	}
 	b.reconciler.settle() // the coordinators have it too
@@ -235,5 +235,5 @@ func (b *Broker) CatchUp(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrControlPlane, err)
 	}
-	return b.awaitIndex(ctx, result.(meta.CreateTopicsResult).Index)
+	return b.node.AwaitIndex(ctx, result.(meta.CreateTopicsResult).Index)
 }

@@ -76,7 +76,7 @@ func (b *Broker) peekShare(ctx context.Context, s group.ShareState) (*share.Part
 
 // MirrorQueue is MirrorOffsets for a share group. It sets the epochs of the request.
 func (b *Broker) MirrorQueue(ctx context.Context, index uint64, request group.MirrorShare) (group.ShareMirrored, error) {
-	if err := b.awaitIndex(ctx, index); err != nil {
+	if err := b.node.AwaitIndex(ctx, index); err != nil {
 		return group.ShareMirrored{}, err
 	}
 	b.reconciler.settle()

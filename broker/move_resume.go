@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/meta"
 )
@@ -111,7 +112,7 @@ func (b *Broker) requestMove(store *engine.Engine, log *engine.Log, target engin
 	}
 	record, earlier := RequestedMove{Log: log.ID()}, r.moves[log.ID()]
 	if from := log.Disk(); from != target.Index {
-		record.Target, record.Drain = target.ID, b.disks()[from].Cordoned
+		record.Target, record.Drain = target.ID, b.node.Disks()[from].Cordoned
 		r.moves[record.Log] = &trackedMove{RequestedMove: record, attempt: moveAttempt{log, target.Reopened}}
 	} else if delete(r.moves, record.Log); earlier == nil && !r.stale {
 		return nil
@@ -147,7 +148,7 @@ func (b *Broker) startMoveResumer() {
 	}
 	b.resumeMoves(b.realEngine)
 	b.reconciler.retry.Go(func() {
-		for sleep(b.closing, moveResumeInterval); b.closing.Err() == nil; sleep(b.closing, moveResumeInterval) {
+		for node.Sleep(b.closing, moveResumeInterval); b.closing.Err() == nil; node.Sleep(b.closing, moveResumeInterval) {
 			b.resumeMoves(b.realEngine)
 		}
 	})
@@ -160,7 +161,7 @@ func (b *Broker) resumeMoves(store *engine.Engine) {
 	if len(r.moves) == 0 && !r.stale {
 		return
 	}
-	running, disks, listed, resumed := b.diskMoves(), b.disks(), sync.OnceValue(b.Image().ListedLogs), 0
+	running, disks, listed, resumed := b.diskMoves(), b.node.Disks(), sync.OnceValue(b.Image().ListedLogs), 0
 	for id, m := range r.moves {
 		to := slices.IndexFunc(disks, func(d engine.DiskStatus) bool { return d.ID == m.Target })
 		log, open := store.Log(id)

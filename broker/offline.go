@@ -27,13 +27,13 @@ type complaint struct {
 // the time. It returns those that are. REQUIRES: mu is held.
 func (r *reconciler) complain(ctx context.Context, opened *Topic) complaints {
 	before, now := r.offline[opened.ID], complaints{}
-	for i := range opened.logs {
+	for i := range opened.logs() {
 		partition := &opened.Partitions[i]
 		last, was := before[partition.ID]
-		err := opened.logs[i].err
+		err := opened.logs()[i].Err
 		switch {
-		case err == nil && was && opened.logs[i].log != nil:
-			r.broker.log.Info("log is back online", "topic", opened.Name, "partition", partition.ID, "id", r.broker.logID(partition))
+		case err == nil && was && opened.logs()[i].Log != nil:
+			r.broker.log.Info("log is back online", "topic", opened.Name, "partition", partition.ID, "id", r.broker.node.LogID(partition))
 		case err == nil:
 		case ctx.Err() != nil: // the broker stops, and the log has no fault
 			now[partition.ID] = last
@@ -64,41 +64,19 @@ func (b *Broker) complainOffline(topic *meta.Topic, partition *meta.Partition, e
 		return // the engine has logged the disk
 	}
 	if !errors.Is(err, engine.ErrCorrupt) || len(partition.Replicas) > 1 {
-		b.log.Error("log is offline", "topic", topic.Name, "partition", partition.ID, "id", b.logID(partition), "error", err)
+		b.log.Error("log is offline", "topic", topic.Name, "partition", partition.ID, "id", b.node.LogID(partition), "error", err)
 		return
 	}
 	remedy := "restore its files from a backup and restart, or go on with its intact records: ringlog cluster accept-loss " + features.Operands(topic.Name)
-	b.log.Error("a partition is damaged and offline: its log end cannot be verified", "topic", topic.Name, "partition", partition.ID, "id", b.logID(partition), "error", err, "do", remedy)
+	b.log.Error("a partition is damaged and offline: its log end cannot be verified", "topic", topic.Name, "partition", partition.ID, "id", b.node.LogID(partition), "error", err, "do", remedy)
 }
 
 // complainUnknown names the logs on the disk that belong to no topic. The engine does not know those either that a topic has
 // and that cannot be opened.
 func (b *Broker) complainUnknown(image *meta.Image) {
-	for id := range b.orphans(image) {
+	for id := range b.node.Orphans(image) {
 		b.log.Warn("keeping an orphaned log that belongs to no topic", "id", meta.LogID(id))
 	}
-}
-
-// orphans returns the logs that startup has found and the metadata does not know.
-func (b *Broker) orphans(image *meta.Image) map[engine.LogID]bool {
-	unknown := b.engine.Unknown()
-	if len(unknown) == 0 {
-		return nil
-	}
-	known := make(map[meta.LogID]bool)
-	for topic := range image.Topics() {
-		for i := range topic.Partitions {
-			log, _ := topic.Partitions[i].Log(b.options.NodeID)
-			known[log.ID], known[log.Previous] = true, true
-		}
-	}
-	orphans := make(map[engine.LogID]bool)
-	for _, id := range unknown {
-		if !known[meta.LogID(id)] && !image.Tombstoned(meta.LogID(id)) {
-			orphans[id] = true
-		}
-	}
-	return orphans
 }
 
 // setOffline notes which logs of a topic are offline. REQUIRES: mu is held.
@@ -117,11 +95,11 @@ func (b *Broker) PoisonedOfflineLogs() (count int) {
 		return 0
 	}
 	for topic := range b.Topics() {
-		for i := range topic.logs {
-			if !errors.Is(topic.logs[i].err, engine.ErrPoisoned) {
+		for i := range topic.logs() {
+			if !errors.Is(topic.logs()[i].Err, engine.ErrPoisoned) {
 				continue
 			}
-			if _, open := b.engine.Log(b.logID(&topic.Partitions[i])); open {
+			if _, open := b.engine.Log(b.node.LogID(&topic.Partitions[i])); open {
 				count++
 			}
 		}

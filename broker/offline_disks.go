@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/replication"
 	"ringlog/meta"
@@ -17,7 +18,7 @@ const offlineDisksInterval = time.Second
 // reportOfflineDisks records in the metadata which replicas are on offline disks, or have withdrawn because they cannot
 // store. Others then lead, and every broker can tell clients.
 func (b *Broker) reportOfflineDisks() {
-	if _, registered := b.Image().Broker(b.options.NodeID); !registered || len(b.disks()) == 1 && b.options.Cluster == nil {
+	if _, registered := b.Image().Broker(b.options.NodeID); !registered || len(b.node.Disks()) == 1 && b.options.Cluster == nil {
 		return
 	}
 	ticker := time.NewTicker(offlineDisksInterval)
@@ -41,7 +42,7 @@ func (b *Broker) listOfflineLogs(ctx context.Context, further []meta.LogID) (ind
 	if self == nil || image.ListsOfflineLogs(self.ID, logs) {
 		return image.Index, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, replicationProposalTimeout)
+	ctx, cancel := context.WithTimeout(ctx, node.ProposalTimeout)
 	defer cancel()
 	result, err := b.options.Controller.Propose(ctx, meta.ReportOfflineLogs{Broker: self.ID, BrokerEpoch: self.Epoch, Logs: logs})
 	applied, _ := result.(meta.Applied)
@@ -49,15 +50,15 @@ func (b *Broker) listOfflineLogs(ctx context.Context, further []meta.LogID) (ind
 }
 
 func (b *Broker) logsOnOfflineDisks() (logs []meta.LogID) {
-	disks := b.disks()
+	disks := b.node.Disks()
 	if !slices.ContainsFunc(disks, func(d engine.DiskStatus) bool { return d.Err != nil }) {
 		return nil
 	}
 	for topic := range b.Topics() {
-		for i := range topic.logs {
-			at, p := &topic.logs[i], &topic.Partitions[i]
-			if errors.Is(at.err, engine.ErrDiskOffline) || b.hosts(p) && !at.deferred && disks[b.diskOf(b.logID(p))].Err != nil {
-				logs = append(logs, meta.LogID(b.logID(p)))
+		for i := range topic.logs() {
+			at, p := &topic.logs()[i], &topic.Partitions[i]
+			if errors.Is(at.Err, engine.ErrDiskOffline) || b.node.Hosts(p) && !at.Deferred && disks[b.node.DiskOf(b.node.LogID(p))].Err != nil {
+				logs = append(logs, meta.LogID(b.node.LogID(p)))
 			}
 		}
 	}

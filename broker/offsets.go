@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"ringlog/engine"
 	"ringlog/internal/admission"
@@ -74,7 +73,7 @@ func (b *Broker) listLocalOffset(ctx context.Context, log *engine.Log, topic *To
 }
 
 func (b *Broker) searchLocalLog(ctx context.Context, log *engine.Log, topic *Topic, partition int32, timestamp int64) (ListedOffset, error) {
-	id := b.logID(&topic.Partitions[partition])
+	id := b.node.LogID(&topic.Partitions[partition])
 	switch {
 	case timestamp == TimestampLatest:
 		// The epoch of the last batch, not the leader's own: a client hands it
@@ -84,7 +83,7 @@ func (b *Broker) searchLocalLog(ctx context.Context, log *engine.Log, topic *Top
 		return ListedOffset{Offset: log.Frontiers().HighWatermark, Timestamp: -1, LeaderEpoch: epoch}, err
 	case timestamp == TimestampEarliest, timestamp == TimestampEarliestLocal:
 		start := log.Frontiers().Start
-		epoch, err := b.epochAt(ctx, id, start, topic.Partitions[partition].LeaderEpoch)
+		epoch, err := b.node.EpochAt(ctx, id, start, topic.Partitions[partition].LeaderEpoch)
 		return ListedOffset{Offset: start, Timestamp: -1, LeaderEpoch: epoch}, err
 	case timestamp == TimestampLatestTiered, timestamp == TimestampPendingUpload:
 		return noOffset, nil
@@ -94,22 +93,6 @@ func (b *Broker) searchLocalLog(ctx context.Context, log *engine.Log, topic *Top
 		return noOffset, fmt.Errorf("%w: %d", ErrUnsupportedTimestamp, timestamp)
 	}
 	return b.offsetOfTimestamp(ctx, log, id, timestamp)
-}
-
-// epochAt returns the leader epoch of the batch at offset, that of the last batch at the log end,
-// and -1 for a log that never had one. It bisects the epochs up to current and reads no record.
-func (b *Broker) epochAt(ctx context.Context, id engine.LogID, offset int64, current int32) (int32, error) {
-	high, _, err := b.engine.EpochEnd(ctx, id, current)
-	for low := int32(0); low < high && err == nil; {
-		var end int64
-		middle := low + (high-low)/2
-		if _, end, err = b.engine.EpochEnd(ctx, id, middle); end > offset {
-			high = middle
-		} else {
-			low = middle + 1
-		}
-	}
-	return high, err
 }
 
 func (b *Broker) offsetOfTimestamp(ctx context.Context, log *engine.Log, id engine.LogID, timestamp int64) (ListedOffset, error) {
@@ -228,81 +211,7 @@ func (b *Broker) offsetOfMaxTimestamp(ctx context.Context, log *engine.Log, id e
 // scan reads committed batches from offset on until visit returns false, and a batch
 // is valid during visit only.
 func (b *Broker) scan(ctx context.Context, log *engine.Log, offset int64, visit func(record.Batch) (bool, error)) error {
-	return b.scanBy(ctx, log, offset, timeReadBytes, visit)
-}
-
-// emptyAnswerPause is how long a scan waits before it asks again where it got nothing.
-const emptyAnswerPause = 5 * time.Millisecond
-
-// scanBy is scan with the size of its reads. An answer without records ends it at the high watermark only: below, the engine has
-// none to give at this moment, because the log's start is moving, and is asked again.
-func (b *Broker) scanBy(ctx context.Context, log *engine.Log, offset int64, readBytes int, visit func(record.Batch) (bool, error)) error {
-	for {
-		read, err := b.readNow(ctx, log, offset, readBytes)
-		if err != nil {
-			return err
-		}
-		next, more, err := visitAll(read.Parts[0].Batches, offset, visit)
-		end := read.Parts[0].Frontiers.HighWatermark
-		read.Release()
-		if err != nil || !more || next == offset && offset >= end {
-			return err
-		}
-		if next == offset {
-			select {
-			case <-time.After(emptyAnswerPause):
-			case <-ctx.Done():
-				return context.Cause(ctx)
-			}
-		}
-		offset = next
-	}
-}
-
-// visitAll visits batches and returns the offset behind the last.
-func visitAll(batches [][]byte, offset int64, visit func(record.Batch) (bool, error)) (next int64, more bool, err error) {
-	next = offset
-	for _, bytes := range batches {
-		for len(bytes) > 0 {
-			var batch record.Batch
-			if batch, bytes, err = record.Next(bytes); err != nil {
-				return next, false, err
-			}
-			if more, err = visit(batch); err != nil || !more {
-				return next, false, err
-			}
-			next = batch.LastOffset() + 1
-		}
-	}
-	return next, true, nil
-}
-
-// readNow reads some batches without waiting for new ones. The caller releases
-// what it returns.
-func (b *Broker) readNow(ctx context.Context, log *engine.Log, offset int64, readBytes int) (*engine.Read, error) {
-	read := &engine.Read{Parts: []engine.ReadPart{{Log: log, Offset: offset, BytesMax: readBytes}}, BytesMax: readBytes}
-	return read, b.awaitRead(ctx, read)
-}
-
-// awaitRead has the engine serve a read of one part that waits for nothing. The caller releases it, unless there is an error.
-func (b *Broker) awaitRead(ctx context.Context, read *engine.Read) error {
-	done := make(chan struct{})
-	read.Done = func(*engine.Read) { close(done) }
-	b.engine.Read(read)
-	select {
-	case <-done:
-	case <-ctx.Done():
-		b.engine.Cancel(read)
-		<-done // answered now: Cancel and Close of the engine both see to it
-	}
-	err := read.Parts[0].Err
-	if err == nil {
-		err = context.Cause(ctx)
-	}
-	if err != nil {
-		read.Release()
-	}
-	return err
+	return b.node.ScanBy(ctx, log, offset, timeReadBytes, visit)
 }
 
 // EpochEnd answers OffsetForLeaderEpoch (KIP-101, KIP-320): the largest epoch at
@@ -339,7 +248,7 @@ func (b *Broker) EpochEnd(ctx context.Context, topic *Topic, partition, leaderEp
 	if epoch > led || epoch < 0 {
 		return -1, -1, nil
 	}
-	found, end, err := b.engine.EpochEnd(ctx, b.logID(&topic.Partitions[partition]), epoch)
+	found, end, err := b.engine.EpochEnd(ctx, b.node.LogID(&topic.Partitions[partition]), epoch)
 	if err == nil && found < 0 {
 		return epoch, log.Frontiers().Start, nil // there is no batch: the leader's own epoch begins there
 	}
@@ -351,7 +260,7 @@ func (b *Broker) Status(ctx context.Context, topic *Topic, partition int32) (eng
 	if _, ok := topic.Partition(partition); !ok {
 		return engine.LogStatus{}, ErrUnknownPartition
 	}
-	status, err := b.engine.Status(ctx, b.logID(&topic.Partitions[partition]))
+	status, err := b.engine.Status(ctx, b.node.LogID(&topic.Partitions[partition]))
 	b.addRemoteSegments(topic, partition, &status)
 	return status, err
 }

@@ -12,12 +12,10 @@ import (
 	"ringlog/internal/tier"
 	"ringlog/internal/txn"
 	"ringlog/lag"
-	"ringlog/meta"
 )
 
 // peerCalls has the methods that this package serves.
 type peerCalls struct {
-	endpoint       rpc.Endpoint
 	drain          rpc.Stub[drainNotice, struct{}]
 	handover       rpc.HandoverStub
 	survivors      rpc.Stub[[]PartitionName, []survivor]
@@ -48,10 +46,7 @@ type peerCalls struct {
 }
 
 func (c *peerCalls) init(b *Broker) {
-	e := &c.endpoint
-	if e.NodeID, e.WatchImage = b.options.NodeID, b.WatchImage; b.options.Cluster != nil {
-		e.Send = b.options.Cluster.Call
-	}
+	e := b.Peers()
 	c.drain = rpc.Handle(e, rpc.Drain, b.serveDrain)
 	c.handover = rpc.Handle(e, rpc.Handover, b.damage.serveRequestedHandover)
 	c.survivors = rpc.Handle(e, rpc.Survivors, b.serveSurvey)
@@ -82,19 +77,9 @@ func (c *peerCalls) init(b *Broker) {
 }
 
 // Peers returns the endpoint behind Cluster.Call and ServePeerCall, to which the other parts of a server add their methods.
-func (b *Broker) Peers() *rpc.Endpoint { return &b.calls.endpoint }
+func (b *Broker) Peers() *rpc.Endpoint { return &b.node.Peers }
 
 // ServePeerCall handles a request from another broker's Cluster.Call.
 func (b *Broker) ServePeerCall(ctx context.Context, from int32, method string, body []byte) ([]byte, error) {
-	return b.calls.endpoint.Serve(ctx, from, method, body)
-}
-
-// unfenced lists the brokers that are not fenced, in id order.
-func unfenced(image *meta.Image) (nodes []int32) {
-	for _, broker := range image.Brokers() {
-		if !broker.Fenced {
-			nodes = append(nodes, broker.ID)
-		}
-	}
-	return nodes
+	return b.node.Peers.Serve(ctx, from, method, body)
 }

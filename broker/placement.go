@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/meta"
 )
 
@@ -30,7 +31,7 @@ func (b *Broker) defaultPartitions() int32 {
 // inheritedOr returns the number that this broker takes from the dedicated controllers, or else its own.
 func (b *Broker) inheritedOr(setting string, own int64) int64 {
 	if d := b.Defaults(); d.Inherited(setting) != "" {
-		return configInteger(d, setting)
+		return node.ConfigInteger(d, setting)
 	}
 	return own
 }
@@ -53,13 +54,13 @@ func (b *Broker) defaultFollowsBrokers(image *meta.Image) bool {
 func (b *Broker) internalReplicationFactor(setting string) int16 {
 	image := b.Image()
 	if len(image.Controllers()) > 0 && b.isSet(setting) {
-		return int16(configInteger(b.options.Defaults, setting))
+		return int16(node.ConfigInteger(b.options.Defaults, setting))
 	}
 	size := len(image.Brokers())
 	if image.Clustered() {
 		size = max(size, int(b.defaultReplicationFactor()))
 	}
-	return int16(min(configInteger(b.options.Defaults, setting), int64(size)))
+	return int16(min(node.ConfigInteger(b.options.Defaults, setting), int64(size)))
 }
 
 // checkBrokersJoined returns an error while an internal topic would get too few replicas only because brokers are still
@@ -73,4 +74,6 @@ func (b *Broker) checkBrokersJoined(image *meta.Image, setting string) error {
 }
 
 // AwaitIndex waits until requests see the metadata with that index, or later metadata.
-func (b *Broker) AwaitIndex(ctx context.Context, index uint64) error { return b.awaitIndex(ctx, index) }
+func (b *Broker) AwaitIndex(ctx context.Context, index uint64) error {
+	return b.node.AwaitIndex(ctx, index)
+}

@@ -66,7 +66,8 @@ func TestInternalTopicWaitsForBrokers(t *testing.T) {
 		if c.late {
 			b.began = b.began.Add(-brokersGrace)
 		}
-		b.view.Store(&view{image: separateRoles(t, c.controllers, c.brokers), defaults: defaults})
+		b.initNode()
+		b.reconciler.topics.Publish(separateRoles(t, c.controllers, c.brokers), defaults)
 		if _, err := b.createInternalTopic(t.Context(), meta.OffsetsTopic); errors.Is(err, ErrControlPlane) == c.waits {
 			t.Errorf("%s: got %v", c.name, err)
 		}

@@ -59,7 +59,7 @@ func (p *producerIDs) isRecovered(id int64) bool {
 
 // InitProducerID returns a producer id that was never given out; its epoch is 0.
 func (b *Broker) InitProducerID(ctx context.Context) (int64, error) {
-	ctx, cancel := b.withClosing(ctx)
+	ctx, cancel := b.node.WithClosing(ctx)
 	defer cancel()
 	p := &b.producers
 	select {

@@ -20,7 +20,7 @@ func (b *Broker) Producers(ctx context.Context, topic *Topic, partition int32) (
 }
 
 func (b *Broker) localProducers(ctx context.Context, topic *Topic, partition int32) ([]ActiveProducer, error) {
-	snapshot, err := b.engine.ReplicaSnapshot(ctx, b.logID(&topic.Partitions[partition]))
+	snapshot, err := b.engine.ReplicaSnapshot(ctx, b.node.LogID(&topic.Partitions[partition]))
 	if err != nil {
 		return nil, err
 	}

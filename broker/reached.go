@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/internal/lostlogs"
 	"ringlog/meta"
 )
@@ -13,21 +14,21 @@ const reachedInterval = 5 * time.Second
 
 // recordReached keeps meta.Partition.Reached near the ends of the logs that this broker leads.
 func (b *Broker) recordReached() {
-	for ; b.closing.Err() == nil; sleep(b.closing, reachedInterval) {
+	for ; b.closing.Err() == nil; node.Sleep(b.closing, reachedInterval) {
 		if !b.Image().Finalized(meta.FeatureLostLogs) {
 			continue
 		}
 		var command meta.RecordReached
 		for topic := range b.Topics() {
-			for i := range topic.logs {
-				log, p := topic.logs[i].log, &topic.Partitions[i]
+			for i := range topic.logs() {
+				log, p := topic.logs()[i].Log, &topic.Partitions[i]
 				if log != nil && p.Leader == b.options.NodeID && lostlogs.ShouldRecord(p, log.Frontiers().Next) {
 					command.Partitions = append(command.Partitions, meta.PartitionOffset{Topic: topic.ID, Partition: p.ID, Offset: log.Frontiers().Next})
 				}
 			}
 		}
 		if len(command.Partitions) > 0 {
-			ctx, cancel := context.WithTimeout(b.closing, replicationProposalTimeout)
+			ctx, cancel := context.WithTimeout(b.closing, node.ProposalTimeout)
 			_, _ = b.options.Controller.Propose(ctx, command) // the next round repeats it
 			cancel()
 		}

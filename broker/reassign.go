@@ -65,7 +65,7 @@ func (b *Broker) proposeRemaining(ctx context.Context, command meta.Command, err
 	if !slices.Contains(errs, nil) {
 		return
 	}
-	applied, err := b.proposeChange(ctx, command)
+	applied, err := b.node.ProposeChange(ctx, command)
 	for i := range errs {
 		switch {
 		case errs[i] != nil:
@@ -75,20 +75,4 @@ func (b *Broker) proposeRemaining(ctx context.Context, command meta.Command, err
 			errs[i], applied.Errors = applied.Errors[0], applied.Errors[1:]
 		}
 	}
-}
-
-// proposeChange proposes a command whose result is a meta.Applied. What the current image rejects is not proposed.
-func (b *Broker) proposeChange(ctx context.Context, command meta.Command) (meta.Applied, error) {
-	ctx, cancel := b.withClosing(ctx)
-	defer cancel()
-	image := b.Image()
-	if _, _, _, err := meta.Apply(image, image.Index+1, command); err != nil {
-		return meta.Applied{}, err
-	}
-	result, err := b.options.Controller.Propose(ctx, command)
-	if err != nil {
-		return meta.Applied{}, fmt.Errorf("%w: %w", ErrControlPlane, err)
-	}
-	applied := result.(meta.Applied)
-	return applied, b.awaitIndex(ctx, applied.Index)
 }

@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"ringlog/internal/base/limits"
-	"ringlog/meta"
 	"ringlog/record"
 )
 
@@ -64,24 +63,14 @@ func (r *recompressors) init(workers int) {
 	}
 }
 
-// compressions are the values of compression.type but producer, which stores batches
-// as they came.
-var compressions = map[string]record.Codec{"uncompressed": record.CodecNone, "gzip": record.CodecGzip, "snappy": record.CodecSnappy,
-	"lz4": record.CodecLZ4, "zstd": record.CodecZstd}
-
-// setCodec notes what a topic's batches are stored as.
-func (t *Topic) setCodec(config *meta.TopicConfig) {
-	t.codec, t.recompress = compressions[config.Compression]
-}
-
 // recompresses reports whether a part's batch has to be compressed anew. It may not be
 // checked yet: one that is no batch will be refused.
 func recompresses(part *ProducePart) bool {
-	if !part.Topic.recompress {
+	if !part.Topic.local().Recompresses() {
 		return false
 	}
 	batch, _, err := record.Next(part.Records)
-	return err == nil && batch.Codec() != part.Topic.codec
+	return err == nil && batch.Codec() != part.Topic.local().Codec()
 }
 
 // recompress replaces a batch that was checked by one with the same records, producer and sequence
@@ -120,7 +109,7 @@ func (p *Produce) recompress(part *ProducePart) error {
 // recompressionOptions returns the header of a batch in the topic's compression.
 func recompressionOptions(batch record.Batch, topic *Topic) record.BuilderOptions {
 	return record.BuilderOptions{
-		Codec:         topic.codec,
+		Codec:         topic.local().Codec(),
 		Level:         topic.Config.CompressionLevel,
 		Idempotent:    batch.ProducerID() != record.NoProducerID,
 		ProducerID:    batch.ProducerID(),

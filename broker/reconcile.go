@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/meta"
 )
@@ -35,8 +36,8 @@ const (
 // reconciler carries images out, one at a time, in the order of the metadata log.
 type reconciler struct {
 	broker *Broker
-	topics topicTable
-	retry  sync.WaitGroup // the goroutine that tries offline logs again, and reports
+	topics *node.Table
+	retry  *sync.WaitGroup // the goroutine that tries offline logs again, and reports
 	// offlineLogs is the sum of offline, for who does not hold mu.
 	offlineLogs atomic.Int64
 	backlog     backlog
@@ -168,7 +169,7 @@ func (r *reconciler) reopenOffline() {
 			r.setOffline(id, nil)
 			continue
 		}
-		previous, _ := r.topics.get(topic)
+		previous, _ := r.topic(topic)
 		batch.add(previous, topic)
 	}
 	batch.finish()
@@ -190,7 +191,7 @@ func (r *reconciler) apply(ctx context.Context, delta meta.Delta, image *meta.Im
 	for _, topic := range delta.TopicsChanged {
 		var previous *Topic
 		if old, ok := before.TopicByID(topic.ID); ok {
-			previous, _ = r.topics.get(old)
+			previous, _ = r.topic(old)
 			replaced = append(replaced, old)
 		}
 		batch.add(previous, topic)
@@ -213,7 +214,7 @@ func (r *reconciler) apply(ctx context.Context, delta meta.Delta, image *meta.Im
 	r.broker.shares.apply(&delta)
 	r.broker.applyTransactions(&delta, image)
 	for _, old := range replaced {
-		r.topics.remove(old)
+		r.topics.Remove(old)
 	}
 	r.remover.take(image)
 }
@@ -226,7 +227,7 @@ func (r *reconciler) reconfigure(batch *logBatch, delta meta.Delta, image *meta.
 		opened[topic.ID] = true
 	}
 	for topic := range image.Topics() {
-		previous, ok := r.topics.get(topic)
+		previous, ok := r.topic(topic)
 		if opened[topic.ID] || ok && previous.Config == r.defaults.Topic(topic) {
 			continue
 		}
@@ -248,16 +249,18 @@ func (r *reconciler) settle() {
 }
 
 // publish makes image what requests see.
-func (r *reconciler) publish(image *meta.Image) {
-	old := r.broker.view.Load()
-	r.broker.view.Store(&view{image: image, defaults: r.defaults, replaced: make(chan struct{})})
-	close(old.replaced)
+func (r *reconciler) publish(image *meta.Image) { r.topics.Publish(image, r.defaults) }
+
+// topic returns the entry of the table for a topic of an image.
+func (r *reconciler) topic(of *meta.Topic) (*Topic, bool) {
+	topic, ok := r.topics.Get(of)
+	return (*Topic)(topic), ok
 }
 
 // openLog brings one log to where the image wants it.
 func (r *reconciler) openLog(ctx context.Context, previous *Topic, topic *meta.Topic, partition *meta.Partition, config engine.LogConfig) (*engine.Log, error) {
 	b := r.broker
-	id := b.logID(partition)
+	id := b.node.LogID(partition)
 	if _, frozen := b.lostLogs.frozen.Load(meta.LogID(id)); frozen && previous.localLog(partition.ID) == nil {
 		return nil, errReplacing
 	}
@@ -271,7 +274,7 @@ func (r *reconciler) openLog(ctx context.Context, previous *Topic, topic *meta.T
 		if err != nil {
 			return nil, err
 		}
-	} else if previous.localLog(partition.ID) != log || logConfig(&previous.Config) != config {
+	} else if previous.localLog(partition.ID) != log || node.LogConfig(&previous.Config) != config {
 		if err := b.configure(ctx, id, log, config); err != nil {
 			return nil, err
 		}
@@ -305,7 +308,7 @@ func (b *Broker) logSpec(topic *meta.Topic, partition *meta.Partition, config en
 	label := fmt.Sprintf("%s-%d", topic.Name, partition.ID)
 	isOther := func(broker int32) bool { return broker != b.options.NodeID }
 	return engine.LogSpec{
-		ID: b.logID(partition), Label: label, Config: config, Replica: b.options.NewReplica(label), Replicated: b.options.Cluster != nil,
+		ID: b.node.LogID(partition), Label: label, Config: config, Replica: b.options.NewReplica(label), Replicated: b.options.Cluster != nil,
 		Coordinator:    topic.Internal,
 		LastCopy:       !slices.ContainsFunc(partition.ISR, isOther) && !slices.ContainsFunc(partition.ELR, isOther),
 		HoldCompaction: b.options.Cluster != nil && len(abortsWithGaps(partition)) > 0, // until watchGaps has checked the log
@@ -329,5 +332,5 @@ func (b *Broker) openOrMake(ctx context.Context, partition *meta.Partition, spec
 func led(previous *Topic, partition *meta.Partition) bool {
 	old, ok := previous.Partition(partition.ID)
 	return ok && old.Leader == partition.Leader && old.LeaderEpoch == partition.LeaderEpoch &&
-		previous.logs[partition.ID].log != nil
+		previous.logs()[partition.ID].Log != nil
 }

@@ -2,9 +2,9 @@ package broker
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
+	"ringlog/broker/internal/node"
 	"ringlog/internal/replication"
 )
 
@@ -13,7 +13,7 @@ const DeleteToHighWatermark int64 = -1
 
 // ErrRecordsKept is returned by DeleteRecords for a topic whose cleanup.policy
 // does not contain delete, unless the request removes quarantined records and nothing after them.
-var ErrRecordsKept = errors.New("broker: records of the topic are not deleted")
+var ErrRecordsKept = node.ErrRecordsKept
 
 // DeleteRecords makes everything below offset unreadable, durably, and returns the
 // log's start offset. An offset at or below the start changes nothing;
@@ -54,7 +54,7 @@ func (b *Broker) DeleteRecords(ctx context.Context, topic *Topic, partition int3
 		return -1, err
 	}
 	if offset > frontiers.Start {
-		if err := b.engine.AdvanceStart(ctx, b.logID(&topic.Partitions[partition]), offset); err != nil {
+		if err := b.engine.AdvanceStart(ctx, b.node.LogID(&topic.Partitions[partition]), offset); err != nil {
 			return -1, err
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/meta"
 )
@@ -35,10 +36,10 @@ func (b *Broker) Recover(ctx context.Context, image *meta.Image) (found Recovere
 	b.applyDiskSettings(defaults)
 	for topic := range image.Topics() {
 		topicConfig := defaults.Topic(topic)
-		config := logConfig(&topicConfig)
+		config := node.LogConfig(&topicConfig)
 		for i := range topic.Partitions {
 			partition := &topic.Partitions[i]
-			if !b.hosts(partition) {
+			if !b.node.Hosts(partition) {
 				continue
 			}
 			group.Go(func() error {
@@ -47,7 +48,7 @@ func (b *Broker) Recover(ctx context.Context, image *meta.Image) (found Recovere
 				case ctx.Err() != nil:
 					return context.Cause(ctx)
 				case errors.Is(err, engine.ErrUnknownLog):
-					if !b.mayBeOnMissingDisk(b.logID(partition)) {
+					if !b.mayBeOnMissingDisk(b.node.LogID(partition)) {
 						return nil // lost, which Start says
 					}
 				case err != nil:
@@ -85,7 +86,7 @@ func (b *Broker) mayBeOnMissingDisk(id engine.LogID) bool {
 
 // recoverLog opens or makes one log and returns the highest epoch in it.
 func (b *Broker) recoverLog(ctx context.Context, topic *meta.Topic, partition *meta.Partition, config engine.LogConfig) (int32, error) {
-	id, spec := b.logID(partition), b.logSpec(topic, partition, config)
+	id, spec := b.node.LogID(partition), b.logSpec(topic, partition, config)
 	if log, _ := partition.Log(b.options.NodeID); !log.Made && (b.assumesMade() || b.mayBeOnMissingDisk(id)) {
 		b.reconciler.uncertain.Store(id, true)
 	}

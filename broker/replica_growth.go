@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 
+	"ringlog/broker/internal/node"
 	"ringlog/meta"
 )
 
@@ -31,9 +32,9 @@ func (b *Broker) growReplicas(image *meta.Image) bool {
 	if len(command.Partitions) == 0 {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(b.closing, replicationProposalTimeout)
+	ctx, cancel := context.WithTimeout(b.closing, node.ProposalTimeout)
 	defer cancel()
-	if _, err := b.proposeChange(ctx, command); err != nil {
+	if _, err := b.node.ProposeChange(ctx, command); err != nil {
 		b.limitedLogger.Warn("cannot add replicas to topics that were created with too few; retrying", "error", err)
 	} else {
 		b.log.Info("adding replicas to topics that were created with too few", "partitions", len(command.Partitions), "waiting", short-len(command.Partitions))

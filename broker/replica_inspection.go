@@ -16,8 +16,8 @@ var errStaleTransactions = fmt.Errorf("%w: this replica is out of sync, so its o
 // replicaLog is leaderLog for a leader or a follower.
 func (b *Broker) replicaLog(topic *Topic, partition, leaderEpoch int32) (*engine.Log, error) {
 	log, err := b.leaderLog(topic, partition, leaderEpoch)
-	if errors.Is(err, ErrNotLeader) && b.hosts(&topic.Partitions[partition]) {
-		return topic.onlineLog(partition)
+	if errors.Is(err, ErrNotLeader) && b.node.Hosts(&topic.Partitions[partition]) {
+		return topic.local().OnlineLog(partition)
 	}
 	return log, err
 }

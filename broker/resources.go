@@ -11,7 +11,7 @@ import (
 func (b *Broker) Resources() resources.Reading {
 	var directories []string
 	var saturated []float64
-	for _, disk := range b.disks() {
+	for _, disk := range b.node.Disks() {
 		saturated = append(saturated, disk.SaturatedFor.Seconds())
 		if disk.Err == nil {
 			directories = append(directories, cmp.Or(disk.Directory, b.options.LogDir))

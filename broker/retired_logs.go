@@ -47,7 +47,7 @@ func (m *remover) removeRetiredLogs() {
 // partitionOf returns the current partition of a log, or nil if that is gone or the log is not unlisted.
 func (r *retiredRemover) partitionOf(t *meta.Tombstone) *meta.Partition {
 	if image := r.broker.Image(); image != r.seen {
-		r.seen, r.unlisted = image, r.broker.orphans(image)
+		r.seen, r.unlisted = image, r.broker.node.Orphans(image)
 	}
 	topic, exists := r.seen.TopicByID(t.Origin.Topic)
 	if !exists || !r.unlisted[engine.LogID(t.LogID)] {

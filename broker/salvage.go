@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/base/fsinfo"
 	"ringlog/internal/salvage"
@@ -45,13 +46,13 @@ type salvager struct {
 func (s *salvager) init(b *Broker) {
 	s.localNode, s.recording = b.local, make(chan struct{}, 1)
 	s.isLeftOver, s.pruneDeletions = b.options.IsLeftOver, b.deletions.prune
-	s.noteSeen(b.disks(), slices.Values(b.engine.Unknown()))
+	s.noteSeen(b.node.Disks(), slices.Values(b.engine.Unknown()))
 	s.store = salvage.NewStore(salvage.Options{
 		Broker: b.options.NodeID, Disks: s.storeDisks, Now: b.Now, AgreedTime: b.ExpiryTime, Logger: b.log,
 		Limits: func() salvage.Limits {
 			d := b.Defaults()
 			return salvage.Limits{
-				Bytes: configInteger(d, "ringlog.salvage.max.bytes"), AgeMillis: configInteger(d, "ringlog.salvage.retention.ms"),
+				Bytes: node.ConfigInteger(d, "ringlog.salvage.max.bytes"), AgeMillis: node.ConfigInteger(d, "ringlog.salvage.retention.ms"),
 				KeepPresumed: !b.Image().Finalized(meta.FeatureSalvage),
 			}
 		},
@@ -62,7 +63,7 @@ func (s *salvager) init(b *Broker) {
 }
 
 func (s *salvager) storeDisks() (disks []salvage.Disk) {
-	for _, d := range s.disks() {
+	for _, d := range s.node.Disks() {
 		disk := salvage.Disk{Directory: d.Directory, Offline: d.Err != nil, Cordoned: d.Cordoned}
 		if s.realEngine != nil {
 			disk.FreeBytesMin = s.realEngine.FreeBytesMin(d.Index)
@@ -77,7 +78,7 @@ func (s *salvager) Reclaimable(disk int) bool { return s.store.Reclaimable(disk)
 
 // Reclaim implements engine.Reclaimer.
 func (s *salvager) Reclaim(disk int, freeBytes int64) {
-	directory := s.disks()[disk].Directory
+	directory := s.node.Disks()[disk].Directory
 	s.store.Reclaim(disk, func() int64 {
 		info, err := fsinfo.Of(directory)
 		if err != nil || info.TotalBytes == 0 {
@@ -89,20 +90,20 @@ func (s *salvager) Reclaim(disk int, freeBytes int64) {
 
 // run maintains the store until the broker closes. Moves and searches have their own goroutines, because they can take long.
 func (s *salvager) run() {
-	if s.realEngine != nil && len(s.disks()) > 1 {
+	if s.realEngine != nil && len(s.node.Disks()) > 1 {
 		s.background.Go(func() {
-			for ; s.closing.Err() == nil; sleep(s.closing, salvageInterval) {
+			for ; s.closing.Err() == nil; node.Sleep(s.closing, salvageInterval) {
 				s.store.LeaveCordonedDisks(s.closing, s.realEngine.PickDisk)
 			}
 		})
 	}
 	s.background.Go(func() {
 		search := salvage.ResendSearch{Store: s.store, Replica: s.replicaOf}
-		for ; s.closing.Err() == nil; sleep(s.closing, salvageInterval) {
+		for ; s.closing.Err() == nil; node.Sleep(s.closing, salvageInterval) {
 			search.Advance(s.closing)
 		}
 	})
-	for ; s.closing.Err() == nil; sleep(s.closing, salvageInterval) {
+	for ; s.closing.Err() == nil; node.Sleep(s.closing, salvageInterval) {
 		s.store.SettleTails(s.closing, s.judgeTail)
 		s.store.DropTopics(s.topicDeleted)
 		s.store.Expire()
@@ -212,7 +213,7 @@ const salvageRecordTimeout = 3 * time.Second
 
 func (s *salvager) inventory(image *meta.Image) salvage.Inventory {
 	v := s.store.Inventory()
-	disks, orphans := s.disks(), s.orphans(image)
+	disks, orphans := s.node.Disks(), s.node.Orphans(image)
 	s.noteSeen(disks, maps.Keys(orphans))
 	v.Unlisted, v.Seen = make(map[string]bool), make(map[string]bool)
 	for _, r := range image.SalvageRecords() {
@@ -244,7 +245,7 @@ func (s *salvager) release(logs ...meta.LogID) (done func()) {
 // noteSeen skips offline disks, whose logs the engine only remembers. Read disks before logs.
 func (s *salvager) noteSeen(disks []engine.DiskStatus, logs iter.Seq[engine.LogID]) {
 	for id := range logs {
-		if disk := s.diskOf(id); disks[disk].Err == nil {
+		if disk := s.node.DiskOf(id); disks[disk].Err == nil {
 			s.seen.Store(meta.LogID(id).String(), disk)
 		}
 	}
@@ -295,7 +296,7 @@ func (s *salvager) record() {
 func (s *salvager) propose(command meta.RecordSalvage) error {
 	ctx, cancel := context.WithTimeout(s.closing, salvageRecordTimeout)
 	defer cancel()
-	_, err := s.proposeChange(ctx, command)
+	_, err := s.node.ProposeChange(ctx, command)
 	return err
 }
 

@@ -49,7 +49,7 @@ func (g *removalGuard) leaderBatches(ctx context.Context, s *suspect) *batchCurs
 		case g.damage.repairsRanges() && s.partition.Leader != g.nodeID:
 			got, err := decodeRange(g.calls.ranges.Call(ctx, s.partition.Leader, q))
 			return got, notCompared(err)
-		case g.hosts(s.partition):
+		case g.node.Hosts(s.partition):
 			got, err := decodeRange(g.damage.serveRange(ctx, q))
 			return got, notCompared(err)
 		}

@@ -87,8 +87,8 @@ func (s *shares) groupLocked(id string) *shareGroup {
 
 // configure reads the group's settings. REQUIRES: shares.mu is held.
 func (g *shareGroup) configure() {
-	view := g.shares.broker.view.Load()
-	config := view.defaults.ShareGroup(view.image.GroupConfigs(g.id))
+	image, defaults := g.shares.broker.node.View()
+	config := defaults.ShareGroup(image.GroupConfigs(g.id))
 	if before := g.config.Load(); before == nil || *before != config {
 		g.config.Store(&config)
 	}
@@ -172,7 +172,7 @@ func (s *shares) stop() {
 	}
 }
 
-// ShareMetrics describes the share-partitions that a broker leads.
+// ShareMetrics describes the share-partitions that a broker leads. Its fields are those of [queue.Metrics].
 type ShareMetrics struct {
 	Sessions, Partitions int64
 	// DeadPending is how many records wait for their dead letters.
@@ -225,7 +225,7 @@ func enableQueues[Check group.CheckShareHeartbeat | group.CheckShareOffsets](ctx
 	if checked.Err != nil {
 		return checked.Err
 	}
-	if _, err := b.proposeChange(ctx, meta.RaiseLevel{Level: meta.FeatureQueues.Level()}); err != nil {
+	if _, err := b.node.ProposeChange(ctx, meta.RaiseLevel{Level: meta.FeatureQueues.Level()}); err != nil {
 		return fmt.Errorf("%w: %v", ErrCoordinatorUnavailable, err)
 	}
 	return nil

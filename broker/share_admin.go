@@ -230,7 +230,7 @@ func (b *Broker) batchTimestamp(ctx context.Context, topic *Topic, log *engine.L
 		return -1
 	}
 	read := &engine.Read{Parts: []engine.ReadPart{{Log: log, Offset: offset, BytesMax: 1}}, BytesMax: 1, Aside: true, SkipRemoved: true}
-	if b.awaitRead(ctx, read) != nil {
+	if b.node.AwaitRead(ctx, read) != nil {
 		return -1
 	}
 	defer read.Release()
@@ -296,7 +296,7 @@ func dryRunIsHarmless(image *meta.Image, source *meta.Topic) bool {
 }
 
 func (b *Broker) serveRedrive(ctx context.Context, r redriveRequest) (response redriveResponse, err error) {
-	if err := b.awaitIndex(ctx, r.ImageIndex); err != nil {
+	if err := b.node.AwaitIndex(ctx, r.ImageIndex); err != nil {
 		return response, err
 	}
 	if result, done, err := b.previewRedrive(ctx, r); done || err != nil {

@@ -7,6 +7,7 @@ import (
 	"sort"
 	"sync/atomic"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/admission"
 	"ringlog/internal/base/goheap"
@@ -172,7 +173,7 @@ func (b *Broker) readChunk(ctx context.Context, topic *Topic, partition int32, o
 	if f.guarded {
 		c.sourcesIndex = b.Image().Index
 	}
-	_, _, err := visitAll(part.Batches, offset, func(batch record.Batch) (bool, error) { return c.add(batch, part.Aborted, config.Ordered) })
+	_, _, err := node.VisitAll(part.Batches, offset, func(batch record.Batch) (bool, error) { return c.add(batch, part.Aborted, config.Ordered) })
 	if len(c.batches) == 0 {
 		c.release()
 		return nil, err

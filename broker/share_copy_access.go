@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"ringlog/broker/internal/node"
 	"ringlog/meta"
 )
 
@@ -61,11 +62,11 @@ func (b *Broker) proposeCopySources(ctx context.Context, target *meta.Topic, mis
 	if len(missing) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, replicationProposalTimeout)
+	ctx, cancel := context.WithTimeout(ctx, node.ProposalTimeout)
 	defer cancel()
 	result, err := b.options.Controller.Propose(ctx, meta.RecordCopySources{Topic: target.ID, Sources: missing})
 	if err != nil {
 		return fmt.Errorf("record the source of copies in the metadata: %w", err)
 	}
-	return b.awaitIndex(ctx, result.(meta.Applied).Index)
+	return b.node.AwaitIndex(ctx, result.(meta.Applied).Index)
 }

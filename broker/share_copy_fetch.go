@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/record"
 )
 
@@ -43,7 +44,7 @@ func (b *Broker) guardsCopies(topic *Topic) bool {
 		return false
 	}
 	current, exists := b.Image().TopicByID(topic.ID) // the setting may have been turned on while the fetch waited
-	return topic.takesLetters || exists && current != topic.Topic && current.TakesDeadLetters()
+	return topic.local().TakesLetters() || exists && current != topic.Topic && current.TakesDeadLetters()
 }
 
 // CopySourcesIndex returns the index of metadata that lists the sources of the dead letters fetched from a topic so far,
@@ -105,7 +106,7 @@ func (b *Broker) inspectLetters(topic *Topic, id SharePartition, batches [][]byt
 	found.traces = true
 	for i := range batches {
 		// A client cannot read past a malformed batch either.
-		_, _, _ = visitAll(batches[i:i+1], 0, func(batch record.Batch) (bool, error) {
+		_, _, _ = node.VisitAll(batches[i:i+1], 0, func(batch record.Batch) (bool, error) {
 			key, before := letterBatch{id, batch.CRC(), batch.BaseOffset()}, len(found.earlier)
 			if before < tracedLettersMax && !b.copyRecordings.isTraced(key) {
 				if found.add(batch); len(found.earlier) > before {

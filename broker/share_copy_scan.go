@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/internal/admission"
 	"ringlog/internal/deadletter"
 	"ringlog/meta"
@@ -42,9 +43,9 @@ func (b *Broker) scanCopies() {
 	var listedAt time.Time
 	var scans map[SharePartition]*copyScan
 	for b.closing.Err() == nil {
-		view := b.view.Load()
-		if view.image != listed && time.Since(listedAt) >= copyScanInterval && b.recordsCopySources() {
-			listed, listedAt, scans = view.image, time.Now(), b.listCopyScans(view.image, scans)
+		image, replaced := b.WatchImage()
+		if image != listed && time.Since(listedAt) >= copyScanInterval && b.recordsCopySources() {
+			listed, listedAt, scans = image, time.Now(), b.listCopyScans(image, scans)
 		}
 		behind := false
 		for id, scan := range scans {
@@ -52,12 +53,12 @@ func (b *Broker) scanCopies() {
 		}
 		if len(scans) == 0 {
 			select {
-			case <-view.replaced:
+			case <-replaced:
 			case <-b.closing.Done():
 			}
 		}
 		if !behind {
-			sleep(b.closing, copyScanInterval)
+			node.Sleep(b.closing, copyScanInterval)
 		}
 	}
 }
@@ -89,7 +90,7 @@ func (b *Broker) advanceCopyScan(id SharePartition, scan *copyScan) (behind bool
 		b.limitedLogger.Warn("cannot record the sources of stored dead letters", "topic", topic.Name, "partition", id.Partition, "error", err)
 	}
 	if from < end {
-		sleep(b.closing, min(copyScanPause+copyScanIdleRatio*time.Since(began), copyScanInterval))
+		node.Sleep(b.closing, min(copyScanPause+copyScanIdleRatio*time.Since(began), copyScanInterval))
 	}
 	return from < scan.next && scan.next < end
 }
@@ -119,7 +120,7 @@ func (b *Broker) scanCopiesAt(ctx context.Context, topic *Topic, partition int32
 	if from := scan.next; from < end {
 		f := b.fetchNow(ctx, topic, partition, from, copyScanBytes, false)
 		if err = f.Parts[0].Err; err == nil {
-			scan.next, _, err = visitAll(f.Parts[0].Batches, from, func(batch record.Batch) (bool, error) {
+			scan.next, _, err = node.VisitAll(f.Parts[0].Batches, from, func(batch record.Batch) (bool, error) {
 				found.add(batch)
 				scan.batchEpoch = batch.LeaderEpoch()
 				return true, nil

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/internal/base/share"
 	"ringlog/internal/deadletter"
 	"ringlog/meta"
@@ -131,7 +132,7 @@ func (b *Broker) serveTrace(ctx context.Context, r traceRequest) (response trace
 	if len(r.Checksums) != len(r.Offsets) {
 		return response, errors.New("broker: a trace needs one checksum for each offset")
 	}
-	if err := b.awaitIndex(ctx, r.ImageIndex); err != nil {
+	if err := b.node.AwaitIndex(ctx, r.ImageIndex); err != nil {
 		return response, err
 	}
 	topic, log, err := b.ledPartition(SharePartition{r.Topic, r.Partition}, LeaderEpochAny)
@@ -156,7 +157,7 @@ func (b *Broker) serveTrace(ctx context.Context, r traceRequest) (response trace
 		return ctx.Err() == nil
 	}}
 	for err = walk.run(ctx, b, topic, r.Partition); errors.Is(err, errNotReadYet) && ctx.Err() == nil; { // a download
-		sleep(ctx, emptyAnswerPause)
+		node.Sleep(ctx, node.EmptyAnswerPause)
 		err = walk.run(ctx, b, topic, r.Partition)
 	}
 	if response.Read == 0 {

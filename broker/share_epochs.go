@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/group"
 	"ringlog/internal/base/share"
@@ -96,12 +97,12 @@ func (l shareLog) epochBefore(ctx context.Context, offset int64) (int32, error) 
 // epochAt returns the epoch of a committed offset, or -1 if it was deleted.
 func (l shareLog) epochAt(ctx context.Context, offset int64) (int32, error) {
 	b, p := l.broker, &l.topic.Partitions[l.partition]
-	epoch, err := b.epochAt(ctx, b.logID(p), offset, p.LeaderEpoch)
+	epoch, err := b.node.EpochAt(ctx, b.node.LogID(p), offset, p.LeaderEpoch)
 	if err != nil {
 		return -1, err
 	}
-	_, listedFrom, err := b.engine.EpochEnd(ctx, b.logID(p), -1) // afterwards, since retention shortens the list
-	remote := b.remoteLog(l.topic, l.partition)
+	_, listedFrom, err := b.engine.EpochEnd(ctx, b.node.LogID(p), -1) // afterwards, since retention shortens the list
+	remote := b.node.RemoteLog(l.topic.local(), l.partition)
 	switch {
 	case err != nil || 0 <= listedFrom && listedFrom <= offset:
 		return epoch, err
@@ -114,7 +115,7 @@ func (l shareLog) epochAt(ctx context.Context, offset int64) (int32, error) {
 	defer f.Release()
 	epoch = -1
 	if err = f.Parts[0].Err; err == nil {
-		_, _, err = visitAll(f.Parts[0].Batches, offset, func(batch record.Batch) (bool, error) {
+		_, _, err = node.VisitAll(f.Parts[0].Batches, offset, func(batch record.Batch) (bool, error) {
 			if batch.LastOffset() >= offset {
 				epoch = batch.LeaderEpoch()
 			}
@@ -192,7 +193,7 @@ func (b *Broker) resetEpochs(ctx context.Context, offsets []group.ShareOffset) (
 }
 
 func (b *Broker) serveShareEpochs(ctx context.Context, r shareEpochsRequest) ([]int32, error) {
-	if err := b.awaitIndex(ctx, r.ImageIndex); err != nil {
+	if err := b.node.AwaitIndex(ctx, r.ImageIndex); err != nil {
 		return nil, err
 	}
 	ctx, epochs := b.ShareConfirmation(ctx), make([]int32, len(r.Positions))

@@ -6,6 +6,7 @@ import (
 	"math"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/base/share"
 )
@@ -177,7 +178,7 @@ func (s *ShareSession) Fetch(ctx context.Context, q ShareFetch) *ShareRecords {
 func (f *shareFetch) wait(ctx context.Context, wait time.Duration) {
 	var appended chan struct{}
 	if f.again {
-		wait = min(wait, emptyAnswerPause)
+		wait = min(wait, node.EmptyAnswerPause)
 	} else if len(f.watched) > 0 {
 		done := make(chan struct{})
 		read := &engine.Read{Parts: f.watched, BytesMax: 1, BytesMin: 1, Wait: wait, Aside: true, Done: func(*engine.Read) { close(done) }}
@@ -208,7 +209,7 @@ func (f *shareFetch) endWatch(read *engine.Read, done <-chan struct{}) {
 		failed = failed || read.Parts[i].Err != nil
 	}
 	if read.Release(); failed {
-		time.Sleep(emptyAnswerPause) // the next watch would fail at once, too
+		time.Sleep(node.EmptyAnswerPause) // the next watch would fail at once, too
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/buffer"
 	"ringlog/internal/base/share"
 	"ringlog/internal/cluster/rpc"
@@ -150,14 +151,14 @@ func (p *sharePartition) commitLetters(letters []share.Letter, source, target *T
 
 func letterTarget(t *Topic) deadletter.Target {
 	return deadletter.Target{Name: t.Name, BytesMax: int(t.Config.MessageBytesMax), DecompressedMax: int(t.Config.DecompressedRecordMax),
-		FixedCodec: t.recompress, Codec: t.codec, Level: t.Config.CompressionLevel}
+		FixedCodec: t.local().Recompresses(), Codec: t.local().Codec(), Level: t.Config.CompressionLevel}
 }
 
 func (b *Broker) deadLetterTopic(ctx context.Context, name string, source *Topic) (*Topic, error) {
 	if err := b.Defaults().CheckDeadLetterTopic(b.Image(), name); err != nil {
 		return nil, err
 	}
-	if _, exists := b.Image().Topic(name); !exists && strings.EqualFold(configText(b.Defaults(), "errors.deadletterqueue.auto.create.topics.enable"), "true") {
+	if _, exists := b.Image().Topic(name); !exists && strings.EqualFold(node.ConfigText(b.Defaults(), "errors.deadletterqueue.auto.create.topics.enable"), "true") {
 		spec := TopicSpec{Name: name, Partitions: -1, ReplicationFactor: -1, Configs: map[string]string{"errors.deadletterqueue.group.enable": "true"}}
 		if limit := source.Config.MessageBytesMax; limit > b.Defaults().Topic(new(meta.Topic)).MessageBytesMax {
 			spec.Configs["max.message.bytes"] = strconv.Itoa(int(limit))
@@ -186,7 +187,7 @@ type lettersRequest struct {
 
 // serveLetters appends a batch with acks=all. The sender has applied the topic's size limits, as deadletter.Target says.
 func (b *Broker) serveLetters(ctx context.Context, r lettersRequest) (done struct{}, err error) {
-	if err := b.awaitIndex(ctx, r.ImageIndex); err != nil {
+	if err := b.node.AwaitIndex(ctx, r.ImageIndex); err != nil {
 		return done, err
 	}
 	topic, _, err := b.ledPartition(SharePartition{r.Topic, r.Partition}, LeaderEpochAny)
@@ -220,7 +221,7 @@ func (b *Broker) resumeLetters() {
 		case <-ticker.C:
 		}
 		for _, g := range b.Image().GroupsWithConfigs() {
-			p, err := b.coordinatorPartition(meta.OffsetsTopic, g.Group)
+			p, err := b.node.CoordinatorPartition(meta.OffsetsTopic, g.Group)
 			if err != nil || p.Leader != b.options.NodeID || g.Configs[meta.ShareDeadLetterTopic.Name] == "" {
 				continue
 			}

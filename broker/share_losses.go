@@ -35,7 +35,7 @@ func (l shareLog) passEmpty(ctx context.Context, state *share.Partition, before 
 	if next >= before || next < l.local.Frontiers().Start {
 		return
 	}
-	_ = l.broker.scanBy(ctx, l.local, next, 1, func(batch record.Batch) (bool, error) {
+	_ = l.broker.node.ScanBy(ctx, l.local, next, 1, func(batch record.Batch) (bool, error) {
 		if batch.RecordCount() > 0 {
 			return false, nil
 		}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/group"
 	"ringlog/internal/base/share"
 	"ringlog/meta"
@@ -43,7 +44,7 @@ func (b *Broker) OpenShareSession(groupID string) (*ShareSession, error) {
 	if err := b.Image().RequireFeature(meta.FeatureQueues); err != nil {
 		return nil, err
 	}
-	limit, s := configInteger(b.Defaults(), "group.share.max.share.sessions"), &b.shares
+	limit, s := node.ConfigInteger(b.Defaults(), "group.share.max.share.sessions"), &b.shares
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.sessions >= limit {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"ringlog/broker/internal/node"
 	"ringlog/internal/admission"
 	"ringlog/internal/deadletter"
 	"ringlog/record"
@@ -39,7 +40,7 @@ func (w *sourceWalk) run(ctx context.Context, b *Broker, topic *Topic, partition
 		f.readNow(ctx, topic, partition, offset, shareSmallReadBytes)
 		err := f.Parts[0].Err
 		if err == nil {
-			_, _, err = visitAll(f.Parts[0].Batches, offset, w.scan)
+			_, _, err = node.VisitAll(f.Parts[0].Batches, offset, w.scan)
 		}
 		f.Release()
 		switch {

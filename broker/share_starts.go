@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/group"
 	"ringlog/meta"
 )
@@ -147,7 +148,7 @@ func (q *queueStarts) propose(ctx context.Context, command meta.ChangeQueueStart
 	if err != nil {
 		return err
 	}
-	if err = q.broker.awaitIndex(ctx, result.(meta.Applied).Index); err == nil {
+	if err = q.broker.node.AwaitIndex(ctx, result.(meta.Applied).Index); err == nil {
 		q.unconfirmed.Clear()
 	}
 	return err
@@ -157,7 +158,7 @@ func (q *queueStarts) propose(ctx context.Context, command meta.ChangeQueueStart
 func (q *queueStarts) run() {
 	b := q.broker
 	var swept time.Time
-	for sleep(b.closing, queueSweepRetry); b.closing.Err() == nil; sleep(b.closing, queueSweepRetry) {
+	for node.Sleep(b.closing, queueSweepRetry); b.closing.Err() == nil; node.Sleep(b.closing, queueSweepRetry) {
 		if b.Image().Finalized(meta.FeatureQueueStarts) && (q.failing.Load() || time.Since(swept) >= queueSweepInterval) && q.sweep() {
 			swept = time.Now()
 		}
@@ -170,7 +171,7 @@ func (q *queueStarts) sweep() (complete bool) {
 	pages, err := AskAllGroups[*group.Listed](ctx, q.broker, func() any { return &group.List{Types: []string{group.TypeShare}} })
 	for _, page := range pages {
 		for _, listed := range page.Groups {
-			if q.update(listed.GroupID, replicationProposalTimeout) != nil {
+			if q.update(listed.GroupID, node.ProposalTimeout) != nil {
 				return false
 			}
 		}
@@ -226,7 +227,7 @@ func (d *queueDeletion) forget(ctx context.Context, outcome *error, keep func(me
 	if *outcome != nil && !errors.Is(*outcome, group.ErrGroupNotFound) {
 		return nil, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, replicationProposalTimeout)
+	ctx, cancel := context.WithTimeout(ctx, node.ProposalTimeout)
 	defer cancel()
 	unlock, err := d.starts.lock(ctx, d.groupID)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"sync"
 
+	"ringlog/broker/internal/node"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -55,10 +56,10 @@ func (b *Broker) restoredMillis() int64 {
 // mayHaveLostState reports whether the loaded partition of a group has lost records since that check.
 func (b *Broker) mayHaveLostState(groupID string) bool {
 	millis := b.restoredMillis()
-	if p, err := b.coordinatorPartition(meta.OffsetsTopic, groupID); err == nil {
+	if p, err := b.node.CoordinatorPartition(meta.OffsetsTopic, groupID); err == nil {
 		millis = max(millis, b.groups.losses.of(p.ID))
 	}
-	return millis > configInteger(b.Defaults(), "ringlog.queue.losses.checked.at.ms")
+	return millis > node.ConfigInteger(b.Defaults(), "ringlog.queue.losses.checked.at.ms")
 }
 
 // lossTimes has the result of a lossDater for each partition that was loaded.

@@ -21,7 +21,7 @@ const shareStoreBytesMax = 256 << 10
 
 // callCoordinator calls the coordinator of a group.
 func callCoordinator[Q, R any](ctx context.Context, b *Broker, groupID string, method rpc.Stub[Q, R], request Q) (response R, err error) {
-	p, err := b.coordinatorPartition(meta.OffsetsTopic, groupID)
+	p, err := b.node.CoordinatorPartition(meta.OffsetsTopic, groupID)
 	if err == nil {
 		response, err = method.Call(ctx, p.Leader, request)
 	}
@@ -52,7 +52,7 @@ type shareLoadResponse struct {
 
 // serveShareLoad draws the token here: a delayed copy of the request must not restore the token of an earlier load.
 func (b *Broker) serveShareLoad(ctx context.Context, r shareLoadRequest) (shareLoadResponse, error) {
-	if err := b.awaitIndex(ctx, r.ImageIndex); err != nil {
+	if err := b.node.AwaitIndex(ctx, r.ImageIndex); err != nil {
 		return shareLoadResponse{}, err
 	}
 	var random [8]byte

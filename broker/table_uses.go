@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"ringlog/broker/internal/node"
 	"ringlog/internal/base/limits"
 	"ringlog/meta"
 )
@@ -15,9 +16,9 @@ func (b *Broker) TableUses(lagSeriesMax int) []limits.Use {
 	needs := b.lag.needs
 	b.lag.mu.Unlock()
 	uses := []limits.Use{
-		b.coordinatorUse(meta.TransactionsTopic, limits.TransactionalIDs, b.TransactionMetrics().HeldBytes.Load(), configInteger(b.options.Defaults, "ringlog.transactions.max.bytes")),
+		b.coordinatorUse(meta.TransactionsTopic, limits.TransactionalIDs, b.TransactionMetrics().HeldBytes.Load(), node.ConfigInteger(b.options.Defaults, "ringlog.transactions.max.bytes")),
 		b.coordinatorUse(meta.OffsetsTopic, limits.Groups, b.GroupMetrics().HeldBytes.Load(), b.options.GroupsBytesMax),
-		{Table: limits.ShareSessions, Used: sessions, Max: configInteger(b.Defaults(), "group.share.max.share.sessions")},
+		{Table: limits.ShareSessions, Used: sessions, Max: node.ConfigInteger(b.Defaults(), "group.share.max.share.sessions")},
 		{Table: limits.LagSeries, Used: int64(needs.series), Max: int64(lagSeriesMax)},
 		{Table: limits.LagOffsets, Used: int64(needs.offsets), Max: lagOffsetsMax},
 		{Table: limits.LagUncommitted, Used: int64(needs.uncommitted), Max: lagUncommittedMax},

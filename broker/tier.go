@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/buffer"
 	"ringlog/engine"
 	"ringlog/internal/base/fsinfo"
@@ -36,8 +37,8 @@ func (b *Broker) Tier() *tier.Tier { return b.tier }
 
 func remoteConfig(d *meta.Defaults) objstore.Config {
 	return objstore.Config{
-		URL: configText(d, "ringlog.remote.url"), Endpoint: configText(d, "ringlog.remote.endpoint"),
-		Region: configText(d, "ringlog.remote.region"), Credentials: configText(d, "ringlog.remote.credentials"),
+		URL: node.ConfigText(d, "ringlog.remote.url"), Endpoint: node.ConfigText(d, "ringlog.remote.endpoint"),
+		Region: node.ConfigText(d, "ringlog.remote.region"), Credentials: node.ConfigText(d, "ringlog.remote.credentials"),
 	}
 }
 
@@ -57,7 +58,7 @@ func (b *Broker) openTier(image *meta.Image) error {
 	if err != nil {
 		return err
 	}
-	cacheBytes := configInteger(d, "ringlog.remote.cache.bytes")
+	cacheBytes := node.ConfigInteger(d, "ringlog.remote.cache.bytes")
 	if err := buffer.ProbeAddressSpace(cacheBytes); err != nil {
 		return fmt.Errorf("ringlog.remote.cache.bytes: %w", err)
 	}
@@ -79,15 +80,15 @@ func (b *Broker) openTier(image *meta.Image) error {
 		NewReplica:   newReplica,
 		Activity:     &b.uploads,
 		Pace:         uploadPace,
-		UploadRate:   func() int64 { return configInteger(b.Defaults(), "remote.log.manager.copy.max.bytes.per.second") },
-		DownloadRate: func() int64 { return configInteger(b.Defaults(), "remote.log.manager.fetch.max.bytes.per.second") },
+		UploadRate:   func() int64 { return node.ConfigInteger(b.Defaults(), "remote.log.manager.copy.max.bytes.per.second") },
+		DownloadRate: func() int64 { return node.ConfigInteger(b.Defaults(), "remote.log.manager.fetch.max.bytes.per.second") },
 	})
 	return nil
 }
 
 func (b *Broker) runTier() {
 	if b.tier != nil {
-		interval := time.Duration(configInteger(b.options.Defaults, "remote.log.manager.task.interval.ms")) * time.Millisecond
+		interval := time.Duration(node.ConfigInteger(b.options.Defaults, "remote.log.manager.task.interval.ms")) * time.Millisecond
 		b.tier.Run(b.closing, interval, b.tieredPartitions)
 	}
 }
@@ -123,7 +124,7 @@ func (b *Broker) commitRemote(ctx context.Context, change meta.ChangeRemoteLog) 
 	if err != nil {
 		return err
 	}
-	return b.awaitIndex(ctx, result.(meta.ChangeRemoteLogResult).Index)
+	return b.node.AwaitIndex(ctx, result.(meta.ChangeRemoteLogResult).Index)
 }
 
 // trimRemote is the remote part of DeleteRecords. It needs no request to the store.
@@ -139,18 +140,9 @@ func (b *Broker) trimRemote(ctx context.Context, topic *Topic, partition int32, 
 	return nil
 }
 
-// remoteLog returns the readable remote part of a partition. Read the local start offset first: the result then covers
-// everything that the leader has deleted locally.
-func (b *Broker) remoteLog(topic *Topic, partition int32) meta.RemoteLog {
-	if !topic.Config.Tier.Enabled {
-		return meta.RemoteLog{}
-	}
-	return b.Image().RemoteLog(topic.ID, partition)
-}
-
 // LogStart returns the first offset in either tier, given the start of the local log.
 func (b *Broker) LogStart(topic *Topic, partition int32, localStart int64) int64 {
-	if remote := b.remoteLog(topic, partition); !remote.Empty() {
+	if remote := b.node.RemoteLog(topic.local(), partition); !remote.Empty() {
 		return min(remote.Start, localStart)
 	}
 	return localStart
@@ -160,7 +152,7 @@ func (b *Broker) LogStart(topic *Topic, partition int32, localStart int64) int64
 // the store, as after a restore of the metadata. No reader may skip them before that is known. Only the leader can tell.
 // Read the remote log afterwards, so that it includes what a finished check has found.
 func (b *Broker) mayRegain(topic *Topic, partition int32, offset, localStart int64) bool {
-	remote := b.remoteLog(topic, partition)
+	remote := b.node.RemoteLog(topic.local(), partition)
 	return b.tier != nil && topic.Config.Tier.Enabled && max(offset, remote.Start, remote.End) < localStart &&
 		topic.Partitions[partition].Leader == b.options.NodeID && b.tier.MayFillGap(topic.ID, &topic.Partitions[partition])
 }
@@ -168,14 +160,14 @@ func (b *Broker) mayRegain(topic *Topic, partition int32, offset, localStart int
 // possibleLogStart is LogStart including the offsets that a leader may regain.
 func (b *Broker) possibleLogStart(topic *Topic, partition int32, localStart int64) int64 {
 	if b.mayRegain(topic, partition, 0, localStart) {
-		return min(b.remoteLog(topic, partition).Start, localStart)
+		return min(b.node.RemoteLog(topic.local(), partition).Start, localStart)
 	}
 	return b.LogStart(topic, partition, localStart)
 }
 
 // addRemoteSegments extends the status of a local log by the segments that are only in tiered storage.
 func (b *Broker) addRemoteSegments(topic *Topic, partition int32, status *engine.LogStatus) {
-	if remote := b.remoteLog(topic, partition); b.tier != nil && !remote.Empty() && len(status.Segments) > 0 {
+	if remote := b.node.RemoteLog(topic.local(), partition); b.tier != nil && !remote.Empty() && len(status.Segments) > 0 {
 		older := b.tier.Segments(remote, status.Segments[0].BaseOffset)
 		for i := range older {
 			status.Bytes += older[i].Bytes
@@ -193,7 +185,7 @@ func (b *Broker) resetState(topic meta.TopicID, partition int32, offset int64, d
 	go func() {
 		ctx, cancel := context.WithTimeout(b.closing, remoteStateTimeout)
 		defer cancel()
-		behind := b.await(ctx, func(image *meta.Image) bool { return image.RemoteLog(topic, partition).End >= offset })
+		behind := b.node.Await(ctx, func(image *meta.Image) bool { return image.RemoteLog(topic, partition).End >= offset })
 		state, err := b.tier.State(ctx, b.Image().RemoteLog(topic, partition), offset)
 		if err = errors.Join(behind, err); err != nil {
 			b.limitedLogger.Warn("cannot load producer state from tiered storage; the replica starts without it", "id", topic, "partition", partition, "error", err)

@@ -50,7 +50,7 @@ func (f *Fetch) isRemote(part *FetchPart, log *engine.Log) bool {
 	switch {
 	case part.Topic.Partitions[part.Partition].Leader != b.options.NodeID || b.options.Cluster != nil && log.State().Role.Kind == engine.RoleFollower:
 		part.Err = ErrNotLeader
-	case part.Offset < start && (!unchecked || part.Offset < b.remoteLog(part.Topic, part.Partition).Start):
+	case part.Offset < start && (!unchecked || part.Offset < b.node.RemoteLog(part.Topic.local(), part.Partition).Start):
 		return false
 	case part.Offset < start:
 		part.Err = errRemoteUnchecked
@@ -129,7 +129,7 @@ func (f *Fetch) readRemote() (ready bool) {
 // readRemotePart takes consecutive cached blocks. Only the first one can make it fail or wait.
 func (f *Fetch) readRemotePart(i int) (err error) {
 	part := &f.Parts[i]
-	remote := f.broker.remoteLog(part.Topic, part.Partition)
+	remote := f.broker.node.RemoteLog(part.Topic.local(), part.Partition)
 	if part.Offset < remote.Start {
 		return ErrOffsetOutOfRange
 	}

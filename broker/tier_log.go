@@ -3,23 +3,12 @@ package broker
 import (
 	"context"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/base/pacing"
 	"ringlog/internal/tier"
 	"ringlog/meta"
 )
-
-// tieredLogConfig leaves deletion to package tier. Segments still roll in time to be uploaded and deleted.
-func tieredLogConfig(c meta.TopicConfig) engine.LogConfig {
-	local := c.Tier.LocalMillis
-	c.Tier = meta.TierConfig{}
-	config := logConfig(&c)
-	config.Delete, config.Compact = false, false
-	if local >= 0 {
-		config.SegmentMillis = min(config.SegmentMillis, max(local, c.RetentionCheckMillis, 1)) // not an object per batch
-	}
-	return config
-}
 
 // tieredLog implements tier.Log. It must be comparable.
 type tieredLog struct {
@@ -39,7 +28,7 @@ func (l tieredLog) Status(ctx context.Context) (engine.LogStatus, error) {
 func (l tieredLog) Read(ctx context.Context, dst []byte, offset int64, bytesMax int) ([]byte, error) {
 	for {
 		read := &engine.Read{Parts: []engine.ReadPart{{Log: l.log, Offset: offset, BytesMax: bytesMax}}, BytesMax: bytesMax, Aside: true}
-		if err := l.broker.awaitRead(ctx, read); err != nil {
+		if err := l.broker.node.AwaitRead(ctx, read); err != nil {
 			return nil, err
 		}
 		part := &read.Parts[0]
@@ -56,7 +45,7 @@ func (l tieredLog) Read(ctx context.Context, dst []byte, offset int64, bytesMax 
 		if final {
 			return dst, nil
 		}
-		sleep(ctx, emptyAnswerPause)
+		node.Sleep(ctx, node.EmptyAnswerPause)
 	}
 }
 

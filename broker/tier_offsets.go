@@ -21,7 +21,7 @@ func (b *Broker) listTieredOffset(ctx context.Context, log *engine.Log, topic *T
 	}
 	localStart := log.Frontiers().Start
 	unchecked := b.mayRegain(topic, partition, 0, localStart)
-	switch remote := b.remoteLog(topic, partition); {
+	switch remote := b.node.RemoteLog(topic.local(), partition); {
 	case unchecked && (timestamp >= 0 || timestamp == TimestampMax || timestamp == TimestampEarliest && remote.Empty()):
 		return noOffset, errRemoteUnchecked
 	case remote.Empty():
@@ -74,7 +74,7 @@ func (s *timeSearch) visit(batch record.Batch) (err error) {
 
 // remoteTimestamp returns the timestamp of the first remote record from offset on, once its block is cached.
 func (b *Broker) remoteTimestamp(topic *Topic, partition int32, offset int64) (millis int64, ok bool) {
-	chunk, err := b.tier.Read(b.remoteLog(topic, partition), offset, 1, tier.NoScan)
+	chunk, err := b.tier.Read(b.node.RemoteLog(topic.local(), partition), offset, 1, tier.NoScan)
 	defer chunk.Release()
 	if err == nil {
 		_, millis, ok, err = findTimestamp(chunk.Batches, 0, offset)

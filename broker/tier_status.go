@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ringlog/broker/internal/node"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/tier"
 	"ringlog/meta"
@@ -17,7 +18,7 @@ func (b *Broker) TierStatus(ctx context.Context, name string) []tier.Status {
 	if !exists || len(topic.Partitions) != len(rows) || b.options.Cluster == nil {
 		return rows
 	}
-	replicas := slices.DeleteFunc(unfenced(b.Image()), func(node int32) bool {
+	replicas := slices.DeleteFunc(node.Unfenced(b.Image()), func(node int32) bool {
 		return node == b.options.NodeID || !slices.ContainsFunc(topic.Partitions, func(p meta.Partition) bool { return slices.Contains(p.Replicas, node) })
 	})
 	responses, _ := b.calls.tierStatus.CallEach(ctx, replicas, rpc.Raw(name))
@@ -53,7 +54,7 @@ func (b *Broker) localTierStatus(name []byte) (rows []tier.Status) {
 	}
 	for i := range topic.Partitions {
 		p := &topic.Partitions[i]
-		remote := b.remoteLog(topic, p.ID)
+		remote := b.node.RemoteLog(topic.local(), p.ID)
 		row := tier.Status{
 			Topic: topic.Name, Partition: p.ID, Leader: p.Leader, LocalStart: -1, LocalBytes: -1, BacklogBytes: -1, Error: "the leader is unavailable",
 			RemoteStart: remote.Start, RemoteEnd: max(remote.Start, remote.End), RemoteSegments: remote.Segments, RemoteBytes: remote.Bytes,

@@ -56,7 +56,7 @@ func (b *Broker) confirmOnFollowers(ctx context.Context, log meta.RemoteLog, fro
 }
 
 func (b *Broker) serveTierConfirm(ctx context.Context, q confirmRequest) (confirmResponse, error) {
-	err := b.await(ctx, func(image *meta.Image) bool { return image.RemoteLog(q.Topic, q.Partition).Version >= q.Version })
+	err := b.node.Await(ctx, func(image *meta.Image) bool { return image.RemoteLog(q.Topic, q.Partition).Version >= q.Version })
 	if err == nil {
 		if err = errNoRemoteStore; b.tier != nil {
 			err = b.tier.Confirm(ctx, b.Image().RemoteLog(q.Topic, q.Partition), q.From, q.To)
@@ -80,14 +80,14 @@ func (b *Broker) deleteLimit(id meta.TopicID, partition int32, from, to int64) i
 func (b *Broker) commitStore(ctx context.Context, change meta.ChangeRemoteStore) error {
 	ctx, cancel := context.WithTimeout(ctx, remoteCommitTimeout)
 	defer cancel()
-	_, err := b.proposeChange(ctx, change)
+	_, err := b.node.ProposeChange(ctx, change)
 	return err
 }
 
 func (b *Broker) awaitFor(ctx context.Context, timeout time.Duration, done func(*meta.Image) bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return b.await(ctx, done) == nil
+	return b.node.Await(ctx, done) == nil
 }
 
 func requestsTakeover(a *meta.ConfigAlteration) bool {
@@ -125,7 +125,7 @@ func (b *Broker) takeStore(ctx context.Context, a *meta.ConfigAlteration, valida
 			return err
 		}
 	}
-	if err := b.await(ctx, func(image *meta.Image) bool { return image.RemoteStore().Takeover == meta.NoTakeover }); err != nil {
+	if err := b.node.Await(ctx, func(image *meta.Image) bool { return image.RemoteStore().Takeover == meta.NoTakeover }); err != nil {
 		return reject("the takeover is not finished and continues; see ringlog tier status")
 	}
 	if reason := b.Image().RemoteStore().Rejection; reason != "" {

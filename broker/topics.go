@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 
+	"ringlog/broker/internal/node"
 	"ringlog/internal/base/limits"
 	"ringlog/meta"
 )
@@ -48,7 +49,7 @@ type CreatedTopic struct {
 // there, and answered with ErrLogOffline; one whose logs are not ready in time, with context.DeadlineExceeded. Answers come in the order of
 // specs. The error is that of the request as a whole.
 func (b *Broker) CreateTopics(ctx context.Context, specs []TopicSpec, validateOnly bool) ([]CreatedTopic, error) {
-	ctx, cancel := b.withClosing(ctx)
+	ctx, cancel := b.node.WithClosing(ctx)
 	defer cancel()
 	answers := make([]CreatedTopic, len(specs))
 	if err := meta.CheckPartitionTotal(b.partitionsAsked(specs)); err != nil {
@@ -226,7 +227,7 @@ func (b *Broker) awaitUsable(ctx context.Context, index uint64, topics []*meta.T
 		return topic != nil && (image.Index < index || b.awaitsLogs(image, topic.ID) && b.offline(topic) == nil)
 	}
 	rest := topics
-	err := b.await(ctx, func(image *meta.Image) bool {
+	err := b.node.Await(ctx, func(image *meta.Image) bool {
 		for len(rest) > 0 && !waiting(image, rest[0]) {
 			rest = rest[1:]
 		}
@@ -250,7 +251,7 @@ func (b *Broker) awaitUsable(ctx context.Context, index uint64, topics []*meta.T
 // for the replicas of internal topics themselves.
 func (b *Broker) awaitsLogs(image *meta.Image, id meta.TopicID) bool {
 	topic, ok := image.TopicByID(id)
-	if served, err := b.TopicByID(id); err == nil && slices.ContainsFunc(served.logs, func(at partitionLog) bool { return at.late || at.deferred }) {
+	if served, err := b.TopicByID(id); err == nil && slices.ContainsFunc(served.logs(), func(at node.PartitionLog) bool { return at.Late || at.Deferred }) {
 		return true
 	}
 	if !ok || topic.Internal || b.options.Cluster == nil {
@@ -282,17 +283,17 @@ func (b *Broker) offline(created *meta.Topic) error {
 		return nil // deleted meanwhile: it was there
 	}
 	count := 0
-	for i := range topic.logs {
-		if topic.logs[i].err != nil {
+	for i := range topic.logs() {
+		if topic.logs()[i].Err != nil {
 			count++
-			err = topic.logs[i].err
+			err = topic.logs()[i].Err
 		}
 	}
 	if count == 0 {
 		return nil
 	}
 	return fmt.Errorf("%w: topic %q exists, but %d of its %d logs could not be created and will be retried: %w",
-		ErrLogOffline, created.Name, count, len(topic.logs), err)
+		ErrLogOffline, created.Name, count, len(topic.logs()), err)
 }
 
 // DeletedTopic answers one topic of DeleteTopics.
@@ -306,7 +307,7 @@ type DeletedTopic struct {
 // returns when no request finds them any more. What the broker keeps for itself is refused with
 // ErrInternalTopic. Answers come in the order of ids.
 func (b *Broker) DeleteTopics(ctx context.Context, ids []meta.TopicID) ([]DeletedTopic, error) {
-	ctx, cancel := b.withClosing(ctx)
+	ctx, cancel := b.node.WithClosing(ctx)
 	defer cancel()
 	answers := make([]DeletedTopic, len(ids))
 	var command meta.DeleteTopics
@@ -329,7 +330,7 @@ func (b *Broker) DeleteTopics(ctx context.Context, ids []meta.TopicID) ([]Delete
 		answer := DeletedTopic{Name: r.Name, ID: r.ID, Err: r.Err}
 		if r.Err == nil {
 			b.log.Info("a topic was deleted, with all its records", "topic", r.Name) // each one: it is looked for when records are missed
-			answer.Err = b.await(ctx, func(image *meta.Image) bool {
+			answer.Err = b.node.Await(ctx, func(image *meta.Image) bool {
 				_, ok := image.TopicByID(r.ID)
 				return !ok
 			})

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sync"
 
+	"ringlog/broker/internal/node"
 	"ringlog/coord"
 	"ringlog/group"
 	"ringlog/internal/txn"
@@ -32,7 +33,7 @@ type transactions struct {
 
 func (b *Broker) startTransactions(image *meta.Image) {
 	d := b.options.Defaults
-	config := txn.Config{TimeoutMaxMillis: configInteger(d, "transaction.max.timeout.ms")}
+	config := txn.Config{TimeoutMaxMillis: node.ConfigInteger(d, "transaction.max.timeout.ms")}
 	config.ProducerIDFloor = image.ProducerIDFloor() // changes only while the broker is stopped
 	b.txns.runtime = coord.New(coord.Options{
 		Log: coordinatorLog{b, []byte(meta.TransactionsTopic), &b.txns.series},
@@ -43,7 +44,7 @@ func (b *Broker) startTransactions(image *meta.Image) {
 		},
 		NowMillis:    b.groups.nowMillis,
 		Clock:        b.ExpiryTime,
-		HeldBytesMax: configInteger(d, "ringlog.transactions.max.bytes"),
+		HeldBytesMax: node.ConfigInteger(d, "ringlog.transactions.max.bytes"),
 		Logger:       b.log.With("topic", meta.TransactionsTopic),
 		Workers:      b.options.CoordinatorWorkers,
 	})
@@ -87,19 +88,10 @@ func (b *Broker) FindTransactionCoordinator(ctx context.Context, id string) (*me
 	return b.findCoordinator(ctx, meta.TransactionsTopic, id)
 }
 
-// coordinatorPartition returns the partition of an internal topic that holds key.
-func (b *Broker) coordinatorPartition(name, key string) (*meta.Partition, error) {
-	topic, ok := b.Image().Topic(name)
-	if !ok {
-		return nil, fmt.Errorf("%w: there is no topic %s", ErrNotCoordinator, name)
-	}
-	return &topic.Partitions[groupPartition(key, len(topic.Partitions))], nil
-}
-
-// servedPartition is coordinatorPartition for a request to this broker's coordinator. An isolated leader rejects it, also
+// servedPartition is node.Node.CoordinatorPartition for a request to this broker's coordinator. An isolated leader rejects it, also
 // if it needs no write. Otherwise heartbeats would keep members with a coordinator that may have been replaced.
 func (b *Broker) servedPartition(name, key string) (*meta.Partition, error) {
-	p, err := b.coordinatorPartition(name, key)
+	p, err := b.node.CoordinatorPartition(name, key)
 	if err == nil && b.CutOff() {
 		topic, _ := b.Topic([]byte(name))
 		if log := topic.localLog(p.ID); log != nil && log.State().Role.Isolated {
@@ -186,7 +178,7 @@ func (b *Broker) OffsetsPartition(ctx context.Context, groupID string) ([]txn.Pa
 	if err != nil {
 		return nil, err
 	}
-	return []txn.Partition{{Topic: topic.Name, Number: int32(groupPartition(groupID, len(topic.Partitions)))}}, nil
+	return []txn.Partition{{Topic: topic.Name, Number: int32(node.GroupPartition(groupID, len(topic.Partitions)))}}, nil
 }
 
 // CommitInTransaction stores offsets that take effect when the transaction commits. It sets add.Partitions.

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/group"
 	"ringlog/internal/base/features"
@@ -44,7 +45,7 @@ func (w *hangingWatch) init(b *Broker) {
 
 func (w *hangingWatch) run() {
 	b, suspects, began := w.broker, txn.Suspects{}, time.Now()
-	for sleep(b.closing, hangingInterval); b.closing.Err() == nil; sleep(b.closing, hangingInterval) {
+	for node.Sleep(b.closing, hangingInterval); b.closing.Err() == nil; node.Sleep(b.closing, hangingInterval) {
 		ctx, cancel := context.WithTimeout(b.closing, hangingCheckTimeout)
 		open, all := map[txn.Partition][]txn.Open{}, []txn.Open(nil)
 		due := suspects.Observe(time.Since(began), w.observe())
@@ -73,8 +74,8 @@ func (w *hangingWatch) observe() map[txn.Partition]txn.Progress {
 		epochs += int64(states.Partitions[i].LeaderEpoch)
 	}
 	for topic := range b.Topics() {
-		for i := 0; i < len(topic.logs) && !topic.ReadOnly(); i++ {
-			log, p := topic.logs[i].log, &topic.Partitions[i]
+		for i := 0; i < len(topic.logs()) && !topic.ReadOnly(); i++ {
+			log, p := topic.logs()[i].Log, &topic.Partitions[i]
 			name, progress := txn.Partition{Topic: topic.Name, Number: p.ID}, txn.Progress{LeaderEpochs: epochs + int64(p.LeaderEpoch)}
 			switch {
 			case log == nil || p.Leader != b.options.NodeID:

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/group"
 	"ringlog/internal/salvage"
@@ -68,7 +69,7 @@ func (b *Broker) replaceLostMarker(claim txn.Claim, lost *replica.LostMarkerErro
 	}
 	l.running[key] = false
 	b.txns.running.Go(func() {
-		for ; b.closing.Err() == nil; sleep(b.closing, lostMarkerPause) {
+		for ; b.closing.Err() == nil; node.Sleep(b.closing, lostMarkerPause) {
 			err := b.abortLost(b.closing, claim, lost)
 			if err == nil || b.closing.Err() != nil {
 				break

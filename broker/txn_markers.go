@@ -34,7 +34,7 @@ func (b *Broker) sendMarkers(partition int32) {
 		topic, ok := image.Topic(meta.TransactionsTopic)
 		return ok && int(partition) < len(topic.Partitions) && topic.Partitions[partition].Leader == b.options.NodeID
 	}
-	for b.closing.Err() == nil && b.await(b.closing, leads) == nil {
+	for b.closing.Err() == nil && b.node.Await(b.closing, leads) == nil {
 		retryUntil(b.closing, func() bool {
 			b.takeDecisions(partition)
 			return !leads(b.Image())
@@ -101,7 +101,7 @@ func (b *Broker) deliverMarker(ctx context.Context, d txn.Decision, partitions [
 
 // serveMarkers writes a marker to partitions that this broker leads, and returns those where it is not known to be committed.
 func (b *Broker) serveMarkers(ctx context.Context, r markersRequest) (failed []txn.Partition, err error) {
-	if err := b.awaitIndex(ctx, r.ImageIndex); err != nil {
+	if err := b.node.AwaitIndex(ctx, r.ImageIndex); err != nil {
 		return nil, err
 	}
 	results := make([]GroupAnswer, len(r.Partitions))

@@ -33,7 +33,7 @@ func (b *Broker) verify(ctx context.Context, add txn.Add) (verifyResponse, error
 	if add.ID == "" {
 		return verifyResponse{}, txn.ErrInvalidID
 	}
-	p, err := b.coordinatorPartition(meta.TransactionsTopic, add.ID)
+	p, err := b.node.CoordinatorPartition(meta.TransactionsTopic, add.ID)
 	if err != nil && b.options.Cluster == nil {
 		return verifyResponse{}, txn.ErrInvalidState // no transaction was ever begun
 	}
@@ -53,7 +53,7 @@ func (b *Broker) verify(ctx context.Context, add txn.Add) (verifyResponse, error
 }
 
 func (b *Broker) serveVerify(ctx context.Context, r verifyRequest) (verifyResponse, error) {
-	if err := b.awaitIndex(ctx, r.ImageIndex); err != nil {
+	if err := b.node.AwaitIndex(ctx, r.ImageIndex); err != nil {
 		return verifyResponse{}, err
 	}
 	r.Add.ID = string(r.ID)

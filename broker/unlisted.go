@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/meta"
 )
@@ -13,7 +14,7 @@ import (
 // UnlistedLogs returns the logs that this broker found at startup and that the metadata does not list, in no order. A
 // log that is being created, moved or deleted is listed.
 func (b *Broker) UnlistedLogs() (ids []meta.LogID) {
-	for id := range b.orphans(b.Image()) {
+	for id := range b.node.Orphans(b.Image()) {
 		ids = append(ids, meta.LogID(id))
 	}
 	return ids
@@ -22,7 +23,7 @@ func (b *Broker) UnlistedLogs() (ids []meta.LogID) {
 // RemoveUnlistedLogs deletes those of the logs that are unlisted, and returns them.
 func (b *Broker) RemoveUnlistedLogs(ctx context.Context, ids []meta.LogID) (removed []meta.LogID, err error) {
 	defer b.salvage.release(ids...)()
-	unlisted := b.orphans(b.Image())
+	unlisted := b.node.Orphans(b.Image())
 	for _, id := range ids {
 		if !unlisted[engine.LogID(id)] {
 			continue
@@ -57,7 +58,7 @@ func (b *Broker) AdoptLogs(ctx context.Context, name string, partitions int32, l
 	if err != nil {
 		return err
 	}
-	brokers := slices.DeleteFunc(unfenced(image), image.Cordoned)
+	brokers := slices.DeleteFunc(node.Unfenced(image), image.Cordoned)
 	if len(brokers) == 0 {
 		return fmt.Errorf("%w: every broker is down or cordoned", meta.ErrInvalidReplicaAssignment)
 	}

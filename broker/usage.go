@@ -2,9 +2,8 @@ package broker
 
 import (
 	"errors"
-	"iter"
-	"sync/atomic"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 )
 
@@ -21,47 +20,27 @@ type Usage struct {
 	Start, HighWatermark int64
 }
 
-// partitionCounters are what of a Usage the broker counts itself. They outlive the Topic that they hang on:
-// each change of a topic makes another. The padding keeps partitions of different shards
-// from writing to one cache line.
-type partitionCounters struct {
-	produceErrors, fetchErrors atomic.Int64
-	fetches, fetchBytes        atomic.Int64
-	_                          [32]byte
-}
-
-// Topics visits the topics that requests see, in no order.
-func (b *Broker) Topics() iter.Seq[*Topic] {
-	return func(visit func(*Topic) bool) {
-		for found := range b.Image().Topics() {
-			if topic, ok := b.reconciler.topics.get(found); ok && !visit(topic) {
-				return
-			}
-		}
-	}
-}
-
 // Usage returns what a partition was given and holds; false when it has no replica here.
 func (t *Topic) Usage(partition int32) (usage Usage, ok bool) {
-	at := &t.logs[partition]
-	if at.counters == nil {
+	at := &t.logs()[partition]
+	if at.Counters == nil {
 		return usage, false
 	}
-	usage.ProduceErrors, usage.FetchErrors = at.counters.produceErrors.Load(), at.counters.fetchErrors.Load()
-	usage.Fetches, usage.FetchBytes = at.counters.fetches.Load(), at.counters.fetchBytes.Load()
-	if at.log != nil { // else it is offline
-		frontiers := at.log.Frontiers()
-		usage.Usage, usage.Start, usage.HighWatermark = at.log.Usage(), frontiers.Start, frontiers.HighWatermark
+	usage.ProduceErrors, usage.FetchErrors = at.Counters.ProduceErrors.Load(), at.Counters.FetchErrors.Load()
+	usage.Fetches, usage.FetchBytes = at.Counters.Fetches.Load(), at.Counters.FetchBytes.Load()
+	if at.Log != nil { // else it is offline
+		frontiers := at.Log.Frontiers()
+		usage.Usage, usage.Start, usage.HighWatermark = at.Log.Usage(), frontiers.Start, frontiers.HighWatermark
 	}
 	return usage, true
 }
 
 // countersOf returns the counters of a partition, or nil when there is no such one here.
-func (t *Topic) countersOf(partition int32) *partitionCounters {
-	if t == nil || partition < 0 || int(partition) >= len(t.logs) {
+func (t *Topic) countersOf(partition int32) *node.PartitionCounters {
+	if t == nil || partition < 0 || int(partition) >= len(t.logs()) {
 		return nil
 	}
-	return t.logs[partition].counters
+	return t.logs()[partition].Counters
 }
 
 // isRedirect reports whether an error only sends the client to another leader. As in Kafka, that is no failure.
@@ -75,10 +54,10 @@ func (p *FetchPart) countFetch() {
 	switch {
 	case counters == nil, isRedirect(p.Err):
 	case p.Err != nil:
-		counters.fetchErrors.Add(1)
+		counters.FetchErrors.Add(1)
 	case p.Bytes > 0: // a consumer that waits for thousands of partitions costs none of them anything
-		counters.fetches.Add(1)
-		counters.fetchBytes.Add(int64(p.Bytes))
+		counters.Fetches.Add(1)
+		counters.FetchBytes.Add(int64(p.Bytes))
 	}
 }
 
@@ -87,7 +66,7 @@ func (p *Produce) countErrors() {
 	for i := range p.Parts {
 		if part := &p.Parts[i]; part.Err != nil && !isRedirect(part.Err) {
 			if counters := part.Topic.countersOf(part.Partition); counters != nil {
-				counters.produceErrors.Add(1)
+				counters.ProduceErrors.Add(1)
 			}
 		}
 	}

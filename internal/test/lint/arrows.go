@@ -36,6 +36,7 @@ var arrows = []arrow{
 	{"net/...", []string{"frontend", "buffer"}, "the network moves frames and knows no protocol: what it needs of one belongs in package frontend"},
 	{"frontend/kafka/fetchsession/...", nil, "fetch sessions are numbers and names: who reads and encodes is frontend/kafka"},
 	{"frontend/...", append([]string{"frontend", "broker", "group/...", "internal/gateway/mutation"}, leaves...), "a protocol reaches the log through package broker only; of coordinators it sees requests and answers"},
+	{"broker/internal/node", append([]string{"coord", "engine", "engine/plan"}, leaves...), "the view lies below the broker and all of its parts"},
 	{"broker/...", append([]string{"group", "coord", "replica", "engine", "engine/plan", "lag", "internal/tier/...", "internal/repair", "internal/replication"}, leaves...), "broker is protocol-free and does no I/O of its own"},
 	{"group/...", append([]string{"coord"}, leaves...), "a coordinator reaches its log through coord"},
 	{"coord/...", leaves, "coord reaches a replicated log through its own Log interface"},

@@ -1,4 +1,4 @@
-package broker
+package node
 
 import (
 	"fmt"
@@ -18,7 +18,7 @@ func TestNoRecordExceedsTheAgeThatIsPromised(t *testing.T) {
 	}
 	for _, strict := range []string{"false", "true"} {
 		topic := defaults.Topic(&meta.Topic{Configs: map[string]string{"retention.ms": "600000", "ringlog.retention.strict": strict}})
-		config := logConfig(&topic)
+		config := LogConfig(&topic)
 		promised, _ := topic.RecordAge()
 		oldest := int64(0)
 		for every := int64(stepMillis); every < 700_000; every += 13 * stepMillis { // how often somebody produces

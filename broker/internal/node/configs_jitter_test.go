@@ -1,4 +1,4 @@
-package broker
+package node
 
 import (
 	"testing"
@@ -13,7 +13,7 @@ func TestSegmentJitterReachesTheEngine(t *testing.T) {
 	}
 	for want, configs := range map[int64]map[string]string{700: nil, 900: {"segment.jitter.ms": "900"}} {
 		config := defaults.Topic(&meta.Topic{Configs: configs})
-		if got := logConfig(&config).SegmentJitterMillis; got != want {
+		if got := LogConfig(&config).SegmentJitterMillis; got != want {
 			t.Errorf("%v: jitter %d, want %d", configs, got, want)
 		}
 	}

@@ -1,0 +1,144 @@
+package node
+
+import (
+	"context"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/meta"
+	"ringlog/record"
+)
+
+// EpochAt returns the leader epoch of the batch at offset, that of the last batch at the log end,
+// and -1 for a log that never had one. It bisects the epochs up to current and reads no record.
+func (n *Node) EpochAt(ctx context.Context, id engine.LogID, offset int64, current int32) (int32, error) {
+	high, _, err := n.Engine.EpochEnd(ctx, id, current)
+	for low := int32(0); low < high && err == nil; {
+		var end int64
+		middle := low + (high-low)/2
+		if _, end, err = n.Engine.EpochEnd(ctx, id, middle); end > offset {
+			high = middle
+		} else {
+			low = middle + 1
+		}
+	}
+	return high, err
+}
+
+// EmptyAnswerPause is how long a scan waits before it asks again where it got nothing.
+const EmptyAnswerPause = 5 * time.Millisecond
+
+// ScanBy visits committed batches from offset on, in reads of readBytes. An answer without records ends it at the high watermark only: below, the engine has
+// none to give at this moment, because the log's start is moving, and is asked again.
+func (n *Node) ScanBy(ctx context.Context, log *engine.Log, offset int64, readBytes int, visit func(record.Batch) (bool, error)) error {
+	for {
+		read, err := n.readNow(ctx, log, offset, readBytes)
+		if err != nil {
+			return err
+		}
+		next, more, err := VisitAll(read.Parts[0].Batches, offset, visit)
+		end := read.Parts[0].Frontiers.HighWatermark
+		read.Release()
+		if err != nil || !more || next == offset && offset >= end {
+			return err
+		}
+		if next == offset {
+			select {
+			case <-time.After(EmptyAnswerPause):
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			}
+		}
+		offset = next
+	}
+}
+
+// VisitAll visits batches and returns the offset behind the last.
+func VisitAll(batches [][]byte, offset int64, visit func(record.Batch) (bool, error)) (next int64, more bool, err error) {
+	next = offset
+	for _, bytes := range batches {
+		for len(bytes) > 0 {
+			var batch record.Batch
+			if batch, bytes, err = record.Next(bytes); err != nil {
+				return next, false, err
+			}
+			if more, err = visit(batch); err != nil || !more {
+				return next, false, err
+			}
+			next = batch.LastOffset() + 1
+		}
+	}
+	return next, true, nil
+}
+
+// readNow reads some batches without waiting for new ones. The caller releases
+// what it returns.
+func (n *Node) readNow(ctx context.Context, log *engine.Log, offset int64, readBytes int) (*engine.Read, error) {
+	read := &engine.Read{Parts: []engine.ReadPart{{Log: log, Offset: offset, BytesMax: readBytes}}, BytesMax: readBytes}
+	return read, n.AwaitRead(ctx, read)
+}
+
+// AwaitRead has the engine serve a read of one part that waits for nothing. The caller releases it, unless there is an error.
+func (n *Node) AwaitRead(ctx context.Context, read *engine.Read) error {
+	done := make(chan struct{})
+	read.Done = func(*engine.Read) { close(done) }
+	n.Engine.Read(read)
+	select {
+	case <-done:
+	case <-ctx.Done():
+		n.Engine.Cancel(read)
+		<-done // answered now: Cancel and Close of the engine both see to it
+	}
+	err := read.Parts[0].Err
+	if err == nil {
+		err = context.Cause(ctx)
+	}
+	if err != nil {
+		read.Release()
+	}
+	return err
+}
+
+// Disks returns at least one disk.
+func (n *Node) Disks() []engine.DiskStatus {
+	if n.RealEngine != nil {
+		return n.RealEngine.Disks()
+	}
+	return []engine.DiskStatus{{}}
+}
+
+// DiskOf returns the index of a log's disk, or 0 if it is on none.
+func (n *Node) DiskOf(id engine.LogID) int {
+	index, _ := n.PlacedOn(id)
+	return index
+}
+
+// PlacedOn returns the index of a log's disk. With one disk, every log is on it.
+func (n *Node) PlacedOn(id engine.LogID) (index int, placed bool) {
+	if n.RealEngine != nil {
+		return n.RealEngine.DiskOf(id)
+	}
+	return 0, false
+}
+
+// Orphans returns the logs that startup has found and the metadata does not know.
+func (n *Node) Orphans(image *meta.Image) map[engine.LogID]bool {
+	unknown := n.Engine.Unknown()
+	if len(unknown) == 0 {
+		return nil
+	}
+	known := make(map[meta.LogID]bool)
+	for topic := range image.Topics() {
+		for i := range topic.Partitions {
+			log, _ := topic.Partitions[i].Log(n.NodeID)
+			known[log.ID], known[log.Previous] = true, true
+		}
+	}
+	Orphans := make(map[engine.LogID]bool)
+	for _, id := range unknown {
+		if !known[meta.LogID(id)] && !image.Tombstoned(meta.LogID(id)) {
+			Orphans[id] = true
+		}
+	}
+	return Orphans
+}
