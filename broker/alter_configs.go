@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ringlog/broker/internal/tiering"
 	"ringlog/meta"
 )
 
@@ -21,8 +22,8 @@ func (b *Broker) AlterConfigs(ctx context.Context, alterations []meta.ConfigAlte
 	var command meta.AlterConfigs
 	var at []int // of each resource in command, its place in answers
 	for i := range alterations {
-		if requestsTakeover(&alterations[i]) {
-			answers[i] = b.takeStore(ctx, &alterations[i], validateOnly)
+		if tiering.RequestsTakeover(&alterations[i]) {
+			answers[i] = b.tiers.TakeStore(ctx, &alterations[i], validateOnly)
 			continue
 		}
 		withBases(&alterations[i])
@@ -31,7 +32,7 @@ func (b *Broker) AlterConfigs(ctx context.Context, alterations []meta.ConfigAlte
 			answers[i] = b.checkByDefaults(image, &alterations[i])
 		}
 		if answers[i] == nil {
-			answers[i] = b.probeAlteredTier(ctx, &alterations[i])
+			answers[i] = b.tiers.ProbeAltered(ctx, &alterations[i])
 		}
 		if answers[i] == nil {
 			command.Resources = append(command.Resources, alterations[i])

@@ -9,13 +9,13 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"ringlog/broker/internal/node"
+	"ringlog/broker/internal/tiering"
 	"ringlog/engine"
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/base/stages"
 	"ringlog/internal/base/stalls"
 	"ringlog/internal/clientmetrics"
 	"ringlog/internal/replication"
-	"ringlog/internal/tier"
 	"ringlog/meta"
 )
 
@@ -133,7 +133,6 @@ type Broker struct {
 	replication   atomic.Pointer[replication.Service]
 	followerReads bool
 	racks         rackCounters
-	tier          *tier.Tier // set by Start if ringlog.remote.url is
 
 	reconciler     reconciler
 	recompressors  recompressors
@@ -153,7 +152,7 @@ type Broker struct {
 	drains         drains
 	preferredDisks diskPreferences
 	produceStages  stages.Recorder
-	uploads        stages.Activity
+	tiers          *tiering.Service
 	stalls         *stalls.Monitor
 	clients        clientmetrics.Registry
 
@@ -195,6 +194,7 @@ func New(o Options) *Broker {
 	b.realEngine, _ = o.Engine.(*engine.Engine)
 	b.closing, b.close = context.WithCancelCause(context.Background())
 	b.initNode()
+	b.tiers = tiering.New(&b.node, host{b}, tiering.Options{Defaults: o.Defaults, LogDir: o.LogDir, ProducersMax: o.ProducersMax})
 	b.fetchBytesMax = fetchBytesMax(o.Defaults)
 	b.producers.turn = make(chan struct{}, 1)
 	b.followerReads = o.Cluster != nil && node.ConfigText(o.Defaults, "replica.selector.class") != "none"

@@ -50,7 +50,7 @@ func (b *Broker) startReplication(image *meta.Image) error {
 	b.replication.Store(replication.Start(replication.Options{
 		NodeID: self.ID, BrokerEpoch: self.Epoch, Engine: b.realEngine, Stored: b.options.StoredMetadata, Logger: b.log,
 		Doubted: b.options.Cluster.Doubted, DoubtChanged: b.options.Cluster.DoubtChanged,
-		LeaseValid: b.options.Cluster.LeaseValid, Propose: b.proposeInBackground, ResetState: b.resetState, DeleteLimit: b.deleteLimit,
+		LeaseValid: b.options.Cluster.LeaseValid, Propose: b.proposeInBackground, ResetState: b.tiers.ResetState, DeleteLimit: b.tiers.DeleteLimit,
 		Disk: func() replication.DiskHealth {
 			m := b.realEngine.Metrics()
 			return replication.DiskHealth{Full: m.DiskLow > 0, Stalled: holdsUpReplicas(b.realEngine.Disks()[0]), Failed: m.PoisonedShards > 0}

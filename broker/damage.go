@@ -61,7 +61,7 @@ type damageWatch struct {
 func (w *damageWatch) init(b *Broker) {
 	w.localNode, w.salvage, w.controller = b.local, &b.salvage, b.options.Controller
 	w.serveHandover, w.unrecordedDeletion = b.serveHandover, b.deletions.unrecordedOf
-	w.tier = func() *tier.Tier { return b.tier }
+	w.tier = func() *tier.Tier { return b.tiers.Tier }
 }
 
 type damageVerdict struct {

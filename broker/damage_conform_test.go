@@ -72,6 +72,6 @@ func (b *Broker) ForgetGapChecks() { b.damage.gapChecks.Store(nil) }
 
 // ReadForUpload reads one batch of partition 0 as an upload to tiered storage does.
 func (b *Broker) ReadForUpload(topic *Topic, offset int64) error {
-	_, err := tieredLog{b, topic.localLog(0), topic.ID, 0}.Read(b.closing, nil, offset, 1)
+	_, err := b.tiers.Log(topic.localLog(0), topic.ID, 0).Read(b.closing, nil, offset, 1)
 	return err
 }

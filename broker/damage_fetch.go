@@ -17,6 +17,7 @@ import (
 	"sync"
 
 	"ringlog/broker/internal/node"
+	"ringlog/broker/internal/tiering"
 	"ringlog/engine"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/repair"
@@ -236,7 +237,7 @@ func (f *rangeFetcher) read(ctx context.Context, source int32, r engine.OffsetRa
 	w, x := f.watch, f.damaged
 	if source == repair.Store {
 		if w.tier() == nil {
-			return engine.PatchBatches{}, errNoRemoteStore
+			return engine.PatchBatches{}, tiering.ErrNoRemoteStore
 		}
 		ctx, cancel := context.WithTimeout(ctx, rpc.TierConfirm.Timeout)
 		defer cancel()

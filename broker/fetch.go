@@ -115,7 +115,7 @@ func (f *Fetch) Add() *FetchPart {
 func (f *Fetch) Release() {
 	if f.remoteParts != nil {
 		f.remoteParts = nil
-		f.remote.Swap(nil).release()
+		f.remote.Swap(nil).Release()
 	}
 	if f.stall.abandoned {
 		return
@@ -143,7 +143,7 @@ func (f *Fetch) Release() {
 // called by one goroutine at a time, after Done.
 func (f *Fetch) Return(part, slice int) {
 	if f.remoteParts != nil {
-		f.remote.Load().returnChunks()
+		f.remote.Load().Return()
 	}
 	if at, local := slices.BinarySearch(f.partOf, part); local {
 		f.read.Return(at, slice)
@@ -157,7 +157,7 @@ func (f *Fetch) Return(part, slice int) {
 func (f *Fetch) Lend(part, slice int) []byte {
 	at := f.readOf[part]
 	if at < 0 {
-		return f.remote.Load().lend(part, slice)
+		return f.remote.Load().Lend(part, slice)
 	}
 	if !f.read.Lend(at, slice) {
 		return nil
@@ -169,7 +169,7 @@ func (f *Fetch) Lend(part, slice int) []byte {
 // another goroutine, which it must not block. Release is not called before.
 func (f *Fetch) Restore(part, slice int, done func(error)) {
 	if f.readOf[part] < 0 {
-		f.restoreRemote(part, slice, done)
+		f.remote.Load().Restore(part, slice, done)
 		return
 	}
 	f.broker.engine.Restore(&f.read, f.readOf[part], slice, done)
@@ -206,7 +206,7 @@ func (f *Fetch) Start(ctx context.Context) {
 		}
 		if part.Redirected {
 			ends := log.Frontiers()
-			part.HighWatermark, part.LastStable, part.Start = ends.HighWatermark, ends.Stable, f.broker.possibleLogStart(part.Topic, part.Partition, ends.Start)
+			part.HighWatermark, part.LastStable, part.Start = ends.HighWatermark, ends.Stable, f.broker.tiers.PossibleLogStart(part.Topic.local(), part.Partition, ends.Start)
 			failed = true
 			continue
 		}
@@ -292,7 +292,7 @@ func (f *Fetch) readDone(read *engine.Read) {
 		if err != nil && f.isRemote(to, from.Log) {
 			continue // deleted locally since Start: the next fetch reads it from tiered storage
 		}
-		start := f.broker.possibleLogStart(to.Topic, to.Partition, from.Frontiers.Start)
+		start := f.broker.tiers.PossibleLogStart(to.Topic.local(), to.Partition, from.Frontiers.Start)
 		if f.beyondReplica(to, from) {
 			err = ErrNotLeader
 		}

@@ -211,7 +211,7 @@ func (b *Broker) handOver(ctx context.Context, image *meta.Image, items []rpc.Ha
 		}
 		return errs, count
 	}
-	b.awaitFor(ctx, node.ProposalTimeout, func(image *meta.Image) bool {
+	b.node.AwaitFor(ctx, node.ProposalTimeout, func(image *meta.Image) bool {
 		_, count := failed(image)
 		return count <= len(items)-done-len(rest.Elections)
 	})

@@ -208,8 +208,8 @@ func (l *lagLook) log(ctx context.Context, topic *Topic, partition int32, id eng
 // timestamp reads the timestamp of the first record from offset on; ok is false where there is none now.
 func (l *lagLook) timestamp(ctx context.Context, topic *Topic, partition int32, log *engine.Log, offset int64) (millis int64, ok bool) {
 	key := lagRecord{log.ID(), offset}
-	if millis, ok = l.knownTimestamp(key); !ok && l.broker.tier != nil && offset < log.Frontiers().Start {
-		millis, ok = l.broker.remoteTimestamp(topic, partition, offset)
+	if millis, ok = l.knownTimestamp(key); !ok && l.broker.tiers.Tier != nil && offset < log.Frontiers().Start {
+		millis, ok = l.broker.tiers.RemoteTimestamp(topic.local(), partition, offset)
 	} else if !ok {
 		l.pause(ctx)
 		millis, ok = l.read(ctx, log, offset)

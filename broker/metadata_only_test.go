@@ -8,7 +8,7 @@ import (
 func TestControllerRejectsTieringThatItCannotProbe(t *testing.T) {
 	b, _ := NewMetadataOnly(Options{Logger: slog.New(slog.DiscardHandler)})
 	for value, rejected := range map[string]bool{"true": true, "false": false} {
-		if err := b.probeTier(t.Context(), map[string]string{remoteStorageEnable: value}); (err != nil) != rejected {
+		if err := b.tiers.Probe(t.Context(), map[string]string{"remote.storage.enable": value}); (err != nil) != rejected {
 			t.Errorf("%s: %v", value, err)
 		}
 	}

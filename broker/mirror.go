@@ -155,7 +155,7 @@ func (l *MirrorLog) SetAsideBelow(ctx context.Context, offset int64) error {
 
 // DeleteBelow raises the start offset, whatever the cleanup policy.
 func (l *MirrorLog) DeleteBelow(ctx context.Context, offset int64) error {
-	if err := l.broker.trimRemote(ctx, l.topic, l.partition, offset); err != nil {
+	if err := l.broker.tiers.Trim(ctx, l.topic.local(), l.partition, offset); err != nil {
 		return err
 	}
 	if err := l.broker.deletions.record(ctx, l.topic, l.partition, l.log, offset); err != nil {

@@ -122,6 +122,6 @@ func (b *Broker) previewRedrive(ctx context.Context, r redriveRequest) (result s
 	if err := reader.findSources(topic, &r.Redrive, ends.Next); err != nil {
 		return result, false, err
 	}
-	result, _ = state.Redrive(r.Redrive, b.possibleLogStart(topic, r.Partition, ends.Start), ends.Next)
+	result, _ = state.Redrive(r.Redrive, b.tiers.PossibleLogStart(topic.local(), r.Partition, ends.Start), ends.Next)
 	return result, true, nil
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/admission"
 	"ringlog/record"
@@ -112,7 +113,7 @@ func (b *Broker) offsetOfTimestamp(ctx context.Context, log *engine.Log, id engi
 			continue
 		}
 		err := b.scan(ctx, log, from, func(batch record.Batch) (bool, error) {
-			offset, at, ok, err := findTimestamp(batch, timestamp, start)
+			offset, at, ok, err := node.FindTimestamp(batch, timestamp, start)
 			if err != nil || !ok {
 				return batch.LastOffset()+1 < to, err
 			}
@@ -124,26 +125,6 @@ func (b *Broker) offsetOfTimestamp(ctx context.Context, log *engine.Log, id engi
 		}
 	}
 	return noOffset, nil
-}
-
-// findTimestamp is record.FindTimestamp for records from start on: the log may
-// start inside a batch (DeleteRecords).
-func findTimestamp(batch record.Batch, timestamp, start int64) (int64, int64, bool, error) {
-	if batch.MaxTimestamp() >= timestamp {
-		defer admission.AwaitDecompressor(batch).Release()
-	}
-	if batch.BaseOffset() >= start || batch.MaxTimestamp() < timestamp {
-		return record.FindTimestamp(batch, timestamp)
-	}
-	var r record.Reader
-	r.Skim(batch)
-	defer r.Close()
-	for r.Next() {
-		if record := r.Record(); record.Offset >= start && record.Timestamp >= timestamp {
-			return record.Offset, record.Timestamp, true, nil
-		}
-	}
-	return 0, 0, false, r.Err()
 }
 
 // maxTimestamp is record.MaxTimestamp for records from start on.
@@ -261,6 +242,6 @@ func (b *Broker) Status(ctx context.Context, topic *Topic, partition int32) (eng
 		return engine.LogStatus{}, ErrUnknownPartition
 	}
 	status, err := b.engine.Status(ctx, b.node.LogID(&topic.Partitions[partition]))
-	b.addRemoteSegments(topic, partition, &status)
+	b.tiers.AddRemoteSegments(topic.local(), partition, &status)
 	return status, err
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"ringlog/broker/internal/node"
 	"ringlog/internal/admission"
 	"ringlog/internal/base/share"
 	"ringlog/internal/deadletter"
@@ -20,7 +21,7 @@ func TestLookupsWaitForADecompressor(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, lookUp := range map[string]func() error{
-		"timestamp":         func() error { _, _, _, err := findTimestamp(batch, 1, 0); return err },
+		"timestamp":         func() error { _, _, _, err := node.FindTimestamp(batch, 1, 0); return err },
 		"largest timestamp": func() error { _, _, _, err := maxTimestamp(batch, 0); return err },
 		"keys of a queue":   func() error { return new(shareChunk).list(batch, new(share.Batch), true) },
 		"dead letters": func() error {

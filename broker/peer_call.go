@@ -9,7 +9,6 @@ import (
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/repair"
 	"ringlog/internal/replication"
-	"ringlog/internal/tier"
 	"ringlog/internal/txn"
 	"ringlog/lag"
 )
@@ -28,8 +27,6 @@ type peerCalls struct {
 	outcomes       rpc.Stub[outcomesQuery, *repair.Witness]
 	verify         rpc.Stub[verifyRequest, verifyResponse]
 	markers        rpc.Stub[markersRequest, []txn.Partition]
-	tierStatus     rpc.Stub[rpc.Raw, []tier.Status]
-	tierConfirm    rpc.Stub[confirmRequest, confirmResponse]
 	shareLoad      rpc.Stub[shareLoadRequest, shareLoadResponse]
 	shareStore     rpc.Stub[shareStoreRequest, *group.ShareStored]
 	shareStates    rpc.Stub[[]byte, shareStatesResponse]
@@ -59,8 +56,6 @@ func (c *peerCalls) init(b *Broker) {
 	c.outcomes = rpc.Handle(e, rpc.Outcomes, b.damage.serveOutcomes)
 	c.verify = rpc.Handle(e, rpc.TxnVerify, b.serveVerify)
 	c.markers = rpc.Handle(e, rpc.TxnMarkers, b.serveMarkers)
-	c.tierStatus = rpc.Handle(e, rpc.TierStatus, func(_ context.Context, topic rpc.Raw) ([]tier.Status, error) { return b.localTierStatus(topic), nil })
-	c.tierConfirm = rpc.Handle(e, rpc.TierConfirm, b.serveTierConfirm)
 	c.shareLoad = rpc.Handle(e, rpc.ShareLoad, b.serveShareLoad)
 	c.shareStore = rpc.Handle(e, rpc.ShareStore, b.serveShareStore)
 	c.shareStates = rpc.Handle(e, rpc.ShareStates, b.serveShareStates)

@@ -15,7 +15,7 @@ func (b *Broker) ProduceStages() *stages.Recorder { return &b.produceStages }
 func (b *Broker) Stalls() *stalls.Monitor { return b.stalls }
 
 func (b *Broker) newStallMonitor() *stalls.Monitor {
-	activities := []*stages.Activity{&b.uploads}
+	activities := []*stages.Activity{&b.tiers.Uploads}
 	if e, ok := b.engine.(interface{ Activities() []*stages.Activity }); ok {
 		activities = append(activities, e.Activities()...)
 	}

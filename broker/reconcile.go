@@ -79,7 +79,7 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	for topic := range image.Topics() {
 		delta.TopicsCreated = append(delta.TopicsCreated, topic)
 	}
-	if err := b.openTier(image); err != nil {
+	if err := b.tiers.Open(image, openRemoteStore); err != nil {
 		return err
 	}
 	if err := b.startReplication(image); err != nil {
@@ -107,7 +107,7 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	r.retry.Go(r.remover.removeRetiredLogs)
 	r.retry.Go(b.salvage.run)
 	r.retry.Go(b.salvage.keepRecorded)
-	r.retry.Go(b.runTier)
+	r.retry.Go(b.tiers.Run)
 	r.retry.Go(b.reportOfflineDisks)
 	r.retry.Go(b.damage.watchDamage)
 	r.retry.Go(b.damage.watchGaps)

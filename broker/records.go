@@ -47,7 +47,7 @@ func (b *Broker) DeleteRecords(ctx context.Context, topic *Topic, partition int3
 			return -1, err
 		}
 	}
-	if err := b.trimRemote(ctx, topic, partition, offset); err != nil {
+	if err := b.tiers.Trim(ctx, topic.local(), partition, offset); err != nil {
 		return -1, err
 	}
 	if err := b.deletions.record(ctx, topic, partition, log, offset); err != nil {

@@ -181,7 +181,7 @@ func (b *Broker) shareStatus(ctx context.Context, groupID string, s group.ShareS
 	if len(s.Snapshot) == 0 {
 		return row, nil
 	}
-	start := b.possibleLogStart(topic, s.Partition, ends.Start)
+	start := b.tiers.PossibleLogStart(topic.local(), s.Partition, ends.Start)
 	var status share.Status
 	live := false
 	if p := b.shares.find(groupID, id); p != nil {
@@ -222,8 +222,8 @@ func (b *Broker) shareStatus(ctx context.Context, groupID string, s group.ShareS
 // record, once its block is cached.
 func (b *Broker) batchTimestamp(ctx context.Context, topic *Topic, log *engine.Log, partition int32, offset int64) int64 {
 	if offset < log.Frontiers().Start {
-		if b.tier != nil && topic.Config.Tier.Enabled {
-			if millis, ok := b.remoteTimestamp(topic, partition, offset); ok {
+		if b.tiers.Tier != nil && topic.Config.Tier.Enabled {
+			if millis, ok := b.tiers.RemoteTimestamp(topic.local(), partition, offset); ok {
 				return millis
 			}
 		}
@@ -331,7 +331,7 @@ func (b *Broker) redrive(ctx context.Context, groupID string, id SharePartition,
 		p.unlock()
 		return result, context.Cause(p.ctx)
 	}
-	result, sequence := p.state.Redrive(redrive, b.possibleLogStart(topic, id.Partition, log.Frontiers().Start), end)
+	result, sequence := p.state.Redrive(redrive, b.tiers.PossibleLogStart(topic.local(), id.Partition, log.Frontiers().Start), end)
 	p.idleChecks = 0
 	p.unlock()
 	return result, p.await(ctx, sequence, nil)

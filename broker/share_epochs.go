@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"ringlog/broker/internal/node"
+	"ringlog/broker/internal/tiering"
 	"ringlog/engine"
 	"ringlog/group"
 	"ringlog/internal/base/share"
@@ -24,14 +25,14 @@ type shareLog struct {
 }
 
 func (l shareLog) start() int64 {
-	return l.broker.possibleLogStart(l.topic, l.partition, l.local.Frontiers().Start)
+	return l.broker.tiers.PossibleLogStart(l.topic.local(), l.partition, l.local.Frontiers().Start)
 }
 
 // rejoin moves a stored state back to where the log may differ from the one that it has read.
 func (l shareLog) rejoin(ctx context.Context, state *share.Partition, written *share.Written) error {
 	next, storedEpoch := state.Position()
-	if l.broker.mayRegain(l.topic, l.partition, next, l.local.Frontiers().Start) {
-		return errRemoteUnchecked
+	if l.broker.tiers.MayRegain(l.topic.local(), l.partition, next, l.local.Frontiers().Start) {
+		return tiering.ErrRemoteUnchecked
 	}
 	end, err := state.CommonEnd(l.start(), l.local.Frontiers().Next, func(epoch int32) (int32, int64, error) {
 		return l.epochEnd(ctx, epoch, next)

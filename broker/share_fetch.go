@@ -281,7 +281,7 @@ func (f *shareFetch) scan(ctx context.Context, p *sharePartition, topic *Topic, 
 		} else {
 			end = ends.HighWatermark
 		}
-		p.state.Trim(f.broker.possibleLogStart(topic, p.id.Partition, ends.Start))
+		p.state.Trim(f.broker.tiers.PossibleLogStart(topic.local(), p.id.Partition, ends.Start))
 	}
 	refresh()
 	guarded := f.broker.guardsCopies(topic)

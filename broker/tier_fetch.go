@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync/atomic"
 	"time"
 
+	"ringlog/broker/internal/tiering"
 	"ringlog/engine"
 	"ringlog/internal/base/limits"
 	"ringlog/internal/tier"
@@ -19,20 +19,13 @@ const (
 	remoteAheadBlocks = 8
 	// remoteWaitMin is how long a fetch without local parts waits for the store, even if it asked for less.
 	remoteWaitMin = 500 * time.Millisecond
-	// remoteRestoreTimeout is how long a partly sent response waits for the store before its connection is closed.
-	remoteRestoreTimeout = 10 * time.Second
 )
-
-// sliceID names Parts[part].Batches[slice].
-type sliceID struct{ part, slice int }
 
 // remoteFetch is the state of a fetch that has parts in tiered storage.
 type remoteFetch struct {
 	cancel    context.CancelFunc
 	localDone chan struct{} // closed when the local read has ended or is abandoned
-	chunks    map[sliceID]*tier.Chunk
-	// restored holds the result of Restore until the next Lend, which is for the same slice.
-	restored atomic.Pointer[tier.Chunk]
+	tiering.Chunks
 }
 
 // isRemote reports whether a part's offset is only in tiered storage, and then sets its positions. Followers
@@ -45,7 +38,7 @@ func (f *Fetch) isRemote(part *FetchPart, log *engine.Log) bool {
 	if part.Offset >= ends.Start {
 		return false
 	}
-	unchecked := b.mayRegain(part.Topic, part.Partition, part.Offset, ends.Start) // first, so that start includes what the check has found
+	unchecked := b.tiers.MayRegain(part.Topic.local(), part.Partition, part.Offset, ends.Start) // first, so that start includes what the check has found
 	start := b.LogStart(part.Topic, part.Partition, ends.Start)
 	switch {
 	case part.Topic.Partitions[part.Partition].Leader != b.options.NodeID || b.options.Cluster != nil && log.State().Role.Kind == engine.RoleFollower:
@@ -53,9 +46,9 @@ func (f *Fetch) isRemote(part *FetchPart, log *engine.Log) bool {
 	case part.Offset < start && (!unchecked || part.Offset < b.node.RemoteLog(part.Topic.local(), part.Partition).Start):
 		return false
 	case part.Offset < start:
-		part.Err = errRemoteUnchecked
-	case b.tier == nil:
-		part.Err = errNoRemoteStore
+		part.Err = tiering.ErrRemoteUnchecked
+	case b.tiers.Tier == nil:
+		part.Err = tiering.ErrNoRemoteStore
 	default:
 		part.HighWatermark, part.LastStable, part.Start = ends.HighWatermark, ends.Stable, start
 	}
@@ -69,7 +62,7 @@ func (f *Fetch) startRemote(failed, watched bool) {
 		wait = max(wait, remoteWaitMin)
 	}
 	ctx, cancel := context.WithTimeout(f.broker.closing, wait)
-	remote := &remoteFetch{cancel: cancel, chunks: map[sliceID]*tier.Chunk{}}
+	remote := &remoteFetch{cancel: cancel, Chunks: f.broker.tiers.NewChunks()}
 	f.remote.Store(remote)
 	if len(f.read.Parts) > 0 {
 		remote.localDone = make(chan struct{})
@@ -96,7 +89,7 @@ func (f *Fetch) startRemote(failed, watched bool) {
 }
 
 func (f *Fetch) awaitRemote(ctx context.Context, localDone <-chan struct{}) {
-	for loaded := f.broker.tier.Loaded(); !f.readRemote(); loaded = f.broker.tier.Loaded() {
+	for loaded := f.broker.tiers.Tier.Loaded(); !f.readRemote(); loaded = f.broker.tiers.Tier.Loaded() {
 		select {
 		case <-loaded:
 		case <-localDone:
@@ -126,41 +119,12 @@ func (f *Fetch) readRemote() (ready bool) {
 	return ready
 }
 
-// readRemotePart takes consecutive cached blocks. Only the first one can make it fail or wait.
-func (f *Fetch) readRemotePart(i int) (err error) {
+func (f *Fetch) readRemotePart(i int) error {
 	part := &f.Parts[i]
 	remote := f.broker.node.RemoteLog(part.Topic.local(), part.Partition)
-	if part.Offset < remote.Start {
-		return ErrOffsetOutOfRange
-	}
-	room, ahead := min(part.BytesMax, f.read.BytesMax), remoteAheadBlocks/len(f.remoteParts)
-	var aborted []engine.AbortedTxn
-	for offset, more := part.Offset, true; more; {
-		chunk, err := f.broker.tier.Read(remote, offset, room, ahead)
-		if part.Bytes > 0 && (err != nil || len(chunk.Batches) > room) {
-			chunk.Release()
-			break
-		}
-		if err != nil {
-			return err
-		}
-		if f.SkipRemoved && !chunk.SkipEmpty() && (chunk.Next < remote.End || part.Bytes > 0) {
-			offset, more = chunk.Next, part.Bytes == 0
-			chunk.Release()
-			continue
-		}
-		for _, a := range chunk.Aborted {
-			if part.Bytes == 0 || a.First >= offset { // the others overlap the previous chunk
-				aborted = append(aborted, a)
-			}
-		}
-		f.remote.Load().chunks[sliceID{i, len(part.Batches)}] = &chunk
-		part.Batches, part.Bytes = append(part.Batches, chunk.Batches), part.Bytes+len(chunk.Batches)
-		offset, room = chunk.Next, room-len(chunk.Batches)
-		more = room >= len(chunk.Batches) && len(part.Batches) < ahead && offset < remote.End
-	}
-	if f.ReadCommitted {
-		part.Aborted, err = withRecords(aborted, part.Batches)
+	read, err := f.remote.Load().Read(i, remote, part.Offset, min(part.BytesMax, f.read.BytesMax), remoteAheadBlocks/len(f.remoteParts), f.SkipRemoved)
+	if part.Batches, part.Bytes = read.Batches, read.Bytes; err == nil && f.ReadCommitted {
+		part.Aborted, err = withRecords(read.Aborted, part.Batches)
 	}
 	return err
 }
@@ -181,40 +145,4 @@ func (f *Fetch) fitRemote() {
 		room -= part.Bytes
 		part.countFetch()
 	}
-}
-
-func (r *remoteFetch) returnChunks() {
-	for _, chunk := range r.chunks {
-		chunk.Release()
-	}
-}
-
-func (r *remoteFetch) release() {
-	r.returnChunks()
-	if chunk := r.restored.Swap(nil); chunk != nil {
-		chunk.Release()
-	}
-}
-
-func (r *remoteFetch) lend(part, slice int) []byte {
-	if chunk := r.restored.Swap(nil); chunk != nil {
-		r.chunks[sliceID{part, slice}] = chunk
-	}
-	if chunk := r.chunks[sliceID{part, slice}]; chunk.Retain() {
-		return chunk.Batches
-	}
-	return nil
-}
-
-// restoreRemote downloads batches again that left the cache while their response waited for the client.
-func (f *Fetch) restoreRemote(part, slice int, done func(error)) {
-	b, remote := f.broker, f.remote.Load()
-	released := *remote.chunks[sliceID{part, slice}]
-	go func() {
-		ctx, cancel := context.WithTimeout(b.closing, remoteRestoreTimeout)
-		defer cancel()
-		chunk, err := b.tier.Reload(ctx, released)
-		remote.restored.Store(&chunk)
-		done(err)
-	}()
 }

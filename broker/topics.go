@@ -82,7 +82,7 @@ func (b *Broker) CreateTopics(ctx context.Context, specs []TopicSpec, validateOn
 		}
 		topic, err := b.newTopic(&specs[i])
 		if err == nil {
-			err = b.probeTier(ctx, topic.Configs)
+			err = b.tiers.Probe(ctx, topic.Configs)
 		}
 		if err != nil {
 			answers[i].Err = err

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ringlog/engine"
+	"ringlog/internal/admission"
 	"ringlog/meta"
 	"ringlog/record"
 )
@@ -141,4 +142,24 @@ func (n *Node) Orphans(image *meta.Image) map[engine.LogID]bool {
 		}
 	}
 	return Orphans
+}
+
+// FindTimestamp is record.FindTimestamp for records from start on: the log may
+// start inside a batch (DeleteRecords).
+func FindTimestamp(batch record.Batch, timestamp, start int64) (int64, int64, bool, error) {
+	if batch.MaxTimestamp() >= timestamp {
+		defer admission.AwaitDecompressor(batch).Release()
+	}
+	if batch.BaseOffset() >= start || batch.MaxTimestamp() < timestamp {
+		return record.FindTimestamp(batch, timestamp)
+	}
+	var r record.Reader
+	r.Skim(batch)
+	defer r.Close()
+	for r.Next() {
+		if record := r.Record(); record.Offset >= start && record.Timestamp >= timestamp {
+			return record.Offset, record.Timestamp, true, nil
+		}
+	}
+	return 0, 0, false, r.Err()
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"ringlog/coord"
 	"ringlog/engine"
@@ -209,4 +210,11 @@ func Unfenced(image *meta.Image) (nodes []int32) {
 		}
 	}
 	return nodes
+}
+
+// AwaitFor is Await with a timeout. It reports whether done was satisfied.
+func (n *Node) AwaitFor(ctx context.Context, timeout time.Duration, done func(*meta.Image) bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return n.Await(ctx, done) == nil
 }

@@ -18,6 +18,9 @@ var leaves = []string{"record", "buffer", "meta"}
 var everyone = []string{"net/...", "frontend/...", "broker/...", "coord/...", "group/...", "replica/...",
 	"engine/...", "record/...", "buffer/...", "meta/...", "raftctl/...", "client/...", "extension", "perf/...", "server/...", "doctor/...", "dump/...", "lag/...", "internal/..."}
 
+// partOfBroker is the remedy for the packages that package broker is made of.
+const partOfBroker = "a part of the broker does not import it: add what it needs to its Host interface"
+
 // arrows is the whole house; the first row whose pattern matches a package is
 // its row, so narrow patterns come first. docs/architecture.md draws the same.
 var arrows = []arrow{
@@ -37,6 +40,7 @@ var arrows = []arrow{
 	{"frontend/kafka/fetchsession/...", nil, "fetch sessions are numbers and names: who reads and encodes is frontend/kafka"},
 	{"frontend/...", append([]string{"frontend", "broker", "group/...", "internal/gateway/mutation"}, leaves...), "a protocol reaches the log through package broker only; of coordinators it sees requests and answers"},
 	{"broker/internal/node", append([]string{"coord", "engine", "engine/plan"}, leaves...), "the view lies below the broker and all of its parts"},
+	{"broker/internal/tiering", append([]string{"broker/internal/node", "engine", "replica", "internal/tier/..."}, leaves...), partOfBroker},
 	{"broker/...", append([]string{"group", "coord", "replica", "engine", "engine/plan", "lag", "internal/tier/...", "internal/repair", "internal/replication"}, leaves...), "broker is protocol-free and does no I/O of its own"},
 	{"group/...", append([]string{"coord"}, leaves...), "a coordinator reaches its log through coord"},
 	{"coord/...", leaves, "coord reaches a replicated log through its own Log interface"},
