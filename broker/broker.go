@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"ringlog/broker/internal/node"
+	"ringlog/broker/internal/repairer"
 	"ringlog/broker/internal/tiering"
 	"ringlog/engine"
 	"ringlog/internal/base/ratelog"
@@ -125,10 +126,8 @@ type Broker struct {
 	producerExpirationMillis atomic.Int64
 
 	// node has the view that requests see. Owner of the writes: the reconciler.
-	node   node.Node
-	calls  peerCalls
-	local  localNode
-	damage damageWatch
+	node  node.Node
+	calls peerCalls
 	// replication is set by Start on a cluster member.
 	replication   atomic.Pointer[replication.Service]
 	followerReads bool
@@ -145,10 +144,8 @@ type Broker struct {
 	queueStarts    queueStarts
 	lag            lagWatch
 	txns           transactions
-	salvage        salvager
-	lostLogs       lostLogs
+	repair         *repairer.Service
 	hanging        hangingWatch
-	deletions      deletionReviews
 	drains         drains
 	preferredDisks diskPreferences
 	produceStages  stages.Recorder
@@ -194,14 +191,10 @@ func New(o Options) *Broker {
 	b.realEngine, _ = o.Engine.(*engine.Engine)
 	b.closing, b.close = context.WithCancelCause(context.Background())
 	b.initNode()
-	b.tiers = tiering.New(&b.node, host{b}, tiering.Options{Defaults: o.Defaults, LogDir: o.LogDir, ProducersMax: o.ProducersMax})
 	b.fetchBytesMax = fetchBytesMax(o.Defaults)
 	b.producers.turn = make(chan struct{}, 1)
 	b.followerReads = o.Cluster != nil && node.ConfigText(o.Defaults, "replica.selector.class") != "none"
-	b.stalls = b.newStallMonitor()
 	b.recompressors.init(o.codecWorkers())
-	b.local.init(b) // before the parts that copy it
-	b.damage.init(b)
 	b.reconciler.init(b)
 	b.checkers.init(b)
 	b.groups.init(b, givenNow)
@@ -209,11 +202,9 @@ func New(o Options) *Broker {
 	b.shares.letterMemory = semaphore.NewWeighted(letterMemoryBytes)
 	b.queueStarts.broker = b
 	b.lag.init(b, givenNow)
-	b.calls.init(b)
-	b.salvage.init(b)
-	b.lostLogs.init(b)
+	b.initParts()
+	b.stalls = b.newStallMonitor()
 	b.hanging.init(b)
-	b.deletions.init(b)
 	return b
 }
 
@@ -247,7 +238,7 @@ func (b *Broker) Close() {
 		service.Close()
 	}
 	b.reconciler.retry.Wait()
-	b.salvage.running.Wait()
+	b.repair.Wait()
 	b.checkers.wait()
 	b.txns.stop()
 }

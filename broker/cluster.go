@@ -55,7 +55,7 @@ func (b *Broker) startReplication(image *meta.Image) error {
 			m := b.realEngine.Metrics()
 			return replication.DiskHealth{Full: m.DiskLow > 0, Stalled: holdsUpReplicas(b.realEngine.Disks()[0]), Failed: m.PoisonedShards > 0}
 		},
-		Disks: diskHealth(b.realEngine.Disks), Repairable: b.damage.mayReplace, SetAside: b.salvage.setAside, Deletable: b.deletions.deletable,
+		Disks: diskHealth(b.realEngine.Disks), Repairable: b.repair.Damage.MayReplace, SetAside: b.repair.Salvage.SetAside, Deletable: b.repair.Deletions.Deletable,
 	}, replication.WorkerCount(image, len(b.realEngine.Metrics().Shards)), b.options.Cluster.Dial))
 	b.reconciler.retry.Go(b.electUncleanWhereEnabled)
 	b.reconciler.retry.Go(b.runElector)

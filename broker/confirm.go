@@ -17,8 +17,6 @@ import (
 const (
 	// confirmTimeout bounds how long a request waits for followers to confirm this broker's leaderships.
 	confirmTimeout = 2 * time.Second
-	// replicaWaitTimeout bounds other waits for followers, if the caller has no earlier deadline.
-	replicaWaitTimeout = 30 * time.Second
 )
 
 type confirmationKey struct{}

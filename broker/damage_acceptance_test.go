@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"ringlog/broker"
+	"ringlog/broker/internal/repairer"
 	"ringlog/engine"
 	"ringlog/internal/base/features"
 	"ringlog/internal/repair"
@@ -27,7 +28,7 @@ func TestDecisionsOfAGapDoNotOutliveATruncation(t *testing.T) {
 		n := c.nodes[2]
 		c.check(n.send(plainRecord()).result())
 		want := []repair.Decision{{ProducerID: 7, First: 3, Last: 4, Through: 5, Epoch: epoch}}
-		if got := n.DecidedBefore(n.topic("orders")); !slices.Equal(got, want) {
+		if got := n.Probe(n.topic("orders")).DecidedBefore(); !slices.Equal(got, want) {
 			c.Errorf("got %+v, want %+v", got, want)
 		}
 	})
@@ -61,7 +62,7 @@ func TestLogAgreesWithAGapOnlyAfterReadingIt(t *testing.T) {
 			if unreadable {
 				n.closeDisk()
 			}
-			if agreed, err := n.Conform(topic); (len(agreed) > 0) != intact || (err != nil) != unreadable {
+			if agreed, err := n.Probe(topic).Conform(); (len(agreed) > 0) != intact || (err != nil) != unreadable {
 				c.Errorf("broker %d agrees at %v, error %v", n.NodeID(), agreed, err)
 			}
 		}
@@ -111,7 +112,7 @@ func TestAcceptGapFailsIfTheLastSourceIsASilentStore(t *testing.T) {
 		segments.shut()
 		defer segments.open()
 		c.lose(1, 1)
-		if _, err := c.nodes[1].acceptGap(features.GapRequest{}); err == nil || !strings.Contains(err.Error(), broker.ErrStoreAbsent.Error()) {
+		if _, err := c.nodes[1].acceptGap(features.GapRequest{}); err == nil || !strings.Contains(err.Error(), repairer.ErrStoreAbsent.Error()) {
 			c.Errorf("error %v", err)
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"ringlog/broker"
+	"ringlog/broker/internal/repairer"
 	"ringlog/engine"
 	"ringlog/internal/repair"
 	"ringlog/internal/tier/objstore"
@@ -39,7 +40,7 @@ func TestPatchChecksACompactionThatFollowedItsPlan(t *testing.T) {
 	withFiveRecords(t, func(c *clusterRig) {
 		n := c.nodes[3]
 		n.changeRole(func(r *engine.Role) { r.Cleaned = 4 })
-		if err := n.FetchIfCorrupt(n.topic("orders"), n.defect(2), nil); err == nil || !strings.Contains(err.Error(), "compaction has moved on") {
+		if err := n.Probe(n.topic("orders")).FetchIfCorrupt(n.defect(2), nil); err == nil || !strings.Contains(err.Error(), "compaction has moved on") {
 			c.Errorf("error %v", err)
 		}
 	})
@@ -52,23 +53,23 @@ func TestServedRangeDescribesTheLogAsItWasRead(t *testing.T) {
 		epoch := topic.Partitions[0].LeaderEpoch
 		ctx, cancel := context.WithTimeout(c.Context(), time.Second)
 		defer cancel()
-		_, err := n.ServeRange(ctx, topic, 5, epoch)
+		_, err := n.Probe(topic).ServeRange(ctx, 5, epoch)
 		c.expectError(err, broker.ErrOffsetOutOfRange)
 
 		compacting := duringRead{c.Context(), sync.OnceFunc(n.restoreInterrupted)}
 		for cleaned := range int64(2) {
-			if got, err := n.ServeRange(compacting, topic, 2, epoch); err != nil || got.Cleaned != cleaned || !slices.Equal(got.Batches, n.stored(2)) {
+			if got, err := n.Probe(topic).ServeRange(compacting, 2, epoch); err != nil || got.Cleaned != cleaned || !slices.Equal(got.Batches, n.stored(2)) {
 				c.Errorf("got %+v, %v; want one batch, compacted below %d", got, err, cleaned)
 			}
 		}
 
 		n.frames.shut()
 		for _, change := range []func(*engine.Role){func(r *engine.Role) { r.Cursor++ }, func(r *engine.Role) { r.Matched = false }} {
-			_, err = n.ServeRange(duringRead{c.Context(), sync.OnceFunc(func() { n.changeRole(change) })}, topic, 2, epoch)
-			c.expectError(err, broker.ErrNotMatched)
+			_, err = n.Probe(topic).ServeRange(duringRead{c.Context(), sync.OnceFunc(func() { n.changeRole(change) })}, 2, epoch)
+			c.expectError(err, repairer.ErrNotMatched)
 		}
-		_, err = n.ServeRange(c.Context(), topic, 2, broker.LeaderEpochAny)
-		c.expectError(err, broker.ErrNotMatched)
+		_, err = n.Probe(topic).ServeRange(c.Context(), 2, broker.LeaderEpochAny)
+		c.expectError(err, repairer.ErrNotMatched)
 	})
 }
 
@@ -83,13 +84,13 @@ func TestTieredStorageIsRejectedOnlyForOtherRecords(t *testing.T) {
 		n, offsets := c.nodes[1], repair.Between(1, 2)
 		topic, defect, rejected := n.topic("orders"), n.defect(1), map[int32]repair.Ranges{2: offsets, 3: offsets}
 		segments.shut()
-		err := n.FetchIfCorrupt(topic, defect, rejected)
+		err := n.Probe(topic).FetchIfCorrupt(defect, rejected)
 		segments.open()
-		c.expectError(err, broker.ErrStoreAbsent)
+		c.expectError(err, repairer.ErrStoreAbsent)
 		pass(10 * time.Second)
-		c.check(n.FetchIfCorrupt(topic, defect, rejected))
+		c.check(n.Probe(topic).FetchIfCorrupt(defect, rejected))
 		defect.Epochs[len(defect.Epochs)-1].Epoch++
-		if c.expectError(n.FetchIfCorrupt(topic, defect, rejected), repair.ErrMismatch); !slices.Equal(rejected[repair.Store], offsets) {
+		if c.expectError(n.Probe(topic).FetchIfCorrupt(defect, rejected), repair.ErrMismatch); !slices.Equal(rejected[repair.Store], offsets) {
 			c.Errorf("rejected %v", rejected)
 		}
 	})
@@ -102,7 +103,7 @@ func TestPatchWaitsUntilAnIntactBatchIsSetAside(t *testing.T) {
 		for id, want := range map[int32]string{2: "divergence [2,3) accepted=false", 3: ""} {
 			n := c.nodes[id]
 			n.writeMislabeled(2, 6, true)
-			if err := n.FetchIfCorrupt(n.topic("orders"), n.defect(2), nil); (err == nil) != (want != "") {
+			if err := n.Probe(n.topic("orders")).FetchIfCorrupt(n.defect(2), nil); (err == nil) != (want != "") {
 				c.Errorf("broker %d: error %v", id, err)
 			}
 			n.expectRefillSalvage(want)
@@ -113,19 +114,19 @@ func TestPatchWaitsUntilAnIntactBatchIsSetAside(t *testing.T) {
 func TestReplacementAndUncommittedPatchesAreLastResorts(t *testing.T) {
 	withFiveRecords(t, func(c *clusterRig) {
 		n, tried := c.nodes[1], repair.Between(2, 3)
-		expect := func(p broker.RepairProgress, replace, uncommitted bool) {
+		expect := func(p repairer.RepairProgress, replace, uncommitted bool) {
 			c.Helper()
-			if r, u := n.JudgeIfCorrupt(n.topic("orders"), 2, p); r != replace || u != uncommitted {
+			if r, u := n.Probe(n.topic("orders")).JudgeIfCorrupt(2, p); r != replace || u != uncommitted {
 				c.Errorf("%+v: replace %t, uncommitted %t", p, r, u)
 			}
 		}
 		pass(time.Second)
-		expect(broker.RepairProgress{Stalled: time.Minute, Tried: tried}, true, false)
-		expect(broker.RepairProgress{Stalled: time.Minute, Tried: tried, Running: true}, false, false)
-		expect(broker.RepairProgress{Stalled: time.Minute}, false, false)
-		expect(broker.RepairProgress{Tried: tried}, false, false)
+		expect(repairer.RepairProgress{Stalled: time.Minute, Tried: tried}, true, false)
+		expect(repairer.RepairProgress{Stalled: time.Minute, Tried: tried, Running: true}, false, false)
+		expect(repairer.RepairProgress{Stalled: time.Minute}, false, false)
+		expect(repairer.RepairProgress{Tried: tried}, false, false)
 		c.lose(4, 2, 3)
-		expect(broker.RepairProgress{}, false, false)
-		expect(broker.RepairProgress{Stalled: time.Minute}, false, true)
+		expect(repairer.RepairProgress{}, false, false)
+		expect(repairer.RepairProgress{Stalled: time.Minute}, false, true)
 	})
 }

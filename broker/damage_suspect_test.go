@@ -83,10 +83,10 @@ func TestFollowerPlansNoPatchOfAnAbortedTransaction(t *testing.T) {
 	withLostMarker(t, "ett", func(c *clusterRig) {
 		c.loseAndAccept(5)
 		for offset, patched := range map[int64]bool{3: true, 4: false} {
-			if plan := c.nodes[2].PlanIfCorrupt(c.nodes[2].topic("orders"), offset); (len(plan.Available) > 0) != patched {
+			if plan := c.nodes[2].Probe(c.nodes[2].topic("orders")).PlanIfCorrupt(offset); (len(plan.Available) > 0) != patched {
 				c.Errorf("offset %d: %+v", offset, plan)
 			}
-			if plan := c.nodes[1].PlanIfSuspect(c.nodes[1].topic("orders"), offset); (len(plan.Available) > 0) != patched {
+			if plan := c.nodes[1].Probe(c.nodes[1].topic("orders")).PlanIfSuspect(offset); (len(plan.Available) > 0) != patched {
 				c.Errorf("offset %d on a leader that waits to hand over: %+v", offset, plan)
 			}
 		}
@@ -181,7 +181,7 @@ func TestLogFromBetweenTwoAcceptancesIsNotOutdated(t *testing.T) {
 		c.elect("orders", 2)
 		pass(2 * time.Second)
 		restored.restoreInterrupted()
-		if got := restored.Suspicion(restored.topic("orders")); got != repair.SuspectUndated {
+		if got := restored.Probe(restored.topic("orders")).Suspicion(); got != repair.SuspectUndated {
 			c.Errorf("its suspicion is %d", got)
 		}
 	})
@@ -207,7 +207,7 @@ func TestRestoredLeaderServesNoAbortedTransaction(t *testing.T) {
 		leader, beforeMarker := c.nodes[2], func(f *broker.Fetch) { f.Parts[0].BytesMax = 1 }
 		leader.restoreCommit()
 		c.elect("orders", 2)
-		leader.ForgetGapChecks()
+		leader.Probe(nil).ForgetGapChecks()
 		for range 2 { // before and after the first check
 			c.expectError(leader.fetch(4, readCommitted, beforeMarker).Err, broker.ErrLogOffline)
 			c.expectError(leader.ReadForUpload(leader.topic("orders"), 4), broker.ErrLogOffline)
@@ -215,7 +215,7 @@ func TestRestoredLeaderServesNoAbortedTransaction(t *testing.T) {
 			pass(2 * time.Second)
 		}
 		c.elect("orders", 3)
-		c.nodes[3].ForgetGapChecks()
+		c.nodes[3].Probe(nil).ForgetGapChecks()
 		c.check(c.nodes[3].ReadForUpload(c.nodes[3].topic("orders"), 4))
 		c.expectBatches(c.nodes[3].fetch(4, readCommitted, beforeMarker), 4) // it is listed as aborted
 	})
@@ -226,9 +226,9 @@ func TestFollowerTakesNoGapFromALessSuspectLeader(t *testing.T) {
 		c.loseAndAccept(5)
 		n := c.nodes[3]
 		n.restoreInterrupted()
-		own := n.Suspicion(n.topic("orders"))
+		own := n.Probe(n.topic("orders")).Suspicion()
 		for _, leader := range []repair.Suspicion{own - 1, own} {
-			if takes, err := n.AnnounceGap(n.topic("orders"), repair.Between(5, 6), leader); err != nil || takes != (leader == own) {
+			if takes, err := n.Probe(n.topic("orders")).AnnounceGap(repair.Between(5, 6), leader); err != nil || takes != (leader == own) {
 				c.Errorf("suspicion %d, the leader's %d: %t, %v", own, leader, takes, err)
 			}
 		}
@@ -238,7 +238,7 @@ func TestFollowerTakesNoGapFromALessSuspectLeader(t *testing.T) {
 func TestSuspectLeaderFinishesAnAcceptanceBeforeItHandsOver(t *testing.T) {
 	withRevivedLeader(t, func(c *clusterRig) {
 		c.lose(6, 1, 2, 3)
-		end := c.nodes[1].BeginAcceptance(c.nodes[1].topic("orders"))
+		end := c.nodes[1].Probe(c.nodes[1].topic("orders")).BeginAcceptance()
 		pass(3 * time.Second)
 		c.expectLeader(1)
 		end()

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"ringlog/broker/internal/node"
+	"ringlog/broker/internal/repairer"
 	"ringlog/engine"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/replication"
@@ -61,7 +62,7 @@ func (b *Broker) RecoverDisk(ctx context.Context, index int) (meta.RestartLogs, 
 			}
 			spec := b.logSpec(topic, partition, node.LogConfig(&config))
 			command.Logs = append(command.Logs, meta.LogID(spec.ID))
-			if _, frozen := b.lostLogs.frozen.Load(meta.LogID(spec.ID)); frozen {
+			if b.repair.Lost.Frozen(spec.ID) {
 				continue
 			}
 			group.Go(func() error {
@@ -92,8 +93,8 @@ func (b *Broker) AdmitDisk(ctx context.Context, index int, restart meta.RestartL
 		return err
 	}
 	store, r := b.realEngine, &b.reconciler
-	b.salvage.forgetSeen(index)
-	b.salvage.store.ListDisk(index)
+	b.repair.Salvage.ForgetSeen(index)
+	b.repair.Salvage.Store.ListDisk(index)
 	r.lockInTurn()
 	defer r.mu.Unlock()
 	if err := store.AdmitDisk(index); err != nil {
@@ -112,7 +113,7 @@ func (b *Broker) AdmitDisk(ctx context.Context, index int, restart meta.RestartL
 
 func (b *Broker) restartLogs(ctx context.Context, command meta.RestartLogs) error {
 	for {
-		attempt, cancel := context.WithTimeout(ctx, tombstoneProposalTimeout)
+		attempt, cancel := context.WithTimeout(ctx, repairer.TombstoneProposalTimeout)
 		result, err := b.options.Controller.Propose(attempt, command)
 		if cancel(); err == nil {
 			return b.node.AwaitIndex(ctx, result.(meta.Applied).Index)

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/broker/internal/repairer"
 	"ringlog/engine"
 )
 
@@ -282,11 +283,11 @@ func (f *Fetch) readDone(read *engine.Read) {
 		from, to := &read.Parts[i], &f.Parts[f.partOf[i]]
 		err := from.Err
 		if p := &to.Topic.Partitions[to.Partition]; err == nil && len(p.Gaps) > 0 {
-			err = rejectGivenUp(from.Log, p, from.Batches...)
+			err = repairer.RejectGivenUp(from.Log, p, from.Batches...)
 		}
 		if f.ReadCommitted && err == nil {
 			if to.Aborted, err = abortedIn(from); err == nil {
-				err = f.broker.damage.rejectExposed(&to.Topic.Partitions[to.Partition], from, to.Aborted)
+				err = f.broker.repair.Damage.RejectExposed(&to.Topic.Partitions[to.Partition], from, to.Aborted)
 			}
 		}
 		if err != nil && f.isRemote(to, from.Log) {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync"
 
+	"ringlog/broker/internal/node"
+	"ringlog/broker/internal/repairer"
 	"ringlog/coord"
 	"ringlog/engine"
 	"ringlog/internal/replication"
@@ -67,7 +69,7 @@ func (l coordinatorLog) Load(ctx context.Context, partition, epoch int32, visit 
 	p := new(meta.Partition)
 	if topic, ok := l.broker.Image().TopicOfBytes(l.topic); ok {
 		p = &topic.Partitions[partition]
-		if err := l.broker.awaitReplicas(ctx, topic, partition, replication.Wait{Committed: true, Timeout: replicaWaitTimeout}); err != nil {
+		if err := l.broker.awaitReplicas(ctx, topic, partition, replication.Wait{Committed: true, Timeout: node.ReplicaWaitTimeout}); err != nil {
 			return coordinatorError(err)
 		}
 	}
@@ -76,7 +78,7 @@ func (l coordinatorLog) Load(ctx context.Context, partition, epoch int32, visit 
 	defer reader.Close()
 	loss := newLossDater(p)
 	err = l.broker.node.ScanBy(ctx, log, log.Frontiers().Start, groupReadBytes, func(batch record.Batch) (bool, error) {
-		if err := rejectGivenUp(log, p, batch); err != nil || batch.Control() {
+		if err := repairer.RejectGivenUp(log, p, batch); err != nil || batch.Control() {
 			return true, err
 		}
 		loss.seeBatch(batch)

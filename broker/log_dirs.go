@@ -158,7 +158,7 @@ func (b *Broker) heldOn(index int) []engine.LogID {
 		return nil
 	}
 	held := b.realEngine.LogsOn(index)
-	for _, id := range b.salvage.store.LogsOn(index) {
+	for _, id := range b.repair.Salvage.Store.LogsOn(index) {
 		held = append(held, engine.LogID(id))
 	}
 	return held

@@ -8,5 +8,5 @@ import (
 
 // CommitReplacement is the last step of replacing a lost log.
 func (b *Broker) CommitReplacement(ctx context.Context, command meta.ReplaceLostLog) error {
-	return b.lostLogs.commit(ctx, command)
+	return b.repair.Lost.Commit(ctx, command)
 }

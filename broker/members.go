@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
+	"ringlog/broker/internal/repairer"
 	"ringlog/internal/base/features"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/meta"
@@ -114,14 +115,14 @@ const removalWait = 5 * time.Second
 
 func (b *Broker) serveSalvageCounts(context.Context, struct{}) (features.SalvageCounts, error) {
 	counts := b.Salvage().Counts()
-	counts.Stuck = b.reconciler.remover.stuckLogs()
+	counts.Stuck = b.repair.Remover.StuckLogs()
 	return counts, nil
 }
 
 // checkNoSalvage rejects the removal of a running broker that has unresolved salvage, or may have: nobody could reach
 // it afterwards. While the broker is still comparing its former replicas, the error is context.DeadlineExceeded.
 func (b *Broker) checkNoSalvage(ctx context.Context, id int32) error {
-	for deadline := time.Now().Add(removalWait); ctx.Err() == nil; node.Sleep(ctx, removalRetryMin) {
+	for deadline := time.Now().Add(removalWait); ctx.Err() == nil; node.Sleep(ctx, repairer.RemovalRetryMin) {
 		// The image is older than the counts, so they include what its removed logs have left.
 		image, pending := b.Image(), int64(0)
 		if !slices.Contains(node.Unfenced(image), id) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"ringlog/broker/internal/tiering"
 	"ringlog/internal/base/ratelog"
 	"ringlog/meta"
 )
@@ -18,10 +17,7 @@ func NewMetadataOnly(o Options) (b *Broker, publish func(*meta.Image)) {
 	o.Clock = func() (int64, bool) { return time.Now().UnixMilli(), false }
 	b = &Broker{options: o, began: time.Now(), log: o.Logger, limitedLogger: ratelog.New(o.Logger, ratelog.Interval), closing: context.Background()}
 	b.initNode()
-	b.tiers = tiering.New(&b.node, host{b}, tiering.Options{Defaults: o.Defaults})
-	b.local.init(b)
-	b.damage.init(b) // it serves some of the calls
-	b.calls.init(b)
+	b.initParts() // they serve peer calls
 	r := &b.reconciler
 	r.broker, r.static = b, o.Defaults
 	return b, func(image *meta.Image) {

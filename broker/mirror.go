@@ -1,13 +1,13 @@
 package broker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/group"
 	"ringlog/internal/replication"
@@ -73,33 +73,11 @@ func (l *MirrorLog) Append(batches []record.Batch, consumed func(), done func(er
 		done(err)
 		return
 	}
-	appends, deadline := make([]engine.Append, len(batches)), l.broker.Now()+replicaWaitTimeout.Milliseconds()
+	appends, deadline := make([]engine.Append, len(batches)), l.broker.Now()+node.ReplicaWaitTimeout.Milliseconds()
 	for i, batch := range batches {
 		appends[i] = engine.Append{Log: l.log, Batch: batch, Mirrored: true, CheckEpoch: true, Epoch: l.epoch, DeadlineMillis: deadline}
 	}
-	l.broker.engine.Append(&engine.AppendGroup{Appends: appends, Owner: mirrorOwner{consumed, done}, Series: new(engine.Series)})
-}
-
-type mirrorOwner struct {
-	consumed func()
-	done     func(error)
-}
-
-// Consumed implements engine.AppendOwner.
-func (o mirrorOwner) Consumed(g *engine.AppendGroup) {
-	for i := range g.Appends {
-		g.Appends[i].Batch = nil // the commit may take long
-	}
-	o.consumed()
-}
-
-// Answered implements engine.AppendOwner.
-func (o mirrorOwner) Answered(g *engine.AppendGroup) {
-	var err error
-	for i := range g.Appends {
-		err = cmp.Or(err, g.Appends[i].Err)
-	}
-	o.done(err)
+	l.broker.engine.Append(&engine.AppendGroup{Appends: appends, Owner: node.AppendOwner{OnConsumed: consumed, OnDone: done}, Series: new(engine.Series)})
 }
 
 // OpenTransactions returns the producers that have a transaction without a marker in the log.
@@ -140,15 +118,15 @@ func (l *MirrorLog) ReadAt(ctx context.Context, offset int64, bytesMax int) ([]b
 
 // SetAsideBelow copies the records below an offset to salvage. It fails if they find no room there.
 func (l *MirrorLog) SetAsideBelow(ctx context.Context, offset int64) error {
-	b, disk, start := l.broker, l.log.Disk(), l.Frontiers().Start
-	source, err := salvage.NewSource(b.local.logDirectory(disk, l.log.ID().String()), b.local.openForSalvage(l.log))
+	b, start := l.broker, l.Frontiers().Start
+	source, disk, err := b.repair.Salvage.SourceOf(l.log)
 	if err != nil {
 		return err
 	}
 	if local := l.log.Frontiers().Start; start < local {
 		return fmt.Errorf("the offsets below %d are only in tiered storage", local)
 	}
-	_, err = b.salvage.store.AddBelow(ctx, disk, salvage.Request{Topic: l.topic.Name, TopicID: l.topic.ID, Partition: l.partition,
+	_, err = b.repair.Salvage.Store.AddBelow(ctx, disk, salvage.Request{Topic: l.topic.Name, TopicID: l.topic.ID, Partition: l.partition,
 		Log: meta.LogID(l.log.ID()), From: start, Reason: salvage.ReasonSuperseded, Accepted: true, CanWait: true}, offset, source)
 	return err
 }
@@ -158,7 +136,7 @@ func (l *MirrorLog) DeleteBelow(ctx context.Context, offset int64) error {
 	if err := l.broker.tiers.Trim(ctx, l.topic.local(), l.partition, offset); err != nil {
 		return err
 	}
-	if err := l.broker.deletions.record(ctx, l.topic, l.partition, l.log, offset); err != nil {
+	if err := l.broker.repair.Deletions.Record(ctx, l.topic.local(), l.partition, l.log, offset); err != nil {
 		return err
 	}
 	return l.broker.engine.AdvanceStart(ctx, l.log.ID(), offset)

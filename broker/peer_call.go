@@ -7,7 +7,6 @@ import (
 	"ringlog/internal/base/features"
 	"ringlog/internal/base/queuetag"
 	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/repair"
 	"ringlog/internal/replication"
 	"ringlog/internal/txn"
 	"ringlog/lag"
@@ -20,11 +19,7 @@ type peerCalls struct {
 	survivors      rpc.Stub[[]PartitionName, []survivor]
 	leaderFaults   rpc.Stub[leaderFaultsRequest, leaderFaultsResponse]
 	logSurvey      rpc.Stub[[]replication.SurveyItem, []replication.LogSummary]
-	readable       rpc.Stub[[]readableQuery, []*readableLog]
 	salvageCounts  rpc.Stub[struct{}, features.SalvageCounts]
-	trimmed        rpc.Stub[trimmedRanges, rpc.Raw]
-	ranges         rpc.Stub[rangeQuery, rpc.Raw]
-	outcomes       rpc.Stub[outcomesQuery, *repair.Witness]
 	verify         rpc.Stub[verifyRequest, verifyResponse]
 	markers        rpc.Stub[markersRequest, []txn.Partition]
 	shareLoad      rpc.Stub[shareLoadRequest, shareLoadResponse]
@@ -45,15 +40,11 @@ type peerCalls struct {
 func (c *peerCalls) init(b *Broker) {
 	e := b.Peers()
 	c.drain = rpc.Handle(e, rpc.Drain, b.serveDrain)
-	c.handover = rpc.Handle(e, rpc.Handover, b.damage.serveRequestedHandover)
+	c.handover = rpc.Handle(e, rpc.Handover, b.repair.Damage.ServeRequestedHandover)
 	c.survivors = rpc.Handle(e, rpc.Survivors, b.serveSurvey)
 	c.leaderFaults = rpc.Handle(e, rpc.LeaderFaults, b.serveLeaderFaults)
 	c.logSurvey = rpc.Handle(e, rpc.LogSurvey, b.serveLogSurvey)
-	c.readable = rpc.Handle(e, rpc.Readable, b.damage.serveReadable)
 	c.salvageCounts = rpc.Handle(e, rpc.Salvage, b.serveSalvageCounts)
-	c.trimmed = rpc.Handle(e, rpc.Trimmed, b.damage.serveTrimmed)
-	c.ranges = rpc.Handle(e, rpc.Range, b.damage.serveRange)
-	c.outcomes = rpc.Handle(e, rpc.Outcomes, b.damage.serveOutcomes)
 	c.verify = rpc.Handle(e, rpc.TxnVerify, b.serveVerify)
 	c.markers = rpc.Handle(e, rpc.TxnMarkers, b.serveMarkers)
 	c.shareLoad = rpc.Handle(e, rpc.ShareLoad, b.serveShareLoad)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/internal/replication"
 )
 
@@ -39,7 +40,7 @@ func (p *Produce) needsLease(i int) bool {
 // awaitLeaseOrCommit completes a produce that has outlived its lease. Failing it at once would make the producer
 // repeat batches that are stored.
 func (p *Produce) awaitLeaseOrCommit() {
-	timeout := replicaWaitTimeout
+	timeout := node.ReplicaWaitTimeout
 	if at := p.deadline(); at != 0 {
 		timeout = min(timeout, time.Duration(at-p.broker.Now())*time.Millisecond)
 	}

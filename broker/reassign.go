@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ringlog/broker/internal/node"
 	"ringlog/meta"
 )
 
@@ -48,18 +49,6 @@ func checkMove(image *meta.Image, p *meta.Partition, replicas []int32, allowFact
 	return nil
 }
 
-func findPartition(image *meta.Image, name PartitionName) (*meta.Topic, *meta.Partition, error) {
-	topic, ok := image.Topic(name.Topic)
-	if !ok {
-		return nil, nil, ErrUnknownTopic
-	}
-	p, ok := topic.Partition(name.Partition)
-	if !ok {
-		return nil, nil, ErrUnknownPartition
-	}
-	return topic, p, nil
-}
-
 // proposeRemaining proposes a command that has one item for each nil in errs, and stores their outcomes there.
 func (b *Broker) proposeRemaining(ctx context.Context, command meta.Command, errs []error) {
 	if !slices.Contains(errs, nil) {
@@ -75,4 +64,8 @@ func (b *Broker) proposeRemaining(ctx context.Context, command meta.Command, err
 			errs[i], applied.Errors = applied.Errors[0], applied.Errors[1:]
 		}
 	}
+}
+
+func findPartition(image *meta.Image, name PartitionName) (*meta.Topic, *meta.Partition, error) {
+	return node.FindPartition(image, name.Topic, name.Partition)
 }

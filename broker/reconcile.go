@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
+	"ringlog/broker/internal/repairer"
 	"ringlog/engine"
 	"ringlog/meta"
 )
@@ -42,7 +43,6 @@ type reconciler struct {
 	offlineLogs atomic.Int64
 	backlog     backlog
 	late        lateChanges
-	remover     remover
 	moves       moveResumer
 	// uncertain has the ids of the logs that this run must not create, because the last one may have.
 	uncertain sync.Map
@@ -67,7 +67,6 @@ func (r *reconciler) init(b *Broker) {
 	r.offline = make(map[meta.TopicID]complaints)
 	r.backlog.init()
 	r.late.init()
-	r.remover.init(b)
 }
 
 // Start carries out image as a whole and publishes it. Call it once, before
@@ -94,23 +93,16 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("broker: start: %w", context.Cause(ctx))
 	}
-	b.lostLogs.removeUnfinished(ctx, image)
+	b.repair.Lost.RemoveUnfinished(ctx, image)
 	b.complainUnknown(image)
 	b.startMoveResumer()
 	r.retry.Add(1)
 	go r.retryOffline()
 	r.retry.Go(r.createDeferred)
 	r.retry.Go(r.finishLate)
-	for _, worker := range r.remover.workers() {
-		r.retry.Go(worker.run)
-	}
-	r.retry.Go(r.remover.removeRetiredLogs)
-	r.retry.Go(b.salvage.run)
-	r.retry.Go(b.salvage.keepRecorded)
+	b.repair.Start()
 	r.retry.Go(b.tiers.Run)
 	r.retry.Go(b.reportOfflineDisks)
-	r.retry.Go(b.damage.watchDamage)
-	r.retry.Go(b.damage.watchGaps)
 	r.retry.Go(b.reportCreatedLogs)
 	r.retry.Go(b.recordReached)
 	r.retry.Go(b.queueStarts.run)
@@ -216,7 +208,7 @@ func (r *reconciler) apply(ctx context.Context, delta meta.Delta, image *meta.Im
 	for _, old := range replaced {
 		r.topics.Remove(old)
 	}
-	r.remover.take(image)
+	r.broker.repair.Remover.Take(image)
 }
 
 // reconfigure brings the defaults that have changed to the topics that delta leaves as they
@@ -261,8 +253,8 @@ func (r *reconciler) topic(of *meta.Topic) (*Topic, bool) {
 func (r *reconciler) openLog(ctx context.Context, previous *Topic, topic *meta.Topic, partition *meta.Partition, config engine.LogConfig) (*engine.Log, error) {
 	b := r.broker
 	id := b.node.LogID(partition)
-	if _, frozen := b.lostLogs.frozen.Load(meta.LogID(id)); frozen && previous.localLog(partition.ID) == nil {
-		return nil, errReplacing
+	if b.repair.Lost.Frozen(id) && previous.localLog(partition.ID) == nil {
+		return nil, repairer.ErrReplacing
 	}
 	log, open := b.engine.Log(id)
 	if !open {
@@ -311,7 +303,7 @@ func (b *Broker) logSpec(topic *meta.Topic, partition *meta.Partition, config en
 		ID: b.node.LogID(partition), Label: label, Config: config, Replica: b.options.NewReplica(label), Replicated: b.options.Cluster != nil,
 		Coordinator:    topic.Internal,
 		LastCopy:       !slices.ContainsFunc(partition.ISR, isOther) && !slices.ContainsFunc(partition.ELR, isOther),
-		HoldCompaction: b.options.Cluster != nil && len(abortsWithGaps(partition)) > 0, // until watchGaps has checked the log
+		HoldCompaction: b.options.Cluster != nil && len(repairer.AbortsWithGaps(partition)) > 0, // until watchGaps has checked the log
 	}
 }
 

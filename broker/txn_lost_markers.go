@@ -135,15 +135,9 @@ func (b *Broker) findOpenTransaction(ctx context.Context, claim txn.Claim, first
 // setTransactionAside copies the records to salvage, because compaction deletes them after an abort. It adds their
 // place to request.
 func (b *Broker) setTransactionAside(ctx context.Context, t openTransaction, request salvage.Request) error {
-	disk, open := t.log.Disk(), b.local.openForSalvage(t.log)
-	open.State.Frontiers = t.log.Frontiers()
-	source, err := salvage.NewSource(b.local.logDirectory(disk, t.log.ID().String()), open)
-	if err != nil {
-		return err
-	}
 	request.Topic, request.TopicID, request.Partition = t.topic.Name, t.topic.ID, t.partition
 	request.Log, request.From = meta.LogID(t.log.ID()), t.TransactionStart
-	return b.salvage.store.AddTransaction(ctx, disk, request, t.TransactionEnd, t.ID, source)
+	return b.repair.Salvage.SetTransactionAside(ctx, t.log, request, t.TransactionEnd, t.ID)
 }
 
 // setHangingAside precedes an operator's abort.

@@ -22,7 +22,7 @@ func (b *Broker) UnlistedLogs() (ids []meta.LogID) {
 
 // RemoveUnlistedLogs deletes those of the logs that are unlisted, and returns them.
 func (b *Broker) RemoveUnlistedLogs(ctx context.Context, ids []meta.LogID) (removed []meta.LogID, err error) {
-	defer b.salvage.release(ids...)()
+	defer b.repair.Salvage.Release(ids...)()
 	unlisted := b.node.Orphans(b.Image())
 	for _, id := range ids {
 		if !unlisted[engine.LogID(id)] {

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -162,4 +163,27 @@ func FindTimestamp(batch record.Batch, timestamp, start int64) (int64, int64, bo
 		}
 	}
 	return 0, 0, false, r.Err()
+}
+
+// AppendOwner is an engine.AppendOwner made of two callbacks.
+type AppendOwner struct {
+	OnConsumed func()
+	OnDone     func(error)
+}
+
+// Consumed implements engine.AppendOwner.
+func (o AppendOwner) Consumed(g *engine.AppendGroup) {
+	for i := range g.Appends {
+		g.Appends[i].Batch = nil // the commit may take long
+	}
+	o.OnConsumed()
+}
+
+// Answered implements engine.AppendOwner.
+func (o AppendOwner) Answered(g *engine.AppendGroup) {
+	var err error
+	for i := range g.Appends {
+		err = cmp.Or(err, g.Appends[i].Err)
+	}
+	o.OnDone(err)
 }

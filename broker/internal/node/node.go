@@ -128,3 +128,6 @@ func ConfigInteger(d *meta.Defaults, name string) int64 {
 	}
 	return number
 }
+
+// ReplicaWaitTimeout bounds other waits for followers, if the caller has no earlier deadline.
+const ReplicaWaitTimeout = 30 * time.Second

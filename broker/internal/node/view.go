@@ -218,3 +218,16 @@ func (n *Node) AwaitFor(ctx context.Context, timeout time.Duration, done func(*m
 	defer cancel()
 	return n.Await(ctx, done) == nil
 }
+
+// FindPartition looks a partition up in an image.
+func FindPartition(image *meta.Image, name string, partition int32) (*meta.Topic, *meta.Partition, error) {
+	topic, ok := image.Topic(name)
+	if !ok {
+		return nil, nil, ErrUnknownTopic
+	}
+	p, ok := topic.Partition(partition)
+	if !ok {
+		return nil, nil, ErrUnknownPartition
+	}
+	return topic, p, nil
+}

@@ -1,4 +1,4 @@
-package broker
+package repairer
 
 import (
 	"errors"
@@ -38,8 +38,7 @@ func TestComparisonBackoff(t *testing.T) {
 		"after a success":      {took: time.Second, want: repeated}, // the log may have a second directory
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			var g removalGuard
-			g.init(new(Broker))
+			g := removalGuard{failed: map[meta.LogID]failedComparison{}}
 			s := &suspect{partition: &meta.Partition{LeaderEpoch: 3}}
 			first := g.withBackoff(images[c.wasFinal], s, func() error {
 				<-time.After(c.took)

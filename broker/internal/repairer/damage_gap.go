@@ -1,4 +1,4 @@
-package broker
+package repairer
 
 // A gap is a range of offsets that no copy has and that an operator has given up with ringlog topic accept-gap. The leader:
 //
@@ -31,41 +31,30 @@ const (
 	gapWait = 30 * time.Second
 )
 
-// AcceptGap gives up the offsets of a partition that no copy has. The leader stores batches without records in their
-// place, and the other replicas get those by repair or replication. It needs no high watermark, so it also works below
-// min.insync.replicas.
-func (b *Broker) AcceptGap(ctx context.Context, topic *Topic, q features.GapRequest) (gaps features.Gaps, err error) {
-	log, err := b.leaderLog(topic, q.Partition, LeaderEpochAny)
-	if err != nil || b.realEngine == nil {
-		return gaps, err
-	}
-	return b.damage.acceptGap(ctx, topic, log, q)
-}
-
-func (w *damageWatch) acceptGap(ctx context.Context, topic *Topic, log *engine.Log, q features.GapRequest) (gaps features.Gaps, err error) {
+func (w *DamageWatch) AcceptGap(ctx context.Context, topic *node.Topic, log *engine.Log, q features.GapRequest) (gaps features.Gaps, err error) {
 	if !w.repairsRanges() {
 		return gaps, w.Image().RequireFeature(meta.FeatureRangeRepair)
 	}
 	if !q.DryRun { // of two at once, one would make the other's batches look outdated
 		for _, busy := w.accepting.LoadOrStore(log.ID(), nil); busy; _, busy = w.accepting.LoadOrStore(log.ID(), nil) {
 			if node.Sleep(ctx, gapPoll); ctx.Err() != nil {
-				return gaps, fmt.Errorf("%w: another accept-gap is still running for %s-%d", ErrLogOffline, topic.Name, q.Partition)
+				return gaps, fmt.Errorf("%w: another accept-gap is still running for %s-%d", node.ErrLogOffline, topic.Name, q.Partition)
 			}
 		}
 		defer w.accepting.Delete(log.ID())
 	}
-	f, err := w.findLoss(ctx, PartitionName{topic.Name, q.Partition}, topic, log)
+	f, err := w.findLoss(ctx, partitionName{topic.Name, q.Partition}, topic, log)
 	if err != nil || len(f.plan.Missing) == 0 {
 		return gaps, err
 	}
 	lost := f.plan.Missing
 	gaps.Unusable = w.unusableCopies(f.damaged, f.situation, lost)
 	if gaps.Lost = spansOf(lost); len(q.Within) > 0 && len(lost.Without(rangesOf(q.Within))) > 0 {
-		return gaps, fmt.Errorf("%w: offsets %s of %s-%d are lost, which is more than %s", ErrOffsetOutOfRange, gaps.Lost, topic.Name, q.Partition, q.Within)
+		return gaps, fmt.Errorf("%w: offsets %s of %s-%d are lost, which is more than %s", engine.ErrOffsetOutOfRange, gaps.Lost, topic.Name, q.Partition, q.Within)
 	}
 	outcomes, undecided, err := f.gapMarkers(ctx)
 	if errors.Is(err, repair.ErrNoRoomForMarkers) {
-		err = fmt.Errorf("%w: %w; run ringlog topic trim with --partition %d --to %d instead", ErrRecordsKept, err, q.Partition, lost[len(lost)-1].To)
+		err = fmt.Errorf("%w: %w; run ringlog topic trim with --partition %d --to %d instead", node.ErrRecordsKept, err, q.Partition, lost[len(lost)-1].To)
 	}
 	for _, u := range undecided {
 		gaps.Aborted = append(gaps.Aborted, features.AbortedByGap{ProducerID: u.ProducerID, Span: features.Span{First: u.First, Last: u.Last}})
@@ -77,13 +66,13 @@ func (w *damageWatch) acceptGap(ctx context.Context, topic *Topic, log *engine.L
 	if err := f.fillGaps(outcomes); err != nil {
 		return gaps, err
 	}
-	w.log.Warn("lost records were given up by an operator", "topic", topic.Name, "partition", q.Partition, "offsets", gaps.Lost.String(), "aborted_transactions", len(undecided))
+	w.Logger.Warn("lost records were given up by an operator", "topic", topic.Name, "partition", q.Partition, "offsets", gaps.Lost.String(), "aborted_transactions", len(undecided))
 	gaps.Refilling, err = w.awaitGap(ctx, f.damaged, lost)
 	return gaps, err
 }
 
 // refilling returns the followers that are still copying the log, or are too suspect to take the gap as a patch.
-func (w *damageWatch) refilling(x *damagedLog, s repair.Situation, lost repair.Ranges) (brokers []int32) {
+func (w *DamageWatch) refilling(x *damagedLog, s repair.Situation, lost repair.Ranges) (brokers []int32) {
 	p := x.partition()
 	if topic, exists := w.Image().TopicByID(x.topic.ID); exists { // x.topic is from before any replacement
 		p = &topic.Partitions[x.Partition]
@@ -92,7 +81,7 @@ func (w *damageWatch) refilling(x *damagedLog, s repair.Situation, lost repair.R
 		log, _ := p.Log(broker)
 		other := s.Others[broker]
 		suspect := other.Suspicion > s.Own.Suspicion || other.Suspicion >= repair.SuspectOutdated
-		if broker != w.nodeID && (suspect || log.Previous != (meta.LogID{}) || other.End < lost[len(lost)-1].To) {
+		if broker != w.NodeID && (suspect || log.Previous != (meta.LogID{}) || other.End < lost[len(lost)-1].To) {
 			brokers = append(brokers, broker)
 		}
 	}
@@ -114,27 +103,27 @@ func rangesOf(spans features.Spans) (ranges repair.Ranges) {
 }
 
 // unusableCopies names the copies that may have records at lost offsets although no patch may use them.
-func (w *damageWatch) unusableCopies(x *damagedLog, s repair.Situation, lost repair.Ranges) (u features.Unusable) {
+func (w *DamageWatch) unusableCopies(x *damagedLog, s repair.Situation, lost repair.Ranges) (u features.Unusable) {
 	if len(lost) == 0 {
 		return u
 	}
 	for _, broker := range x.partition().Replicas {
 		other := s.Others[broker]
-		if broker == w.nodeID {
+		if broker == w.NodeID {
 			other = s.Own
 		}
 		if log, _ := x.partition().Log(broker); log.Previous != (meta.LogID{}) || len(lost.Within(other.Readable())) > 0 {
 			u.Brokers = append(u.Brokers, broker)
 		}
 	}
-	u.Aborted = s.MayBeCompacted && len(lost.Within(abortsWithGaps(x.partition()))) > 0
+	u.Aborted = s.MayBeCompacted && len(lost.Within(AbortsWithGaps(x.partition()))) > 0
 	u.Store = s.Compacted > 0 && len(lost.Within(s.Others[repair.Store].Readable()).Without(s.Rejected[repair.Store])) > 0
 	return u
 }
 
 // findLoss repairs what can be repaired, and returns a plan whose missing offsets are lost.
-func (w *damageWatch) findLoss(ctx context.Context, name PartitionName, topic *Topic, log *engine.Log) (*rangeFetcher, error) {
-	if _, err := w.realEngine.Narrow(ctx, log.ID(), true); err != nil { // a file may have been put back
+func (w *DamageWatch) findLoss(ctx context.Context, name partitionName, topic *node.Topic, log *engine.Log) (*rangeFetcher, error) {
+	if _, err := w.RealEngine.Narrow(ctx, log.ID(), true); err != nil { // a file may have been put back
 		return nil, err
 	}
 	deadline := time.Now().Add(gapWait)
@@ -148,44 +137,44 @@ func (w *damageWatch) findLoss(ctx context.Context, name PartitionName, topic *T
 		f.situation = w.situationOf(&x, logs)
 		f.situation.Uncommitted, f.situation.Rejected = true, rejected
 		judged := withoutRejected(logs, w.repairs.of(log.ID()).rejected) // as in the verdict that starts a replacement
-		if _, replace := judgeDamage(name, x.partition(), w.nodeID, judged); replace && w.missedAcceptance(&x, f.situation) {
-			return nil, fmt.Errorf("%w: the leader's log of %s-%d is being replaced from an intact replica; see ringlog cluster status", ErrLogOffline, x.Topic, x.Partition)
+		if _, replace := judgeDamage(name, x.partition(), w.NodeID, judged); replace && w.missedAcceptance(&x, f.situation) {
+			return nil, fmt.Errorf("%w: the leader's log of %s-%d is being replaced from an intact replica; see ringlog cluster status", node.ErrLogOffline, x.Topic, x.Partition)
 		}
 		if successors := successorsOf(x.partition(), f.situation); len(successors) > 0 {
 			return nil, fmt.Errorf("%w: the leader of %s-%d may lack older values that brokers %v have, and hands over once one of them is in sync; see ringlog cluster status",
-				ErrLogOffline, x.Topic, x.Partition, successors)
+				node.ErrLogOffline, x.Topic, x.Partition, successors)
 		}
 		patched, err := w.attemptRepair(ctx, &x, f.situation, rejected)
 		unexplained := err != nil && !errors.Is(err, repair.ErrMismatch) && len(rejected) == 0
-		if unexplained || errors.Is(err, errStoreAbsent) {
-			return nil, fmt.Errorf("%w: cannot repair the records that another copy has: %v", ErrLogOffline, err)
+		if unexplained || errors.Is(err, ErrStoreAbsent) {
+			return nil, fmt.Errorf("%w: cannot repair the records that another copy has: %v", node.ErrLogOffline, err)
 		}
 		if f.plan = f.situation.Plan(); len(f.plan.Missing) == 0 {
 			return f, nil
 		}
 		for _, broker := range x.partition().Replicas {
 			if log, responded := logs[broker]; log.MatchedUnder > x.partition().LeaderEpoch+1 {
-				return nil, ErrNotLeader
+				return nil, node.ErrNotLeader
 			} else if !responded {
 				return nil, fmt.Errorf("%w: broker %d may have offsets %s of %s-%d and does not respond; start it, or reassign the partition if it is lost",
-					ErrLogOffline, broker, spansOf(f.plan.Missing), x.Topic, x.Partition)
+					node.ErrLogOffline, broker, spansOf(f.plan.Missing), x.Topic, x.Partition)
 			}
 		}
 		settled := f.situation.Own.Matched && len(f.plan.Unsettled) == 0 && f.situation.Own.Narrowed
 		if !patched && settled && slices.Equal(log.Quarantined(), x.readable.Quarantined) {
 			missing := f.plan.Missing
 			if err := f.probe(ctx); err != nil {
-				return nil, fmt.Errorf("%w: cannot repair the records that another copy has: %v", ErrLogOffline, err)
+				return nil, fmt.Errorf("%w: cannot repair the records that another copy has: %v", node.ErrLogOffline, err)
 			} else if slices.Equal(f.plan.Missing, missing) {
 				return f, nil
 			}
 		}
 		if x.readable.MatchedUnder > x.partition().LeaderEpoch+1 {
-			return nil, ErrNotLeader
+			return nil, node.ErrNotLeader
 		}
 		if ctx.Err() != nil || time.Now().After(deadline) {
 			return nil, fmt.Errorf("%w: brokers %v may have offsets %s of %s-%d and are still being compared or repaired; see ringlog cluster status",
-				ErrLogOffline, f.plan.Unsettled, spansOf(f.plan.Missing), x.Topic, x.Partition)
+				node.ErrLogOffline, f.plan.Unsettled, spansOf(f.plan.Missing), x.Topic, x.Partition)
 		}
 	}
 }
@@ -196,7 +185,7 @@ func (f *rangeFetcher) probe(ctx context.Context) error {
 	if len(f.plan.Available) == 0 {
 		return nil
 	}
-	defects, err := f.watch.realEngine.Narrow(ctx, f.damaged.log.ID(), false)
+	defects, err := f.watch.RealEngine.Narrow(ctx, f.damaged.log.ID(), false)
 	f.situation.Rejected = f.rejected
 	for _, d := range defects {
 		for offset := d.From; err == nil && offset < d.To; {
@@ -229,11 +218,11 @@ func (f *rangeFetcher) fillGaps(outcomes gapOutcomes) error {
 	if err != nil {
 		return err
 	}
-	_, err = w.realEngine.Patch(w.closing, x.log.ID(), engine.Patch{Available: f.situation.Own.Quarantined, Keep: x.revived().Without(lost),
+	_, err = w.RealEngine.Patch(w.Closing, x.log.ID(), engine.Patch{Available: f.situation.Own.Quarantined, Keep: x.revived().Without(lost),
 		Fetch: func(ctx context.Context, defect engine.Defect, offset int64) (engine.PatchBatches, error) {
 			state := x.log.State()
-			if w.cluster != nil && matchedEpoch(state) != x.partition().LeaderEpoch {
-				return engine.PatchBatches{}, ErrNotLeader
+			if w.Clustered && matchedEpoch(state) != x.partition().LeaderEpoch {
+				return engine.PatchBatches{}, node.ErrNotLeader
 			}
 			if gap, isLost := lost.Find(max(offset, f.situation.Own.Start)); isLost {
 				return engine.PatchBatches{Batches: f.target(defect, offset, gap.To).Fill(outcomes.markers, acceptance), Cleaned: state.Cleaned}, nil
@@ -243,25 +232,25 @@ func (f *rangeFetcher) fillGaps(outcomes gapOutcomes) error {
 	if left := lost.Within(x.log.Quarantined()); err == nil && len(left) > 0 {
 		err = errors.New("more records have become unreadable")
 	}
-	if err != nil && !errors.Is(err, ErrNotLeader) {
-		return fmt.Errorf("%w: cannot replace the lost offsets: %v; run the command again", ErrLogOffline, err)
+	if err != nil && !errors.Is(err, node.ErrNotLeader) {
+		return fmt.Errorf("%w: cannot replace the lost offsets: %v; run the command again", node.ErrLogOffline, err)
 	}
 	return err
 }
 
 // awaitGap waits until no replica has the offsets quarantined. It does not wait for refills, and returns their brokers.
-func (w *damageWatch) awaitGap(ctx context.Context, x *damagedLog, lost repair.Ranges) ([]int32, error) {
+func (w *DamageWatch) awaitGap(ctx context.Context, x *damagedLog, lost repair.Ranges) ([]int32, error) {
 	for deadline := time.Now().Add(gapWait); ; node.Sleep(ctx, gapPoll) {
 		logs := w.askReplicas([]damagedLog{*x})[0]
 		behind := slices.DeleteFunc(slices.Clone(x.partition().Replicas), func(broker int32) bool {
 			log, responded := logs[broker]
-			return broker == w.nodeID || responded && len(lost.Within(log.Quarantined)) == 0
+			return broker == w.NodeID || responded && len(lost.Within(log.Quarantined)) == 0
 		})
 		if len(behind) == 0 {
 			return w.refilling(x, w.situationOf(x, logs), lost), nil
 		}
 		if ctx.Err() != nil || time.Now().After(deadline) {
-			return nil, fmt.Errorf("%w: the leader has given the offsets up, and brokers %v have not followed yet; see ringlog cluster status", ErrLogOffline, behind)
+			return nil, fmt.Errorf("%w: the leader has given the offsets up, and brokers %v have not followed yet; see ringlog cluster status", node.ErrLogOffline, behind)
 		}
 	}
 }
@@ -275,12 +264,12 @@ type outcomesQuery struct {
 }
 
 // serveOutcomes responds with nil if the replica has not matched the leader's log.
-func (w *damageWatch) serveOutcomes(ctx context.Context, q outcomesQuery) (*repair.Witness, error) {
+func (w *DamageWatch) serveOutcomes(ctx context.Context, q outcomesQuery) (*repair.Witness, error) {
 	log, err := w.matchedLog(q.readableQuery, q.LeaderEpoch)
-	if err != nil || w.realEngine == nil {
+	if err != nil || w.RealEngine == nil {
 		return nil, nil
 	}
-	state, err := w.realEngine.ReplicaState(ctx, log.ID())
+	state, err := w.RealEngine.ReplicaState(ctx, log.ID())
 	witness := &repair.Witness{Transactional: state.Transactional}
 	if err != nil || !state.Complete {
 		return witness, err
@@ -294,7 +283,7 @@ func (w *damageWatch) serveOutcomes(ctx context.Context, q outcomesQuery) (*repa
 // that reach into them, unless the log has none.
 func (f *rangeFetcher) gapMarkers(ctx context.Context) (gapOutcomes, []repair.Undecided, error) {
 	w, x := f.watch, f.damaged
-	state, err := w.realEngine.ReplicaState(ctx, x.log.ID())
+	state, err := w.RealEngine.ReplicaState(ctx, x.log.ID())
 	if err != nil {
 		return gapOutcomes{}, nil, err
 	}
@@ -305,9 +294,9 @@ func (f *rangeFetcher) gapMarkers(ctx context.Context) (gapOutcomes, []repair.Un
 	}
 	t.Compacted = mayBeCompacted(x, f.situation)
 	witnesses, errs := w.calls.outcomes.CallEach(ctx, x.partition().Replicas, outcomesQuery{x.query(), x.partition().LeaderEpoch, t.Lost[0].From})
-	for _, broker := range slices.Concat([]int32{w.nodeID}, slices.Sorted(maps.Keys(witnesses)), slices.Sorted(maps.Keys(errs))) {
+	for _, broker := range slices.Concat([]int32{w.NodeID}, slices.Sorted(maps.Keys(witnesses)), slices.Sorted(maps.Keys(errs))) {
 		if err := errs[broker]; err != nil {
-			return gapOutcomes{}, nil, fmt.Errorf("%w: broker %d may know the outcome of transactions at the lost offsets: %v", ErrLogOffline, broker, err)
+			return gapOutcomes{}, nil, fmt.Errorf("%w: broker %d may know the outcome of transactions at the lost offsets: %v", node.ErrLogOffline, broker, err)
 		}
 		if witness := witnesses[broker]; witness != nil {
 			witness.Broker, state.Transactional = broker, state.Transactional || witness.Transactional
@@ -318,7 +307,7 @@ func (f *rangeFetcher) gapMarkers(ctx context.Context) (gapOutcomes, []repair.Un
 	if !state.Transactional && (state.Complete || len(f.plan.Available) == 0) {
 		return outcomesOf(&t)
 	}
-	defects, err := w.realEngine.Narrow(ctx, x.log.ID(), false)
+	defects, err := w.RealEngine.Narrow(ctx, x.log.ID(), false)
 	for _, d := range defects {
 		if repair.HeldNoMarker(d) {
 			t.DataOnly = t.DataOnly.Union(repair.Between(d.From, d.To))
@@ -349,7 +338,7 @@ func (f *rangeFetcher) followTransactions(ctx context.Context, t *repair.Transac
 				end = min(end, r.From)
 			}
 		}
-		source = f.watch.nodeID
+		source = f.watch.NodeID
 		got.Batches, err = f.watch.readStored(ctx, nil, f.damaged.log, engine.OffsetRange{From: offset, To: end})
 	}
 	copies := map[int32][]byte{source: got.Batches}
@@ -360,7 +349,7 @@ func (f *rangeFetcher) followTransactions(ctx context.Context, t *repair.Transac
 		next, err = f.readOtherReplicas(ctx, copies, offset, next)
 	}
 	if err != nil {
-		return 0, fmt.Errorf("%w: cannot read the transactions of the partition: %v; run the command again", ErrLogOffline, err)
+		return 0, fmt.Errorf("%w: cannot read the transactions of the partition: %v; run the command again", node.ErrLogOffline, err)
 	}
 	t.AddCopies(copies, next)
 	return next, nil

@@ -1,4 +1,4 @@
-package broker
+package repairer
 
 import (
 	"context"
@@ -29,8 +29,8 @@ import (
 // may not know all that consumers and other replicas have seen.
 const lostEpochSkipMin, lostEpochSkipMax = 100, 20_000
 
-// errReplacing is an ErrUnknownLog, so that the log still counts as lost if its replacement has to be repeated.
-var errReplacing = fmt.Errorf("%w: its loss was accepted; finish with ringlog cluster accept-loss, or restart the broker", engine.ErrUnknownLog)
+// ErrReplacing is an ErrUnknownLog, so that the log still counts as lost if its replacement has to be repeated.
+var ErrReplacing = fmt.Errorf("%w: its loss was accepted; finish with ringlog cluster accept-loss, or restart the broker", engine.ErrUnknownLog)
 
 var errGivenUp = errors.New("the log has failed, and no leader has filled its replacement")
 
@@ -50,7 +50,7 @@ type replaceOutcome struct {
 }
 
 // serveReplace starts the replacements that have not started yet, and reports on all.
-func (l *lostLogs) serveReplace(ctx context.Context, requests []replaceRequest) ([]replaceOutcome, error) {
+func (l *LostLogs) serveReplace(ctx context.Context, requests []replaceRequest) ([]replaceOutcome, error) {
 	tasks, outcomes := make([]*lostLogTask, len(requests)), make([]replaceOutcome, len(requests))
 	for i, r := range requests {
 		var err error
@@ -58,7 +58,7 @@ func (l *lostLogs) serveReplace(ctx context.Context, requests []replaceRequest) 
 			outcomes[i].Error = err.Error()
 		}
 	}
-	wait, cancel := context.WithTimeout(ctx, lostLogsWait)
+	wait, cancel := context.WithTimeout(ctx, LostLogsWait)
 	defer cancel()
 	for i, t := range tasks {
 		switch {
@@ -73,20 +73,20 @@ func (l *lostLogs) serveReplace(ctx context.Context, requests []replaceRequest) 
 }
 
 // startReplacement returns no task for a log that has been replaced already.
-func (l *lostLogs) startReplacement(r replaceRequest) (*lostLogTask, error) {
+func (l *LostLogs) startReplacement(r replaceRequest) (*lostLogTask, error) {
 	topic, err := l.TopicByID(r.Topic)
 	if err != nil {
 		return nil, err
 	}
 	p, exists := topic.Partition(r.Partition)
-	if !exists || !l.node.Hosts(p) {
+	if !exists || !l.Hosts(p) {
 		return nil, meta.ErrStalePartition
 	}
-	id := meta.LogID(l.node.LogID(p))
+	id := meta.LogID(l.LogID(p))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	switch log := l.logs[id]; {
-	case log == nil && topic.logs()[p.ID].Err == nil:
+	case log == nil && topic.Logs()[p.ID].Err == nil:
 		return nil, nil
 	case log == nil || log.inspection.running() || log.inspection.err != nil || log.token(id.String()) != r.Token:
 		return nil, salvage.ErrChanged
@@ -98,18 +98,18 @@ func (l *lostLogs) startReplacement(r replaceRequest) (*lostLogTask, error) {
 	}
 }
 
-func (l *lostLogs) replaceLog(t *lostLogTask, log *lostLog, topic *Topic, p *meta.Partition, r replaceRequest) error {
-	ctx := l.closing
-	self, _ := l.Image().Broker(l.nodeID)
+func (l *LostLogs) replaceLog(t *lostLogTask, log *lostLog, topic *node.Topic, p *meta.Partition, r replaceRequest) error {
+	ctx := l.Closing
+	self, _ := l.Image().Broker(l.NodeID)
 	command := meta.ReplaceLostLog{Topic: topic.ID, Partition: p.ID, LeaderEpoch: r.LeaderEpoch, Broker: self.ID, BrokerEpoch: self.Epoch,
-		Lost: meta.LogID(l.node.LogID(p)), LastEpoch: r.LeaderEpoch + lostEpochSkipMin + rand.Int32N(lostEpochSkipMax),
+		Lost: meta.LogID(l.LogID(p)), LastEpoch: r.LeaderEpoch + lostEpochSkipMin + rand.Int32N(lostEpochSkipMax),
 		NextOffset: max(r.NextOffset, log.remains.End)}
 	if !topic.Internal { // there, a gap batch tells the coordinator of the loss
 		command.Unused = max(command.NextOffset-max(r.KnownEnd, log.remains.End), 0)
 	}
 	_, _ = crand.Read(command.New[:]) // it never fails
 	_, undecided := l.frozen.Swap(command.Lost, true)
-	l.settle()
+	l.host.Settle()
 	err := l.checkReplacement(log, command)
 	if err == nil {
 		err = l.build(ctx, t, log.remains, topic, p, command)
@@ -121,33 +121,33 @@ func (l *lostLogs) replaceLog(t *lostLogTask, log *lostLog, topic *Topic, p *met
 		if !undecided { // otherwise an earlier proposal may still be committed
 			l.frozen.Delete(command.Lost)
 		}
-		return errors.Join(err, l.removeLog(ctx, engine.LogID(command.New)))
+		return errors.Join(err, l.host.RemoveLog(ctx, engine.LogID(command.New)))
 	}
-	if log.hasFiles && !log.givenUp && l.keepLeftOver != nil {
-		l.keepLeftOver(command.Lost)
+	if log.hasFiles && !log.givenUp && l.options.KeepLeftOver != nil {
+		l.options.KeepLeftOver(command.Lost)
 	}
-	if err := l.commit(ctx, command); err != nil {
+	if err := l.Commit(ctx, command); err != nil {
 		return err
 	}
 	defer l.frozen.Delete(command.Lost) // it can be adopted
-	l.log.Error("a lost log was replaced on request: acknowledged records may be lost", "topic", topic.Name, "partition", p.ID, "id", command.Lost,
+	l.Logger.Error("a lost log was replaced on request: acknowledged records may be lost", "topic", topic.Name, "partition", p.ID, "id", command.Lost,
 		"new_id", command.New, "from", log.remains.Start, "end", log.remains.End, "gaps", len(log.remains.Gaps), "next_offset", r.NextOffset)
 	if log.givenUp { // the previous log is compared and set aside as after any refill
-		l.settle()
-		return l.removeLog(ctx, engine.LogID(command.Lost))
+		l.host.Settle()
+		return l.host.RemoveLog(ctx, engine.LogID(command.Lost))
 	}
 	return l.release(ctx, engine.LogID(command.Lost))
 }
 
 // checkReplacement fails if the log has become usable, or if the metadata would reject the command.
-func (l *lostLogs) checkReplacement(log *lostLog, command meta.ReplaceLostLog) error {
+func (l *LostLogs) checkReplacement(log *lostLog, command meta.ReplaceLostLog) error {
 	image := l.Image()
 	topic, err := l.TopicByID(command.Topic)
 	if err != nil {
 		return err
 	}
-	status, err := l.engine.Status(l.closing, engine.LogID(command.Lost))
-	lost := isLoss(topic.logs()[command.Partition].Err) && (err != nil || status.Err != nil)
+	status, err := l.Engine.Status(l.Closing, engine.LogID(command.Lost))
+	lost := IsLoss(topic.Logs()[command.Partition].Err) && (err != nil || status.Err != nil)
 	if log.givenUp {
 		lost = l.hasGivenUp(topic, &topic.Partitions[command.Partition])
 	}
@@ -158,11 +158,11 @@ func (l *lostLogs) checkReplacement(log *lostLog, command meta.ReplaceLostLog) e
 	return err
 }
 
-// commit proposes the command until its outcome is known. Repeating it is safe, because it names the lost log.
-func (l *lostLogs) commit(ctx context.Context, command meta.ReplaceLostLog) error {
-	for ; ctx.Err() == nil; node.Sleep(ctx, removalRetryMin) {
+// Commit proposes the command until its outcome is known. Repeating it is safe, because it names the lost log.
+func (l *LostLogs) Commit(ctx context.Context, command meta.ReplaceLostLog) error {
+	for ; ctx.Err() == nil; node.Sleep(ctx, RemovalRetryMin) {
 		attempt, cancel := context.WithTimeout(ctx, node.ProposalTimeout)
-		_, err := l.node.ProposeChange(attempt, command)
+		_, err := l.ProposeChange(attempt, command)
 		cancel()
 		image := l.Image()
 		if image.ListedLogs()[command.New] {
@@ -172,17 +172,17 @@ func (l *lostLogs) commit(ctx context.Context, command meta.ReplaceLostLog) erro
 		onlyFenced := self != nil && self.Epoch == command.BrokerEpoch && self.Fenced // an epoch that has ended never returns
 		if _, _, _, rejected := meta.Apply(image, image.Index+1, command); rejected != nil && !onlyFenced {
 			l.frozen.Delete(command.Lost)
-			return errors.Join(rejected, l.removeLog(ctx, engine.LogID(command.New)))
+			return errors.Join(rejected, l.host.RemoveLog(ctx, engine.LogID(command.New)))
 		}
-		l.limitedLogger.Warn("cannot commit the replacement of a lost log; retrying", "id", command.Lost, "error", err)
+		l.LimitedLogger.Warn("cannot commit the replacement of a lost log; retrying", "id", command.Lost, "error", err)
 	}
 	return context.Cause(ctx)
 }
 
 // release makes the files of a replaced log an unlisted log. Without a directory, it only ends the engine's wait for one.
-func (l *lostLogs) release(ctx context.Context, id engine.LogID) error {
-	if _, open := l.engine.Log(id); open {
-		return l.realEngine.Abandon(ctx, id)
+func (l *LostLogs) release(ctx context.Context, id engine.LogID) error {
+	if _, open := l.Engine.Log(id); open {
+		return l.RealEngine.Abandon(ctx, id)
 	}
 	directory, err := l.directoryOfLost(id)
 	if err != nil {
@@ -191,7 +191,7 @@ func (l *lostLogs) release(ctx context.Context, id engine.LogID) error {
 	if found, err := salvage.HasDirectory(directory); found || err != nil {
 		return err
 	}
-	return l.removeLog(ctx, id)
+	return l.host.RemoveLog(ctx, id)
 }
 
 const (
@@ -222,11 +222,11 @@ type logBuilder struct {
 }
 
 // build creates the new log of a command and makes it durable.
-func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.Remains, topic *Topic, p *meta.Partition, command meta.ReplaceLostLog) error {
-	store, label := l.realEngine, fmt.Sprintf("%s-%d", topic.Name, p.ID)
+func (l *LostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.Remains, topic *node.Topic, p *meta.Partition, command meta.ReplaceLostLog) error {
+	store, label := l.RealEngine, fmt.Sprintf("%s-%d", topic.Name, p.ID)
 	config := node.LogConfig(&topic.Config)
 	config.Delete, config.Compact, config.FlushMessages = false, false, 1 // the reconciler configures it when it is listed
-	log, err := store.Create(ctx, engine.LogSpec{ID: engine.LogID(command.New), Label: label, Config: config, Replica: l.newReplica(label), Replicated: l.cluster != nil})
+	log, err := store.Create(ctx, engine.LogSpec{ID: engine.LogID(command.New), Label: label, Config: config, Replica: l.options.NewReplica(label), Replicated: l.Clustered})
 	if err != nil {
 		return err
 	}
@@ -234,7 +234,7 @@ func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.R
 	if err := salvage.MarkUnfinished(directory, command.Lost); err != nil {
 		return err
 	}
-	w := logBuilder{engine: l.engine, log: log, next: startOfBuilt(remains), epochMax: command.LeaderEpoch, accepted: offsetsOfGaps(p.Gaps)}
+	w := logBuilder{engine: l.Engine, log: log, next: startOfBuilt(remains), epochMax: command.LeaderEpoch, accepted: offsetsOfGaps(p.Gaps)}
 	if len(p.Replicas) > 1 {
 		w.gapEpoch = command.LastEpoch
 	}
@@ -264,21 +264,21 @@ func (l *lostLogs) build(ctx context.Context, t *lostLogTask, remains *salvage.R
 		return err
 	}
 	role := engine.Role{Kind: engine.RoleFollower, Epoch: command.LastEpoch}
-	if l.cluster == nil {
+	if !l.Clustered {
 		role.Kind = engine.RoleSole
 	}
 	store.SetRole(log, role)
 	return salvage.MarkFinished(directory)
 }
 
-// removeUnfinished removes the copies that a stop has interrupted, as long as their source is still listed.
-func (l *lostLogs) removeUnfinished(ctx context.Context, image *meta.Image) {
+// RemoveUnfinished removes the copies that a stop has interrupted, as long as their source is still listed.
+func (l *LostLogs) RemoveUnfinished(ctx context.Context, image *meta.Image) {
 	for _, p := range image.Partitions() {
-		if log, open := l.engine.Log(l.node.LogID(p)); p.Reached > 0 && open && log.DiskErr() == nil { // a restored disk may have brought its mark back
+		if log, open := l.Engine.Log(l.LogID(p)); p.Reached > 0 && open && log.DiskErr() == nil { // a restored disk may have brought its mark back
 			_ = salvage.MarkFinished(l.logDirectory(log.Disk(), meta.LogID(log.ID()).String())) // else the next startup does
 		}
 	}
-	orphans := l.node.Orphans(image)
+	orphans := l.Orphans(image)
 	if len(orphans) == 0 {
 		return
 	}
@@ -288,8 +288,8 @@ func (l *lostLogs) removeUnfinished(ctx context.Context, image *meta.Image) {
 		if err != nil || directory == "" {
 			continue
 		}
-		if source, marked := salvage.Unfinished(directory); marked && listed[source] && l.engine.Remove(ctx, id) == nil {
-			l.log.Info("removed the unfinished copy of a lost log", "id", meta.LogID(id), "source", source)
+		if source, marked := salvage.Unfinished(directory); marked && listed[source] && l.Engine.Remove(ctx, id) == nil {
+			l.Logger.Info("removed the unfinished copy of a lost log", "id", meta.LogID(id), "source", source)
 		}
 	}
 }
@@ -346,7 +346,7 @@ func (w *logBuilder) send() error {
 		return nil
 	}
 	appended := make(chan error, 1)
-	w.engine.Append(&engine.AppendGroup{Appends: w.queued, Owner: mirrorOwner{func() {}, func(err error) { appended <- err }}, Series: new(engine.Series)})
+	w.engine.Append(&engine.AppendGroup{Appends: w.queued, Owner: node.AppendOwner{OnConsumed: func() {}, OnDone: func(err error) { appended <- err }}, Series: new(engine.Series)})
 	w.queued, w.bytes = nil, 0
 	return <-appended
 }

@@ -1,4 +1,4 @@
-package broker
+package repairer
 
 import (
 	"fmt"
@@ -35,7 +35,7 @@ func TestDamagedReplicaIsReplacedOnlyFromAnIntactOne(t *testing.T) {
 		"a short log has a part":        {1, logs{2: {End: 50}, 3: empty}, features.DamageLost, 200, true, false},
 	} {
 		c.others[1] = lacks(0, 200)
-		d, replace := judgeDamage(PartitionName{}, &meta.Partition{Leader: c.leader, Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2}}, 1, c.others)
+		d, replace := judgeDamage(partitionName{}, &meta.Partition{Leader: c.leader, Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2}}, 1, c.others)
 		if d.State != c.state || d.TrimTo != c.trimTo || d.TrimDeletes != c.deletes || replace != c.replace {
 			t.Errorf("%s: %+v, replace %t", name, d, replace)
 		}
@@ -54,7 +54,7 @@ func TestOffsetsAreLostOnlyIfNoCopyCanTurnUp(t *testing.T) {
 		"it is not compared":     {func(_ *repair.Situation, o *repair.Copy, _ *error) { o.Matched = false }, features.DamageChecking, ""},
 		"this is not narrowed":   {func(s *repair.Situation, _ *repair.Copy, _ *error) { s.Own.Narrowed = false }, features.DamageChecking, ""},
 		"the store is down": {func(_ *repair.Situation, o *repair.Copy, failure *error) {
-			o.Quarantined, *failure = nil, errStoreAbsent
+			o.Quarantined, *failure = nil, ErrStoreAbsent
 		},
 			features.DamageWaiting, ""},
 	} {
@@ -85,7 +85,7 @@ func TestReplacementNeedsACompleteSourceAndNoDispute(t *testing.T) {
 	} {
 		p := &meta.Partition{Leader: 2, Replicas: []int32{1, 2, 3}, Disputes: []meta.Dispute{{Broker: c.disputed}}}
 		logs := map[int32]readableLog{1: {End: 5, Quarantined: repair.Between(2, 5)}, 2: c.leader}
-		if _, replace := judgeDamage(PartitionName{}, p, 1, logs); replace != c.replace {
+		if _, replace := judgeDamage(partitionName{}, p, 1, logs); replace != c.replace {
 			t.Errorf("%s: replace %t", name, replace)
 		}
 	}

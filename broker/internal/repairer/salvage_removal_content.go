@@ -1,4 +1,4 @@
-package broker
+package repairer
 
 import (
 	"context"
@@ -46,10 +46,10 @@ func (g *removalGuard) leaderBatches(ctx context.Context, s *suspect) *batchCurs
 	return &batchCursor{read: func(offset int64) (engine.PatchBatches, error) {
 		q := rangeQuery{readableQuery{Topic: s.topic.ID, Partition: s.partition.ID}, engine.OffsetRange{From: offset, To: s.leader.End}, s.partition.LeaderEpoch}
 		switch {
-		case g.damage.repairsRanges() && s.partition.Leader != g.nodeID:
+		case g.damage.repairsRanges() && s.partition.Leader != g.NodeID:
 			got, err := decodeRange(g.calls.ranges.Call(ctx, s.partition.Leader, q))
 			return got, notCompared(err)
-		case g.node.Hosts(s.partition):
+		case g.Hosts(s.partition):
 			got, err := decodeRange(g.damage.serveRange(ctx, q))
 			return got, notCompared(err)
 		}
@@ -139,7 +139,7 @@ func (g *removalGuard) setAsideDifferences(ctx context.Context, s *suspect, disk
 		if s.origin.Standing == meta.StandingReplaced {
 			request.Reason = d.reason(salvage.ReasonRefill)
 		}
-		if _, err := g.salvage.store.AddBelow(ctx, disk, request, d.To, source); err != nil {
+		if _, err := g.salvage.Store.AddBelow(ctx, disk, request, d.To, source); err != nil {
 			return err
 		}
 	}

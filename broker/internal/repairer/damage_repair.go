@@ -1,6 +1,6 @@
-package broker
+package repairer
 
-// The background jobs of damageWatch. A repair narrows a log's quarantined ranges and patches those that another copy
+// The background jobs of DamageWatch. A repair narrows a log's quarantined ranges and patches those that another copy
 // has; attempts that change nothing back off. A preview computes what accept-gap would give up, and changes no records.
 // A log has at most one current job of each kind, and a job that ends wakes watchDamage for a new verdict.
 
@@ -83,7 +83,7 @@ func (r *rangeRepairs) keep(damaged []damagedLog) {
 
 // startRepair begins an attempt unless one runs, or the last one was recent and had the same chances. Its end is
 // signaled on wake.
-func (w *damageWatch) startRepair(x *damagedLog, s repair.Situation, wake chan<- struct{}) {
+func (w *DamageWatch) startRepair(x *damagedLog, s repair.Situation, wake chan<- struct{}) {
 	r, available := &w.repairs, s.Plan().Available
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -96,7 +96,7 @@ func (w *damageWatch) startRepair(x *damagedLog, s repair.Situation, wake chan<-
 	r.running++
 	r.jobs.Go(func() {
 		rejected := make(map[int32]repair.Ranges)
-		patched, err := w.attemptRepair(w.closing, x, s, rejected)
+		patched, err := w.attemptRepair(w.Closing, x, s, rejected)
 		coarse := !x.log.Narrowed()
 		progress := patched || !slices.Equal(x.log.Quarantined(), x.readable.Quarantined) || !s.Own.Narrowed && !coarse
 		if errors.Is(err, engine.ErrRepairInterrupted) {
@@ -104,8 +104,8 @@ func (w *damageWatch) startRepair(x *damagedLog, s repair.Situation, wake chan<-
 		}
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if err != nil && state.err == nil && w.closing.Err() == nil {
-			w.log.Warn("cannot repair unreadable records; retrying", "topic", x.Topic, "partition", x.Partition, "error", err)
+		if err != nil && state.err == nil && w.Closing.Err() == nil {
+			w.Logger.Warn("cannot repair unreadable records; retrying", "topic", x.Topic, "partition", x.Partition, "error", err)
 		}
 		r.running--
 		state.running, state.coarse, state.rejected, state.err = false, coarse, rejected, err
@@ -122,8 +122,8 @@ func (w *damageWatch) startRepair(x *damagedLog, s repair.Situation, wake chan<-
 
 // attemptRepair narrows a log's quarantined ranges, and patches those that the situation has sources for. It adds to
 // rejected, and reports whether it has patched any.
-func (w *damageWatch) attemptRepair(ctx context.Context, x *damagedLog, s repair.Situation, rejected map[int32]repair.Ranges) (patched bool, err error) {
-	if _, err := w.realEngine.Narrow(ctx, x.log.ID(), false); err != nil { // no other engine has damagedLogs
+func (w *DamageWatch) attemptRepair(ctx context.Context, x *damagedLog, s repair.Situation, rejected map[int32]repair.Ranges) (patched bool, err error) {
+	if _, err := w.RealEngine.Narrow(ctx, x.log.ID(), false); err != nil { // no other engine has damagedLogs
 		return false, err
 	}
 	s.Own.Quarantined, s.Rejected = x.log.Quarantined(), rejected
@@ -135,10 +135,10 @@ func (w *damageWatch) attemptRepair(ctx context.Context, x *damagedLog, s repair
 		var ranges []engine.OffsetRange
 		ranges, err = f.patch(ctx)
 		if n := len(ranges); n > 0 {
-			w.log.Warn("unreadable records were repaired from another copy", "topic", x.Topic, "partition", x.Partition,
+			w.Logger.Warn("unreadable records were repaired from another copy", "topic", x.Topic, "partition", x.Partition,
 				"from", ranges[0].From, "to", ranges[n-1].To-1, "ranges", n)
 			if s.Own.Suspicion != repair.NotSuspect && len(s.Aborted.Within(repair.Ranges(ranges).Union(nil))) > 0 {
-				w.log.Warn("a transaction that accept-gap aborted was patched; if this replica had compacted it as committed, it lacks older values of its keys", "topic", x.Topic, "partition", x.Partition)
+				w.Logger.Warn("a transaction that accept-gap aborted was patched; if this replica had compacted it as committed, it lacks older values of its keys", "topic", x.Topic, "partition", x.Partition)
 			}
 		}
 		if patched, tried = patched || len(ranges) > 0, f.plan.Available; err == nil {
@@ -175,7 +175,7 @@ func (r *rangeRepairs) outlook(id engine.LogID) *gapOutlook {
 
 // previewGap returns the outlook for the lost offsets of a leader's log. If there is none yet, it starts computing it
 // and signals the end on wake.
-func (w *damageWatch) previewGap(x *damagedLog, s repair.Situation, lost features.Spans, wake chan<- struct{}) *gapOutlook {
+func (w *DamageWatch) previewGap(x *damagedLog, s repair.Situation, lost features.Spans, wake chan<- struct{}) *gapOutlook {
 	r := &w.repairs
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -188,7 +188,7 @@ func (w *damageWatch) previewGap(x *damagedLog, s repair.Situation, lost feature
 	if state.preview = nil; len(lost) == 0 || r.previews == repairsParallel {
 		return nil
 	}
-	ctx, cancel := context.WithCancel(w.closing)
+	ctx, cancel := context.WithCancel(w.Closing)
 	p := &gapPreview{lost: lost, cancel: cancel}
 	state.preview, s.Uncommitted = p, true
 	f := rangeFetcher{watch: w, damaged: x, situation: s, plan: s.Plan(), rejected: make(map[int32]repair.Ranges)}

@@ -1,4 +1,4 @@
-package broker
+package repairer
 
 import (
 	"cmp"
@@ -21,10 +21,10 @@ import (
 // its records aside and quarantines them. The ordinary repair then replaces them.
 
 // acceptedBefore returns the lost offsets that are gaps already, and their markers in ascending order.
-func (w *damageWatch) acceptedBefore(x *damagedLog, lost repair.Ranges) (accepted repair.Ranges, markers []repair.Marker, err error) {
+func (w *DamageWatch) acceptedBefore(x *damagedLog, lost repair.Ranges) (accepted repair.Ranges, markers []repair.Marker, err error) {
 	topic, exists := w.Image().TopicByID(x.topic.ID) // x.topic may be from before the previous acceptance
 	if !exists {
-		return nil, nil, ErrUnknownTopicID
+		return nil, nil, node.ErrUnknownTopicID
 	}
 	p, epochs := &topic.Partitions[x.Partition], x.log.State().Epochs
 	for _, g := range p.Gaps {
@@ -47,14 +47,14 @@ func (w *damageWatch) acceptedBefore(x *damagedLog, lost repair.Ranges) (accepte
 
 // recordGaps stores the lost offsets and their markers in the metadata of a cluster. It precedes their replacement, and
 // returns its number.
-func (w *damageWatch) recordGaps(x *damagedLog, lost repair.Ranges, outcomes gapOutcomes) (acceptance int32, err error) {
+func (w *DamageWatch) recordGaps(x *damagedLog, lost repair.Ranges, outcomes gapOutcomes) (acceptance int32, err error) {
 	image := w.Image()
 	if !image.Clustered() {
 		return 0, nil
 	}
 	topic, exists := image.TopicByID(x.topic.ID) // x.topic may be from before the previous acceptance
 	if !exists {
-		return 0, ErrUnknownTopicID
+		return 0, node.ErrUnknownTopicID
 	}
 	acceptance = topic.Partitions[x.Partition].LastAcceptance() + 1
 	command := meta.RecordGaps{Topic: x.topic.ID, Partition: x.Partition, Start: x.readable.Start}
@@ -69,26 +69,26 @@ func (w *damageWatch) recordGaps(x *damagedLog, lost repair.Ranges, outcomes gap
 		command.Markers = append(command.Markers, meta.GapMarker{Offset: m.Offset, Commit: m.Kind == record.ControlCommit,
 			ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, Serial: m.Serial, Millis: m.Millis})
 	}
-	ctx, cancel := context.WithTimeout(w.closing, node.ProposalTimeout)
+	ctx, cancel := context.WithTimeout(w.Closing, node.ProposalTimeout)
 	defer cancel()
-	result, err := w.controller.Propose(ctx, command)
+	result, err := w.Controller.Propose(ctx, command)
 	if applied, ok := result.(meta.Applied); ok && err == nil {
 		err = errors.Join(applied.Errors...)
 	}
 	if errors.Is(err, meta.ErrStalePartition) {
-		return 0, ErrNotLeader
+		return 0, node.ErrNotLeader
 	} else if err != nil {
-		return 0, fmt.Errorf("%w: cannot record the gap in the metadata: %v", ErrLogOffline, err)
+		return 0, fmt.Errorf("%w: cannot record the gap in the metadata: %v", node.ErrLogOffline, err)
 	}
 	return acceptance, nil
 }
 
-// rejectGivenUp fails if batches of a local log have what a gap has replaced. Readers call it because watchGaps may not
+// RejectGivenUp fails if batches of a local log have what a gap has replaced. Readers call it because watchGaps may not
 // have quarantined those yet.
-func rejectGivenUp(log *engine.Log, p *meta.Partition, batches ...[]byte) error {
+func RejectGivenUp(log *engine.Log, p *meta.Partition, batches ...[]byte) error {
 	for _, some := range batches {
 		if givenUp := givenUpIn(p, some); len(givenUp) > 0 {
-			return fmt.Errorf("%w: %s still has offsets %s, which an operator has given up", ErrLogOffline, log.Label(), spansOf(givenUp))
+			return fmt.Errorf("%w: %s still has offsets %s, which an operator has given up", node.ErrLogOffline, log.Label(), spansOf(givenUp))
 		}
 	}
 	return nil
@@ -113,7 +113,7 @@ func (c gapCheck) agreedIn(log readableLog) repair.Ranges {
 }
 
 // lastCheck returns the last result of watchGaps, without what a later acceptance has outdated.
-func (w *damageWatch) lastCheck(p *meta.Partition, log *engine.Log) gapCheck {
+func (w *DamageWatch) lastCheck(p *meta.Partition, log *engine.Log) gapCheck {
 	var check gapCheck
 	if checks := w.gapChecks.Load(); checks != nil {
 		check = (*checks)[log]
@@ -124,33 +124,33 @@ func (w *damageWatch) lastCheck(p *meta.Partition, log *engine.Log) gapCheck {
 	return check
 }
 
-// rejectExposed fails a read_committed fetch that would deliver an aborted transaction from a log that may have its
-// original commit marker. rejectGivenUp notices that only if the fetch includes the marker.
-func (w *damageWatch) rejectExposed(p *meta.Partition, read *engine.ReadPart, aborted []engine.AbortedTxn) error {
+// RejectExposed fails a read_committed fetch that would deliver an aborted transaction from a log that may have its
+// original commit marker. RejectGivenUp notices that only if the fetch includes the marker.
+func (w *DamageWatch) RejectExposed(p *meta.Partition, read *engine.ReadPart, aborted []engine.AbortedTxn) error {
 	for _, batches := range read.Batches {
 		if exposed := repair.Exposed(p.GapTransactions, batches, aborted); len(exposed) > 0 && !w.lastCheck(p, read.Log).hasAborts {
-			return fmt.Errorf("%w: %s has offsets %s as committed, which accept-gap has aborted", ErrLogOffline, read.Log.Label(), spansOf(exposed))
+			return fmt.Errorf("%w: %s has offsets %s as committed, which accept-gap has aborted", node.ErrLogOffline, read.Log.Label(), spansOf(exposed))
 		}
 	}
 	return nil
 }
 
 // mayHaveGivenUp returns readableLog.GivenUp.
-func (w *damageWatch) mayHaveGivenUp(p *meta.Partition, log *engine.Log, now readableLog) bool {
+func (w *DamageWatch) mayHaveGivenUp(p *meta.Partition, log *engine.Log, now readableLog) bool {
 	check := w.lastCheck(p, log)
-	return len(check.kept) > 0 || len(abortsWithGaps(p).Within(now.copyUnder(check.epoch).Readable()).Without(check.agreedIn(now))) > 0
+	return len(check.kept) > 0 || len(AbortsWithGaps(p).Within(now.copyUnder(check.epoch).Readable()).Without(check.agreedIn(now))) > 0
 }
 
 // watchGaps compares each local log with its partition's gaps, once for each leader epoch and acceptance.
-func (w *damageWatch) watchGaps() {
+func (w *DamageWatch) watchGaps() {
 	var checks map[*engine.Log]gapCheck
-	for ; w.realEngine != nil && w.cluster != nil && w.closing.Err() == nil; node.Sleep(w.closing, damageInterval) {
+	for ; w.RealEngine != nil && w.Clustered && w.Closing.Err() == nil; node.Sleep(w.Closing, damageInterval) {
 		before := checks
 		checks = make(map[*engine.Log]gapCheck)
 		var kept []features.Damage
 		for topic := range w.Topics() {
-			for i := range topic.logs() {
-				log, p := topic.logs()[i].Log, &topic.Partitions[i]
+			for i := range topic.Logs() {
+				log, p := topic.Logs()[i].Log, &topic.Partitions[i]
 				if log != nil && len(p.Gaps) == 0 {
 					log.HoldCompaction(false) // it may have been opened under other metadata
 				}
@@ -161,16 +161,16 @@ func (w *damageWatch) watchGaps() {
 				if last := p.LastAcceptance(); check.epoch != p.LeaderEpoch || check.acceptance != last {
 					check = gapCheck{epoch: p.LeaderEpoch, acceptance: last}
 				}
-				x := w.newDamagedLog(PartitionName{topic.Name, p.ID}, topic, log)
+				x := w.newDamagedLog(partitionName{topic.Name, p.ID}, topic, log)
 				err := w.conform(&x, &check)
-				if err != nil && !check.failed && w.closing.Err() == nil {
-					w.log.Warn("cannot compare a replica with the accepted gaps; retrying", "topic", topic.Name, "partition", p.ID, "error", err)
+				if err != nil && !check.failed && w.Closing.Err() == nil {
+					w.Logger.Warn("cannot compare a replica with the accepted gaps; retrying", "topic", topic.Name, "partition", p.ID, "error", err)
 				}
 				check.failed = err != nil
-				check.hasAborts = len(abortsWithGaps(p).Within(repair.Between(x.readable.Start, x.readable.End)).Without(check.agreed)) == 0
+				check.hasAborts = len(AbortsWithGaps(p).Within(repair.Between(x.readable.Start, x.readable.End)).Without(check.agreed)) == 0
 				log.HoldCompaction(!check.hasAborts) // a pass could apply an original commit marker
 				if checks[log] = check; len(check.kept) > 0 {
-					d := describeDamage(x.PartitionName, check.kept)
+					d := describeDamage(x.partitionName, check.kept)
 					d.State, d.GivenUp, d.Error = features.DamageRepairing, true, err.Error()
 					kept = append(kept, d)
 				}
@@ -183,7 +183,7 @@ func (w *damageWatch) watchGaps() {
 }
 
 // conform reads the offsets of gaps that check lacks, and discards the records that a log has there.
-func (w *damageWatch) conform(x *damagedLog, check *gapCheck) (failures error) {
+func (w *DamageWatch) conform(x *damagedLog, check *gapCheck) (failures error) {
 	check.agreed, check.kept = check.agreedIn(x.readable), nil
 	check.cleaned = x.readable.Cleaned
 	unchecked := x.readable.copyUnder(check.epoch).Readable().Without(check.agreed)
@@ -197,8 +197,8 @@ func (w *damageWatch) conform(x *damagedLog, check *gapCheck) (failures error) {
 				err = w.salvage.setAsideRanges(x.topic, x.Partition, x.log.ID(), repair.Ranges{part})
 			}
 			if err == nil {
-				w.log.Warn("a replica has records that an operator has given up; they are set aside", "topic", x.Topic, "partition", x.Partition, "from", part.From, "to", part.To-1)
-				err = w.realEngine.Discard(w.closing, x.log.ID(), part)
+				w.Logger.Warn("a replica has records that an operator has given up; they are set aside", "topic", x.Topic, "partition", x.Partition, "from", part.From, "to", part.To-1)
+				err = w.RealEngine.Discard(w.Closing, x.log.ID(), part)
 			}
 			if err != nil {
 				check.kept = check.kept.Union(repair.Ranges{part})
@@ -212,7 +212,7 @@ func (w *damageWatch) conform(x *damagedLog, check *gapCheck) (failures error) {
 }
 
 // findGivenUp returns the parts of r in which a log has what a gap has replaced. They end before any batch of a later epoch.
-func (w *damageWatch) findGivenUp(x *damagedLog, r engine.OffsetRange) (found repair.Ranges, err error) {
+func (w *DamageWatch) findGivenUp(x *damagedLog, r engine.OffsetRange) (found repair.Ranges, err error) {
 	gaps, epoch := gapsAndAborts(x.partition()), int32(0)
 	for _, g := range gaps {
 		if g.From < r.To && g.To > r.From {
@@ -220,7 +220,7 @@ func (w *damageWatch) findGivenUp(x *damagedLog, r engine.OffsetRange) (found re
 		}
 	}
 	for next := r.From; next < r.To; {
-		ctx, cancel := context.WithTimeout(w.closing, gapWait)
+		ctx, cancel := context.WithTimeout(w.Closing, gapWait)
 		batches, err := w.readStored(ctx, nil, x.log, engine.OffsetRange{From: next, To: r.To})
 		if cancel(); err != nil {
 			return nil, err
@@ -237,4 +237,12 @@ func (w *damageWatch) findGivenUp(x *damagedLog, r engine.OffsetRange) (found re
 		}
 	}
 	return found.Within(repair.Between(r.From, r.To)), nil
+}
+
+// CheckUpload keeps what accept-gap has given up or aborted in other logs out of the store. batches begin at offset.
+func (w *DamageWatch) CheckUpload(log *engine.Log, p *meta.Partition, offset int64, batches []byte) error {
+	if err := RejectGivenUp(log, p, batches); err != nil || len(p.GapTransactions) == 0 || w.lastCheck(p, log).hasAborts {
+		return err
+	}
+	return w.RejectExposed(p, &engine.ReadPart{Log: log, Batches: [][]byte{batches}}, log.Aborted(nil, offset, log.State().Next))
 }

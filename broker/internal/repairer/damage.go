@@ -1,10 +1,10 @@
-package broker
+package repairer
 
 // The engine quarantines the offsets of a log that it cannot read, and serves the rest. Every damageInterval,
-// damageWatch asks the other replicas of each such log what they can read, and reaches a verdict:
+// DamageWatch asks the other replicas of each such log what they can read, and reaches a verdict:
 //
 //   - Another replica or tiered storage has the offsets: patch them in place (damage_repair.go).
-//   - Patching makes no progress and an intact replica can refill the log: let replication replace it (mayReplace).
+//   - Patching makes no progress and an intact replica can refill the log: let replication replace it (MayReplace).
 //   - No copy has them: report the loss, which only an operator can accept (damage_gap.go, damage_trim.go).
 //
 // Package internal/repair plans the patches. These files supply its inputs and do the I/O.
@@ -20,11 +20,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/base/features"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/repair"
-	"ringlog/internal/tier"
 	"ringlog/meta"
 )
 
@@ -35,15 +35,11 @@ const (
 	repairedShown = time.Minute
 )
 
-// damageWatch has the last verdicts on the replicas with quarantined records. Only watchDamage replaces them.
-type damageWatch struct {
+// DamageWatch has the last verdicts on the replicas with quarantined records. Only watchDamage replaces them.
+type DamageWatch struct {
 	localNode
-	salvage    *salvager
-	controller Controller
-	// tier returns nil without tiered storage.
-	tier               func() *tier.Tier
-	serveHandover      func(context.Context, []rpc.HandoverItem) ([]bool, error)
-	unrecordedDeletion func(engine.LogID) meta.Deletion
+	salvage   *Salvager
+	deletions *DeletionReviews
 
 	verdicts      atomic.Pointer[map[engine.LogID]damageVerdict]
 	repairs       rangeRepairs
@@ -58,12 +54,6 @@ type damageWatch struct {
 	handoverAt time.Time
 }
 
-func (w *damageWatch) init(b *Broker) {
-	w.localNode, w.salvage, w.controller = b.local, &b.salvage, b.options.Controller
-	w.serveHandover, w.unrecordedDeletion = b.serveHandover, b.deletions.unrecordedOf
-	w.tier = func() *tier.Tier { return b.tiers.Tier }
-}
-
 type damageVerdict struct {
 	features.Damage
 	topic      meta.TopicID
@@ -76,15 +66,15 @@ type damageVerdict struct {
 	moreSuspect []int32
 }
 
-func (w *damageWatch) load() map[engine.LogID]damageVerdict {
+func (w *DamageWatch) load() map[engine.LogID]damageVerdict {
 	if verdicts := w.verdicts.Load(); verdicts != nil {
 		return *verdicts
 	}
 	return nil
 }
 
-// mayReplace implements replication.Options.Repairable.
-func (w *damageWatch) mayReplace(log *engine.Log) bool {
+// MayReplace implements replication.Options.Repairable.
+func (w *DamageWatch) MayReplace(log *engine.Log) bool {
 	return w.load()[log.ID()].replace
 }
 
@@ -96,14 +86,14 @@ type readableQuery struct {
 
 // damagedLog is a local log with quarantined records.
 type damagedLog struct {
-	PartitionName
-	topic    *Topic
+	partitionName
+	topic    *node.Topic
 	log      *engine.Log
 	readable readableLog
 }
 
-func (w *damageWatch) newDamagedLog(name PartitionName, topic *Topic, log *engine.Log) damagedLog {
-	return damagedLog{PartitionName: name, topic: topic, log: log, readable: w.readableIn(&topic.Partitions[name.Partition], log)}
+func (w *DamageWatch) newDamagedLog(name partitionName, topic *node.Topic, log *engine.Log) damagedLog {
+	return damagedLog{partitionName: name, topic: topic, log: log, readable: w.readableIn(&topic.Partitions[name.Partition], log)}
 }
 
 func (x *damagedLog) partition() *meta.Partition { return &x.topic.Partitions[x.Partition] }
@@ -116,14 +106,14 @@ func readable(log *engine.Log) readableLog {
 		Committed: f.HighWatermark, Cleaned: state.Cleaned, MatchedUnder: matchedEpoch(state) + 1, Narrowed: narrowed && log.Narrowed()}
 }
 
-func (w *damageWatch) damagedLogs() (found []damagedLog) {
-	if w.realEngine == nil || w.realEngine.Metrics().DamagedRanges == 0 {
+func (w *DamageWatch) damagedLogs() (found []damagedLog) {
+	if w.RealEngine == nil || w.RealEngine.Metrics().DamagedRanges == 0 {
 		return nil
 	}
 	for topic := range w.Topics() {
-		for i := range topic.logs() {
-			if log := topic.logs()[i].Log; log != nil && len(log.Quarantined()) > 0 {
-				if x := w.newDamagedLog(PartitionName{topic.Name, int32(i)}, topic, log); len(x.readable.Quarantined) > 0 {
+		for i := range topic.Logs() {
+			if log := topic.Logs()[i].Log; log != nil && len(log.Quarantined()) > 0 {
+				if x := w.newDamagedLog(partitionName{topic.Name, int32(i)}, topic, log); len(x.readable.Quarantined) > 0 {
 					found = append(found, x)
 				}
 			}
@@ -132,22 +122,18 @@ func (w *damageWatch) damagedLogs() (found []damagedLog) {
 	return found
 }
 
-// Damage lists this broker's replicas that have corrupt or missing records, or are being or were just repaired. It waits
-// for no disk and no peer.
-func (b *Broker) Damage() (all []features.Damage) { return b.damage.list() }
-
-func (w *damageWatch) list() (all []features.Damage) {
-	verdicts, listed := w.load(), make(map[PartitionName]bool)
+func (w *DamageWatch) List() (all []features.Damage) {
+	verdicts, listed := w.load(), make(map[partitionName]bool)
 	for _, x := range w.damagedLogs() {
-		d := describeDamage(x.PartitionName, x.readable.Quarantined)
+		d := describeDamage(x.partitionName, x.readable.Quarantined)
 		v, judged := verdicts[x.log.ID()]
 		if sameRange := v.From == d.From && v.To == d.To; judged && sameRange && v.State != features.DamageRepaired {
 			d = v.Damage
 		}
-		all, listed[x.PartitionName] = append(all, d), true
+		all, listed[x.partitionName] = append(all, d), true
 	}
 	for _, v := range verdicts {
-		if (v.replace || v.patching) && !listed[PartitionName{v.Topic, v.Partition}] {
+		if (v.replace || v.patching) && !listed[partitionName{v.Topic, v.Partition}] {
 			all = append(all, v.Damage)
 		}
 	}
@@ -160,14 +146,14 @@ func (w *damageWatch) list() (all []features.Damage) {
 	return all
 }
 
-func (w *damageWatch) watchDamage() {
+func (w *DamageWatch) watchDamage() {
 	defer w.repairs.jobs.Wait()
 	wake, ticker := make(chan struct{}, 1), time.NewTicker(damageInterval)
 	defer ticker.Stop()
 	for {
 		w.checkDamage(wake)
 		select {
-		case <-w.closing.Done():
+		case <-w.Closing.Done():
 			return
 		case <-ticker.C:
 		case <-wake:
@@ -176,7 +162,7 @@ func (w *damageWatch) watchDamage() {
 }
 
 // checkDamage replaces the verdicts and starts the repairs that are due.
-func (w *damageWatch) checkDamage(wake chan<- struct{}) {
+func (w *DamageWatch) checkDamage(wake chan<- struct{}) {
 	damaged, before := w.damagedLogs(), w.load()
 	if w.repairs.keep(damaged); len(damaged)+len(before) == 0 {
 		return
@@ -187,7 +173,7 @@ func (w *damageWatch) checkDamage(wake chan<- struct{}) {
 		var v damageVerdict
 		v, situations[i] = w.judge(x, logs, wake)
 		if was := before[x.log.ID()]; v.State == features.DamageLost && was.State != v.State {
-			w.log.Error("records are unreadable on every replica", "topic", x.Topic, "partition", x.Partition, "from", v.From, "to", v.To, "remedy", v.Remedy())
+			w.Logger.Error("records are unreadable on every replica", "topic", x.Topic, "partition", x.Partition, "from", v.From, "to", v.To, "remedy", v.Remedy())
 		}
 		verdicts[x.log.ID()] = v
 	}
@@ -199,30 +185,30 @@ func (w *damageWatch) checkDamage(wake chan<- struct{}) {
 }
 
 // judge returns the verdict on a damaged log, and the situation for the next attempt at its repair.
-func (w *damageWatch) judge(x *damagedLog, logs map[int32]readableLog, wake chan<- struct{}) (damageVerdict, repair.Situation) {
+func (w *DamageWatch) judge(x *damagedLog, logs map[int32]readableLog, wake chan<- struct{}) (damageVerdict, repair.Situation) {
 	state, ranges := w.repairs.of(x.log.ID()), w.repairsRanges()
 	v, s := damageVerdict{topic: x.topic.ID}, w.situationOf(x, logs)
 	s.Rejected = lastingRejections(state.rejected, x.partition().Leader, s.Gaps)
-	v.Damage, v.replace = judgeDamage(x.PartitionName, x.partition(), w.nodeID, withoutRejected(logs, s.Rejected))
+	v.Damage, v.replace = judgeDamage(x.partitionName, x.partition(), w.NodeID, withoutRejected(logs, s.Rejected))
 	judgeRanges(&v.Damage, s, x.partition().Leader, ranges, state.err)
 	successors, stalled := successorsOf(x.partition(), s), time.Since(state.since)
 	v.moreSuspect = s.MoreSuspect()
 	yields := len(successors) > 0 && !v.replace
 	if yields {
-		if v.Damage = describeDamage(x.PartitionName, x.readable.Quarantined); stalled >= replaceAfter {
+		if v.Damage = describeDamage(x.partitionName, x.readable.Quarantined); stalled >= replaceAfter {
 			v.State, v.Successors = features.DamageWaiting, slices.Clone(successors)
 		}
 		v.successors = slices.DeleteFunc(successors, func(id int32) bool { return logs[id].GivenUp || !slices.Contains(x.partition().ISR, id) })
 	}
 	leader := logs[x.partition().Leader]
-	if w.cluster == nil || x.partition().Leader == w.nodeID {
+	if !w.Clustered || x.partition().Leader == w.NodeID {
 		leader = x.readable
 		leader.Outlook = w.previewGap(x, s, v.Lost, wake)
 	}
 	judgeGap(&v.Damage, leader)
 	v.Unusable = w.unusableCopies(x, s, rangesOf(v.Lost))
 	v.Compacted = len(v.Lost) > 0 && x.topic.Config.Compact
-	if remote := w.node.RemoteLog(x.topic.local(), x.Partition); !remote.Empty() && remote.Start < v.TrimTo {
+	if remote := w.RemoteLog(x.topic, x.Partition); !remote.Empty() && remote.Start < v.TrimTo {
 		v.TrimDeletes, v.TrimDeletesRemote = true, true
 	}
 	s.Uncommitted, s.Rejected = !v.replace && stalled >= uncommittedAfter, nil
@@ -237,19 +223,19 @@ func (w *damageWatch) judge(x *damagedLog, logs map[int32]readableLog, wake chan
 }
 
 // followRepairs returns the verdicts on the logs that have been patched or replaced.
-func (w *damageWatch) followRepairs(before map[engine.LogID]damageVerdict) map[engine.LogID]damageVerdict {
+func (w *DamageWatch) followRepairs(before map[engine.LogID]damageVerdict) map[engine.LogID]damageVerdict {
 	verdicts := make(map[engine.LogID]damageVerdict)
 	for id, v := range before {
 		topic, err := w.TopicByID(v.topic)
 		if err != nil {
 			continue
 		}
-		log, hosted := topic.Partitions[v.Partition].Log(w.nodeID)
+		log, hosted := topic.Partitions[v.Partition].Log(w.NodeID)
 		replaced := engine.LogID(log.ID) != id
 		if !hosted || !replaced && !v.patching {
 			continue
 		}
-		if local := topic.localLog(v.Partition); !replaced && v.Pending() && (local == nil || len(local.Quarantined()) > 0) {
+		if local := topic.LocalLog(v.Partition); !replaced && v.Pending() && (local == nil || len(local.Quarantined()) > 0) {
 			continue // damagedLogs also omits a log that was closed before its patch
 		}
 		if v.replace, v.moreSuspect = replaced, nil; v.State != features.DamageRepaired {
@@ -265,21 +251,21 @@ func (w *damageWatch) followRepairs(before map[engine.LogID]damageVerdict) map[e
 }
 
 // askReplicas returns, for each of the logs, the replicas of its partition that responded.
-func (w *damageWatch) askReplicas(damaged []damagedLog) []map[int32]readableLog {
+func (w *DamageWatch) askReplicas(damaged []damagedLog) []map[int32]readableLog {
 	queries, others := make([]readableQuery, len(damaged)), []int32(nil)
 	for i, x := range damaged {
 		queries[i] = x.query()
 		for _, broker := range x.topic.Partitions[x.Partition].Replicas {
-			if broker != w.nodeID && !slices.Contains(others, broker) {
+			if broker != w.NodeID && !slices.Contains(others, broker) {
 				others = append(others, broker)
 			}
 		}
 	}
-	responses, errs := w.calls.readable.CallEach(w.closing, others, queries)
+	responses, errs := w.calls.readable.CallEach(w.Closing, others, queries)
 	all := make([]map[int32]readableLog, len(damaged))
 	for i, x := range damaged {
 		p := &x.topic.Partitions[x.Partition]
-		all[i] = map[int32]readableLog{w.nodeID: x.readable}
+		all[i] = map[int32]readableLog{w.NodeID: x.readable}
 		for _, broker := range p.Replicas {
 			switch {
 			case len(responses[broker]) == len(damaged) && responses[broker][i] != nil:
@@ -293,17 +279,17 @@ func (w *damageWatch) askReplicas(damaged []damagedLog) []map[int32]readableLog 
 }
 
 // serveReadable responds with nil for a replica that cannot be judged now.
-func (w *damageWatch) serveReadable(_ context.Context, queries []readableQuery) ([]*readableLog, error) {
+func (w *DamageWatch) serveReadable(_ context.Context, queries []readableQuery) ([]*readableLog, error) {
 	logs := make([]*readableLog, len(queries))
 	for i, q := range queries {
 		topic, err := w.TopicByID(q.Topic)
-		if err != nil || q.Partition < 0 || int(q.Partition) >= len(topic.logs()) {
+		if err != nil || q.Partition < 0 || int(q.Partition) >= len(topic.Logs()) {
 			continue
 		}
-		switch at := &topic.logs()[q.Partition]; {
+		switch at := &topic.Logs()[q.Partition]; {
 		case at.Log != nil && at.Log.State().Err == nil:
 			logs[i] = new(w.readableIn(&topic.Partitions[q.Partition], at.Log))
-			logs[i].Deleted = w.unrecordedDeletion(at.Log.ID())
+			logs[i].Deleted = w.deletions.unrecordedOf(at.Log.ID())
 			logs[i].Outlook = w.repairs.outlook(at.Log.ID())
 			logs[i].GivenUp = w.mayHaveGivenUp(&topic.Partitions[q.Partition], at.Log, *logs[i])
 		case at.Deferred || errors.Is(at.Err, engine.ErrCorrupt) || errors.Is(at.Err, engine.ErrUnknownLog):
@@ -365,7 +351,7 @@ func (l readableLog) endsQuarantine(offset int64) bool {
 }
 
 // describeDamage names the quarantined offsets of a log, which must have some.
-func describeDamage(name PartitionName, ranges []engine.OffsetRange) features.Damage {
+func describeDamage(name partitionName, ranges []engine.OffsetRange) features.Damage {
 	return features.Damage{Topic: name.Topic, Partition: name.Partition, From: ranges[0].From, To: ranges[len(ranges)-1].To - 1,
 		Ranges: len(ranges), State: features.DamageChecking}
 }
@@ -373,7 +359,7 @@ func describeDamage(name PartitionName, ranges []engine.OffsetRange) features.Da
 // judgeDamage decides about the damaged replica on the broker self. logs has the replicas that responded, including that
 // one. replace is true only if the replica that would refill it is intact: otherwise its readable records would be
 // exchanged for a copy that stops at the other's damage.
-func judgeDamage(name PartitionName, p *meta.Partition, self int32, logs map[int32]readableLog) (d features.Damage, replace bool) {
+func judgeDamage(name partitionName, p *meta.Partition, self int32, logs map[int32]readableLog) (d features.Damage, replace bool) {
 	own := logs[self]
 	d = describeDamage(name, own.Quarantined)
 	d.State, d.TrimTo = features.DamageLost, own.intactFrom()
@@ -439,7 +425,7 @@ func judgeRanges(d *features.Damage, s repair.Situation, leader int32, gaps bool
 	case d.State == features.DamageRepairing:
 	case len(lost) == 0:
 		*d = features.Damage{Topic: d.Topic, Partition: d.Partition, From: d.From, To: d.To, Ranges: d.Ranges, Error: d.Error, State: features.DamageRepairing}
-		if errors.Is(failure, errStoreAbsent) {
+		if errors.Is(failure, ErrStoreAbsent) {
 			d.State, d.StoreAbsent = features.DamageWaiting, true
 		}
 	case d.State == features.DamageWaiting, !gaps:

@@ -1,10 +1,11 @@
-package broker
+package repairer
 
 import (
 	"errors"
 	"slices"
 	"testing"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/repair"
 	"ringlog/meta"
@@ -12,7 +13,7 @@ import (
 )
 
 func damagedLogOf(p meta.Partition) *damagedLog {
-	return &damagedLog{topic: &Topic{Topic: &meta.Topic{Partitions: []meta.Partition{p}}}}
+	return &damagedLog{topic: &node.Topic{Topic: &meta.Topic{Partitions: []meta.Partition{p}}}}
 }
 
 func TestCompactionOfAnyCopyCounts(t *testing.T) {
@@ -52,7 +53,7 @@ func TestGapCheckExpires(t *testing.T) {
 	if got := check.agreedIn(readableLog{End: 7, Quarantined: repair.Between(0, 2)}); !slices.Equal(got, repair.Between(2, 7)) {
 		t.Errorf("after corruption and a truncation it covers %v", got)
 	}
-	var w damageWatch
+	w := DamageWatch{localNode: localNode{Node: new(node.Node)}}
 	log := new(engine.Log)
 	w.gapChecks.Store(&map[*engine.Log]gapCheck{log: check})
 	for acceptance, holds := range map[int32]bool{1: true, 2: false} {
@@ -65,7 +66,7 @@ func TestGapCheckExpires(t *testing.T) {
 func TestOnlyAbortedTransactionsAreGivenUp(t *testing.T) {
 	p := &meta.Partition{Gaps: []meta.Gap{{From: 2, To: 3}, {From: 6, To: 7}},
 		GapTransactions: []meta.GapTransaction{{Last: 1, Through: 3}, {First: 4, Last: 5, Through: 7, Aborted: true}}}
-	if records, all := abortedOffsets(p), abortsWithGaps(p); !slices.Equal(records, repair.Between(4, 6)) || !slices.Equal(all, repair.Between(4, 7)) {
+	if records, all := abortedOffsets(p), AbortsWithGaps(p); !slices.Equal(records, repair.Between(4, 6)) || !slices.Equal(all, repair.Between(4, 7)) {
 		t.Errorf("aborted offsets %v, with gaps %v", records, all)
 	}
 }
@@ -101,12 +102,34 @@ func TestAnnouncedGapIsForgottenAfterTheRepair(t *testing.T) {
 }
 
 func TestReplacedLogAndStoreAreNamedBeforeAGap(t *testing.T) {
+	w := DamageWatch{localNode: localNode{Node: new(node.Node)}}
 	x := damagedLogOf(meta.Partition{Replicas: []int32{2, 3}, Logs: []meta.ReplicaLog{{}, {Previous: meta.LogID{1}}}})
 	lost := repair.Between(2, 3)
 	for _, rejected := range []repair.Ranges{nil, lost} {
 		s := repair.Situation{Compacted: 5, Others: map[int32]repair.Copy{repair.Store: {End: 9}}, Rejected: map[int32]repair.Ranges{repair.Store: rejected}}
-		if u := new(damageWatch).unusableCopies(x, s, lost); !slices.Equal(u.Brokers, []int32{3}) || u.Store != (rejected == nil) {
+		if u := w.unusableCopies(x, s, lost); !slices.Equal(u.Brokers, []int32{3}) || u.Store != (rejected == nil) {
 			t.Errorf("with %v corrupt in the store: %+v", rejected, u)
+		}
+	}
+}
+
+func TestAbortedTransactionIsCheckedAfterStartupAndCompaction(t *testing.T) {
+	p := &meta.Partition{GapTransactions: []meta.GapTransaction{{First: 4, Last: 4, Through: 6, Aborted: true}}}
+	w := DamageWatch{localNode: localNode{Node: new(node.Node)}}
+	log := new(engine.Log)
+	if !w.mayHaveGivenUp(p, log, readableLog{End: 9}) {
+		t.Error("an unchecked log may refill others")
+	}
+	w.gapChecks.Store(&map[*engine.Log]gapCheck{log: {agreed: repair.Between(4, 6), cleaned: 2}})
+	for name, gap := range map[string]meta.Gap{"an unchecked gap": {From: 6, To: 7}, "a later acceptance": {From: 5, To: 6, Acceptance: 1}} {
+		changed := &meta.Partition{Gaps: []meta.Gap{gap}, GapTransactions: []meta.GapTransaction{{First: 4, Last: 4, Through: gap.To, Aborted: true}}}
+		if !w.mayHaveGivenUp(changed, log, readableLog{End: 9}) {
+			t.Errorf("the log may refill others despite %s", name)
+		}
+	}
+	for cleaned, due := range map[int64]bool{2: false, 4: false, 5: true} {
+		if got := w.mayHaveGivenUp(p, log, readableLog{End: 9, Cleaned: cleaned}); got != due {
+			t.Errorf("compacted below %d: a check is due: %t", cleaned, got)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package broker
+package repairer
 
 // DeleteRecords can end corruption by moving the log start offset past it (ringlog topic trim). That also deletes intact
 // records, and offsets that a follower may still be able to read. Both are copied to the salvage store first.
@@ -10,6 +10,7 @@ import (
 	"maps"
 	"slices"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/repair"
@@ -25,30 +26,30 @@ type trimmedRanges struct {
 	Suspicion repair.Suspicion `json:",omitempty"`
 }
 
-// repairTrim is a deletion that gives up quarantined records, of the leader or of the replica that it makes intact.
-type repairTrim struct {
+// RepairTrim is a deletion that gives up quarantined records, of the leader or of the replica that it makes intact.
+type RepairTrim struct {
 	offset int64
 	logs   map[int32]readableLog
 }
 
-// planRepairTrim returns nil for an ordinary deletion: one that ends after the leader's last quarantined range, or in
+// PlanRepairTrim returns nil for an ordinary deletion: one that ends after the leader's last quarantined range, or in
 // no replica's.
-func (w *damageWatch) planRepairTrim(topic *Topic, partition int32, log *engine.Log, offset int64) *repairTrim {
+func (w *DamageWatch) PlanRepairTrim(topic *node.Topic, partition int32, log *engine.Log, offset int64) *RepairTrim {
 	local := readable(log)
 	if offset <= local.Start || offset > local.intactFrom() {
 		return nil
 	}
-	logs := w.askReplicas([]damagedLog{{PartitionName: PartitionName{topic.Name, partition}, topic: topic, log: log, readable: local}})[0]
+	logs := w.askReplicas([]damagedLog{{partitionName: partitionName{topic.Name, partition}, topic: topic, log: log, readable: local}})[0]
 	if !slices.ContainsFunc(slices.Collect(maps.Values(logs)), func(l readableLog) bool { return l.endsQuarantine(offset) }) {
 		return nil
 	}
-	return &repairTrim{offset, logs}
+	return &RepairTrim{offset, logs}
 }
 
-// setAsideTrimmed stores the intact records that a repairTrim deletes: the leader's own, and on each other replica those
+// SetAsideTrimmed stores the intact records that a RepairTrim deletes: the leader's own, and on each other replica those
 // that the leader cannot read. It goes on if the request is canceled, so that a repeated one finds the copies made.
-func (w *damageWatch) setAsideTrimmed(topic *Topic, partition int32, log *engine.Log, trim *repairTrim) error {
-	local := trim.logs[w.nodeID]
+func (w *DamageWatch) SetAsideTrimmed(topic *node.Topic, partition int32, log *engine.Log, trim *RepairTrim) error {
+	local := trim.logs[w.NodeID]
 	if err := w.setAsideOnOthers(topic, partition, repair.Ranges(local.Quarantined).Within(repair.Between(0, trim.offset)), repair.NotSuspect); err != nil {
 		return err
 	}
@@ -56,33 +57,33 @@ func (w *damageWatch) setAsideTrimmed(topic *Topic, partition int32, log *engine
 }
 
 // setAsideOnOthers has every other replica set aside what it has of ranges that the leader cannot read.
-func (w *damageWatch) setAsideOnOthers(topic *Topic, partition int32, ranges []engine.OffsetRange, own repair.Suspicion) error {
+func (w *DamageWatch) setAsideOnOthers(topic *node.Topic, partition int32, ranges []engine.OffsetRange, own repair.Suspicion) error {
 	if len(ranges) == 0 {
 		return nil
 	}
-	others := slices.DeleteFunc(slices.Clone(topic.Partitions[partition].Replicas), func(id int32) bool { return id == w.nodeID })
-	_, errs := w.calls.trimmed.CallEach(w.closing, others, trimmedRanges{readableQuery{topic.ID, partition}, ranges, own})
+	others := slices.DeleteFunc(slices.Clone(topic.Partitions[partition].Replicas), func(id int32) bool { return id == w.NodeID })
+	_, errs := w.calls.trimmed.CallEach(w.Closing, others, trimmedRanges{readableQuery{topic.ID, partition}, ranges, own})
 	for _, broker := range others {
 		if err := errs[broker]; err != nil {
 			return fmt.Errorf("%w: broker %d may have the only copy of records that the leader cannot read, and cannot set them aside (%v); "+
-				"start or upgrade it, or reassign the partition", ErrLogOffline, broker, err)
+				"start or upgrade it, or reassign the partition", node.ErrLogOffline, broker, err)
 		}
 	}
 	return nil
 }
 
 // serveTrimmed also searches a replaced log: its refill stops at the leader's quarantined range.
-func (w *damageWatch) serveTrimmed(_ context.Context, q trimmedRanges) (rpc.Raw, error) {
+func (w *DamageWatch) serveTrimmed(_ context.Context, q trimmedRanges) (rpc.Raw, error) {
 	topic, err := w.TopicByID(q.Topic)
 	if err != nil {
 		return nil, err
 	}
 	p, exists := topic.Partition(q.Partition)
 	if !exists {
-		return nil, ErrUnknownPartition
+		return nil, node.ErrUnknownPartition
 	}
-	replica, _ := p.Log(w.nodeID)
-	if log := topic.localLog(q.Partition); log == nil || w.readableIn(p, log).Suspicion <= q.Suspicion { // otherwise it is refilled
+	replica, _ := p.Log(w.NodeID)
+	if log := topic.LocalLog(q.Partition); log == nil || w.readableIn(p, log).Suspicion <= q.Suspicion { // otherwise it is refilled
 		w.repairs.announce(engine.LogID(replica.ID), q.Ranges)
 	}
 	for _, id := range []meta.LogID{replica.ID, replica.Previous} {
@@ -94,20 +95,20 @@ func (w *damageWatch) serveTrimmed(_ context.Context, q trimmedRanges) (rpc.Raw,
 }
 
 // setAsideRanges makes one entry for each range of which a local log, open or not, has records.
-func (s *salvager) setAsideRanges(topic *Topic, partition int32, id engine.LogID, ranges []engine.OffsetRange) error {
+func (s *Salvager) setAsideRanges(topic *node.Topic, partition int32, id engine.LogID, ranges []engine.OffsetRange) error {
 	copies, err := s.copiesOf(&suspect{log: meta.LogID(id), moves: s.interruptedMoves})
 	if err != nil {
 		return err
 	}
 	for _, c := range copies {
 		var open *salvage.OpenLog
-		if log, ok := s.engine.Log(id); ok && log.Disk() == c.disk {
+		if log, ok := s.Engine.Log(id); ok && log.Disk() == c.disk {
 			open = s.openForSalvage(log)
 		}
 		source, err := salvage.NewSource(c.path, open)
 		for _, r := range ranges {
 			if err == nil {
-				err = s.store.AddTrimmed(s.closing, c.disk, salvage.Request{Topic: topic.Name, TopicID: topic.ID, Partition: partition,
+				err = s.Store.AddTrimmed(s.Closing, c.disk, salvage.Request{Topic: topic.Name, TopicID: topic.ID, Partition: partition,
 					Log: meta.LogID(id), From: r.From}, r.To, source)
 			}
 		}

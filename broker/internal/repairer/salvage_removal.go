@@ -1,4 +1,4 @@
-package broker
+package repairer
 
 // Before the log of a replaced or reassigned replica is deleted, removalGuard compares it with the leader's log in three
 // parts: the records below the leader's start offset, the suffix whose leader epochs diverge, and the content between
@@ -13,7 +13,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"ringlog/engine"
@@ -35,13 +34,10 @@ var (
 // is replaced or reassigned, and what the partition's leader lacks of such a log is set aside first.
 type removalGuard struct {
 	localNode
-	salvage               *salvager
-	damage                *damageWatch
-	stored                *meta.Image // Options.StoredMetadata
-	replication           *atomic.Pointer[replication.Service]
-	surveyLogs            func(items []replication.SurveyItem, brokers []int32) []replication.LogSummary
-	setAsideRemovedPrefix func(ctx context.Context, s *suspect, disk int, source *salvage.Source) error
-	wakeRemover           func()
+	salvage     *Salvager
+	damage      *DamageWatch
+	deletions   *DeletionReviews
+	wakeRemover func()
 
 	mu sync.Mutex
 	// origins stands in for Tombstone.Origin below meta.FeatureSalvage.
@@ -75,18 +71,10 @@ type logCopy struct {
 	path string
 }
 
-func (g *removalGuard) init(b *Broker) {
-	g.localNode, g.salvage, g.damage = b.local, &b.salvage, &b.damage
-	g.stored, g.replication = b.options.StoredMetadata, &b.replication
-	g.surveyLogs, g.setAsideRemovedPrefix, g.wakeRemover = b.surveyLogs, b.setAsideRemovedPrefix, b.reconciler.remover.wakeUp
-	g.origins, g.held = make(map[meta.LogID]meta.LogOrigin), make(map[meta.LogID]salvage.Held)
-	g.reportAt, g.failed = make(map[meta.LogID]time.Time), make(map[meta.LogID]failedComparison)
-}
-
 // observe follows a change of the tombstones. before is nil at startup.
 func (g *removalGuard) observe(before, image *meta.Image) {
 	if before == nil {
-		before = g.stored
+		before = g.options.StoredMetadata
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -98,7 +86,7 @@ func (g *removalGuard) observe(before, image *meta.Image) {
 		return
 	}
 	for _, t := range image.Tombstones() {
-		if t.Origin != (meta.LogOrigin{}) || !slices.Contains(t.Brokers, g.nodeID) {
+		if t.Origin != (meta.LogOrigin{}) || !slices.Contains(t.Brokers, g.NodeID) {
 			continue
 		}
 		if origin, found := before.OriginOf(t); found {
@@ -125,7 +113,7 @@ func (g *removalGuard) origin(image *meta.Image, t *meta.Tombstone) meta.LogOrig
 // suspects returns one element for each tombstone, which is nil if the topic was deleted. It asks each leader once.
 func (g *removalGuard) suspects(image *meta.Image, tombstones []*meta.Tombstone) []*suspect {
 	suspects := make([]*suspect, len(tombstones))
-	if g.cluster == nil {
+	if !g.Clustered {
 		return suspects
 	}
 	asked, moves := make(map[replication.SurveyItem][]*suspect), sync.OnceValues(g.interruptedMoves)
@@ -143,7 +131,7 @@ func (g *removalGuard) suspects(image *meta.Image, tombstones []*meta.Tombstone)
 			continue
 		}
 		suspects[i] = &suspect{log: t.LogID, topic: topic, partition: p, origin: origin, moves: moves}
-		if g.doubts(t.LogID) {
+		if g.host.Doubts(t.LogID) {
 			suspects[i].origin.Since = replication.FirstRepeatableEpoch
 		}
 		if item := (replication.SurveyItem{Topic: topic.ID, Partition: p.ID, LeaderEpoch: p.LeaderEpoch}); p.Leader != meta.NoLeader {
@@ -154,7 +142,7 @@ func (g *removalGuard) suspects(image *meta.Image, tombstones []*meta.Tombstone)
 		return suspects
 	}
 	slices.Sort(leaders)
-	for _, summary := range g.surveyLogs(items, slices.Compact(leaders)) {
+	for _, summary := range g.host.SurveyLogs(items, slices.Compact(leaders)) {
 		for _, s := range asked[summary.SurveyItem] {
 			if summary.Broker == s.partition.Leader && !summary.Failed {
 				s.leader = &summary
@@ -162,14 +150,6 @@ func (g *removalGuard) suspects(image *meta.Image, tombstones []*meta.Tombstone)
 		}
 	}
 	return suspects
-}
-
-// doubts reports whether a log may be from another history, so that equal epochs do not show that the leader has its records.
-func (g *removalGuard) doubts(log meta.LogID) bool {
-	if service := g.replication.Load(); service != nil {
-		return service.Doubts(log)
-	}
-	return slices.Contains(g.cluster.Doubted, log)
 }
 
 // clear returns nil once the log may be removed. A failure is reported as held, unless the disk is offline or the
@@ -184,7 +164,7 @@ func (g *removalGuard) clear(ctx context.Context, image *meta.Image, s *suspect)
 	case ctx.Err() != nil || errors.Is(err, errNotCompared) && !g.overdue(s) || errors.Is(err, engine.ErrDiskOffline):
 	default:
 		if _, known := g.held[s.log]; !known {
-			g.log.Error("keeping a removed replica's log: it has records that cannot be set aside", "topic", s.topic.Name,
+			g.Logger.Error("keeping a removed replica's log: it has records that cannot be set aside", "topic", s.topic.Name,
 				"partition", s.partition.ID, "id", s.log, "error", err)
 		}
 		g.held[s.log] = salvage.Held{Topic: s.topic.Name, Partition: s.partition.ID, Log: s.log, Error: err.Error(),
@@ -195,7 +175,7 @@ func (g *removalGuard) clear(ctx context.Context, image *meta.Image, s *suspect)
 
 // overdue requires mu. A log that may have been held before a restart is overdue at once.
 func (g *removalGuard) overdue(s *suspect) bool {
-	if stored := g.stored; stored != nil && stored.Tombstoned(s.log) && s.origin.Standing != meta.StandingInSync {
+	if stored := g.options.StoredMetadata; stored != nil && stored.Tombstoned(s.log) && s.origin.Standing != meta.StandingInSync {
 		return true
 	}
 	if _, waiting := g.reportAt[s.log]; !waiting {
@@ -206,7 +186,7 @@ func (g *removalGuard) overdue(s *suspect) bool {
 
 func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspect) error {
 	// A refill is complete, so only a replica that has left can have the last copy of what is corrupt at the leader.
-	damaged := s.leader != nil && s.leader.Unreadable > 0 && !g.node.Hosts(s.partition)
+	damaged := s.leader != nil && s.leader.Unreadable > 0 && !g.Hosts(s.partition)
 	if s.origin.Standing == meta.StandingInSync && s.leader == nil && !image.Finalized(meta.FeatureComparedElections) {
 		return nil // the leader may run a release that cannot respond
 	}
@@ -222,14 +202,14 @@ func (g *removalGuard) setAside(ctx context.Context, image *meta.Image, s *suspe
 	}
 	for _, c := range copies {
 		var open *salvage.OpenLog
-		if log, ok := g.engine.Log(engine.LogID(s.log)); ok && log.Disk() == c.disk {
+		if log, ok := g.Engine.Log(engine.LogID(s.log)); ok && log.Disk() == c.disk {
 			open = g.openForSalvage(log)
 		}
 		source, err := salvage.NewSource(c.path, open)
 		if err != nil {
 			return err
 		}
-		if err := g.setAsideRemovedPrefix(ctx, s, c.disk, source); err != nil {
+		if err := g.deletions.setAsideRemovedPrefix(ctx, s, c.disk, source); err != nil {
 			return err
 		}
 		agreed, err := g.setAsideSuffix(ctx, image, s, c.disk, source, open)
@@ -259,7 +239,7 @@ func (g *removalGuard) setAsideSuffix(ctx context.Context, image *meta.Image, s 
 	if !image.Finalized(meta.FeatureSalvage) && request.Reason != salvage.ReasonUnreplicated {
 		return 0, fmt.Errorf("the leader lacks its records from offset %d on: %w", d.From, image.RequireFeature(meta.FeatureSalvage))
 	}
-	_, err = g.salvage.store.Add(ctx, disk, request, source)
+	_, err = g.salvage.Store.Add(ctx, disk, request, source)
 	return d.From, err
 }
 
@@ -297,7 +277,7 @@ func (g *removalGuard) dropHeld(id string) (found bool, err error) {
 		return false, nil
 	}
 	log := held[at].Log
-	if err := g.removeLog(g.closing, engine.LogID(log)); err != nil {
+	if err := g.host.RemoveLog(g.Closing, engine.LogID(log)); err != nil {
 		return true, err
 	}
 	g.mu.Lock()

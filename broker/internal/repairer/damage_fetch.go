@@ -1,4 +1,4 @@
-package broker
+package repairer
 
 // A patch copies stored batches from another replica or from tiered storage. A replica is a source only while its log
 // is known to match the leader's under the current leader epoch: otherwise it may have other records at the same
@@ -30,11 +30,11 @@ import (
 // rangeBytesMax bounds one response with batches for a patch. A single larger batch is still sent.
 const rangeBytesMax = 1 << 20
 
-// errNotMatched is returned by a replica that cannot vouch for its log under the caller's leader epoch.
-var errNotMatched = errors.New("the replica has not matched the leader's log under this leader epoch")
+// ErrNotMatched is returned by a replica that cannot vouch for its log under the caller's leader epoch.
+var ErrNotMatched = errors.New("the replica has not matched the leader's log under this leader epoch")
 
-// errStoreAbsent marks a failure of tiered storage that may pass.
-var errStoreAbsent = errors.New("tiered storage does not respond")
+// ErrStoreAbsent marks a failure of tiered storage that may pass.
+var ErrStoreAbsent = errors.New("tiered storage does not respond")
 
 // rangeQuery asks a replica for stored batches. The response has the offset below which the replica is compacted, in
 // 8 bytes, and then the first batches that overlap the range.
@@ -53,18 +53,18 @@ func matchedEpoch(s engine.LogState) int32 {
 }
 
 // matchedLog returns the local log of a partition if its matchedEpoch is epoch.
-func (w *damageWatch) matchedLog(q readableQuery, epoch int32) (*engine.Log, error) {
+func (w *DamageWatch) matchedLog(q readableQuery, epoch int32) (*engine.Log, error) {
 	topic, err := w.TopicByID(q.Topic)
 	if err != nil {
 		return nil, err
 	}
-	if log := topic.localLog(q.Partition); log != nil && (w.cluster == nil || epoch >= 0 && matchedEpoch(log.State()) == epoch) {
+	if log := topic.LocalLog(q.Partition); log != nil && (!w.Clustered || epoch >= 0 && matchedEpoch(log.State()) == epoch) {
 		return log, nil
 	}
-	return nil, errNotMatched
+	return nil, ErrNotMatched
 }
 
-func (w *damageWatch) serveRange(ctx context.Context, q rangeQuery) (rpc.Raw, error) {
+func (w *DamageWatch) serveRange(ctx context.Context, q rangeQuery) (rpc.Raw, error) {
 	log, err := w.matchedLog(q.readableQuery, q.LeaderEpoch)
 	if err != nil {
 		return nil, err
@@ -76,21 +76,21 @@ func (w *damageWatch) serveRange(ctx context.Context, q rangeQuery) (rpc.Raw, er
 	}
 	after := log.State()
 	if matchedEpoch(after) != q.LeaderEpoch || after.Role.Cursor != before.Role.Cursor {
-		return nil, errNotMatched
+		return nil, ErrNotMatched
 	}
 	binary.BigEndian.PutUint64(response, uint64(min(before.Cleaned, after.Cleaned)))
 	return response, nil
 }
 
 // readStored appends the first batches of a local log that overlap r, committed or not.
-func (w *damageWatch) readStored(ctx context.Context, dst []byte, log *engine.Log, r engine.OffsetRange) ([]byte, error) {
+func (w *DamageWatch) readStored(ctx context.Context, dst []byte, log *engine.Log, r engine.OffsetRange) ([]byte, error) {
 	for size := len(dst); len(dst) == size; {
 		if r.From >= min(r.To, log.Frontiers().Next) {
-			return nil, fmt.Errorf("%w: %d of %s", ErrOffsetOutOfRange, r.From, log.Label())
+			return nil, fmt.Errorf("%w: %d of %s", engine.ErrOffsetOutOfRange, r.From, log.Label())
 		}
 		part := engine.ReadPart{Log: log, Offset: r.From, BytesMax: rangeBytesMax, Bound: engine.BoundNext}
 		read := &engine.Read{Parts: []engine.ReadPart{part}, BytesMax: rangeBytesMax, Aside: true}
-		if err := w.node.AwaitRead(ctx, read); err != nil {
+		if err := w.AwaitRead(ctx, read); err != nil {
 			return nil, err
 		}
 		_, _, err := node.VisitAll(read.Parts[0].Batches, r.From, func(batch record.Batch) (bool, error) {
@@ -111,7 +111,7 @@ func (w *damageWatch) readStored(ctx context.Context, dst []byte, log *engine.Lo
 
 // rangeFetcher gets the batches for one log's patch from the sources of a plan.
 type rangeFetcher struct {
-	watch     *damageWatch
+	watch     *DamageWatch
 	damaged   *damagedLog
 	situation repair.Situation
 	plan      repair.Plan
@@ -145,7 +145,7 @@ func defectAt(defects []engine.Defect, offset int64, r engine.OffsetRange) engin
 func (f *rangeFetcher) patch(ctx context.Context) ([]engine.OffsetRange, error) {
 	var fetching sync.Mutex
 	ctx, cancel := context.WithCancel(ctx)
-	patched, err := f.watch.realEngine.Patch(ctx, f.damaged.log.ID(), engine.Patch{Available: f.plan.Available, Keep: f.damaged.revived(),
+	patched, err := f.watch.RealEngine.Patch(ctx, f.damaged.log.ID(), engine.Patch{Available: f.plan.Available, Keep: f.damaged.revived(),
 		Fetch: func(ctx context.Context, defect engine.Defect, offset int64) (engine.PatchBatches, error) {
 			fetching.Lock()
 			defer fetching.Unlock()
@@ -205,7 +205,7 @@ func (f *rangeFetcher) fetch(ctx context.Context, defect engine.Defect, offset i
 		case errors.Is(err, repair.ErrMismatch):
 			f.rejected[source.ID] = f.rejected[source.ID].Union(repair.Between(defect.From, defect.To))
 		case source.ID == repair.Store && !(tier.IsDamage(err) && f.rejectInStore(ctx, first, defect.To)):
-			err = fmt.Errorf("%w: %w", errStoreAbsent, err)
+			err = fmt.Errorf("%w: %w", ErrStoreAbsent, err)
 		}
 		if source.ID != repair.Store {
 			err = fmt.Errorf("broker %d: %w", source.ID, err)
@@ -218,7 +218,7 @@ func (f *rangeFetcher) fetch(ctx context.Context, defect engine.Defect, offset i
 // rejectInStore rejects the parts of [from, to) that tiered storage has lost, and reports whether it has found any.
 func (f *rangeFetcher) rejectInStore(ctx context.Context, from, to int64) bool {
 	w, x := f.watch, f.damaged
-	damaged, err := w.tier().Damaged(ctx, w.node.RemoteLog(x.topic.local(), x.Partition), from, to)
+	damaged, err := w.host.Tier().Damaged(ctx, w.RemoteLog(x.topic, x.Partition), from, to)
 	for _, r := range damaged {
 		f.rejected[repair.Store] = f.rejected[repair.Store].Union(repair.Between(r.From, r.To))
 	}
@@ -236,12 +236,12 @@ func (f *rangeFetcher) keepsDeletions(offset, cleaned int64) bool {
 func (f *rangeFetcher) read(ctx context.Context, source int32, r engine.OffsetRange) (engine.PatchBatches, error) {
 	w, x := f.watch, f.damaged
 	if source == repair.Store {
-		if w.tier() == nil {
+		if w.host.Tier() == nil {
 			return engine.PatchBatches{}, tiering.ErrNoRemoteStore
 		}
 		ctx, cancel := context.WithTimeout(ctx, rpc.TierConfirm.Timeout)
 		defer cancel()
-		batches, err := w.tier().Copy(ctx, w.node.RemoteLog(x.topic.local(), x.Partition), r.From, r.To)
+		batches, err := w.host.Tier().Copy(ctx, w.RemoteLog(x.topic, x.Partition), r.From, r.To)
 		return engine.PatchBatches{Batches: batches}, err
 	}
 	return decodeRange(w.calls.ranges.Call(ctx, source, rangeQuery{x.query(), r, x.partition().LeaderEpoch}))
@@ -259,24 +259,24 @@ func decodeRange(response rpc.Raw, err error) (engine.PatchBatches, error) {
 }
 
 // repairsRanges reports whether replicas may supply each other and gaps may be accepted.
-func (w *damageWatch) repairsRanges() bool {
+func (w *DamageWatch) repairsRanges() bool {
 	image := w.Image()
 	return !image.Clustered() || image.Finalized(meta.FeatureRangeRepair)
 }
 
 // situationOf describes a damaged log and the copies that may supply it. logs is a result of askReplicas.
-func (w *damageWatch) situationOf(x *damagedLog, logs map[int32]readableLog) repair.Situation {
+func (w *DamageWatch) situationOf(x *damagedLog, logs map[int32]readableLog) repair.Situation {
 	p := x.partition()
 	s := repair.Situation{Own: x.readable.copyUnder(p.LeaderEpoch), Others: make(map[int32]repair.Copy), Compacted: p.Compacted.Offset}
 	s.Gaps = offsetsOfGaps(p.Gaps)
-	s.Aborted, s.Revived, s.Follows = abortedOffsets(p), x.revived(), p.Leader != w.nodeID
-	s.Own.Matched = s.Own.Matched || w.cluster == nil
+	s.Aborted, s.Revived, s.Follows = abortedOffsets(p), x.revived(), p.Leader != w.NodeID
+	s.Own.Matched = s.Own.Matched || !w.Clustered
 	for broker, log := range logs {
-		if broker != w.nodeID && w.repairsRanges() {
+		if broker != w.NodeID && w.repairsRanges() {
 			s.Others[broker] = log.copyUnder(p.LeaderEpoch)
 		}
 	}
-	if remote := w.node.RemoteLog(x.topic.local(), x.Partition); !remote.Empty() {
+	if remote := w.RemoteLog(x.topic, x.Partition); !remote.Empty() {
 		s.Others[repair.Store] = repair.Copy{Start: remote.Start, End: remote.End, Committed: math.MaxInt64, Matched: true, Narrowed: true}
 	}
 	s.MayBeCompacted, s.Announced = mayBeCompacted(x, s), w.repairs.of(x.log.ID()).announced
@@ -286,7 +286,7 @@ func (w *damageWatch) situationOf(x *damagedLog, logs map[int32]readableLog) rep
 // overwriteGuard keeps a patch from destroying records. A batch with a valid checksum is quarantined if its leader epoch
 // is not the expected one, and the expectation may be what is wrong.
 type overwriteGuard struct {
-	salvage *salvager
+	salvage *Salvager
 	damaged *damagedLog
 	// intact has the valid batches in the ranges to patch, in offset order.
 	intact []salvage.Fingerprint
@@ -295,7 +295,7 @@ type overwriteGuard struct {
 }
 
 // guardOverwrites leaves out discarded batches, which conform has set aside.
-func (w *damageWatch) guardOverwrites(ctx context.Context, x *damagedLog, patched repair.Ranges) (*overwriteGuard, error) {
+func (w *DamageWatch) guardOverwrites(ctx context.Context, x *damagedLog, patched repair.Ranges) (*overwriteGuard, error) {
 	g := &overwriteGuard{salvage: w.salvage, damaged: x}
 	source, err := g.source()
 	if err != nil {
@@ -330,7 +330,7 @@ func (g *overwriteGuard) admit(ctx context.Context, defect engine.Defect, offset
 	x := g.damaged
 	request := salvage.Request{Topic: x.Topic, TopicID: x.topic.ID, Partition: x.Partition, Log: meta.LogID(x.log.ID()),
 		From: d.From, Reason: d.reason(salvage.ReasonDivergence), Accepted: d.accepted}
-	if _, err := g.salvage.store.AddBelow(ctx, x.log.Disk(), request, d.To, source); err != nil {
+	if _, err := g.salvage.Store.AddBelow(ctx, x.log.Disk(), request, d.To, source); err != nil {
 		return err
 	}
 	g.saved = append(g.saved, *d)
