@@ -6,9 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
-
 	"ringlog/broker/internal/node"
+	"ringlog/broker/internal/queue"
 	"ringlog/broker/internal/repairer"
 	"ringlog/broker/internal/tiering"
 	"ringlog/engine"
@@ -115,9 +114,6 @@ type Broker struct {
 	// realEngine is engine if that is an *engine.Engine. It is nil for any other implementation, including a wrapper,
 	// which then has one disk and no replication or repair.
 	realEngine *engine.Engine
-	// mirroredCopyFailure is the last failure of protectMirroredCopies.
-	mirroredCopyFailure atomic.Pointer[copyFailure]
-	copyRecordings      copyRecordings
 	// limitedLogger is for lines that clients can provoke.
 	limitedLogger *ratelog.Logger
 	// fetchBytesMax is fetch.max.bytes, above which no client can ask.
@@ -140,8 +136,7 @@ type Broker struct {
 	checkers       checkers
 	creating       creations
 	groups         groups
-	shares         shares
-	queueStarts    queueStarts
+	queues         *queue.Service
 	lag            lagWatch
 	txns           transactions
 	repair         *repairer.Service
@@ -198,9 +193,6 @@ func New(o Options) *Broker {
 	b.reconciler.init(b)
 	b.checkers.init(b)
 	b.groups.init(b, givenNow)
-	b.shares.broker, b.shares.groups = b, map[string]*shareGroup{}
-	b.shares.letterMemory = semaphore.NewWeighted(letterMemoryBytes)
-	b.queueStarts.broker = b
 	b.lag.init(b, givenNow)
 	b.initParts()
 	b.stalls = b.newStallMonitor()

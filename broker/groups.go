@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ringlog/broker/internal/node"
+	"ringlog/broker/internal/queue"
 	"ringlog/coord"
 	"ringlog/group"
 	"ringlog/meta"
@@ -23,7 +24,6 @@ type groups struct {
 	// nowMillis is coord.Options.NowMillis.
 	nowMillis func() int64
 	series    groupSeries
-	losses    lossTimes
 
 	// creating is held by who creates an internal topic; a channel, because waiting for it ends
 	// with the caller's context.
@@ -104,7 +104,7 @@ func (g *groups) start() {
 // not the coordinator: a join may wait for minutes, and would hold up a stop for as long.
 func (b *Broker) StopGroups() {
 	b.lag.end()
-	b.shares.stop()
+	b.queues.Stop()
 	if b.groups.runtime != nil {
 		b.groups.runtime.Close()
 	}
@@ -139,7 +139,7 @@ func AskGroup[A any](ctx context.Context, b *Broker, groupID string, request any
 // GroupAnswer is an answer that may not have come yet.
 type GroupAnswer struct {
 	from     chan answered
-	deletion *queueDeletion
+	deletion *queue.Deletion
 }
 
 // answered is what came.
@@ -155,7 +155,7 @@ func (b *Broker) StartAskGroup(groupID string, request any) GroupAnswer {
 		return groupRefused(err)
 	}
 	pending := b.groups.ask(partition.ID, request)
-	pending.deletion = b.queueStarts.deletionBy(request)
+	pending.deletion = b.queues.DeletionBy(request)
 	return pending
 }
 
@@ -226,7 +226,7 @@ func awaitAnswer[A any](ctx context.Context, pending GroupAnswer) (answer A, err
 	select {
 	case came := <-pending.from:
 		if came.err == nil && pending.deletion != nil {
-			came.err = pending.deletion.finish(ctx, came.answer)
+			came.err = pending.deletion.Finish(ctx, came.answer)
 		}
 		if came.err != nil {
 			return answer, came.err

@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"ringlog/broker/internal/node"
+	"ringlog/broker/internal/queue"
 	"ringlog/broker/internal/repairer"
 	"ringlog/coord"
 	"ringlog/engine"
@@ -76,16 +77,16 @@ func (l coordinatorLog) Load(ctx context.Context, partition, epoch int32, visit 
 	l.series.begin(partition)
 	var reader record.Reader
 	defer reader.Close()
-	loss := newLossDater(p)
+	loss := queue.NewLossDater(p)
 	err = l.broker.node.ScanBy(ctx, log, log.Frontiers().Start, groupReadBytes, func(batch record.Batch) (bool, error) {
 		if err := repairer.RejectGivenUp(log, p, batch); err != nil || batch.Control() {
 			return true, err
 		}
-		loss.seeBatch(batch)
+		loss.SeeBatch(batch)
 		reader.Reset(batch)
 		for reader.Next() {
 			r := reader.Record()
-			loss.seeRecord(batch.LeaderEpoch(), r)
+			loss.SeeRecord(batch.LeaderEpoch(), r)
 			if err := visit(coord.Record{Key: r.Key, Value: r.Value, TimestampMillis: r.Timestamp, LeaderEpoch: batch.LeaderEpoch()}); err != nil {
 				return false, fmt.Errorf("offset %d of %s: %w", r.Offset, log.Label(), err)
 			}
@@ -93,7 +94,7 @@ func (l coordinatorLog) Load(ctx context.Context, partition, epoch int32, visit 
 		return true, reader.Err()
 	})
 	if err == nil && string(l.topic) == meta.OffsetsTopic {
-		l.broker.groups.losses.raise(partition, loss.result(l.broker.Now()))
+		l.broker.queues.NoteLoss(partition, loss)
 	}
 	return err
 }

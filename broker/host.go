@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 
+	"ringlog/broker/internal/node"
+	"ringlog/broker/internal/queue"
 	"ringlog/broker/internal/repairer"
 	"ringlog/broker/internal/tiering"
 	"ringlog/engine"
@@ -26,6 +28,7 @@ func (b *Broker) initParts() {
 	}
 	b.tiers = tiering.New(n, h, tiering.Options{Defaults: o.Defaults, LogDir: o.LogDir, ProducersMax: o.ProducersMax})
 	b.repair = repairer.New(n, h, repair)
+	b.queues = queue.New(n, h, b.tiers, queue.Options{CheckCopy: o.CheckCopy, DiskAcceptedMillis: o.DiskAcceptedMillis, FetchBytesMax: b.fetchBytesMax})
 	b.calls.init(b)
 }
 
@@ -80,14 +83,14 @@ func (h host) Commits(ctx context.Context) func(topic string, partition int32) (
 	commits := h.commitsByPartition(ctx)
 	ctx, cancel := context.WithTimeout(ctx, repairer.LostLogsWait)
 	defer cancel()
-	pages, _ := AskAllGroups[*group.Listed](ctx, h.Broker, func() any { return &group.List{Types: []string{group.TypeShare}} })
+	pages, _ := h.ListQueues(ctx)
 	for _, page := range pages {
-		for _, queue := range page.Groups {
-			stored, _ := h.shareStates(ctx, queue.GroupID) // it may have been deleted since
+		for _, listed := range page.Groups {
+			stored, _ := h.queues.ShareStates(ctx, listed.GroupID) // it may have been deleted since
 			for _, s := range stored.States {
 				if topic, exists := h.Image().TopicByID(s.Topic); exists {
 					name := PartitionName{topic.Name, s.Partition}
-					commits[name] = partitionCommits{append(commits[name].groups, queue.GroupID), max(commits[name].offsetMax, describeStored(s, nil).Start)}
+					commits[name] = partitionCommits{append(commits[name].groups, listed.GroupID), max(commits[name].offsetMax, queue.DescribeStored(s, nil).Start)}
 				}
 			}
 		}
@@ -95,5 +98,76 @@ func (h host) Commits(ctx context.Context) func(topic string, partition int32) (
 	return func(topic string, partition int32) ([]string, int64) {
 		c := commits[PartitionName{topic, partition}]
 		return c.groups, c.offsetMax
+	}
+}
+
+func (h host) LoadShare(ctx context.Context, r *group.LoadShare) (*group.ShareLoaded, error) {
+	return AskGroup[*group.ShareLoaded](ctx, h.Broker, r.GroupID, r)
+}
+
+func (h host) StoreShare(ctx context.Context, r *group.StoreShare) (*group.ShareStored, error) {
+	return AskGroup[*group.ShareStored](ctx, h.Broker, r.GroupID, r)
+}
+
+func (h host) ListShareStates(ctx context.Context, groupID string) (*group.ShareStates, error) {
+	return AskGroup[*group.ShareStates](ctx, h.Broker, groupID, &group.ListShareStates{GroupID: groupID})
+}
+
+func (h host) ListQueues(ctx context.Context) ([]*group.Listed, error) {
+	return AskAllGroups[*group.Listed](ctx, h.Broker, func() any { return &group.List{Types: []string{group.TypeShare}} })
+}
+
+func (h host) ConfirmLeader(ctx context.Context, topic *meta.Topic, partition int32) error {
+	return h.confirmLeader(ctx, topic, partition)
+}
+
+func (h host) EpochEnd(ctx context.Context, topic *node.Topic, partition, leaderEpoch, epoch int32) (int32, int64, error) {
+	return h.Broker.EpochEnd(ctx, (*Topic)(topic), partition, leaderEpoch, epoch)
+}
+
+func (h host) OffsetAt(ctx context.Context, topic *node.Topic, partition, leaderEpoch int32, timestamp int64, stable bool) (int64, error) {
+	list := h.ListOffset
+	if stable {
+		list = h.ListStableOffset
+	}
+	found, err := list(ctx, (*Topic)(topic), partition, leaderEpoch, timestamp)
+	return found.Offset, err
+}
+
+func (h host) CreateTopic(ctx context.Context, name string, configs map[string]string) error {
+	created, err := h.CreateTopics(ctx, []TopicSpec{{Name: name, Partitions: -1, ReplicationFactor: -1, Configs: configs}}, false)
+	if err != nil {
+		return err
+	}
+	return created[0].Err
+}
+
+func (h host) Read(ctx context.Context, r queue.Read) queue.ReadResult {
+	f, done := h.NewFetch(), make(chan struct{})
+	f.SkipRemoved, f.ReadCommitted, f.internal = r.SkipRemoved, r.ReadCommitted, r.Internal
+	f.BytesMax, f.Done = r.BytesMax, func(*Fetch) { close(done) }
+	part := f.Add()
+	part.Topic, part.Partition, part.Offset, part.BytesMax = (*Topic)(r.Topic), r.Partition, r.Offset, r.BytesMax
+	f.Start(ctx)
+	select {
+	case <-done:
+	case <-ctx.Done():
+		f.Cancel()
+		<-done
+	}
+	return queue.ReadResult{Batches: part.Batches, Bytes: part.Bytes, Aborted: part.Aborted, Err: part.Err, Guarded: f.guarded, Releaser: f}
+}
+
+func (h host) Append(ctx context.Context, topic *node.Topic, partition int32, batch []byte) error {
+	result, p := make(chan error, 1), h.NewProduce()
+	p.Acks, p.Timeout, p.Done = AcksAll, rpc.ShareLetters.Timeout, func(p *Produce) { result <- p.Parts[0].Err }
+	*p.Add() = ProducePart{Topic: (*Topic)(topic), Partition: partition, Records: batch}
+	p.Start()
+	select {
+	case err := <-result:
+		p.Release()
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 }

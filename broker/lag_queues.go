@@ -23,14 +23,6 @@ func (b *Broker) Queues() []*Queue {
 	return b.lag.queues
 }
 
-// Finished counts the finished offsets after Start, or returns 0 if that is not known.
-func (p *QueuePartition) Finished() int64 {
-	if p.Lag < 0 || p.Start < 0 {
-		return 0
-	}
-	return max(p.End-p.Start-p.Lag, 0)
-}
-
 // lookAtQueues monitors each share group like a consumer group that has committed its oldest unfinished offset.
 // It covers up to lagOffsetsMax partitions, and adds to the counts of plan.
 func (w *lagWatch) lookAtQueues(ctx context.Context, plan *lagPlan) {

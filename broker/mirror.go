@@ -68,7 +68,7 @@ func (l *MirrorLog) Frontiers() engine.Frontiers {
 // their memory is free, and then done when they are committed or one has failed. Neither may block.
 // The first dead letter from a source makes Append wait for the metadata quorum.
 func (l *MirrorLog) Append(batches []record.Batch, consumed func(), done func(error)) {
-	if err := l.broker.protectMirroredCopies(l.topic.ID, batches); err != nil {
+	if err := l.broker.queues.ProtectMirroredCopies(l.topic.ID, batches); err != nil {
 		consumed()
 		done(err)
 		return

@@ -9,7 +9,6 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
-	"ringlog/internal/admission"
 	"ringlog/record"
 )
 
@@ -127,24 +126,6 @@ func (b *Broker) offsetOfTimestamp(ctx context.Context, log *engine.Log, id engi
 	return noOffset, nil
 }
 
-// maxTimestamp is record.MaxTimestamp for records from start on.
-func maxTimestamp(batch record.Batch, start int64) (offset, timestamp int64, ok bool, err error) {
-	defer admission.AwaitDecompressor(batch).Release()
-	if batch.BaseOffset() >= start {
-		return record.MaxTimestamp(batch)
-	}
-	timestamp = record.NoTimestamp
-	var r record.Reader
-	r.Skim(batch)
-	defer r.Close()
-	for r.Next() {
-		if record := r.Record(); record.Offset >= start && record.Timestamp > timestamp {
-			offset, timestamp, ok = record.Offset, record.Timestamp, true
-		}
-	}
-	return offset, timestamp, ok, r.Err()
-}
-
 // offsetOfMaxTimestamp returns the first record that carries the largest timestamp of all that are committed and not deleted. The
 // largest of a segment may be that of a record which is neither, so that those with the largest are looked through until no other can
 // have a larger one.
@@ -173,7 +154,7 @@ func (b *Broker) offsetOfMaxTimestamp(ctx context.Context, log *engine.Log, id e
 			if batch.MaxTimestamp() < found.Timestamp {
 				return more, nil
 			}
-			offset, at, ok, err := maxTimestamp(batch, start)
+			offset, at, ok, err := node.MaxTimestamp(batch, start)
 			if err != nil || !ok {
 				return more, err
 			}

@@ -3,9 +3,7 @@ package broker
 import (
 	"context"
 
-	"ringlog/group"
 	"ringlog/internal/base/features"
-	"ringlog/internal/base/queuetag"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/replication"
 	"ringlog/internal/txn"
@@ -22,15 +20,6 @@ type peerCalls struct {
 	salvageCounts  rpc.Stub[struct{}, features.SalvageCounts]
 	verify         rpc.Stub[verifyRequest, verifyResponse]
 	markers        rpc.Stub[markersRequest, []txn.Partition]
-	shareLoad      rpc.Stub[shareLoadRequest, shareLoadResponse]
-	shareStore     rpc.Stub[shareStoreRequest, *group.ShareStored]
-	shareStates    rpc.Stub[[]byte, shareStatesResponse]
-	shareEpochs    rpc.Stub[shareEpochsRequest, []int32]
-	shareExport    rpc.Stub[[]group.ShareState, []queuetag.Progress]
-	shareStatus    rpc.Stub[shareStoreRequest, []QueuePartition]
-	redrive        rpc.Stub[redriveRequest, redriveResponse]
-	letters        rpc.Stub[lettersRequest, struct{}]
-	trace          rpc.Stub[traceRequest, traceResponse]
 	lagObserve     rpc.Stub[lagQuery, []lag.PartitionLook]
 	lagObserveMany rpc.Stub[[]lagPosition, []*lag.PartitionLook]
 	lagVersions    rpc.Stub[rpc.Raw, rpc.Raw]
@@ -47,15 +36,6 @@ func (c *peerCalls) init(b *Broker) {
 	c.salvageCounts = rpc.Handle(e, rpc.Salvage, b.serveSalvageCounts)
 	c.verify = rpc.Handle(e, rpc.TxnVerify, b.serveVerify)
 	c.markers = rpc.Handle(e, rpc.TxnMarkers, b.serveMarkers)
-	c.shareLoad = rpc.Handle(e, rpc.ShareLoad, b.serveShareLoad)
-	c.shareStore = rpc.Handle(e, rpc.ShareStore, b.serveShareStore)
-	c.shareStates = rpc.Handle(e, rpc.ShareStates, b.serveShareStates)
-	c.shareEpochs = rpc.Handle(e, rpc.ShareEpochs, b.serveShareEpochs)
-	c.shareExport = rpc.Handle(e, rpc.MirrorExport, b.serveShareExport)
-	c.shareStatus = rpc.Handle(e, rpc.ShareStatus, b.serveShareStatus)
-	c.redrive = rpc.Handle(e, rpc.ShareRedrive, b.serveRedrive)
-	c.letters = rpc.Handle(e, rpc.ShareLetters, b.serveLetters)
-	c.trace = rpc.Handle(e, rpc.ShareTrace, b.serveTrace)
 	c.lagObserve = rpc.Handle(e, rpc.LagObserve, b.lag.serveObserve)
 	c.lagObserveMany = rpc.Handle(e, rpc.LagObserveMany, b.lag.serveObserveMany)
 	c.lagVersions = rpc.Handle(e, rpc.LagVersions, b.lag.serveVersions)

@@ -105,11 +105,7 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	r.retry.Go(b.reportOfflineDisks)
 	r.retry.Go(b.reportCreatedLogs)
 	r.retry.Go(b.recordReached)
-	r.retry.Go(b.queueStarts.run)
-	r.retry.Go(b.resumeLetters)
-	if b.options.CheckCopy != nil {
-		r.retry.Go(b.scanCopies)
-	}
+	b.queues.Start()
 	b.lag.start()
 	return nil
 }
@@ -203,7 +199,7 @@ func (r *reconciler) apply(ctx context.Context, delta meta.Delta, image *meta.Im
 	r.broker.groups.announce(image)
 	r.publish(image)
 	r.broker.groups.apply(&delta, before, image)
-	r.broker.shares.apply(&delta)
+	r.broker.queues.Apply(&delta)
 	r.broker.applyTransactions(&delta, image)
 	for _, old := range replaced {
 		r.topics.Remove(old)

@@ -2,17 +2,12 @@ package broker
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"sync"
-	"sync/atomic"
-	"time"
 
-	"golang.org/x/sync/semaphore"
-
+	"ringlog/broker/internal/queue"
 	"ringlog/group"
+	"ringlog/internal/base/queuetag"
 	"ringlog/internal/base/share"
 	"ringlog/meta"
 )
@@ -20,196 +15,55 @@ import (
 // Errors of share groups.
 var (
 	// ErrShareSessionLimit is returned when the broker has group.share.max.share.sessions sessions.
-	ErrShareSessionLimit = errors.New("broker: the limit group.share.max.share.sessions is reached")
+	ErrShareSessionLimit = queue.ErrShareSessionLimit
 	// ErrShareUnconfirmed is returned when the group's coordinator has not stored a change in time. It may still do so.
-	ErrShareUnconfirmed = errors.New("broker: the coordinator of the share group has not confirmed the change")
-
-	// errShareReload ends a share-partition that the next fetch loads again: it was idle, reset or taken over.
-	errShareReload = fmt.Errorf("%w: the state of the share group has changed", ErrNotLeader)
+	ErrShareUnconfirmed = queue.ErrShareUnconfirmed
 )
 
-// SharePartition names a partition that a share group reads.
-type SharePartition struct {
-	Topic     meta.TopicID
-	Partition int32
+// RedriveOffsetsMax bounds the offsets of one Redrive.
+const RedriveOffsetsMax = queue.RedriveOffsetsMax
+
+// SharePartition names a partition that a share group reads, by the fields Topic (its id) and Partition.
+type SharePartition queue.SharePartition
+
+// ShareMetrics describes the share-partitions that a broker leads. Its fields are those of [queue.Metrics].
+type ShareMetrics queue.Metrics
+
+// QueuePartition describes a share-partition. Its fields are those of [queue.PartitionStatus].
+type QueuePartition queue.PartitionStatus
+
+// Finished counts the finished offsets after Start, or returns 0 if that is not known.
+func (p *QueuePartition) Finished() int64 { return (*queue.PartitionStatus)(p).Finished() }
+
+// Queue describes a share group.
+type Queue struct {
+	GroupID, State  string
+	Members         int
+	DeadLetterTopic string
+	// Partitions are sorted by topic and number.
+	Partitions []QueuePartition
 }
 
-// shares serves share groups on the partitions that this broker leads. It runs on the goroutines of requests, off the
-// shards.
-//
-//	ShareSession ──▶ sharePartition (share.Partition, batch cache) ──reads──▶ engine, tier
-//	                    │ load, store                └──dead letters──▶ leader of the dead-letter topic
-//	                    ▼
-//	                 group.Machine on the coordinator
-//
-// Locks are taken in the order sharePartition.mu, then shares.mu or shareGroup.stores.
-type shares struct {
-	broker *Broker
-
-	mu       sync.Mutex
-	groups   map[string]*shareGroup
-	sessions int64
-	holders  share.Holder // the last one drawn
-	retired  share.Counts // of ended share-partitions
-	stopped  bool
-
-	cachedBytes                                      atomic.Int64
-	deadLetters, deadLetterFailures, deadLetterLoops atomic.Int64
-	stores, storeFailures, storedBytes               atomic.Int64
-
-	letterMemory  *semaphore.Weighted
-	omittedCopies atomic.Int64
-}
-
-// shareGroup is a share group that has sessions or share-partitions on this broker.
-type shareGroup struct {
-	shares *shares
-	id     string
-	config atomic.Pointer[meta.ShareGroupConfig]
-
-	// sessions and partitions are guarded by shares.mu.
-	sessions   int
-	partitions map[SharePartition]*sharePartition
-
-	stores storeQueue
-}
-
-// groupLocked returns a group and makes it if necessary. REQUIRES: mu is held.
-func (s *shares) groupLocked(id string) *shareGroup {
-	g := s.groups[id]
-	if g == nil {
-		g = &shareGroup{shares: s, id: id, partitions: map[SharePartition]*sharePartition{}}
-		g.configure()
-		s.groups[id] = g
+func exportQueue(d *queue.Description) *Queue {
+	q := &Queue{GroupID: d.GroupID, State: d.State, Members: d.Members, DeadLetterTopic: d.DeadLetterTopic}
+	q.Partitions = slices.Grow(q.Partitions, len(d.Partitions))
+	for _, p := range d.Partitions {
+		q.Partitions = append(q.Partitions, QueuePartition(p))
 	}
-	return g
+	return q
 }
 
-// configure reads the group's settings. REQUIRES: shares.mu is held.
-func (g *shareGroup) configure() {
-	image, defaults := g.shares.broker.node.View()
-	config := defaults.ShareGroup(image.GroupConfigs(g.id))
-	if before := g.config.Load(); before == nil || *before != config {
-		g.config.Store(&config)
-	}
-}
-
-// maybeRemove forgets a group that is not in use. REQUIRES: shares.mu is held.
-func (g *shareGroup) maybeRemove() {
-	if g.sessions == 0 && len(g.partitions) == 0 {
-		delete(g.shares.groups, g.id)
-	}
-}
-
-// partition returns a share-partition that this broker leads, and starts to load it if necessary.
-func (s *shares) partition(groupID string, id SharePartition) (*sharePartition, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	topic, _, err := s.broker.ledPartition(id, LeaderEpochAny) // under mu, so that apply sees what this image leads
+// DescribeQueue describes a share group by asking its coordinator and the leaders of its partitions.
+func (b *Broker) DescribeQueue(ctx context.Context, groupID string) (*Queue, error) {
+	described, err := b.queues.Describe(ctx, groupID)
 	if err != nil {
 		return nil, err
 	}
-	if s.stopped {
-		return nil, ErrClosed
-	}
-	g := s.groupLocked(groupID)
-	if g.partitions[id] == nil {
-		g.partitions[id] = startSharePartition(g, id, topic.Partitions[id.Partition].LeaderEpoch)
-	}
-	return g.partitions[id], nil
-}
-
-// find returns a share-partition that is in memory, or nil.
-func (s *shares) find(groupID string, id SharePartition) *sharePartition {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if g := s.groups[groupID]; g != nil {
-		return g.partitions[id]
-	}
-	return nil
-}
-
-func (s *shares) allLocked() (all []*sharePartition) {
-	for _, g := range s.groups {
-		all = slices.AppendSeq(all, maps.Values(g.partitions))
-	}
-	return all
-}
-
-// apply passes on changes of leadership and settings that requests see by now.
-func (s *shares) apply(delta *meta.Delta) {
-	settings := len(delta.GroupConfigsChanged) > 0
-	if !settings && len(delta.TopicsChanged)+len(delta.TopicsDeleted) == 0 {
-		return
-	}
-	s.mu.Lock()
-	for _, id := range delta.GroupConfigsChanged {
-		if g := s.groups[id]; g != nil {
-			g.configure()
-		}
-	}
-	all := s.allLocked()
-	s.mu.Unlock()
-	for _, p := range all {
-		if _, _, err := s.broker.ledPartition(p.id, p.leaderEpoch); errors.Is(err, ErrFencedLeaderEpoch) {
-			p.end(errShareReload)
-		} else if err != nil {
-			p.end(err)
-		} else if settings {
-			p.poke()
-		}
-	}
-}
-
-// stop ends all share-partitions and the requests that wait for them.
-func (s *shares) stop() {
-	s.mu.Lock()
-	s.stopped = true
-	all := s.allLocked()
-	s.mu.Unlock()
-	for _, p := range all {
-		p.end(ErrClosed)
-	}
-}
-
-// ShareMetrics describes the share-partitions that a broker leads. Its fields are those of [queue.Metrics].
-type ShareMetrics struct {
-	Sessions, Partitions int64
-	// DeadPending is how many records wait for their dead letters.
-	DeadPending int64
-	// These count records.
-	Acquired, Accepted, Released, Rejected, Renewed, Expired, Exhausted, Lost, Redriven int64
-	// DeadLetterFailures counts attempts, and DeadLetterLoops the letters left out because they would have closed a cycle.
-	DeadLetters, DeadLetterFailures, DeadLetterLoops int64
-	// Stores counts requests to coordinators.
-	Stores, StoreFailures, StoredBytes int64
-	// OmittedCopies counts the dead letters that lack the copy that their group asks for.
-	OmittedCopies int64
+	return exportQueue(described), nil
 }
 
 // ShareMetrics returns the current figures.
-func (b *Broker) ShareMetrics() ShareMetrics {
-	s := &b.shares
-	s.mu.Lock()
-	all, counts, sessions := s.allLocked(), s.retired, s.sessions
-	s.mu.Unlock()
-	var pending int64
-	for _, p := range all {
-		if p.mu.Lock(); p.state != nil {
-			counts.Add(p.state.Counts)
-			pending += p.state.Status(0, 0).DeadPending
-		}
-		p.mu.Unlock()
-	}
-	return ShareMetrics{
-		Sessions: sessions, Partitions: int64(len(all)), DeadPending: pending,
-		Acquired: counts.Acquired, Accepted: counts.Accepted, Released: counts.Released, Rejected: counts.Rejected, Renewed: counts.Renewed,
-		Expired: counts.Expired, Exhausted: counts.Exhausted, Lost: counts.Lost, Redriven: counts.Redriven,
-		DeadLetters: s.deadLetters.Load(), DeadLetterFailures: s.deadLetterFailures.Load(), DeadLetterLoops: s.deadLetterLoops.Load(),
-		Stores: s.stores.Load(), StoreFailures: s.storeFailures.Load(), StoredBytes: s.storedBytes.Load(),
-		OmittedCopies: s.omittedCopies.Load(),
-	}
-}
+func (b *Broker) ShareMetrics() ShareMetrics { return ShareMetrics(b.queues.Metrics()) }
 
 // enableQueues returns an error until the cluster may store share groups. A standalone broker raises its level, because
 // an older release would give their ids to consumer groups, but only if the coordinator accepts the request in check.
@@ -261,27 +115,57 @@ func (b *Broker) AlterShareOffsets(ctx context.Context, request *group.AlterShar
 		return err
 	}
 	reset := *request
-	if reset.Epochs, err = b.resetEpochs(ctx, request.Offsets); err != nil {
+	if reset.Epochs, err = b.queues.ResetEpochs(ctx, request.Offsets); err != nil {
 		return err
 	}
 	answer, err := AskGroup[*group.ShareOffsetsChanged](ctx, b, request.GroupID, &reset)
 	if err != nil {
 		return err
 	}
-	b.queueStarts.record(request.GroupID)
+	b.queues.RecordStart(request.GroupID)
 	return answer.Err
 }
 
-// retryPause waits between attempts, twice as long each time.
-type retryPause time.Duration
-
-// wait returns false if ctx has ended.
-func (p *retryPause) wait(ctx context.Context) bool {
-	*p = retryPause(min(max(2*time.Duration(*p), 10*time.Millisecond), time.Second))
-	select {
-	case <-time.After(time.Duration(*p)):
-		return true
-	case <-ctx.Done():
-		return false
+// MirrorQueue is MirrorOffsets for a share group. It sets the epochs of the request.
+func (b *Broker) MirrorQueue(ctx context.Context, index uint64, request group.MirrorShare) (group.ShareMirrored, error) {
+	if err := b.node.AwaitIndex(ctx, index); err != nil {
+		return group.ShareMirrored{}, err
 	}
+	b.reconciler.settle()
+	offsets := make([]group.ShareOffset, len(request.Partitions))
+	for i, p := range request.Partitions {
+		offsets[i] = group.ShareOffset{Topic: p.Topic, Partition: p.Partition, Offset: p.Progress.Next}
+	}
+	epochs, err := b.queues.ResetEpochs(ctx, offsets)
+	if err != nil {
+		return group.ShareMirrored{}, err
+	}
+	for i, epoch := range epochs {
+		request.Partitions[i].Epoch = epoch
+	}
+	result, err := AskShareGroup[*group.ShareMirrored](ctx, b, request.GroupID, &request)
+	if err != nil {
+		return group.ShareMirrored{}, err
+	}
+	if result.Changed {
+		b.queues.RecordStart(request.GroupID)
+	}
+	return *result, result.Err
+}
+
+// Redrive makes finished offsets, in ascending order, available to a share group again, and returns when that is
+// durable. After an error it may have taken effect.
+func (b *Broker) Redrive(ctx context.Context, groupID string, id SharePartition, offsets []int64) (share.Redriven, error) {
+	return b.RedriveWith(ctx, groupID, id, share.Redrive{Offsets: offsets})
+}
+
+// RedriveWith is Redrive with options. With Once it is safe to repeat.
+func (b *Broker) RedriveWith(ctx context.Context, groupID string, id SharePartition, redrive share.Redrive) (share.Redriven, error) {
+	return b.queues.Redrive(ctx, groupID, queue.SharePartition(id), redrive)
+}
+
+// ExportQueue returns the stored progress of a share group for a mirror. It leaves out the partitions that an older
+// release leads.
+func (b *Broker) ExportQueue(ctx context.Context, groupID string) (map[meta.TopicID]queuetag.Exported, error) {
+	return b.queues.Export(ctx, groupID)
 }

@@ -1,30 +1,36 @@
 package broker
 
-import "golang.org/x/sync/semaphore"
+import (
+	"golang.org/x/sync/semaphore"
+
+	"ringlog/broker/internal/queue"
+)
 
 // LetterMemory returns the budget of dead letters and its size.
 func (b *Broker) LetterMemory() (*semaphore.Weighted, int64) {
-	return b.shares.letterMemory, letterMemoryBytes
+	return b.queues.LetterMemory, queue.LetterMemoryBytes
 }
 
 // SetCheckCopy replaces Options.CheckCopy. REQUIRES: no dead letter is pending.
-func (b *Broker) SetCheckCopy(check func(source, target string) error) { b.options.CheckCopy = check }
+func (b *Broker) SetCheckCopy(check func(source, target string) error) {
+	b.queues.Options.CheckCopy = check
+}
 
 // StartCopyScan does what a startup with an authorizer does.
 func (b *Broker) StartCopyScan() {
 	b.SetCheckCopy(func(_, _ string) error { return nil })
-	b.reconciler.retry.Go(b.scanCopies)
+	b.reconciler.retry.Go(b.queues.ScanCopies)
 }
 
 // SetDiskAccepted replaces Options.DiskAcceptedMillis. REQUIRES: no queue is loading.
-func (b *Broker) SetDiskAccepted(millis int64) { b.options.DiskAcceptedMillis = millis }
+func (b *Broker) SetDiskAccepted(millis int64) { b.queues.Options.DiskAcceptedMillis = millis }
 
 // CopyScanner returns a function that makes one step of a new scan and returns its position.
 func (b *Broker) CopyScanner(id SharePartition) func() int64 {
-	var scan copyScan
+	var scan queue.CopyScan
 	return func() int64 {
-		b.advanceCopyScan(id, &scan)
-		return scan.next
+		b.queues.AdvanceCopyScan(queue.SharePartition(id), &scan)
+		return scan.Next
 	}
 }
 

@@ -2,119 +2,32 @@ package broker
 
 import (
 	"context"
-	"fmt"
-	"maps"
 	"slices"
-	"sync"
 	"time"
 
-	"ringlog/broker/internal/node"
-	"ringlog/group"
+	"ringlog/broker/internal/queue"
 	"ringlog/internal/base/share"
-	"ringlog/meta"
 )
 
 // ShareSession is a worker of a share group on one broker, and the holder of its locks. It is safe for concurrent use.
-type ShareSession struct {
-	group  *shareGroup
-	holder share.Holder
-	closed chan struct{}
+type ShareSession queue.Session
 
-	mu    sync.Mutex
-	seats map[SharePartition]*shareSeat
-	// turn rotates the partition at which fetches begin.
-	turn int
-	// delivered is when a fetch last acquired records.
-	delivered time.Time
-}
-
-// shareSeat is a session's use of a share-partition.
-type shareSeat struct {
-	partition *sharePartition
-	// barrier is the sequence number of a store that must commit before the session gets records, or 0 before the
-	// first attempt. That store fails if the group was reset since the load. Guarded by partition.mu.
-	barrier uint64
-}
+func (s *ShareSession) session() *queue.Session { return (*queue.Session)(s) }
 
 // OpenShareSession starts a session, which the caller must close.
 func (b *Broker) OpenShareSession(groupID string) (*ShareSession, error) {
-	if groupID == "" || len(groupID) >= 1<<15 {
-		return nil, group.ErrInvalidGroupID
-	}
-	if err := b.Image().RequireFeature(meta.FeatureQueues); err != nil {
-		return nil, err
-	}
-	limit, s := node.ConfigInteger(b.Defaults(), "group.share.max.share.sessions"), &b.shares
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.sessions >= limit {
-		return nil, fmt.Errorf("%w: %d", ErrShareSessionLimit, limit)
-	}
-	g := s.groupLocked(groupID)
-	g.sessions++
-	s.sessions++
-	s.holders++
-	return &ShareSession{group: g, holder: s.holders, closed: make(chan struct{}), seats: map[SharePartition]*shareSeat{}}, nil
-}
-
-func (s *ShareSession) isClosed() bool {
-	select {
-	case <-s.closed:
-		return true
-	default:
-		return false
-	}
+	session, err := b.queues.OpenSession(groupID)
+	return (*ShareSession)(session), err
 }
 
 // Close ends waiting fetches and releases the session's locks. Closing again does nothing.
-func (s *ShareSession) Close() {
-	g := s.group
-	g.shares.mu.Lock()
-	if s.isClosed() {
-		g.shares.mu.Unlock()
-		return
-	}
-	close(s.closed)
-	partitions := slices.Collect(maps.Values(g.partitions))
-	g.sessions--
-	g.shares.sessions--
-	g.maybeRemove()
-	g.shares.mu.Unlock()
-	g.plug()
-	defer g.unplug()
-	for _, p := range partitions {
-		if p.lock() {
-			p.state.ReleaseAll(s.holder)
-			p.wake()
-		}
-		p.unlock()
-	}
-}
+func (s *ShareSession) Close() { s.session().Close() }
 
 // Forget notes that the worker has stopped fetching from a partition. It keeps its locks there.
-func (s *ShareSession) Forget(id SharePartition) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.seats, id)
-}
+func (s *ShareSession) Forget(id SharePartition) { s.session().Forget(queue.SharePartition(id)) }
 
 // LockMillis returns the group's share.record.lock.duration.ms.
-func (s *ShareSession) LockMillis() int32 { return int32(s.group.config.Load().LockMillis) }
-
-func (s *ShareSession) seat(id SharePartition) (*shareSeat, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if seat := s.seats[id]; seat != nil && seat.partition.ctx.Err() == nil {
-		return seat, nil
-	}
-	delete(s.seats, id)
-	p, err := s.group.shares.partition(s.group.id, id)
-	if err != nil {
-		return nil, err
-	}
-	s.seats[id] = &shareSeat{partition: p}
-	return s.seats[id], nil
-}
+func (s *ShareSession) LockMillis() int32 { return s.session().LockMillis() }
 
 // ShareAcks are acknowledgements for one partition, which apply entirely or not at all.
 type ShareAcks struct {
@@ -123,8 +36,7 @@ type ShareAcks struct {
 	// Err is the result. If the caller sets it, the partition is left out.
 	Err error
 
-	partition *sharePartition
-	sequence  uint64
+	pending queue.PendingAck
 }
 
 // Acknowledge applies acknowledgements and returns when they are durable or have failed.
@@ -135,43 +47,79 @@ func (s *ShareSession) Acknowledge(ctx context.Context, parts []ShareAcks) {
 
 // StartAcknowledge applies acknowledgements without waiting. Call AwaitAcknowledged before confirming them.
 func (s *ShareSession) StartAcknowledge(parts []ShareAcks) {
-	s.group.plug()
-	defer s.group.unplug()
+	s.session().Plug()
+	defer s.session().Unplug()
 	for i := range parts {
 		if part := &parts[i]; part.Err == nil && len(part.Acks) > 0 {
-			part.Err = s.acknowledge(part)
+			part.pending, part.Err = s.session().Acknowledge(queue.SharePartition(part.SharePartition), part.Acks)
 		}
 	}
-}
-
-func (s *ShareSession) acknowledge(part *ShareAcks) (err error) {
-	shares := s.group.shares
-	if p := shares.find(s.group.id, part.SharePartition); p != nil {
-		defer p.unlock()
-		if p.lock() {
-			part.partition, p.idleChecks = p, 0
-			part.sequence, err = p.state.Acknowledge(s.holder, part.Acks)
-			p.wake()
-			return err
-		}
-	}
-	if _, _, err = shares.broker.ledPartition(part.SharePartition, LeaderEpochAny); err != nil {
-		return err
-	}
-	if err = share.CheckAcks(part.Acks); err != nil {
-		return err
-	}
-	return fmt.Errorf("%w: the current leader of the partition has granted no locks", share.ErrNotHeld)
 }
 
 // AwaitAcknowledged waits until the acknowledgements of StartAcknowledge are durable, or sets their errors.
 func (s *ShareSession) AwaitAcknowledged(ctx context.Context, parts []ShareAcks) {
-	deadline := time.Now().Add(shareConfirmTimeout)
+	deadline := time.Now().Add(queue.ConfirmTimeout)
 	for i := range parts {
-		if part := &parts[i]; part.Err == nil && part.sequence != 0 {
-			timeout := time.NewTimer(time.Until(deadline))
-			part.Err = part.partition.await(ctx, part.sequence, timeout.C)
-			timeout.Stop()
+		if part := &parts[i]; part.Err == nil {
+			part.Err = part.pending.Await(ctx, deadline)
 		}
 	}
+}
+
+// ShareFetch asks for records to work on.
+type ShareFetch struct {
+	// Partitions has no duplicates.
+	Partitions []SharePartition
+	// RecordsMax may be exceeded to finish a batch, unless Exact is set. BytesMax does not apply to the first batch.
+	RecordsMax, BytesMax int
+	// BatchSize is the preferred number of records in a share.Acquired; 0 is no limit.
+	BatchSize int
+	Exact     bool
+	// Wait is how long the fetch waits for its first record.
+	Wait time.Duration
+	// BlocksAcks says that the client sends no acknowledgement until the fetch returns, as in a Kafka share session.
+	// The fetch then ends early if records wait for one.
+	BlocksAcks bool
+	// AuthorizedIndex, unless 0, is the index of the metadata before the worker was authorized. Newer metadata may list
+	// another source of dead letters, so the fetch ends instead of acquiring letters that were read under it.
+	AuthorizedIndex uint64
+}
+
+// ShareRecords is the result of a ShareFetch.
+type ShareRecords struct {
+	// Parts are the partitions that have records or an error.
+	Parts []SharePart
+	Bytes int
+	// Reauthorize says that the fetch ended because of ShareFetch.AuthorizedIndex.
+	Reauthorize bool
+
+	held queue.Records
+}
+
+// SharePart is what a ShareFetch has acquired in one partition.
+type SharePart struct {
+	SharePartition
+	// Batches are whole batches in order, valid until ShareRecords.Release. Only the offsets in Acquired are locked.
+	Batches  [][]byte
+	Bytes    int
+	Acquired []share.Acquired
+	Err      error
+}
+
+// HeldBytes returns the memory that the batches occupy until Release.
+func (r *ShareRecords) HeldBytes() int64 { return r.held.HeldBytes() }
+
+// Release gives back the memory of the batches.
+func (r *ShareRecords) Release() { r.held.Release() }
+
+// Fetch acquires records. It returns as soon as a partition has records or an error, or when q.Wait or ctx ends.
+func (s *ShareSession) Fetch(ctx context.Context, q ShareFetch) *ShareRecords {
+	request := queue.Request{Partitions: len(q.Partitions), RecordsMax: q.RecordsMax, BytesMax: q.BytesMax, BatchSize: q.BatchSize,
+		Exact: q.Exact, BlocksAcks: q.BlocksAcks, Wait: q.Wait, AuthorizedIndex: q.AuthorizedIndex}
+	got := s.session().Fetch(ctx, request, func(i int) queue.SharePartition { return queue.SharePartition(q.Partitions[i]) })
+	r := &ShareRecords{Parts: slices.Grow([]SharePart(nil), len(got.Parts)), Bytes: got.Bytes, Reauthorize: got.Reauthorize, held: got}
+	for _, p := range got.Parts {
+		r.Parts = append(r.Parts, SharePart{SharePartition(p.SharePartition), p.Batches, p.Bytes, p.Acquired, p.Err})
+	}
+	return r
 }

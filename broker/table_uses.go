@@ -9,16 +9,13 @@ import (
 // TableUses measures the bounded tables of the coordinators, the lag monitor and the metadata. lagSeriesMax is how many
 // pairs of group and topic get metrics. It waits for no coordinator. REQUIRES: the broker was started.
 func (b *Broker) TableUses(lagSeriesMax int) []limits.Use {
-	b.shares.mu.Lock()
-	sessions := b.shares.sessions
-	b.shares.mu.Unlock()
 	b.lag.mu.Lock()
 	needs := b.lag.needs
 	b.lag.mu.Unlock()
 	uses := []limits.Use{
 		b.coordinatorUse(meta.TransactionsTopic, limits.TransactionalIDs, b.TransactionMetrics().HeldBytes.Load(), node.ConfigInteger(b.options.Defaults, "ringlog.transactions.max.bytes")),
 		b.coordinatorUse(meta.OffsetsTopic, limits.Groups, b.GroupMetrics().HeldBytes.Load(), b.options.GroupsBytesMax),
-		{Table: limits.ShareSessions, Used: sessions, Max: node.ConfigInteger(b.Defaults(), "group.share.max.share.sessions")},
+		{Table: limits.ShareSessions, Used: b.queues.Sessions(), Max: node.ConfigInteger(b.Defaults(), "group.share.max.share.sessions")},
 		{Table: limits.LagSeries, Used: int64(needs.series), Max: int64(lagSeriesMax)},
 		{Table: limits.LagOffsets, Used: int64(needs.offsets), Max: lagOffsetsMax},
 		{Table: limits.LagUncommitted, Used: int64(needs.uncommitted), Max: lagUncommittedMax},

@@ -84,7 +84,7 @@ func (s *timeSearch) wanted(first, latest int64) bool {
 func (s *timeSearch) visit(batch record.Batch) (err error) {
 	candidate, ok := ListedOffset{LeaderEpoch: batch.LeaderEpoch()}, false
 	if s.timestamp == TimestampMax {
-		candidate.Offset, candidate.Timestamp, ok, err = maxTimestamp(batch, s.start)
+		candidate.Offset, candidate.Timestamp, ok, err = node.MaxTimestamp(batch, s.start)
 	} else {
 		candidate.Offset, candidate.Timestamp, ok, err = node.FindTimestamp(batch, s.timestamp, s.start)
 	}

@@ -187,3 +187,21 @@ func (o AppendOwner) Answered(g *engine.AppendGroup) {
 	}
 	o.OnDone(err)
 }
+
+// MaxTimestamp is record.MaxTimestamp for records from start on.
+func MaxTimestamp(batch record.Batch, start int64) (offset, timestamp int64, ok bool, err error) {
+	defer admission.AwaitDecompressor(batch).Release()
+	if batch.BaseOffset() >= start {
+		return record.MaxTimestamp(batch)
+	}
+	timestamp = record.NoTimestamp
+	var r record.Reader
+	r.Skim(batch)
+	defer r.Close()
+	for r.Next() {
+		if record := r.Record(); record.Offset >= start && record.Timestamp > timestamp {
+			offset, timestamp, ok = record.Offset, record.Timestamp, true
+		}
+	}
+	return offset, timestamp, ok, r.Err()
+}

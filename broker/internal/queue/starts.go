@@ -1,7 +1,8 @@
-package broker
+package queue
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,8 +12,10 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
+	"ringlog/coord"
 	"ringlog/group"
 	"ringlog/meta"
+	"ringlog/record"
 )
 
 const (
@@ -25,7 +28,7 @@ const (
 // queueStarts records in the metadata where the queues that this broker coordinates have a position. Without that, a
 // queue whose state was lost with records of the offsets topic would look new, and skip its jobs.
 type queueStarts struct {
-	broker *Broker
+	service *Service
 	// busy has, by group id, a channel that is closed when the change of that group's record ends.
 	busy sync.Map
 	// unconfirmed has, by group id, the topics of failed proposals. They may commit until a later proposal has.
@@ -36,8 +39,8 @@ type queueStarts struct {
 
 // mayBeLost reports whether a queue without a position may have had one.
 func (q *queueStarts) mayBeLost(groupID string, topic meta.TopicID, partition int32) bool {
-	image, key := q.broker.Image(), meta.KeyOfQueue(groupID)
-	return image.QueueStarted(key, topic, partition) || image.QueuePredates(key, topic) || q.broker.mayHaveLostState(groupID)
+	image, key := q.service.Image(), meta.KeyOfQueue(groupID)
+	return image.QueueStarted(key, topic, partition) || image.QueuePredates(key, topic) || q.service.mayHaveLostState(groupID)
 }
 
 // lock keeps a record that was decided before a deletion from being written after it.
@@ -57,7 +60,7 @@ func (q *queueStarts) lock(ctx context.Context, groupID string) (unlock func(), 
 
 // lacks reports whether the position of a state has yet to be recorded, and can be.
 func (q *queueStarts) lacks(groupID string, s group.ShareState) bool {
-	image, key := q.broker.Image(), meta.KeyOfQueue(groupID)
+	image, key := q.service.Image(), meta.KeyOfQueue(groupID)
 	if len(s.Snapshot) == 0 || image.QueueStarted(key, s.Topic, s.Partition) {
 		return false
 	}
@@ -69,26 +72,26 @@ func (q *queueStarts) lacks(groupID string, s group.ShareState) bool {
 }
 
 func (q *queueStarts) warn(groupID string, err error) {
-	q.broker.limitedLogger.Warn("cannot record the start of a share group in the metadata", "group", groupID, "error", err)
+	q.service.LimitedLogger.Warn("cannot record the start of a share group in the metadata", "group", groupID, "error", err)
 }
 
-// record runs after a new position was stored, and before that is confirmed.
-func (q *queueStarts) record(groupID string) {
-	if q.broker.Image().Finalized(meta.FeatureQueueStarts) && !q.failing.Load() && q.update(groupID, queueStartTimeout) != nil {
+// RecordStart runs after a new position was stored, and before that is confirmed.
+func (s *Service) RecordStart(groupID string) {
+	if q := &s.starts; s.Image().Finalized(meta.FeatureQueueStarts) && !q.failing.Load() && q.update(groupID, queueStartTimeout) != nil {
 		q.failing.Store(true)
 	}
 }
 
 // update records the stored positions of a queue. It fails only for lack of the quorum.
 func (q *queueStarts) update(groupID string, timeout time.Duration) error {
-	ctx, cancel := context.WithTimeout(q.broker.closing, timeout)
+	ctx, cancel := context.WithTimeout(q.service.Closing, timeout)
 	defer cancel()
 	unlock, err := q.lock(ctx, groupID)
 	if err != nil {
 		return err
 	}
 	defer unlock()
-	stored, err := q.broker.serveShareStates(ctx, []byte(groupID))
+	stored, err := q.service.serveShareStates(ctx, []byte(groupID))
 	if err != nil {
 		return nil // the next store or sweep repeats it, here or on the next coordinator
 	}
@@ -96,9 +99,9 @@ func (q *queueStarts) update(groupID string, timeout time.Duration) error {
 	if len(added) == 0 {
 		return nil
 	}
-	starts := startsOf(q.broker.Image(), added)
+	starts := startsOf(q.service.Image(), added)
 	err = q.propose(ctx, meta.ChangeQueueStarts{Queue: meta.KeyOfQueue(groupID), Starts: starts})
-	if err != nil && q.broker.closing.Err() == nil {
+	if err != nil && q.service.Closing.Err() == nil {
 		topics := q.possibleTopics(groupID)
 		for _, s := range starts {
 			topics[s.Topic] = true
@@ -115,7 +118,7 @@ func (q *queueStarts) possibleTopics(groupID string) map[meta.TopicID]bool {
 	if proposed, ok := q.unconfirmed.Load(groupID); ok {
 		maps.Copy(topics, proposed.(map[meta.TopicID]bool))
 	}
-	for _, id := range q.broker.Image().QueueTopics(meta.KeyOfQueue(groupID)) {
+	for _, id := range q.service.Image().QueueTopics(meta.KeyOfQueue(groupID)) {
 		topics[id] = true
 	}
 	return topics
@@ -144,11 +147,11 @@ func startsOf(image *meta.Image, states []group.ShareState) (starts []meta.Queue
 }
 
 func (q *queueStarts) propose(ctx context.Context, command meta.ChangeQueueStarts) error {
-	result, err := q.broker.options.Controller.Propose(ctx, command)
+	result, err := q.service.Controller.Propose(ctx, command)
 	if err != nil {
 		return err
 	}
-	if err = q.broker.node.AwaitIndex(ctx, result.(meta.Applied).Index); err == nil {
+	if err = q.service.AwaitIndex(ctx, result.(meta.Applied).Index); err == nil {
 		q.unconfirmed.Clear()
 	}
 	return err
@@ -156,19 +159,19 @@ func (q *queueStarts) propose(ctx context.Context, command meta.ChangeQueueStart
 
 // run records the queues that started below the feature level or without the quorum, and are idle since.
 func (q *queueStarts) run() {
-	b := q.broker
+	s := q.service
 	var swept time.Time
-	for node.Sleep(b.closing, queueSweepRetry); b.closing.Err() == nil; node.Sleep(b.closing, queueSweepRetry) {
-		if b.Image().Finalized(meta.FeatureQueueStarts) && (q.failing.Load() || time.Since(swept) >= queueSweepInterval) && q.sweep() {
+	for node.Sleep(s.Closing, queueSweepRetry); s.Closing.Err() == nil; node.Sleep(s.Closing, queueSweepRetry) {
+		if s.Image().Finalized(meta.FeatureQueueStarts) && (q.failing.Load() || time.Since(swept) >= queueSweepInterval) && q.sweep() {
 			swept = time.Now()
 		}
 	}
 }
 
 func (q *queueStarts) sweep() (complete bool) {
-	ctx, cancel := context.WithTimeout(q.broker.closing, queueSweepRetry)
+	ctx, cancel := context.WithTimeout(q.service.Closing, queueSweepRetry)
 	defer cancel()
-	pages, err := AskAllGroups[*group.Listed](ctx, q.broker, func() any { return &group.List{Types: []string{group.TypeShare}} })
+	pages, err := q.service.host.ListQueues(ctx)
 	for _, page := range pages {
 		for _, listed := range page.Groups {
 			if q.update(listed.GroupID, node.ProposalTimeout) != nil {
@@ -180,27 +183,27 @@ func (q *queueStarts) sweep() (complete bool) {
 	return err == nil
 }
 
-// queueDeletion completes a request that deletes a group, or its positions in some topics. It also applies to a queue
+// Deletion completes a request that deletes a group, or its positions in some topics. It also applies to a queue
 // that only the metadata knows, so a request that failed halfway can be repeated.
-type queueDeletion struct {
+type Deletion struct {
 	starts  *queueStarts
 	groupID string
 	topics  []meta.TopicID
 }
 
-// deletionBy returns nil for other requests.
-func (q *queueStarts) deletionBy(request any) *queueDeletion {
+// DeletionBy returns nil for other requests.
+func (s *Service) DeletionBy(request any) *Deletion {
 	switch r := request.(type) {
 	case *group.Delete:
-		return &queueDeletion{q, r.GroupID, nil}
+		return &Deletion{&s.starts, r.GroupID, nil}
 	case *group.DeleteShareOffsets:
-		return &queueDeletion{q, r.GroupID, r.Topics}
+		return &Deletion{&s.starts, r.GroupID, r.Topics}
 	}
 	return nil
 }
 
-// finish takes the coordinator's response and amends it.
-func (d *queueDeletion) finish(ctx context.Context, response any) (err error) {
+// Finish takes the coordinator's response and amends it.
+func (d *Deletion) Finish(ctx context.Context, response any) (err error) {
 	switch r := response.(type) {
 	case *group.Deleted:
 		_, err = d.forget(ctx, &r.Err, func(meta.TopicID) bool { return false })
@@ -208,7 +211,7 @@ func (d *queueDeletion) finish(ctx context.Context, response any) (err error) {
 		var forgotten []meta.TopicID
 		earlier := make([]meta.TopicID, len(d.topics))
 		for i, id := range d.topics {
-			if topic, exists := d.starts.broker.Image().TopicByID(id); exists {
+			if topic, exists := d.starts.service.Image().TopicByID(id); exists {
 				earlier[i] = meta.DeletedTopicKey(topic.Name)
 			}
 		}
@@ -218,12 +221,12 @@ func (d *queueDeletion) finish(ctx context.Context, response any) (err error) {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%w: cannot remove share group %q from the metadata; repeat the deletion: %v", ErrCoordinatorUnavailable, d.groupID, err)
+		return fmt.Errorf("%w: cannot remove share group %q from the metadata; repeat the deletion: %v", coord.ErrUnavailable, d.groupID, err)
 	}
 	return nil
 }
 
-func (d *queueDeletion) forget(ctx context.Context, outcome *error, keep func(meta.TopicID) bool) ([]meta.TopicID, error) {
+func (d *Deletion) forget(ctx context.Context, outcome *error, keep func(meta.TopicID) bool) ([]meta.TopicID, error) {
 	if *outcome != nil && !errors.Is(*outcome, group.ErrGroupNotFound) {
 		return nil, nil
 	}
@@ -241,4 +244,84 @@ func (d *queueDeletion) forget(ctx context.Context, outcome *error, keep func(me
 	}
 	*outcome = nil
 	return topics, d.starts.propose(ctx, meta.ChangeQueueStarts{Queue: key, Forget: topics})
+}
+
+// A queue whose state was lost looks new if queueStarts has no record of it: below the feature level, without the quorum,
+// or in a topic that was created again. So after its partition of the offsets topic may have lost records, a queue
+// without a position starts at the log start, until an operator has checked the queues.
+
+// LossDater finds, while such a partition is loaded, a time that is not before its last loss: that of the first record
+// written afterwards.
+type LossDater struct {
+	// epoch is the first leader epoch after the losses that the metadata has.
+	epoch int32
+	// undated says that no record has followed the last loss.
+	undated bool
+	millis  int64
+}
+
+func NewLossDater(p *meta.Partition) *LossDater {
+	epoch := p.UncleanEpoch
+	for _, g := range p.Gaps {
+		epoch = max(epoch, g.Epoch+1)
+	}
+	return &LossDater{epoch: epoch, undated: epoch > 0}
+}
+
+func (d *LossDater) SeeBatch(batch record.Batch) { d.undated = d.undated || isGapBatch(batch) }
+
+// SeeRecord ignores offset commits, whose keys have version 0 or 1. They can be written with an old timestamp.
+func (d *LossDater) SeeRecord(epoch int32, r *record.Record) {
+	if d.undated && epoch >= d.epoch && len(r.Key) >= 2 && binary.BigEndian.Uint16(r.Key) > 1 {
+		d.undated, d.millis = false, r.Timestamp
+	}
+}
+
+// result returns 0 if there was no loss.
+func (d *LossDater) result(nowMillis int64) int64 {
+	if d.undated {
+		return nowMillis
+	}
+	return d.millis
+}
+
+// NoteLoss keeps the result of a LossDater that has seen a whole partition of the offsets topic.
+func (s *Service) NoteLoss(partition int32, d *LossDater) {
+	s.losses.raise(partition, d.result(s.Now()))
+}
+
+// restoredMillis returns when an operator last accepted an older disk or recovered the cluster, or 0.
+func (s *Service) restoredMillis() int64 {
+	return max(s.Options.DiskAcceptedMillis, s.Image().RecoveredMillis())
+}
+
+// mayHaveLostState reports whether the loaded partition of a group has lost records since that check.
+func (s *Service) mayHaveLostState(groupID string) bool {
+	millis := s.restoredMillis()
+	if p, err := s.CoordinatorPartition(meta.OffsetsTopic, groupID); err == nil {
+		millis = max(millis, s.losses.of(p.ID))
+	}
+	return millis > node.ConfigInteger(s.Defaults(), "ringlog.queue.losses.checked.at.ms")
+}
+
+// lossTimes has the result of a LossDater for each partition that was loaded.
+type lossTimes struct {
+	mu          sync.Mutex
+	byPartition map[int32]int64
+}
+
+// raise never lowers a time, because a canceled load may end after its successor.
+func (t *lossTimes) raise(partition int32, millis int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.byPartition == nil {
+		t.byPartition = make(map[int32]int64)
+	}
+	t.byPartition[partition] = max(t.byPartition[partition], millis)
+}
+
+func (t *lossTimes) of(partition int32) int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.byPartition[partition]
 }

@@ -1,4 +1,4 @@
-package broker
+package queue
 
 import (
 	"context"
@@ -136,42 +136,22 @@ func (c *shareChunk) list(batch record.Batch, b *share.Batch, keys bool) error {
 	return reader.Err()
 }
 
-// fetchNow reads from either tier without waiting for new records, and withholds no dead letters. The caller releases the fetch.
-func (b *Broker) fetchNow(ctx context.Context, topic *Topic, partition int32, offset int64, bytesMax int, readCommitted bool) *Fetch {
-	f := b.NewFetch()
-	f.SkipRemoved, f.ReadCommitted, f.internal = true, readCommitted, true
-	return f.readNow(ctx, topic, partition, offset, bytesMax)
-}
-
-// readNow runs a new fetch of one partition and returns it.
-func (f *Fetch) readNow(ctx context.Context, topic *Topic, partition int32, offset int64, bytesMax int) *Fetch {
-	done := make(chan struct{})
-	f.BytesMax, f.Done = bytesMax, func(*Fetch) { close(done) }
-	part := f.Add()
-	part.Topic, part.Partition, part.Offset, part.BytesMax = topic, partition, offset, bytesMax
-	f.Start(ctx)
-	select {
-	case <-done:
-	case <-ctx.Done():
-		f.Cancel()
-		<-done
-	}
-	return f
+// fetchNow reads from either tier without waiting for new records, and withholds no dead letters. The caller releases the result.
+func (s *Service) fetchNow(ctx context.Context, topic *node.Topic, partition int32, offset int64, bytesMax int) ReadResult {
+	return s.host.Read(ctx, Read{Topic: topic, Partition: partition, Offset: offset, BytesMax: bytesMax, SkipRemoved: true, Internal: true})
 }
 
 // readChunk returns the batches from offset on, or nil if there are none to be had at the moment.
-func (b *Broker) readChunk(ctx context.Context, topic *Topic, partition int32, offset int64, bytesMax int, config *meta.ShareGroupConfig) (*shareChunk, error) {
-	f := b.NewFetch()
-	f.ReadCommitted = config.ReadCommitted // SkipRemoved would hide the gap batches
-	f.readNow(ctx, topic, partition, offset, bytesMax)
-	defer f.Release()
-	part := &f.Parts[0]
+func (s *Service) readChunk(ctx context.Context, topic *node.Topic, partition int32, offset int64, bytesMax int, config *meta.ShareGroupConfig) (*shareChunk, error) {
+	// SkipRemoved would hide the gap batches.
+	part := s.host.Read(ctx, Read{Topic: topic, Partition: partition, Offset: offset, BytesMax: bytesMax, ReadCommitted: config.ReadCommitted})
+	defer part.Release()
 	if part.Err != nil || len(part.Batches) == 0 {
 		return nil, part.Err
 	}
 	c := newShareChunk(offset, part.Bytes)
-	if f.guarded {
-		c.sourcesIndex = b.Image().Index
+	if part.Guarded {
+		c.sourcesIndex = s.Image().Index
 	}
 	_, _, err := node.VisitAll(part.Batches, offset, func(batch record.Batch) (bool, error) { return c.add(batch, part.Aborted, config.Ordered) })
 	if len(c.batches) == 0 {
@@ -203,7 +183,7 @@ func (cache *shareCache) find(offset int64) (c *shareChunk, batch int) {
 }
 
 // put replaces a chunk and takes over the reference to c, which may be nil.
-func (cache *shareCache) put(s *shares, slot int, c *shareChunk) {
+func (cache *shareCache) put(s *Service, slot int, c *shareChunk) {
 	if old := cache[slot]; old != nil {
 		s.cachedBytes.Add(-old.heldBytes())
 		old.release()
@@ -213,13 +193,13 @@ func (cache *shareCache) put(s *shares, slot int, c *shareChunk) {
 	}
 }
 
-func (cache *shareCache) drop(s *shares) {
+func (cache *shareCache) drop(s *Service) {
 	cache.put(s, cacheAhead, nil)
 	cache.put(s, cacheRetry, nil)
 }
 
 // shrink keeps only what later fetches can use, within the budget. next is the first new offset.
-func (cache *shareCache) shrink(s *shares, next int64) {
+func (cache *shareCache) shrink(s *Service, next int64) {
 	if s.cachedBytes.Load() > shareCachedBytesMax {
 		cache.drop(s)
 	} else if ahead := cache[cacheAhead]; ahead != nil && ahead.last() < next {

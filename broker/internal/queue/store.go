@@ -1,4 +1,4 @@
-package broker
+package queue
 
 import (
 	"context"
@@ -10,6 +10,8 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/broker/internal/node"
+	"ringlog/coord"
 	"ringlog/group"
 	"ringlog/internal/base/share"
 	"ringlog/internal/cluster/rpc"
@@ -19,14 +21,17 @@ import (
 // shareStoreBytesMax is the size at which a store request is complete.
 const shareStoreBytesMax = 256 << 10
 
+// Timestamps with a meaning in Host.OffsetAt.
+const timestampLatest, timestampEarliest = -1, -2
+
 // callCoordinator calls the coordinator of a group.
-func callCoordinator[Q, R any](ctx context.Context, b *Broker, groupID string, method rpc.Stub[Q, R], request Q) (response R, err error) {
-	p, err := b.node.CoordinatorPartition(meta.OffsetsTopic, groupID)
+func callCoordinator[Q, R any](ctx context.Context, s *Service, groupID string, method rpc.Stub[Q, R], request Q) (response R, err error) {
+	p, err := s.CoordinatorPartition(meta.OffsetsTopic, groupID)
 	if err == nil {
 		response, err = method.Call(ctx, p.Leader, request)
 	}
 	if err != nil {
-		err = fmt.Errorf("%w: %v", ErrCoordinatorUnavailable, err)
+		err = fmt.Errorf("%w: %v", coord.ErrUnavailable, err)
 	}
 	return response, err
 }
@@ -51,15 +56,15 @@ type shareLoadResponse struct {
 }
 
 // serveShareLoad draws the token here: a delayed copy of the request must not restore the token of an earlier load.
-func (b *Broker) serveShareLoad(ctx context.Context, r shareLoadRequest) (shareLoadResponse, error) {
-	if err := b.node.AwaitIndex(ctx, r.ImageIndex); err != nil {
+func (s *Service) serveShareLoad(ctx context.Context, r shareLoadRequest) (shareLoadResponse, error) {
+	if err := s.AwaitIndex(ctx, r.ImageIndex); err != nil {
 		return shareLoadResponse{}, err
 	}
 	var random [8]byte
 	rand.Read(random[:])
 	request := &group.LoadShare{GroupID: string(r.Group), Partition: r.Partition, LeaderEpoch: r.LeaderEpoch, Token: binary.BigEndian.Uint64(random[:]) | 1}
 	copy(request.Topic[:], r.Topic)
-	loaded, err := AskGroup[*group.ShareLoaded](ctx, b, request.GroupID, request)
+	loaded, err := s.host.LoadShare(ctx, request)
 	switch {
 	case err != nil:
 		return shareLoadResponse{}, err
@@ -67,13 +72,13 @@ func (b *Broker) serveShareLoad(ctx context.Context, r shareLoadRequest) (shareL
 		return shareLoadResponse{NoGroup: true}, nil
 	case errors.Is(loaded.Err, group.ErrShareOwner):
 		return shareLoadResponse{Deposed: true}, nil
-	case loaded.Err == nil && len(loaded.Snapshot) == 0 && !loaded.Added && b.queueStarts.mayBeLost(request.GroupID, request.Topic, r.Partition):
+	case loaded.Err == nil && len(loaded.Snapshot) == 0 && !loaded.Added && s.starts.mayBeLost(request.GroupID, request.Topic, r.Partition):
 		return shareLoadResponse{Token: request.Token, Added: true, MaybeLost: true}, nil
 	}
 	return shareLoadResponse{Token: request.Token, Snapshot: loaded.Snapshot, Marks: loaded.Marks, Written: loaded.Written, Added: loaded.Added}, loaded.Err
 }
 
-var errShareDeposed = fmt.Errorf("%w: a later leader has loaded the state of the share group", ErrNotLeader)
+var errShareDeposed = fmt.Errorf("%w: a later leader has loaded the state of the share group", node.ErrNotLeader)
 
 // load takes over the stored state. After a minute of failures it leaves further attempts to the next fetch.
 func (p *sharePartition) load() {
@@ -92,7 +97,7 @@ func (p *sharePartition) load() {
 		}
 		unreadable := errors.Is(err, share.ErrSnapshot)
 		if unreadable || time.Since(began) > rpc.ShareLoad.Timeout && p.ctx.Err() == nil {
-			p.broker.limitedLogger.Warn("cannot load the state of a share group", "group", p.group.id, "topic_id", p.id.Topic, "partition", p.id.Partition, "error", err)
+			p.service.LimitedLogger.Warn("cannot load the state of a share group", "group", p.group.id, "topic_id", p.id.Topic, "partition", p.id.Partition, "error", err)
 		}
 		if unreadable || errors.Is(err, group.ErrGroupNotFound) || errors.Is(err, errShareDeposed) {
 			p.end(err)
@@ -105,20 +110,20 @@ func (p *sharePartition) load() {
 }
 
 func (p *sharePartition) restore() (state *share.Partition, token uint64, err error) {
-	b, groupID := p.broker, p.group.id
-	topic, log, err := b.ledPartition(p.id, p.leaderEpoch)
+	s, groupID := p.service, p.group.id
+	topic, log, err := s.ledPartition(p.id, p.leaderEpoch)
 	if err == nil {
-		err = b.confirmLeader(p.ctx, topic.Topic, p.id.Partition)
+		err = s.host.ConfirmLeader(p.ctx, topic.Topic, p.id.Partition)
 	}
 	if err != nil {
 		return nil, 0, err
 	}
 	loaded := shareLoadResponse{NoGroup: true}
-	if _, exists := b.Image().Topic(meta.OffsetsTopic); exists {
-		request := shareLoadRequest{[]byte(groupID), p.id.Topic[:], p.id.Partition, p.leaderEpoch, b.Image().Index}
-		loaded, err = callCoordinator(p.ctx, b, groupID, b.calls.shareLoad, request)
+	if _, exists := s.Image().Topic(meta.OffsetsTopic); exists {
+		request := shareLoadRequest{[]byte(groupID), p.id.Topic[:], p.id.Partition, p.leaderEpoch, s.Image().Index}
+		loaded, err = callCoordinator(p.ctx, s, groupID, s.calls.shareLoad, request)
 	}
-	history := shareLog{b, topic, p.id.Partition, p.leaderEpoch, log}
+	history := shareLog{s, topic, p.id.Partition, p.leaderEpoch, log}
 	switch {
 	case err != nil:
 		return nil, 0, err
@@ -140,39 +145,38 @@ func (p *sharePartition) restore() (state *share.Partition, token uint64, err er
 
 // initialState applies share.auto.offset.reset. The result is stored before the first delivery.
 func (p *sharePartition) initialState(log shareLog, loaded shareLoadResponse) (*share.Partition, error) {
-	b, topic, config := p.broker, log.topic, p.group.config.Load()
-	list := b.ListOffset
-	if config.ReadCommitted {
-		list = b.ListStableOffset
+	s, topic, config := p.service, log.topic, p.group.config.Load()
+	list := func(timestamp int64) (int64, error) {
+		return s.host.OffsetAt(p.ctx, topic, p.id.Partition, p.leaderEpoch, timestamp, config.ReadCommitted)
 	}
-	found, err := list(p.ctx, topic, p.id.Partition, p.leaderEpoch, TimestampLatest)
-	earlier := noOffset
+	found, err := list(timestampLatest)
+	earlier := int64(-1)
 	switch {
 	case err != nil:
 	case loaded.Added && !loaded.MaybeLost:
-		earlier.Offset = 0
+		earlier = 0
 	case config.Earliest || loaded.MaybeLost:
 		if !config.Earliest {
-			b.log.Warn("a share group starts at the log start because its position may have been lost", "group", p.group.id, "topic", topic.Name,
+			s.Logger.Warn("a share group starts at the log start because its position may have been lost", "group", p.group.id, "topic", topic.Name,
 				"partition", p.id.Partition, "remedy", "to start elsewhere, stop its workers and run ringlog queue reset; "+
 					"once all earlier queues are back, set ringlog.queue.losses.checked.at.ms to the current time")
 		}
-		earlier, err = list(p.ctx, topic, p.id.Partition, p.leaderEpoch, TimestampEarliest)
+		earlier, err = list(timestampEarliest)
 	case config.ResetMillis >= 0:
-		nowMillis, agreed := b.ExpiryTime()
+		nowMillis, agreed := s.Clock()
 		if !agreed { // a clock that is ahead would skip records for good
 			nowMillis = 0
 		}
-		earlier, err = list(p.ctx, topic, p.id.Partition, p.leaderEpoch, max(nowMillis-config.ResetMillis, 0))
+		earlier, err = list(max(nowMillis-config.ResetMillis, 0))
 	}
 	if err != nil {
 		return nil, err
 	}
-	if earlier.Offset >= 0 {
+	if earlier >= 0 {
 		found = earlier
 	}
-	epoch, err := log.epochBefore(p.ctx, found.Offset) // that of the latest offset may have no committed record
-	state := share.New(found.Offset, epoch)
+	epoch, err := log.epochBefore(p.ctx, found) // that of the latest offset may have no committed record
+	state := share.New(found, epoch)
 	state.Unused = unusedOffsets(topic, p.id.Partition)
 	state.Touch()
 	return state, err
@@ -236,10 +240,10 @@ func (g *shareGroup) runStores() {
 			pause = 0
 			continue
 		}
-		b := g.shares.broker
+		s := g.shares
 		g.shares.storeFailures.Add(1)
-		if pause.wait(b.closing) && pause >= retryPause(time.Second) {
-			b.limitedLogger.Warn("cannot store the state of a share group", "group", g.id, "error", err)
+		if pause.wait(s.Closing) && pause >= retryPause(time.Second) {
+			s.LimitedLogger.Warn("cannot store the state of a share group", "group", g.id, "error", err)
 		}
 	}
 }
@@ -249,11 +253,11 @@ type shareStoreRequest struct {
 	States []group.ShareState
 }
 
-func (b *Broker) serveShareStore(ctx context.Context, r shareStoreRequest) (*group.ShareStored, error) {
+func (s *Service) serveShareStore(ctx context.Context, r shareStoreRequest) (*group.ShareStored, error) {
 	groupID := string(r.Group)
-	stored, err := AskGroup[*group.ShareStored](ctx, b, groupID, &group.StoreShare{GroupID: groupID, States: r.States})
-	if err == nil && slices.ContainsFunc(r.States, func(s group.ShareState) bool { return b.queueStarts.lacks(groupID, s) }) {
-		b.queueStarts.record(groupID)
+	stored, err := s.host.StoreShare(ctx, &group.StoreShare{GroupID: groupID, States: r.States})
+	if err == nil && slices.ContainsFunc(r.States, func(entry group.ShareState) bool { return s.starts.lacks(groupID, entry) }) {
+		s.RecordStart(groupID)
 	}
 	return stored, err
 }
@@ -261,17 +265,17 @@ func (b *Broker) serveShareStore(ctx context.Context, r shareStoreRequest) (*gro
 // store sends one request and returns the partitions that did not fit into it.
 func (g *shareGroup) store(batch []*sharePartition) (rest []*sharePartition, err error) {
 	const stateBytes = 64
-	b, request, bytes := g.shares.broker, shareStoreRequest{Group: []byte(g.id)}, 0
+	s, request, bytes := g.shares, shareStoreRequest{Group: []byte(g.id)}, 0
 	var sent []*sharePartition
 	for ; len(batch) > 0 && bytes < shareStoreBytesMax; batch = batch[1:] {
 		p := batch[0]
 		if p.mu.Lock(); p.ctx.Err() == nil {
-			s := group.ShareState{Topic: p.id.Topic, Partition: p.id.Partition, Token: p.token}
-			if b.Image().Finalized(meta.FeatureRedriveMarks) {
-				s.Marks = p.state.Marks()
+			entry := group.ShareState{Topic: p.id.Topic, Partition: p.id.Partition, Token: p.token}
+			if s.Image().Finalized(meta.FeatureRedriveMarks) {
+				entry.Marks = p.state.Marks()
 			}
-			s.Snapshot, s.Sequence = p.state.Snapshot()
-			request.States, sent, bytes = append(request.States, s), append(sent, p), bytes+stateBytes+len(g.id)+len(s.Snapshot)+len(s.Marks)
+			entry.Snapshot, entry.Sequence = p.state.Snapshot()
+			request.States, sent, bytes = append(request.States, entry), append(sent, p), bytes+stateBytes+len(g.id)+len(entry.Snapshot)+len(entry.Marks)
 		}
 		p.mu.Unlock()
 	}
@@ -280,7 +284,7 @@ func (g *shareGroup) store(batch []*sharePartition) (rest []*sharePartition, err
 	}
 	g.shares.stores.Add(1)
 	g.shares.storedBytes.Add(int64(bytes))
-	stored, err := callCoordinator(b.closing, b, g.id, b.calls.shareStore, request)
+	stored, err := callCoordinator(s.Closing, s, g.id, s.calls.shareStore, request)
 	if err == nil && (stored == nil || len(stored.Fenced) != len(sent)) {
 		err = errors.New("broker: malformed response from the coordinator")
 	}

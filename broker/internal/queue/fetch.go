@@ -1,4 +1,4 @@
-package broker
+package queue
 
 import (
 	"context"
@@ -22,41 +22,27 @@ const (
 	shareUnreadablePause = 10 * time.Second
 )
 
-// ShareFetch asks for records to work on.
-type ShareFetch struct {
-	// Partitions has no duplicates.
-	Partitions []SharePartition
-	// RecordsMax may be exceeded to finish a batch, unless Exact is set. BytesMax does not apply to the first batch.
-	RecordsMax, BytesMax int
-	// BatchSize is the preferred number of records in a share.Acquired; 0 is no limit.
-	BatchSize int
-	Exact     bool
-	// Wait is how long the fetch waits for its first record.
-	Wait time.Duration
-	// BlocksAcks says that the client sends no acknowledgement until the fetch returns, as in a Kafka share session.
-	// The fetch then ends early if records wait for one.
-	BlocksAcks bool
-	// AuthorizedIndex, unless 0, is the index of the metadata before the worker was authorized. Newer metadata may list
-	// another source of dead letters, so the fetch ends instead of acquiring letters that were read under it.
-	AuthorizedIndex uint64
+// Request has the fields of broker.ShareFetch, with the number of partitions in place of their list.
+type Request struct {
+	Partitions, RecordsMax, BytesMax, BatchSize int
+	Exact, BlocksAcks                           bool
+	Wait                                        time.Duration
+	AuthorizedIndex                             uint64
 }
 
-// ShareRecords is the result of a ShareFetch.
-type ShareRecords struct {
-	// Parts are the partitions that have records or an error.
-	Parts []SharePart
-	Bytes int
-	// Reauthorize says that the fetch ended because of ShareFetch.AuthorizedIndex.
+// Records has the fields of broker.ShareRecords, and keeps their batches in memory.
+type Records struct {
+	Parts       []Part
+	Bytes       int
 	Reauthorize bool
 
 	chunks    []*shareChunk
 	heldBytes int64
 }
 
-// SharePart is what a ShareFetch has acquired in one partition.
-type SharePart struct {
+// Part has the fields of broker.SharePart.
+type Part struct {
 	SharePartition
-	// Batches are whole batches in order, valid until ShareRecords.Release. Only the offsets in Acquired are locked.
 	Batches  [][]byte
 	Bytes    int
 	Acquired []share.Acquired
@@ -64,28 +50,30 @@ type SharePart struct {
 }
 
 // HeldBytes returns the memory that the batches occupy until Release.
-func (r *ShareRecords) HeldBytes() int64 { return r.heldBytes }
+func (r *Records) HeldBytes() int64 { return r.heldBytes }
 
 // Release gives back the memory of the batches.
-func (r *ShareRecords) Release() {
+func (r *Records) Release() {
 	for _, c := range r.chunks {
 		c.release()
 	}
 	r.chunks = nil
 }
 
-// shareFetch is a ShareFetch in progress.
+// shareFetch is a Request in progress.
 type shareFetch struct {
-	session  *ShareSession
-	broker   *Broker
+	session  *Session
+	service  *Service
 	request  share.Request
 	bytesMax int
-	result   *ShareRecords
+	result   Records
 	full     bool
 	woken    chan struct{}
 	visits   []shareVisit
 
 	authorizedIndex uint64
+	// firstPart saves an allocation for result.Parts.
+	firstPart [1]Part
 
 	// The last pass found these logs read to their ends, a load or barrier in progress, and a read to repeat.
 	watched         []engine.ReadPart
@@ -126,12 +114,11 @@ func (f *shareFetch) leaveOthers(p *sharePartition) {
 	}
 }
 
-// Fetch acquires records. It returns as soon as a partition has records or an error, or when q.Wait or ctx ends.
-func (s *ShareSession) Fetch(ctx context.Context, q ShareFetch) *ShareRecords {
-	b := s.group.shares.broker
-	f := &shareFetch{session: s, broker: b, bytesMax: min(q.BytesMax, b.fetchBytesMax), result: new(ShareRecords), woken: make(chan struct{}, 1),
+// Fetch implements broker.ShareSession.Fetch. partition returns each of the q.Partitions.
+func (s *Session) Fetch(ctx context.Context, q Request, partition func(int) SharePartition) Records {
+	f := &shareFetch{session: s, service: s.group.shares, bytesMax: min(q.BytesMax, s.group.shares.Options.FetchBytesMax), woken: make(chan struct{}, 1),
 		request: share.Request{Holder: s.holder, Records: int64(min(q.RecordsMax, math.MaxInt32)), Exact: q.Exact, BatchSize: int64(q.BatchSize)}, authorizedIndex: q.AuthorizedIndex}
-	if q.RecordsMax <= 0 {
+	if f.result.Parts = f.firstPart[:0]; q.RecordsMax <= 0 {
 		return f.result
 	}
 	s.mu.Lock()
@@ -140,9 +127,9 @@ func (s *ShareSession) Fetch(ctx context.Context, q ShareFetch) *ShareRecords {
 	// This delays an acknowledgement by at most a quarter of its job's duration, with a logarithmic number of fetches.
 	ackWait := max(time.Since(s.delivered)/4, time.Millisecond)
 	s.mu.Unlock()
-	visits := make([]shareVisit, len(q.Partitions))
+	visits := make([]shareVisit, q.Partitions)
 	for i := range visits {
-		visits[i].id = q.Partitions[(turn+i)%len(visits)]
+		visits[i].id = partition((turn + i) % len(visits))
 	}
 	f.visits = visits
 	defer func() {
@@ -182,7 +169,7 @@ func (f *shareFetch) wait(ctx context.Context, wait time.Duration) {
 	} else if len(f.watched) > 0 {
 		done := make(chan struct{})
 		read := &engine.Read{Parts: f.watched, BytesMax: 1, BytesMin: 1, Wait: wait, Aside: true, Done: func(*engine.Read) { close(done) }}
-		f.broker.engine.Read(read)
+		f.service.Engine.Read(read)
 		defer f.endWatch(read, done)
 		appended = done
 	}
@@ -201,7 +188,7 @@ func (f *shareFetch) endWatch(read *engine.Read, done <-chan struct{}) {
 	select {
 	case <-done:
 	default:
-		f.broker.engine.Cancel(read)
+		f.service.Engine.Cancel(read)
 		<-done
 	}
 	failed := false
@@ -214,7 +201,7 @@ func (f *shareFetch) endWatch(read *engine.Read, done <-chan struct{}) {
 }
 
 func (f *shareFetch) visit(ctx context.Context, v *shareVisit) {
-	part := SharePart{SharePartition: v.id}
+	part := Part{SharePartition: v.id}
 	if v.seat == nil {
 		v.seat, part.Err = f.session.seat(v.id)
 	}
@@ -236,7 +223,7 @@ func (f *shareFetch) visit(ctx context.Context, v *shareVisit) {
 }
 
 // acquire fills part if the fetch is first in the partition's queue.
-func (f *shareFetch) acquire(ctx context.Context, v *shareVisit, part *SharePart) error {
+func (f *shareFetch) acquire(ctx context.Context, v *shareVisit, part *Part) error {
 	p := v.seat.partition
 	ready := p.lock()
 	defer p.unlock()
@@ -253,8 +240,8 @@ func (f *shareFetch) acquire(ctx context.Context, v *shareVisit, part *SharePart
 		f.starting = true
 		return nil
 	}
-	topic, log, err := f.broker.ledPartition(p.id, p.leaderEpoch)
-	if errors.Is(err, ErrFencedLeaderEpoch) {
+	topic, log, err := f.service.ledPartition(p.id, p.leaderEpoch)
+	if errors.Is(err, node.ErrFencedLeaderEpoch) {
 		return errShareReload
 	}
 	if err != nil {
@@ -271,7 +258,7 @@ func (f *shareFetch) acquire(ctx context.Context, v *shareVisit, part *SharePart
 
 // scan goes through the batches that the state asks for, in offset order. REQUIRES: p is locked and ready. It is
 // unlocked during reads.
-func (f *shareFetch) scan(ctx context.Context, p *sharePartition, topic *Topic, log *engine.Log, part *SharePart) error {
+func (f *shareFetch) scan(ctx context.Context, p *sharePartition, topic *node.Topic, log *engine.Log, part *Part) error {
 	out := shareAppender{fetch: f, part: part, lastBase: -1}
 	var ends engine.Frontiers
 	var end int64
@@ -281,10 +268,10 @@ func (f *shareFetch) scan(ctx context.Context, p *sharePartition, topic *Topic, 
 		} else {
 			end = ends.HighWatermark
 		}
-		p.state.Trim(f.broker.tiers.PossibleLogStart(topic.local(), p.id.Partition, ends.Start))
+		p.state.Trim(f.service.tiers.PossibleLogStart(topic, p.id.Partition, ends.Start))
 	}
 	refresh()
-	guarded := f.broker.guardsCopies(topic)
+	guarded := f.service.GuardsCopies(topic)
 	for from, reads := p.scanStart(), 0; !f.session.isClosed() && ctx.Err() == nil; {
 		offset, ok := p.state.Want(from, end)
 		if !ok {
@@ -360,7 +347,7 @@ func (f *shareFetch) watch(p *sharePartition, log *engine.Log, end int64) {
 }
 
 // fill reads a chunk into the cache. If it returns true, p is still ready. REQUIRES: p is locked and ready.
-func (f *shareFetch) fill(ctx context.Context, p *sharePartition, topic *Topic, offset int64, remote bool) (bool, error) {
+func (f *shareFetch) fill(ctx context.Context, p *sharePartition, topic *node.Topic, offset int64, remote bool) (bool, error) {
 	s, slot, bytes := p.group.shares, cacheAhead, shareReadBytes
 	if next, _ := p.state.Position(); offset < next {
 		slot = cacheRetry
@@ -376,7 +363,7 @@ func (f *shareFetch) fill(ctx context.Context, p *sharePartition, topic *Topic, 
 	if p.unlock(); remote {
 		f.leaveOthers(p)
 	}
-	c, err := p.broker.readChunk(ctx, topic, p.id.Partition, offset, bytes, config)
+	c, err := p.service.readChunk(ctx, topic, p.id.Partition, offset, bytes, config)
 	if ready := p.lock(); c != nil && (!ready || p.config != config) {
 		c.release()
 		return false, nil
@@ -385,7 +372,7 @@ func (f *shareFetch) fill(ctx context.Context, p *sharePartition, topic *Topic, 
 		p.cache.put(s, slot, c)
 		p.sizes = c.sizes()
 	}
-	if errors.Is(err, ErrOffsetOutOfRange) { // retention has overtaken the read
+	if errors.Is(err, engine.ErrOffsetOutOfRange) { // retention has overtaken the read
 		err = nil
 	}
 	return c != nil, err
@@ -394,7 +381,7 @@ func (f *shareFetch) fill(ctx context.Context, p *sharePartition, topic *Topic, 
 // shareAppender adds batches to a part.
 type shareAppender struct {
 	fetch *shareFetch
-	part  *SharePart
+	part  *Part
 	// The last slice of the part is chunk.data[begin:end], and its last batch begins at offset lastBase.
 	chunk      *shareChunk
 	begin, end int32
@@ -402,7 +389,7 @@ type shareAppender struct {
 }
 
 func (a *shareAppender) fits(c *shareChunk, i int) bool {
-	r := a.fetch.result
+	r := &a.fetch.result
 	return r.Bytes == 0 || r.Bytes+int(c.bounds[i+1]-c.bounds[i]) <= a.fetch.bytesMax && (c == a.chunk || r.heldBytes < shareHeldBytesMax)
 }
 
@@ -410,7 +397,7 @@ func (a *shareAppender) add(c *shareChunk, i int) {
 	if c.batches[i].First == a.lastBase {
 		return // two chunks describe parts of this batch
 	}
-	r, part, begin, end := a.fetch.result, a.part, c.bounds[i], c.bounds[i+1]
+	r, part, begin, end := &a.fetch.result, a.part, c.bounds[i], c.bounds[i+1]
 	if c != a.chunk {
 		c.refs.Add(1)
 		r.chunks, r.heldBytes = append(r.chunks, c), r.heldBytes+c.heldBytes()

@@ -1,4 +1,4 @@
-package broker
+package queue
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/base/share"
 	"ringlog/meta"
@@ -18,14 +19,14 @@ const (
 	shareIdleChecks = 6
 	// shareQuietChecks is after how many periods without a store the owner checks that it has not been replaced.
 	shareQuietChecks = 3
-	// shareConfirmTimeout bounds the wait for a store. It covers a coordinator failover and is below the request
+	// ConfirmTimeout bounds the wait for a store. It covers a coordinator failover and is below the request
 	// timeout of clients.
-	shareConfirmTimeout = 15 * time.Second
+	ConfirmTimeout = 15 * time.Second
 )
 
 // sharePartition drives the share.Partition of one group and partition during one leader epoch.
 type sharePartition struct {
-	broker      *Broker
+	service     *Service
 	group       *shareGroup
 	id          SharePartition
 	leaderEpoch int32
@@ -62,19 +63,19 @@ type sharePartition struct {
 }
 
 func startSharePartition(g *shareGroup, id SharePartition, leaderEpoch int32) *sharePartition {
-	p := &sharePartition{broker: g.shares.broker, group: g, id: id, leaderEpoch: leaderEpoch, checked: time.Now()}
+	p := &sharePartition{service: g.shares, group: g, id: id, leaderEpoch: leaderEpoch, checked: time.Now()}
 	p.ctx, p.cancel = context.WithCancelCause(context.Background())
 	go p.load()
 	return p
 }
 
 // ledPartition returns the topic and log of a partition that this broker leads.
-func (b *Broker) ledPartition(id SharePartition, leaderEpoch int32) (*Topic, *engine.Log, error) {
-	topic, err := b.TopicByID(id.Topic)
+func (s *Service) ledPartition(id SharePartition, leaderEpoch int32) (*node.Topic, *engine.Log, error) {
+	topic, err := s.TopicByID(id.Topic)
 	if err != nil {
 		return nil, nil, err
 	}
-	log, err := b.leaderLog(topic, id.Partition, leaderEpoch)
+	log, err := s.LeaderLog(topic, id.Partition, leaderEpoch)
 	return topic, log, err
 }
 
@@ -83,7 +84,7 @@ func (p *sharePartition) lock() (ready bool) {
 	if p.mu.Lock(); p.state == nil || p.ctx.Err() != nil {
 		return false
 	}
-	now := p.broker.Now()
+	now := p.service.Now()
 	if c := p.group.config.Load(); c != p.config {
 		p.config = c
 		p.cache.drop(p.group.shares)
@@ -108,7 +109,7 @@ func (p *sharePartition) unlock() {
 		p.group.enqueue(p)
 	}
 	if at := p.state.NextMillis(); p.timerMillis == 0 || at < p.timerMillis {
-		now := p.broker.Now()
+		now := p.service.Now()
 		p.timerMillis = min(at, now+shareCheckInterval.Milliseconds())
 		wait := time.Duration(max(p.timerMillis-now, 1)) * time.Millisecond
 		if p.timer == nil {

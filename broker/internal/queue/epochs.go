@@ -1,4 +1,4 @@
-package broker
+package queue
 
 import (
 	"context"
@@ -9,6 +9,7 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/broker/internal/tiering"
+	"ringlog/coord"
 	"ringlog/engine"
 	"ringlog/group"
 	"ringlog/internal/base/share"
@@ -18,20 +19,20 @@ import (
 
 // shareLog gives a queue the leader epochs of a partition that this broker leads, including those in tiered storage.
 type shareLog struct {
-	broker                 *Broker
-	topic                  *Topic
+	service                *Service
+	topic                  *node.Topic
 	partition, leaderEpoch int32
 	local                  *engine.Log
 }
 
 func (l shareLog) start() int64 {
-	return l.broker.tiers.PossibleLogStart(l.topic.local(), l.partition, l.local.Frontiers().Start)
+	return l.service.tiers.PossibleLogStart(l.topic, l.partition, l.local.Frontiers().Start)
 }
 
 // rejoin moves a stored state back to where the log may differ from the one that it has read.
 func (l shareLog) rejoin(ctx context.Context, state *share.Partition, written *share.Written) error {
 	next, storedEpoch := state.Position()
-	if l.broker.tiers.MayRegain(l.topic.local(), l.partition, next, l.local.Frontiers().Start) {
+	if l.service.tiers.MayRegain(l.topic, l.partition, next, l.local.Frontiers().Start) {
 		return tiering.ErrRemoteUnchecked
 	}
 	end, err := state.CommonEnd(l.start(), l.local.Frontiers().Next, func(epoch int32) (int32, int64, error) {
@@ -41,7 +42,7 @@ func (l shareLog) rejoin(ctx context.Context, state *share.Partition, written *s
 		return err
 	}
 	if start := l.start(); storedEpoch < 0 && start < next && l.mayHaveLostEnd() {
-		l.broker.limitedLogger.Warn("a queue position without a leader epoch goes back to the log start because records may have been lost",
+		l.service.LimitedLogger.Warn("a queue position without a leader epoch goes back to the log start because records may have been lost",
 			"topic", l.topic.Name, "partition", l.partition, "offset", next, "remedy", "to start elsewhere, stop the workers and run ringlog queue reset")
 		end = start
 	}
@@ -49,7 +50,7 @@ func (l shareLog) rejoin(ctx context.Context, state *share.Partition, written *s
 		if end, err = l.endOfEpochs(ctx, l.lastKnownEpoch(written), limit); err != nil {
 			return err
 		} else if end < limit {
-			l.broker.limitedLogger.Warn("a queue position without a leader epoch goes back to records that may be newer than it",
+			l.service.LimitedLogger.Warn("a queue position without a leader epoch goes back to records that may be newer than it",
 				"topic", l.topic.Name, "partition", l.partition, "offset", next, "to", end,
 				"remedy", "to start elsewhere, stop the workers, upgrade all brokers and run ringlog queue reset")
 		}
@@ -63,7 +64,7 @@ func (l shareLog) rejoin(ctx context.Context, state *share.Partition, written *s
 // mayHaveLostEnd reports whether the log may ever have used offsets twice. A position without an epoch cannot show that
 // it is later than that: a reset erases the epoch of its leader, and each load by release 6d14751 renews the record.
 func (l shareLog) mayHaveLostEnd() bool {
-	return l.topic.Partitions[l.partition].UncleanEpoch > 0 || l.broker.restoredMillis() > 0
+	return l.topic.Partitions[l.partition].UncleanEpoch > 0 || l.service.restoredMillis() > 0
 }
 
 func (l shareLog) relaxed() bool { return l.topic.Config.FlushMessages > 1 }
@@ -97,13 +98,13 @@ func (l shareLog) epochBefore(ctx context.Context, offset int64) (int32, error) 
 
 // epochAt returns the epoch of a committed offset, or -1 if it was deleted.
 func (l shareLog) epochAt(ctx context.Context, offset int64) (int32, error) {
-	b, p := l.broker, &l.topic.Partitions[l.partition]
-	epoch, err := b.node.EpochAt(ctx, b.node.LogID(p), offset, p.LeaderEpoch)
+	s, p := l.service, &l.topic.Partitions[l.partition]
+	epoch, err := s.EpochAt(ctx, s.LogID(p), offset, p.LeaderEpoch)
 	if err != nil {
 		return -1, err
 	}
-	_, listedFrom, err := b.engine.EpochEnd(ctx, b.node.LogID(p), -1) // afterwards, since retention shortens the list
-	remote := b.node.RemoteLog(l.topic.local(), l.partition)
+	_, listedFrom, err := s.Engine.EpochEnd(ctx, s.LogID(p), -1) // afterwards, since retention shortens the list
+	remote := s.RemoteLog(l.topic, l.partition)
 	switch {
 	case err != nil || 0 <= listedFrom && listedFrom <= offset:
 		return epoch, err
@@ -112,11 +113,11 @@ func (l shareLog) epochAt(ctx context.Context, offset int64) (int32, error) {
 	case offset == remote.End-1:
 		return remote.EndEpoch, nil
 	}
-	f := b.fetchNow(ctx, l.topic, l.partition, offset, 1, false)
+	f := s.fetchNow(ctx, l.topic, l.partition, offset, 1)
 	defer f.Release()
 	epoch = -1
-	if err = f.Parts[0].Err; err == nil {
-		_, _, err = node.VisitAll(f.Parts[0].Batches, offset, func(batch record.Batch) (bool, error) {
+	if err = f.Err; err == nil {
+		_, _, err = node.VisitAll(f.Batches, offset, func(batch record.Batch) (bool, error) {
 			if batch.LastOffset() >= offset {
 				epoch = batch.LeaderEpoch()
 			}
@@ -124,7 +125,7 @@ func (l shareLog) epochAt(ctx context.Context, offset int64) (int32, error) {
 		})
 	}
 	if err == nil && epoch < 0 {
-		err = fmt.Errorf("%w: tiered storage has not returned offset %d", ErrUnreadable, offset)
+		err = fmt.Errorf("%w: tiered storage has not returned offset %d", engine.ErrUnreadable, offset)
 	}
 	return epoch, err
 }
@@ -132,7 +133,7 @@ func (l shareLog) epochAt(ctx context.Context, offset int64) (int32, error) {
 // epochEnd is a share.EpochEnd for the log below limit. The local log forgets the epochs that only tiered storage has,
 // so it searches there. If the log is intact, that takes one read.
 func (l shareLog) epochEnd(ctx context.Context, epoch int32, limit int64) (found int32, end int64, err error) {
-	found, end, err = l.broker.EpochEnd(ctx, l.topic, l.partition, l.leaderEpoch, epoch)
+	found, end, err = l.service.host.EpochEnd(ctx, l.topic, l.partition, l.leaderEpoch, epoch)
 	low, high := l.start(), min(end, limit)
 	if err != nil || end > l.local.Frontiers().Start || low >= high {
 		return found, end, err
@@ -163,9 +164,9 @@ type sharePosition struct {
 	Offset    int64
 }
 
-// resetEpochs asks the leaders for group.AlterShareOffsets.Epochs. A leader of an older release gives none.
-func (b *Broker) resetEpochs(ctx context.Context, offsets []group.ShareOffset) ([]int32, error) {
-	image, epochs, led := b.Image(), slices.Repeat([]int32{-1}, len(offsets)), map[int32][]int{}
+// ResetEpochs asks the leaders for group.AlterShareOffsets.Epochs. A leader of an older release gives none.
+func (s *Service) ResetEpochs(ctx context.Context, offsets []group.ShareOffset) ([]int32, error) {
+	image, epochs, led := s.Image(), slices.Repeat([]int32{-1}, len(offsets)), map[int32][]int{}
 	for i, o := range offsets {
 		if topic, ok := image.TopicByID(o.Topic); ok && o.Offset > 0 && o.Partition >= 0 && int(o.Partition) < len(topic.Partitions) {
 			leader := topic.Partitions[o.Partition].Leader
@@ -177,14 +178,14 @@ func (b *Broker) resetEpochs(ctx context.Context, offsets []group.ShareOffset) (
 		for _, i := range led[leader] {
 			request.Positions = append(request.Positions, sharePosition{offsets[i].Topic, offsets[i].Partition, offsets[i].Offset})
 		}
-		return b.calls.shareEpochs.Call(ctx, leader, request)
+		return s.calls.shareEpochs.Call(ctx, leader, request)
 	})
 	for leader, indexes := range led {
 		if errors.Is(failures[leader], rpc.ErrUnsupported) {
 			continue
 		}
 		if len(responses[leader]) != len(indexes) {
-			return nil, fmt.Errorf("%w: a reset needs the leader of each partition: %v", ErrCoordinatorUnavailable, failures[leader])
+			return nil, fmt.Errorf("%w: a reset needs the leader of each partition: %v", coord.ErrUnavailable, failures[leader])
 		}
 		for at, i := range indexes {
 			epochs[i] = responses[leader][at]
@@ -193,22 +194,82 @@ func (b *Broker) resetEpochs(ctx context.Context, offsets []group.ShareOffset) (
 	return epochs, nil
 }
 
-func (b *Broker) serveShareEpochs(ctx context.Context, r shareEpochsRequest) ([]int32, error) {
-	if err := b.node.AwaitIndex(ctx, r.ImageIndex); err != nil {
+func (s *Service) serveShareEpochs(ctx context.Context, r shareEpochsRequest) ([]int32, error) {
+	if err := s.AwaitIndex(ctx, r.ImageIndex); err != nil {
 		return nil, err
 	}
-	ctx, epochs := b.ShareConfirmation(ctx), make([]int32, len(r.Positions))
+	ctx, epochs := s.host.ShareConfirmation(ctx), make([]int32, len(r.Positions))
 	for i, at := range r.Positions {
-		topic, log, err := b.ledPartition(SharePartition{at.Topic, at.Partition}, LeaderEpochAny)
+		topic, log, err := s.ledPartition(SharePartition{at.Topic, at.Partition}, node.LeaderEpochAny)
 		if err == nil {
-			err = b.confirmLeader(ctx, topic.Topic, at.Partition)
+			err = s.host.ConfirmLeader(ctx, topic.Topic, at.Partition)
 		}
 		if err == nil {
-			epochs[i], err = shareLog{b, topic, at.Partition, LeaderEpochAny, log}.epochBefore(ctx, at.Offset)
+			epochs[i], err = shareLog{s, topic, at.Partition, node.LeaderEpochAny, log}.epochBefore(ctx, at.Offset)
 		}
 		if err != nil {
 			return nil, err
 		}
 	}
 	return epochs, nil
+}
+
+// lastKnownEpoch returns the last leader epoch that is known to have begun before a position without an epoch was
+// stored. A later one may have reused offsets: nothing records that a topic was once relaxed and lost its end.
+func (l shareLog) lastKnownEpoch(written *share.Written) (last int32) {
+	if l.relaxed() {
+		return 0
+	}
+	if l.topic.Mirror != nil {
+		last = l.topic.Mirror.PromotionEpoch // no loss precedes the first epoch of local writes
+	}
+	if written != nil && !l.service.Image().Clustered() { // each startup gives all partitions one epoch, above all earlier ones
+		last = max(last, written.CoordinatorEpoch)
+	}
+	return last
+}
+
+func isGapBatch(batch record.Batch) bool {
+	return batch.RecordCount() == 0 && batch.ProducerEpoch() == record.GapProducerEpoch
+}
+
+// markHoles adds to the gap batches the offsets without any batch, and those that a mirror has not copied. Other empty
+// batches cover unused or compacted offsets. It is for topics that are not compacted.
+func (c *shareChunk) markHoles(mirroredBelow int32) {
+	next := c.from
+	for i := range c.batches {
+		b := &c.batches[i]
+		end := b.First
+		if len(b.Holes) > 0 || b.Empty && b.Epoch < mirroredBelow {
+			end = b.Last + 1
+		}
+		if next < end {
+			b.Holes = []share.Hole{{First: next, Last: end - 1}}
+		}
+		next = b.Last + 1
+	}
+}
+
+// passEmpty moves a state that has gone back from offset before over the offsets without records. Their jobs are finished
+// or were counted when it went back. After a failed read the state stays, and they are counted again.
+func (l shareLog) passEmpty(ctx context.Context, state *share.Partition, before int64) {
+	next, _ := state.Position()
+	if next >= before || next < l.local.Frontiers().Start {
+		return
+	}
+	_ = l.service.ScanBy(ctx, l.local, next, 1, func(batch record.Batch) (bool, error) {
+		if batch.RecordCount() > 0 {
+			return false, nil
+		}
+		state.Pass(min(batch.LastOffset()+1, before), batch.LeaderEpoch())
+		return batch.LastOffset()+1 < before, nil
+	})
+}
+
+// unusedOffsets returns share.Partition.Unused.
+func unusedOffsets(topic *node.Topic, partition int32) (unused []share.Hole) {
+	for _, u := range topic.Partitions[partition].Unused {
+		unused = append(unused, share.Hole(u))
+	}
+	return unused
 }

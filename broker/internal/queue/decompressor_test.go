@@ -1,4 +1,4 @@
-package broker
+package queue
 
 import (
 	"runtime"
@@ -22,7 +22,7 @@ func TestLookupsWaitForADecompressor(t *testing.T) {
 	}
 	for name, lookUp := range map[string]func() error{
 		"timestamp":         func() error { _, _, _, err := node.FindTimestamp(batch, 1, 0); return err },
-		"largest timestamp": func() error { _, _, _, err := maxTimestamp(batch, 0); return err },
+		"largest timestamp": func() error { _, _, _, err := node.MaxTimestamp(batch, 0); return err },
 		"keys of a queue":   func() error { return new(shareChunk).list(batch, new(share.Batch), true) },
 		"dead letters": func() error {
 			_, err := (&sourceWalk{offsets: []int64{0}, visit: func(*deadletter.Record) bool { return true }}).scan(batch)

@@ -1,0 +1,444 @@
+package queue
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"ringlog/broker/internal/node"
+	"ringlog/engine"
+	"ringlog/group"
+	"ringlog/internal/base/queuetag"
+	"ringlog/internal/base/share"
+	"ringlog/internal/cluster/rpc"
+	"ringlog/internal/deadletter"
+	"ringlog/meta"
+	"ringlog/record"
+)
+
+// RedriveOffsetsMax bounds the offsets of one Redrive.
+const RedriveOffsetsMax = 10_000
+
+// Description has the fields of broker.Queue.
+type Description struct {
+	GroupID, State  string
+	Members         int
+	DeadLetterTopic string
+	// Partitions are sorted by topic and number.
+	Partitions []PartitionStatus
+}
+
+// PartitionStatus describes a share-partition.
+type PartitionStatus struct {
+	Topic                  string
+	TopicID                meta.TopicID `json:"-"`
+	Partition, LeaderEpoch int32
+	// Start is the first unfinished offset, or -1 if the group has no position yet. End is the log end, or -1.
+	Start, End int64
+	// Lag is Waiting + InFlight + BackedOff + DeadPending, or -1 if it is not known.
+	Lag                          int64
+	Waiting, InFlight, BackedOff int64
+	// DeadPending counts the records whose dead letters are not committed yet.
+	DeadPending int64
+	// Dead counts the rejected and exhausted records that were not re-driven, and Lost those that left the log
+	// unfinished. Both begin at the last reset.
+	Dead, Lost int64
+	// OldestMillis is the timestamp of the batch at Start, or -1.
+	OldestMillis int64
+	// DeadLetterError says why dead letters are not being written.
+	DeadLetterError string
+	// Error says why the leader has not described the partition. Only Start, Dead and Lost are set then.
+	Error string
+	// DeadLetterWarning, in the first partition of a topic, says why its dead letters get no copy.
+	DeadLetterWarning string `json:"-"`
+}
+
+type shareStatesResponse struct {
+	group.ShareStates
+	NoGroup bool
+}
+
+func (s *Service) serveShareStates(ctx context.Context, groupID []byte) (shareStatesResponse, error) {
+	stored, err := s.host.ListShareStates(ctx, string(groupID))
+	if err != nil {
+		return shareStatesResponse{}, err
+	}
+	return shareStatesResponse{*stored, stored.Err != nil}, nil
+}
+
+func (s *Service) ShareStates(ctx context.Context, groupID string) (stored group.ShareStates, err error) {
+	response, image := shareStatesResponse{NoGroup: true}, s.Image()
+	if err := image.RequireFeature(meta.FeatureQueues); err != nil {
+		return stored, err
+	}
+	if _, exists := image.Topic(meta.OffsetsTopic); exists {
+		response, err = callCoordinator(ctx, s, groupID, s.calls.shareStates, []byte(groupID))
+	}
+	if err == nil && response.NoGroup {
+		err = fmt.Errorf("%w: %q is not a share group", group.ErrGroupNotFound, groupID)
+	}
+	return response.ShareStates, err
+}
+
+// Describe implements Broker.DescribeQueue.
+func (s *Service) Describe(ctx context.Context, groupID string) (*Description, error) {
+	stored, err := s.ShareStates(ctx, groupID)
+	if err != nil {
+		return nil, err
+	}
+	stored.States = append(stored.States, stored.Unread...)
+	image, known := s.Image(), map[SharePartition]bool{}
+	for _, entry := range stored.States {
+		known[SharePartition{entry.Topic, entry.Partition}] = true
+	}
+	for _, name := range stored.Topics {
+		topic, exists := image.Topic(name)
+		for i := 0; exists && i < len(topic.Partitions); i++ {
+			if !known[SharePartition{topic.ID, int32(i)}] {
+				stored.States = append(stored.States, group.ShareState{Topic: topic.ID, Partition: int32(i)})
+			}
+		}
+	}
+	return &Description{GroupID: groupID, State: stored.State, Members: stored.Members, Partitions: s.withCopyWarnings(groupID, s.describeStates(ctx, groupID, stored.States)),
+		DeadLetterTopic: s.Defaults().ShareGroup(image.GroupConfigs(groupID)).DeadLetterTopic}, nil
+}
+
+func hasNoLetters(s group.ShareState) bool {
+	state, err := share.Restore(s.Snapshot)
+	return err != nil || state.Status(0, 0).DeadPending == 0
+}
+
+// describeStates asks the leaders. It leaves out deleted topics.
+func (s *Service) describeStates(ctx context.Context, groupID string, states []group.ShareState) (described []PartitionStatus) {
+	image, byLeader := s.Image(), map[int32][]group.ShareState{}
+	for _, entry := range states {
+		if topic, ok := image.TopicByID(entry.Topic); ok && int(entry.Partition) < len(topic.Partitions) {
+			leader := topic.Partitions[entry.Partition].Leader
+			byLeader[leader] = append(byLeader[leader], entry)
+		}
+	}
+	var calls sync.WaitGroup
+	var mu sync.Mutex
+	for leader, led := range byLeader {
+		calls.Go(func() {
+			rows, err := s.calls.shareStatus.Call(ctx, leader, shareStoreRequest{[]byte(groupID), led})
+			mu.Lock()
+			defer mu.Unlock()
+			for i, entry := range led {
+				var row PartitionStatus
+				if i < len(rows) {
+					row = rows[i]
+				} else {
+					row = DescribeStored(entry, err)
+				}
+				topic, _ := image.TopicByID(entry.Topic)
+				row.Topic, row.TopicID, row.Partition, row.LeaderEpoch = topic.Name, topic.ID, entry.Partition, topic.Partitions[entry.Partition].LeaderEpoch
+				described = append(described, row)
+			}
+		})
+	}
+	calls.Wait()
+	slices.SortFunc(described, func(x, y PartitionStatus) int {
+		return cmp.Or(cmp.Compare(x.Topic, y.Topic), cmp.Compare(x.Partition, y.Partition))
+	})
+	return described
+}
+
+// DescribeStored describes a share-partition whose log cannot be consulted because of err.
+func DescribeStored(s group.ShareState, err error) PartitionStatus {
+	row := PartitionStatus{Start: -1, End: -1, Lag: -1, OldestMillis: -1, Error: fmt.Sprint(err)}
+	if state, err := share.Restore(s.Snapshot); err == nil {
+		status := state.Status(0, 0)
+		row.Start, row.Dead, row.Lost = status.Start, status.Dead, status.Lost
+	}
+	return row
+}
+
+func (s *Service) serveShareStatus(ctx context.Context, r shareStoreRequest) ([]PartitionStatus, error) {
+	rows := make([]PartitionStatus, len(r.States))
+	for i, entry := range r.States {
+		var err error
+		if rows[i], err = s.shareStatus(ctx, string(r.Group), entry); err != nil {
+			rows[i] = DescribeStored(entry, err)
+		}
+	}
+	return rows, nil
+}
+
+// shareStatus uses the state in memory if it belongs to the current owner, and otherwise the stored one.
+func (s *Service) shareStatus(ctx context.Context, groupID string, entry group.ShareState) (row PartitionStatus, err error) {
+	id := SharePartition{entry.Topic, entry.Partition}
+	topic, log, err := s.ledPartition(id, node.LeaderEpochAny)
+	if err != nil {
+		return row, err
+	}
+	ends := log.Frontiers()
+	row = PartitionStatus{Start: -1, End: ends.HighWatermark, Lag: -1, OldestMillis: -1}
+	if len(entry.Snapshot) == 0 {
+		return row, nil
+	}
+	start := s.tiers.PossibleLogStart(topic, entry.Partition, ends.Start)
+	var status share.Status
+	live := false
+	if p := s.find(groupID, id); p != nil {
+		if live = p.lock() && p.token == entry.Token; live {
+			p.state.Trim(start)
+			if status = p.state.Status(s.Now(), row.End); p.lettersErr != nil && p.writingLetters {
+				row.DeadLetterError = p.lettersErr.Error()
+			}
+		}
+		p.unlock()
+	}
+	if !live {
+		state, err := share.Restore(entry.Snapshot)
+		if err != nil {
+			return row, err
+		}
+		if next, _ := state.Position(); next > ends.Start { // a position in tiered storage would cost a download
+			state.RestoreMarks(entry.Marks)
+			if err := (shareLog{s, topic, entry.Partition, node.LeaderEpochAny, log}).rejoin(ctx, state, entry.Written); err != nil {
+				return row, err
+			}
+		}
+		state.Unused = unusedOffsets(topic, entry.Partition)
+		state.Trim(start)
+		if status = state.Status(s.Now(), row.End); status.DeadPending > 0 {
+			_, _ = s.partition(groupID, id) // loading resumes the dead letters; the next description tries again
+		}
+	}
+	row.Start, row.Lag, row.Dead, row.Lost = status.Start, status.Lag(), status.Dead, status.Lost
+	row.Waiting, row.InFlight, row.BackedOff, row.DeadPending = status.Waiting, status.InFlight, status.BackedOff, status.DeadPending
+	if row.Lag > 0 {
+		row.OldestMillis = s.batchTimestamp(ctx, topic, log, entry.Partition, max(row.Start, start))
+	}
+	return row, nil
+}
+
+// batchTimestamp returns the largest timestamp of the batch at offset, or -1. In tiered storage it is that of the
+// record, once its block is cached.
+func (s *Service) batchTimestamp(ctx context.Context, topic *node.Topic, log *engine.Log, partition int32, offset int64) int64 {
+	if offset < log.Frontiers().Start {
+		if s.tiers.Tier != nil && topic.Config.Tier.Enabled {
+			if millis, ok := s.tiers.RemoteTimestamp(topic, partition, offset); ok {
+				return millis
+			}
+		}
+		return -1
+	}
+	read := &engine.Read{Parts: []engine.ReadPart{{Log: log, Offset: offset, BytesMax: 1}}, BytesMax: 1, Aside: true, SkipRemoved: true}
+	if s.AwaitRead(ctx, read) != nil {
+		return -1
+	}
+	defer read.Release()
+	if batches := read.Parts[0].Batches; len(batches) > 0 {
+		return record.Batch(batches[0]).MaxTimestamp()
+	}
+	return -1
+}
+
+type redriveRequest struct {
+	Group     []byte
+	Topic     [16]byte
+	Partition int32
+	share.Redrive
+	ImageIndex uint64
+}
+
+type redriveResponse struct {
+	share.Redriven
+	NoGroup bool
+}
+
+// Redrive implements Broker.RedriveWith.
+func (s *Service) Redrive(ctx context.Context, groupID string, id SharePartition, redrive share.Redrive) (share.Redriven, error) {
+	if offsets := slices.Concat(redrive.Offsets, redrive.Check); len(offsets) > RedriveOffsetsMax || !slices.IsSorted(offsets) || len(offsets) > 0 && offsets[0] < 0 || len(redrive.Checksums) > len(offsets) {
+		return share.Redriven{}, fmt.Errorf("%w: a re-drive takes up to %d offsets in ascending order", group.ErrInvalidRequest, RedriveOffsetsMax)
+	}
+	topic, err := s.TopicByID(id.Topic)
+	if err != nil {
+		return share.Redriven{}, err
+	}
+	partition, ok := topic.Partition(id.Partition)
+	if !ok {
+		return share.Redriven{}, node.ErrUnknownPartition
+	}
+	if _, err := s.ShareStates(ctx, groupID); err != nil {
+		return share.Redriven{}, err
+	}
+	if len(redrive.Offsets) == 0 && !dryRunIsHarmless(s.Image(), topic.Topic) {
+		return share.Redriven{}, nil // as a leader without dry runs responds
+	}
+	request := redriveRequest{[]byte(groupID), id.Topic, id.Partition, redrive, s.Image().Index}
+	response, err := s.calls.redrive.Call(ctx, partition.Leader, request)
+	switch {
+	case err != nil:
+		return share.Redriven{}, fmt.Errorf("%w: %v", ErrShareUnconfirmed, err)
+	case response.NoGroup:
+		return share.Redriven{}, fmt.Errorf("%w: %q has no position in %s-%d", group.ErrGroupNotFound, groupID, topic.Name, id.Partition)
+	}
+	return response.Redriven, nil
+}
+
+// dryRunIsHarmless is false for a mirrored topic that release 6d14751 may lead. That release ignores the offsets of a dry
+// run but loads the share-partition, which then stops following the mirror's source.
+func dryRunIsHarmless(image *meta.Image, source *meta.Topic) bool {
+	return source.Mirror == nil || !image.Clustered() || image.Finalized(meta.FeatureRedriveMarks)
+}
+
+func (s *Service) serveRedrive(ctx context.Context, r redriveRequest) (response redriveResponse, err error) {
+	if err := s.AwaitIndex(ctx, r.ImageIndex); err != nil {
+		return response, err
+	}
+	if result, done, err := s.previewRedrive(ctx, r); done || err != nil {
+		return redriveResponse{Redriven: result}, err
+	}
+	for err = errShareReload; err == errShareReload && ctx.Err() == nil; {
+		response.Redriven, err = s.redrive(ctx, string(r.Group), SharePartition{r.Topic, r.Partition}, r.Redrive)
+	}
+	if errors.Is(err, group.ErrGroupNotFound) {
+		return redriveResponse{NoGroup: true}, nil
+	}
+	return response, err
+}
+
+func (s *Service) redrive(ctx context.Context, groupID string, id SharePartition, redrive share.Redrive) (result share.Redriven, err error) {
+	p, err := s.partition(groupID, id)
+	if err == nil {
+		err = p.await(ctx, 0, nil)
+	}
+	if err != nil {
+		return result, err
+	}
+	topic, log, err := s.ledPartition(id, p.leaderEpoch)
+	if err != nil {
+		return result, err
+	}
+	end := log.Frontiers().Next
+	if err := p.findSources(topic, &redrive, end); err != nil {
+		return result, err
+	}
+	if !p.lock() {
+		p.unlock()
+		return result, context.Cause(p.ctx)
+	}
+	result, sequence := p.state.Redrive(redrive, s.tiers.PossibleLogStart(topic, id.Partition, log.Frontiers().Start), end)
+	p.idleChecks = 0
+	p.unlock()
+	return result, p.await(ctx, sequence, nil)
+}
+
+// findSources sets r.Found. If reads are slow, as from a remote store, it shortens r so that the call ends in time.
+func (p *sharePartition) findSources(topic *node.Topic, r *share.Redrive, end int64) error {
+	unread := slices.DeleteFunc(slices.Concat(r.Offsets, r.Check), func(offset int64) bool { return offset >= end })
+	r.Found = map[int64]uint32{}
+	began := time.Now()
+	walk := sourceWalk{offsets: unread, visit: func(source *deadletter.Record) bool {
+		r.Found[unread[0]], unread = source.Checksum(r.Checksums[unread[0]]), unread[1:]
+		return time.Since(began) < time.Second
+	}}
+	err := walk.run(p.ctx, p.service, topic, p.id.Partition)
+	if len(unread) > 0 {
+		later := func(offset int64) bool { return offset >= unread[0] }
+		r.Offsets, r.Check = slices.DeleteFunc(slices.Clone(r.Offsets), later), slices.DeleteFunc(slices.Clone(r.Check), later)
+	}
+	return err
+}
+
+// Finished counts the finished offsets after Start, or returns 0 if that is not known.
+func (p *PartitionStatus) Finished() int64 {
+	if p.Lag < 0 || p.Start < 0 {
+		return 0
+	}
+	return max(p.End-p.Start-p.Lag, 0)
+}
+
+// Export implements Broker.ExportQueue.
+func (s *Service) Export(ctx context.Context, groupID string) (map[meta.TopicID]queuetag.Exported, error) {
+	stored, err := s.ShareStates(ctx, groupID)
+	if err != nil {
+		return nil, err
+	}
+	image, led := s.Image(), map[int32][]group.ShareState{}
+	for _, entry := range stored.States {
+		if topic, ok := image.TopicByID(entry.Topic); ok && int(entry.Partition) < len(topic.Partitions) && len(entry.Snapshot) > 0 {
+			leader := topic.Partitions[entry.Partition].Leader
+			led[leader] = append(led[leader], entry)
+		}
+	}
+	responses, failures := rpc.Each(slices.Collect(maps.Keys(led)), func(leader int32) ([]queuetag.Progress, error) {
+		return s.calls.shareExport.Call(ctx, leader, led[leader])
+	})
+	exported := map[meta.TopicID]queuetag.Exported{}
+	for leader, states := range led {
+		for i, entry := range states {
+			if exported[entry.Topic] == nil {
+				exported[entry.Topic] = queuetag.Exported{}
+			}
+			if i < len(responses[leader]) {
+				exported[entry.Topic][entry.Partition] = responses[leader][i]
+			} else if !errors.Is(failures[leader], rpc.ErrUnsupported) {
+				exported[entry.Topic][entry.Partition] = queuetag.Progress{Error: fmt.Sprint("no response from its leader: ", failures[leader])}
+			}
+		}
+	}
+	return exported, nil
+}
+
+func (s *Service) serveShareExport(ctx context.Context, states []group.ShareState) ([]queuetag.Progress, error) {
+	ctx, rows := s.host.ShareConfirmation(ctx), make([]queuetag.Progress, len(states))
+	for i, entry := range states {
+		if state, err := s.peekShare(ctx, entry); err != nil {
+			rows[i].Error = err.Error()
+		} else {
+			rows[i].Progress = state.Progress()
+		}
+	}
+	return rows, nil
+}
+
+// peekShare compares a state with the log as a load would, since the log may have lost records after the last store.
+func (s *Service) peekShare(ctx context.Context, entry group.ShareState) (*share.Partition, error) {
+	topic, log, err := s.ledPartition(SharePartition{entry.Topic, entry.Partition}, node.LeaderEpochAny)
+	if err != nil {
+		return nil, err
+	}
+	state, err := share.Restore(entry.Snapshot)
+	if err != nil {
+		return nil, err
+	}
+	state.RestoreMarks(entry.Marks)
+	err = shareLog{s, topic, entry.Partition, node.LeaderEpochAny, log}.rejoin(ctx, state, entry.Written)
+	return state, err
+}
+
+// previewRedrive serves a dry run in a mirrored topic from the stored state, if no leader owns that. A load would stop
+// the share-partition from following the source.
+func (s *Service) previewRedrive(ctx context.Context, r redriveRequest) (result share.Redriven, done bool, err error) {
+	id := SharePartition{r.Topic, r.Partition}
+	topic, log, err := s.ledPartition(id, node.LeaderEpochAny)
+	if err != nil || topic.Mirror == nil || len(r.Offsets) > 0 {
+		return result, false, err
+	}
+	stored, err := s.ShareStates(ctx, string(r.Group))
+	at := slices.IndexFunc(stored.States, func(entry group.ShareState) bool {
+		return entry.Topic == r.Topic && entry.Partition == r.Partition && entry.Token == 0
+	})
+	if at < 0 {
+		return result, false, err
+	}
+	state, err := s.peekShare(ctx, stored.States[at])
+	if err != nil {
+		return result, false, err
+	}
+	reader, ends := sharePartition{service: s, id: id, ctx: ctx}, log.Frontiers()
+	if err := reader.findSources(topic, &r.Redrive, ends.Next); err != nil {
+		return result, false, err
+	}
+	result, _ = state.Redrive(r.Redrive, s.tiers.PossibleLogStart(topic, r.Partition, ends.Start), ends.Next)
+	return result, true, nil
+}

@@ -1,0 +1,160 @@
+package queue
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"ringlog/broker/internal/node"
+	"ringlog/group"
+	"ringlog/internal/base/share"
+	"ringlog/meta"
+)
+
+// Session is a worker of a share group on one broker, and the holder of its locks. It is safe for concurrent use.
+type Session struct {
+	group  *shareGroup
+	holder share.Holder
+	closed chan struct{}
+
+	mu    sync.Mutex
+	seats map[SharePartition]*shareSeat
+	// turn rotates the partition at which fetches begin.
+	turn int
+	// delivered is when a fetch last acquired records.
+	delivered time.Time
+}
+
+// shareSeat is a session's use of a share-partition.
+type shareSeat struct {
+	partition *sharePartition
+	// barrier is the sequence number of a store that must commit before the session gets records, or 0 before the
+	// first attempt. That store fails if the group was reset since the load. Guarded by partition.mu.
+	barrier uint64
+}
+
+// OpenSession starts a session, which the caller must close.
+func (s *Service) OpenSession(groupID string) (*Session, error) {
+	if groupID == "" || len(groupID) >= 1<<15 {
+		return nil, group.ErrInvalidGroupID
+	}
+	if err := s.Image().RequireFeature(meta.FeatureQueues); err != nil {
+		return nil, err
+	}
+	limit := node.ConfigInteger(s.Defaults(), "group.share.max.share.sessions")
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.sessions >= limit {
+		return nil, fmt.Errorf("%w: %d", ErrShareSessionLimit, limit)
+	}
+	g := s.groupLocked(groupID)
+	g.sessions++
+	s.sessions++
+	s.holders++
+	return &Session{group: g, holder: s.holders, closed: make(chan struct{}), seats: map[SharePartition]*shareSeat{}}, nil
+}
+
+func (s *Session) isClosed() bool {
+	select {
+	case <-s.closed:
+		return true
+	default:
+		return false
+	}
+}
+
+// Close ends waiting fetches and releases the session's locks. Closing again does nothing.
+func (s *Session) Close() {
+	g := s.group
+	g.shares.mu.Lock()
+	if s.isClosed() {
+		g.shares.mu.Unlock()
+		return
+	}
+	close(s.closed)
+	partitions := slices.Collect(maps.Values(g.partitions))
+	g.sessions--
+	g.shares.sessions--
+	g.maybeRemove()
+	g.shares.mu.Unlock()
+	g.plug()
+	defer g.unplug()
+	for _, p := range partitions {
+		if p.lock() {
+			p.state.ReleaseAll(s.holder)
+			p.wake()
+		}
+		p.unlock()
+	}
+}
+
+// Forget notes that the worker has stopped fetching from a partition. It keeps its locks there.
+func (s *Session) Forget(id SharePartition) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.seats, id)
+}
+
+// LockMillis returns the group's share.record.lock.duration.ms.
+func (s *Session) LockMillis() int32 { return int32(s.group.config.Load().LockMillis) }
+
+func (s *Session) seat(id SharePartition) (*shareSeat, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if seat := s.seats[id]; seat != nil && seat.partition.ctx.Err() == nil {
+		return seat, nil
+	}
+	delete(s.seats, id)
+	p, err := s.group.shares.partition(s.group.id, id)
+	if err != nil {
+		return nil, err
+	}
+	s.seats[id] = &shareSeat{partition: p}
+	return s.seats[id], nil
+}
+
+// Plug defers the group's next store until Unplug, so that the acknowledgements in between need one commit.
+func (s *Session) Plug() { s.group.plug() }
+
+// Unplug ends a Plug.
+func (s *Session) Unplug() { s.group.unplug() }
+
+// PendingAck is an acknowledgement that may not be durable yet.
+type PendingAck struct {
+	partition *sharePartition
+	sequence  uint64
+}
+
+// Acknowledge applies all acknowledgements for a partition or none, without waiting.
+func (s *Session) Acknowledge(id SharePartition, acks []share.Ack) (pending PendingAck, err error) {
+	shares := s.group.shares
+	if p := shares.find(s.group.id, id); p != nil {
+		defer p.unlock()
+		if p.lock() {
+			pending.partition, p.idleChecks = p, 0
+			pending.sequence, err = p.state.Acknowledge(s.holder, acks)
+			p.wake()
+			return pending, err
+		}
+	}
+	if _, _, err = shares.ledPartition(id, node.LeaderEpochAny); err != nil {
+		return pending, err
+	}
+	if err = share.CheckAcks(acks); err != nil {
+		return pending, err
+	}
+	return pending, fmt.Errorf("%w: the current leader of the partition has granted no locks", share.ErrNotHeld)
+}
+
+// Await waits until the acknowledgement is durable.
+func (a PendingAck) Await(ctx context.Context, deadline time.Time) error {
+	if a.sequence == 0 {
+		return nil
+	}
+	timeout := time.NewTimer(time.Until(deadline))
+	defer timeout.Stop()
+	return a.partition.await(ctx, a.sequence, timeout.C)
+}
