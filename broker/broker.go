@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/broker/internal/lagwatch"
 	"ringlog/broker/internal/node"
 	"ringlog/broker/internal/queue"
 	"ringlog/broker/internal/repairer"
@@ -124,6 +125,8 @@ type Broker struct {
 	// node has the view that requests see. Owner of the writes: the reconciler.
 	node  node.Node
 	calls peerCalls
+	// queueDescriptions is replaced by each lag round.
+	queueDescriptions atomic.Pointer[[]*Queue]
 	// replication is set by Start on a cluster member.
 	replication   atomic.Pointer[replication.Service]
 	followerReads bool
@@ -137,7 +140,7 @@ type Broker struct {
 	creating       creations
 	groups         groups
 	queues         *queue.Service
-	lag            lagWatch
+	lag            *lagwatch.Watch
 	txns           transactions
 	repair         *repairer.Service
 	hanging        hangingWatch
@@ -193,7 +196,6 @@ func New(o Options) *Broker {
 	b.reconciler.init(b)
 	b.checkers.init(b)
 	b.groups.init(b, givenNow)
-	b.lag.init(b, givenNow)
 	b.initParts()
 	b.stalls = b.newStallMonitor()
 	b.hanging.init(b)

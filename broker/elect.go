@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"ringlog/broker/internal/lagwatch"
 	"ringlog/broker/internal/node"
 	"ringlog/group"
 	"ringlog/internal/cluster/rpc"
@@ -213,7 +214,7 @@ type partitionCommits struct {
 func (b *Broker) commitsByPartition(ctx context.Context) map[PartitionName]partitionCommits {
 	ctx, cancel := context.WithTimeout(ctx, rpc.Survivors.Timeout/2)
 	defer cancel()
-	pages, _ := AskAllGroups[*group.PositionsPage](ctx, b, func() any { return &group.Positions{OffsetsMax: lagOffsetsMax} })
+	pages, _ := AskAllGroups[*group.PositionsPage](ctx, b, func() any { return &group.Positions{OffsetsMax: lagwatch.OffsetsMax} })
 	commits := make(map[PartitionName]partitionCommits)
 	for _, page := range pages {
 		for _, g := range page.Groups {

@@ -306,14 +306,14 @@ func (f *Fetch) readDone(read *engine.Read) {
 		}
 		if err != nil {
 			if !f.internal && errors.Is(err, engine.ErrOffsetOutOfRange) && from.Offset < from.Frontiers.Start {
-				f.broker.lag.fell(from.Log.ID(), from.Offset, start)
+				f.broker.lag.Fell(from.Log.ID(), from.Offset, start)
 			}
 			to.Err = err
 			to.countFetch()
 			continue
 		}
 		if !f.internal {
-			f.broker.lag.falls.read(from.Log.ID(), from.Offset)
+			f.broker.lag.Falls.Read(from.Log.ID(), from.Offset)
 		}
 		if !to.Diverges {
 			to.Batches, to.Bytes = from.Batches, from.Bytes

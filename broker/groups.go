@@ -103,7 +103,7 @@ func (g *groups) start() {
 // StopGroups answers whoever waits for other members of its group, and all later requests of groups, that this broker is
 // not the coordinator: a join may wait for minutes, and would hold up a stop for as long.
 func (b *Broker) StopGroups() {
-	b.lag.end()
+	b.lag.End()
 	b.queues.Stop()
 	if b.groups.runtime != nil {
 		b.groups.runtime.Close()

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"slices"
 
+	"ringlog/broker/internal/lagwatch"
 	"ringlog/broker/internal/node"
 	"ringlog/broker/internal/queue"
 	"ringlog/broker/internal/repairer"
 	"ringlog/broker/internal/tiering"
 	"ringlog/engine"
 	"ringlog/group"
+	"ringlog/internal/base/census"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/replication"
 	"ringlog/meta"
@@ -29,6 +31,8 @@ func (b *Broker) initParts() {
 	b.tiers = tiering.New(n, h, tiering.Options{Defaults: o.Defaults, LogDir: o.LogDir, ProducersMax: o.ProducersMax})
 	b.repair = repairer.New(n, h, repair)
 	b.queues = queue.New(n, h, b.tiers, queue.Options{CheckCopy: o.CheckCopy, DiskAcceptedMillis: o.DiskAcceptedMillis, FetchBytesMax: b.fetchBytesMax})
+	b.lag = lagwatch.New(n, h, b.tiers, b.queues, o.LagInterval, o.NowMillis)
+	b.queueDescriptions.Store(new([]*Queue))
 	b.calls.init(b)
 }
 
@@ -170,4 +174,28 @@ func (h host) Append(ctx context.Context, topic *node.Topic, partition int32, ba
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
+}
+
+func (h host) ListGroups(ctx context.Context, coordinator int32, r *census.List) (*census.Page, error) {
+	return awaitAnswer[*census.Page](ctx, h.groups.ask(coordinator, r))
+}
+
+func (h host) Positions(ctx context.Context, coordinator int32, r *census.PositionsOf) (*group.PositionsPage, error) {
+	return awaitAnswer[*group.PositionsPage](ctx, h.groups.ask(coordinator, r))
+}
+
+func (h host) NoteLoss(ctx context.Context, coordinator int32, r *group.LossTold) (*group.LossNoted, error) {
+	return awaitAnswer[*group.LossNoted](ctx, h.groups.ask(coordinator, r))
+}
+
+func (h host) Status(ctx context.Context, topic *node.Topic, partition int32) (engine.LogStatus, error) {
+	return h.Broker.Status(ctx, (*Topic)(topic), partition)
+}
+
+func (h host) PublishQueues(described []*queue.Description) {
+	var queues []*Queue
+	for _, d := range described {
+		queues = append(queues, exportQueue(d))
+	}
+	h.queueDescriptions.Store(&queues)
 }

@@ -1,27 +1,29 @@
 package broker
 
 import (
+	"context"
+
 	"ringlog/engine"
 	"ringlog/lag"
 	"ringlog/meta"
 )
 
+// Lag returns how far the groups that this broker coordinates were behind when it last looked.
+func (b *Broker) Lag() lag.Snapshot { return b.lag.Snapshot() }
+
+// ClusterLag is Lag for the groups of all brokers that respond. It does not say which those are; /v1/lag does.
+func (b *Broker) ClusterLag(ctx context.Context) lag.Snapshot { return b.lag.ClusterSnapshot(ctx) }
+
 // SelectLag is Lag for some groups; see lag.Monitor.Select.
 func (b *Broker) SelectLag(keep func(group string, reads func(topic string) bool) bool) lag.Snapshot {
-	w := &b.lag
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	snapshot := w.monitor.Select(keep)
-	snapshot.LeftOut = w.leftOut
-	return snapshot
+	return b.lag.Select(keep)
 }
 
 // LagTotals returns the total lag of each group that this broker coordinates.
-func (b *Broker) LagTotals() []lag.Total {
-	b.lag.mu.Lock()
-	defer b.lag.mu.Unlock()
-	return b.lag.monitor.Totals()
-}
+func (b *Broker) LagTotals() []lag.Total { return b.lag.Totals() }
+
+// Queues returns the queues that this broker coordinates, by id, as of the last lag round. They must not be modified.
+func (b *Broker) Queues() []*Queue { return *b.queueDescriptions.Load() }
 
 // CoordinatorNode returns the broker that coordinates a group, which may be meta.NoLeader. It returns false if the
 // offsets topic does not exist.
@@ -39,4 +41,11 @@ func (t *Topic) LocalFrontiers(partition int32) (engine.Frontiers, bool) {
 		return log.Frontiers(), true
 	}
 	return engine.Frontiers{}, false
+}
+
+// RetainedSince estimates the time from which retention.ms counts for the record at offset, which
+// has the given timestamp. Unless the topic counts from timestamps, that is the time of its append:
+// between the first and the last batch of its segment, whatever its producer's clock says.
+func (t *Topic) RetainedSince(status *engine.LogStatus, offset, timestamp int64) int64 {
+	return t.local().RetainedSince(status, offset, timestamp)
 }

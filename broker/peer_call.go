@@ -7,23 +7,18 @@ import (
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/replication"
 	"ringlog/internal/txn"
-	"ringlog/lag"
 )
 
 // peerCalls has the methods that this package serves.
 type peerCalls struct {
-	drain          rpc.Stub[drainNotice, struct{}]
-	handover       rpc.HandoverStub
-	survivors      rpc.Stub[[]PartitionName, []survivor]
-	leaderFaults   rpc.Stub[leaderFaultsRequest, leaderFaultsResponse]
-	logSurvey      rpc.Stub[[]replication.SurveyItem, []replication.LogSummary]
-	salvageCounts  rpc.Stub[struct{}, features.SalvageCounts]
-	verify         rpc.Stub[verifyRequest, verifyResponse]
-	markers        rpc.Stub[markersRequest, []txn.Partition]
-	lagObserve     rpc.Stub[lagQuery, []lag.PartitionLook]
-	lagObserveMany rpc.Stub[[]lagPosition, []*lag.PartitionLook]
-	lagVersions    rpc.Stub[rpc.Raw, rpc.Raw]
-	lagSnapshot    rpc.Stub[rpc.Raw, lag.Snapshot]
+	drain         rpc.Stub[drainNotice, struct{}]
+	handover      rpc.HandoverStub
+	survivors     rpc.Stub[[]PartitionName, []survivor]
+	leaderFaults  rpc.Stub[leaderFaultsRequest, leaderFaultsResponse]
+	logSurvey     rpc.Stub[[]replication.SurveyItem, []replication.LogSummary]
+	salvageCounts rpc.Stub[struct{}, features.SalvageCounts]
+	verify        rpc.Stub[verifyRequest, verifyResponse]
+	markers       rpc.Stub[markersRequest, []txn.Partition]
 }
 
 func (c *peerCalls) init(b *Broker) {
@@ -36,10 +31,6 @@ func (c *peerCalls) init(b *Broker) {
 	c.salvageCounts = rpc.Handle(e, rpc.Salvage, b.serveSalvageCounts)
 	c.verify = rpc.Handle(e, rpc.TxnVerify, b.serveVerify)
 	c.markers = rpc.Handle(e, rpc.TxnMarkers, b.serveMarkers)
-	c.lagObserve = rpc.Handle(e, rpc.LagObserve, b.lag.serveObserve)
-	c.lagObserveMany = rpc.Handle(e, rpc.LagObserveMany, b.lag.serveObserveMany)
-	c.lagVersions = rpc.Handle(e, rpc.LagVersions, b.lag.serveVersions)
-	c.lagSnapshot = rpc.Handle(e, rpc.LagSnapshot, func(context.Context, rpc.Raw) (lag.Snapshot, error) { return b.Lag(), nil })
 }
 
 // Peers returns the endpoint behind Cluster.Call and ServePeerCall, to which the other parts of a server add their methods.

@@ -106,7 +106,7 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	r.retry.Go(b.reportCreatedLogs)
 	r.retry.Go(b.recordReached)
 	b.queues.Start()
-	b.lag.start()
+	b.lag.Start()
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"ringlog/broker/internal/lagwatch"
 	"ringlog/broker/internal/node"
 	"ringlog/internal/base/limits"
 	"ringlog/meta"
@@ -9,17 +10,15 @@ import (
 // TableUses measures the bounded tables of the coordinators, the lag monitor and the metadata. lagSeriesMax is how many
 // pairs of group and topic get metrics. It waits for no coordinator. REQUIRES: the broker was started.
 func (b *Broker) TableUses(lagSeriesMax int) []limits.Use {
-	b.lag.mu.Lock()
-	needs := b.lag.needs
-	b.lag.mu.Unlock()
+	needs := b.lag.Needs()
 	uses := []limits.Use{
 		b.coordinatorUse(meta.TransactionsTopic, limits.TransactionalIDs, b.TransactionMetrics().HeldBytes.Load(), node.ConfigInteger(b.options.Defaults, "ringlog.transactions.max.bytes")),
 		b.coordinatorUse(meta.OffsetsTopic, limits.Groups, b.GroupMetrics().HeldBytes.Load(), b.options.GroupsBytesMax),
 		{Table: limits.ShareSessions, Used: b.queues.Sessions(), Max: node.ConfigInteger(b.Defaults(), "group.share.max.share.sessions")},
-		{Table: limits.LagSeries, Used: int64(needs.series), Max: int64(lagSeriesMax)},
-		{Table: limits.LagOffsets, Used: int64(needs.offsets), Max: lagOffsetsMax},
-		{Table: limits.LagUncommitted, Used: int64(needs.uncommitted), Max: lagUncommittedMax},
-		{Table: limits.LagQueues, Used: int64(needs.queuePartitions), Max: lagOffsetsMax},
+		{Table: limits.LagSeries, Used: int64(needs.Series), Max: int64(lagSeriesMax)},
+		{Table: limits.LagOffsets, Used: int64(needs.Offsets), Max: lagwatch.OffsetsMax},
+		{Table: limits.LagUncommitted, Used: int64(needs.Uncommitted), Max: lagwatch.UncommittedMax},
+		{Table: limits.LagQueues, Used: int64(needs.QueuePartitions), Max: lagwatch.OffsetsMax},
 	}
 	return append(uses, b.Image().TableUses(b.options.NodeID)...)
 }

@@ -136,3 +136,16 @@ func tieredLogConfig(c meta.TopicConfig) engine.LogConfig {
 	}
 	return config
 }
+
+// RetainedSince implements broker.Topic.RetainedSince.
+func (t *Topic) RetainedSince(status *engine.LogStatus, offset, timestamp int64) int64 {
+	if t.Config.RetentionByRecord && timestamp >= 0 {
+		return timestamp
+	}
+	for i := range status.Segments {
+		if s := &status.Segments[i]; offset < s.NextOffset && s.AppendedMillis > 0 {
+			return min(max(timestamp, s.CreatedMillis), s.AppendedMillis)
+		}
+	}
+	return timestamp
+}

@@ -1,8 +1,9 @@
-package broker
+package lagwatch
 
 import (
 	"context"
 	"math"
+	"sync"
 	"time"
 
 	"ringlog/broker/internal/node"
@@ -13,10 +14,10 @@ import (
 	"ringlog/record"
 )
 
-// lagLook looks at logs for lagWatch, whose goroutine it belongs to.
+// lagLook looks at logs for Watch, whose goroutine it belongs to.
 type lagLook struct {
-	broker *Broker
-	since  time.Time // the last pause
+	watch *Watch
+	since time.Time // the last pause
 	// logs are the logs that some group is behind in, as they were when this round first needed them.
 	logs map[engine.LogID]*engine.LogStatus
 	// timestamps are those that this round needed, earlier those of the one before: records do not change, so a
@@ -57,8 +58,8 @@ func (l *lagLook) uncommitted(g *group.GroupPositions) (total int) {
 }
 
 // topic returns the topic that a group reads, nil if it is gone.
-func (l *lagLook) topic(positions *group.TopicPositions) *Topic {
-	topic, err := l.broker.Topic([]byte(positions.Topic))
+func (l *lagLook) topic(positions *group.TopicPositions) *node.Topic {
+	topic, err := l.watch.Topic([]byte(positions.Topic))
 	if err != nil || positions.ID != (meta.TopicID{}) && positions.ID != topic.ID {
 		return nil
 	}
@@ -130,9 +131,9 @@ func lagActivity(from *group.Activity) lag.Activity {
 }
 
 // observe looks at one log from where a group stands. What cannot be read now stays unknown.
-func (l *lagLook) observe(ctx context.Context, topic *Topic, partition int32, log *engine.Log, committed int64) lag.Observation {
+func (l *lagLook) observe(ctx context.Context, topic *node.Topic, partition int32, log *engine.Log, committed int64) lag.Observation {
 	frontiers := log.Frontiers()
-	o := lag.Observation{Committed: committed, Start: l.broker.LogStart(topic, partition, frontiers.Start), End: frontiers.HighWatermark, At: l.broker.lag.now()}
+	o := lag.Observation{Committed: committed, Start: l.watch.tiers.LogStart(topic, partition, frontiers.Start), End: frontiers.HighWatermark, At: l.watch.now()}
 	if committed < 0 {
 		return o // nobody knows which record is next
 	}
@@ -175,28 +176,13 @@ func (l *lagLook) observe(ctx context.Context, topic *Topic, partition int32, lo
 	return o
 }
 
-// RetainedSince estimates the time from which retention.ms counts for the record at offset, which
-// has the given timestamp. Unless the topic counts from timestamps, that is the time of its append:
-// between the first and the last batch of its segment, whatever its producer's clock says.
-func (t *Topic) RetainedSince(status *engine.LogStatus, offset, timestamp int64) int64 {
-	if t.Config.RetentionByRecord && timestamp >= 0 {
-		return timestamp
-	}
-	for i := range status.Segments {
-		if s := &status.Segments[i]; offset < s.NextOffset && s.AppendedMillis > 0 {
-			return min(max(timestamp, s.CreatedMillis), s.AppendedMillis)
-		}
-	}
-	return timestamp
-}
-
 // log describes a log, or returns nil.
-func (l *lagLook) log(ctx context.Context, topic *Topic, partition int32, id engine.LogID) *engine.LogStatus {
+func (l *lagLook) log(ctx context.Context, topic *node.Topic, partition int32, id engine.LogID) *engine.LogStatus {
 	if known, ok := l.logs[id]; ok {
 		return known
 	}
 	l.pause(ctx)
-	status, err := l.broker.Status(ctx, topic, partition)
+	status, err := l.watch.host.Status(ctx, topic, partition)
 	if err != nil {
 		l.logs[id] = nil
 		return nil
@@ -206,10 +192,10 @@ func (l *lagLook) log(ctx context.Context, topic *Topic, partition int32, id eng
 }
 
 // timestamp reads the timestamp of the first record from offset on; ok is false where there is none now.
-func (l *lagLook) timestamp(ctx context.Context, topic *Topic, partition int32, log *engine.Log, offset int64) (millis int64, ok bool) {
+func (l *lagLook) timestamp(ctx context.Context, topic *node.Topic, partition int32, log *engine.Log, offset int64) (millis int64, ok bool) {
 	key := lagRecord{log.ID(), offset}
-	if millis, ok = l.knownTimestamp(key); !ok && l.broker.tiers.Tier != nil && offset < log.Frontiers().Start {
-		millis, ok = l.broker.tiers.RemoteTimestamp(topic.local(), partition, offset)
+	if millis, ok = l.knownTimestamp(key); !ok && l.watch.tiers.Tier != nil && offset < log.Frontiers().Start {
+		millis, ok = l.watch.tiers.RemoteTimestamp(topic, partition, offset)
 	} else if !ok {
 		l.pause(ctx)
 		millis, ok = l.read(ctx, log, offset)
@@ -230,7 +216,7 @@ func (l *lagLook) knownTimestamp(key lagRecord) (millis int64, ok bool) {
 // read asks for a byte and gets the batch that holds it (KIP-74).
 func (l *lagLook) read(ctx context.Context, log *engine.Log, offset int64) (millis int64, ok bool) {
 	read := &engine.Read{Parts: []engine.ReadPart{{Log: log, Offset: offset, BytesMax: 1}}, BytesMax: 1, Aside: true, SkipRemoved: true}
-	if err := l.broker.node.AwaitRead(ctx, read); err != nil {
+	if err := l.watch.AwaitRead(ctx, read); err != nil {
 		return 0, false // retention has passed it, or the log is closed or damaged: the next round sees
 	}
 	defer read.Release()
@@ -258,5 +244,78 @@ func (l *lagLook) pause(ctx context.Context) {
 	if time.Since(l.since) >= lagBusyMax {
 		node.Sleep(ctx, lagPause)
 		l.since = time.Now()
+	}
+}
+
+// lagLoadsMax is how many logs are read at a time. The shard then serves them with one wakeup.
+const lagLoadsMax = 16
+
+// lagLoad is what lagLook.observe needs from the engine for one position.
+type lagLoad struct {
+	topic     *node.Topic
+	partition int32
+	log       *engine.Log
+	offset    int64
+
+	status  *engine.LogStatus
+	millis  int64
+	stamped bool
+}
+
+// load fills the caches of lagLook.observe for the positions that this broker leads. observe repeats what fails here.
+func (l *lagLook) load(ctx context.Context, positions []lagPosition) {
+	w, loads := l.watch, make([]lagLoad, 0, lagLoadsMax)
+	for _, at := range positions {
+		topic, err := w.TopicByID(at.Topic)
+		if err != nil {
+			continue
+		}
+		log, err := w.LeaderLog(topic, at.Partition, node.LeaderEpochAny)
+		if err != nil {
+			continue
+		}
+		if frontiers := log.Frontiers(); at.Offset < frontiers.Start || at.Offset >= frontiers.HighWatermark {
+			continue
+		}
+		load := lagLoad{topic: topic, partition: at.Partition, log: log, offset: at.Offset, status: l.logs[log.ID()]}
+		if load.millis, load.stamped = l.knownTimestamp(lagRecord{log.ID(), at.Offset}); load.stamped && load.status != nil {
+			continue
+		}
+		if loads = append(loads, load); len(loads) == lagLoadsMax {
+			l.runLoads(ctx, loads)
+			loads = loads[:0]
+		}
+	}
+	l.runLoads(ctx, loads)
+}
+
+func (l *lagLook) runLoads(ctx context.Context, loads []lagLoad) {
+	if len(loads) == 0 || ctx.Err() != nil {
+		return
+	}
+	l.pause(ctx)
+	var running sync.WaitGroup
+	for i := range loads {
+		load := &loads[i]
+		running.Go(func() {
+			if !load.stamped {
+				load.millis, load.stamped = l.read(ctx, load.log, load.offset)
+			}
+			if load.status != nil {
+				return
+			}
+			if status, err := l.watch.host.Status(ctx, load.topic, load.partition); err == nil {
+				load.status = &status
+			}
+		})
+	}
+	running.Wait()
+	for _, load := range loads {
+		if load.status != nil {
+			l.logs[load.log.ID()] = load.status
+		}
+		if load.stamped {
+			l.timestamps[lagRecord{load.log.ID(), load.offset}] = load.millis
+		}
 	}
 }

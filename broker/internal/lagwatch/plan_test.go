@@ -1,4 +1,4 @@
-package broker
+package lagwatch
 
 import (
 	"fmt"
@@ -15,7 +15,7 @@ func TestLagPlanPrefersMembersAndThenRecentUse(t *testing.T) {
 		{census.Usage{GroupID: "y", HasMembers: true}, 0},
 		{census.Usage{GroupID: "z", Offsets: 1, HasMembers: true}, 1},
 	}, 10)
-	if got, want := fmt.Sprint(plan.pages), "[{1 true [x z] 5} {0 true [y] 1} {0 false [manual] 4}]"; got != want || plan.leftOut != 4 || plan.needs.offsets != 6 {
+	if got, want := fmt.Sprint(plan.pages), "[{1 true [x z] 5} {0 true [y] 1} {0 false [manual] 4}]"; got != want || plan.leftOut != 4 || plan.needs.Offsets != 6 {
 		t.Errorf("%+v, want the pages %s", plan, want)
 	}
 }

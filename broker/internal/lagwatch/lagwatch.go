@@ -1,4 +1,8 @@
-package broker
+// Package lagwatch owns the sampling of consumer lag: the rounds over the groups and queues that this broker coordinates, the
+// observations that it serves to other coordinators, and the fetches of deleted offsets. Package lag judges the samples.
+//
+// The exported methods of Watch are safe for concurrent use, except Round.
+package lagwatch
 
 import (
 	"cmp"
@@ -10,18 +14,21 @@ import (
 	"time"
 
 	"ringlog/broker/internal/node"
+	"ringlog/broker/internal/queue"
+	"ringlog/broker/internal/tiering"
 	"ringlog/engine"
 	"ringlog/group"
 	"ringlog/internal/base/census"
+	"ringlog/internal/cluster/rpc"
 	"ringlog/lag"
 	"ringlog/meta"
 )
 
 const (
-	// lagOffsetsMax bounds the committed offsets that are watched, and so what is remembered of them: about 1 KB each.
-	lagOffsetsMax = 65_536
-	// lagUncommittedMax bounds the partitions without a commit that are watched beside them.
-	lagUncommittedMax = 16_384
+	// OffsetsMax bounds the committed offsets that are watched, and so what is remembered of them: about 1 KB each.
+	OffsetsMax = 65_536
+	// UncommittedMax bounds the partitions without a commit that are watched beside them.
+	UncommittedMax = 16_384
 	// lagPageOffsets is how many offsets a coordinator hands out at a time; others wait for it meanwhile.
 	lagPageOffsets = 4096
 	// lagBusyMax is how long logs are looked at before lagPause lets others go first: a tenth of one processor at most.
@@ -35,7 +42,26 @@ const (
 	lagNoteTimeout = 5 * time.Second
 )
 
-// lagWatch looks at how far the groups that this broker coordinates are behind, and tells operators before it costs
+// Host is what the lag monitor needs from the broker.
+type Host interface {
+	// These ask the coordinator of a partition of the offsets topic.
+	ListGroups(ctx context.Context, coordinator int32, r *census.List) (*census.Page, error)
+	Positions(ctx context.Context, coordinator int32, r *census.PositionsOf) (*group.PositionsPage, error)
+	NoteLoss(ctx context.Context, coordinator int32, r *group.LossTold) (*group.LossNoted, error)
+	ListQueues(context.Context) ([]*group.Listed, error)
+	// PublishQueues takes the queues of a round, sorted by id.
+	PublishQueues([]*queue.Description)
+	Status(ctx context.Context, topic *node.Topic, partition int32) (engine.LogStatus, error)
+}
+
+type peerCalls struct {
+	lagObserve     rpc.Stub[lagQuery, []lag.PartitionLook]
+	lagObserveMany rpc.Stub[[]lagPosition, []*lag.PartitionLook]
+	lagVersions    rpc.Stub[rpc.Raw, rpc.Raw]
+	lagSnapshot    rpc.Stub[rpc.Raw, lag.Snapshot]
+}
+
+// Watch looks at how far the groups that this broker coordinates are behind, and tells operators before it costs
 // them records:
 //
 //	coordinators ──committed offsets──▶ look ──▶ lag.Monitor ──events──▶ log
@@ -43,8 +69,15 @@ const (
 //
 // One goroutine does it, with pauses: a round over many groups takes longer than the interval, and nobody else waits
 // for it. Topics in which neither the group's offsets nor the logs have changed are not observed again.
-type lagWatch struct {
-	broker *Broker
+type Watch struct {
+	*node.Node
+	// Interval is the time between rounds. It does not change after New, except in tests.
+	Interval time.Duration
+	host     Host
+	tiers    *tiering.Service
+	queues   *queue.Service
+	calls    peerCalls
+
 	// now is the time of a look. The system's has a reading of the monotonic clock beside it, by which looks are told apart: when the wall
 	// clock is put right a group has not stood still for that long, and speeds and pauses between warnings stay what they are. Only the age
 	// of records goes by the wall clock.
@@ -53,13 +86,12 @@ type lagWatch struct {
 	ending  context.Context
 	cancel  context.CancelFunc
 	hurry   chan struct{} // has one when a consumer asked for what retention has deleted
-	falls   falls
+	Falls   Falls
 
 	mu      sync.Mutex // guards what follows
 	monitor *lag.Monitor
 	leftOut int
-	needs   lagNeeds
-	queues  []*Queue
+	needs   Needs
 
 	look lagLook // of the goroutine
 	// queuesUsed has when the goroutine last saw members in each queue, or first saw the queue.
@@ -74,26 +106,31 @@ type lagWatch struct {
 	}
 }
 
-// init takes Options.NowMillis as it was given.
-func (w *lagWatch) init(b *Broker, nowMillis func() int64) {
-	w.broker, w.monitor, w.now = b, lag.NewMonitor(), time.Now
+// New registers the peer calls of the lag monitor. It takes the broker's Options.NowMillis as it was given.
+func New(n *node.Node, host Host, tiers *tiering.Service, queues *queue.Service, interval time.Duration, nowMillis func() int64) *Watch {
+	w := &Watch{Node: n, Interval: interval, host: host, tiers: tiers, queues: queues, monitor: lag.NewMonitor(), now: time.Now}
 	if nowMillis != nil {
 		w.now = func() time.Time { return time.UnixMilli(nowMillis()) }
 	}
-	w.look.broker, w.hurry = b, make(chan struct{}, 1)
-	w.forPeers.look.broker = b
-	w.ending, w.cancel = context.WithCancel(b.closing)
+	w.look.watch, w.hurry = w, make(chan struct{}, 1)
+	w.forPeers.look.watch = w
+	w.ending, w.cancel = context.WithCancel(n.Closing)
+	w.calls.lagObserve = rpc.Handle(&n.Peers, rpc.LagObserve, w.serveObserve)
+	w.calls.lagObserveMany = rpc.Handle(&n.Peers, rpc.LagObserveMany, w.serveObserveMany)
+	w.calls.lagVersions = rpc.Handle(&n.Peers, rpc.LagVersions, w.serveVersions)
+	w.calls.lagSnapshot = rpc.Handle(&n.Peers, rpc.LagSnapshot, func(context.Context, rpc.Raw) (lag.Snapshot, error) { return w.Snapshot(), nil })
+	return w
 }
 
-func (w *lagWatch) start() {
-	if w.broker.options.LagInterval > 0 {
+func (w *Watch) Start() {
+	if w.Interval > 0 {
 		w.running.Go(w.run)
 	}
 }
 
-// end returns when nothing is looked at any more, and what was told is noted. A disk that does not answer holds up a look until the
+// End returns when nothing is looked at any more, and what was told is noted. A disk that does not answer holds up a look until the
 // engine closes, but not the stop of the broker.
-func (w *lagWatch) end() {
+func (w *Watch) End() {
 	w.cancel()
 	ended := make(chan struct{})
 	go func() {
@@ -108,19 +145,19 @@ func (w *lagWatch) end() {
 	}
 }
 
-// fell has the groups looked at now: a consumer has found that its records are gone, for start is the first that is left. It is
+// Fell has the groups looked at now: a consumer has found that its records are gone, for start is the first that is left. It is
 // about to go on behind them and to commit there, and a group that was not looked at before has no position to compare that with.
-func (w *lagWatch) fell(log engine.LogID, offset, start int64) {
-	w.falls.fell(w.now(), log, offset, start)
+func (w *Watch) Fell(log engine.LogID, offset, start int64) {
+	w.Falls.fell(w.now(), log, offset, start)
 	select {
 	case w.hurry <- struct{}{}:
 	default:
 	}
 }
 
-func (w *lagWatch) run() {
+func (w *Watch) run() {
 	ctx := w.ending
-	ticker := time.NewTicker(w.broker.options.LagInterval)
+	ticker := time.NewTicker(w.Interval)
 	defer ticker.Stop()
 	var hastened time.Time
 	for {
@@ -132,13 +169,12 @@ func (w *lagWatch) run() {
 			node.Sleep(ctx, lagHurryInterval-time.Since(hastened))
 			hastened = time.Now()
 		}
-		w.round(ctx)
+		w.Round(ctx)
 	}
 }
 
-// Lag returns how far the groups that this broker coordinates were behind when it last looked.
-func (b *Broker) Lag() lag.Snapshot {
-	w := &b.lag
+// Snapshot implements Broker.Lag.
+func (w *Watch) Snapshot() lag.Snapshot {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	snapshot := w.monitor.Snapshot()
@@ -146,18 +182,17 @@ func (b *Broker) Lag() lag.Snapshot {
 	return snapshot
 }
 
-// round looks at all groups once.
-func (w *lagWatch) round(ctx context.Context) {
-	b := w.broker
-	topic, ok := b.Image().Topic(meta.OffsetsTopic)
+// Round looks at all groups once.
+func (w *Watch) Round(ctx context.Context) {
+	topic, ok := w.Image().Topic(meta.OffsetsTopic)
 	if !ok {
 		return
 	}
 	w.look.begin()
 	w.look.versions = map[int32]leaderVersions{}
-	w.falls.expire(w.now())
+	w.Falls.expire(w.now())
 	candidates, isWhole := w.census(ctx, topic)
-	plan := planLag(candidates, lagOffsetsMax)
+	plan := planLag(candidates, OffsetsMax)
 	isWhole = w.lookAtGroups(ctx, &plan) && isWhole
 	if ctx.Err() != nil {
 		return
@@ -171,16 +206,16 @@ func (w *lagWatch) round(ctx context.Context) {
 	summary, due := w.monitor.Summarize(w.now())
 	w.mu.Unlock()
 	if due {
-		b.log.Warn("groups without members are falling behind retention; see ringlog lag, and delete those that are abandoned",
+		w.Logger.Warn("groups without members are falling behind retention; see ringlog lag, and delete those that are abandoned",
 			"groups", summary.Groups, "lost_records", summary.LostRecords, "examples", strings.Join(summary.Examples, ", "))
 	}
 }
 
 // lookAtGroups monitors the groups of a plan, and completes its counts. It reports whether all coordinators responded.
-func (w *lagWatch) lookAtGroups(ctx context.Context, plan *lagPlan) (complete bool) {
-	room, complete := lagUncommittedMax, true
+func (w *Watch) lookAtGroups(ctx context.Context, plan *lagPlan) (complete bool) {
+	room, complete := UncommittedMax, true
 	for _, planned := range plan.pages {
-		page, err := awaitAnswer[*group.PositionsPage](ctx, w.broker.groups.ask(planned.coordinator, &census.PositionsOf{GroupIDs: planned.groups}))
+		page, err := w.host.Positions(ctx, planned.coordinator, &census.PositionsOf{GroupIDs: planned.groups})
 		if err != nil {
 			complete = false
 			continue
@@ -200,10 +235,10 @@ func (w *lagWatch) lookAtGroups(ctx context.Context, plan *lagPlan) (complete bo
 				return false
 			}
 			if g.Activity.Members == 0 {
-				look.UsedAt = time.UnixMilli(cmp.Or(plan.usedMillis[g.GroupID], w.broker.Now())) // the last member may just have left
+				look.UsedAt = time.UnixMilli(cmp.Or(plan.usedMillis[g.GroupID], w.Now())) // the last member may just have left
 			} else {
-				plan.needs.uncommitted += uncommitted
-				plan.needs.series += max(len(look.Topics), 1)
+				plan.needs.Uncommitted += uncommitted
+				plan.needs.Series += max(len(look.Topics), 1)
 			}
 			w.take(planned.coordinator, look)
 		}
@@ -212,7 +247,7 @@ func (w *lagWatch) lookAtGroups(ctx context.Context, plan *lagPlan) (complete bo
 }
 
 // take hands a look to the monitor and tells operators what it says.
-func (w *lagWatch) take(coordinator int32, look *lag.GroupLook) {
+func (w *Watch) take(coordinator int32, look *lag.GroupLook) {
 	w.mu.Lock()
 	events := w.monitor.Step(w.now(), look)
 	w.mu.Unlock()
@@ -225,14 +260,14 @@ func (w *lagWatch) take(coordinator int32, look *lag.GroupLook) {
 		// Told first and noted then: a crash in between tells it twice, the other way round it would be silent.
 		ctx, cancel := context.WithTimeout(context.Background(), lagNoteTimeout)
 		note := &group.LossTold{GroupID: e.Group, Topic: e.Topic, Partition: e.Partition, Offset: e.Committed, Until: e.LostUntil}
-		_, _ = awaitAnswer[*group.LossNoted](ctx, w.broker.groups.ask(coordinator, note)) // without it, a restart tells it again
+		_, _ = w.host.NoteLoss(ctx, coordinator, note) // without it, a restart tells it again
 		cancel()
 	}
 }
 
 // tell logs an event. The monitor bounds how many there are.
-func (w *lagWatch) tell(e *lag.Event) {
-	log := w.broker.log
+func (w *Watch) tell(e *lag.Event) {
+	log := w.Logger
 	switch e.Kind {
 	case lag.EventLost:
 		log.Error("a consumer group has lost records: they were deleted before it had committed them",
@@ -263,13 +298,13 @@ func (w *lagWatch) tell(e *lag.Event) {
 }
 
 // tellStorm says what is the matter, and what would end it.
-func (w *lagWatch) tellStorm(e *lag.Event) {
+func (w *Watch) tellStorm(e *lag.Event) {
 	a := &e.Activity
 	safe := "unknown"
 	if most := a.RecordsPerPollMax(); most > 0 {
 		safe = strconv.FormatInt(most, 10)
 	}
-	w.broker.log.Error("rebalance storm: members repeatedly exceed max.poll.interval.ms; lower max.poll.records",
+	w.Logger.Error("rebalance storm: members repeatedly exceed max.poll.interval.ms; lower max.poll.records",
 		"group", e.Group, "generation", a.Generation, "members", a.Members, "overrun", a.Overruns, "client_id", a.OverrunClient,
 		"max.poll.interval.ms", a.PollInterval.Milliseconds(), "record_took", a.PerRecord, "max.poll.records", safe)
 }
@@ -287,4 +322,27 @@ func lossAt(at time.Time) string {
 		return "never"
 	}
 	return at.UTC().Format(time.RFC3339)
+}
+
+// Select implements Broker.SelectLag.
+func (w *Watch) Select(keep func(group string, reads func(topic string) bool) bool) lag.Snapshot {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	snapshot := w.monitor.Select(keep)
+	snapshot.LeftOut = w.leftOut
+	return snapshot
+}
+
+// Totals implements Broker.LagTotals.
+func (w *Watch) Totals() []lag.Total {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.monitor.Totals()
+}
+
+// Needs returns the room that the groups with members needed in the last round.
+func (w *Watch) Needs() Needs {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.needs
 }

@@ -1,4 +1,4 @@
-package broker
+package lagwatch
 
 import (
 	"math"
@@ -18,9 +18,9 @@ const (
 	fallAge = time.Hour
 )
 
-// falls are the offsets at which consumers found that retention had deleted what they asked for, and where reading went on
-// since. Fetches write it down, lagWatch holds it against what groups commit next: a fetch does not say of which group it is.
-type falls struct {
+// Falls are the offsets at which consumers found that retention had deleted what they asked for, and where reading went on
+// since. Fetches write it down, Watch holds it against what groups commit next: a fetch does not say of which group it is.
+type Falls struct {
 	// noteBelow has, for each log with a fall, the offset below which a read changes one. Other reads take no lock.
 	noteBelow atomic.Pointer[map[engine.LogID]int64]
 
@@ -36,7 +36,7 @@ type logFall struct {
 
 // fell notes that somebody asked for a deleted offset, while start was the first of the log. Several groups may have stood there: what
 // was read since the first of them fell stays so.
-func (f *falls) fell(now time.Time, log engine.LogID, offset, start int64) {
+func (f *Falls) fell(now time.Time, log engine.LogID, offset, start int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	fall := logFall{log, now, lag.Fall{Offset: offset, Start: start, Resumed: lag.None}}
@@ -54,8 +54,8 @@ func (f *falls) fell(now time.Time, log engine.LogID, offset, start int64) {
 	}
 }
 
-// read notes that somebody reads from an offset.
-func (f *falls) read(log engine.LogID, offset int64) {
+// Read notes that somebody reads from an offset.
+func (f *Falls) Read(log engine.LogID, offset int64) {
 	if below := f.noteBelow.Load(); below == nil || offset >= (*below)[log] {
 		return
 	}
@@ -69,7 +69,7 @@ func (f *falls) read(log engine.LogID, offset int64) {
 	f.publishLocked()
 }
 
-func (f *falls) publishLocked() {
+func (f *Falls) publishLocked() {
 	if len(f.all) == 0 {
 		f.noteBelow.Store(nil)
 		return
@@ -84,9 +84,12 @@ func (f *falls) publishLocked() {
 	f.noteBelow.Store(&below)
 }
 
+// Empty reports whether no fall is remembered. It takes no lock.
+func (f *Falls) Empty() bool { return f.noteBelow.Load() == nil }
+
 // of returns the falls of a log.
-func (f *falls) of(log engine.LogID) (found []lag.Fall) {
-	if f.noteBelow.Load() == nil {
+func (f *Falls) of(log engine.LogID) (found []lag.Fall) {
+	if f.Empty() {
 		return nil
 	}
 	f.mu.Lock()
@@ -100,8 +103,8 @@ func (f *falls) of(log engine.LogID) (found []lag.Fall) {
 }
 
 // expire forgets those that are too old, so that fetches need not look for them.
-func (f *falls) expire(now time.Time) {
-	if f.noteBelow.Load() == nil {
+func (f *Falls) expire(now time.Time) {
+	if f.Empty() {
 		return
 	}
 	f.mu.Lock()
