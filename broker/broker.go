@@ -11,6 +11,7 @@ import (
 	"ringlog/broker/internal/queue"
 	"ringlog/broker/internal/repairer"
 	"ringlog/broker/internal/tiering"
+	"ringlog/broker/internal/transaction"
 	"ringlog/engine"
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/base/stages"
@@ -141,9 +142,8 @@ type Broker struct {
 	groups         groups
 	queues         *queue.Service
 	lag            *lagwatch.Watch
-	txns           transactions
+	txns           *transaction.Service
 	repair         *repairer.Service
-	hanging        hangingWatch
 	drains         drains
 	preferredDisks diskPreferences
 	produceStages  stages.Recorder
@@ -198,7 +198,6 @@ func New(o Options) *Broker {
 	b.groups.init(b, givenNow)
 	b.initParts()
 	b.stalls = b.newStallMonitor()
-	b.hanging.init(b)
 	return b
 }
 
@@ -234,7 +233,7 @@ func (b *Broker) Close() {
 	b.reconciler.retry.Wait()
 	b.repair.Wait()
 	b.checkers.wait()
-	b.txns.stop()
+	b.txns.Stop()
 }
 
 // abandoned reports whether a request ended because its client disconnected or the broker is closing. Unlike a

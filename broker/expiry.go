@@ -31,7 +31,7 @@ func (b *Broker) SetPeerSettings(peers map[int32]meta.RetentionSettings) error {
 	r.replicate(image, nil)
 	r.publish(image)
 	b.groups.runtime.Notify(&group.ConfigChanged{Config: groupConfig(r.defaults)})
-	b.txns.runtime.Notify(&txn.SetExpiration{Millis: r.defaults.Expiry(transactionExpirySetting)})
+	b.txns.Runtime.Notify(&txn.SetExpiration{Millis: r.defaults.Expiry(transactionExpirySetting)})
 	return context.Cause(b.closing)
 }
 

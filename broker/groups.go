@@ -207,12 +207,8 @@ func AskAllGroups[A any](ctx context.Context, b *Broker, request func() any) ([]
 }
 
 func (g *groups) ask(partition int32, request any) GroupAnswer {
-	return askCoordinator(g.runtime, partition, request)
-}
-
-func askCoordinator(runtime *coord.Runtime, partition int32, request any) GroupAnswer {
 	pending := GroupAnswer{from: make(chan answered, 1)}
-	runtime.Ask(partition, request, func(answer any, err error) { pending.from <- answered{answer, err} })
+	g.runtime.Ask(partition, request, func(answer any, err error) { pending.from <- answered{answer, err} })
 	return pending
 }
 

@@ -10,11 +10,13 @@ import (
 	"ringlog/broker/internal/queue"
 	"ringlog/broker/internal/repairer"
 	"ringlog/broker/internal/tiering"
+	"ringlog/broker/internal/transaction"
 	"ringlog/engine"
 	"ringlog/group"
 	"ringlog/internal/base/census"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/replication"
+	"ringlog/internal/salvage"
 	"ringlog/meta"
 )
 
@@ -33,6 +35,7 @@ func (b *Broker) initParts() {
 	b.queues = queue.New(n, h, b.tiers, queue.Options{CheckCopy: o.CheckCopy, DiskAcceptedMillis: o.DiskAcceptedMillis, FetchBytesMax: b.fetchBytesMax})
 	b.lag = lagwatch.New(n, h, b.tiers, b.queues, o.LagInterval, o.NowMillis)
 	b.queueDescriptions.Store(new([]*Queue))
+	b.txns = transaction.New(n, h)
 	b.calls.init(b)
 }
 
@@ -198,4 +201,28 @@ func (h host) PublishQueues(described []*queue.Description) {
 		queues = append(queues, exportQueue(d))
 	}
 	h.queueDescriptions.Store(&queues)
+}
+
+func (h host) ServedPartition(topic, key string) (*meta.Partition, error) {
+	return h.servedPartition(topic, key)
+}
+
+func (h host) EndInGroups(coordinator int32, r *group.EndTransaction) transaction.Pending {
+	pending := h.groups.ask(coordinator, r)
+	return func(ctx context.Context) error {
+		_, err := awaitAnswer[*group.TransactionEnded](ctx, pending)
+		return err
+	}
+}
+
+func (h host) PendingInGroups(ctx context.Context, coordinator int32) (*group.PendingTransactions, error) {
+	return awaitAnswer[*group.PendingTransactions](ctx, h.groups.ask(coordinator, new(group.ListTransactions)))
+}
+
+func (h host) Producers(ctx context.Context, topic *node.Topic, partition int32) ([]ActiveProducer, error) {
+	return h.Broker.Producers(ctx, (*Topic)(topic), partition)
+}
+
+func (h host) SetTransactionAside(ctx context.Context, log *engine.Log, request salvage.Request, end, producerID int64) error {
+	return h.repair.Salvage.SetTransactionAside(ctx, log, request, end, producerID)
 }

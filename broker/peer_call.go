@@ -6,7 +6,6 @@ import (
 	"ringlog/internal/base/features"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/replication"
-	"ringlog/internal/txn"
 )
 
 // peerCalls has the methods that this package serves.
@@ -17,8 +16,6 @@ type peerCalls struct {
 	leaderFaults  rpc.Stub[leaderFaultsRequest, leaderFaultsResponse]
 	logSurvey     rpc.Stub[[]replication.SurveyItem, []replication.LogSummary]
 	salvageCounts rpc.Stub[struct{}, features.SalvageCounts]
-	verify        rpc.Stub[verifyRequest, verifyResponse]
-	markers       rpc.Stub[markersRequest, []txn.Partition]
 }
 
 func (c *peerCalls) init(b *Broker) {
@@ -29,8 +26,6 @@ func (c *peerCalls) init(b *Broker) {
 	c.leaderFaults = rpc.Handle(e, rpc.LeaderFaults, b.serveLeaderFaults)
 	c.logSurvey = rpc.Handle(e, rpc.LogSurvey, b.serveLogSurvey)
 	c.salvageCounts = rpc.Handle(e, rpc.Salvage, b.serveSalvageCounts)
-	c.verify = rpc.Handle(e, rpc.TxnVerify, b.serveVerify)
-	c.markers = rpc.Handle(e, rpc.TxnMarkers, b.serveMarkers)
 }
 
 // Peers returns the endpoint behind Cluster.Call and ServePeerCall, to which the other parts of a server add their methods.

@@ -5,11 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 
 	"ringlog/broker/internal/node"
 	"ringlog/coord"
 	"ringlog/group"
+	"ringlog/internal/base/features"
 	"ringlog/internal/txn"
 	"ringlog/meta"
 	"ringlog/replica"
@@ -21,22 +21,12 @@ var (
 	ErrUnverified      = replica.ErrUnverified
 )
 
-// transactions runs a txn.Machine for each partition of the transaction state topic that this broker leads.
-type transactions struct {
-	runtime *coord.Runtime // nil before Broker.Start
-	series  groupSeries
-	// senders is the number of partitions whose sendMarkers is running. It belongs to the reconciler.
-	senders int32
-	running sync.WaitGroup
-	lost    lostMarkers
-}
-
 func (b *Broker) startTransactions(image *meta.Image) {
 	d := b.options.Defaults
 	config := txn.Config{TimeoutMaxMillis: node.ConfigInteger(d, "transaction.max.timeout.ms")}
 	config.ProducerIDFloor = image.ProducerIDFloor() // changes only while the broker is stopped
-	b.txns.runtime = coord.New(coord.Options{
-		Log: coordinatorLog{b, []byte(meta.TransactionsTopic), &b.txns.series},
+	b.txns.Start(coord.New(coord.Options{
+		Log: coordinatorLog{b, []byte(meta.TransactionsTopic), new(groupSeries)},
 		NewMachine: func(int32) coord.Machine {
 			config := config // workers call this concurrently
 			config.ExpirationMillis = b.Defaults().Expiry(transactionExpirySetting)
@@ -47,8 +37,7 @@ func (b *Broker) startTransactions(image *meta.Image) {
 		HeldBytesMax: node.ConfigInteger(d, "ringlog.transactions.max.bytes"),
 		Logger:       b.log.With("topic", meta.TransactionsTopic),
 		Workers:      b.options.CoordinatorWorkers,
-	})
-	b.reconciler.retry.Go(b.hanging.run)
+	}))
 }
 
 // applyTransactions follows the leadership of the transaction state topic.
@@ -56,11 +45,8 @@ func (b *Broker) applyTransactions(delta *meta.Delta, image *meta.Image) {
 	if checkTransactionsTopic(image) != nil {
 		return
 	}
-	b.leadCoordinators(b.txns.runtime, meta.TransactionsTopic, delta)
-	for topic, ok := image.Topic(meta.TransactionsTopic); ok && int(b.txns.senders) < len(topic.Partitions); b.txns.senders++ {
-		partition := b.txns.senders
-		b.txns.running.Go(func() { b.sendMarkers(partition) })
-	}
+	b.leadCoordinators(b.txns.Runtime, meta.TransactionsTopic, delta)
+	b.txns.StartSenders(image)
 }
 
 // checkTransactionsTopic protects a user's topic that was created before its name was reserved.
@@ -69,15 +55,6 @@ func checkTransactionsTopic(image *meta.Image) error {
 		return fmt.Errorf("%w: %s is an ordinary topic; delete it to use transactions", meta.ErrInvalidRequest, topic.Name)
 	}
 	return nil
-}
-
-// stop waits for all transactional work. REQUIRES: the broker is closing and the checkers are idle.
-func (t *transactions) stop() {
-	if t.runtime != nil {
-		t.runtime.Close()
-	}
-	t.lost.stop()
-	t.running.Wait()
 }
 
 // FindTransactionCoordinator returns the coordinator of a transactional id. The first call creates the state topic.
@@ -101,44 +78,16 @@ func (b *Broker) servedPartition(name, key string) (*meta.Partition, error) {
 	return p, err
 }
 
-func (t *transactions) ask(ctx context.Context, partition int32, request txn.Request) txn.Result {
-	result, err := awaitAnswer[*txn.Result](ctx, askCoordinator(t.runtime, partition, request))
-	if err != nil {
-		return txn.Result{Err: err}
-	}
-	return *result
-}
-
-// askTransaction sends a request to the coordinator of id, which has to be this broker.
-func (b *Broker) askTransaction(ctx context.Context, id string, request txn.Request) txn.Result {
-	if id == "" {
-		return txn.Result{Err: txn.ErrInvalidID}
-	}
-	p, err := b.servedPartition(meta.TransactionsTopic, id)
-	if err != nil {
-		return txn.Result{Err: err}
-	}
-	result := b.txns.ask(ctx, p.ID, request)
-	if _, rejected := result.Err.(txn.Error); rejected && result.Err != txn.ErrNeedProducerID {
-		// Clients treat most rejections as fatal, so a replaced coordinator must not issue them from stale state.
-		topic, ok := b.Image().Topic(meta.TransactionsTopic)
-		if !ok || topic.Partitions[p.ID].LeaderEpoch != p.LeaderEpoch || b.confirmLeader(ctx, topic, p.ID) != nil {
-			result.Err = ErrNotCoordinator
-		}
-	}
-	return result
-}
-
-// askForProducer is askTransaction for a request that may need a new producer id in its field fresh.
+// askForProducer is transaction.Service.Ask for a request that may need a new producer id in its field fresh.
 func (b *Broker) askForProducer(ctx context.Context, id string, request txn.Request, fresh **int64) (txn.Producer, error) {
-	result := b.askTransaction(ctx, id, request)
+	result := b.txns.Ask(ctx, id, request)
 	if result.Err == txn.ErrNeedProducerID {
 		producerID, err := b.InitProducerID(ctx)
 		if err != nil {
 			return txn.NoProducer, err
 		}
 		*fresh = &producerID
-		result = b.askTransaction(ctx, id, request)
+		result = b.txns.Ask(ctx, id, request)
 	}
 	if result.Err != nil {
 		return txn.NoProducer, result.Err
@@ -158,14 +107,14 @@ func (b *Broker) EndTransaction(ctx context.Context, r txn.End) (txn.Producer, e
 
 // AddToTransaction adds partitions, which the caller has checked, to a transaction that this broker coordinates.
 func (b *Broker) AddToTransaction(ctx context.Context, r txn.Add) error {
-	return b.askTransaction(ctx, r.ID, &r).Err
+	return b.txns.Ask(ctx, r.ID, &r).Err
 }
 
 // VerifyTransaction is AddToTransaction with VerifyOnly. With txn.ErrInvalidState it returns the partitions that do
 // belong to the transaction.
 func (b *Broker) VerifyTransaction(ctx context.Context, r txn.Add) ([]txn.Partition, error) {
 	r.VerifyOnly = true
-	result := b.askTransaction(ctx, r.ID, &r)
+	result := b.txns.Ask(ctx, r.ID, &r)
 	if result.Err != txn.ErrInvalidState {
 		return nil, result.Err
 	}
@@ -189,7 +138,7 @@ func (b *Broker) CommitInTransaction(ctx context.Context, add txn.Add, commit *g
 	if add.Partitions, err = b.OffsetsPartition(ctx, commit.GroupID); err != nil {
 		return nil, err
 	}
-	verified, err := b.verify(ctx, add)
+	verified, err := b.txns.Verify(ctx, add)
 	if errors.Is(err, ErrUnverified) {
 		_, isolated := b.servedPartition(meta.OffsetsTopic, commit.GroupID) // clients retry a loading coordinator forever
 		err = cmp.Or(isolated, fmt.Errorf("%w: %v", ErrCoordinatorLoading, err))
@@ -206,7 +155,7 @@ func (b *Broker) DescribeTransaction(ctx context.Context, id string) (txn.Status
 	if _, ok := b.Image().Topic(meta.TransactionsTopic); !ok && id != "" {
 		return txn.Status{}, txn.ErrUnknownID
 	}
-	result := b.askTransaction(ctx, id, &txn.Describe{ID: id})
+	result := b.txns.Ask(ctx, id, &txn.Describe{ID: id})
 	if result.Err != nil {
 		return txn.Status{}, result.Err
 	}
@@ -217,7 +166,7 @@ func (b *Broker) DescribeTransaction(ctx context.Context, id string) (txn.Status
 func (b *Broker) ListTransactions(ctx context.Context, r txn.List, visit func(txn.Status)) (err error) {
 	topic, ok := b.Image().Topic(meta.TransactionsTopic)
 	for i := 0; ok && i < len(topic.Partitions); i++ {
-		result := b.txns.ask(ctx, int32(i), &r)
+		result := b.txns.AskPartition(ctx, int32(i), &r)
 		if err == nil && !errors.Is(result.Err, ErrNotCoordinator) {
 			err = result.Err
 		}
@@ -229,4 +178,20 @@ func (b *Broker) ListTransactions(ctx context.Context, r txn.List, visit func(tx
 }
 
 // TransactionMetrics returns the figures of the transaction coordinators. REQUIRES: the broker was started.
-func (b *Broker) TransactionMetrics() *coord.Metrics { return b.txns.runtime.Metrics() }
+func (b *Broker) TransactionMetrics() *coord.Metrics { return b.txns.Runtime.Metrics() }
+
+// ForceMarker ends a producer's open transaction in one partition, without its coordinator.
+func (b *Broker) ForceMarker(ctx context.Context, p txn.Partition, marker txn.Marker) error {
+	return b.txns.ForceMarker(ctx, p, marker)
+}
+
+// HangingTransactions returns those in the partitions that this broker leads. It waits for nothing. complete is false
+// while a coordinator is unavailable.
+func (b *Broker) HangingTransactions() (hanging []features.Hanging, complete bool) {
+	return b.txns.Hanging()
+}
+
+// AbortHanging aborts one of HangingTransactions. It fails if a coordinator or its producer has taken it up again.
+func (b *Broker) AbortHanging(ctx context.Context, p txn.Partition, producer txn.Producer) error {
+	return b.txns.AbortHanging(ctx, p, producer)
+}

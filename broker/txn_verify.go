@@ -1,71 +1,15 @@
 package broker
 
 import (
-	"context"
 	"errors"
-	"fmt"
 
+	"ringlog/broker/internal/transaction"
 	"ringlog/engine"
 	"ringlog/internal/base/stages"
 	"ringlog/internal/txn"
 	"ringlog/meta"
 	"ringlog/record"
 )
-
-type verifyRequest struct {
-	txn.Add
-	ID []byte // in place of Add.ID, because JSON would alter invalid UTF-8
-	// ImageIndex is metadata that has the partitions. Without it the coordinator might take them for deleted.
-	ImageIndex uint64
-}
-
-type verifyResponse struct {
-	Serial   int32
-	Rejected txn.Error
-	// Verified are the partitions that belong to the transaction although others were rejected.
-	Verified []txn.Partition `json:",omitempty"`
-	// Priors is as in txn.Result. It is nil without meta.FeatureLostMarkers.
-	Priors []txn.Prior `json:",omitempty"`
-}
-
-// verify sends add to its coordinator and returns the response. ErrUnverified is temporary.
-func (b *Broker) verify(ctx context.Context, add txn.Add) (verifyResponse, error) {
-	if add.ID == "" {
-		return verifyResponse{}, txn.ErrInvalidID
-	}
-	p, err := b.node.CoordinatorPartition(meta.TransactionsTopic, add.ID)
-	if err != nil && b.options.Cluster == nil {
-		return verifyResponse{}, txn.ErrInvalidState // no transaction was ever begun
-	}
-	var response verifyResponse
-	if err == nil {
-		response, err = b.calls.verify.Call(ctx, p.Leader, verifyRequest{add, []byte(add.ID), b.Image().Index})
-	}
-	switch {
-	case err != nil:
-		return verifyResponse{}, fmt.Errorf("%w: %v", ErrUnverified, err)
-	case response.Rejected == txn.ErrFenced: // only coordinators report PRODUCER_FENCED
-		return verifyResponse{}, ErrInvalidProducerEpoch
-	case response.Rejected != "":
-		return response, response.Rejected
-	}
-	return response, nil
-}
-
-func (b *Broker) serveVerify(ctx context.Context, r verifyRequest) (verifyResponse, error) {
-	if err := b.node.AwaitIndex(ctx, r.ImageIndex); err != nil {
-		return verifyResponse{}, err
-	}
-	r.Add.ID = string(r.ID)
-	result := b.askTransaction(ctx, r.Add.ID, &r.Add)
-	if !b.Image().Finalized(meta.FeatureLostMarkers) {
-		result.Priors = nil
-	}
-	if rejected, ok := result.Err.(txn.Error); ok && rejected != txn.ErrConcurrent {
-		return verifyResponse{Rejected: rejected, Serial: result.Serial, Verified: result.Verified, Priors: result.Priors}, nil
-	}
-	return verifyResponse{Serial: result.Serial, Priors: result.Priors}, result.Err
-}
 
 func producerOf(batch record.Batch) txn.Producer {
 	return txn.Producer{ID: batch.ProducerID(), Epoch: batch.ProducerEpoch()}
@@ -129,7 +73,7 @@ func (p *Produce) verify(producer txn.Producer) {
 			add.Partitions = append(add.Partitions, p.txnPartition(at))
 		}
 	}
-	response, err := p.broker.verify(p.broker.closing, add)
+	response, err := p.broker.txns.Verify(p.broker.closing, add)
 	if errors.Is(err, ErrUnverified) {
 		return // the shard rejects the batches, and keeps later ones from overtaking their retries
 	}
@@ -138,7 +82,7 @@ func (p *Produce) verify(producer txn.Producer) {
 	for i, at := range p.partOf {
 		a := p.group.Appends[i]
 		if a.History != nil && belongs(a.Batch) {
-			a.History = txnHistory(producer.Epoch, response.Priors, asked)
+			a.History = transaction.History(producer.Epoch, response.Priors, asked)
 			asked++
 		}
 		if a.Verified, a.Serial = belongs(a.Batch), response.Serial; a.Verified && err != nil && !verified[p.txnPartition(at)] {

@@ -44,6 +44,7 @@ var arrows = []arrow{
 	{"broker/internal/repairer", append([]string{"broker/internal/node", "broker/internal/tiering", "engine", "engine/plan", "replica", "internal/repair", "internal/replication", "internal/tier/..."}, leaves...), partOfBroker},
 	{"broker/internal/queue", append([]string{"broker/internal/node", "broker/internal/tiering", "coord", "engine", "group", "internal/replication"}, leaves...), partOfBroker},
 	{"broker/internal/lagwatch", append([]string{"broker/internal/node", "broker/internal/queue", "broker/internal/tiering", "engine", "group", "lag"}, leaves...), partOfBroker},
+	{"broker/internal/transaction", append([]string{"broker/internal/node", "coord", "engine", "group", "replica"}, leaves...), partOfBroker},
 	{"broker/...", append([]string{"group", "coord", "replica", "engine", "engine/plan", "lag", "internal/tier/...", "internal/repair", "internal/replication"}, leaves...), "broker is protocol-free and does no I/O of its own"},
 	{"group/...", append([]string{"coord"}, leaves...), "a coordinator reaches its log through coord"},
 	{"coord/...", leaves, "coord reaches a replicated log through its own Log interface"},

@@ -1,4 +1,4 @@
-package broker
+package transaction
 
 import (
 	"context"
@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/group"
 	"ringlog/internal/cluster/rpc"
@@ -29,30 +30,30 @@ func retryUntil(ctx context.Context, attempt func() bool) {
 }
 
 // sendMarkers completes the decided transactions of one coordinator partition whenever this broker leads it.
-func (b *Broker) sendMarkers(partition int32) {
+func (s *Service) sendMarkers(partition int32) {
 	leads := func(image *meta.Image) bool {
 		topic, ok := image.Topic(meta.TransactionsTopic)
-		return ok && int(partition) < len(topic.Partitions) && topic.Partitions[partition].Leader == b.options.NodeID
+		return ok && int(partition) < len(topic.Partitions) && topic.Partitions[partition].Leader == s.NodeID
 	}
-	for b.closing.Err() == nil && b.node.Await(b.closing, leads) == nil {
-		retryUntil(b.closing, func() bool {
-			b.takeDecisions(partition)
-			return !leads(b.Image())
+	for s.Closing.Err() == nil && s.Await(s.Closing, leads) == nil {
+		retryUntil(s.Closing, func() bool {
+			s.takeDecisions(partition)
+			return !leads(s.Image())
 		})
 	}
 }
 
 // takeDecisions works for a coordinator until it becomes unavailable.
-func (b *Broker) takeDecisions(partition int32) {
-	ctx, cancel := context.WithCancel(b.closing)
+func (s *Service) takeDecisions(partition int32) {
+	ctx, cancel := context.WithCancel(s.Closing)
 	defer cancel()
-	for result := b.txns.ask(ctx, partition, &txn.Take{Again: true}); result.Err == nil; result = b.txns.ask(ctx, partition, &txn.Take{}) {
+	for result := s.AskPartition(ctx, partition, &txn.Take{Again: true}); result.Err == nil; result = s.AskPartition(ctx, partition, &txn.Take{}) {
 		for _, d := range result.Decisions {
-			b.txns.running.Go(func() {
+			s.running.Go(func() {
 				remaining := d.Partitions
 				retryUntil(ctx, func() bool {
-					remaining = b.deliverMarker(ctx, d, remaining)
-					return len(remaining) == 0 && b.txns.ask(ctx, partition, &txn.Written{ID: d.ID, Marker: d.Marker}).Err == nil
+					remaining = s.deliverMarker(ctx, d, remaining)
+					return len(remaining) == 0 && s.AskPartition(ctx, partition, &txn.Written{ID: d.ID, Marker: d.Marker}).Err == nil
 				})
 			})
 		}
@@ -69,8 +70,8 @@ type markersRequest struct {
 }
 
 // deliverMarker sends a marker to the leaders of partitions and returns the partitions that still need it. Deleted and mirrored ones do not.
-func (b *Broker) deliverMarker(ctx context.Context, d txn.Decision, partitions []txn.Partition) (remaining []txn.Partition) {
-	image, byLeader := b.Image(), map[int32][]txn.Partition{}
+func (s *Service) deliverMarker(ctx context.Context, d txn.Decision, partitions []txn.Partition) (remaining []txn.Partition) {
+	image, byLeader := s.Image(), map[int32][]txn.Partition{}
 	for _, name := range partitions {
 		if topic, ok := image.Topic(name.Topic); ok && !topic.ReadOnly() {
 			if p, ok := topic.Partition(name.Number); ok {
@@ -86,7 +87,7 @@ func (b *Broker) deliverMarker(ctx context.Context, d txn.Decision, partitions [
 			if image.Finalized(meta.FeatureLostMarkers) {
 				request.Epoch, request.Priors = &d.Epoch, d.PriorsOf(led)
 			}
-			failed, err := b.calls.markers.Call(ctx, leader, request)
+			failed, err := s.calls.markers.Call(ctx, leader, request)
 			if err != nil {
 				failed = led
 			}
@@ -100,80 +101,87 @@ func (b *Broker) deliverMarker(ctx context.Context, d txn.Decision, partitions [
 }
 
 // serveMarkers writes a marker to partitions that this broker leads, and returns those where it is not known to be committed.
-func (b *Broker) serveMarkers(ctx context.Context, r markersRequest) (failed []txn.Partition, err error) {
-	if err := b.node.AwaitIndex(ctx, r.ImageIndex); err != nil {
+func (s *Service) serveMarkers(ctx context.Context, r markersRequest) (failed []txn.Partition, err error) {
+	if err := s.AwaitIndex(ctx, r.ImageIndex); err != nil {
 		return nil, err
 	}
-	results := make([]GroupAnswer, len(r.Partitions))
+	results := make([]Pending, len(r.Partitions))
 	for i, p := range r.Partitions {
 		if m := r.Marker; p.Topic == meta.OffsetsTopic {
 			id := group.Transaction{ProducerID: m.Producer.ID, Epoch: m.Producer.Epoch, Serial: m.Serial}
-			results[i] = b.groups.ask(p.Number, &group.EndTransaction{Transaction: id, Commit: m.Commit, WriterEpoch: r.Epoch})
+			results[i] = s.host.EndInGroups(p.Number, &group.EndTransaction{Transaction: id, Commit: m.Commit, WriterEpoch: r.Epoch})
 		} else if r.Epoch != nil {
-			results[i] = b.appendMarker(p, m, engine.Append{History: txnHistory(*r.Epoch, r.Priors, i)})
+			results[i] = s.appendMarker(p, m, engine.Append{History: History(*r.Epoch, r.Priors, i)})
 		} else {
-			results[i] = b.appendMarker(p, m, engine.Append{})
+			results[i] = s.appendMarker(p, m, engine.Append{})
 		}
 	}
 	for i, result := range results {
-		if _, err := awaitAnswer[*group.TransactionEnded](ctx, result); err != nil {
+		if err := result(ctx); err != nil {
 			failed = append(failed, r.Partitions[i])
 			if lost, ok := errors.AsType[*replica.LostMarkerError](err); ok {
-				b.replaceLostMarker(txn.Claim{Partition: r.Partitions[i], ProducerID: r.Marker.Producer.ID}, lost)
+				s.replaceLostMarker(txn.Claim{Partition: r.Partitions[i], ProducerID: r.Marker.Producer.ID}, lost)
 			}
 		}
 	}
 	return failed, nil
 }
 
-// appendMarker starts to append a marker, with the conditions in a. The result has the form of a group coordinator's.
-func (b *Broker) appendMarker(p txn.Partition, marker txn.Marker, a engine.Append) GroupAnswer {
-	a.DeadlineMillis = b.Now() + rpc.TxnMarkers.Timeout.Milliseconds()
-	topic, err := b.Topic([]byte(p.Topic))
+// appendMarker starts to append a marker, with the conditions in a.
+func (s *Service) appendMarker(p txn.Partition, marker txn.Marker, a engine.Append) Pending {
+	a.DeadlineMillis = s.Now() + rpc.TxnMarkers.Timeout.Milliseconds()
+	topic, err := s.Topic([]byte(p.Topic))
 	if err == nil {
-		a.Log, err = b.leaderLog(topic, p.Number, LeaderEpochAny)
+		a.Log, err = s.LeaderLog(topic, p.Number, node.LeaderEpochAny)
 	}
 	if err == nil {
-		a.Batch, err = marker.Batch(b.Now())
+		a.Batch, err = marker.Batch(s.Now())
 	}
 	if err != nil {
-		return groupRefused(err)
+		return func(context.Context) error { return err }
 	}
 	result := make(markerOwner, 1)
-	b.engine.Append(&engine.AppendGroup{Appends: []engine.Append{a}, Owner: result})
-	return GroupAnswer{from: result}
+	s.Engine.Append(&engine.AppendGroup{Appends: []engine.Append{a}, Owner: result})
+	return result.wait
 }
 
-type markerOwner chan answered
+type markerOwner chan error
 
 // Consumed implements engine.AppendOwner.
 func (markerOwner) Consumed(*engine.AppendGroup) {}
 
 // Answered implements engine.AppendOwner.
-func (o markerOwner) Answered(g *engine.AppendGroup) {
-	o <- answered{&group.TransactionEnded{}, g.Appends[0].Err}
+func (o markerOwner) Answered(g *engine.AppendGroup) { o <- g.Appends[0].Err }
+
+func (o markerOwner) wait(ctx context.Context) error {
+	select {
+	case err := <-o:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }
 
-// ForceMarker ends a producer's open transaction in one partition, without its coordinator.
-func (b *Broker) ForceMarker(ctx context.Context, p txn.Partition, marker txn.Marker) error {
-	topic, err := b.Topic([]byte(p.Topic))
+// ForceMarker implements Broker.ForceMarker.
+func (s *Service) ForceMarker(ctx context.Context, p txn.Partition, marker txn.Marker) error {
+	topic, err := s.Topic([]byte(p.Topic))
 	if err != nil {
 		return err
 	}
 	if err := topic.CheckWritable(); err != nil {
 		return err
 	}
-	producers, err := b.Producers(ctx, topic, p.Number)
-	at := slices.IndexFunc(producers, func(s ActiveProducer) bool { return s.ID == marker.Producer.ID })
+	producers, err := s.host.Producers(ctx, topic, p.Number)
+	at := slices.IndexFunc(producers, func(state replica.ProducerState) bool { return state.ID == marker.Producer.ID })
 	switch {
 	case err != nil || at < 0:
 		return err
 	case marker.Producer.Epoch < producers[at].Epoch:
-		return ErrInvalidProducerEpoch
+		return replica.ErrInvalidProducerEpoch
 	case max(marker.Serial, 0) < producers[at].MarkerSerial: // -1 is what DescribeProducers shows before the first marker
 		return txn.ErrCoordinatorFenced
 	}
 	marker.Producer.Epoch, marker.Serial = producers[at].Epoch, producers[at].MarkerSerial // higher ones would fence the coordinator
-	_, err = awaitAnswer[*group.TransactionEnded](ctx, b.appendMarker(p, marker, engine.Append{Verified: true}))
+	err = s.appendMarker(p, marker, engine.Append{Verified: true})(ctx)
 	return err
 }
