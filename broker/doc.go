@@ -25,19 +25,25 @@
 //	cluster, members, quorum, level       replication, membership and the feature level
 //	elect*, handover, drain, reassign     moving leaders and replicas
 //	peer_call                             the requests that brokers send each other
-//	groups*, txn*, share*, lag*           consumer groups, transactions, queues (share groups), consumer lag
-//	tier*, mirror*                        tiered storage and mirrored topics
+//	groups*, txn*, share*, letters        the requests of consumer groups, transactions and queues (share groups)
+//	tier*, mirror                         fetches and lookups in tiered storage; mirrored topics
 //	log_dirs, log_moves, disk_recovery    disks, and moves between them
-//	remover, retired_logs, unlisted       deleting logs that the metadata no longer lists
-//	deletion_*                            a follower's review of what its leader has deleted
+//	unlisted, repair, inspect             what operators ask about unlisted logs, repair, salvage and lag
+//	host                                  creates the parts, and implements what they need from the broker
 //	metadata_only                         the Broker of a dedicated controller
 //
-// Repair and salvage have their own types, which share local_node.go:
+// # Parts
 //
-//	damage*           damageWatch    repairs corrupt ranges from other copies, and accepts gaps
-//	salvage           salvager       keeps records that would otherwise be destroyed
-//	salvage_removal*  removalGuard   compares a former replica with its leader before deletion
-//	lost_logs*        lostLogs       replaces a partition's last log if it is missing or corrupt
+// Five packages in broker/internal each own one job and its state. None imports this package: each reads the view through
+// package node, and declares what else it needs as its Host interface. Broker forwards their released methods.
+//
+//	queue        share groups at the leader, dead letters
+//	transaction  coordinators, verification, markers, hanging transactions
+//	tiering      uploads, and reads below the local log
+//	lagwatch     what the lag monitor samples
+//	repairer     corrupt ranges, lost logs, salvage, removal of logs
+//
+// An exported type is defined in this package even if a part has its fields, because an alias would change its identity.
 //
 // # Goroutines
 //
