@@ -36,8 +36,8 @@ AGING_DURATION ?= 2h
 
 # `make check` runs the race detector on the tests of RACE_WHOLE, and on those of RACE_PART that match RACE_TESTS.
 RACE_WHOLE = ./coord ./engine/store ./internal/cluster/peer ./internal/security/tlsconn
-RACE_PART = ./broker ./buffer ./engine ./net/... ./internal/replication
-RACE_FILES = $(patsubst %,broker/%_test.go,cluster falls_lock handover produce produce_lease reconcile replication_workers txn)
+RACE_PART = ./broker ./broker/internal/lagwatch ./buffer ./engine ./net/... ./internal/replication
+RACE_FILES = $(patsubst %,broker/%_test.go,cluster internal/lagwatch/falls_lock handover produce produce_lease reconcile replication_workers txn)
 RACE_TESTS = $(shell sed -n 's/^func Test\([[:alnum:]_]*\).*/\1/p' $(RACE_FILES)) \
   ShardsOnThreads HostedShards ShardsEndUnderReads MovesUnderLoad JoinedRead CompactionBesideTheShards \
   NoTwoOwnersShareMemory CancelledWaitsLoseNothing WeakRetainAgainst \

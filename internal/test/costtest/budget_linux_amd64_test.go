@@ -20,7 +20,7 @@ var periodic = []string{
 	"internal/base/stages.(*Recorder).count", "internal/base/stages.(*Recorder).add", // samples and the first slow requests
 	"internal/base/stalls.", "internal/base/stages.(*Recorder).Take", "internal/base/stages.(*Recorder).notify",
 	"engine.(*watermark).look", "engine/disk/internal/system.FreeSpace", "engine/disk/uring.(*helper).work", "engine/disk/uring.(*Disk).begin", // statfs
-	"broker.(*Broker).watchDamage", "broker.(*rangeRepairs).keep", "internal/base/stages.(*Activity).Between",
+	"broker/internal/repairer.(*DamageWatch).watchDamage", "broker/internal/repairer.(*rangeRepairs).keep", "internal/base/stages.(*Activity).Between",
 	"internal/replication.(*bucket).refill", // each worker's tick
 	"engine.(*shard).reportLoad",
 	"engine.(*writeQueue).report", "engine.(*writeQueue).scheduleProbe",
