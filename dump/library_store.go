@@ -56,8 +56,8 @@ func compareCatalog(report *Report, catalog storedir.Catalog, store *Store) {
 		}
 		delete(unlisted, id)
 	}
-	if len(catalog) > 0 && len(store.Journals)+len(store.Checkpoints) == 0 {
-		report.damage(Damage{Severity: Lost, File: segment.JournalName(0), What: "the commit journal and the checkpoint are missing, and may have held the last records"})
+	if _, err := store.Checkpoint(0); len(catalog) > 0 && len(store.Journals) == 0 && err != nil {
+		report.damage(Damage{Severity: Lost, File: segment.JournalName(0), What: "the commit journal is missing and has no checkpoint, and may have held the last records"})
 	}
 	journals, err := store.ReadJournals()
 	for _, id := range store.LogIDs {

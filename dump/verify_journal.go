@@ -32,6 +32,12 @@ func (v *verifier) missingJournals() {
 			lost[shard] = c
 		}
 	}
+	for _, r := range v.journals.Rings {
+		if !r.known() && v.isIncomplete(r.Shard) {
+			v.report.damage(Damage{Severity: Lost, File: r.name, Do: doMissingJournal,
+				What: "the commit journal is incomplete and has no checkpoint, and may have held the last records of any log"})
+		}
+	}
 	for _, shard := range v.store.Checkpoints {
 		c := lost[shard]
 		if c == nil {

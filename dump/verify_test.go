@@ -317,5 +317,9 @@ func TestMissingJournalIsDamageAfterAnUncleanShutdown(t *testing.T) {
 		if r := w.verify(Options{}); r.Lost() != c.lost || c.lost > 0 && r.Damages[0].File != segment.JournalName(0) {
 			t.Errorf("%s: %+v", name, r.Damages)
 		}
+		delete(w.files, segment.CheckpointName(0))
+		if w.put(segment.JournalName(0), append(head, make([]byte, 8192)...)); w.verify(Options{}).Lost() == 0 {
+			t.Errorf("%s: an incomplete journal without a checkpoint is no loss", name)
+		}
 	}
 }

@@ -77,6 +77,7 @@ func (m *merging) run(j *job) error {
 	m.dropOutdatedEpochs()
 	m.condemnNew()
 	m.condemnWithoutJournal()
+	m.condemnWithoutEither()
 	m.condemnZeroed()
 	m.markDeleted()
 	m.markMoved()

@@ -44,6 +44,29 @@ func (m *merging) condemnWithoutJournal() {
 	}
 }
 
+// condemnWithoutEither marks all logs if a shard has neither a usable checkpoint nor a complete journal, as after a copy
+// that was interrupted in one of them. Nothing then says which logs it had, or whether it stopped cleanly.
+func (m *merging) condemnWithoutEither() {
+	b, shard := m.boot, -1
+	for _, r := range m.rings {
+		if r.incomplete() && !r.known {
+			shard = r.shard
+		}
+	}
+	for _, c := range b.checkpoints {
+		if c.damaged && !slices.Contains(b.rings, c.shard) && m.shard.options.JournalBytes > 0 {
+			shard = c.shard
+		}
+	}
+	if shard < 0 {
+		return
+	}
+	for _, id := range b.logs {
+		m.of(id).problem = &segment.CorruptError{File: segment.JournalName(shard),
+			Reason: "the file and its checkpoint are missing or incomplete, and it may have held the log's last batches"}
+	}
+}
+
 func (b *boot) lacksJournal(c bootCheckpoint) bool {
 	return c.content.NeedsJournal() && (!slices.Contains(b.rings, c.shard) || slices.Contains(b.incompleteRings, c.shard))
 }

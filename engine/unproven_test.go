@@ -141,3 +141,24 @@ func TestIncompleteJournalCountsAsMissing(t *testing.T) {
 		}
 	}
 }
+
+func TestCopyThatEndsInTheJournalOrCheckpointLeavesLogsUnproven(t *testing.T) {
+	journal, checkpoint := segment.JournalName(0), segment.CheckpointName(0)
+	for _, c := range []struct {
+		truncated, missing string
+		bytes              int64
+	}{{journal, checkpoint, segment.RingHeadBytes + 4096}, {checkpoint, journal, 0}} {
+		t.Run(c.truncated, func(t *testing.T) {
+			r := journaledRig(t)
+			r.produce(batchOf(1, 1, 100, r.millis))
+			r.crash()
+			if err := errors.Join(os.Truncate(filepath.Join(r.root, c.truncated), c.bytes), os.Remove(filepath.Join(r.root, c.missing))); err != nil {
+				t.Fatal(err)
+			}
+			r.expectUnproven(true)
+			r.expectUnproven(true)
+			r.putFile(AcceptEndsName, nil)
+			r.expectUnproven(false)
+		})
+	}
+}
