@@ -53,7 +53,7 @@ func (o Options) withDefaults() (Options, error) {
 	if o.Logger == nil {
 		o.Logger = slog.New(warningsOnly{slog.Default().Handler()})
 	}
-	return o, translate(buffer.ProbeAddressSpace(2 * o.MemoryBytes))
+	return o, translate(buffer.ProbeAddressSpace(o.MemoryBytes))
 }
 
 // appendBytes is the limit for one append, and queueBytes that for all that are not yet durable.
@@ -72,7 +72,7 @@ func (o Options) engineOptions(root string) engine.Options {
 		Directory:         root,
 		SyncEachFile:      !fileSystem.SyncfsDurable,
 		Tail:              buffer.NewPool("store tail", o.MemoryBytes/2),
-		Cold:              buffer.NewPool("store reads", o.MemoryBytes/2),
+		Cold:              buffer.NewPool("store reads", o.MemoryBytes/4),
 		IndexBytes:        o.MemoryBytes / 16,
 		JournalBytes:      min(o.MemoryBytes, journalBytesMax) &^ (disk.BlockBytes - 1),
 		TrimFilesMax:      32,

@@ -16,7 +16,7 @@ import (
 )
 
 // An iterator's fetches grow between these sizes, so that reading one record costs little.
-const fetchBytesMin, fetchBytesMax = 4 << 10, 512 << 10
+const fetchBytesMin, fetchBytesMax = 4 << 10, 256 << 10
 
 // startMoveWait is how long a fetch waits while the engine makes a start above it durable. It then returns nothing.
 const startMoveWait = 100 * time.Millisecond
@@ -35,7 +35,7 @@ type Record struct {
 //
 // Any error is the last element. It is [ErrOutOfRange] if the offset is below the start or above the end (see
 // [Log.Offsets]), if the start passes the iterator, or if [Log.Truncate] removes a record that the iterator has
-// returned. It reads up to 512 KiB ahead, and still returns those records after a trim, a deletion or Close.
+// returned. It reads up to 256 KiB ahead, and still returns those records after a trim, a deletion or Close.
 func (l *Log) Read(ctx context.Context, from int64) iter.Seq2[Record, error] {
 	return l.iterate(ctx, from, false)
 }

@@ -293,6 +293,18 @@ func TestRejectedAppendFailsItsPipeline(t *testing.T) {
 	expectWords(t, l, 0, "b")
 }
 
+func TestLargestAppendIsReadFromDisk(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	s, l := openEvents(t, dir)
+	value := strings.Repeat("x", int(s.options.appendBytes())-recordOverhead)
+	appendWords(t, l, value)
+	appendWords(t, l, value)
+	must(t, s.Close())
+	_, l = openEvents(t, dir)
+	expectWords(t, l, 0, value+" "+value)
+}
+
 func TestEmptyStoreIsSmall(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
