@@ -83,7 +83,8 @@ func TestDamagedCatalogFailsOpenAndLosesNothing(t *testing.T) {
 	path, logs := filepath.Join(dir, storedir.CatalogName), filepath.Join(dir, storedir.LogsName)
 	intact, err := os.ReadFile(path)
 	must(t, err)
-	for _, damage := range []func() error{
+	messages := []string{"but no ringlog.store", "invalid header", "checksum", "does not list", "is missing"}
+	for i, damage := range []func() error{
 		func() error { return os.Remove(path) },
 		func() error { return os.Truncate(path, 0) },
 		func() error { return replaceText(path, "events", "evenTs") },
@@ -91,7 +92,9 @@ func TestDamagedCatalogFailsOpenAndLosesNothing(t *testing.T) {
 		func() error { return os.Rename(logs, logs+".away") },
 	} {
 		must(t, damage())
-		expectError(t, errorOf(Open(t.Context(), dir, quiet)), ErrCorrupt)
+		if _, err := Open(t.Context(), dir, quiet); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), messages[i]) {
+			t.Fatalf("want an error with %q, got %v", messages[i], err)
+		}
 		must(t, os.WriteFile(path, intact, 0o600))
 	}
 	must(t, os.Rename(logs+".away", logs))

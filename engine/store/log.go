@@ -53,10 +53,7 @@ func (l *Log) open(open func(context.Context, engine.LogSpec) (*engine.Log, erro
 	ctx := context.Background()
 	l.log, err = open(ctx, engine.LogSpec{ID: l.id, Label: l.name, Config: logConfig(entry), Replica: replica.New(replica.Options{})})
 	if err == nil {
-		err = l.log.Failure()
-	}
-	if err == nil {
-		err = l.store.engine.Lead(ctx, l.id, 0)
+		err = l.store.engine.Lead(ctx, l.id, 0) // it fails for a log that recovery could not prove complete
 	}
 	if err != nil {
 		return translate(fmt.Errorf("log %s: %w", l.name, err))

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"ringlog/internal/base/iolock"
 	"ringlog/internal/storedir"
 	"ringlog/internal/testkit/loopfs"
 	"ringlog/internal/testkit/testenv"
@@ -185,6 +186,36 @@ func TestDirectoryHasOneOwner(t *testing.T) {
 			t.Errorf("a broker's directory was changed: %v", entries)
 		}
 	}
+}
+
+func TestOpenWaitsForTheWritesOfAKilledProcess(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	s, _ := openEvents(t, dir)
+	ring, err := os.Open(filepath.Join(dir, storedir.LogsName))
+	must(t, errors.Join(err, s.Close(), iolock.Hold(int(ring.Fd()))))
+	defer ring.Close()
+	for limit := time.Millisecond; !errors.Is(err, iolock.ErrPending); limit *= 2 { // the context may end before the wait begins
+		ctx, cancel := context.WithTimeout(t.Context(), limit)
+		_, err = Open(ctx, dir, quiet)
+		cancel()
+		expectError(t, err, context.DeadlineExceeded)
+	}
+	must(t, iolock.Release(int(ring.Fd())))
+	openEvents(t, dir)
+}
+
+func TestTrimsAndTruncationsTakeTurns(t *testing.T) {
+	t.Parallel()
+	s, l := openEvents(t, t.TempDir())
+	appendWords(t, l, "a b")
+	must(t, s.changes.Acquire(t.Context(), changesMax))
+	for _, change := range []func(context.Context, int64) error{l.TrimFront, l.Truncate} {
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+		expectError(t, change(ctx, 1), context.DeadlineExceeded)
+		cancel()
+	}
+	expectWords(t, l, 0, "a b")
 }
 
 func TestConcurrentAppendsGetTheirOwnOffsets(t *testing.T) {
