@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/meta"
 )
 
@@ -40,20 +41,13 @@ func (l *backlog) setDeferred(id meta.TopicID, count int) {
 	if l.deferred[id] = count; before == 0 {
 		l.queue = append(l.queue, id)
 	}
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
+	node.Signal(l.wake)
 }
 
 // createDeferred works off the backlog until the broker closes. Apply gets its turn between two batches.
 func (r *reconciler) createDeferred() {
-	for closing := r.broker.closing; closing.Err() == nil; {
-		select {
-		case <-r.backlog.wake:
-			for closing.Err() == nil && r.createBatch() {
-			}
-		case <-closing.Done():
+	for closing := r.broker.closing; closing.Err() == nil && node.Receive(closing, r.backlog.wake); {
+		for closing.Err() == nil && r.createBatch() {
 		}
 	}
 }
@@ -81,8 +75,7 @@ func (r *reconciler) createBatch() (more bool) {
 			added[id] = true
 		}
 	}
-	batch.finish()
-	r.replicate(image, nil)
+	batch.finish(image, nil)
 	r.publish(image) // wakes those who wait for the logs
 	return true
 }

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"log/slog"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -113,11 +114,6 @@ type Broker struct {
 	engine  engine.API
 	log     *slog.Logger
 	began   time.Time
-	// realEngine is engine if that is an *engine.Engine. It is nil for any other implementation, including a wrapper,
-	// which then has one disk and no replication or repair.
-	realEngine *engine.Engine
-	// limitedLogger is for lines that clients can provoke.
-	limitedLogger *ratelog.Logger
 	// fetchBytesMax is fetch.max.bytes, above which no client can ask.
 	fetchBytesMax int
 	// producerExpirationMillis is written by the reconciler.
@@ -185,11 +181,10 @@ func New(o Options) *Broker {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
-	b := &Broker{options: o, began: time.Now(), engine: o.Engine, log: o.Logger, limitedLogger: ratelog.New(o.Logger, ratelog.Interval)}
-	b.realEngine, _ = o.Engine.(*engine.Engine)
+	b := &Broker{options: o, began: time.Now(), engine: o.Engine, log: o.Logger}
 	b.closing, b.close = context.WithCancelCause(context.Background())
 	b.initNode()
-	b.fetchBytesMax = fetchBytesMax(o.Defaults)
+	b.fetchBytesMax = int(min(node.ConfigInteger(o.Defaults, "fetch.max.bytes"), math.MaxInt32))
 	b.producers.turn = make(chan struct{}, 1)
 	b.followerReads = o.Cluster != nil && node.ConfigText(o.Defaults, "replica.selector.class") != "none"
 	b.recompressors.init(o.codecWorkers())
@@ -204,12 +199,13 @@ func New(o Options) *Broker {
 // initNode publishes an empty view, and hands the node what the broker shares with its parts.
 func (b *Broker) initNode() {
 	o := &b.options
-	b.node = node.Node{NodeID: o.NodeID, Clustered: o.Cluster != nil, Engine: b.engine, RealEngine: b.realEngine, Controller: o.Controller,
-		Clock: o.Clock, Logger: b.log, LimitedLogger: b.limitedLogger, Closing: b.closing}
+	b.node = node.Node{NodeID: o.NodeID, Clustered: o.Cluster != nil, Engine: b.engine, Controller: o.Controller,
+		Clock: o.Clock, Logger: b.log, LimitedLogger: ratelog.New(b.log, ratelog.Interval), Closing: b.closing}
+	b.node.RealEngine, _ = b.engine.(*engine.Engine)
 	if o.Cluster != nil {
 		b.node.Peers.Send = o.Cluster.Call
 	}
-	b.reconciler.topics, b.reconciler.retry = b.node.Init(o.Defaults), &b.node.Background
+	b.reconciler.topics = b.node.Init(o.Defaults)
 }
 
 // NodeID is this broker's id.
@@ -230,7 +226,7 @@ func (b *Broker) Close() {
 	if service := b.replication.Load(); service != nil {
 		service.Close()
 	}
-	b.reconciler.retry.Wait()
+	b.node.Background.Wait()
 	b.repair.Wait()
 	b.checkers.wait()
 	b.txns.Stop()

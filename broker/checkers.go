@@ -167,7 +167,7 @@ func (c *checkers) serve(s *Sequence) {
 func (c *checkers) check(p *Produce) {
 	defer func() {
 		if cause := recover(); cause != nil {
-			c.broker.limitedLogger.Error("batch validation panicked", "cause", cause, "stack", string(debug.Stack()))
+			c.broker.node.LimitedLogger.Error("batch validation panicked", "cause", cause, "stack", string(debug.Stack()))
 			p.abandon(fmt.Errorf("%w: %v", ErrCheckFailed, cause))
 		}
 	}()

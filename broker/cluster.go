@@ -44,21 +44,21 @@ func (b *Broker) startReplication(image *meta.Image) error {
 		return nil
 	}
 	self, registered := image.Broker(b.options.NodeID)
-	if b.realEngine == nil || !registered {
+	if b.node.RealEngine == nil || !registered {
 		return errors.New("broker: a cluster member needs an *engine.Engine and an image with its registration")
 	}
 	b.replication.Store(replication.Start(replication.Options{
-		NodeID: self.ID, BrokerEpoch: self.Epoch, Engine: b.realEngine, Stored: b.options.StoredMetadata, Logger: b.log,
+		NodeID: self.ID, BrokerEpoch: self.Epoch, Engine: b.node.RealEngine, Stored: b.options.StoredMetadata, Logger: b.log,
 		Doubted: b.options.Cluster.Doubted, DoubtChanged: b.options.Cluster.DoubtChanged,
 		LeaseValid: b.options.Cluster.LeaseValid, Propose: b.proposeInBackground, ResetState: b.tiers.ResetState, DeleteLimit: b.tiers.DeleteLimit,
 		Disk: func() replication.DiskHealth {
-			m := b.realEngine.Metrics()
-			return replication.DiskHealth{Full: m.DiskLow > 0, Stalled: holdsUpReplicas(b.realEngine.Disks()[0]), Failed: m.PoisonedShards > 0}
+			m := b.node.RealEngine.Metrics()
+			return replication.DiskHealth{Full: m.DiskLow > 0, Stalled: holdsUpReplicas(b.node.RealEngine.Disks()[0]), Failed: m.PoisonedShards > 0}
 		},
-		Disks: diskHealth(b.realEngine.Disks), Repairable: b.repair.Damage.MayReplace, SetAside: b.repair.Salvage.SetAside, Deletable: b.repair.Deletions.Deletable,
-	}, replication.WorkerCount(image, len(b.realEngine.Metrics().Shards)), b.options.Cluster.Dial))
-	b.reconciler.retry.Go(b.electUncleanWhereEnabled)
-	b.reconciler.retry.Go(b.runElector)
+		Disks: diskHealth(b.node.RealEngine.Disks), Repairable: b.repair.Damage.MayReplace, SetAside: b.repair.Salvage.SetAside, Deletable: b.repair.Deletions.Deletable,
+	}, replication.WorkerCount(image, len(b.node.RealEngine.Metrics().Shards)), b.options.Cluster.Dial))
+	b.node.Background.Go(b.electUncleanWhereEnabled)
+	b.node.Background.Go(b.runElector)
 	return nil
 }
 
@@ -81,17 +81,11 @@ func diskHealth(disks func() []engine.DiskStatus) func() []replication.DiskHealt
 }
 
 func (b *Broker) proposeInBackground(command meta.Command, done func(meta.Result, error)) {
-	go func() {
-		ctx, cancel := context.WithTimeout(b.closing, node.ProposalTimeout)
-		defer cancel()
-		done(b.options.Controller.Propose(ctx, command))
-	}()
+	go func() { done(b.node.ProposeWithin(b.closing, node.ProposalTimeout, command)) }()
 }
 
-// replicate hands the roles in image to the shards, for the topics opened since the last call. REQUIRES: mu is held.
-func (r *reconciler) replicate(image *meta.Image, deleted []*meta.Topic) {
-	topics := r.reopened
-	r.reopened = nil
+// replicate hands the roles in image to the shards, for the topics of a batch. REQUIRES: mu is held.
+func (r *reconciler) replicate(image *meta.Image, topics []openedTopic, deleted []*meta.Topic) {
 	service := r.broker.replication.Load()
 	if service == nil {
 		return
@@ -102,7 +96,8 @@ func (r *reconciler) replicate(image *meta.Image, deleted []*meta.Topic) {
 		LeaderRate:   node.ConfigInteger(r.defaults, "leader.replication.throttled.rate"),
 		FollowerRate: node.ConfigInteger(r.defaults, "follower.replication.throttled.rate"),
 	}}
-	for _, topic := range topics {
+	for _, t := range topics {
+		topic := t.opened
 		update.Topics = append(update.Topics, replication.Topic{
 			Topic: topic.Topic, Relaxed: topic.Config.FlushMessages > 1, Compact: topic.Config.Compact,
 			Log: func(partition int32) (*engine.Log, error) {
@@ -118,11 +113,7 @@ func (r *reconciler) replicate(image *meta.Image, deleted []*meta.Topic) {
 
 // stallMax is ringlog.replica.stall.ms. Its default does not override a lag that an operator has chosen to tolerate.
 func stallMax(d *meta.Defaults) time.Duration {
-	isSet := func(name string) bool {
-		key, _ := meta.BrokerConfigKey(name)
-		return d.DescribeBroker(key).Source != meta.ConfigSourceDefault
-	}
-	if isSet("replica.lag.time.max.ms") && !isSet("ringlog.replica.stall.ms") {
+	if isSet(d, "replica.lag.time.max.ms") && !isSet(d, "ringlog.replica.stall.ms") {
 		return 0
 	}
 	return time.Duration(node.ConfigInteger(d, "ringlog.replica.stall.ms")) * time.Millisecond

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"context"
 	"time"
 
 	"ringlog/broker/internal/node"
@@ -22,17 +21,13 @@ func (b *Broker) reportCreatedLogs() {
 	for {
 		_, replaced := b.WatchImage()
 		var command meta.MarkLogsMade
-		for topic := range b.Topics() {
-			for i := range topic.logs() {
-				if log, _ := topic.Partitions[i].Log(b.options.NodeID); !log.Made && topic.logs()[i].Log != nil {
-					command.Logs = append(command.Logs, log.ID)
-				}
+		for topic, p := range b.node.Partitions() {
+			if log, _ := p.Log(b.options.NodeID); !log.Made && topic.LocalLog(p.ID) != nil {
+				command.Logs = append(command.Logs, log.ID)
 			}
 		}
 		if len(command.Logs) > 0 {
-			ctx, cancel := context.WithTimeout(b.closing, node.ProposalTimeout)
-			_, _ = b.options.Controller.Propose(ctx, command) // the next round repeats it
-			cancel()
+			_, _ = b.node.ProposeWithin(b.closing, node.ProposalTimeout, command) // the next round repeats it
 		}
 		select {
 		case <-b.closing.Done():

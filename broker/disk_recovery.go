@@ -33,17 +33,16 @@ func (b *Broker) CloseDisk(ctx context.Context, index int) error {
 			batch.add(topic, topic.Topic)
 		}
 	}
-	batch.finish()
-	r.replicate(image, nil)
+	batch.finish(image, nil)
 	r.publish(image)
 	r.mu.Unlock()
-	return b.realEngine.CloseDisk(ctx, index)
+	return b.node.RealEngine.CloseDisk(ctx, index)
 }
 
 // RecoverDisk opens the logs of a disk after engine.Engine.ReopenDisk, and returns the argument of AdmitDisk. As in Recover,
 // a log that cannot be opened stays offline alone.
 func (b *Broker) RecoverDisk(ctx context.Context, index int) (meta.RestartLogs, error) {
-	store := b.realEngine
+	store := b.node.RealEngine
 	image, defaults := b.node.View()
 	self, registered := image.Broker(b.options.NodeID)
 	if !registered {
@@ -92,7 +91,7 @@ func (b *Broker) AdmitDisk(ctx context.Context, index int, restart meta.RestartL
 	if err := b.restartLogs(ctx, restart); err != nil {
 		return err
 	}
-	store, r := b.realEngine, &b.reconciler
+	store, r := b.node.RealEngine, &b.reconciler
 	b.repair.Salvage.ForgetSeen(index)
 	b.repair.Salvage.Store.ListDisk(index)
 	r.lockInTurn()
@@ -113,15 +112,14 @@ func (b *Broker) AdmitDisk(ctx context.Context, index int, restart meta.RestartL
 
 func (b *Broker) restartLogs(ctx context.Context, command meta.RestartLogs) error {
 	for {
-		attempt, cancel := context.WithTimeout(ctx, repairer.TombstoneProposalTimeout)
-		result, err := b.options.Controller.Propose(attempt, command)
-		if cancel(); err == nil {
+		result, err := b.node.ProposeWithin(ctx, repairer.TombstoneProposalTimeout, command)
+		if err == nil {
 			return b.node.AwaitIndex(ctx, result.(meta.Applied).Index)
 		}
 		if ctx.Err() != nil || errors.Is(err, meta.ErrStaleBroker) || errors.Is(err, meta.ErrEpochsExhausted) {
 			return err
 		}
-		b.limitedLogger.Warn("cannot record the recovery of a disk in the metadata; retrying", "error", err)
+		b.node.LimitedLogger.Warn("cannot record the recovery of a disk in the metadata; retrying", "error", err)
 		node.Sleep(ctx, restartLogsRetry)
 	}
 }
@@ -130,15 +128,13 @@ func (b *Broker) restartLogs(ctx context.Context, command meta.RestartLogs) erro
 // seconds. Suspending the disk then costs them no acks=1 record.
 func (b *Broker) YieldDisk(ctx context.Context, index int) {
 	var items []rpc.HandoverItem
-	for topic := range b.Topics() {
-		for i := range topic.logs() {
-			log, p := topic.logs()[i].Log, &topic.Partitions[i]
-			if log != nil && log.Disk() == index && p.Leader == b.options.NodeID && len(p.ISR) > 1 && log.State().Err == nil {
-				items = append(items, rpc.HandoverItem{Topic: topic.ID, Partition: p.ID, LeaderEpoch: p.LeaderEpoch, Candidates: p.Replicas})
-			}
+	for topic, p := range b.node.Partitions() {
+		log := topic.LocalLog(p.ID)
+		if log != nil && log.Disk() == index && p.Leader == b.options.NodeID && len(p.ISR) > 1 && log.State().Err == nil {
+			items = append(items, rpc.HandoverItem{Topic: topic.ID, Partition: p.ID, LeaderEpoch: p.LeaderEpoch, Candidates: p.Replicas})
 		}
 	}
 	if len(items) > 0 {
-		_, _ = b.serveHandover(ctx, items) // the others fail over as after a crash
+		_, _ = host{b}.HandOver(ctx, items) // the others fail over as after a crash
 	}
 }

@@ -27,18 +27,26 @@ var ErrNoLiveReplica = errors.New("broker: no replica of the partition is availa
 // ElectPreferred makes each partition's first replica its leader, and returns one error per partition.
 func (b *Broker) ElectPreferred(ctx context.Context, names []PartitionName) []error {
 	image, errs := b.Image(), make([]error, len(names))
-	var command meta.ElectLeaders
+	var items []rpc.HandoverItem
+	var places []int // of each item, its place in errs
 	for i, name := range names {
-		switch topic, p, err := findPartition(image, name); {
+		switch topic, p, err := node.FindPartition(image, name.Topic, name.Partition); {
 		case err != nil:
 			errs[i] = err
 		case p.Leader == p.Replicas[0]:
 			errs[i] = meta.ErrElectionNotNeeded
+		case !slices.Contains(p.ISR, p.Replicas[0]):
+			errs[i] = fmt.Errorf("%w: broker %d is down or not in sync", meta.ErrIneligibleReplica, p.Replicas[0])
+		case image.ReachesFewer(p, p.Replicas[0]):
+			errs[i] = fmt.Errorf("%w: other replicas cannot connect to broker %d", meta.ErrIneligibleReplica, p.Replicas[0])
 		default:
-			command.Elections = append(command.Elections, meta.Election{Topic: topic.ID, Partition: p.ID, Leader: p.Replicas[0]})
+			item := rpc.HandoverItem{Topic: topic.ID, Partition: p.ID, LeaderEpoch: p.LeaderEpoch, Candidates: []int32{p.Replicas[0]}}
+			items, places = append(items, item), append(places, i)
 		}
 	}
-	b.electPreferred(ctx, image, command, errs)
+	for n, err := range b.handOver(ctx, image, items) {
+		errs[places[n]] = err
+	}
 	return errs
 }
 
@@ -48,12 +56,12 @@ func (b *Broker) ElectUnclean(ctx context.Context, names []PartitionName) (losse
 	image := b.Image()
 	losses, errs = make([]string, len(names)), make([]error, len(names))
 	survivors, silent := b.survey(ctx, image, slices.DeleteFunc(slices.Clone(names), func(name PartitionName) bool {
-		_, p, err := findPartition(image, name)
+		_, p, err := node.FindPartition(image, name.Topic, name.Partition)
 		return err != nil || p.Leader != meta.NoLeader && !p.Disputed()
 	}))
 	var command meta.ElectLeaders
 	for i, name := range names {
-		switch topic, p, err := findPartition(image, name); {
+		switch topic, p, err := node.FindPartition(image, name.Topic, name.Partition); {
 		case err != nil:
 			errs[i] = err
 		case p.Leader != meta.NoLeader && p.Disputed():

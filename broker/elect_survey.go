@@ -2,7 +2,9 @@ package broker
 
 import (
 	"context"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"ringlog/broker/internal/node"
@@ -26,15 +28,15 @@ func (b *Broker) runElector() {
 			_ = b.node.Await(b.closing, changed)
 			continue
 		}
-		if command := elector.Decide(asked, image, items, b.surveyLogs(items, brokers)); len(command.Verdicts) > 0 {
+		if command := elector.Decide(asked, image, items, host{b}.SurveyLogs(items, brokers)); len(command.Verdicts) > 0 {
 			b.applySurvey(image, command)
 		}
 		b.electUncleanIfEnabled(elector.Blocked())
-		ctx, cancel := context.WithTimeout(b.closing, pause)
-		if pause = min(2*pause, surveyPauseMax); b.node.Await(ctx, changed) == nil {
+		if b.node.AwaitFor(b.closing, pause, changed) {
 			pause = surveyPauseMin
+		} else {
+			pause = min(2*pause, surveyPauseMax)
 		}
-		cancel()
 	}
 }
 
@@ -53,12 +55,10 @@ func (b *Broker) electUncleanIfEnabled(blocked []replication.SurveyItem) {
 	}
 }
 
-func (b *Broker) surveyLogs(items []replication.SurveyItem, brokers []int32) (summaries []replication.LogSummary) {
-	responses, _ := b.calls.logSurvey.CallEach(b.closing, brokers, items)
-	for _, response := range responses {
-		summaries = append(summaries, response...)
-	}
-	return summaries
+// SurveyLogs returns the summaries of the brokers that respond.
+func (h host) SurveyLogs(items []replication.SurveyItem, brokers []int32) []replication.LogSummary {
+	responses, _ := h.calls.logSurvey.CallEach(h.closing, brokers, items)
+	return slices.Concat(slices.Collect(maps.Values(responses))...)
 }
 
 func (b *Broker) serveLogSurvey(_ context.Context, items []replication.SurveyItem) (summaries []replication.LogSummary, err error) {
@@ -70,9 +70,7 @@ func (b *Broker) serveLogSurvey(_ context.Context, items []replication.SurveyIte
 
 // applySurvey proposes the verdicts and logs what they reveal. One that fails is decided again.
 func (b *Broker) applySurvey(image *meta.Image, command meta.ApplySurvey) {
-	ctx, cancel := context.WithTimeout(b.closing, node.ProposalTimeout)
-	defer cancel()
-	applied, err := b.node.ProposeChange(ctx, command.At(image))
+	applied, err := b.node.ProposeChangeWithin(b.closing, node.ProposalTimeout, command.At(image))
 	if err != nil {
 		return
 	}

@@ -27,8 +27,8 @@ type stallWatch struct {
 
 // stalledDisks returns no disks, and false, if the broker has only one.
 func (b *Broker) stalledDisks() (disks engine.DiskSet, watched bool) {
-	if b.realEngine != nil {
-		return b.realEngine.StalledDisks()
+	if b.node.RealEngine != nil {
+		return b.node.RealEngine.StalledDisks()
 	}
 	return 0, false
 }

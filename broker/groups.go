@@ -97,7 +97,7 @@ func (g *groups) start() {
 		Logger:       g.broker.log,
 		Workers:      g.broker.options.CoordinatorWorkers,
 	})
-	g.broker.reconciler.retry.Go(g.endGrowths)
+	g.broker.node.Background.Go(g.endGrowths)
 }
 
 // StopGroups answers whoever waits for other members of its group, and all later requests of groups, that this broker is
@@ -133,7 +133,7 @@ func (b *Broker) FindGroupCoordinator(ctx context.Context, groupID string) (*met
 // has type A. The request belongs to the coordinator. When ctx ends first the request
 // may take effect nevertheless.
 func AskGroup[A any](ctx context.Context, b *Broker, groupID string, request any) (A, error) {
-	return awaitAnswer[A](ctx, b.StartAskGroup(groupID, request))
+	return AwaitGroup[A](ctx, b.StartAskGroup(groupID, request))
 }
 
 // GroupAnswer is an answer that may not have come yet.
@@ -173,11 +173,6 @@ func (b *Broker) CommitOffsetsThen(commit *group.OffsetCommit, done func(*group.
 	})
 }
 
-// AwaitGroup waits for the answer of StartAskGroup.
-func AwaitGroup[A any](ctx context.Context, pending GroupAnswer) (A, error) {
-	return awaitAnswer[A](ctx, pending)
-}
-
 // AskAllGroups has the coordinators of all partitions that this broker leads take a request each, made by request, and returns
 // their answers. The error is the first one in the order of partitions, beside the answers of the others.
 func AskAllGroups[A any](ctx context.Context, b *Broker, request func() any) ([]A, error) {
@@ -194,7 +189,7 @@ func AskAllGroups[A any](ctx context.Context, b *Broker, request func() any) ([]
 	answers := make([]A, 0, len(pending))
 	var first error
 	for _, p := range pending {
-		answer, err := awaitAnswer[A](ctx, p)
+		answer, err := AwaitGroup[A](ctx, p)
 		switch {
 		case err == nil:
 			answers = append(answers, answer)
@@ -218,7 +213,8 @@ func groupRefused(err error) GroupAnswer {
 	return pending
 }
 
-func awaitAnswer[A any](ctx context.Context, pending GroupAnswer) (answer A, err error) {
+// AwaitGroup waits for the answer of StartAskGroup.
+func AwaitGroup[A any](ctx context.Context, pending GroupAnswer) (answer A, err error) {
 	select {
 	case came := <-pending.from:
 		if came.err == nil && pending.deletion != nil {

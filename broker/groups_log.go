@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -155,9 +156,7 @@ func (a *groupAppend) Consumed(*engine.AppendGroup) {}
 func (a *groupAppend) Answered(group *engine.AppendGroup) {
 	var err error
 	for i := range group.Appends {
-		if err = group.Appends[i].Err; err != nil {
-			break
-		}
+		err = cmp.Or(err, group.Appends[i].Err)
 	}
 	a.end(coordinatorError(err))
 }

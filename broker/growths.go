@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/coord"
 	"ringlog/group"
 	"ringlog/meta"
@@ -86,10 +87,7 @@ func (g *groups) announce(image *meta.Image) {
 	}
 	g.growths.image.Store(image)
 	g.runtime.Notify(&group.PartitionsAdded{Image: image})
-	select {
-	case g.growths.came <- struct{}{}:
-	default: // it has not looked since the last one
-	}
+	node.Signal(g.growths.came)
 }
 
 // endGrowths reports growths whose offsets are committed, until the broker is closed.
@@ -103,7 +101,7 @@ func (g *groups) endGrowths() {
 				continue
 			}
 			if !errors.Is(err, coord.ErrLoading) && !errors.Is(err, coord.ErrNotCoordinator) && b.closing.Err() == nil {
-				b.limitedLogger.Warn("offsets of consumer groups in new partitions are not committed yet", "error", err)
+				b.node.LimitedLogger.Warn("offsets of consumer groups in new partitions are not committed yet", "error", err)
 			}
 			again = time.After(b.options.OfflineRetryInterval)
 		}
@@ -145,7 +143,7 @@ func (g *groups) endGrowthsUpTo(index uint64) error {
 		}
 	}
 	for _, p := range pending { // other than AskAllGroups this must not pass over a coordinator that is still to be
-		if _, err := awaitAnswer[*group.FirstOffsetsWritten](ctx, p); err != nil {
+		if _, err := AwaitGroup[*group.FirstOffsetsWritten](ctx, p); err != nil {
 			return err
 		}
 	}

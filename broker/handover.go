@@ -100,17 +100,15 @@ func (b *Broker) electSuccessors(ctx context.Context, image *meta.Image, command
 	if len(command.Elections) == 0 {
 		return false, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, node.ProposalTimeout)
-	defer cancel()
-	applied, err := b.node.ProposeChange(ctx, command.At(image))
+	applied, err := b.node.ProposeChangeWithin(ctx, node.ProposalTimeout, command.At(image))
 	return slices.ContainsFunc(applied.Errors, func(err error) bool {
 		return errors.Is(err, meta.ErrStalePartition) || errors.Is(err, meta.ErrIneligibleReplica)
 	}), err
 }
 
-// serveHandover passes partitions that this broker leads to candidates that hold all acknowledged records.
-func (b *Broker) serveHandover(ctx context.Context, items []rpc.HandoverItem) ([]bool, error) {
-	service := b.replication.Load()
+// HandOver passes partitions that this broker leads to candidates that hold all acknowledged records.
+func (h host) HandOver(ctx context.Context, items []rpc.HandoverItem) ([]bool, error) {
+	service := h.replication.Load()
 	if service == nil {
 		return nil, rpc.ErrStarting
 	}
@@ -119,14 +117,14 @@ func (b *Broker) serveHandover(ctx context.Context, items []rpc.HandoverItem) ([
 	pollSuccessors(ctx, successorWait, func(bool) (finished bool) {
 		var command meta.ElectLeaders
 		var proposed []int
-		image, waiting := b.Image(), false
+		image, waiting := h.Image(), false
 		service.Each(func(n *replication.Node) {
 			for i, item := range items {
 				if !n.Owns(item.Topic, item.Partition) {
 					continue
 				}
 				p := item.PartitionIn(image)
-				if p == nil || p.LeaderEpoch != item.LeaderEpoch || p.Leader != b.options.NodeID {
+				if p == nil || p.LeaderEpoch != item.LeaderEpoch || p.Leader != h.options.NodeID {
 					waiting = waiting || p == nil || p.LeaderEpoch < item.LeaderEpoch // the caller's metadata is newer
 					continue
 				}
@@ -141,7 +139,7 @@ func (b *Broker) serveHandover(ctx context.Context, items []rpc.HandoverItem) ([
 				waiting = waiting || !s.Ready && s.Broker != meta.NoLeader
 			}
 		})
-		if stale, err := b.electSuccessors(ctx, image, command); err == nil {
+		if stale, err := h.electSuccessors(ctx, image, command); err == nil {
 			return !waiting && !stale
 		}
 		unsettled, held := make([]rpc.HandoverItem, len(proposed)), make([]func(), len(proposed))
@@ -149,13 +147,13 @@ func (b *Broker) serveHandover(ctx context.Context, items []rpc.HandoverItem) ([
 			unsettled[n], held[n], resumes[i] = items[i], resumes[i], nil
 		}
 		go func() {
-			if b.settleElections(unsettled, image, command) {
+			if h.settleElections(unsettled, image, command) {
 				resumeLeaders(service, unsettled, held)
 			}
 		}()
 		return true
 	})
-	image, moved := b.Image(), make([]bool, len(items))
+	image, moved := h.Image(), make([]bool, len(items))
 	for i := range items {
 		moved[i] = handedOver(image, &items[i])
 	}
@@ -217,32 +215,6 @@ func (b *Broker) handOver(ctx context.Context, image *meta.Image, items []rpc.Ha
 	})
 	errs, _ := failed(b.Image())
 	return errs
-}
-
-// electPreferred carries out a command that has one election for each nil in errs, and stores their outcomes there.
-func (b *Broker) electPreferred(ctx context.Context, image *meta.Image, command meta.ElectLeaders, errs []error) {
-	var items []rpc.HandoverItem
-	var places []int
-	for i := range errs {
-		if errs[i] != nil {
-			continue
-		}
-		e := command.Elections[0]
-		command.Elections = command.Elections[1:]
-		item := rpc.HandoverItem{Topic: e.Topic, Partition: e.Partition, Candidates: []int32{e.Leader}}
-		switch p := item.PartitionIn(image); {
-		case !slices.Contains(p.ISR, e.Leader):
-			errs[i] = fmt.Errorf("%w: broker %d is down or not in sync", meta.ErrIneligibleReplica, e.Leader)
-		case image.ReachesFewer(p, e.Leader):
-			errs[i] = fmt.Errorf("%w: other replicas cannot connect to broker %d", meta.ErrIneligibleReplica, e.Leader)
-		default:
-			item.LeaderEpoch = p.LeaderEpoch
-			items, places = append(items, item), append(places, i)
-		}
-	}
-	for n, err := range b.handOver(ctx, image, items) {
-		errs[places[n]] = err
-	}
 }
 
 // handOverBeforeReassigning moves the leaderships that a command would take away at once, because it adds no replica

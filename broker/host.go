@@ -15,8 +15,6 @@ import (
 	"ringlog/group"
 	"ringlog/internal/base/census"
 	"ringlog/internal/cluster/rpc"
-	"ringlog/internal/replication"
-	"ringlog/internal/salvage"
 	"ringlog/meta"
 )
 
@@ -30,28 +28,16 @@ func (b *Broker) initParts() {
 	if o.Cluster != nil {
 		repair.RetiredLogs = o.Cluster.RetiredLogs
 	}
-	b.tiers = tiering.New(n, h, tiering.Options{Defaults: o.Defaults, LogDir: o.LogDir, ProducersMax: o.ProducersMax})
 	b.repair = repairer.New(n, h, repair)
+	b.tiers = tiering.New(n, h, tiering.Options{Defaults: o.Defaults, LogDir: o.LogDir, ProducersMax: o.ProducersMax, CheckUpload: b.repair.Damage.CheckUpload})
 	b.queues = queue.New(n, h, b.tiers, queue.Options{CheckCopy: o.CheckCopy, DiskAcceptedMillis: o.DiskAcceptedMillis, FetchBytesMax: b.fetchBytesMax})
 	b.lag = lagwatch.New(n, h, b.tiers, b.queues, o.LagInterval, o.NowMillis)
 	b.queueDescriptions.Store(new([]*Queue))
-	b.txns = transaction.New(n, h)
+	b.txns = transaction.New(n, h, b.repair.Salvage.SetTransactionAside)
 	b.calls.init(b)
 }
 
 func (h host) Settle() { h.reconciler.settle() }
-
-func (h host) CheckUpload(log *engine.Log, p *meta.Partition, offset int64, batches []byte) error {
-	return h.repair.Damage.CheckUpload(log, p, offset, batches)
-}
-
-func (h host) HandOver(ctx context.Context, items []rpc.HandoverItem) ([]bool, error) {
-	return h.serveHandover(ctx, items)
-}
-
-func (h host) SurveyLogs(items []replication.SurveyItem, brokers []int32) []replication.LogSummary {
-	return h.surveyLogs(items, brokers)
-}
 
 func (h host) IsForeignDeletion(id meta.LogID) bool {
 	c := h.options.Cluster
@@ -142,11 +128,7 @@ func (h host) OffsetAt(ctx context.Context, topic *node.Topic, partition, leader
 }
 
 func (h host) CreateTopic(ctx context.Context, name string, configs map[string]string) error {
-	created, err := h.CreateTopics(ctx, []TopicSpec{{Name: name, Partitions: -1, ReplicationFactor: -1, Configs: configs}}, false)
-	if err != nil {
-		return err
-	}
-	return created[0].Err
+	return h.createTopic(ctx, TopicSpec{Name: name, Partitions: -1, ReplicationFactor: -1, Configs: configs})
 }
 
 func (h host) Read(ctx context.Context, r queue.Read) queue.ReadResult {
@@ -156,9 +138,7 @@ func (h host) Read(ctx context.Context, r queue.Read) queue.ReadResult {
 	part := f.Add()
 	part.Topic, part.Partition, part.Offset, part.BytesMax = (*Topic)(r.Topic), r.Partition, r.Offset, r.BytesMax
 	f.Start(ctx)
-	select {
-	case <-done:
-	case <-ctx.Done():
+	if !node.Receive(ctx, done) {
 		f.Cancel()
 		<-done
 	}
@@ -180,19 +160,15 @@ func (h host) Append(ctx context.Context, topic *node.Topic, partition int32, ba
 }
 
 func (h host) ListGroups(ctx context.Context, coordinator int32, r *census.List) (*census.Page, error) {
-	return awaitAnswer[*census.Page](ctx, h.groups.ask(coordinator, r))
+	return AwaitGroup[*census.Page](ctx, h.groups.ask(coordinator, r))
 }
 
 func (h host) Positions(ctx context.Context, coordinator int32, r *census.PositionsOf) (*group.PositionsPage, error) {
-	return awaitAnswer[*group.PositionsPage](ctx, h.groups.ask(coordinator, r))
+	return AwaitGroup[*group.PositionsPage](ctx, h.groups.ask(coordinator, r))
 }
 
 func (h host) NoteLoss(ctx context.Context, coordinator int32, r *group.LossTold) (*group.LossNoted, error) {
-	return awaitAnswer[*group.LossNoted](ctx, h.groups.ask(coordinator, r))
-}
-
-func (h host) Status(ctx context.Context, topic *node.Topic, partition int32) (engine.LogStatus, error) {
-	return h.Broker.Status(ctx, (*Topic)(topic), partition)
+	return AwaitGroup[*group.LossNoted](ctx, h.groups.ask(coordinator, r))
 }
 
 func (h host) PublishQueues(described []*queue.Description) {
@@ -210,19 +186,15 @@ func (h host) ServedPartition(topic, key string) (*meta.Partition, error) {
 func (h host) EndInGroups(coordinator int32, r *group.EndTransaction) transaction.Pending {
 	pending := h.groups.ask(coordinator, r)
 	return func(ctx context.Context) error {
-		_, err := awaitAnswer[*group.TransactionEnded](ctx, pending)
+		_, err := AwaitGroup[*group.TransactionEnded](ctx, pending)
 		return err
 	}
 }
 
 func (h host) PendingInGroups(ctx context.Context, coordinator int32) (*group.PendingTransactions, error) {
-	return awaitAnswer[*group.PendingTransactions](ctx, h.groups.ask(coordinator, new(group.ListTransactions)))
+	return AwaitGroup[*group.PendingTransactions](ctx, h.groups.ask(coordinator, new(group.ListTransactions)))
 }
 
 func (h host) Producers(ctx context.Context, topic *node.Topic, partition int32) ([]ActiveProducer, error) {
 	return h.Broker.Producers(ctx, (*Topic)(topic), partition)
-}
-
-func (h host) SetTransactionAside(ctx context.Context, log *engine.Log, request salvage.Request, end, producerID int64) error {
-	return h.repair.Salvage.SetTransactionAside(ctx, log, request, end, producerID)
 }

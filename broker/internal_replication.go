@@ -26,7 +26,7 @@ const (
 // internalMinISR returns the min.insync.replicas that an internal topic needs, or "" if it follows the brokers' default.
 func (b *Broker) internalMinISR(image *meta.Image, name string, replicas int) string {
 	switch {
-	case name == meta.TransactionsTopic && b.isSet(transactionMinISRSetting):
+	case name == meta.TransactionsTopic && isSet(b.options.Defaults, transactionMinISRSetting):
 		return node.ConfigText(b.options.Defaults, transactionMinISRSetting)
 	case name == meta.OffsetsTopic && replicas == 2 && !b.minISRChosen(image):
 		return "1" // Kafka's default; with 2, groups would stop whenever one broker does
@@ -34,9 +34,10 @@ func (b *Broker) internalMinISR(image *meta.Image, name string, replicas int) st
 	return ""
 }
 
-func (b *Broker) isSet(setting string) bool {
+// isSet reports whether a setting of the broker has another source than its default.
+func isSet(d *meta.Defaults, setting string) bool {
 	key, _ := meta.BrokerConfigKey(setting)
-	return b.options.Defaults.DescribeBroker(key).Source != meta.ConfigSourceDefault
+	return d.DescribeBroker(key).Source != meta.ConfigSourceDefault
 }
 
 // minISRChosen reports whether an operator has set min.insync.replicas for any broker.
@@ -111,7 +112,7 @@ func (b *Broker) alterInternalTopic(ctx context.Context, topic *meta.Topic, chan
 		err = result.(meta.AlterConfigsResult).Resources[0].Err
 	}
 	if err != nil {
-		b.limitedLogger.Warn("cannot change min.insync.replicas of an internal topic; retrying", "topic", topic.Name, "error", err)
+		b.node.LimitedLogger.Warn("cannot change min.insync.replicas of an internal topic; retrying", "topic", topic.Name, "error", err)
 		return
 	}
 	b.log.Info("changed min.insync.replicas of an internal topic", "topic", topic.Name, "value", changes[0].Value)
@@ -119,11 +120,11 @@ func (b *Broker) alterInternalTopic(ctx context.Context, topic *meta.Topic, chan
 
 func (b *Broker) warnAboutInternalTopic(topic *meta.Topic, s internalTopicState) {
 	setting := internalTopicSettings[topic.Name] + "replication.factor"
-	if max(s.replicas, topic.IntendedFactor()) < s.wantedReplicas || s.replicas > s.wantedReplicas && b.isSet(setting) {
+	if max(s.replicas, topic.IntendedFactor()) < s.wantedReplicas || s.replicas > s.wantedReplicas && isSet(b.options.Defaults, setting) {
 		b.log.Warn("the replication factor setting does not apply to an existing internal topic; change it with ringlog cluster balance --replication-factor",
 			"topic", topic.Name, "replicas", s.replicas, "setting", setting, "wanted", s.wantedReplicas)
 	}
-	if b.isSet(transactionMinISRSetting) && topic.Name == meta.TransactionsTopic && strconv.Itoa(s.minISR) != node.ConfigText(b.options.Defaults, transactionMinISRSetting) {
+	if isSet(b.options.Defaults, transactionMinISRSetting) && topic.Name == meta.TransactionsTopic && strconv.Itoa(s.minISR) != node.ConfigText(b.options.Defaults, transactionMinISRSetting) {
 		b.log.Warn("transaction.state.log.min.isr does not apply, because min.insync.replicas was changed on the topic", "topic", topic.Name, "min_insync_replicas", s.minISR)
 	}
 	switch {

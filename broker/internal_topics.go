@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"ringlog/broker/internal/node"
@@ -24,11 +25,9 @@ func (b *Broker) leadCoordinators(runtime *coord.Runtime, name string, delta *me
 			}
 		}
 	}
-	for _, topics := range [][]*meta.Topic{delta.TopicsCreated, delta.TopicsChanged} {
-		for _, topic := range topics {
-			if topic.Name == name {
-				b.lead(runtime, topic)
-			}
+	for _, topic := range slices.Concat(delta.TopicsCreated, delta.TopicsChanged) {
+		if topic.Name == name {
+			b.lead(runtime, topic)
 		}
 	}
 }
@@ -79,7 +78,7 @@ func (b *Broker) ensureInternalTopic(ctx context.Context, name string) (*meta.To
 	created, err := b.createInternalTopic(ctx, name)
 	if err != nil {
 		if !abandoned(ctx) {
-			b.limitedLogger.Error("cannot create an internal topic", "topic", name, "error", err)
+			b.node.LimitedLogger.Error("cannot create an internal topic", "topic", name, "error", err)
 		}
 		return nil, fmt.Errorf("%w: %w", ErrCoordinatorUnavailable, err)
 	}
@@ -120,7 +119,6 @@ func (b *Broker) createInternalTopic(ctx context.Context, name string) (*meta.To
 		return nil, fmt.Errorf("%w: %w", ErrControlPlane, err)
 	}
 	index, made := result.(meta.CreateTopicsResult).Index, result.(meta.CreateTopicsResult).Topics[0]
-	answers := []CreatedTopic{{Name: made.Name, Topic: made.Topic, Err: made.Err}}
 	if errors.Is(made.Err, meta.ErrTopicExists) { // another broker was faster
 		err := b.node.Await(ctx, func(image *meta.Image) bool {
 			_, ok := image.Topic(name)
@@ -132,6 +130,8 @@ func (b *Broker) createInternalTopic(ctx context.Context, name string) (*meta.To
 		}
 		return found, err
 	}
-	b.awaitCreated(ctx, index, answers)
-	return answers[0].Topic, answers[0].Err
+	if err := b.awaitUsable(ctx, index, []*meta.Topic{made.Topic})[0]; err != nil {
+		return nil, err
+	}
+	return made.Topic, made.Err
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/replication"
@@ -48,8 +49,8 @@ func (b *Broker) Elect(ctx context.Context, names []PartitionName, unclean bool)
 	}
 	image := b.Image()
 	for i, name := range names {
-		_, old, errBefore := findPartition(before, name)
-		_, p, err := findPartition(image, name)
+		_, old, errBefore := node.FindPartition(before, name.Topic, name.Partition)
+		_, p, err := node.FindPartition(image, name.Topic, name.Partition)
 		if !errors.Is(errs[i], meta.ErrElectionNotNeeded) || errBefore != nil || err != nil {
 			continue
 		}
@@ -95,7 +96,7 @@ func describeLeaderFault(image *meta.Image, p *meta.Partition, reported string, 
 func (b *Broker) leaderFaults(ctx context.Context, image *meta.Image, names []PartitionName, request leaderFaultsRequest) (faults map[PartitionName]string, silent map[int32]error) {
 	var leaders []int32
 	for _, name := range names {
-		if _, p, err := findPartition(image, name); err == nil && p.Leader != meta.NoLeader && !slices.Contains(leaders, p.Leader) {
+		if _, p, err := node.FindPartition(image, name.Topic, name.Partition); err == nil && p.Leader != meta.NoLeader && !slices.Contains(leaders, p.Leader) {
 			leaders = append(leaders, p.Leader)
 		}
 	}
@@ -126,25 +127,22 @@ func (b *Broker) serveLeaderFaults(ctx context.Context, request leaderFaultsRequ
 		asked[name] = true
 	}
 	var withdrawn []meta.LogID
-	for topic := range b.Topics() {
-		for i := range topic.logs() {
-			p := &topic.Partitions[i]
-			if p.Leader != b.options.NodeID {
-				continue
-			}
-			reason, broken := topic.storageFault(p.ID, disks)
-			if reason == "" {
-				continue
-			}
-			name := PartitionName{topic.Name, p.ID}
-			switch {
-			case b.draining(topic.ID, p.ID):
-				reason += "; a follower is copying its records and will then lead"
-			case asked[name] && broken && image.Finalized(meta.FeatureDisks) && slices.ContainsFunc(p.Replicas, func(id int32) bool { return id != p.Leader && image.Alive(id) }):
-				withdrawn = append(withdrawn, meta.LogID(b.node.LogID(p)))
-			}
-			response.Faults = append(response.Faults, leaderFault{name, reason})
+	for topic, p := range b.node.Partitions() {
+		if p.Leader != b.options.NodeID {
+			continue
 		}
+		reason, broken := (*Topic)(topic).storageFault(p.ID, disks)
+		if reason == "" {
+			continue
+		}
+		name := PartitionName{topic.Name, p.ID}
+		switch {
+		case b.draining(topic.ID, p.ID):
+			reason += "; a follower is copying its records and will then lead"
+		case asked[name] && broken && image.Finalized(meta.FeatureDisks) && slices.ContainsFunc(p.Replicas, func(id int32) bool { return id != p.Leader && image.Alive(id) }):
+			withdrawn = append(withdrawn, meta.LogID(b.node.LogID(p)))
+		}
+		response.Faults = append(response.Faults, leaderFault{name, reason})
 	}
 	if len(withdrawn) > 0 {
 		response.Index, err = b.listOfflineLogs(ctx, withdrawn)

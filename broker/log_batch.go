@@ -31,9 +31,8 @@ type openedTopic struct {
 }
 
 func (r *reconciler) newBatch(ctx context.Context, budget int) *logBatch {
-	batch := &logBatch{r: r, ctx: ctx, budget: budget}
 	r.backlog.begin()
-	return batch
+	return &logBatch{r: r, ctx: ctx, budget: budget}
 }
 
 // add queues the logs of a topic. previous is what this broker has served of it so far, or nil.
@@ -145,8 +144,8 @@ func (x *logBatch) runChanges() {
 	}
 }
 
-// finish waits for the logs and puts the Topics into the table.
-func (x *logBatch) finish() {
+// finish waits for the logs, puts the Topics into the table, and tells replication of them and of the deleted topics.
+func (x *logBatch) finish(image *meta.Image, deleted []*meta.Topic) {
 	r := x.r
 	x.runChanges()
 	for _, t := range x.topics {
@@ -155,7 +154,7 @@ func (x *logBatch) finish() {
 			delete(r.late.topics, opened.ID)
 		} else if !r.late.topics[opened.ID] {
 			r.late.topics[opened.ID] = true
-			r.late.wakeUp()
+			node.Signal(r.late.wake)
 		}
 		r.setOffline(opened.ID, r.complain(x.ctx, opened))
 		r.backlog.setDeferred(opened.ID, t.deferred)
@@ -164,7 +163,7 @@ func (x *logBatch) finish() {
 				"topic", opened.Name, "flush.messages", opened.Config.FlushMessages, "flush.ms", opened.Config.FlushMillis)
 		}
 		r.topics.Put(opened.local())
-		r.reopened = append(r.reopened, opened)
 	}
 	r.backlog.end()
+	r.replicate(image, x.topics, deleted)
 }

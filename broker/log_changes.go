@@ -47,13 +47,6 @@ func (l *lateChanges) init() {
 	l.running, l.failed = make(map[engine.LogID]*logChange), make(map[engine.LogID]error)
 }
 
-func (l *lateChanges) wakeUp() {
-	select {
-	case l.wake <- struct{}{}:
-	default:
-	}
-}
-
 // isRunning reports whether a log is being opened or created in the background.
 func (l *lateChanges) isRunning(id engine.LogID) bool {
 	l.mu.Lock()
@@ -83,7 +76,7 @@ func (r *reconciler) detach(change *logChange) {
 		if delete(l.running, change.id); change.err != nil {
 			l.failed[change.id] = change.err
 		}
-		l.wakeUp()
+		node.Signal(l.wake)
 	}()
 }
 
@@ -169,8 +162,7 @@ func (r *reconciler) retryLate() (waiting bool) {
 			delete(r.late.topics, id)
 		}
 	}
-	batch.finish()
-	r.replicate(image, nil)
+	batch.finish(image, nil)
 	r.publish(image) // wakes those who wait for the logs
 	if len(r.late.topics) == 0 {
 		r.late.mu.Lock()

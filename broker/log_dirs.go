@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/base/features"
 )
@@ -78,7 +79,7 @@ func (b *Broker) emptyLogDirs() (dirs []LogDir) {
 		if total, usable, err := b.options.DiskSpace(); err == nil {
 			dirs[0].TotalBytes, dirs[0].UsableBytes = total, usable
 		} else {
-			b.limitedLogger.Warn("cannot determine free space in the data directory", "error", err)
+			b.node.LimitedLogger.Warn("cannot determine free space in the data directory", "error", err)
 		}
 	}
 	return dirs
@@ -145,7 +146,7 @@ func (b *Broker) LogDirs(ctx context.Context, partitions []PartitionName) ([]Log
 // placeDamage sets LogDir.Damage. A replacement that has no log yet is listed with the first disk.
 func (b *Broker) placeDamage(dirs []LogDir) {
 	for _, d := range b.Damage() {
-		if _, p, err := findPartition(b.Image(), PartitionName{d.Topic, d.Partition}); err == nil {
+		if _, p, err := node.FindPartition(b.Image(), d.Topic, d.Partition); err == nil {
 			dir := &dirs[b.node.DiskOf(b.node.LogID(p))]
 			dir.Damage = append(dir.Damage, d)
 		}
@@ -154,10 +155,10 @@ func (b *Broker) placeDamage(dirs []LogDir) {
 
 // heldOn returns LogDir.Held for the disk with that index.
 func (b *Broker) heldOn(index int) []engine.LogID {
-	if b.realEngine == nil {
+	if b.node.RealEngine == nil {
 		return nil
 	}
-	held := b.realEngine.LogsOn(index)
+	held := b.node.RealEngine.LogsOn(index)
 	for _, id := range b.repair.Salvage.Store.LogsOn(index) {
 		held = append(held, engine.LogID(id))
 	}
@@ -174,10 +175,8 @@ type placedLog struct {
 func (b *Broker) allPartitions() []PartitionName {
 	image := b.Image()
 	names := make([]PartitionName, 0, image.PartitionCount())
-	for topic := range image.Topics() {
-		for i := range topic.Partitions {
-			names = append(names, PartitionName{topic.Name, int32(i)})
-		}
+	for topic, p := range image.Partitions() {
+		names = append(names, PartitionName{topic.Name, p.ID})
 	}
 	return names
 }

@@ -89,14 +89,14 @@ func (b *Broker) MoveLog(name PartitionName, dir string) error {
 			return fmt.Errorf("%w: log directory %s is full", ErrNoSpace, dir)
 		}
 	}
-	if b.realEngine == nil || errors.Is(err, ErrLogOffline) {
+	if b.node.RealEngine == nil || errors.Is(err, ErrLogOffline) {
 		return err
 	}
 	if err != nil {
 		b.preferredDisks.set(name, target.Index)
 		return err
 	}
-	if err = b.requestMove(b.realEngine, log, target); errors.Is(err, engine.ErrUnknownLog) {
+	if err = b.requestMove(b.node.RealEngine, log, target); errors.Is(err, engine.ErrUnknownLog) {
 		return ErrNoReplica // deleted meanwhile
 	}
 	return err
@@ -132,8 +132,8 @@ func (b *Broker) preferredDisk(label string) (index int, ok bool) {
 // diskMoves returns the moves in progress by log.
 func (b *Broker) diskMoves() map[engine.LogID]engine.DiskMove {
 	moves := make(map[engine.LogID]engine.DiskMove)
-	if b.realEngine != nil {
-		for _, move := range b.realEngine.DiskMoves() {
+	if b.node.RealEngine != nil {
+		for _, move := range b.node.RealEngine.DiskMoves() {
 			moves[move.Log.ID()] = move
 		}
 	}
@@ -142,16 +142,16 @@ func (b *Broker) diskMoves() map[engine.LogID]engine.DiskMove {
 
 // applyDiskSettings passes the cordons and the throttle of moves to the engine.
 func (b *Broker) applyDiskSettings(defaults *meta.Defaults) {
-	if b.realEngine == nil {
+	if b.node.RealEngine == nil {
 		return
 	}
-	b.realEngine.SetMoveRate(node.ConfigInteger(defaults, "replica.alter.log.dirs.io.max.bytes.per.second"))
+	b.node.RealEngine.SetMoveRate(node.ConfigInteger(defaults, "replica.alter.log.dirs.io.max.bytes.per.second"))
 	cordoned, unknown := b.cordonedDisks(node.ConfigText(defaults, cordonSetting))
 	for i := range cordoned {
-		b.realEngine.Cordon(i, cordoned[i])
+		b.node.RealEngine.Cordon(i, cordoned[i])
 	}
 	if len(unknown) > 0 {
-		b.limitedLogger.Warn("cordoned.log.dirs names directories that are not in log.dirs", "directories", strings.Join(unknown, ","))
+		b.node.LimitedLogger.Warn("cordoned.log.dirs names directories that are not in log.dirs", "directories", strings.Join(unknown, ","))
 	}
 }
 

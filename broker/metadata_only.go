@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"ringlog/internal/base/ratelog"
 	"ringlog/meta"
 )
 
@@ -15,7 +14,7 @@ import (
 // It needs NodeID, Controller, Cluster.Call, Defaults, Quorum, Finalize and Logger.
 func NewMetadataOnly(o Options) (b *Broker, publish func(*meta.Image)) {
 	o.Clock = func() (int64, bool) { return time.Now().UnixMilli(), false }
-	b = &Broker{options: o, began: time.Now(), log: o.Logger, limitedLogger: ratelog.New(o.Logger, ratelog.Interval), closing: context.Background()}
+	b = &Broker{options: o, began: time.Now(), log: o.Logger, closing: context.Background()}
 	b.initNode()
 	b.initParts() // they serve peer calls
 	r := &b.reconciler

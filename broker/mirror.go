@@ -167,12 +167,7 @@ func (l *MirrorLog) Seal(ctx context.Context, beforeAbort func(end int64, open i
 	}
 	committed := make(chan error, 1)
 	l.Append(markers, func() {}, func(err error) { committed <- err })
-	select {
-	case err = <-committed:
-	case <-ctx.Done():
-		err = context.Cause(ctx)
-	}
-	return end, aborted, err
+	return end, aborted, node.AwaitResult(ctx, committed)
 }
 
 func (l *MirrorLog) awaitIdentical(ctx context.Context) error {

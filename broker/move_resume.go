@@ -122,7 +122,7 @@ func (b *Broker) requestMove(store *engine.Engine, log *engine.Log, target engin
 		return nil
 	}
 	// A full disk must not prevent its own drain, but an outdated record must not stay.
-	b.limitedLogger.Warn("cannot record moves between disks: they would not resume after a restart", "error", err)
+	b.node.LimitedLogger.Warn("cannot record moves between disks: they would not resume after a restart", "error", err)
 	if err := r.store.Replace(nil); err != nil {
 		return fmt.Errorf("%w: the request is in effect until a restart only: %w", ErrLogOffline, err)
 	}
@@ -135,7 +135,7 @@ func (b *Broker) KeepMoves(store MoveStore) { b.reconciler.moves.store = store }
 // startMoveResumer resumes the stored moves before any request can cancel them.
 func (b *Broker) startMoveResumer() {
 	r := &b.reconciler.moves
-	if b.realEngine == nil || r.store == nil {
+	if b.node.RealEngine == nil || r.store == nil {
 		return
 	}
 	r.moves = make(map[engine.LogID]*trackedMove)
@@ -146,10 +146,10 @@ func (b *Broker) startMoveResumer() {
 	for _, move := range stored {
 		r.moves[move.Log] = &trackedMove{RequestedMove: move}
 	}
-	b.resumeMoves(b.realEngine)
-	b.reconciler.retry.Go(func() {
+	b.resumeMoves(b.node.RealEngine)
+	b.node.Background.Go(func() {
 		for node.Sleep(b.closing, moveResumeInterval); b.closing.Err() == nil; node.Sleep(b.closing, moveResumeInterval) {
-			b.resumeMoves(b.realEngine)
+			b.resumeMoves(b.node.RealEngine)
 		}
 	})
 }
@@ -185,7 +185,7 @@ func (b *Broker) resumeMoves(store *engine.Engine) {
 			if err := store.MoveToDisk(id, to); err == nil {
 				resumed++
 			} else if !errors.Is(err, engine.ErrDiskOffline) {
-				b.limitedLogger.Warn("cannot resume a move to another disk", "log", log.Label(), "error", err)
+				b.node.LimitedLogger.Warn("cannot resume a move to another disk", "log", log.Label(), "error", err)
 			}
 		}
 	}

@@ -94,14 +94,12 @@ func (b *Broker) PoisonedOfflineLogs() (count int) {
 	if b.OfflineLogs() == 0 {
 		return 0
 	}
-	for topic := range b.Topics() {
-		for i := range topic.logs() {
-			if !errors.Is(topic.logs()[i].Err, engine.ErrPoisoned) {
-				continue
-			}
-			if _, open := b.engine.Log(b.node.LogID(&topic.Partitions[i])); open {
-				count++
-			}
+	for topic, p := range b.node.Partitions() {
+		if !errors.Is(topic.Logs()[p.ID].Err, engine.ErrPoisoned) {
+			continue
+		}
+		if _, open := b.engine.Log(b.node.LogID(p)); open {
+			count++
 		}
 	}
 	return count

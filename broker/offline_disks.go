@@ -21,15 +21,8 @@ func (b *Broker) reportOfflineDisks() {
 	if _, registered := b.Image().Broker(b.options.NodeID); !registered || len(b.node.Disks()) == 1 && b.options.Cluster == nil {
 		return
 	}
-	ticker := time.NewTicker(offlineDisksInterval)
-	defer ticker.Stop()
-	for {
+	for ticks, open := time.Tick(offlineDisksInterval), true; open; open = node.Receive(b.closing, ticks) {
 		_, _ = b.listOfflineLogs(b.closing, nil) // the next round repeats it
-		select {
-		case <-b.closing.Done():
-			return
-		case <-ticker.C:
-		}
 	}
 }
 
@@ -42,9 +35,7 @@ func (b *Broker) listOfflineLogs(ctx context.Context, further []meta.LogID) (ind
 	if self == nil || image.ListsOfflineLogs(self.ID, logs) {
 		return image.Index, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, node.ProposalTimeout)
-	defer cancel()
-	result, err := b.options.Controller.Propose(ctx, meta.ReportOfflineLogs{Broker: self.ID, BrokerEpoch: self.Epoch, Logs: logs})
+	result, err := b.node.ProposeWithin(ctx, node.ProposalTimeout, meta.ReportOfflineLogs{Broker: self.ID, BrokerEpoch: self.Epoch, Logs: logs})
 	applied, _ := result.(meta.Applied)
 	return applied.Index, err
 }
@@ -54,12 +45,10 @@ func (b *Broker) logsOnOfflineDisks() (logs []meta.LogID) {
 	if !slices.ContainsFunc(disks, func(d engine.DiskStatus) bool { return d.Err != nil }) {
 		return nil
 	}
-	for topic := range b.Topics() {
-		for i := range topic.logs() {
-			at, p := &topic.logs()[i], &topic.Partitions[i]
-			if errors.Is(at.Err, engine.ErrDiskOffline) || b.node.Hosts(p) && !at.Deferred && disks[b.node.DiskOf(b.node.LogID(p))].Err != nil {
-				logs = append(logs, meta.LogID(b.node.LogID(p)))
-			}
+	for topic, p := range b.node.Partitions() {
+		at := &topic.Logs()[p.ID]
+		if errors.Is(at.Err, engine.ErrDiskOffline) || b.node.Hosts(p) && !at.Deferred && disks[b.node.DiskOf(b.node.LogID(p))].Err != nil {
+			logs = append(logs, meta.LogID(b.node.LogID(p)))
 		}
 	}
 	return logs

@@ -111,7 +111,7 @@ func (b *Broker) offsetOfTimestamp(ctx context.Context, log *engine.Log, id engi
 		if from >= to || segment.MaxTimestamp < timestamp {
 			continue
 		}
-		err := b.scan(ctx, log, from, func(batch record.Batch) (bool, error) {
+		err := b.node.ScanBy(ctx, log, from, timeReadBytes, func(batch record.Batch) (bool, error) {
 			offset, at, ok, err := node.FindTimestamp(batch, timestamp, start)
 			if err != nil || !ok {
 				return batch.LastOffset()+1 < to, err
@@ -149,7 +149,7 @@ func (b *Broker) offsetOfMaxTimestamp(ctx context.Context, log *engine.Log, id e
 		if from < hint && hint < to {
 			from = hint
 		}
-		err := b.scan(ctx, log, from, func(batch record.Batch) (bool, error) {
+		err := b.node.ScanBy(ctx, log, from, timeReadBytes, func(batch record.Batch) (bool, error) {
 			more := batch.LastOffset()+1 < to
 			if batch.MaxTimestamp() < found.Timestamp {
 				return more, nil
@@ -168,12 +168,6 @@ func (b *Broker) offsetOfMaxTimestamp(ctx context.Context, log *engine.Log, id e
 		}
 	}
 	return found, nil
-}
-
-// scan reads committed batches from offset on until visit returns false, and a batch
-// is valid during visit only.
-func (b *Broker) scan(ctx context.Context, log *engine.Log, offset int64, visit func(record.Batch) (bool, error)) error {
-	return b.node.ScanBy(ctx, log, offset, timeReadBytes, visit)
 }
 
 // EpochEnd answers OffsetForLeaderEpoch (KIP-101, KIP-320): the largest epoch at
@@ -219,10 +213,5 @@ func (b *Broker) EpochEnd(ctx context.Context, topic *Topic, partition, leaderEp
 
 // Status describes a partition's log, including the segments in tiered storage.
 func (b *Broker) Status(ctx context.Context, topic *Topic, partition int32) (engine.LogStatus, error) {
-	if _, ok := topic.Partition(partition); !ok {
-		return engine.LogStatus{}, ErrUnknownPartition
-	}
-	status, err := b.engine.Status(ctx, b.node.LogID(&topic.Partitions[partition]))
-	b.tiers.AddRemoteSegments(topic.local(), partition, &status)
-	return status, err
+	return b.tiers.LogStatus(ctx, topic.local(), partition)
 }

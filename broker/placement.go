@@ -44,8 +44,7 @@ func (b *Broker) factorDerived() bool {
 // defaultFollowsBrokers reports whether the default replication factor depends on the number of brokers. The default
 // that a node derives from its list of peers says nothing about brokers if there are dedicated controllers.
 func (b *Broker) defaultFollowsBrokers(image *meta.Image) bool {
-	key, _ := meta.BrokerConfigKey("default.replication.factor")
-	return image.Clustered() && b.Defaults().DescribeBroker(key).Source == meta.ConfigSourceDefault || b.factorDerived() && len(image.Controllers()) > 0
+	return image.Clustered() && !isSet(b.Defaults(), "default.replication.factor") || b.factorDerived() && len(image.Controllers()) > 0
 }
 
 // internalReplicationFactor caps a setting at the size of the cluster. Brokers that are expected but have not
@@ -53,7 +52,7 @@ func (b *Broker) defaultFollowsBrokers(image *meta.Image) bool {
 // controllers nothing says how many brokers to expect, so a value that the operator chose is not capped.
 func (b *Broker) internalReplicationFactor(setting string) int16 {
 	image := b.Image()
-	if len(image.Controllers()) > 0 && b.isSet(setting) {
+	if len(image.Controllers()) > 0 && isSet(b.options.Defaults, setting) {
 		return int16(node.ConfigInteger(b.options.Defaults, setting))
 	}
 	size := len(image.Brokers())
@@ -67,7 +66,7 @@ func (b *Broker) internalReplicationFactor(setting string) int16 {
 // starting. Three dedicated controllers suggest three brokers, unless the operator has chosen a replication factor.
 func (b *Broker) checkBrokersJoined(image *meta.Image, setting string) error {
 	brokers, left := len(image.Brokers()), brokersGrace-time.Since(b.began)
-	if left <= 0 || brokers >= clusterReplicationFactor || len(image.Controllers()) < clusterReplicationFactor || !b.factorDerived() || b.isSet(setting) {
+	if left <= 0 || brokers >= clusterReplicationFactor || len(image.Controllers()) < clusterReplicationFactor || !b.factorDerived() || isSet(b.options.Defaults, setting) {
 		return nil
 	}
 	return fmt.Errorf("%d of %d brokers have joined; waiting up to %v for the others, or set %s", brokers, clusterReplicationFactor, left.Round(time.Second), setting)

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"context"
 	"time"
 
 	"ringlog/broker/internal/node"
@@ -19,18 +18,14 @@ func (b *Broker) recordReached() {
 			continue
 		}
 		var command meta.RecordReached
-		for topic := range b.Topics() {
-			for i := range topic.logs() {
-				log, p := topic.logs()[i].Log, &topic.Partitions[i]
-				if log != nil && p.Leader == b.options.NodeID && lostlogs.ShouldRecord(p, log.Frontiers().Next) {
-					command.Partitions = append(command.Partitions, meta.PartitionOffset{Topic: topic.ID, Partition: p.ID, Offset: log.Frontiers().Next})
-				}
+		for topic, p := range b.node.Partitions() {
+			log := topic.LocalLog(p.ID)
+			if log != nil && p.Leader == b.options.NodeID && lostlogs.ShouldRecord(p, log.Frontiers().Next) {
+				command.Partitions = append(command.Partitions, meta.PartitionOffset{Topic: topic.ID, Partition: p.ID, Offset: log.Frontiers().Next})
 			}
 		}
 		if len(command.Partitions) > 0 {
-			ctx, cancel := context.WithTimeout(b.closing, node.ProposalTimeout)
-			_, _ = b.options.Controller.Propose(ctx, command) // the next round repeats it
-			cancel()
+			_, _ = b.node.ProposeWithin(b.closing, node.ProposalTimeout, command) // the next round repeats it
 		}
 	}
 }

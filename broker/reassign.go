@@ -20,7 +20,7 @@ func (b *Broker) Reassign(ctx context.Context, moves []Move, allowFactorChange b
 	image, errs := b.Image(), make([]error, len(moves))
 	var command meta.ReassignPartitions
 	for i, move := range moves {
-		topic, p, err := findPartition(image, move.PartitionName)
+		topic, p, err := node.FindPartition(image, move.Topic, move.Partition)
 		if err == nil {
 			err = checkMove(image, p, move.Replicas, allowFactorChange)
 		}
@@ -64,8 +64,4 @@ func (b *Broker) proposeRemaining(ctx context.Context, command meta.Command, err
 			errs[i], applied.Errors = applied.Errors[0], applied.Errors[1:]
 		}
 	}
-}
-
-func findPartition(image *meta.Image, name PartitionName) (*meta.Topic, *meta.Partition, error) {
-	return node.FindPartition(image, name.Topic, name.Partition)
 }

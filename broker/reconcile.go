@@ -38,7 +38,6 @@ const (
 type reconciler struct {
 	broker *Broker
 	topics *node.Table
-	retry  *sync.WaitGroup // the goroutine that tries offline logs again, and reports
 	// offlineLogs is the sum of offline, for who does not hold mu.
 	offlineLogs atomic.Int64
 	backlog     backlog
@@ -57,8 +56,6 @@ type reconciler struct {
 	// static is Options.Defaults with the settings of the other brokers.
 	static  *meta.Defaults
 	started bool
-	// reopened are the topics that replication has not been told about yet.
-	reopened []*Topic
 }
 
 func (r *reconciler) init(b *Broker) {
@@ -96,15 +93,14 @@ func (b *Broker) Start(ctx context.Context, image *meta.Image) error {
 	b.repair.Lost.RemoveUnfinished(ctx, image)
 	b.complainUnknown(image)
 	b.startMoveResumer()
-	r.retry.Add(1)
-	go r.retryOffline()
-	r.retry.Go(r.createDeferred)
-	r.retry.Go(r.finishLate)
+	b.node.Background.Go(r.retryOffline)
+	b.node.Background.Go(r.createDeferred)
+	b.node.Background.Go(r.finishLate)
 	b.repair.Start()
-	r.retry.Go(b.tiers.Run)
-	r.retry.Go(b.reportOfflineDisks)
-	r.retry.Go(b.reportCreatedLogs)
-	r.retry.Go(b.recordReached)
+	b.node.Background.Go(b.tiers.Run)
+	b.node.Background.Go(b.reportOfflineDisks)
+	b.node.Background.Go(b.reportCreatedLogs)
+	b.node.Background.Go(b.recordReached)
 	b.queues.Start()
 	b.lag.Start()
 	return nil
@@ -132,16 +128,7 @@ func (r *reconciler) createBudget() int {
 // retryOffline tries topics with offline logs again from time to time, and puts
 // what came of it under the present image.
 func (r *reconciler) retryOffline() {
-	defer r.retry.Done()
-	ctx := r.broker.closing
-	ticker := time.NewTicker(r.broker.options.OfflineRetryInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
+	for ticks := time.Tick(r.broker.options.OfflineRetryInterval); node.Receive(r.broker.closing, ticks); {
 		r.mu.Lock()
 		r.reopenOffline()
 		r.mu.Unlock()
@@ -160,8 +147,7 @@ func (r *reconciler) reopenOffline() {
 		previous, _ := r.topic(topic)
 		batch.add(previous, topic)
 	}
-	batch.finish()
-	r.replicate(image, nil)
+	batch.finish(image, nil)
 }
 
 // apply carries out one change: logs are opened first, then the view is
@@ -194,8 +180,7 @@ func (r *reconciler) apply(ctx context.Context, delta meta.Delta, image *meta.Im
 	if len(delta.BrokerConfigsChanged) > 0 { // another broker's retention applies here too
 		r.reconfigure(batch, delta, image)
 	}
-	batch.finish()
-	r.replicate(image, delta.TopicsDeleted)
+	batch.finish(image, delta.TopicsDeleted)
 	r.broker.groups.announce(image)
 	r.publish(image)
 	r.broker.groups.apply(&delta, before, image)
@@ -284,10 +269,10 @@ func (r *reconciler) openLog(ctx context.Context, previous *Topic, topic *meta.T
 
 // configure does not wait for the log's shard, which a hung disk may block.
 func (b *Broker) configure(ctx context.Context, id engine.LogID, log *engine.Log, config engine.LogConfig) error {
-	if b.realEngine == nil {
+	if b.node.RealEngine == nil {
 		return b.engine.Configure(ctx, id, config)
 	}
-	b.realEngine.SetConfig(log, config)
+	b.node.RealEngine.SetConfig(log, config)
 	return log.DiskErr()
 }
 
@@ -310,7 +295,7 @@ func (b *Broker) openOrMake(ctx context.Context, partition *meta.Partition, spec
 		return b.engine.Open(ctx, spec)
 	}
 	if index, ok := b.preferredDisk(spec.Label); ok {
-		return b.realEngine.CreateOn(ctx, spec, index) // no other engine has preferences
+		return b.node.RealEngine.CreateOn(ctx, spec, index) // no other engine has preferences
 	}
 	return b.engine.Create(ctx, spec)
 }

@@ -77,11 +77,8 @@ func (b *Broker) assumesMade() bool { return b.options.DiskLost && b.options.Clu
 
 // mayBeOnMissingDisk reports whether a disk is offline and the log is on none of those that could be read.
 func (b *Broker) mayBeOnMissingDisk(id engine.LogID) bool {
-	if b.realEngine == nil || !b.options.DiskMissing {
-		return false
-	}
-	_, found := b.realEngine.DiskOf(id)
-	return !found
+	_, found := b.node.PlacedOn(id)
+	return b.options.DiskMissing && b.node.RealEngine != nil && !found
 }
 
 // recoverLog opens or makes one log and returns the highest epoch in it.

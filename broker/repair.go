@@ -20,7 +20,7 @@ func (b *Broker) Damage() (all []features.Damage) { return b.repair.Damage.List(
 // min.insync.replicas.
 func (b *Broker) AcceptGap(ctx context.Context, topic *Topic, q features.GapRequest) (gaps features.Gaps, err error) {
 	log, err := b.leaderLog(topic, q.Partition, LeaderEpochAny)
-	if err != nil || b.realEngine == nil {
+	if err != nil || b.node.RealEngine == nil {
 		return gaps, err
 	}
 	return b.repair.Damage.AcceptGap(ctx, topic.local(), log, q)

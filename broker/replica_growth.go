@@ -1,8 +1,6 @@
 package broker
 
 import (
-	"context"
-
 	"ringlog/broker/internal/node"
 	"ringlog/meta"
 )
@@ -21,7 +19,7 @@ func (b *Broker) intend(topic *meta.NewTopic, wanted int16) {
 func (b *Broker) warnIfShortForGood(topic *meta.Topic, spec *TopicSpec) {
 	if image := b.Image(); spec.Replicas == nil && spec.ReplicationFactor == -1 && b.defaultFollowsBrokers(image) &&
 		topic.ReplicationFactor() < clusterReplicationFactor && topic.IntendedFactor() == 0 {
-		b.limitedLogger.Warn("a topic has fewer than three replicas and does not grow as brokers join; use ringlog cluster balance --replication-factor",
+		b.node.LimitedLogger.Warn("a topic has fewer than three replicas and does not grow as brokers join; use ringlog cluster balance --replication-factor",
 			"topic", topic.Name, "replicas", topic.ReplicationFactor(), "reason", image.Explain(meta.FeatureReplicaGrowth))
 	}
 }
@@ -32,10 +30,8 @@ func (b *Broker) growReplicas(image *meta.Image) bool {
 	if len(command.Partitions) == 0 {
 		return false
 	}
-	ctx, cancel := context.WithTimeout(b.closing, node.ProposalTimeout)
-	defer cancel()
-	if _, err := b.node.ProposeChange(ctx, command); err != nil {
-		b.limitedLogger.Warn("cannot add replicas to topics that were created with too few; retrying", "error", err)
+	if _, err := b.node.ProposeChangeWithin(b.closing, node.ProposalTimeout, command); err != nil {
+		b.node.LimitedLogger.Warn("cannot add replicas to topics that were created with too few; retrying", "error", err)
 	} else {
 		b.log.Info("adding replicas to topics that were created with too few", "partitions", len(command.Partitions), "waiting", short-len(command.Partitions))
 	}

@@ -19,7 +19,7 @@ func (b *Broker) SetCheckCopy(check func(source, target string) error) {
 // StartCopyScan does what a startup with an authorizer does.
 func (b *Broker) StartCopyScan() {
 	b.SetCheckCopy(func(_, _ string) error { return nil })
-	b.reconciler.retry.Go(b.queues.ScanCopies)
+	b.node.Background.Go(b.queues.ScanCopies)
 }
 
 // SetDiskAccepted replaces Options.DiskAcceptedMillis. REQUIRES: no queue is loading.

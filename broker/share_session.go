@@ -107,7 +107,7 @@ type SharePart struct {
 }
 
 // HeldBytes returns the memory that the batches occupy until Release.
-func (r *ShareRecords) HeldBytes() int64 { return r.held.HeldBytes() }
+func (r *ShareRecords) HeldBytes() int64 { return r.held.HeldBytes }
 
 // Release gives back the memory of the batches.
 func (r *ShareRecords) Release() { r.held.Release() }

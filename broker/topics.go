@@ -115,15 +115,30 @@ func (b *Broker) CreateTopics(ctx context.Context, specs []TopicSpec, validateOn
 		return nil, fmt.Errorf("%w: create topics: %w", ErrControlPlane, err)
 	}
 	made := result.(meta.CreateTopicsResult)
+	topics := make([]*meta.Topic, len(answers))
 	for _, r := range made.Topics {
+		topics[at[r.Name]] = r.Topic
 		answers[at[r.Name]].Topic, answers[at[r.Name]].Err = r.Topic, r.Err
 		if r.Err == nil {
 			b.log.Info("a topic was created", "topic", r.Name, "partitions", len(r.Topic.Partitions), "on_demand", specs[at[r.Name]].OnDemand)
 			b.warnIfShortForGood(r.Topic, &specs[at[r.Name]])
 		}
 	}
-	b.awaitCreated(ctx, made.Index, answers)
+	for i, err := range b.awaitUsable(ctx, made.Index, topics) {
+		if err != nil {
+			answers[i].Topic, answers[i].Err = nil, err
+		}
+	}
 	return answers, nil
+}
+
+// createTopic is CreateTopics for one topic.
+func (b *Broker) createTopic(ctx context.Context, spec TopicSpec) error {
+	created, err := b.CreateTopics(ctx, []TopicSpec{spec}, false)
+	if err != nil {
+		return err
+	}
+	return created[0].Err
 }
 
 func admitted(admit func(partitions int) error, partitions int) error {
@@ -202,19 +217,6 @@ func wouldBe(t *meta.NewTopic) *meta.Topic {
 	return topic
 }
 
-// awaitCreated waits until the topics that were created at index are usable, and fails the answers of the others.
-func (b *Broker) awaitCreated(ctx context.Context, index uint64, answers []CreatedTopic) {
-	topics := make([]*meta.Topic, len(answers))
-	for i := range answers {
-		topics[i] = answers[i].Topic
-	}
-	for i, err := range b.awaitUsable(ctx, index, topics) {
-		if err != nil {
-			answers[i].Topic, answers[i].Err = nil, err
-		}
-	}
-}
-
 // awaitUsable waits until the view has the change at index and the in-sync replicas of topics have created their logs. It
 // returns an error for each topic that exists but cannot be used yet. Nil topics, and those deleted meanwhile, get none.
 func (b *Broker) awaitUsable(ctx context.Context, index uint64, topics []*meta.Topic) []error {
@@ -234,7 +236,7 @@ func (b *Broker) awaitUsable(ctx context.Context, index uint64, topics []*meta.T
 		return len(rest) == 0 && image.Index >= index
 	})
 	if err != nil && !abandoned(ctx) {
-		b.limitedLogger.Warn("topics were created, but their logs are not ready in time", "image", index, "error", err)
+		b.node.LimitedLogger.Warn("topics were created, but their logs are not ready in time", "image", index, "error", err)
 	}
 	errs, image := make([]error, len(topics)), b.Image()
 	for i, topic := range topics {
@@ -361,9 +363,7 @@ func (c *creations) claim(ctx context.Context, names []string) (release func(), 
 		}
 		ended := c.running[names[at]]
 		c.mu.Unlock()
-		select {
-		case <-ended:
-		case <-ctx.Done():
+		if !node.Receive(ctx, ended) {
 			return nil, fmt.Errorf("%w: another request is creating topic %q: %w", ErrControlPlane, names[at], context.Cause(ctx))
 		}
 	}
@@ -427,13 +427,7 @@ func (b *Broker) AutoCreateTopicIf(name string, admit func(partitions int) error
 	if err := admitted(admit, b.partitionsAsked([]TopicSpec{spec})); err != nil {
 		return err
 	}
-	b.startCreatingLocked(name, func() error {
-		answers, err := b.CreateTopics(b.closing, []TopicSpec{spec}, false)
-		if err == nil {
-			err = answers[0].Err
-		}
-		return err
-	})
+	b.startCreatingLocked(name, func() error { return b.createTopic(b.closing, spec) })
 	return nil
 }
 
@@ -443,7 +437,7 @@ func (b *Broker) startCreatingLocked(name string, create func() error) {
 	go func() {
 		defer release()
 		if err := create(); err != nil && b.closing.Err() == nil && !errors.Is(err, meta.ErrTopicExists) {
-			b.limitedLogger.Warn("automatic topic creation failed", "topic", name, "error", err)
+			b.node.LimitedLogger.Warn("automatic topic creation failed", "topic", name, "error", err)
 		}
 	}()
 }

@@ -73,31 +73,21 @@ func (p *Produce) countErrors() {
 }
 
 // Add adds what another partition has.
-func (u *Usage) Add(o *Usage) {
-	u.Batches += o.Batches
-	u.Records += o.Records
-	u.Bytes += o.Bytes
-	u.CopiedBytes += o.CopiedBytes
-	u.StoredBytes += o.StoredBytes
-	u.ProduceErrors += o.ProduceErrors
-	u.FetchErrors += o.FetchErrors
-	u.Fetches += o.Fetches
-	u.FetchBytes += o.FetchBytes
-	u.Start += o.Start
-	u.HighWatermark += o.HighWatermark
-}
+func (u *Usage) Add(o *Usage) { u.addTimes(1, o) }
 
 // Subtract takes away what o has.
-func (u *Usage) Subtract(o *Usage) {
-	u.Batches -= o.Batches
-	u.Records -= o.Records
-	u.Bytes -= o.Bytes
-	u.CopiedBytes -= o.CopiedBytes
-	u.StoredBytes -= o.StoredBytes
-	u.ProduceErrors -= o.ProduceErrors
-	u.FetchErrors -= o.FetchErrors
-	u.Fetches -= o.Fetches
-	u.FetchBytes -= o.FetchBytes
-	u.Start -= o.Start
-	u.HighWatermark -= o.HighWatermark
+func (u *Usage) Subtract(o *Usage) { u.addTimes(-1, o) }
+
+func (u *Usage) addTimes(factor int64, o *Usage) {
+	u.Batches += factor * o.Batches
+	u.Records += factor * o.Records
+	u.Bytes += factor * o.Bytes
+	u.CopiedBytes += factor * o.CopiedBytes
+	u.StoredBytes += factor * o.StoredBytes
+	u.ProduceErrors += factor * o.ProduceErrors
+	u.FetchErrors += factor * o.FetchErrors
+	u.Fetches += factor * o.Fetches
+	u.FetchBytes += factor * o.FetchBytes
+	u.Start += factor * o.Start
+	u.HighWatermark += factor * o.HighWatermark
 }

@@ -51,7 +51,6 @@ type Host interface {
 	ListQueues(context.Context) ([]*group.Listed, error)
 	// PublishQueues takes the queues of a round, sorted by id.
 	PublishQueues([]*queue.Description)
-	Status(ctx context.Context, topic *node.Topic, partition int32) (engine.LogStatus, error)
 }
 
 type peerCalls struct {
@@ -137,11 +136,9 @@ func (w *Watch) End() {
 		w.running.Wait()
 		close(ended)
 	}()
-	timer := time.NewTimer(lagEndTimeout)
-	defer timer.Stop()
 	select {
 	case <-ended:
-	case <-timer.C:
+	case <-time.After(lagEndTimeout):
 	}
 }
 
@@ -149,10 +146,7 @@ func (w *Watch) End() {
 // about to go on behind them and to commit there, and a group that was not looked at before has no position to compare that with.
 func (w *Watch) Fell(log engine.LogID, offset, start int64) {
 	w.Falls.fell(w.now(), log, offset, start)
-	select {
-	case w.hurry <- struct{}{}:
-	default:
-	}
+	node.Signal(w.hurry)
 }
 
 func (w *Watch) run() {

@@ -182,7 +182,7 @@ func (l *lagLook) log(ctx context.Context, topic *node.Topic, partition int32, i
 		return known
 	}
 	l.pause(ctx)
-	status, err := l.watch.host.Status(ctx, topic, partition)
+	status, err := l.watch.tiers.LogStatus(ctx, topic, partition)
 	if err != nil {
 		l.logs[id] = nil
 		return nil
@@ -304,7 +304,7 @@ func (l *lagLook) runLoads(ctx context.Context, loads []lagLoad) {
 			if load.status != nil {
 				return
 			}
-			if status, err := l.watch.host.Status(ctx, load.topic, load.partition); err == nil {
+			if status, err := l.watch.tiers.LogStatus(ctx, load.topic, load.partition); err == nil {
 				load.status = &status
 			}
 		})

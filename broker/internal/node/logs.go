@@ -31,11 +31,11 @@ func (n *Node) EpochAt(ctx context.Context, id engine.LogID, offset int64, curre
 const EmptyAnswerPause = 5 * time.Millisecond
 
 // ScanBy visits committed batches from offset on, in reads of readBytes. An answer without records ends it at the high watermark only: below, the engine has
-// none to give at this moment, because the log's start is moving, and is asked again.
+// none to give at this moment, because the log's start is moving, and is asked again. A batch is valid during visit only.
 func (n *Node) ScanBy(ctx context.Context, log *engine.Log, offset int64, readBytes int, visit func(record.Batch) (bool, error)) error {
 	for {
-		read, err := n.readNow(ctx, log, offset, readBytes)
-		if err != nil {
+		read := &engine.Read{Parts: []engine.ReadPart{{Log: log, Offset: offset, BytesMax: readBytes}}, BytesMax: readBytes}
+		if err := n.AwaitRead(ctx, read); err != nil {
 			return err
 		}
 		next, more, err := VisitAll(read.Parts[0].Batches, offset, visit)
@@ -44,12 +44,8 @@ func (n *Node) ScanBy(ctx context.Context, log *engine.Log, offset int64, readBy
 		if err != nil || !more || next == offset && offset >= end {
 			return err
 		}
-		if next == offset {
-			select {
-			case <-time.After(EmptyAnswerPause):
-			case <-ctx.Done():
-				return context.Cause(ctx)
-			}
+		if next == offset && !Receive(ctx, time.After(EmptyAnswerPause)) {
+			return context.Cause(ctx)
 		}
 		offset = next
 	}
@@ -73,21 +69,12 @@ func VisitAll(batches [][]byte, offset int64, visit func(record.Batch) (bool, er
 	return next, true, nil
 }
 
-// readNow reads some batches without waiting for new ones. The caller releases
-// what it returns.
-func (n *Node) readNow(ctx context.Context, log *engine.Log, offset int64, readBytes int) (*engine.Read, error) {
-	read := &engine.Read{Parts: []engine.ReadPart{{Log: log, Offset: offset, BytesMax: readBytes}}, BytesMax: readBytes}
-	return read, n.AwaitRead(ctx, read)
-}
-
 // AwaitRead has the engine serve a read of one part that waits for nothing. The caller releases it, unless there is an error.
 func (n *Node) AwaitRead(ctx context.Context, read *engine.Read) error {
 	done := make(chan struct{})
 	read.Done = func(*engine.Read) { close(done) }
 	n.Engine.Read(read)
-	select {
-	case <-done:
-	case <-ctx.Done():
+	if !Receive(ctx, done) {
 		n.Engine.Cancel(read)
 		<-done // answered now: Cancel and Close of the engine both see to it
 	}
@@ -99,6 +86,21 @@ func (n *Node) AwaitRead(ctx context.Context, read *engine.Read) error {
 		read.Release()
 	}
 	return err
+}
+
+// BatchTimestamp returns the largest timestamp of the batch with an offset, or -1 if it cannot be read.
+func (n *Node) BatchTimestamp(ctx context.Context, log *engine.Log, offset int64, bound engine.Bound, skipRemoved bool) int64 {
+	read := &engine.Read{Parts: []engine.ReadPart{{Log: log, Offset: offset, BytesMax: 1, Bound: bound}}, BytesMax: 1, Aside: true, SkipRemoved: skipRemoved}
+	if n.AwaitRead(ctx, read) != nil {
+		return -1
+	}
+	defer read.Release()
+	for _, piece := range read.Parts[0].Batches {
+		if batch, _, err := record.Next(piece); err == nil {
+			return batch.MaxTimestamp()
+		}
+	}
+	return -1
 }
 
 // Disks returns at least one disk.

@@ -40,7 +40,8 @@ type Node struct {
 	NodeID int32
 	// Clustered is false on a standalone broker.
 	Clustered bool
-	// Engine is nil on a dedicated controller. RealEngine is nil unless Engine is an *engine.Engine.
+	// Engine is nil on a dedicated controller. RealEngine is nil unless Engine is an *engine.Engine. Any other
+	// implementation, including a wrapper, has one disk and no replication or repair.
 	Engine     engine.API
 	RealEngine *engine.Engine
 	Controller interface {
@@ -95,6 +96,20 @@ func (n *Node) ProposeChange(ctx context.Context, command meta.Command) (meta.Ap
 	return applied, n.AwaitIndex(ctx, applied.Index)
 }
 
+// ProposeChangeWithin is ProposeChange with a timeout.
+func (n *Node) ProposeChangeWithin(ctx context.Context, timeout time.Duration, command meta.Command) (meta.Applied, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return n.ProposeChange(ctx, command)
+}
+
+// ProposeWithin is Controller.Propose with a timeout. The view may not have the change yet when it returns.
+func (n *Node) ProposeWithin(ctx context.Context, timeout time.Duration, command meta.Command) (meta.Result, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	return n.Controller.Propose(ctx, command)
+}
+
 // ProposalTimeout bounds one ISR change or log report; replication repeats it.
 const ProposalTimeout = 3 * time.Second
 
@@ -105,9 +120,44 @@ func Sleep(ctx context.Context, d time.Duration) {
 	}
 	timer := time.NewTimer(d)
 	defer timer.Stop()
+	Receive(ctx, timer.C)
+}
+
+// Receive waits for a signal, a tick or the closing of c. It returns false if ctx ends first.
+func Receive[T struct{} | time.Time](ctx context.Context, c <-chan T) bool {
 	select {
-	case <-timer.C:
+	case <-c:
+		return true
 	case <-ctx.Done():
+		return false
+	}
+}
+
+// AwaitResult returns the error that an operation sends to c, or why ctx has ended first.
+func AwaitResult(ctx context.Context, c <-chan error) error {
+	select {
+	case err := <-c:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// Signal wakes the receiver of a buffered channel, unless a signal is pending. It does not block.
+func Signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// IsClosed reports whether a channel on which nothing is sent has been closed. It does not block.
+func IsClosed(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
 	}
 }
 

@@ -140,9 +140,7 @@ func (n *Node) Await(ctx context.Context, done func(*meta.Image) bool) error {
 		if done(view.image) {
 			return nil
 		}
-		select {
-		case <-view.replaced:
-		case <-ctx.Done():
+		if !Receive(ctx, view.replaced) {
 			return context.Cause(ctx)
 		}
 	}
@@ -154,6 +152,19 @@ func (n *Node) Topics() iter.Seq[*Topic] {
 		for found := range n.Image().Topics() {
 			if topic, ok := n.table.Get(found); ok && !visit(topic) {
 				return
+			}
+		}
+	}
+}
+
+// Partitions visits the partitions of Topics.
+func (n *Node) Partitions() iter.Seq2[*Topic, *meta.Partition] {
+	return func(visit func(*Topic, *meta.Partition) bool) {
+		for topic := range n.Topics() {
+			for i := range topic.Partitions {
+				if !visit(topic, &topic.Partitions[i]) {
+					return
+				}
 			}
 		}
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"ringlog/broker/internal/node"
@@ -18,7 +17,6 @@ import (
 	"ringlog/internal/cluster/rpc"
 	"ringlog/internal/deadletter"
 	"ringlog/meta"
-	"ringlog/record"
 )
 
 // RedriveOffsetsMax bounds the offsets of one Redrive.
@@ -122,27 +120,22 @@ func (s *Service) describeStates(ctx context.Context, groupID string, states []g
 			byLeader[leader] = append(byLeader[leader], entry)
 		}
 	}
-	var calls sync.WaitGroup
-	var mu sync.Mutex
+	rows, errs := rpc.Each(slices.Collect(maps.Keys(byLeader)), func(leader int32) ([]PartitionStatus, error) {
+		return s.calls.shareStatus.Call(ctx, leader, shareStoreRequest{[]byte(groupID), byLeader[leader]})
+	})
 	for leader, led := range byLeader {
-		calls.Go(func() {
-			rows, err := s.calls.shareStatus.Call(ctx, leader, shareStoreRequest{[]byte(groupID), led})
-			mu.Lock()
-			defer mu.Unlock()
-			for i, entry := range led {
-				var row PartitionStatus
-				if i < len(rows) {
-					row = rows[i]
-				} else {
-					row = DescribeStored(entry, err)
-				}
-				topic, _ := image.TopicByID(entry.Topic)
-				row.Topic, row.TopicID, row.Partition, row.LeaderEpoch = topic.Name, topic.ID, entry.Partition, topic.Partitions[entry.Partition].LeaderEpoch
-				described = append(described, row)
+		for i, entry := range led {
+			var row PartitionStatus
+			if i < len(rows[leader]) {
+				row = rows[leader][i]
+			} else {
+				row = DescribeStored(entry, errs[leader])
 			}
-		})
+			topic, _ := image.TopicByID(entry.Topic)
+			row.Topic, row.TopicID, row.Partition, row.LeaderEpoch = topic.Name, topic.ID, entry.Partition, topic.Partitions[entry.Partition].LeaderEpoch
+			described = append(described, row)
+		}
 	}
-	calls.Wait()
 	slices.SortFunc(described, func(x, y PartitionStatus) int {
 		return cmp.Or(cmp.Compare(x.Topic, y.Topic), cmp.Compare(x.Partition, y.Partition))
 	})
@@ -222,21 +215,13 @@ func (s *Service) shareStatus(ctx context.Context, groupID string, entry group.S
 // batchTimestamp returns the largest timestamp of the batch at offset, or -1. In tiered storage it is that of the
 // record, once its block is cached.
 func (s *Service) batchTimestamp(ctx context.Context, topic *node.Topic, log *engine.Log, partition int32, offset int64) int64 {
-	if offset < log.Frontiers().Start {
-		if s.tiers.Tier != nil && topic.Config.Tier.Enabled {
-			if millis, ok := s.tiers.RemoteTimestamp(topic, partition, offset); ok {
-				return millis
-			}
+	if offset >= log.Frontiers().Start {
+		return s.BatchTimestamp(ctx, log, offset, engine.BoundCommitted, true)
+	}
+	if s.tiers.Tier != nil && topic.Config.Tier.Enabled {
+		if millis, ok := s.tiers.RemoteTimestamp(topic, partition, offset); ok {
+			return millis
 		}
-		return -1
-	}
-	read := &engine.Read{Parts: []engine.ReadPart{{Log: log, Offset: offset, BytesMax: 1}}, BytesMax: 1, Aside: true, SkipRemoved: true}
-	if s.AwaitRead(ctx, read) != nil {
-		return -1
-	}
-	defer read.Release()
-	if batches := read.Parts[0].Batches; len(batches) > 0 {
-		return record.Batch(batches[0]).MaxTimestamp()
 	}
 	return -1
 }

@@ -141,9 +141,7 @@ func (s *Service) AwaitCopySources(ctx context.Context, topic *node.Topic, parti
 		if len(chained) == 0 && len(found.missing()) == 0 {
 			return nil
 		}
-		select {
-		case <-s.copyRecordings.start(id, found, chained):
-		case <-ctx.Done(): // also after a failure, which paces the client's retries
+		if !node.Receive(ctx, s.copyRecordings.start(id, found, chained)) { // also after a failure, which paces the client's retries
 			return errCopiesUnrecorded
 		}
 	}

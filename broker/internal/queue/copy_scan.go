@@ -57,10 +57,7 @@ func (s *Service) ScanCopies() {
 			behind = s.Closing.Err() == nil && s.AdvanceCopyScan(id, scan) || behind
 		}
 		if len(scans) == 0 {
-			select {
-			case <-replaced:
-			case <-s.Closing.Done():
-			}
+			node.Receive(s.Closing, replaced)
 		}
 		if !behind {
 			node.Sleep(s.Closing, copyScanInterval)

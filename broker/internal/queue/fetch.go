@@ -35,9 +35,10 @@ type Records struct {
 	Parts       []Part
 	Bytes       int
 	Reauthorize bool
+	// HeldBytes is the memory that the batches occupy until Release.
+	HeldBytes int64
 
-	chunks    []*shareChunk
-	heldBytes int64
+	chunks []*shareChunk
 }
 
 // Part has the fields of broker.SharePart.
@@ -48,9 +49,6 @@ type Part struct {
 	Acquired []share.Acquired
 	Err      error
 }
-
-// HeldBytes returns the memory that the batches occupy until Release.
-func (r *Records) HeldBytes() int64 { return r.heldBytes }
 
 // Release gives back the memory of the batches.
 func (r *Records) Release() {
@@ -88,13 +86,6 @@ type shareVisit struct {
 	seat *shareSeat
 	// queued says that the fetch is in seat.partition.fetches.
 	queued bool
-}
-
-func (f *shareFetch) signal() {
-	select {
-	case f.woken <- struct{}{}:
-	default:
-	}
 }
 
 func (f *shareFetch) leave(v *shareVisit) {
@@ -185,9 +176,7 @@ func (f *shareFetch) wait(ctx context.Context, wait time.Duration) {
 }
 
 func (f *shareFetch) endWatch(read *engine.Read, done <-chan struct{}) {
-	select {
-	case <-done:
-	default:
+	if !node.IsClosed(done) {
 		f.service.Engine.Cancel(read)
 		<-done
 	}
@@ -390,7 +379,7 @@ type shareAppender struct {
 
 func (a *shareAppender) fits(c *shareChunk, i int) bool {
 	r := &a.fetch.result
-	return r.Bytes == 0 || r.Bytes+int(c.bounds[i+1]-c.bounds[i]) <= a.fetch.bytesMax && (c == a.chunk || r.heldBytes < shareHeldBytesMax)
+	return r.Bytes == 0 || r.Bytes+int(c.bounds[i+1]-c.bounds[i]) <= a.fetch.bytesMax && (c == a.chunk || r.HeldBytes < shareHeldBytesMax)
 }
 
 func (a *shareAppender) add(c *shareChunk, i int) {
@@ -400,7 +389,7 @@ func (a *shareAppender) add(c *shareChunk, i int) {
 	r, part, begin, end := &a.fetch.result, a.part, c.bounds[i], c.bounds[i+1]
 	if c != a.chunk {
 		c.refs.Add(1)
-		r.chunks, r.heldBytes = append(r.chunks, c), r.heldBytes+c.heldBytes()
+		r.chunks, r.HeldBytes = append(r.chunks, c), r.HeldBytes+c.heldBytes()
 	}
 	if c != a.chunk || begin != a.end {
 		part.Batches, a.begin = append(part.Batches, nil), begin

@@ -200,14 +200,7 @@ func (s *Service) serveLetters(ctx context.Context, r lettersRequest) (done stru
 // resumeLetters has the leaders load those share-partitions of the groups coordinated here that have dead letters
 // pending. After a failover no worker may come to do so.
 func (s *Service) resumeLetters() {
-	ticker := time.NewTicker(shareCheckInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-s.Closing.Done():
-			return
-		case <-ticker.C:
-		}
+	for ticks := time.Tick(shareCheckInterval); node.Receive(s.Closing, ticks); {
 		for _, g := range s.Image().GroupsWithConfigs() {
 			p, err := s.CoordinatorPartition(meta.OffsetsTopic, g.Group)
 			if err != nil || p.Leader != s.NodeID || g.Configs[meta.ShareDeadLetterTopic.Name] == "" {

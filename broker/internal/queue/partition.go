@@ -130,7 +130,7 @@ func (p *sharePartition) poke() {
 // wake tells the first waiting fetch that records may be available. REQUIRES: mu is held.
 func (p *sharePartition) wake() {
 	if f := p.first(); f != nil {
-		f.signal()
+		node.Signal(f.woken)
 	}
 }
 
@@ -241,6 +241,6 @@ func (p *sharePartition) endLocked(cause error) {
 		p.timer.Stop()
 	}
 	for _, f := range p.fetches {
-		f.signal()
+		node.Signal(f.woken)
 	}
 }

@@ -326,10 +326,5 @@ type retryPause time.Duration
 // wait returns false if ctx has ended.
 func (p *retryPause) wait(ctx context.Context) bool {
 	*p = retryPause(min(max(2*time.Duration(*p), 10*time.Millisecond), time.Second))
-	select {
-	case <-time.After(time.Duration(*p)):
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return node.Receive(ctx, time.After(time.Duration(*p)))
 }

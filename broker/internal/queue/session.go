@@ -57,14 +57,7 @@ func (s *Service) OpenSession(groupID string) (*Session, error) {
 	return &Session{group: g, holder: s.holders, closed: make(chan struct{}), seats: map[SharePartition]*shareSeat{}}, nil
 }
 
-func (s *Session) isClosed() bool {
-	select {
-	case <-s.closed:
-		return true
-	default:
-		return false
-	}
-}
+func (s *Session) isClosed() bool { return node.IsClosed(s.closed) }
 
 // Close ends waiting fetches and releases the session's locks. Closing again does nothing.
 func (s *Session) Close() {
@@ -80,8 +73,8 @@ func (s *Session) Close() {
 	g.shares.sessions--
 	g.maybeRemove()
 	g.shares.mu.Unlock()
-	g.plug()
-	defer g.unplug()
+	s.Plug()
+	defer s.Unplug()
 	for _, p := range partitions {
 		if p.lock() {
 			p.state.ReleaseAll(s.holder)
@@ -115,12 +108,6 @@ func (s *Session) seat(id SharePartition) (*shareSeat, error) {
 	s.seats[id] = &shareSeat{partition: p}
 	return s.seats[id], nil
 }
-
-// Plug defers the group's next store until Unplug, so that the acknowledgements in between need one commit.
-func (s *Session) Plug() { s.group.plug() }
-
-// Unplug ends a Plug.
-func (s *Session) Unplug() { s.group.unplug() }
 
 // PendingAck is an acknowledgement that may not be durable yet.
 type PendingAck struct {

@@ -50,9 +50,7 @@ func (q *queueStarts) lock(ctx context.Context, groupID string) (unlock func(), 
 		if !held {
 			return func() { q.busy.Delete(groupID); close(own) }, nil
 		}
-		select {
-		case <-other.(chan struct{}):
-		case <-ctx.Done():
+		if !node.Receive(ctx, other.(chan struct{})) {
 			return nil, context.Cause(ctx)
 		}
 	}

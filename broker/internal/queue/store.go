@@ -200,18 +200,19 @@ func (g *shareGroup) enqueue(p *sharePartition) {
 	}
 }
 
-// plug defers the start of a store until unplug, so that the partitions of one request need one commit.
-func (g *shareGroup) plug() {
-	g.stores.Lock()
-	defer g.stores.Unlock()
-	g.stores.plugs++
+// Plug defers the group's next store until Unplug, so that the partitions of one request need one commit.
+func (s *Session) Plug() {
+	s.group.stores.Lock()
+	defer s.group.stores.Unlock()
+	s.group.stores.plugs++
 }
 
-func (g *shareGroup) unplug() {
-	g.stores.Lock()
-	defer g.stores.Unlock()
-	g.stores.plugs--
-	g.startStores()
+// Unplug ends a Plug.
+func (s *Session) Unplug() {
+	s.group.stores.Lock()
+	defer s.group.stores.Unlock()
+	s.group.stores.plugs--
+	s.group.startStores()
 }
 
 // startStores REQUIRES: stores is locked.

@@ -110,12 +110,10 @@ func (w *DamageWatch) damagedLogs() (found []damagedLog) {
 	if w.RealEngine == nil || w.RealEngine.Metrics().DamagedRanges == 0 {
 		return nil
 	}
-	for topic := range w.Topics() {
-		for i := range topic.Logs() {
-			if log := topic.Logs()[i].Log; log != nil && len(log.Quarantined()) > 0 {
-				if x := w.newDamagedLog(partitionName{topic.Name, int32(i)}, topic, log); len(x.readable.Quarantined) > 0 {
-					found = append(found, x)
-				}
+	for topic, p := range w.Partitions() {
+		if log := topic.LocalLog(p.ID); log != nil && len(log.Quarantined()) > 0 {
+			if x := w.newDamagedLog(partitionName{topic.Name, p.ID}, topic, log); len(x.readable.Quarantined) > 0 {
+				found = append(found, x)
 			}
 		}
 	}

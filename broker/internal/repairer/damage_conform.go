@@ -69,9 +69,7 @@ func (w *DamageWatch) recordGaps(x *damagedLog, lost repair.Ranges, outcomes gap
 		command.Markers = append(command.Markers, meta.GapMarker{Offset: m.Offset, Commit: m.Kind == record.ControlCommit,
 			ProducerID: m.ProducerID, ProducerEpoch: m.ProducerEpoch, Serial: m.Serial, Millis: m.Millis})
 	}
-	ctx, cancel := context.WithTimeout(w.Closing, node.ProposalTimeout)
-	defer cancel()
-	result, err := w.Controller.Propose(ctx, command)
+	result, err := w.ProposeWithin(w.Closing, node.ProposalTimeout, command)
 	if applied, ok := result.(meta.Applied); ok && err == nil {
 		err = errors.Join(applied.Errors...)
 	}
@@ -148,32 +146,30 @@ func (w *DamageWatch) watchGaps() {
 		before := checks
 		checks = make(map[*engine.Log]gapCheck)
 		var kept []features.Damage
-		for topic := range w.Topics() {
-			for i := range topic.Logs() {
-				log, p := topic.Logs()[i].Log, &topic.Partitions[i]
-				if log != nil && len(p.Gaps) == 0 {
-					log.HoldCompaction(false) // it may have been opened under other metadata
-				}
-				if log == nil || len(p.Gaps) == 0 || log.State().Err != nil {
-					continue
-				}
-				check := before[log]
-				if last := p.LastAcceptance(); check.epoch != p.LeaderEpoch || check.acceptance != last {
-					check = gapCheck{epoch: p.LeaderEpoch, acceptance: last}
-				}
-				x := w.newDamagedLog(partitionName{topic.Name, p.ID}, topic, log)
-				err := w.conform(&x, &check)
-				if err != nil && !check.failed && w.Closing.Err() == nil {
-					w.Logger.Warn("cannot compare a replica with the accepted gaps; retrying", "topic", topic.Name, "partition", p.ID, "error", err)
-				}
-				check.failed = err != nil
-				check.hasAborts = len(AbortsWithGaps(p).Within(repair.Between(x.readable.Start, x.readable.End)).Without(check.agreed)) == 0
-				log.HoldCompaction(!check.hasAborts) // a pass could apply an original commit marker
-				if checks[log] = check; len(check.kept) > 0 {
-					d := describeDamage(x.partitionName, check.kept)
-					d.State, d.GivenUp, d.Error = features.DamageRepairing, true, err.Error()
-					kept = append(kept, d)
-				}
+		for topic, p := range w.Partitions() {
+			log := topic.LocalLog(p.ID)
+			if log != nil && len(p.Gaps) == 0 {
+				log.HoldCompaction(false) // it may have been opened under other metadata
+			}
+			if log == nil || len(p.Gaps) == 0 || log.State().Err != nil {
+				continue
+			}
+			check := before[log]
+			if last := p.LastAcceptance(); check.epoch != p.LeaderEpoch || check.acceptance != last {
+				check = gapCheck{epoch: p.LeaderEpoch, acceptance: last}
+			}
+			x := w.newDamagedLog(partitionName{topic.Name, p.ID}, topic, log)
+			err := w.conform(&x, &check)
+			if err != nil && !check.failed && w.Closing.Err() == nil {
+				w.Logger.Warn("cannot compare a replica with the accepted gaps; retrying", "topic", topic.Name, "partition", p.ID, "error", err)
+			}
+			check.failed = err != nil
+			check.hasAborts = len(AbortsWithGaps(p).Within(repair.Between(x.readable.Start, x.readable.End)).Without(check.agreed)) == 0
+			log.HoldCompaction(!check.hasAborts) // a pass could apply an original commit marker
+			if checks[log] = check; len(check.kept) > 0 {
+				d := describeDamage(x.partitionName, check.kept)
+				d.State, d.GivenUp, d.Error = features.DamageRepairing, true, err.Error()
+				kept = append(kept, d)
 			}
 		}
 		w.earlierAborts.keep(checks)

@@ -230,7 +230,7 @@ func (w *DamageWatch) handOverSuspects(damaged []damagedLog, verdicts map[engine
 	}
 }
 
-// ServeRequestedHandover is serveHandover without the candidates that are more suspect than this leader. Otherwise every
+// ServeRequestedHandover is Host.HandOver without the candidates that are more suspect than this leader. Otherwise every
 // preferred election would undo handOverSuspects, and interrupt AcceptGap.
 func (w *DamageWatch) ServeRequestedHandover(ctx context.Context, items []rpc.HandoverItem) ([]bool, error) {
 	image, verdicts, items := w.Image(), w.load(), slices.Clone(items)

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/base/features"
 	"ringlog/internal/repair"
@@ -113,10 +114,7 @@ func (w *DamageWatch) startRepair(x *damagedLog, s repair.Situation, wake chan<-
 			state.since, state.pause = time.Now(), 0
 		}
 		state.retryAt = time.Now().Add(state.pause)
-		select {
-		case wake <- struct{}{}:
-		default:
-		}
+		node.Signal(wake)
 	})
 }
 
@@ -207,10 +205,7 @@ func (w *DamageWatch) previewGap(x *damagedLog, s repair.Situation, lost feature
 		defer r.mu.Unlock()
 		r.previews--
 		p.outlook = outlook
-		select {
-		case wake <- struct{}{}:
-		default:
-		}
+		node.Signal(wake)
 	})
 	return nil
 }

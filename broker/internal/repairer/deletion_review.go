@@ -16,7 +16,6 @@ import (
 	"ringlog/internal/replication"
 	"ringlog/internal/salvage"
 	"ringlog/meta"
-	"ringlog/record"
 )
 
 const (
@@ -124,10 +123,8 @@ func (d *DeletionReviews) run(r *deletionReview, log *engine.Log, leader replica
 
 // awaitCurrentMetadata returns when this broker applies every change that was committed before the call.
 func (d *DeletionReviews) awaitCurrentMetadata() error {
-	ctx, cancel := context.WithTimeout(d.Closing, node.ProposalTimeout)
-	defer cancel()
 	self, _ := d.Image().Broker(d.NodeID)
-	_, err := d.ProposeChange(ctx, meta.AlterPartitions{Broker: d.NodeID, BrokerEpoch: self.Epoch})
+	_, err := d.ProposeChangeWithin(d.Closing, node.ProposalTimeout, meta.AlterPartitions{Broker: d.NodeID, BrokerEpoch: self.Epoch})
 	return err
 }
 
@@ -244,7 +241,7 @@ func (d *DeletionReviews) judgeFollower(log *engine.Log, leader replication.Lead
 		return deletionVerdict{}, err
 	}
 	return d.judgeDeletion(reviewedLog{RetentionView: view, id: log.ID(), state: log.State(),
-		timestampAt: func(offset int64) int64 { return d.timestampAt(log, offset) }}, leader)
+		timestampAt: func(offset int64) int64 { return d.BatchTimestamp(d.Closing, log, offset, engine.BoundNext, false) }}, leader)
 }
 
 // setAsideRemovedPrefix reviews what a removed log has below its leader's start offset. The log may be closed, so the
@@ -323,21 +320,6 @@ func (d *DeletionReviews) judgeDeletion(log reviewedLog, leader replication.Lead
 	return v, nil
 }
 
-// timestampAt returns the largest timestamp of the batch with an offset, or -1 if it cannot be read.
-func (d *DeletionReviews) timestampAt(log *engine.Log, offset int64) int64 {
-	read := &engine.Read{Parts: []engine.ReadPart{{Log: log, Offset: offset, BytesMax: 1, Bound: engine.BoundNext}}, BytesMax: 1, Aside: true}
-	if d.AwaitRead(d.Closing, read) != nil {
-		return -1
-	}
-	defer read.Release()
-	for _, piece := range read.Parts[0].Batches {
-		if batch, _, err := record.Next(piece); err == nil {
-			return batch.MaxTimestamp()
-		}
-	}
-	return -1
-}
-
 // deletionsMax bounds the size of one proposal.
 const deletionsMax = 1000
 
@@ -362,10 +344,8 @@ type deletionBatch struct {
 // record returns once this broker's metadata has the deletion.
 func (r *deletionRecorder) record(ctx context.Context, d meta.PartitionDeletion) error {
 	batch, i := r.add(d)
-	select {
-	case <-ctx.Done():
+	if !node.Receive(ctx, batch.done) {
 		return ctx.Err()
-	case <-batch.done:
 	}
 	if batch.err != nil {
 		return batch.err
@@ -398,9 +378,7 @@ func (r *deletionRecorder) propose(batch *deletionBatch) {
 		r.open = nil
 	}
 	r.mu.Unlock()
-	ctx, cancel := context.WithTimeout(r.Closing, node.ReplicaWaitTimeout)
-	defer cancel()
-	batch.applied, batch.err = r.ProposeChange(ctx, batch.command)
+	batch.applied, batch.err = r.ProposeChangeWithin(r.Closing, node.ReplicaWaitTimeout, batch.command)
 	close(batch.done)
 	<-r.turn
 }

@@ -65,25 +65,11 @@ type lostLogTask struct {
 	err   error
 }
 
-func (t *lostLogTask) running() bool {
-	if t == nil {
-		return false
-	}
-	select {
-	case <-t.done:
-		return false
-	default:
-		return true
-	}
-}
+func (t *lostLogTask) running() bool { return t != nil && !node.IsClosed(t.done) }
 
 // await reports whether the task has ended by the time that ctx does.
 func (t *lostLogTask) await(ctx context.Context) bool {
-	select {
-	case <-t.done:
-	case <-ctx.Done():
-	}
-	return !t.running()
+	return node.Receive(ctx, t.done) || !t.running()
 }
 
 type inspectRequest struct {
@@ -129,20 +115,17 @@ func (l *LostLogs) List() (lost []features.LostLog) {
 	if l.host.OfflineLogs() == 0 {
 		return nil
 	}
-	for topic := range l.Topics() {
-		for i := range topic.Logs() {
-			p := &topic.Partitions[i]
-			if !IsLoss(topic.Logs()[i].Err) || p.Leader != meta.NoLeader && p.Leader != l.NodeID {
-				continue
-			}
-			log := features.LostLog{Topic: topic.Name, Partition: p.ID, Replicas: len(p.Replicas)}
-			if open, ok := l.Engine.Log(l.LogID(p)); ok {
-				log.IntactBelow = open.Frontiers().Next
-			} else {
-				log.Missing = errors.Is(topic.Logs()[i].Err, engine.ErrUnknownLog)
-			}
-			lost = append(lost, log)
+	for topic, p := range l.Partitions() {
+		if !IsLoss(topic.Logs()[p.ID].Err) || p.Leader != meta.NoLeader && p.Leader != l.NodeID {
+			continue
 		}
+		log := features.LostLog{Topic: topic.Name, Partition: p.ID, Replicas: len(p.Replicas)}
+		if open, ok := l.Engine.Log(l.LogID(p)); ok {
+			log.IntactBelow = open.Frontiers().Next
+		} else {
+			log.Missing = errors.Is(topic.Logs()[p.ID].Err, engine.ErrUnknownLog)
+		}
+		lost = append(lost, log)
 	}
 	return lost
 }
@@ -157,11 +140,9 @@ func (l *LostLogs) serveList(_ context.Context, topics []string) (names []partit
 			names = append(names, partitionName{log.Topic, log.Partition})
 		}
 	}
-	for topic := range l.Topics() {
-		for i := range topic.Logs() {
-			if p := &topic.Partitions[i]; p.Leader == meta.NoLeader && (len(topics) == 0 || selected[topic.Name]) && l.hasGivenUp(topic, p) {
-				names = append(names, partitionName{topic.Name, p.ID})
-			}
+	for topic, p := range l.Partitions() {
+		if p.Leader == meta.NoLeader && (len(topics) == 0 || selected[topic.Name]) && l.hasGivenUp(topic, p) {
+			names = append(names, partitionName{topic.Name, p.ID})
 		}
 	}
 	return names, nil
@@ -262,11 +243,7 @@ func (l *LostLogs) forgetEnded() {
 		return
 	}
 	listed := l.Image().ListedLogs()
-	for id := range l.logs {
-		if !listed[id] {
-			delete(l.logs, id)
-		}
-	}
+	maps.DeleteFunc(l.logs, func(id meta.LogID, _ *lostLog) bool { return !listed[id] })
 }
 
 // read finds the intact batches. Those that a user has deleted or that tiered storage has are not needed.

@@ -161,9 +161,7 @@ func (l *LostLogs) checkReplacement(log *lostLog, command meta.ReplaceLostLog) e
 // Commit proposes the command until its outcome is known. Repeating it is safe, because it names the lost log.
 func (l *LostLogs) Commit(ctx context.Context, command meta.ReplaceLostLog) error {
 	for ; ctx.Err() == nil; node.Sleep(ctx, RemovalRetryMin) {
-		attempt, cancel := context.WithTimeout(ctx, node.ProposalTimeout)
-		_, err := l.ProposeChange(attempt, command)
-		cancel()
+		_, err := l.ProposeChangeWithin(ctx, node.ProposalTimeout, command)
 		image := l.Image()
 		if image.ListedLogs()[command.New] {
 			return nil

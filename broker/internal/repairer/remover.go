@@ -2,7 +2,6 @@ package repairer
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -11,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"ringlog/broker/internal/node"
 	"ringlog/engine"
 	"ringlog/internal/salvage"
 	"ringlog/meta"
@@ -100,10 +100,7 @@ func (m *Remover) Take(image *meta.Image) {
 
 func (m *Remover) wakeUp() {
 	for _, w := range m.workers() {
-		select {
-		case w.wake <- struct{}{}:
-		default:
-		}
+		node.Signal(w.wake)
 	}
 }
 
@@ -192,9 +189,7 @@ func (m *removalWorker) report(logs []meta.LogID) bool {
 	if len(logs) == 0 {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(m.Closing, TombstoneProposalTimeout)
-	defer cancel()
-	if _, err := m.Controller.Propose(ctx, meta.RemoveTombstones{Broker: m.NodeID, LogIDs: logs}); err != nil {
+	if _, err := m.ProposeWithin(m.Closing, TombstoneProposalTimeout, meta.RemoveTombstones{Broker: m.NodeID, LogIDs: logs}); err != nil {
 		if m.Closing.Err() == nil {
 			m.Logger.Warn("cannot report removed logs to the controller", "logs", len(logs), "error", err)
 		}
@@ -228,10 +223,8 @@ type retiredRemover struct {
 func (m *Remover) removeRetiredLogs() {
 	r, pending := retiredRemover{Remover: m}, slices.Clone(m.options.RetiredLogs)
 	for pause := RemovalRetryMin; len(pending) > 0; pause = min(2*pause, r.options.RetryInterval) {
-		select {
-		case <-r.Closing.Done():
+		if !node.Receive(r.Closing, time.After(pause)) {
 			return
-		case <-time.After(pause):
 		}
 		r.seen = nil // a disk may have returned
 		pending = slices.DeleteFunc(pending, func(t *meta.Tombstone) bool {

@@ -144,10 +144,7 @@ func (n *localNode) openForSalvage(log *engine.Log) *salvage.OpenLog {
 			if err := n.AwaitRead(ctx, read); err != nil {
 				return err
 			}
-			var batches []byte // a copy, so that a slow disk pins none of the engine's memory
-			for _, piece := range read.Parts[0].Batches {
-				batches = append(batches, piece...)
-			}
+			batches := slices.Concat(read.Parts[0].Batches...) // a copy, so that a slow disk pins none of the engine's memory
 			final := len(batches) > 0 || offset >= read.Parts[0].Frontiers.Next
 			if read.Release(); final {
 				_, _, err := node.VisitAll([][]byte{batches}, offset, func(batch record.Batch) (bool, error) { return true, visit(batch) })

@@ -278,9 +278,7 @@ func (s *Salvager) record() {
 }
 
 func (s *Salvager) propose(command meta.RecordSalvage) error {
-	ctx, cancel := context.WithTimeout(s.Closing, salvageRecordTimeout)
-	defer cancel()
-	_, err := s.ProposeChange(ctx, command)
+	_, err := s.ProposeChangeWithin(s.Closing, salvageRecordTimeout, command)
 	return err
 }
 

@@ -5,7 +5,6 @@ import (
 
 	"ringlog/broker/internal/node"
 	"ringlog/engine"
-	"ringlog/internal/base/pacing"
 	"ringlog/internal/tier"
 	"ringlog/meta"
 )
@@ -22,8 +21,6 @@ type tieredLog struct {
 func (s *Service) Log(log *engine.Log, topic meta.TopicID, partition int32) tier.Log {
 	return tieredLog{s, log, topic, partition}
 }
-
-func uploadPace(l tier.Log) pacing.Pace { return l.(tieredLog).log.BackgroundPace() }
 
 func (l tieredLog) Status(ctx context.Context) (engine.LogStatus, error) {
 	return l.service.Engine.Status(ctx, l.log.ID())
@@ -43,7 +40,7 @@ func (l tieredLog) Read(ctx context.Context, dst []byte, offset int64, bytesMax 
 		final := part.Bytes > 0 || offset >= part.Frontiers.HighWatermark
 		read.Release()
 		if topic, exists := l.service.Image().TopicByID(l.topic); exists {
-			if err := l.service.host.CheckUpload(l.log, &topic.Partitions[l.partition], offset, dst); err != nil {
+			if err := l.service.options.CheckUpload(l.log, &topic.Partitions[l.partition], offset, dst); err != nil {
 				return nil, err
 			}
 		}

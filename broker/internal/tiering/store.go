@@ -77,9 +77,7 @@ func (s *Service) DeleteLimit(id meta.TopicID, partition int32, from, to int64) 
 }
 
 func (s *Service) commitStore(ctx context.Context, change meta.ChangeRemoteStore) error {
-	ctx, cancel := context.WithTimeout(ctx, remoteCommitTimeout)
-	defer cancel()
-	_, err := s.ProposeChange(ctx, change)
+	_, err := s.ProposeChangeWithin(ctx, remoteCommitTimeout, change)
 	return err
 }
 

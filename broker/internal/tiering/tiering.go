@@ -16,6 +16,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine"
 	"ringlog/internal/base/fsinfo"
+	"ringlog/internal/base/pacing"
 	"ringlog/internal/base/producerbudget"
 	"ringlog/internal/base/stages"
 	"ringlog/internal/cluster/rpc"
@@ -38,15 +39,15 @@ var ErrRemoteUnchecked = fmt.Errorf("%w: tiered storage has not been checked for
 // Host is what tiering needs from the broker.
 type Host interface {
 	ProducerExpirationMillis() int64
-	// CheckUpload fails if batches, which begin at offset, contradict an accepted gap.
-	CheckUpload(log *engine.Log, p *meta.Partition, offset int64, batches []byte) error
 }
 
-// Options has the fields of broker.Options that tiering uses.
+// Options has the fields of broker.Options that tiering uses, and the check of its uploads.
 type Options struct {
 	Defaults     *meta.Defaults
 	LogDir       string
 	ProducersMax int
+	// CheckUpload fails if batches, which begin at offset, contradict an accepted gap.
+	CheckUpload func(log *engine.Log, p *meta.Partition, offset int64, batches []byte) error
 }
 
 // Service exists on every broker, with or without a remote store.
@@ -114,7 +115,7 @@ func (s *Service) Open(image *meta.Image, openStore func(objstore.Config) (objst
 
 		NewReplica:   newReplica,
 		Activity:     &s.Uploads,
-		Pace:         uploadPace,
+		Pace:         func(l tier.Log) pacing.Pace { return l.(tieredLog).log.BackgroundPace() },
 		UploadRate:   func() int64 { return node.ConfigInteger(s.Defaults(), "remote.log.manager.copy.max.bytes.per.second") },
 		DownloadRate: func() int64 { return node.ConfigInteger(s.Defaults(), "remote.log.manager.fetch.max.bytes.per.second") },
 	})
@@ -201,8 +202,13 @@ func (s *Service) PossibleLogStart(topic *node.Topic, partition int32, localStar
 	return s.LogStart(topic, partition, localStart)
 }
 
-// AddRemoteSegments extends the status of a local log by the segments that are only in tiered storage.
-func (s *Service) AddRemoteSegments(topic *node.Topic, partition int32, status *engine.LogStatus) {
+// LogStatus describes a local log, and the segments that are only in tiered storage.
+func (s *Service) LogStatus(ctx context.Context, topic *node.Topic, partition int32) (engine.LogStatus, error) {
+	p, ok := topic.Partition(partition)
+	if !ok {
+		return engine.LogStatus{}, node.ErrUnknownPartition
+	}
+	status, err := s.Engine.Status(ctx, s.LogID(p))
 	if remote := s.RemoteLog(topic, partition); s.Tier != nil && !remote.Empty() && len(status.Segments) > 0 {
 		older := s.Tier.Segments(remote, status.Segments[0].BaseOffset)
 		for i := range older {
@@ -210,6 +216,7 @@ func (s *Service) AddRemoteSegments(topic *node.Topic, partition int32, status *
 		}
 		status.Segments = append(older, status.Segments...)
 	}
+	return status, err
 }
 
 // ResetState finds the epochs and producer state with which a new replica starts at offset.

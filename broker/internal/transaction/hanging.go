@@ -42,11 +42,6 @@ type claimsRequest struct {
 	ProducerIDs []int64 // sorted
 }
 
-func (w *hangingWatch) init(s *Service) {
-	w.service, w.claims = s, rpc.Handle(&s.Peers, rpc.TxnClaims, w.serveClaims)
-	w.found.Store(new([]txn.Open))
-}
-
 func (w *hangingWatch) run() {
 	s, suspects, began := w.service, txn.Suspects{}, time.Now()
 	for node.Sleep(s.Closing, hangingInterval); s.Closing.Err() == nil; node.Sleep(s.Closing, hangingInterval) {
@@ -77,18 +72,16 @@ func (w *hangingWatch) observe() map[txn.Partition]txn.Progress {
 	for i := 0; used && i < len(states.Partitions); i++ {
 		epochs += int64(states.Partitions[i].LeaderEpoch)
 	}
-	for topic := range s.Topics() {
-		for i := 0; i < len(topic.Logs()) && !topic.ReadOnly(); i++ {
-			log, p := topic.Logs()[i].Log, &topic.Partitions[i]
-			name, progress := txn.Partition{Topic: topic.Name, Number: p.ID}, txn.Progress{LeaderEpochs: epochs + int64(p.LeaderEpoch)}
-			switch {
-			case log == nil || p.Leader != s.NodeID:
-			case topic.Name == meta.OffsetsTopic && used:
-				partitions[name] = progress
-			case log.UnstableSince() != 0:
-				progress.StableOffset = log.Frontiers().Stable
-				partitions[name] = progress
-			}
+	for topic, p := range s.Partitions() {
+		log := topic.LocalLog(p.ID)
+		name, progress := txn.Partition{Topic: topic.Name, Number: p.ID}, txn.Progress{LeaderEpochs: epochs + int64(p.LeaderEpoch)}
+		switch {
+		case log == nil || p.Leader != s.NodeID || topic.ReadOnly():
+		case topic.Name == meta.OffsetsTopic && used:
+			partitions[name] = progress
+		case log.UnstableSince() != 0:
+			progress.StableOffset = log.Frontiers().Stable
+			partitions[name] = progress
 		}
 	}
 	return partitions
@@ -336,7 +329,7 @@ func (s *Service) FindOpenTransaction(ctx context.Context, claim txn.Claim, firs
 func (s *Service) setTransactionAside(ctx context.Context, t OpenTransaction, request salvage.Request) error {
 	request.Topic, request.TopicID, request.Partition = t.topic.Name, t.topic.ID, t.partition
 	request.Log, request.From = meta.LogID(t.log.ID()), t.TransactionStart
-	return s.host.SetTransactionAside(ctx, t.log, request, t.TransactionEnd, t.ID)
+	return s.setAside(ctx, t.log, request, t.TransactionEnd, t.ID)
 }
 
 // setHangingAside precedes an operator's abort.

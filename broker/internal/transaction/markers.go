@@ -3,8 +3,8 @@ package transaction
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"ringlog/broker/internal/node"
@@ -22,10 +22,7 @@ const markerPauseMin, markerPauseMax = 10 * time.Millisecond, 500 * time.Millise
 // retryUntil calls attempt with growing pauses until it succeeds or ctx ends.
 func retryUntil(ctx context.Context, attempt func() bool) {
 	for pause := markerPauseMin; ctx.Err() == nil && !attempt(); pause = min(2*pause, markerPauseMax) {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		}
+		node.Sleep(ctx, pause)
 	}
 }
 
@@ -73,30 +70,23 @@ type markersRequest struct {
 func (s *Service) deliverMarker(ctx context.Context, d txn.Decision, partitions []txn.Partition) (remaining []txn.Partition) {
 	image, byLeader := s.Image(), map[int32][]txn.Partition{}
 	for _, name := range partitions {
-		if topic, ok := image.Topic(name.Topic); ok && !topic.ReadOnly() {
-			if p, ok := topic.Partition(name.Number); ok {
-				byLeader[p.Leader] = append(byLeader[p.Leader], name)
-			}
+		if topic, p, err := node.FindPartition(image, name.Topic, name.Number); err == nil && !topic.ReadOnly() {
+			byLeader[p.Leader] = append(byLeader[p.Leader], name)
 		}
 	}
-	var mu sync.Mutex
-	var calls sync.WaitGroup
+	failed, errs := rpc.Each(slices.Collect(maps.Keys(byLeader)), func(leader int32) ([]txn.Partition, error) {
+		request := markersRequest{Marker: d.Marker, Partitions: byLeader[leader], ImageIndex: image.Index}
+		if image.Finalized(meta.FeatureLostMarkers) {
+			request.Epoch, request.Priors = &d.Epoch, d.PriorsOf(request.Partitions)
+		}
+		return s.calls.markers.Call(ctx, leader, request)
+	})
 	for leader, led := range byLeader {
-		calls.Go(func() {
-			request := markersRequest{Marker: d.Marker, Partitions: led, ImageIndex: image.Index}
-			if image.Finalized(meta.FeatureLostMarkers) {
-				request.Epoch, request.Priors = &d.Epoch, d.PriorsOf(led)
-			}
-			failed, err := s.calls.markers.Call(ctx, leader, request)
-			if err != nil {
-				failed = led
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			remaining = append(remaining, failed...)
-		})
+		if errs[leader] != nil {
+			failed[leader] = led
+		}
+		remaining = append(remaining, failed[leader]...)
 	}
-	calls.Wait()
 	return remaining
 }
 
@@ -140,26 +130,9 @@ func (s *Service) appendMarker(p txn.Partition, marker txn.Marker, a engine.Appe
 	if err != nil {
 		return func(context.Context) error { return err }
 	}
-	result := make(markerOwner, 1)
-	s.Engine.Append(&engine.AppendGroup{Appends: []engine.Append{a}, Owner: result})
-	return result.wait
-}
-
-type markerOwner chan error
-
-// Consumed implements engine.AppendOwner.
-func (markerOwner) Consumed(*engine.AppendGroup) {}
-
-// Answered implements engine.AppendOwner.
-func (o markerOwner) Answered(g *engine.AppendGroup) { o <- g.Appends[0].Err }
-
-func (o markerOwner) wait(ctx context.Context) error {
-	select {
-	case err := <-o:
-		return err
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	result := make(chan error, 1)
+	s.Engine.Append(&engine.AppendGroup{Appends: []engine.Append{a}, Owner: node.AppendOwner{OnConsumed: func() {}, OnDone: func(err error) { result <- err }}})
+	return func(ctx context.Context) error { return node.AwaitResult(ctx, result) }
 }
 
 // ForceMarker implements Broker.ForceMarker.
@@ -182,6 +155,5 @@ func (s *Service) ForceMarker(ctx context.Context, p txn.Partition, marker txn.M
 		return txn.ErrCoordinatorFenced
 	}
 	marker.Producer.Epoch, marker.Serial = producers[at].Epoch, producers[at].MarkerSerial // higher ones would fence the coordinator
-	err = s.appendMarker(p, marker, engine.Append{Verified: true})(ctx)
-	return err
+	return s.appendMarker(p, marker, engine.Append{Verified: true})(ctx)
 }

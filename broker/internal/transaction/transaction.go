@@ -31,9 +31,10 @@ type Host interface {
 	PendingInGroups(ctx context.Context, coordinator int32) (*group.PendingTransactions, error)
 	// Producers is Broker.Producers.
 	Producers(ctx context.Context, topic *node.Topic, partition int32) ([]replica.ProducerState, error)
-	// SetTransactionAside copies a producer's records to salvage, from request.From up to end.
-	SetTransactionAside(ctx context.Context, log *engine.Log, request salvage.Request, end, producerID int64) error
 }
+
+// SetAsideFunc copies a producer's records to salvage, from request.From up to end.
+type SetAsideFunc func(ctx context.Context, log *engine.Log, request salvage.Request, end, producerID int64) error
 
 // Pending waits for a marker that is being written.
 type Pending func(context.Context) error
@@ -42,9 +43,10 @@ type Pending func(context.Context) error
 type Service struct {
 	*node.Node
 	// Runtime is nil before Start.
-	Runtime *coord.Runtime
-	host    Host
-	calls   peerCalls
+	Runtime  *coord.Runtime
+	host     Host
+	setAside SetAsideFunc
+	calls    peerCalls
 	// senders is the number of partitions whose sendMarkers is running. It belongs to the reconciler.
 	senders int32
 	running sync.WaitGroup
@@ -58,12 +60,13 @@ type peerCalls struct {
 }
 
 // New registers the peer calls of transactions.
-func New(n *node.Node, host Host) *Service {
-	s := &Service{Node: n, host: host}
+func New(n *node.Node, host Host, setAside SetAsideFunc) *Service {
+	s := &Service{Node: n, host: host, setAside: setAside}
 	s.calls.verify = rpc.Handle(&n.Peers, rpc.TxnVerify, s.serveVerify)
 	s.calls.markers = rpc.Handle(&n.Peers, rpc.TxnMarkers, s.serveMarkers)
 	if n.Engine != nil { // a dedicated controller has no transactions to watch
-		s.hanging.init(s)
+		s.hanging.service, s.hanging.claims = s, rpc.Handle(&n.Peers, rpc.TxnClaims, s.hanging.serveClaims)
+		s.hanging.found.Store(new([]txn.Open))
 	}
 	return s
 }
