@@ -13,3 +13,10 @@ func TestControllerRejectsTieringThatItCannotProbe(t *testing.T) {
 		}
 	}
 }
+
+func TestControllerHasNoLostLogs(t *testing.T) {
+	b, _ := NewMetadataOnly(Options{Logger: slog.New(slog.DiscardHandler)})
+	if lost := b.LostLogs(); lost != nil {
+		t.Error(lost)
+	}
+}

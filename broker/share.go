@@ -23,8 +23,11 @@ var (
 // RedriveOffsetsMax bounds the offsets of one Redrive.
 const RedriveOffsetsMax = queue.RedriveOffsetsMax
 
-// SharePartition names a partition that a share group reads, by the fields Topic (its id) and Partition.
-type SharePartition queue.SharePartition
+// SharePartition names a partition that a share group reads.
+type SharePartition struct {
+	Topic     meta.TopicID
+	Partition int32
+}
 
 // ShareMetrics describes the share-partitions that a broker leads. Its fields are those of [queue.Metrics].
 type ShareMetrics queue.Metrics

@@ -70,6 +70,7 @@ func New(n *node.Node, host Host, o Options) *Service {
 	s, c := &Service{Node: n}, new(peerCalls)
 	local, w, d := localNode{n, host, &o, c}, &s.Damage, &s.Deletions
 	w.localNode, w.salvage, w.deletions = local, &s.Salvage, d
+	s.Lost.localNode = local // List is empty without logs
 	c.readable = rpc.Handle(&n.Peers, rpc.Readable, w.serveReadable)
 	c.trimmed = rpc.Handle(&n.Peers, rpc.Trimmed, w.serveTrimmed)
 	c.ranges = rpc.Handle(&n.Peers, rpc.Range, w.serveRange)
