@@ -60,6 +60,11 @@ func runWriter(dir string) {
 	if err != nil {
 		panic(err)
 	}
+	// The kill always interrupts two creations.
+	created, begun := s.newLog("created", storedir.Entry{ID: storedir.ID{1}}), s.newLog("begun", storedir.Entry{ID: storedir.ID{2}})
+	if err := errors.Join(created.open(s.engine.Create, storedir.Entry{}), os.Mkdir(begun.path(), 0o700)); err != nil {
+		panic(err)
+	}
 	for _, name := range writerLogs {
 		go func() {
 			panic(write(context.Background(), s, name, func(name string, end int64) { fmt.Println(name, end) }))

@@ -194,7 +194,8 @@ func (s *Store) removeLeftovers(entries storedir.Catalog) error {
 		entry := storedir.Entry{ID: storedir.ID(id)}
 		l := s.newLog(id.String(), entry)
 		err := l.open(s.engine.Open, entry)
-		if unused := errors.Is(err, engine.ErrUnknownLog) || err == nil && l.end.Load() == 0; !unused {
+		empty := l.log != nil && l.log.Frontiers().Next == 0 // also if a lost journal has left all logs unproven
+		if !empty && !errors.Is(err, engine.ErrUnknownLog) {
 			return errors.Join(fmt.Errorf("%w: %s does not list the log in %s; restore a matching catalog, or move that directory away",
 				ErrCorrupt, storedir.CatalogName, filepath.Join(s.catalog.dir, storedir.LogsName, id.String())), err)
 		}
