@@ -114,6 +114,8 @@ vet:
 	$(GO) tool staticcheck -tags=$(GO_TAGS) ./...
 	$(GO) vet $(PLANTED_TAGS) $(PLANTED_PACKAGES)
 	$(GO) tool staticcheck $(PLANTED_TAGS) $(PLANTED_PACKAGES)
+	$(GO) -C tools/storebench vet .
+	staticcheck=$$($(GO) tool -n staticcheck) && cd tools/storebench && "$$staticcheck" -tags=$(GO_TAGS) .
 	$(if $(shell command -v tsc),tsc --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2022 internal/admin/console/assets/*.js,@echo "tsc is not installed; the console's scripts are not checked")
 
 lint: vet
