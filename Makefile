@@ -121,12 +121,13 @@ vet:
 lint: vet
 	$(GO) test ./internal/test/lint
 
-docs: ## regenerate the generated pages under docs/
+docs: ## regenerate the generated pages under docs/, and the chart's version
 	$(GO) test ./internal/test/lint -run LogMessages -rewrite
 	$(GO) test ./frontend/kafka -run TheDocumentationLists -rewrite-page
 	$(GO) test ./server -run Page -rewrite
 	$(GO) test ./cmd/ringlog -run TheManual -rewrite
 	$(GO) test ./engine/faulttest -run '^TestMatrix$$' -rewrite
+	$(GO) test ./internal/test/charttest -run GeneratedVersion -rewrite
 
 planted: ## checks that the simulation catches deliberate bugs
 	$(GOTEST) $(PLANTED_TAGS) ./internal/test/sim ./internal/base/zerocopy ./group -run TestPlanted

@@ -106,7 +106,7 @@ var featureTable = [featureCount]struct {
 	FeatureStreamsGroups:    {"streams-groups", 3, whenFinalized, "Kafka Streams applications can use group.protocol=streams"},
 	FeatureClientMetrics:    {"client-metrics", 3, onDemand, "Subscriptions to the metrics of clients"},
 	FeatureDelegationTokens: {"delegation-tokens", 3, onDemand, "Delegation tokens"},
-	FeatureKerberosReplays:  {"kerberos-replays", 3, whenFinalized, "Brokers of release 952a6aa accept Kerberos logins without mutual authentication"},
+	FeatureKerberosReplays:  {"kerberos-replays", 3, whenFinalized, "Brokers of release 0.4.0 accept Kerberos logins without mutual authentication"},
 	FeatureLostMarkers:      {"lost-markers", 3, whenFinalized, "A transaction whose marker was lost is set aside before it is aborted"},
 	FeatureKeptSecurity:     {"kept-security", 3, whenFinalized, "Nodes can record their security, and then do not start without it"},
 

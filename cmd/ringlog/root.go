@@ -78,7 +78,7 @@ errors, 130 interrupted.`,
 		SilenceErrors:     true,
 		SilenceUsage:      true,
 		DisableAutoGenTag: true,
-		Version:           buildVersion().Version,
+		Version:           buildVersion().withCommit(),
 		Args:              cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
 			return command.Help()

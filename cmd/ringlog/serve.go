@@ -54,7 +54,7 @@ Settings come from these sources; later ones win: defaults, the --config file
 		config.Logger = app.brokerLog(config.LogLevel)
 		defer logqueue.FlushOnPanic()
 		signal.Ignore(syscall.SIGPIPE) // who reads the log may end before the broker, which its next line would end else
-		config.Version = buildVersion().Version
+		config.Version = buildVersion().withCommit()
 		machine := gather.Memory()
 		systemBytes, _ := machine.LimitBytes()
 		defer goheap.Limit(systemBytes, config.MemoryBytes)()

@@ -448,7 +448,7 @@ func TestVersionIsWhatWasBuilt(t *testing.T) {
 		t.Fatal(err)
 	}
 	var report versionReport
-	if err := json.Unmarshal(output, &report); err != nil || report.Go == "" || report.Platform == "" || report.Version == "" {
+	if err := json.Unmarshal(output, &report); err != nil || report.Go == "" || report.Platform == "" || report.Version != sourceVersion() {
 		t.Errorf("%+v, %v", report, err)
 	}
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	_ "embed"
 	"fmt"
 	"runtime"
 	"runtime/debug"
@@ -13,7 +14,7 @@ import (
 
 // versionReport says which build this is; --json prints it as it is.
 type versionReport struct {
-	Version  string `json:"version"`          // module version, "(devel)" for a build from a work tree
+	Version  string `json:"version"`          // of the release, such as "v0.7.0"
 	Commit   string `json:"commit,omitempty"` // empty when built without version control
 	Time     string `json:"time,omitempty"`   // of the commit
 	Modified bool   `json:"modified"`         // the work tree had changes
@@ -21,17 +22,23 @@ type versionReport struct {
 	Platform string `json:"platform"`
 }
 
-// releaseVersion is set by the linker in `make dist`.
+// versionFile holds the release number. `make dist` reads the same file, and `make docs` copies it to the Helm chart.
+//
+//go:embed VERSION
+var versionFile string
+
+// releaseVersion overrides versionFile. The linker sets it from the Makefile's RELEASE_VERSION.
 var releaseVersion string
 
-// buildVersion reads what the toolchain wrote into the binary.
+func sourceVersion() string { return "v" + strings.TrimSpace(versionFile) }
+
+// buildVersion adds what the toolchain wrote into the binary to the release number.
 func buildVersion() versionReport {
-	report := versionReport{Version: "unknown", Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+	report := versionReport{Version: cmp.Or(releaseVersion, sourceVersion()), Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
 		return report
 	}
-	report.Version = cmp.Or(releaseVersion, info.Main.Version)
 	for _, setting := range info.Settings {
 		switch setting.Key {
 		case "vcs.revision":
@@ -45,6 +52,19 @@ func buildVersion() versionReport {
 	return report
 }
 
+// withCommit is for places that show a build as one word. Many commits share a release number, so it adds the commit
+// as build metadata, such as "v0.7.0+0123456789ab.dirty". An overriding version stays as it is.
+func (r versionReport) withCommit() string {
+	if r.Commit == "" || r.Version != sourceVersion() {
+		return r.Version
+	}
+	version := fmt.Sprintf("%s+%.12s", r.Version, r.Commit)
+	if r.Modified {
+		version += ".dirty"
+	}
+	return version
+}
+
 // softwareVersion is the version in the form that brokers accept (KIP-511):
 // letters and digits, with dots and dashes between them.
 func softwareVersion() string {
@@ -56,7 +76,7 @@ func softwareVersion() string {
 			return '-'
 		}
 		return -1
-	}, buildVersion().Version)
+	}, buildVersion().withCommit())
 	return strings.Trim(version, ".-")
 }
 

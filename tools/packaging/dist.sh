@@ -9,11 +9,7 @@ export COPYFILE_DISABLE=1 # tar on macOS would add ._ files
 go=${GO:-go}
 dist=${DIST:-dist}
 nfpm=${NFPM:-$go run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.43.0}
-if [ -z "${VERSION:-}" ]; then
-  VERSION=$(git describe --tags --match 'v[0-9]*' 2>/dev/null ||
-    TZ=UTC git log -1 --date=format-local:%Y%m%d%H%M%S --format=0.0.0+%cd.%h 2>/dev/null ||
-    echo 0.0.0)
-fi
+VERSION=${VERSION:-$(cat cmd/ringlog/VERSION)}
 export VERSION=${VERSION#v}
 
 stage=$(mktemp -d)

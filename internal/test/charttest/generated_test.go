@@ -17,7 +17,7 @@ const manifestHeader = `# Three brokers for Kubernetes 1.28 or later; see docs/k
 # Clients in the same namespace use ringlog:9092. No port is encrypted or authenticated.
 # Generated from helm/ringlog by: ` + regenerate + "\n"
 
-var rewrite = flag.Bool("rewrite", false, "rewrite kubernetes.yaml and the chart's monitoring files")
+var rewrite = flag.Bool("rewrite", false, "rewrite kubernetes.yaml and the chart's version and monitoring files")
 
 // renderManifest leaves out the namespace and Helm's labels.
 func renderManifest(t *testing.T) string {
@@ -45,6 +45,18 @@ func TestGeneratedMonitoringFiles(t *testing.T) {
 		if read(t, path) != want {
 			t.Errorf("%s is out of date; run: go test ./internal/test/charttest -run GeneratedMonitoring -rewrite", path)
 		}
+	}
+}
+
+func TestGeneratedVersion(t *testing.T) {
+	path, number := chart+"Chart.yaml", strings.TrimSpace(read(t, root+"cmd/ringlog/VERSION"))
+	want := fmt.Sprintf("\nversion: %s\nappVersion: %[1]q\n", number)
+	if *rewrite {
+		text := regexp.MustCompile(`\nversion: .*\nappVersion: .*\n`).ReplaceAllLiteralString(read(t, path), want)
+		must(t, os.WriteFile(path, []byte(text), 0o644))
+	}
+	if !strings.Contains(read(t, path), want) {
+		t.Errorf("%s does not have version and appVersion %s; run: make docs", path, number)
 	}
 }
 

@@ -52,6 +52,13 @@ func TestImageArchiveMatchesDockerfile(t *testing.T) {
 	}
 }
 
+// The other tests override the number with VERSION.
+func TestDockerfileHasReleaseNumber(t *testing.T) {
+	useRelease(t)
+	got, _, _ := strings.Cut(podman.Run(t, "run", "--rm", buildDockerfile(t), "version"), "\n")
+	expect(t, "version", got, "ringlog v"+shell(t, "cat cmd/ringlog/VERSION"))
+}
+
 // The volume passes between both I/O backends.
 func TestKilledContainerKeepsAcknowledgedRecords(t *testing.T) {
 	useRelease(t)

@@ -109,7 +109,9 @@ func installPublished(t *testing.T, repository string) {
 	runGo := func(arguments ...string) string { return output(t, "", slices.Concat(goCommand, arguments)...) }
 
 	runGo("install", publishedModule+"/cmd/ringlog@latest")
-	if version := output(t, "", filepath.Join(outside, "ringlog"), "version"); !strings.Contains(version, "v0.1.0") {
+	number, err := os.ReadFile(filepath.Join(moduleRoot, "cmd/ringlog/VERSION"))
+	must(t, err)
+	if version := output(t, "", filepath.Join(outside, "ringlog"), "version"); !strings.HasPrefix(version, "ringlog v"+string(number)) {
 		t.Errorf("the installed command reports %q", version)
 	}
 	must(t, os.WriteFile(filepath.Join(outside, "outside_test.go"), []byte(outsideTest), 0o644))

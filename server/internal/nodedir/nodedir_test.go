@@ -59,9 +59,9 @@ func TestFormatPageListsTheEntries(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/format/directory.md")
 	must(t, err)
 	places := map[place]string{inMetadata: "Metadata", onDisks: "Disks", everywhere: "All"}
-	writers := map[writer]string{byNode: "Node", byCommand: "Command", byOldNode: "952a6aa"}
+	writers := map[writer]string{byNode: "Node", byCommand: "Command", byOldNode: "0.4.0"}
 	listed := map[string]bool{}
-	for _, row := range regexp.MustCompile("(?m)^\\| `([^`/]+)/?` \\| (\\w+) \\| (\\w+) \\| (\\w+) \\|").FindAllStringSubmatch(string(page), -1) {
+	for _, row := range regexp.MustCompile("(?m)^\\| `([^`/]+)/?` \\| (\\w+) \\| ([\\w.]+) \\| (\\w+) \\|").FindAllStringSubmatch(string(page), -1) {
 		e := lookUp(row[1])
 		if listed[e.name] = true; e.name == "" || places[e.in] != row[2] || writers[e.writer] != row[3] || (e.atMove == moves) != (row[4] == "Yes") {
 			t.Errorf("the page has %s, the table %+v", row[0], e)

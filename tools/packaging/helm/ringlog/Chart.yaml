@@ -2,7 +2,9 @@ apiVersion: v2
 name: ringlog
 description: A partitioned, append-only log for Kafka clients
 type: application
-version: 0.1.0
+# `make docs` copies both numbers from cmd/ringlog/VERSION.
+version: 0.7.0
+appVersion: "0.7.0"
 # Node ids come from the label apps.kubernetes.io/pod-index.
 kubeVersion: ">=1.28.0-0"
 keywords: [kafka, streaming]
