@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"math"
 	"os"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"ringlog/internal/bench/lab"
 )
@@ -28,17 +30,19 @@ const (
 type figures map[string]rowFigures
 
 type rowFigures struct {
-	Commit   string       `json:"commit"`
-	Date     string       `json:"date"`
-	Machine  string       `json:"machine"`
-	Workload string       `json:"workload"`
-	Notes    []string     `json:"notes,omitempty"`
-	Runs     []runFigures `json:"runs"`
+	Commit   string `json:"commit"`
+	Date     string `json:"date"`
+	Machine  string `json:"machine"`
+	Workload string `json:"workload"`
+	// Volume is empty for the machine's disk.
+	Volume string       `json:"volume,omitempty"`
+	Notes  []string     `json:"notes,omitempty"`
+	Runs   []runFigures `json:"runs"`
 }
 
 type runFigures struct {
 	System string `json:"system"`
-	// Case is the offered records per second, or a link.
+	// Case is the offered records per second, a link, or a workload of the store.
 	Case string `json:"case,omitempty"`
 	// Missed is set if the offered rate was not sustained.
 	Missed bool               `json:"missed,omitempty"`
@@ -48,7 +52,8 @@ type runFigures struct {
 
 // higherIsBetter has every metric.
 var higherIsBetter = map[string]bool{"MB/s": true, "k records/s": true, "planned MB/s": true, "seconds": false, "cores": false, "% disk busy": false,
-	"p50": false, "p99": false, "end-to-end p50": false, "end-to-end p99": false, "CPU s/GB": false, "device bytes/byte": false, "stolen cores": false}
+	"p50": false, "p99": false, "end-to-end p50": false, "end-to-end p99": false, "CPU s/GB": false, "device bytes/byte": false, "stolen cores": false,
+	"p99.9": false, "max": false, "neighbor MB/s": true, "deleted GB": true, "pauses": false, "pauses on grid": false, "% paused": false}
 
 // set keeps four digits, and ignores a value that is not finite.
 func (r runFigures) set(metric string, value float64) {
@@ -80,6 +85,13 @@ func figuresOf(r lab.Result) runFigures {
 			run.set(prefix+"p99", float64(f.Latency.P99)/1000)
 		}
 	}
+	if r.DeletedRecords > 0 {
+		run.set("deleted GB", float64(r.DeletedRecords)*float64(r.Workload.RecordBytes)/1e9)
+	}
+	if l := r.Produce.Latency; l != nil && r.Workload.Duration.Duration >= time.Minute {
+		run.set("p99.9", float64(l.P999)/1000)
+		run.set("max", float64(l.Max)/1000)
+	}
 	if r.Brokers != nil {
 		run.set("cores", r.BrokerTotal().CPUSeconds/r.Seconds)
 		run.set("CPU s/GB", r.BrokerTotal().CPUSeconds*1e9/float64(flow.Bytes))
@@ -91,17 +103,31 @@ func figuresOf(r lab.Result) runFigures {
 }
 
 // update replaces the rows that were measured whole, so that a failure or a missing peer costs no published figure.
+// It removes the rows that are no longer defined, or that were measured on another device than the page describes.
 func (f figures) update(commit string, all outcomes) {
+	maps.DeleteFunc(f, func(name string, row rowFigures) bool {
+		d, defined := definitionOf(name)
+		return !defined || row.Volume != d.volumeText()
+	})
 	for _, o := range all {
 		if !o.whole() {
 			continue
 		}
 		row := rowFigures{Commit: commit, Date: o.Date, Machine: o.Machine, Workload: "ringlog perf nic", Notes: o.Report.Notes, Runs: linkRuns(o.Links)}
-		published := func(r lab.Result) bool {
-			return r.Label != "baseline" && !strings.HasSuffix(r.Workload.Name, crossCheckSuffix)
+		if o.Store != nil {
+			row.Workload, row.Runs = "tools/storebench", storeRuns(o.Store)
 		}
-		for _, r := range o.Report.Runs.Filter(published) {
-			row.Workload, row.Runs = r.Workload.Caption(), append(row.Runs, figuresOf(r))
+		d, _ := definitionOf(o.Row)
+		row.Volume = d.volumeText()
+		for i, r := range o.Report.Runs {
+			if r.Label == "baseline" || strings.HasSuffix(r.Workload.Name, crossCheckSuffix) {
+				continue
+			}
+			run := figuresOf(r)
+			for metric, value := range o.Observed[i] {
+				run.set(metric, value)
+			}
+			row.Workload, row.Runs = r.Workload.Caption(), append(row.Runs, run)
 		}
 		f[o.Row] = row
 	}

@@ -63,7 +63,7 @@ func parseFlags() *options {
 	flag.BoolVar(&o.touchMemory, "touch-memory", true, "touch the free memory first, because a virtual machine is slow to supply new pages")
 	flag.StringVar(&o.systems, "systems", "", "systems for rows that name none (default: those published for the row; with -baseline: ringlog,baseline).\nAvailable: "+strings.Join(systemNames(), ", "))
 	flag.IntVar(&o.rounds, "rounds", 0, "runs per row and system, after the discarded first one (default: the profile's)")
-	flag.Func("runs", "number and length of the runs of published rows or sections, as a `list` like volume=3x20s,stock-12=5x60s", o.setRuns)
+	flag.Func("runs", "number and length of the runs of published rows or sections, as a `list` like volume=3x20s,stock-120=5x60s", o.setRuns)
 	collect(&o.overrides, "duration", "duration=", "measured `duration` of each run (default: the row's)")
 	collect(&o.overrides, "warm-up", "warm_up=", "unmeasured `duration` before each run (default: the row's)")
 	collect(&o.overrides, "set", "", "override a workload `key=value` (repeatable)")
@@ -91,6 +91,7 @@ func parseFlags() *options {
 
 func main() {
 	volume.ServeIfChild()
+	probeIfChild()
 	log.SetFlags(log.Ltime)
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // cleanup must outlive a tee that Ctrl-C has ended
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)

@@ -31,6 +31,8 @@ type experiment struct {
 	// current is the row being measured. save receives it after every run.
 	current outcome
 	save    func(outcome) error
+	// observed has the metrics of the last run that a lab.Result cannot hold.
+	observed map[string]float64
 	// clusters are running, by server. They all have the same number of nodes.
 	clusters map[string]*cluster
 	failures error
@@ -88,7 +90,7 @@ func keepCopy(path string) error {
 
 // begin starts the outcome of a row with the conditions that it is measured under.
 func (e *experiment) begin(ctx context.Context, r row) {
-	e.current = outcome{Row: r.name, Definition: e.identity(r), Date: time.Now().Format(time.DateOnly), Report: lab.NewReport()}
+	e.current = outcome{Row: r.name, Definition: e.identity(r), Date: time.Now().Format(time.DateOnly), Report: lab.NewReport(), Observed: map[int]map[string]float64{}}
 	fileSystem, err := output(exec.CommandContext(ctx, "findmnt", "--first-only", "--noheadings", "--output", "FSTYPE", "--target", e.dataDir))
 	if err != nil {
 		fileSystem = "an unknown file system"
@@ -137,6 +139,8 @@ func (e *experiment) measureRows(ctx context.Context, rows []row) (failures erro
 		case e.failures != nil:
 		case r.method == shapedLinks:
 			e.failures = e.measureLinks(ctx, r)
+		case r.method == embeddedStore:
+			e.failures = e.measureStore(ctx, r)
 		default:
 			e.measureRow(ctx, r)
 		}
@@ -191,7 +195,7 @@ func overloadedBelow(runs lab.Runs, rate float64) bool {
 // runOnce records one run and reports whether the server is fit for another.
 func (e *experiment) runOnce(ctx context.Context, r row, s system, w lab.Workload, round int) bool {
 	title := fmt.Sprintf("%s, round %d/%d, %s", w.Title(), round, r.rounds, s.name)
-	w.Durability = s.durability
+	w.Durability, e.observed = s.durability, nil
 	if s.server == "bare" || s.server == "bare-new" { // its files are in their final state from the start
 		w.WarmUp.Duration = min(w.WarmUp.Duration, time.Second)
 	}
@@ -205,15 +209,16 @@ func (e *experiment) runOnce(ctx context.Context, r row, s system, w lab.Workloa
 	if !e.admits(s, c) {
 		return true
 	}
-	run := func(w lab.Workload) (lab.Result, error) {
-		return e.alone(ctx, func() (lab.Result, error) { return e.runWorkload(ctx, r, s, w, title) })
+	result := lab.Result{Label: s.name, Workload: w}
+	run := func() (err error) {
+		result, err = e.alone(ctx, func() (lab.Result, error) { return e.runWorkload(ctx, r, s, w, title) })
+		return err
 	}
-	var result lab.Result
 	var err error
-	if r.method == rateSearch && round > 0 {
-		result, err = highestRate(w, searchP99, s.name, run)
+	if s.onOneCore() {
+		err = onOneCore(ctx, run)
 	} else {
-		result, err = run(w)
+		err = run()
 	}
 	err = cmp.Or(context.Cause(c.alive), err)
 	if err == nil && round == 0 {
@@ -221,7 +226,7 @@ func (e *experiment) runOnce(ctx context.Context, r row, s system, w lab.Workloa
 		return true
 	}
 	e.record(title, result, err)
-	if err == nil && e.javaCheck && r.method == plainRun && !r.onVolume() && s.speaksKafka() && suitsJava(w) {
+	if err == nil && e.javaCheck && r.method.usesWorkload() && !r.onVolume() && s.speaksKafka() && suitsJava(w) {
 		w.Name += crossCheckSuffix
 		checked, err := e.alone(ctx, func() (lab.Result, error) { return e.runJava(ctx, s, c, w) })
 		e.record(title+", ProducerPerformance", checked, err)
@@ -245,6 +250,10 @@ func (e *experiment) runWorkload(ctx context.Context, r row, s system, w lab.Wor
 		return c.failOver(ctx, s, w, syscall.SIGKILL)
 	case r.method == leaderFreeze:
 		return c.failOver(ctx, s, w, syscall.SIGSTOP)
+	case r.method == withNeighbor:
+		return e.runWithNeighbor(ctx, w, c.targetFor(s), title)
+	case r.method == withPauseProbe:
+		return e.runWithProbe(ctx, w, c.targetFor(s), title)
 	case r.onVolume():
 		return e.runOnVolumes(ctx, w, c.targetFor(s), title)
 	}
@@ -269,6 +278,9 @@ func (e *experiment) record(title string, result lab.Result, err error) {
 		log.Printf("%s failed: %v", title, err)
 	} else {
 		log.Printf("%s: %v %s", title, result.Primary(result.Workload), result.Blocks)
+	}
+	if e.observed != nil {
+		e.current.Observed[len(e.current.Report.Runs)], e.observed = e.observed, nil
 	}
 	e.current.Report.Runs = append(e.current.Report.Runs, result)
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,16 +10,15 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
 	"ringlog/internal/bench/lab"
-	"ringlog/perf"
 )
 
 func TestRowsSelectTheirSystems(t *testing.T) {
 	for _, test := range []struct{ rows, systems, want string }{
 		{"leader-killed,ping:bare+kafka", "", "leader-killed: ringlog kafka\nping: bare kafka\n"},
 		{"links:kafka", "", "does not support this row"},
+		{"store-disk:kafka", "", "does not support this row"},
 		{"pipelined-12:jetstream", "", "run on a volume"},
 		{"read,bulk:kafka", "ringlog,bare", "read: ringlog\nbulk: kafka\n"},
 		{"read:ringlog+bare", "", "bare does not support"},
@@ -82,7 +80,7 @@ func TestPublishedRowsAreValid(t *testing.T) {
 }
 
 func TestRerunMeasuresWhatIsMissingChangedOrNamed(t *testing.T) {
-	dir, earlier := t.TempDir(), &options{profile: short, sections: "stock"}
+	dir, earlier := t.TempDir(), &options{profile: short, sections: "million"}
 	rows, _ := earlier.missingRows(nil)
 	for i, o := range (outcomes{{Complete: true}, {}, {Complete: true, Omitted: []string{"kafka"}}}) {
 		o.Row, o.Definition = rows[i].name, earlier.identity(rows[i])
@@ -95,9 +93,9 @@ func TestRerunMeasuresWhatIsMissingChangedOrNamed(t *testing.T) {
 		options
 		want string
 	}{
-		{options{sections: "stock"}, "[java-12 tailing]"},
-		{options{sections: "stock", rounds: 5}, "[java-1 java-12 tailing]"},
-		{options{sections: "stock", dataDir: "other"}, "[java-1 java-12 tailing]"},
+		{options{sections: "million"}, "[million-franz million-java million-1000]"},
+		{options{sections: "million", rounds: 4}, "[million-100 million-franz million-java million-1000]"},
+		{options{sections: "million", dataDir: "other"}, "[million-100 million-franz million-java million-1000]"},
 		{options{redo: "java-1"}, "[java-1]"},
 		{options{sections: "stok"}, "unknown"},
 		{options{rounds: 2, publish: true}, "at least 3 runs"},
@@ -133,25 +131,6 @@ func TestOneKafkaServesBothProtocols(t *testing.T) {
 	got := fmt.Sprintln(both[0].server == both[1].server, c.listener(0), plain.Brokers, plain.Dial != nil, c.listener(2), secure.Brokers, secure.Dial != nil)
 	if want := "true PLAINTEXT://127.0.0.1:100 [127.0.0.1:100] false SSL://127.0.0.1:102 [127.0.0.1:102] true\n"; got != want {
 		t.Errorf("got %s", got)
-	}
-}
-
-func TestHighestRateMeetsTheLatencyBound(t *testing.T) {
-	const capacity = 400_000
-	for _, knee := range []float64{capacity, 250_000, 90_000, 30_000, 0} {
-		runs := 0
-		best, err := highestRate(lab.Workload{Name: "search", Producers: 1}, 10*time.Millisecond, "system", func(w lab.Workload) (lab.Result, error) {
-			runs++
-			flow := lab.Flow{RecordsPerSecond: min(cmp.Or(w.Rate, capacity), capacity), Latency: &perf.Latency{P99: 10_000}}
-			if flow.RecordsPerSecond > knee {
-				flow.Latency.P99++
-			}
-			return lab.Result{Workload: w, Sample: lab.Sample{Seconds: 3, Produce: flow}}, nil
-		})
-		found := best.Produce.RecordsPerSecond
-		if err != nil || found > knee || found < knee/1.12 || runs > 10 || best.Workload.Title() != "search" || (knee == 0) != (best.Notes != nil) {
-			t.Errorf("knee at %g: %g as %q after %d runs, %v, %v", knee, found, best.Workload.Title(), runs, best.Notes, err)
-		}
 	}
 }
 
@@ -206,5 +185,16 @@ func TestPreparingAddsNoBaseline(t *testing.T) {
 	o := &options{ringlog: build{binary: "ringlog"}}
 	if err := o.prepare(t.Context(), nil); err != nil || o.hasBaseline() {
 		t.Errorf("baseline %q, %v", o.baseline.binary, err)
+	}
+}
+
+func TestLongRowRunsOnceForTenMinutesOnAVolumeThatFitsItsRetention(t *testing.T) {
+	d, _ := definitionOf("latency-long")
+	for _, p := range []profile{short, full} {
+		r, err := (&options{profile: p, rounds: 5, publish: true}).newRow(d, "")
+		size := volumeBytes([]row{r})
+		if err != nil || r.rounds != 1 || r.workload.Duration.Minutes() != 10 || size < 2*r.workload.RetentionBytes || size > 6e9 {
+			t.Errorf("%s: %d runs of %v on %d bytes: %v", p, r.rounds, r.workload.Duration, size, err)
+		}
 	}
 }

@@ -26,30 +26,22 @@ const (
 //go:embed page.md.tmpl
 var pageTemplate string
 
-// guarantees are the comparisons with Kafka, in the order of a table's columns.
-var guarantees = [...][2]string{{"ringlog", "kafka-fsync"}, {"ringlog-written", "kafka"}, {"ringlog", "kafka"}}
-
-// tally counts the lines of the tables for one of the guarantees.
-type tally struct{ Ahead, Undecided, Behind int }
-
 type page struct {
 	figures figures
-	// Tallies are filled while the sections are rendered, for the conclusions.
-	Tallies [len(guarantees)]tally
 	err     error
 }
 
 // render returns the files by their paths.
 func (f figures) render() (map[string][]byte, error) {
-	parsed, err := template.New("sections").Parse(pageTemplate)
+	parsed, err := template.New("page").Parse(pageTemplate)
 	if err != nil {
 		return nil, err
 	}
 	p := &page{figures: f}
-	var sections, conclusions bytes.Buffer
-	err = errors.Join(parsed.Execute(&sections, p), parsed.ExecuteTemplate(&conclusions, "conclusions", p))
+	var text bytes.Buffer
+	err = parsed.Execute(&text, p)
 	files := p.plots()
-	files[pagePath] = append(conclusions.Bytes(), sections.Bytes()...)
+	files[pagePath] = text.Bytes()
 	return files, errors.Join(err, p.err)
 }
 
@@ -75,7 +67,7 @@ func publish(root, commit string, all outcomes) error {
 
 func (p *page) runs(row, system string) []runFigures {
 	name, only, _ := strings.Cut(row, "@")
-	if _, known := definitionOf(name); !known || !slices.Contains(systemNames(), system) {
+	if _, known := definitionOf(name); !known || !slices.Contains(append(systemNames(), strings.Fields(storeSystems)...), system) {
 		p.err = fmt.Errorf("the page has an unknown row or system: %s, %s", row, system)
 	}
 	return slices.DeleteFunc(slices.Clone(p.figures[name].Runs), func(r runFigures) bool { return r.System != system || only != "" && r.Case != only })
@@ -99,7 +91,8 @@ func (p *page) sample(row, system, metric string) (s sample) {
 // Median is marked if a run missed its rate.
 func (p *page) Median(row, system, metric string) string {
 	s := p.sample(row, system, metric)
-	if len(s.values) < runsMin {
+	name, _, _ := strings.Cut(row, "@")
+	if d, _ := definitionOf(name); len(s.values) < d.method.runsNeeded() {
 		return notMeasured
 	}
 	return chart.Number(s.median()) + strings.Repeat("†", min(s.missed, 1))
@@ -108,7 +101,7 @@ func (p *page) Median(row, system, metric string) string {
 // Cell is the median and the range.
 func (p *page) Cell(row, system, metric string) string {
 	s, median := p.sample(row, system, metric), p.Median(row, system, metric)
-	if len(s.values) < runsMin {
+	if median == notMeasured {
 		return median
 	}
 	if low, high := chart.Number(slices.Min(s.values)), chart.Number(slices.Max(s.values)); low != high {
@@ -117,68 +110,22 @@ func (p *page) Cell(row, system, metric string) string {
 	return median
 }
 
-// Ratio is in bold if system is worse than base.
-func (p *page) Ratio(row, system, base, metric string) string {
-	return ratio(p.sample(row, system, metric), p.sample(row, base, metric), metric, new(tally))
-}
-
-func ratio(s, base sample, metric string, count *tally) string {
-	if min(len(s.values), len(base.values)) < runsMin {
-		return notMeasured
-	}
-	value := s.median() / base.median()
-	text := fmt.Sprintf("%.2f", value)
-	if value < 0.01 {
-		text = "<0.01"
-	} else if value > 100 {
-		text = ">100"
-	} else if value >= 10 {
-		text = fmt.Sprintf("%.0f", value)
-	}
-	better := value > 1 == higherIsBetter[metric]
-	winnerMissedMore := better && s.missed > base.missed || !better && base.missed > s.missed
-	switch {
-	case !s.differsFrom(base), winnerMissedMore:
-		count.Undecided++
-		return "none"
-	case better:
-		count.Ahead++
-		return text
-	}
-	count.Behind++
-	return "**" + text + "**"
-}
-
-// Versus is the cells that compare Ringlog with Kafka.
-func (p *page) Versus(row, metric string) string {
-	var cells []string
-	for i, pair := range guarantees {
-		if isDefaults := i == len(guarantees)-1; !isDefaults {
-			cells = append(cells, p.Cell(row, pair[0], metric), p.Cell(row, pair[1], metric))
+// Pauses is the cells that relate a system's latency to the machine's pauses.
+func (p *page) Pauses(row, system string) string {
+	cells := []string{p.Sustained(row, system), p.Cell(row, system, "p50"), p.Cell(row, system, "p99"), p.Cell(row, system, "% paused")}
+	for _, metric := range []string{"pauses", "pauses on grid"} {
+		var sum float64
+		for _, count := range p.sample(row, system, metric).values {
+			sum += count
 		}
-		cells = append(cells, ratio(p.sample(row, pair[0], metric), p.sample(row, pair[1], metric), metric, &p.Tallies[i]))
+		cells = append(cells, fmt.Sprint(sum))
 	}
 	return strings.Join(cells, " | ")
 }
 
-// Defaults is Versus for a row in which fsync plays no part.
-func (p *page) Defaults(row, metric string) string {
-	compared := ratio(p.sample(row, "ringlog", metric), p.sample(row, "kafka", metric), metric, &p.Tallies[len(guarantees)-1])
-	return p.Cell(row, "ringlog", metric) + " | " + p.Cell(row, "kafka", metric) + " | " + compared
-}
-
-// Parts is the cells that exchange one part at a time. The portable backend always runs with gnet.
-func (p *page) Parts(row, metric string) string {
-	text := p.Cell(row, "ringlog", metric)
-	for _, pair := range [][2]string{{"ringlog-giouring", "ringlog"}, {"ringlog-gnet", "ringlog"}, {"ringlog-portable", "ringlog-gnet"}} {
-		text += " | " + p.Cell(row, pair[0], metric) + " | " + p.Ratio(row, pair[0], pair[1], metric)
-	}
-	return text
-}
-
-// Sustained says in how many runs Ringlog carried the offered rate.
-func (p *page) Sustained(row string) string {
-	s := p.sample(row, "ringlog", "MB/s")
+// Sustained says in how many runs a system carried the offered rate.
+func (p *page) Sustained(row, system string) string {
+	s := p.sample(row, system, "MB/s")
 	return fmt.Sprintf("%d of %d runs", len(s.values)-s.missed, len(s.values))
 }
 

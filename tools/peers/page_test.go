@@ -1,7 +1,8 @@
 package main
 
 import (
-	"bytes"
+	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,26 +14,149 @@ import (
 
 const repository = "../.."
 
-func TestCommittedPageIsRenderedFromCompleteFigures(t *testing.T) {
+func committedFigures(t *testing.T) figures {
+	t.Helper()
 	f, err := readFigures(filepath.Join(repository, figuresPath))
 	if err != nil {
 		t.Fatal(err)
 	}
+	return f
+}
+
+func committedText(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(repository, path))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+func TestCommittedPageIsRenderedFromCompleteFigures(t *testing.T) {
+	f := committedFigures(t)
 	files, err := f.render()
 	if err != nil || len(files[pagePath]) > 15_000 {
 		t.Fatalf("the page has %d bytes: %v", len(files[pagePath]), err)
 	}
 	for name, want := range files {
-		if got, _ := os.ReadFile(filepath.Join(repository, name)); !bytes.Equal(got, want) {
+		if committedText(t, name) != string(want) {
 			t.Errorf("%s is stale: run go run ./tools/peers -render", name)
 		}
 	}
 	for _, d := range definitions() {
+		if d.method == embeddedStore {
+			d.systems = storeSystems
+		}
 		for system := range strings.FieldsSeq(d.systems) {
-			if runs := (&page{figures: f}).runs(d.name, system); len(runs) < runsMin {
+			if runs := (&page{figures: f}).runs(d.name, system); len(runs) < d.method.runsNeeded() {
 				t.Errorf("%s has %d runs of %s", d.name, len(runs), system)
 			}
 		}
+	}
+}
+
+// omittedLosses compares the systems that the figures have, without the sections' definitions. A loss is shown
+// if a line of its metric has the figures of both systems and a bold ratio.
+func omittedLosses(f figures, text string) (omitted []string) {
+	rivals := map[string]string{
+		"ringlog":         "kafka kafka-fsync jetstream ringlog-portable",
+		"ringlog-written": "kafka kafka-fsync jetstream",
+		"store-uring":     "tidwall-wal raft-wal pebble",
+	}
+	p, lines := &page{figures: f}, strings.Split(text, "\n")
+	for name := range f {
+		for _, c := range p.cases(name) {
+			row := name + "@" + c
+			for own, others := range rivals {
+				for other := range strings.FieldsSeq(others) {
+					lost := func(metric string) bool {
+						return compare(p.sample(row, own, metric), p.sample(row, other, metric), metric).verdict == behind
+					}
+					shown := func(metric string) bool {
+						return slices.ContainsFunc(lines, func(line string) bool {
+							has := func(cell string) bool { return strings.Contains(line, "|"+cell+"|") }
+							return has(metric) && has(p.Cell(row, own, metric)) && has(p.Cell(row, other, metric)) && strings.Contains(line, "**")
+						})
+					}
+					for _, units := range [][]string{{"MB/s", "k records/s"}, {"p50"}, {"p99"}, {"end-to-end p50"}, {"end-to-end p99"}, {"CPU s/GB"}} {
+						if slices.ContainsFunc(units, lost) && !slices.ContainsFunc(units, shown) {
+							omitted = append(omitted, fmt.Sprintln(row, units[0], own, other))
+						}
+					}
+				}
+			}
+		}
+	}
+	return omitted
+}
+
+func TestPageShowsEveryClearLoss(t *testing.T) {
+	if omitted := omittedLosses(committedFigures(t), committedText(t, pagePath)); omitted != nil {
+		t.Errorf("%s omits these losses:\n%s", pagePath, omitted)
+	}
+}
+
+func TestLossInAnyMetricAndRowGetsALine(t *testing.T) {
+	for _, metric := range []string{"MB/s", "p50", "p99", "CPU s/GB"} {
+		f, losses := figures{}, 0
+		for i, d := range definitions() {
+			if d.shows == nil || d.method == longRun {
+				continue
+			}
+			own, other := "ringlog", d.systems[strings.LastIndex(d.systems, " ")+1:]
+			if strings.Contains(d.systems, "kafka") {
+				other = "kafka"
+			} else if d.method == embeddedStore {
+				own, other = "store-uring", "pebble"
+			}
+			low, high := map[string]float64{metric: float64(i + 1)}, map[string]float64{metric: float64(3 * (i + 1))}
+			if higherIsBetter[metric] {
+				low["k records/s"], high["k records/s"] = low[metric], high[metric]
+				own, other = other, own
+			}
+			f[d.name] = rowFigures{Runs: slices.Repeat([]runFigures{{System: own, Values: high}, {System: other, Values: low}}, runsMin)}
+			losses++
+		}
+		files, err := f.render()
+		if omitted := omittedLosses(f, string(files[pagePath])); err != nil || omitted != nil {
+			t.Errorf("omitted %s: %v", omitted, err)
+		}
+		if got := len(omittedLosses(f, "")); got != losses {
+			t.Errorf("%s: the check finds %d of %d losses", metric, got, losses)
+		}
+	}
+}
+
+func TestEveryLatencyRowShowsP50AndP99(t *testing.T) {
+	for _, d := range definitions() {
+		r, err := (&options{profile: short}).newRow(d, "")
+		shows := strings.Join(d.shows, " ")
+		hasP50, hasP99 := strings.Contains(shows, "p50"), strings.Contains(shows, "p99")
+		if err != nil || hasP50 != hasP99 || r.workload.Steps()[0].Paced() && !hasP50 {
+			t.Errorf("%s shows %s: %v", d.name, shows, err)
+		}
+	}
+}
+
+func TestDifferencesAreThoseBeyondTheNoise(t *testing.T) {
+	runs := []runFigures{
+		{System: "ringlog", Values: map[string]float64{"p50": 1, "p99": 3, "CPU s/GB": 60}},
+		{System: "ringlog-portable", Values: map[string]float64{"p50": 1, "p99": 2, "CPU s/GB": 100}},
+	}
+	p := &page{figures: figures{"parts-ping": {Runs: slices.Repeat(runs, runsMin)}}}
+	if got := p.Differences("parts"); got != "50 % higher p99 (single records), 40 % lower CPU per byte (single records)" {
+		t.Error(got)
+	}
+}
+
+func TestRatioIsToTheStrongestBase(t *testing.T) {
+	at := func(system string, rate float64) runFigures {
+		return runFigures{System: system, Values: map[string]float64{"k records/s": rate, "p99": 1 / rate}}
+	}
+	runs := []runFigures{at("store-uring", 8), at("tidwall-wal", 1), at("raft-wal", 4), at("pebble", 2)}
+	p, last := &page{figures: figures{"store-disk": {Runs: slices.Repeat(runs, runsMin)}}}, againstLibraries[len(againstLibraries)-1]
+	if got := fmt.Sprint(p.compare("store-disk", last, "k records/s"), p.compare("store-disk", last, "p99")); got != "2.00 0.50" {
+		t.Error(got)
 	}
 }
 
@@ -52,7 +176,7 @@ func TestRatioIsClaimedOnlyBeyondTheNoise(t *testing.T) {
 		{[]float64{200, 200}, []float64{100, 100}, "MB/s", notMeasured},
 		{[]float64{1, 2, 3}, nil, "MB/s", notMeasured},
 	} {
-		if got := ratio(sample{values: test.values}, sample{values: test.base}, test.metric, new(tally)); got != test.want {
+		if got := compare(sample{values: test.values}, sample{values: test.base}, test.metric).String(); got != test.want {
 			t.Errorf("%+v: got %s", test, got)
 		}
 	}
@@ -60,7 +184,7 @@ func TestRatioIsClaimedOnlyBeyondTheNoise(t *testing.T) {
 
 func TestSystemThatMissedItsRateDoesNotWin(t *testing.T) {
 	missed, sustained := sample{[]float64{1, 1, 1}, 1}, sample{[]float64{2, 2, 2}, 0}
-	if got := ratio(missed, sustained, "p99", new(tally)) + " " + ratio(sustained, missed, "p99", new(tally)); got != "none none" {
+	if got := fmt.Sprint(compare(missed, sustained, "p99"), compare(sustained, missed, "p99")); got != "none **2.00**" {
 		t.Error(got)
 	}
 }
@@ -82,20 +206,28 @@ func TestPublishingReplacesOnlyWholeRows(t *testing.T) {
 	if publish(root, "", nil) == nil {
 		t.Error("a page without figures was written")
 	}
-	failed, lacksPeer := outcomeWith("java-12", 777), outcomeWith("stock-12", 777)
+	failed, lacksPeer := outcomeWith("pipelined-12", 777), outcomeWith("stock-120", 777)
 	failed.Complete, lacksPeer.Omitted = false, []string{"no java"}
-	if err := publish(root, "old1234", outcomes{outcomeWith("java-1", 777), outcomeWith("java-12", 20), outcomeWith("stock-12", 30)}); err != nil {
+	if err := publish(root, "old1234", outcomes{outcomeWith("java-1", 777), outcomeWith("pipelined-12", 20), outcomeWith("stock-120", 30)}); err != nil {
 		t.Fatal(err)
 	}
 	if err := publish(root, "new1234", outcomes{outcomeWith("java-1", 10), failed, lacksPeer}); err != nil {
 		t.Fatal(err)
 	}
 	text, _ := os.ReadFile(filepath.Join(root, pagePath))
-	for part, want := range map[string]int{"777": 0, "| 10 (9-11) |": 1, "| 20 (19-21) |": 1, "| 30 (29-31) |": 1, "**0.50**": 3,
-		"Kafka does not | 0 | 0 | 3 |": 1, "old1234": 1, "new1234": 1, "Only java-1.": 1} {
+	for part, want := range map[string]int{"777": 0, "|10 (9-11)|": 1, "|20 (19-21)|": 1, "|30 (29-31)|": 1, "**0.50**": 3,
+		"old1234": 1, "new1234": 1, "Only java-1.": 1} {
 		if got := strings.Count(string(text), part); got != want {
 			t.Errorf("%q is stated %d times, want %d", part, got, want)
 		}
+	}
+}
+
+func TestRowsThatThePageNoLongerDescribesAreRemoved(t *testing.T) {
+	f := figures{"no-such-row": {}, "ping": {}, "java-1": {Volume: fastVolume.String()}, "tailing": {Volume: fastVolume.String()}}
+	f.update("", nil)
+	if got := fmt.Sprint(slices.Sorted(maps.Keys(f))); got != "[ping tailing]" {
+		t.Error(got)
 	}
 }
 
@@ -104,7 +236,7 @@ func TestMissedRateIsMarkedAndNotPlotted(t *testing.T) {
 		return runFigures{System: "ringlog", Case: rate, Missed: missed, Values: map[string]float64{"p50": 7}}
 	}
 	p := page{figures: figures{"latency-rf1": {Runs: slices.Repeat([]runFigures{at("9000", true), at("2000", false)}, runsMin)}}}
-	cell, points := p.Cell("latency-rf1@9000", "ringlog", "p50"), p.latencyPlot("latency-rf1", "").Series[0].Points
+	cell, points := p.Cell("latency-rf1@9000", "ringlog", "p50"), p.latencyPlot("latency-rf1", "", "p50").Series[0].Points
 	if cell != "7†" || len(points) != 1 || points[0].X != 2 {
 		t.Errorf("cell %s, points %v", cell, points)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log"
 	"os/exec"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -16,7 +17,7 @@ func (o *options) prepare(ctx context.Context, rows []row) error {
 	if err := o.buildRinglog(ctx); err != nil {
 		return err
 	}
-	var kafka, nats error
+	var kafka, nats, store error
 	for _, r := range rows {
 		for _, s := range r.systems {
 			if needsJars := o.javaCheck || r.method == javaProducer || s.isKafka(); needsJars && kafka == nil {
@@ -27,7 +28,10 @@ func (o *options) prepare(ctx context.Context, rows []row) error {
 			}
 		}
 	}
-	failures := errors.Join(kafka, nats)
+	if slices.ContainsFunc(rows, func(r row) bool { return r.method == embeddedStore }) {
+		store = o.buildStorebench(ctx)
+	}
+	failures := errors.Join(kafka, nats, store)
 	if failures != nil && !o.prepareOnly {
 		log.Print(failures)
 		return nil

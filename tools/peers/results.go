@@ -29,6 +29,9 @@ type outcome struct {
 	Complete bool          `json:"complete"`
 	Report   lab.Report    `json:"report"`
 	Links    niclab.Report `json:"links,omitzero"`
+	Store    []storeRun    `json:"store,omitempty"`
+	// Observed has further metrics of runs, by their index in the report.
+	Observed map[int]map[string]float64 `json:"observed,omitempty"`
 	// Omitted has the reasons why systems were not measured.
 	Omitted []string `json:"omitted,omitempty"`
 

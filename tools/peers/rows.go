@@ -98,14 +98,17 @@ func (o *options) selectedRows() (rows []row, _ error) {
 // newRow applies the profile and the flags to a definition. own are the systems after the row's colon.
 func (o *options) newRow(d definition, own string) (r row, err error) {
 	runs := o.runsOf(d.name)
-	r = row{name: d.name, volume: d.volume, method: d.method, rounds: cmp.Or(runs.rounds, o.rounds, pick(o.profile, 1, runsMin, 5)), congestion: o.congestion}
+	r = row{name: d.name, volume: d.volume, method: d.method, rounds: cmp.Or(runs.rounds, o.rounds, pick(o.profile, 1, cmp.Or(d.rounds, runsMin), 5)), congestion: o.congestion}
+	if d.method == longRun {
+		r.rounds = cmp.Or(runs.rounds, 1)
+	}
 	if d.name != "" {
 		r.congestion = cmp.Or(o.congestion, "reno")
 	}
 	if r.congestion == "host" {
 		r.congestion = ""
 	}
-	if o.publish && r.rounds < runsMin {
+	if o.publish && r.rounds < d.method.runsNeeded() {
 		return r, fmt.Errorf("publishing needs at least %d runs", runsMin)
 	}
 	if r.workload, err = lab.Load(cmp.Or(d.workload, d.name), append(d.overrides(o.profile), o.overrides...)...); err != nil {
@@ -131,7 +134,7 @@ func (r row) checkSystems() error {
 			return errors.New("ProducerPerformance only produces records without keys, to one topic of Ringlog or Kafka")
 		case r.onVolume() && !s.speaksKafka() && !s.isDevice():
 			return errors.New("only Ringlog, Kafka and device run on a volume")
-		case r.method == shapedLinks && s.name != "ringlog", r.method != plainRun && s.isDevice(), interruptsBroker && s.usesTLS():
+		case r.method.delegated() && s.name != "ringlog", r.method != plainRun && s.isDevice(), interruptsBroker && s.usesTLS():
 			return fmt.Errorf("%s does not support this row", s.name)
 		}
 	}
@@ -141,7 +144,7 @@ func (r row) checkSystems() error {
 // systemsOf prefers a row's own list to -systems, and that to the published systems.
 func (o options) systemsOf(w lab.Workload, own string, d definition) ([]system, error) {
 	published := strings.Fields(d.systems)
-	if o.hasBaseline() && len(published) > 0 && d.method != shapedLinks {
+	if o.hasBaseline() && len(published) > 0 && !d.method.delegated() && d.method != longRun {
 		published = append(published, "baseline")
 	}
 	o.systems = cmp.Or(strings.ReplaceAll(own, "+", ","), o.systems, strings.Join(published, ","))
@@ -162,10 +165,8 @@ func schedule(rows []row) (text string) {
 		for _, s := range r.systems {
 			text += " " + s.name
 			steps := len(r.workload.Steps())
-			if r.method == rateSearch {
-				steps = coarseSearch.StepsMax
-			}
-			total += time.Duration(1+r.rounds*steps) * (r.workload.WarmUp.Duration + r.workload.Duration.Duration)
+			warmUp, duration := r.workload.WarmUp.Duration, r.workload.Duration.Duration
+			total += warmUp + min(duration, discardedDuration) + time.Duration(r.rounds*steps)*(warmUp+duration)
 		}
 		text += "\n"
 	}

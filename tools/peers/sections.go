@@ -3,15 +3,15 @@ package main
 import (
 	"slices"
 	"strings"
-	"time"
 
 	"ringlog/tools/internal/volume"
 )
 
 // section is the rows that answer one question of BENCHMARKS.md. Its text is in page.md.tmpl.
 type section struct {
-	name string
-	rows []definition
+	name    string
+	columns []column
+	rows    []definition
 }
 
 // definition is a published row: a built-in workload with overrides, on some systems. Lists are separated by spaces.
@@ -20,6 +20,11 @@ type definition struct {
 	// volume is zero for the machine's disk.
 	volume volume.Speed
 	method method
+	// rounds replaces the number of runs in the short profile.
+	rounds int
+	// title and shows are the row's label and metrics in its section's table, whatever the results are.
+	title string
+	shows []string
 }
 
 // method is how one run of a row is made.
@@ -29,12 +34,19 @@ const (
 	// plainRun is a run of ringlog perf run.
 	plainRun method = iota
 	javaProducer
-	rateSearch
 	coldRead
 	leaderKill
 	leaderFreeze
+	// withPauseProbe is a plain run during which the machine's pauses are counted.
+	withPauseProbe
+	// withNeighbor is a plain run during which a bulk producer saturates the disk.
+	withNeighbor
+	// longRun is a plain run that is made only once, and whose length only the smoke profile changes.
+	longRun
 	// shapedLinks leaves the whole row to ringlog perf nic, which starts its own brokers.
 	shapedLinks
+	// embeddedStore leaves the whole row to tools/storebench.
+	embeddedStore
 )
 
 const (
@@ -46,61 +58,75 @@ const (
 	// The warm-up lets the dirty pages reach their cap.
 	saturating  = "warm_up=3s duration=6s "
 	threeCopies = `replicas=3 topic_config=["min.insync.replicas=2"] `
+	// At 30 MB/s on 12 partitions, each one rolls and deletes a segment every 13 s.
+	rolling = `rate=30000 retention_bytes=1073741824 topic_config=["segment.bytes=33554432"] `
 
-	defaults       = "ringlog kafka"
-	bothGuarantees = "ringlog kafka-fsync ringlog-written kafka"
-	parts          = "ringlog ringlog-giouring ringlog-gnet ringlog-portable"
+	defaults          = "ringlog kafka"
+	bothGuarantees    = "ringlog kafka-fsync ringlog-written kafka"
+	withoutKafkaFsync = "ringlog ringlog-written kafka"
+	bothBackends      = "ringlog ringlog-portable"
 )
 
+// What each kind of row shows. tables.go adds the metrics in which Ringlog clearly loses.
 var (
-	fastVolume    = volume.Speed{Latency: time.Millisecond, BytesPerSecond: 250e6, OperationsPerSecond: 16000}
-	limitedVolume = volume.Speed{Latency: time.Millisecond, BytesPerSecond: 125e6, OperationsPerSecond: 3000, DirtyBytes: 200e6}
+	latency       = []string{"p50", "p99"}
+	latencyAndCPU = []string{"p50", "p99", "CPU s/GB"}
+	longLatency   = []string{"p50", "p99", "p99.9", "max", "CPU s/GB"}
+	endToEnd      = []string{"end-to-end p50", "end-to-end p99"}
+	bothProducers = []string{"p50", "p99", "neighbor MB/s"}
+	byteRate      = []string{"MB/s", "CPU s/GB"}
+	recordRate    = []string{"k records/s", "CPU s/GB"}
+	appendRate    = []string{"k records/s"}
+	outage        = []string{"seconds"}
 )
+
+var fastVolume, limitedVolume = volume.Fast, volume.Limited
 
 var sections = []section{
-	{"million", []definition{
-		{name: "million-100", workload: "million", set: "record_bytes=100 duration=8s", systems: bothGuarantees},
-		{name: "million-consumer", workload: "million", set: "record_bytes=100 duration=8s groups=1", systems: bothGuarantees},
-		{name: "million-franz", workload: "client", set: "record_bytes=100 batch_bytes=1000000 depth=1", systems: bothGuarantees},
-		{name: "million-java", workload: "client", set: javaDefaults + "record_bytes=100", systems: bothGuarantees, method: javaProducer},
-		{name: "million-1000", workload: "million", set: "rate=0", systems: bothGuarantees + " device"},
+	{"million", againstKafka, []definition{
+		{name: "million-100", title: "`raw`, offered a million", shows: latencyAndCPU, workload: "million", set: "record_bytes=100 duration=6s", systems: bothGuarantees + " ringlog-one-core", method: withPauseProbe, rounds: 5},
+		{name: "million-franz", title: "franz-go", shows: recordRate, workload: "client", set: "record_bytes=100 batch_bytes=1000000 depth=1", systems: bothGuarantees},
+		{name: "million-java", title: "Java", shows: recordRate, workload: "client", set: javaDefaults + "record_bytes=100", systems: bothGuarantees, method: javaProducer},
+		{name: "million-1000", title: "`raw`, 1,000 bytes", shows: byteRate, workload: "million", set: "rate=0", systems: bothGuarantees + " device"},
 	}},
-	{"latency", []definition{
-		{name: "ping", workload: "ping", set: "duration=3s", systems: bothGuarantees + " device"},
-		{name: "highest-1000", workload: "latency", set: "rate=0 warm_up=500ms duration=2s", systems: defaults + " ringlog-written", method: rateSearch},
+	{"latency", againstKafka, []definition{
+		{name: "latency-rf1", title: "One broker", shows: latency, workload: "latency", set: "duration=3s rate=0 rates=[30000,5000,100000]", systems: bothGuarantees, volume: fastVolume},
+		{name: "latency-rf3", title: "RF 3", shows: latency, workload: "replicated-latency", set: threeCopies + "duration=3s rate=0 rates=[15000,5000,2000]", systems: bothGuarantees, volume: fastVolume},
+		{name: "tailing", title: "Tailing", shows: endToEnd, workload: "keyed", set: "partitions=120 rate=10000 groups=1 consumers=4", systems: withoutKafkaFsync, volume: fastVolume},
+		{name: "ping", title: "Single records", shows: latency, workload: "ping", set: "duration=3s", systems: bothGuarantees + " device"},
 		{name: "volume-ping", workload: "ping", set: "duration=3s batch_bytes=16384", systems: "device", volume: fastVolume},
-		{name: "latency-rf1", workload: "latency", set: "duration=3s rate=0 rates=[30000,5000,15000,100000]", systems: bothGuarantees, volume: fastVolume},
-		{name: "latency-rf3", workload: "replicated-latency", set: threeCopies + "duration=3s rate=0 rates=[15000,5000,2000]", systems: bothGuarantees, volume: fastVolume},
 	}},
-	{"niclab", []definition{{name: "links", workload: "bulk", set: "duration=2s", systems: "ringlog", method: shapedLinks}}},
-	{"stock", []definition{
-		{name: "java-1", workload: "client", set: javaDefaults + "partitions=1", systems: bothGuarantees, volume: fastVolume, method: javaProducer},
-		{name: "java-12", workload: "client", set: javaDefaults + "partitions=12", systems: bothGuarantees, volume: fastVolume, method: javaProducer},
-		{name: "tailing", workload: "keyed", set: "partitions=120 rate=10000 groups=1 consumers=4", systems: bothGuarantees, volume: fastVolume},
+	{"long", singleRuns, []definition{
+		{name: "latency-long", title: "30 MB/s", shows: longLatency, workload: "latency", set: rolling + "duration=10m", systems: defaults, volume: fastVolume, method: longRun},
 	}},
-	{"parts", []definition{
-		{name: "parts-bulk", workload: "bulk", set: "duration=3s", systems: parts},
-		{name: "parts-ping", workload: "ping", set: "duration=3s", systems: parts},
-		{name: "parts-connections", workload: "connections", set: "duration=3s", systems: parts},
-		{name: "parts-steady", workload: "latency", set: "duration=3s rate=30000", systems: parts, volume: fastVolume},
+	{"volume", againstKafka, []definition{
+		{name: "neighbor", title: "Small producer", shows: bothProducers, workload: "ping", set: saturating + "rate=200 depth=5", systems: bothGuarantees, volume: limitedVolume, method: withNeighbor},
+		{name: "stock-120", title: "Keyed", shows: byteRate, workload: "keyed", set: stock + saturating + "partitions=120 rate=0", systems: bothGuarantees, volume: limitedVolume},
+		{name: "offered-120", title: "Keyed, 70 MB/s", shows: latency, workload: "keyed", set: stock + saturating + "partitions=120 rate=70000", systems: withoutKafkaFsync, volume: limitedVolume},
+		{name: "java-1", title: "Java, 1 partition", shows: byteRate, workload: "client", set: javaDefaults + "partitions=1", systems: bothGuarantees, volume: limitedVolume, method: javaProducer},
+		{name: "pipelined-12", title: "Pipelined", shows: byteRate, workload: "partitions", set: saturating + "partitions=12", systems: withoutKafkaFsync, volume: limitedVolume},
 	}},
-	{"volume", []definition{
-		{name: "stock-12", workload: "keyed", set: stock + saturating + "partitions=12 rate=0", systems: bothGuarantees, volume: limitedVolume},
-		{name: "stock-120", workload: "keyed", set: stock + saturating + "partitions=120 rate=0", systems: bothGuarantees, volume: limitedVolume},
-		{name: "offered-120", workload: "keyed", set: stock + saturating + "partitions=120 rate=70000", systems: "ringlog ringlog-written kafka", volume: limitedVolume},
-		{name: "pipelined-12", workload: "partitions", set: saturating + "partitions=12", systems: bothGuarantees, volume: limitedVolume},
+	{"niclab", nil, []definition{{name: "links", workload: "bulk", set: "duration=2s", systems: "ringlog", method: shapedLinks}}},
+	{"catch-up", betweenDefaults, []definition{
+		{name: "catch-up-600", title: "Catching up", shows: byteRate, workload: "partitions", set: "partitions=600 prefill_bytes=1000000000", systems: defaults, volume: fastVolume, method: coldRead},
+		{name: "read", title: "Recent data", shows: byteRate, workload: "read", set: "duration=3s", systems: defaults},
 	}},
-	{"catch-up", []definition{
-		{name: "catch-up-12", workload: "partitions", set: "partitions=12 prefill_bytes=1000000000", systems: defaults, volume: fastVolume, method: coldRead},
-		{name: "catch-up-600", workload: "partitions", set: "partitions=600 prefill_bytes=1000000000", systems: defaults, volume: fastVolume, method: coldRead},
+	{"failover", betweenDefaults, []definition{
+		{name: "leader-frozen", title: "Silence (SIGSTOP)", shows: outage, workload: "ping", set: threeCopies, systems: defaults, volume: fastVolume, method: leaderFreeze},
+		{name: "leader-killed", title: "Crash (SIGKILL)", shows: outage, workload: "ping", set: threeCopies, systems: defaults, volume: fastVolume, method: leaderKill},
 	}},
-	{"cpu", []definition{
-		{name: "bulk-new", workload: "bulk", set: "duration=3s", systems: bothGuarantees + " jetstream"},
-		{name: "read", workload: "read", set: "duration=3s", systems: "ringlog-written kafka"},
+	{"jetstream", againstJetStream, []definition{
+		{name: "bulk-new", title: "64 KiB batches", shows: byteRate, workload: "bulk", set: "duration=3s", systems: "ringlog jetstream"},
 	}},
-	{"failover", []definition{
-		{name: "leader-frozen", workload: "ping", set: threeCopies, systems: defaults, volume: fastVolume, method: leaderFreeze},
-		{name: "leader-killed", workload: "ping", set: threeCopies, systems: defaults, volume: fastVolume, method: leaderKill},
+	{"parts", againstPortable, []definition{
+		{name: "parts-bulk", title: "64 KiB batches", shows: byteRate, workload: "bulk", set: "duration=3s", systems: bothBackends},
+		{name: "parts-ping", title: "Single records", shows: latencyAndCPU, workload: "ping", set: "duration=3s", systems: bothBackends},
+		{name: "parts-connections", title: "200 connections", shows: byteRate, workload: "connections", set: "duration=3s", systems: bothBackends},
+		{name: "parts-steady", title: "Volume at 30 MB/s", shows: latencyAndCPU, workload: "latency", set: "duration=3s rate=30000", systems: bothBackends, volume: fastVolume},
+	}},
+	{"store", againstLibraries, []definition{
+		{name: "store-disk", title: "Disk", shows: appendRate, workload: "ping", set: "warm_up=300ms duration=2s", systems: "ringlog", method: embeddedStore},
+		{name: "store-volume", title: "Volume", shows: appendRate, workload: "ping", set: "warm_up=300ms duration=2s", systems: "ringlog", volume: fastVolume, method: embeddedStore},
 	}},
 }
 
@@ -135,5 +161,32 @@ func (d definition) overrides(p profile) []string {
 	if d.name == "" {
 		return nil
 	}
+	if d.method == longRun && p == full {
+		p = short
+	}
 	return strings.Fields("name=" + d.name + " " + publishedDefaults + " " + d.set + pick(p, " warm_up=50ms duration=200ms", "", " warm_up=5s duration=20s"))
 }
+
+// volumeText is empty for the machine's disk.
+func (d definition) volumeText() string {
+	if d.volume == (volume.Speed{}) {
+		return ""
+	}
+	return d.volume.String()
+}
+
+// runsNeeded is the fewest runs of a system that are published.
+func (m method) runsNeeded() int {
+	if m == longRun {
+		return 1
+	}
+	return runsMin
+}
+
+// usesWorkload is true if a run is the row's workload as ringlog perf run would send it.
+func (m method) usesWorkload() bool {
+	return m == plainRun || m == withPauseProbe || m == withNeighbor || m == longRun
+}
+
+// delegated is true if another program measures the whole row.
+func (m method) delegated() bool { return m == shapedLinks || m == embeddedStore }

@@ -29,6 +29,7 @@ var systems = []system{
 	{"ringlog-gnet", "ringlog-gnet", perf.Durable, startCandidate("ringlog.network.engine=gnet")},
 	{"ringlog-2shards", "ringlog-2shards", perf.Durable, startCandidate("shards=2")},
 	{"ringlog-2shards-written", "ringlog-2shards", perf.Written, startCandidate("shards=2")},
+	{"ringlog-one-core", "ringlog-one-core", perf.Durable, startOnOneCore},
 	{"baseline", "baseline", perf.Durable, startBaseline},
 	{"baseline-written", "baseline", perf.Written, startBaseline},
 	{"kafka", "kafka", perf.Written, startKafka},
@@ -51,7 +52,7 @@ var pairings = [][2]string{
 	{"ringlog", "kafka"}, {"ringlog", "kafka-fsync"}, {"ringlog-written", "kafka"}, {"ringlog-fresh", "kafka"}, {"ringlog-portable", "kafka"},
 	{"ringlog-512m", "kafka"}, {"ringlog", "jetstream"}, {"ringlog", "jetstream-fsync"}, {"ringlog-written", "jetstream"},
 	{"ringlog", "bare"}, {"ringlog", "bare-new"}, {"ringlog-written", "ringlog"}, {"ringlog-portable", "ringlog"},
-	{"ringlog-giouring", "ringlog"}, {"ringlog-gnet", "ringlog"}, {"ringlog", "baseline"}, {"ringlog-written", "baseline-written"},
+	{"ringlog-giouring", "ringlog"}, {"ringlog-gnet", "ringlog"}, {"ringlog-one-core", "ringlog"}, {"ringlog", "baseline"}, {"ringlog-written", "baseline-written"},
 	{"ringlog-tls-durable", "kafka-tls"}, {"ringlog-tls", "kafka-tls"}, {"ringlog-tls", "baseline-tls"},
 	{"ringlog-2shards", "kafka"}, {"ringlog-2shards-tls-durable", "kafka-tls"}, {"ringlog-2shards", "ringlog"}, {"ringlog-2shards-written", "ringlog-written"},
 }
@@ -98,6 +99,9 @@ func (s system) speaksKafka() bool {
 
 // fresh systems get a new server for each run, which is not warmed.
 func (s system) fresh() bool { return s.server == "ringlog-fresh" }
+
+// onOneCore systems share one core with the load.
+func (s system) onOneCore() bool { return s.server == "ringlog-one-core" }
 
 func (s system) supports(w lab.Workload) bool {
 	if s.usesTLS() {

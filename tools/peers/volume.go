@@ -45,7 +45,16 @@ func volumeBytes(rows []row) int64 {
 	for _, r := range rows {
 		w, limit := r.workload, float64(r.volume.BytesPerSecond)
 		rate := min(cmp.Or(w.Rate*float64(w.RecordBytes), limit), limit)
-		most = max(most, 1.1*(rate*(w.WarmUp.Seconds()+w.Duration.Seconds())+float64(w.PrefillBytes+w.BacklogBytes)))
+		written := rate * (w.WarmUp.Seconds() + w.Duration.Seconds())
+		switch r.method {
+		case withNeighbor:
+			written = limit * (w.WarmUp.Duration + w.Duration.Duration + neighborMargin).Seconds()
+		case longRun: // a partition also has an active segment and a spare one
+			written = min(written, cmp.Or(3*float64(w.RetentionBytes), written))
+		case embeddedStore:
+			written += storeVolumeBytes
+		}
+		most = max(most, 1.1*(written+float64(w.PrefillBytes+w.BacklogBytes)))
 		for _, s := range r.systems {
 			servers = appendNew(servers, s.server)
 		}

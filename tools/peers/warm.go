@@ -36,7 +36,7 @@ func (e *experiment) warm(ctx context.Context, r row, s system, c *cluster, w la
 		}
 	}
 	withRow := func() error { return e.warmWithRow(ctx, r, s, c, w) }
-	runsOtherCode := r.method == plainRun && w.Producers > 0 && (w.Protocol != "raw" || w.Replicas > 1)
+	runsOtherCode := r.method.usesWorkload() && w.Producers > 0 && (w.Protocol != "raw" || w.Replicas > 1)
 	switch {
 	case r.method == javaProducer && (s.isKafka() || !e.javaClient.warm[s.usesTLS()]):
 		return once("java", withRow)

@@ -35,8 +35,6 @@ import (
 // volumeBytes has room for the 64 MiB that each of 64 raft-wal instances preallocates.
 const volumeBytes = 5 << 30
 
-var volumeSpeed = volume.Speed{Latency: time.Millisecond, Jitter: 0.3, BytesPerSecond: 250e6, OperationsPerSecond: 16000, TransferBytesPerSecond: 500e6}
-
 type options struct {
 	dir, cpuProfile, jsonFile string
 	volume                    bool
@@ -53,7 +51,7 @@ func main() {
 	var o options
 	all := regexp.MustCompile(".")
 	flag.StringVar(&o.dir, "dir", ".", "existing `directory` on the device to measure")
-	flag.BoolVar(&o.volume, "volume", false, fmt.Sprintf("measure an emulated ext4 volume (%v); needs root and %d GiB of memory", volumeSpeed, volumeBytes>>30))
+	flag.BoolVar(&o.volume, "volume", false, fmt.Sprintf("measure an emulated ext4 volume (%v); needs root and %d GiB of memory", volume.Fast, volumeBytes>>30))
 	flag.IntVar(&o.rounds, "rounds", 3, "runs of each system and workload")
 	flag.DurationVar(&o.warmUp, "warm-up", 300*time.Millisecond, "unmeasured time at the start of each run")
 	flag.DurationVar(&o.duration, "duration", 2*time.Second, "measured time of each run")
@@ -85,7 +83,7 @@ func (o *options) run() (err error) {
 			return mountErr
 		}
 		defer func() { err = errors.Join(err, v.Close()) }()
-		if err := v.SetSpeed(volumeSpeed); err != nil {
+		if err := v.SetSpeed(volume.Fast); err != nil {
 			return err
 		}
 		o.dir = v.Path

@@ -39,6 +39,7 @@ type result struct {
 	Workload         string        `json:"workload"`
 	Round            int           `json:"round"`
 	RecordsPerSecond float64       `json:"records_per_second"`
+	P50              time.Duration `json:"p50_ns"`
 	P99              time.Duration `json:"p99_ns"`
 }
 
@@ -119,7 +120,7 @@ func (o *options) measure(ctx context.Context, db database, w workload, payload 
 	// Each writer's last append completed after the end. It counts for the latency, so that a stall shows, but not for the rate.
 	all := slices.Concat(latencies...)
 	slices.Sort(all)
-	return result{RecordsPerSecond: float64(len(all)-w.writers) / o.duration.Seconds(), P99: all[len(all)*99/100]}, acknowledged, nil
+	return result{RecordsPerSecond: float64(len(all)-w.writers) / o.duration.Seconds(), P50: all[len(all)/2], P99: all[len(all)*99/100]}, acknowledged, nil
 }
 
 func verify(s system, dir string, acknowledged []int64) (err error) {

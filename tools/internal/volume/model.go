@@ -36,6 +36,14 @@ type Speed struct {
 	Burst time.Duration
 }
 
+// The volumes of the published benchmarks. Their jitter puts the p99 of a small request at twice its median.
+var (
+	Fast = Speed{Latency: time.Millisecond, BytesPerSecond: 250e6, OperationsPerSecond: 16000,
+		Jitter: 0.3, TransferBytesPerSecond: 500e6, Burst: 100 * time.Millisecond}
+	Limited = Speed{Latency: time.Millisecond, BytesPerSecond: 125e6, OperationsPerSecond: 3000, DirtyBytes: 200e6,
+		Jitter: 0.3, TransferBytesPerSecond: 500e6, Burst: 100 * time.Millisecond}
+)
+
 // Validate rejects negative values and excessive jitter.
 func (s Speed) Validate() error {
 	if min(int64(s.Latency), s.BytesPerSecond, s.OperationsPerSecond, s.DirtyBytes, s.TransferBytesPerSecond, int64(s.Burst)) < 0 {
