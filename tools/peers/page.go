@@ -146,12 +146,14 @@ func (p *page) Link(name string) string {
 	return p.Cell(row, "ringlog", "MB/s") + " | " + p.Median(row, "ringlog", "planned MB/s") + " | " + p.limit(row) + " | " + p.Median(row, "ringlog", "% disk busy") + " %"
 }
 
-// MostStolen is the highest median steal time of Ringlog's runs in a row, and that row.
+// MostStolen is the highest median steal time of Ringlog's runs in one case of a row, and that row.
 func (p *page) MostStolen() string {
 	most, text := -1.0, notMeasured
 	for _, d := range definitions() {
-		if s := p.sample(d.name, "ringlog", "stolen cores"); len(s.values) > 0 && s.median() > most {
-			most, text = s.median(), fmt.Sprintf("%.2f cores (`%s`)", s.median(), d.name)
+		for _, name := range p.cases(d.name) {
+			if s := p.sample(d.name+"@"+name, "ringlog", "stolen cores"); len(s.values) > 0 && s.median() > most {
+				most, text = s.median(), fmt.Sprintf("%.2f cores (`%s`)", s.median(), d.name)
+			}
 		}
 	}
 	return text

@@ -253,4 +253,9 @@ func TestPageNamesTheMostDisturbedRow(t *testing.T) {
 	if got := p.MostStolen(); got != "0.30 cores (`ping`)" {
 		t.Error(got)
 	}
+	links := row(0, 0, 0, 0.5)
+	links.Runs[0].Case, links.Runs[1].Case, links.Runs[2].Case, links.Runs[3].Case = "1/0", "1/0", "1/3", "10/0"
+	if p.figures["links"] = links; p.MostStolen() != "0.50 cores (`links`)" {
+		t.Error("quiet cases hide a disturbed one:", p.MostStolen())
+	}
 }

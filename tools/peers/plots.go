@@ -14,7 +14,7 @@ func (p *page) plots() map[string][]byte {
 // latencyPlot omits the rates that a system missed in most runs, where latency only grows with the length of a run.
 func (p *page) latencyPlot(row, cluster, metric string) chart.Chart {
 	plot := chart.Chart{Title: "Produce " + metric + " on an emulated 1 ms volume, " + cluster,
-		XLabel: "MB/s; rates that were not sustained are omitted", YLabel: metric + " in ms, median of the runs (log scale)", LogY: true}
+		XLabel: "MB/s; rates that most runs missed are omitted", YLabel: metric + " in ms, median of the runs (log scale)", LogY: true}
 	for _, line := range []struct {
 		system, name string
 		dashed       bool
