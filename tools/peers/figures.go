@@ -24,6 +24,8 @@ const (
 	figuresPath = "docs/benchmarks.json"
 	// runsMin is the fewest runs that are published or compared.
 	runsMin = 3
+	// gapMin is the smallest logarithmic gap between two ranges that counts as a difference.
+	gapMin = 0.02
 )
 
 // figures are by the name of the row.
@@ -174,5 +176,5 @@ func (s sample) differsFrom(other sample) bool {
 		low, high = high, low
 	}
 	width := func(values []float64) float64 { return math.Log(slices.Max(values) / slices.Min(values)) }
-	return math.Log(slices.Min(high)/slices.Max(low)) > max(0.02, (width(low)+width(high))/4)
+	return math.Log(slices.Min(high)/slices.Max(low)) > max(gapMin, (width(low)+width(high))/4)
 }

@@ -127,6 +127,19 @@ func TestLossInAnyMetricAndRowGetsALine(t *testing.T) {
 	}
 }
 
+func TestLossInEveryRunGetsALineWithoutAVerdict(t *testing.T) {
+	for kafkaMax, want := range map[float64]bool{90: true, 110: false} {
+		var runs []runFigures
+		for _, p99 := range [][2]float64{{100, 30}, {200, 60}, {300, kafkaMax}} {
+			runs = append(runs, runFigures{System: "ringlog", Values: map[string]float64{"p99": p99[0]}}, runFigures{System: "kafka", Values: map[string]float64{"p99": p99[1]}})
+		}
+		table := (&page{figures: figures{"read": {Runs: runs}}}).Table("catch-up")
+		if strings.Contains(table, "|p99|200 (100-300)|") != want || strings.Contains(table, "**") {
+			t.Errorf("Kafka up to %g:\n%s", kafkaMax, table)
+		}
+	}
+}
+
 func TestEveryLatencyRowShowsP50AndP99(t *testing.T) {
 	for _, d := range definitions() {
 		r, err := (&options{profile: short}).newRow(d, "")

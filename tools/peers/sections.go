@@ -67,7 +67,7 @@ const (
 	bothBackends      = "ringlog ringlog-portable"
 )
 
-// What each kind of row shows. tables.go adds the metrics in which Ringlog clearly loses.
+// What each kind of row shows. tables.go adds the metrics in which Ringlog loses.
 var (
 	latency       = []string{"p50", "p99"}
 	latencyAndCPU = []string{"p50", "p99", "CPU s/GB"}

@@ -1,7 +1,7 @@
 package main
 
 // Rules, and not an author, choose the lines of a table. Every case of every row in the section gets the metrics of its
-// definition, and any other of lossMetrics in which one of the table's comparisons is a clear loss.
+// definition, and any other of lossMetrics in which Ringlog lost every run of one of the table's comparisons.
 
 import (
 	"cmp"
@@ -68,6 +68,17 @@ func compare(s, base sample, metric string) comparison {
 	return comparison{behind, ratio}
 }
 
+// alwaysWorse holds for every clear loss, and also if the ranges are apart but too wide for a verdict.
+func alwaysWorse(s, base sample, metric string) bool {
+	if min(len(s.values), len(base.values)) < runsMin {
+		return false
+	}
+	if higherIsBetter[metric] {
+		s, base = base, s
+	}
+	return math.Log(slices.Min(s.values)/slices.Max(base.values)) > gapMin
+}
+
 func (c comparison) String() string {
 	text := fmt.Sprintf("%.2f", c.ratio)
 	switch {
@@ -121,7 +132,11 @@ func (p *page) workloads(s section) (all []workload) {
 				w.title += ", " + caseTitle(name)
 			}
 			for _, metric := range lossMetrics {
-				lost := func(c column) bool { return c.bases != nil && p.compare(w.row, c, metric).verdict == behind }
+				lost := func(c column) bool {
+					return slices.ContainsFunc(c.bases, func(base string) bool {
+						return alwaysWorse(p.sample(w.row, c.system, metric), p.sample(w.row, base, metric), metric)
+					})
+				}
 				if shownAsRecords := metric == "MB/s" && slices.Contains(d.shows, "k records/s"); !shownAsRecords && slices.ContainsFunc(s.columns, lost) {
 					w.metrics = appendNew(w.metrics, metric)
 				}
