@@ -37,6 +37,7 @@ func TestPackagesIncludeLinkedFiles(t *testing.T) {
 func bootDebian(t *testing.T) func(script string) string {
 	podman.Run(t, "import", debian, "localhost/systemd")
 	podman.Run(t, "create", "--name=debian", "--systemd=always", "--tty", "--uidmap=0:2000000:65536", "--cap-add=SYS_ADMIN",
+		"--ipc=none", // systemd mounts /dev/shm itself; Podman 4.3 often fails to unmount its own in a user namespace
 		"--publish="+address+":9092", "localhost/systemd", "/lib/systemd/systemd")
 	podman.Run(t, "init", "debian")
 	// With cgroup v1, the runtime does not delegate the container's own group.
