@@ -102,6 +102,7 @@ var arrows = []arrow{
 	{"internal/testkit/...", []string{"internal/drill/devcluster", "internal/drill/loopdev"}, "test helpers run the binary and do not link the broker"},
 	{"internal/test/sim", append([]string{"engine/...", "replica", "coord", "group", "internal/cluster/controller", "internal/cluster/raftnode", "internal/replication"}, leaves...), "the simulation runs only code without goroutines"},
 	{"internal/test/cuttest", []string{"engine", "replica", "record"}, "power is cut under the engine with the replica that it will run, and nothing above"},
+	{"internal/test/releasetest", []string{"engine/store", "client", "record", "raftctl", "internal/admin/...", "internal/drill/...", "internal/mirror", "internal/tier/..."}, "it reaches brokers as the other suites do, and opens released stores with the library"},
 	{"internal/test/...", []string{"client", "record", "raftctl", "internal/admin/...", "internal/drill/...", "internal/mirror", "internal/tier/..."}, "end-to-end suites reach the binary through clients; only stored metadata and remote objects are read directly"},
 	{"server/internal/httpapi", []string{"extension", "record"}, "the HTTP frontend uses only what an added frontend can use"},
 	{"server/...", everyone, ""},

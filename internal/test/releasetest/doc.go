@@ -17,6 +17,7 @@
 // controller. The cluster of 952a6aa was stopped during a metadata conflict, with pending markers and Kerberos state.
 // The quick tier checks the contents of every fixture, and goes on to restart, finalize and use one standalone and one
 // cluster fixture of each release. The cluster fixtures need loopback ports 9700 to 9899.
+// From 6683c24f on, testdata/storewriter also writes directories with the release's engine/store.
 //
 // The rolling upgrade runs under load and ends with finalization; the long tier also rolls back and forward again.
 // Meanwhile the two versions call each other for transactions, queues, forwarded HTTP requests, the console, lag and

@@ -27,15 +27,17 @@ const (
 	firstAtLevel4 = "2630857"
 	// firstWithOverlap has several journal commits in flight, and larger producer snapshots.
 	firstWithOverlap = "f34a2d1f"
+	// firstWithStore has package engine/store and version 1 of its catalog.
+	firstWithStore = "6683c24f"
 	// previous is the release that clusters upgrade from.
-	previous = firstWithOverlap
+	previous = firstWithStore
 )
 
 // releases are in the order of their publication.
-var releases = []string{"616ddf1", firstClustered, firstWithQueues, firstAtLevel3, firstAtLevel4, firstWithOverlap}
+var releases = []string{"616ddf1", firstClustered, firstWithQueues, firstAtLevel3, firstAtLevel4, firstWithOverlap, firstWithStore}
 
 // levels are the highest feature levels of the releases that have clusters.
-var levels = map[string]int16{firstClustered: 1, firstWithQueues: 2, firstAtLevel3: 3, firstAtLevel4: 4, firstWithOverlap: 4}
+var levels = map[string]int16{firstClustered: 1, firstWithQueues: 2, firstAtLevel3: 3, firstAtLevel4: 4, firstWithOverlap: 4, firstWithStore: 4}
 
 var record = flag.String("record", "", "commit of a release to record the baselines from")
 
