@@ -80,6 +80,9 @@ func (l *Log) tryAppend(a *Append) bool {
 	if !room && err == nil && l.shard.device.shedding {
 		err = l.noSpace(errDiskStalled)
 	}
+	if !room && err == nil && l.shard.device.overload.rejects(l) {
+		err = l.noSpace(ErrDiskSlow)
+	}
 	if err != nil {
 		if (errors.Is(err, ErrNoSpace) || errors.Is(err, buffer.ErrTooLarge)) && a.Cursor == 0 { // a client may split a large batch
 			l.step(Event{Kind: EventShortOfSpace, Append: a})
@@ -131,7 +134,7 @@ func (l *Log) popWaiting() *Append {
 
 // refuse answers an append that the replica has not seen.
 func (l *Log) refuse(a *Append, err error) {
-	if errors.Is(err, ErrNoSpace) {
+	if errors.Is(err, ErrNoSpace) && !errors.Is(err, ErrDiskSlow) { // a leader that lacks space leaves without a handover
 		l.shard.counters.spaceRefusals.Add(1)
 		l.replication.noSpace++
 		l.restate()

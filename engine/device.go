@@ -45,6 +45,7 @@ type deviceWatch struct {
 
 	sayQueued time.Duration // when a slow disk may be logged next
 	backlog   backlogWatch
+	overload  backlogShedding
 
 	shedding bool // appends are rejected instead of queued: see handleStall
 	blocked  bool // the watchdog is rejecting all appends: see shedAppends
@@ -119,6 +120,7 @@ func (w *deviceWatch) expire(s *shard) {
 	w.note()
 	backlog := w.backlog.tick(s)
 	s.counters.device.backlog.Store(int64(backlog))
+	w.overload.tick(s, backlog)
 	if w.flying > 0 || w.backlog.log != nil {
 		if next := w.era + 1; w.count[next%eras] == 0 { // else something from long ago is still under way
 			w.era = next

@@ -1,10 +1,12 @@
 package engine
 
 import (
+	"errors"
 	"testing"
 	"time"
 
 	"ringlog/engine/disk"
+	"ringlog/engine/disk/crash"
 )
 
 func TestSlowDiskIsNotHung(t *testing.T) {
@@ -77,4 +79,43 @@ func TestBacklogInTheWriteQueueIsReported(t *testing.T) {
 	expect(1, 8*time.Second) // until the next log is measured
 	s.queue.writers.pop()
 	expect(1, 0)
+}
+
+func TestOverloadedDiskRejectsWaitingAppendsOnlyForAnotherDisk(t *testing.T) {
+	r, logs := newSmallTailRig(t)
+	slow, other := logs[0].shard.volume, logs[20].shard
+	r.disks[0].AddFault(crash.Fault{Kind: disk.Write, Effect: crash.Hang})
+	var last *produced
+	for n := range 4 {
+		last = groupOf(uint64(n), 20<<10, logs[:20]...)
+		r.step.Append(&last.AppendGroup)
+	}
+	r.run(time.Second)
+	expect := func(what string, backlog time.Duration, otherAppends int64, rejects bool) {
+		t.Helper()
+		for range 20 {
+			other.counters.appends.Add(otherAppends)
+			for _, s := range slow.shards {
+				s.device.overload.tick(s, backlog)
+			}
+		}
+		if slow.shards[0].device.overload.active != rejects {
+			t.Fatalf("%s: want rejections %t", what, rejects)
+		}
+	}
+	expect("a short backlog", SlowAfter-eraLength, 1, false)
+	expect("the other disk is idle", SlowAfter, 0, false)
+	other.counters.device.backlog.Store(int64(SlowAfter))
+	expect("both are overloaded", SlowAfter, 1, false)
+	other.counters.device.backlog.Store(0)
+	if last.consumed != 0 {
+		t.Fatal("the appends have not waited")
+	}
+	expect("the other disk is in use", SlowAfter, 1, true)
+	if a := &last.Appends[0]; last.consumed != 1 || !errors.Is(a.Err, ErrDiskSlow) || a.Log.replication.noSpace != 0 {
+		t.Fatalf("consumed %d times, with %v and %d rejections for space", last.consumed, a.Err, a.Log.replication.noSpace)
+	}
+	expect("the backlog is gone", 0, 1, false)
+	r.disks[0].ClearFaults()
+	r.close()
 }

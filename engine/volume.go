@@ -289,15 +289,21 @@ func (v *volume) unresponsive(now time.Duration) (longest time.Duration) {
 	return longest
 }
 
+// backlog is DiskStatus.Backlog.
+func (v *volume) backlog() (longest time.Duration) {
+	for _, s := range v.shards {
+		longest = max(longest, time.Duration(s.counters.device.backlog.Load()))
+	}
+	return longest
+}
+
 // status leaves out Logs and Shards.
 func (v *volume) status(now time.Duration) DiskStatus {
 	d := DiskStatus{Index: v.index, ID: v.options.ID, Directory: v.options.Directory, Err: v.err(), Cordoned: v.cordoned.Load() || v.keepCordon.Load(), Pending: v.pending(now)}
 	v.writes.describe(&d)
 	life := v.life.Load()
 	d.Unresponsive = v.unresponsive(now)
-	for _, s := range v.shards {
-		d.Backlog = max(d.Backlog, time.Duration(s.counters.device.backlog.Load()))
-	}
+	d.Backlog = v.backlog()
 	d.Stalled, d.Reopened, d.WriteFailed = d.Unresponsive >= SlowAfter, life.reopened, life.writeFailed.Load()
 	if x := life.explanation.Load(); x != nil && d.Err != nil {
 		d.Err, d.NeedsRestart = &offlineError{d.Err.Error() + "; " + x.text}, x.needsRestart

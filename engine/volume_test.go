@@ -290,13 +290,19 @@ func (r *disksRig) run(d time.Duration) {
 	}
 }
 
-func TestHungDiskLeavesMemoryToTheOthers(t *testing.T) {
+// newSmallTailRig has two disks that share 1 MiB of tail, and returns the 20 logs of each in that order.
+func newSmallTailRig(t *testing.T) (*disksRig, []*Log) {
 	r := newDisksRig(t, 2, 0)
 	r.tail = buffer.NewPool("tail", 1<<20)
 	r.start()
 	logs := r.openLogs(40)
 	r.mustWrite(logs...)
 	slices.SortFunc(logs, func(a, b *Log) int { return a.Disk() - b.Disk() })
+	return r, logs
+}
+
+func TestHungDiskLeavesMemoryToTheOthers(t *testing.T) {
+	r, logs := newSmallTailRig(t)
 	r.disks[0].AddFault(crash.Fault{Kind: disk.Write, Effect: crash.Hang})
 	var groups []*produced
 	for n := range 4 {

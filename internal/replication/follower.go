@@ -137,7 +137,8 @@ func (p *partition) whenDone(running *bool) func(error) {
 
 // fail starts over after an error from the engine.
 func (p *partition) fail(err error) {
-	if p.backoff < retryMax && !errors.Is(err, engine.ErrClosed) && !p.removed {
+	expected := errors.Is(err, engine.ErrClosed) || errors.Is(err, engine.ErrDiskSlow) || p.removed
+	if p.backoff < retryMax && !expected {
 		p.node.options.Logger.Warn("cannot update a follower's log; retrying", "topic", p.topic, "partition", p.key.id, "error", err)
 	}
 	p.backoff = retryMax
