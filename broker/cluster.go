@@ -52,8 +52,8 @@ func (b *Broker) startReplication(image *meta.Image) error {
 		Doubted: b.options.Cluster.Doubted, DoubtChanged: b.options.Cluster.DoubtChanged,
 		LeaseValid: b.options.Cluster.LeaseValid, Propose: b.proposeInBackground, ResetState: b.tiers.ResetState, DeleteLimit: b.tiers.DeleteLimit,
 		Disk: func() replication.DiskHealth {
-			m := b.node.RealEngine.Metrics()
-			return replication.DiskHealth{Full: m.DiskLow > 0, Stalled: holdsUpReplicas(b.node.RealEngine.Disks()[0]), Failed: m.PoisonedShards > 0}
+			m, d := b.node.RealEngine.Metrics(), b.node.RealEngine.Disks()[0]
+			return replication.DiskHealth{Full: m.DiskLow > 0, Stalled: holdsUpReplicas(d), Failed: m.PoisonedShards > 0, Saturated: isSaturated(d)}
 		},
 		Disks: diskHealth(b.node.RealEngine.Disks), Repairable: b.repair.Damage.MayReplace, SetAside: b.repair.Salvage.SetAside, Deletable: b.repair.Deletions.Deletable,
 	}, replication.WorkerCount(image, len(b.node.RealEngine.Metrics().Shards)), b.options.Cluster.Dial))
@@ -63,9 +63,14 @@ func (b *Broker) startReplication(image *meta.Image) error {
 }
 
 // holdsUpReplicas reports whether other replicas should take over from a disk. It need not be hung: a dying disk
-// completes its requests too, after the clients have given up. A backlog in the broker does not count: it is an overload,
-// which a new leader would have too, and a failover would drop acks=1 records.
+// completes its requests too, after the clients have given up. A backlog in the broker does not count: it may be an overload
+// that a new leader would have too, and a failover would drop acks=1 records. Replication compares the replicas instead.
 func holdsUpReplicas(d engine.DiskStatus) bool { return d.Pending >= engine.SlowAfter }
+
+// saturatedLoad is the engine.DiskStatus.WriteLoad of a saturated device.
+const saturatedLoad = 2
+
+func isSaturated(d engine.DiskStatus) bool { return d.WriteLoad >= saturatedLoad }
 
 // diskHealth returns replication.Options.Disks, which is nil for a single disk.
 func diskHealth(disks func() []engine.DiskStatus) func() []replication.DiskHealth {
@@ -74,7 +79,7 @@ func diskHealth(disks func() []engine.DiskStatus) func() []replication.DiskHealt
 	}
 	return func() (health []replication.DiskHealth) {
 		for _, d := range disks() {
-			health = append(health, replication.DiskHealth{Full: d.Full, Stalled: holdsUpReplicas(d), Failed: d.Err != nil})
+			health = append(health, replication.DiskHealth{Full: d.Full, Stalled: holdsUpReplicas(d), Failed: d.Err != nil, Saturated: isSaturated(d)})
 		}
 		return health
 	}
@@ -121,8 +126,17 @@ func stallMax(d *meta.Defaults) time.Duration {
 
 // StalledFollowers returns the brokers that have recently stalled commits of partitions that this broker leads.
 func (b *Broker) StalledFollowers() (brokers []int32) {
+	return b.collectBrokers((*replication.Node).StalledFollowers)
+}
+
+// SlowReplicas returns the brokers that hold up partitions that this broker leads, because they store records much more
+// slowly than the other replicas. It includes this broker while it is out of an ISR that it has left for that reason.
+func (b *Broker) SlowReplicas() []int32 { return b.collectBrokers((*replication.Node).SlowReplicas) }
+
+// collectBrokers returns the sorted union of what list returns for each replication worker.
+func (b *Broker) collectBrokers(list func(*replication.Node) []int32) (brokers []int32) {
 	if service := b.replication.Load(); service != nil {
-		service.Each(func(n *replication.Node) { brokers = append(brokers, n.StalledFollowers()...) })
+		service.Each(func(n *replication.Node) { brokers = append(brokers, list(n)...) })
 	}
 	slices.Sort(brokers)
 	return slices.Compact(brokers)

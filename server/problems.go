@@ -40,7 +40,7 @@ func (s *Server) healthFacts() *health.Broker {
 			facts.Unreachable = slices.DeleteFunc(slices.Clone(self.UnreachablePeers()), func(id int32) bool { return !image.Alive(id) })
 		}
 	}
-	facts.StalledFollowers = s.broker.StalledFollowers()
+	facts.StalledFollowers, facts.SlowReplicas = s.broker.StalledFollowers(), s.broker.SlowReplicas()
 	hanging, complete := s.broker.HangingTransactions()
 	facts.FindsHanging, facts.HangingCount, facts.Hanging = complete, len(hanging), hanging[:min(len(hanging), features.HangingMax)]
 	lost, salvaged := s.broker.LostLogs(), s.broker.Salvage()

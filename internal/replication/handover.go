@@ -15,6 +15,7 @@ type yield struct {
 	holders      int  // handovers in progress
 	reassigning  bool // the next ISR change may move the leadership
 	steppingDown bool
+	slow         bool // see proposeOwnRemoval
 	// id is engine.Role.Yield. Once the shard has taken that role, marked is set and all uncommitted acknowledgements lie below mark.
 	id     uint64
 	marked bool
@@ -80,7 +81,8 @@ func (n *Node) Successor(topic meta.TopicID, m *meta.Partition, candidates []int
 			if log.Made {
 				end = max(r.end, p.state.HighWatermark)
 			}
-			s.Ready = log.Made && (l.yield.marked && end >= l.yield.mark || p.state.Err != nil) && (n.leaving || !r.unwritable)
+			fit := n.leaving || !r.unwritable && !l.wouldLeadSlowly(r)
+			s.Ready = log.Made && (l.yield.marked && end >= l.yield.mark || p.state.Err != nil) && fit
 			s.Missing, s.Unused = max(l.yield.mark-max(end, 0), 0), l.yield.marked && l.yield.mark == 0
 		}
 		if s.Ready {
@@ -96,8 +98,9 @@ func (n *Node) Successor(topic meta.TopicID, m *meta.Partition, candidates []int
 // stepYield returns engine.Role.Yield.
 func (l *leader) stepYield() uint64 {
 	y, p := &l.yield, l.p
+	wanted := y.holders > 0 || y.reassigning || y.steppingDown || y.slow || p.node.leaving && len(p.meta.ISR) > 1
 	switch {
-	case y.holders == 0 && !y.reassigning && !y.steppingDown && !(p.node.leaving && len(p.meta.ISR) > 1):
+	case !wanted:
 		y.id, y.marked = 0, false
 	case y.id == 0:
 		y.id = p.node.newCursor()

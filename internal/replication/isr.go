@@ -32,6 +32,8 @@ type proposal struct {
 	sending  bool
 	rejected bool
 	retryAt  time.Duration
+	// removesLeader says that a copy of it may hand the partition over.
+	removesLeader bool
 }
 
 func (q *proposal) adds(broker int32) bool { return slices.Contains(q.added, broker) }
@@ -128,7 +130,7 @@ func (l *leader) fillProposal(member func(*remote) bool) {
 			r.stall.removed, q.removes = true, true
 			p.node.metrics.StallRemovals++
 			p.node.options.Logger.Warn("removing a follower from the ISR because commits wait only for it", "topic", p.topic, "partition", p.key.id,
-				"broker", broker, "age", p.node.running-r.stall.quietSince)
+				"broker", broker, "age", max(p.node.running-r.stall.quietSince, r.pace.recent))
 		case r.inISR:
 			q.removes = true
 			p.node.options.Logger.Warn("removing a lagging follower from the ISR", "topic", p.topic, "partition", p.key.id,

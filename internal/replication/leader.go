@@ -26,6 +26,7 @@ type leader struct {
 	joinTicket  uint64
 	ticketUnder int32
 	yield       yield
+	paces       paceWatch
 	// succession is set while a proposal to step down is outstanding.
 	succession *succession
 	// withdrawnUnder is the partition epoch under which it last asked to be listed as offline, or -1. That can take
@@ -55,6 +56,7 @@ type remote struct {
 	// joinBy, while in the future, makes the high watermark wait for it so that it can be proposed for the ISR.
 	joinBy time.Duration
 	stall  stallWatch
+	pace   pace
 	// otherRack says that it is not in the leader's rack.
 	otherRack bool
 }
@@ -76,8 +78,10 @@ func (p *partition) lead() {
 		for _, r := range l.remotes {
 			l.track(r)
 		}
+		l.watchPace()
 		l.watchStalls()
 		if !l.stepDown() {
+			l.proposeOwnRemoval()
 			l.reviseISR()
 		}
 		if p.state.Err == nil {

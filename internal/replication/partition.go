@@ -50,6 +50,10 @@ type partition struct {
 	// activeUnder is the partition as it was when this log could last receive records, or nil if that is unknown.
 	activeUnder *meta.Partition
 	aloneSince  int32 // see LogSummary.AloneSince
+	// leaderBrokerEpoch is that of the leader's process, as of the last assignment.
+	leaderBrokerEpoch int64
+	// leftAsSlow says that this replica has handed over as a slow leader, and has not been in the ISR since.
+	leftAsSlow bool
 
 	rewinding  bool // a truncation or reset is running; the replica neither leads nor copies
 	advancing  bool // the start offset is being raised
@@ -99,6 +103,7 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 			log.Watch(func() { n.postFromShard(p, 1<<log.Shard()) })
 		}
 	}
+	p.noteGivingWay(m)
 	if m.LeaderEpoch != p.meta.LeaderEpoch {
 		if m.Leader != meta.NoLeader {
 			p.inherited = 0

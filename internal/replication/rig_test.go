@@ -37,6 +37,7 @@ type host struct {
 	id        int32
 	rack      *string // from the next start
 	disk      *crash.Disk
+	latency   time.Duration // of its disk
 	engine    *engine.Stepper
 	node      *Node // nil while the broker is down
 	log       *engine.Log
@@ -125,7 +126,7 @@ func (r *rig) start(id int32) {
 		command.Unsynced = []meta.TopicID{r.topic().ID}
 	}
 	r.commit(command)
-	stepper, free, err := simengine.Start(h.disk, &r.now, logger)
+	stepper, free, err := simengine.Start(&delayedDisk{Disk: h.disk, now: &r.now, latency: &h.latency}, &r.now, logger)
 	r.check(err)
 	r.Cleanup(free)
 	h.engine, h.isolated = stepper, false

@@ -5,8 +5,9 @@ import (
 	"time"
 )
 
-// A follower stalls a partition if acks=all records wait only for it, and it makes no progress. The leader then proposes
-// its removal long before replica.lag.time.max.ms. That is an ordinary ISR change, so the times here affect no guarantee.
+// A follower stalls a partition if acks=all records wait only for it, and it makes no progress or is slow (pace.go). The
+// leader then proposes its removal without waiting for replica.lag.time.max.ms. That is an ordinary ISR change, so the
+// times here affect no guarantee.
 
 const (
 	// stallFactor raises Settings.StallMax to this multiple of the time that the other replicas have recently needed.
@@ -241,7 +242,9 @@ func (l *leader) watchStalls() {
 			w.quietSince = max(w.quietSince, r.feed.link.progressAt)
 		}
 		quiet := n.running - w.quietSince
-		if w.stalled = w.owes && quiet >= l.stallMax(r) && (w.reported || quiet >= connectGrace); w.stalled {
+		paused := w.owes && quiet >= l.stallMax(r) && (w.reported || quiet >= connectGrace)
+		w.stalled = paused || w.owes && l.isSlow(&r.pace)
+		if w.stalled {
 			w.times = commitTimes{} // its own stall is no excuse for another's
 			w.stalledAt = n.running
 			n.noteStall(r.broker)

@@ -39,6 +39,7 @@ type team struct {
 	mu      sync.Mutex
 	doubted map[meta.LogID]bool // see Doubts
 	stalls  map[int32]lastStall // by broker
+	gaveWay map[int32]gaveWay   // by broker
 	// stallCount is the serial number of the last stall. It is written under mu.
 	stallCount atomic.Uint64
 }
@@ -50,7 +51,7 @@ type lastStall struct {
 }
 
 func newTeam(doubted []meta.LogID) *team {
-	t := &team{size: 1, doubted: make(map[meta.LogID]bool), stalls: make(map[int32]lastStall)}
+	t := &team{size: 1, doubted: make(map[meta.LogID]bool), stalls: make(map[int32]lastStall), gaveWay: make(map[int32]gaveWay)}
 	for _, log := range doubted {
 		t.doubted[log] = true
 	}

@@ -116,6 +116,8 @@ type Broker struct {
 	MetadataIndex uint64                     `json:"metadata_index,omitempty"`
 	// StalledFollowers are the brokers that it keeps out of ISRs, because they have stalled commits.
 	StalledFollowers []int32 `json:"stalled_followers,omitempty"`
+	// SlowReplicas are the brokers, possibly this one, that it finds much slower than the other replicas of a partition.
+	SlowReplicas []int32 `json:"slow_replicas,omitempty"`
 
 	// TierDelayMillis is when the hold after a reboot or upgrade ends. TierKeptMillis is the same once it keeps deleted records.
 	TierDelayMillis int64 `json:"tier_delay_until_millis,omitempty"`

@@ -33,6 +33,7 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{broker(Broker{Waiting: &features.StartupWait{NodeID: 2, Reason: "alone"}}), "startup-waiting: nodes [2] wait at startup (node 2: alone)"},
 		{broker(Broker{HangingCount: 1, Hanging: []features.Hanging{{Topic: "t"}}}), "transactions-hanging: broker 2 has 1 transaction(s) that no coordinator will end"},
 		{Facts{Brokers: []Broker{{ID: 1, StalledFollowers: []int32{2}}, {ID: 2}}}, "follower-stalled: broker 2 has stalled commits as a follower, so leaders keep it out of their ISRs"},
+		{Facts{Brokers: []Broker{{ID: 1, SlowReplicas: []int32{2}}, {ID: 2}}}, "replica-slow: broker 2 stores records much more slowly than the other replicas, so it holds up partitions or has handed them over"},
 		{broker(Broker{Failure: "stopping"}), "broker-unhealthy: broker 2 fails its health check: stopping"},
 		{partition(Partition{Offline: true, BelowMinISR: true, Established: 3, Replicas: 3}), "partitions-offline: 1 of 6 partitions offline"},
 		{partition(Partition{Disputed: true, InSync: 2, Established: 3, Replicas: 3}), "partitions-disputed: 1 partitions have a follower with committed records that the leader lacks"},

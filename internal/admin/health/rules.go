@@ -85,6 +85,12 @@ var Rules = []Rule{
 	limitReachedRule,
 	{Kind: MirrorFailing, Severity: Critical, doc: "mirroring.md#status", Gathered: true, cluster: mirrorsFailing, remedy: "`ringlog mirror status` gives the cause and the remedy."},
 
+	{Kind: "replica-slow", Severity: Warning, doc: "disks.md#a-slow-disk", Gathered: true,
+		broker: func(f *Facts, b *Broker) string {
+			reported := slices.ContainsFunc(f.Brokers, func(reporter Broker) bool { return slices.Contains(reporter.SlowReplicas, b.ID) })
+			return when(reported && b.Down == "", "stores records much more slowly than the other replicas, so it holds up partitions or has handed them over")
+		},
+		remedy: "Check its disk (dmesg, cloud volume status), and see what waits for it with `ringlog stalls`."},
 	{Kind: "follower-stalled", Severity: Warning, doc: "troubleshooting.md#replicas", Gathered: true,
 		broker: func(f *Facts, b *Broker) string {
 			reported := slices.ContainsFunc(f.Brokers, func(leader Broker) bool { return slices.Contains(leader.StalledFollowers, b.ID) })

@@ -1,0 +1,265 @@
+package replication
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"ringlog/engine"
+	"ringlog/engine/disk"
+	"ringlog/engine/disk/crash"
+	"ringlog/meta"
+)
+
+// delayedDisk holds back each completion for its host's latency.
+type delayedDisk struct {
+	*crash.Disk
+	now     *time.Duration
+	latency *time.Duration
+	held    []heldOperation
+}
+
+type heldOperation struct {
+	op    *disk.Operation
+	since time.Duration
+}
+
+func (d *delayedDisk) InFlight() int { return d.Disk.InFlight() + len(d.held) }
+
+func (d *delayedDisk) Wait(finished []*disk.Operation, timeout time.Duration) ([]*disk.Operation, error) {
+	if *d.latency == 0 && len(d.held) == 0 {
+		return d.Disk.Wait(finished, timeout)
+	}
+	completed, err := d.Disk.Wait(nil, timeout)
+	for _, op := range completed {
+		d.held = append(d.held, heldOperation{op, *d.now})
+	}
+	for len(d.held) > 0 && *d.now-d.held[0].since >= *d.latency {
+		finished, d.held = append(finished, d.held[0].op), d.held[1:]
+	}
+	return finished, err
+}
+
+// paceRig puts a steady load on the leader.
+type paceRig struct {
+	*rig
+	leaderOnly bool
+	sent       []*produced
+}
+
+const (
+	// slowLatency makes a replica late, and mildLatency only a suspect one.
+	slowLatency, mildLatency = 400 * time.Millisecond, 80 * time.Millisecond
+	// verdictTime is enough to find a slow replica.
+	verdictTime = slowAfter + 3*pacePeriod
+)
+
+func newPaceRig(t *testing.T, minISR string) *paceRig {
+	r := newStallRig(t, map[string]string{"min.insync.replicas": minISR})
+	r.commit(meta.RaiseLevel{Level: meta.LevelMax})
+	return &paceRig{rig: r}
+}
+
+func (r *paceRig) send() {
+	r.sent = append(r.sent, r.leader().submit(engine.Append{Batch: plain("k", fmt.Sprint(len(r.sent))), LeaderOnly: r.leaderOnly}))
+}
+
+func (r *paceRig) load(d time.Duration) {
+	for end := r.now + d; r.now < end; r.pass(20 * time.Millisecond) {
+		r.send()
+	}
+}
+
+func (r *paceRig) setLatency(latency time.Duration, ids ...int32) {
+	for _, id := range ids {
+		r.hosts[id].latency = latency
+	}
+}
+
+func (r *paceRig) expectSlow(reporter int32, want ...int32) {
+	r.Helper()
+	if got := r.hosts[reporter].node.SlowReplicas(); !slices.Equal(got, want) {
+		r.Fatalf("broker %d reports %v as slow, want %v", reporter, got, want)
+	}
+}
+
+// expectNoLoss lets all disks recover, and looks for every acknowledged record.
+func (r *paceRig) expectNoLoss() {
+	r.Helper()
+	r.setLatency(0, 1, 2, 3)
+	r.converge()
+	stored := r.records(r.leader())
+	for i, p := range r.sent {
+		if p.done && p.Err == nil && !slices.Contains(stored, fmt.Sprint("k=", i)) {
+			r.Fatalf("acknowledged record %d is lost", i)
+		}
+	}
+}
+
+// isReady reports whether the leader would hand over to a broker, as for a preferred election.
+func (r *paceRig) isReady(broker int32) bool {
+	n := r.leader().node
+	defer n.Yield(r.topic().ID, 0)()
+	r.load(2 * pacePeriod)
+	return n.Successor(r.topic().ID, r.partition(), []int32{broker}).Ready
+}
+
+func TestSlowLeaderHandsOverAndReturnsWhenItsDiskRecovers(t *testing.T) {
+	for _, leaderOnly := range []bool{false, true} {
+		r := newPaceRig(t, "2")
+		r.leaderOnly = leaderOnly
+		r.setLatency(2*slowLatency, 1)
+		r.load(slowAfter)
+		r.expectLeader(1, 1, 2, 3)
+		r.load(verdictTime)
+		r.expectLeader(2, 2, 3)
+		r.expectSlow(1, 1)
+		r.expectNoLoss()
+		if r.expectSlow(1); !r.isReady(1) {
+			t.Error("the former leader cannot lead again")
+		}
+	}
+}
+
+// loadUntilYield returns once the slow leader has decided to hand over.
+func (r *paceRig) loadUntilYield() {
+	r.leaderOnly = true
+	r.setLatency(slowLatency, 1)
+	r.until("the decision", func() bool {
+		r.send()
+		return r.hosts[1].node.partitions[0].leader.yield.slow
+	})
+}
+
+func TestSlowLeaderWaitsUntilItsFollowersHaveAllAcknowledgedRecords(t *testing.T) {
+	r := newPaceRig(t, "2")
+	r.loadUntilYield()
+	r.hosts[2].deaf = true
+	r.pass(2 * slowLatency)
+	r.expectLeader(1, 1, 2, 3)
+	r.hosts[2].deaf = false
+	r.expectNoLoss()
+}
+
+func TestSlowLeaderYieldsUntilItsProposalIsSettled(t *testing.T) {
+	r := newPaceRig(t, "2")
+	r.noQuorum = true
+	r.loadUntilYield()
+	r.load(pacePeriod)
+	r.setLatency(0, 1)
+	r.load(3 * pacePeriod)
+	r.hosts[2].deaf = true
+	r.load(testStallMax / 2)
+	r.noQuorum = false
+	r.turn()
+	r.expectLeader(2, 2, 3)
+	r.hosts[2].deaf = false
+	r.expectNoLoss()
+}
+
+func TestSlowLeaderStaysIfTheISRCannotSpareIt(t *testing.T) {
+	r := newPaceRig(t, "3")
+	r.setLatency(slowLatency, 1)
+	r.load(verdictTime)
+	r.expectLeader(1, 1, 2, 3)
+	r.expectSlow(1, 1)
+	r.setLatency(0, 1)
+	r.pass(3 * pacePeriod)
+	r.expectSlow(1)
+}
+
+func TestSlowLeaderStaysIfAFollowerCannotLead(t *testing.T) {
+	r := newPaceRig(t, "2")
+	r.commit(meta.ReportUnreachable{Broker: 3, BrokerEpoch: r.epochOf(3), Peers: []int32{2}})
+	r.setLatency(slowLatency, 1)
+	r.load(verdictTime)
+	r.expectLeader(1, 1, 2, 3)
+}
+
+func TestPausesOfTheLeadersDiskCauseNoHandover(t *testing.T) {
+	r := newPaceRig(t, "2")
+	for range 3 {
+		r.setLatency(time.Hour, 1)
+		r.load(4 * time.Second)
+		r.setLatency(0, 1)
+		r.load(2 * pacePeriod)
+	}
+	r.expectLeader(1, 1, 2, 3)
+}
+
+func TestOverloadOfAllReplicasCausesNoHandover(t *testing.T) {
+	r := newPaceRig(t, "2")
+	r.setLatency(slowLatency, 1, 2, 3)
+	r.load(verdictTime)
+	for latency := slowLatency; latency > 0; latency -= slowLatency / 8 { // the queue collects at the slowest disk
+		r.setLatency(latency, 2, 3)
+		r.load(pacePeriod)
+	}
+	r.load(verdictTime)
+	r.expectLeader(1, 1, 2, 3)
+	r.expectSlow(1)
+
+	r.setLatency(0, 1, 2, 3) // a later congestion is judged afresh
+	r.load(3 * pacePeriod)
+	r.setLatency(slowLatency, 1)
+	r.load(verdictTime)
+	if r.partition().Leader != 2 {
+		t.Errorf("broker %d leads", r.partition().Leader)
+	}
+}
+
+func TestLeaderHandsOverWhenOnlyItsFollowersRecoverFromAnOverload(t *testing.T) {
+	r := newPaceRig(t, "2")
+	r.setLatency(2*time.Second, 1, 2, 3)
+	r.load(verdictTime)
+	r.setLatency(0, 2, 3)
+	r.load(verdictTime + pacePeriod)
+	r.expectLeader(2, 2, 3)
+}
+
+func TestMildlySlowReplicaStaysUnlessItIsSuspect(t *testing.T) {
+	r := newPaceRig(t, "2")
+	r.setLatency(mildLatency, 3)
+	r.load(verdictTime)
+	if r.expectLeader(1, 1, 2, 3); !r.isReady(3) {
+		t.Error("a distant follower cannot lead")
+	}
+	r.setLatency(0, 3)
+	r.load(2 * pacePeriod)
+	r.setLatency(mildLatency, 1)
+	r.load(verdictTime)
+	r.expectLeader(1, 1, 2, 3)
+}
+
+func TestFormerLeaderThatIsStillSlowDoesNotLeadAgain(t *testing.T) {
+	r := newPaceRig(t, "2")
+	r.setLatency(slowLatency, 1)
+	r.load(verdictTime)
+	r.setLatency(mildLatency, 1)
+	r.until("its return", func() bool { return len(r.partition().ISR) == 3 })
+	if r.isReady(1) {
+		t.Error("it may lead again")
+	}
+	r.load(verdictTime)
+	r.expectLeader(2, 2, 3)
+	epoch := r.partition().PartitionEpoch
+	if r.load(probationMax + verdictTime); r.partition().PartitionEpoch != epoch {
+		t.Error("it joins and leaves the ISR")
+	}
+}
+
+// The follower stores something more often than the stall limit.
+func TestSlowFollowerLeavesOnlyAnISRThatCanSpareIt(t *testing.T) {
+	for minISR, want := range map[string][]int32{"2": {1, 2}, "3": {1, 2, 3}} {
+		r := newPaceRig(t, minISR)
+		r.setLatency(135*time.Millisecond, 3)
+		r.load(slowAfter)
+		r.expectISR(1, 2, 3)
+		r.load(verdictTime)
+		if r.expectISR(want...); len(want) == 3 {
+			r.expectSlow(1, 3)
+		}
+		r.expectNoLoss()
+	}
+}

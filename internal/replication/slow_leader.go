@@ -1,0 +1,101 @@
+package replication
+
+import (
+	"slices"
+	"time"
+
+	"ringlog/meta"
+)
+
+// A slow leader (pace.go) yields as for any planned change, and waits until every in-sync follower has all acknowledged
+// records. It then proposes the ISR without itself, which elects one of them. As a follower in the ISR it would hold up
+// commits just the same.
+//
+// It returns to the ISR like any follower, by keeping up, and only then can a preferred election choose it. The other
+// replicas see in the metadata that it gave way, and hold it to the stricter limit of suspectDivisor for a while.
+//
+// A leader stays if the ISR cannot spare it. A successor would accept acks=1 faster than the slow replica can copy, and
+// the ISR would fall below its minimum.
+
+const (
+	// suspectRemovalTime is how long the stricter limit decides about a former leader's place in ISRs. It is short,
+	// because a distant replica never meets that limit.
+	suspectRemovalTime = 5 * time.Minute
+	// suspectElectionTime is how long that limit decides whether a leader hands over to it.
+	suspectElectionTime = time.Hour
+)
+
+// gaveWay records that a running broker has left an ISR that it led. Its restart voids the record.
+type gaveWay struct {
+	brokerEpoch int64
+	at          time.Duration
+}
+
+// proposeOwnRemoval takes the next step of a slow leader's handover.
+func (l *leader) proposeOwnRemoval() {
+	p, y := l.p, &l.yield
+	if l.proposal != nil && l.proposal.removesLeader { // it may be committed, even if the disk has recovered
+		return
+	}
+	y.slow = l.isSlow(&l.paces.own) && l.followersCanTakeOver()
+	if !y.slow {
+		return
+	}
+	p.later()
+	lacksAcknowledged := func(r *remote) bool { return r.inISR && r.end < y.mark }
+	if l.proposal != nil || !y.marked || slices.ContainsFunc(l.remotes, lacksAcknowledged) {
+		return
+	}
+	l.proposal = &proposal{removes: true, removesLeader: true}
+	l.fillProposal(func(r *remote) bool { return r.inISR })
+	isLeader := func(m meta.ISRMember) bool { return m.Broker == p.node.options.NodeID }
+	l.proposal.change.ISR = slices.DeleteFunc(l.proposal.change.ISR, isLeader)
+	p.node.options.Logger.Warn("handing over a partition because its followers store records much faster", "topic", p.topic, "partition", p.key.id,
+		"age", l.paces.own.recent)
+}
+
+// followersCanTakeOver reports whether the ISR can spare the leader, and any of its other members could lead.
+func (l *leader) followersCanTakeOver() bool {
+	m, image := l.p.meta, l.p.node.image
+	unfit := func(r *remote) bool {
+		return r.inISR && (!l.dependable(r) || !l.maySucceed(r) || image.ReachesFewer(m, r.broker))
+	}
+	return image.Finalized(meta.FeatureStepDown) && len(m.ISR) > int(m.MinISR) && !slices.ContainsFunc(l.remotes, unfit)
+}
+
+// noteGivingWay takes the partition's next state, before the current role ends.
+func (p *partition) noteGivingWay(next *meta.Partition) {
+	n, former := p.node, p.meta.Leader
+	switch l := p.leader; {
+	case slices.Contains(next.ISR, n.options.NodeID):
+		p.leftAsSlow = false
+	case l != nil && l.proposal != nil && l.proposal.removesLeader:
+		p.leftAsSlow = true
+	}
+	leftISR := slices.Contains(next.Replicas, former) && !slices.Contains(next.ISR, former)
+	if b, ok := n.image.Broker(former); ok && leftISR && !b.Fenced && b.Epoch == p.leaderBrokerEpoch {
+		n.team.mu.Lock()
+		n.team.gaveWay[former] = gaveWay{b.Epoch, n.now}
+		n.team.mu.Unlock()
+	}
+	if b, ok := n.image.Broker(next.Leader); ok {
+		p.leaderBrokerEpoch = b.Epoch
+	}
+}
+
+// gaveWayWithin reports whether a broker has left an ISR that it led within that time, and has not restarted since.
+func (n *Node) gaveWayWithin(broker int32, d time.Duration) bool {
+	n.team.mu.Lock()
+	record, found := n.team.gaveWay[broker]
+	n.team.mu.Unlock()
+	b, registered := n.image.Broker(broker)
+	return found && registered && b.Epoch == record.brokerEpoch && n.now-record.at < d
+}
+
+// wouldLeadSlowly reports whether r would soon have to give the leadership up again.
+func (l *leader) wouldLeadSlowly(r *remote) bool {
+	if l.paceIsStale() || r.pace.recent < max(l.lateAfter(true), slowFactor*l.paces.own.recent) {
+		return false
+	}
+	return r.pace.outpaced || l.p.node.gaveWayWithin(r.broker, suspectElectionTime)
+}
