@@ -13,7 +13,6 @@ import (
 )
 
 // readCold fills a topic, empties the caches, and reads it once with a franz-go consumer's defaults.
-// Ringlog has a cache of its own, so it is restarted. Kafka keeps its warm JVM.
 func (e *experiment) readCold(ctx context.Context, s system, c *cluster, w lab.Workload) (lab.Result, error) {
 	result := lab.Result{Label: s.name, Workload: w}
 	result.Workload.Protocol, result.Workload.Producers, result.Workload.Scanners = "kafka", 0, 1
@@ -22,11 +21,10 @@ func (e *experiment) readCold(ctx context.Context, s system, c *cluster, w lab.W
 	w.Durability = perf.Written
 	err := lab.WithTopic(ctx, w, c.target, func(job lab.Job) error {
 		job.Count = w.PrefillBytes / int64(w.RecordBytes)
-		err := job.Driver.Produce(ctx, job)
-		if err == nil && !s.isKafka() {
-			err = c.interrupt(ctx, 0, syscall.SIGTERM, func() error { return nil })
+		if err := job.Driver.Produce(ctx, job); err != nil {
+			return err
 		}
-		if err := cmp.Or(err, c.awaitEnds(ctx, job.Topic), e.volumes[0].DropCache()); err != nil {
+		if err := e.emptyCaches(ctx, s, c, job.Topic); err != nil {
 			return err
 		}
 		began, usage, device := time.Now(), lab.WatchProcesses(c.target.PIDs), e.watchVolumes()
@@ -46,4 +44,15 @@ func (e *experiment) readCold(ctx context.Context, s system, c *cluster, w lab.W
 		}, kgo.ConsumeTopics(job.Topic))
 	})
 	return result, err
+}
+
+// emptyCaches makes the next read of a topic go to the volume. Ringlog has a cache of its own, so it is restarted.
+// Kafka keeps its warm JVM.
+func (e *experiment) emptyCaches(ctx context.Context, s system, c *cluster, topic string) error {
+	if !s.isKafka() {
+		if err := c.interrupt(ctx, 0, syscall.SIGTERM, func() error { return nil }); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(c.awaitEnds(ctx, topic), e.volumes[0].DropCache())
 }

@@ -26,12 +26,15 @@ const (
 	runsMin = 3
 	// gapMin is the smallest logarithmic gap between two ranges that counts as a difference.
 	gapMin = 0.02
+	// unfinishedMetric is 1 in a run that reached its time limit before its work was done, and otherwise absent.
+	unfinishedMetric = "unfinished"
 )
 
 // figures are by the name of the row.
 type figures map[string]rowFigures
 
 type rowFigures struct {
+	Version  string `json:"version"`
 	Commit   string `json:"commit"`
 	Date     string `json:"date"`
 	Machine  string `json:"machine"`
@@ -55,7 +58,8 @@ type runFigures struct {
 // higherIsBetter has every metric.
 var higherIsBetter = map[string]bool{"MB/s": true, "k records/s": true, "planned MB/s": true, "seconds": false, "cores": false, "% disk busy": false,
 	"p50": false, "p99": false, "end-to-end p50": false, "end-to-end p99": false, "CPU s/GB": false, "device bytes/byte": false, "stolen cores": false,
-	"p99.9": false, "max": false, "neighbor MB/s": true, "deleted GB": true, "pauses": false, "pauses on grid": false, "% paused": false}
+	"p99.9": false, "max": false, "neighbor MB/s": true, "deleted GB": true, "pauses": false, "pauses on grid": false, "% paused": false,
+	"MB left": false, unfinishedMetric: false}
 
 // set keeps four digits, and ignores a value that is not finite.
 func (r runFigures) set(metric string, value float64) {
@@ -115,7 +119,7 @@ func (f figures) update(commit string, all outcomes) {
 		if !o.whole() {
 			continue
 		}
-		row := rowFigures{Commit: commit, Date: o.Date, Machine: o.Machine, Workload: "ringlog perf nic", Notes: o.Report.Notes, Runs: linkRuns(o.Links)}
+		row := rowFigures{Version: o.Version, Commit: commit, Date: o.Date, Machine: o.Machine, Workload: "ringlog perf nic", Notes: o.Report.Notes, Runs: linkRuns(o.Links)}
 		if o.Store != nil {
 			row.Workload, row.Runs = "tools/storebench", storeRuns(o.Store)
 		}
@@ -162,8 +166,9 @@ func (f figures) write(w io.Writer) error {
 
 // sample is a metric in the runs of one system.
 type sample struct {
-	values []float64
-	missed int
+	values     []float64
+	missed     int
+	unfinished bool
 }
 
 func (s sample) median() float64 { return lab.Median(s.values) }

@@ -177,7 +177,9 @@ func (e *experiment) measureRow(ctx context.Context, r row) {
 		}
 	}
 	first := steps[0]
-	first.Duration.Duration = min(first.Duration.Duration, discardedDuration)
+	if r.method != compaction { // a JVM must have compiled all of its cleaner
+		first.Duration.Duration = min(first.Duration.Duration, discardedDuration)
+	}
 	runRound(0, first)
 	for round := 1; round <= r.rounds; round++ {
 		for _, w := range steps {
@@ -246,6 +248,8 @@ func (e *experiment) runWorkload(ctx context.Context, r row, s system, w lab.Wor
 		return e.runJava(ctx, s, c, w)
 	case r.method == coldRead:
 		return e.readCold(ctx, s, c, w)
+	case r.method == compaction:
+		return e.runCompaction(ctx, r, s, w, title)
 	case r.method == leaderKill:
 		return c.failOver(ctx, s, w, syscall.SIGKILL)
 	case r.method == leaderFreeze:

@@ -5,6 +5,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	_ "embed"
 	"errors"
 	"fmt"
@@ -19,8 +20,9 @@ import (
 )
 
 const (
-	pagePath    = "BENCHMARKS.md"
-	notMeasured = "–"
+	pagePath       = "BENCHMARKS.md"
+	notMeasured    = "–"
+	unfinishedMark = "‡"
 )
 
 //go:embed page.md.tmpl
@@ -84,18 +86,33 @@ func (p *page) sample(row, system, metric string) (s sample) {
 		if r.Missed {
 			s.missed++
 		}
+		if r.Values[unfinishedMetric] > 0 {
+			s.unfinished = true
+		}
 	}
 	return s
 }
 
-// Median is marked if a run missed its rate.
+// Median is marked if a run missed its rate or did not finish.
 func (p *page) Median(row, system, metric string) string {
 	s := p.sample(row, system, metric)
 	name, _, _ := strings.Cut(row, "@")
 	if d, _ := definitionOf(name); len(s.values) < d.method.runsNeeded() {
 		return notMeasured
 	}
-	return chart.Number(s.median()) + strings.Repeat("†", min(s.missed, 1))
+	text := chart.Number(s.median()) + strings.Repeat("†", min(s.missed, 1))
+	if s.unfinished {
+		text += unfinishedMark
+	}
+	return text
+}
+
+// Has reports whether a row has been published.
+func (p *page) Has(row string) bool { return len(p.runs(row, "ringlog")) > 0 }
+
+// Unfinished reports whether a run of a row reached its time limit.
+func (p *page) Unfinished(row string) bool {
+	return slices.ContainsFunc(p.figures[row].Runs, func(r runFigures) bool { return r.Values[unfinishedMetric] > 0 })
 }
 
 // Cell is the median and the range.
@@ -159,13 +176,54 @@ func (p *page) MostStolen() string {
 	return text
 }
 
+// build names what was measured. The commit may precede the release that has the number.
+func (r rowFigures) build() string {
+	return fmt.Sprintf("Ringlog %s at commit %s", r.Version, r.Commit)
+}
+
+// mostFrequent returns the value of a property that the most rows have.
+func (p *page) mostFrequent(property func(rowFigures) string) (most string) {
+	counts := map[string]int{}
+	for _, name := range slices.Sorted(maps.Keys(p.figures)) {
+		value := property(p.figures[name])
+		counts[value]++
+		if counts[value] > counts[most] {
+			most = value
+		}
+	}
+	return most
+}
+
+// MainBuild is the build that the most rows are from.
+func (p *page) MainBuild() string { return p.mostFrequent(rowFigures.build) }
+
+// OtherOrigins has a paragraph for the rows of a section whose build or machine is not that of most rows.
+func (p *page) OtherOrigins(name string) (text string) {
+	mainBuild, mainMachine := p.MainBuild(), p.mostFrequent(func(r rowFigures) string { return r.Machine })
+	titlesByOrigin := map[string][]string{}
+	for _, d := range p.section(name).rows {
+		row, published := p.figures[d.name]
+		origin := row.build()
+		if row.Machine != mainMachine {
+			origin += ", on [another machine or system](#conditions)"
+		}
+		if published && origin != mainBuild {
+			titlesByOrigin[origin] = append(titlesByOrigin[origin], cmp.Or(d.title, d.name))
+		}
+	}
+	for _, origin := range slices.Sorted(maps.Keys(titlesByOrigin)) {
+		text += fmt.Sprintf("\n\nMeasured with %s: %s.", origin, strings.Join(titlesByOrigin[origin], "; "))
+	}
+	return text
+}
+
 // Conditions lists each origin and note once. An origin that only some rows have is followed by their names.
 func (p *page) Conditions() (lines []string) {
 	var notes []string
 	rowsByOrigin := map[string][]string{}
 	for _, name := range slices.Sorted(maps.Keys(p.figures)) {
 		row := p.figures[name]
-		origin := fmt.Sprintf("Commit %s, measured on %s: %s", row.Commit, row.Date, row.Machine)
+		origin := fmt.Sprintf("%s, measured on %s: %s", row.build(), row.Date, row.Machine)
 		rowsByOrigin[origin], notes = append(rowsByOrigin[origin], name), appendNew(notes, row.Notes...)
 	}
 	for _, origin := range slices.Sorted(maps.Keys(rowsByOrigin)) {

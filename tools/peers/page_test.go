@@ -35,7 +35,7 @@ func committedText(t *testing.T, path string) string {
 func TestCommittedPageIsRenderedFromCompleteFigures(t *testing.T) {
 	f := committedFigures(t)
 	files, err := f.render()
-	if err != nil || len(files[pagePath]) > 15_000 {
+	if err != nil || len(files[pagePath]) > 16_500 {
 		t.Fatalf("the page has %d bytes: %v", len(files[pagePath]), err)
 	}
 	for name, want := range files {
@@ -44,6 +44,12 @@ func TestCommittedPageIsRenderedFromCompleteFigures(t *testing.T) {
 		}
 	}
 	for _, d := range definitions() {
+		if _, published := f[d.name]; !published && d.method == compaction {
+			continue // the page omits its section
+		}
+		if f[d.name].Version == "" {
+			t.Errorf("%s has no version", d.name)
+		}
 		if d.method == embeddedStore {
 			d.systems = storeSystems
 		}
@@ -196,7 +202,7 @@ func TestRatioIsClaimedOnlyBeyondTheNoise(t *testing.T) {
 }
 
 func TestSystemThatMissedItsRateDoesNotWin(t *testing.T) {
-	missed, sustained := sample{[]float64{1, 1, 1}, 1}, sample{[]float64{2, 2, 2}, 0}
+	missed, sustained := sample{values: []float64{1, 1, 1}, missed: 1}, sample{values: []float64{2, 2, 2}}
 	if got := fmt.Sprint(compare(missed, sustained, "p99"), compare(sustained, missed, "p99")); got != "none **2.00**" {
 		t.Error(got)
 	}
@@ -204,7 +210,7 @@ func TestSystemThatMissedItsRateDoesNotWin(t *testing.T) {
 
 // outcomeWith has three runs of Ringlog around rate, and three of Kafka at twice that.
 func outcomeWith(row string, rate float64) outcome {
-	o := outcome{Row: row, Complete: true}
+	o := outcome{Row: row, Version: "1.2.3", Complete: true}
 	w, _ := lab.Load("bulk")
 	for _, r := range []float64{rate + 1, rate - 1, rate} {
 		for label, factor := range map[string]float64{"ringlog": 1, "kafka": 2} {
@@ -229,7 +235,8 @@ func TestPublishingReplacesOnlyWholeRows(t *testing.T) {
 	}
 	text, _ := os.ReadFile(filepath.Join(root, pagePath))
 	for part, want := range map[string]int{"777": 0, "|10 (9-11)|": 1, "|20 (19-21)|": 1, "|30 (29-31)|": 1, "**0.50**": 3,
-		"old1234": 1, "new1234": 1, "Only java-1.": 1} {
+		"are of Ringlog 1.2.3 at commit old1234,": 1, "old1234": 2, "new1234": 2, "Only java-1.": 1, "## Compaction": 0,
+		"|\n\nMeasured with Ringlog 1.2.3 at commit new1234: Java, 1 partition.\n": 1} {
 		if got := strings.Count(string(text), part); got != want {
 			t.Errorf("%q is stated %d times, want %d", part, got, want)
 		}
@@ -270,5 +277,14 @@ func TestPageNamesTheMostDisturbedRow(t *testing.T) {
 	links.Runs[0].Case, links.Runs[1].Case, links.Runs[2].Case, links.Runs[3].Case = "1/0", "1/0", "1/3", "10/0"
 	if p.figures["links"] = links; p.MostStolen() != "0.50 cores (`links`)" {
 		t.Error("quiet cases hide a disturbed one:", p.MostStolen())
+	}
+}
+
+func TestTableNamesTheRowsFromAnotherMachine(t *testing.T) {
+	usual, moved := rowFigures{Version: "1.2.3", Commit: "abc", Machine: "Xeon"}, rowFigures{Version: "1.2.3", Commit: "abc", Machine: "EPYC"}
+	p := &page{figures: figures{"ping": usual, "read": usual, "catch-up-600": moved}}
+	want := "\n\nMeasured with Ringlog 1.2.3 at commit abc, on [another machine or system](#conditions): Catching up."
+	if got := p.OtherOrigins("catch-up"); got != want {
+		t.Errorf("got %q", got)
 	}
 }

@@ -19,12 +19,16 @@ import (
 	"ringlog/internal/bench/niclab"
 )
 
+const versionPath = "cmd/ringlog/VERSION"
+
 // outcome is the raw result of a row, which is saved after every run.
 type outcome struct {
 	Row        string `json:"row"`
 	Definition string `json:"definition"`
 	Date       string `json:"date"`
 	Machine    string `json:"machine"`
+	// Version is the release number of the checkout.
+	Version string `json:"version,omitempty"`
 	// Complete is false after a failure or an interruption.
 	Complete bool          `json:"complete"`
 	Report   lab.Report    `json:"report"`
@@ -75,12 +79,17 @@ func (o *options) regenerate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	version, err := os.ReadFile(versionPath)
+	if err != nil {
+		return err
+	}
 	for _, r := range rows {
 		if !o.dryRun && !o.prepareOnly {
 			os.Remove(filepath.Join(dir, r.name+".json")) // so that an interrupted -redo leaves it missing
 		}
 	}
 	failures := o.measure(ctx, rows, func(result outcome) error {
+		result.Version = strings.TrimSpace(string(version))
 		return saveAtomically(filepath.Join(dir, result.Row+".json"), func(w io.Writer) error { return json.NewEncoder(w).Encode(result) })
 	})
 	if saved, err = o.readOutcomes(dir); err != nil || len(saved) == 0 || o.dryRun || o.prepareOnly {

@@ -47,6 +47,8 @@ const (
 	shapedLinks
 	// embeddedStore leaves the whole row to tools/storebench.
 	embeddedStore
+	// compaction times the compaction of another topic during the workload. No profile changes its time limit.
+	compaction
 )
 
 const (
@@ -69,15 +71,16 @@ const (
 
 // What each kind of row shows. tables.go adds the metrics in which Ringlog loses.
 var (
-	latency       = []string{"p50", "p99"}
-	latencyAndCPU = []string{"p50", "p99", "CPU s/GB"}
-	longLatency   = []string{"p50", "p99", "p99.9", "max", "CPU s/GB"}
-	endToEnd      = []string{"end-to-end p50", "end-to-end p99"}
-	bothProducers = []string{"p50", "p99", "neighbor MB/s"}
-	byteRate      = []string{"MB/s", "CPU s/GB"}
-	recordRate    = []string{"k records/s", "CPU s/GB"}
-	appendRate    = []string{"k records/s"}
-	outage        = []string{"seconds"}
+	latency        = []string{"p50", "p99"}
+	latencyAndCPU  = []string{"p50", "p99", "CPU s/GB"}
+	longLatency    = []string{"p50", "p99", "p99.9", "max", "CPU s/GB"}
+	endToEnd       = []string{"end-to-end p50", "end-to-end p99"}
+	bothProducers  = []string{"p50", "p99", "neighbor MB/s"}
+	byteRate       = []string{"MB/s", "CPU s/GB"}
+	recordRate     = []string{"k records/s", "CPU s/GB"}
+	appendRate     = []string{"k records/s"}
+	outage         = []string{"seconds"}
+	timeAndLatency = []string{"seconds", "p50", "p99"}
 )
 
 var fastVolume, limitedVolume = volume.Fast, volume.Limited
@@ -98,6 +101,9 @@ var sections = []section{
 	}},
 	{"long", singleRuns, []definition{
 		{name: "latency-long", title: "30 MB/s", shows: longLatency, workload: "latency", set: rolling + "duration=10m", systems: defaults, volume: fastVolume, method: longRun},
+	}},
+	{"compaction", betweenDefaults, []definition{
+		{name: "compaction", title: "Compacting 1 GB", shows: timeAndLatency, workload: "ping", set: "rate=200 producers=32 depth=5 prefill_bytes=1000000000 duration=1m", systems: defaults, volume: fastVolume, method: compaction},
 	}},
 	{"volume", againstKafka, []definition{
 		{name: "neighbor", title: "Small producer", shows: bothProducers, workload: "ping", set: saturating + "rate=200 depth=5", systems: bothGuarantees, volume: limitedVolume, method: withNeighbor},
@@ -161,7 +167,7 @@ func (d definition) overrides(p profile) []string {
 	if d.name == "" {
 		return nil
 	}
-	if d.method == longRun && p == full {
+	if d.method == longRun && p == full || d.method == compaction {
 		p = short
 	}
 	return strings.Fields("name=" + d.name + " " + publishedDefaults + " " + d.set + pick(p, " warm_up=50ms duration=200ms", "", " warm_up=5s duration=20s"))

@@ -50,6 +50,8 @@ const (
 type comparison struct {
 	verdict verdict
 	ratio   float64
+	// unfinished is set if a run of either system reached its time limit.
+	unfinished bool
 }
 
 func compare(s, base sample, metric string) comparison {
@@ -58,14 +60,15 @@ func compare(s, base sample, metric string) comparison {
 	}
 	ratio := s.median() / base.median()
 	better := ratio > 1 == higherIsBetter[metric]
-	unearned := better && s.missed > base.missed // a loss always counts
+	unearned := better && (s.missed > base.missed || s.unfinished) // a loss always counts
+	c := comparison{behind, ratio, s.unfinished || base.unfinished}
 	switch {
 	case !s.differsFrom(base), unearned:
-		return comparison{undecided, ratio}
+		c.verdict = undecided
 	case better:
-		return comparison{ahead, ratio}
+		c.verdict = ahead
 	}
-	return comparison{behind, ratio}
+	return c
 }
 
 // alwaysWorse holds for every clear loss, and also if the ranges are apart but too wide for a verdict.
@@ -92,6 +95,9 @@ func (c comparison) String() string {
 		text = ">100"
 	case c.ratio >= 10:
 		text = fmt.Sprintf("%.0f", c.ratio)
+	}
+	if c.unfinished {
+		text += unfinishedMark
 	}
 	if c.verdict == behind {
 		return "**" + text + "**"
@@ -199,7 +205,7 @@ func (p *page) Table(name string) string {
 			lines, w.title = append(lines, "|"+strings.Join(cells, "|")+"|"), ""
 		}
 	}
-	return strings.Join(lines, "\n")
+	return strings.Join(lines, "\n") + p.OtherOrigins(name)
 }
 
 var metricWords = map[string]string{"MB/s": "throughput", "k records/s": "throughput", "CPU s/GB": "CPU per byte"}

@@ -51,6 +51,8 @@ func volumeBytes(rows []row) int64 {
 			written = limit * (w.WarmUp.Duration + w.Duration.Duration + neighborMargin).Seconds()
 		case longRun: // a partition also has an active segment and a spare one
 			written = min(written, cmp.Or(3*float64(w.RetentionBytes), written))
+		case compaction: // a broker may keep the old segments until it has written the new ones
+			written += float64(w.PrefillBytes)
 		case embeddedStore:
 			written += storeVolumeBytes
 		}
