@@ -82,6 +82,8 @@ type DiskStatus struct {
 	SaturatedFor time.Duration
 	// WriteCapacity is the bytes a second that the device wrote when it was last saturated, or 0.
 	WriteCapacity int64
+	// WaitedFor is the total time in which appends waited in the disk's scheduler because the device was busy.
+	WaitedFor time.Duration
 }
 
 // volume is one disk: a directory with its own shards, journals, checkpoints and placement table.

@@ -37,8 +37,8 @@ type admission struct {
 
 // sharedDevice is the policy's view of a disk, for all of its shards.
 type sharedDevice struct {
-	probeAt   atomic.Int64                                        // when the next probe is due
-	published struct{ load, capacity, saturatedFor atomic.Int64 } // see DiskStatus
+	probeAt   atomic.Int64                                                   // when the next probe is due
+	published struct{ load, capacity, saturatedFor, waitedFor atomic.Int64 } // see DiskStatus
 
 	sync.Mutex
 	writepolicy.Device
@@ -48,6 +48,7 @@ type sharedDevice struct {
 
 func (d *sharedDevice) describe(status *DiskStatus) {
 	status.WriteCapacity, status.SaturatedFor = d.published.capacity.Load(), time.Duration(d.published.saturatedFor.Load())
+	status.WaitedFor = time.Duration(d.published.waitedFor.Load())
 	if status.Err == nil {
 		status.WriteLoad = int(d.published.load.Load())
 	}
@@ -90,6 +91,9 @@ func (w *writeQueue) report(s *shard) {
 		p.load.Store(int64(d.Load))
 		p.capacity.Store(int64(d.Capacity))
 		p.saturatedFor.Store(int64(d.SaturatedFor))
+	}
+	if p := &d.published; p.waitedFor.Load() != int64(d.WaitedFor) {
+		p.waitedFor.Store(int64(d.WaitedFor))
 	}
 	changed := d.Load != d.logged
 	logs := changed && s.now >= d.logAgain

@@ -24,6 +24,7 @@ func (l Load) String() string { return [...]string{"spare", "rationed", "saturat
 type Limits struct {
 	Load         Load
 	SaturatedFor time.Duration // in all
+	WaitedFor    time.Duration // total time in which writes waited for the device
 	Capacity     float64       // bytes written a second when it was last saturated, or 0
 
 	budget     float64 // bytes a second up to which second copies are written
@@ -104,6 +105,7 @@ func (d *Device) endPeriod(now time.Duration) {
 		most.written, most.busy = max(most.written, s.written), max(most.busy, s.busy)
 	}
 	clear(d.shards)
+	d.WaitedFor += min(most.busy, length)
 	busy := most.busy > length/2
 	if heavyLogsWait := busy && sum.appended < sum.written/lightShare; !heavyLogsWait { // or the light ones would be the whole load
 		for i := range d.weights {
