@@ -42,6 +42,7 @@ var diskMetrics = []struct {
 	{diskDescription("write_load", "0: the device has bandwidth to spare; 1: batches bypass the journal so that it keeps up; 2: it is saturated, and heavy producers wait."), gauge, func(d *diskSample) float64 { return float64(d.WriteLoad) }},
 	{diskDescription("write_capacity_bytes_per_second", "Estimated write bandwidth of the device, from its last saturation; 0 if there was none."), gauge, func(d *diskSample) float64 { return float64(d.WriteCapacity) }},
 	{diskDescription("saturated_seconds_total", "Time in which the device was saturated."), counter, func(d *diskSample) float64 { return d.SaturatedFor.Seconds() }},
+	{diskDescription("waited_seconds_total", "Time in which client requests waited for the device because it was busy. From a rate of 0.5, the disk is likely the limit."), counter, func(d *diskSample) float64 { return d.WaitedFor.Seconds() }},
 	{diskDescription("cold_read_bytes_total", "Bytes served from the disk rather than from memory."), counter, func(d *diskSample) float64 { return float64(d.shards.ColdReadBytes) }},
 	{diskDescription("read_errors_total", "Failed reads of the disk."), counter, func(d *diskSample) float64 { return float64(d.shards.ReadErrors) }},
 	{diskDescription("oldest_operation_seconds", "Age of the disk's oldest in-flight operation."), gauge, func(d *diskSample) float64 { return d.Pending.Seconds() }},

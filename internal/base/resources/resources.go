@@ -17,6 +17,8 @@ type Reading struct {
 	Threads map[string]float64 `json:"threads,omitempty"`
 	// Saturated has the seconds for which each of a broker's disks was saturated.
 	Saturated []float64 `json:"saturated,omitempty"`
+	// Waited has the seconds in which work waited for each of a broker's disks. Brokers before 0.8.0 omit it.
+	Waited []float64 `json:"waited,omitempty"`
 }
 
 // Use is what a process and its host did during Seconds.
@@ -31,6 +33,8 @@ type Use struct {
 	Storage Storage  `json:"storage,omitzero"`
 	// SaturatedSeconds is the longest time for which one of a broker's disks was saturated.
 	SaturatedSeconds float64 `json:"saturated_seconds,omitempty"`
+	// DiskWaitSeconds is the longest time in which work waited for one of a broker's disks, or nil if it is not reported.
+	DiskWaitSeconds *float64 `json:"disk_wait_seconds,omitempty"`
 }
 
 // CPU is the processor time of a process.
@@ -101,8 +105,9 @@ func (r Reading) Since(before Reading) (use Use, ok bool) {
 	p, q := r.Produce, before.Produce
 	use = Use{Host: r.Host, Seconds: r.Seconds - before.Seconds, CPU: r.cpuSince(before), Storage: r.Storage.since(before.Storage),
 		Produce: Produce{p.Requests - q.Requests, p.Seconds - q.Seconds, p.StorageSeconds - q.StorageSeconds, p.ReplicationSeconds - q.ReplicationSeconds}}
-	for i := range min(len(r.Saturated), len(before.Saturated)) {
-		use.SaturatedSeconds = max(use.SaturatedSeconds, r.Saturated[i]-before.Saturated[i])
+	use.SaturatedSeconds = largestIncrease(before.Saturated, r.Saturated)
+	if len(r.Waited) > 0 {
+		use.DiskWaitSeconds = new(largestIncrease(before.Waited, r.Waited))
 	}
 	for _, d := range r.Devices {
 		if i := slices.IndexFunc(before.Devices, func(b Device) bool { return b.Name == d.Name }); i >= 0 {
@@ -118,6 +123,14 @@ func (r Reading) Since(before Reading) (use Use, ok bool) {
 		}
 	}
 	return use, true
+}
+
+// largestIncrease compares two readings of one counter for each disk.
+func largestIncrease(before, after []float64) (largest float64) {
+	for i := range min(len(before), len(after)) {
+		largest = max(largest, after[i]-before[i])
+	}
+	return largest
 }
 
 func (c Cap) sameLimit(other Cap) bool {

@@ -68,11 +68,15 @@ func TestReadBothCgroupVersions(t *testing.T) {
 }
 
 func TestSinceOmitsWhatChanged(t *testing.T) {
-	before := Reading{Use{Seconds: 1, Caps: []Cap{{DiskBytes, "a", 10, 5}, {DiskBytes, "b", 10, 5}}}, 1, map[string]float64{"1": 9, "2": 1}, []float64{7, 0}}
-	now := Reading{Use{Seconds: 4, Caps: []Cap{{DiskBytes, "a", 10, 25}, {DiskBytes, "b", 20, 25}}}, 1, map[string]float64{"1": 10, "2": 3}, []float64{8, 2}}
+	before := Reading{Use{Seconds: 1, Caps: []Cap{{DiskBytes, "a", 10, 5}, {DiskBytes, "b", 10, 5}}}, 1, map[string]float64{"1": 9, "2": 1}, []float64{7, 0}, nil}
+	now := Reading{Use{Seconds: 4, Caps: []Cap{{DiskBytes, "a", 10, 25}, {DiskBytes, "b", 20, 25}}}, 1, map[string]float64{"1": 10, "2": 3}, []float64{8, 2}, nil}
 	want := Use{Seconds: 3, SaturatedSeconds: 2, CPU: CPU{BusiestThreadSeconds: 2}, Caps: []Cap{{DiskBytes, "a", 10, 20}}}
 	if got, ok := now.Since(before); !ok || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v", got)
+	}
+	before.Waited, now.Waited = []float64{9, 1}, []float64{10, 3.5}
+	if got, _ := now.Since(before); got.DiskWaitSeconds == nil || *got.DiskWaitSeconds != 2.5 {
+		t.Errorf("the longest wait for a disk is %v, want 2.5 s", got.DiskWaitSeconds)
 	}
 	now.Process++
 	if _, ok := now.Since(before); ok {
