@@ -153,16 +153,9 @@ func (f facts) otherProducers() perf.Conditions {
 			chart.Number(requests), chart.Number(float64(f.sent.Batches))), allResources...)
 }
 
-// diskSaturated names the broker whose disk was saturated for longest.
 func (f facts) diskSaturated() perf.Conditions {
-	const shareMin = 0.1
-	name, share := "", 0.0
-	for _, b := range f.Brokers {
-		if s := quotient(b.SaturatedSeconds, b.Seconds); s > share {
-			name, share = b.Name, min(s, 1)
-		}
-	}
-	return conditionIf(share >= shareMin, DiskSaturated, fmt.Sprintf("a disk of %s was saturated for %.0f %% of the run, so the latency includes its queue", name, 100*share))
+	description, saturated := f.DiskSaturation()
+	return conditionIf(saturated, DiskSaturated, description+", so the latency includes its queue")
 }
 
 // lateResponses explains a percentile that no progress line can have shown.

@@ -120,7 +120,7 @@ func (r Result) Unreachable() bool {
 
 // amend replaces advice that assumes healthy brokers.
 func (r Result) amend(v RunVerdict) RunVerdict {
-	blamesDepth := v.Limit == LimitInFlight || v.Limit == LimitUnknown && v.Next != nextForEitherDiskLimit
+	blamesDepth := v.Limit == LimitInFlight || v.Limit == LimitUnknown
 	switch pause := r.longestPause(); {
 	case r.Ending != nil:
 		v.Evidence, v.Next = []string{r.Error}, r.Ending.Next

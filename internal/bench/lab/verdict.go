@@ -24,6 +24,8 @@ const (
 	LimitGenerator      Limit = "generator"
 	LimitInFlight       Limit = "in-flight"
 	LimitUnknown        Limit = "unknown"
+	// LimitDisk is a disk that ran out of either bytes or operations.
+	LimitDisk Limit = "disk"
 )
 
 // RunVerdict is the conclusion from one run.

@@ -18,6 +18,7 @@ func (r Result) survey() []string {
 	e := r.Evidence
 	tightest, _ := e.tightestCap()
 	lines := slices.Concat(tightest.evidence, e.describeBusiest(), highest(e.Brokers, Witness.requestSeconds).describeRequests(),
+		highest(e.Brokers, Witness.diskWaitShare).describeDiskWait(),
 		highest(e.Brokers, func(w Witness) float64 { return w.busiestDevice().BusySeconds }).describeDevice(),
 		highest(e.Generators, func(w Witness) float64 { return w.SendQueues.WaitSeconds }).describeQueues())
 	if late, all := r.Lateness, r.Produce.Latency; late != nil && all != nil && 2*late.P99 > all.P99 {
@@ -78,6 +79,14 @@ func (w Witness) describeRequests() []string {
 		line += fmt.Sprintf(" and %s waiting for followers", asPercent(share))
 	}
 	return []string{line}
+}
+
+func (w Witness) describeDiskWait() []string {
+	share := w.diskWaitShare()
+	if share < 0.01 {
+		return nil
+	}
+	return []string{fmt.Sprintf("%s: work waited for a disk during %s of the run", w.Name, asPercent(share))}
 }
 
 func (w Witness) describeDevice() []string {

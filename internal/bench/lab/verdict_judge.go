@@ -1,7 +1,7 @@
 package lab
 
 // The limit of a run is found by rules in order of their certainty, and the first that applies decides: a published
-// limit that was reached, a process without CPU to spare, a queue before the network, a queue before a disk, and a
+// limit that was reached, a process without CPU to spare, a queue before the network, a saturated disk, and a
 // window that a round trip exhausts. A rule may also decide that the evidence is ambiguous.
 
 import (
@@ -21,17 +21,15 @@ const (
 	disprovedShare = 1.25
 	// evidenceSecondsMin spans enough clock ticks and throttling periods for shares to mean something.
 	evidenceSecondsMin = 0.9
-	// A device that works in parallel is always busy long before its limit. A queue before it also needs this many
-	// requests that wait this long.
-	queuedRequestsMin, queuedSecondsMin = 4, 0.01
-	// Between these sizes, a volume may run out of either bytes or operations.
-	smallOperationBytes, largeOperationBytes = 16 << 10, 128 << 10
+	// unqueuedSecondsMax is the longest mean request that counts as a round trip without a queue.
+	unqueuedSecondsMax = 0.01
 	// linkWaitSecondsMin is more than scheduling adds to a send queue.
 	linkWaitSecondsMin = 0.002
 )
 
 var nextSteps = map[Limit]string{
 	LimitOfferedRate:    "Find the highest sustained rate with --rate max.",
+	LimitDisk:           nextForEitherDiskLimit,
 	LimitDiskBytes:      "Use a volume with more throughput, add disks or brokers, or compress (--set compression=lz4).",
 	LimitDiskOperations: "Use a volume with more operations per second, or send larger batches to fewer partitions.",
 	LimitLink:           "Use a faster link, spread the load over more hosts, or compress (--set compression=lz4).",
@@ -41,14 +39,14 @@ var nextSteps = map[Limit]string{
 	LimitUnknown:        "Double --set depth=N. If the rate rises, too little was in flight; if not, see `ringlog stalls`.",
 }
 
-// nextForEitherDiskLimit is all that tells this case of LimitUnknown from the others in a stored report.
+// nextForEitherDiskLimit also identifies LimitDisk in reports before 0.8.0, which have LimitUnknown instead.
 const nextForEitherDiskLimit = "The disk was the limit, by either bytes or operations. Compare both rates with the volume's specification."
 
 // DiskLimited reports whether the verdict found the disk to be the limit. Only then do the run's disk bytes and
 // operations per record byte hold at saturation: while a disk has room, the engine spends both on lower latency.
 func (r Result) DiskLimited() bool {
 	v := r.Verdict
-	return v != nil && (v.Limit == LimitDiskBytes || v.Limit == LimitDiskOperations || v.Next == nextForEitherDiskLimit)
+	return v != nil && (v.Limit == LimitDisk || v.Limit == LimitDiskBytes || v.Limit == LimitDiskOperations || v.Next == nextForEitherDiskLimit)
 }
 
 // finding is the decision of a rule. An empty next stands for the limit's usual next step.
@@ -99,10 +97,12 @@ func (r Result) findLimit() *finding {
 		return &finding{LimitUnknown, []string{"resource use was observed for less than a second"}, "Raise --duration."}
 	}
 	e := r.Evidence
-	f := cmp.Or(e.reachedCap(), e.exhaustedCPU(), r.slowReaders(), e.linkQueue(), e.diskQueue(), r.crowdedCores(), r.exhaustedWindow())
+	f := cmp.Or(e.reachedCap(), e.exhaustedCPU(), r.linkQueue(), r.diskLimit(), r.slowReaders(), r.crowdedCores(), r.exhaustedWindow())
 	switch {
 	case f != nil:
 		return f
+	case slices.ContainsFunc(e.Brokers, Witness.queuesForStorage):
+		return &finding{LimitUnknown, r.survey(), "Requests waited for storage. Look for an I/O limit on the container, and see `ringlog stalls`."}
 	case !e.hasAllBrokers():
 		return &finding{LimitUnknown, r.survey(), "Watch the brokers' CPUs and disks during a run, and try twice the --set depth=N."}
 	}
@@ -197,9 +197,13 @@ func (r Result) consumersBehind() bool {
 	return r.CarriedRate() < keepsUpShare*r.Produce.RecordsPerSecond
 }
 
+func (r Result) consumersSetRate() bool {
+	return r.Workload.Producers == 0 || r.consumersBehind() || r.backlogRemains()
+}
+
 // slowReaders ends the search if the producers were not the slow side, because the later rules are about them.
 func (r Result) slowReaders() *finding {
-	if r.Workload.Producers > 0 && !r.consumersBehind() && !r.backlogRemains() {
+	if !r.consumersSetRate() {
 		return nil
 	}
 	return &finding{LimitUnknown, r.survey(), "The consumers set the rate. Raise --set consumers=N, and check the link from the brokers."}
@@ -208,7 +212,12 @@ func (r Result) slowReaders() *finding {
 // requestSeconds is the mean time of a produce request in a broker.
 func (w Witness) requestSeconds() float64 { return quotient(w.Produce.Seconds, w.Produce.Requests) }
 
-func (e Evidence) linkQueue() *finding {
+// linkQueue sees only the link from the producers.
+func (r Result) linkQueue() *finding {
+	if r.consumersSetRate() {
+		return nil
+	}
+	e := r.Evidence
 	slowest := highest(e.Brokers, Witness.requestSeconds)
 	for _, g := range e.Generators {
 		q := g.SendQueues
@@ -220,46 +229,13 @@ func (e Evidence) linkQueue() *finding {
 	return nil
 }
 
-func (w Witness) busiestDevice() resources.Device {
-	return highest(w.Devices, func(d resources.Device) float64 { return d.BusySeconds })
-}
-
-func operationBytes(d resources.Device) float64 {
-	return quotient(d.ReadBytes+d.WriteBytes, d.ReadOperations+d.WriteOperations)
-}
-
-// diskQueue is for disks that publish no limit, such as cloud volumes.
-func (e Evidence) diskQueue() *finding {
-	b := highest(e.Brokers, func(w Witness) float64 { return w.Produce.StorageSeconds })
-	p, d := b.Produce, b.busiestDevice()
-	queued := b.rate(p.StorageSeconds) >= queuedRequestsMin && quotient(p.StorageSeconds, p.Requests) >= queuedSecondsMin
-	if !queued || p.StorageSeconds < dominantShare*p.Seconds || b.crowded() {
-		return nil
-	}
-	f := &finding{limit: LimitUnknown, evidence: append(b.describeRequests(), b.describeDevice()...)}
-	switch size := operationBytes(d); {
-	case b.rate(d.BusySeconds) < saturatedShare:
-		f.next = "Requests waited for storage, but no device was seen to be saturated. Look for an I/O limit on the container, and see `ringlog stalls`."
-		return f
-	case size >= largeOperationBytes:
-		f.limit = LimitDiskBytes
-	case size > 0 && size <= smallOperationBytes:
-		f.limit = LimitDiskOperations
-	default:
-		f.next = nextForEitherDiskLimit
-		return f
-	}
-	f.evidence = append(f.evidence, "no published limit was reached; bytes or operations is inferred from the operation size")
-	return f
-}
-
 // exhaustedWindow applies Little's law: the rate times an unqueued round trip is most of what the producers may have in flight.
 func (r Result) exhaustedWindow() *finding {
 	e := r.Evidence
 	var requests, seconds float64
 	for _, b := range e.Brokers {
 		mayQueue := b.rate(b.busiestDevice().BusySeconds) >= saturatedShare && b.rate(b.Produce.Seconds) >= queuedRequestsMin
-		if mayQueue || b.requestSeconds() >= queuedSecondsMin {
+		if mayQueue || b.requestSeconds() >= unqueuedSecondsMax {
 			return nil
 		}
 		requests, seconds = requests+b.Produce.Requests, seconds+b.Produce.Seconds

@@ -12,7 +12,7 @@ import (
 var limitPhrases = map[Limit]string{
 	LimitOfferedRate: "the offered rate", LimitDiskBytes: "disk bytes", LimitDiskOperations: "disk operations", LimitLink: "the link",
 	LimitBrokerCPU: "broker CPU", LimitGenerator: "the generator", LimitInFlight: "too little in flight", LimitUnknown: "cannot tell",
-	LimitP99Bound: "the p99 bound",
+	LimitP99Bound: "the p99 bound", LimitDisk: "the disk",
 }
 
 // Phrase is the limit in words.

@@ -47,3 +47,15 @@ func TestLimitComesFromTheLowestMiss(t *testing.T) {
 		}
 	}
 }
+
+func TestUnexplainedMissTakesTheLimitOfASimilarRun(t *testing.T) {
+	for throughput, want := range map[float64]lab.Limit{62: lab.LimitDisk, 600: lab.LimitUnknown} {
+		best := lab.Result{Workload: lab.Workload{Rate: 58}, Verdict: &lab.RunVerdict{Limit: lab.LimitOfferedRate}}
+		narrowMiss := lab.Result{Workload: lab.Workload{Rate: 60}, Verdict: &lab.RunVerdict{Limit: lab.LimitUnknown}}
+		unpaced := lab.Result{Verdict: &lab.RunVerdict{Limit: lab.LimitDisk}}
+		unpaced.Produce.RecordsPerSecond = throughput
+		if got := limiting(best, lab.Runs{unpaced, best, narrowMiss}).Limit; got != want {
+			t.Errorf("unpaced run at %g records/s: limit %s, want %s", throughput, got, want)
+		}
+	}
+}

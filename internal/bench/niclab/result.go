@@ -169,17 +169,25 @@ func meanWriteBytes(runs lab.Runs) float64 {
 	return float64(bytes) / float64(max(1, operations))
 }
 
-// limiting returns the verdict of the best run. If only its offered rate limited that run, it returns the
-// verdict of the run that missed the lowest rate.
+// sameLimitRatio bounds how much faster than the lowest missed rate a run may be, and still explain that miss.
+const sameLimitRatio = 1.25
+
+// limiting returns the verdict of the best run. If only its offered rate limited that run, it returns the verdict of
+// the run that missed the lowest rate. A narrow miss may leave no evidence, so a run with more load and a similar
+// throughput can name the limit instead.
 func limiting(best lab.Result, runs lab.Runs) lab.RunVerdict {
 	atLimit := func(run lab.Result) bool { return run.Verdict != nil && run.Verdict.Limit != lab.LimitOfferedRate }
 	offered := func(run lab.Result) float64 { return cmp.Or(run.Workload.Rate, math.Inf(1)) }
-	if !atLimit(best) {
-		for _, run := range runs {
-			if atLimit(run) && (!atLimit(best) || offered(run) < offered(best)) {
-				best = run
-			}
+	missed := runs.Filter(atLimit)
+	if atLimit(best) || len(missed) == 0 {
+		return *cmp.Or(best.Verdict, &lab.RunVerdict{Limit: lab.LimitUnknown})
+	}
+	slices.SortStableFunc(missed, func(a, b lab.Result) int { return cmp.Compare(offered(a), offered(b)) })
+	for _, run := range missed {
+		similar := run.Produce.RecordsPerSecond <= sameLimitRatio*offered(missed[0])
+		if similar && run.Verdict.Limit != lab.LimitUnknown {
+			return *run.Verdict
 		}
 	}
-	return *cmp.Or(best.Verdict, &lab.RunVerdict{Limit: lab.LimitUnknown})
+	return *missed[0].Verdict
 }

@@ -9,11 +9,8 @@ import (
 	"strings"
 )
 
-// A resource is saturated from this use on. A closed loop leaves even its bottleneck idle now and then.
-const (
-	cpuSaturated  = 0.85
-	diskSaturated = 0.9
-)
+// A CPU is saturated from this use on. A closed loop leaves even its bottleneck idle now and then.
+const cpuSaturated = 0.85
 
 // The values of Limit.Stage.
 const (
@@ -73,8 +70,8 @@ func (t Trial) busiest() (stages, locks map[string]float64) {
 	return stages, locks
 }
 
-// limit judges one trial. diskRateBest is the highest median of any shard count.
-func (t Trial) limit(m machine, stages []Stage, diskRateBest float64) Limit {
+// limit judges one trial.
+func (t Trial) limit(m machine, stages []Stage) Limit {
 	w := t.Run.Workload
 	goroutines, locks := t.busiest()
 	stage, use := largest(goroutines)
@@ -84,6 +81,7 @@ func (t Trial) limit(m machine, stages []Stage, diskRateBest float64) Limit {
 	cpu := fmt.Sprintf("of %g cores, brokers used %.2f, the generator %.2f and other processes %.2f", m.usable, brokers, generator, others)
 	goroutine := fmt.Sprintf("the busiest goroutine (%s) used %.0f %% of a core", stage, 100*use)
 	disk := fmt.Sprintf("the device was busy %.0f %% of the time at %.0f MB/s", 100*t.DiskBusy, t.diskRate())
+	diskWait, diskSaturated := t.Run.Evidence.DiskSaturation()
 	switch {
 	case t.Run.Produce.Records == 0:
 		return Limit{limitUnknown, "no record was acknowledged"}
@@ -101,8 +99,8 @@ func (t Trial) limit(m machine, stages []Stage, diskRateBest float64) Limit {
 		return Limit{limitUnknown, "there are no CPU samples"}
 	case waited >= cpuSaturated:
 		return Limit{limitSerial, fmt.Sprintf("goroutines waited for a mutex in %s %.0f %% of the time", locker, 100*waited)}
-	case t.DiskBusy >= diskSaturated && t.diskRate() >= 0.8*diskRateBest: // a parallel device is always busy long before its limit
-		return Limit{limitDisk, disk + "; a larger depth may get more from it"}
+	case diskSaturated:
+		return Limit{limitDisk, diskWait + "; " + disk}
 	}
 	return Limit{limitUnknown, fmt.Sprintf("nothing was saturated, so try a larger depth: %s; %s; %s", cpu, goroutine, disk)}
 }

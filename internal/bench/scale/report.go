@@ -78,17 +78,16 @@ func newReport(m machine, trials []Trial) Report {
 	for _, t := range trials {
 		byShards[t.Shards] = append(byShards[t.Shards], t)
 	}
-	var diskRateBest float64
 	for _, shards := range slices.Sorted(maps.Keys(byShards)) {
 		p := Point{Shards: shards, Trials: byShards[shards], Stages: stagesOf(byShards[shards])}
 		p.MBPerSecond, p.Efficiency = lab.Median(p.each(Trial.throughput)), lab.Median(p.each(Trial.efficiency))
-		r.Points, diskRateBest = append(r.Points, p), max(diskRateBest, lab.Median(p.each(Trial.diskRate)))
+		r.Points = append(r.Points, p)
 	}
 	r.findSerial()
 	for i, p := range r.Points {
 		var limits []Limit
 		for _, t := range p.Trials {
-			limit := t.limit(m, p.Stages, diskRateBest)
+			limit := t.limit(m, p.Stages)
 			if limit.Stage == limitParallel && r.Serial == nil { // the stage may as well be serial
 				limit.Stage = limitUnknown
 			}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"ringlog/internal/base/resources"
 	"ringlog/internal/bench/lab"
 )
 
@@ -77,7 +78,10 @@ func TestTooLittleEvidenceGivesNoSerialShare(t *testing.T) {
 
 func TestLimit(t *testing.T) {
 	saturate := func(stage string) func(*Trial) {
-		return func(t *Trial) { t.Profiles[0].Stages[stage], t.DiskBusy = Samples{950, 950, 1}, 1 }
+		return func(t *Trial) {
+			t.Profiles[0].Stages[stage] = Samples{950, 950, 1}
+			t.Run.Evidence.Brokers = []lab.Witness{{Use: resources.Use{Seconds: 10, DiskWaitSeconds: new(9.0)}}}
+		}
 	}
 	for i, c := range []struct {
 		want   string
@@ -95,13 +99,13 @@ func TestLimit(t *testing.T) {
 		{limitGenerator, func(t *Trial) { t.Run.Generator.CPUSeconds, t.Run.Workload.Producers = 9, 1 }},
 		{limitGenerator, func(t *Trial) { t.Run.Workload.Rate = 100 }},
 		{limitUnknown, func(t *Trial) { t.Run.OtherCPUSeconds = 65 }},
-		{limitUnknown, func(t *Trial) { t.DiskBusy, t.Run.Brokers[0].DiskWriteBytes = 1, 1e9 }},
+		{limitUnknown, func(t *Trial) { t.DiskBusy = 1 }},
 		{limitUnknown, func(t *Trial) { t.DiskBusy, t.Profiles = 1, nil }},
 		{limitUnknown, func(t *Trial) { t.DiskBusy, t.Run.Produce.Records = 1, 0 }},
 	} {
 		trial := trialOf(1, map[string]Samples{shardStage: {300, 300, 1}})
 		c.change(&trial)
-		if got := trial.limit(machine{8, 8}, []Stage{{Name: shardStage}, {Name: loopStage}, {Name: "funnel", Serial: true}}, 200); got.Stage != c.want {
+		if got := trial.limit(machine{8, 8}, []Stage{{Name: shardStage}, {Name: loopStage}, {Name: "funnel", Serial: true}}); got.Stage != c.want {
 			t.Errorf("case %d: %v, want %s", i, got, c.want)
 		}
 	}
