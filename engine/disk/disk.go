@@ -48,6 +48,8 @@ type Kind uint8
 const (
 	// Write stores Buffer at Offset. Done may be less than len(Buffer): the
 	// caller submits the rest again and must not count it as written before.
+	// On Linux, a Write through the page cache also waits for its write-back, so
+	// that it takes the device's time. That does not make it durable.
 	Write Kind = iota + 1
 	// Read fills Buffer from Offset. Done less than len(Buffer) is either the
 	// end of the file or a short read: the caller reads on until Done is 0.

@@ -72,8 +72,9 @@ type Disk struct {
 
 // openFile is one open file. Workers read it and never change it.
 type openFile struct {
-	path string
-	file *os.File
+	path     string
+	file     *os.File
+	buffered *system.BufferedFile // nil with O_DIRECT, and outside Linux
 }
 
 // job is one operation on its way to a worker and back.

@@ -23,21 +23,13 @@ func (d *Disk) run(j *job) {
 	var err error
 	switch op.Kind {
 	case disk.Write:
-		if op.Flags&disk.Durable != 0 {
-			op.Done, err = system.WriteDurably(j.descriptor(), op.Buffer, op.Offset)
-			break
-		}
-		if len(op.More) > 0 {
-			op.Done, err = system.WriteVector(j.descriptor(), append([][]byte{op.Buffer}, op.More...), op.Offset)
-			break
-		}
-		op.Done, err = system.Retry(func() (int, error) { return unix.Pwrite(j.descriptor(), op.Buffer, op.Offset) })
+		op.Done, err = j.write()
 	case disk.Read:
 		// One call and no loop: behind the end of a file whose length is no
 		// multiple of a block the next offset would break the alignment rule.
 		op.Done, err = system.Retry(func() (int, error) { return unix.Pread(j.descriptor(), op.Buffer, op.Offset) })
 	case disk.Flush:
-		err = system.Flush(j.descriptor())
+		err = j.flush()
 	case disk.SyncFilesystem:
 		err = system.SyncFilesystem(d.root, j.descriptor())
 	case disk.Preallocate:
@@ -79,6 +71,20 @@ func (d *Disk) run(j *job) {
 // descriptor is the target's; the job keeps its file alive.
 func (j *job) descriptor() int { return int(j.target.file.Fd()) }
 
+func (j *job) write() (int, error) {
+	if buffered := j.target.buffered; buffered != nil {
+		return buffered.Write(j.op)
+	}
+	return system.Write(j.descriptor(), j.op)
+}
+
+func (j *job) flush() error {
+	if buffered := j.target.buffered; buffered != nil {
+		defer buffered.BeginFsync().End()
+	}
+	return system.Flush(j.descriptor())
+}
+
 // open opens op.Path below the root, past the page cache where that is taken.
 func (d *Disk) open(op *disk.Operation) (*openFile, error) {
 	flags := os.O_RDWR
@@ -96,12 +102,14 @@ func (d *Disk) open(op *disk.Operation) (*openFile, error) {
 	}
 	var file *os.File
 	var err error
-	if d.info.Direct {
+	direct := d.info.Direct
+	if direct {
 		file, err = d.root.OpenFile(op.Path, flags|system.DirectFlag, 0o644)
 		if errors.Is(err, syscall.EINVAL) {
 			// A file system mounted below the root may refuse what the root's takes.
 			// open(2): O_EXCL with O_CREAT may have made the file before the refusal.
 			file, err = d.root.OpenFile(op.Path, flags&^os.O_EXCL, 0o644)
+			direct = false
 		}
 	} else {
 		file, err = d.root.OpenFile(op.Path, flags, 0o644)
@@ -118,7 +126,11 @@ func (d *Disk) open(op *disk.Operation) (*openFile, error) {
 		return nil, err
 	}
 	op.Length = information.Size()
-	return &openFile{path: op.Path, file: file}, nil
+	opened := &openFile{path: op.Path, file: file}
+	if !direct {
+		opened.buffered = system.NewBufferedFile(int(file.Fd()))
+	}
+	return opened, nil
 }
 
 // unlink removes name; os.Root.Remove would take a file and a directory alike,

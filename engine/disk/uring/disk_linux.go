@@ -54,8 +54,9 @@ type Disk struct {
 
 // openFile is one open file.
 type openFile struct {
-	path string
-	fd   int
+	path     string
+	fd       int
+	buffered *system.BufferedFile // nil with O_DIRECT
 	// mapped says that the file system has in memory where the file's blocks are, as far as can be told: the first read of a
 	// file finds out, and the thread that submits that read would wait for it.
 	mapped atomic.Bool
@@ -253,7 +254,7 @@ func (d *Disk) breakDown(err error) error {
 func (d *Disk) reap() {
 	d.ring.Reap(d.see)
 	for _, done := range d.helper.take() {
-		d.finish(done.index, 0, done.err)
+		d.finish(done.index, done.bytes, done.err)
 	}
 }
 
@@ -312,6 +313,7 @@ func (d *Disk) finish(index uint32, done int, cause error) {
 		op.Fail(name, cause)
 	}
 	s.closeParents()
+	s.fsync.End()
 	clear(s.vector)
 	*s = slot{vector: s.vector[:0]} // lets the collector have the buffer and the paths
 	d.free = append(d.free, index)

@@ -13,14 +13,19 @@ import (
 // times when nothing of it is in memory, and a start reads those of all logs.
 const listers = 16
 
+// writers is how many writes to buffered files can block at a time. They bypass the ring because such a write
+// is four blocking calls, each of which would be a separate trip through the kernel's workers.
+const writers = workersMin
+
 // helper makes the calls that io_uring has no opcode for, on its own goroutines. syncfs can take seconds, and two at once
 // only slow each other down, so it has one to itself. So has statfs, for which appends wait when they reserve space.
 type helper struct {
 	root  *os.Root
 	waker *waker
 	// Each is as long as there are slots, so that handing over never blocks.
-	syncs, space, others chan helperJob
-	ended                sync.WaitGroup
+	syncs, space, writes, others chan helperJob
+	startWriters                 sync.Once // most disks have no buffered file
+	ended                        sync.WaitGroup
 
 	finished struct {
 		sync.Mutex
@@ -31,15 +36,18 @@ type helper struct {
 
 // helperJob is one operation on its way to the helper and back.
 type helperJob struct {
-	index uint32 // of its slot
-	op    *disk.Operation
-	fd    int // of its File
-	err   error
+	index    uint32 // of its slot
+	op       *disk.Operation
+	fd       int                  // of its File
+	buffered *system.BufferedFile // of the File of a Write
+	bytes    int                  // that a Write moved
+	err      error
 }
 
 // newHelper starts a helper for a Disk with slots slots.
 func newHelper(root *os.Root, slots int, w *waker) *helper {
 	h := &helper{root: root, waker: w, syncs: make(chan helperJob, slots), space: make(chan helperJob, slots), others: make(chan helperJob, slots)}
+	h.writes = make(chan helperJob, slots)
 	h.ended.Go(func() { h.work(h.syncs) })
 	h.ended.Go(func() { h.work(h.space) })
 	for range listers {
@@ -52,6 +60,7 @@ func newHelper(root *os.Root, slots int, w *waker) *helper {
 func (h *helper) close() {
 	close(h.syncs)
 	close(h.space)
+	close(h.writes)
 	close(h.others)
 	h.ended.Wait()
 }
@@ -72,6 +81,13 @@ func (h *helper) give(job helperJob) {
 		h.syncs <- job
 	case disk.FreeSpace:
 		h.space <- job
+	case disk.Write:
+		h.startWriters.Do(func() {
+			for range writers {
+				h.ended.Go(func() { h.work(h.writes) })
+			}
+		})
+		h.writes <- job
 	default:
 		h.others <- job
 	}
@@ -79,7 +95,7 @@ func (h *helper) give(job helperJob) {
 
 func (h *helper) work(jobs <-chan helperJob) {
 	for job := range jobs {
-		if err := h.run(job); err != nil {
+		if err := h.run(&job); err != nil {
 			job.err = system.Cause(err)
 		}
 		h.finished.Lock()
@@ -90,9 +106,12 @@ func (h *helper) work(jobs <-chan helperJob) {
 	}
 }
 
-func (h *helper) run(job helperJob) (err error) {
+func (h *helper) run(job *helperJob) (err error) {
 	op := job.op
 	switch op.Kind {
+	case disk.Write:
+		job.bytes, err = job.buffered.Write(op)
+		return err
 	case disk.SyncFilesystem:
 		return system.SyncFilesystem(h.root, job.fd)
 	case disk.Preallocate:

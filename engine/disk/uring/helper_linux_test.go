@@ -9,6 +9,8 @@ import (
 func TestNothingQueuesWithSyncfsOrStatfs(t *testing.T) {
 	const slots = 64
 	h := &helper{syncs: make(chan helperJob, slots), space: make(chan helperJob, slots), others: make(chan helperJob, slots)}
+	h.writes = make(chan helperJob, slots)
+	h.startWriters.Do(func() {}) // the jobs stay in their queues
 	for kind := disk.Write; kind <= disk.Unmap; kind++ {
 		h.give(helperJob{op: &disk.Operation{Kind: kind}})
 	}

@@ -45,7 +45,8 @@ type slot struct {
 	path      []byte
 	newPath   []byte
 	how       unix.OpenHow
-	vector    []unix.Iovec // of a Write with More
+	vector    []unix.Iovec       // of a Write with More
+	fsync     *system.SmallFsync // of a Flush of a buffered file, or nil
 }
 
 func iovec(b []byte) unix.Iovec {
@@ -70,6 +71,17 @@ func (d *Disk) begin(s *slot) {
 	switch op.Kind {
 	case disk.SyncFilesystem, disk.ReadDirectory, disk.Exchange, disk.FreeSpace, disk.Shrink, disk.ZeroRange, disk.Map, disk.Prefault, disk.Unmap:
 		d.giveToHelper(s)
+	case disk.Flush:
+		if s.target.buffered != nil {
+			s.fsync = s.target.buffered.BeginFsync()
+		}
+		d.act(s)
+	case disk.Write:
+		if s.target.buffered != nil {
+			d.giveToHelper(s)
+			return
+		}
+		d.act(s)
 	case disk.Rename, disk.Unlink, disk.MakeDirectory, disk.RemoveDirectory:
 		// Their opcodes follow symbolic links in the directories above, so these
 		// are opened first, by openat2, which stays below the root.
@@ -87,7 +99,7 @@ func (d *Disk) begin(s *slot) {
 func (d *Disk) giveToHelper(s *slot) {
 	job := helperJob{index: s.index, op: s.op}
 	if s.target != nil {
-		job.fd = s.target.fd
+		job.fd, job.buffered = s.target.fd, s.target.buffered
 	}
 	d.helper.give(job)
 }
@@ -240,7 +252,7 @@ func (d *Disk) onSuccess(s *slot, result int) {
 		}
 		d.finish(s.index, result, nil)
 	case disk.Open:
-		d.finish(s.index, 0, d.register(s.op, result))
+		d.finish(s.index, 0, d.register(s.op, result, s.how.Flags&system.DirectFlag != 0))
 	case disk.SyncDirectory:
 		s.step, s.parent = syncParent, result
 		d.push(s, s.parent, Entry{Opcode: opFsync})
@@ -300,7 +312,7 @@ func (s *slot) causeOf(cause syscall.Errno) error {
 
 // register gives an opened descriptor its number. fstat of a file that has
 // just been opened finds the inode in memory: it does not block.
-func (d *Disk) register(op *disk.Operation, fd int) error {
+func (d *Disk) register(op *disk.Operation, fd int, direct bool) error {
 	var status unix.Stat_t
 	err := unix.Fstat(fd, &status)
 	if err == nil && status.Mode&unix.S_IFMT == unix.S_IFDIR {
@@ -308,6 +320,9 @@ func (d *Disk) register(op *disk.Operation, fd int) error {
 	}
 	if err == nil {
 		opened := &openFile{path: op.Path, fd: fd}
+		if !direct {
+			opened.buffered = system.NewBufferedFile(fd)
+		}
 		opened.mapped.Store(status.Size <= mappedBytesMax)
 		d.filesMu.Lock()
 		file, ok := d.files.Add(opened)

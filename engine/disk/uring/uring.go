@@ -24,7 +24,8 @@
 //
 // io_uring knows neither syncfs nor getdents: one helper goroutine makes these
 // calls, and those that replace what a file system lacks, and wakes the owner
-// through the ring like everybody else.
+// through the ring like everybody else. The helper also writes to files
+// that are open without O_DIRECT.
 //
 // Sources: io_uring(7), io_uring_setup(2), io_uring_enter(2),
 // io_uring_register(2), openat2(2).

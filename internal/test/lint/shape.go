@@ -11,16 +11,17 @@ import (
 // unsafePackages may import unsafe: they hand addresses to the kernel or keep
 // memory outside the Go heap.
 var unsafePackages = []string{
-	"buffer",                   // off-heap arenas, alignment
-	"engine/disk",              // alignment of what is submitted
-	"engine/disk/uring",        // the shared rings
-	"engine/disk/giouring",     // the same, through the library
-	"internal/base/affinity",   // mbind and prctl
-	"internal/base/stripe",     // the processor's number
-	"internal/test/costtest",   // records that assembly writes
-	"internal/base/zerocopy",   // vmsplice and sendmsg
-	"internal/testkit/seccomp", // the address of a filter
-	"tools/internal/volume",    // FUSE messages, and system calls that must not enter the scheduler
+	"buffer",                      // off-heap arenas, alignment
+	"engine/disk",                 // alignment of what is submitted
+	"engine/disk/uring",           // the shared rings
+	"engine/disk/giouring",        // the same, through the library
+	"engine/disk/internal/system", // a path for openat, without an allocation for each write
+	"internal/base/affinity",      // mbind and prctl
+	"internal/base/stripe",        // the processor's number
+	"internal/test/costtest",      // records that assembly writes
+	"internal/base/zerocopy",      // vmsplice and sendmsg
+	"internal/testkit/seccomp",    // the address of a filter
+	"tools/internal/volume",       // FUSE messages, and system calls that must not enter the scheduler
 }
 
 func checkUnsafe(t *Tree) (findings []Finding) {

@@ -136,6 +136,12 @@ func (f *FileSystem) Fail() {
 	f.limit(512)
 }
 
+// Recover ends Fail without unmounting the file system.
+func (f *FileSystem) Recover() {
+	f.t.Helper()
+	f.limit(0)
+}
+
 // limit shrinks the device, which rejects I/O beyond its end. 0 restores its size.
 func (f *FileSystem) limit(bytes uint64) {
 	f.t.Helper()

@@ -26,6 +26,9 @@ func (f *FileSystem) ReadOnly() {}
 // Fail is never reached.
 func (f *FileSystem) Fail() {}
 
+// Recover is never reached.
+func (f *FileSystem) Recover() {}
+
 // Detach is never reached.
 func (f *FileSystem) Detach() {}
 

@@ -96,6 +96,19 @@ func openParents(root *os.Root, one, two string, use func(one, two int) error) e
 	return use(int(first.Fd()), int(second.Fd()))
 }
 
+// Write performs a disk.Write and returns the number of bytes written.
+func Write(descriptor int, op *disk.Operation) (done int, err error) {
+	switch {
+	case op.Flags&disk.Durable != 0:
+		done, err = WriteDurably(descriptor, op.Buffer, op.Offset)
+	case len(op.More) > 0:
+		done, err = WriteVector(descriptor, append([][]byte{op.Buffer}, op.More...), op.Offset)
+	default:
+		done, err = Retry(func() (int, error) { return unix.Pwrite(descriptor, op.Buffer, op.Offset) })
+	}
+	return max(done, 0), err
+}
+
 // writeZeros is ZeroRange where the file system has no such call. A range that
 // is not in whole blocks cannot go past the page cache and is refused.
 func writeZeros(descriptor int, offset, length int64) error {

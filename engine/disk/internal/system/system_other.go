@@ -27,6 +27,12 @@ func WriteDurably(descriptor int, data []byte, offset int64) (int, error) {
 	return writeAndFlush(descriptor, data, offset)
 }
 
+// NewBufferedFile returns nil, and the caller uses the descriptor as it is: only Linux can write a range back without an fsync.
+func NewBufferedFile(int) *BufferedFile { return nil }
+
+// writeBack is never reached.
+func (*BufferedFile) writeBack(int64, int64) error { return nil }
+
 // WriteVector writes parts one after the other, up to the first short write.
 func WriteVector(descriptor int, parts [][]byte, offset int64) (done int, err error) {
 	for _, part := range parts {
