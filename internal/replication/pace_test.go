@@ -3,6 +3,7 @@ package replication
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -261,5 +262,50 @@ func TestSlowFollowerLeavesOnlyAnISRThatCanSpareIt(t *testing.T) {
 			r.expectSlow(1, 3)
 		}
 		r.expectNoLoss()
+	}
+}
+
+func TestSlowLeaderWaitsUntilItsShardYields(t *testing.T) {
+	r := newPaceRig(t, "2")
+	r.leaderOnly = true
+	r.setLatency(slowLatency, 1)
+	r.load(slowAfter)
+	r.hosts[1].stalled = true // it could still acknowledge what the followers lack
+	r.pass(verdictTime)
+	r.expectLeader(1, 1, 2, 3)
+	r.hosts[1].stalled = false
+	r.expectNoLoss()
+}
+
+func TestSlowLeaderStaysBelowTheFeatureLevel(t *testing.T) {
+	r := &paceRig{rig: newStallRig(t, nil)}
+	r.setLatency(slowLatency, 1)
+	r.load(verdictTime)
+	r.expectLeader(1, 1, 2, 3)
+}
+
+func TestOverloadIsForgottenOnlyIfTheBacklogClearsQuickly(t *testing.T) {
+	const backlog = 4 * time.Second
+	for drain, remembered := range map[time.Duration]bool{backlog / 2: false, backlog / 20: true} {
+		var p pace
+		for now, left := pacePeriod, backlog; left >= 0; now, left = now+pacePeriod, left-drain {
+			p.total, p.count = left, 1
+			p.endPeriod(now)
+		}
+		if (p.worst == backlog) != remembered {
+			t.Errorf("after draining %v a period, the worst time is %v", drain, p.worst)
+		}
+	}
+}
+
+func TestMildlySlowLeaderHandsOverIfItsDiskIsSaturated(t *testing.T) {
+	r := newPaceRig(t, "2")
+	r.hosts[1].health.Saturated = true
+	r.setLatency(mildLatency, 1)
+	for end := r.now + verdictTime; r.now < end; r.pass(20 * time.Millisecond) {
+		r.leader().submit(engine.Append{Batch: plain("k", strings.Repeat("v", 32<<10))})
+	}
+	if r.partition().Leader != 2 {
+		t.Errorf("broker %d leads", r.partition().Leader)
 	}
 }
