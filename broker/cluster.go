@@ -52,8 +52,8 @@ func (b *Broker) startReplication(image *meta.Image) error {
 		Doubted: b.options.Cluster.Doubted, DoubtChanged: b.options.Cluster.DoubtChanged,
 		LeaseValid: b.options.Cluster.LeaseValid, Propose: b.proposeInBackground, ResetState: b.tiers.ResetState, DeleteLimit: b.tiers.DeleteLimit,
 		Disk: func() replication.DiskHealth {
-			m, d := b.node.RealEngine.Metrics(), b.node.RealEngine.Disks()[0]
-			return replication.DiskHealth{Full: m.DiskLow > 0, Stalled: holdsUpReplicas(d), Failed: m.PoisonedShards > 0, Saturated: isSaturated(d)}
+			m := b.node.RealEngine.Metrics()
+			return replication.DiskHealth{Full: m.DiskLow > 0, Stalled: holdsUpReplicas(b.node.RealEngine.Disks()[0]), Failed: m.PoisonedShards > 0}
 		},
 		Disks: diskHealth(b.node.RealEngine.Disks), Repairable: b.repair.Damage.MayReplace, SetAside: b.repair.Salvage.SetAside, Deletable: b.repair.Deletions.Deletable,
 	}, replication.WorkerCount(image, len(b.node.RealEngine.Metrics().Shards)), b.options.Cluster.Dial))
@@ -67,11 +67,6 @@ func (b *Broker) startReplication(image *meta.Image) error {
 // that a new leader would have too, and a failover would drop acks=1 records. Replication compares the replicas instead.
 func holdsUpReplicas(d engine.DiskStatus) bool { return d.Pending >= engine.SlowAfter }
 
-// saturatedLoad is the engine.DiskStatus.WriteLoad of a saturated device.
-const saturatedLoad = 2
-
-func isSaturated(d engine.DiskStatus) bool { return d.WriteLoad >= saturatedLoad }
-
 // diskHealth returns replication.Options.Disks, which is nil for a single disk.
 func diskHealth(disks func() []engine.DiskStatus) func() []replication.DiskHealth {
 	if len(disks()) == 1 {
@@ -79,7 +74,7 @@ func diskHealth(disks func() []engine.DiskStatus) func() []replication.DiskHealt
 	}
 	return func() (health []replication.DiskHealth) {
 		for _, d := range disks() {
-			health = append(health, replication.DiskHealth{Full: d.Full, Stalled: holdsUpReplicas(d), Failed: d.Err != nil, Saturated: isSaturated(d)})
+			health = append(health, replication.DiskHealth{Full: d.Full, Stalled: holdsUpReplicas(d), Failed: d.Err != nil})
 		}
 		return health
 	}

@@ -22,14 +22,6 @@ type DiskHealth struct {
 	// Full: free space is below the minimum. Stalled: an operation has been pending for seconds.
 	// Failed: a shard is poisoned until the next startup.
 	Full, Stalled, Failed bool
-	// Saturated says that writes wait for the device's bandwidth. That is no fault.
-	Saturated bool
-}
-
-// faults returns d without what is no fault.
-func (d DiskHealth) faults() DiskHealth {
-	d.Saturated = false
-	return d
 }
 
 // health is what a partition tracks in order to report its log to the controller.
@@ -57,9 +49,8 @@ func (n *Node) sweep() {
 	} else {
 		disks = []DiskHealth{n.options.Disk()}
 	}
-	changed := !slices.EqualFunc(disks, n.disks, func(a, b DiskHealth) bool { return a.faults() == b.faults() })
-	n.disks = disks
-	if changed {
+	if !slices.Equal(disks, n.disks) {
+		n.disks = disks
 		for _, p := range n.partitions {
 			p.touch()
 		}
@@ -130,7 +121,7 @@ func (p *partition) diagnose() (state meta.LogState, due bool) {
 	incomplete := errors.Is(fault, engine.ErrCorrupt) || errors.Is(fault, engine.ErrUnknownLog)
 	settled := n.now-p.health.since >= faultRetry
 	unopenable := p.log == nil && p.replica.Made && settled && !errors.Is(fault, engine.ErrNewerFormat)
-	broken := incomplete || errors.Is(fault, errMissedTombstones) || errors.Is(fault, engine.ErrUnreadable) || p.disk().faults() == DiskHealth{} && (unopenable || errors.Is(fault, engine.ErrPoisoned))
+	broken := incomplete || errors.Is(fault, errMissedTombstones) || errors.Is(fault, engine.ErrUnreadable) || p.disk() == DiskHealth{} && (unopenable || errors.Is(fault, engine.ErrPoisoned))
 	// A replacement that fails too points to a bad disk, so it is not replaced again at once, except once per startup.
 	mayReplace := p.replica.Previous == (meta.LogID{}) || settled || p.health.found && incomplete && !usable
 	if incomplete && usable && n.options.Repairable != nil {

@@ -29,9 +29,14 @@ type pace struct {
 	// The running sample ends when the replica has stored sampleEnd, which is 0 if none runs.
 	sampleEnd   int64
 	sampleBegan time.Duration
+	fromIdle    bool // the running sample has not followed another one at once
 	// The finished samples of this period.
 	total time.Duration
 	count int
+
+	// unloaded is the shortest sample that began while the replica was idle, or 0 if none has ended.
+	unloaded time.Duration
+	busy     bool // samples ran for most of the last period
 
 	recent time.Duration // the mean of the last period
 	worst  time.Duration // the highest mean of this congestion
@@ -44,13 +49,18 @@ type pace struct {
 
 // sample takes the leader's log end and what the replica has stored.
 func (p *pace) sample(now time.Duration, appended, stored int64) {
-	if p.sampleEnd != 0 && stored >= p.sampleEnd {
-		p.total += now - p.sampleBegan
+	idle := p.sampleEnd == 0
+	if !idle && stored >= p.sampleEnd {
+		took := max(now-p.sampleBegan, 1)
+		if p.fromIdle && (p.unloaded == 0 || took < p.unloaded) {
+			p.unloaded = took
+		}
+		p.total += took
 		p.count++
 		p.sampleEnd = 0
 	}
 	if p.sampleEnd == 0 && stored < appended {
-		p.sampleEnd, p.sampleBegan = appended, now
+		p.sampleEnd, p.sampleBegan, p.fromIdle = appended, now, idle
 	}
 }
 
@@ -64,6 +74,7 @@ func (p *pace) endPeriod(now time.Duration) {
 	default:
 		p.recent = 0
 	}
+	p.busy = max(p.total, p.recent) > pacePeriod/2
 	p.total, p.count = 0, 0
 	if p.recent >= p.worst/2 {
 		p.nearWorstAt = now
@@ -73,6 +84,9 @@ func (p *pace) endPeriod(now time.Duration) {
 		p.worst = p.recent
 	}
 }
+
+// queues reports whether the replica's time is that of a standing queue, rather than its usual latency.
+func (p *pace) queues() bool { return p.busy && p.recent >= slowFactor*p.unloaded }
 
 // compare notes whether the replica was late in the last period, given the worst time of the other replicas.
 func (p *pace) compare(now, late, others time.Duration) {
@@ -121,7 +135,7 @@ func (l *leader) watchPace() {
 func (l *leader) paceIsStale() bool { return l.p.node.now-l.paces.endedAtWall > 2*pacePeriod }
 
 func (l *leader) resetPaces() {
-	l.paces = paceWatch{endedAt: l.p.node.running, endedAtWall: l.p.node.now}
+	l.paces = paceWatch{own: pace{unloaded: l.paces.own.unloaded}, endedAt: l.p.node.running, endedAtWall: l.p.node.now}
 	for _, r := range l.remotes {
 		r.pace = pace{}
 	}
@@ -145,7 +159,7 @@ func (l *leader) comparePaces() {
 			r.pace.worst = r.pace.recent
 		}
 	}
-	own.compare(n.running, l.lateAfter(l.p.disk().Saturated && !l.p.state.Light), l.worstFollowerTime(nil))
+	own.compare(n.running, l.lateAfter(own.queues() && !l.p.state.Light), l.worstFollowerTime(nil))
 	own.outpaced = own.outpaced && len(l.p.meta.ISR) > 1
 	for _, r := range l.remotes {
 		suspect := r.pace.recent >= l.lateAfter(true) && n.gaveWayWithin(r.broker, suspectRemovalTime)

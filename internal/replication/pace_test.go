@@ -3,7 +3,6 @@ package replication
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -219,18 +218,13 @@ func TestLeaderHandsOverWhenOnlyItsFollowersRecoverFromAnOverload(t *testing.T) 
 	r.expectLeader(2, 2, 3)
 }
 
-func TestMildlySlowReplicaStaysUnlessItIsSuspect(t *testing.T) {
+func TestMildlySlowFollowerStaysAndMayLead(t *testing.T) {
 	r := newPaceRig(t, "2")
 	r.setLatency(mildLatency, 3)
 	r.load(verdictTime)
 	if r.expectLeader(1, 1, 2, 3); !r.isReady(3) {
 		t.Error("a distant follower cannot lead")
 	}
-	r.setLatency(0, 3)
-	r.load(2 * pacePeriod)
-	r.setLatency(mildLatency, 1)
-	r.load(verdictTime)
-	r.expectLeader(1, 1, 2, 3)
 }
 
 func TestFormerLeaderThatIsStillSlowDoesNotLeadAgain(t *testing.T) {
@@ -298,14 +292,31 @@ func TestOverloadIsForgottenOnlyIfTheBacklogClearsQuickly(t *testing.T) {
 	}
 }
 
-func TestMildlySlowLeaderHandsOverIfItsDiskIsSaturated(t *testing.T) {
-	r := newPaceRig(t, "2")
-	r.hosts[1].health.Saturated = true
-	r.setLatency(mildLatency, 1)
-	for end := r.now + verdictTime; r.now < end; r.pass(20 * time.Millisecond) {
-		r.leader().submit(engine.Append{Batch: plain("k", strings.Repeat("v", 32<<10))})
-	}
-	if r.partition().Leader != 2 {
-		t.Errorf("broker %d leads", r.partition().Leader)
+func TestMildlySlowLeaderHandsOverOnlyFromAStandingQueue(t *testing.T) {
+	for name, c := range map[string]struct {
+		alwaysSlow, sparse bool
+		leader             int32
+	}{
+		"a queue":           {leader: 2},
+		"its usual latency": {alwaysSlow: true, leader: 1},
+		"mostly idle":       {sparse: true, leader: 1},
+	} {
+		r := newPaceRig(t, "2")
+		r.setLatency(mildLatency, 1)
+		if c.sparse {
+			r.setLatency(110*time.Millisecond, 1)
+		}
+		if c.alwaysSlow {
+			r.hosts[1].node.partitions[0].leader.paces.own.unloaded = 0
+		}
+		for end := r.now + verdictTime; r.now < end; r.pass(20 * time.Millisecond) {
+			r.send()
+			if c.sparse {
+				r.pass(pacePeriod)
+			}
+		}
+		if r.partition().Leader != c.leader {
+			t.Errorf("%s: broker %d leads", name, r.partition().Leader)
+		}
 	}
 }
