@@ -320,3 +320,13 @@ func TestMildlySlowLeaderHandsOverOnlyFromAStandingQueue(t *testing.T) {
 		}
 	}
 }
+
+func TestSlowLeaderIsReportedAfterAFailover(t *testing.T) {
+	r := newPaceRig(t, "2")
+	r.setLatency(2*slowLatency, 1)
+	r.load(3 * pacePeriod)
+	r.hosts[1].health.Stalled = true
+	r.load(pacePeriod)
+	r.expectLeader(2, 2, 3)
+	r.expectSlow(1, 1)
+}

@@ -52,7 +52,7 @@ type partition struct {
 	aloneSince  int32 // see LogSummary.AloneSince
 	// leaderBrokerEpoch is that of the leader's process, as of the last assignment.
 	leaderBrokerEpoch int64
-	// leftAsSlow says that this replica has handed over as a slow leader, and has not been in the ISR since.
+	// leftAsSlow says that this replica has left the ISR as a slow leader, and has not returned.
 	leftAsSlow bool
 
 	rewinding  bool // a truncation or reset is running; the replica neither leads nor copies

@@ -69,7 +69,7 @@ func (p *partition) noteGivingWay(next *meta.Partition) {
 	switch l := p.leader; {
 	case slices.Contains(next.ISR, n.options.NodeID):
 		p.leftAsSlow = false
-	case l != nil && l.proposal != nil && l.proposal.removesLeader:
+	case l != nil && (l.yield.slow || l.paces.own.outpaced): // an operation that takes seconds may cause a failover first
 		p.leftAsSlow = true
 	}
 	leftISR := slices.Contains(next.Replicas, former) && !slices.Contains(next.ISR, former)
