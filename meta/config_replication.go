@@ -13,6 +13,7 @@ var brokerReplicationConfigs = []*ConfigKey{
 		Documentation: "How long acks=all records may wait only for a follower that makes no progress before its leader removes it from the ISR, in milliseconds. " +
 			"At least two replicas and min.insync.replicas remain. " +
 			"A leader or follower that keeps taking this long while the others are much faster also leaves the ISR, if that can spare it. " +
+			"An ISR that spans racks keeps two of them. A leader waits up to five minutes if an in-sync follower has recently given up a leadership. " +
 			"0 turns this off, and is the default if replica.lag.time.max.ms is set."},
 	{Name: "replica.selector.class", Type: ConfigString, Default: rackAwareSelector, check: oneOf(rackAwareSelector, noSelector),
 		Documentation: "By default a consumer that sets client.rack reads from an in-sync replica in that rack. With none it reads from the leader."},

@@ -20,8 +20,10 @@ const (
 	slowAfter  = 5 * time.Second
 	slowFactor = 4
 	// A replica is late if it takes Settings.StallMax. Producers with little in flight never queue that long, so
-	// 1/suspectDivisor of it is enough where the cause is known to be a disk rather than distance.
+	// 1/suspectDivisor of it is enough where the cause is likely to be a disk rather than distance.
 	suspectDivisor = 6
+	// baselineSamples is how many samples make up one mean of a baseline.
+	baselineSamples = 8
 )
 
 // pace is how long one replica takes to store records.
@@ -34,9 +36,8 @@ type pace struct {
 	total time.Duration
 	count int
 
-	// unloaded is the shortest sample that began while the replica was idle, or 0 if none has ended.
-	unloaded time.Duration
-	busy     bool // samples ran for most of the last period
+	unloaded baseline // of the samples that began while the replica was idle
+	busy     bool     // samples ran for most of the last period
 
 	recent time.Duration // the mean of the last period
 	worst  time.Duration // the highest mean of this congestion
@@ -47,13 +48,42 @@ type pace struct {
 	outpacedSince time.Duration
 }
 
+// baseline is the lowest mean of baselineSamples consecutive samples. A single sample can be far too short, because it
+// begins only when the leader sees the append. A period would not do as the group: a busy one may have just one sample.
+type baseline struct {
+	lowest time.Duration // 0 until the first group is complete
+	// The incomplete group.
+	total time.Duration
+	count int
+}
+
+func (b *baseline) add(took time.Duration) {
+	b.total += took
+	b.count++
+	if b.count < baselineSamples {
+		return
+	}
+	if mean := b.total / baselineSamples; b.lowest == 0 || mean < b.lowest {
+		b.lowest = mean
+	}
+	b.total, b.count = 0, 0
+}
+
+// value returns the lowest mean. Until a group is complete, it returns the mean so far, or 0 without samples.
+func (b *baseline) value() time.Duration {
+	if b.lowest == 0 && b.count > 0 {
+		return b.total / time.Duration(b.count)
+	}
+	return b.lowest
+}
+
 // sample takes the leader's log end and what the replica has stored.
 func (p *pace) sample(now time.Duration, appended, stored int64) {
 	idle := p.sampleEnd == 0
 	if !idle && stored >= p.sampleEnd {
 		took := max(now-p.sampleBegan, 1)
-		if p.fromIdle && (p.unloaded == 0 || took < p.unloaded) {
-			p.unloaded = took
+		if p.fromIdle {
+			p.unloaded.add(took)
 		}
 		p.total += took
 		p.count++
@@ -86,7 +116,7 @@ func (p *pace) endPeriod(now time.Duration) {
 }
 
 // queues reports whether the replica's time is that of a standing queue, rather than its usual latency.
-func (p *pace) queues() bool { return p.busy && p.recent >= slowFactor*p.unloaded }
+func (p *pace) queues() bool { return p.busy && p.recent >= slowFactor*p.unloaded.value() }
 
 // compare notes whether the replica was late in the last period, given the worst time of the other replicas.
 func (p *pace) compare(now, late, others time.Duration) {

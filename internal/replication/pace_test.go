@@ -302,12 +302,13 @@ func TestMildlySlowLeaderHandsOverOnlyFromAStandingQueue(t *testing.T) {
 		"mostly idle":       {sparse: true, leader: 1},
 	} {
 		r := newPaceRig(t, "2")
+		r.load(pacePeriod) // gives the leader its baseline
 		r.setLatency(mildLatency, 1)
 		if c.sparse {
 			r.setLatency(110*time.Millisecond, 1)
 		}
 		if c.alwaysSlow {
-			r.hosts[1].node.partitions[0].leader.paces.own.unloaded = 0
+			r.hosts[1].node.partitions[0].leader.paces.own.unloaded = baseline{}
 		}
 		for end := r.now + verdictTime; r.now < end; r.pass(20 * time.Millisecond) {
 			r.send()
@@ -329,4 +330,104 @@ func TestSlowLeaderIsReportedAfterAFailover(t *testing.T) {
 	r.load(pacePeriod)
 	r.expectLeader(2, 2, 3)
 	r.expectSlow(1, 1)
+}
+
+func TestSlowLeaderLeavesTwoReplicasInTheISR(t *testing.T) {
+	r := newPaceRig(t, "1")
+	r.cut(3)
+	r.load(pacePeriod)
+	r.expectLeader(1, 1, 2)
+	r.setLatency(slowLatency, 1)
+	r.load(verdictTime)
+	r.expectLeader(1, 1, 2)
+	r.expectSlow(1, 1)
+}
+
+func TestSlowLeaderLeavesTwoRacksInTheISR(t *testing.T) {
+	for racks, stays := range map[string]bool{"baa": true, "aab": false, "aaa": false} {
+		t.Run(racks, func(t *testing.T) {
+			r := &paceRig{rig: newRackRig(t, racks)}
+			r.commit(meta.RaiseLevel{Level: meta.LevelMax})
+			r.setLatency(slowLatency, 1)
+			r.load(verdictTime)
+			if p := r.partition(); (p.Leader == 1) != stays {
+				t.Errorf("broker %d leads, with the ISR %v", p.Leader, p.ISR)
+			}
+		})
+	}
+}
+
+func TestSecondHandoverWaitsForALimitedTime(t *testing.T) {
+	for name, skipWait := range map[string]func(*leader){
+		"the record expires": func(l *leader) {
+			records := l.p.node.team.gaveWay
+			records[1] = gaveWay{brokerEpoch: records[1].brokerEpoch, at: records[1].at - suspectRemovalTime}
+		},
+		"other partitions renew the record": func(l *leader) { l.paces.own.outpacedSince -= suspectRemovalTime },
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newPaceRig(t, "2")
+			r.setLatency(slowLatency, 1)
+			r.load(verdictTime)
+			r.expectLeader(2, 2, 3)
+			r.setLatency(0, 1)
+			r.until("its return", func() bool { return len(r.partition().ISR) == 3 })
+
+			r.setLatency(slowLatency, 2)
+			r.load(verdictTime)
+			r.expectLeader(2, 1, 2, 3)
+			r.expectSlow(2, 2)
+
+			skipWait(r.hosts[2].node.partitions[0].leader)
+			r.load(2 * pacePeriod)
+			if r.partition().Leader == 2 {
+				t.Error("the slow leader has not handed over")
+			}
+		})
+	}
+}
+
+func TestLeaderWithAFailedLogHasNotGivenWay(t *testing.T) {
+	report := func(r *paceRig, log meta.LogID, state meta.LogState) meta.Command {
+		return meta.ReportLogs{Broker: 1, BrokerEpoch: r.epochOf(1), Logs: []meta.LogReport{{Topic: r.topic().ID, LogID: log, State: state}}}
+	}
+	for name, c := range map[string]struct {
+		leave   func(*paceRig, meta.LogID) meta.Command
+		gaveWay bool
+	}{
+		"replaced": {leave: func(r *paceRig, log meta.LogID) meta.Command { return report(r, log, meta.LogLost) }},
+		"offline": {leave: func(r *paceRig, log meta.LogID) meta.Command {
+			return meta.ReportOfflineLogs{Broker: 1, BrokerEpoch: r.epochOf(1), Logs: []meta.LogID{log}}
+		}},
+		"possibly slow": {leave: func(r *paceRig, log meta.LogID) meta.Command { return report(r, log, meta.LogUnwritable) }, gaveWay: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newPaceRig(t, "2")
+			log, _ := r.partition().Log(1)
+			r.commit(c.leave(r, log.ID))
+			r.expectLeader(2, 2, 3)
+			r.turn()
+			if got := r.hosts[2].node.gaveWayWithin(1, suspectRemovalTime); got != c.gaveWay {
+				t.Errorf("gave way: %t, want %t", got, c.gaveWay)
+			}
+		})
+	}
+}
+
+func TestOneShortSampleDoesNotMakeUsualLatencyAQueue(t *testing.T) {
+	for short := range 2 * baselineSamples {
+		var p pace
+		var now time.Duration
+		for end := range int64(2 * baselineSamples) {
+			p.sample(now, end+1, end)
+			if end != int64(short) {
+				now += mildLatency
+			}
+			p.sample(now, end+1, end+1)
+		}
+		p.endPeriod(now)
+		if !p.busy || p.queues() {
+			t.Errorf("with sample %d short: busy %t, queues %t", short, p.busy, p.queues())
+		}
+	}
 }

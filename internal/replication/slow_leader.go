@@ -16,16 +16,20 @@ import (
 //
 // A leader stays if the ISR cannot spare it. A successor would accept acks=1 faster than the slow replica can copy, and
 // the ISR would fall below its minimum.
+//
+// It also stays for a while if an in-sync follower has given way itself. The cause may then be a load that follows the
+// leadership, such as the reads of lagging consumers, and each successor would hand over in turn.
 
 const (
 	// suspectRemovalTime is how long the stricter limit decides about a former leader's place in ISRs. It is short,
-	// because a distant replica never meets that limit.
+	// because a distant replica never meets that limit. It is also the longest that a former leader delays a handover.
 	suspectRemovalTime = 5 * time.Minute
 	// suspectElectionTime is how long that limit decides whether a leader hands over to it.
 	suspectElectionTime = time.Hour
 )
 
-// gaveWay records that a running broker has left an ISR that it led. Its restart voids the record.
+// gaveWay records that a running broker has left an ISR that it led, with a log that was neither replaced nor offline.
+// Its restart voids the record.
 type gaveWay struct {
 	brokerEpoch int64
 	at          time.Duration
@@ -58,9 +62,33 @@ func (l *leader) proposeOwnRemoval() {
 func (l *leader) followersCanTakeOver() bool {
 	m, image := l.p.meta, l.p.node.image
 	unfit := func(r *remote) bool {
-		return r.inISR && (!l.dependable(r) || !l.maySucceed(r) || image.ReachesFewer(m, r.broker))
+		return r.inISR && (!l.dependable(r) || !l.maySucceed(r) || image.ReachesFewer(m, r.broker) || l.delaysHandover(r))
 	}
-	return image.Finalized(meta.FeatureStepDown) && len(m.ISR) > int(m.MinISR) && !slices.ContainsFunc(l.remotes, unfit)
+	return image.Finalized(meta.FeatureStepDown) && l.isrCanSpareLeader() && !slices.ContainsFunc(l.remotes, unfit)
+}
+
+// isrCanSpareLeader reports whether the in-sync followers make up isrFloor, and are in two racks if the ISR is.
+func (l *leader) isrCanSpareLeader() bool {
+	if len(l.p.meta.ISR) <= l.isrFloor() {
+		return false
+	}
+	return !l.spansRacks() || l.followersSpanRacks()
+}
+
+// followersSpanRacks reports whether the in-sync followers are in more than one rack.
+func (l *leader) followersSpanRacks() bool {
+	n := l.p.node
+	first := slices.IndexFunc(l.remotes, func(r *remote) bool { return r.inISR })
+	return slices.ContainsFunc(l.remotes, func(r *remote) bool {
+		return r.inISR && n.rackOf(r.broker) != n.rackOf(l.remotes[first].broker)
+	})
+}
+
+// delaysHandover reports whether a slow leader waits because r has recently given way. Other partitions can renew that
+// record, so the wait also ends once the leader has been outpaced for as long as one record lasts.
+func (l *leader) delaysHandover(r *remote) bool {
+	outpacedFor := l.paces.endedAt - l.paces.own.outpacedSince
+	return outpacedFor < suspectRemovalTime && l.p.node.gaveWayWithin(r.broker, suspectRemovalTime)
 }
 
 // noteGivingWay takes the partition's next state, before the current role ends.
@@ -73,7 +101,7 @@ func (p *partition) noteGivingWay(next *meta.Partition) {
 		p.leftAsSlow = true
 	}
 	leftISR := slices.Contains(next.Replicas, former) && !slices.Contains(next.ISR, former)
-	if b, ok := n.image.Broker(former); ok && leftISR && !b.Fenced && b.Epoch == p.leaderBrokerEpoch {
+	if b, ok := n.image.Broker(former); ok && leftISR && !b.Fenced && b.Epoch == p.leaderBrokerEpoch && !p.logFailed(next, former) {
 		n.team.mu.Lock()
 		n.team.gaveWay[former] = gaveWay{b.Epoch, n.now}
 		n.team.mu.Unlock()
@@ -83,7 +111,15 @@ func (p *partition) noteGivingWay(next *meta.Partition) {
 	}
 }
 
-// gaveWayWithin reports whether a broker has left an ISR that it led within that time, and has not restarted since.
+// logFailed reports whether a broker's log is replaced or offline in the partition's next state. The metadata does not
+// tell the other causes of leaving an ISR, such as a full disk, from slowness.
+func (p *partition) logFailed(next *meta.Partition, broker int32) bool {
+	before, _ := p.meta.Log(broker)
+	after, _ := next.Log(broker)
+	return after.ID != before.ID || p.node.image.OnOfflineDisk(next, broker)
+}
+
+// gaveWayWithin reports whether a broker has given way within that time, and has not restarted since.
 func (n *Node) gaveWayWithin(broker int32, d time.Duration) bool {
 	n.team.mu.Lock()
 	record, found := n.team.gaveWay[broker]
