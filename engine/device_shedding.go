@@ -54,8 +54,11 @@ func (b *backlogShedding) tick(s *shard, backlog time.Duration) {
 	}
 }
 
-// rejects reports whether an append that finds no room in l must not wait.
-func (b *backlogShedding) rejects(l *Log) bool { return b.active && l.lacks != stages.LogChange }
+// rejects reports whether an append that finds no room in l must not wait. A light log is exempt, because its
+// waiting appends hold little memory, and a rejection would break the Series of a coordinator.
+func (b *backlogShedding) rejects(l *Log) bool {
+	return b.active && l.lacks != stages.LogChange && !l.takesReserve(0)
+}
 
 // appendsOfOtherFastDisks counts the appends of the other disks that respond and have no backlog.
 func (e *Engine) appendsOfOtherFastDisks(slow *volume, now time.Duration) (appends int64, found bool) {

@@ -111,6 +111,9 @@ func TestOverloadedDiskRejectsWaitingAppendsOnlyForAnotherDisk(t *testing.T) {
 	if last.consumed != 0 {
 		t.Fatal("the appends have not waited")
 	}
+	for _, l := range logs[:20] {
+		l.shard.queue.weigh(l, 64<<20) // a light log would go on waiting
+	}
 	expect("the other disk is in use", SlowAfter, 1, true)
 	if a := &last.Appends[0]; last.consumed != 1 || !errors.Is(a.Err, ErrDiskSlow) || a.Log.replication.noSpace != 0 {
 		t.Fatalf("consumed %d times, with %v and %d rejections for space", last.consumed, a.Err, a.Log.replication.noSpace)
