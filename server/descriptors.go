@@ -31,10 +31,12 @@ func shareDescriptors(limit uint64, reserved, connections int) (segmentFiles int
 	return int(min(max(left, segmentFilesMin), segmentFilesMax)), left >= segmentFilesMin
 }
 
-// reservedDescriptors grows with the shards and event loops, and by what a cluster and tiered storage connect to.
+// reservedDescriptors grows with the shards, event loops and disks, and by what a cluster and tiered storage connect to.
 func (r *resolved) reservedDescriptors() int {
 	const base, perShard, perLoop, perService = 192, 8, 5, 64
+	const perDisk = 32 // buffered writes that wait for write-back: writeBacksMax in engine/disk/internal/system
 	reserved := base + perShard*r.Shards + perLoop*(r.busyThreads()-r.Shards)*max(len(r.listeners), 1)
+	reserved += perDisk * len(r.LogDirs)
 	if r.peering != nil {
 		reserved += perService
 	}

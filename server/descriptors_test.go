@@ -40,3 +40,13 @@ func TestReplicationLinksAreReserved(t *testing.T) {
 		}
 	}
 }
+
+func TestWriteBackDescriptorsAreReservedForEachDisk(t *testing.T) {
+	config := *start(t, testConfig(t, t.TempDir())).config
+	config.Shards = 8 // so that the minimum does not apply
+	one := config.reservedDescriptors()
+	config.LogDirs = []string{"first", "second"}
+	if two := config.reservedDescriptors(); two-one != 32 {
+		t.Errorf("%d descriptors for one disk, %d for two", one, two)
+	}
+}

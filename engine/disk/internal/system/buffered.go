@@ -28,15 +28,24 @@ const (
 	// priorityTime is how long a small fsync delays large writes. A slower one waits for something other than the
 	// device's queue, such as a commit of the whole file system.
 	priorityTime = 50 * time.Millisecond
+	// writeBacksMax is how many writes to a file system wait for write-back at a time. Each takes a descriptor, which
+	// server/descriptors.go reserves.
+	writeBacksMax = 32
 )
 
 // BufferedFile paces the writes of a file that is open without O_DIRECT. It is safe for concurrent use, and does not own
 // the descriptor.
 type BufferedFile struct {
+	fileSystem
 	descriptor int
 	procPath   []byte       // names the descriptor in /proc; ends with a zero byte
-	gate       *writeGate   // shared by the files of a file system
 	unsynced   atomic.Int64 // bytes written since the last fsync began
+}
+
+// fileSystem is what the files of one file system share.
+type fileSystem struct {
+	gate       *writeGate
+	writeBacks chan struct{} // a semaphore of writeBacksMax
 }
 
 // Write is the package's Write, followed by the wait for write-back.

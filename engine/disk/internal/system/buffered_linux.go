@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// gates has the writeGate of each file system, by device number. Each shard has a Disk of its own, and they must share it.
-var gates = struct {
+// fileSystems has each fileSystem, by device number. Each shard has a Disk of its own, and they must share it.
+var fileSystems = struct {
 	sync.Mutex
-	byDevice map[uint64]*writeGate
-}{byDevice: make(map[uint64]*writeGate)}
+	byDevice map[uint64]fileSystem
+}{byDevice: make(map[uint64]fileSystem)}
 
 // NewBufferedFile prepares a file that was just opened without O_DIRECT. It does not block. Its calls affect only
 // latency, so their errors are ignored.
@@ -25,17 +25,19 @@ func NewBufferedFile(descriptor int) *BufferedFile {
 	return &BufferedFile{
 		descriptor: descriptor,
 		procPath:   []byte("/proc/self/fd/" + strconv.Itoa(descriptor) + "\x00"),
-		gate:       gateOf(uint64(status.Dev)),
+		fileSystem: fileSystemOf(uint64(status.Dev)),
 	}
 }
 
-func gateOf(device uint64) *writeGate {
-	gates.Lock()
-	defer gates.Unlock()
-	if gates.byDevice[device] == nil {
-		gates.byDevice[device] = new(writeGate)
+func fileSystemOf(device uint64) fileSystem {
+	fileSystems.Lock()
+	defer fileSystems.Unlock()
+	shared, found := fileSystems.byDevice[device]
+	if !found {
+		shared = fileSystem{gate: new(writeGate), writeBacks: make(chan struct{}, writeBacksMax)}
+		fileSystems.byDevice[device] = shared
 	}
-	return gates.byDevice[device]
+	return shared
 }
 
 // writeBack sends a range's dirty pages to the device and waits for them. That does not make them durable.
@@ -46,6 +48,8 @@ func gateOf(device uint64) *writeGate {
 //
 // The wait only paces the caller. It is skipped without /proc, without a free descriptor, or if the call is not allowed.
 func (f *BufferedFile) writeBack(offset, length int64) error {
+	f.writeBacks <- struct{}{}
+	defer func() { <-f.writeBacks }()
 	reopened, err := Retry(f.reopen)
 	if err != nil {
 		return nil

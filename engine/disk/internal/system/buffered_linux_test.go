@@ -106,3 +106,27 @@ func TestLargeWriteWaitsForOneSmallFsync(t *testing.T) {
 		}
 	})
 }
+
+func TestWriteBacksOfAFileSystemAreLimited(t *testing.T) {
+	file := createBuffered(t)
+	if file.writeBacks != createBuffered(t).writeBacks {
+		t.Error("each file has a limit of its own")
+	}
+	synctest.Test(t, func(t *testing.T) {
+		file.writeBacks = make(chan struct{}, 1)
+		file.writeBacks <- struct{}{} // another write is at the limit
+		result := make(chan error, 1)
+		go func() {
+			_, err := file.Write(writeOf(disk.BlockBytes))
+			result <- err
+		}()
+		synctest.Wait()
+		if len(result) != 0 {
+			t.Error("a write-back has exceeded the limit")
+		}
+		<-file.writeBacks
+		if err := <-result; err != nil || len(file.writeBacks) != 0 {
+			t.Errorf("got %v, with %d write-backs left", err, len(file.writeBacks))
+		}
+	})
+}
