@@ -39,6 +39,7 @@ var exceptions = map[string]exception{
 	}, fails: true},
 	"batches-kept":    {after: never}, // no history cuts the power
 	"expiry-paused":   {after: never}, // no history lasts an hour
+	"replica-slow":    {after: never}, // no history has heavy reads or a distant link
 	"startup-waiting": {after: never}, // all voters run in the end
 }
 
