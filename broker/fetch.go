@@ -69,6 +69,8 @@ type Fetch struct {
 	ReadCommitted bool
 	// AnyReplica reads the committed records of this broker's replica, even if it is a follower that lags.
 	AnyReplica bool
+	// Background gives its disk reads the priority of background work.
+	Background bool
 	// Done is called once, on a shard's thread, in the goroutine of Start or in another one; it must
 	// not block.
 	Done func(*Fetch)
@@ -134,7 +136,7 @@ func (f *Fetch) Release() {
 	}
 	f.BytesMax, f.BytesMin, f.Wait, f.SkipRemoved, f.ReadCommitted = 0, 0, 0, false, false
 	f.Done, f.broker, f.rack = nil, nil, f.rack[:0]
-	f.AnyReplica, f.guarded, f.internal = false, false, false
+	f.AnyReplica, f.Background, f.guarded, f.internal = false, false, false, false
 	f.read.Parts, f.read.Done = f.read.Parts[:0], nil
 	fetches.Put(f)
 }
@@ -237,6 +239,7 @@ func (f *Fetch) startReads(failed, watched bool) {
 		return
 	}
 	f.read.BytesMax = min(f.BytesMax, f.broker.fetchBytesMax)
+	f.read.Background = f.Background
 	f.read.BytesMin, f.read.Wait = f.BytesMin, f.Wait
 	if failed { // an error is told at once, with what the other partitions have
 		f.read.BytesMin, f.read.Wait = 0, 0

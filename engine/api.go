@@ -322,6 +322,9 @@ type Read struct {
 	Done func(*Read)
 	// Aside says that whoever asks consumes nothing: it is not counted as a reader, and nothing is read ahead for it or kept.
 	Aside bool
+	// Background gives its disk reads the priority of background work. With Aside, it marks work that will read all of the
+	// log, such as an upload, and which therefore gets more of a busy disk the more is appended to the log.
+	Background bool
 	// SkipRemoved hides what compaction leaves of removed records: the result starts with a batch
 	// that has a record at or after Offset and holds no empty batch, so offsets may have gaps. If
 	// no record follows Offset, it is one empty batch that ends at the last readable offset.

@@ -254,8 +254,6 @@ func (l *Log) append(a *Append, epoch int32) {
 		a.size = int32(len(batch))
 	}
 	l.shard.unanswered += int64(len(batch))
-	l.shard.appendedAt = l.shard.now
-	l.shard.meter.appended(l)
 	l.shard.counters.appends.Add(1)
 	l.shard.counters.appendBytes.Add(int64(len(batch)))
 	if l.config.relaxed() {
@@ -285,9 +283,6 @@ func (l *Log) place(batch record.Batch) {
 	l.writes.push(l.next)
 	l.noteDirty()
 	l.side.bytes += size
-	if l.streamCount > 0 {
-		s.reads.cold.pace.appended(size, l.streamCount)
-	}
 	l.wantWrites()
 	l.published.next.Store(nextOffset)
 	if l.replication.role.Kind == RoleFollower {

@@ -146,7 +146,7 @@ func (s *shard) sweepReserved() {
 		for _, f := range files {
 			for freed := int64(removeStep); freed == removeStep; {
 				freed = s.shrink(j, f, b, removeStep)
-				if j.abandoned || !b.Short && j.sleep(s.removalPause(freed)) != nil {
+				if j.abandoned || !b.Short && freed > 0 && j.pauseRemoval(freed) != nil {
 					return
 				}
 			}

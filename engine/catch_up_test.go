@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"ringlog/buffer"
 	"ringlog/engine/disk"
@@ -35,7 +36,7 @@ func backlogRig(t *testing.T, shards, logs, batches, batchBytes int) *cacheRig {
 		for s.tail.evict() {
 		}
 	}
-	r.pass(2 * paceLife)
+	r.pass(2 * time.Second)
 	return r
 }
 
@@ -165,7 +166,7 @@ func TestFetchReadsItsPartsInParallel(t *testing.T) {
 	r := backlogRig(t, 1, 64, 1, 30_000)
 	defer r.close()
 	c, most := laggard{logs: r.all, fetchBytes: 50 << 20, partBytes: 1 << 20, taken: map[*Log]int{}}, int64(0)
-	for c.fetch(r); c.read == nil; most = max(most, r.log.shard.reads.cold.inFlight) {
+	for c.fetch(r); c.read == nil; most = max(most, r.log.shard.queue.policy.TransfersInFlight()) {
 		if err := r.step.Turn(); err != nil {
 			t.Fatal(err)
 		}

@@ -72,21 +72,15 @@ func (w *cleanedFile) add(ready []byte, interval int64) error {
 	return nil
 }
 
-// write writes what memory has in whole units, blocks or pieces, and returns how many bytes that were. Others' writes can come
-// between two pieces, and have their time there.
-func (w *cleanedFile) write(p *cleanPass, unit int) (int64, error) {
+// write writes what memory has in whole units.
+func (w *cleanedFile) write(p *cleanPass, unit int) error {
 	j := p.job
 	whole := w.have / unit * unit
-	for at := 0; at < whole; {
-		piece := int(min(j.shard.cleanPlan().StepBytes(), plan.PieceBytes))
-		data, began := w.memory[at:min(at+piece, whole)], j.shard.now
-		if err := w.writePiece(j, data, w.position+int64(at)); err != nil {
-			return 0, fmt.Errorf("engine: write %s: %w", w.path(), err)
-		}
-		at += len(data)
-		if err := p.rest(int64(len(data)), began); err != nil {
-			return 0, err
-		}
+	if whole == 0 {
+		return nil
+	}
+	if err := w.extend(j, w.memory[:whole]); err != nil {
+		return fmt.Errorf("engine: write %s: %w", w.path(), err)
 	}
 	copy(w.memory, w.memory[whole:w.have])
 	w.have -= whole
@@ -95,19 +89,24 @@ func (w *cleanedFile) write(p *cleanPass, unit int) (int64, error) {
 		j.shard.counters.patchWritten.Add(int64(whole))
 	} else {
 		j.shard.counters.cleanWriteBytes.Add(int64(whole))
+		j.shard.cleaner.charge(int64(whole))
 	}
-	return int64(whole), nil
+	return nil
 }
 
-// writePiece takes the space of each piece when it is written: what a segment would need that nothing is dropped of
-// says nothing about what it will.
-func (w *cleanedFile) writePiece(j *job, data []byte, position int64) error {
-	s := j.shard
-	if err := s.space.borrow(j, int64(len(data))); err != nil {
+// extend takes the space of data only now, because it is unknown how much of a segment survives.
+func (w *cleanedFile) extend(j *job, data []byte) error {
+	s, bytes := j.shard, int64(len(data))
+	if err := s.space.borrow(j, bytes); err != nil {
 		return err
 	}
-	defer s.space.give(int64(len(data)))
-	return j.writeAll(w.file, data, position)
+	defer s.space.give(bytes)
+	if bytes > plan.PieceBytes { // file systems run writes that extend a file one at a time
+		if err := j.do(&disk.Operation{Kind: disk.Preallocate, File: w.file, Offset: w.position, Length: bytes}); err != nil {
+			return err
+		}
+	}
+	return j.writeCopy(w.file, data, w.position)
 }
 
 // finish writes the rest, flushes the file and closes it, and writes its index.
@@ -120,7 +119,7 @@ func (w *cleanedFile) finish(p *cleanPass) error {
 		clear(w.memory[w.have:padded])
 		w.have = padded
 	}
-	if _, err := w.write(p, plan.BlockBytes); err != nil {
+	if err := w.write(p, plan.BlockBytes); err != nil {
 		return err
 	}
 	if !j.shard.faults.swapUnflushed.on() {

@@ -9,6 +9,7 @@ import (
 	"ringlog/engine/compact"
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
+	"ringlog/internal/writepolicy"
 	"ringlog/record"
 )
 
@@ -17,8 +18,8 @@ import (
 //	map keys of the dirty part ─▶ each group of segments: copy what stays ─▶ flush ─▶ swap ─▶ "cleaned"
 //
 // The log goes on meanwhile; what the pass reads is sealed. It holds the log's metaLock only
-// while a group is swapped, and memory of the cold pool only while it fills a buffer and looks at
-// it. A crash leaves each group as it was or as it became, in order: what is older is
+// while a group is swapped, and memory of the cold pool only while it reads a segment
+// (clean_ahead.go). A crash leaves each group as it was or as it became, in order: what is older is
 // rid of its superseded records before what has superseded them can go.
 type cleanPass struct {
 	log      *Log
@@ -231,11 +232,12 @@ func (p *cleanPass) count(c *compact.Copier, sources []*segmentFile) {
 	p.job.shard.counters.cleanDropped.Add(c.Dropped())
 }
 
-// write writes what is ready of the new segment, in whole pieces: the device asks as much for a small one.
+// write writes what is ready of the new segment. A step is a window of the scheduler, so that latency does not limit it.
 func (p *cleanPass) write() error {
-	n, err := p.file.write(p, plan.PieceBytes)
-	if err == nil {
-		err = p.keepRate(n)
+	s := p.job.shard
+	step := min(s.queue.policy.TransferWindow(), int64(s.cleanChunks())*coldBytesMax/2)
+	if p.file.have < int(max(step, writepolicy.OverlapBytes)) {
+		return nil
 	}
-	return err
+	return p.file.write(p, plan.PieceBytes)
 }

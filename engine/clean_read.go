@@ -3,7 +3,6 @@ package engine
 import (
 	"errors"
 
-	"ringlog/engine/plan"
 	"ringlog/engine/segment"
 	"ringlog/record"
 )
@@ -13,12 +12,11 @@ type cleanReader struct {
 	add   func(record.Batch) error // takes a batch, whose place and checksum are right
 	ended func() error             // takes the end of a buffer; may be nil
 
-	epochs []segment.Epoch
-	next   int64  // the offset of the batch that comes
-	data   []byte // it begins with one
-	last   bool   // nothing of the segment lies behind data
-	at     int    // how much of data was used
-	need   int64  // bytes that the batch there takes, when it is longer than data; else 0
+	epochs   []segment.Epoch
+	next     int64  // the offset of the batch that comes
+	position int64  // of that batch in the segment
+	end      int64  // the size of the segment
+	begun    []byte // the start of that batch, if earlier chunks had it
 }
 
 // cleanDamage says why the bytes at a place are not the batch that should be there.
@@ -27,16 +25,21 @@ type cleanDamage struct{ reason error }
 // Error says it.
 func (d *cleanDamage) Error() string { return d.reason.Error() }
 
-// run goes through data.
-func (r *cleanReader) run() error {
-	r.at, r.need = 0, 0
-	for r.at < len(r.data) {
-		batch, _, err := record.Next(r.data[r.at:])
-		if errors.Is(err, record.ErrShort) && !r.last {
-			if need := r.size(); need <= walkBytesMax {
-				r.need = need
-				break
+// run goes through the next chunk of the segment.
+func (r *cleanReader) run(chunk []byte) error {
+	for len(chunk) > 0 {
+		data := chunk
+		if len(r.begun) > 0 {
+			n := min(batchSize(r.begun)-int64(len(r.begun)), int64(len(chunk)))
+			r.begun, chunk = append(r.begun, chunk[:n]...), chunk[n:]
+			data = r.begun
+		}
+		batch, rest, err := record.Next(data)
+		if size := batchSize(data); errors.Is(err, record.ErrShort) && size > int64(len(data)) && size <= min(walkBytesMax, r.end-r.position) {
+			if len(r.begun) == 0 {
+				r.begun, chunk = append(r.begun, chunk...), nil
 			}
+			continue
 		}
 		if err == nil {
 			err = r.check(batch)
@@ -47,8 +50,10 @@ func (r *cleanReader) run() error {
 		if err := r.add(batch); err != nil {
 			return err
 		}
-		r.at += len(batch)
-		r.next = batch.LastOffset() + 1
+		if len(r.begun) == 0 {
+			chunk = rest
+		}
+		r.next, r.position, r.begun = batch.LastOffset()+1, r.position+int64(len(batch)), r.begun[:0]
 	}
 	if r.ended != nil {
 		return r.ended()
@@ -70,37 +75,46 @@ func (r *cleanReader) check(batch record.Batch) error {
 	return nil
 }
 
-// size is how long the batch at at says that it is, or a header when that cannot be seen yet.
-func (r *cleanReader) size() int64 {
-	if rest := r.data[r.at:]; len(rest) >= record.PrefixBytes {
-		return max(int64(record.Batch(rest).SizeBytes()), record.HeaderBytes)
+// batchSize returns the size that the batch at the start of data states, or that of a header if it is not there yet.
+func batchSize(data []byte) int64 {
+	if len(data) >= record.PrefixBytes {
+		return max(int64(record.Batch(data).SizeBytes()), record.HeaderBytes)
 	}
 	return record.HeaderBytes
 }
 
-// read shows all of f to r. After each buffer of it after is called, if it is not nil. A
-// batch that is damaged is fenced, as if a reader had met it.
+// read shows all of f to r. After each chunk, after is called if it is not nil. A corrupt batch is quarantined, as if a
+// consumer had met it.
 func (p *cleanPass) read(f *segmentFile, r *cleanReader, after func() error) error {
-	l, j := p.log, p.job
 	if f.gone {
 		return errCleanStopped // retention was quicker
 	}
 	f.pins++
 	defer func() { f.pins-- }()
-	r.epochs, r.next = p.epochs, f.BaseOffset
-	for position, want := int64(0), int64(coldBytesMax); position < f.Bytes; {
-		size := min(want, plan.RoundUp(f.Bytes)-plan.RoundDown(position))
-		err := p.withMemory(size, func(data []byte) error { return p.readInto(f, r, data, position) })
-		var bad *cleanDamage
-		if errors.As(err, &bad) {
-			if err := l.findDamage(j, f, r.next); err != nil {
-				return err
-			}
-			return &segment.CorruptError{File: f.path(), Offset: position + int64(r.at), Reason: bad.reason.Error()} // it reads well now: next time
+	r.epochs, r.next, r.end = p.epochs, f.BaseOffset, f.Bytes
+	err := p.readChunks(f, r, after)
+	var bad *cleanDamage
+	if !errors.As(err, &bad) {
+		return err
+	}
+	if err := p.log.findDamage(p.job, f, r.next); err != nil {
+		return err
+	}
+	return &segment.CorruptError{File: f.path(), Offset: r.position, Reason: bad.reason.Error()} // it reads well now: next time
+}
+
+func (p *cleanPass) readChunks(f *segmentFile, r *cleanReader, after func() error) error {
+	ahead := cleanAhead{pass: p, segment: f}
+	defer ahead.close()
+	for ahead.position < f.Bytes || ahead.chunks.count > 0 {
+		chunk, err := ahead.next()
+		if err != nil {
+			return err
 		}
+		err = p.job.offload(func() error { return r.run(chunk) })
+		ahead.drop()
 		if err == nil {
-			j.shard.counters.cleanReadBytes.Add(size)
-			err = p.keepRate(size)
+			err = p.stopped()
 		}
 		if err == nil && after != nil {
 			err = after()
@@ -108,66 +122,6 @@ func (p *cleanPass) read(f *segmentFile, r *cleanReader, after func() error) err
 		if err != nil {
 			return err
 		}
-		position += int64(r.at)
-		want = max(coldBytesMax, plan.RoundUp(position-plan.RoundDown(position)+r.need))
 	}
 	return nil
-}
-
-// readInto fills data from the block of f that position lies in, and lets r go through it.
-func (p *cleanPass) readInto(f *segmentFile, r *cleanReader, data []byte, position int64) error {
-	j := p.job
-	if err := p.log.openToRead(j, f); err != nil {
-		return err
-	}
-	start := plan.RoundDown(position)
-	if err := p.fill(f, data, start); err != nil {
-		return err
-	}
-	if err := p.stopped(); err != nil {
-		return err // cut under the read: what was read may be anything
-	}
-	have := min(int64(len(data)), f.Bytes-start)
-	r.data, r.last = data[position-start:have], start+have == f.Bytes
-	return j.offload(r.run)
-}
-
-// fill reads data from start of f on, in pieces between which those who append have the device.
-func (p *cleanPass) fill(f *segmentFile, data []byte, start int64) error {
-	j := p.job
-	for len(data) > 0 {
-		piece, began := data[:min(int64(len(data)), j.shard.cleanPlan().StepBytes())], j.shard.now
-		if err := j.shard.reads.fill(j, f.file, piece, start); err != nil {
-			return unreadable(f, start, err)
-		}
-		if err := p.rest(int64(len(piece)), began); err != nil {
-			return err
-		}
-		data, start = data[len(piece):], start+int64(len(piece))
-	}
-	return nil
-}
-
-// withMemory runs f with so many bytes of the cold pool. Readers come first, but not those that do not take their answers, or not
-// for long what is read ahead for others: they might hold all of it for ever.
-func (p *cleanPass) withMemory(size int64, f func(data []byte) error) error {
-	s := p.job.shard
-	q := &s.reads.cold
-	for waited := false; ; waited = true {
-		for len(q.hungry) == 0 {
-			if b := s.reads.tryCold(size); b != nil {
-				defer b.Release()
-				if err := p.job.prefault(b); err != nil {
-					return err
-				}
-				return f(b.Bytes()[:size])
-			}
-			if !s.engine.spare.giveUp() && !(waited && q.streams.giveUp()) {
-				break
-			}
-		}
-		if err := p.sleep(cleanMemoryWait); err != nil {
-			return err
-		}
-	}
 }

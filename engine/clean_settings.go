@@ -19,7 +19,7 @@ func (e *Engine) SetCleanSettings(ctx context.Context, settings CleanSettings) e
 		o, c := &s.options, &s.cleaner
 		o.CleanKeyBytes = next.CleanKeyBytes
 		if o.CleanBytesPerSecond != settings.BytesPerSecond {
-			o.CleanBytesPerSecond, c.pace.readyAt = settings.BytesPerSecond, 0
+			o.CleanBytesPerSecond, c.readyAt = settings.BytesPerSecond, 0
 		}
 		if o.CleanInterval != next.CleanInterval {
 			o.CleanInterval = next.CleanInterval

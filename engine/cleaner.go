@@ -35,8 +35,6 @@ type logCleaning struct {
 	failures int   // in a row
 	retryAt  time.Duration
 	doubtful []*segmentFile // made by a swap whose manifest failed: a crash may bring them back
-	look     uint64         // number of the cleaner's last look at the log
-	total    int64          // mark.total of the log's end then
 	held     atomic.Bool    // see Log.HoldCompaction
 }
 
@@ -58,9 +56,9 @@ type cleaner struct {
 	shard   *shard
 	timer   timer
 	running bool
-	now     *Log // that is being compacted
-	starved bool // it waits for space
-	pace    cleanPace
+	now     *Log          // that is being compacted
+	starved bool          // it waits for space
+	readyAt time.Duration // see charge
 }
 
 // arm starts the clock, when there is a log to compact.
@@ -91,7 +89,6 @@ func (c *cleaner) next() {
 	var chosen *Log
 	var decided compact.Decision
 	var gauges cleanGauges
-	seen := cleanSeen{look: c.pace.looks + 1}
 	for _, l := range s.logs {
 		if !l.config.Compact {
 			continue
@@ -102,7 +99,6 @@ func (c *cleaner) next() {
 		l.enterActive()
 		d, _ := l.decideClean()
 		gauges.note(l, d)
-		seen.note(l, d)
 		if d.Reason == compact.None || l.cleaning.running || l.mayNotClean() != nil || l.cleaning.failed != nil && s.now < l.cleaning.retryAt {
 			continue
 		}
@@ -111,7 +107,6 @@ func (c *cleaner) next() {
 		}
 	}
 	gauges.publish(&s.counters)
-	c.pace.take(s.now, seen)
 	if c.running || chosen == nil || s.options.CleanOff || s.closing || s.err != nil {
 		return
 	}

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"ringlog/buffer"
-	"ringlog/engine/disk"
 	"ringlog/engine/plan"
 	"ringlog/internal/base/limits"
 	"ringlog/internal/base/stages"
@@ -44,11 +43,8 @@ type coldQueue struct {
 	workers    []*coldWorker
 	idle       []*coldWorker
 	hungry     []*job // wait for memory
-	deep       []*job // wait for room in flight
-	inFlight   int64  // bytes
 	streams    streams
 	cache      coldCache
-	pace       coldPace
 }
 
 // coldWorker serves one read at a time, or reads ahead. Its job stays when there is nothing to do,
@@ -56,10 +52,8 @@ type coldQueue struct {
 type coldWorker struct {
 	readers *readers
 	job     *job
-	read    *Read   // that it serves
-	stream  *stream // that it reads ahead for
-	pause   sleeper
-	yields  bool      // see ReadPart.yields
+	read    *Read     // that it serves
+	stream  *stream   // that it reads ahead for
 	loading fileRange // see load
 	sharers []*job    // wait for that
 
@@ -368,70 +362,6 @@ func (w *coldWorker) borrow(bytes int64) *buffer.Buffer {
 	w.borrowed = b != nil
 	return b
 }
-
-// fill is readers.fill for a consumer, which is paced while appends arrive.
-func (w *coldWorker) fill(file disk.File, data []byte, offset int64) error {
-	s, pace := w.readers.shard, &w.readers.cold.pace
-	for len(data) > 0 {
-		size := min(int64(len(data)), s.coldPlan().StepBytes())
-		slowCommits := w.backgroundPace().Slowdown > 1
-		paced := s.since(s.appendedAt) < coldPaceWindow || slowCommits
-		if delay := pace.delay(s.now, size, paced); delay > 0 {
-			if err := w.pause.sleep(w.job, delay); err != nil {
-				return err
-			}
-		}
-		if err := w.readers.fill(w.job, file, data[:size], offset); err != nil {
-			return err
-		}
-		if paced {
-			pace.Done(s.now, pace.took, size, slowCommits)
-		}
-		data, offset = data[size:], offset+size
-	}
-	return nil
-}
-
-// fill reads data from offset of file on, in steps of several reads in flight, each when there is room for
-// it in the device's queue; all of it must be there, or it reads as zeros.
-func (r *readers) fill(j *job, file disk.File, data []byte, offset int64) error {
-	q := &r.cold
-	for len(data) > 0 {
-		size := int64(0)
-		for waited := false; ; waited = true {
-			c := r.shard.coldPlan()
-			size = min(int64(len(data)), c.StepBytes())
-			if (q.inFlight == 0 || q.inFlight+size <= r.depthBytes()) && (waited || len(q.deep) == 0) {
-				break
-			}
-			q.deep = append(q.deep, j)
-			if err := j.park(); err != nil {
-				return err
-			}
-		}
-		q.inFlight += size
-		began := r.shard.now
-		err := j.readPieces(file, data[:size], offset)
-		q.pace.took = r.shard.since(began)
-		q.inFlight -= size
-		if len(q.deep) > 0 {
-			q.deep = r.wakeAll(q.deep)
-		}
-		if err != nil {
-			return err
-		}
-		data, offset = data[size:], offset+size
-	}
-	return nil
-}
-
-// depthBytes is how much may be read at a time.
-func (r *readers) depthBytes() int64 {
-	return max(r.shard.coldPlan().DepthBytes(), r.cold.pace.Depth(r.shard.now))
-}
-
-// coldPlan describes the shard to those who decide how much is read behind the tail.
-func (s *shard) coldPlan() plan.Cold { return plan.Cold{SinceAppend: s.since(s.appendedAt)} }
 
 // tryCold takes memory for a read, evicting cached extents if needed, or returns nil. A stored batch is served even if it is larger
 // than the cold pool, which may have shrunk since the batch was written.

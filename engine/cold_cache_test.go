@@ -203,7 +203,7 @@ func TestReadThatSpansAnInvalidationIsNotCached(t *testing.T) {
 	r, _ := behind(t, 5, 1000)
 	s := r.log.shard
 	s.reads.take(&Read{Parts: []ReadPart{{Log: r.log, BytesMax: 1}}, BytesMax: 1, Done: (*Read).Release})
-	if s.settle(); s.reads.cold.inFlight == 0 {
+	if s.settle(); s.queue.policy.TransfersInFlight() == 0 {
 		t.Fatal("no read is in flight")
 	}
 	r.log.invalidateCold()

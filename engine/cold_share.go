@@ -16,10 +16,10 @@ type fileRange struct {
 func (w *coldWorker) load(f *segmentFile, data []byte, start int64) error {
 	r := w.readers
 	if w.read != nil && w.read.Aside {
-		return w.fill(f.file, data, start)
+		return w.job.readPieces(f.file, data, start)
 	}
 	w.loading = fileRange{f, start, start + int64(len(data))}
-	err := w.fill(f.file, data, start)
+	err := w.job.readPieces(f.file, data, start)
 	w.loading = fileRange{}
 	w.sharers = r.wakeAll(w.sharers)
 	r.shard.counters.coldDeviceBytes.Add(int64(len(data)))

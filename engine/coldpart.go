@@ -29,7 +29,10 @@ func (l *Log) doubted(f *segmentFile, position int64, bad error) error {
 // readPart fills p, a part of the worker's read, from what was read ahead for it, or from disk.
 func (w *coldWorker) readPart(p *ReadPart) error {
 	c := &w.read.state.cold
-	w.yields = p.yields(w.read)
+	w.job.class = w.read.class()
+	if w.read.Background && w.read.Aside {
+		p.Log.uploadsUntil = w.job.shard.now + uploadMemory
+	}
 	if w.read.restores() {
 		return w.readAgain(p)
 	}

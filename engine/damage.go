@@ -7,6 +7,7 @@ import (
 	"io/fs"
 
 	"ringlog/engine/segment"
+	"ringlog/internal/writepolicy"
 	"ringlog/record"
 )
 
@@ -199,6 +200,8 @@ func (l *Log) ended(f *segmentFile) bool { return l.closed != nil || l.cut.activ
 // what its own chain of batches cannot confirm is fenced: up to the next mark that the index knows and
 // that holds what it should. nil: everything is as it should be now, and may be read again.
 func (l *Log) findDamage(j *job, f *segmentFile, offset int64) error {
+	defer func(class writepolicy.Class) { j.class = class }(j.class)
+	j.class = writepolicy.Foreground // consumers and repairs may wait for the lock
 	if err := l.damageLock.lock(j); err != nil {
 		return err
 	}

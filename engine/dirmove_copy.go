@@ -237,7 +237,7 @@ func (m *dirMove) copyRange(j *job, c *fileCopy, end int64) error {
 		}
 		m.unverified = append(m.unverified, writtenChunk{from, len(data), crc32.Checksum(data, castagnoli)})
 		m.buffers[0], m.buffers[1] = m.buffers[1], m.buffers[0]
-		m.writing = m.begin(&m.target, func(j *job) error { return j.writeAll(m.target.file, data, from) })
+		m.writing = m.begin(&m.target, func(j *job) error { return j.writeCopy(m.target.file, data, from) })
 		j.shard.engine.mover.copied.Add(to - c.done)
 		if c.records {
 			m.copiedBytes.Add(to - c.done)

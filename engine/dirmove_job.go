@@ -10,6 +10,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/segment"
 	"ringlog/internal/base/stages"
+	"ringlog/internal/writepolicy"
 )
 
 const (
@@ -41,6 +42,7 @@ type dirMove struct {
 	unverified     []writtenChunk // of the target's open file
 	flushing       bool
 	recorded       bool // Options.RecordDisk has been called
+	fallsBehind    bool // a round has not gained on the appends; on the target, they earn the copy no share
 	recheck        bool // a file has failed its check in this round, and is copied again before any pause
 
 	held       *moving // the requests that wait, while the log is paused
@@ -69,7 +71,7 @@ func (x *moveEnd) closeFile(j *job) error {
 
 // run is the job.
 func (m *dirMove) run(j *job) error {
-	j.work = stages.DiskMove
+	j.countAs(stages.DiskMove)
 	s, l := j.shard, m.log
 	if err := j.awaitArrival(l.id); err != nil {
 		return err
@@ -114,12 +116,17 @@ func (m *dirMove) copyAndSwitch(j *job) error {
 		m.startFlush()
 		err := m.await(j, moveStall, func() bool { return !m.flushing })
 		if err == nil {
+			m.log.copying = true
 			err = m.copyRound(j)
+			m.log.copying = false
 		}
 		if err != nil && !errors.Is(err, errCopyOutdated) {
 			return err
 		}
-		if left := m.remaining(); m.recheck || left > pauseBytesMax || left > pauseBytes && left < before-before/8 {
+		left := m.remaining()
+		gained := left < before-before/8
+		m.fallsBehind = m.fallsBehind || !gained
+		if m.recheck || left > pauseBytesMax || left > pauseBytes && gained {
 			continue
 		}
 		if !m.recorded {
@@ -247,12 +254,16 @@ func (s *shard) post(f func(j *job) error) {
 
 // begin starts f on one of the disks, after the earlier steps there.
 func (m *dirMove) begin(x *moveEnd, f func(j *job) error) *call {
-	source := m.source.shard
+	source, class := m.source.shard, writepolicy.Background
+	if appendsWait := m.held != nil; appendsWait || m.fallsBehind && x == &m.target {
+		class = writepolicy.Foreground
+	}
 	c := &call{ended: make(chan struct{}), done: func(error) { source.inbox.send(message{}) }, run: func(j *job) error {
 		if err := x.lock.lock(j); err != nil {
 			return err
 		}
 		defer x.lock.unlock(j.shard)
+		j.class = class
 		return f(j)
 	}}
 	if !x.shard.inbox.send(message{call: c}) {

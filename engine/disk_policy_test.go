@@ -13,7 +13,6 @@ import (
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
-	"ringlog/internal/base/pacing"
 	"ringlog/internal/writepolicy"
 )
 
@@ -122,30 +121,6 @@ func TestLargeFileIsFreedInStepsUnlessLinked(t *testing.T) {
 			t.Errorf("linked %v: sizes %v, want %v; stat: %v", linked, sizes, want, err)
 		}
 		r.close()
-	}
-}
-
-func TestColdPaceRates(t *testing.T) {
-	const step, reads = plan.PieceBytes, 1000
-	const gap = step * time.Second / pacing.ReadRateFloor
-	for name, c := range map[string]struct {
-		paced    bool
-		appended int64 // per read, to a log with two lagging consumers
-		gap      time.Duration
-	}{
-		"no appends":  {},
-		"other logs":  {paced: true, gap: gap},
-		"growing log": {paced: true, appended: step / 4, gap: gap / 2},
-		"losing race": {paced: true, appended: step},
-	} {
-		p, now := coldPace{took: time.Millisecond}, time.Duration(0)
-		for range reads + 1 {
-			p.appended(c.appended, 2)
-			now += p.delay(now, step, c.paced)
-		}
-		if now/reads != c.gap {
-			t.Errorf("%s: a read every %v, want %v", name, now/reads, c.gap)
-		}
 	}
 }
 

@@ -45,6 +45,7 @@
 //	bytes                              flushed ≤ completed ≤ submitted ≤ next
 //
 // Package writepolicy chooses the path, and keeps the queue of an overload in the shard (write_queue.go, write_window.go).
+// It also schedules what jobs read and write (transfer.go, transfer_queue.go).
 // Writes of a log complete in any order and count in order, and so do frames; a flush covers what
 // had completed when it was submitted; published frontiers stop at the first
 // segment whose name is not durable. That is all there is to "acknowledged means

@@ -164,7 +164,7 @@ func (s *shard) takeReturned(take func(*disk.Operation)) {
 // completion would wake it, and make it submit the next operation to its own ring again.
 func (s *shard) queueForHost(op *disk.Operation) bool {
 	g := &s.hosting
-	if _, ofJob := op.Owner.(*job); !g.visited && (!g.hosted || ofJob) {
+	if !g.visited && (!g.hosted || jobOf(op) != nil) {
 		return false
 	}
 	g.foreign++

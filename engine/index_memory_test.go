@@ -97,7 +97,7 @@ func TestThinnedIndexCostsFewExtraReads(t *testing.T) {
 	}
 	for r.log.shard.tail.evict() {
 	}
-	r.pass(2 * paceLife)
+	r.pass(2 * time.Second)
 	r.log = r.all[0]
 	if position, _ := r.log.active.index.Find(120); position != 0 {
 		t.Fatalf("the index has an entry at %d", position)

@@ -9,9 +9,9 @@ import (
 	"sync/atomic"
 
 	"ringlog/engine/disk"
-	"ringlog/engine/plan"
 	"ringlog/engine/segment"
 	"ringlog/internal/base/stages"
+	"ringlog/internal/writepolicy"
 )
 
 // job is work of several steps, written as straight-line code: open, roll,
@@ -23,7 +23,8 @@ import (
 type job struct {
 	shard     *shard
 	name      string
-	work      stages.Work // what its operations count as; set before the first
+	work      stages.Work       // what its operations count as; set before the first
+	class     writepolicy.Class // of its next transfers
 	run       func(j *job)
 	condition func() bool             // set during until
 	next      func() (struct{}, bool) // nil before the first step
@@ -35,8 +36,8 @@ type job struct {
 	ended     bool
 	waiting   *jobLock // the lock it queues for
 
-	one    disk.Operation   // for the steps that need a single one
-	pieces []disk.Operation // of readPieces
+	one      disk.Operation // for the steps that need a single one
+	transfer transfer       // of readPieces and writePieces
 }
 
 // start runs f as a job, up to its first wait.
@@ -50,8 +51,17 @@ func (s *shard) start(name string, f func(j *job)) *job {
 // startWork is start for background work that can delay appends.
 func (s *shard) startWork(work stages.Work, name string, f func(j *job)) *job {
 	j := s.start(name, f)
-	j.work = work
+	j.countAs(work)
 	return j
+}
+
+// countAs sets the kind of the job's work, and with it the priority of its transfers.
+func (j *job) countAs(work stages.Work) {
+	j.work, j.class = work, writepolicy.Foreground
+	switch work {
+	case stages.Compaction, stages.Deletion, stages.DiskMove, stages.Scrub:
+		j.class = writepolicy.Background
+	}
 }
 
 // wakeJob queues j to be resumed. Jobs are never resumed from inside other
@@ -139,7 +149,7 @@ func (j *job) parallel(count, workers int, f func(j *job, i int)) error {
 				f(worker, i)
 			}
 			running--
-		}).work = j.work
+		}).countAs(j.work)
 	}
 	return j.until(func() bool { return running == 0 })
 }
@@ -223,6 +233,11 @@ func (j *job) writeAll(file disk.File, data []byte, offset int64) error {
 // writeCounted is writeAll with the counter of what is written.
 func (j *job) writeCounted(file disk.File, data []byte, offset int64, bytes *atomic.Int64) error {
 	bytes.Add(int64(len(data)))
+	return j.writeRest(file, data, offset)
+}
+
+// writeRest writes bytes that have been counted.
+func (j *job) writeRest(file disk.File, data []byte, offset int64) error {
 	for idle := 0; len(data) > 0; {
 		j.one = disk.Operation{Kind: disk.Write, File: file, Buffer: data, Offset: offset}
 		if err := j.do(&j.one); err != nil {
@@ -264,36 +279,6 @@ func (j *job) readAll(file disk.File, data []byte, offset int64) (int, error) {
 		total += whole
 	}
 	return total, nil
-}
-
-// readPieces fills data with several reads in flight; all of it must be there, or it reads as zeros.
-func (j *job) readPieces(file disk.File, data []byte, offset int64) error {
-	ops := j.pieces[:0]
-	for from := 0; from < len(data); from += plan.PieceBytes {
-		piece := data[from:min(from+plan.PieceBytes, len(data))]
-		ops = append(ops, disk.Operation{Kind: disk.Read, File: file, Buffer: piece, Offset: offset + int64(from)})
-	}
-	j.pieces = ops
-	for i := range ops {
-		j.submit(&ops[i])
-	}
-	if err := j.join(); err != nil {
-		return err
-	}
-	for i := range ops {
-		op := &ops[i]
-		if op.Err != nil {
-			return op.Err
-		}
-		if op.Done < len(op.Buffer) {
-			n, err := j.readAll(file, op.Buffer, op.Offset) // a short read, or the end
-			if err != nil {
-				return err
-			}
-			clear(op.Buffer[n:])
-		}
-	}
-	return nil
 }
 
 // readFile returns the content of a small stored file.

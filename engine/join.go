@@ -185,6 +185,7 @@ func (g *leg) leftAfter(left int) int {
 func (g *leg) prepare(bytesMax int, fed bool) {
 	whole, read := g.joined.read, &g.read
 	read.BytesMax, read.Aside, read.SkipRemoved = bytesMax, whole.Aside, whole.SkipRemoved
+	read.Background = whole.Background
 	read.Parts, read.state = read.Parts[:0], readState{fed: fed, wholeBytesMax: whole.BytesMax}
 	for k, i := range g.parts {
 		read.Parts = growByOne(read.Parts)

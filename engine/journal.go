@@ -46,7 +46,7 @@ type frame struct {
 	durable  bool // itself; it counts only when all earlier frames are durable too
 	next     *frame
 
-	measured writepolicy.Write
+	measured writepolicy.Operation
 }
 
 // frameBuffer is memory for consecutive frames. It is reused when all of them are written.

@@ -107,6 +107,9 @@ func (q *commitJournal) acknowledge() {
 	for q.first != nil && q.first.durable && q.first.written {
 		f := q.first
 		q.flushedTo = f.sequence
+		if awaited := f.flushBy <= f.measured.At; awaited {
+			q.shard.queue.policy.Committed(q.shard.since(f.measured.At))
+		}
 		if q.first = f.next; q.first == nil {
 			q.last = nil
 		}

@@ -11,6 +11,7 @@ import (
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
 	"ringlog/internal/base/stages"
+	"ringlog/internal/writepolicy"
 )
 
 const (
@@ -20,8 +21,6 @@ const (
 	removeRate     = 256 << 20 // bytes a pause
 	removePause    = 200 * time.Millisecond
 	removePauseMin = time.Millisecond
-	// removeRateMin is the bytes per second that are freed however slow commits are.
-	removeRateMin = 80 << 20
 	// removeStep is how much of a large file is freed at a time.
 	removeStep = 4 << 20
 	// removeLook is how often it is looked whether what is to stay for a while may stay.
@@ -500,7 +499,7 @@ func (k *keeper) unlinkSlowly(j *job, path string, bytes int64, owner *Log) erro
 		if j.do(&disk.Operation{Kind: disk.Shrink, Path: path, Length: bytes - removeStep}) != nil {
 			break // the unlink frees the rest
 		}
-		if err := j.sleep(j.shard.removalPause(removeStep)); err != nil {
+		if err := j.pauseRemoval(removeStep); err != nil {
 			return err
 		}
 	}
@@ -511,7 +510,17 @@ func (k *keeper) unlinkSlowly(j *job, path string, bytes int64, owner *Log) erro
 	if j.shard.spaceFreed(); j.shard.outOfSpace() {
 		return nil
 	}
-	return j.sleep(max(j.shard.removalPause(bytes), removePauseMin))
+	return j.pauseRemoval(bytes)
+}
+
+// pauseRemoval waits after so many bytes were freed. The file system discards them at its next commit, where the scheduler
+// cannot measure the cost. So a fixed rate bounds each discard, and the scheduler only gives turns, unless space is running out.
+func (j *job) pauseRemoval(bytes int64) error {
+	pause := time.Duration(float64(removePause) * float64(bytes) / removeRate)
+	if err := j.sleep(max(pause, removePauseMin)); err != nil || j.shard.spaceRunsOut() {
+		return err
+	}
+	return j.awaitTurn(bytes / writepolicy.DeletionGain)
 }
 
 // sleeper resumes a job when a timer fires.

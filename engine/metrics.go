@@ -25,7 +25,7 @@ type counters struct {
 	windowFrom               atomic.Int64 // on Options.Monotonic
 	tailReads, tailReadBytes atomic.Int64
 	coldReads, coldReadBytes atomic.Int64
-	pace                     publishedPace
+	slowdown                 atomic.Int64 // of its disk, as of its last report
 	balance                  cacheBalance
 	coldDeviceBytes          atomic.Int64
 	coldHitBytes             atomic.Int64
@@ -46,6 +46,7 @@ type counters struct {
 
 	stagedAppends, writeGroups          atomic.Int64
 	windowUsed                          atomic.Bool // see diskIdle
+	transferring                        atomic.Bool // see transfersIdle
 	relaxedAppends                      atomic.Int64
 	journalAppends, journalAppendBytes  atomic.Int64 // that went into entries
 	commitTimes, flushTimes             durationCounters
@@ -236,7 +237,7 @@ type Metrics struct {
 	OtherBytes    int64     // total bytes of manifests, checkpoints, indexes, snapshots, merges
 	Shards        []Metrics // of each shard, by number; what is above is their sum
 
-	// BackgroundSlowdown is the factor, from 1 to 16, by which background work yields to slow commits.
+	// BackgroundSlowdown is 8 while background work is held to its share of a busy disk, and otherwise 1.
 	BackgroundSlowdown int64
 }
 
@@ -282,7 +283,7 @@ func (c *counters) metrics(now time.Duration) Metrics {
 		TailReads: c.tailReads.Load(), TailReadBytes: c.tailReadBytes.Load(),
 		ColdReads: c.coldReads.Load(), ColdReadBytes: c.coldReadBytes.Load(),
 		ColdDeviceBytes: c.coldDeviceBytes.Load(), ColdCacheBytes: c.coldCacheBytes.Load(), ColdHitBytes: c.coldHitBytes.Load(),
-		BackgroundSlowdown: max(c.pace.slowdown.Load(), 1),
+		BackgroundSlowdown: max(c.slowdown.Load(), 1),
 		ColdWaits:          c.coldWaits.Load(), AheadReads: c.aheadReads.Load(), AheadBytes: c.aheadBytes.Load(),
 		AheadHitBytes: c.aheadHits.Load(), AheadWasteBytes: c.aheadWasted.Load(), RestoredBytes: c.restored.Load(),
 		Corruptions: c.corruptions.Load(), DamagedRanges: c.damages.Load(), ReadErrors: c.readErrors.Load(), Rereads: c.rereads.Load(),

@@ -234,7 +234,7 @@ func (w *coldWorker) readAgain(p *ReadPart) error {
 		return err
 	}
 	data := b.Bytes()[:plan.RoundUp(x.position+size-start)]
-	if err := w.fill(f.file, data, start); err != nil {
+	if err := w.job.readPieces(f.file, data, start); err != nil {
 		return unreadable(f, start, err)
 	}
 	if err := l.lends(x); err != nil {

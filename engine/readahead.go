@@ -6,6 +6,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine/plan"
 	"ringlog/internal/base/limits"
+	"ringlog/internal/writepolicy"
 	"ringlog/record"
 )
 
@@ -37,12 +38,12 @@ type stream struct {
 	urgency            aheadUrgency // while it is listed or read ahead
 	reserved           int64        // its part of streams.loading
 
-	yields  bool // see ReadPart.yields
-	busy    bool // a worker serves from it
-	reading bool // a worker reads ahead for it
-	listed  bool // it waits for that
-	dropped bool // it is nobody's any more
-	waiter  *job // of the worker that serves and waits for the one that reads
+	class   writepolicy.Class // of its last read
+	busy    bool              // a worker serves from it
+	reading bool              // a worker reads ahead for it
+	listed  bool              // it waits for that
+	dropped bool              // it is nobody's any more
+	waiter  *job              // of the worker that serves and waits for the one that reads
 
 	used                       time.Duration
 	older, newer               *stream
@@ -242,7 +243,7 @@ func (q *streams) touch(s *stream) {
 // name notes that p, a part of read, asks for s.
 func (q *streams) name(s *stream, p *ReadPart, read *Read) {
 	q.touch(s)
-	s.yields, s.sequential = p.yields(read), s.served
+	s.class, s.sequential = read.class(), s.served
 	s.fetchBytes = max(min(p.BytesMax, max(read.BytesMax, read.state.wholeBytesMax)), 1)
 }
 
@@ -303,7 +304,7 @@ func (x *slot) choose(p *ReadPart, limit int, first bool) (to int64, bad error) 
 // not told: whoever asks for the place meets them.
 func (w *coldWorker) readAhead(s *stream) {
 	q := &w.readers.cold.streams
-	w.yields = s.yields
+	w.job.class = s.class
 	more := w.readAheadInto(s)
 	s.reading, q.loaders, q.loading = false, q.loaders-1, q.loading-s.reserved
 	if s.waiter != nil {

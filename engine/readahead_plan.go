@@ -189,8 +189,7 @@ func (q *streams) wanted() *stream {
 		if s == nil {
 			continue
 		}
-		depth := q.readers.depthBytes()
-		deviceFull := q.readers.cold.inFlight >= depth || q.loading >= 2*max(depth, coldBytesMax)
+		deviceFull := q.loading >= 2*max(q.readers.shard.queue.policy.TransferWindow(), coldBytesMax)
 		if deviceFull || limits.ReadAheadBudget.CountIf(q.loaders == aheadWorkersMax || q.held+q.loading+coldBuffer(s.nextBytes()) > q.limit(u)) {
 			return nil
 		}

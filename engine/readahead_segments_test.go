@@ -38,13 +38,13 @@ func (r *rig) consume(from, to int64, bytesMax int) {
 func TestReadAheadSkipsNothingWhenRetentionRollsBack(t *testing.T) {
 	r, d, all := restedRig(t, 70, nil)
 	l, q := r.log, &r.log.shard.reads.cold
-	_, _ = r.read(0, 1<<20) // caches the first segment
-	q.inFlight += 1 << 30   // read-ahead waits for the device
+	_, _ = r.read(0, 1<<20)      // caches the first segment
+	q.streams.loading += 1 << 30 // read-ahead waits for the device
 	r.consume(0, all[2].BaseOffset(), 1)
 	d.AddFault(crash.Fault{Kind: disk.Write, Path: newManifests, Err: syscall.EIO})
 	var err error
 	l.shard.start("retention", func(j *job) {
-		q.inFlight -= 1 << 30
+		q.streams.loading -= 1 << 30
 		err = l.deleteSegments(j, 2, l.segments[2].BaseOffset)
 	})
 	if r.settle(); err == nil {
@@ -64,7 +64,7 @@ func TestReadAheadRepeatsNothingDuringASwap(t *testing.T) {
 			l.shard.start("hold the swap", func(j *job) { _ = l.metaLock.lock(j) })
 			r.pass(2*defaultCleanInterval + time.Second)
 			r.consume(0, 1, 1)
-			l.shard.reads.cold.inFlight += 1 << 30 // read-ahead waits for the device
+			l.shard.reads.cold.streams.loading += 1 << 30 // read-ahead waits for the device
 			r.consume(1, consumed, 1)
 			before := len(l.segments)
 			hang := d.AddFault(crash.Fault{Kind: disk.Write, Path: newManifests, Effect: crash.Hang})
@@ -77,7 +77,7 @@ func TestReadAheadRepeatsNothingDuringASwap(t *testing.T) {
 			if hang.Fired() == 0 || len(l.segments) > before-2 {
 				t.Fatalf("no swap is in progress: %d of %d segments", len(l.segments), before)
 			}
-			l.shard.reads.cold.inFlight -= 1 << 30
+			l.shard.reads.cold.streams.loading -= 1 << 30
 			r.consume(consumed, l.next.offset, 3000)
 		})
 	}

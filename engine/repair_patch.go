@@ -277,7 +277,7 @@ func (p *patcher) writeBlocks(file disk.File, size, position int64, batches []by
 		defer j.shard.space.give(growth)
 	}
 	for at := 0; at < len(data); at += plan.PieceBytes {
-		if err := j.writeCounted(file, data[at:min(at+plan.PieceBytes, len(data))], start+int64(at), &j.shard.counters.patchWritten); err != nil {
+		if err := j.writePieces(file, data[at:min(at+plan.PieceBytes, len(data))], start+int64(at), &j.shard.counters.patchWritten); err != nil {
 			return err
 		}
 	}
@@ -413,6 +413,6 @@ func (p *patcher) put(batches []byte) error {
 	if err := p.file.add(batches, int64(p.log.config.IndexIntervalBytes)); err != nil || p.file.have < plan.PieceBytes {
 		return err
 	}
-	_, err := p.file.write(&p.cleanPass, plan.PieceBytes)
+	err := p.file.write(&p.cleanPass, plan.PieceBytes)
 	return cmp.Or(err, p.check(p.segment))
 }

@@ -17,11 +17,6 @@ import (
 const (
 	// scrubFirst is how long after its start a shard begins its first pass: logs are opened before.
 	scrubFirst = time.Minute
-	// scrubYield is for how long the scrubber steps back when somebody else wants the disk or the memory,
-	// and scrubYieldsMax how often for one piece: a disk that is always busy is looked at too,
-	// at a piece a second.
-	scrubYield     = 20 * time.Millisecond
-	scrubYieldsMax = 50
 )
 
 // errAside is returned inside the scrubber when the log, or the segment, that it looks at is not there for
@@ -32,12 +27,12 @@ var errAside = errors.New("engine: nothing left to scrub")
 // offsets, leader epochs, and whether its file still has its name. What it finds is fenced and named as
 // if a reader had met it, only earlier: while there may still be a second copy somewhere.
 //
-//	timer ─▶ pass: log by log, segment by segment ─▶ piece: wait for its time, and for nobody else to
-//	  ▲                                               wait ─▶ read ─▶ check ─┬─ as it should be ─▶ next
+//	timer ─▶ pass: log by log, segment by segment ─▶ piece: wait for its time, and for the
+//	  ▲                                          scheduler ─▶ read ─▶ check ─┬─ as it should be ─▶ next
 //	  └───────── the pass is over ◀──────────────────────────────────────────└─ findDamage ─▶ behind it
 //
-// Between two pieces it holds nothing: no memory, no file, no log. Its reads count towards the depth that cold
-// reads may have. Each log remembers when all of it was looked at: a pass begins with the one for which that is longest ago, and leaves
+// Between two pieces it holds nothing: no memory, no file, no log. Its reads are background work
+// for the scheduler. Each log remembers when all of it was looked at: a pass begins with the one for which that is longest ago, and leaves
 // out those that were looked at less than half an interval ago. So a restart goes on where the last life was.
 type scrubber struct {
 	shard   *shard
@@ -281,7 +276,7 @@ func (x *scrubber) segment(j *job, l *Log, f *segmentFile) error {
 	return nil
 }
 
-// await waits until the next piece is due and nobody waits for the disk, within bounds.
+// await waits until the next piece is due.
 func (x *scrubber) await(j *job) error {
 	s := x.shard
 	for x.due > s.now {
@@ -292,18 +287,7 @@ func (x *scrubber) await(j *job) error {
 			return ErrClosed
 		}
 	}
-	for yields := 0; yields < scrubYieldsMax && x.busy(); yields++ {
-		if err := j.sleep(scrubYield); err != nil {
-			return err
-		}
-	}
 	return nil
-}
-
-// busy says whether others wait for what the scrubber would take.
-func (x *scrubber) busy() bool {
-	q, s := &x.shard.reads.cold, x.shard
-	return q.head != nil || len(q.deep)+len(q.hungry)+len(s.starved) > 0 || q.streams.loaders > 0 || s.journal.full()
 }
 
 // piece reads up to size bytes from the batch at on and checks the whole batches in them. next is
@@ -326,7 +310,7 @@ func (x *scrubber) piece(j *job, l *Log, f *segmentFile, at mark, size int64) (n
 		return at, 0, nil, err
 	}
 	data := x.shard.scratch.take(int(size))
-	if err := x.shard.reads.fill(j, f.file, data, start); err != nil {
+	if err := j.readPieces(f.file, data, start); err != nil {
 		return at, 0, nil, unreadable(f, start, err) // a read may still be under way
 	}
 	defer x.shard.scratch.give(data)

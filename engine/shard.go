@@ -98,34 +98,33 @@ type shardRun struct {
 	starved  []*Log // wait for memory, first come first served
 	// unanswered is how many bytes of appends are in the tail and have no answer yet, of all logs.
 	unanswered int64
-	appendedAt time.Duration // when the last one came
 	names      map[LogID]*Log
 	event      Event    // reused by every Step
 	effects    []Effect // reused by every Step
 	zeros      []byte   // what prewrite writes
 	scratch    scratch
 
-	tail     tailCache
-	commit   commit
-	meter    commitMeter
-	journal  commitJournal
-	stage    stage
-	queue    writeQueue
-	reads    readers
-	files    fileCache
-	indexes  indexCache
-	keeper   keeper
-	cleaner  cleaner
-	reserve  reserve
-	space    watermark
-	budget   spaceBudget
-	relief   relief
-	scrubber scrubber
-	device   deviceWatch
-	short    error             // the lack of space for which the checkpoint, and with it the journal's trim, waits; nil for none
-	arrivals map[LogID]*moving // logs that are on their way here
-	fullSaid time.Duration     // when it may be said again that there is no space
-	opening  map[LogID]bool    // being opened, created or deleted by a job
+	tail      tailCache
+	commit    commit
+	journal   commitJournal
+	stage     stage
+	queue     writeQueue
+	transfers transferQueue
+	reads     readers
+	files     fileCache
+	indexes   indexCache
+	keeper    keeper
+	cleaner   cleaner
+	reserve   reserve
+	space     watermark
+	budget    spaceBudget
+	relief    relief
+	scrubber  scrubber
+	device    deviceWatch
+	short     error             // the lack of space for which the checkpoint, and with it the journal's trim, waits; nil for none
+	arrivals  map[LogID]*moving // logs that are on their way here
+	fullSaid  time.Duration     // when it may be said again that there is no space
+	opening   map[LogID]bool    // being opened, created or deleted by a job
 
 	surveys       map[LogID]*survey // of logs that the start has merged and nobody has opened yet
 	unrebuildable map[LogID]error   // why their manifests cannot be rebuilt
@@ -167,6 +166,7 @@ func (s *shard) beginRun() {
 		arrivals:      make(map[LogID]*moving),
 	}
 	s.counters.windowUsed.Store(false)
+	s.counters.transferring.Store(false)
 	s.tail.init(s)
 	s.journal.shard, s.reserve.shard, s.space.shard, s.cleaner.shard = s, s, s, s
 	s.stage.shard = s
@@ -297,7 +297,8 @@ func (s *shard) settle() {
 		s.startTrim()
 		s.report()
 		s.reads.startCold()
-		if len(s.readyJobs) == 0 && len(s.changed) == 0 && len(s.writable) == 0 && !s.watch() {
+		s.transfers.serve(s)
+		if len(s.readyJobs) == 0 && len(s.changed) == 0 && len(s.writable) == 0 && !s.watch() && !s.transfers.added {
 			break
 		}
 	}
@@ -441,6 +442,8 @@ func (s *shard) complete(op *disk.Operation) {
 		s.journal.wrote(owner)
 	case *commitJournal:
 		owner.flushed()
+	case *transferPiece:
+		owner.completed(s)
 	case *job:
 		if owner.pending--; owner.pending == 0 {
 			s.wakeJob(owner)

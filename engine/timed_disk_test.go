@@ -171,7 +171,7 @@ func (d *timedDevice) syncfs(done func()) {
 	})
 }
 
-// timedDisk sends a shard's appends and their fsyncs to a timedDevice, and discards the bytes. All else takes no time.
+// timedDisk sends a shard's appends and their fsyncs to a timedDevice, and discards the bytes. Transfers go there too. All else takes no time.
 type timedDisk struct {
 	*crash.Disk
 	device   *timedDevice
@@ -183,12 +183,21 @@ func (*timedDisk) DurableWrites() bool { return true }
 
 func (d *timedDisk) Submit(op *disk.Operation) {
 	done := func() { op.Done, op.Err, d.finished = op.Bytes(), nil, append(d.finished, op) }
-	_, ofJob := op.Owner.(*job)
+	ofJob := jobOf(op) != nil
+	_, ofTransfer := op.Owner.(*transferPiece)
 	w, toSegment := op.Owner.(*write)
 	switch {
 	case op.Kind == disk.Map: // the crash disk would compare the mapping at every turn
 		op.Buffer = disk.AlignedBytes(int(op.Length))
 		done()
+	case op.File == endlessFile && op.Kind == disk.Read:
+		d.device.request(op.Bytes(), done)
+	case op.File == endlessFile && op.Kind == disk.Write:
+		d.device.write(op.Bytes(), done)
+	case op.File == endlessFile:
+		d.device.flushes.ask(done)
+	case ofTransfer && *d.device.now > 0:
+		d.device.request(op.Bytes(), func() { d.Disk.Submit(op) })
 	case ofJob && op.Kind == disk.Write && op.Bytes() == ringWriteBytes: // the zeros of a new journal
 		done()
 	case ofJob || *d.device.now == 0:

@@ -43,7 +43,6 @@ func (l *Log) noteStoredAppends() {
 	if l.config.relaxed() {
 		stored = l.written
 	}
-	l.shard.meter.stored(l, stored)
 	for l.timed.head != nil && l.timed.head.timedEnd <= stored {
 		l.noteBatchStored(l.timed.head)
 	}
@@ -111,12 +110,23 @@ func writes(kind disk.Kind) bool {
 	return true
 }
 
+// jobOf returns the job that waits for an operation, or nil.
+func jobOf(op *disk.Operation) *job {
+	switch owner := op.Owner.(type) {
+	case *job:
+		return owner
+	case *transferPiece:
+		return owner.transfer.job
+	}
+	return nil
+}
+
 // noteSubmitted and noteCompleted follow what keeps the disk busy.
 func (s *shard) noteSubmitted(op *disk.Operation) {
 	if s.submitted = true; writes(op.Kind) {
 		s.writing.add(1, s.now)
 	}
-	if j, ok := op.Owner.(*job); ok && j.work != stages.NoWork {
+	if j := jobOf(op); j != nil && j.work != stages.NoWork {
 		s.activity.Begin(j.work, s.now)
 	}
 }
@@ -125,7 +135,7 @@ func (s *shard) noteCompleted(op *disk.Operation) {
 	if writes(op.Kind) {
 		s.writing.add(-1, s.now)
 	}
-	if j, ok := op.Owner.(*job); ok && j.work != stages.NoWork {
+	if j := jobOf(op); j != nil && j.work != stages.NoWork {
 		s.activity.End(j.work, s.now)
 	}
 }

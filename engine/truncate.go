@@ -39,7 +39,6 @@ func (l *Log) truncate(j *job, offset int64) error {
 
 // holdAppends makes appends wait while change moves the log's end to offset. A failure poisons the log.
 func (l *Log) holdAppends(offset int64, change func() error) error {
-	l.shard.meter.cancel(l)
 	l.cut = cutting{active: true, offset: offset}
 	err := change()
 	l.cut = cutting{}

@@ -275,7 +275,7 @@ func (s *shard) dropRun(cause error) {
 	for _, gauge := range []*atomic.Int64{
 		&c.logs, &c.filesOpen, &c.indexBytes, &c.compactedLogs, &c.uncleanable, &c.cleanOverdue, &c.unflushedSince, &c.device.since,
 		&c.space.low, &c.journal.bytes, &c.journal.used, &c.journal.neededSince, &c.journal.fullSince,
-		&c.pace.slowdown, &c.pace.appendRate, &c.space.reserved, &c.space.writers,
+		&c.slowdown, &c.space.reserved, &c.space.writers,
 	} {
 		gauge.Store(0)
 	}

@@ -145,7 +145,7 @@ func (w *walker) fill(j *job, f *segmentFile, position int64, size int, limit in
 		copy(w.data, kept)
 	}
 	w.at, w.have = start, 0
-	n, err := j.readAll(f.file, w.data[len(kept):want], start+int64(len(kept)))
+	n, err := j.readAvailable(f.file, w.data[len(kept):want], start+int64(len(kept)))
 	if err != nil {
 		return fmt.Errorf("engine: read %s: %w", f.path(), err)
 	}

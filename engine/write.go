@@ -44,10 +44,10 @@ type write struct {
 	op       disk.Operation
 	log      *Log
 	segment  *segmentFile
-	memory   []*buffer.Buffer  // of the chunks that it is written from
-	parts    [][]byte          // op.Buffer and op.More
-	bytes    int64             // of parts
-	measured writepolicy.Write // has no bytes until it is issued
+	memory   []*buffer.Buffer      // of the chunks that it is written from
+	parts    [][]byte              // op.Buffer and op.More
+	bytes    int64                 // of parts
+	measured writepolicy.Operation // has no bytes until it is issued
 	source   source
 	private  []byte // the copy of a tail block; nil otherwise
 	boundary mark   // the last batch end at or below its end

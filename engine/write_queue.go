@@ -41,10 +41,12 @@ type queuedLog struct {
 // logRoute is a log's part of the write policy.
 type logRoute struct {
 	path         writepolicy.State
-	awaitsWindow bool   // in writeQueue.writers
-	counted      int64  // bytes in writeQueue.bytes
-	serial       int    // see writepolicy.Log
-	topic        uint32 // index in writeQueue.topics
+	awaitsWindow bool          // in writeQueue.writers
+	counted      int64         // bytes in writeQueue.bytes
+	uploadsUntil time.Duration // see backgroundCost
+	copying      bool          // to another disk
+	serial       int           // see writepolicy.Log
+	topic        uint32        // index in writeQueue.topics
 	load         writepolicy.Meter
 	weight       writepolicy.Weight // at its last append
 }
@@ -94,7 +96,7 @@ func (l *Log) takesReserve(bytes int64) bool {
 // appending counts a batch that is about to be added to the log.
 func (w *writeQueue) appending(l *Log, bytes int64) {
 	w.weigh(l, bytes)
-	w.policy.Appended(l.weight, bytes)
+	w.policy.Appended(l.weight, bytes, l.backgroundCost())
 	if l.serial++; l.durable < l.next.offset {
 		l.serial = 0
 	}

@@ -37,13 +37,35 @@ type admission struct {
 
 // sharedDevice is the policy's view of a disk, for all of its shards.
 type sharedDevice struct {
-	probeAt   atomic.Int64                                                   // when the next probe is due
-	published struct{ load, capacity, saturatedFor, waitedFor atomic.Int64 } // see DiskStatus
+	probeAt, transferProbeAt atomic.Int64 // when the next probes are due
+	published                struct {     // see DiskStatus and BackgroundPace
+		load, capacity, saturatedFor, waitedFor, appendRate atomic.Int64
+		backgroundYields                                    atomic.Bool
+	}
 
 	sync.Mutex
 	writepolicy.Device
 	logged   writepolicy.Load
 	logAgain time.Duration
+}
+
+// publish stores only what has changed, so that readers keep their cache line. REQUIRES: d is locked.
+func (d *sharedDevice) publish() {
+	p := &d.published
+	storeChanged(&p.load, int64(d.Load))
+	storeChanged(&p.capacity, int64(d.Capacity))
+	storeChanged(&p.saturatedFor, int64(d.SaturatedFor))
+	storeChanged(&p.waitedFor, int64(d.WaitedFor))
+	storeChanged(&p.appendRate, int64(d.AppendRate))
+	if p.backgroundYields.Load() != d.BackgroundYields() {
+		p.backgroundYields.Store(d.BackgroundYields())
+	}
+}
+
+func storeChanged(a *atomic.Int64, value int64) {
+	if a.Load() != value {
+		a.Store(value)
+	}
 }
 
 func (d *sharedDevice) describe(status *DiskStatus) {
@@ -87,14 +109,7 @@ func (w *writeQueue) report(s *shard) {
 	d := &s.volume.writes
 	d.Lock()
 	d.Report(s.now, s.slot, &w.policy)
-	if p := &d.published; p.load.Load() != int64(d.Load) || p.saturatedFor.Load() != int64(d.SaturatedFor) {
-		p.load.Store(int64(d.Load))
-		p.capacity.Store(int64(d.Capacity))
-		p.saturatedFor.Store(int64(d.SaturatedFor))
-	}
-	if p := &d.published; p.waitedFor.Load() != int64(d.WaitedFor) {
-		p.waitedFor.Store(int64(d.WaitedFor))
-	}
+	d.publish()
 	changed := d.Load != d.logged
 	logs := changed && s.now >= d.logAgain
 	if logs {
@@ -104,14 +119,18 @@ func (w *writeQueue) report(s *shard) {
 	if logs {
 		s.logger.Info("disk write load changed", "directory", s.options.Directory, "state", w.policy.Load.String(), "capacity_bytes_per_second", int64(w.policy.Capacity))
 	}
-	if changed || s.saturated() { // the state must end without further appends too
+	storeChanged(&s.counters.slowdown, d.pace().Slowdown)
+	if changed || s.saturated() || w.policy.BackgroundYields() { // the state must end without further appends too
 		s.timers.set(&w.reportTimer, s.now+writepolicy.Period, w)
 	}
 }
 
-// diskIdle reports whether no shard of the disk has a write in its window.
+// diskIdle reports whether no shard of the disk has a write in its window, or a transfer that counts against it.
 func (s *shard) diskIdle() bool {
 	writes := func(other *shard) bool { return other.counters.windowUsed.Load() }
+	if s.queue.policy.WritesAwaitTransfers() && !s.transfersIdle() {
+		return false
+	}
 	return s.queue.policy.InFlight()+s.journal.framed == 0 && !slices.ContainsFunc(s.volume.shards, writes)
 }
 
@@ -164,7 +183,7 @@ func (w *writeQueue) retryAt(s *shard, at time.Duration) {
 }
 
 // submitted counts a write that goes to the device now.
-func (w *writeQueue) submitted(s *shard, write *writepolicy.Write, from source) {
+func (w *writeQueue) submitted(s *shard, write *writepolicy.Operation, from source) {
 	w.sources[from].sent += write.Cost()
 	if write.At, write.Probe = s.now, w.probing && !write.Light; write.Probe {
 		w.scheduleProbe(s)
@@ -184,7 +203,7 @@ func (w *writeQueue) scheduleProbe(s *shard) {
 	}
 }
 
-func (w *writeQueue) completed(s *shard, write writepolicy.Write, direct bool) {
+func (w *writeQueue) completed(s *shard, write writepolicy.Operation, direct bool) {
 	w.policy.Completed(s.now, write, direct)
 	w.probing = false
 	w.publishUse(s)

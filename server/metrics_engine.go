@@ -32,7 +32,7 @@ var engineMetrics = []metric{
 	{"engine_tail_read_bytes_total", "Bytes served from memory: hits.", counter, func(s *sample) float64 { return float64(s.engine.TailReadBytes) }},
 	{"engine_cold_reads_total", "Partition reads served from disk (cache misses).", counter, func(s *sample) float64 { return float64(s.engine.ColdReads) }},
 	{"engine_cold_read_bytes_total", "Bytes served from disk: misses.", counter, func(s *sample) float64 { return float64(s.engine.ColdReadBytes) }},
-	{"engine_background_slowdown", "Factor, from 1 to 16, by which background work yields because commits are slower than usual.", gauge, func(s *sample) float64 { return float64(s.engine.BackgroundSlowdown) }},
+	{"engine_background_slowdown", "8 while background work is held to its share of a busy disk, and otherwise 1.", gauge, func(s *sample) float64 { return float64(s.engine.BackgroundSlowdown) }},
 	{"engine_cold_device_bytes_total", "Bytes read from disk for fetches that missed both caches, with read-ahead.", counter, func(s *sample) float64 { return float64(s.engine.ColdDeviceBytes) }},
 	{"engine_cold_cache_bytes", "Memory that caches records read from disk.", gauge, func(s *sample) float64 { return float64(s.engine.ColdCacheBytes) }},
 	{"engine_cold_cache_hit_bytes_total", "Bytes served from the cache of disk reads. They also count as served from memory.", counter, func(s *sample) float64 { return float64(s.engine.ColdHitBytes) }},

@@ -3,6 +3,8 @@ package plan
 import "time"
 
 // Clean is what decides how fast compaction reads and writes beside appends.
+//
+// Deprecated: the engine schedules all of a disk's work from what it measures.
 type Clean struct {
 	// SinceAppend is how long ago the last append came.
 	SinceAppend time.Duration

@@ -3,6 +3,8 @@ package plan
 import "time"
 
 // Cold is what decides how much is read from disk for consumers behind the tail, beside appends.
+//
+// Deprecated: the engine schedules all of a disk's work from what it measures.
 type Cold struct {
 	// SinceAppend is how long ago the last append came.
 	SinceAppend time.Duration

@@ -26,7 +26,6 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine"
 	"ringlog/internal/base/features"
-	"ringlog/internal/base/pacing"
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/base/stages"
 	"ringlog/internal/tier/objstore"
@@ -71,9 +70,7 @@ type Options struct {
 	ExpiryTime func() (nowMillis int64, ok bool)
 	// Activity, if set, records when segments are uploaded.
 	Activity *stages.Activity
-	// Pace, if set, slows the uploads of a Partition's log while commits are slow.
-	Pace   func(Log) pacing.Pace
-	Logger *slog.Logger
+	Logger   *slog.Logger
 }
 
 // Tier is one broker's access to tiered storage. It is safe for concurrent use.

@@ -6,20 +6,15 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
-	"time"
 
 	"ringlog/engine"
 	local "ringlog/engine/segment"
-	"ringlog/internal/base/pacing"
 	"ringlog/internal/base/stages"
 	"ringlog/record"
 )
 
 // epochsMax bounds the leader epoch history that each segment carries.
 const epochsMax = 1024
-
-// uploadRateMin is the bytes per second that an upload keeps however slow commits are.
-const uploadRateMin = 16 << 20
 
 // segmentWriter streams batches into a segment's object and derives its index and state from them.
 type segmentWriter struct {
@@ -70,7 +65,6 @@ func (r *round) writeSegment(ctx context.Context, source Log, out io.Writer, key
 	}
 	var data []byte
 	for offset := s.Base; offset < s.Next; {
-		began := time.Now()
 		var err error
 		if data, err = source.Read(ctx, data[:0], offset, blockBytes); err != nil {
 			return err
@@ -80,17 +74,11 @@ func (r *round) writeSegment(ctx context.Context, source Log, out io.Writer, key
 		}
 		var run []byte
 		run, offset = cut(data, offset, s.Next, blockBytes)
-		quotaFrom := time.Now()
 		if err := r.uploads.wait(ctx, len(run)); err != nil {
 			return err
 		}
-		began = began.Add(time.Since(quotaFrom)) // a wait for the quota is not work
 		if err := w.write(run); err != nil {
 			return err
-		}
-		if r.options.Pace != nil {
-			pace := r.options.Pace(r.Log)
-			pacing.Sleep(ctx, pace.Pause(time.Since(began), int64(len(run)), max(uploadRateMin, pace.KeepUp())))
 		}
 	}
 	// A repair may have patched in transactions that Aborted does not know yet. It lowers the stable offset until then.

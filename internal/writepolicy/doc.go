@@ -1,5 +1,6 @@
-// Package writepolicy decides when a shard's batches are written, and whether through the journal or directly to their
-// segments. It does no I/O, reads no clock, and has no part in what counts as durable.
+// Package writepolicy is a disk's scheduler. It decides when a shard's batches are written, and whether through the journal or
+// directly to their segments. It also decides when the reads and writes of all other work start (transfers.go, shares.go), as
+// docs/internals/scheduler.md explains. It does no I/O, reads no clock, and has no part in what counts as durable.
 //
 // # The trade
 //
@@ -20,7 +21,7 @@
 // # The three control loops
 //
 // The window (window.go) grows while writes finish within a target, and shrinks while they do not. The target is a little
-// above the time of a probe, a write that found the device idle. If the device is never idle, the shards let it run
+// above the time of a probe, a write that found the device idle (idle.go). If the device is never idle, the shards let it run
 // empty a few times a second. The shards of a disk share the window's size, and each may fill it.
 //
 // The capacity (device.go) is the rate at which the device wrote while it was saturated. Small turns are paced to it.

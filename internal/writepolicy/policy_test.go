@@ -53,7 +53,7 @@ func (d *disk) write(duration time.Duration, megabytes int64, busy bool) {
 		d.now += reportInterval
 		bytes := megabytes * reportInterval.Microseconds()
 		if d.shard.sample = (sample{written: bytes, direct: bytes, writes: 1}); busy {
-			d.shard.sample.busy = reportInterval
+			d.shard.sample.busy, d.shard.sample.queued = reportInterval, reportInterval
 		}
 		d.Report(d.now, 0, &d.shard)
 	}
@@ -87,9 +87,9 @@ func TestLightLogsAreAFewBytesOfTheLoad(t *testing.T) {
 	const small, crowd, bulk = 20, 30, 50
 	for crowdBytes, crowdIsLight := range map[int64]bool{1 << 20: true, 50 << 20: false} {
 		var d disk
-		d.shard.Appended(small, 1000)
-		d.shard.Appended(crowd, crowdBytes)
-		d.shard.Appended(bulk, 100<<20)
+		d.shard.Appended(small, 1000, 0)
+		d.shard.Appended(crowd, crowdBytes, 0)
+		d.shard.Appended(bulk, 100<<20, 0)
 		d.write(reportInterval, 0, false)
 		if s := &d.shard; !s.Light(small) || s.Light(crowd) != crowdIsLight || s.Light(bulk) {
 			t.Errorf("with %d bytes of the crowd, logs are light up to a weight of %d", crowdBytes, s.lightMax)
@@ -100,9 +100,9 @@ func TestLightLogsAreAFewBytesOfTheLoad(t *testing.T) {
 func TestLogStaysLightWhileHeavyLogsWaitForATrim(t *testing.T) {
 	const small, bulk = 30, 50
 	var d disk
-	d.shard.Appended(bulk, 100<<20)
+	d.shard.Appended(bulk, 100<<20, 0)
 	for range 20 {
-		d.shard.Appended(small, 100<<10)
+		d.shard.Appended(small, 100<<10, 0)
 		d.write(Period, 100, true)
 	}
 	if !d.shard.Light(small) {
@@ -112,7 +112,7 @@ func TestLogStaysLightWhileHeavyLogsWaitForATrim(t *testing.T) {
 
 func TestMissedProbeIsRetried(t *testing.T) {
 	s := Shard{Limits: Limits{contended: true}}
-	if !s.drains(0, 0) || s.drains(waitMax, 0) || !s.drains(probeRetry, 0) {
+	if !s.drains(0, 0) || s.drains(waitMax, 0) || !s.drains(probeRetry*waitMax, 0) {
 		t.Error("the device must be drained for a limited time, and again later")
 	}
 }
@@ -120,8 +120,53 @@ func TestMissedProbeIsRetried(t *testing.T) {
 func TestHungWriteDoesNotStopTheQueue(t *testing.T) {
 	var d disk
 	d.write(time.Second, 0, false)
-	d.shard.Submitted(Write{Bytes: windowMax, At: d.now})
+	d.shard.Submitted(Operation{Bytes: windowMax, At: d.now})
 	if at := d.shard.AdmitsAt(d.now, 0, 0); at != d.now+waitMax {
 		t.Errorf("next write at %v", at)
+	}
+}
+
+func TestIdleTimeFollowsAStepButNotAPause(t *testing.T) {
+	const ms = time.Millisecond
+	probe, queued := Operation{Bytes: plan.PieceBytes, Probe: true}, Operation{Bytes: plan.PieceBytes}
+	times, steps := idleTimes{small: ms, large: 2 * ms}, stepDetector{}
+	for _, step := range []struct {
+		name      string
+		operation Operation
+		took      []time.Duration
+		large     time.Duration
+	}{
+		{"a queue", queued, []time.Duration{300 * ms, 300 * ms}, 2 * ms},
+		{"a pause", probe, []time.Duration{300 * ms, 3 * ms}, 3 * ms},
+		{"a brownout", probe, []time.Duration{400 * ms, 300 * ms}, 300 * ms},
+		{"a burst credit", queued, []time.Duration{ms, ms, ms, 300 * ms}, 300 * ms},
+		{"the recovery", queued, []time.Duration{ms, 2 * ms, ms, ms}, 2 * ms},
+	} {
+		for _, took := range step.took {
+			steps.observe(&times, step.operation, took)
+		}
+		if times.large != step.large {
+			t.Fatalf("after %s: %v, want %v", step.name, times.large, step.large)
+		}
+	}
+	if got := times.idle(Operation{Bytes: 1}); got != 2*ms {
+		t.Errorf("a small write has kept its estimate of %v", got)
+	}
+}
+
+func TestRecoveredDeviceLosesItsCapacity(t *testing.T) {
+	var d disk
+	d.write(time.Minute, 2, true)
+	if d.write(3*Period, 10, false); d.Load != Spare || d.Capacity != 0 {
+		t.Errorf("%v with a capacity of %.0f", d.Load, d.Capacity)
+	}
+}
+
+func TestTransfersUseADiskOnWhichWritesAreStuck(t *testing.T) {
+	var d disk
+	d.write(time.Second, 0, true) // as when a full disk prevents the journal's trim
+	d.shard.charge(Background, Operation{Bytes: plan.PieceBytes, At: d.now})
+	if !d.BackgroundYields() || d.shard.TransferAt(d.now, Background, Probes{Write: time.Hour}) <= d.now || !d.shard.FillsIdleDisk(d.now, Background) {
+		t.Error("background work must yield, and still fill the idle disk")
 	}
 }

@@ -7,14 +7,18 @@ import (
 	"ringlog/engine/plan"
 )
 
-// Shard measures one shard's writes, and says when the next may start. It needs a Device.Report before its first write.
+// Shard measures one shard's operations, and says when the next may start. It needs a Device.Report before the first.
 type Shard struct {
 	Limits
-	window
 	unreported
+
+	times             idleTimes
+	writes, transfers window
+	lanes             [Classes]lane
 
 	observedAt  time.Duration
 	completedAt time.Duration // or when the shard began to write after being idle
+	resumeAt    time.Duration // no write starts earlier, unless the disk is idle
 	pacedTo     time.Duration
 }
 
@@ -24,6 +28,7 @@ type unreported struct {
 	probed, wroteLight bool
 	reportedAt         time.Duration
 	reportedWindow     int64
+	reportedTransfers  int64
 }
 
 // Calibrate takes the time of an empty commit at startup.
@@ -34,16 +39,35 @@ func (s *Shard) Calibrate(took time.Duration) {
 // Observe accounts for the time since its last call, and reports whether a Device.Report is due.
 // backlog is the bytes that were not admitted. A small one means only that frames have to grow.
 func (s *Shard) Observe(now time.Duration, backlog int64) bool {
-	stalled := s.inFlight > 0 && now-s.completedAt > stallTargets*target(s.idle)
+	stalled := s.writes.inFlight > 0 && now-s.completedAt > stallTargets*target(s.writes.idle)
 	if backlog >= largeWrite || stalled {
 		s.sample.busy += now - s.observedAt
 	}
+	if backlog >= largeWrite {
+		s.sample.queued += now - s.observedAt
+	}
+	transfersStalled := now-s.transfers.sentAt > stallTargets*target(s.transfers.idle)
+	for class, lane := range s.lanes {
+		if lane.waiting || lane.inFlight > 0 && transfersStalled {
+			s.sample.classes[class].waited += now - s.observedAt
+		}
+	}
 	s.observedAt = now
-	return s.bytes == 0 || now/reportInterval != s.reportedAt/reportInterval
+	return s.writes.bytes == 0 || now/reportInterval != s.reportedAt/reportInterval
 }
 
-// Appended counts a batch of a log with this weight.
-func (s *Shard) Appended(w Weight, bytes int64) {
+// InFlight returns the cost of the writes at the device.
+func (s *Shard) InFlight() int64 { return s.writes.inFlight }
+
+// Probes reports whether a write that finds the disk idle is a probe.
+func (s *Shard) Probes(now, probeAt time.Duration) bool { return s.writes.probes(now, probeAt) }
+
+// NextProbe returns when the probe after one at this time is due.
+func (s *Shard) NextProbe(now time.Duration) time.Duration { return s.writes.nextProbe(now) }
+
+// Appended counts a batch of a log with this weight. Background work will later move backgroundCost bytes for each of its bytes.
+func (s *Shard) Appended(w Weight, bytes, backgroundCost int64) {
+	s.sample.owed += bytes * backgroundCost
 	s.weights[w] += bytes
 	s.sample.appended += bytes
 }
@@ -52,17 +76,21 @@ func (s *Shard) Appended(w Weight, bytes int64) {
 func (s *Shard) Light(w Weight) bool { return w <= s.lightMax && s.lightMax > 0 }
 
 // Submitted counts a write that the device has been given.
-func (s *Shard) Submitted(w Write) {
-	if s.inFlight == 0 {
+func (s *Shard) Submitted(w Operation) {
+	if s.writes.inFlight == 0 {
 		s.completedAt = w.At
 	}
-	if !w.Light {
-		s.submitted(w)
+	if w.Light {
+		return
+	}
+	s.writes.submitted(w)
+	if w.Probe && w.Bytes >= largeWrite { // or the kernel would merge the next piece with it
+		s.resumeAt = w.At + min(s.writes.idle/smoothing, mergeTimeMax)
 	}
 }
 
 // Completed counts a finished write. direct says that it bypassed the journal.
-func (s *Shard) Completed(now time.Duration, w Write, direct bool) {
+func (s *Shard) Completed(now time.Duration, w Operation, direct bool) {
 	if s.sample.written += w.Bytes; w.Light {
 		s.wroteLight = true
 		return
@@ -70,17 +98,24 @@ func (s *Shard) Completed(now time.Duration, w Write, direct bool) {
 	if s.sample.writes++; direct {
 		s.sample.direct += w.Bytes
 	}
-	s.completedAt, s.probed = now, s.probed || w.Probe
-	var targetMin time.Duration
+	s.sample.heavy += w.Cost()
+	s.completedAt = now
+	window, took := &s.writes, max(now-w.At, 1)
+	s.measure(window, w, took)
+	goal := target(window.idle * w.pieces())
 	if s.Load == Saturated && !s.hasLight && direct && w.Bytes >= plan.PieceBytes {
-		targetMin = bulkTarget
+		goal = max(goal, bulkTarget)
 	}
-	s.completed(now, w, targetMin)
+	window.resize(w, took, goal, window.bytes < max(2*window.inFlight, windowStart))
+	window.inFlight -= w.Cost()
+	if excess := w.Cost() - window.bytes; excess > 0 { // many shards share a slow device: a gap keeps the average within the window
+		s.resumeAt = now + min(took, target(window.idle))*time.Duration(excess)/time.Duration(window.bytes)
+	}
 }
 
 // Flushed takes the time of an fsync of the journal. A slow one has waited for the device's cache.
 func (s *Shard) Flushed(took time.Duration) {
-	if took > stallTargets*target(s.times.durable) {
+	if took > stallTargets*target(s.times.commit()) {
 		s.sample.busy += took
 	}
 }
@@ -90,7 +125,7 @@ func (s *Shard) Synced() { s.sample.add(sample{written: DirectOverhead - plan.Bl
 
 // drains reports whether the shards let the device run empty, so that the next write is a probe.
 func (s *Shard) drains(now, probeAt time.Duration) bool {
-	return s.contended && now >= probeAt && (now-probeAt)%probeRetry < waitMax
+	return s.contended && s.writes.drains(now, probeAt)
 }
 
 // AdmitsSoleFrame reports whether a shard with no frame in flight may write this backlog whatever its window. Where operations
@@ -104,9 +139,9 @@ func (s *Shard) AdmitsSoleFrame(now, probeAt time.Duration, backlog int64) bool 
 func (s *Shard) AdmitsAt(now, probeAt time.Duration, framed int64) time.Duration {
 	switch {
 	case s.drains(now, probeAt):
-		return now + target(s.idle)/smoothing
-	case s.inFlight+framed >= s.bytes:
-		return s.sentAt + waitMax
+		return now + target(s.writes.idle)/smoothing
+	case s.writes.inFlight+framed >= s.writes.bytes:
+		return s.writes.sentAt + s.writes.hungAfter()
 	}
 	return s.resumeAt
 }
@@ -115,7 +150,7 @@ func (s *Shard) AdmitsAt(now, probeAt time.Duration, framed int64) time.Duration
 // for the next. A volatile cache hides its queue from the window, but a light log's commit has to flush it.
 func (s *Shard) AwaitsFlush(running, previous time.Duration, bytes int64) bool {
 	fillsCache := s.hasLight && float64(bytes)*max(s.writers, 1) >= OverlapBytes
-	slow := syncTargets * target(s.times.durable)
+	slow := syncTargets * target(s.times.commit())
 	wasSlow := s.shortTrips() && previous > slow // a local cache fills before this round turns out slow
 	return fillsCache && (running > slow || wasSlow) && running < waitMax
 }
@@ -133,7 +168,7 @@ func (s *Shard) shortTrips() bool { return s.times.durable > 0 && s.times.durabl
 
 // FillsFrame reports whether the frame that is being built takes more, although the window may be full. Small frames waste operations.
 func (s *Shard) FillsFrame(framed int64) bool {
-	return framed > 0 && framed < frameFill && s.inFlight+framed < s.bytes+plan.PieceBytes
+	return framed > 0 && framed < frameFill && s.writes.inFlight+framed < s.writes.bytes+plan.PieceBytes
 }
 
 // TurnAt returns when the next log may take its turn. A limit that is granted in slices builds no queue until a slice is used
@@ -175,7 +210,7 @@ type WriteBack struct{ Rate, Burst, InFlight int64 }
 // WriteBack adapts a pace to the device. While no trim is near, write-back follows the journal's rate: logs with equal
 // load are all due at once, and a burst would delay commits.
 func (s *Shard) WriteBack(p plan.Pace) WriteBack {
-	w := WriteBack{Rate: p.Rate(), Burst: p.Burst(), InFlight: max(p.InFlightMax(), s.inFlight/2+1, int64(float64(p.JournalRate)*target(s.idle).Seconds()))}
+	w := WriteBack{Rate: p.Rate(), Burst: p.Burst(), InFlight: max(p.InFlightMax(), s.writes.inFlight/2+1, int64(float64(p.JournalRate)*target(s.writes.idle).Seconds()))}
 	if unhurried := p.KeepUp && !p.Trimming && !p.Hurry && p.Ring.Trim() == 0; unhurried {
 		w.Rate = max(int64(float64(p.JournalRate)*backGain), backRateMin)
 		w.Burst = max(w.Rate/int64(time.Second/reportInterval), plan.PieceBytes)
@@ -184,4 +219,4 @@ func (s *Shard) WriteBack(p plan.Pace) WriteBack {
 }
 
 // Saturate gives the shard the narrowest limits, for tests without a clock.
-func (s *Shard) Saturate() { s.Load, s.directFrom, s.bytes = Saturated, DirectMin, costMin }
+func (s *Shard) Saturate() { s.Load, s.directFrom, s.writes.bytes = Saturated, DirectMin, costMin }

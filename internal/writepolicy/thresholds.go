@@ -29,24 +29,49 @@ const (
 	syncFilesGain   = 8                       // covers the files that gather during a slow round
 
 	// Window.
-	windowStart  = 2 << 20                // fills a cloud volume at once, and costs a light log only milliseconds
-	windowMax    = 64 << 20               // more than the fastest SSD needs
-	costMin      = 32 << 10               // an operation takes a device about as long as so many bytes
-	largeWrite   = plan.PieceBytes / 2    // from here on, the transfer is a notable part of a write's time
-	targetGain   = 1.33                   // a queue of a third of a write keeps the device busy despite jitter
-	targetSlack  = 500 * time.Microsecond // covers the time that a shard needs to refill a fast device
-	bulkTarget   = 10 * time.Millisecond  // without light logs, a longer queue also covers the shard's waits for a CPU
-	smoothing    = 4                      // an estimate moves by this part of its error, which averages out jitter
-	probeSpacing = 64                     // write times between probes, each of which idles the device for one
-	probeRetry   = 8 * waitMax            // a device that does not run empty may have a hung write
-	stallTargets = 4                      // a device that completes nothing for so many targets is throttled or paused
-	waitMax      = 500 * time.Millisecond // a hung write stops the queue for no longer
+	windowStart     = 2 << 20                // fills a cloud volume at once, and costs a light log only milliseconds
+	windowMax       = 64 << 20               // more than the fastest SSD needs
+	costMin         = 32 << 10               // an operation takes a device about as long as so many bytes
+	largeWrite      = plan.PieceBytes / 2    // from here on, the transfer is a notable part of a write's time
+	targetGain      = 1.33                   // a queue of a third of a write keeps the device busy despite jitter
+	targetSlack     = 500 * time.Microsecond // covers the time that a shard needs to refill a fast device
+	bulkTarget      = 10 * time.Millisecond  // without light logs, a longer queue also covers the shard's waits for a CPU
+	smoothing       = 4                      // an estimate moves by this part of its error, which averages out jitter
+	probeRetry      = 8                      // a device that does not run empty may have a hung write, so the next try is this many waits later
+	probeSpacing    = 64                     // write times between probes, each of which idles the device for one
+	probeSpacingMin = 16                     // the same on a slow device, for which waitMax would be too short
+	smallWindow     = 4 * plan.PieceBytes    // is cheap to drain, and may be small because of a wrong idle time, so it is probed sooner
+	correctionTime  = 100 * time.Millisecond // in which a window corrects its error, if rounds take over a quarter of it
+	mergeTimeMax    = 2 * time.Millisecond   // after which the kernel has passed a probe on
+	stepFactor      = 3                      // operations that differ so much from their estimate are not explained by jitter
+	earlyStreak     = 4                      // and so many in a row not by a cache or a burst credit
+	stallTargets    = 4                      // a device that completes nothing for so many targets is throttled or paused
+	waitMax         = 500 * time.Millisecond // a hung write stops the queue for no longer
+
+	// Transfers.
+	transferGain    = 1.25                   // just above the error of an idle time; a longer queue would delay every commit
+	transferSlack   = 100 * time.Microsecond // covers the shard's work between a completion and the next piece
+	transferBurst   = 250 * time.Microsecond // of unused pace is kept, because timers are late
+	ceilingIdleMax  = 4 * time.Millisecond   // a slower device has too few probes to tell a limit from a window that is too small
+	steadyShare     = 0.9                    // two rates that are so close count as the same
+	ceilingTime     = 5 * time.Second        // after which the ceiling is measured again, which delays commits for two or three periods
+	judgedCommits   = 8                      // are enough for a mean
+	slowCommitGain  = 1.4                    // keeps the median commit well within twice its time on an idle device
+	brakeCut        = 0.7                    // reaches an eighth of the rate in about a second
+	brakeRelease    = 1.1                    // a smaller step upwards, so that most periods are below the rate that delays commits
+	brakeRateMin    = 16 << 20               // bytes a second; slower transfers are not what delays commits, or else their window sees it
+	BackgroundShare = 8                      // on a busy device, background work gets one byte for so many of the other work
+	CompactionCost  = 4                      // bytes for each appended one: a pass at the default dirty ratio reads it twice, reads an old one and writes one
+	UploadCost      = 2                      // bytes for each appended one, so that a backlog shrinks
+	MoveCost        = 2                      // the same, so that the copy catches up with its log
+	DeletionGain    = 16                     // so many freed bytes cost as much as one written byte, so that deletion is twice as fast as a busy device's writes
 
 	// Load.
 	reportInterval = 10 * time.Millisecond  // keeps the disk's lock off the request path
 	Period         = 200 * time.Millisecond // spans two slices of a cgroup's limit
 	pauseTime      = Period * 3 / 4         // a longer silence is no such slice, and says nothing about the capacity
 	periodBytesMin = 256 << 10              // a device that writes less is slow for another reason than this load
+	recoveryGain   = 2                      // a device that writes so many times its capacity has changed
 	busyPeriods    = 2                      // in a row mean saturation; one may be a burst
 	budgetShare    = 0.9                    // of the capacity may be used before second copies stop; the rest absorbs bursts
 	debtTime       = Period / 2             // of writes beyond the budget end all second copies; as much again is kept for one slice

@@ -29,7 +29,7 @@ func (l tieredLog) Status(ctx context.Context) (engine.LogStatus, error) {
 // Read copies, so that a slow store pins none of the engine's memory.
 func (l tieredLog) Read(ctx context.Context, dst []byte, offset int64, bytesMax int) ([]byte, error) {
 	for {
-		read := &engine.Read{Parts: []engine.ReadPart{{Log: l.log, Offset: offset, BytesMax: bytesMax}}, BytesMax: bytesMax, Aside: true}
+		read := &engine.Read{Parts: []engine.ReadPart{{Log: l.log, Offset: offset, BytesMax: bytesMax}}, BytesMax: bytesMax, Aside: true, Background: true}
 		if err := l.service.AwaitRead(ctx, read); err != nil {
 			return nil, err
 		}

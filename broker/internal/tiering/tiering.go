@@ -16,7 +16,6 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine"
 	"ringlog/internal/base/fsinfo"
-	"ringlog/internal/base/pacing"
 	"ringlog/internal/base/producerbudget"
 	"ringlog/internal/base/stages"
 	"ringlog/internal/cluster/rpc"
@@ -115,7 +114,6 @@ func (s *Service) Open(image *meta.Image, openStore func(objstore.Config) (objst
 
 		NewReplica:   newReplica,
 		Activity:     &s.Uploads,
-		Pace:         func(l tier.Log) pacing.Pace { return l.(tieredLog).log.BackgroundPace() },
 		UploadRate:   func() int64 { return node.ConfigInteger(s.Defaults(), "remote.log.manager.copy.max.bytes.per.second") },
 		DownloadRate: func() int64 { return node.ConfigInteger(s.Defaults(), "remote.log.manager.fetch.max.bytes.per.second") },
 	})

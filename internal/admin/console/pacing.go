@@ -1,7 +1,6 @@
 package console
 
 import (
-	"context"
 	"strconv"
 	"time"
 
@@ -12,7 +11,7 @@ const (
 	// refreshHeader tells a live page by what factor to lengthen its refresh interval.
 	refreshHeader    = "Ringlog-Refresh-Factor"
 	refreshFactorMax = 4
-	// scanPauseMax bounds the pauses of a scan that has no filter, and hence no time limit.
+	// scanPauseMax bounds the time that a scan yields to other threads.
 	scanPauseMax = scanTime / 2
 )
 
@@ -21,30 +20,6 @@ func refreshFactor(pace pacing.Pace) string {
 }
 
 type batchReader = func(offset int64, visit batchVisitor) error
-
-// scanPacer pauses between the reads of one scan while commits are slow.
-type scanPacer struct {
-	pace             func() pacing.Pace
-	lastRead, paused time.Duration
-	// searching scans follow each other without a break, so they may pause for all of their time.
-	searching bool
-}
-
-func (p *scanPacer) paced(ctx context.Context, read batchReader) batchReader {
-	return func(offset int64, visit batchVisitor) error {
-		pauseMax := scanPauseMax
-		if p.searching {
-			pauseMax = scanTime
-		}
-		pause := min(p.lastRead*time.Duration(max(p.pace().Slowdown-1, 0)), pauseMax-p.paused)
-		p.paused += pause
-		pacing.Sleep(ctx, pause)
-		began := time.Now()
-		err := read(offset, visit)
-		p.lastRead = time.Since(began)
-		return err
-	}
-}
 
 // yieldBytes take a search about 0.1 ms.
 const yieldBytes = 16 << 10

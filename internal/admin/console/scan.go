@@ -261,13 +261,13 @@ func (c *Console) serveScan(ctx context.Context, q scanRequest) ([]scanResult, e
 			unfinished = append(unfinished, i)
 		}
 	}
-	began, pacer := time.Now(), scanPacer{pace: b.BackgroundPace, searching: q.selective()}
+	began := time.Now()
 	for n, i := range unfinished {
 		s, part := shared, q.Parts[i]
 		s.result, s.budget, s.until = &results[i], q.Budget/len(unfinished), began.Add(scanTime*time.Duration(n+1)/time.Duration(len(unfinished)))
-		s.read = pacer.paced(ctx, func(offset int64, visit batchVisitor) error {
+		s.read = func(offset int64, visit batchVisitor) error {
 			return readBatches(ctx, b, topic, part.Partition, offset, q.Committed, visit)
-		})
+		}
 		if err := s.run(part.Floor); err != nil {
 			s.result.Error = err.Error()
 		} else if q.Trace && len(s.result.Records) > 0 {
@@ -347,6 +347,7 @@ func readBatches(ctx context.Context, b *broker.Broker, topic *broker.Topic, par
 	part := fetch.Add()
 	part.Topic, part.Partition, part.Offset, part.BytesMax = topic, partition, offset, scanFetchBytes
 	fetch.BytesMax, fetch.BytesMin, fetch.Wait, fetch.ReadCommitted = scanFetchBytes, 1, peerTimeout/2, committed // only tiered storage makes it wait
+	fetch.Background = true
 	fetch.Done = func(*broker.Fetch) { close(done) }
 	fetch.Start(ctx)
 	select {

@@ -17,7 +17,7 @@ function switchTheme() {
   try { localStorage.theme = root.dataset.theme; } catch { /* storage is disabled */ }
 }
 
-// The broker asks for fewer refreshes while its commits are slow.
+// The broker asks for fewer refreshes while one of its disks is busy.
 let refreshFactor = 1;
 
 // load returns a page, or null if the broker does not respond. A poll does not keep the session alive.
