@@ -95,33 +95,95 @@ func TestDeletionHasItsShareOfABusyDevice(t *testing.T) {
 	}
 }
 
-func TestCompactionIsNotLimitedByLatency(t *testing.T) {
-	const segmentBytes, latency = 32 << 20, 20 * time.Millisecond
-	device := deviceModel{latency: latency, parallel: 256, megabytes: 1000, operations: 1e5}
-	config := LogConfig{SegmentBytes: segmentBytes, RetentionMillis: -1, Compact: true, DirtyRatioMin: 0.01}
-	r := newRig(t)
-	timed, files := newTimedDevice(device, &r.now), crash.New(crash.Options{Seed: 1})
-	r.config, r.cold = config, buffer.NewPool("cold", 64<<20)
-	r.opened = func() (disk.Disk, error) { return slowTransfers{files.Sibling(), timed}, nil }
+const distantSegmentBytes, distantLatency = 32 << 20, 20 * time.Millisecond
+
+// distantRig has one large segment to compact, on a device whose transfers take distantLatency.
+type distantRig struct {
+	*rig
+	device *timedDevice
+}
+
+func newDistantRig(t *testing.T, tune func(*Options)) distantRig {
+	r := distantRig{rig: newRig(t)}
+	r.device = newTimedDevice(deviceModel{latency: distantLatency, parallel: 256, megabytes: 1000, operations: 1e5}, &r.now)
+	files := crash.New(crash.Options{Seed: 1})
+	r.config = LogConfig{SegmentBytes: distantSegmentBytes, RetentionMillis: -1, Compact: true, DirtyRatioMin: 0.01}
+	r.cold, r.tune = buffer.NewPool("cold", 64<<20), tune
+	r.opened = func() (disk.Disk, error) { return slowTransfers{files.Sibling(), r.device}, nil }
 	r.start()
-	defer r.close()
+	t.Cleanup(func() { r.step.Abandon(); r.cold.Close() })
 	r.open()
 	value := string(make([]byte, 300_000)) // batches span the chunks
-	for r.log.next.total <= segmentBytes+int64(len(value)) {
-		r.produce(keyed(r, "key="+value))
+	for r.log.next.total <= distantSegmentBytes+int64(len(value)) {
+		r.produce(keyed(r.rig, "key="+value))
 	}
-	for r.metrics().Cleans == 0 && r.now < time.Hour {
+	return r
+}
+
+func (r distantRig) runUntil(done func() bool) {
+	r.Helper()
+	for !done() {
 		next, _ := r.step.NextTimer()
-		if len(timed.events) > 0 {
-			next = min(next, timed.events[0].at)
+		if len(r.device.events) > 0 {
+			next = min(next, r.device.events[0].at)
 		}
-		r.now = max(r.now, next)
-		timed.runDue()
+		if r.now = max(r.now, next); r.now > time.Hour {
+			r.Fatal("no end")
+		}
+		r.device.runDue()
 		r.settle()
 	}
-	oneTripForEachChunk := 2 * segmentBytes / coldBytesMax * latency
-	if m := r.metrics(); m.Cleans != 1 || m.CleanTime > oneTripForEachChunk/2 {
-		t.Errorf("%d passes took %v", m.Cleans, m.CleanTime)
+}
+
+func TestCompactionIsNotLimitedByLatency(t *testing.T) {
+	r := newDistantRig(t, nil)
+	r.runUntil(func() bool { return r.metrics().Cleans > 0 })
+	oneTripForEachChunk := 2 * distantSegmentBytes / coldBytesMax * distantLatency
+	if took := r.metrics().CleanTime; took > oneTripForEachChunk/2 {
+		t.Errorf("the pass took %v", took)
+	}
+}
+
+func TestCompactionReadsAheadWithinItsThrottle(t *testing.T) {
+	r := newDistantRig(t, func(o *Options) { o.CleanBytesPerSecond = coldBytesMax })
+	read := &r.log.shard.counters.cleanReadBytes
+	r.runUntil(func() bool { return read.Load() > 0 })
+	began := r.now
+	r.runUntil(func() bool { return read.Load() >= 5*coldBytesMax })
+	if took := r.now - began; took < 4*time.Second || took > 5*time.Second {
+		t.Errorf("four more chunks took %v", took)
+	}
+}
+
+func TestInterruptedCompactionKeepsMemoryThatTheDeviceUses(t *testing.T) {
+	r := newDistantRig(t, nil)
+	s := r.log.shard
+	r.runUntil(func() bool { return s.counters.cleanReadBytes.Load() > 0 })
+	r.log.HoldCompaction(true)
+	r.runUntil(func() bool { return !s.cleaner.running })
+	if inFlight := s.queue.policy.TransfersInFlight(); inFlight > 0 || r.cold.InUseBytes() > 0 {
+		t.Errorf("the pass has ended with %d bytes in flight, and %d in use", inFlight, r.cold.InUseBytes())
+	}
+}
+
+func TestCompactionIsForegroundWorkWhenSpaceRunsOut(t *testing.T) {
+	r, _ := crashRig(t, compacted(), nil)
+	r.fillKeys(200, 7)
+	r.log.shard.relief.recentUntil = time.Hour
+	pieces := spyOnClasses(r.log.shard)
+	if r.pass(time.Minute); pieces[writepolicy.Background] > 0 || pieces[writepolicy.Foreground] == 0 {
+		t.Errorf("pieces by class: %v", *pieces)
+	}
+}
+
+func TestCorruptionScanIsForegroundWork(t *testing.T) {
+	r, d, _ := restedRig(t, 60, scrubbing(1<<20))
+	if err := d.Corrupt(r.path(r.log.segments[0].name), 300, 0x04); err != nil {
+		t.Fatal(err)
+	}
+	pieces := spyOnClasses(r.log.shard)
+	if r.pass(scrubFirst + 5*time.Second); r.metrics().Corruptions != 1 || pieces[writepolicy.Foreground] == 0 {
+		t.Errorf("%d corruptions, pieces by class: %v", r.metrics().Corruptions, *pieces)
 	}
 }
 
@@ -177,4 +239,18 @@ func TestCleanReaderJoinsBatchesAcrossChunks(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestAppendsEarnAMoveItsShare(t *testing.T) {
+	r := newMoveRig(t, LogConfig{}, 1, 1)
+	r.moveTo(1)
+	earned := false
+	for r.moving() {
+		earned = earned || r.log.backgroundCost() == writepolicy.MoveCost
+		r.turn()
+	}
+	if after := r.log.backgroundCost(); !earned || after != 0 {
+		t.Errorf("earned during the move: %t; the cost after it is %d", earned, after)
+	}
+	r.stop()
 }

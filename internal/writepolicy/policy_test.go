@@ -170,3 +170,13 @@ func TestTransfersUseADiskOnWhichWritesAreStuck(t *testing.T) {
 		t.Error("background work must yield, and still fill the idle disk")
 	}
 }
+
+func TestSlowWriteDoesNotCountAsHung(t *testing.T) {
+	var d disk
+	d.write(time.Second, 0, false)
+	d.shard.writes.idle = 2 * time.Second
+	d.shard.Submitted(Operation{Bytes: windowMax, At: d.now})
+	if at := d.shard.AdmitsAt(d.now, 0, 0); at <= d.now+d.shard.writes.idle {
+		t.Errorf("next write after %v", at-d.now)
+	}
+}
