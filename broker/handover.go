@@ -22,7 +22,7 @@ const (
 	handoverRetry = 500 * time.Millisecond
 )
 
-var errNoSuccessor = fmt.Errorf("%w: it has not copied all acknowledged records yet; try again", meta.ErrIneligibleReplica)
+var errNoSuccessor = fmt.Errorf("%w: it has not copied all acknowledged records yet, or stores them much more slowly than the leader; try again", meta.ErrIneligibleReplica)
 
 // PrepareShutdown passes each partition that this broker leads to its most complete in-sync replica, unless fencing this
 // broker would elect that one anyway. From now on acks=1 waits for the commit.

@@ -50,6 +50,7 @@ func (p *cleanPass) stopped() error {
 
 func (p *cleanPass) run(j *job) error {
 	p.job = j
+	j.urgent = func() bool { return p.stopped() != nil } // a truncation may wait for the pass to end
 	l := p.log
 	if err := p.stopped(); err != nil {
 		return err

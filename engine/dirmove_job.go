@@ -263,7 +263,8 @@ func (m *dirMove) begin(x *moveEnd, f func(j *job) error) *call {
 			return err
 		}
 		defer x.lock.unlock(j.shard)
-		j.class = class
+		began := j.shard.now
+		j.class, j.urgent = class, func() bool { return j.shard.since(began) > moveStall/4 }
 		return f(j)
 	}}
 	if !x.shard.inbox.send(message{call: c}) {

@@ -25,6 +25,7 @@ type job struct {
 	name      string
 	work      stages.Work       // what its operations count as; set before the first
 	class     writepolicy.Class // of its next transfers
+	urgent    func() bool       // if set and true, its waiting transfers become foreground work
 	run       func(j *job)
 	condition func() bool             // set during until
 	next      func() (struct{}, bool) // nil before the first step

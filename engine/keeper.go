@@ -520,7 +520,7 @@ func (j *job) pauseRemoval(bytes int64) error {
 	if err := j.sleep(max(pause, removePauseMin)); err != nil || j.shard.spaceRunsOut() {
 		return err
 	}
-	return j.awaitTurn(bytes / writepolicy.DeletionGain)
+	return j.awaitTurn(min(bytes, removeStep) / writepolicy.DeletionGain)
 }
 
 // sleeper resumes a job when a timer fires.

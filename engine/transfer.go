@@ -24,6 +24,7 @@ type transfer struct {
 type transferPiece struct {
 	op       disk.Operation
 	transfer *transfer
+	class    writepolicy.Class // when it was sent
 	measured writepolicy.Operation
 }
 

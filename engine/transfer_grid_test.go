@@ -317,3 +317,13 @@ func TestTransfersSlowDownForCommitsThatFlushTheirWrites(t *testing.T) {
 		t.Errorf("alone: p50 %v; then %v", alone.p50, got)
 	}
 }
+
+func TestTransfersLeaveAVolumeTokensForCommits(t *testing.T) {
+	r := newWriteRig(t, jitteryVolume, trickle)
+	alone := r.run(trickle, 2*time.Second)
+	moved := r.startTransfers(consumers)
+	r.run(trickle, time.Second)
+	if got := r.runMixed(trickle, 3*time.Second, moved); got.p50 > alone.p50*115/100 {
+		t.Errorf("alone: p50 %v; then %v", alone.p50, got)
+	}
+}

@@ -22,11 +22,25 @@ func (*transferQueue) expire(*shard) {}
 func (q *transferQueue) serve(s *shard) {
 	s.timers.clear(&q.timer)
 	q.added = false
+	q.promoteUrgent()
 	for class := range writepolicy.Classes {
 		queue := &q.queues[class]
 		for queue.count > 0 && q.sendFirst(s, class) {
 		}
 		s.queue.policy.TransfersWait(class, queue.count > 0)
+	}
+}
+
+// promoteUrgent moves the background transfers that somebody has begun to wait for. On a slow and busy disk, their share
+// could take a minute.
+func (q *transferQueue) promoteUrgent() {
+	background := &q.queues[writepolicy.Background]
+	for range background.count {
+		t := background.pop()
+		if urgent := t.job.urgent; urgent != nil && urgent() {
+			t.class = writepolicy.Foreground
+		}
+		q.queues[t.class].push(t)
 	}
 }
 
@@ -48,7 +62,8 @@ func (q *transferQueue) sendFirst(s *shard, class writepolicy.Class) bool {
 		queue.pop()
 		t.queued = false
 		if t.next != nil {
-			queue.push(t.next)
+			q.queues[t.next.class].push(t.next)
+			q.added = true
 		}
 	}
 	return true
@@ -73,7 +88,8 @@ func (q *transferQueue) admits(s *shard, class writepolicy.Class) bool {
 func (q *transferQueue) send(s *shard, t *transfer) {
 	policy, piece := &s.queue.policy, &t.pieces[t.sent]
 	t.sent++
-	piece.transfer, piece.op.Owner, piece.measured.At = t, piece, s.now
+	piece.transfer, piece.class = t, t.class
+	piece.op.Owner, piece.measured.At = piece, s.now
 	if onlyTurn := piece.op.Buffer == nil; onlyTurn {
 		policy.TookTransferTurn(t.class, piece.measured)
 		t.pieceEnded(s)
@@ -92,7 +108,7 @@ func (q *transferQueue) send(s *shard, t *transfer) {
 
 // completed takes a piece that the disk has finished.
 func (p *transferPiece) completed(s *shard) {
-	s.queue.policy.TransferCompleted(s.now, p.transfer.class, p.measured)
+	s.queue.policy.TransferCompleted(s.now, p.class, p.measured)
 	s.publishTransfers()
 	p.transfer.pieceEnded(s)
 }

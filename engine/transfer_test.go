@@ -22,7 +22,7 @@ type classSpy struct {
 
 func (d classSpy) Submit(op *disk.Operation) {
 	if piece, ok := op.Owner.(*transferPiece); ok {
-		d.pieces[piece.transfer.class]++
+		d.pieces[piece.class]++
 	}
 	d.Disk.Submit(op)
 }
@@ -253,4 +253,15 @@ func TestAppendsEarnAMoveItsShare(t *testing.T) {
 		t.Errorf("earned during the move: %t; the cost after it is %d", earned, after)
 	}
 	r.stop()
+}
+
+func TestStoppedCompactionFinishesItsTransferInTheForeground(t *testing.T) {
+	r := newDistantRig(t, nil)
+	s := r.log.shard
+	pieces := spyOnClasses(s)
+	r.runUntil(func() bool { return pieces[writepolicy.Background] > 0 })
+	r.log.HoldCompaction(true)
+	if r.settle(); s.transfers.queues[writepolicy.Background].count > 0 || s.transfers.queues[writepolicy.Foreground].count == 0 {
+		t.Error("the waiting read has stayed background work")
+	}
 }

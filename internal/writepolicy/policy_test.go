@@ -180,3 +180,16 @@ func TestSlowWriteDoesNotCountAsHung(t *testing.T) {
 		t.Errorf("next write after %v", at-d.now)
 	}
 }
+
+func TestOnlyAFastDeviceHasACeiling(t *testing.T) {
+	for idle, want := range map[time.Duration]bool{time.Millisecond: true, 20 * time.Millisecond: false} {
+		var d disk
+		for ; d.now < time.Second; d.now += reportInterval {
+			d.shard.sample = sample{idle: idle, classes: [Classes]classSample{Foreground: {cost: 1 << 20, waited: reportInterval}}}
+			d.Report(d.now, 0, &d.shard)
+		}
+		if got := d.ceiling.rate > 0; got != want {
+			t.Errorf("with an idle time of %v: a ceiling of %.0f", idle, d.ceiling.rate)
+		}
+	}
+}
