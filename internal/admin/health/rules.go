@@ -90,7 +90,7 @@ var Rules = []Rule{
 			reported := slices.ContainsFunc(f.Brokers, func(reporter Broker) bool { return slices.Contains(reporter.SlowReplicas, b.ID) })
 			return when(reported && b.Down == "", "stores records much more slowly than the other replicas, so it holds up partitions or has handed them over")
 		},
-		remedy: "Check its disk (dmesg, cloud volume status), its link to the other brokers, and whether lagging consumers read from its disk. See what waits for it with `ringlog stalls`."},
+		remedy: "Check its disk, its link to the other brokers and whether lagging consumers read from it; `ringlog stalls` shows what waits."},
 	{Kind: "follower-stalled", Severity: Warning, doc: "troubleshooting.md#replicas", Gathered: true,
 		broker: func(f *Facts, b *Broker) string {
 			reported := slices.ContainsFunc(f.Brokers, func(leader Broker) bool { return slices.Contains(leader.StalledFollowers, b.ID) })
