@@ -327,3 +327,14 @@ func TestTransfersLeaveAVolumeTokensForCommits(t *testing.T) {
 		t.Errorf("alone: p50 %v; then %v", alone.p50, got)
 	}
 }
+
+func TestRareCommitFindsLittleInTheCache(t *testing.T) {
+	device := deviceModel{latency: 100 * time.Microsecond, parallel: 16, flush: 100 * time.Microsecond, drain: 200, megabytes: 480, operations: 50000}
+	rare := trickle.with(func(l *writeLoad) { l.rate = 4 })
+	r := newWriteRig(t, device, rare)
+	r.startTransfers(transferLoad{work: stages.Compaction, jobs: 1, writes: true})
+	r.run(rare, 2*time.Second)
+	if bound, _ := device.lightBounds(rare); r.run(rare, 3*time.Second).p50 > bound {
+		t.Errorf("a commit waits for over %v", bound)
+	}
+}

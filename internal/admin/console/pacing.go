@@ -19,8 +19,6 @@ func refreshFactor(pace pacing.Pace) string {
 	return strconv.FormatInt(min(max(pace.Slowdown, 1), refreshFactorMax), 10)
 }
 
-type batchReader = func(offset int64, visit batchVisitor) error
-
 // yieldBytes take a search about 0.1 ms.
 const yieldBytes = 16 << 10
 
