@@ -338,3 +338,13 @@ func TestRareCommitFindsLittleInTheCache(t *testing.T) {
 		t.Errorf("a commit waits for over %v", bound)
 	}
 }
+
+func TestTransfersMakeRoomAsSoonAsAppendsBegin(t *testing.T) {
+	r := newWriteRig(t, jitteryVolume, noAppends)
+	r.startTransfers(transferLoad{work: stages.ColdRead, jobs: 8})
+	r.run(noAppends, 2*time.Second)
+	r.run(trickle, 25*time.Millisecond)
+	if bound, _ := jitteryVolume.lightBounds(trickle); r.run(trickle, 30*time.Millisecond).p50 > bound/2 {
+		t.Errorf("commits still wait for over %v", bound/2)
+	}
+}

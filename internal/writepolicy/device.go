@@ -119,10 +119,13 @@ func (d *Device) Report(now time.Duration, index int, s *Shard) {
 	d.window = cmp.Or(d.window, windowStart) + (s.writes.bytes-s.reportedWindow)/int64(max(d.writers, 1))
 	d.window, d.lightMax = min(max(d.window, costMin), windowMax), d.weights.lightMax()
 	d.transferWindow = cmp.Or(d.transferWindow, windowStart) + s.transfers.bytes - s.reportedTransfers
-	d.transferWindow = min(max(d.transferWindow, costMin), windowMax)
 	if s.sample.appended > 0 || s.writes.inFlight > 0 {
 		d.appendingUntil = now + lightTime
 	}
+	if read := d.times.largeRead; read > 0 && !d.Appending && now < d.appendingUntil { // shrinking in steps would delay the first commits
+		d.transferWindow = int64(float64(d.transferWindow) * transferTarget(read, true).Seconds() / transferTarget(read, false).Seconds())
+	}
+	d.transferWindow = min(max(d.transferWindow, costMin), windowMax)
 	if s.wroteLight {
 		d.lightUntil = now + lightTime
 	}

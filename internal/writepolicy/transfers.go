@@ -31,8 +31,8 @@ func (s *Shard) TransfersInFlight() int64 { return s.transfers.inFlight }
 func (s *Shard) TransferWindow() int64 { return s.transfers.bytes }
 
 // transferTarget returns how long a piece may take. Beside appends, that leaves almost no queue.
-func (s *Shard) transferTarget(idle time.Duration) time.Duration {
-	if s.Appending {
+func transferTarget(idle time.Duration, appending bool) time.Duration {
+	if appending {
 		return time.Duration(float64(idle)*transferGain) + transferSlack
 	}
 	return max(target(idle), bulkTarget)
@@ -41,7 +41,7 @@ func (s *Shard) transferTarget(idle time.Duration) time.Duration {
 // rate returns the bytes a second that a class may send on this shard. The window's rate ignores pauses of the device.
 func (s *Shard) rate(class Class) float64 {
 	share, w := &s.shares[class], &s.transfers
-	round := max(min(w.latency, s.transferTarget(w.idle)), time.Nanosecond)
+	round := max(min(w.latency, transferTarget(w.idle, s.Appending)), time.Nanosecond)
 	rate := max(float64(w.bytes), costMin) / round.Seconds()
 	if share.yields {
 		rate = costMin / max(round, reportInterval).Seconds()
@@ -138,7 +138,7 @@ func (s *Shard) TransferCompleted(now time.Duration, class Class, o Operation) {
 	w, lane, took := &s.transfers, &s.lanes[class], max(now-o.At, 1)
 	s.measure(w, o, took)
 	used := float64(w.bytes) < 2*float64(lane.inFlight)*max(s.shares[class].shards, 1)
-	w.resize(o, took, s.transferTarget(w.idle*o.pieces()), used)
+	w.resize(o, took, transferTarget(w.idle*o.pieces(), s.Appending), used)
 	w.inFlight -= o.Cost()
 	lane.inFlight -= o.Cost()
 	s.sample.classes[class].cost += o.Cost()
