@@ -348,3 +348,15 @@ func TestTransfersMakeRoomAsSoonAsAppendsBegin(t *testing.T) {
 		t.Errorf("commits still wait for over %v", bound/2)
 	}
 }
+
+func TestConsumersDoNotSaturateADiskThatHasRoomForItsAppends(t *testing.T) {
+	load := writeLoad{logs: 12, batchBytes: 16_000, rate: 1875}
+	r := newWriteRig(t, smallVolume, load)
+	r.run(load, time.Second)
+	read := r.startTransfers(consumers)
+	r.run(load, time.Second)
+	bound, _ := smallVolume.lightBounds(load)
+	if got := r.runMixed(load, 2*time.Second, read); got.p50 > bound || got.moved[0] < got.megabytes {
+		t.Errorf("%v, want a p50 of %v and reads that keep up", got, bound)
+	}
+}

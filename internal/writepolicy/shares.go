@@ -23,12 +23,13 @@ func (l *Limits) writesQueue() bool { return l.shares[Foreground].yields }
 // rates has the recent bytes a second of a disk's work, in Operation.Cost.
 type rates struct {
 	at                                    time.Duration
-	written, foreground, background, owed float64
+	appended, written, foreground, background, owed float64
 }
 
 func (r *rates) add(now, span time.Duration, s sample) {
 	kept := math.Exp(-float64(max(now-r.at, 0)) / float64(span))
 	r.at = max(now, r.at)
+	r.appended = r.appended*kept + float64(s.appended)/span.Seconds()
 	r.written = r.written*kept + float64(s.heavy)/span.Seconds()
 	r.foreground = r.foreground*kept + float64(s.classes[Foreground].cost)/span.Seconds()
 	r.background = r.background*kept + float64(s.classes[Background].cost)/span.Seconds()
@@ -40,6 +41,9 @@ func (r *rates) add(now, span time.Duration, s sample) {
 func (d *Device) setRates(now time.Duration) {
 	r := &d.rates
 	d.shares[Foreground].floor = r.written
+	if !d.writesQueue() { // matching second copies too would saturate a disk that has room; this lets a consumer keep up
+		d.shares[Foreground].floor = min(r.written, r.appended)
+	}
 	d.shares[Background].floor = (r.written+r.foreground)/BackgroundShare + min(r.owed, CompactionCost*r.written)
 	d.shares[Foreground].quota, d.shares[Background].quota = 0, 0
 	if left := d.leftForTransfers(now); d.Appending && !math.IsInf(left, 1) {
