@@ -193,3 +193,14 @@ func TestOnlyAFastDeviceHasACeiling(t *testing.T) {
 		}
 	}
 }
+
+func TestWritesThatTakeTwoLongTripsDoNotShrinkTheWindow(t *testing.T) {
+	const trip = 300 * time.Millisecond
+	for pieces, grows := range map[int64]bool{2: false, 8: true} {
+		s := Shard{times: idleTimes{large: trip}, writes: window{bytes: pieces * plan.PieceBytes, inFlight: pieces * plan.PieceBytes}}
+		s.Completed(2*trip, Operation{Bytes: plan.PieceBytes}, true)
+		if got := s.writes.bytes > pieces*plan.PieceBytes; got != grows {
+			t.Errorf("a window of %d pieces now has %d bytes", pieces, s.writes.bytes)
+		}
+	}
+}

@@ -103,6 +103,11 @@ func (s *Shard) Completed(now time.Duration, w Operation, direct bool) {
 	window, took := &s.writes, max(now-w.At, 1)
 	s.measure(window, w, took)
 	goal := target(window.idle * w.pieces())
+	if window.idle >= longTrip && window.inFlight >= parallelBytes {
+		// On new blocks, ext4 holds a write until an earlier one to the file has completed. That is no queue at the device,
+		// and a smaller window would not avoid it.
+		goal += window.idle
+	}
 	if s.Load == Saturated && !s.hasLight && direct && w.Bytes >= plan.PieceBytes {
 		goal = max(goal, bulkTarget)
 	}

@@ -22,7 +22,7 @@ func (l *Limits) writesQueue() bool { return l.shares[Foreground].yields }
 
 // rates has the recent bytes a second of a disk's work, in Operation.Cost.
 type rates struct {
-	at                                    time.Duration
+	at                                              time.Duration
 	appended, written, foreground, background, owed float64
 }
 

@@ -41,6 +41,8 @@ const (
 	probeSpacing    = 64                     // write times between probes, each of which idles the device for one
 	probeSpacingMin = 16                     // the same on a slow device, for which waitMax would be too short
 	smallWindow     = 4 * plan.PieceBytes    // is cheap to drain, and may be small because of a wrong idle time, so it is probed sooner
+	longTrip        = 25 * time.Millisecond  // from here on, throughput matters more than a light log's wait for one more trip
+	parallelBytes   = 3 * plan.PieceBytes    // in flight take three trips if bandwidth is the limit, so two mean that it is not
 	correctionTime  = 100 * time.Millisecond // in which a window corrects its error, if rounds take over a quarter of it
 	mergeTimeMax    = 2 * time.Millisecond   // after which the kernel has passed a probe on
 	stepFactor      = 3                      // operations that differ so much from their estimate are not explained by jitter
