@@ -44,9 +44,6 @@ func TestCommittedPageIsRenderedFromCompleteFigures(t *testing.T) {
 		}
 	}
 	for _, d := range definitions() {
-		if _, published := f[d.name]; !published && d.method == compaction {
-			continue // the page omits its section
-		}
 		if f[d.name].Version == "" {
 			t.Errorf("%s has no version", d.name)
 		}
