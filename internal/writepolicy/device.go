@@ -122,10 +122,6 @@ func (d *Device) Report(now time.Duration, index int, s *Shard) {
 	if s.sample.appended > 0 || s.writes.inFlight > 0 {
 		d.appendingUntil = now + lightTime
 	}
-	if read := d.times.largeRead; read > 0 && !d.Appending && now < d.appendingUntil { // shrinking in steps would delay the first commits
-		d.transferWindow = int64(float64(d.transferWindow) * transferTarget(read, true).Seconds() / transferTarget(read, false).Seconds())
-	}
-	d.transferWindow = min(max(d.transferWindow, costMin), windowMax)
 	if s.wroteLight {
 		d.lightUntil = now + lightTime
 	}
@@ -143,6 +139,7 @@ func (d *Device) Report(now time.Duration, index int, s *Shard) {
 	}
 	d.rates.add(now, period, s.sample)
 	d.setRates(now)
+	d.transferWindow = min(max(d.transferWindow, costMin), d.transferWindowMax())
 	d.ration(max(now, d.debtAt), s.sample.written)
 	s.Limits, s.times = d.Limits, d.times
 	s.writes.bytes, s.transfers.bytes = d.window, d.transferWindow

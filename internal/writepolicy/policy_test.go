@@ -181,8 +181,35 @@ func TestSlowWriteDoesNotCountAsHung(t *testing.T) {
 	}
 }
 
+func TestBurstCreditDoesNotInflateTheTransferWindow(t *testing.T) {
+	const idle, bytesPerReport = 2 * time.Millisecond, 2 << 20
+	for _, appended := range []int64{0, 1000} {
+		d := disk{}
+		for ; d.now < time.Second; d.now += reportInterval {
+			d.shard.sample = sample{idle: idle, appended: appended, classes: [Classes]classSample{Foreground: {cost: bytesPerReport}}}
+			d.shard.transfers.bytes += plan.PieceBytes // no piece has met a queue
+			d.Report(d.now, 0, &d.shard)
+		}
+		queue := time.Duration(d.shard.TransferWindow()) * reportInterval / bytesPerReport
+		if bounded := queue < 2*idle; bounded != (appended > 0) {
+			t.Errorf("with %d appended bytes, the window holds %v of transfers", appended, queue)
+		}
+	}
+}
+
+func TestReadsDoNotMatchSecondCopies(t *testing.T) {
+	for _, c := range []struct{ appended, written, want float64 }{{30, 60, 30}, {60, 60, 60}, {0, 60, 30}, {60, 0, 0}} {
+		d := Device{rates: rates{appended: c.appended, written: c.written}}
+		d.shares[Foreground].yields = true
+		d.setRates(0)
+		if got := d.shares[Foreground].floor; got != c.want {
+			t.Errorf("%+v: reads get %v", c, got)
+		}
+	}
+}
+
 func TestOnlyAFastDeviceHasACeiling(t *testing.T) {
-	for idle, want := range map[time.Duration]bool{time.Millisecond: true, 20 * time.Millisecond: false} {
+	for idle, want := range map[time.Duration]bool{time.Millisecond: true, 6 * time.Millisecond: true, 20 * time.Millisecond: false} {
 		var d disk
 		for ; d.now < time.Second; d.now += reportInterval {
 			d.shard.sample = sample{idle: idle, classes: [Classes]classSample{Foreground: {cost: 1 << 20, waited: reportInterval}}}

@@ -36,14 +36,11 @@ func (r *rates) add(now, span time.Duration, s sample) {
 	r.owed = r.owed*kept + float64(s.owed)/span.Seconds()
 }
 
-// setRates gives foreground transfers as much as heavy writes get. Background work gets a fixed part of both, and what
-// the appends will cost it later.
+// setRates gives foreground transfers as much as heavy writes get, without their second copies: matching those too would
+// saturate a disk that has room. Background work gets a fixed part of both, and what the appends will cost it later.
 func (d *Device) setRates(now time.Duration) {
 	r := &d.rates
-	d.shares[Foreground].floor = r.written
-	if !d.writesQueue() { // matching second copies too would saturate a disk that has room; this lets a consumer keep up
-		d.shares[Foreground].floor = min(r.written, r.appended)
-	}
+	d.shares[Foreground].floor = min(r.written, max(r.appended, r.written/2))
 	d.shares[Background].floor = (r.written+r.foreground)/BackgroundShare + min(r.owed, CompactionCost*r.written)
 	d.shares[Foreground].quota, d.shares[Background].quota = 0, 0
 	if left := d.leftForTransfers(now); d.Appending && !math.IsInf(left, 1) {
@@ -62,6 +59,17 @@ func (d *Device) leftForTransfers(now time.Duration) float64 {
 		left = min(left, d.brake.rate)
 	}
 	return left
+}
+
+// transferWindowMax bounds the transfer window beside appends by the recent rate. A volume's burst credit hides the queue
+// of a larger window until it runs out, and then every commit waits behind that queue.
+func (d *Device) transferWindowMax() int64 {
+	if !d.Appending {
+		return windowMax
+	}
+	idle := max(d.times.largeRead, d.times.large, d.idle)
+	needed := (d.rates.foreground + d.rates.background) * transferTarget(idle, true).Seconds()
+	return min(max(int64(needed*windowHeadroom), transferWindowMin), windowMax)
 }
 
 // divide decides which classes yield in the next period.

@@ -51,22 +51,24 @@ const (
 	waitMax         = 500 * time.Millisecond // a hung write stops the queue for no longer
 
 	// Transfers.
-	transferGain    = 1.25                   // just above the error of an idle time; a longer queue would delay every commit
-	transferSlack   = 100 * time.Microsecond // covers the shard's work between a completion and the next piece
-	transferBurst   = 250 * time.Microsecond // of unused pace is kept, because timers are late
-	ceilingIdleMax  = 4 * time.Millisecond   // a slower device has too few probes to tell a limit from a window that is too small
-	steadyShare     = 0.9                    // two rates that are so close count as the same
-	ceilingTime     = 5 * time.Second        // after which the ceiling is measured again, which delays commits for two or three periods
-	judgedCommits   = 8                      // are enough for a mean
-	slowCommitGain  = 1.4                    // keeps the median commit well within twice its time on an idle device
-	brakeCut        = 0.7                    // reaches an eighth of the rate in about a second
-	brakeRelease    = 1.1                    // a smaller step upwards, so that most periods are below the rate that delays commits
-	brakeRateMin    = 16 << 20               // bytes a second; slower transfers are not what delays commits, or else their window sees it
-	BackgroundShare = 8                      // on a busy device, background work gets one byte for so many of the other work
-	CompactionCost  = 4                      // bytes for each appended one: a pass at the default dirty ratio reads it twice, reads an old one and writes one
-	UploadCost      = 2                      // bytes for each appended one, so that a backlog shrinks
-	MoveCost        = 2                      // the same, so that the copy catches up with its log
-	DeletionGain    = 16                     // so many freed bytes cost as much as one written byte, so that deletion is twice as fast as a busy device's writes
+	transferGain      = 1.25                   // just above the error of an idle time; a longer queue would delay every commit
+	transferSlack     = 100 * time.Microsecond // covers the shard's work between a completion and the next piece
+	transferBurst     = 250 * time.Microsecond // of unused pace is kept, because timers are late
+	windowHeadroom    = 1.5                    // over what the recent rate needs lets that rate double in about a period
+	transferWindowMin = 2 * plan.PieceBytes    // is the lowest such bound, so that transfers start pipelined
+	ceilingIdleMax    = 8 * time.Millisecond   // a slower device has too few probes to tell a limit from a window that is too small
+	steadyShare       = 0.9                    // two rates that are so close count as the same
+	ceilingTime       = 5 * time.Second        // after which the ceiling is measured again, which delays commits for two or three periods
+	judgedCommits     = 8                      // are enough for a mean
+	slowCommitGain    = 1.4                    // keeps the median commit well within twice its time on an idle device
+	brakeCut          = 0.7                    // reaches an eighth of the rate in about a second
+	brakeRelease      = 1.1                    // a smaller step upwards, so that most periods are below the rate that delays commits
+	brakeRateMin      = 16 << 20               // bytes a second; slower transfers are not what delays commits, or else their window sees it
+	BackgroundShare   = 8                      // on a busy device, background work gets one byte for so many of the other work
+	CompactionCost    = 4                      // bytes for each appended one: a pass at the default dirty ratio reads it twice, reads an old one and writes one
+	UploadCost        = 2                      // bytes for each appended one, so that a backlog shrinks
+	MoveCost          = 2                      // the same, so that the copy catches up with its log
+	DeletionGain      = 16                     // so many freed bytes cost as much as one written byte, so that deletion is twice as fast as a busy device's writes
 
 	// Load.
 	reportInterval = 10 * time.Millisecond  // keeps the disk's lock off the request path
