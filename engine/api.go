@@ -32,6 +32,8 @@ var (
 	// the high watermark and Next a read waits), for a start offset above the high
 	// watermark, and for a cut below Start.
 	ErrOffsetOutOfRange = errors.New("engine: offset out of range")
+	// ErrOffsetConflict is returned for an append with CheckOffset that would get another offset.
+	ErrOffsetConflict = errors.New("engine: the log ends at another offset")
 	// ErrCorrupt is returned when stored bytes are not what was written; the range is named and never served.
 	ErrCorrupt = segment.ErrCorrupt
 	// ErrUnreadable is returned when the disk does not give back what it has, the failed operation wrapped
@@ -93,6 +95,9 @@ type LogSpec struct {
 	HoldCompaction bool
 	// Coordinator marks a log of group or transaction state, which may use a part of Options.FreeBytesMin.
 	Coordinator bool
+	// Plain promises that no batch has a producer id, so the replica keeps no state about them. A truncation then replays
+	// nothing, and reads its segment only from the last index entry below the cut.
+	Plain bool
 }
 
 // Options configures an Engine.
@@ -204,6 +209,8 @@ type Append struct {
 
 	// LeaderOnly responds when the batch is stored locally (acks 0 and 1), without waiting for followers.
 	LeaderOnly bool
+	// CheckOffset rejects the batch unless it would get the base offset that it has.
+	CheckOffset bool
 	// CheckEpoch rejects the batch unless the log is led under Epoch.
 	CheckEpoch bool
 	Epoch      int32

@@ -67,6 +67,10 @@ func (l *Log) tryAppend(a *Append) bool {
 		l.refuse(a, series.broken)
 		return true
 	}
+	if a.CheckOffset && a.Batch.BaseOffset() != l.next.offset {
+		l.refuse(a, ErrOffsetConflict)
+		return true
+	}
 	if a.Cursor != 0 {
 		if err := l.checkCopy(a); err != nil {
 			l.refuse(a, err)

@@ -43,6 +43,7 @@ type Log struct {
 	directory      string
 	config         LogConfig
 	replica        Replica
+	plain          bool   // LogSpec.Plain
 	gen            uint64 // raised by every truncation
 	epochs         []segment.Epoch
 	epochLead      int32 // the highest epoch given by Lead since the log was opened; -1 before

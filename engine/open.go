@@ -46,7 +46,7 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 
 	l := &Log{
 		id: spec.ID, label: spec.Label, engine: s.engine, shard: s, directory: spec.ID.String(),
-		config: spec.Config.withDefaults(), replica: spec.Replica, epochLead: -1, space: logSpace{coordinator: spec.Coordinator},
+		config: spec.Config.withDefaults(), replica: spec.Replica, plain: spec.Plain, epochLead: -1, space: logSpace{coordinator: spec.Coordinator},
 	}
 	l.topic = topicMeter(spec.Label)
 	l.configureMirror()

@@ -2,6 +2,7 @@ package engine
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 
@@ -19,6 +20,17 @@ type Reset struct {
 	Snapshot []byte
 }
 
+// ResetPlain durably replaces a log that was opened with LogSpec.Plain by an empty one that starts at offset. Unlike
+// for StartReset, the log may hold that offset.
+func (e *Engine) ResetPlain(ctx context.Context, id LogID, offset int64) error {
+	return e.onLog(ctx, id, func(j *job, l *Log) error {
+		if err := l.usable(); err != nil {
+			return err
+		}
+		return l.reset(j, Reset{Offset: offset})
+	})
+}
+
 // reset replaces all segments by an empty one:
 //
 //	hold appends ─▶ fsync all ─▶ new segment and snapshot ─▶ manifest: gen+1 ─▶ remove old files
@@ -28,7 +40,9 @@ func (l *Log) reset(j *job, to Reset) error {
 	if l.cut.active {
 		return fmt.Errorf("engine: cannot reset %s during a truncation", l.label)
 	}
-	if to.Offset < 0 || l.segments[0].BaseOffset <= to.Offset && to.Offset <= l.next.offset {
+	// After a crash, the old log would take a snapshot at one of its offsets for its own. Those of a plain log are all alike.
+	held := l.segments[0].BaseOffset <= to.Offset && to.Offset <= l.next.offset
+	if to.Offset < 0 || held && !l.plain {
 		return fmt.Errorf("%w: cannot reset %s to %d, it holds [%d, %d)", ErrOffsetOutOfRange, l.label, to.Offset, l.segments[0].BaseOffset, l.next.offset)
 	}
 	return l.holdAppends(to.Offset, func() error {
@@ -105,16 +119,21 @@ func (l *Log) commitReset(j *job, to Reset, f *segmentFile) error {
 	return l.syncDirectory(j)
 }
 
-// createSegment creates an empty segment under its final name. The caller syncs the directory.
+// createSegment creates an empty segment under its final name. If the log has one with that base offset, the new one gets
+// the next pass number, so that both files exist until a manifest chooses. The caller syncs the directory.
 func (l *Log) createSegment(j *job, base int64) (*segmentFile, error) {
-	f := l.newFile(segment.FileName(base, segment.LogSuffix))
+	var pass uint32
+	if i := slices.IndexFunc(l.segments, func(f *segmentFile) bool { return f.BaseOffset == base }); i >= 0 {
+		pass = l.segments[i].Pass + 1
+	}
+	f := l.newFile(segment.PassName(base, pass, segment.LogSuffix))
 	file, _, err := j.open(f.path(), disk.Create|disk.Truncate)
 	if err != nil {
 		return nil, err
 	}
 	l.shard.files.opened(f, file)
 	f.Summary = segment.Summary{
-		BaseOffset: base, NextOffset: base, MaxTimestamp: -1, MaxTimestampOffset: -1,
+		BaseOffset: base, NextOffset: base, Pass: pass, MaxTimestamp: -1, MaxTimestampOffset: -1,
 		CreatedMillis: l.shard.nowMillis, AppendedMillis: l.shard.nowMillis,
 	}
 	f.index, f.renamed = newIndex(base), true

@@ -90,6 +90,11 @@ func (l *Log) runTruncate(j *job) error {
 		if err := l.cutFiles(j); err != nil {
 			return err
 		}
+		if l.plain {
+			r := recovery{log: l, snapshots: l.side.snapshots}
+			r.noteSide(0, false)
+			return nil
+		}
 		// What the replica knows of producers is of batches that are gone: it starts
 		// over from a snapshot below the cut, as a recovery does.
 		if !l.shard.faults.keepSideState.on() {
@@ -269,8 +274,12 @@ func (l *Log) runBelow(j *job, f *segmentFile, cut int64) (x *segment.Index, rea
 	defer func() { f.pins-- }()
 	var w walker
 	x = newIndex(f.BaseOffset)
-	if l.replication.enabled && f.index != nil {
-		x = f.index.Prefix(cut) // a failover cannot wait for a scan of the whole segment
+	known := f.index
+	if known == nil && l.plain {
+		known = l.loadIndex(j, f)
+	}
+	if known != nil && (l.replication.enabled || l.plain) {
+		x = known.Prefix(cut) // a failover cannot wait for a scan of the whole segment
 	}
 	interval := int64(l.config.IndexIntervalBytes)
 	limit := f.Bytes

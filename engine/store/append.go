@@ -28,7 +28,7 @@ var builders = sync.Pool{New: func() any { return new(record.Builder) }}
 // After [ErrInvalid], [ErrTooLarge], [ErrNoSpace] or [ErrClosed], nothing was appended. After any other error, such as
 // that of a context that ends during the call, the records may be appended all the same.
 func (l *Log) Append(ctx context.Context, records ...[]byte) (offset int64, err error) {
-	p, err := l.submit(ctx, nil, records)
+	p, err := l.submit(ctx, nil, anyOffset, records)
 	if err != nil {
 		return -1, err
 	}
@@ -53,7 +53,7 @@ func (p *Pipeline) Append(ctx context.Context, records ...[]byte) (*Pending, err
 	if err := p.failed.Load(); err != nil {
 		return nil, fmt.Errorf("an earlier append of the pipeline has failed: %w", *err)
 	}
-	pending, err := p.log.submit(ctx, p, records)
+	pending, err := p.log.submit(ctx, p, anyOffset, records)
 	if err != nil {
 		p.fail(err)
 	}
@@ -99,7 +99,7 @@ type request struct {
 	done     chan struct{}
 }
 
-func (l *Log) submit(ctx context.Context, pipeline *Pipeline, records [][]byte) (*Pending, error) {
+func (l *Log) submit(ctx context.Context, pipeline *Pipeline, offset int64, records [][]byte) (*Pending, error) {
 	bytes, err := l.checkRecords(records)
 	if err != nil {
 		return nil, err
@@ -113,7 +113,7 @@ func (l *Log) submit(ctx context.Context, pipeline *Pipeline, records [][]byte) 
 		return nil, err
 	}
 	builder, now := builders.Get().(*record.Builder), time.Now().UnixMilli()
-	builder.Reset(record.BuilderOptions{})
+	builder.Reset(record.BuilderOptions{BaseOffset: max(offset, 0)})
 	for _, value := range records {
 		builder.Append(now, nil, value)
 	}
@@ -122,6 +122,7 @@ func (l *Log) submit(ctx context.Context, pipeline *Pipeline, records [][]byte) 
 	p := &Pending{request{log: l, pipeline: pipeline, builder: builder, count: int64(len(records)), weight: weight, done: make(chan struct{})}}
 	r := &p.request
 	r.appends[0].Log, r.appends[0].Batch = l.log, batch
+	r.appends[0].CheckOffset = offset != anyOffset
 	r.group.Appends, r.group.Owner = r.appends[:], r
 	if pipeline != nil {
 		r.group.Series = &pipeline.series

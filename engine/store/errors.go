@@ -18,6 +18,8 @@ var (
 	ErrNotFound = errors.New("store: no such log")
 	// ErrOutOfRange means that an offset is outside the log, or that records were removed under a reader.
 	ErrOutOfRange = errors.New("store: offset out of range")
+	// ErrConflict means that [Log.AppendAt] has appended nothing, because the log ends at another offset.
+	ErrConflict = errors.New("store: offset conflict")
 	// ErrCorrupt means that stored data is lost or damaged.
 	ErrCorrupt = errors.New("store: data is lost or corrupt")
 	// ErrNoSpace means that the disk is full and nothing was changed. The call can be repeated once there is space.

@@ -33,7 +33,7 @@ type Log struct {
 	// err is why the log has stopped. It is written under the exclusive gate.
 	err error
 
-	// floor is the start offset while a truncation rewrites the first batch, and end the offset after the last durable record.
+	// floor is the start offset while a truncation or a reset lowers the engine's, and end the offset after the last durable record.
 	floor, end atomic.Int64
 	// nextCut is where the next truncation will be recorded.
 	nextCut atomic.Pointer[cut]
@@ -51,7 +51,7 @@ func (s *Store) newLog(name string, entry storedir.Entry) *Log {
 // open takes the engine's Open or Create.
 func (l *Log) open(open func(context.Context, engine.LogSpec) (*engine.Log, error), entry storedir.Entry) (err error) {
 	ctx := context.Background()
-	l.log, err = open(ctx, engine.LogSpec{ID: l.id, Label: l.name, Config: logConfig(entry), Replica: replica.New(replica.Options{})})
+	l.log, err = open(ctx, engine.LogSpec{ID: l.id, Label: l.name, Config: logConfig(entry), Replica: replica.New(replica.Options{}), Plain: true})
 	if err == nil {
 		err = l.store.engine.Lead(ctx, l.id, 0) // it fails for a log that recovery could not prove complete
 	}
@@ -117,9 +117,15 @@ func (l *Log) notify() {
 // Offsets returns the offset of the first record, and the offset after the last durable one. They are equal if the log
 // is empty. After Close or DeleteLog it returns the last values.
 func (l *Log) Offsets() (start, end int64) {
-	start = max(l.log.Frontiers().Start, l.floor.Load())
-	return start, max(l.end.Load(), start)
+	for {
+		start, end = l.start(), l.end.Load()
+		if start == l.start() { // otherwise a Reset may have come between them
+			return start, max(end, start)
+		}
+	}
 }
+
+func (l *Log) start() int64 { return max(l.log.Frontiers().Start, l.floor.Load()) }
 
 func (l *Log) outOfRange(offset int64) error {
 	start, end := l.Offsets()

@@ -112,6 +112,9 @@ func (it *iterator) fetch(ctx context.Context, bytes int) (batches []byte, chang
 // applyCuts takes note of the truncations since the last call.
 func (it *iterator) applyCuts() error {
 	for ; it.cut.next.Load() != nil; it.cut = it.cut.next.Load() {
+		if it.cut.offset == cutByReset {
+			return fmt.Errorf("%w: log %s was reset, and the reader is at %d", ErrOutOfRange, it.log.name, it.next)
+		}
 		if it.cut.offset < it.next {
 			return fmt.Errorf("%w: log %s was truncated to %d, and the reader is at %d", ErrOutOfRange, it.log.name, it.cut.offset, it.next)
 		}

@@ -18,7 +18,7 @@ import (
 // cut is a link in the list of a log's truncations. The log keeps only the last, which is empty, and each iterator keeps
 // those that it has not seen.
 type cut struct {
-	offset int64 // valid once next is set
+	offset int64 // valid once next is set; cutByReset for a Reset
 	next   atomic.Pointer[cut]
 }
 
@@ -70,7 +70,7 @@ func (l *Log) Truncate(ctx context.Context, offset int64) error {
 	}
 	newEnd := l.log.Frontiers().Next
 	if newEnd < end {
-		l.recordCut(newEnd)
+		l.recordCut(newEnd, newEnd)
 	}
 	if err == nil && newEnd != offset {
 		return l.corrupt(offset, fmt.Errorf("the truncation has also removed the corrupt records from %d on", newEnd))
@@ -78,9 +78,10 @@ func (l *Log) Truncate(ctx context.Context, offset int64) error {
 	return err
 }
 
-func (l *Log) recordCut(offset int64) {
-	l.floor.Store(min(l.floor.Load(), offset))
-	l.end.Store(offset)
+// recordCut publishes a new end, and tells the readers that the records from offset on are gone.
+func (l *Log) recordCut(offset, end int64) {
+	l.end.Store(end)
+	l.floor.Store(min(l.floor.Load(), end))
 	last := l.nextCut.Load()
 	last.offset = offset
 	next := new(cut)
