@@ -120,7 +120,7 @@ func awaitDirectory(ctx context.Context, dir string, log *slog.Logger) (*nodedir
 		if ctx.Err() != nil {
 			return nil, fmt.Errorf("%w: %w", ctx.Err(), err)
 		}
-		log.Warn("waiting for the disk operations of an earlier process: check the device", "directory", dir)
+		log.Warn("waiting for the disk operations of an earlier process: check the device", "directory", dir, "error", err)
 	}
 }
 

@@ -10,6 +10,7 @@
 package portable
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"sync"
@@ -20,6 +21,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/internal/handle"
 	"ringlog/engine/disk/internal/system"
+	"ringlog/internal/base/iolock"
 )
 
 // Defaults of Options.
@@ -59,6 +61,7 @@ type Disk struct {
 
 	// What follows belongs to the owner.
 	root     *os.Root
+	lock     *os.File // the root, locked by iolock.Hold
 	files    handle.Table[*openFile]
 	backlog  []*disk.Operation // submitted, not handed to the workers; from head on
 	head     int               // of backlog
@@ -90,11 +93,15 @@ func New(root string, options Options) (disk.Disk, error) {
 	if err != nil {
 		return nil, fmt.Errorf("disk: open root: %w", err)
 	}
+	lock, err := lockRoot(handleRoot)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("disk: lock root: %w", err), handleRoot.Close())
+	}
 	if options.Workers <= 0 {
 		options.Workers = DefaultWorkers
 	}
 	d := &Disk{
-		root: handleRoot, openedAt: time.Now(),
+		root: handleRoot, lock: lock, openedAt: time.Now(),
 		info: disk.Info{
 			Name:   "portable",
 			Direct: !options.Buffered && system.TakesDirect(handleRoot),
@@ -111,6 +118,18 @@ func New(root string, options Options) (disk.Disk, error) {
 		go d.work()
 	}
 	return d, nil
+}
+
+// lockRoot keeps other engines out: see package iolock. It accepts a file system that cannot lock directories.
+func lockRoot(root *os.Root) (*os.File, error) {
+	directory, err := root.Open(".")
+	if err != nil {
+		return nil, err
+	}
+	if err := iolock.Hold(int(directory.Fd())); errors.Is(err, syscall.EWOULDBLOCK) {
+		return nil, errors.Join(err, directory.Close())
+	}
+	return directory, nil
 }
 
 // Submit queues op for the next Wait.
@@ -223,7 +242,8 @@ func (d *Disk) Close() error {
 		}
 	})
 	d.files = handle.Table[*openFile]{}
-	if err := d.root.Close(); err != nil && first == nil {
+	_ = iolock.Release(int(d.lock.Fd())) // closing alone would leave the lock to a child process that has not called exec yet
+	if err := errors.Join(d.lock.Close(), d.root.Close()); err != nil && first == nil {
 		first = fmt.Errorf("disk: close root: %w", err)
 	}
 	return first

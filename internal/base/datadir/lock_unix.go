@@ -12,13 +12,18 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 )
 
 // HolderBytes is the length of the lock file's first line, which has the holder's process id.
 const HolderBytes = 11
 
-// Lock takes the lock of dir until the file is closed, or returns a *HeldError.
+// held has the locked files as its keys. Otherwise the garbage collector would close the file of an owner that the
+// program has dropped, but that still runs.
+var held sync.Map
+
+// Lock takes the lock of dir until Unlock, or returns a *HeldError.
 func Lock(dir string) (*os.File, error) {
 	file, err := os.OpenFile(filepath.Join(dir, LockName), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -32,11 +37,13 @@ func Lock(dir string) (*os.File, error) {
 		_ = file.Close()
 		return nil, err
 	}
+	held.Store(file, nil)
 	return file, nil
 }
 
 // Unlock releases a lock and closes its file. Closing alone would leave it to a child process that has not called exec yet.
 func Unlock(file *os.File) error {
+	held.Delete(file)
 	return errors.Join(syscall.Flock(int(file.Fd()), syscall.LOCK_UN), file.Close())
 }
 
