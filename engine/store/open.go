@@ -45,7 +45,10 @@ func Open(ctx context.Context, dir string, options Options) (*Store, error) {
 	if dir, err = filepath.Abs(dir); err != nil { // the program may change its working directory
 		return nil, translate(err)
 	}
-	s := &Store{options: options, queue: semaphore.NewWeighted(options.queueBytes()), admin: semaphore.NewWeighted(1),
+	messages := newMessageQueue(options.Logger)
+	defer messages.flush()
+	options.Logger = messages.logger()
+	s := &Store{options: options, messages: messages, queue: semaphore.NewWeighted(options.queueBytes()), admin: semaphore.NewWeighted(1),
 		changes: semaphore.NewWeighted(changesMax), logs: map[string]*Log{}}
 	if s.lock, err = lockDirectory(ctx, dir); err != nil {
 		return nil, err
@@ -138,11 +141,18 @@ func loadCatalog(dir string) (storedir.Catalog, error) {
 		return nil, err
 	}
 	root := filepath.Join(dir, storedir.LogsName)
-	_, rootErr := os.Stat(root)
+	info, rootErr := os.Stat(root)
+	if rootErr == nil && !info.IsDir() {
+		return nil, fmt.Errorf("%w: the store needs %s as a directory, but it is a file; rename it, or choose another directory", ErrInvalid, root)
+	}
 	hasRoot := !errors.Is(rootErr, fs.ErrNotExist)
+	hasLogs, err := storedir.HasLogs(dir)
+	if err != nil {
+		return nil, translate(err)
+	}
 	entries, err := storedir.Read(dir)
 	switch missing := errors.Is(err, fs.ErrNotExist); {
-	case missing && hasRoot:
+	case missing && hasLogs:
 		return nil, fmt.Errorf("%w: %s has %q but no %s; restore that file, or choose another directory", ErrCorrupt, dir, storedir.LogsName, storedir.CatalogName)
 	case len(entries) > 0 && !hasRoot:
 		return nil, fmt.Errorf("%w: %s is missing", ErrCorrupt, root)
@@ -189,6 +199,11 @@ func (s *Store) removeLeftovers(entries storedir.Catalog) error {
 	}
 	for _, id := range s.engine.Unknown() {
 		if listed[id] {
+			continue
+		}
+		if unrelated, err := storedir.IsUnrelated(filepath.Join(s.catalog.dir, storedir.LogsName, id.String())); err != nil {
+			return translate(err)
+		} else if unrelated {
 			continue
 		}
 		entry := storedir.Entry{ID: storedir.ID(id)}

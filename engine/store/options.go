@@ -2,7 +2,6 @@ package store
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"log/slog"
 	"math"
@@ -24,7 +23,8 @@ type Options struct {
 	MemoryBytes int64
 	// PortableIO uses ordinary system calls even where io_uring is available.
 	PortableIO bool
-	// Logger gets the engine's messages. By default, warnings and errors go to [slog.Default].
+	// Logger gets the engine's messages. By default, warnings and errors go to [slog.Default]. Its handler runs on a goroutine
+	// of its own, so it may block or use the store. Messages are dropped, and counted, if it falls far behind or panics.
 	Logger *slog.Logger
 }
 
@@ -49,9 +49,6 @@ func (o Options) withDefaults() (Options, error) {
 	o.MemoryBytes = cmp.Or(o.MemoryBytes, memoryBytesDefault)
 	if o.MemoryBytes < memoryBytesMin || o.MemoryBytes > memoryBytesMax {
 		return o, fmt.Errorf("%w: MemoryBytes is %d, and must be between 8 MiB and 1 TiB", ErrInvalid, o.MemoryBytes)
-	}
-	if o.Logger == nil {
-		o.Logger = slog.New(warningsOnly{slog.Default().Handler()})
 	}
 	return o, translate(buffer.ProbeAddressSpace(o.MemoryBytes))
 }
@@ -105,15 +102,4 @@ func configWithoutRolls() engine.LogConfig {
 	config := logConfig(storedir.Entry{})
 	config.SegmentBytes, config.SegmentMillis = segmentBytesMax+appendBytesMax, math.MaxInt64/2
 	return config
-}
-
-// warningsOnly drops the engine's routine messages.
-type warningsOnly struct{ slog.Handler }
-
-func (h warningsOnly) Enabled(ctx context.Context, level slog.Level) bool {
-	return level >= slog.LevelWarn && h.Handler.Enabled(ctx, level)
-}
-
-func (h warningsOnly) WithAttrs(attributes []slog.Attr) slog.Handler {
-	return warningsOnly{h.Handler.WithAttrs(attributes)}
 }

@@ -31,14 +31,15 @@ var validName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,249}$`)
 
 // A Store is an open directory of up to 100,000 logs.
 type Store struct {
-	options Options
-	lock    *os.File
-	engine  *engine.Engine
-	pools   []*buffer.Pool
-	catalog catalog
-	queue   *semaphore.Weighted // the bytes of appends that are not yet durable
-	admin   *semaphore.Weighted // serializes creations, deletions and Close
-	changes *semaphore.Weighted // the trims and truncations in progress
+	options  Options
+	messages *messageQueue
+	lock     *os.File
+	engine   *engine.Engine
+	pools    []*buffer.Pool
+	catalog  catalog
+	queue    *semaphore.Weighted // the bytes of appends that are not yet durable
+	admin    *semaphore.Weighted // serializes creations, deletions and Close
+	changes  *semaphore.Weighted // the trims and truncations in progress
 
 	mutex sync.Mutex
 	logs  map[string]*Log // nil after Close
@@ -173,6 +174,7 @@ func (s *Store) deleteFromEngine(id engine.LogID) error {
 // Close completes the appends in progress and releases the directory. Methods and waiting iterators then return
 // [ErrClosed], and further calls of Close nil.
 func (s *Store) Close() error {
+	defer s.messages.flush() // last, because the handler may be waiting for the store
 	ctx := context.Background()
 	_ = s.admin.Acquire(ctx, 1) // this context never ends
 	defer s.admin.Release(1)

@@ -178,7 +178,7 @@ func TestDirectoryHasOneOwner(t *testing.T) {
 	must(t, s.Close())
 	openEvents(t, dir)
 
-	for _, name := range []string{"ringlog.properties", "ringlog.disk", "metadata.db"} {
+	for _, name := range []string{"ringlog.properties", "ringlog.disk", "ringlog.medium"} {
 		dir := t.TempDir()
 		must(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 		expectError(t, errorOf(Open(t.Context(), dir, quiet)), ErrLocked)

@@ -12,7 +12,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
 
 	"ringlog/engine/segment"
 	"ringlog/internal/base/datadir"
@@ -81,28 +80,6 @@ func Is(dir string) bool {
 		return err == nil
 	}
 	return exists(CatalogName) || exists(spareName)
-}
-
-// BrokerEntry returns the name of an entry that only a broker's directory has, or "".
-func BrokerEntry(dir string) (string, error) {
-	entries, err := datadir.Read(dir)
-	for _, entry := range entries {
-		name := entry.Name()
-		ownName := name == datadir.LockName || strings.HasPrefix(name, CatalogName)
-		if name == "metadata.db" || !ownName && isBrokerFile(name) {
-			return name, nil
-		}
-	}
-	return "", err
-}
-
-// isBrokerFile matches the files that identify a node or one of its disks, also unfinished ones.
-func isBrokerFile(name string) bool {
-	switch strings.TrimSuffix(name, ".new") {
-	case "ringlog.properties", "ringlog.disk", "ringlog.medium", "ringlog.replace":
-		return true
-	}
-	return false
 }
 
 // Read returns the catalog of dir. The error matches fs.ErrNotExist, segment.ErrCorrupt or segment.ErrNewerFormat.
