@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -281,10 +282,17 @@ func TestFullDisk(t *testing.T) {
 	filler, err := os.Create(filepath.Join(disk.Path, "filler"))
 	must(t, err)
 	defer filler.Close()
-	for err == nil {
-		_, err = filler.Write(make([]byte, 4096))
+	for i := 0; err == nil; i++ { // the engine gives back reserved space meanwhile
+		for err == nil {
+			_, err = filler.Write(make([]byte, 4096))
+		}
+		_, err = s.CreateLog(ctx, fmt.Sprint("more", i))
 	}
-	expectError(t, errorOf(s.CreateLog(ctx, "more")), ErrNoSpace)
+	expectError(t, err, ErrNoSpace)
+	for i := range 100 { // more than the catalog's last block has room for
+		must(t, l.SetRetention(ctx, 0, 1<<30+int64(i)))
+		_, _ = filler.Write(make([]byte, 4096)) // it fails unless a block has become free
+	}
 	must(t, s.DeleteLog(ctx, "bulk"))
 	for err != nil { // space is freed in the background
 		if _, err = l.Append(ctx, bytes.Repeat([]byte("c"), 1<<20)); err != nil {

@@ -48,7 +48,7 @@ func Open(ctx context.Context, dir string, options Options) (*Store, error) {
 	messages := newMessageQueue(options.Logger)
 	defer messages.flush()
 	options.Logger = messages.logger()
-	s := &Store{options: options, messages: messages, queue: semaphore.NewWeighted(options.queueBytes()), admin: semaphore.NewWeighted(1),
+	s := &Store{options: options, messages: messages, queue: semaphore.NewWeighted(options.queueBytes()), admin: semaphore.NewWeighted(adminMax),
 		changes: semaphore.NewWeighted(changesMax), logs: map[string]*Log{}}
 	if s.lock, err = lockDirectory(ctx, dir); err != nil {
 		return nil, err
@@ -101,7 +101,9 @@ func (s *Store) start(ctx context.Context, dir string) error {
 	if err != nil {
 		return err
 	}
-	s.catalog.dir, s.catalog.entries = dir, entries
+	if err := s.catalog.open(dir); err != nil {
+		return err
+	}
 	options := s.options.engineOptions(filepath.Join(dir, storedir.LogsName))
 	s.pools = []*buffer.Pool{options.Tail, options.Cold}
 	if s.engine, err = engine.New(options); err != nil {

@@ -3,7 +3,7 @@ package store
 // The engine knows logs by id, and the catalog gives them names. A log is created in the engine first and deleted in the
 // catalog first, so every listed log must have its files. Open cleans up after a crash in between.
 //
-// Locks are taken in this order: Store.admin, Log.gate, Store.queue or Store.changes, and then the mutexes.
+// Locks are taken in this order: Store.names, Store.admin, Log.gate, Store.queue or Store.changes, and then the mutexes.
 
 import (
 	"context"
@@ -24,8 +24,11 @@ import (
 	"ringlog/internal/storedir"
 )
 
-// logsMax bounds the catalog, which each creation and deletion rewrites.
-const logsMax = 100_000
+const (
+	logsMax = 100_000
+	// adminMax bounds the creations and deletions at a time, each of which opens files.
+	adminMax = 64
+)
 
 var validName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,249}$`)
 
@@ -38,26 +41,68 @@ type Store struct {
 	pools    []*buffer.Pool
 	catalog  catalog
 	queue    *semaphore.Weighted // the bytes of appends that are not yet durable
-	admin    *semaphore.Weighted // serializes creations, deletions and Close
+	names    nameLocks           // serializes the creations and deletions of each name
+	admin    *semaphore.Weighted // each creation and deletion holds a weight of 1, and Close all of it
 	changes  *semaphore.Weighted // the trims and truncations in progress
 
-	mutex sync.Mutex
-	logs  map[string]*Log // nil after Close
+	mutex    sync.Mutex
+	logs     map[string]*Log // nil after Close
+	creating int             // logs that count toward logsMax and are not yet in logs
 }
 
 // CreateLog returns the log with the name, and durably creates it if there is none. It never replaces a log: for an
 // existing one it is [Store.OpenLog]. A name has 1 to 249 ASCII letters, digits, '.', '_' or '-', and is not "." or "..".
 func (s *Store) CreateLog(ctx context.Context, name string) (*Log, error) {
-	if err := s.admin.Acquire(ctx, 1); err != nil {
+	if err := s.beginAdmin(ctx, name); err != nil {
 		return nil, err
 	}
-	defer s.admin.Release(1)
+	defer s.endAdmin(name)
 	if l, err := s.OpenLog(name); !errors.Is(err, ErrNotFound) {
 		return l, err
 	}
-	if len(s.logs) >= logsMax { // only the holder of admin changes the map
-		return nil, fmt.Errorf("%w: a store holds at most %d logs", ErrInvalid, logsMax)
+	if err := s.countCreation(); err != nil {
+		return nil, err
 	}
+	l, err := s.create(name)
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	s.creating--
+	if err != nil {
+		return nil, err
+	}
+	s.logs[name] = l
+	return l, nil
+}
+
+// beginAdmin waits until the log with the name may be created or deleted.
+func (s *Store) beginAdmin(ctx context.Context, name string) error {
+	if err := s.names.lock(ctx, name); err != nil {
+		return err
+	}
+	err := s.admin.Acquire(ctx, 1)
+	if err != nil {
+		s.names.unlock(name)
+	}
+	return err
+}
+
+func (s *Store) endAdmin(name string) {
+	s.admin.Release(1)
+	s.names.unlock(name)
+}
+
+func (s *Store) countCreation() error {
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	if len(s.logs)+s.creating >= logsMax {
+		return fmt.Errorf("%w: a store holds at most %d logs", ErrInvalid, logsMax)
+	}
+	s.creating++
+	return nil
+}
+
+// create adds a log to the engine and the catalog.
+func (s *Store) create(name string) (*Log, error) {
 	if old := s.catalog.entry(name); old.Deleted {
 		if err := s.removeFiles(name, old); err != nil {
 			return nil, err
@@ -76,9 +121,6 @@ func (s *Store) CreateLog(ctx context.Context, name string) (*Log, error) {
 		}
 		return nil, err
 	}
-	s.mutex.Lock()
-	defer s.mutex.Unlock()
-	s.logs[name] = l
 	return l, nil
 }
 
@@ -124,10 +166,10 @@ func (s *Store) ListLogs() ([]string, error) {
 // DeleteLog durably deletes a log, or returns [ErrNotFound]. Appends in progress complete first. Afterwards the log's
 // methods and iterators return [ErrClosed], and its name can be used again. Disk space is freed in the background.
 func (s *Store) DeleteLog(ctx context.Context, name string) error {
-	if err := s.admin.Acquire(ctx, 1); err != nil {
+	if err := s.beginAdmin(ctx, name); err != nil {
 		return err
 	}
-	defer s.admin.Release(1)
+	defer s.endAdmin(name)
 	l, err := s.find(name)
 	if err != nil {
 		return err
@@ -176,8 +218,8 @@ func (s *Store) deleteFromEngine(id engine.LogID) error {
 func (s *Store) Close() error {
 	defer s.messages.flush() // last, because the handler may be waiting for the store
 	ctx := context.Background()
-	_ = s.admin.Acquire(ctx, 1) // this context never ends
-	defer s.admin.Release(1)
+	_ = s.admin.Acquire(ctx, adminMax) // this context never ends
+	defer s.admin.Release(adminMax)
 	s.mutex.Lock()
 	logs := s.logs
 	s.logs = nil
@@ -197,5 +239,5 @@ func (s *Store) Close() error {
 	for _, pool := range s.pools {
 		_ = pool.Close() // it stays mapped if a failed disk still has a buffer
 	}
-	return errors.Join(err, datadir.Unlock(s.lock))
+	return errors.Join(err, s.catalog.close(), datadir.Unlock(s.lock))
 }

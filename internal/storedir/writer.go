@@ -1,0 +1,244 @@
+package storedir
+
+// A change is committed in two steps, each with an fsync: its line is appended, and then the header is overwritten with the
+// new length and checksum. The header lies in one sector, so a crash keeps the old or the new one. Whatever follows the
+// length was never acknowledged, and any fault below it is corruption.
+//
+// The whole catalog is written to the spare and renamed instead if it is mostly outdated lines, or if the append fails,
+// as on a full disk or with a file of version 1.
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"sync"
+)
+
+const (
+	fileMode fs.FileMode = 0o600
+	// spareMargin is by how much the catalog may grow on a full disk.
+	spareMargin = 4096
+	// outdatedBytesMin keeps a small catalog from being rewritten at every other change.
+	outdatedBytesMin = 64 << 10
+)
+
+// ErrUnsynced is wrapped by an error of Commit or Write that leaves open which catalog a crash would keep.
+var ErrUnsynced = errors.New("the catalog was changed, but not synced")
+
+// A Writer changes the catalog of a directory. Calls of Commit must not overlap.
+type Writer struct {
+	root        *os.Root
+	header      header
+	mustRewrite bool // the file takes no appends, because one has failed
+
+	mutex     sync.Mutex
+	entries   Catalog
+	liveBytes int64 // of the lines of entries
+}
+
+// OpenWriter reads the catalog of dir and makes its content durable. The caller has synced dir. The errors are those of Read.
+func OpenWriter(dir string) (*Writer, error) {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return nil, err
+	}
+	w := &Writer{root: root}
+	if err := w.load(filepath.Join(dir, CatalogName)); err != nil {
+		return nil, errors.Join(err, root.Close())
+	}
+	w.growSpare()
+	return w, nil
+}
+
+func (w *Writer) load(path string) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	var content bytes.Buffer
+	if _, err := content.ReadFrom(file); err != nil {
+		return err
+	}
+	if w.entries, w.header, err = decode(path, content.Bytes()); err != nil {
+		return err
+	}
+	w.liveBytes = int64(len(w.entries.lines()))
+	return file.Sync() // a killed process may have left a header that a power cut would undo
+}
+
+// Close releases the directory.
+func (w *Writer) Close() error { return w.root.Close() }
+
+// Entry returns the committed entry of a log, or the zero value.
+func (w *Writer) Entry(name string) Entry {
+	w.mutex.Lock()
+	defer w.mutex.Unlock()
+	return w.entries[name]
+}
+
+// Forget drops the entry of a deleted log from the next rewrite.
+func (w *Writer) Forget(name string) {
+	w.mutex.Lock()
+	defer w.mutex.Unlock()
+	w.liveBytes -= w.lineBytes(name)
+	delete(w.entries, name)
+}
+
+// lineBytes returns the size of a log's line, or 0. The caller holds the mutex.
+func (w *Writer) lineBytes(name string) int64 {
+	if entry, ok := w.entries[name]; ok {
+		return int64(len(line(name, entry)))
+	}
+	return 0
+}
+
+// Commit adds or replaces entries, atomically and durably. After any error but ErrUnsynced, nothing has changed.
+func (w *Writer) Commit(changes Catalog) error {
+	lines := changes.lines()
+	if err := w.store(changes, lines); err != nil {
+		return err
+	}
+	w.mutex.Lock()
+	w.liveBytes += int64(len(lines))
+	for name, entry := range changes {
+		w.liveBytes -= w.lineBytes(name)
+		w.entries[name] = entry
+	}
+	w.mutex.Unlock()
+	w.growSpare()
+	return nil
+}
+
+func (w *Writer) store(changes Catalog, lines []byte) error {
+	if w.mostlyOutdated(changes) || w.mustRewrite {
+		return w.rewrite(changes)
+	}
+	err := w.append(lines)
+	if err == nil || errors.Is(err, ErrUnsynced) {
+		return err
+	}
+	w.mustRewrite = true
+	return w.rewrite(changes)
+}
+
+// mostlyOutdated reports whether most of the file is outdated once it has the changes.
+func (w *Writer) mostlyOutdated(changes Catalog) bool {
+	w.mutex.Lock()
+	defer w.mutex.Unlock()
+	live := w.liveBytes
+	for name := range changes {
+		live -= w.lineBytes(name)
+	}
+	return w.header.length-live > max(live, outdatedBytesMin)
+}
+
+func (w *Writer) append(lines []byte) error {
+	file, err := w.root.OpenFile(CatalogName, os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer file.Close() // the fsyncs report the errors
+	end := headerBytes + w.header.length
+	if err := w.checkUnchanged(file, end); err != nil {
+		return err
+	}
+	if err := writeDurably(file, lines, end); err != nil {
+		return err
+	}
+	next := w.header.with(lines)
+	if err := writeDurably(file, next.encode(), 0); err != nil {
+		return fmt.Errorf("%w: %w", ErrUnsynced, err)
+	}
+	w.header = next
+	return nil
+}
+
+// checkUnchanged fails for a file of version 1, and for one that was shortened or replaced while the store is open.
+func (w *Writer) checkUnchanged(file *os.File, end int64) error {
+	found := make([]byte, headerBytes)
+	if _, err := file.ReadAt(found, 0); err != nil {
+		return err
+	}
+	if !bytes.Equal(found, w.header.encode()) {
+		return errors.New("unexpected header")
+	}
+	_, err := file.ReadAt(found[:1], end-1)
+	return err
+}
+
+func writeDurably(file *os.File, content []byte, position int64) error {
+	if _, err := file.WriteAt(content, position); err != nil {
+		return err
+	}
+	return file.Sync()
+}
+
+// rewrite replaces the file by one that has a line for each entry.
+func (w *Writer) rewrite(changes Catalog) error {
+	w.mutex.Lock()
+	next := maps.Clone(w.entries)
+	w.mutex.Unlock()
+	maps.Copy(next, changes)
+	lines := next.lines()
+	h := header{}.with(lines)
+
+	dir, err := w.root.Open(".") // before the rename, after which a lack of descriptors could not be undone
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	if err := w.overwriteSpare(append(h.encode(), lines...)); err != nil {
+		return err
+	}
+	if err := w.root.Rename(spareName, CatalogName); err != nil {
+		return err
+	}
+	if err := dir.Sync(); err != nil {
+		return fmt.Errorf("%w: %w", ErrUnsynced, err)
+	}
+	w.header, w.mustRewrite = h, false
+	return nil
+}
+
+// overwriteSpare stores content in the blocks that the spare has. After a failure it keeps them.
+func (w *Writer) overwriteSpare(content []byte) error {
+	file, err := w.root.OpenFile(spareName, os.O_CREATE|os.O_WRONLY, fileMode)
+	if err != nil {
+		return err
+	}
+	if _, err := file.Write(content); err != nil {
+		return errors.Join(err, file.Close())
+	}
+	return errors.Join(file.Truncate(int64(len(content))), file.Sync(), file.Close())
+}
+
+// growSpare makes the spare large enough for a rewrite. If it fails, the next rewrite needs free space.
+func (w *Writer) growSpare() {
+	w.mutex.Lock()
+	want := headerBytes + w.liveBytes + spareMargin
+	w.mutex.Unlock()
+	file, err := w.root.OpenFile(spareName, os.O_CREATE|os.O_WRONLY, fileMode)
+	if err != nil {
+		return
+	}
+	defer file.Close()
+	if info, err := file.Stat(); err == nil && info.Size() < want {
+		want += spareMargin - 1 - (want-1)%spareMargin // whole blocks, so that few commits write here
+		_, _ = file.WriteAt(make([]byte, want-info.Size()), info.Size())
+	}
+}
+
+// Write replaces the catalog of dir atomically and durably. After any error but ErrUnsynced, the old one stays.
+func (c Catalog) Write(dir string) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	w := Writer{root: root, entries: Catalog{}, mustRewrite: true}
+	return errors.Join(w.Commit(c), w.Close())
+}
