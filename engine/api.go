@@ -98,6 +98,8 @@ type LogSpec struct {
 	// Plain promises that no batch has a producer id, so the replica keeps no state about them. A truncation then replays
 	// nothing, and reads its segment only from the last index entry below the cut.
 	Plain bool
+
+	acceptEnd bool // see Engine.AcceptEnd
 }
 
 // Options configures an Engine.

@@ -44,6 +44,7 @@ type Log struct {
 	config         LogConfig
 	replica        Replica
 	plain          bool   // LogSpec.Plain
+	acceptsEnd     bool   // it is opened by Engine.AcceptEnd
 	gen            uint64 // raised by every truncation
 	epochs         []segment.Epoch
 	epochLead      int32 // the highest epoch given by Lead since the log was opened; -1 before

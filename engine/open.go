@@ -48,6 +48,7 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 		id: spec.ID, label: spec.Label, engine: s.engine, shard: s, directory: spec.ID.String(),
 		config: spec.Config.withDefaults(), replica: spec.Replica, plain: spec.Plain, epochLead: -1, space: logSpace{coordinator: spec.Coordinator},
 	}
+	l.acceptsEnd = spec.acceptEnd
 	l.topic = topicMeter(spec.Label)
 	l.configureMirror()
 	l.meta = pair{directory: l.directory, name: segment.ManifestName}

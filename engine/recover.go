@@ -48,22 +48,16 @@ func (l *Log) recover(j *job, m *segment.Manifest, entries []disk.Entry) error {
 	}
 	l.takeEpochs(r.epochs, max(l.next.offset, l.cut.offset)) // the scan ends at damage below a cut, which does not
 	if l.cut.active {
-		if err := r.clearUnproven(j); err != nil {
+		if err := r.resumeCut(j); err != nil {
 			return err
 		}
-		if err := l.finishCut(j); err != nil {
-			return err
-		}
-		r.hasCheckpoint = false // of an older generation from now on
 	}
-	verdict := plan.Recovery{
-		Checkpoint: r.hasCheckpoint,
-		Durable:    r.checkpoint.Durable,
-		End:        l.next.offset,
-		Missing:    r.missing != nil,
-		Unproven:   r.hasCheckpoint && r.checkpoint.Unproven,
-		Clean:      r.clean(),
-	}.Judge()
+	if l.acceptsEnd && r.missing == nil && r.judge() == plan.Fence {
+		if err := r.acceptEnd(j); err != nil {
+			return err
+		}
+	}
+	verdict := r.judge()
 	if verdict == plan.Fence && l.shard.faults.trustCheckpointEnd.on() && r.missing == nil {
 		verdict = plan.Accept
 	}
@@ -103,6 +97,26 @@ func (l *Log) recover(j *job, m *segment.Manifest, entries []disk.Entry) error {
 	}
 	r.walker.release()
 	return nil
+}
+
+// resumeCut finishes the truncation in Log.cut.
+func (r *recovery) resumeCut(j *job) error {
+	if err := r.clearUnproven(j); err != nil {
+		return err
+	}
+	r.hasCheckpoint = false // of an older generation from now on
+	return r.log.finishCut(j)
+}
+
+func (r *recovery) judge() plan.Verdict {
+	return plan.Recovery{
+		Checkpoint: r.hasCheckpoint,
+		Durable:    r.checkpoint.Durable,
+		End:        r.log.next.offset,
+		Missing:    r.missing != nil,
+		Unproven:   r.hasCheckpoint && r.checkpoint.Unproven,
+		Clean:      r.clean(),
+	}.Judge()
 }
 
 // lastAppend is when the last append to the active segment was. The checkpoint knows it, unless something was

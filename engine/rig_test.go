@@ -39,6 +39,7 @@ type rig struct {
 	log            *Log
 	alone          *aloneReplica
 	lastCopy       bool
+	plain          bool
 	holdCompaction bool
 	faults         faults
 	logs           *slog.Logger
@@ -124,7 +125,7 @@ func (r *rig) open() {
 
 func (r *rig) tryOpen() error {
 	r.alone = new(aloneReplica)
-	l, err := r.step.Create(context.Background(), LogSpec{ID: r.id, Label: "orders-3", Config: r.config, Replica: r.alone, LastCopy: r.lastCopy, HoldCompaction: r.holdCompaction})
+	l, err := r.step.Create(context.Background(), LogSpec{ID: r.id, Label: "orders-3", Config: r.config, Replica: r.alone, LastCopy: r.lastCopy, Plain: r.plain, HoldCompaction: r.holdCompaction})
 	if err != nil {
 		return err
 	}

@@ -22,6 +22,8 @@ type TornTail struct {
 	Batches []record.Batch
 	// Restored says that Files are no tail, but whole segments that were put back below the start of a rebuilt log.
 	Restored bool
+	// Accepted says that Engine.AcceptEnd gives the tail up. Some of Files may be lost.
+	Accepted bool
 	// Interrupted says that a crash alone explains the tail: recovery has found no sign of corruption or of a lost file.
 	Interrupted bool
 }

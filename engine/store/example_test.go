@@ -2,6 +2,7 @@ package store_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"os"
@@ -82,6 +83,36 @@ func ExampleLog_Follow() {
 		break
 	}
 	// Output: news <nil>
+}
+
+// Of several writers that have read the same state, only one appends its event.
+func ExampleLog_AppendAt() {
+	ctx := context.Background()
+	events, remove := temporaryLog(ctx)
+	defer remove()
+
+	_, end := events.Offsets()
+	fmt.Println(events.AppendAt(ctx, end, []byte("sold to Ann")))
+	if err := events.AppendAt(ctx, end, []byte("sold to Bob")); errors.Is(err, store.ErrConflict) {
+		winner, err := events.Get(ctx, end)
+		fmt.Println(string(winner.Value), err)
+	}
+	// Output:
+	// <nil>
+	// sold to Ann <nil>
+}
+
+// A follower that has installed a snapshot goes on after it.
+func ExampleLog_Reset() {
+	ctx := context.Background()
+	events, remove := temporaryLog(ctx)
+	defer remove()
+
+	fmt.Println(events.Reset(ctx, 5000))
+	fmt.Println(events.Append(ctx, []byte("a")))
+	// Output:
+	// <nil>
+	// 5000 <nil>
 }
 
 // A replicated state machine drops what a snapshot covers, and what a new leader has replaced.

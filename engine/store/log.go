@@ -48,10 +48,14 @@ func (s *Store) newLog(name string, entry storedir.Entry) *Log {
 	return l
 }
 
-// open takes the engine's Open or Create.
+func (l *Log) spec(entry storedir.Entry) engine.LogSpec {
+	return engine.LogSpec{ID: l.id, Label: l.name, Config: logConfig(entry), Replica: replica.New(replica.Options{}), Plain: true}
+}
+
+// open takes the engine's Open, Create or AcceptEnd.
 func (l *Log) open(open func(context.Context, engine.LogSpec) (*engine.Log, error), entry storedir.Entry) (err error) {
 	ctx := context.Background()
-	l.log, err = open(ctx, engine.LogSpec{ID: l.id, Label: l.name, Config: logConfig(entry), Replica: replica.New(replica.Options{}), Plain: true})
+	l.log, err = open(ctx, l.spec(entry))
 	if err == nil {
 		err = l.store.engine.Lead(ctx, l.id, 0) // it fails for a log that recovery could not prove complete
 	}

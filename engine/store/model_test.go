@@ -1,6 +1,7 @@
 package store
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -75,6 +76,41 @@ func TestStoreBehavesLikeSlices(t *testing.T) {
 				want, records := drawRecords(t, m)
 				if got, err := l.Append(ctx, records...); got != want || err != nil {
 					t.Fatalf("offset %d, want %d: %v", got, want, err)
+				}
+			},
+			"append at": func(t *rapid.T) {
+				_, l, m := pick(t)
+				offset := max(drawOffset(t, m), 0)
+				if offset != int64(len(m.records)) {
+					expectError(t, l.AppendAt(ctx, offset, []byte("conflict")), ErrConflict)
+				}
+				offset, records := drawRecords(t, m)
+				must(t, l.AppendAt(ctx, offset, records...))
+			},
+			"reset": func(t *rapid.T) {
+				_, l, m := pick(t)
+				m.start = rapid.SampledFrom([]int64{0, m.start, max(drawOffset(t, m), 0), int64(len(m.records)) + 5}).Draw(t, "offset")
+				m.records = make([]string, m.start)
+				must(t, l.Reset(ctx, m.start))
+			},
+			"get": func(t *rapid.T) {
+				_, l, m := pick(t)
+				offset := drawOffset(t, m)
+				if r, err := l.Get(ctx, offset); offset < m.start || offset >= int64(len(m.records)) {
+					expectError(t, err, ErrOutOfRange)
+				} else if err != nil || r.Offset != offset || string(r.Value) != m.records[offset] {
+					t.Fatalf("offset %d has %.8q, want %.8q: %v", offset, r.Value, m.records[offset], err)
+				}
+			},
+			"repair": func(t *rapid.T) {
+				name, l, m := pick(t)
+				if rapid.Bool().Draw(t, "shorten") {
+					must(t, errorOf(l.Append(ctx, []byte("record lost"), []byte("with this one"))))
+					must(t, errors.Join(s.Close(), shortenLastRecord(l, "record lost")))
+					open(t)
+				}
+				if end, err := s.Repair(ctx, name); end != int64(len(m.records)) || err != nil {
+					t.Fatalf("the log ends at %d, want %d: %v", end, len(m.records), err)
 				}
 			},
 			"pipeline": func(t *rapid.T) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"time"
@@ -127,6 +126,8 @@ func (s *Store) start(ctx context.Context, dir string) error {
 				l.openErr = fmt.Errorf("store: cannot recover log %s; free space, close the store and open it again: %v", name, l.openErr)
 			} else if errors.Is(l.openErr, ErrCorrupt) && len(s.engine.UnprovenDisks()) > 0 {
 				l.openErr = fmt.Errorf("%w; %s", l.openErr, acceptRemedy(options.Directory))
+			} else if errors.Is(l.openErr, ErrCorrupt) {
+				l.openErr = fmt.Errorf("%w; restore the directory, or call Store.Repair to go on with what is left", l.openErr)
 			}
 			return nil
 		})
@@ -220,29 +221,5 @@ func (s *Store) removeLeftovers(entries storedir.Catalog) error {
 			return err
 		}
 	}
-	return nil
-}
-
-// keepTail saves the intact batches of the last commit if recovery drops them and a crash alone does not explain that.
-func keepTail(root string, tail engine.TornTail, logger *slog.Logger) error {
-	if tail.Interrupted || len(tail.Batches) == 0 {
-		return nil
-	}
-	parent := filepath.Dir(root)
-	dir, err := os.MkdirTemp(parent, "salvage-"+tail.Log.String()+"-")
-	if err != nil {
-		return err
-	}
-	file, err := os.Create(filepath.Join(dir, segment.FileName(tail.Offset, segment.LogSuffix)))
-	if err == nil {
-		for i := 0; err == nil && i < len(tail.Batches); i++ {
-			_, err = file.Write(tail.Batches[i])
-		}
-		err = errors.Join(err, file.Sync(), file.Close(), datadir.Sync(dir), datadir.Sync(parent))
-	}
-	if err != nil {
-		return errors.Join(err, os.RemoveAll(dir))
-	}
-	logger.Warn("saved records that follow a corrupt write; they may have been acknowledged", "file", file.Name())
 	return nil
 }

@@ -125,7 +125,8 @@ func (s *Store) create(name string) (*Log, error) {
 }
 
 // OpenLog returns an existing log, or [ErrNotFound]. All calls return the same *Log, which needs no closing.
-// It returns [ErrCorrupt] if recovery could not prove the log complete. Such a log stays listed, and can be deleted.
+// It returns [ErrCorrupt] if recovery could not prove the log complete. Such a log stays listed for
+// [Store.Repair] and [Store.DeleteLog].
 func (s *Store) OpenLog(name string) (*Log, error) {
 	l, err := s.find(name)
 	if err != nil {
