@@ -224,7 +224,7 @@ func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, bytes 
 	next := int64(0)
 	if !w.read.Aside && !w.borrowed {
 		next = batches.verify(data, to, below)
-		w.readers.cold.cache.add(batches, next, began.version)
+		w.readers.cold.cache.add(batches.skipTo(from.position-start, from.offset), next, began.version) // choose verified what it skipped
 	}
 	w.deliver(p, s, batches, to, next)
 	return need, nil
