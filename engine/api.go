@@ -180,6 +180,8 @@ type Options struct {
 	CleanInterval time.Duration
 	// CleanOff is log.cleaner.enable=false: no log is compacted.
 	CleanOff bool
+	// InlineCalls lets AppendInline and CachedBatch run an idle shard on the caller's thread. It needs a single shard.
+	InlineCalls bool
 	// CleanKeyBytes is log.cleaner.dedupe.buffer.size: the memory, all shards together, for the keys of the
 	// part that is compacted in one pass, about 22 bytes each; 0 is 128 MiB. It is taken while there is
 	// a pass, and as much of it as the pass may need.

@@ -12,7 +12,7 @@
 // references to memory. A shard works on its logs without locks. Short locks guard what
 // goroutines share on the data path, including the inbox, the routing of logs to shards (route.go),
 // reads that wait on several shards (join_wait.go), unsent responses (spare.go) and the memory pools.
-// Under light load, a sleeping shard lends itself to the first shard of its disk (host.go).
+// Under light load, a sleeping shard lends itself to the first shard of its disk (host.go), or to callers (inline.go).
 //
 // # Shards
 //

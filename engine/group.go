@@ -16,6 +16,7 @@ import (
 // takeGroup sequences what a produce request has for this shard: each of the batches at
 // once, or, where there is no room or others wait already, in turn.
 func (s *shard) takeGroup(group *AppendGroup) {
+	s.inline.overlapped = s.unanswered > 0
 	for i := range group.Appends {
 		a := &group.Appends[i]
 		if int(a.shard) != s.number {

@@ -108,9 +108,11 @@ func (s *shard) wait(wait time.Duration) (err error) {
 	shares := lends || s.isGuest() && s.hosting.foreign > 0
 	if shares {
 		timeout = s.lend(lends, timeout)
+	} else if s.lendsToCallers() {
+		timeout = s.lendToCallers(timeout)
 	}
 	err = s.waitForDisk(timeout)
-	if shares {
+	if shares || s.lendsToCallers() {
 		s.takeBack()
 	}
 	s.now = s.options.Monotonic()

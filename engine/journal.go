@@ -90,6 +90,8 @@ type commitJournal struct {
 	run   uint64
 
 	durableWrites bool // the disk supports disk.Durable
+	// runBlocking runs an operation of file on the calling thread. It is nil if the disk is no disk.BlockingRunner.
+	runBlocking func(*disk.Operation)
 
 	builder    journal.Builder
 	frameBytes int64

@@ -62,6 +62,9 @@ func (q *commitJournal) openRing(j *job) error {
 		s.logger.Info("commit journal created and zero-filled", "file", name, "bytes", size, "took", s.options.Monotonic()-began)
 	}
 	q.file, q.size = file, size
+	if runner, ok := q.shard.disk.(disk.BlockingRunner); ok {
+		q.runBlocking = runner.Blocking(file)
+	}
 	q.frameBytes = plan.FrameBytes(size)
 	q.takeBuffers()
 	return q.writeFirst(j)

@@ -99,6 +99,7 @@ func (e *Engine) loop(s *shard) {
 			yieldedAt = s.now
 		}
 		if err != nil {
+			s.awaitInlineAppend()
 			e.options.Logger.Error("engine stopping: disk backend failed", "shard", s.number, "error", err)
 		} else if !s.closed && s.halted.Load() {
 			s.abort()
@@ -113,6 +114,7 @@ func (e *Engine) loop(s *shard) {
 // abort ends the shard because the engine has lost the disk of another one. What is in
 // flight comes back first: its memory is somebody else's after that.
 func (s *shard) abort() {
+	s.awaitInlineAppend()
 	s.leaveHost()
 	for s.disk.InFlight() > 0 {
 		var err error

@@ -35,13 +35,17 @@ func (e *Engine) Append(group *AppendGroup) {
 		e.appendSplit(group)
 		return
 	}
-	for i := range group.Appends {
-		group.Appends[i].shard = 0
-	}
-	group.expect(1)
+	group.routeToFirstShard()
 	if !e.shards[0].inbox.send(message{group: group}) {
 		group.refuse(0, ErrClosed)
 	}
+}
+
+func (g *AppendGroup) routeToFirstShard() {
+	for i := range g.Appends {
+		g.Appends[i].shard = 0
+	}
+	g.expect(1)
 }
 
 func (e *Engine) appendSplit(group *AppendGroup) {

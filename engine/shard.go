@@ -31,7 +31,7 @@ const (
 //
 //	turn:  take messages ─▶ timers ─▶ jobs ─▶ writes, frames ─▶ flushes ─▶ disk.Wait ─▶ complete ─▶ report frontiers
 //
-// Everything below belongs to the goroutine that calls turn, or to its host during a visit (host.go).
+// Everything below belongs to the goroutine that calls turn, or to its visitor (host.go, inline.go).
 type shard struct {
 	pinnable bool // it has an affinity and a thread of its own
 
@@ -59,6 +59,7 @@ type shard struct {
 	joins    joins
 	info     disk.Info
 	hosting  shardHosting
+	inline   shardInline
 
 	// These explain slow appends: see timing.go.
 	thread    *stages.Thread // nil under a Stepper
@@ -336,7 +337,8 @@ func (s *shard) watch() bool {
 
 // sleepFor returns the timeout of this turn's wait.
 func (s *shard) sleepFor(wait time.Duration) time.Duration {
-	if wait == 0 || s.takenAt < len(s.taken) || len(s.joins.woken) > 0 {
+	closesDisk := s.ending && s.hosting.foreign == 0
+	if wait == 0 || s.takenAt < len(s.taken) || len(s.joins.woken) > 0 || closesDisk {
 		return 0
 	}
 	timeout := waitMax

@@ -78,6 +78,20 @@ func (r *Reader) parse() error {
 	return parseRecord(body, &r.record)
 }
 
+// A Position is a place between two records of a batch.
+type Position struct{ index, bytes int32 }
+
+// Position returns the place after the record that Next moved to.
+func (r *Reader) Position() Position { return Position{int32(r.index), int32(r.stream.position)} }
+
+// SkipTo continues at a later Position of the same batch. It does nothing in a compressed batch, which has to be read in order.
+func (r *Reader) SkipTo(p Position) {
+	skipped := int(p.index) - r.index
+	if r.stream.source == nil && skipped > 0 && skipped <= r.left && int(p.bytes) <= r.stream.end {
+		r.index, r.left, r.stream.position = int(p.index), r.left-skipped, int(p.bytes)
+	}
+}
+
 // Record returns the record that Next moved to. It is overwritten by the next
 // call of Next, and so are its bytes when the batch is compressed; otherwise
 // they are bytes of the batch.

@@ -302,3 +302,29 @@ func ExampleReader() {
 	// 7 1000 a=one
 	// 8 1001 b=two
 }
+
+func TestSkipTo(t *testing.T) {
+	for codec, want := range map[Codec]int64{CodecNone: 7, CodecGzip: 0} {
+		batch := build(t, BuilderOptions{Codec: codec}, 10)
+		var r Reader
+		r.Reset(batch)
+		for range 7 {
+			r.Next()
+		}
+		position := r.Position()
+		r.Reset(batch)
+		r.SkipTo(position)
+		for ; r.Next(); want++ {
+			if r.Record().Offset != want {
+				t.Fatalf("%v: offset %d, want %d", codec, r.Record().Offset, want)
+			}
+			if want == 8 {
+				r.SkipTo(position) // it never goes back
+			}
+		}
+		if r.Err() != nil || want != 10 {
+			t.Errorf("%v: ended at %d: %v", codec, want, r.Err())
+		}
+		r.Close()
+	}
+}

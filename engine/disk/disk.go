@@ -173,6 +173,13 @@ type Proxy interface {
 	SubmitFor(other Disk, op *Operation)
 }
 
+// BlockingRunner is a Disk whose files other goroutines can write with blocking system calls.
+type BlockingRunner interface {
+	// Blocking returns a function that runs a Write or Flush of file and sets its result, or nil if file is not open. Any
+	// goroutine may call that function, and the file must stay open meanwhile. REQUIRES: called by the owner.
+	Blocking(file File) func(*Operation)
+}
+
 // Parker is a Disk whose Wait parks the goroutine instead of blocking in the kernel. Its owner should not be locked to a
 // thread, which would add two thread switches to each wake-up.
 type Parker interface {

@@ -24,6 +24,7 @@ var builders = sync.Pool{New: func() any { return new(record.Builder) }}
 
 // Append appends records atomically, and returns the offset of the first when they are durable. The others follow it.
 // It keeps no reference to them. It blocks while too many appends of the store are in progress.
+// A lone writer is faster with a context that cannot be canceled, because its own thread then makes the system calls.
 //
 // After [ErrInvalid], [ErrTooLarge], [ErrNoSpace] or [ErrClosed], nothing was appended. After any other error, such as
 // that of a context that ends during the call, the records may be appended all the same.
@@ -127,7 +128,11 @@ func (l *Log) submit(ctx context.Context, pipeline *Pipeline, offset int64, reco
 	if pipeline != nil {
 		r.group.Series = &pipeline.series
 	}
-	l.store.engine.Append(&r.group)
+	if waitsAnyway := pipeline == nil && ctx.Done() == nil; waitsAnyway {
+		l.store.engine.AppendInline(&r.group)
+	} else {
+		l.store.engine.Append(&r.group)
+	}
 	return p, nil
 }
 
@@ -149,13 +154,13 @@ func (l *Log) checkRecords(records [][]byte) (bytes int64, err error) {
 	return bytes, nil
 }
 
-// Consumed runs on the engine's thread.
+// Consumed runs on the engine's thread, or on that of an inline append.
 func (r *request) Consumed(*engine.AppendGroup) {
 	builders.Put(r.builder)
 	r.builder = nil
 }
 
-// Answered runs on the engine's thread, in offset order for the appends that succeed.
+// Answered runs like Consumed, in offset order for the appends that succeed.
 func (r *request) Answered(*engine.AppendGroup) {
 	l, a := r.log, &r.appends[0]
 	a.Batch = nil

@@ -77,6 +77,7 @@ func (o Options) engineOptions(root string) engine.Options {
 		FilesOpenLimit:    filesOpenMax,
 		FreeBytesMin:      freeBytesMin,
 		RetentionInterval: retentionInterval,
+		InlineCalls:       true,
 		CleanOff:          true,
 		KeepTail:          func(tail engine.TornTail) error { return keepTail(root, tail, o.Logger) },
 		Logger:            o.Logger,

@@ -15,8 +15,11 @@ import (
 	"ringlog/record"
 )
 
-// An iterator's fetches grow between these sizes, so that reading one record costs little.
+// An iterator fetches its first record alone. Further fetches grow between these sizes.
 const fetchBytesMin, fetchBytesMax = 4 << 10, 256 << 10
+
+// oneRecord is the size of a fetch that returns a value instead of batches.
+const oneRecord = 0
 
 // startMoveWait is how long a fetch waits while the engine makes a start above it durable. It then returns nothing.
 const startMoveWait = 100 * time.Millisecond
@@ -31,7 +34,7 @@ type Record struct {
 
 // Read returns the records from an offset up to the end that the log has when the loop begins, or to which it is
 // truncated meanwhile. From the end, there are none.
-// To get one record, break after the first.
+// Breaking after the first record costs as little as [Log.Get].
 //
 // Any error is the last element. It is [ErrOutOfRange] if the offset is below the start or above the end (see
 // [Log.Offsets]), if the start passes the iterator, or if [Log.Truncate] removes a record that the iterator has
@@ -68,10 +71,12 @@ type iterator struct {
 }
 
 func (it *iterator) run(ctx context.Context) error {
-	for bytes := fetchBytesMin; ; bytes = min(4*bytes, fetchBytesMax) {
-		batches, changed, err := it.fetch(ctx, bytes)
-		if err == nil {
-			err = it.emit(ctx, batches)
+	for bytes := oneRecord; ; bytes = min(max(4*bytes, fetchBytesMin), fetchBytesMax) {
+		data, changed, err := it.fetch(ctx, bytes)
+		if err == nil && bytes != oneRecord {
+			err = it.emit(ctx, data)
+		} else if err == nil && data != nil {
+			_, err = it.emitRecord(ctx, data)
 		}
 		if err != nil || it.stopped || it.next >= it.until {
 			return err
@@ -86,8 +91,8 @@ func (it *iterator) run(ctx context.Context) error {
 	}
 }
 
-// fetch returns the next batches or, at the end of the log, a channel to wait on.
-func (it *iterator) fetch(ctx context.Context, bytes int) (batches []byte, changed <-chan struct{}, err error) {
+// fetch returns the next batches or value or, at the end of the log, a channel to wait on.
+func (it *iterator) fetch(ctx context.Context, bytes int) (data []byte, changed <-chan struct{}, err error) {
 	l := it.log
 	if err := l.enter(ctx, 1); err != nil {
 		return nil, nil, err
@@ -101,9 +106,12 @@ func (it *iterator) fetch(ctx context.Context, bytes int) (batches []byte, chang
 		err = l.outOfRange(it.next)
 	case it.next == end && it.next < it.until:
 		err = translate(l.log.Failure()) // no record would ever come
+	case it.next < it.until && bytes == oneRecord:
+		data, err = l.copyValue(ctx, it.next, l.leave)
+		return data, nil, err
 	case it.next < it.until:
-		batches, err = l.copyBatches(ctx, it.next, bytes, func() { l.gate.Release(1) })
-		return batches, nil, err
+		data, err = l.copyBatches(ctx, it.next, bytes, l.leave)
+		return data, nil, err
 	}
 	l.gate.Release(1)
 	return nil, changed, err
@@ -142,14 +150,9 @@ func (it *iterator) emit(ctx context.Context, batches []byte) error {
 				continue
 			case r.Offset > it.next:
 				return it.log.corrupt(it.next, fmt.Errorf("the next record has offset %d", r.Offset))
-			case it.next >= it.until || it.cut.next.Load() != nil:
-				return nil
-			case ctx.Err() != nil:
-				return ctx.Err()
 			}
-			it.next++
-			if it.stopped = !it.yield(Record{r.Offset, slices.Clip(r.Value)}, nil); it.stopped {
-				return nil
+			if more, err := it.emitRecord(ctx, r.Value); !more {
+				return err
 			}
 		}
 		if err := reader.Err(); err != nil {
@@ -159,13 +162,37 @@ func (it *iterator) emit(ctx context.Context, batches []byte) error {
 	return nil
 }
 
+// emitRecord yields the next record, and reports whether those that were fetched with it may follow.
+func (it *iterator) emitRecord(ctx context.Context, value []byte) (more bool, err error) {
+	if it.next >= it.until || it.cut.next.Load() != nil {
+		return false, nil
+	}
+	if err := ctx.Err(); err != nil {
+		return false, err
+	}
+	it.next++
+	it.stopped = !it.yield(Record{it.next - 1, slices.Clip(value)}, nil)
+	return !it.stopped, nil
+}
+
+func (l *Log) leave() { l.gate.Release(1) }
+
 func (l *Log) corrupt(offset int64, cause error) error {
 	return fmt.Errorf("%w: offset %d of log %s: %w", ErrCorrupt, offset, l.name, cause)
 }
 
-// copyBatches returns about so many bytes of whole batches, beginning with the one that has offset. It calls released when
-// the engine is done with the read, which may be after the context has ended.
-func (l *Log) copyBatches(ctx context.Context, offset int64, bytes int, released func()) ([]byte, error) {
+// copyBatches returns a copy of what withBatches finds.
+func (l *Log) copyBatches(ctx context.Context, offset int64, bytes int, released func()) (data []byte, err error) {
+	err = l.withBatches(ctx, offset, bytes, released, func(batches [][]byte) error {
+		data = slices.Concat(batches...)
+		return nil
+	})
+	return data, err
+}
+
+// withBatches lends use about so many bytes of whole batches, beginning with the one that has offset, unless there are none.
+// It calls released when the engine is done with the read, which may be after the context has ended.
+func (l *Log) withBatches(ctx context.Context, offset int64, bytes int, released func(), use func([][]byte) error) error {
 	done := make(chan struct{})
 	read := &engine.Read{Parts: []engine.ReadPart{{Log: l.log, Offset: offset, BytesMax: bytes}}, BytesMax: bytes,
 		BytesMin: 1, Wait: startMoveWait, Done: func(*engine.Read) { close(done) }}
@@ -179,8 +206,12 @@ func (l *Log) copyBatches(ctx context.Context, offset int64, bytes int, released
 	case <-done:
 	case <-ctx.Done():
 		go finish()
-		return nil, ctx.Err()
+		return ctx.Err()
 	}
 	defer finish()
-	return slices.Concat(read.Parts[0].Batches...), translate(read.Parts[0].Err)
+	part := &read.Parts[0]
+	if part.Err != nil || len(part.Batches) == 0 {
+		return translate(part.Err)
+	}
+	return use(part.Batches)
 }

@@ -45,6 +45,8 @@ type Store struct {
 	admin    *semaphore.Weighted // each creation and deletion holds a weight of 1, and Close all of it
 	changes  *semaphore.Weighted // the trims and truncations in progress
 
+	positions positionCache
+
 	mutex    sync.Mutex
 	logs     map[string]*Log // nil after Close
 	creating int             // logs that count toward logsMax and are not yet in logs

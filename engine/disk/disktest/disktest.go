@@ -41,6 +41,7 @@ var cases = []struct {
 	{"two files do not share bytes", filesAreSeparate},
 	{"a durable write is read back", durableWriteIsReadBack},
 	{"a vector write is read back", vectorWriteIsReadBack},
+	{"a blocking write is read back", blockingWriteIsReadBack},
 	{"flushes succeed", flushesSucceed},
 	{"preallocate extends with zeros and keeps what is there", preallocateExtends},
 	{"zero range wipes the range only", zeroRangeWipes},

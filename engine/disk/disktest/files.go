@@ -35,6 +35,26 @@ func durableWriteIsReadBack(r *rig) {
 	r.expect(file, offset, op.Buffer)
 }
 
+func blockingWriteIsReadBack(r *rig) {
+	runner, ok := r.disk.(disk.BlockingRunner)
+	if !ok {
+		return
+	}
+	file := r.open("log", disk.Create)
+	run := runner.Blocking(file)
+	write, flush := &disk.Operation{Kind: disk.Write, File: file, Buffer: pattern(blocks(2), 1)}, &disk.Operation{Kind: disk.Flush, File: file}
+	run(write)
+	run(flush)
+	if write.Err != nil || flush.Err != nil || write.Done != blocks(2) {
+		r.Fatalf("wrote %d bytes: %v; flush: %v", write.Done, write.Err, flush.Err)
+	}
+	r.expect(file, 0, write.Buffer)
+	write.File = r.open("log", disk.ReadOnly)
+	if runner.Blocking(write.File)(write); write.Err == nil {
+		r.Errorf("a write to a read-only file succeeded")
+	}
+}
+
 func vectorWriteIsReadBack(r *rig) {
 	if w, ok := r.disk.(disk.VectorWriter); !ok || !w.VectorWrites() {
 		return

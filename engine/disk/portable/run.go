@@ -22,14 +22,12 @@ func (d *Disk) run(j *job) {
 	}
 	var err error
 	switch op.Kind {
-	case disk.Write:
-		op.Done, err = j.write()
+	case disk.Write, disk.Flush:
+		op.Done, err = system.WriteOrFlush(j.descriptor(), j.target.buffered, op)
 	case disk.Read:
 		// One call and no loop: behind the end of a file whose length is no
 		// multiple of a block the next offset would break the alignment rule.
 		op.Done, err = system.Retry(func() (int, error) { return unix.Pread(j.descriptor(), op.Buffer, op.Offset) })
-	case disk.Flush:
-		err = j.flush()
 	case disk.SyncFilesystem:
 		err = system.SyncFilesystem(d.root, j.descriptor())
 	case disk.Preallocate:
@@ -71,18 +69,16 @@ func (d *Disk) run(j *job) {
 // descriptor is the target's; the job keeps its file alive.
 func (j *job) descriptor() int { return int(j.target.file.Fd()) }
 
-func (j *job) write() (int, error) {
-	if buffered := j.target.buffered; buffered != nil {
-		return buffered.Write(j.op)
+// Blocking implements disk.BlockingRunner.
+func (d *Disk) Blocking(file disk.File) func(*disk.Operation) {
+	target, ok := d.files.Get(file)
+	if !ok {
+		return nil
 	}
-	return system.Write(j.descriptor(), j.op)
-}
-
-func (j *job) flush() error {
-	if buffered := j.target.buffered; buffered != nil {
-		defer buffered.BeginFsync().End()
+	return func(op *disk.Operation) {
+		op.Err = nil
+		d.run(&job{op: op, target: target})
 	}
-	return system.Flush(j.descriptor())
 }
 
 // open opens op.Path below the root, past the page cache where that is taken.

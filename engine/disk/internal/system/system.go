@@ -109,6 +109,19 @@ func Write(descriptor int, op *disk.Operation) (done int, err error) {
 	return max(done, 0), err
 }
 
+// WriteOrFlush runs an operation of either kind. buffered is nil for a file with O_DIRECT.
+func WriteOrFlush(descriptor int, buffered *BufferedFile, op *disk.Operation) (done int, err error) {
+	switch {
+	case op.Kind == disk.Write && buffered != nil:
+		return buffered.Write(op)
+	case op.Kind == disk.Write:
+		return Write(descriptor, op)
+	case buffered != nil:
+		defer buffered.BeginFsync().End()
+	}
+	return 0, Flush(descriptor)
+}
+
 // writeZeros is ZeroRange where the file system has no such call. A range that
 // is not in whole blocks cannot go past the page cache and is refused.
 func writeZeros(descriptor int, offset, length int64) error {
