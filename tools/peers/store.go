@@ -16,7 +16,7 @@ import (
 
 const (
 	storeSystems   = "store-uring tidwall-wal raft-wal pebble"
-	storeWorkloads = "100 B|64 logs, 16 KiB"
+	storeWorkloads = "100 B|64 logs, 16 KiB|random"
 	// storeVolumeBytes has room for the 64 MiB that each of 64 raft-wal instances preallocates.
 	storeVolumeBytes = 4.5e9
 )

@@ -1,4 +1,4 @@
-// Command storebench compares the durable appends of engine/store, with io_uring and with portable I/O, to those of
+// Command storebench compares the durable appends and point reads of engine/store, with io_uring and with portable I/O, to those of
 // tidwall/wal, hashicorp/raft-wal and pebble. It prints a Markdown table. It is a module of its own, so that Ringlog
 // does not depend on these libraries.
 //
@@ -9,6 +9,9 @@
 // The two WAL libraries need consecutive indexes from one caller, so this command gives them a group commit: the records
 // that wait for a log go into one WriteBatch or StoreLogs. Each log is an instance of its own. Pebble has one database,
 // with the log's number as the key prefix.
+//
+// A reader gets single records from a log that was just written in batches of 64. The log of 4 MiB fits the store's default
+// memory. That of 64 MiB does not, so the store reads the device where the peers have the page cache.
 //
 // Runs are short, so they leave out part of the work that a system defers, such as pebble's compactions.
 package main

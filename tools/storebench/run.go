@@ -20,17 +20,31 @@ const payloadBytes = 16 << 20
 type workload struct {
 	name                       string
 	writers, logs, recordBytes int
+	// cancelable gives each call a context that can be canceled. Only the store takes one.
+	cancelable bool
+	// With pick, the workload's one goroutine reads instead of writing, from a log of so many records.
+	pick    picker
+	records int
 }
 
 func allWorkloads() []workload {
 	return []workload{
-		{"1 writer, 1 log, 100 B", 1, 1, 100},
-		{"64 writers, 1 log, 100 B", 64, 1, 100},
-		{"64 writers, 64 logs, 100 B", 64, 64, 100},
-		{"1 writer, 1 log, 16 KiB", 1, 1, 16 << 10},
-		{"64 writers, 1 log, 16 KiB", 64, 1, 16 << 10},
-		{"64 writers, 64 logs, 16 KiB", 64, 64, 16 << 10},
+		appends("1 writer, 1 log, 100 B", 1, 1, 100),
+		{name: "1 writer, 1 log, 100 B, cancelable", writers: 1, logs: 1, recordBytes: 100, cancelable: true},
+		appends("64 writers, 1 log, 100 B", 64, 1, 100),
+		appends("64 writers, 64 logs, 100 B", 64, 64, 100),
+		appends("1 writer, 1 log, 16 KiB", 1, 1, 16<<10),
+		appends("64 writers, 1 log, 16 KiB", 64, 1, 16<<10),
+		appends("64 writers, 64 logs, 16 KiB", 64, 64, 16<<10),
+		reads("last of 4 MiB", pickLast, 4<<20),
+		reads("previous of 4 MiB", pickPrevious, 4<<20),
+		reads("random of 4 MiB", pickRandom, 4<<20),
+		reads("random of 64 MiB", pickRandom, 64<<20),
 	}
+}
+
+func appends(name string, writers, logs, recordBytes int) workload {
+	return workload{name: name, writers: writers, logs: logs, recordBytes: recordBytes}
 }
 
 // result describes one run.
@@ -55,7 +69,7 @@ func (o *options) runRounds(ctx context.Context, systems []system, workloads []w
 					return nil, fmt.Errorf("%s with %s: %w", s.name, w.name, err)
 				}
 				r.System, r.Workload, r.Round = s.name, w.name, round+1
-				log.Printf("round %d/%d  %-27s  %-14s  %7.0f records/s  p99 %v", r.Round, o.rounds, w.name, s.name, r.RecordsPerSecond, r.P99.Round(time.Microsecond))
+				log.Printf("round %d/%d  %-34s  %-14s  %7.0f records/s  p99 %v", r.Round, o.rounds, w.name, s.name, r.RecordsPerSecond, r.P99.Round(time.Microsecond))
 				results = append(results, r)
 			}
 		}
@@ -75,7 +89,11 @@ func (o *options) runOnce(ctx context.Context, s system, w workload, payload []b
 		return result{}, err
 	}
 	runtime.GC()
-	r, acknowledged, err := o.measure(ctx, db, w, payload)
+	measure := o.measure
+	if w.pick != nil {
+		measure = o.measureReads
+	}
+	r, acknowledged, err := measure(ctx, db, w, payload)
 	if err := errors.Join(err, db.Close()); err != nil {
 		return result{}, err
 	}
@@ -88,13 +106,17 @@ func (o *options) measure(ctx context.Context, db database, w workload, payload 
 	start := time.Now().Add(o.warmUp)
 	end := start.Add(o.duration)
 	writers, ctx := errgroup.WithContext(ctx)
+	callContext := ctx
+	if !w.cancelable {
+		callContext = context.WithoutCancel(ctx)
+	}
 	for i := range w.writers {
 		writers.Go(func() error {
 			var count int64
 			var measured []time.Duration
 			for position := i * len(payload) / w.writers; ctx.Err() == nil; position += w.recordBytes {
 				sent := time.Now()
-				if err := db.append(ctx, i%w.logs, payload[position%(len(payload)-w.recordBytes):][:w.recordBytes]); err != nil {
+				if err := db.append(callContext, i%w.logs, payload[position%(len(payload)-w.recordBytes):][:w.recordBytes]); err != nil {
 					return err
 				}
 				count++

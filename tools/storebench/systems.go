@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -24,6 +25,10 @@ import (
 type database interface {
 	// append returns when the record is durable.
 	append(ctx context.Context, log int, record []byte) error
+	// load durably appends records to log 0 in one call. first is the number of records that it has.
+	load(ctx context.Context, first int, records [][]byte) error
+	// get returns a record of log 0, counted from 0, which the caller may keep.
+	get(ctx context.Context, index int) ([]byte, error)
 	count(log int) (int64, error)
 	Close() error
 }
@@ -80,6 +85,16 @@ func (db storeDatabase) append(ctx context.Context, log int, record []byte) erro
 	return err
 }
 
+func (db storeDatabase) load(ctx context.Context, _ int, records [][]byte) error {
+	_, err := db.logs[0].Append(ctx, records...)
+	return err
+}
+
+func (db storeDatabase) get(ctx context.Context, index int) ([]byte, error) {
+	record, err := db.logs[0].Get(ctx, int64(index))
+	return record.Value, err
+}
+
 func (db storeDatabase) count(log int) (int64, error) {
 	start, end := db.logs[log].Offsets()
 	return end - start, nil
@@ -88,6 +103,7 @@ func (db storeDatabase) count(log int) (int64, error) {
 // walInstance is one log of either WAL library.
 type walInstance struct {
 	groupCommit
+	read      func(index uint64) ([]byte, error)
 	lastIndex func() (uint64, error)
 	close     func() error
 }
@@ -116,6 +132,14 @@ func (db walDatabase) append(_ context.Context, log int, record []byte) error {
 	return db[log].append(record)
 }
 
+func (db walDatabase) load(_ context.Context, first int, records [][]byte) error {
+	return db[0].write(uint64(first+1), records)
+}
+
+func (db walDatabase) get(_ context.Context, index int) ([]byte, error) {
+	return db[0].read(uint64(index + 1))
+}
+
 func (db walDatabase) count(log int) (int64, error) {
 	last, err := db[log].lastIndex()
 	return int64(last), err
@@ -141,7 +165,7 @@ func openTidwall(dir string) (*walInstance, error) {
 		}
 		return wal.WriteBatch(&entries)
 	}
-	return &walInstance{groupCommit{write: write}, wal.LastIndex, wal.Close}, nil
+	return &walInstance{groupCommit{write: write}, wal.Read, wal.LastIndex, wal.Close}, nil
 }
 
 func openRaftWAL(dir string) (*walInstance, error) {
@@ -158,8 +182,13 @@ func openRaftWAL(dir string) (*walInstance, error) {
 		}
 		return wal.StoreLogs(entries)
 	}
+	read := func(index uint64) ([]byte, error) {
+		var entry raft.Log
+		err := wal.GetLog(index, &entry)
+		return entry.Data, err
+	}
 	closeBoth := func() error { return errors.Join(wal.Close(), metadata.Close()) }
-	return &walInstance{groupCommit{write: write}, wal.LastIndex, closeBoth}, nil
+	return &walInstance{groupCommit{write: write}, read, wal.LastIndex, closeBoth}, nil
 }
 
 type pebbleDatabase struct {
@@ -186,6 +215,25 @@ func pebbleKey(log int, index uint64) []byte {
 
 func (db pebbleDatabase) append(_ context.Context, log int, record []byte) error {
 	return db.Set(pebbleKey(log, db.last[log].Add(1)), record, pebble.Sync)
+}
+
+func (db pebbleDatabase) load(_ context.Context, first int, records [][]byte) error {
+	batch := db.NewBatch()
+	for i, record := range records {
+		if err := batch.Set(pebbleKey(0, uint64(first+i+1)), record, nil); err != nil {
+			return errors.Join(err, batch.Close())
+		}
+	}
+	return errors.Join(batch.Commit(pebble.Sync), batch.Close())
+}
+
+func (db pebbleDatabase) get(_ context.Context, index int) ([]byte, error) {
+	value, closer, err := db.Get(pebbleKey(0, uint64(index+1)))
+	if err != nil {
+		return nil, err
+	}
+	value = bytes.Clone(value)
+	return value, closer.Close()
 }
 
 func (db pebbleDatabase) count(log int) (count int64, _ error) {

@@ -29,7 +29,7 @@ func table(systems []system, workloads []workload, results []result) string {
 					rates, p99s = append(rates, r.RecordsPerSecond), append(p99s, r.P99.Seconds()*1000)
 				}
 			}
-			cells = append(cells, fmt.Sprintf("%.0f (%.0f–%.0f), %.2f ms", median(rates), slices.Min(rates), slices.Max(rates), median(p99s)))
+			cells = append(cells, fmt.Sprintf("%.0f (%.0f–%.0f), %.3g ms", median(rates), slices.Min(rates), slices.Max(rates), median(p99s)))
 			medians[s.kind] = append(medians[s.kind], median(rates))
 		}
 		for _, rate := range medians[kindStore] {

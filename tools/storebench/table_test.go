@@ -17,7 +17,7 @@ func TestTable(t *testing.T) {
 	}
 	want := `| Workload | store | a | b | kv | store / best peer | store / better WAL |
 |---|--:|--:|--:|--:|--:|--:|
-| w | 600 (500–900), 2.00 ms | 100 (100–100), 1.00 ms | 200 (100–300), 1.50 ms | 800 (800–800), 1.00 ms | 0.75 | 3.00 |
+| w | 600 (500–900), 2 ms | 100 (100–100), 1 ms | 200 (100–300), 1.5 ms | 800 (800–800), 1 ms | 0.75 | 3.00 |
 
 ` + legend + "\n"
 	if got := table(systems, workloads, results); got != want {
