@@ -91,6 +91,7 @@ func (a *cleanAhead) start(memory *buffer.Buffer, size int64) error {
 	c.start(j, disk.Read, a.segment.file, memory.Bytes()[:size], a.position, after)
 	a.chunks.push(c)
 	a.position += size
+	a.pass.readBytes += size
 	j.shard.cleaner.charge(size)
 	j.shard.counters.cleanReadBytes.Add(size)
 	return nil

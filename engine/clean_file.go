@@ -164,7 +164,7 @@ func (w *cleanedFile) summary(sources []*segmentFile, horizon int64) segment.Sum
 		CreatedMillis: sources[0].CreatedMillis, Pass: w.pass, HorizonMillis: horizon,
 	}
 	for _, f := range sources {
-		s.CreatedMillis, s.AppendedMillis = min(s.CreatedMillis, f.CreatedMillis), max(s.AppendedMillis, f.AppendedMillis)
+		s.CreatedMillis, s.AppendedMillis = min(s.CreatedMillis, f.CreatedMillis, f.AppendedMillis), max(s.AppendedMillis, f.AppendedMillis)
 	}
 	return s
 }

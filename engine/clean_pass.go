@@ -21,10 +21,14 @@ import (
 // while a group is swapped, and memory of the cold pool only while it reads a segment
 // (clean_ahead.go). A crash leaves each group as it was or as it became, in order: what is older is
 // rid of its superseded records before what has superseded them can go.
+//
+// Retention does not wait for a pass. If it deletes segments, the pass keeps its key map and its swaps, and gives up
+// only the group that had one of them.
 type cleanPass struct {
 	log      *Log
 	job      *job
 	gen      uint64
+	config   LogConfig // when the pass began
 	decision compact.Decision
 	epochs   []segment.Epoch
 	file     cleanedFile // its memory is used again
@@ -35,6 +39,8 @@ type cleanPass struct {
 	segments                int
 	bytesBefore, bytesAfter int64
 	dropped                 int64 // records
+	readBytes               int64 // from the disk, for the map and the copies
+	dirtyBytes              int64 // of bytesBefore
 }
 
 // stopped says why the pass must end, or nil. It is asked after every wait.
@@ -44,6 +50,11 @@ func (p *cleanPass) stopped() error {
 	}
 	if p.mayNotRepair != nil {
 		return p.mayNotRepair()
+	}
+	now := &p.log.config
+	keepsLonger := now.CompactionLagMinMillis > p.config.CompactionLagMinMillis || now.TombstoneMillis > p.config.TombstoneMillis
+	if keepsLonger {
+		return errCleanStopped
 	}
 	return p.log.mayNotClean()
 }
@@ -62,7 +73,7 @@ func (p *cleanPass) run(j *job) error {
 	if d.Reason == compact.None {
 		return errCleanStopped
 	}
-	p.decision, p.epochs = d, slices.Clone(l.epochs)
+	p.config, p.decision, p.epochs = l.config, d, slices.Clone(l.epochs)
 	segments := slices.Clone(l.segments[:len(of.Segments)])
 	rules := compact.Rules{NowMillis: j.shard.expiryMillis(), TombstoneMillis: l.config.TombstoneMillis, End: d.From}
 	rules.Skipped = j.shard.expiryPaused // no delete horizon is set from a time that is not agreed
@@ -96,13 +107,19 @@ func (p *cleanPass) run(j *job) error {
 // are tried, then those that were replaced already are waited for, then the shard's reserve is used, and in the end one
 // segment is left as it is, for a later pass: those behind it may make the space that it needs. The error is of the first
 // that was left.
+//
+// A group that retention overtakes starts again with one segment, and each further group may be twice as long. The
+// pass thus gets ahead of the deletions, which a long group at the log's start would meet again and again.
 func (p *cleanPass) cleanAll(of compact.Log, segments []*segmentFile, chosen []int, rules compact.Rules) (left error) {
+	lead := len(chosen)
 	for most := len(chosen); len(chosen) > 0; {
-		n, err := p.clean(of, segments, chosen[:min(most, len(chosen))], rules)
+		n, err := p.clean(of, segments, chosen[:min(most, lead, len(chosen))], rules)
 		var room *roomError
 		switch {
 		case err == nil:
-			chosen, most = chosen[n:], len(chosen)
+			chosen, most, lead = chosen[n:], len(chosen), min(2*lead, len(chosen))
+		case p.overtaken(err, segments[chosen[0]]):
+			chosen, lead = slices.DeleteFunc(chosen, func(i int) bool { return segments[i].gone }), 1
 		case !errors.As(err, &room):
 			return err
 		case room.fit > 0:
@@ -120,6 +137,12 @@ func (p *cleanPass) cleanAll(of compact.Log, segments []*segmentFile, chosen []i
 		}
 	}
 	return left
+}
+
+// overtaken reports whether err only says that f was deleted from the log's start. Nothing older is left then, so the
+// pass can ignore its records.
+func (p *cleanPass) overtaken(err error, f *segmentFile) bool {
+	return errors.Is(err, errCleanOvertaken) && f.gone && f.NextOffset <= p.log.start
 }
 
 // roomError says that the disk has no space for what is left of some segments.
@@ -154,7 +177,7 @@ func (p *cleanPass) mapKeys(segments []*segmentFile) (*compact.Mapper, error) {
 		if f.NextOffset <= d.From || f.BaseOffset >= d.To || m.Full() {
 			continue
 		}
-		if err := p.read(f, &cleanReader{add: m.Add}, nil); err != nil {
+		if err := p.read(f, &cleanReader{add: m.Add}, nil); err != nil && !p.overtaken(err, f) {
 			return nil, err
 		}
 	}
@@ -177,11 +200,13 @@ func (p *cleanPass) clean(of compact.Log, segments []*segmentFile, chosen []int,
 	}
 	c := compact.NewCopier(rules, out.base, record.DecompressedBytesMax)
 	var sources []*segmentFile
-	for n == 0 || n < len(chosen) && of.Joins(l.cleanPolicy(), p.decision, chosen[0], out.index.Position, chosen[n]) {
+	group := compact.Group{First: chosen[0]}
+	for n == 0 || n < len(chosen) && of.Joins(l.cleanPolicy(), p.decision, group, chosen[n]) {
 		f := segments[chosen[n]]
-		if err := p.copy(f, c); err != nil {
+		if err := p.copy(f, segments[group.First], c); err != nil {
 			return 0, lacksRoom(err, n)
 		}
+		group.Add(&of.Segments[chosen[n]], out.index.Position, c.HasRecords())
 		sources = append(sources, f)
 		n++
 	}
@@ -189,7 +214,8 @@ func (p *cleanPass) clean(of compact.Log, segments []*segmentFile, chosen []int,
 	if err := out.take(c, int64(l.config.IndexIntervalBytes)); err != nil {
 		return 0, err
 	}
-	if c.Changed() || n > 1 { // else not a byte would be another
+	// A follower may have copied tombstones whose horizon its summary does not know yet.
+	if c.Changed() || n > 1 || c.Horizon() != sources[0].HorizonMillis {
 		if err := out.finish(p); err != nil {
 			return 0, lacksRoom(err, n-1)
 		}
@@ -197,7 +223,7 @@ func (p *cleanPass) clean(of compact.Log, segments []*segmentFile, chosen []int,
 			return 0, err
 		}
 	}
-	p.count(c, sources)
+	p.count(c, sources, rules.End)
 	return n, p.stopped()
 }
 
@@ -209,11 +235,17 @@ func lacksRoom(err error, fit int) error {
 	return err
 }
 
-// copy copies what stays of f to the new file.
-func (p *cleanPass) copy(f *segmentFile, c *compact.Copier) error {
+// copy copies what stays of f to the new file, whose group begins with first.
+func (p *cleanPass) copy(f, first *segmentFile, c *compact.Copier) error {
 	out, interval := &p.file, int64(p.log.config.IndexIntervalBytes)
 	r := &cleanReader{add: c.Add, ended: func() error { return out.take(c, interval) }}
-	if err := p.read(f, r, p.write); err != nil {
+	write := func() error {
+		if first.gone {
+			return errCleanOvertaken
+		}
+		return p.write()
+	}
+	if err := p.read(f, r, write); err != nil {
 		return err
 	}
 	if c.Next() != f.NextOffset {
@@ -222,11 +254,14 @@ func (p *cleanPass) copy(f *segmentFile, c *compact.Copier) error {
 	return nil
 }
 
-// count adds up what became of a group.
-func (p *cleanPass) count(c *compact.Copier, sources []*segmentFile) {
+// count adds up what became of a group, whose keys were mapped below end.
+func (p *cleanPass) count(c *compact.Copier, sources []*segmentFile, end int64) {
 	p.segments += len(sources)
 	for _, f := range sources {
 		p.bytesBefore += f.Bytes
+		if dirty := min(f.NextOffset, end) - max(f.BaseOffset, p.decision.From); dirty > 0 {
+			p.dirtyBytes += int64(float64(f.Bytes) * float64(dirty) / float64(f.NextOffset-f.BaseOffset))
+		}
 	}
 	p.bytesAfter += p.file.index.Position
 	p.dropped += c.Dropped()

@@ -87,7 +87,7 @@ func batchSize(data []byte) int64 {
 // consumer had met it.
 func (p *cleanPass) read(f *segmentFile, r *cleanReader, after func() error) error {
 	if f.gone {
-		return errCleanStopped // retention was quicker
+		return errCleanOvertaken
 	}
 	f.pins++
 	defer func() { f.pins-- }()
@@ -115,6 +115,9 @@ func (p *cleanPass) readChunks(f *segmentFile, r *cleanReader, after func() erro
 		ahead.drop()
 		if err == nil {
 			err = p.stopped()
+		}
+		if err == nil && f.gone {
+			err = errCleanOvertaken
 		}
 		if err == nil && after != nil {
 			err = after()

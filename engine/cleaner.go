@@ -21,9 +21,11 @@ const (
 	cleanMemoryWait = 50 * time.Millisecond
 )
 
-// errCleanStopped ends a pass that is in somebody's way: the log is cut, moves or closes, or
-// retention took a segment. It begins again some time.
+// errCleanStopped ends a pass that is in somebody's way: the log is cut, moves or closes. It begins again some time.
 var errCleanStopped = errors.New("engine: compaction preempted by another operation")
+
+// errCleanOvertaken ends the work on segments of which one has left the log. The pass goes on with those that remain.
+var errCleanOvertaken = fmt.Errorf("%w: a segment was deleted", errCleanStopped)
 
 // logCleaning is the state of a log's compaction. What it is of the log itself is in its segments'
 // summaries: how often each was written anew, and when its tombstones may go.
@@ -36,6 +38,10 @@ type logCleaning struct {
 	retryAt  time.Duration
 	doubtful []*segmentFile // made by a swap whose manifest failed: a crash may bring them back
 	held     atomic.Bool    // see Log.HoldCompaction
+
+	// As of the cleaner's last check.
+	backlogged   bool
+	checkedBytes int64 // of all appends
 }
 
 // HoldCompaction stops or allows the log's compaction. Any goroutine may call it. It does not wait for a running pass to stop.
@@ -56,9 +62,10 @@ type cleaner struct {
 	shard   *shard
 	timer   timer
 	running bool
-	now     *Log          // that is being compacted
+	pass    *cleanPass    // that is running
 	starved bool          // it waits for space
 	readyAt time.Duration // see charge
+	backlog compact.Backlog
 }
 
 // arm starts the clock, when there is a log to compact.
@@ -89,16 +96,22 @@ func (c *cleaner) next() {
 	var chosen *Log
 	var decided compact.Decision
 	var gauges cleanGauges
+	var backlogged []*Log
 	for _, l := range s.logs {
 		if !l.config.Compact {
+			l.cleaning.backlogged = false
 			continue
 		}
 		if l.usable() == nil && l.sealable() != nil {
 			l.flushMoved() // what was complete before a restart is sealed by the next flush, and there may be none
 		}
+		l.rollOverdue()
 		l.enterActive()
 		d, _ := l.decideClean()
 		gauges.note(l, d)
+		if c.noteBacklog(l, d) {
+			backlogged = append(backlogged, l)
+		}
 		if d.Reason == compact.None || l.cleaning.running || l.mayNotClean() != nil || l.cleaning.failed != nil && s.now < l.cleaning.retryAt {
 			continue
 		}
@@ -107,6 +120,7 @@ func (c *cleaner) next() {
 		}
 	}
 	gauges.publish(&s.counters)
+	c.reportBacklog(backlogged)
 	if c.running || chosen == nil || s.options.CleanOff || s.closing || s.err != nil {
 		return
 	}
@@ -127,17 +141,17 @@ func urgency(d compact.Decision) float64 {
 // start compacts a log, and then the next one.
 func (c *cleaner) start(l *Log, d compact.Decision) {
 	s := c.shard
-	c.running, c.now, l.cleaning.running = true, l, true
+	p := &cleanPass{log: l, gen: l.gen, config: l.config, decision: d}
+	c.running, c.pass, l.cleaning.running = true, p, true
 	l.jobs++
 	s.startWork(stages.Compaction, "compact "+l.label, func(j *job) {
 		began := s.now
-		p := cleanPass{log: l, gen: l.gen, decision: d}
 		err := p.run(j)
 		l.jobs--
 		l.cleaning.running = false
-		c.running, c.now = false, nil
+		c.running, c.pass = false, nil
 		s.counters.cleanNanos.Add(int64(s.now - began))
-		l.cleanEnded(&p, err)
+		l.cleanEnded(p, err)
 		l.restate()
 		if !j.abandoned && err == nil {
 			c.next()
@@ -156,6 +170,7 @@ func (l *Log) cleanEnded(p *cleanPass, err error) {
 			s.logger.Info("compaction recovered after a failure", "log", l.label)
 		}
 		c.failed, c.failures = nil, 0
+		s.cleaner.backlog.Compacted(p.dirtyBytes)
 		if err != nil {
 			s.logger.Debug("compaction partly completed on a full disk; the next pass uses the freed space", "log", l.label,
 				"segments", p.segments, "bytes_read", p.bytesBefore, "bytes", p.bytesAfter, "dropped", p.dropped, "error", err)
@@ -183,6 +198,15 @@ func (l *Log) mayNotClean() error {
 		return errCleanStopped
 	}
 	return nil
+}
+
+// rollOverdue ends an idle active segment for max.compaction.lag.ms, which may be shorter than the retention interval.
+func (l *Log) rollOverdue() {
+	s := l.shard
+	overdue := l.next.position > 0 && s.nowMillis-l.active.CreatedMillis > l.config.uncompactedSpanMillis()
+	if overdue && l.retentionDue() && s.keeper.due.admit(l) {
+		l.startRetention()
+	}
 }
 
 // enterActive moves the positions of a log whose active segment is empty from the end of the
@@ -216,17 +240,25 @@ func (l *Log) decideClean() (compact.Decision, compact.Log) {
 		}
 		of.Segments = append(of.Segments, compact.Segment{
 			BaseOffset: f.BaseOffset, NextOffset: f.NextOffset, Bytes: f.Bytes,
-			CreatedMillis: f.CreatedMillis, AppendedMillis: f.AppendedMillis, HorizonMillis: horizon,
+			CreatedMillis: f.CreatedMillis, AppendedMillis: f.AppendedMillis, MaxTimestamp: f.MaxTimestamp, HorizonMillis: horizon,
 		})
 	}
 	return of.Decide(l.cleanPolicy()), of
 }
 
 func (l *Log) cleanPolicy() compact.Policy {
-	return compact.Policy{
-		DirtyRatioMin: l.config.DirtyRatioMin, LagMinMillis: l.config.CompactionLagMinMillis,
-		LagMaxMillis: l.config.CompactionLagMaxMillis, SegmentBytes: l.config.SegmentBytes,
+	c := &l.config
+	policy := compact.Policy{
+		DirtyRatioMin: c.DirtyRatioMin, LagMinMillis: c.CompactionLagMinMillis,
+		LagMaxMillis: c.CompactionLagMaxMillis, SegmentBytes: c.SegmentBytes, ByRecord: c.RetentionByRecord,
 	}
+	if c.Delete && c.RetentionMillis >= 0 {
+		// The bound on a record's age allows a segment to stay active for one more retention interval. Using half of
+		// that keeps a very short segment.ms from leaving a file for each roll.
+		slack := l.shard.options.RetentionInterval.Milliseconds() / 2
+		policy.SpanMillis = min(c.SegmentMillis, c.RetentionMillis, math.MaxInt64-slack) + slack
+	}
+	return policy
 }
 
 // cleanGauges is how the compacted logs of a shard stand.

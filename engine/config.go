@@ -75,10 +75,16 @@ func (c LogConfig) withDefaults() LogConfig {
 	if c.TombstoneMillis == 0 {
 		c.TombstoneMillis = defaultTombstoneMillis
 	}
-	if c.Compact { // what is not in a sealed segment is not compacted
-		c.SegmentMillis = min(c.SegmentMillis, c.CompactionLagMaxMillis)
-	}
 	return c
+}
+
+// uncompactedSpanMillis is how long max.compaction.lag.ms lets a segment stay active. Its first record also waits for
+// the min.compaction.lag.ms of its last. Nearly equal lags get a tenth of the maximum, not a segment for each batch.
+func (c LogConfig) uncompactedSpanMillis() int64 {
+	if !c.Compact {
+		return math.MaxInt64
+	}
+	return max(c.CompactionLagMaxMillis-max(c.CompactionLagMinMillis, 0), c.CompactionLagMaxMillis/10, 1)
 }
 
 func (c LogConfig) relaxed() bool { return c.FlushMessages > 1 }

@@ -60,6 +60,7 @@ type counters struct {
 	cleanDropped, segmentsCleaned       atomic.Int64
 	patches, patchFetched, patchWritten atomic.Int64
 	compactedLogs, uncleanable          atomic.Int64
+	cleanBehind                         atomic.Int64  // logs
 	cleanOverdue                        atomic.Int64  // milliseconds
 	dirtyRatio                          atomic.Uint64 // a float64
 	space                               diskGauges
@@ -198,6 +199,7 @@ type Metrics struct {
 	SegmentsCleaned int64         // total segments that were replaced
 	CompactedLogs   int64         // whose cleanup.policy has compact
 	Uncleanable     int64         // of them, whose last pass failed
+	CleanBehind     int64         // of them, which grow faster than they are compacted
 	DirtyRatioMax   float64       // the largest dirty share of one of them
 	CleanOverdue    time.Duration // for how long the oldest record has waited beyond max.compaction.lag.ms
 
@@ -316,6 +318,7 @@ func (c *counters) cleanMetrics(m *Metrics) {
 	m.Patches, m.PatchFetchedBytes, m.PatchWrittenBytes = c.patches.Load(), c.patchFetched.Load(), c.patchWritten.Load()
 	m.CleanDropped, m.SegmentsCleaned = c.cleanDropped.Load(), c.segmentsCleaned.Load()
 	m.CompactedLogs, m.Uncleanable = c.compactedLogs.Load(), c.uncleanable.Load()
+	m.CleanBehind = c.cleanBehind.Load()
 	m.DirtyRatioMax = math.Float64frombits(c.dirtyRatio.Load())
 	m.CleanOverdue = time.Duration(c.cleanOverdue.Load()) * time.Millisecond
 }
@@ -437,6 +440,7 @@ func (m *Metrics) addCleaning(o *Metrics) {
 	m.SegmentsCleaned += o.SegmentsCleaned
 	m.CompactedLogs += o.CompactedLogs
 	m.Uncleanable += o.Uncleanable
+	m.CleanBehind += o.CleanBehind
 	m.DirtyRatioMax = max(m.DirtyRatioMax, o.DirtyRatioMax)
 	m.CleanOverdue = max(m.CleanOverdue, o.CleanOverdue)
 }

@@ -77,10 +77,11 @@ func (q *retentionQueue) expire(s *shard) {
 // segmentMillis is segment.ms less the active segment's jitter, which is random but the same after a restart.
 func (l *Log) segmentMillis() int64 {
 	c := &l.config
+	millis := min(c.SegmentMillis, c.uncompactedSpanMillis())
 	if c.SegmentJitterMillis <= 0 {
-		return c.SegmentMillis
+		return millis
 	}
 	seed := binary.LittleEndian.Uint64(l.id[:]) ^ binary.BigEndian.Uint64(l.id[len(l.id)-8:])
 	random := rand.NewPCG(seed, uint64(l.active.BaseOffset)).Uint64()
-	return c.SegmentMillis - int64(random%uint64(min(c.SegmentJitterMillis, c.SegmentMillis)))
+	return millis - int64(random%uint64(min(c.SegmentJitterMillis, millis)))
 }

@@ -273,7 +273,7 @@ func (s *shard) dropRun(cause error) {
 	}
 	c := &s.counters
 	for _, gauge := range []*atomic.Int64{
-		&c.logs, &c.filesOpen, &c.indexBytes, &c.compactedLogs, &c.uncleanable, &c.cleanOverdue, &c.unflushedSince, &c.device.since,
+		&c.logs, &c.filesOpen, &c.indexBytes, &c.compactedLogs, &c.uncleanable, &c.cleanBehind, &c.cleanOverdue, &c.unflushedSince, &c.device.since,
 		&c.space.low, &c.journal.bytes, &c.journal.used, &c.journal.neededSince, &c.journal.fullSince,
 		&c.slowdown, &c.space.reserved, &c.space.writers,
 	} {

@@ -397,6 +397,15 @@ groups:
           why: Compacted topics, __consumer_offsets among them, grow without bound, and restarts of consumers take longer.
           action: The broker's log says which log failed and why. If none did, raise log.cleaner.io.max.bytes.per.second.
 
+      - alert: RinglogCompactionBehind
+        expr: ringlog_problems{kind="compaction-behind"} > 0
+        for: 30m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} compacts more slowly than producers write"
+          why: Compacted topics grow without bound, and superseded records stay past max.compaction.lag.ms.
+          action: Raise log.cleaner.io.max.bytes.per.second or log.cleaner.dedupe.buffer.size, or spread the partitions over more disks or brokers.
+
   - name: ringlog-clients
     rules:
       - alert: RinglogProducesRefused

@@ -141,6 +141,8 @@ tests:
       - {series: 'ringlog_problems{instance="well", kind="tier-records-unreadable"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="tier-records-set-aside"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="tier-records-set-aside"}', values: '0x600'}
+      - {series: 'ringlog_problems{instance="sick", kind="compaction-behind"}', values: '1x600'}
+      - {series: 'ringlog_problems{instance="well", kind="compaction-behind"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="tier-objects-held"}', values: '1x600'}
       - {series: 'ringlog_problems{instance="well", kind="tier-objects-held"}', values: '0x600'}
       - {series: 'ringlog_problems{instance="sick", kind="tier-store-unclaimed"}', values: '1x600'}
@@ -171,6 +173,7 @@ tests:
         exp_samples:
           - {labels: '{alertname="RinglogBug", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogClocksApart", instance="sick"}', value: 1}
+          - {labels: '{alertname="RinglogCompactionBehind", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogCompactionFails", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogConnectionsRefused", instance="sick"}', value: 1}
           - {labels: '{alertname="RinglogConnectionsWaiting", instance="sick"}', value: 1}

@@ -20,7 +20,7 @@ func (s *Server) healthFacts() *health.Broker {
 	facts := &health.Broker{
 		ID: s.config.nodeID, PartitionCount: image.PartitionCount(), Backlog: features.Backlog{Logs: backlog.Logs, Seconds: int(backlog.Busy.Seconds())},
 		FailedLogs:    max(logs.PoisonedLogs-int64(s.broker.PoisonedOfflineLogs()), 0) + int64(s.broker.OfflineLogs()),
-		CorruptRanges: logs.DamagedRanges, UncleanableLogs: logs.Uncleanable,
+		CorruptRanges: logs.DamagedRanges, UncleanableLogs: logs.Uncleanable, CompactionBehind: logs.CleanBehind,
 		DiskWaitSeconds: int(diskWait(&logs).Seconds()), TransactionSeconds: int(s.broker.StableBlockedMillis() / 1000), RejectedTLS: s.config.authority.RejectedTLS(),
 	}
 	facts.Damage, facts.Withheld = s.broker.Damage(), append(s.disks.withheldLogs(image), s.unlistedMoves(image)...)

@@ -72,6 +72,7 @@ type Copier struct {
 	next    int64  // where what was read ends
 	horizon int64
 	changed bool
+	records bool // some batch that was put out has records
 }
 
 // NewCopier returns a copier for batches from offset next on. limit bounds by how many bytes a rewritten batch may
@@ -88,6 +89,9 @@ func (c *Copier) Horizon() int64 { return c.horizon }
 
 // Changed says that what comes out is not what went in.
 func (c *Copier) Changed() bool { return c.changed }
+
+// HasRecords reports whether any record has stayed so far.
+func (c *Copier) HasRecords() bool { return c.records }
 
 // Ready returns the batches that will not change any more; they are valid until Drained or Add.
 func (c *Copier) Ready() []byte { return c.out[:c.lastAt] }
@@ -272,6 +276,7 @@ func (c *Copier) begin(batch record.Batch, may bool) {
 	c.lastAt = len(c.out)
 	c.out = append(c.out, batch...)
 	c.lastEnd, c.lastMay = batch.LastOffset()+1, may
+	c.records = c.records || batch.RecordCount() > 0
 	// One that has passed and is still there is of tombstones that this pass could not judge.
 	if horizon, ok := batch.DeleteHorizon(); ok && !c.rules.expired(batch) && (c.horizon == NoHorizon || horizon < c.horizon) {
 		c.horizon = horizon

@@ -15,6 +15,7 @@ type Segment struct {
 	Bytes          int64
 	CreatedMillis  int64 // broker's clock at the first append
 	AppendedMillis int64 // broker's clock at the last append
+	MaxTimestamp   int64 // of its records, -1 for none
 	HorizonMillis  int64 // when its first tombstones may go (KIP-534), NoHorizon for never
 }
 
@@ -24,6 +25,11 @@ type Policy struct {
 	LagMinMillis  int64   // min.compaction.lag.ms, from the last append of a segment
 	LagMaxMillis  int64   // max.compaction.lag.ms, from the first append of a segment
 	SegmentBytes  int64   // segment.bytes: small segments are merged up to it
+	// SpanMillis bounds the time between the appends to a merged segment, because retention counts from the last of
+	// them. Zero is no bound.
+	SpanMillis int64
+	// ByRecord says that retention counts from record timestamps, so SpanMillis bounds those too.
+	ByRecord bool
 }
 
 // Reason says why a log is to be compacted.
@@ -128,12 +134,4 @@ func (l Log) Chosen(d Decision, end int64) []int {
 		}
 	}
 	return chosen
-}
-
-// Joins says whether a chosen segment goes into the file that was begun for another and has so many
-// bytes: as long as that cannot become larger than segment.bytes, and one index can address it. What counts is what
-// was left of those before, so a log of few keys ends up in few files at once.
-func (l Log) Joins(p Policy, d Decision, first int, bytes int64, next int) bool {
-	s := &l.Segments[next]
-	return d.Reason != Expired && bytes+s.Bytes <= p.SegmentBytes && s.NextOffset-1-l.Segments[first].BaseOffset <= spanMax
 }

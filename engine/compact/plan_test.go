@@ -93,8 +93,31 @@ func TestWhichSegmentsBecomeOne(t *testing.T) {
 		{Expired, 1, Segment{NextOffset: 20, Bytes: 1}, false},
 	} {
 		l := Log{Segments: []Segment{{BaseOffset: 10, NextOffset: 15}, test.next}}
-		if got := l.Joins(p, Decision{Reason: test.reason}, 0, test.bytes, 1); got != test.want {
+		if got := l.Joins(p, Decision{Reason: test.reason}, Group{bytes: test.bytes}, 1); got != test.want {
 			t.Errorf("%+v behind %d bytes, %v: %v", test.next, test.bytes, test.reason, got)
+		}
+	}
+}
+
+func TestMergingKeepsNoRecordPastItsRetention(t *testing.T) {
+	first := Segment{CreatedMillis: 1000, AppendedMillis: 1050, MaxTimestamp: 500}
+	for name, test := range map[string]struct {
+		policy      Policy
+		first, next Segment
+		empty, want bool
+	}{
+		"within the span":      {policy: Policy{SpanMillis: 100}, first: first, next: Segment{AppendedMillis: 1100, MaxTimestamp: 900}, want: true},
+		"beyond the span":      {policy: Policy{SpanMillis: 100}, first: first, next: Segment{AppendedMillis: 1101}},
+		"no retention by time": {first: first, next: Segment{AppendedMillis: day}, want: true},
+		"no record has stayed": {policy: Policy{SpanMillis: 100}, first: first, next: Segment{AppendedMillis: day}, empty: true, want: true},
+		"copied by a follower": {policy: Policy{SpanMillis: 100}, first: Segment{CreatedMillis: day, AppendedMillis: 1000}, next: Segment{AppendedMillis: 1101}},
+		"timestamps within it": {policy: Policy{SpanMillis: 100, ByRecord: true}, first: first, next: Segment{AppendedMillis: 1100, MaxTimestamp: 600}, want: true},
+		"timestamps beyond it": {policy: Policy{SpanMillis: 100, ByRecord: true}, first: first, next: Segment{AppendedMillis: 1100, MaxTimestamp: 601}},
+	} {
+		var g Group
+		g.Add(&test.first, 0, !test.empty)
+		if got := (Log{Segments: []Segment{test.first, test.next}}).Joins(test.policy, Decision{Reason: Dirty}, g, 1); got != test.want {
+			t.Errorf("%s: joins is %v", name, got)
 		}
 	}
 }

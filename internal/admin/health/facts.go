@@ -49,6 +49,7 @@ type Broker struct {
 	FailedLogs         int64                  `json:"failed_logs,omitempty"`
 	CorruptRanges      int64                  `json:"corrupt_ranges,omitempty"`
 	UncleanableLogs    int64                  `json:"uncleanable_logs,omitempty"`
+	CompactionBehind   int64                  `json:"compaction_behind,omitempty"` // logs
 	DiskWaitSeconds    int                    `json:"disk_wait_seconds,omitempty"`
 	DiskSlow           bool                   `json:"disk_slow,omitempty"`           // that wait is in a queue that moves
 	TransactionSeconds int                    `json:"transaction_seconds,omitempty"` // for which one has blocked consumers

@@ -76,6 +76,7 @@ func TestFactsBecomeProblems(t *testing.T) {
 		{broker(Broker{TierUnclaimed: true}), "tier-store-unclaimed: broker 2 cannot claim its tiered store until the upgrade is finalized"},
 		{broker(Broker{TierFailing: 4}), "tier-failing: broker 2 cannot update the tiered storage of 4 partition(s)"},
 		{broker(Broker{UncleanableLogs: 1}), "compaction-failing: broker 2 cannot compact 1 log(s)"},
+		{broker(Broker{CompactionBehind: 3}), "compaction-behind: broker 2 compacts 3 log(s) more slowly than they grow"},
 		{broker(Broker{Limits: []limits.Use{{Table: limits.Groups, Used: 79, Max: 100}, {Table: limits.LagSeries, Used: 5, Max: 5}}}), ""},
 		{broker(Broker{Limits: []limits.Use{{Table: limits.Groups, Used: 54, Takeover: 27, Max: 100}}}),
 			"limit-near: broker 2 is at 54% (81% if another broker stops) of the limit for groups and offsets, at which new members and offsets are rejected"},

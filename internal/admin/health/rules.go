@@ -160,6 +160,11 @@ var Rules = []Rule{
 			return when(b.UncleanableLogs > 0, "cannot compact %d log(s)", b.UncleanableLogs)
 		},
 		remedy: "Find the error in its log, and check its free space with `ringlog disk list`."},
+	{Kind: "compaction-behind", Severity: Warning, doc: "troubleshooting.md#resources-and-settings",
+		broker: func(_ *Facts, b *Broker) string {
+			return when(b.CompactionBehind > 0, "compacts %d log(s) more slowly than they grow", b.CompactionBehind)
+		},
+		remedy: "Raise log.cleaner.io.max.bytes.per.second, or log.cleaner.dedupe.buffer.size for many keys, with `ringlog config set broker all NAME=VALUE`, or spread the compacted partitions over more disks or brokers."},
 	limitNearRule, lagUnmonitoredRule,
 	{Kind: "connections-waiting", Severity: Warning, doc: "troubleshooting.md#resources-and-settings",
 		broker: func(_ *Facts, b *Broker) string {
