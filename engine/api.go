@@ -136,8 +136,8 @@ type Options struct {
 	// FilesOpenAllowed, if set, lowers both while other parts of the process need the descriptors. It returns 0 for
 	// no change. Shards call it, so it must not block.
 	FilesOpenAllowed func() int
-	// SyncEachFile makes commits and journal trims fsync their files one by one. Set it where
-	// syncfs cannot be trusted: the disk's substitute for it visits every file.
+	// SyncEachFile makes the engine fsync its files one by one, and never call syncfs. Set it where syncfs cannot be trusted,
+	// or where it would write the files of others and report their errors.
 	SyncEachFile bool
 	// JournalBytes is the size of each shard's commit journal, from JournalBytesMin to
 	// JournalBytesMax; 0 is none: every commit is then a flush of the segments. It bounds what Tail holds of bytes that the segments do not have

@@ -162,20 +162,35 @@ func (b *boot) syncNames(j *job) error {
 		b.volume.namesDurable = true
 		return nil
 	}
-	if len(b.checkpoints) == 0 {
+	if j.shard.options.SyncEachFile {
+		if err := b.syncJournals(j); err != nil {
+			return err
+		}
+	}
+	if len(b.checkpoints) == 0 || j.shard.options.SyncEachFile {
 		return j.simple(disk.SyncDirectory, ".") // each log does it for itself
 	}
-	file, _, err := j.open(segment.CheckpointName(b.checkpoints[0].shard), 0)
-	if err != nil {
-		return err
-	}
-	j.one = disk.Operation{Kind: disk.SyncFilesystem, File: file}
-	err = j.do(&j.one)
-	if closeErr := j.close(file); err == nil {
-		err = closeErr
-	}
+	err := j.syncPath(disk.SyncFilesystem, segment.CheckpointName(b.checkpoints[0].shard), 0)
 	b.volume.namesDurable = err == nil
 	return err
+}
+
+// syncJournals makes what the replay will read durable. Otherwise a power cut could tear a replayed write, and also lose
+// the entry that would repeat it.
+func (b *boot) syncJournals(j *job) error {
+	var names []string
+	for _, n := range b.rings {
+		names = append(names, segment.JournalName(n))
+	}
+	for _, n := range b.stages {
+		names = append(names, segment.StageName(n))
+	}
+	for _, name := range names {
+		if err := j.syncPath(disk.Flush, name, 0); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (b *boot) listFile(entry disk.Entry) {

@@ -217,6 +217,20 @@ func (j *job) flush(file disk.File) error {
 	return j.do(&j.one)
 }
 
+// syncPath opens a file for one operation, which is Flush or SyncFilesystem.
+func (j *job) syncPath(kind disk.Kind, path string, flags disk.Flags) error {
+	file, _, err := j.open(path, flags)
+	if err != nil {
+		return err
+	}
+	j.one = disk.Operation{Kind: kind, File: file}
+	err = j.do(&j.one)
+	if closeErr := j.close(file); err == nil {
+		err = closeErr
+	}
+	return err
+}
+
 func (j *job) zero(file disk.File, from, to int64) error {
 	if from >= to {
 		return nil

@@ -303,20 +303,31 @@ func (m *merging) finish(j *job) error {
 // flush makes everything on the file system durable; a ring is the written file that
 // goes with it, or, without one, the checkpoint, which is about to be replaced.
 func (m *merging) flush(j *job) error {
+	if m.shard.options.SyncEachFile {
+		return m.flushEachLog(j)
+	}
 	name := segment.CheckpointName(m.shard.slot)
 	if len(m.rings) > 0 {
 		name = segment.JournalName(m.rings[0].shard)
 	}
-	file, _, err := j.open(name, disk.Create)
-	if err != nil {
-		return err
-	}
-	j.one = disk.Operation{Kind: disk.SyncFilesystem, File: file}
-	err = j.do(&j.one)
-	if closeErr := j.close(file); err == nil {
-		err = closeErr
-	}
-	return err
+	return j.syncPath(disk.SyncFilesystem, name, disk.Create)
+}
+
+// flushEachLog is flush without syncfs.
+func (m *merging) flushEachLog(j *job) error {
+	var first error
+	err := j.parallel(len(m.logs), mergeWorkers, func(j *job, i int) {
+		g := m.logs[i]
+		if !g.out.wrote || g.failed != nil {
+			return
+		}
+		err := j.simple(disk.SyncDirectory, g.id.String())
+		for k := 0; err == nil && k < len(g.unsealed); k++ {
+			err = j.syncPath(disk.Flush, g.unsealed[k], 0)
+		}
+		first = cmp.Or(first, err)
+	})
+	return cmp.Or(err, first)
 }
 
 // isSpill returns the log that a file of put-aside entries is of.

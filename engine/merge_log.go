@@ -35,6 +35,8 @@ type merge struct {
 	records    int64   // that were written to the segments, which lacked them
 	survey     *survey // what opening the log need not look for again, or nil
 
+	unsealed []string // paths of the segments that may have data in memory only
+
 	corruptEntry bool // the spill has an entry that fails its checksum
 
 	compared journalCursor // see refutesEpoch
@@ -136,6 +138,11 @@ func (g *merge) runLog(j *job, l *Log, manifest *segment.Manifest) error {
 	}
 	if err := g.conclude(j, l, &r); err != nil {
 		return err
+	}
+	for _, f := range l.segments {
+		if !f.Sealed {
+			g.unsealed = append(g.unsealed, f.path())
+		}
 	}
 	r.walker.release()
 	g.out.release()

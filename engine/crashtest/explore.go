@@ -29,6 +29,8 @@ type Config struct {
 	Staging bool
 	// FilesOpenLimit is engine.Options.FilesOpenLimit.
 	FilesOpenLimit int
+	// SyncEachFile is engine.Options.SyncEachFile.
+	SyncEachFile bool
 	// SegmentBytes replaces the default segment size, which is too small to have space to give back.
 	SegmentBytes int64
 	// EpochCheckpoints makes segment writes wait until a checkpoint has their leader epoch (rule 19).

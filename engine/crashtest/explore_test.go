@@ -122,7 +122,7 @@ func plans() []plan {
 	for _, p := range []plan{journalPairPlan, framePlan, slowPlan, ringQuietPlan, trimPlan, trimDeepPlan, trimFailPlan} {
 		all = append(all, p, shardsOf(p))
 	}
-	return append(slices.Concat(all, stagingPlans, fewFilesPlans, tightPlans), ringRotPlan, killedRotPlan)
+	return append(slices.Concat(all, stagingPlans, fewFilesPlans, eachFilePlans, tightPlans), ringRotPlan, killedRotPlan)
 }
 
 // journalOf makes a plan of one: the same scripts on engines that have a commit journal, of

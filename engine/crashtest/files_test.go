@@ -31,3 +31,24 @@ func TestScriptsWithFewDescriptors(t *testing.T) {
 		t.Error("no crash interrupted a write to a closed segment")
 	}
 }
+
+// eachFileOf runs a plan without syncfs, as package store does.
+func eachFileOf(p plan) plan {
+	return plan{p.name + "-each-file", func(seed uint64) Config {
+		config := p.config(seed)
+		config.SyncEachFile = true
+		return config
+	}}
+}
+
+var eachFilePlans = []plan{
+	eachFileOf(journalOf(deepPlan)), eachFileOf(journalOf(segmentPlan)), eachFileOf(trimDeepPlan), eachFileOf(trimFailPlan),
+	eachFileOf(fewFilesOf(trimPlan, 1)),
+}
+
+func TestScriptsWithoutSyncfs(t *testing.T) {
+	var all totals
+	for _, p := range eachFilePlans {
+		all.sweep(t, p, 20)
+	}
+}

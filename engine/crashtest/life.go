@@ -113,6 +113,7 @@ func (l *life) start() error {
 		JournalBytes:       l.journalBytes,
 		FilesFlushMax:      l.filesFlushMax,
 		TrimFilesMax:       int(l.x.config.Seed % 3),
+		SyncEachFile:       l.x.config.SyncEachFile,
 		FilesOpenLimit:     l.x.config.FilesOpenLimit,
 		NewStore:           l.x.newStore,
 		CheckpointInterval: checkpointInterval,

@@ -11,7 +11,6 @@ import (
 	"ringlog/engine"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/backend"
-	"ringlog/internal/base/fsinfo"
 	"ringlog/internal/storedir"
 )
 
@@ -63,16 +62,14 @@ func (o Options) engineOptions(root string) engine.Options {
 	if o.PortableIO {
 		mode = backend.Portable
 	}
-	fileSystem, _ := fsinfo.Of(root) // the zero value assumes nothing
 	return engine.Options{
 		OpenDisk:          func() (disk.Disk, error) { return backend.Open(root, mode, backend.Options{}) },
 		Directory:         root,
-		SyncEachFile:      !fileSystem.SyncfsDurable,
+		SyncEachFile:      true, // syncfs would wait for the program's other files, and report their errors
 		Tail:              buffer.NewPool("store tail", o.MemoryBytes/2),
 		Cold:              buffer.NewPool("store reads", o.MemoryBytes/4),
 		IndexBytes:        o.MemoryBytes / 16,
 		JournalBytes:      min(o.MemoryBytes, journalBytesMax) &^ (disk.BlockBytes - 1),
-		TrimFilesMax:      32,
 		FilesOpenMax:      filesOpenMax,
 		FilesOpenLimit:    filesOpenMax,
 		FreeBytesMin:      freeBytesMin,
