@@ -68,3 +68,23 @@ func TestFailedEpochCheckpointLosesNothingAcknowledged(t *testing.T) {
 		s.expect(s.all, s.readAll(0))
 	}
 }
+
+func TestJobThatAwaitsAFailingCheckpointDoesNotSpin(t *testing.T) {
+	s := emptyCheckpointedScene(t, LogConfig{}, 1<<20).add(1000, 2, 4, 6)
+	s.failCheckpoints(syscall.EMFILE)
+	shard := s.step.shards[0]
+	l, ended := shard.logs[0], false
+	shard.start("wait", func(j *job) { ended = l.waitFlushed(j, l.next.offset) == nil })
+	for turns := 0; !s.step.Idle(); turns++ {
+		if err := s.step.Turn(); err != nil || turns > 1000 {
+			t.Fatalf("no rest after %d turns: %v", turns, err)
+		}
+	}
+	if ended || !errors.Is(s.step.TakeShortage(), syscall.EMFILE) {
+		t.Fatal("the job did not have to wait")
+	}
+	s.disk.ClearFaults()
+	if s.pass(checkpointRetryMin); !ended {
+		t.Error("the job waits after the end of the shortage")
+	}
+}

@@ -37,6 +37,8 @@ type Engine struct {
 	relay     atomic.Pointer[Relay]
 	stalled   atomic.Uint64 // a DiskSet; see StalledDisks
 
+	shortage atomic.Pointer[error] // see TakeShortage
+
 	epochCheckpoints atomic.Bool // see EnableEpochCheckpoints
 
 	spare spareReads // answers that wait for their consumers

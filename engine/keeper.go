@@ -177,7 +177,7 @@ func (k *keeper) wantCheckpoint(s *shard) {
 		if err != nil && !isClosed(err) {
 			// Nothing is lost but time at the next start. The clock tries again.
 			k.dirty = true
-			if s.now >= k.reportFrom { // a waiting truncation tries again at once
+			if s.now >= k.reportFrom {
 				k.reportFrom = s.now + time.Second
 				s.logger.Error("the recovery checkpoint cannot be written", "shard", s.number, "error", err)
 			}
@@ -193,10 +193,13 @@ func (k *keeper) wantCheckpoint(s *shard) {
 func (s *shard) failLimited(cause error) {
 	if isShortage(cause) {
 		for _, l := range s.logs {
-			if l.writes.limited {
-				l.wakeFlushWaiters() // see cannotFlush
-				s.keeper.retry.schedule(s)
+			if !l.writes.limited {
+				continue
 			}
+			if s.closing { // see cannotFlush; earlier, a waiter would only ask for the next checkpoint at once
+				l.wakeFlushWaiters()
+			}
+			s.keeper.retry.schedule(s)
 		}
 		return
 	}

@@ -435,6 +435,7 @@ func (s *shard) complete(op *disk.Operation) {
 	s.device.completed(op)
 	s.noteCompleted(op)
 	s.doubtFlush(op)
+	s.engine.noteShortage(op)
 	switch owner := op.Owner.(type) {
 	case *write:
 		owner.log.wrote(owner)

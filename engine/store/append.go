@@ -164,7 +164,7 @@ func (r *request) Consumed(*engine.AppendGroup) {
 func (r *request) Answered(*engine.AppendGroup) {
 	l, a := r.log, &r.appends[0]
 	a.Batch = nil
-	if r.err = translate(a.Err); r.err == nil {
+	if r.err = translateAppend(a.Err); r.err == nil {
 		l.end.Store(a.BaseOffset + r.count)
 	} else if r.pipeline != nil {
 		r.pipeline.fail(r.err)

@@ -35,6 +35,19 @@ func diskFailed(err error) error {
 	return fmt.Errorf("store: a write or fsync has failed; close the store, and remount the file system or reboot before you open it again: %w", err)
 }
 
+func lacksDescriptor(err error) bool {
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+}
+
+// translateAppend is translate for the response to an append. The engine closes under one only if it is interrupted, and
+// ErrClosed would promise that nothing was appended.
+func translateAppend(err error) error {
+	if errors.Is(err, engine.ErrClosed) {
+		return fmt.Errorf("store: closed during an append, whose records may be appended all the same: %w", err)
+	}
+	return translate(err)
+}
+
 // translate adds this package's error to one of the engine or the file system.
 func translate(err error) error {
 	var kind error
@@ -43,9 +56,11 @@ func translate(err error) error {
 		return nil
 	case errors.Is(err, engine.ErrCorrupt), errors.Is(err, engine.ErrUnknownLog):
 		kind = ErrCorrupt
+	case errors.Is(err, engine.ErrPoisoned) && lacksDescriptor(err):
+		return fmt.Errorf("store: no file descriptor was free; close the store and open it again: %w", err)
 	case errors.Is(err, engine.ErrPoisoned): // also after ENOSPC, a failed write leaves its outcome unknown
 		return diskFailed(err)
-	case errors.Is(err, syscall.EMFILE), errors.Is(err, syscall.ENFILE): // the engine reports them as a lack of space
+	case lacksDescriptor(err): // the engine reports them as a lack of space
 		return fmt.Errorf("store: no file descriptor is free: %w", err)
 	case errors.Is(err, engine.ErrOffsetOutOfRange):
 		kind = ErrOutOfRange

@@ -164,3 +164,32 @@ func TestOtherOwnersAreRejected(t *testing.T) {
 		}
 	}
 }
+
+func TestStoreLeavesTheNextOneAtItsPathAlone(t *testing.T) {
+	t.Parallel()
+	for name, remove := range map[string]func(dir string) error{
+		"renamed": func(dir string) error { return os.Rename(dir, dir+".old") },
+		"removed": os.RemoveAll,
+		"emptied": func(dir string) error {
+			entries, err := os.ReadDir(dir)
+			for _, entry := range entries {
+				err = errors.Join(err, os.RemoveAll(filepath.Join(dir, entry.Name())))
+			}
+			return err
+		},
+	} {
+		dir := filepath.Join(t.TempDir(), "store")
+		old, oldLog := openEvents(t, dir)
+		for remove(dir) != nil { // the engine may still create a file
+		}
+		s, l := openEvents(t, dir)
+		appendWords(t, l, "a")
+		if err := oldLog.SetRetention(t.Context(), 0, 1); (err == nil) != (name == "renamed") {
+			t.Errorf("%s: a change of the old store returns %v", name, err)
+		}
+		_ = old.Close() // it fails without its files
+		must(t, s.Close())
+		_, l = openEvents(t, dir)
+		expectWords(t, l, 0, "a")
+	}
+}

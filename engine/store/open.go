@@ -49,6 +49,7 @@ func Open(ctx context.Context, dir string, options Options) (*Store, error) {
 	options.Logger = messages.logger()
 	s := &Store{options: options, messages: messages, queue: semaphore.NewWeighted(options.queueBytes()), admin: semaphore.NewWeighted(adminMax),
 		changes: semaphore.NewWeighted(changesMax), logs: map[string]*Log{}}
+	s.closing, s.beginClosing = context.WithCancel(context.Background())
 	if s.lock, err = lockDirectory(ctx, dir); err != nil {
 		return nil, err
 	}
@@ -128,6 +129,8 @@ func (s *Store) start(ctx context.Context, dir string) error {
 				l.openErr = fmt.Errorf("%w; %s", l.openErr, acceptRemedy(options.Directory))
 			} else if errors.Is(l.openErr, ErrCorrupt) {
 				l.openErr = fmt.Errorf("%w; restore the directory, or call Store.Repair to go on with what is left", l.openErr)
+			} else if lacksDescriptor(l.openErr) { // the log is intact, and would stay out of reach
+				return l.openErr
 			}
 			return nil
 		})

@@ -59,6 +59,11 @@ func (l *Log) dropCorruptEnd(ctx context.Context) error {
 		return err
 	}
 	defer l.gate.Release(exclusive)
+	if mayTruncate := l.log.Failure() == nil && len(l.log.Quarantined()) > 0; mayTruncate {
+		if err := l.prepareCut(ctx); err != nil {
+			return err
+		}
+	}
 	_, err := l.store.engine.AcceptEnd(context.Background(), l.spec(l.store.catalog.entry(l.name)))
 	if end := l.log.Frontiers().Next; end < l.end.Load() {
 		l.recordCut(end, end)

@@ -28,6 +28,9 @@ func (l *Log) Reset(ctx context.Context, offset int64) error {
 	if err := l.log.Failure(); err != nil {
 		return translate(err)
 	}
+	if err := l.prepareCut(ctx); err != nil {
+		return err
+	}
 	if err := l.store.changes.Acquire(ctx, 1); err != nil {
 		return err
 	}

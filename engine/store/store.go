@@ -20,7 +20,6 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/engine"
-	"ringlog/internal/base/datadir"
 	"ringlog/internal/storedir"
 )
 
@@ -46,6 +45,10 @@ type Store struct {
 	changes  *semaphore.Weighted // the trims and truncations in progress
 
 	positions positionCache
+
+	closeOnce    sync.Once
+	closing      context.Context // ends when Close is called
+	beginClosing context.CancelFunc
 
 	mutex    sync.Mutex
 	logs     map[string]*Log // nil after Close
@@ -214,33 +217,4 @@ func (s *Store) deleteFromEngine(id engine.LogID) error {
 		return nil
 	}
 	return translate(err)
-}
-
-// Close completes the appends in progress and releases the directory. Methods and waiting iterators then return
-// [ErrClosed], and further calls of Close nil.
-func (s *Store) Close() error {
-	defer s.messages.flush() // last, because the handler may be waiting for the store
-	ctx := context.Background()
-	_ = s.admin.Acquire(ctx, adminMax) // this context never ends
-	defer s.admin.Release(adminMax)
-	s.mutex.Lock()
-	logs := s.logs
-	s.logs = nil
-	s.mutex.Unlock()
-	if logs == nil {
-		return nil
-	}
-	for _, l := range logs {
-		_ = l.gate.Acquire(ctx, exclusive)
-		l.stop(ErrClosed)
-		l.gate.Release(exclusive)
-	}
-	var err error
-	if s.engine != nil {
-		err = translate(s.engine.Close(ctx))
-	}
-	for _, pool := range s.pools {
-		_ = pool.Close() // it stays mapped if a failed disk still has a buffer
-	}
-	return errors.Join(err, s.catalog.close(), datadir.Unlock(s.lock))
 }

@@ -41,6 +41,9 @@ func (l *Log) Truncate(ctx context.Context, offset int64) error {
 	} else if offset == end {
 		return nil
 	}
+	if err := l.prepareCut(ctx); err != nil {
+		return err
+	}
 	if err := l.store.changes.Acquire(ctx, 1); err != nil {
 		return err
 	}

@@ -16,6 +16,8 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+
+	"ringlog/engine/segment"
 )
 
 const (
@@ -32,6 +34,7 @@ var ErrUnsynced = errors.New("the catalog was changed, but not synced")
 // A Writer changes the catalog of a directory. Calls of Commit must not overlap.
 type Writer struct {
 	root        *os.Root
+	logs        fs.FileInfo // of LogsName when the Writer was opened, or nil
 	header      header
 	mustRewrite bool // the file takes no appends, because one has failed
 
@@ -47,6 +50,7 @@ func OpenWriter(dir string) (*Writer, error) {
 		return nil, err
 	}
 	w := &Writer{root: root}
+	w.logs, _ = root.Lstat(LogsName) // nil if there is none to watch
 	if err := w.load(filepath.Join(dir, CatalogName)); err != nil {
 		return nil, errors.Join(err, root.Close())
 	}
@@ -99,6 +103,9 @@ func (w *Writer) lineBytes(name string) int64 {
 
 // Commit adds or replaces entries, atomically and durably. After any error but ErrUnsynced, nothing has changed.
 func (w *Writer) Commit(changes Catalog) error {
+	if err := w.checkOwned(); err != nil {
+		return err
+	}
 	lines := changes.lines()
 	if err := w.store(changes, lines); err != nil {
 		return err
@@ -112,6 +119,18 @@ func (w *Writer) Commit(changes Catalog) error {
 	w.mutex.Unlock()
 	w.growSpare()
 	return nil
+}
+
+// checkOwned fails once the directory was emptied, because its catalog may belong to a new store by now.
+func (w *Writer) checkOwned() error {
+	if w.logs == nil {
+		return nil
+	}
+	logs, err := w.root.Lstat(LogsName)
+	if errors.Is(err, fs.ErrNotExist) || err == nil && !os.SameFile(logs, w.logs) {
+		return &segment.CorruptError{File: filepath.Join(w.root.Name(), LogsName), Reason: "removed or replaced while the store is open"}
+	}
+	return err
 }
 
 func (w *Writer) store(changes Catalog, lines []byte) error {

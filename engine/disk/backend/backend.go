@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"syscall"
 
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/portable"
@@ -42,8 +43,16 @@ type Options struct {
 	Buffered bool
 }
 
-// probe asks the kernel once: its answer does not change while the process lives.
-var probe = sync.OnceValue(uring.Probe)
+var firstProbe = sync.OnceValue(uring.Probe)
+
+// probe asks the kernel once, because its answer does not change while the process lives, unless no descriptor was free.
+func probe() error {
+	err := firstProbe()
+	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
+		return uring.Probe()
+	}
+	return err
+}
 
 // Probe says in a sentence why Auto does not take a ring here, or nil.
 func Probe() error { return probe() }
