@@ -60,6 +60,7 @@ type fetchCall struct {
 	correlationID int32
 	flexible      bool
 	committedOnly bool
+	hasRack       bool
 	compareEpochs bool // a partition asks where its log runs apart: Start may wait
 	replicaID     int32
 	refused       error // of the whole request
@@ -185,7 +186,9 @@ func (c *fetchCall) decodeEnd(b *wire) {
 		}
 	}
 	if c.version >= 11 {
-		c.fetch.SetRack(b.string())
+		rack := b.string()
+		c.fetch.SetRack(rack)
+		c.hasRack = len(rack) > 0
 	}
 	if !c.flexible || !b.Ok() {
 		return
@@ -466,11 +469,7 @@ func (c *fetchCall) encodePart(out *reply, at int, moved *leadersNamed) {
 	}
 	dst = c.appendAborted(dst, part)
 	if c.version >= 11 {
-		preferred := int32(-1)
-		if part.Redirected {
-			preferred = part.PreferredReplica
-		}
-		dst = kbin.AppendInt32(dst, preferred)
+		dst = kbin.AppendInt32(dst, c.preferredReplica(part, number))
 	}
 	batches, marker, size := c.replaceEndMarker(part)
 	out.buf = appendBytesLen(dst, size, c.flexible)
@@ -532,7 +531,7 @@ func (c *fetchCall) onWritten() {
 		c.topics = nil
 	}
 	c.session, c.fetch, c.topics, c.turn, c.refused = nil, nil, c.topics[:0], nil, nil
-	c.compareEpochs, c.pause = false, 0
+	c.compareEpochs, c.hasRack, c.pause = false, false, 0
 	c.inSession.reset()
 	fetchCalls.Put(c)
 }

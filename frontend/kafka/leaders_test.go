@@ -46,6 +46,16 @@ func TestTheWrongBrokerNamesTheLeader(t *testing.T) {
 			t.Errorf("fetch version %d: leader %+v, brokers %+v", version, p.CurrentLeader, older.Brokers)
 		}
 	}
+	for _, c := range []struct {
+		rack             string
+		epoch, preferred int32
+	}{{"zone1", -1, 2}, {"", -1, -1}, {"zone1", 0, -1}} { // only an old librdkafka would stay with a follower
+		request := fetchRequest(11, "theirs", id, 0)
+		request.Rack, request.Topics[0].Partitions[0].CurrentLeaderEpoch = c.rack, c.epoch
+		if p := ask[*kmsg.FetchResponse](s.client, request).Topics[0].Partitions[0]; p.ErrorCode != 6 || p.PreferredReadReplica != c.preferred {
+			t.Errorf("fetch with %+v: code %d, preferred replica %d", c, p.ErrorCode, p.PreferredReadReplica)
+		}
+	}
 	if got := ask[*kmsg.ProduceResponse](s.client, produceRequest(9, "theirs", [16]byte{}, batch(record.CodecNone, "a"))); got.Topics[0].Partitions[0].ErrorCode != 6 || len(got.Brokers) != 0 {
 		t.Errorf("produce version 9 answers %+v", got)
 	}
