@@ -135,3 +135,23 @@ func TestLateStartIsDerivedFromASnapshot(t *testing.T) {
 		})
 	}
 }
+
+func TestMarkerOfAPausedProducerOutlastsShortLivedOnes(t *testing.T) {
+	const markersMax = 16
+	l := newReplicatedLog(t, Options{ProducersMax: markersMax})
+	l.write(data(7, 2, 0, 3), abort(7, 2, 3))
+	for id := range int64(4 * markersMax) {
+		l.write(abort(100+id, 0, 1))
+	}
+	l.write(data(7, 2, 1, 5))
+	next := l.role
+	next.Epoch++
+	l.assume(next)
+	l.write(withHistory(abort(7, 2, 5), 2, 3))
+	for id := range int64(4 * markersMax) {
+		l.write(abort(200+id, 0, 2))
+	}
+	if got := len(l.p.txns.markers); got > markersMax {
+		t.Errorf("%d markers are kept", got)
+	}
+}

@@ -43,8 +43,7 @@ func (p *Partition) expireMarkers(nowMillis int64) (freed int) {
 	return before - len(t.markers)
 }
 
-// expiredMarkers returns the producers whose markers are overdue. Those most likely to return come first: the ones with
-// more than one transaction, and then the most recent.
+// expiredMarkers returns the producers whose markers are overdue. Those most likely to return come first.
 func (p *Partition) expiredMarkers() (producerIDs []int64) {
 	t := &p.txns
 	for id, m := range t.markers { // in any order: sorted below
@@ -53,9 +52,13 @@ func (p *Partition) expiredMarkers() (producerIDs []int64) {
 			producerIDs = append(producerIDs, id)
 		}
 	}
-	slices.SortFunc(producerIDs, func(x, y int64) int {
-		a, b := t.markers[x], t.markers[y]
-		return cmp.Or(cmp.Compare(min(uint32(b.serial), 2), min(uint32(a.serial), 2)), cmp.Compare(b.offset, a.offset))
-	})
+	slices.SortFunc(producerIDs, t.compareReturning)
 	return producerIDs
+}
+
+// compareReturning orders producers by how likely they are to return: first the ones with more than one transaction, and
+// then the most recent.
+func (t *txnState) compareReturning(x, y int64) int {
+	a, b := t.markers[x], t.markers[y]
+	return cmp.Or(cmp.Compare(min(uint32(b.serial), 2), min(uint32(a.serial), 2)), cmp.Compare(b.offset, a.offset))
 }

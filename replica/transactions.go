@@ -168,7 +168,8 @@ func (t *transactions) apply(batch record.Batch, offset int64, markersMax int) {
 	}
 }
 
-// forgetOlderMarkers drops the older half of the markers, except those that protect an open transaction.
+// forgetOlderMarkers drops the older half of the markers, except those that protect an open transaction, and a few
+// of producers that have had several transactions and may return.
 func (t *txnState) forgetOlderMarkers() {
 	limits.TransactionMarkers.Count()
 	offsets := make([]int64, 0, len(t.markers))
@@ -176,10 +177,20 @@ func (t *txnState) forgetOlderMarkers() {
 		offsets = append(offsets, m.offset)
 	}
 	slices.Sort(offsets)
-	maps.DeleteFunc(t.markers, func(id int64, m marker) bool {
-		_, isOpen := t.open[id]
-		return !isOpen && m.offset < offsets[len(offsets)/2]
-	})
+	var returning []int64
+	for id, m := range t.markers { // in any order: sorted below
+		switch _, isOpen := t.open[id]; {
+		case isOpen || m.offset >= offsets[len(offsets)/2]:
+		case uint32(m.serial) > 1:
+			returning = append(returning, id)
+		default:
+			delete(t.markers, id)
+		}
+	}
+	slices.SortFunc(returning, t.compareReturning)
+	for _, id := range returning[min(len(returning), len(offsets)/8, expiredMarkersKept):] {
+		delete(t.markers, id)
+	}
 }
 
 // firstOpen returns the first offset of any open transaction, or math.MaxInt64.

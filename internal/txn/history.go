@@ -54,17 +54,23 @@ func (h history) advance(e *entry) history {
 		return history{producer: e.Producer, through: e.serial}
 	case !contiguous || h.decided == nil:
 		return history{producer: e.Producer, unknown: e.serial, through: e.serial}
-	case h.last == nil:
-		h.last, h.bytes = map[Partition]int32{}, emptyMapBytes
 	}
 	for _, p := range h.decided {
-		if _, known := h.last[p]; !known {
-			h.bytes += int64(2*partitionBytes + len(p.Topic))
-		}
-		h.last[p] = e.serial
+		h.note(p, e.serial)
 	}
 	h.through, h.decided = e.serial, nil
 	return h
+}
+
+// note records the last transaction that included a partition.
+func (h *history) note(p Partition, serial int32) {
+	if h.last == nil {
+		h.last, h.bytes = map[Partition]int32{}, emptyMapBytes
+	}
+	if _, known := h.last[p]; !known {
+		h.bytes += int64(2*partitionBytes + len(p.Topic))
+	}
+	h.last[p] = serial
 }
 
 // priors returns one Prior for each partition, or nil if the epoch has had no transaction.
@@ -81,6 +87,24 @@ func (h history) priors(partitions []Partition) []Prior {
 		}
 	}
 	return priors
+}
+
+func (m *Machine) allHistoryBytes() int64 { return m.historyBytes + m.idle.histories.bytes }
+
+// shrinkHistories frees at least a quarter of historyBytesMax, so that it does not run at every step. It begins with
+// the measures that lose least.
+func (m *Machine) shrinkHistories() {
+	const target = historyBytesMax / 4 * 3
+	m.packOlderHalf()
+	if m.allHistoryBytes() > target {
+		m.idle.forgetHistories(func(h *packedHistory) bool { return h.uniform })
+	}
+	if m.historyBytes > target {
+		m.forgetHistories()
+	}
+	if m.allHistoryBytes() > target {
+		m.idle.forgetHistories(func(*packedHistory) bool { return true })
+	}
 }
 
 func (m *Machine) forgetHistories() {

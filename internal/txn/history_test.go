@@ -27,6 +27,9 @@ func TestPriorsMatchAModel(t *testing.T) {
 		}
 		last := map[written]int32{}
 		disturb := func() {
+			if e := r.machine.entries["a"]; e != nil && !e.State.Open() && random.IntN(2) == 0 {
+				r.machine.packEntry(e)
+			}
 			if *fresh++; random.IntN(4) > 0 {
 				return
 			}

@@ -9,7 +9,7 @@ import (
 
 // Some stream jobs take a new transactional id for each checkpoint, so nearly all ids only wait for their expiry. A machine
 // keeps an entry for those that are open or recently used, and packs the others into an idleTable. A packed id keeps all
-// that the log stores. It loses its history, as it does when the log is compacted and loaded.
+// that the log stores, and its history while there is room for it.
 const (
 	// recentMax is how many entries without an open transaction a machine keeps. Above it, the older half is packed.
 	recentMax = 1024
@@ -23,9 +23,10 @@ const (
 	sweepPauseMillis                            = 50
 )
 
-// idleEntry is an entry without an open transaction, in 64 bytes.
+// idleEntry is an entry without an open transaction, in 72 bytes.
 type idleEntry struct {
 	id                         string
+	history                    *packedHistory // or nil
 	producerID, previousID     int64
 	startMillis, updatedMillis int64
 	timeoutMillis, serial      int32
@@ -35,7 +36,7 @@ type idleEntry struct {
 }
 
 func (e *entry) pack() idleEntry {
-	return idleEntry{e.ID, e.Producer.ID, e.previous.ID, e.StartMillis, e.updatedMillis, e.TimeoutMillis, e.serial, e.Producer.Epoch, e.previous.Epoch, e.State, e.forced}
+	return idleEntry{e.ID, nil, e.Producer.ID, e.previous.ID, e.StartMillis, e.updatedMillis, e.TimeoutMillis, e.serial, e.Producer.Epoch, e.previous.Epoch, e.State, e.forced}
 }
 
 func (p *idleEntry) status() Status {
@@ -44,7 +45,11 @@ func (p *idleEntry) status() Status {
 
 func (p *idleEntry) unpack() *entry {
 	e := &entry{Status: p.status(), previous: Producer{p.previousID, p.previousEpoch}, serial: p.serial, forced: p.forced, updatedMillis: p.updatedMillis}
-	e.history = e.history.advance(e)
+	if p.history != nil {
+		e.history = p.history.unpack(e.Producer, e.serial)
+	} else {
+		e.history = e.history.advance(e)
+	}
 	return e
 }
 
@@ -52,7 +57,9 @@ func (p *idleEntry) unpack() *entry {
 type idleTable struct {
 	rows  []idleEntry
 	index map[string]int32
-	bytes int64
+	bytes int64 // without histories
+
+	histories packedHistories
 }
 
 func (t *idleTable) add(row idleEntry) {
@@ -67,6 +74,7 @@ func (t *idleTable) remove(id string) {
 	if !found {
 		return
 	}
+	t.histories.release(t.rows[at].history)
 	last := len(t.rows) - 1
 	t.rows[at] = t.rows[last]
 	t.index[t.rows[at].id] = at
@@ -75,9 +83,19 @@ func (t *idleTable) remove(id string) {
 	t.bytes -= int64(idleBytes + len(id))
 	if len(t.rows) < cap(t.rows)/8 { // neither slices nor maps shrink by themselves
 		rows := t.rows
-		*t = idleTable{index: make(map[string]int32, len(rows))}
+		*t = idleTable{index: make(map[string]int32, len(rows)), histories: t.histories}
 		for _, row := range rows {
 			t.add(row)
+		}
+	}
+}
+
+// forgetHistories drops the histories that match.
+func (t *idleTable) forgetHistories(match func(*packedHistory) bool) {
+	for i := range t.rows {
+		if row := &t.rows[i]; row.history != nil && match(row.history) {
+			t.histories.release(row.history)
+			row.history = nil
 		}
 	}
 }
@@ -98,9 +116,15 @@ func (m *Machine) packOlderHalf() {
 	closed := selectEntries(m.entries, func(e *entry) bool { return !e.State.Open() })
 	slices.SortStableFunc(closed, func(a, b *entry) int { return cmp.Compare(a.updatedMillis, b.updatedMillis) })
 	for _, e := range closed[:len(closed)/2] {
-		m.remove(e.ID)
-		m.idle.add(e.pack())
+		m.packEntry(e)
 	}
+}
+
+func (m *Machine) packEntry(e *entry) {
+	row := e.pack()
+	row.history = m.idle.histories.acquire(e.history)
+	m.remove(e.ID)
+	m.idle.add(row)
 }
 
 // expire takes one step of the sweep that removes the ids which have been idle for too long.
@@ -112,8 +136,7 @@ func (m *Machine) expire(c call) {
 	expired := func(updatedMillis int64) bool { return c.now-updatedMillis >= m.config.ExpirationMillis }
 	if m.unswept == 0 {
 		for _, e := range selectEntries(m.entries, func(e *entry) bool { return !e.State.Open() && expired(e.updatedMillis) }) {
-			m.remove(e.ID)
-			m.idle.add(e.pack())
+			m.packEntry(e)
 		}
 		m.unswept = len(m.idle.rows)
 	}

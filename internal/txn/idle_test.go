@@ -4,17 +4,81 @@ import (
 	"fmt"
 	"reflect"
 	"runtime"
+	"slices"
+	"strings"
 	"testing"
 )
 
 // churn commits one transaction under each of count new ids of the given length.
 func (r *rig) churn(count, idBytes int) {
+	r.churnOver(count, idBytes, func(int) []Partition { return orders })
+}
+
+func (r *rig) churnOver(count, idBytes int, partitionsOf func(i int) []Partition) {
 	for i := range count {
 		id, p := fmt.Sprintf("job%0*d", idBytes-3, i), Producer{ID: int64(100 + i)}
 		r.send(&Init{ID: id, TimeoutMillis: 5000, Producer: NoProducer, Fresh: &p.ID})
-		r.send(&Add{ID: id, Producer: p, Partitions: orders})
-		r.send(&End{ID: id, Producer: p, Commit: true})
-		r.send(&Written{id, r.send(&Take{}).Decisions[0].Marker})
+		r.commit(id, p, partitionsOf(i))
+	}
+}
+
+func (r *rig) commit(id string, p Producer, partitions []Partition) {
+	r.send(&Add{ID: id, Producer: p, Partitions: partitions})
+	r.send(&End{ID: id, Producer: p, Commit: true})
+	r.send(&Written{id, r.send(&Take{}).Decisions[0].Marker})
+}
+
+func TestPackedIDKeepsExactPriors(t *testing.T) {
+	payments, all := []Partition{{"payments", 0}}, []Partition{{"new", 0}, orders[0], {"payments", 0}}
+	longName := strings.Repeat("t", 1000)
+	for name, c := range map[string]struct {
+		partitionsOf func(int) []Partition
+		second       []Partition
+		want         []Prior
+		otherEnds    []string
+	}{
+		"shared job histories":                {func(int) []Partition { return orders }, payments, []Prior{{}, {Serial: 1}, {Serial: 2}}, []string{"commit", "timeout", "new instance"}},
+		"job histories overflow":              {func(i int) []Partition { return []Partition{{longName, int32(i)}} }, payments, []Prior{{}, {Serial: 1}, {Serial: 2}}, nil},
+		"uniform history":                     {func(int) []Partition { return []Partition{{longName, 0}} }, orders, []Prior{{}, {Serial: 2}, {}}, nil},
+		"uniform history yields to overflows": {func(i int) []Partition { return []Partition{{longName, int32(i)}} }, orders, []Prior{{2, true}, {2, true}, {2, true}}, nil},
+	} {
+		for _, end := range append(c.otherEnds, "abort") {
+			t.Run(name+"/"+end, func(t *testing.T) {
+				r, p := newRig(t, 3)
+				r.commit("a", p, orders)
+				r.commit("a", p, c.second)
+				r.churnOver(3*recentMax, 20, c.partitionsOf)
+				if r.machine.entries["a"] != nil || r.machine.allHistoryBytes() > historyBytesMax {
+					t.Fatalf("the id is not packed, or histories take %d bytes", r.machine.allHistoryBytes())
+				}
+				r.expect(&Add{"a", p, all, false}, Result{Serial: 3, Priors: c.want})
+				r.reload()
+				switch end {
+				case "timeout":
+					r.advance(6000)
+				case "new instance":
+					r.send(&Init{"a", 5000, NoProducer, nil, false})
+				default:
+					r.send(&End{"a", p, end == "commit", false, nil})
+				}
+				if got := r.send(&Take{}).Decisions[0].Priors; !slices.Equal(got, c.want) {
+					t.Errorf("priors after a reload: %v, want %v", got, c.want)
+				}
+			})
+		}
+	}
+}
+
+func TestPackedHistoriesAreBounded(t *testing.T) {
+	r, _ := newRig(t, 0)
+	for i := range 3 * recentMax {
+		id := fmt.Sprint("app", i)
+		p := r.send(&Init{ID: id, TimeoutMillis: 5000, Producer: NoProducer, Fresh: new(int64(100 + i))}).Producer
+		r.commit(id, p, []Partition{{strings.Repeat("t", 1000), int32(i)}})
+		r.commit(id, p, orders)
+		if got := r.machine.allHistoryBytes(); got > historyBytesMax {
+			t.Fatalf("histories take %d bytes after %d ids", got, i+1)
+		}
 	}
 }
 
@@ -40,7 +104,7 @@ func TestPackedIDStillFencesAndContinues(t *testing.T) {
 		r.reload()
 	}
 	r.full = true
-	r.expect(&Add{"a", p, orders, false}, Result{Serial: 2, Priors: []Prior{{Serial: 1, Unsure: true}}})
+	r.expect(&Add{"a", p, orders, false}, Result{Serial: 2, Priors: []Prior{{Serial: 1}}})
 	if got := len(r.send(&List{}).Statuses); got != 4*recentMax+1 {
 		t.Errorf("%d ids are listed", got)
 	}
@@ -62,8 +126,8 @@ func TestExpiryTakesBoundedSteps(t *testing.T) {
 				t.Fatalf("a step removed %d of %d ids of %d bytes", n, left, idBytes)
 			}
 		}
-		if m := r.machine; m.HeldBytes() != 0 || m.historyBytes != 0 || cap(m.idle.rows) > 8 {
-			t.Errorf("%d bytes, %d of histories and room for %d rows remain", m.HeldBytes(), m.historyBytes, cap(m.idle.rows))
+		if m := r.machine; m.HeldBytes() != 0 || m.allHistoryBytes() != 0 || cap(m.idle.rows) > 8 {
+			t.Errorf("%d bytes, %d of histories and room for %d rows remain", m.HeldBytes(), m.allHistoryBytes(), cap(m.idle.rows))
 		}
 	}
 }

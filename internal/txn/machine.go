@@ -59,7 +59,7 @@ type Machine struct {
 	open      map[string]*entry
 	idle      idleTable
 	heldBytes int64 // of entries
-	// historyBytes is not part of heldBytes, so that it rejects no request.
+	// historyBytes is that of entries. No history is part of HeldBytes, so that it rejects no request.
 	historyBytes int64
 
 	decisions []Decision // not taken yet
@@ -204,11 +204,8 @@ func (m *Machine) put(e *entry) {
 	}
 	m.historyBytes += e.history.bytes
 	switch {
-	case m.historyBytes > historyBytesMax:
-		// Abandoned ids lose their histories first. Unless that frees a good part, this would repeat at every step.
-		if m.packOlderHalf(); m.historyBytes > historyBytesMax/4*3 {
-			m.forgetHistories()
-		}
+	case m.allHistoryBytes() > historyBytesMax:
+		m.shrinkHistories()
 	case len(m.entries)-len(m.open) > recentMax:
 		m.packOlderHalf()
 	}
