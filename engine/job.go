@@ -298,6 +298,11 @@ func (j *job) readAll(file disk.File, data []byte, offset int64) (int, error) {
 
 // readFile returns the content of a small stored file.
 func (j *job) readFile(path string, bytesMax int64) ([]byte, error) {
+	return j.readAdmitted(path, bytesMax, func(int64) error { return nil })
+}
+
+// readAdmitted is readFile, but calls admit before it takes memory for the content.
+func (j *job) readAdmitted(path string, bytesMax int64, admit func(size int64) error) ([]byte, error) {
 	file, size, err := j.open(path, disk.ReadOnly)
 	if err != nil {
 		return nil, err
@@ -306,7 +311,7 @@ func (j *job) readFile(path string, bytesMax int64) ([]byte, error) {
 	var n int
 	if size > bytesMax {
 		err = fmt.Errorf("%w: %s has %d bytes, at most %d are expected", ErrCorrupt, path, size, bytesMax)
-	} else {
+	} else if err = admit(size); err == nil {
 		data = disk.AlignedBytes(int(roundUp(size)))
 		n, err = j.readAll(file, data, 0)
 	}

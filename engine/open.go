@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 
 	"ringlog/engine/disk"
 	"ringlog/engine/segment"
@@ -54,7 +55,9 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 	l.meta = pair{directory: l.directory, name: segment.ManifestName}
 	began := s.options.Monotonic()
 	l.jobs++
+	s.loads.logs = append(s.loads.logs, l)
 	err := l.open(j, create)
+	s.loads.logs = slices.DeleteFunc(s.loads.logs, func(other *Log) bool { return other == l })
 	l.jobs--
 	if err == nil && s.err != nil { // it has failed meanwhile
 		err = fmt.Errorf("%w: %w", ErrPoisoned, s.err)
@@ -72,6 +75,9 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 		s.openedBefore[l.id] = true
 		l.closed = fmt.Errorf("%w: %s", ErrClosed, l.label)
 		l.giveUp(j)
+		if _, large := l.replica.(LargeReplica); large {
+			_ = l.replica.Restore(nil) // frees what it has loaded, because it gets no EventClosing
+		}
 		return nil, fmt.Errorf("engine: open %s (%s): %w", l.label, l.id, err)
 	}
 	if s.volume.err() == nil { // otherwise another copy of the disk may be mounted next

@@ -115,7 +115,15 @@ func (l *Log) restore(j *job, offset int64) bool { return l.restoreTo(j, l.repli
 
 func (l *Log) restoreTo(j *job, replica Replica, offset int64) bool {
 	name := segment.FileName(offset, segment.SnapshotSuffix)
-	content, err := j.readFile(l.directory+"/"+name, sideFileBytesMax)
+	held, admitted := &j.shard.volume.snapshots, int64(0)
+	defer func() { held.release(admitted) }()
+	content, err := j.readAdmitted(l.directory+"/"+name, sideFileBytesMax, func(size int64) error {
+		err := held.acquire(j, size)
+		if err == nil {
+			admitted = size
+		}
+		return err
+	})
 	var snapshot *segment.Snapshot
 	if err == nil {
 		snapshot, err = segment.DecodeSnapshot(content)
@@ -130,6 +138,7 @@ func (l *Log) restoreTo(j *job, replica Replica, offset int64) bool {
 		l.shard.logger.Warn("a snapshot cannot be used: more of the log is replayed", "log", l.label, "offset", offset, "error", err)
 		return false
 	}
+	j.shard.noteRestored(len(content))
 	return true
 }
 

@@ -21,7 +21,8 @@ type LargeReplica interface {
 	// Freeze returns the current side state, or nil if that is small enough to be read on the shard.
 	Freeze() FrozenState
 	// Sweep frees a bounded number of entries that have expired or exceed their memory, and returns that number.
-	// It is called periodically, also on an idle log. nowMillis is 0 while expiry is paused.
+	// It is called periodically, also on an idle log, and may be called while the log is recovered.
+	// nowMillis is 0 while expiry is paused.
 	Sweep(nowMillis int64) (freed int)
 }
 
@@ -88,17 +89,22 @@ func (j *job) restoreState(replica Replica, snapshot []byte) error {
 	return err
 }
 
+// sweep takes one step of LargeReplica.Sweep.
+func (l *Log) sweep() (freed int) {
+	if large, ok := l.replica.(LargeReplica); ok && !l.cut.active {
+		freed = large.Sweep(l.shard.expiryMillis())
+		l.noteSwept(freed)
+	}
+	return freed
+}
+
 // replicaSweep sweeps a shard's logs. When there is much to free, it pauses to let the shard commit.
 type replicaSweep struct{ resume timer }
 
 func (w *replicaSweep) expire(s *shard) {
 	freed := 0
 	for _, l := range s.logs {
-		if large, ok := l.replica.(LargeReplica); ok && !l.cut.active {
-			entries := large.Sweep(s.expiryMillis())
-			freed += entries
-			l.noteSwept(entries)
-		}
+		freed += l.sweep()
 		if freed >= sweepEntries {
 			s.timers.set(&w.resume, s.now+sweepPause, w)
 			return

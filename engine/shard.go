@@ -126,6 +126,7 @@ type shardRun struct {
 	arrivals  map[LogID]*moving // logs that are on their way here
 	fullSaid  time.Duration     // when it may be said again that there is no space
 	opening   map[LogID]bool    // being opened, created or deleted by a job
+	loads     replicaLoads
 
 	surveys       map[LogID]*survey // of logs that the start has merged and nobody has opened yet
 	unrebuildable map[LogID]error   // why their manifests cannot be rebuilt

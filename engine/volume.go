@@ -93,6 +93,7 @@ type volume struct {
 	shards    []*shard
 	placement placement
 	writes    sharedDevice
+	snapshots heldSnapshots
 
 	// Set during its recovery.
 	namesDurable bool        // the directories of all its logs are synced

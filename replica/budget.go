@@ -5,8 +5,8 @@ import (
 	"ringlog/internal/base/limits"
 )
 
-// A partition is charged to its budget from EventOpened to EventClosing. Forks and logs that fail to open get
-// neither event, so they leave no charge behind.
+// A partition is charged to its budget from its first Restore or Replay, so the limit also holds while logs load. The
+// charge ends with EventClosing, or with Restore(nil) if the log fails to open. A fork is charged once it is adopted.
 
 const (
 	// snapshotProducersMax keeps a snapshot's producers within 144 MiB. Every release reads snapshots of up to 256 MiB.
@@ -42,8 +42,23 @@ func (p *Partition) Sweep(nowMillis int64) int {
 	return before - len(p.producers.slots) + p.expireMarkers(nowMillis)
 }
 
-// joinBudget charges a recovered table. Its expired producers go first, or they would displace other partitions' live ones.
-func (p *Partition) joinBudget(nowMillis int64, opened *engine.Event) {
+// chargeRestored accounts for a table that has replaced the previous one. It keeps as many producers as it could have
+// grown to by appends.
+func (p *Partition) chargeRestored() {
+	if p.recovered != nil {
+		p.producers.each(p.recovered)
+	}
+	if p.budget == nil {
+		return
+	}
+	for p.reportSize(); p.charged > 0 && !p.budget.MayGrow(p.charged); p.reportSize() {
+		p.producers.evict()
+	}
+	p.charge()
+}
+
+// sweepOpened shrinks a recovered table. Its expired producers go first, or they would displace other partitions' live ones.
+func (p *Partition) sweepOpened(nowMillis int64, opened *engine.Event) {
 	if p.budget == nil {
 		return
 	}
@@ -53,7 +68,7 @@ func (p *Partition) joinBudget(nowMillis int64, opened *engine.Event) {
 	p.evictExcess(snapshotProducersMax)
 }
 
-// chargeAppend accounts for an appended batch. If its producer is new and does not fit, the idlest one is evicted.
+// chargeAppend accounts for an appended or replayed batch. If its producer is new and does not fit, the idlest one is evicted.
 func (p *Partition) chargeAppend() {
 	grew := len(p.producers.slots) > p.charged
 	if p.charge(); grew && p.budget != nil && !p.budget.MayGrow(p.charged) {

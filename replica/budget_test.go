@@ -143,3 +143,58 @@ func TestExpiredProducersAreNotChargedAtOpen(t *testing.T) {
 		}
 	}
 }
+
+func TestBudgetHoldsWhileLogsLoad(t *testing.T) {
+	const limit, stored, openProducer = 8000, 6000, 1 << 20
+	old := floodedLog(t, quietBudget(manyProducers), 0)
+	opening := data(openProducer, 0, 0, 1)
+	old.partition.Replay(opening.Batch)
+	for id := range int64(stored) {
+		old.produce(from(id, 0, 0, 1))
+	}
+	snapshot := old.partition.AppendSnapshot(nil)
+	restore := func(r engine.Replica) {
+		if err := r.Restore(snapshot); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for name, load := range map[string]func(*Partition){
+		"snapshot": func(p *Partition) { restore(p) },
+		"fork": func(p *Partition) {
+			fork := p.Fork()
+			restore(fork)
+			p.Adopt(fork)
+		},
+		"replay": func(p *Partition) {
+			p.Replay(opening.Batch)
+			for _, batch := range old.batches {
+				p.Replay(batch)
+			}
+		},
+	} {
+		budget, held := quietBudget(limit), 0
+		var partitions []*Partition
+		for range 4 {
+			recovered := 0
+			p := New(Options{Budget: budget.Account(""), Recovered: func(int64) { recovered++ }})
+			load(p)
+			_, hasNewest := p.producers.slots[stored-1]
+			if !hasNewest || !p.txns.InTransaction(openProducer, 0) || recovered != stored+1 {
+				t.Errorf("%s: newest producer %t, open transactions %v, %d recovered", name, hasNewest, p.txns.open, recovered)
+			}
+			held, partitions = held+len(p.producers.slots), append(partitions, p)
+		}
+		const heldMax = limit + limit/4 + 2*1024 // the last two keep their guaranteed size
+		if held > heldMax || budget.Used() != int64(held) || budget.Evictions() != int64(4*(stored+1)-held) {
+			t.Errorf("%s: %d states are held, %d charged and %d evicted", name, held, budget.Used(), budget.Evictions())
+		}
+		for _, p := range partitions {
+			if err := p.Restore(nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if budget.Used() != 0 {
+			t.Errorf("%s: %d states stay charged after failed opens", name, budget.Used())
+		}
+	}
+}

@@ -16,4 +16,5 @@ func (p *Partition) Adopt(fork engine.Replica) {
 	from.producers.awaited, from.producers.awaitedMillis = p.producers.awaited, p.producers.awaitedMillis
 	from.txns.changed = from.txns.changed || p.txns.changed || p.txns.open != nil // as after Restore and Replay
 	p.producers, p.txns = from.producers, from.txns
+	p.chargeRestored()
 }

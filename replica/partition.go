@@ -22,8 +22,8 @@ type Options struct {
 	// ExpirationMillis, if not nil, replaces ProducerExpiration with a value that can change. It is called on
 	// the log's shard and must not block.
 	ExpirationMillis func() int64
-	// Recovered, if not nil, is told of each producer that is remembered when the log is opened. It is called on the log's
-	// shard and must not block.
+	// Recovered, if not nil, is told of each producer that is loaded before the log is open, possibly more than once.
+	// It is called on the log's shard and must not block.
 	Recovered func(producerID int64)
 }
 
@@ -65,7 +65,7 @@ type Partition struct {
 
 	producers producerTable
 	txns      transactions
-	recovered func(producerID int64) // Options.Recovered
+	recovered func(producerID int64) // Options.Recovered; nil once the log is open
 
 	transactionsMax int            // Options.ProducersMax
 	budget          ProducerBudget // Options.Budget; nil once the log is closed
@@ -116,7 +116,11 @@ func (p *Partition) apply(batch record.Batch, baseOffset, nowMillis int64) {
 	switch b := sequencedOf(batch); {
 	case b.epoch < 0 || b.baseSequence < 0: // control batches carry no sequence
 	case nowMillis == touchedByReplay:
+		if _, known := p.producers.slots[b.producerID]; !known && p.recovered != nil {
+			p.recovered(b.producerID)
+		}
 		p.producers.replay(b, baseOffset)
+		p.chargeAppend()
 	default:
 		p.producers.append(b, baseOffset, nowMillis)
 		p.chargeAppend()
@@ -144,10 +148,8 @@ func (p *Partition) Step(nowMillis int64, event *engine.Event, effects []engine.
 			p.role, p.highWatermark = *event.Role, p.frontiers.HighWatermark
 		}
 		p.producers.touchReplayed(nowMillis)
-		if p.recovered != nil {
-			p.producers.each(p.recovered)
-		}
-		p.joinBudget(nowMillis, event)
+		p.recovered = nil
+		p.sweepOpened(nowMillis, event)
 		return p.advance(effects)
 	case engine.EventConfigured:
 		p.relaxed = event.Relaxed
@@ -175,7 +177,6 @@ func (p *Partition) Step(nowMillis int64, event *engine.Event, effects []engine.
 	case engine.EventTruncated:
 		p.txns.rebuilding = false
 		p.producers.touchReplayed(nowMillis)
-		p.charge()
 		return p.truncated(effects)
 	case engine.EventClosing:
 		p.leaveBudget()

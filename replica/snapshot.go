@@ -53,6 +53,7 @@ func (p *Partition) AppendSnapshot(dst []byte) []byte {
 // Restore implements engine.Replica. It fails with ErrSnapshot, and leaves the
 // replica empty, when snapshot is not one that AppendSnapshot makes.
 func (p *Partition) Restore(snapshot []byte) error {
+	defer p.chargeRestored()
 	table := newProducerTable(p.producers.producersMax, p.producers.expirationMillis)
 	p.producers = table
 	p.txns.rebuild(txnState{})
