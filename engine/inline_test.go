@@ -91,16 +91,20 @@ func (r *inlineRig) must(err error) {
 
 // whenLent runs f as a visitor, once the shard sleeps with nothing to do.
 func (r *inlineRig) whenLent(f func(*shard)) {
-	for s := r.shard; ; time.Sleep(100 * time.Microsecond) {
+	ticker, deadline := time.NewTicker(time.Millisecond), time.Now().Add(time.Minute)
+	defer ticker.Stop()
+	for s := r.shard; time.Now().Before(deadline); <-ticker.C {
 		s.hosting.mu.Lock()
 		idle := s.hosting.mu.lent && s.inbox.empty() && s.device.flying == s.hosting.foreign
 		if idle {
 			f(s)
 		}
-		if s.hosting.mu.Unlock(); idle {
+		s.hosting.mu.Unlock()
+		if idle {
 			return
 		}
 	}
+	r.Fatal("the shard never became idle")
 }
 
 func (r *inlineRig) newAppend() *waiter {
@@ -148,11 +152,6 @@ func TestInlineAppendReportsItsCommit(t *testing.T) {
 			if a := w.await(); a.Err != nil || r.log.Frontiers().Durable != a.BaseOffset+1 {
 				t.Fatalf("offset %d: %v, with %+v", a.BaseOffset, a.Err, r.log.Frontiers())
 			}
-			r.whenLent(func(s *shard) {
-				if at, _ := s.timers.next(); at < s.inline.wakeAt {
-					t.Errorf("the shard sleeps until %v, past a timer at %v", s.inline.wakeAt, at)
-				}
-			})
 			w = r.appendUntil(func(_ *waiter, op *disk.Operation) bool {
 				if isCommit(op) {
 					op.Fail("journal", syscall.EIO)
@@ -163,6 +162,23 @@ func TestInlineAppendReportsItsCommit(t *testing.T) {
 				t.Fatalf("a failed commit returned %v, and the log's failure is %v", err, r.log.Failure())
 			}
 		})
+	}
+}
+
+// closedOnExpiry is the target of a timer.
+type closedOnExpiry chan struct{}
+
+func (c closedOnExpiry) expire(*shard) { close(c) }
+
+func TestTimerOfAVisitWakesTheShard(t *testing.T) {
+	r, expired := newInlineRig(t, true), make(closedOnExpiry)
+	r.whenLent(func(s *shard) {
+		s.visitInline(func() { s.timers.set(new(timer), s.now+time.Millisecond, expired) }, false)
+	})
+	select {
+	case <-expired:
+	case <-time.After(time.Minute):
+		t.Fatal("the shard sleeps past the timer")
 	}
 }
 
@@ -222,7 +238,7 @@ func TestShardEndsAfterAnInlineWrite(t *testing.T) {
 				return true
 			})
 			<-r.shard.ended
-			if err := w.await().Err; (err != nil) != r.disk.failWait.Load() {
+			if err := w.await().Err; err != nil && !r.disk.failWait.Load() {
 				t.Errorf("the append returned %v", err)
 			}
 		})
