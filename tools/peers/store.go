@@ -12,11 +12,14 @@ import (
 	"time"
 
 	"ringlog/internal/bench/lab"
+	"ringlog/tools/internal/volume"
 )
 
 const (
 	storeSystems   = "store-uring tidwall-wal raft-wal pebble"
-	storeWorkloads = "100 B|64 logs, 16 KiB|random"
+	storeWorkloads = "100 B|64 logs, 16 KiB"
+	// storeReads run only on the disk, because filling their logs on a volume would take minutes.
+	storeReads = "random"
 	// storeVolumeBytes has room for the 64 MiB that each of 64 raft-wal instances preallocates.
 	storeVolumeBytes = 4.5e9
 )
@@ -50,7 +53,11 @@ func (e *experiment) measureStore(ctx context.Context, r row) error {
 		return err
 	}
 	path := filepath.Join(e.out, "store.json")
-	command := gently(ctx, program, "-dir", e.diskDir(), "-json", path, "-systems", strings.ReplaceAll(storeSystems, " ", "|"), "-workloads", storeWorkloads,
+	workloads := storeWorkloads
+	if r.volume == (volume.Speed{}) {
+		workloads += "|" + storeReads
+	}
+	command := gently(ctx, program, "-dir", e.diskDir(), "-json", path, "-systems", strings.ReplaceAll(storeSystems, " ", "|"), "-workloads", workloads,
 		"-rounds", fmt.Sprint(r.rounds), "-warm-up", r.workload.WarmUp.String(), "-duration", r.workload.Duration.String())
 	command.Stderr = os.Stderr
 	if _, err := e.alone(ctx, func() (lab.Result, error) { return lab.Result{}, command.Run() }); err != nil {
