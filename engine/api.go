@@ -78,6 +78,10 @@ type LogConfig struct {
 	MirroredBelow int32
 
 	SegmentJitterMillis int64 // segment.jitter.ms
+
+	// FreeTrimmed frees the space below the start offset without waiting for whole segments, and ends segments early on a
+	// small disk. It suits a queue, which is trimmed often. The log must not be replicated or have transactions.
+	FreeTrimmed bool
 }
 
 // LogSpec describes a log to open or create.

@@ -220,7 +220,7 @@ func (l *Log) rolls(batch record.Batch) bool {
 	r := plan.Roll{
 		Position:       l.next.position,
 		BatchBytes:     int64(len(batch)),
-		SegmentBytes:   l.config.SegmentBytes,
+		SegmentBytes:   l.segmentBytes(),
 		RelativeOffset: l.next.offset + int64(batch.LastOffsetDelta()) - l.active.BaseOffset,
 		AgeMillis:      l.shard.nowMillis - l.active.CreatedMillis,
 		SegmentMillis:  l.segmentMillis(),

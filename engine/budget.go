@@ -102,7 +102,7 @@ func (f *segmentFile) unusedBytes() int64 {
 func (f *segmentFile) excessBytes(b plan.Budget) int64 {
 	l := f.log
 	r := plan.Reservation{Bytes: f.unusedBytes(), Idle: l.isIdle(), Growing: l.space.writer && !f.Sealed}
-	excess := r.Bytes - b.Keep(r)
+	excess := max(r.Bytes-b.Keep(r), l.trimmedExcess(f))
 	if f.Sealed && r.Bytes > plan.ReservedMin && l.endsEarly(f.Bytes) { // a full one keeps its size, to be recycled
 		excess = r.Bytes
 	}

@@ -48,6 +48,7 @@ type keeper struct {
 	epochs     epochSaver
 	sweep      replicaSweep
 	due        retentionQueue
+	rewrites   rewriteQueue
 	backlog    sideBacklog
 	removals   removalQueue
 	removing   bool

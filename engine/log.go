@@ -93,10 +93,11 @@ type Log struct {
 	hasUnstable   bool
 	unstable      int64 // of the last EffectUnstable
 
-	tail   logTail
-	writes logWrites
-	space  logSpace
-	lazy   logLazy
+	tail    logTail
+	writes  logWrites
+	space   logSpace
+	trimmed logTrimmed
+	lazy    logLazy
 	logRoute
 	logJournal
 	staged      logStage

@@ -102,6 +102,7 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 // opened introduces the recovered log to its replica.
 func (l *Log) opened(replicated bool) {
 	l.highWatermark, l.startDurable = l.start, l.start
+	l.trimmed.start.offset, l.trimmed.end.offset = l.start, l.next.offset // quiet from the beginning, for programs that end soon
 	opened := Event{Kind: EventOpened}
 	if r := &l.replication; replicated {
 		r.enabled, r.role = true, Role{Kind: RoleFollower, Epoch: -1}

@@ -318,16 +318,24 @@ func (p *patcher) rewrite(damages []damage, fetched []byte) error {
 		l.leaveBehind(l.segments[:l.segmentAt(f.BaseOffset)+1])
 		keep, err = p.swap([]*segmentFile{f}, out.summary([]*segmentFile{f}, f.HorizonMillis), false)
 	}
-	switch {
-	case err == nil:
+	if err == nil {
 		f.named = false // its blocks may be bad, so it is not reused
 		for _, d := range damages {
 			p.done(d)
 		}
+	}
+	return p.endRewrite(marker, keep, err)
+}
+
+// endRewrite removes the marker and, after a failure, the new file. keep and err are as from swap.
+func (p *patcher) endRewrite(marker string, keep bool, err error) error {
+	l, j := p.log, p.job
+	switch {
+	case err == nil:
 	case keep: // the manifest may name either file
 		return err
 	default:
-		if out.discard(j); l.syncDirectory(j) != nil {
+		if p.file.discard(j); l.syncDirectory(j) != nil {
 			return err
 		}
 	}
@@ -395,17 +403,22 @@ func (p *patcher) copyIntact(from, to mark) error {
 	}
 	if next < l.start && f.index != nil { // deleted records are not quarantined, and need no copy
 		if position, offset, ok := f.index.Behind(end); ok && offset <= min(l.start, to.offset) {
-			var b record.Builder
-			b.Reset(record.BuilderOptions{BaseOffset: next, LeaderEpoch: max(l.epochAt(next+1), 0)})
-			b.SetLastOffsetDelta(int32(offset - 1 - next))
-			empty, err := b.Build()
-			if err = cmp.Or(err, p.put(empty)); err != nil {
+			if err := p.putGap(next, offset); err != nil {
 				return err
 			}
 			return p.copyIntact(mark{position: position, offset: offset}, to)
 		}
 	}
 	return fmt.Errorf("%w: offset %d of %s", ErrCorrupt, next, l.label)
+}
+
+// putGap adds an empty batch for the offsets [from, to).
+func (p *patcher) putGap(from, to int64) error {
+	var b record.Builder
+	b.Reset(record.BuilderOptions{BaseOffset: from, LeaderEpoch: max(p.log.epochAt(from+1), 0)})
+	b.SetLastOffsetDelta(int32(to - 1 - from))
+	empty, err := b.Build()
+	return cmp.Or(err, p.put(empty))
 }
 
 // put adds whole batches to the new file.

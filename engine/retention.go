@@ -27,13 +27,16 @@ func (l *Log) retentionDue() bool {
 	}
 	l.followClock()
 	r := l.retainPlan()
-	return r.Count(l.complete()) > 0 || l.rollDue(r)
+	return r.Count(l.complete()) > 0 || l.rollDue(r) || !l.trimmed.queued && l.rewriteDue()
 }
 
-// rollDue reports whether the active segment must be rolled because of its age, or because all its records are
+// rollDue reports whether the active segment must be rolled because of its age, or because its records are
 // deleted and their space is needed.
 func (l *Log) rollDue(r plan.Retain) bool {
-	if l.next.position > 0 && l.start >= l.next.offset && l.shard.spaceIsTight() {
+	if l.trimmedPlan(l.active).RollDue() {
+		return true
+	}
+	if !l.config.FreeTrimmed && l.next.position > 0 && l.start >= l.next.offset && l.shard.spaceIsTight() {
 		return true
 	}
 	return r.RollByTime(l.next.position, l.active.CreatedMillis, l.segmentMillis()) || r.RecordsExpired(l.active.maxTimestamp())
@@ -110,6 +113,9 @@ func (l *Log) runRetention(j *job) error {
 	for l.usable() == nil && !l.cut.active {
 		n := l.retainPlan().Count(l.complete())
 		if n == 0 {
+			if !l.trimmed.queued && l.rewriteDue() {
+				l.shard.keeper.rewrites.add(l)
+			}
 			return short
 		}
 		end := l.segments[n-1].NextOffset

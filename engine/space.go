@@ -131,7 +131,7 @@ func (l *Log) spaceState() plan.Prepare {
 	p := plan.Prepare{
 		Position:      l.next.position,
 		PreparedBytes: l.active.prepared,
-		SegmentBytes:  l.config.SegmentBytes,
+		SegmentBytes:  l.segmentBytes(),
 		NeedBytes:     l.space.needBytes,
 		NeedsComing:   l.space.needsRoll,
 		StepBytes:     l.space.step,
@@ -244,6 +244,9 @@ func (l *Log) runPrepare(j *job) error {
 			l.space.step = min(l.space.step, plan.PrepareStepMin)
 		}
 		l.space.step = min(l.space.step, l.stepMax())
+		if l.config.FreeTrimmed && l.shard.space.known {
+			l.trimmed.segmentBytes = l.shard.diskBudget().SegmentBytes()
+		}
 		nearlyEmpty := active.prepared <= firstStepBytes && l.next.position+l.space.needBytes <= firstStepBytes*3/4
 		if nearlyEmpty && l.config.SegmentBytes > plan.PrepareStepMin {
 			l.space.step = max(firstStepBytes-active.prepared, firstStepBytes/2) // the next step starts at 3/4

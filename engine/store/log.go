@@ -137,8 +137,8 @@ func (l *Log) outOfRange(offset int64) error {
 }
 
 // TrimFront durably removes the records below offset. The others keep their offsets. An offset below the start changes
-// nothing, and one above the end is [ErrOutOfRange]. Disk space is freed in files of up to 64 MiB, and that of the last
-// file only when the disk is nearly full.
+// nothing, and one above the end is [ErrOutOfRange]. Disk space is freed in the background, in files of up to 64 MiB.
+// A file that is mostly trimmed is freed too: once the log is quiet for 10 s, or at once if the disk is full.
 func (l *Log) TrimFront(ctx context.Context, offset int64) error {
 	if err := l.enter(ctx, 1); err != nil {
 		return err

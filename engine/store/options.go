@@ -83,7 +83,7 @@ func (o Options) engineOptions(root string) engine.Options {
 
 // logConfig makes segments a fraction of the retention, so that a log exceeds it by little.
 func logConfig(entry storedir.Entry) engine.LogConfig {
-	config := engine.LogConfig{SegmentBytes: segmentBytesMax, RetentionMillis: -1, RetentionBytes: -1, Delete: true, FileDeleteMillis: 1}
+	config := engine.LogConfig{SegmentBytes: segmentBytesMax, RetentionMillis: -1, RetentionBytes: -1, Delete: true, FileDeleteMillis: 1, FreeTrimmed: true}
 	if entry.RetentionBytes > 0 {
 		config.RetentionBytes = entry.RetentionBytes
 		config.SegmentBytes = min(max(entry.RetentionBytes/segmentsPerRetention, segmentBytesMin), segmentBytesMax)
@@ -99,5 +99,6 @@ func logConfig(entry storedir.Entry) engine.LogConfig {
 func configWithoutRolls() engine.LogConfig {
 	config := logConfig(storedir.Entry{})
 	config.SegmentBytes, config.SegmentMillis = segmentBytesMax+appendBytesMax, math.MaxInt64/2
+	config.FreeTrimmed = false
 	return config
 }
