@@ -154,6 +154,9 @@ type Options struct {
 	// with 0, it calls syncfs, which also writes out the dirty pages of every other process. A saturated network volume gets
 	// eight times as many.
 	TrimFilesMax int
+	// AmortizeCheckpoints keeps the creation, truncation and deletion of a log from writing a checkpoint of all logs.
+	// New logs then use the commit journal for longer. It is for logs that are not replicated.
+	AmortizeCheckpoints bool
 	// NewStore makes the secret that the journal's frames bear, once for a data
 	// directory; nil draws it at random.
 	NewStore func() [16]byte

@@ -37,7 +37,9 @@ func (l *Log) epochVersion() epochVersion {
 
 // awaitsEpochCheckpoint reports whether segment writes must wait for a checkpoint. They also do after the log is
 // opened, because the old entry may have epochs whose batches were lost.
-func (l *Log) awaitsEpochCheckpoint() bool { return l.writes.epochs != l.epochVersion() }
+func (l *Log) awaitsEpochCheckpoint() bool {
+	return l.writes.epochs != l.epochVersion() && !l.manifestCoversEpochs()
+}
 
 // storedEpochs returns the epochs that a recovery may need: those from the durable start offset on.
 func (l *Log) storedEpochs() []segment.Epoch {

@@ -50,6 +50,7 @@ type keeper struct {
 	due        retentionQueue
 	rewrites   rewriteQueue
 	backlog    sideBacklog
+	root       rootSync
 	removals   removalQueue
 	removing   bool
 	pause      sleeper        // of the job that removes, while nothing is due
@@ -457,6 +458,9 @@ func (k *keeper) queueEmptied(s *shard, r removal) {
 }
 
 func (k *keeper) removeEmptied(j *job, r removal) error {
+	if err := k.gatherDeletions(j, &r); err != nil {
+		return err
+	}
 	// The directory is the proof of the deletion: it must outlive the log's journal entries.
 	if err := j.shard.journal.trimBelow(j, r.sequence); err != nil {
 		return err

@@ -196,7 +196,7 @@ func (l *Log) create(j *job) error {
 	if err := j.simple(disk.MakeDirectory, l.directory); err != nil {
 		return err
 	}
-	if err := j.simple(disk.SyncDirectory, "."); err != nil {
+	if err := l.shard.keeper.root.sync(j); err != nil {
 		return err
 	}
 	f, err := l.createSegment(j, 0)

@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"time"
 
-	"ringlog/engine/disk"
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
 	"ringlog/internal/base/stages"
@@ -417,7 +416,7 @@ func (s *shard) removeLog(j *job, id LogID, delay time.Duration) error {
 	if err != nil {
 		return err
 	}
-	if err := j.simple(disk.SyncDirectory, "."); err != nil {
+	if err := s.keeper.root.sync(j); err != nil {
 		return err
 	}
 	delete(s.surveys, id)

@@ -116,6 +116,7 @@ func (l *Log) decide(hasTurn bool) (next writepolicy.State, pending int64) {
 	return writepolicy.Decide(writepolicy.Log{
 		State: l.path, Pending: pending, Unwritten: l.unsubmitted(), HasTurn: hasTurn, Light: l.light(0), InFrames: l.inFlight > 0 && !s.faults.directInFlight.on(),
 		Relaxed: l.config.relaxed(), Staged: l.mayDelay(), Overwrite: pending > 0 && l.active.overwrites(), Serial: l.serial,
+		Deferred: l.defersCheckpoint(),
 	}, s.queue.policy.Conditions(s.journal.frameBytes, s.short != nil && !s.journal.hasRoom(false))), pending
 }
 

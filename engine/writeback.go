@@ -104,7 +104,7 @@ func (s *shard) writeBack() {
 	if len(p.due) == 0 {
 		p.serve(s, &p.queue, func(l *Log) {
 			l.back.queued = false
-			if l.back.allowed == backNone && l.journaled.total-l.writes.submitted.total >= p.pieceBytes {
+			if l.back.allowed == backNone && l.journaled.total-l.writes.submitted.total >= p.pieceBytes && !l.defersCheckpoint() {
 				l.back.allowed = backFull
 			}
 		})

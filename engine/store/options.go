@@ -63,21 +63,22 @@ func (o Options) engineOptions(root string) engine.Options {
 		mode = backend.Portable
 	}
 	return engine.Options{
-		OpenDisk:          func() (disk.Disk, error) { return backend.Open(root, mode, backend.Options{}) },
-		Directory:         root,
-		SyncEachFile:      true, // syncfs would wait for the program's other files, and report their errors
-		Tail:              buffer.NewPool("store tail", o.MemoryBytes/2),
-		Cold:              buffer.NewPool("store reads", o.MemoryBytes/4),
-		IndexBytes:        o.MemoryBytes / 16,
-		JournalBytes:      min(o.MemoryBytes, journalBytesMax) &^ (disk.BlockBytes - 1),
-		FilesOpenMax:      filesOpenMax,
-		FilesOpenLimit:    filesOpenMax,
-		FreeBytesMin:      freeBytesMin,
-		RetentionInterval: retentionInterval,
-		InlineCalls:       true,
-		CleanOff:          true,
-		KeepTail:          func(tail engine.TornTail) error { return keepTail(root, tail, o.Logger) },
-		Logger:            o.Logger,
+		OpenDisk:            func() (disk.Disk, error) { return backend.Open(root, mode, backend.Options{}) },
+		Directory:           root,
+		SyncEachFile:        true, // syncfs would wait for the program's other files, and report their errors
+		Tail:                buffer.NewPool("store tail", o.MemoryBytes/2),
+		Cold:                buffer.NewPool("store reads", o.MemoryBytes/4),
+		IndexBytes:          o.MemoryBytes / 16,
+		JournalBytes:        min(o.MemoryBytes, journalBytesMax) &^ (disk.BlockBytes - 1),
+		FilesOpenMax:        filesOpenMax,
+		FilesOpenLimit:      filesOpenMax,
+		FreeBytesMin:        freeBytesMin,
+		RetentionInterval:   retentionInterval,
+		InlineCalls:         true,
+		AmortizeCheckpoints: true,
+		CleanOff:            true,
+		KeepTail:            func(tail engine.TornTail) error { return keepTail(root, tail, o.Logger) },
+		Logger:              o.Logger,
 	}
 }
 

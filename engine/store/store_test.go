@@ -340,14 +340,7 @@ func TestEmptyStoreIsSmall(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	openEvents(t, dir)
-	var total int64
-	must(t, filepath.Walk(dir, func(_ string, info os.FileInfo, err error) error {
-		if err == nil {
-			total += info.Size()
-		}
-		return nil // the engine replaces files meanwhile
-	}))
-	if total > 64e6 || !storedir.Is(dir) {
+	if total := diskUsage(t, dir); total > 64e6 || !storedir.Is(dir) {
 		t.Errorf("the store takes %d bytes", total)
 	}
 }

@@ -167,6 +167,7 @@ func (w *Writer) append(lines []byte) error {
 		return err
 	}
 	if err := writeDurably(file, lines, end); err != nil {
+		_ = file.Truncate(end) // the part that was written may have filled the disk
 		return err
 	}
 	next := w.header.with(lines)
@@ -224,14 +225,18 @@ func (w *Writer) rewrite(changes Catalog) error {
 	return nil
 }
 
-// overwriteSpare stores content in the blocks that the spare has. After a failure it keeps them.
+// overwriteSpare stores content in the blocks that the spare has. If it does not fit, the spare keeps its size.
 func (w *Writer) overwriteSpare(content []byte) error {
 	file, err := w.root.OpenFile(spareName, os.O_CREATE|os.O_WRONLY, fileMode)
 	if err != nil {
 		return err
 	}
-	if _, err := file.Write(content); err != nil {
+	info, err := file.Stat()
+	if err != nil {
 		return errors.Join(err, file.Close())
+	}
+	if _, err := file.Write(content); err != nil {
+		return errors.Join(err, file.Truncate(info.Size()), file.Close())
 	}
 	return errors.Join(file.Truncate(int64(len(content))), file.Sync(), file.Close())
 }

@@ -40,6 +40,7 @@ type Log struct {
 	Relaxed   bool  // acknowledgements do not wait for an fsync
 	Staged    bool  // nobody waits for the write either
 	Overwrite bool  // its segment's blocks were written before, so an fsync has no metadata to commit
+	Deferred  bool  // a direct write would first need a checkpoint that is larger than it
 	Serial    int   // appends in a row that found all earlier ones durable
 }
 
@@ -80,7 +81,7 @@ func bypassesJournal(l Log, c Conditions) bool {
 		return true
 	case c.JournalStuck && l.Pending >= DirectMin:
 		return true
-	case l.Light && !l.Staged:
+	case l.Light && !l.Staged, l.Deferred:
 		return false
 	case l.HasTurn && c.rationed() && l.Unwritten >= backlogGain*c.DirectFrom: // its write-back is due anyway
 		return true
