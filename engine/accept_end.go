@@ -31,36 +31,63 @@ func (e *Engine) AcceptEnd(ctx context.Context, spec LogSpec) (*Log, error) {
 		}
 		open = false
 	}
-	if open && len(l.Quarantined()) == 0 {
-		return l, nil
-	}
 	var start int64
-	extend := func(sealed bool) error {
-		return e.callOwner(ctx, spec.ID, func(j *job) error {
-			found, err := j.shard.extendSegments(j, spec.ID, sealed)
-			start = max(start, found)
+	if !open {
+		err := e.callOwner(ctx, spec.ID, func(j *job) (err error) {
+			start, err = j.shard.extendSegments(j, spec.ID, false)
 			return err
 		})
-	}
-	err := extend(false)
-	if err == nil && !open {
+		if err != nil {
+			return nil, err
+		}
 		spec.LastCopy, spec.acceptEnd = true, true
 		e.registry.setUnmerged(spec.ID, ErrCorrupt) // a spill may fit the extended files
-		l, err = e.Open(ctx, spec)
+		if l, err = e.Open(ctx, spec); err != nil {
+			return nil, err
+		}
 	}
+	for { // the new last batch may be corrupt too
+		end := l.Frontiers().Next
+		err := e.onLog(ctx, spec.ID, func(j *job, l *Log) error { return l.checkLastBatch(j) })
+		if err == nil && len(l.Quarantined()) > 0 {
+			err = e.narrowShortened(ctx, spec.ID)
+		}
+		if err == nil {
+			err = e.onLog(ctx, spec.ID, func(j *job, l *Log) error { return l.dropCorruptEnd(j, start) })
+		}
+		if err != nil || l.Frontiers().Next == end {
+			return l, err
+		}
+	}
+}
+
+// checkLastBatch quarantines the last batch if it is corrupt. Recovery does not read one that is in a sealed segment.
+func (l *Log) checkLastBatch(j *job) error {
+	end := l.next.offset
+	if l.usable() != nil || end <= l.start || l.flushed.offset < end || l.damageAt(end-1) != nil {
+		return l.usable()
+	}
+	f := l.segments[l.segmentAt(end-1)]
+	_, reason, err := l.runBelow(j, f, end)
+	if err != nil || reason == nil {
+		return err
+	}
+	if err := l.findDamage(j, f, end-1); !errors.Is(err, ErrCorrupt) {
+		return err
+	}
+	return nil
+}
+
+// narrowShortened releases the intact batches of quarantined ranges, also in sealed segments that have lost their end.
+func (e *Engine) narrowShortened(ctx context.Context, id LogID) error {
+	err := e.onLog(ctx, id, func(j *job, l *Log) error {
+		_, err := l.shard.extendSegments(j, id, true)
+		return err
+	})
 	if err == nil {
-		err = l.Failure()
+		_, err = e.Narrow(ctx, id, true)
 	}
-	if err == nil {
-		err = extend(true) // only now, because their size has told recovery which to quarantine
-	}
-	if err == nil {
-		_, err = e.Narrow(ctx, spec.ID, true)
-	}
-	if err != nil {
-		return nil, err
-	}
-	return l, e.onLog(ctx, spec.ID, func(j *job, l *Log) error { return l.dropCorruptEnd(j, start) })
+	return err
 }
 
 // extendSegments makes what is left of the sealed or the unsealed segments readable, because the engine reads only whole
@@ -188,6 +215,9 @@ func (l *Log) dropCorruptEnd(j *job, start int64) error {
 	}
 	if start = max(start, l.start); end.offset < start {
 		return l.reset(j, Reset{Offset: start})
+	}
+	if end.offset == l.next.offset {
+		return nil
 	}
 	if f := end.segment; f.absent {
 		if err := j.extendFile(l.directory, f.name, 0); err != nil {

@@ -23,7 +23,7 @@ import (
 // writerVariable makes the test binary write to the store in a directory until it is killed.
 const writerVariable = "RINGLOG_TEST_STORE_WRITER"
 
-var writerLogs = []string{"plain", "truncated", "temporary"}
+var writerLogs = []string{"plain", "truncated", "temporary", "repaired", resetLog}
 
 func valueAt(offset int64) []byte {
 	return fmt.Append(nil, offset, strings.Repeat("x", int(offset*offset%9000)))
@@ -31,17 +31,23 @@ func valueAt(offset int64) []byte {
 
 // write calls promise with an end below which the log must keep every record, until a call fails.
 func write(ctx context.Context, s *Store, name string, promise func(name string, end int64)) error {
+	if name == resetLog {
+		return writeResets(ctx, s, promise)
+	}
+	if _, err := s.Repair(ctx, name); err != nil && !errors.Is(err, ErrNotFound) {
+		return err
+	}
 	for {
 		l, err := s.CreateLog(ctx, name)
 		if err != nil {
 			return err
 		}
 		_, end := l.Offsets()
-		if _, err = l.Append(ctx, valueAt(end), valueAt(end+1), valueAt(end+2)); err != nil {
+		if err = l.AppendAt(ctx, end, valueAt(end), valueAt(end+1), valueAt(end+2)); err != nil {
 			return err
 		}
 		switch name {
-		case "plain":
+		case "plain", "repaired":
 			promise(name, end+3)
 		case "truncated":
 			promise(name, end+2)
@@ -52,6 +58,43 @@ func write(ctx context.Context, s *Store, name string, promise func(name string,
 		if err != nil {
 			return err
 		}
+	}
+}
+
+// resetLog goes through numbered rounds: a Reset to the offset round^1, and an append of four records that have the round
+// as their value. So it is reset below its start and into its records in turn. A new log is in round 1.
+const resetLog = "reset"
+
+// resetProgress returns twice the round, plus one if its records are there.
+func resetProgress(l *Log) (round, progress int64) {
+	start, end := l.Offsets()
+	return start ^ 1, 2*(start^1) + min(end-start, 1)
+}
+
+func writeResets(ctx context.Context, s *Store, promise func(name string, progress int64)) error {
+	l, err := s.CreateLog(ctx, resetLog)
+	for err == nil {
+		round, progress := resetProgress(l)
+		promise(resetLog, progress)
+		if value := fmt.Append(nil, round); progress%2 == 0 {
+			err = l.AppendAt(ctx, round^1, value, value, value, value)
+		} else {
+			err = l.Reset(ctx, (round+1)^1)
+		}
+	}
+	return err
+}
+
+func expectResets(t *testing.T, l *Log, promised int64) {
+	round, progress := resetProgress(l)
+	if progress < promised {
+		t.Fatalf("the resets are at step %d, and step %d was acknowledged", progress, promised)
+	}
+	expectWords(t, l, round^1, strings.Repeat(fmt.Sprint(round, " "), 4*int(progress%2)))
+	if r, err := l.Get(t.Context(), (round^1)+3); progress%2 == 0 {
+		expectError(t, err, ErrOutOfRange)
+	} else if err != nil || string(r.Value) != fmt.Sprint(round) {
+		t.Fatalf("the last record of round %d is %q: %v", round, r.Value, err)
 	}
 }
 
@@ -97,9 +140,16 @@ func killWriter(t *testing.T, dir string, truncations int, ends map[string]int64
 func expectPromises(t *testing.T, dir string, ends map[string]int64) {
 	s, err := Open(t.Context(), dir, quiet)
 	must(t, err)
+	if _, err := s.Repair(t.Context(), "repaired"); !errors.Is(err, ErrNotFound) {
+		must(t, err)
+	}
 	for _, name := range writerLogs {
 		l, err := s.CreateLog(t.Context(), name)
 		must(t, err)
+		if name == resetLog {
+			expectResets(t, l, ends[name])
+			continue
+		}
 		var count int64
 		for r, err := range l.Read(t.Context(), 0) {
 			if err != nil || string(r.Value) != string(valueAt(count)) {
@@ -111,7 +161,12 @@ func expectPromises(t *testing.T, dir string, ends map[string]int64) {
 			t.Fatalf("%s ends at %d, and %d records were acknowledged", name, count, ends[name])
 		}
 	}
-	must(t, s.Close())
+	// The next writer has to repair this log, and may be killed meanwhile.
+	l, err := s.OpenLog("repaired")
+	must(t, err)
+	_, ends["repaired"] = l.Offsets()
+	appendWords(t, l, "record-that-is-lost")
+	must(t, errors.Join(s.Close(), shortenLastRecord(l, "record-that-is-lost")))
 }
 
 func TestKilledWriterLosesNothing(t *testing.T) {

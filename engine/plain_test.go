@@ -1,0 +1,139 @@
+package engine
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"ringlog/engine/disk"
+	"ringlog/engine/disk/crash"
+	"ringlog/engine/segment"
+	"ringlog/internal/testkit/testenv"
+	"ringlog/record"
+)
+
+// plainRig has a plain log and a commit journal, as package store does.
+func plainRig(t *testing.T, segmentBytes int64) (*rig, *crash.Disk) {
+	r, d := newRig(t), crash.New(crash.Options{Seed: 1})
+	r.plain, r.config = true, LogConfig{SegmentBytes: segmentBytes}
+	r.tune = func(o *Options) { o.JournalBytes = JournalBytesMin }
+	r.on(d)
+	r.start()
+	r.open()
+	return r, d
+}
+
+func TestResetOfAPlainLogIsAtomic(t *testing.T) {
+	for _, offset := range []int64{0, 10, 13, 30, 100} { // below it, at a segment's base, inside a batch, at its end, above it
+		t.Run(fmt.Sprint(offset), func(t *testing.T) {
+			for step, ended := 1, false; !ended; step += testenv.Volume(2, 1) {
+				r, d := plainRig(t, 8<<10)
+				if err := r.step.ResetPlain(t.Context(), r.id, 10); err != nil {
+					t.Fatal(err)
+				}
+				want := r.fill(10, 1000)
+				d.CrashAt(d.Steps() + step)
+				err := r.step.ResetPlain(t.Context(), r.id, offset)
+				if ended = err == nil; !ended && !d.Crashed() {
+					t.Fatal(err)
+				}
+				d = r.again(d, uint64(step))
+				start := int64(10)
+				if ended || r.log.start == r.log.next.offset {
+					start, want = offset, nil
+				}
+				if r.log.failed != nil || r.log.start != start {
+					t.Fatalf("after step %d the log starts at %d, want %d: %v", step, r.log.start, start, r.log.failed)
+				}
+				want = append(want, r.fill(1, 1000)...)
+				r.again(d, uint64(step))
+				r.expect(want, r.readAll(start))
+				r.step.Abandon()
+			}
+		})
+	}
+}
+
+func TestAcceptEndIsFinishedFromAnyStep(t *testing.T) {
+	for name, damage := range map[string]func(content []byte, end int) []byte{
+		"shortened": func(content []byte, end int) []byte { return content[:end-10] },
+		"corrupt":   func(content []byte, end int) []byte { content[end-10]++; return content },
+	} {
+		t.Run(name, func(t *testing.T) {
+			for step, ended := 1, false; !ended; step += testenv.Volume(2, 1) {
+				r, d := plainRig(t, 1<<20)
+				all := r.fill(10, 1000)
+				path, end := r.path(segment.FileName(0, segment.LogSuffix)), int(r.log.next.position)
+				r.close()
+				d = d.Crash(1)
+				content, err := d.ReadFile(path)
+				if err := errors.Join(err, d.WriteFile(path, damage(content, end))); err != nil {
+					t.Fatal(err)
+				}
+				saved := false
+				r.tune = func(o *Options) {
+					o.JournalBytes = JournalBytesMin
+					o.KeepTail = func(tail TornTail) error {
+						saved = saved || tail.Accepted && tail.Offset == 18 && tail.Position == int64(end-len(all[9]))
+						return nil
+					}
+				}
+				accept := func() (err error) {
+					r.log, err = r.step.AcceptEnd(t.Context(), LogSpec{ID: r.id, Config: r.config, Replica: new(aloneReplica), Plain: true})
+					return err
+				}
+				d = r.again(d, 1)
+				d.CrashAt(d.Steps() + step)
+				if ended = accept() == nil; !ended && !d.Crashed() {
+					t.Fatal(accept())
+				}
+				d = r.again(d, uint64(step))
+				if !ended {
+					if err := accept(); err != nil {
+						t.Fatalf("after step %d: %v", step, err)
+					}
+					r.again(d, uint64(step))
+				}
+				if r.log.failed != nil || !saved {
+					t.Fatalf("after step %d, saved is %t: %v", step, saved, r.log.failed)
+				}
+				r.expect(append(all[:9], r.fill(1, 10)...), r.readAll(0))
+				r.step.Abandon()
+			}
+		})
+	}
+}
+
+// readCounter counts the bytes that are requested from a disk.
+type readCounter struct {
+	disk.Disk
+	bytes *int
+}
+
+func (c readCounter) Submit(op *disk.Operation) {
+	if op.Kind == disk.Read {
+		*c.bytes += len(op.Buffer)
+	}
+	c.Disk.Submit(op)
+}
+
+func TestTruncationOfAPlainLogReadsLittle(t *testing.T) {
+	r, d := plainRig(t, 1<<20)
+	var all []record.Batch
+	for range 450 {
+		r.millis++
+		all = append(all, r.fill(1, 4000)...)
+	}
+	r.close()
+	var read int
+	r.opened = func() (disk.Disk, error) { return readCounter{d.Crash(1), &read}, nil }
+	r.start()
+	r.open()
+	for _, offset := range []int64{899, 896, 400, 399} { // in the active segment, and then in a sealed one
+		read = 0
+		if err := r.step.Truncate(t.Context(), r.id, offset); err != nil || read > 256<<10 {
+			t.Errorf("the truncation at %d has read %d bytes: %v", offset, read, err)
+		}
+		r.expect(all[:offset/2], r.readAll(0))
+	}
+}
