@@ -128,7 +128,7 @@ func killWriter(t *testing.T, dir string, truncations int, ends map[string]int64
 		must(t, errorOf(fmt.Sscan(lines.Text(), &name, &end)))
 		if ends[name] = end; name == "truncated" {
 			truncations--
-		} else if truncations <= 0 {
+		} else if truncations <= 0 && name == "plain" {
 			_ = writer.Process.Kill() // it may have ended already
 		}
 	}

@@ -1,6 +1,7 @@
 package store
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"iter"
@@ -12,7 +13,7 @@ import (
 
 func TestAppendAtCountsPendingAppends(t *testing.T) {
 	t.Parallel()
-	ctx := t.Context()
+	ctx := context.Background() // so that AppendAt may run on this thread
 	_, l := openEvents(t, t.TempDir())
 	expectError(t, l.AppendAt(ctx, -1, []byte("a")), ErrInvalid)
 	expectError(t, l.AppendAt(ctx, 1, []byte("a")), ErrConflict)
