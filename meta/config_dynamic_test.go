@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// kafkaDynamic is DynamicBrokerConfig.ALL_DYNAMIC_CONFIGS of Kafka 4.4 without the listener settings: listeners,
-// listener.security.protocol.map, principal.builder.class, sasl.* and ssl.*. Names without a value take 1000000000.
+// kafkaDynamic is DynamicBrokerConfig.ALL_DYNAMIC_CONFIGS of Kafka 4.4 without kafkaDynamicListeners.
+// Names without a value take 1000000000.
 const kafkaDynamic = `background.threads compression.gzip.level=5 compression.lz4.level=5 compression.type=zstd compression.zstd.level=5
 config.providers=env cordoned.log.dirs=* errors.deadletterqueue.auto.create.topics.enable=true errors.deadletterqueue.topic.name.prefix
 follower.fetch.last.tiered.offset.enable=true follower.replication.throttled.rate group.consumer.assignment.interval.ms=0
@@ -19,7 +19,7 @@ log.cleaner.min.cleanable.ratio=0.1 log.cleaner.min.compaction.lag.ms log.cleane
 log.flush.interval.messages log.flush.interval.ms log.index.interval.bytes log.index.size.max.bytes log.local.retention.bytes
 log.local.retention.ms log.message.timestamp.after.max.ms log.message.timestamp.before.max.ms log.message.timestamp.type=LogAppendTime
 log.preallocate=true log.remote.copy.lag.bytes log.remote.copy.lag.ms log.retention.bytes log.retention.ms log.roll.jitter.ms log.roll.ms
-log.segment.bytes log.segment.delete.delay.ms max.connection.creation.rate max.connections max.connections.per.ip
+log.segment.bytes log.segment.delete.delay.ms max.connection.creation.rate=2147483647 max.connections max.connections.per.ip
 max.connections.per.ip.overrides=10.0.0.1:5 max.decompressed.message.bytes message.max.bytes metric.reporters min.insync.replicas=2
 num.io.threads num.network.threads num.recovery.threads.per.data.dir num.replica.fetchers producer.id.expiration.ms
 remote.fetch.max.wait.ms remote.list.offsets.request.timeout.ms remote.log.index.file.cache.total.size.bytes
@@ -27,6 +27,46 @@ remote.log.manager.copier.thread.pool.size remote.log.manager.copy.max.bytes.per
 remote.log.manager.fetch.max.bytes.per.second remote.log.manager.follower.thread.pool.size remote.log.reader.threads
 replica.alter.log.dirs.io.max.bytes.per.second share.coordinator.cached.buffer.max.bytes transaction.partition.verification.enable=true
 unclean.leader.election.enable=true`
+
+// kafkaDynamicListeners has the listener settings of that list by a part of their error, which is empty if they are accepted.
+var kafkaDynamicListeners = map[string]string{
+	"": `sasl.kerberos.kinit.cmd sasl.kerberos.min.time.before.relogin=58000 sasl.kerberos.ticket.renew.jitter=0.1
+		sasl.kerberos.ticket.renew.window.factor=0.5 sasl.login.refresh.buffer.seconds=5 sasl.login.refresh.min.period.seconds=5
+		sasl.login.refresh.window.factor=0.5 sasl.login.refresh.window.jitter=0.1 sasl.mechanism.inter.broker.protocol=PLAIN
+		ssl.keymanager.algorithm=PKIX ssl.trustmanager.algorithm=PKIX ssl.protocol=TLSv1.3`,
+	staticReason: `listeners listener.security.protocol.map sasl.enabled.mechanisms sasl.jaas.config sasl.kerberos.principal.to.local.rules
+		sasl.kerberos.service.name ssl.cipher.suites ssl.client.auth ssl.enabled.protocols ssl.endpoint.identification.algorithm`,
+	keyStoreReason:  "ssl.key.password ssl.keystore.location ssl.keystore.password ssl.keystore.type",
+	pemReason:       "ssl.keystore.certificate.chain ssl.keystore.key",
+	trustReason:     "ssl.truststore.certificates ssl.truststore.location ssl.truststore.password ssl.truststore.type",
+	providerReason:  "ssl.engine.factory.class ssl.provider ssl.secure.random.implementation",
+	"mapping.rules": "principal.builder.class",
+}
+
+func TestKafkasDynamicListenerSettings(t *testing.T) {
+	old := &Image{members: []Member{{ID: 1, PeerAddress: "a:1"}}, level: FeatureIgnoredSettings.Level() - 1}
+	defaults, _ := NewDefaults(nil)
+	for want, settings := range kafkaDynamicListeners {
+		for setting := range strings.FieldsSeq(settings) {
+			for _, prefix := range []string{"", "listener.name.a.", "listener.name.a.gssapi."} {
+				a := setOnBroker(EveryBroker, prefix+setting)
+				if err := NewImage().CheckAlteration(a); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+					t.Errorf("%s: got %v, want %q", prefix+setting, err, want)
+				}
+				if want != "" {
+					continue
+				}
+				if err := old.CheckAlteration(a); !errors.Is(err, ErrNotFinalized) {
+					t.Errorf("%s before the upgrade is finalized: %v", prefix+setting, err)
+				}
+				stored := &Image{brokerConfigs: []*BrokerConfigs{{ID: EveryBroker, Configs: a.changed(nil)}}}
+				if values := defaults.WithDynamic(stored, 1).DescribeInert(); len(values) != 1 || values[0].Key.Name != a.Changes[0].Name {
+					t.Errorf("%s is described as %v", prefix+setting, values)
+				}
+			}
+		}
+	}
+}
 
 func setOnBroker(broker int32, setting string) *ConfigAlteration {
 	name, value, ok := strings.Cut(setting, "=")
@@ -66,9 +106,11 @@ func TestRejectedDynamicSettings(t *testing.T) {
 	for setting, want := range map[string]string{
 		"listener.name.a.plain.sasl.jaas.config=secret":   staticReason,
 		"transaction.partition.verification.enable=false": "always verified",
-		"num.io.threads=0":                            "at least 1",
-		"log.cleaner.backoff.ms=-1":                   "at least 0",
-		"group.consumer.assignment.interval.ms=20000": "group.consumer.max.assignment.interval.ms",
+		"max.connection.creation.rate=5":                  "connection_creation_rate",
+		"log-level=debug":                                 "broker-loggers",
+		"num.io.threads=0":                                "at least 1",
+		"log.cleaner.backoff.ms=-1":                       "at least 0",
+		"group.consumer.assignment.interval.ms=20000":     "group.consumer.max.assignment.interval.ms",
 	} {
 		a := setOnBroker(EveryBroker, setting)
 		err := image.CheckAlteration(a)

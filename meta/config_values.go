@@ -20,6 +20,7 @@ const (
 	ConfigSourceTopic                                 // the topic
 	ConfigSourceGroup                                 // the group
 	ConfigSourceSubscription                          // a client metrics subscription
+	ConfigSourceLogger                                // a running node's logger
 )
 
 // ConfigValue is what holds for one configuration, as DescribeConfigs shows it.
@@ -341,5 +342,5 @@ func AcceptedBrokerConfigKey(name string) (*ConfigKey, bool) {
 	if key, known := BrokerConfigKey(name); known {
 		return key, true
 	}
-	return inertConfigs.lookup(name)
+	return inertKey(name)
 }

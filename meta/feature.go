@@ -47,6 +47,8 @@ const (
 	FeatureLostMarkers
 	FeatureKeptSecurity
 	FeatureHoldRetention
+	FeatureKeyStores
+	FeatureIgnoredSettings
 	featureCount
 )
 
@@ -111,6 +113,9 @@ var featureTable = [featureCount]struct {
 	FeatureKeptSecurity:     {"kept-security", 3, whenFinalized, "Nodes can record their security, and then do not start without it"},
 
 	FeatureHoldRetention: {"hold-retention", 4, whenFinalized, "Tiered segments expire during the hold after a reboot, also on a broker that starts later"},
+
+	FeatureKeyStores:       {"key-stores", 5, whenFinalized, "A listener's key store can get a new path or password without a restart"},
+	FeatureIgnoredSettings: {"ignored-settings", 5, onDemand, "Dynamic changes of Kafka's login, metrics and TLS provider settings are accepted without effect"},
 }
 
 // Features returns all features in the order of their levels.

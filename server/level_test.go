@@ -33,12 +33,12 @@ func expectFormat(t *testing.T, after, dir string, want meta.FeatureLevel) {
 	}
 }
 
-func TestNewDirectoryHasFormat4(t *testing.T) {
+func TestNewDirectoryHasFormat5(t *testing.T) {
 	dir := t.TempDir()
 	stop(t, start(t, testConfig(t, dir)))
-	expectFormat(t, "formatting", dir, 4)
+	expectFormat(t, "formatting", dir, 5)
 
-	for level, fixture := range map[meta.FeatureLevel]string{3: "testdata/format-3/", 4: "testdata/format-4/"} {
+	for level, fixture := range map[meta.FeatureLevel]string{3: "testdata/format-3/", 4: "testdata/format-4/", 5: "testdata/format-5/"} {
 		text, err := nodedir.ReadSmall(fixture + nodedir.Properties)
 		id, parseErr := parseIdentity(text)
 		if mustSucceed(t, errors.Join(err, parseErr)); id.level != level || id.text() != text {

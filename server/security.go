@@ -86,6 +86,8 @@ func (r *resolved) resolveSecurity() (err error) {
 	r.authority, err = r.security.NewAuthority()
 	r.authority.Kerberos = r.kerberos
 	faults := []error{err}
+	r.authority.KeyStores.Overrides, err = r.readKeyStores()
+	faults = append(faults, err)
 	r.protocols = map[string]string{}
 	configure := func(loopback bool, protocol string, names ...string) *security.Listener {
 		r.protocols[names[0]] = protocol
@@ -216,6 +218,7 @@ func (s *Server) openSecurity(ctx context.Context) (err error) {
 		}
 		return s.broker.Image()
 	}
+	s.openKeyStores()
 	brokerLogger := ratelog.New(c.Logger, ratelog.Interval)
 	if path := c.security[security.AuditFile]; path != "" {
 		if c.auditFile, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600); err != nil {
@@ -224,7 +227,7 @@ func (s *Server) openSecurity(ctx context.Context) (err error) {
 		c.auditQueue = logqueue.New(c.auditFile, func(output io.Writer) slog.Handler { return slog.NewJSONHandler(output, nil) })
 		c.authority.Audit = &security.Audit{Logger: c.auditQueue.Logger(), BrokerLogger: brokerLogger}
 	} else if c.isSecure() {
-		c.authority.Audit = &security.Audit{Logger: c.Logger, BrokerLogger: brokerLogger}
+		c.authority.Audit = &security.Audit{Logger: logqueue.WithoutLevel(c.Logger), BrokerLogger: brokerLogger}
 	}
 	for _, e := range append(c.clientEndpoints(), &endpoint{guard: c.adminSecurity}) {
 		if e.guard != nil && err == nil {

@@ -217,7 +217,7 @@ var ownSettings = append([]Setting{
 			return err
 		}},
 	{Name: "log-level", Default: "info",
-		Documentation: "Lowest level that is logged: debug, info, warn or error.",
+		Documentation: "Lowest level that is logged: debug, info, warn or error. ringlog config set changes it on a running broker.",
 		set: func(c *Config, value string) error {
 			if c.LogLevel.UnmarshalText([]byte(strings.TrimSuffix(strings.ToLower(value), "ing"))) != nil {
 				return fmt.Errorf("%q is not debug, info, warn or error", value)

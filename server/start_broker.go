@@ -187,6 +187,7 @@ func (s *Server) openListener(ctx context.Context) error {
 		Mirrors:               s.mirrors,
 		UnlistedLogs:          s.serveUnlistedLogs(),
 		Health:                healthEncoder{s},
+		KeyStores:             &s.config.authority.KeyStores,
 		ResumeExpiry:          expiryResumer{s},
 		FrameBytesMax:         s.config.frameBytes,
 		ControlBytesMax:       int(s.config.integer("ringlog.request.control.max.bytes")),

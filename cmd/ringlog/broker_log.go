@@ -12,12 +12,12 @@ import (
 // through the queue too, so that a blocked output cannot prevent the exit.
 func (app *application) brokerLog(level slog.Level) *slog.Logger {
 	app.logQueue = logqueue.New(app.errorOutput, func(output io.Writer) slog.Handler {
-		options := &slog.HandlerOptions{Level: level, ReplaceAttr: ratelog.Cut}
+		options := &slog.HandlerOptions{Level: min(level, slog.LevelDebug), ReplaceAttr: ratelog.Cut}
 		if app.json {
 			return slog.NewJSONHandler(output, options)
 		}
 		return slog.NewTextHandler(output, options)
 	})
 	app.errorOutput = app.logQueue.ErrorWriter()
-	return app.logQueue.Logger()
+	return app.logQueue.LeveledLogger(level)
 }

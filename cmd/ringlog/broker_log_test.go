@@ -134,3 +134,48 @@ func TestAFailedBrokerExitsAlthoughStandardErrorIsBlocked(t *testing.T) {
 		t.Errorf("it ended with %v", err)
 	}
 }
+
+func TestLogLevelChangesAndNeverHidesAuditEntries(t *testing.T) {
+	t.Parallel()
+	stderr := newNamedPipe(t)
+	address := fmt.Sprint("127.0.0.1:", porttest.Take(t, 1)[0])
+	serveInto(t, stderr, "--kafka-addr", address, "--log-level", "warn",
+		"--set", "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "--set", "allow.everyone.if.no.acl.found=true")
+	s := script{variables: map[string]string{"RINGLOG_BROKERS": address}}
+	do := func(line string) string { return succeed(t, s, "", strings.Fields(line)...) }
+	expectLevel := func(want string) {
+		t.Helper()
+		if got := do("config get broker 1 log-level"); !strings.HasPrefix(got, "log-level="+want) {
+			t.Fatalf("want %s:\n%s", want, got)
+		}
+	}
+	reject := func(line, want string) {
+		t.Helper()
+		if _, complaint, code := s.execute(t, strings.NewReader(""), strings.Fields(line)...); code == exitOK || !strings.Contains(complaint, want) {
+			t.Fatalf("%s: exit code %d, want %q in:\n%s", line, code, want, complaint)
+		}
+	}
+	do("topic list --wait 60s")
+	do("config set broker 1 log-level=debug --dry-run")
+	reject("config set broker 1 log-level=loud", "not DEBUG, INFO")
+	reject("config set broker 1 log-level=debug max.connections=5", "command of its own")
+	expectLevel("warn")
+
+	do("config set broker all log-level=debug")
+	expectLevel("debug")
+	do("topic create orders -p 3 -r 1")
+	do("group reset billing --topic orders --to beginning --execute") // loads a coordinator
+	stderr.readUntil(t, "level=DEBUG")
+
+	do("config set broker 1 log-level=error")
+	do("topic create audited")
+	do("config set broker 1 --unset log-level")
+	expectLevel("warn")
+	if lines := stderr.readUntil(t, "Create Topic:audited"); !strings.Contains(lines, "log level of node 1 to ERROR") {
+		t.Errorf("the change was not audited:\n%s", lines)
+	}
+
+	do("acl create --allow-principal User:ANONYMOUS --cluster --operation describe_configs")
+	reject("config set broker 1 log-level=debug", "AUTHORIZATION")
+	expectLevel("warn")
+}

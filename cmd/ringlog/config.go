@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/base/units"
+	"ringlog/internal/security"
 	"ringlog/meta"
 )
 
@@ -131,13 +132,18 @@ func (t configTarget) unanswered(ctx context.Context, admin *kadm.Client, err er
 func (t configTarget) refused(alterations []kadm.AlterConfig, err error) error {
 	if t.kind == kmsg.ConfigResourceTypeBroker {
 		for _, change := range alterations {
-			if _, isDynamic := meta.BrokerConfigKey(change.Name); !isDynamic && slices.Contains(settingNames(), change.Name) {
+			if _, isDynamic := meta.BrokerConfigKey(change.Name); !isDynamic && !brokerExplains(change.Name) && slices.Contains(settingNames(), change.Name) {
 				return &failure{exitRefused, fmt.Errorf("%s: %s is read at startup and cannot be changed dynamically", t, change.Name),
 					"restart with: ringlog serve --set " + change.Name + "=VALUE, or set it in the --config file"}
 			}
 		}
 	}
 	return fmt.Errorf("%s: %w", t, err)
+}
+
+// brokerExplains reports whether a setting can take effect without a restart, so that the broker's own error is the better one.
+func brokerExplains(name string) bool {
+	return name == logLevelSetting || security.IsRenewalSetting("listener.name.any."+name)
 }
 
 // configReport is all that a broker tells of one configuration.
@@ -166,6 +172,15 @@ func (app *application) describe(ctx context.Context, target configTarget, names
 		return nil, err
 	}
 	defer client.Close()
+	reports, err := describeResource(ctx, client, target, names)
+	if err == nil && target.kind == kmsg.ConfigResourceTypeBroker && target.name != "" && (len(names) == 0 || slices.Contains(names, logLevelSetting)) {
+		reports = append(reports, describeLogLevel(ctx, client, target.name)...)
+	}
+	slices.SortFunc(reports, func(a, b configReport) int { return strings.Compare(a.Name, b.Name) })
+	return reports, err
+}
+
+func describeResource(ctx context.Context, client *kgo.Client, target configTarget, names []string) ([]configReport, error) {
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	request.IncludeSynonyms, request.IncludeDocumentation = true, true
 	resource := kmsg.NewDescribeConfigsRequestResource()
@@ -191,7 +206,6 @@ func (app *application) describe(ctx context.Context, target configTarget, names
 		}
 		reports = append(reports, report)
 	}
-	slices.SortFunc(reports, func(a, b configReport) int { return strings.Compare(a.Name, b.Name) })
 	return reports, nil
 }
 
@@ -234,7 +248,10 @@ func newConfigList(app *application) *cobra.Command {
 			return err
 		}
 		if !all {
-			reports = slices.DeleteFunc(reports, func(r configReport) bool { return r.Source == strings.ToLower(kmsg.ConfigSourceDefaultConfig.String()) })
+			reports = slices.DeleteFunc(reports, func(r configReport) bool {
+				isDefaultLevel := r.Name == logLevelSetting && textOf(r.Value) == "info"
+				return isDefaultLevel || r.Source == strings.ToLower(kmsg.ConfigSourceDefaultConfig.String())
+			})
 		}
 		return app.print(reports, func() {
 			if len(reports) == 0 {
@@ -315,8 +332,8 @@ type configFlags struct {
 }
 
 func (f *configFlags) register(flags *pflag.FlagSet) {
-	flags.StringArrayVar(&f.set, "set", nil, "set a configuration, as `name=value`; may be repeated")
-	flags.StringArrayVar(&f.unset, "unset", nil, "reset the configuration `name` to its default; may be repeated")
+	flags.StringArrayVarP(&f.set, "set", "s", nil, "set a configuration, as `name=value`; may be repeated")
+	flags.StringArrayVarP(&f.unset, "unset", "d", nil, "reset the configuration `name` to its default; may be repeated")
 	flags.StringArrayVar(&f.add, "append", nil, "add items to a list, as `name=item,item`; may be repeated")
 	flags.StringArrayVar(&f.subtract, "subtract", nil, "remove items from a list, as `name=item,item`; may be repeated")
 }
@@ -413,6 +430,9 @@ func checkUnsetAmong(names []string, target configTarget, changes []kadm.AlterCo
 
 // configChangeText writes a change for people: name=value, name+=items, name-=items, -name.
 func configChangeText(change kadm.AlterConfig) string {
+	if security.IsSecret(change.Name) {
+		change.Value = new("(secret)")
+	}
 	switch change.Op {
 	case kadm.DeleteConfig:
 		return "-" + change.Name
@@ -440,10 +460,12 @@ func newConfigSet(app *application) *cobra.Command {
 		Use:   "set topic|broker|group NAME [CONFIG=VALUE...]",
 		Short: "Set configuration values (persistent, no restart needed)",
 		Long: `Set configuration values atomically. They apply immediately, are stored in the
-cluster metadata, and override the broker's flags, environment and file.`,
+cluster metadata, and override the broker's flags, environment and file.
+A broker's log-level is the exception: it lasts until that broker restarts.`,
 		Example: `  ringlog config set topic orders retention.ms=86400000 segment.ms=3600000
   ringlog config set topic orders --unset retention.ms
-  ringlog config set broker all log.retention.ms=604800000 --dry-run`,
+  ringlog config set broker all log.retention.ms=604800000 --dry-run
+  ringlog config set broker 1 log-level=debug`,
 		Args: targetFirst(func(_ *cobra.Command, arguments []string) error {
 			if names := []string{"topic|broker|group", "NAME"}; len(arguments) < len(names) {
 				return fmt.Errorf("%s is missing", strings.Join(names[len(arguments):], " "))
@@ -484,7 +506,13 @@ func (app *application) setConfigs(ctx context.Context, target configTarget, alt
 
 func (app *application) alterConfigs(ctx context.Context, target configTarget, alterations []kadm.AlterConfig, dryRun bool) (outcome configOutcome, err error) {
 	err = app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) (err error) {
-		if target.outsideKadm() {
+		alter := alterTarget
+		if changesLogLevel(target, alterations) {
+			alter = alterLogLevel
+			if len(alterations) > 1 {
+				err = usageErrorf("%s is not stored with other settings: change it in a command of its own", logLevelSetting)
+			}
+		} else if target.outsideKadm() {
 			err = checkUnsetAmong(app.groupConfigNames(ctx, target), target, alterations)
 		} else {
 			err = checkUnset(ctx, admin, target, alterations)
@@ -493,7 +521,7 @@ func (app *application) alterConfigs(ctx context.Context, target configTarget, a
 			return err
 		}
 		notice := configHoldNotice(ctx, client, target, alterations)
-		altered, err := alterTarget(ctx, client, admin, target, alterations, dryRun)
+		altered, err := alter(ctx, client, admin, target, alterations, dryRun)
 		if err != nil {
 			return target.unanswered(ctx, admin, fmt.Errorf("altering %s: %w", target, err))
 		}

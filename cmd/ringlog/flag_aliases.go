@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// flagAliases lists the former names of flags, which stay valid in the commands that had them.
+// flagAliases lists the former names of flags, which stay valid in the commands that had them, and some names from rpk.
 var flagAliases = []struct {
 	name, alias, shorthand string
 	commands               []string
@@ -18,12 +18,13 @@ var flagAliases = []struct {
 	{"depth", "in-flight", "", []string{"perf commit"}},
 	{"file-bytes", "space-bytes", "", []string{"perf commit"}},
 	{"from", "from-offset", "", []string{"perf consume"}},
+	{"from", "offset", "o", []string{"consume"}},
 	{"give-up-after", "max-duration", "", []string{"topic accept-gap"}},
 	{"limit", "top", "", []string{"topic hot"}},
 	{"nodes", "broker-count", "", []string{"plan"}},
 	{"remote-credentials", "credentials", "", []string{"tier export"}},
 	{"remote-url", "url", "", []string{"tier export"}},
-	{"replication-factor", "replicas", "", []string{"perf beside", "perf produce", "perf run", "perf scale", "plan"}},
+	{"replication-factor", "replicas", "", []string{"perf beside", "perf produce", "perf run", "perf scale", "plan", "topic create"}},
 	{"set", "config", "c", []string{"topic create"}},
 	{"until", "to", "", []string{"dump"}},
 }

@@ -67,7 +67,7 @@ func newGroupList(app *application) *cobra.Command {
 	}
 	app.clientFlags(command)
 	flags := command.Flags()
-	flags.StringSliceVar(&states, "state", nil, "only groups in these `states`: "+strings.Join(groupStates, ", "))
+	flags.StringSliceVarP(&states, "state", "s", nil, "only groups in these `states`: "+strings.Join(groupStates, ", "))
 	flags.StringSliceVar(&types, "type", nil, "only groups of these `types`: "+strings.Join(groupTypes, ", "))
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
 		return app.withAdmin(ctx, func(admin *kadm.Client) error {

@@ -98,7 +98,7 @@ applies to each 500, and progress is shown on standard error.`,
 	app.clientFlags(command)
 	flags := command.Flags()
 	flags.Int32VarP(&partitions, "partitions", "p", -1, "`number` of partitions; -1 is the broker's default")
-	flags.Int16Var(&replication, "replication-factor", -1, "`number` of replicas of each partition; -1 is the broker's default")
+	flags.Int16VarP(&replication, "replication-factor", "r", -1, "`number` of replicas of each partition; -1 is the broker's default")
 	flags.StringArrayVar(&configs, "set", nil, "topic configuration as `name=value`; may be repeated")
 	flags.BoolVar(&ifNotExists, "if-not-exists", false, "succeed if a topic already exists, even with other settings")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) error {
@@ -282,7 +282,7 @@ func newTopicList(app *application) *cobra.Command {
 		Args:       exactly(),
 	}
 	app.clientFlags(command)
-	command.Flags().BoolVar(&internal, "internal", false, "include internal topics")
+	command.Flags().BoolVarP(&internal, "internal", "i", false, "include internal topics")
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
 		return app.withAdmin(ctx, func(admin *kadm.Client) error {
 			topics, err := admin.ListTopicsWithInternal(ctx)

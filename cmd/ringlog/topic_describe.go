@@ -68,7 +68,7 @@ ringlog.retention.strict=true.`,
 		Args: cobra.ArbitraryArgs,
 	}
 	app.clientFlags(command)
-	command.Flags().BoolVar(&allConfigs, "all-configs", false, "show defaults too")
+	command.Flags().BoolVarP(&allConfigs, "all-configs", "a", false, "show defaults too")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) error {
 		return app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) error {
 			if len(topics) == 0 {

@@ -47,7 +47,7 @@ func newTopicTrim(app *application) *cobra.Command {
 	}
 	app.clientFlags(command)
 	flags := command.Flags()
-	flags.StringVar(&f.to, "to", "", "`position` of the first record to keep (required)")
+	flags.StringVarP(&f.to, "to", "o", "", "`position` of the first record to keep (required)")
 	flags.Int32SliceVarP(&f.partitions, "partition", "p", nil, "`number` of a partition to trim, all without it; may be repeated")
 	flags.BoolVar(&f.dryRun, "dry-run", false, "show the result without deleting anything")
 	flags.BoolVarP(&f.yes, "yes", "y", false, "do not ask for confirmation")

@@ -94,7 +94,7 @@ func TestListConfigResources(t *testing.T) {
 		code    int16
 	}{
 		{0, nil, "", 0},
-		{1, nil, "a/2 b/2 1/4", 0},
+		{1, nil, "a/2 b/2 1/4 1/8", 0},
 		{1, []int8{4, 4, 16}, "1/4", 0},
 		{1, []int8{2, 99}, "", 35},
 	} {

@@ -58,7 +58,9 @@ type alteration struct {
 type alteredResource struct {
 	key    resourceKey
 	change meta.ConfigAlteration
-	err    error
+	// keyStores is the part that this node stores itself, or nil.
+	keyStores *meta.ConfigAlteration
+	err       error
 }
 
 func newAlteration(c *call) *alteration {
@@ -73,6 +75,7 @@ func (a *alteration) add(key resourceKey, replace bool, changes []askedChange) {
 		resource.err = a.resolve(key, &resource.change)
 	}
 	resource.change.Replace = replace
+	resource.keyStores = a.call.session.protocol.takeKeyStoreChanges(&resource.change)
 	a.resources = append(a.resources, resource)
 }
 
@@ -137,7 +140,7 @@ func (a *alteration) resolve(key resourceKey, change *meta.ConfigAlteration) err
 		}
 		change.Broker = int32(id)
 		return nil
-	case kmsg.ConfigResourceTypeClientMetrics:
+	case kmsg.ConfigResourceTypeClientMetrics, kmsg.ConfigResourceTypeBrokerLogger:
 		return nil
 	case kmsg.ConfigResourceTypeGroupConfig:
 		if a.call.session.protocol.controllerEndpoint {
@@ -166,8 +169,16 @@ func (a *alteration) run(ctx context.Context, validateOnly bool) []error {
 		case resource.key.kind == kmsg.ConfigResourceTypeClientMetrics:
 			command := meta.AlterMetricsSubscription{Name: resource.key.name, Replace: resource.change.Replace, Changes: resource.change.Changes}
 			answers[i] = a.broker.AlterMetricsSubscription(ctx, command, validateOnly)
+		case resource.key.kind == kmsg.ConfigResourceTypeBrokerLogger:
+			answers[i] = a.call.alterLoggers(resource.key.name, &resource.change, validateOnly)
+		case resource.keyStores != nil && len(resource.change.Changes) == 0 && !resource.change.Replace: // needs no quorum
+			answers[i] = a.call.alterKeyStores(resource.keyStores, validateOnly)
 		default:
-			if answers[i] = a.call.authorizeCopies(ctx, &resource.change); answers[i] == nil {
+			answers[i] = a.call.authorizeCopies(ctx, &resource.change)
+			if answers[i] == nil && resource.keyStores != nil {
+				answers[i] = a.call.alterKeyStores(resource.keyStores, true) // applied once the quorum has taken the rest
+			}
+			if answers[i] == nil {
 				changes, at = append(changes, resource.change), append(at, i)
 			}
 		}
@@ -179,6 +190,9 @@ func (a *alteration) run(ctx context.Context, validateOnly bool) []error {
 		}
 		if answers[i] == nil && !validateOnly && changes[n].Scope == meta.ConfigOfBroker {
 			a.call.access().AuditBrokerConfig(changes[n])
+			if keyStores := a.resources[i].keyStores; keyStores != nil {
+				answers[i] = a.call.alterKeyStores(keyStores, false)
+			}
 		}
 	}
 	return answers

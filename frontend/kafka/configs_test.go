@@ -158,7 +158,7 @@ func TestAlterConfigsRefusesWithKafkasCodes(t *testing.T) {
 		{"no number", ofBroker, "one", nil, 42, "node id must be an integer"},
 		{"read-only", ofBroker, "1", []change{{"num.partitions", opSet, "5"}}, 42, "cannot be updated dynamically"},
 		{"broker, wrong value", ofBroker, "", []change{{"log.segment.bytes", opSet, "5"}}, 42, "at least 1048576"},
-		{"loggers", kmsg.ConfigResourceTypeBrokerLogger, "1", nil, 42, "not supported"},
+		{"loggers of another node", kmsg.ConfigResourceTypeBrokerLogger, "7", nil, 42, "unexpected broker id"},
 	} {
 		if code, text := s.alter(c.kind, c.name, c.changes...); code != c.code || !strings.Contains(text, c.message) {
 			t.Errorf("%s: code %d, %q; want %d, %q", c.what, code, text, c.code, c.message)

@@ -6,7 +6,7 @@ package kafka
 //	3    types and documentation (KIP-569)
 //	4    flexible
 //
-// Topics, groups (KIP-848), subscriptions (KIP-714) and this broker are described; a broker's name is its node id. The
+// Topics, groups (KIP-848), subscriptions (KIP-714), this broker and its logger are described; a broker's name is its node id. The
 // empty name has what is set dynamically on all brokers. Values are
 // never null but where there is none; secrets always are.
 
@@ -89,7 +89,11 @@ func (c *call) describeResource(asked *kmsg.DescribeConfigsRequestResource) ([]m
 				values = append(values, b.Defaults().DescribeBroker(key))
 			}
 		}
-		values = append(values, slices.DeleteFunc(b.Defaults().DescribeInert(), func(v meta.ConfigValue) bool { return !wanted(v.Key.Name) })...)
+		whileSet := append(b.Defaults().DescribeInert(), c.session.protocol.keyStores.Describe()...)
+		values = append(values, slices.DeleteFunc(whileSet, func(v meta.ConfigValue) bool { return !wanted(v.Key.Name) })...)
+	case kmsg.ConfigResourceTypeBrokerLogger:
+		loggers, err := c.session.protocol.describeLoggers(asked.ResourceName)
+		return slices.DeleteFunc(loggers, func(v meta.ConfigValue) bool { return !wanted(v.Key.Name) }), err
 	case kmsg.ConfigResourceTypeClientMetrics:
 		if asked.ResourceName == "" {
 			return nil, fmt.Errorf("%w: subscription name must not be empty", errInvalidRequest)
@@ -149,6 +153,8 @@ func configSource(source meta.ConfigSource) kmsg.ConfigSource {
 		return kmsg.ConfigSourceGroupConfig
 	case meta.ConfigSourceSubscription:
 		return kmsg.ConfigSourceClientMetricsConfig
+	case meta.ConfigSourceLogger:
+		return kmsg.ConfigSourceDynamicBrokerLoggerConfig
 	case meta.ConfigSourceBrokerDynamic:
 		return kmsg.ConfigSourceDynamicBrokerConfig
 	case meta.ConfigSourceEveryBroker:

@@ -5,8 +5,8 @@ package kafka
 //	0    client metrics resources (KIP-1000)
 //	1    resources of any type (KIP-1142)
 //
-// Listed are topics, brokers, subscriptions, and the groups on which something is set. Loggers have no
-// configurations here; a type that Kafka does not list either is UNSUPPORTED_VERSION, as there.
+// Listed are topics, brokers, their loggers, subscriptions, and the groups on which something is set.
+// A type that Kafka does not list either is UNSUPPORTED_VERSION, as there.
 
 import (
 	"context"
@@ -23,7 +23,8 @@ func listConfigResources(ctx context.Context, c *call, asked *kmsg.ListConfigRes
 	case asked.Version == 0:
 		wanted = []int8{int8(kmsg.ConfigResourceTypeClientMetrics)}
 	case len(wanted) == 0:
-		wanted = []int8{int8(kmsg.ConfigResourceTypeTopic), int8(kmsg.ConfigResourceTypeBroker), int8(kmsg.ConfigResourceTypeGroupConfig), int8(kmsg.ConfigResourceTypeClientMetrics)}
+		wanted = []int8{int8(kmsg.ConfigResourceTypeTopic), int8(kmsg.ConfigResourceTypeBroker), int8(kmsg.ConfigResourceTypeBrokerLogger),
+			int8(kmsg.ConfigResourceTypeGroupConfig), int8(kmsg.ConfigResourceTypeClientMetrics)}
 	}
 	add := func(kind kmsg.ConfigResourceType, name string) {
 		resource := kmsg.NewListConfigResourcesResponseConfigResource()
@@ -42,7 +43,7 @@ func listConfigResources(ctx context.Context, c *call, asked *kmsg.ListConfigRes
 			for topic := range image.Topics() {
 				add(kind, topic.Name)
 			}
-		case kmsg.ConfigResourceTypeBroker:
+		case kmsg.ConfigResourceTypeBroker, kmsg.ConfigResourceTypeBrokerLogger:
 			for _, b := range image.Brokers() {
 				add(kind, strconv.Itoa(int(b.ID)))
 			}
@@ -54,7 +55,6 @@ func listConfigResources(ctx context.Context, c *call, asked *kmsg.ListConfigRes
 			for _, s := range image.MetricsSubscriptions() {
 				add(kind, s.Name)
 			}
-		case kmsg.ConfigResourceTypeBrokerLogger:
 		default:
 			answer.ConfigResources = nil
 			answer.ErrorCode = c.failed(fmt.Errorf("%w: resource type %d", errUnsupportedVersion, kind))

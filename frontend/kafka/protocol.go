@@ -10,6 +10,7 @@ import (
 	"ringlog/broker"
 	"ringlog/frontend"
 	"ringlog/internal/admission"
+	"ringlog/internal/base/logqueue"
 	"ringlog/internal/base/ratelog"
 	"ringlog/internal/base/stages"
 	"ringlog/internal/base/stripe"
@@ -63,6 +64,8 @@ type Options struct {
 	Health json.Marshaler
 	// ResumeExpiry serves `ringlog cluster expiry resume`. It may be nil.
 	ResumeExpiry ExpiryResumer
+	// KeyStores serves the key store settings of this node's listeners. It may be nil.
+	KeyStores *security.KeyStores
 	// Logger gets rate-limited warnings about refused requests and caught
 	// panics. The default discards them.
 	Logger *slog.Logger
@@ -91,6 +94,9 @@ type Protocol struct {
 	health             json.Marshaler
 	log                *ratelog.Logger
 	clockLogger        *ratelog.Logger
+	logLevel           *logqueue.Level // nil if the level cannot change
+	unleveledLogger    *slog.Logger
+	keyStores          *security.KeyStores
 	metrics            Metrics
 	sessions           *fetchSessions
 	shares             *shareSessions
@@ -135,6 +141,9 @@ func New(o Options) *Protocol {
 		health:             o.Health,
 		log:                ratelog.New(o.Logger, ratelog.Interval),
 		clockLogger:        ratelog.New(o.Logger, clockLogInterval),
+		logLevel:           logqueue.LevelOf(o.Logger),
+		unleveledLogger:    logqueue.WithoutLevel(o.Logger),
+		keyStores:          o.KeyStores,
 		sessions:           new(newFetchSessions(max(o.FetchSessionsMax, 0))),
 		memory:             admission.New(o.RequestMemoryBytes),
 	}

@@ -159,10 +159,18 @@ func (s *Session) AuditBrokerConfig(a meta.ConfigAlteration) {
 	}
 	for _, c := range a.Changes {
 		detail := fmt.Sprintf("configure %s: %s %s", target, c.Op, c.Name)
-		if key, known := meta.AcceptedBrokerConfigKey(c.Name); known && !key.Sensitive && c.Op != meta.ConfigDelete {
+		key, known := meta.AcceptedBrokerConfigKey(c.Name)
+		isPublic := known && !key.Sensitive || IsRenewalSetting(c.Name) && !IsSecret(c.Name)
+		if isPublic && c.Op != meta.ConfigDelete {
 			detail += "=" + c.Value
 		}
 		s.audit(eventChanged, detail)
 	}
+	s.auditQueue().Flush(auditWait)
+}
+
+// AuditLogLevel records a change of a node's log level. It may block.
+func (s *Session) AuditLogLevel(node int32, level slog.Level) {
+	s.audit(eventChanged, fmt.Sprintf("set the log level of node %d to %s", node, level))
 	s.auditQueue().Flush(auditWait)
 }

@@ -51,7 +51,7 @@ func (s Settings) NewListener(a *Authority, log *slog.Logger, protocol string, n
 		}
 		l.clientAuth = clientAuthModes[mode]
 		loader := &tlsLoader{scope: in, clientAuth: l.clientAuth, log: log}
-		files := &TLSFiles{port: l.name, log: log, inspect: inspectServer, load: loader.load}
+		files := &TLSFiles{port: l.name, log: log, settings: in, inspect: inspectServer, load: loader.load}
 		l.TLS, err = files.Config(), files.open(a)
 	}
 	return l, err

@@ -44,8 +44,8 @@ func (s Settings) PeerTLS(a *Authority, log *slog.Logger, host string, names ...
 	}
 	loader := &tlsLoader{scope: scope{s, names}, clientAuth: tls.RequireAndVerifyClientCert, log: log}
 	files := peerFiles(loader, host)
-	files.load = func() (*tls.Config, error) {
-		config, err := loader.load()
+	files.load = func(overrides KeyStoreOverrides) (*tls.Config, error) {
+		config, err := loader.load(overrides)
 		if err != nil {
 			return nil, err
 		}
@@ -74,7 +74,7 @@ func (s Settings) PeerEncryption(a *Authority, log *slog.Logger, host string, na
 }
 
 func peerFiles(loader *tlsLoader, host string) *TLSFiles {
-	files := &TLSFiles{port: loader.names[0], log: loader.log, anyHost: loader.clearable(hostCheck) == "", load: loader.load}
+	files := &TLSFiles{port: loader.names[0], log: loader.log, settings: loader.scope, anyHost: loader.clearable(hostCheck) == "", load: loader.load}
 	if files.anyHost {
 		host = ""
 	}

@@ -22,27 +22,38 @@ const (
 
 // TLSFiles is the certificate, key and trust store of one port. It adopts replaced files unless they are invalid.
 type TLSFiles struct {
-	port    string
-	log     *slog.Logger
-	load    func() (*tls.Config, error)
-	inspect func(*tls.Config, time.Time) defects
-	anyHost bool // dialers do not check host names
+	port     string
+	log      *slog.Logger
+	settings scope
+	load     func(KeyStoreOverrides) (*tls.Config, error)
+	inspect  func(*tls.Config, time.Time) defects
+	anyHost  bool // dialers do not check host names
 
 	current   atomic.Pointer[tls.Config]
 	rejection atomic.Pointer[error]
 
 	mu             sync.Mutex // held during a reload
 	loaded, logged time.Time
+	overrides      KeyStoreOverrides
 }
 
-// open loads the files for the first time and registers them with the authority.
+// open loads the files for the first time and registers them with the authority. If a dynamic key store is unusable, the
+// port starts with the node's own, so that an operator can reach it. Reloads go on trying and reporting the dynamic one.
 func (f *TLSFiles) open(a *Authority) error {
-	config, err := f.load()
+	f.overrides = a.KeyStores.Overrides
+	config, err := f.load(f.overrides)
+	if err != nil && f.keyStore(f.overrides) != f.keyStore(nil) {
+		rejection := err
+		f.rejection.Store(&rejection)
+		if config, err = f.load(nil); err != nil {
+			err = fmt.Errorf("neither key store is usable: the dynamic one: %w; that of the file or flags: %w", rejection, err)
+		}
+	}
 	if err != nil {
 		return err
 	}
 	f.current.Store(config)
-	a.tlsFiles = append(a.tlsFiles, f)
+	a.KeyStores.ports = append(a.KeyStores.ports, f)
 	return nil
 }
 
@@ -75,9 +86,8 @@ func (f *TLSFiles) reload(now time.Time) {
 	}
 	f.loaded = now
 	current := f.current.Load()
-	next, err := f.load()
-	changed := err == nil && !sameFiles(next, current)
-	if changed {
+	next, err := f.load(f.overrides)
+	if err == nil && !sameFiles(next, current) {
 		err = f.inspect(next, now).beyond(f.inspect(current, now))
 	}
 	if err != nil {
@@ -87,7 +97,13 @@ func (f *TLSFiles) reload(now time.Time) {
 		}
 		return
 	}
-	f.current.Store(next)
+	f.adopt(next, now)
+}
+
+// adopt serves files that have passed the checks. REQUIRES: f.mu is held.
+func (f *TLSFiles) adopt(next *tls.Config, now time.Time) {
+	current := f.current.Swap(next)
+	changed := !sameFiles(next, current)
 	if rejected := f.rejection.Swap(nil) != nil; changed || rejected {
 		f.log.Info("TLS files reloaded", "listener", f.port, "expires", next.Certificates[0].Leaf.NotAfter)
 	}
@@ -106,14 +122,14 @@ func withTrustOf(config, other *tls.Config) *tls.Config {
 
 // ReloadTLS checks the files of every port. Call it periodically: brokers keep their connections, so a handshake may be months away.
 func (a *Authority) ReloadTLS() {
-	for _, f := range a.tlsFiles {
+	for _, f := range a.KeyStores.ports {
 		f.reload(time.Now())
 	}
 }
 
 // RejectedTLS names the ports whose files on disk are invalid, and which use earlier ones.
 func (a *Authority) RejectedTLS() (ports []string) {
-	for _, f := range a.tlsFiles {
+	for _, f := range a.KeyStores.ports {
 		if f.rejection.Load() != nil {
 			ports = append(ports, f.port)
 		}

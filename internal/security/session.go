@@ -46,6 +46,8 @@ type Authority struct {
 	Kerberos kerberos.Environment
 	// Replays is nil unless a listener has GSSAPI.
 	Replays *kerberos.ReplayCache
+	// KeyStores has the TLS files of all ports.
+	KeyStores KeyStores
 
 	enforcing, allowByDefault bool
 	mapsSubjects              bool // a port has a RULE in ssl.principal.mapping.rules
@@ -54,7 +56,6 @@ type Authority struct {
 	buckets                   buckets
 	issuer                    tokenIssuer
 	hashes                    hashCache
-	tlsFiles                  []*TLSFiles // fixed once the ports are configured
 }
 
 // Metrics count rejections and throttling on all listeners.

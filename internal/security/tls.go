@@ -23,9 +23,9 @@ type tlsLoader struct {
 	warned     bool
 }
 
-func (s *tlsLoader) load() (*tls.Config, error) {
+func (s *tlsLoader) load(overrides KeyStoreOverrides) (*tls.Config, error) {
 	verifiesClients := s.clientAuth != tls.NoClientCert
-	config, err := s.loadStores(&s.stores, verifiesClients || s.dials)
+	config, err := s.with(overrides).loadStores(&s.stores, verifiesClients || s.dials)
 	switch {
 	case err != nil:
 		return nil, err

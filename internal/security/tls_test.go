@@ -98,7 +98,7 @@ func TestRenewalOfAStoreAndItsPasswordFile(t *testing.T) {
 	settings := Settings{keystoreFilename: r.path("store"), keystoreCredentials: r.path("password"), truststoreFilename: store("trust.jks"), clientAuth: "required"}
 	_, err := settings.NewListener(&r.authority, slog.New(slog.NewTextHandler(&r.output, nil)), "SSL", "TEST")
 	r.check(err)
-	r.TLSFiles = r.authority.tlsFiles[0]
+	r.TLSFiles = r.authority.KeyStores.ports[0]
 	install("latin1.jks", "secret")
 	r.expect(pemstore.KeystorePassword)
 	r.check(os.Remove(r.path("password")))

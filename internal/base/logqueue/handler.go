@@ -20,8 +20,10 @@ func (w writer) Write(text []byte) (int, error) {
 func (q *Queue) ErrorWriter() io.Writer { return writer{q, classError} }
 
 // Logger returns a logger that never blocks.
-func (q *Queue) Logger() *slog.Logger {
-	return slog.New(&handler{q, q.format(writer{q, classOrdinary}), q.format(q.ErrorWriter())})
+func (q *Queue) Logger() *slog.Logger { return q.logger(nil) }
+
+func (q *Queue) logger(level *Level) *slog.Logger {
+	return slog.New(&handler{q, level, q.format(writer{q, classOrdinary}), q.format(q.ErrorWriter())})
 }
 
 // KeptLogger is Logger for lines that are never displaced. The caller bounds them: it calls Flush after logging, and
@@ -39,11 +41,12 @@ func Of(log *slog.Logger) *Queue {
 // handler sorts records into classes by level.
 type handler struct {
 	queue            *Queue
+	level            *Level // may be nil
 	ordinary, errors slog.Handler
 }
 
 func (h *handler) Enabled(ctx context.Context, level slog.Level) bool {
-	return h.ordinary.Enabled(ctx, level)
+	return (h.level == nil || level >= h.level.Level()) && h.ordinary.Enabled(ctx, level)
 }
 
 func (h *handler) Handle(ctx context.Context, record slog.Record) error {
@@ -54,9 +57,9 @@ func (h *handler) Handle(ctx context.Context, record slog.Record) error {
 }
 
 func (h *handler) WithAttrs(attributes []slog.Attr) slog.Handler {
-	return &handler{h.queue, h.ordinary.WithAttrs(attributes), h.errors.WithAttrs(attributes)}
+	return &handler{h.queue, h.level, h.ordinary.WithAttrs(attributes), h.errors.WithAttrs(attributes)}
 }
 
 func (h *handler) WithGroup(name string) slog.Handler {
-	return &handler{h.queue, h.ordinary.WithGroup(name), h.errors.WithGroup(name)}
+	return &handler{h.queue, h.level, h.ordinary.WithGroup(name), h.errors.WithGroup(name)}
 }

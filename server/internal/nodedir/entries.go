@@ -24,6 +24,7 @@ const (
 	Label      = "ringlog.disk"       // which disk of which node this is, if the node has several directories
 	Medium     = "ringlog.medium"     // the directory's physical identity, which tells it from a copy
 	Security   = "ringlog.security"   // the security that the node must keep
+	KeyStores  = "ringlog.keystores"  // key store settings that were changed while the node ran
 	Expiry     = "ringlog.expiry"     // the last trusted time, for retention
 	Logs       = "logs"               // the storage engine's directory
 )
@@ -133,6 +134,8 @@ var entries = []entry{
 	{Medium, everywhere, byNode, staysOnDisk, isNoData},
 	{Security, everywhere, byNode, staysOnDisk, isNoData},
 	{Security + Unfinished, everywhere, byNode, stays, isNoData},
+	{KeyStores, inMetadata, byNode, moves, isNoData},
+	{KeyStores + Unfinished, inMetadata, byNode, deleted, isNoData},
 	{Expiry, inMetadata, byNode, moves, isNoData},
 	{Expiry + Unfinished, inMetadata, byNode, stays, isNoData},
 	{Logs, onDisks, byNode, stays, isData},

@@ -37,7 +37,7 @@ func TestRulesOfEachEntry(t *testing.T) {
 	for want, names := range map[string]string{
 		"ignored": "ringlog.lock ringlog.properties.new ringlog.replace ringlog.expiry.new ringlog.moved ringlog.moved.new ringlog.security.new " +
 			"ringlog.before-move ringlog.incoming-1 .gitkeep .gitignore .keep .DS_Store",
-		"ignored, moves":           "ringlog.expiry kerberos.replay kerberos.replay.state",
+		"ignored, moves":           "ringlog.expiry ringlog.keystores kerberos.replay kerberos.replay.state",
 		"ignored, stays on a disk": "ringlog.medium ringlog.security",
 		"data":                     "ringlog.properties ringlog.disk ringlog.accept ringlog.outdated-1 logs ringlog.properties.damaged-1 doubted-logs.new ringlog.history.new notes.txt",
 		"data, not on a disk":      "ringlog.disk.new ringlog.incoming ringlog.rejected ringlog.accepted",
