@@ -16,6 +16,8 @@
 // A context bounds how long a call waits. Except for an append, a change that has begun completes, so a context's error
 // means that nothing has changed.
 //
+// The package needs a 64-bit Unix system, and is tested on Linux.
+//
 // # Crashes
 //
 // An append that has returned its offset survives a crash or a power cut. One that was in progress is afterwards there

@@ -29,7 +29,7 @@ const (
 )
 
 // Open opens the store in dir and recovers its logs. It creates the directory and the store if necessary, and ignores
-// unrelated files there. The context applies only to this call.
+// unrelated files there and in its subdirectory "logs". The context applies only to this call.
 //
 // It returns [ErrLocked] if another Store, in any process, has the directory open, or if it is a broker's. It returns
 // [ErrCorrupt] if the list of logs is lost or damaged. A single damaged log does not fail it: see [Store.OpenLog].
