@@ -29,6 +29,32 @@ type busyOracle struct {
 	configuredAt, interruptedAt int64
 	heldMillis                  int64 // the longest transaction
 	bytesMax                    int64 // the largest size of the log
+	progress                    busyProgress
+}
+
+// busyProgress is the state at the last completed pass or interruption.
+type busyProgress struct {
+	cleans, interruptedAt int64
+	disk                  int
+	readBytes             int64
+	blockBytesMax         int64 // the largest size of the log since then, in whole blocks
+}
+
+// checkProgress checks that deletions and rolls make no pass start again. A pass reads the log twice, and a part of it
+// once more if retention overtakes it.
+func (b *busyLog) checkProgress() {
+	m, p := b.stepper.Metrics(), &b.progress
+	if m.Cleans != p.cleans || b.interruptedAt != p.interruptedAt || b.log.Disk() != p.disk {
+		*p = busyProgress{cleans: m.Cleans, interruptedAt: b.interruptedAt, disk: b.log.Disk(), readBytes: m.CleanReadBytes}
+	}
+	var size int64
+	for _, s := range b.segments() {
+		size += (s.Bytes + busySegmentBytes - 1) / busySegmentBytes * busySegmentBytes
+	}
+	p.blockBytesMax = max(p.blockBytesMax, size)
+	if read := m.CleanReadBytes - p.readBytes; read > 3*p.blockBytesMax {
+		b.Fatalf("after %v: compaction has read %d bytes of a log of %d, and completed no pass", b.now, read, p.blockBytesMax)
+	}
 }
 
 // check reads the log and compares it with the oracle.

@@ -23,8 +23,8 @@ const (
 	busyCheckMillis     = 1000 // log.retention.check.interval.ms
 	busyBackoffMillis   = 500  // log.cleaner.backoff.ms
 	busyTombstoneMillis = 3000
-	busySegmentBytes    = 4 << 10
-	busyCleanRate       = 100 << 10 // bytes per second and disk
+	busySegmentBytes    = 4 << 10  // one block
+	busyCleanRate       = 40 << 10 // bytes per second and disk
 	busyProducer        = 7
 )
 
@@ -56,10 +56,13 @@ func TestCompactionOutrunsRetention(t *testing.T) {
 	config := busyConfig()
 	config.Delete, config.RetentionBytes = true, 160<<10
 	b.configure(config)
-	b.run(450)
-	config.Compact = true
+	b.run(600)
+	if b.start == 0 {
+		t.Fatal("the log is not at its limit")
+	}
+	config.Compact, config.SegmentBytes = true, 64<<10 // all that stays fits into one group
 	b.configure(config)
-	b.run(100)
+	b.run(200)
 	if m, stored := b.stepper.Metrics(), b.log.Usage().StoredBytes; m.Cleans == 0 || stored > config.RetentionBytes/2 {
 		t.Errorf("%d passes left %d bytes", m.Cleans, stored)
 	}
@@ -185,6 +188,7 @@ func (b *busyLog) run(ticks int) {
 		}
 		if b.tick(); i%10 == 0 {
 			b.check()
+			b.checkProgress()
 		}
 	}
 }
