@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"testing"
+	"time"
 
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
@@ -136,4 +137,25 @@ func TestTruncationOfAPlainLogReadsLittle(t *testing.T) {
 		}
 		r.expect(all[:offset/2], r.readAll(0))
 	}
+}
+
+func TestRewriteAfterAResetTakesAnotherFile(t *testing.T) {
+	r, d := plainRig(t, 16<<20)
+	r.config.FreeTrimmed, r.config.Delete = true, true
+	if err := errors.Join(r.step.Configure(t.Context(), r.id, r.config), r.step.ResetPlain(t.Context(), r.id, 0)); err != nil {
+		t.Fatal(err)
+	}
+	all, name := r.fill(40, 100_000), r.log.active.name
+	if err := r.step.AdvanceStart(t.Context(), r.id, 78); err != nil {
+		t.Fatal(err)
+	}
+	for range 10 {
+		r.log.startRetention()
+		r.pass(time.Minute)
+	}
+	if f := r.log.segments[0]; f.name == name || f.Bytes > 1<<20 {
+		t.Errorf("the first segment is %s, with %d bytes", f.name, f.Bytes)
+	}
+	r.again(d, 1)
+	r.expect(all[39:], r.readAll(78))
 }

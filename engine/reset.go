@@ -123,8 +123,9 @@ func (l *Log) commitReset(j *job, to Reset, f *segmentFile) error {
 // the next pass number, so that both files exist until a manifest chooses. The caller syncs the directory.
 func (l *Log) createSegment(j *job, base int64) (*segmentFile, error) {
 	var pass uint32
-	if i := slices.IndexFunc(l.segments, func(f *segmentFile) bool { return f.BaseOffset == base }); i >= 0 {
-		pass = l.segments[i].Pass + 1
+	if slices.ContainsFunc(l.segments, func(f *segmentFile) bool { return f.BaseOffset == base }) {
+		l.cleaning.pass++ // so that no later rewrite takes the same name
+		pass = l.cleaning.pass
 	}
 	f := l.newFile(segment.PassName(base, pass, segment.LogSuffix))
 	file, _, err := j.open(f.path(), disk.Create|disk.Truncate)
