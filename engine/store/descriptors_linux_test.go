@@ -53,6 +53,19 @@ func openDescriptors(t *testing.T) map[int]int {
 	return open
 }
 
+// expectNoNewDescriptors polls, because the engine's thread closes its statistics file as it ends, which may be after Close.
+func expectNoNewDescriptors(t *testing.T, before map[int]int) {
+	t.Helper()
+	poll, timeout := time.Tick(time.Millisecond), time.After(time.Minute)
+	for after := openDescriptors(t); len(after) > len(before); after = openDescriptors(t) {
+		select {
+		case <-poll:
+		case <-timeout:
+			t.Fatalf("descriptors before: %v, after: %v", before, after)
+		}
+	}
+}
+
 func TestDescriptorsAreCloseOnExecAndEndWithTheStore(t *testing.T) {
 	for _, portable := range []bool{false, true} {
 		dir := t.TempDir()
@@ -69,15 +82,14 @@ func TestDescriptorsAreCloseOnExecAndEndWithTheStore(t *testing.T) {
 			}
 		}
 		must(t, s.Close())
-		if after := openDescriptors(t); len(after) > len(before) {
-			t.Errorf("descriptors before: %v, after: %v", before, after)
-		}
+		expectNoNewDescriptors(t, before)
 	}
 }
 
 func TestCutsWaitForDescriptorsUntilCanceled(t *testing.T) {
 	_, l := openEvents(t, t.TempDir())
 	appendWords(t, l, "a b c")
+	must(t, l.store.engine.WriteBack(t.Context(), l.id)) // so that nothing else makes them wait
 	restore := leaveDescriptors(t, 0)
 	for _, cut := range []func(context.Context, int64) error{l.Truncate, l.Reset} {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
@@ -144,7 +156,5 @@ func TestOpenWithFewDescriptorsHasAllLogsOrFails(t *testing.T) {
 		}
 		must(t, s.Close())
 	}
-	if after := openDescriptors(t); len(after) > len(before) {
-		t.Errorf("descriptors before: %v, after: %v", before, after)
-	}
+	expectNoNewDescriptors(t, before)
 }
