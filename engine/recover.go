@@ -99,15 +99,6 @@ func (l *Log) recover(j *job, m *segment.Manifest, entries []disk.Entry) error {
 	return nil
 }
 
-// resumeCut finishes the truncation in Log.cut.
-func (r *recovery) resumeCut(j *job) error {
-	if err := r.clearUnproven(j); err != nil {
-		return err
-	}
-	r.hasCheckpoint = false // of an older generation from now on
-	return r.log.finishCut(j)
-}
-
 func (r *recovery) judge() plan.Verdict {
 	return plan.Recovery{
 		Checkpoint: r.hasCheckpoint,
@@ -252,21 +243,6 @@ func (r *recovery) removeStrangers(j *job) error {
 		return l.syncDirectory(j)
 	}
 	return nil
-}
-
-// setAside begins to finish a cut that was under way, if one was, and takes the
-// segments above it out of sight.
-func (r *recovery) setAside() []*segmentFile {
-	l := r.log
-	if r.manifest.State != segment.Cutting {
-		return nil
-	}
-	l.cut = cutting{active: true, recorded: true, offset: r.manifest.Cut}
-	kept := l.segmentAt(l.cut.offset) + 1
-	later := append([]*segmentFile(nil), l.segments[kept:]...)
-	l.segments = l.segments[:kept:kept]
-	l.active = l.segments[kept-1]
-	return later
 }
 
 // scan finds the log's end: it goes through the segments that are not sealed, each from

@@ -169,6 +169,30 @@ func (l *Log) forgetFreed(j *job) error {
 	return nil
 }
 
+// setAside begins to finish a cut that was under way, if one was, and takes the
+// segments above it out of sight.
+func (r *recovery) setAside() []*segmentFile {
+	l := r.log
+	if r.manifest.State != segment.Cutting {
+		return nil
+	}
+	l.cut = cutting{active: true, recorded: true, offset: r.manifest.Cut}
+	kept := l.segmentAt(l.cut.offset) + 1
+	later := append([]*segmentFile(nil), l.segments[kept:]...)
+	l.segments = l.segments[:kept:kept]
+	l.active = l.segments[kept-1]
+	return later
+}
+
+// resumeCut finishes the truncation in Log.cut.
+func (r *recovery) resumeCut(j *job) error {
+	if err := r.clearUnproven(j); err != nil {
+		return err
+	}
+	r.hasCheckpoint = false // of an older generation from now on
+	return r.log.finishCut(j)
+}
+
 // finishCut does what a cut that a crash interrupted has left to do.
 func (l *Log) finishCut(j *job) error {
 	if err := l.metaLock.lock(j); err != nil {

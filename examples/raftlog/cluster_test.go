@@ -35,7 +35,9 @@ func check(err error) {
 }
 
 func await(what string, done func() bool) {
-	for deadline := time.Now().Add(2 * time.Minute); !done(); time.Sleep(5 * time.Millisecond) {
+	poll := time.NewTicker(5 * time.Millisecond)
+	defer poll.Stop()
+	for deadline := time.Now().Add(2 * time.Minute); !done(); <-poll.C {
 		if time.Now().After(deadline) {
 			panic("timed out waiting for " + what)
 		}

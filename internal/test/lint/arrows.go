@@ -51,7 +51,7 @@ var arrows = []arrow{
 	{"replica/...", append([]string{"engine"}, leaves...), "one partition decides from events; who sends them is not its business"},
 	{"raftctl/...", []string{"meta", "buffer", "internal/cluster/raftnode"}, "the control plane stands beside the data path: they meet in a meta.Image only"},
 	{"client/...", []string{"record", "buffer"}, "the client is a library of its own: it shares the batch format and nothing else"},
-	{"examples/...", []string{"client", "extension", "server", "server/servertest"}, "examples use the public API"},
+	{"examples/...", []string{"client", "engine/store", "extension", "server", "server/servertest"}, "examples use the public API"},
 	{"perf/commit/...", []string{"perf", "engine/...", "replica", "record", "buffer"}, "the storage engine is measured with the replica that a broker gives it, and nothing above"},
 	{"perf/...", []string{"internal/bench/pacer", "internal/bench/watchdog", "internal/bench/wiretap", "client", "record", "buffer", "engine/disk/..."}, "a load generator sees what a client and a disk see"},
 	{"doctor/gather/...", []string{"doctor", "engine/disk/...", "engine/segment"}, "facts are gathered from the system and the disk seam; what a configuration or a broker says is handed in"},
