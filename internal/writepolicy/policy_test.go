@@ -185,6 +185,7 @@ func TestBurstCreditDoesNotInflateTheTransferWindow(t *testing.T) {
 	const idle, bytesPerReport = 2 * time.Millisecond, 2 << 20
 	for _, appended := range []int64{0, 1000} {
 		d := disk{}
+		d.times.largeRead = idle
 		for ; d.now < time.Second; d.now += reportInterval {
 			d.shard.sample = sample{idle: idle, appended: appended, classes: [Classes]classSample{Foreground: {cost: bytesPerReport}}}
 			d.shard.transfers.bytes += plan.PieceBytes // no piece has met a queue

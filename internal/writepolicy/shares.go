@@ -64,10 +64,10 @@ func (d *Device) leftForTransfers(now time.Duration) float64 {
 // transferWindowMax bounds the transfer window beside appends by the recent rate. A volume's burst credit hides the queue
 // of a larger window until it runs out, and then every commit waits behind that queue.
 func (d *Device) transferWindowMax() int64 {
-	if !d.Appending {
+	idle := max(d.times.largeRead, d.times.large, d.idle)
+	if fast := d.times.largeRead > 0 && idle <= ceilingIdleMax; !fast || !d.Appending { // on a slow device, the rate would take long to grow
 		return windowMax
 	}
-	idle := max(d.times.largeRead, d.times.large, d.idle)
 	needed := (d.rates.foreground + d.rates.background) * transferTarget(idle, true).Seconds()
 	return min(max(int64(needed*windowHeadroom), transferWindowMin), windowMax)
 }
