@@ -140,6 +140,32 @@ func TestRepairKeepsWhatFollowsAShortenedSegment(t *testing.T) {
 	}
 }
 
+func TestRepairAfterARenameRemovesNothingUnsaved(t *testing.T) {
+	t.Parallel()
+	ctx, parent := t.Context(), t.TempDir()
+	dir, renamed := filepath.Join(parent, "old"), filepath.Join(parent, "new")
+	s, l := openEvents(t, dir)
+	appendWords(t, l, "record0")
+	appendWords(t, l, "record1")
+	must(t, errors.Join(s.Close(), replaceText(l.path(firstSegment), "record1", "rec0rd1")))
+	s, err := Open(ctx, dir, quiet)
+	must(t, err)
+	defer s.Close()
+	must(t, os.Rename(dir, renamed))
+	expectError(t, errorOf(s.Repair(ctx, "events")), fs.ErrNotExist)
+	must(t, s.Close())
+
+	s, err = Open(ctx, renamed, quiet)
+	must(t, err)
+	defer s.Close()
+	if end, err := s.Repair(ctx, "events"); end != 1 || err != nil {
+		t.Fatalf("the log ends at %d: %v", end, err)
+	}
+	if saved := fmt.Sprint(readFiles(t, renamed, "salvage-")); !strings.Contains(saved, "rec0rd1") {
+		t.Errorf("the saved files lack the corrupt record: %.500q", saved)
+	}
+}
+
 func TestRepairLeavesAnIntactLogUnchanged(t *testing.T) {
 	t.Parallel()
 	ctx, dir := t.Context(), t.TempDir()

@@ -5,6 +5,7 @@ package store
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io/fs"
 	"log/slog"
 	"os"
@@ -48,6 +49,9 @@ type salvage struct {
 
 // addSegments copies the files of a tail, unless they are lost or have only zeros. The first is named after the tail's offset.
 func (s *salvage) addSegments(tail engine.TornTail) error {
+	if _, err := os.Stat(tail.Directory); err != nil { // the engine follows a rename, after which every file would seem lost
+		return fmt.Errorf("cannot save the records to remove; if the directory was renamed, close the store and open it again: %w", err)
+	}
 	for i, name := range tail.Files {
 		content, err := os.ReadFile(filepath.Join(tail.Directory, name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
