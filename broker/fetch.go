@@ -113,6 +113,14 @@ func (f *Fetch) Add() *FetchPart {
 	return &f.Parts[len(f.Parts)-1]
 }
 
+// Bytes returns the size of the batches of all parts. REQUIRES: Done was called.
+func (f *Fetch) Bytes() (total int) {
+	for i := range f.Parts {
+		total += f.Parts[i].Bytes
+	}
+	return total
+}
+
 // Release gives back the memory of all batches and the fetch itself. REQUIRES:
 // Done was called, or Start never was.
 func (f *Fetch) Release() {

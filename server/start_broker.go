@@ -190,6 +190,7 @@ func (s *Server) openListener(ctx context.Context) error {
 		KeyStores:             &s.config.authority.KeyStores,
 		ResumeExpiry:          expiryResumer{s},
 		FrameBytesMax:         s.config.frameBytes,
+		GroupsBytesMax:        s.config.GroupsBytes,
 		ControlBytesMax:       int(s.config.integer("ringlog.request.control.max.bytes")),
 		TelemetryBytesMax:     int(s.config.integer("telemetry.max.bytes")),
 		AutoCreateTopics:      s.config.boolean("auto.create.topics.enable"),

@@ -17,6 +17,7 @@ import (
 
 	"ringlog/doctor"
 	"ringlog/doctor/gather"
+	"ringlog/internal/bench/wiretap"
 	"ringlog/meta"
 )
 
@@ -152,6 +153,8 @@ func (app *application) explain(err error) error {
 		return &failure{code: exitInterrupted, cause: errors.New("interrupted")}
 	case errors.As(err, &kafka):
 		return app.logins.explain(explainKafka(err, kafka))
+	case closedByBroker(err):
+		return &failure{exitUnreachable, fmt.Errorf("a broker at %s closed the connection: %w", app.brokers, err), closedMidwayHint}
 	case isUnreachable(err):
 		if f := app.silence(err); f != nil {
 			return f
@@ -182,6 +185,11 @@ func isUnreachable(err error) bool {
 	return errors.As(err, &operation) || errors.As(err, &name) || errors.Is(err, io.EOF) ||
 		errors.Is(err, context.DeadlineExceeded)
 }
+
+// closedByBroker excludes errors of files and pipes, such as a closed standard output.
+func closedByBroker(err error) bool { return isUnreachable(err) && wiretap.ClosedByPeer(err) }
+
+const closedMidwayHint = "the broker has stopped, or has rejected the request, for example for its size: its log says why"
 
 // refusal is what a broker answers when it does not do what it was asked for.
 type refusal struct {

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ringlog/internal/admin/bulk"
 	"ringlog/meta"
 )
 
@@ -126,7 +127,7 @@ are rejected. Consumers that join later start according to auto.offset.reset.`,
 	command.RunE = app.runs(func(ctx context.Context, groups []string) error {
 		return app.withAdmin(ctx, func(admin *kadm.Client) error {
 			app.awaitCoordinators(ctx, admin, groups...)
-			deleted, err := admin.DeleteGroups(ctx, groups...)
+			deleted, err := bulk.Map(ctx, groups, admin.DeleteGroups)
 			if err != nil {
 				return fmt.Errorf("deleting groups: %w", err)
 			}

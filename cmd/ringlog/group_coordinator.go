@@ -3,11 +3,13 @@ package main
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"ringlog/internal/admin/bulk"
 	"ringlog/internal/base/pacing"
 )
 
@@ -19,7 +21,9 @@ const coordinatorRetryPause = 100 * time.Millisecond
 func (app *application) awaitCoordinators(ctx context.Context, admin *kadm.Client, groups ...string) {
 	ctx, cancel := context.WithTimeout(ctx, app.timeout)
 	defer cancel()
-	for ctx.Err() == nil && errors.Is(admin.FindGroupCoordinators(ctx, groups...).Error(), kerr.CoordinatorNotAvailable) {
-		pacing.Sleep(ctx, coordinatorRetryPause)
+	for part := range slices.Chunk(groups, bulk.NamesMax) {
+		for ctx.Err() == nil && errors.Is(admin.FindGroupCoordinators(ctx, part...).Error(), kerr.CoordinatorNotAvailable) {
+			pacing.Sleep(ctx, coordinatorRetryPause)
+		}
 	}
 }

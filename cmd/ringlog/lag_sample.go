@@ -14,7 +14,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
+	"ringlog/internal/admin/bulk"
 	"ringlog/internal/admin/groupadmin"
+	"ringlog/internal/admin/quotafetch"
 	"ringlog/internal/base/retentiontag"
 	"ringlog/lag"
 )
@@ -77,7 +79,7 @@ func (s *lagSampler) sampleOf(ctx context.Context, listed []kadm.ListedGroup, me
 	for _, place := range read {
 		topics.Add(place.Topic)
 	}
-	for group, response := range s.admin.FetchManyOffsets(ctx, names...) {
+	for group, response := range bulk.FetchOffsets(ctx, s.admin, names) {
 		if response.Err != nil {
 			return nil, groupFailure(group, response.Err)
 		}
@@ -167,7 +169,7 @@ func (s lagSample) addUncommitted(ends kadm.ListedOffsets, read []lag.Place) {
 
 // takeRetention notes how long and how much logs keep, and what they hold. Who may not ask that still has the rest.
 func (s *lagSampler) takeRetention(ctx context.Context, sample lagSample, topics kadm.TopicsSet, details kadm.TopicDetails) {
-	configs, _ := s.admin.DescribeTopicConfigs(ctx, topics.Topics()...)
+	configs, _ := bulk.TopicConfigs(ctx, s.admin, topics.Topics())
 	limits := map[string]lag.Observation{}
 	for _, resource := range configs {
 		limits[resource.Name] = retentionOf(resource)
@@ -258,11 +260,10 @@ func fetchTimestamp(ctx context.Context, leader *kgo.Broker, topic string, recor
 	request := kmsg.NewPtrFetchRequest()
 	request.MaxBytes = 1
 	request.Topics = append(request.Topics, asked)
-	response, err := leader.RetriableRequest(ctx, request)
+	answer, err := quotafetch.Do(ctx, leader.RetriableRequest, request)
 	if err != nil {
 		return time.Time{}, err
 	}
-	answer := response.(*kmsg.FetchResponse)
 	if err := kerr.ErrorForCode(answer.ErrorCode); err != nil {
 		return time.Time{}, err
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/admin/bulk"
 	"ringlog/internal/admin/clusterstatus"
 )
 
@@ -24,7 +25,7 @@ func holdNotice(ctx context.Context, client *kgo.Client, topics ...string) strin
 	ctx, cancel := context.WithTimeout(ctx, holdNoticeTimeout)
 	defer cancel()
 	if len(topics) > 0 {
-		if configs, _ := kadm.NewClient(client).DescribeTopicConfigs(ctx, topics...); !slices.ContainsFunc(configs, isTiered) {
+		if configs, _ := bulk.TopicConfigs(ctx, kadm.NewClient(client), topics); !slices.ContainsFunc(configs, isTiered) {
 			return ""
 		}
 	}

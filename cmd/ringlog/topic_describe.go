@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/admin/bulk"
 	"ringlog/internal/admin/readable"
 )
 
@@ -109,7 +110,7 @@ func describeTopics(ctx context.Context, client *kgo.Client, admin *kadm.Client,
 	}
 	starts, startErr := admin.ListStartOffsets(ctx, topics...)
 	ends, endErr := admin.ListEndOffsets(ctx, topics...)
-	configs, configErr := admin.DescribeTopicConfigs(ctx, topics...)
+	configs, configErr := bulk.TopicConfigs(ctx, admin, topics)
 	if err := errors.Join(unlessPartial(startErr), unlessPartial(endErr), configErr); err != nil {
 		return nil, fmt.Errorf("fetching offsets and configuration: %w", err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"ringlog/internal/admin/bulk"
 	"ringlog/internal/admin/groupadmin"
 )
 
@@ -50,7 +51,7 @@ func growthsOf(ctx context.Context, admin *kadm.Client, topics []string, partiti
 	if partitions == 0 {
 		return growths, nil
 	}
-	configs, err := admin.DescribeTopicConfigs(ctx, topics...)
+	configs, err := bulk.TopicConfigs(ctx, admin, topics)
 	if err != nil {
 		return nil, fmt.Errorf("describing configurations: %w", err)
 	}
@@ -119,7 +120,7 @@ func readersOfTopics(ctx context.Context, client *kgo.Client) (readers, stateful
 			readers[topic] = append(readers[topic], group)
 		}
 	}
-	for group, response := range admin.FetchManyOffsets(ctx, all...) {
+	for group, response := range bulk.FetchOffsets(ctx, admin, all) {
 		if response.Err != nil {
 			return nil, nil, groupFailure(group, response.Err)
 		}
@@ -155,7 +156,7 @@ func (g *growth) takeUnprotected(ctx context.Context, admin *kadm.Client) {
 	if g.To <= g.From || len(g.Groups) == 0 {
 		return
 	}
-	fetched := admin.FetchManyOffsets(ctx, g.Groups...)
+	fetched := bulk.FetchOffsets(ctx, admin, g.Groups)
 	for _, group := range g.Groups {
 		commits := fetched[group]
 		if commits.Err != nil {

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,9 +15,16 @@ import (
 // pass over its outline has counted the elements.
 const (
 	controlBytesMaxDefault = 32 << 20
-	// controlElementsMax bounds array elements and tagged fields together.
-	controlElementsMax = 500_000
+	// controlElementsMin is the lowest bound on the array elements and tagged fields of a request.
+	controlElementsMin = 500_000
+	// groupBytesMin is what a group without a name or offsets counts towards the limit on groups.
+	groupBytesMin = 512
 )
+
+// controlElementsMax lets a request name every group that fits into groupsBytesMax.
+func controlElementsMax(groupsBytesMax int64) int {
+	return int(min(max(groupsBytesMax/groupBytesMin, controlElementsMin), math.MaxInt32))
+}
 
 // outlines describe the APIs whose requests grow large in ordinary use.
 var outlines = map[kmsg.Key]func(*outline){
@@ -52,7 +60,7 @@ var outlines = map[kmsg.Key]func(*outline){
 		}).skip(0, 5)
 	},
 	kmsg.DescribeConfigs: func(o *outline) {
-		o.structs(func() { o.skip(0, 1).text(0).array(func() { o.text(0) }) }).skip(0, 1).skip(3, 1)
+		o.structs(func() { o.skip(0, 1).text(0).texts() }).skip(0, 1).skip(3, 1)
 	},
 	kmsg.AlterConfigs: func(o *outline) {
 		o.structs(func() { o.skip(0, 1).text(0).structs(func() { o.text(0).text(0) }) }).skip(0, 1)
@@ -60,21 +68,83 @@ var outlines = map[kmsg.Key]func(*outline){
 	kmsg.IncrementalAlterConfigs: func(o *outline) {
 		o.structs(func() { o.skip(0, 1).text(0).structs(func() { o.text(0).skip(0, 1).text(0) }) }).skip(0, 1)
 	},
+
+	// Requests that may name every group or transactional id.
+	kmsg.DescribeGroups:        func(o *outline) { o.texts().skip(3, 1) },
+	kmsg.DeleteGroups:          func(o *outline) { o.texts() },
+	kmsg.ConsumerGroupDescribe: func(o *outline) { o.texts().skip(0, 1) },
+	kmsg.ShareGroupDescribe:    func(o *outline) { o.texts().skip(0, 1) },
+	kmsg.StreamsGroupDescribe:  func(o *outline) { o.texts().skip(0, 1).skip(1, 1) },
+	kmsg.DescribeTransactions:  func(o *outline) { o.texts() },
+	kmsg.FindCoordinator: func(o *outline) {
+		if o.version < 4 {
+			o.text(0).skip(1, 1)
+		} else {
+			o.skip(0, 1).texts()
+		}
+	},
+	kmsg.DescribeShareGroupOffsets: func(o *outline) { o.structs(func() { o.text(0).partitionsByTopic() }) },
+
+	// Requests that may name every topic or partition.
+	kmsg.DescribeLogDirs:            func(o *outline) { o.partitionsByTopic() },
+	kmsg.DescribeProducers:          func(o *outline) { o.partitionsByTopic() },
+	kmsg.ElectLeaders:               func(o *outline) { o.skip(1, 1).partitionsByTopic().skip(0, 4) },
+	kmsg.ListPartitionReassignments: func(o *outline) { o.skip(0, 4).partitionsByTopic() },
+	kmsg.OffsetDelete:               func(o *outline) { o.text(0).partitionsByTopic() },
+	kmsg.AlterPartitionAssignments: func(o *outline) {
+		o.skip(0, 4).skip(1, 1).structs(func() { o.text(0).structs(func() { o.skip(0, 4).int32s() }) })
+	},
+	kmsg.DeleteRecords: func(o *outline) {
+		o.structs(func() { o.text(0).structs(func() { o.skip(0, 12) }) }).skip(0, 4)
+	},
+	kmsg.OffsetForLeaderEpoch: func(o *outline) {
+		o.skip(3, 4).structs(func() { o.text(0).structs(func() { o.skip(0, 12) }) })
+	},
+	kmsg.TxnOffsetCommit: func(o *outline) {
+		o.text(0).text(0).skip(0, 10).skip(3, 4).text(3).text(3).structs(func() {
+			o.topic(6).structs(func() { o.skip(0, 12).skip(2, 4).text(0) })
+		})
+	},
+	kmsg.DeleteTopics: func(o *outline) {
+		if o.version < 6 {
+			o.texts()
+		} else {
+			o.structs(func() { o.text(0).skip(0, 16) })
+		}
+		o.skip(0, 4)
+	},
+	kmsg.DescribeTopicPartitions: func(o *outline) {
+		o.structs(func() { o.text(0) }).skip(0, 4)
+		if hasCursor := o.Int8() != -1; hasCursor {
+			o.text(0).skip(0, 4).countTags()
+		}
+	},
+	kmsg.ConsumerGroupHeartbeat: func(o *outline) {
+		o.text(0).text(0).skip(0, 4).text(0).text(0).skip(0, 4).texts().text(1).text(0).structs(func() { o.skip(0, 16).int32s() })
+	},
+	kmsg.ShareGroupHeartbeat: func(o *outline) { o.text(0).text(0).skip(0, 4).text(0).texts() },
+
+	kmsg.CreateACLs: outlineACLs,
+	kmsg.DeleteACLs: outlineACLs,
+}
+
+func outlineACLs(o *outline) {
+	o.structs(func() { o.skip(0, 1).text(0).skip(1, 1).text(0).text(0).skip(0, 2) })
 }
 
 // checkControlSize rejects a request that is too large to decode.
 func (p *Protocol) checkControlSize(r *request) error {
-	limit, describe := p.controlBytesMax, outlines[r.api.key]
-	if describe == nil {
-		limit = min(limit, controlBodyBytesMax)
+	limit, name, describe := p.controlBytesMax, "ringlog.request.control.max.bytes", outlines[r.api.key]
+	if describe == nil && limit > controlBodyBytesMax {
+		limit, name = controlBodyBytesMax, "fixed"
 	}
 	if len(r.body) > limit {
-		return fmt.Errorf("%w: %s request of %d bytes exceeds the limit of %d", frontend.ErrMalformed, r.api.key.Name(), len(r.body), limit)
+		return fmt.Errorf("%w: %s request of %d bytes exceeds the limit of %d (%s)", frontend.ErrMalformed, r.api.key.Name(), len(r.body), limit, name)
 	}
 	if len(r.body) <= controlBodyBytesMax {
 		return nil
 	}
-	o := outline{wire: wire{Reader: kbin.Reader{Src: r.body}, flexible: r.flexible()}, version: r.version}
+	o := outline{wire: wire{Reader: kbin.Reader{Src: r.body}, flexible: r.flexible()}, version: r.version, elementsMax: p.controlElementsMax}
 	describe(&o)
 	o.countTags()
 	return o.finish(r.api.key.Name())
@@ -84,8 +154,8 @@ func (p *Protocol) checkControlSize(r *request) error {
 // the field.
 type outline struct {
 	wire
-	version  int16
-	elements int
+	version               int16
+	elements, elementsMax int
 }
 
 func (o *outline) skip(since int16, bytes int) *outline { return o.skipUntil(since, o.version, bytes) }
@@ -120,6 +190,10 @@ func (o *outline) array(element func()) *outline {
 	return o
 }
 
+func (o *outline) texts() *outline { return o.array(func() { o.text(0) }) }
+
+func (o *outline) partitionsByTopic() *outline { return o.structs(func() { o.text(0).int32s() }) }
+
 func (o *outline) int32s() *outline { return o.array(func() { o.Span(4) }) }
 
 func (o *outline) structs(fields func()) *outline {
@@ -139,7 +213,7 @@ func (o *outline) countTags() {
 }
 
 func (o *outline) count() {
-	if o.elements++; o.elements > controlElementsMax {
-		o.fail(fmt.Errorf("%w: more than %d elements", frontend.ErrMalformed, controlElementsMax))
+	if o.elements++; o.elements > o.elementsMax {
+		o.fail(fmt.Errorf("%w: more than %d elements", frontend.ErrMalformed, o.elementsMax))
 	}
 }

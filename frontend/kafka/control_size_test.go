@@ -35,10 +35,10 @@ func TestOutlinesMatchEveryVersion(t *testing.T) {
 			body := key.Request()
 			populate(reflect.ValueOf(body).Elem())
 			body.SetVersion(version)
-			o := outline{wire: wire{Reader: kbin.Reader{Src: body.AppendTo(nil)}, flexible: body.IsFlexible()}, version: version}
+			o := outline{wire: wire{Reader: kbin.Reader{Src: body.AppendTo(nil)}, flexible: body.IsFlexible()}, version: version, elementsMax: controlElementsMin}
 			describe(&o)
 			o.countTags()
-			if err := o.finish(key.Name()); err != nil || o.elements < 2 {
+			if err := o.finish(key.Name()); err != nil || o.elements < 2 && (key != kmsg.FindCoordinator || version >= 4) {
 				t.Errorf("%s v%d: %d elements, %v", key.Name(), version, o.elements, err)
 			}
 		}
@@ -46,11 +46,11 @@ func TestOutlinesMatchEveryVersion(t *testing.T) {
 }
 
 func TestLargeControlRequestsAreBoundedByElementsAndBytes(t *testing.T) {
-	p := &Protocol{controlBytesMax: 4 << 20}
+	p := &Protocol{controlBytesMax: 4 << 20, controlElementsMax: controlElementsMax(0)}
 	for _, c := range []struct {
 		protocols, bytes int
 		accepted         bool
-	}{{1, 3 << 20, true}, {1, 4 << 20, false}, {controlElementsMax, 0, true}, {controlElementsMax + 1, 0, false}} {
+	}{{1, 3 << 20, true}, {1, 4 << 20, false}, {controlElementsMin, 0, true}, {controlElementsMin + 1, 0, false}} {
 		join := kmsg.JoinGroupRequest{Protocols: make([]kmsg.JoinGroupRequestProtocol, c.protocols)}
 		join.Protocols[0].Metadata = make([]byte, c.bytes)
 		if err := p.checkControlSize(&request{api: registry[kmsg.JoinGroup], body: join.AppendTo(nil)}); (err == nil) != c.accepted {

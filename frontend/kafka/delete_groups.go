@@ -21,18 +21,17 @@ import (
 
 func deleteGroups(ctx context.Context, c *call, asked *kmsg.DeleteGroupsRequest, answer *kmsg.DeleteGroupsResponse) {
 	ids := slices.Compact(slices.Sorted(slices.Values(asked.Groups)))
-	pending := make([]broker.GroupAnswer, len(ids))
-	for i, id := range ids {
-		pending[i] = c.session.protocol.broker.StartAskGroup(id, &group.Delete{GroupID: id})
-	}
-	for i, id := range ids {
-		deleted, err := broker.AwaitGroup[*group.Deleted](ctx, pending[i])
+	answer.Groups = make([]kmsg.DeleteGroupsResponseGroup, len(ids))
+	askGroups(len(ids), func(i int) broker.GroupAnswer {
+		return c.session.protocol.broker.StartAskGroup(ids[i], &group.Delete{GroupID: ids[i]})
+	}, func(i int, pending broker.GroupAnswer) {
+		deleted, err := broker.AwaitGroup[*group.Deleted](ctx, pending)
 		if err == nil {
 			err = deleted.Err
 		}
 		one := kmsg.NewDeleteGroupsResponseGroup()
-		one.Group = id
+		one.Group = ids[i]
 		one.ErrorCode, one.ErrorMessage = c.answerTo(err)
-		answer.Groups = append(answer.Groups, one)
-	}
+		answer.Groups[i] = one
+	})
 }

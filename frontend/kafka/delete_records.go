@@ -14,13 +14,10 @@ import (
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/errgroup"
 
 	"ringlog/broker"
+	"ringlog/internal/base/overlap"
 )
-
-// deletionsParallel is how many partitions of a request wait for the metadata quorum and their followers at a time.
-const deletionsParallel = 256
 
 func deleteRecords(ctx context.Context, c *call, asked *kmsg.DeleteRecordsRequest, answer *kmsg.DeleteRecordsResponse) {
 	serveSalvageTag(c, &asked.UnknownTags, &answer.UnknownTags, true)
@@ -33,8 +30,7 @@ func deleteRecords(ctx context.Context, c *call, asked *kmsg.DeleteRecordsReques
 			last[broker.PartitionName{Topic: topic.Topic, Partition: topic.Partitions[j].Partition}] = &topic.Partitions[j]
 		}
 	}
-	var group errgroup.Group
-	group.SetLimit(deletionsParallel)
+	var deletions []func()
 	for i := range asked.Topics {
 		topic, unknown := c.session.protocol.broker.Topic([]byte(asked.Topics[i].Topic))
 		answered := kmsg.NewDeleteRecordsResponseTopic()
@@ -48,16 +44,15 @@ func deleteRecords(ctx context.Context, c *call, asked *kmsg.DeleteRecordsReques
 		}
 		answered.Partitions = make([]kmsg.DeleteRecordsResponseTopicPartition, len(partitions))
 		for j, partition := range partitions {
-			group.Go(func() error {
+			deletions = append(deletions, func() {
 				answered.Partitions[j] = c.deleteBelow(ctx, topic, unknown, partition)
-				return nil
 			})
 		}
 		if len(answered.Partitions) > 0 {
 			answer.Topics = append(answer.Topics, answered)
 		}
 	}
-	_ = group.Wait() // each partition has its own error code
+	overlap.Each(len(deletions), overlap.Waits, func(i int) { deletions[i]() })
 }
 
 func (c *call) deleteBelow(ctx context.Context, topic *broker.Topic, err error, asked *kmsg.DeleteRecordsRequestTopicPartition) kmsg.DeleteRecordsResponseTopicPartition {

@@ -25,21 +25,14 @@ import (
 const groupOperations = 1<<3 | 1<<6 | 1<<8 | 1<<10 | 1<<11
 
 func describeGroups(ctx context.Context, c *call, asked *kmsg.DescribeGroupsRequest, answer *kmsg.DescribeGroupsResponse) {
-	var ids []string
-	var pending []broker.GroupAnswer
-	seen := make(map[string]bool, len(asked.Groups))
-	for _, id := range asked.Groups {
-		if seen[id] {
-			continue
-		}
-		seen[id] = true
-		ids = append(ids, id)
-		pending = append(pending, c.session.protocol.broker.StartAskGroup(id, &group.Describe{GroupID: id}))
-	}
-	for i, id := range ids {
-		described, err := broker.AwaitGroup[*group.Description](ctx, pending[i])
+	ids := distinct(asked.Groups)
+	answer.Groups = make([]kmsg.DescribeGroupsResponseGroup, len(ids))
+	askGroups(len(ids), func(i int) broker.GroupAnswer {
+		return c.session.protocol.broker.StartAskGroup(ids[i], &group.Describe{GroupID: ids[i]})
+	}, func(i int, pending broker.GroupAnswer) {
+		described, err := broker.AwaitGroup[*group.Description](ctx, pending)
 		one := kmsg.NewDescribeGroupsResponseGroup()
-		one.Group = id
+		one.Group = ids[i]
 		if err == nil {
 			one.State, err = described.State, described.Err
 		}
@@ -52,8 +45,8 @@ func describeGroups(ctx context.Context, c *call, asked *kmsg.DescribeGroupsRequ
 		case !errors.Is(err, group.ErrGroupNotFound) || asked.Version >= 6:
 			one.ErrorCode, one.ErrorMessage = c.answerTo(err)
 		}
-		answer.Groups = append(answer.Groups, one)
-	}
+		answer.Groups[i] = one
+	})
 }
 
 // describeGroup fills in a group that is there.

@@ -12,12 +12,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
+	"ringlog/internal/base/overlap"
 	"ringlog/meta"
 )
 
 func describeProducers(ctx context.Context, c *call, asked *kmsg.DescribeProducersRequest, answer *kmsg.DescribeProducersResponse) {
 	serveSalvageTag(c, &asked.UnknownTags, &answer.UnknownTags, false)
 	seen := make(map[broker.PartitionName]bool)
+	var lookups []func()
 	for i := range asked.Topics {
 		described := kmsg.NewDescribeProducersResponseTopic()
 		described.Topic = asked.Topics[i].Topic
@@ -27,10 +29,13 @@ func describeProducers(ctx context.Context, c *call, asked *kmsg.DescribeProduce
 				continue
 			}
 			seen[name] = true
-			described.Partitions = append(described.Partitions, c.describeProducersOf(ctx, name))
+			at := len(described.Partitions)
+			described.Partitions = append(described.Partitions, kmsg.DescribeProducersResponseTopicPartition{})
+			lookups = append(lookups, func() { answer.Topics[i].Partitions[at] = c.describeProducersOf(ctx, name) })
 		}
 		answer.Topics = append(answer.Topics, described)
 	}
+	overlap.Each(len(lookups), overlap.Reads, func(i int) { lookups[i]() })
 }
 
 func (c *call) describeProducersOf(ctx context.Context, name broker.PartitionName) kmsg.DescribeProducersResponseTopicPartition {

@@ -7,16 +7,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/base/overlap"
 	"ringlog/internal/txn"
 )
 
 func describeTransactions(ctx context.Context, c *call, asked *kmsg.DescribeTransactionsRequest, answer *kmsg.DescribeTransactionsResponse) {
-	seen := map[string]bool{}
-	for _, id := range asked.TransactionalIDs {
-		if seen[id] {
-			continue
-		}
-		seen[id] = true
+	ids := distinct(asked.TransactionalIDs)
+	answer.TransactionStates = make([]kmsg.DescribeTransactionsResponseTransactionState, len(ids))
+	overlap.Each(len(ids), overlap.Waits, func(i int) {
+		id := ids[i]
 		status, err := c.session.protocol.broker.DescribeTransaction(ctx, id)
 		state := kmsg.DescribeTransactionsResponseTransactionState{TransactionalID: id, ErrorCode: c.failed(err)}
 		if err == nil {
@@ -26,6 +25,6 @@ func describeTransactions(ctx context.Context, c *call, asked *kmsg.DescribeTran
 		for topic, numbers := range txn.ByTopic(status.Partitions) {
 			state.Topics = append(state.Topics, kmsg.DescribeTransactionsResponseTransactionStateTopic{Topic: topic, Partitions: numbers})
 		}
-		answer.TransactionStates = append(answer.TransactionStates, state)
-	}
+		answer.TransactionStates[i] = state
+	})
 }

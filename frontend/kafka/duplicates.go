@@ -1,6 +1,10 @@
 package kafka
 
-import "ringlog/frontend/kafka/fetchsession"
+import (
+	"slices"
+
+	"ringlog/frontend/kafka/fetchsession"
+)
 
 // merged returns the first entry of each key, in order, and calls merge for every later one.
 func merged[E any, K comparable](entries []E, keyOf func(*E) K, merge func(first, again *E)) (distinct []*E) {
@@ -49,4 +53,14 @@ func (c *fetchCall) mergeDuplicates() {
 	if clear(c.places); len(parts) > topicsPooledMax {
 		c.places = nil
 	}
+}
+
+// distinct removes repeated ids in place, and keeps the order.
+func distinct(ids []string) []string {
+	seen := make(map[string]bool)
+	return slices.DeleteFunc(ids, func(id string) bool {
+		repeated := seen[id]
+		seen[id] = true
+		return repeated
+	})
 }

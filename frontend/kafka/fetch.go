@@ -64,6 +64,7 @@ type fetchCall struct {
 	compareEpochs bool // a partition asks where its log runs apart: Start may wait
 	replicaID     int32
 	refused       error // of the whole request
+	withheld      bool  // by the quota: as in Kafka, the response has no partitions, and leaves the session as it is
 	inSession     fetchSession
 	clientID      string
 	receivedAt    time.Duration
@@ -271,7 +272,8 @@ func (c *fetchCall) startLarge() {
 	}
 	c.refused = c.openSession()
 	c.fetch.Wait = min(c.fetch.Wait, largeWaitMax)
-	if memory.Crowded() {
+	if c.fetch.Wait > 0 && memory.Crowded() {
+		c.session.protocol.reportCrowdedFetch()
 		// What waits for records holds memory for nothing.
 		c.pause, c.fetch.Wait = min(c.fetch.Wait, crowdedPause), 0
 	}
@@ -315,6 +317,10 @@ func (c *fetchCall) start() {
 		c.onDone(c.fetch)
 		return
 	}
+	if c.checkQuota(); c.withheld {
+		c.onDone(c.fetch)
+		return
+	}
 	c.guard()
 	number := s.fetching.begin(c.fetch)
 	if s.waiting.framed.Load() > 0 { // queued before begin; hurry cancels for later ones
@@ -355,12 +361,19 @@ func (c *fetchCall) answer() {
 	s := c.session
 	defer s.contain(int16(kmsg.Fetch), c.version)
 	s.fetching.answered()
-	c.guard() // access may have been revoked during the wait
-	c.checkParts()
-	if err := c.answerSession(); err != nil {
-		c.refused = err
+	if !c.withheld {
+		c.guard() // access may have been revoked during the wait
+		c.checkParts()
+		c.charge()
 	}
-	s.cutOff.noteFetch(c.fetch.Parts, c.refused)
+	if c.withheld {
+		c.topics = c.topics[:0]
+	} else {
+		if err := c.answerSession(); err != nil {
+			c.refused = err
+		}
+		s.cutOff.noteFetch(c.fetch.Parts, c.refused)
+	}
 	if c.refused != nil {
 		s.protocol.countError(int16(kmsg.Fetch), code(c.refused), c.refused)
 		c.topics = c.topics[:0]
@@ -426,7 +439,7 @@ func holdsZstd(batches [][]byte) bool {
 
 // encode writes the answer; see kmsg.FetchResponse for the layout.
 func (c *fetchCall) encode(out *reply) {
-	out.buf = kbin.AppendInt32(out.buf, c.charge())
+	out.buf = kbin.AppendInt32(out.buf, c.session.throttleMillis())
 	if c.version >= 7 {
 		out.buf = kbin.AppendInt16(out.buf, code(c.refused))
 		out.buf = kbin.AppendInt32(out.buf, c.inSession.id)
@@ -531,7 +544,7 @@ func (c *fetchCall) onWritten() {
 		c.topics = nil
 	}
 	c.session, c.fetch, c.topics, c.turn, c.refused = nil, nil, c.topics[:0], nil, nil
-	c.compareEpochs, c.hasRack, c.pause = false, false, 0
+	c.compareEpochs, c.hasRack, c.withheld, c.pause = false, false, false, 0
 	c.inSession.reset()
 	fetchCalls.Put(c)
 }

@@ -56,28 +56,29 @@ func errorOfDescription(d *group.ConsumerGroupDescription) error { return d.Err 
 
 // each queries the groups concurrently and calls add once for each distinct id, with nil after an error.
 func (d describer[D]) each(ctx context.Context, c *call, ids []string, add func(groupResult, D)) {
-	distinct := merged(ids, func(id *string) string { return *id }, func(_, _ *string) {})
-	pending := make([]broker.GroupAnswer, len(distinct))
-	for i := 0; d.unavailable == nil && i < len(distinct); i++ {
-		pending[i] = d.ask(c.session.protocol.broker, *distinct[i])
-	}
-	for i, id := range distinct {
+	ids = distinct(ids)
+	askGroups(len(ids), func(i int) (pending broker.GroupAnswer) {
+		if d.unavailable == nil {
+			pending = d.ask(c.session.protocol.broker, ids[i])
+		}
+		return pending
+	}, func(i int, pending broker.GroupAnswer) {
 		var described D
 		err := d.unavailable
 		if err == nil {
-			described, err = broker.AwaitGroup[D](ctx, pending[i])
+			described, err = broker.AwaitGroup[D](ctx, pending)
 		}
 		if err == nil {
 			err = d.errorOf(described)
 		}
-		result := groupResult{id: *id, operations: math.MinInt32}
+		result := groupResult{id: ids[i], operations: math.MinInt32}
 		if result.code, result.message = c.answerTo(err); err != nil {
 			described = nil
 		} else if d.operations {
 			result.operations = groupOperations
 		}
 		add(result, described)
-	}
+	})
 }
 
 func (g guard) describeGroup(id string) error { return g.group(meta.OpDescribe, id) }

@@ -46,7 +46,10 @@ func (c *call) guarded(response kmsg.Response, serve func()) {
 	}
 }
 
-func (s *session) throttleMillis() int32 { return int32(s.security.Throttle().Milliseconds()) }
+// throttleMillis rounds up, so that a response whose records were withheld never reports 0.
+func (s *session) throttleMillis() int32 {
+	return int32((s.security.Throttle() + time.Millisecond - 1).Milliseconds())
+}
 
 // whole serves the request, or sets its top-level error code.
 func (g guard) whole(code *int16, denial error) {

@@ -67,17 +67,22 @@ func (c *fetchCall) guard() {
 	}
 }
 
-// charge counts the fetched bytes and returns the throttle time.
-func (c *fetchCall) charge() int32 {
-	if !c.session.security.HasQuotas() {
-		return 0
+// checkQuota withholds the response before anything is read, if the client is over its fetch quota.
+func (c *fetchCall) checkQuota() {
+	pause := c.session.security.FetchPause(c.clientID)
+	c.withheld = pause > 0
+	c.session.security.Mute(pause)
+}
+
+// charge counts the fetched bytes, or withholds them if other clients have used up the quota since checkQuota.
+func (c *fetchCall) charge() {
+	s := c.session.security
+	if !s.HasQuotas() || c.refused != nil {
+		return
 	}
-	bytes := 0
-	for i := range c.fetch.Parts {
-		bytes += c.fetch.Parts[i].Bytes
-	}
-	c.session.security.Charge(security.FetchRate, c.clientID, bytes)
-	return c.session.throttleMillis()
+	pause, ok := s.SpendFetch(c.clientID, c.fetch.Bytes())
+	c.withheld = !ok
+	s.Mute(pause)
 }
 
 // receiveHot charges the time that decoding and starting a Produce or Fetch takes.

@@ -24,6 +24,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
+	"ringlog/internal/base/overlap"
 	"ringlog/internal/base/retentiontag"
 )
 
@@ -51,6 +52,7 @@ func listOffsets(ctx context.Context, c *call, asked *kmsg.ListOffsetsRequest, a
 			named[broker.PartitionName{Topic: topic.Topic, Partition: topic.Partitions[j].Partition}]++
 		}
 	}
+	var lookups []offsetLookup
 	for i := range asked.Topics {
 		topic, unknown := b.Topic([]byte(asked.Topics[i].Topic))
 		answered := kmsg.NewListOffsetsResponseTopic()
@@ -66,10 +68,23 @@ func listOffsets(ctx context.Context, c *call, asked *kmsg.ListOffsetsRequest, a
 				err = fmt.Errorf("%w: duplicate partition", errInvalidRequest)
 			}
 			delete(named, name)
-			answered.Partitions = append(answered.Partitions, c.listOffset(ctx, asked, topic, partition, err))
+			lookups = append(lookups, offsetLookup{topic, partition, err, i, len(answered.Partitions)})
+			answered.Partitions = append(answered.Partitions, kmsg.ListOffsetsResponseTopicPartition{})
 		}
 		answer.Topics = append(answer.Topics, answered)
 	}
+	overlap.Each(len(lookups), overlap.Reads, func(i int) {
+		l := &lookups[i]
+		answer.Topics[l.topicAt].Partitions[l.partitionAt] = c.listOffset(ctx, asked, l.topic, l.asked, l.err)
+	})
+}
+
+// offsetLookup is one partition of a request, with its place in the response.
+type offsetLookup struct {
+	topic                *broker.Topic
+	asked                *kmsg.ListOffsetsRequestTopicPartition
+	err                  error
+	topicAt, partitionAt int
 }
 
 func (c *call) listOffset(ctx context.Context, request *kmsg.ListOffsetsRequest, topic *broker.Topic, asked *kmsg.ListOffsetsRequestTopicPartition, err error) kmsg.ListOffsetsResponseTopicPartition {

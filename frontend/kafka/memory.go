@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"ringlog/internal/admission"
+	"ringlog/internal/base/limits"
 )
 
 const (
@@ -19,7 +20,16 @@ const (
 	// crowdedPause is how long a client waits for an answer without records when its fetch may not wait for them, because that would
 	// hold memory: it would ask again at once, as all others would.
 	crowdedPause = 100 * time.Millisecond
+	// crowdedLogInterval is the time between two warnings about such fetches.
+	crowdedLogInterval = time.Hour
 )
+
+// reportCrowdedFetch reports a fetch that may not wait for records.
+func (p *Protocol) reportCrowdedFetch() {
+	limits.FetchWaits.Count()
+	p.crowdedLogger.Warn("request memory is half full, so consumers of many partitions poll instead of waiting for records; if this lasts, raise memory",
+		"request_memory_bytes", p.memory.Usage().LimitBytes, "poll_interval", crowdedPause)
+}
 
 // RequestMemory describes what large requests hold on the Go heap.
 type RequestMemory struct {

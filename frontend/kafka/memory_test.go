@@ -48,6 +48,7 @@ func tagBomb(count int) []byte {
 // Half of the memory is in use, and fetches of many partitions may not wait for records, since they would hold the rest. Their
 // clients do not ask again all the time: an answer without records comes after a while, for which nothing is held.
 func TestFetchesDoNotSpinWhenMemoryIsShort(t *testing.T) {
+	testenv.ExpectLimitCount(t, limits.FetchWaits, 2)
 	synctest.Test(t, func(t *testing.T) {
 		s := newScene(t, Options{RequestMemoryBytes: 1 << 20})
 		brokertest.CreateTopic(t, s.broker, "orders", 1, nil)

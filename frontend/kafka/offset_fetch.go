@@ -31,10 +31,6 @@ import (
 	"ringlog/meta"
 )
 
-// groupsAtOnceMax is how many groups of a request are asked before their answers are waited for: their partitions load and answer side
-// by side, and a request for a hundred thousand groups is not all under way.
-const groupsAtOnceMax = 256
-
 func offsetFetch(ctx context.Context, c *call, asked *kmsg.OffsetFetchRequest, answer *kmsg.OffsetFetchResponse) {
 	image := c.session.protocol.broker.Image()
 	if asked.Version < 8 {
@@ -42,19 +38,32 @@ func offsetFetch(ctx context.Context, c *call, asked *kmsg.OffsetFetchRequest, a
 		return
 	}
 	groups := mergeGroups(asked.Groups)
-	var requests []*group.OffsetFetchGroup
-	for i, from := range groups {
+	b := c.session.protocol.broker
+	var confirmed context.Context
+	answer.Groups = make([]kmsg.OffsetFetchResponseGroup, len(groups))
+	askGroups(len(groups), func(i int) broker.GroupAnswer {
+		if i%groupsAtOnceMax == 0 { // a confirmation has a timeout, which a large request would outlast
+			confirmed = b.ShareConfirmation(ctx)
+		}
+		from := groups[i]
 		request := &group.OffsetFetchGroup{GroupID: from.Group, MemberID: from.MemberID, MemberEpoch: from.MemberEpoch, All: from.Topics == nil, RequireStable: asked.RequireStable}
 		fetch := newFetchOfGroup(image, asked.Version)
 		for j := range from.Topics {
 			fetch.add(from.Topics[j].Topic, from.Topics[j].TopicID, from.Topics[j].Partitions)
 		}
-		requests = append(requests, fetch.finish(request))
-		if len(requests) == groupsAtOnceMax || i == len(groups)-1 {
-			c.fetchGroups(ctx, image, requests, answer)
-			requests = requests[:0]
+		return b.StartFetchOffsets(confirmed, fetch.finish(request))
+	}, func(i int, pending broker.GroupAnswer) {
+		fetched, err := broker.AwaitGroup[*group.OffsetsFetched](ctx, pending)
+		if err == nil {
+			err = fetched.Err
 		}
-	}
+		answered := kmsg.NewOffsetFetchResponseGroup()
+		answered.Group = groups[i].Group
+		if answered.ErrorCode = c.failed(lookedForAgain(err)); err == nil {
+			answered.Topics = c.offsetsOfGroup(image, answer.Version, answered.Group, fetched.Topics)
+		}
+		answer.Groups[i] = answered
+	})
 }
 
 // mergeGroups returns each group once, with the union of the topics asked of it.
@@ -66,28 +75,6 @@ func mergeGroups(asked []kmsg.OffsetFetchRequestGroup) []*kmsg.OffsetFetchReques
 			first.Topics = append(first.Topics, again.Topics...)
 		}
 	})
-}
-
-// fetchGroups asks for some groups at once and answers them in their order.
-func (c *call) fetchGroups(ctx context.Context, image *meta.Image, requests []*group.OffsetFetchGroup, answer *kmsg.OffsetFetchResponse) {
-	pending := make([]broker.GroupAnswer, len(requests))
-	b := c.session.protocol.broker
-	ctx = b.ShareConfirmation(ctx)
-	for i, request := range requests {
-		pending[i] = b.StartFetchOffsets(ctx, request)
-	}
-	for i, request := range requests {
-		fetched, err := broker.AwaitGroup[*group.OffsetsFetched](ctx, pending[i])
-		if err == nil {
-			err = fetched.Err
-		}
-		answered := kmsg.NewOffsetFetchResponseGroup()
-		answered.Group = request.GroupID
-		if answered.ErrorCode = c.failed(lookedForAgain(err)); err == nil {
-			answered.Topics = c.offsetsOfGroup(image, answer.Version, request.GroupID, fetched.Topics)
-		}
-		answer.Groups = append(answer.Groups, answered)
-	}
 }
 
 // lookedForAgain is err as consumers can bear it: Java's before 3.9 know only two reasons to try again here, and end with

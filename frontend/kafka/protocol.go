@@ -33,6 +33,8 @@ type Options struct {
 	FrameBytesMax int
 	// ControlBytesMax bounds requests other than Produce and Fetch. The default is 32 MiB.
 	ControlBytesMax int
+	// GroupsBytesMax is the broker's limit on groups. A request may name as many as fit into it.
+	GroupsBytesMax int64
 	// TelemetryBytesMax is telemetry.max.bytes. The default is 1 MiB.
 	TelemetryBytesMax int
 	// AutoCreateTopics is auto.create.topics.enable: Metadata may create topics.
@@ -80,6 +82,7 @@ type Protocol struct {
 	broker             *broker.Broker
 	frameBytesMax      int
 	controlBytesMax    int
+	controlElementsMax int
 	telemetryBytesMax  int
 	autoCreateTopics   bool
 	deleteTopics       bool
@@ -97,6 +100,7 @@ type Protocol struct {
 	logLevel           *logqueue.Level // nil if the level cannot change
 	unleveledLogger    *slog.Logger
 	keyStores          *security.KeyStores
+	crowdedLogger      *ratelog.Logger
 	metrics            Metrics
 	sessions           *fetchSessions
 	shares             *shareSessions
@@ -127,6 +131,7 @@ func New(o Options) *Protocol {
 		shares:             new(shareSessions),
 		frameBytesMax:      o.FrameBytesMax,
 		controlBytesMax:    cmp.Or(o.ControlBytesMax, controlBytesMaxDefault),
+		controlElementsMax: controlElementsMax(o.GroupsBytesMax),
 		telemetryBytesMax:  cmp.Or(o.TelemetryBytesMax, telemetryBytesDefault),
 		autoCreateTopics:   o.AutoCreateTopics,
 		deleteTopics:       !o.TopicDeletionDisabled,
@@ -144,6 +149,7 @@ func New(o Options) *Protocol {
 		logLevel:           logqueue.LevelOf(o.Logger),
 		unleveledLogger:    logqueue.WithoutLevel(o.Logger),
 		keyStores:          o.KeyStores,
+		crowdedLogger:      ratelog.New(o.Logger, crowdedLogInterval),
 		sessions:           new(newFetchSessions(max(o.FetchSessionsMax, 0))),
 		memory:             admission.New(o.RequestMemoryBytes),
 	}

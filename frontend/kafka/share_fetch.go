@@ -21,7 +21,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/broker"
-	"ringlog/internal/security"
 	"ringlog/meta"
 )
 
@@ -57,10 +56,18 @@ func shareFetch(ctx context.Context, c *call, asked *kmsg.ShareFetchRequest, ans
 		wait = 0
 	}
 	access := c.session.security
+	bytesMax := access.FetchBytesMax(c.clientID, int(max(asked.MaxBytes, 0)))
+	deposit, pause := access.ReserveFetch(c.clientID, bytesMax)
+	if pause > 0 {
+		partitions, wait = nil, 0
+	}
 	fetched.records = s.Fetch(ctx, broker.ShareFetch{
-		Partitions: partitions, RecordsMax: int(asked.MaxRecords), BytesMax: access.FetchBytesMax(c.clientID, int(max(asked.MaxBytes, 0))),
+		Partitions: partitions, RecordsMax: int(asked.MaxRecords), BytesMax: bytesMax,
 		BatchSize: int(asked.BatchSize), Exact: asked.ShareAcquireMode == shareAcquireExact, Wait: wait, BlocksAcks: true, AuthorizedIndex: index,
 	})
+	if pause == 0 {
+		pause = access.SettleFetch(c.clientID, deposit, fetched.records.Bytes)
+	}
 	c.session.cutOff.working.Store(fetched.records.Bytes > 0 || asked.IsRenewAck)
 	s.AwaitAcknowledged(c.session.ctx, fetched.acks.parts)
 	for i := 0; access.Revocable() && i < len(fetched.records.Parts); i++ { // access may have been revoked during the wait
@@ -69,7 +76,7 @@ func shareFetch(ctx context.Context, c *call, asked *kmsg.ShareFetchRequest, ans
 			*part = broker.SharePart{SharePartition: part.SharePartition, Err: err}
 		}
 	}
-	access.Charge(security.FetchRate, c.clientID, fetched.records.Bytes)
+	access.Mute(pause)
 	answer.AcquisitionLockTimeoutMillis, c.fetched = s.LockMillis(), fetched
 }
 

@@ -15,17 +15,17 @@ import (
 
 	"ringlog/broker"
 	"ringlog/group"
+	"ringlog/internal/base/overlap"
 	"ringlog/internal/base/queuetag"
 	"ringlog/meta"
 )
 
 func describeShareGroupOffsets(ctx context.Context, c *call, asked *kmsg.DescribeShareGroupOffsetsRequest, answer *kmsg.DescribeShareGroupOffsetsResponse) {
-	seen := map[string]bool{}
-	for _, g := range asked.Groups {
-		if seen[g.GroupID] {
-			continue
-		}
-		seen[g.GroupID] = true
+	type askedGroup = kmsg.DescribeShareGroupOffsetsRequestGroup
+	groups := merged(asked.Groups, func(g *askedGroup) string { return g.GroupID }, func(_, _ *askedGroup) {})
+	answer.Groups = make([]kmsg.DescribeShareGroupOffsetsResponseGroup, len(groups))
+	overlap.Each(len(groups), overlap.Reads, func(i int) {
+		g := groups[i]
 		one := kmsg.DescribeShareGroupOffsetsResponseGroup{GroupID: g.GroupID}
 		queue, err := c.session.protocol.broker.DescribeQueue(ctx, g.GroupID)
 		if errors.Is(err, group.ErrGroupNotFound) {
@@ -36,8 +36,8 @@ func describeShareGroupOffsets(ctx context.Context, c *call, asked *kmsg.Describ
 			c.describeShareOffsets(&one, g.Topics, queue.Partitions)
 			c.exportQueue(ctx, &g.UnknownTags, &one)
 		}
-		answer.Groups = append(answer.Groups, one)
-	}
+		answer.Groups[i] = one
+	})
 }
 
 // describeShareOffsets adds the partitions of topics, or if that is nil all in which the group has a position.

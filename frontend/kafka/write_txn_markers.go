@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/base/features"
+	"ringlog/internal/base/overlap"
 	"ringlog/internal/txn"
 )
 
@@ -27,10 +28,12 @@ func writeTxnMarkers(ctx context.Context, c *call, request *kmsg.WriteTxnMarkers
 		result := kmsg.WriteTxnMarkersResponseMarker{ProducerID: m.ProducerID}
 		for _, t := range m.Topics {
 			topic := kmsg.WriteTxnMarkersResponseMarkerTopic{Topic: t.Topic}
-			for _, number := range once(t.Partitions) {
-				err := end(ctx, txn.Partition{Topic: t.Topic, Number: number}, marker)
-				topic.Partitions = append(topic.Partitions, kmsg.WriteTxnMarkersResponseMarkerTopicPartition{Partition: number, ErrorCode: c.failed(err)})
-			}
+			numbers := once(t.Partitions)
+			topic.Partitions = make([]kmsg.WriteTxnMarkersResponseMarkerTopicPartition, len(numbers))
+			overlap.Each(len(numbers), overlap.Waits, func(i int) { // entries stay in order, since two may name one partition
+				err := end(ctx, txn.Partition{Topic: t.Topic, Number: numbers[i]}, marker)
+				topic.Partitions[i] = kmsg.WriteTxnMarkersResponseMarkerTopicPartition{Partition: numbers[i], ErrorCode: c.failed(err)}
+			})
 			result.Topics = append(result.Topics, topic)
 		}
 		response.Markers = append(response.Markers, result)

@@ -121,6 +121,11 @@ func (c *call) acquire(ctx context.Context, request *wire.Acquire) (wire.Message
 		return response, nil
 	}
 	c.protocol.options.Memory.Give(&c.holding) // others must not wait for an idle worker
+	deposit := 0
+	if pause <= 0 {
+		deposit, pause = c.security.ReserveFetch(c.clientID, fetch.BytesMax)
+		c.throttleAcquire(pause)
+	}
 	if pause > 0 {
 		select {
 		case <-time.After(min(pause, fetch.Wait)):
@@ -133,8 +138,13 @@ func (c *call) acquire(ctx context.Context, request *wire.Acquire) (wire.Message
 	for i := range records.Parts {
 		response.Deliveries = append(response.Deliveries, c.delivery(request.Group, &records.Parts[i]))
 	}
-	c.queue.throttle(c.security.ChargePush(c.clientID, records.Bytes))
+	c.throttleAcquire(c.security.SettleFetch(c.clientID, deposit, records.Bytes))
 	return response, nil
+}
+
+func (c *call) throttleAcquire(pause time.Duration) {
+	c.security.CountPause(pause)
+	c.queue.throttle(pause)
 }
 
 // readable returns the distinct partitions that the principal may read, and adds an error for each other one.

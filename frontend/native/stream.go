@@ -191,12 +191,12 @@ func (t *stream) send() {
 	sub := t.serving
 	t.session.dropRevoked(t.push.fetch)
 	t.session.checkSources(t.push.fetch)
+	t.charge()
 	t.count()
 	bytes := t.push.encode(sub)
 	sub.moveCursors(t.push.fetch)
 	t.mu.Lock()
 	sub.credit -= int64(bytes)
-	t.charge(bytes)
 	t.mu.Unlock()
 	if !t.session.pusher.Push(frontend.Reply{Parts: t.push.parts, Loan: &t.push, Release: t.written}) {
 		t.endCycle()

@@ -29,11 +29,23 @@ func (s *session) announceThrottle() {
 	s.pusher.Push(frontend.Reply{Parts: [][]byte{frame}, Release: func() { s.unreadNotices.Add(-1) }})
 }
 
-// charge pauses the stream while it is over its quota. The connection is not muted,
-// since each push would mute it again before its waiting requests were read. REQUIRES: t.mu.
-func (t *stream) charge(bytes int) {
-	pause := t.session.security.ChargePush(t.session.clientID, bytes)
+// charge counts the fetched bytes, or removes them if other clients have used up the quota during the fetch.
+func (t *stream) charge() {
+	pause, ok := t.session.security.SpendFetch(t.session.clientID, t.push.fetch.Bytes())
+	for i := 0; !ok && i < len(t.push.fetch.Parts); i++ {
+		part := &t.push.fetch.Parts[i]
+		part.Batches, part.Bytes, part.Aborted = nil, 0, nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.throttle(pause)
+}
+
+// throttle pauses the stream. The connection is not muted, since each push would mute it again
+// before its waiting requests were read. REQUIRES: t.mu.
+func (t *stream) throttle(pause time.Duration) {
 	if t.throttled = pause > 0; t.throttled {
+		t.session.security.CountPause(pause)
 		time.AfterFunc(pause, t.resume)
 	}
 }
@@ -50,6 +62,9 @@ func (t *stream) paused() bool {
 	err := t.session.security.Admit(false)
 	if err != nil {
 		go t.session.conn.Close(err)
+	}
+	if !t.throttled {
+		t.throttle(t.session.security.FetchPause(t.session.clientID))
 	}
 	return t.throttled || err != nil
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"ringlog/broker"
+	"ringlog/internal/base/overlap"
 	"ringlog/internal/gateway/mutation"
 	wire "ringlog/internal/nativewire"
 	"ringlog/meta"
@@ -87,11 +88,11 @@ func (c *call) listOffsets(ctx context.Context, request *wire.ListOffsets) (wire
 		return nil, errUnknownVariant
 	}
 	ctx = c.broker.ShareConfirmation(ctx)
-	for i := range request.Positions {
+	overlap.Each(len(request.Positions), overlap.Reads, func(i int) {
 		p := &request.Positions[i]
 		offset, err := c.listOffset(ctx, p.Partition, p.Offset, request.Isolation)
 		p.Offset, p.Code = offset, codeOf(err)
-	}
+	})
 	return &wire.Positions{Positions: request.Positions}, nil
 }
 

@@ -209,7 +209,10 @@ func (d *delivery) readFrom(ctx context.Context, part *lockedPart, offset int64,
 	request := fetchRequest{Topic: d.topic.ID, Partition: part.Partition, Offset: offset, Wait: fetchWaitMax, BytesMax: min(part.Bytes, pageBytesMax), Uncommitted: true, Probe: d.conn != nil}
 	limits := pageLimits{pageBytesMax, int(part.Ranges[len(part.Ranges)-1].Last - offset + 1)}
 	err = public(ctx, d.g.run(ctx, operationTimeout, func(ctx context.Context) (err error) {
-		page, err = d.readPage(ctx, d.topic, request, limits, holding)
+		page, err = d.readPage(ctx, d.topic, request, limits, holding, func(bytes int) error {
+			d.security.Owe(security.FetchRate, d.clientID, float64(bytes)) // the jobs are already locked
+			return nil
+		})
 		return err
 	}))
 	if err == nil && page.Next <= offset {

@@ -85,11 +85,13 @@ func (s *session) read(ctx context.Context, r extension.ReadRequest, holding *ad
 	request := fetchRequest{Topic: topic.ID, Partition: r.Partition, Offset: r.Offset, Uncommitted: r.Uncommitted, Probe: s.conn != nil}
 	request.BytesMax = s.security.FetchBytesMax(s.clientID, min(cmp.Or(r.BytesMax, pageBytesMax), pageBytesMax))
 	request.Wait = r.Wait
-	return s.readPage(ctx, topic, request, pageLimits{request.BytesMax, r.RecordsMax}, holding)
+	return s.readPage(ctx, topic, request, pageLimits{request.BytesMax, r.RecordsMax}, holding, func(bytes int) error {
+		return s.security.Spend(security.FetchRate, s.clientID, bytes) // others may have used up the quota during the wait
+	})
 }
 
-// readPage waits up to request.Wait for records, and charges them to holding and to the fetch quota.
-func (s *session) readPage(ctx context.Context, topic *broker.Topic, request fetchRequest, limits pageLimits, holding *admission.Holding) (page extension.Page, err error) {
+// readPage waits up to request.Wait for records, and charges them to holding. It returns them if charge accepts their size.
+func (s *session) readPage(ctx context.Context, topic *broker.Topic, request fetchRequest, limits pageLimits, holding *admission.Holding, charge func(bytes int) error) (page extension.Page, err error) {
 	for deadline, skips, needed := time.Now().Add(request.Wait), 0, 0; ; {
 		began := time.Now()
 		request.Wait = min(max(deadline.Sub(began), 0), fetchWaitMax)
@@ -115,7 +117,9 @@ func (s *session) readPage(ctx context.Context, topic *broker.Topic, request fet
 			s.g.Memory.Give(holding)
 		}
 		if len(page.Records) > 0 { // an error behind them is found by the next read
-			s.security.Owe(security.FetchRate, s.clientID, float64(d.payload))
+			if err := charge(d.payload); err != nil {
+				return extension.Page{}, err
+			}
 			return page, nil
 		}
 		if d.needed > 0 { // the record is fetched again, so that no batch is held during the wait

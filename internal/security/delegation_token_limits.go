@@ -27,7 +27,7 @@ func (s *Session) chargeTokenRequest() error {
 	}
 	a := s.listener.authority
 	quota := meta.Quota{QuotaEntity: meta.QuotaEntity{User: s.principal()}, Key: tokenRequestRate, Value: tokenRequestsPerSecond}
-	_, err := a.buckets.charge(quota, 1, true, time.Now())
+	_, err := a.buckets.charge(quota, 1, noDebt, time.Now())
 	if err != nil {
 		a.Metrics.Throttles.Add(1)
 	}

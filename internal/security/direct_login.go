@@ -24,7 +24,7 @@ func (l *Listener) NewHTTPSession(remote string, state *tls.ConnectionState) *Se
 
 // ChargeHTTPConnection counts a new connection, and returns a positive pause if it exceeds the connection rate.
 func (l *Listener) ChargeHTTPConnection(remote string) (pause time.Duration) {
-	if pause, err := l.sessionFrom(remote).debit(ConnectionRate, "", 1, true); err != nil {
+	if pause, err := l.sessionFrom(remote).debit(ConnectionRate, "", 1, noDebt); err != nil {
 		return pause
 	}
 	return 0
@@ -82,7 +82,7 @@ func (QuotaError) Unwrap() error { return ErrQuota }
 
 // Spend is Reserve for frontends that reject a request instead of muting the connection.
 func (s *Session) Spend(key, clientID string, amount int) error {
-	if pause, err := s.debit(key, clientID, float64(amount), true); err != nil {
+	if pause, err := s.debit(key, clientID, float64(amount), noDebt); err != nil {
 		return QuotaError{key, pause}
 	}
 	return nil
@@ -90,5 +90,5 @@ func (s *Session) Spend(key, clientID string, amount int) error {
 
 // Owe counts usage that has already happened. A later Spend finds the debt.
 func (s *Session) Owe(key, clientID string, amount float64) {
-	_, _ = s.debit(key, clientID, amount, false)
+	_, _ = s.debit(key, clientID, amount, anyDebt)
 }

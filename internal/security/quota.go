@@ -4,6 +4,7 @@ import (
 	"errors"
 	"hash/maphash"
 	"maps"
+	"math"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -30,15 +31,52 @@ var bursts = map[string]time.Duration{
 }
 
 const (
-	throttleMax = 30 * time.Second
-	debtMax     = time.Hour
-	bucketsMax  = 100_000
+	// quotaWindow is the longest that a debt of bytes or request time outlasts the usage that caused it.
+	quotaWindow = 30 * time.Second
+	// countedDebtMax is the same for topic changes, connections and tokens. Kafka, too, forgives no topic changes.
+	countedDebtMax = time.Hour
+	// A producer that waits for the backlog does so for at most backlogMax, and at most backlogSharesMax times the cost of
+	// its own request, so that the large requests of others do not hold up small ones.
+	backlogMax       = 2 * time.Minute
+	backlogSharesMax = 256
+	bucketsMax       = 100_000
+)
+
+// A charge is rejected while the debt exceeds its tolerance.
+const (
+	noDebt  time.Duration = 0
+	anyDebt time.Duration = math.MaxInt64
 )
 
 // ErrQuota is returned by Reserve.
 var ErrQuota = errors.New("security: the quota is exceeded")
 
-// buckets has, for each client and limit, the time until which its usage is paid for.
+// bucket is the account of the clients that share a limit. They are in debt while paid lies in the future.
+//
+// A Produce request is read before it can be charged, so only pauses slow producers down. If many of them send large
+// requests, pauses of one window are too short for that. backlog therefore keeps the usage that does not fit into
+// the window, and is forgiven as soon as the debt is paid.
+type bucket struct{ paid, backlog time.Time }
+
+// add charges a cost and returns how long its client must pause.
+func (b *bucket) add(key string, cost time.Duration, now time.Time) time.Duration {
+	debtMax := countedDebtMax
+	if key == ProduceRate || key == FetchRate || key == RequestPercent {
+		debtMax = quotaWindow
+	}
+	debt, backlog := max(b.paid.Sub(now), -bursts[key]), b.backlog.Sub(now)
+	if debt <= 0 {
+		backlog = debt
+	}
+	debt, backlog = min(debt+cost, debtMax), min(backlog+cost, backlogMax)
+	b.paid, b.backlog = now.Add(debt), now.Add(backlog)
+	if key == ProduceRate {
+		return max(debt, min(backlog, backlogSharesMax*cost))
+	}
+	return min(debt, quotaWindow)
+}
+
+// buckets has a bucket for each client and limit.
 type buckets struct {
 	stripes stripe.Of[bucketStripe] // by hash, so that different clients rarely share a lock
 	count   atomic.Int64
@@ -47,7 +85,7 @@ type buckets struct {
 
 type bucketStripe struct {
 	sync.Mutex
-	paid map[meta.Quota]time.Time
+	paid map[meta.Quota]bucket
 }
 
 var bucketSeed = maphash.MakeSeed()
@@ -60,7 +98,7 @@ func (all *buckets) sweep(now time.Time) {
 	for b := range all.stripes.All {
 		b.Lock()
 		before := len(b.paid)
-		maps.DeleteFunc(b.paid, func(_ meta.Quota, paid time.Time) bool { return now.Sub(paid) > time.Minute })
+		maps.DeleteFunc(b.paid, func(_ meta.Quota, one bucket) bool { return now.Sub(one.paid) > time.Minute })
 		all.count.Add(int64(len(b.paid) - before))
 		b.Unlock()
 	}
@@ -81,24 +119,25 @@ func (all *buckets) lock(quota meta.Quota) (*bucketStripe, meta.Quota) {
 		return all.lock(quota)
 	}
 	if b.paid == nil {
-		b.paid = map[meta.Quota]time.Time{}
+		b.paid = map[meta.Quota]bucket{}
 	}
-	b.paid[quota] = time.Time{}
+	b.paid[quota] = bucket{}
 	return b, quota
 }
 
-// charge returns how long the client must pause. If strict, a client in debt is rejected and not charged.
-func (all *buckets) charge(quota meta.Quota, amount float64, strict bool, now time.Time) (time.Duration, error) {
+// charge returns how long the client must pause. If its debt exceeds tolerance, it is rejected and not charged.
+func (all *buckets) charge(quota meta.Quota, amount float64, tolerance time.Duration, now time.Time) (time.Duration, error) {
 	all.sweep(now)
 	b, quota := all.lock(quota)
 	defer b.Unlock()
-	debt := max(b.paid[quota].Sub(now), -bursts[quota.Key])
-	if strict && debt > 0 {
-		return debt, ErrQuota
+	one := b.paid[quota]
+	if debt := one.paid.Sub(now); debt > tolerance {
+		return min(debt-tolerance, quotaWindow), ErrQuota
 	}
-	debt = time.Duration(min(float64(debt)+amount/quota.Value*float64(time.Second), float64(debtMax)))
-	b.paid[quota] = now.Add(debt)
-	return debt, nil
+	cost := min(amount/quota.Value*float64(time.Second), float64(countedDebtMax))
+	pause := one.add(quota.Key, time.Duration(max(cost, -float64(quotaWindow))), now) // negative for a refund
+	b.paid[quota] = one
+	return pause, nil
 }
 
 // HasQuotas reports whether the cluster has any quota.
@@ -150,53 +189,55 @@ func (s *Session) quota(key, clientID string) meta.Quota {
 // Charge counts usage and mutes the connection while the client is over its quota.
 func (s *Session) Charge(key, clientID string, amount int) {
 	if s.HasQuotas() {
-		_ = s.charge(key, clientID, float64(amount), false)
+		_ = s.charge(key, clientID, float64(amount), anyDebt)
 	}
 }
 
 // ChargeTime is Charge for time spent on a request.
 func (s *Session) ChargeTime(clientID string, spent time.Duration) {
 	if !s.NeedsSASL() {
-		_ = s.charge(RequestPercent, clientID, 100*spent.Seconds(), false)
+		_ = s.charge(RequestPercent, clientID, 100*spent.Seconds(), anyDebt)
 	}
 }
 
 // Reserve is Charge, but rejects a client that is already over its quota.
 func (s *Session) Reserve(key, clientID string, amount int) error {
-	return s.charge(key, clientID, float64(amount), true)
+	return s.charge(key, clientID, float64(amount), noDebt)
 }
 
-// ChargePush counts fetched bytes that were sent without a request, and returns how long to pause further ones.
-func (s *Session) ChargePush(clientID string, bytes int) time.Duration {
-	pause, _ := s.debit(FetchRate, clientID, float64(bytes), false)
-	if pause > 0 {
-		s.listener.authority.Metrics.ThrottledMicros.Add(pause.Microseconds())
-	}
-	return pause
-}
-
-func (s *Session) debit(key, clientID string, amount float64, strict bool) (pause time.Duration, err error) {
+func (s *Session) debit(key, clientID string, amount float64, tolerance time.Duration) (pause time.Duration, err error) {
 	if quota := s.quota(key, clientID); quota.Value > 0 {
-		pause, err = s.listener.authority.buckets.charge(quota, amount, strict, time.Now())
+		pause, err = s.listener.authority.buckets.charge(quota, amount, tolerance, time.Now())
 	}
 	if pause > 0 {
 		s.listener.authority.Metrics.Throttles.Add(1)
 	}
-	return min(pause, throttleMax), err
+	return pause, err
 }
 
-func (s *Session) charge(key, clientID string, amount float64, strict bool) error {
-	pause, err := s.debit(key, clientID, amount, strict)
-	if pause <= 0 || err != nil && key == ConnectionRate { // a rejected connection is closed instead
-		return err
+func (s *Session) charge(key, clientID string, amount float64, tolerance time.Duration) error {
+	pause, err := s.debit(key, clientID, amount, tolerance)
+	if err == nil || key != ConnectionRate { // a rejected connection is closed instead
+		s.Mute(pause)
 	}
+	return err
+}
+
+// Mute stops reading from the connection for at least pause.
+func (s *Session) Mute(pause time.Duration) {
 	if longer := pause - s.Throttle(); longer > 0 {
-		s.listener.authority.Metrics.ThrottledMicros.Add(longer.Microseconds())
+		s.CountPause(longer)
 		until := time.Now().Add(pause)
 		s.mutedUntil.Store(&until)
 		s.conn.Mute(until)
 	}
-	return err
+}
+
+// CountPause adds a pause that a frontend makes without muting the connection to the metrics.
+func (s *Session) CountPause(pause time.Duration) {
+	if pause > 0 {
+		s.listener.authority.Metrics.ThrottledMicros.Add(pause.Microseconds())
+	}
 }
 
 // Throttle returns how much longer the connection is muted.
@@ -205,12 +246,4 @@ func (s *Session) Throttle() time.Duration {
 		return 0
 	}
 	return max(time.Until(*s.mutedUntil.Load()), 0)
-}
-
-// FetchBytesMax caps a fetch at one burst, so that a throttled consumer reads evenly.
-func (s *Session) FetchBytesMax(clientID string, requested int) int {
-	if rate := s.quota(FetchRate, clientID).Value; rate > 0 {
-		return int(min(float64(requested), rate*bursts[FetchRate].Seconds()+1))
-	}
-	return requested
 }

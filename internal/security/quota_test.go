@@ -76,11 +76,9 @@ func TestPauseFollowsTheDebt(t *testing.T) {
 		expect("idle time saves up one burst only", ProduceRate, 2250, 2*time.Second)
 		expect("usage during the pause", ProduceRate, 1000, 3*time.Second)
 		expect("a shorter pause of another quota", FetchRate, 1250, 3*time.Second)
-		expect("a huge request", ProduceRate, 1<<30, 30*time.Second)
-		advance(10 * time.Minute)
-		expect("the debt outlasts the pause", ProduceRate, 0, 30*time.Second)
-		advance(time.Hour)
-		expect("the debt is at most an hour", ProduceRate, 0, 0)
+		expect("a huge request", ProduceRate, 1<<30, backlogMax)
+		advance(backlogMax)
+		expect("the debt has ended", ProduceRate, 0, 0)
 	})
 }
 
@@ -132,7 +130,7 @@ func TestQuotaStateIsBounded(t *testing.T) {
 	testenv.ExpectLimitCount(t, limits.QuotaBuckets, 12)
 	b, now := new(buckets), time.Unix(1e9, 0)
 	charge := func(client int, amount float64) time.Duration {
-		pause, _ := b.charge(meta.Quota{QuotaEntity: meta.QuotaEntity{ClientID: strconv.Itoa(client)}, Key: FetchRate, Value: 1}, amount, false, now)
+		pause, _ := b.charge(meta.Quota{QuotaEntity: meta.QuotaEntity{ClientID: strconv.Itoa(client)}, Key: FetchRate, Value: 1}, amount, anyDebt, now)
 		return pause
 	}
 	stored := func() (count int) {

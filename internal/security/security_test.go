@@ -68,7 +68,7 @@ func TestQuotaPrecedenceAndRate(t *testing.T) {
 	}})
 	quota, now := s.quota(FetchRate, "app"), time.Unix(0, 0)
 	for range 100 {
-		pause, _ := s.listener.authority.buckets.charge(quota, 500, false, now)
+		pause, _ := s.listener.authority.buckets.charge(quota, 500, anyDebt, now)
 		now = now.Add(max(pause, 0))
 	}
 	if quota.QuotaEntity != (meta.QuotaEntity{User: "alice"}) || now.UnixMilli() != 49_750 {

@@ -131,6 +131,9 @@ type sessionState struct {
 	tokenWatch sync.Once
 	closed     atomic.Bool
 
+	// unservedSince is when the fetch quota began to hold back records, or nil.
+	unservedSince atomic.Pointer[time.Time]
+
 	mu       sync.Mutex // guards the SASL exchange
 	exchange exchange
 	failed   atomic.Bool

@@ -93,9 +93,10 @@ func TestFetchQuotaLimitsEachResponse(t *testing.T) {
 		check(f.admin.ProduceSync(f.ctx, &kgo.Record{Value: make([]byte, recordBytes)}).FirstErr())
 	}
 	f.setQuota("user", "ANONYMOUS", "consumer_byte_rate", 3*recordBytes)
-	for offset := range 2 { // neither fetch waits for more than its quota allows
+	consumer := f.anonymous(f.open) // a new connection would get an empty response instead of a pause
+	for offset := range 2 {         // neither fetch waits for more than its quota allows
 		fetch := f.requestWith(kmsg.Fetch, 4, fields{"FetchOffset": offset, "MinBytes": 1 << 20, "MaxBytes": 1 << 20, "PartitionMaxBytes": 1 << 20, "MaxWaitMillis": fiveMinutes})
-		if r := must(ringlogtest.Exchange[*kmsg.FetchResponse](f.anonymous(f.open), fetch)); len(r.Topics[0].Partitions[0].RecordBatches)/recordBytes != 1 {
+		if r := must(ringlogtest.Exchange[*kmsg.FetchResponse](consumer, fetch)); len(r.Topics[0].Partitions[0].RecordBatches)/recordBytes != 1 {
 			t.Errorf("fetched %d bytes, want one batch", len(r.Topics[0].Partitions[0].RecordBatches))
 		}
 	}

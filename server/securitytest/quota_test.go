@@ -50,6 +50,39 @@ func TestQuotaRespondsThenMutes(t *testing.T) {
 	}
 }
 
+func TestFetchOverTheQuotaHasNoPartitions(t *testing.T) {
+	f := start(t, "allow.everyone.if.no.acl.found=true")
+	check(f.admin.ProduceSync(f.ctx, kgo.StringRecord("x")).FirstErr())
+	f.setQuota("user", "ANONYMOUS", "consumer_byte_rate", 1e-9)
+	for i, topics := range []int{1, 0} {
+		response := must(ringlogtest.Exchange[*kmsg.FetchResponse](must(f.dial(f.open, clientauth.Config{})), f.request(kmsg.Fetch, 11)))
+		if len(response.Topics) != topics || response.ThrottleMillis <= 0 || response.ErrorCode != 0 || topics == 0 && response.SessionID != 0 {
+			t.Errorf("consumer %d: %+v", i, response)
+		}
+	}
+}
+
+func TestOnlyOneOfTheWaitingConsumersIsServed(t *testing.T) {
+	f := start(t, "allow.everyone.if.no.acl.found=true")
+	f.setQuota("user", "ANONYMOUS", "consumer_byte_rate", 1e-9)
+	const consumers = 4
+	served := make(chan int, consumers)
+	for range consumers {
+		conn := must(f.dial(f.open, clientauth.Config{}))
+		fetch := f.requestWith(kmsg.Fetch, 4, fields{"MinBytes": 1, "MaxBytes": 1 << 20, "PartitionMaxBytes": 1 << 20, "MaxWaitMillis": fiveMinutes})
+		go func() { served <- len(must(ringlogtest.Exchange[*kmsg.FetchResponse](conn, fetch)).Topics) }()
+	}
+	// A fetch that arrives after the first response is withheld before its read, with the same result.
+	check(f.admin.ProduceSync(f.ctx, kgo.StringRecord("x")).FirstErr())
+	total := 0
+	for range consumers {
+		total += <-served
+	}
+	if total != 1 {
+		t.Errorf("%d consumers got the record", total)
+	}
+}
+
 func TestNativeQuotas(t *testing.T) {
 	f := start(t, "allow.everyone.if.no.acl.found=true", "listener.security.protocol.map=PEER:SSL,ADMIN:SASL_SSL,NATIVE:PLAINTEXT")
 	partition := wire.Partition{Topic: f.topicID}
@@ -103,8 +136,8 @@ func TestNativeQuotas(t *testing.T) {
 	must(conn.Write(nativeFrame(wire.KindPing, &wire.Empty{})))
 	receive(conn, wire.KindPing)
 	expectSilence(conn)
-	if count, seconds := f.metric("throttles"), f.metric("throttled_seconds"); count != 4 || seconds != 120 {
-		t.Errorf("counted %v throttles of %v s, want 4 of 120 s", count, seconds)
+	if count, seconds := f.metric("throttles"), f.metric("throttled_seconds"); count != 4 || seconds != 210 {
+		t.Errorf("counted %v throttles of %v s, want 4 of 210 s", count, seconds)
 	}
 }
 

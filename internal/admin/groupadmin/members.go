@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/admin/bulk"
 )
 
 // Member is one member of a group.
@@ -84,7 +86,7 @@ func Describe(ctx context.Context, client *kgo.Client, listed []kadm.ListedGroup
 		}
 	}
 	if len(classic) > 0 {
-		described, err := admin.DescribeGroups(ctx, classic...)
+		described, err := bulk.Map(ctx, classic, admin.DescribeGroups)
 		for _, id := range classic {
 			g, m := described[id], all[id]
 			m.State, m.Protocol, m.Err = g.State, g.Protocol, cmp.Or(g.Err, err)
@@ -99,7 +101,7 @@ func Describe(ctx context.Context, client *kgo.Client, listed []kadm.ListedGroup
 		}
 	}
 	if len(consumer) > 0 {
-		described, err := admin.DescribeConsumerGroups(ctx, consumer...)
+		described, err := bulk.Map(ctx, consumer, admin.DescribeConsumerGroups)
 		for _, id := range consumer {
 			g, m := described[id], all[id]
 			m.State, m.Protocol, m.Epoch, m.Err = g.State, g.AssignorName, &g.Epoch, cmp.Or(g.Err, err)
@@ -109,7 +111,9 @@ func Describe(ctx context.Context, client *kgo.Client, listed []kadm.ListedGroup
 		}
 	}
 	for coordinator, ids := range streams {
-		describeStreams(ctx, client, coordinator, ids, all)
+		for part := range slices.Chunk(ids, bulk.NamesMax) {
+			describeStreams(ctx, client, coordinator, part, all)
+		}
 	}
 	return all
 }

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/admin/quotafetch"
 )
 
 const (
@@ -86,9 +88,9 @@ func (q Query) fetchEnd(ctx context.Context, leader *kgo.Broker, id kadm.TopicID
 	request, part := kmsg.NewPtrFetchRequest(), kmsg.NewFetchRequestTopicPartition()
 	part.Partition, part.FetchOffset = partition, logEnd
 	request.Topics = []kmsg.FetchRequestTopic{{Topic: q.Topic, TopicID: id, Partitions: []kmsg.FetchRequestTopicPartition{part}}}
-	response, err := request.RequestWith(ctx, leader)
+	response, err := quotafetch.Do(ctx, leader.Request, request)
 	if err != nil { // such a leader closes a connection that has fetched from it for a while
-		response, err = request.RequestWith(ctx, leader)
+		response, err = quotafetch.Do(ctx, leader.Request, request)
 	}
 	if err != nil || len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
 		return 0, false

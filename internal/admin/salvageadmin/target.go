@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/admin/quotafetch"
 	"ringlog/internal/base/features"
 	"ringlog/record"
 )
@@ -141,7 +142,7 @@ func (t *target) fetch(ctx context.Context, offset int64) (page []byte, err erro
 		request := kmsg.NewPtrFetchRequest()
 		request.MinBytes, request.MaxBytes, request.MaxWaitMillis = 1, fetchBytesMax, 1000
 		request.Topics = []kmsg.FetchRequestTopic{{Topic: t.Topic, TopicID: t.TopicID, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
-		response, err := request.RequestWith(ctx, leader)
+		response, err := quotafetch.Do(ctx, leader.Request, request)
 		if err != nil {
 			return err
 		}

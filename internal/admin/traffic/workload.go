@@ -8,6 +8,8 @@ import (
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"ringlog/internal/admin/bulk"
 )
 
 // unlimitedRetention is the planning horizon, in seconds, for topics that keep everything.
@@ -27,7 +29,7 @@ func (o Observer) Workload(ctx context.Context) (map[string]float64, error) {
 	}
 	sizes, sizeErr := o.recordSizes(ctx, topics)
 	readers, readerErr := groupsByTopic(ctx, admin)
-	configs, configErr := admin.DescribeTopicConfigs(ctx, topics.Names()...)
+	configs, configErr := bulk.TopicConfigs(ctx, admin, topics.Names())
 	if err := cmp.Or(sizeErr, readerErr, configErr); err != nil {
 		return nil, fmt.Errorf("describing the workload: %w", err)
 	}
@@ -81,7 +83,7 @@ func groupsByTopic(ctx context.Context, admin *kadm.Client) (map[string]float64,
 	if err != nil || len(groups) == 0 {
 		return nil, err
 	}
-	counts, responses := map[string]float64{}, admin.FetchManyOffsets(ctx, groups.Groups()...)
+	counts, responses := map[string]float64{}, bulk.FetchOffsets(ctx, admin, groups.Groups())
 	for _, response := range responses {
 		for topic := range response.Fetched {
 			counts[topic]++

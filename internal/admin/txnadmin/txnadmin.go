@@ -14,12 +14,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/admin/bulk"
 	"ringlog/internal/admin/groupadmin"
 	"ringlog/internal/txn"
 )
-
-// describedAtOnce keeps requests small.
-const describedAtOnce = 1000
 
 var openStates = []string{"Ongoing", "PrepareCommit", "PrepareAbort"}
 
@@ -60,7 +58,7 @@ func List(ctx context.Context, client *kgo.Client, all bool) ([]Transaction, err
 func Describe(ctx context.Context, client *kgo.Client, ids []string) ([]Transaction, error) {
 	var all []kadm.DescribedTransaction
 	topics := kadm.TopicsSet{}
-	for chunk := range slices.Chunk(ids, describedAtOnce) {
+	for chunk := range slices.Chunk(ids, bulk.NamesMax) {
 		described, err := kadm.NewClient(client).DescribeTransactions(ctx, chunk...)
 		if err != nil {
 			return nil, fmt.Errorf("describing transactions: %w", err)
@@ -104,7 +102,7 @@ func lookUpUsage(ctx context.Context, client *kgo.Client, topics kadm.TopicsSet)
 	}
 	members := groupadmin.Describe(ctx, client, listed.Sorted())
 	u.readers = map[string]kadm.TopicsSet{}
-	for group, offsets := range admin.FetchManyOffsets(ctx, listed.Groups()...) {
+	for group, offsets := range bulk.FetchOffsets(ctx, admin, listed.Groups()) {
 		read := kadm.TopicsSet{}
 		read.Merge(offsets.CommittedPartitions())
 		for topic, owners := range members[group].Owners {

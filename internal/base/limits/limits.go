@@ -38,6 +38,8 @@ const (
 	KerberosReplayCache
 	PenalizedAddresses
 	TransactionMarkers
+	RequestWorkers
+	FetchWaits
 	limitCount
 )
 
@@ -69,6 +71,8 @@ var names = [limitCount]string{
 	KerberosReplayCache:  "kerberos_replay_cache",
 	PenalizedAddresses:   "penalized_addresses",
 	TransactionMarkers:   "transaction_markers",
+	RequestWorkers:       "request_workers",
+	FetchWaits:           "fetch_waits",
 }
 
 var totals [limitCount]stripe.Counter
