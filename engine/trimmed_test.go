@@ -58,6 +58,16 @@ func TestDrainedLogReturnsItsSpace(t *testing.T) {
 	}
 }
 
+func TestTrimmedLogReturnsItsReservedSpace(t *testing.T) {
+	r, d := queueRig(t, 1<<30)
+	r.fill(12, 50<<10)
+	r.trimTo(1)
+	r.pass(2 * plan.QuietAfter)
+	if unused := r.log.active.unusedBytes(); unused > 2*plan.ReservedMin {
+		t.Errorf("%d bytes stay reserved: %v", unused, d.List())
+	}
+}
+
 func TestPowerCutWhileTrimmedSpaceIsFreed(t *testing.T) {
 	for step, finished := 1, false; !finished; step += testenv.Volume(5, 1) {
 		r, d, want := drainedRig(t, 1)
@@ -135,11 +145,15 @@ func TestChangesOfOneLogShareCheckpoints(t *testing.T) {
 	}
 	want := r.fill(1, 100)
 	first, firstID := r.log, r.id
+	for i := range byte(10) { // with more logs, write-back takes smaller pieces
+		r.id = LogID{5, i}
+		r.open()
+	}
 	for name, change := range map[string]func(i byte) error{
 		"creation": func(i byte) error {
 			r.id = LogID{3, i}
 			r.open()
-			r.fill(1, 35<<10)
+			r.fill(1, 25<<10)
 			return nil
 		},
 		"deletion": func(i byte) error {
@@ -156,7 +170,7 @@ func TestChangesOfOneLogShareCheckpoints(t *testing.T) {
 	} {
 		r.pass(2 * plan.TrimAge)
 		before := s.counters.checkpoints.Load()
-		for i := range byte(6) {
+		for i := range byte(8) {
 			if err := change(i); err != nil {
 				t.Fatal(err)
 			}
