@@ -46,7 +46,25 @@ func TestEarlierSurplusHidesNoOverload(t *testing.T) {
 	b.Compacted(1 << 40)
 	b.Appended(1 << 30)
 	b.Losing(0, true, 0)
+	b.Appended(1 << 30)
 	if got := b.Losing(time.Hour, true, 0); got != time.Hour {
 		t.Errorf("losing ground for %v", got)
+	}
+}
+
+// In these cases the cleaner has a large deficit once, and then works it off for an hour.
+func TestShrinkingDeficitIsNotReported(t *testing.T) {
+	const gib = 1 << 30
+	for name, readBefore := range map[string]int64{"a bulk load": 0, "one interrupted pass": 300 * gib} {
+		var b Backlog
+		b.Appended(100 * gib)
+		b.Losing(0, true, readBefore)
+		for minute := range int64(60) {
+			b.Appended(gib)
+			if losing := b.Losing(time.Duration(minute+1)*time.Minute, true, 3*gib*minute); losing >= 5*time.Minute {
+				t.Errorf("%s: losing ground for %v", name, losing)
+				break
+			}
+		}
 	}
 }
