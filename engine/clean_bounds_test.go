@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -109,5 +110,22 @@ func TestCompactionThatFallsBehindIsReported(t *testing.T) {
 				t.Error("the log is still behind without the throttle")
 			}
 		})
+	}
+}
+
+// Users write "for ever" as the largest number too. No segment expires then, so only merging limits their count.
+func TestEndlessRetentionDoesNotLimitMerging(t *testing.T) {
+	for retentionMillis, merges := range map[int64]bool{-1: true, math.MaxInt64: true, defaultTombstoneMillis: false} {
+		config := compacted()
+		config.Delete, config.RetentionMillis, config.RetentionBytes, config.SegmentMillis = true, retentionMillis, -1, 1000
+		config.CompactionLagMaxMillis = 1000
+		r, _ := crashRig(t, config, func(o *Options) { o.CleanInterval, o.RetentionInterval = time.Second, time.Second })
+		for i := range 10 {
+			r.produce(keyed(t, fmt.Sprintf("key %d=1", i)))
+			r.pass(3 * time.Second)
+		}
+		if count := len(r.log.segments); (count <= 3) != merges {
+			t.Errorf("retention.ms=%d leaves %d segments", retentionMillis, count)
+		}
 	}
 }

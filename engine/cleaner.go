@@ -19,6 +19,8 @@ const (
 	cleanRetryMax = time.Hour
 	// cleanMemoryWait is how long a pass waits for memory that consumers have, before it looks again.
 	cleanMemoryWait = 50 * time.Millisecond
+	// endlessRetentionMillis is a century. A retention this long deletes nothing, so it does not limit merging.
+	endlessRetentionMillis = 100 * 365 * 24 * 3600 * 1000
 )
 
 // errCleanStopped ends a pass that is in somebody's way: the log is cut, moves or closes. It begins again some time.
@@ -252,11 +254,11 @@ func (l *Log) cleanPolicy() compact.Policy {
 		DirtyRatioMin: c.DirtyRatioMin, LagMinMillis: c.CompactionLagMinMillis,
 		LagMaxMillis: c.CompactionLagMaxMillis, SegmentBytes: c.SegmentBytes, ByRecord: c.RetentionByRecord,
 	}
-	if c.Delete && c.RetentionMillis >= 0 {
+	if c.Delete && c.RetentionMillis >= 0 && c.RetentionMillis < endlessRetentionMillis {
 		// The bound on a record's age allows a segment to stay active for one more retention interval. Using half of
 		// that keeps a very short segment.ms from leaving a file for each roll.
 		slack := l.shard.options.RetentionInterval.Milliseconds() / 2
-		policy.SpanMillis = min(c.SegmentMillis, c.RetentionMillis, math.MaxInt64-slack) + slack
+		policy.SpanMillis = min(c.SegmentMillis, c.RetentionMillis) + slack
 	}
 	return policy
 }
