@@ -174,6 +174,9 @@ func (r *recovery) acceptEnd(j *job) error {
 func (l *Log) keepFrom(j *job, end mark) error {
 	s := l.shard
 	s.logger.Warn("accepting the end of a log that may lack acknowledged records, as the operator asked", "id", l.id, "end", end.offset)
+	if s.options.KeepTail == nil {
+		return nil
+	}
 	tail := TornTail{Log: l.id, Directory: filepath.Join(s.volume.options.Directory, l.directory),
 		Offset: end.offset, Position: end.position, Limit: noLimit, Accepted: true}
 	for _, f := range l.segments[l.segmentAt(end.segment.BaseOffset):] {
