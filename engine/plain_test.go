@@ -159,3 +159,14 @@ func TestRewriteAfterAResetTakesAnotherFile(t *testing.T) {
 	r.again(d, 1)
 	r.expect(all[39:], r.readAll(78))
 }
+
+func TestResetUsesTheReserveForItsSegment(t *testing.T) {
+	r, d := plainRig(t, 1<<20)
+	r.fill(1, 100)
+	d.AddFault(crash.Fault{Kind: disk.Open, Path: r.path(segment.FileName(100, segment.LogSuffix)), Nth: 1, Err: errNoSpaceOnDevice})
+	if err := r.step.ResetPlain(t.Context(), r.id, 100); err != nil || r.log.shard.reserve.given != 1 {
+		t.Fatalf("the reserve was released %d times: %v", r.log.shard.reserve.given, err)
+	}
+	r.again(d, 1)
+	r.expect(r.fill(1, 100), r.readAll(100))
+}

@@ -64,10 +64,16 @@ func (l *Log) prepareReset(j *job, to Reset) (*segmentFile, error) {
 	if err := l.cutSideState(j, mark{segment: l.active, offset: to.Offset - 1}); err != nil {
 		return nil, err
 	}
-	if err := l.writeResetSnapshot(j, to.Offset); err != nil {
-		return nil, err
+	if !l.plain { // which has no state to save, and so can be reset on a full disk
+		if err := l.writeResetSnapshot(j, to.Offset); err != nil {
+			return nil, err
+		}
 	}
-	f, err := l.createSegment(j, to.Offset)
+	var f *segmentFile
+	err := l.shard.reserve.use(j, func() (err error) { // the name may need a block
+		f, err = l.createSegment(j, to.Offset)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
@@ -101,8 +107,10 @@ func (l *Log) commitReset(j *job, to Reset, f *segmentFile) error {
 	l.start, l.highWatermark, l.epochs = to.Offset, to.Offset, slices.Clone(to.Epochs)
 	l.cutEpochs(to.Offset)
 	l.cleaning.cleaned, l.memory.damages = 0, nil
-	l.side.snapshots, l.side.remembered = append(l.side.snapshots, to.Offset), to.Offset
-	l.side.bytes, l.side.saved = 0, mark{}
+	if !l.plain {
+		l.side.snapshots = append(l.side.snapshots, to.Offset)
+	}
+	l.side.remembered, l.side.bytes, l.side.saved = to.Offset, 0, mark{}
 	for _, f := range old {
 		f.gone = true
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -64,4 +65,28 @@ func TestDrainedLogReturnsItsSpaceAndKeepsItsLastRecords(t *testing.T) {
 	must(t, s.Close())
 	_, l = openEvents(t, dir)
 	expectWords(t, l, 5, "b d")
+}
+
+func TestResetWorksOnADiskThatOthersHaveFilled(t *testing.T) {
+	t.Parallel()
+	disk := loopfs.New(t, loopfs.Ext4, 48<<20)
+	dir := filepath.Join(disk.Path, "store")
+	s, l := openEvents(t, dir)
+	appendWords(t, l, "a b")
+	other, err := os.Create(filepath.Join(disk.Path, "other"))
+	must(t, err)
+	for _, offset := range []int64{0, 1000} {
+		for _, size := range []int{1 << 20, 1 << 10} {
+			for block, err := make([]byte, size), error(nil); err == nil; {
+				_, err = other.Write(block)
+			}
+			must(t, other.Sync())
+		}
+		must(t, l.Reset(t.Context(), offset))
+		expectWords(t, l, offset, "")
+	}
+	must(t, errors.Join(other.Truncate(0), other.Sync(), other.Close(), s.Close()))
+	_, l = openEvents(t, dir)
+	appendWords(t, l, "c")
+	expectWords(t, l, 1000, "c")
 }
