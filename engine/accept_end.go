@@ -45,6 +45,8 @@ func (e *Engine) AcceptEnd(ctx context.Context, spec LogSpec) (*Log, error) {
 		if l, err = e.Open(ctx, spec); err != nil {
 			return nil, err
 		}
+	} else if err := e.onLog(ctx, spec.ID, func(j *job, l *Log) error { return l.extendUnsealed(j) }); err != nil {
+		return nil, err
 	}
 	for { // the new last batch may be corrupt too
 		end := l.Frontiers().Next
@@ -59,6 +61,16 @@ func (e *Engine) AcceptEnd(ctx context.Context, spec LogSpec) (*Log, error) {
 			return l, err
 		}
 	}
+}
+
+// extendUnsealed is extendSegments for files that were shortened after the log was opened.
+func (l *Log) extendUnsealed(j *job) error {
+	if err := l.metaLock.lock(j); err != nil {
+		return err
+	}
+	defer l.metaLock.unlock(l.shard)
+	_, err := l.shard.extendSegments(j, l.id, false)
+	return err
 }
 
 // checkLastBatch quarantines the last batch if it is corrupt. Recovery does not read one that is in a sealed segment.
@@ -111,6 +123,8 @@ func (s *shard) extendSegments(j *job, id LogID, sealed bool) (start int64, err 
 		at := slices.IndexFunc(r.entries, func(e disk.Entry) bool { return e.Name == name })
 		switch {
 		case f.Sealed != sealed:
+		case at < 0 && i == len(m.Segments)-1 && s.names[id] != nil: // appends would go to the removed file
+			err = &segment.CorruptError{File: l.directory + "/" + name, Reason: "it was removed while the log is open; reopen the store first"}
 		case at < 0 && i == len(m.Segments)-1 && r.toleratesAbsent(): // otherwise opening would remove the files that replaced it
 			err = j.extendFile(l.directory, name, 0)
 		case at >= 0 && r.entries[at].Bytes > 0:

@@ -8,6 +8,7 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
+	"ringlog/engine/plan"
 	"ringlog/engine/segment"
 	"ringlog/internal/testkit/testenv"
 	"ringlog/record"
@@ -169,4 +170,26 @@ func TestResetUsesTheReserveForItsSegment(t *testing.T) {
 	}
 	r.again(d, 1)
 	r.expect(r.fill(1, 100), r.readAll(100))
+}
+
+func TestRebuiltManifestStartsAfterFreedRecords(t *testing.T) {
+	r, d, want := drainedRig(t, 2)
+	r.pass(2 * plan.QuietAfter)
+	if err := r.step.Truncate(t.Context(), r.id, want[1].BaseOffset()); err != nil { // so that log.meta.new does not give the start
+		t.Fatal(err)
+	}
+	r.close()
+	d = d.Crash(1)
+	if err := d.WriteFile(r.path(segment.ManifestName), []byte("corrupt")); err != nil {
+		t.Fatal(err)
+	}
+	r.on(d)
+	r.start()
+	l, err := r.step.AcceptEnd(t.Context(), LogSpec{ID: r.id, Config: r.config, Replica: new(aloneReplica), Plain: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if l.start != want[0].BaseOffset() {
+		t.Errorf("the log starts at %d, and its first record is at %d", l.start, want[0].BaseOffset())
+	}
 }

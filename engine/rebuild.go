@@ -47,6 +47,10 @@ func (s *shard) rebuildManifest(j *job, spec LogSpec) error {
 	if spec.Config.Compact && slices.ContainsFunc(manifest.Segments, func(f segment.Summary) bool { return f.Pass > 0 }) {
 		manifest.Cleaned = max(manifest.Cleaned, 1) // see cleanPass.swap
 	}
+	if spec.Config.FreeTrimmed { // see dropTrimmed
+		chain, _ := chainFiles(in.files)
+		manifest.Start = max(manifest.Start, chain[0].emptyBelow)
+	}
 	if manifest.Start > 0 && in.knownAt(manifest.Gen) == nil {
 		if err := j.writeStartMarker(l.directory, manifest.Start); err != nil {
 			return err
@@ -160,6 +164,9 @@ func (l *Log) scanFile(j *job, f *segmentFile) (scannedFile, error) {
 		}
 		if batch.MaxTimestamp() > s.MaxTimestamp {
 			s.MaxTimestamp, s.MaxTimestampOffset = batch.MaxTimestamp(), b.BaseOffset
+		}
+		if lastBase < 0 && batch.RecordCount() == 0 {
+			s.emptyBelow = b.LastOffset + 1
 		}
 		s.NextOffset, lastBase = b.LastOffset+1, b.BaseOffset
 		return true

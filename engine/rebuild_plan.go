@@ -13,7 +13,8 @@ import (
 // scannedFile describes the unbroken run of batches at the start of a segment file.
 type scannedFile struct {
 	segment.Summary
-	epochs []segment.Epoch
+	epochs     []segment.Epoch
+	emptyBelow int64 // the end of its first batch if that has no records, or 0
 }
 
 // rebuildInput is what remains of a log whose manifest is corrupt or missing.

@@ -252,3 +252,22 @@ func TestRepairUsesTheWriteAheadLog(t *testing.T) {
 		})
 	}
 }
+
+func TestRepairOfALogThatIsDamagedWhileOpen(t *testing.T) {
+	t.Parallel()
+	ctx, dir := t.Context(), t.TempDir()
+	s, l := openEvents(t, dir)
+	for i := range 3 {
+		appendWords(t, l, fmt.Sprint("record", i))
+	}
+	must(t, s.Close())
+	s, l = openEvents(t, dir)
+	must(t, errors.Join(shortenLastRecord(l, "record2"), errorOf(s.Repair(ctx, "events"))))
+	appendWords(t, l, "next")
+	must(t, s.Close())
+	s, l = openEvents(t, dir)
+	expectWords(t, l, 0, "record0 record1 next")
+
+	must(t, os.Remove(l.path(firstSegment))) // the engine can still read it
+	expectError(t, errorOf(s.Repair(ctx, "events")), ErrCorrupt)
+}
