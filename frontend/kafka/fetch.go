@@ -439,7 +439,7 @@ func holdsZstd(batches [][]byte) bool {
 
 // encode writes the answer; see kmsg.FetchResponse for the layout.
 func (c *fetchCall) encode(out *reply) {
-	out.buf = kbin.AppendInt32(out.buf, c.session.throttleMillis())
+	out.buf = kbin.AppendInt32(out.buf, c.throttleMillis())
 	if c.version >= 7 {
 		out.buf = kbin.AppendInt16(out.buf, code(c.refused))
 		out.buf = kbin.AppendInt32(out.buf, c.inSession.id)

@@ -46,7 +46,7 @@ func (c *call) guarded(response kmsg.Response, serve func()) {
 	}
 }
 
-// throttleMillis rounds up, so that a response whose records were withheld never reports 0.
+// throttleMillis rounds up, so that a client does not return before its pause ends.
 func (s *session) throttleMillis() int32 {
 	return int32((s.security.Throttle() + time.Millisecond - 1).Milliseconds())
 }

@@ -85,6 +85,15 @@ func (c *fetchCall) charge() {
 	s.Mute(pause)
 }
 
+// throttleMillis is positive for a withheld response even if its pause has already ended. Clients take a response
+// without partitions and without a throttle time for a fault.
+func (c *fetchCall) throttleMillis() int32 {
+	if c.withheld {
+		return max(c.session.throttleMillis(), 1)
+	}
+	return c.session.throttleMillis()
+}
+
 // receiveHot charges the time that decoding and starting a Produce or Fetch takes.
 func (s *session) receiveHot(r *request) error {
 	err := r.api.receive(s, r)

@@ -68,7 +68,7 @@ func (s *Session) Login(ctx context.Context, user, password, token string) (err 
 	return s.reject(began, result.user, err)
 }
 
-// QuotaError is the ErrQuota of Spend. Pause is the time until the client is within its quota again.
+// QuotaError is the ErrQuota of Spend. Pause is the time until a retry can succeed.
 type QuotaError struct {
 	Key   string
 	Pause time.Duration
@@ -82,7 +82,11 @@ func (QuotaError) Unwrap() error { return ErrQuota }
 
 // Spend is Reserve for frontends that reject a request instead of muting the connection.
 func (s *Session) Spend(key, clientID string, amount int) error {
-	if pause, err := s.debit(key, clientID, float64(amount), noDebt); err != nil {
+	tolerance := noDebt
+	if isWindowed(key) {
+		tolerance = laterDebt
+	}
+	if pause, err := s.debit(key, clientID, float64(amount), tolerance); err != nil {
 		return QuotaError{key, pause}
 	}
 	return nil
@@ -91,4 +95,7 @@ func (s *Session) Spend(key, clientID string, amount int) error {
 // Owe counts usage that has already happened. A later Spend finds the debt.
 func (s *Session) Owe(key, clientID string, amount float64) {
 	_, _ = s.debit(key, clientID, amount, anyDebt)
+	if quota := s.quota(key, clientID); quota.Value > 0 && amount > 0 {
+		s.listener.authority.buckets.endTurn(quota)
+	}
 }

@@ -46,6 +46,8 @@ const (
 const (
 	noDebt  time.Duration = 0
 	anyDebt time.Duration = math.MaxInt64
+	// laterDebt tolerates what others have added since the first rejection; see bucket.turn.
+	laterDebt time.Duration = -1
 )
 
 // ErrQuota is returned by Reserve.
@@ -56,12 +58,34 @@ var ErrQuota = errors.New("security: the quota is exceeded")
 // A Produce request is read before it can be charged, so only pauses slow producers down. If many of them send large
 // requests, pauses of one window are too short for that. backlog therefore keeps the usage that does not fit into
 // the window, and is forgiven as soon as the debt is paid.
-type bucket struct{ paid, backlog time.Time }
+type bucket struct {
+	paid, backlog time.Time
+	// turn is when the debt that caused a rejection by Spend is paid, or zero. One such request is served from then on.
+	// Clients that are paused can keep the debt above zero for ever, and HTTP clients have no session to count their wait.
+	turn time.Time
+}
+
+// isWindowed reports whether a quota's debt ends with quotaWindow. Those are the quotas that pause Kafka clients without rejecting them.
+func isWindowed(key string) bool {
+	return key == ProduceRate || key == FetchRate || key == RequestPercent
+}
+
+// wait returns how long a charge with this tolerance must wait, if that is positive.
+func (b *bucket) wait(tolerance time.Duration, now time.Time) time.Duration {
+	debt := max(b.paid.Sub(now), 0)
+	if tolerance != laterDebt {
+		return debt - tolerance
+	}
+	if debt > 0 && b.turn.IsZero() {
+		b.turn = b.paid
+	}
+	return min(debt, b.turn.Sub(now))
+}
 
 // add charges a cost and returns how long its client must pause.
 func (b *bucket) add(key string, cost time.Duration, now time.Time) time.Duration {
 	debtMax := countedDebtMax
-	if key == ProduceRate || key == FetchRate || key == RequestPercent {
+	if isWindowed(key) {
 		debtMax = quotaWindow
 	}
 	debt, backlog := max(b.paid.Sub(now), -bursts[key]), b.backlog.Sub(now)
@@ -131,13 +155,26 @@ func (all *buckets) charge(quota meta.Quota, amount float64, tolerance time.Dura
 	b, quota := all.lock(quota)
 	defer b.Unlock()
 	one := b.paid[quota]
-	if debt := one.paid.Sub(now); debt > tolerance {
-		return min(debt-tolerance, quotaWindow), ErrQuota
+	if wait := one.wait(tolerance, now); wait > 0 {
+		b.paid[quota] = one
+		return min(wait, quotaWindow), ErrQuota
+	}
+	if tolerance == laterDebt && amount > 0 {
+		one.turn = time.Time{}
 	}
 	cost := min(amount/quota.Value*float64(time.Second), float64(countedDebtMax))
 	pause := one.add(quota.Key, time.Duration(max(cost, -float64(quotaWindow))), now) // negative for a refund
 	b.paid[quota] = one
 	return pause, nil
+}
+
+// endTurn notes that a request which Spend has admitted for free was served.
+func (all *buckets) endTurn(quota meta.Quota) {
+	b, quota := all.lock(quota)
+	defer b.Unlock()
+	one := b.paid[quota]
+	one.turn = time.Time{}
+	b.paid[quota] = one
 }
 
 // HasQuotas reports whether the cluster has any quota.
