@@ -200,7 +200,14 @@ func TestJournalLostAfterACrashIsAnErrorUntilAccepted(t *testing.T) {
 		if err := openPlain(); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), engine.AcceptEndsName) {
 			t.Fatal(err)
 		}
-		must(t, errors.Join(os.WriteFile(filepath.Join(root, engine.AcceptEndsName), nil, 0o600), openPlain()))
+		must(t, os.WriteFile(filepath.Join(root, engine.AcceptEndsName), nil, 0o600))
+		// A checkpoint before the kill may prove that records are lost, which only Repair accepts.
+		if err := openPlain(); err != nil && strings.Contains(err.Error(), "Store.Repair") {
+			s, err := Open(t.Context(), dir, quiet)
+			must(t, err)
+			must(t, errors.Join(errorOf(s.Repair(t.Context(), "plain")), s.Close()))
+		}
+		must(t, openPlain())
 	}
 }
 
