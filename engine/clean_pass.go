@@ -201,7 +201,7 @@ func (p *cleanPass) clean(of compact.Log, segments []*segmentFile, chosen []int,
 	c := compact.NewCopier(rules, out.base, record.DecompressedBytesMax)
 	var sources []*segmentFile
 	group := compact.Group{First: chosen[0]}
-	for n == 0 || n < len(chosen) && of.Joins(l.cleanPolicy(), p.decision, group, chosen[n]) {
+	for n == 0 || n < len(chosen) && of.JoinsGroup(l.cleanPolicy(), p.decision, group, chosen[n]) {
 		f := segments[chosen[n]]
 		if err := p.copy(f, segments[group.First], c); err != nil {
 			return 0, lacksRoom(err, n)

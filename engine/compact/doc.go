@@ -1,7 +1,7 @@
 // Package compact is the decisions of key compaction, without I/O: which segments
 // of a log to compact and when, which record of each key is the newest, what is
 // kept of a batch, and what the batch then looks like. Package engine reads, writes
-// and swaps the segments; it calls this on a shard's thread (Decide, Joins) and, for
+// and swaps the segments; it calls this on a shard's thread (Decide, JoinsGroup) and, for
 // what takes long, on a goroutine of the compaction (Mapper, Copier), one after the other.
 //
 //	segments   ├──── clean ────┼──────────── dirty ────────────┼── too young, active ──

@@ -104,7 +104,7 @@ func (s *stored) copyGroup(t *rapid.T, l Log, p Policy, d Decision, first int, c
 	c := NewCopier(rules, s.segments[first].BaseOffset, record.DecompressedBytesMax)
 	var out []byte
 	i := first
-	for ; i == first || slices.Contains(chosen, i) && l.Joins(p, d, Group{First: first, bytes: int64(len(out))}, i); i++ {
+	for ; i == first || slices.Contains(chosen, i) && l.JoinsGroup(p, d, Group{First: first, bytes: int64(len(out))}, i); i++ {
 		for _, batch := range s.content[i] {
 			before := slices.Clone(batch)
 			if err := c.Add(batch); err != nil {

@@ -93,7 +93,7 @@ func TestWhichSegmentsBecomeOne(t *testing.T) {
 		{Expired, 1, Segment{NextOffset: 20, Bytes: 1}, false},
 	} {
 		l := Log{Segments: []Segment{{BaseOffset: 10, NextOffset: 15}, test.next}}
-		if got := l.Joins(p, Decision{Reason: test.reason}, Group{bytes: test.bytes}, 1); got != test.want {
+		if got := l.JoinsGroup(p, Decision{Reason: test.reason}, Group{bytes: test.bytes}, 1); got != test.want {
 			t.Errorf("%+v behind %d bytes, %v: %v", test.next, test.bytes, test.reason, got)
 		}
 	}
@@ -116,7 +116,7 @@ func TestMergingKeepsNoRecordPastItsRetention(t *testing.T) {
 	} {
 		var g Group
 		g.Add(&test.first, 0, !test.empty)
-		if got := (Log{Segments: []Segment{test.first, test.next}}).Joins(test.policy, Decision{Reason: Dirty}, g, 1); got != test.want {
+		if got := (Log{Segments: []Segment{test.first, test.next}}).JoinsGroup(test.policy, Decision{Reason: Dirty}, g, 1); got != test.want {
 			t.Errorf("%s: joins is %v", name, got)
 		}
 	}
