@@ -152,6 +152,9 @@ func (i *Image) CheckAlteration(a *ConfigAlteration) error {
 	for n := range a.Changes {
 		change := &a.Changes[n]
 		if change.Op == ConfigDelete {
+			if i.mayBeStoredByNode(a, change.Name) {
+				return &ConfigError{Name: change.Name, Reason: keyStoreReason}
+			}
 			continue
 		}
 		if a.Scope == ConfigOfBroker {

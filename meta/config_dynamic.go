@@ -82,7 +82,7 @@ func inertKey(name string) (*ConfigKey, bool) {
 
 const (
 	staticReason   = "it cannot be updated dynamically: set it in the broker's file or flags, and restart the broker"
-	keyStoreReason = "a key store belongs to one listener of one node: set listener.name.NAME.ssl.keystore.location for that node's id, in a request to that node"
+	keyStoreReason = "a key store belongs to one listener of one node: change listener.name.NAME.ssl.keystore.location for that node's id, in a request to that node"
 	pemReason      = "PEM text cannot be updated dynamically: write key and chain to a file, and set listener.name.NAME.ssl.keystore.location"
 	trustReason    = "it cannot be updated dynamically: replace the trust store at its present path, which needs no restart, or change the broker's file or flags and restart it"
 	providerReason = "TLS uses Go's cryptography and no Java provider: leave it unset"
@@ -115,6 +115,14 @@ func staticAdvice(name string) string {
 		}
 	}
 	return ""
+}
+
+// mayBeStoredByNode reports whether the setting is one that a node keeps outside the metadata, so that deleting it here
+// would do nothing. That node takes such changes out of the requests that it gets.
+func (i *Image) mayBeStoredByNode(a *ConfigAlteration, name string) bool {
+	name = strings.ToLower(name)
+	return a.Scope == ConfigOfBroker && a.Broker != EveryBroker && i.Finalized(FeatureKeyStores) &&
+		strings.HasPrefix(name, listenerPrefix) && staticAdvice(name) == keyStoreReason
 }
 
 // checkBrokerChange checks one change of a broker, or of EveryBroker, and the value to which it leads.

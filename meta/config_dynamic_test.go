@@ -160,3 +160,28 @@ func TestCordonsBroker(t *testing.T) {
 		}
 	}
 }
+
+// Only the node itself can delete its key store settings, so any other must not report success.
+func TestDeletingTheKeyStoreOfAnotherNode(t *testing.T) {
+	const location = "listener.name.a.ssl.keystore.location"
+	level := FeatureKeyStores.Level()
+	for _, test := range []struct {
+		name     string
+		broker   int32
+		level    FeatureLevel
+		rejected bool
+	}{
+		{location, 1, level, true},
+		{"listener.name.A.ssl.key.password", 1, level, true},
+		{location, 1, level - 1, false},
+		{location, EveryBroker, level, false},
+		{"ssl.keystore.location", 1, level, false},
+		{"listener.name.a.ssl.protocol", 1, level, false},
+	} {
+		image := &Image{brokers: []*Broker{{ID: 1}}, level: test.level}
+		err := image.CheckAlteration(&ConfigAlteration{Scope: ConfigOfBroker, Broker: test.broker, Changes: []ConfigChange{{Name: test.name, Op: ConfigDelete}}})
+		if errors.Is(err, ErrInvalidConfig) != test.rejected {
+			t.Errorf("%+v: %v", test, err)
+		}
+	}
+}

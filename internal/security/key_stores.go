@@ -25,6 +25,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode/utf8"
 
 	"ringlog/internal/security/pemstore"
 	"ringlog/meta"
@@ -84,8 +85,14 @@ type keyStore struct{ path, password, keyPassword string }
 
 func (f *TLSFiles) keyStore(overrides KeyStoreOverrides) keyStore {
 	s := f.settings.with(overrides)
-	password := s.get(pemstore.KeystorePassword)
-	return keyStore{s.get(pemstore.Keystore), password, cmp.Or(s.get(pemstore.KeyPassword), password)}
+	password := s.inUse(pemstore.KeystorePassword)
+	return keyStore{s.inUse(pemstore.Keystore), password, cmp.Or(s.inUse(pemstore.KeyPassword), password)}
+}
+
+// inUse returns the value that loadStores takes, which is empty for an unreadable password file.
+func (s scope) inUse(setting string) string {
+	value, _ := s.storeSetting(setting, true)
+	return value
 }
 
 func (f *TLSFiles) readsListener(listener string) bool {
@@ -193,7 +200,7 @@ func (k *KeyStores) Alter(image *meta.Image, a *meta.ConfigAlteration, validateO
 	return nil
 }
 
-// overridesAfter checks the names and values of an alteration. It reads no files.
+// overridesAfter checks the names and values of an alteration. It reads no stores.
 func (k *KeyStores) overridesAfter(a *meta.ConfigAlteration) (KeyStoreOverrides, error) {
 	next := KeyStoreOverrides{}
 	if !a.Replace {
@@ -209,6 +216,12 @@ func (k *KeyStores) overridesAfter(a *meta.ConfigAlteration) (KeyStoreOverrides,
 		}
 	}
 	for _, change := range a.Changes {
+		if _, stored := next[strings.ToLower(change.Name)]; stored && !k.takesEffect(change, next) {
+			return nil, &meta.ConfigError{Name: change.Name, Value: hiddenValue,
+				Reason: "no port of this node would use it, because the setting of another listener takes precedence; change that one"}
+		}
+	}
+	for _, change := range a.Changes {
 		without := maps.Clone(next)
 		delete(without, strings.ToLower(change.Name))
 		if !slices.ContainsFunc(k.ports, func(f *TLSFiles) bool { return f.keyStore(without) != f.keyStore(next) }) {
@@ -216,6 +229,14 @@ func (k *KeyStores) overridesAfter(a *meta.ConfigAlteration) (KeyStoreOverrides,
 		}
 	}
 	return next, nil
+}
+
+// takesEffect reports whether some port would use the value of a change. A port may read several listeners, and the first wins.
+func (k *KeyStores) takesEffect(change meta.ConfigChange, overrides KeyStoreOverrides) bool {
+	listener, setting := splitRenewalSetting(change.Name)
+	return slices.ContainsFunc(k.ports, func(f *TLSFiles) bool {
+		return f.readsListener(listener) && f.settings.with(overrides).get(setting) == change.Value
+	})
 }
 
 // checkChange returns why a change is invalid, or "".
@@ -231,10 +252,12 @@ func (k *KeyStores) checkChange(change meta.ConfigChange) string {
 		return "this node has no listener of that name with TLS"
 	case len(change.Value) > keyStoreSettingBytes:
 		return fmt.Sprintf("it is longer than %d bytes", keyStoreSettingBytes)
+	case !utf8.ValidString(change.Value): // JSON would store another value
+		return "it is not valid UTF-8"
 	case setting == pemstore.Keystore && (change.Value == "" || strings.Contains(change.Value, "-----BEGIN")):
 		return "it must be the path of a file on the broker"
 	case slices.Contains(repeatableSettings, setting):
-		inUse := scope{k.ports[at].settings.settings, []string{listener}}.get(setting)
+		inUse := scope{k.ports[at].settings.settings, []string{listener}}.inUse(setting)
 		if subtle.ConstantTimeCompare([]byte(change.Value), []byte(inUse)) == 0 {
 			return "it cannot change while the broker runs: replace the trust store at its present path, or change the broker's file or flags and restart it"
 		}

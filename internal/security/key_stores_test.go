@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -112,17 +113,20 @@ func TestRejectedKeyStoreChanges(t *testing.T) {
 	c.write("blocks", "-----BEGIN CONFIDENTIAL-----\nAAAA\n-----END CONFIDENTIAL-----\n")
 	c.renew("huge")
 	c.check(os.Truncate(c.path("huge"), keyStoreBytesMax+1))
+	c.check(syscall.Mkfifo(c.path("pipe"), 0o600))
 	for setting, want := range map[string]string{
 		c.location("missing"):     errUnusableStore.Error(),
 		c.location("expired"):     errUnusableStore.Error(),
 		c.location("client"):      errUnusableStore.Error(),
 		c.location("blocks"):      errUnusableStore.Error(),
 		c.location("huge"):        errUnusableStore.Error(),
+		c.location("pipe"):        errUnusableStore.Error(),
 		c.location("server-only"): errDefectiveStore.Error(),
 		c.location("fewer-names"): errFewerNames.Error(),
 
 		peerSetting + pemstore.Keystore + "=-----BEGIN CONFIDENTIAL-----": "must be the path",
 		peerSetting + pemstore.Truststore + "=" + c.path("other"):         "replace the trust store",
+		peerSetting + pemstore.KeyPassword + "=\xff":                      "UTF-8",
 		"listener.name.other." + pemstore.Keystore + "=" + c.path("next"): "no listener of that name",
 	} {
 		if err := c.alter(false, setting); !errors.Is(err, meta.ErrInvalidConfig) || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "CONFIDENTIAL") {
@@ -156,4 +160,37 @@ func TestStartupWithoutTheDynamicKeyStore(t *testing.T) {
 	next := c.renew("next")
 	c.expect("")
 	c.expectServed(next, 1)
+}
+
+// As on a dedicated controller: the peer port is the only one that reads INTERNAL, and prefers its own settings.
+func TestOverriddenKeyStoreChangeIsRejected(t *testing.T) {
+	c := &storeChanges{renewal: newRenewal(t), level: meta.LevelMax}
+	settings := Settings{peerSetting + pemstore.Keystore: c.path("broker"), pemstore.Truststore: c.path("trust"), peerPrincipals: "CN=broker"}
+	_, err := settings.PeerTLS(&c.authority, slog.New(slog.DiscardHandler), "localhost", "PEER", "INTERNAL")
+	c.check(err)
+	c.renew("next")
+	if err := c.alter(false, "listener.name.internal."+pemstore.Keystore+"="+c.path("next")); !errors.Is(err, meta.ErrInvalidConfig) {
+		t.Fatalf("a path that no port would use: %v", err)
+	}
+}
+
+func TestKeyStoreChangesWithImageSettings(t *testing.T) {
+	c := &storeChanges{renewal: newRenewal(t), level: meta.FeatureKeyStores.Level() - 1}
+	c.authority.KeyStores.Save = func(o KeyStoreOverrides) error { c.saved = o; return nil }
+	c.write("password", "old\n")
+	settings := Settings{keystoreFilename: c.path("broker"), truststoreFilename: c.path("trust"), peerPrincipals: "CN=broker",
+		keystoreCredentials: c.path("password"), keyCredentials: c.path("password"), truststoreCredentials: c.path("password")}
+	var err error
+	c.TLSFiles, err = settings.PeerTLS(&c.authority, slog.New(slog.DiscardHandler), "localhost", "PEER")
+	c.check(err)
+
+	own := c.renew("broker")
+	c.check(c.alter(false, c.location("broker"), peerSetting+pemstore.KeystorePassword+"=old", peerSetting+pemstore.KeyPassword+"=old",
+		peerSetting+pemstore.Truststore+"="+c.path("trust"), peerSetting+pemstore.TruststorePassword+"=old"))
+	c.expectServed(own, 0)
+
+	c.level++
+	next := c.renew("next")
+	c.check(c.alter(false, c.location("next"), peerSetting+pemstore.KeystorePassword+"=new", peerSetting+pemstore.KeyPassword+"=new"))
+	c.expectServed(next, 3) // without its own override, the key's password would come from the file
 }
