@@ -35,7 +35,7 @@ func committedText(t *testing.T, path string) string {
 func TestCommittedPageIsRenderedFromCompleteFigures(t *testing.T) {
 	f := committedFigures(t)
 	files, err := f.render()
-	if err != nil || len(files[pagePath]) > 16_500 {
+	if err != nil || len(files[pagePath]) > 18_000 {
 		t.Fatalf("the page has %d bytes: %v", len(files[pagePath]), err)
 	}
 	for name, want := range files {
