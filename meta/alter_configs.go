@@ -160,10 +160,7 @@ func (i *Image) CheckAlteration(a *ConfigAlteration) error {
 		if a.Scope == ConfigOfBroker {
 			err = i.checkBrokerChange(a.Broker, change, next[change.Name])
 		} else {
-			err = table.checkChange(of, change, next[change.Name])
-		}
-		if key, known := groupConfigs.lookup(change.Name); err == nil && known && a.Scope == ConfigOfGroup {
-			err = i.RequireFeature(key.feature)
+			err = i.checkChange(table, of, change, next[change.Name])
 		}
 		if err != nil {
 			return err
@@ -187,7 +184,7 @@ func checkInternal(configs map[string]string) error {
 }
 
 // checkChange checks one change and the value to which it leads.
-func (t configTable) checkChange(of string, change *ConfigChange, value string) error {
+func (i *Image) checkChange(t configTable, of string, change *ConfigChange, value string) error {
 	key, known := t.lookup(change.Name)
 	if !known {
 		return &ConfigError{Name: change.Name, Value: change.Value, Reason: unknownConfig(of, change.Name, t)}
@@ -199,7 +196,10 @@ func (t configTable) checkChange(of string, change *ConfigChange, value string) 
 		return &ConfigError{Name: change.Name, Value: change.Value,
 			Reason: fmt.Sprintf("can't %s to it because its type is not LIST", change.Op)}
 	}
-	return key.Check(value)
+	if err := key.Check(value); err != nil {
+		return err
+	}
+	return i.RequireFeature(key.feature)
 }
 
 // configsOf returns what is set now on the resource of an alteration.

@@ -76,7 +76,7 @@ func synonymConfigs() []*ConfigKey {
 	for _, topic := range topicConfigs {
 		for n, synonym := range topic.Synonyms {
 			key := &ConfigKey{Name: synonym.Name, Type: topic.Type, Default: topic.Default, NoDefault: n > 0, Dynamic: true, decider: topic.decider,
-				Documentation: "The default of the topic configuration " + topic.Name + "."}
+				feature: topic.feature, Documentation: "The default of the topic configuration " + topic.Name + "."}
 			if synonym.Millis != 1 {
 				key.Type = ConfigInt // as Kafka has it for minutes and hours
 				key.Documentation += " It uses a different unit."

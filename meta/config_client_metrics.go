@@ -82,7 +82,7 @@ func (command AlterMetricsSubscription) Check(image *Image) (needed bool, err er
 		if _, known := subscriptionConfigs.lookup(change.Name); !known {
 			return false, fmt.Errorf("%w: %.64q: %s", ErrInvalidRequest, change.Name, unknownConfig("client metrics", change.Name, subscriptionConfigs))
 		}
-		if err := subscriptionConfigs.checkChange("client metrics", &change, configs[change.Name]); err != nil {
+		if err := image.checkChange(subscriptionConfigs, "client metrics", &change, configs[change.Name]); err != nil {
 			return false, err
 		}
 	}

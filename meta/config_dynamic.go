@@ -135,7 +135,7 @@ func (i *Image) checkBrokerChange(broker int32, change *ConfigChange, value stri
 			return &ConfigError{Name: change.Name, Value: "[hidden]", Reason: reason} // it may be a password
 		}
 	}
-	if err := table.checkChange("broker", change, value); err != nil {
+	if err := i.checkChange(table, "broker", change, value); err != nil {
 		return err
 	}
 	if change.Name == "cordoned.log.dirs" && broker == EveryBroker {
@@ -144,8 +144,7 @@ func (i *Image) checkBrokerChange(broker int32, change *ConfigChange, value stri
 	if change.Name == "cordoned.log.dirs" && slices.ContainsFunc(ParseConfigList(value), func(item string) bool { return item != "*" }) {
 		return i.RequireFeature(FeatureDisks) // older releases reject paths
 	}
-	key, _ := table.lookup(change.Name)
-	return i.RequireFeature(key.feature)
+	return nil
 }
 
 // DescribeInert returns the settings without effect that are set dynamically on this broker or on all, in name order.

@@ -43,8 +43,25 @@ func (i *Image) checkTopic(placing *placement, topic *NewTopic) error {
 	if err := CheckTopicConfigs(withoutIntendedFactor(topic.Configs)); err != nil {
 		return err
 	}
+	if err := i.requireTopicFeatures(topic.Configs); err != nil {
+		return err
+	}
 	_, err := placing.place(topic)
 	return err
+}
+
+// requireTopicFeatures rejects the first setting whose feature the image does not allow.
+func (i *Image) requireTopicFeatures(configs map[string]string) error {
+	for _, name := range sortedKeys(configs) {
+		key, known := topicConfigs.lookup(name)
+		if !known {
+			continue
+		}
+		if err := i.RequireFeature(key.feature); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // checkNewName says why a topic of that name cannot be created on i, or nil.
