@@ -169,7 +169,7 @@ type Metrics struct {
 	RecoveredBytes  int64         // total bytes read to open logs
 	RecoveryTime    time.Duration // total time that opening logs took
 	StagedAppends   int64         // total batches copied to the staging file
-	WriteGroups     int64         // total groups of writes, which only a saturated device gets
+	WriteGroups     int64         // total writes submitted while the device had no bandwidth to spare
 	RelaxedAppends  int64         // total batches for logs that do not wait for a flush
 	DirtyBytes      int64         // in tails and in no segment yet
 	Spills          int64         // total files with journal entries of one log that were put aside

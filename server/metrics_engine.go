@@ -76,7 +76,7 @@ var engineMetrics = []metric{
 	{"engine_recovered_bytes_total", "Bytes read to open logs.", counter, func(s *sample) float64 { return float64(s.engine.RecoveredBytes) }},
 	{"engine_recovery_seconds_total", "Total time spent opening logs.", counter, func(s *sample) float64 { return s.engine.RecoveryTime.Seconds() }},
 	{"engine_oldest_unflushed_seconds", "Age of the oldest batch written to a segment but not yet fsynced.", gauge, func(s *sample) float64 { return s.engine.OldestUnflushed.Seconds() }},
-	{"engine_write_groups_total", "Grouped writes. It rises only while ringlog_disk_write_load is above 0.", counter, func(s *sample) float64 { return float64(s.engine.WriteGroups) }},
+	{"engine_write_groups_total", "Journal and segment writes submitted while ringlog_disk_write_load was above 0.", counter, func(s *sample) float64 { return float64(s.engine.WriteGroups) }},
 	{"engine_staged_appends_total", "Relaxed batches copied to the staging file, so that their acknowledgement need not wait for the device.", counter, func(s *sample) float64 { return float64(s.engine.StagedAppends) }},
 	{"engine_relaxed_appends_total", "Batches for topics whose flush.messages is above 1.", counter, func(s *sample) float64 { return float64(s.engine.RelaxedAppends) }},
 	{"engine_dirty_bytes", "Bytes in memory not yet written to a segment.", gauge, func(s *sample) float64 { return float64(s.engine.DirtyBytes) }},
