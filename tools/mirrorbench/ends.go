@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"maps"
 	"time"
 
@@ -52,6 +53,9 @@ func (s *system) ends(ctx context.Context, topic string, which map[int32]int64) 
 	}
 	if err != nil {
 		return nil, err
+	}
+	if len(response.Topics) == 0 {
+		return nil, errors.New("the fetch response has no topic; a quota may be throttling the client")
 	}
 	ends := make(map[int32]int64, len(which))
 	for _, p := range response.Topics[0].Partitions {
