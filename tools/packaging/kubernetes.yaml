@@ -1,7 +1,7 @@
 # Three brokers for Kubernetes 1.28 or later; see docs/kubernetes.md. Replace the image with your registry's copy.
 # Clients in the same namespace use ringlog:9092. No port is encrypted or authenticated.
 # Generated from helm/ringlog by: go test ./internal/test/charttest -run Generated -rewrite
-# Checksum: 9c3ac29573f8ee94f436fbffac3894c7c6711d396f20d9109ab3445e88e8b128
+# Checksum: b40da2986005dc37402af07fd469856fbfc3bb58eb152ecb0c95d17024c2f656
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -112,6 +112,7 @@ spec:
           readinessProbe:
             httpGet: {path: /insyncz, port: admin}
             failureThreshold: 2
+            initialDelaySeconds: 60
             periodSeconds: 5
             timeoutSeconds: 5
           resources:

@@ -19,6 +19,50 @@ func TestManifestKeepsReleasedNodes(t *testing.T) {
 	}
 }
 
+// A pod must stay unready while clients may dial its previous address. The delay is the probe's because evictions
+// ignore minReadySeconds, and so do the rollouts of parallel pods in older versions of Kubernetes.
+func TestReadinessOutlastsCachedAddresses(t *testing.T) {
+	const coreDNSCache, jvmCache = 30, 30
+	documents := strings.Split(read(t, manifestPath), "---\n")
+	var set struct {
+		Spec struct {
+			Template struct {
+				Spec struct {
+					Containers []struct {
+						Readiness struct {
+							Delay int `yaml:"initialDelaySeconds"`
+						} `yaml:"readinessProbe"`
+					}
+				}
+			}
+		}
+	}
+	must(t, yaml.Unmarshal([]byte(documents[len(documents)-1]), &set))
+	if delay := set.Spec.Template.Spec.Containers[0].Readiness.Delay; delay < coreDNSCache+jvmCache {
+		t.Errorf("a pod can be ready after %d s, but its old address is cached for %d s", delay, coreDNSCache+jvmCache)
+	}
+}
+
+func TestNotes(t *testing.T) {
+	useTools(t)
+	const external = "externalAccess: {enabled: true, allowAnonymous: true, "
+	for _, c := range []struct{ values, want, unwanted string }{
+		{"{}", "rollout status statefulset ringlog\n", "From outside"},
+		{"controller: {replicaCount: 3}", "rollout status statefulset ringlog ringlog-controller\n", "delete pod"},
+		{"updateStrategy: {type: OnDelete}", "delete pod", "rollout status"},
+		{external + "type: NodePort}", "port 31090 + N on the host of ringlog-N", "$("},
+		{external + "type: NodePort, hosts: [a, b, c]}", "a:31090,b:31091,c:31092", "hostIP"},
+		{external + "domain: d}", "ringlog-0.d:9094,ringlog-1.d:9094,ringlog-2.d:9094", "hostIP"},
+	} {
+		output, err := run(t, c.values, "helm", "install", "ringlog", chart, "--dry-run=client", "--values=-")
+		must(t, err)
+		_, notes, _ := strings.Cut(output, "\nNOTES:\n")
+		if !strings.Contains(notes, c.want) || strings.Contains(notes, c.unwanted) {
+			t.Errorf("%s: want notes with %q and without %q, got:\n%s", c.values, c.want, c.unwanted, notes)
+		}
+	}
+}
+
 func TestLintAndSchemas(t *testing.T) {
 	useTools(t)
 	conform := func(manifest string) error {
@@ -55,6 +99,7 @@ func TestRenderedValues(t *testing.T) {
 		"ringlog.keep.security=true", "ringlog.remove.security=sasl:2,tls:20270101",
 		"log.retention.ms=1209600000", "auto.create.topics.enable=false", "subPathExpr: $(ZONE_LABEL)",
 		"whenUnsatisfiable: DoNotSchedule", `storageClassName: ""`, "image: registry.test/ringlog:1.10", "priorityClassName: high",
+		`RINGLOG_ADMIN, value: "https://$(POD_NAME).ringlog.$(POD_NAMESPACE).svc:9644"`,
 	} {
 		if !strings.Contains(manifest, want) {
 			t.Errorf("the output lacks %s", want)

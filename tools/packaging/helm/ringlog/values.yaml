@@ -148,7 +148,9 @@ updateStrategy:
   type: RollingUpdate
 terminationGracePeriodSeconds: 60
 livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
-readinessProbe: {periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 2}
+# A new pod has a new address, and clients may dial the old one for a minute. The initial delay keeps the next pod running,
+# and leading its partitions, until then. Unlike minReadySeconds, it also paces evictions. Pods serve clients meanwhile.
+readinessProbe: {initialDelaySeconds: 60, periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 2}
 
 serviceAccountName: ""
 # The Pod Security level "restricted" also needs seccompProfile. {type: RuntimeDefault} usually disables io_uring; see docs/install.md.

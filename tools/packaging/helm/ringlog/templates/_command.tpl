@@ -105,6 +105,9 @@ The kubelet expands $(NAME). The broker resolves ${env:NAME}, which keeps secret
 - {name: RINGLOG_BROKERS, value: "$(POD_NAME).{{ $pool.name }}.$(POD_NAMESPACE).svc:9092"}
 - {name: RINGLOG_COMMAND_CONFIG, value: /etc/ringlog/client/client.properties}
   {{- end }}
+  {{- if $values.tls.enabled }}
+- {name: RINGLOG_ADMIN, value: "https://$(POD_NAME).{{ $pool.name }}.$(POD_NAMESPACE).svc:9644"}
+  {{- end }}
 {{- end }}
 {{- if $values.sasl.enabled }}
 - name: ADMIN_PASSWORD
