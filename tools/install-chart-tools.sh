@@ -1,20 +1,44 @@
 #!/usr/bin/env bash
-# Installs what internal/test/charttest needs into bin/chart. Helm and Kubernetes come from PATH, or else from conda-forge.
+# Installs what internal/test/charttest needs into bin/chart. Helm, Kubernetes and CoreDNS come from PATH, or else from
+# conda-forge. The container runtime comes from Debian.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 to=$PWD/bin/chart go=${GO:-go}
 mkdir -p "$to"
 
-for tool in helm kubectl kube-apiserver etcd; do
+for tool in helm kubectl kube-{apiserver,controller-manager,scheduler,proxy} kubelet etcd coredns; do
   [ -x "$to/$tool" ] && continue
   if ! found=$(PATH=$PATH:$to/conda/bin command -v $tool); then
     command -v micromamba >/dev/null || { echo "The chart's tests need $tool, or micromamba to install it." >&2 && exit 1; }
-    micromamba create -qy -p "$to/conda" -c conda-forge kubernetes-helm=4 kubernetes-{client,server}=1.34 etcd
+    micromamba create -qy -p "$to/conda" -c conda-forge kubernetes-helm=4 kubernetes-{client,server,node}=1.34 etcd coredns
     found=$to/conda/bin/$tool
   fi
   ln -sf "$found" "$to/$tool"
 done
 [ -x "$to/kubeconform" ] || GOBIN=$to "$go" install github.com/yannh/kubeconform/cmd/kubeconform@v0.7.0
+
+# The node needs root on Debian; rendering the chart does not. The runtime's packages are only unpacked, because
+# installing containerd would start a service and remove Docker's own.
+if [ ! -d "$to/debian" ] && [ "$(id -u)" = 0 ] && command -v apt-get >/dev/null; then
+  apt-get update -qq
+  command -v nft >/dev/null || apt-get install -qq -y --no-install-recommends nftables
+  stage=$(mktemp -d "$to/unpacking.XXXXXX")
+  (cd "$stage" && apt-get download -qq containerd runc containernetworking-plugins)
+  for package in "$stage"/*.deb; do
+    dpkg-deb --extract "$package" "$stage/root"
+  done
+  mv "$stage/root" "$to/debian"
+  rm -r "$stage"
+fi
+
+# The source of the release that the tests upgrade from, 0.7.0. They have no network, and skip that in a shallow clone.
+release=6683c24f
+if [ ! -d "$to/$release" ] && git cat-file -e "$release^{commit}" 2>/dev/null; then
+  stage=$(mktemp -d "$to/unpacking.XXXXXX")
+  git archive $release | tar -xof - -C "$stage"
+  "$go" mod download -C "$stage"
+  mv "$stage" "$to/$release"
+fi
 
 # Offline schemas for kubeconform, which reject unknown fields.
 [ -d "$to/schemas" ] && exit

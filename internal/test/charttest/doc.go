@@ -1,3 +1,3 @@
-// Package charttest checks the Helm chart: its output, its upgrades against a Kubernetes API server, and its pods
-// under Podman. Most tests run only in `make deploy-test`.
+// Package charttest checks the Helm chart: its output, its upgrades against a Kubernetes control plane, and its pods
+// on the node of package kubenode. Most tests run only in `make deploy-test`.
 package charttest

@@ -1,14 +1,14 @@
 package charttest
 
 import (
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"strings"
 	"testing"
-	"time"
 
-	"ringlog/internal/testkit/podman"
+	"ringlog/internal/testkit/kubenode"
 )
 
 const (
@@ -22,7 +22,8 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	podman.Isolate()
+	kubenode.Isolate(tools)
+	_ = flag.Set("test.parallel", "4") // the tests mostly wait; the command line can still override it
 	os.Exit(m.Run())
 }
 
@@ -81,11 +82,5 @@ func wantError(t *testing.T, err error, text string) {
 
 func await(t *testing.T, check func() error) {
 	t.Helper()
-	deadline := time.Now().Add(2 * time.Minute)
-	for now := range time.Tick(250 * time.Millisecond) {
-		if err := check(); err == nil || now.After(deadline) {
-			must(t, err)
-			return
-		}
-	}
+	must(t, kubenode.Await(check))
 }

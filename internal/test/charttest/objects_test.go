@@ -11,15 +11,12 @@ import (
 
 // object has the fields that the tests need, of all kinds.
 type object struct {
-	Kind     string
-	Metadata struct{ Name string }
-	Data     map[string]string
-	Spec     struct {
-		Replicas    int
-		ServiceName string `yaml:"serviceName"`
-		Template    struct{ Spec podSpec }
-		Claims      []object `yaml:"volumeClaimTemplates"`
-		Groups      []alertGroup
+	Kind string
+	Spec struct {
+		Template struct {
+			Spec struct{ Containers []container }
+		}
+		Groups []alertGroup
 	}
 }
 
@@ -31,37 +28,18 @@ type alertGroup struct {
 	}
 }
 
-type podSpec struct {
-	Containers  []container
-	Volumes     []volume
-	HostAliases []hostAlias          `yaml:"hostAliases"`
-	Rest        map[string]yaml.Node `yaml:",inline"`
-}
-
-type hostAlias struct {
-	IP        string
-	Hostnames []string
-}
-
-type volume struct {
-	Name      string
-	Secret    map[string]string `yaml:",omitempty"`
-	ConfigMap map[string]string `yaml:"configMap,omitempty"`
-	HostPath  map[string]string `yaml:"hostPath"`
-}
-
 type container struct {
 	Args      []string
 	Env       []variable
 	Mounts    []mount              `yaml:"volumeMounts"`
-	Liveness  *probe               `yaml:"livenessProbe,omitempty"`
-	Readiness *probe               `yaml:"readinessProbe,omitempty"`
+	Liveness  *probe               `yaml:"livenessProbe"`
+	Readiness *probe               `yaml:"readinessProbe"`
 	Rest      map[string]yaml.Node `yaml:",inline"`
 }
 
 type variable struct {
 	Name, Value string
-	From        map[string]map[string]string `yaml:"valueFrom,omitempty"`
+	From        map[string]map[string]string `yaml:"valueFrom"`
 }
 
 type mount struct {

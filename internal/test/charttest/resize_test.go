@@ -3,82 +3,100 @@ package charttest
 import (
 	"fmt"
 	"strings"
-	"testing"
-
-	"ringlog/internal/testkit/podman"
 )
 
-// testResize follows the table of changes in docs/kubernetes.md.
-func testResize(t *testing.T) {
-	k := newKubelet(t)
-	load := func(args ...string) []pod { return k.load(render(t, append(args, image+"new")...)) }
-	start := func(pods ...pod) {
-		for _, p := range pods {
-			k.start(p)
-		}
-		for _, p := range pods {
-			k.awaitProbe(p, p.Readiness, 200)
-		}
-	}
-	three := load() // so that the first pod can resolve the later ones
-	start(load("--set=broker.replicaCount=1,removeSecurity.sasl=1")...)
-	mustCLI(t, "", "topic create orders --partitions 4")
+// testResize follows the table of changes in docs/kubernetes.md. One set of records must survive them all.
+func testResize(plain namespace) {
+	n := plain.withSecrets()
+	n.deploy("--set=broker.replicaCount=1,removeSecurity.sasl=1")
+	n.awaitRollout()
+	n.mustCLI("", "topic create orders --partitions 4")
 	var records strings.Builder
 	for i := range 100 {
 		fmt.Fprintf(&records, "%d:record\n", i)
 	}
-	mustCLI(t, records.String(), "produce orders --key-delimiter :")
-	start(three[1:]...)
+	n.mustCLI(records.String(), "produce orders --key-delimiter :")
+	n.deploy() // revision 2
+	n.awaitRollout()
 
-	k.stop(three[0])
-	four := load("--set=broker.replicaCount=4,broker.persistence.disks=2")
-	start(four[0])
-	for _, p := range four[1:3] {
-		k.stop(p)
-		start(p)
-	}
-	start(four[3])
-	mustCLI(t, "", "cluster balance --execute")
-	mustCLI(t, "", "cluster decommission 3")
-	podman.Run(t, "pod", "rm", "--force", four[3].name)
-	for _, p := range three {
-		mustCLI(t, "", fmt.Sprint("disk drain /var/lib/ringlog-1 --broker ", p.index))
-	}
+	addAndRemoveCapacity(plain)
 	// A cluster that has a user does not create admin when SASL is turned on.
-	mustCLI(t, "password", "user create app --password-stdin")
-	mustCLI(t, adminPassword, "user create admin --mechanism SCRAM-SHA-512 --password-stdin")
-	for _, p := range three {
-		k.stop(p)
+	n.mustCLI("password", "user create app --password-stdin")
+	n.mustCLI(adminPassword, "user create admin --mechanism SCRAM-SHA-512 --password-stdin")
+
+	// Helm trusts the list, so nothing prevents this mistake. Restoring the count must undo it.
+	n.restartWith("--set=broker.replicaCount=1,broker.decommissioned={1,2}")
+	n.awaitAlone("ringlog-0")
+
+	addAndRemoveSecurity(n)
+	n.awaitHealthy()
+	if got := strings.Count(n.mustCLI("", "consume orders --until end"), "record\n"); got != 100 {
+		n.t.Errorf("read %d of 100 records", got)
 	}
+}
 
-	// Without Helm's checks, nothing prevents this mistake. Restoring the count must undo it.
-	alone := load("--set=broker.replicaCount=1")[0]
-	k.start(alone)
-	k.awaitProbe(alone, alone.Readiness, 503)
-	podman.Run(t, "pod", "rm", "--force", alone.name)
+// restartWith replaces all pods together.
+func (n namespace) restartWith(values ...string) {
+	n.t.Helper()
+	n.deploy(append(values, onDelete)...)
+	n.deletePods()
+}
 
-	const encrypted = "--set=tls.enabled=true,tls.existingSecret=ringlog-tls"
-	secure := func() []pod { return load(profile("sasl"), encrypted+",tls.requireClientCertificate=true") }
-	start(secure()...)
-	mustCLI(t, "scraper-password", "user create scraper --password-stdin")
-	mustCLI(t, "", "acl create --allow-principal scraper --operation describe --cluster --topic * --group *")
-	must(t, k.get(secure()[0], "/metrics", credentials{password: true}, 403))
-	must(t, k.get(secure()[0], "/metrics", credentials{certificate: true}, 401))
-	must(t, k.get(secure()[0], "/metrics", credentials{password: true, certificate: true}, 200))
+func addAndRemoveCapacity(n namespace) {
+	const orphan = "delete statefulset ringlog --cascade=orphan"
+	must(n.t, n.kubectl("", orphan))
+	n.deploy("--set=broker.replicaCount=4,broker.persistence.disks=2")
+	for _, name := range []string{"ringlog-0", "ringlog-1", "ringlog-2"} {
+		n.deletePods(name)
+		n.awaitReady(name)
+	}
+	n.awaitRollout()
+	n.mustCLI("", "cluster balance --execute")
 
-	// A rollback applies earlier manifests without any check.
-	k.stop(three[2])
-	k.expectFailure(load()[2], "clients.sasl")
-	k.expectFailure(load(profile("sasl"), encrypted)[2], "(admin.certificates, clients.certificates)")
-	k.stop(three[1])
-	k.stop(three[0])
-	k.sources["ringlog-sasl"]["peer-password"] = `a";//rest`
-	k.expectFailure(secure()[0], "unescaped quote")
+	n.mustCLI("", "cluster decommission 3")
+	n.deploy("--set=broker.decommissioned={3},broker.persistence.disks=2")
+	n.awaitRollout()
+	must(n.t, n.kubectl("", "delete pvc data-ringlog-3 data1-ringlog-3"))
+
+	for broker := range 3 {
+		n.mustCLI("", fmt.Sprint("disk drain /var/lib/ringlog-1 --broker ", broker))
+	}
+	must(n.t, n.kubectl("", orphan))
+	n.deploy("--set=broker.persistence.drained={1}")
+	n.awaitRollout()
+	must(n.t, n.kubectl("", "delete pvc data1-ringlog-0 data1-ringlog-1 data1-ringlog-2"))
+}
+
+func addAndRemoveSecurity(n securedNamespace) {
+	t, sasl := n.t, profile("sasl")
+	const (
+		encrypted    = "--set=tls.enabled=true,tls.existingSecret=ringlog-tls,externalAccess.firstNodePort=31110"
+		certificates = "--set=tls.requireClientCertificate=true"
+	)
+	n.restartWith(sasl, encrypted, certificates)
+	first := n.awaitRollout()[0]
+	n.addScraper()
+	await(t, func() error { return n.get(first, "/metrics", credentials{password: true, certificate: true}, 200) })
+	must(t, n.get(first, "/metrics", credentials{password: true}, 403))
+	must(t, n.get(first, "/metrics", credentials{certificate: true}, 401))
+
+	// A rollback skips the chart's checks, and so does a manifest from `helm template`.
+	must(t, n.helm("rollback", "ringlog", "2"))
+	n.awaitFailure("ringlog-2", "clients.sasl")
+	manifest := render(t, "--namespace="+n.Name, sharedNode, quickProbe, sasl, encrypted, onDelete)
+	must(t, n.kubectl(manifest, "apply --server-side --field-manager=helm -f -"))
+	n.deletePods("ringlog-2")
+	n.awaitFailure("ringlog-2", "(admin.certificates, clients.certificates)")
+
+	broken := saslSecret()
+	broken["peer-password"] = `a";//rest`
+	n.setSecret("ringlog-sasl", broken)
+	n.restartWith(sasl, encrypted, certificates, "--take-ownership")
+	n.awaitFailure("ringlog-0", "unescaped quote")
+
 	const removal = "--set=removeSecurity.tls=1,removeSecurity.certificates=1,removeSecurity.sasl="
-	k.expectFailure(load(removal + "1")[0], "sasl:2") // the first revision has used up that number
-	start(load(removal + "2")...)
-	await(t, func() error { _, err := cli("", "cluster status"); return err })
-	if got := strings.Count(mustCLI(t, "", "consume orders --until end"), "record\n"); got != 100 {
-		t.Errorf("read %d of 100 records", got)
-	}
+	n.restartWith(removal + "1")
+	n.awaitFailure("ringlog-0", "sasl:2") // the first revision has used up that number
+	n.restartWith(removal + "2")
+	n.awaitRollout()
 }

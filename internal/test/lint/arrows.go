@@ -98,6 +98,7 @@ var arrows = []arrow{
 	{"internal/bench/...", []string{"internal/admin/stalladmin", "internal/drill/devcluster", "perf", "client", "record", "meta"}, "benchmarks use a broker as a client does"},
 	{"internal/drill/...", []string{"client", "internal/cluster/peer", "internal/security/devcert"}, "drills reach a cluster through its clients only"},
 	{"internal/testkit/simengine", append([]string{"engine/..."}, leaves...), "it sets up an engine; the layers above belong to its callers"},
+	{"internal/testkit/kubenode", []string{"internal/security/devcert"}, "it runs Kubernetes, and the broker only as an image"},
 	{"internal/testkit/testenv", []string{"internal/base/fsinfo"}, "any test may use it"},
 	{"internal/testkit/...", []string{"internal/drill/devcluster", "internal/drill/loopdev"}, "test helpers run the binary and do not link the broker"},
 	{"internal/test/sim", append([]string{"engine/...", "replica", "coord", "group", "internal/cluster/controller", "internal/cluster/raftnode", "internal/replication"}, leaves...), "the simulation runs only code without goroutines"},
