@@ -17,8 +17,8 @@ import (
 
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/bench/pacer"
+	"ringlog/internal/testkit/volume"
 	"ringlog/perf"
-	"ringlog/tools/internal/volume"
 )
 
 const (

@@ -19,7 +19,7 @@ import (
 
 	"ringlog/internal/bench/chart"
 	"ringlog/internal/bench/lab"
-	"ringlog/tools/internal/volume"
+	"ringlog/internal/testkit/volume"
 )
 
 type options struct {

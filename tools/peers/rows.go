@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"ringlog/internal/bench/lab"
-	"ringlog/tools/internal/volume"
+	"ringlog/internal/testkit/volume"
 )
 
 // row is a workload and the systems that run it.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"ringlog/tools/internal/volume"
+	"ringlog/internal/testkit/volume"
 )
 
 // section is the rows that answer one question of BENCHMARKS.md. Its text is in page.md.tmpl.

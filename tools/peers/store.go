@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"ringlog/internal/bench/lab"
-	"ringlog/tools/internal/volume"
+	"ringlog/internal/testkit/volume"
 )
 
 const (

@@ -16,7 +16,7 @@ import (
 	"ringlog/internal/base/resources"
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/bench/pacer"
-	"ringlog/tools/internal/volume"
+	"ringlog/internal/testkit/volume"
 )
 
 const (

@@ -32,7 +32,7 @@ import (
 	"syscall"
 	"time"
 
-	"ringlog/tools/internal/volume"
+	"ringlog/internal/testkit/volume"
 )
 
 // volumeBytes has room for the 64 MiB that each of 64 raft-wal instances preallocates.

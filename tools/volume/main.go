@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"ringlog/tools/internal/volume"
+	"ringlog/internal/testkit/volume"
 )
 
 var (

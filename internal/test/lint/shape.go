@@ -21,7 +21,7 @@ var unsafePackages = []string{
 	"internal/test/costtest",      // records that assembly writes
 	"internal/base/zerocopy",      // vmsplice and sendmsg
 	"internal/testkit/seccomp",    // the address of a filter
-	"tools/internal/volume",       // FUSE messages, and system calls that must not enter the scheduler
+	"internal/testkit/volume",     // FUSE messages, and system calls that must not enter the scheduler
 }
 
 func checkUnsafe(t *Tree) (findings []Finding) {
