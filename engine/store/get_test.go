@@ -5,14 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"path/filepath"
 	"runtime"
 	"sync"
 	"testing"
-
-	"ringlog/internal/testkit/loopfs"
-	"ringlog/internal/testkit/testenv"
 )
 
 // numberedValue has 8 to 263 bytes, and differs for each version of an offset.
@@ -148,27 +143,5 @@ func TestPointReadsDuringInlineAppends(t *testing.T) {
 		if r.Offset == 200*20 {
 			break
 		}
-	}
-}
-
-func TestPowerCutKeepsInlineAppends(t *testing.T) {
-	t.Parallel()
-	disk, random := loopfs.New(t, loopfs.Ext4, 256<<20), rand.New(rand.NewPCG(testenv.Seed(), 0))
-	var acknowledged int64
-	for round := range testenv.Volume(3, 50) {
-		options := quiet
-		options.PortableIO = round%2 == 1
-		s, err := Open(t.Context(), filepath.Join(disk.Path, "store"), options)
-		must(t, err)
-		l, err := s.CreateLog(t.Context(), "events")
-		must(t, err)
-		expectNumbered(t, l, 0, acknowledged, 0)
-		for range 20 + random.IntN(100) {
-			must(t, appendNumbered(l, 1+random.IntN(20), 0))
-		}
-		_, acknowledged = l.Offsets()
-		must(t, disk.Cut())
-		_ = s.Close() // it fails with the disk
-		disk.Remount()
 	}
 }

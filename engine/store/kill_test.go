@@ -10,13 +10,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"ringlog/engine"
 	"ringlog/engine/segment"
 	"ringlog/internal/storedir"
-	"ringlog/internal/testkit/loopfs"
 	"ringlog/internal/testkit/testenv"
 )
 
@@ -208,44 +206,5 @@ func TestJournalLostAfterACrashIsAnErrorUntilAccepted(t *testing.T) {
 			must(t, errors.Join(errorOf(s.Repair(t.Context(), "plain")), s.Close()))
 		}
 		must(t, openPlain())
-	}
-}
-
-func TestPowerCutLosesNothing(t *testing.T) {
-	t.Parallel()
-	disk, ends, random := loopfs.New(t, loopfs.Ext4, 512<<20), map[string]int64{}, rand.New(rand.NewPCG(testenv.Seed(), 0))
-	dir := filepath.Join(disk.Path, "store")
-	for range testenv.Volume(2, 50) {
-		s, err := Open(t.Context(), dir, quiet)
-		must(t, err)
-		ctx, cancel := context.WithCancel(t.Context())
-		var mutex sync.Mutex
-		var writers sync.WaitGroup
-		left := 1 + random.IntN(100)
-		for _, name := range writerLogs {
-			writers.Go(func() {
-				err := write(ctx, s, name, func(name string, end int64) {
-					mutex.Lock()
-					defer mutex.Unlock()
-					if left--; left >= 0 { // a response during the cut is no promise
-						ends[name] = end
-					} else if left == -1 {
-						cancel()
-						if err := disk.Cut(); err != nil {
-							t.Error(err)
-						}
-					}
-				})
-				if ctx.Err() == nil {
-					t.Error(err)
-					cancel()
-				}
-			})
-		}
-		writers.Wait()
-		cancel()
-		_ = s.Close() // it fails with the disk
-		disk.Remount()
-		expectPromises(t, dir, ends)
 	}
 }

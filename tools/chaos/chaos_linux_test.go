@@ -46,7 +46,7 @@ func TestMain(m *testing.M) {
 type lab struct {
 	binary    string
 	network   network
-	disks     map[int32]*loopfs.FileSystem
+	disks     map[int32]*loopfs.Disk
 	powerCuts int    // of all nodes at once
 	store     string // the remote store
 	archived  int    // records in archiveTopic
@@ -74,9 +74,11 @@ func TestChaos(t *testing.T) {
 
 // runCluster starts a cluster, applies the faults that the seed selects, and checks what the clients saw.
 func runCluster(t *testing.T, seed uint64, faults int) {
-	l := &lab{network: newNetwork(t, *nodesFlag), binary: ringlogtest.Binary(t), disks: map[int32]*loopfs.FileSystem{}}
+	l := &lab{network: newNetwork(t, *nodesFlag), binary: ringlogtest.Binary(t), disks: map[int32]*loopfs.Disk{}}
 	for id := range l.network.Enter {
-		l.disks[id] = loopfs.New(t, []loopfs.Kind{loopfs.XFS, loopfs.Ext4}[id%2], 4<<30)
+		// XFS gets no volatile cache, with which it may not mount after a cut.
+		hardware := []loopfs.Hardware{{Kind: loopfs.XFS}, {Kind: loopfs.Ext4, VolatileCache: true}}[id%2]
+		l.disks[id] = loopfs.NewDisk(t, hardware, 4<<30, seed+uint64(id))
 	}
 	var steps []drill.Step
 	for kind := range strings.SplitSeq(*kindsFlag, ",") {

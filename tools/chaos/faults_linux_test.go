@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -59,20 +58,19 @@ func (l *lab) partition(name, incoming, outgoing string) drill.Fault {
 	}
 }
 
-// cutPower freezes the nodes first: an fsync that races with the shutdown of a
-// file system can report success, which no machine without power would pass on.
-func (l *lab) cutPower(nodes ...*devcluster.Node) (err error) {
+// cutPower pauses the nodes first, so that none acknowledges anything after the cut.
+func (l *lab) cutPower(nodes ...*devcluster.Node) error {
 	for _, n := range nodes {
 		n.Pause()
 	}
 	for _, n := range nodes {
+		l.disks[n.ID].Cut(func() {})
 		n.Kill()
-		err = errors.Join(err, l.disks[n.ID].Cut())
 	}
 	for _, n := range nodes {
-		l.disks[n.ID].Remount()
+		l.disks[n.ID].PowerOn()
 	}
-	return err
+	return nil
 }
 
 func (l *lab) cutAllPower(ctx context.Context, r *drill.Run, _ *rand.Rand) error {

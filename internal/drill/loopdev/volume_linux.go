@@ -12,8 +12,9 @@ import (
 
 // formatFlags keep the image allocated, and leave no initialization to run during a measurement.
 var formatFlags = map[string][]string{
-	"ext4": {"-q", "-b", "4096", "-E", "nodiscard,lazy_itable_init=0,lazy_journal_init=0"},
-	"xfs":  {"-q", "-K"},
+	"ext4":  {"-q", "-b", "4096", "-E", "nodiscard,lazy_itable_init=0,lazy_journal_init=0"},
+	"xfs":   {"-q", "-K"},
+	"btrfs": {"-q", "-K"},
 }
 
 // Volume is a mounted file system in memory.

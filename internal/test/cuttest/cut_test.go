@@ -5,7 +5,6 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"hash/fnv"
 	"maps"
 	"math/rand/v2"
 	"os"
@@ -13,7 +12,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"ringlog/engine"
 	"ringlog/engine/disk"
@@ -23,46 +21,34 @@ import (
 	"ringlog/internal/testkit/testenv"
 )
 
-var (
-	cutsFlag = flag.Int("cuts", testenv.Volume(6, 60), "how often the power of each kind of file system is cut")
-	seedFlag = flag.Uint64("seed", testenv.Seed(), "seed of loads and aims; 0 draws one")
-
-	journalFlag = flag.Int64("journal", 0, "bytes of the commit journal under which the engine runs; 0 is none")
-)
+var seedFlag = flag.Uint64("seed", testenv.Seed(), "seed of loads, aims and damage; 0 draws one")
 
 func TestMain(m *testing.M) {
 	loopfs.Isolate()
 	os.Exit(m.Run())
 }
 
-// The contract of docs/durability.md against power cuts, on the kernel's own
-// file systems. Scenarios 1, 3, 4, 5, 9, 11, 16, 17 and 35 of docs/internals/testing.md,
-// as far as a cut of this kind can show them (see the package comment: an
-// overwrite that nobody flushed survives it, so the crash disk plays those).
-func TestCutExt4(t *testing.T) { testCuts(t, loopfs.Ext4) }
+// TestCutWithJournal and its twin check the contract of docs/durability.md against power cuts, on the kernel's own
+// file systems. Scenarios 1, 3, 4, 5, 7, 9, 11, 16, 17 and 35 of docs/internals/testing.md.
+func TestCutWithJournal(t *testing.T) { testCuts(t, 1<<20) }
 
-func TestCutXFS(t *testing.T) { testCuts(t, loopfs.XFS) }
+func TestCutWithoutJournal(t *testing.T) { testCuts(t, 0) }
 
 const (
 	users = 4
-	// fileSystemBytes is more than the logs of all users ever take.
-	fileSystemBytes = 1 << 30
 	// nestedMax is how often in a row a recovery is cut (scenario 16).
 	nestedMax = 5
 )
 
-func testCuts(t *testing.T, kind loopfs.Kind) {
-	seed := *seedFlag
-	if seed == 0 {
-		seed = rand.Uint64()
-	}
-	t.Logf("again: go test ./internal/test/cuttest -run %s -v -args -cuts=%d -seed=%d", t.Name(), *cutsFlag, seed)
-	s := newStory(t, kind, seed)
-	began := time.Now()
-	if err := s.tell(*cutsFlag); err != nil {
-		t.Fatalf("after %d cuts (%s): %v", s.cuts, s.tally(), err)
-	}
-	t.Logf("%s: %d power cuts in %s: %s; %s", kind, s.cuts, time.Since(began).Round(time.Millisecond), s.tally(), &s.counts)
+func testCuts(t *testing.T, journalBytes int64) {
+	loopfs.RunCuts(t, *seedFlag, func(t *testing.T, fs *loopfs.Disk) {
+		s := newStory(t, fs)
+		s.journalBytes = journalBytes
+		if err := s.tell(fs.MoreCuts); err != nil {
+			t.Fatalf("after %d cuts (%s): %v", s.cuts, s.tally(), err)
+		}
+		t.Logf("cuts after: %s; %s", s.tally(), &s.counts)
+	})
 }
 
 // TestALyingDiskIsFound: cuts that no missing sync could fail would show
@@ -70,14 +56,16 @@ func testCuts(t *testing.T, kind loopfs.Kind) {
 // a missing fdatasync is seldom seen: whatever else commits the journal makes up
 // for it.)
 func TestALyingDiskIsFound(t *testing.T) {
+	loopfs.SkipUnlessCutsRun(t)
 	for _, of := range []struct {
 		kind loopfs.Kind
 		lie  disk.Kind
 	}{{loopfs.Ext4, disk.SyncDirectory}, {loopfs.XFS, disk.SyncDirectory}, {loopfs.XFS, disk.Flush}} {
 		t.Run(fmt.Sprintf("%s %s", of.kind, of.lie), func(t *testing.T) {
-			s := newStory(t, of.kind, 1)
+			t.Parallel()
+			s := newStory(t, loopfs.NewDisk(t, loopfs.Hardware{Kind: of.kind}, 1<<30, 1))
 			s.lie = of.lie
-			err := s.tell(liesMax)
+			err := s.tell(func() bool { return s.cuts < liesMax && !t.Failed() })
 			if err == nil {
 				t.Fatalf("%d cuts found nothing: %s", s.cuts, s.tally())
 			}
@@ -92,7 +80,7 @@ const liesMax = 300
 // story is one file system's way through many cuts.
 type story struct {
 	*testing.T
-	fs    *loopfs.FileSystem
+	fs    *loopfs.Disk
 	mode  string
 	dice  *rand.Rand
 	lie   disk.Kind // what the disk only claims to do; 0 is nothing
@@ -100,40 +88,36 @@ type story struct {
 	run   *run // the present one
 	found map[engine.LogID]contents
 
-	lives, cuts int
-	reasons     map[string]int
-	counts      counts
+	journalBytes int64
+	lives, cuts  int
+	reasons      map[string]int
+	counts       counts
 }
 
-func newStory(t *testing.T, kind loopfs.Kind, seed uint64) *story {
-	hash := fnv.New64()
-	hash.Write([]byte(kind))
-	s := &story{
-		T: t, fs: loopfs.New(t, kind, fileSystemBytes), mode: backend.Uring,
-		dice: rand.New(rand.NewPCG(seed, hash.Sum64())), reasons: map[string]int{},
-	}
+func newStory(t *testing.T, fs *loopfs.Disk) *story {
+	s := &story{T: t, fs: fs, mode: backend.Uring, dice: fs.Random, reasons: map[string]int{}}
 	if err := uring.Probe(); err != nil {
 		s.mode = backend.Portable
 		t.Logf("this kernel or container grants no io_uring, so the power is cut under the portable disk: %v", err)
 	}
 	for i := range users {
-		s.users = append(s.users, &user{number: int32(i + 1), dice: rand.New(rand.NewPCG(seed, uint64(i))), counts: &s.counts})
+		s.users = append(s.users, &user{number: int32(i + 1), dice: rand.New(rand.NewPCG(s.dice.Uint64(), 0)), counts: &s.counts})
 	}
 	t.Cleanup(func() { // of a story that ended badly: nothing may be open when its file system goes
 		if s.run != nil {
-			s.run.pull()
+			s.run.disarm()
 			s.run.end()
 		}
 	})
 	return s
 }
 
-// tell goes through some cuts. The error is a broken promise.
-func (s *story) tell(cuts int) error {
+// tell goes through cuts while there are more. The error is a broken promise.
+func (s *story) tell(more func() bool) error {
 	if err := s.start(aim{}); err != nil {
 		return err
 	}
-	for s.cuts < cuts && !s.Failed() {
+	for more() {
 		for _, chapter := range []func() error{s.live, s.recover, s.again, s.retry} {
 			if err := chapter(); err != nil {
 				return err
@@ -144,12 +128,11 @@ func (s *story) tell(cuts int) error {
 	return nil
 }
 
-// start starts an engine. Without an aim nothing may go wrong; with one the run
-// may have no engine.
+// start starts an engine. Nothing may go wrong, because a cut causes no error.
 func (s *story) start(a aim) error {
-	r, err := start(s.T, s.fs, s.mode, a, s.lie, s.dice.IntN(2) == 0)
+	r, err := s.newRun(a)
 	s.run = r
-	if err != nil && !r.cutting.Load() {
+	if err != nil {
 		return fmt.Errorf("the engine does not start: %w", err)
 	}
 	return nil
@@ -167,10 +150,7 @@ func (s *story) live() error {
 	errs := make([]error, len(s.users))
 	var work sync.WaitGroup
 	for i, u := range s.users {
-		if s.run.engine == nil {
-			break
-		}
-		u.run, u.flight, u.failed, u.log = s.run, nil, nil, nil
+		u.run, u.flight, u.log = s.run, nil, nil
 		work.Go(func() {
 			if errs[i] = u.reopen(); errs[i] == nil {
 				errs[i] = u.work()
@@ -192,7 +172,7 @@ func (s *story) dark(reason string) {
 	s.end()
 	s.cuts++
 	s.reasons[reason]++
-	s.fs.Remount()
+	s.fs.PowerOn()
 }
 
 func (s *story) end() {
@@ -213,11 +193,11 @@ func (u *user) reopen() error {
 		}
 		log, err := u.engine.Open(ctx, spec(l, true))
 		if err != nil {
-			return u.excuse(err)
+			return err
 		}
 		u.log = log
 		if err := u.engine.Lead(ctx, l.ID, u.nextEpoch()); err != nil {
-			return u.excuse(err)
+			return err
 		}
 	}
 	return nil
@@ -236,10 +216,8 @@ func (s *story) recover() error {
 		if err := s.start(drawRecoveryAim(s.dice)); err != nil {
 			return err
 		}
-		if s.run.engine != nil {
-			if _, err := s.open(); err != nil && !s.run.cutting.Load() {
-				return err
-			}
+		if _, err := s.open(); err != nil {
+			return err
 		}
 		if s.run.disarm() {
 			s.end() // it was not reached: a clean stop, then
@@ -279,6 +257,11 @@ func (s *story) compare(l *Ledger) error {
 	}
 	if err := l.Check(c.frontiers, c.batches); err != nil {
 		return err
+	}
+	for _, p := range c.batches {
+		if p.Batch.number >= l.fresh { // an older one may have been counted
+			s.fs.CountChecked(int64(p.Batch.records))
+		}
 	}
 	l.Adopt(c.frontiers, c.batches)
 	return nil
@@ -351,7 +334,7 @@ func (s *story) again() error {
 // producer again (scenario 35), and lets it go on.
 func (s *story) retry() error {
 	for _, u := range s.users {
-		u.run, u.flight, u.failed = s.run, nil, nil
+		u.run, u.flight = s.run, nil
 		u.ledgers = u.alive()
 		if len(u.ledgers) == 0 {
 			continue

@@ -1,7 +1,6 @@
 package cuttest
 
 import (
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -23,7 +22,6 @@ type user struct {
 	epoch   int32     // that it led under last
 	log     *engine.Log
 	flight  []*request
-	failed  error // the first append's: nothing behind it may succeed
 	counts  *counts
 }
 
@@ -40,8 +38,7 @@ type request struct {
 	engine.AppendGroup
 	batches  []*Batch
 	run      *run
-	dark     bool // it was submitted after the cut
-	unsure   bool // it was answered while the power was being cut, or later
+	unsure   bool // it was answered after the cut
 	answered chan struct{}
 }
 
@@ -55,7 +52,7 @@ func (q *request) Answered(*engine.AppendGroup) {
 }
 
 func (r *run) newRequest() *request {
-	q := &request{run: r, dark: r.isCut(), answered: make(chan struct{})}
+	q := &request{run: r, answered: make(chan struct{})}
 	q.Owner = q
 	return q
 }
@@ -69,51 +66,23 @@ const (
 	logEndMax = 400
 )
 
-// work uses logs until the power is cut, and then tries once more: nobody may be
-// told that something happened after that.
+// work uses logs until the power is cut.
 func (u *user) work() error {
-	for !u.isCut() {
-		err := u.act()
-		if err == nil {
-			continue
-		}
-		if err = u.excuse(err); err != nil {
+	for !u.cutting.Load() {
+		if err := u.act(); err != nil && !errors.Is(err, errOver) {
 			return err
 		}
 	}
-	if err := u.excuse(u.settle(0)); err != nil || u.log == nil {
-		return err
-	}
-	u.failed = nil
-	u.submit()
-	return u.excuse(u.settle(0))
+	return u.settle(0)
 }
 
-// excuse forgives what a cut explains, and waits for its end.
-func (u *user) excuse(err error) error {
-	var broken *promiseError
-	if err == nil || errors.As(err, &broken) || !u.cutting.Load() {
-		return err
-	}
-	<-u.cut
-	return nil
-}
-
-// answered says of an answer that has just come whether it is a promise. One
-// that came while the power was being cut is none (see package loopfs), and one
-// to something that was asked for after it must not come at all.
-func (u *user) answered(what string, l *Ledger, dark bool) error {
-	switch {
-	case dark:
-		return &promiseError{fmt.Errorf("%s was %s after the cut", l.Label, what)}
-	case u.cutting.Load():
+// promised returns errOver if an answer that has just come is no promise, because the power is cut.
+func (u *user) promised() error {
+	if u.cutting.Load() {
 		return errOver
 	}
 	return nil
 }
-
-// promiseError is what nothing excuses.
-type promiseError struct{ error }
 
 // act does one thing.
 func (u *user) act() error {
@@ -130,10 +99,7 @@ func (u *user) act() error {
 		return u.raise(l)
 	default:
 		u.submit()
-		if err := u.settle(inFlightMax); u.failed == nil || err != nil {
-			return err
-		}
-		return u.settle(0) // what is behind the one that failed
+		return u.settle(inFlightMax)
 	}
 }
 
@@ -168,31 +134,23 @@ func (u *user) hear(q *request) error {
 	select {
 	case <-q.answered:
 	case <-time.After(patience):
-		return &promiseError{fmt.Errorf("an append to %s is not answered", l.Label)}
+		return fmt.Errorf("an append to %s is not answered", l.Label)
 	}
 	for i := range q.Appends {
 		b, err := q.batches[i], q.Appends[i].Err
-		switch {
-		case err != nil:
-			u.failed = cmp.Or(u.failed, err)
-			continue
-		case u.failed != nil:
-			return &promiseError{fmt.Errorf("batch %d of %s was acknowledged behind one that failed: %w", b.number, l.Label, u.failed)}
-		case q.dark:
-			return &promiseError{fmt.Errorf("batch %d of %s was submitted after the cut and acknowledged", b.number, l.Label)}
-		case q.unsure:
+		if err != nil {
+			return fmt.Errorf("append batch %d to %s: %w", b.number, l.Label, err)
+		}
+		if q.unsure {
 			continue
 		}
 		if err := l.Acknowledge(b, q.Appends[i].BaseOffset); err != nil {
-			return &promiseError{err}
+			return err
 		}
 		u.counts.acknowledged.Add(1)
 	}
 	if f := u.log.Frontiers(); !u.cutting.Load() {
 		l.Observe(f)
-	}
-	if u.failed != nil && len(u.flight) == 0 {
-		return u.failed
 	}
 	return nil
 }
@@ -206,7 +164,6 @@ func (u *user) create() error {
 	l.Relaxed, l.Retains = u.dice.IntN(4) == 0, u.dice.IntN(3) == 0
 	l.Created = Asked
 	u.ledgers = append(u.ledgers, l)
-	dark := u.isCut()
 	ctx, done := context.WithTimeout(context.Background(), patience)
 	defer done()
 	log, err := u.engine.Create(ctx, spec(l, true))
@@ -214,7 +171,7 @@ func (u *user) create() error {
 		return err
 	}
 	u.log = log
-	if err := u.answered("created", l, dark); err != nil {
+	if err := u.promised(); err != nil {
 		return err
 	}
 	l.Created = Done
@@ -228,13 +185,12 @@ func (u *user) delete(l *Ledger) error {
 	}
 	l.Deleted = Asked
 	u.log = nil
-	dark := u.isCut()
 	ctx, done := context.WithTimeout(context.Background(), patience)
 	defer done()
 	if err := u.engine.Delete(ctx, l.ID); err != nil {
 		return err
 	}
-	if err := u.answered("deleted", l, dark); err != nil {
+	if err := u.promised(); err != nil {
 		return err
 	}
 	l.Deleted = Done
@@ -251,18 +207,17 @@ func (u *user) truncate(l *Ledger) error {
 		return nil
 	}
 	l.AskCut(offset)
-	dark := u.isCut()
 	ctx, done := context.WithTimeout(context.Background(), patience)
 	defer done()
 	err := u.engine.Truncate(ctx, l.ID, offset)
-	if errors.Is(err, engine.ErrOffsetOutOfRange) && l.Retains && !u.cutting.Load() {
+	if errors.Is(err, engine.ErrOffsetOutOfRange) && l.Retains {
 		l.GotCut(true) // retention was quicker
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	if err := u.answered("truncated", l, dark); err != nil {
+	if err := u.promised(); err != nil {
 		return err
 	}
 	l.GotCut(false)
@@ -280,14 +235,13 @@ func (u *user) raise(l *Ledger) error {
 	}
 	to := f.Start + u.dice.Int64N(f.HighWatermark-f.Start) + 1
 	l.AskStart(to)
-	dark := u.isCut()
 	ctx, done := context.WithTimeout(context.Background(), patience)
 	defer done()
 	if err := u.engine.AdvanceStart(ctx, l.ID, to); err != nil {
 		return err
 	}
-	if err := u.answered("given a higher start", l, dark && !l.Retains); err != nil {
-		return err // retention may have raised it before
+	if err := u.promised(); err != nil {
+		return err
 	}
 	l.GotStart(to)
 	u.counts.raised.Add(1)

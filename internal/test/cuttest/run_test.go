@@ -31,59 +31,69 @@ const (
 // run is one run of an engine, from its start to its end.
 type run struct {
 	t       *testing.T
-	fs      *loopfs.FileSystem
+	fs      *loopfs.Disk
 	engine  *engine.Engine
 	pools   [2]*buffer.Pool
 	timer   *time.Timer
 	once    sync.Once   // the power is cut, or never will be
-	cutting atomic.Bool // errors are to be expected from here on
+	cutting atomic.Bool // answers mean nothing from here on
 	cut     chan struct{}
 }
 
-// start runs an engine on a file system, the power of which is cut by an aim.
-func start(t *testing.T, fs *loopfs.FileSystem, mode string, a aim, lie disk.Kind, prewrite bool) (*run, error) {
+// newRun runs an engine on the story's file system, the power of which is cut by an aim.
+func (s *story) newRun(a aim) (*run, error) {
+	t, fs := s.T, s.fs
 	r := &run{t: t, fs: fs, cut: make(chan struct{})}
 	for i, name := range []string{"tail", "cold"} {
 		r.pools[i] = buffer.NewPool(name, poolBytes)
+	}
+	pull := r.pull
+	if a.stalls {
+		pull = func() { go r.stallAndPull() } // the engine must go on meanwhile
 	}
 	root := filepath.Join(fs.Path, "data")
 	if err := os.MkdirAll(root, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	if a.within > 0 {
-		r.timer = time.AfterFunc(a.within, r.pull)
-	}
 	var err error
 	r.engine, err = engine.New(engine.Options{
 		OpenDisk: func() (disk.Disk, error) {
-			d, err := backend.Open(root, mode, backend.Options{})
+			d, err := backend.Open(root, s.mode, backend.Options{})
 			if err != nil {
 				return nil, err
 			}
-			if !d.Info().Direct {
+			if !d.Info().Direct && fs.Kind != loopfs.Btrfs {
 				t.Error("the file system takes O_DIRECT and the disk does not use it")
 			}
-			return &wire{Disk: d, aim: a, pull: r.pull, lie: lie}, nil
+			return &wire{Disk: d, aim: a, pull: pull, lie: s.lie}, nil
 		},
 		Tail: r.pools[0], Cold: r.pools[1],
 		TrimFilesMax:       2,
-		Prewrite:           prewrite,
-		JournalBytes:       *journalFlag,
+		Prewrite:           s.dice.IntN(2) == 0,
+		JournalBytes:       s.journalBytes,
 		CheckpointInterval: 10 * time.Millisecond,
 		RetentionInterval:  20 * time.Millisecond,
 	})
+	if a.within > 0 {
+		r.timer = time.AfterFunc(a.within, pull)
+	}
 	return r, err
 }
 
 // pull cuts the power, once.
-func (r *run) pull() {
+func (r *run) pull() { r.once.Do(r.cutPower) }
+
+// stallAndPull cuts the power during the engine's next writes.
+func (r *run) stallAndPull() {
 	r.once.Do(func() {
-		r.cutting.Store(true)
-		if err := r.fs.Cut(); err != nil {
-			r.t.Error(err)
-		}
-		close(r.cut)
+		r.fs.Stall(3 * time.Millisecond)
+		r.cutPower()
 	})
+}
+
+func (r *run) cutPower() {
+	r.fs.Cut(func() { r.cutting.Store(true) })
+	close(r.cut)
 }
 
 // disarm lets the run go on without a cut. It returns false when it is too late.
@@ -93,17 +103,7 @@ func (r *run) disarm() bool {
 	return disarmed
 }
 
-// isCut says that the power is gone: nothing that is submitted from here on may succeed.
-func (r *run) isCut() bool {
-	select {
-	case <-r.cut:
-		return true
-	default:
-		return false
-	}
-}
-
-// end closes the engine, whatever its disk does by now, and takes its memory back.
+// end closes the engine and takes its memory back.
 func (r *run) end() {
 	r.t.Helper()
 	if r.timer != nil {
@@ -112,7 +112,7 @@ func (r *run) end() {
 	if r.engine != nil {
 		ctx, done := context.WithTimeout(context.Background(), patience)
 		defer done()
-		if err := r.engine.Close(ctx); err != nil && !r.cutting.Load() {
+		if err := r.engine.Close(ctx); err != nil {
 			r.t.Errorf("close: %v", err)
 		}
 		if ctx.Err() != nil {

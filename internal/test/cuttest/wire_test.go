@@ -15,6 +15,7 @@ type aim struct {
 	nth     int                        // of those that match
 	late    int                        // how often the engine goes on after that
 	within  time.Duration              // at the latest
+	stalls  bool                       // the cut waits for the next writes, and interrupts them
 }
 
 func (a aim) String() string {
@@ -30,14 +31,14 @@ var kinds = []disk.Kind{disk.Rename, disk.SyncDirectory, disk.Preallocate, disk.
 	disk.Open, disk.Write, disk.Unlink, disk.ZeroRange, disk.MakeDirectory}
 
 // lifeMax is when a cut comes that its aim does not bring about.
-const lifeMax = 150 * time.Millisecond
+const lifeMax = 300 * time.Millisecond
 
 // drawAim returns the aim of the n-th cut under load: each kind in turn, with
 // cuts at any time between them.
 func drawAim(n int, dice *rand.Rand) aim {
 	n %= len(kinds) + 2
 	if n >= len(kinds) {
-		return aim{name: "time", within: time.Duration(dice.Int64N(int64(60 * time.Millisecond)))}
+		return aim{name: "time", stalls: true, within: 1 + time.Duration(dice.Int64N(int64(lifeMax)))}
 	}
 	a := aimAt(kinds[n])
 	a.nth = 1 + dice.IntN(40)
@@ -45,6 +46,7 @@ func drawAim(n int, dice *rand.Rand) aim {
 		a.nth = 1 + dice.IntN(5)
 	}
 	a.late = max(0, dice.IntN(5)-2)
+	a.stalls = dice.IntN(2) == 0
 	return a
 }
 
@@ -61,7 +63,7 @@ func aimAt(kind disk.Kind) aim {
 // drawRecoveryAim aims at any operation of a start.
 func drawRecoveryAim(dice *rand.Rand) aim {
 	return aim{
-		name: "any", nth: 1 + dice.IntN(60), within: lifeMax,
+		name: "any", nth: 1 + dice.IntN(60), within: lifeMax, stalls: dice.IntN(2) == 0,
 		matches: func(op *disk.Operation) bool { return op.Kind != disk.Close },
 	}
 }

@@ -1,27 +1,18 @@
-// Package loopfs makes ext4 and xfs file systems on loop devices for tests and
-// cuts their power. The tests of internal/test/cuttest and internal/test/killtest use it;
-// a FileSystem belongs to the test that made it, and only Cut may be called by
-// any goroutine.
+// Package loopfs makes ext4, XFS and Btrfs file systems on loop devices for tests. A file system belongs to the test
+// that made it, and only Stall and Cut may be called by any goroutine.
 //
-// # A power cut
+// A FileSystem can fail, fill up, become read-only, be throttled or be unmounted while it is in use.
 //
-// Cut is the shutdown ioctl (EXT4_IOC_SHUTDOWN, XFS_IOC_GOINGDOWN) with the flag
-// that does not even flush the file system's own log: from that moment on
-// everything answers EIO. Remount unmounts, mounts again and so replays what of
-// the log was on the device. Names, sizes, extents and renames that nobody had
-// synced are gone then, and so is what was written to blocks that were never
-// committed as written: they read as zeros.
+// # Power cuts
 //
-// What such a cut cannot take is what the device itself has: a loop device has
-// no cache that loses power. A write to blocks that were written and committed
-// before survives without a flush, and no sector is ever torn. Package
-// engine/disk/crash does these to the engine.
+// A Disk is a file system on an emulated device (package volume) that completes requests out of order, may have a
+// volatile cache, and loses and tears the writes that are not durable when its power is cut. RunCuts runs a test on each
+// kind of Disk. One round of such a test is:
 //
-// And it takes a moment. A sync that is under way while the file system shuts
-// down may find that there is nothing left to sync and answer success (seen on
-// ext4 and xfs, with fdatasync and nothing else). So an answer counts as a
-// promise only if it came before Cut was called; whatever is asked for after Cut
-// has returned must fail.
+//	disk.Cut(func() { /* stop counting acknowledgements */ })
+//	// End the program. The device seems to work, but keeps nothing.
+//	disk.PowerOn()
+//	// Start the program, and look for all that it has acknowledged.
 //
 // # Nothing is left behind
 //

@@ -7,6 +7,8 @@ import (
 	"os/exec"
 	"runtime"
 	"syscall"
+
+	"ringlog/internal/testkit/volume"
 )
 
 // isolatedVariable marks a process that runs in a mount namespace of its own.
@@ -15,10 +17,11 @@ const isolatedVariable = "RINGLOG_LOOPFS_ISOLATED"
 // errIsolation says why this process may not mount; nil when it may.
 var errIsolation = errors.New("loopfs: the test package does not call Isolate")
 
-// Isolate is called first in the TestMain of a package that uses New. It runs
+// Isolate is called first in the TestMain of a package that uses New or a Disk. It runs
 // the test process again in a mount namespace of its own and ends this one with
 // its result; in that second process, and where there cannot be one, it returns.
 func Isolate() {
+	volume.ServeIfChild()
 	if os.Getenv(isolatedVariable) != "" {
 		errIsolation = nil
 		return

@@ -3,10 +3,11 @@ package loopfs
 // Kind names a kind of file system, as mount(8) spells it.
 type Kind string
 
-// The kinds that can be cut.
+// The kinds.
 const (
-	Ext4 Kind = "ext4"
-	XFS  Kind = "xfs"
+	Ext4  Kind = "ext4"
+	XFS   Kind = "xfs"
+	Btrfs Kind = "btrfs"
 )
 
 // MinimumBytes is the smallest size of a file system of the kind that its
@@ -19,5 +20,5 @@ func (k Kind) MinimumBytes() int64 {
 }
 
 // remedy is said whenever a test that needs a file system of its own is skipped.
-const remedy = "file systems on loop devices need Linux, root (CAP_SYS_ADMIN), /dev/loop-control, e2fsprogs and xfsprogs: " +
+const remedy = "file systems on loop devices need Linux, root (CAP_SYS_ADMIN), /dev/loop-control, e2fsprogs, xfsprogs and btrfs-progs: " +
 	"run tools/install-test-tools.sh and then the test as root, outside of containers that forbid mounts"

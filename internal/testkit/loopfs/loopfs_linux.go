@@ -27,11 +27,6 @@ type FileSystem struct {
 }
 
 const (
-	// shutdown is EXT4_IOC_SHUTDOWN and XFS_IOC_GOINGDOWN (linux/fs/ext4/ext4.h,
-	// linux/fs/xfs/libxfs/xfs_fs.h), withoutLogFlush its strictest flag.
-	shutdown        = 0x8004587D
-	withoutLogFlush = 2
-
 	// unmountTimeout bounds the wait for the kernel to let go of the files of a
 	// ring that was closed, which it does behind its owner's back.
 	unmountTimeout = 30 * time.Second
@@ -44,13 +39,7 @@ const (
 // Where that is impossible the test is skipped with the reason and the remedy.
 func New(t testing.TB, kind Kind, bytes int64) *FileSystem {
 	t.Helper()
-	if errIsolation != nil {
-		t.Skipf("%v; %s", errIsolation, remedy)
-	}
-	maker, err := exec.LookPath("mkfs." + string(kind))
-	if err != nil {
-		t.Skipf("%v; %s", err, remedy)
-	}
+	maker := findMaker(t, kind)
 	image, err := newImage(t, bytes)
 	if err != nil {
 		t.Fatal(err)
@@ -79,6 +68,19 @@ func New(t testing.TB, kind Kind, bytes int64) *FileSystem {
 	return f
 }
 
+// findMaker returns the path of mkfs, or skips a test that cannot make and mount the file system.
+func findMaker(t testing.TB, kind Kind) string {
+	t.Helper()
+	if errIsolation != nil {
+		t.Skipf("%v; %s", errIsolation, remedy)
+	}
+	maker, err := exec.LookPath("mkfs." + string(kind))
+	if err != nil {
+		t.Skipf("%v; %s", err, remedy)
+	}
+	return maker
+}
+
 // newImage returns a sparse file without a name: in memory if there is plenty,
 // because a flush costs nothing there and the loop device has no cache to lose.
 func newImage(t testing.TB, bytes int64) (*os.File, error) {
@@ -98,18 +100,6 @@ func newImage(t testing.TB, bytes int64) (*os.File, error) {
 	return image, nil
 }
 
-// Cut cuts the power: whatever is asked of the file system from its return on
-// fails, and what was not on the device is lost. Safe for use by any goroutine,
-// also again.
-func (f *FileSystem) Cut() error {
-	root, err := os.Open(f.Path)
-	if err != nil {
-		return f.cutError(err)
-	}
-	defer root.Close()
-	return f.cutError(unix.IoctlSetPointerInt(int(root.Fd()), shutdown, withoutLogFlush))
-}
-
 // ReadOnly makes the file system read-only under those who write to it, as it becomes by itself when it finds
 // something wrong (errors=remount-ro). Remount makes it writable again. Only ext4 has it.
 func (f *FileSystem) ReadOnly() {
@@ -121,13 +111,6 @@ func (f *FileSystem) ReadOnly() {
 	if err := os.WriteFile(trigger, []byte("1"), 0o200); err != nil {
 		f.t.Skipf("loopfs: %v; %s", err, remedy)
 	}
-}
-
-func (f *FileSystem) cutError(err error) error {
-	if err == nil || errors.Is(err, unix.EIO) { // EIO: it was cut before
-		return nil
-	}
-	return fmt.Errorf("loopfs: cut %s: %w", f.kind, err)
 }
 
 // Fail makes the device return an I/O error for every read and write, until Remount. It keeps what it has stored.
@@ -196,7 +179,7 @@ func (f *FileSystem) Remount() {
 	}
 	f.limit(0)
 	if err := f.mount(); err != nil {
-		f.t.Fatalf("%v: the file system does not survive its own power cut", err)
+		f.t.Fatal(err)
 	}
 }
 

@@ -2,9 +2,13 @@
 
 package loopfs
 
-import "testing"
+import (
+	"testing"
 
-// FileSystem is a file system that can be cut: there is none on this system.
+	"ringlog/internal/testkit/volume"
+)
+
+// FileSystem exists only on Linux.
 type FileSystem struct{ Path string }
 
 // Isolate does nothing: New skips.
@@ -16,9 +20,6 @@ func New(t testing.TB, kind Kind, bytes int64) *FileSystem {
 	t.Skipf("loopfs: this is no Linux; %s", remedy)
 	return nil
 }
-
-// Cut is never reached.
-func (f *FileSystem) Cut() error { return nil }
 
 // ReadOnly is never reached.
 func (f *FileSystem) ReadOnly() {}
@@ -40,3 +41,10 @@ func (f *FileSystem) FreeBytes() int64 { return 0 }
 
 // Throttle is never reached.
 func (f *FileSystem) Throttle(process int, bytesPerSecond int64) {}
+
+func (d *Disk) attach(bytes int64, power volume.Power) {
+	d.t.Helper()
+	d.t.Skipf("loopfs: this is no Linux; %s", remedy)
+}
+
+func (d *Disk) powerOn() (damage volume.Damage, kernelLog string, err error) { return damage, "", nil }

@@ -1,12 +1,14 @@
 package loopfs
 
 import (
+	"bytes"
 	"errors"
-	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 	"testing"
+
+	"ringlog/internal/testkit/testenv"
+	"ringlog/internal/testkit/volume"
 )
 
 func TestMain(m *testing.M) {
@@ -14,68 +16,62 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestACutTakesWhatWasNotSynced shows that the instrument does what the tests
-// that use it take from it: without this, their green would say nothing.
-func TestACutTakesWhatWasNotSynced(t *testing.T) {
-	for _, kind := range []Kind{Ext4, XFS} {
-		t.Run(string(kind), func(t *testing.T) {
-			f := New(t, kind, kind.MinimumBytes())
-			kept, lost := filepath.Join(f.Path, "kept"), filepath.Join(f.Path, "lost")
-			write(t, kept, 8192, true)
-			write(t, lost, 8192, false)
-			if err := f.Cut(); err != nil {
-				t.Fatal(err)
+// TestCutKeepsOnlyWhatWasDurable checks the instrument through the kernel: the loop device passes flushes on, and no cache
+// outlives a cut.
+func TestCutKeepsOnlyWhatWasDurable(t *testing.T) {
+	RunCuts(t, testenv.Seed(), func(t *testing.T, disk *Disk) {
+		path := filepath.Join(disk.Path, "file")
+		for round := byte(1); disk.MoreCuts(); round++ {
+			durable := bytes.Repeat([]byte{round}, 8192)
+			writeDurably(t, path, durable)
+			disk.Cut(func() {})
+			writeDurably(t, path, []byte("after the cut"))
+			disk.PowerOn()
+			if found, err := os.ReadFile(path); !bytes.Equal(found, durable) {
+				t.Fatalf("round %d: the file has %d bytes, beginning with %.16q: %v", round, len(found), found, err)
 			}
-			if err := os.WriteFile(filepath.Join(f.Path, "after"), nil, 0o600); !errors.Is(err, syscall.EIO) {
-				t.Errorf("a write after the cut says %v, want EIO", err)
-			}
-			f.Remount()
-			if _, err := os.Stat(lost); !errors.Is(err, fs.ErrNotExist) {
-				t.Errorf("a name that nobody synced is there: %v", err)
-			}
-			if content, err := os.ReadFile(kept); err != nil || len(content) != 8192 || content[8191] != 'x' {
-				t.Errorf("what was synced is gone: %d bytes, %v", len(content), err)
-			}
+		}
+	})
+}
 
-			// And so it goes with a rename, and with the second cut of a device.
-			if err := os.Rename(kept, lost); err != nil {
-				t.Fatal(err)
-			}
-			if err := errors.Join(f.Cut(), f.Cut()); err != nil {
-				t.Fatal(err)
-			}
-			f.Remount()
-			if _, err := os.Stat(kept); err != nil {
-				t.Errorf("a rename that nobody synced has happened: %v", err)
-			}
-		})
+func writeDurably(t *testing.T, path string, content []byte) {
+	t.Helper()
+	if err := os.WriteFile(path, content, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range []string{path, filepath.Dir(path)} {
+		file, err := os.Open(path)
+		if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
+			t.Fatal(err)
+		}
 	}
 }
 
-// write makes a file of letters and syncs the file and its name, or nothing.
-func write(t *testing.T, path string, bytes int, sync bool) {
-	t.Helper()
-	file, err := os.Create(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer file.Close()
-	content := make([]byte, bytes)
-	for i := range content {
-		content[i] = 'x'
-	}
-	if _, err := file.Write(content); err != nil {
-		t.Fatal(err)
-	}
-	if !sync {
-		return
-	}
-	directory, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer directory.Close()
-	if err := errors.Join(file.Sync(), directory.Sync()); err != nil {
-		t.Fatal(err)
+func TestOnlyATornDirectoryOfXFSIsAKnownCase(t *testing.T) {
+	const (
+		directory = "XFS (loop1): Metadata CRC error detected at xfs_dir3_block_read_verify+0xd0/0x110, xfs_dir3_block block 0x78 \n"
+		tree      = "XFS (loop1): Metadata CRC error detected at xfs_allocbt_read_verify+0x1a/0xd0, xfs_bnobt block 0x78 \n"
+		failure   = "XFS (loop1): log mount/recovery failed: error -74\n"
+	)
+	xfs := Hardware{Kind: XFS, VolatileCache: true}
+	torn := volume.Damage{Torn: []volume.Extent{{Offset: 0x78 * volume.SectorBytes, Bytes: 4096}}}
+	tornBefore := volume.Damage{Torn: []volume.Extent{{Offset: 0x70 * volume.SectorBytes, Bytes: 4096}}}
+	for name, test := range map[string]struct {
+		hardware  Hardware
+		damage    volume.Damage
+		kernelLog string
+		want      bool
+	}{
+		"torn directory":      {xfs, torn, directory + failure, true},
+		"another block torn":  {xfs, tornBefore, directory + failure, false},
+		"another block type":  {xfs, torn, tree + failure, false},
+		"both block types":    {xfs, torn, directory + tree + failure, false},
+		"no block is named":   {xfs, torn, failure, false},
+		"no volatile cache":   {Hardware{Kind: XFS}, torn, directory + failure, false},
+		"another file system": {Hardware{Kind: Ext4, VolatileCache: true}, torn, directory + failure, false},
+	} {
+		if got := test.hardware.hasTornDirectory(test.damage, test.kernelLog); got != test.want {
+			t.Errorf("%s: recognized is %t", name, got)
+		}
 	}
 }

@@ -1,8 +1,9 @@
 // Package volume emulates network block storage in memory: every request has a latency, requests run in
-// parallel, limits on bytes and operations delay them, and there is no volatile write cache.
+// parallel, and limits on bytes and operations delay them. A Volume, for benchmarks, has no volatile write cache.
+// A Device with Power may have one, and loses and tears writes when its power is cut.
 //
 // A child process serves the image as one FUSE file, which carries a loop device and a file system.
-// A program that mounts volumes calls ServeIfChild first.
+// A program that uses the package calls ServeIfChild first.
 package volume
 
 import (

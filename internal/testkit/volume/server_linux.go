@@ -5,14 +5,13 @@ package volume
 // those timers can be a millisecond late.
 
 import (
-	"encoding/binary"
+	"encoding/gob"
 	"errors"
 	"io"
 	"log"
 	"os"
 	"slices"
 	"sort"
-	"strconv"
 	"time"
 	"unsafe"
 
@@ -21,10 +20,10 @@ import (
 )
 
 const (
-	// sizeVariable makes a process the server of an image of that many bytes. It reads each new Speed from standard input.
-	sizeVariable = "VOLUME_SERVER_BYTES"
-	fuseFD       = 3
-	requestBytes = 1 << 20
+	// serverVariable makes a process a server. It reads a setup and then commands from standard input.
+	serverVariable = "VOLUME_SERVER"
+	fuseFD         = 3
+	requestBytes   = 1 << 20
 	// pendingMax is how many requests the kernel may have outstanding.
 	pendingMax = 1024
 )
@@ -36,17 +35,20 @@ const (
 	opOpen      = 14
 	opRead      = 15
 	opWrite     = 16
+	opFsync     = 20
 	opInit      = 26
 	opInterrupt = 36
 )
 
-// ServeIfChild returns at once, except in a process that Mount started.
+// ServeIfChild returns at once, except in a process that this package started.
 func ServeIfChild() {
-	size, err := strconv.Atoi(os.Getenv(sizeVariable))
-	if err != nil {
+	if os.Getenv(serverVariable) == "" {
 		return
 	}
-	if err := serve(size); !errors.Is(err, io.EOF) && !errors.Is(err, unix.ENODEV) {
+	err := serve()
+	// If this is the last process of a mount namespace, its exit unmounts the file system. That must not wait for it.
+	_ = unix.Close(fuseFD)
+	if !errors.Is(err, io.EOF) && !errors.Is(err, unix.ENODEV) {
 		log.Fatal("volume server: ", err)
 	}
 	os.Exit(0)
@@ -58,6 +60,12 @@ type server struct {
 	image []byte
 	// pending is sorted by due time, and then by arrival.
 	pending []response
+
+	// medium is nil if the power cannot be cut.
+	medium        *medium
+	stalling      bool
+	writesInStall int
+	frozenUntil   time.Duration
 }
 
 type response struct {
@@ -65,24 +73,50 @@ type response struct {
 	id     uint64
 	status unix.Errno
 	body   []byte
+	// effect, if set, runs when the request completes.
+	effect func()
 }
 
-// serve runs until the parent exits or the file is unmounted.
-func serve(size int) error {
-	image, err := unix.Mmap(-1, 0, size, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON)
+func newServer(setup setup) (*server, error) {
+	image, err := unix.Mmap(-1, 0, int(setup.Bytes), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON|unix.MAP_NORESERVE)
 	if err != nil {
-		return err
+		return nil, err
+	}
+	s := &server{began: time.Now(), image: image}
+	if setup.CanLosePower {
+		s.medium = newMedium(image, setup.Power)
+		return s, nil
 	}
 	_ = unix.Madvise(image, unix.MADV_HUGEPAGE) // only an optimization
 	clear(image)                                // so that no request waits for a page fault
-	s, request := server{began: time.Now(), image: image}, make([]byte, 2*requestBytes)
+	return s, nil
+}
+
+// serve runs until the parent exits or the file is unmounted.
+func serve() error {
+	commands, replies := gob.NewDecoder(os.Stdin), gob.NewEncoder(os.Stdout)
+	var setup setup
+	if err := commands.Decode(&setup); err != nil {
+		return err
+	}
+	s, err := newServer(setup)
+	if err != nil {
+		return err
+	}
+	if err := replies.Encode(reply{}); err != nil {
+		return err
+	}
+	request := make([]byte, 2*requestBytes)
 	for err = unix.SetNonblock(fuseFD, true); err == nil; {
 		timeout := unix.NsecToTimespec(int64(s.completeDue()))
 		ready := [...]unix.PollFd{{Fd: int32(unix.Stdin), Events: unix.POLLIN}, {Fd: fuseFD, Events: unix.POLLIN}}
 		_, _, _ = unix.RawSyscall6(unix.SYS_PPOLL, uintptr(unsafe.Pointer(&ready)), uintptr(len(ready)), uintptr(unsafe.Pointer(&timeout)), 0, 0, 0) // after a signal, nothing is ready
 		switch {
 		case ready[0].Revents != 0:
-			err = binary.Read(os.Stdin, binary.NativeEndian, &s.Speed)
+			var c command
+			if err = commands.Decode(&c); err == nil {
+				err = replies.Encode(s.execute(c, time.Since(s.began)))
+			}
 		case ready[1].Revents != 0:
 			_, _, errno := unix.RawSyscall(unix.SYS_READ, fuseFD, uintptr(unsafe.Pointer(&request[0])), uintptr(len(request)))
 			if errno == 0 {
@@ -97,9 +131,15 @@ func serve(size int) error {
 
 // completeDue returns the time until the next response is due.
 func (s *server) completeDue() time.Duration {
+	if wait := s.frozenUntil - time.Since(s.began); wait > 0 {
+		return wait
+	}
 	for ; len(s.pending) > 0; s.pending = s.pending[1:] {
 		if wait := s.pending[0].due - time.Since(s.began); wait > 0 {
 			return wait
+		}
+		if effect := s.pending[0].effect; effect != nil {
+			effect()
 		}
 		s.pending[0].send()
 	}
@@ -123,21 +163,50 @@ func (s *server) handle(request []byte) {
 		r.body = bytesOf(&fuse.AttrOut{AttrValid: 1 << 30, Attr: fuse.Attr{Ino: in.NodeId, Size: uint64(len(s.image)), Mode: unix.S_IFREG | 0o600, Nlink: 1}})
 	case opOpen:
 		r.body = bytesOf(&fuse.OpenOut{OpenFlags: fuse.FOPEN_DIRECT_IO | fuse.FOPEN_PARALLEL_DIRECT_WRITES})
-	case opRead, opWrite: // the loop device keeps them within the image
+	case opRead: // the loop device keeps reads and writes within the image
 		r.body = s.image[in.Offset:][:in.Size]
-		if in.Opcode == opWrite {
-			copy(r.body, request[unsafe.Sizeof(*in):])
-			r.body = bytesOf(&fuse.WriteOut{Size: in.Size})
-		}
 		r.due = s.completion(time.Since(s.began), int64(in.Size))
 		s.enqueue(r)
 		return
+	case opWrite:
+		r.body = bytesOf(&fuse.WriteOut{Size: in.Size})
+		s.write(r, int64(in.Offset), request[unsafe.Sizeof(*in):][:in.Size])
+		return
+	case opFsync:
+		if s.medium != nil {
+			s.flush(r)
+			return
+		}
 	case opInterrupt:
 		return
-	default: // for an fsync, the kernel takes this as success
+	default:
 		r.status = unix.ENOSYS
 	}
 	r.send()
+}
+
+func (s *server) write(r response, offset int64, data []byte) {
+	if s.medium == nil {
+		copy(s.image[offset:], data)
+	} else {
+		w := s.medium.beginWrite(offset, data)
+		r.effect = func() { s.medium.completeWrite(w) }
+	}
+	r.due = s.completion(time.Since(s.began), int64(len(data)))
+	if s.stalling {
+		if s.writesInStall%3 == 0 {
+			r.due += holdMax
+		}
+		s.writesInStall++
+	}
+	s.enqueue(r)
+}
+
+func (s *server) flush(r response) {
+	covered := s.medium.beginFlush()
+	r.effect = func() { s.medium.completeFlush(covered) }
+	r.due = s.completion(time.Since(s.began), 0)
+	s.enqueue(r)
 }
 
 func (r response) send() {

@@ -23,3 +23,18 @@ func (*Volume) DropCache() error { return errNeedsLinux }
 
 // Close fails.
 func (*Volume) Close() error { return errNeedsLinux }
+
+// Device exists only on Linux.
+type Device struct{}
+
+// SetSpeed fails.
+func (*Device) SetSpeed(Speed) error { return errNeedsLinux }
+
+// IgnoreFlushes fails.
+func (*Device) IgnoreFlushes() error { return errNeedsLinux }
+
+// Stall fails.
+func (*Device) Stall() (bool, error) { return false, errNeedsLinux }
+
+// Cut fails.
+func (*Device) Cut(func()) error { return errNeedsLinux }
