@@ -9,7 +9,9 @@ import (
 	"encoding/binary"
 	"fmt"
 	"net"
+	"runtime"
 	"runtime/debug"
+	"slices"
 	"testing"
 	"time"
 
@@ -87,7 +89,7 @@ func (p *preparedProduce) number(sequence int32) {
 // and the real engine with its threads, its journal and a directory under it, nothing is
 // allocated for a request: for no codec, for batches that are checked in place and for
 // those that a checker finishes, idempotent or not, for every acks. (What the engine does
-// once for some 256 KiB and more, space, indexes and trims of the journal, is below one for a request.)
+// once for some 256 KiB and more, space, indexes and trims of the journal, is not a request's.)
 func TestProduceAllocatesNothingFromFrameToReply(t *testing.T) {
 	if testenv.RanAlone(t) {
 		return
@@ -120,6 +122,7 @@ func TestProduceAllocatesNothingFromFrameToReply(t *testing.T) {
 	}
 	producers := 0
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection empties the pools
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))  // each processor has pools of its own
 	for _, codec := range []record.Codec{record.CodecNone, record.CodecGzip, record.CodecSnappy, record.CodecLZ4, record.CodecZstd} {
 		large := 20_000 // more than is decompressed in place
 		if codec == record.CodecNone {
@@ -155,14 +158,8 @@ func TestProduceAllocatesNothingFromFrameToReply(t *testing.T) {
 					for range 20 {
 						round()
 					}
-					// The engine's background work varies with the load, but a request's allocation shows in every attempt.
-					rounds := testenv.Volume(50, 100)
-					got := testing.AllocsPerRun(rounds, round)
-					for attempt := 1; attempt < 4 && got >= 1; attempt++ {
-						got = testing.AllocsPerRun(rounds, round)
-					}
-					if got >= 1 {
-						t.Errorf("%v allocations for three requests", got)
+					if counts := allocationsOfEach(testenv.Volume(41, 101), round); counts[len(counts)/2] > 0 {
+						t.Errorf("most rounds of three requests allocate: %v", counts)
 					}
 					checkProduced(t, requests[2].frame, conn.reply)
 				})
@@ -173,6 +170,22 @@ func TestProduceAllocatesNothingFromFrameToReply(t *testing.T) {
 		t.Errorf("closed by %v, %d bytes of frames in use", conn.closed, pool.InUseBytes())
 	}
 	t.Cleanup(func() { session.Closed(net.ErrClosed) })
+}
+
+// allocationsOfEach returns the allocations of the process during each of n calls, sorted. A request's allocation shows in
+// every call. The engine's background work shows in a few, in bursts whose size depends on scheduling, so a mean would too.
+func allocationsOfEach(n int, call func()) []uint64 {
+	counts := make([]uint64, n)
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	for i := range counts {
+		before := stats.Mallocs
+		call()
+		runtime.ReadMemStats(&stats)
+		counts[i] = stats.Mallocs - before
+	}
+	slices.Sort(counts)
+	return counts
 }
 
 // checkProduced fails the test unless the reply says that the batch was stored.
