@@ -3,6 +3,7 @@ package frontendtest
 import (
 	"context"
 	"net"
+	"sync"
 	"testing"
 	"time"
 
@@ -76,12 +77,21 @@ func (s *scene) dial(token uint64) *Client {
 	return Dial(s.t, s.server.Addr(), token)
 }
 
-// Run tells every story to a carrier.
+type story struct {
+	name string
+	tell func(*testing.T, Start)
+}
+
+// Run tells every story to a carrier. Those that wait for a timeout run concurrently, each with its own server.
 func Run(t *testing.T, start Start) {
-	for _, story := range []struct {
-		name string
-		tell func(*testing.T, Start)
-	}{
+	runTogether(t, start, []story{
+		{"a half frame does not hold a connection for ever", halfFrame},
+		{"a connection is not blamed for what the server did not read", stalledConnection},
+		{"an idle connection is closed, a waiting one is not", idleConnection},
+		{"a reader that does not read is closed and harms nobody", slowReader},
+		{"shutdown does not wait for a client that does not read", shutdownLeavesSlowReader},
+	})
+	for _, s := range []story{
 		{"replies leave in request order whatever the order of completion", orderUnderRandomCompletion},
 		{"a late-bound request begins when every earlier reply was written", lateBinding},
 		{"frames arrive whole however they were cut", anyCut},
@@ -90,12 +100,8 @@ func Run(t *testing.T, start Start) {
 		{"requests without an answer leave nothing between the others", silentRequests},
 		{"a claim above the limit ends the connection before it costs memory", oversizeClaim},
 		{"a claim costs memory only as its bytes arrive", claimWithoutBytes},
-		{"a half frame does not hold a connection for ever", halfFrame},
-		{"a connection is not blamed for what the server did not read", stalledConnection},
 		{"a client that is gone is noticed while its requests wait", goneWhileStalled},
 		{"a connection with nothing half read holds no memory", quietConnections},
-		{"an idle connection is closed, a waiting one is not", idleConnection},
-		{"a reader that does not read is closed and harms nobody", slowReader},
 		{"a spent pool stops the reading and recovers", spentPool},
 		{"large frames that are never finished leave small ones their memory", unfinishedLargeFrames},
 		{"large frames that come together do not keep each other from being finished", largeFramesTogether},
@@ -109,13 +115,21 @@ func Run(t *testing.T, start Start) {
 		{"a reply completed after the connection is gone is released once", lateCompletion},
 		{"shutdown lets the replies that are owed leave", shutdownDrains},
 		{"a client that has got no answer yet is reset by a shutdown, and tries again", shutdownResets},
-		{"shutdown does not wait for a client that does not read", shutdownLeavesSlowReader},
 		{"shutdown ends when its context does", shutdownExpires},
 	} {
-		t.Run(story.name, func(t *testing.T) {
-			ignore := goleak.IgnoreCurrent()
-			t.Run("story", func(t *testing.T) { story.tell(t, start) }) // its clean-up runs before we look
-			goleak.VerifyNone(t, ignore)
-		})
+		runTogether(t, start, []story{s})
+	}
+}
+
+// runTogether runs the stories concurrently, and checks that they leave no goroutine.
+func runTogether(t *testing.T, start Start, stories []story) {
+	ignore := goleak.IgnoreCurrent()
+	var running sync.WaitGroup
+	for _, s := range stories {
+		running.Go(func() { t.Run(s.name, func(t *testing.T) { s.tell(t, start) }) })
+	}
+	running.Wait()
+	if err := goleak.Find(ignore); err != nil {
+		t.Errorf("after %q: %v", stories[0].name, err)
 	}
 }
