@@ -146,6 +146,9 @@ func (r *resolved) resolveCluster(configs map[string]string) error {
 		r.peering.founding.Alone = true
 	}
 	err = cmp.Or(r.resolvePeerAddresses(entries, own), r.checkRole(entries))
+	if own != (address{}) {
+		r.peering.founding.Own = own.String()
+	}
 	r.peering.founding.AwaitAbsent = r.Broker[joinTimeoutSetting] == ""
 	r.peering.founding.Named = own != address{} || slices.ContainsFunc(entries, func(e peerEntry) bool {
 		return e.address == r.peering.listen || e.address == r.peering.advertise(r.peering.listen)

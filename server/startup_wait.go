@@ -6,6 +6,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net"
+	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,8 +20,15 @@ import (
 	"ringlog/meta"
 )
 
+// staleNamesTimeout is how long after a restart host names may lead to former addresses. Kubernetes gives its records
+// 30 seconds, and each cache on the way can add as much. The remedy of a routine wait and the manual state the value.
+const staleNamesTimeout = 2 * time.Minute
+
 // startupWait is the state of a node whose startup waits for other nodes. If that lasts for a session timeout, the node logs
 // the remedy, and its Kafka listeners report it to `cluster status`, since no other broker may be running.
+//
+// Nodes that find each other by name, as pods do, cannot tell outdated DNS from a lost quorum. Until staleNamesTimeout
+// they log no error, and report that the wait is recent, for which status advises only patience.
 //
 // The node's own metadata may be outdated, so it admits nobody: only users from the configuration can log in, and an
 // authorizer allows only super users.
@@ -54,10 +64,12 @@ func (g *metadataGuard) noteWait(report *features.StartupWait) {
 	if w.since.IsZero() {
 		w.since = time.Now()
 	}
-	if time.Since(w.since) < g.config.millis("broker.session.timeout.ms") {
+	waited := time.Since(w.since)
+	if waited < g.config.millis("broker.session.timeout.ms") {
 		return
 	}
-	if w.remedy != w.logged {
+	report.Recent = waited < staleNamesTimeout && g.config.peering.dependsOnDNS()
+	if w.remedy != w.logged && !health.IsRoutineWait(*report) {
 		g.config.Logger.Error("startup waits for other nodes", "reason", report.Reason, "remedy", w.remedy)
 		w.logged = w.remedy
 	}
@@ -81,6 +93,16 @@ func (g *metadataGuard) describeSelf(report *features.StartupWait) {
 	default:
 		report.Holds = features.HoldsUnreadable
 	}
+}
+
+// dependsOnDNS reports whether this node or one of its peers is dialed by a name whose address can change.
+func (p *peering) dependsOnDNS() bool {
+	isName := func(peer string) bool {
+		host, _, _ := net.SplitHostPort(peer) // the addresses are valid
+		_, err := netip.ParseAddr(host)
+		return err != nil && host != "localhost"
+	}
+	return isName(p.advertise(p.listen).String()) || slices.ContainsFunc(p.seeds, isName)
 }
 
 // end frees the ports. REQUIRES: w.mu is held.

@@ -35,6 +35,8 @@ var (
 type Founding struct {
 	// Named is set if a seed has this node's id, advertised address or listen address.
 	Named bool
+	// Own is the seed with this node's id, if there is one.
+	Own string
 	// Alone is set if the only seed is known to be this node, even if the node cannot reach itself there.
 	Alone bool
 	// AwaitAbsent keeps the timeout of Discover from running while this node is Named, no seed has a cluster and one

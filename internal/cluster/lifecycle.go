@@ -3,7 +3,6 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -89,8 +88,7 @@ func (n *Node) insist(ctx context.Context, command meta.Command) (meta.Result, e
 			return result, err
 		}
 		if n.now() > next {
-			voters, _ := n.image().Voters()
-			n.reportWait("waiting for a majority of the metadata quorum", errors.Join(err, n.resurvey(ctx)), "voters", fmt.Sprint(voters))
+			n.reportQuorumWait(ctx, err)
 			next = n.now() + attemptTimeout
 		}
 		if !sleep(ctx, retryInterval/4) || n.ctx.Err() != nil {

@@ -72,6 +72,8 @@ func (n *Node) survey(ctx context.Context, others ...string) ([]sighting, error)
 			listed := i < len(n.options.Seeds)
 			if found, err := n.probe(ctx, address); err == nil {
 				seen[i] = sighting{found, address, listed}
+			} else if listed && n.isOwnAddress(address) {
+				errs[i] = fmt.Errorf("this node's address %s does not lead to it, so DNS may be outdated: %w", address, err)
 			} else if listed {
 				errs[i] = fmt.Errorf("peer %s is unreachable: %w", address, err)
 			}
@@ -81,6 +83,10 @@ func (n *Node) survey(ctx context.Context, others ...string) ([]sighting, error)
 	seen = slices.DeleteFunc(seen, func(s sighting) bool { return s.dialed == "" })
 	n.surveyed.Store(new(slices.Clone(seen)))
 	return seen, errors.Join(errs...)
+}
+
+func (n *Node) isOwnAddress(address string) bool {
+	return address == n.options.Self.Address || address == n.options.Founding.Own
 }
 
 // recordedAddresses returns where the image has the voters and this node.

@@ -1,9 +1,13 @@
 package cluster
 
 import (
+	"context"
+	"errors"
+	"fmt"
 	"slices"
 
 	"ringlog/internal/base/features"
+	"ringlog/raftctl"
 )
 
 // reportWait logs why a startup waits, and passes it to Options.Waiting with the result of the last survey.
@@ -12,7 +16,8 @@ func (n *Node) reportWait(message string, cause error, attributes ...any) {
 	if n.options.Waiting == nil || n.epoch.Load() > 0 {
 		return
 	}
-	wait := features.StartupWait{NodeID: n.id(), Reason: message + ": " + cause.Error(), Others: map[int32]features.Holding{}, Silent: slices.Clone(n.options.Seeds)}
+	wait := features.StartupWait{NodeID: n.id(), Reason: message + ": " + cause.Error(), Others: map[int32]features.Holding{}}
+	wait.Silent = slices.DeleteFunc(slices.Clone(n.options.Seeds), n.isOwnAddress)
 	self := n.identity()
 	if seen := n.surveyed.Load(); seen != nil {
 		for _, s := range *seen {
@@ -23,6 +28,18 @@ func (n *Node) reportWait(message string, cause error, attributes ...any) {
 		}
 	}
 	n.options.Waiting(&wait)
+}
+
+// reportQuorumWait explains why a proposal has failed with cause. The others may have a leader that this node has not
+// heard from, because the leader sends over a connection that it dials itself.
+func (n *Node) reportQuorumWait(ctx context.Context, cause error) {
+	unreachable := n.resurvey(ctx)
+	voters, _ := n.image().Voters()
+	others := view{n.identity(), n.image(), *n.surveyed.Load()}.members()
+	if at := slices.IndexFunc(others, func(s sighting) bool { return s.HasQuorum }); at >= 0 && errors.Is(cause, raftctl.ErrNoLeader) {
+		cause = fmt.Errorf("node %d has a quorum, whose leader has not connected to this node at %s yet", others[at].NodeID, n.options.Self.Address)
+	}
+	n.reportWait("waiting for a majority of the metadata quorum", errors.Join(cause, unreachable), "voters", fmt.Sprint(voters))
 }
 
 func (n *Node) endWait() {

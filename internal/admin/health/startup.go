@@ -33,6 +33,11 @@ func WaitRemedy(report features.StartupWait) string {
 	return startupWaitingRule.find(&Facts{Brokers: []Broker{{Waiting: &report}}})[0].Advice()
 }
 
+// IsRoutineWait reports whether a restart or the first start of a cluster explains a wait, so that time will end it.
+func IsRoutineWait(report features.StartupWait) bool {
+	return report.Approval == "" && mergeWaits([]features.StartupWait{report}).routine()
+}
+
 // waitProblems returns a problem for each node that needs an approval, and one for all others. hasController is set if
 // the cluster is known to have one, which a node that is cut off cannot tell.
 func waitProblems(reports []features.StartupWait, hasController bool) (problems []Problem) {
@@ -88,6 +93,16 @@ func (w waits) with(holdings ...features.Holding) []int32 {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(w.holds)), func(id int32) bool { return !slices.Contains(holdings, w.holds[id]) })
 }
 
+// routine reports whether all waits are recent, and none has a cause that a restart does not bring.
+func (w waits) routine() bool {
+	for _, r := range w.reports {
+		if !r.Recent || strings.Contains(r.Reason, discardLastCopies) || strings.HasPrefix(r.Reason, features.AwaitsTokenVoters) {
+			return false
+		}
+	}
+	return len(w.with(features.HoldsUnreadable)) == 0
+}
+
 func (w waits) directory(node int32) string {
 	for _, r := range w.reports {
 		if r.NodeID == node {
@@ -107,6 +122,11 @@ func (w waits) problem(hasController bool) (p Problem) {
 		p.Summary += fmt.Sprintf(", and the metadata of nodes %v is missing or corrupt", lost)
 	}
 	p.Summary += fmt.Sprintf(" (node %d: %s)", ids[0], strings.ReplaceAll(w.reports[0].Reason, "\n", "; "))
+	if w.routine() {
+		p.Fixes = []fix{lossless("", wait("all nodes have started, and DNS has their addresses"))}
+		p.Remedy = "Wait for the other nodes and for DNS to learn new addresses, and check `ringlog cluster status` again in two minutes."
+		return p
+	}
 
 	lead := "If "
 	add := func(fix features.Fix, remedy string) {

@@ -11,7 +11,7 @@ import (
 const unreachableNamedMax = 10
 
 var unreachableRule = Rule{Kind: "brokers-unreachable", Severity: Critical, Unhealthy: true, doc: "recovery.md#a-broker-is-cut-off", cluster: unreachableBrokers, fixes: unreachableFixes,
-	remedy: "Check the firewalls, routes, certificates and peer addresses between them, starting with `ringlog doctor` on their hosts."}
+	remedy: "Unless a broker has just restarted and DNS has its old address, check the firewalls, routes, certificates and peer addresses between them, starting with `ringlog doctor` on their hosts."}
 
 func unreachableBrokers(f *Facts) []string {
 	var reports []string

@@ -46,4 +46,6 @@ type StartupWait struct {
 	Silent []string          `json:"silent,omitempty"`
 	// Approval is the setting, as NAME=VALUE, that ends a wait for a review of the cluster's users and ACLs.
 	Approval string `json:"approval,omitempty"`
+	// Recent is set while DNS may still have the addresses from before a restart. Older releases omit it.
+	Recent bool `json:"recent,omitempty"`
 }
