@@ -97,7 +97,7 @@ func (l coordinatorLog) Load(ctx context.Context, partition, epoch int32, visit 
 	if err == nil && string(l.topic) == meta.OffsetsTopic {
 		l.broker.queues.NoteLoss(partition, loss)
 	}
-	return err
+	return coordinatorError(err)
 }
 
 // groupSeries has what each partition's coordinator has appended since it was loaded. On a full disk a small append may fit
@@ -167,7 +167,9 @@ func coordinatorError(err error) error {
 	case errors.Is(err, replica.ErrNotLeader):
 		return fmt.Errorf("%w: %v", coord.ErrNotCoordinator, err)
 	case errors.Is(err, replica.ErrNotEnoughReplicas), errors.Is(err, replica.ErrNotEnoughReplicasAfterAppend), errors.Is(err, replica.ErrTimedOut):
-		return errors.New(err.Error()) // the runtime reports it as ErrUnavailable
+		return fmt.Errorf("%w: %v", coord.ErrUnavailable, err)
+	case errors.Is(err, engine.ErrClosed), errors.Is(err, replica.ErrTruncated): // the broker stops, or has become a follower
+		return fmt.Errorf("%w: %w", coord.ErrUnavailable, err)
 	}
 	return err
 }

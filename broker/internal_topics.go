@@ -77,7 +77,11 @@ func (b *Broker) ensureInternalTopic(ctx context.Context, name string) (*meta.To
 	}
 	created, err := b.createInternalTopic(ctx, name)
 	if err != nil {
-		if !abandoned(ctx) {
+		switch {
+		case abandoned(ctx):
+		case errors.Is(err, errBrokersJoining), errors.Is(err, context.DeadlineExceeded): // a missing quorum counts as a timeout
+			b.node.LimitedLogger.Warn("cannot create an internal topic yet", "topic", name, "error", err)
+		default:
 			b.node.LimitedLogger.Error("cannot create an internal topic", "topic", name, "error", err)
 		}
 		return nil, fmt.Errorf("%w: %w", ErrCoordinatorUnavailable, err)

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -14,6 +15,9 @@ const clusterReplicationFactor = 3
 
 // brokersGrace is how long after its startup a broker expects more brokers to join dedicated controllers.
 const brokersGrace = time.Minute
+
+// errBrokersJoining is part of the error of checkBrokersJoined.
+var errBrokersJoining = errors.New("brokers have joined")
 
 // defaultReplicationFactor is default.replication.factor. Unless that is set, it grows with the brokers of a cluster.
 func (b *Broker) defaultReplicationFactor() int16 {
@@ -69,7 +73,7 @@ func (b *Broker) checkBrokersJoined(image *meta.Image, setting string) error {
 	if left <= 0 || brokers >= clusterReplicationFactor || len(image.Controllers()) < clusterReplicationFactor || !b.factorDerived() || isSet(b.options.Defaults, setting) {
 		return nil
 	}
-	return fmt.Errorf("%d of %d brokers have joined; waiting up to %v for the others, or set %s", brokers, clusterReplicationFactor, left.Round(time.Second), setting)
+	return fmt.Errorf("%d of %d %w; waiting up to %v for the others, or set %s", brokers, clusterReplicationFactor, errBrokersJoining, left.Round(time.Second), setting)
 }
 
 // AwaitIndex waits until requests see the metadata with that index, or later metadata.

@@ -396,11 +396,14 @@ func (p *partition) fail(err error, attributes ...any) {
 	w := p.worker
 	p.failures++
 	pauseMillis := min(int64(reloadMinMillis)<<min(p.failures-1, 16), reloadMaxMillis)
-	w.log.Error("coordinator is not available and will be loaded again",
-		append([]any{"partition", p.id, "epoch", p.epoch, "waiting", len(p.open) + len(p.waiting), "pause_ms", pauseMillis, "error", err}, attributes...)...)
-	answer := fmt.Errorf("%w: %w", ErrUnavailable, err)
-	if errors.Is(err, ErrNotCoordinator) {
-		answer = err
+	answer, waiting := err, len(p.open)+len(p.waiting)
+	if errors.Is(err, ErrNotCoordinator) || errors.Is(err, ErrUnavailable) { // see Log
+		w.log.Warn("coordinator waits for its partition and will be loaded again",
+			"partition", p.id, "epoch", p.epoch, "waiting", waiting, "pause_ms", pauseMillis, "error", err)
+	} else {
+		w.log.Error("coordinator is not available and will be loaded again",
+			append([]any{"partition", p.id, "epoch", p.epoch, "waiting", waiting, "pause_ms", pauseMillis, "error", err}, attributes...)...)
+		answer = fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	p.drop(answer)
 	p.state = stateFailed

@@ -110,7 +110,9 @@ func (t *Tier) purge(ctx context.Context, since map[meta.TopicID]time.Time) map[
 		}
 		if err != nil && ctx.Err() == nil {
 			t.failures.Add(1)
-			t.log.Error("cannot delete the objects of a deleted topic", "id", log.Topic, "error", err)
+			if !t.warnIfUncommitted(err) {
+				t.log.Error("cannot delete the objects of a deleted topic", "id", log.Topic, "error", err)
+			}
 		}
 	}
 	for _, topic := range rejected {

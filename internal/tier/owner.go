@@ -141,7 +141,9 @@ func isStale(err error) bool {
 func (o *owner) noteFailedRenewal(ctx context.Context, err error) {
 	if ctx.Err() == nil && !isStale(err) {
 		o.failures.Add(1)
-		o.log.Error("cannot renew the claim on tiered storage", "error", err)
+		if !o.warnIfUncommitted(err) {
+			o.log.Error("cannot renew the claim on tiered storage", "error", err)
+		}
 	}
 }
 
@@ -250,7 +252,9 @@ func (t *Tier) report(err error) {
 		t.logMismatch(err)
 	case err != nil && err != ErrWaiting:
 		t.failures.Add(1)
-		t.log.Error("tiered storage is unavailable", "error", err)
+		if !t.warnIfUncommitted(err) {
+			t.log.Error("tiered storage is unavailable", "error", err)
+		}
 	case err == nil && errors.Is(before, ErrMismatch):
 		t.options.Logger.Info("tiered storage matches the metadata again")
 	}

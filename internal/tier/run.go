@@ -155,7 +155,9 @@ func (t *Tier) work(task *task, slots slots, interval time.Duration) {
 		}
 		if err != nil && task.ctx.Err() == nil && !errors.Is(err, meta.ErrStaleRemoteLog) && !errors.Is(err, ErrWaiting) {
 			t.failures.Add(1)
-			t.log.Error("cannot update tiered storage; local segments are kept", "topic", r.Topic.Name, "partition", r.ID, "error", err)
+			if !t.warnIfUncommitted(err) {
+				t.log.Error("cannot update tiered storage; local segments are kept", "topic", r.Topic.Name, "partition", r.ID, "error", err)
+			}
 		}
 		more = r.more && err == nil
 		t.mu.Lock()

@@ -112,6 +112,7 @@ type Tier struct {
 
 // New returns a Tier whose downloads end with ctx.
 func New(ctx context.Context, o Options) *Tier {
+	o.Commit, o.CommitStore = markingTimeouts(o.Commit), markingTimeouts(o.CommitStore)
 	t := &Tier{options: o, log: ratelog.New(o.Logger, ratelog.Interval), closing: ctx, tasks: map[taskKey]*task{}, storeErr: ErrWaiting}
 	t.confirming, t.confirmations = make(chan struct{}, roundsParallel), map[partitionKey]*confirmation{}
 	t.startMillis = o.NowMillis()
