@@ -33,31 +33,27 @@ func newReader(n namespace) reader {
 	return r
 }
 
-// commands matches an indented block, or code within a line.
-var commands = regexp.MustCompile("(?m)(?:^    .*\n)+|`[^`\n]+`")
+// code matches a fenced block, an indented block, or code within a line.
+var code = regexp.MustCompile("(?m)```[^`]+```|(?:^    .*\n)+|`[^`\n]+`")
 
-// snippet returns the first commands below a heading that contain the text.
+// snippet returns the first code below a heading that contains the text.
 func (r reader) snippet(heading, text string) string {
 	r.t.Helper()
 	_, section, _ := strings.Cut(read(r.t, root+"docs/kubernetes.md"), "# "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n#")
-	for _, snippet := range commands.FindAllString(section, -1) {
+	for _, snippet := range code.FindAllString(section, -1) {
 		if strings.Contains(snippet, text) {
-			return strings.Trim(snippet, "`")
+			return strings.Trim(strings.TrimPrefix(snippet, "```yaml"), "`")
 		}
 	}
-	r.t.Fatalf("section %q of docs/kubernetes.md has no command with %q", heading, text)
+	r.t.Fatalf("section %q of docs/kubernetes.md has no code with %q", heading, text)
 	return ""
 }
 
+// follow runs the snippet, which must succeed without a warning about something deprecated.
 func (r reader) follow(heading, text string) {
 	r.t.Helper()
-	r.shell(r.snippet(heading, text))
-}
-
-// shell runs a script, which must succeed without a warning about something deprecated.
-func (r reader) shell(script string) {
-	r.t.Helper()
+	script := r.snippet(heading, text)
 	shell := exec.CommandContext(r.t.Context(), "bash", "-ec", script)
 	shell.Dir = r.dir
 	shell.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + r.dir, "KUBECONFIG=" + r.Kubeconfig}
@@ -82,11 +78,36 @@ func testPendingPods(n namespace) {
 		return nil
 	})
 	r.follow("One small node", "helm upgrade")
-	n.StatefulSets()
 	r.follow("Pending pods", "kubectl delete pod")
-	r.follow("Pending pods", "status.phase=Pending") // the scheduler takes minutes to retry pods that an old one kept out
 	n.awaitRollout()
 	n.awaitHealthy()
+}
+
+// testStoppedNode runs a command on the volume of a stopped broker, while the others serve.
+func testStoppedNode(n namespace) {
+	const section = "Commands for a stopped node"
+	r := newReader(n)
+	r.follow("One small node", "helm upgrade")
+	n.awaitRollout()
+	w := n.startWriter(n.client())
+
+	r.follow(section, "kubectl delete statefulset")
+	manifest := strings.Replace(r.snippet(section, "kind: Pod"), "REGISTRY/ringlog:TAG", "ringlog:new", 1)
+	must(n.t, n.kubectl(manifest, "apply -f -"))
+	repair := n.awaitPod("repair", func(p kubenode.Pod) error {
+		if p.ExitCode() < 0 {
+			return errors.New("the command has not ended")
+		}
+		return nil
+	})
+	if repair.ExitCode() != 0 {
+		n.t.Errorf("the command exited with %d:\n%s", repair.ExitCode(), n.Log(repair))
+	}
+	w.awaitProgress()
+	r.follow(section, "helm upgrade")
+	n.awaitRollout()
+	n.awaitHealthy()
+	w.verify()
 }
 
 // testLostVolume replaces the second disk of a broker under load, where the restricted Pod Security Standard applies.
@@ -104,8 +125,7 @@ func testLostVolume(n namespace) {
 		n.ProvideVolumes("")
 		return n.logged(p, "disk is offline")
 	})
-	debug, _, _ := strings.Cut(r.snippet(section, "kubectl debug"), "kubectl logs") // which fails until the pod runs
-	r.shell(debug)
+	r.follow(section, "kubectl debug")
 	success := r.snippet(section, "next startup")
 	n.awaitPod("repair", func(p kubenode.Pod) error { return n.logged(p, success) })
 	r.follow(section, "kubectl delete pod repair")

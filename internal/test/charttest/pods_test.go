@@ -23,6 +23,7 @@ func TestPods(t *testing.T) {
 		{"from-release", testUpgradeFromRelease},
 		{"lost-volume", testLostVolume},
 		{"pending", testPendingPods},
+		{"stopped", testStoppedNode},
 		{"full", deployment{profile: "full", tls: true, sasl: true, address: domainAddress}.test},
 		{"plaintext", deployment{profile: "default", address: namespace.address}.test},
 		{"sasl", deployment{profile: "sasl", sasl: true, address: nodePortAddress}.test},
