@@ -1,6 +1,7 @@
 // Command testreport runs `go test` with its usual output and exit status, and collects the skipped and failed tests.
 //
 //	testreport FILE go test ARGUMENTS...   runs the tests and appends those to FILE
+//	testreport FILE COMMAND...             runs another command, such as a linter, and appends its failure to FILE
 //	testreport FILE                        prints the skipped tests by reason, then the failures
 package main
 
@@ -20,8 +21,10 @@ func main() {
 		err = printSummary(arguments[0])
 	case len(arguments) > 1 && slices.Contains(arguments[1:], "test"):
 		err = runTests(arguments[0], arguments[1:])
+	case len(arguments) > 1:
+		err = runCommand(arguments[0], arguments[1:])
 	default:
-		err = errors.New("usage: testreport FILE [go test ARGUMENTS...]")
+		err = errors.New("usage: testreport FILE [COMMAND...]")
 	}
 	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() > 0 {
 		os.Exit(exit.ExitCode())
@@ -42,7 +45,7 @@ func printSummary(path string) error {
 }
 
 func runTests(path string, argv []string) error {
-	skips, err := os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
+	skips, err := openToAppend(path)
 	if err != nil {
 		return err
 	}
@@ -57,4 +60,24 @@ func runTests(path string, argv []string) error {
 		return err
 	}
 	return errors.Join(report(events, os.Stdout, skips), command.Wait())
+}
+
+// runCommand prints the output in one piece, because other commands of `make check` print at the same time.
+func runCommand(path string, argv []string) error {
+	skips, err := openToAppend(path)
+	if err != nil {
+		return err
+	}
+	defer skips.Close()
+	output, failure := exec.Command(argv[0], argv[1:]...).CombinedOutput()
+	_, err = os.Stdout.Write(output)
+	if failure == nil {
+		return err
+	}
+	_, err = skips.WriteString(commandFailure(argv, string(output)))
+	return errors.Join(failure, err)
+}
+
+func openToAppend(path string) (*os.File, error) {
+	return os.OpenFile(path, os.O_CREATE|os.O_WRONLY|os.O_APPEND, 0o644)
 }

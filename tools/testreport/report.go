@@ -92,6 +92,11 @@ func (r *packageRun) take(e event) (text, skip string) {
 	return text, skip
 }
 
+// commandFailure returns the line that lists a failed command with the start of its output.
+func commandFailure(argv []string, output string) string {
+	return fmt.Sprintf("%s%s: %.200s\n", failedPrefix, strings.Join(argv, " "), strings.Join(strings.Fields(output), " "))
+}
+
 // summarize groups the lines that report wrote by reason. Failures come last, where a shortened CI log keeps them.
 func summarize(skips string) string {
 	lines := slices.Compact(slices.Sorted(strings.Lines(skips)))

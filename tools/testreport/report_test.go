@@ -51,3 +51,22 @@ func TestExitStatusIsThatOfTheTests(t *testing.T) {
 		t.Errorf("an unreadable list: %v", err)
 	}
 }
+
+func TestFailedCommandIsInTheSummary(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "skips")
+	if err := runCommand(path, []string{"true"}); err != nil {
+		t.Fatal(err)
+	}
+	err := runCommand(path, []string{"sh", "-c", "echo a.go:1:; echo unused >&2; exit 3"})
+	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 3 {
+		t.Errorf("got %v", err)
+	}
+	skips, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = "\nSkipped tests: 0\n\nFailed:\n  sh -c echo a.go:1:; echo unused >&2; exit 3: a.go:1: unused\n"
+	if got := summarize(string(skips)); got != want {
+		t.Errorf("summary:%s", got)
+	}
+}
