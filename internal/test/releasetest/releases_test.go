@@ -47,7 +47,8 @@ const (
 )
 
 func TestMain(m *testing.M) {
-	_ = flag.Set("test.parallel", "6") // the tests mostly wait; the command line can still override it
+	// The tests mostly wait, and several wait for the previous release to be built. The command line can override this.
+	_ = flag.Set("test.parallel", "10")
 	ringlogtest.Main(m)
 }
 
@@ -112,8 +113,10 @@ func releasedBinary(t *testing.T, commit string) string {
 	stage, err := os.MkdirTemp(dir, "building-")
 	must(t, err)
 	defer os.RemoveAll(stage)
-	// The tags in GOFLAGS are this tree's, not the release's.
-	output(t, "", "go", "build", "-C", source, "-buildvcs=false", "-tags=", "-ldflags=-s -w", "-o", stage, "./cmd/ringlog")
+	// The tags in GOFLAGS are this tree's, not the release's. The dependencies come from the build cache, and the
+	// release's own packages compile in half the time without inlining and debug information.
+	output(t, "", "go", "build", "-C", source, "-buildvcs=false", "-tags=", "-gcflags=./...=-l -dwarf=false", "-ldflags=-s -w",
+		"-o", stage, "./cmd/ringlog")
 	must(t, os.Rename(filepath.Join(stage, "ringlog"), binary))
 	return binary
 }
