@@ -11,23 +11,46 @@ GO_LDFLAGS = -checklinkname=0
 override GOFLAGS := $(or $(GOFLAGS),$(shell $(GO) env GOFLAGS)) -tags=$(GO_TAGS) '-ldflags=$(GO_LDFLAGS)'
 export GOFLAGS
 
+# `make check`, its steps and the other everyday targets share one set of compiled packages. They have no debug
+# information, and the compiler, linker and vet collect garbage only near the limit. The tests keep Go's defaults.
+NO_DEBUG = -gcflags=all=-dwarf=false '-ldflags=$(GO_LDFLAGS) -w'
+LESS_GC = '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
+CHECK_STEPS = test race-quick planted-engine plain examples-quick vet
+check $(CHECK_STEPS) programs quick lint docs: override GOFLAGS += $(NO_DEBUG) $(LESS_GC)
+PROGRAMS = $(CURDIR)/bin/test/programs
+
 # Packages tested at once, and the time limit for each. Most tests wait for disks and timers.
-JOBS ?= 4
+JOBS ?= 6
 TEST_TIMEOUT ?= 30m
 # Property tests use a fixed seed; `make soak` sets 0, which draws one.
 export RAPID_SEED ?= 1
 # `make check` sets REPORT to collect the skipped and failed tests in SKIPS.
 GOTEST = $(REPORT) $(GO) test -p $(JOBS) -vet=off -timeout=$(TEST_TIMEOUT)
 SKIPS = $(CURDIR)/bin/test/skipped
+# The packages that take longest start first, so that the others compile and run while these wait.
+SLOW_PACKAGES = $(addprefix ./,internal/test/opstest internal/test/releasetest server/securitytest server engine cmd/ringlog \
+  internal/test/mirrortest net/loop internal/test/killtest internal/test/tiertest internal/test/consoletest internal/test/txntest tools/explorer)
+# The packages of `make quick`. Each takes a few seconds at most.
+QUICK_PACKAGES = $(addprefix ./,internal/test/lint buffer record replica coord lag meta group/... broker/internal/... internal/base/... \
+  engine/compact engine/journal engine/plan engine/segment frontend/native frontend/kafka/fetchsession \
+  internal/cluster/controller internal/cluster/rpc internal/gateway/... internal/nativewire internal/security)
+# `make quick` runs staticcheck only on the packages edited since it last passed, because it has to compile each one's tests.
+LINTED = bin/test/linted
+EDITED_DIRS = $(sort $(dir $(shell find . -name '*.go' -not -path './bin/*' -not -path '*/testdata/*' $(if $(wildcard $(LINTED)),-newer $(LINTED)))))
+EDITED_PACKAGES = $(shell $(GO) list -e -tags=$(GO_TAGS) -f '{{if not .Error}}{{.ImportPath}}{{end}}' $(EDITED_DIRS))
+STATICCHECK = GOGC=400 $(REPORT) "$(PROGRAMS)/staticcheck"
+TSC = tsc --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2022 internal/admin/console/assets/*.js
+CONSOLE_TYPES = $(if $(shell command -v tsc),$(REPORT) $(TSC),@echo "tsc is not installed; the console's scripts are not checked")
 # The platforms of `make cross`. internal/test/releasetest type-checks the same ones.
 CROSS = darwin/arm64 freebsd/amd64 linux/arm64
 
-# The volume of the long tests: seconds for each fuzz target, kills for each disk backend, power cuts under the engine
-# and under the binary, rounds of kills and cuts, crash scripts, and malformed requests.
+# The volume of the long tests: seconds for each fuzz target, kills for each disk backend, power cuts of each device under
+# the engine, the store and the binary, rounds of kills and cuts, crash scripts, and malformed requests.
 FUZZ_SECONDS ?= 5
 KILLS ?= 25
 CUTS ?= 60
-BINARY_CUTS ?= 10
+STORE_CUTS ?= 10
+BINARY_CUTS ?= 20
 ROUNDS ?= 10
 SEEDS ?= 2000
 STORM_FRAMES ?= 1000000
@@ -57,8 +80,8 @@ space := $(subst ,, )
 # All packages but those named. A second argument holds build flags.
 packages = $$($(GO) list $(2) ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 
-.PHONY: build run release install dist check test plain giouring race-quick race vet lint docs planted planted-engine examples-quick examples cross \
-  fuzz kill cut chaos aging explore explore-routine accept clients tier deploy-test tools census bench benchmarks storebench niclab soak clean
+.PHONY: build run release install dist check quick programs test plain giouring race-quick race vet lint docs planted planted-engine examples-quick examples cross \
+  fuzz kill cut kernels chaos aging explore explore-routine accept clients tier deploy-test tools census bench benchmarks storebench niclab soak clean
 
 build:
 	$(GO) build -o bin/ringlog ./cmd/ringlog
@@ -80,17 +103,27 @@ install: INSTALLED = $(DESTDIR)$(patsubst ~/%,$(HOME)/%,$(PREFIX))
 dist: ## archives, Debian packages, container images and checksums in dist/
 	GO=$(GO) tools/packaging/dist.sh
 
-check: tools ## ends with the skipped tests and their reasons, and with the failures
-	$(GO) build -o bin/test/ ./tools/testreport
+# The tests run in one job, and the other steps in turn in a second one.
+check: tools programs ## ends with the skipped tests and their reasons, and with the failures
 	@rm -f "$(SKIPS)"
-	@$(MAKE) --no-print-directory --keep-going test plain planted-engine examples-quick race-quick vet REPORT='"$(CURDIR)/bin/test/testreport" "$(SKIPS)"'; \
-	  status=$$?; bin/test/testreport "$(SKIPS)"; exit $$status
+	@$(MAKE) --no-print-directory --keep-going --jobs=2 --old-file=programs $(CHECK_STEPS) REPORT='"$(PROGRAMS)/testreport" "$(SKIPS)"'; \
+	  status=$$?; "$(PROGRAMS)/testreport" "$(SKIPS)"; exit $$status
 
-test: build ## unit and end-to-end tests; those with kcat need `make tools` once
-	TEST_RINGLOG_BINARY="$(CURDIR)/bin/ringlog" $(GOTEST) ./...
+quick: programs ## the linters and QUICK_PACKAGES
+	$(GO) vet ./...
+	$(if $(EDITED_PACKAGES),$(STATICCHECK) -tags=$(GO_TAGS) $(EDITED_PACKAGES))
+	@touch $(LINTED)
+	$(CONSOLE_TYPES)
+	$(GOTEST) $(QUICK_PACKAGES)
+
+programs: # `go tool staticcheck` would ignore GOFLAGS and compile its own standard library
+	$(GO) build -o "$(PROGRAMS)/" ./cmd/ringlog ./tools/testreport honnef.co/go/tools/cmd/staticcheck
+
+test: programs ## unit and end-to-end tests; those with kcat need `make tools` once
+	TEST_RINGLOG_BINARY="$(PROGRAMS)/ringlog" $(GOTEST) $(SLOW_PACKAGES) ./...
 
 plain: ## checks that `go build` works without the tag and the linker flag
-	$(GO) build -tags= -ldflags= -o bin/test/ringlog-plain ./cmd/ringlog
+	$(REPORT) $(GO) build -tags= -ldflags=-w -o bin/test/ringlog-plain ./cmd/ringlog
 	$(GOTEST) -tags= -ldflags= ./engine/disk/backend
 
 giouring: build ## the disk tests alone, and the binary under a second name
@@ -109,25 +142,32 @@ race: ## everything in which goroutines meet
 	$(GO) test -race -timeout=$(TEST_TIMEOUT) ./internal/test/killtest -skip='^($(NO_RACE_STORIES))$$'
 	$(GO) test -race -timeout=$(TEST_TIMEOUT) $(PLANTED_RUN) $(filter-out $(ONE_GOROUTINE:%=./%),$(PLANTED_PACKAGES))
 
-vet:
-	$(GO) vet ./...
-	$(GO) tool staticcheck -tags=$(GO_TAGS) ./...
-	$(GO) vet $(PLANTED_TAGS) $(PLANTED_PACKAGES)
-	$(GO) tool staticcheck $(PLANTED_TAGS) $(PLANTED_PACKAGES)
-	$(GO) -C tools/storebench vet .
-	staticcheck=$$($(GO) tool -n staticcheck) && cd tools/storebench && "$$staticcheck" -tags=$(GO_TAGS) .
-	$(if $(shell command -v tsc),tsc --noEmit --allowJs --checkJs --strict --skipLibCheck --target es2022 internal/admin/console/assets/*.js,@echo "tsc is not installed; the console's scripts are not checked")
+vet: NO_C_ZSTD = -tags=$(GO_TAGS),pebblegozstd
+vet: programs
+	$(REPORT) $(GO) vet ./...
+	$(STATICCHECK) -tags=$(GO_TAGS) ./...
+	@touch $(LINTED)
+	$(REPORT) $(GO) vet $(PLANTED_TAGS) $(PLANTED_PACKAGES)
+	$(STATICCHECK) $(PLANTED_TAGS) $(PLANTED_PACKAGES)
+	$(REPORT) $(GO) -C tools/storebench vet $(NO_C_ZSTD) .
+	cd tools/storebench && $(STATICCHECK) $(NO_C_ZSTD) .
+	$(CONSOLE_TYPES)
 
 lint: vet
 	$(GO) test ./internal/test/lint
 
-docs: ## regenerate the generated pages under docs/, and the chart's version
+docs: ## regenerates pages, the help's golden file and the chart's files; never a fixture or a release's baseline
 	$(GO) test ./internal/test/lint -run LogMessages -rewrite
 	$(GO) test ./frontend/kafka -run TheDocumentationLists -rewrite-page
 	$(GO) test ./server -run Page -rewrite
-	$(GO) test ./cmd/ringlog -run TheManual -rewrite
+	$(GO) test ./cmd/ringlog -run 'TheManual|^TestOffline$$/help' -rewrite
 	$(GO) test ./engine/faulttest -run '^TestMatrix$$' -rewrite
-	$(GO) test ./internal/test/charttest -run GeneratedVersion -rewrite
+	$(GO) run ./tools/peers -render
+	$(GO) test ./internal/test/opstest -run ChartLists -rewrite-chart
+	$(GO) test ./internal/test/charttest -run Generated -skip GeneratedManifest -rewrite
+	@# Only kubernetes.yaml needs Helm, and only when it is out of date.
+	$(GO) test ./internal/test/charttest -run GeneratedManifest >/dev/null || \
+	  { GO=$(GO) tools/install-chart-tools.sh && $(GO) test ./internal/test/charttest -run GeneratedManifest -rewrite; }
 
 planted: ## checks that the simulation catches deliberate bugs
 	$(GOTEST) $(PLANTED_TAGS) ./internal/test/sim ./internal/base/zerocopy ./group -run TestPlanted
@@ -154,12 +194,17 @@ fuzz:
 kill: ## the real binary, killed under load, with either disk, one partition and thousands
 	RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -v -run TestKill -args -kills=$(KILLS)
 
-cut: ## the power of ext4 and xfs, cut under the engine and the real binary; as root on Linux, elsewhere it says what is missing
-	$(GO) test ./internal/testkit/loopfs -count=1 -v
-	$(GO) test ./internal/test/cuttest -count=1 -v -run 'Cut|Lying' -args -cuts=$(CUTS)
-	$(GO) test ./internal/test/cuttest -count=1 -v -run 'Cut' -args -cuts=$(CUTS) -journal=1048576
-	RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -v -timeout=$(TEST_TIMEOUT) \
+cut: export RINGLOG_SOAK = 1
+cut: tools ## power cuts on ext4, XFS and Btrfs under the engine, the store and the broker, and failing disks; needs root on Linux
+	$(GO) test ./internal/testkit/loopfs -count=1 -v -args -cuts=3
+	$(GO) test ./internal/test/cuttest -count=1 -v -timeout=$(TEST_TIMEOUT) -run 'Cut|Lying' -args -cuts=$(CUTS)
+	$(GO) test ./engine/store -count=1 -v -timeout=$(TEST_TIMEOUT) -run '^TestPowerCut' -args -cuts=$(STORE_CUTS)
+	$(GO) test ./internal/test/killtest -count=1 -v -timeout=$(TEST_TIMEOUT) \
 	  -run 'TestCut|FullDisk|FailingDisk|ReadOnly|Throttled|TestSeveralDisks' -args -cuts=$(BINARY_CUTS)
+
+kernels: ## the disk and kill tests under QEMU, on Linux 6.1 and on arm64 with 16 KiB pages; needs Debian or Ubuntu; KERNELS holds flags
+	tools/install-kernels.sh
+	$(GO) test ./internal/test/kerneltest -count=1 -v -timeout=0 -args -kernels="$(CURDIR)/bin/kernels" $(KERNELS)
 
 chaos: tools build ## brokers in network namespaces under process, network and disk faults; needs root
 	tools/install-clients.sh bin/clients python
@@ -211,11 +256,11 @@ niclab: build ## throughput on shaped links against `ringlog plan`; needs root; 
 	$(GO) run ./tools/niclab $(NICLAB)
 
 soak: export RAPID_SEED = 0
-soak: tools build cross examples planted race fuzz clients tier deploy-test cut aging explore explore-routine ## days on two cores, hours with SEEDS=20; as root it includes power cuts on ext4 and xfs
+soak: tools build cross examples planted race fuzz clients tier deploy-test cut kernels aging explore explore-routine ## days on two cores, hours with SEEDS=20; as root it includes power cuts
 	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h ./...
 	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h $(PLANTED_RUN) $(PLANTED_PACKAGES)
 	for round in $$(seq $(ROUNDS)); do \
-	  RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -run 'TestKill|TestCut' -timeout=60m -args -kills=$(KILLS) -cuts=$(CUTS) -seed=0 || exit 1; \
+	  RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -run 'TestKill|TestCut' -timeout=60m -args -kills=$(KILLS) -cuts=$(BINARY_CUTS) -seed=0 || exit 1; \
 	done
 	RINGLOG_SOAK=1 $(GO) test -p 1 ./internal/test/killtest ./tools/chaos -count=1 -run 'TestKill|TestCut|TestChaos$$' -timeout=3h -args -shards=8
 	RINGLOG_SOAK=1 $(GO) test ./internal/test/hostiletest -count=1 -v -timeout=60m -run 'TestStorm|TestOverload' -args -overloads=20 -frames=$(STORM_FRAMES) -seed=$$(date +%s)
