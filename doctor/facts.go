@@ -220,6 +220,8 @@ type Network struct {
 type Broker struct {
 	Asked   string `json:"asked,omitempty"` // addresses
 	Refusal string `json:"refusal,omitempty"`
+	// Skipped is why the listener was not asked, although a broker may run there.
+	Skipped string `json:"skipped,omitempty"`
 	// Named: a person has said that there is a broker; else it was looked for where one with these settings would be.
 	Named bool `json:"named"`
 	// HasDirectory: the broker whose data the data directory holds is one of the cluster that answers.

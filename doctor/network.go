@@ -78,6 +78,8 @@ func examineAdvertised(f *Facts, l *list) {
 func examineBroker(f *Facts, l *list) {
 	const check = "broker"
 	switch b := &f.Broker; {
+	case b.Skipped != "":
+		l.ok(check, "not checked as a client: %s", b.Skipped)
 	case b.Asked == "":
 	case b.Refusal != "" && f.Directory.Holder != "" && f.Network.ListenFree != Yes: // else data-dir has said that it is elsewhere
 		l.fail(check, "no response from "+b.Asked+": "+b.Refusal+", although process "+f.Directory.Holder+" uses the data directory",
@@ -133,14 +135,14 @@ func examineHealth(f *Facts, l *list) {
 	if b.DamagedRanges > 0 {
 		l.fail(check, fmt.Sprintf("%s says that %d stored range(s) are damaged and not served", b.HealthAddress, b.DamagedRanges),
 			"consumers that reach these records stop there; all other records are served",
-			"ringlog dump --verify lists the offsets; move consumers past them, and check the disk and its cables")
+			"ringlog dump --verify --live lists the offsets; move consumers past them, and check the disk and its cables")
 	}
 	switch {
 	case b.Healthy == Yes && b.DamagedRanges == 0:
 		l.ok(check, "%s says: %s", b.HealthAddress, b.Health)
 	case b.Healthy == No:
 		l.fail(check, b.HealthAddress+" says: "+b.Health, "the broker is degraded",
-			"the first error in its log names the partition and the cause; ringlog dump --verify checks the stored data")
+			"the first error in its log names the partition and the cause; ringlog dump --verify --live checks the stored data")
 	}
 }
 

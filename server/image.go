@@ -83,7 +83,7 @@ func (c *Config) ensureImageDefaults(variables []variable) error {
 	return nil
 }
 
-// openReadySocket serves `ringlog ready`, the image's health check.
+// openReadySocket serves `ringlog ready`, the image's health check, and `ringlog doctor`.
 func (s *Server) openReadySocket() {
 	if s.config.image == nil {
 		return
@@ -91,7 +91,8 @@ func (s *Server) openReadySocket() {
 	var err error
 	s.closeReadySocket, err = readysocket.Listen(s.config.image.root, func() readysocket.Status {
 		health := s.health(context.Background())
-		return readysocket.Status{Ready: health.Ready, Sentence: health.Sentence}
+		damaged, _ := health.Details["damaged_ranges"].(int64) // only a broker that serves has them
+		return readysocket.Status{Ready: health.Ready, Sentence: health.Sentence, Healthy: health.Healthy, DamagedRanges: damaged}
 	})
 	if err != nil {
 		s.config.Logger.Warn("ringlog ready cannot check this node", "error", err)

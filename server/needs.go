@@ -2,6 +2,7 @@ package server
 
 import (
 	"path/filepath"
+	"strings"
 
 	"ringlog/engine"
 	"ringlog/engine/plan"
@@ -26,6 +27,8 @@ type Needs struct {
 	Shards int
 	// Listen and Advertised are host:port; Advertised is "" when it is where the broker listens.
 	Listen, Advertised string
+	// NeedsTLS and NeedsSASL say what a client needs at Listen.
+	NeedsTLS, NeedsSASL bool
 	// PeerCertificateFault is why other brokers reject this one's certificate, and PeerCertificateRisk why they might.
 	PeerCertificateFault, PeerCertificateRisk string
 }
@@ -47,6 +50,8 @@ func (c *Config) Needs() (Needs, error) {
 		Threads:      r.busyThreads(),
 		Shards:       r.Shards,
 		Listen:       r.listen.String(),
+		NeedsTLS:     strings.HasSuffix(r.protocol, "SSL"),
+		NeedsSASL:    strings.HasPrefix(r.protocol, "SASL_"),
 	}
 	if r.isController() {
 		n = Needs{LogsDir: n.LogsDir}

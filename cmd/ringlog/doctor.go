@@ -22,6 +22,7 @@ type doctorReport struct {
 	Level    doctor.Level     `json:"level"` // the worst of the findings
 	Warnings int              `json:"warnings"`
 	Errors   int              `json:"errors"`
+	Settings string           `json:"settings"` // where those that were checked come from
 	Findings []doctor.Finding `json:"findings"`
 	Facts    *doctor.Facts    `json:"facts"` // what they were judged by
 }
@@ -35,9 +36,11 @@ io_uring, sandbox restrictions, resource limits, file systems, disk space,
 memory, CPUs, clock and advertised addresses. If a broker is running, also check
 its health and that its advertised addresses reach it.
 
-doctor takes the flags of serve and changes nothing. Each finding has a cause
-and a remedy. The exit code is 7 for warnings and 8 for errors. Findings print
-as they come, and a check that waits 8 seconds for a disk is an error.
+doctor takes the flags of serve and changes nothing. Without any, in the
+container image, it checks the settings of the node that runs in the container.
+Each finding has a cause and a remedy. The exit code is 7 for warnings and 8 for
+errors. Findings print as they come, and a check that waits 8 seconds for a disk
+is an error.
 
 io_uring is unavailable on macOS, FreeBSD, Linux before 5.15 and in most
 containers. The broker then uses ordinary system calls, with the same
@@ -58,6 +61,7 @@ durability.`,
 		"comma-separated `addresses` of a running broker (or set RINGLOG_BROKERS); default: the configured listener")
 	command.Flags().DurationVar(&timeout, "timeout", 3*time.Second, "timeout for each request; above 8s, also for each check")
 	command.Flags().BoolVar(&all, "all", false, "also show the checks that passed")
+	app.securityFlags(command)
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
 		app.brokers, app.timeout = brokers, timeout // whose defaults are not those of the other commands
 		if _, err := hostport.ParseList(brokers, hostport.KafkaPort); err != nil {
@@ -83,10 +87,9 @@ durability.`,
 }
 
 // doctorOptions returns what a configuration needs, which depends on its directories. err is that of loading it.
-func doctorOptions(config server.Config, err error) gather.Options {
-	options := gather.Options{DataDir: config.MetadataDirectory()}
+func doctorOptions(config server.Config, err error) (options gather.Options, needs server.Needs) {
+	options.DataDir = config.MetadataDirectory()
 	if err == nil {
-		var needs server.Needs
 		if needs, err = config.Needs(); err == nil {
 			options.LogsDir = server.LogsDirectory(options.DataDir)
 			options.Config = doctor.Config{IO: config.IO, DisableZeroCopy: config.DisableZeroCopy, MemoryBytes: needs.MemoryBytes, JournalBytes: needs.JournalBytes,
@@ -97,7 +100,7 @@ func doctorOptions(config server.Config, err error) gather.Options {
 	if err != nil {
 		options.Config = doctor.Config{Fault: err.Error(), DeniedBy: gather.DeniedBy(err)}
 	}
-	return options
+	return options, needs
 }
 
 // examine gathers the facts and judges them. named says that a broker was asked for, and not only looked for.
@@ -105,24 +108,33 @@ func (app *application) examine(ctx context.Context, flags *serveFlags, named bo
 	e := &examination{limit: max(stepTimeout, app.timeout), laterLimit: app.timeout, show: app.printFinding}
 	e.facts = *gather.Facts(ctx, gather.Options{}) // touches no disk
 	e.publish(hostChecks...)
+	settings := "the flags, the environment and the defaults"
+	if !flags.given() {
+		settings = "the environment and the defaults"
+		if e.node = app.findContainerNode(ctx); e.node != nil {
+			flags, settings = &e.node.flags, fmt.Sprintf("the node that runs in this container (process %d)", e.node.pid)
+			_ = os.Chdir(e.node.workingDirectory()) // only its user may, and commands usually start there
+		}
+	}
 	var config server.Config
 	var fault error
 	subject := "the configuration and " + cmp.Or(flags.named["data-dir"].text, "its data directories") // loading reads their identity
 	if e.step(ctx, "config", subject, func(*doctor.Facts) { config, fault = flags.config(app.environ) }) {
 		owner := e.examineConfigured(ctx, &config, fault)
 		e.publish(storageChecks...)
-		app.examineRunning(ctx, &e.facts, &config, owner, named)
+		app.examineRunning(ctx, e, &config, owner, named)
 	}
 	e.publish()
 	findings := doctor.Examine(&e.facts)
-	return doctorReport{Level: doctor.Worst(findings), Warnings: doctor.Count(findings, doctor.Warning),
+	return doctorReport{Settings: settings, Level: doctor.Worst(findings), Warnings: doctor.Count(findings, doctor.Warning),
 		Errors: doctor.Count(findings, doctor.Error), Findings: findings, Facts: &e.facts}
 }
 
 // examineConfigured runs the steps that may wait for a data directory, and returns its owner if that is known.
 func (e *examination) examineConfigured(ctx context.Context, config *server.Config, fault error) (owner *server.Owner) {
 	var options gather.Options
-	if !e.step(ctx, "data-dir", strings.Join(config.Directories(), ", "), func(*doctor.Facts) { options = doctorOptions(*config, fault) }) {
+	var needs server.Needs
+	if !e.step(ctx, "data-dir", strings.Join(config.Directories(), ", "), func(*doctor.Facts) { options, needs = doctorOptions(*config, fault) }) {
 		if len(config.Directories()) > 1 { // find out which one hangs
 			for _, path := range config.Directories() {
 				e.step(ctx, "disk", path, func(*doctor.Facts) { gather.Directory(path, server.LogsDirectory(path), config.IO) })
@@ -130,7 +142,7 @@ func (e *examination) examineConfigured(ctx context.Context, config *server.Conf
 		}
 		return nil
 	}
-	e.facts = *gather.Facts(ctx, gather.Options{Config: options.Config})
+	e.facts, e.needs = *gather.Facts(ctx, gather.Options{Config: options.Config}), needs
 	e.publish(machineChecks...)
 	var found *server.Owner
 	options.Config.Listen = "" // the addresses are already checked
@@ -156,18 +168,29 @@ func (e *examination) examineConfigured(ctx context.Context, config *server.Conf
 }
 
 // examineRunning asks a running broker. Each request has its own timeout.
-func (app *application) examineRunning(ctx context.Context, facts *doctor.Facts, config *server.Config, owner *server.Owner, named bool) {
+func (app *application) examineRunning(ctx context.Context, e *examination, config *server.Config, owner *server.Owner, named bool) {
+	facts := &e.facts
 	facts.Broker.Named = named
+	lacksSecurity := e.needs.NeedsTLS && app.auth.TLS == nil || e.needs.NeedsSASL && app.auth.SASL == nil
+	switch {
+	case app.brokers != "":
+	case !e.needs.NeedsTLS && !e.needs.NeedsSASL: // RINGLOG_COMMAND_CONFIG may be meant for another listener
+		app.auth.TLS, app.auth.SASL = nil, nil
+	case lacksSecurity && facts.Directory.Holder != "":
+		facts.Broker.Skipped = "the listener needs TLS or SASL; pass --command-config to check the cluster too"
+	}
 	if app.brokers == "" {
 		app.brokers = facts.Config.Advertised
 	}
 	if app.brokers == "" {
 		app.brokers = facts.Config.Listen
 	}
-	if app.brokers != "" {
+	if app.brokers != "" && facts.Broker.Skipped == "" {
 		app.examineBroker(ctx, &facts.Broker, owner)
 	}
-	if config.AdminAddr != server.AdminOff && (facts.Directory.Holder != "" || facts.Broker.Refusal == "") {
+	if e.node != nil {
+		app.examineContainerHealth(ctx, &facts.Broker)
+	} else if config.AdminAddr != server.AdminOff && (facts.Directory.Holder != "" || facts.Broker.Refusal == "") {
 		app.examineHealth(ctx, &facts.Broker, config.AdminAddr)
 	}
 }
@@ -215,9 +238,13 @@ func (app *application) printFinding(finding doctor.Finding) {
 
 // printDoctor ends the report with the checks that passed.
 func (app *application) printDoctor(report doctorReport, all bool) {
+	fmt.Fprintf(app.output, "checked the settings of %s\n", report.Settings)
 	well := doctor.Count(report.Findings, doctor.OK)
 	if report.Level != doctor.OK && !all {
 		fmt.Fprintf(app.output, "%s passed (--all shows them)\n", count(well, "check"))
+		if skipped := report.Facts.Broker.Skipped; skipped != "" {
+			fmt.Fprintln(app.output, skipped)
+		}
 		if report.Facts.NoBroker() && !report.Facts.Broker.Named { // else an error has said it
 			fmt.Fprintf(app.output, "no broker runs with these settings: no response from %s\n", report.Facts.Broker.Asked)
 		}

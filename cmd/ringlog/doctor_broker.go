@@ -18,6 +18,7 @@ import (
 	"ringlog/internal/admin/clusterstatus"
 	"ringlog/internal/base/features"
 	"ringlog/internal/base/hostport"
+	"ringlog/internal/base/readysocket"
 	"ringlog/server"
 )
 
@@ -180,4 +181,16 @@ func (app *application) examineHealth(ctx context.Context, b *doctor.Broker, add
 	b.HealthAddress = fmt.Sprintf("%s/healthz", hostport.URL(address))
 	b.Health, b.Healthy = health.Sentence, doctor.AnswerOf(*health.Healthy)
 	b.DamagedRanges = health.Details.DamagedRanges
+}
+
+// examineContainerHealth is examineHealth through the ready socket, which needs no port, certificate or login.
+func (app *application) examineContainerHealth(ctx context.Context, b *doctor.Broker) {
+	ctx, cancel := context.WithTimeout(ctx, app.timeout)
+	defer cancel()
+	status, err := readysocket.Ask(ctx, app.variable(readysocket.RootVariable))
+	if err != nil {
+		status.Sentence = fmt.Sprintf("nothing within %v: %v", app.timeout, err)
+	}
+	b.HealthAddress, b.Health, b.Healthy = "the node", status.Sentence, doctor.AnswerOf(status.Healthy)
+	b.DamagedRanges = status.DamagedRanges
 }

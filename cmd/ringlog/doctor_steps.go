@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ringlog/doctor"
+	"ringlog/server"
 )
 
 // stepTimeout is the least time limit of a step. Once one has reached it, the others get only --timeout, because they
@@ -25,6 +26,9 @@ type examination struct {
 	limit, laterLimit time.Duration
 	show              func(doctor.Finding)
 	shown             []doctor.Finding
+
+	node  *containerNode // set if the settings are its own
+	needs server.Needs   // zero unless the settings are valid
 }
 
 // step reports whether collect has finished in time. A system call cannot be canceled, so collect works on a copy of the

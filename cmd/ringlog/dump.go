@@ -54,7 +54,8 @@ range with file, position, offsets and remedy, and exits with 6. With --records
 it also decodes every record.
 
 Any directory of a broker with several disks leads to the others. For a copy of
-such a broker, list all directories.
+such a broker, list all directories. In the container image, --data-dir defaults
+to the directory of the container's node.
 
 A directory in use by a broker requires --live. Concurrent writes can look torn,
 so log tails and the journal are then not verified.`,
@@ -86,6 +87,7 @@ so log tails and the journal are then not verified.`,
 		case d.limit < 0 || d.from < 0:
 			return usageErrorf("--limit and --from must not be negative")
 		}
+		d.dataDir = app.chooseDataDir(ctx, command)
 		return d.run(ctx, what)
 	})
 	return command

@@ -1,6 +1,8 @@
 // Package readysocket lets a container's health check ask the broker in that container whether it is ready, whatever
 // the broker's ports, TLS and logins are. It uses one of Linux's abstract sockets, which needs no writable directory.
 // The name includes the mount namespace, because several containers can share a network.
+//
+// Every user in that network can connect, so the socket carries only what the unauthenticated probes report.
 package readysocket
 
 import (
@@ -28,6 +30,9 @@ const (
 type Status struct {
 	Ready    bool   `json:"ready"`
 	Sentence string `json:"sentence"`
+	// Healthy and DamagedRanges are those of /healthz.
+	Healthy       bool  `json:"healthy"`
+	DamagedRanges int64 `json:"damaged_ranges"`
 }
 
 func address(root string) string {
@@ -70,4 +75,17 @@ func Ask(ctx context.Context, root string) (status Status, err error) {
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	err = json.NewDecoder(io.LimitReader(conn, statusBytesMax)).Decode(&status)
 	return status, err
+}
+
+// Process returns the id of the process that listens with the same root. That process need not respond.
+func Process(ctx context.Context, root string) (pid int, err error) {
+	conn, err := new(net.Dialer).DialContext(ctx, "unix", address(root))
+	if err != nil {
+		return 0, err
+	}
+	defer conn.Close()
+	if pid, err = peerProcess(conn.(*net.UnixConn)); err == nil && pid == 0 {
+		err = errors.New("the socket belongs to a process outside this container")
+	}
+	return pid, err
 }
