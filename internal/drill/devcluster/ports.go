@@ -1,7 +1,7 @@
 package devcluster
 
 import (
-	"errors"
+	"fmt"
 	"io"
 	"net"
 	"syscall"
@@ -11,7 +11,12 @@ import (
 // last port until the reservation is closed, which keeps concurrent callers
 // out of the range even while its nodes are down.
 func ReservePorts() (base int, reservation io.Closer, err error) {
-	for base := 7100; base < 9000; base += Ports {
+	return ReservePortsBetween(7100, 9000)
+}
+
+// ReservePortsBetween is ReservePorts for the ports from first up to, but excluding, end.
+func ReservePortsBetween(first, end int) (base int, reservation io.Closer, err error) {
+	for base := first; base+Ports <= end; base += Ports {
 		listener, err := net.Listen("tcp", loopback(base+Ports-1))
 		if err != nil {
 			continue
@@ -24,7 +29,7 @@ func ReservePorts() (base int, reservation io.Closer, err error) {
 		}
 		listener.Close()
 	}
-	return 0, nil, errors.New("no free range of 100 ports between 7100 and 9000")
+	return 0, nil, fmt.Errorf("no free range of %d ports between %d and %d", Ports, first, end)
 }
 
 // checkFree keeps a cluster from mistaking another process for one of its nodes.

@@ -13,7 +13,10 @@ import (
 // portMin and portMax lie below the ports that systems give to outgoing
 // connections. A client that dials such a port again and again while its
 // broker is down may be given that very port and connect to itself.
-const portMin, portMax = 10_000, 32_000
+const portMin, portMax = 10_000, RangesMin
+
+// RangesMin and RangesMax bound the ports that Take leaves to tests that need consecutive ones.
+const RangesMin, RangesMax = 26_000, 31_000
 
 // Take returns loopback ports that nobody listens on. No other test that
 // takes its ports here, in whatever process, gets them before this test is

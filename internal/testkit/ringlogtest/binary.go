@@ -12,6 +12,8 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+
+	"ringlog/internal/testkit/testenv"
 )
 
 // RaceDetector reports whether the tests and the program under test are built with the race detector.
@@ -32,6 +34,13 @@ func Main(m *testing.M) {
 		os.RemoveAll(binary.directory)
 	}
 	os.Exit(code)
+}
+
+// QuickMain is Main for tests that launch many processes and mostly wait for them, and that do not measure their memory.
+func QuickMain(m *testing.M) {
+	testenv.OverlapWaits()
+	testenv.CollectLessInChildren()
+	Main(m)
 }
 
 // Binary returns the path of the built program.

@@ -7,13 +7,14 @@ import (
 	"testing"
 
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/porttest"
 )
 
 // KeptOnFailure returns a temporary directory that outlives a failed test.
 // A data race in a node's log there fails the test.
 func KeptOnFailure(t testing.TB) string {
 	t.TempDir() // the first call registers the removal of all later ones, which must follow the end of the nodes
-	dir, err := os.MkdirTemp("", "ringlog-cluster-")
+	dir, err := os.MkdirTemp(os.Getenv("GOTMPDIR"), "ringlog-cluster-")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +36,7 @@ func KeptOnFailure(t testing.TB) string {
 
 // ClusterPorts reserves a port range for the test and returns its base.
 func ClusterPorts(t testing.TB) int {
-	base, reservation, err := devcluster.ReservePorts()
+	base, reservation, err := devcluster.ReservePortsBetween(porttest.RangesMin, porttest.RangesMax)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -50,6 +50,29 @@ func quickTests() bool {
 	return !Soak() && flag.Lookup("test.bench").Value.String() == ""
 }
 
+// OverlapWaits is for the TestMain of a package whose parallel tests mostly wait for processes and timers. It lets eight
+// of them run at once, unless -parallel is given. Soak runs and benchmarks keep the default of one for each core.
+func OverlapWaits() {
+	const name, tests = "test.parallel", "8"
+	if !quickTests() {
+		return
+	}
+	given := false
+	flag.Visit(func(f *flag.Flag) { given = given || f.Name == name })
+	if !given {
+		_ = flag.Set(name, tests) // the flag exists, and the value is valid
+	}
+}
+
+// CollectLessInChildren raises GOGC for the processes that the tests launch, unless it is set. A command or a short-lived
+// broker otherwise spends a tenth to a quarter of its CPU time on collecting a heap of a few megabytes. Soak runs and
+// benchmarks keep the default.
+func CollectLessInChildren() {
+	if quickTests() && os.Getenv("GOGC") == "" {
+		_ = os.Setenv("GOGC", "400") // only a saving
+	}
+}
+
 // TempRoot returns a value of GOTMPDIR, where t.TempDir makes its directories, for tests that spend much of their CPU
 // time on creating and syncing files. It is in memory for quick tests if there is room.
 func TempRoot() string {
