@@ -20,6 +20,7 @@ import (
 )
 
 func TestAccessAdministration(t *testing.T) {
+	t.Parallel()
 	f := start(t)
 	t.Run("ACL filters", f.testACLFilters)
 	t.Run("invalid ACLs", f.testInvalidACLs)

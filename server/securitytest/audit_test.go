@@ -22,6 +22,7 @@ func tagged[T unlisted.Request | mirror.Request | features.GapRequest | features
 }
 
 func TestAuditEntriesNameTheOperationAndItsTargets(t *testing.T) {
+	t.Parallel()
 	f := start(t)
 	command := func(tags kmsg.Tags) kmsg.Request { return &kmsg.UpdateFeaturesRequest{UnknownTags: tags} }
 	logs := func(r unlisted.Request) kmsg.Request { return command(tagged(features.UnlistedLogsTag, r)) }

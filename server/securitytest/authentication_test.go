@@ -29,6 +29,7 @@ import (
 )
 
 func TestMechanisms(t *testing.T) {
+	t.Parallel()
 	public, key, _ := ed25519.GenerateKey(nil)
 	_, foreign, _ := ed25519.GenerateKey(nil)
 	keys := filepath.Join(t.TempDir(), "jwks")
@@ -73,6 +74,7 @@ func TestMechanisms(t *testing.T) {
 }
 
 func TestReauthenticationKeepsThePrincipal(t *testing.T) {
+	t.Parallel()
 	f := start(t, "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256", "connections.max.reauth.ms=1h")
 	conn := must(f.dial(f.sasl, f.as("alice")))
 	for _, user := range []string{"alice", "admin"} {
@@ -85,6 +87,7 @@ func TestReauthenticationKeepsThePrincipal(t *testing.T) {
 }
 
 func TestCertificates(t *testing.T) {
+	t.Parallel()
 	f := start(t)
 	admin, foreign := f.issue("Admin", tomorrow, f.ca), must(devcert.Issue(f.path("foreign"), "ca", tomorrow, nil))
 	if text := responseText(must(f.dial(f.mutual, clientauth.Config{TLS: f.tls(admin)})), new(kmsg.MetadataRequest)); !strings.Contains(text, name) {

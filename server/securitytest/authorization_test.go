@@ -124,6 +124,7 @@ func (f *fixture) eachGrant(all rights, try func(granted rights, wantDenied bool
 }
 
 func TestEveryKafkaAPI(t *testing.T) {
+	t.Parallel()
 	f := start(t)
 	alice, denial := must(f.dial(f.sasl, f.as("alice"))), regexp.MustCompile(`"ErrorCode":(29|30|31|53)\b`)
 	check(kadm.NewClient(f.admin).CommitAllOffsets(f.ctx, name, kadm.Offsets{name: {0: {Topic: name}}}))
@@ -188,6 +189,7 @@ func readNative(from io.Reader) (wire.Header, []byte) {
 }
 
 func TestEveryNativeRequest(t *testing.T) {
+	t.Parallel()
 	f := start(t)
 	check(f.admin.ProduceSync(f.ctx, kgo.StringRecord("x")).FirstErr())
 	for _, row := range []struct {
@@ -232,6 +234,7 @@ func TestEveryNativeRequest(t *testing.T) {
 }
 
 func TestDeniedRequestsRevealNothing(t *testing.T) {
+	t.Parallel()
 	f := start(t)
 	admin, alice := kadm.NewClient(f.admin), must(f.dial(f.sasl, f.as("alice")))
 	check(admin.CommitAllOffsets(f.ctx, name, kadm.Offsets{name: {0: {Topic: name}}}))
@@ -256,6 +259,7 @@ func TestDeniedRequestsRevealNothing(t *testing.T) {
 }
 
 func TestGrantSurvivesRestartAndRevocationStopsConsumers(t *testing.T) {
+	t.Parallel()
 	f := start(t)
 	f.grant(rights{topic: meta.OpAll})
 	check(f.server.Shutdown(f.ctx))

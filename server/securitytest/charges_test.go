@@ -30,6 +30,7 @@ func (f *fixture) anonymous(address string) net.Conn {
 }
 
 func TestMutationQuotaCountsPartitions(t *testing.T) {
+	t.Parallel()
 	f := startOpen(t)
 	const quota, unthrottled = "controller_mutation_rate", `"ThrottleMillis":0`
 	create := func(version int16, topic string, partitions int, validateOnly bool) kmsg.Request {
@@ -87,6 +88,7 @@ func TestMutationQuotaCountsPartitions(t *testing.T) {
 }
 
 func TestFetchQuotaLimitsEachResponse(t *testing.T) {
+	t.Parallel()
 	f := startOpen(t)
 	const recordBytes = 1000
 	for range 2 {
@@ -113,6 +115,7 @@ func TestFetchQuotaLimitsEachResponse(t *testing.T) {
 }
 
 func TestRequestQuotaCountsProduce(t *testing.T) {
+	t.Parallel()
 	f := startOpen(t)
 	f.setQuota("user", "ANONYMOUS", "request_percentage", 1e-9)
 	responseText(f.anonymous(f.open), f.request(kmsg.Produce, 9))

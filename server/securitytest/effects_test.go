@@ -120,6 +120,7 @@ func batchOf(producer *wire.Producer) []byte {
 }
 
 func TestOnlyAllowedKafkaRequestsHaveAnEffect(t *testing.T) {
+	t.Parallel()
 	e := startEffects(t)
 	e.changeTransactions()
 	e.changeStreamsGroups()
@@ -238,6 +239,7 @@ func (e *effects) changeTopics() {
 }
 
 func TestOnlyAllowedNativeRequestsHaveAnEffect(t *testing.T) {
+	t.Parallel()
 	e := startEffects(t)
 	partition, transaction := wire.Partition{Topic: e.topicID}, wire.Transaction{TransactionalID: name}
 	at := func(offset int64) *wire.GroupOffsets {

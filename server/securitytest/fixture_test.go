@@ -38,7 +38,7 @@ var tomorrow = time.Now().AddDate(0, 0, 1)
 
 func TestMain(m *testing.M) {
 	check(os.Setenv("GOTMPDIR", testenv.TempRoot()))
-	ringlogtest.Main(m)
+	ringlogtest.QuickMain(m)
 }
 
 func must[T any](value T, err error) T {

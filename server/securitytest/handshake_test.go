@@ -121,6 +121,7 @@ func TestSessionsBeforeAuthentication(t *testing.T) {
 }
 
 func TestExpiryEndsANativeSubscription(t *testing.T) {
+	t.Parallel()
 	f := start(t, "listener.name.native.connections.max.reauth.ms=300")
 	f.grant(rights{topic: meta.OpRead})
 	conn := must(f.as("alice").Native(new(net.Dialer).DialContext)(f.ctx, "tcp", f.server.NativeAddr()))
@@ -146,6 +147,7 @@ func TestExpiryEndsANativeSubscription(t *testing.T) {
 }
 
 func TestPeerPortRejectsAListedSubjectFromAnotherCA(t *testing.T) {
+	t.Parallel()
 	f := start(t)
 	foreign := must(devcert.Issue(f.path("forged"), "broker", tomorrow, must(devcert.Issue(f.path("foreign"), "ca", tomorrow, nil))))
 	for _, config := range []*tls.Config{f.tls(*foreign), f.tls()} {

@@ -14,6 +14,7 @@ import (
 )
 
 func TestMirrorsNeedDescribeToSeeAndAlterToChange(t *testing.T) {
+	t.Parallel()
 	f := start(t)
 	alice := f.client(f.sasl, f.as("alice"))
 	pause := mirror.Request{Op: mirror.OpPause, Name: "east"}

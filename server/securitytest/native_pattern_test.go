@@ -9,6 +9,7 @@ import (
 )
 
 func TestNativePatternsRevealOnlyDescribableTopics(t *testing.T) {
+	t.Parallel()
 	f := start(t)
 	f.nativeCall(f.as("admin"), wire.KindFindCoordinator, &wire.FindCoordinator{Key: name})
 	for _, describable := range []bool{false, true} {

@@ -11,6 +11,7 @@ import (
 )
 
 func TestQuotasAndVisibilityOfAQueue(t *testing.T) {
+	t.Parallel()
 	const recordBytes = 10_000
 	v := startTwoViews(t)
 	native := v.openQueue()

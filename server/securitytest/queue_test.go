@@ -46,6 +46,7 @@ func (c queueConn) acquire() (response wire.Acquired) {
 }
 
 func TestNativeQueueOverQuotaStillTakesAcknowledgements(t *testing.T) {
+	t.Parallel()
 	f := start(t)
 	for range 2 {
 		f.producing(f.admin, name, 50_000)()
@@ -88,6 +89,7 @@ func TestNativeQueueOverQuotaStillTakesAcknowledgements(t *testing.T) {
 }
 
 func TestRevocationEndsNativeWorker(t *testing.T) {
+	t.Parallel()
 	f := start(t)
 	check(f.openQueue().Close())
 	check(f.admin.ProduceSync(f.ctx, kgo.StringRecord("allowed")).FirstErr())

@@ -24,6 +24,7 @@ import (
 )
 
 func TestQuotaRespondsThenMutes(t *testing.T) {
+	t.Parallel()
 	f := start(t, "allow.everyone.if.no.acl.found=true")
 	check(f.admin.ProduceSync(f.ctx, kgo.StringRecord("x")).FirstErr())
 	for _, row := range []struct {
@@ -51,6 +52,7 @@ func TestQuotaRespondsThenMutes(t *testing.T) {
 }
 
 func TestFetchOverTheQuotaHasNoPartitions(t *testing.T) {
+	t.Parallel()
 	f := start(t, "allow.everyone.if.no.acl.found=true")
 	check(f.admin.ProduceSync(f.ctx, kgo.StringRecord("x")).FirstErr())
 	f.setQuota("user", "ANONYMOUS", "consumer_byte_rate", 1e-9)
@@ -63,6 +65,7 @@ func TestFetchOverTheQuotaHasNoPartitions(t *testing.T) {
 }
 
 func TestOnlyOneOfTheWaitingConsumersIsServed(t *testing.T) {
+	t.Parallel()
 	f := start(t, "allow.everyone.if.no.acl.found=true")
 	f.setQuota("user", "ANONYMOUS", "consumer_byte_rate", 1e-9)
 	const consumers = 4
@@ -84,6 +87,7 @@ func TestOnlyOneOfTheWaitingConsumersIsServed(t *testing.T) {
 }
 
 func TestNativeQuotas(t *testing.T) {
+	t.Parallel()
 	f := start(t, "allow.everyone.if.no.acl.found=true", "listener.security.protocol.map=PEER:SSL,ADMIN:SASL_SSL,NATIVE:PLAINTEXT")
 	partition := wire.Partition{Topic: f.topicID}
 	send := func(quota string, kind wire.Kind, request wire.Message) net.Conn {

@@ -36,6 +36,7 @@ func (f *fixture) openShareSession(waitMillis int) kmsg.Request {
 }
 
 func TestShareSessionsAreCheckedOnEveryRequest(t *testing.T) {
+	t.Parallel()
 	e := startEffects(t)
 	expect := func(conn net.Conn, request kmsg.Request, want string) {
 		t.Helper()
@@ -68,6 +69,7 @@ func TestShareSessionsAreCheckedOnEveryRequest(t *testing.T) {
 }
 
 func TestNamingADeadLetterTopicNeedsWriteOnIt(t *testing.T) {
+	t.Parallel()
 	f := start(t, "errors.deadletterqueue.topic.name.prefix=pay")
 	alice := must(f.dial(f.sasl, f.as("alice")))
 	given := fields{"ResourceType": kmsg.ConfigResourceTypeGroupConfig, "Name": meta.ShareDeadLetterTopic.Name}

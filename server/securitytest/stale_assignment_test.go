@@ -14,6 +14,7 @@ import (
 
 // The denied topic is in neither a subscription nor a target: the member that was to take it over has left.
 func TestGroupDescriptionHidesADeniedTopicThatIsOnlyStillAssigned(t *testing.T) {
+	t.Parallel()
 	v := startTwoViews(t, "group.consumer.assignment.interval.ms=0")
 	v.grant(rights{group: meta.OpDescribe, topic: meta.OpDescribe})
 	v.prepare(v.request(kmsg.FindCoordinator, 3))

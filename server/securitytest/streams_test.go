@@ -24,6 +24,7 @@ func (e *effects) changeStreamsGroups() {
 }
 
 func TestStreamsInternalTopicsNeedTheClientsRights(t *testing.T) {
+	t.Parallel()
 	e := startEffects(t)
 	expect := func(request kmsg.Request, want string) string {
 		t.Helper()

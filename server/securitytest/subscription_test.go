@@ -34,6 +34,7 @@ func (f *fixture) assignmentByRegex(user string) (topics [][16]byte) {
 }
 
 func TestRegexAssignmentHidesDeniedTopics(t *testing.T) {
+	t.Parallel()
 	f := start(t)
 	must(kadm.NewClient(f.admin).CreateTopic(f.ctx, 1, 1, nil, "secret"))
 	f.grant(rights{group: meta.OpRead, topic: meta.OpRead})

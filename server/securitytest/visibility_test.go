@@ -68,6 +68,7 @@ func either(name string, id [16]byte) string {
 }
 
 func TestListingsHideWhatMayNotBeDescribed(t *testing.T) {
+	t.Parallel()
 	v := startTwoViews(t)
 	v.prepare(v.request(kmsg.FindCoordinator, 3))
 	v.prepare(v.requestWith(kmsg.FindCoordinator, 3, fields{"CoordinatorType": 1}))
@@ -100,6 +101,7 @@ func TestListingsHideWhatMayNotBeDescribed(t *testing.T) {
 }
 
 func TestGroupDescriptionHidesMembersOfDeniedTopics(t *testing.T) {
+	t.Parallel()
 	v := startTwoViews(t)
 	v.grant(rights{group: meta.OpDescribe, topic: meta.OpDescribe})
 	v.prepare(v.request(kmsg.FindCoordinator, 3))
@@ -129,6 +131,7 @@ func TestGroupDescriptionHidesMembersOfDeniedTopics(t *testing.T) {
 }
 
 func TestAuthorizedOperationsAreThoseOfThePrincipal(t *testing.T) {
+	t.Parallel()
 	v := startTwoViews(t)
 	v.prepare(v.request(kmsg.FindCoordinator, 3))
 	v.prepare(v.requestWith(kmsg.OffsetCommit, 6, fields{"MemberID": nil}))
@@ -146,6 +149,7 @@ func TestAuthorizedOperationsAreThoseOfThePrincipal(t *testing.T) {
 }
 
 func TestDenialsIdentifyTheElementAndRevealNoState(t *testing.T) {
+	t.Parallel()
 	v := startTwoViews(t)
 	const denied = `"ErrorCode":29`
 	check(v.admin.ProduceSync(v.ctx, &kgo.Record{Topic: hiddenName}).FirstErr())
@@ -192,6 +196,7 @@ func TestDenialsIdentifyTheElementAndRevealNoState(t *testing.T) {
 }
 
 func TestRightsApplyToTheirResourceType(t *testing.T) {
+	t.Parallel()
 	v := startTwoViews(t)
 	denial := regexp.MustCompile(`"ErrorCode":(29|30|31|53)\b`)
 	for _, row := range []struct {
@@ -224,6 +229,7 @@ func TestRightsApplyToTheirResourceType(t *testing.T) {
 }
 
 func TestProduceWithoutATransactionalIDIsAuthorized(t *testing.T) {
+	t.Parallel()
 	v := startTwoViews(t)
 	produce := func(batch []byte, kafkaCode string, nativeCode wire.Code) {
 		t.Helper()
@@ -244,6 +250,7 @@ func TestProduceWithoutATransactionalIDIsAuthorized(t *testing.T) {
 }
 
 func TestRevocationAppliesToAWaitingFetch(t *testing.T) {
+	t.Parallel()
 	v := startTwoViews(t)
 	v.grant(rights{topic: meta.OpRead})
 	done := make(chan struct{})
