@@ -19,6 +19,7 @@ func completions(t *testing.T, s script, arguments ...string) []string {
 }
 
 func TestShellsCompleteWhatABrokerHas(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	s := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
 	succeed(t, s, "", "topic", "create", "orders", "audit", "offers")

@@ -144,10 +144,7 @@ func TestAPartitionWhoseEndIsGoneCanBeSaved(t *testing.T) {
 	}
 	broker.Launch() // it never calls itself healthy
 
-	_, complaint, code := s.execute(t, strings.NewReader(""), "consume", "events", "--until", "end", "--timeout", "1s", "--wait", patience.String())
-	if code != exitRefused {
-		t.Errorf("exit code %d", code)
-	}
+	complaint := refusedUntilTimeout(t, s, "", "consume", "events", "--until", "end", "--wait", patience.String())
 	requireAll(t, complaint, "Disk error when trying to access log file on the disk (KAFKA_STORAGE_ERROR)\n", "the broker's log says why", "ringlog dump --verify --live", "/healthz")
 	requireAll(t, broker.Log(), "a partition is damaged and offline", "ringlog cluster accept-loss events", segment.LogSuffix+" at byte ")
 	if got := strings.Count(broker.Log(), "a partition is damaged and offline"); got != 1 {

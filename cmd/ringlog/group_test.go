@@ -77,6 +77,7 @@ func TestAGroupWithMembersIsDescribedAndNotReset(t *testing.T) {
 // While members join, a broker does not tell what they read: their lag is unknown, not 0, and said to be so of the group that was asked
 // for, whatever others have committed. Who they are is told all the same.
 func TestTheLagOfAGroupThatIsJoiningIsUnknown(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{Flags: []string{"--set", "group.initial.rebalance.delay.ms=600000"}}) // it joins until the end
 	ask := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
 	succeed(t, ask, "", "topic", "create", "orders")

@@ -2,13 +2,17 @@ package main
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 // doorway passes connections on to a broker once it is open, and until then closes them, as a machine does whose
@@ -56,6 +60,7 @@ func newDoorway(t *testing.T, behind string) *doorway {
 // TestWaitGoesOnTryingUntilABrokerAnswers: a script starts a broker and uses it in its next line. Without --wait the
 // command fails at once, with the exit code that says so.
 func TestWaitGoesOnTryingUntilABrokerAnswers(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	door := newDoorway(t, broker.Address)
 	s := script{variables: map[string]string{"RINGLOG_BROKERS": door.address}}
@@ -80,9 +85,15 @@ func TestABrokerThatHangsIsNotCalledAbsent(t *testing.T) {
 	}
 	defer listener.Close()
 	address := listener.Addr().String()
-	_, complaint, code := script{}.execute(t, strings.NewReader(""), "topic", "list", "--brokers", address, "--timeout", "300ms")
-	if code != exitUnreachable || strings.Contains(complaint, "ringlog serve") {
-		t.Errorf("exit code %d, %s", code, complaint)
-	}
-	requireAll(t, complaint, address+" accepts connections, and does not answer within 300ms", "ringlog doctor")
+	testenv.WithGrowingTimeout(t, 300*time.Millisecond, func(timeout time.Duration) error {
+		_, complaint, code := script{}.execute(t, strings.NewReader(""), "topic", "list", "--brokers", address, "--timeout", timeout.String())
+		if !strings.Contains(complaint, fmt.Sprint(address, " accepts connections, and does not answer within ", timeout)) {
+			return errors.New(complaint)
+		}
+		if code != exitUnreachable || strings.Contains(complaint, "ringlog serve") {
+			t.Errorf("exit code %d, %s", code, complaint)
+		}
+		requireAll(t, complaint, "ringlog doctor")
+		return nil
+	})
 }

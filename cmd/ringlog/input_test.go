@@ -25,6 +25,7 @@ func (e *endlessLine) Read(p []byte) (int, error) {
 }
 
 func TestInputFromOtherTools(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	expect := func(input io.Reader, line string, wantCode exitCode, want string) {
 		t.Helper()

@@ -27,7 +27,7 @@ import (
 const kcatMissing = "kcat is not installed here, so librdkafka does not get to speak; tools/install-test-tools.sh " +
 	"installs it, and make check runs that first"
 
-func TestMain(m *testing.M) { ringlogtest.Main(m) }
+func TestMain(m *testing.M) { ringlogtest.QuickMain(m) }
 
 // kcat runs kcat against one broker.
 type kcat struct {

@@ -35,6 +35,7 @@ func lagReports(samples ...lagSample) []lagReport {
 // A group without members stands still in one partition while records come, keeps up in another, and has lost the first of a third.
 // Two looks around that tell each apart, and seconds come from the records' own timestamps, compressed or not.
 func TestLagIsSeenFromOutside(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	ask := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
 	command := func(arguments ...string) string {
@@ -151,6 +152,7 @@ func TestLagIsSeenFromOutside(t *testing.T) {
 // A group that committed in one partition of a topic, and has no member now, is behind in the others too: they are shown,
 // and the total says that it does not have them. Where nothing is to read, nothing is unknown.
 func TestPartitionsWithoutACommitAreShown(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	ask := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
 	succeed(t, ask, "", "topic", "create", "orders", "--partitions", "3")
@@ -279,6 +281,7 @@ func TestLagTakesRatesFromTheBroker(t *testing.T) {
 
 // The broker once read the record's offset and timestamp from a request buffer that the next request had taken over.
 func TestAppendTimesOfConcurrentRequestsAreTheirOwn(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	ask := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
 	succeed(t, ask, "", "topic", "create", "orders", "--config", "ringlog.retention.timestamp=record")
@@ -304,6 +307,7 @@ func TestAppendTimesOfConcurrentRequestsAreTheirOwn(t *testing.T) {
 
 // The broker itself tells what nobody sees from outside, if it is of the cluster that the command asks.
 func TestTheBrokerAddsWhatOnlyItKnows(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{Flags: []string{"--lag-interval-ms", "20", "--set", "group.initial.rebalance.delay.ms=0"}})
 	ask := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address, "RINGLOG_ADMIN": broker.AdminAddress}}
 	member, err := kgo.NewClient(kgo.SeedBrokers(broker.Address), kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DefaultProduceTopic("orders"),
@@ -410,6 +414,7 @@ func TestNotesOnAGroupKnowTheRebalancesBelowThem(t *testing.T) {
 // Members that have committed nothing anywhere, because they are new, or never get past their first records, are behind all the
 // same: the command, the broker's own watch and its metrics show the topics that they are subscribed to.
 func TestTopicsInWhichAGroupHasCommittedNothingAreShown(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{Flags: []string{"--lag-interval-ms", "20", "--set", "group.initial.rebalance.delay.ms=0"}})
 	ask := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address, "RINGLOG_ADMIN": broker.AdminAddress}}
 	succeed(t, ask, "", "topic", "create", "orders", "--partitions", "2")

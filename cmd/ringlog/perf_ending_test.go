@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,11 +12,13 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/perf"
 )
 
@@ -92,7 +95,7 @@ func (s *endingScene) deleteTopics() {
 }
 
 // check returns what the drivers got wrong.
-func (c endingCase) check(t *testing.T, timeout string) string {
+func (c endingCase) check(t *testing.T, timeout time.Duration) error {
 	s := newEndingScene(t, c.settings...)
 	defer s.broker.Kill()
 	create, workload := "topic create perf-own --set flush.messages=1", "run ping --warm-up 0s --rate 100"
@@ -112,7 +115,7 @@ func (c endingCase) check(t *testing.T, timeout string) string {
 	s.interrupt = cancel
 	var measuring, running sync.WaitGroup
 	measuring.Add(len(lines))
-	problems := make([]string, len(lines))
+	problems := make([]error, len(lines))
 	for i, line := range lines {
 		running.Go(func() {
 			ready := sync.OnceFunc(measuring.Done)
@@ -120,11 +123,11 @@ func (c endingCase) check(t *testing.T, timeout string) string {
 			if strings.HasPrefix(line, "consume") { // prints nothing; it starts while perf run measures its first second
 				ready()
 			}
-			output, code := s.run(ctx, "perf "+line+" --duration 1h --timeout "+timeout, "", ready)
+			output, code := s.run(ctx, "perf "+line+" --duration 1h --timeout "+timeout.String(), "", ready)
 			_, sentence, _ := strings.Cut(output, "ringlog: the run ")
 			misleads := slices.ContainsFunc([]string{"depth", "map[", "ringlog serve", "not sustained"}, func(text string) bool { return strings.Contains(output, text) })
 			if hasNextStep := strings.Count(sentence, "\n") == 2; code != c.code || !strings.Contains(sentence, c.want) || !hasNextStep || misleads {
-				problems[i] = fmt.Sprintf("%s: exit code %d\n%s\n", line, code, output)
+				problems[i] = fmt.Errorf("%s: exit code %d\n%s", line, code, output)
 			}
 		})
 	}
@@ -133,9 +136,9 @@ func (c endingCase) check(t *testing.T, timeout string) string {
 	}
 	running.Wait()
 	if ctx.Err() == context.DeadlineExceeded {
-		return "a run did not end by itself"
+		t.Fatal("a run did not end by itself")
 	}
-	return strings.Join(problems, "")
+	return errors.Join(problems...)
 }
 
 func TestEveryDriverNamesEveryEnding(t *testing.T) {
@@ -153,12 +156,7 @@ func TestEveryDriverNamesEveryEnding(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			if problems := c.check(t, "1s"); problems != "" {
-				t.Log(problems)
-				if problems = c.check(t, "10s"); problems != "" { // for a busy machine
-					t.Error(problems)
-				}
-			}
+			testenv.WithGrowingTimeout(t, time.Second, func(timeout time.Duration) error { return c.check(t, timeout) })
 		})
 	}
 }
@@ -203,14 +201,13 @@ func TestEveryDriverNamesAConnectionLimit(t *testing.T) {
 	t.Parallel()
 	for _, protocol := range lab.Protocols() {
 		s := newEndingScene(t, "max.connections=20")
-		named := func(timeout string) bool {
-			output, _ := s.run(t.Context(), "perf run ping --set producers=30 --rate 300 --warm-up 0s --duration 200ms --timeout "+timeout+" --protocol "+protocol, "", func() {})
-			t.Log(output)
-			return strings.Contains(output, "Raise its max.connections")
-		}
-		if !named("1s") && !named("10s") { // the second is for a busy machine
-			t.Errorf("%s did not name the limit", protocol)
-		}
+		testenv.WithGrowingTimeout(t, time.Second, func(timeout time.Duration) error {
+			line := fmt.Sprint("perf run ping --set producers=30 --rate 300 --warm-up 0s --duration 200ms --timeout ", timeout, " --protocol ", protocol)
+			if output, _ := s.run(t.Context(), line, "", func() {}); !strings.Contains(output, "Raise its max.connections") {
+				return fmt.Errorf("%s did not name the limit:\n%s", protocol, output)
+			}
+			return nil
+		})
 	}
 }
 

@@ -1,13 +1,16 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 func TestPerfRunAndCompare(t *testing.T) {
@@ -23,20 +26,22 @@ func TestPerfRunAndCompare(t *testing.T) {
 		return output
 	}
 	directory := t.TempDir()
-	moved := func(protocol, duration string) bool {
+	measure := func(protocol string, duration time.Duration) error {
 		path := filepath.Join(directory, protocol)
-		run(exitOK, "perf run scan --rate 500 --warm-up 0s --set prefill_bytes=500000 --protocol "+protocol+" --duration "+duration+" --out", path)
+		run(exitOK, "perf run scan --rate 500 --warm-up 0s --set prefill_bytes=500000 --protocol "+protocol+" --duration "+duration.String()+" --out", path)
 		report, err := lab.ReadReport(path)
 		if err != nil {
 			t.Fatal(err)
 		}
 		r := report.Runs[0]
-		return r.Produce.BatchBytes > 0 && r.Produce.Latency != nil && r.Consume.Latency != nil && r.Scan.Records > 1000 && r.Scan.Latency == nil
+		measured := r.Produce.BatchBytes > 0 && r.Produce.Latency != nil && r.Consume.Latency != nil && r.Scan.Records > 1000 && r.Scan.Latency == nil
+		if !measured {
+			return fmt.Errorf("%s: a flow was not measured", protocol)
+		}
+		return nil
 	}
 	for _, protocol := range []string{"raw", "kafka"} {
-		if !moved(protocol, "500ms") && !moved(protocol, "20s") { // the second is for a busy machine
-			t.Errorf("%s: a flow was not measured", protocol)
-		}
+		testenv.WithGrowingTimeout(t, 500*time.Millisecond, func(duration time.Duration) error { return measure(protocol, duration) })
 	}
 	if topics := run(exitOK, "topic list"); strings.Contains(topics, "perf-") {
 		t.Errorf("topics were left behind:\n%s", topics)

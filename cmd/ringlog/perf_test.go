@@ -17,6 +17,7 @@ import (
 // TestPerfCountsWhatItSent: what perf produce reports as sent is what perf
 // consume finds, and both reports say what made the figures.
 func TestPerfCountsWhatItSent(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	s := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
 	measured := func(arguments ...string) (report perf.Report) {
@@ -74,6 +75,7 @@ func TestPerfCountsWhatItSent(t *testing.T) {
 // TestPerfMeasuresAProducerBesideOthers: the figures of both phases, to people and to programs, and what to
 // do when nobody is beside it or the broker does not want so many.
 func TestPerfMeasuresAProducerBesideOthers(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{Flags: []string{"--set", "max.connections.per.ip=60"}})
 	s := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
 	beside := func(arguments ...string) (output, complaint string, code exitCode) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"path/filepath"
@@ -11,6 +12,7 @@ import (
 
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 func TestPerfWorkersCountWhatTheTopicsHold(t *testing.T) {
@@ -18,27 +20,26 @@ func TestPerfWorkersCountWhatTheTopicsHold(t *testing.T) {
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	s, directory := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}, t.TempDir()
 	path := func(index int) string { return filepath.Join(directory, fmt.Sprint(index)) }
-	work := func(index int, start time.Time) string {
-		line := fmt.Sprintf("perf run ping --rate 200 --warm-up 300ms --duration 200ms --keep-topic --workers 2 --worker-index %d --start-at %s --out", index, start.Format(time.RFC3339Nano))
+	work := func(index int, start time.Time, warmUp time.Duration) string {
+		line := fmt.Sprintf("perf run ping --rate 200 --warm-up %v --duration 200ms --keep-topic --workers 2 --worker-index %d --start-at %s --out", warmUp, index, start.Format(time.RFC3339Nano))
 		_, complaint, _ := s.execute(t, strings.NewReader(""), append(strings.Fields(line), path(index))...)
 		return complaint
 	}
-	requireAll(t, work(0, time.Now().Add(-time.Minute)), "choose a later --start-at")
+	requireAll(t, work(0, time.Now().Add(-time.Minute), 300*time.Millisecond), "choose a later --start-at")
 	_, complaint, _ := s.execute(t, strings.NewReader(""), "perf", "merge", path(0))
 	requireAll(t, complaint, "choose a later --start-at", "worker 1 is missing")
-	for lead := time.Second; ; lead *= 2 { // on a busy machine, workers are late
+	testenv.WithGrowingTimeout(t, time.Second, func(lead time.Duration) error { // on a busy machine, workers are late
 		start := time.Now().Add(lead)
 		var workers sync.WaitGroup
 		for index := range 2 {
-			workers.Go(func() { t.Log(work(index, start)) })
+			workers.Go(func() { t.Log(work(index, start, lead*3/10)) })
 		}
 		workers.Wait()
-		if _, complaint, code := s.execute(t, strings.NewReader(""), "perf", "merge", path(1), path(0), "--out", path(2)); code == exitOK {
-			break
-		} else if lead > 20*time.Second {
-			t.Fatal(complaint)
+		if _, complaint, code := s.execute(t, strings.NewReader(""), "perf", "merge", path(1), path(0), "--out", path(2)); code != exitOK {
+			return errors.New(complaint)
 		}
-	}
+		return nil
+	})
 	read := func(index int) lab.Result {
 		report, err := lab.ReadReport(path(index))
 		if err != nil {

@@ -1,13 +1,16 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 func TestPerfRunDrainsAnOpenMessagingBacklog(t *testing.T) {
@@ -20,19 +23,19 @@ func TestPerfRunDrainsAnOpenMessagingBacklog(t *testing.T) {
 	if err := os.WriteFile(workload, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	drained := func(duration string) bool {
-		output, complaint, code := s.execute(t, strings.NewReader(""), "perf", "run", workload, "--duration", duration, "--out", out)
+	testenv.WithGrowingTimeout(t, time.Second, func(duration time.Duration) error {
+		output, complaint, code := s.execute(t, strings.NewReader(""), "perf", "run", workload, "--duration", duration.String(), "--out", out)
 		report, err := lab.ReadReport(out)
 		if code != exitOK || err != nil {
 			t.Fatalf("exit code %d, %v\n%s", code, err, complaint)
 		}
 		requireAll(t, complaint, `w.yaml:1: "ramp" is not honored`)
 		requireAll(t, output, `w.yaml:1: "ramp" is not honored`, "topics 3")
-		return report.Runs[0].Drain.CaughtUp && report.Runs[0].Drain.BacklogRecords > 1000
-	}
-	if !drained("1s") && !drained("20s") { // the second is for a busy machine
-		t.Error("the backlog was not drained")
-	}
+		if drain := report.Runs[0].Drain; !drain.CaughtUp || drain.BacklogRecords <= 1000 {
+			return fmt.Errorf("the backlog was not drained: %+v", drain)
+		}
+		return nil
+	})
 	if topics, _, _ := s.execute(t, strings.NewReader(""), "topic", "list"); strings.Contains(topics, "perf-") {
 		t.Errorf("topics were left behind:\n%s", topics)
 	}

@@ -58,6 +58,7 @@ func TestPlanHelpGroupsItsFlags(t *testing.T) {
 }
 
 func TestHotKeysAndObservedWorkload(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	s := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
 	succeed(t, s, "", "topic", "create", "keys", "load", "-p", "4", "-c", "retention.ms=3600000")

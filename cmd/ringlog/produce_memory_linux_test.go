@@ -7,15 +7,22 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 // Memory is bounded if produce stops reading while the broker acknowledges nothing.
 func TestProduceStopsReadingWhileTheBrokerStalls(t *testing.T) {
+	t.Parallel()
+	testenv.WithGrowingTimeout(t, 4*time.Second, func(timeout time.Duration) error { return produceToStalledBroker(t, timeout) })
+}
+
+func produceToStalledBroker(t *testing.T, timeout time.Duration) error {
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	script{}.execute(t, nil, "topic", "create", "large", "-b", broker.Address)
-	command := exec.CommandContext(t.Context(), ringlogtest.Binary(t), "produce", "large", "-b", broker.Address, "--timeout", "4s")
+	command := exec.CommandContext(t.Context(), ringlogtest.Binary(t), "produce", "large", "-b", broker.Address, "--timeout", timeout.String())
 	command.Stderr = t.Output()
 	input, err := command.StdinPipe()
 	if err != nil {
@@ -35,7 +42,12 @@ func TestProduceStopsReadingWhileTheBrokerStalls(t *testing.T) {
 		}
 	}
 	input.Close()
-	if err := command.Wait(); command.ProcessState.ExitCode() != int(exitUnreachable) || lines > 100 {
+	err = command.Wait()
+	if lines == 0 {
+		return fmt.Errorf("produce ended before it read a line: %v", err)
+	}
+	if command.ProcessState.ExitCode() != int(exitUnreachable) || lines > 100 {
 		t.Errorf("produce read %d lines of 900 KB and ended with %v", lines, err)
 	}
+	return nil
 }

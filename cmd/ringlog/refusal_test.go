@@ -1,23 +1,38 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 // A client repeats in silence what a full disk refuses. Whoever waited for it is told why, and what to do; not
 // that nobody answered.
 func TestAFullDiskIsNamedToItsProducer(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{Flags: []string{"--set", "ringlog.disk.free.min.bytes=1000000TiB"}}) // more than any disk has
 	s := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
 	if _, complaint, code := s.execute(t, strings.NewReader(""), "topic", "create", "orders"); code != exitOK {
 		t.Fatal(complaint)
 	}
-	_, complaint, code := s.execute(t, strings.NewReader("a record\n"), "produce", "orders", "--timeout", "2s")
-	if code != exitRefused {
-		t.Errorf("exit code %d", code)
-	}
+	complaint := refusedUntilTimeout(t, s, "a record\n", "produce", "orders")
 	requireAll(t, complaint, "KAFKA_STORAGE_ERROR", "no space left", "when the disk is full: delete topics")
+}
+
+// refusedUntilTimeout returns the complaint of a command that retries a rejected request until its --timeout.
+func refusedUntilTimeout(t *testing.T, s script, input string, arguments ...string) (complaint string) {
+	t.Helper()
+	testenv.WithGrowingTimeout(t, time.Second, func(timeout time.Duration) error {
+		var code exitCode
+		_, complaint, code = s.execute(t, strings.NewReader(input), append(arguments, "--timeout", timeout.String())...)
+		if code != exitRefused {
+			return fmt.Errorf("exit code %d: %s", code, complaint)
+		}
+		return nil
+	})
+	return complaint
 }

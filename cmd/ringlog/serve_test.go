@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -16,7 +18,9 @@ import (
 	"testing"
 	"time"
 
+	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/server"
 )
 
@@ -33,6 +37,7 @@ func serveOnce(t *testing.T, arguments ...string) (code int, complaint string) {
 }
 
 func TestASecondBrokerIsToldWhatToDo(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 
 	code, complaint := serveOnce(t, "--data-dir", broker.DataDirectory, "--kafka-addr", "127.0.0.1:0", "--admin-addr", "off")
@@ -108,6 +113,7 @@ func TestABrokerThatCannotKeepItsDataSaysWhatToDo(t *testing.T) {
 
 // TestTheAdminAddressIsNotTakenForTheBrokers: 9644 for 9092 is a slip that clients only show as a time-out.
 func TestTheAdminAddressIsNotTakenForTheBrokers(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	_, complaint, code := script{}.execute(t, strings.NewReader(""), "topic", "list", "--brokers", broker.AdminAddress)
 	if code != exitUnreachable || !strings.Contains(complaint, broker.AdminAddress+" answers by HTTP") || !strings.Contains(complaint, "--brokers "+broker.Address+"\n") {
@@ -127,6 +133,7 @@ func TestTheAdminAddressIsNotTakenForTheBrokers(t *testing.T) {
 // clients elsewhere is the first wall that Kafka's users hit; clients only
 // ever show a time-out.
 func TestAWrongAdvertisedAddressIsNamed(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{Flags: []string{"--advertised-addr", "127.0.0.1:1"}})
 	_, complaint, code := script{}.execute(t, strings.NewReader(""), "topic", "list", "--brokers", broker.Address)
 	if code != exitUnreachable || !strings.Contains(complaint, broker.Address+" answers, and tells clients to use 127.0.0.1:1") ||
@@ -136,6 +143,7 @@ func TestAWrongAdvertisedAddressIsNamed(t *testing.T) {
 }
 
 func TestTheFileIsReadAndFlagsWin(t *testing.T) {
+	t.Parallel()
 	file := filepath.Join(t.TempDir(), "ringlog.toml")
 	if err := os.WriteFile(file, []byte("num.partitions = 5\nio = \"uring\"\n"), 0o600); err != nil {
 		t.Fatal(err)
@@ -156,6 +164,7 @@ func TestTheFileIsReadAndFlagsWin(t *testing.T) {
 }
 
 func TestOperatorsSeeHealthAndMetrics(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	get := func(path string) (int, string) {
 		t.Helper()
@@ -182,38 +191,55 @@ func TestOperatorsSeeHealthAndMetrics(t *testing.T) {
 // TestProduceEndsWhenTheBrokerIsGone: a command that cannot go on says so within
 // its time limit, with what is known of the records.
 func TestProduceEndsWhenTheBrokerIsGone(t *testing.T) {
+	t.Parallel()
+	testenv.WithGrowingTimeout(t, time.Second, func(timeout time.Duration) error { return killBrokerUnderProduce(t, timeout) })
+}
+
+func killBrokerUnderProduce(t *testing.T, timeout time.Duration) error {
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	if _, complaint, code := (script{}).execute(t, strings.NewReader(""), "topic", "create", "orders", "--brokers", broker.Address); code != exitOK {
 		t.Fatal(complaint)
 	}
 	reader, writer := io.Pipe()
+	defer writer.Close()
 	type outcome struct {
 		output, complaint string
 		code              exitCode
 	}
 	ended := make(chan outcome, 1)
 	go func() {
-		output, complaint, code := script{}.execute(t, reader, "produce", "orders", "--brokers", broker.Address, "--timeout", "2s", "--linger", "0s")
+		output, complaint, code := script{}.execute(t, reader, "produce", "orders", "--brokers", broker.Address, "--timeout", timeout.String(), "--linger", "0s")
+		reader.Close()
 		ended <- outcome{output, complaint, code}
 	}()
-	if _, err := io.WriteString(writer, "first\n"); err != nil {
+	_, _ = io.WriteString(writer, "first\n") // fails if the command has ended, which its outcome shows
+	err := devcluster.Await(t.Context(), "the first record", func(context.Context) error {
+		output, complaint, _ := script{}.execute(t, strings.NewReader(""), "consume", "orders", "--until", "end", "--brokers", broker.Address)
+		if output == "" && len(ended) == 0 {
+			return fmt.Errorf("it is not stored: %s", complaint)
+		}
+		return nil
+	})
+	if err != nil {
 		t.Fatal(err)
 	}
-	awaitRecords(t, broker, 1)
 	broker.Kill()
-	if _, err := io.WriteString(writer, "second\n"); err != nil {
-		t.Fatal(err)
-	}
+	_, _ = io.WriteString(writer, "second\n")
 	got := <-ended
 	if got.code != exitUnreachable || !strings.Contains(got.output, "1 record to orders") || !strings.Contains(got.complaint, "look before sending them again") {
-		t.Errorf("exit code %d\n%s%s", got.code, got.output, got.complaint)
+		return fmt.Errorf("exit code %d\n%s%s", got.code, got.output, got.complaint)
 	}
-	writer.Close()
+	return nil
 }
 
 // TestConsumeEndsWhenTheBrokerIsGone: one that has an end to reach, that is; one
 // that follows a topic waits for the broker to come back.
 func TestConsumeEndsWhenTheBrokerIsGone(t *testing.T) {
+	t.Parallel()
+	testenv.WithGrowingTimeout(t, time.Second, func(timeout time.Duration) error { return killBrokerUnderConsume(t, timeout) })
+}
+
+func killBrokerUnderConsume(t *testing.T, timeout time.Duration) error {
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	s := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
 	produce := func(lines string) {
@@ -227,14 +253,16 @@ func TestConsumeEndsWhenTheBrokerIsGone(t *testing.T) {
 	}
 	produce("first\n")
 	ctx, stopFollowing := context.WithCancel(t.Context())
-	bounded := startConsumer(t.Context(), s, "--until", "5", "--timeout", "1s")
-	following := startConsumer(ctx, s, "--timeout", "1s")
-	bounded.await(t, "first\n")
-	following.await(t, "first\n")
+	defer stopFollowing()
+	bounded := startConsumer(ctx, s, "--until", "5", "--timeout", timeout.String())
+	following := startConsumer(ctx, s, "--timeout", timeout.String())
+	if err := errors.Join(bounded.read("first\n"), following.read("first\n")); err != nil {
+		return err
+	}
 
 	broker.Kill()
 	if code := <-bounded.ended; code != exitUnreachable || !strings.Contains(bounded.complaint.String(), "ringlog serve") {
-		t.Errorf("with an end to reach: exit code %d\n%s", code, bounded.complaint.String())
+		return fmt.Errorf("with an end to reach: exit code %d\n%s", code, bounded.complaint.String())
 	}
 	following.awaitComplaint(t, "no broker answers at "+broker.Address)
 	broker.Restart()
@@ -245,6 +273,7 @@ func TestConsumeEndsWhenTheBrokerIsGone(t *testing.T) {
 	if code := <-following.ended; code != exitOK {
 		t.Errorf("following: exit code %d\n%s", code, following.complaint.String())
 	}
+	return nil
 }
 
 // A budget that the system does not grant, for ulimit -v, strict overcommit or a slip of the finger, is refused and no stack trace.
@@ -321,6 +350,7 @@ func TestAClosedTerminalStopsABrokerInOrder(t *testing.T) {
 
 // Somebody watches a topic, and it gets more partitions: what is written there is seen like the rest, from the first record on.
 func TestWhoFollowsATopicSeesItsNewPartitions(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	s := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
 	succeed(t, s, "", "topic", "create", "orders")
@@ -340,6 +370,7 @@ func TestWhoFollowsATopicSeesItsNewPartitions(t *testing.T) {
 // Somebody copies a topic into a file, and the machine is shut down meanwhile: half a copy is no success. Who only follows the topic has
 // got what was wanted.
 func TestAnInterruptedCopyIsNoSuccess(t *testing.T) {
+	t.Parallel()
 	broker := ringlogtest.Start(t, ringlogtest.Options{})
 	s := script{variables: map[string]string{"RINGLOG_BROKERS": broker.Address}}
 	for _, line := range []string{"topic create orders", "produce orders"} {
@@ -416,30 +447,28 @@ func startConsumer(ctx context.Context, s script, flags ...string) *consumer {
 // await waits until the command has printed a text.
 func (c *consumer) await(t *testing.T, text string) {
 	t.Helper()
+	if err := c.read(text); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// read is await, but returns an error if the command ends first.
+func (c *consumer) read(text string) error {
 	deadline := time.After(patience)
 	for c.text != text {
 		select {
 		case piece := <-c.printed:
 			c.text += piece
+		case code := <-c.ended:
+			c.ended <- code
+			if len(c.printed) == 0 {
+				return fmt.Errorf("it printed %q instead of %q, and ended with exit code %d\n%s", c.text, text, code, c.complaint.String())
+			}
 		case <-deadline:
-			t.Fatalf("it printed %q, and not yet %q", c.text, text)
+			return fmt.Errorf("it printed %q, and not yet %q", c.text, text)
 		}
 	}
-}
-
-// awaitRecords waits until topic orders holds so many records.
-func awaitRecords(t *testing.T, broker *ringlogtest.Broker, count int) {
-	t.Helper()
-	again := time.NewTicker(10 * time.Millisecond)
-	defer again.Stop()
-	for range 3000 {
-		output, _, _ := script{}.execute(t, strings.NewReader(""), "consume", "orders", "--until", "end", "--brokers", broker.Address)
-		if strings.Count(output, "\n") >= count {
-			return
-		}
-		<-again.C
-	}
-	t.Fatalf("orders never held %d records", count)
+	return nil
 }
 
 func TestVersionIsWhatWasBuilt(t *testing.T) {

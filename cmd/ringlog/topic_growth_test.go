@@ -29,6 +29,7 @@ func TestAQuestionEndsWithAnInterrupt(t *testing.T) {
 // Whoever adds partitions is told whom it concerns: groups that have committed, and groups with members, of either
 // protocol. None of them is left without an offset in the new partitions.
 func TestTheGroupsOfATopicAreNamedBeforeItGrows(t *testing.T) {
+	t.Parallel()
 	broker := startGroupBroker(t)
 	client := func(options ...kgo.Opt) *kgo.Client {
 		c, err := kgo.NewClient(append(options, kgo.SeedBrokers(broker.Address))...)
