@@ -113,6 +113,7 @@ func TestGapOnAStandaloneBroker(t *testing.T) {
 
 // The lost segment has the marker of the first transaction. The second one has the other outcome.
 func TestGapKeepsTheOutcomeOfTransactions(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		first      kgo.TransactionEndTry
 		remembered bool
@@ -219,6 +220,7 @@ func TestQueueAndTieredReadsPassAGap(t *testing.T) {
 
 // One marker is corrupt, and the replica has forgotten the transactions that reach across it.
 func TestStatusStatesWhatAGapDoesToTransactions(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		producers  int
 		verb, loss string

@@ -318,6 +318,7 @@ func TestReplicaThatMissedAPartialAcceptanceSetsItsRecordsAside(t *testing.T) {
 }
 
 func TestAcceptedLossUsesLogsThatWereGivenUp(t *testing.T) {
+	t.Parallel()
 	for _, partial := range []bool{false, true} {
 		t.Run(fmt.Sprint("partial=", partial), func(t *testing.T) {
 			testenv.SoakOnly(t)

@@ -100,6 +100,7 @@ func addTLSListener(t *testing.T, n *devcluster.Node, address string) (*tls.Conf
 }
 
 func TestIdleClientsLeaveDescriptorsForStorage(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name, port string
 		partitions int

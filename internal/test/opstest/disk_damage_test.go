@@ -36,7 +36,7 @@ func TestDrainFailsOnWhatItCannotSave(t *testing.T) {
 	n.Argv = append(n.Argv, "--set", "ringlog.scrub.bytes.per.second=0")
 	must(t, n.Start(t.Context()))
 
-	s.fails(append(s.argv("disk drain "+dirs[2]), "--timeout", "2s"), filepath.Base(orphan))
+	s.failsAtTimeout("disk drain "+dirs[2], filepath.Base(orphan))
 	for _, command := range []string{"disk drain " + dirs[1], "disk drain " + dirs[1], "disk move orders --to " + dirs[0]} {
 		output, err := s.exec(s.argv(command))
 		if err == nil || strings.Contains(output, "can be removed") || !strings.Contains(output, "orders-0") ||

@@ -22,6 +22,7 @@ import (
 
 // The lost segment has the end of an aborted transaction, its marker, and the beginning of a committed one.
 func TestRestoredReplicaFollowsAnAcceptedGap(t *testing.T) {
+	t.Parallel()
 	for name, othersDamaged := range map[string]bool{"the others are intact": false, "the others have lost the marker": true} {
 		t.Run(name, func(t *testing.T) {
 			testenv.SoakOnly(t)

@@ -19,7 +19,7 @@ import (
 	"ringlog/internal/testkit/testenv"
 )
 
-func TestMain(m *testing.M) { ringlogtest.Main(m) }
+func TestMain(m *testing.M) { ringlogtest.QuickMain(m) }
 
 // site is a cluster of three founding nodes, and a spare one.
 type site struct {
@@ -108,6 +108,21 @@ func (s *site) fails(argv []string, want string) {
 	if output, err := s.exec(argv); err == nil || !strings.Contains(output, want) {
 		s.t.Fatalf("%s: %v, want a failure with %q:\n%s", argv[1:], err, want, output)
 	}
+}
+
+// failsAtTimeout is fails for a command that keeps trying until its --timeout.
+func (s *site) failsAtTimeout(line, want string) {
+	s.t.Helper()
+	testenv.WithGrowingTimeout(s.t, 500*time.Millisecond, func(timeout time.Duration) error {
+		output, err := s.exec(append(s.argv(line), "--timeout", timeout.String()))
+		if err == nil {
+			s.t.Fatalf("%s succeeded:\n%s", line, output)
+		}
+		if !strings.Contains(output, want) {
+			return fmt.Errorf("%s: %v, want a failure with %q:\n%s", line, err, want, output)
+		}
+		return nil
+	})
 }
 
 // awaitCommand is devcluster.Await for a check that launches a process. It backs off faster, because each launch costs

@@ -1,6 +1,7 @@
 package opstest
 
 import (
+	"fmt"
 	"io"
 	"net"
 	"os"
@@ -8,6 +9,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"ringlog/internal/testkit/testenv"
 )
 
 func TestMisconfiguredNodeChangesNothing(t *testing.T) {
@@ -17,7 +21,13 @@ func TestMisconfiguredNodeChangesNothing(t *testing.T) {
 	s.fails(serve("--node-id", "2"), "duplicate node id")
 	s.fails(serve("--node-id", "2", "--peers", s.Nodes[0].Peer), "duplicate node id")
 	s.fails(serve("--cluster-id", "other"), "cluster id other")
-	s.fails(serve("--peer-advertise", s.spare.Native, "--set", "initial.broker.registration.timeout.ms=2000"), "is unreachable")
+	testenv.WithGrowingTimeout(t, 300*time.Millisecond, func(timeout time.Duration) error {
+		output, err := s.exec(serve("--peer-advertise", s.spare.Native, "--set", fmt.Sprint("initial.broker.registration.timeout.ms=", timeout.Milliseconds())))
+		if err == nil || !strings.Contains(output, "is unreachable") {
+			return fmt.Errorf("%v:\n%s", err, output)
+		}
+		return nil
+	})
 	if entries, _ := os.ReadDir(s.spare.DataDir); len(entries) != 1 {
 		t.Errorf("the directory holds more than its lock: %v", entries)
 	}

@@ -106,6 +106,7 @@ func TestConfigProviders(t *testing.T) {
 }
 
 func TestSettingsWithoutTheirEffectAreReported(t *testing.T) {
+	t.Parallel()
 	const text = "broker.rack=zone-a # hall 2\nmetadata.log.dir=/\nringlog.remote.region=${env:REGION}\n"
 	b := serveSettings(t, text)
 	report, err := runAgainst(t, b, "doctor", "--config", writeSettings(t, text), "--data-dir", b.DataDirectory, "--kafka-addr", b.Address, "--admin-addr", b.AdminAddress)
@@ -120,6 +121,7 @@ func TestSettingsWithoutTheirEffectAreReported(t *testing.T) {
 }
 
 func TestConnectionLimitsOfAddressesAndListeners(t *testing.T) {
+	t.Parallel()
 	for text, want := range map[string]int{
 		"max.connections.per.ip=1\nmax.connections.per.ip.overrides=[::1]:9,127.0.0.1:3": 3,
 		"max.connections.per.ip.overrides=localhost:0":                                   0,
@@ -143,6 +145,7 @@ func admitted(t *testing.T, b *ringlogtest.Broker, attempts int) (count int) {
 }
 
 func TestConsumerProtocolCanBeDisabled(t *testing.T) {
+	t.Parallel()
 	request := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	request.Group = "g"
 	response, err := ringlogtest.Exchange[*kmsg.ConsumerGroupHeartbeatResponse](dialBroker(t, serveSettings(t, "group.coordinator.rebalance.protocols=classic")), request)

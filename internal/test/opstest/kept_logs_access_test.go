@@ -60,6 +60,7 @@ func (s *site) approveAccess(n *devcluster.Node) {
 }
 
 func TestRevokedAccessStaysRevokedWithoutTheMetadata(t *testing.T) {
+	t.Parallel()
 	for name, cluster := range map[string]bool{"standalone": false, "cluster": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -5,8 +5,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/testkit/testenv"
 )
 
 func TestCommandsPrintWhatALoneLeaderServes(t *testing.T) {
@@ -33,7 +36,6 @@ func TestCommandsPrintWhatALoneLeaderServes(t *testing.T) {
 		"--from 7":                                         {incomplete, true},
 		"--until 2":                                        {"a\nb\n", false},
 		"--count 1 --until end":                            {"a\n", false},
-		fmt.Sprint("--until end --timeout 5s --protocol native --native-addr ", s.Nodes[0].Native): {"a\nb\nc\nringlog: ", true},
 	} {
 		consumers.Go(func() {
 			if output, err := s.exec(append(s.argv("consume t"), strings.Fields(flags)...)); !strings.HasPrefix(output, c.want) || (err != nil) != c.fails {
@@ -42,5 +44,12 @@ func TestCommandsPrintWhatALoneLeaderServes(t *testing.T) {
 		})
 	}
 	consumers.Wait()
+	testenv.WithGrowingTimeout(t, time.Second, func(timeout time.Duration) error {
+		output, err := s.exec(append(s.argv("consume t --until end --protocol native --native-addr "+s.Nodes[0].Native), "--timeout", timeout.String()))
+		if err == nil || !strings.HasPrefix(output, "a\nb\nc\nringlog: ") {
+			return fmt.Errorf("native consume: %v:\n%s", err, output)
+		}
+		return nil
+	})
 	s.fails(s.argv("topic trim t --to end --yes"), "OFFSET_NOT_AVAILABLE")
 }

@@ -50,6 +50,7 @@ func (s *site) giveUpCluster(n *devcluster.Node) {
 }
 
 func TestRunbookLogsOutliveTheOnlyMetadata(t *testing.T) {
+	t.Parallel()
 	for name, cluster := range map[string]bool{"standalone": false, "cluster": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -186,6 +187,7 @@ func TestAdoptionWaitsForAnOfflineDisk(t *testing.T) {
 }
 
 func TestUnlistedLogOnTwoDisks(t *testing.T) {
+	t.Parallel()
 	for name, recorded := range map[string]bool{"its move is recorded": true, "only a doubt is": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -245,6 +247,7 @@ func TestInterruptedMoveIsReportedWithoutItsMetadata(t *testing.T) {
 }
 
 func TestAdoptedLogTakesNoNewRecordForADuplicate(t *testing.T) {
+	t.Parallel()
 	for name, archive := range map[string]string{"current": "", "level 1": "../releasetest/testdata/616ddf1/stopped.tar.gz"} {
 		t.Run(name, func(t *testing.T) {
 			if archive == "" {

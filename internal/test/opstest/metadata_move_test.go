@@ -22,6 +22,7 @@ func (s *site) expectDoctor(argv []string, want string) {
 }
 
 func TestDiskWithTheMetadataIsDrainedAndRemoved(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name              string
 		cluster, separate bool

@@ -101,6 +101,7 @@ func (s *site) joinInVain(nodes ...*devcluster.Node) {
 }
 
 func TestStandaloneBrokerOutlivesItsMetadata(t *testing.T) {
+	t.Parallel()
 	for name, disks := range map[string]int{"corrupt": 1, "missing": 2} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -162,6 +163,7 @@ func TestResetAdmitsNoRevokedUser(t *testing.T) {
 }
 
 func TestClusterOutlivesAllItsMetadata(t *testing.T) {
+	t.Parallel()
 	for name, start := range map[string]func(*testing.T) *site{
 		"combined":  func(t *testing.T) *site { return newSite(t, shortSession) },
 		"dedicated": func(t *testing.T) *site { return newDedicatedSite(t, 3, shortSession) },
@@ -244,6 +246,7 @@ func TestResetYieldsToIntactMetadata(t *testing.T) {
 }
 
 func TestIntactLearnerOutranksResetVoters(t *testing.T) {
+	t.Parallel()
 	for _, late := range []bool{false, true} {
 		t.Run(fmt.Sprint("late=", late), func(t *testing.T) {
 			testenv.SoakOnly(t)

@@ -75,7 +75,7 @@ func TestAcceptGapSetsAsideIntactBatchesThatItPatches(t *testing.T) {
 	must(t, s.Start(t.Context()))
 	must(t, s.AwaitInSync(t.Context()))
 	s.eventually("cluster elect orders", "")
-	s.fails(append(s.argv("consume orders --until end"), "--timeout", "3s"), "")
+	s.failsAtTimeout("consume orders --until end", "partition 0")
 	s.acceptAsAdvised("orders", features.Spans{lost})
 	s.run("salvage list", "divergence")
 	s.expectEqualReplicas("orders")

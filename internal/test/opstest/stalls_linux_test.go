@@ -25,15 +25,26 @@ import (
 	"ringlog/record"
 )
 
-// injected is how long a fault lasts. A stall of a third of that shows that it was met.
+// injected is how long a fault lasts at first. A stall of a third of that shows that it was met.
 const injected = 240 * time.Millisecond
 
-// expectStall repeats inject until `ringlog stalls` lists a stall of at least that length with the main cause.
-func (s *site) expectStall(cause string, atLeast time.Duration, inject func()) (found stalls.Stall) {
+// injectUntil repeats an attempt with ever longer faults. On a busy machine, the wait for a CPU outweighs a short one.
+func (s *site) injectUntil(what string, attempt func(length time.Duration) error) {
 	s.t.Helper()
-	must(s.t, devcluster.Await(s.t.Context(), "a stall because of "+cause, func(ctx context.Context) error {
-		inject()
-		must(s.t, devcluster.Sleep(ctx, stalls.Delay))
+	length := injected
+	must(s.t, devcluster.Await(s.t.Context(), what, func(context.Context) error {
+		err := attempt(length)
+		length = min(2*length, 8*time.Second)
+		return err
+	}))
+}
+
+// expectStall repeats inject until `ringlog stalls` lists a stall of at least that length with the main cause.
+func (s *site) expectStall(cause string, atLeast time.Duration, inject func(length time.Duration)) (found stalls.Stall) {
+	s.t.Helper()
+	s.injectUntil("a stall because of "+cause, func(length time.Duration) error {
+		inject(length)
+		must(s.t, devcluster.Sleep(s.t.Context(), stalls.Delay))
 		result := runJSON[stalladmin.Result](s, "stalls --limit 200")
 		at := slices.IndexFunc(result.Stalls, func(s stalls.Stall) bool { return s.Causes[0].Cause == cause && s.Seconds >= atLeast.Seconds() })
 		if at < 0 {
@@ -41,17 +52,17 @@ func (s *site) expectStall(cause string, atLeast time.Duration, inject func()) (
 		}
 		found = result.Stalls[at]
 		return nil
-	}))
+	})
 	return found
 }
 
-// during runs requests that a fault holds up, and ends the fault after a while.
-func (s *site) during(end func(), requests ...func()) {
+// during runs requests that a fault holds up, and ends the fault after length.
+func (s *site) during(length time.Duration, end func(), requests ...func()) {
 	var running sync.WaitGroup
 	for _, request := range requests {
 		running.Go(request)
 	}
-	_ = devcluster.Sleep(s.t.Context(), injected)
+	_ = devcluster.Sleep(s.t.Context(), length)
 	end()
 	running.Wait()
 }
@@ -110,9 +121,9 @@ func TestStallsNameFaultsOfTheDisk(t *testing.T) {
 	s.createTopic("t", 1)
 	small, large := s.producer("t", 1, 10), s.producer("t", 1, 40<<10)
 
-	stall := s.expectStall("device", injected/3, func() {
+	stall := s.expectStall("device", injected/3, func(length time.Duration) {
 		disk.Hang(faultfs.Flush, "*")
-		s.during(disk.Heal, small)
+		s.during(length, disk.Heal, small)
 	})
 	if stall.Topic != "t" || stall.Client != "slow\x1b[0m" || stall.Broker != n.ID || filepath.Dir(stall.Disk) != disk.Path {
 		t.Errorf("the stall is %+v", stall)
@@ -124,10 +135,10 @@ func TestStallsNameFaultsOfTheDisk(t *testing.T) {
 		t.Errorf("the metric has %g s, and one stall %g s", seconds, stall.Causes[0].Seconds)
 	}
 
-	s.expectStall("shard-blocked", injected/3, func() {
+	s.expectStall("shard-blocked", injected/3, func(length time.Duration) {
 		met := disk.Met()
 		disk.Hang(faultfs.Write, "*") // blocks the submitting thread, but only with io_uring
-		s.during(disk.Heal, small, func() {
+		s.during(length, disk.Heal, small, func() {
 			for disk.Met() == met && devcluster.Sleep(t.Context(), time.Millisecond) == nil {
 			}
 			large()
@@ -140,21 +151,21 @@ func TestStallsNameTheClientAndTheProcess(t *testing.T) {
 	s, n, _ := newBrokerWithDisks(t, 1, false)
 	s.createTopic("t", 1)
 	conn, frame := s.rawProduce("t", 2000)
-	s.expectStall("client-socket", injected/3, func() {
+	s.expectStall("client-socket", injected/3, func(length time.Duration) {
 		_, err := conn.Write(frame[:100])
 		must(t, err)
-		s.during(func() { s.exchange(conn, frame[100:]) })
+		s.during(length, func() { s.exchange(conn, frame[100:]) })
 	})
 
-	s.expectStall("cpu", injected/3, func() { // the request seems to wait for its bytes
+	s.expectStall("cpu", injected/3, func(length time.Duration) { // the request seems to wait for its bytes
 		_, err := conn.Write(frame[:100])
 		must(t, err)
-		must(t, devcluster.Sleep(t.Context(), injected/8))
+		must(t, devcluster.Sleep(t.Context(), length/8))
 		n.Pause()
-		s.during(n.Resume, func() { s.exchange(conn, frame[100:]) })
+		s.during(length, n.Resume, func() { s.exchange(conn, frame[100:]) })
 	})
 
-	s.expectStall("memory", injected/3, func() {
+	s.expectStall("memory", injected/3, func(length time.Duration) {
 		var unfinished []net.Conn
 		for waits := s.total("ringlog_network_memory_waits_total"); s.total("ringlog_network_memory_waits_total") == waits; {
 			for range 8 {
@@ -164,7 +175,7 @@ func TestStallsNameTheClientAndTheProcess(t *testing.T) {
 			}
 		}
 		other, frame := s.rawProduce("t", 900<<10)
-		s.during(func() {
+		s.during(length, func() {
 			for _, other := range unfinished {
 				_ = other.Close()
 			}
@@ -172,7 +183,7 @@ func TestStallsNameTheClientAndTheProcess(t *testing.T) {
 	})
 
 	s.run("quota set --client-id raw producer_byte_rate=10000", "")
-	s.expectStall("quota", injected/3, func() {
+	s.expectStall("quota", injected/3, func(time.Duration) {
 		for range 10 {
 			s.exchange(conn, frame)
 		}
@@ -184,30 +195,30 @@ func TestStallsListAPauseBetweenRequests(t *testing.T) {
 	s, n, _ := newBrokerWithDisks(t, 1, false)
 	s.run("topic create t -p 1", "")
 	send := s.producer("t", 1, 10)
-	s.expectStall("cpu", injected*3/4, func() {
+	s.expectStall("cpu", injected*3/4, func(length time.Duration) {
 		send()
 		n.Pause()
-		s.during(n.Resume)
+		s.during(length, n.Resume)
 	})
 	s.awaitAdminPage(n, "/ui/latency", "cpu (")
 }
 
 func TestStallsNameTheFollower(t *testing.T) {
 	t.Parallel()
-	s := startSite(t)
+	s := startSite(t, "ringlog.replica.stall.ms=0", "broker.session.timeout.ms=120000") // the leader must keep waiting for a paused follower
 	s.createOn("t", 1, 2, 3)
 	send := s.producer("t", 1, 10)
 	for _, follower := range s.Nodes[1:] {
-		must(t, devcluster.Await(t.Context(), "the follower's name", func(context.Context) error {
+		s.injectUntil("the follower's name", func(length time.Duration) error {
 			follower.Pause()
-			s.during(follower.Resume, send)
-			for _, stall := range runJSON[stalladmin.Result](s, "stalls").Stalls {
+			s.during(length, follower.Resume, send)
+			for _, stall := range runJSON[stalladmin.Result](s, "stalls --limit 200").Stalls {
 				if cause := stall.Causes[0]; cause.Cause == "follower" && cause.Broker == follower.ID && cause.Seconds >= (injected/2).Seconds() {
 					return nil
 				}
 			}
 			return fmt.Errorf("no stall names broker %d", follower.ID)
-		}))
+		})
 	}
 }
 
@@ -220,8 +231,8 @@ func TestStallsNameTheGarbageCollector(t *testing.T) {
 	n.Env, n.Argv = append(n.Env, "GODEBUG=gcstoptheworld=1"), append(n.Argv, "--profiling")
 	must(t, s.Start(t.Context()))
 	send := s.producer("t", 300, 10)
-	s.expectStall("gc", 5*time.Millisecond, func() {
-		s.during(func() {}, send, func() {
+	s.expectStall("gc", 5*time.Millisecond, func(length time.Duration) {
+		s.during(length, func() {}, send, func() {
 			for range 20 {
 				s.awaitAdminPage(n, "/debug/pprof/heap?gc=1&debug=1", "heap profile")
 			}
@@ -245,5 +256,6 @@ func TestStallsNameTheCPUQuota(t *testing.T) {
 	})
 	must(t, os.WriteFile(filepath.Join(group, "cpu.cfs_quota_us"), []byte("10000"), 0o600))
 	must(t, os.WriteFile(filepath.Join(group, "cgroup.procs"), []byte(strconv.Itoa(n.PID)), 0o600))
-	s.expectStall("cpu-throttled", 20*time.Millisecond, s.producer("t", 200, 10))
+	send := s.producer("t", 200, 10)
+	s.expectStall("cpu-throttled", 20*time.Millisecond, func(time.Duration) { send() })
 }

@@ -19,6 +19,7 @@ import (
 
 // A sector of zeros above the checkpoint looks like a write that a power loss has interrupted.
 func TestRecordsAfterAnApparentTornWriteAreSalvaged(t *testing.T) {
+	t.Parallel()
 	t.Run("in the records", func(t *testing.T) { testApparentTornWrite(t, false) })
 	t.Run("in the header", func(t *testing.T) { testApparentTornWrite(t, true) })
 }
