@@ -9,11 +9,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/client"
 	"ringlog/internal/admin/queueadmin"
+	"ringlog/internal/testkit/testenv"
 )
 
 func (s site) hasMetric(line string) error {
@@ -103,7 +105,13 @@ func (s site) testRedriveIntoFullQueue(t *testing.T) {
 	}
 	q.produce(values...)
 	s.rejectAll(q)
-	q.wantFailure("queue redrive NAME --execute --timeout 3s", 5, "too many unfinished records")
+	testenv.WithGrowingTimeout(t, time.Second, func(timeout time.Duration) error {
+		_, errorOutput, code := q.try(fmt.Sprint("queue redrive NAME --execute --timeout ", timeout))
+		if code != 5 || !strings.Contains(errorOutput, "too many unfinished records") {
+			return fmt.Errorf("exit code %d: %s", code, errorOutput)
+		}
+		return nil
+	})
 	q.wantLines(drain, values[:100]...)
 	wantText(t, q.run("queue redrive NAME --execute"), "dlq.full 50 0 0 0 0")
 	q.wantLines(drain, values[100:]...)

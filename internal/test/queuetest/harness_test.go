@@ -18,13 +18,15 @@ import (
 	"ringlog/internal/admin/queueadmin"
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
 func TestMain(m *testing.M) {
 	if protocol := os.Getenv(workerVariable); protocol != "" {
 		runWorker(protocol, os.Args[1], strings.Split(os.Args[2], ","))
 	}
-	ringlogtest.Main(m)
+	os.Setenv("GOTMPDIR", testenv.TempRoot())
+	ringlogtest.QuickMain(m)
 }
 
 // quickSettings allow short locks and make assignments arrive soon.

@@ -3,6 +3,7 @@ package txntest
 import (
 	"context"
 	"errors"
+	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -14,9 +15,13 @@ import (
 
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 )
 
-func TestMain(m *testing.M) { ringlogtest.Main(m) }
+func TestMain(m *testing.M) {
+	os.Setenv("GOTMPDIR", testenv.TempRoot())
+	ringlogtest.QuickMain(m)
+}
 
 // rig is a broker with the topics "in" and "out" of one partition each.
 type rig struct {
