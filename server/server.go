@@ -241,18 +241,19 @@ func (s *Server) stopInTime(ctx context.Context) error {
 	}
 	// From here on time passes in which the listener hangs up and the engine flushes;
 	// half of it is usual, and then it is time to say what is being waited for.
-	bound := time.NewTimer(s.settleTimeout)
+	select {
+	case err := <-stopped:
+		return err
+	case <-time.After(s.settleTimeout / 2):
+	}
+	open := len(s.closingLabels()) // logs that the engine was still closing at the last check
+	s.config.Logger.Warn("the broker is still stopping", "part", s.stoppingPart(), "logs", s.closingLogs(), "goes_on_for", s.settleTimeout/2)
+	bound := time.NewTimer(s.settleTimeout / 2)
 	defer bound.Stop()
-	notice := time.NewTimer(s.settleTimeout / 2)
-	defer notice.Stop()
-	open := 0 // logs that the engine was still closing at the last check
 	for {
 		select {
 		case err := <-stopped:
 			return err
-		case <-notice.C:
-			open = len(s.closingLabels())
-			s.config.Logger.Warn("the broker is still stopping", "part", s.stoppingPart(), "logs", s.closingLogs(), "goes_on_for", s.settleTimeout/2)
 		case <-bound.C:
 			if before := open; before > 0 { // tens of thousands of logs take longer, although the disk responds
 				if open = len(s.closingLabels()); open < before {
