@@ -72,6 +72,7 @@ func TestAcceptGapSparesAFileThatWasPutBack(t *testing.T) {
 
 // A replica that has missed the abort marker at offset 2 takes offset 1 for a part of the next transaction, which commits.
 func TestAcceptGapTakesNoOutcomeFromAnIncompleteReplica(t *testing.T) {
+	t.Parallel()
 	s := start(t, testConfig(t, t.TempDir()))
 	fillTopic(t, s, "t", 1, 1)
 	c := client(t, s, kgo.DefaultProduceTopic("t"), kgo.TransactionalID("x"))

@@ -25,6 +25,7 @@ func set(name, value string) []kadm.AlterConfig {
 // What was altered is there after a restart: on a topic, on this broker, on all of them, and
 // so are partitions that came later.
 func TestWhatWasAlteredIsThereAfterARestart(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := start(t, testConfig(t, dir))
 	admin := kadm.NewClient(client(t, s))
@@ -115,6 +116,7 @@ func preventRebuild(t *testing.T, manifest string) {
 
 // A partition whose files are damaged is shown in their directory, with an error, and the others as ever.
 func TestDamagedPartitionIsShownInItsDirectory(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := start(t, testConfig(t, dir))
 	if _, err := kadm.NewClient(client(t, s)).CreateTopic(t.Context(), 3, 1, nil, "orders"); err != nil {

@@ -64,6 +64,7 @@ func startThreeWith(t *testing.T, tune func(i int, config *Config)) ([]*Server, 
 }
 
 func TestEveryBrokerSeesTheCluster(t *testing.T) {
+	t.Parallel()
 	servers, ctx := startThree(t), t.Context()
 	check := func(err error) {
 		t.Helper()

@@ -14,6 +14,7 @@ import (
 )
 
 func TestControllerSettingsAreAnnouncedBeforeFinalization(t *testing.T) {
+	t.Parallel()
 	const name = "unclean.leader.election.enable"
 	ports, dir := porttest.Take(t, 2), directoryAtLevel(t, 2)
 	node := func(i int, settings string) *Server {

@@ -372,6 +372,7 @@ func TestSeveralDisksNeedAFinalizedCluster(t *testing.T) {
 }
 
 func TestClusterSurvivesADiskAndRefillsItsReplacement(t *testing.T) {
+	t.Parallel()
 	root := t.TempDir()
 	second := filepath.Join(root, "b")
 	servers, configs := startThreeWith(t, func(i int, config *Config) {

@@ -13,6 +13,7 @@ import (
 )
 
 func TestCheckpointsHaveEpochsFromLevel3(t *testing.T) {
+	t.Parallel()
 	for level, want := range map[meta.FeatureLevel]bool{2: false, 3: true} {
 		dir := directoryAtLevel(t, level)
 		config := testConfig(t, dir)

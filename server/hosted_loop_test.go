@@ -12,6 +12,7 @@ import (
 // Steady light load moves the event loop to the shard's thread. A fetch that compares epochs waits for the shard,
 // so it must leave the loop first, also when the epoch comes from its fetch session.
 func TestEpochComparisonDoesNotBlockAHostedLoop(t *testing.T) {
+	t.Parallel()
 	config := testConfig(t, t.TempDir())
 	config.Shards = 1
 	first := start(t, config)

@@ -36,6 +36,7 @@ func TestADirectoryBelongsToOneBroker(t *testing.T) {
 
 // Scenario 30: what looks absent is never taken for empty.
 func TestMissingMetadataIsALossAndNoNewCluster(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	stop(t, start(t, testConfig(t, dir)))
 	properties, database := filepath.Join(dir, nodedir.Properties), filepath.Join(dir, "metadata.db")
@@ -75,6 +76,7 @@ func TestMissingMetadataIsALossAndNoNewCluster(t *testing.T) {
 
 // A new directory may be abandoned between any two of the steps that format it.
 func TestFormattingGoesOnWhereItWasInterrupted(t *testing.T) {
+	t.Parallel()
 	ready := t.TempDir()
 	stop(t, start(t, testConfig(t, ready)))
 	text, err := os.ReadFile(filepath.Join(ready, nodedir.Properties))
@@ -133,6 +135,7 @@ func TestPropertiesAreReadStrictly(t *testing.T) {
 // Metadata that were damaged are put back from an older copy, which does not know of the producer ids that were given out since. Their
 // producers are still remembered: a new one under such an id would have its records taken for repeated ones, and lost.
 func TestProducerIDsAreNewAlsoWithOlderMetadata(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := start(t, testConfig(t, dir))
 	if _, err := kadm.NewClient(client(t, s)).CreateTopic(t.Context(), 1, 1, nil, "orders"); err != nil {

@@ -92,6 +92,7 @@ func TestDiskFreeBytesAsASetting(t *testing.T) {
 // acknowledged stays, and the log of each start says what holds. The first start
 // with a size says how long making it took.
 func TestTheJournalChangesFromStartToStart(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	ring := filepath.Join(dir, nodedir.Logs, "shard-0.journal")
 	stored := 0

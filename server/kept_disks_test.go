@@ -19,6 +19,7 @@ func TestNewestLabelNamesTheCluster(t *testing.T) {
 }
 
 func TestInterruptedFormattingKeepsTheBootstrapUser(t *testing.T) {
+	t.Parallel()
 	root := t.TempDir()
 	dir := filepath.Join(root, "a")
 	config := disksConfig(t, "log.dirs="+dir+","+filepath.Join(root, "b"))

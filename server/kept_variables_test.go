@@ -12,6 +12,7 @@ import (
 )
 
 func TestReplacedMetadataDiskKeepsTheChoiceAboutVariables(t *testing.T) {
+	t.Parallel()
 	root := t.TempDir()
 	a, b := filepath.Join(root, "a"), filepath.Join(root, "b")
 	dirs := "log.dirs=" + a + "," + b

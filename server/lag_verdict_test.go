@@ -26,6 +26,7 @@ func getJSON[T any](t *testing.T, s *Server, path string) (value T) {
 // A member works through partition 0 and has not reached partition 1, which grows. Another group is idle: its topic has
 // old records, which auto.offset.reset=latest skips.
 func TestGroupWithoutCommitsInAGrowingPartitionIsReportedEverywhere(t *testing.T) {
+	t.Parallel()
 	d, ctx := newLagDrill(t, 24*time.Hour), t.Context()
 	if _, err := d.admin.CreateTopics(ctx, 2, 1, nil, "payments", "archive"); err != nil {
 		t.Fatal(err)
@@ -112,6 +113,7 @@ func TestGroupWithoutCommitsInAGrowingPartitionIsReportedEverywhere(t *testing.T
 }
 
 func TestGroupThatIsNotSampledIsNotCalledConsuming(t *testing.T) {
+	t.Parallel()
 	config := testConfig(t, t.TempDir())
 	config.LagInterval, config.Broker = time.Hour, map[string]string{"group.initial.rebalance.delay.ms": "0"}
 	s := start(t, config)

@@ -66,6 +66,7 @@ func TestOnlyAUsableDiskRaisesAStandaloneLevel(t *testing.T) {
 }
 
 func TestClusterStaysAtLevel2UntilFinalized(t *testing.T) {
+	t.Parallel()
 	ports, dirs := porttest.Take(t, 2), []string{directoryAtLevel(t, 2), t.TempDir()}
 	node := func(i int, disks string) Config {
 		return disksConfig(t, fmt.Sprintf("node.id=%d log.dirs=%s%s peer-addr=127.0.0.1:%d peers=1@127.0.0.1:%d", i+1, dirs[i], disks, ports[i], ports[0]))

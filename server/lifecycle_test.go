@@ -139,6 +139,7 @@ func TestRunEndsWithThePartThatItCannotLiveWithout(t *testing.T) {
 // Somebody removes the data directory, or mounts another file system over it, and the broker would go on acknowledging what no
 // later one finds. It ends.
 func TestABrokerEndsWhoseDirectoryIsGone(t *testing.T) {
+	t.Parallel()
 	for name, take := range map[string]func(dir string) error{
 		"removed":  os.RemoveAll,
 		"replaced": func(dir string) error { return errors.Join(os.Rename(dir, dir+".old"), os.Mkdir(dir, 0o700)) },
@@ -187,6 +188,7 @@ func TestAStopIsCleanWhoeverIsConnectedToTheAdminPort(t *testing.T) {
 
 // What was acknowledged before or during a shutdown is there after it.
 func TestAShutdownUnderLoadLosesNothingAcknowledged(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := start(t, testConfig(t, dir))
 	if _, err := kadm.NewClient(client(t, s)).CreateTopic(t.Context(), 1, 1, nil, "orders"); err != nil {
@@ -234,6 +236,7 @@ func TestAShutdownUnderLoadLosesNothingAcknowledged(t *testing.T) {
 
 // Missing metadata is never a reason to delete a log.
 func TestALogThatNobodyKnowsIsKeptAndReported(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := start(t, testConfig(t, dir))
 	if _, err := kadm.NewClient(client(t, s)).CreateTopic(t.Context(), 1, 1, nil, "orders"); err != nil {
@@ -260,6 +263,7 @@ func TestALogThatNobodyKnowsIsKeptAndReported(t *testing.T) {
 // A log whose manifest is damaged is offline: the broker serves the others, and says that
 // it is not well. (Scenario 10 of reliability: a damaged file is refused, never guessed.)
 func TestALogThatCannotBeOpenedIsSeenFromOutside(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := start(t, testConfig(t, dir))
 	admin := kadm.NewClient(client(t, s))
@@ -404,6 +408,7 @@ func TestSettingsReachTheirParts(t *testing.T) {
 
 // A default that was set while the broker ran relaxes topics as their own configuration does: after a kill nobody is told that nothing was lost.
 func TestAStartKnowsWhatARelaxedDefaultMayHaveCost(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := start(t, testConfig(t, dir))
 	admin := kadm.NewClient(client(t, s))

@@ -44,6 +44,7 @@ func TestGenerousMessageLimitWarns(t *testing.T) {
 
 // The broker starts with every size limit at its maximum, and the limit in the warning is the one that applies.
 func TestEffectiveMessageLimit(t *testing.T) {
+	t.Parallel()
 	overrides := []string{"data-dir=" + t.TempDir(), "listeners=127.0.0.1:0", "admin-addr=off", "memory=64MiB"}
 	for _, name := range strings.Fields("message.max.bytes socket.request.max.bytes fetch.max.bytes log.segment.bytes replica.fetch.max.bytes offset.metadata.max.bytes telemetry.max.bytes") {
 		overrides = append(overrides, name+"=2147483647")

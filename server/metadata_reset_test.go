@@ -25,6 +25,7 @@ func stoppedBroker(t *testing.T) (dir string, owner Owner) {
 }
 
 func TestInterruptedResetStartsNothing(t *testing.T) {
+	t.Parallel()
 	dir, before := stoppedBroker(t)
 	mustSucceed(t, errors.Join(os.WriteFile(raftctl.Path(dir), []byte("torn"), 0o600), MarkForRejoin(dir)))
 	id, err := readIdentity(dir)
@@ -78,6 +79,7 @@ func TestClusterWithoutGenerationsGetsAnotherID(t *testing.T) {
 }
 
 func TestIdentityIsRebuiltFromTheMetadata(t *testing.T) {
+	t.Parallel()
 	dir, before := stoppedBroker(t)
 	path := filepath.Join(dir, nodedir.Properties)
 	for _, fault := range []func() error{func() error { return os.Remove(path) }, func() error { return os.WriteFile(path, []byte("torn"), 0o600) }} {
@@ -118,6 +120,7 @@ func TestIdentityIsRebuiltFromTheMetadata(t *testing.T) {
 }
 
 func TestMismatchOfIdentityAndMetadataNamesAWayOut(t *testing.T) {
+	t.Parallel()
 	dir, _ := stoppedBroker(t)
 	id, err := readIdentity(dir)
 	id.clusterID = "another"
@@ -129,6 +132,7 @@ func TestMismatchOfIdentityAndMetadataNamesAWayOut(t *testing.T) {
 }
 
 func TestLogsOutliveIdentityAndMetadata(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	s := start(t, testConfig(t, dir))
 	mustSucceed(t, client(t, s, kgo.AllowAutoTopicCreation()).ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())

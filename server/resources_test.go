@@ -90,6 +90,7 @@ func ask[Shape any](t *testing.T, s *Server, path string) (answer Shape) {
 }
 
 func TestResourcesTellWhatIsThere(t *testing.T) {
+	t.Parallel()
 	s := usedBroker(t)
 	if _, err := kadm.NewClient(client(t, s)).CreateTopic(t.Context(), 3, 1, nil, "returns"); err != nil {
 		t.Fatal(err)

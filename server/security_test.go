@@ -135,6 +135,7 @@ func TestAdminAPIIsClosedUntilTheACLsAreLoaded(t *testing.T) {
 }
 
 func TestSecurityAcrossRestarts(t *testing.T) {
+	t.Parallel()
 	dir, logs := t.TempDir(), t.TempDir()
 	log, err := os.Create(filepath.Join(logs, "broker"))
 	if err != nil {

@@ -56,6 +56,8 @@ func stop(t *testing.T, s *Server) {
 
 func client(t *testing.T, s *Server, options ...kgo.Opt) *kgo.Client {
 	t.Helper()
+	// On a busy machine, creating a topic can outlast the default retries.
+	options = append([]kgo.Opt{kgo.UnknownTopicRetries(1000)}, options...)
 	// By default the client waits five seconds before it asks for a new topic again.
 	c, err := kgo.NewClient(append(options, kgo.SeedBrokers(s.Addr().String()), kgo.MetadataMinAge(100*time.Millisecond))...)
 	if err != nil {

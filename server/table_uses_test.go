@@ -44,6 +44,7 @@ func (d *lagDrill) awaitSeries(series ...string) {
 }
 
 func TestOperatorIsWarnedBeforeATransactionalIDIsRejected(t *testing.T) {
+	t.Parallel()
 	d, warnedAt := newLimitDrill(t), 0
 	for i := range 30 {
 		request := kmsg.NewPtrInitProducerIDRequest()
@@ -65,6 +66,7 @@ func TestOperatorIsWarnedBeforeATransactionalIDIsRejected(t *testing.T) {
 }
 
 func TestGroupsInUseComeBeforeAbandonedOnes(t *testing.T) {
+	t.Parallel()
 	d := newLimitDrill(t)
 	d.produce(10)
 	for i := range 20 {

@@ -88,6 +88,7 @@ func TestReplicaTotalsOnlyGrow(t *testing.T) {
 
 // "Of late" is the last one to two minutes, whatever was before.
 func TestTheBusiestPartitionOfLate(t *testing.T) {
+	t.Parallel()
 	s := start(t, testConfig(t, t.TempDir()))
 	if _, err := kadm.NewClient(client(t, s)).CreateTopic(t.Context(), 4, 1, nil, "orders"); err != nil {
 		t.Fatal(err)

@@ -11,6 +11,7 @@ import (
 )
 
 func TestAdoptionOfALogThatCannotBeOpenedSucceedsWithAWarning(t *testing.T) {
+	t.Parallel()
 	dir, id := t.TempDir(), meta.LogID{7}.String()
 	s := start(t, testConfig(t, dir))
 	mustSucceed(t, os.WriteFile(filepath.Join(LogsDirectory(dir), id), nil, 0o600))
