@@ -46,23 +46,24 @@ var knownShortfalls = map[string]float64{
 }
 
 func TestThroughputIsNearTheDevicesBound(t *testing.T) {
-	for i, device := range gridDevices {
-		for k, c := range []struct {
-			name string
-			load writeLoad
+	for _, device := range gridDevices {
+		for _, c := range []struct {
+			name        string
+			quickDevice string // the only one in the quick tier, because a case copies about a gigabyte
+			load        writeLoad
 		}{
-			{"one producer", writeLoad{logs: 1, batchBytes: 16_000, inFlight: 5}},
-			{"one log", writeLoad{logs: 1, batchBytes: 16_000, inFlight: 80}},
-			{"few logs", writeLoad{logs: 12, batchBytes: 16_000, inFlight: 80}},
-			{"many logs", writeLoad{logs: 120, batchBytes: 16_000, inFlight: 80}},
-			{"bulk", writeLoad{logs: 4, batchBytes: 64_000, inFlight: 80}},
-			{"four shards", writeLoad{logs: 24, batchBytes: 16_000, inFlight: 400, shards: 4}},
-			{"one hot shard", writeLoad{logs: 4, batchBytes: 256_000, inFlight: 40, shards: 8, hot: true}},
-			{"slow CPU", writeLoad{logs: 4, batchBytes: 1_000_000, inFlight: 40, cpuMegabytes: 200}},
-			{"deep queue", writeLoad{logs: 120, batchBytes: 16_000, inFlight: 2400}},
-			{"relaxed", writeLoad{logs: 120, batchBytes: 16_000, inFlight: 2400, config: relaxedConfig}},
+			{"one producer", "cached SSD", writeLoad{logs: 1, batchBytes: 16_000, inFlight: 5}},
+			{"one log", "jittery volume", writeLoad{logs: 1, batchBytes: 16_000, inFlight: 80}},
+			{"few logs", "few operations", writeLoad{logs: 12, batchBytes: 16_000, inFlight: 80}},
+			{"many logs", "few bytes", writeLoad{logs: 120, batchBytes: 16_000, inFlight: 80}},
+			{"bulk", "small volume", writeLoad{logs: 4, batchBytes: 64_000, inFlight: 80}},
+			{"four shards", "cgroup limit", writeLoad{logs: 24, batchBytes: 16_000, inFlight: 400, shards: 4}},
+			{"one hot shard", "cached SSD", writeLoad{logs: 4, batchBytes: 256_000, inFlight: 40, shards: 8, hot: true}},
+			{"slow CPU", "jittery volume", writeLoad{logs: 4, batchBytes: 1_000_000, inFlight: 40, cpuMegabytes: 200}},
+			{"deep queue", "few operations", writeLoad{logs: 120, batchBytes: 16_000, inFlight: 2400}},
+			{"relaxed", "deep cache", writeLoad{logs: 120, batchBytes: 16_000, inFlight: 2400, config: relaxedConfig}},
 		} {
-			if !device.quick && !testenv.Soak() || skipsCombination(i, k) {
+			if device.name != c.quickDevice && !testenv.Soak() {
 				continue
 			}
 			t.Run(device.name+"/"+c.name, func(t *testing.T) {
