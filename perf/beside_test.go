@@ -3,6 +3,7 @@ package perf_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"ringlog/internal/testkit/testenv"
 	"ringlog/perf"
 )
 
@@ -28,10 +30,19 @@ func TestAProducerIsMeasuredBesideOthers(t *testing.T) {
 	o.Idle, o.Tails, o.Scans, o.Stuck, o.HistoryBytes, o.Rounds = 20, 2, 1, 3, 20_000, 2
 	var steps []string
 	o.OnStep = func(what string, _ time.Duration) { steps = append(steps, what) }
-	report, err := perf.Beside(context.Background(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	var report perf.BesideReport
+	testenv.WithGrowingTimeout(t, o.Producer.Duration, func(phase time.Duration) (err error) {
+		o.Producer.Duration = phase
+		if report, err = perf.Beside(context.Background(), o); err != nil {
+			t.Fatal(err)
+		}
+		for _, round := range report.Rounds {
+			if min(round.Alone.TailMBPerSecond, round.Beside.TailMBPerSecond, round.Beside.ScanMBPerSecond) == 0 {
+				return fmt.Errorf("a consumer has read nothing within a phase: %+v", round)
+			}
+		}
+		return nil
+	})
 	if len(report.Rounds) != 2 {
 		t.Fatalf("%d rounds", len(report.Rounds))
 	}

@@ -12,6 +12,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"ringlog/internal/testkit/testenv"
 	"ringlog/perf"
 )
 
@@ -285,10 +286,13 @@ func TestConsumeStartsOver(t *testing.T) {
 func TestConsumeTimesOut(t *testing.T) {
 	b := startFakeBroker(t)
 	b.addTopic(silentTopic, "1", 1)
-	options := perf.ConsumeOptions{Brokers: []string{b.address()}, Topic: silentTopic, Count: 1, Timeout: time.Millisecond}
-	if _, err := perf.Consume(t.Context(), options); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("got %v, want a timeout", err)
-	}
+	testenv.WithGrowingTimeout(t, 20*time.Millisecond, func(timeout time.Duration) error { // it also bounds the setup
+		options := perf.ConsumeOptions{Brokers: []string{b.address()}, Topic: silentTopic, Count: 1, Timeout: timeout}
+		if _, err := perf.Consume(t.Context(), options); !errors.Is(err, os.ErrDeadlineExceeded) {
+			return fmt.Errorf("got %v, want a timeout of the fetch", err)
+		}
+		return nil
+	})
 }
 
 func bareOptions(t *testing.T) perf.BareOptions {

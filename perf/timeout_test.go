@@ -2,10 +2,13 @@ package perf_test
 
 import (
 	"errors"
+	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"ringlog/internal/bench/watchdog"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/perf"
 )
 
@@ -17,12 +20,23 @@ func TestProduceTimesOut(t *testing.T) {
 		"blocked write": {Acks: 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := startFakeBroker(t)
-			b.onProduce = func(int) { <-t.Context().Done() }
-			load.Connections, load.Duration, load.Timeout = 1, time.Hour, 20*time.Millisecond
-			if _, err := perf.Produce(t.Context(), perf.ProduceOptions{Load: load, Brokers: []string{b.address()}, MetricsURL: "off"}); !errors.Is(err, watchdog.ErrTimeout) {
-				t.Errorf("got %v, want a timeout", err)
-			}
+			testenv.WithGrowingTimeout(t, 20*time.Millisecond, func(timeout time.Duration) error {
+				var received atomic.Bool
+				b := startFakeBroker(t)
+				b.onProduce = func(int) {
+					received.Store(true)
+					<-t.Context().Done()
+				}
+				load.Connections, load.Duration, load.Timeout = 1, time.Hour, timeout
+				_, err := perf.Produce(t.Context(), perf.ProduceOptions{Load: load, Brokers: []string{b.address()}, MetricsURL: "off"})
+				if !received.Load() {
+					return fmt.Errorf("the run ended before its first request arrived: %v", err)
+				}
+				if !errors.Is(err, watchdog.ErrTimeout) {
+					t.Errorf("got %v, want a timeout", err)
+				}
+				return nil
+			})
 		})
 	}
 }
