@@ -23,9 +23,13 @@ import (
 	"ringlog/internal/testkit/testenv"
 )
 
-func TestMain(m *testing.M) { ringlogtest.Main(m) }
+func TestMain(m *testing.M) {
+	os.Setenv("GOTMPDIR", testenv.TempRoot())
+	ringlogtest.QuickMain(m)
+}
 
-var quickSettings = []string{"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0", "log.cleaner.backoff.ms=" + testenv.Volume("250", "50")}
+var quickSettings = []string{"offsets.topic.num.partitions=1", "transaction.state.log.num.partitions=1", "group.initial.rebalance.delay.ms=0", "log.cleaner.backoff.ms=" + testenv.Volume("250", "50"),
+	"group.streams.session.timeout.ms=600000", "group.streams.max.session.timeout.ms=600000"} // the tests' streams members send no heartbeats
 
 // smallBroker are the flags of a broker that starts and idles cheaply. The test that kills brokers keeps several shards.
 var smallBroker = testenv.Volume([]string{"--set", "shards=1"}, nil)

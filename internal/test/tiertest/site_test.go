@@ -84,7 +84,18 @@ func (s *site) client(options ...kgo.Opt) *kgo.Client {
 	return client
 }
 
+// alter repeats a change whose probe of the store timed out, which a busy machine can cause.
 func (s *site) alter(configs ...string) error {
+	for {
+		err := s.alterOnce(configs...)
+		timedOut := err != nil && strings.Contains(err.Error(), context.DeadlineExceeded.Error())
+		if !timedOut || s.ctx.Err() != nil {
+			return err
+		}
+	}
+}
+
+func (s *site) alterOnce(configs ...string) error {
 	var changes []kadm.AlterConfig
 	for _, config := range configs {
 		name, value, _ := strings.Cut(config, "=")

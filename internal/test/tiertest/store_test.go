@@ -29,6 +29,7 @@ import (
 
 	"ringlog/internal/drill/devcluster"
 	"ringlog/internal/testkit/ringlogtest"
+	"ringlog/internal/testkit/testenv"
 	"ringlog/internal/tier/objstore"
 )
 
@@ -43,7 +44,8 @@ func TestMain(m *testing.M) {
 	for name, value := range map[string]string{"AWS_ACCESS_KEY_ID": accessKey, "AWS_SECRET_ACCESS_KEY": secretKey, "AWS_SESSION_TOKEN": "", "AWS_EC2_METADATA_DISABLED": "true"} {
 		os.Setenv(name, value)
 	}
-	ringlogtest.Main(m)
+	os.Setenv("GOTMPDIR", testenv.TempRoot())
+	ringlogtest.QuickMain(m)
 }
 
 func check(t testing.TB, err error) {
