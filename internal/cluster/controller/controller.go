@@ -15,6 +15,8 @@ const (
 	witnessesMin = 2
 	// electionTime is about how long the previous controller has been silent when a new one is elected.
 	electionTime = 1500 * time.Millisecond
+	// addressCacheTime is how long clients may dial the previous address of a restarted broker.
+	addressCacheTime = time.Minute
 )
 
 // Config holds the controller's timeouts.
@@ -91,6 +93,8 @@ type session struct {
 	last     Heartbeat
 	heard    time.Duration
 	inquired time.Duration
+	// Before settled, no preferred election chooses this broker, because clients may not reach it yet.
+	settled time.Duration
 }
 
 // New returns the controller that succeeds the one on node previous, or -1. Sessions start afresh.
@@ -105,8 +109,12 @@ func New(now time.Duration, config Config, image *meta.Image, previous int32) *C
 }
 
 func (c *Controller) session(now time.Duration, b *meta.Broker) *session {
-	if s := c.sessions[b.ID]; s == nil || s.epoch != b.Epoch {
+	switch s := c.sessions[b.ID]; {
+	case s == nil:
 		c.sessions[b.ID] = &session{epoch: b.Epoch, renewed: now}
+	case s.epoch != b.Epoch:
+		settled := now + min(addressCacheTime, c.config.RebalanceInterval)
+		c.sessions[b.ID] = &session{epoch: b.Epoch, renewed: now, settled: settled}
 	}
 	return c.sessions[b.ID]
 }
@@ -218,13 +226,13 @@ func (c *Controller) fault(now time.Duration, image *meta.Image, b *meta.Broker,
 const electionsMax = 10_000
 
 func (c *Controller) electPreferred(now time.Duration, image *meta.Image) (Decision, bool) {
-	onProbation := make(map[int32]bool)
+	mustWait := make(map[int32]bool)
 	for _, b := range image.Brokers() {
-		onProbation[b.ID] = c.config.Witness.onProbation(now, b)
+		mustWait[b.ID] = c.config.Witness.onProbation(now, b) || now < c.session(now, b).settled
 	}
 	var command meta.ElectLeaders
 	for topic, p := range image.Partitions() {
-		if preferred := p.Replicas[0]; p.Leader != preferred && !onProbation[preferred] && slices.Contains(p.ISR, preferred) && !image.ReachesFewer(p, preferred) && len(command.Elections) < electionsMax {
+		if preferred := p.Replicas[0]; p.Leader != preferred && !mustWait[preferred] && slices.Contains(p.ISR, preferred) && !image.ReachesFewer(p, preferred) && len(command.Elections) < electionsMax {
 			command.Elections = append(command.Elections, meta.Election{Topic: topic.ID, Partition: p.ID, Leader: preferred})
 		}
 	}

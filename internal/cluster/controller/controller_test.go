@@ -103,6 +103,28 @@ func TestPreferredLeaderReturns(t *testing.T) {
 	}
 }
 
+func TestRestartedBrokerLeadsOnceClientsCanReachIt(t *testing.T) {
+	for _, c := range []struct {
+		interval, restart, leads int // seconds
+	}{{300, 230, 300}, {300, 250, 600}, {10, 15, 30}} {
+		s, id := newScene(t, 3), meta.TopicID{1}
+		s.Controller = New(0, Config{SessionTimeout: 9 * time.Second, RebalanceInterval: time.Duration(c.interval) * time.Second}, s.image, -1)
+		s.run(c.restart-1, healthy)
+		previous, _ := s.image.Broker(0)
+		s.apply(meta.StartBroker{ID: 0, PreviousEpoch: previous.Epoch})
+		s.run(2, healthy)
+		s.apply(meta.CreateTopics{Topics: []meta.NewTopic{{Name: "t", ID: id, LogIDs: []meta.LogID{{1}}, ReplicationFactor: 3}}})
+		s.apply(meta.ElectLeaders{Elections: []meta.Election{{Topic: id, Leader: 2}}})
+		for second := c.restart + 3; second <= c.leads; second++ {
+			s.run(1, healthy)
+			topic, _ := s.image.Topic("t")
+			if leader := topic.Partitions[0].Leader; (leader == 0) != (second == c.leads) {
+				t.Fatalf("%+v: the leader after %d s is %d", c, second, leader)
+			}
+		}
+	}
+}
+
 func TestQuorumSize(t *testing.T) {
 	for nodes, want := range map[int32]int{1: 1, 2: 1, 3: 3, 6: 3} {
 		if voters, _ := newScene(t, nodes).image.Voters(); len(voters) != want {
