@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -82,7 +83,7 @@ type lagDrill struct {
 	server *Server
 	config Config
 	lines  *logLines
-	clock  atomic.Int64 // Unix milliseconds
+	clock  atomic.Int64 // Unix milliseconds, or 0 for the real time
 	client *kgo.Client
 	admin  *kadm.Client
 }
@@ -92,9 +93,10 @@ func newLagDrill(t *testing.T, retention time.Duration) *lagDrill {
 	d.config.Logger = slog.New(slog.NewTextHandler(io.MultiWriter(d.lines, t.Output()), nil))
 	d.config.LagInterval = 20 * time.Millisecond
 	d.config.Broker = map[string]string{"log.retention.check.interval.ms": "50", "group.initial.rebalance.delay.ms": "0", "offsets.topic.num.partitions": testenv.Volume("2", "50")}
-	d.config.nowMillis = d.clock.Load
-	d.clock.Store(time.Now().UnixMilli())
+	d.config.nowMillis = func() int64 { return cmp.Or(d.clock.Load(), time.Now().UnixMilli()) }
 	d.start(t)
+	d.awaitCoordinators()
+	d.clock.Store(time.Now().UnixMilli())
 	if _, err := d.admin.CreateTopic(t.Context(), 1, 1, map[string]*string{"retention.ms": kadm.StringPtr(fmt.Sprint(retention.Milliseconds()))}, "orders"); err != nil {
 		t.Fatal(err)
 	}
@@ -105,6 +107,23 @@ func (d *lagDrill) start(t *testing.T) {
 	d.server = start(t, d.config)
 	d.client = client(t, d.server, kgo.DefaultProduceTopic("orders"))
 	d.admin = kadm.NewClient(d.client)
+}
+
+// awaitCoordinators must run before the clock stops. A coordinator whose log opens late is loaded again only after a pause.
+func (d *lagDrill) awaitCoordinators() {
+	d.Helper()
+	for deadline := time.After(patience); ; {
+		found := d.admin.FindGroupCoordinators(d.Context(), "billing").Error()
+		_, listed := d.admin.ListGroups(d.Context())
+		if found == nil && listed == nil {
+			return
+		}
+		select {
+		case <-time.After(5 * time.Millisecond):
+		case <-deadline:
+			d.Fatalf("the coordinators did not load: %v, %v", found, listed)
+		}
+	}
 }
 
 func (d *lagDrill) pass(seconds int64) { d.clock.Add(1000 * seconds) }

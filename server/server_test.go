@@ -18,11 +18,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"go.uber.org/goleak"
 
+	"ringlog/internal/testkit/testenv"
 	"ringlog/meta"
 	"ringlog/server/internal/nodedir"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) {
+	testenv.OverlapWaits()
+	goleak.VerifyTestMain(m)
+}
 
 // patience bounds every wait: it is reached only by what hangs, and not when the machine stands still for a minute.
 const patience = 3 * time.Minute
