@@ -12,11 +12,14 @@ override GOFLAGS := $(or $(GOFLAGS),$(shell $(GO) env GOFLAGS)) -tags=$(GO_TAGS)
 export GOFLAGS
 
 # `make check`, its steps and the other everyday targets share one set of compiled packages. They have no debug
-# information, and the compiler, linker and vet collect garbage only near the limit. The tests keep Go's defaults.
+# information, and the compiler, linker and vet collect garbage only near the limit.
 NO_DEBUG = -gcflags=all=-dwarf=false '-ldflags=$(GO_LDFLAGS) -w'
 LESS_GC = '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
 CHECK_STEPS = test race-quick planted-engine plain examples-quick vet
 check $(CHECK_STEPS) programs quick lint docs: override GOFLAGS += $(NO_DEBUG) $(LESS_GC)
+# Tests have small heaps, which Go's default would collect all the time. The race detector would sleep at each exit.
+test planted-engine examples-quick: export GOGC ?= 400
+race race-quick: export GORACE = atexit_sleep_ms=0
 PROGRAMS = $(CURDIR)/bin/test/programs
 
 # Packages tested at once, and the time limit for each. Most tests wait for disks and timers.
@@ -135,8 +138,6 @@ race-quick: $(RACE_FILES) # the server, frontends and client are left to `race`
 	$(GOTEST) -race $(RACE_WHOLE)
 	$(GOTEST) -race -run '^Test($(subst $(space),|,$(strip $(RACE_TESTS))))' $(RACE_PART)
 
-# By default the detector sleeps for a second when a process exits, and the tests run thousands of commands.
-race: export GORACE = atexit_sleep_ms=0
 race: ## everything in which goroutines meet
 	$(GO) test -race -timeout=$(TEST_TIMEOUT) $(call packages,$(ONE_GOROUTINE) internal/test/killtest)
 	$(GO) test -race -timeout=$(TEST_TIMEOUT) ./internal/test/killtest -skip='^($(NO_RACE_STORIES))$$'

@@ -36,10 +36,9 @@ func Main(m *testing.M) {
 	os.Exit(code)
 }
 
-// QuickMain is Main for tests that launch many processes and mostly wait for them, and that do not measure their memory.
+// QuickMain is Main for tests that launch many processes and mostly wait for them.
 func QuickMain(m *testing.M) {
 	testenv.OverlapWaits()
-	testenv.CollectLessInChildren()
 	Main(m)
 }
 

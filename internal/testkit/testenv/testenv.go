@@ -64,15 +64,6 @@ func OverlapWaits() {
 	}
 }
 
-// CollectLessInChildren raises GOGC for the processes that the tests launch, unless it is set. A command or a short-lived
-// broker otherwise spends a tenth to a quarter of its CPU time on collecting a heap of a few megabytes. Soak runs and
-// benchmarks keep the default.
-func CollectLessInChildren() {
-	if quickTests() && os.Getenv("GOGC") == "" {
-		_ = os.Setenv("GOGC", "400") // only a saving
-	}
-}
-
 // TempRoot returns a value of GOTMPDIR, where t.TempDir makes its directories, for tests that spend much of their CPU
 // time on creating and syncing files. It is in memory for quick tests if there is room.
 func TempRoot() string {
