@@ -68,7 +68,10 @@ const (
 
 // work uses logs until the power is cut.
 func (u *user) work() error {
-	for !u.cutting.Load() {
+	for acts := 0; !u.cutting.Load(); acts++ {
+		if acts == u.aim.acts {
+			u.reachAim()
+		}
 		if err := u.act(); err != nil && !errors.Is(err, errOver) {
 			return err
 		}

@@ -34,7 +34,7 @@ type run struct {
 	fs      *loopfs.Disk
 	engine  *engine.Engine
 	pools   [2]*buffer.Pool
-	timer   *time.Timer
+	aim     aim
 	once    sync.Once   // the power is cut, or never will be
 	cutting atomic.Bool // answers mean nothing from here on
 	cut     chan struct{}
@@ -43,13 +43,9 @@ type run struct {
 // newRun runs an engine on the story's file system, the power of which is cut by an aim.
 func (s *story) newRun(a aim) (*run, error) {
 	t, fs := s.T, s.fs
-	r := &run{t: t, fs: fs, cut: make(chan struct{})}
+	r := &run{t: t, fs: fs, aim: a, cut: make(chan struct{})}
 	for i, name := range []string{"tail", "cold"} {
 		r.pools[i] = buffer.NewPool(name, poolBytes)
-	}
-	pull := r.pull
-	if a.stalls {
-		pull = func() { go r.stallAndPull() } // the engine must go on meanwhile
 	}
 	root := filepath.Join(fs.Path, "data")
 	if err := os.MkdirAll(root, 0o700); err != nil {
@@ -65,7 +61,7 @@ func (s *story) newRun(a aim) (*run, error) {
 			if !d.Info().Direct && fs.Kind != loopfs.Btrfs {
 				t.Error("the file system takes O_DIRECT and the disk does not use it")
 			}
-			return &wire{Disk: d, aim: a, pull: pull, lie: s.lie}, nil
+			return &wire{Disk: d, aim: a, pull: r.reachAim, lie: s.lie}, nil
 		},
 		Tail: r.pools[0], Cold: r.pools[1],
 		TrimFilesMax:       2,
@@ -74,18 +70,19 @@ func (s *story) newRun(a aim) (*run, error) {
 		CheckpointInterval: 10 * time.Millisecond,
 		RetentionInterval:  20 * time.Millisecond,
 	})
-	if a.within > 0 {
-		r.timer = time.AfterFunc(a.within, pull)
-	}
 	return r, err
 }
 
 // pull cuts the power, once.
 func (r *run) pull() { r.once.Do(r.cutPower) }
 
-// stallAndPull cuts the power during the engine's next writes.
-func (r *run) stallAndPull() {
-	r.once.Do(func() {
+// reachAim cuts the power now, or during the engine's next writes.
+func (r *run) reachAim() {
+	if !r.aim.stalls {
+		r.pull()
+		return
+	}
+	go r.once.Do(func() {
 		r.fs.Stall(3 * time.Millisecond)
 		r.cutPower()
 	})
@@ -106,9 +103,6 @@ func (r *run) disarm() bool {
 // end closes the engine and takes its memory back.
 func (r *run) end() {
 	r.t.Helper()
-	if r.timer != nil {
-		r.timer.Stop()
-	}
 	if r.engine != nil {
 		ctx, done := context.WithTimeout(context.Background(), patience)
 		defer done()

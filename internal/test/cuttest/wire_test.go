@@ -11,16 +11,16 @@ import (
 // aim says when the power is cut.
 type aim struct {
 	name    string
-	matches func(*disk.Operation) bool // nil: by time alone
+	matches func(*disk.Operation) bool // nil: by acts alone
 	nth     int                        // of those that match
 	late    int                        // how often the engine goes on after that
-	within  time.Duration              // at the latest
+	acts    int                        // of one user, at the latest
 	stalls  bool                       // the cut waits for the next writes, and interrupts them
 }
 
 func (a aim) String() string {
 	if a.matches == nil {
-		return fmt.Sprintf("%s after %s", a.name, a.within)
+		return fmt.Sprintf("%s: after %d acts", a.name, a.acts)
 	}
 	return fmt.Sprintf("%s: number %d, %d steps later", a.name, a.nth, a.late)
 }
@@ -30,15 +30,15 @@ func (a aim) String() string {
 var kinds = []disk.Kind{disk.Rename, disk.SyncDirectory, disk.Preallocate, disk.Flush, disk.SyncFilesystem,
 	disk.Open, disk.Write, disk.Unlink, disk.ZeroRange, disk.MakeDirectory}
 
-// lifeMax is when a cut comes that its aim does not bring about.
-const lifeMax = 300 * time.Millisecond
+// actsMax is when a cut comes that its aim does not bring about. A time limit would leave a busy machine nothing to check.
+const actsMax = 40
 
 // drawAim returns the aim of the n-th cut under load: each kind in turn, with
 // cuts at any time between them.
 func drawAim(n int, dice *rand.Rand) aim {
 	n %= len(kinds) + 2
 	if n >= len(kinds) {
-		return aim{name: "time", stalls: true, within: 1 + time.Duration(dice.Int64N(int64(lifeMax)))}
+		return aim{name: "time", stalls: true, acts: 1 + dice.IntN(actsMax)}
 	}
 	a := aimAt(kinds[n])
 	a.nth = 1 + dice.IntN(40)
@@ -51,7 +51,7 @@ func drawAim(n int, dice *rand.Rand) aim {
 }
 
 func aimAt(kind disk.Kind) aim {
-	a := aim{name: kind.String(), within: lifeMax}
+	a := aim{name: kind.String(), acts: actsMax}
 	a.matches = func(op *disk.Operation) bool { return op.Kind == kind }
 	if kind == disk.Open {
 		a.name = "create"
@@ -63,7 +63,7 @@ func aimAt(kind disk.Kind) aim {
 // drawRecoveryAim aims at any operation of a start.
 func drawRecoveryAim(dice *rand.Rand) aim {
 	return aim{
-		name: "any", nth: 1 + dice.IntN(60), within: lifeMax, stalls: dice.IntN(2) == 0,
+		name: "any", nth: 1 + dice.IntN(60), stalls: dice.IntN(2) == 0,
 		matches: func(op *disk.Operation) bool { return op.Kind != disk.Close },
 	}
 }
