@@ -76,7 +76,7 @@ func TestChaos(t *testing.T) {
 func runCluster(t *testing.T, seed uint64, faults int) {
 	l := &lab{network: newNetwork(t, *nodesFlag), binary: ringlogtest.Binary(t), disks: map[int32]*loopfs.Disk{}}
 	for id := range l.network.Enter {
-		// XFS gets no volatile cache, with which it may not mount after a cut.
+		// XFS gets no volatile cache, with which it more often fails to mount after a cut.
 		hardware := []loopfs.Hardware{{Kind: loopfs.XFS}, {Kind: loopfs.Ext4, VolatileCache: true}}[id%2]
 		l.disks[id] = loopfs.NewDisk(t, hardware, 4<<30, seed+uint64(id))
 	}

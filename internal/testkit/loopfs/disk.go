@@ -91,7 +91,7 @@ func (d *Disk) PowerOn() {
 	d.t.Helper()
 	damage, kernelLog, err := d.powerOn()
 	d.tally.add(tally{cuts: 1, lost: damage.Lost, torn: len(damage.Torn), overtaken: damage.Overtaken})
-	if err != nil && d.hasTornDirectory(damage, kernelLog) {
+	if err != nil && hasTornDirectory(damage, kernelLog) {
 		d.tally.unmountable++
 		d.t.Skipf("loopfs: XFS does not mount after a torn write of a directory block, a known case of docs/fault-model.md: %v\n%s", err, kernelLog)
 	}

@@ -49,28 +49,24 @@ func writeDurably(t *testing.T, path string, content []byte) {
 
 func TestOnlyATornDirectoryOfXFSIsAKnownCase(t *testing.T) {
 	const (
-		directory = "XFS (loop1): Metadata CRC error detected at xfs_dir3_block_read_verify+0xd0/0x110, xfs_dir3_block block 0x78 \n"
+		directory = "XFS (loop1): Metadata corruption detected at __xfs_dir3_data_check+0x5c8/0x610, xfs_dir3_data block 0x78 \n"
 		tree      = "XFS (loop1): Metadata CRC error detected at xfs_allocbt_read_verify+0x1a/0xd0, xfs_bnobt block 0x78 \n"
-		failure   = "XFS (loop1): log mount/recovery failed: error -74\n"
+		failure   = "XFS (loop1): log mount/recovery failed: error -117\n"
 	)
-	xfs := Hardware{Kind: XFS, VolatileCache: true}
 	torn := volume.Damage{Torn: []volume.Extent{{Offset: 0x78 * volume.SectorBytes, Bytes: 4096}}}
 	tornBefore := volume.Damage{Torn: []volume.Extent{{Offset: 0x70 * volume.SectorBytes, Bytes: 4096}}}
 	for name, test := range map[string]struct {
-		hardware  Hardware
 		damage    volume.Damage
 		kernelLog string
 		want      bool
 	}{
-		"torn directory":      {xfs, torn, directory + failure, true},
-		"another block torn":  {xfs, tornBefore, directory + failure, false},
-		"another block type":  {xfs, torn, tree + failure, false},
-		"both block types":    {xfs, torn, directory + tree + failure, false},
-		"no block is named":   {xfs, torn, failure, false},
-		"no volatile cache":   {Hardware{Kind: XFS}, torn, directory + failure, false},
-		"another file system": {Hardware{Kind: Ext4, VolatileCache: true}, torn, directory + failure, false},
+		"torn directory":     {torn, directory + failure, true},
+		"another block torn": {tornBefore, directory + failure, false},
+		"another block type": {torn, tree + failure, false},
+		"both block types":   {torn, directory + tree + failure, false},
+		"no block is named":  {torn, failure, false},
 	} {
-		if got := test.hardware.hasTornDirectory(test.damage, test.kernelLog); got != test.want {
+		if got := hasTornDirectory(test.damage, test.kernelLog); got != test.want {
 			t.Errorf("%s: recognized is %t", name, got)
 		}
 	}

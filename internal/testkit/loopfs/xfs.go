@@ -12,9 +12,9 @@ import (
 // xfsBadBlock matches the kernel's report of a metadata block that fails verification, with its type and its sector.
 var xfsBadBlock = regexp.MustCompile(`Metadata (?:CRC error|corruption) detected at .*, (xfs_\w+) block (0x[0-9a-f]+)`)
 
-// hasTornDirectory recognizes the known case of a failed mount: XFS on a volatile cache has rejected only
-// directory blocks, and the cut has torn a write of each.
-func (h Hardware) hasTornDirectory(damage volume.Damage, kernelLog string) bool {
+// hasTornDirectory recognizes the known case of a failed mount: XFS has rejected only directory blocks,
+// and the cut has torn a write of each.
+func hasTornDirectory(damage volume.Damage, kernelLog string) bool {
 	reports := xfsBadBlock.FindAllStringSubmatch(kernelLog, -1)
 	for _, report := range reports {
 		sector, err := strconv.ParseInt(report[2], 0, 64)
@@ -23,5 +23,5 @@ func (h Hardware) hasTornDirectory(damage volume.Damage, kernelLog string) bool 
 			return false
 		}
 	}
-	return h == Hardware{Kind: XFS, VolatileCache: true} && len(reports) > 0
+	return len(reports) > 0
 }
