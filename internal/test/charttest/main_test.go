@@ -23,7 +23,7 @@ const (
 
 func TestMain(m *testing.M) {
 	kubenode.Isolate(tools)
-	_ = flag.Set("test.parallel", "4") // the tests mostly wait; the command line can still override it
+	_ = flag.Set("test.parallel", "6") // the tests mostly wait; the command line can still override it
 	os.Exit(m.Run())
 }
 

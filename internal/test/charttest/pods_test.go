@@ -13,13 +13,14 @@ var binary = flag.String("binary", "", "a static ringlog binary to use instead o
 func TestPods(t *testing.T) {
 	useTools(t)
 	t.Parallel()
-	kubenode.UseNode(t, "from-release")
+	kubenode.UseNode(t, "from-release", "small-node")
 	kubenode.ImportRelease(t, root, *binary, "new")
 	for _, scenario := range []struct {
 		name  string
 		steps func(namespace)
 	}{
 		{"resize", testResize},
+		{"small-node", testSmallNode},
 		{"from-release", testUpgradeFromRelease},
 		{"lost-volume", testLostVolume},
 		{"pending", testPendingPods},

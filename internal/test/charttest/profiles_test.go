@@ -53,6 +53,7 @@ func (d deployment) test(plain namespace) {
 	n.awaitDeleted(old...)
 	w.verify()
 	n.awaitHealthy()
+	n.checkDoctor()
 	d.checkSettings(n)
 	if d.tls || d.sasl {
 		d.checkAccess(n, pods)
