@@ -84,6 +84,7 @@ func startControlPlane() error {
 		"--service-cluster-ip-range=10.89.0.0/16",
 		"--service-node-port-range=31080-32767", // ports up to 31131 are not assigned at random
 		"--feature-gates=PodTopologyLabelsAdmission=true",
+		"--watch-cache=false", // older versions of etcd do not report their progress to it, so a new watch can time out
 		"--tls-cert-file="+keyFile, "--tls-private-key-file="+keyFile, "--client-ca-file="+caFile,
 		"--kubelet-client-certificate="+keyFile, "--kubelet-client-key="+keyFile, "--kubelet-preferred-address-types=InternalIP",
 		"--service-account-issuer=kubenode", "--service-account-key-file="+keyFile, "--service-account-signing-key-file="+keyFile)
