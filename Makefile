@@ -232,7 +232,7 @@ tier: ## tiered storage against SeaweedFS on loopback, which micromamba installs
 	test -f bin/clients/java/classes/ReadCommitted.class || tools/install-clients.sh bin/clients java
 	$(GO) test ./internal/test/tiertest -count=1 -v -timeout=$(TEST_TIMEOUT) $(TIER) -weed="$(CURDIR)/bin/seaweedfs/bin/weed" -java="$(CURDIR)/bin/clients/java"
 
-deploy-test: ## the image, the compose file, the Debian package and the chart under Podman; needs root on Debian
+deploy-test: ## the image, the compose file and the Debian package under Podman, and the chart under a kubelet; needs root on Debian
 	GO=$(GO) tools/install-deploy-tools.sh
 	GO=$(GO) tools/install-chart-tools.sh
 	RINGLOG_DEPLOY=1 $(GO) test -p 1 -count=1 -v -timeout=$(TEST_TIMEOUT) ./internal/test/deploytest ./internal/test/charttest
