@@ -138,6 +138,7 @@ func killWriter(t *testing.T, dir string, truncations int, ends map[string]int64
 func expectPromises(t *testing.T, dir string, ends map[string]int64) {
 	s, err := Open(t.Context(), dir, quiet)
 	must(t, err)
+	defer s.Close() // after a failure, so that the file system can be unmounted
 	if _, err := s.Repair(t.Context(), "repaired"); !errors.Is(err, ErrNotFound) {
 		must(t, err)
 	}
