@@ -14,7 +14,13 @@ import (
 	"ringlog/internal/testkit/testenv"
 )
 
-var cutsFlag = flag.Int("cuts", 10, "power cuts for each test, file system and kind of device")
+var cutsFlag = flag.Int("cuts", 10, "power cuts for each test, file system and kind of device; if it is given, a machine that cannot do them fails")
+
+// cutsWereRequested reports whether the command line has -cuts.
+func cutsWereRequested() (given bool) {
+	flag.Visit(func(f *flag.Flag) { given = given || f.Name == "cuts" })
+	return given
+}
 
 const (
 	diskBytes = 2 << 30
@@ -43,10 +49,10 @@ func (t tally) String() string {
 		t.cuts, t.lost, t.torn, t.overtaken, t.checked, t.unmountable)
 }
 
-// SkipUnlessCutsRun skips a test in the quick tier.
+// SkipUnlessCutsRun skips a test in the quick tier, unless -cuts is given.
 func SkipUnlessCutsRun(t testing.TB) {
 	t.Helper()
-	if !testenv.Soak() {
+	if !testenv.Soak() && !cutsWereRequested() {
 		t.Skip("cuts the power of a file system: run `make cut` or set RINGLOG_SOAK=1")
 	}
 }
@@ -91,7 +97,7 @@ func runCutsOn(t *testing.T, hardware Hardware, seed uint64, test func(*testing.
 			}
 		})
 		if skipped && (disk == nil || disk.tally.unmountable == 0) {
-			t.Skipf("loopfs: %v cannot be tested here, for the reason above", hardware)
+			giveUp(t, hardware)
 		}
 		if disk == nil { // it has failed, or -run excludes it
 			break
@@ -99,6 +105,16 @@ func runCutsOn(t *testing.T, hardware Hardware, seed uint64, test func(*testing.
 		done.add(disk.tally)
 	}
 	return done
+}
+
+// giveUp ends a test that this machine cannot run. It fails if cuts were requested, so that `make cut` never passes
+// without them. The child of ExpectFailureIfFlushesAreIgnored always skips, because its failure would be misread.
+func giveUp(t *testing.T, hardware Hardware) {
+	const format = "loopfs: %v cannot be tested here, for the reason that -v shows for its disk"
+	if cutsWereRequested() && os.Getenv(ignoreFlushesVariable) == "" {
+		t.Fatalf(format, hardware)
+	}
+	t.Skipf(format, hardware)
 }
 
 // ExpectFailureIfFlushesAreIgnored runs a test that uses RunCuts in a process of its own, once for each file system, on
