@@ -124,6 +124,9 @@ func (c endingCase) check(t *testing.T, timeout time.Duration) error {
 				ready()
 			}
 			output, code := s.run(ctx, "perf "+line+" --duration 1h --timeout "+timeout.String(), "", ready)
+			if code == exitOK && c.code != exitOK {
+				t.Errorf("%s succeeded:\n%s", line, output)
+			}
 			_, sentence, _ := strings.Cut(output, "ringlog: the run ")
 			misleads := slices.ContainsFunc([]string{"depth", "map[", "ringlog serve", "not sustained"}, func(text string) bool { return strings.Contains(output, text) })
 			if hasNextStep := strings.Count(sentence, "\n") == 2; code != c.code || !strings.Contains(sentence, c.want) || !hasNextStep || misleads {

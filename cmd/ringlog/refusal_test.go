@@ -29,6 +29,9 @@ func refusedUntilTimeout(t *testing.T, s script, input string, arguments ...stri
 	testenv.WithGrowingTimeout(t, time.Second, func(timeout time.Duration) error {
 		var code exitCode
 		_, complaint, code = s.execute(t, strings.NewReader(input), append(arguments, "--timeout", timeout.String())...)
+		if code == exitOK {
+			t.Fatalf("%s succeeded", arguments)
+		}
 		if code != exitRefused {
 			return fmt.Errorf("exit code %d: %s", code, complaint)
 		}

@@ -226,6 +226,9 @@ func killBrokerUnderProduce(t *testing.T, timeout time.Duration) error {
 	broker.Kill()
 	_, _ = io.WriteString(writer, "second\n")
 	got := <-ended
+	if got.code == exitOK {
+		t.Fatalf("produce succeeded without a broker\n%s%s", got.output, got.complaint)
+	}
 	if got.code != exitUnreachable || !strings.Contains(got.output, "1 record to orders") || !strings.Contains(got.complaint, "look before sending them again") {
 		return fmt.Errorf("exit code %d\n%s%s", got.code, got.output, got.complaint)
 	}
@@ -261,7 +264,11 @@ func killBrokerUnderConsume(t *testing.T, timeout time.Duration) error {
 	}
 
 	broker.Kill()
-	if code := <-bounded.ended; code != exitUnreachable || !strings.Contains(bounded.complaint.String(), "ringlog serve") {
+	code := <-bounded.ended
+	if code == exitOK {
+		t.Fatalf("consume succeeded before its end\n%s", bounded.complaint.String())
+	}
+	if code != exitUnreachable || !strings.Contains(bounded.complaint.String(), "ringlog serve") {
 		return fmt.Errorf("with an end to reach: exit code %d\n%s", code, bounded.complaint.String())
 	}
 	following.awaitComplaint(t, "no broker answers at "+broker.Address)

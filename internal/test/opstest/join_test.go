@@ -23,7 +23,10 @@ func TestMisconfiguredNodeChangesNothing(t *testing.T) {
 	s.fails(serve("--cluster-id", "other"), "cluster id other")
 	testenv.WithGrowingTimeout(t, 300*time.Millisecond, func(timeout time.Duration) error {
 		output, err := s.exec(serve("--peer-advertise", s.spare.Native, "--set", fmt.Sprint("initial.broker.registration.timeout.ms=", timeout.Milliseconds())))
-		if err == nil || !strings.Contains(output, "is unreachable") {
+		if err == nil {
+			t.Fatalf("serve succeeded:\n%s", output)
+		}
+		if !strings.Contains(output, "is unreachable") {
 			return fmt.Errorf("%v:\n%s", err, output)
 		}
 		return nil

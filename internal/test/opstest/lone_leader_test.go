@@ -46,7 +46,10 @@ func TestCommandsPrintWhatALoneLeaderServes(t *testing.T) {
 	consumers.Wait()
 	testenv.WithGrowingTimeout(t, time.Second, func(timeout time.Duration) error {
 		output, err := s.exec(append(s.argv("consume t --until end --protocol native --native-addr "+s.Nodes[0].Native), "--timeout", timeout.String()))
-		if err == nil || !strings.HasPrefix(output, "a\nb\nc\nringlog: ") {
+		if err == nil {
+			t.Fatalf("native consume succeeded:\n%s", output)
+		}
+		if !strings.HasPrefix(output, "a\nb\nc\nringlog: ") {
 			return fmt.Errorf("native consume: %v:\n%s", err, output)
 		}
 		return nil

@@ -107,6 +107,9 @@ func (s site) testRedriveIntoFullQueue(t *testing.T) {
 	s.rejectAll(q)
 	testenv.WithGrowingTimeout(t, time.Second, func(timeout time.Duration) error {
 		_, errorOutput, code := q.try(fmt.Sprint("queue redrive NAME --execute --timeout ", timeout))
+		if code == 0 {
+			t.Fatal("the redrive into a full queue succeeded")
+		}
 		if code != 5 || !strings.Contains(errorOutput, "too many unfinished records") {
 			return fmt.Errorf("exit code %d: %s", code, errorOutput)
 		}
