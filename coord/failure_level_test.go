@@ -32,3 +32,23 @@ func TestOnlyUnexpectedFailuresOfTheLogAreErrors(t *testing.T) {
 		}
 	}
 }
+
+func TestCoordinatorThatStaysUnavailableIsAnError(t *testing.T) {
+	const warnings = 19
+	var log strings.Builder
+	s := newScene(t, coord.Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	s.runtime.Lead(0, 1)
+	s.log.hold()
+	for range warnings + 1 {
+		s.until(0, &read{})
+		pending := s.ask(0, &add{1})
+		<-s.log.appended
+		s.log.release(0, coord.ErrNotCoordinator)
+		if err := s.wait(pending).err; !errors.Is(err, coord.ErrNotCoordinator) || errors.Is(err, coord.ErrUnavailable) {
+			t.Fatalf("the response is %v", err)
+		}
+	}
+	if strings.Count(log.String(), "level=WARN") != warnings || strings.Count(log.String(), "level=ERROR") != 1 {
+		t.Errorf("want %d warnings and then an error:\n%s", warnings, &log)
+	}
+}

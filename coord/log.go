@@ -17,7 +17,7 @@ var (
 )
 
 // Log is the topic whose partitions the machines write. Its errors are ErrNotCoordinator or ErrUnavailable if their
-// cause is routine, such as a change of leader or a replica that restarts. The runtime logs only the others as errors.
+// cause is routine, such as a change of leader or a replica that restarts. The runtime logs those as errors only if they persist.
 type Log interface {
 	// Append appends records, which are at least one, to a partition as one batch under the leader epoch, and calls done once when
 	// they are committed or will not be. It does not block and has read the records when it returns. done may be called by any

@@ -19,6 +19,8 @@ const (
 	batchBytesMax = 256 << 10
 	// reloadMinMillis and reloadMaxMillis bound the pause before a log is tried again, which doubles each time.
 	reloadMinMillis, reloadMaxMillis = 100, 10_000
+	// routineFailuresMax is how many failures in a row a restart can explain. Their pauses add up to over two minutes.
+	routineFailuresMax = 19
 	// loadingPatienceMillis is how long a request waits for the log of its partition to be replayed. Most are by then: whoever asks
 	// right after a start gets an answer and not an error to back off from.
 	loadingPatienceMillis = 1000
@@ -397,12 +399,15 @@ func (p *partition) fail(err error, attributes ...any) {
 	p.failures++
 	pauseMillis := min(int64(reloadMinMillis)<<min(p.failures-1, 16), reloadMaxMillis)
 	answer, waiting := err, len(p.open)+len(p.waiting)
-	if errors.Is(err, ErrNotCoordinator) || errors.Is(err, ErrUnavailable) { // see Log
+	routine := errors.Is(err, ErrNotCoordinator) || errors.Is(err, ErrUnavailable) // see Log
+	if routine && p.failures <= routineFailuresMax {
 		w.log.Warn("coordinator waits for its partition and will be loaded again",
 			"partition", p.id, "epoch", p.epoch, "waiting", waiting, "pause_ms", pauseMillis, "error", err)
 	} else {
 		w.log.Error("coordinator is not available and will be loaded again",
 			append([]any{"partition", p.id, "epoch", p.epoch, "waiting", waiting, "pause_ms", pauseMillis, "error", err}, attributes...)...)
+	}
+	if !routine {
 		answer = fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	p.drop(answer)
