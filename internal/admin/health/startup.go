@@ -124,7 +124,7 @@ func (w waits) problem(hasController bool) (p Problem) {
 	p.Summary += fmt.Sprintf(" (node %d: %s)", ids[0], strings.ReplaceAll(w.reports[0].Reason, "\n", "; "))
 	if w.routine() {
 		p.Fixes = []fix{lossless("", wait("all nodes have started, and DNS has their addresses"))}
-		p.Remedy = "Wait for the other nodes and for DNS to learn new addresses, and check `ringlog cluster status` again in two minutes."
+		p.Remedy = "Wait for the other nodes and for DNS to learn new addresses, and check `ringlog cluster status` again in two minutes, or the log of a node that exits."
 		return p
 	}
 
