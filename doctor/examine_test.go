@@ -177,6 +177,9 @@ var stories = []story{
 	{"a broker that has the data and does not answer", func(f *Facts) {
 		f.Broker = Broker{Asked: "log1.example.org:9092", Refusal: "connection refused", Controller: -1}
 	}, "broker", Error, []string{"process 4711"}},
+	{"a secured broker of which nothing is known", func(f *Facts) {
+		f.Broker = Broker{Skipped: "the listener needs TLS", Controller: -1}
+	}, "broker", Warning, []string{"process 4711", "--command-config"}},
 	{"a broker that was named and does not run", func(f *Facts) {
 		f.Directory.Holder, f.Network.ListenFree = "", Yes
 		f.Broker = Broker{Asked: "log1.example.org:9092", Refusal: "connection refused", Named: true, Controller: -1}

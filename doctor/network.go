@@ -78,6 +78,9 @@ func examineAdvertised(f *Facts, l *list) {
 func examineBroker(f *Facts, l *list) {
 	const check = "broker"
 	switch b := &f.Broker; {
+	case b.Skipped != "" && b.Healthy == Unknown:
+		l.warn(check, "process "+f.Directory.Holder+" uses the data directory, but its health is unknown and its listener needs TLS or SASL",
+			"a broker that hangs would look the same", "pass a client's settings with --command-config or -X")
 	case b.Skipped != "":
 		l.ok(check, "not checked as a client: %s", b.Skipped)
 	case b.Asked == "":

@@ -36,6 +36,22 @@ func (app *application) securityFlags(command *cobra.Command) {
 	}
 }
 
+// optionalSecurityFlags is securityFlags for a command that also works without a login. Invalid settings stop it only if
+// they were given as flags.
+func (app *application) optionalSecurityFlags(command *cobra.Command) {
+	app.securityFlags(command)
+	load := command.PreRunE
+	command.PreRunE = func(command *cobra.Command, arguments []string) error {
+		err := load(command, arguments)
+		if err == nil || command.Flags().Changed("command-config") || command.Flags().Changed("client-option") {
+			return err
+		}
+		app.auth = clientauth.Config{}
+		fmt.Fprintf(app.errorOutput, "warning: ignoring the client settings in the environment: %v\n", err)
+		return nil
+	}
+}
+
 // newKafkaClient is kgo.NewClient with the command's TLS and SASL settings.
 func (app *application) newKafkaClient(options ...kgo.Opt) (*kgo.Client, error) {
 	if app.auth.TLS != nil {

@@ -7,6 +7,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -95,6 +96,26 @@ func (app *application) chooseDataDir(ctx context.Context, command *cobra.Comman
 		return "."
 	}
 	return dir
+}
+
+// chooseDirToMeasure is chooseDataDir for a command that writes, and so warns if the choice falls on a running node.
+func (app *application) chooseDirToMeasure(ctx context.Context, command *cobra.Command) string {
+	dir := app.chooseDataDir(ctx, command)
+	if !command.Flags().Changed("data-dir") && app.findContainerNode(ctx) != nil {
+		fmt.Fprintf(app.errorOutput, "warning: measuring in %s, where this container's node runs: it slows the node, shares its memory limit, and takes up to %s bytes (--file-bytes) of its disk\n",
+			dir, command.Flag("file-bytes").Value)
+	}
+	return dir
+}
+
+// adviseInContainer replaces the advice to start a broker if this container already has a node.
+func (app *application) adviseInContainer(ctx context.Context, err error) error {
+	f, ok := errors.AsType[*failure](err)
+	if !ok || f.hint != unreachableHint || app.findContainerNode(ctx) == nil {
+		return err
+	}
+	const hint = "the node in this container may be starting, or be a dedicated controller: ask another broker, or run ringlog doctor\n"
+	return &failure{f.code, f.cause, hint + otherAddressHint}
 }
 
 func holdsNode(dir string) bool {

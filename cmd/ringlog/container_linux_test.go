@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -62,6 +63,13 @@ func TestCommandsInAContainerFindItsNode(t *testing.T) {
 	requireAll(t, output+complaint, first, second)
 	output, complaint, _ = container.execute(t, nil, "dump", "--data-dir", other)
 	requireAll(t, output+complaint, "there is no data directory at "+other)
+
+	_, complaint, _ = container.execute(t, nil, "perf", "device", "--flush", "invalid") // stops before it writes
+	requireAll(t, complaint, "warning: measuring in "+first)
+	closed := httptest.NewServer(nil)
+	closed.Close()
+	_, complaint, _ = container.execute(t, nil, "topic", "list", "--brokers", closed.Listener.Addr().String(), "--timeout", "1s")
+	requireAll(t, complaint, "the node in this container may be starting")
 
 	// A pod for a stopped node has no arguments, and starts in the first volume.
 	broker.Kill()

@@ -14,6 +14,7 @@ import (
 	"ringlog/doctor"
 	"ringlog/doctor/gather"
 	"ringlog/internal/base/hostport"
+	"ringlog/internal/security/clientauth"
 	"ringlog/server"
 )
 
@@ -61,7 +62,7 @@ durability.`,
 		"comma-separated `addresses` of a running broker (or set RINGLOG_BROKERS); default: the configured listener")
 	command.Flags().DurationVar(&timeout, "timeout", 3*time.Second, "timeout for each request; above 8s, also for each check")
 	command.Flags().BoolVar(&all, "all", false, "also show the checks that passed")
-	app.securityFlags(command)
+	app.optionalSecurityFlags(command)
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
 		app.brokers, app.timeout = brokers, timeout // whose defaults are not those of the other commands
 		if _, err := hostport.ParseList(brokers, hostport.KafkaPort); err != nil {
@@ -172,11 +173,11 @@ func (app *application) examineRunning(ctx context.Context, e *examination, conf
 	facts := &e.facts
 	facts.Broker.Named = named
 	lacksSecurity := e.needs.NeedsTLS && app.auth.TLS == nil || e.needs.NeedsSASL && app.auth.SASL == nil
-	switch {
-	case app.brokers != "":
-	case !e.needs.NeedsTLS && !e.needs.NeedsSASL: // RINGLOG_COMMAND_CONFIG may be meant for another listener
-		app.auth.TLS, app.auth.SASL = nil, nil
-	case lacksSecurity && facts.Directory.Holder != "":
+	isOpen := !e.needs.NeedsTLS && !e.needs.NeedsSASL
+	if app.brokers == "" && (isOpen || lacksSecurity) { // the login is for another listener, so no port gets it
+		app.auth = clientauth.Config{}
+	}
+	if app.brokers == "" && lacksSecurity && facts.Directory.Holder != "" {
 		facts.Broker.Skipped = "the listener needs TLS or SASL; pass --command-config to check the cluster too"
 	}
 	if app.brokers == "" {

@@ -218,8 +218,9 @@ func brokerError(err error, message string) error {
 	return err
 }
 
-const unreachableHint = "to start a broker: ringlog serve\n" +
-	"to use another address: --brokers host:port, or RINGLOG_BROKERS=host:port"
+const unreachableHint = "to start a broker: ringlog serve\n" + otherAddressHint
+
+const otherAddressHint = "to use another address: --brokers host:port, or RINGLOG_BROKERS=host:port"
 
 // sentenceFirst reads like the error that it wraps, but has the name of Kafka's code, which is for looking it up, behind the sentence
 // about it.

@@ -46,7 +46,7 @@ in a separate process and uses temporary files in --data-dir.`,
 		}
 		app.noteLoadZeros(command, &options.Load)
 		app.noteZeros(command, "file-bytes")
-		options.Server.DataDir = app.chooseDataDir(ctx, command)
+		options.Server.DataDir = app.chooseDirToMeasure(ctx, command)
 		options.Server.History = perf.History(history)
 		options.EnsureDefaults()
 		if err := options.Validate(); err != nil {
@@ -92,7 +92,7 @@ each, every write has its own fsync; with none, there is no fsync.`,
 	flags.StringVar(&history, "history", history, "initial `state` of the files: recycled (written once) or prepared (only allocated)")
 	flags.DurationVar(&options.Duration, "duration", options.Duration, "how long to measure")
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
-		options.DataDir = app.chooseDataDir(ctx, command)
+		options.DataDir = app.chooseDirToMeasure(ctx, command)
 		options.History, options.Flush = perf.History(history), perf.FlushMode(flush)
 		if err := options.Validate(); err != nil {
 			return usageErrorf("%w", err)

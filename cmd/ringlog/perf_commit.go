@@ -62,7 +62,7 @@ Latency is from submission to acknowledgement.`,
 	flags.BoolVar(&overlap, "overlap", true, "let a baseline write the next commit during an fsync")
 	command.RunE = app.runs(func(ctx context.Context, _ []string) error {
 		app.noteZeros(command, "partitions", "record-bytes", "depth", "groups", "in-flight-bytes", "duration", "journal-bytes", "file-bytes")
-		options.DataDir = app.chooseDataDir(ctx, command)
+		options.DataDir = app.chooseDirToMeasure(ctx, command)
 		options.Serial, options.WarmUp = !overlap, keepZero(options.WarmUp)
 		options.EnsureDefaults()
 		if err := options.Validate(); err != nil {

@@ -132,7 +132,7 @@ func (app *application) runs(function func(ctx context.Context, arguments []stri
 	return func(command *cobra.Command, arguments []string) error {
 		app.timeoutGiven = command.Flags().Changed("timeout")
 		if err := function(command.Context(), arguments); err != nil {
-			return app.explain(err)
+			return app.adviseInContainer(command.Context(), app.explain(err))
 		}
 		return nil
 	}
