@@ -113,9 +113,10 @@ check: tools programs ## ends with the skipped tests and their reasons, and with
 	  status=$$?; "$(PROGRAMS)/testreport" "$(SKIPS)"; exit $$status
 
 quick: programs ## the linters and QUICK_PACKAGES
+	@touch $(LINTED).new
 	$(GO) vet ./...
 	$(if $(EDITED_PACKAGES),$(STATICCHECK) -tags=$(GO_TAGS) $(EDITED_PACKAGES))
-	@touch $(LINTED)
+	@mv $(LINTED).new $(LINTED)
 	$(CONSOLE_TYPES)
 	$(GOTEST) $(QUICK_PACKAGES)
 
@@ -145,9 +146,10 @@ race: ## everything in which goroutines meet
 
 vet: NO_C_ZSTD = -tags=$(GO_TAGS),pebblegozstd
 vet: programs
+	@touch $(LINTED).new
 	$(REPORT) $(GO) vet ./...
 	$(STATICCHECK) -tags=$(GO_TAGS) ./...
-	@touch $(LINTED)
+	@mv $(LINTED).new $(LINTED)
 	$(REPORT) $(GO) vet $(PLANTED_TAGS) $(PLANTED_PACKAGES)
 	$(STATICCHECK) $(PLANTED_TAGS) $(PLANTED_PACKAGES)
 	$(REPORT) $(GO) -C tools/storebench vet $(NO_C_ZSTD) .
@@ -257,9 +259,11 @@ niclab: build ## throughput on shaped links against `ringlog plan`; needs root; 
 	$(GO) run ./tools/niclab $(NICLAB)
 
 soak: export RAPID_SEED = 0
-soak: tools build cross examples planted race fuzz clients tier deploy-test cut kernels aging explore explore-routine ## days on two cores, hours with SEEDS=20; as root it includes power cuts
+soak: tools build cross examples planted race fuzz clients tier deploy-test cut kernels aging explore explore-routine ## days on two cores, hours with SEEDS=20; needs root
 	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h ./...
 	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h $(PLANTED_RUN) $(PLANTED_PACKAGES)
+	$(GO) test -race -p 1 -count=1 -timeout=3h ./internal/test/cuttest ./engine/store ./internal/test/killtest \
+	  -run '^Test(Cut|PowerCut)' -skip FlushesAreIgnored -args -cuts=3
 	for round in $$(seq $(ROUNDS)); do \
 	  RINGLOG_SOAK=1 $(GO) test ./internal/test/killtest -count=1 -run 'TestKill|TestCut' -timeout=60m -args -kills=$(KILLS) -cuts=$(BINARY_CUTS) -seed=0 || exit 1; \
 	done
