@@ -65,8 +65,7 @@ var suites = []suite{
 	{path: "engine/disk/portable", shows: []string{`^--- PASS: TestConformance `}},
 	{path: "engine/disk/uring", shows: []string{`^--- PASS: TestConformance `}},
 	{path: "engine/store", flags: "-test.run=^TestKilledWriterLosesNothing$"},
-	// The first kill may come before a slow guest has acknowledged anything. With this seed, a second round of load and
-	// kills follows, with no clean shutdown in between.
+	// With this seed, the three kills fall in two rounds of load.
 	{path: "internal/test/killtest", flags: "-test.run=^TestKillOn -test.parallel=1 -binary=/tests/ringlog -kills=3 -seed=5", shows: []string{
 		`^--- PASS: TestKillOnTheRing `,
 		`^--- PASS: TestKillOnThePortableDisk `,

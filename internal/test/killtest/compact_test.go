@@ -61,6 +61,7 @@ func TestKillWhileCompacting(t *testing.T) {
 	times := max(1, *killsFlag/2)
 	for kills := 0; kills < times && !t.Failed(); {
 		load := startLoad(t, subjects, random)
+		awaitAcknowledgement(t, subjects[0])
 		pause(t, 50*time.Millisecond, 700*time.Millisecond, random)
 		look()
 		broker.Kill()

@@ -86,6 +86,7 @@ func testKill(t *testing.T, io string, subjects []*subject, flags ...string) {
 	var trims float64
 	for kills := 0; kills < *killsFlag && !t.Failed(); {
 		load := startLoad(t, subjects, random)
+		awaitAcknowledgement(t, subjects[0])
 		pause(t, 20*time.Millisecond, 500*time.Millisecond, random)
 		trims += broker.Metric("ringlog_engine_journal_trims_total")
 		broker.Kill()

@@ -368,6 +368,14 @@ func startLoad(t *testing.T, subjects []*subject, random *rand.Rand) *load {
 	return l
 }
 
+// awaitAcknowledgement keeps a slow machine from killing the broker before there is anything to lose.
+func awaitAcknowledgement(t *testing.T, s *subject) {
+	await(t, "a first acknowledgement", func() bool {
+		_, acknowledged, _ := s.history.Counts()
+		return acknowledged > 0 || t.Failed()
+	})
+}
+
 // finish lets the producers hear the last answers.
 func (l *load) finish() {
 	l.stop()
