@@ -14,16 +14,22 @@ export GOFLAGS
 # `make check`, its steps and the other everyday targets share one set of compiled packages. They have no debug
 # information, and the compiler, linker and vet collect garbage only near the limit.
 NO_DEBUG = -gcflags=all=-dwarf=false '-ldflags=$(GO_LDFLAGS) -w'
+# Packages that are off the data path, or are only clients of it, compile much faster without inlining.
+NO_INLINING = -l -dwarf=false
+COLD_PACKAGES = $(addprefix $(shell $(GO) list -m)/,cmd server tools doctor dump internal/admin internal/bench internal/drill internal/mirror internal/test internal/testkit) \
+  $(addprefix github.com/,antlr4-go bufbuild cockroachdb fxamacker go-jose hanwen johannesboyne minio nats-io oiweiwei pelletier prometheus spf13 tinylib twmb) \
+  $(addprefix golang.org/x/,arch net text) cel.dev go.uber.org go.yaml.in google.golang.org
+COLD_FLAGS = $(patsubst %,'-gcflags=%/...=$(NO_INLINING)',$(COLD_PACKAGES))
 LESS_GC = '-toolexec=env GOGC=off GOMEMLIMIT=1GiB'
-CHECK_STEPS = test race-quick planted-engine plain examples-quick vet
-check $(CHECK_STEPS) programs quick lint docs: override GOFLAGS += $(NO_DEBUG) $(LESS_GC)
+CHECK_STEPS = test race-quick planted-engine plain-quick examples-quick vet
+check $(CHECK_STEPS) programs quick lint docs: override GOFLAGS += $(NO_DEBUG) $(COLD_FLAGS) $(LESS_GC)
 # Tests have small heaps, which Go's default would collect all the time. The race detector would sleep at each exit.
 test planted-engine examples-quick: export GOGC ?= 400
 race race-quick: export GORACE = atexit_sleep_ms=0
 PROGRAMS = $(CURDIR)/bin/test/programs
 
 # Packages tested at once, and the time limit for each. Most tests wait for disks and timers.
-JOBS ?= 6
+JOBS ?= 5
 TEST_TIMEOUT ?= 30m
 # Property tests use a fixed seed; `make soak` sets 0, which draws one.
 export RAPID_SEED ?= 1
@@ -61,7 +67,10 @@ STORM_FRAMES ?= 1000000
 AGING_DURATION ?= 2h
 
 # `make check` runs the race detector on the tests of RACE_WHOLE, and on those of RACE_PART that match RACE_TESTS.
+RACE_QUICK = -race '-gcflags=all=$(NO_INLINING)'
 RACE_WHOLE = ./coord ./engine/store ./internal/cluster/peer ./internal/security/tlsconn
+# These tests of the store move much data, and would take most of the step's time.
+RACE_SKIPPED = StoreBehavesLikeSlices|TruncationOfALargeAppend|LargeChangeDoesNotFail
 RACE_PART = ./broker ./broker/internal/lagwatch ./buffer ./engine ./net/... ./internal/replication
 RACE_FILES = $(patsubst %,broker/%_test.go,cluster internal/lagwatch/falls_lock handover produce produce_lease reconcile replication_workers txn)
 RACE_TESTS = $(shell sed -n 's/^func Test\([[:alnum:]_]*\).*/\1/p' $(RACE_FILES)) \
@@ -83,7 +92,7 @@ space := $(subst ,, )
 # All packages but those named. A second argument holds build flags.
 packages = $$($(GO) list $(2) ./... | grep -vE '/($(subst $(space),|,$(strip $(1))))$$')
 
-.PHONY: build run release install dist check quick programs test plain giouring race-quick race vet lint docs planted planted-engine examples-quick examples cross \
+.PHONY: build run release install dist check quick programs test plain plain-quick giouring race-quick race vet lint docs planted planted-engine examples-quick examples cross \
   fuzz kill cut kernels chaos aging explore explore-routine accept clients tier deploy-test tools census bench benchmarks storebench niclab soak clean
 
 build:
@@ -126,8 +135,10 @@ programs: # `go tool staticcheck` would ignore GOFLAGS and compile its own stand
 test: programs ## unit and end-to-end tests; those with kcat need `make tools` once
 	TEST_RINGLOG_BINARY="$(PROGRAMS)/ringlog" $(GOTEST) $(SLOW_PACKAGES) ./...
 
-plain: ## checks that `go build` works without the tag and the linker flag
-	$(REPORT) $(GO) build -tags= -ldflags=-w -o bin/test/ringlog-plain ./cmd/ringlog
+plain: plain-quick ## checks that `go build` works without the tag and the linker flag
+	$(GO) build -tags= -ldflags= -o bin/test/ringlog-plain ./cmd/ringlog
+
+plain-quick: # links the only package that the tag changes; internal/test/releasetest type-checks the others without it
 	$(GOTEST) -tags= -ldflags= ./engine/disk/backend
 
 giouring: build ## the disk tests alone, and the binary under a second name
@@ -136,8 +147,8 @@ giouring: build ## the disk tests alone, and the binary under a second name
 
 race-quick: $(RACE_FILES) # the server, frontends and client are left to `race`
 	@for name in $(RACE_TESTS); do grep -rq --include='*_test.go' "^func Test$$name" $(RACE_PART:/...=) || { echo "RACE_TESTS: no test $$name"; exit 1; }; done
-	$(GOTEST) -race $(RACE_WHOLE)
-	$(GOTEST) -race -run '^Test($(subst $(space),|,$(strip $(RACE_TESTS))))' $(RACE_PART)
+	$(GOTEST) $(RACE_QUICK) -skip '^Test($(RACE_SKIPPED))' $(RACE_WHOLE)
+	$(GOTEST) $(RACE_QUICK) -run '^Test($(subst $(space),|,$(strip $(RACE_TESTS))))' $(RACE_PART)
 
 race: ## everything in which goroutines meet
 	$(GO) test -race -timeout=$(TEST_TIMEOUT) $(call packages,$(ONE_GOROUTINE) internal/test/killtest)
@@ -259,7 +270,7 @@ niclab: build ## throughput on shaped links against `ringlog plan`; needs root; 
 	$(GO) run ./tools/niclab $(NICLAB)
 
 soak: export RAPID_SEED = 0
-soak: tools build cross examples planted race fuzz clients tier deploy-test cut kernels aging explore explore-routine ## days on two cores, hours with SEEDS=20; needs root
+soak: tools build plain cross examples planted race fuzz clients tier deploy-test cut kernels aging explore explore-routine ## days on two cores, hours with SEEDS=20; needs root
 	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h ./...
 	RINGLOG_SOAK=1 $(GO) test -p 1 -count=1 -timeout=3h $(PLANTED_RUN) $(PLANTED_PACKAGES)
 	$(GO) test -race -p 1 -count=1 -timeout=3h ./internal/test/cuttest ./engine/store ./internal/test/killtest \
