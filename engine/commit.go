@@ -230,6 +230,7 @@ func (r *round) capture(l *Log) {
 // add pins f for the time of the round.
 func (r *round) add(f *segmentFile) {
 	f.pins++
+	f.log.filesInRounds++
 	r.files = append(r.files, flushing{file: f, writes: f.writesDone})
 }
 
@@ -296,6 +297,7 @@ func (r *round) returned(s *shard) {
 	err := r.outcome(s)
 	for i := range r.files {
 		f := &r.files[i]
+		f.file.log.filesInRounds--
 		f.file.pins--
 		if !f.file.overwrites() {
 			s.queue.policy.Synced()

@@ -114,7 +114,10 @@ type Log struct {
 
 	dirtyCounted int64  // of it in counters.dirtyBytes
 	flushWaiters []*job // resumed when flushed or durable rises
-	settleTo     int64  // what lies below is flushed to the segments for its own sake: somebody waits for it
+	// filesInRounds counts its files in the fsync rounds in flight. Both rounds can cover the same records, so it can be
+	// above 0 when everything is durable.
+	filesInRounds int
+	settleTo      int64 // what lies below is flushed to the segments for its own sake: somebody waits for it
 
 	replication logReplication
 }

@@ -113,9 +113,10 @@ func (l *Log) quiesced(j *job, change func() error) error {
 		return err
 	}
 	if err := j.until(func() bool {
-		l.shard.journal.flushNow()  // a relaxed log's entry would wait for the clock
-		return l.usable() != nil || // a journal that has failed finishes nothing
-			l.writes.count == 0 && l.inFlight == 0 && !l.inWriteQueue() && !l.space.preparing && !l.cleaning.running
+		l.shard.journal.flushNow() // a relaxed log's entry would wait for the clock
+		// An fsync that ended after the change would report the old end as durable.
+		isIdle := l.writes.count == 0 && l.inFlight == 0 && l.filesInRounds == 0 && !l.inWriteQueue() && !l.space.preparing && !l.cleaning.running
+		return l.usable() != nil || isIdle // a journal that has failed finishes nothing
 	}); err != nil {
 		return err
 	}
