@@ -35,7 +35,7 @@ func committedText(t *testing.T, path string) string {
 func TestCommittedPageIsRenderedFromCompleteFigures(t *testing.T) {
 	f := committedFigures(t)
 	files, err := f.render()
-	if err != nil || len(files[pagePath]) > 18_000 {
+	if err != nil || len(files[pagePath]) > 18_700 {
 		t.Fatalf("the page has %d bytes: %v", len(files[pagePath]), err)
 	}
 	for name, want := range files {
@@ -65,6 +65,8 @@ func omittedLosses(f figures, text string) (omitted []string) {
 		"ringlog":         "kafka kafka-fsync jetstream ringlog-portable",
 		"ringlog-written": "kafka kafka-fsync jetstream",
 		"store-uring":     "tidwall-wal raft-wal pebble",
+
+		"ringlog-tls-durable": "kafka-tls",
 	}
 	p, lines := &page{figures: f}, strings.Split(text, "\n")
 	for name := range f {
@@ -107,7 +109,9 @@ func TestLossInAnyMetricAndRowGetsALine(t *testing.T) {
 				continue
 			}
 			own, other := "ringlog", d.systems[strings.LastIndex(d.systems, " ")+1:]
-			if strings.Contains(d.systems, "kafka") {
+			if strings.Contains(d.systems, "-tls") {
+				own = "ringlog-tls-durable"
+			} else if strings.Contains(d.systems, "kafka") {
 				other = "kafka"
 			} else if d.method == embeddedStore {
 				own, other = "store-uring", "pebble"

@@ -92,6 +92,9 @@ var sections = []section{
 		{name: "million-java", title: "Java", shows: recordRate, workload: "client", set: javaDefaults + "record_bytes=100", systems: bothGuarantees, method: javaProducer},
 		{name: "million-1000", title: "`raw`, 1,000 bytes", shows: byteRate, workload: "million", set: "rate=0", systems: bothGuarantees + " device"},
 	}},
+	{"tls", withTLSDefaults, []definition{
+		{name: "tls-zstd", title: "TLS, zstd, a consumer", shows: byteRate, workload: "bulk", set: "compression=zstd groups=1", systems: "ringlog-tls-durable kafka-tls"},
+	}},
 	{"latency", againstKafka, []definition{
 		{name: "latency-rf1", title: "One broker", shows: latency, workload: "latency", set: "duration=3s rate=0 rates=[30000,5000,100000]", systems: bothGuarantees, volume: fastVolume},
 		{name: "latency-rf3", title: "RF 3", shows: latency, workload: "replicated-latency", set: threeCopies + "duration=3s rate=0 rates=[15000,5000,2000]", systems: bothGuarantees, volume: fastVolume},

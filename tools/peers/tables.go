@@ -26,6 +26,7 @@ var (
 	}
 	singleRuns       = []column{{"Ringlog, fsync", "ringlog", nil}, {"Kafka, no fsync", "kafka", nil}}
 	betweenDefaults  = []column{{"Ringlog", "ringlog", nil}, {"Kafka", "kafka", nil}, {"Ratio", "ringlog", []string{"kafka"}}}
+	withTLSDefaults  = []column{{"Ringlog, fsync", "ringlog-tls-durable", nil}, {"Kafka, no fsync", "kafka-tls", nil}, {"Ratio", "ringlog-tls-durable", []string{"kafka-tls"}}}
 	againstJetStream = []column{{"Ringlog, fsync", "ringlog", nil}, {"JetStream, no fsync", "jetstream", nil}, {"Ratio", "ringlog", []string{"jetstream"}}}
 	againstPortable  = []column{{"io_uring", "ringlog", nil}, {"Portable", "ringlog-portable", nil}, {"Ratio", "ringlog", []string{"ringlog-portable"}}}
 	againstLibraries = []column{
