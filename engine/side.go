@@ -414,6 +414,7 @@ func (l *Log) indexOf(j *job, f *segmentFile) (*segment.Index, error) {
 // rebuildIndex reads the whole segment. Damage in the middle ends the index there, and
 // with it what can be told of the rest.
 func (l *Log) rebuildIndex(j *job, f *segmentFile) (*segment.Index, error) {
+	cuts := f.cuts
 	c, err := l.followChain(j, f, nil, f.Bytes)
 	if err != nil {
 		return nil, unreadable(f, c.index.Position, err)
@@ -421,7 +422,9 @@ func (l *Log) rebuildIndex(j *job, f *segmentFile) (*segment.Index, error) {
 	if l.closed != nil {
 		return nil, l.closed
 	}
-	if f.gone {
+	// A truncation gives f an index before it destroys anything.
+	mayHaveChanged := f.cuts != cuts || l.cut.active && f.index != nil
+	if f.gone || mayHaveChanged {
 		return c.index, nil
 	}
 	if c.index.Position < f.Bytes {

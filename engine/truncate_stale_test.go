@@ -1,9 +1,13 @@
 package engine
 
 import (
+	"errors"
 	"testing"
+	"time"
 
+	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
+	"ringlog/record"
 )
 
 // Both rounds can cover the same records. If the log's end moved once the faster had ended, the other would report the old end as durable.
@@ -50,4 +54,43 @@ func TestFsyncFromBeforeATruncationCoversNoLaterRecord(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestIndexRebuildFromBeforeATruncationQuarantinesNothing(t *testing.T) {
+	r, d := plainRig(t, 8<<10)
+	want := r.fill(20, 1000)
+	r.pass(time.Minute)
+	l, f := r.log, r.log.segments[0]
+	if !f.Sealed {
+		t.Fatal("the first segment is not sealed")
+	}
+	l.shard.indexes.forget(f)
+	slow := d.AddFault(crash.Fault{Kind: disk.Read, Path: "*/*.log", Times: 1, Effect: crash.Hang})
+	results := make(chan error, 2)
+	l.shard.start("rebuild", func(j *job) {
+		f.pins++
+		defer func() { f.pins-- }()
+		_, err := l.rebuildIndex(j, f)
+		results <- err
+	})
+	r.turn()
+	l.shard.start("truncate", func(j *job) { results <- l.truncate(j, 2) })
+	for range 10 {
+		r.turn()
+	}
+	if slow.Fired() != 1 || len(results) != 1 || l.next.offset != 2 {
+		t.Fatalf("the truncation did not overtake the rebuild: %v", r)
+	}
+	appended := batchOf(1, 2, 500, r.millis)
+	p := r.submit(appended) // stays in the journal, so the segment has zeros there
+	r.turn()
+	d.ClearFaults()
+	r.settle()
+	if err := errors.Join(<-results, <-results, p.Appends[0].Err); err != nil || p.answered != 1 {
+		t.Fatalf("%d responses: %v", p.answered, err)
+	}
+	if ranges := l.Quarantined(); len(ranges) > 0 {
+		t.Errorf("intact records are quarantined: %v", ranges)
+	}
+	r.expect([]record.Batch{want[0], appended}, r.readAll(0))
 }
