@@ -49,6 +49,7 @@ const (
 	FeatureHoldRetention
 	FeatureKeyStores
 	FeatureIgnoredSettings
+	FeatureQueueDefaults
 	featureCount
 )
 
@@ -116,6 +117,8 @@ var featureTable = [featureCount]struct {
 
 	FeatureKeyStores:       {"key-stores", 5, whenFinalized, "A listener's key store can get a new path or password without a restart"},
 	FeatureIgnoredSettings: {"ignored-settings", 5, onDemand, "Dynamic changes of Kafka's login, metrics and TLS provider settings are accepted without effect"},
+
+	FeatureQueueDefaults: {"queue-defaults", 6, whenFinalized, "A new queue of Ringlog's own workers starts at the beginning, reads committed records and backs off"},
 }
 
 // Features returns all features in the order of their levels.

@@ -16,7 +16,7 @@ const (
 	// LevelRecovery is the level of FeatureRecovery.
 	LevelRecovery FeatureLevel = 2
 	// LevelMax is the highest level that this version supports.
-	LevelMax FeatureLevel = 5
+	LevelMax FeatureLevel = 6
 )
 
 // Errors of feature levels.

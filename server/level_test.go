@@ -33,13 +33,13 @@ func expectFormat(t *testing.T, after, dir string, want meta.FeatureLevel) {
 	}
 }
 
-func TestNewDirectoryHasFormat5(t *testing.T) {
+func TestNewDirectoryHasFormat6(t *testing.T) {
 	dir := t.TempDir()
 	stop(t, start(t, testConfig(t, dir)))
-	expectFormat(t, "formatting", dir, 5)
+	expectFormat(t, "formatting", dir, 6)
 
-	for level, fixture := range map[meta.FeatureLevel]string{3: "testdata/format-3/", 4: "testdata/format-4/", 5: "testdata/format-5/"} {
-		text, err := nodedir.ReadSmall(fixture + nodedir.Properties)
+	for level := meta.FeatureLevel(3); level <= meta.LevelMax; level++ {
+		text, err := nodedir.ReadSmall(fmt.Sprintf("testdata/format-%d/%s", level, nodedir.Properties))
 		id, parseErr := parseIdentity(text)
 		if mustSucceed(t, errors.Join(err, parseErr)); id.level != level || id.text() != text {
 			t.Errorf("level %d, written again:\n%s", id.level, id.text())

@@ -198,7 +198,7 @@ func TestOnlyAnAcceptedChangeRaisesAStandaloneLevel(t *testing.T) {
 		b.expect(line, code)
 		b.expectLevel(line, 1)
 	}
-	b.expect("cluster upgrade status", exitOK, "Feature level: 1 of 5", "run ringlog cluster upgrade finalize", "base 1 finalized", "queues 2 on-demand", "staging 2 pending")
+	b.expect("cluster upgrade status", exitOK, "Feature level: 1 of 6", "run ringlog cluster upgrade finalize", "base 1 finalized", "queues 2 on-demand", "staging 2 pending")
 	b.stop()
 	b.start(tier) // without an authorizer, the console needs no login
 	b.expectText("the console", b.page("/ui/queues"), "200 OK")
@@ -208,9 +208,9 @@ func TestOnlyAnAcceptedChangeRaisesAStandaloneLevel(t *testing.T) {
 	b.expect("group describe readers", exitOK) // waits for the coordinator
 	b.expectText("a worker", b.ask(shareHeartbeat("q", "m", 0, "jobs")), noErrorCode, `"MemberEpoch":1`)
 	b.expectLevel("the first worker", 2)
-	b.expect("cluster upgrade status", exitOK, "Feature level: 2 of 5", "To use level 5 and end rollback, run ringlog cluster upgrade finalize", "staging 2 finalized", "redrive-marks 3 pending")
-	b.expect("cluster upgrade finalize", exitOK, "Finalized at feature level 5.")
-	b.expectLevel("finalization", 5)
+	b.expect("cluster upgrade status", exitOK, "Feature level: 2 of 6", "To use level 6 and end rollback, run ringlog cluster upgrade finalize", "staging 2 finalized", "redrive-marks 3 pending")
+	b.expect("cluster upgrade finalize", exitOK, "Finalized at feature level 6.")
+	b.expectLevel("finalization", 6)
 }
 
 func TestUnclaimedStoreIsReportedUntilFinalization(t *testing.T) {
@@ -266,11 +266,11 @@ func TestClientsOfAnUnfinalizedClusterAreToldTheCommand(t *testing.T) {
 	b.expect("tier take", exitRefused, told(meta.FeatureStoreClaims))
 	b.expectText("the console", b.page("/ui/queues"), "200 OK", queues)
 	b.expectText("the console", b.page("/ui/queue?group=q"), "409 Conflict", queues)
-	b.expect("cluster upgrade status", exitOK, "Feature level: 1 of 5", "queues 2 pending")
+	b.expect("cluster upgrade status", exitOK, "Feature level: 1 of 6", "queues 2 pending")
 	b.expectLevel("rejections", 1)
 
 	b.expect("cluster upgrade finalize", exitOK)
-	b.expectLevel("finalization", 5)
+	b.expectLevel("finalization", 6)
 	b.expect("queue reset q --topic jobs --to end --execute", exitOK)
 }
 
