@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/internal/admin/clusterstatus"
@@ -132,6 +134,9 @@ func describeQueues(ctx context.Context, client *kgo.Client, admin *kadm.Client,
 	for _, g := range listed {
 		if isQueue(g) {
 			q, err := queueadmin.Describe(ctx, client, g.Group)
+			if len(names) == 0 && errors.Is(err, kerr.GroupIDNotFound) {
+				continue // deleted since the listing
+			}
 			if err != nil {
 				return nil, groupFailure(g.Group, err)
 			}
