@@ -3,9 +3,12 @@ package releasetest
 import (
 	"bytes"
 	"compress/gzip"
+	"go/ast"
+	"go/parser"
 	"go/token"
 	"go/types"
 	"os"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -16,29 +19,36 @@ import (
 
 const apiBaseline = "api.gz"
 
-// allowedChanges are prefixes of apidiff messages that break no user, each with a comment that says why.
-var allowedChanges = []string{
-	"./meta.LevelMax: value changed", // it is documented as the highest level of the running version
-}
-
-// expectCompatibleAPI compares the module's importable packages with those of each release.
+// expectCompatibleAPI checks that the module keeps the names that the previous release has promised.
 func expectCompatibleAPI(t *testing.T, module []*types.Package) {
 	current := slices.DeleteFunc(module, func(p *types.Package) bool { return p.Name() == "main" || strings.Contains(p.Path()+"/", "/internal/") })
 	if *record != "" {
-		var packed bytes.Buffer
-		w := gzip.NewWriter(&packed)
-		must(t, gcexportdata.WriteBundle(w, nil, current)) // without source positions
-		must(t, w.Close())
-		must(t, os.WriteFile(baseline(*record, apiBaseline), packed.Bytes(), 0o644))
+		recordAPI(t, current)
 	}
-	for _, release := range guarded() {
-		for _, message := range incompatible(releasedAPI(t, release, modulePath(current)), current) {
-			t.Errorf("since %s: %s", release, message)
-		}
+	promised := readBaseline(t, baseline(previous, apiNamesBaseline))
+	released := releasedAPI(t, previous, modulePath(current))
+	for _, message := range incompatible(released, current, promised) {
+		t.Errorf("since %s: %s", previous, message)
 	}
-	if len(incompatible(current, current[1:])) == 0 {
+	withoutClient := slices.DeleteFunc(slices.Clone(current), func(p *types.Package) bool { return p.Name() == "client" })
+	if len(incompatible(released, withoutClient, promised)) == 0 {
 		t.Error("the comparison misses a removed package")
 	}
+}
+
+// recordAPI writes the promised names, and the types of their packages.
+func recordAPI(t *testing.T, packages []*types.Package) {
+	promised := shownNames(packages, shownWords(t, sourceDir(t)))
+	writeBaseline(t, baseline(*record, apiNamesBaseline), promised)
+	prefix := modulePath(packages) + "/"
+	shown := slices.DeleteFunc(slices.Clone(packages), func(p *types.Package) bool {
+		return !slices.Contains(promised, strings.TrimPrefix(p.Path(), prefix))
+	})
+	var packed bytes.Buffer
+	w := gzip.NewWriter(&packed)
+	must(t, gcexportdata.WriteBundle(w, nil, shown)) // without source positions
+	must(t, w.Close())
+	must(t, os.WriteFile(baseline(*record, apiBaseline), packed.Bytes(), 0o644))
 }
 
 // modulePath derives the path from a package that every release has.
@@ -74,17 +84,61 @@ func setPackagePath(p *types.Package, path string) {
 	*p = *moved
 }
 
-func incompatible(released, current []*types.Package) (messages []string) {
+func incompatible(released, current []*types.Package, promised []string) (messages []string) {
 	module := modulePath(current)
 	report := apidiff.ModuleChanges(&apidiff.Module{Path: module, Packages: released}, &apidiff.Module{Path: module, Packages: current})
 	for _, change := range report.Changes {
-		allowed := change.Compatible
-		for _, prefix := range allowedChanges {
-			allowed = allowed || strings.HasPrefix(change.Message, prefix)
-		}
-		if !allowed {
+		if !change.Compatible && breaksPromise(change.Message, module, promised) {
 			messages = append(messages, change.Message)
 		}
 	}
 	return messages
+}
+
+// breaksPromise reports whether an incompatible change, as apidiff describes it, concerns a promised name.
+func breaksPromise(message, module string, promised []string) bool {
+	subject, change, _ := strings.Cut(message, ": ")
+	subject, _, _ = strings.Cut(subject, ", method set of ")
+	name := strings.NewReplacer("package ", "", module+"/", "", "./", "", "(*", "", ")", "").Replace(subject)
+	if change == "added" {
+		// A new method breaks the programs that implement an interface. Only the broker implements those of extension.
+		return !strings.HasPrefix(name, "extension.") && slices.Contains(promised, strings.TrimSuffix(name, path.Ext(name)))
+	}
+	return slices.Contains(promised, name)
+}
+
+func TestOnlyPromisedNamesMustStay(t *testing.T) {
+	const released = `package server
+		type Server struct { Addr, Hidden string }
+		func (*Server) Stop() {}
+		func (*Server) Debug() {}
+		type Protocol interface { Open() }
+		func Start() *Server { return nil }
+		func Helper() {}`
+	check := func(source string) []*types.Package {
+		files := token.NewFileSet()
+		file, err := parser.ParseFile(files, "server.go", source, 0)
+		must(t, err)
+		p, err := new(types.Config).Check("module/server", files, []*ast.File{file}, nil)
+		must(t, err)
+		return []*types.Package{p}
+	}
+	promised := shownNames(check(released), map[string]bool{"Start": true, "Addr": true, "Stop": true, "server.Protocol": true})
+	for _, c := range []struct {
+		old, new string
+		breaks   bool
+	}{
+		{"Start()", "Start(int)", true},
+		{"Addr, ", "", true},
+		{"Stop()", "Halt()", true},
+		{"Open()", "Open(); Close()", true},
+		{"Helper()", "helper()", false},
+		{", Hidden", "", false},
+		{"Debug()", "Debug(int)", false},
+	} {
+		messages := incompatible(check(released), check(strings.Replace(released, c.old, c.new, 1)), promised)
+		if len(messages) > 0 != c.breaks {
+			t.Errorf("%q instead of %q: %q", c.new, c.old, messages)
+		}
+	}
 }

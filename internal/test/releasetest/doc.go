@@ -1,11 +1,13 @@
-// Package releasetest fails when a change breaks users of a release: its Go API, commands, flags, settings, JSON
-// fields, routes, metrics, native protocol or stored data, or a rolling upgrade from it.
+// Package releasetest fails when a change breaks users of a release: its commands, flags, settings, JSON fields,
+// routes, metrics, native protocol or stored data, or a rolling upgrade from it. Of the Go API, it keeps the names that
+// the previous release's manual and examples show.
 //
 // Each directory in testdata describes the commit that it is named after. To record one for a new release, add
 // the commit to releases and levels, make it the previous release, create its directory and run:
 //
 //	go test ./internal/test/releasetest -run 'GoAPI|Names|Opens|Session' -args -record=COMMIT
 //
+// Then delete api.gz and api-names.txt of the release before it.
 // The transcripts of the native protocol are written, not recorded; that command checks them against the release.
 //
 // The upgrade tests build a release from the git history and keep it in the user's cache directory. The quick tier

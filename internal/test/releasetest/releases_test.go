@@ -29,15 +29,19 @@ const (
 	firstWithOverlap = "f34a2d1f"
 	// firstWithStore has package engine/store and version 1 of its catalog.
 	firstWithStore = "6683c24f"
-	// previous is the release that clusters upgrade from.
-	previous = firstWithStore
+	// firstAtLevel5 has dynamic key stores, and version 2 of the store's catalog.
+	firstAtLevel5 = "36ac7c71"
+	// previous is the release that clusters upgrade from, and whose Go API is kept.
+	previous = firstAtLevel5
 )
 
 // releases are in the order of their publication.
-var releases = []string{"616ddf1", firstClustered, firstWithQueues, firstAtLevel3, firstAtLevel4, firstWithOverlap, firstWithStore}
+var releases = []string{"616ddf1", firstClustered, firstWithQueues, firstAtLevel3, firstAtLevel4, firstWithOverlap, firstWithStore, firstAtLevel5}
 
 // levels are the highest feature levels of the releases that have clusters.
-var levels = map[string]int16{firstClustered: 1, firstWithQueues: 2, firstAtLevel3: 3, firstAtLevel4: 4, firstWithOverlap: 4, firstWithStore: 4}
+var levels = map[string]int16{
+	firstClustered: 1, firstWithQueues: 2, firstAtLevel3: 3, firstAtLevel4: 4, firstWithOverlap: 4, firstWithStore: 4, firstAtLevel5: 5,
+}
 
 var record = flag.String("record", "", "commit of a release to record the baselines from")
 
