@@ -37,7 +37,10 @@ type Config struct {
 	ClientID string
 	// RetryTimeout bounds how long an operation is retried, unless its context ends first. Default 30 s.
 	RetryTimeout time.Duration
-	// ReadCommitted hides open and aborted transactions from consumers, and makes Latest() the last stable offset.
+	// ReadUncommitted also gives consumers the records of open and aborted transactions, and makes Latest() the high
+	// watermark instead of the last stable offset.
+	ReadUncommitted bool
+	// ReadCommitted states the default. It cannot be combined with ReadUncommitted.
 	ReadCommitted bool
 	// BrokerTimeout is how long a broker may stay silent before its connection is replaced. Default 10 s.
 	BrokerTimeout time.Duration
@@ -91,6 +94,9 @@ type Client struct {
 func Dial(ctx context.Context, config Config) (*Client, error) {
 	if len(config.Brokers) == 0 || len(config.ClientID) > clientIDBytesMax || min(config.RetryTimeout, config.BrokerTimeout) < 0 {
 		return nil, fmt.Errorf("%w: Config needs a broker, no negative timeout and a ClientID of at most %d bytes", ErrInvalidRequest, clientIDBytesMax)
+	}
+	if config.ReadCommitted && config.ReadUncommitted {
+		return nil, fmt.Errorf("%w: Config sets both ReadCommitted and ReadUncommitted", ErrInvalidRequest)
 	}
 	config.Brokers = slices.Clone(config.Brokers)
 	config.ClientID = cmp.Or(config.ClientID, "ringlog-go")

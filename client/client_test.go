@@ -32,6 +32,9 @@ func TestSingleBroker(t *testing.T) {
 		{"short polls", 1, shortPolls}, {"large records", 2, largeRecords},
 		{"pause", 2, pauseAndResume}, {"paused member", 1, pausedMember}, {"static member", 2, staticMember}, {"invalid settings", 1, invalidSettings},
 		{"pattern", 1, func(f *fixture) { pattern(f, "") }}, {"pattern in a group", 1, func(f *fixture) { pattern(f, f.topic) }},
+		{"close commits confirmed records", 1, closeCommitsConfirmed}, {"kept records", 1, keptRecords}, {"reused records", 1, reusedRecords},
+		{"start is committed", 2, startIsCommitted}, {"start in a group with members", 2, startWithMembers}, {"start with a pattern", 1, startWithPattern},
+		{"isolation", 1, func(f *fixture) { isolation(f, address) }},
 		{"acks leader", 3, acksLeader}, {"acks none", 3, acksNone},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -213,6 +216,7 @@ func groupResumes(f *fixture) {
 	for range 3 {
 		c := f.consumer(client.ConsumerConfig{Group: f.topic, MaxPollRecords: 1})
 		all = append(all, f.read(c, 30)...)
+		f.check(c.Commit(f.ctx))
 		f.check(c.Close(f.ctx))
 	}
 	f.wantNumbers(all, 0, 90)
@@ -226,6 +230,7 @@ func stalledMember(f *fixture) {
 	other := f.consumer(client.ConsumerConfig{Group: f.topic})
 	f.wantNumbers(f.read(other, 1), 0, 1)
 	f.wantErr(stalled.Commit(f.ctx), client.ErrFenced)
+	f.check(other.Commit(f.ctx))
 	f.check(other.Close(f.ctx))
 	f.send(p, 1, 2)
 	f.wantNumbers(f.read(stalled, 1), 1, 2)

@@ -9,8 +9,6 @@ import (
 	"math"
 	"slices"
 	"time"
-
-	wire "ringlog/internal/nativewire"
 )
 
 // ConsumerConfig configures a Consumer. It needs at least one of Topics, TopicPattern and Partitions.
@@ -29,11 +27,14 @@ type ConsumerConfig struct {
 	InstanceID string
 	// Rack reads each partition from an in-sync replica with that broker.rack, if there is one.
 	Rack string
-	// Start is where to begin in Topics if the group has no committed offset. Default Earliest().
+	// Start is where to begin in a topic in which the group has no committed offset. Default Earliest(). Any other
+	// start is committed at once, also with ManualCommit. Partitions that are added later are read from their beginning.
 	Start Position
-	// ManualCommit leaves commits to the application. By default the records of earlier Poll calls are
+	// ManualCommit leaves commits to the application. By default the records that a later Poll has confirmed are
 	// committed every 5 seconds, before a partition is given up, and by Close.
 	ManualCommit bool
+	// ReuseRecords saves allocations: each Poll overwrites the slice, keys, values and headers that the last one returned.
+	ReuseRecords bool
 	// MaxPollInterval is how long a member may go without polling before it loses its partitions. Default 5 minutes.
 	MaxPollInterval time.Duration
 	// MaxPollRecords bounds the records that one Poll returns. Default 500.
@@ -54,9 +55,11 @@ type Consumer struct {
 	inbox   inbox
 	timer   *time.Timer // schedules the next reconcile
 
-	view        *snapshot // that the last reconcile saw
-	topics      []string  // that a consumer without a group reads in full, sorted
+	view        *snapshot         // that the last reconcile saw
+	topics      []string          // that a consumer without a group reads in full, sorted
+	firstTopics map[[16]byte]bool // the topics that existed when a member was created
 	cursors     []*cursor
+	unconfirmed []*cursor        // those of which the last Poll returned records
 	feeds       map[string]*feed // by broker address
 	decoder     decoder
 	errs        []error // for Poll to report
@@ -66,8 +69,8 @@ type Consumer struct {
 	rackIgnored bool // Poll has reported that a broker does not support Rack
 }
 
-// NewConsumer returns a consumer with its own connections. The topics must exist. Without a group, the start
-// positions are resolved before it returns; with one, partitions are assigned during Poll.
+// NewConsumer returns a consumer with its own connections. The topics must exist. The start positions are resolved
+// before it returns, unless the group already has members. A group's partitions are assigned during Poll.
 func (c *Client) NewConsumer(ctx context.Context, config ConsumerConfig) (*Consumer, error) {
 	if err := config.normalize(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalidRequest, err)
@@ -81,6 +84,10 @@ func (c *Client) NewConsumer(ctx context.Context, config ConsumerConfig) (*Consu
 		c.metadata.removePattern(s.pattern)
 		return nil, err
 	}
+	if config.Group != "" && config.commitsStart() {
+		s.commitStartBeforeJoining(ctx)
+	}
+	s.decoder.memory.reuse = config.ReuseRecords
 	s.inbox.wake = newSignal()
 	s.ctx, s.cancel = context.WithCancelCause(c.ctx)
 	context.AfterFunc(s.ctx, s.inbox.wake.notify)
@@ -126,8 +133,10 @@ func (s *Consumer) readsDirectly(p TopicPartition) bool {
 	return s.config.Group == "" && !inFull
 }
 
-// Poll waits for records and returns them, in order within each partition. The slice and the keys, values and
-// headers are valid until the next Poll; copy what must live longer.
+// Poll waits for records and returns them, in order within each partition. They belong to the caller, unless
+// ReuseRecords is set. Records that arrived together share an allocation, so clone a value to keep a few of many.
+//
+// Calling Poll confirms that the records of earlier calls are processed, unless ctx has already ended.
 //
 // Poll returns either records or an error, and may be called again after any error except ErrClosed. After
 // ErrOffsetOutOfRange the partition continues at its earliest record, or at its end if Start is Latest(). After
@@ -139,6 +148,9 @@ func (s *Consumer) Poll(ctx context.Context) ([]Record, error) {
 	if s.member != nil {
 		s.member.polls.Add(1)
 		defer s.member.polls.Add(1)
+	}
+	if ctx.Err() == nil {
+		s.confirmAll()
 	}
 	for {
 		if s.ctx.Err() != nil {
@@ -204,44 +216,17 @@ func (s *Consumer) Seek(ctx context.Context, partition TopicPartition, to Positi
 	return nil
 }
 
-// Commit stores the group's position after the records that Poll has returned.
-func (s *Consumer) Commit(ctx context.Context) error { return s.CommitOffsets(ctx, s.Offsets()) }
-
-// CommitOffsets stores, for assigned partitions, the offset of the next record that the group has to process.
-// Use it with ManualCommit. If a partition is not assigned, nothing is committed.
-func (s *Consumer) CommitOffsets(ctx context.Context, offsets map[TopicPartition]int64) error {
-	if s.member == nil {
-		return fmt.Errorf("%w: committing needs ConsumerConfig.Group", ErrInvalidRequest)
-	}
-	return s.client.retry(ctx, func(ctx context.Context) error { return s.commitOnce(ctx, offsets) })
-}
-
-func (s *Consumer) commitOnce(ctx context.Context, offsets map[TopicPartition]int64) error {
-	named := s.cursorsWhere(func(c *cursor) bool { _, ok := offsets[c.TopicPartition]; return ok })
-	if len(named) < len(offsets) {
-		return ErrNotAssigned
-	}
-	view, changed := s.client.metadata.current.Load(), map[*cursor]*cursor{}
-	for _, c := range named {
-		if offset := offsets[c.TopicPartition]; offset != c.committed && view.topicByID(c.id.Topic) != nil {
-			changed[&cursor{TopicPartition: c.TopicPartition, id: c.id, next: AtOffset(offset), history: c.historyBefore(offset)}] = c
-			c.committed = -1 // unknown if the request fails
-		}
-	}
-	s.lastCommit = time.Now()
-	return s.member.exchangeOffsets(ctx, wire.KindCommit, slices.Collect(maps.Keys(changed)), func(c *cursor, offset int64) { changed[c].committed = offset })
-}
-
 func (s *Consumer) cursorsWhere(keep func(*cursor) bool) []*cursor {
 	return slices.DeleteFunc(slices.Clone(s.cursors), func(c *cursor) bool { return !keep(c) })
 }
 
-// Close commits (unless ManualCommit is set), leaves the group and releases the consumer. A static member keeps its
-// partitions until its session expires.
+// Close commits the confirmed records (unless ManualCommit is set), leaves the group and releases the consumer. The group
+// gets the records of the last Poll again, unless Commit was called. A static member keeps its partitions until its
+// session expires.
 func (s *Consumer) Close(ctx context.Context) (err error) {
 	if s.member != nil && s.ctx.Err() == nil {
 		if !s.config.ManualCommit {
-			err = s.Commit(ctx)
+			err = s.CommitOffsets(ctx, s.confirmedOffsets())
 		}
 		s.member.close(ctx)
 	}

@@ -115,8 +115,8 @@ func (s *Consumer) assign(wanted []wire.Partition, start Position) map[wire.Part
 	return old
 }
 
-// followGroup applies the coordinator's assignment. It runs inside Poll, when the application has finished
-// with all earlier records, so a revoked partition can be committed and handed over without duplicates.
+// followGroup applies the coordinator's assignment. It runs inside Poll, which has confirmed
+// all earlier records, so a revoked partition can be committed and handed over without duplicates.
 func (s *Consumer) followGroup(ctx context.Context) error {
 	update := s.member.claim()
 	if update.err != nil {
@@ -130,13 +130,4 @@ func (s *Consumer) followGroup(ctx context.Context) error {
 	s.assign(update.target, Position{kind: atCommitted})
 	s.member.acknowledge(update)
 	return nil
-}
-
-func (s *Consumer) loadCommitted(ctx context.Context) error {
-	fresh := s.cursorsWhere(func(c *cursor) bool { return c.next.kind == atCommitted })
-	return s.member.exchangeOffsets(ctx, wire.KindCommitted, fresh, func(c *cursor, offset int64) {
-		if c.next, c.committed = AtOffset(offset), offset; offset < 0 {
-			c.next = s.config.startOf(c.TopicPartition)
-		}
-	})
 }

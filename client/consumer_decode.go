@@ -23,20 +23,13 @@ type decoder struct {
 	batch    record.Batch
 	reader   record.Reader
 
-	records []Record
-	bytes   int
-	headers []Header
-	copies  []byte   // of decompressed fields, which the reader overwrites
-	spent   []*frame // that records may point into
+	memory pollMemory
 }
 
-// decode returns the next records that have arrived, and invalidates those it returned before.
+// decode returns the next records that have arrived.
 func (s *Consumer) decode() []Record {
 	d := &s.decoder
-	for _, f := range d.spent {
-		f.release()
-	}
-	d.spent, d.records, d.headers, d.copies, d.bytes = d.spent[:0], d.records[:0], d.headers[:0], d.copies[:0], 0
+	d.memory.begin()
 	for s.pollHasRoom() {
 		switch {
 		case d.cursor != nil && d.cursor.feed != d.feed: // moved, revoked or failed
@@ -48,26 +41,26 @@ func (s *Consumer) decode() []Record {
 		case len(d.sections) > 0:
 			s.nextSection()
 		case !s.nextFrame():
-			return d.records
+			return d.memory.finish()
 		}
 	}
-	return d.records
+	return d.memory.finish()
 }
 
 func (s *Consumer) pollHasRoom() bool {
-	return len(s.decoder.records) < s.config.MaxPollRecords && s.decoder.bytes < pollBytesMax
+	return len(s.decoder.memory.records) < s.config.MaxPollRecords && s.decoder.memory.bytes < pollBytesMax
 }
 
 func (s *Consumer) nextFrame() bool {
 	d := &s.decoder
 	if d.frame != nil {
-		d.spent = append(d.spent, d.frame)
+		d.memory.retire(d.frame)
 	}
 	if d.frame, d.cursor = s.inbox.take(), nil; d.frame == nil {
 		return false
 	}
 	if f := s.feeds[d.frame.conn.address]; f != nil && f.conn == d.frame.conn && f.id == d.frame.ID {
-		d.feed, d.sections = f, d.frame.body
+		d.feed, d.sections = f, d.memory.open(d.frame)
 		if f.consumed += len(d.sections); f.consumed >= s.config.PrefetchBytes/4 {
 			f.conn.grant(f.id, f.consumed)
 			f.consumed = 0
@@ -127,7 +120,7 @@ func (s *Consumer) readRecords() {
 	compressed := d.batch.Codec() != record.CodecNone
 	for d.reader.Next() {
 		if r := d.reader.Record(); r.Offset >= d.cursor.next.value {
-			d.emit(r, compressed)
+			s.emit(r, compressed)
 		}
 		if !s.pollHasRoom() {
 			return
@@ -140,33 +133,21 @@ func (s *Consumer) readRecords() {
 	}
 }
 
-func (d *decoder) emit(r *record.Record, compressed bool) {
+func (s *Consumer) emit(r *record.Record, compressed bool) {
+	d := &s.decoder
+	if !d.cursor.unconfirmed {
+		d.cursor.unconfirmed, d.cursor.firstUnconfirmed = true, r.Offset
+		s.unconfirmed = append(s.unconfirmed, d.cursor)
+	}
 	if !d.cursor.polled {
 		d.cursor.polled, d.cursor.firstPolled = true, r.Offset
 	}
 	d.cursor.next.value = r.Offset + 1
-	d.records = append(d.records, Record{})
-	out := &d.records[len(d.records)-1]
+	out := d.memory.addRecord()
 	out.Topic, out.Partition, out.Offset, out.Timestamp = d.cursor.Topic, d.cursor.Partition, r.Offset, time.UnixMilli(r.Timestamp)
 	out.AppendTime = d.batch.LogAppendTime()
-	out.Key, out.Value = d.keep(r.Key, compressed), d.keep(r.Value, compressed)
-	if r.HeaderCount == 0 {
-		return
+	out.Key, out.Value = d.memory.keep(r.Key, compressed), d.memory.keep(r.Value, compressed)
+	if r.HeaderCount > 0 {
+		out.Headers = d.memory.keepHeaders(r, compressed)
 	}
-	first, headers := len(d.headers), r.Headers()
-	for h, ok := headers.Next(); ok; h, ok = headers.Next() {
-		d.headers = append(d.headers, Header{Key: d.keep(h.Key, compressed), Value: d.keep(h.Value, compressed)})
-	}
-	d.bytes += r.HeaderCount * headerOverheadBytes
-	out.Headers = d.headers[first:len(d.headers):len(d.headers)]
-}
-
-// keep makes a field last until the next Poll.
-func (d *decoder) keep(field []byte, compressed bool) []byte {
-	if d.bytes += len(field); !compressed || len(field) == 0 {
-		return field
-	}
-	start := len(d.copies)
-	d.copies = append(d.copies, field...)
-	return d.copies[start:len(d.copies):len(d.copies)]
 }

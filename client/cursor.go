@@ -25,6 +25,9 @@ type cursor struct {
 	// polled says that Poll has returned records, from firstPolled on, since the last transaction ended.
 	polled      bool
 	firstPolled int64
+	// unconfirmed says that Poll has returned records, from firstUnconfirmed on, that may not have been processed.
+	unconfirmed      bool
+	firstUnconfirmed int64
 }
 
 func newCursor(t *wire.Topic, partition int32, at Position) *cursor {

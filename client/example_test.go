@@ -36,13 +36,17 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer consumer.Close(ctx)
+	defer consumer.Close(context.Background())
 	records, err := consumer.Poll(ctx)
 	if err != nil {
 		log.Fatal(err)
 	}
 	for _, r := range records {
 		fmt.Printf("%s: %s\n", r.Key, r.Value)
+	}
+	// In a loop, the next Poll would confirm these records.
+	if err := consumer.Commit(ctx); err != nil {
+		log.Fatal(err)
 	}
 	// Output:
 	// stored at offset 0
@@ -60,13 +64,15 @@ func ExampleProducer_ProduceAsync() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	defer producer.Close(ctx) // waits for the callbacks
 
 	done := func(result client.Result, err error) { fmt.Println(result.Offset, err) }
 	for _, page := range []string{"/", "/cart"} {
 		if err := producer.ProduceAsync(ctx, client.Record{Topic: "clicks", Value: []byte(page)}, done); err != nil {
 			log.Fatal(err)
 		}
+	}
+	if err := producer.Close(ctx); err != nil { // waits for the callbacks
+		log.Fatal(err)
 	}
 	// Output:
 	// 0 <nil>

@@ -50,6 +50,7 @@ func pausedMember(f *fixture) {
 	c := f.consumer(client.ConsumerConfig{Group: f.topic, MaxPollRecords: 1})
 	f.read(c, 4)
 	f.check(c.Pause(at))
+	f.check(f.tryPoll(c))
 	f.check(c.Close(f.ctx))
 	f.wantNumbers(f.read(f.consumer(client.ConsumerConfig{Group: f.topic}), 6), 4, 10)
 }
@@ -83,6 +84,7 @@ func staticMember(f *fixture) {
 	f.wantErr(err, client.ErrInstanceInUse)
 	f.sendTo(owned[0], 0, 3)
 	f.read(static, 3)
+	f.check(static.Commit(f.ctx))
 	f.check(static.Close(f.ctx))
 	for len(successor.Assignment()) == 0 {
 		if err := f.tryPoll(successor); err != nil {

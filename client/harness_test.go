@@ -1,7 +1,6 @@
 package client_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"net"
@@ -127,20 +126,13 @@ func (f *fixture) send(p *client.Producer, from, to int) {
 	}
 }
 
-// read returns copies of at least count records.
+// read returns at least count records.
 func (f *fixture) read(c *client.Consumer, count int) (all []client.Record) {
 	f.Helper()
 	for len(all) < count {
 		records, err := c.Poll(f.ctx)
 		f.check(err)
-		for _, r := range records {
-			headers := r.Headers
-			r.Key, r.Value, r.Headers = bytes.Clone(r.Key), bytes.Clone(r.Value), nil
-			for _, h := range headers {
-				r.Headers = append(r.Headers, client.Header{Key: bytes.Clone(h.Key), Value: bytes.Clone(h.Value)})
-			}
-			all = append(all, r)
-		}
+		all = append(all, records...)
 	}
 	return all
 }

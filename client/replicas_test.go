@@ -48,6 +48,7 @@ func TestFollowerReadsAndUncleanElection(t *testing.T) {
 	f.check(p.Flush(f.ctx))
 	f.wantNumbers(f.read(c, 5), shared, shared+5)
 	f.read(member, 5)
+	f.check(member.Commit(f.ctx))
 	f.check(member.Close(f.ctx))
 
 	leader.Kill()

@@ -181,10 +181,10 @@ func (s *Consumer) endTransaction(rewind bool) {
 }
 
 func (c *Config) isolation() uint8 {
-	if c.ReadCommitted {
-		return wire.ReadCommitted
+	if c.ReadUncommitted {
+		return 0
 	}
-	return 0
+	return wire.ReadCommitted
 }
 
 // aborted reports whether a batch of the current section belongs to an aborted transaction. A marker ends that transaction.

@@ -47,7 +47,7 @@ func (app *application) dialNative(ctx context.Context, f protocolFlags) (*clien
 	case app.timeout <= 0 || app.wait < 0:
 		return nil, usageErrorf("--timeout must be positive and --wait must not be negative")
 	}
-	config := client.Config{ClientID: "ringlog-cli", ReadCommitted: f.isolation == readCommitted, RetryTimeout: app.timeout, BrokerTimeout: app.timeout, TLS: app.auth.DialTLS(), SASL: app.auth.SASL}
+	config := client.Config{ClientID: "ringlog-cli", ReadUncommitted: f.isolation == readUncommitted, RetryTimeout: app.timeout, BrokerTimeout: app.timeout, TLS: app.auth.DialTLS(), SASL: app.auth.SASL}
 	var err error
 	if config.Brokers, err = app.parseAddresses("--native-addr", hostport.NoDefault, f.nativeAddrs...); err != nil {
 		return nil, err

@@ -13,7 +13,7 @@ const nativeGroup = "drill-native"
 
 // startNative adds a consumer of the native protocol and, with acks=all, a producer.
 func (r *Run) startNative() error {
-	config := client.Config{ClientID: "ringlog-drill", ReadCommitted: true, BrokerTimeout: 3 * time.Second, RetryTimeout: devcluster.Timeout}
+	config := client.Config{ClientID: "ringlog-drill", BrokerTimeout: 3 * time.Second, RetryTimeout: devcluster.Timeout}
 	for _, node := range r.Nodes {
 		config.Brokers = append(config.Brokers, node.Native)
 	}

@@ -46,7 +46,6 @@ func TestNativeClientAgainstProtocolVersion1(t *testing.T) {
 		records, err := consumer.Poll(ctx)
 		must(t, err)
 		read = append(read, string(records[0].Value))
-		must(t, consumer.Close(ctx))
 	}
 
 	for i := range 100 { // so many that the client would ask for changes only
@@ -57,8 +56,12 @@ func TestNativeClientAgainstProtocolVersion1(t *testing.T) {
 	must(t, produce(client.AcksAll, "all"))
 	wantUnsupported("AcksNone", produce(client.AcksNone, "none"))
 	must(t, produce(client.AcksLeader, "leader"))
-	readOne(consume(client.ConsumerConfig{Group: "g"}))
-	readOne(consume(client.ConsumerConfig{Group: "g"}))
+	for range 2 {
+		member := consume(client.ConsumerConfig{Group: "g"})
+		readOne(member)
+		must(t, member.Commit(ctx))
+		must(t, member.Close(ctx))
+	}
 
 	_, err = c.NewConsumer(ctx, client.ConsumerConfig{TopicPattern: "o.*"})
 	wantUnsupported("TopicPattern", err)
@@ -70,6 +73,7 @@ func TestNativeClientAgainstProtocolVersion1(t *testing.T) {
 	_, err = near.Poll(ctx)
 	wantUnsupported("Rack", err)
 	readOne(near)
+	must(t, near.Close(ctx))
 	if want := []string{"all", "leader", "all"}; !slices.Equal(read, want) {
 		t.Errorf("read %q, want %q", read, want)
 	}

@@ -150,7 +150,7 @@ func TestNativeClientCopiesExactlyOnce(t *testing.T) {
 	for _, value := range values {
 		check(t, source.ProduceSync(r.ctx, kgo.StringRecord(value)).FirstErr())
 	}
-	c, err := client.Dial(r.ctx, client.Config{Brokers: []string{r.node.Native}, ReadCommitted: true})
+	c, err := client.Dial(r.ctx, client.Config{Brokers: []string{r.node.Native}})
 	check(t, err)
 	defer c.Close()
 	consumer, err := c.NewConsumer(r.ctx, client.ConsumerConfig{Topics: []string{"in"}, Group: "g", ManualCommit: true, MaxPollRecords: 1})
