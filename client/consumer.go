@@ -64,9 +64,10 @@ type Consumer struct {
 	decoder     decoder
 	errs        []error // for Poll to report
 	lastCommit  time.Time
-	interrupted bool // the last reconcile ran into the deadline of Poll
-	lostPolled  bool // a partition was revoked whose cursor was polled
-	rackIgnored bool // Poll has reported that a broker does not support Rack
+	ending      *outcome // of the transaction that is being ended with this consumer's offsets
+	interrupted bool     // the last reconcile ran into the deadline of Poll
+	lostPolled  bool     // a partition was revoked whose cursor was polled
+	rackIgnored bool     // Poll has reported that a broker does not support Rack
 }
 
 // NewConsumer returns a consumer with its own connections. The topics must exist. The start positions are resolved
@@ -158,6 +159,9 @@ func (s *Consumer) Poll(ctx context.Context) ([]Record, error) {
 		}
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
+		}
+		if err := s.followTransaction(); err != nil {
+			return nil, err
 		}
 		if s.inbox.stale.Swap(false) || s.view != s.client.metadata.current.Load() {
 			if err := s.reconcile(ctx); err != nil {

@@ -8,6 +8,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 
 	wire "ringlog/internal/nativewire"
@@ -71,21 +72,26 @@ func (s *Consumer) commitStart(ctx context.Context, to *coordinator, identity wi
 	var all, unstarted []*cursor
 	for _, t := range s.subscribedTopics() {
 		for i := range int32(len(t.Leaders)) {
-			all = append(all, newCursor(t, i, Earliest()))
+			all = append(all, newCursor(t, i, Position{kind: atCommitted}))
 		}
 	}
-	started, patternStarted := map[string]bool{}, false
 	for cursors := range slices.Chunk(all, startPartitionsMax) {
 		err := to.exchangeOffsets(ctx, wire.KindCommitted, identity, cursors, func(c *cursor, offset int64) {
 			if offset < 0 {
+				c.next = Earliest()
 				unstarted = append(unstarted, c)
-				return
 			}
+		})
+		// An offset is unavailable while a transaction is about to change it. That partition needs no start.
+		if p, ok := errors.AsType[*PartitionError](err); err != nil && (!ok || p.Err != ErrUnavailable) {
+			return err
+		}
+	}
+	started, patternStarted := map[string]bool{}, false
+	for _, c := range all {
+		if c.next.kind == atCommitted {
 			started[c.Topic] = true
 			patternStarted = patternStarted || !s.named(c)
-		})
-		if err != nil {
-			return err
 		}
 	}
 	for _, c := range unstarted {

@@ -157,6 +157,19 @@ func isolation(f *fixture, address string) {
 	f.wantErr(err, client.ErrInvalidRequest)
 }
 
+func failedTransaction(f *fixture) {
+	f.sendTo(client.TopicPartition{Topic: f.topic}, 0, 3)
+	p := f.producer(client.ProducerConfig{TransactionalID: f.topic})
+	c := f.consumer(client.ConsumerConfig{Group: f.topic, ManualCommit: true, MaxPollRecords: 1})
+	f.read(c, 2)
+	f.wantErr(p.ProduceAsync(f.ctx, client.Record{Topic: "missing"}, nil), client.ErrUnknownTopic)
+	f.wantErr(p.CommitTransaction(f.ctx, c), client.ErrUnknownTopic)
+	_, err := c.Poll(f.ctx)
+	f.wantErr(err, client.ErrTransactionState)
+	f.check(p.Close(f.ctx)) // aborts without naming the consumer
+	f.wantNumbers(f.read(c, 1), 0, 1)
+}
+
 // grow adds a last partition to the topic, and stores one record there.
 func (f *fixture) grow(partitions int32, record int) {
 	_, err := kadm.NewClient(f.franz()).UpdatePartitions(f.ctx, int(partitions), f.topic)
@@ -185,6 +198,26 @@ func startIsCommitted(f *fixture) {
 	f.wantNumbers(f.read(c, 3), 0, 3)
 	f.grow(4, 3) // during a run
 	f.wantNumbers(f.read(c, 1), 3, 4)
+}
+
+// A transaction has sent offsets and stays open, as after a crash. That must not delay the next consumer.
+func startWithPendingOffsets(f *fixture) {
+	f.sendTo(client.TopicPartition{Topic: f.topic}, 0, 1)
+	config := client.ConsumerConfig{Group: f.topic, ManualCommit: true}
+	p := f.producer(client.ProducerConfig{TransactionalID: f.topic, TransactionTimeout: 10 * time.Minute})
+	c, closed := f.consumer(config), f.consumer(client.ConsumerConfig{Group: f.topic + "-closed", ManualCommit: true})
+	f.read(c, 1)
+	f.read(closed, 1)
+	f.check(closed.Close(f.ctx))
+	f.wantErr(p.CommitTransaction(f.ctx, c, closed), client.ErrClosed)
+	f.check(c.Close(f.ctx))
+
+	config.Start, config.Topics = client.Latest(), []string{f.topic}
+	ctx, cancel := context.WithTimeout(f.ctx, time.Minute)
+	defer cancel()
+	next, err := f.NewConsumer(ctx, config)
+	f.check(errors.Join(err, ctx.Err()))
+	f.check(next.Close(f.ctx))
 }
 
 // The group has a member, so the second one can commit only after it has joined. It also does so for the other's partition.

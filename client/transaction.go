@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	wire "ringlog/internal/nativewire"
@@ -25,15 +26,21 @@ var (
 	ErrAlreadyCommitted = errors.New("transaction was already committed")
 
 	errEnding = fmt.Errorf("%w: CommitTransaction or AbortTransaction has to succeed first", ErrTransactionState)
+
+	errPollWhileEnding = fmt.Errorf("%w: cannot poll after a failed commit or abort: repeat AbortTransaction, or create a new consumer", ErrTransactionState)
 )
+
+// outcome tells consumers how a transaction has ended, also if the call that ended it did not name them.
+type outcome struct{ committed, aborted atomic.Bool }
 
 // transaction is the transactional state of a Producer.
 type transaction struct {
 	coordinator *coordinator // nil if the producer is not transactional
 
-	endMu      sync.Mutex // serializes commit and abort, and guards the next two fields
+	endMu      sync.Mutex // serializes commit and abort, and guards the next three fields
 	commitSent bool
 	abortSent  bool
+	outcome    *outcome // set from the first attempt to end the transaction
 
 	// Guarded by Producer.mu.
 	epoch  int16
@@ -81,6 +88,12 @@ func (p *Producer) seal(ctx context.Context, consumers []*Consumer) (wire.Transa
 	if p.txn.coordinator == nil || slices.ContainsFunc(consumers, func(s *Consumer) bool { return s.member == nil || !s.config.ManualCommit }) {
 		return wire.Transaction{}, fmt.Errorf("%w: a transaction needs a TransactionalID, and consumers with Group and ManualCommit", ErrInvalidRequest)
 	}
+	if p.txn.outcome == nil {
+		p.txn.outcome = new(outcome)
+	}
+	for _, s := range consumers {
+		s.ending = p.txn.outcome
+	}
 	p.mu.Lock()
 	p.txn.ending = true
 	id := wire.Transaction{TransactionalID: p.config.TransactionalID, Producer: wire.Producer{ID: p.id, Epoch: p.txn.epoch}}
@@ -119,9 +132,7 @@ func (p *Producer) CommitTransaction(ctx context.Context, consumers ...*Consumer
 	if err := p.nextTransaction(ctx, wire.KindEndTxn, request); err != nil {
 		return err
 	}
-	for _, s := range consumers {
-		s.endTransaction(false)
-	}
+	t.finish(true, consumers)
 	return nil
 }
 
@@ -141,11 +152,33 @@ func (p *Producer) AbortTransaction(ctx context.Context, consumers ...*Consumer)
 		err = cmp.Or(p.nextTransaction(ctx, wire.KindEndTxn, &wire.EndTxn{Transaction: id, Commit: 1}), ErrAlreadyCommitted)
 	}
 	if err == nil || err == ErrAlreadyCommitted {
-		for _, s := range consumers {
-			s.endTransaction(err == nil)
-		}
+		t.finish(err == ErrAlreadyCommitted, consumers)
 	}
 	return err
+}
+
+// finish publishes the outcome. REQUIRES: endMu.
+func (t *transaction) finish(committed bool, consumers []*Consumer) {
+	t.outcome.committed.Store(committed)
+	t.outcome.aborted.Store(!committed)
+	t.outcome = nil
+	for _, s := range consumers {
+		s.endTransaction(!committed)
+	}
+}
+
+// followTransaction keeps Poll from passing records whose transaction may still be aborted.
+func (s *Consumer) followTransaction() error {
+	switch {
+	case s.ending == nil:
+	case s.ending.committed.Load():
+		s.endTransaction(false)
+	case s.ending.aborted.Load():
+		s.endTransaction(true)
+	default:
+		return errPollWhileEnding
+	}
+	return nil
 }
 
 // sendOffsets adds the consumer's progress to a transaction and reports whether there was any.
@@ -169,7 +202,7 @@ func (s *Consumer) sendOffsets(ctx context.Context, id wire.Transaction) (sent b
 }
 
 func (s *Consumer) endTransaction(rewind bool) {
-	s.lostPolled = false
+	s.lostPolled, s.ending = false, nil
 	for _, c := range s.cursors {
 		if c.polled && rewind {
 			c.moveTo(c.firstPolled)

@@ -5,8 +5,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"regexp"
+	"slices"
 	"sync"
 
 	"ringlog/buffer"
@@ -21,27 +24,38 @@ type Framing struct {
 	LengthBytes int
 	// BytesMax bounds a request; a larger one closes the connection. The default is 2 MiB.
 	BytesMax int
+	// ReuseRequests saves a copy: a request's bytes are valid only until its handler returns.
+	ReuseRequests bool
 }
 
-// Handler serves one request, given without its length or delimiter, and may block. request and response are valid
-// until it returns. The response is then sent as written; a handler that streams calls Flush, which waits for a slow
+// Handler serves one request, given without its length or delimiter, and may block. It may keep request, and
+// use response until it returns. The response is then sent as written; a handler that streams calls Flush, which waits for a slow
 // client. An error closes the connection after the response. ctx ends with the connection.
 type Handler func(ctx context.Context, request []byte, response *bufio.Writer) error
 
 // Framed returns a Frontend.Protocol that serves the requests of each connection one after another. It calls open at
 // a connection's first request. It panics if framing is invalid.
+//
+// It closes a connection that starts with an HTTP request line. Any web page can make a browser post to the port, and
+// the lines of the body would be served as requests.
 func Framed(framing Framing, open func(Session) Handler) frontend.Protocol {
 	if (framing.Delimiter == "") == (framing.LengthBytes == 0) || uint(framing.LengthBytes) > 4 || framing.BytesMax < 0 {
 		panic(fmt.Sprintf("extension: framing needs either a Delimiter or LengthBytes from 1 to 4, and no negative BytesMax: %+v", framing))
 	}
-	return &framed{delimiter: []byte(framing.Delimiter), lengthBytes: framing.LengthBytes, bytesMax: cmp.Or(framing.BytesMax, 2<<20), open: open}
+	return &framed{delimiter: []byte(framing.Delimiter), lengthBytes: framing.LengthBytes, bytesMax: cmp.Or(framing.BytesMax, 2<<20), reuse: framing.ReuseRequests, open: open}
 }
 
 const responseBufferBytes = 16 << 10
 
+var (
+	httpRequestLine = regexp.MustCompile(`^[A-Z]+ /\S* HTTP/1\.1\r`)
+	errHTTPRequest  = errors.New("the client sent an HTTP request")
+)
+
 type framed struct {
 	delimiter             []byte
 	lengthBytes, bytesMax int
+	reuse                 bool
 	open                  func(Session) Handler
 }
 
@@ -56,7 +70,8 @@ func (p *framed) NewSession(conn frontend.Conn) frontend.Session {
 type framedSession struct {
 	*framed
 	conn    Conn
-	scanned int // bytes of the incomplete frame at which no delimiter starts
+	scanned int  // bytes of the incomplete frame at which no delimiter starts
+	begun   bool // a request has arrived
 
 	mu      sync.Mutex
 	queue   []framedRequest
@@ -111,6 +126,11 @@ func (s *framedSession) tooLarge() error {
 }
 
 func (s *framedSession) Receive(frame *buffer.Buffer, data []byte) error {
+	if !s.begun && httpRequestLine.Match(data) {
+		frame.Release()
+		return errHTTPRequest
+	}
+	s.begun = true
 	request := framedRequest{frame, data[s.lengthBytes : len(data)-len(s.delimiter)], s.conn.Turn(nil)}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -153,8 +173,12 @@ func (s *framedSession) next() (request framedRequest, ok bool) {
 }
 
 func (s *framedSession) serve(ctx context.Context, request framedRequest) error {
-	defer request.frame.Release()
-	err := s.handle(ctx, request.body, s.response)
+	defer request.frame.Release()     // held also for a copy, so that the request counts as memory in use
+	body := slices.Clip(request.body) // the next request may follow it
+	if !s.reuse {
+		body = bytes.Clone(body)
+	}
+	err := s.handle(ctx, body, s.response)
 	s.last = request.turn
 	flushErr := s.response.Flush()
 	if s.last != nil { // nothing was left to write

@@ -89,6 +89,7 @@ func newNativeConsumers(ctx context.Context, c *client.Client, o *ConsumeOptions
 	}
 	for i := range min(o.Connections, len(ends)) {
 		config := client.ConsumerConfig{Partitions: map[client.TopicPartition]client.Position{}, PrefetchBytes: o.Depth * o.FetchBytesMax, MaxPollRecords: 5000}
+		config.ReuseRecords = true // as the raw consumer reuses its buffers
 		for partition := i; partition < len(ends); partition += o.Connections {
 			config.Partitions[client.TopicPartition{Topic: o.Topic, Partition: int32(partition)}] = from
 		}

@@ -142,6 +142,44 @@ func TestFraming(t *testing.T) {
 	}
 }
 
+func TestFramedRejectsBrowsers(t *testing.T) {
+	t.Parallel()
+	f := start(t, "", extension.Frontend{Name: "ECHO", Addr: "127.0.0.1:0", Protocol: echo(extension.Framing{Delimiter: "\n"})})
+	for input, want := range map[string]string{
+		"POST /a?b HTTP/1.1\r\nHost: x\r\n\r\nquit\n": "",
+		"POST /a\nGET / HTTP/1.1\r\nquit\n":           "<POST /a><GET / HTTP/1.1\r>bye",
+	} {
+		conn := f.dial("ECHO")
+		must(io.WriteString(conn, input))
+		if got, _ := io.ReadAll(conn); string(got) != want {
+			t.Errorf("%q: got %q, want %q", input, got, want)
+		}
+	}
+}
+
+func TestHandlerKeepsRequests(t *testing.T) {
+	t.Parallel()
+	keep := extension.Framed(extension.Framing{Delimiter: "\n"}, func(extension.Session) extension.Handler {
+		var kept [][]byte
+		return func(_ context.Context, request []byte, out *bufio.Writer) error {
+			kept = append(kept, request)
+			_, err := fmt.Fprintf(out, "%s\n", kept)
+			return err
+		}
+	})
+	f := start(t, "", extension.Frontend{Name: "KEEP", Addr: "127.0.0.1:0", Protocol: keep})
+	conn := f.dial("KEEP")
+	responses := bufio.NewReader(conn)
+	var sent []string
+	for i := range 50 {
+		sent = append(sent, fmt.Sprint("request-", i))
+		must(fmt.Fprintln(conn, sent[i]))
+		if got := must(responses.ReadString('\n')); got != fmt.Sprintln(sent) {
+			t.Fatalf("the handler has %s", got)
+		}
+	}
+}
+
 func TestInvalidFrontendsAreRejected(t *testing.T) {
 	t.Parallel()
 	valid := extension.Frontend{Name: "A", Addr: "127.0.0.1:1", Protocol: listTopics}
