@@ -191,7 +191,7 @@ func (w *staging) write(batch record.Batch) (err error) {
 		if err := w.closeFile(); err != nil {
 			return err
 		}
-		if w.file, err = os.OpenFile(w.path(batch.BaseOffset()), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644); err != nil {
+		if w.file, err = os.OpenFile(w.path(batch.BaseOffset()), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o640); err != nil {
 			return err
 		}
 		w.out = bufio.NewWriterSize(w.file, readBytes)

@@ -54,7 +54,7 @@ func KeepTail(tail engine.TornTail) error {
 			return nil
 		}
 		if w.bytes == 0 {
-			if err := os.MkdirAll(w.directory, 0o755); err != nil {
+			if err := os.MkdirAll(w.directory, 0o750); err != nil {
 				return err
 			}
 		}
@@ -96,7 +96,7 @@ func keepRestored(tail engine.TornTail, name string) error {
 		kept = fmt.Sprintf("%s-%d", name, n)
 	}
 	staged := kept + stagingSuffix
-	err := errors.Join(datadir.RemoveAll(staged), os.MkdirAll(staged, 0o755))
+	err := errors.Join(datadir.RemoveAll(staged), os.MkdirAll(staged, 0o750))
 	for i := 0; err == nil && i < len(tail.Files); i++ {
 		err = os.Link(filepath.Join(tail.Directory, tail.Files[i]), filepath.Join(staged, tail.Files[i]))
 	}

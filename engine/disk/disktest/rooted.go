@@ -51,6 +51,23 @@ func RunRooted(t *testing.T, open func(t *testing.T, root string) disk.Disk) {
 		}
 	})
 
+	t.Run("other users have no access", func(t *testing.T) {
+		root := t.TempDir()
+		r := &rig{T: t, disk: open(t, root)}
+		defer r.close()
+		r.open("log", disk.Create)
+		r.must(&disk.Operation{Kind: disk.MakeDirectory, Path: "logs"})
+		for _, name := range []string{"log", "logs"} {
+			info, err := os.Stat(filepath.Join(root, name))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if info.Mode()&0o007 != 0 {
+				t.Errorf("%s has mode %v", name, info.Mode())
+			}
+		}
+	})
+
 	t.Run("files are the kernel's", func(t *testing.T) {
 		root := t.TempDir()
 		r := &rig{T: t, disk: open(t, root)}

@@ -100,15 +100,15 @@ func (d *Disk) open(op *disk.Operation) (*openFile, error) {
 	var err error
 	direct := d.info.Direct
 	if direct {
-		file, err = d.root.OpenFile(op.Path, flags|system.DirectFlag, 0o644)
+		file, err = d.root.OpenFile(op.Path, flags|system.DirectFlag, system.FileMode)
 		if errors.Is(err, syscall.EINVAL) {
 			// A file system mounted below the root may refuse what the root's takes.
 			// open(2): O_EXCL with O_CREAT may have made the file before the refusal.
-			file, err = d.root.OpenFile(op.Path, flags&^os.O_EXCL, 0o644)
+			file, err = d.root.OpenFile(op.Path, flags&^os.O_EXCL, system.FileMode)
 			direct = false
 		}
 	} else {
-		file, err = d.root.OpenFile(op.Path, flags, 0o644)
+		file, err = d.root.OpenFile(op.Path, flags, system.FileMode)
 	}
 	if err != nil {
 		return nil, err

@@ -185,7 +185,7 @@ func (d *Disk) act(s *slot) {
 		d.push(s, d.orRoot(s.parent), e)
 	case disk.MakeDirectory:
 		s.path = zeroEnded(path.Base(op.Path))
-		d.push(s, d.orRoot(s.parent), Entry{Opcode: opMkdirat, Address: address(s.path), Length: 0o755})
+		d.push(s, d.orRoot(s.parent), Entry{Opcode: opMkdirat, Address: address(s.path), Length: system.DirectoryMode})
 	}
 }
 
@@ -197,7 +197,7 @@ func (d *Disk) open(s *slot, direct bool) {
 	}
 	if s.op.Flags&disk.Create != 0 {
 		flags |= unix.O_CREAT
-		s.how.Mode = 0o644
+		s.how.Mode = system.FileMode
 	}
 	// open(2): O_EXCL with O_CREAT may have made the file before O_DIRECT was refused.
 	if s.op.Flags&disk.Exclusive != 0 && s.step != openBuffered {

@@ -8,7 +8,7 @@ import (
 
 // mapFile creates the file and maps it. It supports only file systems on which a shared mapping is the page cache.
 func mapFile(root *os.Root, name string, size int64) ([]byte, error) {
-	file, err := root.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
+	file, err := root.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, FileMode)
 	if err != nil {
 		return nil, err
 	}

@@ -21,13 +21,20 @@ import (
 	"ringlog/internal/base/fsinfo"
 )
 
+// The modes of new files and directories. They keep other users from reading records, even if the operator has
+// created the data directory open to all.
+const (
+	FileMode      = 0o640
+	DirectoryMode = 0o750
+)
+
 // zeroPiece is what the fallback of ZeroRange writes at a time. It is aligned
 // because the file may be open with O_DIRECT.
 var zeroPiece = disk.AlignedBytes(256 << 10)
 
 // MakeDirectory creates name below root; a directory that is there already is fine, a file is not.
 func MakeDirectory(root *os.Root, name string) error {
-	err := root.Mkdir(name, 0o755)
+	err := root.Mkdir(name, DirectoryMode)
 	if !errors.Is(err, fs.ErrExist) {
 		return err
 	}
