@@ -123,13 +123,16 @@ func (app *application) describeGroups(ctx context.Context, sampler *lagSampler)
 	for _, row := range rows {
 		byGroup[row.Group] = append(byGroup[row.Group], row)
 	}
-	reports := make([]groupReport, len(listed))
-	for i, g := range listed {
-		r, total, m := &reports[i], totals[g.Group], memberships[g.Group]
+	reports := make([]groupReport, 0, len(listed))
+	for _, g := range listed {
+		total, m := totals[g.Group], memberships[g.Group]
+		if sampler.skips(m.Err) {
+			continue
+		}
 		if m.Err != nil {
 			return nil, groupFailure(g.Group, m.Err)
 		}
-		*r = groupReport{groupListing: groupListing{g.Group, g.GroupType, m.State, g.ProtocolType, g.Coordinator}, Protocol: m.Protocol, Epoch: m.Epoch, Members: m.Members, NotReady: m.NotReady,
+		r := groupReport{groupListing: groupListing{g.Group, g.GroupType, m.State, g.ProtocolType, g.Coordinator}, Protocol: m.Protocol, Epoch: m.Epoch, Members: m.Members, NotReady: m.NotReady,
 			Partitions: []progressReport{}, Lag: total.Lag, Uncommitted: total.Uncommitted, Verdict: total.Status, Watched: watched.byID[g.Group]}
 		for _, row := range byGroup[g.Group] {
 			owner := m.Owners[row.Topic][row.Partition]
@@ -139,6 +142,7 @@ func (app *application) describeGroups(ctx context.Context, sampler *lagSampler)
 		if r.Watched != nil {
 			r.Rebalances = app.rebalances(ctx, g.Group)
 		}
+		reports = append(reports, r)
 	}
 	return reports, nil
 }

@@ -16,6 +16,9 @@ func (s *lagSampler) takeQueues(ctx context.Context, listed []kadm.ListedGroup, 
 			continue
 		}
 		q, err := queueadmin.DescribeBacklog(ctx, s.client, g.Group)
+		if s.skips(err) {
+			continue
+		}
 		if err != nil {
 			return groupFailure(g.Group, err)
 		}

@@ -58,6 +58,9 @@ type lagRecord struct {
 	offset    int64
 }
 
+// skips reports whether err is about a group that the user did not name, and that was deleted after it was listed.
+func (s *lagSampler) skips(err error) bool { return len(s.groups) == 0 && bulk.IsDeleted(err) }
+
 // sample looks once.
 func (s *lagSampler) sample(ctx context.Context) (lagSample, error) {
 	listed, err := listedGroups(ctx, s.admin, s.groups)
@@ -80,7 +83,7 @@ func (s *lagSampler) sampleOf(ctx context.Context, listed []kadm.ListedGroup, me
 		topics.Add(place.Topic)
 	}
 	for group, response := range bulk.FetchOffsets(ctx, s.admin, names) {
-		if response.Err != nil {
+		if response.Err != nil && !s.skips(response.Err) {
 			return nil, groupFailure(group, response.Err)
 		}
 		response.Fetched.Each(func(commit kadm.OffsetResponse) {
@@ -129,11 +132,11 @@ func subscribedTopics(members map[string]*groupadmin.Membership) (read []lag.Pla
 // log that he reads.
 func (s *lagSampler) takeBounds(ctx context.Context, sample lagSample, topics kadm.TopicsSet, read []lag.Place) error {
 	starts, err := s.admin.ListStartOffsets(ctx, topics.Topics()...)
-	if err != nil {
+	if bulk.UnlessDeleted(err) != nil {
 		return fmt.Errorf("listing start offsets: %w", err)
 	}
 	ends, err := s.admin.ListEndOffsets(ctx, topics.Topics()...)
-	if err != nil {
+	if bulk.UnlessDeleted(err) != nil {
 		return fmt.Errorf("listing end offsets: %w", err)
 	}
 	sample.addUncommitted(ends, read)

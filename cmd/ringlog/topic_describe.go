@@ -72,20 +72,14 @@ ringlog.retention.strict=true.`,
 	command.Flags().BoolVarP(&allConfigs, "all-configs", "a", false, "show defaults too")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) error {
 		return app.withClientAndAdmin(ctx, func(client *kgo.Client, admin *kadm.Client) error {
-			if len(topics) == 0 {
-				listed, err := admin.ListTopics(ctx)
-				if err != nil {
-					return fmt.Errorf("listing topics: %w", err)
-				}
-				if topics = listed.Names(); len(topics) == 0 {
-					return app.print([]topicDescription{}, func() { fmt.Fprintln(app.errorOutput, noTopics) })
-				}
-			}
 			descriptions, err := describeTopics(ctx, client, admin, topics, allConfigs)
 			if err != nil {
 				return err
 			}
 			return app.print(descriptions, func() {
+				if len(descriptions) == 0 {
+					fmt.Fprintln(app.errorOutput, noTopics)
+				}
 				for i, description := range descriptions {
 					if i > 0 {
 						fmt.Fprintln(app.output)
@@ -98,13 +92,22 @@ ringlog.retention.strict=true.`,
 	return command
 }
 
+// describeTopics describes the named topics or, without names, all that are not deleted meanwhile.
 func describeTopics(ctx context.Context, client *kgo.Client, admin *kadm.Client, topics []string, allConfigs bool) ([]topicDescription, error) {
 	details, err := admin.ListTopicsWithInternal(ctx, topics...)
 	if err != nil {
 		return nil, fmt.Errorf("listing topics: %w", err)
 	}
+	named := len(topics) > 0
+	if !named {
+		details.FilterInternal()
+		topics = details.Names()
+	}
+	if len(topics) == 0 {
+		return []topicDescription{}, nil
+	}
 	for _, topic := range topics {
-		if err := details[topic].Err; err != nil {
+		if err := details[topic].Err; err != nil && (named || !bulk.IsDeleted(err)) {
 			return nil, topicFailure(ctx, admin, topic, err)
 		}
 	}
@@ -127,6 +130,9 @@ func describeTopics(ctx context.Context, client *kgo.Client, admin *kadm.Client,
 			description.Partitions = append(description.Partitions, partition)
 		}
 		description.Configs, err = describeConfigs(configs, topic, allConfigs)
+		if !named && bulk.IsDeleted(err) {
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -121,7 +121,7 @@ func readersOfTopics(ctx context.Context, client *kgo.Client) (readers, stateful
 		}
 	}
 	for group, response := range bulk.FetchOffsets(ctx, admin, all) {
-		if response.Err != nil {
+		if response.Err != nil && !bulk.IsDeleted(response.Err) {
 			return nil, nil, groupFailure(group, response.Err)
 		}
 		response.Fetched.Each(func(commit kadm.OffsetResponse) {
@@ -134,7 +134,7 @@ func readersOfTopics(ctx context.Context, client *kgo.Client) (readers, stateful
 	for _, listing := range detailed {
 		group, members := listing.Group, described[listing.Group]
 		hidden := errors.Is(members.Err, kerr.TopicAuthorizationFailed) // the group also uses topics of others
-		if members.Err != nil && hasMembers(listing.State) && !hidden && !errors.Is(members.Err, kerr.GroupIDNotFound) {
+		if members.Err != nil && hasMembers(listing.State) && !hidden && !bulk.IsDeleted(members.Err) {
 			return nil, nil, groupFailure(group, members.Err)
 		}
 		for _, topic := range members.StatefulTopics {

@@ -27,11 +27,14 @@ func Map[M ~map[string]V, V any](ctx context.Context, names []string, request fu
 	return all, nil
 }
 
-// FetchOffsets is kadm's FetchManyOffsets in parts.
+// FetchOffsets is kadm's FetchManyOffsets in parts. It leaves out topics that are deleted meanwhile, which kadm returns without a name.
 func FetchOffsets(ctx context.Context, admin *kadm.Client, groups []string) kadm.FetchOffsetsResponses {
 	all := make(kadm.FetchOffsetsResponses, len(groups))
 	for part := range slices.Chunk(groups, NamesMax) {
 		maps.Copy(all, admin.FetchManyOffsets(ctx, part...))
+	}
+	for _, response := range all {
+		delete(response.Fetched, "")
 	}
 	return all
 }

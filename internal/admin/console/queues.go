@@ -93,15 +93,20 @@ func (c *Console) queues(r *request) (*rowList[queueRow], error) {
 	calls.SetLimit(queuesAtOnce)
 	for i := range list.Rows {
 		calls.Go(func() error {
-			if q, err := c.Broker().DescribeQueue(ctx, list.Rows[i].Group); err != nil {
+			switch q, err := c.Broker().DescribeQueue(ctx, list.Rows[i].Group); {
+			case errors.Is(err, group.ErrGroupNotFound):
+				list.Rows[i] = queueRow{} // deleted since the listing
+			case err != nil:
 				list.Rows[i].Error = err.Error()
-			} else {
+			default:
 				list.Rows[i], _ = newQueueRow(q, r.seesTopic)
 			}
 			return nil
 		})
 	}
-	return list, cmp.Or(calls.Wait(), err)
+	err = cmp.Or(calls.Wait(), err)
+	list.Rows = slices.DeleteFunc(list.Rows, func(q queueRow) bool { return q.Group == "" })
+	return list, err
 }
 
 // QueuesUnavailable says why the cluster cannot have queues yet, or returns nil.

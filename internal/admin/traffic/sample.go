@@ -6,16 +6,21 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/admin/bulk"
 )
 
 // Observer watches topics for Window. Client must not be consuming.
 type Observer struct {
 	Client *kgo.Client
 	Window time.Duration
+	// skipDeleted leaves out the topics that are deleted during the observation.
+	skipDeleted bool
 }
 
 // span is a range of offsets in a partition.
@@ -37,7 +42,7 @@ func (o Observer) spans(ctx context.Context, topics ...string) (spans []span, to
 	}
 	elapsed := time.After(o.Window)
 	before, err := list(ctx, topics...)
-	if err := cmp.Or(err, before.Error()); err != nil {
+	if err := o.check(before, err); err != nil {
 		return nil, 0, fmt.Errorf("listing offsets: %w", err)
 	}
 	select {
@@ -46,7 +51,7 @@ func (o Observer) spans(ctx context.Context, topics ...string) (spans []span, to
 		return nil, 0, ctx.Err()
 	}
 	after, err := admin.ListEndOffsets(ctx, topics...)
-	if err := cmp.Or(err, after.Error()); err != nil {
+	if err := o.check(after, err); err != nil {
 		return nil, 0, fmt.Errorf("listing offsets: %w", err)
 	}
 	after.Each(func(end kadm.ListedOffset) {
@@ -54,6 +59,17 @@ func (o Observer) spans(ctx context.Context, topics ...string) (spans []span, to
 		spans, total = append(spans, s), total+s.records()
 	})
 	return spans, total, nil
+}
+
+// check returns the first error of a listing. With skipDeleted, it first removes the deleted topics.
+func (o Observer) check(listed kadm.ListedOffsets, err error) error {
+	if o.skipDeleted {
+		err = bulk.UnlessDeleted(err)
+		for _, partitions := range listed {
+			maps.DeleteFunc(partitions, func(_ int32, offset kadm.ListedOffset) bool { return bulk.IsDeleted(offset.Err) })
+		}
+	}
+	return cmp.Or(err, listed.Error())
 }
 
 // idleMax ends a read whose last offsets hold no record, as after compaction.

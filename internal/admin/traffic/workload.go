@@ -18,6 +18,7 @@ const unlimitedRetention = 365 * 86400
 // Workload returns sizing inputs by name. Per-topic values are weighted by the bytes
 // written during the window. The record size is the stored size: compressed and framed.
 func (o Observer) Workload(ctx context.Context) (map[string]float64, error) {
+	o.skipDeleted = true
 	admin := kadm.NewClient(o.Client)
 	topics, err := admin.ListTopics(ctx)
 	if err != nil {
@@ -39,7 +40,7 @@ func (o Observer) Workload(ctx context.Context) (map[string]float64, error) {
 	}
 	var bytes, replicas, groups, retention float64
 	for _, config := range configs {
-		if config.Err != nil {
+		if config.Err != nil && !bulk.IsDeleted(config.Err) {
 			return nil, fmt.Errorf("describing topic %q: %w", config.Name, config.Err)
 		}
 		if rate, partitions := rates[config.Name], topics[config.Name].Partitions; rate > 0 {
@@ -60,7 +61,7 @@ func (o Observer) Workload(ctx context.Context) (map[string]float64, error) {
 
 // recordSizes returns each topic's stored bytes per offset.
 func (o Observer) recordSizes(ctx context.Context, topics kadm.TopicDetails) (map[string]float64, error) {
-	retained, _, err := Observer{Client: o.Client}.spans(ctx, topics.Names()...)
+	retained, _, err := Observer{Client: o.Client, skipDeleted: true}.spans(ctx, topics.Names()...)
 	if err != nil {
 		return nil, err
 	}
@@ -85,11 +86,14 @@ func groupsByTopic(ctx context.Context, admin *kadm.Client) (map[string]float64,
 	}
 	counts, responses := map[string]float64{}, bulk.FetchOffsets(ctx, admin, groups.Groups())
 	for _, response := range responses {
+		if response.Err != nil && !bulk.IsDeleted(response.Err) {
+			return nil, response.Err
+		}
 		for topic := range response.Fetched {
 			counts[topic]++
 		}
 	}
-	return counts, responses.Error()
+	return counts, nil
 }
 
 func retentionSeconds(configs []kadm.Config, partitionRate float64) float64 {

@@ -51,11 +51,16 @@ func List(ctx context.Context, client *kgo.Client, all bool) ([]Transaction, err
 	if err != nil {
 		return nil, fmt.Errorf("listing transactions: %w", err)
 	}
-	return Describe(ctx, client, listed.TransactionalIDs())
+	return describe(ctx, client, listed.TransactionalIDs(), true)
 }
 
 // Describe describes ids, the oldest transaction first.
 func Describe(ctx context.Context, client *kgo.Client, ids []string) ([]Transaction, error) {
+	return describe(ctx, client, ids, false)
+}
+
+// describe leaves out the ids that do not exist if skipExpired is set.
+func describe(ctx context.Context, client *kgo.Client, ids []string, skipExpired bool) ([]Transaction, error) {
 	var all []kadm.DescribedTransaction
 	topics := kadm.TopicsSet{}
 	for chunk := range slices.Chunk(ids, bulk.NamesMax) {
@@ -64,6 +69,9 @@ func Describe(ctx context.Context, client *kgo.Client, ids []string) ([]Transact
 			return nil, fmt.Errorf("describing transactions: %w", err)
 		}
 		for _, d := range described.Sorted() {
+			if skipExpired && bulk.IsDeleted(d.Err) {
+				continue
+			}
 			if d.Err != nil {
 				return nil, fmt.Errorf("transactional id %q: %w", d.TxnID, d.Err)
 			}
