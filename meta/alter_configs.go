@@ -94,6 +94,11 @@ func (i *Image) BrokerConfigs(id int32) map[string]string {
 
 func compareBrokerConfigsID(b *BrokerConfigs, id int32) int { return int(b.ID) - int(id) }
 
+// ApplyConfigChanges returns a copy of configs with the changes applied. It does not validate them.
+func ApplyConfigChanges(configs map[string]string, changes []ConfigChange) map[string]string {
+	return (&ConfigAlteration{Changes: changes}).changed(configs)
+}
+
 // changed returns configs after the alteration; configs itself stays as it is.
 func (a *ConfigAlteration) changed(configs map[string]string) map[string]string {
 	next := make(map[string]string, len(configs)+len(a.Changes))

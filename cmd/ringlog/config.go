@@ -455,13 +455,16 @@ func newConfigSet(app *application) *cobra.Command {
 	var (
 		changes configFlags
 		dryRun  bool
+		yes     bool
 	)
 	command := &cobra.Command{
 		Use:   "set topic|broker|group NAME [CONFIG=VALUE...]",
 		Short: "Set configuration values (persistent, no restart needed)",
 		Long: `Set configuration values atomically. They apply immediately, are stored in the
 cluster metadata, and override the broker's flags, environment and file.
-A broker's log-level is the exception: it lasts until that broker restarts.`,
+A broker's log-level is the exception: it lasts until that broker restarts.
+
+On a terminal, asks for confirmation if the change deletes records.`,
 		Example: `  ringlog config set topic orders retention.ms=86400000 segment.ms=3600000
   ringlog config set topic orders --unset retention.ms
   ringlog config set broker all log.retention.ms=604800000 --dry-run
@@ -476,6 +479,7 @@ A broker's log-level is the exception: it lasts until that broker restarts.`,
 	app.clientFlags(command)
 	changes.register(command.Flags())
 	command.Flags().BoolVar(&dryRun, "dry-run", false, "validate the changes without applying them")
+	command.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask before records are deleted")
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
 		target, err := parseTarget(arguments[0], arguments[1])
 		if err != nil {
@@ -488,6 +492,9 @@ A broker's log-level is the exception: it lasts until that broker restarts.`,
 		}
 		if len(alterations) == 0 {
 			return usageErrorf("no change given: use CONFIG=VALUE, --unset, --append or --subtract")
+		}
+		if err := app.confirmSettings(ctx, target.retentionChange(alterations), dryRun, yes); err != nil {
+			return err
 		}
 		return app.setConfigs(ctx, target, alterations, dryRun)
 	})

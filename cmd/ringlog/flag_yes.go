@@ -11,7 +11,7 @@ var unpromptedCommands = []string{
 	"acl delete", "clients unsubscribe",
 	"cluster balance", "cluster decommission", "cluster elect", "cluster expiry resume", "cluster logs adopt", "cluster move",
 	"cluster recover", "cluster upgrade finalize", "cluster voters remove", "cluster voters replace",
-	"config set", "disk accept", "disk drain", "disk identify", "disk move", "disk repair", "disk replace",
+	"disk accept", "disk drain", "disk identify", "disk move", "disk repair", "disk replace",
 	"group delete", "group offset-delete", "group reset",
 	"mirror delete", "mirror failover", "mirror promote", "mirror resync",
 	"queue redrive", "queue reset", "quota delete", "salvage drop", "salvage replay",

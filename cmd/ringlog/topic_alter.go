@@ -10,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"ringlog/internal/admin/retention"
 )
 
 // topicAlteration is what one `topic alter` asks for.
@@ -37,7 +39,8 @@ func newTopicAlter(app *application) *cobra.Command {
 		Use:   "alter TOPIC...",
 		Short: "Change the configuration and the number of partitions of topics",
 		Long: `Change the configuration and partition count of topics. Changes apply
-immediately, without a restart.
+immediately, without a restart. On a terminal, asks for confirmation if the
+change deletes records.
 
 The partition count can only grow. Producers choose partition hash(key) modulo
 the count, so most keys move while their earlier records stay in place. The
@@ -53,7 +56,7 @@ confirmation; scripts must pass --yes.`,
 	flags.Int32VarP(&alteration.partitions, "partitions", "p", 0, "new total `number` of partitions")
 	changes.register(flags)
 	flags.BoolVar(&alteration.dryRun, "dry-run", false, "validate and show the changes without applying them")
-	flags.BoolVarP(&alteration.yes, "yes", "y", false, "do not ask before partitions are added")
+	flags.BoolVarP(&alteration.yes, "yes", "y", false, "do not ask before records are deleted or partitions are added")
 	flags.BoolVar(&alteration.force, "force", false, "allow adding partitions to a compacted topic; moved keys keep a stale value in their old partition")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) (err error) {
 		if alteration.configs, err = changes.alterations(); err != nil {
@@ -84,6 +87,10 @@ func (app *application) alterTopics(ctx context.Context, client *kgo.Client, adm
 		if err := app.confirmGrowth(ctx, growths, alteration); err != nil {
 			return err
 		}
+	}
+	change := retention.Change{Topics: topics, Settings: configChanges(alteration.configs)}
+	if err := app.confirmSettings(ctx, change, alteration.dryRun, alteration.yes); err != nil {
+		return err
 	}
 	var (
 		outcomes []alterationOutcome

@@ -21,6 +21,7 @@ import (
 	"ringlog/extension"
 	"ringlog/frontend/admin"
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/admin/retention"
 	"ringlog/internal/admin/schemas"
 	"ringlog/internal/admission"
 	"ringlog/internal/base/features"
@@ -103,6 +104,8 @@ type page struct {
 	change func(*Console, *request) (*outcome, error)
 	// command returns the equivalent of change. It uses only the parameters, which may be incomplete, and shows no secret.
 	command func(*request) commandLine
+	// deletes returns the settings that change would apply, if they can delete records.
+	deletes func(*request) retention.Change
 	// done is shown after the change.
 	done string
 }
@@ -157,7 +160,7 @@ var basicPages = []*page{
 	{Name: "clients", Section: "latency", Title: "Clients", Live: true, load: loads((*Console).clients)},
 	{Name: "planner", Section: "planner", Title: "Planner", load: loads((*Console).planner)},
 	{Name: "create-topic", Section: "changes", Title: "Create topic", change: (*Console).createTopic, command: createTopicCommand, done: "The topic was created."},
-	{Name: "alter-topic", Section: "changes", Title: "Alter topic", change: (*Console).alterTopic, command: alterTopicCommand, done: "The topic was changed."},
+	{Name: "alter-topic", Section: "changes", Title: "Alter topic", change: (*Console).alterTopic, command: alterTopicCommand, deletes: alterTopicDeletes, done: "The topic was changed."},
 	{Name: "delete-topic", Section: "changes", Title: "Delete topic", change: (*Console).deleteTopic, command: deleteTopicCommand, done: "The topic was deleted."},
 	{Name: "reset-offsets", Section: "changes", Title: "Reset offsets", scans: true, load: loads((*Console).previewReset), change: (*Console).resetOffsets, command: resetOffsetsCommand,
 		done: "The offsets were reset. The figures below follow within a few seconds."},

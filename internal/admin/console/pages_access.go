@@ -13,8 +13,8 @@ var accessPages = []*page{
 	{Name: "set-quota", Section: "access", Title: "Set quota", change: (*Console).setQuota, command: setQuotaCommand, done: "The quota was set."},
 	{Name: "delete-quota", Section: "access", Title: "Remove quota", change: (*Console).deleteQuota, command: deleteQuotaCommand, done: "The quota was removed."},
 	{Name: "delete-group", Section: "groups", Title: "Delete group", change: (*Console).deleteGroup, command: deleteGroupCommand, done: "The group was deleted. The list follows within a few seconds."},
-	{Name: "set-broker-config", Section: "maintenance", Title: "Change setting", change: (*Console).setBrokerConfig, command: setBrokerConfigCommand, done: "The setting was changed."},
-	{Name: "reset-broker-config", Section: "maintenance", Title: "Reset setting", change: (*Console).resetBrokerConfig, command: resetBrokerConfigCommand, done: "The setting was reset."},
+	{Name: "set-broker-config", Section: "maintenance", Title: "Change setting", change: (*Console).setBrokerConfig, command: setBrokerConfigCommand, deletes: setBrokerConfigDeletes, done: "The setting was changed."},
+	{Name: "reset-broker-config", Section: "maintenance", Title: "Reset setting", change: (*Console).resetBrokerConfig, command: resetBrokerConfigCommand, deletes: resetBrokerConfigDeletes, done: "The setting was reset."},
 	{Name: "redrive", Section: "changes", Title: "Re-drive", scans: true, load: loads((*Console).deadLetters), change: (*Console).redrive, command: redriveCommand,
 		done: "The records are available to the queue again."},
 }

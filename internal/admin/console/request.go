@@ -28,6 +28,8 @@ type request struct {
 	image       *meta.Image
 	peerTimeout time.Duration
 	results     resultMemory
+	// UnconfirmedDeletion is the command of a form that was not applied because it deletes records.
+	UnconfirmedDeletion commandLine
 
 	mu      sync.Mutex
 	missing []clusterview.Missing // nodes whose data the response lacks, by id

@@ -70,6 +70,9 @@ func (c *Console) submitPage(p *page) http.HandlerFunc {
 		defer end()
 		var result *outcome
 		if err == nil {
+			err = c.confirmDeletion(p, r)
+		}
+		if err == nil {
 			result, err = p.apply(c, r)
 		}
 		if err != nil {
