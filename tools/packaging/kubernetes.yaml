@@ -1,7 +1,31 @@
 # Three brokers for Kubernetes 1.28 or later; see docs/kubernetes.md. Replace the image with your registry's copy.
 # Clients in the same namespace use ringlog:9092. No port is encrypted or authenticated.
+# The NetworkPolicy blocks clients in other namespaces, also existing ones: add them to it before you apply this file.
 # Generated from helm/ringlog by: go test ./internal/test/charttest -run Generated -rewrite
-# Checksum: b40da2986005dc37402af07fd469856fbfc3bb58eb152ecb0c95d17024c2f656
+# Checksum: ee2cb419b269ef21425786dd4331449a0b2ba07f6e76ba46d2dda1fbcdb95b69
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: ringlog
+  labels:
+    app.kubernetes.io/instance: ringlog
+    app.kubernetes.io/name: ringlog
+  annotations:
+    ringlog/clients: local
+spec:
+  podSelector: {matchExpressions: [{key: app, operator: In, values: [ringlog, ringlog-controller]}]}
+  policyTypes: [Ingress]
+  ingress:
+    # Only the nodes reach the peer port.
+    - from:
+        - podSelector: {matchExpressions: [{key: app, operator: In, values: [ringlog, ringlog-controller]}]}
+    # Clients. An empty podSelector stands for all pods of this namespace.
+    - ports: [{"port":9092}]
+      from:
+        - podSelector: {}
+    # Probes and scrapers. Without a login, the admin port serves no records and makes no changes.
+    - ports: [{port: 9644}]
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

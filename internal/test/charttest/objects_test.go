@@ -16,8 +16,14 @@ type object struct {
 		Template struct {
 			Spec struct{ Containers []container }
 		}
-		Groups []alertGroup
+		Groups  []alertGroup
+		Ingress []ingressRule
 	}
+}
+
+type ingressRule struct {
+	Ports []struct{ Port int }
+	From  []map[string]any
 }
 
 type alertGroup struct {

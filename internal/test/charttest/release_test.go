@@ -26,7 +26,7 @@ func testUpgradeFromRelease(n namespace) {
 	n.expectVersion(releaseVersion)
 
 	w := n.startWriter(n.client())
-	must(n.t, n.upgrade(sharedNode))
+	must(n.t, n.upgrade(sharedNode, "--set=networkPolicy.clientNamespaces={*}"))
 	n.awaitRollout()
 	n.awaitDeleted(old...)
 	n.expectVersion(strings.TrimSpace(read(n.t, root+"cmd/ringlog/VERSION")))

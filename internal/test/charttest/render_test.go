@@ -141,7 +141,7 @@ func TestMemoryBudgetFitsTheLimit(t *testing.T) {
 func TestSecurityBeforeFinalization(t *testing.T) {
 	useTools(t)
 	manifest := render(t, profile("sasl"), "--set=tls.enabled=true,tls.existingSecret=s,keepSecurity=false,removeSecurity.certificates=1")
-	for text, want := range map[string]bool{"ringlog.keep.security": false, "ringlog.remove.security": false, "peer.ssl.client.auth=required": true} {
+	for text, want := range map[string]bool{"ringlog.keep.security=false": true, "ringlog.keep.security=true": false, "ringlog.remove.security": false, "peer.ssl.client.auth=required": true} {
 		if strings.Contains(manifest, text) != want {
 			t.Errorf("the output has %s: %v, want %v", text, !want, want)
 		}
@@ -177,7 +177,9 @@ func TestMistakesAreRejected(t *testing.T) {
 		{"sasl: {enabled: true, existingSecret: s, mechanisms: [PLAIN, SCRAM-SHA-512]}", "other than SCRAM"},
 		{sasl + "metrics: {serviceMonitor: {enabled: true}}", "needs a login"},
 		{"metrics: {prometheusRule: {enabled: true, disabled: [Down]}}", "unknown alerts"},
-		{"networkPolicy: {kafkaFrom: [podSelector: {}]}", "networkPolicy.enabled"},
+		{"networkPolicy: {enabled: false, kafkaFrom: [podSelector: {}]}", "networkPolicy.enabled"},
+		{"networkPolicy: {enabled: false, clientNamespaces: [shop]}", "networkPolicy.enabled"},
+		{"networkPolicy: {clientNamespaces: ['shop,billing']}", "clientNamespaces"},
 		{"externalAccess: {enabled: true, domain: d}", "admit anybody"},
 		{external + "}", "either"},
 		{external + "hosts: [a]}", "each broker"},

@@ -137,11 +137,14 @@ metrics:
 podDisruptionBudget:
   enabled: true
 
-# Closes the peer port to other pods. An empty list of sources admits everybody.
-# The external listener stays open to all sources, including pods.
+# Admits clients from this namespace, and only the nodes to the peer port. The external listener is open to all sources.
 networkPolicy:
-  enabled: false
+  enabled: true
+  # Further namespaces with clients, such as [shop, billing]. "*" admits every source.
+  clientNamespaces: []
+  # Sources of a NetworkPolicy that replace this namespace as clients.
   kafkaFrom: []
+  # Sources for the admin port. An empty list admits every source, such as a scraper in another namespace.
   adminFrom: []
 
 updateStrategy:

@@ -12,7 +12,7 @@ tls: {enabled: true, existingSecret: ringlog-tls}
 sasl: {enabled: true, existingSecret: ringlog-sasl}
 externalAccess: {enabled: true, domain: kafka.test}
 rack: {enabled: true}
-networkPolicy: {enabled: true}
+networkPolicy: {clientNamespaces: [shop]}
 metrics:
   serviceMonitor: {enabled: true, existingSecret: scraper}
   prometheusRule: {enabled: true}

@@ -75,4 +75,20 @@ lookup finds nothing in `helm template`.
     {{- fail (printf "%s.persistence differs from the StatefulSet, whose volumes are immutable. If you intend that, first run `kubectl -n %s delete statefulset %s --cascade=orphan`, which keeps the pods. docs/kubernetes.md has the further steps" $pool.role $.Release.Namespace $pool.name) -}}
   {{- end -}}
 {{- end }}{{ end -}}
+
+{{- /*
+The default policy admits only this namespace, so it must not replace a wider one, or none, unless the values name the clients.
+With --reuse-values, the values of a chart before 0.9.0 lack clientNamespaces, and their enabled=false may be that chart's default.
+*/ -}}
+{{- $policy := .Values.networkPolicy -}}
+{{- if and (or .Release.IsUpgrade (lookup "v1" "Service" .Release.Namespace $name)) (not (or $policy.clientNamespaces $policy.kafkaFrom)) -}}
+  {{- $choices := printf "Add --set 'networkPolicy.enabled=true,networkPolicy.clientNamespaces={%s}' and list all namespaces that have clients, or {*} for every source" .Release.Namespace -}}
+  {{- if $policy.enabled -}}
+    {{- if lookup "networking.k8s.io/v1" "NetworkPolicy" .Release.Namespace $name | dig "metadata" "annotations" "ringlog/clients" "" | ne "local" -}}
+      {{- fail (printf "the NetworkPolicy would cut off clients in other namespaces. %s. For no policy, set networkPolicy.enabled=false" $choices) -}}
+    {{- end -}}
+  {{- else if not (hasKey $policy "clientNamespaces") -}}
+    {{- fail (printf "the reused values have no NetworkPolicy, which is now the default. %s. For no policy, add --set-json 'networkPolicy.clientNamespaces=[]'" $choices) -}}
+  {{- end -}}
+{{- end -}}
 {{- end -}}

@@ -31,7 +31,7 @@
   {{- end -}}
 {{- end -}}
 {{- with .Values.networkPolicy -}}
-  {{- if and (or .kafkaFrom .adminFrom) (not .enabled) }}{{ fail "kafkaFrom and adminFrom need networkPolicy.enabled" }}{{ end -}}
+  {{- if and (or .clientNamespaces .kafkaFrom .adminFrom) (not .enabled) }}{{ fail "clientNamespaces, kafkaFrom and adminFrom need networkPolicy.enabled=true" }}{{ end -}}
 {{- end -}}
 
 {{- with .Values.externalAccess }}{{ if .enabled -}}

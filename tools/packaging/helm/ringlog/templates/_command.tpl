@@ -23,7 +23,9 @@ The kubelet expands $(NAME). The broker resolves ${env:NAME}, which keeps secret
 - --admin-addr=0.0.0.0:9644
 - --admin-allow-remote
 {{- /* The nodes check this themselves, because a rollback skips the chart's checks. */}}
-{{- if and $values.keepSecurity (or $values.tls.enabled $values.sasl.enabled) }}
+{{- if not $values.keepSecurity }}
+- --set=ringlog.keep.security=false
+{{- else if or $values.tls.enabled $values.sasl.enabled }}
 - --set=ringlog.keep.security=true
 {{- end }}
 {{- $approvals := list }}

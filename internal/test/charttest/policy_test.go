@@ -1,0 +1,89 @@
+package charttest
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+)
+
+const (
+	ownNamespace = "map[podSelector:map[]]"
+	nodesOnly    = "[] from [map[podSelector:map[matchExpressions:[map[key:app operator:In values:[ringlog ringlog-controller]]]]]]"
+	openAdmin    = "[{9644}] from []"
+)
+
+// expectRules compares the ports and sources of a manifest's policy. An empty list stands for all.
+func expectRules(t *testing.T, manifest string, want ...string) {
+	t.Helper()
+	var got []string
+	for _, policy := range objectsOf(t, manifest, "NetworkPolicy") {
+		for _, rule := range policy.Spec.Ingress {
+			got = append(got, fmt.Sprint(rule.Ports, " from ", rule.From))
+		}
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got  %q\nwant %q", got, want)
+	}
+}
+
+// The manifest has the chart's defaults.
+func TestManifestAdmitsOnlyItsNamespace(t *testing.T) {
+	expectRules(t, read(t, manifestPath), nodesOnly, "[{9092}] from ["+ownNamespace+"]", openAdmin)
+}
+
+func TestPolicyValues(t *testing.T) {
+	useTools(t)
+	const shop = "map[namespaceSelector:map[matchLabels:map[kubernetes.io/metadata.name:shop]]]"
+	expectRules(t, render(t, profile("full")), nodesOnly, "[{9092}] from ["+ownNamespace+" "+shop+"]", openAdmin, "[{9094}] from []")
+	expectRules(t, render(t, "--set=networkPolicy.clientNamespaces={*}"), nodesOnly, "[{9092}] from []", openAdmin)
+	expectRules(t, render(t, "--set=config.http-addr=:8080,broker.config.native-addr=0.0.0.0:9192"),
+		nodesOnly, "[{9092} {8080} {9192}] from ["+ownNamespace+"]", openAdmin)
+	expectRules(t, render(t, "--set=networkPolicy.kafkaFrom[0].ipBlock.cidr=10.0.0.0/8,networkPolicy.adminFrom[0].ipBlock.cidr=10.1.0.0/16"),
+		nodesOnly, "[{9092}] from [map[ipBlock:map[cidr:10.0.0.0/8]]]", "[{9644}] from [map[ipBlock:map[cidr:10.1.0.0/16]]]")
+	expectRules(t, render(t, "--is-upgrade", "--set=networkPolicy.enabled=false"))
+}
+
+// The pods get no volumes, and so stay pending.
+func TestUpgradeCutsOffNoClient(t *testing.T) {
+	useTools(t)
+	t.Parallel()
+	const cutsOff = "would cut off clients"
+	reuse := func(n namespace, args ...string) error {
+		return n.helm(append([]string{"upgrade", "--reuse-values", "ringlog", chart}, args...)...)
+	}
+	scenario := func(name string, steps func(*testing.T, namespace), install ...string) {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			if _, err := os.Stat(releaseSource); err != nil {
+				t.Skip(noHistory)
+			}
+			n := newNamespace(t, "policy-"+name)
+			must(t, n.helm(append([]string{"install", "ringlog", releaseSource + "tools/packaging/helm/ringlog"}, install...)...))
+			steps(t, n)
+		})
+	}
+	scenario("none", func(t *testing.T, n namespace) {
+		wantError(t, n.upgrade(), cutsOff)
+		wantError(t, reuse(n), "now the default")
+		must(t, reuse(n, "--set=networkPolicy.enabled=true,networkPolicy.clientNamespaces={shop}"))
+		must(t, reuse(n))
+		wantError(t, n.upgrade(), cutsOff) // the values that name shop are dropped
+		must(t, n.upgrade("--set=networkPolicy.clientNamespaces={policy-none}"))
+		must(t, n.upgrade())
+		must(t, reuse(n))
+	})
+	scenario("declined", func(t *testing.T, n namespace) {
+		must(t, reuse(n, "--set-json=networkPolicy.clientNamespaces=[]"))
+		must(t, reuse(n))
+		must(t, n.upgrade("--set=networkPolicy.enabled=false"))
+		wantError(t, n.kubectl("", "get networkpolicy ringlog"), "not found")
+	})
+	scenario("open", func(t *testing.T, n namespace) {
+		wantError(t, reuse(n), cutsOff)
+		wantError(t, n.upgrade("--set=networkPolicy.enabled=true"), cutsOff)
+	}, "--set=networkPolicy.enabled=true")
+	scenario("listed", func(t *testing.T, n namespace) {
+		must(t, reuse(n))
+	}, "--set=networkPolicy.enabled=true,networkPolicy.kafkaFrom[0].ipBlock.cidr=10.0.0.0/8")
+}
