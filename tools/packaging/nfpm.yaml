@@ -9,7 +9,7 @@ description: Partitioned, append-only log compatible with Kafka clients
 depends: [passwd]
 contents:
   - {src: "${STAGE}/ringlog", dst: /usr/bin/ringlog, expand: true}
-  - {src: "${STAGE}/ringlog.toml", dst: /etc/ringlog/ringlog.toml, type: config, expand: true}
+  - {src: "${STAGE}/ringlog.toml", dst: /etc/ringlog/ringlog.toml, type: config, expand: true, file_info: {mode: 0640, group: ringlog}}
   - {src: "${STAGE}/ringlog.service", dst: /usr/lib/systemd/system/ringlog.service, expand: true}
   - {src: "${STAGE}/completions/ringlog.bash", dst: /usr/share/bash-completion/completions/ringlog, expand: true}
   - {src: "${STAGE}/completions/ringlog.zsh", dst: /usr/share/zsh/vendor-completions/_ringlog, expand: true}
@@ -18,3 +18,4 @@ contents:
 scripts:
   postinstall: tools/packaging/postinst
   preremove: tools/packaging/prerm
+  postremove: tools/packaging/postrm

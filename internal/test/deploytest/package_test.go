@@ -73,6 +73,7 @@ func TestPackageUnderSystemd(t *testing.T) {
 	run("systemctl enable --now ringlog; ringlog topic list --brokers " + address + " --wait 2m")
 	expect(t, "owner of the process", run("stat -c %U /proc/"+unit("MainPID")), "ringlog")
 	expect(t, "data directory", run("stat -c '%U %a' /var/lib/ringlog"), "ringlog 700")
+	expect(t, "configuration", run("stat -c '%U:%G %a' /etc/ringlog/ringlog.toml"), "root:ringlog 640")
 	run("grep ' /etc ro,' /proc/" + unit("MainPID") + "/mountinfo")
 
 	t.Log("invalid configuration is not retried")
@@ -85,7 +86,9 @@ func TestPackageUnderSystemd(t *testing.T) {
 
 	t.Log("an upgrade reloads the unit, and keeps the process and the configuration")
 	pid := unit("MainPID")
+	run("chgrp root /etc/ringlog/ringlog.toml; chmod 644 /etc/ringlog/ringlog.toml") // as earlier releases left it
 	run("dpkg --install new.deb")
+	expect(t, "configuration after the upgrade", run("stat -c '%U:%G %a' /etc/ringlog/ringlog.toml"), "root:ringlog 640")
 	expect(t, "process", unit("MainPID"), pid)
 	expect(t, "description", unit("Description"), "Ringlog broker")
 	run("systemctl restart ringlog")
@@ -101,7 +104,7 @@ func TestPackageUnderSystemd(t *testing.T) {
 
 	t.Log("a purge stops the broker and keeps the data")
 	pid = unit("MainPID")
-	run("dpkg --purge ringlog; for path in /proc/" + pid + " /etc/ringlog /usr/bin/ringlog /usr/share/doc/ringlog; do test ! -e $path; done")
+	run("dpkg --purge ringlog; for path in /proc/" + pid + " /etc/ringlog /etc/default/ringlog /usr/bin/ringlog /usr/share/doc/ringlog; do test ! -e $path; done")
 	expect(t, "unit", unit("LoadState"), "not-found")
 	run("dpkg --install new.deb; " + listen + "; systemctl start ringlog")
 	w.awaitProgress(t)
