@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -25,8 +26,15 @@ func newACL(app *application) *cobra.Command {
 		command := &cobra.Command{Use: use, Short: short, Example: "  ringlog acl " + use + " " + example, Args: exactly()}
 		var flags aclFlags
 		flags.add(command.Flags())
+		var yes bool
+		if use == "delete" {
+			command.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+		}
 		return app.withClient(command, func(ctx context.Context, client *kgo.Client, _ []string) error {
 			filters, err := flags.filters(pattern)
+			if err == nil && use == "delete" && app.interactive && !yes {
+				err = app.confirmACLDeletion(ctx, client, filters)
+			}
 			all := []aclReport{}
 			for i := 0; err == nil && i < len(filters); i++ {
 				var acls []aclReport
@@ -49,14 +57,38 @@ func newACL(app *application) *cobra.Command {
 		verb("delete", "Delete and print the ACLs that match the flags", "--allow-principal alice --topic orders", "any", deleteACLs))
 }
 
-func (app *application) printACLs(acls []aclReport) error {
-	return app.print(acls, func() {
-		rows := [][]string{{"PRINCIPAL", "HOST", "PERMISSION", "OPERATION", "RESOURCE", "PATTERN", "NAME"}}
-		for _, a := range acls {
-			rows = append(rows, []string{printable(a.Principal), printable(a.Host), a.Permission.String(), a.Operation.String(), a.Resource.String(), a.Pattern.String(), printable(a.Name)})
+// confirmACLDeletion asks if filters that do not name deny rules match some, because deleting those grants access.
+func (app *application) confirmACLDeletion(ctx context.Context, client *kgo.Client, filters []aclFilter) error {
+	var denials []aclReport
+	for _, f := range filters {
+		if f.PermissionType != kmsg.ACLPermissionTypeAny || f.ResourceName == nil {
+			continue
 		}
-		table(app.output, rows)
-	})
+		f.PermissionType = kmsg.ACLPermissionTypeDeny
+		matching, err := listACLs(ctx, client, f)
+		if err != nil {
+			return err
+		}
+		denials = append(denials, matching...)
+	}
+	if len(denials) == 0 {
+		return nil
+	}
+	table(app.errorOutput, aclRows(denials))
+	fmt.Fprint(app.errorOutput, "This also deletes these deny rules, which can grant access.")
+	return app.goOn(ctx, "nothing was deleted")
+}
+
+func (app *application) printACLs(acls []aclReport) error {
+	return app.print(acls, func() { table(app.output, aclRows(acls)) })
+}
+
+func aclRows(acls []aclReport) [][]string {
+	rows := [][]string{{"PRINCIPAL", "HOST", "PERMISSION", "OPERATION", "RESOURCE", "PATTERN", "NAME"}}
+	for _, a := range acls {
+		rows = append(rows, []string{printable(a.Principal), printable(a.Host), a.Permission.String(), a.Operation.String(), a.Resource.String(), a.Pattern.String(), printable(a.Name)})
+	}
+	return rows
 }
 
 func createACL(ctx context.Context, client *kgo.Client, f aclFilter) ([]aclReport, error) {

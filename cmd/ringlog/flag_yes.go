@@ -8,11 +8,11 @@ import (
 
 // unpromptedCommands can delete or overwrite data, offsets, access or membership, and do not ask for confirmation.
 var unpromptedCommands = []string{
-	"acl delete", "clients unsubscribe",
+	"clients unsubscribe",
 	"cluster balance", "cluster decommission", "cluster elect", "cluster expiry resume", "cluster logs adopt", "cluster move",
 	"cluster recover", "cluster upgrade finalize", "cluster voters remove", "cluster voters replace",
 	"disk accept", "disk drain", "disk identify", "disk move", "disk repair", "disk replace",
-	"group delete", "group offset-delete", "group reset",
+	"group reset",
 	"mirror delete", "mirror failover", "mirror promote", "mirror resync",
 	"queue redrive", "queue reset", "quota delete", "salvage drop", "salvage replay",
 	"tier release", "tier take", "token expire", "txn abort", "user create", "user delete",

@@ -113,20 +113,27 @@ type groupOutcome struct {
 }
 
 func newGroupDelete(app *application) *cobra.Command {
-	var ifExists bool
+	var ifExists, yes bool
 	command := &cobra.Command{
 		Use:   "delete GROUP...",
 		Short: "Delete consumer groups with their committed offsets",
 		Long: `Delete consumer groups and their committed offsets. Groups with active members
-are rejected. Consumers that join later start according to auto.offset.reset.`,
+are rejected. Consumers that join later start according to auto.offset.reset.
+On a terminal, asks for confirmation if a group has offsets or is a queue.`,
 		Example: "  ringlog group delete billing",
 		Args:    atLeastOne("GROUP"),
 	}
 	app.clientFlags(command)
 	command.Flags().BoolVar(&ifExists, "if-exists", false, "succeed if a group does not exist")
+	command.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	command.RunE = app.runs(func(ctx context.Context, groups []string) error {
 		return app.withAdmin(ctx, func(admin *kadm.Client) error {
 			app.awaitCoordinators(ctx, admin, groups...)
+			if app.interactive && !yes {
+				if err := app.confirmGroupDeletion(ctx, admin, groups); err != nil {
+					return err
+				}
+			}
 			deleted, err := bulk.Map(ctx, groups, admin.DeleteGroups)
 			if err != nil {
 				return fmt.Errorf("deleting groups: %w", err)

@@ -52,25 +52,33 @@ func newGroupOffsetDelete(app *application) *cobra.Command {
 		Aliases: []string{"delete-offsets"},
 		Short:   "Delete a group's committed offsets for some topics",
 		Long: `Delete a group's committed offsets for some topics or partitions. The broker
-rejects this for a topic that a member of the group subscribes to.`,
+rejects this for a topic that a member of the group subscribes to. On a terminal,
+asks for confirmation.`,
 		Example: "  ringlog group offset-delete billing --topic orders:0,2",
 		Args:    exactly("GROUP"),
 	}
 	app.clientFlags(command)
 	topics := command.Flags().StringArrayP("topic", "t", nil, topicSelectorUsage)
+	yes := command.Flags().BoolP("yes", "y", false, "do not ask for confirmation")
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
 		if len(*topics) == 0 {
 			return usageErrorf("--topic is required; to delete all offsets, use ringlog group delete")
 		}
-		return app.withAdmin(ctx, func(admin *kadm.Client) error { return app.deleteOffsets(ctx, admin, arguments[0], *topics) })
+		return app.withAdmin(ctx, func(admin *kadm.Client) error { return app.deleteOffsets(ctx, admin, arguments[0], *topics, *yes) })
 	})
 	return command
 }
 
-func (app *application) deleteOffsets(ctx context.Context, admin *kadm.Client, group string, topics []string) error {
+func (app *application) deleteOffsets(ctx context.Context, admin *kadm.Client, group string, topics []string, yes bool) error {
 	offsets, err := selectOffsets(ctx, admin, group, topics)
 	if err != nil {
 		return err
+	}
+	if app.interactive && !yes {
+		fmt.Fprintf(app.errorOutput, "This deletes %s of group %s.\n", count(len(offsets), "committed offset"), printable(group))
+		if err := app.confirmLossOfOffsets(ctx); err != nil {
+			return err
+		}
 	}
 	var partitions kadm.TopicsSet
 	for _, o := range offsets {

@@ -100,7 +100,7 @@ func (app *application) resetRequest(flags resetFlags, hasTarget bool) (r offset
 	}
 	if hasTarget {
 		r.To = new(seek.Position)
-		*r.To, err = app.position("--to", flags.to)
+		*r.To, err = app.pastPosition("--to", flags.to)
 	}
 	return r, err
 }

@@ -66,12 +66,15 @@ func newPerfProduce(app *application) *cobra.Command {
 		options  perf.ProduceOptions
 		acks     string
 		protocol protocolFlags
+		yes      bool
 	)
 	command := &cobra.Command{
 		Use:   "produce [TOPIC]",
 		Short: "Measure produce throughput and latency",
 		Long: `Produce to the leaders of a topic and measure throughput and latency. The topic is created if it
-does not exist. Without --rate, each connection keeps --depth requests in flight (closed loop).
+does not exist. On a terminal, the command asks before it writes to a topic that is in use.
+
+Without --rate, each connection keeps --depth requests in flight (closed loop).
 With --rate, latency is measured from each request's scheduled time (open loop).
 
 Bytes are those of batches after compression. With the native protocol they are record values, and
@@ -90,6 +93,7 @@ Bytes are those of batches after compression. With the native protocol they are 
 	flags.Int16Var(&options.ReplicationFactor, "replication-factor", 0, replicasUsage)
 	flags.BoolVar(&options.Stamp, "stamp", false, "embed the scheduled send time in each batch, for perf consume --end-to-end")
 	flags.StringVar(&acks, "acks", "all", "required `acks`: all, leader or none")
+	flags.BoolVarP(&yes, "yes", "y", false, perfYesUsage)
 	flags.IntVar(&options.ServerPID, "server-pid", 0, "process `id` of a broker on this machine, to report its CPU too")
 	flags.StringVar(&options.MetricsURL, "metrics", "", "`URL` of the broker's metrics, for the causes of stalls and storage engine statistics, or off (default: the default admin address of a local broker on port 9092; the statistics then need --json)")
 	command.RunE = app.runs(func(ctx context.Context, topics []string) (err error) {
@@ -115,9 +119,18 @@ Bytes are those of batches after compression. With the native protocol they are 
 		if options.Topic != "" { // it may hold what nobody wants to lose
 			farewell = "the test records remain in topic %s\n"
 		}
+		ask := options.Topic != "" && app.interactive && !yes
 		options.EnsureDefaults()
 		if err := options.Validate(); err != nil {
 			return usageErrorf("%w", err)
+		}
+		if ask && protocol.useKafka() {
+			err = app.confirmTestRecords(ctx, options.Topic)
+		} else if ask {
+			err = app.confirmNativeTestRecords(ctx, protocol, options.Topic)
+		}
+		if err != nil {
+			return err
 		}
 		watched := app.watchedCluster(protocol.useKafka() || flags.Changed("brokers"))
 		started := false

@@ -18,6 +18,7 @@ import (
 func newPerfBeside(app *application) *cobra.Command {
 	acks := "all"
 	var options perf.BesideOptions
+	var yes bool
 	command := &cobra.Command{
 		Use:   "beside",
 		Short: "Measure how idle connections and consumers affect a producer",
@@ -54,6 +55,7 @@ idle connection is the growth in RSS while the first round opens them.`,
 	}
 	flags.Int16Var(&options.Producer.ReplicationFactor, "replication-factor", 0, replicasUsage)
 	flags.StringVar(&acks, "acks", acks, "required `acks`: all, leader or none")
+	flags.BoolVarP(&yes, "yes", "y", false, perfYesUsage)
 	flags.IntVar(&options.Producer.ServerPID, "server-pid", 0, "process `id` of a broker on this machine, to report its memory and CPU too")
 	command.RunE = app.runs(func(ctx context.Context, _ []string) (err error) {
 		if options.Producer.Acks, err = acksNamed(acks); err != nil {
@@ -68,12 +70,18 @@ idle connection is the growth in RSS while the first round opens them.`,
 		}
 		options.Producer.Brokers = app.brokerList()
 		options.Producer.Dial, options.Producer.Timeout = app.perfDialer(true, app.stallTimeout()), app.stallTimeout()
+		ask := options.Producer.Topic != "" && app.interactive && !yes
 		options.EnsureDefaults()
 		if err := options.Validate(); err != nil {
 			return usageErrorf("%w", err)
 		}
 		if err := app.reachable(ctx); err != nil {
 			return err
+		}
+		if ask {
+			if err := app.confirmTestRecords(ctx, options.Producer.Topic); err != nil {
+				return err
+			}
 		}
 		done := func() {}
 		options.OnStep = func(what string, duration time.Duration) {

@@ -46,9 +46,42 @@ rules never erase deleted objects, or expire or archive current ones.`,
 		app.securityFlags(sub)
 		app.adminFlag(sub)
 		sub.Flag("admin").Usage = "`address` of any broker's admin API, or set RINGLOG_ADMIN"
+		run := sub.RunE
+		sub.RunE = func(command *cobra.Command, arguments []string) error {
+			if !command.Flags().Changed("admin") && app.variable("RINGLOG_BROKERS") != "" {
+				if err := app.checkSameCluster(command.Context()); err != nil {
+					return err
+				}
+			}
+			return run(command, arguments)
+		}
 	}
 	command.AddCommand(newTierTake(app), newTierRelease(app))
 	return command
+}
+
+// checkSameCluster fails if the admin address and RINGLOG_BROKERS lead to different clusters. Otherwise tier held
+// would describe one of them, and tier release would delete the objects of the other. An address that does not respond
+// proves nothing.
+func (app *application) checkSameCluster(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, app.timeout)
+	defer cancel()
+	var broker struct {
+		Cluster string `json:"cluster"`
+	}
+	if app.askAdmin(ctx, "broker", nil, &broker) != nil {
+		return nil
+	}
+	var metadata kadm.Metadata
+	err := app.withAdmin(ctx, func(admin *kadm.Client) (err error) {
+		metadata, err = admin.BrokerMetadata(ctx)
+		return err
+	})
+	if err != nil || broker.Cluster == "" || metadata.Cluster == broker.Cluster {
+		return nil
+	}
+	return &failure{exitUsage, fmt.Errorf("the admin address %s and RINGLOG_BROKERS=%s belong to different clusters", app.admin, app.brokers),
+		"choose the cluster with --admin, or set RINGLOG_ADMIN"}
 }
 
 func newTierTake(app *application) *cobra.Command {

@@ -189,20 +189,10 @@ topic has records.`,
 // confirmDeletion says what goes with the topics, and asks whoever sits at the terminal. Nobody is asked about empty topics, and
 // what is not there is left to the broker to refuse. Scripts go on as they do with Kafka's own tools.
 func (app *application) confirmDeletion(ctx context.Context, client *kgo.Client, admin *kadm.Client, topics []string) error {
-	starts, err := admin.ListStartOffsets(ctx, topics...)
+	offsets, err := recordsOfTopics(ctx, admin, topics)
 	if err != nil {
-		return fmt.Errorf("listing start offsets: %w", err)
+		return err
 	}
-	ends, err := admin.ListEndOffsets(ctx, topics...)
-	if err != nil {
-		return fmt.Errorf("listing end offsets: %w", err)
-	}
-	offsets := map[string]int64{}
-	ends.Each(func(end kadm.ListedOffset) {
-		if start, ok := starts.Lookup(end.Topic, end.Partition); ok && start.Err == nil && end.Err == nil && end.Offset > start.Offset {
-			offsets[end.Topic] += end.Offset - start.Offset
-		}
-	})
 	if len(offsets) == 0 {
 		return nil
 	}
@@ -222,6 +212,25 @@ func (app *application) confirmDeletion(ctx context.Context, client *kgo.Client,
 	}
 	fmt.Fprint(app.errorOutput, "Deletion cannot be undone.")
 	return app.goOn(ctx, "nothing was deleted")
+}
+
+// recordsOfTopics returns how many offsets each topic spans. It leaves out empty and missing topics.
+func recordsOfTopics(ctx context.Context, admin *kadm.Client, topics []string) (map[string]int64, error) {
+	starts, err := admin.ListStartOffsets(ctx, topics...)
+	if err != nil {
+		return nil, fmt.Errorf("listing start offsets: %w", err)
+	}
+	ends, err := admin.ListEndOffsets(ctx, topics...)
+	if err != nil {
+		return nil, fmt.Errorf("listing end offsets: %w", err)
+	}
+	offsets := map[string]int64{}
+	ends.Each(func(end kadm.ListedOffset) {
+		if start, ok := starts.Lookup(end.Topic, end.Partition); ok && start.Err == nil && end.Err == nil && end.Offset > start.Offset {
+			offsets[end.Topic] += end.Offset - start.Offset
+		}
+	})
+	return offsets, nil
 }
 
 // reportTopics prints what happened to each topic and fails with the first

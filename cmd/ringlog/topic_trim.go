@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -55,7 +56,7 @@ func newTopicTrim(app *application) *cobra.Command {
 		if f.to == "" {
 			return usageErrorf("--to is required: the position of the first record to keep")
 		}
-		to, err := app.position("--to", f.to)
+		to, err := app.pastPosition("--to", f.to)
 		if err != nil {
 			return err
 		}
@@ -64,6 +65,17 @@ func newTopicTrim(app *application) *cobra.Command {
 		})
 	})
 	return command
+}
+
+// pastPosition rejects a time in the future, which would stand for the end of the log. Its usual cause is a local time
+// without a zone.
+func (app *application) pastPosition(flag, text string) (seek.Position, error) {
+	p, err := app.position(flag, text)
+	if err == nil && p.Kind == seek.Time && p.At.After(time.Now()) {
+		return p, &failure{exitUsage, fmt.Errorf("%s %s is in the future: it is now %s", flag, text, time.Now().UTC().Format(time.RFC3339)),
+			fmt.Sprintf("a time without a zone is UTC; for the end of the log: %s end", flag)}
+	}
+	return p, err
 }
 
 func (app *application) trim(ctx context.Context, client *kgo.Client, admin *kadm.Client, topic string, to seek.Position, f trimFlags) error {
