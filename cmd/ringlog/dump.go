@@ -33,6 +33,8 @@ type dumper struct {
 	verify  bool
 	live    bool
 	shown   int64 // batches or records
+
+	includeAborted bool
 }
 
 func newDump(app *application) *cobra.Command {
@@ -47,6 +49,9 @@ id, print its batches, including those only in the commit journal; --records
 decodes them and --hex annotates every byte. With a file, print its contents:
 segment, index, log.meta, snapshot, checkpoint, placement, journal or
 metadata.db.
+
+--records --json prints lines for produce --input json. It leaves out transaction
+markers and aborted records. The field "says" marks those of open transactions.
 
 --verify checks checksums, offset continuity and leader epochs, and cross-checks
 log.meta, segments, indexes, the journal and metadata. It reports each corrupt
@@ -69,6 +74,7 @@ so log tails and the journal are then not verified.`,
 	flags.SortFlags = false
 	flags.StringVar(&d.dataDir, "data-dir", "./data", "the broker's data `directory`; of several, any one or a comma-separated list")
 	flags.BoolVar(&d.records, "records", false, "show records instead of batches; with --verify, decode every record")
+	flags.BoolVar(&d.includeAborted, "include-aborted", false, "with --records --json, also print aborted records and transaction markers")
 	flags.Int64Var(&d.from, "from", 0, "first `offset` to show")
 	flags.Int64Var(&d.to, "until", -1, "`offset` to stop before; -1 is the end")
 	flags.Int64Var(&d.limit, "limit", 0, "maximum number of batches, records or frames; 0 is no limit")

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
 	"os"
 	"path/filepath"
 	"slices"
@@ -55,9 +56,16 @@ func (d *dumper) showFile(ctx context.Context, path string) error {
 
 // showSegment shows the batches of one file.
 func (d *dumper) showSegment(ctx context.Context, output *bufio.Writer, path string) error {
-	show := d.shower(output, "")
+	fsys, name := os.DirFS(filepath.Dir(path)), filepath.Base(path)
+	filter := d.filterRecords(func(string) iter.Seq[dump.Located] {
+		return func(yield func(dump.Located) bool) {
+			_, _ = dump.SegmentBatches(fsys, name, yield) // the first reading reports corruption
+		}
+	})
+	defer filter.close()
+	show := d.shower(output, "", filter)
 	var failed error
-	end, err := dump.SegmentBatches(os.DirFS(filepath.Dir(path)), filepath.Base(path), func(at dump.Located) bool {
+	end, err := dump.SegmentBatches(fsys, name, func(at dump.Located) bool {
 		if at.Batch.LastOffset() < d.from {
 			return true
 		}
@@ -253,12 +261,14 @@ func (d *dumper) showSpill(ctx context.Context, output *bufio.Writer, path strin
 	if d.records {
 		var failed error
 		var heading string
+		filter := d.filterRecords(spilledMarkers(s, filepath.Base(path)))
+		defer filter.close()
 		damage := s.SpillBatches(filepath.Base(path), func(log string, at dump.Located) bool {
 			if !d.json && log != heading {
 				heading = log
 				fmt.Fprintln(output, "log", log)
 			}
-			failed = errors.Join(ctx.Err(), d.shower(output, log)(at))
+			failed = errors.Join(ctx.Err(), d.shower(output, log, filter)(at))
 			return failed == nil && !d.enough()
 		})
 		return errors.Join(failed, damage)

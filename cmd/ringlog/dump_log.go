@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"iter"
+	"math"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -92,9 +94,16 @@ func (d *dumper) showLog(ctx context.Context, output *bufio.Writer, log storedLo
 	if !d.json {
 		fmt.Fprintf(output, "%s (%s), from offset %d\n", log.Manifest.Label, log.ID, log.Manifest.Start)
 	}
-	show := d.shower(output, log.Manifest.Label)
+	from := max(d.from, log.Manifest.Start)
+	filter := d.filterRecords(func(string) iter.Seq[dump.Located] {
+		return func(yield func(dump.Located) bool) {
+			_, _ = log.Batches(log.journals, from, math.MaxInt64, yield) // the first reading reports corruption
+		}
+	})
+	defer filter.close()
+	show := d.shower(output, log.Manifest.Label, filter)
 	var failed error
-	end, err := log.Batches(log.journals, max(d.from, log.Manifest.Start), d.to, func(at dump.Located) bool {
+	end, err := log.Batches(log.journals, from, d.to, func(at dump.Located) bool {
 		at.File = filepath.Join(log.disk, at.File)
 		failed = errors.Join(ctx.Err(), show(at))
 		return failed == nil && !d.enough()
@@ -109,13 +118,17 @@ func (d *dumper) showLog(ctx context.Context, output *bufio.Writer, log storedLo
 }
 
 // shower returns the function that prints a batch, or its records, in the form asked for.
-func (d *dumper) shower(output *bufio.Writer, label string) func(dump.Located) error {
+func (d *dumper) shower(output *bufio.Writer, label string, filter *recordFilter) func(dump.Located) error {
 	encoder := json.NewEncoder(output)
 	encoder.SetEscapeHTML(false)
 	var heading string
 	return func(at dump.Located) error {
 		if d.records {
-			return d.showRecords(output, encoder, label, at)
+			note, ok := filter.admit(label, at.Batch)
+			if !ok {
+				return nil
+			}
+			return d.showRecords(output, encoder, label, note, at)
 		}
 		d.shown++
 		report := newBatchReport(label, at)
@@ -167,8 +180,8 @@ func printBatch(output *bufio.Writer, r *batchReport, heading *string) {
 	fmt.Fprintln(output, strings.TrimRight(line, " "))
 }
 
-// showRecords unpacks a batch.
-func (d *dumper) showRecords(output *bufio.Writer, encoder *json.Encoder, label string, at dump.Located) error {
+// showRecords unpacks a batch. JSON lines get the note in their field "says".
+func (d *dumper) showRecords(output *bufio.Writer, encoder *json.Encoder, label, note string, at dump.Located) error {
 	reader := record.Reader{DecompressedBytesMax: record.DecompressedBytesLimit}
 	reader.Reset(at.Batch)
 	defer reader.Close()
@@ -179,6 +192,9 @@ func (d *dumper) showRecords(output *bufio.Writer, encoder *json.Encoder, label 
 		}
 		d.shown++
 		line := recordToJSON(label, at.Batch, r)
+		if note != "" {
+			line.Says = strings.TrimSuffix(note+"; "+line.Says, "; ")
+		}
 		if d.json {
 			if err := encoder.Encode(line); err != nil {
 				return err
