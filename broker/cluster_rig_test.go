@@ -29,6 +29,8 @@ import (
 // while every goroutine is blocked, and a test can tell that a request is waiting. Broker 1 leads the topic "orders".
 type clusterRig struct {
 	foreignDeletions map[meta.LogID]bool // for the next startOn
+	// adjust, if set, changes the options of each broker that starts.
+	adjust func(*broker.Options)
 	*testing.T
 	nodes [4]*rigNode // by broker id
 
@@ -179,7 +181,7 @@ func (c *clusterRig) startOn(id int32, store *engine.Engine, defaults *meta.Defa
 		doubted = slices.Collect(maps.Keys(forked.ListedLogs()))
 	}
 	n := &rigNode{rig: c, store: store, updates: make(chan func(), 1000)}
-	n.Broker = broker.New(broker.Options{
+	options := broker.Options{
 		NodeID: id, Engine: store, Controller: c, Defaults: defaults, LagInterval: -1, StoredMetadata: forked,
 		Clock: func() (int64, bool) { return time.Now().UnixMilli(), !n.expiryPaused.Load() },
 		NewReplica: func(label string) engine.Replica {
@@ -189,7 +191,11 @@ func (c *clusterRig) startOn(id int32, store *engine.Engine, defaults *meta.Defa
 			return replica.New(replica.Options{ExpirationMillis: n.ProducerExpirationMillis})
 		},
 		Cluster: &broker.Cluster{Dial: n.dial, Call: n.call, Doubted: doubted, IsForeignDeletion: func(id meta.LogID) bool { return c.foreignDeletions[id] }, LeaseGeneration: n.leaseResumed.Load, LeaseValid: func() bool { return !n.leaseLost.Load() }},
-	})
+	}
+	if c.adjust != nil {
+		c.adjust(&options)
+	}
+	n.Broker = broker.New(options)
 	c.mu.Lock()
 	image := c.image
 	c.nodes[id] = n // before Start, whose proposals it must see

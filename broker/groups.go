@@ -32,12 +32,15 @@ type groups struct {
 	growths growths
 	// growing is held by who adds partitions to topics, as creating is: what groups get in them has to have its room until it is there.
 	growing chan struct{}
+	// overfull wakes manageOverdue.
+	overfull chan struct{}
 }
 
 func (g *groups) init(b *Broker, nowMillis func() int64) {
 	g.broker, g.nowMillis = b, nowMillis
 	g.creating, g.growing = make(chan struct{}, 1), make(chan struct{}, 1)
 	g.growths.came = make(chan struct{}, 1)
+	g.overfull = make(chan struct{}, 1)
 }
 
 // groupConfig reads what operators have set for groups.
@@ -46,6 +49,7 @@ func groupConfig(d *meta.Defaults) *group.Config {
 	return &group.Config{
 		OffsetMetadataBytesMax:     int(node.ConfigInteger(d, "offset.metadata.max.bytes")),
 		OffsetsRetentionMillis:     d.Expiry("offsets.retention.minutes") * millisPerMinute,
+		KeepOverdue:                d.KeepsOverdueOffsets(),
 		OffsetsCheckIntervalMillis: node.ConfigInteger(d, "offsets.retention.check.interval.ms"),
 
 		SessionTimeoutMinMillis:     node.ConfigInteger(d, "group.min.session.timeout.ms"),
@@ -94,10 +98,12 @@ func (g *groups) start() {
 		NowMillis:    g.nowMillis,
 		Clock:        g.broker.ExpiryTime,
 		HeldBytesMax: g.broker.options.GroupsBytesMax,
+		Reclaim:      func() { node.Signal(g.overfull) },
 		Logger:       g.broker.log,
 		Workers:      g.broker.options.CoordinatorWorkers,
 	})
 	g.broker.node.Background.Go(g.endGrowths)
+	g.broker.node.Background.Go(g.manageOverdue)
 }
 
 // StopGroups answers whoever waits for other members of its group, and all later requests of groups, that this broker is

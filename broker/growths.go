@@ -61,7 +61,7 @@ func (g *groups) checkRoom(ctx context.Context, image *meta.Image, specs []Parti
 	for _, m := range measured {
 		needed += m.Bytes
 	}
-	if left := max(most-g.runtime.Metrics().HeldBytes.Load(), 0); needed > left {
+	if left := max(most-g.runtime.NeededBytes(), 0); needed > left {
 		return fmt.Errorf("%w: they need %d bytes, and %d are left; add fewer partitions, delete groups that nobody needs, or raise ringlog.groups.bytes",
 			ErrNoRoomForOffsets, needed, left)
 	}

@@ -34,6 +34,6 @@
 //   - Calls for one partition take effect in order, and all machines get notices in the same order. A response from one
 //     partition says nothing about the progress of another.
 //   - Machines may only read what they share, such as the body of a notice.
-//   - HeldBytesMax covers all machines. Each worker can exceed it by the one step that it has begun.
+//   - HeldBytesMax covers all machines. Each worker can exceed it by the one step that it has begun. See also [Runtime.NeededBytes].
 //   - RequestsMax covers all workers. One worker can use half of it plus its share of the rest.
 package coord

@@ -1,6 +1,7 @@
 package coord_test
 
 import (
+	"sync/atomic"
 	"testing"
 
 	"ringlog/coord"
@@ -39,5 +40,29 @@ func TestMachinesShareWhatTheyMayHold(t *testing.T) {
 	s.runtime.Lead(1, 2)
 	if s.must(1, &full{}) != true {
 		t.Error("what was loaded is not counted")
+	}
+}
+
+// release makes a part of a ledger's sum reclaimable.
+type release struct{ bytes int64 }
+
+func (l *ledger) ReclaimableBytes() int64 { return l.reclaimable }
+
+func TestReclaimableStateMakesNoRequestFull(t *testing.T) {
+	var asked atomic.Bool
+	s := newScene(t, coord.Options{HeldBytesMax: 100, Reclaim: func() { asked.Store(true) }})
+	s.runtime.Lead(0, 1)
+	s.must(0, &add{100})
+	if memory := s.must(0, &release{60}); memory != (coord.Memory{HeldBytes: 100, MaxBytes: 100}) || asked.Load() {
+		t.Errorf("at the limit: %+v, asked to reclaim: %v", memory, asked.Load())
+	}
+	s.must(0, &add{59})
+	if s.must(0, &full{}) != false || !asked.Load() || s.runtime.NeededBytes() != 99 {
+		t.Errorf("%d bytes are needed, asked to reclaim: %v", s.runtime.NeededBytes(), asked.Load())
+	}
+	s.must(0, &release{159})
+	s.must(0, &add{41})
+	if s.must(0, &full{}) != true {
+		t.Error("it is not full at twice the limit")
 	}
 }

@@ -21,7 +21,12 @@ type Request struct {
 	// Full says that all machines together hold as much as they may: this one goes on with what it has, and
 	// takes in nothing that it would have to hold beside.
 	Full bool
+	// Memory is what all machines hold before this step, including reclaimable state.
+	Memory Memory
 }
+
+// Memory compares the bytes that all machines hold with Options.HeldBytesMax.
+type Memory struct{ HeldBytes, MaxBytes int64 }
 
 // Answer is what a machine says to the request of that token.
 type Answer struct {
@@ -93,6 +98,12 @@ type Machine interface {
 	ClockSet(nowMillis, jumpMillis int64)
 	// HeldBytes is about how much memory the machine holds. It is asked after every step.
 	HeldBytes() int64
+}
+
+// Reclaimer is a Machine with state that its owner can remove to make room. That state does not make requests Full.
+type Reclaimer interface {
+	// ReclaimableBytes is a part of HeldBytes. It is asked after every step.
+	ReclaimableBytes() int64
 }
 
 // Expirer is a Machine whose Tick deletes state because of its age.

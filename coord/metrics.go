@@ -22,6 +22,8 @@ type Metrics struct {
 	Appends, AppendedRecords, AppendFailures atomic.Int64
 	// HeldBytes is about how much memory all machines hold.
 	HeldBytes atomic.Int64
+	// ReclaimableBytes is the part of HeldBytes that machines report as a Reclaimer.
+	ReclaimableBytes atomic.Int64
 	// Panics counts machines thrown away because of a fault of ours.
 	Panics atomic.Int64
 }

@@ -43,9 +43,10 @@ type partition struct {
 	state  partitionState
 
 	// machine is nil unless the partition is active.
-	machine    Machine
-	nextMillis int64 // machine's
-	heldBytes  int64 // machine's, as it is in the sum of all
+	machine          Machine
+	nextMillis       int64 // machine's
+	heldBytes        int64 // machine's, as it is in the sum of all
+	reclaimableBytes int64 // the part of heldBytes that a Reclaimer has reported
 	// open has who waits for each token that the machine has seen.
 	open map[uint64]func(answer any, err error)
 	// waiting are questions that the machine will see when its batch was appended, or when it is loaded.
@@ -126,7 +127,7 @@ func (p *partition) step(q question) {
 	w.traffic.Requests.Add(1)
 	w.tokens++
 	p.open[w.tokens] = q.done
-	request := Request{Token: w.tokens, Body: q.body, Full: w.metrics.HeldBytes.Load() >= w.options.HeldBytesMax}
+	request := Request{Token: w.tokens, Body: q.body, Full: w.NeededBytes() >= w.options.HeldBytesMax, Memory: w.memory()}
 	p.call(func() { p.machine.Step(w.now, request, &w.effects) })
 }
 
@@ -161,7 +162,9 @@ func (p *partition) notify(body any) {
 	case stateLoading:
 		p.notices = append(p.notices, body)
 	case stateActive:
-		p.call(func() { p.machine.Step(p.worker.now, Request{Body: body}, &p.worker.effects) })
+		p.call(func() {
+			p.machine.Step(p.worker.now, Request{Body: body, Memory: p.worker.memory()}, &p.worker.effects)
+		})
 	case stateFailed: // the next machine is made with what holds then
 	}
 }
@@ -190,7 +193,7 @@ func (p *partition) call(step func()) {
 		return
 	}
 	p.nextMillis = p.machine.NextMillis()
-	p.hold(p.machine.HeldBytes())
+	p.measure()
 	for i := range w.effects.Events {
 		w.logEvent(&w.effects.Events[i], p.id)
 	}
@@ -210,14 +213,6 @@ func (p *partition) call(step func()) {
 type panicCause struct {
 	value any
 	stack string
-}
-
-// hold takes over how much the machine holds.
-func (p *partition) hold(bytes int64) {
-	if bytes != p.heldBytes {
-		p.worker.metrics.HeldBytes.Add(bytes - p.heldBytes)
-		p.heldBytes = bytes
-	}
 }
 
 func recovered(step func()) (cause *panicCause) {
@@ -438,7 +433,7 @@ func (p *partition) drop(err error) {
 	for i := range p.waiting {
 		p.worker.refuse(&p.waiting[i], err)
 	}
-	p.hold(0)
+	p.hold(0, 0)
 	p.machine, p.open, p.waiting, p.flights, p.notices = nil, nil, nil, nil, nil
 	p.batch = batch{}
 }

@@ -25,6 +25,8 @@ type Options struct {
 	// HeldBytesMax is how much memory all machines may hold together, as they count it; beyond that requests are marked Full.
 	// What is in the logs is loaded whatever it takes. The default is no bound.
 	HeldBytesMax int64
+	// Reclaim is called when the machines exceed HeldBytesMax and some of their state is reclaimable. It must not block.
+	Reclaim func()
 	// RequestsMax bounds the requests that wait to be stepped; the default is 50,000.
 	RequestsMax int
 	// NowMillis is the time in Unix milliseconds. It should not jump, since sessions are measured by it. The

@@ -18,10 +18,11 @@ const patience = 3 * time.Minute
 
 // ledger is a machine for tests: it keeps a sum. Requests are add, read, park and tell.
 type ledger struct {
-	sum    int64
-	parked []uint64
-	wakes  int64
-	told   []string
+	sum         int64
+	reclaimable int64
+	parked      []uint64
+	wakes       int64
+	told        []string
 }
 
 type (
@@ -56,6 +57,9 @@ func (l *ledger) Step(_ int64, q coord.Request, effects *coord.Effects) {
 		effects.Answer(q.Token, l.sum)
 	case *read:
 		effects.Answer(q.Token, l.sum)
+	case *release:
+		l.reclaimable = body.bytes
+		effects.Answer(q.Token, q.Memory)
 	case *full:
 		effects.Answer(q.Token, q.Full)
 	case *park:

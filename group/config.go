@@ -9,6 +9,8 @@ type Config struct {
 	OffsetMetadataBytesMax int
 	// OffsetsRetentionMillis is offsets.retention.minutes, in milliseconds.
 	OffsetsRetentionMillis int64
+	// KeepOverdue keeps offsets beyond that time, because the operator has not set it. See overdue.go.
+	KeepOverdue bool
 	// OffsetsCheckIntervalMillis is offsets.retention.check.interval.ms.
 	OffsetsCheckIntervalMillis int64
 

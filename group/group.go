@@ -15,6 +15,8 @@ type group struct {
 	pending int
 	// heldBytes is what the machine has counted for it, without its offsets.
 	heldBytes int
+	// overdueBytes is its part of Machine.overdueBytes.
+	overdueBytes int
 }
 
 // membership is what offsets and the common part ask of a group's members, whatever their protocol.

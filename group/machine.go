@@ -44,6 +44,10 @@ type Machine struct {
 	// that are to be measured again.
 	groupBytes int
 	touched    []*group
+	// overdueBytes is what removing all overdue offsets would free, as of the last check of each group.
+	overdueBytes int
+	// logs has the bounds of the partitions with overdue offsets, as far as they are known.
+	logs map[TopicPartition]LogRange
 
 	absentShares absentShares
 }
@@ -63,6 +67,8 @@ type call struct {
 	nowMillis int64
 	// full says that nothing may come in that has to be held: see coord.Request.
 	full bool
+	// memory is zero outside Step.
+	memory coord.Memory
 	// token names who waits for the answer; keep it to answer in a later step.
 	token   uint64
 	effects *coord.Effects
@@ -109,6 +115,9 @@ func (m *Machine) Loaded(nowMillis int64, effects *coord.Effects) {
 	for _, g := range slices.Clone(m.order) { // a copy: loading may remove a group
 		g.loaded(m, c)
 	}
+	for _, g := range m.order {
+		m.measureOverdue(nowMillis, g)
+	}
 	m.startNewPartitions(c, m.image)
 	m.maybeScheduleExpiry(nowMillis)
 	m.measure()
@@ -116,7 +125,7 @@ func (m *Machine) Loaded(nowMillis int64, effects *coord.Effects) {
 
 // Step takes one request; its Body is one of this package's request types.
 func (m *Machine) Step(nowMillis int64, r coord.Request, effects *coord.Effects) {
-	c := call{nowMillis: nowMillis, full: r.Full, token: r.Token, effects: effects}
+	c := call{nowMillis: nowMillis, full: r.Full, memory: r.Memory, token: r.Token, effects: effects}
 	switch body := r.Body.(type) {
 	case request:
 		body.step(m, c)
@@ -168,7 +177,8 @@ func (m *Machine) maybeRemove(g *group) {
 	m.order = slices.Delete(m.order, at, at+1)
 	delete(m.groups, g.id)
 	m.groupBytes -= g.heldBytes
-	g.heldBytes = 0
+	m.overdueBytes -= g.overdueBytes
+	g.heldBytes, g.overdueBytes = 0, 0
 }
 
 func compareGroupID(g *group, id string) int { return strings.Compare(g.id, id) }

@@ -32,7 +32,7 @@ type GrowingTopic struct {
 
 // FirstOffsetsMeasured answers MeasureFirstOffsets.
 type FirstOffsetsMeasured struct {
-	// Bytes counts as HeldBytes does.
+	// Bytes counts as HeldBytes does. It leaves out the groups whose offsets in the topic are overdue.
 	Bytes int64
 }
 
@@ -40,7 +40,7 @@ func (r *MeasureFirstOffsets) step(m *Machine, c call) {
 	offsets := 0
 	for _, growing := range r.Topics {
 		for _, g := range m.order {
-			if g.reads(growing.Topic) {
+			if g.reads(growing.Topic) && m.overdueTopic(c.nowMillis, g, growing.Topic.Name) == nil {
 				offsets += growing.More
 			}
 		}
@@ -80,23 +80,35 @@ type firstOffset struct {
 // startNewPartitions commits offset 0 in new partitions for the groups that read their topics. All is in the state at once, since
 // the next request may ask for it.
 func (m *Machine) startNewPartitions(c call, image *meta.Image) {
+	othersBytes := c.memory.HeldBytes - m.HeldBytes()
 	for _, growth := range image.Growths() {
 		topic, ok := image.TopicByID(growth.Topic)
 		if !ok {
 			continue
 		}
-		for _, g := range m.order {
-			if g.reads(topic) {
-				m.startPartitions(c, g, topic, growth.From)
+		for _, g := range slices.Clone(m.order) { // a copy: a group may be removed
+			if !g.reads(topic) {
+				continue
 			}
+			overdue := m.overdueTopic(c.nowMillis, g, topic.Name)
+			excessBytes := othersBytes + m.HeldBytes() - c.memory.MaxBytes
+			switch {
+			case overdue == nil:
+				m.startPartitions(g, topic, growth.From, c.nowMillis)
+			case c.memory.MaxBytes > 0 && excessBytes > c.memory.MaxBytes/2: // too much to wait for DropOverdue
+				m.lose(c, g, overdue)
+			default: // the new offsets are overdue too
+				m.startPartitions(g, topic, growth.From, overdue.partitions[0].commitMillis)
+			}
+			m.measureOverdue(c.nowMillis, g)
 		}
 	}
 	m.writeFirstOffsets(c)
 }
 
 // startPartitions commits offset 0 for one group in those partitions of a topic, from one on, that it has no offset in.
-func (m *Machine) startPartitions(c call, g *group, topic *meta.Topic, from int32) {
-	first := firstOffset{group: g.id, topic: topic.Name, end: int32(len(topic.Partitions)), commitMillis: c.nowMillis}
+func (m *Machine) startPartitions(g *group, topic *meta.Topic, from int32, commitMillis int64) {
+	first := firstOffset{group: g.id, topic: topic.Name, end: int32(len(topic.Partitions)), commitMillis: commitMillis}
 	for partition := from; partition < first.end; partition++ {
 		if g.offsets.topic(topic.Name).get(partition) != nil {
 			continue
@@ -104,7 +116,7 @@ func (m *Machine) startPartitions(c call, g *group, topic *meta.Topic, from int3
 		if first.next == 0 { // nobody adds the partition 0
 			first.next = partition
 		}
-		m.setOffset(g, topic.Name, topic.ID, committed{partition: partition, leaderEpoch: -1, commitMillis: c.nowMillis})
+		m.setOffset(g, topic.Name, topic.ID, committed{partition: partition, leaderEpoch: -1, commitMillis: commitMillis})
 	}
 	if first.next > 0 {
 		m.first.unwritten = append(m.first.unwritten, first)

@@ -20,7 +20,7 @@ func (m *Machine) maybeScheduleExpiry(nowMillis int64) {
 
 // expireOffsets removes the offsets that nobody has used for offsets.retention.minutes. A group with
 // members keeps those of all topics that they are subscribed to, however old (KIP-211); the
-// clock of an empty group starts when its last member left.
+// clock of an empty group starts when its last member left. By default, most such offsets stay as overdue: see overdue.go.
 func (m *Machine) expireOffsets(c call) {
 	before, visits := len(c.effects.Records), 0
 	at, _ := slices.BinarySearchFunc(m.order, m.expiryFrom, compareGroupID)
@@ -34,6 +34,7 @@ func (m *Machine) expireOffsets(c call) {
 		visits += 1 + g.offsets.count()
 		g.shrinkIfAbandoned(c.nowMillis)
 		m.expireOffsetsOf(c, g)
+		m.measureOverdue(c.nowMillis, g)
 	}
 	if !m.expiryPaused && m.expireTransactions(c) {
 		m.timers.arm(&m.expiry, c.nowMillis+1)
@@ -69,7 +70,7 @@ func (m *Machine) expireOffsetsOf(c call, g *group) {
 				expireMillis = at.expireMillis
 			}
 			last = max(last, expireMillis)
-			if c.nowMillis < expireMillis || m.expiryPaused {
+			if c.nowMillis < expireMillis || m.expiryPaused || m.keepsOverdue(t, &at) {
 				if at.ageMoved {
 					t.partitions[i].ageMoved = false
 					c.effects.Append(offsetRecord(g.id, t.topic, t.id, &at))
@@ -104,7 +105,7 @@ func (m *Machine) warnOfExpiry(c call, g *group, lastMillis int64) {
 		return
 	}
 	remainingMillis := lastMillis - c.nowMillis
-	if m.expiryPaused || g.offsets.warned || remainingMillis > retentionMillis/10*(10-expiryWarnTenths) {
+	if m.config.KeepOverdue || m.expiryPaused || g.offsets.warned || remainingMillis > retentionMillis/10*(10-expiryWarnTenths) {
 		return
 	}
 	g.offsets.warned = true

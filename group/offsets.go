@@ -28,6 +28,8 @@ type topicOffsets struct {
 	id meta.TopicID
 	// partitions are in the order of their numbers.
 	partitions []committed
+	// unsubscribed says that all offsets were overdue while the group had members. It is not stored.
+	unsubscribed bool
 }
 
 // committed is one committed offset.
@@ -113,6 +115,7 @@ func (m *Machine) setOffset(g *group, topic string, id meta.TopicID, at committe
 		}
 		t.id = id
 	}
+	t.unsubscribed = false
 	place, found := t.find(at.partition)
 	m.countOffsets(1, at)
 	if found {

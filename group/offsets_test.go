@@ -32,7 +32,8 @@ type offsetsRig struct {
 	token   uint64
 	answers map[uint64]any
 	// full is what requests say of the room that there is.
-	full bool
+	full   bool
+	memory coord.Memory
 }
 
 func newOffsetsRig(t testing.TB, topics ...string) *offsetsRig {
@@ -95,7 +96,7 @@ func (r *offsetsRig) ask(body any) any {
 	r.Helper()
 	r.token++
 	var effects coord.Effects
-	r.machine.Step(r.now, coord.Request{Token: r.token, Body: body, Full: r.full}, &effects)
+	r.machine.Step(r.now, coord.Request{Token: r.token, Body: body, Full: r.full, Memory: r.memory}, &effects)
 	checkHeld(r, r.machine)
 	r.take(&effects)
 	r.pass(0) // timers that are due
@@ -108,7 +109,7 @@ func (r *offsetsRig) ask(body any) any {
 
 func (r *offsetsRig) notify(body any) {
 	var effects coord.Effects
-	r.machine.Step(r.now, coord.Request{Body: body}, &effects)
+	r.machine.Step(r.now, coord.Request{Body: body, Memory: r.memory}, &effects)
 	r.take(&effects)
 }
 

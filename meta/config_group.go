@@ -18,7 +18,7 @@ var offsetConfigs = []*ConfigKey{
 	{Name: "offset.metadata.max.bytes", Type: ConfigInt, Default: "4096", check: between(0, math.MaxInt16),
 		Documentation: "Maximum size of the metadata committed with an offset, in bytes."},
 	{Name: "offsets.retention.minutes", Type: ConfigInt, Default: "10080", check: atLeast(1),
-		Documentation: "How long the offsets of an empty group are kept, in minutes."},
+		Documentation: "How long the offsets of an empty group are kept, in minutes. Unless it is set, older offsets stay while they are within the log and ringlog.groups.bytes has room."},
 	{Name: "offsets.retention.check.interval.ms", Type: ConfigLong, Default: "600000", check: atLeast(1),
 		Documentation: "Interval between checks for expired offsets, in milliseconds."},
 }

@@ -3,7 +3,10 @@ package meta
 import (
 	"maps"
 	"slices"
+	"strconv"
 )
+
+const offsetsRetention = "offsets.retention.minutes"
 
 // The settings that decide when data is deleted. A leader's deletions reach all replicas, so each broker applies the
 // value that keeps data longest among all brokers.
@@ -12,7 +15,7 @@ var (
 	keptTopicSettings = []string{"cleanup.policy", "delete.retention.ms", "local.retention.bytes", "local.retention.ms", "min.compaction.lag.ms",
 		"retention.bytes", "retention.ms", "ringlog.retention.strict", "ringlog.retention.timestamp"}
 	// expirySettings are durations after which a coordinator or a replica forgets something.
-	expirySettings = []string{"offsets.retention.minutes", "producer.id.expiration.ms", "transactional.id.expiration.ms"}
+	expirySettings = []string{offsetsRetention, "producer.id.expiration.ms", "transactional.id.expiration.ms"}
 )
 
 // retentionNames has the broker names of these settings, and the check interval, which shortens strict retention.
@@ -85,7 +88,7 @@ func (d *Defaults) retentionValues() (values []string) {
 		key, _ := BrokerConfigKey(name)
 		values = append(values, d.DescribeBroker(key).Value)
 	}
-	return values
+	return append(values, strconv.FormatBool(d.setsOffsetsRetention()))
 }
 
 // Topic returns what holds on topic, of which only Configs is asked. It parses
@@ -129,6 +132,19 @@ func (d *Defaults) Expiry(name string) int64 {
 	return value
 }
 
+// KeepsOverdueOffsets reports whether committed offsets stay beyond offsets.retention.minutes. They do unless every
+// broker has that setting.
+func (d *Defaults) KeepsOverdueOffsets() bool {
+	return !d.setsOffsetsRetention() || slices.ContainsFunc(d.differing, func(peer peerDefaults) bool { return !peer.defaults.setsOffsetsRetention() })
+}
+
+func (d *Defaults) setsOffsetsRetention() bool {
+	return slices.ContainsFunc(d.layers, func(layer configLayer) bool {
+		_, set := layer.configs[offsetsRetention]
+		return set
+	})
+}
+
 // HeldSettings returns the settings whose own value does not apply because another broker keeps data longer, each with
 // such a broker. Defaults of topic settings have the topic setting's name.
 func (d *Defaults) HeldSettings() map[string]int32 {
@@ -160,6 +176,9 @@ func (d *Defaults) HeldSettings() map[string]int32 {
 			if peer.defaults.brokerNumber(name) > d.brokerNumber(name) {
 				held[name] = peer.id
 			}
+		}
+		if d.setsOffsetsRetention() && !peer.defaults.setsOffsetsRetention() {
+			held[offsetsRetention] = peer.id
 		}
 	}
 	return held

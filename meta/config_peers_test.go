@@ -54,3 +54,20 @@ func TestTheSettingThatKeepsDataLongestApplies(t *testing.T) {
 		t.Errorf("one broker's check interval shortens strict retention to %d ms", c.Keep().RetentionMillis)
 	}
 }
+
+func TestOverdueOffsetsStayUnlessEveryBrokerSetsTheirRetention(t *testing.T) {
+	set := map[string]string{offsetsRetention: "10080"} // the value of the default
+	for _, c := range []struct {
+		own, peer   map[string]string
+		keeps, held bool
+	}{{nil, nil, true, false}, {nil, set, true, false}, {set, nil, true, true}, {set, set, false, false}} {
+		d, err := NewDefaults(c.own)
+		if err != nil {
+			t.Fatal(err)
+		}
+		d = d.WithPeers(map[int32]RetentionSettings{2: c.peer}).WithDynamic(NewImage(), 1)
+		if d.KeepsOverdueOffsets() != c.keeps || len(d.HeldSettings()) > 0 != c.held {
+			t.Errorf("%+v: keeps %v, and holds %v", c, d.KeepsOverdueOffsets(), d.HeldSettings())
+		}
+	}
+}
