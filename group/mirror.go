@@ -10,6 +10,10 @@ import (
 // mirroredEpoch is stored as the leader epoch of an offset or share-partition that a mirror has copied. Clients see -1.
 const mirroredEpoch = math.MinInt32
 
+// rewoundEpoch is stored as the leader epoch when a client commits offset 0 without an epoch in a topic of a mirror. It
+// tells that commit from the offset 0 of a new partition, which the mirror may replace. Clients see -1.
+const rewoundEpoch = -2
+
 // mirroredRefreshMillis is the age at which an unchanged offset is stored again, so that it does not expire soon after a failover.
 const mirroredRefreshMillis = 60 * 60 * 1000
 
@@ -19,6 +23,9 @@ type MirrorOffsets struct {
 	// Final is set by a promotion. Other offsets are ignored once it has begun, because they may be older.
 	Final   bool
 	Offsets []MirroredOffset
+	// IdleMillis is the age of the last commit of a group that has no members at the source, or 0. Offsets that are
+	// overdue there are overdue here too, so that abandoned groups cannot use up this cluster's memory.
+	IdleMillis int64 `json:",omitempty"`
 }
 
 // MirroredOffset is the offset of one partition of a local topic.
@@ -49,6 +56,11 @@ func (r *MirrorOffsets) step(m *Machine, c call) {
 		c.answer(&OffsetsMirrored{Err: errShareGroup(r.GroupID)})
 		return
 	}
+	overdue, committing := m.config.KeepOverdue && r.IdleMillis >= m.config.OffsetsRetentionMillis, c
+	if overdue {
+		committing.nowMillis -= r.IdleMillis
+	}
+	hasRoom := c.memory.HeldBytes < OverdueTargetBytes(c.memory.MaxBytes)
 	for _, o := range r.Offsets {
 		topic, ok := m.image.TopicByID(o.Topic)
 		if !ok || topic.Mirror == nil {
@@ -64,13 +76,15 @@ func (r *MirrorOffsets) step(m *Machine, c call) {
 		case topic.Mirror.Phase != meta.MirrorCopying && !r.Final:
 		case !g.isEmpty() && g.subscribes(topic.Name), was != nil && was.isLocal(), len(m.unstable[offsetName{g.id, topic.Name, o.Partition}]) > 0:
 			result.Local = true
-		case differs || r.Final || c.nowMillis-was.commitMillis > mirroredRefreshMillis:
+		case overdue && was == nil && !hasRoom && !r.Final: // it would be dropped and copied again and again
+		case differs || r.Final || !overdue && c.nowMillis-was.commitMillis > mirroredRefreshMillis:
 			result.Changed = result.Changed || differs
 			partitions := []OffsetCommitPartition{{Partition: o.Partition, Offset: o.Offset, LeaderEpoch: mirroredEpoch, Metadata: string(o.Metadata)}}
-			m.commitTopic(c, g, commit, &OffsetCommitTopic{Topic: topic.Name, ID: topic.ID, Partitions: partitions})
+			m.commitTopic(committing, g, commit, &OffsetCommitTopic{Topic: topic.Name, ID: topic.ID, Partitions: partitions})
 			result.Err = cmp.Or(result.Err, partitions[0].Err)
 		}
 	}
+	m.measureOverdue(c.nowMillis, g)
 	m.maybeRemove(g)
 	c.answer(result)
 }
@@ -106,8 +120,18 @@ func (at *committed) isLocal() bool {
 	return at.leaderEpoch != mirroredEpoch && (at.offset != 0 || at.leaderEpoch != -1 || at.metadata != "")
 }
 
+// markRewind makes a client's commit local if it looks like the offset of a new partition.
+func (m *Machine) markRewind(name string, at *committed) {
+	if at.leaderEpoch == mirroredEpoch || at.isLocal() {
+		return
+	}
+	if topic, ok := m.image.Topic(name); ok && topic.Mirror != nil {
+		at.leaderEpoch = rewoundEpoch
+	}
+}
+
 func (at *committed) visibleEpoch() int32 {
-	if at.leaderEpoch == mirroredEpoch {
+	if at.leaderEpoch == mirroredEpoch || at.leaderEpoch == rewoundEpoch {
 		return -1
 	}
 	return at.leaderEpoch

@@ -3,6 +3,7 @@ package group
 import (
 	"testing"
 
+	"ringlog/coord"
 	"ringlog/internal/base/share"
 	"ringlog/meta"
 )
@@ -78,8 +79,42 @@ func TestMirroredOffsetsNeverReplaceLocalOrFinalOnes(t *testing.T) {
 	}
 	r.wants("local", "t", 3)
 
+	store("rewound", 8, false)
+	rewind := r.commit("rewound", "t", 0)
+	rewind.Topics[0].Partitions[0] = OffsetCommitPartition{LeaderEpoch: -1}
+	r.must(rewind)
+	if r.restart(); !store("rewound", 8, false) || r.fetch("rewound", "t", 0).LeaderEpoch != -1 {
+		t.Errorf("after a reset to offset 0: %+v", r.fetch("rewound", "t", 0))
+	}
+	r.wants("rewound", "t", 0)
+
 	stop()
 	store("g", 7, true)
 	store("g", 6, false)
 	r.wants("g", "t", 7)
+}
+
+func TestGroupsThatAreOverdueAtTheSourceTakeOnlySpareRoom(t *testing.T) {
+	r, id, _ := newMirrorRig(t)
+	r.config.KeepOverdue = true
+	store := func(group string, idleMillis int64, final bool) {
+		r.ask(&MirrorOffsets{GroupID: group, IdleMillis: idleMillis, Final: final, Offsets: []MirroredOffset{{Topic: id, Offset: 5}}})
+	}
+	r.memory = coord.Memory{MaxBytes: 1 << 20}
+	store("abandoned", 8*day, false)
+	r.wants("abandoned", "t", 5)
+	records := len(r.log)
+	if store("abandoned", 8*day, false); len(r.log) != records || r.machine.ReclaimableBytes() != r.machine.HeldBytes() {
+		t.Errorf("%d records were added, and %d bytes are reclaimable", len(r.log)-records, r.machine.ReclaimableBytes())
+	}
+	store("abandoned", 0, false) // its consumers have returned
+	r.wantsOverdue()
+
+	r.memory.HeldBytes = r.memory.MaxBytes
+	store("recent", 6*day, false)
+	r.wants("recent", "t", 5)
+	store("old", 8*day, false)
+	r.wants("old", "t", NoOffset)
+	store("old", 8*day, true)
+	r.wants("old", "t", 5)
 }

@@ -173,6 +173,7 @@ func (m *Machine) commitTopic(c call, g *group, r *OffsetCommit, topic *OffsetCo
 			continue
 		}
 		at := committed{partition: p.Partition, leaderEpoch: p.LeaderEpoch, offset: p.Offset, commitMillis: c.nowMillis, metadata: p.Metadata}
+		m.markRewind(topic.Topic, &at)
 		if r.RetentionMillis >= 0 {
 			at.expireMillis = c.nowMillis + r.RetentionMillis
 		}

@@ -18,8 +18,8 @@ import (
 func newMirror(app *application) *cobra.Command {
 	return commandGroup("mirror", "Copy topics from another cluster at the same offsets",
 		app.putsMirror(mirror.OpCreate, &cobra.Command{Use: "create NAME", Short: "Start copying topics and group offsets",
-			Long:    "Copy the matching topics of a Kafka or Ringlog cluster, including those created later. They are read-only until they are promoted. The brokers connect to the source themselves, with the TLS and SASL settings that " + mirror.FilesSetting + " has for its addresses.",
-			Example: "  ringlog mirror create east --source kafka1:9092 --topics 'orders.*' --groups '.*'"}),
+			Long:    "Copy the matching topics of a Kafka or Ringlog cluster, including those created later, and the offsets of their groups and queues. The topics are read-only until they are promoted. The brokers connect to the source themselves, with the TLS and SASL settings that " + mirror.FilesSetting + " has for its addresses.",
+			Example: "  ringlog mirror create east --source kafka1:9092 --topics 'orders.*'"}),
 		newMirrorStatus(app),
 		app.cutsOver(mirror.OpPromote, &cobra.Command{Use: "promote NAME", Short: "Make the topics writable once nothing is missing",
 			Long:    "Stop the source's producers and consumers first. The command waits until the source is at rest and all records and group offsets are here; otherwise it names the obstacles and the mirror continues. It fails at once if a pattern matches nothing, or if a group or queue of these topics is neither copied nor excluded. After promoting it compares the clusters again, and fails if the source received anything meanwhile. Run it again to repeat that comparison.",
@@ -117,7 +117,11 @@ func (app *application) putsMirror(op mirror.Op, command *cobra.Command) *cobra.
 	flags := command.Flags()
 	source := flags.StringArray("source", nil, "comma-separated bootstrap `addresses` of the cluster to copy, as the brokers reach it")
 	topics := flags.String("topics", "", "regular `expression` for the whole names of the topics to copy")
-	groups := flags.String("groups", "", "regular `expression` for the groups and queues whose offsets are copied (default: none)")
+	defaultGroups := ""
+	if op == mirror.OpCreate {
+		defaultGroups = mirror.AllGroups
+	}
+	groups := flags.String("groups", defaultGroups, "regular `expression` for the groups and queues whose offsets in the topics are copied; '' for none")
 	throttle := flags.String("throttle", "", "`rate` that each broker copies at most, such as 50MB/s; 0 is no limit")
 	interval := flags.Duration("interval", 0, "how often topics, settings and group offsets are polled (default 5s)")
 	replicas := flags.Int16("replication-factor", 0, "`number` of replicas of new topics (default: the broker's)")
@@ -131,6 +135,9 @@ func (app *application) putsMirror(op mirror.Op, command *cobra.Command) *cobra.
 		}
 		request.Source = hostport.Split(strings.Join(*source, ","))
 		request.TopicPattern, request.GroupPattern = ifSet(command, "topics", *topics), ifSet(command, "groups", *groups)
+		if op == mirror.OpCreate { // a broker of release 0.8.0 has no default
+			request.GroupPattern = groups
+		}
 		request.IntervalMillis, request.ReplicationFactor = ifSet(command, "interval", interval.Milliseconds()), ifSet(command, "replication-factor", *replicas)
 		if flags.Changed("throttle") {
 			rate, err := app.bytesPerSecond(*throttle)

@@ -124,6 +124,6 @@ func (app *application) printCutover(op mirror.Op, response mirror.Response) {
 		fmt.Fprintf(app.output, "Promoted %s. Every partition ends where the source's does.\n", count(len(m.Topics), "topic"))
 	}
 	if m.GroupPattern == "" {
-		fmt.Fprintln(app.output, "Group offsets were not copied.")
+		fmt.Fprintln(app.output, "Group offsets were not copied, so consumers start where auto.offset.reset says.")
 	}
 }

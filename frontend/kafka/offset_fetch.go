@@ -60,7 +60,9 @@ func offsetFetch(ctx context.Context, c *call, asked *kmsg.OffsetFetchRequest, a
 		answered := kmsg.NewOffsetFetchResponseGroup()
 		answered.Group = groups[i].Group
 		if answered.ErrorCode = c.failed(lookedForAgain(err)); err == nil {
-			answered.Topics = c.offsetsOfGroup(image, answer.Version, answered.Group, fetched.Topics)
+			_, exported := queuetag.Get[queuetag.Export](&groups[i].UnknownTags)
+			withTimes := exported || strings.HasSuffix(answered.Group, queuetag.PositionSuffix)
+			answered.Topics = c.offsetsOfGroup(image, answer.Version, withTimes, fetched.Topics)
 		}
 		answer.Groups[i] = answered
 	})
@@ -87,7 +89,7 @@ func lookedForAgain(err error) error {
 }
 
 // offsetsOfGroup is what a group has committed, as versions from 8 on have it.
-func (c *call) offsetsOfGroup(image *meta.Image, version int16, groupID string, fetched []group.OffsetFetchTopic) []kmsg.OffsetFetchResponseGroupTopic {
+func (c *call) offsetsOfGroup(image *meta.Image, version int16, withTimes bool, fetched []group.OffsetFetchTopic) []kmsg.OffsetFetchResponseGroupTopic {
 	var topics []kmsg.OffsetFetchResponseGroupTopic
 	for i := range fetched {
 		topic := kmsg.NewOffsetFetchResponseGroupTopic()
@@ -104,7 +106,7 @@ func (c *call) offsetsOfGroup(image *meta.Image, version int16, groupID string, 
 			from, to := &fetched[i].Partitions[j], &topic.Partitions[j]
 			to.Partition, to.Offset, to.LeaderEpoch, to.Metadata = from.Partition, from.Offset, from.LeaderEpoch, &from.Metadata
 			to.ErrorCode = c.failed(from.Err)
-			if from.Offset >= 0 && strings.HasSuffix(groupID, queuetag.PositionSuffix) {
+			if from.Offset >= 0 && withTimes {
 				queuetag.Set(&to.UnknownTags, queuetag.Commit{Millis: from.CommitMillis})
 			}
 		}

@@ -59,6 +59,9 @@ func unmatched(flag, pattern string, names []string) string {
 	if pattern == "" || matches(pattern) {
 		return ""
 	}
+	if pattern == AllGroups && len(names) == 0 { // the operator may not have typed it
+		return "the source shows no " + flag
+	}
 	sentence := fmt.Sprintf("--%s '%.100s' matches none of the %d %[1]s that the source shows", flag, pattern, len(names))
 	if meant := globSyntax.Replace(pattern); matches(meant) {
 		sentence += fmt.Sprintf(" (as a regular expression, write '%.200s')", meant)
@@ -93,7 +96,7 @@ func (s *source) checkCoverage(ctx context.Context, m *meta.Mirror, filter group
 	listed, complete := s.listGroups(ctx, filter, f)
 	switch sentence := unmatched("groups", m.GroupPattern, slices.Collect(maps.Keys(listed))); {
 	case sentence == "" || !complete:
-	case m.GroupPattern == ".*" || m.GroupPattern == ".+": // cannot be mistyped
+	case m.GroupPattern == AllGroups || m.GroupPattern == ".+": // cannot be mistyped
 		f.notef("%s", sentence)
 	default:
 		f.mistakef("%s; change it with ringlog mirror set, to '' for no groups", sentence)

@@ -339,6 +339,9 @@ func (s *Service) failover(ctx context.Context, m *meta.Mirror, r Request, respo
 			}
 		}
 	}
+	if m.GroupPattern != "" && status.GroupsAgeSeconds == nil && len(response.Obstacles) == 0 {
+		status.Notes = append(status.Notes, s.describeCopied(ctx, topics))
+	}
 	response.Mirrors = []Status{status}
 	return nil
 }

@@ -15,10 +15,7 @@ import (
 // findMembers adds a problem for each followed group that has members and offsets in a wanted topic. One that only
 // subscribes gets a note, because some consumers never commit.
 func (s *source) findMembers(ctx context.Context, listed groupList, filter groupFilter, at positions, wanted map[string]*meta.Topic, f *findings) {
-	consumers, queues := listed.split(func(id string) bool {
-		state := listed[id].GroupState // old brokers report none
-		return filter.follows(id) && state != "" && state != "Empty" && state != "Dead"
-	})
+	consumers, queues := listed.split(func(id string) bool { return filter.follows(id) && listed.hasMembers(id) })
 	hasPosition := func(id string) bool { return at.partitionsOf(id) > 0 }
 	subscribed := s.subscribers(ctx, slices.DeleteFunc(slices.Clone(consumers), hasPosition), wanted, f)
 	for _, id := range slices.Concat(consumers, queues) {

@@ -30,6 +30,12 @@ var errGroupMissing = errors.New("the source's response lacks the group")
 type committedOffset struct {
 	offset   int64
 	metadata string
+	// commitMillis is 0 unless the source is Ringlog.
+	commitMillis int64
+}
+
+func (at committedOffset) samePosition(other committedOffset) bool {
+	return at.offset == other.offset && at.metadata == other.metadata
 }
 
 // groupOffsets has the committed offsets of each group.
@@ -39,17 +45,42 @@ type groupOffsets map[string]map[partitionName]committedOffset
 type positions struct {
 	offsets groupOffsets
 	queues  map[string]queueProgress
+	// listed has the states of the groups.
+	listed groupList
+	// denied are the followed groups that the mirror's user may not describe.
+	denied []string
 }
 
 func (p positions) equal(other positions) bool {
-	return maps.EqualFunc(p.offsets, other.offsets, func(a, b map[partitionName]committedOffset) bool { return maps.Equal(a, b) }) &&
+	sameOffsets := func(a, b map[partitionName]committedOffset) bool {
+		return maps.EqualFunc(a, b, committedOffset.samePosition)
+	}
+	return maps.EqualFunc(p.offsets, other.offsets, sameOffsets) &&
 		maps.EqualFunc(p.queues, other.queues, func(a, b queueProgress) bool { return maps.EqualFunc(a, b, share.Progress.SameJobs) })
 }
 
 func (p positions) partitionsOf(id string) int { return len(p.offsets[id]) + len(p.queues[id]) }
 
+// idleMillis returns group.MirrorOffsets.IdleMillis.
+func (p positions) idleMillis(id string, nowMillis int64) int64 {
+	var lastMillis int64
+	for _, at := range p.offsets[id] {
+		lastMillis = max(lastMillis, at.commitMillis)
+	}
+	if lastMillis == 0 || p.listed[id].GroupState != group.StateEmpty {
+		return 0
+	}
+	return max(nowMillis-lastMillis, 0)
+}
+
 // groupList has the source's groups by id.
 type groupList map[string]kmsg.ListGroupsResponseGroup
+
+// hasMembers is false on old brokers, which report no state.
+func (l groupList) hasMembers(id string) bool {
+	state := l[id].GroupState
+	return state != "" && state != "Empty" && state != "Dead"
+}
 
 // split returns the sorted ids that keep accepts.
 func (l groupList) split(keep func(id string) bool) (consumers, queues []string) {
@@ -86,8 +117,8 @@ func (s *source) listGroups(ctx context.Context, filter groupFilter, f *findings
 	return listed, complete
 }
 
-// followGroups copies the positions and settings of a mirror's groups, and returns how many have positions.
-func (s *Service) followGroups(ctx context.Context, src *source, m *meta.Mirror, topics []*meta.Topic, f *findings) int {
+// followGroups copies the positions and settings of a mirror's groups, and returns how many have positions. It updates gaps.
+func (s *Service) followGroups(ctx context.Context, src *source, m *meta.Mirror, topics []*meta.Topic, gaps *groupGaps, f *findings) int {
 	filter, err := newGroupFilter(m.GroupPattern, "")
 	if err != nil {
 		f.problemf("cannot list groups: %v", err)
@@ -102,6 +133,9 @@ func (s *Service) followGroups(ctx context.Context, src *source, m *meta.Mirror,
 	at := src.readGroups(ctx, listed, filter, topics, false, f)
 	s.followGroupSettings(ctx, src, filter, at.queues, true, f)
 	s.storeGroups(ctx, at, topics, s.gather(ctx).ends(topics), false, f)
+	if complete {
+		gaps.update(ctx, src, filter, at, topics)
+	}
 	return len(at.offsets) + len(at.queues)
 }
 
@@ -111,10 +145,16 @@ func (s *source) readGroups(ctx context.Context, listed groupList, filter groupF
 	if len(topics) == 0 {
 		return positions{}
 	}
-	unread := func(id string, err error) { f.problemf("cannot read the offsets of group %s: %v", id, err) }
+	at := positions{queues: map[string]queueProgress{}, listed: listed}
+	unread := func(id string, err error) {
+		f.problemf("cannot read the offsets of group %s: %v", id, err)
+		if isDenied(err) {
+			at.denied = append(at.denied, id)
+		}
+	}
 	consumers, queues := listed.split(filter.follows)
 	wanted := byName(topics)
-	at := positions{s.readOffsets(ctx, consumers, wanted, final, unread), map[string]queueProgress{}}
+	at.offsets = s.readOffsets(ctx, consumers, wanted, final, unread)
 	for _, id := range queues {
 		if queue, err := s.readQueue(ctx, id, wanted, f); err != nil {
 			unread(id, err)
@@ -136,7 +176,9 @@ func (s *source) readOffsets(ctx context.Context, groups []string, wanted map[st
 		request := kmsg.NewPtrOffsetFetchRequest()
 		request.RequireStable = stable
 		for _, id := range ids {
-			request.Groups = append(request.Groups, kmsg.OffsetFetchRequestGroup{Group: id, MemberEpoch: -1})
+			asked := kmsg.OffsetFetchRequestGroup{Group: id, MemberEpoch: -1}
+			queuetag.Set(&asked.UnknownTags, queuetag.Export{})
+			request.Groups = append(request.Groups, asked)
 		}
 		response, failure := request.RequestWith(ctx, s)
 		described := cmp.Or(response, new(kmsg.OffsetFetchResponse)).Groups
@@ -182,7 +224,8 @@ func offsetsIn(g *kmsg.OffsetFetchResponseGroup, wanted map[string]*meta.Topic) 
 			case p.ErrorCode != 0:
 				return nil, fmt.Errorf("%s: %w", name, kerr.ErrorForCode(p.ErrorCode))
 			case p.Offset >= 0:
-				offsets[name] = committedOffset{p.Offset, *cmp.Or(p.Metadata, new(""))}
+				commit, _ := queuetag.Get[queuetag.Commit](&p.UnknownTags)
+				offsets[name] = committedOffset{p.Offset, *cmp.Or(p.Metadata, new("")), commit.Millis}
 			}
 		}
 	}
@@ -215,14 +258,16 @@ func (s *Service) storeGroups(ctx context.Context, at positions, topics []*meta.
 	changed = s.storeQueues(ctx, at, topics, ends, final, f)
 	ids, all := idsOf(topics), at.offsets
 	byNode := map[int32][]group.MirrorOffsets{}
+	nowMillis, _ := s.broker.ExpiryTime()
 	for _, id := range slices.Sorted(maps.Keys(all)) {
 		coordinator, err := s.broker.FindGroupCoordinator(ctx, id)
 		if err != nil {
 			f.problemf("cannot store the offsets of group %s: %v", id, err)
 			continue
 		}
+		idleMillis := at.idleMillis(id, nowMillis)
 		for offsets := range slices.Chunk(capOffsets(all[id], ids, ends), offsetsPerRequest) {
-			byNode[coordinator.ID] = append(byNode[coordinator.ID], group.MirrorOffsets{GroupID: id, Final: final, Offsets: offsets})
+			byNode[coordinator.ID] = append(byNode[coordinator.ID], group.MirrorOffsets{GroupID: id, Final: final, Offsets: offsets, IdleMillis: idleMillis})
 		}
 	}
 	for _, node := range slices.Sorted(maps.Keys(byNode)) {
@@ -251,6 +296,21 @@ func (s *Service) storeGroups(ctx context.Context, at positions, topics []*meta.
 // noteLeftovers names the groups that have more copied offsets in topics than the source has now. They are not
 // deleted, because a group that the mirror's user may no longer describe looks like a deleted one.
 func (s *Service) noteLeftovers(ctx context.Context, filter groupFilter, topics []*meta.Topic, atSource func(id string) int, f *findings) {
+	counts, err := s.countCopied(ctx, topics)
+	for _, id := range slices.Sorted(maps.Keys(counts)) {
+		if !filter.follows(id) {
+			f.notef("group %s is left out, and keeps the offsets that were copied earlier", id)
+		} else if counts[id] > atSource(id) {
+			f.notef("group %s keeps copied offsets that the source no longer shows; if it should start anew, delete it here", id)
+		}
+	}
+	if err != nil {
+		f.notef("cannot check for offsets that were deleted at the source: %v", err)
+	}
+}
+
+// countCopied asks all brokers how many copied positions each group has in topics. After an error, the counts are partial.
+func (s *Service) countCopied(ctx context.Context, topics []*meta.Topic) (group.MirroredCounts, error) {
 	ctx, cancel := context.WithTimeout(ctx, proposalTimeout)
 	defer cancel()
 	request := group.CountMirrored{Topics: map[string]bool{}}
@@ -265,16 +325,7 @@ func (s *Service) noteLeftovers(ctx context.Context, filter groupFilter, topics 
 			maps.Copy(counts, more)
 		}
 	}
-	for _, id := range slices.Sorted(maps.Keys(counts)) {
-		if !filter.follows(id) {
-			f.notef("group %s is left out, and keeps the offsets that were copied earlier", id)
-		} else if counts[id] > atSource(id) {
-			f.notef("group %s keeps copied offsets that the source no longer shows; if it should start anew, delete it here", id)
-		}
-	}
-	if err != nil {
-		f.notef("cannot check for offsets that were deleted at the source: %v", err)
-	}
+	return counts, err
 }
 
 func (s *Service) countMirrored(ctx context.Context, request group.CountMirrored) (group.MirroredCounts, error) {

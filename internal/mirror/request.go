@@ -29,6 +29,9 @@ const (
 	OpFailover Op = "failover"
 )
 
+// AllGroups is the group pattern of a new mirror. Only positions in the mirror's topics are copied.
+const AllGroups = ".*"
+
 // Bounds of the poll interval.
 const intervalMillisMin, intervalMillisDefault, intervalMillisMax = 100, 5000, 3_600_000
 
@@ -227,7 +230,7 @@ func (s *Service) create(ctx context.Context, r Request, response *Response) err
 	if err := image.RequireFeature(meta.FeatureMirrors); err != nil {
 		return err
 	}
-	return s.put(ctx, meta.Mirror{Name: r.Name, IntervalMillis: intervalMillisDefault, ReplicationFactor: -1}, r, response)
+	return s.put(ctx, meta.Mirror{Name: r.Name, GroupPattern: AllGroups, IntervalMillis: intervalMillisDefault, ReplicationFactor: -1}, r, response)
 }
 
 // withSettings returns m with the settings of a request, except its addresses.
@@ -313,6 +316,9 @@ func (s *Service) followNow(ctx context.Context, src *source, name string, respo
 		f, err := s.followTopics(ctx, src, m, nil)
 		if err != nil {
 			f.problemf("topics are not followed yet: %v", err)
+		}
+		if err == nil && m.GroupPattern != "" {
+			src.noteHiddenGroups(ctx, &f)
 		}
 		response.Notes = slices.Concat(f.problems, f.notes)
 	}

@@ -40,8 +40,9 @@ type polled struct {
 	Failing  bool
 	Groups   int
 	groupsAt time.Time
-	// letterNotes outlast the source, because a failover needs them.
+	// letterNotes and gaps outlast the source, because a failover needs them.
 	letterNotes []string
+	gaps        groupGaps
 }
 
 // poll follows the source's topics and groups if this is the live broker with the lowest id.
@@ -52,12 +53,13 @@ func (l *link) poll(ctx context.Context) {
 	if first >= 0 && image.Brokers()[first].ID == l.broker.NodeID() {
 		l.mu.Lock()
 		result.Groups, result.groupsAt, result.letterNotes = l.polled.Groups, l.polled.groupsAt, l.polled.letterNotes
+		result.gaps = l.polled.gaps
 		l.mu.Unlock()
 		if !m.Paused {
 			l.pollSource(ctx, m, &result)
 		}
 		if m.GroupPattern != "" {
-			result.Notes = distinct(slices.Concat(result.Notes, result.letterNotes))
+			result.Notes = distinct(slices.Concat(result.Notes, result.letterNotes, result.gaps.notes))
 		}
 	}
 	l.mu.Lock()
@@ -78,7 +80,7 @@ func (l *link) pollSource(ctx context.Context, m *meta.Mirror, result *polled) {
 	}
 	if m.GroupPattern != "" {
 		followed := slices.DeleteFunc(slices.Collect(l.broker.Image().MirrorTopics(m.Name)), func(t *meta.Topic) bool { return !copying(t) || t.Mirror.Paused })
-		if result.Groups = l.followGroups(ctx, src, m, followed, &groups); len(groups.problems) == 0 {
+		if result.Groups = l.followGroups(ctx, src, m, followed, &result.gaps, &groups); len(groups.problems) == 0 {
 			result.groupsAt = began
 		}
 		if groups.settingsRead && len(groups.problems) == 0 || len(groups.letterNotes) > len(result.letterNotes) {

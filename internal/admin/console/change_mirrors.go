@@ -46,6 +46,7 @@ func (m mirrorChange) command(r *request) commandLine {
 		return ""
 	case m.configures():
 		line, flags = line.option("--source", r.MirrorSource()), append(flags, "groups", "throttle", "interval", "replication-factor")
+		line = line.when(r.flag("no-groups"), "--groups", "")
 	case m.op == mirror.OpPromote:
 		line, flags = line.when(r.flag("accept-gaps"), "--accept-gaps"), append(flags, "exclude-groups", "give-up-after")
 	case m.op == mirror.OpFailover:
@@ -91,7 +92,10 @@ func readMirrorSettings(r *request, q *mirror.Request) error {
 	if text := r.text("topics"); text != "" {
 		q.TopicPattern = &text
 	}
-	if text := r.text("groups"); text != "" {
+	switch text, none := r.text("groups"), r.flag("no-groups"); {
+	case text != "" && none:
+		return invalid("give either groups or no-groups")
+	case text != "" || none:
 		q.GroupPattern = &text
 	}
 	if text := r.text("throttle"); text != "" {
@@ -154,7 +158,7 @@ func (m mirrorChange) report(t *taskRun, response mirror.Response) (string, erro
 
 func (m mirrorChange) reportCutover(t *taskRun, status *mirror.Status) string {
 	if status.GroupPattern == "" {
-		t.warn("Group offsets were not copied.")
+		t.warn("Group offsets were not copied, so consumers start where auto.offset.reset says.")
 	}
 	t.Columns = []string{"Partition", "Mirrored up to", "Lost", "Aborted transactions", "Last known lag"}
 	if m.op == mirror.OpPromote {
