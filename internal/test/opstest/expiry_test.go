@@ -25,7 +25,7 @@ type clockSite struct {
 func startClockSite(t *testing.T, nodes, controllers int) clockSite {
 	cluster := newCluster(t, devcluster.Options{
 		Nodes: nodes, Controllers: controllers,
-		Settings: []string{"offsets.topic.num.partitions=3", "log.retention.check.interval.ms=50", "offsets.retention.check.interval.ms=50"},
+		Settings: []string{"offsets.topic.num.partitions=3", "log.retention.check.interval.ms=50", "offsets.retention.check.interval.ms=50", "offsets.retention.minutes=10080"},
 		Place:    func(n *devcluster.Node) { n.Argv = []string{"env", wallclock.Variable + "=" + n.DataDir + ".clock"} },
 	})
 	must(t, cluster.Start(t.Context()))
