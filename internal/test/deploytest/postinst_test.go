@@ -6,6 +6,8 @@ import (
 	"testing"
 )
 
+const needsDpkg = "needs root and dpkg; runs in `make deploy-test`"
+
 // runPostinst runs the script on a directory, with stubs for accounts and systemd. It prints the files' groups and modes.
 // The group 1234 stands for ringlog.
 const runPostinst = `dir=$1 previous=$2 mode=$3 user=$4 overridden=$5
@@ -22,7 +24,7 @@ find "$dir/etc" -type f -printf '%f %G %m\n' | sort | paste -sd,`
 
 func TestPostinstClosesFilesWithPasswords(t *testing.T) {
 	if _, err := exec.LookPath("dpkg"); err != nil || os.Getuid() != 0 {
-		t.Skip("needs root and dpkg")
+		t.Skip(needsDpkg)
 	}
 	const environment = "ringlog 1234 640,"
 	for _, c := range []struct{ name, previous, mode, user, overridden, want string }{
