@@ -28,8 +28,8 @@ const closedHint = securityHint + "\notherwise the broker may be at its max.conn
 func (app *application) securityFlags(command *cobra.Command) {
 	path := command.Flags().String("command-config", app.variable("RINGLOG_COMMAND_CONFIG"), "client.properties `file` with TLS and SASL settings, or set RINGLOG_COMMAND_CONFIG")
 	overrides := command.Flags().StringArrayP("client-option", "X", nil, "TLS or SASL setting as `name=value`, such as user, pass or tls.ca")
-	command.PreRunE = func(*cobra.Command, []string) (err error) {
-		if app.auth, err = clientauth.Load(*path, *overrides, app.environ...); err != nil {
+	command.PreRunE = func(command *cobra.Command, _ []string) (err error) {
+		if app.auth, err = clientauth.LoadWith(clientSettingNames(command), *path, *overrides, app.environ...); err != nil {
 			return usageErrorf("%w", err)
 		}
 		return nil

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -25,6 +26,7 @@ type consumeFlags struct {
 	keyDelimiter  string
 	group, format string
 	queue, ack    string
+	readerTimeout time.Duration
 	positioned    bool // --from or --isolation was given
 }
 
@@ -40,14 +42,26 @@ cannot confirm its end, consume prints what is readable and then fails.
 
 ` + positionHelp + `
 
+Aborted transactions are left out, and the end is the start of the oldest open
+transaction, unless --isolation is read_uncommitted.
+
 With --group it joins a consumer group, resumes at the committed offsets and
 commits what it has printed. --from then applies only to partitions without an
-offset, and --until waits for the whole group to reach the position.
+offset, and is committed at once. --until waits for the whole group to reach the
+position. If records were deleted before the group read them, consume names them,
+moves the group past them and exits with 4: at its end, or at once if it has none.
 
 With --queue it works in a share group and accepts what it has printed. --until
 end then waits until the queue has no unfinished record. --ack reject sends the
 printed records to the dead-letter topic instead. --ack release --count 1 puts
 one back, which uses up one of its attempts.
+
+For a group or queue, a record counts as printed once it has been read from the
+pipe, or fsynced if the output is a file. consume fails if the reader exits early
+or stalls. On FreeBSD, a write to the pipe counts.
+
+group.id, isolation.level and auto.offset.reset in --command-config or -X stand
+for --group, --isolation and --from.
 
 --format takes rpk's syntax: %t topic, %p partition, %o offset, %k key, %v or %s
 value, %d timestamp in milliseconds, %h{%k=%v } headers, %v{hex}, %v{base64},
@@ -75,8 +89,9 @@ value, %d timestamp in milliseconds, %h{%k=%v } headers, %v{hex}, %v{base64},
 	flags.StringVarP(&f.group, "group", "g", "", "consumer `group` to join and commit offsets for")
 	flags.StringVar(&f.queue, "queue", "", "share `group` to take records from as a worker")
 	flags.StringVar(&f.ack, "ack", ackAccept, "`verdict` on the records printed with --queue: accept, release or reject")
+	flags.DurationVar(&f.readerTimeout, "reader-timeout", 0, "with --group or --queue, how long the reader of a pipe may read nothing (default 30s before its first read, then 5m)")
 	flags.StringVar(&f.format, "format", "", "output `template` for each record, or json")
-	flags.StringVar(&f.isolation, "isolation", readUncommitted, "isolation `level`; read_committed hides open and aborted transactions")
+	flags.StringVar(&f.isolation, "isolation", readCommitted, "isolation `level`; read_uncommitted also prints open and aborted transactions")
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
 		f.positioned = flags.Changed("from") || flags.Changed("isolation")
 		return app.consume(ctx, arguments, f)
@@ -101,13 +116,21 @@ func (app *application) consume(ctx context.Context, topics []string, f consumeF
 	if f.count < 0 {
 		return usageErrorf("--count %d is negative", f.count)
 	}
+	if f.readerTimeout < 0 {
+		return usageErrorf("--reader-timeout %s is negative", f.readerTimeout)
+	}
 	if f.group != "" && len(f.partitions) > 0 {
 		return usageErrorf("--partition cannot be used with --group, which assigns the partitions")
 	}
 	if err := f.checkAck(); err != nil {
 		return err
 	}
-	c := consumeRun{consumeFlags: f, poller: poller{app: app, hasEnd: f.until != "" || f.count > 0}, output: bufio.NewWriterSize(app.output, 64<<10)}
+	c := consumeRun{consumeFlags: f, poller: poller{app: app, hasEnd: f.until != "" || f.count > 0}}
+	ctx, release, err := c.openOutput(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
 	if c.write, err = app.formatWriter(c.output, f); err != nil {
 		return err
 	}
@@ -123,7 +146,7 @@ func (app *application) consume(ctx context.Context, topics []string, f consumeF
 		err = explainNative(c.runNative(ctx, topics, from, until))
 	}
 	c.reportTypeErrors()
-	return cmp.Or(err, c.searchFailure(), c.incompleteOutput(from))
+	return cmp.Or(c.explainEnd(ctx, err), c.searchFailure(), c.gapFailure(), c.incompleteOutput(from))
 }
 
 // formatWriter is recordWriter with support for --format.

@@ -21,9 +21,13 @@ const nativeIdleCheck = time.Second
 // nativeConsume is `ringlog consume --protocol native`.
 type nativeConsume struct {
 	*consumeRun
-	topics   []string
-	cluster  *client.Client
-	consumer *client.Consumer
+	topics  []string
+	cluster *client.Client
+	// uncommitted looks up offsets regardless of open transactions.
+	uncommitted *client.Client
+	consumer    *client.Consumer
+	// converted holds the records of the current poll.
+	converted []kgo.Record
 	// endsAskedAt is when confirmEnds last ran.
 	endsAskedAt time.Time
 	endAttempts int
@@ -35,31 +39,44 @@ func (c *consumeRun) runNative(ctx context.Context, topics []string, from, until
 		return err
 	}
 	defer n.cluster.Close()
+	flags := c.protocolFlags
+	flags.isolation = readUncommitted
+	if n.uncommitted, err = c.app.dialNative(ctx, flags); err != nil {
+		return err
+	}
+	defer n.uncommitted.Close()
 	c.spans = map[topicPartition]*span{}
 	for _, topic := range topics {
-		if err := n.addSpans(ctx, topic, from, until); err != nil {
+		if err := n.addTopic(ctx, topic, from, until); err != nil {
 			return err
 		}
 	}
-	if err := n.checkProgress(ctx); err != nil || c.finished() {
-		return err
+	if c.group == "" {
+		c.dropFinished()
 	}
-	if n.consumer, err = n.cluster.NewConsumer(ctx, n.config()); err != nil {
+	if c.finished() {
+		return nil
+	}
+	if n.consumer, err = n.cluster.NewConsumer(ctx, n.config()); err != nil { // commits the start of a group
 		return err
 	}
 	defer n.consumer.Close(context.WithoutCancel(ctx))
-	for err == nil && ctx.Err() == nil && !c.finished() {
+	stored, err := n.skipCommitted(ctx)
+	if err == nil && c.finished() {
+		return c.checkStartStored(stored, from)
+	}
+	for err == nil && !c.finished() {
 		if err = n.step(ctx); err == nil && !c.finished() {
-			err = n.confirmEnds(ctx)
+			err = cmp.Or(ctx.Err(), n.confirmEnds(ctx))
 		}
 	}
-	if ctx.Err() != nil && !c.hasEnd {
-		return nil
+	if _, explained := errors.AsType[*failure](err); err != nil && !explained {
+		return cmp.Or(ctx.Err(), err)
 	}
-	return cmp.Or(err, ctx.Err())
+	return err
 }
 
-func (n *nativeConsume) addSpans(ctx context.Context, topic string, from, until seek.Position) error {
+func (n *nativeConsume) addTopic(ctx context.Context, topic string, from, until seek.Position) error {
 	info, err := n.cluster.DescribeTopic(ctx, topic)
 	if err != nil {
 		return err
@@ -68,30 +85,44 @@ func (n *nativeConsume) addSpans(ctx context.Context, topic string, from, until 
 	for i := range int32(info.Partitions) {
 		partitions = append(partitions, i)
 	}
-	spans, err := placeSpans(topic, partitions, n.partitions, from, until, func(_ []int32, p seek.Position) (map[int32]int64, error) {
+	unknownEnd := false
+	spans, err := placeSpans(topic, partitions, n.partitions, from, until, n.isolation, func(_ []int32, p seek.Position, isolation string) (map[int32]int64, error) {
+		if p.Kind == seek.End && unknownEnd {
+			return nil, nil
+		}
+		cluster := n.uncommitted
+		if isolation == readCommitted {
+			cluster = n.cluster
+		}
 		at := map[seek.Kind]client.Position{seek.Beginning: client.Earliest(), seek.End: client.Latest(), seek.Time: client.AtTime(p.At)}
-		offsets, err := n.cluster.Offsets(ctx, topic, at[p.Kind])
+		offsets, err := cluster.Offsets(ctx, topic, at[p.Kind])
 		canReadWithoutEnd := isFixed(from) && (isFixed(until) || until.Kind == seek.End)
 		if p.Kind == seek.End && errors.Is(err, client.ErrTimeout) && canReadWithoutEnd {
 			if until.Kind == seek.End {
 				n.incomplete = fmt.Errorf("topic %q may have more records: cannot confirm its end: %w", topic, err)
 			}
+			unknownEnd = true
 			offsets, err = slices.Repeat([]int64{math.MaxInt64}, len(partitions)), nil
 		}
-		byPartition := map[int32]int64{}
-		for i, offset := range offsets {
-			byPartition[int32(i)] = offset
-		}
-		return byPartition, err
+		return offsetsByPartition(offsets), err
 	})
-	for partition, span := range spans {
-		n.spans[topicPartition{topic, partition}] = span
-	}
+	n.addSpans(topic, spans, until)
 	return err
+}
+
+func offsetsByPartition(offsets []int64) map[int32]int64 {
+	indexed := map[int32]int64{}
+	for i, offset := range offsets {
+		indexed[int32(i)] = offset
+	}
+	return indexed
 }
 
 func (n *nativeConsume) config() client.ConsumerConfig {
 	config := client.ConsumerConfig{Group: n.group, ManualCommit: true, MaxPollRecords: 10_000, Partitions: map[client.TopicPartition]client.Position{}}
+	if n.pipe != nil { // the pipe has its own timeout, and a slow reader may need long for one poll
+		config.MaxPollInterval = math.MaxInt64
+	}
 	if n.group != "" || n.until == "" && len(n.partitions) == 0 {
 		config.Topics = n.topics
 	}
@@ -105,28 +136,28 @@ func (n *nativeConsume) config() client.ConsumerConfig {
 func (n *nativeConsume) step(ctx context.Context) error {
 	polling, cancel := context.WithTimeout(ctx, nativeIdleCheck)
 	defer cancel()
-	records, err := n.consumer.Poll(polling)
+	polled, err := n.consumer.Poll(polling)
+	idle := errors.Is(err, context.DeadlineExceeded)
 	switch {
-	case errors.Is(err, context.DeadlineExceeded):
-		return n.idle(ctx)
 	case n.group != "" && errors.Is(err, client.ErrOffsetOutOfRange):
-		return n.warn(err)
-	case err != nil:
+		return n.passGaps(ctx, err)
+	case err != nil && !idle:
 		return err
 	}
-	printed, err := n.printRecords(ctx, records)
-	if err != nil {
-		return fmt.Errorf("writing records: %w", err)
-	}
+	records := n.takeRecords(polled)
 	if n.group == "" {
-		return nil
+		_, err = n.deliver(ctx, records, nil)
+		n.advanceSpans()
+	} else {
+		err = n.printAndCommit(ctx, records)
 	}
-	if err = n.consumer.CommitOffsets(context.WithoutCancel(ctx), printed); err != nil {
-		if err = fmt.Errorf("commit failed, so records may be delivered again: %w", err); !n.finished() {
-			return n.warn(err)
-		}
-	} else if len(printed) == 0 {
-		return n.checkProgress(ctx)
+	switch {
+	case err != nil || n.finished():
+		return err
+	case idle:
+		return n.idle(ctx)
+	case len(records) == 0:
+		_, err = n.skipCommitted(ctx)
 	}
 	return err
 }
@@ -136,28 +167,26 @@ func (n *nativeConsume) warn(err error) error {
 	return err
 }
 
-// printRecords returns, per partition, the offset after the last record that it printed or that a filter hid.
-func (n *nativeConsume) printRecords(ctx context.Context, records []client.Record) (map[client.TopicPartition]int64, error) {
-	printed := map[client.TopicPartition]int64{}
-	var out kgo.Record
-	for _, r := range records {
-		at := topicPartition{r.Topic, r.Partition}
-		if n.until == "" && n.spans[at] == nil { // a new partition
-			n.spans[at] = &span{end: math.MaxInt64}
-		}
-		if span := n.spans[at]; span == nil || r.Offset >= span.end || n.finished() {
-			continue
-		}
-		if err := n.emit(ctx, toKafkaRecord(r, &out)); err != nil {
-			return nil, err
-		}
-		if n.halted != nil {
-			break
-		}
-		printed[client.TopicPartition{Topic: r.Topic, Partition: r.Partition}] = r.Offset + 1
+// takeRecords returns the records that lie within their spans. They are valid until the next call.
+func (n *nativeConsume) takeRecords(polled []client.Record) []*kgo.Record {
+	if len(n.converted) < len(polled) {
+		n.converted = make([]kgo.Record, len(polled))
 	}
-	n.advanceSpans()
-	return printed, n.output.Flush()
+	records := make([]*kgo.Record, 0, len(polled))
+	for i, r := range polled {
+		if span := n.spanOf(topicPartition{r.Topic, r.Partition}); span != nil && r.Offset < span.end {
+			records = append(records, toKafkaRecord(r, &n.converted[i]))
+		}
+	}
+	return records
+}
+
+// spanOf returns nil for a partition that is finished. It adds one that was created while following a topic.
+func (n *nativeConsume) spanOf(at topicPartition) *span {
+	if n.until == "" && n.spans[at] == nil {
+		n.spans[at] = &span{end: math.MaxInt64}
+	}
+	return n.spans[at]
 }
 
 // toKafkaRecord fills and returns out, whose memory it reuses.
@@ -184,7 +213,6 @@ func (n *nativeConsume) advanceSpans() {
 
 // idle gives up on an unavailable cluster if the command has an end, and otherwise warns.
 func (n *nativeConsume) idle(ctx context.Context) error {
-	n.advanceSpans()
 	for _, topic := range n.topics {
 		_, err := n.cluster.Offsets(ctx, topic, client.Latest())
 		if errors.Is(err, client.ErrTimeout) && !n.hasEnd {
@@ -193,25 +221,6 @@ func (n *nativeConsume) idle(ctx context.Context) error {
 			return cmp.Or(n.incomplete, err)
 		}
 	}
-	return n.checkProgress(ctx)
-}
-
-// checkProgress drops the spans that are complete, including those that other group members have read.
-func (n *nativeConsume) checkProgress(ctx context.Context) error {
-	defer n.dropFinished()
-	if n.group == "" || n.until == "" {
-		return nil
-	}
-	for _, topic := range n.topics {
-		offsets, err := n.cluster.CommittedOffsets(ctx, n.group, topic)
-		if err != nil {
-			return err
-		}
-		for partition, offset := range offsets {
-			if span := n.spans[topicPartition{topic, int32(partition)}]; span != nil && offset >= 0 {
-				span.next = max(offset, span.logStart)
-			}
-		}
-	}
-	return nil
+	_, err := n.skipCommitted(ctx)
+	return err
 }

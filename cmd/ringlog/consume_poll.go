@@ -52,10 +52,11 @@ func (p *poller) follow(ctx context.Context, topic string, known int) {
 }
 
 // poll returns what the client has fetched, errors too, or nothing after --timeout. It returns an error when it gives up.
-func (p *poller) poll(ctx context.Context) (kgo.Fetches, error) {
+// A recordsMax of 0 is no limit.
+func (p *poller) poll(ctx context.Context, recordsMax int) (kgo.Fetches, error) {
 	for {
 		polling, cancel := context.WithTimeout(ctx, p.app.timeout)
-		fetches := p.client.PollFetches(polling)
+		fetches := p.client.PollRecords(polling, recordsMax)
 		quiet := polling.Err() != nil && ctx.Err() == nil && fetches.NumRecords() == 0
 		cancel()
 		if !quiet {
@@ -94,7 +95,7 @@ func (p *poller) pause(ctx context.Context) {
 
 // judge looks at the errors among what was fetched, once its records are printed. Damage will not pass, although the protocol
 // counts it among what may: a batch can be damaged on its way too.
-func (p *poller) judge(ctx context.Context, fetches kgo.Fetches, spans map[topicPartition]*span) error {
+func (p *poller) judge(ctx context.Context, fetches kgo.Fetches, spans map[topicPartition]*span, inGroup bool) error {
 	var passing error
 	for _, failed := range fetches.Errors() {
 		span := spans[topicPartition{failed.Topic, failed.Partition}]
@@ -107,6 +108,7 @@ func (p *poller) judge(ctx context.Context, fetches kgo.Fetches, spans map[topic
 			return failed.Err
 		case errors.Is(failed.Err, context.Canceled), errors.Is(failed.Err, context.DeadlineExceeded): // of the poll itself
 		case failed.Partition >= 0 && span == nil: // done with
+		case inGroup && errors.Is(failed.Err, kerr.OffsetOutOfRange): // see passGaps
 		case errors.Is(failed.Err, kerr.CorruptMessage):
 			return damagedFailure(failed.Topic, failed.Partition, span.next)
 		case !kerr.IsRetriable(failed.Err):

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -11,7 +12,7 @@ import (
 	"ringlog/internal/base/seek"
 )
 
-const positionHelp = `A position is start, end, an offset, -N (N records before the end), a duration
+const positionHelp = `A position is start, end, an offset, -N (N offsets before the end), a duration
 ago (90s, 7d), a date or time (2026-05-01, 2026-05-01T12:00:00+02:00; UTC without
 a zone), or @ and an epoch time in seconds or milliseconds.`
 
@@ -33,6 +34,8 @@ func (app *application) position(flag, text string) (seek.Position, error) {
 type span struct {
 	next, end        int64
 	logStart, logEnd int64 // when the span was resolved
+	// stableEnd is what the position "end" means: logEnd, or the first offset of an open transaction that is hidden.
+	stableEnd int64
 }
 
 // resolveSpans asks the broker what two positions mean in each partition.
@@ -41,7 +44,7 @@ func resolveSpans(ctx context.Context, admin *kadm.Client, topic string, only []
 	if err != nil {
 		return nil, err
 	}
-	return placeSpans(topic, partitions, only, from, until, func(partitions []int32, p seek.Position) (map[int32]int64, error) {
+	return placeSpans(topic, partitions, only, from, until, isolation, func(partitions []int32, p seek.Position, isolation string) (map[int32]int64, error) {
 		return listed(partitions, topic)(listOffsets(ctx, admin, topic, p, isolation))
 	})
 }
@@ -60,10 +63,10 @@ func listOffsets(ctx context.Context, admin *kadm.Client, topic string, p seek.P
 }
 
 // offsetLister looks up the beginning, the end or a time in partitions of one topic.
-type offsetLister func(partitions []int32, p seek.Position) (map[int32]int64, error)
+type offsetLister func(partitions []int32, p seek.Position, isolation string) (map[int32]int64, error)
 
 // placeSpans is the part of resolveSpans that does not depend on the protocol.
-func placeSpans(topic string, partitions, only []int32, from, until seek.Position, list offsetLister) (map[int32]*span, error) {
+func placeSpans(topic string, partitions, only []int32, from, until seek.Position, isolation string, list offsetLister) (map[int32]*span, error) {
 	for _, wanted := range only {
 		if !slices.Contains(partitions, wanted) {
 			return nil, noPartition(topic, wanted, partitions)
@@ -73,21 +76,30 @@ func placeSpans(topic string, partitions, only []int32, from, until seek.Positio
 		partitions = only
 	}
 	var err error
-	look := func(p seek.Position, needed bool) (offsets map[int32]int64) {
+	look := func(p seek.Position, isolation string, needed bool) (offsets map[int32]int64) {
 		if needed && err == nil {
-			offsets, err = list(partitions, p)
+			offsets, err = list(partitions, p, isolation)
 		}
 		return offsets
 	}
-	starts, ends := look(seek.Position{Kind: seek.Beginning}, true), look(seek.Position{Kind: seek.End}, true)
-	fromTimes, untilTimes := look(from, from.Kind == seek.Time), look(until, until.Kind == seek.Time)
+	starts := look(seek.Position{Kind: seek.Beginning}, readUncommitted, true)
+	ends := look(seek.Position{Kind: seek.End}, readUncommitted, true)
+	// After the ends, so that only an open transaction makes these lower.
+	stableEnds := look(seek.Position{Kind: seek.End}, readCommitted, isolation == readCommitted && (isFromEnd(from) || isFromEnd(until)))
+	fromTimes := look(from, readUncommitted, from.Kind == seek.Time)
+	untilTimes := look(until, readUncommitted, until.Kind == seek.Time)
 	if err != nil {
 		return nil, err
 	}
 	spans := map[int32]*span{}
 	for _, partition := range partitions {
 		start, end := starts[partition], ends[partition]
-		s := &span{from.Offset(start, end, fromTimes[partition]), until.Offset(start, end, untilTimes[partition]), start, end}
+		stable, known := stableEnds[partition]
+		if !known {
+			stable = end
+		}
+		end = max(end, stable)
+		s := &span{from.Offset(start, stable, fromTimes[partition]), until.Offset(start, stable, untilTimes[partition]), start, end, stable}
 		spans[partition] = s
 		if from.Kind == seek.Offset && (s.next < start || s.next > end) {
 			holds := fmt.Sprintf("it holds %d to %d", start, end-1)
@@ -99,6 +111,23 @@ func placeSpans(topic string, partitions, only []int32, from, until seek.Positio
 		}
 	}
 	return spans, nil
+}
+
+func isFromEnd(p seek.Position) bool { return p.Kind == seek.End || p.Kind == seek.Last }
+
+// addSpans adds the spans of a topic, and says where an open transaction ends them early.
+func (c *consumeRun) addSpans(topic string, spans map[int32]*span, until seek.Position) {
+	var blocked []int32
+	for partition, span := range spans {
+		c.spans[topicPartition{topic, partition}] = span
+		if span.stableEnd < span.logEnd && span.logEnd != math.MaxInt64 {
+			blocked = append(blocked, partition)
+		}
+	}
+	if len(blocked) > 0 && isFromEnd(until) {
+		slices.Sort(blocked)
+		fmt.Fprintf(c.app.errorOutput, "note: topic %s ends at an open transaction in partition %s; for later records, use --isolation read_uncommitted\n", topic, joinNumbers(blocked))
+	}
 }
 
 // listed takes the answer of one of kadm's offset listings apart: the offset

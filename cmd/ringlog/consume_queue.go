@@ -25,9 +25,11 @@ const (
 	queueRecordsMax = 500
 	// queueIdleCheck is how long it waits for records before it checks whether the queue is drained.
 	queueIdleCheck = 250 * time.Millisecond
+	// pipedQueueWait is how long a fetch waits if a pipe allows only one at a time, and so delays those from other brokers.
+	pipedQueueWait = 50 * time.Millisecond
 )
 
-// runQueue is `ringlog consume --queue`. A record gets its verdict only after it was written to the output.
+// runQueue is `ringlog consume --queue`. A record gets its verdict only after it was delivered.
 func (c *consumeRun) runQueue(ctx context.Context, topics []string, until seek.Position) (err error) {
 	switch {
 	case c.group != "" || len(c.partitions) > 0:
@@ -41,9 +43,6 @@ func (c *consumeRun) runQueue(ctx context.Context, topics []string, until seek.P
 		err = c.workOverKafka(ctx, topics)
 	default:
 		err = explainNative(c.workNatively(ctx, topics))
-	}
-	if errors.Is(err, context.Canceled) && !c.hasEnd {
-		return nil
 	}
 	return err
 }
@@ -68,9 +67,13 @@ func (c *consumeRun) workOverKafka(ctx context.Context, topics []string) error {
 	if 0 < c.count && c.count <= queueRecordsMax {
 		fetchesMax = 0 // none ahead of a poll: records that are locked but not printed lose an attempt
 	}
+	fetchWait := queueIdleCheck
+	if c.pipe != nil { // the locks of records that are fetched ahead cannot be renewed while the reader is slow
+		fetchesMax, fetchWait = 0, pipedQueueWait
+	}
 	var unconfirmed atomic.Pointer[error]
 	c.client, err = c.app.connect(ctx, kgo.ShareGroup(c.queue), kgo.ConsumeTopics(topics...), kgo.ShareMaxRecords(int32(c.wanted())), kgo.ShareMaxRecordsStrict(),
-		kgo.MaxConcurrentFetches(fetchesMax), kgo.FetchMaxWait(queueIdleCheck), kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
+		kgo.MaxConcurrentFetches(fetchesMax), kgo.FetchMaxWait(fetchWait), kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
 			if err := results.Error(); err != nil {
 				unconfirmed.Store(&err)
 			}
@@ -168,27 +171,22 @@ func (c *consumeRun) pollQueue(ctx context.Context) ([]*kgo.Record, error) {
 	return fetches.Records(), ctx.Err()
 }
 
-// printAndAck waits for the acknowledgements even after an interrupt.
+// printAndAck renews the locks of the records that a slow reader has yet to take. It waits for the acknowledgements
+// even after an interrupt.
 func (c *consumeRun) printAndAck(ctx context.Context, records []*kgo.Record) error {
-	before := c.printed
-	err := c.printJobs(ctx, records...)
-	if printed := records[:c.printed-before]; err == nil && len(printed) > 0 {
-		c.client.MarkAcks(jobVerdicts[c.ack].kafka, printed...)
+	acknowledge := func(delivered int, others kgo.AckStatus) error {
+		for _, record := range records[:delivered] {
+			record.Ack(jobVerdicts[c.ack].kafka) // a second verdict is ignored
+		}
+		for _, record := range records[delivered:] {
+			record.Ack(others)
+		}
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.app.timeout)
+		defer cancel()
+		return c.client.FlushAcks(ctx)
 	}
-	c.client.MarkAcks(kgo.AckRelease) // those without a verdict
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.app.timeout)
-	defer cancel()
-	return cmp.Or(err, c.client.FlushAcks(ctx))
-}
-
-func (c *consumeRun) printJobs(ctx context.Context, records ...*kgo.Record) (err error) {
-	for i := 0; i < len(records) && err == nil && c.halted == nil; i++ {
-		err = c.emit(ctx, records[i])
-	}
-	if err = cmp.Or(err, c.output.Flush()); err != nil {
-		return fmt.Errorf("writing records: %w", err)
-	}
-	return nil
+	delivered, err := c.deliver(ctx, records, func(delivered int) { _ = acknowledge(delivered, kgo.AckRenew) }) // the last call reports a failure
+	return cmp.Or(err, acknowledge(delivered, kgo.AckRelease))
 }
 
 // drained reports whether --until end is reached. With any end, it fails if the cluster is unreachable.
@@ -235,7 +233,8 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 	var out kgo.Record
 	err = cluster.Work(working, config, func(_ context.Context, job client.Job) error {
 		if failed == nil && c.wanted() > 0 {
-			if failed = c.printJobs(ctx, toKafkaRecord(job.Record, &out)); failed != nil || c.wanted() == 0 {
+			_, failed = c.deliver(ctx, []*kgo.Record{toKafkaRecord(job.Record, &out)}, func(int) {}) // the worker renews the locks
+			if failed != nil || c.wanted() == 0 {
 				stop()
 			}
 			return cmp.Or(failed, c.halted, jobVerdicts[c.ack].native)

@@ -26,9 +26,9 @@ func (c *consumeRun) readableSpans(ctx context.Context, topic string, from, unti
 		return nil, err
 	}
 	var unconfirmed []int32
-	spans, err := placeSpans(topic, partitions, c.partitions, from, until, func(partitions []int32, p seek.Position) (map[int32]int64, error) {
-		offsets, err := listOffsets(ctx, admin, topic, p, c.isolation)
-		query := readable.Query{Topic: topic, Timestamp: readable.End, Committed: c.isolation == readCommitted}
+	spans, err := placeSpans(topic, partitions, c.partitions, from, until, c.isolation, func(partitions []int32, p seek.Position, isolation string) (map[int32]int64, error) {
+		offsets, err := listOffsets(ctx, admin, topic, p, isolation)
+		query := readable.Query{Topic: topic, Timestamp: readable.End, Committed: isolation == readCommitted}
 		if p.Kind == seek.Time {
 			query.Timestamp = max(p.At.UnixMilli(), 0)
 		}

@@ -2,10 +2,11 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"math"
+	"os"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -23,10 +24,15 @@ type consumeRun struct {
 	consumeFlags
 	poller
 	searchState
-	output  *bufio.Writer
+	output *bufio.Writer
+	// pipe or file is set if the output of a group or queue is one.
+	pipe    *outputPipe
+	file    *os.File
 	write   func(*kgo.Record) error
 	spans   map[topicPartition]*span // what remains to be printed
 	printed int64
+	// missed counts the offsets that were deleted before the group read them.
+	missed int64
 	// incomplete is set if a span depends on an unconfirmed end.
 	incomplete error
 }
@@ -44,20 +50,10 @@ func (c *consumeRun) run(ctx context.Context, topics []string, from, until seek.
 		if err != nil {
 			return err
 		}
-		for partition, span := range spans {
-			c.spans[topicPartition{topic, partition}] = span
-		}
+		c.addSpans(topic, spans, until)
 	}
 	if c.group != "" {
-		c.app.awaitCoordinators(ctx, kadm.NewClient(c.client), c.group)
-		if err := c.skipCommitted(ctx); err != nil || c.finished() {
-			return err
-		}
-		if c.client, err = c.app.connect(ctx, c.groupOptions(topics)...); err != nil {
-			return err
-		}
-		defer c.client.CloseAllowingRebalance()
-		return c.printAll(ctx)
+		return c.runGroup(ctx, topics, from)
 	}
 	c.dropFinished()
 	c.client.AddConsumePartitions(c.starts())
@@ -90,32 +86,34 @@ func (c *consumeRun) dropFinished() {
 	maps.DeleteFunc(c.spans, func(_ topicPartition, s *span) bool { return s.next >= s.end })
 }
 
+// stopped reports whether no further record may be printed.
+func (c *consumeRun) stopped() bool {
+	return c.count > 0 && c.printed == c.count || c.halted != nil
+}
+
 func (c *consumeRun) finished() bool {
-	return len(c.spans) == 0 || c.count > 0 && c.printed == c.count || c.halted != nil
+	return len(c.spans) == 0 || c.stopped() || c.missed > 0 && !c.hasEnd
 }
 
 // printAll polls and prints until it is finished or ctx ends.
 func (c *consumeRun) printAll(ctx context.Context) error {
 	for !c.finished() {
-		fetches, err := c.poll(ctx)
-		switch {
-		case ctx.Err() != nil && c.hasEnd:
-			return ctx.Err() // a script must not mistake the output for complete
-		case ctx.Err() != nil:
-			return nil
-		case err != nil:
+		recordsMax := 0
+		if c.pipe != nil { // a rebalance waits for the whole poll
+			recordsMax = c.pipe.window
+		}
+		fetches, err := c.poll(ctx, recordsMax)
+		if err = cmp.Or(ctx.Err(), err); err != nil {
 			return err
 		}
 		c.addNewPartitions(fetches)
-		consumed, err := c.print(ctx, fetches)
-		if err != nil {
-			return fmt.Errorf("writing records: %w", err)
-		}
 		if c.group != "" {
-			err = c.commit(ctx, consumed)
+			err = c.printAndCommit(ctx, fetches)
+		} else {
+			_, err = c.deliver(ctx, c.takeRecords(fetches), nil)
 		}
 		if err == nil && !c.finished() {
-			err = c.judge(ctx, fetches, c.spans)
+			err = c.judge(ctx, fetches, c.spans, c.group != "")
 		}
 		if err != nil {
 			return err
@@ -133,32 +131,23 @@ func (c *consumeRun) addNewPartitions(fetches kgo.Fetches) {
 	})
 }
 
-// print writes and flushes the records that lie within their spans, and returns them with those that a filter hid.
-func (c *consumeRun) print(ctx context.Context, fetches kgo.Fetches) (consumed []*kgo.Record, err error) {
+// takeRecords returns the records that lie within their spans, and advances the spans.
+func (c *consumeRun) takeRecords(fetches kgo.Fetches) []*kgo.Record {
+	records := make([]*kgo.Record, 0, fetches.NumRecords())
 	for record := range fetches.RecordsAll() {
-		if c.finished() {
-			break
-		}
 		at := topicPartition{record.Topic, record.Partition}
 		span := c.spans[at]
 		if span == nil {
 			continue // finished already; the client had fetched ahead
 		}
 		if record.Offset < span.end {
-			if !record.Attrs.IsControl() {
-				if err := c.emit(ctx, record); err != nil {
-					return nil, err
-				}
-			}
-			if c.halted != nil {
-				break
-			}
-			consumed = append(consumed, record)
+			records = append(records, record)
 		}
-		if span.next = record.Offset + 1; span.next >= span.end {
+		span.next = record.Offset + 1
+		if span.next >= span.end {
 			delete(c.spans, at)
 			c.client.PauseFetchPartitions(map[string][]int32{at.topic: {at.partition}})
 		}
 	}
-	return consumed, c.output.Flush()
+	return records
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +13,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"ringlog/internal/admin/recordline"
 )
 
 // produceFlags are what `ringlog produce` is told.
@@ -53,7 +54,9 @@ but with --empty-as-null an empty line is a null value.
 
 With --acks all, the default, records are reported once they are durable and are
 not duplicated by a broker restart. The topic must exist, regardless of
-auto.create.topics.enable.`,
+auto.create.topics.enable.
+
+acks and compression.type in --command-config or -X stand for --acks and --codec.`,
 		Example: `  echo 'order-1:paid' | ringlog produce orders --key-delimiter :
   ringlog produce orders --codec zstd < orders.txt
   ringlog consume orders --until end --json | ringlog produce orders-copy --input json
@@ -67,7 +70,7 @@ auto.create.topics.enable.`,
 	flags.Func("key", "`key` for every record that has none", func(key string) error { f.key = []byte(key); return nil })
 	flags.StringVarP(&f.keyDelimiter, "key-delimiter", "k", "", "`text` between the key and value of a line, such as : or \\t")
 	flags.BoolVarP(&f.emptyAsNull, "empty-as-null", "z", false, "send empty keys and values as null: a null value deletes its key in a compacted topic")
-	flags.StringArrayVarP(&f.headers, "header", "H", nil, "header of every record as `name=value`, name:value, or a name alone for a null value; may be repeated")
+	flags.StringArrayVarP(&f.headers, "header", "H", nil, "header of every record as `name=value`, name:value, or a name alone for a null value; the name ends at the first = or :; may be repeated")
 	flags.Int32VarP(&f.partition, "partition", "p", -1, "`number` of the partition to send to; -1 chooses by key, as Kafka's own client does")
 	flags.BoolVar(&f.keepPartitions, "keep-partitions", false, `send each record to its own "partition"; needs --input json`)
 	flags.StringVarP(&f.acks, "acks", "a", "all", "acknowledgement `level`: all, leader or none")
@@ -324,12 +327,8 @@ func countRecords(n int64) string {
 // headersFrom parses name=value and name:value pairs; a name alone has a null value.
 func headersFrom(pairs []string) (headers []kgo.RecordHeader) {
 	for _, pair := range pairs {
-		header := kgo.RecordHeader{}
-		var found bool
-		var value string
-		if header.Key, value, found = strings.Cut(pair, "="); !found {
-			header.Key, value, found = strings.Cut(pair, ":")
-		}
+		name, value, found := recordline.CutHeader(pair)
+		header := kgo.RecordHeader{Key: name}
 		if found {
 			header.Value = []byte(value)
 		}

@@ -150,6 +150,13 @@ func (app *application) clientFlags(command *cobra.Command) {
 	flags.DurationVar(&app.timeout, "timeout", 10*time.Second, "timeout for each request; a refused connection fails immediately (see --wait)")
 	flags.DurationVar(&app.wait, "wait", 0, "how long to retry the first connection, for a broker that is starting")
 	app.securityFlags(command)
+	load := command.PreRunE
+	command.PreRunE = func(command *cobra.Command, arguments []string) error {
+		if err := load(command, arguments); err != nil {
+			return err
+		}
+		return app.applyClientSettings(command)
+	}
 }
 
 // defaultAdmin is where a broker serves HTTP unless it is told otherwise.

@@ -30,6 +30,7 @@ type Config struct {
 	Ambient bool
 
 	user, password string // for HTTP
+	values         map[string]string
 }
 
 // DialTLS is TLS with the host name rules of Kafka's clients. It is for dialers that use tlsconn.

@@ -43,9 +43,14 @@ var aliases = map[string]string{
 	"user": userKey, "pass": passwordKey, "tls.ca": pemstore.Truststore, "tls.cert": pemstore.Keystore, "tls.key": pemstore.KeyFile,
 }
 
-// Load reads an optional client.properties, whose other keys it ignores, and then name=value overrides.
+// Load reads an optional client.properties, whose other keys it leaves to Setting, and then name=value overrides.
 // environment is in the form of os.Environ, for config providers and the JAAS file.
 func Load(path string, overrides []string, environment ...string) (Config, error) {
+	return LoadWith(nil, path, overrides, environment...)
+}
+
+// LoadWith is Load for a caller that reads further settings, whose names the overrides may then have too.
+func LoadWith(further []string, path string, overrides []string, environment ...string) (Config, error) {
 	values := map[string]string{}
 	if path != "" {
 		file, err := readFile(path, environment)
@@ -61,8 +66,8 @@ func Load(path string, overrides []string, environment ...string) (Config, error
 		}
 	}
 	for _, override := range overrides {
-		if name, value, found := strings.Cut(override, "="); !found || !set(values, name, value) {
-			return Config{}, fmt.Errorf("-X takes name=value with one of: %s", strings.Join(slices.Concat(slices.Sorted(maps.Keys(aliases)), keys, storeKeys, kerberosKeys), ", "))
+		if name, value, found := strings.Cut(override, "="); !found || !set(values, name, value) && !slices.Contains(further, name) {
+			return Config{}, fmt.Errorf("-X takes name=value with one of: %s", strings.Join(slices.Concat(further, slices.Sorted(maps.Keys(aliases)), keys, storeKeys, kerberosKeys), ", "))
 		}
 	}
 	ownLogin := values[jaasKey]
@@ -71,8 +76,12 @@ func Load(path string, overrides []string, environment ...string) (Config, error
 	}
 	c, err := configOf(values, environment)
 	c.Ambient = c.Ambient || usesKerberos(values) && values[jaasKey] != ownLogin
+	c.values = values
 	return c, err
 }
+
+// Setting returns the value that the file or an override gives any name, or "".
+func (c Config) Setting(name string) string { return c.values[name] }
 
 // quotesProtocol reports whether the security.protocol that applies is a quoted value of the file.
 func quotesProtocol(file []kafkaconf.Property, overrides []string) (quoted bool) {

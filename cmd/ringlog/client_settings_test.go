@@ -1,0 +1,75 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// applySettings parses a command line with a client file, and returns the value of a flag or the error.
+func applySettings(t *testing.T, text, line, flag string) string {
+	path := filepath.Join(t.TempDir(), "client.properties")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	variables := map[string]string{"RINGLOG_COMMAND_CONFIG": path}
+	app := &application{environment: environment{variable: func(name string) string { return variables[name] }}}
+	command, arguments, err := newRoot(app).Find(strings.Fields(strings.ReplaceAll(line, "FILE", "--command-config "+path)))
+	if err == nil {
+		err = command.ParseFlags(arguments)
+	}
+	if err == nil {
+		err = command.PreRunE(command, nil)
+	}
+	if err != nil {
+		return "error: " + err.Error()
+	}
+	return command.Flags().Lookup(flag).Value.String()
+}
+
+func TestClientSettingsAreAppliedOrRejected(t *testing.T) {
+	const shared = "group.id=g\nenable.auto.commit=false\ntransactional.id=x\nauto.offset.reset=none\nbootstrap.servers=a:1,b:2"
+	for _, c := range []struct{ text, line, flag, want string }{
+		{"group.id=g", "consume FILE", "group", "g"},
+		{"group.id=g", "consume FILE -g h", "group", "h"},
+		{"group.id=g", "consume -X group.id=h", "group", "h"},
+		{"group.id=g", "consume FILE --queue q", "group", ""},
+		{"group.id=g", "consume", "group", "error: client setting group.id=g: it comes from RINGLOG_COMMAND_CONFIG"},
+		{"group.id=g", "consume FILE --search x", "group", "error: client setting group.id=g: it cannot be used with --search"},
+		{"group.id=${env:GROUP}", "consume FILE", "group", "error: client setting group.id=${env:GROUP}: no config provider"},
+		{"isolation.level=READ_UNCOMMITTED", "consume", "isolation", readUncommitted},
+		{"isolation.level=read_committed", "consume --queue q", "isolation", "error: client setting isolation.level"},
+		{"auto.offset.reset=largest", "consume", "from", "end"},
+		{"auto.offset.reset=none", "consume", "from", "error: client setting auto.offset.reset=none: unsupported"},
+		{"auto.offset.reset=none", "consume -o 5", "from", "5"},
+		{"enable.auto.commit=false", "consume", "group", ""},
+		{"enable.auto.commit=false\ngroup.id=g", "consume FILE", "group", "error: client setting enable.auto.commit=false"},
+		{"acks=1", "produce", "acks", "leader"},
+		{"sasl.mechanisms=\ncompression.codec=zstd", "perf produce", "codec", "zstd"},
+		{"partitioner=consistent_random", "produce", "acks", "error: client setting partitioner"},
+		{"partitioner=consistent_random", "produce -p 0", "acks", "all"},
+		{shared, "produce", "acks", "error: client setting transactional.id=x"},
+		{shared, "produce -X transactional.id=", "acks", "all"},
+		{shared, "topic list", "brokers", "a:1,b:2"},
+		{shared, "topic list -b c:3", "brokers", "c:3"},
+		{shared, "topic list -X group.id=g", "brokers", "error: -X takes"},
+	} {
+		got := applySettings(t, c.text, c.line, c.flag)
+		if got != c.want && !(strings.HasPrefix(c.want, "error") && strings.HasPrefix(got, c.want)) {
+			t.Errorf("%s with %q: --%s is %q, want %q", c.line, c.text, c.flag, got, c.want)
+		}
+	}
+}
+
+func TestHeaderNameEndsAtFirstSeparator(t *testing.T) {
+	for text, want := range map[string][2]string{
+		"signature:c2lnbmVkIQ==": {"signature", "c2lnbmVkIQ=="},
+		"origin=https://a:8443":  {"origin", "https://a:8443"},
+		"empty:":                 {"empty", ""},
+	} {
+		if h := headersFrom([]string{text})[0]; h.Key != want[0] || string(h.Value) != want[1] || h.Value == nil {
+			t.Errorf("%s: got %q and %q", text, h.Key, h.Value)
+		}
+	}
+}

@@ -1,0 +1,41 @@
+package main
+
+import (
+	"testing"
+	"time"
+)
+
+func TestTransferCountsOnlyBytesThatHaveLeft(t *testing.T) {
+	type check struct{ wrote, unread, read int }
+	for name, checks := range map[string][]check{
+		"alone":             {{100, 100, 0}, {0, 60, 40}, {50, 70, 80}, {0, 0, 150}},
+		"behind a writer":   {{100, 300, 0}, {0, 150, 0}, {0, 50, 50}, {0, 0, 100}},
+		"ahead of a writer": {{100, 100, 0}, {0, 400, 0}, {0, 330, 70}, {0, 300, 100}},
+	} {
+		var tr transfer
+		for i, c := range checks {
+			if tr.observe(c.wrote, c.unread); tr.read != c.read {
+				t.Errorf("%s, check %d: %d bytes read, want %d", name, i, tr.read, c.read)
+			}
+		}
+	}
+}
+
+func TestWindowFollowsTheReader(t *testing.T) {
+	for _, c := range []struct {
+		window, records int
+		took            time.Duration
+		want            int
+	}{
+		{1, 1, time.Millisecond, 2},
+		{64, 3, time.Millisecond, 64},
+		{64, 64, 800 * time.Millisecond, 64},
+		{1000, 1000, 10 * time.Second, 100},
+		{1, 1, time.Minute, 1},
+		{windowRecordsMax, windowRecordsMax, 0, windowRecordsMax},
+	} {
+		if got := nextWindow(c.window, c.records, c.took); got != c.want {
+			t.Errorf("%+v: got %d", c, got)
+		}
+	}
+}
