@@ -27,8 +27,8 @@ type ConsumerConfig struct {
 	InstanceID string
 	// Rack reads each partition from an in-sync replica with that broker.rack, if there is one.
 	Rack string
-	// Start is where to begin in a topic in which the group has no committed offset. Default Earliest(). Any other
-	// start is committed at once, also with ManualCommit. Partitions that are added later are read from their beginning.
+	// Start is where to begin in Topics if the group has no committed offset. Default Earliest(). Any other start is
+	// committed at once, also with ManualCommit. Partitions and topics that are created later are read from their beginning.
 	Start Position
 	// ManualCommit leaves commits to the application. By default the records that a later Poll has confirmed are
 	// committed every 5 seconds, before a partition is given up, and by Close.

@@ -1,9 +1,10 @@
 package client
 
 // A start such as Latest() means another offset each time it is resolved, so a member commits it before it reads.
-// It does so for all partitions of its topics, whether it owns them or not. A partition without an offset, in a topic
-// where the group has some, was therefore added later, and is read from its beginning. The same goes for a topic
-// among those of a TopicPattern.
+// In a group without members, NewConsumer does that for all partitions. Otherwise Poll does it for those it is assigned.
+//
+// A topic that is created later is read from its beginning. So are added partitions, for which the coordinator commits
+// offset 0.
 
 import (
 	"cmp"
@@ -30,7 +31,11 @@ func (s *Consumer) loadCommitted(ctx context.Context) error {
 	if lost {
 		return ErrFenced
 	}
-	commitErr := s.commitStart(ctx, s.member.coordinator, identity)
+	waiting := map[wire.Partition]bool{}
+	for _, c := range s.cursors {
+		waiting[c.id] = c.next.kind == atCommitted
+	}
+	commitErr := s.commitStart(ctx, s.member.coordinator, identity, func(c *cursor) bool { return waiting[c.id] })
 	missing, err = s.fetchCommitted(ctx)
 	if err != nil || missing == 0 {
 		return err
@@ -63,41 +68,35 @@ func (s *Consumer) commitStartBeforeJoining(ctx context.Context) {
 	}
 	to := &coordinator{client: s.client, conns: s.client.conns, group: s.config.Group}
 	_ = s.client.retry(ctx, func(ctx context.Context) error {
-		return s.commitStart(ctx, to, wire.Member{Group: s.config.Group, Epoch: -1})
+		return s.commitStart(ctx, to, wire.Member{Group: s.config.Group, Epoch: -1}, func(*cursor) bool { return true })
 	})
 }
 
-// commitStart makes one attempt to commit a start for each subscribed partition that has no offset.
-func (s *Consumer) commitStart(ctx context.Context, to *coordinator, identity wire.Member) error {
+// commitStart makes one attempt to commit a start for each selected partition that has no offset.
+func (s *Consumer) commitStart(ctx context.Context, to *coordinator, identity wire.Member, selected func(*cursor) bool) error {
 	var all, unstarted []*cursor
 	for _, t := range s.subscribedTopics() {
 		for i := range int32(len(t.Leaders)) {
-			all = append(all, newCursor(t, i, Position{kind: atCommitted}))
+			all = append(all, newCursor(t, i, Earliest()))
 		}
 	}
+	patternStarted := false // the group has read by the pattern before, so a match without offsets is a later topic
 	for cursors := range slices.Chunk(all, startPartitionsMax) {
 		err := to.exchangeOffsets(ctx, wire.KindCommitted, identity, cursors, func(c *cursor, offset int64) {
-			if offset < 0 {
-				c.next = Earliest()
+			if offset >= 0 {
+				patternStarted = patternStarted || !s.named(c)
+			} else if selected(c) {
 				unstarted = append(unstarted, c)
 			}
 		})
-		// An offset is unavailable while a transaction is about to change it. That partition needs no start.
+		// An offset is unavailable while a transaction is about to change it. That partition needs no start now.
 		if p, ok := errors.AsType[*PartitionError](err); err != nil && (!ok || p.Err != ErrUnavailable) {
 			return err
 		}
 	}
-	started, patternStarted := map[string]bool{}, false
-	for _, c := range all {
-		if c.next.kind == atCommitted {
-			started[c.Topic] = true
-			patternStarted = patternStarted || !s.named(c)
-		}
-	}
 	for _, c := range unstarted {
-		_, overridden := s.config.Partitions[c.TopicPartition]
-		addedLater := started[c.Topic] || !s.firstTopics[c.id.Topic] || patternStarted && !s.named(c)
-		if overridden || !addedLater {
+		createdLater := !s.firstTopics[c.id.Topic] || patternStarted && !s.named(c)
+		if !createdLater {
 			c.next = s.config.startOf(c.TopicPartition)
 		}
 	}
@@ -105,8 +104,6 @@ func (s *Consumer) commitStart(ctx context.Context, to *coordinator, identity wi
 		if err := s.client.resolve(ctx, cursors); err != nil {
 			return err
 		}
-	}
-	for cursors := range slices.Chunk(unstarted, startPartitionsMax) {
 		if err := to.exchangeOffsets(ctx, wire.KindCommit, identity, cursors, func(*cursor, int64) {}); err != nil {
 			return err
 		}

@@ -220,7 +220,7 @@ func startWithPendingOffsets(f *fixture) {
 	f.check(next.Close(f.ctx))
 }
 
-// The group has a member, so the second one can commit only after it has joined. It also does so for the other's partition.
+// The group has a member, so the second one can commit only after it has joined. It leaves the other's partition alone.
 func startWithMembers(f *fixture) {
 	f.sendTo(client.TopicPartition{Topic: f.topic}, 900, 903)
 	f.sendTo(client.TopicPartition{Topic: f.topic, Partition: 1}, 900, 902)
@@ -230,7 +230,9 @@ func startWithMembers(f *fixture) {
 	for len(c.Offsets()) == 0 {
 		f.check(errors.Join(f.tryPoll(other), f.tryPoll(c)))
 	}
-	f.wantCommitted(f.topic, 3, 2)
+	want, own := []int64{3, 2}, c.Assignment()[0].Partition
+	want[1-own] = -1
+	f.wantCommitted(f.topic, want...)
 }
 
 func startWithPattern(f *fixture) {
