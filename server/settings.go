@@ -191,7 +191,7 @@ var ownSettings = append([]Setting{
 		Documentation: "Interval between the starts of two scrub passes, in milliseconds.",
 		set:           func(c *Config, value string) error { return setMillis(&c.ScrubInterval, value) }},
 	{Name: groupsSetting, Default: "a quarter of memory, at least 64MiB to 256MiB by RAM",
-		Documentation: "Approximate memory limit for consumer groups, in addition to the memory budget. Above it, new members and new offsets are rejected.",
+		Documentation: "Approximate memory limit for consumer groups, in addition to the memory budget. Above it, overdue offsets are removed, and then new members and new offsets are rejected.",
 		set:           func(c *Config, value string) (err error) { c.GroupsBytes, err = units.Bytes(value); return err }},
 	{Name: lagIntervalSetting, Default: "5000",
 		Documentation: "Interval between consumer lag checks, in milliseconds. The broker warns before retention deletes unread records. 0 disables the checks.",
