@@ -106,6 +106,14 @@ func (h host) ListShareStates(ctx context.Context, groupID string) (*group.Share
 	return AskGroup[*group.ShareStates](ctx, h.Broker, groupID, &group.ListShareStates{GroupID: groupID})
 }
 
+func (h host) ReadShareState(ctx context.Context, r *group.ReadShareState) (*group.ShareState, error) {
+	return AskGroup[*group.ShareState](ctx, h.Broker, r.GroupID, r)
+}
+
+func (h host) QueueDefaults(ctx context.Context, groupID string) (meta.QueueDefaults, error) {
+	return AskGroup[meta.QueueDefaults](ctx, h.Broker, groupID, &group.GetQueueDefaults{GroupID: groupID})
+}
+
 func (h host) ListQueues(ctx context.Context) ([]*group.Listed, error) {
 	return AskAllGroups[*group.Listed](ctx, h.Broker, func() any { return &group.List{Types: []string{group.TypeShare}} })
 }

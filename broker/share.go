@@ -43,12 +43,13 @@ type Queue struct {
 	GroupID, State  string
 	Members         int
 	DeadLetterTopic string
+	Defaults        meta.QueueDefaults
 	// Partitions are sorted by topic and number.
 	Partitions []QueuePartition
 }
 
 func exportQueue(d *queue.Description) *Queue {
-	q := &Queue{GroupID: d.GroupID, State: d.State, Members: d.Members, DeadLetterTopic: d.DeadLetterTopic}
+	q := &Queue{GroupID: d.GroupID, State: d.State, Members: d.Members, DeadLetterTopic: d.DeadLetterTopic, Defaults: d.Defaults}
 	q.Partitions = slices.Grow(q.Partitions, len(d.Partitions))
 	for _, p := range d.Partitions {
 		q.Partitions = append(q.Partitions, QueuePartition(p))
@@ -63,6 +64,18 @@ func (b *Broker) DescribeQueue(ctx context.Context, groupID string) (*Queue, err
 		return nil, err
 	}
 	return exportQueue(described), nil
+}
+
+// QueueDefaults returns the defaults of a share group, or Kafka's for any other id. It waits for the group's
+// coordinator until ctx ends.
+func (b *Broker) QueueDefaults(ctx context.Context, groupID string) (meta.QueueDefaults, error) {
+	return b.queues.QueueDefaults(ctx, groupID)
+}
+
+// DeadJobs lists the dead jobs that a share group keeps in a partition, from an offset on. The caller must have
+// checked that the user may read the topic.
+func (b *Broker) DeadJobs(ctx context.Context, groupID string, id SharePartition, from int64) (share.DeadList, error) {
+	return b.queues.DeadJobs(ctx, groupID, queue.SharePartition(id), from)
 }
 
 // ShareMetrics returns the current figures.
@@ -168,7 +181,7 @@ func (b *Broker) RedriveWith(ctx context.Context, groupID string, id SharePartit
 }
 
 // ExportQueue returns the stored progress of a share group for a mirror. It leaves out the partitions that an older
-// release leads.
-func (b *Broker) ExportQueue(ctx context.Context, groupID string) (map[meta.TopicID]queuetag.Exported, error) {
-	return b.queues.Export(ctx, groupID)
+// release leads, and the dead jobs of the topics that the user may not read.
+func (b *Broker) ExportQueue(ctx context.Context, groupID string, mayRead func(topic string) bool) (map[meta.TopicID]queuetag.Exported, error) {
+	return b.queues.Export(ctx, groupID, mayRead)
 }

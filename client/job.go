@@ -22,7 +22,8 @@ type Job struct {
 }
 
 // Handler processes a job. Returning nil accepts it. An error retries it after the group's back-off, unless the
-// error wraps the result of [RetryAfter] or [Reject]. At the group's delivery limit, a retry becomes a dead letter.
+// error wraps the result of [RetryAfter] or [Reject]. At the group's delivery limit, the job is dead until a re-drive.
+// A panic counts as an error, and goes to WorkerConfig.OnError with its stack.
 //
 // ctx ends with the cause ErrLockLost if the job's lock is lost, and with ErrClosed when StopTimeout runs out.
 type Handler func(ctx context.Context, job Job) error
@@ -33,7 +34,7 @@ func RetryAfter(delay time.Duration, reason error) error {
 }
 
 // Reject returns an error that ends the job without a retry. The first 256 bytes of the handler's error
-// become the message of the dead letter.
+// are kept with the dead job.
 func Reject(reason error) error { return &verdict{wire.Reject, 0, reason} }
 
 // verdict is a handler's error with instructions for the broker.
@@ -72,7 +73,7 @@ func (id recordID) ack(result error) wire.Ack {
 	return ack
 }
 
-// JobError reports that a broker did not confirm the result or the lock of a job.
+// JobError reports that a broker did not confirm the result or the lock of a job, or that its handler panicked.
 type JobError struct {
 	TopicPartition
 	Offset int64

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log"
 	"math"
+	"runtime/debug"
 	"slices"
 	"sync"
 	"time"
@@ -21,6 +22,7 @@ const workerJobsMax = 100_000
 // WorkerConfig configures [Client.Work].
 type WorkerConfig struct {
 	// Group is the share group. Its settings decide where it starts, and how often and how soon a job is retried.
+	// By default, a queue that Work creates starts at the beginning, reads committed records and backs off.
 	Group  string
 	Topics []string
 	// Concurrency is how many handlers run at a time. Default 1.
@@ -202,7 +204,7 @@ func (w *worker) wakeFeeds() {
 func (w *worker) handle(handler Handler) {
 	for t := range w.tasks {
 		if t.ctx.Err() == nil {
-			t.finish(handler(t.ctx, t.job))
+			t.finish(t.run(handler))
 		} else {
 			t.finish(RetryAfter(0, errors.New("the worker stopped before the job began")))
 		}
@@ -211,4 +213,15 @@ func (w *worker) handle(handler Handler) {
 		w.wakeFeeds()
 		w.mu.Unlock()
 	}
+}
+
+// run makes a panic fail only its own job. A crash would cost every locked job an attempt, without a back-off.
+func (t *task) run(handler Handler) (result error) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			result = fmt.Errorf("panic: %v", cause)
+			t.report(fmt.Errorf("%w\n%s", result, debug.Stack()))
+		}
+	}()
+	return handler(t.ctx, t.job)
 }

@@ -114,8 +114,12 @@ func (r *MirrorShare) store(m *Machine, c call, p *MirroredShare, result *ShareM
 	}
 	changed := err != nil || !stored.Progress().SameJobs(p.Progress)
 	next := ShareState{Topic: s.Topic, Partition: s.Partition}
-	if next.Snapshot, next.Sequence = copied.Snapshot(); m.image.Finalized(meta.FeatureRedriveMarks) {
+	if next.Snapshot, _ = copied.Snapshot(); m.image.Finalized(meta.FeatureRedriveMarks) {
 		next.Marks = copied.Marks()
+	}
+	if m.image.Finalized(meta.FeatureDeadJobs) {
+		g.replaceDeadPages(c, s.id(), copied.DeadPages())
+		changed = changed || stored.Status(0, 0).Dead != copied.Status(0, 0).Dead
 	}
 	// After the promotion, a newer epoch could hide that the log has lost records.
 	if changed || topic.ReadOnly() && (!bytes.Equal(next.Snapshot, s.Snapshot) || !bytes.Equal(next.Marks, s.Marks)) {

@@ -37,8 +37,12 @@ type shareGroup struct {
 	// subscribers lists the members of each topic, oldest first. It is nil after a change, until it is needed.
 	subscribers map[string][]*shareMember
 
+	defaults meta.QueueDefaults
+
 	// states are sorted by topic id and partition.
 	states []*shareState
+	// dead has the pages of dead jobs of each state, by id.
+	dead map[sharePartitionID]map[int64][]byte
 	// known has the topic names that the group uses or has used.
 	known map[string]shareTopic
 	// namesLostMillis is when the group found that known may be incomplete, or 0.
@@ -89,7 +93,8 @@ func (m *Machine) makeShareGroup(id string) *shareGroup {
 	g := m.makeGroup(id)
 	if g.share == nil {
 		g.streams = nil // a salvaged log may lack its tombstone
-		g.share = &shareGroup{machine: m, group: g, members: map[string]*shareMember{}, known: map[string]shareTopic{}}
+		g.share = &shareGroup{machine: m, group: g, members: map[string]*shareMember{}, known: map[string]shareTopic{},
+			dead: map[sharePartitionID]map[int64][]byte{}}
 	}
 	return g.share
 }
@@ -222,6 +227,7 @@ func (g *shareGroup) loaded(m *Machine, c call) {
 		m.timers.arm(&member.session, c.nowMillis+g.sessionTimeoutMillis())
 		g.epoch = max(g.epoch, member.joinedEpoch) // a crash may have cut off the group's record
 	}
+	g.dropOrphanedPages(c)
 	g.checkNames(c)
 	g.dropDeletedTopics(c)
 }

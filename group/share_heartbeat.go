@@ -21,6 +21,8 @@ type ShareHeartbeat struct {
 	Names  []string
 
 	ClientID, ClientHost string
+	// RinglogWorker says that the member is a native, HTTP or command-line worker.
+	RinglogWorker bool
 }
 
 // ShareHeartbeatAnswer answers a ShareHeartbeat.
@@ -87,11 +89,15 @@ func (m *Machine) shareHeartbeat(c call, r *ShareHeartbeat) (*ShareHeartbeatAnsw
 	if err != nil {
 		return nil, err
 	}
-	lost := m.group(r.GroupID) == nil && m.absentShares.of(r.GroupID) == shareLost
+	created := m.group(r.GroupID) == nil
 	g := m.makeShareGroup(r.GroupID)
-	if lost {
+	if created {
+		g.defaults = m.newQueueDefaults()
+	}
+	if created && m.absentShares.of(r.GroupID) == shareLost {
 		g.loseNames(c, "a worker was a member before, but the group's records are missing")
 	}
+	g.decideDefaults(c, r)
 	if r.Epoch == LeaveEpoch {
 		g.remove(c, member)
 		return &ShareHeartbeatAnswer{MemberID: r.MemberID, Epoch: LeaveEpoch}, nil

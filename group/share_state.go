@@ -25,6 +25,8 @@ type ShareState struct {
 	Snapshot []byte
 	// Marks are the re-drive marks of package share. A release that does not know them drops them with its next store.
 	Marks []byte `json:",omitempty"`
+	// Dead has the changed pages of dead jobs in a StoreShare, and all pages in the answer to ReadShareState.
+	Dead []share.DeadPage `json:",omitempty"`
 	// Written is set if the position lacks a leader epoch and does not follow a mirror. Only a standalone broker uses it.
 	Written *share.Written `json:"-"`
 }
@@ -106,6 +108,7 @@ func (g *shareGroup) dropStates(c call, drop func(*shareState) bool) {
 			return false
 		}
 		g.heldBytes -= shareStateHeldBytes + s.variableBytes()
+		g.replaceDeadPages(c, s.id(), nil)
 		c.store(shareStateKey(g.group.id, s.Topic, s.Partition), nil)
 		return true
 	})
@@ -140,6 +143,8 @@ type ShareLoaded struct {
 	Err      error
 	Snapshot []byte
 	Marks    []byte
+	Dead     []share.DeadPage
+	Defaults meta.QueueDefaults
 	// Added says that the partition was created after the group began to use its topic.
 	Added bool
 	// Written is as in ShareState.
@@ -148,7 +153,13 @@ type ShareLoaded struct {
 
 func (r *LoadShare) step(m *Machine, c call) {
 	s, err := m.loadShare(c, r)
-	c.answer(&ShareLoaded{Err: err, Snapshot: s.Snapshot, Marks: s.Marks, Written: s.Written, Added: err == nil && s.Partition >= s.firstPartitions})
+	if err != nil {
+		c.answer(&ShareLoaded{Err: err})
+		return
+	}
+	g := m.group(r.GroupID).share
+	c.answer(&ShareLoaded{Snapshot: s.Snapshot, Marks: s.Marks, Dead: g.deadPages(s.id()), Defaults: g.defaults,
+		Written: s.Written, Added: s.Partition >= s.firstPartitions})
 }
 
 func (m *Machine) loadShare(c call, r *LoadShare) (shareState, error) {
@@ -209,6 +220,8 @@ func (g *shareGroup) storeShare(c call, s ShareState) (owner bool) {
 	}
 	if stored := *g.states[at]; s.Sequence >= stored.Sequence || planted.IgnoreStoreSequence.On() {
 		stored.inherit(g.machine.image)
+		g.storeDeadChanges(c, s.id(), s.Dead)
+		s.Dead = nil
 		stored.ShareState = s
 		g.storeState(c, stored)
 	}
@@ -220,9 +233,10 @@ type ListShareStates struct{ GroupID string }
 
 // ShareStates answers ListShareStates.
 type ShareStates struct {
-	Err     error `json:"-"`
-	State   string
-	Members int
+	Err      error `json:"-"`
+	State    string
+	Members  int
+	Defaults meta.QueueDefaults `json:",omitempty"`
 	// Topics are those that members are subscribed to.
 	Topics []string
 	States []ShareState
@@ -236,7 +250,7 @@ func (r *ListShareStates) step(m *Machine, c call) {
 		c.answer(&ShareStates{Err: err})
 		return
 	}
-	answer := &ShareStates{State: g.state(), Members: len(g.members), Topics: g.topics(), Unread: g.unread()}
+	answer := &ShareStates{State: g.state(), Members: len(g.members), Defaults: g.defaults, Topics: g.topics(), Unread: g.unread()}
 	for _, s := range g.states {
 		if !g.topicDeleted(s) {
 			answer.States = append(answer.States, s.ShareState)
@@ -253,7 +267,7 @@ type ShareOffset struct {
 }
 
 // AlterShareOffsets resets share-partitions of a group without members, which is created if necessary. It discards
-// delivery counts and pending dead letters. Its answer is a *ShareOffsetsChanged.
+// delivery counts, pending dead letters and the dead jobs from each offset on. Its answer is a *ShareOffsetsChanged.
 type AlterShareOffsets struct {
 	GroupID string
 	Offsets []ShareOffset
@@ -314,6 +328,7 @@ func (m *Machine) alterShareOffsets(c call, r *AlterShareOffsets) error {
 	g, err := m.shareGroupOf(r.GroupID)
 	if err != nil {
 		g = m.makeShareGroup(r.GroupID)
+		g.defaults = m.newQueueDefaults()
 		g.refresh(c, true)
 	}
 	for i, o := range r.Offsets {
@@ -323,7 +338,11 @@ func (m *Machine) alterShareOffsets(c call, r *AlterShareOffsets) error {
 		}
 		topic, _ := m.image.TopicByID(o.Topic)
 		s, _ := g.stateOf(topic, o.Partition)
-		s.Snapshot, s.Sequence = share.New(o.Offset, epoch).Snapshot()
+		reset := share.New(o.Offset, epoch)
+		_ = reset.RestoreDead(g.deadPages(s.id())) // a reset is the remedy for unreadable pages, and drops them
+		g.replaceDeadPages(c, s.id(), reset.DeadPages())
+		s.Snapshot, _ = reset.Snapshot()
+		s.Sequence = 0
 		s.Token, s.leaderEpoch, s.Marks = 0, -1, share.MarksAfterReset(s.Marks)
 		s.firstPartitions, s.inherited = max(s.firstPartitions, 0), nil // no longer a copy
 		g.storeState(c, s)

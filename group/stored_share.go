@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"ringlog/coord"
+	"ringlog/internal/base/share"
+	"ringlog/meta"
 )
 
 // The records of a share group are Ringlog's own; docs/format/share.md has their layout.
@@ -14,6 +16,7 @@ const (
 	keyShareMember = 10_003
 	keyShareState  = 10_004
 	keyShareTopic  = 10_005
+	keyShareDead   = 10_009
 
 	valueShare = 0
 )
@@ -41,6 +44,25 @@ func shareTopicKey(group, name string) []byte {
 	return appendString(shareKey(keyShareTopic, group), name)
 }
 
+func shareDeadKey(group string, id sharePartitionID, page int64) []byte {
+	key := append(shareKey(keyShareDead, group), id.topic[:]...)
+	key = binary.BigEndian.AppendUint32(key, uint32(id.partition))
+	return binary.BigEndian.AppendUint64(key, uint64(page))
+}
+
+// encodeDeadPage returns a tombstone for a page without data.
+func encodeDeadPage(data []byte) []byte {
+	if len(data) == 0 {
+		return nil
+	}
+	var v flexible
+	v.int16(valueShare)
+	v.count(len(data))
+	v.bytes = append(v.bytes, data...)
+	v.tags()
+	return v.bytes
+}
+
 func encodeShareTopic(id [16]byte) []byte {
 	var v flexible
 	v.int16(valueShare)
@@ -49,12 +71,19 @@ func encodeShareTopic(id [16]byte) []byte {
 	return v.bytes
 }
 
+// tagShareDefaults is the tagged field of a group that holds its meta.QueueDefaults, unless those are Kafka's.
+const tagShareDefaults = 0
+
 func (g *shareGroup) encode() []byte {
 	var v flexible
 	v.int16(valueShare)
 	v.int32(g.epoch)
 	v.int64(g.topicsHash)
-	v.tags()
+	if g.defaults == meta.QueueDefaultsKafka {
+		v.tags()
+	} else {
+		v.tags(tag{tagShareDefaults, func(v *flexible) { v.bytes = append(v.bytes, byte(g.defaults)) }})
+	}
 	return v.bytes
 }
 
@@ -100,17 +129,20 @@ func (m *Machine) replayShare(version int16, record coord.Record) error {
 	id := key.shortText()
 	var name string // of a member or topic
 	var s shareState
+	var page share.DeadPage
 	switch version {
 	case keyShareMember, keyShareTopic:
 		name = key.shortText()
 	case keyShareState:
 		s.Topic, s.Partition = [16]byte(key.take(16)), key.int32()
+	case keyShareDead:
+		s.Topic, s.Partition, page.ID = [16]byte(key.take(16)), key.int32(), key.int64()
 	}
 	if key.failed {
 		return fmt.Errorf("%w: a key of a share group", ErrRecord)
 	}
 	if record.Value == nil {
-		m.replayShareTombstone(version, id, name, &s)
+		m.replayShareTombstone(version, id, name, &s, page)
 		return nil
 	}
 	if layout := value.int16(); layout != valueShare {
@@ -120,6 +152,10 @@ func (m *Machine) replayShare(version int16, record coord.Record) error {
 	switch version {
 	case keyShareGroup:
 		g.epoch, g.topicsHash = value.int32(), value.int64()
+		g.defaults = meta.QueueDefaultsKafka
+	case keyShareDead:
+		page.Data = slices.Clone(value.take(value.count(1)))
+		g.putDeadPage(s.id(), page)
 	case keyShareMember:
 		g.put(&shareMember{id: name, joinedEpoch: value.int32(), rack: value.text(), clientID: value.text(), clientHost: value.text(), names: sortedNames(value.texts())})
 	case keyShareTopic:
@@ -129,10 +165,12 @@ func (m *Machine) replayShare(version int16, record coord.Record) error {
 		s.imageIndex, s.firstPartitions, s.Snapshot = uint64(value.int64()), value.int32(), slices.Clone(value.take(value.count(1)))
 	}
 	value.tags(func(tag uint64, field *reader) {
-		switch tag {
-		case tagShareMarks:
+		switch {
+		case version == keyShareGroup && tag == tagShareDefaults:
+			g.defaults = meta.QueueDefaults(field.take(1)[0])
+		case version == keyShareState && tag == tagShareMarks:
 			s.Marks = slices.Clone(field.rest)
-		case tagShareInherited:
+		case version == keyShareState && tag == tagShareInherited:
 			s.inherited = slices.Clone(field.rest)
 		}
 	})
@@ -146,7 +184,7 @@ func (m *Machine) replayShare(version int16, record coord.Record) error {
 	return nil
 }
 
-func (m *Machine) replayShareTombstone(version int16, id, name string, s *shareState) {
+func (m *Machine) replayShareTombstone(version int16, id, name string, s *shareState, page share.DeadPage) {
 	if version == keyShareGroup { // compaction may have removed the group's other records
 		m.absentShares.note(id, shareDeleted)
 	}
@@ -162,6 +200,8 @@ func (m *Machine) replayShareTombstone(version int16, id, name string, s *shareS
 		g.forget(name)
 	case keyShareTopic:
 		g.removeTopic(name)
+	case keyShareDead:
+		g.putDeadPage(s.id(), page)
 	case keyShareState:
 		if at, found := g.findState(s.Topic, s.Partition); found {
 			g.heldBytes -= shareStateHeldBytes + g.states[at].variableBytes()

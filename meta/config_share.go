@@ -45,17 +45,17 @@ var (
 	ShareHeartbeatInterval = shareNumbers[4].groupKey()
 
 	ShareOffsetReset = &ConfigKey{Name: "share.auto.offset.reset", Type: ConfigString, Default: "latest", check: offsetReset,
-		Documentation: "Where a share group starts in a topic: latest, earliest, or by_duration: and an ISO 8601 duration such as PT1H. Partitions that are added later start at their beginning."}
+		Documentation: "Where a share group starts in a topic: latest, earliest, or by_duration: and an ISO 8601 duration such as PT1H. Partitions that are added later start at their beginning. The default is earliest in a queue that one of Ringlog's own workers has started."}
 	ShareIsolation = &ConfigKey{Name: "share.isolation.level", Type: ConfigString, Default: "read_uncommitted", check: oneOf("read_uncommitted", "read_committed"),
-		Documentation: "With read_committed, a share group waits for open transactions and skips aborted ones."}
+		Documentation: "With read_committed, a share group waits for open transactions and skips aborted ones. That is the default in a queue that one of Ringlog's own workers has started."}
 	ShareRenew = &ConfigKey{Name: "share.renew.acknowledge.enable", Type: ConfigBoolean, Default: "true",
 		Documentation: "Whether share consumers may renew their locks."}
 	ShareDeadLetterTopic = &ConfigKey{Name: "errors.deadletterqueue.topic.name", Type: ConfigString, check: optionalTopicName,
-		Documentation: "Topic that gets a dead letter for each record that this share group rejects or gives up on. It needs errors.deadletterqueue.group.enable=true and the broker's errors.deadletterqueue.topic.name.prefix."}
+		Documentation: "Topic that gets a dead letter for each record that this share group rejects or gives up on. It needs errors.deadletterqueue.group.enable=true and the broker's errors.deadletterqueue.topic.name.prefix. Without it, the queue itself keeps its dead jobs for a re-drive."}
 	ShareDeadLetterCopy = &ConfigKey{Name: "errors.deadletterqueue.copy.record.enable", Type: ConfigBoolean, Default: "false",
 		Documentation: "Whether a dead letter includes the key, value and headers of its record. With ACLs, every reader of the dead-letter topic must also be allowed to read the source topic."}
 	ShareBackoff = &ConfigKey{Name: "ringlog.share.retry.backoff.ms", Type: ConfigLong, Default: "0", check: between(0, shareDelayMillisMax),
-		Documentation: "Pause before a released or expired record is delivered again, in milliseconds. It doubles with each delivery."}
+		Documentation: "Pause before a released or expired record is delivered again, in milliseconds. It doubles with each delivery. The default is 1000 in a queue that one of Ringlog's own workers has started."}
 	ShareBackoffMax = &ConfigKey{Name: "ringlog.share.retry.backoff.max.ms", Type: ConfigLong, Default: "3600000", check: between(0, shareDelayMillisMax),
 		Documentation: "Upper limit of the doubling of ringlog.share.retry.backoff.ms."}
 	ShareDelay = &ConfigKey{Name: "ringlog.share.delivery.delay.ms", Type: ConfigLong, Default: "0", check: between(0, shareDelayMillisMax),
@@ -154,13 +154,18 @@ type ShareGroupConfig struct {
 	DeadLetterCopy                bool
 }
 
-// ShareGroup returns the effective settings of a group on which configs are set. It parses text, so keep the result.
+// ShareGroup is Queue with Kafka's defaults.
 func (d *Defaults) ShareGroup(configs map[string]string) ShareGroupConfig {
+	return d.Queue(configs, QueueDefaultsKafka)
+}
+
+// Queue returns the effective settings of a share group on which configs are set. It parses text, so keep the result.
+func (d *Defaults) Queue(configs map[string]string, defaults QueueDefaults) ShareGroupConfig {
 	text := func(key *ConfigKey) string {
 		if value, set := configs[key.Name]; set && key.Check(value) == nil { // a later release may allow more
 			return strings.TrimSpace(value)
 		}
-		return strings.TrimSpace(d.DescribeGroup(nil, key).Value)
+		return strings.TrimSpace(d.DescribeGroup(nil, defaults.Key(key)).Value)
 	}
 	number := func(key *ConfigKey) int64 {
 		value := mustNumber(text(key))

@@ -50,6 +50,7 @@ const (
 	FeatureKeyStores
 	FeatureIgnoredSettings
 	FeatureQueueDefaults
+	FeatureDeadJobs
 	featureCount
 )
 
@@ -119,6 +120,7 @@ var featureTable = [featureCount]struct {
 	FeatureIgnoredSettings: {"ignored-settings", 5, onDemand, "Dynamic changes of Kafka's login, metrics and TLS provider settings are accepted without effect"},
 
 	FeatureQueueDefaults: {"queue-defaults", 6, whenFinalized, "A new queue of Ringlog's own workers starts at the beginning, reads committed records and backs off"},
+	FeatureDeadJobs:      {"dead-jobs", 6, whenFinalized, "A queue without a dead-letter topic keeps its dead jobs for a re-drive"},
 }
 
 // Features returns all features in the order of their levels.

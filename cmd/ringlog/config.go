@@ -250,7 +250,7 @@ func newConfigList(app *application) *cobra.Command {
 		if !all {
 			reports = slices.DeleteFunc(reports, func(r configReport) bool {
 				isDefaultLevel := r.Name == logLevelSetting && textOf(r.Value) == "info"
-				return isDefaultLevel || r.Source == strings.ToLower(kmsg.ConfigSourceDefaultConfig.String())
+				return isDefaultLevel || r.Source == strings.ToLower(kmsg.ConfigSourceDefaultConfig.String()) && !isRinglogQueueDefault(r)
 			})
 		}
 		return app.print(reports, func() {

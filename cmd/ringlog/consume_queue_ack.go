@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -43,25 +44,40 @@ func (f consumeFlags) checkAck() error {
 
 // warnOfSettings says which records the queue's settings will skip or drop. A worker need not be allowed to read them.
 func (c *consumeRun) warnOfSettings(ctx context.Context, cluster *kgo.Client, topics []string) {
-	settings := map[string]string{}
-	reports, _ := c.app.describe(ctx, configTarget{kmsg.ConfigResourceTypeGroupConfig, c.queue}, nil)
-	for _, r := range reports {
-		settings[r.Name] = textOf(r.Value)
+	q, err := queueadmin.DescribeBacklog(ctx, cluster, c.queue)
+	if errors.Is(err, kerr.GroupIDNotFound) {
+		q, err = new(queueadmin.Queue), nil
 	}
-	if topic, known := settings[meta.ShareDeadLetterTopic.Name]; known && topic == "" && c.ack == ackReject {
+	if err != nil {
+		return
+	}
+	if c.ack == ackReject && q.DeadLetterTopic == "" && !q.KeepsDeadJobs {
 		fmt.Fprintf(c.app.errorOutput, "warning: queue %s has no dead-letter topic, so only queue reset brings rejected records back\n", printable(c.queue))
 	}
-	start := "its share.auto.offset.reset, by default after the existing records"
-	if reset := settings[meta.ShareOffsetReset.Name]; reset == "earliest" {
+	newTopics := slices.DeleteFunc(slices.Clone(topics), func(topic string) bool {
+		return slices.ContainsFunc(q.Partitions, func(p queueadmin.Partition) bool { return p.Topic == topic && p.Start != nil })
+	})
+	if len(newTopics) == 0 {
 		return
-	} else if reset != "" {
-		start = "share.auto.offset.reset=" + printable(reset) + ", which skips older records"
 	}
-	q, err := queueadmin.DescribeBacklog(ctx, cluster, c.queue)
-	for _, topic := range topics {
-		started := func(p queueadmin.Partition) bool { return p.Topic == topic && p.Start != nil }
-		if errors.Is(err, kerr.GroupIDNotFound) || err == nil && !slices.ContainsFunc(q.Partitions, started) {
+	if start := c.skippingStart(ctx, q); start != "" {
+		for _, topic := range newTopics {
 			fmt.Fprintf(c.app.errorOutput, "queue %s is new to topic %s and starts at %s, unless its position may have been lost\n", printable(c.queue), topic, start)
 		}
 	}
+}
+
+// skippingStart describes where the queue starts in a new topic, or returns "" if that is the beginning.
+func (c *consumeRun) skippingStart(ctx context.Context, q *queueadmin.Queue) string {
+	ownDefaults := q.Defaults == meta.QueueDefaultsRinglog.String() || q.Defaults == meta.QueueDefaultsUndecided.String()
+	reports, _ := c.app.describe(ctx, configTarget{kmsg.ConfigResourceTypeGroupConfig, c.queue}, []string{meta.ShareOffsetReset.Name})
+	switch {
+	case ownDefaults && (len(reports) == 0 || strings.EqualFold(reports[0].Source, kmsg.ConfigSourceDefaultConfig.String())):
+		return ""
+	case len(reports) == 0:
+		return "its share.auto.offset.reset, by default after the existing records"
+	case textOf(reports[0].Value) == "earliest":
+		return ""
+	}
+	return "share.auto.offset.reset=" + printable(textOf(reports[0].Value)) + ", which skips older records"
 }

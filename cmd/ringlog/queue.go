@@ -159,8 +159,18 @@ func backlogCells(b queueadmin.Backlog) []string {
 	return cells
 }
 
+// defaultsSummaries explains each meta.QueueDefaults by its name.
+var defaultsSummaries = map[string]string{
+	meta.QueueDefaultsRinglog.String():   "start at earliest, read committed records, back off",
+	meta.QueueDefaultsKafka.String():     "start at latest, read uncommitted records, retry at once",
+	meta.QueueDefaultsUndecided.String(): "the first worker decides",
+}
+
 func (app *application) printQueue(q *queueadmin.Queue) {
 	fmt.Fprintf(app.output, "queue %s: %s, %s, dead-letter topic: %s\n", printable(q.Group), q.State, count(len(q.Workers), "worker"), printable(cmp.Or(q.DeadLetterTopic, "none")))
+	if summary := defaultsSummaries[q.Defaults]; summary != "" {
+		fmt.Fprintf(app.output, "defaults: %s (%s)\n", q.Defaults, summary)
+	}
 	partitions := [][]string{append([]string{"TOPIC", "PARTITION", "START"}, backlogHeadings...)}
 	for _, p := range q.Partitions {
 		partitions = append(partitions, append([]string{p.Topic, strconv.Itoa(int(p.Partition)), known(p.Start)}, backlogCells(p.Backlog)...))
@@ -196,4 +206,10 @@ func (app *application) warnAboutQueue(q *queueadmin.Queue) {
 			warn("retention or a loss in the log removed %s", count(int(p.Lost), "unfinished record"))
 		}
 	}
+}
+
+// isRinglogQueueDefault reports whether a group has a value in which Ringlog's defaults differ from Kafka's.
+func isRinglogQueueDefault(r configReport) bool {
+	key, known := meta.GroupConfigKey(r.Name)
+	return known && meta.DependsOnQueueDefaults(key) && textOf(r.Value) != key.Default
 }

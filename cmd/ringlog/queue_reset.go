@@ -21,8 +21,8 @@ func newQueueReset(app *application) *cobra.Command {
 		Short: "Move the start of a queue",
 		Long: `Move the start of a queue that has no workers, or create the queue there. Every
 record from that position on is delivered, even if it was accepted before.
-Delivery counts, back-offs and unwritten dead letters are discarded. This is a
-dry run unless --execute is given.
+Delivery counts, back-offs and unwritten dead letters are discarded. Dead jobs
+before the position stay. This is a dry run unless --execute is given.
 
 ` + positionHelp,
 		Example: `  ringlog queue reset mailer --topic emails --to start --execute

@@ -8,32 +8,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"ringlog/extension"
 	"ringlog/server/servertest"
 )
 
-// startAtEarliest makes the queue deliver the records that are older than its first worker.
-func startAtEarliest(t *testing.T, brokers []string) {
-	admin, err := kgo.NewClient(kgo.SeedBrokers(brokers...))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer admin.Close()
-	request := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
-		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "resizer",
-		Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.auto.offset.reset", Value: new("earliest")}},
-	}}}
-	if response, err := request.RequestWith(t.Context(), admin); err != nil || response.Resources[0].ErrorCode != 0 {
-		t.Fatalf("configuring the queue: %+v, %v", response, err)
-	}
-}
-
 func TestJobsAreAcceptedRetriedAndRejected(t *testing.T) {
 	broker := servertest.Start(t, servertest.Options{})
-	startAtEarliest(t, broker.KafkaAddrs())
 	for _, job := range []string{"640", "busy", "huge"} {
 		if _, err := broker.Server(1).Log().Append(t.Context(), "images", 0, extension.Record{Value: []byte(job)}); err != nil {
 			t.Fatal(err)

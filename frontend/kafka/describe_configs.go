@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -22,11 +23,16 @@ import (
 	"ringlog/meta"
 )
 
-func describeConfigs(_ context.Context, c *call, asked *kmsg.DescribeConfigsRequest, answer *kmsg.DescribeConfigsResponse) {
+// queueDefaultsTimeout is how long a request waits for the coordinators of its groups. It covers a failover.
+const queueDefaultsTimeout = 15 * time.Second
+
+func describeConfigs(ctx context.Context, c *call, asked *kmsg.DescribeConfigsRequest, answer *kmsg.DescribeConfigsResponse) {
+	ctx, cancel := context.WithTimeout(ctx, queueDefaultsTimeout)
+	defer cancel()
 	for _, resource := range mergeResources(asked.Resources) {
 		described := kmsg.NewDescribeConfigsResponseResource()
 		described.ResourceType, described.ResourceName = resource.ResourceType, resource.ResourceName
-		configs, err := c.describeResource(resource)
+		configs, err := c.describeResource(ctx, resource)
 		described.ErrorCode, described.ErrorMessage = c.answerTo(err)
 		for _, value := range configs {
 			described.Configs = append(described.Configs, describeConfig(value, asked))
@@ -57,7 +63,7 @@ type resourceKey struct {
 }
 
 // describeResource returns the configurations of one resource that were asked for.
-func (c *call) describeResource(asked *kmsg.DescribeConfigsRequestResource) ([]meta.ConfigValue, error) {
+func (c *call) describeResource(ctx context.Context, asked *kmsg.DescribeConfigsRequestResource) ([]meta.ConfigValue, error) {
 	b := c.session.protocol.broker
 	wanted := func(name string) bool {
 		return len(asked.ConfigNames) == 0 || slices.Contains(asked.ConfigNames, name)
@@ -103,13 +109,25 @@ func (c *call) describeResource(asked *kmsg.DescribeConfigsRequestResource) ([]m
 		if asked.ResourceName == "" {
 			return nil, fmt.Errorf("%w: group name must not be empty", errInvalidRequest)
 		}
-		for _, key := range meta.GroupConfigKeys() {
-			if wanted(key.Name) {
-				values = append(values, b.Defaults().DescribeGroup(b.Image().GroupConfigs(asked.ResourceName), key))
-			}
-		}
+		return describeGroupConfigs(ctx, b, asked.ResourceName, wanted)
 	default:
 		return nil, fmt.Errorf("%w: configurations of resource type %d are not supported", errInvalidRequest, asked.ResourceType)
+	}
+	return values, nil
+}
+
+// describeGroupConfigs asks the group's coordinator only if a value depends on the queue's defaults.
+func describeGroupConfigs(ctx context.Context, b *broker.Broker, groupID string, wanted func(name string) bool) (values []meta.ConfigValue, err error) {
+	configs := b.Image().GroupConfigs(groupID)
+	keys := slices.DeleteFunc(slices.Clone(meta.GroupConfigKeys()), func(key *meta.ConfigKey) bool { return !wanted(key.Name) })
+	defaults := meta.QueueDefaultsKafka
+	if slices.ContainsFunc(keys, meta.DependsOnQueueDefaults) {
+		if defaults, err = b.QueueDefaults(ctx, groupID); err != nil {
+			return nil, err
+		}
+	}
+	for _, key := range keys {
+		values = append(values, b.Defaults().DescribeGroup(configs, defaults.Key(key)))
 	}
 	return values, nil
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/base/queuetag"
+	"ringlog/meta"
 )
 
 // exportQueue adds queuetag.Exported or queuetag.Origin. The tags are on the topics, so the guard removes them with hidden ones.
@@ -18,7 +19,8 @@ func (c *call) exportQueue(ctx context.Context, request *kmsg.Tags, one *kmsg.De
 		}
 		return
 	}
-	exported, err := c.session.protocol.broker.ExportQueue(ctx, one.GroupID)
+	mayRead := func(topic string) bool { return c.access().Allows(meta.OpRead, meta.ACLTopic, topic) }
+	exported, err := c.session.protocol.broker.ExportQueue(ctx, one.GroupID, mayRead)
 	if one.ErrorCode, one.ErrorMessage = c.answerTo(err); err != nil {
 		one.Topics = nil
 	}

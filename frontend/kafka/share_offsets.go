@@ -30,9 +30,12 @@ func describeShareGroupOffsets(ctx context.Context, c *call, asked *kmsg.Describ
 		queue, err := c.session.protocol.broker.DescribeQueue(ctx, g.GroupID)
 		if errors.Is(err, group.ErrGroupNotFound) {
 			queue, err = new(broker.Queue), nil
+			if c.session.protocol.broker.Image().Finalized(meta.FeatureQueueDefaults) {
+				queue.Defaults = meta.QueueDefaultsUndecided
+			}
 		}
 		if one.ErrorCode, one.ErrorMessage = c.answerTo(err); err == nil {
-			queuetag.Set(&one.UnknownTags, queuetag.Queue{DeadLetterTopic: queue.DeadLetterTopic})
+			queuetag.Set(&one.UnknownTags, c.queueTag(queue))
 			c.describeShareOffsets(&one, g.Topics, queue.Partitions)
 			c.exportQueue(ctx, &g.UnknownTags, &one)
 		}

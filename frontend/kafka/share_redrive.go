@@ -12,7 +12,13 @@ import (
 	"ringlog/group"
 	"ringlog/internal/base/queuetag"
 	"ringlog/internal/base/share"
+	"ringlog/meta"
 )
+
+func (c *call) queueTag(q *broker.Queue) queuetag.Queue {
+	return queuetag.Queue{DeadLetterTopic: q.DeadLetterTopic, Defaults: q.Defaults.String(),
+		KeepsDeadJobs: c.session.protocol.broker.Image().Finalized(meta.FeatureDeadJobs)}
+}
 
 func queueDetail(p *broker.QueuePartition) (tags kmsg.Tags) {
 	queuetag.Set(&tags, queuetag.Partition{
@@ -36,13 +42,23 @@ func (c *call) redrive(ctx context.Context, asked *kmsg.AlterShareGroupOffsetsRe
 	}
 	err := fmt.Errorf("%w: %s", group.ErrUnknownTopic, clip(t.Topic))
 	if topic, ok := b.Image().Topic(t.Topic); ok {
-		done, failure := b.RedriveWith(ctx, asked.GroupID, broker.SharePartition{Topic: topic.ID, Partition: request.Partition},
-			share.Redrive{Offsets: request.Offsets, Check: request.Check, Once: request.Once, Pin: request.Pin, Checksums: request.Checksums, Run: request.Run, Step: request.Step})
-		if err = failure; err == nil {
-			queuetag.Set(&result.UnknownTags, queuetag.Redriven{Handled: done.Handled, Revived: done.Revived, Expired: done.Expired, Checked: done.Checked})
+		var done queuetag.Redriven
+		if done, err = redriveOrList(ctx, b, asked.GroupID, topic.ID, request); err == nil {
+			queuetag.Set(&result.UnknownTags, done)
 		}
 	}
 	result.ErrorCode, result.ErrorMessage = c.answerTo(err)
 	answer.Topics = []kmsg.AlterShareGroupOffsetsResponseTopic{{Topic: t.Topic, Partitions: []kmsg.AlterShareGroupOffsetsResponseTopicPartition{result}}}
 	return true
+}
+
+func redriveOrList(ctx context.Context, b *broker.Broker, groupID string, topic meta.TopicID, r queuetag.Redrive) (queuetag.Redriven, error) {
+	id := broker.SharePartition{Topic: topic, Partition: r.Partition}
+	if r.ListFrom != nil {
+		list, err := b.DeadJobs(ctx, groupID, id, *r.ListFrom)
+		return queuetag.Redriven{List: &list}, err
+	}
+	done, err := b.RedriveWith(ctx, groupID, id,
+		share.Redrive{Offsets: r.Offsets, Check: r.Check, Once: r.Once, Kept: r.Kept, Pin: r.Pin, Checksums: r.Checksums, Run: r.Run, Step: r.Step})
+	return queuetag.Redriven{Handled: done.Handled, Revived: done.Revived, Expired: done.Expired, Checked: done.Checked}, err
 }

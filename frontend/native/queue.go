@@ -88,6 +88,7 @@ func (c *call) queueHeartbeat(ctx context.Context, request *wire.QueueHeartbeat)
 	m := request.Member
 	result, err := c.broker.ShareHeartbeat(ctx, &group.ShareHeartbeat{
 		GroupID: m.Group, MemberID: m.ID, Epoch: m.Epoch, Names: request.Topics, ClientID: c.clientID, ClientHost: "/" + host,
+		RinglogWorker: true,
 	})
 	if err != nil {
 		return nil, err

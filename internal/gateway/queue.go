@@ -64,6 +64,7 @@ func (g *Gateway) serveJoin(ctx context.Context, request message[joinRequest]) (
 	q := request.Body
 	joined, err := g.Broker.ShareHeartbeat(ctx, &group.ShareHeartbeat{
 		GroupID: q.Group, MemberID: share.ProxyMemberPrefix + q.Topic, Epoch: group.JoinEpoch, Names: []string{q.Topic}, ClientID: "http",
+		RinglogWorker: true,
 	})
 	if err != nil {
 		return response, queueError(err)

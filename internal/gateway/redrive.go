@@ -18,8 +18,9 @@ import (
 	"ringlog/record"
 )
 
-// Redrive runs a job on the letters of sources, and fills in its dead-letter topic. It checks every source before it
-// changes anything. It needs Read on the group and on all topics, and moves the position only with Read on its group.
+// Redrive runs a job on those of sources that the queue keeps as dead jobs, and then on the letters of the others. It
+// checks every source before it changes anything. It needs Read on the group and on all topics that it uses, and moves
+// the position only with Read on its group.
 func (o *Operator) Redrive(ctx context.Context, job *redrive.Job, sources []share.Source) error {
 	return o.do(ctx, func(ctx context.Context) (err error) {
 		if err := o.authorize(meta.OpRead, meta.ACLGroup, job.Group); err != nil {
@@ -40,7 +41,10 @@ func (o *Operator) Redrive(ctx context.Context, job *redrive.Job, sources []shar
 			}
 			selected[c.selectionKey(s)] = true
 		}
-		if c.letters, err = o.deadLetterTopic(ctx, job.Group); err != nil {
+		if complete, err := c.redriveKept(ctx, sources); complete || err != nil {
+			return redriveFailure(job, err)
+		}
+		if c.letters, err = o.deadLetterTopic(ctx, job.Group); c.letters == nil {
 			return err
 		}
 		position := redrive.PositionGroup(job.Group)
@@ -48,20 +52,25 @@ func (o *Operator) Redrive(ctx context.Context, job *redrive.Job, sources []shar
 		job.DeadLetterTopic, job.Selects = c.letters.Name, func(s share.Source) bool {
 			return c.sources[s.Topic] != nil && selected[c.selectionKey(s)]
 		}
-		switch err = job.Run(ctx, c); {
-		case errors.Is(err, redrive.ErrPosition):
-			return fail(extension.ErrConflict, "%d re-driven, then: %v; say where to continue with ringlog queue redrive --from", job.Redriven, err)
-		case errors.Is(err, redrive.ErrQueueFull):
-			return fail(extension.ErrConflict, "%d re-driven, then: %v", job.Redriven, err)
-		case errors.Is(err, group.ErrGroupNotFound):
-			return fail(extension.ErrNotFound, "%d re-driven, then: %v", job.Redriven, err)
-		case err != nil:
-			return fail(translate(err).Code, "%d re-driven, then: %v", job.Redriven, err)
-		}
-		return nil
+		return redriveFailure(job, job.Run(ctx, c))
 	})
 }
 
+func redriveFailure(job *redrive.Job, err error) error {
+	switch {
+	case errors.Is(err, redrive.ErrPosition):
+		return fail(extension.ErrConflict, "%d re-driven, then: %v; say where to continue with ringlog queue redrive --from", job.Redriven, err)
+	case errors.Is(err, redrive.ErrQueueFull):
+		return fail(extension.ErrConflict, "%d re-driven, then: %v", job.Redriven, err)
+	case errors.Is(err, group.ErrGroupNotFound):
+		return fail(extension.ErrNotFound, "%d re-driven, then: %v", job.Redriven, err)
+	case err != nil:
+		return fail(translate(err).Code, "%d re-driven, then: %v", job.Redriven, err)
+	}
+	return nil
+}
+
+// deadLetterTopic returns nil without an error for a queue that keeps its dead jobs instead.
 func (o *Operator) deadLetterTopic(ctx context.Context, groupID string) (*broker.Topic, error) {
 	queue, err := o.g.Broker.DescribeQueue(ctx, groupID)
 	switch {
@@ -69,6 +78,8 @@ func (o *Operator) deadLetterTopic(ctx context.Context, groupID string) (*broker
 		return nil, fail(extension.ErrNotFound, "there is no queue %.256q", groupID)
 	case err != nil:
 		return nil, err
+	case queue.DeadLetterTopic == "" && o.g.Broker.Image().Finalized(meta.FeatureDeadJobs):
+		return nil, nil
 	case queue.DeadLetterTopic == "":
 		return nil, fail(extension.ErrConflict, "the queue has no dead-letter topic")
 	}

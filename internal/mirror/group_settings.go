@@ -131,7 +131,7 @@ func noteSettings(id string, different map[string]string, f *findings) {
 		settings = append(settings, name+"="+different[name])
 	}
 	if topic := different[meta.ShareDeadLetterTopic.Name]; topic != "" {
-		f.notef("queue %s does not write its dead jobs to %s here; set that up before its workers start, because a queue without a dead-letter topic drops them", id, topic)
+		f.notef("queue %s does not write its dead jobs to %s here; set that up before its workers start", id, topic)
 		f.letterNotes = append(f.letterNotes, f.notes[len(f.notes)-1])
 	}
 	if len(settings) > 0 {

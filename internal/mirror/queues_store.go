@@ -21,6 +21,9 @@ import (
 // rangesPerRequest is the number of unfinished ranges and marks at which a request to a coordinator is complete.
 const rangesPerRequest = 10_000
 
+// rangeBytes is how many bytes of dead jobs count as one range.
+const rangeBytes = 16
+
 type queueRequest struct {
 	ImageIndex uint64
 	Queue      group.MirrorShare
@@ -55,6 +58,9 @@ func capQueue(queue queueProgress, ids map[string]meta.TopicID, ends map[partiti
 		}
 		chunks[last] = append(chunks[last], group.MirroredShare{Topic: ids[name.topic], Partition: name.partition, Progress: state.Within(end, deliveryLimit)})
 		ranges += len(state.Unfinished) + len(state.Recent) + len(state.Pinned)
+		for _, page := range state.DeadPages {
+			ranges += len(page.Data) / rangeBytes
+		}
 	}
 	return chunks
 }

@@ -27,6 +27,7 @@ type Description struct {
 	GroupID, State  string
 	Members         int
 	DeadLetterTopic string
+	Defaults        meta.QueueDefaults
 	// Partitions are sorted by topic and number.
 	Partitions []PartitionStatus
 }
@@ -103,7 +104,7 @@ func (s *Service) Describe(ctx context.Context, groupID string) (*Description, e
 		}
 	}
 	return &Description{GroupID: groupID, State: stored.State, Members: stored.Members, Partitions: s.withCopyWarnings(groupID, s.describeStates(ctx, groupID, stored.States)),
-		DeadLetterTopic: s.Defaults().ShareGroup(image.GroupConfigs(groupID)).DeadLetterTopic}, nil
+		Defaults: stored.Defaults, DeadLetterTopic: s.Defaults().ShareGroup(image.GroupConfigs(groupID)).DeadLetterTopic}, nil
 }
 
 func hasNoLetters(s group.ShareState) bool {
@@ -343,7 +344,7 @@ func (p *PartitionStatus) Finished() int64 {
 }
 
 // Export implements Broker.ExportQueue.
-func (s *Service) Export(ctx context.Context, groupID string) (map[meta.TopicID]queuetag.Exported, error) {
+func (s *Service) Export(ctx context.Context, groupID string, mayRead func(topic string) bool) (map[meta.TopicID]queuetag.Exported, error) {
 	stored, err := s.ShareStates(ctx, groupID)
 	if err != nil {
 		return nil, err
@@ -351,6 +352,13 @@ func (s *Service) Export(ctx context.Context, groupID string) (map[meta.TopicID]
 	image, led := s.Image(), map[int32][]group.ShareState{}
 	for _, entry := range stored.States {
 		if topic, ok := image.TopicByID(entry.Topic); ok && int(entry.Partition) < len(topic.Partitions) && len(entry.Snapshot) > 0 {
+			if image.Finalized(meta.FeatureDeadJobs) && hasDeadJobs(entry) && mayRead(topic.Name) {
+				whole, err := s.stateWithDeadJobs(ctx, groupID, SharePartition{entry.Topic, entry.Partition})
+				if err != nil {
+					return nil, err
+				}
+				entry = *whole
+			}
 			leader := topic.Partitions[entry.Partition].Leader
 			led[leader] = append(led[leader], entry)
 		}
@@ -392,11 +400,10 @@ func (s *Service) peekShare(ctx context.Context, entry group.ShareState) (*share
 	if err != nil {
 		return nil, err
 	}
-	state, err := share.Restore(entry.Snapshot)
+	state, err := restoreState(entry)
 	if err != nil {
 		return nil, err
 	}
-	state.RestoreMarks(entry.Marks)
 	err = shareLog{s, topic, entry.Partition, node.LeaderEpochAny, log}.rejoin(ctx, state, entry.Written)
 	return state, err
 }

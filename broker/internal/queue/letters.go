@@ -52,7 +52,7 @@ func (p *sharePartition) writeLetters() {
 			s.deadLetterFailures.Add(1)
 			p.service.LimitedLogger.Warn("cannot write dead letters", "group", p.group.id, "dead_letter_topic", config.DeadLetterTopic, "error", err)
 			pause.wait(p.ctx)
-			config = p.group.config.Load()
+			config = p.group.config(p.defaults)
 		}
 		if written, err = nil, nil; config.DeadLetterTopic != "" && p.ctx.Err() == nil {
 			if written, err = p.sendLetters(letters, config); err == nil {

@@ -39,6 +39,8 @@ type sharePartition struct {
 	state  *share.Partition
 	token  uint64
 	config *meta.ShareGroupConfig // that state has
+	// defaults does not change after the load.
+	defaults meta.QueueDefaults
 	// fetches wait in order of arrival, and only the first one reads and acquires. A worker that frees locks therefore
 	// cannot take them again ahead of those that have no work.
 	fetches []*shareFetch
@@ -85,7 +87,8 @@ func (p *sharePartition) lock() (ready bool) {
 		return false
 	}
 	now := p.service.Now()
-	if c := p.group.config.Load(); c != p.config {
+	p.state.KeepDead = p.state.KeepDead || p.service.Image().Finalized(meta.FeatureDeadJobs)
+	if c := p.group.config(p.defaults); c != p.config {
 		p.config = c
 		p.cache.drop(p.group.shares)
 		p.state.Configure(now, share.Settings{

@@ -42,6 +42,8 @@ type Host interface {
 	LoadShare(context.Context, *group.LoadShare) (*group.ShareLoaded, error)
 	StoreShare(context.Context, *group.StoreShare) (*group.ShareStored, error)
 	ListShareStates(ctx context.Context, groupID string) (*group.ShareStates, error)
+	ReadShareState(context.Context, *group.ReadShareState) (*group.ShareState, error)
+	QueueDefaults(ctx context.Context, groupID string) (meta.QueueDefaults, error)
 	ListQueues(context.Context) ([]*group.Listed, error)
 	// Read fetches from either tier without waiting for new records. Append produces with acks=all.
 	Read(context.Context, Read) ReadResult
@@ -137,6 +139,10 @@ type peerCalls struct {
 	redrive     rpc.Stub[redriveRequest, redriveResponse]
 	letters     rpc.Stub[lettersRequest, struct{}]
 	trace       rpc.Stub[traceRequest, traceResponse]
+
+	shareDefaults rpc.Stub[[]byte, meta.QueueDefaults]
+	shareState    rpc.Stub[shareStateRequest, *group.ShareState]
+	deadJobs      rpc.Stub[deadJobsRequest, share.DeadList]
 }
 
 // New registers the peer calls of queues.
@@ -152,6 +158,9 @@ func New(n *node.Node, host Host, tiers *tiering.Service, o Options) *Service {
 	s.calls.redrive = rpc.Handle(&n.Peers, rpc.ShareRedrive, s.serveRedrive)
 	s.calls.letters = rpc.Handle(&n.Peers, rpc.ShareLetters, s.serveLetters)
 	s.calls.trace = rpc.Handle(&n.Peers, rpc.ShareTrace, s.serveTrace)
+	s.calls.shareDefaults = rpc.Handle(&n.Peers, rpc.ShareDefaults, s.serveShareDefaults)
+	s.calls.shareState = rpc.Handle(&n.Peers, rpc.ShareState, s.serveShareState)
+	s.calls.deadJobs = rpc.Handle(&n.Peers, rpc.ShareDeadJobs, s.serveDeadJobs)
 	return s
 }
 
@@ -173,9 +182,9 @@ func (s *Service) Sessions() int64 {
 
 // shareGroup is a share group that has sessions or share-partitions on this broker.
 type shareGroup struct {
-	shares *Service
-	id     string
-	config atomic.Pointer[meta.ShareGroupConfig]
+	shares  *Service
+	id      string
+	configs atomic.Pointer[groupConfigs]
 
 	// sessions and partitions are guarded by shares.mu.
 	sessions   int
@@ -193,15 +202,6 @@ func (s *Service) groupLocked(id string) *shareGroup {
 		s.groups[id] = g
 	}
 	return g
-}
-
-// configure reads the group's settings. REQUIRES: shares.mu is held.
-func (g *shareGroup) configure() {
-	image, defaults := g.shares.View()
-	config := defaults.ShareGroup(image.GroupConfigs(g.id))
-	if before := g.config.Load(); before == nil || *before != config {
-		g.config.Store(&config)
-	}
 }
 
 // maybeRemove forgets a group that is not in use. REQUIRES: shares.mu is held.

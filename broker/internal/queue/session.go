@@ -92,7 +92,9 @@ func (s *Session) Forget(id SharePartition) {
 }
 
 // LockMillis returns the group's share.record.lock.duration.ms.
-func (s *Session) LockMillis() int32 { return int32(s.group.config.Load().LockMillis) }
+func (s *Session) LockMillis() int32 {
+	return int32(s.group.config(meta.QueueDefaultsKafka).LockMillis)
+}
 
 func (s *Session) seat(id SharePartition) (*shareSeat, error) {
 	s.mu.Lock()

@@ -46,8 +46,10 @@ type shareLoadRequest struct {
 type shareLoadResponse struct {
 	Token    uint64
 	Snapshot []byte
-	Marks    []byte         `json:",omitempty"`
-	Written  *share.Written `json:"-"`
+	Marks    []byte             `json:",omitempty"`
+	Dead     []share.DeadPage   `json:",omitempty"`
+	Defaults meta.QueueDefaults `json:",omitempty"`
+	Written  *share.Written     `json:"-"`
 	Added    bool
 	// MaybeLost says that the group may have had a position. Added is then set too, for a leader of an older release.
 	MaybeLost bool `json:",omitempty"`
@@ -73,9 +75,10 @@ func (s *Service) serveShareLoad(ctx context.Context, r shareLoadRequest) (share
 	case errors.Is(loaded.Err, group.ErrShareOwner):
 		return shareLoadResponse{Deposed: true}, nil
 	case loaded.Err == nil && len(loaded.Snapshot) == 0 && !loaded.Added && s.starts.mayBeLost(request.GroupID, request.Topic, r.Partition):
-		return shareLoadResponse{Token: request.Token, Added: true, MaybeLost: true}, nil
+		return shareLoadResponse{Token: request.Token, Defaults: loaded.Defaults, Added: true, MaybeLost: true}, nil
 	}
-	return shareLoadResponse{Token: request.Token, Snapshot: loaded.Snapshot, Marks: loaded.Marks, Written: loaded.Written, Added: loaded.Added}, loaded.Err
+	return shareLoadResponse{Token: request.Token, Snapshot: loaded.Snapshot, Marks: loaded.Marks, Dead: loaded.Dead, Defaults: loaded.Defaults,
+		Written: loaded.Written, Added: loaded.Added}, loaded.Err
 }
 
 var errShareDeposed = fmt.Errorf("%w: a later leader has loaded the state of the share group", node.ErrNotLeader)
@@ -84,10 +87,10 @@ var errShareDeposed = fmt.Errorf("%w: a later leader has loaded the state of the
 func (p *sharePartition) load() {
 	var pause retryPause
 	for began := time.Now(); time.Since(began) < shareIdleChecks*shareCheckInterval; {
-		state, token, err := p.restore()
+		state, loaded, err := p.restore()
 		if err == nil {
 			p.mu.Lock()
-			p.state, p.token = state, token
+			p.state, p.token, p.defaults = state, loaded.Token, loaded.Defaults
 			p.mu.Unlock()
 			if p.lock() {
 				p.advanced()
@@ -109,16 +112,16 @@ func (p *sharePartition) load() {
 	p.end(errShareReload)
 }
 
-func (p *sharePartition) restore() (state *share.Partition, token uint64, err error) {
+func (p *sharePartition) restore() (state *share.Partition, loaded shareLoadResponse, err error) {
 	s, groupID := p.service, p.group.id
 	topic, log, err := s.ledPartition(p.id, p.leaderEpoch)
 	if err == nil {
 		err = s.host.ConfirmLeader(p.ctx, topic.Topic, p.id.Partition)
 	}
 	if err != nil {
-		return nil, 0, err
+		return nil, loaded, err
 	}
-	loaded := shareLoadResponse{NoGroup: true}
+	loaded = shareLoadResponse{NoGroup: true}
 	if _, exists := s.Image().Topic(meta.OffsetsTopic); exists {
 		request := shareLoadRequest{[]byte(groupID), p.id.Topic[:], p.id.Partition, p.leaderEpoch, s.Image().Index}
 		loaded, err = callCoordinator(p.ctx, s, groupID, s.calls.shareLoad, request)
@@ -126,26 +129,34 @@ func (p *sharePartition) restore() (state *share.Partition, token uint64, err er
 	history := shareLog{s, topic, p.id.Partition, p.leaderEpoch, log}
 	switch {
 	case err != nil:
-		return nil, 0, err
+		return nil, loaded, err
 	case loaded.NoGroup:
-		return nil, 0, fmt.Errorf("%w: %q is not a share group that is subscribed to %s", group.ErrGroupNotFound, groupID, topic.Name)
+		return nil, loaded, fmt.Errorf("%w: %q is not a share group that is subscribed to %s", group.ErrGroupNotFound, groupID, topic.Name)
 	case loaded.Deposed:
-		return nil, 0, errShareDeposed
+		return nil, loaded, errShareDeposed
 	case len(loaded.Snapshot) == 0:
 		state, err = p.initialState(history, loaded)
-		return state, loaded.Token, err
+		return state, loaded, err
 	}
-	if state, err = share.Restore(loaded.Snapshot); err != nil {
-		return nil, 0, fmt.Errorf("%w; upgrade this broker, or reset the offsets of group %q", err, groupID)
+	if state, err = restoreState(group.ShareState{Snapshot: loaded.Snapshot, Marks: loaded.Marks, Dead: loaded.Dead}); err != nil {
+		return nil, loaded, fmt.Errorf("%w; upgrade this broker, or reset the offsets of group %q", err, groupID)
 	}
-	state.RestoreMarks(loaded.Marks)
 	state.Unused = unusedOffsets(topic, p.id.Partition)
-	return state, loaded.Token, history.rejoin(p.ctx, state, loaded.Written) // a restore, an unclean election or a relaxed topic may have lost records
+	return state, loaded, history.rejoin(p.ctx, state, loaded.Written) // a restore, an unclean election or a relaxed topic may have lost records
+}
+
+func restoreState(stored group.ShareState) (*share.Partition, error) {
+	state, err := share.Restore(stored.Snapshot)
+	if err != nil {
+		return nil, err
+	}
+	state.RestoreMarks(stored.Marks)
+	return state, state.RestoreDead(stored.Dead)
 }
 
 // initialState applies share.auto.offset.reset. The result is stored before the first delivery.
 func (p *sharePartition) initialState(log shareLog, loaded shareLoadResponse) (*share.Partition, error) {
-	s, topic, config := p.service, log.topic, p.group.config.Load()
+	s, topic, config := p.service, log.topic, p.group.config(loaded.Defaults)
 	list := func(timestamp int64) (int64, error) {
 		return s.host.OffsetAt(p.ctx, topic, p.id.Partition, p.leaderEpoch, timestamp, config.ReadCommitted)
 	}
@@ -271,12 +282,15 @@ func (g *shareGroup) store(batch []*sharePartition) (rest []*sharePartition, err
 	for ; len(batch) > 0 && bytes < shareStoreBytesMax; batch = batch[1:] {
 		p := batch[0]
 		if p.mu.Lock(); p.ctx.Err() == nil {
-			entry := group.ShareState{Topic: p.id.Topic, Partition: p.id.Partition, Token: p.token}
+			entry := group.ShareState{Topic: p.id.Topic, Partition: p.id.Partition, Token: p.token, Dead: p.state.DeadChanges()}
 			if s.Image().Finalized(meta.FeatureRedriveMarks) {
 				entry.Marks = p.state.Marks()
 			}
 			entry.Snapshot, entry.Sequence = p.state.Snapshot()
 			request.States, sent, bytes = append(request.States, entry), append(sent, p), bytes+stateBytes+len(g.id)+len(entry.Snapshot)+len(entry.Marks)
+			for _, page := range entry.Dead {
+				bytes += stateBytes + len(g.id) + len(page.Data)
+			}
 		}
 		p.mu.Unlock()
 	}

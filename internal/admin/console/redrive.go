@@ -20,6 +20,11 @@ type deadLetters struct {
 	Search *recordList `json:"search"`
 	// StateError says why letters lack their state.
 	StateError string `json:"state_error,omitempty"`
+	// Jobs are the dead jobs that the queue keeps itself, and JobsFrom is the cursor of their next page.
+	Jobs     []deadJob `json:"jobs"`
+	JobsFrom string    `json:"jobs_from,omitempty"`
+	// JobsError says why Jobs is incomplete.
+	JobsError string `json:"jobs_error,omitempty"`
 }
 
 type deadLetter struct {
@@ -35,9 +40,9 @@ type deadLetter struct {
 	State      redrive.State `json:"state,omitempty"`
 }
 
-// deadLetters lists a queue's letters, newest first. It takes the parameters of records.
+// deadLetters lists the dead jobs that a queue keeps, and its letters, newest first. It takes the parameters of records.
 func (c *Console) deadLetters(r *request) (*deadLetters, error) {
-	d := &deadLetters{Group: r.form.Get("group"), Letters: []deadLetter{}}
+	d := &deadLetters{Group: r.form.Get("group"), Letters: []deadLetter{}, Jobs: []deadJob{}}
 	if d.Group == "" {
 		return d, nil
 	}
@@ -45,8 +50,16 @@ func (c *Console) deadLetters(r *request) (*deadLetters, error) {
 	if err != nil {
 		return nil, err
 	}
-	if q.DeadLetterTopic == "" {
-		return nil, conflict("the queue drops dead records, because it has no errors.deadletterqueue.topic.name")
+	if err := c.listDeadJobs(r, q, d); err != nil {
+		return nil, err
+	}
+	switch {
+	case q.DeadLetterTopic == "" && !r.image.Finalized(meta.FeatureDeadJobs):
+		return nil, conflict("the queue drops dead records, because it has no errors.deadletterqueue.topic.name and %s", r.image.Explain(meta.FeatureDeadJobs))
+	case q.DeadLetterTopic == "":
+		return d, r.require(meta.OpRead, meta.ACLGroup, d.Group)
+	case len(d.Jobs) > 0 && !r.Allows(meta.OpRead, meta.ACLTopic, q.DeadLetterTopic):
+		return d, nil
 	}
 	if err := r.Authorize(meta.OpRead, meta.ACLTopic, q.DeadLetterTopic); err != nil {
 		return nil, fmt.Errorf("reading the queue's dead-letter topic: %w", err) // whose name may be hidden from the user

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"ringlog/internal/base/queuetag"
+	"ringlog/meta"
 )
 
 // GroupType is the type of a share group in ListGroups.
@@ -49,8 +50,9 @@ type Worker struct {
 
 // Partition is a queue's state in one partition.
 type Partition struct {
-	Topic     string `json:"topic"`
-	Partition int32  `json:"partition"`
+	Topic     string       `json:"topic"`
+	TopicID   meta.TopicID `json:"-"`
+	Partition int32        `json:"partition"`
 	// Start is the oldest unfinished offset; nil before the first fetch.
 	Start *int64 `json:"start"`
 	// Finished counts the finished offsets after Start.
@@ -97,6 +99,7 @@ func DescribeBacklog(ctx context.Context, client *kgo.Client, group string) (*Qu
 		for _, t := range g.Topics {
 			for i := range t.Partitions {
 				p := partitionOf(t.Topic, &t.Partitions[i])
+				p.TopicID = t.TopicID
 				q.add(p.Backlog)
 				q.Partitions = append(q.Partitions, p)
 			}

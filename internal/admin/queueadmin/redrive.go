@@ -177,9 +177,15 @@ func (c *cluster) Source(ctx context.Context, name string, partition int32) (id 
 	return id, start, nil
 }
 
-func (c *cluster) Revive(ctx context.Context, topic string, partition int32, r share.Redrive) (none share.Redriven, retry bool, _ error) {
+func (c *cluster) Revive(ctx context.Context, topic string, partition int32, r share.Redrive) (_ share.Redriven, retry bool, _ error) {
+	result, retry, err := c.send(ctx, topic,
+		queuetag.Redrive{Partition: partition, Offsets: r.Offsets, Check: r.Check, Once: r.Once, Kept: r.Kept, Pin: r.Pin, Checksums: r.Checksums, Run: r.Run, Step: r.Step})
+	return share.Redriven{Handled: result.Handled, Revived: result.Revived, Expired: result.Expired, Checked: result.Checked}, retry, err
+}
+
+func (c *cluster) send(ctx context.Context, topic string, r queuetag.Redrive) (none queuetag.Redriven, retry bool, _ error) {
 	carrier := []kmsg.AlterShareGroupOffsetsRequestTopicPartition{{Partition: queuetag.RedrivePartition}}
-	queuetag.Set(&carrier[0].UnknownTags, queuetag.Redrive{Partition: partition, Offsets: r.Offsets, Check: r.Check, Once: r.Once, Pin: r.Pin, Checksums: r.Checksums, Run: r.Run, Step: r.Step})
+	queuetag.Set(&carrier[0].UnknownTags, r)
 	request := kmsg.AlterShareGroupOffsetsRequest{GroupID: c.Group, Topics: []kmsg.AlterShareGroupOffsetsRequestTopic{{Topic: topic, Partitions: carrier}}}
 	response, err := request.RequestWith(ctx, c.client)
 	if err != nil {
@@ -189,7 +195,7 @@ func (c *cluster) Revive(ctx context.Context, topic string, partition int32, r s
 	for _, t := range response.Topics {
 		for _, p := range t.Partitions {
 			if result, ok := queuetag.Get[queuetag.Redriven](&p.UnknownTags); ok && uint(result.Handled) <= uint(len(r.Offsets)+len(r.Check)) {
-				return share.Redriven{Handled: result.Handled, Revived: result.Revived, Expired: result.Expired, Checked: result.Checked}, false, nil
+				return result, false, nil
 			}
 			err = cmp.Or(err, brokerError(p.ErrorCode, p.ErrorMessage))
 		}

@@ -88,12 +88,14 @@ type Job struct {
 	// Patience is how long Run waits without progress.
 	Patience time.Duration `json:"-"`
 	Tally
+	// DeadJobs are those that a dry run has found in the queue itself.
+	DeadJobs []DeadJobs `json:"dead_jobs,omitempty"`
 	// Unverified counts the letters that were matched to their source, or to the position, by offset alone: they have
 	// neither a checksum nor a copy, or the broker that would check them runs release 6d14751.
 	Unverified int64 `json:"unverified,omitempty"`
 }
 
-// Tally counts what happened, or would happen, to the records of a dead-letter topic.
+// Tally counts what happened, or would happen, to dead jobs and the records of a dead-letter topic.
 type Tally struct {
 	Redriven    int64 `json:"redriven"`
 	Republished int64 `json:"republished"`

@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 
 	"ringlog/internal/base/retentiontag"
+	"ringlog/internal/base/share"
 )
 
 // tag is far above the numbers that Kafka assigns.
@@ -31,6 +32,10 @@ type Commit struct {
 // Queue describes a share group.
 type Queue struct {
 	DeadLetterTopic string `json:"dead_letter_topic,omitempty"`
+	// KeepsDeadJobs says that a job which dies without a dead-letter topic is kept for a re-drive.
+	KeepsDeadJobs bool `json:"keeps_dead_jobs,omitempty"`
+	// Defaults is the name of a meta.QueueDefaults.
+	Defaults string `json:"defaults,omitempty"`
 }
 
 // Counts are a queue's records by state.
@@ -65,12 +70,16 @@ type Partition struct {
 	Error string `json:"error,omitempty"`
 }
 
-// Redrive makes finished records available again. The fields after Partition are those of share.Redrive.
+// Redrive makes finished records available again. The fields from Offsets on are those of share.Redrive.
 type Redrive struct {
-	Partition int32            `json:"partition"`
+	Partition int32 `json:"partition"`
+	// ListFrom, unless nil, changes nothing and asks for the dead jobs from that offset on.
+	ListFrom *int64 `json:"list_from,omitempty"`
+
 	Offsets   []int64          `json:"offsets"`
 	Check     []int64          `json:"check,omitempty"`
 	Once      bool             `json:"once,omitempty"`
+	Kept      bool             `json:"kept,omitempty"`
 	Pin       bool             `json:"pin,omitempty"`
 	Checksums map[int64]uint32 `json:"checksums,omitempty"`
 	Run       int64            `json:"run,omitempty"`
@@ -86,6 +95,8 @@ type Redriven struct {
 	Expired []int64 `json:"expired,omitempty"`
 	// Checked says that the records were compared with the checksums.
 	Checked bool `json:"checked,omitempty"`
+	// List is the result of Redrive.ListFrom.
+	List *share.DeadList `json:"list,omitempty"`
 }
 
 // Value is what a tag can hold.

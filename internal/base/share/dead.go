@@ -74,8 +74,17 @@ func (p *Partition) archive(r *run, cause Cause, reason string) {
 	}
 	r.state, r.holder, r.untilMillis, r.sequence, r.cause, r.reason = archiving, 0, 0, p.Touch(), cause, reason
 	if !p.settings.DeadLetters {
-		r.state = finished
+		p.finishDead(r)
 	}
+}
+
+// finishDead ends an archiving run that gets no dead letters.
+func (p *Partition) finishDead(r *run) {
+	if p.KeepDead {
+		p.keepDead(r)
+	}
+	r.state = finished
+	p.Touch()
 }
 
 // Letters returns up to limit dead letters that can be written now, in offset order.

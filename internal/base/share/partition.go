@@ -12,6 +12,8 @@ type Partition struct {
 	Counts Counts
 	// Unused are disjoint ranges that never had records. They do not count as lost, and are not stored.
 	Unused []Hole
+	// KeepDead says that the records which die without Settings.DeadLetters are kept as dead jobs.
+	KeepDead bool
 
 	settings Settings
 	// next is the first offset that was never admitted, and epoch the leader epoch of the record before it, or -1.
@@ -27,6 +29,7 @@ type Partition struct {
 	occupied []Holder
 	marks    marks
 	receipts receipts
+	kept     deadJobs
 
 	sequence, committed uint64
 	// nowMillis is the time of the last Tick. No lock expires and no run becomes due before wakeMillis.
@@ -51,8 +54,7 @@ func (p *Partition) Configure(nowMillis int64, s Settings) {
 		case r.state == available && r.count >= s.DeliveryLimit:
 			p.archive(r, Exhausted, "")
 		case r.state == archiving && !s.DeadLetters:
-			r.state = finished
-			p.Touch()
+			p.finishDead(r)
 		}
 	}
 	p.compact()
@@ -70,7 +72,14 @@ func (p *Partition) Touch() uint64 {
 func (p *Partition) Dirty() bool { return p.committed < p.sequence }
 
 // Commit notes that the snapshot with that sequence number is durable.
-func (p *Partition) Commit(sequence uint64) { p.committed = max(p.committed, sequence) }
+func (p *Partition) Commit(sequence uint64) {
+	p.committed = max(p.committed, sequence)
+	for id, change := range p.kept.changes {
+		if change.sequence <= sequence {
+			delete(p.kept.changes, id)
+		}
+	}
+}
 
 // Committed reports whether the change with that sequence number is durable.
 func (p *Partition) Committed(sequence uint64) bool {
@@ -130,6 +139,7 @@ func (p *Partition) Trim(start int64) {
 	for len(p.marks.recent) > 0 && p.marks.recent[0] < start {
 		p.marks.recent = p.marks.recent[1:]
 	}
+	p.forgetDead(0, start-1)
 	if p.Start() >= start {
 		return
 	}
@@ -157,6 +167,7 @@ func (p *Partition) Truncate(end int64) {
 		return
 	}
 	p.marks.remove(end, math.MaxInt64)
+	p.forgetDead(end, math.MaxInt64)
 	for len(p.epochs) > 0 && p.epochs[len(p.epochs)-1].offset >= end {
 		p.epochs = p.epochs[:len(p.epochs)-1]
 	}

@@ -17,6 +17,8 @@ type Progress struct {
 	// Recent and Pinned are the re-drive marks.
 	Recent []int64 `json:"recent,omitempty"`
 	Pinned []int64 `json:"pinned,omitempty"`
+	// DeadPages has the dead jobs. Those from Next on do not count.
+	DeadPages []DeadPage `json:"dead_pages,omitempty"`
 }
 
 // Jobs is a range of unfinished offsets, including Last.
@@ -30,6 +32,7 @@ type Jobs struct {
 // Progress exports a restored state. A record that waits for its dead letter counts as unfinished.
 func (p *Partition) Progress() Progress {
 	g := Progress{Next: p.next, Dead: max(p.dead-p.Status(0, 0).DeadPending, 0), Lost: p.lost, Recent: p.marks.recent, Pinned: p.marks.pinned}
+	g.DeadPages = p.DeadPages()
 	for _, r := range p.runs {
 		g.Unfinished = append(g.Unfinished, Jobs{r.first, r.last, r.count, r.untilMillis})
 	}
@@ -49,13 +52,16 @@ func (g Progress) Partition(epoch int32) (*Partition, error) {
 		return nil, fmt.Errorf("%w: its offsets or counts are out of range", ErrSnapshot)
 	}
 	p.compact()
+	if err := p.RestoreDead(g.DeadPages); err != nil {
+		return nil, err
+	}
 	return p, nil
 }
 
 // Within returns the progress for a log that ends at end, with at least one delivery left for every job.
 func (g Progress) Within(end int64, deliveryLimit int16) Progress {
 	beyond := func(offset int64) bool { return offset >= end }
-	capped := Progress{Next: min(g.Next, end), Dead: g.Dead, Lost: g.Lost,
+	capped := Progress{Next: min(g.Next, end), Dead: g.Dead, Lost: g.Lost, DeadPages: g.DeadPages,
 		Recent: slices.DeleteFunc(slices.Clone(g.Recent), beyond), Pinned: slices.DeleteFunc(slices.Clone(g.Pinned), beyond)}
 	for _, j := range g.Unfinished {
 		if j.First < end {

@@ -21,6 +21,8 @@ type Redrive struct {
 	Check []int64 `json:",omitempty"`
 	// Once leaves out the records that were re-driven before and have not died since.
 	Once bool `json:",omitempty"`
+	// Kept leaves out the records that are not among the dead jobs.
+	Kept bool `json:",omitempty"`
 	// List asks a dry run for Redriven.Repeated.
 	List bool `json:",omitempty"`
 	// Pin remembers the offsets until a request without Pin names them.
@@ -79,6 +81,7 @@ func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, seque
 			result.Repeated = append(result.Repeated, offset)
 		}
 		if execute && revive {
+			p.forgetDead(offset, offset)
 			p.runs = slices.Insert(p.runs, i, run{offset, offset, attributes{sequence: p.sequence + 1}})
 		}
 		if execute && !expired && offset < p.next {
@@ -89,7 +92,7 @@ func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, seque
 		return result, 0
 	}
 	p.receipts.add(r, result)
-	p.dead = max(p.dead-int64(result.Revived), 0)
+	p.dead = max(p.dead-int64(result.Revived), p.kept.jobs)
 	p.Counts.Redriven += int64(result.Revived)
 	p.compact()
 	return result, p.Touch()
@@ -101,6 +104,9 @@ func (p *Partition) classify(r Redrive, offset, start, end int64) (repeated, exp
 	differs := r.Checksums[offset] != 0 && found != r.Checksums[offset]
 	missing, replaced := differs || read && found == 0, differs && found != 0 // if replaced, a mark is about the other record
 	repeated = r.Once && p.marks.has(offset) && !replaced
+	if r.Kept {
+		repeated = offset >= start && !p.kept.has(offset)
+	}
 	return repeated, (offset < start || missing) && !repeated || offset >= end // a restored or truncated log has lost its end
 }
 

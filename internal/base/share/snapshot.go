@@ -97,29 +97,7 @@ func Restore(snapshot []byte) (*Partition, error) {
 	r := snapshotReader{rest: snapshot[1:]}
 	p := &Partition{next: r.number(0, math.MaxInt64), epoch: int32(r.number(-1, math.MaxInt32))}
 	p.dead, p.lost = r.number(0, math.MaxInt64), r.number(0, math.MaxInt64)
-	var end, dueMillis int64
-	var reason string
-	for len(r.rest) > 0 {
-		one := run{first: end + r.number(0, p.next-end)}
-		end = one.first + r.number(1, p.next-one.first)
-		one.last, one.count = end-1, int16(r.number(0, math.MaxInt16))
-		flags := r.number(0, 2*flagSameReason-1)
-		if one.cause = Cause(flags & flagsCause); one.cause != 0 {
-			one.state = archiving
-		}
-		if flags&flagDue != 0 {
-			dueMillis += r.number(math.MinInt64, math.MaxInt64)
-			one.untilMillis = dueMillis
-		}
-		if flags&flagReason != 0 {
-			reason = r.text()
-		}
-		if flags&(flagReason|flagSameReason) != 0 {
-			one.reason = reason
-		}
-		r.failed = r.failed || one.cause > Exhausted
-		p.runs = append(p.runs, one)
-	}
+	p.runs = r.runs(p.next)
 	if r.failed {
 		return nil, fmt.Errorf("%w: %d bytes are malformed", ErrSnapshot, len(snapshot))
 	}
@@ -141,6 +119,34 @@ func (r *snapshotReader) number(low, high int64) int64 {
 	}
 	r.rest = r.rest[size:]
 	return n
+}
+
+// runs reads the remaining bytes as ranges of offsets below next.
+func (r *snapshotReader) runs(next int64) (runs []run) {
+	var end, dueMillis int64
+	var reason string
+	for len(r.rest) > 0 {
+		one := run{first: end + r.number(0, next-end)}
+		end = one.first + r.number(1, next-one.first)
+		one.last, one.count = end-1, int16(r.number(0, math.MaxInt16))
+		flags := r.number(0, 2*flagSameReason-1)
+		if one.cause = Cause(flags & flagsCause); one.cause != 0 {
+			one.state = archiving
+		}
+		if flags&flagDue != 0 {
+			dueMillis += r.number(math.MinInt64, math.MaxInt64)
+			one.untilMillis = dueMillis
+		}
+		if flags&flagReason != 0 {
+			reason = r.text()
+		}
+		if flags&(flagReason|flagSameReason) != 0 {
+			one.reason = reason
+		}
+		r.failed = r.failed || one.cause > Exhausted
+		runs = append(runs, one)
+	}
+	return runs
 }
 
 func (r *snapshotReader) text() string {

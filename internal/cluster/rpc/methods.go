@@ -77,6 +77,10 @@ var (
 	ShareRedrive = define("share.redrive", meta.LevelRecovery, 3*time.Second, 0)
 	ShareLetters = define("share.letters", meta.LevelRecovery, 3*time.Second, 0)
 
+	ShareDefaults = define("share.defaults", meta.FeatureQueueDefaults.Level(), 3*time.Second, readOnly)
+	ShareState    = define("share.state", meta.FeatureDeadJobs.Level(), 3*time.Second, readOnly)
+	ShareDeadJobs = define("share.dead-jobs", meta.FeatureDeadJobs.Level(), 10*time.Second, readOnly)
+
 	LagObserve     = define("lag.observe", meta.LevelInitial, 5*time.Second, readOnly)
 	LagObserveMany = define("lag.observe-many", meta.LevelRecovery, 5*time.Second, readOnly)
 	LagVersions    = define("lag.versions", meta.LevelRecovery, 5*time.Second, readOnly)

@@ -81,6 +81,23 @@ func TestQueueResumesAfterFailover(t *testing.T) {
 	west.FinishQueue()
 }
 
+func TestMirrorCopiesDeadJobsAndRinglogsDefaults(t *testing.T) {
+	t.Parallel()
+	_, east := standalone(t)
+	_, west := standalone(t)
+	east.CreateTopic(Jobs, 1)
+	east.AddJobs(0, 2)
+	east.Command("consume jobs --queue mailer --ack reject --until end")
+	west.Copy(east)
+	west.AwaitEnd(Jobs, 2)
+	west.Mirror("promote")
+	expectNotes(west, []string{west.Command("config list group mailer")}, "earliest", "read_committed", "1000")
+	west.Command("queue redrive mailer --execute")
+	if got := west.Work(2, nil); got != "0/0 0/1" {
+		t.Errorf("after a re-drive, the worker got %s", got)
+	}
+}
+
 func TestPromoteRejectsAQueueThatWouldSkipJobs(t *testing.T) {
 	t.Parallel()
 	_, east := standalone(t)

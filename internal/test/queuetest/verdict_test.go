@@ -45,7 +45,7 @@ func (s site) testLastAttempts(t *testing.T) {
 
 func (s site) testAckFlag(t *testing.T) {
 	for protocol, flags := range map[string]string{"kafka": "", "native": " --protocol native --native-addr " + s.native} {
-		q := s.newQueue(t, "ack-"+protocol, 1)
+		q := s.newQueue(t, "ack-"+protocol, 1, "ringlog.share.retry.backoff.ms=0")
 		q.produce("a", "b", "c", "d")
 		consume := "consume NAME --queue NAME" + flags
 		q.wantLines(consume+" --ack reject --count 2", "a", "b")
@@ -69,13 +69,13 @@ func (s site) testAckFlag(t *testing.T) {
 func (s site) testStartWarning(t *testing.T) {
 	q := s.newQueue(t, "warning", 1)
 	q.produce("a")
-	q.run("config set group NAME-early share.auto.offset.reset=earliest")
+	q.run("config set group NAME-late share.auto.offset.reset=latest")
 	for arguments, warns := range map[string]bool{"NAME --queue NAME": false, "NAME --queue NAME-early": false, "NAME --queue NAME-late": true} {
 		if _, warning, code := q.try("consume --until end " + arguments); code != 0 || strings.Contains(warning, "share.auto.offset.reset") != warns {
 			t.Errorf("%s: exit code %d, %q", arguments, code, warning)
 		}
 	}
-	q.wantFailure("consume dlq.NAME --queue NAME-late --until end --ack reject", 0, "share.auto.offset.reset=latest", "no dead-letter topic")
+	q.wantFailure("consume dlq.NAME --queue NAME-late --until end", 0, "share.auto.offset.reset=latest")
 }
 
 // The lock expires while the command waits for its output to be read. It then prints the same job again.

@@ -40,6 +40,8 @@ func TestOneBroker(t *testing.T) {
 		"console": s.testRedriveInConsole, "spread": s.testRedriveSeveralPartitions, "consume": s.testConsume, "mistakes": s.testCommandMistakes,
 		"no state": s.testRedriveWithoutQueueState, "regrown": s.testRedriveAfterLostLetters, "replaced": s.testRedriveOfReplacedSource,
 		"legacy": s.testRedriveWithoutIdentities, "lost response": s.testRedriveWithLostResponse, "large letters": s.testLargeLetters,
+		"command defaults": s.testDefaultsOfTheCommand, "Kafka defaults": s.testDefaultsOfKafkasClient, "native defaults": s.testDefaultsOfTheNativeWorker,
+		"dead jobs": s.testDeadJobs, "many dead jobs": s.testManyDeadJobs,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -55,7 +55,7 @@ func receipts(fields string, jobs ...job) string {
 
 func (f *fixture) configureQueue(client *kgo.Client, settings ...string) {
 	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "workers"}
-	for _, setting := range append(settings, "share.auto.offset.reset=earliest") {
+	for _, setting := range append(settings, "ringlog.share.retry.backoff.ms=0") {
 		name, value, _ := strings.Cut(setting, "=")
 		resource.Configs = append(resource.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: name, Value: &value})
 	}
@@ -99,6 +99,15 @@ func TestHTTPQueueOutcomes(t *testing.T) {
 	}
 	check(f.log.Commit(f.ctx, "consumers", "jobs", extension.Position{}))
 	f.expect(failure(409, "conflict"), "POST /v1/queues/consumers/topics/jobs/fetch", "")
+}
+
+func TestHTTPWorkerStartsAQueueAtTheBeginning(t *testing.T) {
+	t.Parallel()
+	f := start(t, "")
+	f.store("jobs", kgo.NoCompression(), kgo.StringRecord("a"))
+	if jobs := f.fetchJobs(1).Jobs; len(jobs) != 1 || jobs[0].Value != "a" {
+		t.Errorf("fetched %+v", jobs)
+	}
 }
 
 func TestAbandonedHTTPFetchFreesItsJobAndSession(t *testing.T) {

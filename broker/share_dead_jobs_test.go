@@ -1,0 +1,67 @@
+package broker_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"ringlog/broker"
+	"ringlog/group"
+	"ringlog/internal/base/share"
+	"ringlog/meta"
+)
+
+func TestDeadJobsOutlastFailovers(t *testing.T) {
+	withQueue(t, nil, func(q queueRig) {
+		expectDead := func(want string) {
+			q.Helper()
+			list, err := q.nodes[3].DeadJobs(q.Context(), queueID, q.orders, 0)
+			if q.check(err); fmt.Sprint(list.Ranges) != want {
+				q.Fatalf("the dead jobs are %v, want %s", list.Ranges, want)
+			}
+		}
+		w := q.worker(1)
+		q.produce("a", "b", "c", "d")
+		w.expect(0, "0-3#1")
+		w.ack(0, 0, share.Reject) // an older release could not read it
+		q.commit(meta.RaiseLevel{Level: meta.FeatureDeadJobs.Level()})
+		w.ack(1, 2, share.Reject)
+		w.ack(3, 3, share.Accept)
+		q.elect(meta.OffsetsTopic, 3)
+		q.elect("orders", 2)
+		expectDead("[{1 2 1 rejected }]")
+
+		done, err := q.nodes[1].RedriveWith(q.Context(), queueID, q.orders, share.Redrive{Offsets: []int64{0, 2, 3}, Kept: true})
+		if q.check(err); done.Revived != 1 {
+			q.Fatalf("%+v, want only offset 2 revived", done)
+		}
+		q.elect("orders", 1)
+		expectDead("[{1 1 1 rejected }]")
+		q.worker(1).expect(0, "2-2#1")
+	})
+}
+
+func TestRinglogQueueBacksOffOnEveryLeader(t *testing.T) {
+	withQueue(t, nil, func(q queueRig) {
+		q.commit(meta.RaiseLevel{Level: meta.FeatureQueueDefaults.Level()})
+		_, err := q.heartbeat("m", group.LeaveEpoch)
+		q.check(err)
+		_, err = broker.AskGroup[*group.Deleted](q.Context(), q.nodes[2].Broker, queueID, &group.Delete{GroupID: queueID})
+		q.check(err)
+		_, err = q.nodes[2].ShareHeartbeat(q.Context(), &group.ShareHeartbeat{GroupID: queueID, MemberID: "m", Names: []string{"orders"}, RinglogWorker: true})
+		q.check(err)
+		q.produce("a")
+		q.elect(meta.OffsetsTopic, 3)
+		q.elect("orders", 2)
+		w := q.worker(2)
+		w.expect(0, "0-0#1")
+		w.ack(0, 0, share.Release)
+		if p := q.describe(); p.BackedOff != 1 { // the rig's clock stands still
+			q.Fatalf("after a failure: %+v", p)
+		}
+		w.expect(time.Minute, "0-0#2")
+		if defaults, err := q.nodes[1].QueueDefaults(q.Context(), queueID); defaults != meta.QueueDefaultsRinglog {
+			q.Fatalf("another broker reports %v, %v", defaults, err)
+		}
+	})
+}

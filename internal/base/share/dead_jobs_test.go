@@ -1,0 +1,205 @@
+package share
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// keeper is a rig without a dead-letter topic, and the pages that its coordinator has.
+type keeper struct {
+	*rig
+	stored map[int64][]byte
+}
+
+func newKeeper(t *testing.T) keeper {
+	r := newRig(t, func(s *Settings) { s.DeadLetters = false })
+	r.KeepDead = true
+	return keeper{r, map[int64][]byte{}}
+}
+
+// store returns the bytes of the pages that it has written.
+func (k keeper) store() (bytes int) {
+	for _, page := range k.DeadChanges() {
+		k.stored[page.ID] = page.Data
+		if page.Data == nil {
+			delete(k.stored, page.ID)
+		}
+		bytes += len(page.Data)
+	}
+	k.Commit(k.sequence)
+	return bytes
+}
+
+func (k keeper) failOver() {
+	k.Helper()
+	k.store()
+	snapshot, _ := k.Snapshot()
+	p, err := Restore(snapshot)
+	var pages []DeadPage
+	for id, data := range k.stored {
+		pages = append(pages, DeadPage{id, data})
+	}
+	if err = errors.Join(err, p.RestoreDead(pages)); err != nil {
+		k.Fatal(err)
+	}
+	p.KeepDead = true
+	p.Configure(k.now, k.settings)
+	k.Partition = p
+}
+
+// settle takes one job and acknowledges it.
+func (k keeper) settle(kind AckType, reason string) int64 {
+	k.Helper()
+	k.store()
+	offset := k.fetch(Request{Records: 1, Exact: true})[0].First
+	if _, err := k.Acknowledge(1, []Ack{{First: offset, Last: offset, Type: kind, Reason: reason}}); err != nil {
+		k.Fatal(err)
+	}
+	return offset
+}
+
+func (k keeper) listed() (offsets []int64) {
+	for from, more := int64(0), true; more; {
+		list := k.ListDead(from, 100)
+		for _, r := range list.Ranges {
+			for offset := r.First; offset <= r.Last; offset++ {
+				offsets = append(offsets, offset)
+			}
+			from = r.Last + 1
+		}
+		more = list.More
+	}
+	return offsets
+}
+
+func TestDeadJobsMatchAModel(t *testing.T) {
+	k, random, dead := newKeeper(t), rand.New(rand.NewPCG(1, 2)), map[int64]bool{}
+	var start int64
+	for step := range 20_000 {
+		switch n := random.IntN(1000); {
+		case n < 500:
+			dead[k.settle(Reject, fmt.Sprint("reason ", random.IntN(50)))] = true
+		case n < 850:
+			k.settle(Accept, "")
+		case n < 990:
+			offset := start + random.Int64N(k.next-start+1)
+			result, _ := k.Redrive(Redrive{Offsets: []int64{offset}, Kept: true}, start, k.end)
+			if (result.Revived == 1) != dead[offset] {
+				t.Fatalf("step %d: offset %d is dead: %t, and the re-drive returns %+v", step, offset, dead[offset], result)
+			}
+			delete(dead, offset)
+		case n < 994:
+			start = min(start+random.Int64N(200), k.next)
+			k.Trim(start)
+			maps.DeleteFunc(dead, func(offset int64, _ bool) bool { return offset < start })
+		case n < 996:
+			end := max(k.next-random.Int64N(200), start)
+			k.Truncate(end)
+			maps.DeleteFunc(dead, func(offset int64, _ bool) bool { return offset >= end })
+		default:
+			k.failOver()
+			if got, want := k.listed(), slices.Sorted(maps.Keys(dead)); !slices.Equal(got, want) || k.dead < int64(len(want)) {
+				t.Fatalf("step %d: %d jobs are listed and %d counted, want %d", step, len(got), k.dead, len(want))
+			}
+		}
+	}
+	if len(k.stored) < 10 {
+		t.Errorf("the test has reached only %d pages", len(k.stored))
+	}
+}
+
+func TestDeadJobsKeepTheirCauseAndAttempts(t *testing.T) {
+	k := newKeeper(t)
+	k.settle(Reject, "malformed")
+	for range 5 {
+		k.settle(Release, "no server")
+	}
+	k.failOver()
+	want := []DeadRange{{0, 0, 1, "rejected", "malformed"}, {1, 1, 5, "exhausted", "no server"}}
+	if got := k.ListDead(0, 10).Ranges; !slices.Equal(got, want) {
+		t.Errorf("%+v, want %+v", got, want)
+	}
+	const layout = "00020212126d616c666f726d656400020a14126e6f20736572766572"
+	if got := hex.EncodeToString(k.stored[0]); got != layout {
+		t.Errorf("the page is stored as %s", got)
+	}
+}
+
+func TestJobsThatWaitForADeadLetterAreKeptIfTheTopicIsUnset(t *testing.T) {
+	k := newKeeper(t)
+	settings := k.settings
+	settings.DeadLetters = true
+	k.Configure(k.now, settings)
+	k.settle(Reject, "")
+	k.settle(Reject, "")
+	k.store()
+	k.Archived(k.Letters(1))
+	settings.DeadLetters = false
+	k.Configure(k.now, settings)
+	if got := k.listed(); !slices.Equal(got, []int64{1}) {
+		t.Errorf("kept %v, want only the job that has no letter", got)
+	}
+}
+
+func TestOldReasonsGiveWayBeforeJobs(t *testing.T) {
+	const jobs = 3000
+	k := newKeeper(t)
+	for i := range jobs {
+		k.settle(Reject, fmt.Sprint(strings.Repeat("x", 200), i))
+		if written := k.store(); written > 4*deadPageBytesMax {
+			t.Fatalf("the death of job %d writes %d bytes", i, written)
+		}
+	}
+	k.failOver()
+	ranges := k.ListDead(0, jobs).Ranges
+	if len(k.listed()) != jobs || k.kept.reasonBytes > deadReasonBytesMax || ranges[0].Reason != "" || ranges[len(ranges)-1].Reason == "" {
+		t.Errorf("%d jobs with %d bytes of reasons, from %+v to %+v", len(k.listed()), k.kept.reasonBytes, ranges[0], ranges[len(ranges)-1])
+	}
+	k.settle(Accept, "")
+	if written := k.store(); written != 0 {
+		t.Errorf("an accepted job writes %d bytes of dead jobs", written)
+	}
+}
+
+func TestDeadJobsBeyondTheLimitCountAsLost(t *testing.T) {
+	k := newKeeper(t)
+	var scattered []run
+	for offset := int64(0); len(scattered) < deadPagesMax*(deadPageBytesMax/4-1); offset += 2 {
+		scattered = append(scattered, run{offset, offset, attributes{state: archiving, count: 1, cause: Rejected}})
+	}
+	k.next = 2 * int64(len(scattered))
+	k.replaceDeadPages(0, 0, scattered)
+	const added = 1000
+	for range added {
+		k.settle(Reject, "")
+		k.settle(Accept, "")
+	}
+	if len(k.kept.pages) != deadPagesMax || k.lost == 0 || k.lost+k.kept.jobs != int64(len(scattered)+added) || k.kept.has(0) {
+		t.Errorf("%d pages keep %d jobs, and %d are lost", len(k.kept.pages), k.kept.jobs, k.lost)
+	}
+}
+
+func TestRestoredDeadJobsAreRepairedOrRejected(t *testing.T) {
+	page := func(id, first, last int64) DeadPage {
+		return newDeadPage(id, []run{{first, last, attributes{state: archiving, cause: Rejected}}}).DeadPage
+	}
+	p := New(20, -1)
+	p.runs = []run{{first: 3, last: 3}}
+	if err := p.RestoreDead([]DeadPage{page(1, 5, 30), page(0, 0, 9)}); err != nil {
+		t.Fatal(err)
+	}
+	want := []DeadRange{{0, 2, 0, "rejected", ""}, {4, 19, 0, "rejected", ""}}
+	if got := p.ListDead(0, math.MaxInt).Ranges; !slices.Equal(got, want) {
+		t.Errorf("%+v, want %+v", got, want)
+	}
+	if err := New(20, -1).RestoreDead([]DeadPage{{0, page(0, 0, 9).Data[:3]}}); !errors.Is(err, ErrSnapshot) {
+		t.Errorf("a truncated page: %v", err)
+	}
+}
