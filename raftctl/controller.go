@@ -148,6 +148,7 @@ func newController(options Options, s *store) (*Controller, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.loop.node.Observe = options.Observe
 	c.raftID = raftnode.RaftID(image, options.NodeID)
 	c.publishStatus()
 	return c, nil

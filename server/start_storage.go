@@ -194,6 +194,7 @@ func (s *Server) openController(ctx context.Context) error {
 	dir := s.config.DataDir
 	s.found.drawnIDFile = findDrawnID(dir, s.identity.clusterID)
 	options := raftctl.Options{NodeID: s.config.nodeID, ClusterID: s.identity.clusterID, DirectoryID: s.identity.directoryID, Join: s.found.joined, Replace: s.found.rejoining, Logger: s.config.Logger}
+	options.Observe = s.config.authority.ObserveMetadata
 	if s.cluster != nil {
 		options.Transport, options.Replacing = s.cluster, s.metadata.prepareForSnapshot
 		if err := s.metadata.loadReplaced(); err != nil {

@@ -19,6 +19,7 @@ import (
 	"ringlog/frontend"
 	"ringlog/internal/admission"
 	"ringlog/internal/base/tlsclose"
+	"ringlog/internal/security"
 	"ringlog/net/stream"
 )
 
@@ -239,6 +240,8 @@ type httpConn struct {
 	closed   sync.Once
 	login    cachedLogin
 	holding  atomic.Pointer[admission.Holding] // of the current request
+	// revocation follows the user of the latest request.
+	revocation security.RevocationWatch
 
 	// Guarded by the listener's lock.
 	accepted  time.Time
@@ -288,5 +291,6 @@ func (c *httpConn) evict() error {
 
 func (c *httpConn) Close() error {
 	c.closed.Do(func() { c.listener.forget(c) })
+	c.revocation.Stop()
 	return c.Conn.Close()
 }

@@ -53,11 +53,12 @@ func (s httpSession) Login(ctx context.Context, c extension.Credentials) error {
 	err := s.session.Login(ctx, c)
 	if err == nil {
 		*cache = cachedLogin{digest, access, s.security, time.Now()}
+		s.socket.revocation.Follow(s.security, evictable{s.socket}.Close)
 	}
 	return err
 }
 
-// evictable lets request memory close an HTTP connection.
+// evictable lets request memory or the deletion of a user close an HTTP connection.
 type evictable struct{ socket *httpConn }
 
 func (e evictable) Close(error) { _ = e.socket.Close() }

@@ -14,7 +14,7 @@ func TestDelegationKeepsIdentityAndRestrictions(t *testing.T) {
 		`"Expires":"2001-09-09T01:46:40Z","Address":"127.0.0.2","Listener":"ADMIN","ReadOnly":true}`
 	origin := (&Listener{name: "ADMIN"}).sessionFrom("127.0.0.2:1")
 	origin.readOnly = true
-	origin.identity.Store(&identity{"a\xff", time.Unix(1e9, 0).UTC(), storedCredential{"d", 2}, "", "", "b", []string{"c"}, false, time.Time{}}) // a new field must be delegated too; HTTP has no token logins or requests
+	origin.identity.Store(&identity{"a\xff", time.Unix(1e9, 0).UTC(), storedCredential{"d", 2}, "", "", "b", []string{"c"}, false, time.Time{}, nil}) // a new field must be delegated too; HTTP has no token logins or requests, and the origin checks for a deletion
 	if sent, err := json.Marshal((&Caller{session: origin}).Delegation()); err != nil || string(sent) != fixture {
 		t.Errorf("sent %s, %v", sent, err)
 	}

@@ -43,10 +43,12 @@ func openPort(t *testing.T, protocol string, settings Settings) *testPort {
 
 func (p *testPort) alter(command meta.AlterAccess) {
 	p.t.Helper()
-	var err error
-	if p.image, _, _, err = meta.Apply(p.image, p.image.Index+1, command); err != nil {
+	image, _, _, err := meta.Apply(p.image, p.image.Index+1, command)
+	if err != nil {
 		p.t.Fatal(err)
 	}
+	p.authority.ObserveMetadata(p.image, image)
+	p.image = image
 }
 
 // addUser stores a SCRAM-SHA-256 credential for secret.

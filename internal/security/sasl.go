@@ -38,6 +38,17 @@ type step struct {
 	token       *meta.Token
 
 	ticketExpires time.Time
+	untilDeleted  context.Context
+}
+
+// identity returns who has logged in. REQUIRES: the exchange has succeeded.
+func (result step) identity() *identity {
+	id := &identity{
+		principal: userPrefix + result.user, expires: result.expires, stored: result.stored, verifier: result.verifier,
+		ticketExpires: result.ticketExpires, untilDeleted: result.untilDeleted,
+	}
+	id.setToken(result.token)
+	return id
 }
 
 type exchange func(ctx context.Context, message string) (step, error)
@@ -111,8 +122,10 @@ func (s *Session) reject(began time.Time, user string, reason error) error {
 }
 
 func (s *Session) establish(result step) (lifetime time.Duration, err error) {
-	id := &identity{principal: userPrefix + result.user, expires: result.expires, stored: result.stored, verifier: result.verifier, ticketExpires: result.ticketExpires}
-	id.setToken(result.token)
+	id := result.identity()
+	if id.revoked() { // during the exchange
+		return 0, errUserDeleted
+	}
 	if result.actAs != "" && result.actAs != result.user || s.principal() != "" && s.principal() != id.principal {
 		return 0, errImpersonate
 	}
@@ -124,6 +137,9 @@ func (s *Session) establish(result step) (lifetime time.Duration, err error) {
 		s.deadline.Stop()
 	}
 	s.identity.Store(id)
+	if s.conn != nil {
+		s.revocation.Follow(s, s.conn.Close)
+	}
 	if id.expires.IsZero() {
 		return 0, nil
 	}

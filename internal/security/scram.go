@@ -113,7 +113,7 @@ func (s *Session) checkPassword(user, password string) (step, error) {
 			continue
 		}
 		if result.stored = (storedCredential{user, mechanism}); !s.listener.authority.isWithdrawn(result.stored) {
-			result.verifier = want.StoredKey
+			result.verifier, result.untilDeleted = want.StoredKey, s.listener.authority.untilDeleted(result.stored)
 			check.remember()
 			return result, nil
 		}
@@ -149,13 +149,15 @@ func scramConversation(mechanism int8, find func(name string) meta.Credential) f
 
 func (s *Session) scramWithPassword(mechanism int8) exchange {
 	var used meta.Credential
+	var untilDeleted context.Context
 	next := scramConversation(mechanism, func(user string) meta.Credential {
+		untilDeleted = s.listener.authority.untilDeleted(storedCredential{user, mechanism})
 		used = credential(s.access(), user, mechanism)
 		return used
 	})
 	return func(_ context.Context, message string) (step, error) {
 		result, err := next(message)
-		result.verifier = used.StoredKey
+		result.verifier, result.untilDeleted = used.StoredKey, untilDeleted
 		if result.stored = (storedCredential{result.user, mechanism}); err == nil && result.done && s.listener.authority.isWithdrawn(result.stored) {
 			err = errWithdrawn
 		}

@@ -14,6 +14,8 @@ import (
 
 var errTokenKey = errors.New("the delegation token was issued under another " + tokenSecretKey + " than this broker's")
 
+var errTokenLost = errors.New("the delegation token is no longer valid")
+
 var errTokenUnconfirmed = errors.New("security: this broker cannot confirm with the quorum that the delegation token is still valid")
 
 // scram lets the client's first message choose between users and tokens, so that their names cannot be confused.
@@ -121,9 +123,13 @@ func (s *Session) closeIfUnconfirmed(id *identity) bool {
 	return true
 }
 
-// watchToken covers a connection that only waits for records.
+// watchToken covers a connection that is idle or only waits for records.
 func (s *Session) watchToken() {
-	if !s.closed.Load() && !s.closeIfUnconfirmed(s.who()) {
+	switch id := s.who(); {
+	case s.closed.Load(), s.closeIfUnconfirmed(id):
+	case s.listener.authority.lostToken(id):
+		s.conn.Close(errTokenLost)
+	default:
 		time.AfterFunc(time.Second, s.watchToken)
 	}
 }

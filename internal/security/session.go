@@ -4,6 +4,7 @@ package security
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -56,6 +57,7 @@ type Authority struct {
 	buckets                   buckets
 	issuer                    tokenIssuer
 	hashes                    hashCache
+	revocations               revocations
 }
 
 // Metrics count rejections and throttling on all listeners.
@@ -100,6 +102,8 @@ type identity struct {
 	nameOnly bool     // another user requested the token, so those spellings are unknown
 
 	ticketExpires time.Time // of a Kerberos login, for token requests
+
+	untilDeleted context.Context // ends with stored; nil after any other login
 }
 
 func (id *identity) is(principal string) bool {
@@ -129,6 +133,7 @@ type sessionState struct {
 	mutedUntil atomic.Pointer[time.Time]
 	grants     atomic.Pointer[grants]
 	tokenWatch sync.Once
+	revocation RevocationWatch
 	closed     atomic.Bool
 
 	// unservedSince is when the fetch quota began to hold back records, or nil.
@@ -166,6 +171,7 @@ func (s *Session) Closed(reason error) {
 		return
 	}
 	s.closed.Store(true)
+	s.revocation.Stop()
 	if s.deadline != nil {
 		s.deadline.Stop()
 	}
@@ -206,10 +212,12 @@ func (s *Session) checkIdentity(handshake bool) error {
 		return s.rejected
 	case s.failed.Load(), id != nil && s.listener.authority.isWithdrawn(id.stored):
 		return ErrAuthentication
+	case id != nil && id.revoked():
+		return fmt.Errorf("%w: %w", ErrAuthentication, errUserDeleted)
 	case id != nil && s.closeIfUnconfirmed(id):
 		return errTokenUnconfirmed
 	case id != nil && !handshake && s.listener.authority.lostToken(id):
-		return fmt.Errorf("%w: the delegation token is no longer valid", ErrUnauthenticated)
+		return fmt.Errorf("%w: %w", ErrUnauthenticated, errTokenLost)
 	case id != nil && (handshake || id.expires.IsZero() || time.Now().Before(id.expires)):
 		return nil
 	case id != nil:

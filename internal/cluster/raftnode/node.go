@@ -42,6 +42,8 @@ type Storage interface {
 type Node struct {
 	// Raft is exposed for status and delivery reports.
 	Raft *raft.RawNode
+	// Observe, if set, is called for each command that is applied and each snapshot that is installed.
+	Observe func(before, after *meta.Image)
 
 	storage     Storage
 	image       *meta.Image
@@ -214,6 +216,7 @@ func (n *Node) Advance() (messages []*raftpb.Message, outcomes []Outcome, err er
 		if err != nil {
 			return nil, nil, fmt.Errorf("snapshot from the leader: %w", err)
 		}
+		n.observe(n.image, installed)
 		at := ready.Snapshot.GetMetadata()
 		n.image, n.conf, n.appliedTerm = installed.WithController(n.image.ControllerID), at.GetConfState(), at.GetTerm()
 		outcomes = n.fail(outcomes, n.appliedTerm+1, ErrUnknownOutcome)
@@ -245,6 +248,7 @@ func (n *Node) apply(outcomes []Outcome, entry *raftpb.Entry) ([]Outcome, error)
 	}
 	before, outcome := n.image, Outcome{Sequence: e.Sequence}
 	n.image, _, outcome.Result, outcome.Err = meta.Apply(before, entry.GetIndex(), e.Command)
+	n.observe(before, n.image)
 	if entry.GetType() == raftpb.EntryType_EntryConfChange {
 		n.reconfigure(before)
 	}
@@ -253,6 +257,12 @@ func (n *Node) apply(outcomes []Outcome, entry *raftpb.Entry) ([]Outcome, error)
 		outcomes = append(outcomes, outcome)
 	}
 	return outcomes, nil
+}
+
+func (n *Node) observe(before, after *meta.Image) {
+	if n.Observe != nil {
+		n.Observe(before, after)
+	}
 }
 
 // fail ends the pending proposals of terms before the given one.
