@@ -28,6 +28,8 @@ func (r *resolved) protections() map[string]bool {
 	for _, e := range r.clientEndpoints() {
 		noteProtocol("clients", e.protocol)
 		note("clients", "certificates", e.guard.RequiresCertificate())
+		note("clients", "login", e.guard.Authenticates())
+		note("clients", "acls", r.authority.Enforcing())
 	}
 	if r.AdminAddr != AdminOff {
 		noteProtocol("admin", r.protocols[adminListener])
@@ -53,19 +55,32 @@ func (r *resolved) checkSecurityApprovals() error {
 }
 
 // securityGuard applies a securityPolicy to the records on the disks, in the metadata and in handshakes.
+//
+// A record is shared if the settings ask for one, or once did: it is then in the metadata, and binds every node. A record
+// that only the default has made stays on the node's disks. Members can therefore differ, and security can be added to one
+// at a time. Besides the node itself, it binds only newcomers, and only for client listeners.
 type securityGuard struct {
 	node   int32
 	policy securityPolicy
 	found  bool         // startup has found an intact file
 	save   func() error // writes fileRecord, and fails unless it is durable in the metadata directory
+	// newcomer says that the node's stored metadata has no registration of it.
+	newcomer bool
 
 	mu        sync.Mutex
 	own       securityRecord
 	announced securityRecord // by peers
 	phase     guardPhase
+	shared    bool              // the metadata has, or had, this node's record
+	level     meta.FeatureLevel // at which own was last advanced
 }
 
-// guardPhase leaves guardStarting once, in Settle.
+// newcomerPrefix marks the elements of a handshake that bind only a newcomer. Older releases ignore them.
+const newcomerPrefix = "new."
+
+var newcomerProtections = []string{clientACLs, clientLogin, "clients.certificates", "clients.sasl", "clients.tls"}
+
+// guardPhase leaves guardStarting once, in Settle. A finalization ends guardBelowLevel.
 type guardPhase uint8
 
 const (
@@ -83,7 +98,20 @@ func (g *securityGuard) records(image *meta.Image) (own securityRecord, others [
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return latestOf(g.own, parseSecurityRecord(image.RecordedProtections(g.node))), others
+	recorded := image.RecordedProtections(g.node)
+	g.shared = g.shared || len(recorded) > 0
+	return latestOf(g.own, parseSecurityRecord(recorded)), others
+}
+
+// shares requires g.mu.
+func (g *securityGuard) shares() bool { return g.shared || g.policy.records() }
+
+// check is securityPolicy.check, except that a record which is not shared lets one kind of login replace another. It requires g.mu.
+func (g *securityGuard) check(own securityRecord, others []securityRecord) error {
+	if !g.shares() {
+		own = g.policy.withoutReplaced(own)
+	}
+	return g.policy.check(own, others)
 }
 
 func (g *securityGuard) fileRecord() string {
@@ -95,19 +123,35 @@ func (g *securityGuard) fileRecord() string {
 // Announce implements cluster.SecurityGuard. It includes removals, so that a new node knows which numbers are used.
 func (g *securityGuard) Announce(image *meta.Image) string {
 	own, records := g.records(image)
-	records = append(records, own)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.shares() {
+		records = append(records, own.forPeers())
+	}
 	all := latestOf(records...)
 	maps.Copy(all, requiredBy(records...))
+	for _, name := range newcomerProtections {
+		if own[name].on && g.policy.has[name] {
+			all[newcomerPrefix+name] = own[name]
+		}
+	}
 	return all.String()
 }
 
 // CheckPeer implements cluster.SecurityGuard.
 func (g *securityGuard) CheckPeer(announced string) error {
 	record := parsePeerRecord(announced)
+	if g.newcomer && (g.policy.byDefault || g.policy.keep) {
+		all, forNewcomers := parseSecurityRecord(splitList(announced)), securityRecord{}
+		for _, name := range newcomerProtections {
+			forNewcomers.raise(name, all[newcomerPrefix+name])
+		}
+		record = latestOf(record, g.policy.withoutReplaced(forNewcomers))
+	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.announced = latestOf(g.announced, record)
-	return g.policy.check(g.own, []securityRecord{record})
+	return g.check(g.own, []securityRecord{record})
 }
 
 // NeedsFeature implements cluster.SecurityGuard.
@@ -124,30 +168,58 @@ func (g *securityGuard) NeedsFeature() error {
 
 // Settle implements cluster.SecurityGuard.
 func (g *securityGuard) Settle(image *meta.Image) (string, error) {
-	record, err := g.decide(image)
-	if record == "" {
+	before := g.fileRecord()
+	record, shared, err := g.decide(image)
+	if len(record) == 0 {
 		return "", err
+	}
+	// The default must not keep a node with a full disk from starting, unless that would leave an outdated file.
+	if !shared && (!g.found || record.String() == before) {
+		g.trySave()
+		return "", nil
 	}
 	if err := g.save(); err != nil {
 		return "", fmt.Errorf("cannot record this node's security in the metadata directory; free some space or repair the disk: %w", err)
 	}
-	return record, nil
+	if !shared {
+		return "", nil
+	}
+	return record.forPeers().String(), nil
 }
 
-func (g *securityGuard) decide(image *meta.Image) (string, error) {
+// trySave leaves a failure to the writers, which log it and retry.
+func (g *securityGuard) trySave() {
+	_, _ = within(lookupTimeout, func() (struct{}, error) { return struct{}{}, g.save() })
+}
+
+// followLevel records what a finalization allows, so that the next startup is already checked.
+func (g *securityGuard) followLevel(image *meta.Image) {
+	g.mu.Lock()
+	before := g.own
+	if g.phase != guardStarting && image.Level() > g.level && image.Finalized(meta.FeatureKeptSecurity) {
+		g.own, g.phase, g.level = g.policy.at(image).advance(g.own, nil), guardRecording, image.Level()
+	}
+	changed := !maps.Equal(before, g.own)
+	g.mu.Unlock()
+	if changed {
+		g.trySave()
+	}
+}
+
+func (g *securityGuard) decide(image *meta.Image) (record securityRecord, shared bool, err error) {
 	own, others := g.records(image)
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	own, others = latestOf(own, g.own), append(others, g.announced) // a handshake may have added to g.own
-	if err := g.policy.check(own, others); err != nil {
-		return "", err
+	if err := g.check(own, others); err != nil {
+		return nil, false, err
 	}
 	if !image.Finalized(meta.FeatureKeptSecurity) {
 		g.phase = guardBelowLevel
-		return "", g.NeedsFeature()
+		return nil, false, g.NeedsFeature()
 	}
-	g.own, g.phase = g.policy.advance(own, others), guardRecording
-	return g.own.String(), nil
+	g.own, g.phase, g.level = g.policy.at(image).advance(own, others), guardRecording, image.Level()
+	return g.own, g.shares(), nil
 }
 
 // load checks what the node has stored.
@@ -156,24 +228,32 @@ func (g *securityGuard) load(copies securityCopies, stored *meta.Image) (err err
 		return err
 	}
 	own, others := g.records(stored)
-	g.found, g.own = len(g.own) > 0, own
-	return g.policy.check(own, others)
+	_, registered := stored.Node(g.node)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.found, g.own, g.newcomer = len(g.own) > 0, own, !registered
+	return g.check(own, others)
 }
 
 // CheckOwn implements cluster.SecurityGuard.
-func (g *securityGuard) CheckOwn(record string) error { return g.merge(parsePeerRecord(record)) }
+func (g *securityGuard) CheckOwn(record string) error {
+	g.mu.Lock()
+	g.shared = true
+	g.mu.Unlock()
+	return g.merge(parsePeerRecord(record))
+}
 
 // merge adopts another copy of the node's record. One that stops the node is stored too, so that a restart does not forget it.
 func (g *securityGuard) merge(record securityRecord) error {
 	g.mu.Lock()
 	own, phase := latestOf(g.own, record), g.phase
-	changed, err := !maps.Equal(own, g.own), g.policy.check(own, nil)
+	changed, err := !maps.Equal(own, g.own), g.check(own, nil)
 	if g.own = own; changed && err == nil && phase == guardRecording {
 		g.own = g.policy.advance(own, nil)
 	}
 	g.mu.Unlock()
-	if err != nil || changed && phase == guardRecording { // the writers log a failure and retry
-		_, _ = within(lookupTimeout, func() (struct{}, error) { return struct{}{}, g.save() })
+	if err != nil || changed && phase == guardRecording {
+		g.trySave()
 	}
 	if phase == guardStarting { // Settle fails
 		return nil
@@ -202,7 +282,8 @@ func (s *Server) checkStoredSecurity(context.Context) error {
 	if err != nil {
 		return err
 	}
-	policy := securityPolicy{c.boolean(meta.KeepSecurityConfig), c.protections(), approvals}
+	_, chosen := c.Broker[meta.KeepSecurityConfig]
+	policy := securityPolicy{keep: chosen && c.boolean(meta.KeepSecurityConfig), byDefault: !chosen, has: c.protections(), approvals: approvals}
 	s.guard = &securityGuard{node: c.nodeID, policy: policy, save: s.disks.securitySaver()}
 	s.disks.guard = s.guard
 	copies, err := s.disks.readSecurityFiles()

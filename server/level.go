@@ -45,6 +45,7 @@ func (s *Server) notePendingLevel(image *meta.Image) {
 }
 
 func (s *Server) followLevel(image *meta.Image) {
+	s.guard.followLevel(image)
 	if err := s.recordLevel(image); err != nil { // retried with the next change; older releases reject metadata.db too
 		s.config.Logger.Error("cannot record the feature level in the data directory", "error", err)
 	}

@@ -19,6 +19,14 @@ var (
 	protectionKinds = []string{"certificates", "sasl", "tls"}
 )
 
+// These protections are not shared with other members. An approval for sasl or certificates covers them.
+const (
+	// clientACLs is the authorizer of a broker.
+	clientACLs = "clients.acls"
+	// clientLogin is recorded if some client listeners need SASL and all others a certificate.
+	clientLogin = "clients.login"
+)
+
 func isProtection(name string) bool {
 	port, kind, _ := strings.Cut(name, ".")
 	return slices.Contains(protectedPorts, port) && slices.Contains(protectionKinds, kind)
@@ -60,9 +68,14 @@ func (r securityRecord) String() string {
 
 // parsePeerRecord drops unknown names, which bounds what peers can add to a record.
 func parsePeerRecord(text string) securityRecord {
-	record := parseSecurityRecord(splitList(text))
-	maps.DeleteFunc(record, func(name string, _ protectionState) bool { return !isProtection(name) })
-	return record
+	return parseSecurityRecord(splitList(text)).forPeers()
+}
+
+// forPeers returns the protections that can bind other nodes.
+func (r securityRecord) forPeers() securityRecord {
+	kept := maps.Clone(r)
+	maps.DeleteFunc(kept, func(name string, _ protectionState) bool { return !isProtection(name) })
+	return kept
 }
 
 func (r securityRecord) raise(name string, state protectionState) {
@@ -114,6 +127,39 @@ type securityPolicy struct {
 	keep      bool
 	has       map[string]bool // without the ports that the node does not open
 	approvals map[string]uint64
+	// byDefault says that ringlog.keep.security is not set.
+	byDefault bool
+	// recordsAccess adds clientACLs and clientLogin to the record.
+	recordsAccess bool
+}
+
+// at returns the policy for recording at the feature level of image. In a cluster the default waits for finalization,
+// because an older release would hold every node to the record of each.
+func (p securityPolicy) at(image *meta.Image) securityPolicy {
+	p.recordsAccess = image.Finalized(meta.FeatureQueueDefaults)
+	p.keep = p.keep || p.byDefault && (p.recordsAccess || !image.Clustered())
+	return p
+}
+
+// approval returns the kind of approval that removes a protection, and the number that the settings have for it.
+func (p securityPolicy) approval(name string) (kind string, number uint64) {
+	if name == clientACLs || name == clientLogin {
+		return "sasl", max(p.approvals["sasl"], p.approvals["certificates"])
+	}
+	_, kind, _ = strings.Cut(name, ".")
+	return kind, p.approvals[kind]
+}
+
+// withoutReplaced drops SASL and certificates from a record where the port still needs one of the two from every client.
+func (p securityPolicy) withoutReplaced(record securityRecord) securityRecord {
+	kept := maps.Clone(record)
+	for _, port := range protectedPorts {
+		if p.has[port+".sasl"] || p.has[port+".certificates"] || p.has[port+".login"] {
+			delete(kept, port+".sasl")
+			delete(kept, port+".certificates")
+		}
+	}
+	return kept
 }
 
 // records reports whether the settings ask for a record.
@@ -125,9 +171,9 @@ func (p securityPolicy) check(own securityRecord, others []securityRecord) error
 	needed := map[string]uint64{}
 	maps.Copy(needed, p.approvals)
 	for name, state := range requiredBy(own, requiredBy(others...)) {
-		_, kind, _ := strings.Cut(name, ".")
+		kind, approved := p.approval(name)
 		// The own number is an earlier approval, which holds against nodes that have yet to follow.
-		if on, open := p.has[name]; open && !on && max(p.approvals[kind], own[name].number) <= state.number {
+		if on, open := p.has[name]; open && !on && max(approved, own[name].number) <= state.number {
 			lacking, needed[kind] = append(lacking, name), max(needed[kind], state.number+1)
 		}
 	}
@@ -160,6 +206,14 @@ func (p securityPolicy) advance(own securityRecord, others []securityRecord) sec
 				state.number = max(state.number, seen[name].number)
 			}
 			next[name] = state
+		}
+	}
+	if p.recordsAccess {
+		mixedLogins := p.has[clientLogin] && !p.has["clients.sasl"] && !p.has["clients.certificates"]
+		for name, on := range map[string]bool{clientACLs: p.has[clientACLs], clientLogin: mixedLogins} {
+			if _, approved := p.approval(name); on || own[name].on {
+				next[name] = protectionState{max(own[name].number, own["clients.sasl"].number, approved), on}
+			}
 		}
 	}
 	return latestOf(own, next)

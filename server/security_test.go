@@ -170,7 +170,7 @@ func TestSecurityAcrossRestarts(t *testing.T) {
 	stop(t, s)
 
 	audit := filepath.Join(logs, "audit")
-	s = start(t, configure("ringlog.bootstrap.user=admin:second ringlog.audit.log.file="+audit))
+	s = start(t, configure("ringlog.remove.security=sasl:1 ringlog.bootstrap.user=admin:second ringlog.audit.log.file="+audit))
 	expectLog("does not enforce")
 	if s.broker.Image().Access().Credentials[0] != first {
 		t.Error("the bootstrap setting replaced a password")

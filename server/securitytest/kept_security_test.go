@@ -41,7 +41,10 @@ func TestAdminPortRequiresACertificateBesideThePassword(t *testing.T) {
 	}
 }
 
-const keepSecurity = "ringlog.keep.security=true"
+const (
+	keepSecurity = "ringlog.keep.security=true"
+	acls         = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+)
 
 // startKept returns a function that stops the node, unless an error is expected.
 func startKept(t *testing.T, wantError string, settings ...string) (stop func()) {
@@ -106,4 +109,37 @@ func TestKeptSecurityOutlivesTheMetadata(t *testing.T) {
 	defer taken.Close()
 	serve("security=sasl:2", open, approval, "admin-addr="+taken.Addr().String())
 	serve("", open, "ringlog.remove.security=sasl:2")
+}
+
+func TestSecurityIsKeptByDefault(t *testing.T) {
+	t.Parallel()
+	const open, secured = "listeners=PLAINTEXT://127.0.0.1:0", "listeners=SASL_PLAINTEXT://127.0.0.1:0"
+	dir := "data-dir=" + t.TempDir()
+	startKept(t, "", dir, secured, acls, "ringlog.keep.security=false")()
+	startKept(t, "", dir, open)()
+	startKept(t, "", dir, secured, acls)()
+	startKept(t, "(clients.acls, clients.sasl)", dir, open)
+	startKept(t, "(clients.acls)", dir, secured)
+	startKept(t, "", dir, open, "ringlog.remove.security=sasl:1")()
+	startKept(t, "", dir, open)
+}
+
+func TestDefaultRecordBindsOnlyItsNodeAndNewOnes(t *testing.T) {
+	t.Parallel()
+	ports := porttest.Take(t, 6)
+	dirs := []string{t.TempDir(), t.TempDir(), t.TempDir()}
+	serve := func(node int, protocol, wantError string, settings ...string) (stop func()) {
+		t.Helper()
+		return startKept(t, wantError, append(settings, "data-dir="+dirs[node], fmt.Sprint("node-id=", node),
+			fmt.Sprint("listeners=", protocol, "://127.0.0.1:", ports[3+node]), fmt.Sprint("peer-addr=127.0.0.1:", ports[node]), fmt.Sprint("peers=0@127.0.0.1:", ports[0]))...)
+	}
+	stop := serve(0, "PLAINTEXT", "")
+	serve(1, "PLAINTEXT", "")()
+	stop()
+	serve(0, "SASL_PLAINTEXT", "", acls)
+	serve(1, "PLAINTEXT", "")() // a restart while security is being added
+	serve(2, "PLAINTEXT", "(clients.sasl)", acls)
+	serve(2, "SASL_PLAINTEXT", "(clients.acls)")
+	serve(1, "SASL_PLAINTEXT", "")()
+	serve(1, "PLAINTEXT", "(clients.sasl)")
 }

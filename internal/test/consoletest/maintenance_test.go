@@ -147,7 +147,7 @@ func TestMaintenanceRunsAsItsUser(t *testing.T) {
 func (m *maintained) testSalvageWithoutRemoteAuthorizer() {
 	holder := m.Nodes[1]
 	holder.Kill()
-	holder.Argv = append(holder.Argv, "--set", "authorizer.class.name=", "--set", "super.users=")
+	holder.Argv = append(holder.Argv, "--set", "authorizer.class.name=", "--set", "super.users=", "--set", "ringlog.remove.security=sasl:1")
 	must(m.t, holder.Start(m.t.Context()))
 	m.rejectedAs("viewer", "replay-salvage?topic=damaged&to=orders&execute=true", "lacks the ACL for Write on topic")
 	m.awaitPage("viewer", "export-salvage?id="+m.orphan, "lacks the ACL for Alter on cluster")

@@ -66,6 +66,7 @@ func TestRevokedAccessStaysRevokedWithoutTheMetadata(t *testing.T) {
 			t.Parallel()
 			s, n, dirs := newBrokerWithDisks(t, 2, cluster)
 			must(t, n.Stop())
+			n.Argv = argvWith(n, "ringlog.keep.security=false")
 			plain := slices.Clone(n.Argv)
 			requireLogin(n)
 			must(t, n.Start(t.Context()))

@@ -1,0 +1,67 @@
+package server
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"ringlog/meta"
+)
+
+func imageAtLevel(t *testing.T, level meta.FeatureLevel, clustered bool) *meta.Image {
+	commands := []meta.Command{meta.FormatCluster{ClusterID: "c"}}
+	if level > meta.LevelInitial {
+		commands = append(commands, meta.RaiseLevel{Level: level})
+	}
+	if clustered {
+		commands = append(commands, meta.JoinCluster{ID: 1, PeerAddress: "a"})
+	}
+	image := meta.NewImage()
+	for i, command := range commands {
+		var err error
+		image, _, _, err = meta.Apply(image, uint64(i+1), command)
+		mustSucceed(t, err)
+	}
+	return image
+}
+
+func TestDefaultSecurityRecordFollowsTheFeatureLevel(t *testing.T) {
+	const finalized = "clients.acls,clients.sasl"
+	policy := securityPolicy{byDefault: true, has: map[string]bool{"clients.sasl": true, clientLogin: true, clientACLs: true}}
+	for _, c := range []struct {
+		level     meta.FeatureLevel
+		clustered bool
+		want      string
+	}{{1, false, ""}, {2, true, ""}, {3, false, "clients.sasl"}, {5, false, "clients.sasl"}, {5, true, ""}, {6, true, finalized}} {
+		dir := t.TempDir()
+		g := loadGuard(t, dir, policy)
+		shared, err := g.Settle(imageAtLevel(t, c.level, c.clustered))
+		if got, _ := readSecurityFile(dir); err != nil || shared != "" || got.String() != c.want {
+			t.Errorf("%+v: file %q, metadata %q, %v", c, got, shared, err)
+		}
+		g.followLevel(imageAtLevel(t, meta.LevelMax, c.clustered))
+		if got, _ := readSecurityFile(dir); got.String() != finalized {
+			t.Errorf("%+v: file %q after finalization", c, got)
+		}
+	}
+	_, err := loadGuard(t, filepath.Join(t.TempDir(), "missing"), policy).Settle(finalizedImage())
+	if err != nil {
+		t.Errorf("a record that cannot be written has stopped the startup: %v", err)
+	}
+}
+
+func TestDefaultSecurityRecordAllowsAnotherLogin(t *testing.T) {
+	g := new(securityGuard)
+	for _, startup := range []struct{ has, rejected string }{
+		{"certificates login", ""}, {"login", ""}, {"", "(clients.certificates, clients.login)"}, {"sasl login", ""},
+	} {
+		g.policy = securityPolicy{byDefault: true, has: map[string]bool{}}
+		for _, kind := range []string{"certificates", "sasl", "login"} {
+			g.policy.has["clients."+kind] = strings.Contains(startup.has, kind)
+		}
+		if _, _, err := g.decide(finalizedImage()); (err != nil) != (startup.rejected != "") || !strings.Contains(fmt.Sprint(err), startup.rejected) {
+			t.Errorf("with %q: %v", startup.has, err)
+		}
+	}
+}
