@@ -26,13 +26,18 @@ const (
 type metricsReader struct {
 	url          string // "" for none
 	guessed      bool   // nobody said that it is this broker's
+	send         func(*http.Request) (*http.Response, error)
 	before       *EngineCounts
 	stallsBefore stallCounts
 }
 
 // newMetricsReader takes the address that was given or, for a broker on this
 // machine at the port that is the default, the default beside it.
-func newMetricsReader(url string, brokers []string) *metricsReader {
+func newMetricsReader(options *ProduceOptions) *metricsReader {
+	url, brokers, send := options.MetricsURL, options.Brokers, options.SendMetricsRequest
+	if send == nil {
+		send = (&http.Client{Transport: &http.Transport{DisableKeepAlives: true}}).Do
+	}
 	switch url {
 	case metricsOff:
 		return &metricsReader{}
@@ -41,9 +46,9 @@ func newMetricsReader(url string, brokers []string) *metricsReader {
 		if ip := net.ParseIP(host); err != nil || port != "9092" || len(brokers) != 1 || (host != "localhost" && (ip == nil || !ip.IsLoopback())) {
 			return &metricsReader{}
 		}
-		return &metricsReader{url: "http://" + net.JoinHostPort(host, "9644") + "/metrics", guessed: true}
+		return &metricsReader{url: "http://" + net.JoinHostPort(host, "9644") + "/metrics", guessed: true, send: send}
 	}
-	return &metricsReader{url: url}
+	return &metricsReader{url: url, send: send}
 }
 
 // begin looks for the first time. Only an address that was given has to answer.
@@ -52,7 +57,7 @@ func (r *metricsReader) begin(ctx context.Context) error {
 		return nil
 	}
 	var err error
-	if r.before, r.stallsBefore, err = readMetrics(ctx, r.url); err != nil && !r.guessed {
+	if r.before, r.stallsBefore, err = r.read(ctx); err != nil && !r.guessed {
 		return err
 	}
 	return nil
@@ -67,7 +72,7 @@ func (r *metricsReader) end(ctx context.Context, report *Report, allStored bool)
 	if len(r.stallsBefore) > 0 {
 		time.Sleep(stalls.Delay)
 	}
-	after, stallsAfter, err := readMetrics(ctx, r.url)
+	after, stallsAfter, err := r.read(ctx)
 	if err != nil {
 		if r.guessed {
 			return nil
@@ -96,16 +101,16 @@ func faultedTailIn(before, after *EngineCounts, seconds float64) bool {
 	return grown >= bytesMin && float64(grown) >= bytesPerSecondMin*seconds
 }
 
-// readMetrics gets the counts of the engine behind url.
-func readMetrics(ctx context.Context, url string) (*EngineCounts, stallCounts, error) {
+// read gets the counts of the engine.
+func (r *metricsReader) read(ctx context.Context) (*EngineCounts, stallCounts, error) {
+	url := r.url
 	ctx, cancel := context.WithTimeout(ctx, metricsTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return nil, nil, fmt.Errorf("perf: metrics: %w", err)
 	}
-	transport := &http.Transport{DisableKeepAlives: true}
-	response, err := (&http.Client{Transport: transport}).Do(request)
+	response, err := r.send(request)
 	if err != nil {
 		return nil, nil, fmt.Errorf("perf: metrics: %w", err)
 	}

@@ -45,7 +45,7 @@ func ProduceNative(ctx context.Context, options ProduceOptions) (Report, error) 
 	if err := prepareNativeTopic(ctx, c, &options, &report); err != nil {
 		return report, err
 	}
-	metrics := newMetricsReader(options.MetricsURL, options.Brokers)
+	metrics := newMetricsReader(&options)
 	if err := metrics.begin(ctx); err != nil {
 		return report, err
 	}

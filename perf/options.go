@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net/http"
 	"time"
 
 	"ringlog/record"
@@ -155,6 +156,8 @@ type ProduceOptions struct {
 	// "off" for nothing. The default is http://127.0.0.1:9644/metrics if the only broker is
 	// at port 9092 of this machine and somebody answers there.
 	MetricsURL string `json:"-"`
+	// SendMetricsRequest, if set, replaces a plain HTTP client for MetricsURL. It can add TLS settings and a login.
+	SendMetricsRequest func(*http.Request) (*http.Response, error) `json:"-"`
 }
 
 // EnsureDefaults fills in what is zero.

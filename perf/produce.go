@@ -43,7 +43,7 @@ func Produce(ctx context.Context, options ProduceOptions) (Report, error) {
 	if unproven := options.NoCreate || len(report.Notes) > 0; unproven {
 		report.Setup.Durability = ""
 	}
-	metrics := newMetricsReader(options.MetricsURL, options.Brokers)
+	metrics := newMetricsReader(&options)
 	if err := metrics.begin(ctx); err != nil {
 		return report, err
 	}

@@ -1,12 +1,14 @@
 package server
 
 import (
+	"context"
 	"fmt"
 	"hash/crc32"
 	"os"
 	"regexp"
 	"slices"
 
+	"ringlog/frontend/admin"
 	"ringlog/internal/security"
 )
 
@@ -68,6 +70,31 @@ func (r *resolved) newWeb(clusterID string, ready func() bool) *security.Web {
 	return security.NewWeb(options)
 }
 
+// servedClusterID is empty during startup, when the identity can still change.
+func (s *Server) servedClusterID() string {
+	if !s.started.Load() {
+		return ""
+	}
+	return s.identity.clusterID
+}
+
+// adminHidesNames reports whether scrapers without a login get the metrics, except those of topics and groups.
+func (s *Server) adminHidesNames() bool {
+	return s.web != nil && s.web.HidesNames() && !s.config.AdminStrict
+}
+
+// mustHideNames reports whether the response to an admin request may not name topics and groups. A dedicated controller
+// has no client listener whose login it could check.
+func (s *Server) mustHideNames(ctx context.Context) bool {
+	if admin.Anonymous(ctx) {
+		return true
+	}
+	if !s.config.isController() || !s.started.Load() || s.web.Methods() != (security.LoginMethods{}) {
+		return false
+	}
+	return s.config.unopenedSecurity.login || s.controller.Image().MayHaveSecuredBroker()
+}
+
 const controllerLoginRemedy = "add ADMIN:SASL_SSL to " + protocolMapSetting + ", or set authorizer.class.name"
 
 // controllerLacksLogin reports whether the admin port is open although on a broker it would use a client listener's login.
@@ -108,10 +135,6 @@ func (r *resolved) adminWarnings() (all []SettingWarning) {
 	}
 	if r.controllerLacksLogin() {
 		warn("admin-addr", "clients must authenticate, but a dedicated controller's admin port needs no login", "anyone who reaches it can read /metrics", controllerLoginRemedy)
-	}
-	if needsLogin && !guarded && !r.AdminStrict {
-		warn(adminStrictSetting, "clients must authenticate, but /metrics and /v1 need no login", "anyone who reaches the admin port can list topics and groups",
-			"give scrapers a user and set "+adminStrictSetting)
 	}
 	if needsLogin && r.adminIsRemote() && r.adminSecurity.TLS == nil && !r.AdminTLSProxy {
 		consequence := "other machines cannot log in to the console"

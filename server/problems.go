@@ -27,6 +27,7 @@ func (s *Server) healthFacts() *health.Broker {
 	facts.DiskSlow = diskWait(&logs) >= engine.SlowAfter && logs.SlowShards == 0
 	facts.BelowFactor = s.broker.PartitionsBelowFactor()
 	facts.ConnectionsWait = s.descriptors.connectionsWait()
+	facts.AdminHidesNames = s.adminHidesNames()
 	facts.Limits = s.fullTables()
 	facts.Expiry = s.expiryStatus()
 	if probe := s.health(context.Background()); !probe.Healthy {

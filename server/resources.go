@@ -17,7 +17,7 @@ import (
 // resources is the JSON API: its shapes are in resource_shapes.go.
 func (s *Server) resources() []admin.Resource {
 	return s.whenReady([]admin.Resource{
-		{Name: "broker", Get: s.brokerResource},
+		{Name: "broker", Get: s.brokerResource, Public: true},
 		{Name: "topics", Get: s.topicsResource},
 		{Name: "partitions", Get: s.partitionsResource},
 		{Name: "groups", Get: s.groupsResource},

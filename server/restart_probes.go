@@ -17,6 +17,13 @@ func (s *Server) restartProbes() []admin.Probe {
 	return []admin.Probe{{Path: "/restartz", Check: s.probeRestart}, {Path: "/insyncz", Check: s.probeInSync}}
 }
 
+func (s *Server) probeNames(ctx context.Context) restart.Names {
+	if s.mustHideNames(ctx) {
+		return restart.WithoutNames
+	}
+	return restart.WithNames
+}
+
 // confirmedImage returns current metadata if this node is healthy, and nil on a standalone broker.
 func (s *Server) confirmedImage(ctx context.Context) (*meta.Image, error) {
 	if health := s.health(ctx); !health.Healthy {
@@ -31,7 +38,7 @@ func (s *Server) confirmedImage(ctx context.Context) (*meta.Image, error) {
 func (s *Server) probeInSync(ctx context.Context) (string, error) {
 	image, err := s.confirmedImage(ctx)
 	if image != nil {
-		if err = restart.Lagging(image, s.config.nodeID); err == nil {
+		if err = restart.Lagging(image, s.config.nodeID, s.probeNames(ctx)); err == nil {
 			err = s.cluster.CheckOwnLinks(image)
 		}
 	}
@@ -53,7 +60,7 @@ func (s *Server) probeRestart(ctx context.Context) (string, error) {
 	var reasons []string
 	nodes := restart.Needed(image)
 	for _, node := range nodes {
-		if err := restart.Lagging(image, node); err != nil {
+		if err := restart.Lagging(image, node, s.probeNames(ctx)); err != nil {
 			reasons = append(reasons, err.Error())
 		}
 	}
@@ -67,7 +74,7 @@ func (s *Server) probeRestart(ctx context.Context) (string, error) {
 	if err := s.cluster.CheckLinks(ctx, nodes); err != nil {
 		return "", fmt.Errorf(unsafe+"%w", err)
 	}
-	if limits := restart.Limits(image); limits != "" {
+	if limits := restart.Limits(image, s.probeNames(ctx)); limits != "" {
 		return "safe to stop one node, except that " + limits, nil
 	}
 	return "safe to stop one node", nil

@@ -186,13 +186,14 @@ func (app *application) examineRunning(ctx context.Context, e *examination, conf
 	if app.brokers == "" {
 		app.brokers = facts.Config.Listen
 	}
+	var clusterID string
 	if app.brokers != "" && facts.Broker.Skipped == "" {
-		app.examineBroker(ctx, &facts.Broker, owner)
+		clusterID = app.examineBroker(ctx, &facts.Broker, owner)
 	}
 	if e.node != nil {
 		app.examineContainerHealth(ctx, &facts.Broker)
 	} else if config.AdminAddr != server.AdminOff && (facts.Directory.Holder != "" || facts.Broker.Refusal == "") {
-		app.examineHealth(ctx, &facts.Broker, config.AdminAddr)
+		app.examineHealth(ctx, &facts.Broker, config.AdminAddr, clusterID)
 	}
 }
 

@@ -23,19 +23,19 @@ import (
 )
 
 // examineBroker asks a cluster what it tells its clients, and each of its brokers under the
-// address that it tells. The owner of the data directory, if one is known, may be among them.
-func (app *application) examineBroker(ctx context.Context, b *doctor.Broker, owner *server.Owner) {
+// address that it tells. The owner of the data directory, if one is known, may be among them. The result is empty without a response.
+func (app *application) examineBroker(ctx context.Context, b *doctor.Broker, owner *server.Owner) (clusterID string) {
 	b.Asked, b.Controller = app.brokers, -1
 	client, err := app.plainClient(app.brokerList()...)
 	if err != nil {
 		b.Refusal = err.Error()
-		return
+		return ""
 	}
 	defer client.Close()
 	seed, answer, err := app.askSeeds(ctx, client)
 	if err != nil {
 		b.Refusal = rootCause(err).Error()
-		return
+		return ""
 	}
 	b.Controller = answer.ControllerID
 	for i := range answer.Topics {
@@ -65,6 +65,10 @@ func (app *application) examineBroker(ctx context.Context, b *doctor.Broker, own
 		broker := &answer.Brokers[i]
 		b.Members = append(b.Members, app.examineMember(ctx, broker.NodeID, net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port)))))
 	}
+	if answer.ClusterID == nil {
+		return ""
+	}
+	return *answer.ClusterID
 }
 
 // askSeeds asks the addresses that were named for all that clients are told, one after the
@@ -148,7 +152,7 @@ func nodeID(ctx context.Context, broker *kgo.Broker, expected int32) int32 {
 const healthBytesMax = 64 << 10
 
 // examineHealth asks the admin address how the broker is.
-func (app *application) examineHealth(ctx context.Context, b *doctor.Broker, address string) {
+func (app *application) examineHealth(ctx context.Context, b *doctor.Broker, address, clusterID string) {
 	at, err := hostport.Parse(address, hostport.NoDefault)
 	if err != nil {
 		return
@@ -163,7 +167,7 @@ func (app *application) examineHealth(ctx context.Context, b *doctor.Broker, add
 	if err != nil {
 		return
 	}
-	answer, err := app.auth.Do(request)
+	answer, err := app.auth.ForAdmin(ctx, hostport.URL(address), clusterID).Do(request)
 	if err != nil {
 		return // the admin address may be another's, or off
 	}

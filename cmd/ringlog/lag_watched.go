@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 
 	"ringlog/internal/admin/clusterview"
 	"ringlog/internal/base/hostport"
+	"ringlog/internal/security/clientauth"
 	"ringlog/lag"
 )
 
@@ -28,7 +30,11 @@ type watchedGroups struct {
 	// missing are the brokers that did not report, and leftOut the positions that are not watched.
 	missing []clusterview.Missing
 	leftOut int
+	// needsLogin says that the admin port has not received or accepted the command's login.
+	needsLogin bool
 }
+
+var errAdminLogin = errors.New("the admin port needs a valid password or OAuth token, which commands send only over HTTPS or to loopback")
 
 const (
 	// watchedTimeout bounds how long the broker is asked: the rest is known without it.
@@ -40,6 +46,9 @@ const (
 )
 
 func (app *application) warnOfMissing(watched *watchedGroups) {
+	if watched.needsLogin {
+		fmt.Fprintf(app.errorOutput, "some rates and details may be missing: %v\n", errAdminLogin)
+	}
 	for _, missing := range watched.missing {
 		fmt.Fprintf(app.errorOutput, "some rates and details may be missing: %s\n", printable(missing.String()))
 	}
@@ -54,10 +63,15 @@ func (app *application) fetchWatchedGroups(ctx context.Context, client *kadm.Cli
 	var broker struct {
 		Cluster string `json:"cluster"`
 	}
-	if app.admin == "" || app.askAdmin(ctx, "broker", nil, &broker) != nil {
+	if app.admin == "" {
 		return watched
 	}
-	if metadata, err := client.BrokerMetadata(ctx); err != nil || metadata.Cluster == "" || metadata.Cluster != broker.Cluster {
+	metadata, err := client.BrokerMetadata(ctx)
+	if err != nil || metadata.Cluster == "" {
+		return watched
+	}
+	auth := app.auth.ForAdmin(ctx, hostport.URL(app.admin), metadata.Cluster)
+	if app.askAdminAs(ctx, auth, "broker", nil, &broker) != nil || broker.Cluster != metadata.Cluster {
 		return watched
 	}
 	known := watchedGroups{byID: map[string]*lag.GroupStanding{}, byPlace: map[lag.Place]*lag.Standing{}}
@@ -69,6 +83,7 @@ func (app *application) fetchWatchedGroups(ctx context.Context, client *kadm.Cli
 			Next    string                `json:"next"`
 		}
 		if err := app.askAdmin(pages, "lag", url.Values{"after": {after}, "limit": {"1000"}, "partitions": {"true"}, "cluster": {"true"}}, &page); err != nil {
+			watched.needsLogin = errors.Is(err, errAdminLogin)
 			return watched
 		}
 		for i := range page.Groups {
@@ -93,18 +108,26 @@ func (w *watchedGroups) take(g *lag.GroupStanding) {
 	}
 }
 
-// askAdmin gets a resource of the broker's JSON API.
+// askAdmin gets a resource of the broker's JSON API. It sends the login, so a command with --brokers must first know
+// that the port belongs to that cluster.
 func (app *application) askAdmin(ctx context.Context, resource string, query url.Values, answer any) error {
+	return app.askAdminAs(ctx, app.auth, resource, query, answer)
+}
+
+func (app *application) askAdminAs(ctx context.Context, auth clientauth.Config, resource string, query url.Values, answer any) error {
 	address := hostport.URL(app.admin) + "/v1/" + resource + "?" + query.Encode()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, address, http.NoBody)
 	if err != nil {
 		return err
 	}
-	response, err := app.auth.Do(request)
+	response, err := auth.Do(request)
 	if err != nil {
 		return err
 	}
 	defer response.Body.Close()
+	if response.StatusCode == http.StatusUnauthorized {
+		return fmt.Errorf("%s: %s: %w", address, response.Status, errAdminLogin)
+	}
 	if response.StatusCode != http.StatusOK {
 		reason, _ := io.ReadAll(io.LimitReader(response.Body, 1024))
 		return fmt.Errorf("%s: %s %s", address, response.Status, escapeControls(strings.Join(strings.Fields(string(reason)), " ")))

@@ -132,7 +132,9 @@ Bytes are those of batches after compression. With the native protocol they are 
 		if err != nil {
 			return err
 		}
-		watched := app.watchedCluster(protocol.useKafka() || flags.Changed("brokers"))
+		brokersApply := protocol.useKafka() || flags.Changed("brokers")
+		watched := app.watchedCluster(brokersApply)
+		options.SendMetricsRequest = app.metricsSender(ctx, brokersApply)
 		started := false
 		err = app.measureLoad(ctx, "produce", &options.Load, lab.OnTopic(watched, options.Topic, app.explained(watched, options.Topic, protocol.useKafka(), func(ctx context.Context, dial perf.Dialer) (perf.Report, error) {
 			options.Dial = dial

@@ -17,4 +17,6 @@
 //
 // The strict rules apply to browsers, to Options.Routes and, with Options.Strict, to everything: the Host header must be
 // known even with AllowRemote, other sites can only link to pages, and Options.ProtectStrict decides on access.
+//
+// With Options.Identify, a request without a login gets no name of a topic or group: see Anonymous.
 package admin

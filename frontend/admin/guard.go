@@ -48,6 +48,9 @@ func newGuard(options *Options, builtIn http.Handler) *guard {
 	if g.strict = g.lenient; options.ProtectStrict != nil {
 		g.strict = options.ProtectStrict(builtIn)
 	}
+	if options.Identify != nil {
+		g.lenient = markAnonymous(options.Identify, g.lenient)
+	}
 	for _, route := range options.Routes {
 		g.routes.Handle(route.Pattern, route.Handler)
 		g.hasConsole = g.hasConsole || strings.HasPrefix(route.path(), ConsolePath)
@@ -68,6 +71,9 @@ func (g *guard) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	header.Set("X-Content-Type-Options", "nosniff")
 	header.Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
 	header.Set("Referrer-Policy", "same-origin")
+	if g.options.ClusterID != nil {
+		header.Set(httpguard.ClusterHeader, g.options.ClusterID())
+	}
 	_, pattern := g.routes.Handler(r)
 	browser := httpguard.FromBrowser(r)
 	strict := g.options.Strict || browser || pattern != ""

@@ -17,12 +17,21 @@ const scrapesMax = 4
 // one line in the log: promhttp alone has either the first, or the second.
 func metricsHandler(options *Options) http.Handler {
 	log := ratelog.New(options.Logger, ratelog.Interval)
-	return promhttp.HandlerFor(prometheus.GathererFunc(lenient(options.Gatherer.Gather, log)), promhttp.HandlerOpts{
+	gatherer := prometheus.GathererFunc(lenient(options.Gatherer.Gather, log))
+	serving := promhttp.HandlerOpts{
 		ErrorLog:            scrapeLog{log},
 		ErrorHandling:       promhttp.HTTPErrorOnError, // which ends with the first family that cannot be written
 		MaxRequestsInFlight: scrapesMax,
 		CoalesceGather:      true,
 		EnableOpenMetrics:   true,
+	}
+	complete, nameless := promhttp.HandlerFor(gatherer, serving), promhttp.HandlerFor(withoutNames(gatherer), serving)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if Anonymous(r.Context()) {
+			nameless.ServeHTTP(w, r)
+		} else {
+			complete.ServeHTTP(w, r)
+		}
 	})
 }
 

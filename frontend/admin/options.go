@@ -58,6 +58,10 @@ type Options struct {
 	Protect func(http.Handler) http.Handler
 	// ProtectStrict, if set, replaces Protect for requests under the strict rules.
 	ProtectStrict func(http.Handler) http.Handler
+	// Identify, if set, reports whether a request outside the strict rules has a login. Others are Anonymous.
+	Identify func(*http.Request) bool
+	// ClusterID, if set, gives the value of httpguard.ClusterHeader, or "" while it is unknown.
+	ClusterID func() string
 
 	// Gatherer gives the metrics. Required.
 	Gatherer prometheus.Gatherer

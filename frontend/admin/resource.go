@@ -36,6 +36,8 @@ type Resource struct {
 	Get func(ctx context.Context, question Question) (any, error)
 	// Costly says that Get does enough work to be abused. A browser must then show that no other site sent the request.
 	Costly bool
+	// Public says that the response names no topic or group, so that Anonymous requests may get it.
+	Public bool
 }
 
 // Question is what somebody wants to know of a Resource.

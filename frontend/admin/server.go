@@ -113,7 +113,12 @@ func builtInHandler(options *Options) http.Handler {
 		mux.Handle("GET "+probe.Path, probeHandler(options, probe))
 	}
 	for i := range options.Resources {
-		mux.Handle("GET /v1/"+options.Resources[i].Name, resourceHandler(options, &options.Resources[i]))
+		resource := &options.Resources[i]
+		handler := resourceHandler(options, resource)
+		if !resource.Public {
+			handler = requireLogin(handler)
+		}
+		mux.Handle("GET /v1/"+resource.Name, handler)
 	}
 	mux.Handle("GET /{$}", indexHandler(options))
 	mux.Handle("GET /v1/{$}", indexHandler(options))
@@ -121,7 +126,9 @@ func builtInHandler(options *Options) http.Handler {
 		writeJSON(w, http.StatusNotFound, failed(fmt.Errorf("%w: %s; resources are listed at /v1/", ErrNotFound, r.URL.Path)))
 	})
 	if options.Profiling {
-		profiler{options}.register(mux)
+		profiles := http.NewServeMux()
+		profiler{options}.register(profiles)
+		mux.Handle("/debug/", requireLogin(profiles))
 	}
 	return mux
 }

@@ -171,6 +171,17 @@ func (w *Web) Protect(next http.Handler) http.Handler {
 	})
 }
 
+// HidesNames reports whether Identify makes a difference: clients must log in, but neither ACLs nor the port itself keep
+// anonymous requests out.
+func (w *Web) HidesNames() bool {
+	return w.needsLogin() && !w.options.Port.authority.enforcing && !w.options.Port.Authenticates()
+}
+
+// Identify reports whether a request has valid credentials. Like Listener.Protect, it accepts them over plain HTTP.
+func (w *Web) Identify(r *http.Request) bool {
+	return w.options.Ready() && w.checkCredentials(r, w.options.Port.sessionFrom(r.RemoteAddr)) == nil
+}
+
 // authenticate returns a Caller also with an error, for the audit log.
 func (w *Web) authenticate(r *http.Request) (*Caller, error) {
 	s := w.options.Port.sessionFrom(r.RemoteAddr)
@@ -188,17 +199,22 @@ func (w *Web) authenticate(r *http.Request) (*Caller, error) {
 		caller.hasSession = true
 		return caller, nil
 	}
+	return caller, w.checkCredentials(r, s)
+}
+
+// checkCredentials gives s the identity of the request's password, token or certificate.
+func (w *Web) checkCredentials(r *http.Request, s *Session) error {
 	user, password, basic := r.BasicAuth()
 	token, bearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 	switch {
 	case basic:
-		return caller, w.verify(r.Context(), s, Credentials{User: user, Password: password})
+		return w.verify(r.Context(), s, Credentials{User: user, Password: password})
 	case bearer:
-		return caller, w.verify(r.Context(), s, Credentials{Token: token})
+		return w.verify(r.Context(), s, Credentials{Token: token})
 	case w.methods.Certificate && r.TLS != nil && len(r.TLS.VerifiedChains) > 0:
-		return caller, s.identify(r.TLS.VerifiedChains[0][0])
+		return s.identify(r.TLS.VerifiedChains[0][0])
 	}
-	return caller, ErrLoginRequired
+	return ErrLoginRequired
 }
 
 // verify gives s the identity that the credentials prove.
@@ -228,7 +244,7 @@ func (w *Web) verify(ctx context.Context, s *Session, with Credentials) (err err
 	if err != nil {
 		return s.reject(began, result.user, err)
 	}
-	s.identity.Store(&identity{principal: userPrefix + result.user, expires: result.expires, stored: result.stored})
+	s.identity.Store(result.identity())
 	return nil
 }
 

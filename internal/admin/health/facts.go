@@ -79,6 +79,9 @@ type Broker struct {
 	// ConnectionsWait says that new connections wait for file descriptors, or recently have.
 	ConnectionsWait bool `json:"connections_wait,omitempty"`
 
+	// AdminHidesNames says that scrapers without a login get no series of topics and groups.
+	AdminHidesNames bool `json:"admin_hides_names,omitempty"`
+
 	Expiry *features.Expiry `json:"expiry,omitempty"`
 
 	// LostLogs counts the failed logs that no other replica can replace, and Lost has the first LostLogsMax.

@@ -16,6 +16,11 @@ var noteRules = []Rule{
 			return fmt.Sprintf("keeps parts of writes that a crash interrupted in %d file(s), such as %s", len(b.InterruptedFiles), b.InterruptedFiles[0])
 		},
 		remedy: "No action is needed, and `ringlog dump --live --records FILE` on the broker's host shows them."},
+	{Kind: "admin-names-hidden", Severity: Note, doc: "security.md#admin-port",
+		broker: func(_ *Facts, b *Broker) string {
+			return when(b.AdminHidesNames, "names no topics or groups on its admin port without a login")
+		},
+		remedy: "Probes and the other metrics need no login. To get the series of topics and groups, give the scraper a user."},
 }
 
 // Notes returns what an operator may want to know but need not act on. Judge omits it, and so do the metrics and alerts.

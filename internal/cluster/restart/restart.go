@@ -12,8 +12,17 @@ import (
 	"ringlog/meta"
 )
 
+// Names says whether a description may name a topic.
+type Names bool
+
+// The values of Names.
+const (
+	WithNames    Names = true
+	WithoutNames Names = false
+)
+
 // Lagging returns why a node cannot yet stand in for another, or nil. The result does not depend on other nodes being up.
-func Lagging(image *meta.Image, node int32) error {
+func Lagging(image *meta.Image, node int32, names Names) error {
 	if !image.Alive(node) {
 		return fmt.Errorf("node %d is down or fenced", node)
 	}
@@ -31,7 +40,7 @@ func Lagging(image *meta.Image, node int32) error {
 		}
 	}
 	if behind.count > 0 {
-		return fmt.Errorf("node %d has %d of %d replicas out of sync, including %s", node, behind.count, hosted.count, behind.first)
+		return fmt.Errorf("node %d has %d of %d replicas out of sync%s", node, behind.count, hosted.count, behind.example(names))
 	}
 	return nil
 }
@@ -53,7 +62,7 @@ func Needed(image *meta.Image) (nodes []int32) {
 }
 
 // Limits describes what a stop interrupts even when everything is in sync, or returns "".
-func Limits(image *meta.Image) string {
+func Limits(image *meta.Image, names Names) string {
 	var single, strict tally
 	for topic, p := range image.Partitions() {
 		if replicas := len(p.Established()); replicas == 1 {
@@ -64,10 +73,10 @@ func Limits(image *meta.Image) string {
 	}
 	var limits []string
 	if single.count > 0 {
-		limits = append(limits, fmt.Sprintf("%d partition(s) with one replica go offline with their node, including %s", single.count, single.first))
+		limits = append(limits, fmt.Sprintf("%d partition(s) with one replica go offline with their node%s", single.count, single.example(names)))
 	}
 	if strict.count > 0 {
-		limits = append(limits, fmt.Sprintf("%d partition(s) need every replica for acks=all, including %s", strict.count, strict.first))
+		limits = append(limits, fmt.Sprintf("%d partition(s) need every replica for acks=all%s", strict.count, strict.example(names)))
 	}
 	if voters, _ := image.Voters(); len(voters) < 3 {
 		limits = append(limits, fmt.Sprintf("metadata cannot change while one of the voters %v is down", voters))
@@ -79,6 +88,13 @@ func Limits(image *meta.Image) string {
 type tally struct {
 	count int
 	first string
+}
+
+func (t *tally) example(names Names) string {
+	if names == WithoutNames {
+		return ""
+	}
+	return ", including " + t.first
 }
 
 func (t *tally) add(topic *meta.Topic, p *meta.Partition) {

@@ -62,7 +62,17 @@ func (s *scene) expect(got, want string) {
 
 func (s *scene) lagging(node int32, want string) {
 	s.Helper()
-	s.expect(fmt.Sprint(Lagging(s.image, node)), want)
+	s.expect(fmt.Sprint(Lagging(s.image, node, WithNames)), want)
+	s.expectNoName(fmt.Sprint(Lagging(s.image, node, WithoutNames)))
+}
+
+func (s *scene) expectNoName(text string) {
+	s.Helper()
+	for topic := range s.image.Topics() {
+		if strings.Contains(text, topic.Name+"-") {
+			s.Errorf("%q names a topic", text)
+		}
+	}
 }
 
 func TestLagging(t *testing.T) {
@@ -94,6 +104,7 @@ func TestLimitsDoNotBlock(t *testing.T) {
 	s.lagging(1, "<nil>")
 	s.lagging(2, "<nil>")
 	for _, want := range []string{"offline with their node, including single-0", "acks=all, including pair-0", "voters [1]"} {
-		s.expect(Limits(s.image), want)
+		s.expect(Limits(s.image, WithNames), want)
+		s.expectNoName(Limits(s.image, WithoutNames))
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"net/http"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -29,8 +28,8 @@ type Config struct {
 	// Ambient says that Kerberos credentials come from the process: its default ticket cache or its JAAS file.
 	Ambient bool
 
-	user, password string // for HTTP
-	values         map[string]string
+	user, password, token string // for HTTP
+	values                map[string]string
 }
 
 // DialTLS is TLS with the host name rules of Kafka's clients. It is for dialers that use tlsconn.
@@ -47,14 +46,6 @@ func (c Config) Kafka(dial Dialer) Dialer { return c.wrap(dial, kafkaRoundTrip) 
 
 // Native returns a dialer of authenticated connections that are ready for Hello.
 func (c Config) Native(dial Dialer) Dialer { return c.wrap(dial, nativeRoundTrip) }
-
-// Do sends a request to the admin API. The password is sent only over HTTPS or to loopback.
-func (c Config) Do(request *http.Request) (*http.Response, error) {
-	if c.user != "" && (request.URL.Scheme == "https" || net.ParseIP(request.URL.Hostname()).IsLoopback()) {
-		request.SetBasicAuth(c.user, c.password)
-	}
-	return (&http.Client{Transport: tlsconn.Transport(c.DialTLS(), request.URL)}).Do(request)
-}
 
 func (c Config) wrap(dial Dialer, send roundTrip) Dialer {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {

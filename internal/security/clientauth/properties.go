@@ -142,7 +142,8 @@ func (c *Config) setMechanism(values map[string]string) error {
 	c.user, c.password = values[userKey], values[passwordKey]
 	switch name := strings.ToUpper(values[mechanismKey]); {
 	case values[tokenKey] != "" && (name == "" || name == "OAUTHBEARER"):
-		c.SASL = oauth.Auth{Token: values[tokenKey]}.AsMechanism()
+		c.token = values[tokenKey]
+		c.SASL = oauth.Auth{Token: c.token}.AsMechanism()
 	case name == "OAUTHBEARER":
 		return errors.New("OAUTHBEARER needs a token in " + tokenKey)
 	case c.user == "" || c.password == "":

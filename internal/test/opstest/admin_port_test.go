@@ -46,17 +46,14 @@ func startWithSASL(t *testing.T, flags ...string) *ringlogtest.Broker {
 func TestAdminPortIsStrictWithBrowsersOnly(t *testing.T) {
 	broker := startWithSASL(t, "--admin-allow-remote")
 	expectStatus(t, broker, map[string]int{
-		"/metrics|Host=ringlog.service": 200, "/v1/topics": 200, "/livez" + browser: 200,
+		"/metrics|Host=ringlog.service": 200, "/v1/topics": 401, "/v1/topics|Password=secret": 200, "/livez" + browser: 200,
 		"/v1/topics|Host=rebound.example" + browser:                           421,
 		"/v1/topics" + browser:                                                401,
 		"/v1/topics|Password=secret" + browser:                                200,
 		"/v1/tier-verify|Password=secret|Sec-Fetch-Site=cross-site" + browser: 403,
 		"/v1/tier-verify|Password=secret" + browser:                           403,
-		"/v1/tier-verify":                                                     400,
+		"/v1/tier-verify|Password=secret":                                     400,
 	})
-	if log := broker.Log(); !strings.Contains(log, "/metrics and /v1 need no login") {
-		t.Errorf("no warning at startup:\n%s", log)
-	}
 }
 
 func TestAdminStrictCoversScrapers(t *testing.T) {

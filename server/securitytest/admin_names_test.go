@@ -1,0 +1,84 @@
+package securitytest
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"net/http/httptest"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/testkit/ringlogtest"
+)
+
+func TestAdminPortNamesNothingWithoutALogin(t *testing.T) {
+	t.Parallel()
+	f := start(t, "authorizer.class.name=", "super.users=", "listener.security.protocol.map=PEER:SSL", "profiling=true", "ringlog.lag.interval.ms=100")
+	check(must(kadm.NewClient(f.admin).CommitOffsets(f.ctx, name, kadm.Offsets{name: {0: {Topic: name, LeaderEpoch: -1}}})).Error())
+	base, client := "http://"+f.server.AdminAddr().String(), consoleClient(t, nil)
+	get := func(user, path string) (int, string) { return f.console(client, user, http.MethodGet, base+path, "") }
+	check(devcluster.Await(f.ctx, "the series of topics and groups", func(context.Context) error {
+		if _, text := get("alice", "/metrics"); !strings.Contains(text, `{group="`+name) || !strings.Contains(text, `{topic="`+name) {
+			return errors.New("not in /metrics")
+		}
+		return nil
+	}))
+	for _, path := range []string{"/v1/topics", "/v1/groups", "/v1/lag", "/debug/pprof/"} {
+		if status, _ := get("", path); status != http.StatusUnauthorized {
+			t.Errorf("%s without a login: %d", path, status)
+		}
+		if status, text := get("alice", path); status != http.StatusOK {
+			t.Errorf("%s with a login: %d %s", path, status, text)
+		}
+	}
+
+	run := func(arguments ...string) string {
+		login := []string{"--brokers", f.sasl, "-X", "tls.ca=" + f.path("ca"), "-X", "user=alice", "-X", "pass=" + password}
+		output, _ := exec.Command(ringlogtest.Binary(t), append(arguments, login...)...).CombinedOutput()
+		return string(output)
+	}
+	if output := run("cluster", "status"); !strings.Contains(output, "names no topics or groups") {
+		t.Errorf("cluster status: %s", output)
+	}
+	if output := run("group", "describe", name, "--json", "--admin", base); !strings.Contains(output, `"seen_at"`) {
+		t.Errorf("group describe lacks the admin port's details: %s", output)
+	}
+	foreign := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") != "" {
+			t.Errorf("another server has received the login at %s", r.URL)
+		}
+		w.WriteHeader(http.StatusUnauthorized)
+	}))
+	defer foreign.Close()
+	run("lag", "--interval", "10ms", "--admin", foreign.URL)
+	run("perf", "produce", "--count", "1", "--metrics", foreign.URL+"/metrics")
+
+	var index struct{ Paths []string }
+	_, text := get("", "/")
+	check(json.Unmarshal([]byte(text), &index))
+	public := map[string]string{"/metrics": "ringlog_healthy 1", "/v1/broker": "serving", "/livez": "serving", "/readyz": "serving", "/healthz": "serving", "/restartz": "with one replica", "/insyncz": "in sync"}
+	for _, user := range []string{"", "unknown"} {
+		for _, path := range index.Paths {
+			status, text := get(user, path)
+			want, isPublic := public[path]
+			if (status == http.StatusOK) != isPublic || !strings.Contains(text, want) || strings.Contains(text, name) {
+				t.Errorf("%s as %q: %d %.300s", path, user, status, text)
+			}
+		}
+	}
+}
+
+func TestPerfLogsInForMetrics(t *testing.T) {
+	t.Parallel()
+	f := start(t)
+	output, err := exec.Command(ringlogtest.Binary(t), "perf", "produce", "--count", "10", "--topic", name, "--metrics", "https://"+f.server.AdminAddr().String()+"/metrics",
+		"--brokers", f.sasl, "-X", "tls.ca="+f.path("ca"), "-X", "user=admin", "-X", "pass="+password).CombinedOutput()
+	if err != nil {
+		t.Errorf("%v: %s", err, output)
+	}
+}
