@@ -119,8 +119,7 @@ func (e *exporter) prepare() error {
 		listed.From = seek.Position{Kind: seek.Beginning}
 	}
 	e.topic, e.selected, e.output, r.results.memory = topic.Topic, list.Selected, bufio.NewWriterSize(&e.response, exportBufferBytes), e.downloadMemory
-	committed := r.text("committed") != "false" // unlike a page, an export may be produced again, which would commit aborted records
-	e.query = scanRequest{From: listed.From, Committed: committed, Search: presenter.terms.forLeaders(), WholeHeaders: true,
+	e.query = scanRequest{From: listed.From, Committed: listed.Committed, Search: presenter.terms.forLeaders(), WholeHeaders: true,
 		Limit: exportScanRecords, KeyBytes: downloadBytesMax, ValueBytes: downloadBytesMax, Budget: scanBytesMax}
 	kind := cmp.Or(r.text("as"), "jsonl")
 	switch e.response.name = topic.Name + "." + kind; kind {

@@ -13,6 +13,7 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"ringlog/internal/admin/recordline"
 	"ringlog/internal/admin/schemas"
 	"ringlog/internal/admin/search"
 	"ringlog/internal/base/recordjson"
@@ -81,11 +82,7 @@ func survivesForm(data []byte) bool {
 func (r *request) draftHeaders() (headers []record.Header, err error) {
 	switch r.text("headers-encoding") {
 	case "", "lines":
-		pairs, err := r.lines("headers")
-		for _, pair := range pairs {
-			headers = append(headers, record.Header{Key: []byte(pair[0]), Value: []byte(pair[1])})
-		}
-		return headers, err
+		return parseHeaderLines(strings.Join(r.form["headers"], "\n"))
 	case "json":
 		text := cmp.Or(r.text("headers"), "[]")
 		if !json.Valid([]byte(text)) {
@@ -100,6 +97,20 @@ func (r *request) draftHeaders() (headers []record.Header, err error) {
 	return nil, invalid("headers-encoding must be lines or json")
 }
 
+func parseHeaderLines(text string) (headers []record.Header, err error) {
+	for line := range strings.Lines(text) {
+		if line = strings.TrimSpace(line); line == "" {
+			continue
+		}
+		name, value, found := recordline.CutHeader(line)
+		if !found {
+			return nil, invalid("headers: %.60q is not name=value", line)
+		}
+		headers = append(headers, record.Header{Key: []byte(strings.TrimSpace(name)), Value: []byte(strings.TrimSpace(value))})
+	}
+	return headers, nil
+}
+
 // headersAsLines fails for headers that draftHeaders would not read back exactly.
 func headersAsLines(headers []record.Header) (text string, ok bool) {
 	plain := func(data []byte, reserved string) bool {
@@ -107,7 +118,7 @@ func headersAsLines(headers []record.Header) (text string, ok bool) {
 	}
 	var lines []string
 	for _, h := range headers {
-		if !plain(h.Key, "=\n") || !plain(h.Value, "\n") {
+		if !plain(h.Key, recordline.HeaderSeparators+"\n") || !plain(h.Value, "\n") {
 			return "", false
 		}
 		lines = append(lines, string(h.Key)+"="+string(h.Value))

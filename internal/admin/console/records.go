@@ -99,8 +99,11 @@ func (c *Console) search(r *request, topic *meta.Topic, narrow func(*scanRequest
 	return list, nil
 }
 
+// committedOnly reports whether a search hides open and aborted transactions.
+func (r *request) committedOnly() bool { return r.text("committed") != "false" }
+
 func (l *recordList) parse(r *request) (scan scanRequest, err error) {
-	scan = scanRequest{Backward: true, Committed: r.flag("committed"), KeyBytes: listedBytesMax, ValueBytes: listedBytesMax, Budget: scanBytesMax}
+	scan = scanRequest{Backward: true, Committed: r.committedOnly(), KeyBytes: listedBytesMax, ValueBytes: listedBytesMax, Budget: scanBytesMax}
 	if from := r.text("from"); from != "" {
 		if scan.From, err = seek.Parse(from, time.Now()); err != nil {
 			return scan, invalid("the position %.200v", err)

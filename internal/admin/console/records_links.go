@@ -40,7 +40,7 @@ func consumeCommand(r *request, l *recordList, t *searchTerms) commandLine {
 	} else {
 		line = line.when(!l.Backward, "--from", r.text("from")).with("--until", "end")
 	}
-	line = line.when(r.flag("committed"), "--isolation", "read_committed").option("--search", t.Text).option("--filter", t.Expression).
+	line = line.when(!r.committedOnly(), "--isolation", "read_uncommitted").option("--search", t.Text).option("--filter", t.Expression).
 		option("--key-format", string(t.KeyFormat)).option("--value-format", string(t.ValueFormat))
 	if t.Registry { // its URL may hold a password
 		line += ` --schema-registry "$REGISTRY_URL"`

@@ -5,9 +5,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/admin/recordline"
 	"ringlog/internal/admin/schemas"
 	"ringlog/internal/admin/search"
 	"ringlog/record"
@@ -24,7 +24,7 @@ type searchTerms struct {
 }
 
 func (c *Console) parseTerms(r *request) (searchTerms, error) {
-	name, value, _ := strings.Cut(r.text("header"), "=")
+	name, value, _ := recordline.CutHeader(r.text("header"))
 	keyFormat, badKey := search.ParseFormat(cmp.Or(r.text("key_format"), r.text("format")))
 	valueFormat, badValue := search.ParseFormat(cmp.Or(r.text("value_format"), r.text("format")))
 	return searchTerms{search.Query{Text: r.text("q"), Expression: r.text("filter"), Key: []byte(r.form.Get("key")), Value: []byte(r.form.Get("value")),

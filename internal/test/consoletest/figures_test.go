@@ -141,7 +141,7 @@ func TestRecordsAndChangesReachOtherNodes(t *testing.T) {
 		must(t, writer.EndTransaction(ctx, commit))
 	}
 	s.await("the committed record", func() error {
-		if got := s.values("value=txn&committed=true"); !slices.Equal(got, []string{"txn-committed"}) || len(s.values("value=txn")) != 2 {
+		if got := s.values("value=txn"); !slices.Equal(got, []string{"txn-committed"}) || len(s.values("value=txn&committed=false")) != 2 {
 			return fmt.Errorf("%v", got)
 		}
 		return nil

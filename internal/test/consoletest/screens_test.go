@@ -85,7 +85,7 @@ func TestScreens(t *testing.T) {
 		{"topics", "orders", "in sync"},
 		{"topic-config?topic=orders", "retention.ms", "86400000", "24 h"},
 		{"records", "Choose a topic", "orders"},
-		{"records?topic=orders", markup, `{"id": ` + beyondFloat, "000eadbeef", "WWW", `{"payment_id": ` + beyondFloat, "uncommitted"},
+		{"records?topic=orders&committed=false", markup, `{"id": ` + beyondFloat, "000eadbeef", "WWW", `{"payment_id": ` + beyondFloat, "uncommitted"},
 		{"records?topic=orders&from=start&value=" + url.QueryEscape(markup), "Oldest first", markup},
 		{"record?topic=orders&offset=0", markup + "\t" + markup},
 		{"record?topic=orders&offset=1", `"id": ` + beyondFloat, "holds it", "billing", "passed", "1 to go"},

@@ -70,7 +70,7 @@ func saveGapFixture(t *testing.T) {
 	flipBit(t, "orders", 1, dirs...)
 	flipBit(t, "orders", 2, dirs...)
 	must(t, n.Start(t.Context()))
-	_, _ = s.exec(append(s.argv("consume orders --until end"), "--timeout", "1s"))
+	_, _ = s.exec(append(s.argv("consume orders --until end --isolation read_uncommitted"), "--timeout", "1s"))
 	s.acceptAsAdvised("orders", features.Spans{{First: 1, Last: 2}})
 	must(t, n.Stop())
 	var content bytes.Buffer

@@ -29,5 +29,5 @@ func TestAbortWithoutRoomInSalvageWarns(t *testing.T) {
 
 	s.awaitRemedy("transactions-hanging", "ringlog.salvage.max.bytes")
 	s.run(strings.Join(s.awaitLossyFix("transactions-hanging").Steps[0].Command[1:], " "), "no copy in salvage of the transaction at offset 0 of t-0")
-	s.run("consume t --until end", "committed")
+	s.run("consume t --until end --isolation read_uncommitted", "committed")
 }

@@ -413,7 +413,7 @@ func TestPatchExposesNoAbortedRecord(t *testing.T) {
 
 	for range 2 {
 		s.electBroker(1)
-		s.eventually("consume orders -n 4", "xxx")
+		s.eventually("consume orders -n 4 --isolation read_uncommitted", "xxx")
 		if output := s.run("consume orders --isolation read_committed -n 2", ""); !strings.HasPrefix(output, "committed\n") || strings.Contains(output, "aborted") {
 			t.Fatalf("read_committed: %.40q", output)
 		}

@@ -35,7 +35,7 @@ func TestIsolationSurvivesRestarts(t *testing.T) {
 			r.expect("first")
 			check(t, a.EndTransaction(r.ctx, kgo.TryCommit))
 			r.expect("first", "open", "later")
-			if got := r.run("consume out --until end"); got != "aborted\nfirst\nopen\nlater\n" {
+			if got := r.run("consume out --until end --isolation read_uncommitted"); got != "aborted\nfirst\nopen\nlater\n" {
 				t.Errorf("read uncommitted: %q", got)
 			}
 		})
