@@ -27,11 +27,12 @@ type format interface {
 
 // Encoder turns JSON into keys or values. It rejects what it cannot store exactly. It is not safe for concurrent use.
 type Encoder struct {
-	registry *Registry
-	key      schemaKey
-	format   format
-	protobuf *protoSchema // or nil
-	message  protoMessage
+	registry   *Registry
+	key        schemaKey
+	format     format
+	protobuf   *protoSchema // or nil
+	message    protoMessage
+	unwritable error
 }
 
 // Encoder looks up a schema and compiles it.
@@ -48,7 +49,7 @@ func (r *Registry) Encoder(ctx context.Context, choice Choice) (*Encoder, error)
 		}
 		r.store(key, e)
 	}
-	encoder := &Encoder{registry: r, key: key, protobuf: e.protobuf}
+	encoder := &Encoder{registry: r, key: key, protobuf: e.protobuf, unwritable: e.unwritable}
 	switch {
 	case e.protobuf != nil:
 		encoder.message, err = e.protobuf.choose(choice.Message)
@@ -82,6 +83,9 @@ func (r *Registry) resolve(ctx context.Context, choice Choice) (schemaKey, error
 // Encode converts JSON as Decode returns it. header is the record's KeyHeader or ValueHeader, or nil.
 // Deserializers prefer it to a prefix, so it must name the same schema, and the result then has no prefix.
 func (e *Encoder) Encode(ctx context.Context, text, header []byte) ([]byte, error) {
+	if e.unwritable != nil {
+		return nil, e.unwritable
+	}
 	select {
 	case e.registry.encoding <- struct{}{}:
 		defer func() { <-e.registry.encoding }()

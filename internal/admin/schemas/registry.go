@@ -76,6 +76,8 @@ type entry struct {
 	bytes    int
 	err      error
 	retryAt  time.Time
+	// unwritable is why no record may be encoded with the schema.
+	unwritable error
 }
 
 // New returns a client of the registry at an http or https URL, which may include a user and a password.
@@ -190,6 +192,7 @@ func (r *Registry) load(ctx context.Context, id schemaKey, e *entry) error {
 	if err != nil {
 		return err
 	}
+	e.unwritable = root.Rules.checkWritable()
 	if root.Type == "JSON" {
 		e.format, e.decode = "json", decodeJSON
 		return nil

@@ -21,6 +21,7 @@ type Version struct {
 	Type       string      `json:"schemaType"` // absent for Avro
 	Schema     string      `json:"schema"`
 	References []Reference `json:"references"`
+	Rules      ruleSet     `json:"ruleSet,omitzero"`
 }
 
 // Reference names a schema that another one imports.
