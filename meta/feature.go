@@ -51,6 +51,7 @@ const (
 	FeatureIgnoredSettings
 	FeatureQueueDefaults
 	FeatureDeadJobs
+	FeatureKeptRetention
 	featureCount
 )
 
@@ -121,6 +122,7 @@ var featureTable = [featureCount]struct {
 
 	FeatureQueueDefaults: {"queue-defaults", 6, whenFinalized, "A new queue of Ringlog's own workers starts at the beginning, reads committed records and backs off"},
 	FeatureDeadJobs:      {"dead-jobs", 6, whenFinalized, "A queue without a dead-letter topic keeps its dead jobs for a re-drive"},
+	FeatureKeptRetention: {"kept-retention", 6, whenFinalized, "A broker that starts without one of its retention settings applies the last value"},
 }
 
 // Features returns all features in the order of their levels.

@@ -29,6 +29,8 @@ type expiryState struct {
 	record atomic.Pointer[expiry.Record]
 	// changed asks for the record to be stored now. It has capacity 1.
 	changed chan struct{}
+	// kept are the settings of the last run that apply although they are missing now.
+	kept []meta.KeptSetting
 
 	mu     sync.Mutex // held during a round
 	keeper *expiry.Keeper
@@ -36,11 +38,18 @@ type expiryState struct {
 	held   map[string]int32                 // see meta.Defaults.HeldSettings
 }
 
-// loadExpiry gives the broker a provisional time. It precedes the lock, whose file may tell when the last run ended.
+// loadExpiry gives the broker a provisional time, and the retention settings of its last run that are missing now.
+// It precedes the lock, whose file may tell when the last run ended.
 func (s *Server) loadExpiry() {
 	e := &s.expiry
 	wallMillis, at := s.wall.Read()
-	e.keeper, e.changed = expiry.New(s.config.nodeID, s.readExpiryRecord(), wallMillis, at), make(chan struct{}, 1)
+	last := s.readExpiryRecord()
+	s.config.defaults, e.kept = s.config.defaults.KeepMissing(last.Settings)
+	for _, setting := range e.kept {
+		s.config.Logger.Warn("a retention setting of the last run is missing and keeps its value until you set another",
+			"setting", setting.Name, "value", setting.Value)
+	}
+	e.keeper, e.changed = expiry.New(s.config.nodeID, last, wallMillis, at), make(chan struct{}, 1)
 	e.time.Store(new(e.keeper.Time()))
 	e.status.Store(&features.Expiry{})
 	e.record.Store(new(e.keeper.Record()))
@@ -152,10 +161,19 @@ func (s *Server) publishExpiry(spaceShort bool) {
 	}
 	e.time.Store(new(e.keeper.Time()))
 	status.HeldBy = s.noteHeldSettings(record.Peers)
+	for _, setting := range e.kept {
+		if s.broker.Defaults().Applies(setting) {
+			status.KeptSettings = append(status.KeptSettings, setting.Name)
+		}
+	}
+	if len(e.kept) > 0 || s.controller.Image().Finalized(meta.FeatureKeptRetention) {
+		record.Settings = s.config.defaults.RetentionSettings()
+	}
 	before := e.status.Swap(&status)
 	s.logExpiry(before, &status, spaceShort)
 	last := e.record.Swap(&record)
 	if status.Paused != before.Paused || !maps.EqualFunc(last.Peers, record.Peers, maps.Equal) ||
+		!maps.Equal(last.Settings, record.Settings) ||
 		max(record.Millis-last.Millis, last.Millis-record.Millis) > recordInterval.Milliseconds() {
 		select {
 		case e.changed <- struct{}{}:

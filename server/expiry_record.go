@@ -13,7 +13,8 @@ import (
 )
 
 const (
-	expiryVersion = 1
+	// expiryVersion is that of a file with the broker's own settings. Version 1 has none.
+	expiryVersion = 2
 	// recordInterval is how old the stored time is at most while the broker runs.
 	recordInterval = time.Minute
 )
@@ -24,12 +25,20 @@ type expiryFile struct {
 	expiry.Record
 }
 
+// newExpiryFile takes the lowest version that holds the record, so that a node can roll back before finalization.
+func newExpiryFile(record expiry.Record) expiryFile {
+	if len(record.Settings) == 0 {
+		return expiryFile{1, record}
+	}
+	return expiryFile{expiryVersion, record}
+}
+
 func decodeExpiryFile(text string) (expiry.Record, error) {
 	var file expiryFile
 	if err := json.Unmarshal([]byte(text), &file); err != nil {
 		return expiry.Record{}, err
 	}
-	if file.Version != expiryVersion || file.Millis < 0 || file.WaitedMillis < 0 {
+	if file.Version < 1 || file.Version > expiryVersion || file.Millis < 0 || file.WaitedMillis < 0 {
 		return expiry.Record{}, errors.New("unknown version or invalid time")
 	}
 	return file.Record, nil
@@ -74,7 +83,7 @@ func (s *Server) storeExpiryRecords(failing bool) {
 
 // storeExpiryRecord logs a failure unless quiet is set. It leaves an older time, which at worst causes a wait after a restart.
 func (s *Server) storeExpiryRecord(quiet bool) (ok bool) {
-	text, err := json.Marshal(expiryFile{expiryVersion, *s.expiry.record.Load()})
+	text, err := json.Marshal(newExpiryFile(*s.expiry.record.Load()))
 	if err == nil {
 		err = s.lock.Replace(nodedir.Expiry, string(text)+"\n")
 	}

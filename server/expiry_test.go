@@ -33,14 +33,20 @@ func TestExpiryRecordFormatAndFallback(t *testing.T) {
 	if err := os.Chtimes(write(nodedir.LockName, ""), stopped, stopped); err != nil {
 		t.Fatal(err)
 	}
-	for _, text := range []string{"", `{"version":2,"millis":5}`, string(fixture[:20])} {
+	for _, text := range []string{"", `{"version":3,"millis":5}`, string(fixture[:20])} {
 		if write(nodedir.Expiry, text); s.readExpiryRecord().Millis != stopped.UnixMilli() {
 			t.Errorf("%q: the time is not that of the lock file", text)
 		}
 	}
-	write(nodedir.Expiry, string(fixture))
-	if encoded, _ := json.Marshal(expiryFile{expiryVersion, s.readExpiryRecord()}); string(encoded)+"\n" != string(fixture) {
-		t.Errorf("the fixture is stored again as %s", encoded)
+	withSettings, err := os.ReadFile("testdata/ringlog.expiry.v2")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, text := range []string{string(fixture), string(withSettings)} {
+		write(nodedir.Expiry, text)
+		if encoded, _ := json.Marshal(newExpiryFile(s.readExpiryRecord())); string(encoded)+"\n" != text {
+			t.Errorf("the fixture is stored again as %s", encoded)
+		}
 	}
 }
 

@@ -111,6 +111,9 @@ func (app *application) printExpiry(brokers []clusterstatus.BrokerExpiry) error 
 					notes = append(notes, note)
 				}
 			}
+			for _, name := range e.KeptSettings {
+				notes = append(notes, fmt.Sprintf("Broker %d started without %s, and applies its last value.", b.Broker, printable(name)))
+			}
 			if len(e.HeldBy) > 0 {
 				notes = append(notes, fmt.Sprintf("Broker %d applies settings of brokers %v, which keep data longer.", b.Broker, e.HeldBy))
 			}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"ringlog/internal/base/features"
 )
@@ -40,6 +41,9 @@ func wrongClocks(f *Facts) (summaries []string) {
 func heldSettings(_ *Facts, b *Broker) string {
 	if b.Expiry == nil {
 		return ""
+	}
+	if kept := b.Expiry.KeptSettings; len(kept) > 0 {
+		return "started without " + strings.Join(kept, ", ") + ", and keeps data as long as before"
 	}
 	return when(len(b.Expiry.HeldBy) > 0, "keeps data longer than its own settings say, because of those of brokers %v", b.Expiry.HeldBy)
 }

@@ -43,6 +43,8 @@ type Expiry struct {
 	WrongClocks map[int32]int64 `json:"wrong_clocks,omitempty"`
 	// HeldBy has brokers whose settings apply here because they keep data longer. The settings need DescribeConfigs.
 	HeldBy []int32 `json:"held_by,omitempty"`
+	// KeptSettings names the retention settings of an earlier run that apply because the broker started without them.
+	KeptSettings []string `json:"kept_settings,omitempty"`
 }
 
 // DescribeOffset returns a phrase such as "8.0 days ahead of".

@@ -57,6 +57,8 @@ type Record struct {
 	// WaitedMillis is how long a node without peers has waited since a gap.
 	WaitedMillis int64                            `json:"waited_millis,omitempty"`
 	Peers        map[int32]meta.RetentionSettings `json:"peers,omitempty"`
+	// Settings are the node's own. The Keeper leaves them to its caller.
+	Settings meta.RetentionSettings `json:"settings,omitempty"`
 }
 
 // Keeper is one broker's state.
