@@ -2,7 +2,8 @@ package queuetag
 
 import "ringlog/internal/base/share"
 
-// Export, on a group of a DescribeShareGroupOffsets request, asks for Exported on each topic of the response.
+// Export, on a group of a DescribeShareGroupOffsets request, asks for Exported on each topic of the response. On a group
+// of an OffsetFetch request, it asks for Commit on each partition.
 type Export struct{}
 
 // Exported is what a mirror copies of a queue in one topic, by partition.
