@@ -52,6 +52,7 @@ const (
 	FeatureQueueDefaults
 	FeatureDeadJobs
 	FeatureKeptRetention
+	FeatureDefaultSecurity
 	featureCount
 )
 
@@ -120,9 +121,10 @@ var featureTable = [featureCount]struct {
 	FeatureKeyStores:       {"key-stores", 5, whenFinalized, "A listener's key store can get a new path or password without a restart"},
 	FeatureIgnoredSettings: {"ignored-settings", 5, onDemand, "Dynamic changes of Kafka's login, metrics and TLS provider settings are accepted without effect"},
 
-	FeatureQueueDefaults: {"queue-defaults", 6, whenFinalized, "A new queue of Ringlog's own workers starts at the beginning, reads committed records and backs off"},
-	FeatureDeadJobs:      {"dead-jobs", 6, whenFinalized, "A queue without a dead-letter topic keeps its dead jobs for a re-drive"},
-	FeatureKeptRetention: {"kept-retention", 6, whenFinalized, "A broker that starts without one of its retention settings applies the last value"},
+	FeatureQueueDefaults:   {"queue-defaults", 6, whenFinalized, "A new queue of Ringlog's own workers starts at the beginning, reads committed records and backs off"},
+	FeatureDeadJobs:        {"dead-jobs", 6, whenFinalized, "A queue without a dead-letter topic keeps its dead jobs for a re-drive"},
+	FeatureKeptRetention:   {"kept-retention", 6, whenFinalized, "A broker that starts without one of its retention settings applies the last value"},
+	FeatureDefaultSecurity: {"default-security", 6, whenFinalized, "Nodes record their security without ringlog.keep.security, and also their authorizer"},
 }
 
 // Features returns all features in the order of their levels.

@@ -136,7 +136,7 @@ type securityPolicy struct {
 // at returns the policy for recording at the feature level of image. In a cluster the default waits for finalization,
 // because an older release would hold every node to the record of each.
 func (p securityPolicy) at(image *meta.Image) securityPolicy {
-	p.recordsAccess = image.Finalized(meta.FeatureQueueDefaults)
+	p.recordsAccess = image.Finalized(meta.FeatureDefaultSecurity)
 	p.keep = p.keep || p.byDefault && (p.recordsAccess || !image.Clustered())
 	return p
 }
