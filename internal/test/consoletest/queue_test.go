@@ -2,9 +2,11 @@ package consoletest
 
 import (
 	"context"
+	"errors"
 	"net/url"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -59,5 +61,25 @@ func (s *site) testQueues(b *browser) {
 	b.expect("available to the queue again")
 	if job := s.finish(worker, kgo.AckAccept); job.Offset != 0 {
 		s.t.Errorf("after the re-drive: %+v", job)
+	}
+	s.testDeadJobs(b)
+}
+
+func (s *site) testDeadJobs(b *browser) {
+	s.create("chores", 1, nil)
+	s.produce(&kgo.Record{Topic: "chores", Value: []byte("chore")})
+	reset, err := kadm.NewClient(s.kafka).AlterShareGroupOffsets(s.t.Context(), "keeper", kadm.Offsets{"chores": {0: {}}})
+	must(s.t, errors.Join(err, reset.Error()))
+	worker := s.client(kgo.ShareGroup("keeper"), kgo.ConsumeTopics("chores"))
+	s.finish(worker, kgo.AckReject)
+	b.visit(s.ui("queue?group=keeper"), "Dead jobs")
+	b.click("Dead jobs")
+	b.expect("chores 0 · 0")
+	b.sound()
+	b.value("document.getElementById('select-letters').click()")
+	b.click("Re-drive selected")
+	b.expect("available to the queue again")
+	if job := s.finish(worker, kgo.AckAccept); job.Offset != 0 {
+		s.t.Errorf("after the re-drive of a dead job: %+v", job)
 	}
 }

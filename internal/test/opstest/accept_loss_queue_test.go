@@ -76,6 +76,9 @@ func TestQueueSkipsNothingAfterItsStateWasLost(t *testing.T) {
 			s, n, dirs := newBrokerWithDisks(t, 2, false)
 			s.createTopic("t", 1)
 			s.produceToEach("t", 1, "job-1")
+			for _, group := range []string{queue, "unrecorded", "late", "later"} {
+				s.run("config set group "+group+" share.auto.offset.reset=latest", "")
+			}
 			s.run("consume t --queue other --until end", "")
 			s.run("disk move __consumer_offsets --to "+dirs[1], "") // away from the metadata
 			must(t, n.Stop())
