@@ -27,6 +27,24 @@ func (o groupOffsets) set(at topicPartition, offset kgo.EpochOffset) {
 	o[at.topic][at.partition] = offset
 }
 
+// commitPartitionsMax keeps a commit within one batch of the offsets topic.
+const commitPartitionsMax = 2000
+
+// chunks splits the offsets into commits.
+func (o groupOffsets) chunks() (chunks []groupOffsets) {
+	added := 0
+	for topic, partitions := range o {
+		for partition, offset := range partitions {
+			if added%commitPartitionsMax == 0 {
+				chunks = append(chunks, groupOffsets{})
+			}
+			chunks[len(chunks)-1].set(topicPartition{topic, partition}, offset)
+			added++
+		}
+	}
+	return chunks
+}
+
 func (c *consumeRun) runGroup(ctx context.Context, topics []string, from seek.Position) (err error) {
 	admin := kadm.NewClient(c.client)
 	c.app.awaitCoordinators(ctx, admin, c.group)
@@ -54,20 +72,25 @@ func (c *consumeRun) commitStarts(ctx context.Context, admin *kadm.Client) (stor
 	if err != nil {
 		return false, err
 	}
-	var starts kadm.Offsets
+	starts := groupOffsets{}
 	for at, span := range c.spans {
 		if committedOffset(commits, at) < 0 {
-			starts.AddOffset(at.topic, at.partition, span.next, -1)
+			starts.set(at, kgo.EpochOffset{Epoch: -1, Offset: span.next})
 		}
 	}
-	if len(starts) == 0 {
-		return true, nil
-	}
-	switch err = admin.CommitAllOffsets(ctx, c.group, starts); {
-	case errors.Is(err, kerr.UnknownMemberID), errors.Is(err, kerr.IllegalGeneration), errors.Is(err, kerr.RebalanceInProgress):
-		return false, nil
-	case err != nil:
-		return false, groupFailure(c.group, err)
+	for _, chunk := range starts.chunks() {
+		var offsets kadm.Offsets
+		for topic, partitions := range chunk {
+			for partition, start := range partitions {
+				offsets.AddOffset(topic, partition, start.Offset, start.Epoch)
+			}
+		}
+		switch err = admin.CommitAllOffsets(ctx, c.group, offsets); {
+		case errors.Is(err, kerr.UnknownMemberID), errors.Is(err, kerr.IllegalGeneration), errors.Is(err, kerr.RebalanceInProgress):
+			return false, nil
+		case err != nil:
+			return false, groupFailure(c.group, err)
+		}
 	}
 	return true, nil
 }
@@ -120,11 +143,9 @@ func (c *consumeRun) groupOptions(topics []string) []kgo.Opt {
 
 // commitOffsets commits as a member of the group.
 func commitOffsets(ctx context.Context, member *kgo.Client, offsets groupOffsets) (err error) {
-	if len(offsets) == 0 {
-		return nil
-	}
-	member.CommitOffsetsSync(ctx, offsets, func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, response *kmsg.OffsetCommitResponse, failed error) {
-		if err = failed; err != nil {
+	done := func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, response *kmsg.OffsetCommitResponse, failed error) {
+		if failed != nil {
+			err = failed
 			return
 		}
 		for _, topic := range response.Topics {
@@ -132,8 +153,14 @@ func commitOffsets(ctx context.Context, member *kgo.Client, offsets groupOffsets
 				err = cmp.Or(err, kerr.ErrorForCode(partition.ErrorCode))
 			}
 		}
-	})
-	return err
+	}
+	for _, chunk := range offsets.chunks() {
+		member.CommitOffsetsSync(ctx, chunk, done)
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (c *consumeRun) skipCommitted(ctx context.Context) error {
