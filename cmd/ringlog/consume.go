@@ -27,7 +27,8 @@ type consumeFlags struct {
 	group, format string
 	queue, ack    string
 	readerTimeout time.Duration
-	positioned    bool // --from or --isolation was given
+	// fromGiven and isolationGiven say that a flag or a client setting has replaced the default.
+	fromGiven, isolationGiven bool
 }
 
 func newConsume(app *application) *cobra.Command {
@@ -93,7 +94,7 @@ value, %d timestamp in milliseconds, %h{%k=%v } headers, %v{hex}, %v{base64},
 	flags.StringVar(&f.format, "format", "", "output `template` for each record, or json")
 	flags.StringVar(&f.isolation, "isolation", readCommitted, "isolation `level`; read_uncommitted also prints open and aborted transactions")
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
-		f.positioned = flags.Changed("from") || flags.Changed("isolation")
+		f.fromGiven, f.isolationGiven = flags.Changed("from"), flags.Changed("isolation")
 		return app.consume(ctx, arguments, f)
 	})
 	return command

@@ -115,7 +115,7 @@ func placeSpans(topic string, partitions, only []int32, from, until seek.Positio
 
 func isFromEnd(p seek.Position) bool { return p.Kind == seek.End || p.Kind == seek.Last }
 
-// addSpans adds the spans of a topic, and says where an open transaction ends them early.
+// addSpans adds the spans of a topic. Unless the user chose the isolation, it says where an open transaction ends them early.
 func (c *consumeRun) addSpans(topic string, spans map[int32]*span, until seek.Position) {
 	var blocked []int32
 	for partition, span := range spans {
@@ -124,7 +124,7 @@ func (c *consumeRun) addSpans(topic string, spans map[int32]*span, until seek.Po
 			blocked = append(blocked, partition)
 		}
 	}
-	if len(blocked) > 0 && isFromEnd(until) {
+	if len(blocked) > 0 && isFromEnd(until) && !c.isolationGiven {
 		slices.Sort(blocked)
 		fmt.Fprintf(c.app.errorOutput, "note: topic %s ends at an open transaction in partition %s; for later records, use --isolation read_uncommitted\n", topic, joinNumbers(blocked))
 	}

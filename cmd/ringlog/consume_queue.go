@@ -34,7 +34,7 @@ func (c *consumeRun) runQueue(ctx context.Context, topics []string, until seek.P
 	switch {
 	case c.group != "" || len(c.partitions) > 0:
 		return usageErrorf("--queue cannot be used with --group or --partition")
-	case c.positioned:
+	case c.fromGiven || c.isolationGiven:
 		return &failure{exitUsage, errors.New("--from and --isolation do not apply to a queue, whose workers share one position"),
 			"move it with ringlog queue reset, or set share.auto.offset.reset or share.isolation.level with ringlog config set group"}
 	case c.until != "" && (until.Kind != seek.End || !c.useKafka()):
