@@ -56,6 +56,8 @@ func (op *Operation) Check() error {
 		return op.checkPaths(false)
 	case SyncDirectory, ReadDirectory:
 		return op.checkPaths(true)
+	case Stat:
+		return op.checkFiles()
 	}
 	return syscall.EINVAL
 }
@@ -67,6 +69,15 @@ func (op *Operation) checkMore() error {
 	for _, b := range op.More {
 		if !Aligned(b) {
 			return ErrUnaligned
+		}
+	}
+	return nil
+}
+
+func (op *Operation) checkFiles() (err error) {
+	for i := range op.Files {
+		if op.Files[i].Path, err = checkPath(op.Files[i].Path, false); err != nil {
+			return err
 		}
 	}
 	return nil

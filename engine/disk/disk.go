@@ -105,6 +105,8 @@ const (
 	Prefault
 	// Unmap ends the mapping in Buffer.
 	Unmap
+	// Stat looks up each of Files by its Path. It fails only if it cannot look at any.
+	Stat
 )
 
 var kindNames = [...]string{
@@ -112,7 +114,7 @@ var kindNames = [...]string{
 	Preallocate: "preallocate", ZeroRange: "zero range", Open: "open", Close: "close",
 	Rename: "rename", Exchange: "exchange", Unlink: "unlink", SyncDirectory: "sync directory",
 	MakeDirectory: "make directory", RemoveDirectory: "remove directory", ReadDirectory: "read directory",
-	FreeSpace: "free space", Shrink: "shrink", Map: "map", Prefault: "prefault", Unmap: "unmap",
+	FreeSpace: "free space", Shrink: "shrink", Map: "map", Prefault: "prefault", Unmap: "unmap", Stat: "stat",
 }
 
 // String returns the operation's name as errors and metrics use it.
@@ -200,6 +202,15 @@ type Entry struct {
 	Bytes     int64 // size of a file, 0 of a directory
 }
 
+// FileStatus is a path for a Stat, and what that has found there. Symbolic links are followed.
+type FileStatus struct {
+	Path          string
+	Err           error // a syscall.Errno, or nil
+	Inode         uint64
+	Bytes         int64
+	ModifiedNanos int64
+}
+
 // Operation is one request and, once Wait has returned it, its result.
 //
 // From Submit until Wait returns it the Operation and the memory of its Buffer
@@ -223,6 +234,10 @@ type Operation struct {
 	Err error
 	// Entries is what ReadDirectory found.
 	Entries []Entry
+	// Files is the argument and the result of a Stat.
+	Files []FileStatus
+	// Inode is that of the file of an Open or a Map.
+	Inode uint64
 
 	// Owner is the caller's; no Disk touches it. Nor does any touch Era, in which it keeps when
 	// the operation was submitted.

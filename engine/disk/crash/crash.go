@@ -439,6 +439,12 @@ func (d *Disk) complete(f *flight) {
 	if err == nil {
 		d.machine.completeMapping(op, r.opened)
 	}
+	if err == nil && r.opened != nil {
+		op.Inode = d.world.numberOf(r.opened)
+	}
+	if err == nil && f.kind == disk.Stat {
+		d.stat(op.Files)
+	}
 	op.Done = r.done
 	if f.kind == disk.FreeSpace && err == nil {
 		op.Length, op.TotalBytes = r.free, r.total

@@ -63,7 +63,7 @@ func (w *world) perform(r *request, c chooser) (result, error) {
 	case disk.Map:
 		opened, err := w.mapFile(r)
 		return result{opened: opened}, err
-	case disk.Prefault, disk.Unmap:
+	case disk.Prefault, disk.Unmap, disk.Stat:
 		return result{}, nil
 	case disk.Close:
 		r.target.inode.opens--

@@ -14,8 +14,9 @@ import (
 // lies between are the file's effects and the world's name effects.
 type inode struct {
 	directory bool
-	links     int // live names
-	opens     int // open handles
+	links     int    // live names
+	opens     int    // open handles
+	number    uint64 // see numberOf
 
 	// Of a file. Invariant: durable with all effects applied is live, unless a
 	// lost write, a failed Flush or a lying one has parted them.
@@ -78,6 +79,8 @@ func (n *nameEffect) harden() {
 // world is a file system: what it shows, what it is sure to keep, and all that
 // hangs between the two.
 type world struct {
+	lastNumber uint64 // see numberOf
+
 	root      *inode
 	names     []*nameEffect // in order of completion
 	dirty     []*inode      // files with effects

@@ -51,6 +51,7 @@ var cases = []struct {
 	{"rename replaces", renameReplaces},
 	{"exchange swaps", exchangeSwaps},
 	{"free space is told", freeSpaceIsTold},
+	{"stat tells files apart", statTellsFilesApart},
 	{"an open file outlives its name", openFileOutlivesName},
 	{"directories are made, listed and removed", directories},
 	{"a file and a directory are not taken for each other", filesAndDirectoriesDiffer},

@@ -98,6 +98,21 @@ func freeSpaceIsTold(r *rig) {
 	}
 }
 
+func statTellsFilesApart(r *rig) {
+	first := r.must(&disk.Operation{Kind: disk.Open, Path: "a", Flags: disk.Create})
+	second := r.must(&disk.Operation{Kind: disk.Open, Path: "b", Flags: disk.Create})
+	r.write(second.File, 0, pattern(blocks(2), 1))
+	r.must(&disk.Operation{Kind: disk.Rename, Path: "b", NewPath: "a"})
+	files := r.must(&disk.Operation{Kind: disk.Stat, Files: []disk.FileStatus{{Path: "b"}, {Path: "a"}}}).Files
+	if files[0].Err != syscall.ENOENT {
+		r.Errorf("the old name: %+v", files[0])
+	}
+	if f := files[1]; f.Err != nil || f.Inode != second.Inode || f.Inode == first.Inode || f.Bytes != 2*disk.BlockBytes {
+		r.Errorf("the new name: %+v, want inode %d instead of %d", f, second.Inode, first.Inode)
+	}
+	r.refused(&disk.Operation{Kind: disk.Stat, Files: []disk.FileStatus{{Path: "../a"}}}, disk.ErrBadPath)
+}
+
 func openFileOutlivesName(r *rig) {
 	file := r.open("log", disk.Create)
 	data := pattern(blocks(2), 1)

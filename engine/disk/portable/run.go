@@ -44,6 +44,8 @@ func (d *Disk) run(j *job) {
 		err = system.Exchange(d.root, op.Path, op.NewPath)
 	case disk.FreeSpace:
 		op.Length, op.TotalBytes, err = system.FreeSpace(d.root)
+	case disk.Stat:
+		err = system.Stat(d.root, op.Files)
 	case disk.Shrink:
 		err = system.Shrink(d.root, op.Path, op.Length)
 	case disk.Map, disk.Prefault, disk.Unmap:
@@ -121,7 +123,7 @@ func (d *Disk) open(op *disk.Operation) (*openFile, error) {
 		file.Close()
 		return nil, err
 	}
-	op.Length = information.Size()
+	op.Length, op.Inode = information.Size(), information.Sys().(*syscall.Stat_t).Ino
 	opened := &openFile{path: op.Path, file: file}
 	if !direct {
 		opened.buffered = system.NewBufferedFile(int(file.Fd()))

@@ -126,6 +126,8 @@ func (h *helper) run(job *helperJob) (err error) {
 	case disk.FreeSpace:
 		op.Length, op.TotalBytes, err = system.FreeSpace(h.root)
 		return err
+	case disk.Stat:
+		return system.Stat(h.root, op.Files)
 	case disk.Shrink:
 		return system.Shrink(h.root, op.Path, op.Length)
 	case disk.Map, disk.Prefault, disk.Unmap:

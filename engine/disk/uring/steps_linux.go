@@ -69,7 +69,7 @@ func (s *slot) closeParents() {
 func (d *Disk) begin(s *slot) {
 	op := s.op
 	switch op.Kind {
-	case disk.SyncFilesystem, disk.ReadDirectory, disk.Exchange, disk.FreeSpace, disk.Shrink, disk.ZeroRange, disk.Map, disk.Prefault, disk.Unmap:
+	case disk.SyncFilesystem, disk.ReadDirectory, disk.Exchange, disk.FreeSpace, disk.Shrink, disk.ZeroRange, disk.Map, disk.Prefault, disk.Unmap, disk.Stat:
 		d.giveToHelper(s)
 	case disk.Flush:
 		if s.target.buffered != nil {
@@ -328,7 +328,7 @@ func (d *Disk) register(op *disk.Operation, fd int, direct bool) error {
 		file, ok := d.files.Add(opened)
 		d.filesMu.Unlock()
 		if ok {
-			op.File, op.Length = file, status.Size
+			op.File, op.Length, op.Inode = file, status.Size, status.Ino
 			return nil
 		}
 		err = syscall.EMFILE

@@ -12,7 +12,9 @@ import (
 func Mapping(root *os.Root, op *disk.Operation) (err error) {
 	switch op.Kind {
 	case disk.Map:
-		op.Buffer, err = mapFile(root, op.Path, op.Length)
+		if op.Buffer, err = mapFile(root, op.Path, op.Length); err == nil {
+			op.Inode = inodeOf(root, op.Path)
+		}
 		return err
 	case disk.Prefault:
 		return prefault(op.Buffer)
