@@ -22,6 +22,8 @@ var (
 	// ErrFailed is returned after the store failed: the first error, wrapped,
 	// answers everything until the process starts again.
 	ErrFailed = errors.New("raftctl: controller has failed")
+	// ErrFileChanged is returned when another program has changed the file while it was open.
+	ErrFileChanged = errors.New("raftctl: another program has changed the metadata's file")
 	// ErrLocked is returned by Open when another process has the file open.
 	ErrLocked = errors.New("raftctl: metadata is in use by another process")
 	// ErrMissing is returned by Open when there is no file and none may be created.

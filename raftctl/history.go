@@ -80,6 +80,16 @@ func (s *store) announceSnapshot(encoded []byte) error {
 // KeepCopy makes a durable copy of the closed store in dir.
 func KeepCopy(dir, copyPath string) error { return keepCopy(Path(dir), copyPath) }
 
+// writeCopy writes and fsyncs the file at path. The caller syncs its directory.
+func writeCopy(from io.Reader, path string) error {
+	to, err := os.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(to, from)
+	return errors.Join(err, to.Sync(), to.Close())
+}
+
 // keepCopy makes a durable copy of a file, if it exists.
 func keepCopy(path, copyPath string) error {
 	from, err := os.Open(path)
@@ -90,12 +100,7 @@ func keepCopy(path, copyPath string) error {
 		return fmt.Errorf("raftctl: copying metadata: %w", err)
 	}
 	defer from.Close()
-	to, err := os.OpenFile(copyPath, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err == nil {
-		_, err = io.Copy(to, from)
-		err = errors.Join(err, to.Sync(), to.Close())
-	}
-	if err != nil {
+	if err := writeCopy(from, copyPath); err != nil {
 		return fmt.Errorf("raftctl: copying metadata: %w", err)
 	}
 	return syncDirectory(filepath.Dir(copyPath))

@@ -217,8 +217,13 @@ func (s *store) compact(at position, image []byte) error {
 
 // update runs one flushed transaction, with the hard state if it has changed.
 func (s *store) update(change func(*bbolt.Tx) error) error {
+	var id int
 	err := guard(func() error {
 		return s.db.Update(func(tx *bbolt.Tx) error {
+			id = tx.ID()
+			if err := s.expectTransaction(id - 1); err != nil {
+				return err
+			}
 			if s.hardPending {
 				if err := put(tx.Bucket(bucketState), keyHard, encodeHard(s.hard)); err != nil {
 					return err
@@ -230,7 +235,7 @@ func (s *store) update(change func(*bbolt.Tx) error) error {
 	if err != nil {
 		return s.failed("writing", err)
 	}
-	s.hardPending = false
+	s.hardPending, s.transaction = false, id
 	if s.committed != nil {
 		s.committed()
 	}

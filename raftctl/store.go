@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -66,6 +67,10 @@ type position struct{ index, term uint64 }
 type store struct {
 	db   *bbolt.DB
 	path string
+	// opened is the file of db. Any goroutine may load it.
+	opened atomic.Pointer[openedFile]
+	// transaction is the id of the last one that this store has committed, or 0.
+	transaction int
 	// copied, if set, is read instead of the file at path.
 	copied *os.File
 
@@ -162,11 +167,7 @@ func openStore(dir string, who identity) (s *store, err error) {
 	if err != nil {
 		return nil, err
 	}
-	err = guard(func() (err error) {
-		s.db, err = bbolt.Open(s.path, 0o600, &bbolt.Options{Timeout: lockTimeout, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType})
-		return err
-	})
-	if err != nil {
+	if err := s.openDatabase(); err != nil {
 		return nil, s.openError(err)
 	}
 	return s, nil
@@ -347,7 +348,13 @@ func (s *store) saveCommit() error {
 	return s.update(func(*bbolt.Tx) error { return nil })
 }
 
-func (s *store) close() error { return errors.Join(s.saveCommit(), s.db.Close()) }
+func (s *store) close() error {
+	opened := s.opened.Load()
+	if opened.truncated() { // bbolt would fault in its mapping while it holds its locks, and never return
+		return errors.Join(fmt.Errorf("%w: %s was truncated", ErrFileChanged, s.path), opened.file.Close())
+	}
+	return errors.Join(s.saveCommit(), s.db.Close())
+}
 
 // guard runs f and turns a panic, and a fault on memory mapped from a damaged file, into
 // an error.
