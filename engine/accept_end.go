@@ -69,8 +69,10 @@ func (l *Log) extendUnsealed(j *job) error {
 		return err
 	}
 	defer l.metaLock.unlock(l.shard)
-	_, err := l.shard.extendSegments(j, l.id, false)
-	return err
+	if _, err := l.shard.extendSegments(j, l.id, false); err != nil || !l.active.named {
+		return err
+	}
+	return j.extendFile(l.directory, l.active.name, l.active.prepared) // otherwise the file check would find it truncated
 }
 
 // checkLastBatch quarantines the last batch if it is corrupt. Recovery does not read one that is in a sealed segment.

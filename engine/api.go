@@ -178,6 +178,8 @@ type Options struct {
 	// from the begin of one pass over all of them to that of the next; 0 is a week.
 	ScrubBytesPerSecond int64
 	ScrubInterval       time.Duration
+	// FileCheckInterval is how often a shard checks that no other program has removed or changed its files; 0 is never.
+	FileCheckInterval time.Duration
 	// CheckpointInterval is how often the recovery checkpoint is replaced; 0 is 5 s.
 	CheckpointInterval time.Duration
 	// RetentionInterval is log.retention.check.interval.ms; 0 is 5 min.

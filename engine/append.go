@@ -177,7 +177,7 @@ func (l *Log) room(batch record.Batch) (bool, error) {
 	if l.shard.device.blocked {
 		return false, l.noSpace(errDiskStalled)
 	}
-	if l.cut.active || l.leaving {
+	if l.cut.active || l.leaving || !l.shard.fileCheck.admits(l) {
 		l.lacks = stages.LogChange
 		return false, nil
 	}

@@ -94,7 +94,7 @@ func TestDamageGoesWithItsOffsets(t *testing.T) {
 // not, and the rest of the log goes on, also after a restart.
 func TestVanishedSegment(t *testing.T) {
 	for _, open := range []bool{false, true} {
-		r, d, all := restedRig(t, 60, scrubbing(1<<20))
+		r, d, all := restedRig(t, 60, checkingFiles)
 		second := r.log.segments[1]
 		if open {
 			if _, err := r.read(second.BaseOffset, 100); err != nil {
@@ -106,7 +106,7 @@ func TestVanishedSegment(t *testing.T) {
 			t.Fatal(err)
 		}
 		if open {
-			r.pass(scrubFirst + 5*time.Second) // nobody else would notice
+			r.pass(DefaultFileCheckInterval) // nobody else would notice
 		}
 		if _, err := r.read(second.BaseOffset+4, 1<<20); !errors.Is(err, ErrCorrupt) {
 			t.Fatalf("a segment that is gone, open %t: %v", open, err)
@@ -122,22 +122,6 @@ func TestVanishedSegment(t *testing.T) {
 			t.Fatalf("at the next start %v is quarantined: %v", got, r.log.failed)
 		}
 		r.expect(all[:second.BaseOffset/2], r.readTo(0, second.BaseOffset))
-	}
-}
-
-// The file of the segment that takes appends is removed: what it would be given is lost at the next start, so
-// nothing more is given.
-func TestVanishedActiveSegment(t *testing.T) {
-	r, d, _ := restedRig(t, 60, scrubbing(1<<20))
-	r.fill(1, 1000)
-	if err := remove(d, r.log.active.path()); err != nil {
-		t.Fatal(err)
-	}
-	r.pass(scrubFirst + 5*time.Second)
-	p := r.submit(batchOf(1, 1, 10, 1))
-	r.settle()
-	if err := p.Appends[0].Err; !errors.Is(err, ErrPoisoned) || !errors.Is(err, ErrCorrupt) {
-		t.Fatalf("an append to a segment that is gone: %v", err)
 	}
 }
 

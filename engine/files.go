@@ -64,11 +64,10 @@ func (c *fileCache) open(j *job, f *segmentFile) error {
 		c.touch(f)
 		return nil
 	}
-	file, size, err := j.open(f.path(), 0)
+	size, err := c.openFile(j, f, 0)
 	if err != nil {
 		return fmt.Errorf("engine: open %s: %w", f.path(), err)
 	}
-	c.opened(f, file)
 	f.log.failIfShortened(f, size)
 	f.prepared = max(f.prepared, size&^(disk.BlockBytes-1))
 	f.pins++ // who opens others meanwhile closes another one
@@ -76,12 +75,17 @@ func (c *fileCache) open(j *job, f *segmentFile) error {
 	return c.trim(j)
 }
 
-// opened takes note that f is open as file.
-func (c *fileCache) opened(f *segmentFile, file disk.File) {
-	f.file, f.isOpen = file, true
+// openFile opens f, which is closed, and returns its size.
+func (c *fileCache) openFile(j *job, f *segmentFile, flags disk.Flags) (size int64, err error) {
+	j.one = disk.Operation{Kind: disk.Open, Path: f.path(), Flags: flags}
+	if err := j.do(&j.one); err != nil {
+		return 0, err
+	}
+	f.file, f.inode, f.isOpen = j.one.File, j.one.Inode, true
 	c.count++
 	f.log.shard.counters.filesOpen.Add(1)
 	c.recent.moveToEnd(f)
+	return j.one.Length, nil
 }
 
 // trimLooks is how many files one open looks at for those that can be closed.

@@ -85,7 +85,8 @@ type frameMark struct {
 type commitJournal struct {
 	shard *shard
 	file  disk.File
-	size  int64 // of the ring; 0: there is no journal
+	inode uint64 // of file
+	size  int64  // of the ring; 0: there is no journal
 	store [16]byte
 	run   uint64
 

@@ -29,7 +29,7 @@ func (q *commitJournal) openRing(j *job) error {
 		return nil
 	}
 	name := segment.JournalName(s.slot)
-	file, bytes, err := j.open(name, 0)
+	file, bytes, err := q.openFile(j, name, 0)
 	there, whole := err == nil, false
 	if there && bytes == segment.RingHeadBytes+size {
 		if whole, err = q.knowsHead(j, file, size); err != nil {
@@ -68,6 +68,16 @@ func (q *commitJournal) openRing(j *job) error {
 	q.frameBytes = plan.FrameBytes(size)
 	q.takeBuffers()
 	return q.writeFirst(j)
+}
+
+// openFile is job.open for the file that is to be the ring.
+func (q *commitJournal) openFile(j *job, name string, flags disk.Flags) (disk.File, int64, error) {
+	op := disk.Operation{Kind: disk.Open, Path: name, Flags: flags}
+	if err := j.do(&op); err != nil {
+		return 0, 0, err
+	}
+	q.inode = op.Inode
+	return op.File, op.Length, nil
 }
 
 // knowsHead says whether the head of a ring is what makeRing would write. Should the checkpoint be lost, only the head tells which frames are
@@ -123,7 +133,7 @@ func (q *commitJournal) writeFirst(j *job) error {
 // are then allocated and written, so that a flush of it never waits for the file
 // system's own journal.
 func (q *commitJournal) makeRing(j *job, name string, size int64) (disk.File, error) {
-	file, _, err := j.open(name+segment.NewSuffix, disk.Create|disk.Truncate)
+	file, _, err := q.openFile(j, name+segment.NewSuffix, disk.Create|disk.Truncate)
 	if err != nil {
 		return 0, err
 	}

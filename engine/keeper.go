@@ -121,6 +121,7 @@ func (k *keeper) begin(s *shard, loaded []segment.CheckpointLog, file pair) {
 		s.timers.set(&s.space.timer, s.now, &s.space)
 	}
 	s.scrubber.begin()
+	s.fileCheck.begin(s)
 }
 
 // checkpointOf returns the entry of a log if it is of the manifest's

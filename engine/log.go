@@ -63,6 +63,7 @@ type Log struct {
 	damageLock     jobLock      // held by the job that looks for them
 	repair         logRepair
 	memory         logMemory
+	fileCheck      logFileCheck
 	assumedStart   int64       // the offset of its start marker, or 0
 	scrubbed       uint64      // the pass of its shard's scrubber that has looked at it
 	cut            cutting     // the truncation under way
@@ -141,12 +142,13 @@ type segmentFile struct {
 	named    bool   // the manifest names it, durably
 	file     disk.File
 	isOpen   bool
-	prepared int64 // bytes reserved in the file
-	limit    int64 // no write may pass it before a checkpoint with a higher one is durable
-	recycled bool  // the file holds older batches behind the end
-	absent   bool  // the file was missing or empty when the log was opened
-	short    bool  // it was truncated then
-	mayRoll  bool  // the retention queue has admitted its roll by age
+	inode    uint64 // of file
+	prepared int64  // bytes reserved in the file
+	limit    int64  // no write may pass it before a checkpoint with a higher one is durable
+	recycled bool   // the file holds older batches behind the end
+	absent   bool   // the file was missing or empty when the log was opened
+	short    bool   // it was truncated then
+	mayRoll  bool   // the retention queue has admitted its roll by age
 
 	appendedAt time.Duration // on the shard's clock: the last append, if it was witnessed; else when the file became known
 	witnessed  bool          // by this life of the broker

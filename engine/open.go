@@ -86,6 +86,7 @@ func (s *shard) openLog(j *job, spec LogSpec, create bool) (*Log, error) {
 	s.counters.recoveredNanos.Add(int64(s.options.Monotonic() - began))
 	s.counters.logs.Add(1)
 	l.HoldCompaction(spec.HoldCompaction)
+	l.fileCheck.at = s.now
 	s.names[l.id] = l
 	s.logs = append(s.logs, l)
 	l.home.Store(int32(s.number))

@@ -25,10 +25,26 @@ type pair struct {
 	swapped         bool  // the exchange, or the rename, may not be durable: what is spare may be the content after a crash
 	doubted         bool  // nor will it be: what should have made it so has failed (rule 13)
 	bytes, spare    int64 // sizes of the two files, as far as they are known
+
+	version uint64          // rises at the beginning and at the end of each replace
+	seen    disk.FileStatus // what the first check since the last replace has found
 }
 
 func (p *pair) path() string      { return p.directory + "/" + p.name }
 func (p *pair) sparePath() string { return p.path() + segment.NewSuffix }
+
+// tampered reports whether another program has removed or changed the file. status is from a Stat that began at version.
+func (p *pair) tampered(status disk.FileStatus, version uint64) bool {
+	switch replacing := version%2 == 1; {
+	case replacing || version != p.version:
+		return false
+	case status.Err != nil:
+		return isMissing(status.Err)
+	case p.seen.Path == "":
+		p.seen = status
+	}
+	return status != p.seen || status.Bytes == 0
+}
 
 // settle makes the last replace durable: until then a crash may bring back what was there before.
 func (p *pair) settle(j *job) error {
@@ -94,6 +110,9 @@ func (p *pair) prepare(j *job, bytes int64) error {
 // replace puts content, whole blocks, in the place of the file, so that a crash leaves the old or the new
 // whole. Whoever builds on it syncs the directory, by settle or by itself and then synced.
 func (p *pair) replace(j *job, content []byte) error {
+	p.version++
+	p.seen = disk.FileStatus{}
+	defer func() { p.version++ }()
 	file, err := p.openSpare(j)
 	if err != nil {
 		return err
@@ -120,7 +139,7 @@ func (p *pair) replace(j *job, content []byte) error {
 			p.bytes, p.spare = written, p.bytes
 			return nil
 		}
-		if !errors.Is(err, errNotSupported) {
+		if !errors.Is(err, errNotSupported) && !errors.Is(err, fs.ErrNotExist) { // another program may have removed the file
 			p.swapped = !isShortage(err) // it may have happened
 			p.doubted = p.swapped
 			return err

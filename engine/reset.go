@@ -136,11 +136,9 @@ func (l *Log) createSegment(j *job, base int64) (*segmentFile, error) {
 		pass = l.cleaning.pass
 	}
 	f := l.newFile(segment.PassName(base, pass, segment.LogSuffix))
-	file, _, err := j.open(f.path(), disk.Create|disk.Truncate)
-	if err != nil {
+	if _, err := l.shard.files.openFile(j, f, disk.Create|disk.Truncate); err != nil {
 		return nil, err
 	}
-	l.shard.files.opened(f, file)
 	f.Summary = segment.Summary{
 		BaseOffset: base, NextOffset: base, Pass: pass, MaxTimestamp: -1, MaxTimestampOffset: -1,
 		CreatedMillis: l.shard.nowMillis, AppendedMillis: l.shard.nowMillis,

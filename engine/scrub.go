@@ -7,9 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"ringlog/engine/disk"
 	"ringlog/engine/plan"
-	"ringlog/engine/segment"
 	"ringlog/internal/base/stages"
 	"ringlog/record"
 )
@@ -24,7 +22,7 @@ const (
 var errAside = errors.New("engine: nothing left to scrub")
 
 // scrubber reads, slowly and in the background, every sealed segment of a shard again: checksums,
-// offsets, leader epochs, and whether its file still has its name. What it finds is fenced and named as
+// offsets and leader epochs. What it finds is fenced and named as
 // if a reader had met it, only earlier: while there may still be a second copy somewhere.
 //
 //	timer ─▶ pass: log by log, segment by segment ─▶ piece: wait for its time, and for the
@@ -155,9 +153,6 @@ func (x *scrubber) remaining() []*Log {
 
 // look goes through one log.
 func (x *scrubber) look(j *job, l *Log) error {
-	if err := x.checkNames(j, l); err != nil {
-		return err
-	}
 	for after := int64(-1); ; {
 		f := l.sealedBehind(after)
 		if f == nil {
@@ -195,43 +190,6 @@ func (l *Log) sealedBehind(offset int64) *segmentFile {
 func (x *scrubber) has(l *Log) bool {
 	s := x.shard
 	return s.owns(l) && l.shard == s && l.closed == nil && !l.leaving && !s.closing && !l.cut.active
-}
-
-// checkNames looks whether the files of the log are still in its directory. An open file is read as if nothing
-// had happened when somebody has removed it; the next start would not find it.
-func (x *scrubber) checkNames(j *job, l *Log) error {
-	var files []*segmentFile
-	for _, f := range l.segments {
-		if f.named {
-			files = append(files, f)
-		}
-	}
-	list := disk.Operation{Kind: disk.ReadDirectory, Path: l.directory}
-	err := j.do(&list)
-	switch {
-	case isClosed(err):
-		return err
-	case !x.has(l):
-		return errAside
-	case err != nil:
-		x.shard.counters.readErrors.Add(1)
-		x.shard.logger.Error("the directory of a log cannot be read", "log", l.label, "directory", l.directory, "error", err)
-		return nil
-	}
-	names := make(map[string]bool, len(list.Entries))
-	for _, entry := range list.Entries {
-		names[entry.Name] = true
-	}
-	for _, f := range files {
-		switch {
-		case f.gone || names[f.name]:
-		case f.Sealed:
-			_ = l.noteDamage(f, f.begin(), f.end(), errVanished)
-		default:
-			l.fail(&segment.CorruptError{File: f.path(), Reason: errVanished.Error()})
-		}
-	}
-	return nil
 }
 
 // segment reads one segment, piece by piece.

@@ -121,6 +121,7 @@ type shardRun struct {
 	budget    spaceBudget
 	relief    relief
 	scrubber  scrubber
+	fileCheck fileCheck
 	device    deviceWatch
 	short     error             // the lack of space for which the checkpoint, and with it the journal's trim, waits; nil for none
 	arrivals  map[LogID]*moving // logs that are on their way here

@@ -350,11 +350,9 @@ func (l *Log) newPrepared(j *job) (*segmentFile, error) {
 	}
 	l.number++
 	f := l.newFile(segment.PreparedName(l.number))
-	file, _, err := j.open(f.path(), disk.Create|disk.Truncate)
-	if err != nil {
+	if _, err := l.shard.files.openFile(j, f, disk.Create|disk.Truncate); err != nil {
 		return nil, err
 	}
-	l.shard.files.opened(f, file)
 	return f, nil
 }
 
@@ -377,6 +375,7 @@ func extend(j *job, f *segmentFile, to int64) error {
 	if err := j.shard.files.open(j, f); err != nil {
 		return err
 	}
+	f.log.failIfTruncated(j, f)
 	if f.prepared >= to || f.log.failed != nil { // extending a truncated file would hide the truncation
 		return f.log.failed
 	}

@@ -31,6 +31,7 @@ const (
 // stageFile is the mapping of shard-N.stage. It is created at the first relaxed append.
 type stageFile struct {
 	memory     []byte
+	inode      uint64
 	ringBytes  int64         // the part of memory that is in use, and prefaulted
 	largeUntil time.Duration // all of it is
 	demand     stageDemand
@@ -127,7 +128,7 @@ func (f *stageFile) prepare(j *job) error {
 		if s.space.give(op.Length); err != nil {
 			return err
 		}
-		f.memory = op.Buffer
+		f.memory, f.inode = op.Buffer, op.Inode
 	}
 	bytes := f.nextRingBytes(s)
 	if err := j.do(&disk.Operation{Kind: disk.Prefault, Buffer: f.memory[:segment.RingHeadBytes+bytes]}); err != nil {

@@ -104,7 +104,7 @@ func (c *busyClock) total(now time.Duration) time.Duration {
 // writes reports whether an operation can write to the device.
 func writes(kind disk.Kind) bool {
 	switch kind {
-	case disk.Read, disk.ReadDirectory, disk.FreeSpace, disk.Map, disk.Prefault, disk.Unmap:
+	case disk.Read, disk.ReadDirectory, disk.FreeSpace, disk.Map, disk.Prefault, disk.Unmap, disk.Stat:
 		return false
 	}
 	return true

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"time"
 
@@ -33,7 +34,8 @@ type diskKeeper struct {
 	broker        *broker.Broker
 	metadataWorks func() bool
 	index         int
-	logs          string // the engine's directory
+	logs          string      // the engine's directory
+	logsInfo      fs.FileInfo // of logs when the disk came online, or nil
 	began         time.Time
 	backoff       reopenBackoff
 	// poisonedSince is when a write failure was first seen on the disk while it is online, or 0.
@@ -74,6 +76,7 @@ func (k *diskKeeper) allowed() bool {
 }
 
 func (k *diskKeeper) run(ctx context.Context) {
+	k.noteLogs()
 	for tick(ctx) {
 		if k.status().Err == nil {
 			k.checkLateLogs()
@@ -84,6 +87,7 @@ func (k *diskKeeper) run(ctx context.Context) {
 		}
 		if k.status().Err != nil {
 			k.recover(ctx)
+			k.noteLogs()
 		}
 	}
 	if err := k.set.engine.OutdatedLog(k.index); err != nil && k.set.canReject(k.index) {
@@ -101,15 +105,25 @@ func tick(ctx context.Context) bool {
 	return ctx.Err() == nil
 }
 
+// noteLogs remembers which directory the engine has opened.
+func (k *diskKeeper) noteLogs() {
+	k.logsInfo = nil
+	if k.status().Err == nil {
+		k.logsInfo, _ = os.Stat(k.logs) // checkMount reports an error
+	}
+}
+
 // checkMount takes the disk offline if its directory is unmounted, removed or replaced. Open files would go on working.
 func (k *diskKeeper) checkMount() {
-	lock := k.set.diskLock(k.index)
-	if lock == nil {
+	info, err := os.Stat(k.logs)
+	moved := errors.Is(err, fs.ErrNotExist) || err == nil && k.logsInfo != nil && !os.SameFile(info, k.logsInfo)
+	switch lock := k.set.diskLock(k.index); {
+	case lock == nil && (!moved || !k.set.metadata.Mounted()):
 		return // watchDirectory has the metadata directory
-	}
-	_, err := os.Stat(k.logs)
-	if !lock.Mounted() {
+	case lock != nil && !lock.Mounted():
 		err = errors.New("its directory was unmounted, removed or replaced")
+	case moved:
+		err = fmt.Errorf("another program has removed or replaced %s", k.logs)
 	}
 	if err != nil {
 		k.set.engine.FailDisk(k.index, err)

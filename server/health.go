@@ -53,7 +53,7 @@ func (s *Server) health(context.Context) admin.Health {
 		health.Sentence = fmt.Sprintf("serving, but %d disk(s) are offline: %s; see the broker log", len(offline), strings.Join(offline, ", "))
 	case logs.PoisonedLogs > 0 && len(offline) == 0:
 		health.Healthy = false
-		health.Sentence = fmt.Sprintf("serving, but %d log(s) reject appends after a disk failure; see the broker log", logs.PoisonedLogs)
+		health.Sentence = fmt.Sprintf("serving, but %d log(s) reject appends after a disk failure or the loss of a file; see the broker log", logs.PoisonedLogs)
 	case logs.Unresponsive >= diskHungAfter:
 		health.Ready, health.Healthy = stalled < diskHungAfter, false
 		health.Sentence = fmt.Sprintf("the disk has not responded for %v", logs.Unresponsive.Round(time.Second))

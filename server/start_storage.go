@@ -114,6 +114,7 @@ func (s *Server) openEngine(context.Context) error {
 
 		ScrubBytesPerSecond: max(s.config.ScrubBytesPerSecond, 0), // ScrubOff is never
 		ScrubInterval:       s.config.ScrubInterval,
+		FileCheckInterval:   engine.DefaultFileCheckInterval,
 
 		Clock: s.expiryTime, PauseScope: s.pauseScope,
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"ringlog/raftctl"
 	"ringlog/server/internal/nodedir"
 )
 
@@ -34,7 +35,24 @@ func (s *Server) watchDirectory() {
 			s.fail(fmt.Errorf("%w: %s", ErrDirectoryGone, s.config.DataDir))
 			return
 		}
+		if err := s.checkMetadataFile(); err != nil {
+			s.fail(fmt.Errorf("server: %w", err))
+			return
+		}
 	}
+}
+
+// checkMetadataFile returns an error if the next startup would not find the metadata that is in use. Records would then go to
+// topics that it may not know.
+func (s *Server) checkMetadataFile() error {
+	if err := s.controller.Err(); errors.Is(err, raftctl.ErrFileChanged) {
+		return err
+	}
+	err := s.controller.CheckFile()
+	if ended(s.stopping) || err != nil && !s.lock.Mounted() { // the next check reports the whole directory
+		return nil
+	}
+	return err
 }
 
 // watch waits for parts that end by themselves. The metadata controller is not

@@ -77,6 +77,20 @@ func (c *catalog) join(name string, entry storedir.Entry) (group *changeGroup, f
 	return c.next, first
 }
 
+// restore is storedir.Writer.Restore.
+func (c *catalog) restore() (restored bool, err error) {
+	c.committing.Lock()
+	defer c.committing.Unlock()
+	if c.err != nil {
+		return false, nil
+	}
+	restored, err = c.writer.Restore()
+	if errors.Is(err, storedir.ErrUnsynced) {
+		c.err = diskFailed(err)
+	}
+	return restored, err
+}
+
 // commit stores changes. The caller holds committing.
 func (c *catalog) commit(changes storedir.Catalog) error {
 	if c.err != nil {

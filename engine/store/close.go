@@ -35,6 +35,7 @@ func (s *Store) Close() (err error) {
 
 func (s *Store) close() error {
 	s.beginClosing()
+	s.watcher.Wait()
 	var err error
 	if s.engine != nil {
 		err = s.closeEngine()

@@ -54,8 +54,10 @@ func translate(err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, engine.ErrCorrupt), errors.Is(err, engine.ErrUnknownLog):
+	case errors.Is(err, engine.ErrCorrupt), errors.Is(err, engine.ErrUnknownLog), errors.Is(err, engine.ErrDiskOffline): // see watchDirectory
 		kind = ErrCorrupt
+	case errors.Is(err, engine.ErrJournalChanged):
+		return fmt.Errorf("store: the write-ahead log was removed or changed; close the store and open it again: %w", err)
 	case errors.Is(err, engine.ErrPoisoned) && lacksDescriptor(err):
 		return fmt.Errorf("store: no file descriptor was free; close the store and open it again: %w", err)
 	case errors.Is(err, engine.ErrPoisoned): // also after ENOSPC, a failed write leaves its outcome unknown

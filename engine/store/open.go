@@ -56,6 +56,7 @@ func Open(ctx context.Context, dir string, options Options) (*Store, error) {
 	if err := s.start(ctx, dir); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
+	s.watcher.Go(s.watchDirectory)
 	return s, nil
 }
 

@@ -74,6 +74,7 @@ func (o Options) engineOptions(root string) engine.Options {
 		FilesOpenLimit:      filesOpenMax,
 		FreeBytesMin:        freeBytesMin,
 		RetentionInterval:   retentionInterval,
+		FileCheckInterval:   engine.DefaultFileCheckInterval,
 		InlineCalls:         true,
 		AmortizeCheckpoints: true,
 		CleanOff:            true,

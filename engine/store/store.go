@@ -46,6 +46,7 @@ type Store struct {
 
 	positions positionCache
 
+	watcher      sync.WaitGroup // of watchDirectory
 	closeOnce    sync.Once
 	closing      context.Context // ends when Close is called
 	beginClosing context.CancelFunc

@@ -35,6 +35,7 @@ var ErrUnsynced = errors.New("the catalog was changed, but not synced")
 type Writer struct {
 	root        *os.Root
 	logs        fs.FileInfo // of LogsName when the Writer was opened, or nil
+	catalog     fs.FileInfo // of the file as the Writer has left it, or nil
 	header      header
 	mustRewrite bool // the file takes no appends, because one has failed
 
@@ -54,6 +55,7 @@ func OpenWriter(dir string) (*Writer, error) {
 	if err := w.load(filepath.Join(dir, CatalogName)); err != nil {
 		return nil, errors.Join(err, root.Close())
 	}
+	w.noteFile()
 	w.growSpare()
 	return w, nil
 }
@@ -106,6 +108,7 @@ func (w *Writer) Commit(changes Catalog) error {
 	if err := w.checkOwned(); err != nil {
 		return err
 	}
+	defer w.noteFile()
 	lines := changes.lines()
 	if err := w.store(changes, lines); err != nil {
 		return err
@@ -119,6 +122,33 @@ func (w *Writer) Commit(changes Catalog) error {
 	w.mutex.Unlock()
 	w.growSpare()
 	return nil
+}
+
+// Restore writes the catalog again if another program has removed or changed it, and reports whether it did. The errors are
+// those of Commit, with which it must not overlap.
+func (w *Writer) Restore() (restored bool, err error) {
+	if err := w.checkOwned(); errors.Is(err, segment.ErrCorrupt) {
+		return false, err
+	} else if err != nil {
+		return false, nil // the next write reports a failing disk
+	}
+	switch found, err := w.root.Lstat(CatalogName); {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return false, nil
+	case os.SameFile(found, w.catalog) && found.Size() == w.catalog.Size() && found.ModTime().Equal(w.catalog.ModTime()):
+		return false, nil
+	}
+	if err := w.rewrite(nil); err != nil {
+		return false, err
+	}
+	w.noteFile()
+	w.growSpare()
+	return true, nil
+}
+
+func (w *Writer) noteFile() {
+	w.catalog, _ = w.root.Lstat(CatalogName) // after an error, Restore writes it again
 }
 
 // checkOwned fails once the directory was emptied, because its catalog may belong to a new store by now.
