@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
 	"os/exec"
@@ -13,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"ringlog/internal/drill/devcluster"
+	"ringlog/internal/security/clientauth"
+	"ringlog/internal/testkit/porttest"
 	"ringlog/internal/testkit/ringlogtest"
 )
 
@@ -81,4 +84,25 @@ func TestPerfLogsInForMetrics(t *testing.T) {
 	if err != nil {
 		t.Errorf("%v: %s", err, output)
 	}
+}
+
+func TestControllerOfSecuredBrokersNamesNoTopic(t *testing.T) {
+	t.Parallel()
+	ports := porttest.Take(t, 4)
+	at := func(i int) string { return fmt.Sprint("127.0.0.1:", ports[i]) }
+	f := &fixture{TB: t, ctx: t.Context()}
+	startKept(t, "", "data-dir="+t.TempDir(), "node-id=9", "process.roles=controller", "peer-addr="+at(0), "peers=9@"+at(0), "admin-addr="+at(1))
+	startKept(t, "", "data-dir="+t.TempDir(), "node-id=1", "process.roles=broker", "peer-addr="+at(2), "peers=9@"+at(0),
+		"listeners=SASL_PLAINTEXT://"+at(3), "ringlog.bootstrap.user=admin:"+password)
+	must(kadm.NewClient(f.client(at(3), clientauth.Config{SASL: scramUser("admin")})).CreateTopic(f.ctx, 1, 1, nil, name))
+	check(devcluster.Await(f.ctx, "the topic's limit in /restartz", func(context.Context) error {
+		_, text := f.console(consoleClient(t, nil), "", http.MethodGet, "http://"+at(1)+"/restartz", "")
+		if strings.Contains(text, name) {
+			t.Errorf("/restartz: %s", text)
+		}
+		if !strings.Contains(text, "with one replica") {
+			return errors.New(text)
+		}
+		return nil
+	}))
 }

@@ -83,3 +83,13 @@ func TestDeletedUserIsDisconnectedOnEveryBroker(t *testing.T) {
 	c.deleteUser("alice")
 	expectClosed(t, conns)
 }
+
+func TestDeletedUserIsDisconnectedFromADedicatedController(t *testing.T) {
+	t.Parallel()
+	f := startRoles(t, "bitnami")
+	f.admin = f.client(f.sasl, f.byPassword("admin"))
+	f.addUser("bob")
+	conn := must(f.dial(f.peer, f.byPassword("bob")))
+	f.deleteUser("bob")
+	expectClosed(t, map[string]net.Conn{"peer port": conn})
+}
