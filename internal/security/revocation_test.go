@@ -41,6 +41,10 @@ func TestDeletionRevokesLogins(t *testing.T) {
 				t.Fatal(err)
 			}
 			c.change(p)
+			synctest.Wait()
+			if plain.conn.(*testConn).closeReason() != nil {
+				t.Errorf("%s: a user who deletes itself gets no time for the response", name)
+			}
 			for mechanism, s := range map[string]*Session{"SCRAM": p.alice, "PLAIN": plain} {
 				if err := s.Admit(false); (err != nil) != c.ends {
 					t.Errorf("%s, %s: the next request gets %v", name, mechanism, err)

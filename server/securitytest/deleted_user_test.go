@@ -70,7 +70,6 @@ func TestDeletedUserIsDisconnectedOnEveryFrontend(t *testing.T) {
 	expectClosed(t, conns)
 	responseText(other, new(kmsg.MetadataRequest))
 	responseText(must(f.dial(f.sasl, f.as("alice"))), new(kmsg.MetadataRequest))
-	f.deleteUser("admin") // it still gets the response
 }
 
 func TestDeletedUserIsDisconnectedOnEveryBroker(t *testing.T) {
