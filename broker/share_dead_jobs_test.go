@@ -3,6 +3,7 @@ package broker_test
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"ringlog/broker"
@@ -62,6 +63,32 @@ func TestRinglogQueueBacksOffOnEveryLeader(t *testing.T) {
 		w.expect(time.Minute, "0-0#2")
 		if defaults, err := q.nodes[1].QueueDefaults(q.Context(), queueID); defaults != meta.QueueDefaultsRinglog {
 			q.Fatalf("another broker reports %v, %v", defaults, err)
+		}
+	})
+}
+
+func TestDeadJobsStayWithinTheirShareOfTheGroupsMemory(t *testing.T) {
+	const jobs, groupsBytes = 2000, 8 * 3000
+	synctest.Test(t, func(t *testing.T) {
+		c := formCluster(t)
+		c.adjust = func(o *broker.Options) { o.GroupsBytesMax = groupsBytes }
+		c.startAll(nil)
+		q := newQueue(c)
+		q.commit(meta.RaiseLevel{Level: meta.FeatureDeadJobs.Level()})
+		w := q.worker(1)
+		q.produce(make([]string, jobs)...)
+		w.expect(0, fmt.Sprintf("0-%d#1", jobs-1))
+		acks := []broker.ShareAcks{{SharePartition: q.orders}}
+		for offset := int64(0); offset < jobs; offset += 2 {
+			acks[0].Acks = append(acks[0].Acks, share.Ack{First: offset, Last: offset, Type: share.Reject})
+		}
+		w.Acknowledge(q.Context(), acks)
+		q.check(acks[0].Err)
+		settle()
+		list, err := q.nodes[3].DeadJobs(q.Context(), queueID, q.orders, 0)
+		q.check(err)
+		if kept := len(list.Ranges); kept < 250 || kept > 750 || list.Ranges[kept-1].First != jobs-2 {
+			q.Fatalf("%d of %d jobs are kept, want the newest that fit into 3,000 bytes", kept, jobs/2)
 		}
 	})
 }

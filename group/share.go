@@ -43,6 +43,8 @@ type shareGroup struct {
 	states []*shareState
 	// dead has the pages of dead jobs of each state, by id.
 	dead map[sharePartitionID]map[int64][]byte
+	// deadBytes is their part of heldBytes.
+	deadBytes int
 	// known has the topic names that the group uses or has used.
 	known map[string]shareTopic
 	// namesLostMillis is when the group found that known may be incomplete, or 0.

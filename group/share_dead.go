@@ -12,7 +12,9 @@ import (
 // Each page of a share-partition's dead jobs is a record of its own. A step stores the changed pages and the snapshot
 // in one batch, so a job is always either unfinished or in a page.
 
-const deadPageHeldBytes = 64
+// deadJobsShare is the part of the groups' memory that one queue may fill with dead jobs. A queue that rejects records
+// all the time must not keep other groups from joining or committing.
+const deadJobsShare = 8
 
 type sharePartitionID struct {
 	topic     [16]byte
@@ -33,7 +35,7 @@ func (g *shareGroup) deadPages(id sharePartitionID) (pages []share.DeadPage) {
 func (g *shareGroup) putDeadPage(id sharePartitionID, page share.DeadPage) {
 	g.machine.touch(g.group)
 	if before, found := g.dead[id][page.ID]; found {
-		g.heldBytes -= deadPageHeldBytes + len(before)
+		g.countDeadBytes(-share.DeadPage{Data: before}.HeldBytes())
 		delete(g.dead[id], page.ID)
 	}
 	if len(page.Data) == 0 {
@@ -46,7 +48,27 @@ func (g *shareGroup) putDeadPage(id sharePartitionID, page share.DeadPage) {
 		g.dead[id] = map[int64][]byte{}
 	}
 	g.dead[id][page.ID] = page.Data
-	g.heldBytes += deadPageHeldBytes + len(page.Data)
+	g.countDeadBytes(page.HeldBytes())
+}
+
+func (g *shareGroup) countDeadBytes(change int) {
+	g.deadBytes += change
+	g.heldBytes += change
+}
+
+// deadBytesMax returns the size to which the leader must shrink a share-partition's pages, or 0 if they may stay. Only a
+// partition with more than an equal part of the queue's limit gives way.
+func (g *shareGroup) deadBytesMax(c call, id sharePartitionID) int {
+	limit := c.memory.MaxBytes / deadJobsShare
+	excess := int64(g.deadBytes) - limit
+	if limit == 0 || excess <= 0 {
+		return 0
+	}
+	var own int64
+	for _, data := range g.dead[id] {
+		own += int64(share.DeadPage{Data: data}.HeldBytes())
+	}
+	return int(max(own-excess, limit/int64(len(g.dead)), 1))
 }
 
 // storeDeadChanges writes no record for a page that is stored already.

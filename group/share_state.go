@@ -202,6 +202,8 @@ type StoreShare struct {
 type ShareStored struct {
 	// Fenced says for each state that its token is no longer the owner's, and that nothing was stored.
 	Fenced []bool
+	// DeadBytesMax has, by the index of a state, the size to which its dead jobs must shrink.
+	DeadBytesMax map[int]int `json:",omitempty"`
 }
 
 func (r *StoreShare) step(m *Machine, c call) {
@@ -209,6 +211,15 @@ func (r *StoreShare) step(m *Machine, c call) {
 	g, err := m.shareGroupOf(r.GroupID)
 	for i, s := range r.States {
 		answer.Fenced[i] = err != nil || !g.storeShare(c, s)
+		if answer.Fenced[i] || len(s.Dead) == 0 {
+			continue
+		}
+		if bytes := g.deadBytesMax(c, s.id()); bytes > 0 {
+			if answer.DeadBytesMax == nil {
+				answer.DeadBytesMax = map[int]int{}
+			}
+			answer.DeadBytesMax[i] = bytes
+		}
 	}
 	c.answer(answer)
 }

@@ -83,3 +83,15 @@ func (s *Service) serveDeadJobs(ctx context.Context, r deadJobsRequest) (share.D
 	start := s.tiers.PossibleLogStart(topic, r.State.Partition, log.Frontiers().Start)
 	return state.ListDead(max(r.From, start), deadRangesMax), nil
 }
+
+// limitDeadJobs applies the coordinator's limit, unless that is 0, and reports the jobs that any limit has dropped.
+// REQUIRES: lock has returned true.
+func (p *sharePartition) limitDeadJobs(bytesMax int) {
+	if bytesMax > 0 {
+		p.state.LimitDead(bytesMax)
+	}
+	if dropped := p.state.TakeDroppedDead(); dropped > 0 {
+		p.service.LimitedLogger.Warn("a share group has too many dead jobs, and the oldest can no longer be re-driven",
+			"group", p.group.id, "topic_id", p.id.Topic, "partition", p.id.Partition, "jobs", dropped, "remedy", "re-drive them sooner, or give the group a dead-letter topic")
+	}
+}

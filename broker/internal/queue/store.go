@@ -310,6 +310,7 @@ func (g *shareGroup) store(batch []*sharePartition) (rest []*sharePartition, err
 			p.endLocked(errShareReload)
 		default:
 			p.state.Commit(request.States[i].Sequence)
+			p.limitDeadJobs(stored.DeadBytesMax[i])
 			p.quietChecks = 0
 			p.advanced()
 		}

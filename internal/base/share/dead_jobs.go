@@ -19,7 +19,7 @@ const (
 	deadPageBytesMax = 2 << 10
 	// deadReasonBytesMax bounds the reasons of a share-partition. The oldest pages lose theirs first.
 	deadReasonBytesMax = 128 << 10
-	// deadPagesMax bounds the pages of a share-partition. The jobs of the oldest page then count as lost.
+	// deadPagesMax bounds the pages of a share-partition. The oldest page is dropped first.
 	deadPagesMax = 2048
 )
 
@@ -28,6 +28,12 @@ type DeadPage struct {
 	ID int64 `json:"id"`
 	// Data is never modified. Its layout is in docs/format/share.md.
 	Data []byte `json:"data,omitempty"`
+}
+
+// HeldBytes is about what the page takes in a coordinator's memory.
+func (page DeadPage) HeldBytes() int {
+	const overhead = 64
+	return overhead + len(page.Data)
 }
 
 // DeadRange describes the dead jobs from First to Last.
@@ -84,7 +90,11 @@ type deadJobs struct {
 	pages       []deadPage
 	jobs        int64
 	reasonBytes int
-	nextID      int64
+	// bytes is the sum of DeadPage.HeldBytes.
+	bytes  int
+	nextID int64
+	// dropped counts the jobs that have exceeded a limit since TakeDroppedDead.
+	dropped int64
 	// changes has, by id, the pages that no committed store has.
 	changes map[int64]deadChange
 }
@@ -108,6 +118,7 @@ func (p *Partition) replaceDeadPages(i, j int, runs []run) {
 	sequence := p.Touch()
 	for _, page := range d.pages[i:j] {
 		d.jobs -= page.jobs
+		d.bytes -= page.HeldBytes()
 		d.reasonBytes -= page.reasonBytes
 		d.changes[page.ID] = deadChange{nil, sequence}
 	}
@@ -121,6 +132,7 @@ func (p *Partition) replaceDeadPages(i, j int, runs []run) {
 			d.nextID++
 		}
 		d.jobs += page.jobs
+		d.bytes += page.HeldBytes()
 		d.reasonBytes += page.reasonBytes
 		d.changes[page.ID] = deadChange{page.Data, sequence}
 	}
@@ -171,12 +183,14 @@ func (p *Partition) keepDead(r *run) {
 	runs := d.pages[i].runs()
 	at := sort.Search(len(runs), func(n int) bool { return runs[n].first > r.first })
 	p.rewriteDeadPage(i, joinRuns(runs[:at], added, runs[at:]))
-	p.boundDead()
+	p.LimitDead(math.MaxInt)
 }
 
-func (p *Partition) boundDead() {
+// LimitDead shrinks the pages to that many held bytes, and to their fixed limits. It drops the oldest reasons first, and
+// then the oldest jobs.
+func (p *Partition) LimitDead(bytesMax int) {
 	d := &p.kept
-	for d.reasonBytes > deadReasonBytesMax {
+	for d.reasonBytes > deadReasonBytesMax || d.reasonBytes > 0 && d.bytes > bytesMax {
 		i := slices.IndexFunc(d.pages, func(page deadPage) bool { return page.reasonBytes > 0 })
 		runs := d.pages[i].runs()
 		for n := range runs {
@@ -184,10 +198,17 @@ func (p *Partition) boundDead() {
 		}
 		p.rewriteDeadPage(i, joinRuns(runs))
 	}
-	for len(d.pages) > deadPagesMax {
-		p.countLost(d.pages[0].jobs)
+	for len(d.pages) > deadPagesMax || len(d.pages) > 1 && d.bytes > bytesMax {
+		d.dropped += d.pages[0].jobs
 		p.replaceDeadPages(0, 1, nil)
 	}
+}
+
+// TakeDroppedDead returns how many dead jobs LimitDead has dropped since the last call.
+func (p *Partition) TakeDroppedDead() int64 {
+	dropped := p.kept.dropped
+	p.kept.dropped = 0
+	return dropped
 }
 
 // forgetDead removes the dead jobs from first to last.
@@ -259,6 +280,7 @@ func (p *Partition) RestoreDead(stored []DeadPage) error {
 		restored := newDeadPage(page.ID, runs)
 		d.pages = append(d.pages, restored)
 		d.jobs += restored.jobs
+		d.bytes += restored.HeldBytes()
 		d.reasonBytes += restored.reasonBytes
 		d.nextID = max(d.nextID, page.ID+1)
 	}

@@ -162,13 +162,17 @@ func TestOldReasonsGiveWayBeforeJobs(t *testing.T) {
 	if len(k.listed()) != jobs || k.kept.reasonBytes > deadReasonBytesMax || ranges[0].Reason != "" || ranges[len(ranges)-1].Reason == "" {
 		t.Errorf("%d jobs with %d bytes of reasons, from %+v to %+v", len(k.listed()), k.kept.reasonBytes, ranges[0], ranges[len(ranges)-1])
 	}
+	if k.LimitDead(1000); len(k.listed()) != jobs || k.kept.bytes > 1000 {
+		t.Errorf("%d jobs in %d bytes, although the reasons could have made room", len(k.listed()), k.kept.bytes)
+	}
+	k.store()
 	k.settle(Accept, "")
 	if written := k.store(); written != 0 {
 		t.Errorf("an accepted job writes %d bytes of dead jobs", written)
 	}
 }
 
-func TestDeadJobsBeyondTheLimitCountAsLost(t *testing.T) {
+func TestOldestDeadJobsAreDroppedAtTheLimit(t *testing.T) {
 	k := newKeeper(t)
 	var scattered []run
 	for offset := int64(0); len(scattered) < deadPagesMax*(deadPageBytesMax/4-1); offset += 2 {
@@ -181,8 +185,13 @@ func TestDeadJobsBeyondTheLimitCountAsLost(t *testing.T) {
 		k.settle(Reject, "")
 		k.settle(Accept, "")
 	}
-	if len(k.kept.pages) != deadPagesMax || k.lost == 0 || k.lost+k.kept.jobs != int64(len(scattered)+added) || k.kept.has(0) {
-		t.Errorf("%d pages keep %d jobs, and %d are lost", len(k.kept.pages), k.kept.jobs, k.lost)
+	dropped := k.TakeDroppedDead()
+	if len(k.kept.pages) != deadPagesMax || dropped == 0 || dropped+k.kept.jobs != int64(len(scattered)+added) || k.kept.has(0) {
+		t.Errorf("%d pages keep %d jobs, and %d were dropped", len(k.kept.pages), k.kept.jobs, dropped)
+	}
+	const bytesMax = 10_000
+	if k.LimitDead(bytesMax); k.kept.bytes > bytesMax || k.kept.bytes < bytesMax/2 || !k.kept.has(k.next-2) {
+		t.Errorf("%d bytes are left of the newest jobs, want about %d", k.kept.bytes, bytesMax)
 	}
 }
 
