@@ -65,7 +65,7 @@ func (g *shareGroup) deadBytesMax(c call, id sharePartitionID) int {
 		return 0
 	}
 	var own int64
-	for _, data := range g.dead[id] {
+	for _, data := range g.dead[id] { // the sum is the same in any order
 		own += int64(share.DeadPage{Data: data}.HeldBytes())
 	}
 	return int(max(own-excess, limit/int64(len(g.dead)), 1))

@@ -3,6 +3,7 @@ package share
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"sort"
@@ -261,10 +262,12 @@ func (p *Partition) DeadPages() (pages []DeadPage) {
 
 // DeadChanges returns the pages that must be stored together with Snapshot.
 func (p *Partition) DeadChanges() (pages []DeadPage) {
-	for id, change := range p.kept.changes {
-		pages = append(pages, DeadPage{id, change.data})
+	if len(p.kept.changes) == 0 { // sorting would allocate in every store
+		return nil
 	}
-	slices.SortFunc(pages, func(a, b DeadPage) int { return cmp.Compare(a.ID, b.ID) })
+	for _, id := range slices.Sorted(maps.Keys(p.kept.changes)) {
+		pages = append(pages, DeadPage{id, p.kept.changes[id].data})
+	}
 	return pages
 }
 

@@ -74,7 +74,7 @@ func (p *Partition) Dirty() bool { return p.committed < p.sequence }
 // Commit notes that the snapshot with that sequence number is durable.
 func (p *Partition) Commit(sequence uint64) {
 	p.committed = max(p.committed, sequence)
-	for id, change := range p.kept.changes {
+	for id, change := range p.kept.changes { // the result is the same in any order
 		if change.sequence <= sequence {
 			delete(p.kept.changes, id)
 		}
