@@ -27,6 +27,7 @@ import (
 const (
 	retryBackoff     = 50 * time.Millisecond
 	clientIDBytesMax = 1024
+	closeGrace       = 5 * time.Second
 )
 
 // Config configures a Client.
@@ -157,6 +158,14 @@ func (c *Client) callAny(ctx context.Context, kind wire.Kind, request, response 
 	return c.retry(ctx, func(ctx context.Context) error {
 		return c.conns.call(ctx, c.metadata.source(), kind, request, response)
 	})
+}
+
+// closingContext replaces a context that has already ended, as that of a deferred Close has after a signal.
+func closingContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	if ctx.Err() == nil {
+		return ctx, func() {}
+	}
+	return context.WithTimeoutCause(context.WithoutCancel(ctx), closeGrace, context.Cause(ctx))
 }
 
 // pause waits for d and reports whether ctx is still active.

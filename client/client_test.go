@@ -35,7 +35,8 @@ func TestSingleBroker(t *testing.T) {
 		{"close commits confirmed records", 1, closeCommitsConfirmed}, {"kept records", 1, keptRecords}, {"reused records", 1, reusedRecords},
 		{"start is committed", 2, startIsCommitted}, {"start in a group with members", 2, startWithMembers}, {"start with a pattern", 1, startWithPattern},
 		{"isolation", 1, func(f *fixture) { isolation(f, address) }}, {"failed transaction", 1, failedTransaction},
-		{"start with pending offsets", 1, startWithPendingOffsets},
+		{"start with pending offsets", 1, startWithPendingOffsets}, {"abort without the consumer", 1, abortWithoutConsumer},
+		{"close after cancel", 1, closeAfterCancel}, {"out of range with Latest", 1, outOfRangeWithLatest},
 		{"acks leader", 3, acksLeader}, {"acks none", 3, acksNone},
 	} {
 		t.Run(test.name, func(t *testing.T) {

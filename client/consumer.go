@@ -55,19 +55,21 @@ type Consumer struct {
 	inbox   inbox
 	timer   *time.Timer // schedules the next reconcile
 
-	view        *snapshot         // that the last reconcile saw
-	topics      []string          // that a consumer without a group reads in full, sorted
-	firstTopics map[[16]byte]bool // the topics that existed when a member was created
-	cursors     []*cursor
-	unconfirmed []*cursor        // those of which the last Poll returned records
-	feeds       map[string]*feed // by broker address
-	decoder     decoder
-	errs        []error // for Poll to report
-	lastCommit  time.Time
-	ending      *outcome // of the transaction that is being ended with this consumer's offsets
-	interrupted bool     // the last reconcile ran into the deadline of Poll
-	lostPolled  bool     // a partition was revoked whose cursor was polled
-	rackIgnored bool     // Poll has reported that a broker does not support Rack
+	view         *snapshot         // that the last reconcile saw
+	topics       []string          // that a consumer without a group reads in full, sorted
+	firstTopics  map[[16]byte]bool // the topics that existed when a member was created
+	cursors      []*cursor
+	unconfirmed  []*cursor        // those of which the last Poll returned records
+	feeds        map[string]*feed // by broker address
+	decoder      decoder
+	errs         []error // for Poll to report
+	lastCommit   time.Time
+	ending       *outcome // of the transaction that is being ended with this consumer's offsets
+	polled       pollSpan // since the last transaction ended
+	interrupted  bool     // the last reconcile ran into the deadline of Poll
+	lostPolled   bool     // a partition was revoked whose cursor was polled
+	patternIsNew bool     // the group had no offsets in the topics of TopicPattern
+	rackIgnored  bool     // Poll has reported that a broker does not support Rack
 }
 
 // NewConsumer returns a consumer with its own connections. The topics must exist. The start positions are resolved
@@ -140,8 +142,8 @@ func (s *Consumer) readsDirectly(p TopicPartition) bool {
 // Calling Poll confirms that the records of earlier calls are processed, unless ctx has already ended.
 //
 // Poll returns either records or an error, and may be called again after any error except ErrClosed. After
-// ErrOffsetOutOfRange the partition continues at its earliest record, or at its end if Start is Latest(). After
-// ErrDiverged it continues at the first record that differs.
+// ErrOffsetOutOfRange the partition continues at its earliest record, or at its end if the offset was past the end
+// and Start is Latest(). After ErrDiverged it continues at the first record that differs.
 //
 // If a deadline interrupts a rebalance or an offset lookup, the next Poll may exceed its own by up to a second
 // to finish it.
@@ -152,6 +154,7 @@ func (s *Consumer) Poll(ctx context.Context) ([]Record, error) {
 	}
 	if ctx.Err() == nil {
 		s.confirmAll()
+		s.polled.last = time.Now()
 	}
 	for {
 		if s.ctx.Err() != nil {
@@ -174,6 +177,9 @@ func (s *Consumer) Poll(ctx context.Context) ([]Record, error) {
 			return nil, err
 		}
 		if records := s.decode(); len(records) > 0 {
+			if s.polled.first.IsZero() {
+				s.polled.first = time.Now()
+			}
 			return records, nil
 		}
 		select {
@@ -226,8 +232,10 @@ func (s *Consumer) cursorsWhere(keep func(*cursor) bool) []*cursor {
 
 // Close commits the confirmed records (unless ManualCommit is set), leaves the group and releases the consumer. The group
 // gets the records of the last Poll again, unless Commit was called. A static member keeps its partitions until its
-// session expires.
+// session expires. If ctx has already ended, Close takes up to 5 seconds.
 func (s *Consumer) Close(ctx context.Context) (err error) {
+	ctx, cancel := closingContext(ctx)
+	defer cancel()
 	if s.member != nil && s.ctx.Err() == nil {
 		if !s.config.ManualCommit {
 			err = s.CommitOffsets(ctx, s.confirmedOffsets())

@@ -159,7 +159,7 @@ func (s *Consumer) suspend(c *cursor, err error) {
 	case !errors.Is(err, ErrOffsetOutOfRange):
 		c.retryAt = c.retryAt.Add(time.Second)
 	case s.config.Start == Latest():
-		c.next = Latest()
+		c.next = Position{atNearestEnd, c.next.value}
 	default:
 		c.next = Earliest()
 	}

@@ -94,21 +94,26 @@ func (s *Consumer) commitStart(ctx context.Context, to *coordinator, identity wi
 			return err
 		}
 	}
+	if !patternStarted {
+		s.patternIsNew = true // also after this consumer has committed some of the starts
+	}
 	for _, c := range unstarted {
-		createdLater := !s.firstTopics[c.id.Topic] || patternStarted && !s.named(c)
+		createdLater := !s.firstTopics[c.id.Topic] || !s.patternIsNew && !s.named(c)
 		if !createdLater {
 			c.next = s.config.startOf(c.TopicPartition)
 		}
 	}
+	var resolveErr error // a partition without a leader must not delay the start of the others
 	for cursors := range slices.Chunk(unstarted, startPartitionsMax) {
-		if err := s.client.resolve(ctx, cursors); err != nil {
-			return err
-		}
+		resolveErr = cmp.Or(resolveErr, s.client.resolve(ctx, cursors))
+	}
+	resolved := slices.DeleteFunc(unstarted, func(c *cursor) bool { return !c.resolved() })
+	for cursors := range slices.Chunk(resolved, startPartitionsMax) {
 		if err := to.exchangeOffsets(ctx, wire.KindCommit, identity, cursors, func(*cursor, int64) {}); err != nil {
 			return err
 		}
 	}
-	return nil
+	return resolveErr
 }
 
 // subscribedTopics returns the existing topics of Topics and TopicPattern.

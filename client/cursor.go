@@ -70,13 +70,25 @@ func (c *Client) resolve(ctx context.Context, cursors []*cursor) (first error) {
 			byLeader[leader] = append(byLeader[leader], cur)
 		}
 	}
+	var pastEnd []*cursor
+	apply := func(cur *cursor, offset int64) {
+		if cur.next.kind == atNearestEnd && cur.next.value >= offset {
+			cur.next = Latest()
+			pastEnd = append(pastEnd, cur)
+		} else {
+			cur.moveTo(offset)
+		}
+	}
 	for leader, cursors := range byLeader {
 		var response wire.Positions
 		err := c.conns.call(ctx, leader, wire.KindListOffsets, &wire.ListOffsets{Isolation: c.config.isolation(), Positions: positionsOf(cursors)}, &response)
 		if err == nil {
-			err = applyPositions(cursors, &response, (*cursor).moveTo)
+			err = applyPositions(cursors, &response, apply)
 		}
 		first = cmp.Or(first, err)
+	}
+	if len(pastEnd) > 0 {
+		return cmp.Or(first, c.resolve(ctx, pastEnd))
 	}
 	return first
 }

@@ -170,6 +170,66 @@ func failedTransaction(f *fixture) {
 	f.wantNumbers(f.read(c, 1), 0, 1)
 }
 
+// The first transaction is aborted without the consumer, which goes on to the next record.
+func abortWithoutConsumer(f *fixture) {
+	f.sendTo(client.TopicPartition{Topic: f.topic}, 0, 2)
+	p := f.producer(client.ProducerConfig{TransactionalID: f.topic})
+	c := f.consumer(client.ConsumerConfig{Group: f.topic, ManualCommit: true, MaxPollRecords: 1})
+	f.read(c, 1)
+	f.check(p.AbortTransaction(f.ctx))
+	f.read(c, 1)
+	f.wantErr(p.CommitTransaction(f.ctx, c), client.ErrTransactionState)
+	f.check(p.AbortTransaction(f.ctx))
+	f.wantNumbers(f.read(c, 1), 0, 1)
+
+	f.check(p.AbortTransaction(f.ctx)) // the application retries with the record that it holds
+	f.check(p.CommitTransaction(f.ctx, c))
+	f.wantNumbers(f.read(c, 1), 1, 2)
+
+	f.check(p.AbortTransaction(f.ctx))
+	ctx, cancel := context.WithCancel(f.ctx)
+	_, err := c.Poll(cancelOnWait{ctx, cancel}) // finds no records
+	f.wantErr(err, context.Canceled)
+	f.wantErr(p.CommitTransaction(f.ctx, c), client.ErrTransactionState)
+}
+
+// A signal has ended the context of the deferred calls.
+func closeAfterCancel(f *fixture) {
+	ended, cancel := context.WithCancel(f.ctx)
+	cancel()
+	p := f.producer(client.ProducerConfig{})
+	f.send(p, 0, 1000)
+	f.check(p.Close(ended))
+	c := f.consumer(client.ConsumerConfig{Group: f.topic, MaxPollRecords: 1})
+	f.read(c, 1000)
+	f.check(c.Close(ended))
+	f.wantCommitted(f.topic, 999)
+	groups, err := kadm.NewClient(f.franz()).ListGroups(f.ctx, "Empty")
+	f.check(err)
+	if _, empty := groups[f.topic]; !empty {
+		f.Error("the consumer has not left its group")
+	}
+}
+
+func outOfRangeWithLatest(f *fixture) {
+	at, config := client.TopicPartition{Topic: f.topic}, client.ConsumerConfig{Group: f.topic, Start: client.Latest()}
+	f.check(f.consumer(config).Close(f.ctx))
+	f.sendTo(at, 0, 5)
+	var before kadm.Offsets
+	before.AddOffset(f.topic, 0, 2, -1)
+	deleted, err := kadm.NewClient(f.franz()).DeleteRecords(f.ctx, before)
+	f.check(errors.Join(err, deleted.Error()))
+	c := f.consumer(config)
+	_, err = c.Poll(f.ctx)
+	f.wantErr(err, client.ErrOffsetOutOfRange)
+	f.wantNumbers(f.read(c, 3), 2, 5)
+
+	f.check(c.Seek(f.ctx, at, client.AtOffset(5000)))
+	_, err = c.Poll(f.ctx)
+	f.wantErr(err, client.ErrOffsetOutOfRange)
+	f.pollUntil(c, func() bool { return c.Offsets()[at] == 5 })
+}
+
 // grow adds a last partition to the topic, and stores one record there.
 func (f *fixture) grow(partitions int32, record int) {
 	_, err := kadm.NewClient(f.franz()).UpdatePartitions(f.ctx, int(partitions), f.topic)

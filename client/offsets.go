@@ -21,6 +21,7 @@ const (
 	atTime
 	atOffset
 	atCommitted
+	atNearestEnd // the end of the log that is nearest to an offset outside it
 )
 
 // Earliest is the oldest retained record.
@@ -38,7 +39,7 @@ func AtTime(t time.Time) Position { return Position{atTime, max(t.UnixMilli(), 0
 // timestamp is the position as a ListOffsets query.
 func (p Position) timestamp() int64 {
 	switch p.kind {
-	case atEarliest:
+	case atEarliest, atNearestEnd:
 		return -2
 	case atLatest:
 		return -1

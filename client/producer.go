@@ -267,8 +267,10 @@ func (p *Producer) syncTopic(t *topicState) {
 }
 
 // Close flushes the producer and releases it. Records still unacknowledged when ctx ends fail with ErrClosed.
-// An open transaction is aborted.
+// An open transaction is aborted. If ctx has already ended, Close takes up to 5 seconds.
 func (p *Producer) Close(ctx context.Context) error {
+	ctx, cancel := closingContext(ctx)
+	defer cancel()
 	p.mu.Lock()
 	p.closed = true
 	p.mu.Unlock()

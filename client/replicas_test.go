@@ -1,9 +1,13 @@
 package client_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
@@ -39,6 +43,7 @@ func TestFollowerReadsAndUncleanElection(t *testing.T) {
 	}
 	f.read(member, shared)
 	f.check(f.CreateTopic(f.ctx, "strict", client.TopicConfig{Partitions: 3, ReplicationFactor: 3, Configs: map[string]string{"min.insync.replicas": "3"}}))
+	f.check(f.CreateTopic(f.ctx, "single", client.TopicConfig{Partitions: 3, ReplicationFactor: 1}))
 	f.check(cluster.AwaitInSync(f.ctx))
 
 	f.check(follower.Stop())
@@ -62,5 +67,26 @@ func TestFollowerReadsAndUncleanElection(t *testing.T) {
 			t.Fatalf("got %d records and error %v, want %v", len(records), err, &want)
 		}
 		f.wantNumbers(f.read(c, 8), 1000, 1008)
+	}
+	startWithOfflinePartition(f, "single")
+}
+
+// The starts of the other partitions are committed while NewConsumer still waits for the offline one.
+func startWithOfflinePartition(f *fixture, topic string) {
+	ctx, cancel := context.WithCancel(f.ctx)
+	var starting sync.WaitGroup
+	defer starting.Wait()
+	defer cancel()
+	starting.Go(func() {
+		c, err := f.NewConsumer(ctx, client.ConsumerConfig{Group: topic, Topics: []string{topic}, Start: client.Latest()})
+		if err == nil {
+			_ = c.Close(ctx)
+		}
+	})
+	for offsets := []int64{}; !slices.Equal(offsets, []int64{-1, 0, 0}); <-time.After(10 * time.Millisecond) {
+		var err error
+		offsets, err = f.CommittedOffsets(f.ctx, topic, topic)
+		f.check(err)
+		slices.Sort(offsets)
 	}
 }

@@ -28,7 +28,17 @@ var (
 	errEnding = fmt.Errorf("%w: CommitTransaction or AbortTransaction has to succeed first", ErrTransactionState)
 
 	errPollWhileEnding = fmt.Errorf("%w: cannot poll after a failed commit or abort: repeat AbortTransaction, or create a new consumer", ErrTransactionState)
+
+	errPolledPastAbort = fmt.Errorf("%w: cannot commit a consumer that polled past an aborted transaction: pass it to AbortTransaction", ErrTransactionState)
 )
+
+// pollSpan is the time from the first Poll that returned records to the start of the last Poll. An abort within it has
+// discarded the output of records that the application has moved past, so their offsets must not be committed.
+type pollSpan struct{ first, last time.Time }
+
+func (p *pollSpan) contains(t time.Time) bool {
+	return !p.first.IsZero() && p.first.Before(t) && !p.last.Before(t)
+}
 
 // outcome tells consumers how a transaction has ended, also if the call that ended it did not name them.
 type outcome struct{ committed, aborted atomic.Bool }
@@ -37,10 +47,11 @@ type outcome struct{ committed, aborted atomic.Bool }
 type transaction struct {
 	coordinator *coordinator // nil if the producer is not transactional
 
-	endMu      sync.Mutex // serializes commit and abort, and guards the next three fields
+	endMu      sync.Mutex // serializes commit and abort, and guards the next four fields
 	commitSent bool
 	abortSent  bool
 	outcome    *outcome // set from the first attempt to end the transaction
+	lastAbort  time.Time
 
 	// Guarded by Producer.mu.
 	epoch  int16
@@ -116,6 +127,8 @@ func (p *Producer) CommitTransaction(ctx context.Context, consumers ...*Consumer
 		return fmt.Errorf("%w: it is being aborted", ErrTransactionState)
 	case t.failed != nil:
 		return t.failed
+	case slices.ContainsFunc(consumers, func(s *Consumer) bool { return s.polled.contains(t.lastAbort) }):
+		return errPolledPastAbort
 	}
 	used := t.used || t.commitSent
 	for i := 0; i < len(consumers) && !t.commitSent; i++ {
@@ -162,6 +175,9 @@ func (t *transaction) finish(committed bool, consumers []*Consumer) {
 	t.outcome.committed.Store(committed)
 	t.outcome.aborted.Store(!committed)
 	t.outcome = nil
+	if !committed {
+		t.lastAbort = time.Now()
+	}
 	for _, s := range consumers {
 		s.endTransaction(!committed)
 	}
@@ -202,7 +218,7 @@ func (s *Consumer) sendOffsets(ctx context.Context, id wire.Transaction) (sent b
 }
 
 func (s *Consumer) endTransaction(rewind bool) {
-	s.lostPolled, s.ending = false, nil
+	s.lostPolled, s.ending, s.polled = false, nil, pollSpan{}
 	for _, c := range s.cursors {
 		if c.polled && rewind {
 			c.moveTo(c.firstPolled)

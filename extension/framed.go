@@ -36,8 +36,8 @@ type Handler func(ctx context.Context, request []byte, response *bufio.Writer) e
 // Framed returns a Frontend.Protocol that serves the requests of each connection one after another. It calls open at
 // a connection's first request. It panics if framing is invalid.
 //
-// It closes a connection that starts with an HTTP request line. Any web page can make a browser post to the port, and
-// the lines of the body would be served as requests.
+// It closes a connection whose first request has an HTTP request line. Any web page can make a browser post to the port,
+// and the lines of the body would be served as requests. Use Frontend.HTTP to serve HTTP.
 func Framed(framing Framing, open func(Session) Handler) frontend.Protocol {
 	if (framing.Delimiter == "") == (framing.LengthBytes == 0) || uint(framing.LengthBytes) > 4 || framing.BytesMax < 0 {
 		panic(fmt.Sprintf("extension: framing needs either a Delimiter or LengthBytes from 1 to 4, and no negative BytesMax: %+v", framing))
