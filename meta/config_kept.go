@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// A broker that starts without its file, or with a misspelt variable, would fall back to a shorter retention and delete
-// records at once. So a static setting that disappears keeps its value until the operator sets another.
+// A broker that starts without its configuration file would fall back to a shorter retention and delete records at once.
+// So a static setting that disappears with the file keeps its value until the operator gives a file or another value.
 
 // KeptSetting is a static setting of the broker's last run that is missing now.
 type KeptSetting struct {

@@ -385,8 +385,8 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} keeps data longer than its own settings say"
-          why: "Brokers differ in a retention setting, and the value that keeps data longest applies on all."
-          action: "`ringlog cluster status` shows the values, and the broker log names the settings. Set the same value on all."
+          why: "Brokers differ in a retention setting, and the value that keeps data longest applies on all. Or this broker started without its configuration file."
+          action: "`ringlog cluster status` shows the values, and the broker log names the settings. Set the same value on all, or restart the broker with its file."
 
       - alert: RinglogCompactionFails
         expr: ringlog_engine_uncleanable_logs > 0 or ringlog_engine_compaction_overdue_seconds > 3600

@@ -143,6 +143,8 @@ type Config struct {
 	LogLevel slog.Level
 
 	notes configNotes
+	// hasFile is set if Sources.Load has read a configuration file other than the container image's own.
+	hasFile bool
 	// security holds the TLS, SASL and ACL settings given to Set.
 	security security.Settings
 	// loginFile is the JAAS file that the environment names.

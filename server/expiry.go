@@ -38,15 +38,17 @@ type expiryState struct {
 	held   map[string]int32                 // see meta.Defaults.HeldSettings
 }
 
-// loadExpiry gives the broker a provisional time, and the retention settings of its last run that are missing now.
+// loadExpiry gives the broker a provisional time, and the retention settings of its last run if their file is missing now.
 // It precedes the lock, whose file may tell when the last run ended.
 func (s *Server) loadExpiry() {
 	e := &s.expiry
 	wallMillis, at := s.wall.Read()
 	last := s.readExpiryRecord()
-	s.config.defaults, e.kept = s.config.defaults.KeepMissing(last.Settings)
+	if !s.config.hasFile {
+		s.config.defaults, e.kept = s.config.defaults.KeepMissing(last.Settings)
+	}
 	for _, setting := range e.kept {
-		s.config.Logger.Warn("a retention setting of the last run is missing and keeps its value until you set another",
+		s.config.Logger.Warn("started without a configuration file; a retention setting keeps its last value",
 			"setting", setting.Name, "value", setting.Value)
 	}
 	e.keeper, e.changed = expiry.New(s.config.nodeID, last, wallMillis, at), make(chan struct{}, 1)
@@ -166,7 +168,7 @@ func (s *Server) publishExpiry(spaceShort bool) {
 			status.KeptSettings = append(status.KeptSettings, setting.Name)
 		}
 	}
-	if len(e.kept) > 0 || s.controller.Image().Finalized(meta.FeatureKeptRetention) {
+	if len(e.kept) > 0 || s.config.hasFile && s.controller.Image().Finalized(meta.FeatureKeptRetention) {
 		record.Settings = s.config.defaults.RetentionSettings()
 	}
 	before := e.status.Swap(&status)

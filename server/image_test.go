@@ -204,3 +204,18 @@ func TestDeniedDirectoryNamesItsOwner(t *testing.T) {
 	dir := t.TempDir()
 	requireParts(t, explainDenied(dir+"/a/b", fs.ErrPermission).Error(), fmt.Sprintf("log.dirs: %s belongs to user %d", dir, os.Geteuid()), "set user: ")
 }
+
+// A container that starts without its mounted file still reads the image's own.
+func TestImageFileIsNotTheOperators(t *testing.T) {
+	for file, want := range map[string]bool{
+		"/unrelated=": false,
+		imageConfigFile + `=kafka-addr = "localhost:9092"`: true,
+		mountedFiles[0] + "=":                              true,
+	} {
+		c, err := imageSources(newImage(t, "", file), "").Load()
+		mustSucceed(t, err)
+		if c.hasFile != want {
+			t.Errorf("with %s: hasFile is %t", file, c.hasFile)
+		}
+	}
+}

@@ -64,6 +64,8 @@ func (s Sources) loadFiles(image *containerImage, paths ...string) (Config, erro
 			file.liftPresets(f.path)
 		}
 	}
+	onlyPresets := len(files) == 1 && file.presetAddresses && len(file.Broker) == 0
+	file.hasFile = len(files) > 0 && !onlyPresets
 	config, err := s.load(file, fileErr, variables)
 	for i, reason := range config.notes.skipped {
 		config.notes.skipped[i] = file.providers.Redact(reason)

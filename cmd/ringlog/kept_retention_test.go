@@ -1,13 +1,15 @@
 package main
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"ringlog/internal/testkit/ringlogtest"
 )
 
-func TestRestartWithoutTheRetentionSettingKeepsIt(t *testing.T) {
+func TestRestartWithoutTheFileKeepsRetention(t *testing.T) {
 	directory := t.TempDir()
 	s := terminal{t: t}
 	start := func(flags ...string) *ringlogtest.Broker {
@@ -23,21 +25,33 @@ func TestRestartWithoutTheRetentionSettingKeepsIt(t *testing.T) {
 			t.Errorf("want a warning: %t\n%s", warns, status)
 		}
 	}
-	broker := start("--set", "log.retention.hours=-1")
+	file := func(text string) string {
+		path := filepath.Join(t.TempDir(), "ringlog.toml")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		return "--config=" + path
+	}
+	const week = "604800000"
+	forever := file(`"log.retention.hours" = -1`)
+	broker := start(forever)
 	s.expect("topic create orders", "", exitOK)
-	expect("-1", false)
-	broker.Kill()
-
-	broker = start()
-	expect("-1", true)
-	broker.Kill()
-	broker = start()
-	expect("-1", true)
-	broker.Kill()
-
-	broker = start("--set", "log.retention.ms=1d")
-	expect("86400000", false)
-	broker.Kill()
-	start()
-	expect("604800000", false)
+	for _, step := range []struct {
+		flags     []string
+		retention string
+		warns     bool
+	}{
+		{nil, "-1", true},
+		{nil, "-1", true},
+		{[]string{"--set=log.retention.ms=1d"}, "86400000", false},
+		// A setting that the operator removes from the file or the flags is gone.
+		{[]string{forever}, "-1", false},
+		{[]string{file("")}, week, false},
+		{[]string{"--set=log.retention.hours=-1"}, "-1", false},
+		{nil, week, false},
+	} {
+		broker.Kill()
+		broker = start(step.flags...)
+		expect(step.retention, step.warns)
+	}
 }
