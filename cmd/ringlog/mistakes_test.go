@@ -88,6 +88,8 @@ func TestTrimAndResetRejectATimeInTheFuture(t *testing.T) {
 	for _, line := range []string{"topic trim orders --yes", "group reset billing --topic orders --execute", "queue reset mail --topic orders --execute"} {
 		s.expect(line+" --to "+localTime, "", exitUsage, "is in the future")
 		s.expect(line+" --to 1h", "", exitOK)
+		skewed := time.Now().Add(30 * time.Second).Format(time.RFC3339)
+		s.expect(strings.NewReplacer("--yes", "--dry-run", "--execute", "").Replace(line)+" --to "+skewed, "", exitOK)
 	}
 	s.expect("consume orders --until end", "", exitOK, "order")
 }

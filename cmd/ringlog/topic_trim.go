@@ -67,11 +67,10 @@ func newTopicTrim(app *application) *cobra.Command {
 	return command
 }
 
-// pastPosition rejects a time in the future, which would stand for the end of the log. Its usual cause is a local time
-// without a zone.
+// pastPosition rejects a time in the future.
 func (app *application) pastPosition(flag, text string) (seek.Position, error) {
 	p, err := app.position(flag, text)
-	if err == nil && p.Kind == seek.Time && p.At.After(time.Now()) {
+	if err == nil && p.InFuture(time.Now()) {
 		return p, &failure{exitUsage, fmt.Errorf("%s %s is in the future: it is now %s", flag, text, time.Now().UTC().Format(time.RFC3339)),
 			fmt.Sprintf("a time without a zone is UTC; for the end of the log: %s end", flag)}
 	}

@@ -46,6 +46,9 @@ func (c *Console) previewReset(r *request) (*resetPreview, error) {
 	if err != nil {
 		return nil, invalid("the position %.200v", err)
 	}
+	if to.InFuture(time.Now()) {
+		return nil, invalid("the position %s is in the future. A time without a zone is UTC; for the end of the log, enter end", to.At.UTC().Format(time.RFC3339))
+	}
 	request := offsetreset.Request{To: &to}
 	if topic := r.text("topic"); topic != "" {
 		request.Rows = []offsetreset.Row{{Topic: topic, Partition: offsetreset.AllPartitions}}

@@ -60,6 +60,15 @@ func Parse(text string, now time.Time) (Position, error) {
 	return Position{}, fmt.Errorf("%q is not start, end, an offset, -N, a duration such as 7d, or a time such as 2026-05-01T12:00:00Z", text)
 }
 
+// clockSkewMax is how far a time may be ahead and still count as now, because it may come from another machine's clock.
+const clockSkewMax = time.Minute
+
+// InFuture reports whether p is a time that has not come, and so stands for the end of the log. The usual cause is a
+// local time without a zone.
+func (p Position) InFuture(now time.Time) bool {
+	return p.Kind == Time && p.At.After(now.Add(clockSkewMax))
+}
+
 // Offset places p in a log from start to end, in which At lies at byTime. The result may be outside the log.
 func (p Position) Offset(start, end, byTime int64) int64 {
 	switch p.Kind {

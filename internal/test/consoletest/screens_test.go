@@ -158,8 +158,19 @@ func TestScreens(t *testing.T) {
 	b.fill("partition", "1", "key", "from-form", "value", "two\nlines", "headers", "origin=console")
 	b.click("Produce")
 	b.expect("The record was produced", "Partition 1, offset 0", "two\nlines", "9 B", "origin\tconsole")
+	b.open(s.ui("alter-topic?topic=orders"))
+	b.tolerated = "status of 409"
+	b.fill("config", "retention.ms=7")
+	b.click("Alter topic")
+	b.expect("past a retention of 7ms", "Nothing was changed", "Delete these records")
+	b.sound()
 	b.open(s.ui("reset-offsets"))
-	b.fill("group", "billing", "to", "start")
+	b.tolerated = "status of 400"
+	b.fill("group", "billing", "to", "2200-01-01")
+	b.click("Preview")
+	b.expect("is in the future")
+	b.tolerated = ""
+	b.fill("to", "start")
 	b.click("Preview")
 	b.expect("2 records are read again and 0 skipped")
 	b.sound()
