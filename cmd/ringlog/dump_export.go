@@ -18,6 +18,7 @@ type recordFilter struct {
 	batches func(log string) iter.Seq[dump.Located]
 	logs    map[string]*dump.Outcomes
 	aborted int64 // records that were left out
+	open    int64 // records that were printed without a known outcome
 }
 
 // filterRecords returns a filter that the caller must close.
@@ -43,6 +44,9 @@ func (f *recordFilter) admit(log string, batch record.Batch) (note string, ok bo
 		f.aborted += int64(batch.RecordCount())
 		return "", false
 	}
+	if outcome == dump.TxnOpen {
+		f.open += int64(batch.RecordCount())
+	}
 	return transactionNotes[outcome], true
 }
 
@@ -52,6 +56,9 @@ func (f *recordFilter) close() {
 	}
 	if f.aborted > 0 {
 		fmt.Fprintf(f.errorOutput, "left out %s of aborted transactions; to print them: --include-aborted\n", countRecords(f.aborted))
+	}
+	if f.open > 0 {
+		fmt.Fprintf(f.errorOutput, "printed up to %s whose transaction is open or ends in another file; \"says\" marks them\n", countRecords(f.open))
 	}
 }
 

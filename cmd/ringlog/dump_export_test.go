@@ -78,6 +78,7 @@ func TestDumpExportsNoAbortedRecordsOrMarkers(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", arguments, got, want)
 		}
 	}
+	s.expect("dump --records --json orders --data-dir "+filepath.Dir(disks[0].Path), "", exitOK, "up to 2 records whose transaction is open")
 	if all := dumped("orders --include-aborted"); len(all) != 11 || all[0] != "aborted-1 aborted transaction" {
 		t.Errorf("with --include-aborted: %q", all)
 	}
