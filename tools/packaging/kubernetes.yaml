@@ -2,7 +2,7 @@
 # Clients in the same namespace use ringlog:9092. No port is encrypted or authenticated.
 # The NetworkPolicy blocks clients in other namespaces, also existing ones: add them to it before you apply this file.
 # Generated from helm/ringlog by: go test ./internal/test/charttest -run Generated -rewrite
-# Checksum: ee2cb419b269ef21425786dd4331449a0b2ba07f6e76ba46d2dda1fbcdb95b69
+# Checksum: dd56c8a437e2846744d1382d9d439df13a06053b76dc6dcd73388c568032d2ec
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy

@@ -41,7 +41,9 @@ func TestPolicyValues(t *testing.T) {
 		nodesOnly, "[{9092} {8080} {9192}] from ["+ownNamespace+"]", openAdmin)
 	expectRules(t, render(t, "--set=networkPolicy.kafkaFrom[0].ipBlock.cidr=10.0.0.0/8,networkPolicy.adminFrom[0].ipBlock.cidr=10.1.0.0/16"),
 		nodesOnly, "[{9092}] from [map[ipBlock:map[cidr:10.0.0.0/8]]]", "[{9644}] from [map[ipBlock:map[cidr:10.1.0.0/16]]]")
-	expectRules(t, render(t, "--is-upgrade", "--set=networkPolicy.enabled=false"))
+	expectRules(t, render(t, "--set=networkPolicy.enabled=false"))
+	// A dry run or a diff cannot look up the current policy, and must not fail for that.
+	expectRules(t, render(t, "--is-upgrade"), nodesOnly, "[{9092}] from ["+ownNamespace+"]", openAdmin)
 }
 
 // The pods get no volumes, and so stay pending.

@@ -81,7 +81,7 @@ The default policy admits only this namespace, so it must not replace a wider on
 With --reuse-values, the values of a chart before 0.9.0 lack clientNamespaces, and their enabled=false may be that chart's default.
 */ -}}
 {{- $policy := .Values.networkPolicy -}}
-{{- if and (or .Release.IsUpgrade (lookup "v1" "Service" .Release.Namespace $name)) (not (or $policy.clientNamespaces $policy.kafkaFrom)) -}}
+{{- if and (lookup "v1" "Service" .Release.Namespace $name) (not (or $policy.clientNamespaces $policy.kafkaFrom)) -}}
   {{- $choices := printf "Add --set 'networkPolicy.enabled=true,networkPolicy.clientNamespaces={%s}' and list all namespaces that have clients, or {*} for every source" .Release.Namespace -}}
   {{- if $policy.enabled -}}
     {{- if lookup "networking.k8s.io/v1" "NetworkPolicy" .Release.Namespace $name | dig "metadata" "annotations" "ringlog/clients" "" | ne "local" -}}
