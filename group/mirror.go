@@ -122,7 +122,7 @@ func (at *committed) isLocal() bool {
 
 // markRewind makes a client's commit local if it looks like the offset of a new partition.
 func (m *Machine) markRewind(name string, at *committed) {
-	if at.leaderEpoch == mirroredEpoch || at.isLocal() {
+	if at.leaderEpoch == mirroredEpoch || at.isLocal() || !m.image.Finalized(meta.FeatureMirrorResets) {
 		return
 	}
 	if topic, ok := m.image.Topic(name); ok && topic.Mirror != nil {

@@ -79,19 +79,33 @@ func TestMirroredOffsetsNeverReplaceLocalOrFinalOnes(t *testing.T) {
 	}
 	r.wants("local", "t", 3)
 
-	store("rewound", 8, false)
-	rewind := r.commit("rewound", "t", 0)
-	rewind.Topics[0].Partitions[0] = OffsetCommitPartition{LeaderEpoch: -1}
-	r.must(rewind)
-	if r.restart(); !store("rewound", 8, false) || r.fetch("rewound", "t", 0).LeaderEpoch != -1 {
-		t.Errorf("after a reset to offset 0: %+v", r.fetch("rewound", "t", 0))
-	}
-	r.wants("rewound", "t", 0)
-
 	stop()
 	store("g", 7, true)
 	store("g", 6, false)
 	r.wants("g", "t", 7)
+}
+
+func TestResetToOffsetZeroIsLocalOnceFinalized(t *testing.T) {
+	level := meta.FeatureMirrorResets.Level()
+	for level, want := range map[meta.FeatureLevel]int64{level - 1: 8, level: 0} {
+		r, id, _ := newMirrorRig(t)
+		image, _, _, err := meta.Apply(r.image, r.image.Index+1, meta.RaiseLevel{Level: level})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.image = image
+		r.notify(&ImageChanged{Image: image})
+		copied := &MirrorOffsets{GroupID: "g", Offsets: []MirroredOffset{{Topic: id, Offset: 8}}}
+		r.ask(copied)
+		reset := r.commit("g", "t", 0)
+		reset.Topics[0].Partitions[0] = OffsetCommitPartition{LeaderEpoch: -1}
+		r.must(reset)
+		r.restart()
+		r.ask(copied)
+		if got := r.fetch("g", "t", 0); got.Offset != want || got.LeaderEpoch != -1 {
+			t.Errorf("level %d: %+v, want offset %d without an epoch", level, got, want)
+		}
+	}
 }
 
 func TestGroupsThatAreOverdueAtTheSourceTakeOnlySpareRoom(t *testing.T) {

@@ -53,6 +53,7 @@ const (
 	FeatureDeadJobs
 	FeatureKeptRetention
 	FeatureDefaultSecurity
+	FeatureMirrorResets
 	featureCount
 )
 
@@ -125,6 +126,7 @@ var featureTable = [featureCount]struct {
 	FeatureDeadJobs:        {"dead-jobs", 6, whenFinalized, "A queue without a dead-letter topic keeps its dead jobs for a re-drive"},
 	FeatureKeptRetention:   {"kept-retention", 6, whenFinalized, "A broker that starts without one of its retention settings applies the last value"},
 	FeatureDefaultSecurity: {"default-security", 6, whenFinalized, "Nodes record their security without ringlog.keep.security, and also their authorizer"},
+	FeatureMirrorResets:    {"mirror-resets", 6, whenFinalized, "A mirror keeps a group's offset that was reset to 0 in the copy"},
 }
 
 // Features returns all features in the order of their levels.
