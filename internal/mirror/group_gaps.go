@@ -23,6 +23,7 @@ type groupGaps struct {
 	at    time.Time
 	// candidates has the source's groups without a copied position, and whether they have members.
 	candidates map[string]bool
+	denied     []string
 }
 
 // update takes the positions that a poll has read. It keeps the old result if the source stops responding meanwhile.
@@ -33,19 +34,19 @@ func (g *groupGaps) update(ctx context.Context, src *source, filter groupFilter,
 			candidates[id] = at.listed.hasMembers(id)
 		}
 	}
-	if maps.Equal(candidates, g.candidates) && time.Since(g.at) < gapsInterval {
+	if maps.Equal(candidates, g.candidates) && slices.Equal(at.denied, g.denied) && time.Since(g.at) < gapsInterval {
 		return
 	}
 	var f findings
 	src.noteHiddenGroups(ctx, &f)
 	if len(at.denied) > 0 {
-		f.notef("the mirror's user lacks Describe on these groups, so their offsets are not copied: %s; grant it, or narrow --groups with ringlog mirror set", examples(at.denied))
+		f.notef("%s", at.describeDenied())
 	}
 	if ids := src.readersWithoutPosition(ctx, filter, at, byName(topics)); len(ids) > 0 {
 		f.notef("these groups use the topics at the source, but have no copied position, so here their offset reset applies: %s", examples(ids))
 	}
 	if _, err := src.describe(ctx, namesOf(topics[:1])); err == nil {
-		*g = groupGaps{notes: f.notes, at: time.Now(), candidates: candidates}
+		*g = groupGaps{notes: f.notes, at: time.Now(), candidates: candidates, denied: at.denied}
 	}
 }
 

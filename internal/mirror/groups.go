@@ -61,6 +61,11 @@ func (p positions) equal(other positions) bool {
 
 func (p positions) partitionsOf(id string) int { return len(p.offsets[id]) + len(p.queues[id]) }
 
+// describeDenied is one sentence for all denied groups, because a shared cluster may have thousands.
+func (p positions) describeDenied() string {
+	return fmt.Sprintf("the mirror's user lacks Describe on these groups, so their offsets are not copied: %s; grant it, or narrow --groups with ringlog mirror set", examples(p.denied))
+}
+
 // idleMillis returns group.MirrorOffsets.IdleMillis.
 func (p positions) idleMillis(id string, nowMillis int64) int64 {
 	var lastMillis int64
@@ -147,9 +152,10 @@ func (s *source) readGroups(ctx context.Context, listed groupList, filter groupF
 	}
 	at := positions{queues: map[string]queueProgress{}, listed: listed}
 	unread := func(id string, err error) {
-		f.problemf("cannot read the offsets of group %s: %v", id, err)
-		if isDenied(err) {
+		if errors.Is(err, kerr.GroupAuthorizationFailed) {
 			at.denied = append(at.denied, id)
+		} else {
+			f.problemf("cannot read the offsets of group %s: %v", id, err)
 		}
 	}
 	consumers, queues := listed.split(filter.follows)
@@ -162,6 +168,9 @@ func (s *source) readGroups(ctx context.Context, listed groupList, filter groupF
 		} else if len(queue) > 0 {
 			at.queues[id] = queue
 		}
+	}
+	if len(at.denied) > 0 {
+		f.mistakef("%s", at.describeDenied())
 	}
 	if final {
 		s.findMembers(ctx, listed, filter, at, wanted, f)

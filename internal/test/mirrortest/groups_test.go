@@ -83,6 +83,15 @@ func TestMirrorSaysThatItsUserMayNotSeeGroups(t *testing.T) {
 	west.Mirror("create", create...)
 	west.AwaitEnd("orders", 1)
 	awaitNote(west, "lacks Describe on these groups, so their offsets are not copied: billing")
+	refused, err := west.Try("promote", "--give-up-after", "1h")
+	if err == nil || !strings.Contains(err.Error(), "not copied: billing") {
+		t.Errorf("promote: %+v, %v", refused, err)
+	}
+	west.Mirror("set", "--groups", "other")
+	awaitNote(west, "--groups 'other' matches none")
+	if notes := west.Mirror("status").Mirrors[0].Notes; strings.Contains(fmt.Sprint(notes), "not copied: billing") {
+		t.Errorf("after the remedy: %q", notes)
+	}
 	west.Mirror("delete", "--discard")
 
 	east.Command("acl create --allow-principal alice --operation describe --cluster")
