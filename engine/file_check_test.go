@@ -245,3 +245,15 @@ func TestRoutineEventsPassTheFileCheck(t *testing.T) {
 		t.Errorf("after %d checks: %s", stats.Fired(), &messages)
 	}
 }
+
+func TestStatusFromDuringAReplacementIsIgnored(t *testing.T) {
+	old, current := disk.FileStatus{Path: "f", Inode: 1, Bytes: 1}, disk.FileStatus{Path: "f", Inode: 2, Bytes: 1}
+	for name, versions := range map[string][2]uint64{"under way": {1, 1}, "begun since": {0, 1}, "ended since": {0, 2}} {
+		p := pair{version: versions[1]}
+		during := p.tampered(old, versions[0])
+		p.version = 2
+		if during || p.tampered(current, 2) || !p.tampered(old, 2) {
+			t.Errorf("%s: the file counts as %+v", name, p.seen)
+		}
+	}
+}
