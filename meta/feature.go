@@ -124,7 +124,7 @@ var featureTable = [featureCount]struct {
 
 	FeatureQueueDefaults:   {"queue-defaults", 6, whenFinalized, "A new queue of Ringlog's own workers starts at the beginning, reads committed records and backs off"},
 	FeatureDeadJobs:        {"dead-jobs", 6, whenFinalized, "A queue without a dead-letter topic keeps its dead jobs for a re-drive"},
-	FeatureKeptRetention:   {"kept-retention", 6, whenFinalized, "A broker that starts without one of its retention settings applies the last value"},
+	FeatureKeptRetention:   {"kept-retention", 6, whenFinalized, "A broker that starts without its configuration file keeps its last retention"},
 	FeatureDefaultSecurity: {"default-security", 6, whenFinalized, "Nodes record their security without ringlog.keep.security, and also their authorizer"},
 	FeatureMirrorResets:    {"mirror-resets", 6, whenFinalized, "A mirror keeps a group's offset that was reset to 0 in the copy"},
 }
