@@ -216,6 +216,10 @@ func (n *nativeConsume) idle(ctx context.Context) error {
 	for _, topic := range n.topics {
 		_, err := n.cluster.Offsets(ctx, topic, client.Latest())
 		if errors.Is(err, client.ErrTimeout) && !n.hasEnd {
+			// The client retries a rejected login, because an application's credentials can change. A command's cannot.
+			if dialErr := n.app.checkNative(ctx, n.protocolFlags); errors.Is(dialErr, client.ErrAuthentication) {
+				return dialErr
+			}
 			return n.warn(err)
 		} else if err != nil {
 			return cmp.Or(n.incomplete, err)

@@ -63,20 +63,34 @@ func (p *poller) poll(ctx context.Context, recordsMax int) (kgo.Fetches, error) 
 			return fetches, nil
 		}
 		p.refusedSince = time.Time{}
-		if err := p.ping(ctx); err == nil || ctx.Err() != nil {
+		switch err := p.ping(ctx); {
+		case err == nil || ctx.Err() != nil:
 			return nil, nil
-		} else if err = p.app.unreachable(err); p.hasEnd {
+		case isLoginRejection(err):
 			return nil, err
-		} else {
-			fmt.Fprintf(p.app.errorOutput, "%v; waiting for a response\n", err)
+		case p.hasEnd:
+			return nil, p.app.unreachable(err)
+		default:
+			fmt.Fprintf(p.app.errorOutput, "%v; waiting for a response\n", p.app.unreachable(err))
 		}
-		for p.ping(ctx) != nil && ctx.Err() == nil {
-			p.pause(ctx)
-		}
-		if ctx.Err() == nil {
-			fmt.Fprintf(p.app.errorOutput, "a broker answers again: resuming\n")
+		if err := p.awaitBroker(ctx); err != nil {
+			return nil, err
 		}
 	}
+}
+
+// awaitBroker returns when a broker responds or ctx ends. It fails if the login is rejected.
+func (p *poller) awaitBroker(ctx context.Context) error {
+	for ; ctx.Err() == nil; p.pause(ctx) {
+		switch err := p.ping(ctx); {
+		case err == nil:
+			fmt.Fprintf(p.app.errorOutput, "a broker answers again: resuming\n")
+			return nil
+		case isLoginRejection(err):
+			return err
+		}
+	}
+	return nil
 }
 
 // ping asks whether any broker answers within --timeout.

@@ -90,14 +90,17 @@ func setPassword(ctx context.Context, admin *kadm.Client, user, password string,
 	if err = cmp.Or(err, results.Error()); err != nil {
 		return err
 	}
-	return changeOtherCredentials(ctx, admin, user, password, iterations)
+	if err := changeOtherCredentials(ctx, admin, user, password, iterations); err != nil {
+		return fmt.Errorf("the change was made, but is not confirmed for %w", err)
+	}
+	return nil
 }
 
-// changeOtherCredentials follows a change, since the description before it may have come from a broker that is behind.
+// changeOtherCredentials covers those that a description omits, since it may have come from a broker that is behind.
 // Only a deletion shows for certain whether a credential exists. With a password, it is then set again.
-func changeOtherCredentials(ctx context.Context, admin *kadm.Client, user, password string, changed map[kadm.ScramMechanism]int32) error {
+func changeOtherCredentials(ctx context.Context, admin *kadm.Client, user, password string, described map[kadm.ScramMechanism]int32) error {
 	for _, mechanism := range []kadm.ScramMechanism{kadm.ScramSha256, kadm.ScramSha512} {
-		if changed[mechanism] != 0 {
+		if described[mechanism] != 0 {
 			continue
 		}
 		results, err := admin.AlterUserSCRAMs(ctx, []kadm.DeleteSCRAM{{User: user, Mechanism: mechanism}}, nil)
@@ -105,7 +108,7 @@ func changeOtherCredentials(ctx context.Context, admin *kadm.Client, user, passw
 			results, err = admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: user, Mechanism: mechanism, Iterations: scramIterations, Password: password}})
 		}
 		if err = cmp.Or(err, results.Error()); err != nil && !errors.Is(err, kerr.ResourceNotFound) {
-			return fmt.Errorf("the change was made, but is not confirmed for %s: %w", mechanism, err)
+			return fmt.Errorf("%s: %w", mechanism, err)
 		}
 	}
 	return nil
@@ -131,14 +134,21 @@ func (app *application) deleteUser(ctx context.Context, client *kgo.Client, name
 	if err = cmp.Or(err, users.Error()); errors.Is(err, kerr.ResourceNotFound) {
 		return &failure{exitNotFound, fmt.Errorf("there is no user %q", name), "list users: ringlog user list"}
 	}
-	for _, info := range users[name].CredInfos {
-		results, requestErr := admin.AlterUserSCRAMs(ctx, []kadm.DeleteSCRAM{{User: name, Mechanism: info.Mechanism}}, nil)
-		err = cmp.Or(err, requestErr, results.Error())
-	}
-	if err == nil {
-		err = changeOtherCredentials(ctx, admin, name, "", nil)
-	}
 	if err != nil {
+		return err
+	}
+	described := map[kadm.ScramMechanism]int32{}
+	var deletions []kadm.DeleteSCRAM
+	for _, info := range users[name].CredInfos {
+		described[info.Mechanism] = info.Iterations
+		deletions = append(deletions, kadm.DeleteSCRAM{User: name, Mechanism: info.Mechanism})
+	}
+	if err := changeOtherCredentials(ctx, admin, name, "", described); err != nil {
+		return err
+	}
+	// One request deletes the rest, because a user that deletes itself cannot send another.
+	results, err := admin.AlterUserSCRAMs(ctx, deletions, nil)
+	if err = cmp.Or(err, results.Error()); err != nil {
 		return err
 	}
 	return app.print(map[string]string{"deleted": name}, func() { fmt.Fprintf(app.output, "Deleted user %q\n", name) })
