@@ -15,19 +15,42 @@ const (
 	failureWindow      = 5 * time.Minute
 )
 
-// failureLimit limits failed logins. Sources whose hashes collide share a limit, which bounds the memory.
+// failureLimit limits failed logins in bounded memory. Each source has two cells, and the one with fewer failures counts,
+// so a scraper with an old password locks out only a source that shares both.
 type failureLimit struct {
-	mu sync.Mutex
-	// The time at which the failures of a slot are forgotten.
-	users, addresses [4096]time.Time
+	mu               sync.Mutex
+	users, addresses failureTable
+}
+
+const failureCells = 4096
+
+// failureTable has the time at which the failures of each cell are forgotten.
+type failureTable [2][failureCells]time.Time
+
+func (t *failureTable) cells(hash uint64) [2]*time.Time {
+	return [...]*time.Time{&t[0][hash%failureCells], &t[1][hash/failureCells%failureCells]}
 }
 
 var failureSeed = maphash.MakeSeed()
 
 // failureSlot is one limit of one source.
 type failureSlot struct {
-	forgotten *time.Time
-	cost      time.Duration
+	cells [2]*time.Time
+	cost  time.Duration
+}
+
+// remaining is how long it takes until the failures are forgotten.
+func (s failureSlot) remaining(now time.Time) time.Duration {
+	return max(min(s.cells[0].Sub(now), s.cells[1].Sub(now)), 0)
+}
+
+func (s failureSlot) add(now time.Time) {
+	forgotten := now.Add(s.remaining(now) + s.cost)
+	for _, cell := range s.cells {
+		if cell.Before(forgotten) {
+			*cell = forgotten
+		}
+	}
 }
 
 func (f *failureLimit) slots(address netip.Addr, user string) [2]failureSlot {
@@ -39,8 +62,8 @@ func (f *failureLimit) slots(address netip.Addr, user string) [2]failureSlot {
 		user    string
 	}
 	return [...]failureSlot{
-		{&f.users[maphash.Comparable(failureSeed, source{address, user})%uint64(len(f.users))], failureWindow / failuresPerUser},
-		{&f.addresses[maphash.Comparable(failureSeed, address)%uint64(len(f.addresses))], failureWindow / failuresPerAddress},
+		{f.users.cells(maphash.Comparable(failureSeed, source{address, user})), failureWindow / failuresPerUser},
+		{f.addresses.cells(maphash.Comparable(failureSeed, address)), failureWindow / failuresPerAddress},
 	}
 }
 
@@ -54,13 +77,13 @@ func (f *failureLimit) settle(address netip.Addr, user string, failed bool, now 
 	defer f.mu.Unlock()
 	slots := f.slots(address, user)
 	for _, slot := range slots {
-		if slot.forgotten.Sub(now) > failureWindow-slot.cost {
+		if slot.remaining(now) > failureWindow-slot.cost {
 			return false
 		}
 	}
 	if failed {
 		for _, slot := range slots {
-			*slot.forgotten = now.Add(max(slot.forgotten.Sub(now), 0) + slot.cost)
+			slot.add(now)
 		}
 	}
 	return true
