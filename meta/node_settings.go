@@ -18,6 +18,12 @@ type RecordNodeSettings struct {
 // SecuredSetting is also among the Settings of a broker that has ACLs or a secured listener.
 const SecuredSetting = "secured"
 
+// RecordedSecured reports whether a broker had SecuredSetting when it last recorded its settings.
+func (i *Image) RecordedSecured(broker int32) bool {
+	settings, _ := i.settingsOf(broker)
+	return settings[SecuredSetting] != ""
+}
+
 // MayHaveSecuredBroker reports whether a broker has recorded SecuredSetting, or has yet to record its settings.
 func (i *Image) MayHaveSecuredBroker() bool {
 	return !i.Finalized(FeatureControllerSettings) || slices.ContainsFunc(i.Brokers(), func(b *Broker) bool {

@@ -211,7 +211,7 @@ func (g *securityGuard) decide(image *meta.Image) (record securityRecord, shared
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	own, others = latestOf(own, g.own), append(others, g.announced) // a handshake may have added to g.own
-	if err := g.check(own, others); err != nil {
+	if err := cmp.Or(g.check(own, others), g.policy.checkUnrecorded(g.node, own, image)); err != nil {
 		return nil, false, err
 	}
 	if !image.Finalized(meta.FeatureKeptSecurity) {
@@ -232,7 +232,7 @@ func (g *securityGuard) load(copies securityCopies, stored *meta.Image) (err err
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.found, g.own, g.newcomer = len(g.own) > 0, own, !registered
-	return g.check(own, others)
+	return cmp.Or(g.check(own, others), g.policy.checkUnrecorded(g.node, own, stored))
 }
 
 // CheckOwn implements cluster.SecurityGuard.
@@ -284,6 +284,7 @@ func (s *Server) checkStoredSecurity(context.Context) error {
 	}
 	_, chosen := c.Broker[meta.KeepSecurityConfig]
 	policy := securityPolicy{keep: chosen && c.boolean(meta.KeepSecurityConfig), byDefault: !chosen, has: c.protections(), approvals: approvals}
+	policy.unsecured = !c.isSecure() && !c.isController()
 	s.guard = &securityGuard{node: c.nodeID, policy: policy, save: s.disks.securitySaver()}
 	s.disks.guard = s.guard
 	copies, err := s.disks.readSecurityFiles()

@@ -1,11 +1,13 @@
 package server
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"ringlog/internal/cluster"
 	"ringlog/meta"
 )
 
@@ -48,6 +50,31 @@ func TestDefaultSecurityRecordFollowsTheFeatureLevel(t *testing.T) {
 	_, err := loadGuard(t, filepath.Join(t.TempDir(), "missing"), policy).Settle(finalizedImage())
 	if err != nil {
 		t.Errorf("a record that cannot be written has stopped the startup: %v", err)
+	}
+}
+
+func TestUnfinalizedClusterKeepsABrokerSecured(t *testing.T) {
+	image := imageAtLevel(t, 5, true)
+	image, _, _, err := meta.Apply(image, image.Index+1, meta.RecordNodeSettings{ID: 1, Settings: map[string]string{meta.SecuredSetting: "true"}})
+	mustSucceed(t, err)
+	for name, c := range map[string]struct {
+		node   int32
+		policy securityPolicy
+		want   error
+	}{
+		"without its settings": {1, securityPolicy{byDefault: true, unsecured: true}, cluster.ErrSecurityRemoved},
+		"still secured":        {1, securityPolicy{byDefault: true}, nil},
+		"turned off":           {1, securityPolicy{unsecured: true}, nil},
+		"approved":             {1, securityPolicy{byDefault: true, unsecured: true, approvals: map[string]uint64{"sasl": 1}}, nil},
+		"another broker":       {2, securityPolicy{byDefault: true, unsecured: true}, nil},
+	} {
+		g := &securityGuard{node: c.node, policy: c.policy}
+		if err := g.load(securityCopies{}, image); !errors.Is(err, c.want) {
+			t.Errorf("%s, in the stored metadata: %v", name, err)
+		}
+		if _, _, err := g.decide(image); !errors.Is(err, c.want) {
+			t.Errorf("%s, in the quorum's metadata: %v", name, err)
+		}
 	}
 }
 

@@ -129,6 +129,8 @@ type securityPolicy struct {
 	approvals map[string]uint64
 	// byDefault says that ringlog.keep.security is not set.
 	byDefault bool
+	// unsecured says that the node is a broker without ACLs and without a secured port.
+	unsecured bool
 	// recordsAccess adds clientACLs and clientLogin to the record.
 	recordsAccess bool
 }
@@ -187,6 +189,17 @@ func (p securityPolicy) check(own securityRecord, others []securityRecord) error
 	}
 	return fmt.Errorf("%w that this node or its cluster last had (%s); restore the settings, or if you intend this, set %s=%s (with Helm, put these numbers in removeSecurity)",
 		cluster.ErrSecurityRemoved, strings.Join(lacking, ", "), meta.RemoveSecurityConfig, strings.Join(approval, ","))
+}
+
+// checkUnrecorded stands in for the default record until a cluster is finalized. Its metadata says only whether a broker
+// had any security, but older releases maintain that too, so it also covers the first startup after an upgrade.
+func (p securityPolicy) checkUnrecorded(node int32, own securityRecord, image *meta.Image) error {
+	applies := p.byDefault && !p.records() && len(own) == 0 && !image.Finalized(meta.FeatureDefaultSecurity)
+	if applies && p.unsecured && image.RecordedSecured(node) {
+		return fmt.Errorf("%w that this node last had; restore the settings, or if you intend this, start it once with %s=false",
+			cluster.ErrSecurityRemoved, meta.KeepSecurityConfig)
+	}
+	return nil
 }
 
 // advance returns the record of a node that has passed check. An existing record is maintained even without the
