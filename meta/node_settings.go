@@ -121,7 +121,7 @@ func InheritableSettings(static map[string]string) map[string]string {
 }
 
 // LacksNodeSettings reports whether a member must propose a RecordNodeSettings. Without a dedicated controller, only
-// one with a ProtectionsSetting does.
+// one with a ProtectionsSetting or SecuredSetting does.
 func (i *Image) LacksNodeSettings(node int32, settings map[string]string) bool {
 	if !i.Finalized(FeatureControllerSettings) {
 		return false
@@ -130,7 +130,7 @@ func (i *Image) LacksNodeSettings(node int32, settings map[string]string) bool {
 	if stored, recorded := i.settingsOf(node); recorded || m.Role == RoleController {
 		return !maps.Equal(stored, settings)
 	}
-	return len(i.MembersWith(RoleController)) > 0 || settings[ProtectionsSetting] != ""
+	return len(i.MembersWith(RoleController)) > 0 || settings[ProtectionsSetting] != "" || settings[SecuredSetting] != ""
 }
 
 // staticMinISR is the min.insync.replicas that a broker has registered with or, once it is known to set none, inherits.

@@ -55,7 +55,11 @@ func TestDefaultSecurityRecordFollowsTheFeatureLevel(t *testing.T) {
 
 func TestUnfinalizedClusterKeepsABrokerSecured(t *testing.T) {
 	image := imageAtLevel(t, 5, true)
-	image, _, _, err := meta.Apply(image, image.Index+1, meta.RecordNodeSettings{ID: 1, Settings: map[string]string{meta.SecuredSetting: "true"}})
+	secured := map[string]string{meta.SecuredSetting: "true"}
+	if !image.LacksNodeSettings(1, secured) {
+		t.Fatal("a broker does not record that it is secured")
+	}
+	image, _, _, err := meta.Apply(image, image.Index+1, meta.RecordNodeSettings{ID: 1, Settings: secured})
 	mustSucceed(t, err)
 	for name, c := range map[string]struct {
 		node   int32

@@ -192,7 +192,7 @@ func (p securityPolicy) check(own securityRecord, others []securityRecord) error
 }
 
 // checkUnrecorded stands in for the default record until a cluster is finalized. Its metadata says only whether a broker
-// had any security, but older releases maintain that too, so it also covers the first startup after an upgrade.
+// had any security. Older releases keep that up to date and hold no node to it, so a rollback is unaffected.
 func (p securityPolicy) checkUnrecorded(node int32, own securityRecord, image *meta.Image) error {
 	applies := p.byDefault && !p.records() && len(own) == 0 && !image.Finalized(meta.FeatureDefaultSecurity)
 	if applies && p.unsecured && image.RecordedSecured(node) {
