@@ -32,6 +32,9 @@ type WorkerConfig struct {
 	Prefetch int
 	// StopTimeout is how long locked jobs may still run after the context of Work has ended. Default 10 s.
 	StopTimeout time.Duration
+	// Flush, if set, makes the work of finished handlers durable. It runs before each batch of results is sent, so
+	// that many jobs share one fsync. If it fails, Work returns its error and the unsent jobs are retried.
+	Flush func() error
 	// OnError receives the errors that Work survives, such as an unconfirmed result, after which a job may be
 	// delivered again. It may be called concurrently. The default is log.Print.
 	OnError func(error)
@@ -49,6 +52,9 @@ type worker struct {
 	tasks    chan *task
 	feeds    sync.WaitGroup
 	settling sync.WaitGroup // tasks whose result is neither confirmed nor given up
+
+	flushing sync.Mutex
+	flushErr error // stays, because a later fsync does not repeat the failure
 
 	mu       sync.Mutex
 	assigned []wire.Partition
@@ -121,6 +127,19 @@ func (w *worker) fail(err error) {
 	defer w.mu.Unlock()
 	w.failure = cmp.Or(w.failure, fmt.Errorf("queue %q: %w", w.config.Group, err))
 	w.stop(err)
+}
+
+// flush calls WorkerConfig.Flush, one call at a time.
+func (w *worker) flush() error {
+	w.flushing.Lock()
+	defer w.flushing.Unlock()
+	if w.config.Flush == nil || w.flushErr != nil {
+		return w.flushErr
+	}
+	if w.flushErr = w.config.Flush(); w.flushErr != nil {
+		w.fail(w.flushErr)
+	}
+	return w.flushErr
 }
 
 func (w *worker) report(err error) { w.config.OnError(fmt.Errorf("queue %q: %w", w.config.Group, err)) }

@@ -115,6 +115,14 @@ func (l *lease) sendResults() {
 		finished := l.finished
 		l.finished = nil
 		l.mu.Unlock()
+		if len(finished) == 0 {
+			continue
+		}
+		if err := l.worker.flush(); err != nil {
+			for _, t := range finished {
+				t.ack = t.id.ack(err)
+			}
+		}
 		l.send(finished, func(t *task) wire.Ack { return t.ack }, (*task).settle)
 	}
 }

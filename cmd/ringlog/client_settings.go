@@ -36,9 +36,8 @@ type clientSetting struct {
 const groupSetting = "group.id"
 
 var (
-	serversSettings     = []string{"bootstrap.servers", "metadata.broker.list"}
-	interceptorsSetting = clientSetting{names: []string{"interceptor.classes"}, reason: "ringlog cannot run Java classes"}
-	acksSetting         = clientSetting{names: []string{"acks", "request.required.acks"}, flag: "acks",
+	serversSettings = []string{"bootstrap.servers", "metadata.broker.list"}
+	acksSetting     = clientSetting{names: []string{"acks", "request.required.acks"}, flag: "acks",
 		values: map[string]string{"all": "all", "-1": "all", "1": "leader", "0": "none"}}
 	codecSetting = clientSetting{names: []string{"compression.type", "compression.codec"}, flag: "codec",
 		values: unchanged("none", "gzip", "snappy", "lz4", "zstd")}
@@ -54,10 +53,12 @@ var clientSettings = map[string][]clientSetting{
 			"earliest": "start", "smallest": "start", "beginning": "start", "latest": "end", "largest": "end", "end": "end"}},
 		{names: []string{"enable.auto.commit"}, values: unchanged("true"), onlyWith: []string{"group", "queue"},
 			reason: "consume commits what it prints, unless --group is ''"},
-		interceptorsSetting,
 	},
 	"produce": {
-		acksSetting, codecSetting, interceptorsSetting,
+		acksSetting, codecSetting,
+		// An interceptor may encrypt or redact records.
+		{names: []string{"interceptor.classes"}, reason: "ringlog cannot run Java classes",
+			values: unchanged("io.confluent.monitoring.clients.interceptor.monitoringproducerinterceptor")},
 		{names: []string{"transactional.id"}, reason: "produce does not use transactions"},
 		{names: []string{"partitioner.class", "partitioner"}, unless: []string{"partition", "keep-partitions"}, reason: "produce partitions by the key's murmur2 hash",
 			values: unchanged("org.apache.kafka.clients.producer.internals.defaultpartitioner", "murmur2", "murmur2_random")},
@@ -97,6 +98,9 @@ func (app *application) applyClientSettings(command *cobra.Command) error {
 		flagValue, err := setting.translate(value, flags)
 		if err == nil && name == groupSetting {
 			err = checkFileGroup(value, flags)
+		}
+		if setting.flag == "from" && flagValue == "end" && isInUse(flags, "until") && !isInUse(flags, "group") {
+			err = errors.New("without a group, it leaves nothing to print before --until")
 		}
 		if err != nil {
 			return &failure{exitUsage, fmt.Errorf("client setting %s=%s: %w", name, printable(value), err), "to ignore the setting: -X " + name + "="}

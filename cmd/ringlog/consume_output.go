@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"os/signal"
@@ -20,10 +21,18 @@ import (
 
 const outputBufferBytes = 64 << 10
 
+// outputFile is what consume needs of an os.File.
+type outputFile interface {
+	io.Writer
+	Stat() (fs.FileInfo, error)
+	Sync() error
+	Fd() uintptr
+}
+
 // openOutput sets up the output of a run. The returned context also ends when the reader of a pipe exits.
 func (c *consumeRun) openOutput(ctx context.Context) (_ context.Context, release func(), err error) {
 	c.output = bufio.NewWriterSize(c.app.output, outputBufferBytes)
-	file, isFile := c.app.written.Writer.(*os.File)
+	file, isFile := c.app.written.Writer.(outputFile)
 	if !isFile || c.group == "" && c.queue == "" {
 		return ctx, func() {}, nil
 	}
@@ -33,7 +42,7 @@ func (c *consumeRun) openOutput(ctx context.Context) (_ context.Context, release
 	}
 	switch kind := info.Mode().Type(); kind {
 	case 0:
-		c.file = file
+		c.sync = file.Sync
 	case fs.ModeNamedPipe, fs.ModeSocket:
 		c.pipe = newOutputPipe(file, kind == fs.ModeSocket, c.readerTimeout)
 		c.output.Reset(&c.pipe.buffer)
@@ -68,8 +77,8 @@ func (c *consumeRun) deliver(ctx context.Context, records []*kgo.Record, progres
 		done++
 	}
 	err = cmp.Or(err, c.output.Flush())
-	if err == nil && c.file != nil && c.printed > before {
-		err = c.file.Sync()
+	if err == nil && c.sync != nil && c.printed > before {
+		err = c.sync()
 	}
 	if err != nil {
 		return 0, fmt.Errorf("writing records: %w", err)

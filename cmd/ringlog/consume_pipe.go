@@ -13,7 +13,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"sort"
 	"time"
 
@@ -43,7 +42,7 @@ var (
 
 // outputPipe is standard output if that is a pipe or a socket.
 type outputPipe struct {
-	file    *os.File
+	file    outputFile
 	fd      int
 	socket  bool
 	timeout time.Duration // 0 selects the defaults
@@ -56,13 +55,17 @@ type outputPipe struct {
 	interruptedAt time.Time
 }
 
-func newOutputPipe(file *os.File, socket bool, timeout time.Duration) *outputPipe {
+func newOutputPipe(file outputFile, socket bool, timeout time.Duration) *outputPipe {
 	return &outputPipe{file: file, fd: int(file.Fd()), socket: socket, timeout: timeout, window: 1}
 }
 
 // endRecord notes that a record, which may have no text, ends at the end of buffer.
 func (p *outputPipe) endRecord() (full bool) {
 	p.ends = append(p.ends, p.buffer.Len())
+	return p.isFull()
+}
+
+func (p *outputPipe) isFull() bool {
 	return len(p.ends) >= p.window || p.buffer.Len() >= windowBytesMax
 }
 
@@ -76,19 +79,21 @@ func (p *outputPipe) send(ctx context.Context, report func(read int)) (read int,
 	var t transfer
 	err = p.await(ctx, &t, report)
 	read = p.recordsWithin(t.read)
-	p.window = nextWindow(p.window, read, time.Since(began))
+	p.window = nextWindow(p.window, read, p.isFull(), time.Since(began))
 	p.buffer.Reset()
 	p.ends = p.ends[:0]
 	return read, err
 }
 
-// nextWindow aims at windowTime, given that the reader has just taken some records in that time.
-func nextWindow(window, records int, took time.Duration) int {
+// nextWindow aims at windowTime, given that the reader has just taken some records in that time. It also grows past
+// windowBytesMax, because it limits each poll, and each poll ends with a commit.
+func nextWindow(window, records int, full bool, took time.Duration) int {
+	perWindowTime := int(time.Duration(records) * windowTime / max(took, time.Microsecond))
 	switch {
 	case took > windowTime:
-		return max(1, int(time.Duration(records)*windowTime/took))
-	case took < windowTime/2:
-		return min(max(window, 2*records), windowRecordsMax)
+		return max(1, perWindowTime)
+	case full && took < windowTime/2:
+		return min(2*window, max(window, perWindowTime), windowRecordsMax)
 	}
 	return window
 }

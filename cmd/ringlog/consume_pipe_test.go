@@ -24,17 +24,20 @@ func TestTransferCountsOnlyBytesThatHaveLeft(t *testing.T) {
 func TestWindowFollowsTheReader(t *testing.T) {
 	for _, c := range []struct {
 		window, records int
+		full            bool
 		took            time.Duration
 		want            int
 	}{
-		{1, 1, time.Millisecond, 2},
-		{64, 3, time.Millisecond, 64},
-		{64, 64, 800 * time.Millisecond, 64},
-		{1000, 1000, 10 * time.Second, 100},
-		{1, 1, time.Minute, 1},
-		{windowRecordsMax, windowRecordsMax, 0, windowRecordsMax},
+		{1, 1, true, time.Millisecond, 2},
+		{20_000, 10_000, true, time.Millisecond, 40_000},
+		{20_000, 10_000, true, 400 * time.Millisecond, 25_000},
+		{64, 3, false, time.Millisecond, 64},
+		{64, 64, true, 800 * time.Millisecond, 64},
+		{1000, 1000, true, 10 * time.Second, 100},
+		{1, 1, true, time.Minute, 1},
+		{windowRecordsMax, windowRecordsMax, true, 0, windowRecordsMax},
 	} {
-		if got := nextWindow(c.window, c.records, c.took); got != c.want {
+		if got := nextWindow(c.window, c.records, c.full, c.took); got != c.want {
 			t.Errorf("%+v: got %d", c, got)
 		}
 	}

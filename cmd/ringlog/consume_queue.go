@@ -23,14 +23,16 @@ import (
 const (
 	// queueRecordsMax is how many records consume --queue locks at a time.
 	queueRecordsMax = 500
+	// trialJobs is how many jobs the reader of a pipe must take one by one before more are locked at a time.
+	trialJobs = 20
 	// queueIdleCheck is how long it waits for records before it checks whether the queue is drained.
 	queueIdleCheck = 250 * time.Millisecond
-	// pipedQueueWait is how long a fetch waits if a pipe allows only one at a time, and so delays those from other brokers.
-	pipedQueueWait = 50 * time.Millisecond
+	// queueFetchWait is short, because the client sends one fetch at a time, and an idle broker delays the others.
+	queueFetchWait = 50 * time.Millisecond
 )
 
 // runQueue is `ringlog consume --queue`. A record gets its verdict only after it was delivered.
-func (c *consumeRun) runQueue(ctx context.Context, topics []string, until seek.Position) (err error) {
+func (c *consumeRun) runQueue(ctx context.Context, topics []string, until seek.Position) error {
 	switch {
 	case c.group != "" || len(c.partitions) > 0:
 		return usageErrorf("--queue cannot be used with --group or --partition")
@@ -40,40 +42,47 @@ func (c *consumeRun) runQueue(ctx context.Context, topics []string, until seek.P
 	case c.until != "" && (until.Kind != seek.End || !c.useKafka()):
 		return usageErrorf("with --queue, --until takes only end, and needs --protocol kafka")
 	case c.useKafka():
-		err = c.workOverKafka(ctx, topics)
-	default:
-		err = explainNative(c.workNatively(ctx, topics))
+		known, err := c.checkQueue(ctx, topics)
+		if err != nil {
+			return err
+		}
+		return c.workAfterTrial(func() error { return c.workOverKafka(ctx, known) })
 	}
-	return err
+	return explainNative(c.workAfterTrial(func() error { return c.workNatively(ctx, topics) }))
 }
+
+// workAfterTrial starts a pipe with one job at a time. Every locked job loses an attempt if the reader exits, as head or
+// a broken script does early. Neither client can change its limit, so work joins the queue again after the trial.
+func (c *consumeRun) workAfterTrial(work func() error) error {
+	c.trial = c.pipe != nil
+	err := work()
+	if err == nil && c.trialPassed() && !c.stopped() {
+		c.trial = false
+		err = work()
+	}
+	return cmp.Or(err, c.doubt)
+}
+
+func (c *consumeRun) trialPassed() bool { return c.trial && c.printed >= trialJobs }
 
 // wanted is how many more records may be locked.
 func (c *consumeRun) wanted() int {
-	if c.halted != nil {
+	switch {
+	case c.stopped() || c.trialPassed():
 		return 0
-	}
-	if c.count == 0 {
+	case c.trial:
+		return 1
+	case c.count == 0:
 		return queueRecordsMax
 	}
 	return int(min(c.count-c.printed, queueRecordsMax))
 }
 
-func (c *consumeRun) workOverKafka(ctx context.Context, topics []string) error {
-	known, err := c.checkQueue(ctx, topics)
-	if err != nil {
-		return err
-	}
-	fetchesMax := -1
-	if 0 < c.count && c.count <= queueRecordsMax {
-		fetchesMax = 0 // none ahead of a poll: records that are locked but not printed lose an attempt
-	}
-	fetchWait := queueIdleCheck
-	if c.pipe != nil { // the locks of records that are fetched ahead cannot be renewed while the reader is slow
-		fetchesMax, fetchWait = 0, pipedQueueWait
-	}
+func (c *consumeRun) workOverKafka(ctx context.Context, known kadm.TopicDetails) (err error) {
 	var unconfirmed atomic.Pointer[error]
-	c.client, err = c.app.connect(ctx, kgo.ShareGroup(c.queue), kgo.ConsumeTopics(topics...), kgo.ShareMaxRecords(int32(c.wanted())), kgo.ShareMaxRecordsStrict(),
-		kgo.MaxConcurrentFetches(fetchesMax), kgo.FetchMaxWait(fetchWait), kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
+	// No fetch runs ahead of a poll: its locks could not be renewed, and its records might lose an attempt unprinted.
+	c.client, err = c.app.connect(ctx, kgo.ShareGroup(c.queue), kgo.ConsumeTopics(known.Names()...), kgo.ShareMaxRecords(int32(c.wanted())), kgo.ShareMaxRecordsStrict(),
+		kgo.MaxConcurrentFetches(0), kgo.FetchMaxWait(queueFetchWait), kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
 			if err := results.Error(); err != nil {
 				unconfirmed.Store(&err)
 			}
@@ -82,7 +91,6 @@ func (c *consumeRun) workOverKafka(ctx context.Context, topics []string) error {
 		return err
 	}
 	defer c.client.Close()
-	var doubt error
 	for done, checked := false, time.Now(); !done && err == nil; {
 		var records []*kgo.Record
 		if records, err = c.pollQueue(ctx); len(records) > 0 {
@@ -95,15 +103,15 @@ func (c *consumeRun) workOverKafka(ctx context.Context, topics []string) error {
 			done, err = c.drained(ctx, known)
 		}
 		if lost := unconfirmed.Swap(nil); lost != nil {
-			doubt = c.unconfirmed(*lost)
-			fmt.Fprintf(c.app.errorOutput, "warning: %v\n", doubt)
+			c.doubt = c.unconfirmed(*lost)
+			fmt.Fprintf(c.app.errorOutput, "warning: %v\n", c.doubt)
 		}
 		if done && c.ack == ackAccept {
-			doubt = nil // a drained queue delivers nothing again
+			c.doubt = nil // a drained queue delivers nothing again
 		}
 		done = done || c.wanted() == 0
 	}
-	return cmp.Or(err, doubt)
+	return err
 }
 
 func (c *consumeRun) unconfirmed(cause error) error {
@@ -217,22 +225,25 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 	defer cluster.Close()
 	working, stop := context.WithCancel(ctx)
 	defer stop()
-	var failed, doubt error
+	var failed error
 	var warning sync.Mutex
 	config := client.WorkerConfig{Group: c.queue, Topics: topics, OnError: func(err error) {
 		warning.Lock()
 		defer warning.Unlock()
 		if job, ok := errors.AsType[*client.JobError](err); ok && errors.Is(job, client.ErrUnconfirmed) {
-			doubt = c.unconfirmed(job)
+			c.doubt = c.unconfirmed(job)
 		}
 		fmt.Fprintf(c.app.errorOutput, "warning: %s\n", escapeControls(err.Error()))
 	}}
-	if c.count == 0 { // records that are locked but not printed would lose an attempt
+	if c.count == 0 && !c.trial { // records that are locked but not printed would lose an attempt
 		config.Prefetch = queueRecordsMax
+	}
+	if c.sync != nil { // once per batch of results, and not for each job
+		config.Flush, c.sync = c.sync, nil
 	}
 	var out kgo.Record
 	err = cluster.Work(working, config, func(_ context.Context, job client.Job) error {
-		if failed == nil && c.wanted() > 0 {
+		if failed == nil && !c.stopped() {
 			_, failed = c.deliver(ctx, []*kgo.Record{toKafkaRecord(job.Record, &out)}, func(int) {}) // the worker renews the locks
 			if failed != nil || c.wanted() == 0 {
 				stop()
@@ -241,5 +252,5 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 		}
 		return client.RetryAfter(0, errors.New("ringlog consume has ended"))
 	})
-	return cmp.Or(failed, err, ctx.Err(), doubt)
+	return cmp.Or(failed, err, ctx.Err())
 }

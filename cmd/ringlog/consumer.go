@@ -6,7 +6,6 @@ import (
 	"context"
 	"maps"
 	"math"
-	"os"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -25,14 +24,17 @@ type consumeRun struct {
 	poller
 	searchState
 	output *bufio.Writer
-	// pipe or file is set if the output of a group or queue is one.
+	// For a group or queue, pipe is set if the output is one, and sync if it is a file.
 	pipe    *outputPipe
-	file    *os.File
+	sync    func() error
 	write   func(*kgo.Record) error
 	spans   map[topicPartition]*span // what remains to be printed
 	printed int64
 	// missed counts the offsets that were deleted before the group read them.
 	missed int64
+	// trial is set while a queue locks one job at a time, and doubt once it has left a printed job unconfirmed.
+	trial bool
+	doubt error
 	// incomplete is set if a span depends on an unconfirmed end.
 	incomplete error
 }
