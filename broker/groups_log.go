@@ -136,10 +136,11 @@ func (a *groupAppend) build(log *engine.Log, epoch int32, records []coord.Record
 		}
 		builder := a.builders[batches]
 		builder.Reset(record.BuilderOptions{})
-		for len(records) > 0 && (builder.Count() == 0 || builder.PlainBytes()+len(records[0].Key)+len(records[0].Value) <= groupBatchBytesMax) {
-			builder.Append(records[0].TimestampMillis, records[0].Key, records[0].Value)
-			records = records[1:]
+		count := firstBatchRecords(records)
+		for _, r := range records[:count] {
+			builder.Append(r.TimestampMillis, r.Key, r.Value)
 		}
+		records = records[count:]
 		batch, err := builder.Build()
 		if err != nil {
 			return err
@@ -147,6 +148,23 @@ func (a *groupAppend) build(log *engine.Log, epoch int32, records []coord.Record
 		a.group.Appends = append(a.group.Appends, engine.Append{Log: log, Batch: batch, CheckEpoch: true, Epoch: epoch})
 	}
 	return nil
+}
+
+// firstBatchRecords returns how many records go into the first batch, which is at least one. It ends after a record with
+// WithNext only if a chain of them exceeds a batch.
+func firstBatchRecords(records []coord.Record) int {
+	const recordOverheadBytes = 16
+	bytes, complete := record.HeaderBytes, 0
+	for i, r := range records {
+		bytes += recordOverheadBytes + len(r.Key) + len(r.Value)
+		if bytes > groupBatchBytesMax {
+			return cmp.Or(complete, i, 1)
+		}
+		if !r.WithNext {
+			complete = i + 1
+		}
+	}
+	return len(records)
 }
 
 // Consumed implements engine.AppendOwner.

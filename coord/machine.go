@@ -10,6 +10,8 @@ type Record struct {
 	TimestampMillis int64
 	// LeaderEpoch is that of the record's batch. It is set only for Replay.
 	LeaderEpoch int32
+	// WithNext asks for the next record to be in the same batch, so that a crash keeps both or neither.
+	WithNext bool
 }
 
 // Request is one question to a machine, or, with token 0, a notice that nobody waits for.

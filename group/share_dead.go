@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"ringlog/coord"
 	"ringlog/internal/base/share"
 )
 
@@ -71,12 +72,12 @@ func (g *shareGroup) deadBytesMax(c call, id sharePartitionID) int {
 	return int(max(own-excess, limit/int64(len(g.dead)), 1))
 }
 
-// storeDeadChanges writes no record for a page that is stored already.
+// storeDeadChanges must come just before the record of the state. It writes no record for a page that is stored already.
 func (g *shareGroup) storeDeadChanges(c call, id sharePartitionID, changes []share.DeadPage) {
 	for _, page := range changes {
 		if !bytes.Equal(g.dead[id][page.ID], page.Data) {
 			g.putDeadPage(id, page)
-			c.store(shareDeadKey(g.group.id, id, page.ID), encodeDeadPage(page.Data))
+			c.effects.Append(coord.Record{Key: shareDeadKey(g.group.id, id, page.ID), Value: encodeDeadPage(page.Data), TimestampMillis: c.nowMillis, WithNext: true})
 		}
 	}
 }

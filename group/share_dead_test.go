@@ -77,6 +77,15 @@ func TestDeadJobsLastAsLongAsTheirState(t *testing.T) {
 	}
 }
 
+func TestDeadPagesShareABatchWithTheirSnapshot(t *testing.T) {
+	r := newSuccessorRig(t, meta.LevelMax)
+	r.storeDeadJobs(t)
+	page, state := r.log[len(r.log)-2], r.log[len(r.log)-1]
+	if version, _ := keyVersion(state.Key); !page.WithNext || state.WithNext || version != keyShareState {
+		t.Errorf("the store ends with %+v and %+v", page, state)
+	}
+}
+
 func TestMirrorFollowsDeadJobs(t *testing.T) {
 	for level, want := range map[meta.FeatureLevel]int64{meta.FeatureDeadJobs.Level() - 1: 0, meta.LevelMax: 10} {
 		r := newSuccessorRig(t, level)
