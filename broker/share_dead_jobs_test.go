@@ -2,6 +2,7 @@ package broker_test
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -80,15 +81,22 @@ func TestDeadJobsStayWithinTheirShareOfTheGroupsMemory(t *testing.T) {
 		w.expect(0, fmt.Sprintf("0-%d#1", jobs-1))
 		acks := []broker.ShareAcks{{SharePartition: q.orders}}
 		for offset := int64(0); offset < jobs; offset += 2 {
-			acks[0].Acks = append(acks[0].Acks, share.Ack{First: offset, Last: offset, Type: share.Reject})
+			acks[0].Acks = append(acks[0].Acks, share.Ack{First: offset, Last: offset, Type: share.Reject},
+				share.Ack{First: offset + 1, Last: offset + 1, Type: share.Accept})
 		}
 		w.Acknowledge(q.Context(), acks)
 		q.check(acks[0].Err)
 		settle()
 		list, err := q.nodes[3].DeadJobs(q.Context(), queueID, q.orders, 0)
 		q.check(err)
-		if kept := len(list.Ranges); kept < 250 || kept > 750 || list.Ranges[kept-1].First != jobs-2 {
-			q.Fatalf("%d of %d jobs are kept, want the newest that fit into 3,000 bytes", kept, jobs/2)
+		if kept := len(list.Ranges); kept < 250 || kept > 750 {
+			q.Fatalf("%d ranges are kept, want those that fit into 3,000 bytes", kept)
+		}
+		for _, ack := range acks[0].Acks {
+			listed := slices.ContainsFunc(list.Ranges, func(r share.DeadRange) bool { return r.First <= ack.First && ack.First <= r.Last })
+			if ack.Type == share.Reject && !listed {
+				q.Fatalf("job %d is lost", ack.First)
+			}
 		}
 	})
 }

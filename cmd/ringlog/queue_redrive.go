@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -13,6 +14,7 @@ import (
 	"ringlog/internal/admin/queueadmin"
 	"ringlog/internal/admin/redrive"
 	"ringlog/internal/base/seek"
+	"ringlog/internal/base/share"
 	"ringlog/meta"
 )
 
@@ -155,6 +157,9 @@ func (app *application) printDeadJobs(jobs []redrive.DeadJobs) {
 	}
 	table(app.output, rows)
 	fmt.Fprintln(app.output)
+	if slices.ContainsFunc(jobs, func(dead redrive.DeadJobs) bool { return dead.Cause == share.Mixed.String() }) {
+		fmt.Fprintln(app.errorOutput, "warning: the queue had too many dead jobs to list exactly; a mixed range includes accepted jobs, which a re-drive repeats")
+	}
 }
 
 func (app *application) printRedrive(r *redrive.Job) {

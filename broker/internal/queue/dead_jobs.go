@@ -13,8 +13,8 @@ import (
 // Dead jobs are listed from the stored state, which the leader compares with its log. A listing thus loads no
 // share-partition, and a mirrored one goes on following its source.
 
-// deadRangesMax bounds one part of a listing.
-const deadRangesMax = 4096
+// deadRangesMax bounds one part of a listing. It is large because each part restores all pages of its partition.
+const deadRangesMax = 32 << 10
 
 type shareStateRequest struct {
 	Group     []byte
@@ -84,14 +84,14 @@ func (s *Service) serveDeadJobs(ctx context.Context, r deadJobsRequest) (share.D
 	return state.ListDead(max(r.From, start), deadRangesMax), nil
 }
 
-// limitDeadJobs applies the coordinator's limit, unless that is 0, and reports the jobs that any limit has dropped.
+// limitDeadJobs applies the coordinator's limit, unless that is 0, and reports the effect of any limit.
 // REQUIRES: lock has returned true.
 func (p *sharePartition) limitDeadJobs(bytesMax int) {
 	if bytesMax > 0 {
 		p.state.LimitDead(bytesMax)
 	}
-	if dropped := p.state.TakeDroppedDead(); dropped > 0 {
-		p.service.LimitedLogger.Warn("a share group has too many dead jobs, and the oldest can no longer be re-driven",
-			"group", p.group.id, "topic_id", p.id.Topic, "partition", p.id.Partition, "jobs", dropped, "remedy", "re-drive them sooner, or give the group a dead-letter topic")
+	if added := p.state.TakeMixedIn(); added > 0 {
+		p.service.LimitedLogger.Warn("a share group has too many dead jobs to list exactly, so a re-drive will also repeat accepted jobs",
+			"group", p.group.id, "topic_id", p.id.Topic, "partition", p.id.Partition, "jobs", added, "remedy", "re-drive them sooner, or give the group a dead-letter topic")
 	}
 }

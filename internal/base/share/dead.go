@@ -34,13 +34,18 @@ type Cause uint8
 
 // The causes.
 const (
+	// Mixed is only for a range of kept jobs. Some of them are dead, and the others may have been accepted.
+	Mixed     Cause = 0
 	Rejected  Cause = 1
 	Exhausted Cause = 2
 )
 
 // String returns the value of HeaderCause.
 func (c Cause) String() string {
-	if c == Rejected {
+	switch c {
+	case Mixed:
+		return "mixed"
+	case Rejected:
 		return "rejected"
 	}
 	return "exhausted"

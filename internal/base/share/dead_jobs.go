@@ -14,14 +14,17 @@ import (
 //
 // There can be far more of them than of unfinished records, so they are not in the snapshot. They are held in small
 // encoded pages, like the leaves of a B-tree, and a store has the snapshot and only the pages that have changed.
+//
+// At their limit the pages lose detail, but no job: the ranges of a page become one range with the cause Mixed. That
+// includes the jobs between them, which a re-drive then repeats.
 
 const (
 	// deadPageBytesMax is the size above which a page is split. Neighbours that together have half of it are merged.
 	deadPageBytesMax = 2 << 10
 	// deadReasonBytesMax bounds the reasons of a share-partition. The oldest pages lose theirs first.
 	deadReasonBytesMax = 128 << 10
-	// deadPagesMax bounds the pages of a share-partition. The oldest page is dropped first.
-	deadPagesMax = 2048
+	// deadBytesMax bounds the held bytes of a share-partition's pages.
+	deadBytesMax = 8 << 20
 )
 
 // DeadPage is the stored form of some dead jobs. In a list of changes, a page without Data was removed.
@@ -60,12 +63,16 @@ type deadPage struct {
 	DeadPage
 	first, last int64
 	jobs        int64
+	ranges      int
 	reasonBytes int
 }
 
+// gaps counts the offsets within the page that are not dead.
+func (page *deadPage) gaps() int64 { return page.last - page.first + 1 - page.jobs }
+
 func newDeadPage(id int64, runs []run) deadPage {
 	var w snapshotWriter
-	page := deadPage{first: runs[0].first, last: runs[len(runs)-1].last}
+	page := deadPage{first: runs[0].first, last: runs[len(runs)-1].last, ranges: len(runs)}
 	for i := range runs {
 		w.run(&runs[i])
 		page.jobs += runs[i].size()
@@ -94,8 +101,8 @@ type deadJobs struct {
 	// bytes is the sum of DeadPage.HeldBytes.
 	bytes  int
 	nextID int64
-	// dropped counts the jobs that have exceeded a limit since TakeDroppedDead.
-	dropped int64
+	// mixedIn counts the offsets that have joined a Mixed range without being dead, since TakeMixedIn.
+	mixedIn int64
 	// changes has, by id, the pages that no committed store has.
 	changes map[int64]deadChange
 }
@@ -175,6 +182,7 @@ func joinRuns(lists ...[]run) (joined []run) {
 // keepDead adds the records of an archiving run to the dead jobs.
 func (p *Partition) keepDead(r *run) {
 	d := &p.kept
+	p.forgetDead(r.first, r.last) // a Mixed range can include unfinished jobs
 	added := []run{{r.first, r.last, attributes{state: archiving, count: r.count, cause: r.cause, reason: r.reason}}}
 	if len(d.pages) == 0 {
 		p.replaceDeadPages(0, 0, added)
@@ -184,11 +192,11 @@ func (p *Partition) keepDead(r *run) {
 	runs := d.pages[i].runs()
 	at := sort.Search(len(runs), func(n int) bool { return runs[n].first > r.first })
 	p.rewriteDeadPage(i, joinRuns(runs[:at], added, runs[at:]))
-	p.LimitDead(math.MaxInt)
+	p.LimitDead(deadBytesMax)
 }
 
-// LimitDead shrinks the pages to that many held bytes, and to their fixed limits. It drops the oldest reasons first, and
-// then the oldest jobs.
+// LimitDead shrinks the pages to that many held bytes, or to one range each. It drops the oldest reasons first, and then
+// turns pages into Mixed ranges.
 func (p *Partition) LimitDead(bytesMax int) {
 	d := &p.kept
 	for d.reasonBytes > deadReasonBytesMax || d.reasonBytes > 0 && d.bytes > bytesMax {
@@ -199,17 +207,37 @@ func (p *Partition) LimitDead(bytesMax int) {
 		}
 		p.rewriteDeadPage(i, joinRuns(runs))
 	}
-	for len(d.pages) > deadPagesMax || len(d.pages) > 1 && d.bytes > bytesMax {
-		d.dropped += d.pages[0].jobs
-		p.replaceDeadPages(0, 1, nil)
+	for d.bytes > bytesMax {
+		i := d.densestPage()
+		if i < 0 {
+			return
+		}
+		page := d.pages[i]
+		d.mixedIn += page.gaps()
+		p.rewriteDeadPage(i, []run{{first: page.first, last: page.last}})
 	}
 }
 
-// TakeDroppedDead returns how many dead jobs LimitDead has dropped since the last call.
-func (p *Partition) TakeDroppedDead() int64 {
-	dropped := p.kept.dropped
-	p.kept.dropped = 0
-	return dropped
+// densestPage returns the index of the page whose merging adds the fewest offsets for each range that it saves, or -1.
+func (d *deadJobs) densestPage() int {
+	best, lowest := -1, math.Inf(1)
+	for i := range d.pages {
+		page := &d.pages[i]
+		if page.ranges == 1 {
+			continue
+		}
+		if cost := float64(page.gaps()) / float64(page.ranges-1); cost < lowest {
+			best, lowest = i, cost
+		}
+	}
+	return best
+}
+
+// TakeMixedIn returns how many offsets LimitDead has added to the dead jobs since the last call.
+func (p *Partition) TakeMixedIn() int64 {
+	added := p.kept.mixedIn
+	p.kept.mixedIn = 0
+	return added
 }
 
 // forgetDead removes the dead jobs from first to last.

@@ -172,26 +172,69 @@ func TestOldReasonsGiveWayBeforeJobs(t *testing.T) {
 	}
 }
 
-func TestOldestDeadJobsAreDroppedAtTheLimit(t *testing.T) {
+// scatter keeps count dead jobs that are step offsets apart, after those that the queue has.
+func (k keeper) scatter(count int, step int64) (offsets []int64) {
+	var runs []run
+	for range count {
+		runs = append(runs, run{k.next, k.next, attributes{state: archiving, count: 1, cause: Rejected}})
+		offsets = append(offsets, k.next)
+		k.next += step
+	}
+	k.replaceDeadPages(len(k.kept.pages), len(k.kept.pages), runs)
+	return offsets
+}
+
+func TestAMillionScatteredDeadJobsAreKeptExactly(t *testing.T) {
+	const jobs = 1_000_000
 	k := newKeeper(t)
-	var scattered []run
-	for offset := int64(0); len(scattered) < deadPagesMax*(deadPageBytesMax/4-1); offset += 2 {
-		scattered = append(scattered, run{offset, offset, attributes{state: archiving, count: 1, cause: Rejected}})
+	k.end = math.MaxInt32
+	for range jobs / 250 { // as full as a split leaves a page
+		k.scatter(250, 100)
 	}
-	k.next = 2 * int64(len(scattered))
-	k.replaceDeadPages(0, 0, scattered)
-	const added = 1000
-	for range added {
+	k.settle(Reject, "")
+	if k.kept.jobs != jobs+1 || k.TakeMixedIn() != 0 {
+		t.Errorf("%d jobs are kept in %d bytes", k.kept.jobs, k.kept.bytes)
+	}
+}
+
+func TestNoDeadJobIsLostAtTheLimit(t *testing.T) {
+	k := newKeeper(t)
+	sparse := k.scatter(500, 50)
+	dense := k.scatter(4000, 2)
+	const bytesMax = 8000
+	k.LimitDead(bytesMax)
+	added := k.TakeMixedIn()
+	k.failOver()
+	listed := k.listed()
+	if k.kept.bytes > bytesMax || added == 0 || int(added) != len(listed)-len(sparse)-len(dense) {
+		t.Errorf("%d offsets are listed in %d bytes, and %d were added", len(listed), k.kept.bytes, added)
+	}
+	if !slices.Equal(listed[:len(sparse)], sparse) {
+		t.Error("sparse jobs were merged although dense ones could make room")
+	}
+	if r := k.ListDead(dense[0], 1).Ranges[0]; r.Cause != "mixed" {
+		t.Errorf("a merged range is listed as %+v", r)
+	}
+	k.LimitDead(1)
+	for _, offset := range slices.Concat(sparse, dense) {
+		if !k.kept.has(offset) {
+			t.Fatalf("job %d is lost", offset)
+		}
+	}
+}
+
+func TestJobDiesWithinAMixedRange(t *testing.T) {
+	k := newKeeper(t)
+	for range 3 {
 		k.settle(Reject, "")
-		k.settle(Accept, "")
 	}
-	dropped := k.TakeDroppedDead()
-	if len(k.kept.pages) != deadPagesMax || dropped == 0 || dropped+k.kept.jobs != int64(len(scattered)+added) || k.kept.has(0) {
-		t.Errorf("%d pages keep %d jobs, and %d were dropped", len(k.kept.pages), k.kept.jobs, dropped)
-	}
-	const bytesMax = 10_000
-	if k.LimitDead(bytesMax); k.kept.bytes > bytesMax || k.kept.bytes < bytesMax/2 || !k.kept.has(k.next-2) {
-		t.Errorf("%d bytes are left of the newest jobs, want about %d", k.kept.bytes, bytesMax)
+	k.Redrive(Redrive{Offsets: []int64{1}, Kept: true}, 0, k.end)
+	k.LimitDead(1)
+	k.settle(Reject, "again")
+	k.failOver()
+	want := []DeadRange{{0, 0, 0, "mixed", ""}, {1, 1, 1, "rejected", "again"}, {2, 2, 0, "mixed", ""}}
+	if got := k.ListDead(0, 10).Ranges; !slices.Equal(got, want) {
+		t.Errorf("%+v, want %+v", got, want)
 	}
 }
 
