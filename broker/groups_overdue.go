@@ -92,6 +92,7 @@ func (g *groups) reclaim(ctx context.Context) {
 		chosen[oldest.coordinator] = append(chosen[oldest.coordinator], oldest.GroupID)
 		excess -= oldest.Bytes
 	}
+	removed := 0
 	for coordinator, ids := range chosen {
 		for len(ids) > 0 {
 			dropped, err := AwaitGroup[*group.OverdueDropped](ctx, g.ask(coordinator, &group.DropOverdue{GroupIDs: ids}))
@@ -99,10 +100,11 @@ func (g *groups) reclaim(ctx context.Context) {
 				break // the next coordinator loads them, and reports if they are too many
 			}
 			ids = ids[dropped.Handled:]
+			removed += dropped.Handled
 		}
 	}
-	if count > 0 {
+	if removed > 0 {
 		b.log.Info("removed unused offsets to stay within ringlog.groups.bytes",
-			"groups", count, "last_used", time.UnixMilli(all[count-1].UsedMillis).UTC().Format(time.RFC3339))
+			"groups", removed, "last_used", time.UnixMilli(all[count-1].UsedMillis).UTC().Format(time.RFC3339))
 	}
 }
