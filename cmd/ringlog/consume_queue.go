@@ -225,13 +225,16 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 	defer cluster.Close()
 	working, stop := context.WithCancel(ctx)
 	defer stop()
-	var failed error
+	var failed, rejected error
 	var warning sync.Mutex
 	config := client.WorkerConfig{Group: c.queue, Topics: topics, OnError: func(err error) {
 		warning.Lock()
 		defer warning.Unlock()
 		if job, ok := errors.AsType[*client.JobError](err); ok && errors.Is(job, client.ErrUnconfirmed) {
 			c.doubt = c.unconfirmed(job)
+		} else if errors.Is(err, client.ErrAuthentication) && working.Err() == nil { // the worker would retry forever
+			rejected = client.ErrAuthentication
+			stop()
 		}
 		fmt.Fprintf(c.app.errorOutput, "warning: %s\n", escapeControls(err.Error()))
 	}}
@@ -252,5 +255,5 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 		}
 		return client.RetryAfter(0, errors.New("ringlog consume has ended"))
 	})
-	return cmp.Or(failed, err, ctx.Err())
+	return cmp.Or(failed, rejected, err, ctx.Err())
 }

@@ -26,7 +26,7 @@ func TestConsumersOfADeletedUserExit(t *testing.T) {
 	}
 	natively := " --protocol native --native-addr " + native
 	results := map[string]chan result{}
-	for _, flags := range []string{"", natively} {
+	for _, flags := range []string{"", natively, natively + " --queue jobs"} {
 		printed, output := io.Pipe()
 		ended := make(chan result, 1)
 		results[flags] = ended
