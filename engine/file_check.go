@@ -13,20 +13,22 @@ import (
 // Writes and fsyncs of an open file still succeed after another program has removed, renamed, replaced or truncated it. Only
 // the next startup would find the records gone. Each shard therefore checks its files by name, every Options.FileCheckInterval:
 //
-//	its journal, staging file and checkpoint ─┐
-//	the logs that take appends ───────────────┼─▶ one disk.Stat for many files ─▶ file_check_react.go, if one differs
-//	a share of all logs, in rotation ─────────┘
+//	queue      the unsealed segments and log.meta of each log that takes appends
+//	rotation   the journal, the staging file, the checkpoint, and all files of a share of the logs
 //
-// The rotation costs the same for any number of logs, so with very many it reaches an idle log late. An append therefore
-// waits for a check if the last one of its log is older than trustedIntervals. Other appends only compare two times.
+// Each has a job, which looks up many files in one disk.Stat. file_check_react.go handles a file that differs.
+//
+// The rotation costs the same for any number of files, so with very many it reaches an idle log late. If the last check of a
+// log is older than trustedIntervals, an append is written at once, but the log's frontiers wait for the queue. They never wait
+// for the rotation, whose inodes may have to be read from the device. Other appends only compare two times.
 //
 // The shard goes on working during the Stat, and may itself delete or replace a file. A difference is therefore only a
 // suspicion, until a second Stat under the log's locks confirms it.
 
 const (
-	// DefaultFileCheckInterval notices a change within 5 s. No append is accepted 8 s after one.
+	// DefaultFileCheckInterval notices a change within 5 s. No append is acknowledged that arrives 8 s after one.
 	DefaultFileCheckInterval = 2 * time.Second
-	// trustedIntervals is for how many intervals a log takes appends after a check.
+	// trustedIntervals is for how many intervals a log acknowledges appends after a check.
 	trustedIntervals = 4
 	// rotationFiles is how many files the rotation checks in each interval, for all shards together.
 	rotationFiles = 4096
@@ -36,19 +38,22 @@ const (
 
 // fileCheck is a shard's state for these checks.
 type fileCheck struct {
-	timer   timer
-	running bool
-	queue   []*Log // take appends and are due
-	cursor  int    // index in shard.logs of the rotation's next log
-	budget  int    // files that the rotation may still check in this interval
-	ownDue  bool   // the shard's own files are to be checked
-	halted  bool   // the journal is gone, so all appends wait
+	timer    timer
+	queue    []*Log // take appends and are due
+	draining bool   // the queue's job runs
+	rotating bool   // the rotation's job runs
+	cursor   int    // index in shard.logs of the rotation's next log
+	budget   int    // files that the rotation may still check in this interval
+	ownDue   bool   // the shard's own files are to be checked
+	halted   bool   // the journal is gone, so all appends wait
 }
 
 // logFileCheck is a log's state for these checks.
 type logFileCheck struct {
-	at      time.Duration // when its last check ended, or it was opened
-	pending bool          // it is queued or being checked
+	at        time.Duration // when its last check ended, or it was opened
+	queued    bool          // it is in the queue, or in the queue's Stat
+	verifying bool          // a job verifies a suspicion
+	awaited   bool          // its frontiers stand still until a check ends
 }
 
 func (c *fileCheck) begin(s *shard) {
@@ -63,40 +68,74 @@ func (c *fileCheck) expire(s *shard) {
 	if c.cursor >= len(s.logs) {
 		c.cursor = 0
 	}
-	c.start(s)
+	c.drain(s)
+	c.rotate(s)
 }
 
-// admits reports whether the files of l were checked recently enough for an append, and schedules the next check.
-func (c *fileCheck) admits(l *Log) bool {
+// beforeAppend schedules the next check of l, and holds its acknowledgements if the last one is too old.
+func (c *fileCheck) beforeAppend(l *Log) {
 	s := l.shard
 	interval, age := s.options.FileCheckInterval, s.since(l.fileCheck.at)
 	if interval == 0 || age < interval {
-		return !c.halted
-	}
-	if !l.fileCheck.pending {
-		l.fileCheck.pending = true
-		c.queue = append(c.queue, l)
-	}
-	if age < trustedIntervals*interval {
-		return !c.halted
-	}
-	c.start(s)
-	return false
-}
-
-func (c *fileCheck) start(s *shard) {
-	if c.running {
 		return
 	}
-	c.running = true
+	if !l.fileCheck.queued {
+		l.fileCheck.queued = true
+		c.queue = append(c.queue, l)
+	}
+	if age >= trustedIntervals*interval {
+		l.fileCheck.awaited = true
+		c.drain(s)
+	}
+}
+
+// drain starts the queue's job. It goes on during a shutdown, which waits for the frontiers.
+func (c *fileCheck) drain(s *shard) {
+	if c.draining || len(c.queue) == 0 {
+		return
+	}
+	c.draining = true
+	s.start("check files in use", func(j *job) {
+		defer func() { c.draining = false }()
+		for len(c.queue) > 0 && !j.abandoned {
+			logs := c.takeQueued(s)
+			checkLogs(j, logs, (*Log).unsealed)
+			for _, l := range logs {
+				if s.holds(l) {
+					l.fileCheck.queued = false
+				}
+			}
+		}
+	})
+}
+
+// takeQueued returns the queue's logs for the next Stat.
+func (c *fileCheck) takeQueued(s *shard) (logs []*Log) {
+	for files := 0; len(c.queue) > 0 && files < statFiles; {
+		l := c.queue[0]
+		c.queue[0], c.queue = nil, c.queue[1:]
+		if s.holds(l) {
+			logs = append(logs, l)
+			files += len(l.unsealed()) + 1
+		}
+	}
+	return logs
+}
+
+// rotate starts the rotation's job.
+func (c *fileCheck) rotate(s *shard) {
+	if c.rotating {
+		return
+	}
+	c.rotating = true
 	s.start("check files", func(j *job) {
-		defer func() { c.running = false }()
+		defer func() { c.rotating = false }()
 		for !s.closing && s.err == nil && !j.abandoned {
 			if c.ownDue {
 				c.ownDue = false
 				c.checkShard(j)
-			} else if logs := c.take(s); len(logs) > 0 {
-				c.checkLogs(j, logs)
+			} else if logs := c.takeNext(s); len(logs) > 0 {
+				checkLogs(j, logs, (*Log).allSegments)
 			} else {
 				return
 			}
@@ -104,25 +143,10 @@ func (c *fileCheck) start(s *shard) {
 	})
 }
 
-// take returns the logs for the next Stat: those in the queue, or else the next of the rotation.
-func (c *fileCheck) take(s *shard) (logs []*Log) {
-	files := 0
-	for len(c.queue) > 0 && files < statFiles {
-		l := c.queue[0]
-		c.queue[0], c.queue = nil, c.queue[1:]
-		if s.holds(l) {
-			logs = append(logs, l)
-			files += len(l.segments) + 1
-		}
-	}
-	if len(logs) > 0 {
-		return logs
-	}
-	for c.budget > 0 && c.cursor < len(s.logs) && files < statFiles {
-		l := s.logs[c.cursor]
-		c.cursor++
-		if !l.fileCheck.pending && l.usable() == nil {
-			l.fileCheck.pending = true
+// takeNext returns the rotation's logs for the next Stat.
+func (c *fileCheck) takeNext(s *shard) (logs []*Log) {
+	for files := 0; c.budget > 0 && c.cursor < len(s.logs) && files < statFiles; c.cursor++ {
+		if l := s.logs[c.cursor]; l.usable() == nil {
 			logs = append(logs, l)
 			files += len(l.segments) + 1
 			c.budget -= len(l.segments) + 1
@@ -131,24 +155,28 @@ func (c *fileCheck) take(s *shard) (logs []*Log) {
 	return logs
 }
 
+func (l *Log) allSegments() []*segmentFile { return l.segments }
+
 // holds reports whether l is open on this shard. Otherwise it may belong to another goroutine.
 func (s *shard) holds(l *Log) bool { return s.names[l.id] == l }
 
-// checkLogs ends the pending check of each log, or leaves that to a job that verifies a suspicion.
-func (c *fileCheck) checkLogs(j *job, logs []*Log) {
+// checkLogs checks the manifest and some segments of each log, or leaves the result to a job that verifies a suspicion.
+func checkLogs(j *job, logs []*Log, segments func(*Log) []*segmentFile) {
 	s := j.shard
-	all := statLogs(j, logs...)
+	all := statLogs(j, logs, segments)
 	for i, l := range logs {
 		switch found := &all[i]; {
-		case j.abandoned || !s.holds(l):
-		case l.usable() != nil || !found.differs(l):
+		case j.abandoned || !s.holds(l) || l.usable() != nil || l.fileCheck.verifying:
+		case !found.differs(l):
 			l.filesChecked()
 		default:
+			l.fileCheck.verifying = true
 			l.jobs++
 			s.start("verify the files of "+l.label, func(j *job) {
 				l.verifyFiles(j)
 				l.jobs--
-				if !j.abandoned {
+				l.fileCheck.verifying = false
+				if !j.abandoned && l.usable() == nil {
 					l.filesChecked()
 				}
 			})
@@ -156,9 +184,14 @@ func (c *fileCheck) checkLogs(j *job, logs []*Log) {
 	}
 }
 
+// filesChecked releases the frontiers of a usable log.
 func (l *Log) filesChecked() {
-	l.fileCheck = logFileCheck{at: l.shard.now}
-	l.retryWaiting()
+	l.fileCheck.at = l.shard.now
+	if l.fileCheck.awaited {
+		l.fileCheck.awaited = false
+		l.advance()
+		l.flushMoved()
+	}
 }
 
 // checkShard checks the journal, the staging file and the checkpoint.
@@ -192,14 +225,14 @@ type logFiles struct {
 	manifestVersion uint64 // before the Stat
 }
 
-// statLogs looks up the manifest of each log, and the segments that it names.
-func statLogs(j *job, logs ...*Log) []logFiles {
+// statLogs looks up the manifest of each log, and those of its segments that the manifest names.
+func statLogs(j *job, logs []*Log, segments func(*Log) []*segmentFile) []logFiles {
 	found := make([]logFiles, len(logs))
 	var files []disk.FileStatus
 	for i, l := range logs {
 		found[i].manifestVersion = l.meta.version
 		files = append(files, disk.FileStatus{Path: l.meta.path()})
-		for _, f := range l.segments {
+		for _, f := range segments(l) {
 			if f.named {
 				found[i].segments = append(found[i].segments, f)
 				files = append(files, disk.FileStatus{Path: f.path()})

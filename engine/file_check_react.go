@@ -31,7 +31,7 @@ func (l *Log) verifyFiles(j *job) {
 	if l.space.resizing.lock(j) != nil {
 		return
 	}
-	found := statLogs(j, l)[0]
+	found := statLogs(j, []*Log{l}, (*Log).allSegments)[0]
 	l.space.resizing.unlock(s)
 	if j.abandoned || !s.holds(l) || l.usable() != nil {
 		return

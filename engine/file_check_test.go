@@ -167,12 +167,103 @@ func TestAppendsDoNotDependOnTheRotation(t *testing.T) {
 		r.pass(idle)
 		if name == "busy" {
 			r.fill(1, 100)
-			s.fileCheck.start(s) // as the next interval does, but without a budget for the rotation
+			s.fileCheck.drain(s) // as the next interval does, but without a budget for the rotation
 			r.settle()
 		}
 		if err := r.tryProduce(); !errors.Is(err, ErrCorrupt) {
 			t.Errorf("%s: an append returns %v", name, err)
 		}
+	}
+}
+
+// idleRig has a log whose last check is too old for an acknowledgement.
+func idleRig(t *testing.T, config LogConfig) (*rig, *crash.Disk) {
+	r, d := crashRig(t, config, func(o *Options) {
+		checkingFiles(o)
+		o.JournalBytes = 1 << 20
+	})
+	r.step.EnableStaging()
+	r.fill(1, 100)
+	s := r.step.shards[0]
+	s.timers.clear(&s.fileCheck.timer)
+	r.pass(time.Minute)
+	return r, d
+}
+
+func TestOnlyTheAcknowledgementWaitsForTheCheck(t *testing.T) {
+	for name, config := range map[string]LogConfig{"durable": {}, "relaxed": {FlushMessages: 1000}} {
+		for _, removed := range []bool{false, true} {
+			r, d := idleRig(t, config)
+			before := r.log.Frontiers()
+			if removed {
+				if err := remove(d, r.log.active.path()); err != nil {
+					t.Fatal(err)
+				}
+			}
+			d.AddFault(crash.Fault{Kind: disk.Stat, Effect: crash.Hang})
+			p := r.submit(batchOf(1, 1, 10, 1))
+			r.turn()
+			written, _ := r.log.durableRun()
+			if r.log.withStaged(written) != before.Next+1 || p.answered != 0 || r.log.Frontiers().Written != before.Written {
+				t.Errorf("%s: during the check, written to %d, %d responses, %+v", name, written, p.answered, r.log.Frontiers())
+			}
+			d.ClearFaults()
+			r.settle()
+			if err := p.Appends[0].Err; p.answered != 1 || (err != nil) != removed {
+				t.Errorf("%s, removed %t: %d responses, %v", name, removed, p.answered, err)
+			}
+		}
+	}
+}
+
+func TestAppendDoesNotWaitForTheRotation(t *testing.T) {
+	r, d := idleRig(t, LogConfig{})
+	d.AddFault(crash.Fault{Kind: disk.Stat, Effect: crash.Hang, Nth: 2}) // the first is of the shard's own files
+	s := r.step.shards[0]
+	s.fileCheck.expire(s)
+	r.turn()
+	p := r.submit(batchOf(1, 1, 10, 1))
+	if r.turn(); !s.fileCheck.rotating || p.answered != 1 || p.Appends[0].Err != nil {
+		t.Errorf("%d responses, %v", p.answered, p.Appends[0].Err)
+	}
+}
+
+func TestShutdownEndsTheCheckThatAnAppendWaitsFor(t *testing.T) {
+	r, d := idleRig(t, LogConfig{})
+	d.AddFault(crash.Fault{Kind: disk.Stat, Effect: crash.Delay, Completions: 100})
+	p := r.submit(batchOf(1, 1, 10, 1))
+	if r.close(); p.answered != 1 || p.Appends[0].Err != nil {
+		t.Errorf("%d responses, %v", p.answered, p.Appends[0].Err)
+	}
+}
+
+// The check that an append waits for must not grow with the size of the log.
+func TestCheckOfALogInUseSkipsSealedSegments(t *testing.T) {
+	r, d := idleRig(t, LogConfig{SegmentBytes: 8 << 10})
+	r.fill(20, 1000)
+	if err := remove(d, r.log.segments[0].path()); err != nil {
+		t.Fatal(err)
+	}
+	r.pass(time.Minute)
+	if r.fill(1, 10); len(r.log.damages) > 0 {
+		t.Error("the append has checked a sealed segment")
+	}
+}
+
+// The size that the log expects can change while a Stat is under way.
+func TestSuspicionAloneChangesNothing(t *testing.T) {
+	r, _ := idleRig(t, LogConfig{})
+	s, f := r.step.shards[0], r.log.active
+	f.prepared += disk.BlockBytes
+	s.fileCheck.beforeAppend(r.log)
+	for !r.log.fileCheck.verifying && r.log.Failure() == nil {
+		if err := r.step.Turn(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	f.prepared -= disk.BlockBytes
+	if err := r.tryProduce(); err != nil {
+		t.Error(err)
 	}
 }
 
@@ -202,8 +293,8 @@ func TestRotationIsBoundedAndReachesEveryLog(t *testing.T) {
 	var taken []*Log
 	for range 5 {
 		s.fileCheck.budget = 4 // two logs
-		taken = append(taken, s.fileCheck.take(s)...)
-		if more := s.fileCheck.take(s); len(more) > 0 {
+		taken = append(taken, s.fileCheck.takeNext(s)...)
+		if more := s.fileCheck.takeNext(s); len(more) > 0 {
 			t.Fatalf("%d logs exceed the budget", len(more))
 		}
 	}

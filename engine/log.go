@@ -232,6 +232,9 @@ func (l *Log) change() {
 
 // advance derives the published frontiers from what is written and flushed.
 func (l *Log) advance() {
+	if l.fileCheck.awaited {
+		return
+	}
 	written, durable := l.durableRun()
 	written = l.withStaged(written)
 	if l.shard.faults.acknowledgeWritten.on() {

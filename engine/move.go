@@ -277,7 +277,7 @@ func (s *shard) letGo(l *Log) {
 	s.counters.logs.Add(-1)
 	s.counters.damages.Add(-l.damagesCounted)
 	l.scrubbed = 0
-	l.fileCheck.pending = false
+	l.fileCheck = logFileCheck{at: l.fileCheck.at}
 }
 
 // length is how many there are.
