@@ -574,7 +574,7 @@ groups:
         annotations:
           summary: "Queue {{ $labels.group }} has given up on records"
           why: Workers rejected them or they ran out of attempts. Without a dead-letter topic they are dropped.
-          action: "Read the reasons in the dead-letter topic, fix the cause and run `ringlog queue redrive`."
+          action: "Read the reasons with `ringlog queue redrive` or in the dead-letter topic, fix the cause and re-drive with `--execute`."
 
       - alert: RinglogGroupFallsBehind
         expr: ringlog_group_retention_consumed_ratio > 0.5
