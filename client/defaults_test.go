@@ -178,8 +178,10 @@ func abortWithoutConsumer(f *fixture) {
 	f.read(c, 1)
 	f.check(p.AbortTransaction(f.ctx))
 	f.read(c, 1)
-	f.wantErr(p.CommitTransaction(f.ctx, c), client.ErrTransactionState)
-	f.check(p.AbortTransaction(f.ctx))
+	for range 2 { // a retry with the second record must not commit the first either
+		f.wantErr(p.CommitTransaction(f.ctx, c), client.ErrTransactionState)
+		f.check(p.AbortTransaction(f.ctx))
+	}
 	f.wantNumbers(f.read(c, 1), 0, 1)
 
 	f.check(p.AbortTransaction(f.ctx)) // the application retries with the record that it holds

@@ -34,10 +34,17 @@ var (
 
 // pollSpan is the time from the first Poll that returned records to the start of the last Poll. An abort within it has
 // discarded the output of records that the application has moved past, so their offsets must not be committed.
-type pollSpan struct{ first, last time.Time }
+type pollSpan struct {
+	first, last time.Time
+	hasAbort    bool // remembered, because the producer knows only its last abort
+}
 
-func (p *pollSpan) contains(t time.Time) bool {
-	return !p.first.IsZero() && p.first.Before(t) && !p.last.Before(t)
+// noteAbort reports whether this abort or an earlier one lies within the span.
+func (p *pollSpan) noteAbort(at time.Time) bool {
+	if !p.first.IsZero() && p.first.Before(at) && !p.last.Before(at) {
+		p.hasAbort = true
+	}
+	return p.hasAbort
 }
 
 // outcome tells consumers how a transaction has ended, also if the call that ended it did not name them.
@@ -127,7 +134,7 @@ func (p *Producer) CommitTransaction(ctx context.Context, consumers ...*Consumer
 		return fmt.Errorf("%w: it is being aborted", ErrTransactionState)
 	case t.failed != nil:
 		return t.failed
-	case slices.ContainsFunc(consumers, func(s *Consumer) bool { return s.polled.contains(t.lastAbort) }):
+	case slices.ContainsFunc(consumers, func(s *Consumer) bool { return s.polled.noteAbort(t.lastAbort) }):
 		return errPolledPastAbort
 	}
 	used := t.used || t.commitSent
