@@ -34,6 +34,7 @@ type WorkerConfig struct {
 	StopTimeout time.Duration
 	// Flush, if set, makes the work of finished handlers durable. It runs before each batch of results is sent, so
 	// that many jobs share one fsync. If it fails, Work returns its error and the unsent jobs are retried.
+	// It runs concurrently with handlers, also with a Concurrency of 1, so a buffer that they share needs a mutex.
 	Flush func() error
 	// OnError receives the errors that Work survives, such as an unconfirmed result, after which a job may be
 	// delivered again. It may be called concurrently. The default is log.Print.

@@ -31,6 +31,9 @@ const (
 	windowRecordsMax = 1 << 20
 	windowBytesMax   = 1 << 20
 
+	// A reader is fast once it has taken fastRecordsMin records, on average within fastRecordTime.
+	fastRecordsMin, fastRecordTime = 20, 10 * time.Millisecond
+
 	// The kernel has no event for an empty pipe, so it is checked at growing intervals.
 	pipeCheckMin, pipeCheckMax = 20 * time.Microsecond, 50 * time.Millisecond
 )
@@ -50,6 +53,7 @@ type outputPipe struct {
 	buffer bytes.Buffer // the text of the window
 	ends   []int        // of each record in buffer
 	window int          // in records
+	pace   readerPace
 
 	hasRead       bool
 	interruptedAt time.Time
@@ -79,7 +83,9 @@ func (p *outputPipe) send(ctx context.Context, report func(read int)) (read int,
 	var t transfer
 	err = p.await(ctx, &t, report)
 	read = p.recordsWithin(t.read)
-	p.window = nextWindow(p.window, read, p.isFull(), time.Since(began))
+	took := time.Since(began)
+	p.window = nextWindow(p.window, read, p.isFull(), took)
+	p.pace.observe(read, took)
 	p.buffer.Reset()
 	p.ends = p.ends[:0]
 	return read, err
@@ -209,6 +215,21 @@ func (p *outputPipe) sinceInterrupt(ctx context.Context) time.Duration {
 		p.interruptedAt = time.Now()
 	}
 	return time.Since(p.interruptedAt)
+}
+
+// readerPace sums up how long the reader has taken for its records.
+type readerPace struct {
+	records int
+	waited  time.Duration
+	fast    bool // stays set
+}
+
+func (r *readerPace) observe(records int, took time.Duration) {
+	r.records += records
+	r.waited += took
+	if r.records >= fastRecordsMin && r.waited/time.Duration(r.records) <= fastRecordTime {
+		r.fast = true
+	}
 }
 
 // transfer follows the bytes of one window through the pipe. Other writers may share the pipe, and a socket counts its

@@ -42,3 +42,23 @@ func TestWindowFollowsTheReader(t *testing.T) {
 		}
 	}
 }
+
+func TestReaderIsFastAfterEnoughQuickRecords(t *testing.T) {
+	type check struct {
+		records int
+		took    time.Duration
+		fast    bool
+	}
+	for name, checks := range map[string][]check{
+		"fast":       {{19, 0, false}, {1, time.Millisecond, true}, {1, time.Hour, true}},
+		"slow":       {{20, 4 * time.Second, false}, {1000, 200 * time.Second, false}},
+		"slow start": {{1, time.Second, false}, {19, 0, false}, {80, 0, true}},
+	} {
+		var pace readerPace
+		for i, c := range checks {
+			if pace.observe(c.records, c.took); pace.fast != c.fast {
+				t.Errorf("%s, check %d: fast is %t", name, i, pace.fast)
+			}
+		}
+	}
+}

@@ -23,8 +23,6 @@ import (
 const (
 	// queueRecordsMax is how many records consume --queue locks at a time.
 	queueRecordsMax = 500
-	// trialJobs is how many jobs the reader of a pipe must take one by one before more are locked at a time.
-	trialJobs = 20
 	// queueIdleCheck is how long it waits for records before it checks whether the queue is drained.
 	queueIdleCheck = 250 * time.Millisecond
 	// queueFetchWait is short, because the client sends one fetch at a time, and an idle broker delays the others.
@@ -51,8 +49,9 @@ func (c *consumeRun) runQueue(ctx context.Context, topics []string, until seek.P
 	return explainNative(c.workAfterTrial(func() error { return c.workNatively(ctx, topics) }))
 }
 
-// workAfterTrial starts a pipe with one job at a time. Every locked job loses an attempt if the reader exits, as head or
-// a broken script does early. Neither client can change its limit, so work joins the queue again after the trial.
+// workAfterTrial gives a pipe one job at a time until its reader has proved fast. Every locked job loses an attempt if the
+// reader exits, as head or a broken script does early, and a slow reader would keep its jobs from other workers. Neither
+// client can change its limit, so work joins the queue again after the trial.
 func (c *consumeRun) workAfterTrial(work func() error) error {
 	c.trial = c.pipe != nil
 	err := work()
@@ -63,7 +62,7 @@ func (c *consumeRun) workAfterTrial(work func() error) error {
 	return cmp.Or(err, c.doubt)
 }
 
-func (c *consumeRun) trialPassed() bool { return c.trial && c.printed >= trialJobs }
+func (c *consumeRun) trialPassed() bool { return c.trial && c.pipe.pace.fast }
 
 // wanted is how many more records may be locked.
 func (c *consumeRun) wanted() int {

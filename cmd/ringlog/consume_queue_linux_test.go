@@ -43,19 +43,23 @@ func TestQueueLocksForPipe(t *testing.T) {
 		}
 	}
 
-	s := fill("renewal", "", 1)
+	s := fill("slow", "", 100)
 	reader, writer := s.pipe()
-	before := broker.Metric(renewed)
-	_, wait := s.start(writer, "consume TOPIC --queue TOPIC -n 1 --reader-timeout 1h")
+	before, deliveredBefore := broker.Metric(renewed), broker.Metric(delivered)
+	_, wait := s.start(writer, "consume TOPIC --queue TOPIC --reader-timeout 1h")
 	deadline := time.Now().Add(patience)
 	for check := time.Tick(50 * time.Millisecond); broker.Metric(renewed) < before+2; <-check {
 		if time.Now().After(deadline) {
 			t.Fatal("the lock of an unread job was not renewed twice")
 		}
 	}
-	_, err := io.ReadFull(reader, make([]byte, len(numberLines(1, 1))))
+	_, err := io.ReadFull(reader, make([]byte, len(numberLines(1, 30))+2))
 	s.check(err)
-	if code, complaint := wait(); code != exitOK {
+	s.check(reader.Close())
+	if code, complaint := wait(); code != exitFailed {
 		t.Fatalf("exit code %d: %s", code, complaint)
+	}
+	if locked := broker.Metric(delivered) - deliveredBefore; locked != 31 {
+		t.Errorf("a slow reader that exited in job 31 had locked %v", locked)
 	}
 }
