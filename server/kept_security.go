@@ -71,8 +71,8 @@ type securityGuard struct {
 	own       securityRecord
 	announced securityRecord // by peers
 	phase     guardPhase
-	shared    bool              // the metadata has, or had, this node's record
-	level     meta.FeatureLevel // at which own was last advanced
+	shared    bool // the metadata has, or had, this node's record
+	complete  bool // own was advanced with meta.FeatureDefaultSecurity
 }
 
 // newcomerPrefix marks the elements of a handshake that bind only a newcomer. Older releases ignore them.
@@ -196,8 +196,10 @@ func (g *securityGuard) trySave() {
 func (g *securityGuard) followLevel(image *meta.Image) {
 	g.mu.Lock()
 	before := g.own
-	if g.phase != guardStarting && image.Level() > g.level && image.Finalized(meta.FeatureKeptSecurity) {
-		g.own, g.phase, g.level = g.policy.at(image).advance(g.own, nil), guardRecording, image.Level()
+	begins := g.phase == guardBelowLevel && image.Finalized(meta.FeatureKeptSecurity)
+	extends := g.phase == guardRecording && !g.complete && image.Finalized(meta.FeatureDefaultSecurity)
+	if begins || extends {
+		g.record(image, g.own, nil)
 	}
 	changed := !maps.Equal(before, g.own)
 	g.mu.Unlock()
@@ -218,8 +220,14 @@ func (g *securityGuard) decide(image *meta.Image) (record securityRecord, shared
 		g.phase = guardBelowLevel
 		return nil, false, g.NeedsFeature()
 	}
-	g.own, g.phase, g.level = g.policy.at(image).advance(own, others), guardRecording, image.Level()
+	g.record(image, own, others)
 	return g.own, g.shares(), nil
+}
+
+// record advances the node's record as far as the features of image allow. It requires g.mu.
+func (g *securityGuard) record(image *meta.Image, own securityRecord, others []securityRecord) {
+	g.own = g.policy.at(image).advance(own, others)
+	g.phase, g.complete = guardRecording, image.Finalized(meta.FeatureDefaultSecurity)
 }
 
 // load checks what the node has stored.
