@@ -52,6 +52,7 @@ func (s *Server) listenAdmin(ctx context.Context, resources []admin.Resource, ro
 		TLS:           s.config.adminSecurity.TLS,
 		Protect:       s.protectAdmin,
 		ProtectStrict: s.web.Protect,
+		Identify:      s.web.Identify,
 		ClusterID:     s.servedClusterID,
 		Gatherer:      s.registry,
 		Health:        s.health,
@@ -61,9 +62,6 @@ func (s *Server) listenAdmin(ctx context.Context, resources []admin.Resource, ro
 		Profiling:     s.config.Profiling,
 		Arguments:     redactArguments(os.Args[1:]),
 		Logger:        s.config.Logger,
-	}
-	if s.web.HidesNames() {
-		options.Identify = s.web.Identify
 	}
 	s.admin, err = admin.Listen(ctx, options)
 	if s.config.anyAdminPort && errors.Is(err, syscall.EADDRINUSE) { // containers on the host's network

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"ringlog/meta"
 )
 
 // Errors of Web and Caller.
@@ -171,14 +173,34 @@ func (w *Web) Protect(next http.Handler) http.Handler {
 	})
 }
 
-// HidesNames reports whether Identify makes a difference: clients must log in, but neither ACLs nor the port itself keep
-// anonymous requests out.
+// HidesNames reports whether Identify makes a difference: clients must log in, but neither ACLs nor the port itself decide
+// on anonymous requests.
 func (w *Web) HidesNames() bool {
-	return w.needsLogin() && !w.options.Port.authority.enforcing && !w.options.Port.Authenticates()
+	port := w.options.Port
+	switch {
+	case !w.needsLogin() || port.Authenticates():
+		return false
+	case !port.authority.enforcing:
+		return true
+	}
+	return slices.ContainsFunc(w.options.Clients, (*Listener).Authenticates) && w.options.Ready() && port.authority.admitsAnonymousByDefault()
 }
 
-// Identify reports whether a request has valid credentials. Like Listener.Protect, it accepts them over plain HTTP.
+// admitsAnonymousByDefault reports whether only allow.everyone.if.no.acl.found lets anonymous requests describe the cluster.
+func (a *Authority) admitsAnonymousByDefault() bool {
+	if !a.allowByDefault || slices.ContainsFunc(a.superUsers, anonymous.is) {
+		return false
+	}
+	found := false
+	a.Image().Access().VisitACLs(meta.ACLCluster, meta.ClusterResourceName, func(acls []meta.ACL) { found = found || len(acls) > 0 })
+	return !found
+}
+
+// Identify reports whether a request has valid credentials, or needs none. Like Listener.Protect, it accepts them over plain HTTP.
 func (w *Web) Identify(r *http.Request) bool {
+	if !w.HidesNames() {
+		return true
+	}
 	return w.options.Ready() && w.checkCredentials(r, w.options.Port.sessionFrom(r.RemoteAddr)) == nil
 }
 

@@ -76,6 +76,26 @@ func TestAdminPortNamesNothingWithoutALogin(t *testing.T) {
 	}
 }
 
+func TestAllowEveryoneNamesNothingWithoutALogin(t *testing.T) {
+	t.Parallel()
+	f := start(t, "allow.everyone.if.no.acl.found=true", "listener.security.protocol.map=PEER:SSL")
+	base, client := "http://"+f.server.AdminAddr().String(), consoleClient(t, nil)
+	expect := func(user, path string, wantStatus int, wantName bool) {
+		t.Helper()
+		status, text := f.console(client, user, http.MethodGet, base+path, "")
+		if status != wantStatus || strings.Contains(text, name) != wantName {
+			t.Errorf("%s as %q: %d %.300s", path, user, status, text)
+		}
+	}
+	expect("", "/v1/topics", http.StatusUnauthorized, false)
+	expect("", "/metrics", http.StatusOK, false)
+	expect("alice", "/v1/topics", http.StatusOK, true)
+
+	grant := kadm.NewACLs().Allow("User:ANONYMOUS").AllowHosts().Clusters().ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpDescribe)
+	check(must(kadm.NewClient(f.admin).CreateACLs(f.ctx, grant))[0].Err)
+	expect("", "/v1/topics", http.StatusOK, true)
+}
+
 func TestPerfLogsInForMetrics(t *testing.T) {
 	t.Parallel()
 	f := start(t)
