@@ -130,9 +130,10 @@ func (g *securityGuard) Announce(image *meta.Image) string {
 	}
 	all := latestOf(records...)
 	maps.Copy(all, requiredBy(records...))
+	awaitsFinalization := g.policy.byDefault && g.phase == guardRecording && len(own) == 0
 	for _, name := range newcomerProtections {
-		if own[name].on && g.policy.has[name] {
-			all[newcomerPrefix+name] = own[name]
+		if g.policy.has[name] && (own[name].on || awaitsFinalization) {
+			all[newcomerPrefix+name] = protectionState{own[name].number, true}
 		}
 	}
 	return all.String()

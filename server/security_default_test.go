@@ -82,6 +82,26 @@ func TestUnfinalizedClusterKeepsABrokerSecured(t *testing.T) {
 	}
 }
 
+func TestUnfinalizedClusterRejectsAnOpenNewcomer(t *testing.T) {
+	image := imageAtLevel(t, 5, true)
+	secured, open := map[string]bool{"clients.sasl": true}, map[string]bool{"clients.sasl": false}
+	member := &securityGuard{node: 1, policy: securityPolicy{byDefault: true, has: secured}}
+	_, _, err := member.decide(image)
+	mustSucceed(t, err)
+	for name, c := range map[string]struct {
+		guard *securityGuard
+		want  error
+	}{
+		"an open newcomer":   {&securityGuard{newcomer: true, policy: securityPolicy{byDefault: true, has: open}}, cluster.ErrSecurityRemoved},
+		"a secured newcomer": {&securityGuard{newcomer: true, policy: securityPolicy{byDefault: true, has: secured}}, nil},
+		"an open member":     {&securityGuard{policy: securityPolicy{byDefault: true, has: open}}, nil},
+	} {
+		if err := c.guard.CheckPeer(member.Announce(image)); !errors.Is(err, c.want) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
 func TestDefaultSecurityRecordAllowsAnotherLogin(t *testing.T) {
 	g := new(securityGuard)
 	for _, startup := range []struct{ has, rejected string }{
