@@ -40,6 +40,7 @@ var exceptions = map[string]exception{
 	"batches-kept":    {after: never}, // no history cuts the power
 	"expiry-paused":   {after: never}, // no history lasts an hour
 	"replica-slow":    {after: never}, // no history has heavy reads or a distant link
+	"retention-held":  {after: never}, // no history replaces a configuration file
 	"startup-waiting": {after: never}, // all voters run in the end
 }
 

@@ -47,7 +47,7 @@ func (in installation) contents(more ...string) []string {
 // partition. A line starts with the command that reads just its partition.
 func (in operator) records(topics ...string) (lines []string) {
 	counts := map[string]int{}
-	for value := range strings.Lines(in.client("", "consume --until end --json "+strings.Join(topics, " "))) {
+	for value := range strings.Lines(in.client("", "consume --isolation read_uncommitted --until end --json "+strings.Join(topics, " "))) {
 		var at struct {
 			Topic     string
 			Partition int32
