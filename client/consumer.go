@@ -247,5 +247,6 @@ func (s *Consumer) Close(ctx context.Context) (err error) {
 	s.client.metadata.removePattern(s.pattern)
 	s.conns.wait()
 	s.decoder.reader.Close()
+	s.decoder.memory.ballast = ballastHolder{}
 	return err
 }

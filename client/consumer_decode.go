@@ -41,10 +41,10 @@ func (s *Consumer) decode() []Record {
 		case len(d.sections) > 0:
 			s.nextSection()
 		case !s.nextFrame():
-			return d.memory.finish()
+			return d.memory.finish(s.polled.last)
 		}
 	}
-	return d.memory.finish()
+	return d.memory.finish(s.polled.last)
 }
 
 func (s *Consumer) pollHasRoom() bool {
@@ -147,6 +147,7 @@ func (s *Consumer) emit(r *record.Record, compressed bool) {
 	out.Topic, out.Partition, out.Offset, out.Timestamp = d.cursor.Topic, d.cursor.Partition, r.Offset, time.UnixMilli(r.Timestamp)
 	out.AppendTime = d.batch.LogAppendTime()
 	out.Key, out.Value = d.memory.keep(r.Key, compressed), d.memory.keep(r.Value, compressed)
+	out.Headers = nil
 	if r.HeaderCount > 0 {
 		out.Headers = d.memory.keepHeaders(r, compressed)
 	}

@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"slices"
+	"time"
 
 	"ringlog/record"
 )
@@ -12,6 +13,8 @@ const (
 	chunkBytes = 64 << 10
 	// chunkFieldBytesMax bounds what is left unused at the end of a chunk. A larger field has its own allocation.
 	chunkFieldBytesMax = 4 << 10
+	// recordBytes is about the size of a Record.
+	recordBytes = 128
 )
 
 // pollMemory holds the result of a Poll.
@@ -33,6 +36,7 @@ type pollMemory struct {
 	copiedFrame              bool     // the current frame is read from a copy
 	pointsIntoFrame          bool     // a field points into the current frame or its copy
 	spent                    []*frame // with reuse, the finished frames that this result may point into
+	ballast                  ballastHolder
 }
 
 // begin starts a result.
@@ -48,11 +52,12 @@ func (m *pollMemory) begin() {
 }
 
 // finish returns the result.
-func (m *pollMemory) finish() []Record {
+func (m *pollMemory) finish(now time.Time) []Record {
 	records := m.records
 	if !m.reuse && len(records) > 0 {
 		m.lastRecords, m.lastHeaders = len(records), len(m.headers)
 		m.records, m.headers = nil, nil
+		m.ballast.note(now, m.bytes+len(records)*recordBytes)
 	}
 	return records
 }
@@ -80,12 +85,14 @@ func (m *pollMemory) retire(f *frame) {
 	f.release()
 }
 
+// addRecord returns a record whose every field the caller must set.
 func (m *pollMemory) addRecord() *Record {
-	if m.records == nil {
-		m.records = make([]Record, 0, m.lastRecords)
+	n := len(m.records)
+	if n == cap(m.records) {
+		m.records = slices.Grow(m.records, max(1, m.lastRecords-n))
 	}
-	m.records = append(m.records, Record{})
-	return &m.records[len(m.records)-1]
+	m.records = m.records[:n+1]
+	return &m.records[n]
 }
 
 func (m *pollMemory) keepHeaders(r *record.Record, compressed bool) []Header {
