@@ -111,7 +111,7 @@ func TestConsumerRecordsOfOthers(t *testing.T) {
 		{Key: record.Key, Value: []byte{0, 0, 0xff, 0xff, 0xff, 0xff, 0x0f}},
 	} {
 		if err := m.Replay(damaged); !errors.Is(err, ErrRecord) {
-			t.Errorf("%x: %v", damaged, err)
+			t.Errorf("%x, %x: %v", damaged.Key, damaged.Value, err)
 		}
 	}
 	if err := m.Replay(coord.Record{Key: consumerKey(keyConsumerPartitionMetadata, "g", ""), Value: []byte{1}}); err != nil {

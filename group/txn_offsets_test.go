@@ -154,7 +154,7 @@ func TestTruncatedTransactionRecordsStopTheLoad(t *testing.T) {
 	for _, stored := range r.log {
 		for _, record := range []coord.Record{{Key: stored.Key[:5], Value: stored.Value}, {Key: stored.Key, Value: stored.Value[:5]}} {
 			if err := r.machine.Replay(record); !errors.Is(err, ErrRecord) {
-				t.Errorf("replay of %x: %v", record, err)
+				t.Errorf("replay of %x, %x: %v", record.Key, record.Value, err)
 			}
 		}
 	}

@@ -67,8 +67,8 @@ type position struct{ index, term uint64 }
 type store struct {
 	db   *bbolt.DB
 	path string
-	// opened is the file of db. Any goroutine may load it.
-	opened atomic.Pointer[openedFile]
+	// opened is the file of db. Any goroutine may load it. Copies of the store share it.
+	opened *atomic.Pointer[openedFile]
 	// transaction is the id of the last one that this store has committed, or 0.
 	transaction int
 	// copied, if set, is read instead of the file at path.
@@ -162,7 +162,7 @@ func syncDirectory(dir string) error {
 
 // openStore opens the file of who and checks all that is in it.
 func openStore(dir string, who identity) (s *store, err error) {
-	s = &store{path: filepath.Join(dir, fileName)}
+	s = &store{path: filepath.Join(dir, fileName), opened: new(atomic.Pointer[openedFile])}
 	err = s.read(func(tx *bbolt.Tx) error { return s.load(tx, who) })
 	if err != nil {
 		return nil, err
