@@ -36,7 +36,7 @@ func (d deployment) test(plain namespace) {
 	switch d.profile {
 	case "default":
 		d.applyReleasedManifest(plain)
-		values = append(values, "--take-ownership", "--server-side=false")
+		values = append(values, "--take-ownership", "--server-side=false", "--set=networkPolicy.clientNamespaces={*}")
 	case "full":
 		n.addMonitoringTypes()
 		values = append(values, "--set=rack.podsHaveZoneLabel=true")
