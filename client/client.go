@@ -11,6 +11,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"net"
 	"slices"
@@ -51,6 +52,9 @@ type Config struct {
 	TLS *tls.Config
 	// SASL, if set, authenticates connections with a mechanism from the plain, scram or oauth package of franz-go.
 	SASL sasl.Mechanism
+	// Logger receives warnings about failures that the client keeps retrying, each at most once in 30 s. The default is
+	// slog.Default(). To turn them off, pass slog.New(slog.DiscardHandler).
+	Logger *slog.Logger
 }
 
 // Record is a record to produce, or one that was consumed.
@@ -89,6 +93,8 @@ type Client struct {
 	running  sync.WaitGroup
 	conns    *pool
 	metadata metadataCache
+	log      logger
+	counters counters
 }
 
 // Dial connects to a cluster. It tries each of config.Brokers once and fails if none responds.
@@ -107,7 +113,7 @@ func Dial(ctx context.Context, config Config) (*Client, error) {
 		config.DialContext = new(net.Dialer).DialContext
 	}
 	config.DialContext = clientauth.Config{TLS: config.TLS, SASL: config.SASL}.Native(config.DialContext)
-	c := &Client{config: config}
+	c := &Client{config: config, log: logger{out: config.Logger}}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.conns = newPool(c.ctx, c, c.metadata.onPush)
 	c.metadata.init(c.conns, config.Brokers)

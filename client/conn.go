@@ -82,6 +82,9 @@ func (c *conn) enqueue(kind wire.Kind, request wire.Message, respond responder) 
 	}
 	c.out, c.pending[c.lastID] = out, pendingRequest{respond, bytes}
 	c.pendingBytes += bytes
+	if kind == wire.KindProduce {
+		c.pool.counters.produceRequests.Add(1)
+	}
 	return c.lastID, nil
 }
 

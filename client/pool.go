@@ -13,9 +13,11 @@ var errNoAddress = fmt.Errorf("%w: there is no leader, or it has no native liste
 
 // pool keeps one connection per address and closes them all when its context ends.
 type pool struct {
-	ctx    context.Context
-	config *Config
-	roster *atomic.Pointer[roster]
+	ctx      context.Context
+	config   *Config
+	log      *logger
+	counters *counters
+	roster   *atomic.Pointer[roster]
 	// onPush takes ownership of a pushed frame. It is called with nil when a connection fails.
 	onPush func(*frame)
 	// onRejected, if set, receives the errors of Produce requests with acks 0.
@@ -27,7 +29,7 @@ type pool struct {
 }
 
 func newPool(ctx context.Context, c *Client, onPush func(*frame)) *pool {
-	return &pool{ctx: ctx, config: &c.config, roster: &c.metadata.roster, onPush: onPush, conns: map[string]*conn{}}
+	return &pool{ctx: ctx, config: &c.config, log: &c.log, counters: &c.counters, roster: &c.metadata.roster, onPush: onPush, conns: map[string]*conn{}}
 }
 
 // get returns the connection to address without waiting for it to be established.

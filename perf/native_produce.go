@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"log/slog"
 	"math"
 	"time"
 
@@ -56,9 +57,9 @@ func ProduceNative(ctx context.Context, options ProduceOptions) (Report, error) 
 	return report, err
 }
 
-// dialNative returns a client whose calls end after timeout.
+// dialNative returns a client whose calls end after timeout. It logs nothing, because the report lists the failures.
 func dialNative(ctx context.Context, brokers []string, dial Dialer, timeout time.Duration) (*client.Client, error) {
-	return client.Dial(ctx, client.Config{Brokers: brokers, DialContext: dial.DialContext, RetryTimeout: timeout})
+	return client.Dial(ctx, client.Config{Brokers: brokers, DialContext: dial.DialContext, RetryTimeout: timeout, Logger: slog.New(slog.DiscardHandler)})
 }
 
 func prepareNativeTopic(ctx context.Context, c *client.Client, o *ProduceOptions, report *Report) error {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"strings"
 	"time"
 
@@ -48,6 +49,7 @@ func (app *application) dialNative(ctx context.Context, f protocolFlags) (*clien
 		return nil, usageErrorf("--timeout must be positive and --wait must not be negative")
 	}
 	config := client.Config{ClientID: "ringlog-cli", ReadUncommitted: f.isolation == readUncommitted, RetryTimeout: app.timeout, BrokerTimeout: app.timeout, TLS: app.auth.DialTLS(), SASL: app.auth.SASL}
+	config.Logger = slog.New(slog.DiscardHandler) // commands report failures themselves
 	var err error
 	if config.Brokers, err = app.parseAddresses("--native-addr", hostport.NoDefault, f.nativeAddrs...); err != nil {
 		return nil, err
