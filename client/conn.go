@@ -135,6 +135,9 @@ func (c *conn) writeLocked() {
 func (c *conn) run() {
 	c.pool.running.Go(c.monitor)
 	c.fail(c.serve())
+	if c.pool.ctx.Err() == nil {
+		c.pool.counters.connectionFailures.Add(1)
+	}
 	c.mu.Lock()
 	pending, unanswered := c.pending, c.unanswered
 	c.pending, c.unanswered, c.out = nil, nil, nil

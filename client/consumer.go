@@ -8,6 +8,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"sync/atomic"
 	"time"
 )
 
@@ -33,6 +34,12 @@ type ConsumerConfig struct {
 	// ManualCommit leaves commits to the application. By default the records that a later Poll has confirmed are
 	// committed every 5 seconds, before a partition is given up, and by Close.
 	ManualCommit bool
+	// OnRevoked is called before the member gives up partitions, in a rebalance and in Close. The group waits for it, so
+	// it can finish the work on them and commit. In Poll, its context ignores Poll's deadline: it ends after
+	// MaxPollInterval, or 5 seconds after Poll is canceled.
+	OnRevoked PartitionsFunc
+	// OnLost is called instead if the member has already lost the partitions, so that a commit fails. Default OnRevoked.
+	OnLost PartitionsFunc
 	// ReuseRecords saves allocations: each Poll overwrites the slice, keys, values and headers that the last one returned.
 	ReuseRecords bool
 	// MaxPollInterval is how long a member may go without polling before it loses its partitions. Default 5 minutes.
@@ -43,7 +50,7 @@ type ConsumerConfig struct {
 	PrefetchBytes int
 }
 
-// Consumer reads records. Only one goroutine may use it at a time; cancel the context to interrupt Poll.
+// Consumer reads records. Only one goroutine may use it at a time, except for Lag; cancel the context to interrupt Poll.
 type Consumer struct {
 	client  *Client
 	config  ConsumerConfig
@@ -55,6 +62,8 @@ type Consumer struct {
 	inbox   inbox
 	timer   *time.Timer // schedules the next reconcile
 
+	positions atomic.Pointer[[]*progress] // for Lag
+
 	view         *snapshot         // that the last reconcile saw
 	topics       []string          // that a consumer without a group reads in full, sorted
 	firstTopics  map[[16]byte]bool // the topics that existed when a member was created
@@ -64,12 +73,15 @@ type Consumer struct {
 	decoder      decoder
 	errs         []error // for Poll to report
 	lastCommit   time.Time
-	ending       *outcome // of the transaction that is being ended with this consumer's offsets
-	polled       pollSpan // since the last transaction ended
-	interrupted  bool     // the last reconcile ran into the deadline of Poll
-	lostPolled   bool     // a partition was revoked whose cursor was polled
-	patternIsNew bool     // the group had no offsets in the topics of TopicPattern
-	rackIgnored  bool     // Poll has reported that a broker does not support Rack
+	commitStall  stallTimer // of automatic commits
+	ending       *outcome   // of the transaction that is being ended with this consumer's offsets
+	polled       pollSpan   // since the last transaction ended
+	interrupted  bool       // the last reconcile ran into the deadline of Poll
+	lostPolled   bool       // a partition was revoked whose cursor was polled
+	patternIsNew bool       // the group had no offsets in the topics of TopicPattern
+	rackIgnored  bool       // Poll has reported that a broker does not support Rack
+	inCallback   bool       // OnRevoked or OnLost is running
+	closed       bool       // Close was called
 }
 
 // NewConsumer returns a consumer with its own connections. The topics must exist. The start positions are resolved
@@ -90,6 +102,7 @@ func (c *Client) NewConsumer(ctx context.Context, config ConsumerConfig) (*Consu
 	if config.Group != "" && config.commitsStart() {
 		s.commitStartBeforeJoining(ctx)
 	}
+	s.publishPositions()
 	s.decoder.memory.reuse = config.ReuseRecords
 	s.inbox.wake = newSignal()
 	s.ctx, s.cancel = context.WithCancelCause(c.ctx)
@@ -110,6 +123,8 @@ func (c *ConsumerConfig) normalize() error {
 		return errors.New("a group needs Topics or TopicPattern")
 	case c.Group == "" && c.InstanceID != "":
 		return errors.New("an InstanceID needs a Group")
+	case c.Group == "" && (c.OnRevoked != nil || c.OnLost != nil):
+		return errors.New("OnRevoked and OnLost need a Group")
 	case max(len(c.Group), len(c.InstanceID), len(c.TopicPattern), len(c.Rack)) > math.MaxInt16:
 		return errors.New("group name, InstanceID, TopicPattern or Rack is too long")
 	case c.MaxPollInterval < 0 || c.MaxPollRecords < 0 || c.PrefetchBytes < 0:
@@ -145,9 +160,14 @@ func (s *Consumer) readsDirectly(p TopicPartition) bool {
 // ErrOffsetOutOfRange the partition continues at its earliest record, or at its end if the offset was past the end
 // and Start is Latest(). After ErrDiverged it continues at the first record that differs.
 //
+// Poll keeps waiting through an outage, which goes to Config.Logger.
+//
 // If a deadline interrupts a rebalance or an offset lookup, the next Poll may exceed its own by up to a second
 // to finish it.
 func (s *Consumer) Poll(ctx context.Context) ([]Record, error) {
+	if s.inCallback {
+		return nil, errInCallback
+	}
 	if s.member != nil {
 		s.member.polls.Add(1)
 		defer s.member.polls.Add(1)
@@ -180,6 +200,7 @@ func (s *Consumer) Poll(ctx context.Context) ([]Record, error) {
 			if s.polled.first.IsZero() {
 				s.polled.first = time.Now()
 			}
+			s.client.counters.recordsConsumed.Add(int64(len(records)))
 			return records, nil
 		}
 		select {
@@ -191,13 +212,7 @@ func (s *Consumer) Poll(ctx context.Context) ([]Record, error) {
 }
 
 // Assignment returns the partitions that the consumer reads. It changes only during Poll.
-func (s *Consumer) Assignment() []TopicPartition {
-	assigned := make([]TopicPartition, len(s.cursors))
-	for i, c := range s.cursors {
-		assigned[i] = c.TopicPartition
-	}
-	return assigned
-}
+func (s *Consumer) Assignment() []TopicPartition { return partitionsOf(s.cursors) }
 
 // Offsets returns the next offset to be read in each assigned partition whose position is known.
 func (s *Consumer) Offsets() map[TopicPartition]int64 {
@@ -222,6 +237,7 @@ func (s *Consumer) Seek(ctx context.Context, partition TopicPartition, to Positi
 		return err
 	}
 	*s.cursors[i] = moved
+	s.cursors[i].publish()
 	s.inbox.invalidate()
 	return nil
 }
@@ -234,12 +250,17 @@ func (s *Consumer) cursorsWhere(keep func(*cursor) bool) []*cursor {
 // gets the records of the last Poll again, unless Commit was called. A static member keeps its partitions until its
 // session expires. If ctx has already ended, Close takes up to 5 seconds.
 func (s *Consumer) Close(ctx context.Context) (err error) {
+	if s.inCallback {
+		return errInCallback
+	}
 	ctx, cancel := closingContext(ctx)
 	defer cancel()
+	if s.member != nil && !s.closed {
+		s.closed = true
+		err = s.commitInClose(ctx)
+		s.revokeInClose(ctx)
+	}
 	if s.member != nil && s.ctx.Err() == nil {
-		if !s.config.ManualCommit {
-			err = s.CommitOffsets(ctx, s.confirmedOffsets())
-		}
 		s.member.close(ctx)
 	}
 	s.cancel(ErrClosed)

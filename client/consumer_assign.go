@@ -46,20 +46,27 @@ func (s *Consumer) initCursors(ctx context.Context) error {
 
 // reconcile brings the assignment, positions and subscriptions up to date. It tries each step once and
 // schedules another run if one fails, so that an unavailable partition does not hold up the others.
-func (s *Consumer) reconcile(ctx context.Context) error {
+func (s *Consumer) reconcile(polling context.Context) error {
+	ctx := polling
 	if s.interrupted { // or an application that polls with short deadlines would never make progress
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(context.WithoutCancel(ctx), time.Second, ErrTimeout)
 		defer cancel()
 	}
-	s.setView(s.client.metadata.current.Load())
+	view := s.client.metadata.current.Load()
+	if s.member != nil && view != s.view {
+		s.client.warnOfMissingTopics(view, s.config.Group, s.config.Topics)
+	}
+	s.setView(view)
 	var assignErr error
 	if s.member != nil {
-		assignErr = cmp.Or(s.followGroup(ctx), s.loadCommitted(ctx))
+		assignErr = cmp.Or(s.followGroup(ctx, polling), s.loadCommitted(ctx))
 	} else {
 		s.followTopics()
 	}
 	err := cmp.Or(assignErr, s.client.resolve(ctx, s.cursors), s.subscribe())
+	s.publishPositions()
+	s.warnOfStalledPartitions(err)
 	s.interrupted = errors.Is(err, context.DeadlineExceeded)
 	if err == nil {
 		s.timer.Reset(autoCommitInterval / 5)
@@ -117,15 +124,19 @@ func (s *Consumer) assign(wanted []wire.Partition, start Position) map[wire.Part
 
 // followGroup applies the coordinator's assignment. It runs inside Poll, which has confirmed
 // all earlier records, so a revoked partition can be committed and handed over without duplicates.
-func (s *Consumer) followGroup(ctx context.Context) error {
+// ctx bounds the requests, and polling is the context of Poll.
+func (s *Consumer) followGroup(ctx, polling context.Context) error {
 	update := s.member.claim()
 	if update.err != nil {
 		s.errs = append(s.errs, update.err)
 	}
 	if !s.config.ManualCommit && !update.lost && (update.revokes || time.Since(s.lastCommit) >= autoCommitInterval) {
-		if err := s.commitOnce(ctx, s.Offsets()); err != nil {
+		if err := s.commitInPoll(ctx); err != nil {
 			return err
 		}
+	}
+	if update.revokes {
+		s.revokeInPoll(polling, update)
 	}
 	s.assign(update.target, Position{kind: atCommitted})
 	s.member.acknowledge(update)

@@ -47,7 +47,35 @@ func (s *Consumer) commitOnce(ctx context.Context, offsets map[TopicPartition]in
 		}
 	}
 	s.lastCommit = time.Now()
-	return s.member.exchangeOffsets(ctx, wire.KindCommit, slices.Collect(maps.Keys(changed)), func(c *cursor, offset int64) { changed[c].committed = offset })
+	err := s.member.exchangeOffsets(ctx, wire.KindCommit, slices.Collect(maps.Keys(changed)), func(c *cursor, offset int64) { changed[c].committed = offset })
+	if err != nil {
+		s.client.counters.commitFailures.Add(1)
+	}
+	return err
+}
+
+// commitInPoll makes one attempt at an automatic commit.
+func (s *Consumer) commitInPoll(ctx context.Context) error {
+	err := s.commitOnce(ctx, s.Offsets())
+	switch {
+	case err == nil:
+		s.commitStall = stallTimer{}
+	case s.commitStall.failed(time.Now(), s.client.config.BrokerTimeout):
+		s.client.log.warn("cannot commit offsets; still trying", "group", s.config.Group, "error", err)
+	}
+	return err
+}
+
+// commitInClose also logs a failure, because Close is usually deferred.
+func (s *Consumer) commitInClose(ctx context.Context) error {
+	if s.config.ManualCommit {
+		return nil
+	}
+	err := s.CommitOffsets(ctx, s.confirmedOffsets())
+	if err != nil {
+		s.client.log.warn("cannot commit offsets on close; the group will repeat records", "group", s.config.Group, "error", err)
+	}
+	return err
 }
 
 func (s *Consumer) confirmAll() {

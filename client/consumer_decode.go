@@ -33,6 +33,7 @@ func (s *Consumer) decode() []Record {
 	for s.pollHasRoom() {
 		switch {
 		case d.cursor != nil && d.cursor.feed != d.feed: // moved, revoked or failed
+			d.cursor.publish()
 			d.cursor, d.batch, d.batches = nil, nil, nil
 		case d.batch != nil:
 			s.readRecords()
@@ -44,6 +45,7 @@ func (s *Consumer) decode() []Record {
 			return d.memory.finish(s.polled.last)
 		}
 	}
+	d.cursor.publish()
 	return d.memory.finish(s.polled.last)
 }
 
@@ -53,6 +55,7 @@ func (s *Consumer) pollHasRoom() bool {
 
 func (s *Consumer) nextFrame() bool {
 	d := &s.decoder
+	d.cursor.publish()
 	if d.frame != nil {
 		d.memory.retire(d.frame)
 	}
@@ -71,6 +74,7 @@ func (s *Consumer) nextFrame() bool {
 
 func (s *Consumer) nextSection() {
 	d := &s.decoder
+	d.cursor.publish()
 	var err error
 	d.batches, d.sections, err = d.codec.NextSection(d.sections, &d.section)
 	if err != nil || uint(d.section.Index) >= uint(len(d.feed.cursors)) {

@@ -2,6 +2,7 @@ package client
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -74,6 +75,7 @@ func (s *Consumer) subscribe() (err error) {
 		delete(s.feeds, address)
 		for _, c := range f.cursors {
 			if c.feed == f {
+				c.lastErr = context.Cause(f.conn.ctx)
 				c.retryLater(now)
 			}
 		}
@@ -149,6 +151,7 @@ func (s *Consumer) openFeed(address string, cursors []*cursor) error {
 // suspend stops reading a partition after an error; reconcile subscribes it again later.
 func (s *Consumer) suspend(c *cursor, err error) {
 	fromFollower := c.route.state == routeFollower // only the leader's errors are final
+	c.lastErr = err
 	c.retryLater(time.Now())
 	s.inbox.invalidate()
 	if fromFollower || retriable(err) && !errors.Is(err, ErrStorage) {

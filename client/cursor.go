@@ -28,6 +28,10 @@ type cursor struct {
 	// unconfirmed says that Poll has returned records, from firstUnconfirmed on, that may not have been processed.
 	unconfirmed      bool
 	firstUnconfirmed int64
+
+	progress *progress // nil until the position is first known
+	stall    stallTimer
+	lastErr  error // why the partition last lost its feed
 }
 
 func newCursor(t *wire.Topic, partition int32, at Position) *cursor {
@@ -37,6 +41,14 @@ func newCursor(t *wire.Topic, partition int32, at Position) *cursor {
 func (c *cursor) resolved() bool { return c.next.kind == atOffset }
 
 func (c *cursor) moveTo(offset int64) { c.next, c.history = AtOffset(offset), epochHistory{} }
+
+func partitionsOf(cursors []*cursor) []TopicPartition {
+	partitions := make([]TopicPartition, len(cursors))
+	for i, c := range cursors {
+		partitions[i] = c.TopicPartition
+	}
+	return partitions
+}
 
 func positionsOf(cursors []*cursor) []wire.Position {
 	positions := make([]wire.Position, len(cursors))

@@ -33,6 +33,7 @@ type member struct {
 	wake        signal
 	stop        context.CancelFunc
 	running     sync.WaitGroup
+	stall       stallTimer // of heartbeats
 
 	mu     sync.Mutex
 	epoch  int32
@@ -93,16 +94,42 @@ func (m *member) run(ctx context.Context) {
 		switch identity, lost := m.identity(); {
 		case lost:
 		case time.Since(polled) > m.consumer.config.MaxPollInterval:
+			m.warnOfSlowPoll()
 			m.apply(nil, ErrFenced)
 			m.leave(ctx, leaveEpoch)
 		default:
-			interval = m.apply(m.heartbeat(ctx, identity))
+			response, err := m.heartbeat(ctx, identity)
+			if ctx.Err() == nil {
+				m.warnOfHeartbeat(err)
+			}
+			interval = m.apply(response, err)
 		}
 		select {
 		case <-time.After(interval):
 		case <-m.wake:
 		case <-ctx.Done():
 		}
+	}
+}
+
+func (m *member) warnOfSlowPoll() {
+	client, config := m.consumer.client, &m.consumer.config
+	client.counters.membershipsLost.Add(1)
+	client.log.warn("consumer did not poll in time and left its group, which repeats the uncommitted records; lower MaxPollRecords or raise MaxPollInterval",
+		"group", config.Group, "max_poll_interval", config.MaxPollInterval, "max_poll_records", config.MaxPollRecords)
+}
+
+// warnOfHeartbeat logs the failures that Poll does not return.
+func (m *member) warnOfHeartbeat(err error) {
+	client, group := m.consumer.client, m.consumer.config.Group
+	switch {
+	case errors.Is(err, ErrFenced):
+		client.counters.membershipsLost.Add(1)
+		client.log.warn("consumer was removed from its group, which repeats the uncommitted records; the next Poll rejoins", "group", group, "error", err)
+	case !retriable(err):
+		m.stall = stallTimer{}
+	case m.stall.failed(time.Now(), client.config.BrokerTimeout):
+		client.log.warn("cannot reach the group coordinator; still trying", "group", group, "error", err)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -114,6 +115,7 @@ func (m *metadataCache) refreshSoonFrom(address string) {
 
 // run refreshes from the broker that announced a change, and otherwise from each broker in turn.
 func (m *metadataCache) run(ctx context.Context) {
+	var stall stallTimer
 	for next := 0; ; next++ {
 		addresses := append(slices.Sorted(maps.Values(m.current.Load().brokers)), m.seeds...)
 		address := addresses[next%len(addresses)]
@@ -125,10 +127,16 @@ func (m *metadataCache) run(ctx context.Context) {
 			return
 		}
 		attempt, cancel := context.WithTimeout(ctx, metadataTimeout)
-		if err := m.refreshFrom(attempt, address); err != nil && !errors.Is(err, ErrUnsupported) {
-			m.invalidate()
-		}
+		err := m.refreshFrom(attempt, address)
 		cancel()
+		if err == nil || errors.Is(err, ErrUnsupported) {
+			stall = stallTimer{}
+		} else if ctx.Err() == nil {
+			m.invalidate()
+			if stall.failed(time.Now(), m.conns.config.BrokerTimeout) {
+				m.conns.log.warn("cannot get metadata from any broker; still trying", "brokers", strings.Join(m.seeds, ","), "error", err)
+			}
+		}
 		pause(ctx, retryBackoff)
 	}
 }

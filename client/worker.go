@@ -6,7 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"log"
 	"math"
 	"runtime/debug"
 	"slices"
@@ -18,6 +17,8 @@ import (
 
 // workerJobsMax bounds Concurrency and Prefetch.
 const workerJobsMax = 100_000
+
+var errPanic = errors.New("panic")
 
 // WorkerConfig configures [Client.Work].
 type WorkerConfig struct {
@@ -37,7 +38,7 @@ type WorkerConfig struct {
 	// It runs concurrently with handlers, also with a Concurrency of 1, so a buffer that they share needs a mutex.
 	Flush func() error
 	// OnError receives the errors that Work survives, such as an unconfirmed result, after which a job may be
-	// delivered again. It may be called concurrently. The default is log.Print.
+	// delivered again. It may be called concurrently. By default they go to Config.Logger.
 	OnError func(error)
 }
 
@@ -116,9 +117,6 @@ func (c *WorkerConfig) normalize() error {
 		return fmt.Errorf("a worker needs a Concurrency and Prefetch of 0 to %d, and no negative StopTimeout", workerJobsMax)
 	}
 	c.Topics, c.Concurrency, c.StopTimeout = slices.Clone(c.Topics), max(c.Concurrency, 1), cmp.Or(c.StopTimeout, 10*time.Second)
-	if c.OnError == nil {
-		c.OnError = func(err error) { log.Print(err) }
-	}
 	return nil
 }
 
@@ -143,13 +141,28 @@ func (w *worker) flush() error {
 	return w.flushErr
 }
 
-func (w *worker) report(err error) { w.config.OnError(fmt.Errorf("queue %q: %w", w.config.Group, err)) }
+// report has a log message for each kind of error, so that the rate limit of one does not hide another.
+func (w *worker) report(err error) {
+	group, log := w.config.Group, &w.client.log
+	_, ofJob := errors.AsType[*JobError](err)
+	switch {
+	case w.config.OnError != nil:
+		w.config.OnError(fmt.Errorf("queue %q: %w", group, err))
+	case errors.Is(err, errPanic):
+		log.warn("job handler panicked", "queue", group, "error", err)
+	case ofJob:
+		log.warn("job may be delivered again", "queue", group, "error", err)
+	default:
+		log.warn("cannot get jobs; still trying", "queue", group, "error", err)
+	}
+}
 
 // heartbeat keeps the worker in its group until it stops, and returns the function that leaves the group.
 func (w *worker) heartbeat() (leave func()) {
 	to := &coordinator{client: w.client, conns: w.conns, group: w.config.Group}
 	request := &wire.QueueHeartbeat{Member: wire.Member{Group: w.config.Group, ID: rand.Text()}, Topics: w.config.Topics}
 	heard := time.Now()
+	var leaderless stallTimer
 	for interval := time.Duration(0); pause(w.stopping, interval); {
 		var response wire.Assignment
 		interval = retryBackoff
@@ -160,7 +173,7 @@ func (w *worker) heartbeat() (leave func()) {
 			w.mu.Lock()
 			w.assigned = response.Partitions
 			w.mu.Unlock()
-			w.route()
+			w.checkLeaders(w.route(), response.Partitions, &leaderless)
 		case w.stopping.Err() != nil:
 		case errors.Is(err, ErrFenced):
 			request.Member.Epoch = joinEpoch
@@ -181,10 +194,25 @@ func (w *worker) heartbeat() (leave func()) {
 	}
 }
 
+// checkLeaders reports an assigned partition that stays without a leader, and so without a feed.
+func (w *worker) checkLeaders(view *snapshot, assigned []wire.Partition, stall *stallTimer) {
+	for _, p := range assigned {
+		if t := view.topicByID(p.Topic); t != nil && view.leader(p) == "" {
+			if stall.failed(time.Now(), w.client.config.RetryTimeout) {
+				w.report(&PartitionError{TopicPartition{t.Name, p.Number}, errNoAddress})
+			}
+			return
+		}
+	}
+	*stall = stallTimer{}
+}
+
 func (w *worker) followLeaders() {
 	for {
+		view := w.route()
+		w.client.warnOfMissingTopics(view, w.config.Group, w.config.Topics)
 		select {
-		case <-w.route().replaced:
+		case <-view.replaced:
 		case <-w.stopping.Done():
 			return
 		}
@@ -239,8 +267,13 @@ func (w *worker) handle(handler Handler) {
 func (t *task) run(handler Handler) (result error) {
 	defer func() {
 		if cause := recover(); cause != nil {
-			result = fmt.Errorf("panic: %v", cause)
+			result = fmt.Errorf("%w: %v", errPanic, cause)
 			t.report(fmt.Errorf("%w\n%s", result, debug.Stack()))
+		}
+		if counters := &t.lease.worker.client.counters; result == nil {
+			counters.jobsSucceeded.Add(1)
+		} else {
+			counters.jobsFailed.Add(1)
 		}
 	}()
 	return handler(t.ctx, t.job)

@@ -37,6 +37,7 @@ func (w *worker) demand(address string) demand {
 // feed locks jobs on one broker until the worker stops.
 func (w *worker) feed(address string) {
 	var locks *lease
+	var stall stallTimer
 	for w.stopping.Err() == nil {
 		d := w.demand(address)
 		if d.jobs == 0 {
@@ -55,12 +56,30 @@ func (w *worker) feed(address string) {
 			locks = newLease(w, conn)
 		}
 		response, err := w.acquire(locks.conn, d)
+		if cause := retriedError(response, err); cause == nil {
+			stall = stallTimer{}
+		} else if stall.failed(time.Now(), w.client.config.RetryTimeout) {
+			w.report(fmt.Errorf("still trying to get jobs from %s: %w", address, cause))
+		}
 		if err != nil {
 			pause(w.stopping, w.backoffAfter(err))
 		} else {
 			pause(w.stopping, w.dispatch(locks, response))
 		}
 	}
+}
+
+// retriedError returns the first retriable error of an Acquire or of its partitions.
+func retriedError(response *wire.Acquired, err error) error {
+	if retriable(err) {
+		return err
+	}
+	for i := range response.Deliveries {
+		if code := response.Deliveries[i].Code; code.Retriable() {
+			return code
+		}
+	}
+	return nil
 }
 
 // acquire ends its wait at the broker once the demand is gone, so that other workers get the next job. It

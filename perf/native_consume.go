@@ -17,6 +17,8 @@ import (
 	"ringlog/internal/bench/watchdog"
 )
 
+const nativeConsumeNote = "native client: the broker streams records, so requests count polls; bytes count record values, and latency is per record"
+
 // nativeConsumer uses the counters of a raw consumer.
 type nativeConsumer struct {
 	consumer
@@ -37,7 +39,7 @@ type batchStamp struct{ timestamp, due time.Time }
 // ConsumeNative is Consume through package client. options.Brokers are native addresses.
 func ConsumeNative(ctx context.Context, options ConsumeOptions) (Report, error) {
 	options.EnsureDefaults()
-	report := Report{Kind: "consume", Parameters: options, Environment: CurrentEnvironment(), Setup: Setup{Driver: nativeDriver}, Notes: []string{nativeNote}}
+	report := Report{Kind: "consume", Parameters: options, Environment: CurrentEnvironment(), Setup: Setup{Driver: nativeDriver}, Notes: []string{nativeConsumeNote}}
 	if err := options.Validate(); err != nil {
 		return report, err
 	}

@@ -17,7 +17,7 @@ import (
 	"ringlog/record"
 )
 
-const nativeNote = "native client: requests count client calls, bytes count record values, and latency is per record"
+const nativeProduceNote = "native client: bytes count record values, and latency is per record"
 
 // NativeAcks converts Kafka's value of acks (-1, 0 or 1) to the native client's.
 func NativeAcks(acks int16) client.Acks {
@@ -34,7 +34,7 @@ func NativeAcks(acks int16) client.Acks {
 // producer that buffers up to Depth times BatchBytes.
 func ProduceNative(ctx context.Context, options ProduceOptions) (Report, error) {
 	options.EnsureDefaults()
-	report := Report{Kind: "produce", Parameters: options, Environment: CurrentEnvironment(), Notes: []string{nativeNote}}
+	report := Report{Kind: "produce", Parameters: options, Environment: CurrentEnvironment(), Notes: []string{nativeProduceNote}}
 	if err := options.Validate(); err != nil {
 		return report, err
 	}
@@ -80,7 +80,8 @@ func prepareNativeTopic(ctx context.Context, c *client.Client, o *ProduceOptions
 	return err
 }
 
-// nativeProducer uses the schedule and counters of a raw producer, with one record per request.
+// nativeProducer uses the schedule and counters of a raw producer, which count each record as a request. The report takes
+// its requests from the client.
 type nativeProducer struct {
 	producer
 	options      *ProduceOptions
@@ -100,7 +101,8 @@ func generateNative(ctx context.Context, c *client.Client, o *ProduceOptions, re
 	meter := StartCPUMeter(o.ServerPID)
 	report.Started = time.Now()
 	schedule(producers, &o.Load, 1, report.Started)
-	windows := startWindows(&o.Load, producers, o.ServerPID, report.Started)
+	requests := func() int64 { return c.Stats().ProduceRequests }
+	windows := startWindows(&o.Load, producers, o.ServerPID, report.Started, requests)
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	group, sending := errgroup.WithContext(ctx)
@@ -120,6 +122,8 @@ func generateNative(ctx context.Context, c *client.Client, o *ProduceOptions, re
 	report.CPU = meter.Stop()
 	windows.finish()
 	gather(report, producers, report.Started)
+	report.Requests = requests()
+	report.setRates(time.Duration(report.Seconds * float64(time.Second)))
 	report.finishProducing(&o.Load, scheduled)
 	var failure error
 	for i := range senders {

@@ -54,7 +54,7 @@ func generate(ctx context.Context, report *Report, load *Load, targets []target,
 	}
 	start := time.Now()
 	schedule(producers, load, records, start)
-	windows := startWindows(load, producers, serverPID, start)
+	windows := startWindows(load, producers, serverPID, start, nil)
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	group, groupContext := errgroup.WithContext(ctx)

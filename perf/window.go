@@ -98,16 +98,19 @@ type windows struct {
 	meter     *CPUMeter
 	latency   *hdrhistogram.Histogram
 	stop      func()
+	// requests, if set, returns the requests since the start. The tallies then count records.
+	requests       func() int64
+	requestsBefore int64
 }
 
 // startWindows begins, if load asks for windows. finish has to be called.
-func startWindows(load *Load, producers []*producer, serverPID int, start time.Time) *windows {
+func startWindows(load *Load, producers []*producer, serverPID int, start time.Time, requests func() int64) *windows {
 	if load.Interval <= 0 || load.OnWindow == nil {
 		return nil
 	}
 	w := &windows{
 		producers: producers, serverPID: serverPID, report: load.OnWindow, start: start,
-		meter: StartCPUMeter(serverPID), latency: NewHistogram(),
+		meter: StartCPUMeter(serverPID), latency: NewHistogram(), requests: requests,
 	}
 	for _, p := range producers {
 		p.tally = newTally()
@@ -173,6 +176,11 @@ func (w *windows) cut() {
 		clear(t.mu.errors)
 		t.mu.requests, t.mu.refused, t.mu.size = 0, 0, 0
 		t.unlock()
+	}
+	if w.requests != nil {
+		total := w.requests()
+		result.Requests = total - w.requestsBefore
+		w.requestsBefore = total
 	}
 	if result.Seconds > 0 {
 		result.RecordsPerSecond = float64(result.Records) / result.Seconds

@@ -2,6 +2,7 @@ package drill
 
 import (
 	"context"
+	"log/slog"
 	"time"
 
 	"ringlog/client"
@@ -14,6 +15,7 @@ const nativeGroup = "drill-native"
 // startNative adds a consumer of the native protocol and, with acks=all, a producer.
 func (r *Run) startNative() error {
 	config := client.Config{ClientID: "ringlog-drill", BrokerTimeout: 3 * time.Second, RetryTimeout: devcluster.Timeout}
+	config.Logger = slog.New(slog.DiscardHandler) // a drill causes the outages
 	for _, node := range r.Nodes {
 		config.Brokers = append(config.Brokers, node.Native)
 	}
