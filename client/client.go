@@ -166,12 +166,23 @@ func (c *Client) callAny(ctx context.Context, kind wire.Kind, request, response 
 	})
 }
 
-// closingContext replaces a context that has already ended, as that of a deferred Close has after a signal.
+// closingContext outlasts a context by closeGrace, because a signal ends that of a deferred Close before or during
+// the call. A deadline that is still ahead is kept.
 func closingContext(ctx context.Context) (context.Context, context.CancelFunc) {
-	if ctx.Err() == nil {
-		return ctx, func() {}
+	closing, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() {
+		pause(closing, closeGrace)
+		cancel(context.Cause(ctx))
+	})
+	bounded, stopTimer := closing, func() {}
+	if deadline, ok := ctx.Deadline(); ok && ctx.Err() == nil {
+		bounded, stopTimer = context.WithDeadline(closing, deadline)
 	}
-	return context.WithTimeoutCause(context.WithoutCancel(ctx), closeGrace, context.Cause(ctx))
+	return bounded, func() {
+		stop()
+		stopTimer()
+		cancel(nil)
+	}
 }
 
 // pause waits for d and reports whether ctx is still active.

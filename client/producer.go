@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -28,6 +29,9 @@ type ProducerConfig struct {
 	Compression string
 	// BatchBytes bounds a batch before compression; a larger record is sent alone. Default 256 KiB.
 	BatchBytes int
+	// Linger is how long a batch that is not full waits for more records, which saves requests and fsyncs. Flush, Close,
+	// a commit and a full buffer end the wait. By default only transactional records of ProduceAsync wait, for 1 ms.
+	Linger time.Duration
 	// BufferBytes bounds the records that are not acknowledged yet. Default 32 MiB.
 	BufferBytes int
 	// MaxBlock is how long to wait for buffer space before ErrBufferFull. Default 60 s; negative does not wait.
@@ -63,6 +67,7 @@ type Producer struct {
 	conns   *pool
 	running sync.WaitGroup
 	txn     transaction
+	runner  callbackRunner
 
 	mu       sync.Mutex
 	closed   bool
@@ -72,6 +77,7 @@ type Producer struct {
 	last     *topicState            // spares most records the lookup
 	inFlight int
 	decoder  wire.Codec
+	linger   lingerState
 	outbox
 }
 
@@ -91,8 +97,15 @@ func (c *Client) NewProducer(ctx context.Context, config ProducerConfig) (*Produ
 	config.BufferBytes = cmp.Or(config.BufferBytes, 32<<20)
 	config.MaxBlock = cmp.Or(config.MaxBlock, time.Minute)
 	config.DeliveryTimeout = cmp.Or(config.DeliveryTimeout, 2*time.Minute)
+	if config.Linger < 0 || config.Linger >= config.DeliveryTimeout {
+		return nil, fmt.Errorf("%w: Linger (%v) must be at least 0 and below DeliveryTimeout (%v)", ErrInvalidRequest, config.Linger, config.DeliveryTimeout)
+	}
 	p := &Producer{client: c, config: config, codec: codec, topics: map[[16]byte]*topicState{}, byName: map[string]*topicState{}}
 	p.view = c.metadata.current.Load()
+	p.linger = lingerState{duration: config.Linger, oldBrokers: map[string]*conn{}}
+	if config.TransactionalID != "" {
+		p.linger.duration = cmp.Or(config.Linger, transactionLinger)
+	}
 	if err := p.initID(ctx); err != nil {
 		return nil, err
 	}
@@ -132,7 +145,7 @@ var waiters = sync.Pool{New: func() any {
 // Produce writes a record and waits for its acknowledgement. If ctx ends first, the record may still be stored.
 func (p *Producer) Produce(ctx context.Context, r Record) (Result, error) {
 	w := waiters.Get().(*waiter)
-	if err := p.ProduceAsync(ctx, r, w.callback); err != nil {
+	if err := p.produce(ctx, &r, w.callback, true); err != nil {
 		return Result{-1, -1}, err
 	}
 	select {
@@ -146,14 +159,27 @@ func (p *Producer) Produce(ctx context.Context, r Record) (Result, error) {
 
 // ProduceAsync copies a record into the buffer. ctx bounds only the wait for metadata and buffer space.
 //
-// If it returns nil, done is called exactly once. Callbacks run one at a time, in order within a partition,
-// and must not call Produce, Flush or Close. If done is nil, the next Flush or Close reports a failure.
-// In a transaction, a rejected record also fails the commit.
+// If it returns nil, done is called exactly once. If done is nil, a failure is logged, and the next Flush or Close
+// returns it. In a transaction, a rejected record also fails the commit.
+//
+// Callbacks run one at a time, in order within a partition. In a callback, ProduceAsync does not wait for buffer space:
+// it may fill the buffer to twice BufferBytes, and then returns ErrBufferFull. It fails once Close, a commit or an
+// abort has begun, so call Flush before those. Produce, Flush, Close, CommitTransaction and AbortTransaction
+// return ErrInvalidRequest in a callback.
 func (p *Producer) ProduceAsync(ctx context.Context, r Record, done func(Result, error)) error {
+	return p.produce(ctx, &r, done, false)
+}
+
+// produce buffers a record. If awaited is set, done belongs to a waiter and not to the application.
+func (p *Producer) produce(ctx context.Context, r *Record, done func(Result, error), awaited bool) error {
 	p.mu.Lock()
-	c, err := p.add(ctx, &r, done)
-	if err != nil && !p.txn.ending && p.txn.failed == nil {
+	c, err := p.add(ctx, r, done, awaited)
+	// While a transaction ends, only the records of its own callbacks still belong to it.
+	if err != nil && p.txn.failed == nil && (!p.txn.ending || p.runner.isCaller()) {
 		p.txn.failed = err
+	}
+	if awaited && p.config.Linger == 0 {
+		p.release()
 	}
 	p.mu.Unlock()
 	if c != nil {
@@ -163,7 +189,10 @@ func (p *Producer) ProduceAsync(ctx context.Context, r Record, done func(Result,
 }
 
 // add buffers r and returns the connection to flush, if any. It releases the lock while it waits.
-func (p *Producer) add(ctx context.Context, r *Record, done func(Result, error)) (*conn, error) {
+func (p *Producer) add(ctx context.Context, r *Record, done func(Result, error), awaited bool) (*conn, error) {
+	if awaited && p.runner.isCaller() {
+		return nil, errInCallback
+	}
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
@@ -195,9 +224,11 @@ func (p *Producer) add(ctx context.Context, r *Record, done func(Result, error))
 	b := part.openBatch(bytes, batchBytes)
 	if b == nil {
 		b = p.newBatch(part)
+		p.hold(part)
 	}
 	b.builder.Append(b.timestampMillis(r.Timestamp), r.Key, r.Value, r.Headers...)
 	b.callbacks = append(b.callbacks, done)
+	b.callsBack = b.callsBack || done != nil && !awaited
 	b.bytes += bytes
 	p.buffered += bytes
 	return part.send(), nil
@@ -266,14 +297,23 @@ func (p *Producer) syncTopic(t *topicState) {
 	}
 }
 
-// Close flushes the producer and releases it. Records still unacknowledged when ctx ends fail with ErrClosed.
-// An open transaction is aborted. If ctx has already ended, Close takes up to 5 seconds.
+// Close flushes the producer and releases it. An open transaction is aborted.
+//
+// If ctx has already ended, or is canceled during the call, Close continues for up to 5 seconds. Records that are still
+// unacknowledged then, or at the deadline of ctx, fail with ErrClosed.
 func (p *Producer) Close(ctx context.Context) error {
+	if p.runner.isCaller() {
+		return errInCallback
+	}
 	ctx, cancel := closingContext(ctx)
 	defer cancel()
 	p.mu.Lock()
+	uncommitted := p.txn.coordinator != nil && p.txn.used && !p.txn.ending && !p.closed
 	p.closed = true
 	p.mu.Unlock()
+	if uncommitted {
+		p.client.log.warn("closing the producer aborts its open transaction", "transactional_id", p.config.TransactionalID)
+	}
 	err := p.Flush(ctx)
 	if p.config.Acks == AcksNone && p.ctx.Err() == nil {
 		err = cmp.Or(err, p.conns.awaitRead(ctx), p.Flush(ctx))
@@ -283,5 +323,8 @@ func (p *Producer) Close(ctx context.Context) error {
 	}
 	p.cancel(ErrClosed)
 	p.running.Wait()
+	if err != nil && ctx.Err() != nil { // the context's error does not say that records have failed
+		err = errors.Join(err, p.Flush(ctx))
+	}
 	return err
 }

@@ -30,6 +30,7 @@ func (p *Producer) onRejected(err error) {
 	if retriable(err) {
 		p.client.metadata.invalidate()
 	}
+	p.client.log.warn("records sent with AcksNone were rejected", "error", err)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.unreported == nil {
@@ -66,6 +67,7 @@ func (c *conn) enqueueUnanswered(b *batch) error {
 	if c.failed() {
 		return context.Cause(c.ctx)
 	}
+	c.pool.counters.produceRequests.Add(1)
 	c.lastID++
 	start := len(c.out)
 	c.out = c.codec.AppendFrame(c.out, wire.Header{Kind: wire.KindProduce, ID: c.lastID}, &b.request)

@@ -25,6 +25,7 @@ type batchState struct {
 	bytes     int // counted in the buffer
 	created   time.Time
 	sequenced bool // it has sequence numbers and takes no more records
+	callsBack bool // it has callbacks of the application
 	done      bool
 	err       error
 	request   wire.Produce
@@ -82,6 +83,13 @@ func (b *batch) expired(now time.Time) bool {
 func (p *Producer) awaitSpace(ctx context.Context, bytes int) (err error) {
 	var expired <-chan time.Time
 	for err == nil && !p.closed && p.buffered+bytes > p.config.BufferBytes {
+		p.release()
+		if expired == nil && p.runner.isCaller() {
+			if excess := p.buffered + bytes - p.config.BufferBytes; excess > p.config.BufferBytes {
+				return ErrBufferFull
+			}
+			return nil
+		}
 		if expired == nil {
 			expired = time.After(p.config.MaxBlock)
 		}
@@ -109,8 +117,12 @@ func (p *Producer) awaitSpace(ctx context.Context, bytes int) (err error) {
 // It returns the first failure since the last Flush among records that had no callback. With AcksNone, it also
 // returns a rejection that a broker has reported meanwhile.
 func (p *Producer) Flush(ctx context.Context) (err error) {
+	if p.runner.isCaller() {
+		return errInCallback
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.release()
 	if f := (&flush{p.created, p.created - p.delivered, newSignal()}); f.remaining > 0 {
 		p.flushes = append(p.flushes, f)
 		p.mu.Unlock()
@@ -130,6 +142,7 @@ func (p *Producer) Flush(ctx context.Context) (err error) {
 
 // deliver runs callbacks, away from the connections' readers.
 func (p *Producer) deliver() {
+	p.runner.goroutine = goroutineID()
 	var finished []*batch
 	for range p.deliverable {
 		p.mu.Lock()
@@ -137,10 +150,25 @@ func (p *Producer) deliver() {
 		p.freeSpace(finished)
 		p.mu.Unlock()
 		for _, b := range finished {
-			p.retire(b, b.runCallbacks())
+			p.count(b)
+			p.runner.active.Store(b.callsBack || b.err != nil) // a log handler may produce too
+			unreported := b.runCallbacks()
+			if unreported != nil && p.txn.coordinator == nil { // a commit reports it
+				p.client.log.warn("records without a callback have failed", "topic", b.err.(*PartitionError).Topic, "error", unreported)
+			}
+			p.runner.active.Store(false)
+			p.retire(b, unreported)
 		}
 		clear(finished)
 	}
+}
+
+func (p *Producer) count(b *batch) {
+	counter := &p.client.counters.recordsProduced
+	if b.err != nil {
+		counter = &p.client.counters.recordsFailed
+	}
+	counter.Add(int64(len(b.callbacks)))
 }
 
 func (o *outbox) freeSpace(finished []*batch) {

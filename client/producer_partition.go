@@ -29,6 +29,7 @@ type partition struct {
 	inFlight  int
 	conn      *conn // of the batches in flight
 	pipelined bool  // the last response was a success
+	lingering bool  // the newest batch is held back
 	rewinding bool
 	backoff   bool // wait for the next retry tick
 	lastErr   error
@@ -48,11 +49,13 @@ func (p *partition) openBatch(bytes, batchBytes int) *batch {
 	return nil
 }
 
-// ready is the batching policy. There is no timer: the newest batch keeps growing only while the producer
+// ready is the batching policy. Unless it lingers, the newest batch keeps growing only while the producer
 // is busy and a response for this partition is due, which then sends it.
 func (p *partition) ready() bool {
 	switch {
 	case p.sent == len(p.queue) || p.rewinding || p.backoff || p.epoch < 0:
+		return false
+	case p.lingering && p.sent == len(p.queue)-1:
 		return false
 	case p.inFlight == 0:
 		return true
@@ -101,6 +104,10 @@ func (p *partition) transmit(b *batch) (err error) {
 	if acks == AcksNone {
 		return p.conn.enqueueUnanswered(b)
 	}
+	if l := &p.producer.linger; l.releasing {
+		l.released = append(l.released, b)
+		return nil
+	}
 	_, err = p.conn.enqueue(wire.KindProduce, &b.request, b.respond)
 	return err
 }
@@ -117,14 +124,20 @@ func (b *batch) onResponse(body []byte, err error) {
 
 // endAttempt REQUIRES Producer.mu.
 func (b *batch) endAttempt(body []byte, err error) {
+	if producer := b.partition.producer; producer.config.Acks == AcksNone {
+		b.response.BaseOffset = -1
+	} else if err == nil {
+		err = producer.decoder.Decode(body, &b.response)
+	}
+	b.endAttemptWith(err)
+}
+
+// endAttemptWith REQUIRES Producer.mu, and b.response if err is nil.
+func (b *batch) endAttemptWith(err error) {
 	p := b.partition
 	p.inFlight--
 	p.producer.inFlight--
-	if p.producer.config.Acks == AcksNone {
-		b.response.BaseOffset = -1
-	} else if err == nil {
-		err = p.producer.decoder.Decode(body, &b.response)
-	} else if errors.Is(err, wire.CodeDuplicateSequence) {
+	if errors.Is(err, wire.CodeDuplicateSequence) {
 		b.response.BaseOffset, err = -1, nil
 	}
 	p.settle(b, err)
@@ -138,6 +151,7 @@ func (p *partition) settle(b *batch, err error) {
 		b.done, p.lastErr = true, nil
 	case retriable(err):
 		p.backoff, p.lastErr = true, err
+		p.producer.client.counters.produceRetries.Add(1)
 		p.producer.client.metadata.invalidate()
 	case b != p.queue[0] || p.inFlight > 0:
 		// Possibly caused by an earlier batch. It is judged when it is resent alone.

@@ -7,12 +7,22 @@ import (
 	"time"
 )
 
+// retryWarningAge is how long records are retried before a warning. It outlasts a routine leader change.
+const retryWarningAge = 15 * time.Second
+
 // maintain retries and expires batches, and fails the remaining ones when the producer ends.
 func (p *Producer) maintain() {
 	ticker := time.NewTicker(retryBackoff)
 	defer ticker.Stop()
+	warnings := time.NewTicker(retryWarningAge / 3)
+	defer warnings.Stop()
 	for {
 		select {
+		case now := <-warnings.C:
+			if stalled := p.stalled(now); stalled != nil {
+				// A log handler that produces may wait for these retries.
+				p.running.Go(func() { p.client.log.warn("records are still being retried", "topic", stalled.Topic, "error", stalled) })
+			}
 		case now := <-ticker.C:
 			if exhausted := p.tick(now); exhausted != nil {
 				p.renewID(exhausted)
@@ -22,6 +32,20 @@ func (p *Producer) maintain() {
 			return
 		}
 	}
+}
+
+// stalled returns the last error of a partition whose records have been retried for long, if there is one.
+func (p *Producer) stalled(now time.Time) *PartitionError {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, t := range p.topics {
+		for _, part := range t.partitions {
+			if part.lastErr != nil && len(part.queue) > 0 && now.Sub(part.queue[0].created)-p.linger.duration > retryWarningAge {
+				return &PartitionError{TopicPartition{t.Name, part.id.Number}, part.lastErr}
+			}
+		}
+	}
+	return nil
 }
 
 // tick returns a partition that has used up its producer epochs, if there is one.

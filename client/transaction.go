@@ -123,6 +123,9 @@ func (p *Producer) seal(ctx context.Context, consumers []*Consumer) (wire.Transa
 // CommitTransaction atomically commits the records produced since the last commit or abort and the positions of the
 // given consumers. The next record begins a new transaction. After an error, call AbortTransaction.
 func (p *Producer) CommitTransaction(ctx context.Context, consumers ...*Consumer) error {
+	if p.runner.isCaller() {
+		return errInCallback
+	}
 	t := &p.txn
 	t.endMu.Lock()
 	defer t.endMu.Unlock()
@@ -159,6 +162,9 @@ func (p *Producer) CommitTransaction(ctx context.Context, consumers ...*Consumer
 // AbortTransaction discards the transaction and rewinds the given consumers to where it began. It may be repeated
 // after an error. The producer can be used again after nil or ErrAlreadyCommitted.
 func (p *Producer) AbortTransaction(ctx context.Context, consumers ...*Consumer) error {
+	if p.runner.isCaller() {
+		return errInCallback
+	}
 	t := &p.txn
 	t.endMu.Lock()
 	defer t.endMu.Unlock()

@@ -31,6 +31,7 @@ type produceFlags struct {
 	codec          string
 	batchBytes     int32
 	linger         time.Duration
+	lingerGiven    bool
 	schemas        produceSchemas
 }
 
@@ -76,9 +77,10 @@ acks and compression.type in --command-config or -X stand for --acks and --codec
 	flags.StringVarP(&f.acks, "acks", "a", "all", "acknowledgement `level`: all, leader or none")
 	flags.StringVarP(&f.codec, "codec", "c", "none", "`compression`: none, gzip, snappy, lz4 or zstd")
 	flags.Int32Var(&f.batchBytes, "batch-bytes", 1_000_000, "largest batch to send, in `bytes`; a record must fit into one")
-	flags.DurationVar(&f.linger, "linger", 5*time.Millisecond, "how long to wait for more records before a batch is sent")
+	flags.DurationVar(&f.linger, "linger", 5*time.Millisecond, "how long to wait for more records before a batch is sent; --protocol native waits only if this is given")
 	f.schemas.addFlags(flags)
 	command.RunE = app.runs(func(ctx context.Context, arguments []string) error {
+		f.lingerGiven = flags.Changed("linger")
 		return app.produce(ctx, arguments[0], f)
 	})
 	return command

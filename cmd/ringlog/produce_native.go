@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -28,9 +29,13 @@ func (app *application) produceNative(ctx context.Context, records *recordReader
 	if records.compacted = topic.Compacted; records.codec == "none" {
 		records.batchBytes = int32(min(int(records.batchBytes), topic.MaxBatchBytes+batchPrefixBytes))
 	}
+	var linger time.Duration
+	if records.lingerGiven {
+		linger = records.linger
+	}
 	producer, err := c.NewProducer(ctx, client.ProducerConfig{
 		Acks: perf.NativeAcks(acks), Compression: records.codec, BatchBytes: int(records.batchBytes), BufferBytes: max(produceBufferBytes, 2*int(records.batchBytes)),
-		ManualPartition: records.partition >= 0 || records.keepPartitions, DeliveryTimeout: app.timeout, MaxBlock: math.MaxInt64,
+		ManualPartition: records.partition >= 0 || records.keepPartitions, Linger: linger, DeliveryTimeout: app.timeout + linger, MaxBlock: math.MaxInt64,
 	})
 	if err != nil {
 		return err

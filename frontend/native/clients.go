@@ -23,11 +23,11 @@ func (s *session) Identity() (id clientmetrics.Identity, ok bool) {
 func (s *session) RemoteAddr() net.Addr { return s.conn.RemoteAddr() }
 
 // describe keeps what countTraffic needs after p is released.
-func (c *produceCall) describe(p *broker.Produce) {
+func (c *produceCall) describe(p *broker.Produce, failed bool) {
 	arrival := c.origin.Arrival()
 	c.sample = clientmetrics.Sample{
-		Waited: arrival.Memory + arrival.Earlier, Batches: 1, BatchBytes: int32(len(c.request.Batch)),
-		Unacknowledged: p.Acks == broker.AcksNone, Failed: p.Parts[0].Err != nil, Throttled: c.session.security.Throttle() > 0,
+		Waited: arrival.Memory + arrival.Earlier, Batches: int32(len(p.Parts)), BatchBytes: int32(c.bytes),
+		Unacknowledged: p.Acks == broker.AcksNone, Failed: failed, Throttled: c.session.security.Throttle() > 0,
 	}
 }
 

@@ -49,11 +49,13 @@ func (c *call) count(began time.Time, response wire.Message, err error) {
 	stats.Request(api, began, failed)
 }
 
-func (c *produceCall) count(part *broker.ProducePart) {
+func (c *produceCall) count(parts []broker.ProducePart, failed bool) {
 	stats := c.session.protocol.options.Stats
-	stats.Request(apistats.Produce, c.began, part.Err != nil)
-	if part.SkewMillis != 0 && part.Err == nil {
-		stats.Skew(part.Topic.Name, part.Partition, c.session.clientID, part.SkewMillis)
+	stats.Request(apistats.Produce, c.began, failed)
+	for i := range parts {
+		if part := &parts[i]; part.SkewMillis != 0 && part.Err == nil {
+			stats.Skew(part.Topic.Name, part.Partition, c.session.clientID, part.SkewMillis)
+		}
 	}
 }
 

@@ -120,7 +120,7 @@ func (s *session) Receive(frame *buffer.Buffer, data []byte) (err error) {
 	switch {
 	case !s.greeted && h.Kind != wire.KindAuthenticate:
 		err = s.hello(h, body)
-	case h.Kind == wire.KindProduce:
+	case h.Kind == wire.KindProduce || h.Kind == wire.KindProduceMany:
 		err = s.produce(h, frame, body)
 	case h.Kind == wire.KindCredit:
 		err = s.credit(h, body)

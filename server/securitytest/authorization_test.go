@@ -203,6 +203,7 @@ func TestEveryNativeRequest(t *testing.T) {
 		{wire.KindCreateTopic, &wire.CreateTopic{}, rights{topic: meta.OpCreate}, 0},
 		{wire.KindInitProducer, &wire.InitProducer{}, rights{txn: meta.OpWrite}, 0},
 		{wire.KindProduce, &wire.Produce{}, rights{topic: meta.OpWrite, txn: meta.OpWrite}, 0},
+		{wire.KindProduceMany, &wire.ProduceMany{}, rights{topic: meta.OpWrite, txn: meta.OpWrite}, 0},
 		{wire.KindListOffsets, &wire.ListOffsets{}, rights{topic: meta.OpDescribe}, 2},
 		{wire.KindSubscribe, &wire.Subscribe{Credit: 1}, rights{topic: meta.OpRead}, 18},
 		{wire.KindFindCoordinator, &wire.FindCoordinator{}, rights{group: meta.OpDescribe}, 0},
@@ -226,6 +227,11 @@ func TestEveryNativeRequest(t *testing.T) {
 		}
 		f.eachGrant(row.rights, func(granted rights, wantDenied bool) {
 			h, body := f.nativeCall(f.as("alice"), row.kind, row.request)
+			if row.kind == wire.KindProduceMany && h.Code == 0 {
+				var many wire.ProducedMany
+				check(new(wire.Codec).Decode(body, &many))
+				h.Code = many.Results[0].Code
+			}
 			if denied := h.Code == wire.CodeDenied || strings.HasPrefix(string(body[max(len(body)-row.codeAt, 0):]), "\x00\x1d"); denied != wantDenied {
 				t.Errorf("kind %d with %v: code %d, %q", row.kind, granted, h.Code, body)
 			}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/signal"
 	"strings"
+	"syscall"
 
 	"ringlog/client"
 )
@@ -50,7 +51,7 @@ func Main(defaultPath, schema string, run func(context.Context, *sql.DB, *client
 	addresses := flag.String("native-addr", "127.0.0.1:9192", "native addresses of brokers, separated by commas")
 	path := flag.String("db", defaultPath, "SQLite database file")
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	db, err := Open(*path, schema)
 	if err != nil {

@@ -1,0 +1,260 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"net"
+	"os"
+	"strings"
+	"testing"
+	"time"
+
+	"ringlog/client"
+	wire "ringlog/internal/nativewire"
+	"ringlog/internal/testkit/ringlogtest"
+)
+
+// forever is a Linger that no test waits out.
+var forever = client.ProducerConfig{Linger: time.Hour, DeliveryTimeout: 2 * time.Hour}
+
+func TestProducer(t *testing.T) {
+	t.Parallel()
+	broker, address := ringlogtest.StartNative(t, ringlogtest.Options{})
+	for name, run := range map[string]func(*fixture){
+		"waiting in a callback": waitInCallback, "callback with a full buffer": callbackWithFullBuffer,
+		"callback during a commit": callbackDuringCommit, "cancel during close": cancelDuringClose,
+		"linger": linger, "linger ends": lingerEnds, "rejection in a bundle": rejectionInBundle, "lost bundles": lostBundles,
+		"one request per transaction": oneRequestPerTransaction, "transaction example": transactionExample,
+		"older broker":       func(f *fixture) { brokerWithoutProduceMany(f, address) },
+		"unreported failure": func(f *fixture) { unreportedFailure(f, address) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			run(newFixture(t, broker.Address, client.Config{Brokers: []string{address}}, client.TopicConfig{Partitions: 12}))
+		})
+	}
+}
+
+func (f *fixture) wantStored(count int) {
+	f.Helper()
+	f.wantNumbers(f.read(f.consumer(client.ConsumerConfig{}), count), 0, count)
+}
+
+func (f *fixture) wantRequests(want int64) {
+	f.Helper()
+	if got := f.Stats().ProduceRequests; got != want {
+		f.Fatalf("%d produce requests, want %d", got, want)
+	}
+}
+
+func waitInCallback(f *fixture) {
+	p, other := f.producer(client.ProducerConfig{TransactionalID: f.topic}), f.producer(client.ProducerConfig{})
+	var results []error
+	var ofOther error
+	f.check(p.ProduceAsync(f.ctx, f.numbered(0), func(client.Result, error) {
+		_, err := p.Produce(f.ctx, f.numbered(1))
+		results = []error{err, p.Flush(f.ctx), p.CommitTransaction(f.ctx), p.AbortTransaction(f.ctx), p.Close(f.ctx)}
+		_, ofOther = other.Produce(f.ctx, f.numbered(2))
+	}))
+	f.check(p.AbortTransaction(f.ctx))
+	f.check(ofOther)
+	for i := range 5 {
+		f.wantErr(results[i], client.ErrInvalidRequest)
+	}
+	_, err := p.Produce(f.ctx, f.numbered(3))
+	f.check(err)
+}
+
+func callbackWithFullBuffer(f *fixture) {
+	config := forever
+	config.BufferBytes, config.MaxBlock = 10_000, time.Hour
+	p := f.producer(config)
+	r := client.Record{Topic: f.topic, Value: make([]byte, 900)}
+	accepted := 0
+	var refusal error
+	f.check(p.ProduceAsync(f.ctx, r, func(client.Result, error) {
+		for refusal == nil {
+			if refusal = p.ProduceAsync(f.ctx, r, nil); refusal == nil {
+				accepted++
+			}
+		}
+	}))
+	f.check(p.Flush(f.ctx))
+	f.wantErr(refusal, client.ErrBufferFull)
+	f.check(p.Close(f.ctx))
+	if stored := f.Stats().RecordsProduced; accepted != 21 || stored != 22 {
+		f.Fatalf("the callback added %d records, and %d were stored", accepted, stored)
+	}
+}
+
+func callbackDuringCommit(f *fixture) {
+	config := forever
+	config.TransactionalID = f.topic
+	p := f.producer(config)
+	f.check(p.ProduceAsync(f.ctx, f.numbered(0), func(client.Result, error) { _ = p.ProduceAsync(f.ctx, f.numbered(1), nil) }))
+	f.wantErr(p.CommitTransaction(f.ctx), client.ErrTransactionState)
+}
+
+// The first batch cancels the context while Close waits, and the others are still to be sent.
+func cancelDuringClose(f *fixture) {
+	p := f.producer(forever)
+	ctx, cancel := context.WithCancel(f.ctx)
+	defer cancel()
+	f.check(p.ProduceAsync(f.ctx, f.numbered(0), func(client.Result, error) {
+		cancel()
+		_, _ = f.DescribeTopic(f.ctx, f.topic) // keeps the flush incomplete for a round trip
+	}))
+	f.send(p, 1, 100)
+	f.check(p.Close(ctx))
+	f.wantStored(100)
+}
+
+func linger(f *fixture) {
+	p := f.producer(forever)
+	f.send(p, 0, 1000)
+	f.wantRequests(0)
+	f.check(p.Flush(f.ctx))
+	f.wantRequests(1)
+	f.wantStored(1000)
+	for _, invalid := range []time.Duration{-1, time.Hour} {
+		_, err := f.NewProducer(f.ctx, client.ProducerConfig{Linger: invalid})
+		f.wantErr(err, client.ErrInvalidRequest)
+	}
+}
+
+func lingerEnds(f *fixture) {
+	for _, acks := range []client.Acks{client.AcksAll, client.AcksNone} {
+		p := f.producer(client.ProducerConfig{Linger: time.Millisecond, Acks: acks})
+		for n := range 3 {
+			_, err := p.Produce(f.ctx, f.numbered(n))
+			f.check(err)
+		}
+	}
+	config := forever
+	config.BufferBytes = 1000
+	f.send(f.producer(config), 0, 100) // a full buffer does not wait for the timer
+}
+
+func rejectionInBundle(f *fixture) {
+	config := forever
+	config.ManualPartition = true
+	p := f.producer(config)
+	var errs [3]error
+	for n := range errs {
+		r := f.numbered(n)
+		r.Partition = int32(n)
+		if n == 1 {
+			r.Timestamp = time.Now().AddDate(10, 0, 0)
+		}
+		f.check(p.ProduceAsync(f.ctx, r, func(_ client.Result, err error) { errs[n] = err }))
+	}
+	f.check(p.Flush(f.ctx))
+	f.wantErr(errs[1], client.ErrInvalidRecord)
+	f.check(errors.Join(errs[0], errs[2]))
+}
+
+func lostBundles(f *fixture) {
+	config := forever
+	config.TransactionalID = f.topic
+	p := f.producer(config)
+	for n := 0; n < 300; n += 100 {
+		f.send(p, n, n+100)
+		f.lose.Store(2)
+		f.check(p.CommitTransaction(f.ctx))
+	}
+	f.wantStored(300)
+}
+
+func oneRequestPerTransaction(f *fixture) {
+	config := forever
+	config.TransactionalID = f.topic
+	p := f.producer(config)
+	for n := 0; n < 30; n += 10 {
+		f.send(p, n, n+10)
+		f.check(p.CommitTransaction(f.ctx))
+	}
+	f.wantRequests(3)
+	f.wantStored(30)
+}
+
+// The example keeps keys, and stops at a record that it cannot write.
+func transactionExample(f *fixture) {
+	p := f.producer(client.ProducerConfig{})
+	f.send(p, 0, 20)
+	f.check(p.Flush(f.ctx))
+	source := f.topic
+	f.topic = "out"
+	f.check(f.CreateTopic(f.ctx, f.topic, client.TopicConfig{Partitions: 2, Configs: map[string]string{"cleanup.policy": "compact"}}))
+	ended := make(chan error, 1)
+	go func() { ended <- copyExactlyOnce(f.ctx, f.Client, source) }()
+	for _, r := range f.read(f.consumer(client.ConsumerConfig{}), 20) {
+		if string(r.Key) != string(r.Value) {
+			f.Fatalf("record %q has key %q", r.Value, r.Key)
+		}
+	}
+	_, err := p.Produce(f.ctx, client.Record{Topic: source})
+	f.check(err)
+	f.wantErr(<-ended, client.ErrInvalidRecord)
+
+	page, err := os.ReadFile("../docs/transactions.md")
+	f.check(err)
+	code, err := os.ReadFile("example_test.go")
+	f.check(err)
+	_, loop, _ := strings.Cut(string(page), "```go\n")
+	loop, _, _ = strings.Cut(loop, "```")
+	if !strings.Contains(strings.ReplaceAll(string(code), "\t", ""), strings.ReplaceAll(loop, "\t", "")) {
+		f.Fatal("the manual's loop differs from the example")
+	}
+}
+
+// unknownKindConn turns ProduceMany into a kind that no broker knows.
+type unknownKindConn struct{ net.Conn }
+
+func (c unknownKindConn) Write(p []byte) (int, error) {
+	for rest := p; len(rest) > 0; {
+		h, err := wire.ParseHeader(rest)
+		if err != nil {
+			return 0, err
+		}
+		if h.Kind == wire.KindProduceMany {
+			h.Kind = 200
+			h.Put(rest)
+		}
+		rest = rest[h.Length:]
+	}
+	return c.Conn.Write(p)
+}
+
+func brokerWithoutProduceMany(f *fixture, address string) {
+	c, err := client.Dial(f.ctx, client.Config{Brokers: []string{address}, DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+		c, err := new(net.Dialer).DialContext(ctx, network, address)
+		return unknownKindConn{c}, err
+	}})
+	f.check(err)
+	f.Cleanup(c.Close)
+	f.Client = c
+	config := forever
+	config.TransactionalID = f.topic
+	p := f.producer(config)
+	for n := 0; n < 600; n += 200 {
+		f.send(p, n, n+200)
+		f.check(p.CommitTransaction(f.ctx))
+	}
+	f.wantRequests(1 + 3*12)
+	f.wantStored(600)
+}
+
+func unreportedFailure(f *fixture, address string) {
+	var logged strings.Builder
+	c, err := client.Dial(f.ctx, client.Config{Brokers: []string{address}, Logger: slog.New(slog.NewTextHandler(&logged, nil))})
+	f.check(err)
+	p, err := c.NewProducer(f.ctx, forever)
+	f.check(err)
+	f.send(p, 0, 1)
+	c.Close()
+	f.wantErr(p.Close(f.ctx), client.ErrClosed)
+	if !strings.Contains(logged.String(), "records without a callback have failed") || c.Stats().RecordsFailed != 1 {
+		f.Fatalf("log %q, counters %+v", logged.String(), c.Stats())
+	}
+}
