@@ -191,7 +191,7 @@ func (p *Producer) produce(ctx context.Context, r *Record, done func(Result, err
 // add buffers r and returns the connection to flush, if any. It releases the lock while it waits.
 func (p *Producer) add(ctx context.Context, r *Record, done func(Result, error), awaited bool) (*conn, error) {
 	if awaited && p.runner.isCaller() {
-		return nil, errInCallback
+		return nil, errWaitInCallback
 	}
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
@@ -303,7 +303,7 @@ func (p *Producer) syncTopic(t *topicState) {
 // unacknowledged then, or at the deadline of ctx, fail with ErrClosed.
 func (p *Producer) Close(ctx context.Context) error {
 	if p.runner.isCaller() {
-		return errInCallback
+		return errWaitInCallback
 	}
 	ctx, cancel := closingContext(ctx)
 	defer cancel()

@@ -10,7 +10,7 @@ import (
 	"sync/atomic"
 )
 
-var errInCallback = fmt.Errorf("%w: a producer's callback cannot wait for that producer: use ProduceAsync, or another goroutine", ErrInvalidRequest)
+var errWaitInCallback = fmt.Errorf("%w: a producer's callback cannot wait for that producer: use ProduceAsync, or another goroutine", ErrInvalidRequest)
 
 // callbackRunner identifies the goroutine that runs callbacks.
 type callbackRunner struct {

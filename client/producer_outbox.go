@@ -118,7 +118,7 @@ func (p *Producer) awaitSpace(ctx context.Context, bytes int) (err error) {
 // returns a rejection that a broker has reported meanwhile.
 func (p *Producer) Flush(ctx context.Context) (err error) {
 	if p.runner.isCaller() {
-		return errInCallback
+		return errWaitInCallback
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

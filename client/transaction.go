@@ -124,7 +124,7 @@ func (p *Producer) seal(ctx context.Context, consumers []*Consumer) (wire.Transa
 // given consumers. The next record begins a new transaction. After an error, call AbortTransaction.
 func (p *Producer) CommitTransaction(ctx context.Context, consumers ...*Consumer) error {
 	if p.runner.isCaller() {
-		return errInCallback
+		return errWaitInCallback
 	}
 	t := &p.txn
 	t.endMu.Lock()
@@ -163,7 +163,7 @@ func (p *Producer) CommitTransaction(ctx context.Context, consumers ...*Consumer
 // after an error. The producer can be used again after nil or ErrAlreadyCommitted.
 func (p *Producer) AbortTransaction(ctx context.Context, consumers ...*Consumer) error {
 	if p.runner.isCaller() {
-		return errInCallback
+		return errWaitInCallback
 	}
 	t := &p.txn
 	t.endMu.Lock()
