@@ -35,9 +35,27 @@ func (b *Broker) listOfflineLogs(ctx context.Context, further []meta.LogID) (ind
 	if self == nil || image.ListsOfflineLogs(self.ID, logs) {
 		return image.Index, nil
 	}
+	defer b.depart(logs)()
 	result, err := b.node.ProposeWithin(ctx, node.ProposalTimeout, meta.ReportOfflineLogs{Broker: self.ID, BrokerEpoch: self.Epoch, Logs: logs})
 	applied, _ := result.(meta.Applied)
 	return applied.Index, err
+}
+
+// depart keeps the leaders of logs from acknowledging alone. Call done when the request to list them has returned.
+func (b *Broker) depart(logs []meta.LogID) (done func()) {
+	service := b.replication.Load()
+	if service == nil {
+		return func() {}
+	}
+	listed := make(map[meta.LogID]bool, len(logs))
+	for _, log := range logs {
+		listed[log] = true
+	}
+	ends := make(map[*replication.Node]func())
+	service.Each(func(n *replication.Node) { ends[n] = n.Depart(listed) })
+	return func() {
+		service.Each(func(n *replication.Node) { ends[n]() })
+	}
 }
 
 func (b *Broker) logsOnOfflineDisks() (logs []meta.LogID) {

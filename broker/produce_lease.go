@@ -8,19 +8,29 @@ import (
 	"ringlog/internal/replication"
 )
 
-var errLeaseExpired = fmt.Errorf("%w: its lease expired during the write, so the batch may be lost", ErrReplicaNotLeader)
+var errLeaseExpired = fmt.Errorf("%w: it may have been replaced during the write, so the batch may be lost", ErrReplicaNotLeader)
 
-func (b *Broker) leaseGeneration() uint64 {
-	if c := b.options.Cluster; c != nil && c.LeaseGeneration != nil {
-		return c.LeaseGeneration()
-	}
-	return 0
+// leaseCoversAll reports whether the lease is valid, and no leader on this broker has asked to be replaced.
+func (b *Broker) leaseCoversAll() bool {
+	service := b.replication.Load()
+	return b.options.Cluster.LeaseValid() && (service == nil || !service.Departing())
 }
 
-// outlivedLease reports whether a completed produce has relied on a lease that has expired since Start.
+// leaseGeneration changes before leaseCoversAll becomes true again.
+func (b *Broker) leaseGeneration() (generation uint64) {
+	if c := b.options.Cluster; c != nil && c.LeaseGeneration != nil {
+		generation = c.LeaseGeneration()
+	}
+	if service := b.replication.Load(); service != nil {
+		generation += service.Departed()
+	}
+	return generation
+}
+
+// outlivedLease reports whether a completed produce may have relied on a lease that has ended since Start.
 func (p *Produce) outlivedLease() bool {
 	cluster := p.broker.options.Cluster
-	if p.Acks != AcksLeader || cluster == nil || cluster.LeaseValid() && p.broker.leaseGeneration() == p.leaseGeneration {
+	if p.Acks != AcksLeader || cluster == nil || p.broker.leaseCoversAll() && p.broker.leaseGeneration() == p.leaseGeneration {
 		return false
 	}
 	for i := range p.group.Appends {

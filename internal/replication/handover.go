@@ -98,7 +98,7 @@ func (n *Node) Successor(topic meta.TopicID, m *meta.Partition, candidates []int
 // stepYield returns engine.Role.Yield.
 func (l *leader) stepYield() uint64 {
 	y, p := &l.yield, l.p
-	wanted := y.holders > 0 || y.reassigning || y.steppingDown || y.slow || p.node.leaving && len(p.meta.ISR) > 1
+	wanted := y.holders > 0 || y.reassigning || y.steppingDown || y.slow || p.departing() || p.node.leaving && len(p.meta.ISR) > 1
 	switch {
 	case !wanted:
 		y.id, y.marked = 0, false

@@ -86,17 +86,20 @@ func (p *partition) checkHealth() {
 	if p.state.NoSpace != h.noSpace || n.now < h.fullUntil && p.disk().Full {
 		h.noSpace, h.fullUntil = p.state.NoSpace, n.now+fullPause
 	}
+	state, due := meta.LogMade, false
 	if p.replica.Made && p.fault() == nil {
 		h.logged = meta.LogMade
-		return
-	}
-	_, due := p.diagnose()
-	if due || !p.diskOffline() { // an offline disk does not change before a restart
+	} else if state, due = p.diagnose(); due || !p.diskOffline() { // an offline disk does not change before a restart
 		p.later()
 	}
-	if due && !h.queued && n.now >= h.retryAt {
+	p.departure.setDue(due && state != meta.LogMade, n.now)
+	if (due && p.mayReport(state) || p.departure.unsettled) && !h.queued && n.now >= h.retryAt {
 		h.queued, n.reports = true, append(n.reports, p)
 	}
+}
+
+func (p *partition) mayReport(state meta.LogState) bool {
+	return state == meta.LogMade || p.readyToDepart()
 }
 
 // fault returns what is wrong with the local log, or nil.
@@ -150,15 +153,25 @@ func (n *Node) reportLogs() {
 	batch := n.reports[:count]
 	n.reports, n.reporting = n.reports[count:], true
 	command := meta.ReportLogs{Broker: n.options.NodeID, BrokerEpoch: n.options.BrokerEpoch}
+	var departures []*departure
 	for _, p := range batch {
-		if state, due := p.diagnose(); due {
+		state, due := p.diagnose()
+		due = due && p.mayReport(state)
+		if due && state != meta.LogMade || p.departure.unsettled {
+			p.departure.beginReport()
+			departures = append(departures, p.departure)
+		}
+		if due {
 			command.Logs = append(command.Logs, meta.LogReport{Topic: p.key.topic, Partition: p.key.id, LogID: p.replica.ID, State: state})
 			p.logReport(state)
 		}
 	}
-	n.options.Propose(command, func(meta.Result, error) { // the image shows the outcome
+	n.options.Propose(command, func(result meta.Result, err error) { // the image shows the outcome
 		n.post(eventFunc(func() {
 			n.reporting = false
+			for _, d := range departures {
+				d.endReport(result, err)
+			}
 			for _, p := range batch {
 				p.health.queued, p.health.retryAt = false, n.now+proposalRetry
 			}

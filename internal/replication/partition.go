@@ -39,6 +39,9 @@ type partition struct {
 	waits     []Wait
 	health    health
 	unfitness unfitness
+	departure *departure
+	// departurePublished says that team.departing counts this partition.
+	departurePublished bool
 	// knownEpoch is at least the last leader epoch in which this log followed, or led and could commit.
 	knownEpoch int32
 	ledEpoch   int32 // the last one in which this process led, or 0
@@ -94,6 +97,7 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 		old := p
 		p.remove()
 		p = &partition{node: n, key: key, topic: topic.Name, internal: topic.Internal, meta: m, replica: replica, log: log, health: health{since: n.now}, knownEpoch: m.LeaderEpoch}
+		p.departure = new(departure)
 		if old != nil && old.replica.ID == replica.ID {
 			p.continueFrom(old)
 		}
@@ -135,6 +139,7 @@ func (n *Node) assign(topic Topic, m *meta.Partition, throttled throttledReplica
 
 // continueFrom keeps what must outlast the closing and reopening of a log. A closed one still testifies.
 func (p *partition) continueFrom(old *partition) {
+	p.departure = old.departure
 	if p.leaderOnlyEnd = old.leaderOnlyEnd; old.log != nil {
 		p.leaderOnlyEnd = max(p.leaderOnlyEnd, old.log.State().LeaderOnlyEnd)
 	}
@@ -153,6 +158,7 @@ func (p *partition) remove() {
 		return
 	}
 	p.resign()
+	p.publishDeparture()
 	p.removed = true
 	delete(p.node.byKey, p.key)
 	delete(p.node.withdrawn, p)
@@ -211,6 +217,7 @@ func (p *partition) step() {
 		p.follow()
 	}
 	p.checkFitness()
+	p.publishDeparture()
 	p.checkWaits()
 	p.ticked = false
 }

@@ -42,6 +42,10 @@ type team struct {
 	gaveWay map[int32]gaveWay   // by broker
 	// stallCount is the serial number of the last stall. It is written under mu.
 	stallCount atomic.Uint64
+
+	// departing counts the leaders that are departing, and departed the departures that have ended.
+	departing atomic.Int32
+	departed  atomic.Uint64
 }
 
 // lastStall tells the other Nodes that a follower has stalled a partition.

@@ -25,7 +25,7 @@ type Wait struct {
 	// Committed waits until the high watermark is at the log end.
 	Committed bool
 	// Acknowledge waits until the stored records below it may be acknowledged with acks=1: they are committed, or the
-	// lease is valid. It fails on an isolated leader, as a produce does.
+	// lease is valid and the leader is not departing. It fails on an isolated leader, as a produce does.
 	Acknowledge int64
 	// Identical waits until every replica that may lead has reported, in this epoch, that its log equals the leader's.
 	Identical bool
@@ -96,7 +96,7 @@ func (p *partition) satisfies(w *Wait) bool {
 	switch {
 	case w.Committed && p.state.HighWatermark < p.state.Next && !planted.LoadUncommitted.On():
 		return false
-	case w.Acknowledge > 0 && p.state.HighWatermark < w.Acknowledge && !p.node.options.LeaseValid():
+	case w.Acknowledge > 0 && p.state.HighWatermark < w.Acknowledge && (!p.node.options.LeaseValid() || p.departing()):
 		return false
 	case l == nil:
 		return p.state.Role.Kind == engine.RoleSole && p.state.Role.Epoch == w.LeaderEpoch
