@@ -131,7 +131,7 @@ func newController(options Options, s *store) (*Controller, error) {
 	}
 	c := &Controller{
 		options: options, log: options.Logger,
-		proposals: make(chan *proposal), raising: make(chan *proposal), slots: make(chan struct{}, proposalsMax), inputs: make(chan func(*raftnode.Node)),
+		proposals: make(chan *proposal), raising: make(chan *proposal), slots: make(chan struct{}, proposalsMax), inputs: make(chan func(*raftnode.Node), inputsMax),
 		closing: make(chan struct{}), stopped: make(chan struct{}), ready: make(chan struct{}),
 	}
 	c.subscribers.all = make(map[*subscriber]struct{})

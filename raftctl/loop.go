@@ -110,10 +110,10 @@ func (c *Controller) tick(clock *tickClock) {
 	}
 }
 
-// stepWaiting runs an input and those that wait behind it, so that proposals from many nodes share an fsync and a broadcast.
+// stepWaiting runs an input and those that wait behind it, so that their entries share an fsync and a broadcast.
 func (c *Controller) stepWaiting(step func(*raftnode.Node)) error {
 	for taken := 1; ; taken++ {
-		if step(c.loop.node); c.loop.node.Err() != nil || taken == proposalsPerRound {
+		if step(c.loop.node); c.loop.node.Err() != nil || taken == inputsMax {
 			return c.loop.node.Err()
 		}
 		select {
