@@ -26,6 +26,13 @@ const cutOffTimeout = 5 * time.Second
 // prefetched, and some, such as kcat, exit when their last connection closes.
 const backlogTimeout = 30 * time.Second
 
+// upToDateFor is how long a consumer counts as up to date after a response that reached the end of all its partitions.
+// The records that it gets meanwhile are new ones, even if a slow disk commits them late, and are no backlog.
+const upToDateFor = 30 * time.Second
+
+// positionInterval is how often the responses of a consumer that is up to date are examined.
+const positionInterval = time.Second
+
 // usefulTimeout is how long a Produce or Fetch protects its connection at a Metadata request.
 const usefulTimeout = 30 * time.Second
 
@@ -39,6 +46,7 @@ const (
 	fetchNone      fetchOutcome = iota
 	fetchStale                  // another broker may have newer records
 	fetchBacklog                // likewise, but this one still had old records to send
+	fetchRecent                 // like fetchBacklog, but the records were new and the consumer was up to date
 	fetchMixed                  // like fetchBacklog, but only in partitions that no other broker can lead
 	fetchExclusive              // no other broker can lead any of the partitions
 )
@@ -94,6 +102,9 @@ type cutOffTimer struct {
 	stored atomic.Bool
 	// fetched is the fetchOutcome of the last Fetch.
 	fetched atomic.Int32
+	// upToDateUntil is a time.Duration. It applies to a consumer of at most widest partitions, the most that it has fetched.
+	upToDateUntil atomic.Int64
+	widest        atomic.Int32
 }
 
 // noteProduce runs on a shard's thread, so it writes to the session's cache line only on a change.
@@ -109,6 +120,54 @@ func (t *cutOffTimer) noteFetch(parts []broker.FetchPart, err error) {
 		parts = nil
 	}
 	t.fetched.Store(int32(outcomeOf(parts)))
+}
+
+// notePosition follows noteFetch, and tracks whether the consumer is up to date. now is when the request arrived.
+func (t *cutOffTimer) notePosition(fetch *broker.Fetch, now time.Duration) {
+	if width := int32(len(fetch.Parts)); width > t.widest.Load() { // a further partition may have a backlog
+		t.widest.Store(width)
+		t.upToDateUntil.Store(0)
+	}
+	remaining := time.Duration(t.upToDateUntil.Load()) - now
+	if remaining > 0 {
+		t.fetched.CompareAndSwap(int32(fetchBacklog), int32(fetchRecent))
+	}
+	if remaining < upToDateFor-positionInterval && reachesEnd(fetch) {
+		t.upToDateUntil.Store(int64(now + upToDateFor))
+	}
+}
+
+// reachesEnd reports whether a response serves a partition, and leaves no readable record in any that it serves.
+func reachesEnd(fetch *broker.Fetch) (reached bool) {
+	for i := range fetch.Parts {
+		part := &fetch.Parts[i]
+		if part.Err != nil || part.Redirected {
+			continue
+		}
+		end := part.HighWatermark
+		if fetch.ReadCommitted {
+			end = part.LastStable
+		}
+		if part.Bytes > part.BytesMax/2 || nextOffset(part) < end { // the first spares a backlog the pass over its batches
+			return false
+		}
+		reached = true
+	}
+	return reached
+}
+
+// nextOffset returns the offset that the consumer will fetch next.
+func nextOffset(part *broker.FetchPart) int64 {
+	next := part.Offset
+	if len(part.Batches) == 0 {
+		return next
+	}
+	for rest := part.Batches[len(part.Batches)-1]; len(rest) >= record.HeaderBytes; {
+		batch := record.Batch(rest)
+		next = batch.LastOffset() + 1
+		rest = rest[min(max(batch.SizeBytes(), record.HeaderBytes), len(rest)):]
+	}
+	return next
 }
 
 // expired takes each request of the connection, and reports whether to close the connection instead of serving it.
@@ -137,7 +196,7 @@ func (t *cutOffTimer) expired(cutOff bool, key kmsg.Key, client *software, now t
 		}
 		stuck = fetched == fetchStale && now >= t.backlogUntil
 	case kmsg.Metadata:
-		useful := fetched == fetchBacklog || fetched == fetchExclusive || t.stored.Load()
+		useful := fetched == fetchBacklog || fetched == fetchRecent || fetched == fetchExclusive || t.stored.Load()
 		served := useful && now-t.usedAt < usefulTimeout || now < t.backlogUntil
 		stuck = (!served || t.rejected.Load()) && !isCommand
 	case kmsg.FindCoordinator: // a client that has lost its coordinator may never fetch or produce again

@@ -163,3 +163,57 @@ func TestCutOffCountsUncleanCandidates(t *testing.T) {
 		}
 	}
 }
+
+func TestCutOffTimerTellsLateCommitsFromABacklog(t *testing.T) {
+	topic := &broker.Topic{Topic: &meta.Topic{Partitions: []meta.Partition{{ISR: []int32{1, 2}}}}}
+	// part returns two batches from offset 0, of a log that ends at end.
+	part := func(end int64) broker.FetchPart {
+		first, second := batch(record.CodecNone, "a"), batch(record.CodecNone, "b")
+		record.Batch(second).SetBaseOffset(1)
+		data := append(append([]byte(nil), first...), second...)
+		return broker.FetchPart{Topic: topic, Batches: [][]byte{data}, Bytes: len(data), BytesMax: 1000, HighWatermark: end}
+	}
+	idle, complete, partial := broker.FetchPart{Topic: topic}, part(2), part(3)
+	type responses = [][]broker.FetchPart
+	for name, c := range map[string]struct {
+		responses responses
+		pause     time.Duration // between them
+		backlog   bool
+	}{
+		"an idle consumer":       {responses: responses{{idle}, {complete}}},
+		"a busy consumer":        {responses: responses{{complete}, {complete}}},
+		"a burst":                {responses: responses{{complete}, {partial}, {complete}}},
+		"a partition that moved": {responses: responses{{idle, {Err: broker.ErrNotLeader}}, {complete}}},
+		"a short backlog":        {responses: responses{{complete}}, backlog: true},
+		"a long backlog":         {responses: responses{{partial}, {partial}, {complete}}, backlog: true},
+		"one of two backlogs":    {responses: responses{{idle, partial}, {idle, complete}}, backlog: true},
+		"a further partition":    {responses: responses{{idle}, {idle, complete}}, backlog: true},
+		"a consumer that paused": {responses: responses{{idle}, {complete}}, pause: upToDateFor, backlog: true},
+	} {
+		var timer cutOffTimer
+		now := time.Minute
+		respond := func(parts ...broker.FetchPart) {
+			timer.noteFetch(parts, nil)
+			timer.notePosition(&broker.Fetch{Parts: parts}, now)
+		}
+		for _, parts := range c.responses {
+			now += c.pause
+			respond(parts...)
+		}
+		if timer.expired(true, kmsg.Fetch, nil, now) || timer.expired(true, kmsg.Fetch, nil, now+cutOffTimeout) {
+			t.Errorf("%s: the connection is closed while it delivers records", name)
+		}
+		respond(idle)
+		if closes := timer.expired(true, kmsg.Fetch, nil, now+cutOffTimeout); closes == c.backlog {
+			t.Errorf("%s: the connection is closed after an empty response: %v", name, closes)
+		}
+	}
+}
+
+func TestCutOffTimerSeesThatAConsumerIsUpToDate(t *testing.T) {
+	s := newShareScene(t)
+	ask[*kmsg.FetchResponse](s.client, fetchRequest(12, "jobs", s.topic, 0))
+	if s.session.(*session).cutOff.upToDateUntil.Load() == 0 {
+		t.Error("a consumer that has fetched the whole log is not up to date")
+	}
+}

@@ -373,6 +373,9 @@ func (c *fetchCall) answer() {
 			c.refused = err
 		}
 		s.cutOff.noteFetch(c.fetch.Parts, c.refused)
+		if c.refused == nil {
+			s.cutOff.notePosition(c.fetch, c.receivedAt)
+		}
 	}
 	if c.refused != nil {
 		s.protocol.countError(int16(kmsg.Fetch), code(c.refused), c.refused)
