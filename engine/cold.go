@@ -32,6 +32,8 @@ type coldRead struct {
 
 	sequential bool // it continues a stream, so its consumer will probably continue the new ones too
 
+	uncached bool // the current part uses neither a stream nor the cache
+
 	trimmed int // bytes that trimLast has copied
 }
 
@@ -55,6 +57,7 @@ type coldWorker struct {
 	read    *Read     // that it serves
 	stream  *stream   // that it reads ahead for
 	loading fileRange // see load
+	scout   stream    // see readahead_scout.go
 	sharers []*job    // wait for that
 
 	hitBytes int64 // of the current part, from the cache

@@ -28,7 +28,8 @@ func (x *extent) seek(offset int64) slot {
 		x.cursor = x.at
 	}
 	rest := x.skipTo(x.cursor, offset)
-	rest.cached, x.cursor = true, rest.at
+	rest.cached, x.cursor = !x.scouted, rest.at
+	x.scouted = false
 	return rest
 }
 
@@ -44,7 +45,7 @@ func (e *logExtents) after(offset int64) int {
 }
 
 // coldCache keeps what a shard has read from disk for consumers, until the cold pool needs the memory. It evicts the
-// least recently used extent. Reads with Aside, the scrubber, compaction and repair bypass it.
+// least recently used extent. The scrubber, compaction, repair and reads with coldRead.uncached bypass it.
 type coldCache struct {
 	oldest, newest *extent
 	idle           *extent // for reuse, linked by newer

@@ -15,7 +15,7 @@ type fileRange struct {
 // load reads data from position start of f. Workers that need the same bytes wait in awaitLoads.
 func (w *coldWorker) load(f *segmentFile, data []byte, start int64) error {
 	r := w.readers
-	if w.read != nil && w.read.Aside {
+	if w.read != nil && w.read.state.cold.uncached {
 		return w.job.readPieces(f.file, data, start)
 	}
 	w.loading = fileRange{f, start, start + int64(len(data))}
@@ -49,7 +49,7 @@ func (w *coldWorker) awaitLoads(at mark, offset int64) error {
 // readCached serves p from the cache, and reports false on a miss. A hit leaves p empty if the read has no room.
 func (w *coldWorker) readCached(p *ReadPart, c *coldRead, s *stream, limit int) bool {
 	l := p.Log
-	if w.read.Aside || !w.job.shard.owns(l) {
+	if c.uncached || !w.job.shard.owns(l) {
 		return false
 	}
 	if readable, _ := p.readable(); !readable {
@@ -72,10 +72,19 @@ func (w *coldWorker) readCached(p *ReadPart, c *coldRead, s *stream, limit int) 
 	}
 	if to > x.at {
 		l.noteRead(p.Offset, nil)
-		w.hitBytes += to - x.at
+		w.countTaken(&x, to-x.at)
 		w.deliver(p, s, x, to, cached.next)
 	}
 	return true
+}
+
+// countTaken counts bytes that a part has got without a disk read of its own.
+func (w *coldWorker) countTaken(x *slot, bytes int64) {
+	if x.cached {
+		w.hitBytes += bytes
+	} else {
+		w.job.shard.counters.aheadHits.Add(bytes)
+	}
 }
 
 // deliver puts x up to position to into p, and leaves the rest, which ends before the offset next, to the stream.
@@ -86,7 +95,7 @@ func (w *coldWorker) deliver(p *ReadPart, s *stream, x slot, to, next int64) {
 	x.at, x.offset = to, lastOffset(x.memory.Bytes()[x.at:to])+1
 	place := mark{segment: x.file, position: x.start + to, offset: x.offset}
 	switch {
-	case w.read.Aside:
+	case w.read.state.cold.uncached:
 	case s == nil:
 		if s = q.begin(p.Log, place); s != nil {
 			s.served, s.batchBytes = true, x.batchBytes

@@ -30,15 +30,17 @@ func (l *Log) doubted(f *segmentFile, position int64, bad error) error {
 func (w *coldWorker) readPart(p *ReadPart) error {
 	c := &w.read.state.cold
 	w.job.class = w.read.class()
+	c.uncached = w.read.Aside
 	if w.read.Background && w.read.Aside {
 		p.Log.uploadsUntil = w.job.shard.now + uploadMemory
+		c.uncached = w.job.shard.queue.policy.TransferDepth(w.job.class) == 0 // on a slow device, an upload needs read-ahead
 	}
 	if w.read.restores() {
 		return w.readAgain(p)
 	}
 	q := &w.readers.cold.streams
 	var s *stream
-	if !w.read.Aside {
+	if !c.uncached {
 		s = q.find(p.Log, p.Offset)
 	}
 	if s == nil {
@@ -46,6 +48,7 @@ func (w *coldWorker) readPart(p *ReadPart) error {
 	}
 	q.name(s, p, w.read)
 	s.busy, c.sequential = true, c.sequential || s.sequential
+	q.sendScouts(s)
 	err := w.readStream(p, c, s)
 	s.busy, s.served = false, s.served || p.Bytes > 0
 	switch {
@@ -136,7 +139,7 @@ func (w *coldWorker) readDiskInto(p *ReadPart, c *coldRead, s *stream, b *buffer
 		}
 		from.position, from.offset = x.Find(p.Offset)
 	}
-	if !w.read.Aside {
+	if !c.uncached {
 		if err := w.awaitLoads(from, p.Offset); err != nil || l.gen != began.gen || w.readCached(p, c, s, limit) {
 			return 0, err
 		}
@@ -222,7 +225,7 @@ func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, bytes 
 	}
 	batches := slot{memory: b, file: f, start: start, at: at, offset: record.Batch(data[at:]).BaseOffset()}
 	next := int64(0)
-	if !w.read.Aside && !w.borrowed {
+	if !w.read.state.cold.uncached && !w.borrowed {
 		next = batches.verify(data, to, below)
 		w.readers.cold.cache.add(batches.skipTo(from.position-start, from.offset), next, began.version) // choose verified what it skipped
 	}

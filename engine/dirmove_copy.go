@@ -211,7 +211,7 @@ func (m *dirMove) openTarget(j *job, c *fileCopy, end int64) error {
 func (m *dirMove) copyRange(j *job, c *fileCopy, end int64) error {
 	for c.done < end {
 		from := plan.RoundDown(c.done)
-		size, err := m.pace(j, plan.RoundUp(end)-from)
+		size, err := m.pace(j, min(plan.RoundUp(end)-from, m.chunkBytes(j.shard)))
 		if err != nil {
 			return err
 		}
@@ -237,7 +237,7 @@ func (m *dirMove) copyRange(j *job, c *fileCopy, end int64) error {
 		}
 		m.unverified = append(m.unverified, writtenChunk{from, len(data), crc32.Checksum(data, castagnoli)})
 		m.buffers[0], m.buffers[1] = m.buffers[1], m.buffers[0]
-		m.writing = m.begin(&m.target, func(j *job) error { return j.writeCopy(m.target.file, data, from) })
+		m.writing = m.begin(&m.target, func(j *job) error { return m.writeChunk(j, data, from) })
 		j.shard.engine.mover.copied.Add(to - c.done)
 		if c.records {
 			m.copiedBytes.Add(to - c.done)
@@ -248,6 +248,18 @@ func (m *dirMove) copyRange(j *job, c *fileCopy, end int64) error {
 	}
 	if c.created = true; !c.records || c.segment.Sealed && c.done == c.segment.Bytes {
 		c.partial = nil
+	}
+	return nil
+}
+
+// writeChunk runs on the target. A fast disk gets a slow source's large chunk in parts, with writeCopy's fsyncs between them.
+func (m *dirMove) writeChunk(j *job, data []byte, position int64) error {
+	step := max(j.shard.queue.policy.TransferDepth(j.class), moveChunkBytes)
+	for part := range slices.Chunk(data, int(plan.RoundUp(step))) {
+		if err := j.writeCopy(m.target.file, part, position); err != nil {
+			return err
+		}
+		position += int64(len(part))
 	}
 	return nil
 }

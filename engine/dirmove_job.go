@@ -58,7 +58,8 @@ type dirMove struct {
 type moveEnd struct {
 	shard *shard
 	lock  jobLock
-	file  disk.File // 0 if none is open
+	file  disk.File    // 0 if none is open
+	depth atomic.Int64 // the scheduler's TransferDepth after the last step
 }
 
 func (x *moveEnd) closeFile(j *job) error {
@@ -265,7 +266,9 @@ func (m *dirMove) begin(x *moveEnd, f func(j *job) error) *call {
 		defer x.lock.unlock(j.shard)
 		began := j.shard.now
 		j.class, j.urgent = class, func() bool { return j.shard.since(began) > moveStall/4 }
-		return f(j)
+		err := f(j)
+		x.depth.Store(j.shard.queue.policy.TransferDepth(class))
+		return err
 	}}
 	if !x.shard.inbox.send(message{call: c}) {
 		c.finish(ErrClosed)

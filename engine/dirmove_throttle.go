@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"math"
 	"sync"
 	"time"
@@ -9,8 +10,11 @@ import (
 )
 
 const (
-	// moveChunkBytes is the most that a move reads or writes at once. It has two such buffers.
-	moveChunkBytes = 1 << 20
+	// A move has two buffers of moveChunkBytes, or of up to moveChunkBytesMax if a disk is slow.
+	moveChunkBytes    = 1 << 20
+	moveChunkBytesMax = 32 << 20
+	// moveMemoryShare bounds the larger buffers of all moves to this part of the size of the cold pool.
+	moveMemoryShare = 3
 	// throttlePoll is how soon a waiting move notices a new rate.
 	throttlePoll = 200 * time.Millisecond
 )
@@ -42,17 +46,22 @@ type moveGrant struct {
 	changes uint64
 }
 
-// reserve grants up to wanted bytes: whole blocks, and about a tenth of a second's worth.
+// reserve grants up to wanted bytes in whole blocks: about a tenth of a second's worth, or a second's for the larger
+// chunks of a slow disk.
 func (t *moveThrottle) reserve(now time.Duration, wanted int64) moveGrant {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	g := moveGrant{bytes: min(wanted, moveChunkBytes), at: now, changes: t.changes}
+	g := moveGrant{bytes: wanted, at: now, changes: t.changes}
 	switch {
 	case !t.limited:
 	case t.rate <= 0:
 		g.at = math.MaxInt64
 	default:
-		g.bytes, g.at = min(g.bytes, plan.RoundUp(t.rate/10+1)), max(now, t.readyAt)
+		allowed := t.rate / 10
+		if wanted > moveChunkBytes {
+			allowed = t.rate
+		}
+		g.bytes, g.at = min(g.bytes, plan.RoundUp(allowed+1)), max(now, t.readyAt)
 		t.readyAt = g.at + time.Duration(float64(g.bytes)/float64(t.rate)*float64(time.Second))
 	}
 	return g
@@ -62,6 +71,22 @@ func (t *moveThrottle) revoked(g moveGrant) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return g.changes != t.changes
+}
+
+// chunkBytes returns how much to read or write at once: what the scheduler of a slow disk asks for. If both disks are
+// slow, the lower depth counts, so that no step takes much longer than a few round trips.
+func (m *dirMove) chunkBytes(s *shard) int64 {
+	source, target := m.source.depth.Load(), m.target.depth.Load()
+	depth := min(cmp.Or(source, target), cmp.Or(target, source))
+	if depth <= moveChunkBytes {
+		return moveChunkBytes
+	}
+	q := &s.engine.mover
+	q.mu.Lock()
+	buffers := 2 * int64(max(len(q.running), 1))
+	q.mu.Unlock()
+	memory := s.options.Cold.LimitBytes() / moveMemoryShare / buffers
+	return max(min(depth, memory, moveChunkBytesMax)/moveChunkBytes, 1) * moveChunkBytes
 }
 
 // pace waits until the move may copy up to wanted bytes and returns how many. A paused log does not wait.

@@ -42,6 +42,7 @@ type stream struct {
 	busy    bool              // a worker serves from it
 	reading bool              // a worker reads ahead for it
 	listed  bool              // it waits for that
+	scout   bool              // it only fills the cache; see readahead_scout.go
 	dropped bool              // it is nobody's any more
 	waiter  *job              // of the worker that serves and waits for the one that reads
 
@@ -61,6 +62,7 @@ type slot struct {
 	end        int64
 	offset     int64
 	batchBytes int64 // of the batch at end if its header was read, or else of the one before
+	scouted    bool  // read ahead into the cache, and not taken from it yet
 	cached     bool  // taken from the cache, so it cost no disk read
 }
 
@@ -250,13 +252,16 @@ func (q *streams) name(s *stream, p *ReadPart, read *Read) {
 // settle moves the places of s from the end of a segment to the start of the next one. Retention and compaction change the
 // segment list before their manifest is durable, so a place stays if its successor has been removed or merged.
 func (s *stream) settle() {
-	for _, at := range [...]*mark{&s.place, &s.ahead} {
-		if f := at.segment; f != s.log.active && at.position >= f.Bytes && !s.log.passed(at.offset) {
-			if next := s.log.segmentOf(at.offset); next != f && next.BaseOffset >= at.offset {
-				*at = mark{segment: next, offset: next.BaseOffset}
-			}
+	s.place, s.ahead = s.log.nextSegmentAtEnd(s.place), s.log.nextSegmentAtEnd(s.ahead)
+}
+
+func (l *Log) nextSegmentAtEnd(at mark) mark {
+	if f := at.segment; f != l.active && at.position >= f.Bytes && !l.passed(at.offset) {
+		if next := l.segmentOf(at.offset); next != f && next.BaseOffset >= at.offset {
+			return mark{segment: next, offset: next.BaseOffset}
 		}
 	}
+	return at
 }
 
 // keep takes x, which begins at s.ahead and ends before the offset next, as the next slot if there is room.
@@ -312,6 +317,8 @@ func (w *coldWorker) readAhead(s *stream) {
 		s.waiter = nil
 	}
 	switch {
+	case s.scout:
+		w.endScout()
 	case s.dropped:
 		q.free(s)
 	case more && s.count == 0:
@@ -336,7 +343,7 @@ func (w *coldWorker) readAheadInto(s *stream) bool {
 		return false
 	}
 	cache, version := &w.readers.cold.cache, l.cached.version
-	if x := cache.find(l, at.offset); x != nil {
+	if x := cache.find(l, at.offset); x != nil && !s.scout {
 		return x.file == f && s.keep(x.seek(at.offset), x.next)
 	}
 	l.jobs++
@@ -349,8 +356,7 @@ func (w *coldWorker) readAheadInto(s *stream) bool {
 	if !ok || s.dropped || s.gen != l.gen {
 		return false
 	}
-	start := plan.RoundDown(from.position)
-	end := s.readEnd(f, from.position, min(from.position+s.readBytes(s.fetchBytes), start+coldBytesMax))
+	start, end := plan.RoundDown(from.position), s.aheadEnd(f, from.position)
 	size := plan.PowerOfTwo(plan.RoundUp(end) - start)
 	if end-from.position > max(s.readBytes(s.fetchBytes), int64(s.fetchBytes))+plan.BlockBytes {
 		s.urgency = forStream // a fetch takes such a batch only as its first
@@ -364,10 +370,10 @@ func (w *coldWorker) readAheadInto(s *stream) bool {
 		return false
 	}
 	defer b.Release()
-	if j.prefault(b) != nil || l.shard.files.open(j, f) != nil || w.awaitLoads(from, at.offset) != nil || s.dropped {
+	if j.prefault(b) != nil || l.shard.files.open(j, f) != nil || !s.scout && w.awaitLoads(from, at.offset) != nil || s.dropped {
 		return false
 	}
-	if cache.find(l, at.offset) != nil {
+	if !s.scout && cache.find(l, at.offset) != nil {
 		return true // another worker has read it; the next attempt takes it
 	}
 	data := b.Bytes()[:min(int64(len(b.Bytes())), plan.RoundUp(end)-start)]
@@ -381,7 +387,7 @@ func (w *coldWorker) readAheadInto(s *stream) bool {
 	counters.aheadReads.Add(1)
 	counters.aheadBytes.Add(int64(len(data)))
 	data = data[:min(int64(len(data)), end-start)]
-	x := slot{memory: b, file: f, start: start, at: from.position - start, offset: from.offset}
+	x := slot{memory: b, file: f, start: start, at: from.position - start, offset: from.offset, scouted: s.scout}
 	next := x.verify(data, 0, below)
 	cache.add(x, next, version)
 	if s.ahead != at || x.end <= x.at || next <= at.offset {
@@ -472,11 +478,7 @@ func (w *coldWorker) takeSlot(p *ReadPart, c *coldRead, s *stream, x *slot, limi
 		return false, nil
 	}
 	p.addCold(x.file, x.memory, x.start, at, to)
-	if x.cached {
-		w.hitBytes += to - at
-	} else {
-		l.shard.counters.aheadHits.Add(to - at)
-	}
+	w.countTaken(x, to-at)
 	c.held += int64(len(x.memory.Bytes()))
 	x.at, x.offset = to, lastOffset(data[at:to])+1
 	s.place = mark{segment: x.file, position: x.start + to, offset: x.offset}

@@ -77,7 +77,7 @@ func (s *stream) nextBytes() int64 {
 func (q *streams) planFetch(read *Read, room int64) {
 	c, shard := &read.state.cold, q.readers.shard
 	room = min(room, int64(c.left))
-	following, returning := max(room, nextFetchBytesMin), false
+	following, returning := max(room, nextFetchBytesMin, shard.queue.policy.TransferDepth(read.class())), false
 	for i := c.part; i < len(read.Parts); i++ {
 		p := &read.Parts[i]
 		if !shard.owns(p.Log) || p.Offset >= p.Log.coldEnd() || p.Log.cut.active {
@@ -108,6 +108,11 @@ func (q *streams) planFetch(read *Read, room int64) {
 
 // coldEnd is where streams end: what readers see and the segments have. The rest is at the tail.
 func (l *Log) coldEnd() int64 { return min(l.highWatermark, l.tail.startOffset(l)) }
+
+// aheadEnd returns where the stream's read-ahead from a position ends.
+func (s *stream) aheadEnd(f *segmentFile, from int64) int64 {
+	return s.readEnd(f, from, min(from+s.readBytes(s.fetchBytes), plan.RoundDown(from)+coldBytesMax))
+}
 
 // readEnd moves the end of a read that begins at the position from to a batch boundary, if a large batch would be cut.
 // The result exceeds end if that batch is the first. s may be nil.

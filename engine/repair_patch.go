@@ -276,10 +276,8 @@ func (p *patcher) writeBlocks(file disk.File, size, position int64, batches []by
 		}
 		defer j.shard.space.give(growth)
 	}
-	for at := 0; at < len(data); at += plan.PieceBytes {
-		if err := j.writePieces(file, data[at:min(at+plan.PieceBytes, len(data))], start+int64(at), &j.shard.counters.patchWritten); err != nil {
-			return err
-		}
+	if err := j.writePieces(file, data, start, &j.shard.counters.patchWritten); err != nil {
+		return err
 	}
 	return j.flush(file)
 }

@@ -1,6 +1,9 @@
 package writepolicy
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 // Class is the priority of a transfer.
 type Class uint8
@@ -19,6 +22,12 @@ type lane struct {
 	inFlight int64 // in Operation.Cost
 	pacedTo  time.Duration
 	waiting  bool
+	earned   float64 // bytes a second at earnedAt; see Shard.Chased
+	earnedAt time.Duration
+}
+
+func (l *lane) earnedRate(now time.Duration) float64 {
+	return l.earned * math.Exp(-float64(max(now-l.earnedAt, 0))/float64(chaseTime))
 }
 
 // Probes has the times at which the next probes of a disk are due.
@@ -29,6 +38,34 @@ func (s *Shard) TransfersInFlight() int64 { return s.transfers.inFlight }
 
 // TransferWindow returns about how many bytes of transfers keep the device busy.
 func (s *Shard) TransferWindow() int64 { return s.transfers.bytes }
+
+// TransferDepth returns how many bytes a sequential job should have queued or in flight, so that the window limits it and
+// can grow. It is 0 on a device that is fast enough for one megabyte at a time.
+func (s *Shard) TransferDepth(class Class) int64 {
+	if s.transfers.idle <= shallowIdleMax && s.transfers.latency < longTrip {
+		return 0
+	}
+	return depthGain * int64(s.limit(class))
+}
+
+// Chased counts a batch of a log in which so many readers lag. While writes queue, it earns foreground transfers one byte
+// more for each of its bytes than the readers need to keep their distance.
+func (s *Shard) Chased(now time.Duration, bytes int64, readers int) {
+	lane := &s.lanes[Foreground]
+	cost := bytes * int64(min(readers+1, chaseCostMax))
+	lane.earned = lane.earnedRate(now) + float64(cost)/chaseTime.Seconds()
+	lane.earnedAt = now
+}
+
+// floor returns the bytes a second that a class gets on this shard whatever the latency.
+func (s *Shard) floor(class Class) float64 {
+	share := &s.shares[class]
+	floor := share.floor / max(share.shards, 1)
+	if s.writesQueue() { // memory can take appends faster than the disk, so the share of the writes bounds what they earn
+		floor = max(floor, min(s.lanes[class].earnedRate(s.observedAt), chaseCostMax*share.floor))
+	}
+	return floor
+}
 
 // transferTarget returns how long a piece may take. Beside appends, that leaves almost no queue.
 func transferTarget(idle time.Duration, appending bool) time.Duration {
@@ -49,21 +86,21 @@ func (s *Shard) rate(class Class) float64 {
 	if share.quota > 0 {
 		rate = min(rate, share.quota)
 	}
-	return max(rate, share.floor) / max(share.shards, 1)
+	return max(rate/max(share.shards, 1), s.floor(class))
 }
 
 // limit returns how much a class may have in flight on this shard. For its floor, that leaves room for jitter, and to
 // catch up with writes that come in bursts.
 func (s *Shard) limit(class Class) float64 {
 	share := &s.shares[class]
-	bytes := max(2*share.floor*s.transfers.latency.Seconds(), costMin)
+	bytes := float64(costMin)
 	switch {
 	case s.writesQueue():
 		bytes = max(bytes, float64(s.writes.bytes)*s.writers)
 	case !share.yields:
 		bytes = max(bytes, float64(s.transfers.bytes))
 	}
-	return bytes / max(share.shards, 1)
+	return max(bytes/max(share.shards, 1), 2*s.floor(class)*s.transfers.latency.Seconds())
 }
 
 // TransferAt returns when to ask again whether a piece may start, unless one completes before. If that is not after now,
