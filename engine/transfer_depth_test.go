@@ -94,7 +94,7 @@ func TestReadAheadFillsTheWindowOfASlowDevice(t *testing.T) {
 		batchBytes int
 		upload     bool
 	}{
-		{200 * time.Millisecond, 1500, false},
+		{200 * time.Millisecond, 3500, false},
 		{200 * time.Millisecond, 150_000, false},
 		{200 * time.Millisecond, 30_000, true},
 		{time.Millisecond, 30_000, false},
