@@ -19,7 +19,8 @@ const (
 // AwaitsReplica reports whether the election has failed because the preferred replica is down or catching up. Faults of
 // the leader have the same error code.
 func (e Election) AwaitsReplica() bool {
-	return !e.Elected && strings.Contains(e.Message, "not in sync")
+	catchesUp := strings.Contains(e.Message, "not in sync") || strings.Contains(e.Message, "has not copied all acknowledged records")
+	return !e.Elected && catchesUp
 }
 
 // ElectPreferred repeats the elections that await a replica for up to SettleTimeout. It calls waiting before each pause.
