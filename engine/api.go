@@ -119,6 +119,8 @@ type Options struct {
 	// DiskTimeout is how long an operation may be pending before one of several disks goes offline; 0 is for ever.
 	// 0 also disables the watchdog, which reports a disk that blocks its shard's thread.
 	DiskTimeout time.Duration
+	// RequestsWait, if set, reports whether requests wait for the memory that waiting appends hold. Shards call it, so it must not block.
+	RequestsWait func() bool
 	// DiskFailed, if set, is called once for each disk that goes offline, also during New. It must not block.
 	DiskFailed func(index int, cause error)
 	// RecordDisk, if set, is told that a log is about to leave the disk with the index from for the one with the index to.

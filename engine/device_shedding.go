@@ -11,6 +11,8 @@ import (
 // An overloaded disk would take all of them for as long as the overload lasts. So, like a hung one (handleStall), it
 // rejects the appends that would wait after a quarter of Options.DiskTimeout. It does so only for the sake of another
 // disk that is in use and keeps up; otherwise waiting is the better back-pressure.
+//
+// While requests wait for memory, the other disk's appends may be among them, unread. Any disk with logs then counts as in use.
 
 // ErrDiskSlow is wrapped with ErrNoSpace when an overloaded disk rejects an append for the sake of the other disks. It
 // does not count in LogState.NoSpace.
@@ -21,7 +23,7 @@ type backlogShedding struct {
 	active bool
 	// slowFor is how long appends have been queueing, or 0 while the backlog is below SlowAfter.
 	slowFor time.Duration
-	// othersIdleFor is how long the disks that keep up have had the same count of appends.
+	// othersIdleFor is how long the disks that keep up have not been in use.
 	othersIdleFor time.Duration
 	othersAppends int64
 }
@@ -34,10 +36,11 @@ func (b *backlogShedding) tick(s *shard, backlog time.Duration) {
 		return
 	}
 	appends, found := s.engine.appendsOfOtherFastDisks(s.volume, s.now)
+	requestsWait := s.options.RequestsWait != nil && s.options.RequestsWait()
 	switch {
 	case b.slowFor == 0:
 		b.slowFor, b.othersIdleFor = SlowAfter, after
-	case appends != b.othersAppends:
+	case appends != b.othersAppends || requestsWait:
 		b.slowFor, b.othersIdleFor = b.slowFor+eraLength, 0
 	default:
 		b.slowFor, b.othersIdleFor = b.slowFor+eraLength, b.othersIdleFor+eraLength
@@ -60,14 +63,14 @@ func (b *backlogShedding) rejects(l *Log) bool {
 	return b.active && l.lacks != stages.LogChange && !l.takesReserve(0)
 }
 
-// appendsOfOtherFastDisks counts the appends of the other disks that respond and have no backlog.
+// appendsOfOtherFastDisks counts the appends of the other disks that have logs, respond and have no backlog.
 func (e *Engine) appendsOfOtherFastDisks(slow *volume, now time.Duration) (appends int64, found bool) {
 	for _, v := range e.volumes {
 		if v == slow || v.err() != nil || v.unresponsive(now) >= SlowAfter || v.backlog() > eraLength {
 			continue
 		}
-		found = true
 		for _, s := range v.shards {
+			found = found || s.counters.logs.Load() > 0
 			appends += s.counters.appends.Load()
 		}
 	}

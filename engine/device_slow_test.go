@@ -119,6 +119,15 @@ func TestOverloadedDiskRejectsWaitingAppendsOnlyForAnotherDisk(t *testing.T) {
 		t.Fatalf("consumed %d times, with %v and %d rejections for space", last.consumed, a.Err, a.Log.replication.noSpace)
 	}
 	expect("the backlog is gone", 0, 1, false)
+	for _, s := range slow.shards {
+		s.options.RequestsWait = func() bool { return true }
+	}
+	expect("the other disk's appends may wait for request memory", SlowAfter, 0, true)
+	for _, s := range other.volume.shards {
+		held := s.counters.logs.Swap(0)
+		defer s.counters.logs.Add(held)
+	}
+	expect("the other disk has no logs", SlowAfter, 0, false)
 	r.disks[0].ClearFaults()
 	r.close()
 }

@@ -97,6 +97,7 @@ func (s *Server) openEngine(context.Context) error {
 	opened, err := engine.New(engine.Options{
 		Disks:             disks,
 		DiskTimeout:       diskFailedAfter,
+		RequestsWait:      s.pools.frames.Contended,
 		DiskFailed:        s.disks.diskFailed,
 		RecordDisk:        s.disks.recordDisk,
 		KeepTail:          salvage.KeepTail,
