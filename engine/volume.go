@@ -62,6 +62,8 @@ type DiskStatus struct {
 	Unresponsive time.Duration
 	// Backlog is about how long the appends of busy logs wait to be written, in whole seconds.
 	Backlog time.Duration
+	// Latency is the time of its fastest recent commit, or 0 if it has had too few.
+	Latency time.Duration
 	// TotalBytes and FreeBytes are those of its file system, or 0 if unknown.
 	TotalBytes, FreeBytes int64
 	// Logs counts its logs, open or not. It is 0 if the disk could not be read at startup.
@@ -303,7 +305,7 @@ func (v *volume) backlog() (longest time.Duration) {
 // status leaves out Logs and Shards.
 func (v *volume) status(now time.Duration) DiskStatus {
 	d := DiskStatus{Index: v.index, ID: v.options.ID, Directory: v.options.Directory, Err: v.err(), Cordoned: v.cordoned.Load() || v.keepCordon.Load(), Pending: v.pending(now)}
-	v.writes.describe(&d)
+	v.writes.describe(now, &d)
 	life := v.life.Load()
 	d.Unresponsive = v.unresponsive(now)
 	d.Backlog = v.backlog()

@@ -53,6 +53,7 @@ func (l *Link) receiveFromFollower(f *Frame) {
 				l.progressAt = l.node.running
 			}
 			r.start, r.end, r.cleaned, r.unwritable = e.start, e.end, e.cleaned, e.kind == kindUnwritable
+			r.disk.set(l.node.now, e.age, l.node.settings.StallMax)
 			feed.leader.p.touch()
 		case e.kind == kindClose:
 			feed.close()

@@ -107,6 +107,7 @@ func (f *follower) open(offset int64, sample fingerprint) {
 func (f *follower) report() {
 	s := &f.p.state
 	e := entry{kind: kindProgress, cursor: f.cursor, positions: positions{start: f.reportedStart(), end: s.Stored, cleaned: s.Cleaned}}
+	e.age = f.p.latency().value
 	if planted.ReportUnsynced.On() {
 		e.end = s.Written
 	}

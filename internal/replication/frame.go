@@ -70,8 +70,8 @@ type entry struct {
 	cursor uint64
 	epoch  int32
 	bytes  int64
-	age    time.Duration
-	sample fingerprint // of kindOpenCompared
+	age    time.Duration // in a progress report, the latency of the follower's disk
+	sample fingerprint   // of kindOpenCompared
 	positions
 	identity
 }

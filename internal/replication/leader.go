@@ -57,6 +57,7 @@ type remote struct {
 	joinBy time.Duration
 	stall  stallWatch
 	pace   pace
+	disk   diskLatency
 	// otherRack says that it is not in the leader's rack.
 	otherRack bool
 }

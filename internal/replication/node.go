@@ -117,6 +117,9 @@ type Node struct {
 	sweepAt   time.Duration
 	disks     []DiskHealth
 
+	latencies  []diskLatency // by disk, or nil while they are not judged
+	measuredAt time.Duration
+
 	byKey       map[partitionKey]*partition
 	partitions  []*partition
 	dirty       []*partition // to be stepped now
@@ -279,6 +282,7 @@ func (n *Node) tick() {
 	}
 	if n.now >= n.sweepAt {
 		n.sweep()
+		n.measureDisks()
 		n.checkCutOff()
 	}
 }

@@ -218,7 +218,10 @@ func (l *leader) worstFollowerTime(except *remote) (worst time.Duration) {
 // isSlow reports whether the replica with that pace is slow now.
 func (l *leader) isSlow(p *pace) bool { return p.slow(l.paces.endedAt) && !l.paceIsStale() }
 
-// SlowReplicas returns the brokers whose slow in-sync replicas hold up partitions that this broker leads. It includes
+// leadsSlowly reports whether the leader is slow, by its pace or by its disk's latency.
+func (l *leader) leadsSlowly() bool { return l.isSlow(&l.paces.own) || l.ownDiskIsSlow() }
+
+// SlowReplicas returns the brokers with slow replicas of partitions that this broker leads. It includes
 // this broker if that has handed over a partition for being slow, and is not in its ISR again.
 func (n *Node) SlowReplicas() (brokers []int32) {
 	add := func(broker int32) {
@@ -234,11 +237,11 @@ func (n *Node) SlowReplicas() (brokers []int32) {
 			}
 			continue
 		}
-		if l.isSlow(&l.paces.own) {
+		if l.leadsSlowly() {
 			add(n.options.NodeID)
 		}
 		for _, r := range l.remotes {
-			if r.inISR && l.isSlow(&r.pace) {
+			if r.inISR && l.isSlow(&r.pace) || l.hasSlowerDisk(r) && r.disk.staysLate(n.now) {
 				add(r.broker)
 			}
 		}

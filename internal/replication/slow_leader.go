@@ -7,7 +7,7 @@ import (
 	"ringlog/meta"
 )
 
-// A slow leader (pace.go) yields as for any planned change, and waits until every in-sync follower has all acknowledged
+// A slow leader (slow_disk.go, pace.go) yields as for any planned change, and waits until every in-sync follower has all acknowledged
 // records. It then proposes the ISR without itself, which elects one of them. As a follower in the ISR it would hold up
 // commits just the same.
 //
@@ -41,7 +41,7 @@ func (l *leader) proposeOwnRemoval() {
 	if l.proposal != nil && l.proposal.removesLeader { // it may be committed, even if the disk has recovered
 		return
 	}
-	y.slow = l.isSlow(&l.paces.own) && l.followersCanTakeOver()
+	y.slow = l.leadsSlowly() && l.followersCanTakeOver()
 	if !y.slow {
 		return
 	}
@@ -55,7 +55,7 @@ func (l *leader) proposeOwnRemoval() {
 	isLeader := func(m meta.ISRMember) bool { return m.Broker == p.node.options.NodeID }
 	l.proposal.change.ISR = slices.DeleteFunc(l.proposal.change.ISR, isLeader)
 	p.node.options.Logger.Warn("handing over a partition because its followers store records much faster", "topic", p.topic, "partition", p.key.id,
-		"age", l.paces.own.recent)
+		"age", max(l.paces.own.recent, p.latency().value))
 }
 
 // followersCanTakeOver reports whether the ISR can spare the leader, and any of its other members could lead.
@@ -85,10 +85,16 @@ func (l *leader) followersSpanRacks() bool {
 }
 
 // delaysHandover reports whether a slow leader waits because r has recently given way. Other partitions can renew that
-// record, so the wait also ends once the leader has been outpaced for as long as one record lasts.
+// record, so the wait also ends once the leader has been slow for as long as one record lasts.
 func (l *leader) delaysHandover(r *remote) bool {
-	outpacedFor := l.paces.endedAt - l.paces.own.outpacedSince
-	return outpacedFor < suspectRemovalTime && l.p.node.gaveWayWithin(r.broker, suspectRemovalTime)
+	var slowFor time.Duration
+	if own := &l.paces.own; own.outpaced {
+		slowFor = l.paces.endedAt - own.outpacedSince
+	}
+	if disk := l.p.latency(); disk.late {
+		slowFor = max(slowFor, l.p.node.now-disk.lateSince)
+	}
+	return slowFor < suspectRemovalTime && l.p.node.gaveWayWithin(r.broker, suspectRemovalTime)
 }
 
 // noteGivingWay takes the partition's next state, before the current role ends.
@@ -130,6 +136,9 @@ func (n *Node) gaveWayWithin(broker int32, d time.Duration) bool {
 
 // wouldLeadSlowly reports whether r would soon have to give the leadership up again.
 func (l *leader) wouldLeadSlowly(r *remote) bool {
+	if l.hasSlowerDisk(r) {
+		return true
+	}
 	if l.paceIsStale() || r.pace.recent < max(l.lateAfter(true), slowFactor*l.paces.own.recent) {
 		return false
 	}

@@ -31,6 +31,9 @@ func (c *commitTimes) add(o commitTimes) {
 
 // Committed takes the time from the write of a frame until its acknowledgement.
 func (s *Shard) Committed(took time.Duration) {
+	if s.fastestCommit == 0 || took < s.fastestCommit {
+		s.fastestCommit = max(took, 1)
+	}
 	s.sample.commits.add(commitTimes{1, math.Log(max(took, time.Microsecond).Seconds())})
 }
 

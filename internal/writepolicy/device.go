@@ -84,6 +84,8 @@ func (s *sample) raise(o sample) {
 // Device combines the measurements of all shards of a disk. The zero value is ready for use.
 type Device struct {
 	Limits
+	Latency Latency
+
 	window                     int64
 	transferWindow             int64
 	times                      idleTimes
@@ -112,6 +114,9 @@ func (d *Device) Report(now time.Duration, index int, s *Shard) {
 	d.shards[index].add(s.sample)
 	for weight, bytes := range s.weights {
 		d.weights[weight] += bytes
+	}
+	if s.fastestCommit != 0 {
+		d.Latency.add(now, s.fastestCommit)
 	}
 	if s.probed {
 		d.times = s.times

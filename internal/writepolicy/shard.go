@@ -26,6 +26,7 @@ type unreported struct {
 	sample             sample
 	weights            weights
 	probed, wroteLight bool
+	fastestCommit      time.Duration // or 0
 	reportedAt         time.Duration
 	reportedWindow     int64
 	reportedTransfers  int64

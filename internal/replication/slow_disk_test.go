@@ -1,0 +1,83 @@
+package replication
+
+import (
+	"testing"
+	"time"
+
+	"ringlog/meta"
+)
+
+// quietTime is enough to judge a disk under a quiet load.
+const quietTime = 25 * time.Second
+
+// loadQuietly sends a record every 5 s, which is too little for pace.
+func (r *paceRig) loadQuietly(d time.Duration) {
+	for end := r.now + d; r.now < end; r.pass(5 * time.Second) {
+		r.send()
+	}
+}
+
+// isReadyWhileIdle is isReady without a load.
+func (r *paceRig) isReadyWhileIdle(broker int32) bool {
+	n := r.leader().node
+	defer n.Yield(r.topic().ID, 0)()
+	r.pass(pacePeriod)
+	return n.Successor(r.topic().ID, r.partition(), []int32{broker}).Ready
+}
+
+func TestQuietLeaderOnASlowDiskHandsOverUntilItRecovers(t *testing.T) {
+	r := newPaceRig(t, "2")
+	r.leaderOnly = true
+	r.setLatency(slowLatency, 1)
+	r.loadQuietly(quietTime)
+	r.expectLeader(2, 1, 2, 3) // it keeps up with this load
+	r.expectSlow(2, 1)
+	if r.isReadyWhileIdle(1) {
+		t.Error("it may lead again on its slow disk")
+	}
+	r.setLatency(0, 1)
+	r.loadQuietly(time.Second)
+	r.expectSlow(2)
+	if !r.isReadyWhileIdle(1) {
+		t.Error("it may not lead on its recovered disk")
+	}
+	r.expectNoLoss()
+}
+
+func TestQuietLeaderStaysUnlessAllFollowersAreMuchFaster(t *testing.T) {
+	for name, latencies := range map[string][2]time.Duration{
+		"all are slow":       {slowLatency, slowLatency},
+		"one is half as bad": {0, slowLatency / 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newPaceRig(t, "2")
+			r.leaderOnly = true
+			r.setLatency(slowLatency, 1)
+			r.setLatency(latencies[0], 2)
+			r.setLatency(latencies[1], 3)
+			r.loadQuietly(quietTime)
+			r.expectLeader(1, 1, 2, 3)
+			r.expectSlow(1)
+		})
+	}
+}
+
+func TestQuietLeaderStaysWhileFollowersMayNotReportTheirDisks(t *testing.T) {
+	r := &paceRig{rig: newStallRig(t, nil)}
+	r.commit(meta.RaiseLevel{Level: latencyLevel - 1})
+	r.setLatency(slowLatency, 1)
+	r.loadQuietly(quietTime)
+	r.expectLeader(1, 1, 2, 3)
+}
+
+func TestQuietLeaderWaitsAfterAnotherHasGivenWay(t *testing.T) {
+	r := newPaceRig(t, "2")
+	r.leaderOnly = true
+	r.setLatency(slowLatency, 1)
+	r.loadQuietly(quietTime)
+	r.setLatency(0, 1)
+	r.setLatency(slowLatency, 2)
+	r.loadQuietly(quietTime)
+	r.expectLeader(2, 1, 2, 3)
+	r.expectSlow(2, 2)
+}
