@@ -45,9 +45,11 @@ func (s *Consumer) revokeInClose(ctx context.Context) {
 	if s.config.OnRevoked == nil && s.config.OnLost == nil {
 		return
 	}
+	_ = s.followTransaction() // if its outcome is still open, its records count as unconfirmed
 	for _, c := range s.unconfirmed {
-		if c.resolved() {
-			c.next.value = min(c.next.value, c.firstUnconfirmed)
+		if c.polled && c.resolved() && c.firstUnconfirmed < c.next.value {
+			c.next.value = c.firstUnconfirmed
+			s.lostPolled = true // an open transaction may hold the output of those records, so it must not commit
 		}
 	}
 	_, lost := s.member.identity()

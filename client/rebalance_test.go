@@ -19,7 +19,7 @@ func TestCallbacksAndLag(t *testing.T) {
 		name       string
 		partitions int32
 		run        func(*fixture)
-	}{{"rebalance", 2, commitsWhenRevoked}, {"close", 1, revokesInClose}, {"lost", 1, announcesLoss}, {"lag", 1, reportsLag}} {
+	}{{"rebalance", 2, commitsWhenRevoked}, {"close", 1, revokesInClose}, {"close with a transaction", 1, revokesWithTransaction}, {"lost", 1, announcesLoss}, {"lag", 1, reportsLag}} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
 			test.run(newFixture(t, broker.Address, client.Config{Brokers: []string{address}}, client.TopicConfig{Partitions: test.partitions}))
@@ -75,6 +75,26 @@ func revokesInClose(f *fixture) {
 	if calls != 1 {
 		f.Errorf("%d calls", calls)
 	}
+}
+
+func revokesWithTransaction(f *fixture) {
+	f.send(f.producer(client.ProducerConfig{}), 0, 2)
+	p := f.producer(client.ProducerConfig{TransactionalID: f.topic})
+	config := client.ConsumerConfig{Group: f.topic, ManualCommit: true, MaxPollRecords: 1}
+	config.OnRevoked = func(ctx context.Context, c *client.Consumer, _ []client.TopicPartition) { f.check(c.Commit(ctx)) }
+	c := f.consumer(config)
+	f.read(c, 1)
+	f.check(p.CommitTransaction(f.ctx, c))
+	f.check(c.Close(f.ctx))
+	f.wantCommitted(f.topic, 1)
+
+	config.OnRevoked = func(ctx context.Context, c *client.Consumer, _ []client.TopicPartition) {
+		f.wantErr(p.CommitTransaction(ctx, c), client.ErrFenced)
+	}
+	c = f.consumer(config)
+	f.read(c, 1)
+	f.send(p, 2, 3)
+	f.check(c.Close(f.ctx))
 }
 
 func announcesLoss(f *fixture) {

@@ -3,6 +3,7 @@ package lab
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync/atomic"
 	"time"
 
@@ -22,7 +23,9 @@ func (j *Job) nativeClient(ctx context.Context) (c *client.Client, err error) {
 		return nil, errors.New("protocol native needs the brokers' native addresses (--native-addr)")
 	}
 	err = watchdog.Within(ctx, j.stepTimeout(0), func(ctx context.Context) (err error) {
-		c, err = client.Dial(ctx, client.Config{Brokers: j.NativeBrokers, DialContext: j.NativeDial.DialContext, RetryTimeout: j.stepTimeout(j.Partitions)})
+		config := client.Config{Brokers: j.NativeBrokers, DialContext: j.NativeDial.DialContext, RetryTimeout: j.stepTimeout(j.Partitions)}
+		config.Logger = slog.New(slog.DiscardHandler) // the result lists the failures
+		c, err = client.Dial(ctx, config)
 		return err
 	})
 	return c, err
