@@ -12,7 +12,7 @@ func TestPerfNativeProduceCountsRequests(t *testing.T) {
 	t.Parallel()
 	broker, address := ringlogtest.StartNative(t, ringlogtest.Options{})
 	var inWindows int64
-	load := perf.Load{Count: 20_000, RecordBytes: 100, Interval: time.Hour, OnWindow: func(w perf.Window) { inWindows += w.Requests }}
+	load := perf.Load{Count: 20_000, RecordBytes: 100, Acks: -1, Interval: time.Hour, OnWindow: func(w perf.Window) { inWindows += w.Requests }}
 	report, err := perf.ProduceNative(t.Context(), perf.ProduceOptions{Load: load, Brokers: []string{address}, MetricsURL: "off"})
 	if err != nil {
 		t.Fatal(err)
