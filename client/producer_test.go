@@ -96,18 +96,18 @@ func callbackDuringCommit(f *fixture) {
 	f.wantErr(p.CommitTransaction(f.ctx), client.ErrTransactionState)
 }
 
-// The first batch cancels the context while Close waits, and the others are still to be sent.
+// A callback cancels the context while Close waits.
 func cancelDuringClose(f *fixture) {
-	p := f.producer(forever)
+	p, other := f.producer(forever), f.producer(client.ProducerConfig{})
 	ctx, cancel := context.WithCancel(f.ctx)
 	defer cancel()
 	f.check(p.ProduceAsync(f.ctx, f.numbered(0), func(client.Result, error) {
 		cancel()
-		_, _ = f.DescribeTopic(f.ctx, f.topic) // keeps the flush incomplete for a round trip
+		_, _ = other.Produce(f.ctx, f.numbered(100)) // keeps the flush incomplete for a round trip
 	}))
 	f.send(p, 1, 100)
 	f.check(p.Close(ctx))
-	f.wantStored(100)
+	f.wantStored(101)
 }
 
 func linger(f *fixture) {
