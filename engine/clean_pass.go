@@ -27,7 +27,7 @@ import (
 type cleanPass struct {
 	log      *Log
 	job      *job
-	gen      uint64
+	view     view      // of the log when the pass began
 	config   LogConfig // when the pass began
 	decision compact.Decision
 	epochs   []segment.Epoch
@@ -45,7 +45,7 @@ type cleanPass struct {
 
 // stopped says why the pass must end, or nil. It is asked after every wait.
 func (p *cleanPass) stopped() error {
-	if p.log.gen != p.gen {
+	if p.view.overtaken() {
 		return errCleanStopped
 	}
 	if p.mayNotRepair != nil {

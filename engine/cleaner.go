@@ -143,7 +143,7 @@ func urgency(d compact.Decision) float64 {
 // start compacts a log, and then the next one.
 func (c *cleaner) start(l *Log, d compact.Decision) {
 	s := c.shard
-	p := &cleanPass{log: l, gen: l.gen, config: l.config, decision: d}
+	p := &cleanPass{log: l, view: l.view(), config: l.config, decision: d}
 	c.running, c.pass, l.cleaning.running = true, p, true
 	l.jobs++
 	s.startWork(stages.Compaction, "compact "+l.label, func(j *job) {

@@ -214,20 +214,26 @@ func (e *Engine) MaxTimestampHint(ctx context.Context, id LogID) (offset int64, 
 // timeHint finds the first segment with a timestamp at or above millis, and the
 // place in it before which there is none.
 func (l *Log) timeHint(j *job, millis int64) (int64, bool, error) {
-	for _, f := range append([]*segmentFile(nil), l.segments...) {
-		if f.NextOffset <= l.start || f.maxTimestamp() < millis || f.gone {
-			continue
+	for {
+		i := slices.IndexFunc(l.segments, func(f *segmentFile) bool { return f.NextOffset > l.start && f.maxTimestamp() >= millis })
+		if i < 0 {
+			return 0, false, nil
 		}
-		f.pins++
-		x, err := l.indexOf(j, f)
-		f.pins--
-		if err != nil {
+		x, err := l.indexOf(j, l.segments[i])
+		if err == nil {
+			_, offset := x.FindTime(millis)
+			return max(offset, l.start), true, nil
+		}
+		if !errors.Is(err, errOvertaken) {
 			return 0, false, err
 		}
-		_, offset := x.FindTime(millis)
-		return max(offset, l.start), true, nil
+		if err := j.until(func() bool { return !l.cut.active }); err != nil {
+			return 0, false, err
+		}
+		if l.closed != nil {
+			return 0, false, l.closed
+		}
 	}
-	return 0, false, nil
 }
 
 // maxTimestampHint returns the first batch with the log's largest timestamp.

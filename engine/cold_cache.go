@@ -71,7 +71,7 @@ func (c *coldCache) find(l *Log, offset int64) *extent {
 func (c *coldCache) add(batches slot, next int64, version uint64) {
 	l := batches.file.log
 	s, e := l.shard, &l.cached
-	if batches.end <= batches.at || version != e.version || batches.file.gone {
+	if batches.end <= batches.at || version != e.version {
 		return
 	}
 	if s.engine.tailUsers(s.options.Cold) > 0 || len(batches.memory.Bytes()) > s.options.Cold.MaxBytes() {

@@ -56,7 +56,7 @@ func TestReadThatSpansAPatchServesNoDiscardedBatch(t *testing.T) {
 	}
 	r.evictAll()
 	all[5] = emptyBatch(all[5])
-	r.expect(all[4:5], r.readAcross(8, func(resume func()) {
+	r.expect(all[4:8], r.readAcross(8, func(resume func()) {
 		d.AddFault(crash.Fault{Kind: disk.Unlink, Effect: crash.Delay, Completions: 5}) // the read ends before the patch's replay
 		r.log.shard.start("resume after the swap", func(j *job) {
 			_ = j.until(func() bool { return len(r.log.damages) == 0 })

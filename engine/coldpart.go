@@ -92,8 +92,16 @@ func (w *coldWorker) readDisk(p *ReadPart, c *coldRead, s *stream) error {
 			b.Release()
 			return nil // it has moved
 		}
+		ofLog := l.view()
 		need, err := w.readDiskInto(p, c, s, b, limit, size)
 		b.Release()
+		if errors.Is(err, errOvertaken) {
+			if !ofLog.overtaken() && j.shard.owns(l) {
+				continue // only the segment has changed
+			}
+			_, err := p.readable()
+			return err
+		}
 		if errors.Is(err, errDoubted) && doubts < doubtsMax {
 			doubts++
 			continue
@@ -111,18 +119,22 @@ func (w *coldWorker) readDiskInto(p *ReadPart, c *coldRead, s *stream, b *buffer
 	if _, err := p.readable(); err != nil || l.passed(p.Offset) {
 		return 0, err // closed, or deleted by retention, while the read waited
 	}
-	known, began := s != nil && !s.dropped, readStart{gen: l.gen, version: l.cached.version, end: p.end()}
 	f := l.segmentOf(p.Offset)
+	err = j.within(l.viewOf(f), func() (err error) {
+		need, err = w.readSegment(p, c, s, f, b, limit, size)
+		return err
+	})
+	return need, err
+}
+
+// readSegment is readDiskInto within a view of f, the segment that holds the offset of p.
+func (w *coldWorker) readSegment(p *ReadPart, c *coldRead, s *stream, f *segmentFile, b *buffer.Buffer, limit int, size readSize) (need int64, err error) {
+	l, j := p.Log, w.job
+	known, began := s != nil && !s.dropped, readStart{version: l.cached.version, end: p.end()}
 	if known {
 		s.settle()
 		known = s.place.segment == f && s.place.position > 0 // its segment may have been replaced; see also locate
 	}
-	l.jobs++
-	f.pins++
-	defer func() {
-		l.jobs--
-		f.pins--
-	}()
 	if err := l.openToRead(j, f); err != nil {
 		return 0, err
 	}
@@ -140,15 +152,12 @@ func (w *coldWorker) readDiskInto(p *ReadPart, c *coldRead, s *stream, b *buffer
 		from.position, from.offset = x.Find(p.Offset)
 	}
 	if !c.uncached {
-		if err := w.awaitLoads(from, p.Offset); err != nil || l.gen != began.gen || w.readCached(p, c, s, limit) {
+		if err := w.awaitLoads(from, p.Offset); err != nil || w.readCached(p, c, s, limit) {
 			return 0, err
 		}
 	}
 	if err := l.openToRead(j, f); err != nil {
 		return 0, err // building the index may have taken its place among the open files
-	}
-	if l.gen != began.gen {
-		return 0, nil // truncated while the read waited: from may be after the end of f
 	}
 	start, room := plan.RoundDown(from.position), int64(len(b.Bytes()))
 	end := start + size.need
@@ -173,8 +182,8 @@ type readSize struct {
 
 // readStart is the state of a log when a read chose its segment.
 type readStart struct {
-	gen, version uint64
-	end          int64 // a later patch lifts a quarantine, but not for the file that it replaces
+	version uint64
+	end     int64 // a later patch lifts a quarantine, but not for the file that it replaces
 }
 
 // segmentOf returns the segment that holds offset, or, when there is a gap, the first batch behind it.
@@ -195,6 +204,9 @@ func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, bytes 
 	below := l.coldEnd()
 	data := b.Bytes()[:min(bytes, plan.RoundUp(end)-start)]
 	err = w.load(f, data, start)
+	if errors.Is(err, errOvertaken) {
+		return 0, err
+	}
 	l.noteRead(p.Offset, err)
 	if err != nil {
 		if w.readers.cold.cache.find(l, p.Offset) != nil {
@@ -202,8 +214,8 @@ func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, bytes 
 		}
 		return 0, unreadable(f, start, err)
 	}
-	if _, err := p.readable(); err != nil || l.passed(p.Offset) || l.gen != began.gen || l.cut.active {
-		return 0, err // closed, deleted or cut under the read: what was read may be anything
+	if _, err := p.readable(); err != nil || l.passed(p.Offset) {
+		return 0, err // trimmed or quarantined during the read
 	}
 	data = data[:min(int64(len(data)), end-start)]
 	x := window{

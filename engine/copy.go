@@ -50,7 +50,7 @@ func (e *Engine) StartRewind(l *Log, offset int64, done func(error)) {
 			return l.reset(j, Reset{Offset: offset})
 		}
 		if offset < l.start && !l.cut.active {
-			return l.holdAppends(offset, func() error { return l.runTruncate(j) })
+			return l.holdAppends(j, offset, func() error { return l.runTruncate(j) })
 		}
 		return l.truncate(j, offset)
 	})

@@ -131,7 +131,7 @@ func (l *Log) openToRead(j *job, f *segmentFile) error {
 	if !f.absent {
 		err = j.shard.files.open(j, f)
 	}
-	if errors.Is(err, fs.ErrNotExist) && !f.gone && l.closed == nil && f.named && len(j.shard.engine.mover.undecided(l.id)) == 0 {
+	if errors.Is(err, fs.ErrNotExist) && !l.viewOf(f).overtaken() && f.named && len(j.shard.engine.mover.undecided(l.id)) == 0 {
 		return l.noteDamage(f, f.begin(), f.end(), errVanished)
 	}
 	switch {
@@ -163,7 +163,7 @@ type chain struct {
 	agrees bool           // the entries of known, as far as the chain goes, are true
 }
 
-// followChain reads f from its begin up to position limit.
+// followChain reads f from its begin up to position limit. REQUIRES: the job is within a view of f.
 func (l *Log) followChain(j *job, f *segmentFile, known *segment.Index, limit int64) (c chain, err error) {
 	c = chain{index: newIndex(f.BaseOffset), known: known, agrees: known != nil}
 	interval := int64(l.config.IndexIntervalBytes)
@@ -171,7 +171,7 @@ func (l *Log) followChain(j *job, f *segmentFile, known *segment.Index, limit in
 	var w walker
 	var broken error
 	_, c.reason, err = w.walk(j, f, 0, limit, func(batch record.Batch, position int64) bool {
-		if broken = l.follows(batch, c.index.NextOffset); broken != nil || l.closed != nil || f.gone {
+		if broken = l.follows(batch, c.index.NextOffset); broken != nil {
 			return false
 		}
 		for c.agrees && entry < known.Entries() {
@@ -191,9 +191,6 @@ func (l *Log) followChain(j *job, f *segmentFile, known *segment.Index, limit in
 	return c, err
 }
 
-// ended says that what is read of f now means nothing.
-func (l *Log) ended(f *segmentFile) bool { return l.closed != nil || l.cut.active || f.gone }
-
 // findDamage is called when what a read for offset found in f is not what should be there.
 // It may not be the log's fault: an index that lies leads into the middle of a batch, and a bit
 // may have flipped on the way. So the segment is read from its begin, and
@@ -202,23 +199,25 @@ func (l *Log) ended(f *segmentFile) bool { return l.closed != nil || l.cut.activ
 func (l *Log) findDamage(j *job, f *segmentFile, offset int64) error {
 	defer func(class writepolicy.Class) { j.class = class }(j.class)
 	j.class = writepolicy.Foreground // consumers and repairs may wait for the lock
+	v := l.viewOf(f)
+	l.jobs++ // no move while it waits for the lock
+	defer func() { l.jobs-- }()
 	if err := l.damageLock.lock(j); err != nil {
-		return err
+		return unlessOvertaken(err)
 	}
 	defer l.damageLock.unlock(j.shard)
 	if err := l.damagedAt(offset); err != nil {
 		return err
 	}
-	if l.ended(f) || !j.shard.owns(l) {
+	if !j.shard.owns(l) || v.overtaken() { // a truncation's own replay quarantines nothing either
 		return nil
 	}
-	l.jobs++
-	f.pins++
-	defer func() {
-		l.jobs--
-		f.pins--
-	}()
-	limit, gen, known := l.storedEnd(f), l.gen, f.index
+	return unlessOvertaken(j.within(v, func() error { return l.quarantineFrom(j, f, offset) }))
+}
+
+// quarantineFrom is findDamage under its lock and view.
+func (l *Log) quarantineFrom(j *job, f *segmentFile, offset int64) error {
+	limit, known := l.storedEnd(f), f.index
 	if known == nil {
 		known = l.loadIndex(j, f)
 	}
@@ -227,8 +226,6 @@ func (l *Log) findDamage(j *job, f *segmentFile, offset int64) error {
 	switch {
 	case err != nil:
 		return unreadable(f, from.position, err)
-	case l.ended(f) || l.gen != gen:
-		return nil
 	case from.position >= limit:
 		l.confirmed(j, f, &c)
 		return nil
@@ -237,20 +234,15 @@ func (l *Log) findDamage(j *job, f *segmentFile, offset int64) error {
 	if err != nil {
 		return err
 	}
-	if l.ended(f) || l.gen != gen {
-		return nil
-	}
 	_ = l.noteDamage(f, from, to, c.reason)
 	l.findFurtherDamage(j, f, from.offset, offset)
 	return l.damagedAt(offset)
 }
 
 // findFurtherDamage follows the batches of f from the end of the quarantined range at offset, and quarantines each further
-// corrupt one up to the offset last.
+// corrupt one up to the offset last. REQUIRES: the job is within a view of f.
 func (l *Log) findFurtherDamage(j *job, f *segmentFile, offset, last int64) {
-	f.pins++
-	defer func() { f.pins-- }()
-	gen, limit, index := l.gen, l.storedEnd(f), f.index
+	limit, index := l.storedEnd(f), f.index
 	if index == nil {
 		index = l.loadIndex(j, f)
 	}
@@ -268,7 +260,7 @@ func (l *Log) findFurtherDamage(j *job, f *segmentFile, offset, last int64) {
 			return
 		}
 		to, err := l.resume(j, f, &chain{index: &segment.Index{Position: end}, known: index, agrees: index != nil}, limit)
-		if err != nil || l.ended(f) || l.gen != gen {
+		if err != nil {
 			return
 		}
 		_ = l.noteDamage(f, mark{position: end, offset: offset}, to, cmp.Or(reason, errMisplaced))
@@ -305,7 +297,8 @@ func (l *Log) confirmed(j *job, f *segmentFile, c *chain) {
 // storeIndex writes a rebuilt index. When that fails, only the next reader's time is lost.
 func (l *Log) storeIndex(j *job, f *segmentFile, x *segment.Index) {
 	index, timeIndex := x.Encode()
-	if err := l.writeIndex(j, f, index, timeIndex); err != nil && !isClosed(err) {
+	err := j.within(l.viewOf(f), func() error { return l.writeIndex(j, f, index, timeIndex) })
+	if unlessOvertaken(err) != nil && !isClosed(err) {
 		l.shard.logger.Warn("a rebuilt index cannot be stored", "log", l.label, "segment", f.BaseOffset, "error", err)
 	}
 }
@@ -347,7 +340,7 @@ func (l *Log) beginsAt(j *job, f *segmentFile, at mark, limit int64) (whole bool
 
 // unreadable says that the disk did not give what it has.
 func unreadable(f *segmentFile, position int64, err error) error {
-	if isClosed(err) {
+	if isClosed(err) || errors.Is(err, errOvertaken) {
 		return err
 	}
 	f.log.shard.counters.readErrors.Add(1)

@@ -270,14 +270,17 @@ func (m *dirMove) reportCorruption(j *job, f *segmentFile, offset int64) {
 	l := m.log
 	j.shard.logger.Error("a log that is being moved has corrupt batches, which are copied as they are", "log", l.label, "file", f.path(), "offset", offset)
 	l.jobs++
+	v := l.viewOf(f)
 	j.shard.start("check "+l.label, func(j *job) {
-		if !l.ended(f) {
-			_ = l.findDamage(j, f, offset) // it logs and counts what it finds
-			if l.damageLock.lock(j) == nil {
-				l.findFurtherDamage(j, f, offset, math.MaxInt64)
-				l.damageLock.unlock(j.shard)
+		_ = j.within(v, func() error { // it logs and counts what it finds
+			_ = l.findDamage(j, f, offset)
+			if err := l.damageLock.lock(j); err != nil {
+				return err
 			}
-		}
+			defer l.damageLock.unlock(j.shard)
+			l.findFurtherDamage(j, f, offset, math.MaxInt64)
+			return nil
+		})
 		l.jobs--
 	})
 }

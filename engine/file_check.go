@@ -219,7 +219,7 @@ func (c *fileCheck) checkShard(j *job) {
 
 // logFiles is what a Stat has found of a log.
 type logFiles struct {
-	segments        []*segmentFile
+	segments        []view            // before the Stat
 	status          []disk.FileStatus // of each of segments
 	manifest        disk.FileStatus
 	manifestVersion uint64 // before the Stat
@@ -234,7 +234,7 @@ func statLogs(j *job, logs []*Log, segments func(*Log) []*segmentFile) []logFile
 		files = append(files, disk.FileStatus{Path: l.meta.path()})
 		for _, f := range segments(l) {
 			if f.named {
-				found[i].segments = append(found[i].segments, f)
+				found[i].segments = append(found[i].segments, l.viewOf(f))
 				files = append(files, disk.FileStatus{Path: f.path()})
 			}
 		}
@@ -251,9 +251,10 @@ func statLogs(j *job, logs []*Log, segments func(*Log) []*segmentFile) []logFile
 	return found
 }
 
+// differs reports whether the files must be checked again under the log's locks: they look changed, or the Stat was overtaken.
 func (found *logFiles) differs(l *Log) bool {
-	for i, f := range found.segments {
-		if f.change(found.status[i]) != nil {
+	for i, v := range found.segments {
+		if v.overtaken() || v.file.change(found.status[i]) != nil {
 			return true
 		}
 	}
@@ -263,8 +264,6 @@ func (found *logFiles) differs(l *Log) bool {
 // change returns what another program has done to the segment's file, unless the log knows that already.
 func (f *segmentFile) change(status disk.FileStatus) error {
 	switch l := f.log; {
-	case f.gone:
-		return nil
 	case f.Sealed:
 		if f.NextOffset <= max(l.start, f.BaseOffset) || l.damageAt(f.BaseOffset) != nil || l.damageAt(f.NextOffset-1) != nil {
 			return nil

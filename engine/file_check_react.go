@@ -36,7 +36,8 @@ func (l *Log) verifyFiles(j *job) {
 	if j.abandoned || !s.holds(l) || l.usable() != nil {
 		return
 	}
-	for i, f := range slices.Backward(found.segments) { // a poisoned log needs no report for each segment
+	for i, v := range slices.Backward(found.segments) { // a poisoned log needs no report for each segment
+		f := v.file
 		switch err := f.change(found.status[i]); {
 		case err == nil:
 		case !f.Sealed:

@@ -52,14 +52,15 @@ func (c *fileCache) open(j *job, f *segmentFile) error {
 		lock = new(jobLock)
 		c.opening[f] = lock
 	}
-	if err := lock.lock(j); err != nil {
-		return err
-	}
 	defer func() {
-		if lock.unlock(j.shard); !lock.held {
+		if !lock.held {
 			delete(c.opening, f)
 		}
 	}()
+	if err := lock.lock(j); err != nil {
+		return err
+	}
+	defer lock.unlock(j.shard)
 	if f.isOpen {
 		c.touch(f)
 		return nil
@@ -68,11 +69,15 @@ func (c *fileCache) open(j *job, f *segmentFile) error {
 	if err != nil {
 		return fmt.Errorf("engine: open %s: %w", f.path(), err)
 	}
+	if f.revoked { // removed during the open, and its name may be another segment's now
+		return cmp.Or(c.close(j, f), errOvertaken)
+	}
 	f.log.failIfShortened(f, size)
 	f.prepared = max(f.prepared, size&^(disk.BlockBytes-1))
 	f.pins++ // who opens others meanwhile closes another one
 	defer func() { f.pins-- }()
-	return c.trim(j)
+	err = c.trim(j)
+	return cmp.Or(err, j.overtaken())
 }
 
 // openFile opens f, which is closed, and returns its size.

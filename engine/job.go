@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -17,8 +18,8 @@ import (
 // job is work of several steps, written as straight-line code: open, roll,
 // truncate, read from disk. It runs as a coroutine on the shard's thread and
 // gives the thread back whenever it waits for the disk, so it needs no lock
-// against the rest of the shard, only care across each wait: anything may have
-// changed. (Measured: iter.Pull switches in 60 ns and works on a locked thread; a
+// against the rest of the shard, only a view (view.go) of the log that it waits
+// for. (Measured: iter.Pull switches in 60 ns and works on a locked thread; a
 // goroutine with channels costs two thread switches and is not replayable.)
 type job struct {
 	shard     *shard
@@ -36,6 +37,7 @@ type job struct {
 	abandoned bool
 	ended     bool
 	waiting   *jobLock // the lock it queues for
+	views     []view   // see within
 
 	one      disk.Operation // for the steps that need a single one
 	transfer transfer       // of readPieces and writePieces
@@ -135,7 +137,7 @@ func (j *job) until(condition func() bool) error {
 			return err
 		}
 	}
-	return nil
+	return j.overtaken()
 }
 
 // parallel runs f for each number below count, by several jobs at a time, and
@@ -176,8 +178,28 @@ func (j *job) join() error {
 	return nil
 }
 
-// do carries out op and returns its error.
+// do carries out op and returns its error, or errOvertaken (view.go).
 func (j *job) do(op *disk.Operation) error {
+	if len(j.views) == 0 || op.Kind == disk.Close || op.Kind == disk.Unlink {
+		return j.complete(op)
+	}
+	if err := j.overtaken(); err != nil {
+		return err
+	}
+	if op.Kind == disk.Rename {
+		l := j.views[0].log
+		l.renaming++
+		defer func() { l.renaming-- }()
+	}
+	err := j.complete(op)
+	if j.abandoned || op.Kind == disk.Open && err == nil {
+		return err
+	}
+	return cmp.Or(j.overtaken(), err)
+}
+
+// complete submits op and waits for it.
+func (j *job) complete(op *disk.Operation) error {
 	j.submit(op)
 	if err := j.join(); err != nil {
 		return err
@@ -369,7 +391,19 @@ type jobLock struct {
 	queue []*job
 }
 
+// lock takes the lock, unless it returns an error.
 func (k *jobLock) lock(j *job) error {
+	if err := k.await(j); err != nil {
+		return err
+	}
+	err := j.overtaken()
+	if err != nil {
+		k.unlock(j.shard)
+	}
+	return err
+}
+
+func (k *jobLock) await(j *job) error {
 	if !k.held {
 		k.held = true
 		return nil
@@ -411,7 +445,7 @@ func (k *jobSlots) acquire(j *job, limit int) error {
 		return nil
 	}
 	k.waiters.held = true
-	return k.waiters.lock(j)
+	return k.waiters.await(j)
 }
 
 // release hands the slot to the job that waited longest.

@@ -557,7 +557,7 @@ func (w *sleeper) sleep(j *job, d time.Duration) error {
 			return err
 		}
 	}
-	return nil
+	return j.overtaken()
 }
 
 // parseLogID reads what LogID.String wrote.

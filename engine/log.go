@@ -113,6 +113,8 @@ type Log struct {
 	meta        pair    // log.meta
 	jobs        int     // that work on this log: it is not given up before they end
 
+	renaming int // renames in flight that jobs began within a view
+
 	dirtyCounted int64  // of it in counters.dirtyBytes
 	flushWaiters []*job // resumed when flushed or durable rises
 	// filesInRounds counts its files in the fsync rounds in flight. Both rounds can cover the same records, so it can be
@@ -155,7 +157,7 @@ type segmentFile struct {
 
 	linkedUntil time.Duration // it had other hard links, so it gives no space back until then
 
-	cuts          uint64         // truncations that ended in this file
+	cuts          uint64         // changes of its stored bytes: truncations that ended in it, and repairs
 	writtenTo     int64          // position at which the highest completed write ends
 	writesDone    uint64         // writes that have completed
 	writesFlushed uint64         // those of them that a finished flush covers

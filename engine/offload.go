@@ -1,6 +1,9 @@
 package engine
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+)
 
 // offload runs f on a goroutine of its own while the job waits: what computes for long must
 // not stand in the shard's way. f may use what the job gives it and nothing of the shard. It has ended when offload returns,
@@ -32,5 +35,5 @@ func (j *job) offload(f func() error) (err error) {
 			return parkErr
 		}
 	}
-	return err
+	return cmp.Or(j.overtaken(), err)
 }

@@ -28,7 +28,7 @@ type piece struct {
 	file     *segmentFile   // where it is stored, leased
 	position int64          // in file
 	offset   int64          // of its first batch
-	gen      uint64         // the log's
+	view     view           // of the log
 	age      time.Duration  // see ReadPart.Age
 }
 
@@ -36,7 +36,7 @@ func (p *piece) bytes() []byte { return p.memory.Bytes()[p.from:p.to:p.to] }
 
 // add appends a piece, of whose memory it takes a reference, to the answer.
 func (p *ReadPart) add(x piece) {
-	x.gen = p.Log.gen
+	x.view = p.Log.view()
 	if p.Bound == BoundNext {
 		x.age = x.file.age()
 	}
@@ -224,18 +224,20 @@ func (w *coldWorker) readAgain(p *ReadPart) error {
 	if err := l.lends(x); err != nil {
 		return err
 	}
-	l.jobs++
-	f.pins++
-	defer func() {
-		l.jobs--
-		f.pins--
-	}()
-	if err := l.openToRead(w.job, f); err != nil {
-		return err
-	}
+	f.pins++ // the view is of the log alone, because f may have left it
+	defer func() { f.pins-- }()
 	data := b.Bytes()[:plan.RoundUp(x.position+size-start)]
-	if err := w.job.readPieces(f.file, data, start); err != nil {
-		return unreadable(f, start, err)
+	err = w.job.within(x.view, func() error {
+		if err := l.openToRead(w.job, f); err != nil {
+			return err
+		}
+		if err := w.job.readPieces(f.file, data, start); err != nil {
+			return unreadable(f, start, err)
+		}
+		return nil
+	})
+	if unlessOvertaken(err) != nil {
+		return err
 	}
 	if err := l.lends(x); err != nil {
 		return err
@@ -257,7 +259,7 @@ func (l *Log) lends(x *piece) error {
 	switch {
 	case l.closed != nil:
 		return l.closed
-	case x.gen != l.gen || l.cut.active || x.file.revoked:
+	case x.view.overtaken() || x.file.revoked:
 		return fmt.Errorf("%w: offset %d of %s was truncated or deleted", ErrGivenUp, x.offset, l.label)
 	}
 	return l.damagedAt(x.offset)

@@ -25,7 +25,7 @@ const (
 // ends, or where a fetch of several parts names a log. readahead_plan.go decides what is read ahead.
 type stream struct {
 	log   *Log
-	gen   uint64
+	view  view // of the log
 	place mark // of the batch that is asked for next
 	ahead mark // where reading ahead goes on
 
@@ -83,7 +83,7 @@ type streams struct {
 func (q *streams) find(l *Log, offset int64) *stream {
 	for s := l.streams; s != nil; s = s.nextOfLog {
 		if s.place.offset == offset && !s.busy {
-			if s.gen != l.gen || s.place.segment.gone {
+			if s.view.overtaken() || s.place.segment.gone {
 				q.drop(s)
 				return nil
 			}
@@ -107,7 +107,7 @@ func (q *streams) begin(l *Log, place mark) *stream {
 	} else {
 		q.idle = s.nextOfLog
 	}
-	*s = stream{log: l, gen: l.gen, place: place, ahead: place, nextOfLog: l.streams}
+	*s = stream{log: l, view: l.view(), place: place, ahead: place, nextOfLog: l.streams}
 	if l.streams != nil {
 		l.streams.previousOfLog = s
 	}
@@ -330,30 +330,35 @@ func (w *coldWorker) readAhead(s *stream) {
 
 // readAheadInto says whether it got something.
 func (w *coldWorker) readAheadInto(s *stream) bool {
-	l, q, j := s.log, &w.readers.cold.streams, w.job
-	if s.dropped || !j.shard.owns(l) || l.closed != nil || l.cut.active || s.gen != l.gen || s.count == slotsMax {
+	l, j := s.log, w.job
+	if s.dropped || !j.shard.owns(l) || s.view.overtaken() || s.count == slotsMax {
 		return false
 	}
 	if len(w.readers.cold.hungry) > 0 {
 		return false
 	}
 	s.settle()
+	more := false
+	err := j.within(l.viewOf(s.ahead.segment), func() error {
+		more = w.readAheadInSegment(s)
+		return nil
+	})
+	return more && err == nil
+}
+
+// readAheadInSegment is readAheadInto within a view of the segment at s.ahead.
+func (w *coldWorker) readAheadInSegment(s *stream) bool {
+	l, q, j := s.log, &w.readers.cold.streams, w.job
 	f, at, below := s.ahead.segment, s.ahead, l.coldEnd()
-	if f.gone || at.offset >= below || at.position >= f.Bytes {
+	if at.offset >= below || at.position >= f.Bytes {
 		return false
 	}
 	cache, version := &w.readers.cold.cache, l.cached.version
 	if x := cache.find(l, at.offset); x != nil && !s.scout {
 		return x.file == f && s.keep(x.seek(at.offset), x.next)
 	}
-	l.jobs++
-	f.pins++
-	defer func() {
-		l.jobs--
-		f.pins--
-	}()
 	from, ok := w.locate(at)
-	if !ok || s.dropped || s.gen != l.gen {
+	if !ok || s.dropped {
 		return false
 	}
 	start, end := plan.RoundDown(from.position), s.aheadEnd(f, from.position)
@@ -377,10 +382,7 @@ func (w *coldWorker) readAheadInto(s *stream) bool {
 		return true // another worker has read it; the next attempt takes it
 	}
 	data := b.Bytes()[:min(int64(len(b.Bytes())), plan.RoundUp(end)-start)]
-	if w.load(f, data, start) != nil {
-		return false
-	}
-	if s.dropped || l.closed != nil || l.cut.active || s.gen != l.gen {
+	if w.load(f, data, start) != nil || s.dropped {
 		return false
 	}
 	counters := &l.shard.counters
@@ -462,7 +464,7 @@ func (w *coldWorker) readStream(p *ReadPart, c *coldRead, s *stream) error {
 // may have more.
 func (w *coldWorker) takeSlot(p *ReadPart, c *coldRead, s *stream, x *slot, limit int) (more bool, err error) {
 	l, q := p.Log, &w.readers.cold.streams
-	if _, err := p.readable(); err != nil || l.passed(p.Offset) || l.cut.active || s.gen != l.gen {
+	if _, err := p.readable(); err != nil || l.passed(p.Offset) || s.view.overtaken() {
 		return false, err
 	}
 	data, at := x.memory.Bytes(), x.at

@@ -82,7 +82,7 @@ func (q *streams) startScout(s *stream, at mark, depth int64) bool {
 		return false
 	}
 	w.scout = stream{
-		log: s.log, gen: s.gen, place: at, ahead: at, fetchBytes: s.fetchBytes, batchBytes: s.batchBytes, class: s.class,
+		log: s.log, view: s.view, place: at, ahead: at, fetchBytes: s.fetchBytes, batchBytes: s.batchBytes, class: s.class,
 		scout: true, sequential: true, reading: true, urgency: forStream, reserved: coldBytesMax,
 	}
 	w.stream = &w.scout

@@ -78,16 +78,21 @@ func (l *Log) lookAgain(j *job, d segment.Damage) error {
 	if from.offset < f.BaseOffset || from.offset >= to.offset || from.position < 0 || from.position >= to.position || to.offset > f.NextOffset || to.position > f.Bytes {
 		return nil // no such place
 	}
+	return unlessOvertaken(j.within(l.viewOf(f), func() error { return l.recheck(j, f, from, to) }))
+}
+
+// recheck quarantines a range of f again, unless it is intact now.
+func (l *Log) recheck(j *job, f *segmentFile, from, to mark) error {
 	if err := l.openToRead(j, f); err != nil {
 		return err
 	}
 	whole, err := l.beginsAt(j, f, from, f.Bytes)
-	if err != nil || whole || l.ended(f) {
+	if err != nil || whole {
 		return err
 	}
 	goesOn := to.position == f.Bytes
 	if !goesOn {
-		if goesOn, err = l.beginsAt(j, f, to, f.Bytes); err != nil || l.ended(f) {
+		if goesOn, err = l.beginsAt(j, f, to, f.Bytes); err != nil {
 			return err
 		}
 	}

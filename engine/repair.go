@@ -44,9 +44,9 @@ func repairLog[T any](ctx context.Context, e *Engine, id LogID, work func(*repai
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		context.AfterFunc(ctx, func() { s.inbox.send(message{}) })
-		r := &repair{cleanPass{log: l, job: j, gen: l.gen}, ctx}
+		r := &repair{cleanPass{log: l, job: j, view: l.view()}, ctx}
 		r.mayNotRepair = func() error {
-			if ctx.Err() != nil || l.sealed != nil || l.cut.active || l.leaving || s.closing || l.usable() != nil || !s.owns(l) {
+			if ctx.Err() != nil || l.sealed != nil || l.leaving || s.closing || l.usable() != nil || !s.owns(l) {
 				return errCleanStopped
 			}
 			return nil

@@ -37,7 +37,7 @@ func (r *repair) discardIn(f *segmentFile, offsets OffsetRange) error {
 	f.pins++
 	defer func() { f.pins-- }()
 	index, err := l.indexOf(j, f)
-	if err != nil {
+	if err := cmp.Or(r.check(f), err); err != nil {
 		return err
 	}
 	first, end := max(offsets.From, f.BaseOffset), min(offsets.To, f.NextOffset)

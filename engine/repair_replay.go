@@ -119,9 +119,9 @@ func (r *repair) finishReplay(x *forkedReplay) error {
 	if err := j.until(func() bool { return !l.cut.active }); err != nil || l.usable() != nil || j.shard.closing {
 		return cmp.Or(err, l.usable(), ErrClosed)
 	}
-	err := l.holdAppends(l.next.offset, func() error {
+	err := l.holdAppends(j, l.next.offset, func() error {
 		return l.quiesced(j, func() error {
-			if x == nil || l.gen != r.gen || x.outdated(x.next) {
+			if x == nil || r.view.changed() || x.outdated(x.next) {
 				return (&recovery{log: l, snapshots: l.side.snapshots}).replay(j)
 			}
 			for x.next < l.next.offset {

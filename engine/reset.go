@@ -45,7 +45,7 @@ func (l *Log) reset(j *job, to Reset) error {
 	if to.Offset < 0 || held && !l.plain {
 		return fmt.Errorf("%w: cannot reset %s to %d, it holds [%d, %d)", ErrOffsetOutOfRange, l.label, to.Offset, l.segments[0].BaseOffset, l.next.offset)
 	}
-	return l.holdAppends(to.Offset, func() error {
+	return l.holdAppends(j, to.Offset, func() error {
 		return l.quiesced(j, func() error {
 			f, err := l.prepareReset(j, to)
 			if err != nil {

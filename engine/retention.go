@@ -330,15 +330,33 @@ func (l *Log) removeIndexFiles(j *job, f *segmentFile) error {
 // removeSegment removes the files of a segment at once. The directory's sync is
 // the caller's.
 func (l *Log) removeSegment(j *job, f *segmentFile) error {
-	f.gone = true
+	f.gone, f.revoked = true, true
 	l.shard.indexes.forget(f)
-	if err := l.shard.files.close(j, f); err != nil {
+	if err := l.closeRemoved(j, f); err != nil {
 		return err
 	}
 	if err := l.removeIndexFiles(j, f); err != nil {
 		return err
 	}
 	return l.unlink(j, f.name)
+}
+
+// closeRemoved closes a segment that has left the log. If an overtaken job still has a read in flight on the descriptor,
+// that happens later, so that the caller does not wait for the read.
+func (l *Log) closeRemoved(j *job, f *segmentFile) error {
+	if f.pins == 0 {
+		return l.shard.files.close(j, f)
+	}
+	l.jobs++
+	l.shard.start("close "+l.label, func(j *job) {
+		err := j.until(func() bool { return f.pins == 0 })
+		if err == nil {
+			err = l.shard.files.close(j, f)
+		}
+		l.jobs--
+		l.metaEnded("closing a segment", err)
+	})
+	return nil
 }
 
 // advanceStart raises the start offset, durably (DeleteRecords). Rule: start

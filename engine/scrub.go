@@ -167,7 +167,7 @@ func (x *scrubber) look(j *job, l *Log) error {
 
 // looked notes that all of a log was looked at. What is read again within a second is not worth a write.
 func (x *scrubber) looked(l *Log) {
-	if !x.has(l) {
+	if !x.has(l) || l.view().overtaken() {
 		return
 	}
 	l.memory.scrubbedMillis = x.shard.nowMillis
@@ -189,28 +189,39 @@ func (l *Log) sealedBehind(offset int64) *segmentFile {
 // has says whether the log is still here to be read.
 func (x *scrubber) has(l *Log) bool {
 	s := x.shard
-	return s.owns(l) && l.shard == s && l.closed == nil && !l.leaving && !s.closing && !l.cut.active
+	return s.owns(l) && l.shard == s && l.closed == nil && !l.leaving && !s.closing
 }
 
 // segment reads one segment, piece by piece.
 func (x *scrubber) segment(j *job, l *Log, f *segmentFile) error {
-	gen, at, size, doubts := l.gen, f.begin(), x.plan.Piece(), 0
+	ofLog, ofSegment := l.view(), l.viewOf(f)
+	at, size, doubts := f.begin(), x.plan.Piece(), 0
 	for at.position < f.Bytes {
 		if err := x.await(j); err != nil {
 			return err
 		}
-		if !x.has(l) || l.gen != gen {
+		if !x.has(l) || ofLog.overtaken() {
 			return errAside
 		}
-		if f.gone {
+		if ofSegment.overtaken() {
 			return nil
 		}
 		if d := l.damageAt(at.offset); d != nil {
 			at = d.to
 			continue
 		}
-		next, need, bad, err := x.piece(j, l, f, at, size)
+		var next mark
+		var need int64
+		var bad error
+		err := j.within(ofSegment, func() (err error) {
+			next, need, bad, err = x.piece(j, l, f, at, size)
+			return err
+		})
 		switch {
+		case errors.Is(err, errOvertaken) && ofLog.overtaken():
+			return errAside
+		case errors.Is(err, errOvertaken):
+			return nil
 		case isClosed(err):
 			return err
 		case err != nil:
@@ -255,12 +266,6 @@ func (x *scrubber) piece(j *job, l *Log, f *segmentFile, at mark, size int64) (n
 	start := plan.RoundDown(at.position)
 	size = min(size, plan.RoundUp(f.Bytes)-start)
 	x.due = x.plan.Due(x.due, x.shard.now, size)
-	l.jobs++
-	f.pins++
-	defer func() {
-		l.jobs--
-		f.pins--
-	}()
 	if err := l.openToRead(j, f); err != nil {
 		if errors.Is(err, ErrCorrupt) {
 			return at, 0, nil, nil // all of it is fenced
@@ -272,9 +277,6 @@ func (x *scrubber) piece(j *job, l *Log, f *segmentFile, at mark, size int64) (n
 		return at, 0, nil, unreadable(f, start, err) // a read may still be under way
 	}
 	defer x.shard.scratch.give(data)
-	if l.ended(f) || !x.has(l) {
-		return at, 0, nil, nil // what was read may be anything; the loop sees it
-	}
 	next, need, bad = l.checkPiece(data[:min(size, f.Bytes-start)], start, at, f.Bytes)
 	return next, need, bad, nil
 }

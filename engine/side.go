@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -45,6 +46,7 @@ type logSide struct {
 	retry       timer
 	earlyFrom   time.Duration // see sideBacklog
 
+	indexLock     jobLock // held while an index is written, because writers share its temporary name; taken after metaLock
 	snapshotLock  jobLock // held while a large snapshot is written; taken before metaLock
 	snapshotBytes int64   // size of the last snapshot if that was large, else 0
 	swept         int64   // entries that sweeps have freed since the last save began
@@ -244,9 +246,6 @@ func (l *Log) runSeal(j *job, save bool) error {
 		if err := l.syncDirectory(j); err != nil {
 			return err
 		}
-		if f.gone {
-			continue
-		}
 		f.Sealed = true
 		if err := l.writeManifest(j); err != nil {
 			f.Sealed = false
@@ -274,12 +273,20 @@ func (l *Log) saveEpochs(j *job) error {
 }
 
 func (l *Log) writeIndex(j *job, f *segmentFile, index, timeIndex []byte) error {
+	if err := l.side.indexLock.lock(j); err != nil {
+		return err
+	}
+	defer l.side.indexLock.unlock(j.shard)
 	for _, file := range [...]struct {
 		suffix  string
 		content []byte
 	}{{segment.IndexSuffix, index}, {segment.TimeIndexSuffix, timeIndex}} {
 		name := f.Name(file.suffix)
-		if err := j.replaceSideFile(l.directory, name, file.content); err != nil {
+		err := j.replaceSideFile(l.directory, name, file.content)
+		if errors.Is(err, errOvertaken) {
+			return cmp.Or(l.unlink(j, name+segment.NewSuffix), err)
+		}
+		if err != nil {
 			return fmt.Errorf("engine: write the index of %s: %w", l.label, err)
 		}
 	}
@@ -301,7 +308,8 @@ func (l *Log) writeIndexIfRoom(j *job, f *segmentFile, index, timeIndex []byte) 
 // REQUIRES: metaLock.
 func (l *Log) save(j *job) (err error) {
 	defer func() { l.side.unsaved = isShortage(err) }()
-	f, offset, gen := l.active, l.next.offset, l.gen
+	f, offset := l.active, l.next.offset
+	ofLog, ofSegment := l.view(), l.viewOf(f)
 	if l.next == l.side.saved || l.shard.closing && l.side.bytes < sideBytesSmall {
 		return nil
 	}
@@ -312,8 +320,8 @@ func (l *Log) save(j *job) (err error) {
 	if err := l.waitUnlocked(j, offset); err != nil {
 		return err
 	}
-	if l.gen != gen || f.gone {
-		return nil // a truncation took it back
+	if ofSegment.overtaken() {
+		return nil
 	}
 	if err := l.saveEpochs(j); err != nil {
 		return err
@@ -321,7 +329,7 @@ func (l *Log) save(j *job) (err error) {
 	if err := l.writeIndex(j, f, index, timeIndex); err != nil || incomplete {
 		return err
 	}
-	outdated := func() bool { return l.gen != gen || l.side.patches != patches || l.side.saved.offset > offset }
+	outdated := func() bool { return ofLog.overtaken() || l.side.patches != patches || l.side.saved.offset > offset }
 	if err := l.writeSnapshot(j, offset, state, outdated); errors.Is(err, errSnapshotOutdated) {
 		return nil
 	} else if err != nil {
@@ -368,15 +376,19 @@ func (l *Log) unlink(j *job, name string) error {
 // loadIndex reads the index of f, or returns nil when there is none that can be used.
 func (l *Log) loadIndex(j *job, f *segmentFile) *segment.Index {
 	var content [2][]byte
-	for i, suffix := range [...]string{segment.IndexSuffix, segment.TimeIndexSuffix} {
-		file, err := j.readFile(l.directory+"/"+f.Name(suffix), sideFileBytesMax)
-		if err != nil {
-			if !errors.Is(err, fs.ErrNotExist) {
-				l.shard.logger.Warn("an index cannot be read and is rebuilt", "log", l.label, "segment", f.BaseOffset, "error", err)
+	err := j.within(l.viewOf(f), func() (err error) {
+		for i, suffix := range [...]string{segment.IndexSuffix, segment.TimeIndexSuffix} {
+			if content[i], err = j.readFile(l.directory+"/"+f.Name(suffix), sideFileBytesMax); err != nil {
+				return err
 			}
-			return nil
 		}
-		content[i] = file
+		return nil
+	})
+	if err != nil {
+		if !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, errOvertaken) {
+			l.shard.logger.Warn("an index cannot be read and is rebuilt", "log", l.label, "segment", f.BaseOffset, "error", err)
+		}
+		return nil
 	}
 	x, err := segment.DecodeIndex(f.BaseOffset, content[0], content[1])
 	if err != nil {
@@ -387,24 +399,28 @@ func (l *Log) loadIndex(j *job, f *segmentFile) *segment.Index {
 }
 
 // indexOf returns the index of f, from memory, from its files, or by reading
-// the segment. The caller has pinned f.
+// the segment. The error may be errOvertaken.
 func (l *Log) indexOf(j *job, f *segmentFile) (*segment.Index, error) {
 	if f.index != nil {
 		l.shard.indexes.touch(f)
 		return f.index, nil
 	}
-	x := l.loadIndex(j, f)
-	if x != nil && (x.Position != f.Bytes || x.NextOffset != f.NextOffset) {
-		l.shard.logger.Warn("an index does not cover its segment and is rebuilt", "log", l.label, "segment", f.BaseOffset)
-		x = nil
-	}
-	if x == nil {
-		var err error
-		if x, err = l.rebuildIndex(j, f); err != nil {
-			return nil, err
+	var x *segment.Index
+	err := j.within(l.viewOf(f), func() (err error) {
+		x = l.loadIndex(j, f)
+		if x != nil && (x.Position != f.Bytes || x.NextOffset != f.NextOffset) {
+			l.shard.logger.Warn("an index does not cover its segment and is rebuilt", "log", l.label, "segment", f.BaseOffset)
+			x = nil
 		}
+		if x == nil {
+			x, err = l.rebuildIndex(j, f)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
 	}
-	if f.index == nil && !f.gone {
+	if f.index == nil {
 		f.index = x
 		l.shard.indexes.add(f)
 	}
@@ -413,25 +429,20 @@ func (l *Log) indexOf(j *job, f *segmentFile) (*segment.Index, error) {
 
 // rebuildIndex reads the whole segment. Damage in the middle ends the index there, and
 // with it what can be told of the rest.
-func (l *Log) rebuildIndex(j *job, f *segmentFile) (*segment.Index, error) {
-	cuts := f.cuts
-	c, err := l.followChain(j, f, nil, f.Bytes)
-	if err != nil {
-		return nil, unreadable(f, c.index.Position, err)
-	}
-	if l.closed != nil {
-		return nil, l.closed
-	}
-	// A truncation gives f an index before it destroys anything.
-	mayHaveChanged := f.cuts != cuts || l.cut.active && f.index != nil
-	if f.gone || mayHaveChanged {
-		return c.index, nil
-	}
-	if c.index.Position < f.Bytes {
-		l.noteDamage(f, mark{position: c.index.Position, offset: c.index.NextOffset}, f.end(), c.reason)
-		return c.index, nil
-	}
-	l.shard.counters.indexesRebuilt.Add(1)
-	l.storeIndex(j, f, c.index)
-	return c.index, nil
+func (l *Log) rebuildIndex(j *job, f *segmentFile) (x *segment.Index, err error) {
+	err = j.within(l.viewOf(f), func() error {
+		c, err := l.followChain(j, f, nil, f.Bytes)
+		if err != nil {
+			return unreadable(f, c.index.Position, err)
+		}
+		x = c.index
+		if x.Position < f.Bytes {
+			_ = l.noteDamage(f, mark{position: x.Position, offset: x.NextOffset}, f.end(), c.reason)
+			return nil
+		}
+		l.shard.counters.indexesRebuilt.Add(1)
+		l.storeIndex(j, f, x)
+		return nil
+	})
+	return x, err
 }

@@ -72,7 +72,7 @@ func (t *transfer) wait() error {
 			return err
 		}
 	}
-	return nil
+	return t.job.overtaken()
 }
 
 // finishRead waits for a read, and returns how many bytes the file had. The rest of the buffer is zeros.

@@ -137,7 +137,7 @@ func (q *rewriteQueue) add(l *Log) {
 
 func (l *Log) rewriteTrimmed(j *job) {
 	s := l.shard
-	p := patcher{repair: &repair{cleanPass: cleanPass{log: l, job: j, gen: l.gen}}, segment: l.segments[0]}
+	p := patcher{repair: &repair{cleanPass: cleanPass{log: l, job: j, view: l.view()}}, segment: l.segments[0]}
 	p.mayNotRepair = func() error {
 		if !s.mayShrink(l) {
 			return errCleanStopped
@@ -171,7 +171,7 @@ func (p *patcher) dropTrimmed() error {
 	f.pins++
 	defer func() { f.pins-- }()
 	x, err := l.indexOf(p.job, f)
-	if err = cmp.Or(err, p.check(f)); err != nil || !l.rewriteDue() {
+	if err = cmp.Or(p.check(f), err); err != nil || !l.rewriteDue() {
 		return err
 	}
 	position, offset := x.Find(l.startDurable)

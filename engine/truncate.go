@@ -13,7 +13,11 @@ type cutting struct {
 	active   bool // appends wait
 	recorded bool // manifests say so: everything up to the end was durable when the first did
 	offset   int64
+	job      *job // that truncates; nil in recovery, when no other job can reach the log
 }
+
+// isBy reports whether j is carrying out the truncation.
+func (c *cutting) isBy(j *job) bool { return c.active && (c.job == j || c.job == nil) }
 
 // truncate removes everything at and above offset (rule 7):
 //
@@ -34,12 +38,12 @@ func (l *Log) truncate(j *job, offset int64) error {
 	if offset >= l.next.offset {
 		return nil
 	}
-	return l.holdAppends(offset, func() error { return l.runTruncate(j) })
+	return l.holdAppends(j, offset, func() error { return l.runTruncate(j) })
 }
 
 // holdAppends makes appends wait while change moves the log's end to offset. A failure poisons the log.
-func (l *Log) holdAppends(offset int64, change func() error) error {
-	l.cut = cutting{active: true, offset: offset}
+func (l *Log) holdAppends(j *job, offset int64, change func() error) error {
+	l.cut = cutting{active: true, offset: offset, job: j}
 	err := change()
 	l.cut = cutting{}
 	if err != nil {
@@ -67,9 +71,14 @@ func (l *Log) fenceBelow(j *job, offset int64) error {
 	}
 	for !l.cut.active && l.usable() == nil && offset < l.next.offset {
 		f := l.segments[l.segmentAt(offset)]
-		x, reason, err := l.runBelow(j, f, offset)
-		if err != nil || reason == nil || f.gone {
+		var x *segment.Index
+		var reason error
+		err := j.within(l.viewOf(f), func() (err error) {
+			x, reason, err = l.runBelow(j, f, offset)
 			return err
+		})
+		if err != nil || reason == nil {
+			return unlessOvertaken(err)
 		}
 		if err := l.findDamage(j, f, x.NextOffset); err == nil || isClosed(err) || l.damageAt(x.NextOffset) == nil {
 			return err // it reads well now
@@ -115,7 +124,8 @@ func (l *Log) quiesced(j *job, change func() error) error {
 	if err := j.until(func() bool {
 		l.shard.journal.flushNow() // a relaxed log's entry would wait for the clock
 		// An fsync that ended after the change would report the old end as durable.
-		isIdle := l.writes.count == 0 && l.inFlight == 0 && l.filesInRounds == 0 && !l.inWriteQueue() && !l.space.preparing && !l.cleaning.running
+		isIdle := l.writes.count == 0 && l.inFlight == 0 && l.filesInRounds == 0 && !l.inWriteQueue() && !l.space.preparing && !l.cleaning.running &&
+			l.renaming == 0
 		return l.usable() != nil || isIdle // a journal that has failed finishes nothing
 	}); err != nil {
 		return err

@@ -71,7 +71,7 @@ func TestIndexRebuildFromBeforeATruncationQuarantinesNothing(t *testing.T) {
 		f.pins++
 		defer func() { f.pins-- }()
 		_, err := l.rebuildIndex(j, f)
-		results <- err
+		results <- unlessOvertaken(err)
 	})
 	r.turn()
 	l.shard.start("truncate", func(j *job) { results <- l.truncate(j, 2) })

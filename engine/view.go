@@ -1,0 +1,92 @@
+package engine
+
+import "errors"
+
+// While a job waits, the log that it works on can be truncated, reset or closed, and a segment can be deleted, replaced
+// by compaction or patched. The job is then overtaken: its positions, and whatever it has read, may be wrong.
+//
+// A job therefore reads a log inside job.within, which ties it to a view. There every wait (for a disk operation, a
+// transfer, a lock or a condition) returns errOvertaken instead of its result once the view is out of date, and no
+// further operation starts. Two kinds of operation are special:
+//
+//   - Close and Unlink always run, so that the job can clean up. A successful Open returns its descriptor for that reason.
+//   - A Rename cannot be taken back, so a truncation or reset waits for it (Log.renaming).
+//
+// Recycling, the deletion of a log and moves wait until within has returned. State that outlives a wait, such as a
+// read-ahead stream or a compaction pass, keeps a view and asks it.
+
+// errOvertaken means that the log or the segment changed during a wait. It never leaves the engine.
+var errOvertaken = errors.New("engine: the log changed during the operation")
+
+// view is the state of a log, and optionally of one of its segments, at one moment.
+type view struct {
+	log  *Log
+	gen  uint64
+	file *segmentFile // nil for the log alone
+	cuts uint64
+}
+
+// view returns a view that only a change of the whole log overtakes.
+func (l *Log) view() view { return view{log: l, gen: l.gen} }
+
+// viewOf returns a view that a change of f overtakes too.
+func (l *Log) viewOf(f *segmentFile) view { return view{log: l, gen: l.gen, file: f, cuts: f.cuts} }
+
+// overtaken reports whether the log or the segment has changed since v was taken, or may be changing now.
+// REQUIRES: the log is on the caller's shard.
+func (v view) overtaken() bool {
+	return v.log.closed != nil || v.log.cut.active || v.changed()
+}
+
+// changed is overtaken for the job that holds the log's appends, which must not count its own hold.
+func (v view) changed() bool {
+	return v.gen != v.log.gen || v.file != nil && (v.file.gone || v.file.cuts != v.cuts)
+}
+
+// within runs work under the view v, and keeps the log on the shard and the segment's file in place meanwhile. It returns
+// errOvertaken if v or an enclosing view is overtaken before or during work. REQUIRES: the log is on the job's shard.
+func (j *job) within(v view, work func() error) error {
+	v.log.jobs++
+	if v.file != nil {
+		v.file.pins++
+	}
+	j.views = append(j.views, v)
+	defer j.leaveView()
+	if err := j.overtaken(); err != nil {
+		return err
+	}
+	err := work()
+	if !j.abandoned && j.overtaken() != nil {
+		return errOvertaken
+	}
+	return err
+}
+
+func (j *job) leaveView() {
+	last := len(j.views) - 1
+	v := j.views[last]
+	j.views[last] = view{}
+	j.views = j.views[:last]
+	v.log.jobs--
+	if v.file != nil {
+		v.file.pins--
+	}
+}
+
+// overtaken returns errOvertaken if one of the job's views is. A job does not overtake itself.
+func (j *job) overtaken() error {
+	for _, v := range j.views {
+		if !v.log.cut.isBy(j) && v.overtaken() {
+			return errOvertaken
+		}
+	}
+	return nil
+}
+
+// unlessOvertaken returns err, or nil if it is errOvertaken. It is for work that a change of the log makes unnecessary.
+func unlessOvertaken(err error) error {
+	if errors.Is(err, errOvertaken) {
+		return nil
+	}
+	return err
+}
