@@ -110,12 +110,16 @@ func (m *dirMove) copyAndSwitch(j *job) error {
 	if err := m.prepareTarget(j); err != nil {
 		return err
 	}
-	limit := pauseLimit
+	limit, copied := pauseLimit, int64(0)
 	for {
-		before := m.remaining()
+		before, copiedBefore := m.remaining(), m.copiedBytes.Load()
 		m.recheck = false
-		m.startFlush()
-		err := m.await(j, moveStall, func() bool { return !m.flushing })
+		if !m.flushing {
+			m.startFlush()
+		}
+		// A slow disk takes seconds for the flush. After a long round, there is enough to copy meanwhile.
+		overlaps := copied > pauseBytes && m.source.depth.Load() > 0
+		err := m.await(j, moveStall, func() bool { return overlaps || !m.flushing })
 		if err == nil {
 			m.log.copying = true
 			err = m.copyRound(j)
@@ -125,6 +129,7 @@ func (m *dirMove) copyAndSwitch(j *job) error {
 			return err
 		}
 		left := m.remaining()
+		copied = m.copiedBytes.Load() - copiedBefore
 		gained := left < before-before/8
 		m.fallsBehind = m.fallsBehind || !gained
 		if m.recheck || left > pauseBytesMax || left > pauseBytes && gained {

@@ -153,6 +153,8 @@ func (l *Log) backgroundCost() int64 {
 		return writepolicy.CompactionCost
 	case l.shard.now < l.uploadsUntil:
 		return writepolicy.UploadCost
+	case l.copying && l.shard.queue.policy.SlowTransfers():
+		return writepolicy.SlowMoveCost
 	case l.copying:
 		return writepolicy.MoveCost
 	}

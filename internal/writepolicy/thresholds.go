@@ -72,6 +72,7 @@ const (
 	CompactionCost    = 4                      // bytes for each appended one: a pass at the default dirty ratio reads it twice, reads an old one and writes one
 	UploadCost        = 2                      // bytes for each appended one, so that a backlog shrinks
 	MoveCost          = 2                      // the same, so that the copy catches up with its log
+	SlowMoveCost      = 4                      // on a slow device, it also has to make up for the round trips between its rounds
 	DeletionGain      = 16                     // so many freed bytes cost as much as one written byte, so that deletion is twice as fast as a busy device's writes
 
 	// Load.

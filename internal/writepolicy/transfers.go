@@ -39,10 +39,15 @@ func (s *Shard) TransfersInFlight() int64 { return s.transfers.inFlight }
 // TransferWindow returns about how many bytes of transfers keep the device busy.
 func (s *Shard) TransferWindow() int64 { return s.transfers.bytes }
 
+// SlowTransfers reports whether a job that waits for one megabyte at a time would be limited by the device's latency.
+func (s *Shard) SlowTransfers() bool {
+	return s.transfers.idle > shallowIdleMax || s.transfers.latency >= longTrip
+}
+
 // TransferDepth returns how many bytes a sequential job should have queued or in flight, so that the window limits it and
-// can grow. It is 0 on a device that is fast enough for one megabyte at a time.
+// can grow. It is 0 unless transfers are slow.
 func (s *Shard) TransferDepth(class Class) int64 {
-	if s.transfers.idle <= shallowIdleMax && s.transfers.latency < longTrip {
+	if !s.SlowTransfers() {
 		return 0
 	}
 	return depthGain * int64(s.limit(class))
@@ -152,6 +157,9 @@ func (s *Shard) charge(class Class, o Operation) {
 	credit := transferBurst
 	if lane.waiting && s.shares[class].yields { // its share is owed to it also for the time in which the device stopped
 		credit = pauseTime
+	}
+	if s.shares[class].yields && s.SlowTransfers() { // and for the round trip between two chunks of a job
+		credit = max(credit, depthGain*s.transfers.latency)
 	}
 	gap := time.Duration(float64(o.Cost()) / s.rate(class) * float64(time.Second))
 	lane.pacedTo = min(max(lane.pacedTo, o.At-credit), o.At) + gap
