@@ -62,7 +62,6 @@ type JoinedMember struct {
 }
 
 func (r *Join) step(m *Machine, c call) {
-	r.Protocols = uniqueProtocols(r.Protocols)
 	if err := m.join(c, r); err != nil {
 		c.answer(&JoinAnswer{Err: err, MemberID: r.MemberID, Generation: noGeneration})
 	}
@@ -72,6 +71,10 @@ func (r *Join) step(m *Machine, c call) {
 // more than 249 bytes.
 const joinTextBytesMax = 1 << 10
 
+// protocolsMax bounds the protocols of a member, which are compared with each other and with those of every other member.
+// Clients name one for each assignor that they are configured with.
+const protocolsMax = 64
+
 // join takes a member into its group, or says why not; without an error it is answered, or will be.
 func (m *Machine) join(c call, r *Join) error {
 	if r.GroupID == "" || len(r.GroupID) > storedTextBytesMax {
@@ -80,6 +83,10 @@ func (m *Machine) join(c call, r *Join) error {
 	if timeout := int64(r.SessionTimeoutMillis); timeout < m.config.SessionTimeoutMinMillis || timeout > m.config.SessionTimeoutMaxMillis {
 		return ErrInvalidSessionTimeout
 	}
+	if len(r.Protocols) > protocolsMax {
+		return fmt.Errorf("%w: the member names %d protocols, and the limit is %d", ErrInvalidRequest, len(r.Protocols), protocolsMax)
+	}
+	r.Protocols = uniqueProtocols(r.Protocols)
 	if len(instanceOf(r.InstanceID)) > joinTextBytesMax || len(r.ProtocolType) > joinTextBytesMax {
 		return fmt.Errorf("%w: the instance id or the protocol's type is longer than %d bytes", ErrInvalidRequest, joinTextBytesMax)
 	}

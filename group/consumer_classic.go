@@ -200,6 +200,7 @@ func (g *consumerGroup) expectJoin(c call, member *consumerMember) {
 // instance ids, of whatever protocol these are. It sets each one's Err.
 func (g *consumerGroup) leaveClassic(c call, members []Leaving) {
 	var gone []*consumerMember
+	seen := map[*consumerMember]bool{}
 	for n := range members {
 		leaving := &members[n]
 		member, err := g.instances[instanceOf(leaving.InstanceID)], error(nil)
@@ -208,7 +209,9 @@ func (g *consumerGroup) leaveClassic(c call, members []Leaving) {
 		} else if member == nil {
 			err = ErrUnknownMember
 		}
-		if leaving.Err = err; err == nil && !slices.Contains(gone, member) {
+		leaving.Err = err
+		if err == nil && !seen[member] {
+			seen[member] = true
 			gone = append(gone, member)
 		}
 	}

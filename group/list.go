@@ -30,18 +30,36 @@ type ListedGroup struct {
 
 func (r *List) step(m *Machine, c call) {
 	listed := &Listed{}
+	states, types := newNameFilter(r.States), newNameFilter(r.Types)
 	for _, g := range m.order {
 		one := g.listed()
-		if passes(r.States, one.State) && passes(r.Types, one.Type) {
+		if states.passes(one.State) && types.passes(one.Type) {
 			listed.Groups = append(listed.Groups, one)
 		}
 	}
 	c.answer(listed)
 }
 
-// passes holds a name against a filter.
-func passes(filter []string, name string) bool {
-	return len(filter) == 0 || slices.ContainsFunc(filter, func(one string) bool { return strings.EqualFold(strings.TrimSpace(one), name) })
+// nameFilter searches a request's list once for each distinct name, however many groups have that name.
+type nameFilter struct {
+	wanted  []string
+	results map[string]bool
+}
+
+func newNameFilter(wanted []string) nameFilter {
+	return nameFilter{wanted: wanted, results: map[string]bool{}}
+}
+
+func (f nameFilter) passes(name string) bool {
+	if len(f.wanted) == 0 {
+		return true
+	}
+	result, known := f.results[name]
+	if !known {
+		result = slices.ContainsFunc(f.wanted, func(one string) bool { return strings.EqualFold(strings.TrimSpace(one), name) })
+		f.results[name] = result
+	}
+	return result
 }
 
 // listed returns the group's line. As in Kafka one that has only offsets is an empty classic group.
