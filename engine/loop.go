@@ -32,8 +32,10 @@ func New(options Options) (*Engine, error) {
 	decided := make(chan struct{})
 	for i, s := range shards {
 		s.spawn(func() {
-			// A thread that stays locked ends with the goroutine, and so does its ring's pending work.
+			// The thread returns to the program, because a child process with Pdeathsig would end with it.
+			// Only a broken ring keeps its own lock, so that its pending work ends with the thread.
 			runtime.LockOSThread()
+			defer runtime.UnlockOSThread()
 			errs[i] = s.openAtStartup()
 			pinErrs[i] = s.pin()
 			opened.Done()
@@ -80,6 +82,7 @@ func (e *Engine) loop(s *shard) {
 	}
 	if _, parks := s.disk.(disk.Parker); parks {
 		runtime.UnlockOSThread()
+		defer runtime.LockOSThread() // the caller unlocks, and a pinned shard must keep its other lock
 		s.thread = stages.NewRoamingThread(s.options.Directory, s.options.Monotonic(), stages.CurrentUsage)
 	} else {
 		usage, release := stages.OpenUsage()

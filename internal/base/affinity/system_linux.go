@@ -36,15 +36,15 @@ func ThreadCPUs(thread int) (cpus Set, err error) {
 	return cpus, nil
 }
 
-// Go runs f on a thread that may be pinned. The thread stays locked, so the runtime runs nothing else on it, clones no
-// thread from it, and ends it with f. It is never the main thread, whose affinity tools report as that of the process.
+// Go runs f on a thread that may be pinned. The thread is locked meanwhile, so the runtime runs nothing else on it and
+// clones no thread from it. It is never the main thread, whose affinity tools report as that of the process.
 func Go(f func()) {
 	locked := make(chan struct{})
 	go func() {
 		runtime.LockOSThread()
 		close(locked)
 		if unix.Gettid() != unix.Getpid() {
-			f()
+			borrowThread(f)
 			return
 		}
 		Go(f) // gets another thread, because this one is taken
@@ -53,13 +53,39 @@ func Go(f func()) {
 	<-locked
 }
 
-// Pin restricts the calling thread to cpus and names it for ps and top. REQUIRES: the caller was started by Go.
-func Pin(name string, cpus Set) error {
+// borrowThread runs f, restores the thread's CPUs and name, and unlocks it. Ending the thread instead would kill the
+// child processes that the program has started on it with Pdeathsig, so that happens only if it stays pinned.
+func borrowThread(f func()) {
+	var name [16]byte
+	_, _, _ = unix.Syscall(unix.SYS_PRCTL, unix.PR_GET_NAME, uintptr(unsafe.Pointer(&name[0])), 0) // only cosmetic
+	before, _ := ThreadCPUs(0)                                                                     // if this call is denied, Pin fails too
+
+	f()
+
+	after, _ := ThreadCPUs(0)
+	if !slices.Equal(before, after) && setCPUs(before) != nil {
+		return
+	}
+	setName(unix.ByteSliceToString(name[:]))
+	runtime.UnlockOSThread()
+}
+
+func setCPUs(cpus Set) error {
 	mask := unix.NewCPUSet(idLimit)
 	for _, cpu := range cpus {
 		mask.Set(cpu)
 	}
-	if err := unix.SchedSetaffinityDynamic(0, mask); err != nil {
+	return unix.SchedSetaffinityDynamic(0, mask)
+}
+
+func setName(name string) {
+	text := append([]byte(name), 0)
+	_, _, _ = unix.Syscall(unix.SYS_PRCTL, unix.PR_SET_NAME, uintptr(unsafe.Pointer(&text[0])), 0) // only cosmetic
+}
+
+// Pin restricts the calling thread to cpus and names it for ps and top. REQUIRES: the caller was started by Go.
+func Pin(name string, cpus Set) error {
+	if err := setCPUs(cpus); err != nil {
 		return fmt.Errorf("cannot pin %s to CPU %s: sched_setaffinity: %w (check the cpuset and the seccomp filter)", name, cpus, err)
 	}
 	granted, err := ThreadCPUs(0)
@@ -69,8 +95,7 @@ func Pin(name string, cpus Set) error {
 	if !slices.Equal(granted, cpus) { // the kernel drops CPUs outside the cpuset without an error
 		return fmt.Errorf("cannot pin %s to CPU %s: the kernel granted %s", name, cpus, granted)
 	}
-	text := append([]byte(name), 0)
-	_, _, _ = unix.Syscall(unix.SYS_PRCTL, unix.PR_SET_NAME, uintptr(unsafe.Pointer(&text[0])), 0) // only cosmetic
+	setName(name)
 	return nil
 }
 
@@ -90,7 +115,7 @@ func Bind(memory []byte, nodes Set) error {
 	return nil
 }
 
-// Probe tries Pin on a temporary thread and, unless nodes is empty, Bind on no memory.
+// Probe tries Pin on another thread and, unless nodes is empty, Bind on no memory.
 func Probe(cpus, nodes Set) error {
 	result := make(chan error)
 	Go(func() { result <- Pin("a thread", cpus) })

@@ -61,3 +61,21 @@ func TestSeccompDenialIsAnError(t *testing.T) {
 		}
 	}
 }
+
+func TestBorrowedThreadIsRestored(t *testing.T) {
+	runtime.LockOSThread() // stays on the thread to inspect it
+	defer runtime.UnlockOSThread()
+	all, name := allowedCPUs(t), readText("/proc/thread-self", "comm")
+	runtime.LockOSThread()
+	borrowThread(func() {
+		if err := Pin("borrowed", all[:1]); err != nil {
+			t.Error(err)
+		}
+	})
+	if got := allowedCPUs(t); !slices.Equal(got, all) {
+		t.Errorf("the thread has CPU %s, want %s", got, all)
+	}
+	if got := readText("/proc/thread-self", "comm"); got != name {
+		t.Errorf("the thread is named %q, want %q", got, name)
+	}
+}
