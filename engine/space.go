@@ -175,6 +175,9 @@ func (l *Log) prepared(err error) {
 		if isFull(err) {
 			s.askForSpace()
 		}
+		if isRefusal(err) {
+			s.space.refusal.begin(s)
+		}
 		l.space.full = l.noSpace(err)
 		l.retrySpaceLater()
 		// Those that fit into what is reserved already still go in.

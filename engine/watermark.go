@@ -44,6 +44,8 @@ type watermark struct {
 	sayFrom time.Duration // when it may be said next
 	said    bool          // and has been, so that its end is worth a line
 	timer   timer
+
+	refusal refusal
 }
 
 // diskGauges is how the disk stands, as a shard saw it last.
@@ -105,12 +107,12 @@ func (w *watermark) judge() {
 	switch low := w.free-plan.PrepareStepMin < w.min; {
 	case low:
 		w.low = true
-		s.counters.space.low.Store(1)
+		w.publish()
 		w.say()
 		s.relief.begin(s)
 	case w.low:
 		w.low = false
-		s.counters.space.low.Store(0)
+		w.publish()
 		if w.said {
 			s.logger.Info("the disk has room again: accepting produce requests", "directory", s.options.Directory, "free", w.free, "kept", w.min)
 			w.said = false

@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"ringlog/engine/disk"
@@ -27,7 +26,7 @@ func probeWrite(dir string) error {
 	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
 		err = &fs.PathError{Op: "test " + pathErr.Op, Path: dir, Err: pathErr.Err} // the same text at every attempt
 	}
-	if errors.Is(err, syscall.ENOSPC) {
+	if datadir.IsFull(err) {
 		return nil
 	}
 	return err
@@ -44,7 +43,7 @@ func probeFailedFile(root string, cause error) error {
 	if err == nil {
 		err = errors.Join(file.Sync(), file.Close())
 	}
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOSPC) {
+	if errors.Is(err, fs.ErrNotExist) || datadir.IsFull(err) {
 		return nil
 	}
 	return err

@@ -1,12 +1,11 @@
 package server
 
 import (
-	"errors"
 	"fmt"
 	"slices"
-	"syscall"
 
 	"ringlog/engine"
+	"ringlog/internal/base/datadir"
 	"ringlog/internal/base/features"
 	"ringlog/meta"
 	"ringlog/server/internal/nodedir"
@@ -86,7 +85,7 @@ func (set *diskSet) checkOlderMetadata(image *meta.Image) error {
 		return set.olderMetadataError()
 	}
 	set.olderMetadata = false
-	if err := set.recordDisks(); !errors.Is(err, syscall.ENOSPC) {
+	if err := set.recordDisks(); !datadir.IsFull(err) {
 		return err
 	}
 	return nil

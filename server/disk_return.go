@@ -8,9 +8,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 
 	"ringlog/engine"
+	"ringlog/internal/base/datadir"
 	"ringlog/meta"
 	"ringlog/server/internal/nodedir"
 )
@@ -146,7 +146,7 @@ func (set *diskSet) labelReturnedDisk(index int) error {
 	}
 	set.changeMedium(d.path, lock, setMedium(mediumServing))
 	err := set.advanceAndRecord(index)
-	if errors.Is(err, syscall.ENOSPC) { // as at startup, a full disk keeps its old label
+	if datadir.IsFull(err) { // as at startup, a full disk keeps its old label
 		return nil
 	}
 	return err
@@ -201,7 +201,7 @@ func (set *diskSet) settleReturnedDisk(index int) error {
 	text := t.fileText(witnessed)
 	for i, dir := range dirs {
 		err := set.writeIfMounted(dir, func() error { return nodedir.ReplaceFile(dir, nodedir.Locations, text) })
-		if err != nil && i == 0 && !errors.Is(err, syscall.ENOSPC) {
+		if err != nil && i == 0 && !datadir.IsFull(err) {
 			return err
 		} else if err != nil {
 			set.config.Logger.Warn("cannot record the locations of logs", "directory", dir, "error", err)

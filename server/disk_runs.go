@@ -8,9 +8,9 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
+	"ringlog/internal/base/datadir"
 	"ringlog/meta"
 	"ringlog/server/internal/nodedir"
 )
@@ -100,7 +100,7 @@ func (set *diskSet) recordDisks() error {
 // labelDisks advances the runs at startup.
 func (set *diskSet) labelDisks() error {
 	// After a kill, the list may be in memory only.
-	if err := nodedir.Sync(set.config.DataDir); err != nil && !errors.Is(err, syscall.ENOSPC) {
+	if err := nodedir.Sync(set.config.DataDir); err != nil && !datadir.IsFull(err) {
 		return err
 	}
 	for range provingLead {
@@ -110,7 +110,7 @@ func (set *diskSet) labelDisks() error {
 		set.discountUnsyncedLabels()
 		err := set.recordDisks()
 		// A full disk must not prevent the startup that lets retention make room.
-		if errors.Is(err, syscall.ENOSPC) && !slices.ContainsFunc(set.disks, func(d plannedDisk) bool { return d.label == labelNew || d.label == labelUnrecorded }) {
+		if datadir.IsFull(err) && !slices.ContainsFunc(set.disks, func(d plannedDisk) bool { return d.label == labelNew || d.label == labelUnrecorded }) {
 			return nil
 		}
 		if err != nil || set.olderMetadata {
@@ -129,7 +129,7 @@ func (set *diskSet) labelDisk(i int) error {
 		return nil
 	}
 	err := set.advanceRun(i, d)
-	if errors.Is(err, syscall.ENOSPC) && d.label != labelNew { // a full disk keeps its old label
+	if datadir.IsFull(err) && d.label != labelNew { // a full disk keeps its old label
 		return nil
 	}
 	return d.settle(err)
@@ -186,7 +186,7 @@ func (k *diskKeeper) renewLabel() {
 	if status := k.status(); mayBeOlder || status.Err != nil || status.Stalled || status.WriteFailed {
 		return
 	}
-	if err := set.advanceAndRecord(k.index); err != nil && !errors.Is(err, syscall.ENOSPC) {
+	if err := set.advanceAndRecord(k.index); err != nil && !datadir.IsFull(err) {
 		set.config.Logger.Warn("cannot renew the label of a disk", "directory", set.disks[k.index].path, "error", err)
 	}
 	k.labelledAt = k.now()

@@ -20,6 +20,7 @@ import (
 	"ringlog/doctor/gather"
 	"ringlog/frontend/admin"
 	"ringlog/internal/base/crashexit"
+	"ringlog/internal/base/datadir"
 	"ringlog/internal/base/goheap"
 	"ringlog/internal/base/logqueue"
 	"ringlog/internal/security"
@@ -150,7 +151,7 @@ func explainServe(err error, config server.Config) error {
 	case errors.Is(err, security.ErrPeerCertificate):
 		f.code = exitUsage
 		f.hint = "issue a certificate with the usages serverAuth and clientAuth that names the host of the peer address"
-	case errors.Is(err, syscall.ENOSPC):
+	case datadir.IsFull(err):
 		f.hint = fmt.Sprintf("the disk of %s is full: free some space, or lower --journal-bytes (now %d per shard)", directoryAtFault(err, config), max(config.JournalBytes, 0))
 	case errors.Is(err, syscall.EROFS):
 		f.hint = fmt.Sprintf("the file system of %s is read-only: mount it for writing, and check the kernel log for errors", directoryAtFault(err, config))

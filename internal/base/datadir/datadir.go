@@ -77,3 +77,8 @@ func RemoveAll(path string) error {
 	}
 	return err
 }
+
+// IsFull reports whether err is a lack of space, on the file system or within a quota.
+func IsFull(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}

@@ -33,7 +33,7 @@ func Lock(dir string) (*os.File, error) {
 		return nil, err
 	}
 	// The file is not truncated, because a full disk would not return its block. A new file on a full disk names no holder.
-	if _, err := fmt.Fprintf(io.NewOffsetWriter(file, 0), "%-*d\n", HolderBytes-1, os.Getpid()); err != nil && !errors.Is(err, syscall.ENOSPC) {
+	if _, err := fmt.Fprintf(io.NewOffsetWriter(file, 0), "%-*d\n", HolderBytes-1, os.Getpid()); err != nil && !IsFull(err) {
 		_ = file.Close()
 		return nil, err
 	}

@@ -16,16 +16,31 @@ type Info struct {
 	Overlay bool
 	// Buffered is set where direct I/O is unsafe, so that logs go through the page cache.
 	Buffered bool
+
+	hidesQuota bool // statfs ignores quotas
 }
 
 // Of describes the file system that holds path.
 func Of(path string) (Info, error) {
-	return stat(func(s *unix.Statfs_t) error { return unix.Statfs(path, s) })
+	info, err := stat(func(s *unix.Statfs_t) error { return unix.Statfs(path, s) })
+	if !info.hidesQuota {
+		return info, err
+	}
+	descriptor, err := unix.Open(path, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return info, nil // statfs needs no permission to read
+	}
+	defer unix.Close(descriptor)
+	return withQuota(info, descriptor), nil
 }
 
 // OfDescriptor describes the file system that holds an open file.
 func OfDescriptor(descriptor int) (Info, error) {
-	return stat(func(s *unix.Statfs_t) error { return unix.Fstatfs(descriptor, s) })
+	info, err := stat(func(s *unix.Statfs_t) error { return unix.Fstatfs(descriptor, s) })
+	if !info.hidesQuota {
+		return info, err
+	}
+	return withQuota(info, descriptor), nil
 }
 
 func stat(call func(*unix.Statfs_t) error) (Info, error) {

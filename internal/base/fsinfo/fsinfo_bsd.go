@@ -12,3 +12,5 @@ func FromStatfs(s *unix.Statfs_t) Info {
 		Volatile:   unix.ByteSliceToString(s.Fstypename[:]) == "tmpfs",
 	}
 }
+
+func withQuota(info Info, _ int) Info { return info }

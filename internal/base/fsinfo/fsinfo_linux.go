@@ -16,6 +16,7 @@ func FromStatfs(s *unix.Statfs_t) Info {
 		info.SyncfsDurable = true
 	case unix.BTRFS_SUPER_MAGIC:
 		info.SyncfsDurable, info.Buffered = true, true
+		info.hidesQuota = true
 	case unix.OVERLAYFS_SUPER_MAGIC:
 		info.SyncfsDurable, info.Overlay = true, true
 	case unix.TMPFS_MAGIC, unix.RAMFS_MAGIC:

@@ -1,0 +1,30 @@
+package engine
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"ringlog/engine/disk"
+	"ringlog/engine/disk/crash"
+)
+
+func TestExceededQuotaIsReportedAsFull(t *testing.T) {
+	r, d := crashRig(t, LogConfig{}, nil)
+	d.AddFault(crash.Fault{Kind: disk.Preallocate, Err: errQuota})
+	p := r.submit(batchOf(1, 1, 600<<10, 1))
+	r.settle()
+	if !errors.Is(p.Appends[0].Err, ErrNoSpace) {
+		t.Fatalf("an append beyond the quota: %v", p.Appends[0].Err)
+	}
+	r.pass(5 * time.Second)
+	if r.step.Metrics().DiskLow != 1 {
+		t.Error("appends are rejected, and the disk is not reported as full")
+	}
+	d.ClearFaults()
+	r.pass(5 * time.Second)
+	if r.step.Metrics().DiskLow != 0 {
+		t.Error("the quota was raised, and the disk is still reported as full")
+	}
+	r.close()
+}
