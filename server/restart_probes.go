@@ -13,8 +13,13 @@ import (
 
 // restartProbes pace rolling restarts. /restartz covers the cluster. /insyncz covers this node only, so that one
 // failed node does not make the others unready; when it passes on every node, so does /restartz.
+// /stopz delays a stop that has already been decided, as the preStop hook of a pod.
 func (s *Server) restartProbes() []admin.Probe {
-	return []admin.Probe{{Path: "/restartz", Check: s.probeRestart}, {Path: "/insyncz", Check: s.probeInSync}}
+	return []admin.Probe{
+		{Path: "/restartz", Check: s.probeRestart},
+		{Path: "/insyncz", Check: s.probeInSync},
+		{Path: "/stopz", Check: s.probeStop, Waits: true},
+	}
 }
 
 func (s *Server) probeNames(ctx context.Context) restart.Names {
@@ -78,4 +83,18 @@ func (s *Server) probeRestart(ctx context.Context) (string, error) {
 		return "safe to stop one node, except that " + limits, nil
 	}
 	return "safe to stop one node", nil
+}
+
+func (s *Server) probeStop(ctx context.Context) (string, error) {
+	switch state(s.state.Load()) {
+	case stateStarting, stateStopping, stateStopped:
+		return "this node is not serving", nil
+	}
+	if s.cluster == nil {
+		return "standalone: there is no other node to wait for", nil
+	}
+	if err := s.cluster.CheckStop(ctx, s.probeNames(ctx)); err != nil {
+		return "", fmt.Errorf("not safe to stop this node: %w", err)
+	}
+	return "no node to wait for", nil
 }

@@ -2,7 +2,17 @@ package admin
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"net/http"
+	"time"
+)
+
+const (
+	// probeWaitMax and probeWaitersMax keep waiting requests, which need no login, from holding the port's connections.
+	probeWaitMax    = time.Hour
+	probeWaitersMax = 4
+	probeInterval   = 500 * time.Millisecond
 )
 
 // Probe is a health check with its own path, which responds with 200 or 503 and the reason.
@@ -11,13 +21,14 @@ type Probe struct {
 	Path string
 	// Check returns a one-line description if the probe passes, and else why it fails. It returns when ctx ends.
 	Check func(ctx context.Context) (string, error)
+	// Waits lets a request with ?wait=DURATION repeat Check for that long, until it passes.
+	Waits bool
 }
 
 func probeHandler(options *Options, probe Probe) http.Handler {
+	runner := probeRunner{probe, options.RequestTimeout, make(chan struct{}, probeWaitersMax)}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		ctx, cancel := context.WithTimeout(r.Context(), options.RequestTimeout/2)
-		defer cancel()
-		sentence, err := probe.Check(ctx)
+		sentence, err := runner.run(w, r)
 		if err != nil {
 			sentence = err.Error()
 		}
@@ -26,4 +37,51 @@ func probeHandler(options *Options, probe Probe) http.Handler {
 			Sentence string `json:"sentence"`
 		}{err == nil, sentence})
 	})
+}
+
+type probeRunner struct {
+	Probe
+	requestTimeout time.Duration
+	waiters        chan struct{}
+}
+
+func (p probeRunner) run(w http.ResponseWriter, r *http.Request) (string, error) {
+	text := r.URL.Query().Get("wait")
+	if !p.Waits || text == "" {
+		return p.check(r.Context())
+	}
+	wait, err := time.ParseDuration(text)
+	if err != nil || wait < 0 {
+		return "", fmt.Errorf("wait=%q is not a duration such as 90s", text)
+	}
+	wait = min(wait, probeWaitMax)
+	select {
+	case p.waiters <- struct{}{}:
+		defer func() { <-p.waiters }()
+	default:
+		return "", errors.New("too many requests are waiting")
+	}
+	// Without the later deadline the client still waits, and only misses the response.
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(wait + p.requestTimeout))
+	return p.await(r.Context(), wait)
+}
+
+func (p probeRunner) await(ctx context.Context, wait time.Duration) (string, error) {
+	for end := time.Now().Add(wait); ; {
+		sentence, err := p.check(ctx)
+		if err == nil || !time.Now().Before(end) {
+			return sentence, err
+		}
+		select {
+		case <-ctx.Done():
+			return "", err
+		case <-time.After(probeInterval):
+		}
+	}
+}
+
+func (p probeRunner) check(ctx context.Context) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.requestTimeout/2)
+	defer cancel()
+	return p.Check(ctx)
 }

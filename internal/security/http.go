@@ -35,12 +35,15 @@ func (l *Listener) Protect(next http.Handler, ready func() bool) http.Handler {
 }
 
 func isProbe(r *http.Request) bool {
-	return slices.Contains([]string{"/livez", "/readyz", "/healthz", "/restartz", "/insyncz"}, r.URL.Path)
+	return slices.Contains([]string{"/livez", "/readyz", "/healthz", "/restartz", "/insyncz", "/stopz"}, r.URL.Path)
 }
 
 type statusOnly struct{ http.ResponseWriter }
 
 func (statusOnly) Write(body []byte) (int, error) { return len(body), nil }
+
+// Unwrap lets a probe that waits extend its write deadline.
+func (w statusOnly) Unwrap() http.ResponseWriter { return w.ResponseWriter }
 
 func (s *Session) admitHTTP(r *http.Request) int {
 	switch {

@@ -2,7 +2,7 @@
 # Clients in the same namespace use ringlog:9092. No port is encrypted or authenticated.
 # The NetworkPolicy blocks clients in other namespaces, also existing ones: add them to it before you apply this file.
 # Generated from helm/ringlog by: go test ./internal/test/charttest -run Generated -rewrite
-# Checksum: dd56c8a437e2846744d1382d9d439df13a06053b76dc6dcd73388c568032d2ec
+# Checksum: a983045004b5f5b4dba5f2a9a0d282910cc769fc40c7801afb349d6dc02b300e
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -84,7 +84,7 @@ spec:
         app.kubernetes.io/instance: ringlog
         app.kubernetes.io/name: ringlog
     spec:
-      terminationGracePeriodSeconds: 60
+      terminationGracePeriodSeconds: 180
       enableServiceLinks: false
       automountServiceAccountToken: false
       affinity:
@@ -139,6 +139,12 @@ spec:
             initialDelaySeconds: 60
             periodSeconds: 5
             timeoutSeconds: 5
+          # A changed template, as in a rollback, deletes the highest pod even while another is down. This delays its stop.
+          lifecycle:
+            preStop:
+              httpGet:
+                path: /stopz?wait=120s
+                port: admin
           resources:
             limits:
               memory: 2Gi

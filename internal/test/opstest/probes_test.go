@@ -2,6 +2,7 @@ package opstest
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -75,4 +76,27 @@ func TestRestartProbes(t *testing.T) {
 	awaitProbe(t, first, "/insyncz", 503, "not in sync")
 	must(t, checkProbe(first, "/restartz", 503, "not safe"))
 	must(t, checkProbe(first, "/readyz", 200, ""))
+}
+
+func TestStopProbe(t *testing.T) {
+	t.Parallel()
+	s := startSite(t)
+	first, second, third := s.Nodes[0], s.Nodes[1], s.Nodes[2]
+	s.run("topic create orders", "")
+	awaitProbe(t, third, "/stopz", 200, "no node to wait for")
+	must(t, checkProbe(third, "/stopz?wait=soon", 503, "not a duration"))
+
+	must(t, first.Stop())
+	awaitProbe(t, third, "/stopz?wait=1s", 503, "node 1 ")
+	must(t, first.Start(t.Context()))
+	awaitProbe(t, third, "/stopz?wait=1s", 200, "no node to wait for")
+
+	// When all are stopped, as by an uninstall, none waits for those that went first.
+	must(t, first.Stop())
+	must(t, checkProbe(third, "/stopz", 503, "not safe"))
+	must(t, devcluster.Await(t.Context(), "both nodes to pass", func(context.Context) error {
+		return errors.Join(checkProbe(second, "/stopz", 200, ""), checkProbe(third, "/stopz", 200, ""))
+	}))
+	must(t, second.Stop())
+	awaitProbe(t, third, "/stopz", 200, "no node to wait for")
 }

@@ -149,7 +149,9 @@ networkPolicy:
 
 updateStrategy:
   type: RollingUpdate
-terminationGracePeriodSeconds: 60
+# A pod that is deleted while another is down waits for it. The last 60 s of this period, or half of it if that is less, are
+# kept for the shutdown.
+terminationGracePeriodSeconds: 180
 livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
 # A new pod has a new address, and clients may dial the old one for a minute. The initial delay keeps the next pod running,
 # and leading its partitions, until then. Unlike minReadySeconds, it also paces evictions. Pods serve clients meanwhile.
