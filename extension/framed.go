@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"regexp"
 	"slices"
 	"sync"
@@ -16,36 +15,64 @@ import (
 	"ringlog/frontend"
 )
 
-// Framing says where a request ends. Exactly one of Delimiter and LengthBytes must be set.
+// Framing says where a request ends. Exactly one of Delimiter, LengthBytes and Split must be set.
 type Framing struct {
 	// Delimiter follows each request, such as "\n".
 	Delimiter string
 	// LengthBytes is the size, from 1 to 4, of a big-endian length that precedes each request and does not count itself.
 	LengthBytes int
+	// Split finds the end of any other request, and is usually a [SplitFunc]. The handler gets the whole request.
+	Split frontend.Splitter
 	// BytesMax bounds a request; a larger one closes the connection. The default is 2 MiB.
 	BytesMax int
-	// ReuseRequests saves a copy: a request's bytes are valid only until its handler returns.
+	// ReuseRequests saves a copy: a request's bytes are valid only until its handler returns and its appends have ended.
 	ReuseRequests bool
 }
+
+// SplitFunc returns the length of the request at the start of data, which may exceed len(data), or 0 if it needs more
+// bytes to tell. An error closes the connection. All connections call it concurrently.
+type SplitFunc func(data []byte) (int, error)
+
+// Split implements frontend.Splitter.
+func (f SplitFunc) Split(data []byte) (int, error) { return f(data) }
 
 // Handler serves one request, given without its length or delimiter, and may block. It may keep request, and
 // use response until it returns. The response is then sent as written; a handler that streams calls Flush, which waits for a slow
 // client. An error closes the connection after the response. ctx ends with the connection.
 type Handler func(ctx context.Context, request []byte, response *bufio.Writer) error
 
-// Framed returns a Frontend.Protocol that serves the requests of each connection one after another. It calls open at
-// a connection's first request. It panics if framing is invalid.
+// Pipelined returns a Frontend.Protocol that calls a handler for the requests of each connection, one after another.
+// It calls open when a client connects; the client's session can be used from its first request on. It panics if
+// framing is invalid.
 //
 // It closes a connection whose first request has an HTTP request line. Any web page can make a browser post to the port,
 // and the lines of the body would be served as requests. Use Frontend.HTTP to serve HTTP.
-func Framed(framing Framing, open func(Session) Handler) frontend.Protocol {
-	if (framing.Delimiter == "") == (framing.LengthBytes == 0) || uint(framing.LengthBytes) > 4 || framing.BytesMax < 0 {
-		panic(fmt.Sprintf("extension: framing needs either a Delimiter or LengthBytes from 1 to 4, and no negative BytesMax: %+v", framing))
-	}
-	return &framed{delimiter: []byte(framing.Delimiter), lengthBytes: framing.LengthBytes, bytesMax: cmp.Or(framing.BytesMax, 2<<20), reuse: framing.ReuseRequests, open: open}
+func Pipelined(framing Framing, open func(*Client) Handler) frontend.Protocol {
+	p := newFramed(framing, open)
+	p.opensAtOnce = true
+	return p
 }
 
-const responseBufferBytes = 16 << 10
+// Framed is [Pipelined] for a handler that needs only the Session. It calls open at a connection's first request.
+func Framed(framing Framing, open func(Session) Handler) frontend.Protocol {
+	return newFramed(framing, func(c *Client) Handler { return open(c.Session) })
+}
+
+func newFramed(framing Framing, open func(*Client) Handler) *framed {
+	ways := 0
+	for _, set := range []bool{framing.Delimiter != "", framing.LengthBytes != 0, framing.Split != nil} {
+		if set {
+			ways++
+		}
+	}
+	if ways != 1 || uint(framing.LengthBytes) > 4 || framing.BytesMax < 0 {
+		panic(fmt.Sprintf("extension: framing needs one of Delimiter, LengthBytes from 1 to 4 and Split, and no negative BytesMax: %+v", framing))
+	}
+	return &framed{
+		delimiter: []byte(framing.Delimiter), lengthBytes: framing.LengthBytes, splitter: framing.Split,
+		bytesMax: cmp.Or(framing.BytesMax, 2<<20), reuse: framing.ReuseRequests, open: open,
+	}
+}
 
 var (
 	httpRequestLine = regexp.MustCompile(`^[A-Z]+ /\S* HTTP/1\.1\r`)
@@ -55,15 +82,21 @@ var (
 type framed struct {
 	delimiter             []byte
 	lengthBytes, bytesMax int
-	reuse                 bool
-	open                  func(Session) Handler
+	splitter              frontend.Splitter
+	reuse, opensAtOnce    bool
+	open                  func(*Client) Handler
 }
 
 func (p *framed) Name() string     { return "framed" }
 func (p *framed) PrefixBytes() int { return max(p.lengthBytes, 1) }
 
 func (p *framed) NewSession(conn frontend.Conn) frontend.Session {
-	return &framedSession{framed: p, conn: conn.(Conn)}
+	s := &framedSession{framed: p, conn: conn.(Conn), running: p.opensAtOnce}
+	s.pipeline.init(s.conn)
+	if s.running {
+		s.conn.Go(s.run)
+	}
+	return s
 }
 
 // framedSession has a goroutine only while it has requests.
@@ -77,11 +110,8 @@ type framedSession struct {
 	queue   []framedRequest
 	running bool
 
-	// Owned by run.
-	handle   Handler
-	response *bufio.Writer
-	last     frontend.Turn // set while the end of a response is written
-	written  chan struct{}
+	handle   Handler // owned by run
+	pipeline pipeline
 }
 
 type framedRequest struct {
@@ -102,6 +132,13 @@ func (s *framedSession) FrameBytes(prefix []byte) (int, error) {
 }
 
 func (s *framedSession) Split(data []byte) (int, error) {
+	if s.splitter != nil {
+		n, err := s.splitter.Split(data)
+		if err == nil && (n > s.bytesMax || n == 0 && len(data) > s.bytesMax) {
+			return 0, s.tooLarge()
+		}
+		return n, err
+	}
 	if s.lengthBytes > 0 {
 		if len(data) < s.lengthBytes {
 			return 0, nil
@@ -152,11 +189,20 @@ func (s *framedSession) Closed(error) {
 
 // run leaves running set after an error or a panic, so that no later request is served.
 func (s *framedSession) run(ctx context.Context) {
+	p := &s.pipeline
 	if s.handle == nil {
-		s.handle, s.response, s.written = s.open(s.conn.Session()), bufio.NewWriterSize(s, responseBufferBytes), make(chan struct{}, 1)
+		p.ctx = ctx
+		s.handle = s.open(&Client{s.conn.Session(), p})
+		p.opened()
 	}
-	for request, ok := s.next(); ok; request, ok = s.next() {
-		if err := s.serve(ctx, request); err != nil {
+	for {
+		request, ok := s.next()
+		if !ok {
+			p.respond()
+			if s.stop() {
+				return
+			}
+		} else if err := s.serve(ctx, request); err != nil {
 			s.conn.Close(err)
 			return
 		}
@@ -166,37 +212,37 @@ func (s *framedSession) run(ctx context.Context) {
 func (s *framedSession) next() (request framedRequest, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.running = len(s.queue) > 0; s.running {
-		request, s.queue = s.queue[0], s.queue[1:]
+	if len(s.queue) == 0 {
+		return request, false
 	}
-	return request, s.running
+	request, s.queue = s.queue[0], s.queue[1:]
+	return request, true
+}
+
+// stop reports whether run must return, because no request has arrived.
+func (s *framedSession) stop() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.running = len(s.queue) > 0
+	return !s.running
 }
 
 func (s *framedSession) serve(ctx context.Context, request framedRequest) error {
-	defer request.frame.Release()     // held also for a copy, so that the request counts as memory in use
 	body := slices.Clip(request.body) // the next request may follow it
 	if !s.reuse {
 		body = bytes.Clone(body)
 	}
-	err := s.handle(ctx, body, s.response)
-	s.last = request.turn
-	flushErr := s.response.Flush()
-	if s.last != nil { // nothing was left to write
-		s.last = nil
-		request.turn.Complete(frontend.Reply{})
+	p, returned := &s.pipeline, false
+	defer func() {
+		if !returned { // a panic
+			p.abort(request.frame)
+		}
+	}()
+	err := s.handle(ctx, body, p.response)
+	returned = true
+	// The frame is held also for a copy, so that the request counts as memory in use.
+	if err = cmp.Or(err, p.endRequest(request.frame, request.turn)); err != nil {
+		p.respond()
 	}
-	return cmp.Or(err, flushErr)
-}
-
-// Write returns when the connection has written p, so the parts of all responses leave in order.
-func (s *framedSession) Write(p []byte) (int, error) {
-	reply := frontend.Reply{Parts: [][]byte{p}, Release: func() { s.written <- struct{}{} }}
-	if turn := s.last; turn != nil {
-		s.last = nil
-		turn.Complete(reply)
-	} else if !s.conn.Push(reply) {
-		return 0, net.ErrClosed
-	}
-	<-s.written
-	return len(p), nil
+	return err
 }

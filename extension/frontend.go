@@ -21,7 +21,7 @@ type Frontend struct {
 	Name string
 	// Addr is the host:port to listen on.
 	Addr string
-	// Protocol serves a framed protocol, and is usually made by [Framed]. Its NewSession receives a [Conn].
+	// Protocol serves a framed protocol, and is usually made by [Pipelined]. Its NewSession receives a [Conn].
 	Protocol frontend.Protocol
 	// HTTP serves one HTTP request. The session is valid until it returns.
 	HTTP func(http.ResponseWriter, *http.Request, Session)
@@ -36,6 +36,13 @@ type Session interface {
 	// Login authenticates the client. A framed connection is closed if it has not logged in after 10 seconds,
 	// and shortly after a failure.
 	Login(ctx context.Context, credentials Credentials) error
+	// LoginRequired reports whether the client has yet to log in.
+	LoginRequired() bool
+	// User returns the client's principal, such as User:alice. It is empty before the first request and before a required login.
+	User() string
+	// InputEnded is closed when the client has finished sending or has gone; TCP does not tell which. From then on Read,
+	// Await and FetchJobs fail with ErrUnavailable instead of waiting. Other operations go on, and responses are sent.
+	InputEnded() <-chan struct{}
 	// Reserve waits for request memory. Call it before allocating a large buffer for the client, and release each
 	// reservation before the next Reserve or Read. While others wait, holding one for seconds closes the connection,
 	// except during a write.
@@ -50,10 +57,26 @@ type Credentials struct {
 
 // Conn is a connection of an added frontend.
 type Conn interface {
-	frontend.Conn
+	frontend.SecureConn
 	frontend.Pusher
 	// Session can be used from the first frame on. Its methods block, so call them from Go.
 	Session() Session
 	// Go runs f on a new goroutine. ctx ends with the connection, and a panic closes only the connection.
 	Go(f func(ctx context.Context))
+	// AppendAll is Append for several writes, which share commits. Each partition gets its records in order, and each
+	// write succeeds or fails on its own.
+	AppendAll(ctx context.Context, writes []Write)
+	// BeforeOperation makes each operation of the Session call f first, on the caller's goroutine. A frontend that
+	// collects writes for AppendAll stores them there. Call it in NewSession.
+	BeforeOperation(f func())
+}
+
+// Write has the arguments and the results of one Append.
+type Write struct {
+	Topic     string
+	Partition int32
+	Records   []Record
+
+	Stored []Position
+	Err    error
 }

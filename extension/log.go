@@ -13,6 +13,8 @@ import (
 //
 // Errors are an [*Error], the context's error, or that of a callback.
 type Log interface {
+	Queues
+
 	// Append returns when the records are durable on all in-sync replicas, with the position of each. It does not
 	// keep or change them. With AnyPartition, keys are hashed as in Kafka's Java client, and the records
 	// without a key share a partition. It creates the topic if auto.create.topics.enable is set.
@@ -26,9 +28,22 @@ type Log interface {
 	// Subscribe yields the committed records of a partition from offset on, and waits for new ones. It waits
 	// out quotas, and ends after yielding any other error.
 	Subscribe(ctx context.Context, topic string, partition int32, offset int64) iter.Seq2[Record, error]
+	// Await waits until one of up to 1,000 partitions has a committed record at or after its cursor, and returns the
+	// index of such a cursor. It returns -1 if there is none after wait. It needs Read on each topic.
+	Await(ctx context.Context, wait time.Duration, cursors ...Cursor) (int, error)
+
+	// Offsets returns the ends of a partition's committed records: what Earliest and Latest stand for.
+	Offsets(ctx context.Context, topic string, partition int32) (start, end int64, err error)
+	// OffsetAt returns the offset of the first record with a timestamp at or after t, or the end of the partition.
+	OffsetAt(ctx context.Context, topic string, partition int32, t time.Time) (int64, error)
+	// Trim deletes the records before offset, which may be Latest, and returns the new start of the partition.
+	// It needs Delete on the topic.
+	Trim(ctx context.Context, topic string, partition int32, offset int64) (start int64, err error)
 
 	// CreateTopic fails with ErrExists if the name is taken.
 	CreateTopic(ctx context.Context, name string, config TopicConfig) error
+	// DeleteTopic deletes a topic with its records.
+	DeleteTopic(ctx context.Context, name string) error
 	// Topics returns the sorted names of the topics that the caller may describe, without internal ones.
 	Topics(ctx context.Context) ([]string, error)
 	// Partitions describes the partitions of a topic, by number.
@@ -60,8 +75,19 @@ type Record struct {
 	Offset int64
 }
 
+// Header is a header of a record.
+type Header = record.Header
+
 // Position is an offset in a partition.
 type Position struct {
+	Partition int32
+	Offset    int64
+}
+
+// Cursor is the next offset to read in a partition of a topic. It may be Earliest. For the end, ask Offsets: a read
+// from Latest would miss the record that ended the wait.
+type Cursor struct {
+	Topic     string
 	Partition int32
 	Offset    int64
 }

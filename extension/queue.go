@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Queues works on share groups without keeping a connection. The broker's Log and Sessions implement it. Both
+// Queues works on share groups without keeping a connection. It is part of Log. Both
 // methods need Read on the group and on the topic, and may be called on any node.
 type Queues interface {
 	// FetchJobs locks jobs and calls use for each. A job counts as request memory until use returns. Once use has been

@@ -54,6 +54,7 @@ const (
 	FeatureKeptRetention
 	FeatureDefaultSecurity
 	FeatureMirrorResets
+	FeatureFrontendCalls
 	featureCount
 )
 
@@ -127,6 +128,7 @@ var featureTable = [featureCount]struct {
 	FeatureKeptRetention:   {"kept-retention", 6, whenFinalized, "A broker that starts without its configuration file keeps its last retention"},
 	FeatureDefaultSecurity: {"default-security", 6, whenFinalized, "Nodes record their security without ringlog.keep.security, and also their authorizer"},
 	FeatureMirrorResets:    {"mirror-resets", 6, whenFinalized, "A mirror keeps a group's offset that was reset to 0 in the copy"},
+	FeatureFrontendCalls:   {"frontend-calls", 6, whenFinalized, "Custom frontends forward writes to several topics in one request"},
 }
 
 // Features returns all features in the order of their levels.

@@ -18,29 +18,47 @@ import (
 	"ringlog/record"
 )
 
-// appending is one Append. It proceeds in rounds, each with one batch per partition and one call per leader, so a
-// retry cannot reorder records.
+// appending stores one or more writes. It proceeds in rounds, each with one batch per partition and one call per
+// leader, so writes share commits and a retry cannot reorder records.
 type appending struct {
 	*session
-	topic     *broker.Topic
-	records   []extension.Record
-	positions []extension.Position
 	nowMillis int64
+	writes    []*extension.Write // that have passed their checks
 	lanes     []*lane
-	producer  *producer // nil on a standalone broker, which does not retry
+	laneOf    map[partitionID]*lane
+	keyless   map[meta.TopicID]int32 // the partition for records without a key
+	producer  *producer              // nil on a standalone broker, which does not retry
 }
 
 // lane holds the records of one partition that are not acknowledged yet.
 type lane struct {
+	topic     *broker.Topic
 	partition int32
-	indexes   []int
+	entries   []laneEntry
 	sequence  int32
+	err       error // of the last round
+}
+
+func (l *lane) id() partitionID { return partitionID{l.topic.ID, l.partition} }
+
+// laneEntry is one record of a write.
+type laneEntry struct {
+	write *extension.Write
+	index int
+}
+
+// destination is what the lanes of one call have in common.
+type destination struct {
+	leader int32
+	topic  meta.TopicID // zero if the leader takes several topics in one call
 }
 
 type appendRequest struct {
 	Topic      topicID
 	ClientID   string
 	Partitions []int32 // of each batch
+	// Topics, if set, replaces Topic for each batch. Between nodes it needs meta.FeatureFrontendCalls.
+	Topics []topicID `json:",omitempty"`
 }
 
 type appendResult struct {
@@ -50,75 +68,164 @@ type appendResult struct {
 
 // Append implements extension.Log.
 func (s *session) Append(ctx context.Context, name string, partition int32, records ...extension.Record) ([]extension.Position, error) {
-	a := &appending{session: s, records: records}
-	err := s.do(ctx, apistats.Produce, operationTimeout, func(ctx context.Context) (err error) {
-		if a.topic, err = s.writableTopic(ctx, name); err != nil {
-			return err
-		}
-		return a.run(ctx, partition)
-	})
-	return a.positions, err
+	s.callBefore()
+	writes := []extension.Write{{Topic: name, Partition: partition, Records: records}}
+	s.appendAll(ctx, writes)
+	return writes[0].Stored, writes[0].Err
 }
 
-// run validates, charges and stores the records. REQUIRES: the client may write to a.topic.
-func (a *appending) run(ctx context.Context, partition int32) error {
-	if err := a.topic.CheckWritable(); err != nil {
+// appendAll stores the writes in order and fills in their outcomes. It counts as one request, unless it has to create
+// topics: each creation ends a request, so that many of them do not use up one timeout.
+func (s *session) appendAll(ctx context.Context, writes []extension.Write) {
+	for len(writes) > 0 {
+		taken := 0
+		err := s.perform(ctx, apistats.Produce, operationTimeout, func(ctx context.Context) error {
+			taken = s.appendSome(ctx, writes)
+			for i := range taken {
+				if writes[i].Err != nil {
+					return writes[i].Err
+				}
+			}
+			return nil
+		})
+		if taken == 0 { // the client was not admitted
+			for i := range writes {
+				writes[i].Stored, writes[i].Err = nil, err
+			}
+			return
+		}
+		for i := range taken {
+			writes[i].Err = public(ctx, writes[i].Err)
+		}
+		writes = writes[taken:]
+	}
+}
+
+// appendSome stores the writes up to the first that creates its topic, and returns their number.
+func (s *session) appendSome(ctx context.Context, writes []extension.Write) (taken int) {
+	a := &appending{session: s}
+	for created := false; taken < len(writes) && !created; taken++ {
+		w := &writes[taken]
+		w.Stored = nil
+		var topic *broker.Topic
+		if topic, created, w.Err = s.writableTopic(ctx, w.Topic); w.Err == nil {
+			w.Err = a.add(topic, w)
+		}
+	}
+	a.store(ctx)
+	return taken
+}
+
+// add validates and charges a write, and distributes its records over lanes. REQUIRES: the client may write to topic.
+func (a *appending) add(topic *broker.Topic, w *extension.Write) error {
+	if err := topic.CheckWritable(); err != nil {
 		return err
 	}
-	if a.security.Enforcing() && a.g.Broker.GuardsLetters(a.topic.Topic) {
-		for i := range a.records {
-			if err := deadletter.AuthorizeHeaders(a.records[i].Headers, a.security.CheckLetter); err != nil {
+	if a.security.Enforcing() && a.g.Broker.GuardsLetters(topic.Topic) {
+		for i := range w.Records {
+			if err := deadletter.AuthorizeHeaders(w.Records[i].Headers, a.security.CheckLetter); err != nil {
 				return err
 			}
 		}
 	}
-	if partition != extension.AnyPartition {
-		if err := checkPartition(a.topic, partition); err != nil {
+	if w.Partition != extension.AnyPartition {
+		if err := checkPartition(topic, w.Partition); err != nil {
 			return err
 		}
 	}
-	a.nowMillis = a.g.Broker.Now()
-	bytes, err := checkRecords(&a.topic.Config, a.records, a.nowMillis)
-	if err != nil || len(a.records) == 0 {
+	if a.writes == nil {
+		a.nowMillis = a.g.Broker.Now()
+	}
+	bytes, err := checkRecords(&topic.Config, w.Records, a.nowMillis)
+	if err != nil || len(w.Records) == 0 {
 		return err
 	}
 	if err := a.security.Spend(security.ProduceRate, a.clientID, bytes); err != nil {
 		return err
 	}
-	a.assign(partition)
-	if a.g.Broker.Peers().Send == nil {
-		return a.drain(ctx)
+	a.writes = append(a.writes, w)
+	w.Stored = make([]extension.Position, len(w.Records))
+	var l *lane
+	for i := range w.Records {
+		partition := w.Partition
+		if partition == extension.AnyPartition {
+			partition = a.choosePartition(topic, w.Records[i].Key)
+		}
+		if l == nil || l.partition != partition {
+			l = a.lane(topic, partition)
+		}
+		l.entries = append(l.entries, laneEntry{w, i})
+		w.Stored[i] = extension.Position{Partition: partition, Offset: -1}
 	}
-	if err := a.checkLeaders(ctx); err != nil {
-		a.positions = nil
-		return err
-	}
-	return a.drainWithRetries(ctx)
+	return nil
 }
 
-// assign distributes the records over lanes.
-func (a *appending) assign(chosen int32) {
-	partitions, keyless := a.topic.Partitions, chosen
-	if chosen == extension.AnyPartition {
-		keyless = int32(a.g.rotation.Add(1) % uint32(len(partitions)))
-		for tried := 0; tried < len(partitions) && a.g.Broker.Image().Leaderless(&partitions[keyless]); tried++ {
-			keyless = (keyless + 1) % int32(len(partitions))
-		}
+func (a *appending) choosePartition(topic *broker.Topic, key []byte) int32 {
+	partitions := topic.Partitions
+	if key != nil {
+		return int32(keyhash.Partition(key, len(partitions)))
 	}
-	a.positions = make([]extension.Position, len(a.records))
-	byPartition := map[int32]*lane{}
-	for i := range a.records {
-		partition := keyless
-		if key := a.records[i].Key; key != nil && chosen == extension.AnyPartition {
-			partition = int32(keyhash.Partition(key, len(partitions)))
-		}
-		l := byPartition[partition]
-		if l == nil {
-			l = &lane{partition: partition, indexes: make([]int, 0, (len(a.records)-i)/len(partitions)+1)}
-			byPartition[partition], a.lanes = l, append(a.lanes, l)
-		}
-		l.indexes, a.positions[i] = append(l.indexes, i), extension.Position{Partition: partition, Offset: -1}
+	if chosen, ok := a.keyless[topic.ID]; ok {
+		return chosen
 	}
+	chosen := int32(a.g.rotation.Add(1) % uint32(len(partitions)))
+	for tried := 0; tried < len(partitions) && a.g.Broker.Image().Leaderless(&partitions[chosen]); tried++ {
+		chosen = (chosen + 1) % int32(len(partitions))
+	}
+	if a.keyless == nil {
+		a.keyless = map[meta.TopicID]int32{}
+	}
+	a.keyless[topic.ID] = chosen
+	return chosen
+}
+
+func (a *appending) lane(topic *broker.Topic, partition int32) *lane {
+	id := partitionID{topic.ID, partition}
+	if l := a.laneOf[id]; l != nil {
+		return l
+	}
+	if a.laneOf == nil {
+		a.laneOf = map[partitionID]*lane{}
+	}
+	l := &lane{topic: topic, partition: partition}
+	a.laneOf[id] = l
+	a.lanes = append(a.lanes, l)
+	return l
+}
+
+// store appends all lanes, and sets the error of each write that has unacknowledged records.
+func (a *appending) store(ctx context.Context) {
+	if len(a.lanes) == 0 {
+		return
+	}
+	if a.g.Broker.Peers().Send == nil {
+		_ = a.drain(ctx) // the writes have the errors
+		return
+	}
+	err := a.checkLeaders(ctx)
+	if err == nil {
+		err = a.g.retry(ctx, func() (err error) {
+			a.producer, err = a.g.producers.take(ctx, a.g.Broker)
+			return err
+		})
+	}
+	if err != nil {
+		for _, w := range a.writes {
+			w.Stored, w.Err = nil, err
+		}
+		return
+	}
+	for _, l := range a.lanes {
+		l.sequence = a.producer.sequences[l.id()]
+	}
+	_ = a.g.retry(ctx, func() error { return a.drain(ctx) })
+	for _, l := range a.lanes {
+		if len(l.entries) > 0 {
+			return // its sequence number is unknown
+		}
+		a.producer.sequences[l.id()] = l.sequence
+	}
+	a.g.producers.put(a.producer)
 }
 
 // checkLeaders fails if a leader's release takes no forwarded requests. Otherwise each attempt of a client during an
@@ -129,7 +236,7 @@ func (a *appending) checkLeaders(ctx context.Context) error {
 	}
 	asked := map[int32]bool{}
 	for _, l := range a.lanes {
-		if leader := a.topic.Partitions[l.partition].Leader; !asked[leader] {
+		if leader := l.topic.Partitions[l.partition].Leader; !asked[leader] {
 			asked[leader] = true
 			if _, err := a.g.calls.probe.call(ctx, leader, message[struct{}]{}); err != nil && !retriable(err) {
 				return err
@@ -139,58 +246,62 @@ func (a *appending) checkLeaders(ctx context.Context) error {
 	return nil
 }
 
-func (a *appending) drainWithRetries(ctx context.Context) error {
-	err := a.g.retry(ctx, func() (err error) {
-		a.producer, err = a.g.producers.take(ctx, a.g.Broker)
-		return err
-	})
-	if err != nil {
-		return err
+// drain runs rounds until each lane is empty or has failed. It returns an error if a retry may complete a write.
+func (a *appending) drain(ctx context.Context) error {
+	for _, l := range a.lanes {
+		if retriable(l.err) {
+			l.err = nil
+		}
+	}
+	for calls := a.route(); len(calls) > 0; calls = a.route() {
+		var sending sync.WaitGroup
+		for to, lanes := range calls {
+			if len(calls) == 1 {
+				a.send(ctx, to.leader, lanes)
+			} else {
+				sending.Go(func() { a.send(ctx, to.leader, lanes) })
+			}
+		}
+		sending.Wait()
+	}
+	for _, w := range a.writes {
+		w.Err = nil
 	}
 	for _, l := range a.lanes {
-		l.sequence = a.producer.sequences[partitionID{a.topic.ID, l.partition}]
+		for _, e := range l.entries {
+			e.write.Err = worse(e.write.Err, l.err)
+		}
 	}
-	if err := a.g.retry(ctx, func() error { return a.drain(ctx) }); err != nil {
-		return err
+	for _, w := range a.writes {
+		if retriable(w.Err) {
+			return w.Err
+		}
 	}
-	for _, l := range a.lanes {
-		a.producer.sequences[partitionID{a.topic.ID, l.partition}] = l.sequence
-	}
-	a.g.producers.put(a.producer)
 	return nil
 }
 
-// drain runs rounds until all lanes are empty or one fails.
-func (a *appending) drain(ctx context.Context) error {
-	for {
-		topic, err := a.g.current(a.topic)
+// route groups the lanes of the next round by the call that takes them.
+func (a *appending) route() map[destination][]*lane {
+	var calls map[destination][]*lane
+	for _, l := range a.lanes {
+		if len(l.entries) == 0 || l.err != nil {
+			continue
+		}
+		topic, err := a.g.current(l.topic)
 		if err != nil {
-			return err
+			l.err = err
+			continue
 		}
-		byLeader := map[int32][]*lane{}
-		for _, l := range a.lanes {
-			if leader := topic.Partitions[l.partition].Leader; len(l.indexes) > 0 {
-				byLeader[leader] = append(byLeader[leader], l)
-			}
+		to := destination{leader: topic.Partitions[l.partition].Leader}
+		if to.leader != a.g.Broker.NodeID() && !a.g.Broker.Image().Allows(meta.FeatureFrontendCalls) {
+			to.topic = topic.ID
 		}
-		if len(byLeader) == 0 {
-			return nil
+		if calls == nil {
+			calls = map[destination][]*lane{}
 		}
-		failures := make(chan error, len(byLeader))
-		for leader, lanes := range byLeader {
-			if len(byLeader) == 1 {
-				failures <- a.send(ctx, leader, lanes)
-			} else {
-				go func() { failures <- a.send(ctx, leader, lanes) }()
-			}
-		}
-		for range len(byLeader) {
-			err = worse(err, <-failures)
-		}
-		if err != nil {
-			return err
-		}
+		calls[to] = append(calls[to], l)
 	}
+	return calls
 }
 
 // worse prefers an error that a retry cannot cure.
@@ -202,42 +313,52 @@ func worse(a, b error) error {
 }
 
 // send appends the next batch of each lane. A retry builds the same batches again.
-func (a *appending) send(ctx context.Context, leader int32, lanes []*lane) error {
-	if err := context.Cause(ctx); err != nil {
-		return err
+func (a *appending) send(ctx context.Context, leader int32, lanes []*lane) {
+	built, results, err := a.call(ctx, leader, lanes)
+	for i, l := range lanes {
+		if err != nil {
+			l.err = err // the engine may still read the batches, so the builders are not reused
+			continue
+		}
+		count := built[i].Count()
+		if built[i].PlainBytes() <= batchBytesMax {
+			builders.Put(built[i])
+		}
+		if results[i].Err != nil {
+			l.err = results[i].Err
+			continue
+		}
+		for delta, e := range l.entries[:count] {
+			e.write.Stored[e.index].Offset = results[i].BaseOffset + int64(delta)
+		}
+		l.entries, l.sequence = l.entries[count:], (l.sequence+int32(count))&math.MaxInt32
 	}
-	request := message[appendRequest]{Body: appendRequest{Topic: a.topic.ID, ClientID: a.clientID}}
+}
+
+// call returns a builder and a result for each lane.
+func (a *appending) call(ctx context.Context, leader int32, lanes []*lane) ([]*record.Builder, []appendResult, error) {
+	if err := context.Cause(ctx); err != nil {
+		return nil, nil, err
+	}
+	request := message[appendRequest]{Body: appendRequest{Topic: lanes[0].topic.ID, ClientID: a.clientID}}
+	mixed := slices.ContainsFunc(lanes, func(l *lane) bool { return l.topic.ID != lanes[0].topic.ID })
 	built := make([]*record.Builder, len(lanes))
 	for i, l := range lanes {
 		built[i] = a.build(l)
 		batch, err := built[i].Build()
 		if err != nil {
-			return err
+			return nil, nil, err
 		}
 		request.Body.Partitions, request.batches = append(request.Body.Partitions, l.partition), append(request.batches, batch)
+		if mixed {
+			request.Body.Topics = append(request.Body.Topics, l.topic.ID)
+		}
 	}
 	response, err := a.g.calls.append.call(ctx, leader, request)
-	if err != nil {
-		return err // the engine may still read the batches, so the builders are not reused
+	if err == nil && len(response.Body) != len(lanes) {
+		err = fail(extension.ErrInternal, "broker %d answered %d of %d batches", leader, len(response.Body), len(lanes))
 	}
-	if len(response.Body) != len(lanes) {
-		return fail(extension.ErrInternal, "broker %d answered %d of %d batches", leader, len(response.Body), len(lanes))
-	}
-	for i, l := range lanes {
-		count := built[i].Count()
-		if built[i].PlainBytes() <= batchBytesMax {
-			builders.Put(built[i])
-		}
-		if response.Body[i].Err != nil {
-			err = worse(err, response.Body[i].Err)
-			continue
-		}
-		for delta, index := range l.indexes[:count] {
-			a.positions[index].Offset = response.Body[i].BaseOffset + int64(delta)
-		}
-		l.indexes, l.sequence = l.indexes[count:], (l.sequence+int32(count))&math.MaxInt32
-	}
-	return err
+	return built, response.Body, err
 }
 
 var builders = sync.Pool{New: func() any { return new(record.Builder) }}
@@ -250,9 +371,9 @@ func (a *appending) build(l *lane) *record.Builder {
 		options = record.BuilderOptions{Idempotent: true, ProducerID: a.producer.id, BaseSequence: l.sequence}
 	}
 	b.Reset(options)
-	limit := min(int(a.topic.Config.MessageBytesMax), batchBytesMax)
-	for _, index := range l.indexes {
-		r := &a.records[index]
+	limit := min(int(l.topic.Config.MessageBytesMax), batchBytesMax)
+	for _, e := range l.entries {
+		r := &e.write.Records[e.index]
 		if b.Count() > 0 && b.PlainBytes()+recordBytes(r)+deltaBytesMax > limit {
 			break
 		}
@@ -262,12 +383,12 @@ func (a *appending) build(l *lane) *record.Builder {
 }
 
 func (g *Gateway) serveAppend(ctx context.Context, request message[appendRequest]) (response message[[]appendResult], err error) {
-	topic, err := g.Broker.TopicByID(request.Body.Topic)
-	if err != nil {
-		return response, err
+	topics := request.Body.Topics
+	if topics == nil {
+		topics = slices.Repeat([]topicID{request.Body.Topic}, len(request.Body.Partitions))
 	}
 	batches, err := splitBatches(request.batches)
-	if err != nil || len(batches) != len(request.Body.Partitions) {
+	if err != nil || len(batches) != len(request.Body.Partitions) || len(batches) != len(topics) {
 		return response, fail(extension.ErrInternal, "a forwarded append is malformed")
 	}
 	done := make(chan []appendResult, 1)
@@ -279,7 +400,7 @@ func (g *Gateway) serveAppend(ctx context.Context, request message[appendRequest
 		for i := range p.Parts {
 			part := &p.Parts[i]
 			if results[i] = (appendResult{part.BaseOffset, translate(part.Err)}); part.SkewMillis != 0 && part.Err == nil {
-				g.Stats.Skew(topic.Name, part.Partition, request.Body.ClientID, part.SkewMillis)
+				g.Stats.Skew(part.Topic.Name, part.Partition, request.Body.ClientID, part.SkewMillis)
 			}
 		}
 		timing := p.Timing()
@@ -290,7 +411,8 @@ func (g *Gateway) serveAppend(ctx context.Context, request message[appendRequest
 	}
 	for i, batch := range batches {
 		part := p.Add()
-		part.Topic, part.Partition, part.Records = topic, request.Body.Partitions[i], batch
+		part.Topic, part.Err = g.Broker.TopicByID(topics[i])
+		part.Partition, part.Records = request.Body.Partitions[i], batch
 	}
 	p.Start()
 	select {

@@ -19,8 +19,9 @@ import (
 const codeFinal extension.Code = "unavailable_final"
 
 var (
-	errStopping = fail(extension.ErrUnavailable, "the broker is shutting down")
-	errPanicked = errors.New("gateway: the frontend panicked")
+	errStopping   = fail(extension.ErrUnavailable, "the broker is shutting down")
+	errInputEnded = fail(extension.ErrUnavailable, "stopped waiting, because the client has closed its connection or finished sending")
+	errPanicked   = errors.New("gateway: the frontend panicked")
 )
 
 // codes is searched in order. An unknown topic id or partition means that a peer's metadata is behind, since the

@@ -71,11 +71,7 @@ func New(o Options) *Gateway {
 
 // Local returns the log for this process, which is not subject to ACLs, quotas or request memory.
 func (g *Gateway) Local() extension.Log {
-	s := &session{g: g}
-	return struct {
-		extension.Log
-		extension.Queues
-	}{s, s}
+	return struct{ extension.Log }{&session{g: g}}
 }
 
 // Drain ends reads and retries, so that they do not hold up a shutdown. Writes in progress go on.

@@ -2,8 +2,10 @@ package gateway
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
+	"time"
 
 	"ringlog/buffer"
 	"ringlog/extension"
@@ -26,6 +28,7 @@ func (p *guardedProtocol) NewSession(conn frontend.Conn) (session frontend.Sessi
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.session.g, c.session.security, c.session.conn, c.session.clientID = p.g, p.guard.NewSession(conn), conn, p.name
 	c.session.silent.Store(true)
+	c.session.input, c.endInput = context.WithCancel(c.ctx)
 	s := &guardedSession{conn: c}
 	session = s
 	defer c.contain(nil)
@@ -34,7 +37,7 @@ func (p *guardedProtocol) NewSession(conn frontend.Conn) (session frontend.Sessi
 	return session
 }
 
-// guardedSession implements frontend.Session and frontend.Splitter.
+// guardedSession implements frontend.Session and every optional interface of a session.
 type guardedSession struct {
 	conn        *guardedConn
 	inner       frontend.Session // nil if NewSession panicked
@@ -74,6 +77,14 @@ func (s *guardedSession) Receive(frame *buffer.Buffer, data []byte) (err error) 
 	return s.inner.Receive(frame, data)
 }
 
+func (s *guardedSession) InputEnded() {
+	s.conn.endInput()
+	defer s.conn.contain(nil)
+	if inner, ok := s.inner.(frontend.InputEnder); ok {
+		inner.InputEnded()
+	}
+}
+
 func (s *guardedSession) Closed(reason error) {
 	s.conn.session.security.Closed(reason)
 	s.conn.cancel()
@@ -90,6 +101,8 @@ type guardedConn struct {
 	session session
 	ctx     context.Context
 	cancel  context.CancelFunc
+	// endInput ends session.input.
+	endInput context.CancelFunc
 }
 
 // contain is deferred. After a panic it closes the connection and sets *err, unless err is nil.
@@ -114,6 +127,18 @@ func (c *guardedConn) contained(f func()) func() {
 }
 
 func (c *guardedConn) Session() extension.Session { return &c.session }
+
+func (c *guardedConn) BeforeOperation(f func()) { c.session.before = f }
+
+func (c *guardedConn) AppendAll(ctx context.Context, writes []extension.Write) {
+	c.session.appendAll(ctx, writes)
+}
+
+func (c *guardedConn) PeerCertificate() *x509.Certificate {
+	return c.Conn.(frontend.SecureConn).PeerCertificate()
+}
+
+func (c *guardedConn) Mute(until time.Time) { c.Conn.(frontend.SecureConn).Mute(until) }
 
 func (c *guardedConn) Go(f func(context.Context)) { go c.contained(func() { f(c.ctx) })() }
 

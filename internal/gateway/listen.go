@@ -10,10 +10,10 @@ import (
 	"ringlog/net/stream"
 )
 
-// In-flight limits of a framed connection. They are below the built-in frontends', because requests may wait behind
-// one that never ends.
+// In-flight limits of a framed connection. The count bounds how many pipelined writes share a commit. The bytes are
+// below the built-in frontends', because requests may wait behind one that never ends.
 const (
-	inFlightRequestsMax = 64
+	inFlightRequestsMax = 1024
 	inFlightBytesMax    = 4 << 20
 )
 
@@ -40,6 +40,7 @@ func (g *Gateway) Listen(ctx context.Context, addr string, f extension.Frontend,
 		return p.listenHTTP(ctx, addr, f.HTTP, options)
 	}
 	options.Protocol, options.NewSender, options.HalfClose = &guardedProtocol{p, f.Protocol}, nil, true
+	options.EarlyPush = true
 	options.InFlightRequestsMax, options.InFlightBytesPerConnectionMax = inFlightRequestsMax, inFlightBytesMax
 	options.FrameBytesMax, options.OversizedFrames = min(options.FrameBytesMax, stream.FrameBytesMaxOf(options.Pool.LimitBytes())), false
 	l, err := stream.Listen(ctx, addr, options)

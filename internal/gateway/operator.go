@@ -114,17 +114,23 @@ func (o *Operator) DeleteTopic(ctx context.Context, name string) error {
 // Produce appends one record to a partition, or to extension.AnyPartition.
 func (o *Operator) Produce(ctx context.Context, name string, partition int32, r extension.Record) (at extension.Position, err error) {
 	err = o.do(ctx, func(ctx context.Context) (err error) {
-		a := &appending{session: o.session, records: []extension.Record{r}}
-		if a.topic, err = o.topic(meta.OpWrite, name); err != nil {
+		topic, err := o.topic(meta.OpWrite, name)
+		if err != nil {
 			return err
 		}
-		if int(partition) >= len(a.topic.Partitions) {
-			return fail(extension.ErrInvalid, "partition must be from 0 to %d", len(a.topic.Partitions)-1)
+		if int(partition) >= len(topic.Partitions) {
+			return fail(extension.ErrInvalid, "partition must be from 0 to %d", len(topic.Partitions)-1)
 		}
-		if err = a.run(ctx, partition); err == nil {
-			at = a.positions[0]
+		write := extension.Write{Partition: partition, Records: []extension.Record{r}}
+		a := &appending{session: o.session}
+		if err := a.add(topic, &write); err != nil {
+			return err
 		}
-		return err
+		a.store(ctx)
+		if write.Err == nil {
+			at = write.Stored[0]
+		}
+		return write.Err
 	})
 	return at, err
 }

@@ -41,6 +41,7 @@ type peerCalls struct {
 	probe             operation[struct{}, struct{}] // shows that a node takes forwarded requests
 	append            operation[appendRequest, []appendResult]
 	fetch             operation[fetchRequest, fetchResult]
+	list, trim        operation[offsetRequest, offsetResult]
 	join              operation[joinRequest, membership]
 	lock              operation[lockRequest, lockResult]
 	settle            operation[settleRequest, []*extension.Error]
@@ -56,6 +57,8 @@ func (c *peerCalls) init(g *Gateway) {
 	c.probe = handle(g, rpc.GatewayProbe, func(_ context.Context, request message[struct{}]) (message[struct{}], error) { return request, nil })
 	c.append = handle(g, rpc.GatewayAppend, g.serveAppend)
 	c.fetch = handle(g, rpc.GatewayFetch, g.serveFetch)
+	c.list = handle(g, rpc.GatewayList, g.serveList)
+	c.trim = handle(g, rpc.GatewayTrim, g.serveTrim)
 	c.join = handle(g, rpc.GatewayJoin, g.serveJoin)
 	c.lock = handle(g, rpc.GatewayLock, g.serveLock)
 	c.settle = handle(g, rpc.GatewaySettle, g.serveSettle)
@@ -112,7 +115,7 @@ func (o operation[Q, R]) forward(ctx context.Context, node int32, request messag
 	case node == meta.NoLeader:
 		return response, fail(extension.ErrUnavailable, "the partition has no leader")
 	case errors.Is(err, rpc.ErrUnsupported):
-		return response, fail(codeFinal, "broker %d runs a release that takes no forwarded requests: finish the upgrade", node)
+		return response, fail(codeFinal, "broker %d runs a release that takes no forwarded requests of this kind: finish the upgrade", node)
 	case err != nil:
 		return response, fail(extension.ErrUnavailable, "forwarding to broker %d: %v", node, err)
 	case response.Err != nil:

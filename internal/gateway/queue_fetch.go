@@ -67,6 +67,9 @@ func (s *session) FetchJobs(ctx context.Context, r extension.JobRequest, use fun
 // lockJobs returns an empty result only if every leader has responded.
 func (s *session) lockJobs(ctx context.Context, r extension.JobRequest) (topic *broker.Topic, locked lockResult, err error) {
 	request := lockRequest{JobsMax: r.JobsMax, BytesMax: s.security.FetchBytesMax(s.clientID, pageBytesMax)}
+	waiting, cancel := s.untilInputEnds(ctx)
+	defer cancel()
+	round := ctx // the first round does not wait, so it also serves a client that has finished sending
 	for began, rejoin := time.Now(), (time.Time{}); ; {
 		request.AuthorizedIndex = s.g.Broker.Image().Index
 		if request.Worker, topic, err = s.worker(r.Group, r.Topic); err == nil {
@@ -80,13 +83,19 @@ func (s *session) lockJobs(ctx context.Context, r extension.JobRequest) (topic *
 		if err != nil {
 			return nil, locked, err
 		}
-		locked, err = s.g.lockRound(ctx, topic, request)
+		locked, err = s.g.lockRound(round, topic, request)
 		pause, limit := time.Duration(0), r.Wait
 		if err != nil {
 			pause, limit = retryPauseMax, max(r.Wait, leaderRetryTime)
 		}
 		if len(locked.Parts) > 0 || err != nil && !retriable(err) || time.Since(began) >= limit {
 			return topic, locked, err
+		}
+		if r.Wait > 0 {
+			if s.inputEnded() {
+				return nil, locked, errInputEnded
+			}
+			round = waiting
 		}
 		if err := s.g.sleep(ctx, pause); err != nil {
 			return nil, locked, err
@@ -109,6 +118,9 @@ func (g *Gateway) lockRound(ctx context.Context, topic *broker.Topic, request lo
 	for _, leader := range leaders {
 		if g.draining.Err() != nil {
 			return lockResult{}, errStopping
+		}
+		if ctx.Err() != nil {
+			return lockResult{}, ctx.Err()
 		}
 		request.Partitions = led[leader]
 		response, err := g.lockAt(ctx, leader, request)

@@ -55,6 +55,33 @@ type fetchResult struct {
 
 // Read implements extension.Log.
 func (s *session) Read(ctx context.Context, request extension.ReadRequest, use func(extension.Page) error) error {
+	return s.readAndUse(ctx, request, s.poll, use)
+}
+
+// poll is read with a wait that ends with the client's input.
+func (s *session) poll(ctx context.Context, r extension.ReadRequest, holding *admission.Holding) (extension.Page, error) {
+	if r.Wait == 0 {
+		return s.read(ctx, r, holding)
+	}
+	if !s.inputEnded() {
+		waiting, cancel := s.untilInputEnds(ctx)
+		defer cancel()
+		if page, err := s.read(waiting, r, holding); err == nil || !s.inputEnded() || ctx.Err() != nil {
+			return page, err
+		}
+		s.g.Memory.Give(holding)
+	}
+	r.Wait = 0 // a client that has only finished sending still gets the records that are there
+	page, err := s.read(ctx, r, holding)
+	if err == nil && len(page.Records) == 0 {
+		err = errInputEnded
+	}
+	return page, err
+}
+
+type readFunc func(context.Context, extension.ReadRequest, *admission.Holding) (extension.Page, error)
+
+func (s *session) readAndUse(ctx context.Context, request extension.ReadRequest, read readFunc, use func(extension.Page) error) error {
 	var page extension.Page
 	var holding admission.Holding
 	defer s.g.Memory.Give(&holding)
@@ -62,7 +89,7 @@ func (s *session) Read(ctx context.Context, request extension.ReadRequest, use f
 	err := s.do(ctx, apistats.Fetch, request.Wait+operationTimeout, func(ctx context.Context) (err error) {
 		ctx, cancel := s.g.untilDrained(ctx)
 		defer cancel()
-		page, err = s.read(ctx, request, &holding)
+		page, err = read(ctx, request, &holding)
 		return err
 	})
 	if err != nil {
@@ -297,7 +324,7 @@ func (s *session) Subscribe(ctx context.Context, topic string, partition int32, 
 	return func(yield func(extension.Record, error) bool) {
 		request := extension.ReadRequest{Topic: topic, Partition: partition, Offset: offset, Wait: readWaitMax}
 		for wanted := true; wanted; {
-			err := s.Read(ctx, request, func(page extension.Page) error {
+			err := s.readAndUse(ctx, request, s.read, func(page extension.Page) error {
 				for i := 0; wanted && i < len(page.Records); i++ {
 					wanted = yield(page.Records[i], nil)
 				}

@@ -27,6 +27,10 @@ type session struct {
 	working atomic.Int32
 	// latest, if not nil, is told the last holding, so that the socket can report progress on it.
 	latest *atomic.Pointer[admission.Holding]
+	// input ends when the client has finished sending or has gone. It is nil in process.
+	input context.Context
+	// before, if not nil, is called at the start of each operation; see extension.Conn.
+	before func()
 }
 
 // holder implements admission.BusyConn. Evicting a client during its write would hide the outcome from it.
@@ -37,6 +41,18 @@ func (h holder) Busy() bool         { return h.working.Load() > 0 }
 
 // do is the entry of every operation. op must check the ACLs before it looks up anything.
 func (s *session) do(ctx context.Context, api apistats.API, timeout time.Duration, op func(context.Context) error) error {
+	s.callBefore()
+	return s.perform(ctx, api, timeout, op)
+}
+
+func (s *session) callBefore() {
+	if s.before != nil {
+		s.before()
+	}
+}
+
+// perform is do without the call of before.
+func (s *session) perform(ctx context.Context, api apistats.API, timeout time.Duration, op func(context.Context) error) error {
 	if api != apistats.Fetch && api != apistats.ShareFetch {
 		s.working.Add(1)
 		defer s.working.Add(-1)
@@ -67,6 +83,7 @@ func (s *session) admit() error {
 
 // Login implements extension.Session.
 func (s *session) Login(ctx context.Context, c extension.Credentials) error {
+	s.callBefore() // earlier writes are those of the earlier user
 	began := time.Now()
 	err := s.g.run(ctx, operationTimeout, func(ctx context.Context) error { return s.security.Login(ctx, c.User, c.Password, c.Token) })
 	if errors.Is(err, security.ErrMechanism) {
@@ -75,6 +92,38 @@ func (s *session) Login(ctx context.Context, c extension.Credentials) error {
 	s.g.Stats.Request(apistats.SASLAuthenticate, began, err != nil)
 	return public(ctx, err)
 }
+
+// User implements extension.Session.
+func (s *session) User() string {
+	if s.silent.Load() || s.security.NeedsSASL() {
+		return ""
+	}
+	if s.security == nil {
+		return "User:ANONYMOUS"
+	}
+	return s.security.Principal()
+}
+
+// LoginRequired implements extension.Session.
+func (s *session) LoginRequired() bool { return s.security.NeedsSASL() }
+
+// InputEnded implements extension.Session.
+func (s *session) InputEnded() <-chan struct{} { return s.input.Done() }
+
+// untilInputEnds returns a context for a long poll, which must not outlast a client that may have gone.
+func (s *session) untilInputEnds(ctx context.Context) (context.Context, context.CancelFunc) {
+	if s.input == nil {
+		return ctx, func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	if s.inputEnded() {
+		cancel()
+	}
+	stop := context.AfterFunc(s.input, cancel)
+	return ctx, func() { stop(); cancel() }
+}
+
+func (s *session) inputEnded() bool { return s.input != nil && s.input.Err() != nil }
 
 // Reserve implements extension.Session.
 func (s *session) Reserve(ctx context.Context, bytes int) (release func(), err error) {

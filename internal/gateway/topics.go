@@ -65,22 +65,34 @@ func (s *session) CreateTopic(ctx context.Context, name string, config extension
 	})
 }
 
+// DeleteTopic implements extension.Log.
+func (s *session) DeleteTopic(ctx context.Context, name string) error {
+	return s.do(ctx, apistats.DeleteTopics, operationTimeout, func(ctx context.Context) error {
+		topics := []broker.DeletedTopic{{Name: name}}
+		s.mutations().Delete(ctx, topics)
+		if errors.Is(topics[0].Err, security.ErrTopicDenied) {
+			return fail(extension.ErrDenied, "deleting topic %.249q is not allowed", name)
+		}
+		return topics[0].Err
+	})
+}
+
 func (s *session) mutations() mutation.Client {
 	return mutation.Client{Broker: s.g.Broker, Security: s.security, ID: s.clientID, AutoCreation: s.g.AutoCreateTopics, Deletion: s.g.DeleteTopics}
 }
 
 // writableTopic creates a missing topic if the broker and the ACLs allow it.
-func (s *session) writableTopic(ctx context.Context, name string) (topic *broker.Topic, err error) {
+func (s *session) writableTopic(ctx context.Context, name string) (topic *broker.Topic, created bool, err error) {
 	topic, err = s.topic(meta.OpWrite, name)
 	if !errors.Is(err, extension.ErrNotFound) {
-		return topic, err
+		return topic, false, err
 	}
 	spec := broker.TopicSpec{Name: name, Partitions: -1, ReplicationFactor: -1, OnDemand: true}
 	switch failure := s.mutations().Create(ctx, false, spec)[0].Err; {
 	case errors.Is(failure, security.ErrTopicDenied), errors.Is(failure, broker.ErrUnknownTopic):
-		return nil, err
+		return nil, false, err
 	case failure != nil && !errors.Is(failure, meta.ErrTopicExists):
-		return nil, failure
+		return nil, false, failure
 	}
 	err = s.g.retry(ctx, func() (err error) { // another node may have been faster
 		if topic, err = s.g.Broker.Topic([]byte(name)); err != nil {
@@ -88,7 +100,7 @@ func (s *session) writableTopic(ctx context.Context, name string) (topic *broker
 		}
 		return nil
 	})
-	return topic, err
+	return topic, true, err
 }
 
 // Topics implements extension.Log.

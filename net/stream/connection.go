@@ -155,7 +155,7 @@ func (c *connection) start(socket *net.TCPConn) {
 	if c.tls != nil {
 		c.tls.Attach(socket)
 	}
-	if c.turns.first() != nil || c.writer.wrote { // after its first turn a session may push
+	if c.turns.first() != nil || c.writer.wrote || c.listener.options.EarlyPush { // after its first turn a session may push
 		c.startWriter()
 	}
 	c.writer.mu.Unlock()

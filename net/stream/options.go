@@ -82,6 +82,10 @@ type Options struct {
 	// WriteTimeout passes with none to write. See also frontend.InputEnder.
 	HalfClose bool
 
+	// EarlyPush lets a session push from NewSession on, before its first turn. It costs a silent connection
+	// a second goroutine, and requires that Loops is not set.
+	EarlyPush bool
+
 	// Loops carry the connections that are light. Default none: every connection has
 	// goroutines of its own from the start. Package loop sets it.
 	Loops Loops

@@ -26,7 +26,9 @@ func (c *connection) Push(reply frontend.Reply) bool {
 	q.replies = append(q.replies, reply)
 	q.waiting.Store(true)
 	q.mu.Unlock()
-	c.wakeWriter()
+	if c.heavy.Load() || !c.listener.options.EarlyPush { // otherwise start has yet to start the writer
+		c.wakeWriter()
+	}
 	return true
 }
 

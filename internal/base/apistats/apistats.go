@@ -22,6 +22,8 @@ const (
 	OffsetFetch            API = 9
 	FindCoordinator        API = 10
 	CreateTopics           API = 19
+	DeleteTopics           API = 20
+	DeleteRecords          API = 21
 	InitProducerID         API = 22
 	OffsetForLeaderEpoch   API = 23
 	EndTxn                 API = 26

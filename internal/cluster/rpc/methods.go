@@ -105,6 +105,8 @@ var (
 	GatewayDeleteGroup = define("gateway.delete-group", 3, 0, 0)
 	GatewaySettings    = define("gateway.settings", 3, 4*time.Second, readOnly)
 	GatewayConfigure   = define("gateway.configure", 3, 0, 0)
+	GatewayList        = define("gateway.list", meta.FeatureFrontendCalls.Level(), 0, readOnly)
+	GatewayTrim        = define("gateway.trim", meta.FeatureFrontendCalls.Level(), 0, 0)
 
 	ViewBroker       = define("view.view/broker", meta.LevelRecovery, 0, readOnly)
 	ViewTopics       = define("view.view/topics", meta.LevelRecovery, 0, readOnly)

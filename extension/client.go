@@ -1,0 +1,34 @@
+package extension
+
+import (
+	"bufio"
+	"context"
+)
+
+// Client is one connection of a [Pipelined] protocol.
+type Client struct {
+	Session
+	pipeline *pipeline
+}
+
+// AppendThen is Append without the wait, so that pipelined requests share commits. Only the handler may call it.
+//
+// Each partition gets a connection's records in order, also through a failover. Every later operation of the Session
+// waits for them, so a read sees them. The records must not change until then is called.
+//
+// then gets the results of Append, and what it writes takes the place of this call in the response. The functions run
+// in order, but possibly on another goroutine and concurrently with the handler of a later request.
+func (c *Client) AppendThen(topic string, partition int32, then func(response *bufio.Writer, stored []Position, err error), records ...Record) {
+	c.pipeline.appendThen(Write{Topic: topic, Partition: partition, Records: records}, then)
+}
+
+// Send sends a message that no request has asked for, such as a greeting or a subscribed record, between two
+// responses. It waits for a slow client, and for a handler that has flushed part of its response. Call it from open or from Go.
+func (c *Client) Send(message []byte) error { return c.pipeline.send(message) }
+
+// Go runs f on a new goroutine once the response written so far has been sent. Call it from open or the handler.
+// ctx ends with the connection, and a panic closes only the connection.
+func (c *Client) Go(f func(ctx context.Context)) { c.pipeline.start(f) }
+
+// Close ends the connection at once, with a reason for the log.
+func (c *Client) Close(reason error) { c.pipeline.conn.Close(reason) }

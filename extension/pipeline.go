@@ -1,0 +1,371 @@
+package extension
+
+// A pipeline lets a connection's handler run ahead of its appends. What the handler does becomes a list of steps:
+//
+//	append, end │ text, end │ text, append, text, end │ …
+//
+// store gives all collected appends to the broker in one call, and only one such call is in progress, which keeps
+// their order. respond stores, turns the steps into bytes and writes them at once. It is called when no request is
+// waiting, when a limit is reached, and by a timer, because a later handler may block. Each operation of the session
+// calls store first. Without a collected append, each response is written when its handler returns.
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"ringlog/buffer"
+	"ringlog/frontend"
+)
+
+const (
+	responseBufferBytes = 16 << 10
+
+	// Bounds of the steps that wait for a response. The bytes are those of text and records.
+	stepsMax     = 4096
+	stepBytesMax = 1 << 20
+	// holdTime is how long later handlers can delay an append.
+	holdTime = 10 * time.Millisecond
+)
+
+var errThenPanicked = errors.New("a function passed to AppendThen panicked")
+
+// step is text, an append, a goroutine to start, or the end of a request.
+type step struct {
+	text  []byte
+	then  func(*bufio.Writer, []Position, error)
+	start func(context.Context)
+	frame *buffer.Buffer // at the end of a request
+	turn  frontend.Turn  // likewise
+}
+
+type pipeline struct {
+	conn Conn
+	ctx  context.Context // of the connection
+
+	// Owned by the handler's goroutine.
+	response  *bufio.Writer // writes to the pipeline; nil during open
+	holding   bool          // Write adds a step instead of sending
+	streaming bool          // part of the response has been sent, so the handler holds sending
+
+	// The locks are taken in this order.
+	responding sync.Mutex
+	storing    sync.Mutex
+	mu         sync.Mutex // guards the fields below
+	steps      []step
+	stepBytes  int
+	ended      int     // the steps of requests whose handler has returned
+	appends    int     // among steps
+	collected  []Write // not yet given to the broker
+	stored     []Write // the results for the first appends of steps
+	timer      *time.Timer
+	timed      bool // the timer is running
+
+	// sending is a semaphore that keeps a message out of the middle of a response.
+	sending chan struct{}
+}
+
+func (p *pipeline) init(conn Conn) {
+	p.conn, p.sending = conn, make(chan struct{}, 1)
+	conn.BeforeOperation(func() {
+		if p.store() {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.respondIn(0) // the operation may be a long poll
+		}
+	})
+}
+
+// opened is called when open has returned.
+func (p *pipeline) opened() { p.response = bufio.NewWriterSize(p, responseBufferBytes) }
+
+// add appends a step. It reports whether the steps should wait for more.
+func (p *pipeline) add(s step, bytes int) (wait bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.steps = append(p.steps, s)
+	p.stepBytes += bytes
+	if s.frame != nil {
+		p.ended = len(p.steps)
+	}
+	if p.appends > 0 && !p.timed {
+		p.respondIn(holdTime)
+	}
+	return p.appends > 0 && len(p.steps) < stepsMax && p.stepBytes < stepBytesMax
+}
+
+// hold makes a step of what the handler has written.
+func (p *pipeline) hold() error {
+	p.holding = true
+	err := p.response.Flush()
+	p.holding = false
+	return err
+}
+
+func (p *pipeline) appendThen(w Write, then func(*bufio.Writer, []Position, error)) {
+	_ = p.hold() // endRequest finds the error again
+	bytes := 0
+	for i := range w.Records {
+		bytes += len(w.Records[i].Key) + len(w.Records[i].Value)
+	}
+	p.mu.Lock()
+	p.collected = append(p.collected, w)
+	p.appends++
+	p.mu.Unlock()
+	if p.add(step{then: then}, bytes) {
+		return
+	}
+	p.respond()
+	if !p.hasRoom() { // this request alone is over a limit
+		_ = p.flush(nil) // fails only if the connection has ended
+	}
+}
+
+func (p *pipeline) hasRoom() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.steps) < stepsMax
+}
+
+func (p *pipeline) start(f func(context.Context)) {
+	if p.response == nil {
+		p.conn.Go(f)
+		return
+	}
+	_ = p.hold() // endRequest finds the error again
+	p.add(step{start: f}, 0)
+}
+
+// endRequest is called when the handler has returned. It takes over the frame and the turn.
+func (p *pipeline) endRequest(frame *buffer.Buffer, turn frontend.Turn) error {
+	err := p.hold()
+	if wait := p.add(step{frame: frame, turn: turn}, 0); !wait || p.streaming {
+		p.respond()
+	}
+	if p.streaming {
+		p.streaming = false
+		<-p.sending
+	}
+	return err
+}
+
+// abort is endRequest after a panic. Earlier requests still get their responses.
+func (p *pipeline) abort(frame *buffer.Buffer) {
+	defer frame.Release()
+	p.respond()
+}
+
+// Write takes what the handler flushes. It returns when the connection has written it.
+func (p *pipeline) Write(text []byte) (int, error) {
+	if p.holding {
+		p.add(step{text: bytes.Clone(text)}, len(text))
+	} else if err := p.flush(text); err != nil {
+		return 0, err
+	}
+	return len(text), nil
+}
+
+// flush sends all steps, those of the running handler included, and then text.
+func (p *pipeline) flush(text []byte) error {
+	p.respond()
+	if !p.streaming {
+		if err := p.lockSending(); err != nil {
+			return err
+		}
+		p.streaming = true
+	}
+	p.responding.Lock()
+	defer p.responding.Unlock()
+	steps, results := p.take(true)
+	if len(steps) == 0 {
+		return p.push(text)
+	}
+	if err := p.push(append(render(steps, results), text...)); err != nil {
+		return err
+	}
+	p.startAll(steps)
+	return nil
+}
+
+// respondIn calls respond after a delay, unless all appends are answered by then. REQUIRES: mu is held.
+func (p *pipeline) respondIn(delay time.Duration) {
+	p.timed = true
+	if p.timer != nil {
+		p.timer.Reset(delay)
+		return
+	}
+	p.timer = time.AfterFunc(delay, func() {
+		p.mu.Lock()
+		p.timed = false
+		p.mu.Unlock()
+		p.conn.Go(func(context.Context) { p.respond() })
+	})
+}
+
+// store returns when all collected appends have ended. It reports whether it has stored any.
+func (p *pipeline) store() bool {
+	p.storing.Lock()
+	defer p.storing.Unlock()
+	p.mu.Lock()
+	writes := p.collected
+	p.collected = nil
+	p.mu.Unlock()
+	if len(writes) == 0 {
+		return false
+	}
+	p.conn.AppendAll(p.ctx, writes)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if len(p.stored) == 0 {
+		p.stored = writes
+	} else {
+		p.stored = append(p.stored, writes...)
+	}
+	return true
+}
+
+// take removes the steps of the ended requests, or all steps, and returns them with the results of their appends.
+// REQUIRES: responding is held.
+func (p *pipeline) take(all bool) (steps []step, results []Write) {
+	p.mu.Lock()
+	count := p.ended
+	if all {
+		count = len(p.steps)
+	}
+	steps, p.steps = slices.Clip(p.steps[:count]), p.steps[count:]
+	if len(p.steps) == 0 {
+		p.steps = nil // an idle connection keeps no request
+	}
+	p.ended, p.stepBytes = 0, 0
+	appends := 0
+	for i := range steps {
+		if steps[i].then != nil {
+			appends++
+		}
+	}
+	p.appends -= appends
+	if p.appends == 0 && p.timed {
+		p.timer.Stop()
+		p.timed = false
+	}
+	p.mu.Unlock()
+
+	p.store()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	results, p.stored = p.stored[:appends], p.stored[appends:]
+	if len(p.stored) == 0 {
+		p.stored = nil
+	}
+	return steps, results
+}
+
+// respond answers the ended requests, and returns when the connection has written the responses.
+func (p *pipeline) respond() {
+	p.responding.Lock()
+	defer p.responding.Unlock()
+	steps, results := p.take(false)
+	text := p.renderEnded(steps, results)
+	// The first turn carries all responses. It is completed last, so that they cost one write.
+	var first frontend.Turn
+	for i := range steps {
+		if turn := steps[i].turn; turn != nil && first == nil {
+			first = turn
+		} else if turn != nil {
+			turn.Complete(frontend.Reply{})
+		}
+	}
+	if first == nil {
+		return
+	}
+	reply, written := newReply(text)
+	first.Complete(reply)
+	<-written
+	p.startAll(steps)
+}
+
+// renderEnded is render for whole requests, whose frames it releases.
+func (p *pipeline) renderEnded(steps []step, results []Write) []byte {
+	rendered := false
+	defer func() {
+		for i := range steps {
+			if steps[i].frame != nil {
+				steps[i].frame.Release()
+			}
+		}
+		if !rendered { // a panic: no later response may wait for these turns
+			p.conn.Close(errThenPanicked)
+		}
+	}()
+	text := render(steps, results)
+	rendered = true
+	return text
+}
+
+var renderers = sync.Pool{New: func() any { return bufio.NewWriter(nil) }}
+
+// render returns the bytes of steps.
+func render(steps []step, results []Write) []byte {
+	if len(steps) == 2 && steps[1].frame != nil && len(results) == 0 {
+		return steps[0].text
+	}
+	var text bytes.Buffer // whose writes do not fail
+	out := renderers.Get().(*bufio.Writer)
+	out.Reset(&text)
+	for i := range steps {
+		_, _ = out.Write(steps[i].text)
+		if then := steps[i].then; then != nil {
+			then(out, results[0].Stored, results[0].Err)
+			results = results[1:]
+		}
+	}
+	_ = out.Flush()
+	out.Reset(nil)
+	renderers.Put(out)
+	return text.Bytes()
+}
+
+func (p *pipeline) startAll(steps []step) {
+	for i := range steps {
+		if steps[i].start != nil {
+			p.conn.Go(steps[i].start)
+		}
+	}
+}
+
+func (p *pipeline) send(message []byte) error {
+	if err := p.lockSending(); err != nil {
+		return err
+	}
+	defer func() { <-p.sending }()
+	return p.push(message)
+}
+
+func (p *pipeline) lockSending() error {
+	select {
+	case p.sending <- struct{}{}:
+		return nil
+	case <-p.ctx.Done():
+		return net.ErrClosed
+	}
+}
+
+// push returns when the connection has written text, so that nothing overtakes it.
+func (p *pipeline) push(text []byte) error {
+	reply, written := newReply(text)
+	if !p.conn.Push(reply) {
+		return net.ErrClosed
+	}
+	<-written
+	return nil
+}
+
+func newReply(text []byte) (reply frontend.Reply, written <-chan struct{}) {
+	done := make(chan struct{})
+	return frontend.Reply{Parts: [][]byte{text}, Release: func() { close(done) }}, done
+}
