@@ -11,7 +11,13 @@ import (
 	"ringlog/meta"
 )
 
-const cursorsMax = 1000
+const (
+	cursorsMax = 1000
+	// cursorsAtOnce is how many reads any wait may have in progress. Each takes a goroutine.
+	cursorsAtOnce = 16
+	// extraCursorsMax bounds the further reads of all waits together.
+	extraCursorsMax = 8192
+)
 
 // Await implements extension.Log.
 func (s *session) Await(ctx context.Context, wait time.Duration, cursors ...extension.Cursor) (int, error) {
@@ -25,12 +31,12 @@ func (s *session) Await(ctx context.Context, wait time.Duration, cursors ...exte
 		ctx, cancel := s.g.untilDrained(ctx)
 		defer cancel()
 		// The first pass does not wait, so it also serves a client that has finished sending.
-		if ready, err = s.firstReady(ctx, 0, topics, cursors); ready >= 0 || err != nil || wait == 0 {
+		if ready, err = s.scanCursors(ctx, topics, cursors); ready >= 0 || err != nil || wait == 0 {
 			return err
 		}
 		waiting, stop := s.untilInputEnds(ctx)
 		defer stop()
-		if ready, err = s.firstReady(waiting, wait, topics, cursors); err != nil && s.inputEnded() {
+		if ready, err = s.waitAtCursors(waiting, wait, topics, cursors); err != nil && s.inputEnded() {
 			return errInputEnded
 		}
 		return err
@@ -57,6 +63,38 @@ func (s *session) cursorTopics(cursors []extension.Cursor) (topics []*broker.Top
 		topics = append(topics, topic)
 	}
 	return topics, nil
+}
+
+// waitAtCursors waits at each cursor if the gateway has room for that many reads, and otherwise polls.
+func (s *session) waitAtCursors(ctx context.Context, wait time.Duration, topics []*broker.Topic, cursors []extension.Cursor) (int, error) {
+	if extra := int64(max(len(cursors)-cursorsAtOnce, 0)); s.g.extraCursors.TryAcquire(extra) {
+		defer s.g.extraCursors.Release(extra)
+		return s.firstReady(ctx, wait, topics, cursors)
+	}
+	for deadline := time.Now().Add(wait); time.Now().Before(deadline); {
+		if err := s.g.sleep(ctx, min(pollPause, time.Until(deadline))); err != nil {
+			return -1, err
+		}
+		if ready, err := s.scanCursors(ctx, topics, cursors); ready >= 0 || err != nil {
+			return ready, err
+		}
+	}
+	return -1, nil
+}
+
+// scanCursors is firstReady without a wait, for a few cursors at a time.
+func (s *session) scanCursors(ctx context.Context, topics []*broker.Topic, cursors []extension.Cursor) (int, error) {
+	for from := 0; from < len(cursors); from += cursorsAtOnce {
+		to := min(from+cursorsAtOnce, len(cursors))
+		ready, err := s.firstReady(ctx, 0, topics[from:to], cursors[from:to])
+		if err != nil {
+			return -1, err
+		}
+		if ready >= 0 {
+			return from + ready, nil
+		}
+	}
+	return -1, nil
 }
 
 // firstReady reads one record at each cursor concurrently, and ends at the first that it finds or the first error.

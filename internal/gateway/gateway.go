@@ -16,6 +16,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"ringlog/broker"
 	"ringlog/extension"
 	"ringlog/internal/admission"
@@ -53,6 +55,8 @@ type Gateway struct {
 	largeReads slots         // see holdPage
 	rotation   atomic.Uint32 // chooses partitions for records without a key
 
+	extraCursors *semaphore.Weighted // see waitAtCursors
+
 	draining, closing context.Context
 	drain, close      context.CancelFunc
 	entering          sync.RWMutex // orders active.Add before active.Wait
@@ -62,6 +66,7 @@ type Gateway struct {
 // New returns a gateway to a started broker.
 func New(o Options) *Gateway {
 	g := &Gateway{Options: o, log: ratelog.New(o.Logger, ratelog.Interval), largeReads: make(slots, 1)}
+	g.extraCursors = semaphore.NewWeighted(extraCursorsMax)
 	g.closing, g.close = context.WithCancel(context.Background())
 	g.draining, g.drain = context.WithCancel(g.closing)
 	g.leases.granted = map[string]*lease{}
