@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"ringlog/broker"
+	"ringlog/extension"
 	"ringlog/internal/base/apistats"
 	"ringlog/meta"
 )
@@ -86,6 +87,13 @@ func (g *Gateway) serveTrim(ctx context.Context, request message[offsetRequest])
 	topic, err := g.Broker.TopicByID(q.Topic)
 	if err != nil {
 		return response, err
+	}
+	if q.At == extension.Latest { // the high watermark would cut into an open transaction
+		end, err := g.Broker.ListStableOffset(ctx, topic, q.Partition, broker.LeaderEpochAny, broker.TimestampLatest)
+		if err != nil {
+			return response, err
+		}
+		q.At = end.Offset
 	}
 	response.Body.Offset, err = g.Broker.DeleteRecords(ctx, topic, q.Partition, q.At)
 	return response, err
