@@ -45,7 +45,7 @@ func (nativeDriver) Produce(ctx context.Context, job Job) error {
 	var senders []Sender
 	for range job.Producers {
 		producer, err := c.NewProducer(ctx, client.ProducerConfig{Acks: perf.NativeAcks(job.Acks.Code), Compression: job.Compression, BatchBytes: job.BatchBytes,
-			DeliveryTimeout: timeout + job.Timeout, BufferBytes: 1 << 30}) // Generate bounds the window
+			Linger: job.Linger.Duration, DeliveryTimeout: timeout + job.Timeout, BufferBytes: 1 << 30}) // Generate bounds the window
 		if err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@ package lab
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"ringlog/internal/bench/pacer"
@@ -16,6 +17,8 @@ const (
 	gapMin = 200 * time.Microsecond
 	// producerBufferBytes is the Java producer's default buffer.memory.
 	producerBufferBytes = 32 << 20
+	// sharedSlotRecords is how many small records are timed together; see slotRecords.
+	sharedSlotRecords = 32
 )
 
 // Sender hands one record to a client library, and arranges for done to be called once
@@ -38,6 +41,17 @@ func (w Workload) middleRecordBytes() int {
 
 // batchRecords is the number of records of a size in a full batch.
 func (w Workload) batchRecords(size int) int { return max(1, w.BatchBytes/(size+10)) }
+
+// slotRecords is how many consecutive records share a slot, and so one latency: from the first send to the last
+// acknowledgement. Reading the clock and counting costs more than a client spends on a small record, which would limit
+// an unpaced run. Records share a slot only if nearly all slots lie within one batch, and are acknowledged at once.
+func (j *Job) slotRecords() int {
+	sameBatch := j.Keys == 0 && j.Topics <= 1 && j.batchRecords(max(j.RecordBytes, j.RecordBytesMax)) >= 16*sharedSlotRecords
+	if j.Rate == 0 && j.Length > 0 && sameBatch {
+		return sharedSlotRecords
+	}
+	return 1
+}
 
 // burstGap is the time between bursts, which the producers send in turns. Each gets two turns
 // per linger: rarer and larger bursts would fill batches that an even flow of records does not.
@@ -94,15 +108,19 @@ type producer struct {
 	burst    int64 // records that share a scheduled time
 }
 
-// slot is the reusable state of one record in flight.
+// slot is the reusable state of slotRecords records in flight.
 type slot struct {
-	key, value []byte
-	since      time.Time
-	done       func(error)
+	records []keyValue
+	bytes   int64 // of the values
+	since   time.Time
+	pending atomic.Int64 // records that are not acknowledged
+	done    func(error)
 }
 
+type keyValue struct{ key, value []byte }
+
 func newProducer(job *Job, index int, send Sender, fail func(error)) *producer {
-	p := &producer{Job: job, index: index, send: send, fail: fail, payloads: newPayloads(job.Workload, index), free: make(chan *slot, job.Window())}
+	p := &producer{Job: job, index: index, send: send, fail: fail, payloads: newPayloads(job.Workload, index), free: make(chan *slot, job.Window()/job.slotRecords())}
 	if job.Rate > 0 {
 		p.burst = max(1, int64(job.Rate*job.burstGap().Seconds()))
 		p.pacer = pacer.New(time.Duration(float64(p.burst) / job.Rate * 1e9))
@@ -115,16 +133,19 @@ func (p *producer) grow() {
 	if p.slots == cap(p.free) || len(p.free) > 0 {
 		return
 	}
-	s := new(slot)
+	s := &slot{records: make([]keyValue, p.slotRecords())}
 	s.done = func(err error) {
 		if err != nil {
 			p.fail(err)
 			return
 		}
+		if s.pending.Add(-1) > 0 {
+			return
+		}
 		if p.Acks.Code == 0 {
 			s.since = time.Time{}
 		}
-		p.flow.add(s.since, time.Now(), Totals{Records: 1, Bytes: int64(len(s.value))})
+		p.flow.add(s.since, time.Now(), Totals{Records: int64(len(s.records)), Bytes: s.bytes})
 		p.free <- s
 	}
 	p.slots++
@@ -152,19 +173,32 @@ func (p *producer) run(ctx context.Context, start time.Time) error {
 		case p.Length > 0 && now.Sub(start) > p.Length+catchUpMax:
 			return ErrOverloaded
 		}
-		s.key, s.value = p.payloads.key(s.key), p.payloads.value(s.value)
-		if p.PayloadFile == "" || p.Groups > 0 {
-			stamp(s.value, s.since)
-		}
+		p.fill(s)
 		if s.since.After(now) {
 			if err := p.pacer.Wait(ctx, s.since); err != nil {
 				return err
 			}
 			p.Late(time.Since(s.since))
 		}
-		p.send(s.key, s.value, s.done)
+		for _, r := range s.records {
+			p.send(r.key, r.value, s.done)
+		}
 	}
 	return nil
+}
+
+// fill gives a free slot its next records.
+func (p *producer) fill(s *slot) {
+	s.bytes = 0
+	for i := range s.records {
+		r := &s.records[i]
+		r.key, r.value = p.payloads.key(r.key), p.payloads.value(r.value)
+		if p.PayloadFile == "" || p.Groups > 0 {
+			stamp(r.value, s.since)
+		}
+		s.bytes += int64(len(r.value))
+	}
+	s.pending.Store(int64(len(s.records)))
 }
 
 // due returns the time that a record's latency is measured from.

@@ -3,8 +3,10 @@ package lab
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -138,6 +140,41 @@ func TestBuffersFollowTheRecordsInFlight(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestRecordsThatShareASlotAreAllCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const window = 19 * sharedSlotRecords
+		w, _ := Load("ping", "record_bytes=90", fmt.Sprint("batch_bytes=", 100*window), "warm_up=0s", "duration=70ms")
+		job, sent, acknowledged := Job{Workload: w, Length: w.Duration.Duration, flow: newMeter()}, 0, atomic.Int64{}
+		job.flow.open(time.Now(), time.Now().Add(job.Length))
+		err := job.Generate(t.Context(), []Sender{func(_, _ []byte, done func(error)) {
+			sent++
+			if inFlight := sent - int(acknowledged.Load()); inFlight > window {
+				t.Errorf("%d records are in flight", inFlight)
+			}
+			delay := time.Millisecond
+			if sent%sharedSlotRecords == 5 {
+				delay = 7 * time.Millisecond
+			}
+			time.AfterFunc(delay, func() { acknowledged.Add(1); done(nil) })
+		}})
+		job.flow.sample(1)
+		flow := job.flow.result(1)
+		if err != nil || sent != 10*window || flow.Totals != (Totals{Records: 10 * window, Bytes: 900 * window}) || flow.Latency.Count != 10*window || flow.Latency.P50/10 != 700 {
+			t.Errorf("sent %d, counted %+v, latency %+v: %v", sent, flow.Totals, flow.Latency, err)
+		}
+	})
+}
+
+func TestOnlyUnpacedSmallRecordsOfOneBatchShareASlot(t *testing.T) {
+	for setting, want := range map[string]int{"rate=0": sharedSlotRecords, "rate=1000000": 1, "keys=10": 1, "topics=2": 1, "record_bytes_max=1000": 1, "batch_bytes=16384": 1} {
+		w, err := Load("client", "record_bytes=100", setting)
+		timed, counted := Job{Workload: w, Length: time.Second}, Job{Workload: w, Count: 5}
+		if err != nil || timed.slotRecords() != want || counted.slotRecords() != 1 {
+			t.Errorf("%s: %d records, and %d with a count: %v", setting, timed.slotRecords(), counted.slotRecords(), err)
+		}
+	}
 }
 
 func TestWideSizeRangeDoesNotMultiplyTheWindow(t *testing.T) {

@@ -129,7 +129,7 @@ func (w Workload) unsupportedKeys(protocol string) (names []string) {
 		{"record_bytes_max", w.RecordBytesMax > w.RecordBytes && w.PayloadFile == "", libraries},
 		{"payload_file", w.PayloadFile != "", libraries},
 		{"consumer_cost", w.ConsumerCost.Duration > 0, libraries},
-		{"linger", w.Linger.Duration > 0, []string{"kafka"}},
+		{"linger", w.Linger.Duration > 0, libraries},
 		{"topics", w.Topics > 1, []string{"kafka"}},
 		{"backlog_bytes", w.BacklogBytes > 0, []string{"kafka", "raw"}},
 	} {

@@ -15,8 +15,8 @@ import (
 
 func TestDriversRejectKeysTheyCannotHonor(t *testing.T) {
 	for protocol, settings := range map[string][]string{
-		"raw":    {"topics=2", "consumer_cost=1ms", "payload_file=workload.go"},
-		"native": {"topics=2", "backlog_bytes=1", "linger=1ms"},
+		"raw":    {"topics=2", "linger=1ms", "consumer_cost=1ms", "payload_file=workload.go"},
+		"native": {"topics=2", "backlog_bytes=1"},
 	} {
 		for _, setting := range settings {
 			key, _, _ := strings.Cut(setting, "=")
