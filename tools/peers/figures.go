@@ -81,6 +81,8 @@ func figuresOf(r lab.Result) runFigures {
 	run.set("MB/s", flow.MBPerSecond)
 	if r.Produce.Records > 0 {
 		run.set("k records/s", r.CarriedRate()/1000)
+	} else if r.Scan.Records > 0 {
+		run.set("k records/s", r.Scan.RecordsPerSecond/1000)
 	}
 	if brokers := r.Evidence.Brokers; len(brokers) == 1 && len(brokers[0].Devices) == 1 {
 		run.set("% disk busy", 100*brokers[0].Devices[0].BusySeconds/brokers[0].Seconds)

@@ -158,9 +158,14 @@ func parseProducerPerformance(text string, records, recordBytes int64) (lab.Samp
 	}
 	number := func(group int) float64 { v, _ := strconv.ParseFloat(match[group], 64); return v }
 	micros := func(group int) int64 { return int64(1000 * number(group)) }
-	rate := number(2)
+	return sampleOf(records, recordBytes, number(2), perf.Latency{Max: micros(3), P50: micros(4), P99: micros(5), P999: micros(6)}), nil
+}
+
+// sampleOf converts the summary of another program, which wrote records at rate per second.
+func sampleOf(records, recordBytes int64, rate float64, latency perf.Latency) lab.Sample {
+	latency.Count = records
 	return lab.Sample{Seconds: float64(records) / rate, Produce: lab.Flow{
 		Totals: lab.Totals{Records: records, Bytes: records * recordBytes}, RecordsPerSecond: rate, MBPerSecond: rate * float64(recordBytes) / 1e6,
-		Latency: &perf.Latency{Max: micros(3), P50: micros(4), P99: micros(5), P999: micros(6), Count: records},
-	}}, nil
+		Latency: &latency,
+	}}
 }

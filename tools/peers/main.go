@@ -1,4 +1,4 @@
-// Command peers benchmarks Ringlog against Apache Kafka, NATS JetStream, the bare
+// Command peers benchmarks Ringlog against Apache Kafka, NATS JetStream, Redis, the bare
 // baseline or a second Ringlog binary, on loopback with interleaved runs. It also generates BENCHMARKS.md.
 // Run it from the repository root; docs/internals/benchmarks.md describes it.
 package main
@@ -82,7 +82,7 @@ func parseFlags() *options {
 	flag.StringVar(&o.out, "out", "bin/peers", "`directory` for results.json, report.html and server logs")
 	flag.BoolVar(&o.javaCheck, "cross-check", false, "also send each produce-only row with Kafka's ProducerPerformance")
 	flag.BoolVar(&o.publish, "publish", false, "without -rows: put the complete rows into "+figuresPath+", and render it")
-	flag.BoolVar(&o.renderOnly, "render", false, "write BENCHMARKS.md and its plots from "+figuresPath+", and measure nothing")
+	flag.BoolVar(&o.renderOnly, "render", false, "write BENCHMARKS.md, its plots and the README's headline from "+figuresPath+", and measure nothing")
 	flag.BoolVar(&o.prepareOnly, "prepare", false, "build and install what the rows need, and measure nothing")
 	flag.BoolVar(&o.dryRun, "dry-run", false, "print the rows, their systems and the duration, and measure nothing")
 	flag.Parse()

@@ -198,6 +198,9 @@ func overloadedBelow(runs lab.Runs, rate float64) bool {
 func (e *experiment) runOnce(ctx context.Context, r row, s system, w lab.Workload, round int) bool {
 	title := fmt.Sprintf("%s, round %d/%d, %s", w.Title(), round, r.rounds, s.name)
 	w.Durability, e.observed = s.durability, nil
+	if s.usesNativeClient() {
+		w.Protocol = "native"
+	}
 	if s.server == "bare" || s.server == "bare-new" { // its files are in their final state from the start
 		w.WarmUp.Duration = min(w.WarmUp.Duration, time.Second)
 	}
@@ -228,7 +231,7 @@ func (e *experiment) runOnce(ctx context.Context, r row, s system, w lab.Workloa
 		return true
 	}
 	e.record(title, result, err)
-	if err == nil && e.javaCheck && r.method.usesWorkload() && !r.onVolume() && s.speaksKafka() && suitsJava(w) {
+	if err == nil && e.javaCheck && r.method.usesWorkload() && !r.onVolume() && s.speaksKafka() && !s.usesNativeClient() && suitsJava(w) {
 		w.Name += crossCheckSuffix
 		checked, err := e.alone(ctx, func() (lab.Result, error) { return e.runJava(ctx, s, c, w) })
 		e.record(title+", ProducerPerformance", checked, err)
@@ -246,6 +249,8 @@ func (e *experiment) runWorkload(ctx context.Context, r row, s system, w lab.Wor
 		return writeDevice(ctx, e.diskDir(), s, w)
 	case r.method == javaProducer:
 		return e.runJava(ctx, s, c, w)
+	case r.method == redisBenchmark:
+		return c.runRedisBenchmark(ctx, s, w)
 	case r.method == coldRead:
 		return e.readCold(ctx, s, c, w)
 	case r.method == compaction:

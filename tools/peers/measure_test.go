@@ -26,6 +26,9 @@ func TestRowsSelectTheirSystems(t *testing.T) {
 		{"bulk:kafak", "", "unknown system"},
 		{"bulk,bulk:bare", "", "two rows"},
 		{"java-1:ringlog+bare", "", "does not support"},
+		{"redis-clients:ringlog", "", "ringlog does not support this row"},
+		{"ping:redis-fsync", "", "redis-fsync does not support this row"},
+		{"million-java:ringlog-native", "", "ringlog-native does not support this row"},
 		{"java-1:ringlog+jetstream", "", "ProducerPerformance only"},
 	} {
 		rows, err := (&options{rows: test.rows, systems: test.systems, profile: short}).selectedRows()
@@ -167,6 +170,27 @@ func TestRunsRotateAfterADiscardedOneAndOmitUnfitPeers(t *testing.T) {
 	}
 	if got := fmt.Sprint(ran, recorded); err != nil || got != "[a b b a a b] [b a a b]" || len(e.current.Omitted) != 2 {
 		t.Errorf("ran and recorded %s, omitted %q: %v", got, e.current.Omitted, err)
+	}
+}
+
+func TestOnlyTheNativeSystemChangesTheProtocol(t *testing.T) {
+	e := newExperiment(&options{out: t.TempDir(), profile: short, rounds: 1, congestion: "host", overrides: []string{"warm_up=0s", "duration=10ms", "retention_bytes=1"}}, func(outcome) error { return nil })
+	e.start = func(ctx context.Context, o *options, _ system, nodes, _ int) (c *cluster, err error) {
+		c = &cluster{nodes: nodes, target: lab.Target{Driver: idleDriver{}}, alive: ctx, terminate: func(error) {}}
+		c.log, err = os.CreateTemp(o.out, "log")
+		return c, err
+	}
+	d, _ := definitionOf("client-produce")
+	r, err := e.newRow(d, "")
+	if err == nil {
+		err = e.measureRows(t.Context(), []row{r})
+	}
+	protocols := map[string]string{}
+	for _, run := range e.current.Report.Runs {
+		protocols[run.Label] = run.Workload.Protocol
+	}
+	if got := fmt.Sprint(protocols); err != nil || got != "map[kafka:kafka kafka-fsync:kafka ringlog:kafka ringlog-native:native]" {
+		t.Error(got, err)
 	}
 }
 

@@ -10,7 +10,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"maps"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -61,6 +63,12 @@ func publish(root, commit string, all outcomes) error {
 	if err != nil {
 		return err
 	}
+	readme, err := os.ReadFile(filepath.Join(root, readmePath))
+	if err == nil {
+		files[readmePath] = f.withHeadline(readme)
+	} else if errors.Is(err, fs.ErrNotExist) { // root is a directory of raw results
+		err = nil
+	}
 	for name, content := range files {
 		err = errors.Join(err, saveAtomically(filepath.Join(root, name), func(w io.Writer) error { _, err := w.Write(content); return err }))
 	}
@@ -107,8 +115,17 @@ func (p *page) Median(row, system, metric string) string {
 	return text
 }
 
+// Millions is the median rate in millions of records per second.
+func (p *page) Millions(row, system string) string {
+	s := p.sample(row, system, "k records/s")
+	if len(s.values) < runsMin {
+		return notMeasured
+	}
+	return fmt.Sprintf("%.1f", s.median()/1000)
+}
+
 // Has reports whether a row has been published.
-func (p *page) Has(row string) bool { return len(p.runs(row, "ringlog")) > 0 }
+func (p *page) Has(row string) bool { return len(p.figures[row].Runs) > 0 }
 
 // Unfinished reports whether a run of a row reached its time limit.
 func (p *page) Unfinished(row string) bool {

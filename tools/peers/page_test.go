@@ -44,6 +44,9 @@ func TestCommittedPageIsRenderedFromCompleteFigures(t *testing.T) {
 		}
 	}
 	for _, d := range definitions() {
+		if _, published := f[d.name]; !published && (strings.HasPrefix(d.name, "client-") || d.method == redisBenchmark) {
+			continue // the page omits these sections until they are measured
+		}
 		if f[d.name].Version == "" {
 			t.Errorf("%s has no version", d.name)
 		}
@@ -67,6 +70,8 @@ func omittedLosses(f figures, text string) (omitted []string) {
 		"store-uring":     "tidwall-wal raft-wal pebble",
 
 		"ringlog-tls-durable": "kafka-tls",
+		"ringlog-native":      "ringlog kafka kafka-fsync",
+		"ringlog-redis":       "redis-fsync",
 	}
 	p, lines := &page{figures: f}, strings.Split(text, "\n")
 	for name := range f {
@@ -115,6 +120,8 @@ func TestLossInAnyMetricAndRowGetsALine(t *testing.T) {
 				other = "kafka"
 			} else if d.method == embeddedStore {
 				own, other = "store-uring", "pebble"
+			} else if d.method == redisBenchmark {
+				own = "ringlog-redis"
 			}
 			low, high := map[string]float64{metric: float64(i + 1)}, map[string]float64{metric: float64(3 * (i + 1))}
 			if higherIsBetter[metric] {
@@ -241,6 +248,13 @@ func TestPublishingReplacesOnlyWholeRows(t *testing.T) {
 		if got := strings.Count(string(text), part); got != want {
 			t.Errorf("%q is stated %d times, want %d", part, got, want)
 		}
+	}
+}
+
+func TestScanHasARecordRate(t *testing.T) {
+	scan := lab.Flow{Totals: lab.Totals{Records: 9000}, RecordsPerSecond: 4500}
+	if got := figuresOf(lab.Result{Sample: lab.Sample{Seconds: 2, Scan: scan}}).Values["k records/s"]; got != 4.5 {
+		t.Error(got)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -17,7 +18,7 @@ func (o *options) prepare(ctx context.Context, rows []row) error {
 	if err := o.buildRinglog(ctx); err != nil {
 		return err
 	}
-	var kafka, nats, store error
+	var kafka, nats, store, redis error
 	for _, r := range rows {
 		for _, s := range r.systems {
 			if needsJars := o.javaCheck || r.method == javaProducer || s.isKafka(); needsJars && kafka == nil {
@@ -29,14 +30,32 @@ func (o *options) prepare(ctx context.Context, rows []row) error {
 		}
 	}
 	if slices.ContainsFunc(rows, func(r row) bool { return r.method == embeddedStore }) {
-		store = o.buildStorebench(ctx)
+		store = o.buildProgram(ctx, storebench)
 	}
-	failures := errors.Join(kafka, nats, store)
+	if slices.ContainsFunc(rows, func(r row) bool { return r.method == redisBenchmark }) {
+		redis = o.buildProgram(ctx, redisExample)
+	}
+	failures := errors.Join(kafka, nats, store, redis)
 	if failures != nil && !o.prepareOnly {
 		log.Print(failures)
 		return nil
 	}
 	return failures
+}
+
+// programPath is the binary that buildProgram makes of a directory of the repository.
+func (o *options) programPath(dir string) (string, error) {
+	return filepath.Abs(filepath.Join(o.out, filepath.Base(dir)))
+}
+
+// buildProgram does nothing after the restart in a private network, where the program exists.
+func (o *options) buildProgram(ctx context.Context, dir string) error {
+	path, err := o.programPath(dir)
+	if err == nil && currentNetwork() == nil {
+		log.Print("building ", dir)
+		_, err = output(exec.CommandContext(ctx, "go", "-C", dir, "build", "-o", path, "."))
+	}
+	return err
 }
 
 // gently returns a command that gets SIGTERM, with its children, when ctx ends.

@@ -1,9 +1,38 @@
 package main
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"ringlog/internal/bench/lab"
 )
+
+func TestPublishingReplacesOnlyTheHeadlineOfTheReadme(t *testing.T) {
+	const before, after = "# Title\n<!-- headline: generated -->\n", "<!-- end of headline -->\nThe rest costs $1.\n"
+	root := t.TempDir()
+	path := filepath.Join(root, readmePath)
+	if err := os.WriteFile(path, []byte(before+"stale\n"+after), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	measured := outcome{Row: "client-produce", Complete: true}
+	for system, rate := range map[string]float64{"ringlog-native": 5.43e6, "ringlog": 2e6, "kafka": 1.17e6} {
+		for range runsMin {
+			flow := lab.Flow{Totals: lab.Totals{Records: 1}, RecordsPerSecond: rate}
+			measured.Report.Runs = append(measured.Report.Runs, lab.Result{Label: system, Sample: lab.Sample{Produce: flow}})
+		}
+	}
+	if err := publish(root, "", outcomes{measured}); err != nil {
+		t.Fatal(err)
+	}
+	text, _ := os.ReadFile(path)
+	for part, want := range map[string]int{before: 1, after: 1, "stale": 0, "**5.4 million": 1, "stores 2.0 million, and 1.2 million on Kafka": 1} {
+		if got := strings.Count(string(text), part); got != want {
+			t.Errorf("%q is stated %d times, want %d:\n%s", part, got, want, text)
+		}
+	}
+}
 
 func TestReadmeRepeatsThePublishedMedians(t *testing.T) {
 	p, readme := &page{figures: committedFigures(t)}, committedText(t, "README.md")

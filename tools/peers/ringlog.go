@@ -70,7 +70,7 @@ func (b build) start(ctx context.Context, c *cluster) (err error) {
 	flags := []string{"--data-dir", dataDir, "--set", ringlogRetentionCheck, "--set", promptGroups}
 	setsMemory := slices.ContainsFunc(b.settings, func(s string) bool { return strings.HasPrefix(s, "memory=") })
 	if c.volumeDirs != nil && !setsMemory {
-		flags = append(flags, "--memory", volumeBrokerMemory, "--set", "ringlog.tail.prefault=true")
+		flags = append(flags, "--memory", volumeBrokerMemory, "--set", prefault)
 	}
 	for _, setting := range slices.Concat(b.settings, c.tlsSettings) {
 		flags = append(flags, "--set", setting)
@@ -79,6 +79,10 @@ func (b build) start(ctx context.Context, c *cluster) (err error) {
 		err = b.startDevCluster(c, flags)
 	} else {
 		c.target.Brokers = []string{c.address(0)}
+		if c.tlsSettings == nil {
+			c.target.NativeBrokers = []string{c.address(2)}
+			flags = append(flags, "--native-addr", c.address(2))
+		}
 		err = c.spawn(c.log, b.binary, append([]string{"serve", "--kafka-addr", c.listener(0), "--admin-addr", c.address(1)}, flags...)...)
 	}
 	if err != nil {
@@ -111,9 +115,10 @@ func (b build) startDevCluster(c *cluster, flags []string) error {
 	}
 	var ready struct {
 		Nodes []struct {
-			PID   int
-			Kafka string
-			Argv  []string
+			PID    int
+			Kafka  string
+			Native string
+			Argv   []string
 		}
 	}
 	if err := json.NewDecoder(reader).Decode(&ready); err != nil {
@@ -122,6 +127,7 @@ func (b build) startDevCluster(c *cluster, flags []string) error {
 	c.target.PIDs, c.commands = nil, nil // measure the brokers, not their supervisor
 	for _, node := range ready.Nodes {
 		c.target.PIDs, c.target.Brokers = append(c.target.PIDs, node.PID), append(c.target.Brokers, node.Kafka)
+		c.target.NativeBrokers = append(c.target.NativeBrokers, node.Native)
 		c.commands = append(c.commands, node.Argv)
 	}
 	return nil

@@ -132,9 +132,10 @@ func (r row) checkSystems() error {
 		switch {
 		case r.method == javaProducer && (!suitsJava(r.workload) || r.workload.Keys > 0 || !s.speaksKafka()):
 			return errors.New("ProducerPerformance only produces records without keys, to one topic of Ringlog or Kafka")
-		case r.onVolume() && !s.speaksKafka() && !s.isDevice():
-			return errors.New("only Ringlog, Kafka and device run on a volume")
-		case r.method.delegated() && s.name != "ringlog", r.method != plainRun && s.isDevice(), interruptsBroker && s.usesTLS():
+		case r.onVolume() && !s.speaksKafka() && !s.speaksRedis() && !s.isDevice():
+			return errors.New("only Ringlog, Kafka, Redis and device run on a volume")
+		case r.method.delegated() && s.name != "ringlog", r.method != plainRun && s.isDevice(), interruptsBroker && s.usesTLS(),
+			s.speaksRedis() != (r.method == redisBenchmark), s.usesNativeClient() && !r.method.usesWorkload():
 			return fmt.Errorf("%s does not support this row", s.name)
 		}
 	}
@@ -144,7 +145,7 @@ func (r row) checkSystems() error {
 // systemsOf prefers a row's own list to -systems, and that to the published systems.
 func (o options) systemsOf(w lab.Workload, own string, d definition) ([]system, error) {
 	published := strings.Fields(d.systems)
-	if o.hasBaseline() && len(published) > 0 && !d.method.delegated() && d.method != longRun {
+	if o.hasBaseline() && len(published) > 0 && !d.method.delegated() && d.method != longRun && d.method != redisBenchmark {
 		published = append(published, "baseline")
 	}
 	o.systems = cmp.Or(strings.ReplaceAll(own, "+", ","), o.systems, strings.Join(published, ","))

@@ -49,6 +49,8 @@ const (
 	embeddedStore
 	// compaction times the compaction of another topic during the workload. No profile changes its time limit.
 	compaction
+	// redisBenchmark sends XADD commands with redis-benchmark.
+	redisBenchmark
 )
 
 const (
@@ -62,11 +64,15 @@ const (
 	threeCopies = `replicas=3 topic_config=["min.insync.replicas=2"] `
 	// At 30 MB/s on 12 partitions, each one rolls and deletes a segment every 13 s.
 	rolling = `rate=30000 retention_bytes=1073741824 topic_config=["segment.bytes=33554432"] `
+	// The consumer reads two million records again and again.
+	oneConsumer   = "protocol=kafka consumers=1 record_bytes=100 prefill_bytes=200000000 "
+	streamEntries = "record_bytes=100 batch_bytes=100 partitions=1 warm_up=500ms duration=2s "
 
 	defaults          = "ringlog kafka"
 	bothGuarantees    = "ringlog kafka-fsync ringlog-written kafka"
 	withoutKafkaFsync = "ringlog ringlog-written kafka"
 	bothBackends      = "ringlog ringlog-portable"
+	bothRedisServers  = "ringlog-redis redis-fsync"
 )
 
 // What each kind of row shows. tables.go adds the metrics in which Ringlog loses.
@@ -86,6 +92,10 @@ var (
 var fastVolume, limitedVolume = volume.Fast, volume.Limited
 
 var sections = []section{
+	{"clients", againstFranz, []definition{
+		{name: "client-produce", title: "Producer", shows: recordRate, workload: "client", set: "record_bytes=100 duration=3s", systems: "ringlog-native ringlog kafka-fsync kafka"},
+		{name: "client-consume", title: "Consumer", shows: recordRate, workload: "read", set: oneConsumer + "warm_up=500ms duration=2s", systems: "ringlog-native ringlog kafka"},
+	}},
 	{"million", againstKafka, []definition{
 		{name: "million-100", title: "`raw`, offered a million", shows: latencyAndCPU, workload: "million", set: "record_bytes=100 duration=6s", systems: bothGuarantees + " ringlog-one-core", method: withPauseProbe, rounds: 5},
 		{name: "million-franz", title: "franz-go", shows: recordRate, workload: "client", set: "record_bytes=100 batch_bytes=1000000 depth=1", systems: bothGuarantees},
@@ -126,6 +136,10 @@ var sections = []section{
 	}},
 	{"jetstream", againstJetStream, []definition{
 		{name: "bulk-new", title: "64 KiB batches", shows: byteRate, workload: "bulk", set: "duration=3s", systems: "ringlog jetstream"},
+	}},
+	{"redis", againstRedis, []definition{
+		{name: "redis-pipelined", title: "One client, pipeline of 64", shows: recordRate, workload: "ping", set: streamEntries + "producers=1 depth=64", systems: bothRedisServers, volume: fastVolume, method: redisBenchmark},
+		{name: "redis-clients", title: "50 clients", shows: recordRate, workload: "ping", set: streamEntries + "producers=50 depth=1", systems: bothRedisServers, volume: fastVolume, method: redisBenchmark},
 	}},
 	{"parts", againstPortable, []definition{
 		{name: "parts-bulk", title: "64 KiB batches", shows: byteRate, workload: "bulk", set: "duration=3s", systems: bothBackends},

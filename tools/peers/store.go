@@ -4,9 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
@@ -16,6 +14,7 @@ import (
 )
 
 const (
+	storebench     = "tools/storebench"
 	storeSystems   = "store-uring tidwall-wal raft-wal pebble"
 	storeWorkloads = "100 B|64 logs, 16 KiB"
 	// storeReads run only on the disk, because filling their logs on a volume would take minutes.
@@ -33,22 +32,8 @@ type storeRun struct {
 	P99              time.Duration `json:"p99_ns"`
 }
 
-func (o *options) storebenchPath() (string, error) {
-	return filepath.Abs(filepath.Join(o.out, "storebench"))
-}
-
-// buildStorebench does nothing after the restart in a private network, where the program exists.
-func (o *options) buildStorebench(ctx context.Context) error {
-	path, err := o.storebenchPath()
-	if err == nil && currentNetwork() == nil {
-		log.Print("building storebench")
-		_, err = output(exec.CommandContext(ctx, "go", "-C", "tools/storebench", "build", "-o", path, "."))
-	}
-	return err
-}
-
 func (e *experiment) measureStore(ctx context.Context, r row) error {
-	program, err := e.storebenchPath()
+	program, err := e.programPath(storebench)
 	if err != nil {
 		return err
 	}

@@ -22,6 +22,7 @@ const defaultSystems = "ringlog,ringlog-written,kafka,kafka-fsync,jetstream,jets
 var systems = []system{
 	{"ringlog", "ringlog", perf.Durable, startCandidate()},
 	{"ringlog-written", "ringlog", perf.Written, startCandidate()},
+	{"ringlog-native", "ringlog", perf.Durable, startCandidate()},
 	{"ringlog-fresh", "ringlog-fresh", perf.Durable, startCandidate()},
 	{"ringlog-512m", "ringlog-512m", perf.Durable, startCandidate("memory=512MiB")},
 	{"ringlog-portable", "ringlog-portable", perf.Durable, startCandidate("io=portable")},
@@ -41,6 +42,8 @@ var systems = []system{
 	{"kafka-tls", "kafka", perf.Written, startKafka},
 	{"jetstream", "jetstream", perf.Written, startJetStream("")},
 	{"jetstream-fsync", "jetstream-fsync", perf.Durable, startJetStream("sync_interval: always")},
+	{"ringlog-redis", "ringlog-redis", perf.Durable, startRedisExample},
+	{"redis-fsync", "redis", perf.Durable, startRedis},
 	{"bare", "bare", perf.Durable, startBare(perf.Recycled)},
 	{"bare-new", "bare-new", perf.Durable, startBare(perf.Fresh)},
 	{"device", "device", perf.Durable, func(context.Context, *cluster) error { return nil }},
@@ -55,6 +58,7 @@ var pairings = [][2]string{
 	{"ringlog-giouring", "ringlog"}, {"ringlog-gnet", "ringlog"}, {"ringlog-one-core", "ringlog"}, {"ringlog", "baseline"}, {"ringlog-written", "baseline-written"},
 	{"ringlog-tls-durable", "kafka-tls"}, {"ringlog-tls", "kafka-tls"}, {"ringlog-tls", "baseline-tls"},
 	{"ringlog-2shards", "kafka"}, {"ringlog-2shards-tls-durable", "kafka-tls"}, {"ringlog-2shards", "ringlog"}, {"ringlog-2shards-written", "ringlog-written"},
+	{"ringlog-native", "ringlog"}, {"ringlog-native", "kafka"}, {"ringlog-native", "kafka-fsync"}, {"ringlog-redis", "redis-fsync"},
 }
 
 func systemNames() (names []string) {
@@ -93,8 +97,13 @@ func (s system) isDevice() bool { return s.server == "device" }
 
 func (s system) usesTLS() bool { return strings.Contains(s.name, "-tls") }
 
+// usesNativeClient systems run a workload with the native protocol in place of its own.
+func (s system) usesNativeClient() bool { return s.name == "ringlog-native" }
+
+func (s system) speaksRedis() bool { return s.server == "redis" || s.server == "ringlog-redis" }
+
 func (s system) speaksKafka() bool {
-	return !s.isDevice() && !strings.HasPrefix(s.server, "bare") && !strings.HasPrefix(s.server, "jetstream")
+	return !s.isDevice() && !s.speaksRedis() && !strings.HasPrefix(s.server, "bare") && !strings.HasPrefix(s.server, "jetstream")
 }
 
 // fresh systems get a new server for each run, which is not warmed.
@@ -107,7 +116,12 @@ func (s system) supports(w lab.Workload) bool {
 	if s.usesTLS() {
 		return w.Replicas == 1 && (w.Protocol == "raw" || w.Protocol == "kafka")
 	}
+	if s.usesNativeClient() {
+		return w.Topics <= 1 && w.BacklogBytes == 0
+	}
 	switch s.server {
+	case "redis", "ringlog-redis":
+		return produceOnly(w) && w.Replicas == 1 && !w.Steps()[0].Paced()
 	case "device":
 		return produceOnly(w) && w.Replicas == 1 && !w.Steps()[0].Paced()
 	case "bare", "bare-new":

@@ -24,6 +24,13 @@ var (
 		{"Ringlog, no fsync", "ringlog-written", nil}, {"Kafka, no fsync", "kafka", nil}, {"Ratio", "ringlog-written", []string{"kafka"}},
 		{"Ratio of defaults", "ringlog", []string{"kafka"}},
 	}
+	againstFranz = []column{
+		{"Native on Ringlog", "ringlog-native", nil}, {"franz-go on Ringlog", "ringlog", nil}, {"Ratio", "ringlog-native", []string{"ringlog"}},
+		{"franz-go on Kafka, fsync", "kafka-fsync", nil}, {"franz-go on Kafka, no fsync", "kafka", nil},
+		{"Native over the better Kafka", "ringlog-native", []string{"kafka", "kafka-fsync"}},
+		{"franz-go over the better Kafka", "ringlog", []string{"kafka", "kafka-fsync"}},
+	}
+	againstRedis     = []column{{"Ringlog", "ringlog-redis", nil}, {"Redis", "redis-fsync", nil}, {"Ratio", "ringlog-redis", []string{"redis-fsync"}}}
 	singleRuns       = []column{{"Ringlog, fsync", "ringlog", nil}, {"Kafka, no fsync", "kafka", nil}}
 	betweenDefaults  = []column{{"Ringlog", "ringlog", nil}, {"Kafka", "kafka", nil}, {"Ratio", "ringlog", []string{"kafka"}}}
 	withTLSDefaults  = []column{{"Ringlog, fsync", "ringlog-tls-durable", nil}, {"Kafka, no fsync", "kafka-tls", nil}, {"Ratio", "ringlog-tls-durable", []string{"kafka-tls"}}}

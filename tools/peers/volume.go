@@ -24,6 +24,8 @@ const (
 	volumeSlack = 750e6
 	// volumeBrokerMemory is shared by Ringlog's nodes, and leaves room for the volumes.
 	volumeBrokerMemory = "2GiB"
+	// prefault makes the tail cache of a broker on a volume resident before the runs.
+	prefault = "ringlog.tail.prefault=true"
 )
 
 func (r row) onVolume() bool { return r.volume != volume.Speed{} }
