@@ -343,6 +343,7 @@ type Read struct {
 	// Done is called exactly once, on the thread of one of the shards; it must not block.
 	Done func(*Read)
 	// Aside says that whoever asks consumes nothing: it is not counted as a reader, and nothing is read ahead for it or kept.
+	// On a slow disk, large reads do get read-ahead.
 	Aside bool
 	// Background gives its disk reads the priority of background work. With Aside, it marks work that will read all of the
 	// log, such as an upload, and which therefore gets more of a busy disk the more is appended to the log.

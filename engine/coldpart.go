@@ -30,10 +30,10 @@ func (l *Log) doubted(f *segmentFile, position int64, bad error) error {
 func (w *coldWorker) readPart(p *ReadPart) error {
 	c := &w.read.state.cold
 	w.job.class = w.read.class()
-	c.uncached = w.read.Aside
+	needsReadAhead := p.BytesMax >= plan.PieceBytes && w.job.shard.queue.policy.SlowTransfers() // such as an upload or a repair
+	c.uncached = w.read.Aside && !needsReadAhead
 	if w.read.Background && w.read.Aside {
 		p.Log.uploadsUntil = w.job.shard.now + uploadMemory
-		c.uncached = w.job.shard.queue.policy.TransferDepth(w.job.class) == 0 // on a slow device, an upload needs read-ahead
 	}
 	if w.read.restores() {
 		return w.readAgain(p)

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// moveStall is how long a move waits for one step on either disk.
+	// moveStall is how long a move waits for one step on either disk, for each moveChunkBytes of its buffers.
 	moveStall = 30 * time.Second
 	// A log is paused when pauseBytes are left to copy, or pauseBytesMax and the rounds no longer gain much.
 	pauseBytes    = 1 << 20
@@ -283,7 +283,8 @@ func (m *dirMove) begin(x *moveEnd, f func(j *job) error) *call {
 
 // join waits for a step. After an error the step may still be running.
 func (m *dirMove) join(j *job, c *call) error {
-	if err := m.await(j, moveStall, c.hasEnded); err != nil {
+	chunks := max(len(m.buffers[0]), len(m.buffers[1]), moveChunkBytes) / moveChunkBytes // the disk may have slowed since they grew
+	if err := m.await(j, time.Duration(chunks)*moveStall, c.hasEnded); err != nil {
 		return err
 	}
 	return c.err

@@ -75,17 +75,19 @@ func (t *moveThrottle) revoked(g moveGrant) bool {
 
 // chunkBytes returns how much to read or write at once: what the scheduler of a slow disk asks for. If both disks are
 // slow, the lower depth counts, so that no step takes much longer than a few round trips.
+//
+// It releases the free buffer if that exceeds the move's share of memory, which shrinks when other moves start.
 func (m *dirMove) chunkBytes(s *shard) int64 {
 	source, target := m.source.depth.Load(), m.target.depth.Load()
 	depth := min(cmp.Or(source, target), cmp.Or(target, source))
-	if depth <= moveChunkBytes {
-		return moveChunkBytes
-	}
 	q := &s.engine.mover
 	q.mu.Lock()
 	buffers := 2 * int64(max(len(q.running), 1))
 	q.mu.Unlock()
 	memory := s.options.Cold.LimitBytes() / moveMemoryShare / buffers
+	if int64(len(m.buffers[0])) > max(memory, moveChunkBytes) {
+		m.buffers[0] = nil
+	}
 	return max(min(depth, memory, moveChunkBytesMax)/moveChunkBytes, 1) * moveChunkBytes
 }
 

@@ -259,6 +259,7 @@ func (g *merge) note(batch record.Batch) {
 func (r *recovery) extend(j *job, f *segmentFile, position, upTo int64) (int64, error) {
 	g, l, x := r.merge, r.log, f.index
 	g.out.begin(f, position, &r.walker)
+	defer j.releaseStep()
 	for ; g.at < len(g.entries); g.at++ {
 		e := &g.entries[g.at]
 		if e.Gen != l.gen && !l.shard.faults.applyOlderGen.on() || e.LastOffset < g.from {

@@ -6,6 +6,9 @@ import (
 	"ringlog/record"
 )
 
+// mergeWriteGrowth is how much larger the next write of a log may be on a slow device.
+const mergeWriteGrowth = 4
+
 // mergeWriter writes batches behind the end of a segment in large pieces. It
 // keeps what lies behind them in their last block: that may be valid.
 type mergeWriter struct {
@@ -43,7 +46,8 @@ func (w *mergeWriter) put(j *job, batch record.Batch) error {
 		if err := w.flush(j); err != nil {
 			return err
 		}
-		if need = w.position - w.start + int64(len(batch)); need > int64(len(w.memory)) {
+		step := min(j.claimStep(), mergeWriteGrowth*int64(len(w.memory)))
+		if need = max(w.position-w.start+int64(len(batch)), step); need > int64(len(w.memory)) {
 			grown := disk.AlignedBytes(int(plan.PowerOfTwo(need)))
 			copy(grown, w.memory[:w.position-w.start])
 			w.memory = grown
@@ -100,7 +104,7 @@ func (w *mergeWriter) flush(j *job) error {
 	if err := w.fillLastBlock(j); err != nil {
 		return err
 	}
-	if err := j.writeAll(f.file, w.memory[:end-w.start], w.start); err != nil {
+	if err := w.write(j, w.memory[:end-w.start]); err != nil {
 		return err
 	}
 	f.writesDone++
@@ -109,6 +113,14 @@ func (w *mergeWriter) flush(j *job) error {
 	copy(w.memory, w.memory[next-w.start:min(end-w.start, int64(len(w.memory)))])
 	w.start = next
 	return nil
+}
+
+// write stores data at w.start. The large steps of a slow device pass the scheduler, which finds how many pieces fill it.
+func (w *mergeWriter) write(j *job, data []byte) error {
+	if j.stepBytes() > 0 && len(data) > plan.PieceBytes {
+		return j.writePieces(w.file.file, data, w.start, &j.shard.counters.otherBytes)
+	}
+	return j.writeAll(w.file.file, data, w.start)
 }
 
 // fillLastBlock keeps what the file has behind the end in the last block.

@@ -195,7 +195,7 @@ func (x *scrubber) has(l *Log) bool {
 // segment reads one segment, piece by piece.
 func (x *scrubber) segment(j *job, l *Log, f *segmentFile) error {
 	ofLog, ofSegment := l.view(), l.viewOf(f)
-	at, size, doubts := f.begin(), x.plan.Piece(), 0
+	at, needed, doubts := f.begin(), int64(0), 0
 	for at.position < f.Bytes {
 		if err := x.await(j); err != nil {
 			return err
@@ -210,6 +210,7 @@ func (x *scrubber) segment(j *job, l *Log, f *segmentFile) error {
 			at = d.to
 			continue
 		}
+		size := max(x.pieceBytes(j), needed)
 		var next mark
 		var need int64
 		var bad error
@@ -228,7 +229,7 @@ func (x *scrubber) segment(j *job, l *Log, f *segmentFile) error {
 			x.shard.logger.Error("a segment cannot be read", "log", l.label, "error", err)
 			return nil // what is readable of the rest is for those who ask
 		case next == at && need > size:
-			size = need
+			needed = need
 			continue
 		case bad != nil && doubts > doubtsMax:
 			return nil // it has been said, and nothing of it is on the disk
@@ -243,6 +244,11 @@ func (x *scrubber) segment(j *job, l *Log, f *segmentFile) error {
 		at = next
 	}
 	return nil
+}
+
+// pieceBytes returns how much to read at once. On a slow device, it takes up to a second's worth to keep the rate.
+func (x *scrubber) pieceBytes(j *job) int64 {
+	return max(x.plan.Piece(), min(j.stepBytes(), plan.RoundDown(x.plan.BytesPerSecond)))
 }
 
 // await waits until the next piece is due.

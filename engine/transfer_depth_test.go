@@ -8,6 +8,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
+	"ringlog/internal/writepolicy"
 	"ringlog/record"
 )
 
@@ -55,11 +56,20 @@ func (d *delayedDisk) runUntil(r *rig, done func() bool) {
 	}
 }
 
+// reader is who a Read is for.
+type reader struct{ background, aside bool }
+
+var (
+	consumerReads = reader{}
+	uploadReads   = reader{background: true, aside: true}
+	repairReads   = reader{aside: true}
+)
+
 // read returns the batches of one fetch.
-func (d *delayedDisk) read(r *rig, offset int64, upload bool) []record.Batch {
+func (d *delayedDisk) read(r *rig, offset int64, by reader) []record.Batch {
 	r.Helper()
 	done := false
-	read := &Read{BytesMax: 1 << 20, BytesMin: 1, Background: upload, Aside: upload, Done: func(*Read) { done = true }}
+	read := &Read{BytesMax: 1 << 20, BytesMin: 1, Background: by.background, Aside: by.aside, Done: func(*Read) { done = true }}
 	read.Parts = []ReadPart{{Log: r.log, Offset: offset, BytesMax: 1 << 20}}
 	r.step.Read(read)
 	d.runUntil(r, func() bool { return done })
@@ -92,19 +102,20 @@ func TestReadAheadFillsTheWindowOfASlowDevice(t *testing.T) {
 	for _, c := range []struct {
 		latency    time.Duration
 		batchBytes int
-		upload     bool
+		by         reader
 	}{
-		{200 * time.Millisecond, 3500, false},
-		{200 * time.Millisecond, 150_000, false},
-		{200 * time.Millisecond, 30_000, true},
-		{time.Millisecond, 30_000, false},
+		{200 * time.Millisecond, 3500, consumerReads},
+		{200 * time.Millisecond, 150_000, consumerReads},
+		{200 * time.Millisecond, 30_000, uploadReads},
+		{200 * time.Millisecond, 30_000, repairReads},
+		{time.Millisecond, 30_000, consumerReads},
 	} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			r, all := newBacklogRig(t, c.batchBytes)
 			d := delayTransfers(r.rig, r.log.shard, c.latency)
 			var got []record.Batch
 			for offset := int64(0); offset < r.log.next.offset; offset = got[len(got)-1].LastOffset() + 1 {
-				got = append(got, d.read(r.rig, offset, c.upload)...)
+				got = append(got, d.read(r.rig, offset, c.by)...)
 			}
 			r.expect(all, got)
 			if slow := c.latency > time.Millisecond; slow && d.peak < 4<<20 || !slow && d.peak > coldBytesMax {
@@ -137,21 +148,132 @@ func TestMoveFillsTheWindowOfASlowDisk(t *testing.T) {
 			d.device.latency = 0
 			var got []record.Batch
 			for offset := int64(0); offset < r.log.next.offset; offset = got[len(got)-1].LastOffset() + 1 {
-				got = append(got, d.read(r.rig, offset, false)...)
+				got = append(got, d.read(r.rig, offset, consumerReads)...)
 			}
 			r.expect(all, got)
 		})
 	}
 }
 
-func TestLaggingReaderGainsOnASaturatedDisk(t *testing.T) {
-	r := newWriteRig(t, jitteryVolume, bulkLoad)
-	for _, l := range r.targets {
-		l.streamCount = 1
+func TestMoveSurvivesALossOfBandwidthDuringALargeChunk(t *testing.T) {
+	r, _ := newBacklogRig(t, 100_000)
+	d := delayTransfers(r.rig, r.log.shard, 200*time.Millisecond)
+	r.moveTo(1)
+	d.runUntil(r.rig, r.moving)
+	m := r.step.mover.running[0]
+	d.runUntil(r.rig, func() bool { return len(m.buffers[0]) >= 4<<20 && d.inFlight > 0 })
+	healthy, slowUntil := d.device.deviceModel, r.now+moveStall+10*time.Second
+	d.device.megabytes = 0.06
+	d.runUntil(r.rig, func() bool { return r.now > slowUntil })
+	d.device.deviceModel = healthy
+	if !r.moving() {
+		t.Fatalf("the move has ended, and the log is on disk %d", r.log.Disk())
 	}
-	moved := r.startTransfers(consumers)
-	r.run(bulkLoad, 3*time.Second)
-	if got := r.runMixed(bulkLoad, 2*time.Second, moved); got.moved[0] < 1.4*got.megabytes || got.megabytes < jitteryVolume.megabytes/5 {
-		t.Error(got)
+}
+
+func TestMoveReturnsMemoryWhenOthersStart(t *testing.T) {
+	r, _ := newBacklogRig(t, 100_000)
+	m, q, s := new(dirMove), &r.step.mover, r.log.shard
+	defer func() { q.running = nil }()
+	m.source.depth.Store(moveChunkBytesMax)
+	for range movesMax {
+		q.running = append(q.running, m)
+		size := m.chunkBytes(s)
+		held := max(size, int64(len(m.buffers[0])))
+		if all := 2 * held * int64(len(q.running)); size <= moveChunkBytes || all > r.cold.LimitBytes()/moveMemoryShare {
+			t.Fatalf("%d moves have chunks of %d bytes, and hold %d", len(q.running), size, all)
+		}
+		m.buffers[0] = make([]byte, size)
+	}
+}
+
+func TestScrubKeepsItsRateOnASlowDevice(t *testing.T) {
+	r, _ := newBacklogRig(t, 100_000)
+	s := r.log.shard
+	d := delayTransfers(r.rig, s, 200*time.Millisecond)
+	s.scrubber.plan.BytesPerSecond = 8 << 20
+	began := r.now
+	s.scrubber.expire(s)
+	d.runUntil(r.rig, func() bool { return !s.scrubber.running })
+	m, took := r.metrics(), r.now-began
+	if rate := float64(m.ScrubDoneBytes) / took.Seconds(); m.ScrubDoneBytes != r.log.sealedBytes() || m.Corruptions != 0 || rate < 4<<20 {
+		t.Errorf("%d of %d bytes were scrubbed in %v, with %d corruptions", m.ScrubDoneBytes, r.log.sealedBytes(), took, m.Corruptions)
+	}
+}
+
+// roundTripDisk lets a round trip pass whenever a shard collects operations, also during startup.
+type roundTripDisk struct {
+	disk.Disk
+	now          *time.Duration
+	latency      time.Duration
+	largestWrite int // of the transfers, in pieces
+}
+
+func (d *roundTripDisk) Submit(op *disk.Operation) {
+	if piece, ok := op.Owner.(*transferPiece); ok && op.Kind == disk.Write {
+		d.largestWrite = max(d.largestWrite, len(piece.transfer.pieces))
+	}
+	d.Disk.Submit(op)
+}
+
+func (d *roundTripDisk) Wait(finished []*disk.Operation, timeout time.Duration) ([]*disk.Operation, error) {
+	if d.InFlight() > 0 {
+		*d.now += d.latency
+	}
+	return d.Disk.Wait(finished, timeout)
+}
+
+func TestJournalReplayTakesLargeStepsOnASlowDevice(t *testing.T) {
+	for latency, slow := range map[time.Duration]bool{200 * time.Millisecond: true, time.Millisecond: false} {
+		r, files := crashRig(t, LogConfig{RetentionMillis: -1}, func(o *Options) { o.JournalBytes = 32 << 20 })
+		all := r.fill(400, 20_000)
+		d := &roundTripDisk{Disk: files.Crash(1), now: &r.now, latency: latency}
+		r.step.Abandon()
+		r.opened = func() (disk.Disk, error) { return d, nil }
+		r.start()
+		d.latency = 0
+		r.open()
+		r.expect(all, r.readAll(0))
+		if large := d.largestWrite > 4; large != slow || r.log.shard.transfers.stepHolders[writepolicy.Foreground] != nil {
+			t.Errorf("at %v, the largest write had %d pieces; steps are held by %v", latency, d.largestWrite, r.log.shard.transfers.stepHolders)
+		}
+		r.close()
+	}
+}
+
+// chase gives each heavy log so many streams.
+func (r *writeRig) chase(readers int, class writepolicy.Class) {
+	for _, l := range r.targets {
+		for range readers {
+			l.streams = &stream{class: class, nextOfLog: l.streams}
+		}
+		r.Cleanup(func() { l.streams = nil })
+	}
+}
+
+func TestLaggingReadersGainOnASaturatedDisk(t *testing.T) {
+	for _, c := range []struct {
+		readers     int
+		class       writepolicy.Class
+		least, most float64 // bytes read for each appended one
+	}{
+		{0, writepolicy.Foreground, 0.5, 1.3},
+		{1, writepolicy.Foreground, 1.4, 2.5},
+		{3, writepolicy.Foreground, 3.1, 5},
+		{3, writepolicy.Background, 0.5, 1.3},
+	} {
+		appends := bulkLoad.with(func(l *writeLoad) { l.lightRate = 100 })
+		r := newWriteRig(t, jitteryVolume, appends)
+		r.chase(c.readers, c.class)
+		moved := r.startTransfers(consumers)
+		r.run(appends, 3*time.Second)
+		got := r.runMixed(appends, 2*time.Second, moved)
+		t.Log(c, got, got.lightP99)
+		if ratio := got.moved[0] / got.megabytes; ratio < c.least || ratio > c.most || got.megabytes < jitteryVolume.megabytes/8 {
+			t.Errorf("%v: %v", c, got)
+		}
+		if bound, _ := jitteryVolume.lightBounds(appends); got.lightP50 > bound*3/2 {
+			t.Errorf("%v: %v, want a light p50 of %v", c, got, bound*3/2)
+		}
 	}
 }

@@ -13,6 +13,8 @@ type transferQueue struct {
 	queues [writepolicy.Classes]deque[*transfer]
 	timer  timer
 	added  bool // a transfer has been queued since serve
+
+	stepHolders [writepolicy.Classes]*job // see claimStep
 }
 
 // expire only makes the shard turn.
@@ -159,6 +161,17 @@ func (l *Log) backgroundCost() int64 {
 		return writepolicy.MoveCost
 	}
 	return 0
+}
+
+// laggingReaders counts the consumers and followers that read the log from disk, up to as many as earn a share. Uploads
+// and searches have streams too, but they are background work.
+func (l *Log) laggingReaders() (count int) {
+	for s := l.streams; s != nil && count < writepolicy.ChasersMax; s = s.nextOfLog {
+		if s.class == writepolicy.Foreground {
+			count++
+		}
+	}
+	return count
 }
 
 func (d *sharedDevice) pace() pacing.Pace {

@@ -97,8 +97,8 @@ func (l *Log) takesReserve(bytes int64) bool {
 func (w *writeQueue) appending(l *Log, bytes int64) {
 	w.weigh(l, bytes)
 	w.policy.Appended(l.weight, bytes, l.backgroundCost())
-	if l.streamCount > 0 {
-		w.policy.Chased(l.shard.now, bytes, l.streamCount)
+	if readers := l.laggingReaders(); readers > 0 {
+		w.policy.Chased(l.shard.now, bytes, readers)
 	}
 	if l.serial++; l.durable < l.next.offset {
 		l.serial = 0

@@ -59,7 +59,8 @@ const (
 	ceilingIdleMax    = 8 * time.Millisecond   // a slower device has too few probes to tell a limit from a window that is too small
 	shallowIdleMax    = 8 * time.Millisecond   // up to here, one megabyte at a time is about the rate of a cloud volume
 	depthGain         = 2                      // windows: one is in flight, and the pace spreads the other over the next round trip
-	chaseCostMax      = 4                      // bytes for each appended one leave producers a fifth of the disk, however many readers lag
+	ChasersMax        = 3                      // lagging readers earn a share, which leaves producers a fifth of the disk
+	chaseCostMax      = ChasersMax + 1         // bytes for each appended one: what those readers need to keep their distance, and one to gain
 	chaseTime         = time.Second            // averages the bursts in which a saturated disk admits appends
 	steadyShare       = 0.9                    // two rates that are so close count as the same
 	ceilingTime       = 5 * time.Second        // after which the ceiling is measured again, which delays commits for two or three periods

@@ -40,8 +40,11 @@ func (s *Shard) TransfersInFlight() int64 { return s.transfers.inFlight }
 func (s *Shard) TransferWindow() int64 { return s.transfers.bytes }
 
 // SlowTransfers reports whether a job that waits for one megabyte at a time would be limited by the device's latency.
+//
+// While writes queue, transfers are not probed, and their idle time may be outdated. Their recent latency alone proves
+// nothing either: on a fast device it is a pause or a queue, and deeper transfers would delay commits further.
 func (s *Shard) SlowTransfers() bool {
-	return s.transfers.idle > shallowIdleMax || s.transfers.latency >= longTrip
+	return s.transfers.idle > shallowIdleMax || s.transfers.latency >= longTrip && s.writes.idle > shallowIdleMax
 }
 
 // TransferDepth returns how many bytes a sequential job should have queued or in flight, so that the window limits it and
