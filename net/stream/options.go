@@ -54,7 +54,7 @@ type Options struct {
 	// connections wait, silent ones are evicted and the timeouts are not extended. It must not block.
 	HasRoom func() bool
 
-	// IdleTimeout closes a connection on which nothing came and nothing is
+	// IdleTimeout closes a connection on which nothing came or left and nothing is
 	// pending. Default 10 minutes.
 	IdleTimeout time.Duration
 	// FirstFrameTimeout closes a connection on which nothing ever came: all clients begin to

@@ -82,8 +82,9 @@ func (c *connection) overdue(now time.Time) error {
 	if c.draining.Load() {
 		writeTimeout = min(writeTimeout, drainingWriteTimeout)
 	}
-	if waited := p.seen.writes.unchanged(now, writes); writes%2 == 1 && waited > writeTimeout {
-		return fmt.Errorf("%w: a batch of replies took %v", ErrSlowReader, waited)
+	sinceWrite := p.seen.writes.unchanged(now, writes)
+	if writes%2 == 1 && sinceWrite > writeTimeout {
+		return fmt.Errorf("%w: a batch of replies took %v", ErrSlowReader, sinceWrite)
 	}
 	reads, frames := p.reads.Load(), p.frames.Load()
 	idle := p.seen.reads.unchanged(now, reads)
@@ -113,7 +114,7 @@ func (c *connection) overdue(now time.Time) error {
 		p.seen.reads.restart(now)
 	} else if idle > max(options.FirstFrameTimeout, grace) && !p.spoke.Load() && !partial {
 		return fmt.Errorf("%w: %v", ErrSilent, idle)
-	} else if idle > options.IdleTimeout {
+	} else if min(idle, sinceWrite) > options.IdleTimeout { // a subscriber may only receive pushes
 		return fmt.Errorf("%w: %v", ErrIdle, idle)
 	}
 	return nil

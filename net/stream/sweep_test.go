@@ -1,6 +1,7 @@
 package stream
 
 import (
+	"errors"
 	"testing"
 	"time"
 )
@@ -25,5 +26,21 @@ func TestTimeoutsCountNoPause(t *testing.T) {
 	tick = tick.Add(time.Minute)
 	if got := clock.advance(tick, 2*every).Sub(before); got != 2*every {
 		t.Errorf("a pause of a minute counts as %v, want %v", got, 2*every)
+	}
+}
+
+func TestConnectionThatReceivesPushesIsNotIdle(t *testing.T) {
+	c := &connection{listener: &Listener{options: Options{IdleTimeout: time.Minute}}}
+	c.progress.spoke.Store(true)
+	now := time.Unix(1000, 0)
+	for range 10 {
+		now = now.Add(30 * time.Second)
+		c.progress.writes.Add(2)
+		if err := c.overdue(now); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := c.overdue(now.Add(2 * time.Minute)); !errors.Is(err, ErrIdle) {
+		t.Errorf("after the last push: %v, want ErrIdle", err)
 	}
 }
