@@ -40,6 +40,8 @@ type fetchRequest struct {
 	Uncommitted bool
 	// Probe withholds the batches if more than probeBytes are ready. The reader thus holds no memory while it waits.
 	Probe bool
+	// Confirm makes a new leader find out what its predecessor has committed, instead of returning no records.
+	Confirm bool `json:",omitempty"`
 }
 
 type fetchResult struct {
@@ -111,7 +113,7 @@ func (s *session) read(ctx context.Context, r extension.ReadRequest, holding *ad
 	}
 	request := fetchRequest{Topic: topic.ID, Partition: r.Partition, Offset: r.Offset, Uncommitted: r.Uncommitted, Probe: s.conn != nil}
 	request.BytesMax = s.security.FetchBytesMax(s.clientID, min(cmp.Or(r.BytesMax, pageBytesMax), pageBytesMax))
-	request.Wait = r.Wait
+	request.Wait, request.Confirm = r.Wait, r.Wait == 0 // a reader takes an empty page for the end
 	return s.readPage(ctx, topic, request, pageLimits{request.BytesMax, r.RecordsMax}, holding, func(bytes int) error {
 		return s.security.Spend(security.FetchRate, s.clientID, bytes) // others may have used up the quota during the wait
 	})
@@ -256,6 +258,11 @@ func (g *Gateway) serveFetch(ctx context.Context, request message[fetchRequest])
 	}
 	if result.Offset, err = g.resolveOffset(ctx, topic, q); err != nil {
 		return response, err
+	}
+	if q.Confirm {
+		if err := g.Broker.ConfirmInherited(ctx, topic, q.Partition, result.Offset); err != nil {
+			return response, err
+		}
 	}
 	f, done := g.Broker.NewFetch(), make(chan struct{})
 	defer f.Release()
