@@ -18,8 +18,18 @@ type Client struct {
 //
 // then gets the results of Append, and what it writes takes the place of this call in the response. The functions run
 // in order, but possibly on another goroutine and concurrently with the handler of a later request.
+// For a write without a response, then may be nil: a failure then closes the connection.
 func (c *Client) AppendThen(topic string, partition int32, then func(response *bufio.Writer, stored []Position, err error), records ...Record) {
+	if then == nil {
+		then = c.closeOnFailure
+	}
 	c.pipeline.appendThen(Write{Topic: topic, Partition: partition, Records: records}, then)
+}
+
+func (c *Client) closeOnFailure(_ *bufio.Writer, _ []Position, err error) {
+	if err != nil {
+		c.Close(err)
+	}
 }
 
 // Send sends a message that no request has asked for, such as a greeting or a subscribed record, between two

@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 	"sync"
+	"time"
 
 	"ringlog/buffer"
 	"ringlog/frontend"
@@ -91,7 +92,7 @@ func (p *framed) Name() string     { return "framed" }
 func (p *framed) PrefixBytes() int { return max(p.lengthBytes, 1) }
 
 func (p *framed) NewSession(conn frontend.Conn) frontend.Session {
-	s := &framedSession{framed: p, conn: conn.(Conn), running: p.opensAtOnce}
+	s := &framedSession{framed: p, conn: conn.(Conn), running: p.opensAtOnce, arrived: make(chan struct{}, 1)}
 	s.pipeline.init(s.conn)
 	if s.running {
 		s.conn.Go(s.run)
@@ -99,7 +100,10 @@ func (p *framed) NewSession(conn frontend.Conn) frontend.Session {
 	return s
 }
 
-// framedSession has a goroutine only while it has requests.
+// lingerTime is how long a connection's goroutine waits for another request. A new one would have to grow its stack again.
+const lingerTime = 100 * time.Millisecond
+
+// framedSession has a goroutine only while it has requests, and for lingerTime afterwards.
 type framedSession struct {
 	*framed
 	conn    Conn
@@ -109,8 +113,11 @@ type framedSession struct {
 	mu      sync.Mutex
 	queue   []framedRequest
 	running bool
+	arrived chan struct{} // wakes run
 
-	handle   Handler // owned by run
+	// Owned by run.
+	handle   Handler
+	linger   *time.Timer
 	pipeline pipeline
 }
 
@@ -174,6 +181,11 @@ func (s *framedSession) Receive(frame *buffer.Buffer, data []byte) error {
 	if s.queue = append(s.queue, request); !s.running {
 		s.running = true
 		s.conn.Go(s.run)
+		return nil
+	}
+	select {
+	case s.arrived <- struct{}{}:
+	default:
 	}
 	return nil
 }
@@ -199,7 +211,7 @@ func (s *framedSession) run(ctx context.Context) {
 		request, ok := s.next()
 		if !ok {
 			p.respond()
-			if s.stop() {
+			if !s.await(ctx) && s.stop() {
 				return
 			}
 		} else if err := s.serve(ctx, request); err != nil {
@@ -217,6 +229,22 @@ func (s *framedSession) next() (request framedRequest, ok bool) {
 	}
 	request, s.queue = s.queue[0], s.queue[1:]
 	return request, true
+}
+
+// await reports whether a request may have arrived within lingerTime.
+func (s *framedSession) await(ctx context.Context) bool {
+	if s.linger == nil {
+		s.linger = time.NewTimer(lingerTime)
+	} else {
+		s.linger.Reset(lingerTime)
+	}
+	select {
+	case <-s.arrived:
+		return true
+	case <-s.linger.C:
+	case <-ctx.Done():
+	}
+	return false
 }
 
 // stop reports whether run must return, because no request has arrived.

@@ -28,8 +28,6 @@ func resultOf(receipt string, at *position, err error) jobResult {
 	return result
 }
 
-func (x *exchange) queues() extension.Queues { return x.session.(extension.Queues) }
-
 func (x *exchange) fetchJobs() error {
 	r, err := x.parseReading("earliest")
 	if err != nil {
@@ -45,7 +43,7 @@ func (x *exchange) fetchJobs() error {
 	e, separator, unreadable := encoder{write: x.write, binary: r.binary}, "", []jobResult{}
 	e.raw(`{"jobs":[`) // stays in the buffer until there is a job
 	request := extension.JobRequest{Group: x.r.PathValue("group"), Topic: r.Topic, JobsMax: cmp.Or(r.RecordsMax, 1), Wait: r.Wait}
-	err = x.queues().FetchJobs(x.ctx, request, func(job extension.Job) error {
+	err = x.session.FetchJobs(x.ctx, request, func(job extension.Job) error {
 		if job.Err != nil { // listed apart, so that no worker accepts it as an empty job
 			unreadable = append(unreadable, resultOf(job.Receipt, &position{job.Partition, job.Offset}, job.Err))
 			return nil
@@ -130,7 +128,7 @@ func (x *exchange) acknowledgeJobs() error {
 
 // settle responds with the status of the first job that failed.
 func (x *exchange) settle(acks []extension.Acknowledgement) error {
-	results, err := x.queues().Acknowledge(x.ctx, x.r.PathValue("group"), x.r.PathValue("topic"), acks...)
+	results, err := x.session.Acknowledge(x.ctx, x.r.PathValue("group"), x.r.PathValue("topic"), acks...)
 	for i, result := range results {
 		x.settled, err = append(x.settled, resultOf(acks[i].Receipt, nil, result)), cmp.Or(err, result)
 	}
