@@ -22,6 +22,8 @@ const (
 	roundTime = 250 * time.Millisecond
 	// leaderRetryTime is how long a fetch that has found no job tries an unavailable leader, even if it asked to wait less.
 	leaderRetryTime = 5 * time.Second
+	// giveBackTime is how long a cancelled fetch takes, after its wait, to hear from the leader and release its jobs.
+	giveBackTime = 5 * time.Second
 )
 
 type lockRequest struct {
@@ -123,7 +125,7 @@ func (g *Gateway) lockRound(ctx context.Context, topic *broker.Topic, request lo
 			return lockResult{}, ctx.Err()
 		}
 		request.Partitions = led[leader]
-		response, err := g.lockAt(ctx, leader, request)
+		response, err := g.lockAt(ctx, topic, leader, request)
 		if err == nil && len(response.Body.Parts) > 0 {
 			return response.Body, nil
 		}
@@ -133,11 +135,11 @@ func (g *Gateway) lockRound(ctx context.Context, topic *broker.Topic, request lo
 }
 
 // lockAt waits at the leader if a connection for that is free, and otherwise here.
-func (g *Gateway) lockAt(ctx context.Context, leader int32, request lockRequest) (message[lockResult], error) {
+func (g *Gateway) lockAt(ctx context.Context, topic *broker.Topic, leader int32, request lockRequest) (message[lockResult], error) {
 	if leader != g.Broker.NodeID() {
 		if waits := g.forwarding.to(leader).waits; waits.tryTake() {
 			defer waits.give()
-			return g.calls.lock.forward(ctx, leader, message[lockRequest]{Body: request})
+			return g.lockAtPeer(ctx, topic, leader, request)
 		}
 		if err := g.sleep(ctx, request.Wait); err != nil {
 			return message[lockResult]{}, err
@@ -145,6 +147,29 @@ func (g *Gateway) lockAt(ctx context.Context, leader int32, request lockRequest)
 		request.Wait = retryPauseMin
 	}
 	return g.calls.lock.call(ctx, leader, message[lockRequest]{Body: request})
+}
+
+// lockAtPeer waits at another node. That node does not learn of a cancellation and may still lock jobs, so the call
+// goes on and releases them.
+func (g *Gateway) lockAtPeer(ctx context.Context, topic *broker.Topic, leader int32, request lockRequest) (message[lockResult], error) {
+	calling, cancel := context.WithCancel(g.closing)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(request.Wait+giveBackTime, cancel) })()
+	response, err := g.calls.lock.forward(calling, leader, message[lockRequest]{Body: request})
+	if err != nil || ctx.Err() == nil {
+		return response, err
+	}
+	var jobs []settlement
+	for _, part := range response.Body.Parts {
+		for _, a := range part.Ranges {
+			for offset := a.First; offset <= a.Last; offset++ {
+				release := share.Ack{First: offset, Last: offset, Type: share.AckType(extension.Release), DelayMillis: 1} // no back-off
+				jobs = append(jobs, settlement{receipt{part.Partition, offset, response.Body.Lease}, release})
+			}
+		}
+	}
+	g.settle(calling, topic, request.Worker, jobs) // after a failure, the locks expire
+	return message[lockResult]{}, ctx.Err()
 }
 
 func (g *Gateway) serveLock(ctx context.Context, request message[lockRequest]) (response message[lockResult], err error) {

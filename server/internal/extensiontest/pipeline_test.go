@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -47,6 +49,11 @@ var pipelined = extension.Frontend{Name: "PIPE", Addr: "127.0.0.1:0", Protocol: 
 			case "put":
 				put()
 				return nil
+			case "silent": // a write without a response
+				c.AppendThen(topic, 0, nil, extension.Record{Value: []byte(text)})
+				return nil
+			case "count":
+				result = len(readAll(ctx, c, extension.ReadRequest{Topic: topic}))
 			case "around": // text before and after an append, and a flush
 				fmt.Fprint(out, "<")
 				put()
@@ -155,6 +162,16 @@ func TestPipelinedResponsesStayInOrder(t *testing.T) {
 	await(f.ctx, func() bool { return f.metric(`memory_in_use_bytes{pool="frames"}`) == 0 })
 }
 
+func TestWriteWithoutAResponse(t *testing.T) {
+	t.Parallel()
+	conn := start(t, "", pipelined).dial("PIPE")
+	exchange(t, conn, "silent t x\nsilent t x\nput t x\nsilent t x\ncount t\n", "2\n4\n")
+	must(io.WriteString(conn, "silent bad/name x\n"))
+	if got, err := io.ReadAll(conn); len(got) > 0 || errors.Is(err, os.ErrDeadlineExceeded) {
+		t.Errorf("a failed write must close the connection: got %q, %v", got, err)
+	}
+}
+
 func TestPipelinedWritesKeepTheirOrderThroughFailover(t *testing.T) {
 	t.Parallel()
 	cluster := servertest.Start(t, servertest.Options{Nodes: 3, Frontends: []extension.Frontend{pipelined}})
@@ -183,12 +200,15 @@ func TestPipelinedWritesKeepTheirOrderThroughFailover(t *testing.T) {
 		default:
 		}
 		requests, responses = puts(count, 100, topics...)
-		exchange(t, conn, requests, responses)
+		exchange(t, conn, requests+"count a\n", responses+fmt.Sprintln(count+100))
 	}
 	expectCounting(t, other.Log(), count, topics...)
 	for _, topic := range topics { // some have another leader
 		exchange(t, conn, "trim "+topic+"\nat "+topic+"\nawait "+topic+"\n", "1\n1\n0\n")
+		must(other.Log().Trim(ctx, topic, 0, extension.Latest))
 	}
+	requests, responses = puts(count, 1, topics...) // the producer outlives its records
+	exchange(t, conn, requests, responses)
 }
 
 func TestLongPollsEndWithTheInput(t *testing.T) {
@@ -207,6 +227,38 @@ func TestLongPollsEndWithTheInput(t *testing.T) {
 		if got, _ := io.ReadAll(conn); string(got) != want {
 			t.Errorf("%q: got %q, want %q", requests, got, want)
 		}
+	}
+}
+
+func TestForwardedPollOfAGoneWorkerKeepsNoJob(t *testing.T) {
+	t.Parallel()
+	cluster := servertest.Start(t, servertest.Options{Nodes: 2, Settings: map[string]string{
+		"group.share.record.lock.duration.ms": "3600000", "group.share.max.record.lock.duration.ms": "3600000",
+	}})
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	check(cluster.Server(1).Log().CreateTopic(ctx, "jobs", extension.TopicConfig{Partitions: 1}))
+	leader := int(must(cluster.Server(1).Log().Partitions(ctx, "jobs"))[0].Leader)
+	other := cluster.Server(leader%2 + 1).Log()
+	await(ctx, func() bool { return len(must(other.Topics(ctx))) > 0 })
+	fetch := func(ctx context.Context, wait time.Duration) (jobs int, err error) {
+		err = other.FetchJobs(ctx, extension.JobRequest{Group: "g", Topic: "jobs", JobsMax: 1, Wait: wait}, func(extension.Job) error {
+			jobs++
+			return nil
+		})
+		return jobs, err
+	}
+	must(fetch(ctx, 0)) // starts the queue
+
+	polling, leave := context.WithCancel(ctx)
+	var worker sync.WaitGroup
+	worker.Go(func() { _, _ = fetch(polling, time.Hour) })
+	time.Sleep(50 * time.Millisecond) // makes it likely that the poll waits at the leader
+	leave()
+	must(cluster.Server(leader).Log().Append(ctx, "jobs", 0, extension.Record{}))
+	worker.Wait()
+	if jobs, err := fetch(ctx, time.Hour); jobs != 1 {
+		t.Errorf("the next worker got %d jobs, %v", jobs, err)
 	}
 }
 
