@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"net"
 	"strings"
@@ -8,46 +9,102 @@ import (
 	"time"
 
 	"ringlog/extension"
+	"ringlog/server"
 	"ringlog/server/servertest"
 )
 
-func TestStreams(t *testing.T) {
-	broker := servertest.Start(t, servertest.Options{Frontends: []extension.Frontend{redis("127.0.0.1:0")}}).Server(1)
-	// dial returns a function that sends commands and compares the replies, in which a space stands for CRLF.
-	dial := func() func(commands, want string) {
-		conn, err := net.Dial("tcp", broker.FrontendAddr("REDIS").String())
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { conn.Close() })
-		conn.SetDeadline(time.Now().Add(2 * time.Minute))
-		return func(commands, want string) {
-			t.Helper()
-			io.WriteString(conn, commands)
-			want = strings.NewReplacer(" ", "\r\n", "_", " ").Replace(want)
-			got := make([]byte, len(want))
-			if _, err := io.ReadFull(conn, got); string(got) != want {
-				t.Fatalf("%q: got %q, %v; want %q", commands, got, err, want)
-			}
-		}
-	}
-	const first, second = "*2 $3 1-0 *2 $1 f $1 a ", "*2 $3 2-0 *4 $1 f $1 b $5 value $1 c "
-	expect := dial()
-	expect("*1\r\n$4\r\nPING\r\nXLEN s\nXRANGE s - +\nXREAD STREAMS s 0\n", "+PONG :0 *0 *-1 ")
-	expect("XADD s * f a\nPING\nXADD s * f b value c\nXLEN s\n", "$3 1-0 +PONG $3 2-0 :2 ")
-	expect("XRANGE s - +\nXRANGE s (1-0 2\nXRANGE s 0 + COUNT 1\nXRANGE s 1-1 (2\n", "*2 "+first+second+"*1 "+second+"*1 "+first+"*0 ")
-	expect("XREAD COUNT 1 STREAMS none s 0 0-0\nXREAD BLOCK 1 STREAMS s $\n", "*1 *2 $1 s *1 "+first+"*-1 ")
-	expect("XREAD STREAMS s\nXRANGE s x +\n", "-ERR_syntax_error -ERR_invalid_stream_ID ")
+func start(t *testing.T, settings map[string]string) *server.Server {
+	return servertest.Start(t, servertest.Options{Settings: settings, Frontends: []extension.Frontend{redis("127.0.0.1:0")}}).Server(1)
+}
 
-	blocked := dial()
-	blocked("XADD t * f a\nXREAD BLOCK 0 STREAMS s t 2 1\n", "$3 1-0 ")
-	expect("XADD t * f b value c\n", "$3 2-0 ")
-	blocked("XREAD BLOCK 0 STREAMS u 0\n", "*1 *2 $1 t *1 "+second)
-	expect("XADD u * f a\n", "$3 1-0 ")
-	blocked("", "*1 *2 $1 u *1 "+first)
+type link struct {
+	net.Conn
+	t *testing.T
+}
+
+func dial(t *testing.T, broker *server.Server) link {
+	conn, err := net.Dial("tcp", broker.FrontendAddr("REDIS").String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	conn.SetDeadline(time.Now().Add(2 * time.Minute))
+	return link{conn, t}
+}
+
+// expect sends commands and compares the replies, in which a space stands for CRLF and an underscore for a space.
+func (l link) expect(commands, want string) {
+	l.t.Helper()
+	io.WriteString(l, commands)
+	want = strings.NewReplacer(" ", "\r\n", "_", " ").Replace(want)
+	got := make([]byte, len(want))
+	if _, err := io.ReadFull(l, got); string(got) != want {
+		l.t.Fatalf("%.200q: got %.200q, %v; want %.200q", commands, got, err, want)
+	}
+}
+
+const first, second = "*2 $3 1-0 *2 $1 f $1 a ", "*2 $3 2-0 *4 $1 f $1 b $5 value $1 c "
+
+func TestStreams(t *testing.T) {
+	broker := start(t, nil)
+	c := dial(t, broker)
+	c.expect("*1\r\n$4\r\nPING\r\nECHO x\nXLEN s\nXRANGE s - +\nXREAD STREAMS s 0\n", "+PONG $1 x :0 *0 *-1 ")
+	c.expect("XADD s * f a\nPING\nXADD s * f b value c\nXLEN s\n", "$3 1-0 +PONG $3 2-0 :2 ")
+	c.expect("XRANGE s - +\nXRANGE s (1-0 2\nXRANGE s 0 + COUNT 1\n", "*2 "+first+second+"*1 "+second+"*1 "+first)
+	c.expect("XRANGE s 1-1 (2-0\nXRANGE s 1-1 (2\nXRANGE s 2 18446744073709551615\n", "*0 *1 "+second+"*1 "+second)
+	c.expect("XREAD COUNT 1 STREAMS none s 0 0-0\nXREAD BLOCK 1 STREAMS s $\n", "*1 *2 $1 s *1 "+first+"*-1 ")
+	c.expect("XREAD STREAMS s\nXRANGE s x +\nXREAD STREAMS s +\n", "-ERR_syntax_error -ERR_invalid_stream_ID -ERR_invalid_stream_ID ")
+
+	blocked := dial(t, broker)
+	blocked.expect("XADD t * f a\nXREAD BLOCK 0 STREAMS s t 2 1\n", "$3 1-0 ")
+	c.expect("XADD t * f b value c\n", "$3 2-0 ")
+	blocked.expect("XREAD BLOCK 0 STREAMS u 0\n", "*1 *2 $1 t *1 "+second)
+	c.expect("XADD u * f a\n", "$3 1-0 ")
+	blocked.expect("", "*1 *2 $1 u *1 "+first)
 
 	if _, err := broker.Log().Trim(t.Context(), "s", 0, 1); err != nil {
 		t.Fatal(err)
 	}
-	expect("XLEN s\nXREAD STREAMS s 0\n", ":1 *1 *2 $1 s *1 "+second)
+	c.expect("XLEN s\nXREAD STREAMS s 0\n", ":1 *1 *2 $1 s *1 "+second)
+}
+
+func TestLargeReply(t *testing.T) {
+	const count = 40
+	c := dial(t, start(t, nil))
+	value := strings.Repeat("x", 500_000)
+	var entries strings.Builder
+	for i := range count {
+		id := fmt.Sprint(i+1, "-0")
+		c.expect(fmt.Sprintf("*5\r\n$4\r\nXADD\r\n$1\r\ns\r\n$1\r\n*\r\n$1\r\nf\r\n$%d\r\n%s\r\n", len(value), value), fmt.Sprintf("$%d %s ", len(id), id))
+		fmt.Fprintf(&entries, "*2 $%d %s *2 $1 f $%d %s ", len(id), id, len(value), value)
+	}
+	c.expect("XRANGE s - +\n", fmt.Sprintf("*%d %s", count, &entries))
+	c.expect("XREAD STREAMS s 0\nPING\n", fmt.Sprintf("*1 *2 $1 s *%d %s+PONG ", count, &entries))
+}
+
+func TestLogin(t *testing.T) {
+	const password = "a-long-password"
+	broker := start(t, map[string]string{
+		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,REDIS:SASL_PLAINTEXT",
+		"ringlog.bootstrap.user":         "default:" + password,
+	})
+	dial(t, broker).expect("AUTH wrong\n", "-NOAUTH_")
+	dial(t, broker).expect("XADD s * f a\nAUTH "+password+"\nXADD s * f a\n", "-NOAUTH_unauthenticated:_log_in_with_AUTH +OK $3 1-0 ")
+	dial(t, broker).expect("AUTH default "+password+"\nXLEN s\n", "+OK :1 ")
+}
+
+func TestMalformedCommandGetsAnErrorAfterEarlierReplies(t *testing.T) {
+	broker := start(t, nil)
+	for command, want := range map[string]string{
+		"*1\r\n$-2\r\n":                  "invalid_bulk_length",
+		"*1\r\n$9223372036854775807\r\n": "invalid_bulk_length",
+		"*x\r\n":                         "invalid_multibulk_length",
+		strings.Repeat("a ", 2049):       "too_big_inline_request",
+	} {
+		c := dial(t, broker)
+		c.expect("PING\n"+command, "+PONG -ERR_Protocol_error:_"+want+" ")
+		if rest, _ := io.ReadAll(c); len(rest) > 0 {
+			t.Errorf("%.40q: %q follows the error", command, rest)
+		}
+	}
 }

@@ -1,6 +1,11 @@
 package main
 
+// A reply starts with the number of its entries, and offsets do not give that number, because transactions and
+// compaction leave gaps. So a range is read twice, to count and to send. A reply of any size then needs only one page.
+
 import (
+	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"math"
@@ -13,38 +18,49 @@ import (
 	"ringlog/extension"
 )
 
-const (
-	replyBytesMax = 16 << 20
-	// pollTime is how often a blocked XREAD checks for a stream or an id that does not exist yet.
-	pollTime = 100 * time.Millisecond
-)
-
-var errTooLarge = errors.New("the reply exceeds 16 MiB: use COUNT")
+// pollTime is how often a blocked XREAD checks for a stream or an id that does not exist yet.
+const pollTime = 100 * time.Millisecond
 
 func appendID(reply []byte, offset int64) []byte {
 	return redcon.AppendBulkString(reply, strconv.FormatInt(offset+1, 10)+"-0")
 }
 
 // locate returns the offsets of the first entry at or after an id, and of the first one after it.
-func locate(id string) (from, after int64, err error) {
-	if id == "-" {
-		return 0, 0, nil
-	} else if id == "+" {
-		return math.MaxInt64, math.MaxInt64, nil
-	}
+// sequence stands for the part after the hyphen if the id has none.
+func locate(id string, sequence uint64) (from, after int64, err error) {
 	major, minor, hasMinor := strings.Cut(id, "-")
-	number, err := strconv.ParseUint(major, 10, 63)
-	var sequence uint64
+	number, err := strconv.ParseUint(major, 10, 64)
 	if err == nil && hasMinor {
 		sequence, err = strconv.ParseUint(minor, 10, 64)
 	}
 	if err != nil {
 		return 0, 0, errors.New("invalid stream ID")
 	}
+	after = int64(min(number, math.MaxInt64))
 	if sequence > 0 {
-		return int64(number), int64(number), nil
+		return after, after, nil
 	}
-	return int64(number) - 1, int64(number), nil
+	return after - 1, after, nil
+}
+
+// bound returns the offset at which a range starts, or before which it ends. An id after "(" is not part of the range.
+func bound(id string, isEnd bool) (int64, error) {
+	switch id {
+	case "-":
+		return 0, nil
+	case "+":
+		return math.MaxInt64, nil
+	}
+	id, excluded := strings.CutPrefix(id, "(")
+	var sequence uint64
+	if isEnd {
+		sequence = math.MaxUint64
+	}
+	from, after, err := locate(id, sequence)
+	if isEnd == excluded {
+		return from, err
+	}
+	return after, err
 }
 
 // ends treats a missing stream as empty, as Redis does.
@@ -56,28 +72,51 @@ func ends(ctx context.Context, session extension.Session, stream string) (start,
 	return start, end, err
 }
 
-// entries appends to reply an array of up to limit entries, from one offset to before another.
-func entries(ctx context.Context, session extension.Session, reply []byte, stream string, from, to int64, limit int) (_ []byte, count int, err error) {
-	var items []byte
-	for from < to && count < limit && err == nil {
-		err = session.Read(ctx, extension.ReadRequest{Topic: stream, Offset: from, RecordsMax: int(min(int64(limit-count), to-from))}, func(page extension.Page) error {
+// span is the first count entries of a stream, from one offset to before another.
+type span struct {
+	stream   string
+	from, to int64
+	count    int
+}
+
+// scan writes the entries to out, unless it is nil, and returns how many exist.
+func (s span) scan(ctx context.Context, session extension.Session, out *bufio.Writer) (found int, err error) {
+	for s.from < s.to && found < s.count && err == nil {
+		request := extension.ReadRequest{Topic: s.stream, Offset: s.from, RecordsMax: int(min(int64(s.count-found), s.to-s.from))}
+		err = session.Read(ctx, request, func(page extension.Page) error {
+			if page.Next == s.from {
+				return errors.New("the stream ends earlier than it did: try again")
+			}
+			s.from = page.Next
 			for _, r := range page.Records {
-				if r.Offset < to {
-					items = appendEntry(items, r)
-					count++
+				if r.Offset >= s.to {
+					break
+				}
+				found++
+				if out != nil {
+					out.Write(appendEntry(out.AvailableBuffer(), r))
 				}
 			}
-			if len(reply)+len(items) > replyBytesMax {
-				return errTooLarge
-			}
-			if page.Next == from { // a new leader may know fewer records to be committed
-				to = from
-			}
-			from = page.Next
 			return nil
 		})
+		if failure, ok := errors.AsType[*extension.Error](err); ok && failure.Code == extension.ErrThrottled {
+			err = nil
+			select {
+			case <-time.After(failure.RetryAfter):
+			case <-ctx.Done():
+				err = ctx.Err()
+			}
+		}
 	}
-	return append(redcon.AppendArray(reply, count), items...), count, err
+	return found, err
+}
+
+// send writes an array of counted entries. If it cannot complete the array, it closes the connection.
+func (s span) send(ctx context.Context, client *extension.Client, out *bufio.Writer) {
+	out.Write(redcon.AppendArray(nil, s.count))
+	if sent, err := s.scan(ctx, client, out); sent < s.count {
+		client.Close(cmp.Or(err, errors.New("entries were deleted while they were being sent")))
+	}
 }
 
 func appendEntry(reply []byte, r extension.Record) []byte {
@@ -99,35 +138,29 @@ func appendEntry(reply []byte, r extension.Record) []byte {
 	return reply
 }
 
-func xrange(ctx context.Context, session extension.Session, args [][]byte) ([]byte, error) {
-	first, skipsFirst := strings.CutPrefix(string(args[1]), "(")
-	from, afterFirst, err := locate(first)
+func xrange(ctx context.Context, client *extension.Client, args [][]byte, out *bufio.Writer) error {
+	from, fromErr := bound(string(args[1]), false)
+	to, toErr := bound(string(args[2]), true)
+	err := cmp.Or(fromErr, toErr)
 	if err != nil {
-		return nil, err
-	}
-	last, skipsLast := strings.CutPrefix(string(args[2]), "(")
-	atLast, to, err := locate(last)
-	if err != nil {
-		return nil, err
-	}
-	if skipsFirst {
-		from = afterFirst
-	}
-	if skipsLast {
-		to = atLast
+		return err
 	}
 	limit := math.MaxInt
 	if len(args) == 5 {
 		if limit, err = strconv.Atoi(string(args[4])); err != nil || !strings.EqualFold(string(args[3]), "COUNT") {
-			return nil, errSyntax
+			return errSyntax
 		}
 	}
-	start, end, err := ends(ctx, session, string(args[0]))
+	start, end, err := ends(ctx, client, string(args[0]))
 	if err != nil {
-		return nil, err
+		return err
 	}
-	reply, _, err := entries(ctx, session, nil, string(args[0]), max(from, start), min(to, end), limit)
-	return reply, err
+	s := span{string(args[0]), max(from, start), min(to, end), limit}
+	if s.count, err = s.scan(ctx, client, nil); err != nil {
+		return err
+	}
+	s.send(ctx, client, out)
+	return nil
 }
 
 // readOptions are the arguments of XREAD.
@@ -162,51 +195,55 @@ func parseRead(ctx context.Context, session extension.Session, args [][]byte) (o
 		if id := string(args[streams+i]); id == "$" {
 			_, c.Offset, err = ends(ctx, session, c.Topic)
 		} else {
-			_, c.Offset, err = locate(id)
+			_, c.Offset, err = locate(id, 0)
 		}
 		o.cursors = append(o.cursors, c)
 	}
 	return o, err
 }
 
-func xread(ctx context.Context, session extension.Session, args [][]byte) ([]byte, error) {
-	o, err := parseRead(ctx, session, args)
+func xread(ctx context.Context, client *extension.Client, args [][]byte, out *bufio.Writer) error {
+	o, err := parseRead(ctx, client, args)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	for deadline := time.Now().Add(o.wait); ; {
-		var streams []byte
-		var found int
+		var ready []span
 		var waiting []extension.Cursor
 		for _, c := range o.cursors {
-			start, end, err := session.Offsets(ctx, c.Topic, 0)
+			start, end, err := client.Offsets(ctx, c.Topic, 0)
 			if errors.Is(err, extension.ErrNotFound) || err == nil && c.Offset > end {
 				continue
 			} else if err != nil {
-				return nil, err
+				return err
 			}
 			c.Offset = max(c.Offset, start)
 			waiting = append(waiting, c)
-			more := redcon.AppendBulkString(redcon.AppendArray(streams, 2), c.Topic)
-			more, count, err := entries(ctx, session, more, c.Topic, c.Offset, end, o.limit)
-			if err != nil {
-				return nil, err
-			} else if count > 0 {
-				streams, found = more, found+1
+			s := span{c.Topic, c.Offset, end, o.limit}
+			if s.count, err = s.scan(ctx, client, nil); err != nil {
+				return err
+			} else if s.count > 0 {
+				ready = append(ready, s)
 			}
 		}
-		if found > 0 {
-			return append(redcon.AppendArray(nil, found), streams...), nil
+		if len(ready) > 0 {
+			out.Write(redcon.AppendArray(nil, len(ready)))
+			for _, s := range ready {
+				out.Write(redcon.AppendBulkString(redcon.AppendArray(nil, 2), s.stream))
+				s.send(ctx, client, out)
+			}
+			return nil
 		}
 		wait := time.Until(deadline)
 		if wait <= 0 {
-			return redcon.AppendArray(nil, -1), nil
+			out.Write(redcon.AppendArray(nil, -1))
+			return nil
 		}
 		if len(waiting) < len(o.cursors) {
 			wait = min(wait, pollTime)
 		}
-		if err := await(ctx, session, wait, waiting); err != nil {
-			return nil, err
+		if err := await(ctx, client, wait, waiting); err != nil {
+			return err
 		}
 	}
 }
