@@ -68,7 +68,7 @@ func (m *Machine) listPositions(c call, r *census.PositionsOf) {
 // unmonitoredUntil is overdueUntil for the lag monitor. A topic that the members have given up stays unmonitored when
 // they rebalance or leave, although its offsets are not overdue then.
 func (m *Machine) unmonitoredUntil(nowMillis int64, g *group, t *topicOffsets) int64 {
-	if t.unsubscribed && !slices.Contains(g.subscribedTopics(), t.topic) {
+	if t.unsubscribed && !g.isSubscribedTopic(t.topic) {
 		return nowMillis
 	}
 	return m.overdueUntil(nowMillis, g, t)

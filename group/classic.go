@@ -134,8 +134,7 @@ func (g *classicGroup) insert(member *classicMember) {
 // is alive joins anew; Kafka leaves a SyncGroup unanswered here.
 func (g *classicGroup) remove(c call, member *classicMember) {
 	g.dismiss(c, member)
-	g.members = slices.DeleteFunc(g.members, func(one *classicMember) bool { return one == member })
-	g.electAfterLoss()
+	g.dropDismissed()
 }
 
 // removeAll takes out every member of which leaves is true, in one pass, and returns them.
@@ -151,9 +150,14 @@ func (g *classicGroup) removeAll(c call, leaves func(*classicMember) bool) (remo
 	for _, member := range removed {
 		g.dismiss(c, member)
 	}
+	g.dropDismissed()
+	return removed
+}
+
+// dropDismissed takes the dismissed members out of the list of members.
+func (g *classicGroup) dropDismissed() {
 	g.members = slices.DeleteFunc(g.members, func(one *classicMember) bool { return one.gone })
 	g.electAfterLoss()
-	return removed
 }
 
 // dismiss takes a member out of everything but the list of members.

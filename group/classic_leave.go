@@ -67,13 +67,14 @@ func (g *classicGroup) leave(c call, members []Leaving) {
 			one.Err = orUnknown(one.Err)
 			continue
 		}
-		g.remove(c, member)
+		g.dismiss(c, member)
 		if why.member == nil {
 			why = cause{Cause: leaveCause(byInstance, one.Reason), member: member, reason: one.Reason}
 		}
 	}
 	switch {
 	case why.member != nil:
+		g.dropDismissed()
 		g.rebalance(c, why)
 	case why.Cause != 0:
 		g.maybeComplete(c) // it may have waited for an id that was given out

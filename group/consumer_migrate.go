@@ -227,9 +227,13 @@ func (g *classicGroup) dissolve(c call) {
 // protocol are left, and reports whether it did. The members go on with what they own, and rebalance.
 func (g *consumerGroup) maybeDowngrade(c call, leaving []*consumerMember) bool {
 	m := g.machine
+	leaves := make(map[*consumerMember]bool, len(leaving))
+	for _, member := range leaving {
+		leaves[member] = true
+	}
 	var staying []*consumerMember
 	for _, member := range g.order {
-		if slices.Contains(leaving, member) {
+		if leaves[member] {
 			continue
 		}
 		if member.classic == nil {

@@ -75,7 +75,7 @@ func (m *Machine) measureOverdue(nowMillis int64, g *group) (newestMillis int64)
 		}
 		if !empty && count-before == len(t.partitions) {
 			t.unsubscribed = true
-		} else if t.unsubscribed && slices.Contains(g.subscribedTopics(), t.topic) {
+		} else if t.unsubscribed && g.isSubscribedTopic(t.topic) {
 			t.unsubscribed = false
 		}
 	}

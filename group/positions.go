@@ -88,15 +88,15 @@ func (g *group) positions(nowMillis int64) GroupPositions {
 		}
 	}
 	for _, name := range g.subscribedTopics() {
-		at, found := slices.BinarySearchFunc(positions.Topics, name, func(t TopicPositions, name string) int { return strings.Compare(t.Topic, name) })
-		if !found {
-			positions.Topics = slices.Insert(positions.Topics, at, TopicPositions{Topic: name})
+		if g.offsets.topic(name) == nil {
+			positions.Topics = append(positions.Topics, TopicPositions{Topic: name})
 		}
 	}
+	slices.SortFunc(positions.Topics, func(a, b TopicPositions) int { return strings.Compare(a.Topic, b.Topic) })
 	return positions
 }
 
-// subscribedTopics are the topics that members read, as of the last assignment; none may be there yet, or twice.
+// subscribedTopics are the topics that members read, as of the last assignment, sorted and distinct. They need not exist.
 func (g *group) subscribedTopics() (names []string) {
 	switch {
 	case g.classic != nil:
@@ -110,8 +110,17 @@ func (g *group) subscribedTopics() (names []string) {
 				names = append(names, set.regex.matches...)
 			}
 		}
+		slices.Sort(names)
 	}
-	return names
+	return slices.Compact(names)
+}
+
+// isSubscribedTopic reports whether subscribedTopics has the name, without listing them.
+func (g *group) isSubscribedTopic(name string) bool {
+	if g.classic != nil {
+		return g.classic.topics[name]
+	}
+	return (g.hasStreamsMembers() || g.consumer != nil) && g.subscribes(name)
 }
 
 // LossTold notes that operators were told what retention has deleted before a group had committed it. It is stored with the

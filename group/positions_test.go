@@ -2,6 +2,7 @@ package group
 
 import (
 	"fmt"
+	"strconv"
 	"testing"
 )
 
@@ -90,4 +91,20 @@ func TestALossIsRememberedBesideAnExpiry(t *testing.T) {
 	r.wants("g", "orders", 4)
 	r.pass(20 * minute)
 	r.wants("g", "orders", NoOffset)
+}
+
+func TestPositionsListEachSubscribedTopicOnceInOrder(t *testing.T) {
+	r := newMembersRig(t, "t")
+	r.config.Consumer = testConfig().Consumer
+	r.expectCommit("an operator", OffsetCommit{Generation: -1}, nil)
+	for i, names := range [][]string{{"a", "c", "t", "u"}, {"b", "c"}} {
+		r.ask(&ConsumerHeartbeat{GroupID: "g", MemberID: strconv.Itoa(i), RebalanceTimeoutMillis: 60_000, Names: names, OwnedGiven: true})
+	}
+	got := ""
+	for _, topic := range r.ask(&Positions{}).(*PositionsPage).Groups[0].Topics {
+		got += topic.Topic + strconv.Itoa(len(topic.Partitions))
+	}
+	if want := "a0b0c0t1u0"; got != want {
+		t.Errorf("topics with their numbers of offsets: got %q, want %q", got, want)
+	}
 }

@@ -128,16 +128,41 @@ func (a *ConfigAlteration) changed(configs map[string]string) map[string]string 
 // onList returns a list after ConfigAppend or ConfigSubtract.
 func (c *ConfigChange) onList(list string) string {
 	items := slices.DeleteFunc(ParseConfigList(list), func(item string) bool { return item == "" })
-	for _, item := range ParseConfigList(c.Value) {
-		at := slices.Index(items, item)
-		switch {
-		case c.Op == ConfigAppend && at < 0 && item != "":
+	if c.Op == ConfigAppend {
+		return strings.Join(appendMissing(items, ParseConfigList(c.Value)), ",")
+	}
+	return strings.Join(subtractEach(items, ParseConfigList(c.Value)), ",")
+}
+
+// appendMissing appends the added items that are neither empty nor present.
+func appendMissing(items, added []string) []string {
+	present := map[string]bool{"": true}
+	for _, item := range items {
+		present[item] = true
+	}
+	for _, item := range added {
+		if !present[item] {
+			present[item] = true
 			items = append(items, item)
-		case c.Op == ConfigSubtract && at >= 0:
-			items = slices.Delete(items, at, at+1)
 		}
 	}
-	return strings.Join(items, ",")
+	return items
+}
+
+// subtractEach deletes the first occurrence of an item for each time that removed names it.
+func subtractEach(items, removed []string) (kept []string) {
+	left := map[string]int{}
+	for _, item := range removed {
+		left[item]++
+	}
+	for _, item := range items {
+		if left[item] > 0 {
+			left[item]--
+		} else {
+			kept = append(kept, item)
+		}
+	}
+	return kept
 }
 
 // CheckAlteration says, before it is proposed, why an alteration cannot be made on the

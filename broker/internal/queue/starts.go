@@ -200,6 +200,14 @@ func (s *Service) DeletionBy(request any) *Deletion {
 	return nil
 }
 
+func topicSet(ids []meta.TopicID) map[meta.TopicID]bool {
+	set := make(map[meta.TopicID]bool, len(ids))
+	for _, id := range ids {
+		set[id] = true
+	}
+	return set
+}
+
 // Finish takes the coordinator's response and amends it.
 func (d *Deletion) Finish(ctx context.Context, response any) (err error) {
 	switch r := response.(type) {
@@ -213,9 +221,11 @@ func (d *Deletion) Finish(ctx context.Context, response any) (err error) {
 				earlier[i] = meta.DeletedTopicKey(topic.Name)
 			}
 		}
-		forgotten, err = d.forget(ctx, &r.Err, func(id meta.TopicID) bool { return !slices.Contains(d.topics, id) && !slices.Contains(earlier, id) })
+		named := topicSet(slices.Concat(d.topics, earlier))
+		forgotten, err = d.forget(ctx, &r.Err, func(id meta.TopicID) bool { return !named[id] })
+		gone := topicSet(forgotten)
 		for i, id := range d.topics {
-			r.Deleted[i] = r.Deleted[i] || slices.Contains(forgotten, id) || slices.Contains(forgotten, earlier[i])
+			r.Deleted[i] = r.Deleted[i] || gone[id] || gone[earlier[i]]
 		}
 	}
 	if err != nil {
