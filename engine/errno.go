@@ -5,7 +5,6 @@ import "syscall"
 const (
 	errNoSpaceOnDevice = syscall.ENOSPC
 	errNotSupported    = syscall.EOPNOTSUPP
-	errQuota           = syscall.EDQUOT
 	errProcessFiles    = syscall.EMFILE
 	errSystemFiles     = syscall.ENFILE
 )

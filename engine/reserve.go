@@ -8,6 +8,7 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/segment"
+	"ringlog/internal/base/datadir"
 )
 
 const (
@@ -158,5 +159,5 @@ func (r *reserve) refuse() error {
 
 // isFull says whether err is a lack of space.
 func isFull(err error) bool {
-	return errors.Is(err, errNoSpaceOnDevice) || errors.Is(err, errQuota)
+	return datadir.IsFull(err)
 }

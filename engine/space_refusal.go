@@ -18,9 +18,9 @@ func (r *refusal) begin(s *shard) {
 	s.timers.set(&r.timer, s.now+noSpaceRetry, r)
 }
 
-// expire ends the report once every rejected log has got its space or is gone.
+// expire ends the report once every rejected log has got its space, or has failed or closed and no longer asks for any.
 func (r *refusal) expire(s *shard) {
-	if slices.ContainsFunc(s.logs, func(l *Log) bool { return isRefusal(l.space.full) }) {
+	if slices.ContainsFunc(s.logs, func(l *Log) bool { return l.usable() == nil && isRefusal(l.space.full) }) {
 		r.begin(s)
 		return
 	}

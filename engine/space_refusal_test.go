@@ -2,6 +2,7 @@ package engine
 
 import (
 	"errors"
+	"syscall"
 	"testing"
 	"time"
 
@@ -11,7 +12,7 @@ import (
 
 func TestExceededQuotaIsReportedAsFull(t *testing.T) {
 	r, d := crashRig(t, LogConfig{}, nil)
-	d.AddFault(crash.Fault{Kind: disk.Preallocate, Err: errQuota})
+	d.AddFault(crash.Fault{Kind: disk.Preallocate, Err: syscall.EDQUOT})
 	p := r.submit(batchOf(1, 1, 600<<10, 1))
 	r.settle()
 	if !errors.Is(p.Appends[0].Err, ErrNoSpace) {
@@ -27,4 +28,17 @@ func TestExceededQuotaIsReportedAsFull(t *testing.T) {
 		t.Error("the quota was raised, and the disk is still reported as full")
 	}
 	r.close()
+}
+
+func TestFailedLogDoesNotKeepTheDiskFull(t *testing.T) {
+	r, d := crashRig(t, LogConfig{}, nil)
+	d.AddFault(crash.Fault{Kind: disk.Preallocate, Err: syscall.EDQUOT})
+	r.submit(batchOf(1, 1, 600<<10, 1))
+	r.settle()
+	d.ClearFaults()
+	d.AddFault(crash.Fault{Kind: disk.Preallocate, Err: syscall.EIO})
+	r.pass(5 * time.Second)
+	if m := r.step.Metrics(); m.PoisonedLogs != 1 || m.DiskLow != 0 {
+		t.Errorf("%d poisoned logs and %d full shards, want 1 and 0", m.PoisonedLogs, m.DiskLow)
+	}
 }

@@ -268,6 +268,7 @@ var reasonHints = []struct {
 	phrase, hint string
 }{
 	{kerr.KafkaStorageError.Code, "no space left", "when the disk is full: delete topics, run ringlog topic trim or free other space; writes resume automatically"},
+	{kerr.KafkaStorageError.Code, "quota exceeded", "raise the disk quota, or free space: delete topics or run ringlog topic trim"},
 	{kerr.InvalidTopicException.Code, "collides", "choose a name that differs in more than . and _"},
 	{kerr.InvalidTopicException.Code, "offsets of all groups", "list groups: ringlog group list"},
 	{kerr.InvalidTopicException.Code, "by the broker alone", "no action needed: the broker manages this topic"},

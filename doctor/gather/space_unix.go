@@ -16,7 +16,11 @@ func gatherSpace(d *doctor.Directory, at string) (state unix.Statfs_t, err error
 		d.Error = err.Error()
 		return state, err
 	}
-	info := fsinfo.FromStatfs(&state)
+	info, err := fsinfo.Of(at) // unlike statfs, it includes the quota of a Btrfs subvolume
+	if err != nil {
+		d.Error = err.Error()
+		return state, err
+	}
 	d.TotalBytes, d.FreeBytes = info.TotalBytes, info.FreeBytes
 	d.FilesTotal, d.FilesFree = int64(state.Files), int64(state.Ffree)
 	d.Writable = doctor.AnswerOf(unix.Access(at, unix.W_OK|unix.X_OK) == nil)

@@ -7,6 +7,7 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/engine"
+	"ringlog/internal/base/datadir"
 )
 
 var (
@@ -66,7 +67,7 @@ func translate(err error) error {
 		return fmt.Errorf("store: no file descriptor is free: %w", err)
 	case errors.Is(err, engine.ErrOffsetOutOfRange):
 		kind = ErrOutOfRange
-	case errors.Is(err, engine.ErrNoSpace), errors.Is(err, engine.ErrNoJournalSpace), errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+	case errors.Is(err, engine.ErrNoSpace), errors.Is(err, engine.ErrNoJournalSpace), datadir.IsFull(err):
 		kind = ErrNoSpace
 	case errors.Is(err, buffer.ErrTooLarge):
 		return fmt.Errorf("%w for this Options.MemoryBytes: %w", ErrTooLarge, err)

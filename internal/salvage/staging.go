@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sync/atomic"
-	"syscall"
 
 	"ringlog/engine/plan"
 	"ringlog/engine/segment"
@@ -79,7 +78,7 @@ func (s *Store) stage(ctx context.Context, disk int, fill func(context.Context, 
 		}
 		_ = datadir.RemoveAll(w.directory) // else the next startup does
 	}
-	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+	if datadir.IsFull(err) {
 		return errDiskFull
 	}
 	return err

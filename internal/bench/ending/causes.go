@@ -79,7 +79,7 @@ func byError(err error) (e Ending, named bool) {
 			continue
 		}
 		e = Ending{Kind: c.kind, Cause: c.cause, Next: c.next}
-		if c.kind == StorageError && strings.Contains(err.Error(), "no space left") {
+		if c.kind == StorageError && (strings.Contains(err.Error(), "no space left") || strings.Contains(err.Error(), "quota exceeded")) {
 			e = Ending{Kind: DiskFull, Cause: "a broker's disk is full",
 				Next: "Free space on it, or store less: shorten --duration or, in perf run, lower --set retention_bytes=N."}
 		}
