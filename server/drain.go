@@ -19,6 +19,7 @@ const (
 // answers NOT_COORDINATOR for a while. librdkafka forgets a coordinator only on that error, and waits forever for
 // one that has left Metadata.
 func (s *Server) handOver(ctx context.Context) {
+	s.cluster.AnnounceShutdown()
 	if !s.started.Load() || s.config.isController() {
 		s.cluster.HandOver(ctx)
 		return

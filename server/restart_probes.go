@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"ringlog/frontend/admin"
+	"ringlog/internal/cluster"
 	"ringlog/internal/cluster/restart"
 	"ringlog/meta"
 )
@@ -18,7 +19,7 @@ func (s *Server) restartProbes() []admin.Probe {
 	return []admin.Probe{
 		{Path: "/restartz", Check: s.probeRestart},
 		{Path: "/insyncz", Check: s.probeInSync},
-		{Path: "/stopz", Check: s.probeStop, Waits: true},
+		{Path: "/stopz", Check: s.probeStop, BeginWait: s.beginStopWait},
 	}
 }
 
@@ -86,6 +87,18 @@ func (s *Server) probeRestart(ctx context.Context) (string, error) {
 }
 
 func (s *Server) probeStop(ctx context.Context) (string, error) {
+	return s.checkStop(func() error { return s.cluster.CheckStop(ctx, s.probeNames(ctx)) })
+}
+
+func (s *Server) beginStopWait() func(context.Context) (string, error) {
+	var wait cluster.StopWait
+	return func(ctx context.Context) (string, error) {
+		return s.checkStop(func() error { return wait.Check(ctx, s.cluster, s.probeNames(ctx)) })
+	}
+}
+
+// checkStop calls inCluster if this node is serving in a cluster.
+func (s *Server) checkStop(inCluster func() error) (string, error) {
 	switch state(s.state.Load()) {
 	case stateStarting, stateStopping, stateStopped:
 		return "this node is not serving", nil
@@ -93,7 +106,7 @@ func (s *Server) probeStop(ctx context.Context) (string, error) {
 	if s.cluster == nil {
 		return "standalone: there is no other node to wait for", nil
 	}
-	if err := s.cluster.CheckStop(ctx, s.probeNames(ctx)); err != nil {
+	if err := inCluster(); err != nil {
 		return "", fmt.Errorf("not safe to stop this node: %w", err)
 	}
 	return "no node to wait for", nil

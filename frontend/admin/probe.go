@@ -21,8 +21,9 @@ type Probe struct {
 	Path string
 	// Check returns a one-line description if the probe passes, and else why it fails. It returns when ctx ends.
 	Check func(ctx context.Context) (string, error)
-	// Waits lets a request with ?wait=DURATION repeat Check for that long, until it passes.
-	Waits bool
+	// BeginWait, if set, is called for a request with ?wait=DURATION. The request repeats the returned check for that
+	// long, until it passes, and does not use Check.
+	BeginWait func() func(ctx context.Context) (string, error)
 }
 
 func probeHandler(options *Options, probe Probe) http.Handler {
@@ -47,8 +48,8 @@ type probeRunner struct {
 
 func (p probeRunner) run(w http.ResponseWriter, r *http.Request) (string, error) {
 	text := r.URL.Query().Get("wait")
-	if !p.Waits || text == "" {
-		return p.check(r.Context())
+	if p.BeginWait == nil || text == "" {
+		return p.check(r.Context(), p.Check)
 	}
 	wait, err := time.ParseDuration(text)
 	if err != nil || wait < 0 {
@@ -67,8 +68,9 @@ func (p probeRunner) run(w http.ResponseWriter, r *http.Request) (string, error)
 }
 
 func (p probeRunner) await(ctx context.Context, wait time.Duration) (string, error) {
+	check := p.BeginWait()
 	for end := time.Now().Add(wait); ; {
-		sentence, err := p.check(ctx)
+		sentence, err := p.check(ctx, check)
 		if err == nil || !time.Now().Before(end) {
 			return sentence, err
 		}
@@ -80,8 +82,8 @@ func (p probeRunner) await(ctx context.Context, wait time.Duration) (string, err
 	}
 }
 
-func (p probeRunner) check(ctx context.Context) (string, error) {
+func (p probeRunner) check(ctx context.Context, check func(context.Context) (string, error)) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.requestTimeout/2)
 	defer cancel()
-	return p.Check(ctx)
+	return check(ctx)
 }

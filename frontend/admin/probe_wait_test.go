@@ -13,12 +13,14 @@ import (
 func TestProbeWaitsUntilItPasses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		passesAt := time.Now().Add(time.Minute)
-		handler := probeHandler(&Options{RequestTimeout: time.Second}, Probe{Waits: true, Check: func(context.Context) (string, error) {
+		check := func(context.Context) (string, error) {
 			if time.Now().Before(passesAt) {
 				return "", errors.New("not yet")
 			}
 			return "now", nil
-		}})
+		}
+		beginWait := func() func(context.Context) (string, error) { return check }
+		handler := probeHandler(&Options{RequestTimeout: time.Second}, Probe{Check: check, BeginWait: beginWait})
 		expect := func(query string, status int) {
 			w := httptest.NewRecorder()
 			handler.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/stopz"+query, nil))

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"ringlog/internal/cluster/controller"
+	"ringlog/internal/cluster/restart"
 	"ringlog/internal/cluster/rpc"
 	"ringlog/meta"
 	"ringlog/raftctl"
@@ -18,7 +19,7 @@ type peerCalls struct {
 	ping      rpc.Stub[controller.Ping, controller.Pong]
 	silence   rpc.Stub[controller.Question, time.Duration]
 	await     rpc.Stub[uint64, struct{}]
-	stopping  rpc.Stub[struct{}, bool]
+	stopping  rpc.Stub[struct{}, restart.Peer]
 	progress  rpc.Stub[struct{}, raftctl.Status]
 	digest    rpc.Stub[struct{}, digest]
 	revision  rpc.Stub[meta.Revision, bool]
@@ -33,7 +34,7 @@ func (c *peerCalls) init(n *Node) {
 	e := &c.endpoint
 	e.NodeID, e.Send = n.id(), n.Call
 	c.heartbeat = rpc.Handle(e, rpc.Heartbeat, func(_ context.Context, h controller.Heartbeat) (time.Duration, error) { return n.receiveHeartbeat(h) })
-	c.stopping = rpc.Handle(e, rpc.Stopping, func(context.Context, struct{}) (bool, error) { return n.stopAnnounced(), nil })
+	c.stopping = rpc.Handle(e, rpc.Stopping, func(context.Context, struct{}) (restart.Peer, error) { return n.stopState(), nil })
 	c.progress = rpc.Handle(e, rpc.Progress, func(context.Context, struct{}) (raftctl.Status, error) { return n.quorum.Load().Status(), nil })
 	c.digest = rpc.Handle(e, rpc.Digest, func(context.Context, struct{}) (digest, error) { return digestOf(n.image()), nil })
 	c.await = rpc.Handle(e, rpc.Await, func(ctx context.Context, index uint64) (struct{}, error) {

@@ -105,6 +105,7 @@ type Node struct {
 	lease       atomic.Int64 // time since began at which it expires
 	denied      atomic.Int64 // until when a response without a lease shows that there is a controller
 	stopping    atomic.Int64 // time since began until which it tells peers that it is about to stop
+	exiting     atomic.Bool  // its shutdown has begun
 	beat        signal       // asks for a heartbeat now
 	reach       signal       // wakes watchReachability
 	settings    signal       // wakes shareSettings

@@ -10,19 +10,49 @@ import (
 	"ringlog/internal/cluster/rpc"
 )
 
-// announcementTimeout covers the time from the last CheckStop until the shutdown shows in the metadata.
+// announcementTimeout covers the time from the last check of a StopWait until the shutdown begins.
 const announcementTimeout = 10 * time.Second
 
-func (n *Node) stopAnnounced() bool { return time.Since(n.began) < time.Duration(n.stopping.Load()) }
+// stopState is this node's response to rpc.Stopping.
+func (n *Node) stopState() restart.Peer {
+	switch {
+	case n.exiting.Load():
+		return restart.Exiting
+	case time.Since(n.began) < time.Duration(n.stopping.Load()):
+		return restart.Stopping
+	}
+	return restart.Running
+}
 
-// CheckStop returns why this node should delay its shutdown, or nil. For a while afterwards, other nodes that ask
-// learn that it is about to stop.
-func (n *Node) CheckStop(ctx context.Context, names restart.Names) error {
+// AnnounceShutdown keeps other nodes from relying on this one while it hands over its partitions.
+func (n *Node) AnnounceShutdown() { n.exiting.Store(true) }
+
+// StopWait is the wait of a node whose stop has been decided. The zero value is ready to use.
+type StopWait struct{ full restart.FullStop }
+
+// Check is like CheckStop, but also passes if all nodes are being stopped. For a while afterwards, other nodes that
+// ask learn that this one is about to stop.
+func (w *StopWait) Check(ctx context.Context, n *Node, names restart.Names) error {
 	n.stopping.Store(int64(time.Since(n.began) + announcementTimeout))
-	others := slices.DeleteFunc(restart.Needed(n.image()), func(id int32) bool { return id == n.id() })
-	peers := n.askPeers(ctx, others)
-	if restart.AllStop(peers) || len(restart.Partners(n.image(), n.id())) == 0 {
+	peers := n.askPeers(ctx)
+	if w.full.Observe(time.Since(n.began), n.image(), n.id(), peers) {
 		return nil
+	}
+	return n.checkPartners(ctx, peers, names)
+}
+
+// CheckStop returns why this node should delay its shutdown, or nil. It changes nothing.
+func (n *Node) CheckStop(ctx context.Context, names restart.Names) error {
+	return n.checkPartners(ctx, n.askPeers(ctx), names)
+}
+
+func (n *Node) checkPartners(ctx context.Context, peers map[int32]restart.Peer, names restart.Names) error {
+	if len(restart.Partners(n.image(), n.id())) == 0 {
+		return nil
+	}
+	// The local metadata comes first, because a confirmation takes seconds to fail once the quorum has stopped.
+	if err := restart.CheckPartners(n.image(), n.id(), peers, names); err != nil {
+		return err
 	}
 	image, err := n.ConfirmedImage(ctx)
 	if err != nil {
@@ -34,16 +64,12 @@ func (n *Node) CheckStop(ctx context.Context, names restart.Names) error {
 	return n.CheckLinks(ctx, append(restart.Partners(image, n.id()), n.id()))
 }
 
-func (n *Node) askPeers(ctx context.Context, nodes []int32) map[int32]restart.Peer {
-	stopping, failures := n.calls.stopping.CallEach(ctx, nodes, struct{}{})
-	peers := map[int32]restart.Peer{}
-	for _, id := range nodes {
-		switch err := failures[id]; {
-		case err != nil && !errors.Is(err, rpc.ErrUnsupported):
-			peers[id] = restart.Silent
-		case stopping[id]:
-			peers[id] = restart.Stopping
-		default:
+func (n *Node) askPeers(ctx context.Context) map[int32]restart.Peer {
+	nodes := slices.DeleteFunc(restart.Needed(n.image()), func(id int32) bool { return id == n.id() })
+	peers, failures := n.calls.stopping.CallEach(ctx, nodes, struct{}{})
+	for id, err := range failures {
+		peers[id] = restart.Silent
+		if errors.Is(err, rpc.ErrUnsupported) {
 			peers[id] = restart.Running
 		}
 	}

@@ -2,7 +2,7 @@
 # Clients in the same namespace use ringlog:9092. No port is encrypted or authenticated.
 # The NetworkPolicy blocks clients in other namespaces, also existing ones: add them to it before you apply this file.
 # Generated from helm/ringlog by: go test ./internal/test/charttest -run Generated -rewrite
-# Checksum: a983045004b5f5b4dba5f2a9a0d282910cc769fc40c7801afb349d6dc02b300e
+# Checksum: 3f23d2d662905ac603347d4d825960430f2bc96d9e8c479b3d4d778e6d1e1a62
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -132,6 +132,8 @@ spec:
             failureThreshold: 6
             periodSeconds: 10
             timeoutSeconds: 5
+            # A process that hangs does not respond to the preStop hook either, and must not get the time for that wait.
+            terminationGracePeriodSeconds: 60
           # Rollouts and evictions wait until this pod's replicas are in sync. Another pod's failure does not affect it.
           readinessProbe:
             httpGet: {path: /insyncz, port: admin}

@@ -3,6 +3,7 @@ package restart
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"ringlog/meta"
 )
@@ -22,6 +23,8 @@ func TestStopWaitsOnlyForPartners(t *testing.T) {
 	peers[4] = Stopping
 	check(5, "node 4 is about to stop")
 	check(3, "<nil>")
+	peers[4] = Exiting
+	check(3, "node 4 is about to stop")
 	peers[4] = Silent
 	check(3, "node 4 does not respond")
 
@@ -32,20 +35,61 @@ func TestStopWaitsOnlyForPartners(t *testing.T) {
 	check(1, "<nil>")
 }
 
-func TestAllStop(t *testing.T) {
+func TestFullStop(t *testing.T) {
+	s := newScene(t, 3)
+	s.apply(meta.FenceBroker{ID: 1, Epoch: s.epoch(1)})
 	for _, c := range []struct {
+		peers         map[int32]Peer
+		atOnce, later bool
+	}{
+		{nil, true, true},
+		{map[int32]Peer{1: Stopping}, true, true},
+		{map[int32]Peer{2: Exiting}, true, true},
+		{map[int32]Peer{1: Silent}, false, false},
+		{map[int32]Peer{1: Silent, 2: Running}, false, false},
+		{map[int32]Peer{1: Silent, 2: Stopping}, true, true},
+		{map[int32]Peer{1: Silent, 2: Silent}, false, true},
+	} {
+		var full FullStop
+		atOnce, later := full.Observe(time.Hour, s.image, 3, c.peers), full.Observe(time.Hour+silenceMin, s.image, 3, c.peers)
+		if atOnce != c.atOnce || later != c.later {
+			t.Errorf("%v: got %t and later %t, want %t and %t", c.peers, atOnce, later, c.atOnce, c.later)
+		}
+	}
+}
+
+func TestLateResponsesAreNoFullStop(t *testing.T) {
+	s := newScene(t, 3)
+	var full FullStop
+	for i, second := range []Peer{Silent, Running, Silent} {
+		if full.Observe(time.Duration(i)*silenceMin, s.image, 3, map[int32]Peer{1: Silent, 2: second}) {
+			t.Errorf("observation %d counts as a full stop", i)
+		}
+	}
+}
+
+func TestOnePoolStopsWhileTheOtherRuns(t *testing.T) {
+	s := newScene(t, 1)
+	s.apply(meta.RaiseLevel{Level: meta.LevelMax})
+	for i, role := range []meta.Role{meta.RoleBroker, meta.RoleBroker, meta.RoleBroker, meta.RoleController, meta.RoleController} {
+		id := int32(i + 2)
+		s.apply(meta.JoinCluster{ID: id, PeerAddress: "a"})
+		s.apply(meta.SetRole{ID: id, Role: role})
+	}
+	for _, c := range []struct {
+		node  int32
 		peers map[int32]Peer
 		want  bool
 	}{
-		{nil, true},
-		{map[int32]Peer{1: Stopping}, true},
-		{map[int32]Peer{1: Silent}, false},
-		{map[int32]Peer{1: Silent, 2: Running}, false},
-		{map[int32]Peer{1: Silent, 2: Stopping}, true},
-		{map[int32]Peer{1: Silent, 2: Silent}, true},
+		{2, map[int32]Peer{3: Silent, 4: Stopping, 5: Running}, true},
+		{2, map[int32]Peer{3: Silent, 4: Running, 5: Stopping}, false},
+		{2, map[int32]Peer{3: Silent, 5: Running}, false},
+		{2, map[int32]Peer{3: Silent, 5: Stopping}, true},
+		{2, map[int32]Peer{1: Running, 3: Silent, 4: Stopping}, false},
+		{5, map[int32]Peer{2: Running, 6: Stopping}, true},
 	} {
-		if got := AllStop(c.peers); got != c.want {
-			t.Errorf("%v: got %t, want %t", c.peers, got, c.want)
+		if got := new(FullStop).Observe(0, s.image, c.node, c.peers); got != c.want {
+			t.Errorf("node %d with %v: got %t, want %t", c.node, c.peers, got, c.want)
 		}
 	}
 }

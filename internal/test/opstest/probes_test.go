@@ -84,6 +84,11 @@ func TestStopProbe(t *testing.T) {
 	first, second, third := s.Nodes[0], s.Nodes[1], s.Nodes[2]
 	s.run("topic create orders", "")
 	awaitProbe(t, third, "/stopz", 200, "no node to wait for")
+	// A request that does not wait announces nothing, so a monitor holds up no other node.
+	awaitProbe(t, second, "/stopz", 200, "no node to wait for")
+	if checkProbe(third, "/stopz", 503, "about to stop") == nil {
+		t.Error("a request without wait has announced a stop")
+	}
 	must(t, checkProbe(third, "/stopz?wait=soon", 503, "not a duration"))
 
 	must(t, first.Stop())
@@ -95,8 +100,8 @@ func TestStopProbe(t *testing.T) {
 	must(t, first.Stop())
 	must(t, checkProbe(third, "/stopz", 503, "not safe"))
 	must(t, devcluster.Await(t.Context(), "both nodes to pass", func(context.Context) error {
-		return errors.Join(checkProbe(second, "/stopz", 200, ""), checkProbe(third, "/stopz", 200, ""))
+		return errors.Join(checkProbe(second, "/stopz?wait=0s", 200, ""), checkProbe(third, "/stopz?wait=0s", 200, ""))
 	}))
 	must(t, second.Stop())
-	awaitProbe(t, third, "/stopz", 200, "no node to wait for")
+	awaitProbe(t, third, "/stopz?wait=1m", 200, "no node to wait for")
 }

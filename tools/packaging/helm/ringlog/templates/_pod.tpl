@@ -58,12 +58,14 @@ containers:
     livenessProbe:
       httpGet: {path: /livez, port: admin{{ if $values.tls.enabled }}, scheme: HTTPS{{ end }}}
       {{- toYaml $values.livenessProbe | nindent 6 }}
+      {{- $grace := int $values.terminationGracePeriodSeconds }}
+      # A process that hangs does not respond to the preStop hook either, and must not get the time for that wait.
+      terminationGracePeriodSeconds: {{ min $grace 60 }}
     # Rollouts and evictions wait until this pod's replicas are in sync. Another pod's failure does not affect it.
     readinessProbe:
       httpGet: {path: /insyncz, port: admin{{ if $values.tls.enabled }}, scheme: HTTPS{{ end }}}
       {{- toYaml $values.readinessProbe | nindent 6 }}
     # A changed template, as in a rollback, deletes the highest pod even while another is down. This delays its stop.
-    {{- $grace := int $values.terminationGracePeriodSeconds }}
     lifecycle:
       preStop:
         httpGet:
