@@ -118,6 +118,7 @@ func Dial(ctx context.Context, config Config) (*Client, error) {
 	c.conns = newPool(c.ctx, c, c.metadata.onPush)
 	c.metadata.init(c.conns, config.Brokers)
 	var err error
+	rejected := false
 	for _, address := range config.Brokers {
 		if err = c.metadata.refreshFrom(ctx, address); err == nil {
 			c.running.Go(func() { c.metadata.run(c.ctx) })
@@ -127,9 +128,10 @@ func Dial(ctx context.Context, config Config) (*Client, error) {
 			}
 			return c, nil
 		}
+		rejected = rejected || errors.Is(err, ErrAuthentication)
 	}
 	c.Close()
-	if errors.Is(err, ErrAuthentication) { // on later connections it is retried, as credentials may be rotating
+	if rejected { // on later connections it is retried, as credentials may be rotating
 		err = ErrAuthentication
 	}
 	return nil, err
@@ -147,16 +149,22 @@ func (c *Client) Close() {
 func (c *Client) retry(ctx context.Context, attempt func(context.Context) error) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, c.config.RetryTimeout, ErrTimeout)
 	defer cancel()
+	var last error
 	for {
 		err := attempt(ctx)
+		if last != nil && ctx.Err() != nil && errors.Is(err, context.Cause(ctx)) {
+			break // an interrupted attempt does not say why the earlier ones failed
+		}
 		if !retriable(err) || ctx.Err() != nil {
 			return err
 		}
+		last = err
 		c.metadata.invalidate()
 		if !pause(ctx, retryBackoff) {
-			return fmt.Errorf("%w (last error: %w)", context.Cause(ctx), err)
+			break
 		}
 	}
+	return fmt.Errorf("%w (last error: %w)", context.Cause(ctx), last)
 }
 
 // callAny sends a request that any broker can serve.

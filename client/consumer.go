@@ -10,6 +10,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	wire "ringlog/internal/nativewire"
 )
 
 // ConsumerConfig configures a Consumer. It needs at least one of Topics, TopicPattern and Partitions.
@@ -68,8 +70,9 @@ type Consumer struct {
 	topics       []string          // that a consumer without a group reads in full, sorted
 	firstTopics  map[[16]byte]bool // the topics that existed when a member was created
 	cursors      []*cursor
-	unconfirmed  []*cursor        // those of which the last Poll returned records
-	feeds        map[string]*feed // by broker address
+	hidden       map[wire.Partition]*cursor // without a group, those of denied topics
+	unconfirmed  []*cursor                  // those of which the last Poll returned records
+	feeds        map[string]*feed           // by broker address
 	decoder      decoder
 	errs         []error // for Poll to report
 	lastCommit   time.Time

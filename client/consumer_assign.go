@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	wire "ringlog/internal/nativewire"
@@ -54,7 +56,7 @@ func (s *Consumer) reconcile(polling context.Context) error {
 		defer cancel()
 	}
 	view := s.client.metadata.current.Load()
-	if s.member != nil && view != s.view {
+	if view != s.view {
 		s.client.warnOfMissingTopics(view, s.config.Group, s.config.Topics)
 	}
 	s.setView(view)
@@ -81,7 +83,7 @@ func (s *Consumer) reconcile(polling context.Context) error {
 }
 
 // followTopics reads partitions that appear later from their beginning, and reports deleted ones
-// unless only the pattern selected them.
+// unless only the pattern selected them. A topic that the ACLs have hidden continues where it was when it returns.
 func (s *Consumer) followTopics() {
 	var wanted []wire.Partition
 	for _, name := range s.topics {
@@ -94,9 +96,15 @@ func (s *Consumer) followTopics() {
 			wanted = append(wanted, wire.Partition{Topic: t.ID, Number: p.Partition})
 		}
 	}
-	for _, c := range s.assign(wanted, Earliest()) {
-		if s.named(c) {
-			s.errs = append(s.errs, &PartitionError{c.TopicPartition, ErrUnknownTopic})
+	wasHidden := s.hidden
+	s.cursors = slices.AppendSeq(s.cursors, maps.Values(wasHidden))
+	s.hidden = s.assign(wanted, Earliest())
+	for id, c := range s.hidden {
+		if s.named(c) && wasHidden[id] == nil {
+			s.errs = append(s.errs, &PartitionError{c.TopicPartition, s.view.whyMissing(c.Topic)})
+		}
+		if !s.view.isDenied(c.Topic) && s.view.topicByID(id.Topic) == nil {
+			delete(s.hidden, id)
 		}
 	}
 }

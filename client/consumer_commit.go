@@ -41,7 +41,9 @@ func (s *Consumer) commitOnce(ctx context.Context, offsets map[TopicPartition]in
 	}
 	view, changed := s.client.metadata.current.Load(), map[*cursor]*cursor{}
 	for _, c := range named {
-		if offset := offsets[c.TopicPartition]; offset != c.committed && view.topicByID(c.id.Topic) != nil {
+		// A deleted topic needs no offset. A denied one fails the commit, unless only the pattern selected it.
+		subscribed := view.topicByID(c.id.Topic) != nil || s.named(c) && view.isDenied(c.Topic)
+		if offset := offsets[c.TopicPartition]; offset != c.committed && subscribed {
 			changed[&cursor{TopicPartition: c.TopicPartition, id: c.id, next: AtOffset(offset), history: c.historyBefore(offset)}] = c
 			c.committed = -1 // unknown if the request fails
 		}

@@ -40,6 +40,14 @@ func (t *topicTable) isDenied(name string) bool {
 	return t.denied[name]
 }
 
+// whyMissing returns the error for a topic that is not in the table.
+func (t *topicTable) whyMissing(name string) error {
+	if t.isDenied(name) {
+		return ErrDenied
+	}
+	return ErrUnknownTopic
+}
+
 // matching returns the names that match, in any order.
 func (t *topicTable) matching(pattern *topicPattern) (names []string) {
 	t.mu.RLock()

@@ -71,6 +71,7 @@ type Producer struct {
 
 	mu       sync.Mutex
 	closed   bool
+	epoch    int16 // that new partitions start with; negative once exhausted
 	view     *snapshot
 	topics   map[[16]byte]*topicState
 	byName   map[string]*topicState // caches the view's table, which has a lock
@@ -290,7 +291,7 @@ func (p *Producer) syncTopic(t *topicState) {
 	current := p.view.topicByID(t.ID)
 	t.Topic, t.deleted = cmp.Or(current, t.Topic), current == nil
 	for n := len(t.partitions); n < len(t.Leaders); n++ {
-		t.partitions = append(t.partitions, &partition{producer: p, topic: t, id: wire.Partition{Topic: t.ID, Number: int32(n)}, producerID: p.id, epoch: p.txn.epoch})
+		t.partitions = append(t.partitions, &partition{producer: p, topic: t, id: wire.Partition{Topic: t.ID, Number: int32(n)}, producerID: p.id, epoch: p.epoch})
 	}
 	for _, part := range t.partitions {
 		part.leader = p.view.leader(part.id)

@@ -150,7 +150,10 @@ func (p *partition) settle(b *batch, err error) {
 	case err == nil:
 		b.done, p.lastErr = true, nil
 	case retriable(err):
-		p.backoff, p.lastErr = true, err
+		p.backoff = true
+		if p.lastErr == nil || !errors.Is(err, errAbandoned) { // that would hide the cause, such as a rejected password
+			p.lastErr = err
+		}
 		p.producer.client.counters.produceRetries.Add(1)
 		p.producer.client.metadata.invalidate()
 	case b != p.queue[0] || p.inFlight > 0:

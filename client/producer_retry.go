@@ -10,6 +10,8 @@ import (
 // retryWarningAge is how long records are retried before a warning. It outlasts a routine leader change.
 const retryWarningAge = 15 * time.Second
 
+var errAbandoned = errors.New("no response before the delivery timeout or a leader change")
+
 // maintain retries and expires batches, and fails the remaining ones when the producer ends.
 func (p *Producer) maintain() {
 	ticker := time.NewTicker(retryBackoff)
@@ -53,7 +55,7 @@ func (p *Producer) tick(now time.Time) (exhausted *partition) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.syncMetadata()
-	for id, t := range p.topics {
+	for _, t := range p.topics {
 		queued := 0
 		for _, part := range t.partitions {
 			part.tick(now, t.deleted)
@@ -62,12 +64,29 @@ func (p *Producer) tick(now time.Time) (exhausted *partition) {
 			}
 		}
 		if t.deleted && queued == 0 {
-			delete(p.topics, id)
-			delete(p.byName, t.Name)
-			p.last = nil
+			p.forget(t)
 		}
 	}
 	return exhausted
+}
+
+// forget drops the state of a topic that has left the metadata. The topic may return, for example with an ACL, and
+// its brokers would then discard batches as duplicates if they repeated an epoch and a sequence number.
+func (p *Producer) forget(t *topicState) {
+	for _, part := range t.partitions {
+		switch {
+		case p.txn.coordinator != nil && part.sequence != 0:
+			return // until the next transaction, which has a new epoch
+		case p.txn.coordinator != nil:
+		case part.producerID != p.id || part.epoch < 0: // it has used every epoch of p.id
+			p.epoch = -1
+		case p.epoch >= 0 && part.epoch >= p.epoch:
+			p.epoch = part.epoch + 1
+		}
+	}
+	delete(p.topics, t.ID)
+	delete(p.byName, t.Name)
+	p.last = nil
 }
 
 func (p *partition) tick(now time.Time, deleted bool) {
@@ -77,12 +96,12 @@ func (p *partition) tick(now time.Time, deleted bool) {
 	expired := p.queue[0].expired(now)
 	switch {
 	case p.inFlight > 0 && (expired || p.leader != p.conn.address && !p.producer.mustKeep(p.conn)):
-		p.conn.fail(errors.New("no response before the delivery timeout or a leader change"))
+		p.conn.fail(errAbandoned)
 	case p.inFlight > 0 && p.leader != p.conn.address:
 		p.leaveConn()
 	case p.inFlight > 0:
 	case deleted:
-		p.failAll(ErrUnknownTopic)
+		p.failAll(p.producer.view.whyMissing(p.topic.Name))
 	case expired:
 		p.expire(now)
 	}

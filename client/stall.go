@@ -49,16 +49,12 @@ func (s *Consumer) warnOfStalledPartitions(err error) {
 	}
 }
 
-// warnOfMissingTopics covers group members, from whom the coordinator takes such a topic without an error.
+// warnOfMissingTopics covers group members, from whom the coordinator takes such a topic without an error, and other
+// consumers, whose Poll reports it only once.
 func (c *Client) warnOfMissingTopics(view *snapshot, group string, topics []string) {
 	for _, name := range topics {
-		if view.topic(name) != nil {
-			continue
+		if view.topic(name) == nil {
+			c.log.warn("cannot read a subscribed topic; waiting for it", "topic", name, "group", group, "error", view.whyMissing(name))
 		}
-		cause := ErrUnknownTopic
-		if view.isDenied(name) {
-			cause = ErrDenied
-		}
-		c.log.warn("cannot read a subscribed topic; waiting for it", "topic", name, "group", group, "error", cause)
 	}
 }

@@ -61,7 +61,6 @@ type transaction struct {
 	lastAbort  time.Time
 
 	// Guarded by Producer.mu.
-	epoch  int16
 	used   bool  // it has records
 	ending bool  // it takes no more records
 	failed error // first failure of a record
@@ -91,7 +90,7 @@ func (p *Producer) nextTransaction(ctx context.Context, kind wire.Kind, request 
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.id, t.epoch, t.failed, p.unreported = next.ID, next.Epoch, nil, nil
+	p.id, p.epoch, t.failed, p.unreported = next.ID, next.Epoch, nil, nil
 	t.used, t.ending, t.commitSent, t.abortSent = false, false, false, false
 	for _, topic := range p.topics {
 		for _, part := range topic.partitions {
@@ -114,7 +113,7 @@ func (p *Producer) seal(ctx context.Context, consumers []*Consumer) (wire.Transa
 	}
 	p.mu.Lock()
 	p.txn.ending = true
-	id := wire.Transaction{TransactionalID: p.config.TransactionalID, Producer: wire.Producer{ID: p.id, Epoch: p.txn.epoch}}
+	id := wire.Transaction{TransactionalID: p.config.TransactionalID, Producer: wire.Producer{ID: p.id, Epoch: p.epoch}}
 	p.mu.Unlock()
 	_ = p.Flush(ctx) // a failure of a record is in txn.failed
 	return id, cmp.Or(context.Cause(ctx), context.Cause(p.ctx))
