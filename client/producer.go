@@ -27,10 +27,11 @@ type ProducerConfig struct {
 	Acks Acks
 	// Compression is "none" (the default), "gzip", "snappy", "lz4" or "zstd".
 	Compression string
-	// BatchBytes bounds a batch before compression; a larger record is sent alone. Default 256 KiB.
+	// BatchBytes bounds a batch before compression; a larger record is sent alone. By default a batch has room
+	// for 1,024 records, but at least 256 KiB and at most 1 MiB.
 	BatchBytes int
 	// Linger is how long a batch that is not full waits for more records, which saves requests and fsyncs. Flush, Close,
-	// a commit and a full buffer end the wait. By default only transactional records of ProduceAsync wait, for 1 ms.
+	// a commit and a full buffer end the wait. By default only transactional records of ProduceAsync wait, for 10 ms.
 	Linger time.Duration
 	// BufferBytes bounds the records that are not acknowledged yet. Default 32 MiB.
 	BufferBytes int
@@ -46,6 +47,15 @@ type ProducerConfig struct {
 	TransactionalID string
 	// TransactionTimeout is how long a transaction may stay open before the broker aborts it. Default 1 minute.
 	TransactionTimeout time.Duration
+}
+
+// batchBytesFor bounds the batch that a record joins. A broker writes a batch of 512 KiB once, and a smaller one often
+// twice. Small records still get small batches, because a queue's worker receives a whole batch for a few jobs.
+func (c *ProducerConfig) batchBytesFor(recordBytes int) int {
+	if c.BatchBytes > 0 {
+		return c.BatchBytes
+	}
+	return min(max(recordBytes, 256), 1024) * 1024
 }
 
 // Result says where a record was stored. Offset is -1 after an error, with AcksNone, and in the rare case that the
@@ -94,7 +104,6 @@ func (c *Client) NewProducer(ctx context.Context, config ProducerConfig) (*Produ
 	if config.Acks > AcksNone || config.Acks != AcksAll && config.TransactionalID != "" {
 		return nil, fmt.Errorf("%w: Acks must be AcksAll, or without a TransactionalID AcksLeader or AcksNone", ErrInvalidRequest)
 	}
-	config.BatchBytes = cmp.Or(config.BatchBytes, 256<<10)
 	config.BufferBytes = cmp.Or(config.BufferBytes, 32<<20)
 	config.MaxBlock = cmp.Or(config.MaxBlock, time.Minute)
 	config.DeliveryTimeout = cmp.Or(config.DeliveryTimeout, 2*time.Minute)
@@ -179,9 +188,6 @@ func (p *Producer) produce(ctx context.Context, r *Record, done func(Result, err
 	if err != nil && p.txn.failed == nil && (!p.txn.ending || p.runner.isCaller()) {
 		p.txn.failed = err
 	}
-	if awaited && p.config.Linger == 0 {
-		p.release()
-	}
 	p.mu.Unlock()
 	if c != nil {
 		c.flush()
@@ -206,7 +212,7 @@ func (p *Producer) add(ctx context.Context, r *Record, done func(Result, error),
 		return nil, err
 	}
 	// The margin is for incompressible data, which a codec makes slightly larger.
-	batchBytes := min(p.config.BatchBytes, int(t.BatchBytesMax-t.BatchBytesMax/16))
+	batchBytes := min(p.config.batchBytesFor(bytes), int(t.BatchBytesMax-t.BatchBytesMax/16))
 	var part *partition
 	switch {
 	case p.txn.ending:
@@ -225,13 +231,18 @@ func (p *Producer) add(ctx context.Context, r *Record, done func(Result, error),
 	b := part.openBatch(bytes, batchBytes)
 	if b == nil {
 		b = p.newBatch(part)
-		p.hold(part)
+		if p.linger.duration > 0 {
+			p.hold(part)
+		}
 	}
 	b.builder.Append(b.timestampMillis(r.Timestamp), r.Key, r.Value, r.Headers...)
 	b.callbacks = append(b.callbacks, done)
 	b.callsBack = b.callsBack || done != nil && !awaited
 	b.bytes += bytes
 	p.buffered += bytes
+	if awaited && p.config.Linger == 0 {
+		p.hurry(part)
+	}
 	return part.send(), nil
 }
 

@@ -3,18 +3,23 @@ package client
 // Lingering. The newest batch of each partition is held back until one timer, which all partitions share, releases them.
 // Flush and a full buffer release them early. Batches that are released together go to each broker in one ProduceMany,
 // so they share an fsync and join a transaction with one write of its coordinator.
+//
+// Without a Linger, Produce uses the same path while the producer is busy, with a delay of zero. The callers that one
+// response has woken then share the next request, and none waits for an earlier batch of its partition.
 
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"time"
 
 	wire "ringlog/internal/nativewire"
 )
 
 const (
-	// transactionLinger is the default Linger of a transactional producer.
-	transactionLinger = time.Millisecond
+	// transactionLinger is the default Linger of a transactional producer. It delays no commit, and each
+	// request that it saves would cost the coordinator an fsync.
+	transactionLinger = 10 * time.Millisecond
 	// bundleBytesMax keeps a ProduceMany within the limit that older brokers apply to unknown requests.
 	bundleBytesMax = wire.ControlBytesMax / 2
 )
@@ -26,15 +31,16 @@ type lingerState struct {
 	duration   time.Duration
 	timer      *time.Timer
 	partitions []*partition // those that may hold a batch back; the timer runs if there are any
+	awaited    bool         // a caller of Produce waits for one of them, and the timer is due
 	releasing  bool         // transmit adds to released instead of sending
 	released   []*batch
 	oldBrokers map[string]*conn // per address, the connection that has rejected ProduceMany
 }
 
-// hold keeps a new batch open until the next release, or until it is full. REQUIRES: p.mu.
+// hold keeps a partition's newest batch open until the next release, or until it is full. REQUIRES: p.mu.
 func (p *Producer) hold(part *partition) {
 	l := &p.linger
-	if l.duration == 0 || part.lingering {
+	if part.lingering {
 		return
 	}
 	part.lingering = true
@@ -47,7 +53,22 @@ func (p *Producer) hold(part *partition) {
 	}
 }
 
+// hurry has a partition's newest batch sent for a caller who waits: at once if the producer is idle, and otherwise
+// together with those of the other callers that are ready to run. REQUIRES: p.mu.
+func (p *Producer) hurry(part *partition) {
+	if p.inFlight == 0 {
+		p.release()
+		return
+	}
+	p.hold(part)
+	if l := &p.linger; !l.awaited {
+		l.awaited = true
+		l.timer.Reset(0)
+	}
+}
+
 func (p *Producer) endLinger() {
+	runtime.Gosched() // lets the callers that are ready to run add their records
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.release()
@@ -60,7 +81,7 @@ func (p *Producer) release() {
 		return
 	}
 	l.timer.Stop()
-	l.releasing = true
+	l.awaited, l.releasing = false, true
 	for _, part := range l.partitions {
 		part.lingering = false
 		if c := part.send(); c != nil && p.config.Acks == AcksNone {

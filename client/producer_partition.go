@@ -49,8 +49,8 @@ func (p *partition) openBatch(bytes, batchBytes int) *batch {
 	return nil
 }
 
-// ready is the batching policy. Unless it lingers, the newest batch keeps growing only while the producer
-// is busy and a response for this partition is due, which then sends it.
+// ready is the batching policy. Unless it lingers or is being released, the newest batch keeps growing only while the
+// producer is busy and a response for this partition is due, which then sends it.
 func (p *partition) ready() bool {
 	switch {
 	case p.sent == len(p.queue) || p.rewinding || p.backoff || p.epoch < 0:
@@ -60,7 +60,8 @@ func (p *partition) ready() bool {
 	case p.inFlight == 0:
 		return true
 	}
-	return p.pipelined && p.sent < windowBatches && (p.sent < len(p.queue)-1 || p.producer.inFlight < windowBatches)
+	growing := p.sent == len(p.queue)-1 && p.producer.inFlight >= windowBatches && !p.producer.linger.releasing
+	return p.pipelined && p.sent < windowBatches && !growing
 }
 
 // send queues all batches that are ready and returns the connection to flush, if any.

@@ -7,8 +7,11 @@ import (
 	"net"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"ringlog/client"
 	wire "ringlog/internal/nativewire"
@@ -26,6 +29,7 @@ func TestProducer(t *testing.T) {
 		"callback during a commit": callbackDuringCommit, "cancel during close": cancelDuringClose,
 		"linger": linger, "linger ends": lingerEnds, "rejection in a bundle": rejectionInBundle, "lost bundles": lostBundles,
 		"one request per transaction": oneRequestPerTransaction, "transaction example": transactionExample,
+		"default batch size": defaultBatchSize, "waiting callers": waitingCallers,
 		"older broker":       func(f *fixture) { brokerWithoutProduceMany(f, address) },
 		"unreported failure": func(f *fixture) { unreportedFailure(f, address) },
 	} {
@@ -123,6 +127,22 @@ func linger(f *fixture) {
 	}
 }
 
+// A lingering partition sends a batch only when it is full.
+func defaultBatchSize(f *fixture) {
+	for _, test := range []struct {
+		valueBytes, records int
+		requests            int64
+	}{{100, 3000, 2}, {10_000, 90, 1}} {
+		before := f.Stats().ProduceRequests
+		p := f.producer(forever)
+		for range test.records {
+			f.check(p.ProduceAsync(f.ctx, client.Record{Topic: f.topic, Key: []byte("k"), Value: make([]byte, test.valueBytes)}, nil))
+		}
+		f.check(p.Flush(f.ctx))
+		f.wantRequests(before + test.requests)
+	}
+}
+
 func lingerEnds(f *fixture) {
 	for _, acks := range []client.Acks{client.AcksAll, client.AcksNone} {
 		p := f.producer(client.ProducerConfig{Linger: time.Millisecond, Acks: acks})
@@ -176,6 +196,39 @@ func oneRequestPerTransaction(f *fixture) {
 	}
 	f.wantRequests(3)
 	f.wantStored(30)
+}
+
+// A caller of Produce does not wait for the response to an earlier batch of its partition, however busy the producer is.
+func waitingCallers(f *fixture) {
+	p := f.producer(client.ProducerConfig{ManualPartition: true})
+	sendToAll := func() {
+		for n := range int32(12) {
+			f.check(p.ProduceAsync(f.ctx, client.Record{Topic: f.topic, Partition: n}, nil))
+		}
+	}
+	sendToAll()
+	f.check(p.Flush(f.ctx))
+	watcher := f.franz(kgo.ConsumeTopics(f.topic))
+
+	f.held.Lock()
+	sendToAll()
+	var callers sync.WaitGroup
+	errs := make([]error, 12)
+	for n := range errs {
+		callers.Go(func() { _, errs[n] = p.Produce(f.ctx, client.Record{Topic: f.topic, Partition: int32(n)}) })
+	}
+	ctx, cancel := context.WithTimeout(f.ctx, time.Minute)
+	defer cancel()
+	stored := 0
+	for stored < 3*12 && ctx.Err() == nil {
+		stored += watcher.PollFetches(ctx).NumRecords()
+	}
+	f.held.Unlock()
+	callers.Wait()
+	f.check(errors.Join(errs...))
+	if stored != 3*12 {
+		f.Fatalf("%d records were stored before the first response", stored)
+	}
 }
 
 // The example keeps keys, and stops at a record that it cannot write.
