@@ -28,6 +28,11 @@ func TestOnlyFastConsumersHoldTheBallast(t *testing.T) {
 	if first.held != nil {
 		t.Error("a consumer that has slowed down holds the ballast")
 	}
+	idle := pollMemory{ballast: ballastHolder{held: second.held, windowStart: now}}
+	idle.finish(now)
+	if idle.ballast.held != nil {
+		t.Error("an idle consumer holds the ballast")
+	}
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(8*ballastBytes - 1))
 	readFor(&first, 2, 2*ballastBytes)
 	if first.held != nil {

@@ -59,6 +59,9 @@ func (m *pollMemory) finish(now time.Time) []Record {
 		m.records, m.headers = nil, nil
 		m.ballast.note(now, m.bytes+len(records)*recordBytes)
 	}
+	if len(records) == 0 && m.ballast.held != nil { // an idle Poll gets here once a second
+		m.ballast.note(time.Now(), 0)
+	}
 	return records
 }
 
