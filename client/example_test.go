@@ -117,8 +117,8 @@ func copyExactlyOnce(ctx context.Context, c *client.Client, topic string) error 
 		if errors.Is(aborted, client.ErrAlreadyCommitted) {
 			continue
 		}
-		// A rebalance or a timeout is worth another attempt. A rejected record would fail again.
-		temporary := errors.Is(err, client.ErrFenced) || errors.Is(err, client.ErrTimeout)
+		// A rebalance or a timeout is worth another attempt. A rejected record would fail again, and a replaced producer cannot abort.
+		temporary := errors.Is(err, client.ErrFenced) || errors.Is(err, client.ErrTimeout) || errors.Is(err, client.ErrProducerFenced)
 		if aborted != nil || !temporary {
 			return errors.Join(err, aborted)
 		}
