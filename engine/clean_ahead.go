@@ -42,9 +42,6 @@ func (a *cleanAhead) next() ([]byte, error) {
 	if _, err := c.finishRead(); err != nil {
 		return nil, unreadable(a.segment, c.position, err)
 	}
-	if err := a.pass.stopped(); err != nil {
-		return nil, err // truncated during the read, so the bytes may be anything
-	}
 	return c.memory.Bytes()[:min(coldBytesMax, a.segment.Bytes-c.position)], nil
 }
 
@@ -103,7 +100,7 @@ func (a *cleanAhead) close() {
 		(*a.chunks.at(i)).cancel()
 	}
 	for a.chunks.count > 0 {
-		_ = (*a.chunks.front()).wait() // it fails only if the disk is closed
+		_ = (*a.chunks.front()).wait() // it ends early only if the disk is closed
 		a.drop()
 	}
 }

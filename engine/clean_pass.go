@@ -43,7 +43,7 @@ type cleanPass struct {
 	dirtyBytes              int64 // of bytesBefore
 }
 
-// stopped says why the pass must end, or nil. It is asked after every wait.
+// stopped says why the pass must end, or nil. It is asked between steps, and before each change of the log.
 func (p *cleanPass) stopped() error {
 	if p.view.overtaken() {
 		return errCleanStopped
@@ -142,7 +142,7 @@ func (p *cleanPass) cleanAll(of compact.Log, segments []*segmentFile, chosen []i
 // overtaken reports whether err only says that f was deleted from the log's start. Nothing older is left then, so the
 // pass can ignore its records.
 func (p *cleanPass) overtaken(err error, f *segmentFile) bool {
-	return errors.Is(err, errCleanOvertaken) && f.gone && f.NextOffset <= p.log.start
+	return errors.Is(err, errOvertaken) && f.gone && f.NextOffset <= p.log.start
 }
 
 // roomError says that the disk has no space for what is left of some segments.
@@ -239,13 +239,7 @@ func lacksRoom(err error, fit int) error {
 func (p *cleanPass) copy(f, first *segmentFile, c *compact.Copier) error {
 	out, interval := &p.file, int64(p.log.config.IndexIntervalBytes)
 	r := &cleanReader{add: c.Add, ended: func() error { return out.take(c, interval) }}
-	write := func() error {
-		if first.gone {
-			return errCleanOvertaken
-		}
-		return p.write()
-	}
-	if err := p.read(f, r, write); err != nil {
+	if err := p.job.within(p.log.viewOf(first), func() error { return p.read(f, r, p.write) }); err != nil {
 		return err
 	}
 	if c.Next() != f.NextOffset {

@@ -86,11 +86,10 @@ func batchSize(data []byte) int64 {
 // read shows all of f to r. After each chunk, after is called if it is not nil. A corrupt batch is quarantined, as if a
 // consumer had met it.
 func (p *cleanPass) read(f *segmentFile, r *cleanReader, after func() error) error {
-	if f.gone {
-		return errCleanOvertaken
-	}
-	f.pins++
-	defer func() { f.pins-- }()
+	return p.job.within(p.log.viewOf(f), func() error { return p.readInView(f, r, after) })
+}
+
+func (p *cleanPass) readInView(f *segmentFile, r *cleanReader, after func() error) error {
 	r.epochs, r.next, r.end = p.epochs, f.BaseOffset, f.Bytes
 	err := p.readChunks(f, r, after)
 	var bad *cleanDamage
@@ -115,9 +114,6 @@ func (p *cleanPass) readChunks(f *segmentFile, r *cleanReader, after func() erro
 		ahead.drop()
 		if err == nil {
 			err = p.stopped()
-		}
-		if err == nil && f.gone {
-			err = errCleanOvertaken
 		}
 		if err == nil && after != nil {
 			err = after()

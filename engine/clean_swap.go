@@ -28,7 +28,7 @@ func (p *cleanPass) swap(sources []*segmentFile, summary segment.Summary, compac
 	}
 	at := slices.Index(l.segments, sources[0])
 	if at < 0 || at+len(sources) > len(l.segments) || !slices.Equal(l.segments[at:at+len(sources)], sources) {
-		return false, errCleanOvertaken
+		return false, errOvertaken
 	}
 	f := l.newFile(p.file.name())
 	f.Summary, f.index = summary, p.file.index

@@ -26,8 +26,10 @@ const (
 // errCleanStopped ends a pass that is in somebody's way: the log is cut, moves or closes. It begins again some time.
 var errCleanStopped = errors.New("engine: compaction preempted by another operation")
 
-// errCleanOvertaken ends the work on segments of which one has left the log. The pass goes on with those that remain.
-var errCleanOvertaken = fmt.Errorf("%w: a segment was deleted", errCleanStopped)
+// isPreempted reports whether a pass or a repair has ended because of another operation on the log, which is no failure.
+func isPreempted(err error) bool {
+	return errors.Is(err, errCleanStopped) || errors.Is(err, errOvertaken)
+}
 
 // logCleaning is the state of a log's compaction. What it is of the log itself is in its segments'
 // summaries: how often each was written anew, and when its tombstones may go.
@@ -164,7 +166,7 @@ func (c *cleaner) start(l *Log, d compact.Decision) {
 // cleanEnded takes the end of a pass.
 func (l *Log) cleanEnded(p *cleanPass, err error) {
 	s, c := l.shard, &l.cleaning
-	if isClosed(err) || errors.Is(err, errCleanStopped) {
+	if isClosed(err) || isPreempted(err) {
 		return
 	}
 	if err == nil || isFull(err) && p.bytesAfter < p.bytesBefore {

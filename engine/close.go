@@ -213,27 +213,22 @@ func (e *Engine) MaxTimestampHint(ctx context.Context, id LogID) (offset int64, 
 
 // timeHint finds the first segment with a timestamp at or above millis, and the
 // place in it before which there is none.
-func (l *Log) timeHint(j *job, millis int64) (int64, bool, error) {
-	for {
-		i := slices.IndexFunc(l.segments, func(f *segmentFile) bool { return f.NextOffset > l.start && f.maxTimestamp() >= millis })
+func (l *Log) timeHint(j *job, millis int64) (offset int64, ok bool, err error) {
+	holds := func(f *segmentFile) bool { return f.NextOffset > l.start && f.maxTimestamp() >= millis }
+	err = l.retry(j, func() error {
+		i := slices.IndexFunc(l.segments, holds)
 		if i < 0 {
-			return 0, false, nil
+			return nil
 		}
 		x, err := l.indexOf(j, l.segments[i])
-		if err == nil {
-			_, offset := x.FindTime(millis)
-			return max(offset, l.start), true, nil
+		if err != nil {
+			return err
 		}
-		if !errors.Is(err, errOvertaken) {
-			return 0, false, err
-		}
-		if err := j.until(func() bool { return !l.cut.active }); err != nil {
-			return 0, false, err
-		}
-		if l.closed != nil {
-			return 0, false, l.closed
-		}
-	}
+		_, offset = x.FindTime(millis)
+		offset, ok = max(offset, l.start), true
+		return nil
+	})
+	return offset, ok, err
 }
 
 // maxTimestampHint returns the first batch with the log's largest timestamp.

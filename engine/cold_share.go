@@ -43,7 +43,7 @@ func (w *coldWorker) awaitLoads(at mark, offset int64) error {
 			return err
 		}
 	}
-	return w.job.overtaken()
+	return nil
 }
 
 // readCached serves p from the cache, and reports false on a miss. A hit leaves p empty if the read has no room.

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -415,11 +416,11 @@ func (s *shard) runBackRound(j *job, fill func(*round) bool) error {
 	r.way, r.job = plan.Everything, j
 	s.submitRound(r)
 	for r.job != nil {
-		if err := j.park(); err != nil {
+		if err := j.suspend(); err != nil {
 			return err
 		}
 	}
-	return r.err
+	return cmp.Or(r.err, j.overtaken())
 }
 
 // syncWait is a job that waits for a flush of its file.
@@ -441,11 +442,11 @@ func (s *shard) syncAll(j *job, f *segmentFile) error {
 		if s.err != nil {
 			return fmt.Errorf("%w: %w", ErrPoisoned, s.err)
 		}
-		if err := j.park(); err != nil {
+		if err := j.suspend(); err != nil {
 			return err
 		}
 	}
-	return w.err
+	return cmp.Or(w.err, j.overtaken())
 }
 
 // flushedTo takes that everything below to is durable in the segments.

@@ -43,13 +43,13 @@ func (e *Engine) StartAdvance(l *Log, offset int64, done func(error)) {
 // for StartAdvance.
 func (e *Engine) StartRewind(l *Log, offset int64, done func(error)) {
 	e.startOnLog(l, done, func(j *job) error {
-		if err := j.until(func() bool { return offset >= l.highWatermark || !l.retaining }); err != nil {
+		if err := j.until(func() bool { return !l.cut.active && (offset >= l.highWatermark || !l.retaining) }); err != nil {
 			return err
 		}
 		if offset < l.segments[0].BaseOffset {
 			return l.reset(j, Reset{Offset: offset})
 		}
-		if offset < l.start && !l.cut.active {
+		if offset < l.start {
 			return l.holdAppends(j, offset, func() error { return l.runTruncate(j) })
 		}
 		return l.truncate(j, offset)

@@ -26,11 +26,13 @@ type fileVersion struct {
 	records bool         // the segment itself, not an index
 	cuts    uint64       // segmentFile.cuts; of a snapshot, the log's generation
 	saved   int64        // of the index of an unsealed segment: 1 + the offset of the last save
+	patches uint64       // of a snapshot: logSide.patches
 }
 
 // fileCopy is the state of a file on the target.
 type fileCopy struct {
 	fileVersion
+	view    view // when the round began; the reads run in other jobs, so they are within none
 	created bool
 	done    int64  // bytes copied
 	partial []byte // of the block in which they end
@@ -57,14 +59,9 @@ func (l *Log) fileVersions() (files []fileVersion) {
 		}
 	}
 	for _, offset := range l.side.snapshots {
-		files = append(files, fileVersion{name: segment.FileName(offset, segment.SnapshotSuffix), cuts: l.gen})
+		files = append(files, fileVersion{name: segment.FileName(offset, segment.SnapshotSuffix), cuts: l.gen, patches: l.side.patches})
 	}
 	return files
-}
-
-// outdated reports whether the segment has been deleted or cut, or may be now.
-func (v *fileVersion) outdated(l *Log) bool {
-	return v.segment != nil && (v.segment.gone || v.segment.cuts != v.cuts) || l.cut.active
 }
 
 // remaining returns the bytes of the log that the target lacks.
@@ -94,6 +91,10 @@ func (m *dirMove) copyRound(j *job) error {
 			delete(old, v.name)
 		} else {
 			c = &fileCopy{fileVersion: v}
+		}
+		c.view = l.view()
+		if v.segment != nil {
+			c.view = l.viewOf(v.segment)
 		}
 		if m.copies[v.name] = c; v.records {
 			kept += c.done
@@ -125,7 +126,7 @@ func (m *dirMove) futurePath(name string) string {
 // copyFile copies what the target lacks of one file.
 func (m *dirMove) copyFile(j *job, c *fileCopy) error {
 	l := m.log
-	if c.outdated(l) {
+	if c.view.overtaken() {
 		return errCopyOutdated
 	}
 	var end int64
@@ -148,7 +149,7 @@ func (m *dirMove) copyFile(j *job, c *fileCopy) error {
 	switch missing := errors.Is(err, fs.ErrNotExist); {
 	case err != nil && !missing:
 		return err
-	case c.outdated(l):
+	case c.view.overtaken():
 		return errCopyOutdated
 	case missing && c.records:
 		return err
@@ -226,7 +227,7 @@ func (m *dirMove) copyRange(j *job, c *fileCopy, end int64) error {
 			if !c.damaged || m.detached { // a paused log cannot quarantine
 				j.shard.counters.rereads.Add(1)
 				m.recheck = true
-				*c = fileCopy{fileVersion: c.fileVersion, damaged: true}
+				*c = fileCopy{fileVersion: c.fileVersion, view: c.view, damaged: true}
 				return errCopyOutdated
 			}
 			c.corrupt = true
@@ -291,7 +292,7 @@ func (m *dirMove) readChunk(j *job, c *fileCopy, data []byte, from, to int64) er
 		if err := m.on(j, &m.source, func(j *job) error { return j.readPieces(m.source.file, data, from) }); err != nil {
 			return err
 		}
-		if c.outdated(m.log) {
+		if c.view.overtaken() {
 			return errCopyOutdated
 		}
 		copy(data, c.partial) // checked before

@@ -36,8 +36,8 @@ type job struct {
 	ready     bool // in the shard's queue of jobs to resume
 	abandoned bool
 	ended     bool
-	waiting   *jobLock // the lock it queues for
-	views     []view   // see within
+	waiting   *jobLock  // the lock it queues for
+	views     []jobView // see within
 
 	one      disk.Operation // for the steps that need a single one
 	transfer transfer       // of readPieces and writePieces
@@ -117,8 +117,16 @@ func (s *shard) abandonJobs() {
 	s.readyJobs, s.jobsReady = s.readyJobs[:0], 0
 }
 
-// park waits until somebody calls wakeJob. It may return early; callers loop.
+// park waits until somebody calls wakeJob. It may return early; callers loop. The error may be errOvertaken (view.go).
 func (j *job) park() error {
+	if err := j.suspend(); err != nil {
+		return err
+	}
+	return j.overtaken()
+}
+
+// suspend is park for a wait that must reach its end even if the job is overtaken, such as one for an operation in flight.
+func (j *job) suspend() error {
 	if j.abandoned || !j.yield(struct{}{}) {
 		j.abandoned = true
 		return ErrClosed
@@ -171,7 +179,7 @@ func (j *job) submit(op *disk.Operation) {
 // join waits for all that was submitted. The error is of the wait only.
 func (j *job) join() error {
 	for j.pending > 0 {
-		if err := j.park(); err != nil {
+		if err := j.suspend(); err != nil {
 			return err
 		}
 	}
@@ -411,7 +419,7 @@ func (k *jobLock) await(j *job) error {
 	k.queue = append(k.queue, j)
 	j.waiting = k
 	for j.waiting == k {
-		if err := j.park(); err != nil {
+		if err := j.suspend(); err != nil {
 			return err
 		}
 	}
@@ -445,7 +453,14 @@ func (k *jobSlots) acquire(j *job, limit int) error {
 		return nil
 	}
 	k.waiters.held = true
-	return k.waiters.await(j)
+	if err := k.waiters.await(j); err != nil {
+		return err
+	}
+	err := j.overtaken()
+	if err != nil {
+		k.release(j.shard)
+	}
+	return err
 }
 
 // release hands the slot to the job that waited longest.

@@ -557,7 +557,7 @@ func (w *sleeper) sleep(j *job, d time.Duration) error {
 			return err
 		}
 	}
-	return j.overtaken()
+	return nil
 }
 
 // parseLogID reads what LogID.String wrote.

@@ -14,6 +14,9 @@ import (
 // has left: it is sent again.
 var errMoved = errors.New("engine: the log lives on another shard")
 
+// errOtherDisk rejects a move to a shard that would not find the log's files.
+var errOtherDisk = errors.New("engine: the log is on another disk or is moving to one")
+
 // moving is one log on its way from one shard to another (rule 17: only when S = next).
 //
 //	old shard   flush, save ─▶ home = new ─▶ everything sent before is handled ─▶ rest ─▶ close files ─▶ hand over
@@ -45,9 +48,6 @@ func (e *Engine) Move(ctx context.Context, id LogID, number int) error {
 		return fmt.Errorf("%w: %s", ErrUnknownLog, id)
 	}
 	to := e.shards[number]
-	if to.volume.index != l.Disk() {
-		return fmt.Errorf("engine: shard %d is on another disk than %s", number, l.label)
-	}
 	if err := e.announce(ctx, l, to); err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (e *Engine) announce(ctx context.Context, l *Log, to *shard) error {
 		if known = j.shard == to; known {
 			return nil
 		}
-		if err := j.shard.mayMove(l); err != nil {
+		if err := j.shard.mayMoveTo(l, to); err != nil {
 			return err
 		}
 		entry, _ = l.checkpointEntry()
@@ -121,7 +121,7 @@ func (e *Engine) announce(ctx context.Context, l *Log, to *shard) error {
 
 // moveAway is the old shard's part.
 func (s *shard) moveAway(j *job, l *Log, to *shard) error {
-	if err := s.mayMove(l); err != nil {
+	if err := s.mayMoveTo(l, to); err != nil {
 		return err
 	}
 	// Most of the work while the log goes on.
@@ -133,7 +133,7 @@ func (s *shard) moveAway(j *job, l *Log, to *shard) error {
 			return err
 		}
 	}
-	if err := s.mayMove(l); err != nil {
+	if err := s.mayMoveTo(l, to); err != nil {
 		return err
 	}
 	m := &moving{log: l, to: to}
@@ -174,6 +174,20 @@ func (s *shard) mayMove(l *Log) error {
 		return ErrClosed
 	}
 	return l.usable()
+}
+
+// mayMoveTo is mayMove for a move to another shard of the disk.
+func (s *shard) mayMoveTo(l *Log, to *shard) error {
+	if err := s.mayMove(l); err != nil {
+		return err
+	}
+	q := &s.engine.mover
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if to.volume != s.volume || q.moves(l) {
+		return fmt.Errorf("cannot move %s to shard %d: %w", l.label, to.number, errOtherDisk)
+	}
+	return nil
 }
 
 // redirect makes whatever is sent to a log from now on go to its new shard. Behind

@@ -30,7 +30,7 @@ func (j *job) offload(f func() error) (err error) {
 		err = f()
 	}()
 	for !finished {
-		if parkErr := j.park(); parkErr != nil {
+		if parkErr := j.suspend(); parkErr != nil {
 			<-ended // it uses memory that the job is about to give back
 			return parkErr
 		}

@@ -54,7 +54,7 @@ func (l *Log) recall() {
 	l.jobs++
 	l.shard.start("recall "+l.label, func(j *job) {
 		for _, d := range l.memory.damages {
-			if err := l.lookAgain(j, d); isClosed(err) {
+			if err := l.retry(j, func() error { return l.lookAgain(j, d) }); isClosed(err) {
 				break
 			} else if err != nil {
 				l.shard.logger.Warn("cannot recheck a range quarantined before the restart", "log", l.label, "offset", d.From, "error", err)
@@ -78,7 +78,7 @@ func (l *Log) lookAgain(j *job, d segment.Damage) error {
 	if from.offset < f.BaseOffset || from.offset >= to.offset || from.position < 0 || from.position >= to.position || to.offset > f.NextOffset || to.position > f.Bytes {
 		return nil // no such place
 	}
-	return unlessOvertaken(j.within(l.viewOf(f), func() error { return l.recheck(j, f, from, to) }))
+	return j.within(l.viewOf(f), func() error { return l.recheck(j, f, from, to) })
 }
 
 // recheck quarantines a range of f again, unless it is intact now.

@@ -69,7 +69,7 @@ func repairLog[T any](ctx context.Context, e *Engine, id LogID, work func(*repai
 			}
 		}
 		watching = false
-		if errors.Is(err, errCleanStopped) {
+		if isPreempted(err) {
 			err = cmp.Or(l.usable(), fmt.Errorf("%w: %s", ErrRepairInterrupted, l.label))
 		}
 		err = cmp.Or(r.finishReplay(fork), err)
@@ -118,10 +118,10 @@ func (r *repair) seal(f *segmentFile) error {
 	}
 }
 
-// check says why the work on f must end, or returns nil. It is called after every wait.
+// check says why the work on f must end, or returns nil. It is called between steps, and after waits outside of a view.
 func (r *repair) check(f *segmentFile) error {
-	if f.gone {
-		return errCleanStopped
+	if r.log.viewOf(f).overtaken() {
+		return errOvertaken
 	}
 	return r.stopped()
 }
@@ -163,7 +163,7 @@ type ReplicaState struct {
 func (e *Engine) ReplicaState(ctx context.Context, id LogID) (ReplicaState, error) {
 	var captured capturedState
 	state, err := askLog(ctx, e, id, func(j *job, l *Log) (ReplicaState, error) {
-		err := j.until(func() bool { return !l.cut.active })
+		err := l.awaitCut(j)
 		mirrored := l.config.MirroredBelow > 0
 		captured = l.captureState()
 		return ReplicaState{OffsetRange{l.start, l.next.offset}, nil, !l.incomplete(),

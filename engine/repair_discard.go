@@ -30,14 +30,17 @@ func (e *Engine) Discard(ctx context.Context, id LogID, offsets OffsetRange) err
 }
 
 func (r *repair) discardIn(f *segmentFile, offsets OffsetRange) error {
-	l, j := r.log, r.job
 	if err := r.seal(f); err != nil || f.NextOffset <= offsets.From {
 		return err
 	}
-	f.pins++
-	defer func() { f.pins-- }()
+	return r.job.within(r.log.viewOf(f), func() error { return r.discardSealed(f, offsets) })
+}
+
+// discardSealed is discardIn within a view of f.
+func (r *repair) discardSealed(f *segmentFile, offsets OffsetRange) error {
+	l, j := r.log, r.job
 	index, err := l.indexOf(j, f)
-	if err := cmp.Or(r.check(f), err); err != nil {
+	if err != nil {
 		return err
 	}
 	first, end := max(offsets.From, f.BaseOffset), min(offsets.To, f.NextOffset)
@@ -54,9 +57,9 @@ func (r *repair) discardIn(f *segmentFile, offsets OffsetRange) error {
 			d.from = mark{position: at, offset: batch.BaseOffset()}
 		}
 		d.to = mark{position: at + int64(len(batch)), offset: batch.LastOffset() + 1}
-		return d.to.offset < end && r.check(f) == nil
+		return d.to.offset < end && r.stopped() == nil
 	})
-	if err := cmp.Or(r.check(f), err); err != nil {
+	if err := cmp.Or(r.stopped(), err); err != nil {
 		return err
 	}
 	if d.to.offset > first {

@@ -117,8 +117,17 @@ func (r *repair) survey(f *segmentFile, from, to mark) error {
 		return err
 	}
 	defer l.damageLock.unlock(j.shard)
-	f.pins++
-	defer func() { f.pins-- }()
+	if err := j.within(l.viewOf(f), func() error { return r.surveyInView(f, from, to) }); err != nil {
+		return err
+	}
+	l.storeIndex(j, f, f.index)
+	f.cuts++ // a move may have copied the old index, or a corrupt file that has been replaced since
+	return r.saveManifest()
+}
+
+// surveyInView is the part of survey that reads f and changes what is in memory.
+func (r *repair) surveyInView(f *segmentFile, from, to mark) error {
+	l, j := r.log, r.job
 	old, x, err := r.rewindIndex(f, from)
 	if err != nil {
 		return err
@@ -131,14 +140,14 @@ func (r *repair) survey(f *segmentFile, from, to mark) error {
 	var w walker
 	for x.NextOffset < to.offset {
 		_, reason, err := w.walk(j, f, x.Position, to.position, func(batch record.Batch, _ int64) bool {
-			if l.follows(batch, x.NextOffset) != nil || batch.LastOffset() >= to.offset || r.check(f) != nil {
+			if l.follows(batch, x.NextOffset) != nil || batch.LastOffset() >= to.offset || r.stopped() != nil {
 				return false
 			}
 			x.Add(batch.BaseOffset(), batch.LastOffset()+1, batch.MaxTimestamp(), len(batch), interval)
 			return true
 		})
-		if err != nil || r.check(f) != nil {
-			return cmp.Or(r.check(f), err)
+		if err := cmp.Or(r.stopped(), err); err != nil {
+			return err
 		}
 		if x.NextOffset >= to.offset {
 			break
@@ -153,9 +162,6 @@ func (r *repair) survey(f *segmentFile, from, to mark) error {
 		found = append(found, d)
 		x.Skip(d.to.position, d.to.offset)
 	}
-	if err := r.check(f); err != nil {
-		return err
-	}
 	if x.Position != to.position {
 		return &segment.CorruptError{File: f.path(), Offset: x.Position, Reason: "the batches end before the position that log.meta or the index has for them"}
 	}
@@ -167,9 +173,7 @@ func (r *repair) survey(f *segmentFile, from, to mark) error {
 	j.shard.indexes.forget(f)
 	f.index, f.MaxTimestamp, f.MaxTimestampOffset = x, x.MaxTimestamp, x.MaxTimestampOffset
 	j.shard.indexes.add(f)
-	l.storeIndex(j, f, x)
-	f.cuts++ // a move may have copied the old index, or a corrupt file that has been replaced since
-	return r.saveManifest()
+	return nil
 }
 
 // narrowedMax bounds the ranges of a log that Narrow tells apart.

@@ -55,7 +55,7 @@ func (e *Engine) Patch(ctx context.Context, id LogID, patch Patch) ([]OffsetRang
 		for _, f := range r.log.damagedSegments() {
 			p := &patcher{repair: r, Patch: patch, segment: f, cleaned: math.MaxInt64}
 			err := p.run()
-			if o.patched, o.err = append(o.patched, p.patched...), cmp.Or(o.err, err); errors.Is(err, errCleanStopped) || isClosed(err) {
+			if o.patched, o.err = append(o.patched, p.patched...), cmp.Or(o.err, err); isPreempted(err) || isClosed(err) {
 				o.err = fmt.Errorf("%w: %s", ErrRepairInterrupted, r.log.label)
 				break
 			}
@@ -224,6 +224,7 @@ func (p *patcher) doubtReplica(from, to int64) error {
 				return err
 			}
 			l.side.snapshots, l.side.saved, l.side.remembered = l.side.snapshots[:n], mark{}, 0
+			l.side.patches++ // the replay may save another state under the same name
 		}
 		return l.syncDirectory(j)
 	})

@@ -85,8 +85,16 @@ func (x *forkedReplay) step(j *job) (bytes int64, err error) {
 		return 0, errCleanStopped // retention was quicker
 	}
 	f := l.segmentOf(x.next)
-	f.pins++
-	defer func() { f.pins-- }()
+	err = j.within(l.viewOf(f), func() (err error) {
+		bytes, err = x.stepIn(j, f)
+		return err
+	})
+	return bytes, err
+}
+
+// stepIn is step within a view of f, the segment that holds next.
+func (x *forkedReplay) stepIn(j *job, f *segmentFile) (bytes int64, err error) {
+	l := x.log
 	end := f.end()
 	if f == l.completed.segment {
 		end = l.completed
@@ -116,7 +124,7 @@ func (r *repair) finishReplay(x *forkedReplay) error {
 	if !l.repair.stale {
 		return nil
 	}
-	if err := j.until(func() bool { return !l.cut.active }); err != nil || l.usable() != nil || j.shard.closing {
+	if err := l.awaitCut(j); err != nil || l.usable() != nil || j.shard.closing {
 		return cmp.Or(err, l.usable(), ErrClosed)
 	}
 	err := l.holdAppends(j, l.next.offset, func() error {

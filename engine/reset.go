@@ -37,8 +37,8 @@ func (e *Engine) ResetPlain(ctx context.Context, id LogID, offset int64) error {
 //
 // The manifest is the commit point. Recovery removes the files on the other side of it.
 func (l *Log) reset(j *job, to Reset) error {
-	if l.cut.active {
-		return fmt.Errorf("engine: cannot reset %s during a truncation", l.label)
+	if err := l.awaitCut(j); err != nil {
+		return err
 	}
 	// After a crash, the old log would take a snapshot at one of its offsets for its own. Those of a plain log are all alike.
 	held := l.segments[0].BaseOffset <= to.Offset && to.Offset <= l.next.offset

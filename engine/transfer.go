@@ -68,7 +68,7 @@ func (t *transfer) cancel() {
 // wait returns when all pieces have completed. The error is of the wait only.
 func (t *transfer) wait() error {
 	for t.pending > 0 {
-		if err := t.job.park(); err != nil {
+		if err := t.job.suspend(); err != nil {
 			return err
 		}
 	}

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"cmp"
-	"errors"
 	"time"
 
 	"ringlog/engine/plan"
@@ -150,7 +149,7 @@ func (l *Log) rewriteTrimmed(j *job) {
 	err := p.dropTrimmed()
 	l.cleaning.running = false
 	l.jobs--
-	if err != nil && !isClosed(err) && !errors.Is(err, errCleanStopped) {
+	if err != nil && !isClosed(err) && !isPreempted(err) {
 		l.trimmed.retryAt = s.now + noSpaceRetry
 		if !isShortage(err) {
 			l.trimmed.retryAt = s.now + rewriteRetry
@@ -168,10 +167,8 @@ func (p *patcher) dropTrimmed() error {
 	if err := p.seal(f); err != nil {
 		return err
 	}
-	f.pins++
-	defer func() { f.pins-- }()
 	x, err := l.indexOf(p.job, f)
-	if err = cmp.Or(p.check(f), err); err != nil || !l.rewriteDue() {
+	if err = cmp.Or(p.stopped(), err); err != nil || !l.rewriteDue() {
 		return err
 	}
 	position, offset := x.Find(l.startDurable)

@@ -24,16 +24,13 @@ func (c *cutting) isBy(j *job) bool { return c.active && (c.job == j || c.job ==
 //	hold appends ─▶ write and flush all ─▶ manifest: cutting ─▶ destroy ─▶ flush ─▶ manifest: gen+1 ─▶ go on
 //
 // A restart in between finds "cutting" and goes on from there. A batch that
-// holds offset goes as a whole.
+// holds offset goes as a whole. It waits for an earlier truncation, reset or replay after a repair.
 func (l *Log) truncate(j *job, offset int64) error {
-	if err := l.fenceBelow(j, offset); err != nil {
+	if err := l.retry(j, func() error { return l.fenceBelow(j, offset) }); err != nil {
 		return err
 	}
 	if offset < l.start || offset < l.segments[0].BaseOffset {
 		return fmt.Errorf("%w: truncation of %s at %d, which starts at %d", ErrOffsetOutOfRange, l.label, offset, l.start)
-	}
-	if l.cut.active {
-		return fmt.Errorf("engine: %s is already being truncated at %d", l.label, l.cut.offset)
 	}
 	if offset >= l.next.offset {
 		return nil
@@ -42,6 +39,7 @@ func (l *Log) truncate(j *job, offset int64) error {
 }
 
 // holdAppends makes appends wait while change moves the log's end to offset. A failure poisons the log.
+// REQUIRES: no other job holds them.
 func (l *Log) holdAppends(j *job, offset int64, change func() error) error {
 	l.cut = cutting{active: true, offset: offset, job: j}
 	err := change()
@@ -63,31 +61,28 @@ func (l *Log) holdAppends(j *job, offset int64, change func() error) error {
 // fenceBelow looks for damage in the segment of a cut, below it, while the log goes on. The cut is where an unbroken run of batches ends, so what
 // is not known to be damaged would take all behind it along.
 func (l *Log) fenceBelow(j *job, offset int64) error {
-	if l.cut.active || offset < l.start || offset >= l.next.offset {
+	if offset < l.start || offset >= l.next.offset {
 		return nil
 	}
 	if err := l.waitFlushed(j, offset); err != nil {
 		return err
 	}
-	for !l.cut.active && l.usable() == nil && offset < l.next.offset {
-		f := l.segments[l.segmentAt(offset)]
-		var x *segment.Index
-		var reason error
-		err := j.within(l.viewOf(f), func() (err error) {
-			x, reason, err = l.runBelow(j, f, offset)
-			return err
-		})
-		if err != nil || reason == nil {
-			return unlessOvertaken(err)
+	f := l.segments[l.segmentAt(offset)]
+	return j.within(l.viewOf(f), func() error {
+		for l.usable() == nil {
+			x, reason, err := l.runBelow(j, f, offset)
+			if err != nil || reason == nil {
+				return err
+			}
+			if err := l.findDamage(j, f, x.NextOffset); err == nil || isClosed(err) || l.damageAt(x.NextOffset) == nil {
+				return err // it reads well now
+			}
+			if l.damageAt(x.NextOffset).to.offset > offset {
+				break
+			}
 		}
-		if err := l.findDamage(j, f, x.NextOffset); err == nil || isClosed(err) || l.damageAt(x.NextOffset) == nil {
-			return err // it reads well now
-		}
-		if l.damageAt(x.NextOffset).to.offset > offset {
-			break
-		}
-	}
-	return nil
+		return nil
+	})
 }
 
 func (l *Log) runTruncate(j *job) error {

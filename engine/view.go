@@ -7,13 +7,16 @@ import "errors"
 //
 // A job therefore reads a log inside job.within, which ties it to a view. There every wait (for a disk operation, a
 // transfer, a lock or a condition) returns errOvertaken instead of its result once the view is out of date, and no
-// further operation starts. Two kinds of operation are special:
+// further operation starts. job.park makes that check, so a new kind of wait has it too. Two kinds of operation are special:
 //
 //   - Close and Unlink always run, so that the job can clean up. A successful Open returns its descriptor for that reason.
 //   - A Rename cannot be taken back, so a truncation or reset waits for it (Log.renaming).
 //
 // Recycling, the deletion of a log and moves wait until within has returned. State that outlives a wait, such as a
-// read-ahead stream or a compaction pass, keeps a view and asks it.
+// read-ahead stream or a compaction pass, keeps a view and asks it. Work that is still needed afterwards runs in Log.retry.
+//
+// Steps that change the log, such as writing its manifest, run under metaLock and outside of any view, because they
+// must not end half way.
 
 // errOvertaken means that the log or the segment changed during a wait. It never leaves the engine.
 var errOvertaken = errors.New("engine: the log changed during the operation")
@@ -43,6 +46,12 @@ func (v view) changed() bool {
 	return v.gen != v.log.gen || v.file != nil && (v.file.gone || v.file.cuts != v.cuts)
 }
 
+// jobView is a view that a job is within.
+type jobView struct {
+	view
+	stale bool // a wait has reported it as overtaken; that stands even if appends were only held and nothing has changed
+}
+
 // within runs work under the view v, and keeps the log on the shard and the segment's file in place meanwhile. It returns
 // errOvertaken if v or an enclosing view is overtaken before or during work. REQUIRES: the log is on the job's shard.
 func (j *job) within(v view, work func() error) error {
@@ -50,7 +59,7 @@ func (j *job) within(v view, work func() error) error {
 	if v.file != nil {
 		v.file.pins++
 	}
-	j.views = append(j.views, v)
+	j.views = append(j.views, jobView{view: v})
 	defer j.leaveView()
 	if err := j.overtaken(); err != nil {
 		return err
@@ -65,7 +74,7 @@ func (j *job) within(v view, work func() error) error {
 func (j *job) leaveView() {
 	last := len(j.views) - 1
 	v := j.views[last]
-	j.views[last] = view{}
+	j.views[last] = jobView{}
 	j.views = j.views[:last]
 	v.log.jobs--
 	if v.file != nil {
@@ -75,12 +84,35 @@ func (j *job) leaveView() {
 
 // overtaken returns errOvertaken if one of the job's views is. A job does not overtake itself.
 func (j *job) overtaken() error {
-	for _, v := range j.views {
-		if !v.log.cut.isBy(j) && v.overtaken() {
+	for i := range j.views {
+		v := &j.views[i]
+		if v.stale || !v.log.cut.isBy(j) && v.overtaken() {
+			v.stale = true
 			return errOvertaken
 		}
 	}
 	return nil
+}
+
+// retry runs work within a view of the log, once no truncation is under way, and again whenever it is overtaken.
+// REQUIRES: j is counted in l.jobs, and is within no view.
+func (l *Log) retry(j *job, work func() error) error {
+	for {
+		if err := l.awaitCut(j); err != nil {
+			return err
+		}
+		if err := j.within(l.view(), work); !errors.Is(err, errOvertaken) {
+			return err
+		}
+	}
+}
+
+// awaitCut waits until no job holds the log's appends. It fails if the log is closed by then.
+func (l *Log) awaitCut(j *job) error {
+	if err := j.until(func() bool { return !l.cut.active }); err != nil {
+		return err
+	}
+	return l.closed
 }
 
 // unlessOvertaken returns err, or nil if it is errOvertaken. It is for work that a change of the log makes unnecessary.

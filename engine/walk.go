@@ -74,10 +74,17 @@ type visitor func(batch record.Batch, position int64) bool
 // walk visits the batches from position on, none of which may end above limit,
 // and returns the position behind the last one visited, and why it ended there: nil when
 // visit said so or the limit was reached, a *record.CorruptError or ErrShort for bytes
-// that are no batch. err is a failure to read.
+// that are no batch. err is a failure to read, or errOvertaken.
 func (w *walker) walk(j *job, f *segmentFile, position, limit int64, visit visitor) (end int64, reason, err error) {
-	f.pins++
-	defer func() { f.pins-- }()
+	end = position
+	err = j.within(f.log.viewOf(f), func() (err error) {
+		end, reason, err = w.walkInView(j, f, position, limit, visit)
+		return err
+	})
+	return end, reason, err
+}
+
+func (w *walker) walkInView(j *job, f *segmentFile, position, limit int64, visit visitor) (end int64, reason, err error) {
 	if err := j.shard.files.open(j, f); err != nil {
 		return position, nil, err
 	}

@@ -81,7 +81,7 @@ func (w *watermark) look(j *job) error {
 	s := w.shard
 	op := disk.Operation{Kind: disk.FreeSpace}
 	if err := j.do(&op); err != nil {
-		if !isClosed(err) && !w.known && !w.warned {
+		if unlessOvertaken(err) != nil && !isClosed(err) && !w.known && !w.warned {
 			w.warned = true
 			s.logger.Warn("the file system does not report free space: the free-space minimum is not enforced", "directory", s.options.Directory, "error", err)
 		}
