@@ -55,6 +55,7 @@ const (
 	FeatureDefaultSecurity
 	FeatureMirrorResets
 	FeatureFrontendCalls
+	FeatureDiskLatency
 	featureCount
 )
 
@@ -129,6 +130,7 @@ var featureTable = [featureCount]struct {
 	FeatureDefaultSecurity: {"default-security", 6, whenFinalized, "Nodes record their security without ringlog.keep.security, and also their authorizer"},
 	FeatureMirrorResets:    {"mirror-resets", 6, whenFinalized, "A mirror keeps a group's offset that was reset to 0 in the copy"},
 	FeatureFrontendCalls:   {"frontend-calls", 6, whenFinalized, "Custom frontends forward writes to several topics in one request"},
+	FeatureDiskLatency:     {"disk-latency", 6, whenFinalized, "A leader hands over all partitions of a slow disk, however few records they get"},
 }
 
 // Features returns all features in the order of their levels.

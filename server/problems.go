@@ -64,6 +64,7 @@ func (s *Server) healthFacts() *health.Broker {
 	for i, d := range disks {
 		reason := s.disks.offlineReason(i)
 		facts.Disks = append(facts.Disks, health.Disk{Path: d.Path, State: d.State, UsedShare: d.UsedShare(), Unproven: slices.Contains(unproven, i),
+			LatencyMillis: status[i].Latency.Milliseconds(), WaitSeconds: int(max(status[i].Pending, status[i].Backlog).Seconds()),
 			Reopens: s.disks.reopensByItself(status[i]), Error: d.Error, Older: isOlderCopy(reason), NeedsAccept: isOlderCopy(reason) && s.disks.canReject(i),
 			MayBeComplete: errors.Is(reason, errMayBeOlder), Diverged: isDiverged(reason), OtherContents: errors.Is(reason, errOtherContents)})
 	}

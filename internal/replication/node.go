@@ -117,7 +117,7 @@ type Node struct {
 	sweepAt   time.Duration
 	disks     []DiskHealth
 
-	latencies  []diskLatency // by disk, or nil while they are not judged
+	latencies  []diskLatency // by disk, or nil before the first sweep
 	measuredAt time.Duration
 
 	byKey       map[partitionKey]*partition

@@ -18,8 +18,9 @@ const (
 	latencyPersists = 3 * time.Second
 	// Changes below 1/latencyTolerance are ignored, because each change steps every partition.
 	latencyTolerance = 8
-	// latencyLevel is the feature level from which every follower reports its latency.
-	latencyLevel meta.FeatureLevel = 6
+	// A broker that has given way leads again only below 1/returnDivisor of the limit. Otherwise a disk whose latency
+	// varies around the limit would get its partitions back at each preferred election.
+	returnDivisor = 2
 )
 
 // diskLatency is what is known of one disk.
@@ -47,10 +48,7 @@ func (d diskLatency) staysLate(now time.Duration) bool {
 // measureDisks steps all partitions when the latency of a local disk, or the verdict on it, has changed.
 func (n *Node) measureDisks() {
 	limit := n.settings.StallMax
-	if limit == 0 || n.image.Level() < latencyLevel { // an older follower's disk would always seem fast
-		n.latencies = nil
-		return
-	}
+	judging := limit > 0 && n.image.Finalized(meta.FeatureDiskLatency) // an older follower's disk would always seem fast
 	disks, changed := n.options.Engine.Disks(), false
 	if n.latencies == nil {
 		n.latencies = make([]diskLatency, len(disks))
@@ -59,7 +57,7 @@ func (n *Node) measureDisks() {
 		d, value := &n.latencies[i], disk.Latency
 		before := *d
 		switch {
-		case value < limit/slowFactor:
+		case !judging || value < limit/slowFactor:
 			value = 0
 		case (value-d.value).Abs() < d.value/latencyTolerance && (d.late || value < limit):
 			value = d.value
@@ -95,6 +93,14 @@ func (l *leader) ownDiskIsSlow() bool {
 }
 
 // hasSlowerDisk reports whether r is connected, and its disk is late and much slower than the leader's.
-func (l *leader) hasSlowerDisk(r *remote) bool {
-	return r.feed != nil && r.disk.late && r.disk.value >= slowFactor*l.p.latency().value
+func (l *leader) hasSlowerDisk(r *remote) bool { return r.disk.late && l.outrunsDiskOf(r) }
+
+// hasSuspectDisk reports whether r has given way, and its disk has not clearly recovered.
+func (l *leader) hasSuspectDisk(r *remote) bool {
+	n := l.p.node
+	return r.disk.value > n.settings.StallMax/returnDivisor && l.outrunsDiskOf(r) && n.gaveWayWithin(r.broker, suspectElectionTime)
+}
+
+func (l *leader) outrunsDiskOf(r *remote) bool {
+	return r.feed != nil && r.disk.value >= slowFactor*l.p.latency().value
 }

@@ -64,7 +64,7 @@ func TestQuietLeaderStaysUnlessAllFollowersAreMuchFaster(t *testing.T) {
 
 func TestQuietLeaderStaysWhileFollowersMayNotReportTheirDisks(t *testing.T) {
 	r := &paceRig{rig: newStallRig(t, nil)}
-	r.commit(meta.RaiseLevel{Level: latencyLevel - 1})
+	r.commit(meta.RaiseLevel{Level: meta.FeatureDiskLatency.Level() - 1})
 	r.setLatency(slowLatency, 1)
 	r.loadQuietly(quietTime)
 	r.expectLeader(1, 1, 2, 3)
@@ -80,4 +80,76 @@ func TestQuietLeaderWaitsAfterAnotherHasGivenWay(t *testing.T) {
 	r.loadQuietly(quietTime)
 	r.expectLeader(2, 1, 2, 3)
 	r.expectSlow(2, 2)
+}
+
+// handOverQuietly leaves broker 2 as the leader, and broker 1 in the ISR with a slow disk.
+func handOverQuietly(t *testing.T) *paceRig {
+	r := newPaceRig(t, "2")
+	r.leaderOnly = true
+	r.setLatency(slowLatency, 1)
+	r.loadQuietly(quietTime)
+	r.expectLeader(2, 1, 2, 3)
+	return r
+}
+
+func TestFormerLeaderDoesNotReturnJustBelowTheLimit(t *testing.T) {
+	r := handOverQuietly(t)
+	r.setLatency(testStallMax/4, 1) // a commit takes several operations
+	r.loadQuietly(quietTime)
+	if disk := r.hosts[1].node.partitions[0].latency(); disk.late || disk.value <= testStallMax/returnDivisor {
+		t.Fatalf("the latency is %v, which is not just below the limit", disk.value)
+	}
+	if r.isReadyWhileIdle(1) {
+		t.Error("it may lead again")
+	}
+}
+
+func TestVerdictOnADiskEndsWhenTheSettingIsTurnedOff(t *testing.T) {
+	r := handOverQuietly(t)
+	r.expectSlow(2, 1)
+	for _, h := range r.hosts[1:] {
+		h.node.settings.StallMax = 0
+	}
+	r.pass(2 * sweepInterval)
+	r.expectSlow(2)
+}
+
+func TestRemovedFollowerStaysOutWhileItsDiskIsSlow(t *testing.T) {
+	const gap = probationMax + 4*time.Second
+	r := newPaceRig(t, "2")
+	r.setLatency(slowLatency, 3)
+	r.loadQuietly(quietTime)
+	epoch := r.partition().PartitionEpoch
+	for range 2 {
+		r.pass(gap)
+		r.loadQuietly(time.Second)
+	}
+	if r.expectISR(1, 2); r.partition().PartitionEpoch != epoch {
+		t.Error("it joins and leaves the ISR for each record")
+	}
+	r.setLatency(0, 3)
+	r.loadQuietly(gap)
+	r.expectISR(1, 2, 3)
+}
+
+func TestFollowerWithASlowDiskReturnsIfAnotherIsLost(t *testing.T) {
+	r := newPaceRig(t, "2")
+	r.setLatency(slowLatency, 3)
+	r.loadQuietly(quietTime)
+	r.expectISR(1, 2)
+	r.cut(2)
+	r.fence(2)
+	r.pass(2 * probationMin)
+	r.expectISR(1, 3)
+}
+
+func TestQuietLeaderStaysWhileAllDisksSlowDownAndRecover(t *testing.T) {
+	r := newPaceRig(t, "2")
+	r.loadQuietly(quietTime)
+	for _, latency := range []time.Duration{slowLatency, 0, 2 * slowLatency} {
+		r.setLatency(latency, 1, 2, 3)
+		r.loadQuietly(quietTime)
+		r.expectLeader(1, 1, 2, 3)
+		r.expectSlow(1)
+	}
 }

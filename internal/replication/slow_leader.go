@@ -136,7 +136,7 @@ func (n *Node) gaveWayWithin(broker int32, d time.Duration) bool {
 
 // wouldLeadSlowly reports whether r would soon have to give the leadership up again.
 func (l *leader) wouldLeadSlowly(r *remote) bool {
-	if l.hasSlowerDisk(r) {
+	if l.hasSlowerDisk(r) || l.hasSuspectDisk(r) {
 		return true
 	}
 	if l.paceIsStale() || r.pace.recent < max(l.lateAfter(true), slowFactor*l.paces.own.recent) {

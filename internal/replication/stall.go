@@ -271,8 +271,9 @@ func (l *leader) lostSpareReplica() bool {
 //
 // Outside the ISR, a pause is a stall if it exceeds the setting and the time that the others have needed. For a minute
 // after its last stall, a log also needs 2 s without a pause of a quarter of the setting and three times what the
-// others need. A log that is disconnected or lags does not extend the wait of the broker's other logs. A log returns
-// before the probation ends if:
+// others need. A log on a slow disk (slow_disk.go) waits until that recovers, because it would stall its next record. A log
+// that is disconnected or lags does not extend the wait of the broker's other logs. A log returns before the probation
+// ends if:
 //
 //   - its broker has restarted, or the partition has a new leader;
 //   - the ISR is too small or needs it for a second rack, another member holds up commits, or a reassignment waits only
@@ -285,7 +286,7 @@ func (l *leader) heldBack(r *remote) bool {
 		return false
 	}
 	_, notRestarted := n.probationOf(r.broker)
-	stallFree, slow := probationMax, notRestarted && n.running < r.stall.slowUntil
+	stallFree, slow := probationMax, notRestarted && (n.running < r.stall.slowUntil || l.hasSlowerDisk(r))
 	if l.lostSpareReplica() {
 		stallFree, slow = probationMin, false // not 0, or one that is still slow would join and leave all the time
 	}

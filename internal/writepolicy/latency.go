@@ -22,6 +22,9 @@ type Latency struct {
 
 // add takes the time of a commit that has just completed.
 func (l *Latency) add(now, took time.Duration) {
+	if l.expired(now) { // the first commit after a rest can be slow on a healthy disk, as after a spin-down
+		*l = Latency{}
+	}
 	if l.fastest[0] != 0 && now-l.began < time.Second {
 		l.fastest[0] = min(l.fastest[0], took)
 		return
@@ -32,8 +35,10 @@ func (l *Latency) add(now, took time.Duration) {
 
 // At returns the latency, or 0 if it is unknown.
 func (l *Latency) At(now time.Duration) time.Duration {
-	if now-l.began > latencyMemory {
+	if l.expired(now) {
 		return 0
 	}
 	return slices.Min(l.fastest[:])
 }
+
+func (l *Latency) expired(now time.Duration) bool { return now-l.began > latencyMemory }

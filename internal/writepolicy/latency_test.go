@@ -17,6 +17,7 @@ func TestLatencyIsThatOfTheFastestRecentCommit(t *testing.T) {
 		"one pause":      {commits: []time.Duration{fast, fast, fast, fast, fast, fast, fast, fast, slow, slow, slow, slow}, gap: 250 * time.Millisecond, want: fast},
 		"a busy CPU":     {commits: []time.Duration{slow, fast, slow, slow, slow, slow}, gap: 500 * time.Millisecond, want: fast},
 		"recovered":      {commits: []time.Duration{slow, slow, slow, fast}, gap: time.Second, want: fast},
+		"rarely used":    {commits: []time.Duration{slow, slow, slow}, gap: 2 * latencyMemory},
 		"unused since":   {commits: []time.Duration{slow, slow, slow}, gap: time.Second, silence: 2 * latencyMemory},
 	} {
 		var d Device

@@ -117,3 +117,28 @@ func failedLogsRemedy(b *Broker) (string, []fix) {
 		lossy("the file system must be unmounted for the repair", restartLoss, do(features.ActionStop, b.ID), repair, exportUnreplicated(b.ID), do(features.ActionStart, b.ID)),
 	}
 }
+
+// diskLatencyMillisMax is far above the latency of a healthy hard disk or network volume.
+const diskLatencyMillisMax = 150
+
+func slowDisks(b *Broker) (found []finding) {
+	const (
+		queueRemedy   = "Lower the load or raise the volume's limits, and see what waits for it with `ringlog stalls`."
+		latencyRemedy = "Check the device (dmesg, cloud volume status), and see what waits for it with `ringlog stalls`."
+	)
+	queueNamed := false
+	for _, d := range b.Disks {
+		switch {
+		case d.State == features.DiskOffline:
+		case b.DiskSlow && d.WaitSeconds >= diskWaitSecondsMax:
+			queueNamed = true
+			found = append(found, finding{predicate: fmt.Sprintf("has a slow disk: requests queue for %d s on %s", d.WaitSeconds, d.Path), remedy: queueRemedy})
+		case d.LatencyMillis >= diskLatencyMillisMax:
+			found = append(found, finding{predicate: fmt.Sprintf("has a slow disk: commits take at least %d ms on %s", d.LatencyMillis, d.Path), remedy: latencyRemedy})
+		}
+	}
+	if b.DiskSlow && !queueNamed { // an older release does not say which disk it is
+		found = append(found, finding{predicate: fmt.Sprintf("has a slow disk: requests queue for %d s", b.DiskWaitSeconds), remedy: queueRemedy})
+	}
+	return found
+}

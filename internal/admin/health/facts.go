@@ -133,6 +133,9 @@ type Disk struct {
 	Path      string             `json:"path"`
 	State     features.DiskState `json:"state"`
 	UsedShare float64            `json:"used_share"`
+	// LatencyMillis is the time of its fastest recent commit, and WaitSeconds how long its requests wait.
+	LatencyMillis int64 `json:"latency_millis,omitempty"`
+	WaitSeconds   int   `json:"wait_seconds,omitempty"`
 	// Unproven says that startup found logs whose last records may have been in a missing or damaged journal.
 	Unproven bool `json:"unproven,omitempty"`
 	// Reopens says that the disk is offline or has failed a write, and that the broker recovers it once the device works.

@@ -115,11 +115,7 @@ var Rules = []Rule{
 			return when(b.Backlog.Seconds >= backlogSecondsMax, "is behind the metadata: it has been opening logs for %d s", b.Backlog.Seconds)
 		},
 		remedy: "Stop no broker meanwhile, and check its disk with `ringlog doctor` on its host if the backlog does not shrink."},
-	{Kind: "disk-slow", Severity: Warning, doc: "disks.md#when-a-disk-fails",
-		broker: func(_ *Facts, b *Broker) string {
-			return when(b.DiskSlow, "has a slow disk: requests queue for %d s", b.DiskWaitSeconds)
-		},
-		remedy: "Lower the load or raise the volume's limits, and see what waits for it with `ringlog stalls`."},
+	{Kind: "disk-slow", Severity: Warning, doc: "disks.md#when-a-disk-fails", findings: slowDisks},
 	{Kind: "disk-nearly-full", Severity: Warning, doc: "disks.md#when-a-disk-fails", summary: fmt.Sprintf("is at least %.0f%% full", 100*diskShareMax),
 		disk: func(d Disk) bool { return d.State == features.DiskOnline && d.UsedShare >= diskShareMax }, remedy: spaceRemedy},
 	metadataChangedRule, unregisteredRule,
