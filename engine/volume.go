@@ -62,8 +62,8 @@ type DiskStatus struct {
 	Unresponsive time.Duration
 	// Backlog is about how long the appends of busy logs wait to be written, in whole seconds.
 	Backlog time.Duration
-	// Latency is the time of its fastest recent commit, or 0 if it has had too few.
-	Latency time.Duration
+	// Latency is the time of its fastest recent commit, or 0 if it has had too few. LatencyAge is the time since it was measured.
+	Latency, LatencyAge time.Duration
 	// TotalBytes and FreeBytes are those of its file system, or 0 if unknown.
 	TotalBytes, FreeBytes int64
 	// Logs counts its logs, open or not. It is 0 if the disk could not be read at startup.

@@ -70,7 +70,7 @@ func storeChanged(a *atomic.Int64, value int64) {
 
 func (d *sharedDevice) describe(now time.Duration, status *DiskStatus) {
 	d.Lock()
-	status.Latency = d.Latency.At(now)
+	status.Latency, status.LatencyAge = d.Latency.At(now), d.Latency.Age(now)
 	d.Unlock()
 	status.WriteCapacity, status.SaturatedFor = d.published.capacity.Load(), time.Duration(d.published.saturatedFor.Load())
 	status.WaitedFor = time.Duration(d.published.waitedFor.Load())

@@ -27,6 +27,7 @@ type leader struct {
 	ticketUnder int32
 	yield       yield
 	paces       paceWatch
+	diskLag     diskLag
 	// succession is set while a proposal to step down is outstanding.
 	succession *succession
 	// withdrawnUnder is the partition epoch under which it last asked to be listed as offline, or -1. That can take
@@ -80,6 +81,7 @@ func (p *partition) lead() {
 			l.track(r)
 		}
 		l.watchPace()
+		l.watchDisk()
 		l.watchStalls()
 		if !l.stepDown() {
 			l.proposeOwnRemoval()

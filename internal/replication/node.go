@@ -117,8 +117,7 @@ type Node struct {
 	sweepAt   time.Duration
 	disks     []DiskHealth
 
-	latencies  []diskLatency // by disk, or nil before the first sweep
-	measuredAt time.Duration
+	latencies []diskLatency // by disk, or nil until they are first judged
 
 	byKey       map[partitionKey]*partition
 	partitions  []*partition

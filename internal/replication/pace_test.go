@@ -55,9 +55,14 @@ const (
 	verdictTime = slowAfter + 3*pacePeriod
 )
 
-func newPaceRig(t *testing.T, minISR string) *paceRig {
+// paceOnlyLevel is the last level at which no verdict on a disk comes before that of pace.
+var paceOnlyLevel = meta.FeatureDiskLatency.Level() - 1
+
+func newPaceRig(t *testing.T, minISR string) *paceRig { return newPaceRigAt(t, minISR, meta.LevelMax) }
+
+func newPaceRigAt(t *testing.T, minISR string, level meta.FeatureLevel) *paceRig {
 	r := newStallRig(t, map[string]string{"min.insync.replicas": minISR})
-	r.commit(meta.RaiseLevel{Level: meta.LevelMax})
+	r.commit(meta.RaiseLevel{Level: level})
 	return &paceRig{rig: r}
 }
 
@@ -106,9 +111,12 @@ func (r *paceRig) isReady(broker int32) bool {
 }
 
 func TestSlowLeaderHandsOverAndReturnsWhenItsDiskRecovers(t *testing.T) {
-	for _, leaderOnly := range []bool{false, true} {
-		r := newPaceRig(t, "2")
-		r.leaderOnly = leaderOnly
+	for _, c := range []struct {
+		level      meta.FeatureLevel
+		leaderOnly bool
+	}{{paceOnlyLevel, false}, {paceOnlyLevel, true}, {meta.LevelMax, false}, {meta.LevelMax, true}} {
+		r := newPaceRigAt(t, "2", c.level)
+		r.leaderOnly = c.leaderOnly
 		r.setLatency(2*slowLatency, 1)
 		r.load(slowAfter)
 		r.expectLeader(1, 1, 2, 3)
@@ -366,7 +374,7 @@ func TestSecondHandoverWaitsForALimitedTime(t *testing.T) {
 		"other partitions renew the record": func(l *leader) { l.paces.own.outpacedSince -= suspectRemovalTime },
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newPaceRig(t, "2")
+			r := newPaceRigAt(t, "2", paceOnlyLevel)
 			r.setLatency(slowLatency, 1)
 			r.load(verdictTime)
 			r.expectLeader(2, 2, 3)

@@ -8,13 +8,13 @@ import (
 )
 
 // A broker takes each disk's latency from its scheduler, and followers add theirs to their progress reports. So the
-// verdict on a disk holds for all its partitions, however few records each gets. A disk is slow if its latency has been
-// Settings.StallMax for latencyPersists, and slowFactor times that of the other replicas' disks.
+// verdict on a disk holds for all its partitions, however few records each gets. A disk is slow if, for latencyPersists,
+// its latency has been Settings.StallMax and slowFactor times that of the other replicas' disks.
 //
 // A disk that is short of bandwidth keeps a low latency, because its queue is in the broker. pace.go finds that case.
 
 const (
-	// latencyPersists also gives the reports of other disks time to arrive, if all become slow at once.
+	// latencyPersists gives the measurements of all disks time to follow, if they become slow or recover at once.
 	latencyPersists = 3 * time.Second
 	// Changes below 1/latencyTolerance are ignored, because each change steps every partition.
 	latencyTolerance = 8
@@ -30,6 +30,14 @@ type diskLatency struct {
 	// late says that value has been at least the limit since lateSince.
 	late      bool
 	lateSince time.Duration
+	// measuredAt is known only for a local disk.
+	measuredAt time.Duration
+}
+
+// diskLag tracks for how long a leader's disk has been late and much slower than those of all in-sync followers.
+type diskLag struct {
+	lagging bool
+	since   time.Duration
 }
 
 func (d *diskLatency) set(now, value, limit time.Duration) {
@@ -45,16 +53,20 @@ func (d diskLatency) staysLate(now time.Duration) bool {
 	return d.late && now-d.lateSince >= latencyPersists
 }
 
-// measureDisks steps all partitions when the latency of a local disk, or the verdict on it, has changed.
+// measureDisks steps all partitions when the latency of a local disk has changed.
 func (n *Node) measureDisks() {
 	limit := n.settings.StallMax
 	judging := limit > 0 && n.image.Finalized(meta.FeatureDiskLatency) // an older follower's disk would always seem fast
+	if !judging && n.latencies == nil {
+		return
+	}
 	disks, changed := n.options.Engine.Disks(), false
 	if n.latencies == nil {
 		n.latencies = make([]diskLatency, len(disks))
 	}
 	for i, disk := range disks {
 		d, value := &n.latencies[i], disk.Latency
+		d.measuredAt = n.now - disk.LatencyAge
 		before := *d
 		switch {
 		case !judging || value < limit/slowFactor:
@@ -63,9 +75,8 @@ func (n *Node) measureDisks() {
 			value = d.value
 		}
 		d.set(n.now, value, limit)
-		changed = changed || *d != before || d.staysLate(n.now) != d.staysLate(n.measuredAt)
+		changed = changed || *d != before
 	}
-	n.measuredAt = n.now
 	if changed {
 		for _, p := range n.partitions {
 			p.touch()
@@ -81,15 +92,28 @@ func (p *partition) latency() diskLatency {
 	return p.node.latencies[p.log.Disk()]
 }
 
-// ownDiskIsSlow reports whether the leader's disk is slow compared with all in-sync followers.
-func (l *leader) ownDiskIsSlow() bool {
-	own := l.p.latency()
-	if !own.staysLate(l.p.node.now) || len(l.p.meta.ISR) < 2 {
-		return false
+// watchDisk compares the leader's disk with those of the in-sync followers.
+func (l *leader) watchDisk() {
+	own, lag := l.p.latency(), &l.diskLag
+	similar := func(r *remote) bool { return r.inISR && slowFactor*r.disk.value > own.value }
+	lagging := own.late && len(l.p.meta.ISR) > 1 && !slices.ContainsFunc(l.remotes, similar)
+	if lagging && !lag.lagging {
+		lag.since = l.p.node.now
 	}
-	return !slices.ContainsFunc(l.remotes, func(r *remote) bool {
-		return r.inISR && slowFactor*max(r.disk.value, r.pace.worst) > own.value
-	})
+	lag.lagging = lagging
+	if lagging && !l.diskLagPersists() {
+		l.p.later()
+	}
+}
+
+// diskLagPersists goes by the time of the last measurement, because a disk without commits may have recovered.
+func (l *leader) diskLagPersists() bool {
+	return l.diskLag.lagging && l.p.latency().measuredAt-l.diskLag.since >= latencyPersists
+}
+
+// ownDiskIsSlow reports whether the leader's disk is slow, and no in-sync follower is overloaded.
+func (l *leader) ownDiskIsSlow() bool {
+	return l.diskLagPersists() && slowFactor*l.worstFollowerTime(nil) <= l.p.latency().value
 }
 
 // hasSlowerDisk reports whether r is connected, and its disk is late and much slower than the leader's.

@@ -3,12 +3,10 @@ package replication
 import (
 	"testing"
 	"time"
-
-	"ringlog/meta"
 )
 
 // quietTime is enough to judge a disk under a quiet load.
-const quietTime = 25 * time.Second
+const quietTime = 30 * time.Second
 
 // loadQuietly sends a record every 5 s, which is too little for pace.
 func (r *paceRig) loadQuietly(d time.Duration) {
@@ -63,23 +61,39 @@ func TestQuietLeaderStaysUnlessAllFollowersAreMuchFaster(t *testing.T) {
 }
 
 func TestQuietLeaderStaysWhileFollowersMayNotReportTheirDisks(t *testing.T) {
-	r := &paceRig{rig: newStallRig(t, nil)}
-	r.commit(meta.RaiseLevel{Level: meta.FeatureDiskLatency.Level() - 1})
+	r := newPaceRigAt(t, "2", paceOnlyLevel)
 	r.setLatency(slowLatency, 1)
 	r.loadQuietly(quietTime)
 	r.expectLeader(1, 1, 2, 3)
 }
 
-func TestQuietLeaderWaitsAfterAnotherHasGivenWay(t *testing.T) {
-	r := newPaceRig(t, "2")
-	r.leaderOnly = true
-	r.setLatency(slowLatency, 1)
-	r.loadQuietly(quietTime)
+func TestEachBrokerGivesWayOnceIfSlownessFollowsTheLeadership(t *testing.T) {
+	r := handOverQuietly(t)
 	r.setLatency(0, 1)
 	r.setLatency(slowLatency, 2)
 	r.loadQuietly(quietTime)
+	r.expectLeader(1, 1, 2, 3)
+	r.setLatency(0, 2)
+	r.setLatency(slowLatency, 1)
+	r.loadQuietly(quietTime)
+	r.expectLeader(1, 1, 2, 3)
+	r.expectSlow(1, 1)
+
+	team := r.hosts[1].node.team // as if another partition of that disk had just been handed over
+	team.gaveWay[1] = gaveWay{r.epochOf(1), r.now}
+	r.loadQuietly(time.Second)
 	r.expectLeader(2, 1, 2, 3)
-	r.expectSlow(2, 2)
+}
+
+func TestLeaderStaysIfItsDiskRecoversJustAfterTheOthers(t *testing.T) {
+	r := newPaceRig(t, "2")
+	r.setLatency(slowLatency, 1, 2, 3)
+	r.loadQuietly(quietTime)
+	r.setLatency(0, 2, 3)
+	r.loadQuietly(time.Second) // one record, and then no measurement for longer than latencyPersists
+	r.setLatency(0, 1)
+	r.loadQuietly(quietTime)
+	r.expectLeader(1, 1, 2, 3)
 }
 
 // handOverQuietly leaves broker 2 as the leader, and broker 1 in the ISR with a slow disk.

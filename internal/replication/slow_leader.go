@@ -18,7 +18,8 @@ import (
 // the ISR would fall below its minimum.
 //
 // It also stays for a while if an in-sync follower has given way itself. The cause may then be a load that follows the
-// leadership, such as the reads of lagging consumers, and each successor would hand over in turn.
+// leadership, such as the reads of lagging consumers, and each successor would hand over in turn. Load
+// rarely raises a disk's latency, so a leader with a slow disk waits only if it has recently given way too.
 
 const (
 	// suspectRemovalTime is how long the stricter limit decides about a former leader's place in ISRs. It is short,
@@ -87,6 +88,9 @@ func (l *leader) followersSpanRacks() bool {
 // delaysHandover reports whether a slow leader waits because r has recently given way. Other partitions can renew that
 // record, so the wait also ends once the leader has been slow for as long as one record lasts.
 func (l *leader) delaysHandover(r *remote) bool {
+	if l.ownDiskIsSlow() && !l.gaveWayBeforeDiskSlowed() {
+		return false
+	}
 	var slowFor time.Duration
 	if own := &l.paces.own; own.outpaced {
 		slowFor = l.paces.endedAt - own.outpacedSince
@@ -95,6 +99,13 @@ func (l *leader) delaysHandover(r *remote) bool {
 		slowFor = max(slowFor, l.p.node.now-disk.lateSince)
 	}
 	return slowFor < suspectRemovalTime && l.p.node.gaveWayWithin(r.broker, suspectRemovalTime)
+}
+
+// gaveWayBeforeDiskSlowed reports whether this broker has recently given way, other than for the present state of the disk.
+func (l *leader) gaveWayBeforeDiskSlowed() bool {
+	n := l.p.node
+	lateFor := n.now - l.p.latency().lateSince
+	return n.gaveWayWithin(n.options.NodeID, suspectRemovalTime) && !n.gaveWayWithin(n.options.NodeID, lateFor)
 }
 
 // noteGivingWay takes the partition's next state, before the current role ends.

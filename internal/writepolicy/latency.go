@@ -41,4 +41,7 @@ func (l *Latency) At(now time.Duration) time.Duration {
 	return slices.Min(l.fastest[:])
 }
 
-func (l *Latency) expired(now time.Duration) bool { return now-l.began > latencyMemory }
+// Age returns the time since the newest measurement, to within a second.
+func (l *Latency) Age(now time.Duration) time.Duration { return now - l.began }
+
+func (l *Latency) expired(now time.Duration) bool { return l.Age(now) > latencyMemory }
