@@ -66,7 +66,7 @@ const (
 	rolling = `rate=30000 retention_bytes=1073741824 topic_config=["segment.bytes=33554432"] `
 	// The consumer reads two million records again and again.
 	oneConsumer   = "protocol=kafka consumers=1 record_bytes=100 prefill_bytes=200000000 "
-	streamEntries = "record_bytes=100 batch_bytes=100 partitions=1 warm_up=500ms duration=2s "
+	streamEntries = "record_bytes=100 batch_bytes=100 partitions=1 warm_up=500ms duration=3s "
 
 	defaults          = "ringlog kafka"
 	bothGuarantees    = "ringlog kafka-fsync ringlog-written kafka"
