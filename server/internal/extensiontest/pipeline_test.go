@@ -250,11 +250,11 @@ func TestForwardedPollOfAGoneWorkerKeepsNoJob(t *testing.T) {
 	}
 	must(fetch(ctx, 0)) // starts the queue
 
-	polling, leave := context.WithCancel(ctx)
+	polling, leave := context.WithTimeout(ctx, 50*time.Millisecond) // ends within the poll's round at the leader
+	defer leave()
 	var worker sync.WaitGroup
 	worker.Go(func() { _, _ = fetch(polling, time.Hour) })
-	time.Sleep(50 * time.Millisecond) // makes it likely that the poll waits at the leader
-	leave()
+	<-polling.Done()
 	must(cluster.Server(leader).Log().Append(ctx, "jobs", 0, extension.Record{}))
 	worker.Wait()
 	if jobs, err := fetch(ctx, time.Hour); jobs != 1 {
