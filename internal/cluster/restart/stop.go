@@ -46,7 +46,7 @@ func (f *FullStop) Observe(now time.Duration, image *meta.Image, node int32, pee
 	if !f.suspected {
 		f.suspected, f.since = true, now
 	}
-	for id, state := range peers {
+	for id, state := range peers { // any order gives the same result
 		if state == Silent && image.Alive(id) {
 			return now-f.since >= silenceMin
 		}
@@ -56,7 +56,7 @@ func (f *FullStop) Observe(now time.Duration, image *meta.Image, node int32, pee
 
 // noneRemains reports whether all peers have stopped or are about to. A sole peer that is silent may only be restarting.
 func noneRemains(peers map[int32]Peer) bool {
-	states := slices.Collect(maps.Values(peers))
+	states := slices.Sorted(maps.Values(peers))
 	return !slices.Contains(states, Running) && !slices.Equal(states, []Peer{Silent})
 }
 

@@ -17,6 +17,7 @@ var unsafePackages = []string{
 	"engine/disk/giouring",        // the same, through the library
 	"engine/disk/internal/system", // a path for openat, without an allocation for each write
 	"internal/base/affinity",      // mbind and prctl
+	"internal/base/fsinfo",        // the ioctls of Btrfs
 	"internal/base/stripe",        // the processor's number
 	"internal/test/costtest",      // records that assembly writes
 	"internal/base/zerocopy",      // vmsplice and sendmsg
