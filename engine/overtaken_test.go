@@ -6,6 +6,8 @@ import (
 	"maps"
 	"testing"
 
+	"ringlog/engine/disk"
+	"ringlog/engine/disk/crash"
 	"ringlog/internal/testkit/testenv"
 )
 
@@ -39,6 +41,26 @@ func TestTruncationKeepsRecordsAfterCorruptionDespiteARepair(t *testing.T) {
 		_, err := r.step.Patch(r.Context(), r.id, copyOf(r.original, 0))
 		r.expectAnswerable(err)
 	})
+}
+
+// A move copies a file again only if its version has changed, and a repair saves another state under a snapshot's name.
+func TestSnapshotReplacedByARepairHasANewVersion(t *testing.T) {
+	r := newOvertakeStart(t).reopen(t)
+	newest := func() fileVersion {
+		files := r.log.fileVersions()
+		return files[len(files)-1]
+	}
+	var copied fileVersion
+	r.hung = r.disks[0].AddFault(crash.Fault{Kind: disk.Unlink, Path: r.path(newest().name), Effect: crash.Hang})
+	r.onHang = func() {
+		copied = newest()
+		r.release()
+	}
+	r.discardAndPatch()
+	r.await(r.step.Idle)
+	if now := newest(); now.name != copied.name || now == copied {
+		t.Errorf("the snapshot had the version %+v before it was removed, and now has %+v", copied, now)
+	}
 }
 
 // hangEach runs a job once for each of its operations, which hangs during change. The quick tier samples those of a long job.
