@@ -239,7 +239,7 @@ func (app *application) measure(ctx context.Context, name string, duration time.
 	done := app.progress(name, duration)
 	report, err := run(ctx)
 	done()
-	if report.Requests > 0 || err == nil {
+	if report.Requests > 0 || len(report.Errors) > 0 || err == nil { // the native client rejects some records without a request
 		if printErr := app.print(report, func() { printReport(app.output, report) }); err == nil {
 			err = printErr
 		}
