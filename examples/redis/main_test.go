@@ -96,13 +96,13 @@ func TestLogin(t *testing.T) {
 func TestMalformedCommandGetsAnErrorAfterEarlierReplies(t *testing.T) {
 	broker := start(t, nil)
 	for command, want := range map[string]string{
-		"*1\r\n$-2\r\n":                  "invalid_bulk_length",
-		"*1\r\n$9223372036854775807\r\n": "invalid_bulk_length",
-		"*x\r\n":                         "invalid_multibulk_length",
-		strings.Repeat("a ", 2049):       "too_big_inline_request",
+		"*1\r\n$-2\r\n":                  "protocol_error:_invalid_bulk_length",
+		"*1\r\n$9223372036854775807\r\n": "protocol_error:_invalid_bulk_length",
+		"*x\r\n":                         "Protocol_error:_invalid_multibulk_length",
+		strings.Repeat("a ", 2049):       "protocol_error:_too_big_inline_request",
 	} {
 		c := dial(t, broker)
-		c.expect("PING\n"+command, "+PONG -ERR_Protocol_error:_"+want+" ")
+		c.expect("PING\n"+command, "+PONG -ERR_"+want+" ")
 		if rest, _ := io.ReadAll(c); len(rest) > 0 {
 			t.Errorf("%.40q: %q follows the error", command, rest)
 		}
