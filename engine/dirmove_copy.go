@@ -81,6 +81,9 @@ func (m *dirMove) copyRound(j *job) error {
 	if err := m.await(j, moveStall, func() bool { return !l.cut.active }); err != nil {
 		return err
 	}
+	// A busy log soon replaces its snapshots and its last indexes. On a slow disk, they would cost each round seconds.
+	busy := m.copies != nil && m.remaining() > pauseBytes
+	defersSideFiles := busy && m.held == nil && m.hasSlowDisk()
 	files := l.fileVersions()
 	old := m.copies
 	m.copies = make(map[string]*fileCopy, len(files))
@@ -109,6 +112,9 @@ func (m *dirMove) copyRound(j *job) error {
 	}
 	var outdated error
 	for _, v := range files {
+		if defersSideFiles && !v.records && (v.segment == nil || !v.segment.Sealed) {
+			continue
+		}
 		switch err := m.copyFile(j, m.copies[v.name]); {
 		case errors.Is(err, errCopyOutdated):
 			outdated = err // the other files still make progress
@@ -223,7 +229,11 @@ func (m *dirMove) copyRange(j *job, c *fileCopy, end int64) error {
 		if err := m.readChunk(j, c, data, from, to); err != nil {
 			return err
 		}
-		if c.check.epochs = m.log.epochs; c.records && !c.corrupt && (!c.check.add(data[c.done-from:to-from]) || to == end && !c.check.atBoundary()) {
+		sum, intact, err := m.checkChunk(j, c, data, data[c.done-from:to-from])
+		if err != nil {
+			return err
+		}
+		if c.records && !c.corrupt && (!intact || to == end && !c.check.atBoundary()) {
 			if !c.damaged || m.detached { // a paused log cannot quarantine
 				j.shard.counters.rereads.Add(1)
 				m.recheck = true
@@ -236,7 +246,7 @@ func (m *dirMove) copyRange(j *job, c *fileCopy, end int64) error {
 		if err := m.awaitWrite(j); err != nil {
 			return err
 		}
-		m.unverified = append(m.unverified, writtenChunk{from, len(data), crc32.Checksum(data, castagnoli)})
+		m.unverified = append(m.unverified, writtenChunk{from, len(data), sum})
 		m.buffers[0], m.buffers[1] = m.buffers[1], m.buffers[0]
 		m.writing = m.begin(&m.target, func(j *job) error { return m.writeChunk(j, data, from) })
 		j.shard.engine.mover.copied.Add(to - c.done)
@@ -251,6 +261,37 @@ func (m *dirMove) copyRange(j *job, c *fileCopy, end int64) error {
 		c.partial = nil
 	}
 	return nil
+}
+
+// checkChunk returns the checksum of a chunk, and verifies the batches in its part that was not copied before. A large
+// chunk is checked off the shard, whose own disk may be fast and have producers that would notice the delay.
+func (m *dirMove) checkChunk(j *job, c *fileCopy, data, added []byte) (sum uint32, intact bool, err error) {
+	check, verifies := c.check, c.records && !c.corrupt
+	check.epochs = slices.Clone(m.log.epochs)
+	err = j.offloadIfLarge(data, func() {
+		sum = crc32.Checksum(data, castagnoli)
+		intact = !verifies || check.add(added)
+	})
+	if err != nil {
+		return 0, false, err
+	}
+	if c.view.overtaken() {
+		return 0, false, errCopyOutdated
+	}
+	c.check = check
+	return sum, intact, nil
+}
+
+// offloadIfLarge runs f, which goes through a chunk.
+func (j *job) offloadIfLarge(chunk []byte, f func()) error {
+	if len(chunk) <= moveChunkBytes {
+		f()
+		return nil
+	}
+	return j.offload(func() error {
+		f()
+		return nil
+	})
 }
 
 // writeChunk runs on the target. A fast disk gets a slow source's large chunk in parts, with writeCopy's fsyncs between them.

@@ -22,6 +22,12 @@ const (
 	// A pause that has not reached the commit after pauseLimit is given up. Each retry allows twice as long.
 	pauseLimit    = time.Second
 	pauseLimitMax = 8 * time.Second
+	pauseTries    = 4
+	// A pause takes about so many round trips of each disk, so a lower limit would delay requests for nothing.
+	// slowPauseLimitMax stays below the clients' request timeout.
+	pauseSourceTrips  = 20
+	pauseTargetTrips  = 40
+	slowPauseLimitMax = 20 * time.Second
 )
 
 // dirMove is one move of a log to another disk.
@@ -60,6 +66,7 @@ type moveEnd struct {
 	lock  jobLock
 	file  disk.File    // 0 if none is open
 	depth atomic.Int64 // the scheduler's TransferDepth after the last step
+	trip  atomic.Int64 // and its TransferTrip
 }
 
 func (x *moveEnd) closeFile(j *job) error {
@@ -110,7 +117,7 @@ func (m *dirMove) copyAndSwitch(j *job) error {
 	if err := m.prepareTarget(j); err != nil {
 		return err
 	}
-	limit, copied := pauseLimit, int64(0)
+	pauses, copied := 0, int64(0)
 	for {
 		before, copiedBefore := m.remaining(), m.copiedBytes.Load()
 		m.recheck = false
@@ -140,16 +147,27 @@ func (m *dirMove) copyAndSwitch(j *job) error {
 				return err
 			}
 		}
+		limit := m.pauseLimit(pauses)
 		if switched, err := m.trySwitch(j, limit); switched || err != nil {
 			return err
 		}
-		if limit *= 2; limit > pauseLimitMax {
-			return fmt.Errorf("engine: the copy cannot be completed in a pause of %v: the disks are too slow or too busy", pauseLimitMax)
+		pauses++
+		if pauses == pauseTries {
+			return fmt.Errorf("engine: the copy cannot be completed in a pause of %v: the disks are too slow or too busy", limit)
 		}
 		if err := m.on(j, &m.target, m.reopenCopy); err != nil {
 			return err
 		}
 	}
+}
+
+func (m *dirMove) hasSlowDisk() bool { return m.source.depth.Load() > 0 || m.target.depth.Load() > 0 }
+
+// pauseLimit returns how long a pause may take after so many that were given up.
+func (m *dirMove) pauseLimit(failed int) time.Duration {
+	expected := time.Duration(max(pauseSourceTrips*m.source.trip.Load(), pauseTargetTrips*m.target.trip.Load()))
+	limitMax := min(max(2*expected, pauseLimitMax), slowPauseLimitMax)
+	return min(max(expected, pauseLimit)<<failed, limitMax)
 }
 
 // prepareTarget creates the future directory and enters the log in the target's checkpoint, as Engine.announce does.
@@ -273,6 +291,7 @@ func (m *dirMove) begin(x *moveEnd, f func(j *job) error) *call {
 		j.class, j.urgent = class, func() bool { return j.shard.since(began) > moveStall/4 }
 		err := f(j)
 		x.depth.Store(j.shard.queue.policy.TransferDepth(class))
+		x.trip.Store(int64(j.shard.queue.policy.TransferTrip()))
 		return err
 	}}
 	if !x.shard.inbox.send(message{call: c}) {

@@ -25,7 +25,11 @@ func (m *dirMove) readBack(j *job, name string) error {
 		if err := m.on(j, &m.target, func(j *job) error { return j.readPieces(m.target.file, data, chunk.position) }); err != nil {
 			return err
 		}
-		if crc32.Checksum(data, castagnoli) != chunk.sum {
+		var sum uint32
+		if err := j.offloadIfLarge(data, func() { sum = crc32.Checksum(data, castagnoli) }); err != nil {
+			return err
+		}
+		if sum != chunk.sum {
 			return fmt.Errorf("%w: the target disk returns other data than was written to %s at %d", ErrUnreadable, m.futurePath(name), chunk.position)
 		}
 	}

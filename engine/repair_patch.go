@@ -352,6 +352,7 @@ func (p *patcher) createMarker(name string) error {
 }
 
 func (p *patcher) copyAll(damages []damage, fetched []byte) error {
+	defer p.job.releaseStep()
 	at := p.segment.begin()
 	for _, d := range damages {
 		if err := p.copyIntact(at, d.from); err != nil {
@@ -422,7 +423,7 @@ func (p *patcher) putGap(from, to int64) error {
 
 // put adds whole batches to the new file.
 func (p *patcher) put(batches []byte) error {
-	if err := p.file.add(batches, int64(p.log.config.IndexIntervalBytes)); err != nil || p.file.have < plan.PieceBytes {
+	if err := p.file.add(batches, int64(p.log.config.IndexIntervalBytes)); err != nil || int64(p.file.have) < max(p.job.claimStep(), plan.PieceBytes) {
 		return err
 	}
 	err := p.file.write(&p.cleanPass, plan.PieceBytes)

@@ -8,6 +8,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
+	"ringlog/engine/segment"
 	"ringlog/internal/writepolicy"
 	"ringlog/record"
 )
@@ -275,5 +276,70 @@ func TestLaggingReadersGainOnASaturatedDisk(t *testing.T) {
 		if bound, _ := jitteryVolume.lightBounds(appends); got.lightP50 > bound*3/2 {
 			t.Errorf("%v: %v, want a light p50 of %v", c, got, bound*3/2)
 		}
+	}
+}
+
+func TestPauseLimitFollowsTheSlowerDisk(t *testing.T) {
+	const s = time.Second
+	for trip, want := range map[time.Duration][pauseTries]time.Duration{
+		3 * time.Millisecond:   {s, 2 * s, 4 * s, 8 * s},
+		200 * time.Millisecond: {4 * s, 8 * s, 8 * s, 8 * s},
+		500 * time.Millisecond: {10 * s, 20 * s, 20 * s, 20 * s},
+		5 * s:                  {20 * s, 20 * s, 20 * s, 20 * s},
+	} {
+		var from, to dirMove
+		from.source.trip.Store(int64(trip))
+		to.target.trip.Store(int64(trip / 2)) // it has twice as many
+		for failed, limit := range want {
+			if from, to := from.pauseLimit(failed), to.pauseLimit(failed); from != limit || to != limit {
+				t.Errorf("at %v, pause %d may take %v and %v, want %v", trip, failed, from, to, limit)
+			}
+		}
+	}
+}
+
+func TestOneWalkAtATimeTakesLargeSteps(t *testing.T) {
+	r, _ := newBacklogRig(t, 100_000)
+	s, f := r.log.shard, r.log.segments[0]
+	d := delayTransfers(r.rig, s, 200*time.Millisecond)
+	walkers, ended := make([]walker, 3), 0
+	for i := range walkers {
+		s.start("walk", func(j *job) {
+			end, reason, err := walkers[i].walk(j, f, 0, f.Bytes, func(record.Batch, int64) bool { return true })
+			if end != f.Bytes || reason != nil || err != nil {
+				t.Errorf("the walk ended at %d of %d: %v, %v", end, f.Bytes, reason, err)
+			}
+			ended++
+		})
+	}
+	d.runUntil(r.rig, func() bool { return ended > 0 })
+	large := 0
+	for _, w := range walkers {
+		if len(w.data) > 2*walkBytesLarge {
+			large++
+		}
+	}
+	d.runUntil(r.rig, func() bool { return ended == len(walkers) })
+	if holder := s.transfers.stepHolders[writepolicy.Foreground]; large != 1 || holder != nil {
+		t.Errorf("%d walks took large steps, which %v still holds", large, holder)
+	}
+}
+
+func TestMoveFromASlowDiskCopiesTheLastIndexAtItsEnd(t *testing.T) {
+	r, _ := newBacklogRig(t, 100_000)
+	d := delayTransfers(r.rig, r.log.shard, 200*time.Millisecond)
+	r.moveTo(1)
+	d.runUntil(r.rig, r.moving)
+	m, index := r.step.mover.running[0], r.log.active.Name(segment.IndexSuffix)
+	m.copies = map[string]*fileCopy{} // as after an earlier round
+	m.source.depth.Store(moveChunkBytes)
+	copiedBeforePause := false
+	d.runUntil(r.rig, func() bool {
+		c := m.copies[index]
+		copiedBeforePause = copiedBeforePause || m.held == nil && r.moving() && r.log.Disk() == 0 && c != nil && c.created
+		return !r.moving()
+	})
+	if copiedBeforePause || !m.copies[index].created || r.log.Disk() != 1 {
+		t.Errorf("copied before the pause: %t; at the end: %t, on disk %d", copiedBeforePause, m.copies[index].created, r.log.Disk())
 	}
 }

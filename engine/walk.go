@@ -90,7 +90,12 @@ func (w *walker) walkInView(j *job, f *segmentFile, position, limit int64, visit
 	}
 	w.have, w.next, w.file = 0, walkBytesFirst, f
 	limit = min(limit, f.prepared)
+	start := position
+	defer j.releaseStep()
 	for position < limit {
+		if walked := plan.RoundDown(position - start); walked > walkBytesLarge { // so a walk reads at most twice what it needs
+			w.next = max(min(j.claimStep(), walked), walkBytesLarge)
+		}
 		if err := w.fill(j, f, position, record.HeaderBytes, limit); err != nil {
 			return position, nil, err
 		}

@@ -39,6 +39,9 @@ func (s *Shard) TransfersInFlight() int64 { return s.transfers.inFlight }
 // TransferWindow returns about how many bytes of transfers keep the device busy.
 func (s *Shard) TransferWindow() int64 { return s.transfers.bytes }
 
+// TransferTrip returns how long the idle device takes for a piece.
+func (s *Shard) TransferTrip() time.Duration { return s.transfers.idle }
+
 // SlowTransfers reports whether a job that waits for one megabyte at a time would be limited by the device's latency.
 //
 // While writes queue, transfers are not probed, and their idle time may be outdated. Their recent latency alone proves
