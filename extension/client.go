@@ -28,7 +28,7 @@ func (c *Client) AppendThen(topic string, partition int32, then func(response *b
 
 func (c *Client) closeOnFailure(_ *bufio.Writer, _ []Position, err error) {
 	if err != nil {
-		c.Close(err)
+		c.pipeline.conn.Close(err)
 	}
 }
 
@@ -40,5 +40,8 @@ func (c *Client) Send(message []byte) error { return c.pipeline.send(message) }
 // ctx ends with the connection, and a panic closes only the connection.
 func (c *Client) Go(f func(ctx context.Context)) { c.pipeline.start(f) }
 
-// Close ends the connection at once, with a reason for the log.
-func (c *Client) Close(reason error) { c.pipeline.conn.Close(reason) }
+// Close waits for the earlier appends and ends the connection, with a reason for the log. It drops unsent responses.
+func (c *Client) Close(reason error) {
+	c.pipeline.store()
+	c.pipeline.conn.Close(reason)
+}

@@ -51,6 +51,7 @@ type pipeline struct {
 	// Owned by the handler's goroutine.
 	response  *bufio.Writer // writes to the pipeline; nil during open
 	holding   bool          // Write adds a step instead of sending
+	marked    bool          // the buffer of response starts with a byte that is not text; see mark
 	streaming bool          // part of the response has been sent, so the handler holds sending
 
 	// The locks are taken in this order.
@@ -107,8 +108,12 @@ func (p *pipeline) hold() error {
 	return err
 }
 
+// mark makes the handler's next Flush send the steps, which it would not do with an empty buffer.
+func (p *pipeline) mark() { p.marked = p.response.WriteByte(0) == nil }
+
 func (p *pipeline) appendThen(w Write, then func(*bufio.Writer, []Position, error)) {
 	_ = p.hold() // endRequest finds the error again
+	defer p.mark()
 	bytes := 0
 	for i := range w.Records {
 		bytes += len(w.Records[i].Key) + len(w.Records[i].Value)
@@ -139,6 +144,7 @@ func (p *pipeline) start(f func(context.Context)) {
 	}
 	_ = p.hold() // endRequest finds the error again
 	p.add(step{start: f}, 0)
+	p.mark()
 }
 
 // endRequest is called when the handler has returned. It takes over the frame and the turn.
@@ -161,13 +167,19 @@ func (p *pipeline) abort(frame *buffer.Buffer) {
 }
 
 // Write takes what the handler flushes. It returns when the connection has written it.
-func (p *pipeline) Write(text []byte) (int, error) {
-	if p.holding {
-		p.add(step{text: bytes.Clone(text)}, len(text))
-	} else if err := p.flush(text); err != nil {
-		return 0, err
+func (p *pipeline) Write(data []byte) (int, error) {
+	text := data
+	if p.marked {
+		text, p.marked = data[1:], false
 	}
-	return len(text), nil
+	if !p.holding {
+		if err := p.flush(text); err != nil {
+			return 0, err
+		}
+	} else if len(text) > 0 {
+		p.add(step{text: bytes.Clone(text)}, len(text))
+	}
+	return len(data), nil
 }
 
 // flush sends all steps, those of the running handler included, and then text.
@@ -219,6 +231,9 @@ func (p *pipeline) store() bool {
 		return false
 	}
 	p.conn.AppendAll(p.ctx, writes)
+	for i := range writes {
+		writes[i].Records = nil // the result waits until the handler returns, and counts against no limit of bytes
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.stored) == 0 {
