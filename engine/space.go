@@ -175,7 +175,7 @@ func (l *Log) prepared(err error) {
 		if isFull(err) {
 			s.askForSpace()
 		}
-		if isRefusal(err) {
+		if isFull(err) && !s.space.low {
 			s.space.refusal.begin(s)
 		}
 		l.space.full = l.noSpace(err)

@@ -2,15 +2,12 @@ package engine
 
 import "slices"
 
-// refusal reports the disk as full while the file system rejects a log's reservations, whatever free space it shows.
-// A user's quota, for one, is invisible to statfs, so the watermark never sees it coming.
+// refusal reports the disk as full while a log's reservations are rejected although the watermark is not reached.
+// A user's quota is invisible to statfs, and the space above the watermark may be too small for the waiting batch.
 type refusal struct {
 	active bool
 	timer  timer
 }
-
-// isRefusal reports whether the file system, rather than the watermark, has denied space.
-func isRefusal(err error) bool { return isFull(err) && !isWatermark(err) }
 
 func (r *refusal) begin(s *shard) {
 	r.active = true
@@ -20,7 +17,7 @@ func (r *refusal) begin(s *shard) {
 
 // expire ends the report once every rejected log has got its space, or has failed or closed and no longer asks for any.
 func (r *refusal) expire(s *shard) {
-	if slices.ContainsFunc(s.logs, func(l *Log) bool { return l.usable() == nil && isRefusal(l.space.full) }) {
+	if slices.ContainsFunc(s.logs, func(l *Log) bool { return l.usable() == nil && isFull(l.space.full) }) {
 		r.begin(s)
 		return
 	}
