@@ -163,3 +163,18 @@ func (r *overtakeRig) moveToDisk() {
 		r.Fatal("the log has not moved")
 	}
 }
+
+// The offsets and positions of a range from before the restart mean nothing once a truncation has removed it. Here a new batch
+// begins where the range ended, and none where it began.
+func TestRememberedRangeDoesNotOutliveATruncation(t *testing.T) {
+	r := newOvertakeStart(t).reopen(t)
+	r.overtake(overtakenJob{prepare: (*overtakeRig).quarantine, run: (*overtakeRig).recheck}, 1, func() {
+		r.patience = 0
+		r.truncate(overtakeSecond)
+		r.append(1, overtakeValueBytes+100)
+		r.append(1, overtakeValueBytes-100)
+		r.append(overtakeSecond+2, overtakeValueBytes)
+		r.await(func() bool { return r.log.segments[1].Sealed })
+	})
+	r.verifyRecords()
+}

@@ -67,10 +67,16 @@ func (l *Log) recall() {
 	})
 }
 
+// forgetRememberedFrom drops the ranges from before the restart that reach beyond a truncation, because other batches will
+// take their offsets and positions. It copies the list, which recall may be reading.
+func (l *Log) forgetRememberedFrom(offset int64) {
+	l.memory.damages = slices.DeleteFunc(slices.Clone(l.memory.damages), func(d segment.Damage) bool { return d.To > offset })
+}
+
 // lookAgain fences what is still damaged.
 func (l *Log) lookAgain(j *job, d segment.Damage) error {
 	at := slices.IndexFunc(l.segments, func(f *segmentFile) bool { return f.Sealed && f.BaseOffset == d.Segment && f.Pass == d.Pass })
-	if at < 0 || d.To <= l.start || l.damagedAt(d.From) != nil {
+	if at < 0 || !slices.Contains(l.memory.damages, d) || d.To <= l.start || l.damagedAt(d.From) != nil {
 		return nil
 	}
 	f := l.segments[at]

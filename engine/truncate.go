@@ -250,6 +250,7 @@ func (l *Log) cutFiles(j *job) error {
 	l.noteStored()
 	l.cutEpochs(end.offset)
 	l.start = min(l.start, end.offset) // the batch that holds both went as a whole
+	l.forgetRememberedFrom(end.offset)
 	l.keepDamages()
 	l.cleaning.cleaned = min(l.cleaning.cleaned, end.offset)
 	l.gen++
