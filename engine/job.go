@@ -304,6 +304,7 @@ func (j *job) writeRest(file disk.File, data []byte, offset int64) error {
 // readAll fills data from offset and returns how much there was: less than
 // len(data) only at the file's end.
 func (j *job) readAll(file disk.File, data []byte, offset int64) (int, error) {
+	checkRead(j, file)
 	total, idle := 0, 0
 	for total < len(data) {
 		j.one = disk.Operation{Kind: disk.Read, File: file, Buffer: data[total:], Offset: offset + int64(total)}

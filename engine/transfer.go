@@ -30,6 +30,9 @@ type transferPiece struct {
 
 // start begins the transfer. If the job has an earlier one, after names it; it may be nil.
 func (t *transfer) start(j *job, kind disk.Kind, file disk.File, data []byte, offset int64, after *transfer) {
+	if kind == disk.Read {
+		checkRead(j, file)
+	}
 	*t = transfer{job: j, class: j.class, pieces: t.pieces[:0]}
 	if j.shard.spaceRunsOut() { // compaction, uploads and moves all free space
 		t.class = writepolicy.Foreground

@@ -1,6 +1,10 @@
 package engine
 
-import "errors"
+import (
+	"errors"
+
+	"ringlog/engine/disk"
+)
 
 // While a job waits, the log that it works on can be truncated, reset or closed, and a segment can be deleted, replaced
 // by compaction or patched. The job is then overtaken: its positions, and whatever it has read, may be wrong.
@@ -20,6 +24,9 @@ import "errors"
 
 // errOvertaken means that the log or the segment changed during a wait. It never leaves the engine.
 var errOvertaken = errors.New("engine: the log changed during the operation")
+
+// checkRead is set by the engine's tests, where it panics if a job reads a segment outside of a view.
+var checkRead = func(*job, disk.File) {}
 
 // view is the state of a log, and optionally of one of its segments, at one moment.
 type view struct {

@@ -2,9 +2,55 @@ package engine
 
 import (
 	"errors"
+	"fmt"
+	"slices"
 	"testing"
 	"time"
+
+	"ringlog/engine/disk"
 )
+
+func init() {
+	checkRead = func(j *job, file disk.File) {
+		if f := readOutsideView(j, file); f != nil {
+			panic(fmt.Sprintf("job %q reads %s outside of a view", j.name, f.path()))
+		}
+	}
+}
+
+// readOutsideView returns the segment that is open as file, if its log can change without the job learning of it.
+func readOutsideView(j *job, file disk.File) *segmentFile {
+	c := &j.shard.files
+	for _, list := range []*fileList{&c.recent, &c.unwritten, &c.unsynced} {
+		for f := list.oldest; f != nil; f = f.lruNext {
+			if f.file != file {
+				continue
+			}
+			l := f.log
+			isReachable := j.shard.names[l.id] == l && !l.opening()
+			if isReachable && !l.cut.isBy(j) && !slices.ContainsFunc(j.views, func(v jobView) bool { return v.log == l }) {
+				return f
+			}
+		}
+	}
+	return nil
+}
+
+func TestReadOutsideOfAViewPanics(t *testing.T) {
+	r := newOvertakeStart(t).reopen(t)
+	r.runJob(func(j *job, l *Log) error {
+		f := l.segments[0]
+		if err := l.openToRead(j, f); err != nil {
+			return err
+		}
+		defer func() {
+			if recover() == nil {
+				t.Error("the read was allowed")
+			}
+		}()
+		return j.readPieces(f.file, disk.AlignedBytes(disk.BlockBytes), 0)
+	})
+}
 
 // Each kind of wait reports a truncation that began and ended meanwhile.
 func TestWaitsReportThatTheJobWasOvertaken(t *testing.T) {
