@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"os"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -30,6 +32,7 @@ func TestProducer(t *testing.T) {
 		"linger": linger, "linger ends": lingerEnds, "rejection in a bundle": rejectionInBundle, "lost bundles": lostBundles,
 		"one request per transaction": oneRequestPerTransaction, "transaction example": transactionExample,
 		"default batch size": defaultBatchSize, "waiting callers": waitingCallers,
+		"lost shared requests": lostSharedRequests, "batches fit the topic": batchesFitTheTopic,
 		"older broker":       func(f *fixture) { brokerWithoutProduceMany(f, address) },
 		"unreported failure": func(f *fixture) { unreportedFailure(f, address) },
 	} {
@@ -228,6 +231,52 @@ func waitingCallers(f *fixture) {
 	f.check(errors.Join(errs...))
 	if stored != 3*12 {
 		f.Fatalf("%d records were stored before the first response", stored)
+	}
+}
+
+// Each caller's record is stored once, at the offset that the caller is told, although shared requests lose their responses.
+func lostSharedRequests(f *fixture) {
+	const callerCount, each = 24, 40
+	p := f.producer(client.ProducerConfig{})
+	results, errs := make([]client.Result, callerCount*each), make([]error, callerCount*each)
+	var callers sync.WaitGroup
+	for caller := range callerCount {
+		callers.Go(func() {
+			for n := caller * each; n < (caller+1)*each; n++ {
+				if n%97 == 0 {
+					f.lose.Store(1)
+				}
+				results[n], errs[n] = p.Produce(f.ctx, f.numbered(n))
+			}
+		})
+	}
+	callers.Wait()
+	f.check(errors.Join(errs...))
+	f.lose.Store(0)
+	for _, r := range f.read(f.consumer(client.ConsumerConfig{}), len(results)) {
+		n, _ := strconv.Atoi(string(r.Key))
+		if stored := (client.Result{Partition: r.Partition, Offset: r.Offset}); stored != results[n] {
+			f.Fatalf("record %d is at %+v, and was acknowledged at %+v", n, stored, results[n])
+		}
+	}
+}
+
+// Full batches of incompressible records stay within max.message.bytes with each codec.
+func batchesFitTheTopic(f *fixture) {
+	random := rand.NewChaCha8([32]byte{})
+	for _, limit := range []int{4 << 10, 600 << 10, 1 << 20} {
+		topic := f.topic + "-" + strconv.Itoa(limit)
+		f.check(f.CreateTopic(f.ctx, topic, client.TopicConfig{Partitions: 1, Configs: map[string]string{"max.message.bytes": strconv.Itoa(limit)}}))
+		for _, codec := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {
+			config := forever
+			config.Compression = codec
+			p, value := f.producer(config), make([]byte, 1<<10)
+			for range limit/len(value) + 1 {
+				_, _ = random.Read(value)
+				f.check(p.ProduceAsync(f.ctx, client.Record{Topic: topic, Value: value}, nil))
+			}
+			f.check(p.Flush(f.ctx))
+		}
 	}
 }
 
