@@ -172,6 +172,10 @@ func (b *Broker) ReplicationLinks() int {
 	return 0
 }
 
+// CutOffTimeout is how long a frontend ignores CutOff. It outlasts the election of a controller, during which a healthy
+// broker may look cut off.
+const CutOffTimeout = 5 * time.Second
+
 // CutOff reports whether this broker has lost the metadata quorum and a replica, and can commit to no replicated partition.
 // Its metadata may then be outdated, and a frontend should make its clients try another broker. It does not block.
 func (b *Broker) CutOff() bool {

@@ -19,8 +19,7 @@ import (
 	"ringlog/record"
 )
 
-// cutOffTimeout outlasts the election of a controller, during which a healthy broker may look cut off.
-const cutOffTimeout = 5 * time.Second
+const cutOffTimeout = broker.CutOffTimeout
 
 // backlogTimeout replaces cutOffTimeout after a backlog. The application is still processing what its client has
 // prefetched, and some, such as kcat, exit when their last connection closes.

@@ -161,6 +161,12 @@ func (s *session) readPage(ctx context.Context, topic *broker.Topic, request fet
 		if err != nil {
 			return page, fail(extension.ErrStorage, "cannot read offset %d of %s-%d: %v", page.Next, topic.Name, request.Partition, err)
 		}
+		waitedInVain := request.Wait > 0 && page.Next == response.Body.Offset
+		if waitedInVain && len(topic.Partitions[request.Partition].Replicas) > 1 {
+			if err := s.g.failIfCutOff(ctx, s.g.Broker.CutOff); err != nil {
+				return page, err
+			}
+		}
 		switch request.Offset = page.Next; {
 		case page.Next > response.Body.Offset && skips < skipsMax:
 			skips++
