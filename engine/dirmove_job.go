@@ -23,10 +23,10 @@ const (
 	pauseLimit    = time.Second
 	pauseLimitMax = 8 * time.Second
 	pauseTries    = 4
-	// A pause takes about so many round trips of each disk, so a lower limit would delay requests for nothing.
+	// A pause takes up to so many round trips of each disk. One that is given up has delayed requests for nothing.
 	// slowPauseLimitMax stays below the clients' request timeout.
-	pauseSourceTrips  = 20
-	pauseTargetTrips  = 40
+	pauseSourceTrips  = 30
+	pauseTargetTrips  = 60
 	slowPauseLimitMax = 20 * time.Second
 )
 

@@ -283,8 +283,8 @@ func TestPauseLimitFollowsTheSlowerDisk(t *testing.T) {
 	const s = time.Second
 	for trip, want := range map[time.Duration][pauseTries]time.Duration{
 		3 * time.Millisecond:   {s, 2 * s, 4 * s, 8 * s},
-		200 * time.Millisecond: {4 * s, 8 * s, 8 * s, 8 * s},
-		500 * time.Millisecond: {10 * s, 20 * s, 20 * s, 20 * s},
+		200 * time.Millisecond: {6 * s, 12 * s, 12 * s, 12 * s},
+		500 * time.Millisecond: {15 * s, 20 * s, 20 * s, 20 * s},
 		5 * s:                  {20 * s, 20 * s, 20 * s, 20 * s},
 	} {
 		var from, to dirMove
