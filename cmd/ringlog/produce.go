@@ -132,44 +132,60 @@ func (app *application) send(ctx context.Context, client *kgo.Client, topic stri
 	defer stop(nil)
 	sending, giveUp := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer giveUp(nil)
-	watchdog := time.AfterFunc(app.timeout, func() {
-		if client.BufferedProduceRecords() > 0 {
+	var progress atomic.Bool
+	go watchProgress(sending, app.timeout, &progress, func() {
+		if client.BufferedProduceRecords() > 0 && !progress.Load() { // a record may have arrived just now
 			stop(stalledFailure(topic, refused.latest()))
 			giveUp(errStalled)
 		}
 	})
-	defer watchdog.Stop()
 
-	incoming := records.pump(reading, app.input)
-	for open := true; open && reading.Err() == nil; {
-		var line incomingRecord
-		select {
-		case <-reading.Done():
-		case line, open = <-incoming:
+	done := func(record *kgo.Record, err error) {
+		progress.Store(true)
+		if err != nil {
+			stop(fmt.Errorf("sending to %s: %w", topic, refused.explain(err)))
+			return
 		}
-		switch {
-		case line.err != nil:
-			stop(line.err)
-		case line.record == nil:
-		case line.record.Partition >= 0 && !slices.Contains(partitions, line.record.Partition):
-			stop(noPartition(topic, line.record.Partition, partitions))
-		default:
-			line.record.Topic = topic
-			watchdog.Reset(app.timeout)
-			client.Produce(sending, line.record, func(record *kgo.Record, err error) {
-				watchdog.Reset(app.timeout)
-				if err != nil {
-					stop(fmt.Errorf("sending to %s: %w", topic, refused.explain(err)))
-					return
-				}
-				receipt.add(record)
-			})
+		receipt.add(record)
+	}
+	send := func(record *kgo.Record) error {
+		if record.Partition >= 0 && !slices.Contains(partitions, record.Partition) {
+			return noPartition(topic, record.Partition, partitions)
 		}
+		record.Topic = topic
+		progress.Store(true)
+		client.Produce(sending, record, done)
+		return nil
+	}
+	if err := records.pump(reading, app.input, send); err != nil {
+		stop(err)
 	}
 	if err := client.Flush(sending); err != nil {
 		stop(err)
 	}
 	return context.Cause(reading)
+}
+
+// watchProgress calls stalled while nobody has set progress for timeout, until ctx ends. Resetting a timer for each
+// record instead would take a tenth of the command's CPU time.
+func watchProgress(ctx context.Context, timeout time.Duration, progress *atomic.Bool, stalled func()) {
+	const checks = 16
+	ticker := time.NewTicker(max(timeout/checks, time.Millisecond))
+	defer ticker.Stop()
+	for idle := 0; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		idle++
+		if progress.Swap(false) {
+			idle = 0
+		}
+		if idle >= checks {
+			stalled()
+		}
+	}
 }
 
 // errStalled is why records are given up whose broker stopped answering.

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"iter"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kbin"
@@ -211,28 +213,33 @@ func unescape(text string) string {
 	return text
 }
 
-// incomingRecord is a record on its way in, or why there is none.
-type incomingRecord struct {
-	record *kgo.Record
-	err    error
-}
-
-// pump reads records on a goroutine of their own, so that an interrupt is not
-// kept waiting by a terminal or pipe that says nothing. The goroutine ends
-// with the input, or with ctx at the next line.
-func (r *recordReader) pump(ctx context.Context, input io.Reader) <-chan incomingRecord {
-	incoming := make(chan incomingRecord, min(256, produceBufferBytes/r.batchBytes))
+// pump passes the records of input to send until either fails, or input or ctx ends. It reads on a goroutine of its
+// own, so that a silent terminal or pipe does not delay an interrupt. send is not running when pump returns.
+func (r *recordReader) pump(ctx context.Context, input io.Reader, send func(*kgo.Record) error) error {
+	var sending sync.Mutex
+	ended := make(chan error, 1)
 	go func() {
-		defer close(incoming)
 		for record, err := range r.records(input) {
-			select {
-			case incoming <- incomingRecord{record, err}:
-			case <-ctx.Done():
+			sending.Lock()
+			if err = cmp.Or(ctx.Err(), err); err == nil {
+				err = send(record)
+			}
+			sending.Unlock()
+			if err != nil {
+				ended <- err
 				return
 			}
 		}
+		ended <- nil
 	}()
-	return incoming
+	select {
+	case err := <-ended:
+		return err
+	case <-ctx.Done():
+		sending.Lock()
+		defer sending.Unlock()
+		return ctx.Err()
+	}
 }
 
 func nullWhenEmpty(data []byte) []byte {

@@ -56,19 +56,11 @@ func (app *application) sendNative(ctx context.Context, producer *client.Produce
 		}
 		receipt.add(&kgo.Record{Partition: result.Partition, Offset: result.Offset})
 	}
-	incoming := records.pump(reading, app.input)
-	for open := true; open && reading.Err() == nil; {
-		var line incomingRecord
-		select {
-		case <-reading.Done():
-		case line, open = <-incoming:
-		}
-		if line.err == nil && line.record != nil {
-			line.err = producer.ProduceAsync(reading, toNative(records.topic, line.record), done)
-		}
-		if line.err != nil {
-			stop(line.err)
-		}
+	send := func(record *kgo.Record) error {
+		return producer.ProduceAsync(reading, toNative(records.topic, record), done)
+	}
+	if err := records.pump(reading, app.input, send); err != nil {
+		stop(err)
 	}
 	err := producer.Close(context.WithoutCancel(ctx))
 	return cmp.Or(context.Cause(reading), err)
