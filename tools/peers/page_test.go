@@ -35,7 +35,7 @@ func committedText(t *testing.T, path string) string {
 func TestCommittedPageIsRenderedFromCompleteFigures(t *testing.T) {
 	f := committedFigures(t)
 	files, err := f.render()
-	if err != nil || len(files[pagePath]) > 18_700 {
+	if err != nil || len(files[pagePath]) > 21_800 {
 		t.Fatalf("the page has %d bytes: %v", len(files[pagePath]), err)
 	}
 	for name, want := range files {
@@ -44,9 +44,6 @@ func TestCommittedPageIsRenderedFromCompleteFigures(t *testing.T) {
 		}
 	}
 	for _, d := range definitions() {
-		if _, published := f[d.name]; !published && (strings.HasPrefix(d.name, "client-") || d.method == redisBenchmark) {
-			continue // the page omits these sections until they are measured
-		}
 		if f[d.name].Version == "" {
 			t.Errorf("%s has no version", d.name)
 		}

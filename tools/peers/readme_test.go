@@ -34,6 +34,13 @@ func TestPublishingReplacesOnlyTheHeadlineOfTheReadme(t *testing.T) {
 	}
 }
 
+func TestReadmeHasTheCurrentHeadline(t *testing.T) {
+	readme := committedText(t, readmePath)
+	if !headlineBlock.MatchString(readme) || string(committedFigures(t).withHeadline([]byte(readme))) != readme {
+		t.Error("the headline of README.md is missing or stale: run go run ./tools/peers -render")
+	}
+}
+
 func TestReadmeRepeatsThePublishedMedians(t *testing.T) {
 	p, readme := &page{figures: committedFigures(t)}, committedText(t, "README.md")
 	wanted := []string{"p99 of " + p.Median("million-100", "ringlog", "p99") + " ms"}
