@@ -18,7 +18,7 @@ type arena struct {
 }
 
 func newArena(size int) arena {
-	return arena{bytes: alignedSlice(make([]byte, size+hugePageBytes), size)}
+	return arena{bytes: AlignToHugePage(make([]byte, size+hugePageBytes), size)}
 }
 
 // addressSpaceBytes is what processors of 64 bits leave a process.

@@ -27,7 +27,7 @@ func newArena(size int) arena {
 		// cannot run on without its memory.
 		panic(fmt.Sprintf("buffer: cannot reserve %d bytes of address space: %v", size, err))
 	}
-	bytes := alignedSlice(mapped, size)
+	bytes := AlignToHugePage(mapped, size)
 	if size >= hugePageBytes {
 		// Advice only: a kernel without transparent huge pages refuses it
 		// and the pool works on small pages.

@@ -10,6 +10,7 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/engine/disk"
+	"ringlog/engine/readcache"
 	"ringlog/engine/segment"
 	"ringlog/internal/base/stages"
 	"ringlog/record"
@@ -131,6 +132,8 @@ type Options struct {
 	Tail *buffer.Pool
 	// Cold holds what is read back from disk for readers behind the tail.
 	Cold *buffer.Pool
+	// Cache, if set, keeps copies of what leaves Tail and of what is read from disk. The caller closes it after the engine.
+	Cache *readcache.Cache
 	// IndexBytes is the heap for segment indexes, all shards together; 0 is 64 MiB for each shard.
 	IndexBytes int64
 	// FilesOpenMax bounds the descriptors that the engine keeps open (LRU).

@@ -4,6 +4,7 @@ import (
 	"ringlog/buffer"
 	"ringlog/engine/disk"
 	"ringlog/engine/plan"
+	"ringlog/engine/readcache"
 )
 
 const (
@@ -31,6 +32,7 @@ type cleanChunk struct {
 	transfer
 	memory   *buffer.Buffer
 	position int64
+	read     deviceRead // zero for a chunk from memory, whose transfer is empty
 }
 
 // next returns the bytes of the oldest chunk. They are valid until drop.
@@ -42,6 +44,7 @@ func (a *cleanAhead) next() ([]byte, error) {
 	if _, err := c.finishRead(); err != nil {
 		return nil, unreadable(a.segment, c.position, err)
 	}
+	c.read.offer(a.pass.job.shard, c.memory, 0, coldBytesMax, false)
 	return c.memory.Bytes()[:min(coldBytesMax, a.segment.Bytes-c.position)], nil
 }
 
@@ -58,6 +61,8 @@ func (a *cleanAhead) fill() error {
 		switch {
 		case a.chunks.count == 0:
 			memory, err = p.awaitMemory(size)
+		case a.segment.inMemory(a.position, size):
+			// It needs no read-ahead.
 		case !s.cleaner.throttled() && len(s.reads.cold.hungry) == 0:
 			memory = s.reads.tryCold(size)
 		}
@@ -77,6 +82,24 @@ func (a *cleanAhead) start(memory *buffer.Buffer, size int64) error {
 	if err := j.prefault(memory); err != nil {
 		return err
 	}
+	c := &cleanChunk{transfer: transfer{job: j}, memory: memory, position: a.position}
+	found, err := j.readMemory(a.segment, memory.Bytes()[:size], a.position)
+	if err == nil && found == readcache.Missed {
+		err = a.startTransfer(c, size)
+	}
+	if err != nil {
+		return err
+	}
+	a.chunks.push(c)
+	a.position += size
+	a.pass.readBytes += size
+	j.shard.cleaner.charge(size)
+	j.shard.counters.cleanReadBytes.Add(size)
+	return nil
+}
+
+func (a *cleanAhead) startTransfer(c *cleanChunk, size int64) error {
+	j := a.pass.job
 	if err := a.pass.log.openToRead(j, a.segment); err != nil {
 		return err
 	}
@@ -84,13 +107,8 @@ func (a *cleanAhead) start(memory *buffer.Buffer, size int64) error {
 	if n := a.chunks.count; n > 0 {
 		after = &(*a.chunks.at(n - 1)).transfer
 	}
-	c := &cleanChunk{memory: memory, position: a.position}
-	c.start(j, disk.Read, a.segment.file, memory.Bytes()[:size], a.position, after)
-	a.chunks.push(c)
-	a.position += size
-	a.pass.readBytes += size
-	j.shard.cleaner.charge(size)
-	j.shard.counters.cleanReadBytes.Add(size)
+	c.read = a.segment.beginDeviceRead(c.position, size)
+	c.start(j, disk.Read, a.segment.file, c.memory.Bytes()[:size], c.position, after)
 	return nil
 }
 

@@ -96,6 +96,7 @@ func (p *cleanPass) readInView(f *segmentFile, r *cleanReader, after func() erro
 	if !errors.As(err, &bad) {
 		return err
 	}
+	f.dropCopy()
 	if err := p.log.findDamage(p.job, f, r.next); err != nil {
 		return err
 	}

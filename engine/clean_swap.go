@@ -83,7 +83,10 @@ func (l *Log) replaceSegments(old, others []*segmentFile) {
 // up, and who was reading them goes on by offset. Those in the middle of a read have pinned them.
 func (l *Log) leaveBehind(gone []*segmentFile) {
 	s := l.shard
-	l.invalidateCold()
+	l.dropExtents()
+	for _, f := range gone {
+		f.dropCopy()
+	}
 	for { // a tail has no holes, so the chunks of earlier segments go too
 		held := l.tail.held()
 		if len(held) == 0 || !held[0].clean || held[0].segment.BaseOffset > gone[len(gone)-1].BaseOffset {

@@ -178,6 +178,14 @@ func (c *coldCache) unlink(x *extent) {
 
 // invalidateCold drops all that was read from the log's files: cached, read ahead or in flight.
 func (l *Log) invalidateCold() {
+	l.dropExtents()
+	for _, f := range l.segments {
+		f.dropCopy()
+	}
+}
+
+// dropExtents is invalidateCold for a log whose remaining segments have not changed.
+func (l *Log) dropExtents() {
 	q := &l.shard.reads.cold
 	for l.streams != nil {
 		q.streams.drop(l.streams)

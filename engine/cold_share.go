@@ -1,9 +1,11 @@
 package engine
 
 import (
+	"math"
 	"slices"
 
 	"ringlog/buffer"
+	"ringlog/engine/readcache"
 )
 
 // fileRange is the positions [from, to) of a segment.
@@ -12,18 +14,43 @@ type fileRange struct {
 	from, to int64
 }
 
-// load reads data from position start of f. Workers that need the same bytes wait in awaitLoads.
-func (w *coldWorker) load(f *segmentFile, data []byte, start int64) error {
-	r := w.readers
-	if w.read != nil && w.read.state.cold.uncached {
-		return w.job.readPieces(f.file, data, start)
+// loaded says where the bytes of a load came from.
+type loaded struct {
+	memory readcache.Result
+	device deviceRead // after a miss
+}
+
+func (l loaded) cached() bool { return l.memory != readcache.Missed }
+
+// checked returns the index before which the checksums are known to be right.
+func (l loaded) checked() int64 {
+	if l.memory == readcache.Verified {
+		return math.MaxInt64
 	}
+	return 0
+}
+
+// load reads data from position start of f. Workers that need the same bytes from the device wait in awaitLoads.
+func (w *coldWorker) load(f *segmentFile, data []byte, start int64) (from loaded, err error) {
+	r, j := w.readers, w.job
+	if w.read == nil || !w.read.Aside || w.read.Background {
+		if from.memory, err = j.readMemory(f, data, start); from.cached() || err != nil {
+			return from, err
+		}
+	}
+	if err := j.shard.files.open(j, f); err != nil { // it may have been closed during a miss
+		return from, err
+	}
+	if w.read != nil && w.read.state.cold.uncached {
+		return from, j.readPieces(f.file, data, start)
+	}
+	from.device = f.beginDeviceRead(start, int64(len(data)))
 	w.loading = fileRange{f, start, start + int64(len(data))}
-	err := w.job.readPieces(f.file, data, start)
+	err = j.readPieces(f.file, data, start)
 	w.loading = fileRange{}
 	w.sharers = r.wakeAll(w.sharers)
 	r.shard.counters.coldDeviceBytes.Add(int64(len(data)))
-	return err
+	return from, err
 }
 
 // awaitLoads waits while another worker reads the given place and offset is not cached. The number of waits is bounded,

@@ -203,7 +203,7 @@ func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, bytes 
 	start, end := plan.RoundDown(from.position), f.Bytes
 	below := l.coldEnd()
 	data := b.Bytes()[:min(bytes, plan.RoundUp(end)-start)]
-	err = w.load(f, data, start)
+	source, err := w.load(f, data, start)
 	if errors.Is(err, errOvertaken) {
 		return 0, err
 	}
@@ -221,9 +221,11 @@ func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, bytes 
 	x := window{
 		log: l, data: data, at: from.position - start, next: from.offset, rest: end - start - int64(len(data)),
 		offset: p.Offset, below: min(p.end(), began.end, f.NextOffset), limit: limit, first: w.read.state.cold.empty,
+		verified: source.checked() > 0,
 	}
 	at, to, need, bad := x.choose()
 	if bad != nil {
+		f.dropCopy() // it may have these bytes, and the next attempt must read the device
 		if s != nil && !s.dropped {
 			w.readers.cold.streams.drop(s) // its place may be what is wrong
 		}
@@ -238,8 +240,16 @@ func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, bytes 
 	batches := slot{memory: b, file: f, start: start, at: at, offset: record.Batch(data[at:]).BaseOffset()}
 	next := int64(0)
 	if !w.read.state.cold.uncached && !w.borrowed {
-		next = batches.verify(data, to, below)
+		next = batches.verify(data, max(to, source.checked()), below)
+		source.device.offer(l.shard, b, from.position-start, batches.end, true)
+		if s == nil { // no next read may supply the rest, without which this one would miss again
+			source.device.offer(l.shard, b, 0, int64(len(data)), false)
+		}
 		w.readers.cold.cache.add(batches.skipTo(from.position-start, from.offset), next, began.version) // choose verified what it skipped
+	}
+	if source.cached() {
+		batches.cached = true
+		w.countTaken(&batches, to-at)
 	}
 	w.deliver(p, s, batches, to, next)
 	return need, nil

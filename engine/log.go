@@ -168,6 +168,7 @@ type segmentFile struct {
 	indexed       bool           // in the list of shard.indexes
 	indexBytes    int64          // as counted there
 	index         *segment.Index // nil when it is not in memory
+	copy          segmentCopy
 
 	lru                      *fileList    // of shard.files, while isOpen
 	lruPrevious, lruNext     *segmentFile // in lru

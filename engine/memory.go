@@ -32,4 +32,5 @@ func (s *shard) giveMemory() {
 		s.tail.evict()
 	}
 	s.balanceCaches()
+	s.tail.offerOldest()
 }

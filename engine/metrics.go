@@ -145,13 +145,15 @@ type Metrics struct {
 	// read from memory, of every log. A consumer that lags more may be read from disk. It is the least of all shards, begins
 	// at 0 when the engine starts, and grows with the time while nothing is evicted.
 	CacheWindow     time.Duration
-	TailReads       int64         // total parts served from memory
-	TailReadBytes   int64         // total
-	ColdReads       int64         // total parts served from disk
-	ColdReadBytes   int64         // total
-	ColdDeviceBytes int64         // total read from disk for them, with read-ahead
-	ColdHitBytes    int64         // total of TailReadBytes that came from the cold cache
-	ColdCacheBytes  int64         // memory of the cold cache
+	TailReads       int64 // total parts served from memory
+	TailReadBytes   int64 // total
+	ColdReads       int64 // total parts served from disk
+	ColdReadBytes   int64 // total
+	ColdDeviceBytes int64 // total read from disk for them, with read-ahead
+	ColdHitBytes    int64 // total of TailReadBytes that came from the cold cache or spare RAM
+	ColdCacheBytes  int64 // memory of the cold cache
+	SpareRAMBytes   int64 // in Options.Cache; only for the whole engine, as is its limit
+	SpareRAMLimit   int64
 	ColdWaits       int64         // total times that a read from disk waited for memory
 	AheadReads      int64         // total buffers read ahead
 	AheadBytes      int64         // total, whole blocks
@@ -261,6 +263,9 @@ func (e *Engine) metricsOf(shards []*shard) Metrics {
 		if window := sum.Shards[i].CacheWindow; i == 0 || window < sum.CacheWindow {
 			sum.CacheWindow = window
 		}
+	}
+	if cache := e.options.Cache; cache != nil {
+		sum.SpareRAMBytes, sum.SpareRAMLimit = cache.Bytes(), cache.LimitBytes()
 	}
 	return sum
 }

@@ -382,16 +382,22 @@ func (w *coldWorker) readAheadInSegment(s *stream) bool {
 		return true // another worker has read it; the next attempt takes it
 	}
 	data := b.Bytes()[:min(int64(len(b.Bytes())), plan.RoundUp(end)-start)]
-	if w.load(f, data, start) != nil || s.dropped {
+	source, err := w.load(f, data, start)
+	if err != nil || s.dropped {
 		return false
 	}
-	counters := &l.shard.counters
-	counters.aheadReads.Add(1)
-	counters.aheadBytes.Add(int64(len(data)))
+	cached := source.cached()
+	if counters := &l.shard.counters; !cached {
+		counters.aheadReads.Add(1)
+		counters.aheadBytes.Add(int64(len(data)))
+	}
 	data = data[:min(int64(len(data)), end-start)]
-	x := slot{memory: b, file: f, start: start, at: from.position - start, offset: from.offset, scouted: s.scout}
-	next := x.verify(data, 0, below)
-	cache.add(x, next, version)
+	x := slot{memory: b, file: f, start: start, at: from.position - start, offset: from.offset, scouted: s.scout && !cached, cached: cached}
+	next := x.verify(data, source.checked(), below)
+	source.device.offer(l.shard, b, x.at, x.end, true)
+	if !cached || s.scout { // otherwise the buffer is reused while the CPU's cache still has it
+		cache.add(x, next, version)
+	}
 	if s.ahead != at || x.end <= x.at || next <= at.offset {
 		return false
 	}

@@ -209,6 +209,7 @@ func (l *Log) deleteSegments(j *job, n int, start int64) error {
 	l.startMoved()
 	for _, f := range gone {
 		f.gone = true
+		f.dropCopy()
 	}
 	l.recycleAll(gone)
 	return nil
@@ -331,6 +332,7 @@ func (l *Log) removeIndexFiles(j *job, f *segmentFile) error {
 // the caller's.
 func (l *Log) removeSegment(j *job, f *segmentFile) error {
 	f.gone, f.revoked = true, true
+	f.dropCopy()
 	l.shard.indexes.forget(f)
 	if err := l.closeRemoved(j, f); err != nil {
 		return err

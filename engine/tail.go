@@ -33,6 +33,7 @@ type chunk struct {
 	next *chunk // of the log
 
 	clean                    bool          // below evictable, and in the list of tailCache
+	offered                  bool          // in tailCache.lead
 	cleanedAt                time.Duration // since when; the list is in this order
 	cleanPrevious, cleanNext *chunk
 }
@@ -213,6 +214,7 @@ type tailCache struct {
 	released bool   // there may be memory again
 
 	cleanBytes int64
+	lead       tailLead
 	// dirtyMax bounds the chunks that cannot be evicted, so that a slow or hung disk leaves half of the pool to the
 	// others. It is 0, for no bound, with one disk.
 	dirtyMax int64
@@ -321,6 +323,7 @@ func (t *tailCache) evict() bool {
 		l.keepBlock(c.at(plan.RoundDown(c.dataEnd), c.dataEnd))
 	}
 	t.shard.counters.evictions.Add(1)
+	t.lead.wanted = true
 	t.missesUntil(c.cleanedAt)
 	t.drop(c)
 	return true
@@ -424,6 +427,7 @@ func (t *tailCache) makeDirty(c *chunk) {
 	if !c.clean {
 		return
 	}
+	t.lead.remove(c)
 	c.clean = false
 	t.cleanBytes -= int64(len(c.bytes))
 	if c.cleanPrevious == nil {

@@ -104,6 +104,9 @@ type Config struct {
 	// behind: what is being sent to them, read ahead or cached. Between coldBytesMin and half of
 	// MemoryBytes; what it takes or leaves is the tails'. Default a quarter of MemoryBytes.
 	ColdBytes int64
+	// SpareRAMBytes bounds the cache of records outside of MemoryBytes, which the kernel takes back when it needs memory.
+	// SpareRAMOff has none. The default is seven eighths of the RAM, less MemoryBytes.
+	SpareRAMBytes int64
 	// JournalBytes is the size of the commit journal of each shard, and how much of
 	// what was appended may be in memory and in no segment; JournalOff has none.
 	// It may be changed from one start to the next. The default is a quarter of the memory for
@@ -188,6 +191,8 @@ const (
 
 	// ScrubOff in Config.ScrubBytesPerSecond is "0" as a setting.
 	ScrubOff = -1
+	// SpareRAMOff in Config.SpareRAMBytes is "0" as a setting.
+	SpareRAMOff = -1
 
 	// MetricTopicsOff in Config.MetricTopicsMax is "0" as a setting.
 	MetricTopicsOff = -1

@@ -4,13 +4,15 @@ import (
 	"slices"
 
 	"ringlog/buffer"
+	"ringlog/engine/readcache"
 	"ringlog/internal/base/affinity"
 )
 
 // pools are the parts of the memory budget.
 type pools struct {
 	frames, cold *buffer.Pool
-	tails        []*buffer.Pool // one, or one for each of placement.tails
+	tails        []*buffer.Pool   // one, or one for each of placement.tails
+	spare        *readcache.Cache // outside of the budget; may be nil
 }
 
 // tailPart is a part of Budget.TailBytes that lives on the given NUMA nodes.
@@ -62,6 +64,14 @@ func (p pools) trim() {
 	for _, pool := range p.all() {
 		pool.Trim()
 	}
+}
+
+// release is trim for a server that has stopped.
+func (p pools) release() {
+	if p.spare != nil {
+		p.spare.Close()
+	}
+	p.trim()
 }
 
 func sumPools(pools []*buffer.Pool, bytes func(*buffer.Pool) int64) (sum int64) {

@@ -371,8 +371,8 @@ func (s *Server) stop(ctx context.Context) error {
 	if s.lock != nil {
 		step("the lock of the data directory", s.lock.Release)
 	}
-	if s.engine != nil && s.pools.frames != nil { // the process may go on, and the garbage collector does not free the pools
-		step("the memory pools", func() error { s.pools.trim(); return nil })
+	if s.pools.frames != nil { // the process may go on, and the garbage collector does not free the pools
+		step("the memory pools", func() error { s.pools.release(); return nil })
 	}
 	return errors.Join(errs...)
 }

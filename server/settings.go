@@ -157,6 +157,14 @@ var ownSettings = append([]Setting{
 	{Name: "ringlog.tail.prefault", Default: "false",
 		Documentation: "Make the whole tail cache resident in the background after startup. Otherwise it grows with use, and a burst that outruns the page faults evicts records early.",
 		set:           func(c *Config, value string) error { return setBoolean(&c.PrefaultTail, value) }},
+	{Name: spareRAMSetting, Default: "seven eighths of the RAM, less memory",
+		Documentation: "Limit of the cache of records in RAM outside the memory budget. The kernel takes it back under pressure, as it does page cache, but it counts as resident until then. 0 turns it off.",
+		set: func(c *Config, value string) (err error) {
+			if c.SpareRAMBytes, err = units.Bytes(value); err == nil && c.SpareRAMBytes == 0 {
+				c.SpareRAMBytes = SpareRAMOff
+			}
+			return err
+		}},
 	{Name: coldSetting, Default: "a quarter of memory",
 		Documentation: "Part of the memory budget for disk reads, read-ahead and their cache. From a quarter of memory up, it includes the sixteenth of memory that holds indexes. When reads use all of it, fetches of lagging consumers queue.",
 		set: func(c *Config, value string) (err error) {

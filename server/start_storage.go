@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"ringlog/buffer"
-	"ringlog/doctor"
 	"ringlog/doctor/gather"
 	"ringlog/engine"
 	"ringlog/internal/base/affinity"
@@ -84,6 +83,7 @@ func (s *Server) openEngine(context.Context) error {
 	machine := gather.Memory()
 	limit, _ := machine.LimitBytes()
 	s.noteMemory(limit)
+	s.openSpareRAM(limit)
 	s.noteJournal()
 	s.openZeroCopy()
 	disks, err := s.disks.diskOptions()
@@ -103,6 +103,7 @@ func (s *Server) openEngine(context.Context) error {
 		KeepTail:          salvage.KeepTail,
 		Tail:              s.pools.tails[0],
 		Cold:              s.pools.cold,
+		Cache:             s.pools.spare,
 		IndexBytes:        s.config.budget.IndexBytes,
 		FilesOpenMax:      s.segmentFiles(),
 		FilesOpenLimit:    s.segmentFilesLimit(),
@@ -168,10 +169,6 @@ func (s *Server) noteMemory(limit int64) {
 	if limit > 0 && s.config.MemoryBytes > limit {
 		s.config.Logger.Warn("the memory setting exceeds system memory: the broker may be OOM-killed",
 			"bytes", s.config.MemoryBytes, "limit", limit, "recommended", limit/4)
-	}
-	if larger := doctor.LargerBudget(limit, s.config.MemoryBytes); larger > 0 && s.config.MemoryBytes == memoryDefaultMax {
-		s.config.Logger.Info("most system memory is unused: on a dedicated host, raise the memory setting to serve more lag from memory",
-			"tail", s.config.budget.TailBytes, "limit", limit, "setting", fmt.Sprintf("memory=%dGiB", larger>>30))
 	}
 }
 

@@ -15,9 +15,8 @@ import (
 )
 
 const (
-	ticksPerSecond = 100 // USER_HZ
-	sectorBytes    = 512
-	threadsMax     = 1024
+	sectorBytes = 512
+	threadsMax  = 1024
 )
 
 var started = time.Now()
@@ -93,7 +92,7 @@ func (fs root) groups(controllerV1 string) (v1, v2 []string) {
 func (fs root) cpuSeconds(task string) float64 {
 	stat := fs.text(task + "/stat")
 	stat = stat[strings.LastIndex(stat, ")")+1:]
-	return (field(stat, 11) + field(stat, 12)) / ticksPerSecond
+	return (field(stat, 11) + field(stat, 12)) / procfs.TicksPerSecond
 }
 
 func (fs root) cpu() (cpu CPU, threads map[string]float64) {
@@ -105,14 +104,8 @@ func (fs root) cpu() (cpu CPU, threads map[string]float64) {
 		own, _ := affinity.ParseSet(after(fs.text(directory+"/status"), "Cpus_allowed_list:"))
 		threads[task.Name()], allowed = fs.cpuSeconds(directory), allowed.With(own...)
 	}
-	stat := fs.text("/proc/stat")
-	for _, id := range allowed {
-		if times := after(stat, fmt.Sprintf("cpu%d ", id)); times != "" { // the mask includes offline CPUs
-			cpu.Allowed = append(cpu.Allowed, id)
-			cpu.IdleSeconds += (field(times, 3) + field(times, 4)) / ticksPerSecond
-			cpu.StolenSeconds += field(times, 7) / ticksPerSecond
-		}
-	}
+	times := procfs.TimesOf(fs.text("/proc/stat"), allowed) // the mask includes offline CPUs
+	cpu.Allowed, cpu.IdleSeconds, cpu.StolenSeconds = times.Online, times.IdleSeconds, times.StolenSeconds
 	cpu.Seconds = fs.cpuSeconds("/proc/self")
 	v1, v2 := fs.groups("cpu")
 	for _, group := range slices.Concat(v1, v2) {

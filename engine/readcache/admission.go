@@ -1,0 +1,60 @@
+package readcache
+
+import "time"
+
+// A copy saves a disk read that may never happen, and new pages make it several times as expensive. So the copier uses
+// only CPU time that would be idle, and a broker that is limited by its CPUs runs as if it had no cache. Loaded bytes
+// have an allowance besides, because somebody has shown interest in them.
+
+const (
+	// admissionWindow is how often the decision is made. The kernel reports idle time in steps of 10 ms.
+	admissionWindow = 200 * time.Millisecond
+	// idleCoresMin must stay idle while the copier runs.
+	idleCoresMin = 0.25
+
+	// Seconds of CPU time for each byte, in a virtual machine: with new pages, and with reused ones.
+	growthCost = 1e-9
+	reuseCost  = 0.25e-9
+
+	allowanceMax       = 512 << 20
+	allowancePerSecond = 32 << 20
+)
+
+// window is what happened since the last decision.
+type window struct {
+	length       time.Duration
+	idle         time.Duration // CPU time that the process could have used besides
+	copying      time.Duration
+	offeredBytes int64
+	grows        bool
+}
+
+// admission decides which offers are copied.
+type admission struct {
+	open      bool
+	allowance int64
+}
+
+func newAdmission() admission { return admission{open: true, allowance: allowanceMax} }
+
+func (a *admission) update(w window) {
+	cost := reuseCost
+	if w.grows {
+		cost = growthCost
+	}
+	seconds := w.length.Seconds()
+	wantedCores := min(float64(w.offeredBytes)*cost/seconds, 1)
+	a.open = (w.idle+w.copying).Seconds()/seconds >= wantedCores+idleCoresMin
+	a.allowance = min(a.allowance+int64(seconds*allowancePerSecond), allowanceMax)
+}
+
+func (a *admission) admit(source Source, bytes int64) bool {
+	if a.open {
+		return true
+	}
+	if source != Loaded || a.allowance < bytes {
+		return false
+	}
+	a.allowance -= bytes
+	return true
+}

@@ -1,0 +1,39 @@
+package readcache
+
+import (
+	"testing"
+	"time"
+)
+
+func TestCopiesUseOnlyIdleTime(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		window
+		open bool
+	}{
+		"limited by the disk":            {window{idle: 700 * ms, copying: 250 * ms, offeredBytes: 250e6, grows: true}, true},
+		"the copies use the last CPU":    {window{idle: 100 * ms, copying: 250 * ms, offeredBytes: 250e6, grows: true}, false},
+		"too fast for the idle time":     {window{idle: 700 * ms, offeredBytes: 3000e6, grows: true}, false},
+		"a core to spare":                {window{idle: 4000 * ms, offeredBytes: 3000e6, grows: true}, true},
+		"reused pages take less of that": {window{idle: 700 * ms, offeredBytes: 1000e6}, true},
+	} {
+		a := newAdmission()
+		c.length = time.Second
+		a.update(c.window)
+		if got := a.admit(Appended, 1); got != c.open {
+			t.Errorf("%s: admitted is %v", name, got)
+		}
+	}
+}
+
+func TestLoadsHaveAnAllowanceOnABusyMachine(t *testing.T) {
+	a := newAdmission()
+	a.update(window{length: time.Hour})
+	if !a.admit(Loaded, allowanceMax) || a.admit(Loaded, 1) {
+		t.Error("the allowance is not its maximum")
+	}
+	a.update(window{length: time.Second})
+	if !a.admit(Loaded, allowancePerSecond) || a.admit(Loaded, 1) {
+		t.Error("the allowance does not return at its rate")
+	}
+}
