@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"ringlog/internal/admin/offsetreset"
 )
 
 // groupOffset is one offset of a group.
@@ -113,9 +115,9 @@ func selectOffsets(ctx context.Context, admin *kadm.Client, group string, select
 	}
 	selected := make(map[topicPartition]bool)
 	for _, selector := range selectors {
-		topic, only, err := parseTopicPartitions(selector)
+		topic, only, err := offsetreset.ParseSelector(selector)
 		if err != nil {
-			return nil, err
+			return nil, usageErrorf("--topic %w", err)
 		}
 		found := false
 		for partition := range commits[topic] {

@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -35,7 +34,7 @@ func newGroupReset(app *application) *cobra.Command {
 is a dry run unless --execute is given. Offsets outside the log are clamped to
 its start or end.
 
-` + positionHelp + `
+` + positionHelp + ` --to +N is --shift N.
 
 --from-file reads the output of group export, kafka-consumer-groups --export and
 rpk: rows of [group,]topic,partition,offset separated by commas, semicolons, tabs
@@ -86,19 +85,12 @@ or spaces. An optional heading row may name the columns in any order.`,
 }
 
 func (app *application) resetRequest(flags resetFlags, hasTarget bool) (r offsetreset.Request, err error) {
-	for _, text := range flags.topics {
-		topic, only, err := parseTopicPartitions(text)
-		if err != nil {
-			return r, err
-		}
-		if only == nil {
-			only = []int32{offsetreset.AllPartitions}
-		}
-		for _, partition := range only {
-			r.Rows = append(r.Rows, offsetreset.Row{Topic: topic, Partition: partition})
-		}
+	if r.Rows, err = offsetreset.Select(flags.topics); err != nil {
+		return r, usageErrorf("--topic %w", err)
 	}
-	if hasTarget {
+	if shift, relative := offsetreset.ParseAdvance(flags.to); relative {
+		r.Shift = &shift
+	} else if hasTarget {
 		r.To = new(seek.Position)
 		*r.To, err = app.pastPosition("--to", flags.to)
 	}
@@ -184,25 +176,6 @@ func (k kafkaLogs) Describe(ctx context.Context, topic string, partitions []int3
 		logs = append(logs, offsetreset.Log{Start: s.logStart, End: s.logEnd, ByTime: s.next})
 	}
 	return logs, err
-}
-
-// parseTopicPartitions reads NAME or NAME:0,2.
-func parseTopicPartitions(text string) (topic string, partitions []int32, err error) {
-	topic, list, some := strings.Cut(text, ":") // no topic's name has a colon
-	if topic == "" {
-		return "", nil, usageErrorf("--topic %q names no topic", text)
-	}
-	if !some {
-		return topic, nil, nil
-	}
-	for number := range strings.SplitSeq(list, ",") {
-		partition, err := strconv.ParseInt(strings.TrimSpace(number), 10, 32)
-		if err != nil || partition < 0 {
-			return "", nil, usageErrorf("--topic %q: %q is not a partition number", text, number)
-		}
-		partitions = append(partitions, int32(partition))
-	}
-	return topic, partitions, nil
 }
 
 func (app *application) printReset(r *offsetreset.Plan) {

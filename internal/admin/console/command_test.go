@@ -16,9 +16,9 @@ func TestCommandWordsSurviveAShell(t *testing.T) {
 }
 
 func TestOnlyItsAuthorSeesTheCommandOfAChange(t *testing.T) {
-	var log commandLog
-	id := log.add("User:a", "ringlog x")
-	if log.find("User:a", id) != "ringlog x" || log.find("User:b", id)+log.find("User:a", "") != "" {
+	var log noticeLog
+	id := log.add("User:a", notice{Command: "ringlog x"})
+	if log.find("User:a", id).Command != "ringlog x" || log.find("User:b", id).Command+log.find("User:a", "").Command != "" {
 		t.Errorf("%+v", log.entries[0])
 	}
 }

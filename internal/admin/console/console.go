@@ -61,8 +61,10 @@ type Console struct {
 	Options
 	web       *security.Web
 	scanSlots *admission.Memory
-	commands  commandLog
+	notices   noticeLog
 	exports   atomic.Int32
+	// submissions keep a form from being applied twice.
+	submissions *submissionLog
 	// operations are the changes that run in the background.
 	operations operations
 	// pageMemory and downloadMemory bound the results of scans until their responses are written.
@@ -83,6 +85,7 @@ type Console struct {
 func New(options Options) *Console {
 	c := &Console{Options: options, scanSlots: admission.New(scansMax), pageMemory: admission.New(pageMemoryBytes), downloadMemory: admission.New(downloadMemoryBytes)}
 	c.searchSlots, c.searchMemory = admission.New(scansMax), admission.New(searchMemoryBytes)
+	c.submissions = newSubmissionLog(time.Now().UnixNano())
 	c.scanQuery = clusterview.Register(c.View, rpc.ConsoleScan, c.serveScan)
 	c.searchQuery = clusterview.Register(c.View, rpc.ConsoleSearch, c.serveScan)
 	c.groupsQuery = clusterview.Register(c.View, rpc.ConsoleGroups, c.serveGroups)
@@ -175,6 +178,9 @@ func (c *Console) Routes(web *security.Web) (routes []admin.Route) {
 	}
 	ui := func(pattern string, handler http.HandlerFunc) { add(pattern, web.Require(handler, c.rejectBrowser)) }
 	api := func(pattern string, handler http.HandlerFunc) { add(pattern, web.Require(handler, rejectJSON)) }
+	download := func(name string, handler http.HandlerFunc) {
+		add("GET "+apiPrefix+name, web.Require(ownSiteOnly(handler, rejectOtherSite), rejectDownloadLogin))
+	}
 	for _, p := range pages {
 		show, serve := c.showPage(p), c.serveJSON(p.load)
 		if p.scans {
@@ -192,13 +198,13 @@ func (c *Console) Routes(web *security.Web) (routes []admin.Route) {
 			api("POST "+apiPrefix+p.Name+"/command", c.serveJSON(loads(p.previewCommand)))
 		}
 	}
-	api("GET "+apiPrefix+"record-data", ownSiteOnly(c.download, rejectOtherSite))
-	api("GET "+apiPrefix+"records-export", ownSiteOnly(c.export, rejectOtherSite))
+	download("record-data", c.download)
+	download("records-export", c.export)
+	download("export-salvage", c.exportSalvage)
 	ui("GET "+uiPrefix, c.home)
 	add("GET "+uiPrefix+"assets/{name}", http.HandlerFunc(serveAsset))
 	add("GET "+uiPrefix+"login", http.HandlerFunc(c.showLogin))
 	add("POST "+uiPrefix+"login", http.HandlerFunc(c.login))
-	api("GET "+apiPrefix+"export-salvage", ownSiteOnly(c.exportSalvage, rejectOtherSite))
 	add("POST "+uiPrefix+"logout", http.HandlerFunc(c.logout))
 	return routes
 }

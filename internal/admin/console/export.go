@@ -84,7 +84,7 @@ func (c *Console) export(w http.ResponseWriter, raw *http.Request) {
 	switch {
 	case err == nil:
 	case !e.response.started:
-		rejectJSON(w, raw, err)
+		c.rejectDownload(w, raw, err)
 	default:
 		// The last line gives the cause, and keeps produce from accepting the file as whole.
 		fmt.Fprintf(e.output, "EXPORT INCOMPLETE: %s\n", strings.Map(plainRune, err.Error()))

@@ -2,10 +2,12 @@ package console
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
 
+	"ringlog/internal/base/units"
 	"ringlog/internal/bench/sizing"
 	"ringlog/meta"
 )
@@ -31,6 +33,8 @@ type planner struct {
 	// Observed holds the inputs that come from the cluster's traffic. It is empty on an idle cluster.
 	Observed map[string]string `json:"observed"`
 	Plans    sizing.Plans      `json:"plans"`
+	// Command has the entered and the observed inputs.
+	Command commandLine `json:"command"`
 }
 
 // planner evaluates the sizing model. Parameters override the observed traffic, which overrides the defaults.
@@ -49,7 +53,26 @@ func (c *Console) planner(r *request) (p *planner, err error) {
 	if p.Plans, err = sizing.Evaluate(inputs...); err != nil {
 		return nil, invalid("%s", strings.TrimSuffix(err.Error(), " (entered)"))
 	}
+	p.Command = planCommand(inputs)
 	return p, nil
+}
+
+// planCommand has a flag for the last assignment of each input.
+func planCommand(inputs []sizing.Assignment) commandLine {
+	texts := map[string]string{}
+	for _, input := range inputs {
+		texts[input.Name] = input.Text
+	}
+	line := cli("plan")
+	for _, field := range sizing.Fields {
+		if text := texts[field.Name]; field.Unit == sizing.Switch {
+			on, _ := units.Switch(text) // the model has accepted it
+			line = line.when(text != "", fmt.Sprintf("--%s=%t", field.Flag(), on))
+		} else {
+			line = line.option("--"+field.Flag(), text)
+		}
+	}
+	return line
 }
 
 // observeWorkload weights the visible topics by their traffic. The record size is the stored one: compressed and framed.

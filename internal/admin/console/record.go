@@ -186,17 +186,17 @@ func (c *Console) download(w http.ResponseWriter, raw *http.Request) {
 		topic, result, err = c.readRecord(r, downloadBytesMax)
 	}
 	if err != nil {
-		rejectJSON(w, raw, err)
+		c.rejectDownload(w, raw, err)
 		return
 	}
 	found, part := &result.Records[0], cmp.Or(r.text("part"), "value")
 	switch data, known := map[string]excerpt{"key": found.Key, "value": found.Value}[part]; {
 	case !known:
-		rejectJSON(w, raw, invalid("part must be key or value"))
+		c.rejectDownload(w, raw, invalid("part must be key or value"))
 	case data.Size < 0:
-		rejectJSON(w, raw, notFound("the %s is null", part))
+		c.rejectDownload(w, raw, notFound("the %s is null", part))
 	case data.Size > len(data.Data):
-		rejectJSON(w, raw, invalid("the %s is larger than %d MiB; use ringlog consume", part, downloadBytesMax>>20))
+		c.rejectDownload(w, raw, invalid("the %s is larger than %d MiB; use ringlog consume", part, downloadBytesMax>>20))
 	default:
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Header().Set("Content-Disposition", fmt.Sprintf(`attachment; filename="%s-%d-%d-%s.bin"`, topic.Name, result.Partition, found.Offset, part))

@@ -2,8 +2,10 @@ package console
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -25,7 +27,9 @@ type resetPreview struct {
 	Replayed int64 `json:"replayed"`
 	Skipped  int64 `json:"skipped"`
 	// Offsets is the parameter that applies exactly this preview: topic:partition:offset, separated by blanks.
-	Offsets string             `json:"offsets"`
+	Offsets string `json:"offsets"`
+	// Plan is the parameter that makes the change fail if it would differ from this preview.
+	Plan    string             `json:"plan"`
 	LeftOut map[string][]int32 `json:"left_out,omitempty"`
 }
 
@@ -36,22 +40,53 @@ type resetRow struct {
 	Lag      int64 `json:"lag"`
 }
 
-// previewReset places "to" in the partitions that the group has committed, or in all of one topic. It changes nothing.
-func (c *Console) previewReset(r *request) (*resetPreview, error) {
-	p := &resetPreview{Group: r.form.Get("group"), Rows: []resetRow{}}
-	if r.text("to") == "" {
-		return p, nil
+// resetRequest reads the parameters topic, to and shift, which mean what the flags of `ringlog group reset` do.
+func resetRequest(r *request) (request offsetreset.Request, err error) {
+	selectors := strings.Fields(strings.ReplaceAll(strings.Join(r.form["topic"], " "), ", ", ","))
+	if request.Rows, err = offsetreset.Select(selectors); err != nil {
+		return request, invalid("the topic %.200v", err)
+	}
+	if r.text("shift") != "" {
+		if r.text("to") != "" {
+			return request, invalid("enter either a position or a shift")
+		}
+		shift, err := r.integer("shift", 0, math.MinInt64, math.MaxInt64)
+		request.Shift = &shift
+		return request, err
+	}
+	if shift, relative := offsetreset.ParseAdvance(r.text("to")); relative {
+		request.Shift = &shift
+		return request, nil
 	}
 	to, err := seek.Parse(r.text("to"), time.Now())
 	if err != nil {
-		return nil, invalid("the position %.200v", err)
+		return request, invalid("the position %.200v", err)
 	}
 	if to.InFuture(time.Now()) {
-		return nil, invalid("the position %s is in the future. A time without a zone is UTC; for the end of the log, enter end", to.At.UTC().Format(time.RFC3339))
+		return request, invalid("the position %s is in the future. A time without a zone is UTC; for the end of the log, enter end", to.At.UTC().Format(time.RFC3339))
 	}
-	request := offsetreset.Request{To: &to}
-	if topic := r.text("topic"); topic != "" {
-		request.Rows = []offsetreset.Row{{Topic: topic, Partition: offsetreset.AllPartitions}}
+	request.To = &to
+	return request, nil
+}
+
+// resetDigest identifies the moves of a plan: from where, and to where.
+func resetDigest(plan *offsetreset.Plan) string {
+	hash := sha256.New()
+	for _, row := range plan.Rows {
+		fmt.Fprintln(hash, row.Topic, row.Partition, orElse(row.From, -1), row.To)
+	}
+	return fmt.Sprintf("%.12x", hash.Sum(nil))
+}
+
+// previewReset plans a reset of the selected partitions, or of those that the group has committed. It changes nothing.
+func (c *Console) previewReset(r *request) (*resetPreview, error) {
+	p := &resetPreview{Group: r.form.Get("group"), Rows: []resetRow{}}
+	if r.text("to") == "" && r.text("shift") == "" {
+		return p, nil
+	}
+	request, err := resetRequest(r)
+	if err != nil {
+		return nil, err
 	}
 	plan, members, err := c.planReset(r, request)
 	if err != nil {
@@ -66,6 +101,7 @@ func (c *Console) previewReset(r *request) (*resetPreview, error) {
 		}
 	}
 	p.Members, p.Count, p.Offsets, p.LeftOut = members, len(offsets), strings.Join(offsets, " "), plan.LeftOut
+	p.Plan = resetDigest(plan)
 	return p, nil
 }
 
@@ -85,6 +121,9 @@ func (c *Console) resetOffsets(r *request) (*outcome, error) {
 			return nil, invalid("offsets is required; take it from a preview")
 		}
 		plan, _, err := c.planReset(r, offsetreset.Request{Rows: rows})
+		if previewed := r.text("plan"); err == nil && previewed != "" && previewed != resetDigest(plan) {
+			return nil, conflict("the group's offsets or the log have moved since the preview, so nothing was changed; preview it again")
+		}
 		return plan, err
 	})
 }
@@ -113,6 +152,8 @@ func (c *Console) planReset(r *request, request offsetreset.Request) (plan *offs
 		err = notFound("%v", err)
 	case errors.Is(err, offsetreset.ErrNoOffsets):
 		err = invalid("%v; name a topic", err)
+	case errors.Is(err, offsetreset.ErrNoShift):
+		err = invalid("%v; enter a position", err)
 	case errors.Is(err, offsetreset.ErrTwice):
 		err = invalid("%v", err)
 	}

@@ -121,7 +121,7 @@ func (c *Console) exportSalvage(w http.ResponseWriter, raw *http.Request) {
 		selection, err = c.readableSalvage(r, meta.OpRead)
 	}
 	if err != nil {
-		rejectJSON(w, raw, err)
+		c.rejectDownload(w, raw, err)
 		return
 	}
 	finish := httpguard.BeginStream(w, raw)
@@ -148,7 +148,7 @@ func (c *Console) exportSalvage(w http.ResponseWriter, raw *http.Request) {
 		_, _ = output.Flush(), control.Flush()
 		panic(http.ErrAbortHandler)
 	default:
-		rejectJSON(w, raw, fmt.Errorf("%w; ringlog salvage export prints the records that can be read", err))
+		c.rejectDownload(w, raw, fmt.Errorf("%w; ringlog salvage export prints the records that can be read", err))
 	}
 	finish()
 }

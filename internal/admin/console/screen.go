@@ -55,18 +55,19 @@ type screen struct {
 	Status  int
 	Node    int32
 	Version string
-	// Command is that of the change that led here.
-	Command commandLine
+	Notice  notice
 	// Request is nil before login.
 	Request *request
 	form    url.Values
+	// submissions is nil before login.
+	submissions *submissionLog
 	// prefix is the path under which a proxy publishes the port.
 	prefix string
 }
 
 func (c *Console) newScreen(p *page, r *request) *screen {
 	return &screen{Page: p, Request: r, form: r.form, Node: c.Broker().NodeID(), Version: c.Broker().Version(),
-		Command: c.commands.find(r.Principal(), r.text("change")), prefix: httpguard.Prefix(r.ctx)}
+		Notice: c.notices.find(r.Principal(), r.text("change")), submissions: c.submissions, prefix: httpguard.Prefix(r.ctx)}
 }
 
 // write renders the page. After an error only forms remain, so that the user can correct them.
@@ -80,6 +81,8 @@ func (s *screen) write(w http.ResponseWriter, err error) {
 		} else if !hasForm {
 			name = "failure"
 		}
+	} else if s.Notice.DownloadError != "" {
+		s.Status = http.StatusConflict // so that "Save link as" does not take the page for the file
 	}
 	var body bytes.Buffer
 	for _, part := range []string{"head", name, "foot"} {
@@ -88,10 +91,14 @@ func (s *screen) write(w http.ResponseWriter, err error) {
 			return
 		}
 	}
+	html := withPrefix(body.Bytes(), s.prefix)
+	if s.submissions != nil {
+		html = s.submissions.addTokens(html, s.Node)
+	}
 	w.Header().Set("Content-Security-Policy", contentPolicy)
 	w.Header().Set("Content-Type", "text/html; charset=utf-8")
 	w.WriteHeader(s.Status)
-	_, _ = w.Write(withPrefix(body.Bytes(), s.prefix)) // fails only if the client has left
+	_, _ = w.Write(html) // fails only if the client has left
 }
 
 // withPrefix changes the addresses in a page. Users' text cannot match, because its quotes are escaped.
@@ -120,12 +127,15 @@ func sentence(err error) string {
 // Param returns a parameter of the request.
 func (s *screen) Param(name string) string { return s.form.Get(name) }
 
+// ParamList returns all values of a parameter, separated by blanks.
+func (s *screen) ParamList(name string) string { return strings.Join(s.form[name], " ") }
+
 // With returns the address of this page with some parameters replaced.
 func (s *screen) With(pairs ...any) string {
 	values := url.Values{}
 	maps.Copy(values, s.form)
 	maps.DeleteFunc(values, func(name string, value []string) bool {
-		return name == "done" || name == "change" || name == "unverified" || value[0] == ""
+		return name == "done" || name == "change" || name == "unverified" || name == submissionParameter || value[0] == ""
 	})
 	return withParameters(uiPrefix+s.Page.Name, values, pairs...)
 }

@@ -68,23 +68,28 @@ func (c *Console) submitPage(p *page) http.HandlerFunc {
 	return func(w http.ResponseWriter, raw *http.Request) {
 		r, end, err := c.begin(w, raw)
 		defer end()
-		var result *outcome
 		if err == nil {
 			err = c.confirmDeletion(p, r)
 		}
+		result, repeated := submitted{err: err}, false
 		if err == nil {
-			result, err = p.apply(c, r)
+			result, repeated = c.applyOnce(p, r)
 		}
-		if err != nil {
-			c.newScreen(p, r).write(w, err)
+		if result.err != nil {
+			c.newScreen(p, r).write(w, result.err)
 			return
 		}
-		separator := "?"
-		if strings.Contains(result.next, "?") {
-			separator = "&"
-		}
-		http.Redirect(w, raw, result.next+separator+"done="+p.Name+"&change="+c.commands.add(r.Principal(), result.Command), http.StatusSeeOther)
+		http.Redirect(w, raw, c.withNotice(result.next, r.Principal(), p.Name, notice{Command: result.command, Repeated: repeated}), http.StatusSeeOther)
 	}
+}
+
+// withNotice adds to a page's address what led there, and the id of a notice about that.
+func (c *Console) withNotice(address, principal, done string, n notice) string {
+	separator := "?"
+	if strings.Contains(address, "?") {
+		separator = "&"
+	}
+	return address + separator + "done=" + done + "&change=" + c.notices.add(principal, n)
 }
 
 // home leads to the first page that the user may see.

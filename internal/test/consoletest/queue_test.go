@@ -57,7 +57,7 @@ func (s *site) testQueues(b *browser) {
 		s.t.Errorf("a letter of an earlier topic: %v", err)
 	}
 	b.value("document.querySelector('[name=source]').click()")
-	b.click("Re-drive selected")
+	b.clickRepeatedly("Re-drive selected")
 	b.expect("available to the queue again")
 	if job := s.finish(worker, kgo.AckAccept); job.Offset != 0 {
 		s.t.Errorf("after the re-drive: %+v", job)
