@@ -134,6 +134,8 @@ type Options struct {
 	Cold *buffer.Pool
 	// Cache, if set, keeps copies of what leaves Tail and of what is read from disk. The caller closes it after the engine.
 	Cache *readcache.Cache
+	// CacheOnlyReads keeps what leaves Tail out of Cache, so that appends alone never make it grow.
+	CacheOnlyReads bool
 	// IndexBytes is the heap for segment indexes, all shards together; 0 is 64 MiB for each shard.
 	IndexBytes int64
 	// FilesOpenMax bounds the descriptors that the engine keeps open (LRU).

@@ -241,7 +241,9 @@ func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, bytes 
 	next := int64(0)
 	if !w.read.state.cold.uncached && !w.borrowed {
 		next = batches.verify(data, max(to, source.checked()), below)
-		source.device.offer(l.shard, b, from.position-start, batches.end, true)
+		if s != nil || len(data) >= copyOffloadBytes { // a point read stays one span, of which a slab holds only few
+			source.device.offer(l.shard, b, from.position-start, batches.end, true)
+		}
 		if s == nil { // no next read may supply the rest, without which this one would miss again
 			source.device.offer(l.shard, b, 0, int64(len(data)), false)
 		}

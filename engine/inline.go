@@ -7,6 +7,8 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/engine/disk"
+	"ringlog/engine/plan"
+	"ringlog/engine/readcache"
 	"ringlog/record"
 )
 
@@ -154,14 +156,59 @@ func (e *Engine) CachedBatch(l *Log, offset int64) (record.Batch, *buffer.Buffer
 		return nil, nil
 	}
 	memory, at := l.locateInMemory(offset)
-	if memory == nil {
+	if memory != nil {
+		memory.Retain()
+	} else if memory, at = l.loadFromSpareRAM(offset); memory == nil {
 		return nil, nil
 	}
 	batch := record.Batch(memory.Bytes()[at:])
 	if batch.LastOffset() >= part.end() {
+		memory.Release()
 		return nil, nil
 	}
-	return batch[:batch.SizeBytes()], memory.Retain()
+	return batch[:batch.SizeBytes()], memory
+}
+
+// loadFromSpareRAM copies the batch that has a readable offset from Options.Cache to the cold cache, where the reads of
+// its other records find it. The caller must release the memory. It returns nil for large batches, whose copy would keep
+// the shard from waking, and for corrupt ones. REQUIRES: hosting.mu is locked, and the shard is lent.
+func (l *Log) loadFromSpareRAM(offset int64) (memory *buffer.Buffer, at int64) {
+	s, f := l.shard, l.segmentOf(offset)
+	if f.index == nil || l.cut.active {
+		return nil, 0
+	}
+	start, first := f.index.Find(offset)
+	end := f.tailStart()
+	if next, _, found := f.index.Behind(start); found {
+		end = min(end, next)
+	}
+	bytes := end - start
+	if bytes <= 0 || bytes >= copyOffloadBytes || !f.inMemory(start, bytes) {
+		return nil, 0
+	}
+	s.visitInline(func() {
+		b := s.reads.tryCold(plan.PowerOfTwo(plan.RoundUp(bytes)))
+		if b == nil {
+			return
+		}
+		defer b.Release()
+		data, checked := b.Bytes()[:bytes], int64(0)
+		switch s.options.Cache.Read(f.cachedFile(), data, start) {
+		case readcache.Missed:
+			return
+		case readcache.Verified:
+			checked = bytes
+		}
+		batches := slot{memory: b, file: f, start: start, offset: first}
+		next := batches.verify(data, checked, l.coldEnd())
+		if next <= offset {
+			return
+		}
+		s.indexes.touch(f)
+		s.reads.cold.cache.add(batches, next, l.cached.version)
+		memory, at = b.Retain(), batches.skipTo(0, offset).at
+	}, false)
+	return memory, at
 }
 
 // locateInMemory finds the batch that has a readable offset in the tail or the cold cache, or returns nil.

@@ -166,7 +166,7 @@ func (t *tailLead) remove(c *chunk) {
 // offerOldest completes the lead. A tail that never fills therefore costs no copy.
 func (t *tailCache) offerOldest() {
 	s, lead := t.shard, &t.lead
-	if !lead.wanted || s.options.Cache == nil {
+	if !lead.wanted || s.options.Cache == nil || s.options.CacheOnlyReads {
 		return
 	}
 	users := s.engine.tailUsers(t.pool)

@@ -40,6 +40,9 @@ func (s *Store) close() error {
 	if s.engine != nil {
 		err = s.closeEngine()
 	}
+	if s.spareRAM != nil {
+		s.spareRAM.Close() // before the pools, whose buffers it may hold
+	}
 	for _, pool := range s.pools {
 		_ = pool.Close() // it stays mapped if a failed disk still has a buffer
 	}

@@ -106,7 +106,7 @@ func (s *Store) start(ctx context.Context, dir string) error {
 		return err
 	}
 	options := s.options.engineOptions(filepath.Join(dir, storedir.LogsName))
-	s.pools = []*buffer.Pool{options.Tail, options.Cold}
+	s.pools, s.spareRAM = []*buffer.Pool{options.Tail, options.Cold}, options.Cache
 	if s.engine, err = engine.New(options); err != nil {
 		return translate(err)
 	}

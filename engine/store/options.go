@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"runtime"
 	"time"
 
 	"ringlog/buffer"
 	"ringlog/engine"
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/backend"
+	"ringlog/engine/readcache"
 	"ringlog/internal/storedir"
 )
 
@@ -20,6 +22,10 @@ type Options struct {
 	// may have an eighth of it, up to 64 MiB, counting 16 bytes for each record. The write-ahead log takes MemoryBytes of
 	// disk space, up to 512 MiB.
 	MemoryBytes int64
+	// SpareRAMBytes bounds a further cache, of records that were read from disk. It grows only with such reads, and the
+	// kernel takes it back under memory pressure, like page cache. The default is 256 MiB, the minimum 4, and [SpareRAMOff]
+	// has none. It needs Linux, without ulimit -v or strict overcommit: elsewhere the store works without it.
+	SpareRAMBytes int64
 	// PortableIO uses ordinary system calls even where io_uring is available.
 	PortableIO bool
 	// Logger gets the engine's messages. By default, warnings and errors go to [slog.Default]. Its handler runs on a goroutine
@@ -27,7 +33,13 @@ type Options struct {
 	Logger *slog.Logger
 }
 
+// SpareRAMOff in [Options.SpareRAMBytes] turns that cache off.
+const SpareRAMOff = -1
+
 const (
+	spareRAMBytesDefault = 256 << 20
+	spareRAMBytesMin     = 4 << 20
+
 	memoryBytesDefault = 16 << 20
 	memoryBytesMin     = 8 << 20
 	memoryBytesMax     = 1 << 40
@@ -49,6 +61,10 @@ func (o Options) withDefaults() (Options, error) {
 	if o.MemoryBytes < memoryBytesMin || o.MemoryBytes > memoryBytesMax {
 		return o, fmt.Errorf("%w: MemoryBytes is %d, and must be between 8 MiB and 1 TiB", ErrInvalid, o.MemoryBytes)
 	}
+	o.SpareRAMBytes = cmp.Or(o.SpareRAMBytes, spareRAMBytesDefault)
+	if o.SpareRAMBytes != SpareRAMOff && (o.SpareRAMBytes < spareRAMBytesMin || o.SpareRAMBytes > memoryBytesMax) {
+		return o, fmt.Errorf("%w: SpareRAMBytes is %d, and must be SpareRAMOff or between 4 MiB and 1 TiB", ErrInvalid, o.SpareRAMBytes)
+	}
 	return o, translate(buffer.ProbeAddressSpace(o.MemoryBytes))
 }
 
@@ -56,7 +72,20 @@ func (o Options) withDefaults() (Options, error) {
 func (o Options) appendBytes() int64 { return min(o.MemoryBytes/8, appendBytesMax) }
 func (o Options) queueBytes() int64  { return o.MemoryBytes / 4 }
 
-// engineOptions allocates the engine's pools. Their pages take memory only once they are used.
+// openSpareRAM returns nil if the cache is off or the system does not support it.
+func (o Options) openSpareRAM() *readcache.Cache {
+	if o.SpareRAMBytes == SpareRAMOff {
+		return nil
+	}
+	began := time.Now()
+	cache, err := readcache.New(readcache.Options{Bytes: o.SpareRAMBytes, Cores: runtime.GOMAXPROCS(0), Now: func() time.Duration { return time.Since(began) }})
+	if err != nil {
+		o.Logger.Info("spare RAM will not cache records", "reason", err)
+	}
+	return cache
+}
+
+// engineOptions allocates the engine's pools and cache. Their pages take memory only once they are used.
 func (o Options) engineOptions(root string) engine.Options {
 	mode := backend.Auto
 	if o.PortableIO {
@@ -68,6 +97,8 @@ func (o Options) engineOptions(root string) engine.Options {
 		SyncEachFile:        true, // syncfs would wait for the program's other files, and report their errors
 		Tail:                buffer.NewPool("store tail", o.MemoryBytes/2),
 		Cold:                buffer.NewPool("store reads", o.MemoryBytes/4),
+		Cache:               o.openSpareRAM(),
+		CacheOnlyReads:      true,
 		IndexBytes:          o.MemoryBytes / 16,
 		JournalBytes:        min(o.MemoryBytes, journalBytesMax) &^ (disk.BlockBytes - 1),
 		FilesOpenMax:        filesOpenMax,

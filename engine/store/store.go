@@ -20,6 +20,7 @@ import (
 
 	"ringlog/buffer"
 	"ringlog/engine"
+	"ringlog/engine/readcache"
 	"ringlog/internal/storedir"
 )
 
@@ -38,6 +39,7 @@ type Store struct {
 	lock     *os.File
 	engine   *engine.Engine
 	pools    []*buffer.Pool
+	spareRAM *readcache.Cache // may be nil
 	catalog  catalog
 	queue    *semaphore.Weighted // the bytes of appends that are not yet durable
 	names    nameLocks           // serializes the creations and deletions of each name

@@ -11,7 +11,7 @@
 // with the log's number as the key prefix.
 //
 // A reader gets single records from a log that was just written in batches of 64. The log of 4 MiB fits the store's default
-// memory. That of 64 MiB does not, so the store reads the device where the peers have the page cache.
+// memory. That of 64 MiB does not, so the store reads each batch from the device once, and then from its cache in spare RAM.
 //
 // Runs are short, so they leave out part of the work that a system defers, such as pebble's compactions.
 package main

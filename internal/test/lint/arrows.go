@@ -31,7 +31,7 @@ var arrows = []arrow{
 	{"engine/crashtest/...", []string{"engine/...", "replica", "record", "buffer"}, "crashes are explored in the engine with the replica that it will run, and nothing above"},
 	{"engine/faulttest/...", []string{"engine/...", "replica", "record", "buffer"}, "disks fail under the engine with the replica that it will run, and nothing above"},
 	{"internal/writepolicy", []string{"engine/plan"}, "the write policy is pure, so that the planner can share it"},
-	{"engine/store", []string{"engine", "engine/disk/...", "engine/segment", "internal/storedir", "replica", "record", "buffer"}, "the library links no metadata, network or broker code"},
+	{"engine/store", []string{"engine", "engine/disk/...", "engine/readcache", "engine/segment", "internal/storedir", "replica", "record", "buffer"}, "the library links no metadata, network or broker code"},
 	{"internal/storedir", []string{"engine/segment"}, "it reads and writes a directory, and runs no engine"},
 	{"engine/...", []string{"engine/...", "record", "buffer", "internal/writepolicy"}, "the engine knows no broker, replica or cluster: declare an interface in engine and let server wire it"},
 	{"frontend", []string{"buffer"}, "the seam between network and protocols knows neither"},
