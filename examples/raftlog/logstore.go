@@ -143,7 +143,14 @@ func decode(index uint64, b []byte, entry *raft.Log) error {
 		return fmt.Errorf("raftlog: record %d is not a Raft entry", index)
 	}
 	data := headerBytes + int(binary.BigEndian.Uint32(b[17:]))
-	*entry = raft.Log{Index: index, Term: binary.BigEndian.Uint64(b), Type: raft.LogType(b[8]), Extensions: b[headerBytes:data:data], Data: b[data:]}
+	*entry = raft.Log{Index: index, Term: binary.BigEndian.Uint64(b), Type: raft.LogType(b[8])}
+	// Absent fields stay nil, as in Raft's own stores: go-raftchunking takes any other Extensions for a chunk.
+	if data > headerBytes {
+		entry.Extensions = b[headerBytes:data:data]
+	}
+	if data < len(b) {
+		entry.Data = b[data:]
+	}
 	if nanos := int64(binary.BigEndian.Uint64(b[9:])); nanos != 0 {
 		entry.AppendedAt = time.Unix(0, nanos)
 	}

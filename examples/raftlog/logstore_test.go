@@ -62,6 +62,15 @@ func TestLogStore(t *testing.T) {
 	expect(log.StoreLogs(entries(100, 1, 0)), nil, 100, 100)
 }
 
+func TestAbsentFieldsStayNil(t *testing.T) {
+	got := *entries(9, 1, 1)[0] // Raft may reuse an entry
+	for _, entry := range []raft.Log{{Data: []byte("command")}, {Extensions: []byte("chunk")}, {Type: raft.LogNoop}} {
+		if check(decode(0, encode(&entry), &got)); !reflect.DeepEqual(got, entry) {
+			t.Errorf("got %#v, want %#v", got, entry)
+		}
+	}
+}
+
 func TestThreeNodes(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t.TempDir())
