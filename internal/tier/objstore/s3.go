@@ -112,6 +112,7 @@ func (s *s3) RoundTrip(request *http.Request) (*http.Response, error) {
 	if version := response.Header.Get("X-Amz-Version-Id"); version != "" && version != "null" {
 		s.sawVersions.Store(true)
 	}
+	copyLifecycle(request, response)
 	response.Body = cancelOnClose{response.Body, cancel}
 	return response, nil
 }

@@ -1,15 +1,54 @@
 package objstore
 
 import (
+	"bytes"
 	"context"
+	"encoding/xml"
 	"errors"
 	"fmt"
+	"io"
+	"net/http"
 	"slices"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/lifecycle"
 )
+
+// lifecycleRule has all transitions of a rule. The SDK's type keeps only the last, so readLifecycle parses a copy of the response.
+type lifecycleRule struct {
+	lifecycle.Rule
+	Transitions []lifecycle.Transition `xml:"Transition"`
+}
+
+// lifecycleCopyKey is the context key of the *bytes.Buffer that gets that copy.
+type lifecycleCopyKey struct{}
+
+func (s *s3) readLifecycle(ctx context.Context) ([]lifecycleRule, error) {
+	var configuration struct {
+		Rules []lifecycleRule `xml:"Rule"`
+	}
+	err := s.call(ctx, func(ctx context.Context, core *minio.Core) error {
+		var body bytes.Buffer
+		if _, err := core.GetBucketLifecycle(context.WithValue(ctx, lifecycleCopyKey{}, &body), s.bucket); err != nil {
+			return unless("NoSuchLifecycleConfiguration", err)
+		}
+		return xml.Unmarshal(body.Bytes(), &configuration)
+	})
+	return configuration.Rules, err
+}
+
+// copyLifecycle makes the response to readLifecycle fill its buffer while the SDK reads it.
+func copyLifecycle(request *http.Request, response *http.Response) {
+	body, wanted := request.Context().Value(lifecycleCopyKey{}).(*bytes.Buffer)
+	if wanted && request.URL.Query().Has("lifecycle") && response.StatusCode == http.StatusOK {
+		body.Reset()
+		response.Body = struct {
+			io.Reader
+			io.Closer
+		}{io.TeeReader(response.Body, body), response.Body}
+	}
+}
 
 // Warnings implements Auditor.
 func (s *s3) Warnings(ctx context.Context, prefix string) []string {
@@ -22,15 +61,8 @@ func (s *s3) Warnings(ctx context.Context, prefix string) []string {
 		}
 		return err
 	})
-	var rules []lifecycle.Rule
-	err := s.call(ctx, func(ctx context.Context, core *minio.Core) error {
-		configuration, err := core.GetBucketLifecycle(ctx, s.bucket)
-		if err == nil {
-			rules = configuration.Rules
-		}
-		return unless("NoSuchLifecycleConfiguration", err)
-	})
-	if slices.ContainsFunc(rules, func(rule lifecycle.Rule) bool { return rule.Status == "" }) {
+	rules, err := s.readLifecycle(ctx)
+	if slices.ContainsFunc(rules, func(rule lifecycleRule) bool { return rule.Status == "" }) {
 		err = errors.New("they are not in Amazon's format")
 	}
 	switch {
@@ -44,7 +76,7 @@ func (s *s3) Warnings(ctx context.Context, prefix string) []string {
 }
 
 // lifecycleWarnings checks that the rules erase deleted objects below prefix, and leave the others alone.
-func lifecycleWarnings(rules []lifecycle.Rule, versioned bool, prefix string) (warnings []string) {
+func lifecycleWarnings(rules []lifecycleRule, versioned bool, prefix string) (warnings []string) {
 	erased := !versioned
 	for _, rule := range rules {
 		filter := rule.RuleFilter
@@ -58,11 +90,13 @@ func lifecycleWarnings(rules []lifecycle.Rule, versioned bool, prefix string) (w
 		if old := rule.NoncurrentVersionExpiration; covers && anySize && old.NoncurrentDays > 0 && old.NewerNoncurrentVersions == 0 {
 			erased = true
 		}
-		if !rule.Expiration.IsDaysNull() || !rule.Expiration.IsDateNull() {
+		if !rule.Expiration.IsDaysNull() || !rule.Expiration.IsDateNull() || !rule.AllVersionsExpiration.IsNull() {
 			warnings = append(warnings, fmt.Sprintf("lifecycle rule %q expires current objects under %s, which loses records; use retention.ms instead", rule.ID, prefix))
 		}
-		if class := rule.Transition.StorageClass; class == "GLACIER" || class == "DEEP_ARCHIVE" {
-			warnings = append(warnings, fmt.Sprintf("lifecycle rule %q moves current objects under %s to %s, where brokers cannot read them", rule.ID, prefix, class))
+		for _, transition := range rule.Transitions {
+			if class := transition.StorageClass; class == "GLACIER" || class == "DEEP_ARCHIVE" {
+				warnings = append(warnings, fmt.Sprintf("lifecycle rule %q moves current objects under %s to %s, where brokers cannot read them", rule.ID, prefix, class))
+			}
 		}
 	}
 	if !erased {

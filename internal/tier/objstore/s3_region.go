@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
@@ -35,7 +36,12 @@ func (s *s3) newClient(region string) (*regionalClient, error) {
 	options := s.options
 	options.Region = region
 	core, err := minio.NewCore(s.host, &options)
-	return &regionalClient{core, region}, err
+	if err != nil {
+		return nil, err
+	}
+	// By default the SDK replaces each of Amazon's hosts with its dual-stack one, which a VPC endpoint may not cover.
+	core.SetS3EnableDualstack(strings.Contains(s.host, "dualstack."))
+	return &regionalClient{core, region}, nil
 }
 
 // inRegion runs do, and once more if the server says that the bucket is in another region.

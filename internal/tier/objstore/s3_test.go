@@ -8,6 +8,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -170,6 +171,9 @@ func TestLifecycleWarnings(t *testing.T) {
 	rule := func(filter, action string) string {
 		return "<Rule><ID>r</ID><Status>Enabled</Status><Filter>" + filter + "</Filter>" + action + "</Rule>"
 	}
+	transition := func(days int, class string) string {
+		return fmt.Sprintf("<Transition><Days>%d</Days><StorageClass>%s</StorageClass></Transition>", days, class)
+	}
 	for _, c := range []struct{ versioning, rules, want string }{
 		{"", "", ""},
 		{"", "denied", ""},
@@ -186,7 +190,11 @@ func TestLifecycleWarnings(t *testing.T) {
 		{"Enabled", rule("", strings.Replace(expiry, "<NoncurrentDays>", "<NewerNoncurrentVersions>1</NewerNoncurrentVersions><NoncurrentDays>", 1)), "no lifecycle rule"},
 		{"", rule("", "<Expiration><Days>30</Days></Expiration>"), "expires current objects"},
 		{"", rule("<Prefix>other/</Prefix>", "<Expiration><Days>30</Days></Expiration>"), ""},
-		{"", rule("", "<Transition><Days>30</Days><StorageClass>GLACIER</StorageClass></Transition>"), "GLACIER"},
+		{"", rule("", "<AllVersionsExpiration><Days>30</Days></AllVersionsExpiration>"), "expires current objects"},
+		{"", rule("", transition(30, "GLACIER")), "GLACIER"},
+		{"", rule("", transition(90, "GLACIER")+transition(30, "STANDARD_IA")), "GLACIER"},
+		{"", rule("", transition(30, "STANDARD_IA")+transition(180, "DEEP_ARCHIVE")+transition(90, "GLACIER_IR")), "DEEP_ARCHIVE"},
+		{"", rule("", transition(30, "STANDARD_IA")+transition(90, "GLACIER_IR")), ""},
 	} {
 		store := mustOpen(t, serve(t, func(w http.ResponseWriter, r *http.Request) bool {
 			switch query := r.URL.Query(); {
@@ -206,6 +214,41 @@ func TestLifecycleWarnings(t *testing.T) {
 		mustSucceed(t, store.Put(t.Context(), "c/x", strings.NewReader("x")))
 		if got := strings.Join(store.(Auditor).Warnings(t.Context(), "c/"), "\n"); !strings.Contains(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("versioning %q, rules %s: got %q, want %q", c.versioning, c.rules, got, c.want)
+		}
+	}
+}
+
+// hostRecorder is a transport that opens no connection.
+type hostRecorder struct{ host string }
+
+func (h *hostRecorder) RoundTrip(r *http.Request) (*http.Response, error) {
+	h.host = r.URL.Host
+	response := httptest.NewRecorder()
+	if r.Method == http.MethodDelete && !strings.Contains(r.Header.Get("Authorization"), "/eu-north-1/s3/") {
+		hintInBody(response, r)
+	} else {
+		response.WriteHeader(http.StatusNoContent)
+	}
+	return response.Result(), nil
+}
+
+func TestAmazonEndpointIsDualStackOnlyIfConfigured(t *testing.T) {
+	config := serve(t, noHint) // for the credentials
+	const privateLink = "bucket.vpce-1a2b.s3.eu-north-1.vpce.amazonaws.com"
+	for endpoint, want := range map[string]string{
+		"":                                    "s3.eu-north-1.amazonaws.com", // after the change of region
+		"https://s3.amazonaws.com":            "s3.eu-north-1.amazonaws.com",
+		"https://s3.eu-north-1.amazonaws.com": "s3.eu-north-1.amazonaws.com",
+		"https://s3.dualstack.eu-north-1.amazonaws.com": "s3.dualstack.eu-north-1.amazonaws.com",
+		"https://" + privateLink:                        privateLink,
+	} {
+		config.Endpoint = endpoint
+		store, err := openS3(&url.URL{Host: "logs"}, config)
+		mustSucceed(t, err)
+		var transport hostRecorder
+		store.(*s3).transport = &transport
+		if err := store.Delete(t.Context(), Object{Key: "x"}); err != nil || transport.host != "logs."+want {
+			t.Errorf("endpoint %q: got host %s, %v; want %s", endpoint, transport.host, err, want)
 		}
 	}
 }
