@@ -126,6 +126,7 @@ var stories = []story{
 	{"a careful administrator", func(f *Facts) { f.Directory.MountOptions = []string{"rw", "sync"} }, "mount", Warning, []string{"becomes synchronous"}},
 	{"an even more careful one", func(f *Facts) { f.Directory.MountOptions = []string{"rw", "data=journal"} }, "mount", Warning, []string{"twice"}},
 	{"an untested file system", func(f *Facts) { f.Directory.FileSystem = "f2fs" }, "file-system", Warning, []string{"power cuts"}},
+	{"large sectors", func(f *Facts) { f.Directory.Direct, f.Directory.SectorBytes = No, 16<<10 }, "direct-io", Warning, []string{"sectors of 16 KiB", "page cache"}},
 	{"a file system without direct I/O", func(f *Facts) { f.Directory.Direct = No }, "direct-io", Warning, []string{"page cache"}},
 	{"a rotational disk", func(f *Facts) { f.Directory.Rotational, f.Directory.Device = Yes, "sda" }, "device", Warning, []string{"SSD", "sda"}},
 

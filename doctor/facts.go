@@ -160,7 +160,8 @@ type Directory struct {
 	FileSystem   string   `json:"file_system,omitempty"` // type, such as "ext4"
 	MountPoint   string   `json:"mount_point,omitempty"`
 	MountOptions []string `json:"mount_options,omitempty"`
-	Direct       Answer   `json:"direct,omitempty"` // files open with O_DIRECT
+	Direct       Answer   `json:"direct,omitempty"`       // files open with O_DIRECT
+	SectorBytes  int      `json:"sector_bytes,omitempty"` // the device's logical sector; 0: unknown
 	TotalBytes   int64    `json:"total_bytes,omitempty"`
 	FreeBytes    int64    `json:"free_bytes"`            // that this user may still use
 	FilesFree    int64    `json:"files_free,omitempty"`  // inodes; 0 with FilesTotal 0: no limit

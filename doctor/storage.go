@@ -189,14 +189,17 @@ func examineMount(f *Facts, l *list) {
 }
 
 func examineDirect(f *Facts, l *list) {
+	const buffered = "I/O goes through the page cache: durability is the same, but lagging consumers evict pages that others need"
 	switch d := &f.Directory; {
 	case d.Error != "" || f.System.OS != "linux" || kernelFileSystems[d.FileSystem]:
 	case d.Direct == No && d.FileSystem == "btrfs":
 		l.ok("direct-io", "off on Btrfs, where a power cut can leave direct writes unreadable")
+	case d.Direct == No && d.SectorBytes > 4096:
+		l.warn("direct-io", fmt.Sprintf("the device of %s has sectors of %s, and direct I/O needs 4 KiB or less", d.Path, bytes(int64(d.SectorBytes))),
+			buffered, "use a device with smaller logical sectors")
 	case d.Direct == No:
 		l.warn("direct-io", "the file system of "+d.Path+" does not support O_DIRECT",
-			"I/O goes through the page cache: durability is the same, but lagging consumers evict pages that others need",
-			"ext4 and xfs support it; tmpfs since Linux 6.6")
+			buffered, "ext4 and xfs support it; tmpfs since Linux 6.6")
 	case d.Direct == Yes:
 		l.ok("direct-io", "files open with O_DIRECT")
 	}

@@ -22,7 +22,7 @@ import (
 
 // BlockBytes is the unit of direct I/O: Offset and len(Buffer) of every Write
 // and Read are multiples of it, and Buffer starts at an address that is one.
-// (The device here takes 512, but 4096 is what every device and file system takes.)
+// On a device with larger sectors, I/O goes through the page cache.
 const BlockBytes = 4096
 
 // SectorBytes is what the design assumes a device writes old or new, never

@@ -34,6 +34,12 @@ type device struct {
 // newDevice makes a file system of the kind and mounts it, for the test's time.
 func newDevice(t *testing.T, kind string) device {
 	t.Helper()
+	return newDeviceWithSectors(t, kind, disk.SectorBytes)
+}
+
+// newDeviceWithSectors skips the test where the kernel lacks sectors of that size.
+func newDeviceWithSectors(t *testing.T, kind string, sectorBytes int) device {
+	t.Helper()
 	if os.Getenv(soakVariable) == "" || os.Geteuid() != 0 {
 		t.Skip(noSoak)
 	}
@@ -46,7 +52,15 @@ func newDevice(t *testing.T, kind string) device {
 	}
 	node := command(t, "losetup", "--find", "--show", image)
 	t.Cleanup(func() { command(t, "losetup", "--detach", node) })
-	command(t, "mkfs."+kind, "-q", node)
+	options := []string{"-q", node}
+	if sectorBytes > disk.SectorBytes {
+		size := strconv.Itoa(sectorBytes)
+		if output, err := exec.Command("losetup", "--sector-size", size, node).CombinedOutput(); err != nil {
+			t.Skipf(noLargeSectors, output)
+		}
+		options = append(options, "-b", "size="+size)
+	}
+	command(t, "mkfs."+kind, options...)
 	mount := t.TempDir()
 	if err := unix.Mount(node, mount, kind, unix.MS_NOATIME, ""); err != nil {
 		t.Fatalf("mount %s: %v", kind, err)
@@ -167,6 +181,35 @@ func countBareSyncfs(t *testing.T, device device) {
 		}
 	}
 	t.Logf("%d overwrites, each with a syncfs alone: %d device flushes", overwrites, device.flushes(t)-before)
+}
+
+const noLargeSectors = "%s; sectors above the page size need Linux 6.15 or later"
+
+func TestConformanceOnLargeSectors(t *testing.T) {
+	for sectorBytes, direct := range map[int]bool{disk.BlockBytes: true, 4 * disk.BlockBytes: false} {
+		for _, mode := range []string{Portable, Uring} {
+			t.Run(fmt.Sprint(mode, " ", sectorBytes), func(t *testing.T) {
+				if err := probe(); err != nil && mode == Uring {
+					t.Skipf(noRing, err)
+				}
+				device := newDeviceWithSectors(t, "xfs", sectorBytes)
+				disktest.Run(t, func(t *testing.T) disk.Disk {
+					root, err := os.MkdirTemp(device.mount, "root-")
+					if err != nil {
+						t.Fatal(err)
+					}
+					d, err := Open(root, mode, Options{})
+					if err != nil {
+						t.Fatal(err)
+					}
+					if d.Info().Direct != direct {
+						t.Errorf("direct I/O: %t, want %t", !direct, direct)
+					}
+					return d
+				})
+			})
+		}
+	}
 }
 
 // The seam holds on every file system that the engine is meant for: each has

@@ -18,13 +18,14 @@ import (
 	"time"
 
 	"ringlog/internal/base/datadir"
+	"ringlog/internal/base/fsinfo"
 )
 
 // MarkName is an empty file that Zero creates in the directory, and that the next startup removes.
 const MarkName = "blocks-zeroed"
 
 const (
-	blockBytes = 4096
+	blockBytes = 4096 // unless the sectors are larger
 	readBytes  = 1 << 20
 	// unreadableBytesMax is more than a broker has in flight at a power cut.
 	unreadableBytesMax = 256 << 20
@@ -69,19 +70,19 @@ func Find(ctx context.Context, dir string, progress func(bytesRead int64)) ([]Ra
 			return err
 		}
 		defer file.Close()
-		return s.readFile(ctx, name, file, size)
+		return s.readFile(ctx, name, file, size, blockOf(file))
 	})
 	return s.found, err
 }
 
-func (s *scan) readFile(ctx context.Context, name string, file io.ReaderAt, size int64) error {
+func (s *scan) readFile(ctx context.Context, name string, file io.ReaderAt, size, block int64) error {
 	for from := int64(0); from < size; from += readBytes {
 		end := min(from+readBytes, size)
 		suspect, err := isUnreadable(file, s.buffer, from, size)
-		for at := from; suspect && at < end && err == nil && ctx.Err() == nil; at += blockBytes {
+		for at := from; suspect && at < end && err == nil && ctx.Err() == nil; at += block {
 			var bad bool
-			if bad, err = isUnreadable(file, s.buffer[:blockBytes], at, size); bad {
-				err = s.add(Range{name, at, min(blockBytes, size-at)})
+			if bad, err = isUnreadable(file, s.buffer[:block], at, size); bad {
+				err = s.add(Range{name, at, min(block, size-at)})
 			}
 		}
 		if err = errors.Join(err, ctx.Err()); err != nil {
@@ -132,11 +133,10 @@ func Zero(ctx context.Context, dir string, ranges []Range) error {
 		return err
 	}
 	defer syscall.Munmap(buffer)
-	block := buffer[:blockBytes]
 	for range retries {
 		time.Sleep(retryPause)
 		for _, r := range ranges {
-			if err := confirmRange(ctx, dir, r, block); err != nil {
+			if err := confirmRange(ctx, dir, r, buffer); err != nil {
 				return fmt.Errorf("%s: %w", r.File, err)
 			}
 		}
@@ -144,9 +144,9 @@ func Zero(ctx context.Context, dir string, ranges []Range) error {
 	if err := mark(dir); err != nil {
 		return err
 	}
-	clear(block)
+	clear(buffer)
 	for _, r := range ranges {
-		if err := zeroRange(dir, r, block); err != nil {
+		if err := zeroRange(dir, r, buffer); err != nil {
 			return fmt.Errorf("cannot overwrite %d bytes at %d: %w", r.Bytes, r.Offset, err)
 		}
 	}
@@ -154,14 +154,15 @@ func Zero(ctx context.Context, dir string, ranges []Range) error {
 }
 
 // confirmRange returns nil if every block of r is still unreadable.
-func confirmRange(ctx context.Context, dir string, r Range, block []byte) error {
+func confirmRange(ctx context.Context, dir string, r Range, buffer []byte) error {
 	file, size, err := openDirect(filepath.Join(dir, r.File), os.O_RDONLY)
 	if err != nil {
 		return err
 	}
 	defer file.Close()
-	for at := r.Offset; at < r.Offset+r.Bytes && ctx.Err() == nil; at += blockBytes {
-		if bad, err := isUnreadable(file, block, at, size); !bad {
+	block := blockOf(file)
+	for at := r.Offset; at < r.Offset+r.Bytes && ctx.Err() == nil; at += block {
+		if bad, err := isUnreadable(file, buffer[:block], at, size); !bad {
 			return cmp.Or(err, errIntermittent)
 		}
 	}
@@ -173,8 +174,9 @@ func zeroRange(dir string, r Range, zeros []byte) error {
 	if err != nil {
 		return err
 	}
-	for at := r.Offset; at < r.Offset+r.Bytes && err == nil; at += blockBytes {
-		_, err = file.WriteAt(zeros, at)
+	block := blockOf(file)
+	for at := r.Offset; at < r.Offset+r.Bytes && err == nil; at += block {
+		_, err = file.WriteAt(zeros[:block], at)
 	}
 	return errors.Join(err, file.Truncate(size), file.Sync(), file.Close()) // the last block may have been partial
 }
@@ -201,6 +203,9 @@ func openDirect(path string, flags int) (file *os.File, size int64, err error) {
 	}
 	return file, info.Size(), err
 }
+
+// blockOf returns the unit in which a file is read and overwritten.
+func blockOf(file *os.File) int64 { return int64(max(blockBytes, fsinfo.DirectAlignment(file))) }
 
 func alignedBuffer() ([]byte, error) {
 	return syscall.Mmap(-1, 0, readBytes, syscall.PROT_READ|syscall.PROT_WRITE, syscall.MAP_ANON|syscall.MAP_PRIVATE)

@@ -24,15 +24,25 @@ func (f faultyFile) ReadAt(b []byte, at int64) (int, error) {
 func TestScanNarrowsErrorsToBlocks(t *testing.T) {
 	s := scan{buffer: make([]byte, readBytes), progress: func(int64) {}}
 	bad := map[int64]error{3: syscall.EIO, 255: syscall.EIO, 256: errMedium, 600: syscall.EIO}
-	err := s.readFile(t.Context(), "f", faultyFile(func(block int64) error { return bad[block] }), 600*blockBytes+7)
+	err := s.readFile(t.Context(), "f", faultyFile(func(block int64) error { return bad[block] }), 600*blockBytes+7, blockBytes)
 	want := []Range{{"f", 3 * blockBytes, blockBytes}, {"f", 255 * blockBytes, 2 * blockBytes}, {"f", 600 * blockBytes, 7}}
 	if err != nil || !slices.Equal(s.found, want) {
 		t.Errorf("found %v, %v", s.found, err)
 	}
 	for cause, want := range map[error]error{syscall.EIO: errFailedDisk, syscall.ENOMEM: syscall.ENOMEM} {
-		if err := s.readFile(t.Context(), "g", faultyFile(func(int64) error { return cause }), 1<<30); !errors.Is(err, want) {
+		if err := s.readFile(t.Context(), "g", faultyFile(func(int64) error { return cause }), 1<<30, blockBytes); !errors.Is(err, want) {
 			t.Errorf("every read fails with %v: got %v", cause, err)
 		}
+	}
+}
+
+func TestScanReportsWholeLargeSectors(t *testing.T) {
+	const sector = 4 * blockBytes
+	s := scan{buffer: make([]byte, readBytes), progress: func(int64) {}}
+	bad := map[int64]error{5: syscall.EIO}
+	err := s.readFile(t.Context(), "f", faultyFile(func(block int64) error { return bad[block] }), 3*sector, sector)
+	if err != nil || !slices.Equal(s.found, []Range{{"f", sector, sector}}) {
+		t.Errorf("found %v, %v", s.found, err)
 	}
 }
 

@@ -14,7 +14,8 @@ type Info struct {
 	Volatile bool
 	// Overlay is set for a union mount, which is usually a container's writable layer.
 	Overlay bool
-	// Buffered is set where direct I/O is unsafe, so that logs go through the page cache.
+	// Buffered is set where logs may go through the page cache: direct I/O is unsafe, or the blocks are large enough to
+	// have sectors above 4 KiB.
 	Buffered bool
 
 	hidesQuota bool // statfs ignores quotas

@@ -2,7 +2,11 @@
 
 package fsinfo
 
-import "golang.org/x/sys/unix"
+import (
+	"os"
+
+	"golang.org/x/sys/unix"
+)
 
 // FromStatfs interprets the result of statfs. Bsize is the fragment size on these systems.
 func FromStatfs(s *unix.Statfs_t) Info {
@@ -14,3 +18,6 @@ func FromStatfs(s *unix.Statfs_t) Info {
 }
 
 func withQuota(info Info, _ int) Info { return info }
+
+// DirectAlignment is 0, because Ringlog uses no direct I/O on these systems.
+func DirectAlignment(*os.File) int { return 0 }

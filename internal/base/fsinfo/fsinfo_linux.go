@@ -2,6 +2,7 @@ package fsinfo
 
 import (
 	"cmp"
+	"os"
 
 	"golang.org/x/sys/unix"
 )
@@ -13,7 +14,7 @@ func FromStatfs(s *unix.Statfs_t) Info {
 	info := Info{TotalBytes: int64(s.Blocks) * block, FreeBytes: int64(s.Bavail) * block}
 	switch uint32(s.Type) {
 	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.F2FS_SUPER_MAGIC:
-		info.SyncfsDurable = true
+		info.SyncfsDurable, info.Buffered = true, block > 4096
 	case unix.BTRFS_SUPER_MAGIC:
 		info.SyncfsDurable, info.Buffered = true, true
 		info.hidesQuota = true
@@ -23,4 +24,13 @@ func FromStatfs(s *unix.Statfs_t) Info {
 		info.SyncfsDurable, info.Volatile = true, true // fsync does no more
 	}
 	return info
+}
+
+// DirectAlignment returns the alignment in bytes that direct I/O on a regular file needs, or 0 if the kernel does not tell.
+func DirectAlignment(file *os.File) int {
+	var status unix.Statx_t
+	if unix.Statx(int(file.Fd()), "", unix.AT_EMPTY_PATH, unix.STATX_DIOALIGN, &status) != nil || status.Mask&unix.STATX_DIOALIGN == 0 {
+		return 0
+	}
+	return int(max(status.Dio_offset_align, status.Dio_mem_align))
 }

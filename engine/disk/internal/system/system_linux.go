@@ -19,7 +19,8 @@ const DirectFlag = unix.O_DIRECT
 // probeName is made and removed at New where the file system has no nameless files.
 const probeName = ".ringlog-direct-probe"
 
-// TakesDirect says whether the root's file system opens files with O_DIRECT, and whether that is safe.
+// TakesDirect says whether the root's file system takes direct I/O in units of disk.BlockBytes, which it does not on
+// larger sectors, and whether that is safe.
 //
 // It is not on Btrfs. An fsync there can log the extents and checksums of direct writes that are still in flight, so after
 // a power cut their blocks are unreadable. It does wait for buffered writes. Turning copy-on-write off would help neither
@@ -29,17 +30,16 @@ func TakesDirect(root *os.Root) bool {
 		return false
 	}
 	file, err := root.OpenFile(".", os.O_RDWR|unix.O_TMPFILE|DirectFlag, 0o600)
-	if err == nil {
-		file.Close()
-		return true
+	if err != nil {
+		// O_TMPFILE or O_DIRECT was refused; a file with a name tells which.
+		file, err = root.OpenFile(probeName, os.O_RDWR|os.O_CREATE|DirectFlag, 0o600)
+		defer root.Remove(probeName) // open(2) may have made it before it refused O_DIRECT
 	}
-	// O_TMPFILE or O_DIRECT was refused; a file with a name tells which.
-	file, err = root.OpenFile(probeName, os.O_RDWR|os.O_CREATE|DirectFlag, 0o600)
-	if err == nil {
-		file.Close()
+	if err != nil {
+		return false
 	}
-	root.Remove(probeName) // open(2) may have made it before it refused O_DIRECT
-	return err == nil
+	defer file.Close()
+	return fsinfo.DirectAlignment(file) <= disk.BlockBytes
 }
 
 // TakesDurableWrites reports whether RWF_DSYNC can be trusted below root. That is so only on ext4 and XFS, where the
