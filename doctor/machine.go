@@ -24,9 +24,9 @@ func examineMemory(f *Facts, l *list) {
 	const do = "set memory to between a quarter and a half of the total, leaving the rest to the Go heap, the kernel and other processes"
 	switch {
 	case want+heapBytes > total:
-		l.fail(check, seen, "the broker will be OOM-killed when it uses its budget", do)
+		l.fail(check, seen, "the broker will be OOM-killed or stalled when it uses its budget", do)
 	case want > total/4*3:
-		l.warn(check, seen, "little is left for the heap, sockets and other processes: the broker may be OOM-killed under load", do)
+		l.warn(check, seen, "little is left for the heap, sockets and other processes: the broker may be OOM-killed or stalled under load", do)
 	case m.AvailableBytes > 0 && want > m.AvailableBytes && f.Directory.Holder == "" && !f.holderUnknown(): // a broker that runs has it already
 		l.warn(check, fmt.Sprintf("%s, and %s are available now", seen, bytes(m.AvailableBytes)),
 			"the budget is allocated on demand and will compete with other processes", "stop other processes or lower the memory setting")

@@ -45,7 +45,7 @@ func probeZeroCopy() doctor.ZeroCopy {
 func gatherMemory(m *doctor.Memory) {
 	meminfo := readText("/proc/meminfo")
 	m.PhysicalBytes, m.AvailableBytes = meminfoBytes(meminfo, "MemTotal"), meminfoBytes(meminfo, "MemAvailable")
-	m.GroupBytes = groupMemory(procfs.ControlGroups(readText("/proc/self/cgroup")))
+	m.GroupBytes = groupMemory(ownGroupsV1("memory"), "/sys/fs/cgroup", procfs.ControlGroups(readText("/proc/self/cgroup")))
 	m.Overcommit = readNumber("/proc/sys/vm/overcommit_memory")
 	m.HugePages = chosen(readText("/sys/kernel/mm/transparent_hugepage/enabled"))
 }
@@ -80,6 +80,7 @@ func gatherDevice(d *doctor.Directory, device string) {
 	}
 	d.Device = filepath.Base(device)
 	d.WriteCache = readText(filepath.Join(device, "queue/write_cache"))
+	d.SectorBytes = max(readNumber(filepath.Join(device, "queue/logical_block_size")), 0)
 	switch readText(filepath.Join(device, "queue/rotational")) {
 	case "1":
 		d.Rotational = doctor.Yes
@@ -104,14 +105,15 @@ func container() string {
 	return os.Getenv("container") // as lxc, systemd-nspawn and podman set it
 }
 
-// groupMemory is the least limit of memory of the control groups, 0 for none.
-func groupMemory(groups []string) (limit int64) {
+// groupMemory is the least limit of memory of the control groups, 0 for none. memory.high counts as one, because the
+// kernel stalls a process above it that has nothing to reclaim.
+func groupMemory(directoriesV1 []string, root string, groups []string) (limit int64) {
 	var paths []string
-	for _, directory := range ownGroupsV1("memory") {
+	for _, directory := range directoriesV1 {
 		paths = append(paths, filepath.Join(directory, "memory.limit_in_bytes"))
 	}
 	for _, group := range groups {
-		paths = append(paths, filepath.Join("/sys/fs/cgroup", group, "memory.max"))
+		paths = append(paths, filepath.Join(root, group, "memory.max"), filepath.Join(root, group, "memory.high"))
 	}
 	for _, path := range paths {
 		bytes, err := strconv.ParseInt(readText(path), 10, 64)

@@ -66,8 +66,10 @@ func memoryFigure(name string) int64 { return perf.ProcessFigure("/proc/meminfo"
 // touchFreeMemory makes a hypervisor supply the pages that Kafka's page cache would otherwise wait for.
 func touchFreeMemory(ctx context.Context) error {
 	size := memoryFigure("MemFree:") / 10 * 9
-	if limit := perf.ProcessFigure("/sys/fs/cgroup/memory.max", ""); limit > 0 {
-		size = min(size, (limit-perf.ProcessFigure("/sys/fs/cgroup/memory.current", ""))/10*9)
+	for _, name := range []string{"memory.max", "memory.high"} {
+		if limit := perf.ProcessFigure("/sys/fs/cgroup/"+name, ""); limit > 0 {
+			size = min(size, (limit-perf.ProcessFigure("/sys/fs/cgroup/memory.current", ""))/10*9)
+		}
 	}
 	if size <= 0 {
 		return nil
