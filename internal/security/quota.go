@@ -31,8 +31,10 @@ var bursts = map[string]time.Duration{
 }
 
 const (
-	// quotaWindow is the longest that a debt of bytes or request time outlasts the usage that caused it.
+	// quotaWindow is the longest that a debt of bytes outlasts the usage that caused it.
 	quotaWindow = 30 * time.Second
+	// requestWindow is the same for request time. That quota also pauses heartbeats, so as in Kafka its pause is far shorter than a session.
+	requestWindow = time.Second
 	// countedDebtMax is the same for topic changes, connections and tokens. Kafka, too, forgives no topic changes.
 	countedDebtMax = time.Hour
 	// A producer that waits for the backlog does so for at most backlogMax, and at most backlogSharesMax times the cost of
@@ -65,9 +67,20 @@ type bucket struct {
 	turn time.Time
 }
 
-// isWindowed reports whether a quota's debt ends with quotaWindow. Those are the quotas that pause Kafka clients without rejecting them.
+// isWindowed reports whether a quota's debt ends with a window. Those are the quotas that pause Kafka clients without rejecting them.
 func isWindowed(key string) bool {
 	return key == ProduceRate || key == FetchRate || key == RequestPercent
+}
+
+// debtMax returns the most that the clients of a quota can owe.
+func debtMax(key string) time.Duration {
+	switch {
+	case key == RequestPercent:
+		return requestWindow
+	case isWindowed(key):
+		return quotaWindow
+	}
+	return countedDebtMax
 }
 
 // wait returns how long a charge with this tolerance must wait, if that is positive.
@@ -84,15 +97,11 @@ func (b *bucket) wait(tolerance time.Duration, now time.Time) time.Duration {
 
 // add charges a cost and returns how long its client must pause.
 func (b *bucket) add(key string, cost time.Duration, now time.Time) time.Duration {
-	debtMax := countedDebtMax
-	if isWindowed(key) {
-		debtMax = quotaWindow
-	}
 	debt, backlog := max(b.paid.Sub(now), -bursts[key]), b.backlog.Sub(now)
 	if debt <= 0 {
 		backlog = debt
 	}
-	debt, backlog = min(debt+cost, debtMax), min(backlog+cost, backlogMax)
+	debt, backlog = min(debt+cost, debtMax(key)), min(backlog+cost, backlogMax)
 	b.paid, b.backlog = now.Add(debt), now.Add(backlog)
 	if key == ProduceRate {
 		return max(debt, min(backlog, backlogSharesMax*cost))

@@ -11,7 +11,7 @@ import (
 )
 
 func TestDebtEndsWithItsWindow(t *testing.T) {
-	for _, key := range []string{ProduceRate, FetchRate, RequestPercent} {
+	for _, key := range []string{ProduceRate, FetchRate} {
 		synctest.Test(t, func(t *testing.T) {
 			p := openPort(t, "PLAINTEXT", nil)
 			p.limit(meta.QuotaEntity{ClientID: "app"}, key, 200_000)
@@ -32,6 +32,30 @@ func TestDebtEndsWithItsWindow(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A longer pause would keep a member's heartbeats from arriving within its session.
+func TestRequestTimePausesForAtMostASecond(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := openPort(t, "PLAINTEXT", nil)
+		p.limit(meta.QuotaEntity{ClientID: "app"}, RequestPercent, 1)
+		for range 200 {
+			committer, _ := p.connectAs("alice")
+			committer.ChargeTime("app", time.Millisecond)
+		}
+		member, _ := p.connectAs("alice")
+		if member.ChargeTime("app", time.Microsecond); member.Throttle() != time.Second {
+			t.Errorf("a heartbeat pauses for %v", member.Throttle())
+		}
+		worker, _ := p.connectAs("alice")
+		if err := worker.Spend(RequestPercent, "app", 0); err != (QuotaError{RequestPercent, time.Second}) {
+			t.Errorf("an HTTP request gets %v", err)
+		}
+		advance(time.Second)
+		if member.ChargeTime("app", time.Millisecond); member.Throttle() != 100*time.Millisecond {
+			t.Errorf("after the overload, a millisecond at 1 %% pauses for %v", member.Throttle())
+		}
+	})
 }
 
 // Each client repeats a request that costs two seconds of the quota, and waits as long as it is told to.

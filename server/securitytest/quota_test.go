@@ -140,8 +140,8 @@ func TestNativeQuotas(t *testing.T) {
 	must(conn.Write(nativeFrame(wire.KindPing, &wire.Empty{})))
 	receive(conn, wire.KindPing)
 	expectSilence(conn)
-	if count, seconds := f.metric("throttles"), f.metric("throttled_seconds"); count != 4 || seconds != 210 {
-		t.Errorf("counted %v throttles of %v s, want 4 of 210 s", count, seconds)
+	if count, seconds := f.metric("throttles"), f.metric("throttled_seconds"); count != 4 || seconds != 181 {
+		t.Errorf("counted %v throttles of %v s, want 4 of 181 s", count, seconds)
 	}
 }
 
