@@ -157,7 +157,8 @@ func (s *Server) openControllerEndpoint(ctx context.Context) error {
 		s.applyAddressLimits(ctx, c.value(addressLimitsSetting)) // logWarnings has reported unknown hosts
 	}
 	e := &endpoint{name: c.toolListener()}
-	protocol := kafka.New(kafka.Options{Broker: b, ControllerEndpoint: true, FrameBytesMax: toolRequestBytesMax, KeyStores: &c.authority.KeyStores, Logger: c.Logger})
+	protocol := kafka.New(kafka.Options{Broker: b, ControllerEndpoint: true, FrameBytesMax: toolRequestBytesMax, Logger: c.Logger,
+		KeyStores: &c.authority.KeyStores, ForwardKeyStores: s.forwardKeyStores})
 	options := stream.Options{
 		Protocol: protocol.ForListener(kafka.Listener{Name: e.name, Security: c.toolGuard}), TLS: c.toolGuard.TLS, Logger: c.Logger,
 		Pool: buffer.NewPool("tool frames", 4*toolRequestBytesMax), FrameBytesMax: toolRequestBytesMax + protocol.PrefixBytes(), OversizedFrames: true, HalfClose: true,

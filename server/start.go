@@ -148,6 +148,7 @@ func (s *Server) startupSteps() (steps []startStep) {
 
 		// 5. Register. Tells the metadata what this node has. Only then does a broker erase the rest of the evidence: lost disks,
 		// the labels of restored ones, the signs of a copy, the old history, and the mark of a clean shutdown.
+		{all, infallible(s.serveKeyStores)},
 		{controllers, s.registerController},
 		{brokers, s.registerBroker},
 		{brokers, infallible(s.noteIncompleteLogs)},

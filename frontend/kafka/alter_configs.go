@@ -58,7 +58,7 @@ type alteration struct {
 type alteredResource struct {
 	key    resourceKey
 	change meta.ConfigAlteration
-	// keyStores is the part that this node stores itself, or nil.
+	// keyStores is the part that the named node stores itself, or nil.
 	keyStores *meta.ConfigAlteration
 	err       error
 }
@@ -172,11 +172,11 @@ func (a *alteration) run(ctx context.Context, validateOnly bool) []error {
 		case resource.key.kind == kmsg.ConfigResourceTypeBrokerLogger:
 			answers[i] = a.call.alterLoggers(resource.key.name, &resource.change, validateOnly)
 		case resource.keyStores != nil && len(resource.change.Changes) == 0 && !resource.change.Replace: // needs no quorum
-			answers[i] = a.call.alterKeyStores(resource.keyStores, validateOnly)
+			answers[i] = a.call.alterKeyStores(ctx, resource.keyStores, validateOnly)
 		default:
 			answers[i] = a.call.authorizeCopies(ctx, &resource.change)
 			if answers[i] == nil && resource.keyStores != nil {
-				answers[i] = a.call.alterKeyStores(resource.keyStores, true) // applied once the quorum has taken the rest
+				answers[i] = a.call.alterKeyStores(ctx, resource.keyStores, true) // applied once the quorum has taken the rest
 			}
 			if answers[i] == nil {
 				changes, at = append(changes, resource.change), append(at, i)
@@ -191,7 +191,7 @@ func (a *alteration) run(ctx context.Context, validateOnly bool) []error {
 		if answers[i] == nil && !validateOnly && changes[n].Scope == meta.ConfigOfBroker {
 			a.call.access().AuditBrokerConfig(changes[n])
 			if keyStores := a.resources[i].keyStores; keyStores != nil {
-				answers[i] = a.call.alterKeyStores(keyStores, false)
+				answers[i] = a.call.alterKeyStores(ctx, keyStores, false)
 			}
 		}
 	}

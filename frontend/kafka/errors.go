@@ -190,6 +190,7 @@ var codes = []struct {
 	{errCreationDelayed, kerr.LeaderNotAvailable},
 	{mutation.ErrDeletionDisabled, kerr.TopicDeletionDisabled},
 	{broker.ErrUnknownBroker, kerr.InvalidRequest},
+	{ErrKeyStoresUnconfirmed, kerr.BrokerNotAvailable},
 	{meta.ErrUnknownBroker, kerr.BrokerIDNotRegistered},
 	{errUnknownController, kerr.ControllerIDNotRegistered},
 	{meta.ErrNotClustered, kerr.InvalidRequest},

@@ -15,6 +15,7 @@ import (
 	"ringlog/internal/base/stages"
 	"ringlog/internal/base/stripe"
 	"ringlog/internal/security"
+	"ringlog/meta"
 )
 
 // frameBytesMaxDefault is socket.request.max.bytes of Kafka.
@@ -68,6 +69,8 @@ type Options struct {
 	ResumeExpiry ExpiryResumer
 	// KeyStores serves the key store settings of this node's listeners. It may be nil.
 	KeyStores *security.KeyStores
+	// ForwardKeyStores has the node that an alteration names apply it to its KeyStores. If it is nil, such changes are rejected.
+	ForwardKeyStores func(ctx context.Context, a *meta.ConfigAlteration, validateOnly bool) error
 	// Logger gets rate-limited warnings about refused requests and caught
 	// panics. The default discards them.
 	Logger *slog.Logger
@@ -100,6 +103,7 @@ type Protocol struct {
 	logLevel           *logqueue.Level // nil if the level cannot change
 	unleveledLogger    *slog.Logger
 	keyStores          *security.KeyStores
+	forwardKeyStores   func(ctx context.Context, a *meta.ConfigAlteration, validateOnly bool) error
 	crowdedLogger      *ratelog.Logger
 	metrics            Metrics
 	sessions           *fetchSessions
@@ -149,6 +153,7 @@ func New(o Options) *Protocol {
 		logLevel:           logqueue.LevelOf(o.Logger),
 		unleveledLogger:    logqueue.WithoutLevel(o.Logger),
 		keyStores:          o.KeyStores,
+		forwardKeyStores:   o.ForwardKeyStores,
 		crowdedLogger:      ratelog.New(o.Logger, crowdedLogInterval),
 		sessions:           new(newFetchSessions(max(o.FetchSessionsMax, 0))),
 		memory:             admission.New(o.RequestMemoryBytes),

@@ -57,6 +57,9 @@ func (c *peerCalls) init(n *Node) {
 	rpc.Handle(e, rpc.History, n.serveHistory)
 }
 
+// Peers returns the endpoint for methods that a node serves with or without a broker.
+func (n *Node) Peers() *rpc.Endpoint { return &n.calls.endpoint }
+
 // Call sends a request to another node's Services.Call. It implements rpc.Endpoint.Send.
 func (n *Node) Call(ctx context.Context, node int32, method string, request []byte) ([]byte, error) {
 	response, err := n.caller.Call(ctx, node, method, request)
