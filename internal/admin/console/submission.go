@@ -102,12 +102,13 @@ func (l *submissionLog) begin(key submissionKey, token formToken, node int32) (s
 	return s, false, nil
 }
 
-// finish keeps an error only if the change may have been made, as after a timeout.
+// finish keeps an error only if the change may have been made: after a timeout, or in part before a conflict.
 func (l *submissionLog) finish(s *submission, result submitted) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	s.result = result
-	s.rejected = result.err != nil && statusOf(result.err) < http.StatusInternalServerError
+	status := statusOf(result.err)
+	s.rejected = result.err != nil && status != http.StatusConflict && status < http.StatusInternalServerError
 	close(s.done)
 }
 
@@ -144,7 +145,11 @@ var errOutcomeUnknown error = &failure{http.StatusServiceUnavailable, "this form
 func (s *submission) wait(ctx context.Context) submitted {
 	select {
 	case <-s.done:
-		return s.result
+		result := s.result
+		if result.err != nil {
+			result.err = fmt.Errorf("%w (from the first time that this form was sent; it was not applied again)", result.err)
+		}
+		return result
 	case <-ctx.Done():
 		return submitted{err: errOutcomeUnknown}
 	}

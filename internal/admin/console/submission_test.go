@@ -6,7 +6,7 @@ import (
 )
 
 func TestSubmissionRunsAgainOnlyAfterRejection(t *testing.T) {
-	for cause, runsAgain := range map[error]bool{nil: false, errors.New("timeout"): false, conflict("active members"): true} {
+	for cause, runsAgain := range map[error]bool{nil: false, errors.New("timeout"): false, conflict("re-drove 1 of 2"): false, invalid("no topic"): true} {
 		log, token := newSubmissionLog(100), formToken{1, 101}
 		log.addTokens(nil, 1)
 		first, _, err := log.begin(submissionKey{}, token, 1)

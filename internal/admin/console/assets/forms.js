@@ -31,7 +31,7 @@
   if (query instanceof HTMLFormElement) {
     const warning = document.createElement("p");
     warning.className = "notice warning";
-    warning.role = "status";
+    warning.setAttribute("role", "status");
     warning.textContent = `The fields were edited, so what follows is out of date. Press “${query.querySelector("button")?.textContent}” to update it.`;
 
     const update = () => {
