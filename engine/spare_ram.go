@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"slices"
 	"sort"
 
 	"ringlog/buffer"
@@ -70,6 +71,28 @@ func (f *segmentFile) tailStart() int64 {
 func (f *segmentFile) inMemory(start, bytes int64) bool {
 	cache, end := f.log.shard.options.Cache, min(start+bytes, f.tailStart())
 	return cache != nil && !f.gone && (start >= end || cache.Has(f.cachedFile(), start, end))
+}
+
+// memoryStart returns the offset from which the cache and the tail have the rest of the log. Within a segment it is an
+// estimate, because the index may not be in memory.
+func (l *Log) memoryStart() int64 {
+	start, cache := l.tail.startOffset(l), l.shard.options.Cache
+	for _, f := range slices.Backward(l.segments) {
+		position := f.tailStart()
+		if position == 0 {
+			continue
+		}
+		if cache == nil || f.copy.file == nil || f.copy.cuts != f.cuts {
+			break
+		}
+		cached := cache.Start(f.copy.file, position)
+		if cached > 0 {
+			offsets := float64(start-f.BaseOffset) * float64(position-cached) / float64(position)
+			return start - int64(offsets)
+		}
+		start = f.BaseOffset
+	}
+	return start
 }
 
 // readMemory fills data from position start of f, as far as f has batches. After a miss the caller reads the device.

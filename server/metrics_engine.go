@@ -27,7 +27,7 @@ var engineMetrics = []metric{
 	{"engine_files_open", "Segment files that are open.", gauge, func(s *sample) float64 { return float64(s.engine.FilesOpen) }},
 	{"engine_waiting_appends", "Batches that wait for memory, disk space or room in the commit journal.", gauge, func(s *sample) float64 { return float64(s.engine.WaitingAppends) }},
 	{"engine_parked_reads", "Fetches that wait for records (Kafka: PurgatorySize of Fetch).", gauge, func(s *sample) float64 { return float64(s.engine.ParkedReads) }},
-	{"engine_cache_window_seconds", "Time span of the tail cache, minimum over shards: consumers with less lag are served from memory. Equals the uptime until the first eviction.", gauge, func(s *sample) float64 { return s.engine.CacheWindow.Seconds() }},
+	{"engine_cache_window_seconds", "Time span of the tail cache, minimum over shards: consumers with less lag need neither spare RAM nor the disk. Equals the uptime until the first eviction.", gauge, func(s *sample) float64 { return s.engine.CacheWindow.Seconds() }},
 	{"engine_tail_reads_total", "Partition reads served from memory (cache hits).", counter, func(s *sample) float64 { return float64(s.engine.TailReads) }},
 	{"engine_tail_read_bytes_total", "Bytes served from memory: hits.", counter, func(s *sample) float64 { return float64(s.engine.TailReadBytes) }},
 	{"engine_cold_reads_total", "Partition reads served from disk (cache misses).", counter, func(s *sample) float64 { return float64(s.engine.ColdReads) }},

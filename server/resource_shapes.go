@@ -18,7 +18,7 @@ type brokerShape struct {
 	UnderReplicated    int     `json:"under_replicated" about:"led partitions with an out-of-sync replica"`
 	OfflineLogs        int     `json:"offline_logs" about:"logs that could not be opened"`
 	PoisonedLogs       int64   `json:"poisoned_logs" about:"logs that reject appends after a disk failure"`
-	CacheWindowSeconds float64 `json:"cache_window_seconds" about:"how far back consumers are served from memory"`
+	CacheWindowSeconds float64 `json:"cache_window_seconds" about:"time span of the tail cache; spare RAM may hold older records"`
 	DiskBytes          int64   `json:"disk_bytes" about:"size of the file system"`
 	DiskFreeBytes      int64   `json:"disk_free_bytes" about:"available space"`
 	DiskKeptFreeBytes  int64   `json:"disk_kept_free_bytes" about:"free-space minimum below which appends that need space are rejected"`

@@ -156,6 +156,17 @@ func (c *Cache) Has(f *File, from, to int64) bool {
 	return f.covering(from, to) != nil
 }
 
+// Start returns the position from which Read would probably find all of f up to the position end, or end if there is none.
+func (c *Cache) Start(f *File, end int64) int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	start := end
+	for i := min(f.after(end), len(f.spans)-1); i >= 0 && f.spans[i].to >= start; i-- {
+		start = min(start, f.spans[i].from)
+	}
+	return start
+}
+
 // Read fills data with the bytes of f from position on. After a miss, data may hold anything.
 func (c *Cache) Read(f *File, data []byte, position int64) Result {
 	c.mapped.RLock()

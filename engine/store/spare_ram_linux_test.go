@@ -81,6 +81,13 @@ func cachedBatch(l *Log, offset int64) []byte {
 	return nil
 }
 
+func memoryStart(t *testing.T, l *Log) int64 {
+	t.Helper()
+	status, err := l.store.engine.Status(t.Context(), l.id)
+	must(t, err)
+	return status.TailStart
+}
+
 func TestSpareRAMServesRepeatedReads(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
@@ -89,7 +96,13 @@ func TestSpareRAMServesRepeatedReads(t *testing.T) {
 	if cached := s.spareRAM.Bytes(); cached != 0 {
 		t.Errorf("appends alone have cached %d bytes", cached)
 	}
+	if memoryStart(t, l) == 0 {
+		t.Error("the status says that the whole log is in memory")
+	}
 	warmSpareRAM(t, l, 0)
+	if start := memoryStart(t, l); start != 0 {
+		t.Errorf("the status says that memory begins at offset %d", start)
+	}
 	for offset := int64(0); offset < largeLogBatches/2*largeLogBatchRecords; offset += largeLogBatchRecords {
 		if !bytes.Contains(cachedBatch(l, offset), paddedValue(offset, 0)) {
 			t.Fatalf("offset %d is not served on the caller's thread", offset)
