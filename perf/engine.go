@@ -16,7 +16,7 @@ type EngineCounts struct {
 
 	JournalBytes, JournalUsedBytes, DirtyBytes, TailBytes int64 // now
 
-	residentBytes int64 // of the process
+	residentBytes int64 // of the process, without its cache in spare RAM
 }
 
 // TimeClass counts durations of up to Limit seconds that are in no earlier class.

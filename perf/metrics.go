@@ -145,9 +145,11 @@ func parseMetrics(text io.Reader) (*EngineCounts, stallCounts, error) {
 		if series, is := strings.CutPrefix(name, "ringlog_stall_"); is {
 			stalled[series], _ = strconv.ParseFloat(figure, 64) // 0 leaves it out of the report
 		}
-		if name == "process_resident_memory_bytes" {
-			resident, _ := strconv.ParseFloat(figure, 64) // 0 gives no advice
-			c.residentBytes = int64(resident)
+		switch bytes, _ := strconv.ParseFloat(figure, 64); name { // 0 gives no advice
+		case "process_resident_memory_bytes":
+			c.residentBytes += int64(bytes)
+		case "ringlog_engine_spare_ram_bytes":
+			c.residentBytes -= int64(bytes)
 		}
 		name, ours := strings.CutPrefix(name, "ringlog_engine_")
 		if !ok || !ours {

@@ -28,6 +28,7 @@ const (
 	ForeignCPU      perf.ConditionKind = "foreign-cpu"
 	StolenCPU       perf.ConditionKind = "stolen-cpu"
 	CachedReads     perf.ConditionKind = "cached-reads"
+	DiskReads       perf.ConditionKind = "disk-reads"
 	DiskSaturated   perf.ConditionKind = "disk-saturated"
 	NoFsync         perf.ConditionKind = "no-fsync"
 	SmallBatches    perf.ConditionKind = "small-batches"
@@ -37,7 +38,7 @@ const (
 )
 
 // descriptiveKinds follow from what was asked for, and are no sign of trouble.
-var descriptiveKinds = []perf.ConditionKind{DiskSaturated, NoFsync, SmallBatches, Compressed, Unchecked}
+var descriptiveKinds = []perf.ConditionKind{DiskReads, DiskSaturated, NoFsync, SmallBatches, Compressed, Unchecked}
 
 var allResources = []perf.Resource{perf.ResourceDisk, perf.ResourceCPU, perf.ResourceNetwork}
 
@@ -74,7 +75,7 @@ func conditionIf(applies bool, kind perf.ConditionKind, message string, invalida
 
 // conditions applies the rules, the gravest first.
 func (f facts) conditions() perf.Conditions {
-	return slices.Concat(f.cluster.conditions(), f.otherProducers(), f.foreignIO(), f.foreignCPU(), f.stolenCPU(), f.cachedReads(), f.diskSaturated(),
+	return slices.Concat(f.cluster.conditions(), f.otherProducers(), f.foreignIO(), f.foreignCPU(), f.stolenCPU(), f.readSource(), f.diskSaturated(),
 		conditionIf(f.skipsFsync, NoFsync, "writes counted before any fsync, so the figures do not hold for topics that wait for one"),
 		f.lateResponses(), f.smallBatches(), f.compressed(), f.unchecked())
 }
@@ -165,14 +166,18 @@ func (f facts) lateResponses() perf.Conditions {
 		"the p99 is longer than the run: it includes responses that arrived after the last progress line")
 }
 
-// cachedReads ignores consumers at the log end, which are meant to be served from memory.
-func (f facts) cachedReads() perf.Conditions {
+// readSource says where old records came from. It ignores consumers at the log end, which are meant to be served from memory.
+func (f facts) readSource() perf.Conditions {
 	read, known := f.diskReadBytes()
-	if known && read < f.backlogBytes/2 {
-		return conditionIf(true, CachedReads, "the brokers read most of the backlog from memory; raise backlog_bytes to measure their disks")
+	old := max(f.backlogBytes, f.oldBytes)
+	if !known || old <= 0 {
+		return nil
 	}
-	return conditionIf(known && read < f.oldBytes/2, CachedReads,
-		"the brokers served most reads without their disks; to measure those, read more data than fits in their memory")
+	if read >= old/2 {
+		return conditionIf(true, DiskReads, "the brokers read most of the old records from their disks")
+	}
+	return conditionIf(true, CachedReads, "the brokers served most of the old records from memory; to measure their disks, "+
+		"read more than fits in their RAM, or start Ringlog with ringlog.spare.ram.bytes=0")
 }
 
 // smallBatches applies if prebuilt batches had room for another record, or a client's were less than half full.

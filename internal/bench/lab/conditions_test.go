@@ -60,7 +60,7 @@ func TestConditionRules(t *testing.T) {
 		"broker's steal":       {func() { b.CPU.IdleSeconds, b.CPU.StolenSeconds = 10, 8 }, "stolen-cpu[cpu]"},
 		"relaxed topic":        {func() { r.Workload.TopicConfig = []string{"flush.messages=1000"} }, "no-fsync[]"},
 		"scan of memory":       {scan, "cached-reads[]"},
-		"scan of the disk":     {func() { scan(); b.Storage.ReadBytes, b.Devices[0].ReadBytes = 1e9, 1e9 }, ""},
+		"scan of the disk":     {func() { scan(); b.Storage.ReadBytes, b.Devices[0].ReadBytes = 1e9, 1e9 }, "disk-reads[]"},
 		"backlog in memory":    {func() { r.Workload.BacklogBytes, r.Drain.CaughtUp, r.Consume = 1e9, true, r.Produce }, "cached-reads[]"},
 		"rate limits batches":  {func() { r.Produce.Batches = 2000 }, "small-batches[]"},
 		"client nearly fills":  {func() { r.Produce.Batches, r.Workload.Protocol = 2000, "kafka" }, ""},
@@ -80,6 +80,17 @@ func TestConditionRules(t *testing.T) {
 			if slices.Contains(r.Notes, found.Message) == slices.Contains(descriptiveKinds, found.Kind) {
 				t.Errorf("%s: notes %q", name, r.Notes)
 			}
+		}
+	}
+}
+
+func TestMemoryReadPercent(t *testing.T) {
+	for read, want := range map[float64]float64{0: 100, 25e7: 75, 2e9: 0} {
+		r := healthyRun()
+		r.Consume.BatchBytes, r.Scan.Bytes = 4e8, 6e8
+		r.Evidence.Brokers[0].Storage.ReadBytes = read
+		if got := r.memoryReadPercent(); got != want {
+			t.Errorf("%g bytes from disk: got %g, want %g", read, got, want)
 		}
 	}
 }

@@ -67,6 +67,22 @@ func (r Result) amplification() float64 {
 	return float64(r.Device.WriteBytes) / float64(r.Produce.Bytes)
 }
 
+// memoryReadPercent is the part of the consumed and scanned bytes for which the brokers did not read their disks.
+func (r Result) memoryReadPercent() float64 {
+	stored := func(f Flow) float64 {
+		if f.BatchBytes == 0 && r.Workload.Compression == "none" {
+			return float64(f.Bytes)
+		}
+		return float64(f.BatchBytes)
+	}
+	served := stored(r.Consume) + stored(r.Scan)
+	read, known := r.facts().diskReadBytes()
+	if !known || served == 0 {
+		return math.NaN()
+	}
+	return 100 * max(1-read/served, 0)
+}
+
 // networkBytes is the generator's traffic in both directions. Loopback reports each byte twice.
 func (s Sample) networkBytes() (sum int64) {
 	for _, traffic := range s.Generator.Network {
@@ -109,6 +125,7 @@ var (
 		endToEnd,
 		drainRate, drainTime,
 		{"scanned MB/s", neutral, func(r Result) float64 { return measured(r.Scan.MBPerSecond) }},
+		{"reads served from memory, %", neutral, Result.memoryReadPercent},
 		efficiency, deliveryCost, brokerCPU, brokerRSS,
 		{"writes to recycled blocks, %", neutral, func(r Result) float64 { return measured(100 * r.RecycledShare) }},
 		{"broker process write MB/s", neutral, func(r Result) float64 { return r.ofBrokers(r.megabytesPerSecond(r.BrokerTotal().DiskWriteBytes)) }},

@@ -13,7 +13,7 @@ import (
 type Usage struct {
 	PID        int     `json:"pid"`
 	CPUSeconds float64 `json:"cpu_seconds"`
-	// RSSBytes is the largest sample. It excludes the page cache.
+	// RSSBytes is the largest sample. It excludes the page cache, but includes Ringlog's cache in spare RAM.
 	RSSBytes      int64 `json:"rss_bytes"`
 	DiskReadBytes int64 `json:"disk_read_bytes"`
 	// DiskWriteBytes includes dirty pages that the kernel has yet to write back.

@@ -8,6 +8,8 @@ import (
 	"math"
 	"slices"
 	"strconv"
+
+	"ringlog/engine/readcache"
 )
 
 // formula is an arithmetic expression over inputs and earlier figures. The text
@@ -29,6 +31,7 @@ var functions = map[string]func([]float64) float64{
 	"ceil":       func(x []float64) float64 { return ceil(x[0]) },
 	"roundup":    func(x []float64) float64 { return ceil(x[0]/x[1]) * x[1] },
 	"pow2":       func(x []float64) float64 { return math.Exp2(ceil(math.Log2(x[0]))) },
+	"spare":      func(x []float64) float64 { return float64(readcache.SpareBytes(int64(x[0]), int64(x[1]))) },
 	"writeback":  writeBackBytes,
 	"saturated":  saturatedRate,
 	"amplify":    diskBytesPerByte,

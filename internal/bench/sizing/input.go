@@ -75,6 +75,7 @@ var Fields = []Field{
 	{"disk_latency", Seconds, "1ms", 0, 1e3, "time of a write with its fsync"},
 	{"memory", Bytes, "4GiB", 1e6, huge, "memory setting of a broker"},
 	{"cache_share", Fraction, "50%", 0.01, 1, "share of memory that holds recent records"},
+	{"ram", Bytes, "16GiB", 0, huge, "RAM of a broker, or its container's limit; most of what memory leaves caches older records"},
 	{"cores", Number, "8", 0.01, 1e5, "CPU cores per broker"},
 	{"broker_count", Count, "0", 0, 1e6, "show what this many brokers can carry; 0 derives the count"},
 	{"utilization", Fraction, "60%", 0.01, 1, "highest planned use of link, disk throughput and CPU"},

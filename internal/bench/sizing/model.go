@@ -108,7 +108,8 @@ var model = []definition{
 	{zones, "zone_produce", "Producers", ByteRate, "produce_in * (1 - 1 / zones)"},
 	{zones, "zone_replication", "Replication", ByteRate, "produce_in * (replicas - max(1, replicas / zones))"},
 	{zones, "zone_consume", "Consumers", ByteRate, "consume_out * (1 - when(follower_reads, min(replicas, zones), 1) / zones)"},
-	{cache, "cache_window", "Cache window: lag served from memory", Seconds, "memory * cache_share / broker_in"},
+	{cache, "cache_bytes", "Cached per broker, with spare RAM", Bytes, "memory * cache_share + spare(ram, memory)"},
+	{cache, "cache_window", "Cache window: lag served from memory", Seconds, "cache_bytes / broker_in"},
 	{cache, "cold_disk_use", "Disk throughput use if each group lags beyond it", Fraction, "(disk_writes + consume_out) / brokers / (disks * disk_throughput)"},
 
 	{partitioning, "consumer_rate", "Capacity of a consumer", PerSecond, "1000 / ms_per_record"},

@@ -4,6 +4,7 @@ package sizing
 // What the plan has to say about measurements comes in addition, so that it neither is cut nor displaces the notes.
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -30,7 +31,7 @@ func (plans Plans) Summary() []chart.Section {
 	remarks, omitted := plans.remarks(conditionRepeatsMax)
 	caution, remarks := wrapLabelled(plans.caution()...), wrapLabelled(remarks...)
 	lines := slices.Concat(wrapIndented(answer), caution, []string{""}, wrapIndented(arithmetic[:1]), wrapEquations(arithmetic[1:]),
-		[]string{""}, plans.inputsByBasis(), []string{""}, remarks)
+		plans.cacheWindow(), []string{""}, plans.inputsByBasis(), []string{""}, remarks)
 	if len(lines) >= screenLines+len(caution)+len(remarks) { // the inputs are never cut
 		lines = slices.DeleteFunc(lines, func(line string) bool { return line == "" })
 	}
@@ -48,6 +49,15 @@ func (plans Plans) Summary() []chart.Section {
 		last = fmt.Sprintf("--details shows every input and figure, and all notes (%d more).", omitted)
 	}
 	return append([]chart.Section{{Text: append(lines, last)}}, plans.sensitivities()...)
+}
+
+// cacheWindow says up to which lag consumers read from memory. Of several plans, it gives the shortest.
+func (plans Plans) cacheWindow() []string {
+	p := slices.MinFunc(plans, func(a, b *Plan) int { return cmp.Compare(a.values["cache_window"], b.values["cache_window"]) })
+	if p.values["groups"] == 0 || p.Inputs.asksOnlyCapacity() {
+		return nil
+	}
+	return []string{fmt.Sprintf("reads:   from memory up to a lag of %s, with --ram %s", Seconds.Format(p.values["cache_window"]), p.Inputs.text("ram"))}
 }
 
 // decides reports whether the answer uses an input. Of the unknown inputs, it names one for each resource that is left out.

@@ -70,3 +70,14 @@ func TestSummaryListsEveryInputThatIsUsed(t *testing.T) {
 		}
 	}
 }
+
+func TestSummarySaysHowMuchLagMemoryCovers(t *testing.T) {
+	// Each of the six brokers stores 500 MB/s.
+	for settings, want := range map[string]string{"": "25.8 s", "ram=4GiB": "4.29 s", "ram=8GiB memory=1GiB": "14 s", "groups=0": ""} {
+		text := strings.Join(Plans{planOf(t, settings)}.Summary()[0].Text, "\n")
+		_, rest, _ := strings.Cut(text, "from memory up to a lag of ")
+		if got, _, _ := strings.Cut(rest, ","); got != want {
+			t.Errorf("%q: got %q, want %q", settings, got, want)
+		}
+	}
+}

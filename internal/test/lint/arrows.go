@@ -93,7 +93,7 @@ var arrows = []arrow{
 	{"internal/admin/salvageadmin", []string{"record", "internal/admin/recordline", "internal/admin/quotafetch"}, "admin tools reach a cluster through the Kafka protocol, as any client would"},
 	{"internal/admin/skew", nil, "skew is judged from the figures and keys that it is given"},
 	{"internal/admin/...", []string{"meta", "internal/admin/bulk", "internal/admin/quotafetch"}, "admin tools reach a cluster through the Kafka protocol, as any client would"},
-	{"internal/bench/sizing", []string{"internal/bench/chart", "engine/plan", "internal/writepolicy", "meta"}, "the planner computes with the engine's rules and runs nothing"},
+	{"internal/bench/sizing", []string{"internal/bench/chart", "engine/plan", "engine/readcache", "internal/writepolicy", "meta"}, "the planner computes with the engine's rules and runs nothing"},
 	{"internal/bench/niclab", []string{"internal/bench/...", "internal/drill/devcluster", "internal/drill/loopdev", "internal/drill/netns", "perf"}, "the lab runs the binary and does not link the broker"},
 	{"internal/bench/...", []string{"internal/admin/stalladmin", "internal/drill/devcluster", "perf", "client", "record", "meta"}, "benchmarks use a broker as a client does"},
 	{"internal/drill/...", []string{"client", "internal/cluster/peer", "internal/security/devcert"}, "drills reach a cluster through its clients only"},
