@@ -119,16 +119,6 @@ func (m *Memory) LimitBytes() (limit int64, byGroup bool) {
 	return m.PhysicalBytes, false
 }
 
-// LargerBudget returns the memory setting for a host with limit bytes that runs only the broker: half of them, in whole
-// GiB. It returns 0 unless the host is so large that the default stops short, and budget is below a quarter of it.
-func LargerBudget(limit, budget int64) int64 {
-	const largeHost = 20 << 30
-	if limit < largeHost || budget >= limit/4 {
-		return 0
-	}
-	return limit / 2 >> 30 << 30
-}
-
 // Clock is how far the wall clock can be believed.
 type Clock struct {
 	Synchronised Answer `json:"synchronised,omitempty"` // by the kernel's own account

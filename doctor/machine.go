@@ -30,8 +30,6 @@ func examineMemory(f *Facts, l *list) {
 	case m.AvailableBytes > 0 && want > m.AvailableBytes && f.Directory.Holder == "" && !f.holderUnknown(): // a broker that runs has it already
 		l.warn(check, fmt.Sprintf("%s, and %s are available now", seen, bytes(m.AvailableBytes)),
 			"the budget is allocated on demand and will compete with other processes", "stop other processes or lower the memory setting")
-	case LargerBudget(total, want) > 0:
-		l.ok(check, "%s; the broker uses no page cache, so on a dedicated host set memory=%dGiB to serve more lag from memory", seen, LargerBudget(total, want)>>30)
 	default:
 		l.ok(check, "%s", seen)
 	}

@@ -77,22 +77,6 @@ func TestAStartNamesABudgetThatIsMoreThanThereIs(t *testing.T) {
 	}
 }
 
-func TestStartupNamesTheMemoryForALargeHost(t *testing.T) {
-	for limit, want := range map[int64]string{16 << 30: "", 125 << 30: `"memory=62GiB"`} {
-		var log strings.Builder
-		c := Config{MemoryBytes: memoryDefaultMax, Logger: slog.New(slog.NewTextHandler(&log, nil))}
-		c.EnsureDefaults()
-		resolved, err := c.resolve()
-		if err != nil {
-			t.Fatal(err)
-		}
-		(&Server{config: resolved}).noteMemory(limit)
-		if _, got, _ := strings.Cut(strings.TrimSpace(log.String()), "setting="); got != want {
-			t.Errorf("with %d bytes: %q", limit, log.String())
-		}
-	}
-}
-
 func TestWhatContradictsItselfIsRefused(t *testing.T) {
 	for name, test := range map[string]struct {
 		change func(*Config)
