@@ -131,7 +131,8 @@ func (b *bench) startKafka(ctx context.Context) (err error) {
 func (b *bench) startRinglog(ctx context.Context, n int) (*system, error) {
 	name := fmt.Sprint("ringlog-", n)
 	return b.spawn(ctx, name, b.address(n), []string{b.binary, "serve", "--data-dir", filepath.Join(b.dir, name), "--kafka-addr", b.address(n),
-		"--admin-addr", "off", "--memory", fmt.Sprint(b.memory, "MiB"), "--set", "group.initial.rebalance.delay.ms=0"})
+		"--admin-addr", "off", "--memory", fmt.Sprint(b.memory, "MiB"), "--set", "group.initial.rebalance.delay.ms=0",
+		"--set", "ringlog.spare.ram.bytes=0"}) // that cache would count as resident memory
 }
 
 func (b *bench) startMirrorMaker(ctx context.Context, to *system) (*system, error) {

@@ -54,7 +54,8 @@ func (t *trial) run(ctx context.Context) error {
 	}
 	t.cluster, err = devcluster.New(devcluster.Options{
 		Binary: t.binary, Dir: dir, Nodes: count, BasePort: t.port, MemoryBytes: int64(count*t.memory) << 20,
-		Settings: append([]string{fmt.Sprint("profiling=", t.profiles != "" || t.stored != nil)}, t.settings...),
+		// The cache in spare RAM would count as resident memory.
+		Settings: append([]string{fmt.Sprint("profiling=", t.profiles != "" || t.stored != nil), "ringlog.spare.ram.bytes=0"}, t.settings...),
 	})
 	if err != nil {
 		return err

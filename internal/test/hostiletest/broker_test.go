@@ -31,7 +31,7 @@ const (
 // startTarget starts a broker whose metadata does not grow by requests that name nothing.
 func startTarget(t *testing.T, settings ...string) target {
 	t.Helper()
-	flags := []string{"--set", "auto.create.topics.enable=false"}
+	flags := []string{"--set", "auto.create.topics.enable=false", "--set", "ringlog.spare.ram.bytes=0"} // that cache would count as resident
 	for _, setting := range settings {
 		flags = append(flags, "--set", setting)
 	}

@@ -55,7 +55,8 @@ func TestStalledConsumersReceiveIntactBatchesInBoundedMemory(t *testing.T) {
 		memory, wraps = 512<<20, 20
 	}
 	tailRecords := memory / 2 / recordBytes
-	b := ringlogtest.Start(t, ringlogtest.Options{Flags: []string{"--memory", fmt.Sprint(memory), "--set", "ringlog.connections.stall.timeout.ms=600000"}})
+	b := ringlogtest.Start(t, ringlogtest.Options{Flags: []string{"--memory", fmt.Sprint(memory), "--set", "ringlog.connections.stall.timeout.ms=600000",
+		"--set", "ringlog.spare.ram.bytes=0"}}) // that cache would count as resident
 	if !strings.Contains(b.Log(), "zero-copy sends are on") {
 		t.Skip(needsZeroCopy)
 	}
