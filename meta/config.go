@@ -43,6 +43,8 @@ type ConfigKey struct {
 	Default       string
 	NoDefault     bool // Kafka's null; Default is ""
 	Documentation string
+	// ClusterDefault replaces Default in a cluster, unless it is "".
+	ClusterDefault string
 	// Synonyms are the broker configurations that set this topic
 	// configuration's default; the first one that is set wins.
 	Synonyms []ConfigSynonym

@@ -51,8 +51,8 @@ var topicDefaultConfigs = []*ConfigKey{
 		Documentation: "Whether a topic is created when a client asks for it by name."},
 	{Name: "num.partitions", Type: ConfigInt, Default: "1", check: between(1, PartitionsPerRequestMax), decider: DecidedByEither,
 		Documentation: "Default number of partitions for new topics."},
-	{Name: "default.replication.factor", Type: ConfigInt, Default: "1", check: between(1, ReplicationFactorMax), decider: DecidedByEither,
-		Documentation: "Default replication factor for new topics."},
+	{Name: "default.replication.factor", Type: ConfigInt, Default: "1", ClusterDefault: "3", check: between(1, ReplicationFactorMax), decider: DecidedByEither,
+		Documentation: "Default replication factor for new topics. If unset in a cluster of fewer than three brokers, it is their number."},
 	{Name: "delete.topic.enable", Type: ConfigBoolean, Default: "true", decider: DecidedByEither,
 		Documentation: "Whether topics can be deleted."},
 	{Name: "producer.id.expiration.ms", Type: ConfigInt, Default: "86400000", check: atLeast(1), Dynamic: true, feature: FeatureDynamicSettings,
@@ -76,7 +76,7 @@ func synonymConfigs() []*ConfigKey {
 	for _, topic := range topicConfigs {
 		for n, synonym := range topic.Synonyms {
 			key := &ConfigKey{Name: synonym.Name, Type: topic.Type, Default: topic.Default, NoDefault: n > 0, Dynamic: true, decider: topic.decider,
-				feature: topic.feature, Documentation: "The default of the topic configuration " + topic.Name + "."}
+				feature: topic.feature, ClusterDefault: topic.ClusterDefault, Documentation: "The default of the topic configuration " + topic.Name + "."}
 			if synonym.Millis != 1 {
 				key.Type = ConfigInt // as Kafka has it for minutes and hours
 				key.Documentation += " It uses a different unit."

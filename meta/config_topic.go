@@ -101,7 +101,7 @@ var compactionConfigs = []*ConfigKey{
 }
 
 var replicationConfigs = []*ConfigKey{
-	{Name: "min.insync.replicas", Type: ConfigInt, Default: "1", check: atLeast(1), Synonyms: same("min.insync.replicas"), decider: DecidedByEither,
+	{Name: "min.insync.replicas", Type: ConfigInt, Default: "1", ClusterDefault: "2", check: atLeast(1), Synonyms: same("min.insync.replicas"), decider: DecidedByEither,
 		Documentation: "How many replicas must be in sync for a produce with acks=all to be accepted."},
 	{Name: "unclean.leader.election.enable", Type: ConfigBoolean, Default: "false", Synonyms: same("unclean.leader.election.enable"), decider: DecidedByEither,
 		Documentation: "Whether a replica that may lack committed records can become leader."},

@@ -131,7 +131,8 @@ func (r *resolved) resolveCluster(configs map[string]string) error {
 	} else if len(entries) >= meta.VotersMax {
 		r.peering.voters = meta.VotersMax
 	}
-	configs["min.insync.replicas"] = cmp.Or(configs["min.insync.replicas"], "2")
+	minISR, _ := meta.BrokerConfigKey("min.insync.replicas")
+	configs[minISR.Name] = cmp.Or(configs[minISR.Name], minISR.ClusterDefault)
 	if len(entries) >= clusterReplicas {
 		configs["default.replication.factor"] = cmp.Or(configs["default.replication.factor"], strconv.Itoa(clusterReplicas))
 	}

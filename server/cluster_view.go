@@ -31,7 +31,7 @@ func (s *Server) describeBroker(startedAt time.Time) clusterview.Broker {
 		counted.count(topic, s.config.nodeID)
 	}
 	facts := s.healthFacts()
-	facts.Settings = health.Settings(s.broker.Defaults())
+	facts.Settings, facts.Overrides = health.Settings(s.broker.Defaults()), health.Overrides(s.broker.Defaults())
 	probe, stored, partitions := s.health(context.Background()), s.engine.Metrics(), counted.partitions
 	disks, space := s.describeDisks()
 	return clusterview.Broker{

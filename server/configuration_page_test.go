@@ -13,7 +13,10 @@ import (
 func TestConfigurationPage(t *testing.T) {
 	var page strings.Builder
 	escape := strings.NewReplacer("|", `\|`, "*", `\*`, "<", `\<`, "\n", " ").Replace
-	row := func(name, value, description string) {
+	row := func(name, value, inCluster, description string) {
+		if inCluster != "" {
+			value += "; " + inCluster + " in a cluster"
+		}
 		if description == "" {
 			t.Errorf("setting %s has no description", name)
 		}
@@ -29,12 +32,12 @@ func TestConfigurationPage(t *testing.T) {
 		if key, ok := meta.BrokerConfigKey(cmp.Or(setting.Kafka, setting.Name)); ok && key.Dynamic {
 			description += " Dynamic."
 		}
-		row(setting.Name, setting.Default, description)
+		row(setting.Name, setting.Default, setting.ClusterDefault, description)
 	}
 	section := func(title string, keys []*meta.ConfigKey) {
 		page.WriteString("\n## " + title + "\n" + header)
 		for _, key := range keys {
-			row(key.Name, key.Default, key.Documentation)
+			row(key.Name, key.Default, key.ClusterDefault, key.Documentation)
 		}
 	}
 	section("Topic settings", meta.TopicConfigKeys())

@@ -19,6 +19,8 @@ type Setting struct {
 	Kafka string
 	// Default is what holds when it is not set, as text for people.
 	Default string
+	// ClusterDefault replaces Default in a cluster, unless it is "".
+	ClusterDefault string
 	// Documentation is one or two sentences.
 	Documentation string
 
@@ -284,7 +286,7 @@ func Settings() []Setting {
 		if _, ours := fieldOfKafka[key.Name]; ours {
 			continue
 		}
-		settings = append(settings, Setting{Name: key.Name, Kafka: key.Name, Default: key.Default, Documentation: key.Documentation})
+		settings = append(settings, Setting{Name: key.Name, Kafka: key.Name, Default: key.Default, ClusterDefault: key.ClusterDefault, Documentation: key.Documentation})
 	}
 	return settings
 }

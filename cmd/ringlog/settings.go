@@ -18,6 +18,8 @@ type settingReport struct {
 	KafkaName     string `json:"kafka_name,omitempty"` // empty when Kafka has no such setting
 	Default       string `json:"default"`              // empty when the setting is then not set at all
 	Documentation string `json:"documentation"`
+	// ClusterDefault replaces Default in a cluster.
+	ClusterDefault string `json:"cluster_default,omitempty"`
 	// BrokerName is the broker's setting that gives topics their default; empty for settings of the broker itself.
 	BrokerName string `json:"broker_name,omitempty"`
 }
@@ -53,14 +55,14 @@ config set topic. No broker is needed; config list shows the values in effect.`,
 
 func brokerSettings() (settings []settingReport) {
 	for _, setting := range server.Settings() {
-		settings = append(settings, settingReport{Name: setting.Name, KafkaName: setting.Kafka, Default: setting.Default, Documentation: setting.Documentation})
+		settings = append(settings, settingReport{Name: setting.Name, KafkaName: setting.Kafka, Default: setting.Default, ClusterDefault: setting.ClusterDefault, Documentation: setting.Documentation})
 	}
 	return settings
 }
 
 func topicSettings() (settings []settingReport) {
 	for _, key := range meta.TopicConfigKeys() {
-		setting := settingReport{Name: key.Name, Default: key.Default, Documentation: key.Documentation}
+		setting := settingReport{Name: key.Name, Default: key.Default, ClusterDefault: key.ClusterDefault, Documentation: key.Documentation}
 		if !strings.HasPrefix(key.Name, "ringlog.") {
 			setting.KafkaName = key.Name
 		}
@@ -78,13 +80,17 @@ func (app *application) printSetting(setting settingReport) {
 	if setting.KafkaName != "" && setting.KafkaName != setting.Name {
 		fmt.Fprintf(&title, ", Kafka's %s", setting.KafkaName)
 	}
+	value := setting.Default
+	if setting.ClusterDefault != "" {
+		value = fmt.Sprintf("%s in a cluster, %s standalone", setting.ClusterDefault, setting.Default)
+	}
 	switch {
 	case setting.BrokerName != "":
-		fmt.Fprintf(&title, " (default %s, or the broker's %s)", cmp.Or(setting.Default, "empty"), setting.BrokerName)
-	case setting.Default == "":
+		fmt.Fprintf(&title, " (default %s, or the broker's %s)", cmp.Or(value, "empty"), setting.BrokerName)
+	case value == "":
 		fmt.Fprint(&title, " (not set)")
 	default:
-		fmt.Fprintf(&title, " (default %s)", setting.Default)
+		fmt.Fprintf(&title, " (default %s)", value)
 	}
 	fmt.Fprintln(app.output, fill("", word.FindAllString(title.String(), -1), "\n  ", helpColumns))
 	fmt.Fprintln(app.output, wrap("    ", setting.Documentation, helpColumns))

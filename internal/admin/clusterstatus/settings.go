@@ -19,6 +19,11 @@ func (b *Broker) readSettings(ctx context.Context, broker *kgo.Broker) {
 	request.Resources = []kmsg.DescribeConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker, ResourceName: fmt.Sprint(b.ID)}}
 	if response, err := request.RequestWith(ctx, broker); err == nil && len(response.Resources) == 1 {
 		b.facts.Settings = effectiveSettings(response.Resources[0].Configs)
+		for _, config := range response.Resources[0].Configs {
+			if config.Source == kmsg.ConfigSourceDynamicBrokerConfig {
+				b.facts.Overrides = append(b.facts.Overrides, config.Name)
+			}
+		}
 	}
 }
 

@@ -66,6 +66,8 @@ type Broker struct {
 	Salvage            features.SalvageCounts `json:"salvage,omitzero"`
 	KeptFiles          []string               `json:"kept_files,omitempty"`
 	Settings           map[string]string      `json:"settings,omitempty"` // only for those who may describe them
+	// Overrides names the broker settings that have a dynamic value on this broker alone.
+	Overrides []string `json:"overrides,omitempty"`
 
 	TierUnreadable []features.RemoteFault `json:"tier_unreadable,omitempty"`
 	// TierUnchecked says that the broker has not compared its store with the metadata since startup.

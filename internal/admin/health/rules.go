@@ -173,8 +173,7 @@ var Rules = []Rule{
 		},
 		remedy: "Replace the files before a restart, and check them with `ringlog doctor` on its host."},
 	clockSkewRule, expiryPausedRule, retentionHeldRule,
-	{Kind: "settings-differ", Severity: Warning, doc: "troubleshooting.md#resources-and-settings", Gathered: true, cluster: settingsDiffer,
-		remedy: "Unless a rolling change is under way, set one value in every broker's file or with `ringlog config set broker all NAME=VALUE`."},
+	{Kind: "settings-differ", Severity: Warning, doc: "troubleshooting.md#resources-and-settings", Gathered: true, problems: settingsDiffer},
 	{Kind: "upgrade-pending", Severity: Warning, doc: "upgrade.md#rolling-upgrade", fixes: always(lossless("every node is upgraded", finalize)),
 		cluster: func(f *Facts) []string {
 			return []string{when(f.PendingLevel > 0, "finalization of level %d is pending", f.PendingLevel)}
@@ -231,13 +230,6 @@ func controllersDown(f *Facts) (summaries []string) {
 func mirrorsFailing(f *Facts) (summaries []string) {
 	for _, name := range slices.Sorted(maps.Keys(f.FailingMirrors)) {
 		summaries = append(summaries, fmt.Sprintf("mirror %s is not copying: %s", name, f.FailingMirrors[name]))
-	}
-	return summaries
-}
-
-func settingsDiffer(f *Facts) (summaries []string) {
-	for _, setting := range f.DifferingSettings() {
-		summaries = append(summaries, "brokers differ: "+setting.String())
 	}
 	return summaries
 }
