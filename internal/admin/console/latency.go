@@ -8,13 +8,17 @@ import (
 	"time"
 
 	"ringlog/internal/admin/clusterview"
+	"ringlog/internal/base/stages"
 	"ringlog/internal/base/stalls"
+	"ringlog/internal/clientmetrics"
 	"ringlog/meta"
 )
 
 const stallsListed = 10
 
 type latency struct {
+	// Advice names what delays producers most. It is empty without Stages.
+	Advice string `json:"advice,omitempty"`
 	// Stages and Total cover the cluster. They are empty if no produce request was sampled.
 	Stages  []stageRow          `json:"stages"`
 	Total   clusterview.Stage   `json:"total"`
@@ -58,9 +62,9 @@ func (c *Console) latency(r *request) (*latency, error) {
 		return nil, err
 	}
 	var calls sync.WaitGroup
-	var stages clusterview.Stages
+	var timed clusterview.Stages
 	var history clusterview.History
-	gather(&calls, r, &stages, func(ctx context.Context) (clusterview.Stages, []clusterview.Missing) {
+	gather(&calls, r, &timed, func(ctx context.Context) (clusterview.Stages, []clusterview.Missing) {
 		return c.View.Stages(ctx, window)
 	})
 	gather(&calls, r, &history, func(ctx context.Context) (clusterview.History, []clusterview.Missing) {
@@ -80,27 +84,48 @@ func (c *Console) latency(r *request) (*latency, error) {
 		}
 		return report, absent
 	})
+	var clients map[int32]clientmetrics.Listing
+	calls.Go(func() { clients, _ = c.clientsQuery.All(r.ctx, "") }) // the other calls report missing brokers
 	calls.Wait()
 	l := &latency{Stages: []stageRow{}, Brokers: []brokerStages{}, History: history.Cluster, WithoutStalls: older}
 	l.Stalls = slow.Visible(r.seesTopic)
-	if last := len(stages.Cluster) - 1; last > 0 && stages.Cluster[last].Mean > 0 {
-		l.Total = stages.Cluster[last]
+	if last := len(timed.Cluster) - 1; last > 0 && timed.Cluster[last].Mean > 0 {
+		l.Total = timed.Cluster[last]
 		before := 0.0
-		for _, stage := range stages.Cluster[:last] {
+		for _, stage := range timed.Cluster[:last] {
 			l.Stages = append(l.Stages, stageRow{stage, stage.Mean / l.Total.Mean, before})
 			before += stage.Mean / l.Total.Mean
 		}
+		l.Advice = l.advise(throttledProducers(clients))
 	}
-	for _, node := range slices.Sorted(maps.Keys(stages.Brokers)) {
-		l.Brokers = append(l.Brokers, brokerStages{node, stages.Brokers[node]})
+	for _, node := range slices.Sorted(maps.Keys(timed.Brokers)) {
+		l.Brokers = append(l.Brokers, brokerStages{node, timed.Brokers[node]})
 	}
 	return l, nil
 }
 
-// Advice names the stage that takes longest. REQUIRES: there are stages.
-func (l *latency) Advice() string {
+// throttledProducers counts the clients that a quota slows down. Most wait before they send, so no request shows it.
+func throttledProducers(listings map[int32]clientmetrics.Listing) (count int) {
+	for _, client := range clientmetrics.Merge(listings, false).Clients {
+		count += oneIf(client.Verdict.Place == clientmetrics.InQuota)
+	}
+	return count
+}
+
+// advise names the stage that takes longest, unless producers wait before the first stage. REQUIRES: there are stages.
+func (l *latency) advise(throttled int) string {
 	longest := slices.MaxFunc(l.Stages, by(func(s stageRow) float64 { return s.Share }))
-	return "The longest stage is " + longest.Name + ", with " + formatPercent(longest.Share) + " of the time. " + stageTexts[longest.Name][1]
+	stage := "The longest stage is " + longest.Name + ", with " + formatPercent(longest.Share) + " of the time."
+	const outside = ". The stages do not include that wait. "
+	if throttled > 0 {
+		return "A quota throttles " + plural(throttled, "producer") + outside + stalls.Descriptions[stages.Quota].Remedy + " " + stage
+	}
+	for _, cause := range []stages.Cause{stages.Quota, stages.Memory} {
+		if d := stalls.Descriptions[cause]; l.Stalls.ShareOf(d.Name) > 0.5 {
+			return d.Meaning + " for " + formatPercent(l.Stalls.ShareOf(d.Name)) + " of the slowest requests' time" + outside + d.Remedy + " " + stage
+		}
+	}
+	return stage + " " + stageTexts[longest.Name][1]
 }
 
 // causeRow is a cause of the slow requests, with its description.

@@ -99,6 +99,16 @@ func Merge(limit int, reports ...Report) Report {
 	return sum
 }
 
+// ShareOf returns the part of the slow requests' time that a cause took, on all brokers.
+func (r Report) ShareOf(cause string) (sum float64) {
+	for _, share := range r.Causes {
+		if share.Cause == cause {
+			sum += share.Share
+		}
+	}
+	return sum
+}
+
 // rank sorts shares and sets their parts of a total.
 func rank(shares []Share, seconds float64) {
 	for i := range shares {
