@@ -77,6 +77,11 @@ func (h *History) Add(now *Observation) {
 		h.base, h.next = h.next, *now
 	}
 	switch {
+	case now.NoMembers && !h.last.NoMembers: // the rate was that of the members who left
+		h.first, h.middle, h.latest = commit{}, commit{}, commit{}
+		if now.progress() > h.last.progress() || h.last.records() == 0 {
+			h.waitingSince = now.At
+		}
 	case now.progress() > h.last.progress():
 		h.advance(h.commitOf(now))
 	case h.last.records() == 0, h.last.NoMembers && !now.NoMembers:
@@ -112,8 +117,15 @@ func (h *History) advance(c commit) {
 	h.latest, h.waitingSince = c, c.at
 }
 
-// patience is how long the group may go without a commit before it stands still.
-func (h *History) patience() time.Duration { return max(stallMin, 2*h.waits[0], 2*h.waits[1]) }
+// patience is how long the group may go without a commit before it stands still. Without members, commits are the
+// only sign of a consumer, so one missed commit is enough.
+func (h *History) patience() time.Duration {
+	interval := max(h.waits[0], h.waits[1])
+	if h.last.NoMembers {
+		return max(stallMin, interval+interval/10+keepsUpSlack)
+	}
+	return max(stallMin, 2*interval)
+}
 
 // trend returns how the group moves, or nil if that is not known yet.
 func (h *History) trend() *trend {
@@ -166,7 +178,32 @@ func (h *History) Standing(place Place) Standing {
 		rate := float64(h.last.End-a.from) / h.last.At.Sub(a.first).Seconds()
 		s.Produced, s.Consumed, s.Change, s.NeverDrains, s.Stuck = &rate, new(0.0), &rate, true, true
 	}
+	if s.NoMembers && s.CommitAge == nil && r.Records > 0 && !h.latest.at.IsZero() { // the Kafka protocol has no commit times
+		s.CommitAge = new(h.last.At.Sub(h.latest.at).Seconds())
+	}
+	if h.waitsForTransaction(&s) {
+		s.OpenTransaction = new(h.last.Stable())
+	}
 	return s
+}
+
+// waitsForTransaction reports whether the group has read all that precedes an open transaction. No broker knows a
+// group's isolation level, but one that has committed past the transaction's first offset does not wait for it.
+func (h *History) waitsForTransaction(s *Standing) bool {
+	now := &h.last
+	stable := now.Stable()
+	switch {
+	case now.Unstable == 0 || now.Committed > stable:
+		return false
+	case now.Committed < 0: // it has had nothing to commit
+		return stable == now.Start || s.Stuck && stable <= h.arrivals.from
+	case now.position()+now.Markers >= stable:
+		age, known := now.kept()
+		return !known || age >= keepsUpSlack // short transactions are routine
+	}
+	// Some clients do not commit past aborted records, and so stop short of the transaction.
+	standsStill := s.NeverDrains && *s.Consumed == 0
+	return standsStill && h.base.Stable() == stable && stable-now.position() <= now.Unstable
 }
 
 // adoptSlack is how many seconds of traffic may arrive between a broker's observation and a client's.
@@ -177,6 +214,12 @@ const adoptSlack = 15
 func (s *Standing) AdoptTrend(from *Standing) {
 	if s.Uncommitted() > 0 && !s.NoMembers && from.Committed == nil && from.Stuck {
 		s.Produced, s.Consumed, s.Change, s.NeverDrains, s.Stuck = from.Produced, from.Consumed, from.Change, true, true
+	}
+	if s.NoMembers && s.CommitAge == nil && s.Committed != nil && from.Committed != nil && *s.Committed == *from.Committed {
+		s.CommitAge = from.CommitAge
+	}
+	if s.Committed == nil && from.Committed == nil && s.OpenTransaction == nil {
+		s.OpenTransaction = from.OpenTransaction
 	}
 	if s.Committed == nil || from.Committed == nil || from.Produced == nil || from.Consumed == nil {
 		return
@@ -189,5 +232,8 @@ func (s *Standing) AdoptTrend(from *Standing) {
 	s.Produced, s.Consumed, s.Change, s.Measuring = from.Produced, from.Consumed, from.Change, false
 	if s.Records() > 0 {
 		s.Drain, s.NeverDrains, s.LossAt, s.Stuck = from.Drain, from.NeverDrains, from.LossAt, from.Stuck && !s.NoMembers
+		if s.OpenTransaction == nil && *s.Committed == *from.Committed {
+			s.OpenTransaction = from.OpenTransaction
+		}
 	}
 }

@@ -21,6 +21,9 @@ type Observation struct {
 	Start, End int64
 	// Markers is how many transaction markers come before the next record, up to MarkersMax. They are not backlog.
 	Markers int64
+	// Unstable is how many offsets lie between the last stable offset and End. An open transaction hides them from
+	// read_committed consumers.
+	Unstable int64
 	// NextTimestamp is that of the first record from max(Committed, Start) on; zero is unknown, or that there is none.
 	NextTimestamp time.Time
 	// NextAppended is when that record was appended, by the clock of the broker; up to the Unix epoch is unknown. A producer that repeats
@@ -44,6 +47,17 @@ type Observation struct {
 
 // position is the first offset that the group can still read.
 func (o *Observation) position() int64 { return max(o.Committed, o.Start) }
+
+// Stable is the last stable offset: the first offset of the oldest open transaction, or else End.
+func (o *Observation) Stable() int64 { return o.End - o.Unstable }
+
+// commitAge is the time since the last commit, or nil if that is not known.
+func (o *Observation) commitAge() *time.Duration {
+	if o.Committed < 0 || o.CommittedAt.UnixMilli() <= 0 {
+		return nil
+	}
+	return new(max(o.At.Sub(o.CommittedAt), 0))
+}
 
 // records is how many it can read and has not committed.
 func (o *Observation) records() int64 {

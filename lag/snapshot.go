@@ -53,6 +53,10 @@ type TopicStanding struct {
 	// NotCommitting is absent from the reports of older releases.
 	NotCommitting int `json:"not_committing_partitions,omitempty" about:"partitions without a committed offset in which records have kept arriving for 35 s although the group has members"`
 
+	CommitAge      *float64 `json:"commit_age_seconds,omitempty" about:"time since the last commit in any partition, for a group without members"`
+	Waiting        int      `json:"open_transaction_partitions,omitempty" about:"partitions in which the group has reached an open transaction"`
+	WaitingSeconds *float64 `json:"open_transaction_lag_seconds,omitempty" about:"lag_seconds of those partitions"`
+
 	Partitions []Standing `json:"partitions,omitempty" about:"sorted by partition; present with group= or partitions=true"`
 }
 
@@ -106,7 +110,10 @@ func (t *watchedTopic) standing(group string, a *Activity) TopicStanding {
 func (t *TopicStanding) Add(one *Standing) {
 	alone := TopicStanding{Lag: one.Lag, LagMax: one.Lag, Uncommitted: one.Uncommitted(), Seconds: one.Seconds, Change: one.Change,
 		Share: larger(one.TimeShare, one.BytesShare), LossAt: one.LossAt, Drain: one.Drain, NeverDrains: one.NeverDrains, Measuring: one.Measuring}
-	if one.Committed == nil && one.Stuck {
+	alone.CommitAge = one.CommitAge
+	if one.OpenTransaction != nil {
+		alone.Waiting, alone.WaitingSeconds = 1, one.Seconds
+	} else if one.Committed == nil && one.Stuck {
 		alone.NotCommitting = 1
 	}
 	if one.FromDisk != nil && *one.FromDisk {
@@ -121,6 +128,10 @@ func (t *TopicStanding) Merge(other *TopicStanding) {
 	t.Uncommitted, t.Lost, t.FromDisk = t.Uncommitted+other.Uncommitted, t.Lost+other.Lost, t.FromDisk+other.FromDisk
 	t.Unobserved, t.NotCommitting = t.Unobserved+other.Unobserved, t.NotCommitting+other.NotCommitting
 	t.LagMax, t.Seconds = larger(t.LagMax, other.LagMax), larger(t.Seconds, other.Seconds)
+	t.Waiting, t.WaitingSeconds = t.Waiting+other.Waiting, larger(t.WaitingSeconds, other.WaitingSeconds)
+	if other.CommitAge != nil && (t.CommitAge == nil || *other.CommitAge < *t.CommitAge) {
+		t.CommitAge = other.CommitAge
+	}
 	t.Share, t.Drain = larger(t.Share, other.Share), larger(t.Drain, other.Drain)
 	t.NeverDrains, t.Measuring = t.NeverDrains || other.NeverDrains, t.Measuring || other.Measuring
 	if t.NeverDrains || t.Measuring || t.Uncommitted > 0 || t.Unobserved > 0 {

@@ -38,6 +38,9 @@ type Standing struct {
 	NoMembers bool   `json:"no_members,omitempty" about:"the group has no members; consumers with manual assignment may still commit"`
 	Ahead     bool   `json:"ahead,omitempty" about:"the committed offset is past the end of the log, which was truncated or recreated"`
 	Error     string `json:"error,omitempty" about:"why lag is unavailable"`
+
+	CommitAge       *float64 `json:"commit_age_seconds,omitempty" about:"time since the last commit, for a group without members"`
+	OpenTransaction *int64   `json:"open_transaction_offset,omitempty" about:"first offset of an open transaction that the group has reached; read_committed consumers cannot pass it"`
 }
 
 // NewStanding says what an observation means, as [Analyse] does.
@@ -57,6 +60,9 @@ func standingOf(place Place, now *Observation, r *Report) Standing {
 		s.Committed, s.Lag = &committed, &r.Records
 	case start == end:
 		s.Lag = new(int64) // wherever the group begins
+	}
+	if now.NoMembers {
+		s.CommitAge = inSeconds(now.commitAge())
 	}
 	if rates := r.Rates; rates != nil {
 		s.Produced, s.Consumed, s.Change = &rates.Produced, &rates.Consumed, &rates.Change

@@ -592,7 +592,7 @@ groups:
         annotations:
           summary: "Group {{ $labels.group }} does not catch up with {{ $labels.topic }}"
           why: "For half an hour the produce rate has matched or exceeded the commit rate."
-          action: Add members, up to the number of partitions; or find out what its members wait for.
+          action: "`ringlog lag` names the cause. Unless the group waits for a transaction, add members, up to the number of partitions."
 
       - alert: RinglogGroupNotCommitting
         expr: ringlog_group_verdict{kind="not-committing"} == 1
@@ -602,6 +602,15 @@ groups:
           summary: "Group {{ $labels.group }} is behind in partitions without a commit"
           why: "Its lag leaves those records out, and no alert warns before retention deletes them."
           action: "`ringlog lag` lists the partitions. Add members or look for a stuck one. Silence this for a group that keeps its offsets elsewhere."
+
+      - alert: RinglogGroupBlockedByTransaction
+        expr: ringlog_group_verdict{kind="blocked-by-transaction"} == 1
+        for: 20m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Group {{ $labels.group }} waits behind an open transaction"
+          why: "Consumers with isolation.level=read_committed cannot read on until the transaction ends."
+          action: "`ringlog txn list` names the transaction. Let its producer end it, or abort it. If it is not listed, see `ringlog txn hanging`."
 
       - alert: RinglogStreamsGroupNotReady
         expr: ringlog_group_verdict{kind="streams-not-ready"} == 1

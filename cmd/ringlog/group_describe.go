@@ -35,6 +35,8 @@ type groupReport struct {
 	// Uncommitted is how many records are in partitions without a commit, and not in Lag: whether the group will read them
 	// is for auto.offset.reset of its members to say, which no broker knows.
 	Uncommitted int64 `json:"uncommitted,omitempty"`
+	// CommitAge is the time since the last commit of a group without members, if a broker was asked.
+	CommitAge *float64 `json:"commit_age_seconds,omitempty"`
 	// NotReady says why a streams group gets no tasks.
 	NotReady string `json:"not_ready,omitempty"`
 	// Verdict is absent for a group without partitions.
@@ -133,7 +135,7 @@ func (app *application) describeGroups(ctx context.Context, sampler *lagSampler)
 			return nil, groupFailure(g.Group, m.Err)
 		}
 		r := groupReport{groupListing: groupListing{g.Group, g.GroupType, m.State, g.ProtocolType, g.Coordinator}, Protocol: m.Protocol, Epoch: m.Epoch, Members: m.Members, NotReady: m.NotReady,
-			Partitions: []progressReport{}, Lag: total.Lag, Uncommitted: total.Uncommitted, Verdict: total.Status, Watched: watched.byID[g.Group]}
+			Partitions: []progressReport{}, Lag: total.Lag, Uncommitted: total.Uncommitted, CommitAge: total.CommitAge, Verdict: total.Status, Watched: watched.byID[g.Group]}
 		for _, row := range byGroup[g.Group] {
 			owner := m.Owners[row.Topic][row.Partition]
 			p := progressReport{row.Topic, row.Partition, row.Committed, row.Start, row.End, row.Lag, lagverdict.Lost(&row.Standing), owner.Member, owner.Client, row.Error}
@@ -158,6 +160,9 @@ func (app *application) printGroup(r *groupReport) {
 	fmt.Fprintf(app.output, ", %s", r.lagInWords())
 	if r.Lost > 0 {
 		fmt.Fprintf(app.output, ", %d lost to retention", r.Lost)
+	}
+	if r.CommitAge != nil {
+		fmt.Fprintf(app.output, ", %s", lagverdict.LastCommit(*r.CommitAge))
 	}
 	fmt.Fprintln(app.output)
 	if r.NotReady != "" {

@@ -57,7 +57,9 @@ A rate takes at least two commits; until then STATE is "cannot tell yet".
 "stuck" means that the log grew and the members committed nothing for 35 seconds
 or twice their commit interval. DRAIN is 0s for a group that catches up at each
 commit. A group with "no members" may still have consumers that assign
-partitions manually.
+partitions manually, such as Flink. STATE then has the age of its last commit,
+if --admin reaches the broker or a commit was seen. "open transaction" means
+that read_committed consumers cannot read on until that transaction ends.
 
 For a queue, the oldest unfinished record stands for the committed offset, and
 LAG counts the unfinished records.

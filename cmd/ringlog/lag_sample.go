@@ -139,6 +139,8 @@ func (s *lagSampler) takeBounds(ctx context.Context, sample lagSample, topics ka
 	if bulk.UnlessDeleted(err) != nil {
 		return fmt.Errorf("listing end offsets: %w", err)
 	}
+	// These come after the ends, so that new records do not look like an open transaction. The rest is known without them.
+	stables, _ := s.admin.ListCommittedOffsets(ctx, topics.Topics()...)
 	sample.addUncommitted(ends, read)
 	at := time.Now()
 	for place, seen := range sample {
@@ -150,6 +152,9 @@ func (s *lagSampler) takeBounds(ctx context.Context, sample lagSample, topics ka
 			continue
 		}
 		seen.observation.Start, seen.observation.End = start.Offset, end.Offset
+		if stable, ok := stables.Lookup(place.Topic, place.Partition); ok && stable.Err == nil && stable.Offset >= 0 {
+			seen.observation.Unstable = max(end.Offset-stable.Offset, 0)
+		}
 	}
 	return nil
 }
@@ -212,7 +217,8 @@ func (s *lagSampler) takeTimestamps(ctx context.Context, sample lagSample, detai
 	for place, seen := range sample {
 		o := &seen.observation
 		record := lagRecord{details[place.Topic].ID, place.Partition, max(o.Committed, o.Start)}
-		if seen.err != nil || o.Committed < 0 || record.offset >= o.End || s.brief && len(sample) > briefRowsMax && o.End-record.offset > lag.MarkersMax {
+		nearEnd := o.End-record.offset <= lag.MarkersMax || record.offset <= o.Stable() && o.Stable()-record.offset <= lag.MarkersMax
+		if seen.err != nil || o.Committed < 0 || record.offset >= o.End || s.brief && len(sample) > briefRowsMax && !nearEnd {
 			continue
 		}
 		times := fetched[record] // another group may stand there too

@@ -134,6 +134,7 @@ func lagActivity(from *group.Activity) lag.Activity {
 func (l *lagLook) observe(ctx context.Context, topic *node.Topic, partition int32, log *engine.Log, committed int64) lag.Observation {
 	frontiers := log.Frontiers()
 	o := lag.Observation{Committed: committed, Start: l.watch.tiers.LogStart(topic, partition, frontiers.Start), End: frontiers.HighWatermark, At: l.watch.now()}
+	o.Unstable = max(o.End-frontiers.Stable, 0)
 	if committed < 0 {
 		return o // nobody knows which record is next
 	}

@@ -257,7 +257,7 @@ func (w *Watch) hashLedLogs(topic *node.Topic) (hash uint64) {
 			return 0
 		}
 		frontiers := log.Frontiers()
-		hash = mix(hash, int64(p.ID), int64(p.LeaderEpoch), frontiers.Start, frontiers.HighWatermark, log.Usage().StoredBytes)
+		hash = mix(hash, int64(p.ID), int64(p.LeaderEpoch), frontiers.Start, frontiers.HighWatermark, frontiers.Stable, log.Usage().StoredBytes)
 	}
 	if config := &topic.Config; hash != 0 && config.Delete {
 		if hash = mix(hash, config.Keep().RetentionMillis, config.RetentionBytes); config.RetentionByRecord {

@@ -38,6 +38,9 @@ type Membership struct {
 	// NotReady says why a streams group gets no tasks.
 	NotReady string
 	Err      error
+
+	// opaque says that the assignments are not partitions, as with the workers of Kafka Connect.
+	opaque bool
 }
 
 func (m *Membership) add(member Member, instance *string, subscribed []string, assigned kadm.TopicsSet) {
@@ -53,7 +56,7 @@ func (m *Membership) add(member Member, instance *string, subscribed []string, a
 	for _, partitions := range assigned {
 		member.Partitions += len(partitions)
 	}
-	member.Idle = m.State == "Stable" && member.Partitions == 0 && (member.Streams == nil || len(member.Streams.Active)+len(member.Streams.Standby) == 0)
+	member.Idle = !m.opaque && m.State == "Stable" && member.Partitions == 0 && (member.Streams == nil || len(member.Streams.Active)+len(member.Streams.Standby) == 0)
 	m.Members = append(m.Members, member)
 }
 
@@ -90,6 +93,7 @@ func Describe(ctx context.Context, client *kgo.Client, listed []kadm.ListedGroup
 		for _, id := range classic {
 			g, m := described[id], all[id]
 			m.State, m.Protocol, m.Err = g.State, g.Protocol, cmp.Or(g.Err, err)
+			m.opaque = g.ProtocolType != "consumer"
 			for _, member := range g.Members {
 				var subscribed []string
 				if joined, ok := member.Join.AsConsumer(); ok {

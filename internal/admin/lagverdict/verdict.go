@@ -60,9 +60,14 @@ type Report struct {
 	Storm       bool       `json:"storm"`
 	// Unobserved counts the partitions that the figures lack.
 	Unobserved int `json:"unobserved_partitions"`
+	// CommitAge is the time since the last commit of a group without members.
+	CommitAge *float64 `json:"commit_age_seconds,omitempty"`
+	// Waiting counts the partitions in which the group has reached an open transaction.
+	Waiting int `json:"open_transaction_partitions,omitempty"`
 
-	notCommitting int
-	notReady      bool
+	waitingSeconds *float64
+	notCommitting  int
+	notReady       bool
 }
 
 // Rule gives one verdict. A rule without a summary has nothing to explain.
@@ -74,7 +79,10 @@ type Rule struct {
 	remedy   string
 }
 
-const retentionRemedy = "Add consumers, or raise the topic's retention to gain time."
+const (
+	retentionRemedy   = "Add consumers, or raise the topic's retention to gain time."
+	transactionRemedy = "Consumers with `isolation.level=read_committed` cannot pass an open transaction. `ringlog txn list` names it: let its producer end it, or abort it. If it is not listed, see `ringlog txn hanging`."
+)
 
 // Rules has every verdict, worst first. The first that applies is the group's.
 var Rules = []Rule{
@@ -92,10 +100,13 @@ var Rules = []Rule{
 		"Lower `max.poll.records` or raise `max.poll.interval.ms`."},
 	{"near-retention", health.Warning, func(g *Report) bool { return lag.LevelOf(g.Share) == lag.LevelWarning }, retentionSummary, retentionRemedy},
 	{"not-committing", health.Warning, func(g *Report) bool {
-		return g.notCommitting > 0 || g.Uncommitted > 0 && g.behind() && (g.NeverDrains || g.Measuring || g.Change != nil && *g.Change < 0)
+		return g.notCommitting > 0 || g.Uncommitted > 0 && g.behind() && !g.waitsForTransaction() && (g.NeverDrains || g.Measuring || g.Change != nil && *g.Change < 0)
 	},
 		func(g *Report) string { return "is behind, and " + uncommittedSummary(g) },
 		"Its members have not reached those partitions, or do not commit. Add consumers, up to one per partition, or look for a stuck member. If it keeps its offsets elsewhere, its lag is unknown here."},
+	{"blocked-by-transaction", health.Warning, func(g *Report) bool {
+		return g.waitsForTransaction() && g.NeverDrains && (g.behind() || g.Members > 0 && g.waitingSeconds == nil)
+	}, transactionSummary, transactionRemedy},
 	{"falling-behind", health.Warning, func(g *Report) bool { return g.NeverDrains && g.behind() },
 		func(g *Report) string {
 			return fmt.Sprintf("is %s behind and not catching up", time.Duration(*g.Seconds)*time.Second)
@@ -105,6 +116,7 @@ var Rules = []Rule{
 		func(g *Report) string { return fmt.Sprintf("has an unknown lag in %d partition(s)", g.Unobserved) },
 		"A partition is offline, its leader did not respond, or the lag monitor is at its limit. `ringlog lag` lists every partition."},
 	{"no-members", Neutral, func(g *Report) bool { return g.Members == 0 }, nil, ""},
+	{"waiting-for-transaction", Neutral, (*Report).waitsForTransaction, transactionSummary, transactionRemedy},
 	{"no-commit", Neutral, func(g *Report) bool { return g.Uncommitted > 0 }, uncommittedSummary,
 		"With `auto.offset.reset=earliest` its members have yet to read or commit them. With `latest` they skip the older ones."},
 	{"measuring", Neutral, func(g *Report) bool { return g.Measuring && (g.behind() || g.Seconds == nil) },
@@ -118,6 +130,18 @@ func retentionSummary(g *Report) string {
 
 func uncommittedSummary(g *Report) string {
 	return fmt.Sprintf("has no commit for up to %d record(s)", g.Uncommitted)
+}
+
+func transactionSummary(g *Report) string {
+	return fmt.Sprintf("waits behind an open transaction in %d partition(s)", g.Waiting)
+}
+
+// waitsForTransaction reports whether open transactions explain the lag: no other partition is further behind.
+func (g *Report) waitsForTransaction() bool {
+	if g.Waiting == 0 {
+		return false
+	}
+	return g.Seconds == nil || *g.Seconds < behindSeconds || g.waitingSeconds != nil && *g.waitingSeconds >= *g.Seconds
 }
 
 // behind reports whether members have left a record after a commit unread for more than a burst explains.
@@ -137,7 +161,11 @@ func Judge(standing *lag.GroupStanding, include func(topic string) bool) Report 
 	g := Report{Group: standing.Group, Members: standing.Members, Storm: standing.Storm, notReady: standing.NotReady, Topics: topics,
 		Lag: total.Lag, Uncommitted: total.Uncommitted, Seconds: total.Seconds, Change: total.Change,
 		Drain: total.Drain, NeverDrains: total.NeverDrains, Measuring: total.Measuring,
-		Share: total.Share, LossAt: total.LossAt, Lost: total.Lost, Unobserved: total.Unobserved, notCommitting: total.NotCommitting}
+		Share: total.Share, LossAt: total.LossAt, Lost: total.Lost, Unobserved: total.Unobserved, notCommitting: total.NotCommitting,
+		Waiting: total.Waiting, waitingSeconds: total.WaitingSeconds}
+	if g.Members == 0 {
+		g.CommitAge = total.CommitAge
+	}
 	for i := 0; g.Status.Kind == ""; i++ {
 		if r := &Rules[i]; r.applies(&g) {
 			g.Status = Verdict{r.Kind, strings.ReplaceAll(string(r.Kind), "-", " "), r.Severity, "", r.remedy}
@@ -145,6 +173,9 @@ func Judge(standing *lag.GroupStanding, include func(topic string) bool) Report 
 				g.Status.Summary = r.summary(&g)
 			}
 		}
+	}
+	if rest, found := strings.CutSuffix(g.Status.Remedy, retentionRemedy); found && g.waitsForTransaction() {
+		g.Status.Remedy = rest + transactionRemedy // more consumers would wait too
 	}
 	return g
 }
@@ -194,6 +225,8 @@ func Partition(p *lag.Standing) string {
 	switch {
 	case p.Committed == nil && p.Uncommitted() == 0:
 		return "no commit, nothing to read"
+	case p.Committed == nil && p.OpenTransaction != nil:
+		return "no commit, " + openTransaction(p)
 	case p.Committed == nil && p.Stuck:
 		return fmt.Sprintf("no commit while records arrive: up to %d unread", p.Uncommitted())
 	case p.Committed == nil:
@@ -204,6 +237,8 @@ func Partition(p *lag.Standing) string {
 		words = append(words, p.Level)
 	}
 	switch {
+	case p.OpenTransaction != nil:
+		words = append(words, openTransaction(p))
 	case p.Stuck:
 		words = append(words, "stuck")
 	case p.Measuring:
@@ -215,10 +250,21 @@ func Partition(p *lag.Standing) string {
 		words = append(words, "ahead of the log")
 	}
 	switch {
+	case p.NoMembers && p.CommitAge != nil:
+		words = append(words, "no members", LastCommit(*p.CommitAge))
 	case p.NoMembers:
 		words = append(words, "no members")
 	case p.FromDisk != nil && *p.FromDisk:
 		words = append(words, "reads from disk")
 	}
 	return cmp.Or(strings.Join(words, ", "), "ok")
+}
+
+func openTransaction(p *lag.Standing) string {
+	return fmt.Sprintf("open transaction at offset %d", *p.OpenTransaction)
+}
+
+// LastCommit describes the age of a commit.
+func LastCommit(seconds float64) string {
+	return fmt.Sprintf("last commit %s ago", time.Duration(seconds)*time.Second)
 }
