@@ -64,6 +64,7 @@ func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, seque
 		return p.withLosses(first, r, start, end), p.Touch() // the first may not be durable yet
 	}
 	room := p.room() + min(p.Status(p.nowMillis, 0).InFlight, p.settings.RecordLocks)
+	var wereDead int64
 	for _, offset := range offsets {
 		i := p.search(offset)
 		unfinished := i < len(p.runs) && p.runs[i].first <= offset
@@ -81,6 +82,9 @@ func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, seque
 			result.Repeated = append(result.Repeated, offset)
 		}
 		if execute && revive {
+			if !p.marks.has(offset) { // otherwise its first re-drive has taken it off the count
+				wereDead++
+			}
 			p.forgetDead(offset, offset)
 			p.runs = slices.Insert(p.runs, i, run{offset, offset, attributes{sequence: p.sequence + 1}})
 		}
@@ -92,7 +96,7 @@ func (p *Partition) Redrive(r Redrive, start, end int64) (result Redriven, seque
 		return result, 0
 	}
 	p.receipts.add(r, result)
-	p.dead = max(p.dead-int64(result.Revived), p.kept.jobs)
+	p.dead = max(p.dead-wereDead, p.kept.jobs)
 	p.Counts.Redriven += int64(result.Revived)
 	p.compact()
 	return result, p.Touch()

@@ -61,3 +61,19 @@ func TestLetterWithoutAChecksumNeedsItsSource(t *testing.T) {
 		t.Errorf("%+v, want %+v: compaction has removed offset 0", got, want)
 	}
 }
+
+func TestRepeatedRedriveLowersTheDeadCountOnce(t *testing.T) {
+	r := newRig(t, nil)
+	r.end, r.batchSize = 3, 3
+	r.fetch(Request{Records: 3})
+	r.ack(0, 2, Reject)
+	for i, outcome := range []AckType{Accept, Accept, Reject, Accept, Accept} {
+		r.Commit(r.sequence)
+		r.Archived(r.Letters(9))
+		if got, _ := r.Redrive(Redrive{Offsets: []int64{0}}, 0, r.end); got.Revived != 1 || r.dead != 2 {
+			t.Fatalf("re-drive %d: %+v, %d dead", i, got, r.dead)
+		}
+		r.fetch(Request{Records: 1})
+		r.ack(0, 0, outcome)
+	}
+}
