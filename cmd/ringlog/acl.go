@@ -32,6 +32,9 @@ func newACL(app *application) *cobra.Command {
 		}
 		return app.withClient(command, func(ctx context.Context, client *kgo.Client, _ []string) error {
 			filters, err := flags.filters(pattern)
+			if err == nil && use == "create" {
+				err = flags.checkNames(filters)
+			}
 			if err == nil && use == "delete" && app.interactive && !yes {
 				err = app.confirmACLDeletion(ctx, client, filters)
 			}

@@ -2,11 +2,13 @@ package main
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/admin/accessname"
 	"ringlog/meta"
 )
 
@@ -57,6 +59,22 @@ func (f *aclFlags) filters(defaultPattern string) ([]aclFilter, error) {
 	}
 	anything := aclFilter{ResourceType: kmsg.ACLResourceTypeAny, ResourcePatternType: pattern, Operation: kmsg.ACLOperationAny, PermissionType: kmsg.ACLPermissionTypeAny}
 	return varyFilters(varyFilters(varyFilters(varyFilters([]aclFilter{anything}, f.principals()), f.resources()), operations), hosts), nil
+}
+
+// checkNames rejects new ACLs that cannot match, before any of them is created.
+func (f *aclFlags) checkNames(acls []aclFilter) error {
+	var err error
+	for _, principal := range slices.Concat(f.allow, f.deny, f.users) {
+		err = cmp.Or(err, accessname.CheckPrincipal(principal))
+	}
+	for _, acl := range acls {
+		prefixed := acl.ResourcePatternType == kmsg.ACLResourcePatternTypePrefixed
+		err = cmp.Or(err, accessname.CheckResource(meta.ACLPattern{Resource: meta.ACLResource(acl.ResourceType), Name: textOf(acl.ResourceName), Prefixed: prefixed}))
+	}
+	if err != nil {
+		return usageErrorf("%w", err)
+	}
+	return nil
 }
 
 func varyFilters(filters []aclFilter, choices []func(*aclFilter)) (varied []aclFilter) {

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"ringlog/internal/admin/accessname"
 	"ringlog/internal/base/units"
 )
 
@@ -70,6 +71,11 @@ func (app *application) altersQuotas(parse func(string) (kmsg.AlterClientQuotasR
 			}
 			entry.Ops = append(entry.Ops, op)
 		}
+		if entry.Ops[0].Remove {
+			app.warnOfAbsentQuotas(ctx, client, entry)
+		} else if err := checkQuotaNames(entry.Entity); err != nil {
+			return err
+		}
 		response, err := (&kmsg.AlterClientQuotasRequest{Entries: []kmsg.AlterClientQuotasRequestEntry{entry}}).RequestWith(ctx, client)
 		if err == nil && len(response.Entries) > 0 {
 			err = responseError(response.Entries[0].ErrorCode, response.Entries[0].ErrorMessage)
@@ -79,6 +85,42 @@ func (app *application) altersQuotas(parse func(string) (kmsg.AlterClientQuotasR
 		}
 		return app.listQuotas(ctx, client, nil)
 	})
+}
+
+func checkQuotaNames(entity []kmsg.AlterClientQuotasRequestEntryEntity) error {
+	for _, part := range entity {
+		if err := accessname.CheckQuota(part.Type, textOf(part.Name)); err != nil {
+			return usageErrorf("%w", err)
+		}
+	}
+	return nil
+}
+
+// warnOfAbsentQuotas names the keys that a deletion will not find. That is no error, so that a script can repeat it.
+func (app *application) warnOfAbsentQuotas(ctx context.Context, client *kgo.Client, deletion kmsg.AlterClientQuotasRequestEntry) {
+	request := kmsg.DescribeClientQuotasRequest{Strict: true}
+	for _, part := range deletion.Entity {
+		component := kmsg.DescribeClientQuotasRequestComponent{EntityType: part.Type, MatchType: kmsg.QuotasMatchTypeExact, Match: part.Name}
+		if part.Name == nil {
+			component.MatchType = kmsg.QuotasMatchTypeDefault
+		}
+		request.Components = append(request.Components, component)
+	}
+	response, err := request.RequestWith(ctx, client)
+	if err != nil || response.ErrorCode != 0 {
+		return // the deletion or the listing after it reports the cause
+	}
+	present := map[string]bool{}
+	for _, entry := range response.Entries {
+		for _, value := range entry.Values {
+			present[value.Key] = true
+		}
+	}
+	for _, op := range deletion.Ops {
+		if !present[op.Key] {
+			fmt.Fprintf(app.errorOutput, "warning: nothing to delete: this entity has no quota %s\n", op.Key)
+		}
+	}
 }
 
 func (app *application) listQuotas(ctx context.Context, client *kgo.Client, _ []string) error {

@@ -122,6 +122,9 @@ applies to each 500, and progress is shown on standard error.`,
 			if err != nil {
 				return fmt.Errorf("creating topics: %w", err)
 			}
+			exists := func(topic string) bool { return ifNotExists && errors.Is(created[topic].Err, kerr.TopicAlreadyExists) }
+			existing := slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return !exists(topic) })
+			differences := wantedTopic{int(partitions), int(replication), values}.compare(ctx, admin, existing)
 			return app.reportTopics(ctx, admin, topics, func(topic string) (topicOutcome, error) {
 				response := created[topic]
 				switch {
@@ -132,8 +135,8 @@ applies to each 500, and progress is shown on standard error.`,
 						warning = "" // it takes effect when the topic can have more replicas
 					}
 					return topicOutcome{Topic: topic, ID: topicID(response.ID), Outcome: "created", Warning: warning}, nil
-				case ifNotExists && errors.Is(response.Err, kerr.TopicAlreadyExists):
-					return topicOutcome{Topic: topic, Outcome: "exists"}, nil
+				case exists(topic):
+					return topicOutcome{Topic: topic, Outcome: "exists", Warning: differences[topic]}, nil
 				}
 				return topicOutcome{}, brokerError(response.Err, response.ErrMessage)
 			})

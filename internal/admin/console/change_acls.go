@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"ringlog/internal/admin/accessname"
 	"ringlog/meta"
 )
 
@@ -63,30 +64,14 @@ func (r *request) newACLs() aclForm {
 	default:
 		f.grants = []grant{r.grant(r.text("resource_name"))}
 	}
-	f.err = cmp.Or(f.err, checkPrincipal(r.text("principal")), f.checkWildcards())
+	unmatched := accessname.CheckPrincipal(r.text("principal"))
+	for _, acl := range f.bindings() {
+		unmatched = cmp.Or(unmatched, accessname.CheckResource(acl.ACLPattern))
+	}
+	if f.err == nil && unmatched != nil {
+		f.err = invalid("%v", unmatched)
+	}
 	return f
-}
-
-// checkPrincipal rejects a mistyped "User:", which would become part of the user's name.
-func checkPrincipal(text string) error {
-	kind, name, typed := strings.Cut(text, ":")
-	if meant := "User:" + strings.TrimSpace(name); typed && strings.EqualFold(strings.TrimSpace(kind), "User") && text != meant {
-		return invalid("the principal %.80q would not match that user; write %.80q", text, meant)
-	}
-	return nil
-}
-
-// checkWildcards rejects a * that would not act as a wildcard.
-func (f aclForm) checkWildcards() error {
-	for _, g := range f.grants {
-		switch {
-		case g.name == "*" && f.common.Prefixed:
-			return invalid("the prefix * is not a wildcard; to match every name, use * without the prefix option")
-		case g.name != "*" && g.resource == meta.ACLTopic && strings.Contains(g.name, "*"):
-			return invalid("no topic can match %.80q; use * alone for all topics, or the prefix option and a name without *", g.name)
-		}
-	}
-	return nil
 }
 
 // existingACL takes the fields of an aclRow unchanged.
@@ -161,7 +146,7 @@ func (c *Console) createACLs(r *request) (*outcome, error) {
 	if f.err != nil {
 		return nil, f.err
 	}
-	return &outcome{next: link("acls", "q", f.common.Principal)}, c.operator(r).CreateACLs(r.ctx, f.bindings(), r.flag("accept_lockout"))
+	return &outcome{next: link("acls", "principal", f.common.Principal)}, c.operator(r).CreateACLs(r.ctx, f.bindings(), r.flag("accept_lockout"))
 }
 
 func (c *Console) deleteACL(r *request) (*outcome, error) {

@@ -4,6 +4,7 @@ import (
 	"net/url"
 	"strconv"
 
+	"ringlog/internal/admin/accessname"
 	"ringlog/internal/base/units"
 	"ringlog/internal/gateway"
 	"ringlog/meta"
@@ -60,6 +61,11 @@ func deleteQuotaCommand(r *request) commandLine { return quotaCommand(r, "delete
 func (c *Console) setQuota(r *request) (*outcome, error) {
 	if err := r.requireUnpadded(quotaTypes[:]...); err != nil && !r.flag("existing") {
 		return nil, err
+	}
+	for _, kind := range quotaTypes {
+		if err := accessname.CheckQuota(kind, r.form.Get(kind)); err != nil {
+			return nil, invalid("%v", err)
+		}
 	}
 	value, err := units.Quota(r.text("key"), r.text("value"))
 	if err != nil {

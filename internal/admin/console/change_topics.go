@@ -19,10 +19,27 @@ func (r *request) settings() (changes []meta.ConfigChange, err error) {
 			if change.Value, err = units.Setting(pair[0], pair[1]); err != nil {
 				return nil, invalid("%s: %v", pair[0], err)
 			}
+		} else if err := checkTopicSetting(pair[0]); err != nil {
+			return nil, err
 		}
 		changes = append(changes, change)
 	}
 	return changes, err
+}
+
+// checkTopicSetting rejects an unknown name. A broker, like Kafka's, would report that it has restored its default.
+func checkTopicSetting(name string) error {
+	if _, known := meta.TopicConfigKey(name); known {
+		return nil
+	}
+	var names []string
+	for _, key := range meta.TopicConfigKeys() {
+		names = append(names, key.Name)
+	}
+	if similar, found := meta.Nearest(name, names); found {
+		return invalid("topics have no setting %.128q; the closest name is %s", name, similar)
+	}
+	return invalid("topics have no setting %.128q", name)
 }
 
 func (c *Console) createTopic(r *request) (*outcome, error) {

@@ -135,10 +135,10 @@ func (a accessRig) testUsers() {
 }
 
 func (a accessRig) testQuotas() {
-	const entity, list = " --default user --client-id '<default>' producer_byte_rate", "ringlog quota list --json"
+	const entity, list = " --default user --client-id '<app>' producer_byte_rate", "ringlog quota list --json"
 	a.open(a.s.ui("set-quota"))
 	a.tick("[name=default][value=user]")
-	a.fill("client-id", "<default>", "value", "2MB/s")
+	a.fill("client-id", "<app>", "value", "2MB/s")
 	a.submit("Set quota", "2MB", "ringlog quota delete"+entity, list)
 	a.follow("Change", "2 MB/s")
 	a.fill("value", "3MB")
@@ -220,7 +220,7 @@ func (a accessRig) testACLs() {
 			a.t.Errorf("%s: %s", preset[0], got)
 		}
 	}
-	const binding = `ringlog acl create --allow-principal bob --operation read --topic '"a,b"'`
+	const binding = `ringlog acl create --allow-principal bob --operation read --group a,b`
 	a.s.shell(binding + " --deny-principal bob --operation write --topic a --host '*,10.0.0.1'; " + binding + " --resource-pattern-type prefixed")
 	before := a.s.shell(list)
 	a.open(a.s.ui("acls?q=bob"))
