@@ -57,9 +57,10 @@ func (c *Console) acls(r *request) (*rowList[aclRow], error) {
 		return nil, err
 	}
 	var rows []aclRow
-	matches := r.matcher()
+	matches, principal := r.matcher(), r.form.Get("principal")
 	for _, a := range r.image.Access().ACLs {
-		if matches(a.Principal, a.Name) {
+		applies := principal == "" || a.Principal == principal || a.Principal == "User:*"
+		if applies && matches(a.Principal, a.Name) {
 			rows = append(rows, aclRow{a.Principal, a.Host, a.Deny, a.Operation.String(), a.Resource.String(), a.Name, a.Prefixed})
 		}
 	}

@@ -97,6 +97,9 @@ func (c *Console) groups(r *request) (list *groupList, err error) {
 	}
 	matches := r.matcher()
 	rows = slices.DeleteFunc(rows, func(g groupRow) bool { return queues[g.Group] || !matches(g.Group) && !matches(g.Topics...) })
+	if topic := r.text("topic"); topic != "" {
+		rows = slices.DeleteFunc(rows, func(g groupRow) bool { return !slices.Contains(g.Topics, topic) })
+	}
 	slices.SortFunc(rows, groupOrders["name"])
 	list.LeftOut = leftOut
 	list.Groups, list.Listing, err = paginate(r, rows, "status", groupOrders)

@@ -61,6 +61,17 @@ func (r *request) matcher() func(texts ...string) bool {
 	}
 }
 
+// PastFirstPage reports whether the parameter page leaves out the start of a list.
+func (s *screen) PastFirstPage() bool {
+	number, _ := s.Request.integer("page", 1, 1, math.MaxInt32) // paginate reports the error
+	return number > 1
+}
+
+// Narrowed reports whether a list may be empty only because of its page, its filter q or one of some other parameters.
+func (s *screen) Narrowed(parameters ...string) bool {
+	return s.PastFirstPage() || slices.ContainsFunc(append(parameters, "q"), func(name string) bool { return s.Request.text(name) != "" })
+}
+
 // orElse returns the value of an optional figure.
 func orElse[T any](value *T, fallback T) T {
 	if value == nil {

@@ -33,7 +33,7 @@ type recordDetail struct {
 	// exact time only with LogAppendTime; otherwise these are the first and the last append to the record's segment.
 	AppendedFrom  int64 `json:"appended_from"`
 	AppendedUntil int64 `json:"appended_until"`
-	// Previous and Next are the neighboring offsets, or -1.
+	// Previous and Next are the offsets of the neighboring records, or -1.
 	Previous int64        `json:"previous"`
 	Next     int64        `json:"next"`
 	Replicas []replicaRow `json:"replicas"`
@@ -69,7 +69,7 @@ func (c *Console) readRecord(r *request, bytesMax int) (*broker.Topic, *scanResu
 		return nil, nil, err
 	}
 	results, err := c.scan(r, topic.Topic, scanRequest{Parts: []scanPart{{Partition: int32(partition), At: offset}},
-		Limit: 1, KeyBytes: bytesMax, ValueBytes: bytesMax, Budget: 1, Trace: true})
+		Limit: 1, KeyBytes: bytesMax, ValueBytes: bytesMax, Budget: 1, Trace: true, Outcomes: true})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -105,17 +105,12 @@ func (c *Console) record(r *request) (*recordDetail, error) {
 	})
 	found := &result.Records[0]
 	d := &recordDetail{Topic: topic.Name, Record: presenter.row(result.Partition, found), Batch: found.Batch,
-		AppendedFrom: result.Appended[0], AppendedUntil: result.Appended[1], Previous: -1, Next: -1, Tier: "off", Groups: []groupPassage{}}
+		AppendedFrom: result.Appended[0], AppendedUntil: result.Appended[1], Tier: "off", Groups: []groupPassage{}}
 	calls.Wait()
 	if found.Batch.LogAppendTime {
 		d.AppendedFrom, d.AppendedUntil = found.Timestamp, found.Timestamp
 	}
-	if found.Offset > result.Start {
-		d.Previous = found.Offset - 1
-	}
-	if found.Offset+1 < result.End {
-		d.Next = found.Offset + 1
-	}
+	d.Record.Transaction = found.outcome()
 	if remote := r.image.RemoteLog(topic.ID, result.Partition); remote.Start <= found.Offset && found.Offset < remote.End {
 		d.Tier = "uploaded"
 	} else if topic.Config.Tier.Enabled {
@@ -127,7 +122,29 @@ func (c *Console) record(r *request) (*recordDetail, error) {
 	}
 	d.addReplicas(&topic.Partitions[result.Partition], reported)
 	d.addGroups(standings, r.seesGroup)
+	d.Previous = c.neighbor(r, topic.Topic, result, true)
+	d.Next = c.neighbor(r, topic.Topic, result, false)
 	return d, nil
+}
+
+// neighbor returns the offset of the record before or after the one that was read, or -1. It passes over transaction
+// markers and compacted offsets. If the scan fails, it returns the next offset that may hold a record.
+func (c *Console) neighbor(r *request, topic *meta.Topic, read *scanResult, backward bool) int64 {
+	found := *read
+	found.Next = read.Records[0].Offset + int64(oneIf(!backward))
+	if found.remaining(backward, 0) == 0 {
+		return -1
+	}
+	results, err := c.scan(r, topic, scanRequest{Parts: []scanPart{{Partition: read.Partition, At: found.Next}}, Backward: backward, Limit: 1, Budget: tailBytesMax})
+	if err == nil && results[0].Error == "" {
+		if found = results[0]; len(found.Records) > 0 {
+			return found.Records[0].Offset
+		}
+	}
+	if found.remaining(backward, 0) == 0 {
+		return -1
+	}
+	return found.Next - int64(oneIf(backward))
 }
 
 func (d *recordDetail) addReplicas(p *meta.Partition, reported []clusterview.Replica) {

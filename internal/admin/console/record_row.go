@@ -136,6 +136,8 @@ type recordRow struct {
 	Headers     []headerRow `json:"headers"`
 	HeaderCount int         `json:"header_count"`
 	Error       string      `json:"error,omitempty"`
+	// Transaction is set where uncommitted records are included.
+	Transaction txnOutcome `json:"transaction,omitempty"`
 }
 
 type headerRow struct {
@@ -148,7 +150,7 @@ func (p *presenter) row(partition int32, r *scannedRecord) recordRow {
 	if summary == nil {
 		summary = p.summary(r.headerSource(), r.Key, r.Value)
 	}
-	row := recordRow{partition, r.Offset, r.Timestamp, *summary, []headerRow{}, r.HeaderCount, r.Error}
+	row := recordRow{partition, r.Offset, r.Timestamp, *summary, []headerRow{}, r.HeaderCount, r.Error, ""}
 	for _, h := range r.Headers {
 		row.Headers = append(row.Headers, headerRow{p.highlight(search.HeaderNamePart, decode(p.ctx, nil, nil, h[0], search.Text), headerBytesMax, false),
 			p.highlight(search.HeaderValuePart, decodeHeader(h[1]), headerBytesMax, false)})

@@ -69,7 +69,13 @@ func (c *Console) records(r *request) (*recordList, error) {
 		return nil, err
 	}
 	rows := []recordRow{}
-	list, err := c.search(r, topic.Topic, func(*scanRequest) {}, func(row recordRow, _ *scannedRecord) { rows = append(rows, row) })
+	outcomes := !r.committedOnly()
+	list, err := c.search(r, topic.Topic, func(scan *scanRequest) { scan.Outcomes = outcomes }, func(row recordRow, found *scannedRecord) {
+		if outcomes {
+			row.Transaction = found.outcome()
+		}
+		rows = append(rows, row)
+	})
 	if err == nil {
 		list.Records = rows
 	}
@@ -115,7 +121,7 @@ func (l *recordList) parse(r *request) (scan scanRequest, err error) {
 		return scan, err
 	}
 	l.firstSetOnly = r.text("partition")+r.text("q")+r.text("filter") == ""
-	cursor, since, badCursor := l.openCursors(cutTime(r.text("cursor"), &scan.From), r.text("since"))
+	cursor, since, badCursor := l.openCursors(cutTime(r.text("cursor"), &scan.From), r.text("since"), r.text("partition") == "")
 	if err := cmp.Or(badCursor, l.Totals.parse(r)); err != nil {
 		return scan, err
 	}

@@ -62,8 +62,9 @@ func cutTime(cursor string, from *seek.Position) string {
 	return rest
 }
 
-// openCursors sets the partitions to read, and returns their offsets.
-func (l *recordList) openCursors(cursorText, sinceText string) (cursor, since []int64, err error) {
+// openCursors sets the partitions to read, and returns their offsets. A tail of the whole topic takes up the
+// partitions that were added since its last step, from their start.
+func (l *recordList) openCursors(cursorText, sinceText string, wholeTopic bool) (cursor, since []int64, err error) {
 	l.First = l.Selected.First
 	if set, _, found := strings.Cut(cmp.Or(cursorText, sinceText), setSeparator); found {
 		first, err := strconv.ParseInt(set, 10, 32)
@@ -73,6 +74,9 @@ func (l *recordList) openCursors(cursorText, sinceText string) (cursor, since []
 	}
 	l.Last = min(l.First+browsedPartitionsMax-1, l.Selected.Last)
 	count := int(l.Last-l.First) + 1
+	if added := count - 1 - strings.Count(sinceText, cursorSeparator); wholeTopic && sinceText != "" && added > 0 {
+		sinceText += strings.Repeat(cursorSeparator+"0", added)
+	}
 	cursor, badCursor := parseCursor(strings.TrimPrefix(cursorText, l.setPrefix()), count)
 	since, badSince := parseCursor(strings.TrimPrefix(sinceText, l.setPrefix()), count)
 	return cursor, since, cmp.Or(badCursor, badSince)

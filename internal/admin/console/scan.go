@@ -52,6 +52,8 @@ type scanRequest struct {
 	LastHeaders bool
 	// Trace adds when the first record was appended.
 	Trace bool
+	// Outcomes adds what has become of the records' transactions. An older leader leaves them unknown.
+	Outcomes bool `json:",omitempty"`
 
 	// An older leader would ignore the following fields. See askLeader.
 
@@ -111,6 +113,7 @@ type scannedRecord struct {
 	Headers           [][2]excerpt
 	HeaderCount       int
 	Batch             batchFacts
+	Outcome           txnOutcome `json:",omitempty"`
 	// Error says why the rest of a batch cannot be read. The record then stands for that rest.
 	Error string
 	// misses are those of the result when the scan reached this record.
@@ -275,6 +278,9 @@ func (c *Console) serveScan(ctx context.Context, q scanRequest) ([]scanResult, e
 		}
 	}
 	for i := range results {
+		if q.Outcomes {
+			markOutcomes(ctx, b, topic, &results[i])
+		}
 		results[i].SourcesIndex = b.CopySourcesIndex(topic)
 	}
 	return results, nil

@@ -34,14 +34,14 @@ async function load(address, poll) {
   return page;
 }
 
-// morph makes a node equal to another, and keeps focus, scroll positions, open sections and what is being typed.
+// morph makes a node equal to another, and keeps focus, selection, scroll positions, open sections and what is being typed.
 function morph(node, next) {
   if (node.nodeName !== next.nodeName) return node.replaceWith(next);
   if (node.nodeType !== Node.ELEMENT_NODE) {
     if (node.nodeValue !== next.nodeValue) node.nodeValue = next.nodeValue;
     return;
   }
-  if (node.matches("[data-keep]") && next.matches("[data-keep]") || node.matches(".frame:hover")) return;
+  if (node.matches("[data-keep]") && next.matches("[data-keep]") || node.matches(".frame:hover :is(.cursor, output)")) return;
   for (const name of new Set([...node.getAttributeNames(), ...next.getAttributeNames()])) {
     const value = next.getAttribute(name);
     if (name === "open" || value === node.getAttribute(name)) continue;
@@ -61,11 +61,11 @@ async function refresh(poll) {
   if ($("#json") && $("#json", page)) morph($("#json"), $("#json", page));
 }
 
-// repeat runs a task after each pause, unless the tab is hidden or text is selected.
+// repeat runs a task after each pause, unless the tab is hidden.
 function repeat(task, millis) {
   setTimeout(async () => {
     try {
-      if (!document.hidden && getSelection().isCollapsed) await task();
+      if (!document.hidden) await task();
     } finally {
       repeat(task, millis);
     }
@@ -136,5 +136,8 @@ addEventListener("DOMContentLoaded", () => {
     address.searchParams.delete("change");
     history.replaceState(null, "", address);
   }
-  if ($("main[data-live]")) repeat(() => refresh(true), refreshMillis);
+  if ($("main[data-live]")) {
+    repeat(() => refresh(true), refreshMillis);
+    document.addEventListener("visibilitychange", () => document.hidden || refresh(true));
+  }
 });

@@ -76,13 +76,15 @@
       address.searchParams.set("since", since);
       address.searchParams.set("totals", totals);
       const page = await load(address.href, true);
-      if (!page || paused) return;
-      showErrors(page);
-      const next = page.getElementById("records");
-      if (!next) return;
+      if (paused) return;
+      const next = page?.getElementById("records"), live = next && !page?.querySelector("#errors .critical");
+      element("#live").textContent = live ? "live" : "interrupted";
+      element("#live").className = live ? "badge good" : "badge critical";
+      if (page) showErrors(page);
+      if (!page || !next) return;
       element("#rows").prepend(...rowsOf(page));
       for (const row of rowsOf(section).slice(tailedRowsMax)) {
-        if (!row.querySelector("[aria-expanded=true]")) row.remove();
+        if (!row.querySelector("[aria-expanded=true]") && !getSelection()?.containsNode(row, true)) row.remove();
       }
       if (rowsOf(section).length > 0) document.querySelector("#none")?.remove();
       ({ tail: since = "", totals = "" } = next.dataset);
