@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	wire "ringlog/internal/nativewire"
@@ -69,7 +70,13 @@ func (c *Client) lookUp(ctx context.Context, topic string, at Position, resolve 
 	for i := range cursors {
 		cursors[i] = newCursor(t, int32(i), at)
 	}
-	if err := c.retry(ctx, func(ctx context.Context) error { return resolve(ctx, cursors) }); err != nil {
+	err = c.retry(ctx, func(ctx context.Context) error {
+		if view := c.metadata.current.Load(); view.topicByID(t.ID) == nil { // deleted since, so no leader will appear
+			return fmt.Errorf("%w: %s", view.whyMissing(topic), topic)
+		}
+		return resolve(ctx, cursors)
+	})
+	if err != nil {
 		return nil, err
 	}
 	offsets := make([]int64, len(cursors))

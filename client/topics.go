@@ -94,6 +94,8 @@ type TopicInfo struct {
 	MaxBatchBytes int
 	// Compacted topics reject records without a key.
 	Compacted bool
+	// ID changes when a topic is deleted and created again.
+	ID [16]byte
 }
 
 // DescribeTopic returns the client's current view of a topic.
@@ -102,5 +104,5 @@ func (c *Client) DescribeTopic(ctx context.Context, name string) (TopicInfo, err
 	if err != nil {
 		return TopicInfo{}, err
 	}
-	return TopicInfo{len(t.Leaders), int(t.BatchBytesMax), t.Compacted != 0}, nil
+	return TopicInfo{len(t.Leaders), int(t.BatchBytesMax), t.Compacted != 0, t.ID}, nil
 }
