@@ -10,8 +10,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"ringlog/internal/base/seek"
 )
 
 const readCommitted, readUncommitted = "read_committed", "read_uncommitted"
@@ -39,7 +37,8 @@ func newConsume(app *application) *cobra.Command {
 		Long: `Print records, one per line, until --until or --count is reached or the command
 is interrupted. An interrupt exits with 0, or with 130 if --until or --count was
 not reached. --until names the first record that is not printed. If a leader
-cannot confirm its end, consume prints what is readable and then fails.
+cannot confirm its end, consume prints what is readable and then fails. If a
+topic is deleted, it exits with 4; a queue warns and waits for the topic.
 
 ` + positionHelp + `
 
@@ -64,9 +63,7 @@ or stalls. On FreeBSD, a write to the pipe counts.
 group.id, isolation.level and auto.offset.reset in --command-config or -X stand
 for --group, --isolation and --from.
 
---format takes rpk's syntax: %t topic, %p partition, %o offset, %k key, %v or %s
-value, %d timestamp in milliseconds, %h{%k=%v } headers, %v{hex}, %v{base64},
-\n and \t. With --json each record is an object that produce --input json reads.
+` + formatHelp + `
 
 ` + searchHelp,
 		Example: `  ringlog consume orders --until end
@@ -101,15 +98,9 @@ value, %d timestamp in milliseconds, %h{%k=%v } headers, %v{hex}, %v{base64},
 }
 
 func (app *application) consume(ctx context.Context, topics []string, f consumeFlags) error {
-	from, err := app.position("--from", f.from)
+	from, until, err := app.consumeRange(f, time.Now())
 	if err != nil {
 		return err
-	}
-	until := seek.Position{Kind: seek.Never}
-	if f.until != "" {
-		if until, err = app.position("--until", f.until); err != nil {
-			return err
-		}
 	}
 	if f.isolation != readCommitted && f.isolation != readUncommitted {
 		return usageErrorf("--isolation %q is not %s or %s", f.isolation, readCommitted, readUncommitted)
@@ -161,14 +152,7 @@ func (app *application) formatWriter(output *bufio.Writer, f consumeFlags) (func
 	case !strings.Contains(f.format, "%"):
 		return nil, usageErrorf(`--format %q has no field; try '%%k %%v\n' or json`, f.format)
 	}
-	formatter, err := kgo.NewRecordFormatter(strings.NewReplacer("%%", "%%", "%s", "%v", "%S", "%V").Replace(f.format))
-	if err != nil {
-		return nil, usageErrorf("--format: %w", err)
-	}
-	return func(record *kgo.Record) error {
-		_, err := output.Write(formatter.AppendRecord(output.AvailableBuffer(), record))
-		return err
-	}, nil
+	return app.templateWriter(output, f)
 }
 
 // recordWriter returns the function that prints one record in the form asked

@@ -48,7 +48,7 @@ func (o groupOffsets) chunks() (chunks []groupOffsets) {
 func (c *consumeRun) runGroup(ctx context.Context, topics []string, from seek.Position) (err error) {
 	admin := kadm.NewClient(c.client)
 	c.app.awaitCoordinators(ctx, admin, c.group)
-	options := c.groupOptions(topics) // before the spans move
+	starts := c.starts() // before the spans move
 	stored, err := c.commitStarts(ctx, admin)
 	if err != nil {
 		return err
@@ -59,7 +59,10 @@ func (c *consumeRun) runGroup(ctx context.Context, topics []string, from seek.Po
 	if c.finished() {
 		return c.checkStartStored(stored, from)
 	}
-	if c.client, err = c.app.connect(ctx, options...); err != nil {
+	if stored {
+		starts = nil // an offset that is missing later belongs to a new topic of the same name
+	}
+	if c.client, err = c.app.connect(ctx, c.groupOptions(topics, starts)...); err != nil {
 		return err
 	}
 	defer c.client.CloseAllowingRebalance()
@@ -111,15 +114,14 @@ func committedOffset(commits kadm.OffsetResponses, at topicPartition) int64 {
 	return -1
 }
 
-// groupOptions make a client join the group. Partitions without a committed offset start at the
-// beginning of their span.
-func (c *consumeRun) groupOptions(topics []string) []kgo.Opt {
-	starts := c.starts()
+// groupOptions make a client join the group. A partition without a committed offset begins at its entry in starts, which
+// applies only to its first assignment, or else at its first record.
+func (c *consumeRun) groupOptions(topics []string, starts map[string]map[int32]kgo.Offset) []kgo.Opt {
 	var member *kgo.Client
 	return []kgo.Opt{
 		kgo.ConsumerGroup(c.group), kgo.ConsumeTopics(topics...), kgo.KeepControlRecords(), kgo.KeepRetryableFetchErrors(),
 		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), kgo.ConsumeResetOffset(kgo.NoResetOffset()),
-		c.isolationOption(), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.RebalanceTimeout(max(readTimeout, c.readerTimeout)),
+		kgo.FetchIsolationLevel(c.isolationLevel()), kgo.DisableAutoCommit(), kgo.BlockRebalanceOnPoll(), kgo.RebalanceTimeout(max(readTimeout, c.readerTimeout)),
 		// Offer every standard assignor, to be able to join a group of any other client.
 		kgo.Balancers(kgo.RangeBalancer(), kgo.RoundRobinBalancer(), kgo.StickyBalancer(), kgo.CooperativeStickyBalancer()),
 		kgo.OnOffsetsFetched(func(_ context.Context, client *kgo.Client, _ *kmsg.OffsetFetchResponse) error {
@@ -136,7 +138,15 @@ func (c *consumeRun) groupOptions(topics []string) []kgo.Opt {
 					}
 				}
 			}
-			return offsets, commitOffsets(ctx, member, missing)
+			if err := commitOffsets(ctx, member, missing); err != nil {
+				return offsets, err
+			}
+			for topic, partitions := range offsets {
+				for partition := range partitions {
+					delete(starts[topic], partition)
+				}
+			}
+			return offsets, nil
 		}),
 	}
 }

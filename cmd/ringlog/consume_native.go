@@ -15,9 +15,6 @@ import (
 	"ringlog/internal/base/seek"
 )
 
-// nativeIdleCheck is how long consume waits for records before it checks on the cluster and the group.
-const nativeIdleCheck = time.Second
-
 // nativeConsume is `ringlog consume --protocol native`.
 type nativeConsume struct {
 	*consumeRun
@@ -61,13 +58,15 @@ func (c *consumeRun) runNative(ctx context.Context, topics []string, from, until
 		return err
 	}
 	defer n.consumer.Close(context.WithoutCancel(ctx))
+	stop := c.watchTopics(ctx, describeNatively(n.cluster), topics, nil)
+	defer stop()
 	stored, err := n.skipCommitted(ctx)
 	if err == nil && c.finished() {
 		return c.checkStartStored(stored, from)
 	}
 	for err == nil && !c.finished() {
 		if err = n.step(ctx); err == nil && !c.finished() {
-			err = cmp.Or(ctx.Err(), n.confirmEnds(ctx))
+			err = cmp.Or(ctx.Err(), c.checkDeleted(), n.confirmEnds(ctx))
 		}
 	}
 	if _, explained := errors.AsType[*failure](err); err != nil && !explained {
@@ -134,7 +133,7 @@ func (n *nativeConsume) config() client.ConsumerConfig {
 
 // step prints and commits the records of one poll.
 func (n *nativeConsume) step(ctx context.Context) error {
-	polling, cancel := context.WithTimeout(ctx, nativeIdleCheck)
+	polling, cancel := context.WithTimeout(ctx, idleCheck)
 	defer cancel()
 	polled, err := n.consumer.Poll(polling)
 	idle := errors.Is(err, context.DeadlineExceeded)

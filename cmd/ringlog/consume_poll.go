@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -14,6 +13,9 @@ import (
 // refusalPause lies between two polls while the broker answers with errors that may pass: the client, told to hand them
 // out, asks again as soon as they are taken.
 const refusalPause = 100 * time.Millisecond
+
+// idleCheck is how long consume waits for records before it checks on its topics, the cluster and the group.
+const idleCheck = time.Second
 
 // poller waits for the records of a topic. The client looks for a lost broker for ever, and asks again whatever the
 // answer was. That is right for somebody who follows a topic, and who is told of an outage; a command that has an end must reach it, so it
@@ -24,59 +26,39 @@ type poller struct {
 	hasEnd bool
 
 	refusedSince time.Time // when errors that may pass began; zero when the last answer was none
+	quietSince   time.Time // when the current series of idle polls began
 }
 
-// growthInterval lies between two looks for partitions that a topic has got.
-const growthInterval = 2 * time.Second
-
-// follow has the client read partitions that the topic gets, from their first record on, until ctx ends. Whoever follows a whole topic
-// would miss what is written there, and never know.
-func (p *poller) follow(ctx context.Context, topic string, known int) {
-	admin := kadm.NewClient(p.client)
-	again := time.NewTicker(growthInterval)
-	defer again.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-again.C:
-		}
-		present, err := partitionsOf(ctx, admin, topic)
-		if err != nil {
-			continue // the poll says what is the matter
-		}
-		for ; known < len(present); known++ {
-			p.client.AddConsumePartitions(map[string]map[int32]kgo.Offset{topic: {int32(known): kgo.NewOffset().AtStart()}})
-		}
+// poll returns what the client has fetched, errors too. Without records it returns after idleCheck, with idle set, but once
+// per --timeout it checks on the brokers instead. It returns an error when it gives up. A recordsMax of 0 is no limit.
+func (p *poller) poll(ctx context.Context, recordsMax int) (fetches kgo.Fetches, idle bool, err error) {
+	if p.quietSince.IsZero() {
+		p.quietSince = time.Now()
 	}
-}
-
-// poll returns what the client has fetched, errors too, or nothing after --timeout. It returns an error when it gives up.
-// A recordsMax of 0 is no limit.
-func (p *poller) poll(ctx context.Context, recordsMax int) (kgo.Fetches, error) {
-	for {
-		polling, cancel := context.WithTimeout(ctx, p.app.timeout)
-		fetches := p.client.PollRecords(polling, recordsMax)
-		quiet := polling.Err() != nil && ctx.Err() == nil && fetches.NumRecords() == 0
-		cancel()
-		if !quiet {
-			return fetches, nil
-		}
-		p.refusedSince = time.Time{}
-		switch err := p.ping(ctx); {
-		case err == nil || ctx.Err() != nil:
-			return nil, nil
-		case isLoginRejection(err):
-			return nil, err
-		case p.hasEnd:
-			return nil, p.app.unreachable(err)
-		default:
-			fmt.Fprintf(p.app.errorOutput, "%v; waiting for a response\n", p.app.unreachable(err))
-		}
-		if err := p.awaitBroker(ctx); err != nil {
-			return nil, err
-		}
+	polling, cancel := context.WithTimeout(ctx, min(idleCheck, p.app.timeout))
+	fetches = p.client.PollRecords(polling, recordsMax)
+	quiet := polling.Err() != nil && ctx.Err() == nil && fetches.NumRecords() == 0
+	cancel()
+	if !quiet {
+		p.quietSince = time.Time{}
+		return fetches, false, nil
 	}
+	p.client.AllowRebalance()
+	if time.Since(p.quietSince) < p.app.timeout {
+		return nil, true, nil
+	}
+	p.quietSince, p.refusedSince = time.Time{}, time.Time{}
+	switch err := p.ping(ctx); {
+	case err == nil || ctx.Err() != nil:
+		return nil, false, nil
+	case isLoginRejection(err):
+		return nil, false, err
+	case p.hasEnd:
+		return nil, false, p.app.unreachable(err)
+	default:
+		fmt.Fprintf(p.app.errorOutput, "%v; waiting for a response\n", p.app.unreachable(err))
+	}
+	return nil, false, p.awaitBroker(ctx)
 }
 
 // awaitBroker returns when a broker responds or ctx ends. It fails if the login is rejected.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -27,6 +28,55 @@ func (app *application) position(flag, text string) (seek.Position, error) {
 			flag, text, time.UnixMilli(p.Number).UTC().Format(time.RFC3339Nano))
 	}
 	return p, nil
+}
+
+// consumeRange parses --from and --until. It warns of positions that select other records than they seem to.
+func (app *application) consumeRange(f consumeFlags, now time.Time) (from, until seek.Position, err error) {
+	if strings.Contains(f.from, "%") {
+		return from, until, usageErrorf("--from %q is not a position: -f is short for --from; for a template, use --format", f.from)
+	}
+	if from, err = app.position("--from", f.from); err != nil {
+		return from, until, withKcatHint(err, f.from)
+	}
+	until = seek.Position{Kind: seek.Never}
+	if f.until != "" {
+		if until, err = app.position("--until", f.until); err != nil {
+			return from, until, withKcatHint(err, f.until)
+		}
+	}
+	const future = "warning: %s %s is in the future, and consume does not wait for it; a time without a zone is UTC\n"
+	if from.InFuture(now) {
+		fmt.Fprintf(app.errorOutput, future, "--from", f.from)
+	}
+	if until.InFuture(now) {
+		fmt.Fprintf(app.errorOutput, future, "--until", f.until)
+	}
+	if isAfter(from, until) && f.group == "" {
+		fmt.Fprintf(app.errorOutput, "warning: --from %s is after --until %s, so no record is printed\n", f.from, f.until)
+	}
+	return from, until, nil
+}
+
+// withKcatHint adds the equivalent of a position that only kcat's -o takes.
+func withKcatHint(err error, text string) error {
+	switch {
+	case text == "stored":
+		return &failure{exitUsage, err, "to resume at committed offsets, use --group"}
+	case strings.HasPrefix(text, "s@"), strings.HasPrefix(text, "e@"):
+		return &failure{exitUsage, err, "kcat's s@TIME is --from @TIME, and its e@TIME is --until @TIME"}
+	}
+	return err
+}
+
+// isAfter reports whether two positions of the same kind are in descending order.
+func isAfter(a, b seek.Position) bool {
+	switch {
+	case a.Kind != b.Kind:
+		return false
+	case a.Kind == seek.Last:
+		return a.Number < b.Number
+	}
+	return a.Number > b.Number || a.At.After(b.At)
 }
 
 // span is what is left to print of a partition: offsets next to end, end

@@ -95,7 +95,7 @@ func (c *consumeRun) workOverKafka(ctx context.Context, known kadm.TopicDetails)
 		if records, err = c.pollQueue(ctx); len(records) > 0 {
 			err = cmp.Or(c.printAndAck(ctx, records), err)
 		}
-		if err == nil && (len(records) == 0 || time.Since(checked) > growthInterval && c.wanted() > 0) {
+		if err == nil && (len(records) == 0 || time.Since(checked) > topicCheckInterval && c.wanted() > 0) {
 			checked, err = time.Now(), c.followTopics(ctx, known)
 		}
 		if err == nil && len(records) == 0 {
@@ -127,7 +127,7 @@ func (c *consumeRun) followTopics(ctx context.Context, known kadm.TopicDetails) 
 		case isMissing(topic.Err) && c.until != "":
 			return topicFailure(ctx, admin, name, topic.Err)
 		case isMissing(topic.Err) && before.Err == nil:
-			fmt.Fprintf(c.app.errorOutput, "warning: topic %s was deleted; waiting for it to be created again\n", name)
+			c.warnOfDeletion(name)
 		case topic.Err != nil:
 			continue
 		case topic.ID != before.ID:
@@ -137,6 +137,10 @@ func (c *consumeRun) followTopics(ctx context.Context, known kadm.TopicDetails) 
 		known[name] = topic
 	}
 	return nil
+}
+
+func (c *consumeRun) warnOfDeletion(topic string) {
+	fmt.Fprintf(c.app.errorOutput, "warning: topic %s was deleted; waiting for it to be created again\n", topic)
 }
 
 // checkQueue returns the metadata of the topics.
@@ -237,6 +241,16 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 		}
 		fmt.Fprintf(c.app.errorOutput, "warning: %s\n", escapeControls(err.Error()))
 	}}
+	var watchers sync.WaitGroup
+	for _, topic := range topics {
+		watchers.Go(func() {
+			reportDeletions(working, describeNatively(cluster), topic, func() {
+				warning.Lock()
+				defer warning.Unlock()
+				c.warnOfDeletion(topic)
+			})
+		})
+	}
 	if c.count == 0 && !c.trial { // records that are locked but not printed would lose an attempt
 		config.Prefetch = queueRecordsMax
 	}
@@ -254,5 +268,7 @@ func (c *consumeRun) workNatively(ctx context.Context, topics []string) error {
 		}
 		return client.RetryAfter(0, errors.New("ringlog consume has ended"))
 	})
+	stop()
+	watchers.Wait()
 	return cmp.Or(failed, rejected, err, ctx.Err())
 }

@@ -93,7 +93,7 @@ func (n *nativeConsume) confirmEnds(ctx context.Context) error {
 		return n.incomplete
 	}
 	n.endsAskedAt = time.Now()
-	ctx, cancel := context.WithTimeout(ctx, nativeIdleCheck)
+	ctx, cancel := context.WithTimeout(ctx, idleCheck)
 	defer cancel()
 	for _, topic := range n.topics {
 		ends, err := n.cluster.Offsets(ctx, topic, client.Latest())

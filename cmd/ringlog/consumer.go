@@ -30,6 +30,8 @@ type consumeRun struct {
 	write   func(*kgo.Record) error
 	spans   map[topicPartition]*span // what remains to be printed
 	printed int64
+	// deleted receives the topics that watchTopics finds deleted.
+	deleted chan string
 	// missed counts the offsets that were deleted before the group read them.
 	missed int64
 	// trial is set while a queue locks one job at a time, and doubt once it has left a printed job unconfirmed.
@@ -41,7 +43,7 @@ type consumeRun struct {
 
 // run prints the records of topics between two positions.
 func (c *consumeRun) run(ctx context.Context, topics []string, from, until seek.Position) (err error) {
-	c.client, err = c.app.connect(ctx, kgo.ConsumeResetOffset(kgo.NoResetOffset()), c.isolationOption(), kgo.KeepControlRecords(), kgo.KeepRetryableFetchErrors())
+	c.client, err = c.app.connect(ctx, kgo.ConsumeResetOffset(kgo.NoResetOffset()), kgo.FetchIsolationLevel(c.isolationLevel()), kgo.KeepControlRecords(), kgo.KeepRetryableFetchErrors())
 	if err != nil {
 		return err
 	}
@@ -54,26 +56,30 @@ func (c *consumeRun) run(ctx context.Context, topics []string, from, until seek.
 		}
 		c.addSpans(topic, spans, until)
 	}
+	onFound := map[string]func(topicState){}
+	if c.group == "" {
+		c.dropFinished()
+		starts := c.starts()
+		c.client.AddConsumePartitions(starts)
+		if c.until == "" && len(c.partitions) == 0 {
+			for topic, partitions := range starts {
+				onFound[topic] = partitionAdder(c.client, topic, len(partitions))
+			}
+		}
+	}
+	stop := c.watchTopics(ctx, describeOverKafka(c.client), topics, onFound)
+	defer stop()
 	if c.group != "" {
 		return c.runGroup(ctx, topics, from)
-	}
-	c.dropFinished()
-	c.client.AddConsumePartitions(c.starts())
-	if c.until == "" && len(c.partitions) == 0 {
-		following, stop := context.WithCancel(ctx)
-		defer stop()
-		for topic, partitions := range c.starts() {
-			go c.follow(following, topic, len(partitions))
-		}
 	}
 	return c.printAll(ctx)
 }
 
-func (c *consumeRun) isolationOption() kgo.Opt {
+func (c *consumeRun) isolationLevel() kgo.IsolationLevel {
 	if c.isolation == readCommitted {
-		return kgo.FetchIsolationLevel(kgo.ReadCommitted())
+		return kgo.ReadCommitted()
 	}
-	return kgo.FetchIsolationLevel(kgo.ReadUncommitted())
+	return kgo.ReadUncommitted()
 }
 
 func (c *consumeRun) starts() map[string]map[int32]kgo.Offset {
@@ -104,9 +110,13 @@ func (c *consumeRun) printAll(ctx context.Context) error {
 		if c.pipe != nil { // a rebalance waits for the whole poll
 			recordsMax = c.pipe.window
 		}
-		fetches, err := c.poll(ctx, recordsMax)
-		if err = cmp.Or(ctx.Err(), err); err != nil {
+		fetches, idle, err := c.poll(ctx, recordsMax)
+		if err = cmp.Or(ctx.Err(), err, c.checkDeleted()); err != nil {
 			return err
+		}
+		if idle {
+			c.dropEmptyTails(ctx)
+			continue
 		}
 		c.addNewPartitions(fetches)
 		if c.group != "" {
@@ -147,9 +157,13 @@ func (c *consumeRun) takeRecords(fetches kgo.Fetches) []*kgo.Record {
 		}
 		span.next = record.Offset + 1
 		if span.next >= span.end {
-			delete(c.spans, at)
-			c.client.PauseFetchPartitions(map[string][]int32{at.topic: {at.partition}})
+			c.finishSpan(at)
 		}
 	}
 	return records
+}
+
+func (c *consumeRun) finishSpan(at topicPartition) {
+	delete(c.spans, at)
+	c.client.PauseFetchPartitions(map[string][]int32{at.topic: {at.partition}})
 }
