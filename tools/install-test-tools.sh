@@ -11,6 +11,7 @@ need() { # command, package
 need kcat kcat
 need curl curl
 [ "$(uname -s)" != Linux ] || need chromium chromium # for the console
+[ "$(uname -s)" != Linux ] || need certutil libnss3-tools # gives Chromium a client certificate
 [ "$(uname -s)" != Linux ] || need tsc node-typescript # checks the types of its scripts
 need gcc build-essential # the race detector needs cgo
 if [ "$(uname -s)" = Linux ] && [ "$(id -u)" = 0 ]; then # nobody else may mount

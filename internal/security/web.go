@@ -311,6 +311,9 @@ func (w *Web) cookie(r *http.Request) *http.Cookie {
 	return cookie
 }
 
+// HasCookie reports whether the request names a session, which may have ended.
+func (w *Web) HasCookie(r *http.Request) bool { return w.cookieValue(r) != "" }
+
 func (w *Web) cookieValue(r *http.Request) string {
 	if cookie, err := r.Cookie(w.cookie(r).Name); err == nil {
 		return cookie.Value

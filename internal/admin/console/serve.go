@@ -112,11 +112,7 @@ func (c *Console) rejectBrowser(w http.ResponseWriter, raw *http.Request, err er
 		c.loginScreen(raw).write(w, err)
 		return
 	}
-	next := ""
-	if raw.Method == http.MethodGet && raw.URL.Path != uiPrefix {
-		next = raw.URL.RequestURI()
-	}
-	http.Redirect(w, raw, link("login", "next", next), http.StatusSeeOther)
+	http.Redirect(w, raw, c.loginAddress(raw), http.StatusSeeOther)
 }
 
 var loginPage = &page{Name: "login", Title: "Log in"}
@@ -140,7 +136,8 @@ func (c *Console) showLogin(w http.ResponseWriter, raw *http.Request) {
 }
 
 func (c *Console) login(w http.ResponseWriter, raw *http.Request) {
-	with := security.Credentials{User: raw.PostFormValue("user"), Password: raw.PostFormValue("password"), Token: strings.TrimSpace(raw.PostFormValue("token"))}
+	token := strings.TrimPrefix(strings.TrimSpace(raw.PostFormValue("token")), "Bearer ")
+	with := security.Credentials{User: raw.PostFormValue("user"), Password: raw.PostFormValue("password"), Token: token}
 	next := afterLogin(raw.FormValue("next"))
 	if err := c.web.Login(w, raw, with); err != nil {
 		c.loginScreen(raw).write(w, err)

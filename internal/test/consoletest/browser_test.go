@@ -39,7 +39,8 @@ type browser struct {
 
 type object = map[string]any
 
-func startBrowser(t testing.TB) *browser {
+// startBrowser first passes the directory of the new profile, which is also the browser's home, to each of prepare.
+func startBrowser(t testing.TB, prepare ...func(profile string)) *browser {
 	path, err := exec.LookPath("chromium")
 	if err != nil {
 		t.Skip(noChromium)
@@ -50,6 +51,9 @@ func startBrowser(t testing.TB) *browser {
 	must(t, err)
 	profile, err := os.MkdirTemp("", "ringlog-chromium-")
 	must(t, err)
+	for _, step := range prepare {
+		step(profile)
+	}
 	command := exec.Command(path, "--headless", "--remote-debugging-pipe", "--no-sandbox", "--no-zygote", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run",
 		"--disable-background-networking", "--disable-component-update", "--disable-extensions", "--disable-crash-reporter", "--no-proxy-server", "--hide-scrollbars",
 		"--disable-features="+unusedFeatures,
