@@ -199,13 +199,7 @@ func (f *Fetch) Start(ctx context.Context) {
 			failed = true
 			continue
 		}
-		log, err := f.source(part)
-		if stalled != 0 && err == nil && !part.Redirected && stalled.Has(log.Disk()) {
-			err = errFetchStalled
-		}
-		if err == nil && part.LastFetchedEpoch >= 0 && part.Topic.Partitions[part.Partition].Leader == f.broker.options.NodeID {
-			err = f.compareEpochs(ctx, part)
-		}
+		log, err := f.locate(ctx, part, stalled)
 		if err != nil {
 			part.Err = err
 			part.countFetch()
@@ -228,10 +222,7 @@ func (f *Fetch) Start(ctx context.Context) {
 			continue
 		}
 		read := f.addRead()
-		read.Log, read.Offset, read.BytesMax = log, part.Offset, part.BytesMax
-		if read.Bound = engine.BoundCommitted; f.ReadCommitted {
-			read.Bound = engine.BoundStable
-		}
+		read.Log, read.Offset, read.BytesMax, read.Bound = log, part.Offset, part.BytesMax, f.bound()
 		if part.Diverges {
 			read.BytesMax = 0
 		}
@@ -239,6 +230,25 @@ func (f *Fetch) Start(ctx context.Context) {
 		f.partOf = append(f.partOf, i)
 	}
 	f.startReads(failed, watched)
+}
+
+// locate returns the log that serves a part, and notes in the part whether it is redirected or diverges.
+func (f *Fetch) locate(ctx context.Context, part *FetchPart, stalled engine.DiskSet) (*engine.Log, error) {
+	log, err := f.source(part)
+	if stalled != 0 && err == nil && !part.Redirected && stalled.Has(log.Disk()) {
+		err = errFetchStalled
+	}
+	if err == nil && part.LastFetchedEpoch >= 0 && part.Topic.Partitions[part.Partition].Leader == f.broker.options.NodeID {
+		err = f.compareEpochs(ctx, part)
+	}
+	return log, err
+}
+
+func (f *Fetch) bound() engine.Bound {
+	if f.ReadCommitted {
+		return engine.BoundStable
+	}
+	return engine.BoundCommitted
 }
 
 func (f *Fetch) startReads(failed, watched bool) {

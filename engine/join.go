@@ -63,13 +63,17 @@ func (e *Engine) join(read *Read, touched uint64) {
 // ready sets p.Frontiers from the log's published state, and reports whether the shard may have records or an error for p.
 func (p *ReadPart) ready() bool {
 	p.Frontiers = p.Log.Frontiers()
-	f := &p.Frontiers
+	return p.Log.readyAt(p.Frontiers, p.Offset, p.Bound)
+}
+
+// readyAt reports whether a log with the published frontiers f may have records or an error for a read at offset.
+func (l *Log) readyAt(f Frontiers, offset int64, bound Bound) bool {
 	end := f.HighWatermark
-	if p.Bound == BoundStable {
+	if bound == BoundStable {
 		end = f.Stable
 	}
 	// BoundNext includes the appends that are still in the shard's inbox.
-	return p.Offset < end || p.Offset < f.Start || p.Offset > f.Next || p.Bound == BoundNext || p.Log.published.closed.Load()
+	return offset < end || offset < f.Start || offset > f.Next || bound == BoundNext || l.published.closed.Load()
 }
 
 // findReady groups the ready parts into legs, and reports whether there are any.

@@ -26,6 +26,8 @@ type logWaiters struct {
 	some  atomic.Bool // parts is not empty
 	mu    sync.Mutex
 	parts parkedParts
+
+	watchers logWatchers
 }
 
 func (w *logWaiters) add(p *ReadPart) {
@@ -222,6 +224,7 @@ func (q *joins) stop() {
 // wake recounts the waiters of a log. REQUIRES: the change is published.
 func (q *joins) wake(l *Log) {
 	w := &l.waiters
+	w.watchers.wake(l)
 	if !w.some.Load() {
 		return
 	}

@@ -272,10 +272,8 @@ func (c *fetchCall) startLarge() {
 	}
 	c.refused = c.openSession()
 	c.fetch.Wait = min(c.fetch.Wait, largeWaitMax)
-	if c.fetch.Wait > 0 && memory.Crowded() {
-		c.session.protocol.reportCrowdedFetch()
-		// What waits for records holds memory for nothing.
-		c.pause, c.fetch.Wait = min(c.fetch.Wait, crowdedPause), 0
+	if c.fetch.Wait > 0 && memory.Crowded() && !c.waitParked() {
+		return
 	}
 	returned = true
 	c.start()
@@ -322,12 +320,18 @@ func (c *fetchCall) start() {
 		return
 	}
 	c.guard()
-	number := s.fetching.begin(c.fetch)
+	number := s.beginFetch(c.fetch)
+	c.fetch.Start(s.ctx) // the call may be gone when it returns
+	s.fetching.started(number)
+}
+
+// beginFetch makes a fetch the one that hurry and the end of the connection cancel.
+func (s *session) beginFetch(fetch canceler) (number uint64) {
+	number = s.fetching.begin(fetch)
 	if s.waiting.framed.Load() > 0 { // queued before begin; hurry cancels for later ones
 		s.fetching.cancel()
 	}
-	c.fetch.Start(s.ctx) // the call may be gone when it returns
-	s.fetching.started(number)
+	return number
 }
 
 // hurry has a fetch that waits for records, or a member that waits for others, answered when requests wait behind it in their frames: else a few

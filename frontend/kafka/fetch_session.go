@@ -99,7 +99,7 @@ func (s *fetchSession) begin(sessions *fetchSessions, nowMillis int64, byID bool
 		return err
 	}
 	s.open, s.expected = open, open.Epoch()
-	s.wishes = s.wishes[:0]
+	s.wishes = slices.Grow(s.wishes[:0], open.Len())
 	for slot, ok := open.First(); ok; slot, ok = open.Next(slot) {
 		s.slots = append(s.slots, slot)
 		s.wishes = append(s.wishes, *open.Wish(slot))

@@ -27,7 +27,7 @@ const (
 // reportCrowdedFetch reports a fetch that may not wait for records.
 func (p *Protocol) reportCrowdedFetch() {
 	limits.FetchWaits.Count()
-	p.crowdedLogger.Warn("request memory is half full, so consumers of many partitions poll instead of waiting for records; if this lasts, raise memory",
+	p.crowdedLogger.Warn("waiting fetches fill half of the request memory, so further consumers of many partitions poll; if this lasts, raise memory",
 		"request_memory_bytes", p.memory.Usage().LimitBytes, "poll_interval", crowdedPause)
 }
 

@@ -45,7 +45,7 @@ func tagBomb(count int) []byte {
 	return header(int16(kmsg.Metadata), 9, append(body, 0, 0, 0, 0))
 }
 
-// Half of the memory is in use, and fetches of many partitions may not wait for records, since they would hold the rest. Their
+// Parked fetches hold half of the memory, and further fetches of many partitions may not wait for records. Their
 // clients do not ask again all the time: an answer without records comes after a while, for which nothing is held.
 func TestFetchesDoNotSpinWhenMemoryIsShort(t *testing.T) {
 	testenv.ExpectLimitCount(t, limits.FetchWaits, 2)
@@ -56,6 +56,7 @@ func TestFetchesDoNotSpinWhenMemoryIsShort(t *testing.T) {
 		if err := s.protocol.memory.Take(t.Context(), &others, 600<<10); err != nil {
 			t.Fatal(err)
 		}
+		s.protocol.memory.Park(512 << 10)
 		fetch := fetchRequest(12, "orders", [16]byte{}, 0)
 		fetch.MaxWaitMillis, fetch.MinBytes = int32(time.Minute/time.Millisecond), 1
 		for range 200 { // of which each costs memory

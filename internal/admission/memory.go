@@ -43,6 +43,8 @@ type Memory struct {
 	mu    struct {
 		sync.Mutex
 		used int64
+		// parked is the sum of the reservations of Park.
+		parked int64
 		// waiting is the line, in order of arrival.
 		waiting []*memoryWait
 		// oldest and newest are the ends of the list of answers that are not sent yet, by when they were last seen to be read.
@@ -150,6 +152,25 @@ func (m *Memory) Crowded() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.mu.used > m.limit/2
+}
+
+// Park reserves a part of the half of the memory that requests may hold while they wait for records, and reports whether
+// there was room. It only counts: the request must also hold the bytes. Unpark ends the reservation.
+func (m *Memory) Park(bytes int64) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.mu.parked+bytes > m.limit/2 {
+		return false
+	}
+	m.mu.parked += bytes
+	return true
+}
+
+// Unpark ends a reservation of Park.
+func (m *Memory) Unpark(bytes int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.mu.parked -= bytes
 }
 
 // Answered notes that h holds so many bytes from now on, those of an answer that is to be sent
