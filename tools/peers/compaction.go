@@ -6,7 +6,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log"
 	"strconv"
@@ -17,7 +16,6 @@ import (
 
 	"ringlog/internal/bench/lab"
 	"ringlog/internal/bench/pacer"
-	"ringlog/internal/testkit/volume"
 	"ringlog/perf"
 )
 
@@ -111,17 +109,15 @@ func (e *experiment) runCompaction(ctx context.Context, r row, s system, w lab.W
 	return result, c.alterBrokers(ctx, kadm.AlterConfig{Op: kadm.DeleteConfig, Name: cleanerBackoff})
 }
 
-// fillColdTopic lifts the volume's limits while it fills the topic and empties the caches, which only saves time.
+// fillColdTopic fills the topic and empties the caches.
 func (e *experiment) fillColdTopic(ctx context.Context, r row, s system, topic compactedTopic, name string) error {
 	c := e.clusters[s.server]
-	err := e.volumes[0].SetSpeed(volume.Speed{})
-	if err == nil {
-		err = topic.fill(ctx, c, name)
-	}
-	if err == nil {
-		err = e.emptyCaches(ctx, s, c, name)
-	}
-	return errors.Join(err, e.volumes[0].SetSpeed(r.volume))
+	return e.withoutLimits(r, func() error {
+		if err := topic.fill(ctx, c, name); err != nil {
+			return err
+		}
+		return e.emptyCaches(ctx, s, c, name)
+	})
 }
 
 // alterBrokers changes a dynamic setting of the whole cluster.

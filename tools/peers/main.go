@@ -42,6 +42,8 @@ type options struct {
 	runs map[string]runLength
 	// volumes has one for each node while rows on emulated volumes are measured.
 	volumes []*volume.Volume
+	// defaultMemory is set while those rows leave Ringlog its default memory.
+	defaultMemory bool
 }
 
 // build is a Ringlog binary and its settings.

@@ -50,7 +50,7 @@ func newExperiment(o *options, save func(outcome) error) *experiment {
 func (o *options) measure(ctx context.Context, rows []row, save func(outcome) error) (err error) {
 	// Rows with the same disks and number of nodes are adjacent, so that each cluster is started and warmed once.
 	slices.SortStableFunc(rows, func(a, b row) int {
-		return cmp.Or(cmp.Compare(a.volume.Latency, b.volume.Latency), a.order()-b.order())
+		return cmp.Or(cmp.Compare(a.volume.Latency, b.volume.Latency), a.order()-b.order(), a.memoryOrder()-b.memoryOrder())
 	})
 	e := newExperiment(o, save)
 	if e.network = currentNetwork(); e.network == nil {
@@ -252,7 +252,9 @@ func (e *experiment) runWorkload(ctx context.Context, r row, s system, w lab.Wor
 	case r.method == redisBenchmark:
 		return c.runRedisBenchmark(ctx, s, w)
 	case r.method == coldRead:
-		return e.readCold(ctx, s, c, w)
+		return e.readCold(ctx, s, w)
+	case r.method == replay:
+		return e.readAgain(ctx, r, s, w)
 	case r.method == compaction:
 		return e.runCompaction(ctx, r, s, w, title)
 	case r.method == leaderKill:

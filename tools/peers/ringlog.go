@@ -69,7 +69,7 @@ func (b build) start(ctx context.Context, c *cluster) (err error) {
 	}
 	flags := []string{"--data-dir", dataDir, "--set", ringlogRetentionCheck, "--set", promptGroups}
 	setsMemory := slices.ContainsFunc(b.settings, func(s string) bool { return strings.HasPrefix(s, "memory=") })
-	if c.volumeDirs != nil && !setsMemory {
+	if c.volumeDirs != nil && !setsMemory && !c.options.defaultMemory {
 		flags = append(flags, "--memory", volumeBrokerMemory, "--set", prefault)
 	}
 	for _, setting := range slices.Concat(b.settings, c.tlsSettings) {

@@ -127,7 +127,7 @@ func (o *options) newRow(d definition, own string) (r row, err error) {
 
 // checkSystems rejects systems that the row's device or method cannot measure.
 func (r row) checkSystems() error {
-	interruptsBroker := r.method == coldRead || r.method == compaction || r.method == leaderKill || r.method == leaderFreeze
+	interruptsBroker := r.method == coldRead || r.method == replay || r.method == compaction || r.method == leaderKill || r.method == leaderFreeze
 	for _, s := range r.systems {
 		switch {
 		case r.method == javaProducer && (!suitsJava(r.workload) || r.workload.Keys > 0 || !s.speaksKafka()):

@@ -35,6 +35,8 @@ const (
 	plainRun method = iota
 	javaProducer
 	coldRead
+	// replay times a second reader after a cold read, on servers with their default memory.
+	replay
 	leaderKill
 	leaderFreeze
 	// withPauseProbe is a plain run during which the machine's pauses are counted.
@@ -128,6 +130,7 @@ var sections = []section{
 	{"niclab", nil, []definition{{name: "links", workload: "bulk", set: "duration=2s", systems: "ringlog", method: shapedLinks}}},
 	{"catch-up", betweenDefaults, []definition{
 		{name: "catch-up-600", title: "Catching up", shows: byteRate, workload: "partitions", set: "partitions=600 prefill_bytes=1000000000", systems: defaults, volume: fastVolume, method: coldRead},
+		{name: "replay", title: "Replay", shows: byteRate, workload: "bulk", set: "partitions=12 prefill_bytes=3000000000", systems: defaults, volume: fastVolume, method: replay},
 		{name: "read", title: "Recent data", shows: byteRate, workload: "read", set: "duration=3s", systems: defaults},
 	}},
 	{"failover", betweenDefaults, []definition{

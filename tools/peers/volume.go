@@ -30,10 +30,18 @@ const (
 
 func (r row) onVolume() bool { return r.volume != volume.Speed{} }
 
-// sharingDisks returns the leading rows that use the same disks as the first.
+// memoryOrder is 1 for a row whose servers have their default memory on a volume, and otherwise 0.
+func (r row) memoryOrder() int {
+	if r.method == replay {
+		return 1
+	}
+	return 0
+}
+
+// sharingDisks returns the leading rows that use the same disks and memory settings as the first.
 func sharingDisks(rows []row) []row {
 	for i, r := range rows {
-		if r.onVolume() != rows[0].onVolume() || r.onVolume() && r.order() != rows[0].order() {
+		if r.onVolume() != rows[0].onVolume() || r.onVolume() && r.order() != rows[0].order() || r.memoryOrder() != rows[0].memoryOrder() {
 			return rows[:i]
 		}
 	}
@@ -69,6 +77,7 @@ func volumeBytes(rows []row) int64 {
 // mountVolumes makes the volumes for rows that share them, unless they exist, and gives them the first row's speed.
 func (e *experiment) mountVolumes(rows []row) error {
 	const serverMemory = 2e9 // for each node
+	e.defaultMemory = rows[0].method == replay
 	for rows[0].onVolume() && len(e.volumes) < rows[0].workload.Replicas {
 		bytes := volumeBytes(rows)
 		if needed, available := bytes+serverMemory*int64(rows[0].workload.Replicas), memoryFigure("MemAvailable:"); 0 < available && available < needed {
@@ -89,6 +98,15 @@ func (e *experiment) releaseDisks() error {
 	e.stopUnused(nil)
 	defer func() { e.volumes = nil }()
 	return e.eachVolume((*volume.Volume).Close)
+}
+
+// withoutLimits lifts the volume's limits while a run is prepared, which only saves time.
+func (e *experiment) withoutLimits(r row, prepare func() error) error {
+	err := e.volumes[0].SetSpeed(volume.Speed{})
+	if err == nil {
+		err = prepare()
+	}
+	return errors.Join(err, e.volumes[0].SetSpeed(r.volume))
 }
 
 func (e *experiment) eachVolume(do func(*volume.Volume) error) (err error) {
