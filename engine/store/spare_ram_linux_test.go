@@ -12,6 +12,8 @@ import (
 // The log of these tests is three times as large as the store's memory for records.
 const largeLogBatches, largeLogBatchRecords = 600, 8
 
+const noSpareRAM = "the cache is off here: this test runs on Linux without ulimit -v or strict overcommit"
+
 func paddedValue(offset int64, version int) []byte {
 	return fmt.Appendf(nil, "%06d.%d%4000s", offset, version, "")
 }
@@ -22,7 +24,7 @@ func openSmallStore(t *testing.T, dir string, spareRAMBytes int64) (*Store, *Log
 	must(t, err)
 	t.Cleanup(func() { _ = s.Close() })
 	if s.spareRAM == nil && spareRAMBytes != SpareRAMOff {
-		t.Skip("this system limits the address space")
+		t.Skip(noSpareRAM)
 	}
 	l, err := s.CreateLog(t.Context(), "events")
 	must(t, err)
