@@ -136,6 +136,9 @@ func TestSpareRAMVerifiesChecksums(t *testing.T) {
 		expectNumbered(t, l, 0, 1, 0)
 		runtime.Gosched()
 	}
+	if cachedBatch(l, 0) == nil { // so that the next read finds the engine asleep
+		t.Error("an intact batch is not served on the caller's thread")
+	}
 	expectError(t, errorOf(l.Get(t.Context(), 3)), ErrCorrupt)
 }
 
