@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"runtime"
 	"testing"
 )
@@ -125,13 +126,18 @@ func TestSpareRAMServesRepeatedReads(t *testing.T) {
 
 func TestSpareRAMVerifiesChecksums(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	s, l := openEvents(t, dir)
+	s, l := openSmallStore(t, t.TempDir(), 0)
 	for range 200 {
 		must(t, appendNumbered(l, 1, 0))
 	}
-	must(t, errors.Join(s.Close(), replaceText(l.path(firstSegment), "000003.0", "000003.9")))
-	s, l = openSmallStore(t, dir, 0)
+	fillLargeLog(t, l, 0)
+	// The store stays open, because recovery would find the corruption first.
+	file, err := os.OpenFile(l.path(firstSegment), os.O_RDWR, 0)
+	must(t, err)
+	head := make([]byte, 4096)
+	must(t, errorOf(file.ReadAt(head, 0)))
+	must(t, errorOf(file.WriteAt([]byte("9"), int64(bytes.Index(head, []byte("000003.0"))))))
+	must(t, errors.Join(file.Sync(), file.Close()))
 	for s.spareRAM.Bytes() == 0 { // the read of an intact neighbor caches the corrupt batch too
 		expectNumbered(t, l, 0, 1, 0)
 		runtime.Gosched()
