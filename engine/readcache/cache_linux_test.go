@@ -121,12 +121,14 @@ func TestOneUnverifiedByteMakesAReadUnverified(t *testing.T) {
 	}
 }
 
+const noPageOut = "the kernel cannot be made to reclaim pages; the test runs on Linux 5.4 and later"
+
 func TestKernelTakesFullSlabs(t *testing.T) {
 	c, f, data := newTestCache(t, 4), new(File), content(1, 2*slabBytes)
 	defer c.Close()
 	c.scan(t, Loaded, f, data)
 	if err := unix.Madvise(c.memory.bytes, unix.MADV_PAGEOUT); err != nil {
-		t.Skip("MADV_PAGEOUT:", err)
+		t.Skip(noPageOut)
 	}
 	if found := c.scan(t, Loaded, f, data); found == len(data) {
 		t.Error("the kernel could not take any page")
