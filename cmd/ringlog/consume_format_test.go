@@ -28,7 +28,7 @@ func produceFormatSamples(s consumeSite) {
 func TestFormatOfKcatPrintsWhatKcatPrints(t *testing.T) {
 	t.Parallel()
 	if _, err := exec.LookPath("kcat"); err != nil {
-		t.Skip("kcat is not installed")
+		t.Skip(kcatMissing)
 	}
 	overBothProtocols(t, map[string]func(consumeSite){"kcat": func(s consumeSite) {
 		produceFormatSamples(s)
