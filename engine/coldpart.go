@@ -209,9 +209,11 @@ func (w *coldWorker) readDiskAt(p *ReadPart, s *stream, b *buffer.Buffer, bytes 
 	}
 	l.noteRead(p.Offset, err)
 	if err != nil {
+		// A hit would reset the count of read errors.
 		if w.readers.cold.cache.find(l, p.Offset) != nil {
-			l.invalidateCold() // or a hit would reset the count of read errors
+			l.dropExtents()
 		}
+		f.dropCopy()
 		return 0, unreadable(f, start, err)
 	}
 	if _, err := p.readable(); err != nil || l.passed(p.Offset) {

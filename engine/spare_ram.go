@@ -26,6 +26,8 @@ const (
 	// A shard offers the oldest part of its tail, up to tailLeadMax, so that it is copied before it is evicted.
 	tailLeadShare = 8
 	tailLeadMax   = 32 << 20
+	// A shard that has more than its share of the pool also evicts more in one turn, so its lead follows its own chunks.
+	busyLeadShare = 4
 	// tailOffersMax bounds the work of one turn.
 	tailOffersMax = 256
 	// Disk reads that wait to be copied hold a part of the cold pool, up to loadQueueMax.
@@ -97,7 +99,7 @@ func (l *Log) memoryStart() int64 {
 
 // readMemory fills data from position start of f, as far as f has batches. After a miss the caller reads the device.
 // REQUIRES: the job is within a view of f.
-func (j *job) readMemory(f *segmentFile, data []byte, start int64) (result readcache.Result, err error) {
+func (j *job) readMemory(f *segmentFile, data []byte, start int64) (readcache.Result, error) {
 	if !f.inMemory(start, int64(len(data))) {
 		return readcache.Missed, nil
 	}
@@ -113,7 +115,8 @@ func (j *job) readMemory(f *segmentFile, data []byte, start int64) (result readc
 	if len(older) < copyOffloadBytes {
 		return cache.Read(file, older, start), nil
 	}
-	err = j.offload(func() error {
+	var result readcache.Result // declared here because it is on the heap
+	err := j.offload(func() error {
 		result = cache.Read(file, older, start)
 		return nil
 	})
@@ -193,7 +196,8 @@ func (t *tailCache) offerOldest() {
 		return
 	}
 	users := s.engine.tailUsers(t.pool)
-	bytesMax := min(t.pool.LimitBytes()/tailLeadShare/max(users, 1), tailLeadMax)
+	share := t.pool.LimitBytes() / tailLeadShare / max(users, 1)
+	bytesMax := min(max(share, t.cleanBytes/busyLeadShare), tailLeadMax)
 	for range tailOffersMax {
 		c := t.oldest
 		if lead.newest != nil {
