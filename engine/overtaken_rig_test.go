@@ -13,6 +13,7 @@ import (
 
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
+	"ringlog/engine/readcache"
 	"ringlog/engine/segment"
 	"ringlog/record"
 )
@@ -35,9 +36,10 @@ const (
 type overtakeRig struct {
 	*rig
 	disks    [2]*crash.Disk
-	original []record.Batch // that the log starts with
-	problems bytes.Buffer   // warnings and errors that the engine has logged
-	response *Read          // see giveUpResponse
+	cache    *readcache.Cache // may be nil
+	original []record.Batch   // that the log starts with
+	problems bytes.Buffer     // warnings and errors that the engine has logged
+	response *Read            // see giveUpResponse
 
 	values       map[int64]string // by offset; no value is a part of another one
 	deletedBelow int64            // the highest start offset that was asked for
@@ -69,7 +71,7 @@ func (r *overtakeRig) boot(first, second *crash.Disk) {
 	r.disks = [2]*crash.Disk{first, second}
 	r.tune = func(o *Options) {
 		o.JournalBytes, o.ScrubBytesPerSecond = JournalBytesMin, 1<<20
-		o.FileCheckInterval = time.Hour
+		o.FileCheckInterval, o.Cache = time.Hour, r.cache
 		for i, d := range r.disks {
 			open := func() (disk.Disk, error) { return d.Sibling(), nil }
 			o.Disks = append(o.Disks, DiskOptions{ID: DiskID{byte(i + 1)}, Directory: fmt.Sprint("disk", i), Shards: 2 - i, Open: open})
@@ -83,7 +85,7 @@ func (r *overtakeRig) boot(first, second *crash.Disk) {
 
 // reopen starts an engine on a copy of the rig's disks.
 func (stored *overtakeRig) reopen(t *testing.T) *overtakeRig {
-	r := &overtakeRig{values: maps.Clone(stored.values), original: stored.original}
+	r := &overtakeRig{values: maps.Clone(stored.values), original: stored.original, cache: stored.cache}
 	r.rig = &rig{TB: t, id: stored.id, millis: stored.millis, config: stored.config, tail: stored.tail, cold: stored.cold}
 	r.logs = slog.New(slog.NewTextHandler(&r.problems, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	r.boot(stored.disks[0].Crash(1), stored.disks[1].Crash(1))

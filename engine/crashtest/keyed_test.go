@@ -14,6 +14,7 @@ import (
 	"ringlog/engine/disk"
 	"ringlog/engine/disk/crash"
 	"ringlog/engine/internal/rule"
+	"ringlog/engine/readcache"
 	"ringlog/record"
 	"ringlog/replica"
 )
@@ -27,6 +28,7 @@ type keyedLog struct {
 	clock  time.Duration
 	tail   *buffer.Pool
 	cold   *buffer.Pool
+	cache  *readcache.Cache // may be nil
 
 	stepper *engine.Stepper
 	log     *engine.Log
@@ -96,6 +98,9 @@ func newKeyedLog(seed uint64, broken rule.Rule) *keyedLog {
 		dice: rand.New(rand.NewPCG(seed, 11)), broken: broken, disk: crash.New(crash.Options{Seed: seed, BytesMax: bytesMax}), small: small,
 		tail: buffer.NewPool("tail", 1<<20), cold: buffer.NewPool("cold", 1<<20),
 	}
+	if seed%4 >= 2 && broken == 0 {
+		k.cache = newCache()
+	}
 	for i := range k.producers {
 		k.producers[i].id = int64(i)
 	}
@@ -109,6 +114,9 @@ func (k *keyedLog) note(format string, arguments ...any) {
 func (k *keyedLog) closePools() {
 	_ = k.tail.Close() // a life that failed may still hold some
 	_ = k.cold.Close()
+	if k.cache != nil {
+		k.cache.Close()
+	}
 }
 
 func (k *keyedLog) config() engine.LogConfig {
@@ -126,7 +134,7 @@ func (k *keyedLog) boot() error {
 	}
 	options := engine.Options{
 		OpenDisk: func() (disk.Disk, error) { return k.disk, nil },
-		Tail:     k.tail, Cold: k.cold, JournalBytes: journal,
+		Tail:     k.tail, Cold: k.cold, Cache: k.cache, JournalBytes: journal,
 		NowMillis:     func() int64 { return startMillis + k.clock.Milliseconds() },
 		Monotonic:     func() time.Duration { k.clock += tick; return k.clock },
 		CleanInterval: keyedInterval,

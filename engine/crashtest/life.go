@@ -110,6 +110,7 @@ func (l *life) start() error {
 		Shards:             l.shards,
 		Tail:               l.pools.tail,
 		Cold:               l.pools.cold,
+		Cache:              l.pools.cache,
 		JournalBytes:       l.journalBytes,
 		FilesFlushMax:      l.filesFlushMax,
 		TrimFilesMax:       int(l.x.config.Seed % 3),

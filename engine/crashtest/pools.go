@@ -2,13 +2,16 @@ package crashtest
 
 import (
 	"fmt"
+	"time"
 
 	"ringlog/buffer"
+	"ringlog/engine/readcache"
 )
 
 // pools is the memory of one life.
 type pools struct {
 	tail, cold *buffer.Pool
+	cache      *readcache.Cache // may be nil
 	lives      int
 }
 
@@ -22,7 +25,18 @@ func (x *explorer) takePools() *pools {
 		x.idlePools = x.idlePools[:n-1]
 		return p
 	}
-	return &pools{tail: buffer.NewPool("tail", poolBytes), cold: buffer.NewPool("cold", poolBytes)}
+	p := &pools{tail: buffer.NewPool("tail", poolBytes), cold: buffer.NewPool("cold", poolBytes)}
+	if x.config.Seed%2 == 1 && x.config.Broken == 0 {
+		p.cache = newCache()
+	}
+	return p
+}
+
+// newCache returns a cache in spare RAM that copies at once, or nil on a system that has none. Only some seeds use one,
+// because its hits say nothing about the disk.
+func newCache() *readcache.Cache {
+	cache, _ := readcache.New(readcache.Options{Bytes: 8 * poolBytes, Synchronous: true, Now: func() time.Duration { return 0 }})
+	return cache
 }
 
 // givePools takes back the memory of a life that is over. All of it must be there.
@@ -40,6 +54,9 @@ func (x *explorer) givePools(p *pools) error {
 }
 
 func (p *pools) close() error {
+	if p.cache != nil {
+		p.cache.Close()
+	}
 	if err := p.tail.Close(); err != nil {
 		return err
 	}
