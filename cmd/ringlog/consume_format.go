@@ -167,15 +167,15 @@ func (app *application) templateWriter(output *bufio.Writer, f consumeFlags) (fu
 		return nil, err
 	}
 	if !kcatOnly && slices.Contains(parts, "%T") {
-		fmt.Fprint(app.errorOutput, "warning: --format prints the length of the topic's name for %T, as rpk does; kcat prints the timestamp\n",
-			"  use %d for the timestamp, or %T{ascii} for the length\n")
+		fmt.Fprintf(app.errorOutput, "warning: --format prints the length of the topic's name for %%T, as rpk does; kcat prints the timestamp\n"+
+			"  use %%d for the timestamp, or %%T{ascii} for the length\n")
 	}
 	warnOfNullKey := syntax.kcat == syntax.rpk && slices.Contains(parts, "%K")
 	return func(record *kgo.Record) error {
 		if warnOfNullKey && record.Key == nil {
 			warnOfNullKey = false
-			fmt.Fprint(app.errorOutput, "warning: --format prints 0 for %K of a null key, as rpk does; kcat prints -1\n",
-				"  use %K{ascii} to accept that, or --json to tell null from empty\n")
+			fmt.Fprintf(app.errorOutput, "warning: --format prints 0 for %%K of a null key, as rpk does; kcat prints -1\n"+
+				"  use %%K{ascii} to accept that, or --json to tell null from empty\n")
 		}
 		text := output.AvailableBuffer()
 		for _, appender := range appenders {
