@@ -20,20 +20,16 @@ const (
 )
 
 // readCold measures the first read of a topic after the caches were emptied.
-func (e *experiment) readCold(ctx context.Context, s system, w lab.Workload) (lab.Result, error) {
+func (e *experiment) readCold(ctx context.Context, r row, s system, w lab.Workload) (lab.Result, error) {
 	return e.withHistory(ctx, s, w, func(ctx context.Context, job lab.Job) (lab.Result, error) {
-		return e.fillAndReadCold(ctx, s, w, job)
+		return e.fillAndReadCold(ctx, r, s, w, job)
 	})
 }
 
 // readAgain measures the next reader of the same records, which gets what the first one left in memory.
 func (e *experiment) readAgain(ctx context.Context, r row, s system, w lab.Workload) (lab.Result, error) {
-	return e.withHistory(ctx, s, w, func(ctx context.Context, job lab.Job) (first lab.Result, _ error) {
-		err := e.withoutLimits(r, func() (err error) {
-			first, err = e.fillAndReadCold(ctx, s, w, job)
-			return err
-		})
-		if err != nil {
+	return e.withHistory(ctx, s, w, func(ctx context.Context, job lab.Job) (lab.Result, error) {
+		if first, err := e.fillAndReadCold(ctx, r, s, w, job); err != nil {
 			return first, err
 		}
 		return e.readHistory(ctx, s, w, job)
@@ -60,11 +56,14 @@ func historyResult(s system, w lab.Workload) lab.Result {
 }
 
 // fillAndReadCold fails if a cache has survived emptyCaches.
-func (e *experiment) fillAndReadCold(ctx context.Context, s system, w lab.Workload, job lab.Job) (lab.Result, error) {
-	if err := job.Driver.Produce(ctx, job); err != nil {
-		return historyResult(s, w), err
-	}
-	if err := e.emptyCaches(ctx, s, e.clusters[s.server], job.Topic); err != nil {
+func (e *experiment) fillAndReadCold(ctx context.Context, r row, s system, w lab.Workload, job lab.Job) (lab.Result, error) {
+	err := e.withoutLimits(r, func() error {
+		if err := job.Driver.Produce(ctx, job); err != nil {
+			return err
+		}
+		return e.emptyCaches(ctx, s, e.clusters[s.server], job.Topic)
+	})
+	if err != nil {
 		return historyResult(s, w), err
 	}
 	result, err := e.readHistory(ctx, s, w, job)

@@ -252,7 +252,7 @@ func (e *experiment) runWorkload(ctx context.Context, r row, s system, w lab.Wor
 	case r.method == redisBenchmark:
 		return c.runRedisBenchmark(ctx, s, w)
 	case r.method == coldRead:
-		return e.readCold(ctx, s, w)
+		return e.readCold(ctx, r, s, w)
 	case r.method == replay:
 		return e.readAgain(ctx, r, s, w)
 	case r.method == compaction:
