@@ -17,11 +17,13 @@ import (
 	"ringlog/record"
 )
 
+const noSpareRAM = "this system has no cache in spare RAM; the test runs on Linux with an unlimited address space:"
+
 // newSpareRAM returns a cache that copies at once. It skips the test on a system that has none.
 func newSpareRAM(t testing.TB) *readcache.Cache {
 	cache, err := readcache.New(readcache.Options{Bytes: 64 << 20, Synchronous: true, Now: func() time.Duration { return 0 }})
 	if err != nil {
-		t.Skip(err)
+		t.Skip(noSpareRAM, err)
 	}
 	t.Cleanup(cache.Close)
 	return cache
