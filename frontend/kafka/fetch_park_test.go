@@ -136,11 +136,15 @@ func TestParkedFetchGetsTheFirstRecord(t *testing.T) {
 		return held > 0 && held < partitions*sessionPartitionBytes
 	}
 
+	poll := time.NewTicker(time.Millisecond)
+	defer poll.Stop()
 	fetch := consumer.inSession(wideFetch(partitions))
 	for offset := range int64(2) {
 		consumer.send(fetch)
-		for !isParked() && consumer.Pending() > 0 {
-			time.Sleep(time.Millisecond)
+		for began := time.Now(); !isParked() && consumer.Pending() > 0; <-poll.C {
+			if time.Since(began) > patience {
+				t.Fatal("the fetch is neither parked nor answered")
+			}
 		}
 		producer.produceTo(topic.ID, 0)
 		response := decode(t, fetch, consumer.next(fetch)).(*kmsg.FetchResponse)
