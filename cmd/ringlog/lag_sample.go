@@ -9,14 +9,12 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
 	"ringlog/internal/admin/bulk"
 	"ringlog/internal/admin/groupadmin"
-	"ringlog/internal/admin/quotafetch"
 	"ringlog/internal/base/retentiontag"
 	"ringlog/lag"
 )
@@ -259,37 +257,18 @@ func fetchTimes(ctx context.Context, leader *kgo.Broker, topic string, record la
 }
 
 // fetchTimestamp asks a leader for one batch and returns the timestamp of its first record from the offset on.
-// A single byte is asked for: a broker sends the first batch whole, whatever its size (KIP-74).
 func fetchTimestamp(ctx context.Context, leader *kgo.Broker, topic string, record lagRecord) (time.Time, error) {
-	partition := kmsg.NewFetchRequestTopicPartition()
-	partition.Partition, partition.FetchOffset, partition.PartitionMaxBytes = record.partition, record.offset, 1
-	asked := kmsg.NewFetchRequestTopic()
-	asked.Topic, asked.TopicID = topic, record.topic
-	asked.Partitions = append(asked.Partitions, partition)
-	request := kmsg.NewPtrFetchRequest()
-	request.MaxBytes = 1
-	request.Topics = append(request.Topics, asked)
-	answer, err := quotafetch.Do(ctx, leader.RetriableRequest, request)
-	if err != nil {
-		return time.Time{}, err
-	}
-	if err := kerr.ErrorForCode(answer.ErrorCode); err != nil {
-		return time.Time{}, err
-	}
-	if len(answer.Topics) != 1 || len(answer.Topics[0].Partitions) != 1 {
-		return time.Time{}, errors.New("the response is for a different partition")
-	}
 	options := kgo.ProcessFetchPartitionOpts{KeepControlRecords: true, Offset: record.offset, Topic: topic, Partition: record.partition}
-	batch, _ := kgo.ProcessFetchPartition(options, &answer.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
+	records, _, err := fetchOnce(ctx, leader, record.topic, options, 1)
 	switch {
-	case batch.Err != nil:
-		return time.Time{}, batch.Err
-	case len(batch.Records) == 0:
+	case err != nil:
+		return time.Time{}, err
+	case len(records) == 0:
 		return time.Time{}, errors.New("there is no record")
-	case batch.Records[0].Attrs.IsControl():
+	case records[0].Attrs.IsControl():
 		return time.Time{}, errMarker
 	}
-	return batch.Records[0].Timestamp, nil
+	return records[0].Timestamp, nil
 }
 
 // lagTimes are a record's timestamp and the time from which its retention counts.
