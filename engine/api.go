@@ -365,14 +365,14 @@ type Read struct {
 
 // LogStatus is what tools and metrics show of a log.
 type LogStatus struct {
-	ID        LogID
-	Label     string
-	Frontiers Frontiers
-	Epoch     int32
-	Bytes     int64 // of all segments, without prepared space
-	Segments  []SegmentStatus
-	TailStart int64 // what lies from here on is served from memory
-	Err       error // why it is poisoned, or nil
+	ID          LogID
+	Label       string
+	Frontiers   Frontiers
+	Epoch       int32
+	Bytes       int64 // of all segments, without prepared space
+	Segments    []SegmentStatus
+	MemoryStart int64 // what lies from here on is served from memory
+	Err         error // why it is poisoned, or nil
 
 	// Of a compacted log:
 	Cleaned     int64 // no key has two records below it

@@ -102,7 +102,7 @@ func (l *Log) configure(config LogConfig) {
 func (l *Log) status() LogStatus {
 	status := LogStatus{
 		ID: l.id, Label: l.label, Frontiers: l.frontiers(), Epoch: l.lastEpoch(), Err: l.failed,
-		Cleaned: l.cleaning.cleaned, Uncleanable: l.cleaning.failed, TailStart: l.memoryStart(),
+		Cleaned: l.cleaning.cleaned, Uncleanable: l.cleaning.failed, MemoryStart: l.memoryStart(),
 	}
 	if status.Err == nil && len(l.damages) > 0 {
 		status.Err = l.damages[0].err

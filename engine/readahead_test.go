@@ -211,8 +211,8 @@ func TestColdReadAllocatesNothing(t *testing.T) {
 // the same place.
 func TestAReadAsideLeavesNoTrace(t *testing.T) {
 	r, all := behind(t, 50, 60_000)
-	if status := r.log.status(); status.TailStart != r.log.tail.startOffset(r.log) || status.TailStart <= all[0].BaseOffset() {
-		t.Errorf("memory begins at offset %d", status.TailStart)
+	if status := r.log.status(); status.MemoryStart != r.log.tail.startOffset(r.log) || status.MemoryStart <= all[0].BaseOffset() {
+		t.Errorf("memory begins at offset %d", status.MemoryStart)
 	}
 	look := func(offset int64) {
 		t.Helper()

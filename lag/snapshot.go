@@ -48,7 +48,7 @@ type TopicStanding struct {
 	NeverDrains bool       `json:"never_drains,omitempty" about:"at least one partition never catches up"`
 	Measuring   bool       `json:"measuring,omitempty" about:"the rates of at least one partition are not known yet"`
 	Lost        int64      `json:"lost_last_hour" about:"records deleted before the group committed them, detected in the last hour"`
-	FromDisk    int        `json:"from_disk" about:"partitions whose next record is no longer in the broker's memory"`
+	FromDisk    int        `json:"from_disk" about:"partitions with backlog that is not in the broker's memory"`
 	Unobserved  int        `json:"unobserved_partitions,omitempty" about:"partitions that the figures lack, because they are offline, their leader did not respond, or the lag monitor is at its limit"`
 	// NotCommitting is absent from the reports of older releases.
 	NotCommitting int `json:"not_committing_partitions,omitempty" about:"partitions without a committed offset in which records have kept arriving for 35 s although the group has members"`

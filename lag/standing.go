@@ -31,7 +31,7 @@ type Standing struct {
 	LossAt     *time.Time `json:"loss_at" about:"projected time at which retention deletes unread records; null means never"`
 	LostFrom   *int64     `json:"lost_from,omitempty" about:"first offset that was deleted unread"`
 	LostUntil  *int64     `json:"lost_until,omitempty" about:"end of the lost range, exclusive"`
-	FromDisk   *bool      `json:"from_disk,omitempty" about:"the next record is no longer in the broker's memory"`
+	FromDisk   *bool      `json:"from_disk,omitempty" about:"part of the backlog is not in the broker's memory"`
 
 	Level     string `json:"level" about:"none, warning (50% of retention), critical (80%) or lost"`
 	Stuck     bool   `json:"stuck,omitempty" about:"records arrive but the committed offset does not advance"`

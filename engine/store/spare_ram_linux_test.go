@@ -88,7 +88,7 @@ func memoryStart(t *testing.T, l *Log) int64 {
 	t.Helper()
 	status, err := l.store.engine.Status(t.Context(), l.id)
 	must(t, err)
-	return status.TailStart
+	return status.MemoryStart
 }
 
 func TestSpareRAMServesRepeatedReads(t *testing.T) {

@@ -162,7 +162,7 @@ func (l *lagLook) observe(ctx context.Context, topic *node.Topic, partition int3
 	if !o.NextTimestamp.IsZero() {
 		o.NextAppended = time.UnixMilli(topic.RetainedSince(status, next, o.NextTimestamp.UnixMilli()))
 	}
-	fromDisk := next < status.TailStart
+	fromDisk := next < status.MemoryStart
 	o.FromDisk, o.LogBytes = &fromDisk, status.Bytes
 	for i := range status.Segments {
 		s := &status.Segments[i]
