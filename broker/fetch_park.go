@@ -71,15 +71,23 @@ func (p *ParkedFetch) Cancel() { p.watch.Signal() }
 // Close stops watching the partitions.
 func (p *ParkedFetch) Close() { p.watch.Close() }
 
-// Resume returns a Fetch of the same request that does not wait.
+// Resume returns a Fetch of the same request that does not wait. It looks the topics up again: after an election, the log
+// may have been truncated and refilled, and only the check of the leader epoch tells the consumer.
 func (p *ParkedFetch) Resume() *Fetch {
 	f := p.broker.NewFetch()
 	f.BytesMax, f.Done = p.bytesMax, p.done
 	f.SkipRemoved, f.ReadCommitted, f.AnyReplica, f.Background = p.skipRemoved, p.readCommitted, p.anyReplica, p.background
 	f.SetRack(p.rack)
+	var topic *Topic
 	for i, parked := range p.parts {
+		if topic == nil || topic.ID != parked.topic.ID {
+			topic = parked.topic // if it is deleted, its closed logs report that
+			if current, err := p.broker.TopicByID(topic.ID); err == nil {
+				topic = current
+			}
+		}
 		*f.Add() = FetchPart{
-			Topic: parked.topic, Partition: parked.partition, Offset: p.watch.Offset(i), BytesMax: int(parked.bytesMax),
+			Topic: topic, Partition: parked.partition, Offset: p.watch.Offset(i), BytesMax: int(parked.bytesMax),
 			LeaderEpoch: parked.leaderEpoch, LastFetchedEpoch: parked.lastFetchedEpoch, NoRedirect: parked.noRedirect,
 		}
 	}
