@@ -24,7 +24,7 @@ record from that position on is delivered, even if it was accepted before.
 Delivery counts, back-offs and unwritten dead letters are discarded. Dead jobs
 before the position stay. This is a dry run unless --execute is given.
 
-` + positionHelp,
+` + positionHelp + ` --to +N moves forward by N.`,
 		Example: `  ringlog queue reset mailer --topic emails --to start --execute
   ringlog queue reset mailer --to 2h`,
 		Args: exactly("GROUP"),

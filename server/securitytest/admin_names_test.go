@@ -64,7 +64,7 @@ func TestAdminPortNamesNothingWithoutALogin(t *testing.T) {
 	var index struct{ Paths []string }
 	_, text := get("", "/")
 	check(json.Unmarshal([]byte(text), &index))
-	public := map[string]string{"/metrics": "ringlog_healthy 1", "/v1/broker": "serving", "/livez": "serving", "/readyz": "serving", "/healthz": "serving", "/restartz": "with one replica", "/insyncz": "in sync"}
+	public := map[string]string{"/metrics": "ringlog_healthy 1", "/v1/broker": "serving", "/livez": "serving", "/readyz": "serving", "/healthz": "serving", "/restartz": "with one replica", "/insyncz": "in sync", "/stopz": "no node to wait for"}
 	for _, user := range []string{"", "unknown"} {
 		for _, path := range index.Paths {
 			status, text := get(user, path)

@@ -51,6 +51,7 @@ type recordList struct {
 	Columns  []string    `json:"columns,omitempty"`
 	Command  commandLine `json:"command,omitempty"`
 
+	TopicID   meta.TopicID   `json:"-"`
 	Selected  partitionRange `json:"-"`
 	Totals    searchTotals   `json:"-"`
 	Limit     int            `json:"-"`
@@ -84,7 +85,7 @@ func (c *Console) records(r *request) (*recordList, error) {
 
 // search visits one page of the records that the parameters select, after narrow has changed the scan.
 func (c *Console) search(r *request, topic *meta.Topic, narrow func(*scanRequest), visit func(recordRow, *scannedRecord)) (*recordList, error) {
-	list := &recordList{Topic: topic.Name, Partitions: int32(len(topic.Partitions)), Records: []recordRow{}, Errors: map[int32]string{}}
+	list := &recordList{Topic: topic.Name, TopicID: topic.ID, Partitions: int32(len(topic.Partitions)), Records: []recordRow{}, Errors: map[int32]string{}}
 	scan, badScan := list.parse(r)
 	presenter, badFormat := c.newPresenter(r, previewBytesMax, false)
 	if err := cmp.Or(badScan, badFormat); err != nil {

@@ -64,7 +64,7 @@
 
   /** @param {HTMLElement} section */
   function tail(section) {
-    let paused = false, skipped = 0n, { tail: since = "", totals = "" } = section.dataset;
+    let paused = false, skipped = 0n, { tail: since = "", totals = "", topicId } = section.dataset;
     element("#pause").addEventListener("click", () => {
       paused = !paused;
       element("#pause").textContent = paused ? "Resume" : "Pause";
@@ -82,6 +82,11 @@
       element("#live").className = live ? "badge good" : "badge critical";
       if (page) showErrors(page);
       if (!page || !next) return;
+      if (next.dataset.topicId !== topicId) { // the topic was created again, so its offsets start over
+        topicId = next.dataset.topicId;
+        since = (next.dataset.tail ?? "").replace(/-?\d+(?![\d~])/g, "0");
+        return;
+      }
       element("#rows").prepend(...rowsOf(page));
       for (const row of rowsOf(section).slice(tailedRowsMax)) {
         if (!row.querySelector("[aria-expanded=true]") && !getSelection()?.containsNode(row, true)) row.remove();
