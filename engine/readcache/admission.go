@@ -10,7 +10,7 @@ const (
 	// admissionWindow is how often the decision is made. The kernel reports idle time in steps of 10 ms.
 	admissionWindow = 200 * time.Millisecond
 	// idleCoresMin must stay idle while the copier runs.
-	idleCoresMin = 0.25
+	idleCoresMin = 0.4
 
 	// Seconds of CPU time for each byte, in a virtual machine: with new pages, and with reused ones.
 	growthCost = 1e-9
@@ -44,7 +44,8 @@ func (a *admission) update(w window) {
 	}
 	seconds := w.length.Seconds()
 	wantedCores := min(float64(w.offeredBytes)*cost/seconds, 1)
-	a.open = (w.idle+w.copying).Seconds()/seconds >= wantedCores+idleCoresMin
+	moreCores := max(wantedCores-w.copying.Seconds()/seconds, 0)
+	a.open = w.idle.Seconds()/seconds >= moreCores+idleCoresMin
 	a.allowance = min(a.allowance+int64(seconds*allowancePerSecond), allowanceMax)
 }
 

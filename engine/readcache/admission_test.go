@@ -13,6 +13,7 @@ func TestCopiesUseOnlyIdleTime(t *testing.T) {
 	}{
 		"limited by the disk":            {window{idle: 700 * ms, copying: 250 * ms, offeredBytes: 250e6, grows: true}, true},
 		"the copies use the last CPU":    {window{idle: 100 * ms, copying: 250 * ms, offeredBytes: 250e6, grows: true}, false},
+		"slow copies leave no idle time": {window{idle: 200 * ms, copying: 1000 * ms, offeredBytes: 700e6, grows: true}, false},
 		"too fast for the idle time":     {window{idle: 700 * ms, offeredBytes: 3000e6, grows: true}, false},
 		"a core to spare":                {window{idle: 4000 * ms, offeredBytes: 3000e6, grows: true}, true},
 		"reused pages take less of that": {window{idle: 700 * ms, offeredBytes: 1000e6}, true},
