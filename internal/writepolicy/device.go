@@ -232,6 +232,9 @@ func (d *Device) doubling() time.Duration {
 func (d *Device) ration(now time.Duration, written int64) {
 	elapsed := now - d.debtAt
 	if d.debtAt, d.directFrom = now, directMax; d.Load == Spare {
+		if d.AppendRate >= copyRateMax*max(d.writers, 1) {
+			d.directFrom = fastDirectFrom
+		}
 		return
 	}
 	calm := float64(now-d.saturatedAt) / float64(d.doubling())

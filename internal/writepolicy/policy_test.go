@@ -232,3 +232,15 @@ func TestWritesThatTakeTwoLongTripsDoNotShrinkTheWindow(t *testing.T) {
 		}
 	}
 }
+
+func TestAFastShardWritesSmallerBatchesOnce(t *testing.T) {
+	for _, c := range []struct {
+		rate, writers float64
+		want          int64
+	}{{copyRateMax / 2, 1, directMax}, {copyRateMax, 1, fastDirectFrom}, {copyRateMax, 4, directMax}} {
+		d := Device{Limits: Limits{AppendRate: c.rate, writers: c.writers}}
+		if d.ration(time.Second, 0); d.directFrom != c.want {
+			t.Errorf("%.0f bytes a second on %.0f shards: direct from %d", c.rate, c.writers, d.directFrom)
+		}
+	}
+}

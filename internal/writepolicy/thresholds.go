@@ -13,6 +13,8 @@ const (
 	DirectMin      = 2 * DirectOverhead      // from here on, a direct write clearly costs fewer bytes than a second copy
 	rationedMax    = plan.PieceBytes * 3 / 4 // and from here on, no more operations
 	directMax      = plan.FrameBytesMax / 2  // the journal takes no larger entry
+	copyRateMax    = 400 << 20               // bytes a second from which a shard is short of CPU time for second copies, however fast its device
+	fastDirectFrom = plan.PieceBytes / 4     // from here on, a direct write takes less CPU time than those copies
 	backlogGain    = 3                       // write-back alone justifies a direct write later than new batches do, since nobody waits for it
 	serialMin      = 16                      // appends in a row that find a log idle show that its producer does not pipeline
 	shortTrip      = 300 * time.Microsecond  // about the time in which a local device takes a piece
