@@ -4,13 +4,11 @@ import "time"
 
 // A copy saves a disk read that may never happen, and new pages make it several times as expensive. So the copier uses
 // only CPU time that would be idle, and a broker that is limited by its CPUs runs as if it had no cache. Loaded bytes
-// have an allowance besides, because somebody has shown interest in them.
+// need less of it and have an allowance besides, because somebody has shown interest in them.
 
 const (
 	// admissionWindow is how often the decision is made. The kernel reports idle time in steps of 10 ms.
 	admissionWindow = 200 * time.Millisecond
-	// idleCoresMin must stay idle while the copier runs.
-	idleCoresMin = 0.4
 
 	// Seconds of CPU time for each byte, in a virtual machine: with new pages, and with reused ones.
 	growthCost = 1e-9
@@ -19,6 +17,9 @@ const (
 	allowanceMax       = 512 << 20
 	allowancePerSecond = 32 << 20
 )
+
+// idleCoresMin must stay idle while the copier runs.
+var idleCoresMin = [sources]float64{Appended: 0.4, Loaded: 0.1}
 
 // window is what happened since the last decision.
 type window struct {
@@ -31,11 +32,13 @@ type window struct {
 
 // admission decides which offers are copied.
 type admission struct {
-	open      bool
+	open      [sources]bool
 	allowance int64
 }
 
-func newAdmission() admission { return admission{open: true, allowance: allowanceMax} }
+func newAdmission() admission {
+	return admission{open: [sources]bool{true, true}, allowance: allowanceMax}
+}
 
 func (a *admission) update(w window) {
 	cost := reuseCost
@@ -45,12 +48,14 @@ func (a *admission) update(w window) {
 	seconds := w.length.Seconds()
 	wantedCores := min(float64(w.offeredBytes)*cost/seconds, 1)
 	moreCores := max(wantedCores-w.copying.Seconds()/seconds, 0)
-	a.open = w.idle.Seconds()/seconds >= moreCores+idleCoresMin
+	for source, least := range idleCoresMin {
+		a.open[source] = w.idle.Seconds()/seconds >= moreCores+least
+	}
 	a.allowance = min(a.allowance+int64(seconds*allowancePerSecond), allowanceMax)
 }
 
 func (a *admission) admit(source Source, bytes int64) bool {
-	if a.open {
+	if a.open[source] {
 		return true
 	}
 	if source != Loaded || a.allowance < bytes {

@@ -27,6 +27,14 @@ func TestCopiesUseOnlyIdleTime(t *testing.T) {
 	}
 }
 
+func TestLoadsNeedLessIdleTimeThanAppends(t *testing.T) {
+	var a admission
+	a.update(window{length: time.Second, idle: 200 * time.Millisecond})
+	if a.admit(Appended, 1) || !a.admit(Loaded, 2*allowanceMax) {
+		t.Errorf("open: %v", a.open)
+	}
+}
+
 func TestLoadsHaveAnAllowanceOnABusyMachine(t *testing.T) {
 	a := newAdmission()
 	a.update(window{length: time.Hour})
