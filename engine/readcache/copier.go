@@ -207,6 +207,7 @@ func (p *copier) sealSlab(source Source) {
 	p.open[source] = openSlab{}
 	s.seal()
 	p.failed = p.failed || markFree(s.memory) != nil
+	s.touch()
 	now := c.options.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()
