@@ -9,6 +9,8 @@ import "time"
 const (
 	// admissionWindow is how often the decision is made. The kernel reports idle time in steps of 10 ms.
 	admissionWindow = 200 * time.Millisecond
+	// burstWindow replaces it after a pause in the offers, whose idle time says nothing about the load that follows.
+	burstWindow = 50 * time.Millisecond
 
 	// Seconds of CPU time for each byte, in a virtual machine: with new pages, and with reused ones.
 	growthCost = 1e-9
@@ -34,10 +36,11 @@ type window struct {
 type admission struct {
 	open      [sources]bool
 	allowance int64
+	period    time.Duration // until the next decision
 }
 
 func newAdmission() admission {
-	return admission{open: [sources]bool{true, true}, allowance: allowanceMax}
+	return admission{open: [sources]bool{true, true}, allowance: allowanceMax, period: burstWindow}
 }
 
 func (a *admission) update(w window) {
@@ -52,7 +55,14 @@ func (a *admission) update(w window) {
 		a.open[source] = w.idle.Seconds()/seconds >= moreCores+least
 	}
 	a.allowance = min(a.allowance+int64(seconds*allowancePerSecond), allowanceMax)
+	a.period = admissionWindow
+	if w.length > 2*admissionWindow {
+		a.period = burstWindow
+	}
 }
+
+// revoked reports whether offers that were admitted, and are still queued, should be dropped.
+func (a *admission) revoked(source Source) bool { return source == Appended && !a.open[source] }
 
 func (a *admission) admit(source Source, bytes int64) bool {
 	if a.open[source] {

@@ -46,3 +46,15 @@ func TestLoadsHaveAnAllowanceOnABusyMachine(t *testing.T) {
 		t.Error("the allowance does not return at its rate")
 	}
 }
+
+func TestBurstAfterPauseIsJudgedEarly(t *testing.T) {
+	a := newAdmission()
+	a.update(window{length: time.Minute, idle: 2 * time.Minute, grows: true})
+	if a.period != burstWindow || a.revoked(Appended) {
+		t.Fatalf("after a pause: %+v", a)
+	}
+	a.update(window{length: burstWindow, copying: burstWindow, offeredBytes: 100 << 20, grows: true})
+	if a.period != admissionWindow || !a.revoked(Appended) || a.revoked(Loaded) {
+		t.Fatalf("after a burst without idle time: %+v", a)
+	}
+}

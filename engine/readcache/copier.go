@@ -100,7 +100,7 @@ func (p *copier) enqueue(o Offer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.offeredBytes += int64(len(o.Data))
-	if now-p.windowStart >= admissionWindow {
+	if now-p.windowStart >= p.admission.period {
 		p.wake()
 	}
 	full := len(p.offers) == offersMax || p.queuedBytes[o.Source]+held > o.QueueBytesMax
@@ -133,9 +133,11 @@ func (p *copier) run() {
 }
 
 func (p *copier) serve(o Offer) {
-	began := p.cache.options.Now()
-	p.copy(o)
-	p.copying += p.cache.options.Now() - began
+	if !p.admission.revoked(o.Source) { // only this goroutine changes the decision
+		began := p.cache.options.Now()
+		p.copy(o)
+		p.copying += p.cache.options.Now() - began
+	}
 	p.mu.Lock()
 	p.queuedBytes[o.Source] -= int64(len(o.Buffer.Bytes()))
 	p.mu.Unlock()
@@ -146,8 +148,8 @@ func (p *copier) serve(o Offer) {
 func (p *copier) endWindow() {
 	c := p.cache
 	now := c.options.Now()
-	w := window{length: now - p.windowStart, copying: p.copying} // only this goroutine changes windowStart
-	if w.length < admissionWindow {
+	w := window{length: now - p.windowStart, copying: p.copying} // only this goroutine changes windowStart and period
+	if w.length < p.admission.period {
 		return
 	}
 	w.idle, p.copying = p.idle.sinceLast(w.length), 0
