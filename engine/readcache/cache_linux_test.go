@@ -2,7 +2,10 @@ package readcache
 
 import (
 	"bytes"
+	"fmt"
 	"math/rand/v2"
+	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -211,5 +214,30 @@ func TestCloseReleasesOffers(t *testing.T) {
 	}
 	if c.Bytes() == 0 || c.Read(f, make([]byte, 1), 0) != Missed {
 		t.Errorf("%d bytes were copied, or a closed cache was read", c.Bytes())
+	}
+}
+
+// A process may have only about 65,000 mappings, and a large cache has more slabs than that.
+func TestSlabsDoNotFragmentTheMapping(t *testing.T) {
+	c := newTestCache(t, 16)
+	defer c.Close()
+	data := content(1, 3*slabBytes/2)
+	for i := range 8 {
+		c.scan(t, Source(i)%sources, new(File), data)
+	}
+	maps, err := os.ReadFile("/proc/self/maps")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var start, pieces int64
+	_, _ = fmt.Sscanf(fmt.Sprintf("%p", c.memory.bytes), "0x%x", &start)
+	for line := range strings.Lines(string(maps)) {
+		var from int64
+		if _, err := fmt.Sscanf(line, "%x-", &from); err == nil && from >= start && from < start+c.LimitBytes() {
+			pieces++
+		}
+	}
+	if pieces == 0 || pieces > 4 {
+		t.Errorf("the mapping has %d pieces", pieces)
 	}
 }

@@ -209,7 +209,7 @@ func (p *copier) sealSlab(source Source) {
 	p.open[source] = openSlab{}
 	s.seal()
 	p.failed = p.failed || markFree(s.memory) != nil
-	s.touch()
+	activate(s.memory)
 	now := c.options.Now()
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -56,14 +56,6 @@ func (s *slab) seal() {
 	s.sealed.Store(true)
 }
 
-// touch reads each page, so that the kernel sees it as recently used. MADV_FREE clears that mark, and the next reclaim
-// would take a slab that was just filled as readily as one that has been idle for hours.
-func (s *slab) touch() {
-	for page := range int64(slabPages) {
-		s.isZero(page)
-	}
-}
-
 // read fills data from index at on, and reports whether the bytes are those that were stored. A page that the kernel
 // has taken stays zero until the slab is reused. So a page that is not zero after the copy was intact during it.
 func (s *slab) read(data []byte, at int64) bool {

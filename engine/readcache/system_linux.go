@@ -53,6 +53,20 @@ func populate(memory []byte) { _ = unix.Madvise(memory, unix.MADV_POPULATE_WRITE
 
 func markFree(memory []byte) error { return unix.Madvise(memory, unix.MADV_FREE) }
 
+// activate moves the pages of a slab to the kernel's active list, as two reads do with page cache. MADV_FREE leaves them
+// on the inactive list, where reclaim would take them before any page cache that is in use. Without it the cache
+// still works, so errors are ignored.
+//
+// The kernel counts only accesses through small page table entries. Advice for a part of a huge page converts its entry,
+// and the same advice for the rest joins the mapping again. Slabs are first used in order, so it stays in a few pieces.
+func activate(memory []byte) {
+	_ = unix.Madvise(memory[:os.Getpagesize()], unix.MADV_NOHUGEPAGE)
+	_ = unix.Madvise(memory, unix.MADV_NOHUGEPAGE)
+	for range 2 {
+		_ = unix.Madvise(memory, unix.MADV_POPULATE_READ)
+	}
+}
+
 func discard(memory []byte) { _ = unix.Madvise(memory, unix.MADV_DONTNEED) } // the pages stay if it fails
 
 // idleMeter measures the CPU time that the process could have used besides what it did use.
