@@ -44,9 +44,6 @@ func TestCommittedPageIsRenderedFromCompleteFigures(t *testing.T) {
 		}
 	}
 	for _, d := range definitions() {
-		if _, published := f[d.name]; !published && d.method == replay { // the page leaves it out until it is measured
-			continue
-		}
 		if f[d.name].Version == "" {
 			t.Errorf("%s has no version", d.name)
 		}
