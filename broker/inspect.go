@@ -1,8 +1,6 @@
 package broker
 
 import (
-	"context"
-
 	"ringlog/engine"
 	"ringlog/lag"
 	"ringlog/meta"
@@ -10,9 +8,6 @@ import (
 
 // Lag returns how far the groups that this broker coordinates were behind when it last looked.
 func (b *Broker) Lag() lag.Snapshot { return b.lag.Snapshot() }
-
-// ClusterLag is Lag for the groups of all brokers that respond. It does not say which those are; /v1/lag does.
-func (b *Broker) ClusterLag(ctx context.Context) lag.Snapshot { return b.lag.ClusterSnapshot(ctx) }
 
 // SelectLag is Lag for some groups; see lag.Monitor.Select.
 func (b *Broker) SelectLag(keep func(group string, reads func(topic string) bool) bool) lag.Snapshot {

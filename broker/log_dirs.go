@@ -85,15 +85,6 @@ func (b *Broker) emptyLogDirs() (dirs []LogDir) {
 	return dirs
 }
 
-// LogDir returns the first of LogDirs.
-func (b *Broker) LogDir(ctx context.Context, partitions []PartitionName) (LogDir, error) {
-	dirs, err := b.LogDirs(ctx, partitions)
-	if err != nil {
-		return LogDir{}, err
-	}
-	return dirs[0], nil
-}
-
 // LogDirs describes each disk with those of the partitions that have a log there; nil
 // is all. Each log's shard is asked, so that the sizes are what is stored at this moment.
 func (b *Broker) LogDirs(ctx context.Context, partitions []PartitionName) ([]LogDir, error) {

@@ -20,9 +20,6 @@ var (
 	ErrShareUnconfirmed = queue.ErrShareUnconfirmed
 )
 
-// RedriveOffsetsMax bounds the offsets of one Redrive.
-const RedriveOffsetsMax = queue.RedriveOffsetsMax
-
 // SharePartition names a partition that a share group reads.
 type SharePartition struct {
 	Topic     meta.TopicID

@@ -19,7 +19,8 @@ type Disk struct {
 	Err   error
 }
 
-// VerifyDisks is Verify for all disks of a broker. Each partition must have its log on exactly one of them.
+// VerifyDisks reads all disks of a broker and reports what is not as it was written. Each partition must have its log on
+// exactly one of them. An error is a failure to read; corruption is in the report.
 func VerifyDisks(ctx context.Context, disks []Disk, options Options) (*Report, error) {
 	report := &Report{Damages: []Damage{}, Notes: []Note{}}
 	var verifiers []*verifier

@@ -10,7 +10,6 @@ import (
 	"ringlog/engine/journal"
 	"ringlog/engine/segment"
 	"ringlog/internal/layout"
-	"ringlog/meta"
 	"ringlog/record"
 )
 
@@ -152,13 +151,6 @@ func (s *Store) StoreID() (store [16]byte, ok bool) {
 		}
 	}
 	return store, false
-}
-
-// SpillOf is the log whose entries a file has that were put aside.
-func SpillOf(name string) (id meta.LogID, ok bool) {
-	text, isSpill := strings.CutSuffix(path.Base(name), spillSuffix)
-	id, ok = parseLogID(text)
-	return id, ok && isSpill
 }
 
 // FrameBytes reads a frame again, with the names of its bytes.

@@ -43,12 +43,6 @@ type verifier struct {
 	told     int64 // bytes as of the last Progress
 }
 
-// Verify reads everything and says what is not as it was written. An error is a failure to read;
-// damage is none.
-func Verify(ctx context.Context, s *Store, options Options) (*Report, error) {
-	return VerifyDisks(ctx, []Disk{{Store: s}}, options)
-}
-
 // run checks one disk.
 func (v *verifier) run(ctx context.Context) error {
 	v.checkpoints() // before the journal, and that before the segments: what is read later knows more

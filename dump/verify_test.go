@@ -46,7 +46,7 @@ func TestAnUnreadableFileIsNotDamaged(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if report, err := Verify(t.Context(), s, Options{}); !errors.Is(err, fs.ErrPermission) {
+		if report, err := VerifyDisks(t.Context(), []Disk{{Store: s}}, Options{}); !errors.Is(err, fs.ErrPermission) {
 			t.Errorf("%s: %v, %+v", name, err, report)
 		}
 	}

@@ -150,7 +150,7 @@ func (w *world) flip(name string, position int64) {
 // verify checks the world.
 func (w *world) verify(options Options) *Report {
 	w.t.Helper()
-	report, err := Verify(w.t.Context(), w.store(), options)
+	report, err := VerifyDisks(w.t.Context(), []Disk{{Store: w.store()}}, options)
 	if err != nil {
 		w.t.Fatal(err)
 	}

@@ -175,7 +175,7 @@ func (l *Log) laggingReaders() (count int) {
 }
 
 func (d *sharedDevice) pace() pacing.Pace {
-	pace := pacing.Pace{Slowdown: 1, AppendRate: d.published.appendRate.Load()}
+	pace := pacing.Pace{Slowdown: 1}
 	if d.published.backgroundYields.Load() {
 		pace.Slowdown = writepolicy.BackgroundShare
 	}

@@ -39,8 +39,8 @@ type admission struct {
 type sharedDevice struct {
 	probeAt, transferProbeAt atomic.Int64 // when the next probes are due
 	published                struct {     // see DiskStatus and BackgroundPace
-		load, capacity, saturatedFor, waitedFor, appendRate atomic.Int64
-		backgroundYields                                    atomic.Bool
+		load, capacity, saturatedFor, waitedFor atomic.Int64
+		backgroundYields                        atomic.Bool
 	}
 
 	sync.Mutex
@@ -56,7 +56,6 @@ func (d *sharedDevice) publish() {
 	storeChanged(&p.capacity, int64(d.Capacity))
 	storeChanged(&p.saturatedFor, int64(d.SaturatedFor))
 	storeChanged(&p.waitedFor, int64(d.WaitedFor))
-	storeChanged(&p.appendRate, int64(d.AppendRate))
 	if p.backgroundYields.Load() != d.BackgroundYields() {
 		p.backgroundYields.Store(d.BackgroundYields())
 	}

@@ -43,12 +43,6 @@ type Standing struct {
 	OpenTransaction *int64   `json:"open_transaction_offset,omitempty" about:"first offset of an open transaction that the group has reached; read_committed consumers cannot pass it"`
 }
 
-// NewStanding says what an observation means, as [Analyse] does.
-func NewStanding(place Place, now, before *Observation) Standing {
-	r := Analyse(now, before)
-	return standingOf(place, now, &r)
-}
-
 func standingOf(place Place, now *Observation, r *Report) Standing {
 	start, end := now.Start, now.End
 	s := Standing{

@@ -2,7 +2,6 @@ package meta
 
 import (
 	"errors"
-	"fmt"
 )
 
 // FeatureLevel gates everything that an older release cannot read or would apply differently: commands, snapshot
@@ -33,23 +32,6 @@ func (i *Image) Level() FeatureLevel { return max(i.level, LevelInitial) }
 // Generation distinguishes clusters that share a cluster id but not their history. It is drawn when a cluster is
 // founded or recovered, and is zero for one that was founded at LevelInitial.
 func (i *Image) Generation() [16]byte { return i.generation }
-
-// Supports reports whether features of that level may be used. A standalone broker has no peer to wait for: its
-// first command of a higher level raises the level. Allows and Finalized answer for one feature.
-func (i *Image) Supports(level FeatureLevel) bool { return level <= i.Level() || !i.Clustered() }
-
-// Require returns an ErrNotFinalized that names the remedy unless the image supports the level. RequireFeature also
-// names the feature.
-func (i *Image) Require(level FeatureLevel) error {
-	if i.Supports(level) {
-		return nil
-	}
-	return fmt.Errorf("%w: this needs feature level %d and the cluster is at %d; upgrade every node, then run %s",
-		ErrNotFinalized, level, i.Level(), finalizeCommand)
-}
-
-// RequiredLevel returns the level that a cluster needs before the command may be proposed.
-func RequiredLevel(command Command) FeatureLevel { return RequiredFeature(command).Level() }
 
 // RaiseLevel finalizes an upgrade. Older releases cannot decode it, so the proposer must first have checked every
 // member. Its result is an Applied.

@@ -154,12 +154,6 @@ type VectorWriter interface {
 	VectorWrites() bool
 }
 
-// MetadataPacker is a Disk whose file system may log the metadata of many files in one write, as XFS does.
-type MetadataPacker interface {
-	// PacksMetadata reports whether it does.
-	PacksMetadata() bool
-}
-
 // Watcher is a Disk whose Wait can also serve other descriptors.
 type Watcher interface {
 	// Watch makes Wait call ready while descriptor is readable, until it returns false. Of the Disk's methods,

@@ -3,13 +3,6 @@ package plan
 import "time"
 
 const (
-	// DirectBytes is the size from which Route.Direct bypasses the journal.
-	//
-	// Deprecated: the engine chooses the path from what it measures.
-	DirectBytes = 48 << 10
-	// From crowdBytes of unacknowledged bytes on, crowdDirectBytes are enough.
-	crowdBytes       = 32 << 20
-	crowdDirectBytes = 16 << 10
 	// FrameBytesMax bounds a frame, FramesMax the memory for them: frames of that size that are
 	// being written together.
 	FrameBytesMax = 1 << 20
@@ -41,39 +34,6 @@ const JournalBytesMin = 4 * BlockBytes * frameShare
 // FrameBytes returns how large a frame of a ring may be.
 func FrameBytes(ringBytes int64) int64 {
 	return RoundDown(min(ringBytes/frameShare, FrameBytesMax))
-}
-
-// Route is what decides the way of a log's waiting bytes to durability.
-//
-// Deprecated: the engine chooses the path from what it measures.
-type Route struct {
-	Bytes      int64 // appended and on no way yet
-	Unanswered int64 // appended and not answered, of all logs, whatever way they are on
-	FrameBytes int64 // of the largest frame
-}
-
-// Direct says that they are written to the segment; else they go into a frame.
-func (r Route) Direct() bool {
-	from := min(DirectBytes, r.FrameBytes/2)
-	if r.Unanswered >= crowdBytes {
-		from = min(from, crowdDirectBytes)
-	}
-	return r.Bytes >= from
-}
-
-// Gather is what decides whether another frame is begun.
-//
-// Deprecated: the engine measures how many frames the device writes in parallel.
-type Gather struct {
-	Bytes      int64 // that wait for a frame
-	InFlight   int   // frames being written
-	FrameBytes int64
-}
-
-// Start decides: the first frame takes what there is; beside it only a large one
-// is worth its trip, and what comes meanwhile gathers.
-func (g Gather) Start() bool {
-	return g.Bytes > 0 && (g.InFlight == 0 || g.InFlight < FramesMax && g.Bytes >= g.FrameBytes/2)
 }
 
 // Shares of the ring, in percent, at which something changes.

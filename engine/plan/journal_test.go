@@ -31,49 +31,6 @@ func TestFramePieces(t *testing.T) {
 	}
 }
 
-// Rule 3: a log with much to write goes direct; what is left for a frame always
-// fits into half of one, so that no entry has to be split.
-func TestRoute(t *testing.T) {
-	for _, row := range []struct {
-		bytes, unanswered, frame int64
-		direct                   bool
-	}{
-		{1, 1, FrameBytesMax, false},
-		{DirectBytes - 1, DirectBytes - 1, FrameBytesMax, false},
-		{DirectBytes, DirectBytes, FrameBytesMax, true},
-		{8<<10 - 1, 8<<10 - 1, 16 << 10, false},
-		{8 << 10, 8 << 10, 16 << 10, true},
-		// Much waits in all: so does less of one log.
-		{16 << 10, 32<<20 - 1, FrameBytesMax, false},
-		{16 << 10, 32 << 20, FrameBytesMax, true},
-		{16<<10 - 1, 1 << 40, FrameBytesMax, false},
-		{8 << 10, 32 << 20, 16 << 10, true},
-	} {
-		if got := (Route{Bytes: row.bytes, Unanswered: row.unanswered, FrameBytes: row.frame}).Direct(); got != row.direct {
-			t.Errorf("%d bytes of %d beside frames of %d: direct is %v", row.bytes, row.unanswered, row.frame, got)
-		}
-	}
-}
-
-func TestGather(t *testing.T) {
-	const frame = 1 << 20
-	for _, row := range []struct {
-		name   string
-		gather Gather
-		start  bool
-	}{
-		{"nothing", Gather{FrameBytes: frame}, false},
-		{"the first takes what there is", Gather{Bytes: 1, FrameBytes: frame}, true},
-		{"beside it little gathers", Gather{Bytes: frame/2 - 1, InFlight: 1, FrameBytes: frame}, false},
-		{"and much does not", Gather{Bytes: frame / 2, InFlight: 1, FrameBytes: frame}, true},
-		{"as long as there is memory", Gather{Bytes: frame, InFlight: FramesMax, FrameBytes: frame}, false},
-	} {
-		if got := row.gather.Start(); got != row.start {
-			t.Errorf("%s: %v", row.name, got)
-		}
-	}
-}
-
 // Rule 14: a trim at half, appends wait at 80 %, and what is old goes anyway.
 func TestRingTrims(t *testing.T) {
 	const size = 1000

@@ -150,25 +150,6 @@ func TestPrepare(t *testing.T) {
 	}
 }
 
-func TestPrepareStep(t *testing.T) {
-	for _, row := range []struct {
-		last   int64
-		lasted time.Duration
-		want   int64
-	}{
-		{0, 0, PrepareStepMin},
-		{PrepareStepMin, time.Second, 2 * PrepareStepMin},
-		{PrepareStepMin, 10 * time.Second, PrepareStepMin},
-		{PrepareStepMax, time.Second, PrepareStepMax},
-		{PrepareStepMax, time.Hour, PrepareStepMax / 2},
-		{PrepareStepMin, time.Hour, PrepareStepMin},
-	} {
-		if got := PrepareStep(row.last, row.lasted); got != row.want {
-			t.Errorf("%+v: %d", row, got)
-		}
-	}
-}
-
 func TestPiece(t *testing.T) {
 	for _, row := range []struct {
 		name  string

@@ -11,25 +11,7 @@ import (
 const (
 	PrepareStepMin = 256 << 10
 	PrepareStepMax = 64 << 20
-
-	prepareSoon = 2 * time.Second  // a step used up faster than this was too small
-	prepareLate = 60 * time.Second // one that lasted longer was too large
 )
-
-// PrepareStep returns the next step, given the last one and how long it lasted.
-//
-// Deprecated: it grows whether or not the last step was used. Use WriteRate.
-func PrepareStep(last int64, lasted time.Duration) int64 {
-	switch {
-	case last < PrepareStepMin:
-		return PrepareStepMin
-	case lasted < prepareSoon:
-		last *= 2
-	case lasted > prepareLate:
-		last /= 2
-	}
-	return min(max(last, PrepareStepMin), PrepareStepMax)
-}
 
 // WriteRate sizes a log's steps by what it has appended recently.
 type WriteRate struct {

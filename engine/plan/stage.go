@@ -33,6 +33,3 @@ func (s Stage) Next(unanswered int64) (position, room int64) {
 	}
 	return s.Head, min(free, toEnd)
 }
-
-// Crowded says that staged batches should go to the device now, to make room.
-func (s Stage) Crowded() bool { return s.Head-s.Tail > s.Bytes/2 }

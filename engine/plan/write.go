@@ -6,11 +6,10 @@ import (
 )
 
 const (
-	// PieceBytes is the size of a write of a busy log, and WritesMax how many of
-	// a log are in flight: the knee of the measured device (measured 2026-11,
+	// PieceBytes is the size of a write of a busy log:
+	// the knee of the measured device (measured 2026-11,
 	// overwriting: 3.1 GB/s at 8 × 256 KiB, 0.4-0.9 at smaller pieces or depth 1).
 	PieceBytes = 256 << 10
-	WritesMax  = 8
 )
 
 // Piece is what decides which bytes of a log to write next. All positions are

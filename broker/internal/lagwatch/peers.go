@@ -104,25 +104,6 @@ func (l *lagLook) forPeer(ctx context.Context, topic *node.Topic, positions []gr
 	return seen
 }
 
-// ClusterSnapshot implements Broker.ClusterLag.
-func (w *Watch) ClusterSnapshot(ctx context.Context) lag.Snapshot {
-	all := w.Snapshot()
-	if !w.Clustered {
-		return all
-	}
-	ctx, cancel := context.WithTimeout(ctx, lagSnapshotTimeout)
-	defer cancel()
-	others := slices.DeleteFunc(node.Unfenced(w.Image()), func(node int32) bool { return node == w.NodeID })
-	snapshots, _ := w.calls.lagSnapshot.CallEach(ctx, others, nil)
-	for _, node := range others {
-		s := snapshots[node]
-		all.Groups, all.LeftOut = append(all.Groups, s.Groups...), all.LeftOut+s.LeftOut
-	}
-	slices.SortStableFunc(all.Groups, func(x, y lag.GroupStanding) int { return cmp.Compare(x.Group, y.Group) })
-	all.Groups = slices.CompactFunc(all.Groups, func(x, y lag.GroupStanding) bool { return x.Group == y.Group })
-	return all
-}
-
 // lagPrefetchBatch is how many positions one call has. A leader pauses while it observes them, and serves one call at a time.
 const lagPrefetchBatch = 128
 

@@ -196,9 +196,6 @@ func (d *Disk) Info() disk.Info { return d.info }
 // DurableWrites implements disk.DurableWriter.
 func (d *Disk) DurableWrites() bool { return d.info.Direct && system.TakesDurableWrites(d.root) }
 
-// PacksMetadata implements disk.MetadataPacker.
-func (d *Disk) PacksMetadata() bool { return system.PacksMetadata(d.root) }
-
 // VectorWrites implements disk.VectorWriter.
 func (d *Disk) VectorWrites() bool { return true }
 

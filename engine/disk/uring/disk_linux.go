@@ -342,9 +342,6 @@ func (d *Disk) DurableWrites() bool {
 	return d.info.Direct && system.TakesDurableWrites(d.root)
 }
 
-// PacksMetadata implements disk.MetadataPacker.
-func (d *Disk) PacksMetadata() bool { return system.PacksMetadata(d.root) }
-
 // VectorWrites implements disk.VectorWriter.
 func (d *Disk) VectorWrites() bool { return true }
 

@@ -10,26 +10,11 @@ import (
 type Pace struct {
 	// Slowdown is the factor by which the work should take longer.
 	Slowdown int64
-	// AppendRate is the bytes per second that are being appended.
-	AppendRate int64
 }
 
 // Join returns the pace for work that competes with the commits behind both.
 func (p Pace) Join(other Pace) Pace {
-	return Pace{max(p.Slowdown, other.Slowdown), p.AppendRate + other.AppendRate}
-}
-
-// KeepUp is the bytes per second at which work that must process every appended byte still reduces its backlog.
-//
-// Deprecated: the disk scheduler paces background work.
-func (p Pace) KeepUp() int64 { return 2 * p.AppendRate }
-
-// Pause returns how long to wait after a step that took so long, without falling below rateMin bytes per second.
-//
-// Deprecated: the disk scheduler paces background work.
-func (p Pace) Pause(took time.Duration, bytes, rateMin int64) time.Duration {
-	longest := time.Duration(float64(bytes) / float64(rateMin) * float64(time.Second))
-	return max(min(took*time.Duration(p.Slowdown), longest)-took, 0)
+	return Pace{max(p.Slowdown, other.Slowdown)}
 }
 
 // Sleep waits for a pause, or until ctx ends.

@@ -48,9 +48,6 @@ func TakesDurableWrites(root *os.Root) bool {
 	return isOn(root, unix.EXT4_SUPER_MAGIC) || isOn(root, unix.XFS_SUPER_MAGIC)
 }
 
-// PacksMetadata reports whether root is on XFS.
-func PacksMetadata(root *os.Root) bool { return isOn(root, unix.XFS_SUPER_MAGIC) }
-
 func isOn(root *os.Root, fileSystem uint32) bool {
 	directory, err := root.Open(".")
 	if err != nil {

@@ -19,9 +19,6 @@ func TakesDirect(*os.Root) bool { return false }
 // TakesDurableWrites reports whether WriteDurably needs only one system call.
 func TakesDurableWrites(*os.Root) bool { return false }
 
-// PacksMetadata is false: only Linux has XFS.
-func PacksMetadata(*os.Root) bool { return false }
-
 // WriteDurably writes and fsyncs.
 func WriteDurably(descriptor int, data []byte, offset int64) (int, error) {
 	return writeAndFlush(descriptor, data, offset)
